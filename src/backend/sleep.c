@@ -35,12 +35,16 @@ cut_off_at_ns(uint64_t now)
 	return at_ns;
 }
 
+bool
+client_is_cut_off(uint64_t now_ns)
+{
+	return now_ns >= cut_off_at_ns(now_ns);
+}
+
 Status
 client_check_leader(void)
 {
-	uint64_t now = clock_mono_ns();
-
-	return now < cut_off_at_ns(now) ? ST_OK : replstate_not_leader();
+	return client_is_cut_off(clock_mono_ns()) ? replstate_not_leader() : ST_OK;
 }
 
 /* Wake up in time to close deleted files, to give memory back, and to look at a client that has yet to log in. */
@@ -143,6 +147,8 @@ runs_again_ns(const Client *c, uint64_t now)
 	const Park *park = &c->park;
 	uint64_t until_ns = park->until_ns != 0 || park->on == PARK_ITERATION ? park->until_ns : WAIT_FOREVER;
 
+	if (park->on == PARK_CHANGE && cut_off_at_ns(now) > now)
+		until_ns = min_u64(until_ns, cut_off_at_ns(now));
 	if (c->subscribed && (park->on == PARK_NONE || park->on == PARK_CHANGE))
 		return min_u64(until_ns, c->due_ns != 0 ? c->due_ns : now + CLIENT_DUE_MS * MS_NS);
 	return until_ns;

@@ -209,9 +209,11 @@ gets($tracker, 'invalidate o:', 'invalidations come during the wait');
 run('RPUSH p: 1');
 gets($tracker, 'p: 1', '... and then the answer');
 
-my ($first, $second) = waiters(('BLPOP p: 0') x 2);
+my $first = waiters('BLPOP p: 0');
 kill 'KILL', $leader->backend_of($first);
-wait_blocked(1);
+eval { $first->answer }; # the other clients of that backend are closed, too
+my $second = waiters('BLPOP p: 0');
+$writer = Kvd::Redis->new($port);
 run('RPUSH p: 2');
 gets($second, 'p: 2', 'a backend that is killed leaves its line');
 
@@ -225,7 +227,7 @@ like($user->answer, qr/\A-(?:NOAUTH|NOPERM)/, '... and stops waiting');
 
 my $last = waiters('BLPOP p: 0');
 is($cluster->stop_node($follower, 'fast'), 0, 'a node with a waiter stops');
-like($last->answer, qr/\A-LOADING /, '... and says so');
+like(eval { $last->answer } // $@, qr/connection has ended/, '... and closes it without an error');
 $cluster->stop_node($leader, 'fast');
 
 my $shards = Kvd::Shards->new(2)->start;

@@ -71,6 +71,7 @@ sub subscribers { return $c->call(qw(PUBSUB NUMSUB), @_)->[1] }
 	is_deeply(pending($s), [ 'message news x', 'pmessage n* news x' ], '... and gets no earlier message');
 	kill 'KILL', asleep($s);
 	ok(ended($s), 'its backend is killed');
+	$c = on(); # it may have had the same one
 	ok(poll_until(sub { $c->call(qw(PUBLISH news x)) == 0 }, 60, 'the count to fall'), '... and counts no more');
 }
 

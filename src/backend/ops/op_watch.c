@@ -191,6 +191,7 @@ watch_open(const WatchOptions *o, Watch **out)
 						 .pieces = o->pieces,
 						 .npieces = o->npieces,
 						 .page_bytes = o->page_bytes != 0 ? o->page_bytes : PROTO_PAGE_DEFAULT,
+						 .page_ns = my_client->pooled ? CLIENT_BUDGET_NS : 0,
 						 .deadline_bytes = (size_t) config.watch_memory,
 						 .shards = (FeedShards) o->shards,
 						 .needed = o->needed };

@@ -1,45 +1,52 @@
 /*
- * own_writes.c - the newest log records that the client of this backend has written. A backend.
+ * own_writes.c - the newest log records that a client has written. A backend.
  */
 #include "backend/own_writes.h"
 
-#include "common/process_local.h"
-#include "storage/kvstore.h"
+#include <stdlib.h>
+
+#include "backend/client.h"
 #include "storage/shard_head.h"
 
-static CLIENT_STATE struct {
+struct NotedWrites {
 	uint32_t generation;
 	uint64_t count; /* of all records in this generation; the newest ones are in the ring */
-} noted;
-
-static struct {
-	Lsn position;
-	uint32_t ops;
-} ring[OWN_WRITES_MAX];
+	struct {
+		Lsn position;
+		uint32_t ops;
+	} ring[OWN_WRITES_MAX];
+};
 
 void
 own_writes_note(uint32_t generation, Lsn position, uint32_t ops)
 {
-	if (generation != noted.generation)
-		noted.count = 0;
-	noted.generation = generation;
-	ring[noted.count % OWN_WRITES_MAX].position = position;
-	ring[noted.count++ % OWN_WRITES_MAX].ops = ops;
+	struct NotedWrites *noted = my_client->noted_writes;
+
+	if (noted == NULL && my_client->keeps_writes)
+		noted = my_client->noted_writes = calloc(1, sizeof *noted);
+	if (noted == NULL)
+		return;
+	if (generation != noted->generation)
+		noted->count = 0;
+	noted->generation = generation;
+	noted->ring[noted->count % OWN_WRITES_MAX].position = position;
+	noted->ring[noted->count++ % OWN_WRITES_MAX].ops = ops;
 }
 
 void
 own_writes_list(OwnWrites *out)
 {
+	const struct NotedWrites *noted = my_client->noted_writes;
 	Lsn applied = kvstore_applied(); /* before the generation: rule G3 */
 
 	out->n = 0;
-	if (wal_generation() != noted.generation)
+	if (noted == NULL || wal_generation() != noted->generation)
 		return;
-	for (uint64_t i = 0; i < noted.count && i < OWN_WRITES_MAX; i++) {
-		if (ring[i].position >= applied)
+	for (uint64_t i = 0; i < noted->count && i < OWN_WRITES_MAX; i++) {
+		if (noted->ring[i].position >= applied)
 			continue;
-		out->record[out->n].version = shard_version(ring[i].position);
-		out->record[out->n++].ops = ring[i].ops;
+		out->record[out->n].version = shard_version(noted->ring[i].position);
+		out->record[out->n++].ops = noted->ring[i].ops;
 	}
 }
 
@@ -50,10 +57,4 @@ own_writes_have(const OwnWrites *w, uint64_t version)
 		if (version - w->record[i].version < w->record[i].ops)
 			return true;
 	return false;
-}
-
-void
-own_writes_forget(void)
-{
-	noted.count = 0;
 }

@@ -180,6 +180,18 @@ resp_commit(RespClient *k)
 }
 
 Status
+resp_commit_own(RespClient *k, Buf *answer)
+{
+	Buf *out = &k->client.out;
+	size_t mark = out->len;
+	Status st = resp_commit(k), kept = out->len > mark ? buf_append(answer, out->data + mark, out->len - mark) : ST_OK;
+
+	out->len = k->answered = mark;
+	route_mark(&k->router, k->request_at, mark);
+	return kept != ST_OK ? kept : st;
+}
+
+Status
 resp_submit(RespClient *k)
 {
 	return finish_earlier(k, !op_writes_wait(&k->client));

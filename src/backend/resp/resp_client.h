@@ -8,6 +8,7 @@
 #include "backend/audit.h"
 #include "backend/counters.h"
 #include "backend/login.h"
+#include "backend/monitor.h"
 #include "backend/ops.h"
 #include "backend/own_port.h"
 #include "backend/resp.h"
@@ -23,6 +24,7 @@
 /* The answer to KVD PASSED where the node has to prove itself. */
 #define RESP_PROVE "PROVE"
 
+struct RespRequest;
 struct RespMulti; /* resp_cmd_multi.c: MULTI, WATCH */
 
 /* Which answers a client wants: CLIENT REPLY. */
@@ -73,10 +75,14 @@ typedef struct RespClient {
 	bool called;         /* it has no connection, and runs the commands of a CALL: resp_guest.c */
 	bool may_be_slow;    /* the last command */
 	struct RespMulti *multi;
+	struct RespBlock *block;                 /* the blocking command that is under way; NULL: none */
 	struct RespSubscriptions *subscriptions; /* resp_subscribe.h; NULL: none */
 	struct RespTracking *tracking;           /* resp_tracking.h; NULL: it is off */
 	struct RespFeed *feed;                   /* resp_feed.c; NULL: neither needs it */
-	bool counts_for_follower;                /* it has sent KVD LISTEN: resp_announce.h */
+	struct RespListeners *listeners;         /* resp_listeners.h; NULL: it has sent no KVD LISTEN */
+	/* resp_continue_with(). NULL: a parked request runs again from its beginning. */
+	Status (*continues)(struct RespClient *k, const struct RespRequest *r);
+	const struct RespCommand *continued;
 	Txn *txn;                                /* in which commands run now; NULL: each by itself */
 	bool in_script;                          /* a script has called the present command */
 	bool uses_collections;                   /* the present command does: resp_call() */
@@ -91,7 +97,9 @@ typedef struct RespClient {
 	bool needs_proof;   /* of `node`, before any other command: the port is closed to Redis clients */
 	NodeLogin node;     /* which proves itself, and says for whom they are */
 	Buf for_shards;     /* requests that the other shards get after the commit: resp_shards.h */
+	uint16_t tells_shard; /* the one whose turn it is */
 	bool monitors;      /* it has sent MONITOR */
+	MonitorCursor monitor;
 	/* The term of its oldest SET that may have been answered early, and that no WAIT has confirmed; 0: none. */
 	uint64_t early_term;
 	Router router;
@@ -118,6 +126,24 @@ typedef struct RespRequest {
 
 /* Append the answer, or have writes join the run: README.md. Not OK closes the connection. */
 typedef Status (*RespHandler)(RespClient *k, const RespRequest *r);
+
+/*
+ * Run the rest of a command that has begun to take effect. If it parks, the dispatcher later calls `rest` again, and
+ * neither checks nor routes the request a second time.
+ */
+static inline Status
+resp_continue_with(RespClient *k, const RespRequest *r, RespHandler rest)
+{
+	Status st;
+
+	k->continues = NULL;
+	st = rest(k, r);
+	if (k->continues == NULL && (client_is_parked(&k->client) || k->block != NULL)) {
+		k->continues = rest;
+		k->continued = r->command;
+	}
+	return st;
+}
 
 /* ---- resp_dispatch.c */
 /* Protocol.handle() */
@@ -267,5 +293,7 @@ KV_CHECK Status resp_answer_write(Client *c, const WriteOutcome *o);
  * client parks for that, and continues at RespClient.request_at. So call it before the request has any effect.
  */
 KV_CHECK Status resp_commit(RespClient *k);
+/* The same when only the present request's write waits. Its answer is appended to `answer`, and the request goes on. */
+KV_CHECK Status resp_commit_own(RespClient *k, Buf *answer);
 
 #endif

@@ -293,6 +293,11 @@ dispatch(RespClient *k)
 	bool taken;
 
 	r.arg = resp_args(&k->parser, &r.n);
+	if (k->continues != NULL) {
+		r.command = k->continued;
+		resp_timing_resume(k, r.command);
+		return resp_continue_with(k, &r, k->continues);
+	}
 	KV_TRY(find_command(k, &r));
 	if (r.command == NULL) {
 		resp_queue_spoil(k);
@@ -668,7 +673,8 @@ static Status
 finish(RespClient *k)
 {
 	k->request_at = k->client.in_at;
-	return resp_commit(k);
+	KV_TRY(resp_commit(k));
+	return k->tracking != NULL ? resp_tracking_learn_writes(k) : ST_OK;
 }
 
 /* The input continues with the request that was interrupted, and what that has answered is dropped. */

@@ -8,6 +8,9 @@
 
 #include "resp_commands.h"
 
+/* So often a waiting client looks whether the pause has ended. */
+#define RESP_PAUSE_LOOK_NS (50 * MS_NS)
+
 /* Times of clock_mono_ns(); 0: no pause. CLIENT PAUSE and UNPAUSE write both, and any backend ends one that is over. */
 typedef struct RespPause {
 	_Atomic uint64_t writes_until_ns; /* never before the other one */
@@ -24,7 +27,7 @@ resp_may_be_paused(void)
 
 /* Does this command have to wait now? EXEC is not looked into. */
 bool resp_pause_holds(const RespCommand *c);
-/* Answer the requests before this one, and sleep while it has to wait. Not OK closes the connection. */
+/* Answer the requests before this one, and park if it has to wait. */
 KV_CHECK Status resp_pause_wait(RespClient *k, const RespRequest *r);
 
 #endif

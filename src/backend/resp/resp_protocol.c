@@ -1,7 +1,7 @@
 /*
  * resp_protocol.c - the Redis protocol as a backend sees it: a client comes, is served (resp_dispatch.c), and leaves.
  */
-#include "backend/own_writes.h"
+#include "blocking/resp_block.h"
 #include "common/process_local.h"
 #include "common/config.h"
 #include "resp_answer.h"
@@ -24,7 +24,7 @@ channels_room(int slots)
 size_t
 resp_pubsub_shmem_size(int slots)
 {
-	return script_room_shmem_size() + channels_room(slots) + resp_mailbox_shmem_size(slots);
+	return script_room_shmem_size() + resp_block_shmem_size() + channels_room(slots) + resp_mailbox_shmem_size(slots);
 }
 
 void
@@ -33,6 +33,8 @@ resp_pubsub_shmem_init(void *mem, int slots)
 	uint8_t *next = (uint8_t *) mem + script_room_shmem_size();
 
 	script_room_shmem_init(mem);
+	resp_block_shmem_init(next);
+	next += resp_block_shmem_size();
 	resp_channels_shmem_init(next, slots);
 	resp_mailbox_shmem_init(next + channels_room(slots), slots);
 }
@@ -46,7 +48,6 @@ begin(void)
 		return NULL;
 	k->version = 2;
 	k->router = (Router){ .kind = &resp_route_kind, .client = &k->client };
-	own_writes_forget();
 	return &k->client;
 }
 
@@ -100,6 +101,7 @@ end(Client *c)
 {
 	RespClient *k = resp_client(c);
 
+	resp_block_end(k);
 	resp_multi_end(k);
 	resp_feed_end(k);
 	resp_script_end();
@@ -107,6 +109,7 @@ end(Client *c)
 	resp_slot_guess_end(k);
 	buf_free(&k->parser.args);
 	buf_free(&k->parser.copies);
+	free(c->noted_writes);
 	buf_free(&k->held);
 	buf_free(&k->name);
 	buf_free(&k->for_shards);

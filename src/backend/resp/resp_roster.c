@@ -132,7 +132,7 @@ resp_roster_unblock(const ConnectionView *v, RespBlocked how)
 		return false;
 	slot = seat_slot(v->seat);
 	if (slot >= 0)
-		wait_poke(slot);
+		wait_poke_client(slot, v->seat);
 	return true;
 }
 

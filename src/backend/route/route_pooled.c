@@ -44,6 +44,7 @@ prepare(Router *r, RoutePlace place)
 	if (x == NULL)
 		return status_fail(ST_OUT_OF_MEMORY, "no memory to forward a request");
 	r->exchange = x;
+	r->asked_shard = 0;
 	x->place = place;
 	x->borrows = place == ROUTE_BORROWED;
 	x->reason = r->borrows ? POOL_FOR_BUDGET : POOL_FOR_REQUEST;
@@ -348,6 +349,10 @@ pooled_ask(Router *r, RoutePlace place, const RouteRequest *q, RouteAnswer *out)
 		KV_TRY(route_check_time(r, place));
 		KV_TRY(prepare(r, place));
 		KV_TRY(add_request(r, q));
+		r->asked_shard = place > ROUTE_LEADER ? (uint16_t) place : 0;
+	} else if (q->needs_link && r->exchange->state == EXCHANGE_NO_LINK) {
+		route_cancel(r);
+		return status_fail(ST_UNKNOWN_COMMAND, "the other node takes no link");
 	} else if (r->exchange->state == EXCHANGE_SENT && r->exchange->answers.len > 0) {
 		exchange_want_more(r->exchange);
 	}

@@ -3,6 +3,7 @@
  */
 #include "serve_changes.h"
 
+#include "backend/sleep.h"
 #include "member.h"
 #include "storage/wait.h"
 
@@ -18,9 +19,14 @@ wake(Waiter *w)
 	member_wake((Client *) (void *) ((char *) w - offsetof(Client, waiter)), WOKEN_CHANGE);
 }
 
+/* No event tells that a node has been without a leader for too long, but the loop runs at least twice a second. */
 void
 serve_changes_look(void)
 {
-	if (wait_look_for_all(seat_of_client, wake))
+	static bool was_cut_off;
+	bool cut_off = client_is_cut_off(loop_now_ns);
+
+	if (wait_look_for_all(seat_of_client, wake) || cut_off != was_cut_off)
 		members_wake_all(WOKEN_ROLE);
+	was_cut_off = cut_off;
 }

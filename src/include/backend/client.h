@@ -256,6 +256,8 @@ struct Client {
 	RequestTime time;
 	Client *embedded; /* runs its CALLs (backend/resp.h); NULL: it has sent none */
 
+	bool keeps_writes; /* backend/own_writes.h */
+	struct NotedWrites *noted_writes;
 	Waiter waiter;
 	struct Watch *timed_watches;      /* those with a deadline: op_watch.c */
 	const struct Watch *listed_watch; /* the list of watchers shows it; NULL: the next one that is read */

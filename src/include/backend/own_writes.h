@@ -1,5 +1,5 @@
 /*
- * own_writes.h - the newest log records that the client of this backend has written.
+ * own_writes.h - the newest log records that my_client has written, if Client.keeps_writes is set.
  *
  * With them a client can be spared the events of its own writes. Older records are forgotten, so a write that is not
  * listed may still be the client's own.
@@ -24,7 +24,5 @@ void own_writes_note(uint32_t generation, Lsn position, uint32_t ops);
 /* The records that are certain: they are applied, and the gate has not closed since they were inserted. */
 void own_writes_list(OwnWrites *out);
 bool own_writes_have(const OwnWrites *w, uint64_t version);
-/* Another client is served. */
-void own_writes_forget(void);
 
 #endif

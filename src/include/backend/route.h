@@ -43,6 +43,7 @@ typedef struct RouteRequest {
 	bool write;
 	/* For forwarding. */
 	bool once;      /* it must not be sent again after it has left */
+	bool needs_link; /* a pooled route_ask() fails with UNKNOWN_COMMAND where it would borrow a backend to relay it */
 	bool many_keys; /* it may have more keys than `key` */
 	uint64_t tag;   /* the protocol's: RelayItem.tag */
 	int timeout_ms;
@@ -101,6 +102,9 @@ struct Router {
 	bool from_node;     /* the client is another node, which forwards requests */
 	bool knows_shards;  /* the client goes to the right shard when it is told which one that is */
 	bool holds_answers; /* answers may be taken back, so none is sent early */
+
+	/* A pooled client has a question for this shard, and a borrowed backend that relays it sends it there; 0: none. */
+	uint16_t asked_shard;
 
 	RouteLink *links;   /* route_link.c */
 	Buf written_shards; /* the other shards that have got a write of the client, as u16 */

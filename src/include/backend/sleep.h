@@ -1,8 +1,9 @@
 /*
  * sleep.h - a backend sleeps for its client until something changes. storage/wait.h says what it waits for.
  *
- * There are two ways to wait:
- * - Inside a request (a long poll, a lock, a stream of pages): call client_sleep() in a loop.
+ * There are three ways to wait:
+ * - A request of Redis or HTTP parks with PARK_CHANGE (backend/park.h).
+ * - Inside a request that has its backend to itself (a lock, a stream of pages): call client_sleep() in a loop.
  * - Between requests (subscriptions, invalidations): set Client.subscribed and Client.due_ns, and return. The backend
  *   then sleeps until a request comes, an interest matches, the role changes or due_ns passes, and calls
  *   Protocol.put_due().
@@ -44,5 +45,6 @@ KV_CHECK Status client_await(Client *c, const WaitSleep *how, bool receives, uns
  * miss changes.
  */
 KV_CHECK Status client_check_leader(void);
+bool client_is_cut_off(uint64_t now_ns);
 
 #endif

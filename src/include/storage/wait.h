@@ -55,6 +55,7 @@ typedef struct Interest {
 	InterestKind kind;
 	Slice key, end;  /* `end` of INTEREST_FIRST names one of the key's lines */
 	uint64_t filter; /* 0: none */
+	uint64_t since_ns; /* INTEREST_FIRST: it has waited since this clock_mono_ns(); 0: since now */
 } Interest;
 
 /* A filter for the operations that give a key a deadline, or delete it with its lease. */

@@ -28,6 +28,7 @@ changes_open(const FeedOptions *o, Feed **out)
 		return status_fail(ST_OUT_OF_MEMORY, "out of memory opening a watch");
 	f->flags = o->flags;
 	f->shards = o->shards;
+	f->page_ns = o->page_ns != 0 ? o->page_ns : PAGE_NS;
 	f->page_bytes = o->page_bytes;
 	if (o->cursor < kept)
 		own.cursor = kept < o->needed ? kept : o->needed;
@@ -494,7 +495,7 @@ changes_read(Feed *f, Lsn until, bool (*skip)(Lsn *position), EventVisit visit, 
 	f->bytes = 0;
 	f->steps = 0;
 	f->page_over = false;
-	f->until_ns = clock_mono_ns() + PAGE_NS;
+	f->until_ns = clock_mono_ns() + f->page_ns;
 	if (pieces_stale(f))
 		KV_TRY(pieces_update(f));
 	if (f->shards == FEED_WHOLE && f->pieces.sharded)

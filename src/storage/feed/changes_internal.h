@@ -188,6 +188,7 @@ struct Feed {
 	unsigned flags;
 	FeedShards shards;
 	size_t page_bytes;
+	uint64_t page_ns;
 	uint64_t cursor; /* as it was opened. It counts for keys and channels that belong to no piece */
 	Lsn needed;      /* FeedOptions.needed; HISTORY_ADMITTED once the cursor has been found above the floor */
 	HistoryReader reader;

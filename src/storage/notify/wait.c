@@ -119,7 +119,8 @@ wait_add(Interest interest)
 	if (my_waiter->everything)
 		return;
 	if (my_waiter->index.members < WAIT_INTERESTS_MAX)
-		m = index_add(&my_waiter->index, &my_waiter->holder, &span, span.line ? clock_mono_ns() : 0);
+		m = index_add(&my_waiter->index, &my_waiter->holder, &span,
+					  span.line != 0 && interest.since_ns == 0 ? clock_mono_ns() : interest.since_ns);
 	if (m != NULL) {
 		m->count = 1;
 		my_waiter->lines += span.line != 0;

@@ -2,7 +2,7 @@
  * resp_block.h - commands that block: BLPOP, BZPOPMIN, XREAD and their like.
  *
  * The function of such a command never waits. It is one *try*: it answers, or it says what to wait for with
- * resp_block_wait(). The backend then sleeps on its own node, and has the leader run the function again after a change.
+ * resp_block_wait(). The client then parks on its own node, and has the leader run the function again after a change.
  * In MULTI and in scripts nothing blocks, so the function runs as any other.
  */
 #ifndef BACKEND_RESP_BLOCK_H
@@ -34,11 +34,16 @@ KV_CHECK Status resp_timeout_ms(Slice arg, int64_t *ms);
 
 /* KVD TRY, RECALL and AWAIT have so many arguments before the command. */
 #define RESP_TRY_WORDS 3
-/* KVD AWAIT waits at most so long. */
-#define RESP_AWAIT_MS 1000
+/* KVD AWAIT waits at most so long. Older releases refuse more than the second time. */
+#define RESP_AWAIT_MS 25000
+#define RESP_AWAIT_BRIEF_MS 1000
 
 /* Run one try on this node, in a transaction. *waits: as far as is known before the commit, it has found nothing. */
 KV_CHECK Status resp_try(RespClient *k, const RespRequest *r, bool again, bool *waits);
+/* Run a later try, and throw its writes and its answer away. False: it has found nothing. */
+bool resp_would_answer(RespClient *k, RespRequest *r);
+/* The timeout that a try would tell. False: the command has none, or a wrong one. */
+bool resp_timeout_of(const RespRequest *r, int64_t *ms);
 /* Does the answer of a try say that the command has to wait? wait->last_words points into it. */
 bool resp_try_waits(Slice answer, RespWait *wait);
 
@@ -46,10 +51,23 @@ bool resp_try_waits(Slice answer, RespWait *wait);
 
 /* Is it XREADGROUP, and of which group? REQUIRES that a try has accepted the arguments. */
 bool resp_reads_for_group(const RespRequest *r, Slice *group);
+/* The value of an option of XREAD or XREADGROUP. False: the request does not have it. */
+bool resp_read_option(const RespRequest *r, const char *name, Slice *value);
 
 /* ---- resp_block.c */
 
-/* Run a command that is RESP_BLOCKS, until it has an answer. REQUIRES that it is not in MULTI or in a script. */
+/* Run a command that is RESP_BLOCKS. REQUIRES that it is not in MULTI or in a script. */
 KV_CHECK Status resp_block(RespClient *k, const RespRequest *r);
+/* Answer 1 as soon as the command `r` would answer, or 0 after `ms`. REQUIRES that its keys are valid. */
+KV_CHECK Status resp_block_look(RespClient *k, const RespRequest *r, int ms);
+/* The client leaves. */
+void resp_block_end(RespClient *k);
+/* Does the node stop, so that no client may wait any longer? */
+bool resp_block_must_end(void);
+
+/* ---- resp_block_line.c */
+
+size_t resp_block_shmem_size(void);
+void resp_block_shmem_init(void *mem);
 
 #endif

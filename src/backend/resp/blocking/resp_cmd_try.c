@@ -3,10 +3,8 @@
  *
  * A try that finds nothing answers "+WAIT timeout keys in_line last_words", which the client never sees.
  */
-#include "backend/sleep.h"
 #include "common/integer.h"
 #include "common/process_local.h"
-#include "port/clock.h"
 #include "port/clock.h"
 #include "resp_answer.h"
 #include "resp_block.h"
@@ -83,6 +81,19 @@ resp_timeout_ms(Slice arg, int64_t *ms)
 	return check_timeout(*ms);
 }
 
+/* It follows keys at fixed places. Otherwise it is an option, or the first argument. */
+bool
+resp_timeout_of(const RespRequest *r, int64_t *ms)
+{
+	Slice value;
+
+	if (r->command->keys.find == NULL)
+		return resp_timeout_seconds(r->arg[r->n - 1], ms) == ST_OK;
+	if (resp_read_option(r, "block", &value))
+		return resp_timeout_ms(value, ms) == ST_OK;
+	return resp_timeout_seconds(r->arg[1], ms) == ST_OK;
+}
+
 /* ---- one try */
 
 /* Take a space and a number off the front of the text. */
@@ -128,7 +139,7 @@ run_try(RespClient *k, const RespRequest *r)
 
 	current.waits = false;
 	if ((r->command->flags & RESP_READ) != 0)
-		KV_TRY(txn_leave_tail(k->txn));
+		KV_TRY(txn_only_reads(k->txn));
 	current.runs = true;
 	st = r->command->run(k, r);
 	current.runs = false;
@@ -207,24 +218,11 @@ try_without_effect(Txn *t, void *request)
 	return st == ST_OK ? ST_NOT_FOUND : st;
 }
 
-/* *ready: a real try is worth it. That one also reports any failure. */
-static Status
-await_answer(RespClient *k, RespRequest *inner, uint64_t deadline_ns, bool *ready)
+bool
+resp_would_answer(RespClient *k, RespRequest *r)
 {
-	const ClientSleep how = { .deadline_ns = deadline_ns };
-	unsigned woken = 0;
-	Status st = ST_OK;
-
 	current.again = true;
-	while (st == ST_OK && woken != WOKEN_DEADLINE) {
-		*ready = op_txn(&k->client, RESP_DEADLINE_MS, try_without_effect, inner, NULL) != ST_NOT_FOUND ||
-				 !current.waits;
-		if (*ready || (woken & WOKEN_DEADLINE) != 0)
-			return ST_OK;
-		st = client_sleep(&k->client, &how, &woken);
-	}
-	*ready = st != ST_OK;
-	return st == ST_CLOSED ? st : ST_OK;
+	return op_txn(&k->client, RESP_DEADLINE_MS, try_without_effect, r, NULL) != ST_NOT_FOUND || !current.waits;
 }
 
 /* It takes nothing, so a client that leaves meanwhile loses no element, and a lost answer does no harm. */
@@ -234,21 +232,14 @@ cmd_kvd_await(RespClient *k, const RespRequest *r)
 	RespRequest inner;
 	RespKeys keys;
 	int64_t ms;
-	bool ready = true;
-	Status st = ST_OK;
 
 	if (!find_inner(r, &inner) || !integer_parse(r->arg[2], &ms) || ms < 0 || ms > RESP_AWAIT_MS)
 		return resp_error(k, "ERR syntax error");
 	keys = resp_keys(&inner);
 	for (size_t i = 0; i < keys.span; i += keys.step)
 		if (resp_check_key(keys.first[i]) != ST_OK)
-			return resp_int(k, ready);
-	for (size_t i = 0; i < keys.span; i += keys.step)
-		wait_add(interest_key(resp_internal(k, keys.first[i])));
-	st = await_answer(k, &inner, clock_mono_ns() + UINT64_C(1000000) * (uint64_t) ms, &ready);
-	for (size_t i = 0; i < keys.span; i += keys.step)
-		wait_remove(interest_key(resp_internal(k, keys.first[i])));
-	return st == ST_OK ? resp_int(k, ready) : st;
+			return resp_int(k, 1);
+	return resp_block_look(k, &inner, (int) ms);
 }
 
 const RespCommand resp_try_commands[] = {

@@ -1,7 +1,7 @@
 /*
  * resp_receipt.c - tickets, and their receipts as keys of the system (doc/formats-ops.md). A backend.
  *
- * A process has one try under way at a time, so it needs one key. Serials have a fixed width, and compare as text.
+ * Each id needs a key, so a process uses its ids again. Serials have a fixed width, and compare as text.
  */
 #include "resp_receipt.h"
 
@@ -21,15 +21,34 @@ typedef struct ReceiptKey {
 	uint8_t bytes[2 + ID_SIZE];
 } ReceiptKey;
 
-Status
-ticket_next(char out[TICKET_SIZE + 1])
-{
-	static CLIENT_STATE unsigned long long id[2], serial;
+static struct {
+	unsigned long long random[2], serial;
+	uint32_t ids;
+	Buf unused; /* uint32_t[] */
+} tickets;
 
-	if (serial == 0)
-		KV_TRY(proc_random(id, sizeof id));
-	(void) snprintf(out, TICKET_SIZE + 1, "%016llx%016llx%016llx", id[0], id[1], ++serial);
+Status
+ticket_begin(Ticket *t)
+{
+	if (tickets.serial == 0)
+		KV_TRY(proc_random(tickets.random, sizeof tickets.random));
+	if (tickets.unused.len > 0) {
+		tickets.unused.len -= sizeof t->id;
+		memcpy(&t->id, tickets.unused.data + tickets.unused.len, sizeof t->id);
+	} else {
+		t->id = tickets.ids++;
+	}
+	(void) snprintf(t->text, sizeof t->text, "%016llx%016llx%016llx", tickets.random[0], tickets.random[1] + t->id,
+					++tickets.serial);
 	return ST_OK;
+}
+
+void
+ticket_end(Ticket *t)
+{
+	if (t->text[0] != '\0')
+		(void) !buf_append(&tickets.unused, &t->id, sizeof t->id); /* without memory the id is not used again */
+	t->text[0] = '\0';
 }
 
 static Slice

@@ -1,7 +1,7 @@
 /*
  * resp_receipt.h - a forwarded pop does not lose its element when the leader's answer is lost.
  *
- * The forwarding backend gives each try a *ticket*: its own random id and a serial number. If the try writes, the same
+ * The forwarding backend gives each try a *ticket*: a random id and a serial number. If the try writes, the same
  * record stores a *receipt* with the answer. After a lost answer the backend asks whoever leads now for that receipt.
  * If there is none, the question stores one itself, so that a late copy of the try is refused.
  */
@@ -17,8 +17,14 @@
 /* The answer of a receipt whose try has done nothing, and never will. */
 #define RECEIPT_NOT_DONE "+NOTDONE\r\n"
 
-/* Write the next ticket of this process, and a zero byte. */
-KV_CHECK Status ticket_next(char out[TICKET_SIZE + 1]);
+typedef struct Ticket {
+	char text[TICKET_SIZE + 1]; /* empty: there is none */
+	uint32_t id;                /* among those of this process */
+} Ticket;
+
+/* Make a ticket for one try. No other try uses its id until ticket_end(), which does nothing without a ticket. */
+KV_CHECK Status ticket_begin(Ticket *t);
+void ticket_end(Ticket *t);
 
 /* Both REQUIRE a transaction, and a ticket of TICKET_SIZE bytes. */
 /* Store the answer of a try that has written. If the try is too late, the transaction fails. */

@@ -1,13 +1,15 @@
 /*
  * resp_context.c - the state of a Redis connection that travels with its requests on a link (backend/pool.h).
  *
- *   u8 version, u8 database, u8 flags, u64 RespClient.early_term, u16 n, and n times u16: the shards written to
+ *   u8 version, u8 database, u8 flags, u64 RespClient.early_term, u16 Router.asked_shard, u16 n,
+ *   and n times u16: the shards written to
  */
+#include "blocking/resp_block.h"
 #include "common/coding.h"
 #include "resp_forward.h"
 #include "resp_multi.h"
 
-enum { VERSION_AT, DATABASE_AT, FLAGS_AT, TERM_AT, SHARDS_AT = TERM_AT + 8, HEAD_BYTES = SHARDS_AT + 2 };
+enum { VERSION_AT, DATABASE_AT, FLAGS_AT, TERM_AT, ASKED_AT = TERM_AT + 8, SHARDS_AT = ASKED_AT + 2, HEAD_BYTES = SHARDS_AT + 2 };
 enum { FLAG_NO_TOUCH = 1, FLAG_TAKES_MOVED = 2, FLAG_LACKS_DATABASE = 4 };
 
 /* PoolKind.put_context() */
@@ -21,6 +23,7 @@ put_context(const Client *c, Buf *out)
 	head[FLAGS_AT] = (uint8_t) ((k->no_touch ? FLAG_NO_TOUCH : 0) | (k->router.knows_shards ? FLAG_TAKES_MOVED : 0) |
 								(k->lacks_database ? FLAG_LACKS_DATABASE : 0));
 	put_u64(head + TERM_AT, k->early_term);
+	put_u16(head + ASKED_AT, k->router.asked_shard);
 	put_u16(head + SHARDS_AT, (uint16_t) (shards->len / 2));
 	KV_TRY(buf_append(out, head, sizeof head));
 	return buf_append_slice(out, slice_buf(shards));
@@ -55,7 +58,11 @@ take_context(Client *c, Slice context, bool from_node)
 	RespClient *k = resp_client(c);
 
 	KV_TRY(check(context));
+	resp_block_end(k);
 	resp_multi_end(k);
+	k->continues = NULL;
+	c->keeps_writes = c->pooled; /* a borrowed backend has the writes of many clients */
+	k->router.asked_shard = c->pooled ? 0 : get_u16(context.data + ASKED_AT);
 	k->version = context.data[VERSION_AT];
 	k->database = context.data[DATABASE_AT];
 	k->no_touch = (context.data[FLAGS_AT] & FLAG_NO_TOUCH) != 0;

@@ -75,6 +75,12 @@ tell_each(RespClient *k, uint16_t shard, Slice requests)
 	return ST_OK;
 }
 
+static Status
+not_confirmed(unsigned shard, const char *why)
+{
+	return status_fail(ST_OUTCOME_UNKNOWN, "the command is done here, but perhaps not on shard %u: %s", shard, why);
+}
+
 /* A shard that fails does not keep the requests from the others. */
 Status
 resp_tell_other_shards(RespClient *k)
@@ -91,10 +97,59 @@ resp_tell_other_shards(RespClient *k)
 		memcpy(why, status_detail(), strlen(status_detail()) + 1);
 	}
 	buf_clear(&k->for_shards);
-	if (failed == 0)
-		return ST_OK;
-	return status_fail(ST_OUTCOME_UNKNOWN, "the command is done here, but perhaps not on shard %u: %s",
-					   failed, why);
+	return failed == 0 ? ST_OK : not_confirmed(failed, why);
+}
+
+/* The other shard with the lowest id after this one; 0: there is none. */
+static uint16_t
+next_shard(uint16_t after)
+{
+	size_t n;
+	const ShardInfo *shard = shard_map_shards(shards_map(), &n);
+	uint16_t next = 0;
+
+	for (size_t i = 0; i < n; i++)
+		if (shard[i].id > after && shard[i].id != shards_self() && (next == 0 || shard[i].id < next))
+			next = shard[i].id;
+	return next;
+}
+
+/* RespHandler. The answer waits in RespClient.held. */
+static Status
+tell_in_turn(RespClient *k, const RespRequest *unused)
+{
+	(void) unused;
+	for (; k->tells_shard != 0; k->tells_shard = next_shard(k->tells_shard)) {
+		char why[STATUS_DETAIL_MAX];
+		Status st = tell(k, k->tells_shard, slice_buf(&k->for_shards));
+
+		if (client_is_parked(&k->client))
+			return ST_BUSY;
+		if (st == ST_OK)
+			continue;
+		memcpy(why, status_detail(), strlen(status_detail()) + 1);
+		st = not_confirmed(k->tells_shard, why);
+		buf_clear(&k->held);
+		KV_TRY(resp_put_error(&k->held, st, status_detail()));
+	}
+	buf_clear(&k->for_shards);
+	return buf_append_slice(&k->client.out, slice_buf(&k->held));
+}
+
+/* RespHandler */
+static Status
+commit_and_tell(RespClient *k, const RespRequest *r)
+{
+	KV_TRY(resp_commit_own(k, &k->held));
+	k->tells_shard = k->held.len > 0 && k->held.data[0] != '-' ? next_shard(0) : 0;
+	return resp_continue_with(k, r, tell_in_turn);
+}
+
+Status
+resp_write_everywhere(RespClient *k, const RespRequest *r)
+{
+	buf_clear(&k->held);
+	return resp_continue_with(k, r, commit_and_tell);
 }
 
 /* Lower count[] to the n numbers of an answer to WAIT or WAITAOF. */

@@ -20,6 +20,8 @@ resp_goes_to_all_shards(const RespCommand *c)
 KV_CHECK Status resp_for_other_shards(RespClient *k, const char *name, const Slice *arg, int n);
 /* Send those requests. OUTCOME_UNKNOWN: a shard has not confirmed one. */
 KV_CHECK Status resp_tell_other_shards(RespClient *k);
+/* The run has only the write of `r`, and k->for_shards one request. Commit, send that, and answer. It may park. */
+KV_CHECK Status resp_write_everywhere(RespClient *k, const RespRequest *r);
 /*
  * r is a WAIT or WAITAOF that began at `began_ms`, and the output from `mark` on is this shard's answer. Ask each other
  * shard that the client has written to, and keep the lowest numbers, or the first error.

@@ -48,18 +48,22 @@ stream_keys(const RespRequest *r)
 }
 
 bool
-resp_reads_for_group(const RespRequest *r, Slice *group)
+resp_read_option(const RespRequest *r, const char *name, Slice *value)
 {
 	bool found = false;
 
-	if (!resp_command_is(r->command, "xreadgroup"))
-		return false;
 	for (int at = 1; at + 1 < r->n && option_length(r->arg[at]) > 0; at += option_length(r->arg[at]))
-		if (resp_is_word(r->arg[at], "group")) {
-			*group = r->arg[at + 1];
+		if (resp_is_word(r->arg[at], name)) {
+			*value = r->arg[at + 1];
 			found = true;
 		}
 	return found;
+}
+
+bool
+resp_reads_for_group(const RespRequest *r, Slice *group)
+{
+	return resp_command_is(r->command, "xreadgroup") && resp_read_option(r, "group", group);
 }
 
 static Status

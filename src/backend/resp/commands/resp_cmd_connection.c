@@ -224,7 +224,7 @@ cmd_kvd_passed(RespClient *k, const RespRequest *r)
 	(void) r;
 	if (closed && !has_other_nodes())
 		return resp_refuse_closed(k);
-	k->router.from_node = true;
+	k->router.from_node = k->client.keeps_writes = true;
 	k->needs_proof |= closed && secret_known();
 	return k->needs_proof ? resp_simple(k, RESP_PROVE) : resp_ok(k);
 }

@@ -4,16 +4,14 @@
 #include "resp_pause.h"
 
 #include "backend/resp.h"
-#include "backend/sleep.h"
+#include "blocking/resp_block.h"
 #include "port/clock.h"
 #include "resp_answer.h"
 #include "resp_argument.h"
 #include "resp_key_specs.h"
 #include "resp_multi.h"
-#include "resp_roster.h"
 #include "resp_word.h"
 
-#define LOOK_NS (50 * MS_NS) /* so often a waiting client looks whether the pause has ended */
 #define PAUSE_MS_MAX (INT64_MAX / (int64_t) MS_NS)
 #define TRIED_AT 3 /* KVD TRY word command ... */
 
@@ -87,20 +85,16 @@ has_to_wait(RespClient *k, const RespRequest *r)
 	return queue_is_held || resp_pause_holds(r->command);
 }
 
-/* A pool backend has taken its requests before the pause began, and a CALL is a request of another protocol. */
+/* A CALL is a request of another protocol. */
 Status
 resp_pause_wait(RespClient *k, const RespRequest *r)
 {
-	while (!k->client.pooled && !k->called && has_to_wait(k, r)) {
-		unsigned woken;
-
-		KV_TRY(resp_commit(k));
-		KV_TRY(client_sleep(&k->client, &(ClientSleep){ .deadline_ns = clock_mono_ns() + LOOK_NS }, &woken));
-		k->answered = k->router.safe_out = 0;
-		if (resp_roster_asked())
-			return status_fail(ST_CLOSED, "another client has ended this connection (CLIENT KILL)");
-	}
-	return ST_OK;
+	if (k->called || !has_to_wait(k, r))
+		return ST_OK;
+	KV_TRY(resp_commit(k));
+	if (resp_block_must_end())
+		return status_fail(ST_CLOSED, "the server is shutting down");
+	return client_park(&k->client, (Park){ .on = PARK_CHANGE, .until_ns = clock_mono_ns() + RESP_PAUSE_LOOK_NS });
 }
 
 /* A later pause never shortens an earlier one. */

@@ -14,8 +14,10 @@
 #define PATIENCE_MS 1000
 #define RETRY_NS (10 * RESP_ANNOUNCE_CHECK_NS)
 
-void
-resp_announce_end(RespAnnounced *a)
+/* ---- a client with its own backend */
+
+static void
+hang_up(RespAnnounced *a)
 {
 	route_end(&a->router);
 	a->link = NULL;
@@ -29,12 +31,12 @@ has_leader_to_tell(RespClient *k, RespAnnounced *a)
 	ReplView v;
 
 	if (!route_to_leader(&k->router, false)) {
-		resp_announce_end(a);
+		hang_up(a);
 		return false;
 	}
 	replstate_view(&v);
 	if (v.term != a->term)
-		resp_announce_end(a);
+		hang_up(a);
 	a->term = v.term;
 	return v.leader != 0 && v.leader != v.self;
 }
@@ -64,7 +66,7 @@ ask(RespClient *k, bool listen, SubscriptionKind kind, Slice names, size_t n, Ls
 	if (answer.link == NULL || !slice_has_prefix(answer.bytes, slice_str(":")) ||
 		!resp_take_number(&answer.bytes, &applied) ||
 		(a->link != NULL && ((RespLink *) (void *) answer.link)->connections != a->connection)) {
-		resp_announce_end(a);
+		hang_up(a);
 		return st;
 	}
 	a->link = answer.link;
@@ -106,9 +108,78 @@ announce_all(RespClient *k, Lsn *position)
 	for (SubscriptionKind kind = 0; kind < SUBSCRIPTION_KINDS && st == ST_OK && !failed; kind++)
 		st = announce_kind(k, kind, position, &failed);
 	if (st != ST_OK)
-		resp_announce_end(a);
+		hang_up(a);
 	a->check_ns = clock_mono_ns() + (a->link != NULL ? RESP_ANNOUNCE_CHECK_NS : RETRY_NS);
 	return st;
+}
+
+/* ---- a pooled client */
+
+static Status
+count_in(RespClient *k, SubscriptionKind kind, Subscription *s)
+{
+	if (s->from == 0 || s->tallied)
+		return ST_OK;
+	KV_TRY(tally_add(&k->subscriptions->announced.share, kind, s->name));
+	s->tallied = true;
+	return ST_OK;
+}
+
+void
+resp_announce_drop(RespClient *k, SubscriptionKind kind, Subscription *s)
+{
+	if (s->tallied)
+		tally_subtract(&k->subscriptions->announced.share, kind, s->name);
+	s->tallied = false;
+}
+
+/* On a follower, have all subscriptions in the tally of the client's login. They stay there if this node is elected. */
+static Status
+join_tally(RespClient *k)
+{
+	struct RespSubscriptions *all = k->subscriptions;
+
+	if (!route_to_leader(&k->router, false) || tally_fits(&all->announced.share))
+		return ST_OK;
+	resp_announce_end(k);
+	KV_TRY(tally_join(&all->announced.share));
+	for (SubscriptionKind kind = 0; kind < SUBSCRIPTION_KINDS; kind++)
+		for (size_t i = 0; i < all->of[kind].n; i++)
+			KV_TRY(count_in(k, kind, key_table_at(&all->of[kind], i)));
+	return ST_OK;
+}
+
+static Status
+announce_pooled(RespClient *k, bool listen, SubscriptionKind kind, const Slice *names, size_t n, Lsn *position)
+{
+	TallyShare *share = &k->subscriptions->announced.share;
+
+	KV_TRY(join_tally(k));
+	if (share->tally == NULL)
+		return ST_OK;
+	for (size_t i = 0; i < n; i++) {
+		Subscription *s = key_table_find(&k->subscriptions->of[kind], names[i]);
+
+		if (s != NULL && listen)
+			KV_TRY(count_in(k, kind, s));
+		else if (s != NULL)
+			resp_announce_drop(k, kind, s);
+	}
+	return tally_await(share, position);
+}
+
+/* ---- both */
+
+void
+resp_announce_end(RespClient *k)
+{
+	struct RespSubscriptions *all = k->subscriptions;
+
+	for (SubscriptionKind kind = 0; kind < SUBSCRIPTION_KINDS; kind++)
+		for (size_t i = 0; i < all->of[kind].n; i++)
+			resp_announce_drop(k, kind, key_table_at(&all->of[kind], i));
+	tally_leave(&all->announced.share);
+	hang_up(&all->announced);
 }
 
 Status
@@ -119,6 +190,8 @@ resp_announce(RespClient *k, bool listen, SubscriptionKind kind, const Slice *na
 	Status st = ST_OK;
 
 	*position = 0;
+	if (n > 0 && k->client.pooled)
+		return announce_pooled(k, listen, kind, names, n, position);
 	if (n == 0 || !has_leader_to_tell(k, a))
 		return ST_OK;
 	for (size_t i = 0; i < n && st == ST_OK && a->link != NULL; i++)
@@ -136,12 +209,14 @@ resp_announce_check(RespClient *k)
 	Lsn position = 0;
 	Status st;
 
+	if (k->client.pooled)
+		return join_tally(k);
 	if (!has_leader_to_tell(k, a) || clock_mono_ns() < a->check_ns)
 		return ST_OK;
 	a->check_ns = clock_mono_ns() + RESP_ANNOUNCE_CHECK_NS;
 	if (a->link != NULL && !conn_stale(&a->link->relay.conn))
 		return ST_OK;
-	resp_announce_end(a);
+	hang_up(a);
 	KV_TRY(client_send(&k->client));
 	st = announce_all(k, &position);
 	return st == ST_BATCH_TOO_LARGE ? ST_OK : st;

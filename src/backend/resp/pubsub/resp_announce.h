@@ -1,21 +1,22 @@
 /*
  * resp_announce.h - a follower's backend tells the leader of its client's subscriptions, so that they are counted.
  *
- * It sends KVD LISTEN and KVD UNLISTEN on a connection of its own. The leader's backend enters the names into the table
+ * A pool backend sends counts (resp_tally.h). Any other backend sends KVD LISTEN and KVD UNLISTEN
+ * on a connection of its own. The leader's backend enters the names into the table
  * of channels (resp_channels.h), where they stay until that connection ends. Messages never travel on it. So a
  * subscriber whose leader cannot be told still gets all messages, and is only missing from the counts.
  */
 #ifndef BACKEND_RESP_ANNOUNCE_H
 #define BACKEND_RESP_ANNOUNCE_H
 
-#include "resp_channels.h"
-#include "resp_client.h"
+#include "resp_tally.h"
 
-/* resp_announce_check() has to be called so often, and when the leader changes. */
+/* resp_announce_check() has to be called when the leader changes, and outside of the pool also so often. */
 #define RESP_ANNOUNCE_CHECK_NS UINT64_C(1000000000)
 
 /* It begins as zeros. */
 typedef struct RespAnnounced {
+	TallyShare share; /* of a pooled client. The rest is for any other */
 	Router router;
 	RouteLink *link;     /* on which the leader knows all subscriptions; NULL: it does not */
 	uint64_t connection; /* RespLink.connections then */
@@ -26,12 +27,16 @@ typedef struct RespAnnounced {
 /*
  * The client has just subscribed to these names (`listen`), or is about to unsubscribe. *position: what the leader had
  * applied then; 0 if this node leads or the leader was not reached. BATCH_TOO_LARGE: the leader's table is full.
+ * It may park, and is then called again with the same names.
  */
 KV_CHECK Status resp_announce(RespClient *k, bool listen, SubscriptionKind kind, const Slice *names, size_t n,
 							  Lsn *position);
 /* Tell a leader everything if it does not know it. OUT_OF_MEMORY. */
 KV_CHECK Status resp_announce_check(RespClient *k);
 /* Have the leader forget everything. The next check tells it anew. */
-void resp_announce_end(RespAnnounced *a);
+void resp_announce_end(RespClient *k);
+/* A subscription ends, whether or not resp_announce() was told. */
+struct Subscription;
+void resp_announce_drop(RespClient *k, SubscriptionKind kind, struct Subscription *s);
 
 #endif

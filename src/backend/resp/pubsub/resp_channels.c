@@ -6,14 +6,13 @@
  *
  * Each member counts for its user's Account. The bytes of a name count for the user that has added it, until it goes.
  *
- * Patterns are never matched under the lock, because that can take long. Each publisher has a copy of them.
+ * Patterns are never matched under the lock, because that can take long. Each process that publishes has a copy of them.
  */
 #include "resp_channels.h"
 
 #include "backend/share.h"
 #include "common/elog.h"
 #include "common/hash.h"
-#include "common/key_table.h"
 #include "ipc/lwlock.h"
 #include "ipc/procslot.h"
 
@@ -66,13 +65,6 @@ typedef struct Channels {
 } Channels;
 
 static Channels *sh;
-
-/* What this backend has joined. */
-typedef struct Joined {
-	Slice name; /* comes first: common/key_table.h */
-	uint32_t member;
-} Joined;
-static CLIENT_STATE KeyTable joined[SUBSCRIPTION_KINDS];
 
 /* The copy of the patterns, as of Channels.pattern_changes. */
 static CLIENT_STATE struct {
@@ -269,6 +261,16 @@ unlock(void)
 
 /* ---- joining and leaving */
 
+Status
+resp_channels_full(void)
+{
+	return status_fail(
+		ST_BATCH_TOO_LARGE,
+		RESP_CHANNELS_FULL " may have %d subscriptions, whose names take %zu MB, and a user half "
+		"of what the others leave: unsubscribe, or use patterns",
+		RESP_SUBSCRIPTIONS_MAX, RESP_CHANNEL_BYTES >> 20);
+}
+
 static Status
 refuse_member(void)
 {
@@ -280,61 +282,27 @@ refuse_member(void)
 			 "shows "
 			 "which connections have them",
 			 identity()->user[0] != '\0' ? identity()->user : "default");
-	return status_fail(
-		ST_BATCH_TOO_LARGE,
-		"all clients together may have %d subscriptions, whose names take %zu MB, and a user half "
-		"of what the others leave: unsubscribe, or use patterns",
-		RESP_SUBSCRIPTIONS_MAX, RESP_CHANNEL_BYTES >> 20);
+	return resp_channels_full();
 }
 
 Status
-resp_channels_join(SubscriptionKind kind, Slice name)
+resp_channels_join(SubscriptionKind kind, Slice name, uint32_t *member)
 {
-	Joined *j;
-
-	joined[kind].entry_size = sizeof(Joined);
-	j = key_table_entry(&joined[kind], name);
-	if (j == NULL)
-		return ST_OUT_OF_MEMORY;
-	if (j->member != 0)
-		return ST_OK;
 	lock();
 	sweep_slot(my_slot_no);
-	j->member = add_member(kind, name);
+	*member = add_member(kind, name);
 	unlock();
-	if (j->member != 0)
-		return ST_OK;
-	key_table_remove(&joined[kind], j);
-	return refuse_member();
+	return *member != 0 ? ST_OK : refuse_member();
 }
 
 void
-resp_channels_leave(SubscriptionKind kind, Slice name)
+resp_channels_leave(uint32_t member)
 {
-	Joined *j = key_table_find(&joined[kind], name);
-
-	if (j == NULL)
+	if (member == 0)
 		return;
 	lock();
-	drop_member(j->member);
+	drop_member(member);
 	unlock();
-	key_table_remove(&joined[kind], j);
-}
-
-void
-resp_channels_end(void)
-{
-	for (int kind = 0; kind < SUBSCRIPTION_KINDS; kind++) {
-		if (joined[kind].n > 0) {
-			lock();
-			for (size_t i = 0; i < joined[kind].n; i++)
-				drop_member(((const Joined *) key_table_at(&joined[kind], i))->member);
-			unlock();
-		}
-		key_table_free(&joined[kind]);
-	}
-	buf_free(&patterns.list);
-	patterns.changes = 0;
 }
 
 /* ---- counting */

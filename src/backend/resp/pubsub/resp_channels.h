@@ -2,8 +2,7 @@
  * resp_channels.h - how many subscribers each channel and each pattern has. Shared memory.
  *
  * The table delivers nothing: PUBLISH and PUBSUB count with it. It has the subscribers of this node. On a leader it has
- * those of the followers, too (resp_announce.h). A backend's entries go when its client leaves, or within 100 ms after
- * its death.
+ * those of the followers, too (resp_announce.h). A backend's entries go within 100 ms after its death.
  */
 #ifndef BACKEND_RESP_CHANNELS_H
 #define BACKEND_RESP_CHANNELS_H
@@ -26,11 +25,13 @@ typedef enum SubscriptionKind {
 size_t resp_channels_shmem_size(int slots);
 void resp_channels_shmem_init(void *mem, int slots);
 
-/* Count this backend, once however often it asks. BATCH_TOO_LARGE: the user's share is used up. OUT_OF_MEMORY. */
-KV_CHECK Status resp_channels_join(SubscriptionKind kind, Slice name);
-void resp_channels_leave(SubscriptionKind kind, Slice name);
-/* Leave all, and give this process's memory back. */
-void resp_channels_end(void);
+/* Count one subscriber, for my_client's user. BATCH_TOO_LARGE: that user's share is used up, and *member is 0. */
+KV_CHECK Status resp_channels_join(SubscriptionKind kind, Slice name, uint32_t *member);
+/* That failure, whose text begins with RESP_CHANNELS_FULL. */
+Status resp_channels_full(void);
+#define RESP_CHANNELS_FULL "all clients together"
+/* Only the process that has joined may call this. Nothing happens for 0. */
+void resp_channels_leave(uint32_t member);
 
 uint32_t resp_channels_subscribers(SubscriptionKind kind, Slice name);
 /* The subscribers of a channel, and of all patterns that match it. OUT_OF_MEMORY, or as resp_match_next(). */

@@ -14,8 +14,6 @@
 #define BUSY_LOOK_NS (2 * MS_NS)
 #define IDLE_LOOK_NS (20 * MS_NS)
 
-static CLIENT_STATE MonitorCursor cursor;
-
 static Status
 put_byte(Buf *out, uint8_t c)
 {
@@ -99,7 +97,7 @@ Status
 resp_monitor_put_due(RespClient *k)
 {
 	Client *c = &k->client;
-	uint64_t before = cursor.at, due_ns;
+	uint64_t before = k->monitor.at, due_ns;
 	MonitorFound found = MONITOR_NOTHING;
 	MonitorRecord r;
 	Status st;
@@ -111,10 +109,10 @@ resp_monitor_put_due(RespClient *k)
 		return ST_CLOSED;
 	}
 	monitor_renew();
-	while (c->out.len < OUT_FLUSH_BYTES && (found = monitor_next(&cursor, &r)) != MONITOR_NOTHING)
+	while (c->out.len < OUT_FLUSH_BYTES && (found = monitor_next(&k->monitor, &r)) != MONITOR_NOTHING)
 		KV_TRY(found == MONITOR_RECORD ? put_record(&c->out, &r) : put_loss(&c->out));
 	due_ns = clock_mono_ns() + (found != MONITOR_NOTHING ? 0
-								: cursor.at != before    ? BUSY_LOOK_NS
+								: k->monitor.at != before    ? BUSY_LOOK_NS
 														 : IDLE_LOOK_NS);
 	if (c->due_ns == 0 || due_ns < c->due_ns)
 		c->due_ns = due_ns;
@@ -128,7 +126,7 @@ cmd_monitor(RespClient *k, const RespRequest *r)
 	if (k->monitors)
 		return ST_OK; /* as in Redis, there is no answer */
 	audit("monitor", slice_str(""), ST_OK);
-	cursor = monitor_begin();
+	k->monitor = monitor_begin();
 	k->monitors = true;
 	resp_feed_settle(k);
 	k->client.due_ns = clock_mono_ns();

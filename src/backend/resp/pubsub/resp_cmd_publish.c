@@ -24,25 +24,6 @@ check_message(const RespRequest *r, ChannelSpace space)
 	return resp_check_value(r->arg[r->n - 1]);
 }
 
-static Status
-write_everywhere(RespClient *k, const RespRequest *r, Op *message, uint32_t receivers)
-{
-	WriteOutcome o = { 0 };
-
-	if (k->txn != NULL) {
-		KV_TRY(resp_for_other_shards(k, "PUBLISH", r->arg + 1, 2));
-		return resp_write_message(k, message, receivers);
-	}
-	KV_TRY(resp_commit(k));
-	buf_clear(&k->for_shards);
-	KV_TRY(resp_for_other_shards(k, "PUBLISH", r->arg + 1, 2));
-	KV_TRY(resp_write_message(k, message, receivers));
-	KV_TRY(op_write_one(&k->client, &o, NULL, NULL));
-	KV_TRY(o.status);
-	KV_TRY(resp_tell_other_shards(k));
-	return resp_int(k, receivers);
-}
-
 /* RespMatchBudget.spent() */
 static Status
 count_steps(void *client, size_t steps)
@@ -68,7 +49,7 @@ count_receivers(RespClient *k, Slice channel, uint32_t *n)
 /* ---- the commands */
 
 static Status
-write_message(RespClient *k, const RespRequest *r, ChannelSpace space, Buf *value)
+write_message(RespClient *k, const RespRequest *r, ChannelSpace space, bool everywhere, Buf *value)
 {
 	Slice channel = r->arg[r->n - 2];
 	uint32_t receivers;
@@ -80,19 +61,27 @@ write_message(RespClient *k, const RespRequest *r, ChannelSpace space, Buf *valu
 		receivers = resp_channels_subscribers(TO_SHARD_CHANNEL, channel);
 	else
 		KV_TRY(count_receivers(k, channel, &receivers));
-	if (resp_goes_to_all_shards(r->command))
-		return write_everywhere(k, r, &message, receivers);
+	if (everywhere)
+		KV_TRY(resp_for_other_shards(k, "PUBLISH", r->arg + 1, 2));
 	return resp_write_message(k, &message, receivers);
 }
 
 static Status
 publish(RespClient *k, const RespRequest *r, ChannelSpace space)
 {
+	bool everywhere = resp_goes_to_all_shards(r->command), alone = everywhere && k->txn == NULL;
 	Buf value = { 0 };
-	Status st = write_message(k, r, space, &value);
+	Status st;
 
+	if (alone) {
+		KV_TRY(resp_commit(k));
+		buf_clear(&k->for_shards);
+	}
+	st = write_message(k, r, space, everywhere, &value);
 	buf_free(&value);
-	return st == ST_OK ? ST_OK : resp_refuse(k, st);
+	if (st != ST_OK)
+		return resp_refuse(k, st);
+	return alone ? resp_write_everywhere(k, r) : ST_OK;
 }
 
 static Status

@@ -7,8 +7,10 @@
 #include "resp_answer.h"
 #include "resp_commands.h"
 #include "resp_feed.h"
+#include "resp_listeners.h"
 #include "resp_match.h"
 #include "resp_subscribe.h"
+#include "resp_word.h"
 
 #define PATTERN_STEPS 32 /* for each byte of the names, as in KEYS */
 
@@ -103,25 +105,58 @@ cmd_numpat(RespClient *k, const RespRequest *r)
 	return st == ST_OK ? resp_int(k, resp_channels_names(TO_PATTERN)) : resp_refuse(k, st);
 }
 
-/* KVD LISTEN, UNLISTEN. A name that the client may no longer read is left out. */
+static bool
+take_kind(Slice word, SubscriptionKind *kind)
+{
+	int64_t n;
+
+	if (!integer_parse(word, &n) || n < 0 || n >= SUBSCRIPTION_KINDS)
+		return false;
+	*kind = (SubscriptionKind) n;
+	return true;
+}
+
+/* KVD LISTEN COUNTS serial [kind count name ...]. A full table does not keep the other counts from falling. */
+static Status
+take_counts(RespClient *k, const RespRequest *r)
+{
+	bool full = false;
+	SubscriptionKind kind;
+	int64_t n;
+
+	if (r->n % 3 != 1 || !integer_parse(r->arg[3], &n) || n < 0)
+		return status_fail(ST_BAD_REQUEST, "syntax error");
+	KV_TRY(check_asker(k));
+	KV_TRY(resp_listeners_expect(k, (uint64_t) n));
+	for (int i = 4; i < r->n; i += 3) {
+		if (!take_kind(r->arg[i], &kind) || !integer_parse(r->arg[i + 1], &n) || n < 0)
+			return status_fail(ST_BAD_REQUEST, "syntax error");
+		full |= resp_listeners_set(k, kind, r->arg[i + 2], (uint64_t) n) != ST_OK;
+	}
+	return full ? resp_channels_full() : ST_OK;
+}
+
+/* KVD LISTEN, UNLISTEN */
 static Status
 cmd_listen(RespClient *k, const RespRequest *r)
 {
 	bool listen = resp_command_is(r->command, "kvd|listen");
 	Lsn applied = kvstore_applied(); /* first, so that the subscriber gets each message that counts it */
-	int64_t kind;
+	SubscriptionKind kind;
 	Status st;
 
-	if (!k->router.from_node || !integer_parse(r->arg[2], &kind) || kind < 0 || kind >= SUBSCRIPTION_KINDS)
+	if (k->router.from_node && listen && resp_is_word(r->arg[2], "counts")) {
+		st = take_counts(k, r);
+	} else if (k->router.from_node && take_kind(r->arg[2], &kind)) {
+		st = check_asker(k);
+		for (int i = 3; i < r->n && st == ST_OK; i++)
+			st = resp_listeners_set(k, kind, r->arg[i], listen);
+	} else {
 		return resp_error(k, "ERR only followers send this command, with a kind of 0 to 2");
-	st = check_asker(k);
-	for (int i = 3; i < r->n && st == ST_OK; i++)
-		if (!listen)
-			resp_channels_leave((SubscriptionKind) kind, r->arg[i]);
-		else if (resp_may_subscribe((SubscriptionKind) kind, r->arg[i], true) == ST_OK)
-			st = resp_channels_join((SubscriptionKind) kind, r->arg[i]);
-	k->counts_for_follower = true;
+	}
 	resp_feed_settle(k);
+	if (st == ST_NOT_FOUND)
+		return buf_append_slice(&k->client.out, slice_str(TALLY_UNKNOWN));
 	return st == ST_OK ? resp_int(k, (int64_t) applied) : resp_refuse(k, st);
 }
 

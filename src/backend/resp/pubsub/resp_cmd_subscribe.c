@@ -109,17 +109,16 @@ refuse_new(RespClient *k, SubscriptionKind kind, size_t first, Status st)
 	return resp_feed_refuse(k, status_fail(st, "%s", why));
 }
 
+/* RespHandler */
 static Status
-cmd_subscribe(RespClient *k, const RespRequest *r)
+confirm_new(RespClient *k, const RespRequest *r)
 {
 	SubscriptionKind kind = kind_of(r);
-	size_t next = resp_subscriptions(k, kind), n = count(k, kind);
-	Status st = ST_OK;
+	size_t next = k->subscriptions->first_new, n = count(k, kind) - (resp_subscriptions(k, kind) - next);
+	Status st = announce_new(k, kind, next);
 
-	for (int i = 1; i < r->n && st == ST_OK; i++)
-		st = subscribe_to(k, kind, r->arg[i]);
-	if (st == ST_OK)
-		st = announce_new(k, kind, next);
+	if (client_is_parked(&k->client))
+		return st;
 	if (st != ST_OK)
 		return refuse_new(k, kind, next, st);
 	resp_subscriptions_settle(k);
@@ -134,6 +133,22 @@ cmd_subscribe(RespClient *k, const RespRequest *r)
 	return ST_OK;
 }
 
+static Status
+cmd_subscribe(RespClient *k, const RespRequest *r)
+{
+	SubscriptionKind kind = kind_of(r);
+	size_t first = resp_subscriptions(k, kind);
+
+	for (int i = 1; i < r->n; i++) {
+		Status st = subscribe_to(k, kind, r->arg[i]);
+
+		if (st != ST_OK)
+			return refuse_new(k, kind, first, st);
+	}
+	k->subscriptions->first_new = first;
+	return resp_continue_with(k, r, confirm_new);
+}
+
 /* ---- unsubscribing */
 
 /* What was published before this command still arrives, also on a follower that is a little behind. */
@@ -141,14 +156,17 @@ static Status
 unsubscribe(RespClient *k, const RespRequest *r, const Slice *names, size_t n)
 {
 	SubscriptionKind kind = kind_of(r);
-	Lsn position;
 
 	if (resp_subscribed_to_log(k)) {
-		Status st = resp_announce(k, false, kind, names, n, &position);
+		Lsn *position = &k->subscriptions->ends_at;
+		Status st = *position == 0 ? resp_announce(k, false, kind, names, n, position) : ST_OK;
 
-		if (st == ST_OUT_OF_MEMORY)
+		if (st == ST_OUT_OF_MEMORY || client_is_parked(&k->client))
 			return st;
-		KV_TRY(resp_feed_catch_up(k, position));
+		if (*position == 0)
+			*position = kvstore_applied();
+		KV_TRY(resp_feed_catch_up(k, *position));
+		*position = 0;
 	}
 	for (size_t i = 0; i < n; i++) {
 		KV_TRY(resp_unsubscribe(k, kind, names[i]));
@@ -176,7 +194,7 @@ copy_names(const RespClient *k, SubscriptionKind kind, Arena *memory, Buf *names
 
 /* Without arguments it ends all subscriptions of its kind. */
 static Status
-cmd_unsubscribe(RespClient *k, const RespRequest *r)
+unsubscribe_named(RespClient *k, const RespRequest *r)
 {
 	Arena memory = { 0 };
 	Buf names = { 0 };
@@ -192,6 +210,12 @@ cmd_unsubscribe(RespClient *k, const RespRequest *r)
 	buf_free(&names);
 	arena_free(&memory);
 	return st;
+}
+
+static Status
+cmd_unsubscribe(RespClient *k, const RespRequest *r)
+{
+	return resp_continue_with(k, r, unsubscribe_named);
 }
 
 /* ---- a client that is subscribed */

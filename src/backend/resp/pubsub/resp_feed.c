@@ -15,13 +15,15 @@
 #include "port/clock.h"
 #include "resp_announce.h"
 #include "resp_answer.h"
+#include "resp_listeners.h"
 #include "resp_monitor.h"
 #include "resp_subscribe.h"
 #include "resp_tracking.h"
 #include "storage/history.h"
 
 #define CATCH_UP_MS 1000
-#define CATCH_UP_BYTES ((size_t) 16 << 20)
+#define LOOK_NS (1000 * MS_NS)
+#define RARE_LOOK_NS (10 * LOOK_NS)
 
 struct RespFeed {
 	Watch *watch;    /* NULL: it has failed, and is opened again at `cursor` */
@@ -31,6 +33,8 @@ struct RespFeed {
 	int64_t classes;
 	bool outdated; /* it has ranges that nobody needs */
 	bool cut_off;  /* this node has no leader, and the client's keys have been invalidated */
+	/* Of the command that has parked in resp_feed_catch_up(); else 0. */
+	uint64_t gives_up_ns, catches_up_to;
 };
 
 static uint64_t
@@ -39,13 +43,19 @@ cursor_of_now(void)
 	return shard_version(kvstore_applied());
 }
 
-/* The setting, or 0 if it allows no notification. */
+static bool
+hears_of_keys(const RespClient *k)
+{
+	return k->subscriptions != NULL && k->subscriptions->hears_of_keys;
+}
+
+/* The setting, or 0 if it gives this client no notification. */
 static int64_t
-classes_wanted(void)
+classes_wanted(const RespClient *k)
 {
 	int64_t classes = config.notify_keyspace_events;
 
-	return (classes & (NOTIFY_KEYSPACE | NOTIFY_KEYEVENT)) != 0 ? classes : 0;
+	return (classes & (NOTIFY_KEYSPACE | NOTIFY_KEYEVENT)) != 0 && hears_of_keys(k) ? classes : 0;
 }
 
 static unsigned
@@ -71,13 +81,13 @@ renew_watch(RespClient *k)
 	WatchOptions o = { .cursor = f->cursor, .shards = WATCH_OWN, .rights = WATCH_UNCHECKED };
 	Status st;
 
-	f->outdated |= f->tracks != (k->tracking != NULL) || f->classes != classes_wanted();
+	f->outdated |= f->tracks != (k->tracking != NULL) || f->classes != classes_wanted(k);
 	if (f->watch != NULL && (f->fragment || !f->outdated))
 		return ST_OK;
 	close_watch(f);
 	f->outdated = false;
 	f->tracks = k->tracking != NULL;
-	f->classes = classes_wanted();
+	f->classes = classes_wanted(k);
 	o.flags = flags_of(f);
 	st = watch_open(&o, &f->watch);
 	if (st == ST_OK)
@@ -143,13 +153,23 @@ resp_feed_classes(const RespClient *k)
 	return k->feed->classes;
 }
 
-/* Does the connection have to be looked at although nothing happens? */
+/*
+ * When to look although nothing wakes the client: its login may expire, and settings may change. Clients have the same
+ * times, so that a pool backend wakes rarely.
+ */
 static uint64_t
 next_due_ns(const RespClient *k)
 {
+	uint64_t until_ms = my_client->rights.until_ms, every_ns = RARE_LOOK_NS;
+
 	if (resp_subscribed_to_sentinel(k) || (k->feed != NULL && k->feed->watch == NULL))
-		return 0; /* every CLIENT_DUE_MS */
-	return k->feed != NULL ? clock_mono_ns() + RESP_ANNOUNCE_CHECK_NS : WAIT_FOREVER;
+		every_ns = CLIENT_DUE_MS * MS_NS;
+	else if (k->feed == NULL)
+		return WAIT_FOREVER;
+	else if (!k->client.pooled || hears_of_keys(k) || k->tracking != NULL ||
+			 (until_ms != 0 && until_ms < clock_wall_ms() + RARE_LOOK_NS / MS_NS))
+		every_ns = LOOK_NS;
+	return (clock_mono_ns() / every_ns + 1) * every_ns;
 }
 
 void
@@ -161,7 +181,8 @@ resp_feed_settle(RespClient *k)
 		k->feed = NULL;
 	}
 	k->client.subscribed =
-		k->subscriptions != NULL || k->tracking != NULL || k->counts_for_follower || k->monitors;
+		k->subscriptions != NULL || k->tracking != NULL || k->monitors ||
+		(k->listeners != NULL && !k->client.linked);
 	k->entered = false;
 	resp_feed_hurry(k);
 }
@@ -169,10 +190,10 @@ resp_feed_settle(RespClient *k)
 void
 resp_feed_end(RespClient *k)
 {
-	k->counts_for_follower = k->monitors = false;
+	k->monitors = false;
+	resp_listeners_end(k);
 	resp_tracking_end(k);
 	resp_unsubscribe_all(k);
-	resp_channels_end();
 	resp_feed_settle(k);
 }
 
@@ -214,40 +235,73 @@ read_page(RespClient *k, uint64_t until, bool *more)
 	return resp_tracking_flush(k);
 }
 
+/* TIMEOUT: this node has not applied the log up to there in time. */
+static Status
+await_position(RespClient *k, Lsn position)
+{
+	struct RespFeed *f = k->feed;
+
+	if (position <= kvstore_applied())
+		return ST_OK;
+	if (f->gives_up_ns == 0)
+		f->gives_up_ns = clock_mono_ns() + CATCH_UP_MS * MS_NS;
+	if (clock_mono_ns() >= f->gives_up_ns)
+		return ST_TIMEOUT;
+	return client_park(&k->client, (Park){ .on = PARK_LOG, .position = position, .until_ns = f->gives_up_ns });
+}
+
+/* The messages stay in the output when the command yields. */
+static Status
+catch_up(RespClient *k)
+{
+	struct RespFeed *f = k->feed;
+	bool more = true;
+
+	if (f->catches_up_to == 0)
+		f->catches_up_to = cursor_of_now();
+	resp_tracking_prepare(k);
+	KV_TRY(renew_watch(k));
+	watch_catch_up(f->watch);
+	while (more) {
+		KV_TRY(read_page(k, f->catches_up_to, &more));
+		k->answered = k->client.out.len;
+		if (more && (k->answered >= OUT_FLUSH_BYTES || client_should_yield(&k->client)))
+			return client_yield(&k->client);
+	}
+	return ST_OK;
+}
+
 Status
 resp_feed_catch_up(RespClient *k, Lsn position)
 {
-	uint64_t until;
-	bool more = true;
-	Status st = ST_OK;
+	Status st;
 
 	if (k->feed == NULL)
 		return ST_OK;
-	if (position > kvstore_applied() && kvstore_wait_applied(position - 1, CATCH_UP_MS) != ST_OK)
-		return ST_OK;
-	until = cursor_of_now();
-	resp_tracking_prepare(k);
-	if (renew_watch(k) != ST_OK)
-		return ST_OK;
-	watch_catch_up(k->feed->watch);
-	while (more && st == ST_OK && k->client.out.len < CATCH_UP_BYTES)
-		st = read_page(k, until, &more);
+	KV_TRY(resp_commit(k));
+	KV_TRY(resp_tracking_learn_writes(k));
+	st = await_position(k, position);
+	if (st == ST_OK)
+		st = catch_up(k);
+	if (client_is_parked(&k->client))
+		return ST_BUSY;
+	k->feed->gives_up_ns = k->feed->catches_up_to = 0;
 	return st == ST_OK ? resp_tracking_put_mail(k) : ST_OK;
 }
 
-/* Requests wait until the backlog of this moment is sent. The socket is the flow control. */
+/* Send the backlog of this moment. The socket is the flow control. *more: a pooled client has to continue later. */
 static Status
-read_applied(RespClient *k)
+read_applied(RespClient *k, bool *more)
 {
 	uint64_t until = cursor_of_now();
-	bool more = true;
 
+	k->feed->gives_up_ns = k->feed->catches_up_to = 0; /* no command is under way */
 	resp_tracking_prepare(k);
-	while (more && !child_stop) {
-		KV_TRY(read_page(k, until, &more));
-		if (more)
+	do {
+		KV_TRY(read_page(k, until, more));
+		if (*more)
 			KV_TRY(client_send(&k->client));
-	}
+	} while (*more && !child_stop && !client_should_yield(&k->client));
 	return ST_OK;
 }
 
@@ -304,17 +358,18 @@ Status
 resp_feed_put_due(Client *c)
 {
 	RespClient *k = resp_client(c);
+	bool more = false;
 	Status st;
 
 	c->due_ns = WAIT_FOREVER;
 	if (k->feed != NULL) {
 		st = rights_login_valid();
 		if (st == ST_OK)
-			st = read_applied(k);
+			st = read_applied(k, &more);
 		if (st != ST_OK)
 			KV_TRY(recover(k, st));
 	}
-	if (k->subscriptions != NULL)
+	if (k->subscriptions != NULL && !more)
 		KV_TRY(resp_subscriptions_put_due(k));
 	KV_TRY(resp_tracking_put_mail(k));
 	if (c->due_ns == WAIT_FOREVER)

@@ -38,7 +38,7 @@ resp_feed_hurry(RespClient *k)
 KV_CHECK Status resp_feed_put_due(Client *c);
 /*
  * Inside a command that is RESP_ALONE, and not in a transaction: wait up to a second until this position of the log is
- * applied, and append all that is due by then. A failure of the watch is reported after the command.
+ * applied, and append all that is due by then. A failure of the watch is reported after the command. It may park.
  */
 KV_CHECK Status resp_feed_catch_up(RespClient *k, Lsn position);
 /* End all subscriptions and tracking, without an answer. */

@@ -6,9 +6,11 @@
  */
 #include "resp_mailbox.h"
 
+#include <stdatomic.h>
+
+#include "backend/seat.h"
 #include "common/coding.h"
 #include "ipc/lwlock.h"
-#include "ipc/procslot.h"
 
 #define RING_BYTES ((size_t) 256 << 10)
 #define ITEM_HEAD 12
@@ -16,11 +18,16 @@
 /* A larger message would overwrite the mail of others, so it invalidates all keys instead. */
 #define ITEM_MAX (RING_BYTES / 2)
 
-/* The holder of the lock MAILBOX writes all fields. A backend reads its own `unread` without it. */
+typedef struct Unread {
+	_Atomic uint64_t client; /* 0: the seat has no mail */
+	uint64_t at;             /* of that client's oldest item */
+} Unread;
+
+/* The holder of the lock MAILBOX writes all fields. A receiver reads Unread.client without it. */
 typedef struct Mailbox {
 	uint64_t end; /* begins at 1 */
 	uint8_t ring[RING_BYTES];
-	_Atomic uint64_t unread[]; /* for each slot, the position of its oldest item; 0: it has none */
+	Unread unread[]; /* for each seat */
 } Mailbox;
 
 static Mailbox *sh;
@@ -28,7 +35,7 @@ static Mailbox *sh;
 size_t
 resp_mailbox_shmem_size(int slots)
 {
-	return sizeof(Mailbox) + (size_t) slots * sizeof(uint64_t);
+	return sizeof(Mailbox) + (size_t) seats_most(slots) * sizeof(Unread);
 }
 
 void
@@ -36,8 +43,8 @@ resp_mailbox_shmem_init(void *mem, int slots)
 {
 	sh = mem;
 	sh->end = 1;
-	for (int i = 0; i < slots; i++)
-		atomic_init(&sh->unread[i], 0);
+	for (int i = 0; i < seats_most(slots); i++)
+		atomic_init(&sh->unread[i].client, 0);
 }
 
 /* The part of the ring from position `at` on, up to `len` bytes or to its end. */
@@ -59,7 +66,7 @@ append(Slice s)
 }
 
 void
-resp_mailbox_post(int slot, uint64_t id, const Slice *keys, size_t n)
+resp_mailbox_post(int seat, uint64_t id, const Slice *keys, size_t n)
 {
 	uint8_t head[ITEM_HEAD], len[KEY_HEAD];
 	size_t bytes = sizeof head;
@@ -71,8 +78,8 @@ resp_mailbox_post(int slot, uint64_t id, const Slice *keys, size_t n)
 	put_u64(head, id);
 	put_u32(head + 8, (uint32_t) n);
 	lwlock_acquire(LWLOCK_MAILBOX, 0);
-	if (sh->unread[slot] == 0)
-		sh->unread[slot] = sh->end;
+	if (seat_client(seat) == id && atomic_exchange(&sh->unread[seat].client, id) != id)
+		sh->unread[seat].at = sh->end;
 	append(slice_of(head, sizeof head));
 	for (size_t i = 0; i < n; i++) {
 		put_u32(len, (uint32_t) keys[i].len);
@@ -82,15 +89,16 @@ resp_mailbox_post(int slot, uint64_t id, const Slice *keys, size_t n)
 	lwlock_release(LWLOCK_MAILBOX, 0);
 }
 
-/* Copy the ring from this slot's oldest item on. *lost: that has been overwritten. */
+/* Copy the ring from this seat's oldest item on. *lost: that has been overwritten. */
 static Status
-copy_unread(Buf *items, bool *lost)
+copy_unread(int seat, Buf *items, bool *lost)
 {
 	Status st = ST_OK;
 	uint64_t at;
 
 	lwlock_acquire(LWLOCK_MAILBOX, 0);
-	at = atomic_exchange(&sh->unread[my_slot_no], 0);
+	at = sh->unread[seat].at;
+	sh->unread[seat].client = 0;
 	*lost = sh->end - at > RING_BYTES;
 	for (size_t n; !*lost && at < sh->end && st == ST_OK; at += n) {
 		n = piece_at(at, (size_t) (sh->end - at));
@@ -101,16 +109,16 @@ copy_unread(Buf *items, bool *lost)
 }
 
 Status
-resp_mailbox_take(uint64_t id, MailVisit visit, void *arg)
+resp_mailbox_take(int seat, uint64_t id, MailVisit visit, void *arg)
 {
 	Buf items = { 0 }, keys = { 0 };
 	bool lost;
 	Reader r;
 	Status st;
 
-	if (sh->unread[my_slot_no] == 0)
+	if (sh->unread[seat].client != id)
 		return ST_OK;
-	st = copy_unread(&items, &lost);
+	st = copy_unread(seat, &items, &lost);
 	if (st == ST_OK && lost)
 		return visit(arg, NULL, 0);
 	r = reader_of(items.data, items.len);

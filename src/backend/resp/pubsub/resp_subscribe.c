@@ -113,6 +113,8 @@ walk_ranges(RangeWalk *w, SubscriptionKind kind, Slice name)
 	Status st = prefix_of(kind, name, &prefix, &whole);
 	Slice p = slice_buf(&prefix);
 
+	w->client->subscriptions->hears_of_keys |=
+		is_about_keys(kind, p) || (!whole && slice_has_prefix(slice_str(NOTIFY_PREFIX), p));
 	w->filter = st == ST_OK ? resp_keyspace_filter(name, p, whole) : 0;
 	if (st == ST_OK)
 		st = resp_visit_prefix(kind == TO_SHARD_CHANNEL ? CHANNEL_SHARD : CHANNEL_PLAIN, p, whole, walk_range,
@@ -164,14 +166,16 @@ new_subscriptions(void)
 }
 
 static Status
-join_log(RespClient *k, SubscriptionKind kind, Slice name, uint64_t from)
+join_log(RespClient *k, SubscriptionKind kind, Subscription *s, uint64_t from)
 {
 	Status st;
 
-	KV_TRY(resp_channels_join(kind, name));
-	st = watch(k, kind, name, from);
-	if (st != ST_OK)
-		resp_channels_leave(kind, name);
+	KV_TRY(resp_channels_join(kind, s->name, &s->member));
+	st = watch(k, kind, s->name, from);
+	if (st != ST_OK) {
+		resp_channels_leave(s->member);
+		s->member = 0;
+	}
 	return st;
 }
 
@@ -189,10 +193,12 @@ resp_subscribe(RespClient *k, SubscriptionKind kind, Slice name, uint64_t from)
 		return status_fail(ST_OUT_OF_MEMORY, "no memory for a subscription");
 	if (key_table_find(&all->of[kind], name) != NULL)
 		return ST_OK;
+	if (is_sentinel(kind, name) && all->reported == NULL && (all->reported = malloc(sizeof *all->reported)) == NULL)
+		return status_fail(ST_OUT_OF_MEMORY, "no memory for a subscription");
 	s = key_table_entry(&all->of[kind], name);
 	if (s == NULL)
 		return ST_OUT_OF_MEMORY;
-	st = from != 0 ? join_log(k, kind, name, from) : ST_OK;
+	st = from != 0 ? join_log(k, kind, s, from) : ST_OK;
 	if (st != ST_OK) {
 		key_table_remove(&all->of[kind], s);
 		return st;
@@ -201,7 +207,7 @@ resp_subscribe(RespClient *k, SubscriptionKind kind, Slice name, uint64_t from)
 	s->sentinel = is_sentinel(kind, name);
 	all->to_log += from != 0;
 	if (s->sentinel && all->to_sentinel++ == 0)
-		resp_places(&k->client, &all->reported);
+		resp_places(&k->client, all->reported);
 	return ST_OK;
 }
 
@@ -216,7 +222,8 @@ resp_unsubscribe(RespClient *k, SubscriptionKind kind, Slice name)
 	if (s->from != 0) {
 		KV_TRY(walk_ranges(&(RangeWalk){ .client = k, .visit = resp_feed_remove, .limit = SIZE_MAX }, kind,
 						   name));
-		resp_channels_leave(kind, name);
+		resp_channels_leave(s->member);
+		resp_announce_drop(k, kind, s);
 		all->to_log--;
 	}
 	all->to_sentinel -= s->sentinel;
@@ -231,10 +238,14 @@ resp_unsubscribe_all(RespClient *k)
 
 	if (all == NULL)
 		return;
-	for (int kind = 0; kind < SUBSCRIPTION_KINDS; kind++)
+	resp_announce_end(k);
+	for (int kind = 0; kind < SUBSCRIPTION_KINDS; kind++) {
+		for (size_t i = 0; i < all->of[kind].n; i++)
+			resp_channels_leave(((const Subscription *) key_table_at(&all->of[kind], i))->member);
 		key_table_free(&all->of[kind]);
+	}
+	free(all->reported);
 	buf_free(&all->channel);
-	resp_announce_end(&all->announced);
 	free(all);
 	k->subscriptions = NULL;
 }
@@ -330,7 +341,7 @@ deliver_sentinel(void *arg, const char *channel, const char *message)
 static Status
 put_sentinel_messages(RespClient *k)
 {
-	RespPlaces *reported = &k->subscriptions->reported, now;
+	RespPlaces *reported = k->subscriptions->reported, now;
 
 	login_listens();
 	resp_places(&k->client, &now);
@@ -355,11 +366,11 @@ connect_patterns(RespClient *k)
 			resp_feed_open(k, true) != ST_OK)
 			continue;
 		from = shard_version(kvstore_applied());
-		if (join_log(k, TO_PATTERN, s->name, from) != ST_OK)
+		if (join_log(k, TO_PATTERN, s, from) != ST_OK)
 			return;
 		s->from = from;
 		all->to_log++;
-		resp_announce_end(&all->announced);
+		resp_announce_end(k);
 	}
 }
 
@@ -379,7 +390,7 @@ leave_moved_channels(RespClient *k)
 		KV_TRY(resp_unsubscribe(k, TO_SHARD_CHANNEL, name));
 	}
 	if (t->n < before) {
-		resp_announce_end(&k->subscriptions->announced);
+		resp_announce_end(k);
 		resp_subscriptions_settle(k);
 	}
 	return ST_OK;

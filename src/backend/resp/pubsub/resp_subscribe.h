@@ -18,16 +18,22 @@
 typedef struct Subscription {
 	Slice name;    /* comes first: common/key_table.h */
 	uint64_t from; /* it gets the changes from this cursor on. 0: it gets nothing from the log */
+	uint32_t member; /* in the table of channels; 0: none */
+	bool tallied;  /* it counts in RespAnnounced.share */
 	bool sentinel; /* it is, or matches, a channel of Sentinel */
 } Subscription;
 
 struct RespSubscriptions {
 	KeyTable of[SUBSCRIPTION_KINDS]; /* Subscription[] */
 	size_t to_log, to_sentinel;      /* how many have a cursor; how many are `sentinel` */
-	RespPlaces reported;             /* to the latter */
+	RespPlaces *reported;            /* to the latter; NULL: there has been none */
+	bool hears_of_keys;              /* one of them could get keyspace notifications */
 	uint64_t shard_table;            /* shard_number() when the shard channels were last checked */
 	Buf channel;                     /* scratch, for notifications */
 	RespAnnounced announced;
+	/* Of the command that is under way. */
+	size_t first_new; /* its subscriptions begin here in their table */
+	Lsn ends_at;      /* its subscriptions get the messages below this position */
 };
 
 static inline size_t
@@ -77,7 +83,7 @@ void resp_subscriptions_settle(RespClient *k);
 /* The answer to a command that subscribes or unsubscribes. name NULL: there was none. */
 KV_CHECK Status resp_confirm(RespClient *k, const char *command, const Slice *name, size_t count);
 
-/* For resp_feed.c. It frees all subscriptions, and leaves the watch and the table of channels to its caller. */
+/* For resp_feed.c. It frees all subscriptions, and leaves the watch to its caller. */
 void resp_unsubscribe_all(RespClient *k);
 /* Add the ranges of all subscriptions to a new watch. */
 KV_CHECK Status resp_subscriptions_watch(RespClient *k);

@@ -1,7 +1,6 @@
 /*
  * resp_tracking.c - which keys a client may have cached, and their invalidations. A backend.
  */
-#include "ipc/procslot.h"
 #include "resp_tracking.h"
 
 #include <stdlib.h>
@@ -66,6 +65,7 @@ resp_tracking_begin(RespClient *k, const TrackingOptions *o)
 	}
 	KV_TRY(resp_feed_open(k, false));
 	t->o = *o;
+	k->client.keeps_writes = true;
 	t->broken = false;
 	return ST_OK;
 }
@@ -242,6 +242,19 @@ resp_ask_own_writes(RespClient *k, OwnWrites *own, uint64_t *newest)
 	return true;
 }
 
+Status
+resp_tracking_learn_writes(RespClient *k)
+{
+	struct RespTracking *t = k->tracking;
+
+	if (t == NULL || !t->wrote_at_leader)
+		return ST_OK;
+	if (t->o.noloop)
+		(void) resp_ask_own_writes(k, &t->own, NULL);
+	t->wrote_at_leader = client_is_parked(&k->client);
+	return t->wrote_at_leader ? ST_BUSY : ST_OK;
+}
+
 void
 resp_tracking_prepare(RespClient *k)
 {
@@ -258,9 +271,6 @@ resp_tracking_prepare(RespClient *k)
 	memcpy(t->user, identity()->user, sizeof t->user);
 	if (t->o.noloop && !route_to_leader(&k->router, false))
 		own_writes_list(&t->own);
-	else if (t->o.noloop && t->wrote_at_leader)
-		resp_ask_own_writes(k, &t->own, NULL);
-	t->wrote_at_leader = false;
 }
 
 /* The place of the tracked prefix with which the key begins; their number if there is none. */
@@ -322,10 +332,9 @@ redirect_invalidation(RespClient *k, const Slice *keys, size_t n)
 	if (seat_client(o->redirect_seat) == o->redirect) {
 		int slot = seat_slot(o->redirect_seat);
 
-		if (slot < 0 || procslot_duty(slot) != DUTY_SERVING) /* it is in the pool, so it has not subscribed */
-			return ST_OK;
-		resp_mailbox_post(slot, o->redirect, keys, n);
-		wait_poke(slot);
+		resp_mailbox_post(o->redirect_seat, o->redirect, keys, n);
+		if (slot >= 0)
+			wait_poke_client(slot, o->redirect_seat);
 		return ST_OK;
 	}
 	k->tracking->broken = true;
@@ -430,5 +439,5 @@ Status
 resp_tracking_put_mail(RespClient *k)
 {
 	(void) rights_look();
-	return resp_mailbox_take(client_number(), take_mail, k);
+	return k->client.owns_seat ? resp_mailbox_take(k->client.seat, client_number(), take_mail, k) : ST_OK;
 }

@@ -46,6 +46,8 @@ KV_CHECK Status resp_tracking_add_prefix(RespClient *k, Slice prefix);
 void resp_tracking_end(RespClient *k);
 /* Before each request of a client that tracks: watch the keys that it will read. It may commit earlier writes. */
 KV_CHECK Status resp_tracking_request(RespClient *k, const RespRequest *r);
+/* NOLOOP at a follower: ask the leader for the versions of forwarded writes. REQUIRES resp_commit(). It may park. */
+KV_CHECK Status resp_tracking_learn_writes(RespClient *k);
 
 /* ---- for resp_feed.c. All but resp_tracking_event() may be called while tracking is off. */
 /* Add all keys and prefixes to a new watch. */

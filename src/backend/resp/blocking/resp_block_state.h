@@ -1,0 +1,81 @@
+/*
+ * resp_block_state.h - a blocking command that is under way: what the files of this folder share.
+ */
+#ifndef BACKEND_RESP_BLOCK_STATE_H
+#define BACKEND_RESP_BLOCK_STATE_H
+
+#include "resp_block.h"
+#include "resp_receipt.h"
+
+/* So often a waiter tries if it cannot rely on being woken. */
+#define BLOCK_POLL_NS (250 * MS_NS)
+
+/* A step that parks runs again. */
+typedef enum BlockStep {
+	BLOCK_WAITS,    /* no try is under way */
+	BLOCK_TRIES,    /* a try is due, and has done nothing yet */
+	BLOCK_COMMITS,  /* it has run here, and its answer is held */
+	BLOCK_FORWARDS, /* it runs at RespBlock.place */
+	BLOCK_RECALLS,  /* its answer was lost, and that place is asked for the receipt */
+	BLOCK_AWAITS,   /* another shard waits for the keys */
+	BLOCK_ANSWERED
+} BlockStep;
+
+typedef struct RespBlock {
+	RespRequest inner; /* the client's command */
+	BlockStep step;
+	bool only_looks; /* it is KVD AWAIT */
+	bool again;      /* a try has told it what to wait for */
+	bool due;        /* a try is worth it, even without another change */
+	bool has_parked; /* in BLOCK_WAITS, since it began or last waited at another shard */
+	bool tried_last; /* it has looked once after its deadline */
+	uint32_t changes; /* wait_changes() before the last look */
+	RespWait wait;
+	Buf last_words; /* of the first try: some arguments point into it */
+	uint64_t began_ns, deadline_ns;
+	uint64_t not_before_ns; /* of the next try */
+	int failures;           /* tries in a row that no leader has run */
+
+	/* resp_block_line.c */
+	int interests;     /* in so many keys */
+	bool in_line;      /* ... and of which kind */
+	bool passed_turn;  /* since it last parked */
+	uint64_t since_ns; /* its place in the lines */
+
+	/* resp_block_try.c */
+	RoutePlace place;
+	Buf answer;         /* of the try */
+	bool found_nothing; /* so says the try that has run here */
+	int await_ms;
+	Ticket ticket;
+	uint64_t sent_ns;
+
+	Slice arg[]; /* KVD, two words, and the arguments of `inner`. Their bytes follow */
+} RespBlock;
+
+/* ---- resp_block_line.c */
+
+/* Have the interests that RespBlock.wait names. True: they are new, so the client has to look again. */
+bool block_renew_interests(RespClient *k);
+void block_remove_interests(RespClient *k);
+/*
+ * Look at a follower's own copy of the keys. False: a try would find nothing. If there is enough for further waiters,
+ * the next one is woken now.
+ */
+bool block_look_at_copy(RespClient *k);
+
+/* ---- resp_block_try.c. Each function does the step of its name, and chooses the next one. */
+
+KV_CHECK Status block_try(RespClient *k);
+KV_CHECK Status block_commit(RespClient *k);
+KV_CHECK Status block_forward(RespClient *k);
+KV_CHECK Status block_recall(RespClient *k);
+KV_CHECK Status block_await(RespClient *k);
+/* Choose BLOCK_AWAITS. */
+void block_begin_await(RespClient *k, RoutePlace shard);
+/* A try has run here, and has appended its answer from `mark` on, or holds it. Choose BLOCK_COMMITS. */
+KV_CHECK Status block_tried_here(RespClient *k, size_t mark, bool found_nothing);
+/* No leader can run a try now. Choose BLOCK_WAITS, and try later. False: the command does not block. */
+bool block_postpone(RespClient *k);
+
+#endif

@@ -1,0 +1,393 @@
+/*
+ * resp_block_try.c - one try of a blocked client, here or at another node, until its answer is known. A backend.
+ *
+ * The answer gathers in RespBlock.answer, because the client must not see one that says to wait.
+ */
+#include <stdio.h>
+
+#include "backend/shards.h"
+#include "backend/sleep.h"
+#include "cluster/resp_forward.h"
+#include "cluster/resp_older.h"
+#include "common/integer.h"
+#include "common/redis_wire.h"
+#include "resp_answer.h"
+#include "resp_block_state.h"
+
+/* A try that no leader has run is repeated after a pause, which doubles up to 16 times this. */
+#define RETRY_NS (50 * MS_NS)
+#define RETRY_DOUBLINGS 4
+/* The answer to KVD AWAIT may be so late. */
+#define AWAIT_GRACE_MS 5000
+/* A client may close its side right after a request, and still read. Its first try goes on for so long. */
+#define HALF_CLOSED_NS (1000 * MS_NS)
+
+static bool
+takes(const RespBlock *b)
+{
+	return (b->inner.command->flags & RESP_READ) == 0;
+}
+
+/* ---- answers */
+
+static Slice
+answer_since(const RespClient *k, size_t mark)
+{
+	return slice_of(k->client.out.data + mark, k->client.out.len - mark);
+}
+
+static void
+take_back(RespClient *k, size_t mark)
+{
+	k->client.out.len = k->answered = k->router.safe_out = mark;
+}
+
+static Status
+keep_answer(RespClient *k, size_t mark)
+{
+	Status st = k->client.out.len > mark ? buf_set(&k->block->answer, answer_since(k, mark)) : ST_OK;
+
+	take_back(k, mark);
+	return st;
+}
+
+static bool
+begins(Slice answer, const char *text)
+{
+	return slice_has_prefix(answer, slice_str(text));
+}
+
+/* Does it say that nothing was done, and that a leader may do it later? */
+static bool
+lacks_leader(const RespClient *k, Slice answer)
+{
+	return begins(answer, "-MASTERDOWN ") || begins(answer, "-LOADING ") ||
+		   (begins(answer, "-READONLY ") && route_forwards(&k->router, false)) ||
+		   (begins(answer, "-TRYAGAIN ") && (k->block->again || k->block->found_nothing || client_check_leader() != ST_OK)) ||
+		   (begins(answer, "-CLUSTERDOWN ") && k->block->place > ROUTE_LEADER);
+}
+
+static void
+set_deadline(RespBlock *b, int64_t timeout_ms)
+{
+	uint64_t ms = (uint64_t) timeout_ms;
+
+	b->deadline_ns = ms == 0 || ms > (WAIT_FOREVER - b->began_ns) / MS_NS ? WAIT_FOREVER : b->began_ns + ms * MS_NS;
+}
+
+bool
+block_postpone(RespClient *k)
+{
+	RespBlock *b = k->block;
+	int64_t ms = b->wait.timeout_ms;
+
+	if (k->called || (!b->again && !resp_timeout_of(&b->inner, &ms)))
+		return false;
+	set_deadline(b, ms);
+	b->not_before_ns = clock_mono_ns() + (RETRY_NS << b->failures);
+	b->failures += b->failures < RETRY_DOUBLINGS;
+	b->due = true;
+	b->step = BLOCK_WAITS;
+	return true;
+}
+
+/* Have the last arguments be the words of the first try. */
+static Status
+fix_arguments(RespBlock *b)
+{
+	size_t end = b->wait.last_words.len;
+	int at = b->inner.n;
+
+	KV_TRY(buf_set(&b->last_words, b->wait.last_words));
+	for (size_t i = end; i > 0 && at > 1; i--)
+		if (b->last_words.data[i - 1] == ' ') {
+			b->inner.arg[--at] = slice_of(b->last_words.data + i, end - i);
+			end = i - 1;
+		}
+	return ST_OK;
+}
+
+static Status
+wait_as_told(RespBlock *b)
+{
+	RespKeys keys = resp_keys(&b->inner);
+
+	if (b->wait.keys < 1 || (size_t) (b->wait.keys - 1) * keys.step >= keys.span)
+		return status_fail(ST_CLOSED, "the leader has told a blocking command to wait for keys that it lacks");
+	b->step = BLOCK_WAITS;
+	b->failures = 0;
+	if (b->again)
+		return ST_OK;
+	b->again = true;
+	set_deadline(b, b->wait.timeout_ms);
+	return fix_arguments(b);
+}
+
+/* The try is over. */
+static Status
+use_answer(RespClient *k)
+{
+	RespBlock *b = k->block;
+	Slice answer = slice_buf(&b->answer);
+
+	ticket_end(&b->ticket);
+	if (resp_try_waits(answer, &b->wait))
+		return wait_as_told(b);
+	if ((lacks_leader(k, answer) || (b->found_nothing && begins(answer, "-ERR outcome unknown"))) && block_postpone(k))
+		return ST_OK;
+	b->step = BLOCK_ANSWERED;
+	if (begins(answer, "-ERR unknown subcommand"))
+		return resp_error(k, "ERR the leader has no blocking commands, as it runs an older release: upgrade %s",
+						  resp_names_older_shard(answer) ? "the other shard" : "it");
+	return buf_append_slice(&k->client.out, answer);
+}
+
+/* ---- a try on this node */
+
+/* RespHandler. The next waiter is woken before the commit, so that both pops share a sync. */
+static Status
+try_here(RespClient *k, const RespRequest *unused)
+{
+	RespBlock *b = k->block;
+
+	(void) unused;
+	KV_TRY(resp_try(k, &b->inner, b->again, &b->found_nothing));
+	if (!b->found_nothing)
+		block_remove_interests(k);
+	return ST_OK;
+}
+
+Status
+block_tried_here(RespClient *k, size_t mark, bool found_nothing)
+{
+	k->block->found_nothing = found_nothing;
+	k->block->step = BLOCK_COMMITS;
+	return keep_answer(k, mark);
+}
+
+/* A try without an answer was refused, because the lead or its keys have moved. */
+Status
+block_commit(RespClient *k)
+{
+	KV_TRY(resp_commit_own(k, &k->block->answer));
+	if (k->block->answer.len > 0)
+		return use_answer(k);
+	k->block->step = BLOCK_TRIES;
+	return ST_OK;
+}
+
+/* ---- questions to other processes */
+
+/* Rule B2. */
+static void
+end_with_client(RespClient *k)
+{
+	Park *park = &k->client.park;
+	uint64_t from_ns = k->block->began_ns + HALF_CLOSED_NS;
+
+	park->needs_client = k->block->again || clock_mono_ns() >= from_ns;
+	if (!park->needs_client && park->on != PARK_ITERATION && (park->until_ns == 0 || park->until_ns > from_ns))
+		park->until_ns = from_ns;
+}
+
+/* Run KVD `name` `word` and the command at RespBlock.place. Its answer is appended, and not sent. */
+static Status
+ask(RespClient *k, const char *name, const char *word, RespHandler here)
+{
+	RespBlock *b = k->block;
+	const RespCommand command = { .name = b->inner.command->name,
+								  .run = here,
+								  .flags = RESP_ALONE,
+								  .access = b->inner.command->access,
+								  .group = b->inner.command->group };
+	const RespRequest request = { &command, b->inner.n + RESP_TRY_WORDS, b->arg };
+	bool held = k->router.holds_answers;
+	Status st;
+
+	b->arg[1] = slice_str(name);
+	b->arg[2] = slice_str(word);
+	k->router.holds_answers = true;
+	st = resp_forward_alone(k, &request, b->place, b->step == BLOCK_FORWARDS && takes(b));
+	k->router.holds_answers = held;
+	b->arg[2] = slice_of(NULL, 0);
+	if (client_is_parked(&k->client))
+		end_with_client(k);
+	return st;
+}
+
+static Status
+begin_forward(RespBlock *b, RoutePlace place)
+{
+	b->place = place;
+	b->step = BLOCK_FORWARDS;
+	b->sent_ns = clock_mono_ns();
+	b->found_nothing = false;
+	return place >= ROUTE_LEADER && takes(b) ? ticket_begin(&b->ticket) : ST_OK;
+}
+
+static bool
+keys_may_leave(const RespClient *k)
+{
+	RespKeys keys = resp_keys(&k->block->inner);
+
+	return shard_number() != 0 && keys.span > 0 && route_may_follow(&k->router, *keys.first, takes(k->block));
+}
+
+Status
+block_try(RespClient *k)
+{
+	RespBlock *b = k->block;
+	Client *c = &k->client;
+	size_t mark = c->out.len;
+	Status st;
+
+	buf_clear(&b->answer);
+	b->place = resp_place(k, &b->inner);
+	k->router.borrows = false;
+	if (client_is_interrupted(c))
+		return ST_BUSY;
+	if (b->place != ROUTE_HERE || !c->pooled)
+		return begin_forward(b, b->place);
+	st = keys_may_leave(k) ? client_put_back(c) : try_here(k, NULL);
+	if (c->put_back) {
+		c->put_back = false;
+		take_back(k, mark);
+		return begin_forward(b, ROUTE_BORROWED);
+	}
+	if (client_is_parked(c))
+		end_with_client(k);
+	KV_TRY(st);
+	return block_tried_here(k, mark, b->found_nothing);
+}
+
+Status
+block_forward(RespClient *k)
+{
+	RespBlock *b = k->block;
+	char word[sizeof "AGAIN" + TICKET_SIZE];
+	size_t mark = k->client.out.len;
+	Status st;
+
+	(void) snprintf(word, sizeof word, "%s%s", b->again ? "AGAIN" : "FIRST", b->ticket.text);
+	st = ask(k, "TRY", word, try_here);
+	if (client_is_parked(&k->client) && !route_is_asking(&k->router)) { /* it was refused, and is routed again */
+		ticket_end(&b->ticket);
+		b->step = BLOCK_TRIES;
+	}
+	KV_TRY(st);
+	KV_TRY(keep_answer(k, mark));
+	if (b->ticket.text[0] == '\0' || !begins(slice_buf(&b->answer), "-ERR outcome unknown"))
+		return use_answer(k);
+	b->step = BLOCK_RECALLS;
+	return ST_OK;
+}
+
+/*
+ * RespBlock.answer says that the outcome is unknown, and stays if the receipt says no more. If no leader comes while a
+ * receipt would last, the connection is closed: programs recover from that, but not from an error.
+ */
+Status
+block_recall(RespClient *k)
+{
+	RespBlock *b = k->block;
+	size_t mark = k->client.out.len;
+	bool leaderless, not_done, trusted;
+	Slice answer;
+
+	if (b->place == ROUTE_LEADER && k->client.pooled && !route_is_asking(&k->router) && !route_to_leader(&k->router, false))
+		b->place = ROUTE_BORROWED; /* this node was elected */
+	KV_TRY(ask(k, "RECALL", b->ticket.text, NULL));
+	answer = answer_since(k, mark);
+	leaderless = lacks_leader(k, answer) || begins(answer, "-ERR outcome unknown") || begins(answer, "-TRYAGAIN ");
+	not_done = begins(answer, RECEIPT_NOT_DONE);
+	trusted = clock_mono_ns() - b->sent_ns < RECEIPT_TRUSTED_MS * MS_NS;
+	if (!not_done && !begins(answer, "-"))
+		KV_TRY(keep_answer(k, mark));
+	take_back(k, mark);
+	if (not_done && trusted) {
+		ticket_end(&b->ticket);
+		b->step = BLOCK_TRIES;
+		if (block_postpone(k) || b->failures++ < RETRY_DOUBLINGS)
+			return ST_OK;
+	} else if ((leaderless || not_done) && !k->called) {
+		if (!trusted || resp_block_must_end())
+			return status_fail(ST_CLOSED, "no leader has told the outcome of a blocking command");
+		return client_park(&k->client, (Park){ .on = PARK_TIME, .needs_client = true, .until_ns = clock_mono_ns() + RETRY_NS });
+	} else if (leaderless && b->failures++ < 2) {
+		return ST_OK;
+	}
+	return use_answer(k);
+}
+
+/* ---- keys of another shard */
+
+/* RespHandler: the keys have come to this shard, so there is no need to wait elsewhere. */
+static Status
+await_here(RespClient *k, const RespRequest *r)
+{
+	(void) r;
+	return resp_int(k, 1);
+}
+
+/* A backend that sleeps for the answer notices nothing else, and the timers of a subscriber do not run meanwhile. */
+void
+block_begin_await(RespClient *k, RoutePlace shard)
+{
+	RespBlock *b = k->block;
+	uint64_t now = clock_mono_ns(), left_ns = b->deadline_ns > now ? b->deadline_ns - now : 0;
+	bool briefly = !k->client.pooled || k->client.subscribed;
+
+	b->await_ms = (int) min_u64(left_ns / MS_NS + 1, briefly ? RESP_AWAIT_BRIEF_MS : RESP_AWAIT_MS);
+	k->router.tries = (RouteTries){ 0 };
+	b->place = shard;
+	b->step = BLOCK_AWAITS;
+}
+
+/* RouteRequest.put() */
+static Status
+put_question(const void *block, Buf *out)
+{
+	const RespBlock *b = block;
+
+	return redis_put_command(out, b->arg, (size_t) b->inner.n + RESP_TRY_WORDS);
+}
+
+/* Without a link each waiter would keep a borrowed backend, and those are few. So it polls an older shard. */
+static Status
+await_on_link(RespClient *k, const char *ms)
+{
+	RespBlock *b = k->block;
+	const RouteRequest q = { .timeout_ms = b->await_ms + AWAIT_GRACE_MS, .needs_link = true, .parsed = b, .put = put_question };
+	RouteAnswer a;
+	Status st;
+
+	b->arg[1] = slice_str("AWAIT");
+	b->arg[2] = slice_str(ms);
+	st = route_ask(&k->router, b->place, &q, &a);
+	b->arg[2] = slice_of(NULL, 0);
+	if (st == ST_OK)
+		return buf_append_slice(&k->client.out, a.bytes);
+	if (route_is_asking(&k->router)) {
+		k->client.park.needs_client = true;
+		return st;
+	}
+	k->client.park = (Park){ 0 };
+	b->not_before_ns = clock_mono_ns() + BLOCK_POLL_NS;
+	return ST_OK;
+}
+
+Status
+block_await(RespClient *k)
+{
+	RespBlock *b = k->block;
+	size_t mark = k->client.out.len;
+	char ms[16];
+
+	(void) snprintf(ms, sizeof ms, "%d", b->await_ms);
+	KV_TRY(k->client.pooled ? await_on_link(k, ms) : ask(k, "AWAIT", ms, await_here));
+	b->due = !begins(answer_since(k, mark), ":0\r\n");
+	take_back(k, mark);
+	b->has_parked = false;
+	b->step = BLOCK_WAITS;
+	return ST_OK;
+}

@@ -1,0 +1,96 @@
+/*
+ * resp_listeners.c - enters a follower's subscribers into the table of channels (resp_listeners.h). A leader's backend.
+ */
+#include "resp_listeners.h"
+
+#include <stdlib.h>
+
+#include "resp_subscribe.h"
+
+typedef struct Listened {
+	Slice name;  /* comes first: common/key_table.h */
+	Buf members; /* 4 bytes each */
+} Listened;
+
+struct RespListeners {
+	KeyTable of[SUBSCRIPTION_KINDS]; /* Listened[] */
+	uint64_t serial;                 /* of the next request */
+};
+
+static Status
+begin(RespClient *k)
+{
+	if (k->listeners != NULL)
+		return ST_OK;
+	k->listeners = calloc(1, sizeof *k->listeners);
+	if (k->listeners == NULL) {
+		(void) status_fail(ST_OUT_OF_MEMORY, "no memory for a subscription");
+		return ST_OUT_OF_MEMORY;
+	}
+	for (int kind = 0; kind < SUBSCRIPTION_KINDS; kind++)
+		k->listeners->of[kind].entry_size = sizeof(Listened);
+	return ST_OK;
+}
+
+static void
+lower_to(Listened *l, uint64_t subscribers)
+{
+	for (; l->members.len / 4 > subscribers; l->members.len -= 4)
+		resp_channels_leave(get_u32(l->members.data + l->members.len - 4));
+	if (l->members.len == 0)
+		buf_free(&l->members);
+}
+
+static Status
+raise_to(Listened *l, SubscriptionKind kind, uint64_t subscribers)
+{
+	for (uint32_t member; l->members.len / 4 < subscribers; l->members.len += 4) {
+		KV_TRY(buf_reserve(&l->members, 4));
+		KV_TRY(resp_channels_join(kind, l->name, &member));
+		put_u32(l->members.data + l->members.len, member);
+	}
+	return ST_OK;
+}
+
+Status
+resp_listeners_set(RespClient *k, SubscriptionKind kind, Slice name, uint64_t subscribers)
+{
+	Listened *l;
+	Status st;
+
+	KV_TRY(begin(k));
+	if (subscribers > 0 && resp_may_subscribe(kind, name, true) != ST_OK)
+		subscribers = 0;
+	l = key_table_entry(&k->listeners->of[kind], name);
+	if (l == NULL)
+		return ST_OUT_OF_MEMORY;
+	st = raise_to(l, kind, subscribers);
+	lower_to(l, subscribers);
+	if (l->members.len == 0)
+		key_table_remove(&k->listeners->of[kind], l);
+	return st;
+}
+
+Status
+resp_listeners_expect(RespClient *k, uint64_t serial)
+{
+	if (serial == 0)
+		resp_listeners_end(k);
+	KV_TRY(begin(k));
+	if (serial != k->listeners->serial)
+		return ST_NOT_FOUND;
+	k->listeners->serial++;
+	return ST_OK;
+}
+
+void
+resp_listeners_end(RespClient *k)
+{
+	for (int kind = 0; k->listeners != NULL && kind < SUBSCRIPTION_KINDS; kind++) {
+		for (size_t i = 0; i < k->listeners->of[kind].n; i++)
+			lower_to(key_table_at(&k->listeners->of[kind], i), 0);
+		key_table_free(&k->listeners->of[kind]);
+	}
+	free(k->listeners);
+	k->listeners = NULL;
+}

@@ -1,0 +1,19 @@
+/*
+ * resp_listeners.h - the subscribers that a follower has reported on one connection, or for one tally (resp_tally.h).
+ */
+#ifndef BACKEND_RESP_LISTENERS_H
+#define BACKEND_RESP_LISTENERS_H
+
+#include "resp_channels.h"
+#include "resp_client.h"
+
+/*
+ * Have so many subscribers of this name in the table of channels. A name that the client may no longer read has none.
+ * As resp_channels_join().
+ */
+KV_CHECK Status resp_listeners_set(RespClient *k, SubscriptionKind kind, Slice name, uint64_t subscribers);
+/* A request of a tally begins. The first one replaces all counts. NOT_FOUND: the request before it has not come. */
+KV_CHECK Status resp_listeners_expect(RespClient *k, uint64_t serial);
+void resp_listeners_end(RespClient *k);
+
+#endif

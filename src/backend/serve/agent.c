@@ -1,0 +1,66 @@
+/*
+ * agent.c - the member of a client without a connection (backend/agent.h). A pool backend.
+ */
+#include "backend/agent.h"
+
+#include <stdlib.h>
+
+#include "backend/activity.h"
+#include "backend/events.h"
+#include "backend/park.h"
+#include "client_life.h"
+#include "member.h"
+
+typedef struct Agent {
+	PoolMember member;
+	void (*run)(Client *agent, void *arg);
+	void *arg;
+} Agent;
+
+/* MemberKind.run() */
+static void
+run_agent(PoolMember *m)
+{
+	Agent *a = OWNER_OF(m, Agent, member);
+	Client *c = m->client;
+
+	c->park = (Park){ 0 };
+	a->run(c, a->arg);
+	c->woken = 0;
+	if (client_is_parked(c)) {
+		member_wake_at(m, c->park.on == PARK_ITERATION ? loop_now_ns : c->park.until_ns);
+		return;
+	}
+	member_remove(m);
+	free(a);
+}
+
+Client *
+agent_new(void (*run)(Client *agent, void *arg), void *arg)
+{
+	static const MemberKind kind = { run_agent };
+	Client *founder = my_client;
+	Agent *a = calloc(1, sizeof *a);
+	Client *c = a != NULL ? client_new(founder->protocol) : NULL;
+
+	if (c == NULL || member_add(&a->member, &kind, c) != ST_OK) {
+		if (c != NULL)
+			client_free(c);
+		free(a);
+		client_switch(founder);
+		return NULL;
+	}
+	a->run = run;
+	a->arg = arg;
+	client_stand_in(-1, 0, founder->activity->address);
+	identity_become(&founder->identity);
+	member_wake(c, 0);
+	client_switch(founder);
+	return c;
+}
+
+void
+agent_wake(Client *c)
+{
+	member_wake(c, 0);
+}
