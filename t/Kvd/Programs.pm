@@ -15,8 +15,6 @@ Kvd::Programs - runs programs that were written for Redis in the production set-
 The applications are in F<t/programs/apps>. C<ports> and C<urls> are those of a L<Kvd::Production> that starts at first
 use: the leader's, then the followers'. Each program uses its own library's TLS, and logs in as a user who is no
 administrator. With C<KVD_ON_REDIS=1> all three are one redis-server. That shows whether a failure is kvd's.
-With C<KVD_TEST_PATHS=pooled> the programs connect without TLS from the nodes' machine, so that each connection moves to
-the pool, and C<stop_servers> tests that.
 
 A queue's application takes a role and a URL. C<work> runs jobs until it is ended; a job appends its number to the file
 F<done>. C<demo> tries the queue's features, and prints what it saw. C<produce> adds numbered jobs until the file
@@ -39,7 +37,6 @@ our @EXPORT = qw(app ports urls output_of try_queue stop_servers);
 use constant { PATIENCE_S => 120, JOBS => 40 };
 
 my ($cluster, $redis);
-my $pooled = ($ENV{KVD_TEST_PATHS} // '') =~ /pooled|moving/;
 Kvd::Production->or_skip;
 
 sub ports
@@ -57,15 +54,13 @@ sub urls
 {
 	my @ports = ports();
 	return map {"redis://127.0.0.1:$_"} @ports if $redis;
-	return map { $pooled ? s/\Arediss/redis/r : $_ } map { $cluster->redis_url($_) } @ports;
+	return map { $cluster->redis_url($_) } @ports;
 }
 
-sub under { return $cluster && !$pooled ? $cluster->under : () }
+sub under { return $cluster ? $cluster->under : () }
 
 sub stop_servers
 {
-	ok(scalar(grep { $cluster->stats($_)->{'pool.requests'} } $cluster->running), 'the pool has served requests')
-		if $cluster && $pooled;
 	$cluster->stop_node($_) for $cluster ? $cluster->running : ();
 	return;
 }

@@ -2,7 +2,7 @@
 #
 # answers.t - in the pool, no answer goes to another connection, and an error changes nothing for a neighbour.
 #
-# Why so: the requests of many connections share a pipeline, a transaction and a record there. Each value names its
+# Why so: the requests of many connections share a process and a sync there. Each value names its
 # connection, so a wrong delivery shows.
 #
 use strict;
@@ -35,13 +35,12 @@ sub draw
 		[ [ 'SET', "name$i", $value, 'NX' ], 'null' ],
 		[ [ 'LPUSH', "name$i", $value ], 'WRONGTYPE Operation against a key holding the wrong kind of value' ],
 	);
-	return map { @{ rand() < 0.03 ? [ [qw(CLIENT GETNAME)], "c$i" ] : $all[ rand @all ] } } 0 .. rand 3;
+	return map { @{ rand() < 0.03 ? [ [qw(WAIT 0 1)], 0, [qw(CLIENT GETNAME)], "c$i" ] : $all[ rand @all ] } } 0 .. rand 3;
 }
 
 say_why('rule 1: each connection gets its own answers, while others leave and new ones get their descriptors');
 $clients[$_]->ask([ 'SET', "name$_", "c$_" ], [ qw(CLIENT SETNAME), "c$_" ]) for 0 .. $#clients;
 wait_pooled($node, @clients);
-my %before = map { ($_ => figure($node, $_)) } qw(pool.requests path.pool);
 my @wrong;
 for my $round (1 .. 40) {
 	my @pairs = map { [ draw($_, $round) ] } 0 .. $#clients;
@@ -57,8 +56,7 @@ for my $round (1 .. 40) {
 }
 is(scalar @wrong, 0, 'all answers are right') or diag substr $wrong[0], 0, 500;
 is(scalar(grep { !$_->is_quiet } @clients), 0, '... and no connection gets more');
-my ($requests, $pipelines) = map { figure($node, $_) - $before{$_} } qw(pool.requests path.pool);
-cmp_ok($requests, '>', 1.5 * $pipelines, '... although they have shared pipelines');
+cmp_ok(figure($node, 'pool.left.request'), '>', 0, '... although some have shared borrowed backends');
 
 say_why('rule 3: a request fails between those of two neighbours of the same user and database');
 my ($first, $failing, $last) = map { member($node) } 1 .. 3;

@@ -95,7 +95,7 @@ is($admin->config(set => 'protocols=http,redis')->{status}, 'OK', 'back');
 is(said($c, 'WATCH w'), 'OK', 'WATCH before the leader dies');
 my $late = on($near);
 is(said($late, 'SET late 1'), 'OK', 'somebody else');
-my @backends = @{ $leader->children->{backend} };
+my @backends = @{ $leader->children->{pool} };
 kill 'STOP', @backends;
 poll_until(sub { !grep { slurp("/proc/$_/stat") !~ /\) T / } @backends }, 60, 'them to stand still');
 $late->send_bytes(Kvd::Redis::encoded(qw(INCR late)));

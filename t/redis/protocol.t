@@ -119,7 +119,10 @@ SKIP: {
 	skip 'no smaps_rollup on this system', 2 if !defined $most;
 	skip 'sanitizers need memory of their own', 2 if ($ENV{KVD_BIN} || '') =~ /address|thread/;
 	cmp_ok(memory_of($node->backend_of($c)) - $most, '<', 2048, '... took no memory');
-	cmp_ok($most, '<', 300, 'an idle connection keeps less than 300 KiB for itself');
+	my $own = Kvd::Test->new('own')->init(pool_backends => 0)->start;
+	my $idle = Kvd::Redis->new($own->port);
+	$idle->call('PING');
+	cmp_ok(memory_of($own->backend_of($idle)), '<', 300, 'an idle backend keeps less than 300 KiB for itself');
 }
 
 # 5. What a client sets counts for it alone, and is forgotten.

@@ -72,6 +72,7 @@ typedef struct NodeLink {
 	Conn conn;
 	LinkStage stage;
 	bool local;   /* it leads to a borrowed backend, and has one exchange at a time */
+	bool half_closed; /* the input of its client has ended, so it is not used again */
 	bool refused; /* the other node has said that it does not lead */
 	ByteQueue in, out;
 	uint64_t bytes_sent;

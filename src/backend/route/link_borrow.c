@@ -69,7 +69,7 @@ review_links(uint64_t now_ns)
 		bool idle = x == NULL && l->stage == LINK_READY;
 
 		next = at->next;
-		if (l->stage > LINK_READY || (x == NULL && !keeps) || (idle && now_ns >= l->used_ns + IDLE_NS) ||
+		if (l->stage > LINK_READY || (x == NULL && (!keeps || l->half_closed)) || (idle && now_ns >= l->used_ns + IDLE_NS) ||
 			(idle && now_ns >= l->used_ns + LOOK_NS && link_is_alone(&borrowed.queue) && pool_free_backends() <= 0)) {
 			node_link_free(l);
 			continue;
@@ -144,6 +144,17 @@ serve_queue(Census *n, uint64_t now_ns)
 	}
 }
 
+static void
+pass_on_end_of_input(NodeLink *l)
+{
+	const Exchange *x = first_exchange(&l->sent);
+
+	if (x == NULL || !x->client->input_ended || l->half_closed || l->out.bytes.len > 0)
+		return;
+	l->half_closed = true;
+	tunnel_end_output(l->conn.fd);
+}
+
 uint64_t
 borrow_tend(uint64_t now_ns)
 {
@@ -158,6 +169,7 @@ borrow_tend(uint64_t now_ns)
 		NodeLink *l = OWNER_OF(at, NodeLink, all);
 
 		node_link_send(l);
+		pass_on_end_of_input(l);
 		if (l->stage != LINK_READY || (link_is_alone(&l->sent) && now_ns < l->used_ns + LOOK_NS))
 			due_ns = now_ns + LOOK_NS;
 	}

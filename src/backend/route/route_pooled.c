@@ -111,13 +111,15 @@ start(Router *r, Exchange *x)
 	return ST_OK;
 }
 
-/* A borrowed backend keeps the deadlines of its requests itself. */
+/* A borrowed backend keeps the deadlines of its requests itself, and learns from its socket that the input has ended. */
 static uint64_t
 given_up_at(const Exchange *x)
 {
-	if (x->state == EXCHANGE_QUEUED)
-		return x->borrows ? x->began_ns + BACKEND_WAIT_NS : x->deadline_ns;
-	return x->borrows ? UINT64_MAX : x->deadline_ns + GRACE_NS;
+	if (x->borrows)
+		return x->state == EXCHANGE_QUEUED ? x->began_ns + BACKEND_WAIT_NS : UINT64_MAX;
+	if (x->slow && x->client->input_ended)
+		return min_u64(x->began_ns + INPUT_ENDED_NS, x->deadline_ns);
+	return x->deadline_ns + (x->state == EXCHANGE_SENT ? GRACE_NS : 0);
 }
 
 /* Start the exchange, or look what has become of it. OK: it has ended. BUSY: the client is parked. */
@@ -139,17 +141,13 @@ advance(Router *r)
 		now = clock_mono_ns();
 	}
 	if (now >= given_up_at(x)) {
+		x->deadline_ns = min_u64(x->deadline_ns, now);
 		exchange_cancel(x);
 		x->state = x->borrows ? EXCHANGE_NO_BACKEND : x->state;
 		return ST_OK;
 	}
 	park.on = x->borrows ? PARK_BACKEND : PARK_LINK;
 	park.until_ns = given_up_at(x);
-	if (x->slow || x->borrows) {
-		park.needs_client = now >= x->began_ns + INPUT_ENDED_NS;
-		if (!park.needs_client)
-			park.until_ns = min_u64(park.until_ns, x->began_ns + INPUT_ENDED_NS);
-	}
 	return client_park(r->client, park);
 }
 
@@ -160,9 +158,8 @@ note_progress(Router *r)
 	Exchange *x = r->exchange;
 
 	r->tries = (RouteTries){ 0 };
-	if (x->state != EXCHANGE_SENT)
-		return;
-	x->deadline_ns = clock_mono_ns() + MS_NS * (uint64_t) x->timeout_ms;
+	x->began_ns = clock_mono_ns();
+	x->deadline_ns = x->began_ns + MS_NS * (uint64_t) x->timeout_ms;
 	exchange_want_more(x);
 }
 
@@ -185,7 +182,7 @@ conclude(Router *r, size_t until, ExchangeState *how)
 		return status_fail(ST_CLOSED, "the process that ran the request has ended");
 	if (*how == EXCHANGE_NO_BACKEND && (child_stop || child_retire))
 		return status_fail(ST_CLOSED, "the server is shutting down");
-	if (*how == EXCHANGE_NO_BACKEND || (r->tries.since_ns != 0 && clock_mono_ns() >= x->deadline_ns)) {
+	if (*how == EXCHANGE_NO_BACKEND || clock_mono_ns() >= x->deadline_ns) {
 		r->late = (RouteLate){ until, x->place, *how == EXCHANGE_NO_BACKEND };
 		r->tries = (RouteTries){ 0 };
 	}
@@ -309,8 +306,8 @@ pooled_finish(Router *r)
 	answered = r->exchange->state == EXCHANGE_ANSWERED ? n : count_answered(r, all);
 	for (; answered > 0 && answered < n && all[answered].continues; answered--)
 		drop_last_line(&r->client->out);
-	if (answered > 0)
-		r->tries = (RouteTries){ 0 };
+	if (answered > 0 && answered < n && r->exchange->state == EXCHANGE_REFUSED)
+		note_progress(r);
 	buf_clear(&r->queue);
 	KV_TRY(conclude(r, all[n - 1].to, &how));
 	if (how == EXCHANGE_CLOSES)
@@ -359,11 +356,11 @@ pooled_ask(Router *r, RoutePlace place, const RouteRequest *q, RouteAnswer *out)
 	st = advance(r);
 	r->asks = client_is_parked(r->client);
 	KV_TRY(st);
-	if (conclude(r, SIZE_MAX, &how) != ST_OK || how == EXCHANGE_CLOSES) {
+	if (conclude(r, SIZE_MAX, &how) != ST_OK || (how == EXCHANGE_CLOSES && r->exchange->done < r->exchange->requests.len)) {
 		r->client->closing = true;
 		return status_fail(ST_CLOSED, "the process that ran the request has ended");
 	}
-	if (how == EXCHANGE_ANSWERED) {
+	if (how == EXCHANGE_ANSWERED || how == EXCHANGE_CLOSES) {
 		out->bytes = slice_buf(&r->exchange->answers);
 		return ST_OK;
 	}

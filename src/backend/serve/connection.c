@@ -75,8 +75,8 @@ may_receive(const Connection *n)
 {
 	const Client *c = n->member.client;
 
-	if (n->ended || n->stage >= STAGE_CLOSING || !client_has_ahead(c))
-		return !n->ended;
+	if (c->input_ended || n->stage >= STAGE_CLOSING || !client_has_ahead(c))
+		return !c->input_ended;
 	if (c->door.stranger)
 		return false;
 	return c->congested || c->park.on == PARK_CHANGE ? client_may_receive_ahead(c) : c->ahead.len - c->ahead_at < BATCH_BYTES;
@@ -110,7 +110,7 @@ receive(Connection *n, bool *fresh)
 		client_drop_handled(c);
 	before = to->len;
 	end = receive_available(&c->conn, to, c->door.stranger ? 1 : BATCH_BYTES);
-	n->ended = end == CONN_END;
+	c->input_ended = end == CONN_END;
 	if (n->stage >= STAGE_CLOSING) {
 		c->lingers |= to->len > before;
 		to->len = before;
@@ -199,11 +199,9 @@ connections_send(void)
 /* ---- running */
 
 static bool
-has_left_its_wait(const Connection *n)
+has_left_its_wait(const Client *c)
 {
-	const Park *park = &n->member.client->park;
-
-	return n->ended && (park->on == PARK_CHANGE || park->needs_client);
+	return c->input_ended && (c->park.on == PARK_CHANGE || c->park.needs_client);
 }
 
 /* A stop closes a connection between two requests. A link says goodbye first. */
@@ -213,11 +211,11 @@ is_finished(const Connection *n)
 	const Client *c = n->member.client;
 
 	if (!takes_requests(c))
-		return has_left_its_wait(n);
+		return has_left_its_wait(c);
 	if (c->closing || (child_stop && !n->is_link))
 		return true;
 	return !client_has_ahead(c) &&
-		   (n->ended || (child_retire && !n->is_link && c->in_at == c->in.len && c->discard == 0));
+		   (c->input_ended || (child_retire && !n->is_link && c->in_at == c->in.len && c->discard == 0));
 }
 
 static Status
@@ -225,7 +223,7 @@ run_requests(Connection *n, bool fresh)
 {
 	Client *c = n->member.client;
 
-	if (c->congested || has_left_its_wait(n))
+	if (c->congested || has_left_its_wait(c))
 		return ST_OK;
 	if (!client_is_parked(c) && client_has_ahead(c)) {
 		client_drop_handled(c);
@@ -264,7 +262,7 @@ continue_closing(Connection *n)
 
 	if (n->unsent.bytes.len > 0)
 		return ST_OK;
-	if (n->ended || !c->lingers)
+	if (c->input_ended || !c->lingers)
 		return ST_CLOSED;
 	if (n->stage == STAGE_LINGERING)
 		return ST_OK;

@@ -26,7 +26,6 @@ typedef struct Connection {
 	ByteQueue unsent;
 	struct WorkQueued *memory; /* how that counts for user_memory */
 	bool readable;
-	bool ended;                   /* no more requests will come */
 	bool is_link;                 /* it has begun with LINK_GREETING */
 	bool rests;                   /* it has given its buffers back */
 	sig_atomic_t continues;       /* loop_continues when its socket was last looked at */

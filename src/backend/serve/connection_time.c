@@ -16,7 +16,7 @@
 
 #define LINGER_MS 1000
 #define STOP_LINGER_MS 100
-#define REST_MS 500 /* after so long a silence, it gives its buffers back */
+#define REST_MS 200 /* after so long a silence, it gives its buffers back */
 #define STRANGER_LOOK_MS 1000
 /* poll() tells of room for sending only when there is much of it. A slow client makes little, so it is tried so often. */
 #define SEND_AGAIN_MS 250

@@ -229,6 +229,7 @@ struct Client {
 	bool resumes;   /* it was parked, so Protocol.handle() continues a batch */
 	bool put_back;  /* the present request has done nothing, and needs a borrowed backend */
 	bool congested; /* many of its answers wait to be sent */
+	bool input_ended; /* the pool knows that it sends no more. It may have gone, or still wait for its answers */
 	bool lingers;   /* it may still be sending when the pool closes it, so its input is dropped for a moment */
 	bool needs_tunnel; /* from Client.in_at on, a backend of its own has to serve it. No answer may be pending */
 	Status refused;     /* of a linked client: why its input was cut short. The other end tries the rest again */

@@ -13,8 +13,7 @@ Kvd::Histories::Faults - the production set-up, perhaps with a second shard, and
 =head1 DESCRIPTION
 
 Each fault ends before C<inflict> returns. A majority of the nodes always has a right clock, and a sound disk with room.
-Without shards, one node moves each plain connection to the pool, and another one also moves it back after each
-pipeline. To add a fault, add a row to C<@FAULTS>.
+Without shards, one node has no pool, so that links and relays are both used. To add a fault, add a row to C<@FAULTS>.
 
 =cut
 
