@@ -21,7 +21,7 @@ use Kvd::Test;
 
 my $node = Kvd::Test->new('main')->init(port => keep_port(), stuck_timeout => '600s', history_max_size => '1MB');
 {
-	local $ENV{KVD_TEST_PATHS} = 'busy';
+	local $ENV{KVD_TEST_PATHS} = 'busy no-pool';
 	$node->start;
 }
 
