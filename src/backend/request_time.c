@@ -94,12 +94,13 @@ request_time_enter(void)
 {
 	Client *c = my_client;
 
-	if (c->resumes && c->time.parked.depth > 0) {
+	if ((c->resumes || client_is_borrowed(c)) && c->time.parked.depth > 0) {
 		stopwatch = c->time.parked;
 		stopwatch_waited(c->time.waits);
 		c->time.parked.depth = 0;
 		return;
 	}
+	stopwatch_restart();
 	request_time_end();
 	if (c->in_at < c->in.len && --left == 0)
 		begin_sample(&c->time);
@@ -132,7 +133,27 @@ request_time_leave(void)
 	if (c->park.on == PARK_CHANGE)
 		request_time_drop();
 	c->time.waits = kind_of_wait(c);
-	c->time.parked = stopwatch;
-	c->time.parked.depth = 1;
-	c->time.parked.wait_began = ticks_now();
+	c->time.parked = request_time_hand_over();
+}
+
+Stopwatch
+request_time_hand_over(void)
+{
+	Stopwatch waiting = stopwatch;
+
+	waiting.depth = 1;
+	waiting.wait_began = ticks_now();
+	return waiting;
+}
+
+/* Waits for the log and for other nodes were those of earlier requests. */
+void
+request_time_take_over(const Stopwatch *spent)
+{
+	RequestTime *t = &my_client->time;
+
+	t->parked = *spent;
+	t->waits = SPENT_ON_PURPOSE;
+	lap_move(&t->parked.waits, SPENT_SYNC, SPENT_ON_PURPOSE);
+	lap_move(&t->parked.waits, SPENT_OTHER, SPENT_ON_PURPOSE);
 }

@@ -34,8 +34,10 @@ like($node->log, qr/^HTTP also on port $http_port$/m, 'the start tells of the po
 sub wait_connections
 {
 	my ($n) = @_;
-	poll_until(sub { ($http->ask(GET => '/metrics')->{body} =~ /^kvd_connections (\d+)/m)[0] == $n }, 60,
-		"all but $n clients to leave");
+	poll_until(sub {
+		my %is = $http->ask(GET => '/metrics')->{body} =~ /^kvd_(\w+) (\d+)$/mg;
+		return $is{connections} - $is{pool_borrowed_backends} + $is{pool_connections} == $n;
+	}, 60, "all but $n clients to leave");
 	return;
 }
 wait_connections(3);

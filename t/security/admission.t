@@ -12,6 +12,7 @@ use FindBin;
 use lib "$FindBin::Bin/..";
 use IO::Select;
 use IO::Socket::INET;
+use Time::HiRes ();
 use Kvd::Idle;
 use Kvd::Test;
 use Kvd::Http;
@@ -69,6 +70,17 @@ wait_idle($node, only => 'backends');
 $_->send_bytes("AUTH app wrong\r\n") for @pool;
 is(scalar(grep { $_->answer =~ /\A-WRONGPASS / } @pool), 9, 'a ninth password waits for its turn, and is not refused');
 @pool = ();
+
+# Eight guessers leave before their answers, each of which is due after two seconds by now.
+sub failures { return scalar(() = slurp($node->dir . '/audit.log') =~ /LOGIN_FAILED/g) }
+my ($failures, $guessed) = (failures(), Time::HiRes::time());
+@pool = map { Kvd::Redis->new($node->port) } 1 .. 8;
+$_->send_bytes("AUTH app wrong\r\n") for @pool;
+poll_until(sub { failures() == $failures + 8 }, 60, 'eight failures');
+setsockopt $_->socket, SOL_SOCKET, SO_LINGER, pack 'ii', 1, 0 for @pool;
+@pool = ();
+is(says(Kvd::Redis->new($node->port), @login), '+OK', 'a login after eight guessers that have left');
+cmp_ok(Time::HiRes::time() - $guessed, '>', 1.9, '... has waited for their turns');
 
 my $redis = Kvd::Redis->new($node->port);
 says($redis, @login);

@@ -234,11 +234,11 @@ SKIP: {
 	my $set = "*3\r\n\$3\r\nSET\r\n\$1\r\nk\r\n\$16000000\r\n";
 	my $friend = Kvd::Redis->new($port);
 	redis_says($friend, 'AUTH', 'app', $canary);
-	cmp_ok(kept_mb($friend, $set), '>', 10, 'a large value of somebody who has logged in is kept');
-	cmp_ok(kept_mb(Kvd::Redis->new($port), $set), '<', 6, '... of a stranger it is not: Redis');
+	cmp_ok(kept_mb(Kvd::Redis->new($port), $set), '<', 6, 'a large value of a stranger is not kept: Redis');
 	cmp_ok(kept_mb(Kvd::Http->new($port), "$put\r\n"), '<', 6, '... HTTP');
 	my $asks = Kvd::Http->new($port)->send_bytes("${put}Expect: 100-continue\r\n\r\n");
 	is($asks->head->{code}, 401, '... who asks before sending it is told so');
+	cmp_ok(kept_mb($friend, $set), '>', 10, 'a large value of somebody who has logged in is kept');
 }
 my $c = $node->client(name => 'x');
 my $a = $c->call($CMD{PUT}, 'x' x 2000);

@@ -304,8 +304,6 @@ handle(Client *c)
 	uint64_t since_ns = 0;
 	Status st = ST_OK;
 
-	if (!c->resumes)
-		stopwatch_restart();
 	if (k->request.runs)
 		KV_TRY(run_request(k));
 	else if (c->linked)

@@ -205,7 +205,6 @@ kv_handle(Client *c)
 	bool first = true, untimed = false;
 	SlowBatch batch;
 
-	stopwatch_restart();
 	batch.waiting = 0;
 	for (; st == ST_OK && !c->closing && c->in_at < c->in.len; first = false) {
 		bool usual = next_frame_at_once(kv_client(c), &r);

@@ -758,8 +758,11 @@ static Status
 park_for_turn(Client *c)
 {
 	if (op_waited_ms(c) == 0)
-		return op_park(c, (Park){ .on = PARK_ITERATION });
-	return op_pause(c, 2 * TURN_MS) == ST_BUSY ? ST_BUSY : client_put_back(c);
+		return op_park(c, (Park){ .on = PARK_ITERATION, .spent = SPENT_CONFLICTS });
+	if (op_pause(c, 2 * TURN_MS) != ST_BUSY)
+		return client_put_back(c);
+	c->park.spent = SPENT_CONFLICTS;
+	return ST_BUSY;
 }
 
 /* Before the next run: take the turn that it wants. Who has it and was late all the same insists. */

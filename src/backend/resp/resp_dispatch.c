@@ -736,7 +736,6 @@ longest_argument(const RespClient *k)
 static void
 begin_batch(RespClient *k)
 {
-	stopwatch_restart();
 	k->timing.batch.waiting = 0;
 	k->alone_until = 0;
 	k->counted_until = k->shown_until = client_is_borrowed(&k->client) ? SIZE_MAX : 0;

@@ -163,6 +163,7 @@ run_commands(RespClient *guest, Client *host, int database, Slice commands)
 	c->in_at = 0;
 	buf_clear(&c->out);
 	KV_TRY(buf_set(&c->in, commands));
+	stopwatch_restart();
 	st = resp_handle(c);
 	link = take_writing_link(guest);
 	if (st == ST_OK && link != NULL && !slice_has_prefix(slice_buf(&c->out), slice_str("-"))) {

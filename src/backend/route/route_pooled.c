@@ -81,6 +81,7 @@ describe_sender(const Router *r, Exchange *x)
 	local.who = *who;
 	local.number = client_number();
 	local.seat = c->seat;
+	local.spent = request_time_hand_over();
 	local.from_node = r->from_node;
 	local.own_port = c->own_port;
 	local.guest = c->guest;

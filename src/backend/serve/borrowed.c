@@ -110,6 +110,7 @@ stand_in(const Protocol *protocol, const LocalSender *sender)
 		activity_begin(-1);
 	identity_become(&sender->who);
 	activity_set_user(&sender->who);
+	request_time_take_over(&sender->spent);
 	work_serve(lender.conn.fd);
 	return ST_OK;
 }

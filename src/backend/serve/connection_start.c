@@ -10,6 +10,7 @@
 #include "backend/pool_shared.h"
 #include "backend_internal.h"
 #include "client_life.h"
+#include "common/config.h"
 #include "common/integer.h"
 #include "connection.h"
 #include "first_bytes.h"
@@ -138,6 +139,9 @@ connections_shake_hands(void)
 
 		link_remove(&n->handshake);
 		client_switch(n->member.client);
+		if (conn_is_plain(&my_client->conn))
+			n->active_ns = loop_now_ns;
+		member_wake_at(&n->member, n->active_ns + MS_NS * (uint64_t) config.login_timeout);
 		st = shake_hands(my_client);
 		n->readable = st == ST_OK;
 		if (st == ST_OK) {

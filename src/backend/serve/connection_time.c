@@ -50,6 +50,15 @@ check_login(Connection *n)
 	return client_turn_away(c, st);
 }
 
+/* The time that a handshake waits in the queue is not the client's. check_login() has looked at a stranger. */
+static Status
+check_handshake(Connection *n)
+{
+	if (n->member.client->door.stranger || !link_is_alone(&n->handshake))
+		return ST_OK;
+	return is_past(n, n->active_ns, (uint64_t) config.login_timeout) ? ST_CLOSED : ST_OK;
+}
+
 static Status
 check_reader(Connection *n)
 {
@@ -93,7 +102,7 @@ connection_check_time(Connection *n)
 		return is_past(n, n->active_ns, child_stop || child_retire ? STOP_LINGER_MS : LINGER_MS) ? ST_CLOSED : ST_OK;
 	KV_TRY(check_login(n));
 	if (n->stage == STAGE_HANDSHAKE)
-		return is_past(n, n->active_ns, (uint64_t) config.login_timeout) ? ST_CLOSED : ST_OK;
+		return check_handshake(n);
 	if (n->full_ns != 0)
 		return check_reader(n);
 	if (n->unsent.bytes.len > 0 || c->out.len > 0) { /* they are about to be sent */

@@ -59,6 +59,7 @@ typedef struct LocalSender {
 	int seat;
 	bool from_node, own_port, guest, never_early;
 	char address[ACTIVITY_TEXT_BYTES];
+	Stopwatch spent; /* request_time_hand_over() */
 } LocalSender;
 
 /* Nodes send these numbers: never renumber. */

@@ -1,7 +1,7 @@
 /*
  * slow.h - how the protocols find their slow requests. The entries go to backend/slow_log.h.
  *
- * A protocol restarts the stopwatch when a batch begins, and asks slow_is_due() after each request. That is all that a
+ * The stopwatch restarts when a batch begins, and a protocol asks slow_is_due() after each request. That is all that a
  * quick request costs. Otherwise the protocol describes the request, and calls slow_judge().
  *
  * The writes of a pipeline wait for their sync together, during a later request or after the last one. So do requests
