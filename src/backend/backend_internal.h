@@ -40,8 +40,8 @@ KV_CHECK Status client_take_ahead(Client *c);
 
 /* How long a request or an answer of this size may take. */
 uint64_t client_allowed_ms(uint64_t bytes);
-/* So many bytes wait for my_client, or behind its answers. They count for its user. */
-void client_hold_unsent(size_t bytes);
+/* Logs that my_client reads nothing while its user exceeds user_memory. Returns CLOSED. */
+KV_CHECK Status client_close_for_memory(void);
 /* Its socket has been full for full_ns, in which `bytes` have moved, but none for stalled_ns. CLOSED: that is too slow. */
 KV_CHECK Status client_check_reader(const Client *c, const WorkQueued *memory, uint64_t stalled_ns, uint64_t full_ns, uint64_t bytes);
 

@@ -332,10 +332,12 @@ does_not_read(const Client *c)
 	return status_fail(ST_CLOSED, "client does not read its answers");
 }
 
-void
-client_hold_unsent(size_t bytes)
+Status
+client_close_for_memory(void)
 {
-	work_keep(identity()->user, bytes);
+	elog(LOG_LEVEL_WARNING, "closing a connection of user \"%s\" that reads no answer: %s", identity()->user,
+		 status_detail());
+	return ST_CLOSED;
 }
 
 Status
@@ -345,9 +347,7 @@ client_check_reader(const Client *c, const WorkQueued *memory, uint64_t stalled_
 		return does_not_read(c);
 	if (stalled_ns <= STALL_NS || (c->pooled ? work_check_queued(memory) : work_check_user()) == ST_OK)
 		return ST_OK;
-	elog(LOG_LEVEL_WARNING, "closing a connection of user \"%s\" that reads no answer: %s", identity()->user,
-		 status_detail());
-	return ST_CLOSED;
+	return client_close_for_memory();
 }
 
 /* The socket took no more within CLIENT_SEND_MS. Send the rest as the client takes it, and receive meanwhile. */

@@ -97,9 +97,10 @@ for my $node ($leader, $follower) {
 
 say_why('answers that nobody reads');
 for my $node ($leader, $follower) {
+	my $from = length $leader->log; # the leader holds the answer, also for a follower
 	my $idle = Kvd::Http->new($node->port, receive_buffer => 4096)->send_bytes(Kvd::Redis::encoded(qw(GET huge)));
-	ok(poll_until(sub { $node->log =~ /closing a connection .* reads no answer.*user_memory/ }, 60, 'the log line'),
-		$node->name . ' closes the connection of a user who is beyond user_memory');
+	ok(poll_until(sub { substr($leader->log, $from) =~ /closing a connection .* reads no answer.*user_memory/ }),
+		'at ' . $node->name . ', the answer is dropped if its user is beyond user_memory');
 }
 
 say_why('a CALL ends when its answers no longer fit into a frame');

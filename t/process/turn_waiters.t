@@ -36,10 +36,10 @@ my %id = map { $_ => $writer{$_}->call(qw(CLIENT ID)) } keys %writes;
 my $before = runs();
 $owner->send_bytes(Kvd::Redis::encoded('EVAL',
 	$SPIN . "spin(#redis.call('keys', 'z:*') == 0 and 3000 or 50000) redis.call('set', 'out', 1)", 0));
-poll_until(sub { runs() == $before + 2 }, 60, "the first run after the pool's");
+poll_until(sub { runs() == $before + 1 }, 60, 'the first run');
 select undef, undef, undef, 0.3;
 $c->call(qw(SET z:conflict 1));
-poll_until(sub { runs() == $before + 3 }, 60, 'the second run');
+poll_until(sub { runs() == $before + 2 }, 60, 'the second run');
 
 $writer{$_}->send_bytes(Kvd::Redis::encoded(@{ $writes{$_} })) for keys %writes;
 shutdown $writer{late}->socket, 1;

@@ -357,10 +357,9 @@ pooled_ask(Router *r, RoutePlace place, const RouteRequest *q, RouteAnswer *out)
 	st = advance(r);
 	r->asks = client_is_parked(r->client);
 	KV_TRY(st);
-	if (conclude(r, SIZE_MAX, &how) != ST_OK || (how == EXCHANGE_CLOSES && r->exchange->done < r->exchange->requests.len)) {
-		r->client->closing = true;
-		return status_fail(ST_CLOSED, "the process that ran the request has ended");
-	}
+	KV_TRY(conclude(r, SIZE_MAX, &how));
+	if (how == EXCHANGE_CLOSES && r->exchange->done < r->exchange->requests.len)
+		return status_fail(ST_CLOSED, "the connection has ended: nothing was done");
 	if (how == EXCHANGE_ANSWERED || how == EXCHANGE_CLOSES) {
 		out->bytes = slice_buf(&r->exchange->answers);
 		return ST_OK;

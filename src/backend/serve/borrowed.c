@@ -17,6 +17,7 @@
 #include "port/proc.h"
 
 #define LOOK_MS 500
+#define STALLS_MAX 2 /* of that length, for a user who exceeds user_memory */
 #define RECEIVE_BYTES 65536
 #define KEEP_BYTES 262144
 
@@ -31,16 +32,28 @@ static struct {
 static Status
 send_frames(void)
 {
-	ssize_t n = 0;
+	Status st = ST_OK;
+	int stalls = 0;
 
+	work_keep(identity()->user, lender.out.len);
 	stopwatch_wait();
-	for (size_t at = 0; at < lender.out.len && n != CONN_BROKEN; at += n > 0 ? (size_t) n : 0) {
-		n = conn_send(&lender.conn, lender.out.data + at, lender.out.len - at);
+	for (size_t at = 0; at < lender.out.len && st == ST_OK;) {
+		ssize_t n = conn_send(&lender.conn, lender.out.data + at, lender.out.len - at);
+
 		child_end_if_orphaned();
+		at += n > 0 ? (size_t) n : 0;
+		stalls = n > 0 ? 0 : stalls + 1;
+		if (n == CONN_BROKEN)
+			st = status_fail(ST_CLOSED, "the client has gone");
+		else if (stalls >= STALLS_MAX && work_check_user() != ST_OK)
+			st = client_close_for_memory();
 	}
 	stopwatch_waited(SPENT_ON_PURPOSE);
+	work_keep(identity()->user, 0);
 	buf_clear(&lender.out);
-	return n != CONN_BROKEN ? ST_OK : status_fail(ST_CLOSED, "the client has gone");
+	if (st != ST_OK) /* a frame is cut off */
+		net_shutdown(lender.conn.fd);
+	return st;
 }
 
 static Status
@@ -151,9 +164,7 @@ serve_frame(void)
 	op_end_read(my_client);
 	KV_TRY(linked_put_end(my_client, st, lender.id, &lender.out));
 	client_shrink(my_client, KEEP_BYTES);
-	client_hold_unsent(lender.out.len);
 	KV_TRY(send_frames());
-	client_hold_unsent(0);
 	if (st != ST_OK || my_client->closing)
 		end_client();
 	if (lender.out.cap > KEEP_BYTES)

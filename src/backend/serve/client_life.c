@@ -15,6 +15,7 @@
 #include "backend/shards.h"
 #include "backend/users.h"
 #include "backend/work.h"
+#include "common/block_reuse.h"
 #include "common/config.h"
 #include "ipc/cutoff.h"
 #include "port/net.h"
@@ -118,6 +119,8 @@ client_shrink(Client *c, size_t keep)
 {
 	if (client_is_parked(c))
 		return;
+	if (c->in.cap > keep || c->out.cap > keep) /* the request may have been parked for longer than idle_memory.c waits */
+		block_reuse_count(c->in.cap + c->out.cap);
 	if (c->out.cap > keep && !c->copies)
 		buf_free(&c->out);
 	if (c->in.cap > keep && c->in_at == c->in.len) {

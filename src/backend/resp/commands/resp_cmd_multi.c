@@ -836,7 +836,7 @@ run_exec(RespClient *k, struct RespMulti *m)
 	k->lacks_database = x.lacks_database;
 	out->len = mark;
 	m->changed = false;
-	return st == ST_CLOSED ? st : resp_refuse(k, st);
+	return st == ST_CLOSED && !k->client.closing ? st : resp_refuse(k, st);
 }
 
 static Status
