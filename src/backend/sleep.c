@@ -54,13 +54,19 @@ housekeeping_ns(uint64_t now)
 	return min_u64(now + MS_NS * (uint64_t) client_receive_ms(), idle_memory_tend());
 }
 
-static Status
-check_may_wait(const ClientSleep *how)
+Status
+client_check_wait(bool needs_leader)
 {
 	if (child_stop || child_retire)
 		return status_fail(ST_SHUTTING_DOWN, "the server is shutting down");
-	KV_TRY(login_in_time());
-	return how->needs_leader ? client_check_leader() : ST_OK;
+	return needs_leader ? client_check_leader() : ST_OK;
+}
+
+static Status
+check_may_wait(const ClientSleep *how)
+{
+	KV_TRY(client_check_wait(how->needs_leader));
+	return login_in_time();
 }
 
 /* One sleep. *woken may be 0. */

@@ -100,11 +100,13 @@ SKIP: {
 	close $http->socket;
 	ok(await_waiters($node, 0), '... and its client leaves');
 }
-my @polls = map { start_poll($node, 'many' . $_ % 4) } 0 .. 19;
-await_waiters($node, 20);
-kill 'KILL', $node->backend_of(pop @polls);
-ok(poll_until(sub { figure($node, 'wait.interests') == 19 }, 60, '19 interests') && await_waiters($node, 19),
+$http = waiting($node, 'killed');
+poll_until(sub { figure($node, 'wait.interests') == 1 }, 60, 'an interest');
+kill 'KILL', $node->backend_of($http);
+ok(poll_until(sub { figure($node, 'wait.interests') == 0 }, 60, 'no interest') && await_waiters($node, 0),
 	'the interest of a killed backend is withdrawn');
+my @polls = map { start_poll($node, 'many' . $_ % 4) } 0 .. 18;
+await_waiters($node, 19);
 for my $i (0 .. 3) {
 	my $notifier = poll_until(sub { ($node->children->{notifier} || [])->[0] }, 60, 'a notifier');
 	kill 'STOP', $notifier;
@@ -179,5 +181,9 @@ $seen = put($second, 'x1', 'v');
 is(said($waits[1]->answer), 'v', '... and follows its key to another shard');
 close start_poll($first, 'x1?forward', $seen)->socket;
 ok(await_waiters($first, 0) && await_waiters($second, 0), '... until its client leaves');
+$http = waiting($first, 'x1?forward', $seen);
+await_waiters($second, 1);
+is($first->stop('fast'), 0, '... or its node stops');
+is(said($http->answer), 503, '... which says so');
 
 done_testing;

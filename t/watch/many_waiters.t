@@ -11,6 +11,7 @@ use Test::More;
 use FindBin;
 use lib "$FindBin::Bin/..";
 use Kvd::Cluster;
+use Kvd::Http;
 use Kvd::Pool qw(figure post);
 use Kvd::Redis;
 use Kvd::Test;
@@ -42,6 +43,12 @@ sub count_becomes
 	my $is_right = sub { my $answer = $c->call(qw(PUBSUB NUMSUB news)); ref $answer && $answer->[1] == $wanted };
 	return ok(eval { poll_until($is_right, 60, $name) }, $name);
 }
+
+my @polls = map { Kvd::Http->new($follower->port)->send_request(GET => $_) }
+	('/v1/kv/polled?forward&wait=10min', '/v1/watch?key=polled&wait=10min') x 40;
+poll_until(sub { figure($follower, 'wait.waiters') == @polls }, 60, 'more HTTP requests to wait than there are backends');
+$c->call(qw(SET polled changed));
+is(scalar(grep { $_->answer->{body} =~ /changed/ } @polls), @polls, 'long polls and watches wait in the pool');
 
 my @subscribers = map { sending(qw(SUBSCRIBE news), "own$_") } 1 .. $many;
 $_->lines(2) for @subscribers;

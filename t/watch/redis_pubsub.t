@@ -154,11 +154,12 @@ sub subscribers { return $c->call(qw(PUBSUB NUMSUB), @_)->[1] }
 
 	my @long = map { $_ . 'k' x 60_000 } 1 .. 9;
 	$t->call('EXISTS', @long);
-	my $pid = asleep($target);
-	kill 'STOP', $pid;
+	$c->call(qw(SET large), 'x' x (1 << 20));
+	$target->send_bytes(Kvd::Redis::encoded(qw(GET large)) x 64); # it takes no mail until it has read these
+	$target->answer;
 	$c->call('MSET', map { ($_, 1) } @long);
 	$t->pending;
-	kill 'CONT', $pid;
+	$target->answer for 2 .. 64;
 	is_deeply([ $target->lines(1) ], ['invalidate null'], 'a target that has missed mail invalidates all');
 
 	$target->call('QUIT');

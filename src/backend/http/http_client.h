@@ -71,6 +71,8 @@ typedef struct HttpClient {
 	HttpForwarded forwarded;
 	HttpRequest request;
 	HttpTrip trip;
+	struct HttpPoll *poll;     /* the request is a long poll; else NULL */
+	struct HttpStream *stream; /* it is a watch; else NULL */
 	bool relays; /* in a borrowed backend: it forwards by itself, and does not leave that to the pool */
 	Router router;
 } HttpClient;
@@ -275,6 +277,7 @@ bool http_kv_wants_body(HttpClient *k, const HttpHead *h, size_t *max);
 KV_CHECK Status http_kv(HttpClient *k, const HttpHead *h);
 /* ---- http_poll.c: a read of /v1/kv with the option `wait` */
 KV_CHECK Status http_poll(HttpClient *k, const HttpHead *h);
+void http_poll_end(HttpClient *k);
 /* ---- http_txn.c: /v1/txn */
 bool http_txn_wants_body(HttpClient *k, const HttpHead *h, size_t *max);
 KV_CHECK Status http_txn(HttpClient *k, const HttpHead *h);
@@ -300,6 +303,7 @@ KV_CHECK Status http_gateway_put_error(Buf *out, const CallResult *result, bool 
 KV_CHECK Status http_gateway(HttpClient *k, const HttpHead *h);
 /* ---- http_watch.c: /v1/watch */
 KV_CHECK Status http_watch(HttpClient *k, const HttpHead *h);
+void http_watch_end(HttpClient *k);
 /* ---- http_scan.c: /v1/scan */
 KV_CHECK Status http_scan(HttpClient *k, const HttpHead *h);
 

@@ -121,6 +121,7 @@ take_context(Client *c, Slice context, bool from_node)
 	HttpClient *k = http_client(c);
 
 	KV_TRY(check(context));
+	http_poll_end(k);
 	k->router.from_node = from_node;
 	k->router.pending = k->request.runs = false;
 	k->relays = (context.data[0] & CONTEXT_RELAYS) != 0;

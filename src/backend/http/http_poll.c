@@ -3,20 +3,32 @@
  *
  * It is an ordinary GET that is repeated whenever the key may have changed. An answer that tells nothing new is taken
  * back. The waiting happens on this node, also if the GETs are forwarded to the leader. Only another shard has to wait
- * itself. It does so for a second at a time, so this node notices when the client has gone.
+ * itself.
  */
+#include <stdlib.h>
+
 #include "backend/sleep.h"
+#include "common/integer.h"
 #include "http_kv.h"
 #include "http_reply.h"
 #include "port/clock.h"
 
-#define REMOTE_WAIT_MS 1000
+/* Another shard waits so long at a time. A backend that sleeps for its answer notices no stop, so it asks more often. */
+#define REMOTE_WAIT_MS 25000
+#define SLEEPING_WAIT_MS 1000
+/* A shard without links is asked so often instead, because borrowed backends are too few to wait. */
+#define REMOTE_POLL_NS (250 * MS_NS)
 
-typedef struct Poll {
+typedef struct HttpPoll {
 	uint64_t deadline_ns;
-	int unchanged; /* the code of an answer that tells nothing new */
-	bool remote;   /* another shard has given the last answer */
-	Buf query;     /* of a forwarded GET */
+	int unchanged;     /* the code of an answer that tells nothing new */
+	bool remote;       /* another shard has given the last answer */
+	bool looks;        /* a GET is under way */
+	bool final;        /* its answer stays, since it tells something new or the time is over */
+	int wait_ms;       /* of that GET */
+	uint32_t changes;  /* wait_changes() before it */
+	uint64_t again_ns; /* of the next GET, even without a change */
+	Buf query;         /* of a forwarded GET */
 } Poll;
 
 /* Wait for a write of the key, and for its deadline. The key's internal form changes if a shard is founded. */
@@ -41,83 +53,119 @@ add_interests(HttpClient *k, const HttpHead *h)
 	return st == ST_NOT_FOUND ? ST_OK : st;
 }
 
-static int
-remote_wait_ms(const Poll *p)
+static Status
+begin_look(HttpClient *k, const HttpHead *h, Poll *p)
 {
 	uint64_t now = clock_mono_ns(), left_ms = now < p->deadline_ns ? (p->deadline_ns - now) / MS_NS + 1 : 0;
 
-	return !p->remote ? 0 : left_ms < REMOTE_WAIT_MS ? (int) left_ms : REMOTE_WAIT_MS;
+	p->looks = true;
+	p->wait_ms = p->remote ? (int) min_u64(left_ms, k->client.pooled ? REMOTE_WAIT_MS : SLEEPING_WAIT_MS) : 0;
+	p->again_ns = p->remote ? now + REMOTE_POLL_NS : now;
+	KV_TRY(add_interests(k, h));
+	p->changes = wait_changes();
+	KV_TRY(http_query_without(h, "wait", &p->query));
+	return p->wait_ms > 0 ? buf_printf(&p->query, "%swait=%dms", p->query.len > 0 ? "&" : "", p->wait_ms)
+						  : ST_OK;
 }
 
-/* Append the answer to one GET. *final: it stays, since it tells something new or the time is over. */
+/* Append the answer to one GET, if it is final. */
 static Status
-look(HttpClient *k, const HttpHead *h, Poll *p, bool *final)
+look(HttpClient *k, const HttpHead *h, Poll *p)
 {
 	Buf *out = &k->client.out;
 	size_t mark = out->len;
-	int wait_ms = remote_wait_ms(p);
 	HttpHead sent = *h;
 	HttpReply reply = { 0 };
+	Status st;
 
-	KV_TRY(http_query_without(h, "wait", &p->query));
-	if (wait_ms > 0)
-		KV_TRY(buf_printf(&p->query, "%swait=%dms", p->query.len > 0 ? "&" : "", wait_ms));
 	sent.query = p->query.len > 0 ? slice_buf(&p->query) : slice_of(NULL, 0);
 	k->forwarded = (HttpForwarded){ .to = ROUTE_HERE };
-	KV_TRY(http_serve_or_forward_as(k, h, &sent, wait_ms, http_kv));
-	p->remote = k->forwarded.to > ROUTE_LEADER;
+	k->router.holds_answers = true;
+	st = http_serve_or_forward_as(k, h, &sent, p->wait_ms, http_kv);
+	k->router.holds_answers = false;
+	p->final |= st != ST_OK && out->len > mark; /* only a value comes in pieces */
+	KV_TRY(st);
+	p->looks = false;
+	p->remote = (k->client.pooled ? k->trip.to : k->forwarded.to) > ROUTE_LEADER;
+	p->again_ns = p->remote ? min_u64(p->again_ns, p->deadline_ns) : p->deadline_ns;
 	if (k->forwarded.to != ROUTE_HERE) /* a part of a large answer has left already */
 		reply.code = k->forwarded.code;
-	else if (!http_reply_parse(slice_of(out->data + mark, out->len - mark), &reply))
+	else if (out->len == mark || !http_reply_parse(slice_of(out->data + mark, out->len - mark), &reply))
 		reply.code = 0;
-	*final = reply.code != p->unchanged || clock_mono_ns() >= p->deadline_ns;
-	if (!*final)
+	p->final |= reply.code != p->unchanged || clock_mono_ns() >= p->deadline_ns;
+	if (!p->final)
 		out->len = mark;
 	return ST_OK;
 }
 
 static Status
-await_change(Client *c, const Poll *p)
+give_up(HttpClient *k, const HttpHead *h, Status why)
 {
-	const ClientSleep how = { .deadline_ns = p->remote ? 0 : p->deadline_ns, .needs_leader = !p->remote };
-	unsigned woken;
+	k->client.closing |= why == ST_SHUTTING_DOWN;
+	return http_refuse(k, h, why, 0);
+}
 
-	return client_sleep(c, &how, &woken);
+static bool
+is_due(const Client *c, const Poll *p)
+{
+	return p->changes != wait_changes() || (c->woken & WOKEN_ROLE) != 0 || clock_mono_ns() >= p->again_ns;
 }
 
 static Status
 poll_key(HttpClient *k, const HttpHead *h, Poll *p)
 {
-	for (;;) {
-		bool final;
-		Status st = add_interests(k, h);
+	Client *c = &k->client;
+	Status st = ST_OK;
 
-		if (st != ST_OK)
-			return http_refuse(k, h, st, 0);
-		KV_TRY(look(k, h, p, &final));
-		if (final)
-			return ST_OK;
-		st = await_change(&k->client, p);
-		k->client.closing |= st == ST_SHUTTING_DOWN;
-		if (st != ST_OK)
-			return st == ST_CLOSED ? st : http_refuse(k, h, st, 0);
+	if (k->request.resumes && !p->final && (!p->looks || p->wait_ms > 0))
+		st = client_check_wait(!p->remote);
+	if (st != ST_OK && p->looks) { /* the other shard need not wait any longer */
+		route_end(&k->router);
+		k->trip.under_way = false;
 	}
+	if (st == ST_OK && !p->looks && is_due(c, p))
+		st = begin_look(k, h, p);
+	if (st != ST_OK)
+		return give_up(k, h, st);
+	if (p->looks)
+		KV_TRY(look(k, h, p));
+	if (p->final)
+		return ST_OK;
+	op_end_read(c);
+	if ((st = client_check_wait(!p->remote)) != ST_OK)
+		return give_up(k, h, st);
+	return client_park(
+		c, (Park){ .on = PARK_CHANGE, .until_ns = p->changes != wait_changes() ? 1 : p->again_ns });
+}
+
+void
+http_poll_end(HttpClient *k)
+{
+	if (k->poll == NULL)
+		return;
+	wait_clear();
+	buf_free(&k->poll->query);
+	free(k->poll);
+	k->poll = NULL;
 }
 
 Status
 http_poll(HttpClient *k, const HttpHead *h)
 {
-	Poll p = { 0 };
 	HttpKv q;
-	Status st = http_kv_parse(h, &k->key, &q);
+	Status st;
 
-	if (st != ST_OK)
-		return http_refuse(k, h, st, 0);
-	p.deadline_ns = clock_mono_ns() + q.wait_ms * MS_NS;
-	p.unchanged = q.none_match.match != MATCH_NOTHING ? 304 : 404;
-	op_end_read(&k->client);
-	st = poll_key(k, h, &p);
-	wait_clear();
-	buf_free(&p.query);
+	if (k->poll == NULL) {
+		if ((st = http_kv_parse(h, &k->key, &q)) != ST_OK)
+			return http_refuse(k, h, st, 0);
+		if ((k->poll = calloc(1, sizeof *k->poll)) == NULL)
+			return http_refuse(k, h, status_fail(ST_OUT_OF_MEMORY, "no memory for a long poll"), 0);
+		k->poll->deadline_ns = clock_mono_ns() + (client_is_borrowed(&k->client) ? 0 : q.wait_ms * MS_NS);
+		k->poll->unchanged = q.none_match.match != MATCH_NOTHING ? 304 : 404;
+		op_end_read(&k->client);
+	}
+	st = poll_key(k, h, k->poll);
+	if (!client_is_parked(&k->client))
+		http_poll_end(k);
 	return st;
 }

@@ -364,6 +364,8 @@ end(Client *c)
 {
 	if (c->lingers && !c->pooled && !c->linked)
 		conn_finish(&c->conn); /* it was told off in the middle of sending */
+	http_poll_end(http_client(c));
+	http_watch_end(http_client(c));
 	calls_end();
 	route_end(&http_client(c)->router);
 	resp_guest_end();

@@ -69,7 +69,7 @@ static const Route routes[] = {
 	{ "/v1/elements", true, HTTP_READS, NULL, http_elements, FOR_KEYS },
 	{ "/v1/call", false, HTTP_POSTS, http_call_wants_body, http_call, 0 }, /* its command is forwarded */
 	{ "/v1/keys", false, HTTP_READS, NULL, http_keys, FOR_KEYS },
-	{ "/v1/watch", false, HTTP_READS, NULL, http_watch, 0 },
+	{ "/v1/watch", false, HTTP_READS, NULL, http_watch, IN_POOL },
 	{ "/v1/lease", true, HTTP_READS | HTTP_POSTS | HTTP_DELETES, NULL, http_lease, FOR_KEYS },
 	{ "/v1/lock", true, HTTP_READS | HTTP_WRITES, http_lock_wants_body, http_lock, FOR_KEYS },
 	{ "/v1/shards", false, HTTP_READS, NULL, http_shards, FOR_KEYS },
@@ -306,13 +306,19 @@ run_route(HttpClient *k, const HttpHead *h, const Route *r)
 
 	if (waits)
 		request_time_drop();
-	if (waits && r->serve == http_kv && (HTTP_READS >> h->method & 1) != 0) {
-		job.serve = http_poll;
-		job.borrows = true;
-	} else if ((r->flags & FOR_KEYS) != 0) {
+	if (waits && r->serve == http_kv && (HTTP_READS >> h->method & 1) != 0)
+		return http_poll(k, h);
+	if ((r->flags & FOR_KEYS) != 0)
 		return http_serve_or_forward(k, h, r->serve, job.borrows);
+	if (!k->client.pooled || (!job.borrows && !k->trip.under_way)) {
+		Status st = job.serve(k, h);
+
+		if (!k->client.put_back)
+			return st;
+		k->client.put_back = false;
 	}
-	return k->client.pooled && job.borrows ? http_pool_serve(k, &job) : job.serve(k, h);
+	job.borrows = true;
+	return http_pool_serve(k, &job);
 }
 
 static Status

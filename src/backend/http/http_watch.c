@@ -6,13 +6,19 @@
  */
 #include "http_watch.h"
 
+#include <stdlib.h>
+
+#include "backend/sleep.h"
 #include "common/proto.h"
 #include "port/clock.h"
 
-typedef struct Stream {
+/* A stream that waits keeps no larger buffer. */
+#define KEEP_BYTES 1024
+
+typedef struct HttpStream {
 	HttpClient *k;
 	const HttpHead *h;
-	const HttpWatch *q;
+	HttpWatch q;
 	Watch *watch;
 	ChangeWriter writer; /* into HttpClient.body */
 	bool begun;          /* the head is in Client.out, or has left */
@@ -67,33 +73,33 @@ put_page(Stream *s, FeedPage *page, bool *said)
 	buf_clear(text);
 	KV_TRY(watch_read(&s->k->client, s->watch, http_put_event, &s->writer, page));
 	now = clock_mono_ns();
-	if (s->q->one_page && now >= s->due_ns && s->writer.owes_initial && !page->initial && !page->more)
+	if (s->q.one_page && now >= s->due_ns && s->writer.owes_initial && !page->initial && !page->more)
 		return status_fail(ST_TIMEOUT, "this node has not reached the cursor yet");
 	KV_TRY(http_end_page(&s->writer, page, page->moved || now >= s->due_ns));
 	*said = text->len > 0;
-	if (*said && !s->q->one_page)
-		s->due_ns = now + s->q->progress_ms * MS_NS;
+	if (*said && !s->q.one_page)
+		s->due_ns = now + s->q.progress_ms * MS_NS;
 	if (s->h->method == HTTP_HEAD)
 		return put_head(s);
 	return *said ? put_chunk(s, slice_buf(text)) : ST_OK;
 }
 
-/* OK: the answer is complete. */
+/* One page, and the wait for the next. OK: the answer is complete. */
 static Status
-put_pages(Stream *s)
+continue_stream(Stream *s)
 {
-	for (;;) {
-		FeedPage page;
-		unsigned woken;
-		bool said = false;
+	FeedPage page;
+	bool said = false;
 
-		KV_TRY(put_page(s, &page, &said));
-		if (s->h->method == HTTP_HEAD)
-			return ST_OK;
-		if (s->q->one_page && said && !page.fragment && !s->writer.owes_initial)
-			return put_chunk(s, slice_of(NULL, 0));
-		KV_TRY(watch_wait(&s->k->client, s->watch, s->due_ns, false, &woken));
-	}
+	KV_TRY(put_page(s, &page, &said));
+	if (s->h->method == HTTP_HEAD)
+		return ST_OK;
+	if (s->q.one_page && said && !page.fragment && !s->writer.owes_initial)
+		return put_chunk(s, slice_of(NULL, 0));
+	if (!page.more && s->k->body.cap > KEEP_BYTES)
+		buf_free(&s->k->body);
+	KV_TRY(client_check_wait(false));
+	return watch_park(&s->k->client, s->watch, s->due_ns);
 }
 
 static unsigned
@@ -124,27 +130,54 @@ open_watch(Client *c, const HttpWatch *q, Watch **watch)
 	return watch_add(*watch, &range);
 }
 
+static Status
+begin_stream(Stream *s)
+{
+	const HttpWatch *q = &s->q;
+
+	KV_TRY(http_watch_parse(s->h, &s->q));
+	KV_TRY(open_watch(&s->k->client, q, &s->watch));
+	s->writer = (ChangeWriter){ .out = &s->k->body,
+								.event_stream = http_wants_event_stream(s->h),
+								.keys_only = q->range.keys_only,
+								.owes_initial = q->initial };
+	s->due_ns = q->one_page ? clock_mono_ns() + q->wait_ms * MS_NS : 0;
+	return ST_OK;
+}
+
+void
+http_watch_end(HttpClient *k)
+{
+	if (k->stream == NULL)
+		return;
+	watch_close(k->stream->watch);
+	http_scan_free(&k->stream->q.range);
+	free(k->stream);
+	k->stream = NULL;
+}
+
+/* Only the check of a + can interrupt the request before its watch is open. It then begins again. */
 Status
 http_watch(HttpClient *k, const HttpHead *h)
 {
-	HttpWatch q;
-	Stream s = { .k = k, .h = h, .q = &q };
-	Status st = http_watch_parse(h, &q);
+	Stream *s = k->stream;
+	Status st = ST_OK;
 
-	http_count(k, PROTO_WATCH);
-	if (st == ST_OK)
-		st = open_watch(&k->client, &q, &s.watch);
-	if (st == ST_OK) {
-		s.writer = (ChangeWriter){ .out = &k->body,
-								   .event_stream = http_wants_event_stream(h),
-								   .keys_only = q.range.keys_only,
-								   .owes_initial = q.initial };
-		s.due_ns = q.one_page ? clock_mono_ns() + q.wait_ms * MS_NS : 0;
-		st = put_pages(&s);
+	if (s == NULL) {
+		http_count(k, PROTO_WATCH);
+		s = k->stream = calloc(1, sizeof *s);
+		if (s == NULL)
+			return http_refuse(k, h, status_fail(ST_OUT_OF_MEMORY, "no memory for a watch"), 0);
+		s->k = k;
+		s->h = h;
+		st = begin_stream(s);
 	}
+	if (st == ST_OK)
+		st = continue_stream(s);
+	if (client_is_parked(&k->client) && s->watch != NULL)
+		return st;
 	if (st != ST_OK && st != ST_CLOSED)
-		st = put_failure(&s, st);
-	watch_close(s.watch);
-	http_scan_free(&q.range);
+		st = put_failure(s, st);
+	http_watch_end(k);
 	return st;
 }

@@ -14,6 +14,7 @@
 #include "common/proto.h"
 #include "ipc/procslot.h"
 #include "common/hash.h"
+#include "op_wait.h"
 #include "ops_internal.h"
 #include "port/clock.h"
 #include "storage/history.h"
@@ -408,14 +409,16 @@ check_rights(Watch *w)
 	bool same, same_user = strcmp(w->user, identity()->user) == 0;
 
 	KV_TRY(rights_login_valid());
-	same = same_user && my_client->rights.number == w->rights_number && my_client->rights.until_ms == w->rights_until_ms;
+	same = same_user && my_client->rights.number == w->rights_number &&
+		   my_client->rights.until_ms == w->rights_until_ms;
 	if (w->rights == WATCH_ALL_OR_DENIED && !same)
 		KV_TRY(changes_each_range(w->feed, check_range, NULL));
 	if (w->rights == WATCH_ALLOWED_ONLY && (!same || !w->begun))
 		KV_TRY(check_readable_parts(w));
 	if (same && w->hashed == shard_is_hashed())
 		return ST_OK;
-	if (same_user && my_client->rights.number != w->rights_number && w->rights == WATCH_UNCHECKED && !w->suspended)
+	if (same_user && my_client->rights.number != w->rights_number && w->rights == WATCH_UNCHECKED &&
+		!w->suspended)
 		changes_skip(w->feed, skip_all);
 	KV_TRY(narrow_interests(w));
 	note_rights(w);
@@ -510,12 +513,14 @@ is_coming(Status st, const FeedPage *page)
 }
 
 static Status
-read_here(Watch *w, EventVisit visit, void *arg, FeedPage *page)
+read_here(Client *c, Watch *w, EventVisit visit, void *arg, FeedPage *page)
 {
 	Status st = read_feed(w, visit, arg, page);
 	const FeedPiece *away;
 
-	for (int i = 0; is_coming(st, page) && i < ARRIVAL_MS * 1000 / ARRIVAL_NAP_US; i++) {
+	if (c->pooled && is_coming(st, page) && op_pause(c, ARRIVAL_MS) == ST_BUSY)
+		return ST_BUSY;
+	for (int i = 0; !c->pooled && is_coming(st, page) && i < ARRIVAL_MS * 1000 / ARRIVAL_NAP_US; i++) {
 		procslot_sleep(procslot_prepare_sleep(), ARRIVAL_NAP_US);
 		st = read_feed(w, visit, arg, page);
 	}
@@ -529,13 +534,13 @@ read_here(Watch *w, EventVisit visit, void *arg, FeedPage *page)
 
 /* Only a leader that has confirmed its term knows that nobody has given out this cursor. */
 static Status
-check_future(Watch *w)
+check_future(Client *c, Watch *w)
 {
 	uint64_t highest = changes_highest(w->feed);
 
 	if (highest > shard_version(kvstore_applied())) {
-		if (!wal_generation_open(wal_generation()) || replstate_read_barrier(BARRIER_MS) != ST_OK)
-			return ST_OK;
+		if (!wal_generation_open(wal_generation()) || op_await_barrier(c, BARRIER_MS) != ST_OK)
+			return client_is_parked(c) ? ST_BUSY : ST_OK; /* the page before such a cursor is empty */
 		if (highest > shard_version(kvstore_applied()))
 			return status_fail(
 				ST_BAD_REQUEST, "cursor %llu is from the future: this cluster has reached only version %llu",
@@ -552,9 +557,9 @@ watch_read(Client *c, Watch *w, EventVisit visit, void *arg, FeedPage *page)
 
 	op_end_read(c);
 	KV_TRY(client_check_leader());
-	st = read_here(w, visit, arg, page);
+	st = read_here(c, w, visit, arg, page);
 	if (st == ST_OK && w->may_be_future)
-		st = check_future(w);
+		st = check_future(c, w);
 	count_watch_page(st == ST_OK ? page->events : 0, st == ST_SNAPSHOT_GONE);
 	KV_TRY(st);
 	page->news = page->events > 0 || page->initial || page->moved || (w->fragment && !page->fragment);
@@ -584,6 +589,14 @@ watch_wait(Client *c, Watch *w, uint64_t deadline_ns, bool until_input, unsigned
 	if (w->more && clock_mono_ns() < deadline_ns)
 		*woken = (*woken & ~(unsigned) WOKEN_DEADLINE) | WOKEN_CHANGE;
 	return ST_OK;
+}
+
+Status
+watch_park(Client *c, const Watch *w, uint64_t deadline_ns)
+{
+	return client_park(c, (Park){ .on = PARK_CHANGE,
+								  .until_ns = w->more || deadline_ns == 0 ? 1 : deadline_ns,
+								  .position = changes_awaited(w->feed) });
 }
 
 uint64_t

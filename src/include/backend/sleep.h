@@ -46,5 +46,7 @@ KV_CHECK Status client_await(Client *c, const WaitSleep *how, bool receives, uns
  */
 KV_CHECK Status client_check_leader(void);
 bool client_is_cut_off(uint64_t now_ns);
+/* May a request wait any longer? SHUTTING_DOWN, or as client_check_leader(). */
+KV_CHECK Status client_check_wait(bool needs_leader);
 
 #endif

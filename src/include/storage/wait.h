@@ -53,8 +53,8 @@ typedef enum InterestKind {
 
 typedef struct Interest {
 	InterestKind kind;
-	Slice key, end;  /* `end` of INTEREST_FIRST names one of the key's lines */
-	uint64_t filter; /* 0: none */
+	Slice key, end;    /* `end` of INTEREST_FIRST names one of the key's lines */
+	uint64_t filter;   /* 0: none */
 	uint64_t since_ns; /* INTEREST_FIRST: it has waited since this clock_mono_ns(); 0: since now */
 } Interest;
 

@@ -246,7 +246,8 @@ index_find(const InterestIndex *index, const Holder *holder, const Span *span)
 	TopicMember *m = t != NULL ? t->first : NULL;
 
 	/* It is in both lists, and one of them is usually short. */
-	for (TopicMember *held = holder->members; m != NULL && held != NULL; m = m->next, held = held->next_held) {
+	for (TopicMember *held = holder->members; m != NULL && held != NULL;
+		 m = m->next, held = held->next_held) {
 		if (m->holder == holder)
 			return m;
 		if (held->topic == t)

@@ -9,7 +9,6 @@
 #include "backend/sleep.h"
 #include "cluster/resp_forward.h"
 #include "common/integer.h"
-#include "ipc/childsig.h"
 #include "port/net_state.h"
 #include "resp_answer.h"
 #include "resp_block_state.h"
@@ -63,12 +62,6 @@ resp_block_end(RespClient *k)
 	k->continues = NULL;
 }
 
-bool
-resp_block_must_end(void)
-{
-	return child_stop || child_retire;
-}
-
 /* ---- between tries */
 
 static bool
@@ -89,7 +82,8 @@ park_until(RespClient *k, uint64_t until_ns)
 	b->has_parked = true;
 	b->passed_turn = false;
 	buf_free(&b->answer);
-	return client_park(&k->client, (Park){ .on = PARK_CHANGE, .until_ns = until_ns != WAIT_FOREVER ? until_ns : 0 });
+	return client_park(&k->client,
+					   (Park){ .on = PARK_CHANGE, .until_ns = until_ns != WAIT_FOREVER ? until_ns : 0 });
 }
 
 /* When may the try that is due be sent? A new leader wakes the client, but the end of a pause does not. */
@@ -116,7 +110,8 @@ static Status
 give_up(RespClient *k, RespBlocked state)
 {
 	k->block->step = BLOCK_ANSWERED;
-	return state == UNBLOCKED_ERROR ? resp_error(k, "UNBLOCKED client unblocked via CLIENT UNBLOCK") : resp_null_array(k);
+	return state == UNBLOCKED_ERROR ? resp_error(k, "UNBLOCKED client unblocked via CLIENT UNBLOCK")
+									: resp_null_array(k);
 }
 
 static Status
@@ -155,9 +150,9 @@ wait_for_change(RespClient *k)
 
 	if (state == UNBLOCKED_ERROR || state == UNBLOCKED_TIMEOUT)
 		return give_up(k, state);
-	if (resp_block_must_end())
-		return status_fail(ST_CLOSED, "the server is shutting down");
-	if (!k->block->has_parked) /* earlier answers leave first, so a client that is slow to read holds up no line */
+	KV_TRY(client_check_wait(false));
+	if (!k->block
+			 ->has_parked) /* earlier answers leave first, so a client that is slow to read holds up no line */
 		return park_until(k, 1);
 	place = resp_place(k, &k->block->inner);
 	return client_is_interrupted(&k->client) ? ST_BUSY : try_or_park(k, place);
@@ -168,7 +163,7 @@ static Status
 look_for_other_shard(RespClient *k)
 {
 	RespBlock *b = k->block;
-	bool ready = resp_block_must_end();
+	bool ready = client_check_wait(false) != ST_OK;
 
 	b->due |= block_renew_interests(k) || b->changes != wait_changes() || !replstate_may_lead();
 	b->changes = wait_changes();
@@ -190,15 +185,16 @@ look_for_other_shard(RespClient *k)
 static Status
 run_steps(RespClient *k, const RespRequest *unused)
 {
-	static Status (*const steps[])(RespClient *k) = {
-		[BLOCK_WAITS] = wait_for_change, [BLOCK_TRIES] = block_try, [BLOCK_COMMITS] = block_commit,
+	static Status (*const steps[])(RespClient * k) = {
+		[BLOCK_WAITS] = wait_for_change,  [BLOCK_TRIES] = block_try,      [BLOCK_COMMITS] = block_commit,
 		[BLOCK_FORWARDS] = block_forward, [BLOCK_RECALLS] = block_recall, [BLOCK_AWAITS] = block_await,
 	};
 	RespBlock *b = k->block;
 	Status st = ST_OK;
 
 	(void) unused;
-	if (b->step == BLOCK_AWAITS && (resp_roster_blocked() != BLOCKED || resp_block_must_end() || b->changes != wait_changes())) {
+	if (b->step == BLOCK_AWAITS && (resp_roster_blocked() != BLOCKED || client_check_wait(false) != ST_OK ||
+									b->changes != wait_changes())) {
 		route_cancel(&k->router);
 		b->has_parked = false;
 		b->step = BLOCK_WAITS;

@@ -62,8 +62,6 @@ KV_CHECK Status resp_block(RespClient *k, const RespRequest *r);
 KV_CHECK Status resp_block_look(RespClient *k, const RespRequest *r, int ms);
 /* The client leaves. */
 void resp_block_end(RespClient *k);
-/* Does the node stop, so that no client may wait any longer? */
-bool resp_block_must_end(void);
 
 /* ---- resp_block_line.c */
 

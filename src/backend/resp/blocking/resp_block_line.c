@@ -44,7 +44,8 @@ interest_at(RespClient *k, int i)
 	Slice key = key_at(k, i), group;
 	Interest interest = b->in_line ? interest_first(key) : interest_key(key);
 
-	if (!b->only_looks && resp_reads_for_group(&b->inner, &group)) /* what one consumer does not find, no other would */
+	if (!b->only_looks &&
+		resp_reads_for_group(&b->inner, &group)) /* what one consumer does not find, no other would */
 		interest = interest_first_in(key, group);
 	interest.since_ns = b->since_ns;
 	return interest;
@@ -79,11 +80,13 @@ block_renew_interests(RespClient *k)
 static bool
 claim_leaves_more(Slice key, const Entry *e)
 {
-	uint64_t hash = hash64(key.data, key.len, 0), tag = hash_mix(hash + e->version) & ~CLAIMS_MASK, before, now;
+	uint64_t hash = hash64(key.data, key.len, 0), tag = hash_mix(hash + e->version) & ~CLAIMS_MASK, before,
+			 now;
 	_Atomic uint64_t *cell = &claims[hash % CLAIM_CELLS];
 	Head head;
 
-	if (!e->typed || e->value.data == NULL || head_decode(e->value, &head) != ST_OK || head.count <= ONE_BY_ONE_MAX)
+	if (!e->typed || e->value.data == NULL || head_decode(e->value, &head) != ST_OK ||
+		head.count <= ONE_BY_ONE_MAX)
 		return false;
 	before = atomic_load(cell);
 	do
@@ -99,7 +102,8 @@ block_look_at_copy(RespClient *k)
 	static const ReadOptions local = { .freshness = READ_LOCAL, .timeout_ms = RESP_DEADLINE_MS };
 	RespBlock *b = k->block;
 	Client *c = &k->client;
-	bool empty = b->in_line && client_check_leader() == ST_OK && op_begin_read(c, &local) == ST_OK, more = false;
+	bool empty = b->in_line && client_check_leader() == ST_OK && op_begin_read(c, &local) == ST_OK,
+		 more = false;
 
 	for (int i = 0; empty && i < b->interests; i++) {
 		Slice key = key_at(k, i);

@@ -24,11 +24,11 @@ typedef enum BlockStep {
 typedef struct RespBlock {
 	RespRequest inner; /* the client's command */
 	BlockStep step;
-	bool only_looks; /* it is KVD AWAIT */
-	bool again;      /* a try has told it what to wait for */
-	bool due;        /* a try is worth it, even without another change */
-	bool has_parked; /* in BLOCK_WAITS, since it began or last waited at another shard */
-	bool tried_last; /* it has looked once after its deadline */
+	bool only_looks;  /* it is KVD AWAIT */
+	bool again;       /* a try has told it what to wait for */
+	bool due;         /* a try is worth it, even without another change */
+	bool has_parked;  /* in BLOCK_WAITS, since it began or last waited at another shard */
+	bool tried_last;  /* it has looked once after its deadline */
 	uint32_t changes; /* wait_changes() before the last look */
 	RespWait wait;
 	Buf last_words; /* of the first try: some arguments point into it */

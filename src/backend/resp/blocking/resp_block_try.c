@@ -63,7 +63,8 @@ lacks_leader(const RespClient *k, Slice answer)
 {
 	return begins(answer, "-MASTERDOWN ") || begins(answer, "-LOADING ") ||
 		   (begins(answer, "-READONLY ") && route_forwards(&k->router, false)) ||
-		   (begins(answer, "-TRYAGAIN ") && (k->block->again || k->block->found_nothing || client_check_leader() != ST_OK)) ||
+		   (begins(answer, "-TRYAGAIN ") &&
+			(k->block->again || k->block->found_nothing || client_check_leader() != ST_OK)) ||
 		   (begins(answer, "-CLUSTERDOWN ") && k->block->place > ROUTE_LEADER);
 }
 
@@ -72,7 +73,8 @@ set_deadline(RespBlock *b, int64_t timeout_ms)
 {
 	uint64_t ms = (uint64_t) timeout_ms;
 
-	b->deadline_ns = ms == 0 || ms > (WAIT_FOREVER - b->began_ns) / MS_NS ? WAIT_FOREVER : b->began_ns + ms * MS_NS;
+	b->deadline_ns =
+		ms == 0 || ms > (WAIT_FOREVER - b->began_ns) / MS_NS ? WAIT_FOREVER : b->began_ns + ms * MS_NS;
 }
 
 bool
@@ -113,7 +115,8 @@ wait_as_told(RespBlock *b)
 	RespKeys keys = resp_keys(&b->inner);
 
 	if (b->wait.keys < 1 || (size_t) (b->wait.keys - 1) * keys.step >= keys.span)
-		return status_fail(ST_CLOSED, "the leader has told a blocking command to wait for keys that it lacks");
+		return status_fail(ST_CLOSED,
+						   "the leader has told a blocking command to wait for keys that it lacks");
 	b->step = BLOCK_WAITS;
 	b->failures = 0;
 	if (b->again)
@@ -133,11 +136,13 @@ use_answer(RespClient *k)
 	ticket_end(&b->ticket);
 	if (resp_try_waits(answer, &b->wait))
 		return wait_as_told(b);
-	if ((lacks_leader(k, answer) || (b->found_nothing && begins(answer, "-ERR outcome unknown"))) && block_postpone(k))
+	if ((lacks_leader(k, answer) || (b->found_nothing && begins(answer, "-ERR outcome unknown"))) &&
+		block_postpone(k))
 		return ST_OK;
 	b->step = BLOCK_ANSWERED;
 	if (begins(answer, "-ERR unknown subcommand"))
-		return resp_error(k, "ERR the leader has no blocking commands, as it runs an older release: upgrade %s",
+		return resp_error(k,
+						  "ERR the leader has no blocking commands, as it runs an older release: upgrade %s",
 						  resp_names_older_shard(answer) ? "the other shard" : "it");
 	return buf_append_slice(&k->client.out, answer);
 }
@@ -186,7 +191,8 @@ end_with_client(RespClient *k)
 	uint64_t from_ns = k->block->began_ns + HALF_CLOSED_NS;
 
 	park->needs_client = k->block->again || clock_mono_ns() >= from_ns;
-	if (!park->needs_client && park->on != PARK_ITERATION && (park->until_ns == 0 || park->until_ns > from_ns))
+	if (!park->needs_client && park->on != PARK_ITERATION &&
+		(park->until_ns == 0 || park->until_ns > from_ns))
 		park->until_ns = from_ns;
 }
 
@@ -270,7 +276,8 @@ block_forward(RespClient *k)
 
 	(void) snprintf(word, sizeof word, "%s%s", b->again ? "AGAIN" : "FIRST", b->ticket.text);
 	st = ask(k, "TRY", word, try_here);
-	if (client_is_parked(&k->client) && !route_is_asking(&k->router)) { /* it was refused, and is routed again */
+	if (client_is_parked(&k->client) &&
+		!route_is_asking(&k->router)) { /* it was refused, and is routed again */
 		ticket_end(&b->ticket);
 		b->step = BLOCK_TRIES;
 	}
@@ -294,11 +301,13 @@ block_recall(RespClient *k)
 	bool leaderless, not_done, trusted;
 	Slice answer;
 
-	if (b->place == ROUTE_LEADER && k->client.pooled && !route_is_asking(&k->router) && !route_to_leader(&k->router, false))
+	if (b->place == ROUTE_LEADER && k->client.pooled && !route_is_asking(&k->router) &&
+		!route_to_leader(&k->router, false))
 		b->place = ROUTE_BORROWED; /* this node was elected */
 	KV_TRY(ask(k, "RECALL", b->ticket.text, NULL));
 	answer = answer_since(k, mark);
-	leaderless = lacks_leader(k, answer) || begins(answer, "-ERR outcome unknown") || begins(answer, "-TRYAGAIN ");
+	leaderless =
+		lacks_leader(k, answer) || begins(answer, "-ERR outcome unknown") || begins(answer, "-TRYAGAIN ");
 	not_done = begins(answer, RECEIPT_NOT_DONE);
 	trusted = clock_mono_ns() - b->sent_ns < RECEIPT_TRUSTED_MS * MS_NS;
 	if (!not_done && !begins(answer, "-"))
@@ -310,9 +319,11 @@ block_recall(RespClient *k)
 		if (block_postpone(k) || b->failures++ < RETRY_DOUBLINGS)
 			return ST_OK;
 	} else if ((leaderless || not_done) && !k->called) {
-		if (!trusted || resp_block_must_end())
+		if (!trusted || client_check_wait(false) != ST_OK)
 			return status_fail(ST_CLOSED, "no leader has told the outcome of a blocking command");
-		return client_park(&k->client, (Park){ .on = PARK_TIME, .needs_client = true, .until_ns = clock_mono_ns() + RETRY_NS });
+		return client_park(
+			&k->client,
+			(Park){ .on = PARK_TIME, .needs_client = true, .until_ns = clock_mono_ns() + RETRY_NS });
 	} else if (leaderless && b->failures++ < 2) {
 		return ST_OK;
 	}
@@ -357,7 +368,9 @@ static Status
 await_on_link(RespClient *k, const char *ms)
 {
 	RespBlock *b = k->block;
-	const RouteRequest q = { .timeout_ms = b->await_ms + AWAIT_GRACE_MS, .needs_link = true, .parsed = b, .put = put_question };
+	const RouteRequest q = {
+		.timeout_ms = b->await_ms + AWAIT_GRACE_MS, .needs_link = true, .parsed = b, .put = put_question
+	};
 	RouteAnswer a;
 	Status st;
 

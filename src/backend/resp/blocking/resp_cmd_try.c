@@ -222,7 +222,8 @@ bool
 resp_would_answer(RespClient *k, RespRequest *r)
 {
 	current.again = true;
-	return op_txn(&k->client, RESP_DEADLINE_MS, try_without_effect, r, NULL) != ST_NOT_FOUND || !current.waits;
+	return op_txn(&k->client, RESP_DEADLINE_MS, try_without_effect, r, NULL) != ST_NOT_FOUND ||
+		   !current.waits;
 }
 
 /* It takes nothing, so a client that leaves meanwhile loses no element, and a lost answer does no harm. */

@@ -38,8 +38,8 @@ ticket_begin(Ticket *t)
 	} else {
 		t->id = tickets.ids++;
 	}
-	(void) snprintf(t->text, sizeof t->text, "%016llx%016llx%016llx", tickets.random[0], tickets.random[1] + t->id,
-					++tickets.serial);
+	(void) snprintf(t->text, sizeof t->text, "%016llx%016llx%016llx", tickets.random[0],
+					tickets.random[1] + t->id, ++tickets.serial);
 	return ST_OK;
 }
 
@@ -47,7 +47,8 @@ void
 ticket_end(Ticket *t)
 {
 	if (t->text[0] != '\0')
-		(void) !buf_append(&tickets.unused, &t->id, sizeof t->id); /* without memory the id is not used again */
+		(void) !buf_append(&tickets.unused, &t->id,
+						   sizeof t->id); /* without memory the id is not used again */
 	t->text[0] = '\0';
 }
 

@@ -78,7 +78,8 @@ tell_each(RespClient *k, uint16_t shard, Slice requests)
 static Status
 not_confirmed(unsigned shard, const char *why)
 {
-	return status_fail(ST_OUTCOME_UNKNOWN, "the command is done here, but perhaps not on shard %u: %s", shard, why);
+	return status_fail(ST_OUTCOME_UNKNOWN, "the command is done here, but perhaps not on shard %u: %s", shard,
+					   why);
 }
 
 /* A shard that fails does not keep the requests from the others. */

@@ -4,7 +4,7 @@
 #include "resp_pause.h"
 
 #include "backend/resp.h"
-#include "blocking/resp_block.h"
+#include "backend/sleep.h"
 #include "port/clock.h"
 #include "resp_answer.h"
 #include "resp_argument.h"
@@ -92,9 +92,9 @@ resp_pause_wait(RespClient *k, const RespRequest *r)
 	if (k->called || !has_to_wait(k, r))
 		return ST_OK;
 	KV_TRY(resp_commit(k));
-	if (resp_block_must_end())
-		return status_fail(ST_CLOSED, "the server is shutting down");
-	return client_park(&k->client, (Park){ .on = PARK_CHANGE, .until_ns = clock_mono_ns() + RESP_PAUSE_LOOK_NS });
+	KV_TRY(client_check_wait(false));
+	return client_park(&k->client,
+					   (Park){ .on = PARK_CHANGE, .until_ns = clock_mono_ns() + RESP_PAUSE_LOOK_NS });
 }
 
 /* A later pause never shortens an earlier one. */

@@ -150,7 +150,8 @@ join_tally(RespClient *k)
 }
 
 static Status
-announce_pooled(RespClient *k, bool listen, SubscriptionKind kind, const Slice *names, size_t n, Lsn *position)
+announce_pooled(RespClient *k, bool listen, SubscriptionKind kind, const Slice *names, size_t n,
+				Lsn *position)
 {
 	TallyShare *share = &k->subscriptions->announced.share;
 

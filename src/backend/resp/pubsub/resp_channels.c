@@ -264,11 +264,11 @@ unlock(void)
 Status
 resp_channels_full(void)
 {
-	return status_fail(
-		ST_BATCH_TOO_LARGE,
-		RESP_CHANNELS_FULL " may have %d subscriptions, whose names take %zu MB, and a user half "
-		"of what the others leave: unsubscribe, or use patterns",
-		RESP_SUBSCRIPTIONS_MAX, RESP_CHANNEL_BYTES >> 20);
+	return status_fail(ST_BATCH_TOO_LARGE,
+					   RESP_CHANNELS_FULL
+					   " may have %d subscriptions, whose names take %zu MB, and a user half "
+					   "of what the others leave: unsubscribe, or use patterns",
+					   RESP_SUBSCRIPTIONS_MAX, RESP_CHANNEL_BYTES >> 20);
 }
 
 static Status

@@ -111,9 +111,9 @@ resp_monitor_put_due(RespClient *k)
 	monitor_renew();
 	while (c->out.len < OUT_FLUSH_BYTES && (found = monitor_next(&k->monitor, &r)) != MONITOR_NOTHING)
 		KV_TRY(found == MONITOR_RECORD ? put_record(&c->out, &r) : put_loss(&c->out));
-	due_ns = clock_mono_ns() + (found != MONITOR_NOTHING ? 0
-								: k->monitor.at != before    ? BUSY_LOOK_NS
-														 : IDLE_LOOK_NS);
+	due_ns = clock_mono_ns() + (found != MONITOR_NOTHING  ? 0
+								: k->monitor.at != before ? BUSY_LOOK_NS
+														  : IDLE_LOOK_NS);
 	if (c->due_ns == 0 || due_ns < c->due_ns)
 		c->due_ns = due_ns;
 	return ST_OK;

@@ -78,7 +78,7 @@ static Status
 renew_watch(RespClient *k)
 {
 	struct RespFeed *f = k->feed;
-	WatchOptions o = { .cursor = f->cursor, .shards = WATCH_OWN, .rights = WATCH_UNCHECKED };
+	WatchOptions o = { .cursor = f->cursor, .shards = WATCH_OWN, .rights = WATCH_UNCHECKED, .future = true };
 	Status st;
 
 	f->outdated |= f->tracks != (k->tracking != NULL) || f->classes != classes_wanted(k);
@@ -180,9 +180,8 @@ resp_feed_settle(RespClient *k)
 		free(k->feed);
 		k->feed = NULL;
 	}
-	k->client.subscribed =
-		k->subscriptions != NULL || k->tracking != NULL || k->monitors ||
-		(k->listeners != NULL && !k->client.linked);
+	k->client.subscribed = k->subscriptions != NULL || k->tracking != NULL || k->monitors ||
+						   (k->listeners != NULL && !k->client.linked);
 	k->entered = false;
 	resp_feed_hurry(k);
 }
@@ -247,7 +246,8 @@ await_position(RespClient *k, Lsn position)
 		f->gives_up_ns = clock_mono_ns() + CATCH_UP_MS * MS_NS;
 	if (clock_mono_ns() >= f->gives_up_ns)
 		return ST_TIMEOUT;
-	return client_park(&k->client, (Park){ .on = PARK_LOG, .position = position, .until_ns = f->gives_up_ns });
+	return client_park(&k->client,
+					   (Park){ .on = PARK_LOG, .position = position, .until_ns = f->gives_up_ns });
 }
 
 /* The messages stay in the output when the command yields. */

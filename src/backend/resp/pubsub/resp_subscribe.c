@@ -193,7 +193,8 @@ resp_subscribe(RespClient *k, SubscriptionKind kind, Slice name, uint64_t from)
 		return status_fail(ST_OUT_OF_MEMORY, "no memory for a subscription");
 	if (key_table_find(&all->of[kind], name) != NULL)
 		return ST_OK;
-	if (is_sentinel(kind, name) && all->reported == NULL && (all->reported = malloc(sizeof *all->reported)) == NULL)
+	if (is_sentinel(kind, name) && all->reported == NULL &&
+		(all->reported = malloc(sizeof *all->reported)) == NULL)
 		return status_fail(ST_OUT_OF_MEMORY, "no memory for a subscription");
 	s = key_table_entry(&all->of[kind], name);
 	if (s == NULL)

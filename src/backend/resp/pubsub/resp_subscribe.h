@@ -16,11 +16,11 @@
 #define RESP_INVALIDATE_CHANNEL "__redis__:invalidate"
 
 typedef struct Subscription {
-	Slice name;    /* comes first: common/key_table.h */
-	uint64_t from; /* it gets the changes from this cursor on. 0: it gets nothing from the log */
+	Slice name;      /* comes first: common/key_table.h */
+	uint64_t from;   /* it gets the changes from this cursor on. 0: it gets nothing from the log */
 	uint32_t member; /* in the table of channels; 0: none */
-	bool tallied;  /* it counts in RespAnnounced.share */
-	bool sentinel; /* it is, or matches, a channel of Sentinel */
+	bool tallied;    /* it counts in RespAnnounced.share */
+	bool sentinel;   /* it is, or matches, a channel of Sentinel */
 } Subscription;
 
 struct RespSubscriptions {

@@ -264,8 +264,8 @@ resp_tracking_prepare(RespClient *k)
 		return;
 	/* The client may have cached keys that have left this shard, or of which it may not be told any more. */
 	t->all_changed |= t->shard_table != shard_number() ||
-					  (!rights_on_all(RIGHT_READ) &&
-					   (t->rights_number != my_client->rights.number || strcmp(t->user, identity()->user) != 0));
+					  (!rights_on_all(RIGHT_READ) && (t->rights_number != my_client->rights.number ||
+													  strcmp(t->user, identity()->user) != 0));
 	t->shard_table = shard_number();
 	t->rights_number = my_client->rights.number;
 	memcpy(t->user, identity()->user, sizeof t->user);
