@@ -8,6 +8,7 @@ use strict;
 use warnings;
 use Test::More;
 use FindBin;
+use List::Util ();
 use lib "$FindBin::Bin/..";
 use Kvd::Etcd;
 use Kvd::Http;
@@ -112,12 +113,11 @@ $r->call('PING');
 is(($m->ask([qw(ECHO next)]))[0], "\$4\r\nnext\r\n", '... ends it');
 
 say_why('a monitor that does not read');
-$m = monitor($node);
-my $pid = $node->backend_of($m);
-kill 'STOP', $pid;
-is(scalar(grep { $_ eq "\$-1\r\n" } $r->ask(([ 'GET', 'x' x 900 ]) x 2000)), 2000, 'others are served');
-kill 'CONT', $pid;
-like($m->answer, qr/requests are missing/, 'it learns that it has missed some');
+$m = narrow_member($node);
+post($m, ['MONITOR']);
+$m->answer;
+is(scalar(grep { $_ eq "\$-1\r\n" } $r->ask(([ 'GET', 'x' x 900 ]) x 4000)), 4000, 'others are served');
+ok(List::Util::any(sub { $m->answer =~ /requests are missing/ }, 1 .. 4000), 'it learns that it has missed some');
 like($m->answer, qr/"GET" "x{900}"/, '... and goes on');
 undef $m;
 

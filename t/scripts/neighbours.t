@@ -26,10 +26,11 @@ sub figure { return $cluster->stats($node)->{ $_[0] } // die "no figure $_[0]\n"
 sub start { my ($on, @words) = @_; $on->send_bytes(Kvd::Redis::encoded(@words)); return }
 sub has_answer { return scalar IO::Select->new($_[0]->socket)->can_read($_[1] // 0) }
 
-# Each run of a script says so in the server's log.
+# Each run of a script says so in the server's log. The pool's attempt, which ends after 3 ms, does not count.
 my $WORK = <<'LUA';
 local function now() local t = redis.call('time') return t[1] * 1000 + t[2] / 1000 end
-local function work(ms) redis.log(redis.LOG_WARNING, 'a run begins') local stop = now() + ms repeat until now() >= stop
+local function spin(ms) local stop = now() + ms repeat until now() >= stop end
+local function work(ms) spin(20) redis.log(redis.LOG_WARNING, 'a run begins') spin(ms)
 	redis.log(redis.LOG_WARNING, 'a run ends') end
 LUA
 sub runs { my ($from, $what) = @_; return scalar(() = $node->log($from) =~ /a run $what/g) }
