@@ -120,6 +120,21 @@ plant('src/ipc/full.c', "x;\n" x 900);
 plant('src/ipc/wide.c', join("\n\t", '', 'x' x 117, 'x' x 116, "\xc3\xa9" . 'x' x 115, 'X(' . 'x' x 200, ''),
 	[ 2, 'the line has 121 columns' ]);
 plant('src/tools/wide', 'x' x 121 . "\n", [ 1, 'the line has 121 columns' ]);
+plant('src/tools/backend_statics', "# listed\nstate.c listed gone\n", [ 2, 'no such variable' ]);
+plant('src/backend/state.c', <<'C', map { [ $_, 'is not in src/tools/backend_statics' ] } 1, 4, 5, 11);
+static int listed, other = 1;
+static const char *const words[] = { "a", "b" };
+static int declared(int a, int b);
+const char *name;
+static struct {
+	int a, b;
+} both;
+static int
+declared(int a, int b)
+{
+	static char text[N + 1];
+}
+C
 
 my @got = complaints();
 for my $p (@planted) {

@@ -99,7 +99,8 @@ check('failures stand between the writes of their neighbours', '204 400 201 412 
 
 # 2. Other requests.
 check('only a weak ack borrows a backend', 'of0 204 of0 1 204  of0 204 of0', 1,
-	[ $c[0], GET => 'k0?at_least=1' ], [ $c[1], PUT => 'b?ack=local', body => 1 ], [ $c[2], GET => 'k0?freshness=local' ],
+	[ $c[0], GET => 'k0?at_least=1' ], [ $c[1], PUT => 'b?ack=local', body => 1 ],
+	[ $c[2], GET => 'k0?freshness=local' ],
 	[ $c[3], POST => 'n?incr=1', body => '' ], [ $c[4], PUT => 'large', body => 'x' x 100_000 ],
 	[ $c[5], HEAD => 'k0' ],
 	[ $c[6], GET => 'k0', fields => [ 'Connection: Upgrade', 'Upgrade: h2c' ] ],

@@ -14,6 +14,7 @@ use FindBin;
 use lib "$FindBin::Bin/..";
 use Kvd::Test;
 use Kvd::Cluster;
+use Kvd::Proto qw(%CMD);
 use Kvd::Redis;
 use Kvd::Shards;
 
@@ -110,6 +111,7 @@ $cluster->stop_node($_) for $cluster->nodes;
 say_why('a waiter sends QUIT and leaves while its process is stopped, so that both come at once');
 my $shards = Kvd::Shards->new(2)->start;
 my $node = $shards->node('a');
+my $producer = $node->client;    # it has a process of its own
 for my $shard (qw(a b)) {
 	my ($key, $waiter, $c) = ($shards->key_of($shard), client($node), client($node));
 	my $id = $waiter->call(qw(CLIENT ID));
@@ -119,7 +121,7 @@ for my $shard (qw(a b)) {
 	kill 'STOP', $pid;
 	$waiter->send_bytes(Kvd::Redis::encoded('QUIT'));
 	close $waiter->socket;
-	$c->call('RPUSH', $key, 'job');
+	$producer->call($CMD{CALL}, "\0" x 8 . Kvd::Redis::encoded('RPUSH', $key, 'job'));
 	kill 'CONT', $pid;
 	poll_until(sub { !is_listed($c, $id) });
 	is($c->call('LLEN', $key), 1, "the job in shard $shard stays");

@@ -13,6 +13,7 @@ use IO::Select;
 use lib "$FindBin::Bin/..";
 use Kvd::Test;
 use Kvd::Etcd;
+use Kvd::Proto qw(:all);
 use Kvd::Redis;
 
 my $node = Kvd::Test->new('main')->init(script_timeout => '30s');
@@ -86,8 +87,8 @@ my $answer = poll_until(sub {
 	spew($delay_file, "0\n");
 	$c->call(qw(SET brief yes PX 600));
 	spew($delay_file, "1200\n");
-	my $writer = Kvd::Redis->new($node->port);
-	$writer->send_bytes(Kvd::Redis::encoded(qw(SET noise 1)));    # the Txn's sync comes after this one
+	my $writer = $node->client;
+	my $id = $writer->request($CMD{PUT}, put_payload(qw(noise 1)));    # the Txn's sync comes after this one
 	select undef, undef, undef, 0.15;
 	my $late = Kvd::Test::start_command({}, $^X, '-MIO::Socket::INET', '-e',
 		'select undef, undef, undef, 0.55; my $s = IO::Socket::INET->new($ARGV[0]); print $s "SET noise 2\r\n"; <$s>',
@@ -96,7 +97,7 @@ my $answer = poll_until(sub {
 		compare => [ { key => 'brief', target => 'CREATE', result => 'GREATER', create_revision => 0 } ],
 		success => [ { request_put => { key => 'done', value => 1 } }, { request_range => { key => 'brief' } } ] });
 	Kvd::Test::wait_for($late, 60);
-	$writer->answer;
+	$writer->answer($id, $CMD{PUT});
 	return $r->{succeeded} ? $r : undef;
 }, 120, 'a Txn whose compare finds the key');
 spew($delay_file, "0\n");

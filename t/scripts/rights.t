@@ -72,7 +72,7 @@ say_why("a library's variables do not pass from one user to the next (CVE-2025-4
 for my $node ($leader, $follower) {
 	my $c = log_in('boss', Kvd::Redis->new($node->port));
 	ok(poll_until(sub { "@{ $c->call(qw(FCALL get 0 secret)) }" eq 'hidden hidden' }, 60), 'they last for a user');
-	like("@{ log_in('app', $c)->call(qw(FCALL get 0 shown:k)) }", qr/\Aseen( seen)?\z/, '... and not for the next login');
+	like("@{ log_in('app', $c)->call(qw(FCALL get 0 shown:k)) }", qr/\Aseen( seen)?\z/, '... until the next login');
 }
 my @calls = map { ([ log_in('boss'), 'secret' ], [ log_in('app'), 'shown:k' ]) } 1 .. 15;
 is(scalar(grep { "@{ $_->[0]->call(qw(FCALL get 0), $_->[1]) }" !~ /\A(hidden|seen)( \1)?\z/ } @calls), 0,

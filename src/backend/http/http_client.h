@@ -196,7 +196,7 @@ typedef struct HttpJob {
 	bool borrows;  /* `serve` may sleep or take long */
 	bool is_vital; /* but it runs in the pool if all backends are in use */
 } HttpJob;
-/* Append the answer for a pooled client. BUSY: it has parked, and while HttpTrip.under_way it makes the same call again. */
+/* Append the answer for a pooled client. BUSY: it has parked, and has to make the same call again. */
 KV_CHECK Status http_pool_serve(HttpClient *k, const HttpJob *job);
 
 /* ---- http_frame.c */

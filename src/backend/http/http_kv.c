@@ -130,8 +130,8 @@ add_write(HttpClient *k, const HttpHead *h, const HttpKv *q, Slice value)
 {
 	uint8_t version[8], step[8];
 	Op op = { .kind = OP_DELETE, .ttl_ms = q->ttl_ms, .key = op_key_in_place(q->key) };
-	uint64_t tag = (q->match.has_weak ? TAG_WEAK_MATCH : 0) |
-				   (q->none_match.match == MATCH_ANY ? TAG_CREATES : 0);
+	uint64_t tag =
+		(q->match.has_weak ? TAG_WEAK_MATCH : 0) | (q->none_match.match == MATCH_ANY ? TAG_CREATES : 0);
 
 	if (h->method == HTTP_PUT) {
 		op.kind = OP_PUT;

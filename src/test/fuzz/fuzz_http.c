@@ -61,6 +61,24 @@ look_at_watch(const HttpHead *h)
 	buf_free(&query);
 }
 
+/* A head comes out of a link's frame as it went in, and no beginning of the frame is taken for a whole one. */
+static void
+look_at_frame(const HttpHead *h, size_t cut)
+{
+	static HttpClient k;
+	Buf frame = { 0 };
+	HttpHead taken;
+
+	FUZZ_MUST(http_frame_put(&frame, &k, h));
+	FUZZ_MUST(http_frame_take(&k, slice_buf(&frame), &taken));
+	FUZZ_CHECK(taken.method == h->method && taken.body == h->body && slice_eq(taken.path, h->path) &&
+			   slice_eq(taken.query, h->query) && slice_eq(taken.if_match, h->if_match) &&
+			   (taken.if_match.data == NULL) == (h->if_match.data == NULL) &&
+			   taken.authorization.data == NULL);
+	FUZZ_CHECK(http_frame_take(&k, slice_of(frame.data, cut % frame.len), &taken) != ST_OK);
+	buf_free(&frame);
+}
+
 static void
 look(Slice head)
 {
@@ -89,6 +107,8 @@ look(Slice head)
 	if (slice_has_prefix(h.path, slice_str("/v1/scan")))
 		look_at_range(&h);
 	look_at_watch(&h);
+	if (h.method != HTTP_OTHER)
+		look_at_frame(&h, head.len);
 }
 
 #define BODY_MAX 64

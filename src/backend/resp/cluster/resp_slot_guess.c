@@ -128,8 +128,8 @@ resp_slot_guess_is_stale(RespClient *k, const RespRequest *r)
 {
 	bool stale;
 
-	if ((r->command->flags & RESP_ALL_KEYS) == 0 || k->router.from_node || k->client.linked || k->called || !resp_has_slots() ||
-		(k->guess.settled && !k->router.knows_shards))
+	if ((r->command->flags & RESP_ALL_KEYS) == 0 || k->router.from_node || k->client.linked || k->called ||
+		!resp_has_slots() || (k->guess.settled && !k->router.knows_shards))
 		return false;
 	stale = (receivers() & ~k->guess.shards) != 0;
 	note_shards(k);
