@@ -12,6 +12,7 @@ use FindBin;
 use lib "$FindBin::Bin/..";
 use IO::Select;
 use IO::Socket::INET;
+use Kvd::Redis;
 use Kvd::Test;
 use Kvd::Tls;
 
@@ -25,22 +26,21 @@ my $node = Kvd::Test->new('main')->init(tls_settings('n1'), peer_secret_file => 
 	peer_port => keep_port());
 $node->start->client->put('k', 'v');
 
-# Has the server taken all that was sent to it on this connection?
-sub was_read
+# The server only peeks at a hello that is not whole. It has done so when it lists the connection.
+sub was_seen
 {
-	my ($socket) = @_;
-	my ($server, $here) = map { sprintf ':%04X', $_ } $socket->peerport, $socket->sockport;
-	return slurp('/proc/net/tcp') =~ /$server \w+$here 01 \w+:00000000/;
+	my $port = $_[0]->sockport;
+	return Kvd::Redis->new($node->port)->call(qw(CLIENT LIST)) =~ /\baddr=\S+:$port /;
 }
 
-# Forwards one connection. The server has read the first 20 bytes before it gets the rest.
+# Forwards one connection. The server has seen the first 20 bytes before it gets the rest.
 sub relay
 {
 	my ($client) = @_;
 	my $server = IO::Socket::INET->new(PeerAddr => '127.0.0.1', PeerPort => $node->port) or die "connect: $!";
 	sysread $client, my $first, 20;
 	syswrite $server, $first;
-	poll_until(sub { was_read($server) }, 30, 'the server to read');
+	poll_until(sub { was_seen($server) }, 30, 'the server to look');
 	my %other = ($client => $server, $server => $client);
 	while (my @ready = IO::Select->new($client, $server)->can_read) {
 		for my $from (@ready) {
@@ -51,8 +51,7 @@ sub relay
 	return;
 }
 
-SKIP: {
-	skip 'the queues of sockets are read from /proc', 2 if !-e '/proc/net/tcp';
+{
 	my $listener = IO::Socket::INET->new(Listen => 5, LocalAddr => '127.0.0.1') or die "listen: $!";
 	my $pid = fork // die "fork: $!";
 	if ($pid == 0) {

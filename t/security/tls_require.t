@@ -100,22 +100,21 @@ unlike($node->log, qr/\Q$password\E/, '... without the password');
 # --- strangers from several addresses -----------------------------------------------------------------
 sub stranger
 {
-	my ($from) = @_;
+	my ($from, $first) = @_;
 	my $s = IO::Socket::INET->new(PeerAddr => $here, PeerPort => $port, LocalAddr => $from) or die "connect: $!\n";
-	syswrite $s, $hello;
+	syswrite $s, $first // $hello;
 	sysread $s, my $answer, 4096;
-	return ($s, code($answer));
+	return ($s, $first ? $answer : code($answer));
 }
 {
-	my (%sockets, %codes);
-	for my $from (($there) x 8, ($others[0]) x 8) {
-		my ($s, $code) = stranger($from);
-		$codes{$code}++;
-		$sockets{$s} = $s;
-	}
-	is_deeply(\%codes, { 0 => 16 }, 'sixteen may wait to log in, half of them from one address');
-	my $silent = IO::Socket::INET->new(PeerAddr => $here, PeerPort => $port, LocalAddr => $others[1]);
-	is(sysread($silent, my $nothing, 1), 0, '... a silent one beyond that is closed, from whatever address');
+	my @waiting = map { [ stranger($_, "PING\r\n") ] } ($there) x 8, ($others[0]) x 8;
+	my $connect = sub { IO::Socket::INET->new(PeerAddr => $here, PeerPort => $port, LocalAddr => $others[1]) };
+	my ($silent, @crowd) = map { $connect->() } 1 .. 84;
+	poll_until(sub { push @crowd, $connect->(); IO::Select->new($silent)->can_read(0.1) }, 60, 'room to be made');
+	is(scalar(() = IO::Select->new(map { $_->[0] } @waiting)->can_read(0)), 0,
+		'sixteen may wait to log in, half of them from one address');
+	is(sysread($silent, my $nothing, 1), 0, '... a silent one beyond that makes room, from whatever address');
+	@crowd = ();
 	like($node->log, qr/a client was refused .*at most 16 may wait/, '... for that reason');
 	is((stranger($others[1]))[1], 0, '... and one that speaks may still log in');
 }
