@@ -228,6 +228,11 @@ like($user->answer, qr/\A-(?:NOAUTH|NOPERM)/, '... and stops waiting');
 my $last = waiters('BLPOP p: 0');
 is($cluster->stop_node($follower, 'fast'), 0, 'a node with a waiter stops');
 like(eval { $last->answer } // $@, qr/connection has ended/, '... and closes it without an error');
+$follower->append_conf(pool_backends => 0);
+$cluster->start_node($follower);
+$cluster->wait_settled;
+all_stories('own backends', $follower->port, $leader->port);
+$cluster->stop_node($follower, 'fast');
 $cluster->stop_node($leader, 'fast');
 
 my $shards = Kvd::Shards->new(2)->start;

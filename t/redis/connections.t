@@ -112,6 +112,7 @@ say_why('a waiter sends QUIT and leaves while its process is stopped, so that bo
 my $shards = Kvd::Shards->new(2)->start;
 my $node = $shards->node('a');
 my $producer = $node->client;    # it has a process of its own
+$producer->stats;
 for my $shard (qw(a b)) {
 	my ($key, $waiter, $c) = ($shards->key_of($shard), client($node), client($node));
 	my $id = $waiter->call(qw(CLIENT ID));

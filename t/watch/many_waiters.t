@@ -46,7 +46,7 @@ sub count_becomes
 
 my @polls = map { Kvd::Http->new($follower->port)->send_request(GET => $_) }
 	('/v1/kv/polled?forward&wait=10min', '/v1/watch?key=polled&wait=10min') x 40;
-poll_until(sub { figure($follower, 'wait.waiters') == @polls }, 60, 'more HTTP requests to wait than there are backends');
+poll_until(sub { figure($follower, 'wait.waiters') == @polls }, 60, 'more waiting requests than backends');
 $c->call(qw(SET polled changed));
 is(scalar(grep { $_->answer->{body} =~ /changed/ } @polls), @polls, 'long polls and watches wait in the pool');
 
@@ -74,6 +74,14 @@ $c->call(qw(CLIENT UNPAUSE));
 ok(eval { poll_until(sub { figure($follower, 'wait.waiters') == $many + 2 }, 60, 'tries') }, 'workers try together');
 $at_leader->call(qw(CLIENT UNPAUSE));
 is_deeply(jobs_of(@workers), [ 1 .. $many ], '... and those that came first get the jobs');
+
+my @caches = map { Kvd::Redis->new($follower->port) } 1, 2;
+$_->ask([qw(HELLO 3)], [qw(CLIENT TRACKING ON BCAST NOLOOP)]) for @caches;
+$caches[0]->call(qw(SET first 1));
+is_deeply(lines_of($caches[1]), ['invalidate first'], "NOLOOP hides no write of a neighbour");
+$caches[1]->call(qw(SET second 1));
+is_deeply(lines_of($caches[0]), ['invalidate second'], '... but the own one');
+@caches = ();
 
 say_why('a failover');
 post($_, [qw(BRPOP jobs 0)]) for @workers;

@@ -13,7 +13,7 @@
 #include "http_reply.h"
 #include "port/clock.h"
 
-/* Another shard waits so long at a time. A backend that sleeps for its answer notices no stop, so it asks more often. */
+/* Another shard waits so long at a time. A backend that sleeps for its answer notices no stop, so it asks sooner. */
 #define REMOTE_WAIT_MS 25000
 #define SLEEPING_WAIT_MS 1000
 /* A shard without links is asked so often instead, because borrowed backends are too few to wait. */

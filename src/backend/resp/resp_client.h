@@ -138,7 +138,7 @@ resp_continue_with(RespClient *k, const RespRequest *r, RespHandler rest)
 
 	k->continues = NULL;
 	st = rest(k, r);
-	if (k->continues == NULL && (client_is_parked(&k->client) || k->block != NULL)) {
+	if (k->continues == NULL && ((client_is_parked(&k->client) && !k->router.rewinds) || k->block != NULL)) {
 		k->continues = rest;
 		k->continued = r->command;
 	}

@@ -7,7 +7,7 @@
 #include "backend/client.h"
 
 /*
- * A new agent with the protocol and the identity of my_client, which has to be pooled. The loop calls `run` for it soon,
+ * A new agent with the protocol and identity of my_client, which has to be pooled. The loop calls `run` for it soon,
  * and again after each park for a time or a link. It is freed when `run` returns without parking. NULL: no memory.
  */
 Client *agent_new(void (*run)(Client *agent, void *arg), void *arg);

@@ -290,8 +290,8 @@ block_forward(RespClient *k)
 }
 
 /*
- * RespBlock.answer says that the outcome is unknown, and stays if the receipt says no more. If no leader comes while a
- * receipt would last, the connection is closed: programs recover from that, but not from an error.
+ * RespBlock.answer says that the outcome is unknown, and stays if the receipt says no more. If no leader comes by the
+ * deadline, the connection is closed: programs recover from that, but not from an error.
  */
 Status
 block_recall(RespClient *k)
@@ -319,7 +319,7 @@ block_recall(RespClient *k)
 		if (block_postpone(k) || b->failures++ < RETRY_DOUBLINGS)
 			return ST_OK;
 	} else if ((leaderless || not_done) && !k->called) {
-		if (!trusted || client_check_wait(false) != ST_OK)
+		if (clock_mono_ns() - b->sent_ns >= RESP_DEADLINE_MS * MS_NS || client_check_wait(false) != ST_OK)
 			return status_fail(ST_CLOSED, "no leader has told the outcome of a blocking command");
 		return client_park(
 			&k->client,

@@ -4,12 +4,19 @@
  *   u8 version, u8 database, u8 flags, u64 RespClient.early_term, u16 Router.asked_shard, u16 n,
  *   and n times u16: the shards written to
  */
-#include "blocking/resp_block.h"
 #include "common/coding.h"
 #include "resp_forward.h"
 #include "resp_multi.h"
 
-enum { VERSION_AT, DATABASE_AT, FLAGS_AT, TERM_AT, ASKED_AT = TERM_AT + 8, SHARDS_AT = ASKED_AT + 2, HEAD_BYTES = SHARDS_AT + 2 };
+enum {
+	VERSION_AT,
+	DATABASE_AT,
+	FLAGS_AT,
+	TERM_AT,
+	ASKED_AT = TERM_AT + 8,
+	SHARDS_AT = ASKED_AT + 2,
+	HEAD_BYTES = SHARDS_AT + 2
+};
 enum { FLAG_NO_TOUCH = 1, FLAG_TAKES_MOVED = 2, FLAG_LACKS_DATABASE = 4 };
 
 /* PoolKind.put_context() */
@@ -20,8 +27,9 @@ put_context(const Client *c, Buf *out)
 	const Buf *shards = &k->router.written_shards;
 	uint8_t head[HEAD_BYTES] = { (uint8_t) k->version, (uint8_t) k->database };
 
-	head[FLAGS_AT] = (uint8_t) ((k->no_touch ? FLAG_NO_TOUCH : 0) | (k->router.knows_shards ? FLAG_TAKES_MOVED : 0) |
-								(k->lacks_database ? FLAG_LACKS_DATABASE : 0));
+	head[FLAGS_AT] =
+		(uint8_t) ((k->no_touch ? FLAG_NO_TOUCH : 0) | (k->router.knows_shards ? FLAG_TAKES_MOVED : 0) |
+				   (k->lacks_database ? FLAG_LACKS_DATABASE : 0));
 	put_u64(head + TERM_AT, k->early_term);
 	put_u16(head + ASKED_AT, k->router.asked_shard);
 	put_u16(head + SHARDS_AT, (uint16_t) (shards->len / 2));
@@ -58,9 +66,9 @@ take_context(Client *c, Slice context, bool from_node)
 	RespClient *k = resp_client(c);
 
 	KV_TRY(check(context));
-	resp_block_end(k);
+	if (k->continues != NULL)
+		return status_fail(ST_BAD_REQUEST, "the last forwarded request of this client is unfinished");
 	resp_multi_end(k);
-	k->continues = NULL;
 	c->keeps_writes = c->pooled; /* a borrowed backend has the writes of many clients */
 	k->router.asked_shard = c->pooled ? 0 : get_u16(context.data + ASKED_AT);
 	k->version = context.data[VERSION_AT];

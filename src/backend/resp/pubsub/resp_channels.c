@@ -6,7 +6,7 @@
  *
  * Each member counts for its user's Account. The bytes of a name count for the user that has added it, until it goes.
  *
- * Patterns are never matched under the lock, because that can take long. Each process that publishes has a copy of them.
+ * Patterns are never matched under the lock, because that can take long. Each process has a copy of them.
  */
 #include "resp_channels.h"
 

@@ -2,7 +2,7 @@
  * resp_tally.h - a pool backend of a follower tells the leader how many subscribers it has for each name.
  *
  * Clients with the same login share one *tally*, because the leader checks permissions and shares by user. Its agent
- * (backend/agent.h) sends the counts that have changed, as KVD LISTEN COUNTS. The requests are numbered, so a leader that
+ * (backend/agent.h) sends the counts that have changed, as KVD LISTEN COUNTS. Requests are numbered, so a leader that
  * lacks an earlier one says so, and is told all counts again. The leader forgets a tally that falls silent.
  */
 #ifndef BACKEND_RESP_TALLY_H
