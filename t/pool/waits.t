@@ -11,6 +11,7 @@ use Test::More;
 use FindBin;
 use lib "$FindBin::Bin/..";
 use Kvd::Cluster;
+use Kvd::Http;
 use Kvd::Pool;
 use Kvd::Redis;
 use Kvd::Shards;
@@ -168,6 +169,7 @@ $cluster->kill9($leader);
 together($follower, (map { [ $_, [qw(GET k)] ] } @readers),
 	map { [ $writers[$_], [ 'INCRBY', 'n', 10 + $_ ] ] } 0 .. 2);
 is(scalar(grep { $pinger->is_quiet } 1 .. 20), 20, 'PING is answered');
+is(Kvd::Http->new($follower->port)->ask(GET => '/v1/kv/k?freshness=local')->{body}, 'reader0', 'so is a local read');
 is(scalar(grep { has_answer($_) } @readers, @writers), 0, '... while the others wait');
 $cluster->cont($third);
 is(join(' ', map { $_->lines(1) } @readers), join(' ', map {"reader$_"} 0 .. 5), 'each reader gets its value');

@@ -2,7 +2,7 @@
 #
 # full_leader.t - a request that cannot be forwarded because the leader has no free connection names that cause.
 #
-# Why so: each forwarding client takes a connection of the leader. An answer that speaks of a missing leader or a
+# Why so: a node that forwards needs a connection of the leader. An answer that speaks of a missing leader or a
 # read-only replica sends the operator to look for an election that has never happened.
 #
 use strict;
@@ -61,9 +61,11 @@ is($s1->kvctl('shard', 'add', 's2', '127.0.0.1:' . $s2->port)->{code}, 0, 'two s
 poll_until(sub { (on($s2)->ask([qw(GET n)]))[0] !~ /\A-/ }, 60, 's2 to forward');
 poll_until(
 	sub {
+		$s2->stop; # a link that is open would go on serving
 		push @held, fill($s1);
+		$s2->start;
 		$r = (on($s2)->ask([qw(GET n)]))[0];
-		return $r =~ /\A-/; # a client that was just leaving may have made room
+		return $r =~ /\A-ERR/; # a client that was just leaving may have made room
 	},
 	60, 'a refusal');
 like($r, qr/\A-ERR max number of clients reached: .*:${\ $s1->port}\b/, 'Redis, through another shard');

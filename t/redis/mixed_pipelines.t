@@ -89,4 +89,18 @@ my $leader = $cluster->wait_leader;
 check('at a leader', $leader, $leader, 0);
 check('through a follower', $cluster->followers, $leader, 1);
 $cluster->stop_node($_) for $cluster->running;
+
+say_why('a read that is repeated at the next leader might show the write after it');
+for my $pools (0, 1) {
+	$cluster = Kvd::Cluster->new(name => "lost$pools", proxy => 0, steady => 1, election => 1500,
+		settings => { pool_backends => $pools })->start;
+	$leader = $cluster->wait_leader;
+	my $client = Kvd::Redis->new(($cluster->followers)[0]->port);
+	$client->call(qw(SET k old));
+	$cluster->stop($leader);
+	like(join('', $client->ask([qw(GET k)], [qw(SET k new)], [qw(GET k)])),
+		qr/\A-TRYAGAIN .*\n-ERR outcome unknown.*\n\$3\r\nold\r\n\z/, "pool_backends = $pools: it is refused");
+	$cluster->kill9($leader);
+	$cluster->stop_node($_) for $cluster->running;
+}
 done_testing;

@@ -112,7 +112,6 @@ shard_refuse_range(const Cut *start, const Cut *end, uint16_t shard, uint64_t mo
 
 /* The move by which a range comes here that a request waits for; 0: it waits for one that leaves. */
 static CLIENT_STATE uint64_t awaited;
-static CLIENT_STATE uint64_t read_awaits; /* a read has met a range that comes by this move */
 
 bool
 shard_arrives(uint64_t move)
@@ -176,7 +175,7 @@ judge_read(Client *c, const Ownership *o, Slice first, Slice end)
 		return ST_OK;
 	switch (judge(o, first, end, false)) {
 	case OWNERSHIP_WAIT:
-		read_awaits = awaited;
+		my_client->op_wait.move = awaited;
 		break;
 	case OWNERSHIP_ELSEWHERE:
 		if (!has_come(o, first, end))
@@ -221,7 +220,7 @@ op_await_range(Client *c)
 	uint64_t number = shard_number(), until = clock_mono_ns() + UINT64_C(1000000) * ARRIVAL_MS;
 
 	op_end_read(c);
-	while (read_awaits != 0 && shard_arrives(read_awaits) && shard_number() == number &&
+	while (my_client->op_wait.move != 0 && shard_arrives(my_client->op_wait.move) && shard_number() == number &&
 		   clock_mono_ns() < until) {
 		if (c->pooled) {
 			(void) op_pause(c, ARRIVAL_MS);
@@ -229,7 +228,7 @@ op_await_range(Client *c)
 		}
 		procslot_sleep(procslot_prepare_sleep(), TABLE_NAP_US);
 	}
-	read_awaits = 0;
+	my_client->op_wait.move = 0;
 }
 
 static void
@@ -449,7 +448,7 @@ op_judge_keys(const Slice *keys, size_t n, size_t step)
 			return shard_refusal(ST_CROSS_SHARD);
 		if (!here) {
 			note_wrong(o, at, slice_of(prefix, len));
-			read_awaits = o->range[at].state == RANGE_COMING ? o->range[at].move : 0;
+			my_client->op_wait.move = o->range[at].state == RANGE_COMING ? o->range[at].move : 0;
 		}
 		all.here |= here;
 		all.elsewhere |= !here;

@@ -153,7 +153,7 @@ write_submit(ClientWrite *w, RecordId *out)
 bool
 write_is_sampled(void)
 {
-	static PROCESS_LOCAL unsigned commits;
+	static CLIENT_STATE unsigned commits;
 
 	return commits++ % LATENCY_COMMIT_SAMPLE == 0;
 }

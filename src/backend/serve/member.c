@@ -258,7 +258,7 @@ begin_wait(PoolMember *m)
 	Client *c = m->client;
 	bool listens = c->subscribed && (c->park.on == PARK_NONE || c->park.on == PARK_CHANGE);
 
-	(void) activity_wait(listens ? WAITS_FOR_CHANGE : shown[c->park.on]);
+	(void) activity_wait(listens ? WAITS_FOR_CHANGE : c->park.spent == SPENT_CONFLICTS ? WAITS_FOR_KEY : shown[c->park.on]);
 	if (listens)
 		member_wake_at(m, c->due_ns != 0 ? c->due_ns : loop_now_ns + CLIENT_DUE_MS * MS_NS);
 	member_wake_at(m, c->park.until_ns);

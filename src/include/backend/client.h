@@ -188,6 +188,7 @@ typedef struct OpWait {
 	uint32_t generation;
 	uint64_t ticket;
 	Lsn index;
+	uint64_t move; /* a read has met a range that comes to this shard by this move; 0: none */
 	RequestWait request;
 } OpWait;
 
