@@ -43,7 +43,8 @@ uint64_t client_allowed_ms(uint64_t bytes);
 /* Logs that my_client reads nothing while its user exceeds user_memory. Returns CLOSED. */
 KV_CHECK Status client_close_for_memory(void);
 /* Its socket has been full for full_ns, in which `bytes` have moved, but none for stalled_ns. CLOSED: that is too slow. */
-KV_CHECK Status client_check_reader(const Client *c, const WorkQueued *memory, uint64_t stalled_ns, uint64_t full_ns, uint64_t bytes);
+KV_CHECK Status client_check_reader(const Client *c, const WorkQueued *memory, uint64_t stalled_ns,
+									uint64_t full_ns, uint64_t bytes);
 
 /* ---- idle_memory.c */
 /* Call it before a wait. Returns when to call it again, of clock_mono_ns(); UINT64_MAX: before the next wait. */

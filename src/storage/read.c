@@ -177,6 +177,13 @@ kvstore_end_read(void)
 	epoch_unpin();
 }
 
+void
+kvstore_refuse_disk(void (*refusal)(void))
+{
+	KV_ASSERT(reading != NULL);
+	disk_refusal = refusal;
+}
+
 bool
 kvstore_is_reading(void)
 {

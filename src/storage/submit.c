@@ -172,9 +172,12 @@ Status
 kvstore_write(uint32_t generation, const Buf *body, uint32_t count, Ack ack, int timeout_ms,
 			  bool deletes_only, uint64_t *version)
 {
-	const Submission s = { slice_buf(body), count,
-						   generation,      .class = deletes_only ? SUBMIT_DELETES : SUBMIT_NORMAL,
-						   .ack = ack,      .timeout_ms = timeout_ms,
+	const Submission s = { slice_buf(body),
+						   count,
+						   generation,
+						   .class = deletes_only ? SUBMIT_DELETES : SUBMIT_NORMAL,
+						   .ack = ack,
+						   .timeout_ms = timeout_ms,
 						   .no_sleep = ack == ACK_NONE && timeout_ms == 0 };
 
 	return kvstore_commit(&s, version);

@@ -103,7 +103,8 @@ for my $path (@Kvd::Paths::SHORT) {
 	my $node = start_with($path);
 	compare("a $path->{name}", $node, version => 2, reference => $reference->port, rounds => $path->{weight} * ROUNDS,
 		neighbours => $path->{pools} && Kvd::Neighbours->at($node));
-	Kvd::Paths::was_taken($path, Kvd::Paths::counters($node->client), $ENV{KVD_TYPES} ? 'join' : ());
+	Kvd::Paths::was_taken($path, Kvd::Paths::counters($node->client), qw(delegate predict),
+		$ENV{KVD_TYPES} ? 'join' : ());
 	is($node->stop, 0, 'the node stops');
 }
 Kvd::Paths::was_taken($Kvd::Paths::REFERENCE, Kvd::Paths::counters($reference->client));

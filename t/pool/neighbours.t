@@ -86,7 +86,7 @@ for my $request ([qw(INCR hot)], [qw(LPUSH hot:list a)], [qw(APPEND hot:text a)]
 	together($node, map { [ $_, $request ] } @crowd);
 	poll_until(sub { figure($node, 'log.records') >= $records + @crowd }, 60, 'all records');
 	kill 'CONT', $walwriter;
-	is(join(' ', sort { $a <=> $b } map { $_->lines(1) } @crowd), "@{[ 1 .. 50 ]}", "$request->[0]: each has its answer");
+	is(join(' ', sort { $a <=> $b } map { $_->lines(1) } @crowd), "@{[ 1 .. 50 ]}", "$request->[0] answers each");
 	is(join(' ', figure($node, 'log.flushes') - $syncs, figure($node, 'pool.left.budget') - $left), '1 0',
 		'... after one sync, in the pool');
 }

@@ -92,7 +92,7 @@ $cluster->stop_node($_) for $cluster->running;
 
 say_why('a read that is repeated at the next leader might show the write after it');
 for my $pools (0, 1) {
-	$cluster = Kvd::Cluster->new(name => "lost$pools", proxy => 0, steady => 1, election => 1500,
+	$cluster = Kvd::Cluster->new(letter => $pools ? 'p' : 'o', proxy => 0, steady => 1, election => 1500,
 		settings => { pool_backends => $pools })->start;
 	$leader = $cluster->wait_leader;
 	my $client = Kvd::Redis->new(($cluster->followers)[0]->port);

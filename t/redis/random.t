@@ -223,7 +223,8 @@ SKIP: {
 	}
 }
 # Only commands on collections join.
-Kvd::Paths::was_taken($paths[$_], Kvd::Paths::counters($nodes[$_]->client), 'join') for 0 .. $#paths;
+Kvd::Paths::was_taken($paths[$_], Kvd::Paths::counters($nodes[$_]->client), qw(join delegate predict))
+	for 0 .. $#paths;
 
 $_->stop for @nodes;
 done_testing;

@@ -1,8 +1,7 @@
 /*
  * op_held.c - requests whose records are in the log, but not applied yet, and the answers that follow them.
  *
- * They are kept apart from Client.out, so that nothing can send them early (rule X4). op_write_commit() waits for them,
- * or leaves that to the WAL writer.
+ * They are kept apart from Client.out, so that nothing can send them early (rule X4). op_write_commit() waits for them.
  */
 #include "common/process_local.h"
 #include "ipc/epoch.h"
@@ -79,7 +78,8 @@ add_item(HeldAnswers *all, Held *h, Slice bytes)
 	h->len = bytes.len;
 	KV_TRY(buf_reserve(&all->items, sizeof *h));
 	KV_TRY(buf_append_slice(&all->bytes, bytes));
-	if (h->needs.end > all->newest.end || (h->needs.end != 0 && h->needs.generation != all->newest.generation))
+	if (h->needs.end > all->newest.end ||
+		(h->needs.end != 0 && h->needs.generation != all->newest.generation))
 		all->newest = h->needs;
 	return buf_append(&all->items, h, sizeof *h);
 }
@@ -179,20 +179,8 @@ outcome_of(Client *c, Held *h)
 		st = status_fail(ST_OUTCOME_UNKNOWN, "no majority has the write within the request's time");
 	if (st == ST_OK || h->needs.start != 0)
 		return st;
-	return status_fail(ST_BUSY, "a write that this request read was not committed: nothing was done, try again");
-}
-
-/* May the WAL writer send all of them? *newest: what it has to wait for. */
-static bool
-may_delegate(Client *c, const Held *h, size_t n, RecordId *newest)
-{
-	if (c->held.written.requests.len > 0 || !write_may_delegate(c, c->out.len + c->held.bytes.len))
-		return false;
-	for (size_t i = 0; i < n; i++)
-		if (h[i].needs.end != 0 && h[i].needs.generation != wal_generation())
-			return false;
-	*newest = c->held.newest;
-	return newest->end > kvstore_applied();
+	return status_fail(ST_BUSY,
+					   "a write that this request read was not committed: nothing was done, try again");
 }
 
 /* ---- answering */
@@ -223,17 +211,14 @@ forget_all(Client *c)
 }
 
 Status
-op_held_answer(Client *c, bool last)
+op_held_answer(Client *c)
 {
 	Held *h = (Held *) (void *) c->held.items.data;
-	size_t n = c->held.items.len / sizeof *h, at = 0, mark = c->out.len;
-	RecordId newest = { 0 };
+	size_t n = c->held.items.len / sizeof *h, at = 0;
 	Status st = ST_OK;
-	bool delegates;
 
 	if (n == 0)
 		return ST_OK;
-	delegates = last && may_delegate(c, h, n, &newest);
 	op_end_read(c);
 	if (c->pooled)
 		KV_TRY(park_for_records(c));
@@ -241,12 +226,8 @@ op_held_answer(Client *c, bool last)
 		latency_add(LATENCY_COMMIT, clock_mono_ns() - c->held.sampled_ns);
 	for (size_t i = 0; i < n && st == ST_OK; at += h[i++].len)
 		st = answer_item(c, &h[i], slice_of(h[i].len > 0 ? c->held.bytes.data + at : NULL, h[i].len),
-						 delegates ? ST_OK : outcome_of(c, &h[i]));
+						 outcome_of(c, &h[i]));
 	forget_all(c);
-	if (delegates && st == ST_OK)
-		return write_delegate(c, &newest);
-	if (delegates)
-		c->out.len = mark;
 	return st;
 }
 

@@ -94,8 +94,8 @@ start_read(Client *c, const ReadOptions *o)
 	KV_TRY(check_freshness(c, o));
 	rights_look(); /* after the barrier: what was revoked before this read is known now */
 	if (keys_are_noted && o->freshness == READ_LINEARIZABLE)
-		KV_TRY(op_await_early(c, 
-			o->skips_early ? size_limits_early_before_gate() : size_limits_early_end(), o->timeout_ms));
+		KV_TRY(op_await_early(c, o->skips_early ? size_limits_early_before_gate() : size_limits_early_end(),
+							  o->timeout_ms));
 	/* Before the snapshot, which then holds at least what the lag is told of. An older one: not known. */
 	if (o->freshness == READ_LOCAL_TOLD)
 		c->read_lag_ms = (o->snapshot | o->at) == 0 ? replstate_lag_ms() : UINT32_MAX;

@@ -220,8 +220,8 @@ op_await_range(Client *c)
 	uint64_t number = shard_number(), until = clock_mono_ns() + UINT64_C(1000000) * ARRIVAL_MS;
 
 	op_end_read(c);
-	while (my_client->op_wait.move != 0 && shard_arrives(my_client->op_wait.move) && shard_number() == number &&
-		   clock_mono_ns() < until) {
+	while (my_client->op_wait.move != 0 && shard_arrives(my_client->op_wait.move) &&
+		   shard_number() == number && clock_mono_ns() < until) {
 		if (c->pooled) {
 			(void) op_pause(c, ARRIVAL_MS);
 			break;

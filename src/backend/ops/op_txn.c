@@ -14,9 +14,9 @@
 #include "backend/work.h"
 #include "common/kv_assert.h"
 #include "port/clock.h"
-#include "storage/level.h"
 #include "txn_parts.h"
 #include "txn_ranges.h"
+#include "txn_record.h"
 #include "txn_turn.h"
 #include "txn_view.h"
 
@@ -28,341 +28,10 @@
 #define CONFLICTS_EXACT 4
 /* After so many conflicts of any kind, the turn of one key has not helped. Then writers of all that it read wait. */
 #define CONFLICTS_ALL_KEYS 5
-/* Keys that are only read leave the record if it has more operations, or if they take more bytes. */
-#define CHECKS_OPS_MAX (KV_BATCH_OPS_MAX / 2)
-#define CHECKS_BYTES_MAX ((size_t) 1 << 20)
 /* A pooled request that has parked so often, and meets another expiry, is put back. */
 #define EXPIRIES_POOLED 3
 /* The reaper leaves its hashes alone for so long, and for twice the time of the last run. */
 #define SPARED_MS 1000
-
-/* ---- the record: ranges, then keys that are written, then messages, then keys that are only checked, then parts */
-
-/* The operation for a key: its write, or a check; on condition of what was seen. version: room for it. */
-static Op
-op_of(const Txn *t, const TxnKey *k, uint8_t version[8])
-{
-	static const OpKind kinds[] = {
-		[WRITE_PUT] = OP_PUT, [WRITE_DELETE] = OP_DELETE, [WRITE_TOUCH] = OP_TOUCH, [WRITE_ADD] = OP_INCR
-	};
-	Op op = { .kind = OP_CHECK, .key = k->key };
-
-	if (k->need != NEED_NOTHING)
-		op.condition = k->seen == 0 ? COND_ABSENT : k->need == NEED_PRESENCE ? COND_PRESENT : COND_VERSION;
-	put_u64(version, k->seen);
-	if (k->expired_hash != 0 && txn_is_written(k)) { /* if its deletion comes first, that has the events */
-		op.condition = COND_VERSION;
-		put_u64(version, k->expired_hash);
-	}
-	if (op.condition == COND_VERSION)
-		op.expected = slice_of(version, 8);
-	if (!txn_is_written(k))
-		return op;
-	op.kind = kinds[k->write];
-	op.cause = txn_logged_cause(t, k->cause, k->merged);
-	op.value = k->write == WRITE_PUT   ? slice_of(k->value, k->len)
-			   : k->write == WRITE_ADD ? slice_of(k->step, sizeof k->step)
-									   : slice_of(NULL, 0);
-	if (k->write != WRITE_DELETE && k->expire_ms != 0) {
-		/* A member that does not know points in time gets what is left, to a few ms. */
-		bool at = kvstore_level_allows(LEVEL_CHECKS);
-
-		op.flags = at ? OP_TTL | OP_AT : OP_TTL;
-		op.ttl_ms = at ? k->expire_ms : op_ttl_left(t->client, k->expire_ms);
-	}
-	if (k->write == WRITE_PUT && k->names_lease)
-		op_set_lease(&op, k->lease);
-	else if (k->write == WRITE_PUT && k->counted)
-		op.flags |= k->lease != 0 ? OP_COUNTED | OP_KEEP_TTL : OP_COUNTED;
-	if (k->write == WRITE_PUT && k->typed)
-		op.flags |= OP_TYPED;
-	return op;
-}
-
-static Op
-op_of_range(const Txn *t, size_t i)
-{
-	const TxnRange *r = (const TxnRange *) (const void *) t->ranges.data;
-
-	return (Op){ .kind = OP_DELETE_RANGE,
-				 .cause = txn_logged_cause(t, r[i].cause, false),
-				 .key = r[i].start,
-				 .value = r[i].end };
-}
-
-static Status
-add_ranges(const Txn *t)
-{
-	for (size_t i = 0; i < t->ranges.len / sizeof(TxnRange); i++) {
-		Op op = op_of_range(t, i);
-
-		KV_TRY(op_write_add(t->client, &op));
-	}
-	return ST_OK;
-}
-
-static bool
-has_check(const Txn *t, const TxnKey *k)
-{
-	return k->need != NEED_NOTHING && !txn_is_written(k) && !t->checks_apart;
-}
-
-/* Those that are written, or the others that matter. */
-static Status
-add_keys(const Txn *t, bool written)
-{
-	uint8_t version[8];
-
-	for (size_t i = 0; i < t->keys.n; i++) {
-		const TxnKey *k = txn_key_at(t, i);
-		Op op = op_of(t, k, version);
-
-		if (written ? !txn_is_written(k) : !has_check(t, k))
-			continue;
-		KV_TRY(op_write_add(t->client, &op));
-	}
-	return ST_OK;
-}
-
-typedef struct Effects {
-	Buf *body;
-	uint32_t *count;
-} Effects;
-
-/* TxnOpVisit */
-static Status
-encode_effect(void *arg, Op *op)
-{
-	const Effects *effects = arg;
-
-	op->condition = COND_NONE;
-	op->expected = slice_of(NULL, 0);
-	if ((*effects->count)++ > 0)
-		op->flags |= OP_GROUPED;
-	return op_encode(effects->body, op);
-}
-
-/* TxnOpVisit */
-static Status
-add_visited(void *client, Op *op)
-{
-	return op_write_add(client, op);
-}
-
-bool
-txn_effect(const Txn *t, const TxnKey *k, Op *op)
-{
-	uint8_t unused[8];
-
-	*op = op_of(t, k, unused);
-	op->condition = COND_NONE;
-	op->expected = slice_of(NULL, 0);
-	if (op->kind == OP_TOUCH && k->has_value) {
-		op->kind = OP_PUT;
-		op->flags |= k->typed ? OP_TYPED : 0;
-		op->value = slice_of(k->value, k->len);
-	}
-	return op->kind != OP_TOUCH && op->kind != OP_INCR && op->lease == 0;
-}
-
-/* The same writes at the same places, without conditions. False: only apply knows the result of one, or no memory. */
-static bool
-encode_effects(const Txn *t, Buf *body, uint32_t *count)
-{
-	Status st = buf_reserve(body, t->client->run.body.len); /* the same with conditions */
-	Effects effects = { body, count };
-	Op op;
-
-	*count = 0;
-	for (size_t i = 0; i < t->ranges.len / sizeof(TxnRange) && st == ST_OK; i++) {
-		op = op_of_range(t, i);
-		st = encode_effect(&effects, &op);
-	}
-	for (size_t i = 0; i < t->keys.n && st == ST_OK; i++) {
-		if (!txn_is_written(txn_key_at(t, i)))
-			continue;
-		if (!txn_effect(t, txn_key_at(t, i), &op))
-			return false;
-		st = encode_effect(&effects, &op);
-	}
-	return st == ST_OK && txn_each_message(t, encode_effect, &effects) == ST_OK &&
-		   txn_each_part(t, encode_effect, &effects) == ST_OK;
-}
-
-/* Give each operation its place. *writes: does it change anything? Returns how many they are. */
-static uint32_t
-number_ops(Txn *t, bool *writes)
-{
-	uint32_t n = (uint32_t) (t->ranges.len / sizeof(TxnRange));
-
-	for (size_t i = 0; i < t->keys.n; i++)
-		if (txn_is_written(txn_key_at(t, i)))
-			txn_key_at(t, i)->place = n++;
-	n += txn_settle_messages(t);
-	*writes = n > 0;
-	for (size_t i = 0; i < t->keys.n; i++) {
-		TxnKey *k = txn_key_at(t, i);
-
-		if (has_check(t, k))
-			k->place = n++;
-	}
-	return n;
-}
-
-uint32_t
-txn_place(Txn *t, Slice key)
-{
-	const TxnKey *k = key_table_entry(&t->keys, key);
-	bool writes;
-
-	if (!t->numbered)
-		(void) number_ops(t, &writes);
-	t->numbered = true;
-	return k != NULL ? k->place : 0;
-}
-
-/* The record is applied: what came out for the keys whose sums are wanted. Their entries hold the very text. */
-static Status
-read_sums(void *arg, uint64_t version)
-{
-	Txn *t = arg;
-	const TxnSum *sum = (const TxnSum *) (const void *) t->sums.data;
-
-	for (size_t i = t->sums.len / sizeof *sum; i > 0; i--, sum++) {
-		TxnKey *k = txn_key_at(t, sum->key);
-		Entry e;
-
-		KV_TRY(kvstore_outcome(k->key, version + k->place, &e));
-		k->value = arena_alloc(&t->memory, e.value.len);
-		if (k->value == NULL)
-			return status_fail(ST_OUT_OF_MEMORY, "no memory for a number");
-		memcpy(k->value, e.value.data, e.value.len);
-		k->len = e.value.len;
-	}
-	return ST_OK;
-}
-
-/* Put them where they belong. */
-static Status
-tell_sums(const Txn *t)
-{
-	const TxnSum *sum = (const TxnSum *) (const void *) t->sums.data;
-	Buf *out = &t->client->out, rest = { 0 };
-	size_t n = t->sums.len / sizeof *sum, from = n > 0 ? sum->at : 0;
-	Status st = n > 0 ? buf_append(&rest, out->data + from, out->len - from) : ST_OK;
-
-	if (n > 0)
-		out->len = from;
-	for (size_t i = 0; i < n && st == ST_OK; i++) {
-		const TxnKey *k = txn_key_at(t, sum[i].key);
-		size_t to = i + 1 < n ? sum[i + 1].at : from + rest.len;
-
-		st = buf_append(out, k->value, k->len);
-		if (st == ST_OK)
-			st = buf_append(out, rest.data + (sum[i].at - from), to - sum[i].at);
-	}
-	buf_free(&rest);
-	return st;
-}
-
-/* Does it only remove keys and elements? Keys of the system may go with that, such as the receipt of a pop. */
-static bool
-only_removes(const Txn *t)
-{
-	bool removes = false;
-
-	for (size_t i = 0; i < t->keys.n; i++) {
-		const TxnKey *k = txn_key_at(t, i);
-
-		if (!txn_is_written(k) || k->key.data[0] == KEYSPACE_SYSTEM)
-			continue;
-		if (k->write != WRITE_DELETE && !k->shrinks)
-			return false;
-		removes = true;
-	}
-	return removes && t->published.len == 0;
-}
-
-/* The record with its conditions becomes the client's run. That checks permissions, shards and sizes. */
-static Status
-add_all(Txn *t, uint32_t n, int timeout_ms)
-{
-	WriteOptions o = { .ack = ACK_QUORUM, .timeout_ms = timeout_ms };
-	Client *c = t->client;
-
-	if (n > KV_BATCH_OPS_MAX)
-		return status_fail(ST_BATCH_TOO_LARGE, "a transaction writes at most %d keys, this one %u",
-						   KV_BATCH_OPS_MAX, n);
-	KV_TRY(op_write_begin(c, &o));
-	KV_TRY(add_ranges(t));
-	KV_TRY(add_keys(t, true));
-	KV_TRY(txn_each_message(t, add_visited, c));
-	KV_TRY(add_keys(t, false));
-	KV_TRY(txn_each_part(t, add_visited, c));
-	if (kvstore_no_space() && only_removes(t)) /* a queue that has filled the disk can be emptied */
-		c->run.next.deletes_only = true;
-	return op_write_end(c, &o, 0);
-}
-
-/* ---- what it has read */
-
-/* Add the keys that it has read to `check`: those that it writes, or the others. */
-static Status
-add_read_keys(const Txn *t, RangeCheck *check, bool written)
-{
-	for (size_t i = 0; i < t->keys.n; i++) {
-		const TxnKey *k = txn_key_at(t, i);
-
-		if (written ? txn_is_written(k) && k->need != NEED_NOTHING : has_check(t, k))
-			KV_TRY(range_check_add(check, k->key, k->key, true));
-	}
-	return ST_OK;
-}
-
-/*
- * The limits of a record are for writes. So very many keys that are only read are checked as ranges are, before the
- * log. `n` is the number of operations with them.
- */
-static Status
-move_checks_apart(Txn *t, uint32_t n)
-{
-	size_t bytes = 0;
-
-	for (size_t i = 0; i < t->keys.n; i++)
-		bytes += has_check(t, txn_key_at(t, i)) ? txn_key_at(t, i)->key.len : 0;
-	if (bytes == 0 || (n <= CHECKS_OPS_MAX && bytes <= CHECKS_BYTES_MAX))
-		return ST_OK;
-	KV_TRY(add_read_keys(t, &t->walked, false));
-	range_check_deadline(&t->walked, &(Entry){ .expire_ms = t->view.deadline_ms });
-	t->checks_apart = true;
-	return ST_OK;
-}
-
-/* If all its writes are set aside, it is one that only reads, and other clients may change what it has read. */
-static Status
-forget_reads(Txn *t)
-{
-	for (size_t i = 0; i < t->keys.n; i++)
-		if (txn_is_written(txn_key_at(t, i)) && !txn_key_at(t, i)->aside)
-			return ST_OK;
-	if (t->ranges.len > 0 || t->published.len > 0)
-		return ST_OK;
-	buf_clear(&t->walked.ranges);
-	buf_clear(&t->view.watched);
-	for (size_t i = 0; i < t->keys.n; i++) {
-		TxnKey *k = txn_key_at(t, i);
-
-		if (txn_is_written(k)) {
-			KV_TRY(ahead_watch(&t->view, k->key, i));
-		} else {
-			k->need = NEED_NOTHING;
-			k->write = WRITE_NOTHING;
-		}
-	}
-	return ST_OK;
-}
-
-/* ---- running ----------------------------------------------------------------- */
 
 typedef struct Run {
 	TxnBody body;
@@ -437,48 +106,6 @@ runs_again(const Txn *t, Run *r)
 	return true;
 }
 
-/* A pooled client cannot wait for conditions. So it runs again when the writes that it could not foresee are applied. */
-static Status
-refuse_pooled(Txn *t, const Run *r, Status st)
-{
-	if (st == ST_CONDITION_FAILED || st == ST_WRONG_SHARD)
-		return op_retry_after_tail(t->client, r->timeout_ms);
-	if (st == ST_BAD_REQUEST && t->client->run.singly && op_pause(t->client, TURN_MS) == ST_BUSY)
-		return ST_BUSY;
-	if (st == ST_NOT_LEADER)
-		return replstate_not_leader();
-	return st == ST_BAD_REQUEST ? client_put_back(t->client) : st;
-}
-
-static Status write_with_conditions(Txn *t, Run *r, bool *again);
-
-/* Check before the log. Where that is not possible, conditions decide. */
-static Status
-write_checked(Txn *t, Run *r, bool *again)
-{
-	Buf body = { 0 };
-	uint32_t count;
-	bool logs = t->deletions.len > 0 || t->ranges.len > 0; /* txn_log_deletions() needs the outcome */
-	Status st = ST_BAD_REQUEST;
-
-	if (!t->staged && !logs && encode_effects(t, &body, &count))
-		st = write_ahead(t->client, &t->view, &body, count);
-	buf_free(&body);
-	if (st == ST_OK) {
-		r->inserted = t->view.needs.start;
-		r->needs = t->view.needs;
-	} else if (runs_again(t, r)) {
-		*again = true;
-		st = ST_OK;
-	} else if (t->client->pooled) {
-		st = refuse_pooled(t, r, st);
-	} else {
-		return write_with_conditions(t, r, again);
-	}
-	write_run_reset(&t->client->run);
-	return st;
-}
-
 /* No condition in the log notices that a field has expired. So the record has to be inserted before that (rule K10). */
 static bool
 races_with_field(const Txn *t)
@@ -500,14 +127,15 @@ write_with_conditions(Txn *t, Run *r, bool *again)
 	/* Rule X6: in another generation, a version that was read in the tail may be another write's. */
 	run->generation = used_tail ? t->view.needs.generation : 0;
 	if (range_check_is_empty(&t->walked) && !races_with_field(t))
-		KV_TRY(op_write_one(t->client, &out, t->sums.len > 0 ? read_sums : NULL, t));
+		KV_TRY(op_write_one(t->client, &out, t->sums.len > 0 ? record_read_sums : NULL, t));
 	else
-		KV_TRY(ranges_write(t->client, &t->walked, &out, t->sums.len > 0 ? read_sums : NULL, t));
+		KV_TRY(ranges_write(t->client, &t->walked, &out, t->sums.len > 0 ? record_read_sums : NULL, t));
 	r->version = out.version;
 	txn_log_deletions(t, out.status, out.version);
 	if (out.status == ST_OK)
-		return tell_sums(t) == ST_OK ? ST_OK
-									 : status_prefix(ST_OUTCOME_UNKNOWN, "it is done, but not answered");
+		return record_tell_sums(t) == ST_OK
+				   ? ST_OK
+				   : status_prefix(ST_OUTCOME_UNKNOWN, "it is done, but not answered");
 	if (out.status == ST_NOT_INTEGER || out.status == ST_OUT_OF_RANGE || out.status == ST_WRONG_TYPE) {
 		r->exact = *again = true; /* one command has that error, not all */
 	} else if (out.status == ST_LEASE_GONE) {
@@ -520,6 +148,46 @@ write_with_conditions(Txn *t, Run *r, bool *again)
 	return *again ? ST_OK : out.status;
 }
 
+/* A pooled client cannot wait for conditions. It runs again when the writes in its way are applied. */
+static Status
+refuse_pooled(Txn *t, const Run *r, Status st)
+{
+	if (st == ST_CONDITION_FAILED || st == ST_WRONG_SHARD)
+		return op_retry_after_tail(t->client, r->timeout_ms);
+	if (st == ST_BAD_REQUEST && t->client->run.singly && op_pause(t->client, TURN_MS) == ST_BUSY)
+		return ST_BUSY;
+	if (st == ST_NOT_LEADER)
+		return replstate_not_leader();
+	return st == ST_BAD_REQUEST ? client_put_back(t->client) : st;
+}
+
+/* Check before the log. Where that is not possible, conditions decide. */
+static Status
+write_checked(Txn *t, Run *r, bool *again)
+{
+	Buf body = { 0 };
+	uint32_t count;
+	bool logs = t->deletions.len > 0 || t->ranges.len > 0; /* txn_log_deletions() needs the outcome */
+	Status st = ST_BAD_REQUEST;
+
+	if (!t->staged && !logs && record_encode_effects(t, &body, &count))
+		st = write_ahead(t->client, &t->view, &body, count);
+	buf_free(&body);
+	if (st == ST_OK) {
+		r->inserted = t->view.needs.start;
+		r->needs = t->view.needs;
+	} else if (runs_again(t, r)) {
+		*again = true;
+		st = ST_OK;
+	} else if (t->client->pooled) {
+		st = refuse_pooled(t, r, st);
+	} else {
+		return write_with_conditions(t, r, again);
+	}
+	write_run_reset(&t->client->run);
+	return st;
+}
+
 /* Call a function that may take the turn for `read`. It needs to know what the transaction writes. */
 static Status
 with_writes(const Txn *t, Run *r, RangeCheck *read, void (*take)(RangeRuns *runs, RangeCheck *check))
@@ -528,8 +196,8 @@ with_writes(const Txn *t, Run *r, RangeCheck *read, void (*take)(RangeRuns *runs
 	Status st = ST_OK;
 
 	release_turn(r);
-	KV_TRY(add_read_keys(t, read, true));
-	KV_TRY(add_read_keys(t, read, false));
+	KV_TRY(record_add_read_keys(t, read, true));
+	KV_TRY(record_add_read_keys(t, read, false));
 	for (size_t i = 0; i < t->keys.n && st == ST_OK; i++) {
 		const TxnKey *k = txn_key_at(t, i);
 		Slice name = range_names(k->key, k->key).first;
@@ -603,8 +271,8 @@ finish(Txn *t, Run *r, bool *again)
 	uint32_t n;
 
 	if (t->has_aside)
-		KV_TRY(forget_reads(t));
-	n = number_ops(t, &writes);
+		KV_TRY(record_forget_reads(t));
+	n = record_number_ops(t, &writes);
 	if (!writes)
 		return ST_OK;
 	if (t->client->pooled && !r->holds)
@@ -614,16 +282,16 @@ finish(Txn *t, Run *r, bool *again)
 		*again = true;
 		return ranges_are_costly(&r->ranges) ? want_all_turns(t, r) : ST_OK;
 	}
-	KV_TRY(move_checks_apart(t, n));
+	KV_TRY(record_move_checks_apart(t, n));
 	if (t->checks_apart) {
-		n = number_ops(t, &writes);
+		n = record_number_ops(t, &writes);
 		r->no_tail = true;
 	}
 	if (t->generations.n > 0 && n <= KV_BATCH_OPS_MAX)
 		KV_TRY(write_parts(t, r, n, again));
 	if (*again)
 		return ST_OK;
-	KV_TRY(add_all(t, n, r->timeout_ms));
+	KV_TRY(record_make_run(t, n, r->timeout_ms));
 	r->needs.end = 0; /* the own record comes later in the log */
 	if (!range_check_is_empty(&t->walked))
 		return write_with_ranges(t, r, again);
@@ -687,7 +355,7 @@ settle_fields(Txn *t, Run *r, bool succeeded)
 	ahead_rely_on(&t->view, &live);
 	range_check_deadline(&t->walked, &live);
 	if (t->fields_early && succeeded && !t->has_aside)
-		(void) number_ops(t, &writes);
+		(void) record_number_ops(t, &writes);
 	if (t->fields_early && !writes)
 		s->time_behind = r->fields_by_log = true;
 }
@@ -739,7 +407,8 @@ run_once(Client *c, Run *r, bool *again)
 		settle_fields(&t, r, st == ST_OK);
 	r->met_expiry = c->reading && c->snapshot.time_behind;
 	if (r->met_expiry) { /* rule T3: what is over has to be over in the log, too */
-		st = c->pooled && op_wait_of(c)->retries++ >= EXPIRIES_POOLED ? client_put_back(c) : op_advance_time(c);
+		st = c->pooled && op_wait_of(c)->retries++ >= EXPIRIES_POOLED ? client_put_back(c)
+																	  : op_advance_time(c);
 		*again = st == ST_OK;
 		r->ranges.time_advanced |= !range_check_is_empty(&t.walked);
 	}
@@ -919,7 +588,8 @@ run_and_hold(Client *c, Run *r, size_t mark, uint64_t tag)
 	KV_TRY(run_all(c, r));
 	if (c->out.len - mark > OUT_FLUSH_BYTES && !c->pooled) /* mostly that spares the copy */
 		KV_TRY(await_record(c, r, before));
-	if ((r->needs.end == 0 && !op_writes_wait(c)) || held_add(c, mark, tag, &r->needs, r->deadline_ns) == ST_OK)
+	if ((r->needs.end == 0 && !op_writes_wait(c)) ||
+		held_add(c, mark, tag, &r->needs, r->deadline_ns) == ST_OK)
 		return ST_OK;
 	c->out.len = before;
 	return status_prefix(ST_OUTCOME_UNKNOWN, "the transaction cannot be answered");

@@ -60,11 +60,12 @@ op_pause(Client *c, int timeout_ms)
 		return ST_TIMEOUT;
 	if (c->held.newest.end > wal_durable()) /* the event may depend on the client's own records */
 		kvstore_leave(&c->held.newest);
-	return op_park(c, (Park){ .on = PARK_TIME,
-							  .until_ns = clock_mono_ns() + (ms < PAUSE_MAX_MS ? ms : PAUSE_MAX_MS) * MS_NS });
+	return op_park(c,
+				   (Park){ .on = PARK_TIME,
+						   .until_ns = clock_mono_ns() + (ms < PAUSE_MAX_MS ? ms : PAUSE_MAX_MS) * MS_NS });
 }
 
-/* DiskRefusal. The request is put back even if its command ignores the failure. */
+/* The request is put back even if its command ignores the failure. */
 static void
 put_back_for_disk(void)
 {
@@ -77,7 +78,8 @@ put_back_for_disk(void)
 void
 op_avoid_disk(const Client *c, bool avoids)
 {
-	disk_refusal = c->pooled && avoids ? put_back_for_disk : NULL;
+	if (c->pooled && avoids)
+		kvstore_refuse_disk(put_back_for_disk);
 }
 
 /* TIMEOUT has no text. */
@@ -86,9 +88,7 @@ park_until_applied(Client *c, Lsn end, int timeout_ms)
 {
 	if (op_waited_ms(c) >= (uint64_t) timeout_ms)
 		return ST_TIMEOUT;
-	return op_park(c, (Park){ .on = PARK_LOG,
-							  .position = end,
-							  .until_ns = op_deadline(c, timeout_ms) });
+	return op_park(c, (Park){ .on = PARK_LOG, .position = end, .until_ns = op_deadline(c, timeout_ms) });
 }
 
 Status
@@ -146,7 +146,9 @@ await_round(Client *c, uint32_t generation, int timeout_ms)
 	if (st != ST_OK || w->index != 0)
 		return st;
 	if (op_waited_ms(c) < (uint64_t) timeout_ms) /* the loop wakes it when the round ends */
-		return op_park(c, (Park){ .on = PARK_TIME, .until_ns = min_u64(op_deadline(c, timeout_ms), clock_mono_ns() + PAUSE_MAX_MS * MS_NS) });
+		return op_park(c, (Park){ .on = PARK_TIME,
+								  .until_ns = min_u64(op_deadline(c, timeout_ms),
+													  clock_mono_ns() + PAUSE_MAX_MS * MS_NS) });
 	w->ticket = 0;
 	return status_fail(ST_TIMEOUT, "no majority has confirmed in time that this node leads");
 }
@@ -188,7 +190,8 @@ op_await_early(Client *c, Lsn end, int timeout_ms)
 		return ST_OK;
 	if (park_until_applied(c, end, timeout_ms) == ST_BUSY)
 		return ST_BUSY;
-	return status_fail(ST_TIMEOUT, "the request waits for an earlier SET in a cache, which no majority has yet");
+	return status_fail(ST_TIMEOUT,
+					   "the request waits for an earlier SET in a cache, which no majority has yet");
 }
 
 Status

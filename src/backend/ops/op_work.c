@@ -275,7 +275,8 @@ work_keep_queued(WorkQueued **row, size_t bytes)
 	for (int i = 0; *row == NULL && bytes >= WORK_MEMORY_STEP && i < QUEUED_ROWS; i++) {
 		uint64_t owner = atomic_load(&queued[i].owner);
 
-		if (!is_alive(owner) && atomic_compare_exchange_strong(&queued[i].owner, &owner, owner_word(my_slot_no)))
+		if (!is_alive(owner) &&
+			atomic_compare_exchange_strong(&queued[i].owner, &owner, owner_word(my_slot_no)))
 			*row = &queued[i];
 	}
 	if (*row == NULL)
@@ -295,7 +296,8 @@ check_user(uint64_t user)
 	uint64_t sum = 0;
 
 	for (int i = 0, slots = procslot_high_water(); i < slots; i++)
-		if ((procslot_duty(i) == DUTY_SERVING || procslot_duty(i) == DUTY_POOL) && atomic_load(&held[i].user) == user)
+		if ((procslot_duty(i) == DUTY_SERVING || procslot_duty(i) == DUTY_POOL) &&
+			atomic_load(&held[i].user) == user)
 			sum += atomic_load(&held[i].bytes);
 	for (int i = 0; i < QUEUED_ROWS; i++)
 		if (is_alive(atomic_load(&queued[i].owner)) && atomic_load(&queued[i].held.user) == user)

@@ -245,7 +245,8 @@ next_part(const WriteRun *run, size_t from, size_t until, bool touches_apart, Wr
 		const WriteRequest *w = &all[part->to];
 		size_t end = part->to + 1 < n ? w[1].at : run->body.len, own = end - w->at + w->touched;
 
-		if (part->to > from && (size + own > KV_RECORD_MAX || (touches_apart && (w->touches || w[-1].touches))))
+		if (part->to > from &&
+			(size + own > KV_RECORD_MAX || (touches_apart && (w->touches || w[-1].touches))))
 			break;
 		size += own;
 		part->end = end;
@@ -327,8 +328,7 @@ write_answer_part(Client *c, const WriteRun *run, const WritePart *part, Status 
 		log_request(run, &all[i], out.status, out.version != 0 ? out.version : own, version);
 		out.tag = all[i].tag;
 		if (run->outcome != NULL) {
-			if (out.status == ST_OK && run->look != NULL &&
-				run->look(run->look_arg, out.version) != ST_OK)
+			if (out.status == ST_OK && run->look != NULL && run->look(run->look_arg, out.version) != ST_OK)
 				out.status =
 					status_prefix(ST_OUTCOME_UNKNOWN, "the write is done, but its results cannot be read");
 			tell_versions(&out);
@@ -446,7 +446,7 @@ end_part(Client *c, const Writing *how, const WritePart *part, Status st, const 
 		return ST_BUSY;
 	/* Such a refusal may send the request to another node. It is tried again when all before it are answered. */
 	if (follows_held(c) && (st == ST_NOT_LEADER || st == ST_WRONG_SHARD))
-		return op_held_answer(c, false);
+		return op_held_answer(c);
 	run->next_request = part->to;
 	op_wait_restart(c);
 	if (st == ST_OK ? how->holds : follows_held(c))
@@ -507,7 +507,7 @@ write_halves(Client *c, const Writing *how, size_t until)
 
 	half.last = false;
 	while (run->next_request < until) {
-		KV_TRY(op_held_answer(c, false)); /* a limit compares with what is applied */
+		KV_TRY(op_held_answer(c)); /* a limit compares with what is applied */
 		KV_TRY(write_part(c, &half, run->next_request < middle ? middle : until));
 	}
 	return ST_OK;
@@ -550,7 +550,9 @@ static Status
 prepare_run(Client *c, const Writing *how, bool *done)
 {
 	WriteRun *run = &c->run;
-	Submission record = { .generation = how->generation, .timeout_ms = run->timeout_ms, .no_sleep = c->pooled };
+	Submission record = { .generation = how->generation,
+						  .timeout_ms = run->timeout_ms,
+						  .no_sleep = c->pooled };
 	Status st;
 
 	KV_TRY(write_admit(how->generation, run->timeout_ms));
@@ -571,12 +573,13 @@ write_parts(Client *c, const Writing *how)
 	bool done = false;
 	Status st = ST_OK;
 
-	while ((run->conditional || run->keeps_ttl || run->singly) && (st = prepare_run(c, how, &done)) != ST_OK) {
+	while ((run->conditional || run->keeps_ttl || run->singly) &&
+		   (st = prepare_run(c, how, &done)) != ST_OK) {
 		if (done || client_is_interrupted(c))
 			return st;
 		if (!follows_held(c))
 			return write_answer_part(c, run, &(WritePart){ .from = run->next_request, .to = n }, st, 0);
-		KV_TRY(op_held_answer(c, false));
+		KV_TRY(op_held_answer(c));
 	}
 	if (!done && n > 1 && !run->sum.deletes_only && kvstore_no_space())
 		return write_deletions_apart(c, *how, n);
@@ -595,7 +598,7 @@ write_run(Client *c, bool last, bool followed)
 
 	op_end_read(c);
 	if (follows_held(c) && (run->ack != ACK_QUORUM || !shortcut_is_on(SHORTCUT_MIX)))
-		KV_TRY(op_held_answer(c, false));
+		KV_TRY(op_held_answer(c));
 	how.generation = run->generation != 0 ? run->generation : wal_generation();
 	how.mixed = followed || follows_held(c);
 	how.holds = run->ack == ACK_QUORUM && (how.mixed || c->pooled);
@@ -607,7 +610,7 @@ write_run(Client *c, bool last, bool followed)
 	held_release_versions(c);
 	if (c->put_back) {
 		c->put_back = false;
-		KV_TRY(op_held_answer(c, false));
+		KV_TRY(op_held_answer(c));
 		st = client_put_back(c);
 	}
 	if (!client_is_parked(c))
@@ -622,7 +625,7 @@ op_write_finish(Client *c, bool last)
 		return ST_BUSY;
 	if (c->run.ops > 0)
 		KV_TRY(write_run(c, last, false));
-	return op_held_answer(c, last);
+	return op_held_answer(c);
 }
 
 /* Rule X2: readers of the tail cannot know the deadline of a relative TTL. So each becomes a point in time. */
@@ -632,7 +635,8 @@ fix_deadlines(WriteRun *run)
 	Reader reader = reader_of(run->body.data, run->whole);
 	Op op;
 
-	for (size_t at = 0; at < run->whole && op_decode(&reader, &op) == ST_OK; at = run->whole - reader_left(&reader)) {
+	for (size_t at = 0; at < run->whole && op_decode(&reader, &op) == ST_OK;
+		 at = run->whole - reader_left(&reader)) {
 		if ((op.flags & (OP_TTL | OP_AT)) != OP_TTL || op.ttl_ms < FIXED_TTL_MIN_MS)
 			continue;
 		op.flags |= OP_AT;

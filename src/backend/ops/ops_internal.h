@@ -74,7 +74,8 @@ typedef struct WritePart {
 } WritePart;
 
 /* Have the requests of a part answered, which begins at `version` if it was written. */
-KV_CHECK Status write_answer_part(Client *c, const WriteRun *run, const WritePart *part, Status st, uint64_t version);
+KV_CHECK Status write_answer_part(Client *c, const WriteRun *run, const WritePart *part, Status st,
+								  uint64_t version);
 /* Only write their lines for the audit of keys and the log of deletions. */
 void write_log_part(const WriteRun *run, const WritePart *part, Status st, uint64_t version);
 /* Forget the requests of the run. */
@@ -116,7 +117,7 @@ typedef struct ClientWrite {
 	bool may_be_early; /* write_submit() may set the ack to ACK_NONE, and then nobody has to wait (rule Z4) */
 	bool early;        /* it has done so */
 	bool over_limit;   /* write_submit() sets it: a size limit has refused the record */
-	bool met_turn; /* the same: it is BUSY because of a contention lock */
+	bool met_turn;     /* the same: it is BUSY because of a contention lock */
 	/* With Submission.no_sleep: until when it yields to turns, 0 at first. */
 	uint64_t *yields_until_ns;
 } ClientWrite;
@@ -172,7 +173,7 @@ void held_release_versions(Client *c);
 /* Wait until the records are settled, and answer nothing. BUSY: the client has parked. */
 KV_CHECK Status held_await(Client *c, uint64_t deadline_ns);
 /* The part of op_write_commit() for the answers that are held. It gives all of them, or parks. */
-KV_CHECK Status op_held_answer(Client *c, bool last);
+KV_CHECK Status op_held_answer(Client *c);
 
 /* ---- write_outcome.c */
 /*

@@ -194,7 +194,8 @@ write_map(uint32_t generation, const ShardMap *m, int timeout_ms)
 	if (st == ST_OK)
 		st = op_encode(&body, &op);
 	if (st == ST_OK)
-		st = kvstore_write(generation, &body, 1, timeout_ms != 0 ? ACK_QUORUM : ACK_NONE, timeout_ms, false, &version);
+		st = kvstore_write(generation, &body, 1, timeout_ms != 0 ? ACK_QUORUM : ACK_NONE, timeout_ms, false,
+						   &version);
 	buf_free(&value);
 	buf_free(&body);
 	return st;
@@ -203,7 +204,7 @@ write_map(uint32_t generation, const ShardMap *m, int timeout_ms)
 static Status
 found(uint32_t generation)
 {
-	static Ownership table; /* large */
+	static Ownership table;      /* large */
 	static uint32_t inserted_in; /* the generation in which this process has logged it */
 	int timeout_ms = my_client->pooled ? 0 : FOUND_MS;
 	ShardMap m = { 0 };

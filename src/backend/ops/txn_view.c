@@ -186,7 +186,8 @@ txn_see_own_applied(Txn *t, Slice key)
 {
 	const Client *c = t->client;
 
-	return c->held.newest.end > c->snapshot.at && ahead_names(&t->view, &c->snapshot, key) ? txn_leave_tail(t) : ST_OK;
+	return c->held.newest.end > c->snapshot.at && ahead_names(&t->view, &c->snapshot, key) ? txn_leave_tail(t)
+																						   : ST_OK;
 }
 
 static Status
@@ -221,7 +222,9 @@ read_view(Txn *t, Slice key, bool with_value, Entry *e)
 		hot_keys_read(key);
 		st = read_ahead(t, key, with_value, e);
 		if (keys_are_noted)
-			size_limits_note_read(key, !t->is_read ? LIMIT_IN_TRANSACTION : st == ST_OK ? LIMIT_HIT : LIMIT_MISS);
+			size_limits_note_read(key, !t->is_read   ? LIMIT_IN_TRANSACTION
+									   : st == ST_OK ? LIMIT_HIT
+													 : LIMIT_MISS);
 	}
 	if (audit_keys_on())
 		audit_key_read(key, st);

@@ -136,7 +136,7 @@ txn_is_written(const TxnKey *k)
 		   !(k->write == WRITE_DELETE && k->need != NEED_NOTHING && k->seen == 0);
 }
 
-/* ---- op_txn.c */
+/* ---- txn_record.c, op_txn.c */
 /* The write of a key as an operation without a condition. False: only apply knows its result. */
 bool txn_effect(const Txn *t, const TxnKey *k, Op *op);
 void txn_free(Txn *t);

@@ -46,7 +46,8 @@ heed_turns(ClientWrite *w)
 	while (reader_left(&reader) > 0 && op_decode(&reader, &op) == ST_OK) {
 		Slice last = op.kind == OP_DELETE_RANGE ? op.value : op.key;
 
-		w->met_turn = w->record.no_sleep && op.kind != OP_CHECK && turn_is_against(op.key, last, *w->yields_until_ns);
+		w->met_turn =
+			w->record.no_sleep && op.kind != OP_CHECK && turn_is_against(op.key, last, *w->yields_until_ns);
 		if (w->met_turn)
 			return status_fail(ST_BUSY, "another client has its turn to write these keys");
 		if (!w->record.no_sleep && w->plain && op.kind != OP_STAMP)

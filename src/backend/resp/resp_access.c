@@ -184,7 +184,8 @@ resp_commit_own(RespClient *k, Buf *answer)
 {
 	Buf *out = &k->client.out;
 	size_t mark = out->len;
-	Status st = resp_commit(k), kept = out->len > mark ? buf_append(answer, out->data + mark, out->len - mark) : ST_OK;
+	Status st = resp_commit(k),
+		   kept = out->len > mark ? buf_append(answer, out->data + mark, out->len - mark) : ST_OK;
 
 	out->len = k->answered = mark;
 	route_mark(&k->router, k->request_at, mark);
@@ -228,7 +229,8 @@ resp_txn(RespClient *k, TxnBody body, void *arg, size_t mark, int n)
 Status
 resp_read_held(RespClient *k, TxnBody body, void *arg)
 {
-	return op_read_held(&k->client, RESP_DEADLINE_MS, body, arg, (uint64_t) 1 << COUNT_AT | tag_of(k, RESP_AS_HELD));
+	return op_read_held(&k->client, RESP_DEADLINE_MS, body, arg,
+						(uint64_t) 1 << COUNT_AT | tag_of(k, RESP_AS_HELD));
 }
 
 Status

@@ -36,7 +36,8 @@ put_in_order(RespClient *k)
 	Buf *out = &k->client.out;
 	bool rewinds = k->router.rewinds;
 
-	KV_TRY(buf_set(&k->held, slice_of(out->len > 0 ? out->data + k->answered : NULL, out->len - k->answered)));
+	KV_TRY(
+		buf_set(&k->held, slice_of(out->len > 0 ? out->data + k->answered : NULL, out->len - k->answered)));
 	out->len = k->answered;
 	k->router.rewinds = false;
 	KV_TRY(resp_submit(k));
@@ -52,7 +53,8 @@ run_write(RespClient *k, const RespRequest *r)
 	KV_TRY(r->command->run(k, r));
 	if (keys_are_noted)
 		resp_early_note(k, r);
-	return k->client.run.ops > 0 && (k->client.out.len > k->answered || k->router.rewinds) ? put_in_order(k) : ST_OK;
+	return k->client.run.ops > 0 && (k->client.out.len > k->answered || k->router.rewinds) ? put_in_order(k)
+																						   : ST_OK;
 }
 
 /* A quick command reads only the keys that it names. */
@@ -127,8 +129,9 @@ reads_tail(const RespClient *k, const RespRequest *r)
 {
 	const Client *c = &k->client;
 
-	return c->in_at < c->in.len && op_writes_wait(c) && (r->command->flags & (RESP_NO_MULTI | RESP_BLOCKS)) == 0 &&
-		   resp_keys(r).span > 0 && shortcut_is_on(SHORTCUT_MIX) && !audit_keys_on();
+	return c->in_at < c->in.len && op_writes_wait(c) &&
+		   (r->command->flags & (RESP_NO_MULTI | RESP_BLOCKS)) == 0 && resp_keys(r).span > 0 &&
+		   shortcut_is_on(SHORTCUT_MIX) && !audit_keys_on();
 }
 
 /* A transaction has limits that a read has not. So if it is refused, the read runs in the usual way. */

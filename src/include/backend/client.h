@@ -171,7 +171,7 @@ typedef struct HeldAnswers {
 	struct HeldAnswers *older, *newer;
 } HeldAnswers;
 
-/* What a request of a pooled client knows of its earlier attempts: ops/op_wait.h. Each member is 0 until it is known. */
+/* What a request of a pooled client knows of its earlier attempts: ops/op_wait.h. All is 0 at first. */
 typedef struct RequestWait {
 	size_t in_at; /* Client.in_at, which tells it from other requests */
 	uint64_t since_ns;

@@ -271,7 +271,7 @@ KV_CHECK Status op_write_end(Client *c, const WriteOptions *o, uint64_t tag);
 KV_CHECK Status op_write_finish(Client *c, bool last);
 /*
  * Insert what waits, and hold its answers for op_write_commit(). Until then the client reads only through
- * op_txn_held(), and puts other answers in their place with op_hold_answer(). It may be interrupted as that function is.
+ * op_txn_held(), and puts other answers in their place with op_hold_answer(). It fails as op_write_commit() does.
  */
 KV_CHECK Status op_write_submit(Client *c);
 /* The answer from `mark` on in Client.out comes after those that are held. REQUIRES that no run has begun. */
@@ -284,7 +284,7 @@ op_writes_wait(const Client *c)
 }
 /*
  * Write what waits as one record, wait once, and have each request answered. last: nothing of this batch comes after
- * it, so the answers may be left to the WAL writer. Not OK closes the connection, unless a pooled client is interrupted:
+ * it, so the answers may be left to the WAL writer. Not OK closes the connection, unless the client is interrupted:
  *  - It has parked. Keep the answers that were appended, and call this again.
  *  - It is put back. The requests without an answer are dropped, and have done nothing.
  */

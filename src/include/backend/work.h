@@ -84,7 +84,7 @@ KV_CHECK Status work_hold(WorkMemory kind, size_t bytes);
 void work_keep(const char *user, size_t bytes);
 /* BATCH_TOO_LARGE: this process holds at least a step for a user who exceeds user_memory. */
 KV_CHECK Status work_check_user(void);
-/* The same two for what waits in the queues of the pooled client that runs. *row is NULL at first, and after 0 bytes. */
+/* The same two for the queues of the pooled client that runs. *row is NULL at first, and after 0 bytes. */
 typedef struct WorkQueued WorkQueued;
 void work_keep_queued(WorkQueued **row, size_t bytes);
 KV_CHECK Status work_check_queued(const WorkQueued *row);

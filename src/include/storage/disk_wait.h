@@ -4,14 +4,10 @@
 #ifndef STORAGE_DISK_WAIT_H
 #define STORAGE_DISK_WAIT_H
 
-#include "common/process_local.h"
-
-typedef void (*DiskRefusal)(void);
-
 /*
- * While this is set, a read of a block that would wait for the disk calls it, and fails with TIMEOUT. That is neither
- * damage nor an I/O error. Set it within a read: kvstore_end_read() clears it. Look-ups of the system's keys ignore it.
+ * Until kvstore_end_read(), a read of a block that would wait for the disk calls `refusal`, and fails with TIMEOUT.
+ * That is neither damage nor an I/O error. Look-ups of the system's keys still wait, and with NULL all reads do.
  */
-extern PROCESS_LOCAL DiskRefusal disk_refusal;
+void kvstore_refuse_disk(void (*refusal)(void));
 
 #endif

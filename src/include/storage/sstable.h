@@ -11,6 +11,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "common/process_local.h"
 #include "storage/cache.h"
 #include "storage/deadlines.h"
 #include "storage/entry.h"
@@ -160,5 +161,9 @@ void table_path(uint64_t number, char *out, size_t size);
 /* Where this process looks for table files ("tables" unless said); closes those it has open. dir is not copied. */
 #define TABLE_DIR "tables"
 void table_files_dir(const char *dir);
+
+/* While this is set, a read of a block that would wait for the disk calls it, and fails with TIMEOUT. */
+typedef void (*DiskRefusal)(void);
+extern PROCESS_LOCAL DiskRefusal disk_refusal;
 
 #endif

@@ -404,7 +404,8 @@ write_value(uint32_t generation, const Buf *value, int timeout_ms, uint64_t *ver
 	Status st = shard_op_encode(value, &body);
 
 	if (st == ST_OK)
-		st = kvstore_write(generation, &body, 1, timeout_ms != 0 ? ACK_QUORUM : ACK_NONE, timeout_ms, true, version);
+		st = kvstore_write(generation, &body, 1, timeout_ms != 0 ? ACK_QUORUM : ACK_NONE, timeout_ms, true,
+						   version);
 	buf_free(&body);
 	return st;
 }

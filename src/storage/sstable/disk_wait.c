@@ -1,8 +1,6 @@
 /*
- * disk_wait.c - reads bytes of a file of blocks, unless that would wait and must not (storage/disk_wait.h).
+ * disk_wait.c - reads bytes of a file of blocks, unless that would wait and must not (disk_refusal).
  */
-#include "storage/disk_wait.h"
-
 #include "ipc/stopwatch.h"
 #include "port/clock.h"
 #include "port/fs.h"
@@ -44,7 +42,8 @@ block_pread(int fd, void *to, size_t len, uint64_t offset, size_t *got)
 	Status st;
 
 	stopwatch_wait();
-	st = disk_refusal != NULL ? read_without_wait(fd, to, len, offset, got) : fs_pread(fd, to, len, offset, got);
+	st = disk_refusal != NULL ? read_without_wait(fd, to, len, offset, got)
+							  : fs_pread(fd, to, len, offset, got);
 	stopwatch_waited(SPENT_DISK);
 	return st;
 }

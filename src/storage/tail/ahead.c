@@ -220,7 +220,8 @@ ahead_names(const Ahead *a, const Snapshot *s, Slice key)
 {
 	TailOp op = { 0 };
 
-	return tail_index_next(tail_index_hash(key), s->at, a->at, &op) || !tail_index_covers(a->needs.generation, s->at);
+	return tail_index_next(tail_index_hash(key), s->at, a->at, &op) ||
+		   !tail_index_covers(a->needs.generation, s->at);
 }
 
 /* ---- writing */

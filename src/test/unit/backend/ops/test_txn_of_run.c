@@ -76,27 +76,6 @@ answers_wait_for_the_commit(void)
 	CHECK(figure("write.conditions_failed") == 1);
 }
 
-static Status
-put_and_answer(Txn *t, void *arg)
-{
-	(void) arg;
-	KV_TRY(txn_put(t, key('a'), slice_str("1"), 0));
-	return buf_append(&client.out, "ok", 2);
-}
-
-static void
-held_answers_wait_for_the_newest_record(void)
-{
-	start_busy_node();
-	MUST(op_txn_held(&client, 10000, put_and_answer, NULL, 0, 0));
-	commit_tail();
-	MUST(op_txn_held(&client, 10000, put_and_answer, NULL, 0, 0));
-	MUST(op_write_commit(&client, true));
-	CHECK(client.out.len == 0 && send_what_is_due() == 0);
-	commit_tail();
-	CHECK(send_what_is_due() == 4);
-}
-
 static void
 compare_twins(const Op *op, const WriteOutcome *predicted, const WriteOutcome *applied)
 {
@@ -169,7 +148,6 @@ outcomes_are_those_of_apply(void)
 /* clang-format off */
 #define CASES(X) \
 	X(answers_wait_for_the_commit) \
-	X(held_answers_wait_for_the_newest_record) \
 	X(outcomes_are_those_of_apply)
 
 RUN_CASES(CASES)

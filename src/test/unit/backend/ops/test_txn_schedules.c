@@ -103,7 +103,7 @@ has_read_state_below(const Trial *trial, Lsn at)
 	return true;
 }
 
-/* A transaction without writes has read a state that is applied when it is answered, and not older than its snapshot. */
+/* A transaction without writes has read a state that is applied by its answer, and not older than its snapshot. */
 static void
 check_reader(const Trial *trial)
 {

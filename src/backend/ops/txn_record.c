@@ -1,0 +1,327 @@
+/*
+ * txn_record.c - makes the record of a transaction, with conditions or without (txn_record.h).
+ */
+#include "txn_record.h"
+
+#include "ops_internal.h"
+#include "storage/level.h"
+#include "txn_parts.h"
+
+/* Keys that are only read leave the record if it has more operations, or if they take more bytes. */
+#define CHECKS_OPS_MAX (KV_BATCH_OPS_MAX / 2)
+#define CHECKS_BYTES_MAX ((size_t) 1 << 20)
+
+/* ---- the record: ranges, then keys that are written, then messages, then keys that are only checked, then parts */
+
+/* The operation for a key: its write, or a check; on condition of what was seen. version: room for it. */
+static Op
+op_of(const Txn *t, const TxnKey *k, uint8_t version[8])
+{
+	static const OpKind kinds[] = {
+		[WRITE_PUT] = OP_PUT, [WRITE_DELETE] = OP_DELETE, [WRITE_TOUCH] = OP_TOUCH, [WRITE_ADD] = OP_INCR
+	};
+	Op op = { .kind = OP_CHECK, .key = k->key };
+
+	if (k->need != NEED_NOTHING)
+		op.condition = k->seen == 0 ? COND_ABSENT : k->need == NEED_PRESENCE ? COND_PRESENT : COND_VERSION;
+	put_u64(version, k->seen);
+	if (k->expired_hash != 0 && txn_is_written(k)) { /* if its deletion comes first, that has the events */
+		op.condition = COND_VERSION;
+		put_u64(version, k->expired_hash);
+	}
+	if (op.condition == COND_VERSION)
+		op.expected = slice_of(version, 8);
+	if (!txn_is_written(k))
+		return op;
+	op.kind = kinds[k->write];
+	op.cause = txn_logged_cause(t, k->cause, k->merged);
+	op.value = k->write == WRITE_PUT   ? slice_of(k->value, k->len)
+			   : k->write == WRITE_ADD ? slice_of(k->step, sizeof k->step)
+									   : slice_of(NULL, 0);
+	if (k->write != WRITE_DELETE && k->expire_ms != 0) {
+		/* A member that does not know points in time gets what is left, to a few ms. */
+		bool at = kvstore_level_allows(LEVEL_CHECKS);
+
+		op.flags = at ? OP_TTL | OP_AT : OP_TTL;
+		op.ttl_ms = at ? k->expire_ms : op_ttl_left(t->client, k->expire_ms);
+	}
+	if (k->write == WRITE_PUT && k->names_lease)
+		op_set_lease(&op, k->lease);
+	else if (k->write == WRITE_PUT && k->counted)
+		op.flags |= k->lease != 0 ? OP_COUNTED | OP_KEEP_TTL : OP_COUNTED;
+	if (k->write == WRITE_PUT && k->typed)
+		op.flags |= OP_TYPED;
+	return op;
+}
+
+static Op
+op_of_range(const Txn *t, size_t i)
+{
+	const TxnRange *r = (const TxnRange *) (const void *) t->ranges.data;
+
+	return (Op){ .kind = OP_DELETE_RANGE,
+				 .cause = txn_logged_cause(t, r[i].cause, false),
+				 .key = r[i].start,
+				 .value = r[i].end };
+}
+
+static Status
+add_ranges(const Txn *t)
+{
+	for (size_t i = 0; i < t->ranges.len / sizeof(TxnRange); i++) {
+		Op op = op_of_range(t, i);
+
+		KV_TRY(op_write_add(t->client, &op));
+	}
+	return ST_OK;
+}
+
+static bool
+has_check(const Txn *t, const TxnKey *k)
+{
+	return k->need != NEED_NOTHING && !txn_is_written(k) && !t->checks_apart;
+}
+
+/* Those that are written, or the others that matter. */
+static Status
+add_keys(const Txn *t, bool written)
+{
+	uint8_t version[8];
+
+	for (size_t i = 0; i < t->keys.n; i++) {
+		const TxnKey *k = txn_key_at(t, i);
+		Op op = op_of(t, k, version);
+
+		if (written ? !txn_is_written(k) : !has_check(t, k))
+			continue;
+		KV_TRY(op_write_add(t->client, &op));
+	}
+	return ST_OK;
+}
+
+typedef struct Effects {
+	Buf *body;
+	uint32_t *count;
+} Effects;
+
+/* TxnOpVisit */
+static Status
+encode_effect(void *arg, Op *op)
+{
+	const Effects *effects = arg;
+
+	op->condition = COND_NONE;
+	op->expected = slice_of(NULL, 0);
+	if ((*effects->count)++ > 0)
+		op->flags |= OP_GROUPED;
+	return op_encode(effects->body, op);
+}
+
+/* TxnOpVisit */
+static Status
+add_visited(void *client, Op *op)
+{
+	return op_write_add(client, op);
+}
+
+bool
+txn_effect(const Txn *t, const TxnKey *k, Op *op)
+{
+	uint8_t unused[8];
+
+	*op = op_of(t, k, unused);
+	op->condition = COND_NONE;
+	op->expected = slice_of(NULL, 0);
+	if (op->kind == OP_TOUCH && k->has_value) {
+		op->kind = OP_PUT;
+		op->flags |= k->typed ? OP_TYPED : 0;
+		op->value = slice_of(k->value, k->len);
+	}
+	return op->kind != OP_TOUCH && op->kind != OP_INCR && op->lease == 0;
+}
+
+bool
+record_encode_effects(const Txn *t, Buf *body, uint32_t *count)
+{
+	Status st = buf_reserve(body, t->client->run.body.len); /* the same with conditions */
+	Effects effects = { body, count };
+	Op op;
+
+	*count = 0;
+	for (size_t i = 0; i < t->ranges.len / sizeof(TxnRange) && st == ST_OK; i++) {
+		op = op_of_range(t, i);
+		st = encode_effect(&effects, &op);
+	}
+	for (size_t i = 0; i < t->keys.n && st == ST_OK; i++) {
+		if (!txn_is_written(txn_key_at(t, i)))
+			continue;
+		if (!txn_effect(t, txn_key_at(t, i), &op))
+			return false;
+		st = encode_effect(&effects, &op);
+	}
+	return st == ST_OK && txn_each_message(t, encode_effect, &effects) == ST_OK &&
+		   txn_each_part(t, encode_effect, &effects) == ST_OK;
+}
+
+uint32_t
+record_number_ops(Txn *t, bool *writes)
+{
+	uint32_t n = (uint32_t) (t->ranges.len / sizeof(TxnRange));
+
+	for (size_t i = 0; i < t->keys.n; i++)
+		if (txn_is_written(txn_key_at(t, i)))
+			txn_key_at(t, i)->place = n++;
+	n += txn_settle_messages(t);
+	*writes = n > 0;
+	for (size_t i = 0; i < t->keys.n; i++) {
+		TxnKey *k = txn_key_at(t, i);
+
+		if (has_check(t, k))
+			k->place = n++;
+	}
+	return n;
+}
+
+uint32_t
+txn_place(Txn *t, Slice key)
+{
+	const TxnKey *k = key_table_entry(&t->keys, key);
+	bool writes;
+
+	if (!t->numbered)
+		(void) record_number_ops(t, &writes);
+	t->numbered = true;
+	return k != NULL ? k->place : 0;
+}
+
+Status
+record_read_sums(void *arg, uint64_t version)
+{
+	Txn *t = arg;
+	const TxnSum *sum = (const TxnSum *) (const void *) t->sums.data;
+
+	for (size_t i = t->sums.len / sizeof *sum; i > 0; i--, sum++) {
+		TxnKey *k = txn_key_at(t, sum->key);
+		Entry e;
+
+		KV_TRY(kvstore_outcome(k->key, version + k->place, &e));
+		k->value = arena_alloc(&t->memory, e.value.len);
+		if (k->value == NULL)
+			return status_fail(ST_OUT_OF_MEMORY, "no memory for a number");
+		memcpy(k->value, e.value.data, e.value.len);
+		k->len = e.value.len;
+	}
+	return ST_OK;
+}
+
+Status
+record_tell_sums(const Txn *t)
+{
+	const TxnSum *sum = (const TxnSum *) (const void *) t->sums.data;
+	Buf *out = &t->client->out, rest = { 0 };
+	size_t n = t->sums.len / sizeof *sum, from = n > 0 ? sum->at : 0;
+	Status st = n > 0 ? buf_append(&rest, out->data + from, out->len - from) : ST_OK;
+
+	if (n > 0)
+		out->len = from;
+	for (size_t i = 0; i < n && st == ST_OK; i++) {
+		const TxnKey *k = txn_key_at(t, sum[i].key);
+		size_t to = i + 1 < n ? sum[i + 1].at : from + rest.len;
+
+		st = buf_append(out, k->value, k->len);
+		if (st == ST_OK)
+			st = buf_append(out, rest.data + (sum[i].at - from), to - sum[i].at);
+	}
+	buf_free(&rest);
+	return st;
+}
+
+/* Does it only remove keys and elements? Keys of the system may go with that, such as the receipt of a pop. */
+static bool
+only_removes(const Txn *t)
+{
+	bool removes = false;
+
+	for (size_t i = 0; i < t->keys.n; i++) {
+		const TxnKey *k = txn_key_at(t, i);
+
+		if (!txn_is_written(k) || k->key.data[0] == KEYSPACE_SYSTEM)
+			continue;
+		if (k->write != WRITE_DELETE && !k->shrinks)
+			return false;
+		removes = true;
+	}
+	return removes && t->published.len == 0;
+}
+
+Status
+record_make_run(Txn *t, uint32_t n, int timeout_ms)
+{
+	WriteOptions o = { .ack = ACK_QUORUM, .timeout_ms = timeout_ms };
+	Client *c = t->client;
+
+	if (n > KV_BATCH_OPS_MAX)
+		return status_fail(ST_BATCH_TOO_LARGE, "a transaction writes at most %d keys, this one %u",
+						   KV_BATCH_OPS_MAX, n);
+	KV_TRY(op_write_begin(c, &o));
+	KV_TRY(add_ranges(t));
+	KV_TRY(add_keys(t, true));
+	KV_TRY(txn_each_message(t, add_visited, c));
+	KV_TRY(add_keys(t, false));
+	KV_TRY(txn_each_part(t, add_visited, c));
+	if (kvstore_no_space() && only_removes(t)) /* a queue that has filled the disk can be emptied */
+		c->run.next.deletes_only = true;
+	return op_write_end(c, &o, 0);
+}
+
+/* ---- what it has read */
+
+Status
+record_add_read_keys(const Txn *t, RangeCheck *check, bool written)
+{
+	for (size_t i = 0; i < t->keys.n; i++) {
+		const TxnKey *k = txn_key_at(t, i);
+
+		if (written ? txn_is_written(k) && k->need != NEED_NOTHING : has_check(t, k))
+			KV_TRY(range_check_add(check, k->key, k->key, true));
+	}
+	return ST_OK;
+}
+
+Status
+record_move_checks_apart(Txn *t, uint32_t n)
+{
+	size_t bytes = 0;
+
+	for (size_t i = 0; i < t->keys.n; i++)
+		bytes += has_check(t, txn_key_at(t, i)) ? txn_key_at(t, i)->key.len : 0;
+	if (bytes == 0 || (n <= CHECKS_OPS_MAX && bytes <= CHECKS_BYTES_MAX))
+		return ST_OK;
+	KV_TRY(record_add_read_keys(t, &t->walked, false));
+	range_check_deadline(&t->walked, &(Entry){ .expire_ms = t->view.deadline_ms });
+	t->checks_apart = true;
+	return ST_OK;
+}
+
+Status
+record_forget_reads(Txn *t)
+{
+	for (size_t i = 0; i < t->keys.n; i++)
+		if (txn_is_written(txn_key_at(t, i)) && !txn_key_at(t, i)->aside)
+			return ST_OK;
+	if (t->ranges.len > 0 || t->published.len > 0)
+		return ST_OK;
+	buf_clear(&t->walked.ranges);
+	buf_clear(&t->view.watched);
+	for (size_t i = 0; i < t->keys.n; i++) {
+		TxnKey *k = txn_key_at(t, i);
+
+		if (txn_is_written(k)) {
+			KV_TRY(ahead_watch(&t->view, k->key, i));
+		} else {
+			k->need = NEED_NOTHING;
+			k->write = WRITE_NOTHING;
+		}
+	}
+	return ST_OK;
+}

@@ -1,0 +1,29 @@
+/*
+ * txn_record.h - what a transaction has read and written becomes the operations of a log record.
+ */
+#ifndef BACKEND_TXN_RECORD_H
+#define BACKEND_TXN_RECORD_H
+
+#include "txn_view.h"
+
+/* Its writes at their places, without conditions. False: only apply knows the result of one, or no memory. */
+bool record_encode_effects(const Txn *t, Buf *body, uint32_t *count);
+/* Give each operation its place. *writes: does it change anything? Returns how many they are. */
+uint32_t record_number_ops(Txn *t, bool *writes);
+/* The record is applied: what came out for the keys whose sums are wanted. Their entries hold the very text. */
+KV_CHECK Status record_read_sums(void *arg, uint64_t version);
+/* Put these sums into Client.out. */
+KV_CHECK Status record_tell_sums(const Txn *t);
+/* The record with its conditions becomes the client's run. That checks permissions, shards and sizes. */
+KV_CHECK Status record_make_run(Txn *t, uint32_t n, int timeout_ms);
+/* Add the keys that it has read to `check`: those that it writes, or the others. */
+KV_CHECK Status record_add_read_keys(const Txn *t, RangeCheck *check, bool written);
+/*
+ * The limits of a record are for writes. So very many keys that are only read are checked as ranges are, before the
+ * log. `n` is the number of operations with them.
+ */
+KV_CHECK Status record_move_checks_apart(Txn *t, uint32_t n);
+/* If all its writes are set aside, it is one that only reads, and other clients may change what it has read. */
+KV_CHECK Status record_forget_reads(Txn *t);
+
+#endif
