@@ -102,6 +102,14 @@ for my $node ($leader, $follower) {
 	ok(poll_until(sub { substr($leader->log, $from) =~ /closing a connection .* reads no answer.*user_memory/ }),
 		'at ' . $node->name . ', the answer is dropped if its user is beyond user_memory');
 }
+{
+	local $SIG{PIPE} = 'IGNORE';
+	my $from = length $follower->log;
+	my $idle = Kvd::Http->new($follower->port, receive_buffer => 4096);
+	eval { $idle->send_bytes(Kvd::Redis::encoded('ECHO', 'e' x 100_000) x 300) };
+	ok(poll_until(sub { substr($follower->log, $from) =~ /reads no answer.*user_memory/ }, 30, 'the log line'),
+		'what waits in a pool backend counts, too');
+}
 
 say_why('a CALL ends when its answers no longer fit into a frame');
 for my $node ($leader, $follower) {
