@@ -72,8 +72,12 @@ my $at_leader = Kvd::Redis->new($leader->port);
 $at_leader->call(qw(CLIENT PAUSE 600000 WRITE));
 $c->call(qw(CLIENT UNPAUSE));
 ok(eval { poll_until(sub { figure($follower, 'wait.waiters') == $many + 2 }, 60, 'tries') }, 'workers try together');
-$at_leader->call(qw(CLIENT UNPAUSE));
-is_deeply(jobs_of(@workers), [ 1 .. $many ], '... and those that came first get the jobs');
+$c->call('PING') for 1 .. 10;
+is(figure($follower, 'wait.waiters'), $many + 2, '... but the one with the last job stays in line, and wakes no other');
+$at_leader->ask([qw(CLIENT UNPAUSE)], [qw(LPUSH jobs 0)]); # tries continue in any order after a pause
+is_deeply(jobs_of(@workers, $last), [ 0 .. $many ], '... and each job is taken once');
+post($last, [qw(BRPOP jobs 0)]);
+wait_blocked(1);
 
 my @caches = map { Kvd::Redis->new($follower->port) } 1, 2;
 $_->ask([qw(HELLO 3)], [qw(CLIENT TRACKING ON BCAST NOLOOP)]) for @caches;
