@@ -107,7 +107,7 @@ my $c = $node->client;
 is($c->put('hello', 'world')->{status}, 'OK', 'it takes a write');
 is($c->get('hello')->{value}, 'world', 'and gives it back');
 $node->wait_titles;
-is_deeply([ sort keys %{ $node->children } ], [qw(backend compactor consensus notifier replay spare walwriter)],
+is_deeply([ sort keys %{ $node->children } ], [qw(backend compactor consensus notifier pool replay spare walwriter)],
 	'the children show their titles');
 
 # 6. A second postmaster on the same directory is refused, also one for another port, and harms nothing.

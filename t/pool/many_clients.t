@@ -42,7 +42,7 @@ sub memory_kb
 my $before_kb = memory_kb();
 my $pid = open2(my $said, my $go, $cluster->under, $python, "$FindBin::Bin/many_clients.py", $follower->port,
 	Kvd::Production::ca_file(), $cluster->password('app'), $all);
-is(scalar <$said>, "$all ready\n", 'all connect at once, and log in');
+is(scalar <$said>, "$all ready\n", 'all connect at once, and log in') or die "no clients\n";
 my $operator = Kvd::Redis->new($follower->port);
 poll_until(sub { $operator->call(qw(INFO clients)) =~ /^blocked_clients:$third\r/m }, 120, 'the workers to wait');
 cmp_ok(most_processes(), '<', 60, 'each node has few processes');

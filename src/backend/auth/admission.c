@@ -36,8 +36,9 @@
 #define LOOKS_MIN 3                    /* a process that was held up first reads what has come */
 #define WANTED_NS (250 * MS_NS)        /* the postmaster repeats more often that a client waits */
 #define STUCK_NS (3000 * MS_NS)        /* nobody waits for a process that has not looked for so long */
-#define BURST_TIMEOUTS                                                                                       \
-	6 /* while a burst of pooled clients makes progress, they get so many times login_timeout */
+
+/* While a burst of pooled clients makes progress, they get so many times login_timeout. */
+#define BURST_TIMEOUTS 12
 #define LOG_NS (10000 * MS_NS) /* between two lines about refused connections */
 #define AUDIT_NS (1000 * MS_NS)
 #define LOG_SHARES 1024
@@ -251,14 +252,17 @@ static void
 become_stranger(void)
 {
 	LoginDoor *d = &my_client->door;
+	bool beyond_share;
 
 	start_clock();
 	d->stranger = true;
 	d->address = login_address_hash();
-	d->in_burst = !enter_share();
+	d->in_burst = seats_at_most(TALLY_DOOR, tally_of(WAITS_IN_SHARE)) >= LOGIN_BURST_CLIENTS;
+	beyond_share = !enter_share();
+	d->in_burst |= beyond_share;
 	note_in_slot(&my()->since_ns, d->since_ns);
 	note_in_slot(&my()->passed_ns, 0);
-	set_provisional(d->reserved || d->in_burst);
+	set_provisional(d->reserved || beyond_share);
 }
 
 void
@@ -289,7 +293,7 @@ void
 admission_note_progress(void)
 {
 	if (my_client->pooled && my_client->door.in_burst)
-		atomic_store(&shared->progress_ns, clock_mono_ns());
+		login_note_burst();
 }
 
 void
@@ -386,16 +390,19 @@ check_provisional(uint64_t now_ns)
 	return !wanted && !d->reserved && older_has_just_passed(now_ns) ? ST_OK : refuse_provisional();
 }
 
-/* Thousands of handshakes can take the pool longer than login_timeout, which is not the clients' fault. */
-static bool
-is_too_late(uint64_t now_ns)
+bool
+login_is_late(uint64_t since_ns, uint64_t until_ns, uint64_t now_ns)
 {
-	const LoginDoor *d = &my_client->door;
-	uint64_t timeout_ns = d->until_ns - d->since_ns;
+	uint64_t timeout_ns = until_ns - since_ns;
 
-	return now_ns >= d->until_ns &&
-		   (!my_client->pooled || now_ns >= d->since_ns + BURST_TIMEOUTS * timeout_ns ||
-			now_ns >= atomic_load(&shared->progress_ns) + timeout_ns);
+	return now_ns >= until_ns && (!my_client->pooled || now_ns >= since_ns + BURST_TIMEOUTS * timeout_ns ||
+								  now_ns >= atomic_load(&shared->progress_ns) + timeout_ns);
+}
+
+void
+login_note_burst(void)
+{
+	atomic_store(&shared->progress_ns, clock_mono_ns());
 }
 
 Status
@@ -406,7 +413,7 @@ login_in_time(void)
 	if (!my_client->door.watched)
 		return ST_OK;
 	now = clock_mono_ns();
-	if (is_too_late(now))
+	if (login_is_late(my_client->door.since_ns, my_client->door.until_ns, now))
 		return status_fail(ST_CLOSED, "the client has not logged in within login_timeout");
 	return my_client->door.provisional ? check_provisional(now) : ST_OK;
 }

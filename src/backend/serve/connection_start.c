@@ -7,6 +7,7 @@
 #include "backend/activity.h"
 #include "backend/counters.h"
 #include "backend/link_frames.h"
+#include "backend/login.h"
 #include "backend/pool_shared.h"
 #include "backend_internal.h"
 #include "client_life.h"
@@ -20,9 +21,15 @@
 #include "port/net_state.h"
 
 #define HANDSHAKES_NS (5 * MS_NS)
+#define BURST_PAUSE_NS (100 * MS_NS)
 #define PEEK_AGAIN_MAX_NS (100 * MS_NS)
 
 static Link handshakes = { &handshakes, &handshakes };
+
+/* How many steps of handshakes have followed each other without a pause, and when the last one was. */
+static struct {
+	uint64_t steps, last_ns;
+} burst;
 
 static const Protocol *
 own_protocol(const Client *c)
@@ -64,6 +71,7 @@ keep(Connection *n, ConnectionStage stage)
 {
 	n->stage = stage;
 	n->readable = true;
+	n->active_ns = loop_now_ns;
 	n->member.client->request_since_ns = 0;
 	net_set_waiting(n->source.fd, false);
 	count_connection();
@@ -128,6 +136,15 @@ shake_hands(Client *c)
 	return client_continue_tls(c, 0);
 }
 
+static void
+note_step(void)
+{
+	burst.steps = loop_now_ns < burst.last_ns + BURST_PAUSE_NS ? burst.steps + 1 : 0;
+	burst.last_ns = loop_now_ns;
+	if (burst.steps >= LOGIN_BURST_CLIENTS || my_client->door.in_burst)
+		login_note_burst();
+}
+
 void
 connections_shake_hands(void)
 {
@@ -142,6 +159,7 @@ connections_shake_hands(void)
 		if (conn_is_plain(&my_client->conn))
 			n->active_ns = loop_now_ns;
 		member_wake_at(&n->member, n->active_ns + MS_NS * (uint64_t) config.login_timeout);
+		note_step();
 		st = shake_hands(my_client);
 		n->readable = st == ST_OK;
 		if (st == ST_OK) {

@@ -4,6 +4,7 @@
 #include "backend/activity.h"
 #include "backend/login.h"
 #include "backend/park.h"
+#include "backend/pool.h"
 #include "backend/users.h"
 #include "backend/work.h"
 #include "backend_internal.h"
@@ -41,7 +42,7 @@ check_login(Connection *n)
 		login_review(false);
 	if (!c->door.watched)
 		return ST_OK;
-	(void) is_past(n, loop_now_ns, c->door.provisional ? 2 * LOGIN_PROVISIONAL_LOOK_MS : STRANGER_LOOK_MS);
+	(void) is_past(n, loop_now_ns, c->door.provisional && pool_room_for_connections(0) <= config.max_backends ? 2 * LOGIN_PROVISIONAL_LOOK_MS : STRANGER_LOOK_MS);
 	st = login_in_time();
 	if (st != ST_TOO_MANY_CONNECTIONS || !c->known || n->stage != STAGE_OPEN)
 		return st;
@@ -56,7 +57,16 @@ check_handshake(Connection *n)
 {
 	if (n->member.client->door.stranger || !link_is_alone(&n->handshake))
 		return ST_OK;
-	return is_past(n, n->active_ns, (uint64_t) config.login_timeout) ? ST_CLOSED : ST_OK;
+		return check_handshake(n);
+}
+
+static Status
+check_handshake(Connection *n)
+{
+	(void) is_past(n, loop_now_ns, STRANGER_LOOK_MS);
+	if (login_is_late(n->active_ns, n->active_ns + MS_NS * (uint64_t) config.login_timeout, loop_now_ns))
+		return status_fail(ST_CLOSED, "the TLS handshake took too long");
+	return ST_OK;
 }
 
 static Status

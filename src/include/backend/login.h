@@ -115,6 +115,13 @@ void login_review(bool keeps_reserved);
  * the place of a client that wants to log in. Does nothing if a quarter of all connections are such already.
  */
 void login_listens(void);
+/*
+ * Thousands of handshakes can take longer than login_timeout. So pooled clients get more time while a *burst* of at
+ * least so many new connections makes progress. The second function notes such progress.
+ */
+#define LOGIN_BURST_CLIENTS 128
+bool login_is_late(uint64_t since_ns, uint64_t until_ns, uint64_t now_ns);
+void login_note_burst(void);
 /* It has left. */
 void login_leave(void);
 /* May it stay? CLOSED: login_timeout is over. TOO_MANY_CONNECTIONS: it is provisional, and has to go. */
