@@ -20,6 +20,9 @@ my ($follower) = $cluster{a}->followers;
 my ($far) = grep { Kvd::Shards::slot($_) >= 8192 } map {"t$_"} 0 .. 99;
 my ($near) = grep { Kvd::Shards::slot($_) < 8192 } map {"t$_"} 0 .. 99;
 my $moved = 'MOVED ' . Kvd::Shards::slot($far) . ' 127.0.0.1:' . $cluster{b}->wait_leader->port;
+
+sub said { my ($c, @lines) = @_; return join ' ', map { Kvd::Redis::as_line($_) } $c->ask(map { [split] } @lines) }
+
 sub requests
 {
 	my $n = 0;
@@ -33,12 +36,17 @@ for my $node ($leader, $follower) {
 	my $where = $node == $leader ? 'leader' : 'follower';
 	my $c = Kvd::Redis->new($node->port);
 	poll_until(sub { $c->call('SET', $far, 1) eq 'OK' }, 60, 'the other shard to serve');
+	is(said($c, "WATCH $far", 'MULTI', "INCR $far", 'EXEC', 'MULTI', "INCR $far", 'EXEC'), 'OK OK QUEUED 2 OK QUEUED 3',
+		"$where: a plain client's transactions go to the shard of their keys");
+	is(said($c, "WATCH $far", "SET $far 1", 'MULTI', "INCR $far", 'EXEC'), 'OK OK OK QUEUED null', '... which sees a change');
+	like(said($c, 'MULTI', "INCR $far", "INCR $near", 'EXEC', "GET $far"), qr/\AOK QUEUED CROSSSLOT .* EXECABORT .* 1\z/,
+		'... and keys of two shards are refused');
+	$c->call(qw(CLUSTER SLOTS));
 	my $before = requests();
-	is($c->call('WATCH', $far), $moved, "$where: WATCH of another shard's key");
+	is($c->call('WATCH', $far), $moved, "$where: a cluster client's WATCH of another shard's key");
 	is_deeply([ map { value_of($_) } $c->ask(['UNWATCH'], ['MULTI'], [ 'GET', $far ], ['EXEC']) ],
 		[ 'OK', 'OK', $moved, 'EXECABORT Transaction discarded because of previous errors.' ], '... and MULTI');
-	$c->call(qw(CLUSTER SLOTS));
-	is($c->call('GET', $far), $moved, '... and GET of a client that knows the slots');
+	is($c->call('GET', $far), $moved, '... and GET');
 	my $counted = requests() - $before;
 	ok($counted >= 5 && $counted < 20, '... each at the first try') or diag $counted;
 	$c->call('SET', $near, 1);
@@ -47,16 +55,20 @@ for my $node ($leader, $follower) {
 }
 
 say_why('the key moves between MULTI and EXEC');
-my @queued = map { Kvd::Redis->new($_->port) } $leader, $follower;
+my @queued = map { Kvd::Redis->new($_->port) } ($leader, $follower) x 3;
+$_->call('READWRITE') for @queued[ 0, 1 ];
+$_->call('WATCH', $near) for @queued[ 2, 3 ];
 is_deeply([ map { value_of($_) } $_->ask(['MULTI'], [ 'INCR', $near ]) ], [qw(OK QUEUED)], 'a write is queued')
 	for @queued;
 my $slot = Kvd::Shards::slot($near);
 my $move = $leader->kvctl(qw(shard move b), $slot);
 is($move->{code}, 0, 'shard move') or diag $move->{err};
 my $asker = Kvd::Redis->new($leader->port);
+$asker->call('READWRITE');
 $moved =~ s/\d+/$slot/;
 poll_until(sub { $asker->call('WATCH', $near) eq $moved }, 120, 'the slot to move');
-is($_->call('EXEC'), $moved, 'EXEC names the new shard') for @queued;
+is($_->call('EXEC'), $moved, 'EXEC names the new shard to a cluster client') for @queued[ 0, 1 ];
+is(join(' ', map { said($_, 'EXEC') } @queued[ 2 .. 5 ]), 'null null 2 3', '... and else follows the key, unless that is watched');
 
 say_why('ordered keys: k5 and what follows is on the second shard');
 my $first = Kvd::Test->new('first')->init(port => keep_port())->start;
@@ -67,7 +79,7 @@ for my $command ([ qw(shard add b), '127.0.0.1:' . $second->port ], [ qw(shard m
 	my $r = $first->kvctl(@$command);
 	is($r->{code}, 0, "@$command[0, 1]") or diag $r->{err};
 }
-poll_until(sub { $c->call(qw(WATCH k70)) =~ /\AMOVED/ && $c->call(qw(GET k70)) eq 1 }, 120, 'the range to move');
+poll_until(sub { $c->call(qw(MGET k10 k70)) =~ /\ACROSSSLOT/ && $c->call(qw(GET k70)) eq 1 }, 120, 'the range to move');
 for my $node ($first, $second) {
 	$c = Kvd::Redis->new($node->port);
 	poll_until(sub { ($c->call(qw(GET k10)) // '') . ($c->call(qw(GET k70)) // '') eq 11 }, 60, 'the map');

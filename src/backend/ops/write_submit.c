@@ -127,10 +127,10 @@ insert_or_park(Client *c, ClientWrite *w, RecordId *out)
 		op_wait_restart(c);
 	if (st != ST_BUSY)
 		return st;
-	if (op_pause(c, w->record.timeout_ms) == ST_TIMEOUT)
+	if ((c->input_ended && w->met_turn && op_waited_ms(c) >= TURN_MS) /* rule P7 */ ||
+		op_pause(c, w->record.timeout_ms) == ST_TIMEOUT)
 		return status_prefix(ST_TIMEOUT, "the write has waited too long, and nothing was done");
 	c->park.spent = w->met_turn ? SPENT_CONFLICTS : SPENT_DISK;
-	c->park.needs_client = w->met_turn && op_waited_ms(c) >= TURN_MS; /* rule P7 */
 	return ST_BUSY;
 }
 

@@ -12,6 +12,7 @@
 #include "common/elog.h"
 #include "common/integer.h"
 #include "replication/address.h"
+#include "resp_outage.h"
 #include "resp_stats.h"
 #include "resp_version.h"
 
@@ -316,11 +317,17 @@ resp_refuse(RespClient *k, Status st)
 
 	if ((st == ST_BATCH_TOO_LARGE || st == ST_DENIED) && k->txn != NULL)
 		return st; /* the whole transaction is refused */
+	if (k->cut_off)
+		return ST_CLOSED;
 	if (client_is_interrupted(&k->client))
 		return ST_BUSY;
 	if (route_takes(&k->router, st))
 		return ST_OK;
 	resp_count_failure(k, rejects(st));
+	if (resp_outage_closes(k, st)) {
+		k->client.closing = k->cut_off = true;
+		return ST_CLOSED;
+	}
 	if (st == ST_WRONG_SHARD && say_moved(k, &said))
 		return said;
 	audit_error(st);

@@ -94,6 +94,7 @@ typedef struct RespClient {
 	size_t counted_until, shown_until; /* requests up to here run again, and statistics and MONITOR have them */
 	size_t forwards_until; /* a MULTI that ends here in the input is being forwarded whole */
 	bool mutes;            /* the answer that is due is not wanted: CLIENT REPLY */
+	bool cut_off; /* it gets no further answer: resp_outage.h */
 	bool needs_proof;   /* of `node`, before any other command: the port is closed to Redis clients */
 	NodeLogin node;     /* which proves itself, and says for whom they are */
 	Buf for_shards;     /* requests that the other shards get after the commit: resp_shards.h */

@@ -1,6 +1,8 @@
 /*
  * resp_protocol.c - the Redis protocol as a backend sees it: a client comes, is served (resp_dispatch.c), and leaves.
  */
+#include <stdlib.h>
+
 #include "blocking/resp_block.h"
 #include "common/process_local.h"
 #include "common/config.h"
@@ -10,10 +12,10 @@
 #include "pubsub/resp_mailbox.h"
 #include "resp_multi.h"
 #include "cluster/resp_forward.h"
+#include "resp_outage.h"
 #include "scripts/resp_script.h"
 #include "scripts/resp_script_room.h"
 #include "cluster/resp_slot_guess.h"
-#include <stdlib.h>
 
 static size_t
 channels_room(int slots)
@@ -24,7 +26,7 @@ channels_room(int slots)
 size_t
 resp_pubsub_shmem_size(int slots)
 {
-	return script_room_shmem_size() + resp_block_shmem_size() + channels_room(slots) + resp_mailbox_shmem_size(slots);
+	return script_room_shmem_size() + resp_block_shmem_size() + resp_outage_shmem_size() + channels_room(slots) + resp_mailbox_shmem_size(slots);
 }
 
 void
@@ -35,6 +37,8 @@ resp_pubsub_shmem_init(void *mem, int slots)
 	script_room_shmem_init(mem);
 	resp_block_shmem_init(next);
 	next += resp_block_shmem_size();
+	resp_outage_shmem_init(next);
+	next += resp_outage_shmem_size();
 	resp_channels_shmem_init(next, slots);
 	resp_mailbox_shmem_init(next + channels_room(slots), slots);
 }

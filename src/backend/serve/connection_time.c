@@ -51,20 +51,12 @@ check_login(Connection *n)
 	return client_turn_away(c, st);
 }
 
-/* The time that a handshake waits in the queue is not the client's. check_login() has looked at a stranger. */
-static Status
-check_handshake(Connection *n)
-{
-	if (n->member.client->door.stranger || !link_is_alone(&n->handshake))
-		return ST_OK;
-		return check_handshake(n);
-}
-
+/* The time that a handshake waits in the queue is not the client's. */
 static Status
 check_handshake(Connection *n)
 {
 	(void) is_past(n, loop_now_ns, STRANGER_LOOK_MS);
-	if (login_is_late(n->active_ns, n->active_ns + MS_NS * (uint64_t) config.login_timeout, loop_now_ns))
+	if (link_is_alone(&n->handshake) && login_is_late(n->active_ns, n->active_ns + MS_NS * (uint64_t) config.login_timeout, loop_now_ns))
 		return status_fail(ST_CLOSED, "the TLS handshake took too long");
 	return ST_OK;
 }

@@ -18,7 +18,7 @@ typedef struct LoginDoor {
 	bool node;        /* it has proved to be a node, so it is no stranger whomever it speaks for */
 	bool per_call;    /* its calls bring tokens, so it counts for the last one's user between them */
 	bool listens;     /* login_listens() has given it a place */
-	bool in_burst;    /* it came when the share of strangers was used up */
+	bool in_burst;    /* it came while many other strangers waited */
 	unsigned looks;
 	uint64_t address;            /* of a stranger, as a hash */
 	uint64_t since_ns, until_ns; /* monotonic: when the watch began, and when the client is left */

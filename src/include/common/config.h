@@ -67,7 +67,7 @@ typedef enum ConfigSource {
 	X(ENUM, tls_min_version, "1.3", 0, 0, "1.2,1.3", RELOAD, "Oldest version of TLS that clients may use.") \
 	X(INT, max_connections, 16384, 1, 65536, "", RESTART, "Largest number of client connections; reserved_connections come on top.") \
 	X(INT, max_backends, 1024, 1, 65536, "", RESTART, "Largest number of processes that each serve one connection; if only max_connections is set, it is the same as that.") \
-	X(INT, pool_backends, -1, -1, 16, "", RESTART, "Processes that each serve many Redis and HTTP connections while many are active or idle; -1: one for every three CPUs; 0: each connection keeps a process of its own.") \
+	X(INT, pool_backends, -1, -1, 16, "", RESTART, "Processes that each serve many Redis and HTTP connections; -1: one less than there are CPUs, from 1 to 8; 0: each connection keeps a process of its own.") \
 	X(INT, reserved_connections, 3, 0, 64, "", RESTART, "Additional connections for administration; kvctl uses them when all others are taken.") \
 	X(INT, spare_backends, 8, 0, 1024, "", RELOAD, "Processes that wait for new clients, so that connecting is fast; 0: each client gets a new process.") \
 	X(SIZE, memory, 0, 0, 1024 * 1024 * MB, "", RESTART, "Shared memory in all, which sizes the parts that are not set by name; 0: their defaults, or less if the machine or the container has too little.") \
@@ -134,6 +134,7 @@ typedef enum ConfigSource {
 	X(ENUM, feature_level, "auto", 0, 0, "auto,hold", RELOAD, "When the feature level rises after an upgrade: auto as soon as all nodes know the new one; hold, on any node, waits for kvctl cluster upgrade, so that the older release can still open the data.") \
 	X(BOOL, lease_reads, 1, 0, 1, "", RELOAD, "Let the leader answer reads without asking the other nodes, while its lease lasts.") \
 	X(ENUM, follower_requests, "auto", 0, 0, "redirect,forward,auto", RELOAD, "What a follower does with requests that need the leader: redirect tells the client its address, forward sends them to the leader, auto forwards only for Redis clients, which cannot follow a redirect.") \
+	X(ENUM, redis_outage, "auto", 0, 0, "auto,error,close", RELOAD, "What a Redis client gets if there is no leader: an error, or a closed connection, after which libraries connect again; auto closes those of libraries and workers.") \
 	X(ENUM, redis_follower_role, "replica", 0, 0, "replica,master", RELOAD, "What a follower that forwards requests calls itself in INFO, ROLE and HELLO: master suits Redis clients that refuse to write to a replica.") \
 	X(ENUM, redis_version, "7.4", 0, 0, "7.0,7.4", RELOAD, "The version of Redis that this node reports, and whose answers it gives where the two differ; the same on all nodes.") \
 	X(STRING, sentinel_master_name, "mymaster", 1, 127, "", RELOAD, "Name of the cluster for clients of Redis Sentinel, in SENTINEL MASTERS and in messages; the same on all nodes.") \

@@ -10,5 +10,7 @@
 bool leaderless_is_removed(void);
 /* The cause and what to do, as a sentence. NULL: this node knows a leader. */
 const char *leaderless_reason(void);
+/* Is this node connected to no majority, or has it been without a leader for about an election timeout? */
+bool leaderless_lacks_majority(void);
 
 #endif

@@ -5,6 +5,7 @@
 
 #include "common/no_leader.h"
 #include "replication/replstate.h"
+#include "port/clock.h"
 
 /* A removed node may never get the record that removes it. It learns of that only when the others refuse it. */
 static bool
@@ -35,4 +36,19 @@ leaderless_reason(void)
 	if (v.leader != 0)
 		return NULL;
 	return is_refused(&v) ? NO_MEMBER_TEXT : NO_LEADER_TEXT;
+}
+
+bool
+leaderless_lacks_majority(void)
+{
+	int voters = 0, connected = 0;
+	ReplView v;
+
+	replstate_view(&v);
+	for (const ReplPeer *p = v.peer; p < v.peer + v.n; p++) {
+		voters += p->voter;
+		connected += p->voter && (p->id == v.self || p->release.level != 0);
+	}
+	return voters > 1 &&
+		   (2 * connected <= voters || (v.leader == 0 && clock_mono_ms() >= v.leader_heard_ms + v.election_ms * 3 / 4));
 }

@@ -12,6 +12,7 @@
 #include "port/net_state.h"
 #include "resp_answer.h"
 #include "resp_block_state.h"
+#include "resp_outage.h"
 #include "resp_pause.h"
 #include "resp_roster.h"
 
@@ -238,6 +239,7 @@ resp_block(RespClient *k, const RespRequest *r)
 {
 	KV_TRY(resp_commit(k));
 	op_end_read(&k->client);
+	resp_outage_note_worker();
 	if (route_all_here() && !k->router.borrows)
 		return begin_at_leader(k, r);
 	KV_TRY(begin(k, r));

@@ -17,6 +17,7 @@
 #include "resp_answer.h"
 #include "resp_listeners.h"
 #include "resp_monitor.h"
+#include "resp_outage.h"
 #include "resp_subscribe.h"
 #include "resp_tracking.h"
 #include "storage/history.h"
@@ -118,7 +119,7 @@ Status
 resp_feed_refuse(RespClient *k, Status st)
 {
 	k->router.final = true;
-	return st == ST_NOT_LEADER ? resp_put_error(&k->client.out, st, "")
+	return st == ST_NOT_LEADER && !resp_outage_closes(k, st) ? resp_put_error(&k->client.out, st, "")
 							   : resp_refuse(k, st); /* not READONLY */
 }
 
@@ -311,7 +312,7 @@ close_with(RespClient *k, Status st)
 	if (st == ST_SNAPSHOT_GONE)
 		(void) status_fail(
 			st, "this subscriber has fallen behind the history that is kept, and has missed messages");
-	if (st != ST_CLOSED)
+	if (st != ST_CLOSED && !resp_outage_closes(k, st))
 		KV_TRY(resp_put_error(&k->client.out, st, status_detail()));
 	return ST_CLOSED;
 }

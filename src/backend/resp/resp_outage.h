@@ -1,0 +1,20 @@
+/*
+ * resp_outage.h - during an outage, some Redis clients get a closed connection in place of an error.
+ *
+ * Libraries connect again when a server is down, but hand an error to their program, and many workers then exit. The
+ * setting redis_outage says which clients are closed.
+ */
+#ifndef BACKEND_RESP_OUTAGE_H
+#define BACKEND_RESP_OUTAGE_H
+
+#include "resp_client.h"
+
+size_t resp_outage_shmem_size(void);
+void resp_outage_shmem_init(void *mem);
+
+/* The client has sent a blocking command, so its user and its address are those of a worker. */
+void resp_outage_note_worker(void);
+/* Is the client to be closed without a word, and not refused with `st`? */
+bool resp_outage_closes(const RespClient *k, Status st);
+
+#endif
