@@ -82,7 +82,7 @@ sub plant
 sub plant_include
 {
 	my ($file, $name, $message) = @_;
-	plant($file, qq(int x;\n#include "$name"\n), [ 2, $message ]);
+	plant($file, qq(extern int x;\n#include "$name"\n), [ 2, $message ]);
 	return;
 }
 plant_include('src/common/up.c', 'port/fs.h', 'common may not include "port/fs.h" of port');

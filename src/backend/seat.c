@@ -12,17 +12,14 @@
 #include "common/config.h"
 #include "ipc/procslot.h"
 
-/* In Seat.holder, with the second at which the move began. A process may have been killed with the connection. */
-#define MOVING (UINT64_C(1) << 63)
-#define MOVE_SECONDS 60
 #define SEATS_MAX (3 * 65536) /* above the largest max_connections and number of slots together */
 #define TALLIES 2039          /* a prime */
 #define READ_TRIES 100
 #define SWEEP_NS (100 * MS_NS)
 
 typedef struct Seat {
-	_Atomic uint64_t holder; /* 0: free; MOVING; else the slot's generation and, below, its number + 1 */
-	_Atomic uint64_t client; /* the holder writes it */
+	_Atomic uint64_t holder;             /* 0: free; else the slot's generation and, below, its number + 1 */
+	_Atomic uint64_t client;             /* the holder writes it */
 	_Atomic uint64_t tally[TALLY_KINDS]; /* the same */
 	_Atomic uint64_t asked;              /* anybody writes it */
 } Seat;
@@ -73,12 +70,6 @@ seats_high_water(void)
 }
 
 static uint64_t
-second(void)
-{
-	return clock_mono_ns() / 1000000000;
-}
-
-static uint64_t
 holder_of(int slot)
 {
 	return (uint64_t) (atomic_load(&procslot_get(slot)->generation) & INT32_MAX) << 32 |
@@ -90,8 +81,6 @@ lives(uint64_t holder)
 {
 	int slot = (int) (uint32_t) holder - 1;
 
-	if ((holder & MOVING) != 0)
-		return second() < (holder & ~MOVING) + MOVE_SECONDS;
 	return holder != 0 && holder == holder_of(slot) && atomic_load(&procslot_get(slot)->state) == PROC_LIVE;
 }
 
@@ -199,25 +188,7 @@ seat_client(int seat)
 int
 seat_slot(int seat)
 {
-	uint64_t holder = atomic_load(&all->seat[seat].holder);
-
-	return (holder & MOVING) != 0 ? -1 : (int) (uint32_t) holder - 1;
-}
-
-void
-seat_let_go(int seat)
-{
-	atomic_store(&all->seat[seat].holder, MOVING | second());
-}
-
-bool
-seat_hold(int seat, uint64_t client)
-{
-	Seat *s = &all->seat[seat];
-	uint64_t holder = atomic_load(&s->holder);
-
-	return (holder & MOVING) != 0 && atomic_load(&s->client) == client &&
-		   atomic_compare_exchange_strong(&s->holder, &holder, holder_of(my_slot_no));
+	return (int) (uint32_t) atomic_load(&all->seat[seat].holder) - 1;
 }
 
 void

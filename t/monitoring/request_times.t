@@ -10,6 +10,8 @@ use warnings;
 use Test::More;
 use FindBin;
 use lib "$FindBin::Bin/..";
+use Kvd::Http;
+use Kvd::Redis;
 use Kvd::Test;
 use Kvd::Proto qw(:all);
 
@@ -29,6 +31,13 @@ cmp_ok($s{'latency.get_ns_p50'}, '<=', $s{'latency.get_ns_p99'}, 'quantiles rise
 $c->send_bytes(join '', map { frame(id => $_, type => $CMD{GET}, payload => get_payload('k')) } 1 .. 50);
 $c->receive for 1 .. 50;
 is($c->stats->{'latency.get_count'}, 53, 'a pipeline of 50');
+
+# A pooled request counts once, also if it parks or borrows a backend.
+my $http = Kvd::Http->new($node->port);
+Kvd::Redis->new($node->port)->call(qw(INCR n));
+$http->ask(POST => '/v1/kv/n?incr=1');
+$http->ask(GET => '/v1/scan');
+is("@{ $c->stats }{qw(command.incr latency.incr_count command.scan latency.scan_count)}", '2 2 1 1', 'in the pool');
 
 # 3. Many, also those whose answers the WAL writer sends: as many as there were, as far as a sample can tell.
 for my $load ([ 'put', qw(-c 32 -n 10000 fillseq) ], [ 'get', qw(-c 8 -n 50000 -r 10000 readrandom) ]) {

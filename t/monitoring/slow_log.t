@@ -223,7 +223,7 @@ cmp_ok(2 * min(@logins[ 0 .. 2 ]), '<', $logins[3], 'the check of a wrong passwo
 $node->stop;
 
 SKIP: {
-	skip 'finding the pool backend needs Linux', 3 if $^O ne 'linux';
+	skip 'finding the pool backend needs Linux', 4 if $^O ne 'linux';
 	say_why('pooled connections');
 	my $pooled = pool_node('pool', slow_request_us => 0, slow_log_length => 1024);
 	my @member = map { member($pooled, [ qw(CLIENT SETNAME), "m$_" ]) } 0, 1;
@@ -231,6 +231,10 @@ SKIP: {
 	$_->answer for @member;
 	is("@{ entry_of(qq(p:$_), $pooled) }{qw(address client)}", address_of($member[$_]) . " m$_",
 		'requests of one pipeline keep their senders') for 0, 1;
+	$member[0]->call('INFO');
+	Kvd::Http->new($pooled->port)->ask(GET => '/v1/scan');
+	is(join(', ', map { "$_->{command} " . ($_->{client} || '-') } grep { $_->{command} =~ /INFO|scan/ }
+		entries($pooled)), 'INFO m0, GET /v1/scan -', 'a borrowed request has one entry, with its sender');
 	$pooled->kvctl(qw(config set slow_request_us 40000));
 	wait_pooled($pooled, @member);
 	sync_takes(60);

@@ -85,6 +85,7 @@ say_why("a Txn of etcd's API answers as of the time of its write");
 my $etcd = Kvd::Etcd->new($node->port);
 my $answer = poll_until(sub {
 	spew($delay_file, "0\n");
+	$c->call(qw(SET noise 0));    # a slow sync of the last try may still run
 	$c->call(qw(SET brief yes PX 600));
 	spew($delay_file, "1200\n");
 	my $writer = $node->client;

@@ -13,6 +13,7 @@ use lib "$FindBin::Bin/..";
 use IO::Select;
 use IO::Socket::INET;
 use Time::HiRes ();
+use Kvd::Clocks;
 use Kvd::Idle;
 use Kvd::Test;
 use Kvd::Http;
@@ -91,6 +92,19 @@ poll_until(sub { # the backend takes the setting a little later
 }, 30, 'a client that has logged out to be closed');
 is(says($redis, @login), 'closed', '... counts again after RESET');
 $node->stop;
+
+SKIP: {
+	skip 'the clocks need Linux', 2 if $^O ne 'linux';
+	my $clocks = Kvd::Clocks->new;
+	$node->start(under => [ $clocks->under ], args => [qw(-c login_timeout=10min)]);
+	@pool = map { Kvd::Redis->new($node->port) } 1 .. 30;
+	says($_, 'PING') for @pool;
+	@answers = map { $clocks->jump(400); says($pool[$_], 'PING'); says($pool[$_], @login) } 10 .. 26;
+	is("@answers", join(' ', ('+OK') x 17), 'a burst that makes progress gets more than login_timeout');
+	$clocks->jump(450);
+	ok(poll_until(sub { says($pool[-1], 'PING') eq 'closed' }, 60), '... but at most twelve times as much');
+	$node->stop;
+}
 
 # --- reserved connections ---------------------------------------------------------------------------------------------
 my $ca = defined tls_missing() ? undef : Kvd::Tls->new('ca');

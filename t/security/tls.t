@@ -162,7 +162,7 @@ is($c->get('k')->{value}, $canary, 'who was there before goes on');
 # --- a stop is as polite as to others --------------------------------------------------------------------------
 my $busy = Kvd::Client->new(port => tunnel($node->port, 'ca'));
 is($busy->ping('x')->{status}, 'OK', 'another one');
-my %serves = map { $_ => 1 } @{ $node->children->{backend} };
+my %serves = map { $_ => 1 } map {@$_} @{ $node->children }{qw(backend pool)};
 kill 'STOP', keys %serves;
 poll_until(sub { !grep { -e "/proc/$_/stat" && slurp("/proc/$_/stat") !~ /\) T / } keys %serves }, 60,
 	'them to stand still');
@@ -170,6 +170,9 @@ $busy->send_bytes(join '', map { frame(id => 2000 + $_, type => $CMD{PING}, payl
 # All of it is in the sockets of processes that stand still when the server is told to stop.
 my $arrived = sprintf ':%04X [0-9A-F]+:[0-9A-F]+ 01 [0-9A-F]+:(?!00000000)', $node->port; # not read yet
 poll_until(sub { slurp('/proc/net/tcp') =~ /$arrived/ }, 60, 'the requests to arrive') if -e '/proc/net/tcp';
+kill 'CONT', @{ $node->children->{pool} };    # without ALPN, the pool copies them to the socket of the backend
+poll_until(sub { slurp('/proc/net/tcp') !~ /$arrived/ }, 60, 'the pool to take them') if -e '/proc/net/tcp';
+poll_until(sub { !grep { -e "/proc/$_/stat" && slurp("/proc/$_/stat") !~ /\) S / } @{ $node->children->{pool} } });
 $node->signal('INT');
 kill 'CONT', keys %serves;
 my @answers;

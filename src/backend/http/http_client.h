@@ -33,13 +33,13 @@ typedef struct HttpForwarded {
 
 /* The request that is served. It stays here while it is parked. */
 typedef struct HttpRequest {
-	HttpHead head;  /* it points into Client.in */
-	size_t at, end; /* of its bytes there */
-	bool runs;      /* it has begun, and has no whole answer yet */
-	bool resumes;   /* it was parked, so it is counted and has passed the checks of its route */
-	bool closes;    /* Client.closing, which is only set while the request runs and afterwards */
+	HttpHead head;           /* it points into Client.in */
+	size_t at, end;          /* of its bytes there */
+	bool runs;               /* it has begun, and has no whole answer yet */
+	bool resumes;            /* it was parked, so it is counted and has passed the checks of its route */
+	bool closes;             /* Client.closing, which is only set while the request runs and afterwards */
 	bool is_timed_elsewhere; /* the slow log has its entry from another process */
-	int command;    /* http_count(); 0: it is not counted yet */
+	int command;             /* http_count(); 0: it is not counted yet */
 } HttpRequest;
 
 /* Where the request of a pooled client is: http_pool.c. */
@@ -48,7 +48,7 @@ typedef struct HttpTrip {
 	bool lacks_backend;
 	RoutePlace to; /* afterwards: the place that has answered */
 	int hops;
-	uint64_t deadline_ns;
+	uint64_t since_ns;
 } HttpTrip;
 
 /* A client, and what only this protocol has to know of it. */

@@ -48,13 +48,11 @@ follow(HttpClient *k, const HttpJob *job)
 		return give_up(
 			k, job,
 			status_fail(ST_BUSY, "shard %d has this key, and its address is not known here yet", t->to));
-	if (t->hops++ == 0)
-		t->deadline_ns = clock_mono_ns() + MS_NS * (uint64_t) job->timeout_ms;
-	else if (clock_mono_ns() >= t->deadline_ns)
+	if (clock_mono_ns() - t->since_ns > MS_NS * (uint64_t) job->timeout_ms)
 		return give_up(k, job, route_time_is_over(t->to));
 	if (t->to == ROUTE_LEADER && !route_to_leader(r, false))
 		t->to = ROUTE_HERE;
-	return t->hops > PROMPT_HOPS ? client_park_for_ms(&k->client, PAUSE_MS) : ST_OK;
+	return ++t->hops > PROMPT_HOPS ? client_park_for_ms(&k->client, PAUSE_MS) : ST_OK;
 }
 
 static Status
@@ -92,6 +90,7 @@ send_away(HttpClient *k, const HttpJob *job)
 							 .put = put_sent };
 	Status st;
 
+	k->router.tries.since_ns = k->trip.since_ns; /* all places share one deadline */
 	k->router.borrows = k->trip.to == ROUTE_BORROWED && !job->borrows;
 	st = route_add(&k->router, k->trip.to, &q);
 	k->router.borrows = false;
@@ -136,7 +135,7 @@ Status
 http_pool_serve(HttpClient *k, const HttpJob *job)
 {
 	if (!k->trip.under_way) {
-		k->trip = (HttpTrip){ .under_way = true, .to = ROUTE_HERE };
+		k->trip = (HttpTrip){ .under_way = true, .to = ROUTE_HERE, .since_ns = clock_mono_ns() };
 		route_begin_batch(&k->router);
 	}
 	while (k->trip.under_way)

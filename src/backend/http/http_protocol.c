@@ -207,8 +207,8 @@ serve(HttpClient *k, const HttpHead *h, size_t used)
 	bool rest =
 		!k->has_value && (h->chunked || h->expects_continue || h->body > (uint64_t) config.max_value_size);
 
-	c->closing |= !h->keep_alive || (k->brief && !h->from_node) || rest || c->reserved_slot ||
-				  child_retire || k->admitted == ST_TLS_NEEDED;
+	c->closing |= !h->keep_alive || (k->brief && !h->from_node) || rest || c->reserved_slot || child_retire ||
+				  k->admitted == ST_TLS_NEEDED;
 	if (!c->closing && !k->has_value)
 		c->discard = h->body;
 	c->lingers |= c->closing && !k->has_value && (h->body > 0 || h->chunked);

@@ -82,8 +82,9 @@ static const Route routes[] = {
 };
 
 /* What no page and no route has. All of v1/ is kept for those that may come. */
-static const Route short_form = { "/KEY",  true, HTTP_READS | HTTP_PUTS | HTTP_DELETES, http_kv_wants_body,
-								  http_kv, FOR_KEYS | IN_POOL };
+static const Route short_form = {
+	"/KEY", true, HTTP_READS | HTTP_PUTS | HTTP_DELETES, http_kv_wants_body, http_kv, FOR_KEYS | IN_POOL
+};
 
 /* It forwards by itself, and its calls check their own logins. */
 static const Route gateway = { "/v3", true, HTTP_POSTS, http_gateway_wants_body, http_gateway, 0 };
@@ -261,7 +262,11 @@ make_page(HttpClient *k, const HttpHead *h)
 static Status
 run_page(HttpClient *k, const HttpHead *h)
 {
-	const HttpJob job = { h, h, make_page, PROTO_DEADLINE_MS, .borrows = pages[page_of(k, h)].audience == FOR_USERS,
+	const HttpJob job = { h,
+						  h,
+						  make_page,
+						  PROTO_DEADLINE_MS,
+						  .borrows = pages[page_of(k, h)].audience == FOR_USERS,
 						  .is_vital = true };
 
 	return k->client.pooled ? http_pool_serve(k, &job) : make_page(k, h);
@@ -301,7 +306,8 @@ refuse_method(HttpClient *k, const HttpHead *h, const Route *r)
 static Status
 run_route(HttpClient *k, const HttpHead *h, const Route *r)
 {
-	HttpJob job = { h, h, r->serve, PROTO_DEADLINE_MS, .borrows = (r->flags & IN_POOL) == 0 || k->value.len > POOL_BODY_BYTES };
+	HttpJob job = { h, h, r->serve, PROTO_DEADLINE_MS,
+					.borrows = (r->flags & IN_POOL) == 0 || k->value.len > POOL_BODY_BYTES };
 	bool waits = http_has_option(h, "wait");
 
 	if (waits)

@@ -88,7 +88,8 @@ client_run(Client *c)
 	bool has_all_answers = !resumes || c->park.on == PARK_CHANGE;
 	Status st;
 
-	c->awaits_users = c->pooled && !client_is_parked(c) && users_are_changing();
+	/* A subscriber would lose Client.woken here. Its writes wait for the change by themselves. */
+	c->awaits_users = c->pooled && !c->subscribed && !client_is_parked(c) && users_are_changing();
 	if (c->awaits_users) {
 		(void) users_park(c);
 		return ST_OK;

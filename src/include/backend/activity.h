@@ -108,7 +108,7 @@ activity_wait(WaitsFor what)
 typedef struct ConnectionView {
 	Activity is; /* with whole byte counts */
 	int seat;
-	uint32_t pid; /* 0: it is between two processes */
+	uint32_t pid; /* 0: it has just ended */
 	bool pooled;
 	uint64_t age_ms, idle_ms;
 	char command[ACTIVITY_TEXT_BYTES]; /* with its method; "": none yet */
@@ -116,7 +116,7 @@ typedef struct ConnectionView {
 
 /* False: this seat has no connection. */
 bool activity_read(int seat, ConnectionView *out);
-/* Have the process that serves it close the connection, now or when it gets it. */
+/* Have the process that serves it close the connection. */
 void activity_end(const ConnectionView *v);
 /* Postmaster: has activity_end() asked for CHILDSIG_END_CLIENT for this slot since the last call? */
 bool activity_take_signal(int slot);

@@ -1,5 +1,5 @@
 /*
- * seat.h - a connection's place in shared memory, which stays the same while the connection moves between processes.
+ * seat.h - a connection's place in shared memory.
  *
  * A connection takes a seat when it comes, and the process that serves it holds the seat. A seat whose holder has died
  * counts as free.
@@ -24,15 +24,10 @@ bool seat_take(void);
 void seat_free(int seat);
 /* client_number() of its connection; 0: it has none. */
 uint64_t seat_client(int seat);
-/* The slot of its holder; -1: the connection is between two processes. */
+/* The slot of its holder; -1: it is free. */
 int seat_slot(int seat);
 
-/* The holder is about to pass the connection on. */
-void seat_let_go(int seat);
-/* This process has got the connection, or keeps it after all. False: it took so long that the seat is another's. */
-bool seat_hold(int seat, uint64_t client);
-
-/* Ask this client to leave. Whoever holds its seat now or later sees that. */
+/* Ask this client to leave. */
 void seat_ask(int seat, uint64_t client);
 bool seat_is_asked(int seat);
 
