@@ -12,6 +12,7 @@ use lib "$FindBin::Bin/..";
 use Kvd::Pool;
 use Kvd::Redis;
 use Kvd::Test;
+use Kvd::Tls;
 
 plan skip_all => 'finding the pool backend needs Linux' if $^O ne 'linux';
 my $node = pool_node('main', audit_log => 'audit.log', audit_keys => 'a: b:');
@@ -39,16 +40,6 @@ together($node, [ $new, [qw(GET a:1)] ], [ $ann, [qw(GET a:1)] ]);
 is(($new->lines(1))[0], 'ann', 'a new password logs in');
 ok(is_closed($ann), '... and a connection with the old one is closed');
 is(join('', $ann2->ask([ qw(AUTH ann), $password ], [qw(STRLEN a:1)])), "+OK\r\n:3\r\n", '... unless it logs in again');
-
-say_why('a reload reaches every client');
-$_->ask(([qw(GET c:1)]) x 2) for my @readers = map { member($node) } 1, 2;
-my $mark = $node->log_size;
-$node->append_conf(audit_keys => 'c:')->signal('HUP');
-poll_until(sub { $node->log($mark) =~ /settings reloaded/ }, 60, 'a reload');
-sub audited { return scalar(() = slurp($node->dir . '/audit.log') =~ /"object":"c:"/g) }
-poll_until(sub { $readers[0]->call(qw(GET c:1)); audited() }, 60, 'the pool to have it');
-$readers[1]->call(qw(GET c:1));
-is(audited(), 2, 'both reads are audited');
 
 say_why('a failed login parks');
 my $guesser = member($node);
@@ -101,4 +92,16 @@ poll_until(sub { $talking->is_quiet && has_answer($silent) }, 60, 'the silent co
 ok(is_closed($silent) && $talking->is_quiet, 'it ends a silent connection, and not its neighbour');
 
 is($node->stop, 0, 'the node stops');
+
+SKIP: {
+	skip tls_missing(), 1 if defined tls_missing();
+	my $ca = Kvd::Tls->new('ca');
+	$ca->issue('n1');
+	$node = pool_node('reloads');
+	my @readers = map { member($node, [qw(GET k)]) } 1, 2;
+	$node->append_conf(tls_settings('n1'), tls => 'certificate', tls_ca_file => $ca->pem)->signal('HUP');
+	poll_until(sub { defined $readers[0]->call(qw(GET k)) }, 60, 'the pool to ask for certificates');
+	like($readers[1]->call(qw(GET k)), qr/\ANOAUTH/, 'a reload reaches the permissions of every client');
+	$node->stop;
+}
 done_testing;
