@@ -107,6 +107,13 @@ $listener = client($shards->node('b'));
 $listener->call(qw(SUBSCRIBE news));
 $at_a->call('EVAL', 'for i = 1, 2 do redis.call("publish", "news", i) end', 0);
 is_deeply([ $listener->lines(2) ], [ 'message news 1', 'message news 2' ], "a script's messages reach the other shard");
+my $count = 'local n = redis.call("incr", KEYS[1]) if n % 100 == 50 then redis.call("publish", "news", n) end return n';
+sub syncs { return $shards->node('a')->client->stats->{'latency.log_sync_count'} }
+my $syncs = syncs();
+is_deeply([ map { value_of($_) } $at_a->ask(([ 'EVAL', $count, 1, $here ]) x 200) ], [ 1 .. 200 ],
+	'each script of a pipeline takes effect once');
+cmp_ok(syncs() - $syncs, '<', 50, '... they share their syncs');
+is_deeply([ $listener->lines(2) ], [ 'message news 50', 'message news 150' ], '... and their messages come once');
 is($shards->node('b')->stop, 0, 'that shard stops');
 like($at_a->call(qw(FUNCTION DELETE lib)), qr/\AERR outcome unknown: .* shard 2/, 'a change says that it is not there');
 $shards->node('b')->start;

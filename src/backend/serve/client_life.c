@@ -120,7 +120,8 @@ client_shrink(Client *c, size_t keep)
 {
 	if (client_is_parked(c))
 		return;
-	if (c->in.cap > keep || c->out.cap > keep) /* the request may have been parked for longer than idle_memory.c waits */
+	if (c->in.cap > keep ||
+		c->out.cap > keep) /* the request may have been parked for longer than idle_memory.c waits */
 		block_reuse_count(c->in.cap + c->out.cap);
 	if (c->out.cap > keep && !c->copies)
 		buf_free(&c->out);

@@ -242,6 +242,17 @@ run_body(Txn *t, void *arg)
 	return resp_call_in(t, call->request, call->run);
 }
 
+/* TxnBody. It fails before it takes effect if it has something for the other shards. */
+static Status
+run_body_for_one_shard(Txn *t, void *arg)
+{
+	RespClient *k = resp_client(txn_client(t));
+
+	KV_TRY(run_body(t, arg));
+	return k->for_shards.len == 0 ? ST_OK : status_fail(ST_BUSY, "the command concerns other shards");
+}
+
+/* Most scripts have nothing for the other shards. So they stay in the pool, and share the sync of their pipeline. */
 Status
 resp_atomic_everywhere(RespClient *k, const RespRequest *r, RespHandler run)
 {
@@ -250,6 +261,13 @@ resp_atomic_everywhere(RespClient *k, const RespRequest *r, RespHandler run)
 
 	if (k->txn != NULL || !resp_has_other_shards())
 		return resp_atomic(k, r, run);
+	if (k->client.pooled || k->client.in_at < k->client.in.len) {
+		KV_TRY(resp_submit(k));
+		buf_clear(&k->for_shards);
+		st = resp_txn(k, run_body_for_one_shard, &(Call){ r, run }, k->client.out.len, 1);
+		if (st != ST_BUSY || k->for_shards.len == 0 || client_is_interrupted(&k->client))
+			return st == ST_OK ? ST_OK : resp_refuse(k, st);
+	}
 	if (k->client.pooled)
 		return client_put_back(&k->client);
 	KV_TRY(resp_commit(k));
