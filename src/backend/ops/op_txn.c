@@ -498,6 +498,8 @@ may_repeat(Client *c, const Run *r)
 {
 	Status st = ranges_may_repeat(&r->ranges);
 
+	if (!r->met_expiry) /* now, since the next attempt may be in a borrowed backend */
+		stopwatch_conflict();
 	if (st == ST_OK)
 		return work_check(c);
 	return r->field_expired ? blame_fields(st) : st;
@@ -528,8 +530,6 @@ run_all(Client *c, Run *r)
 			count_transaction(runs > 0);
 		if (runs > 0) {
 			st = take_turn(c, r);
-			if (!r->met_expiry)
-				stopwatch_conflict();
 			if (st == ST_OK)
 				st = work_check(c);
 		}
