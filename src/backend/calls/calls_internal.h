@@ -245,9 +245,8 @@ void writes_forget(void);
 /* Once a turn each: take the leader's answers; send it what is unsent. */
 void forward_receive(void);
 void forward_send(void);
-/* Is a connection to the leader needed now? Make it, and call `meanwhile` for each wait, as Relay.meanwhile says. */
-bool forward_wants_connection(void);
-void forward_connect(RelayMeanwhile meanwhile, void *arg);
+/* forward_send() also connects to the leader, which takes several turns. */
+bool forward_is_connecting(void);
 /* Have reads_confirmed() called. */
 void forward_ask_position(void);
 /* A forwarded task needs no answer any more. */

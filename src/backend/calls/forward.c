@@ -3,9 +3,6 @@
  *
  * What may be sent again: a call that has not left, one that a node has refused because it does not lead, and one of a
  * repeatable method. Any other call whose answer is lost has an unknown outcome (rule Q5).
- *
- * Connecting takes several round trips. The loop takes its turns inside each wait for them, and the other functions of
- * this file leave the connection alone meanwhile.
  */
 #include <stdio.h>
 
@@ -21,7 +18,6 @@
 #define UNSENT_BYTES ((size_t) 1 << 20) /* no further call is added while so much waits for the socket */
 #define KEEP_BYTES ((size_t) 256 << 10)
 #define RECEIVES_MAX 32 /* in one turn */
-#define CONNECT_NS (1000 * MS_NS)
 #define IDLE_NS (10000 * MS_NS)
 /* A node that has led still answers what it has. It is waited for so long. */
 #define DRAIN_NS (1000 * MS_NS)
@@ -47,7 +43,6 @@ static CLIENT_STATE struct {
 	uint64_t dropped; /* bytes that have left, and are no longer in the buffer */
 	bool with_users;  /* when the connection was made; otherwise the leader was told no identity */
 	bool local;       /* the client counted as one of this machine then */
-	bool connecting;
 	bool wants_position, asks_position;
 	uint64_t used_ns, retry_ns;
 	uint64_t drain_ns; /* the connection takes no more calls, and is closed by then; 0: it takes them */
@@ -61,24 +56,6 @@ place_of(uint32_t id)
 }
 
 /* ---- the connection */
-
-static bool prepare(Relay *r, bool fresh, uint64_t deadline_ns);
-
-static const RelayKind kind = { .prepare = prepare, .ask = relay_binary_ask };
-
-static bool
-prepare(Relay *r, bool fresh, uint64_t deadline_ns)
-{
-	ProtoHeader h;
-	Slice answer;
-
-	if (!relay_binary_greet(r, &kind, fresh, deadline_ns) || !relay_read_clock(r, &kind, deadline_ns) ||
-		!relay_binary_converse(r, PROTO_ETCD, slice_of(NULL, 0), deadline_ns, &h, &answer))
-		return false;
-	if (h.status == ST_UNKNOWN_COMMAND)
-		relay_note_unsupported(r);
-	return h.status == ST_OK;
-}
 
 static void
 send_again(Task *t)
@@ -137,6 +114,7 @@ send_bytes(void)
 void
 forward_end(void)
 {
+	relay_dial_end(&leader.relay);
 	send_bytes(); /* cancellations */
 	relay_end(&leader.relay);
 	buf_free(&leader.places);
@@ -280,26 +258,24 @@ drop_needless_requests(void)
 }
 
 bool
-forward_wants_connection(void)
+forward_is_connecting(void)
 {
-	return !leader.relay.open && has_requests() && loop.now_ns >= leader.retry_ns &&
-		   !wal_generation_open(wal_generation());
+	return leader.relay.dial != NULL;
 }
 
-void
-forward_connect(RelayMeanwhile meanwhile, void *arg)
+static void
+advance_connection(void)
 {
-	bool connected;
-
 	calls_reset_identity();
-	leader.with_users = users_in_use();
-	leader.local = loop.identity.loopback;
-	leader.relay.unsupported = false;
-	leader.connecting = true;
-	connected = relay_connect(&leader.relay, &kind, loop.now_ns + CONNECT_NS, meanwhile, arg);
-	leader.connecting = false;
+	if (!forward_is_connecting()) {
+		leader.with_users = users_in_use();
+		leader.local = loop.identity.loopback;
+		relay_dial_begin(&leader.relay);
+	}
+	if (!relay_dial_step(&leader.relay))
+		return;
 	leader.used_ns = loop.now_ns = clock_mono_ns();
-	if (!connected)
+	if (!leader.relay.open)
 		leader.retry_ns = loop.now_ns + 2 * RETRY_NS;
 	if (leader.relay.unsupported)
 		refuse_unsupported();
@@ -313,7 +289,9 @@ forward_send(void)
 	if (!forward_is_busy())
 		return;
 	drop_needless_requests();
-	if (leader.connecting || !leader.relay.open)
+	if (forward_is_connecting() || (!leader.relay.open && has_requests() && loop.now_ns >= leader.retry_ns))
+		advance_connection();
+	if (forward_is_connecting() || !leader.relay.open)
 		return;
 	sends = check_connection() && has_requests() && loop.now_ns >= leader.retry_ns;
 	if (sends || (leader.unanswered > 0 && !has_unsent_bytes()))
@@ -418,7 +396,7 @@ forward_receive(void)
 	Relay *r = &leader.relay;
 	bool more = r->open;
 
-	if (leader.connecting)
+	if (forward_is_connecting())
 		return;
 	for (int i = 0; more && i < RECEIVES_MAX; i++) {
 		size_t had = relay_heard(r).len;
@@ -438,19 +416,22 @@ forward_receive(void)
 bool
 forward_is_busy(void)
 {
-	return leader.relay.open || has_requests();
+	return leader.relay.open || forward_is_connecting() || has_requests();
 }
 
 void
 forward_await(WaitSleep *how)
 {
 	uint64_t look_ns = leader.unanswered > 0 ? loop.now_ns + LOOK_NS : leader.used_ns + IDLE_NS;
+	bool connects = forward_is_connecting();
 
-	if (!forward_is_busy() || leader.connecting)
+	if (!forward_is_busy())
 		return;
-	if (leader.relay.open)
+	if (connects ? relay_dial_awaits_bytes(&leader.relay) : leader.relay.open)
 		how->other = &leader.relay.conn;
-	if (has_unsent_bytes())
+	if (connects)
+		look_ns = loop.now_ns + (how->other != NULL ? LOOK_NS : MS_NS);
+	else if (has_unsent_bytes())
 		look_ns = loop.now_ns + MS_NS;
 	else if (has_requests())
 		look_ns = loop.now_ns + RETRY_NS;

@@ -237,7 +237,7 @@ may_leave(const CallTransport *t)
 	if (loop.stop_ns != 0 && loop.now_ns >= loop.stop_ns + REVIEW_NS)
 		return true; /* the client does not take its replies */
 	if (t->receive == NULL)
-		return loop.tasks == 0;
+		return loop.tasks == 0 && !forward_is_connecting();
 	return loop.tasks == 0 && (loop.stop_ns != 0 || (!forward_is_busy() && loop.login_ns == 0));
 }
 
@@ -268,51 +268,20 @@ what_calls_wait_for(void)
 	return first_task(TASK_WAITING) != NULL ? WAITS_FOR_CHANGE : WAITS_FOR_REQUEST;
 }
 
-/* Until the loop has something to do, `other` (may be NULL) has bytes, or until_ns passes. */
+/* Until the loop has something to do. */
 static Status
-sleep_once(Client *c, const CallTransport *t, const Conn *other, uint64_t until_ns)
+sleep_once(Client *c, const CallTransport *t)
 {
 	unsigned woken;
 	WaitSleep how;
 
 	task_review_at(loop.now_ns + REVIEW_NS);
 	how = plan_sleep();
-	if (other != NULL)
-		how.other = other;
-	if (until_ns < how.deadline_ns)
-		how.deadline_ns = until_ns;
 	(void) activity_wait(what_calls_wait_for());
 	KV_TRY(client_await(c, &how, t->receive != NULL, &woken));
 	(void) activity_wait(WAITS_FOR_NOTHING);
 	after_sleep(woken);
 	return ST_OK;
-}
-
-typedef struct Connecting {
-	const CallTransport *transport;
-	Status status; /* of the turns that were taken meanwhile */
-} Connecting;
-
-static bool
-serve_while_connecting(void *arg, const Conn *other, uint64_t until_ns)
-{
-	Connecting *k = arg;
-
-	if (k->status == ST_OK)
-		k->status = sleep_once(loop.client, k->transport, other, until_ns);
-	if (k->status == ST_OK)
-		k->status = serve_once(loop.client, k->transport);
-	calls_reset_identity();
-	return k->status == ST_OK;
-}
-
-static Status
-connect_to_leader(const CallTransport *t)
-{
-	Connecting k = { t, ST_OK };
-
-	forward_connect(serve_while_connecting, &k);
-	return k.status;
 }
 
 Status
@@ -323,7 +292,7 @@ calls_serve(Client *c, const CallTransport *t)
 		KV_TRY(serve_once(c, t));
 		if (may_leave(t))
 			return ST_OK;
-		KV_TRY(forward_wants_connection() ? connect_to_leader(t) : sleep_once(c, t, NULL, WAIT_FOREVER));
+		KV_TRY(sleep_once(c, t));
 	}
 }
 

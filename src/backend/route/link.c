@@ -323,7 +323,7 @@ node_link_free(NodeLink *l)
 
 	for (Exchange *x; (x = first_exchange(&l->sent)) != NULL;)
 		exchange_end(x, x->offset >= left ? EXCHANGE_REFUSED : EXCHANGE_LOST);
-	net_lookup_drop(&l->lookup);
+	dialer_end(&l->dialer);
 	events_forget(&l->source);
 	conn_close(&l->conn);
 	link_remove(&l->all);

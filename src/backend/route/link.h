@@ -11,7 +11,7 @@
 #include "backend/pool_shared.h"
 #include "backend/route.h"
 #include "common/link.h"
-#include "port/net.h"
+#include "dialer.h"
 #include "port/node_proof.h"
 
 typedef enum ExchangeState {
@@ -84,9 +84,7 @@ typedef struct NodeLink {
 	/* link_dial.c */
 	RoutePlace place;
 	char address[MEMBERSHIP_ADDRESS_MAX + 1];
-	NetLookup lookup;
-	NetAddress addresses[NET_LOOKUP_ADDRESSES];
-	int untried;
+	Dialer dialer;
 	uint64_t step_ends_ns;
 	NodeProofAsk proof;
 } NodeLink;

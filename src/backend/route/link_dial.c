@@ -9,7 +9,7 @@
 #include "common/coding.h"
 #include "port/clock.h"
 #include "port/tls.h"
-#include "replication/address.h"
+#include "relay_internal.h"
 
 #define CONNECT_NS (1000 * MS_NS) /* for each address */
 #define STEP_NS (10000 * MS_NS)   /* for the name service, and for each answer of a node that may be very busy */
@@ -25,38 +25,20 @@ enter(NodeLink *l, LinkStage stage)
 static void
 connect_next(NodeLink *l)
 {
-	int fd;
+	int fd = dialer_next(&l->dialer);
 
-	while (l->untried > 0) {
-		Status st = net_connect_begin(&l->addresses[0], &fd);
-
-		memmove(l->addresses, l->addresses + 1, (size_t) --l->untried * sizeof *l->addresses);
-		if (st != ST_OK)
-			continue;
-		net_tune(fd, 0, 0);
-		net_reset_on_close(fd);
+	if (fd >= 0)
 		node_link_use(l, fd);
-		enter(l, events_want(&l->source, CONN_WRITE) == ST_OK ? LINK_CONNECTS : LINK_BROKEN);
-		return;
-	}
-	l->stage = LINK_BROKEN;
+	enter(l, fd >= 0 && events_want(&l->source, CONN_WRITE) == ST_OK ? LINK_CONNECTS : LINK_BROKEN);
 }
 
 void
 dial_begin(NodeLink *l, uint64_t now_ns)
 {
-	char host[MEMBERSHIP_ADDRESS_MAX + 1];
-	uint16_t port;
-
 	l->heard_ns = now_ns;
-	if (address_split(l->address, 0, host, &port) != ST_OK) {
-		l->stage = LINK_BROKEN;
-	} else if (net_number(host, port, l->addresses)) {
-		l->untried = 1;
-		connect_next(l);
-	} else {
-		enter(l, net_lookup_begin(&l->lookup, host, port) == ST_OK ? LINK_LOOKS_UP : LINK_BROKEN);
-	}
+	dialer_begin(&l->dialer, l->address);
+	enter(l, LINK_LOOKS_UP);
+	dial_tend(l, now_ns);
 }
 
 void
@@ -64,15 +46,10 @@ dial_tend(NodeLink *l, uint64_t now_ns)
 {
 	bool late = now_ns >= l->step_ends_ns;
 
-	if (l->stage == LINK_LOOKS_UP &&
-		net_lookup_end(&l->lookup, l->addresses, NET_LOOKUP_ADDRESSES, &l->untried) != ST_BUSY) {
-		net_lookup_drop(&l->lookup);
+	if ((l->stage == LINK_LOOKS_UP && dialer_is_ready(&l->dialer)) || (late && l->stage == LINK_CONNECTS))
 		connect_next(l);
-	} else if (late && l->stage == LINK_CONNECTS) {
-		connect_next(l);
-	} else if (late) {
+	else if (late)
 		l->stage = LINK_BROKEN;
-	}
 }
 
 void
@@ -94,10 +71,7 @@ ask(NodeLink *l, LinkStage stage, Slice step)
 void
 dial_take_welcome(NodeLink *l)
 {
-	static const uint8_t who[PROTO_AUTH_HEAD] = { 0, PROTO_AUTH_NODE };
-	char host[MEMBERSHIP_ADDRESS_MAX + 1];
 	Slice came = queue_bytes(&l->in);
-	uint16_t port;
 
 	if (came.len < strlen(LINK_WELCOME))
 		return;
@@ -106,8 +80,8 @@ dial_take_welcome(NodeLink *l)
 		return;
 	}
 	queue_drop(&l->in, came.len);
-	if (address_split(l->address, 0, host, &port) == ST_OK && tls_connect_node(&l->conn, host, false))
-		ask(l, LINK_ASKS_WHO, slice_of(who, sizeof who));
+	if (tls_connect_node(&l->conn, l->dialer.host, false))
+		ask(l, LINK_ASKS_WHO, relay_who_question());
 	else
 		l->stage = LINK_BROKEN;
 }

@@ -23,6 +23,7 @@
 #include "port/clock.h"
 #include "port/net.h"
 #include "port/tls.h"
+#include "relay_internal.h"
 #include "replication/address.h"
 #include "replication/leaderless.h"
 #include "replication/replstate.h"
@@ -38,8 +39,6 @@
 #define FULL_MS 1000   /* a free connection is waited for so long */
 #define GIVEN_UP 1     /* as a deadline: it has long passed */
 #define RECEIVE_BYTES 65536
-#define ADDRESSES_MAX 8 /* of one name */
-#define WRITABLE_LOOK_NS UINT64_C(1000000)
 #define LOOK_MS 500 /* who waits looks so often whether the other node still leads */
 #define PATIENCE_MS                                                                                          \
 	2000 /* with a node of another shard that says nothing while others of it could; then twice that */
@@ -55,20 +54,6 @@ relay_close(Relay *r)
 	r->cutoff = (RelayCutoff){ 0 };
 	buf_clear(&r->in);
 	r->in_at = 0;
-}
-
-/* As conn_wait(). Relay.meanwhile does not end when a socket becomes writable, so that is looked at often. */
-static int
-wait_or_work(const Relay *r, int want, uint64_t until_ns)
-{
-	int ready = conn_wait(&r->conn, want, r->meanwhile != NULL ? 0 : until_ns);
-	bool reads = conn_needs(&r->conn, want) == CONN_READ;
-
-	if (ready != 0 || r->meanwhile == NULL)
-		return ready;
-	if (!reads)
-		until_ns = clock_mono_ns() + WRITABLE_LOOK_NS;
-	return r->meanwhile(r->meanwhile_arg, reads ? &r->conn : NULL, until_ns) ? 0 : -1;
 }
 
 /* Wait for any of `want`, for LOOK_MS at most. False when the time is over. A stop of the server shortens it. */
@@ -87,7 +72,7 @@ link_wait(const Relay *r, int want, uint64_t *deadline_ns)
 	procslot_note_sleep();
 	before = activity_wait(WAITS_FOR_NODE);
 	stopwatch_wait();
-	ready = wait_or_work(r, want, now < *deadline_ns ? now : *deadline_ns);
+	ready = conn_wait(&r->conn, want, now < *deadline_ns ? now : *deadline_ns);
 	stopwatch_waited(SPENT_OTHER);
 	(void) activity_wait(before);
 	return ready >= 0;
@@ -178,55 +163,39 @@ relay_had_room(const Relay *r)
  */
 static bool goes_direct;
 
-/* Nobody has named a direct address, so a server of another cluster may listen there. */
+bool
+relay_leader_address(char out[MEMBERSHIP_ADDRESS_MAX + 1])
+{
+	return route_leader_address(goes_direct, out);
+}
+
+void
+relay_switch_leader_address(void)
+{
+	goes_direct = !goes_direct;
+}
+
+void
+relay_note_accepted(Relay *r)
+{
+	r->full_since_ns = 0;
+	if (strcmp(r->full, r->address) == 0)
+		r->full[0] = '\0';
+}
+
+/* A node that does not encrypt yet is asked in plain text, if the setting peer_tls allows it. */
+void
+relay_note_rejected(Relay *r)
+{
+	r->plain = !r->unsupported && !conn_is_plain(&r->conn) && tls_nodes() == TLS_NODES_PREFER;
+}
+
 static bool
 is_own_cluster(Relay *r, const RelayKind *kind, uint64_t deadline_ns)
 {
-	static const uint8_t who[PROTO_AUTH_HEAD] = { 0, PROTO_AUTH_NODE };
-	const Control *control = kvstore_control();
-	Slice answer;
+	Slice who;
 
-	return kind->ask(r, slice_of(who, sizeof who), &answer, deadline_ns) &&
-		   slice_has_prefix(answer, slice_of(control->cluster_id, sizeof control->cluster_id));
-}
-
-static bool
-dial_address(Relay *r, const NetAddress *to, uint64_t until_ns)
-{
-	int fd, ready = 0;
-
-	if (net_connect_begin(to, &fd) != ST_OK)
-		return false;
-	net_tune(fd, 0, 0);
-	conn_open(&r->conn, fd);
-	while (ready == 0 && clock_mono_ns() < until_ns)
-		ready = wait_or_work(r, CONN_WRITE, until_ns);
-	if (ready > 0 && net_connect_end(fd) == ST_OK)
-		return true;
-	conn_close(&r->conn);
-	return false;
-}
-
-/* Open Relay.conn. Each address of the host gets a fair part of the time. */
-static bool
-dial(Relay *r, const char *host, uint16_t port)
-{
-	NetAddress all[ADDRESSES_MAX];
-	bool named;
-	int fd, n;
-
-	if (r->meanwhile == NULL) {
-		if (net_connect_from(host, port, 0, CONNECT_MS, &fd) != ST_OK)
-			return false;
-		conn_open(&r->conn, fd);
-		return true;
-	}
-	if (net_resolve(host, port, all, ADDRESSES_MAX, &n, &named) != ST_OK)
-		return false;
-	for (int i = 0; i < n; i++)
-		if (dial_address(r, &all[i], clock_mono_ns() + UINT64_C(1000000) * CONNECT_MS / (uint64_t) n))
-			return true;
-	return false;
+	return kind->ask(r, relay_who_question(), &who, deadline_ns) && relay_is_own_cluster(who);
 }
 
 /*
@@ -240,17 +209,20 @@ link_open(Relay *r, const RelayKind *kind, bool once, uint64_t deadline_ns)
 	uint64_t until = clock_mono_ns() + UINT64_C(1000000) * CONNECT_MS;
 	bool fresh, direct = false;
 	uint16_t port;
+	int fd;
 
 	if (r->nodes.len > 0)
 		route_address_in_turn(slice_buf(&r->nodes), r->turn, address);
 	else
-		direct = route_leader_address(goes_direct, address);
+		direct = relay_leader_address(address);
 	if (r->open && (strcmp(address, r->address) != 0 || (once && conn_stale(&r->conn))))
 		relay_close(r);
 	fresh = !r->open;
 	if (fresh) {
-		if (address[0] == '\0' || address_split(address, 0, host, &port) != ST_OK || !dial(r, host, port))
+		if (address[0] == '\0' || address_split(address, 0, host, &port) != ST_OK ||
+			net_connect_from(host, port, 0, CONNECT_MS, &fd) != ST_OK)
 			return false;
+		conn_open(&r->conn, fd);
 		r->open = true;
 		net_reset_on_close(r->conn.fd);
 		memcpy(r->address, address, sizeof r->address);
@@ -261,29 +233,15 @@ link_open(Relay *r, const RelayKind *kind, bool once, uint64_t deadline_ns)
 	}
 	until = until < deadline_ns ? until : deadline_ns;
 	if (kind->prepare(r, fresh, until) && (!fresh || !direct || is_own_cluster(r, kind, until)) &&
-		(kind->put_ask == NULL || !relay_clock_is_due(r) || relay_read_clock(r, kind, until))) {
-		r->full_since_ns = 0;
-		if (strcmp(r->full, r->address) == 0)
-			r->full[0] = '\0';
+		(!relay_clock_is_due(r) || relay_read_clock(r, kind, until))) {
+		relay_note_accepted(r);
 		return true;
 	}
-	/* A node that does not encrypt yet is asked in plain text, if the setting peer_tls allows it. */
-	r->plain = fresh && !r->unsupported && !conn_is_plain(&r->conn) && tls_nodes() == TLS_NODES_PREFER;
+	r->plain = false;
+	if (fresh)
+		relay_note_rejected(r);
 	relay_close(r);
 	return false;
-}
-
-bool
-relay_connect(Relay *r, const RelayKind *kind, uint64_t deadline_ns, RelayMeanwhile meanwhile, void *arg)
-{
-	bool connected;
-
-	r->meanwhile = meanwhile;
-	r->meanwhile_arg = arg;
-	connected = link_open(r, kind, false, deadline_ns);
-	r->meanwhile = NULL;
-	goes_direct ^= !connected;
-	return connected;
 }
 
 bool
@@ -297,7 +255,7 @@ relay_leader(const Relay *r)
 {
 	char address[MEMBERSHIP_ADDRESS_MAX + 1];
 
-	(void) route_leader_address(goes_direct, address);
+	(void) relay_leader_address(address);
 	if (address[0] == '\0')
 		return RELAY_NO_LEADER;
 	return strcmp(address, r->address) == 0 ? RELAY_SAME_LEADER : RELAY_OTHER_LEADER;

@@ -4,6 +4,7 @@
 #include "backend/relay.h"
 #include "common/coding.h"
 #include "common/limits.h"
+#include "relay_internal.h"
 
 #define HELLO_FLAGS_AT 21 /* in the answer to HELLO */
 #define HELLO_NAME "forward"
@@ -23,8 +24,8 @@ relay_binary_frame(Slice in, ProtoHeader *h, size_t *len)
 	return proto_crc_ok(in.data, h);
 }
 
-static Status
-put_request(Buf *out, ProtoCommand command, Slice payload)
+Status
+relay_binary_put(Buf *out, ProtoCommand command, Slice payload)
 {
 	size_t at;
 
@@ -37,19 +38,17 @@ put_request(Buf *out, ProtoCommand command, Slice payload)
 Status
 relay_binary_put_ask(Buf *out, Slice payload)
 {
-	return put_request(out, PROTO_AUTH, payload);
+	return relay_binary_put(out, PROTO_AUTH, payload);
 }
 
-bool
-relay_binary_converse(Relay *r, ProtoCommand command, Slice payload, uint64_t deadline_ns, ProtoHeader *h,
-					  Slice *answer)
+/* Send the request, and free it. Its answer is the next to come, and lives until more is received. */
+static bool
+converse(Relay *r, Buf *request, Status made, uint64_t deadline_ns, ProtoHeader *h, Slice *answer)
 {
-	Buf request = { 0 };
 	size_t len = 0;
-	bool ok =
-		put_request(&request, command, payload) == ST_OK && relay_say(r, slice_buf(&request), deadline_ns);
+	bool ok = made == ST_OK && relay_say(r, slice_buf(request), deadline_ns);
 
-	buf_free(&request);
+	buf_free(request);
 	while (ok && len == 0)
 		ok = relay_hear(r, deadline_ns) && relay_binary_frame(relay_heard(r), h, &len);
 	if (!ok)
@@ -62,9 +61,10 @@ relay_binary_converse(Relay *r, ProtoCommand command, Slice payload, uint64_t de
 bool
 relay_binary_ask(Relay *r, Slice payload, Slice *answer, uint64_t deadline_ns)
 {
+	Buf request = { 0 };
 	ProtoHeader h;
 
-	if (!relay_binary_converse(r, PROTO_AUTH, payload, deadline_ns, &h, answer) ||
+	if (!converse(r, &request, relay_binary_put_ask(&request, payload), deadline_ns, &h, answer) ||
 		h.type != (PROTO_AUTH | PROTO_ANSWER))
 		return false;
 	if (h.status != ST_OK)
@@ -72,23 +72,35 @@ relay_binary_ask(Relay *r, Slice payload, Slice *answer, uint64_t deadline_ns)
 	return true;
 }
 
-/* *asked: the other node wants a login. */
-static bool
-say_hello(Relay *r, uint64_t deadline_ns, bool *asked)
+Status
+relay_binary_put_hello(Buf *out)
 {
 	uint8_t hello[] = PROTO_MAGIC "vvffnn" HELLO_NAME; /* version, flags, and the length of the name */
-	ProtoHeader h;
-	Slice answer;
 
 	put_u16(hello + 4, PROTO_VERSION);
 	put_u16(hello + 6, PROTO_HELLO_FORWARDED);
 	put_u16(hello + 8, sizeof HELLO_NAME - 1);
-	if (!relay_binary_converse(r, PROTO_HELLO, slice_of(hello, sizeof hello - 1), deadline_ns, &h, &answer))
-		return false;
-	if (h.status == ST_TOO_MANY_CONNECTIONS)
+	return relay_binary_put(out, PROTO_HELLO, slice_of(hello, sizeof hello - 1));
+}
+
+bool
+relay_binary_take_hello(Relay *r, const ProtoHeader *h, Slice answer, bool *asked)
+{
+	if (h->status == ST_TOO_MANY_CONNECTIONS)
 		relay_note_full(r);
 	*asked = answer.len > HELLO_FLAGS_AT && (answer.data[HELLO_FLAGS_AT] & PROTO_HELLO_LOGIN) != 0;
-	return h.status == ST_OK && h.type == (PROTO_HELLO | PROTO_ANSWER);
+	return h->status == ST_OK && h->type == (PROTO_HELLO | PROTO_ANSWER);
+}
+
+static bool
+say_hello(Relay *r, uint64_t deadline_ns, bool *asked)
+{
+	Buf request = { 0 };
+	ProtoHeader h;
+	Slice answer;
+
+	return converse(r, &request, relay_binary_put_hello(&request), deadline_ns, &h, &answer) &&
+		   relay_binary_take_hello(r, &h, answer, asked);
 }
 
 bool

@@ -9,6 +9,7 @@
 #include "common/coding.h"
 #include "ipc/cutoff.h"
 #include "port/clock.h"
+#include "relay_internal.h"
 
 /* A cutoff that was told already is kept if it is at most so much too early. */
 #define SLACK_NS (500 * MS_NS)
@@ -24,23 +25,31 @@ relay_note_clock(Relay *r, uint64_t clock_ms)
 	r->cutoff.clock_ms = clock_ms;
 }
 
+Slice
+relay_clock_question(void)
+{
+	static const uint8_t ask[PROTO_AUTH_HEAD] = { CUTOFF_AUTH_STEP, PROTO_AUTH_NODE };
+
+	return slice_of(ask, sizeof ask);
+}
+
+/* A node of an older release forgets the proof of the secret at a step that it does not know. */
+bool
+relay_take_clock(Relay *r, Slice answer)
+{
+	r->cutoff = (RelayCutoff){ .support = answer.len == sizeof(uint64_t) ? CUTOFF_KEPT : CUTOFF_NOT_KEPT };
+	if (r->cutoff.support == CUTOFF_KEPT)
+		relay_note_clock(r, get_u64(answer.data));
+	return r->cutoff.support == CUTOFF_KEPT || !r->proved;
+}
+
 bool
 relay_read_clock(Relay *r, const RelayKind *kind, uint64_t deadline_ns)
 {
-	static const uint8_t ask[PROTO_AUTH_HEAD] = { CUTOFF_AUTH_STEP, PROTO_AUTH_NODE };
 	Slice answer;
 
-	if (!kind->ask(r, slice_of(ask, sizeof ask), &answer, deadline_ns))
-		return false;
-	r->cutoff = (RelayCutoff){ .support = answer.len == sizeof(uint64_t) ? CUTOFF_KEPT : CUTOFF_NOT_KEPT };
-	if (r->cutoff.support == CUTOFF_KEPT) {
-		relay_note_clock(r, get_u64(answer.data));
-		return true;
-	}
-	/* A node of an older release forgets the proof of the secret at a step that it does not know. */
-	if (!r->proved)
-		return true;
-	return relay_speak(r, kind, true, true, deadline_ns);
+	return kind->ask(r, relay_clock_question(), &answer, deadline_ns) &&
+		   (relay_take_clock(r, answer) || relay_speak(r, kind, true, true, deadline_ns));
 }
 
 bool

@@ -8,6 +8,7 @@
 #include "backend/users.h"
 #include "port/node_proof.h"
 #include "storage/kvstore.h"
+#include "relay_internal.h"
 
 #define WHO_SIZE 24 /* cluster id and incarnation */
 
@@ -17,29 +18,20 @@ relay_serves(void)
 	return users_in_use() && users_ask_login(identity()) ? users_refuse() : ST_OK;
 }
 
-/* True also when the other node refuses: it says to each request why. */
-static bool
-prove(Relay *r, const RelayKind *kind, uint64_t deadline_ns)
+Slice
+relay_who_question(void)
 {
 	static const uint8_t who[PROTO_AUTH_HEAD] = { 0, PROTO_AUTH_NODE };
-	uint8_t ask[NODE_PROOF_ASK_SIZE], read[NODE_PROOF_READ_SIZE], other[WHO_SIZE];
-	NodeProofAsk a;
-	Slice answer;
 
-	if (!kind->ask(r, slice_of(who, sizeof who), &answer, deadline_ns))
-		return false;
-	if (answer.len != sizeof other)
-		return true;
-	memcpy(other, answer.data, sizeof other);
-	if (node_proof_ask(&a, other, kvstore_control()->node_incarnation, get_u64(other + 16), ask) != ST_OK ||
-		!kind->ask(r, slice_of(ask, sizeof ask), &answer, deadline_ns))
-		return false;
-	if (answer.data == NULL || node_proof_read(&a, answer, read) != ST_OK)
-		return true;
-	if (!kind->ask(r, slice_of(read, sizeof read), &answer, deadline_ns))
-		return false;
-	r->proved = answer.data != NULL;
-	return true;
+	return slice_of(who, sizeof who);
+}
+
+bool
+relay_is_own_cluster(Slice who)
+{
+	const Control *control = kvstore_control();
+
+	return slice_has_prefix(who, slice_of(control->cluster_id, sizeof control->cluster_id));
 }
 
 _Static_assert(PROTO_AUTH_HEAD + IDENTITY_MAX <= RELAY_SPOKEN_MAX, "room for who asks");
@@ -62,27 +54,21 @@ relay_put_client(const Identity *who, uint8_t out[RELAY_SPOKEN_MAX])
 	return PROTO_AUTH_HEAD + IDENTITY_HEAD + n + IDENTITY_CREDENTIAL;
 }
 
-/* A node of an older release refuses the credential. It is then told the rest. */
-static bool
-tell_client(Relay *r, const RelayKind *kind, Slice client, uint64_t deadline_ns)
+static void
+ask(Speech *s, SpeechStep step, const uint8_t *question, size_t len)
 {
-	Slice answer;
-
-	if (!kind->ask(r, client, &answer, deadline_ns))
-		return false;
-	if (answer.data != NULL)
-		return true;
-	client.len -= IDENTITY_CREDENTIAL;
-	return kind->ask(r, client, &answer, deadline_ns) && answer.data != NULL;
+	s->step = step;
+	s->question = slice_of(question, len);
 }
 
-bool
-relay_speak(Relay *r, const RelayKind *kind, bool fresh, bool asked, uint64_t deadline_ns)
+void
+speech_begin(Relay *r, Speech *s, bool fresh, bool asked)
 {
 	uint8_t client[RELAY_SPOKEN_MAX];
 	size_t n = relay_put_client(identity(), client);
-	Slice answer;
 
+	s->step = SPEECH_DONE;
+	s->fresh = fresh;
 	if (fresh) {
 		r->proved = false;
 		r->spoken_len = 0;
@@ -90,14 +76,58 @@ relay_speak(Relay *r, const RelayKind *kind, bool fresh, bool asked, uint64_t de
 	if ((!asked && !users_in_use() && r->spoken_len == 0) ||
 		(!secret_known() && identity()->user[0] == '\0' && r->spoken_len == 0) ||
 		(n == r->spoken_len && memcmp(client, r->spoken, n) == 0))
-		return true;
-	/* A connection that was kept may be older than peer_tls, so after a refusal a new one is tried. */
-	if (!r->proved && secret_known() && (!prove(r, kind, deadline_ns) || (!r->proved && !fresh)))
-		return false;
-	memcpy(r->spoken, client, n); /* when it was refused, too: asking again changes nothing */
+		return;
+	memcpy(r->spoken, client, n); /* even if it is refused: asking again changes nothing */
 	r->spoken_len = n;
-	if (r->proved)
-		return tell_client(r, kind, slice_of(client, n), deadline_ns);
-	/* After a refusal a new connection stays anonymous, but an older one might keep the previous user's name. */
-	return kind->ask(r, slice_of(client, n), &answer, deadline_ns) && (answer.data != NULL || fresh);
+	if (!r->proved && secret_known())
+		ask(s, SPEECH_ASKS_WHO, relay_who_question().data, relay_who_question().len);
+	else
+		ask(s, SPEECH_NAMES, r->spoken, n);
+}
+
+/*
+ * If the proof is refused, the other node says to each request why. But a connection that was kept may be older than
+ * peer_tls, so then a new one is tried.
+ */
+static void
+take_proof(Relay *r, Speech *s, Slice answer)
+{
+	if (s->step == SPEECH_ASKS_WHO && answer.len == WHO_SIZE) {
+		Status st = node_proof_ask(&s->proof, answer.data, kvstore_control()->node_incarnation,
+								   get_u64(answer.data + 16), s->bytes);
+
+		ask(s, st == ST_OK ? SPEECH_PROVES : SPEECH_FAILED, s->bytes, NODE_PROOF_ASK_SIZE);
+	} else if (s->step == SPEECH_PROVES && answer.data != NULL &&
+			   node_proof_read(&s->proof, answer, s->bytes) == ST_OK) {
+		ask(s, SPEECH_CONFIRMS, s->bytes, NODE_PROOF_READ_SIZE);
+	} else {
+		r->proved = s->step == SPEECH_CONFIRMS && answer.data != NULL;
+		ask(s, r->proved || s->fresh ? SPEECH_NAMES : SPEECH_FAILED, r->spoken, r->spoken_len);
+	}
+}
+
+/* After a refusal a new connection stays anonymous, but an older one might keep the previous user's name. */
+void
+speech_take(Relay *r, Speech *s, Slice answer)
+{
+	if (s->step < SPEECH_NAMES)
+		take_proof(r, s, answer);
+	else if (answer.data != NULL || (!r->proved && s->fresh))
+		s->step = SPEECH_DONE;
+	else if (r->proved && s->step == SPEECH_NAMES) /* a node of an older release refuses the credential */
+		ask(s, SPEECH_NAMES_BRIEFLY, r->spoken, r->spoken_len - IDENTITY_CREDENTIAL);
+	else
+		s->step = SPEECH_FAILED;
+}
+
+bool
+relay_speak(Relay *r, const RelayKind *kind, bool fresh, bool asked, uint64_t deadline_ns)
+{
+	Slice answer;
+	Speech s;
+
+	speech_begin(r, &s, fresh, asked);
+	while (s.step > SPEECH_FAILED && kind->ask(r, s.question, &answer, deadline_ns))
+		speech_take(r, &s, answer);
+	return s.step == SPEECH_DONE;
 }

@@ -38,12 +38,6 @@ typedef struct RelayItem {
 
 #define RELAY_SPOKEN_MAX 128 /* bytes of the request that says for whom a node speaks */
 
-/*
- * Called in place of a sleep, for a backend that has other work. It returns when `conn` (may be NULL) has bytes, when
- * until_ns passes, or earlier. False: give up.
- */
-typedef bool (*RelayMeanwhile)(void *arg, const Conn *conn, uint64_t until_ns);
-
 typedef enum CutoffSupport { CUTOFF_NOT_ASKED, CUTOFF_KEPT, CUTOFF_NOT_KEPT } CutoffSupport;
 
 /* What the other node knows about when this one gives up (relay_cutoff.c). It ends with the connection. */
@@ -87,8 +81,7 @@ typedef struct Relay {
 	size_t spoken_len;
 	RelayCutoff cutoff;
 	uint64_t late_ns;         /* so much of the requests' time had passed before they were added */
-	RelayMeanwhile meanwhile; /* during relay_connect() */
-	void *meanwhile_arg;
+	struct RelayDial *dial;   /* from relay_dial_begin() until that has ended; else NULL */
 } Relay;
 
 /* What a protocol has to know. */
@@ -102,10 +95,7 @@ typedef struct RelayKind {
 	bool (*ask)(Relay *r, Slice payload, Slice *answer, uint64_t deadline_ns);
 	/* The answer to an item at the front of `in`: its length, 0 while it is not whole. False: something else came. */
 	bool (*answer)(const RelayItem *i, Slice in, size_t *len, bool *refused);
-	/*
-	 * Append the request that ask() would send; answer() knows its answer by `ask_tag`. NULL: the protocol has no
-	 * items, and tells the cutoff itself.
-	 */
+	/* Append the request that ask() would send; answer() knows its answer by `ask_tag`. */
 	Status (*put_ask)(Buf *out, Slice payload);
 	uint64_t ask_tag;
 	bool reads_keep_order; /* a read before a write that is lost is lost, too: a second try might show that write */
@@ -152,12 +142,14 @@ void relay_shrink(Relay *r, size_t keep);
 void relay_end(Relay *r);
 
 /* ---- for a protocol whose answers come in any order. It has no items, and its bytes gather in Relay.requests. */
-/*
- * REQUIRES that it is not open. Connect to the leader, once. It sleeps only while a host name is looked up.
- * False: try again in a moment.
- */
-bool relay_connect(Relay *r, const RelayKind *kind, uint64_t deadline_ns, RelayMeanwhile meanwhile,
-				   void *arg);
+/* REQUIRES that it is not open, and has no bytes. Begin to connect to the leader, for the calls of etcd's API. */
+void relay_dial_begin(Relay *r);
+/* Take the steps that need no wait, as the client's identity. True: it has ended, and Relay.open tells how. */
+bool relay_dial_step(Relay *r);
+/* Does the next step wait for bytes on Relay.conn? Otherwise nothing tells when it is due. */
+bool relay_dial_awaits_bytes(const Relay *r);
+/* Give it up, if it is under way. */
+void relay_dial_end(Relay *r);
 void relay_close(Relay *r);
 /* These two do not wait. Sending moves Relay.sent on. False: the connection is of no more use. */
 bool relay_send(Relay *r);
@@ -169,9 +161,6 @@ RelayLeader relay_leader(const Relay *r);
 /* ---- relay_binary.c: for a RelayKind that speaks the binary protocol */
 /* The whole frame at the front of `in`; *len its length, 0: not whole yet. False: it is no such frame. */
 bool relay_binary_frame(Slice in, ProtoHeader *h, size_t *len);
-/* Send a request whose answer is the next to come. *answer lives until more is received. */
-bool relay_binary_converse(Relay *r, ProtoCommand command, Slice payload, uint64_t deadline_ns,
-						   ProtoHeader *h, Slice *answer);
 /* RelayKind.put_ask(), whose request has this id. */
 #define RELAY_BINARY_ID 1
 KV_CHECK Status relay_binary_put_ask(Buf *out, Slice payload);

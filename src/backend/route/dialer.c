@@ -1,0 +1,48 @@
+/*
+ * dialer.c - the first steps of a connection to another node, for a backend that must not wait (dialer.h).
+ */
+#include "dialer.h"
+
+#include "replication/address.h"
+
+void
+dialer_begin(Dialer *d, const char *address)
+{
+	uint16_t port;
+
+	if (address_split(address, 0, d->host, &port) != ST_OK)
+		return;
+	if (net_number(d->host, port, d->addresses))
+		d->count = 1;
+	else
+		(void) !net_lookup_begin(&d->lookup, d->host, port);
+}
+
+bool
+dialer_is_ready(Dialer *d)
+{
+	return !d->lookup.under_way ||
+		   net_lookup_end(&d->lookup, d->addresses, NET_LOOKUP_ADDRESSES, &d->count) != ST_BUSY;
+}
+
+int
+dialer_next(Dialer *d)
+{
+	int fd;
+
+	net_lookup_drop(&d->lookup);
+	while (d->tried < d->count) {
+		if (net_connect_begin(&d->addresses[d->tried++], &fd) != ST_OK)
+			continue;
+		net_tune(fd, 0, 0);
+		net_reset_on_close(fd);
+		return fd;
+	}
+	return -1;
+}
+
+void
+dialer_end(Dialer *d)
+{
+	net_lookup_drop(&d->lookup);
+}

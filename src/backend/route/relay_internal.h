@@ -1,0 +1,60 @@
+/*
+ * relay_internal.h - the steps that open a relay. relay_dial.c takes them one at a time; the other files sleep for each.
+ */
+#ifndef BACKEND_ROUTE_RELAY_INTERNAL_H
+#define BACKEND_ROUTE_RELAY_INTERNAL_H
+
+#include "backend/relay.h"
+#include "port/node_proof.h"
+
+/* ---- relay.c */
+
+/* As route_leader_address(), for the one of its two addresses whose turn it is. */
+bool relay_leader_address(char out[MEMBERSHIP_ADDRESS_MAX + 1]);
+void relay_switch_leader_address(void);
+/* The other node has accepted the greeting. */
+void relay_note_accepted(Relay *r);
+/* The greeting of a new connection has failed. Call it before that is closed. */
+void relay_note_rejected(Relay *r);
+
+/* ---- relay_login.c. Questions and answers are those of RelayKind.ask(). */
+
+typedef enum SpeechStep {
+	SPEECH_DONE,
+	SPEECH_FAILED,
+	SPEECH_ASKS_WHO,
+	SPEECH_PROVES,
+	SPEECH_CONFIRMS,
+	SPEECH_NAMES,
+	SPEECH_NAMES_BRIEFLY
+} SpeechStep;
+
+/* The state of relay_speak(). In each step after SPEECH_FAILED, the question has to be asked. */
+typedef struct Speech {
+	SpeechStep step;
+	Slice question;
+	bool fresh;
+	NodeProofAsk proof;
+	uint8_t bytes[NODE_PROOF_ASK_SIZE];
+} Speech;
+
+void speech_begin(Relay *r, Speech *s, bool fresh, bool asked);
+void speech_take(Relay *r, Speech *s, Slice answer);
+Slice relay_who_question(void);
+/* Nobody has named a direct address, so a server of another cluster may listen there. */
+bool relay_is_own_cluster(Slice who);
+
+/* ---- relay_cutoff.c */
+
+Slice relay_clock_question(void);
+/* False: the other node has to be told again for whom this one speaks. */
+bool relay_take_clock(Relay *r, Slice answer);
+
+/* ---- relay_binary.c */
+
+KV_CHECK Status relay_binary_put(Buf *out, ProtoCommand command, Slice payload);
+KV_CHECK Status relay_binary_put_hello(Buf *out);
+/* False: it is a refusal. *asked: the other node wants a login. */
+bool relay_binary_take_hello(Relay *r, const ProtoHeader *h, Slice answer, bool *asked);
+
+#endif
