@@ -9,6 +9,7 @@ use warnings;
 use Test::More;
 use FindBin;
 use lib "$FindBin::Bin/..";
+use List::Util qw(max);
 use Time::HiRes qw(time);
 use Kvd::Cluster;
 use Kvd::Http;
@@ -26,8 +27,8 @@ $cluster->proxy->set($link, rate => 20_000);
 $writer->call('SET', 'k', 'x' x 4000) for 1 .. 200; # 40 seconds of the link
 ok(eval { poll_until(sub { $cluster->stats($node)->{'replication.lag_ms_max'} > 7000 }, 30) }, 'the lag grows');
 is(Kvd::Http->new($node->port)->ask(GET => '/readyz')->{code}, 503, 'the node is not ready');
-my $before = int time;
-cmp_ok($asker->call('TIME')->[0], '>=', $before, 'TIME is right');
+my $before = time;
+cmp_ok(sprintf('%d.%06d', @{ $asker->call('TIME') }), '>=', max(int $before, $before - 0.25), 'TIME is right');
 unlike($node->log, qr/wall clock/, 'the clock is not called wrong');
 like($subscriber->answer, qr/\A-MASTERDOWN/, 'a subscriber is told');
 

@@ -141,6 +141,17 @@ hear_log_time(const RaftMsg *m, bool delayed)
 	}
 }
 
+/* A reading falls only by as much as the known delay of the message does not explain. */
+static int64_t
+without_delay(int64_t before, int64_t heard, uint64_t delay_ms)
+{
+	int64_t latest = (int64_t) ((uint64_t) heard + delay_ms);
+
+	if (heard >= before)
+		return heard;
+	return latest < before ? latest : before;
+}
+
 uint64_t
 clocks_hear(const RaftMsg *m)
 {
@@ -157,8 +168,11 @@ clocks_hear(const RaftMsg *m)
 		hear_log_time(m, delayed);
 	/* Older releases send no clock with records. */
 	if (m->clock_ms != 0 && (r->id != m->from || heard.less_mono_ms >= r->less_mono_ms ||
-							 (!delayed && mono - r->heard_ms >= BEST_OF_MS)))
+							 (!delayed && mono - r->heard_ms >= BEST_OF_MS))) {
+		if (r->id == m->from && m->kind == RAFT_APPEND)
+			heard.less_mono_ms = without_delay(r->less_mono_ms, heard.less_mono_ms, mono - sent / 1000);
 		*r = heard;
+	}
 	return sent * 1000;
 }
 
