@@ -217,7 +217,18 @@ poll_until(sub { figure('requests') > $requests }, 60, 'the local read to begin'
 is($c[1]->ask(GET => '/v1/kv/none?freshness=local')->{code}, 404, '... holds up no neighbour');
 kill 'CONT', $replay;
 is($c[0]->answer->{body}, 'newer', '... and is seen by the next local read of its connection');
+ok($c[0]->ask(PUT => "/v1/kv/weak?forward&ack=$_", body => 1)->{field}{etag},
+	"a forwarded write with ack=$_ waits for a majority, and so has a version") for qw(none local);
 close_all();
+
+my $own = Kvd::Http->new($leader->port);
+$cluster->slow_disk($_, 500) for $cluster->nodes;
+$own->ask(PUT => '/v1/kv/own?ack=none', body => 'pooled');
+like($own->ask(GET => '/v1/scan?prefix=own')->{body}, qr/"pooled"/, 'a borrowed backend sees a weak write of its client');
+$cluster->slow_disk($leader, 0);
+$own->ask(PUT => '/v1/kv/own?ack=local', body => 'borrowed');
+is($own->ask(GET => '/v1/kv/own')->{body}, 'borrowed', '... and so does the pool, the other way round');
+$cluster->slow_disk($_, 0) for $cluster->nodes;
 
 set(follower_requests => 'forward');
 %as = map { ($_ => 'Authorization: Basic ' . encode_base64("$_:" . ctl(qw(user add), $_, "$_:=rw"), '')) } qw(al bo);

@@ -4,16 +4,18 @@
  * No byte of a client is parsed twice, and no password travels. The other end makes the answer that the client gets.
  *
  *   request: u8 method, u8 flags, u64 Content-Length, each of `texts` as u32 n + 1 (0: absent) and n bytes, the body
- *   context: u8 flags, u8 the command that the request counts as, u16 the shard that has to serve it (0: the leader)
+ *   context: u8 flags, u8 the command that the request counts as, u16 the shard that has to serve it (0: the leader),
+ *            u64 Client.own_version, which counts only within a node (rule A7)
  */
 #include "backend/pool.h"
+#include "backend/shards.h"
 #include "common/coding.h"
 #include "http_client.h"
 #include "http_reply.h"
 
 enum { FLAG_OLD = 1, FLAG_KEEP_ALIVE = 2, FLAG_CHUNKED = 4, FLAG_HAS_BODY = 8, FLAG_PROXIED = 16 };
 enum { CONTEXT_RELAYS = 1, CONTEXT_ELSEWHERE = 2 };
-enum { REQUEST_HEAD_BYTES = 10, CONTEXT_BYTES = 4 };
+enum { REQUEST_HEAD_BYTES = 10, OWN_VERSION_AT = 4, CONTEXT_BYTES = 12 };
 
 static const size_t texts[] = {
 	offsetof(HttpHead, path),          offsetof(HttpHead, query),         offsetof(HttpHead, host),
@@ -103,6 +105,7 @@ put_context(const Client *c, Buf *out)
 	context[0] = (uint8_t) ((k->trip.to != ROUTE_BORROWED ? CONTEXT_RELAYS : 0) |
 							(k->router.pending ? CONTEXT_ELSEWHERE : 0));
 	put_u16(context + 2, k->router.pending ? (uint16_t) k->router.to : 0);
+	put_u64(context + OWN_VERSION_AT, c->own_version);
 	return buf_append(out, context, sizeof context);
 }
 
@@ -122,6 +125,10 @@ take_context(Client *c, Slice context, bool from_node)
 
 	KV_TRY(check(context));
 	http_poll_end(k);
+	if (from_node) /* only a version lets the other node wait for the write */
+		op_never_answer_early();
+	else
+		c->own_version = get_u64(context.data + OWN_VERSION_AT);
 	k->router.from_node = from_node;
 	k->router.pending = k->request.runs = false;
 	k->relays = (context.data[0] & CONTEXT_RELAYS) != 0;
@@ -132,6 +139,8 @@ Status
 http_frame_take_back(Router *router, Slice context, bool local)
 {
 	KV_TRY(check(context));
+	if (local)
+		router->client->own_version = get_u64(context.data + OWN_VERSION_AT);
 	if (local && context.data[1] != 0)
 		http_count(http_client(router->client), context.data[1]);
 	router->pending = (context.data[0] & CONTEXT_ELSEWHERE) != 0;

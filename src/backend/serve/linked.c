@@ -7,7 +7,6 @@
 #include "backend/pool.h"
 #include "ipc/cutoff.h"
 #include "port/clock.h"
-#include "storage/shard_head.h"
 
 Status
 linked_begin(const RequestFrame *q, bool from_node)
@@ -59,8 +58,6 @@ linked_put_end(Client *c, Status st, uint64_t id, Buf *frames)
 
 	audit_keys_send();
 	a.done = a.end != ANSWER_FAILED ? (uint32_t) c->in_at : 0;
-	if (c->own_version > c->told_version) /* later reads have to see a write with a weak ack (rule A7) */
-		c->told_version = shard_version(c->own_version);
 	secret_wipe(c->in.data, c->in.len);
 	c->in.len = c->in_at = 0;
 	buf_clear(&c->key);
