@@ -54,6 +54,17 @@ is(join('', map { $reader->call(qw(EXISTS after)) } 1 .. 200), '0' x 200, 'its p
 is(scalar(grep { $waiter->answer eq "\$200000\r\n$value\r\n" } 1 .. 300), 300, 'it gets all answers in the end');
 is($waiter->answer, "+OK\r\n", '... and its last request is done');
 
+say_why('a request that needs a borrowed backend reaches a former leader');
+my $flusher = client_of($follower, 'boss');
+$flusher->call(qw(SELECT 9));
+$boss->call(qw(CLIENT PAUSE 600000 WRITE));
+post($flusher, ['FLUSHDB'], ['DBSIZE']);
+$reader->call(qw(GET k)) for 1 .. 2;
+$cluster->administer(qw(cluster transfer), $other->name);
+$boss->call(qw(CLIENT UNPAUSE));
+is(join(' ', $flusher->lines(2)), 'OK 0', 'it follows to the new leader');
+$cluster->administer(qw(cluster transfer), $leader->name);
+
 say_why('planned work: requests are finished, or the connection is closed between two');
 for my $case (
 	[ 'a transfer', $follower, sub { $cluster->administer(qw(cluster transfer), $other->name) } ],

@@ -71,6 +71,15 @@ is(scalar @{ $slots->[0] }, 5, '... and two replicas');
 # --- another leader --------------------------------------------------------------------------------
 
 my $c = Kvd::Redis->new($single->port);
+my ($last) = grep { '127.0.0.1:' . $_->port eq (addresses_of_a($single))[-1] } $cluster->nodes;
+$c->call('GET', $here);
+$cluster->stop($last);
+kill 'KILL', @{ $leader->children->{pool} // [] };
+is($c->call('GET', $here), $n, 'a link that has broken finds the leader again, although the node before it is silent');
+$cluster->cont($last);
+$cluster->wait_settled;
+$leader = $cluster->wait_leader;
+
 $cluster->kill9($leader);
 my $next = $cluster->wait_leader(not => [$leader]);
 is($c->call('INCR', $here), $n + 1, 'through b, after the leader of a was killed');

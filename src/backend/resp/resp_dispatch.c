@@ -758,6 +758,8 @@ run_requests(RespClient *k)
 		if (st != ST_OK || k->router.rewinds || client_is_interrupted(c))
 			return st;
 		k->router.borrows = false;
+		if (route_is_asking(&k->router)) /* it was refused when it ran again; the next one must not get its answer */
+			route_cancel(&k->router);
 		KV_TRY(resp_hold_answer(k));
 		k->request_at = c->in_at;
 		k->answered = c->out.len;

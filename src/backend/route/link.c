@@ -160,7 +160,8 @@ take_answer(NodeLink *l, const Frame *f)
 	/* The versions of another shard say nothing here. */
 	if ((l->local || x->place == ROUTE_LEADER) && a.told_version > x->client->told_version)
 		x->client->told_version = a.told_version;
-	l->refused |= a.end == ANSWER_NOT_LEADER;
+	x->not_leader = a.end == ANSWER_NOT_LEADER;
+	l->refused |= x->not_leader;
 	l->used_ns = l->heard_ns;
 	if (a.end == ANSWER_CONTINUES)
 		exchanges.wake(x->client, 0);

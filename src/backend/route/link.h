@@ -50,6 +50,7 @@ typedef struct Exchange {
 	size_t whole;    /* so many bytes of them answer the requests before `done` */
 	size_t done;
 	bool cut; /* the client has got a part of the answers after `done` */
+	bool not_leader; /* it was refused for this reason */
 	char address[MEMBERSHIP_ADDRESS_MAX + 1]; /* of the node that has lost it */
 } Exchange;
 

@@ -127,13 +127,14 @@ check_silence(Place *p, NodeLink *l, uint64_t now_ns)
 	}
 }
 
+/* A refusal may come from a cutoff that was too early, because the clock was read late. */
 static void
 probe(NodeLink *l, uint64_t now_ns)
 {
 	const Exchange *oldest = first_exchange(&l->sent);
 	bool silent = oldest != NULL && now_ns >= oldest->sent_ns + PROBE_NS && now_ns >= l->heard_ns + PROBE_NS;
 
-	if (l->asked_ns != 0 || (!silent && now_ns < l->clock_ns + CLOCK_READ_NS))
+	if (l->asked_ns != 0 || (!silent && !l->refused && now_ns < l->clock_ns + CLOCK_READ_NS))
 		return;
 	l->asked_ns = now_ns;
 	node_link_put(l, FRAME_CLOCK, 0, slice_of(NULL, 0));
@@ -152,8 +153,8 @@ review_link(Place *p, NodeLink *l, uint64_t now_ns)
 	if (l == p->current && l->stage == LINK_DECLINED) {
 		memcpy(p->declined, l->address, sizeof p->declined);
 		p->declined_until_ns = now_ns + DECLINED_NS;
-	} else if (l == p->current && (l->refused || l->stage == LINK_BROKEN)) {
-		try_next_node(p, now_ns);
+	} else if (l == p->current && (l->refused || l->stage == LINK_BROKEN) && !has_other(p, p->turn, l)) {
+		try_next_node(p, now_ns); /* only once for each node, or the next one would be skipped */
 	}
 	l->refused = false;
 	if (l == p->current && l->stage > LINK_READY)

@@ -61,7 +61,8 @@ look_at_socket(Relay *r)
 
 	if (ready == 0 && clock_mono_ns() < d->step_ends_ns)
 		return;
-	if (ready > 0 && net_connect_end(r->conn.fd) == ST_OK && tls_connect_node(&r->conn, d->dialer.host, r->plain))
+	if (ready > 0 && net_connect_end(r->conn.fd) == ST_OK &&
+		tls_connect_node(&r->conn, d->dialer.host, r->plain))
 		enter(d, relay_binary_put_hello(&r->requests) == ST_OK ? DIAL_SAYS_HELLO : DIAL_FAILED);
 	else
 		connect_next(r);
@@ -209,5 +210,6 @@ relay_dial_step(Relay *r)
 bool
 relay_dial_awaits_bytes(const Relay *r)
 {
-	return r->dial->stage > DIAL_CONNECTS && conn_needs(&r->conn, has_unsent(r) ? CONN_WRITE : CONN_READ) == CONN_READ;
+	return r->dial->stage > DIAL_CONNECTS &&
+		   conn_needs(&r->conn, has_unsent(r) ? CONN_WRITE : CONN_READ) == CONN_READ;
 }

@@ -48,7 +48,7 @@ prepare(Router *r, RoutePlace place)
 	x->place = place;
 	x->borrows = place == ROUTE_BORROWED;
 	x->reason = r->borrows ? POOL_FOR_BUDGET : POOL_FOR_REQUEST;
-	x->once = x->slow = x->cut = false;
+	x->once = x->slow = x->cut = x->not_leader = false;
 	x->timeout_ms = 0;
 	x->whole = x->done = x->requests.len = x->answers.len = 0;
 	return ST_OK;
@@ -164,6 +164,14 @@ note_progress(Router *r)
 	exchange_want_more(x);
 }
 
+/* No backend of this node will run the requests of a linked client, so the node that has sent them tries elsewhere. */
+static bool
+goes_back_to_sender(const Router *r, ExchangeState how)
+{
+	return r->client->linked && r->exchange->place == ROUTE_BORROWED &&
+		   (r->exchange->not_leader || (how == EXCHANGE_NO_BACKEND && (child_stop || child_retire)));
+}
+
 /* The exchange has ended, and the requests end at `until` in the input. Not OK closes the connection. */
 static Status
 conclude(Router *r, size_t until, ExchangeState *how)
@@ -181,6 +189,8 @@ conclude(Router *r, size_t until, ExchangeState *how)
 	}
 	if (x->cut || (*how == EXCHANGE_LOST && x->borrows))
 		return status_fail(ST_CLOSED, "the process that ran the request has ended");
+	if (goes_back_to_sender(r, *how))
+		return ST_OK;
 	if (*how == EXCHANGE_NO_BACKEND && (child_stop || child_retire))
 		return status_fail(ST_CLOSED, "the server is shutting down");
 	if (*how == EXCHANGE_NO_BACKEND || clock_mono_ns() >= x->deadline_ns) {
@@ -319,6 +329,8 @@ pooled_finish(Router *r)
 		r->lost_until = all[i].once ? all[i].to : r->lost_until;
 	route_mark(r, all[answered].from, r->client->out.len);
 	r->rewinds = true;
+	if (goes_back_to_sender(r, how))
+		r->client->refused = ST_NOT_LEADER;
 	return ST_OK;
 }
 
@@ -363,6 +375,10 @@ pooled_ask(Router *r, RoutePlace place, const RouteRequest *q, RouteAnswer *out)
 	if (how == EXCHANGE_ANSWERED || how == EXCHANGE_CLOSES) {
 		out->bytes = slice_buf(&r->exchange->answers);
 		return ST_OK;
+	}
+	if (goes_back_to_sender(r, how)) {
+		r->final = false;
+		return status_fail(ST_NOT_LEADER, "this node does not lead any more");
 	}
 	if (how != EXCHANGE_LOST || !q->once)
 		return ask_again_later(r, &before);

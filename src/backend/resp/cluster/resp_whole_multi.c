@@ -8,6 +8,9 @@
 #include "resp_forward.h"
 #include "resp_pause.h"
 
+/* A refusal takes back the answers to them, so those have to be in the last piece of their frame. */
+#define QUEUED_MAX 512
+
 /* All that would make this node answer one of the requests itself. */
 static bool
 has_own_say(const RespClient *k)
@@ -39,6 +42,7 @@ find_exec(const RespClient *k, RespParser *parser, size_t *end)
 	RoutePlace place = ROUTE_HERE;
 	const RespCommand *c;
 	RespRequest r;
+	int n = 0;
 
 	while ((c = take_request(&k->client, parser, end, &r)) != NULL && (c->flags & RESP_EXECUTES) == 0) {
 		RespKeys keys = resp_keys(&r);
@@ -47,6 +51,8 @@ find_exec(const RespClient *k, RespParser *parser, size_t *end)
 
 		if (own < ROUTE_LEADER || (place != ROUTE_HERE && own != place) || (c->flags & (RESP_NO_MULTI | RESP_PARENT)) != 0 ||
 			!(resp_touches_keys(c) || (c->flags & RESP_ECHOES) != 0))
+			return ROUTE_HERE;
+		if (++n > QUEUED_MAX)
 			return ROUTE_HERE;
 		place = own;
 	}
