@@ -42,7 +42,7 @@ KV_CHECK Status client_take_ahead(Client *c);
 uint64_t client_allowed_ms(uint64_t bytes);
 /* Logs that my_client reads nothing while its user exceeds user_memory. Returns CLOSED. */
 KV_CHECK Status client_close_for_memory(void);
-/* Its socket has been full for full_ns, in which `bytes` have moved, but none for stalled_ns. CLOSED: that is too slow. */
+/* Its socket has been full for full_ns, in which `bytes` have moved, but none for stalled_ns. CLOSED: too slow. */
 KV_CHECK Status client_check_reader(const Client *c, const WorkQueued *memory, uint64_t stalled_ns,
 									uint64_t full_ns, uint64_t bytes);
 

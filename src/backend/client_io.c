@@ -341,7 +341,8 @@ client_close_for_memory(void)
 }
 
 Status
-client_check_reader(const Client *c, const WorkQueued *memory, uint64_t stalled_ns, uint64_t full_ns, uint64_t bytes)
+client_check_reader(const Client *c, const WorkQueued *memory, uint64_t stalled_ns, uint64_t full_ns,
+					uint64_t bytes)
 {
 	if (stalled_ns > client_allowed_ms(0) * MS_NS || full_ns > client_allowed_ms(bytes) * MS_NS)
 		return does_not_read(c);

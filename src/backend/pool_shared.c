@@ -16,7 +16,8 @@
 #define QUEUE_BACK POOL_BACKENDS_MAX /* to the spares */
 
 typedef struct PoolShared {
-	_Alignas(64) _Atomic int returning; /* about so many are in QUEUE_BACK; whoever puts or takes one writes it */
+	_Alignas(
+		64) _Atomic int returning; /* about so many are in QUEUE_BACK; whoever puts or takes one writes it */
 	PoolFigures pool[POOL_BACKENDS_MAX];
 	_Atomic bool borrowed[]; /* by slot, whose backend writes it. It counts only while that serves */
 } PoolShared;
@@ -137,7 +138,8 @@ pool_borrowed(void)
 	int n = 0;
 
 	for (int i = 0, high = pool_shared != NULL ? procslot_high_water() : 0; i < high; i++)
-		n += atomic_load_explicit(&pool_shared->borrowed[i], memory_order_relaxed) && procslot_duty(i) == DUTY_SERVING;
+		n += atomic_load_explicit(&pool_shared->borrowed[i], memory_order_relaxed) &&
+			 procslot_duty(i) == DUTY_SERVING;
 	return n;
 }
 
@@ -156,7 +158,8 @@ pool_room_for_connections(int backends)
 int
 pool_room_for_backends(int backends)
 {
-	int by_connections = pool_room_for_connections(backends), by_processes = (int) config.max_backends - backends;
+	int by_connections = pool_room_for_connections(backends),
+		by_processes = (int) config.max_backends - backends;
 
 	return by_connections < by_processes ? by_connections : by_processes;
 }
@@ -237,7 +240,8 @@ take(int fd, Arrival *out)
 		out->socket = fds[1];
 		if (out->fd >= 0 && (out->kind != ARRIVAL_TUNNEL || out->socket >= 0))
 			return true;
-		elog(LOG_LEVEL_WARNING, "a connection was closed, because this process has no free descriptor: raise the limit (ulimit -n)");
+		elog(LOG_LEVEL_WARNING, "a connection was closed, because this process has no free descriptor: raise "
+								"the limit (ulimit -n)");
 		arrival_close(out);
 	}
 	return false;

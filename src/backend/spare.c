@@ -32,8 +32,8 @@
 #include "backend/pool_shared.h"
 
 #define FIRST_BYTES_MS 20
-#define POOL_NAP_US 5000 /* while the queue of the pool is full, ... */
-#define POOL_NAPS 2000   /* ... and then the spare serves the client itself */
+#define POOL_NAP_US 5000    /* while the queue of the pool is full, ... */
+#define POOL_NAPS 2000      /* ... and then the spare serves the client itself */
 #define LOOK_MS 1000        /* rule P2 */
 #define TROUBLE_US 100000   /* out of descriptors: others may give some back */
 #define CLIENTS_MAX 10000   /* then another process goes on: what grows slowly begins anew */

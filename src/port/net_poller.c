@@ -76,7 +76,8 @@ net_poller_change(NetPoller *p, int fd, int wanted, void *tag)
 Status
 net_poller_add(NetPoller *p, int fd, int wanted, void *tag)
 {
-	short events = (short) (((wanted & CONN_READ) != 0 ? POLLIN : 0) | ((wanted & CONN_WRITE) != 0 ? POLLOUT : 0));
+	short events =
+		(short) (((wanted & CONN_READ) != 0 ? POLLIN : 0) | ((wanted & CONN_WRITE) != 0 ? POLLOUT : 0));
 
 	KV_TRY(buf_reserve(&p->tags, sizeof tag));
 	KV_TRY(buf_append(&p->fds, &(struct pollfd){ .fd = fd, .events = events }, sizeof(struct pollfd)));

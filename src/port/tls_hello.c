@@ -22,7 +22,8 @@ take_vector(Slice *in, size_t width)
 static Slice
 offered_protocols(Slice hello)
 {
-	Slice rest = slice_after(hello, hello.len < BEFORE_SESSION_ID ? hello.len : BEFORE_SESSION_ID), extensions;
+	Slice rest = slice_after(hello, hello.len < BEFORE_SESSION_ID ? hello.len : BEFORE_SESSION_ID),
+		  extensions;
 
 	(void) take_vector(&rest, 1); /* the session */
 	(void) take_vector(&rest, 2); /* ciphers */

@@ -60,9 +60,12 @@ tunnel_close(Conn *c)
 	conn_tcp.close(c);
 }
 
-static const ConnKind conn_tunnel = {
-	.recv = tunnel_recv, .send = tunnel_send, .sendv = tunnel_sendv, .sealed_most = never_sealed, .stale = tunnel_stale, .close = tunnel_close
-};
+static const ConnKind conn_tunnel = { .recv = tunnel_recv,
+									  .send = tunnel_send,
+									  .sendv = tunnel_sendv,
+									  .sealed_most = never_sealed,
+									  .stale = tunnel_stale,
+									  .close = tunnel_close };
 
 TunnelTls
 tunnel_describe(const Conn *c)

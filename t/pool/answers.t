@@ -35,7 +35,8 @@ sub draw
 		[ [ 'SET', "name$i", $value, 'NX' ], 'null' ],
 		[ [ 'LPUSH', "name$i", $value ], 'WRONGTYPE Operation against a key holding the wrong kind of value' ],
 	);
-	return map { @{ rand() < 0.03 ? [ [qw(WAIT 0 1)], 0, [qw(CLIENT GETNAME)], "c$i" ] : $all[ rand @all ] } } 0 .. rand 3;
+	return map { @{ rand() < 0.03 ? [ [qw(WAIT 0 1)], 0, [qw(CLIENT GETNAME)], "c$i" ] : $all[ rand @all ] } }
+		0 .. rand 3;
 }
 
 say_why('rule 1: each connection gets its own answers, while others leave and new ones get their descriptors');

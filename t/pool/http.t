@@ -224,7 +224,8 @@ close_all();
 my $own = Kvd::Http->new($leader->port);
 $cluster->slow_disk($_, 500) for $cluster->nodes;
 $own->ask(PUT => '/v1/kv/own?ack=none', body => 'pooled');
-like($own->ask(GET => '/v1/scan?prefix=own')->{body}, qr/"pooled"/, 'a borrowed backend sees a weak write of its client');
+like($own->ask(GET => '/v1/scan?prefix=own')->{body}, qr/"pooled"/,
+	'a borrowed backend sees a weak write of its client');
 $cluster->slow_disk($leader, 0);
 $own->ask(PUT => '/v1/kv/own?ack=local', body => 'borrowed');
 is($own->ask(GET => '/v1/kv/own')->{body}, 'borrowed', '... and so does the pool, the other way round');

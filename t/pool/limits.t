@@ -63,7 +63,8 @@ is($node->stop, 0, 'the node stops');
 
 $node = Kvd::Test->new('released')->init(max_connections => 12)->start;
 @clients = map { $node->client } 1 .. 12;
-is(scalar(grep { $_->put('k', 1)->{status} eq 'OK' } @clients), 12, 'with max_connections alone, each may have a process');
+is(scalar(grep { $_->put('k', 1)->{status} eq 'OK' } @clients), 12,
+	'with max_connections alone, each may have a process');
 is($node->stop, 0, 'the node stops');
 
 $node = pool_node('off', pool_backends => 0, max_connections => 30, max_backends => 8);

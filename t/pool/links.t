@@ -29,7 +29,8 @@ sub client_of
 sub count { my ($node, $name) = @_; return $cluster->stats($node)->{$name} }
 
 my @clients = map { client_of($follower, $_ % 2 ? 'team' : 'app') } 0 .. 19;
-together($follower, map { [ $clients[$_], [ 'SELECT', $_ % 16 ], [ 'SET', "t:$_", $_ ], [qw(SET k 1)], [ 'GET', "t:$_" ] ] }
+together($follower,
+	map { [ $clients[$_], [ 'SELECT', $_ % 16 ], [ 'SET', "t:$_", $_ ], [qw(SET k 1)], [ 'GET', "t:$_" ] ] }
 		0 .. $#clients);
 is(join(',', map { join ' ', map {s/ .*//r} $_->lines(4) } @clients),
 	join(',', map { $_ % 2 ? "OK OK NOPERM $_" : "OK OK OK $_" } 0 .. $#clients),

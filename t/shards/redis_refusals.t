@@ -38,8 +38,10 @@ for my $node ($leader, $follower) {
 	poll_until(sub { $c->call('SET', $far, 1) eq 'OK' }, 60, 'the other shard to serve');
 	is(said($c, "WATCH $far", 'MULTI', "INCR $far", 'EXEC', 'MULTI', "INCR $far", 'EXEC'), 'OK OK QUEUED 2 OK QUEUED 3',
 		"$where: a plain client's transactions go to the shard of their keys");
-	is(said($c, "WATCH $far", "SET $far 1", 'MULTI', "INCR $far", 'EXEC'), 'OK OK OK QUEUED null', '... which sees a change');
-	like(said($c, 'MULTI', "INCR $far", "INCR $near", 'EXEC', "GET $far"), qr/\AOK QUEUED CROSSSLOT .* EXECABORT .* 1\z/,
+	is(said($c, "WATCH $far", "SET $far 1", 'MULTI', "INCR $far", 'EXEC'), 'OK OK OK QUEUED null',
+		'... which sees a change');
+	like(said($c, 'MULTI', "INCR $far", "INCR $near", 'EXEC', "GET $far"),
+		qr/\AOK QUEUED CROSSSLOT .* EXECABORT .* 1\z/,
 		'... and keys of two shards are refused');
 	$c->call(qw(CLUSTER SLOTS));
 	my $before = requests();
@@ -68,7 +70,8 @@ $asker->call('READWRITE');
 $moved =~ s/\d+/$slot/;
 poll_until(sub { $asker->call('WATCH', $near) eq $moved }, 120, 'the slot to move');
 is($_->call('EXEC'), $moved, 'EXEC names the new shard to a cluster client') for @queued[ 0, 1 ];
-is(join(' ', map { said($_, 'EXEC') } @queued[ 2 .. 5 ]), 'null null 2 3', '... and else follows the key, unless that is watched');
+is(join(' ', map { said($_, 'EXEC') } @queued[ 2 .. 5 ]), 'null null 2 3',
+	'... and else follows the key, unless that is watched');
 
 say_why('ordered keys: k5 and what follows is on the second shard');
 my $first = Kvd::Test->new('first')->init(port => keep_port())->start;

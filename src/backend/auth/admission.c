@@ -426,8 +426,9 @@ admission_ends_wait(uint64_t since_ns, uint64_t now_ns)
 	note_in_slot(&my()->looked_ns, now_ns);
 	if (place_is_wanted(now_ns) && now_ns - since_ns > HEARD_WANTED_NS)
 		return true;
-	return my_client->door.stranger ? login_is_late(my_client->door.since_ns, my_client->door.until_ns, now_ns)
-									: now_ns >= since_ns + MS_NS * (uint64_t) config.login_timeout;
+	return my_client->door.stranger
+			   ? login_is_late(my_client->door.since_ns, my_client->door.until_ns, now_ns)
+			   : now_ns >= since_ns + MS_NS * (uint64_t) config.login_timeout;
 }
 
 void

@@ -106,7 +106,8 @@ call_open(const CallStart *start)
 	Task *t;
 
 	/* Each message of a CALL_EACH is forwarded as a call, and a follower also asks for positions. */
-	if (loop.tasks >= (my_client->door.stranger ? CALLS_BEFORE_LOGIN_MAX : CALLS_MAX * (1U + loop.for_follower)))
+	if (loop.tasks >=
+		(my_client->door.stranger ? CALLS_BEFORE_LOGIN_MAX : CALLS_MAX * (1U + loop.for_follower)))
 		return NULL;
 	t = task_new(start, kind == CALL_UNARY || loop.for_follower);
 	if (t == NULL)

@@ -70,8 +70,9 @@ check_change(Snapshot *s, LeaseChange *change)
 		(change->action != LEASE_REVOKE || !slice_eq(change->user, slice_str(lease.user))))
 		return ST_OK;
 	if (!rights_on_all(RIGHT_WRITE))
-		st = walk_keys(&(KeyWalk){ s, check_writable, lease.user[0] != '\0' ? my_client->rights.since : UINT64_MAX },
-					   change->id, true);
+		st = walk_keys(
+			&(KeyWalk){ s, check_writable, lease.user[0] != '\0' ? my_client->rights.since : UINT64_MAX },
+			change->id, true);
 	if (st == ST_OK && lease.user[0] == '\0')
 		change->user = slice_str("");
 	if (st != ST_DENIED)

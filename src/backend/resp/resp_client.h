@@ -83,23 +83,24 @@ typedef struct RespClient {
 	/* resp_continue_with(). NULL: a parked request runs again from its beginning. */
 	Status (*continues)(struct RespClient *k, const struct RespRequest *r);
 	const struct RespCommand *continued;
-	Txn *txn;                                /* in which commands run now; NULL: each by itself */
-	bool in_script;                          /* a script has called the present command */
-	bool uses_collections;                   /* the present command does: resp_call() */
-	size_t answered;    /* the answers to all requests before the present one end here in `out` */
-	size_t read_bytes;  /* that were looked up since the read was last renewed */
-	Buf held;           /* an answer that waits for those of earlier writes */
-	size_t request_at;  /* the present request begins here in the input */
-	size_t alone_until; /* requests up to here in the input are not joined: resp_join.h */
-	size_t counted_until, shown_until; /* requests up to here run again, and statistics and MONITOR have them */
+	Txn *txn;              /* in which commands run now; NULL: each by itself */
+	bool in_script;        /* a script has called the present command */
+	bool uses_collections; /* the present command does: resp_call() */
+	size_t answered;       /* the answers to all requests before the present one end here in `out` */
+	size_t read_bytes;     /* that were looked up since the read was last renewed */
+	Buf held;              /* an answer that waits for those of earlier writes */
+	size_t request_at;     /* the present request begins here in the input */
+	size_t alone_until;    /* requests up to here in the input are not joined: resp_join.h */
+	size_t counted_until,
+		shown_until;       /* requests up to here run again, and statistics and MONITOR have them */
 	size_t forwards_until; /* a MULTI that ends here in the input is being forwarded whole */
 	bool mutes;            /* the answer that is due is not wanted: CLIENT REPLY */
-	bool cut_off; /* it gets no further answer: resp_outage.h */
-	bool needs_proof;   /* of `node`, before any other command: the port is closed to Redis clients */
-	NodeLogin node;     /* which proves itself, and says for whom they are */
-	Buf for_shards;     /* requests that the other shards get after the commit: resp_shards.h */
-	uint16_t tells_shard; /* the one whose turn it is */
-	bool monitors;      /* it has sent MONITOR */
+	bool cut_off;          /* it gets no further answer: resp_outage.h */
+	bool needs_proof;      /* of `node`, before any other command: the port is closed to Redis clients */
+	NodeLogin node;        /* which proves itself, and says for whom they are */
+	Buf for_shards;        /* requests that the other shards get after the commit: resp_shards.h */
+	uint16_t tells_shard;  /* the one whose turn it is */
+	bool monitors;         /* it has sent MONITOR */
 	MonitorCursor monitor;
 	/* The term of its oldest SET that may have been answered early, and that no WAIT has confirmed; 0: none. */
 	uint64_t early_term;

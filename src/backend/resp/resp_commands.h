@@ -37,10 +37,12 @@
 /* With RESP_ALONE: it needs only resp_submit(), so it shares the sync of earlier writes. RESP_PURE implies this. */
 #define RESP_FOLLOWS (1 << 28)
 
-#define RESP_BORROWS (1 << 24)  /* it may sleep or take long, so a pooled client has a borrowed backend run it */
+#define RESP_BORROWS                                                                                         \
+	(1 << 24) /* it may sleep or take long, so a pooled client has a borrowed backend run it */
 #define RESP_QUEUES (1 << 25)   /* MULTI */
 #define RESP_EXECUTES (1 << 26) /* EXEC */
-#define RESP_ECHOES (1 << 27)   /* its answer depends only on its arguments, so it may travel with forwarded requests */
+#define RESP_ECHOES                                                                                          \
+	(1 << 27) /* its answer depends only on its arguments, so it may travel with forwarded requests */
 
 /* The keys of a request: every `step`-th one of `span` arguments. span 0: it has none. */
 typedef struct RespKeys {

@@ -199,7 +199,8 @@ route(RespClient *k, const RespRequest *r, bool *taken)
 		resp_slot_guess_request(k, r);
 	if (shards && resp_slot_guess_is_stale(k, r))
 		return refuse_old_map(k);
-	if ((r->command->flags & RESP_QUEUES) != 0 && (place = resp_place_of_whole_multi(k, &end)) != ROUTE_HERE) {
+	if ((r->command->flags & RESP_QUEUES) != 0 &&
+		(place = resp_place_of_whole_multi(k, &end)) != ROUTE_HERE) {
 		KV_TRY(resp_forward(k, r, place));
 		k->forwards_until = end;
 		return ST_OK;
@@ -274,7 +275,8 @@ forward_queued(RespClient *k, RespRequest *r)
 static bool
 was_sent(const RespClient *k, const RespCommand *c)
 {
-	return (c->flags & RESP_EXECUTES) != 0 || (!resp_queueing(k) && (c->flags & (RESP_QUEUES | RESP_ECHOES)) == 0);
+	return (c->flags & RESP_EXECUTES) != 0 ||
+		   (!resp_queueing(k) && (c->flags & (RESP_QUEUES | RESP_ECHOES)) == 0);
 }
 
 static Status
@@ -338,7 +340,8 @@ dispatch(RespClient *k)
 		KV_TRY(resp_tracking_request(k, &r));
 	if ((r.command->flags & RESP_LEADER) != 0 && resp_early_is_asked(k, &r))
 		return k->client.pooled ? resp_forward(k, &r, ROUTE_BORROWED) : resp_early_wait(k, &r);
-	if (!route_all_here() || k->router.borrows || route_gathers(&k->router) || (r.command->flags & RESP_BORROWS) != 0) {
+	if (!route_all_here() || k->router.borrows || route_gathers(&k->router) ||
+		(r.command->flags & RESP_BORROWS) != 0) {
 		KV_TRY(route(k, &r, &taken));
 		if (taken)
 			return ST_OK;
@@ -493,7 +496,8 @@ answer_gets_twice(RespClient *k, GetRun *run)
 	if (keys_are_noted)
 		resp_see_early(k, early_end_of_gets(run));
 	st = answer_gets(k, run, resp_begin_read(k));
-	if (client_is_interrupted(c) || (c->pooled && c->reading && c->snapshot.time_behind)) { /* each runs by itself */
+	if (client_is_interrupted(c) ||
+		(c->pooled && c->reading && c->snapshot.time_behind)) { /* each runs by itself */
 		c->put_back = false;
 		op_end_read(c);
 		c->out.len = mark;
@@ -758,7 +762,8 @@ run_requests(RespClient *k)
 		if (st != ST_OK || k->router.rewinds || client_is_interrupted(c))
 			return st;
 		k->router.borrows = false;
-		if (route_is_asking(&k->router)) /* it was refused when it ran again; the next one must not get its answer */
+		if (route_is_asking(
+				&k->router)) /* it was refused when it ran again; the next one must not get its answer */
 			route_cancel(&k->router);
 		KV_TRY(resp_hold_answer(k));
 		k->request_at = c->in_at;

@@ -26,7 +26,8 @@ channels_room(int slots)
 size_t
 resp_pubsub_shmem_size(int slots)
 {
-	return script_room_shmem_size() + resp_block_shmem_size() + resp_outage_shmem_size() + channels_room(slots) + resp_mailbox_shmem_size(slots);
+	return script_room_shmem_size() + resp_block_shmem_size() + resp_outage_shmem_size() +
+		   channels_room(slots) + resp_mailbox_shmem_size(slots);
 }
 
 void

@@ -2,7 +2,8 @@
  * link.c - sends exchanges on a link, and gives each the answers with its id (link.h). A pool backend.
  *
  * A frame is never sent twice. If a link breaks, the frames of which nothing has left count as refused, and the others
- * as lost. The other node cannot do those after their cutoff, and closing the link drops what has not arrived (rule G8).
+ * as lost. The other node cannot do those after their cutoff, and closing the link drops what has not arrived
+ * (rule G8).
  */
 #include "link.h"
 
@@ -209,7 +210,8 @@ receive(NodeLink *l)
 	}
 	queue_drop(&l->in, used);
 	if (!lives && l->stage != LINK_DECLINED)
-		l->stage = l->stage == LINK_ASKS_WHO ? LINK_DECLINED : LINK_BROKEN; /* a relay also tries without TLS */
+		l->stage =
+			l->stage == LINK_ASKS_WHO ? LINK_DECLINED : LINK_BROKEN; /* a relay also tries without TLS */
 }
 
 /* EventSource.ready() */

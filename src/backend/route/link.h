@@ -49,8 +49,8 @@ typedef struct Exchange {
 	Buf answers;     /* that the client has not taken. The last piece also replaces `context` */
 	size_t whole;    /* so many bytes of them answer the requests before `done` */
 	size_t done;
-	bool cut; /* the client has got a part of the answers after `done` */
-	bool not_leader; /* it was refused for this reason */
+	bool cut;                                 /* the client has got a part of the answers after `done` */
+	bool not_leader;                          /* it was refused for this reason */
 	char address[MEMBERSHIP_ADDRESS_MAX + 1]; /* of the node that has lost it */
 } Exchange;
 
@@ -72,14 +72,14 @@ typedef struct NodeLink {
 	Link all; /* in the list of its owner */
 	Conn conn;
 	LinkStage stage;
-	bool local;   /* it leads to a borrowed backend, and has one exchange at a time */
+	bool local;       /* it leads to a borrowed backend, and has one exchange at a time */
 	bool half_closed; /* the input of its client has ended, so it is not used again */
-	bool refused; /* the other node has said that it does not lead */
+	bool refused;     /* the other node has said that it does not lead */
 	ByteQueue in, out;
 	uint64_t bytes_sent;
-	Link sent;                  /* exchanges, oldest first */
-	uint64_t used_ns, heard_ns; /* when it was made or last had an exchange; when a frame last came */
-	uint64_t asked_ns;          /* since then a FRAME_CLOCK is due; 0: none is */
+	Link sent;                   /* exchanges, oldest first */
+	uint64_t used_ns, heard_ns;  /* when it was made or last had an exchange; when a frame last came */
+	uint64_t asked_ns;           /* since then a FRAME_CLOCK is due; 0: none is */
 	uint64_t clock_ns, clock_ms; /* at this time, the other node's clock showed at least so much */
 
 	/* link_dial.c */

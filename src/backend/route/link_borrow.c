@@ -69,8 +69,10 @@ review_links(uint64_t now_ns)
 		bool idle = x == NULL && l->stage == LINK_READY;
 
 		next = at->next;
-		if (l->stage > LINK_READY || (x == NULL && (!keeps || l->half_closed)) || (idle && now_ns >= l->used_ns + IDLE_NS) ||
-			(idle && now_ns >= l->used_ns + LOOK_NS && link_is_alone(&borrowed.queue) && pool_free_backends() <= 0)) {
+		if (l->stage > LINK_READY || (x == NULL && (!keeps || l->half_closed)) ||
+			(idle && now_ns >= l->used_ns + IDLE_NS) ||
+			(idle && now_ns >= l->used_ns + LOOK_NS && link_is_alone(&borrowed.queue) &&
+			 pool_free_backends() <= 0)) {
 			node_link_free(l);
 			continue;
 		}
@@ -98,7 +100,8 @@ next_idle(Link **at)
 static bool
 borrow_another(Census *n, uint64_t now_ns)
 {
-	NodeLink *l = is_stopping() || pool_free_backends() <= n->starting ? NULL : node_link_new(&borrowed.links, now_ns);
+	NodeLink *l =
+		is_stopping() || pool_free_backends() <= n->starting ? NULL : node_link_new(&borrowed.links, now_ns);
 	int fd;
 
 	if (l == NULL)

@@ -12,8 +12,9 @@
 #include "relay_internal.h"
 
 #define CONNECT_NS (1000 * MS_NS) /* for each address */
-#define STEP_NS (10000 * MS_NS)   /* for the name service, and for each answer of a node that may be very busy */
-#define WHO_BYTES 24              /* the cluster's id and the node's incarnation */
+#define STEP_NS                                                                                              \
+	(10000 * MS_NS)  /* for the name service, and for each answer of a node that may be very busy */
+#define WHO_BYTES 24 /* the cluster's id and the node's incarnation */
 
 static void
 enter(NodeLink *l, LinkStage stage)
@@ -55,7 +56,8 @@ dial_tend(NodeLink *l, uint64_t now_ns)
 void
 dial_connected(NodeLink *l)
 {
-	if (net_connect_end(l->conn.fd) == ST_OK && buf_append_slice(&l->out.bytes, slice_str(LINK_GREETING)) == ST_OK)
+	if (net_connect_end(l->conn.fd) == ST_OK &&
+		buf_append_slice(&l->out.bytes, slice_str(LINK_GREETING)) == ST_OK)
 		enter(l, LINK_GREETS);
 	else
 		connect_next(l);
@@ -76,7 +78,8 @@ dial_take_welcome(NodeLink *l)
 	if (came.len < strlen(LINK_WELCOME))
 		return;
 	if (!slice_eq(came, slice_str(LINK_WELCOME))) {
-		l->stage = came.data[0] == '-' && !slice_has_prefix(came, slice_str("-LOAD")) ? LINK_DECLINED : LINK_BROKEN;
+		l->stage =
+			came.data[0] == '-' && !slice_has_prefix(came, slice_str("-LOAD")) ? LINK_DECLINED : LINK_BROKEN;
 		return;
 	}
 	queue_drop(&l->in, came.len);
@@ -106,7 +109,8 @@ take_who(NodeLink *l, Slice who)
 		return;
 	if (!secret_known())
 		say_hello(l);
-	else if (node_proof_ask(&l->proof, who.data, control->node_incarnation, get_u64(who.data + cluster.len), step) == ST_OK)
+	else if (node_proof_ask(&l->proof, who.data, control->node_incarnation, get_u64(who.data + cluster.len),
+							step) == ST_OK)
 		ask(l, LINK_PROVES, slice_of(step, sizeof step));
 }
 

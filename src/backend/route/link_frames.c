@@ -18,7 +18,8 @@ frame_take(Slice in, size_t most, Frame *out)
 
 	*out = (Frame){ 0 };
 	if (len <= most && in.len >= FRAME_HEAD + len)
-		*out = (Frame){ in.data[4], get_u64(in.data + 5), slice_of(in.data + FRAME_HEAD, len), FRAME_HEAD + len };
+		*out = (Frame){ in.data[4], get_u64(in.data + 5), slice_of(in.data + FRAME_HEAD, len),
+						FRAME_HEAD + len };
 	return len <= most;
 }
 
@@ -72,7 +73,8 @@ put_piece(Buf *out, uint64_t id, const AnswerFrame *a)
 	put_u32(head + 1, a->done);
 	put_u64(head + 5, a->told_version);
 	put_u32(head + 13, (uint32_t) a->context.len);
-	return put_parts(out, FRAME_ANSWER, id, (const Slice[]){ slice_of(head, sizeof head), a->context, a->answers }, 3);
+	return put_parts(out, FRAME_ANSWER, id,
+					 (const Slice[]){ slice_of(head, sizeof head), a->context, a->answers }, 3);
 }
 
 Status
@@ -80,8 +82,10 @@ frame_put_answer(Buf *out, uint64_t id, const AnswerFrame *a)
 {
 	AnswerFrame last = *a;
 
-	for (; last.answers.len > 2 * LINK_PIECE_BYTES; last.answers = slice_after(last.answers, LINK_PIECE_BYTES))
-		KV_TRY(put_piece(out, id, &(AnswerFrame){ .answers = slice_of(last.answers.data, LINK_PIECE_BYTES) }));
+	for (; last.answers.len > 2 * LINK_PIECE_BYTES;
+		 last.answers = slice_after(last.answers, LINK_PIECE_BYTES))
+		KV_TRY(
+			put_piece(out, id, &(AnswerFrame){ .answers = slice_of(last.answers.data, LINK_PIECE_BYTES) }));
 	return put_piece(out, id, &last);
 }
 
@@ -102,7 +106,8 @@ frame_read_request(Slice payload, RequestFrame *out)
 
 	if (payload.len < REQUEST_HEAD)
 		return false;
-	*out = (RequestFrame){ get_u64(head), get_u64(head + 8), head[16], .requests = slice_after(payload, REQUEST_HEAD) };
+	*out = (RequestFrame){ get_u64(head), get_u64(head + 8), head[16],
+						   .requests = slice_after(payload, REQUEST_HEAD) };
 	return take_part(&out->requests, get_u16(head + 17), &out->sender) &&
 		   take_part(&out->requests, get_u32(head + 19), &out->context);
 }

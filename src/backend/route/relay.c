@@ -153,8 +153,9 @@ relay_had_room(const Relay *r)
 {
 	if (r->full[0] == '\0')
 		return ST_OK;
-	return status_fail(ST_TOO_MANY_CONNECTIONS,
-					   "the request cannot be forwarded to %s, which has reached max_connections or max_backends", r->full);
+	return status_fail(
+		ST_TOO_MANY_CONNECTIONS,
+		"the request cannot be forwarded to %s, which has reached max_connections or max_backends", r->full);
 }
 
 /*

@@ -1,5 +1,5 @@
 /*
- * relay_internal.h - the steps that open a relay. relay_dial.c takes them one at a time; the other files sleep for each.
+ * relay_internal.h - the steps that open a relay. relay_dial.c takes them one at a time; other files sleep for each.
  */
 #ifndef BACKEND_ROUTE_RELAY_INTERNAL_H
 #define BACKEND_ROUTE_RELAY_INTERNAL_H

@@ -42,7 +42,8 @@ route_address_in_turn(Slice nodes, int turn, char out[MEMBERSHIP_ADDRESS_MAX + 1
 Status
 route_lost_at(const char *address)
 {
-	return status_fail(ST_OUTCOME_UNKNOWN, "the request was sent to %s and no answer came: it may have been done or not",
+	return status_fail(ST_OUTCOME_UNKNOWN,
+					   "the request was sent to %s and no answer came: it may have been done or not",
 					   address);
 }
 
@@ -53,7 +54,8 @@ route_timed_out(RoutePlace place)
 	Slice nodes;
 
 	if (place <= ROUTE_LEADER)
-		return status_fail(ST_TIMEOUT, "%s", leaderless != NULL ? leaderless : "no leader could be reached in time");
+		return status_fail(ST_TIMEOUT, "%s",
+						   leaderless != NULL ? leaderless : "no leader could be reached in time");
 	nodes = op_shard_addresses((uint16_t) place);
 	return status_fail(ST_TIMEOUT, "no node of the shard that has this key could be reached in time: %.*s",
 					   (int) nodes.len, nodes.len > 0 ? (const char *) nodes.data : "");

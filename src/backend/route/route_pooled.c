@@ -112,7 +112,7 @@ start(Router *r, Exchange *x)
 	return ST_OK;
 }
 
-/* A borrowed backend keeps the deadlines of its requests itself, and learns from its socket that the input has ended. */
+/* A borrowed backend keeps its requests' deadlines itself, and learns from its socket that the input has ended. */
 static uint64_t
 given_up_at(const Exchange *x)
 {
@@ -205,10 +205,11 @@ refuse_late(const RouteLate *late)
 {
 	if (!late->lacks_backend)
 		return route_timed_out(late->place);
-	(void) status_fail(ST_TOO_MANY_CONNECTIONS,
-					   "the request needs a process of its own, and all %d are in use, or half of them by this user "
-					   "(max_backends)",
-					   (int) config.max_backends);
+	(void) status_fail(
+		ST_TOO_MANY_CONNECTIONS,
+		"the request needs a process of its own, and all %d are in use, or half of them by this user "
+		"(max_backends)",
+		(int) config.max_backends);
 	login_log_refusal(status_detail());
 	pool_count(&my_pool->refused, 1);
 	return ST_TOO_MANY_CONNECTIONS;
@@ -217,7 +218,9 @@ refuse_late(const RouteLate *late)
 Status
 route_check_time(const Router *r, RoutePlace place)
 {
-	return r->client->in_at <= r->late.until && r->late.until > 0 && place == r->late.place ? refuse_late(&r->late) : ST_OK;
+	return r->client->in_at <= r->late.until && r->late.until > 0 && place == r->late.place
+			   ? refuse_late(&r->late)
+			   : ST_OK;
 }
 
 /* A read that ran again might show a later write of its pipeline. */
@@ -262,8 +265,9 @@ pooled_add(Router *r, RoutePlace place, const RouteRequest *q)
 		KV_TRY(prepare(r, place));
 	KV_ASSERT(r->exchange->place == place && r->exchange->state == EXCHANGE_IDLE);
 	KV_TRY(add_request(r, q));
-	return buf_append(&r->queue, &(Gathered){ q->from, r->client->in_at, r->exchange->requests.len, q->continues, q->once },
-					  sizeof(Gathered));
+	return buf_append(
+		&r->queue, &(Gathered){ q->from, r->client->in_at, r->exchange->requests.len, q->continues, q->once },
+		sizeof(Gathered));
 }
 
 static size_t

@@ -30,7 +30,8 @@ has_time(RouteTries *t, int timeout_ms)
 
 	if (t->since_ns == 0)
 		t->since_ns = now;
-	return (!child_stop || my_client->pooled || t->n < PROMPT_TRIES) && now - t->since_ns <= UINT64_C(1000000) * (uint64_t) timeout_ms;
+	return (!child_stop || my_client->pooled || t->n < PROMPT_TRIES) &&
+		   now - t->since_ns <= UINT64_C(1000000) * (uint64_t) timeout_ms;
 }
 
 /* The read that is open ends, since the map is read again. */

@@ -79,7 +79,8 @@ may_receive(const Connection *n)
 		return !c->input_ended;
 	if (c->door.stranger)
 		return false;
-	return c->congested || c->park.on == PARK_CHANGE ? client_may_receive_ahead(c) : c->ahead.len - c->ahead_at < BATCH_BYTES;
+	return c->congested || c->park.on == PARK_CHANGE ? client_may_receive_ahead(c)
+													 : c->ahead.len - c->ahead_at < BATCH_BYTES;
 }
 
 Status
@@ -294,7 +295,8 @@ serve(Connection *n)
 	if ((n->readable || child_stop || child_retire) && may_receive(n))
 		KV_TRY(receive(n, &fresh));
 	n->readable = false;
-	if (n->stage == STAGE_OPEN && (run_requests(n, fresh) != ST_OK || (!my_client->needs_tunnel && is_finished(n))))
+	if (n->stage == STAGE_OPEN &&
+		(run_requests(n, fresh) != ST_OK || (!my_client->needs_tunnel && is_finished(n))))
 		begin_closing(n);
 	KV_TRY(client_send(my_client));
 	if (n->full_ns != 0)

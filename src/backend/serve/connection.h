@@ -13,7 +13,7 @@ typedef enum ConnectionStage {
 	STAGE_UNREAD, /* it may still go to a backend of its own */
 	STAGE_HANDSHAKE,
 	STAGE_OPEN,
-	STAGE_CLOSING,  /* it is closed when its answers are sent */
+	STAGE_CLOSING, /* it is closed when its answers are sent */
 	STAGE_LINGERING /* they are sent, and what the client still sends is dropped, or it would reset the connection */
 } ConnectionStage;
 
@@ -26,11 +26,12 @@ typedef struct Connection {
 	ByteQueue unsent;
 	struct WorkQueued *memory; /* how that counts for user_memory */
 	bool readable;
-	bool is_link;                 /* it has begun with LINK_GREETING */
-	bool rests;                   /* it has given its buffers back */
-	sig_atomic_t continues;       /* loop_continues when its socket was last looked at */
-	uint64_t active_ns;           /* when bytes last came or left */
-	uint64_t full_ns, full_bytes; /* since when its socket takes not all (0: it does), and the bytes moved since then */
+	bool is_link;           /* it has begun with LINK_GREETING */
+	bool rests;             /* it has given its buffers back */
+	sig_atomic_t continues; /* loop_continues when its socket was last looked at */
+	uint64_t active_ns;     /* when bytes last came or left */
+	uint64_t full_ns,
+		full_bytes; /* since when its socket takes not all (0: it does), and the bytes moved since then */
 } Connection;
 
 /* How often this process has got SIGCONT. */

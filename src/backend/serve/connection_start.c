@@ -49,7 +49,8 @@ peek_later(Connection *n)
 		c->request_since_ns = loop_now_ns;
 	c->door.heard = true;
 	events_forget(&n->source);
-	member_wake_at(&n->member, loop_now_ns + min_u64(MS_NS + (loop_now_ns - c->request_since_ns) / 2, PEEK_AGAIN_MAX_NS));
+	member_wake_at(&n->member,
+				   loop_now_ns + min_u64(MS_NS + (loop_now_ns - c->request_since_ns) / 2, PEEK_AGAIN_MAX_NS));
 	return ST_OK;
 }
 
@@ -96,7 +97,8 @@ look_at_first_bytes(Connection *n)
 	if (newcomer == NEWCOMER_LINK)
 		return welcome_link(n);
 	if (newcomer == NEWCOMER_OWN)
-		return pool_send_back(&(Arrival){ .fd = n->source.fd, .socket = -1 }) == ST_OK ? ST_CLOSED : peek_later(n);
+		return pool_send_back(&(Arrival){ .fd = n->source.fd, .socket = -1 }) == ST_OK ? ST_CLOSED
+																					   : peek_later(n);
 	keep(n, newcomer == NEWCOMER_TLS ? STAGE_HANDSHAKE : STAGE_OPEN);
 	return ST_OK;
 }
@@ -114,7 +116,8 @@ connection_start(Connection *n)
 		link_append(&handshakes, &n->handshake);
 	}
 	if (child_stop || child_retire)
-		net_reset_on_close(n->source.fd); /* as for a refusal: libraries take an end inside TLS for an attack */
+		net_reset_on_close(
+			n->source.fd); /* as for a refusal: libraries take an end inside TLS for an attack */
 	if (st != ST_OK || child_stop || child_retire || connection_check_time(n) != ST_OK)
 		connection_close(n);
 	return false;

@@ -19,7 +19,7 @@
 #define STOP_LINGER_MS 100
 #define REST_MS 200 /* after so long a silence, it gives its buffers back */
 #define STRANGER_LOOK_MS 1000
-/* poll() tells of room for sending only when there is much of it. A slow client makes little, so it is tried so often. */
+/* poll() reports room for sending only when there is much. A slow client makes little, so it is tried so often. */
 #define SEND_AGAIN_MS 250
 
 /* Have `ms` passed since then? If not, it is woken when they have. */
@@ -42,7 +42,10 @@ check_login(Connection *n)
 		login_review(false);
 	if (!c->door.watched)
 		return ST_OK;
-	(void) is_past(n, loop_now_ns, c->door.provisional && pool_room_for_connections(0) <= config.max_backends ? 2 * LOGIN_PROVISIONAL_LOOK_MS : STRANGER_LOOK_MS);
+	(void) is_past(n, loop_now_ns,
+				   c->door.provisional && pool_room_for_connections(0) <= config.max_backends
+					   ? 2 * LOGIN_PROVISIONAL_LOOK_MS
+					   : STRANGER_LOOK_MS);
 	st = login_in_time();
 	if (st != ST_TOO_MANY_CONNECTIONS || !c->known || n->stage != STAGE_OPEN)
 		return st;
@@ -56,7 +59,8 @@ static Status
 check_handshake(Connection *n)
 {
 	(void) is_past(n, loop_now_ns, STRANGER_LOOK_MS);
-	if (link_is_alone(&n->handshake) && login_is_late(n->active_ns, n->active_ns + MS_NS * (uint64_t) config.login_timeout, loop_now_ns))
+	if (link_is_alone(&n->handshake) &&
+		login_is_late(n->active_ns, n->active_ns + MS_NS * (uint64_t) config.login_timeout, loop_now_ns))
 		return status_fail(ST_CLOSED, "the TLS handshake took too long");
 	return ST_OK;
 }
@@ -66,7 +70,8 @@ check_reader(Connection *n)
 {
 	(void) is_past(n, loop_now_ns, SEND_AGAIN_MS);
 	(void) activity_wait(WAITS_FOR_CLIENT);
-	return client_check_reader(n->member.client, n->memory, loop_now_ns - n->active_ns, loop_now_ns - n->full_ns, n->full_bytes);
+	return client_check_reader(n->member.client, n->memory, loop_now_ns - n->active_ns,
+							   loop_now_ns - n->full_ns, n->full_bytes);
 }
 
 static Status
@@ -75,7 +80,8 @@ check_sender(Connection *n)
 	const Client *c = n->member.client;
 	uint64_t idle_ms = (uint64_t) *c->protocol->idle_timeout;
 
-	if ((c->request_since_ns != 0 && is_past(n, c->request_since_ns, client_allowed_ms(c->in.len - c->in_at))) ||
+	if ((c->request_since_ns != 0 &&
+		 is_past(n, c->request_since_ns, client_allowed_ms(c->in.len - c->in_at))) ||
 		(c->discard > 0 && is_past(n, n->active_ns, client_allowed_ms(0))))
 		return status_fail(ST_CLOSED, "client stalled inside a request");
 	if (c->request_since_ns == 0 && idle_ms > 0 && !c->subscribed && is_past(n, n->active_ns, idle_ms))
@@ -101,7 +107,8 @@ connection_check_time(Connection *n)
 
 	work_keep_queued(&n->memory, n->is_link ? 0 : n->unsent.bytes.len + c->ahead.len);
 	if (n->stage == STAGE_LINGERING)
-		return is_past(n, n->active_ns, child_stop || child_retire ? STOP_LINGER_MS : LINGER_MS) ? ST_CLOSED : ST_OK;
+		return is_past(n, n->active_ns, child_stop || child_retire ? STOP_LINGER_MS : LINGER_MS) ? ST_CLOSED
+																								 : ST_OK;
 	KV_TRY(check_login(n));
 	if (n->stage == STAGE_HANDSHAKE)
 		return check_handshake(n);

@@ -69,7 +69,8 @@ newcomer_by_bytes(Slice came, const Protocol *own)
 	if (slice_has_prefix(came, slice_str(LINK_GREETING)))
 		return NEWCOMER_LINK;
 	if (came.len < PROTOCOL_FIRST_BYTES)
-		return own != NULL && own->pool != NULL && came.data[0] != TLS_FIRST_BYTE ? NEWCOMER_PLAIN : NEWCOMER_UNSURE;
+		return own != NULL && own->pool != NULL && came.data[0] != TLS_FIRST_BYTE ? NEWCOMER_PLAIN
+																				  : NEWCOMER_UNSURE;
 	if (tls_begins(came))
 		return newcomer_by_hello(came, own);
 	p = protocol_of(own, came, false);
@@ -168,7 +169,8 @@ check_protocol(const Client *c, const Protocol *p)
 	KV_TRY(client_encrypted_enough(c, p));
 	if (p == backend_protocols[0])
 		return ST_OK;
-	if ((config.protocols & p->setting) == 0 && !c->own_port && (p->from_node == NULL || !p->from_node(slice_buf(&c->in))))
+	if ((config.protocols & p->setting) == 0 && !c->own_port &&
+		(p->from_node == NULL || !p->from_node(slice_buf(&c->in))))
 		return status_fail(ST_BAD_REQUEST, "%s is switched off on this port (setting protocols)", p->name);
 	return c->reserved_slot && p->setting != PROTOCOLS_HTTP ? login_no_slot() : ST_OK;
 }

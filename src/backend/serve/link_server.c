@@ -2,7 +2,8 @@
  * link_server.c - the receiving end of another node's link. A pool backend.
  *
  * The link is a connection with a protocol of its own. Each id on it gets a linked client, which is a member as any
- * other. All frames that have come are read before any of those runs, so a request that was cancelled in time never does.
+ * other. All frames that have come are read before any of those runs, so a request that was cancelled in time
+ * never does.
  */
 #include <stdlib.h>
 
@@ -62,7 +63,9 @@ is_stopping(void)
 static Visitor **
 entry_of(const LinkClient *l, uint64_t id)
 {
-	return (uint32_t) id < l->visitors.len / sizeof(Visitor *) ? (Visitor **) (void *) l->visitors.data + (uint32_t) id : NULL;
+	return (uint32_t) id < l->visitors.len / sizeof(Visitor *)
+			   ? (Visitor **) (void *) l->visitors.data + (uint32_t) id
+			   : NULL;
 }
 
 static Visitor *
@@ -233,7 +236,8 @@ take_request(LinkClient *l, const Frame *f)
 	RequestFrame q;
 
 	if (!frame_read_request(f->payload, &q) || (protocol = protocol_by_setting(q.protocol)) == NULL ||
-		(uint32_t) f->id >= LINK_INDEXES || (v != NULL && (v->busy || v->member.client->protocol != protocol)))
+		(uint32_t) f->id >= LINK_INDEXES ||
+		(v != NULL && (v->busy || v->member.client->protocol != protocol)))
 		return status_fail(ST_BAD_REQUEST, "a frame of a link is malformed");
 	if (is_stopping())
 		return frame_put_answer(&l->client.out, f->id, &(AnswerFrame){ .end = ANSWER_NOT_LEADER });
@@ -255,7 +259,8 @@ take_auth(LinkClient *l, Slice step)
 	Client *c = &l->client;
 
 	buf_clear(&c->key);
-	if (step.len < PROTO_AUTH_HEAD || step.data[0] >= RELAY_SPEAK_STEP || login_node(c, &l->node, step, &c->key) != ST_OK)
+	if (step.len < PROTO_AUTH_HEAD || step.data[0] >= RELAY_SPEAK_STEP ||
+		login_node(c, &l->node, step, &c->key) != ST_OK)
 		return frame_put(&c->out, FRAME_DECLINE, 0, slice_of(NULL, 0));
 	return frame_put(&c->out, FRAME_AUTH, 0, slice_buf(&c->key));
 }
@@ -327,7 +332,8 @@ handle(Client *c)
 		return frame_put(&c->out, FRAME_GOODBYE, 0, slice_of(NULL, 0));
 	}
 	while (c->in_at < c->in.len) {
-		if (!frame_take(slice_after(slice_buf(&c->in), c->in_at), l->greeted ? LINK_FRAME_MAX : LOGIN_REQUEST_MAX, &f))
+		if (!frame_take(slice_after(slice_buf(&c->in), c->in_at),
+						l->greeted ? LINK_FRAME_MAX : LOGIN_REQUEST_MAX, &f))
 			return status_fail(ST_BAD_REQUEST, "a frame of a link is too large");
 		if (f.size == 0) {
 			c->request_since_ns = c->request_since_ns != 0 ? c->request_since_ns : loop_now_ns;

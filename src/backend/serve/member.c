@@ -27,7 +27,7 @@ uint64_t loop_now_ns;
 static struct {
 	Link all, ready, on_log, on_round;
 	size_t count;
-	Buf timers; /* PoolMember *[], a heap by due_ns, with room for all members */
+	Buf timers;             /* PoolMember *[], a heap by due_ns, with room for all members */
 	const PoolMember *last; /* that has begun a batch */
 	uint64_t batches_of_last, batches_of_writes;
 	uint32_t generation; /* of the gate */
@@ -251,14 +251,17 @@ static void
 begin_wait(PoolMember *m)
 {
 	static const WaitsFor shown[] = {
-		[PARK_NONE] = WAITS_FOR_REQUEST, [PARK_ITERATION] = WAITS_FOR_BACKEND, [PARK_TIME] = WAITS_FOR_SERVER,
-		[PARK_LOG] = WAITS_FOR_LOG,      [PARK_CHANGE] = WAITS_FOR_CHANGE,     [PARK_LINK] = WAITS_FOR_NODE,
+		[PARK_NONE] = WAITS_FOR_REQUEST,    [PARK_ITERATION] = WAITS_FOR_BACKEND,
+		[PARK_TIME] = WAITS_FOR_SERVER,     [PARK_LOG] = WAITS_FOR_LOG,
+		[PARK_CHANGE] = WAITS_FOR_CHANGE,   [PARK_LINK] = WAITS_FOR_NODE,
 		[PARK_BACKEND] = WAITS_FOR_NOTHING,
 	};
 	Client *c = m->client;
 	bool listens = c->subscribed && (c->park.on == PARK_NONE || c->park.on == PARK_CHANGE);
 
-	(void) activity_wait(listens ? WAITS_FOR_CHANGE : c->park.spent == SPENT_CONFLICTS ? WAITS_FOR_KEY : shown[c->park.on]);
+	(void) activity_wait(listens                            ? WAITS_FOR_CHANGE
+						 : c->park.spent == SPENT_CONFLICTS ? WAITS_FOR_KEY
+															: shown[c->park.on]);
 	if (listens)
 		member_wake_at(m, c->due_ns != 0 ? c->due_ns : loop_now_ns + CLIENT_DUE_MS * MS_NS);
 	member_wake_at(m, c->park.until_ns);
@@ -322,5 +325,6 @@ members_are_ready(void)
 bool
 members_await_lone_client(void)
 {
-	return members.batches_of_last >= LONE_BATCHES && members.last != NULL && !client_is_parked(members.last->client);
+	return members.batches_of_last >= LONE_BATCHES && members.last != NULL &&
+		   !client_is_parked(members.last->client);
 }

@@ -60,7 +60,8 @@ publish_room(void)
 		return;
 	loop.warned_full = true;
 	elog(LOG_LEVEL_WARNING,
-		 "this pool backend is full with %d connections, because a process may have only %d open files. Further clients "
+		 "this pool backend is full with %d connections, because a process may have only %d open files. "
+		 "Further clients "
 		 "each need a process. Raise the hard limit to %d (ulimit -Hn; LimitNOFILE of systemd)",
 		 atomic_load(&my_pool->connections), proc_most_fds(), (int) config.max_connections + OTHER_FDS);
 }
@@ -120,7 +121,8 @@ look_at_signals(void)
 static bool
 has_stopped(void)
 {
-	return loop.stop_seen > 0 && ((!members_exist() && loop.tunnels == 0) || loop_now_ns >= loop.stop_ends_ns);
+	return loop.stop_seen > 0 &&
+		   ((!members_exist() && loop.tunnels == 0) || loop_now_ns >= loop.stop_ends_ns);
 }
 
 /* ---- the loop */

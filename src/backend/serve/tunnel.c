@@ -53,7 +53,9 @@ close_end(TunnelEnd *e)
 static Status
 call_backend(const Client *c, TunnelEnd *backend)
 {
-	Arrival a = { .kind = ARRIVAL_TUNNEL, .socket = c->conn.fd, .who = *identity(), .tls = tunnel_describe(&c->conn) };
+	Arrival a = {
+		.kind = ARRIVAL_TUNNEL, .socket = c->conn.fd, .who = *identity(), .tls = tunnel_describe(&c->conn)
+	};
 
 	if (child_stop || child_retire)
 		return status_fail(ST_SHUTTING_DOWN, "the server is shutting down");
@@ -128,7 +130,8 @@ static bool
 tend(Tunnel *t)
 {
 	if (!t->client.ready && !t->backend.ready)
-		return t->client.unsent.bytes.len == 0 || loop_now_ns < t->active_ns + MS_NS * (uint64_t) config.client_timeout;
+		return t->client.unsent.bytes.len == 0 ||
+			   loop_now_ns < t->active_ns + MS_NS * (uint64_t) config.client_timeout;
 	t->active_ns = loop_now_ns;
 	copy(&t->client, &t->backend);
 	copy(&t->backend, &t->client);

@@ -162,7 +162,7 @@ typedef struct WriteRun {
 /* Answers that wait until their records are applied: op_held.c. */
 typedef struct HeldAnswers {
 	Buf items, bytes;
-	RecordId newest; /* of these records; the client's next transaction has to see it */
+	RecordId newest;     /* of these records; the client's next transaction has to see it */
 	WriteRun written;    /* requests of runs, whose answers are made afterwards */
 	uint64_t sampled_ns; /* since then their wait is measured; 0: it is not */
 	/* The process keeps versions from this position and log time on, for their outcomes. 0: it does not. */
@@ -230,16 +230,19 @@ struct Client {
 	bool resumes;   /* it was parked, so Protocol.handle() continues a batch */
 	bool put_back;  /* the present request has done nothing, and needs a borrowed backend */
 	bool congested; /* many of its answers wait to be sent */
-	bool input_ended; /* the pool knows that it sends no more. It may have gone, or still wait for its answers */
-	bool lingers;   /* it may still be sending when the pool closes it, so its input is dropped for a moment */
-	bool needs_tunnel; /* from Client.in_at on, a backend of its own has to serve it. No answer may be pending */
-	Status refused;     /* of a linked client: why its input was cut short. The other end tries the rest again */
-	size_t answered_in; /* the same, before client_send(): `out` ends the answers to so much of `in`; 0: not known */
+	bool
+		input_ended; /* the pool knows that it sends no more. It may have gone, or still wait for its answers */
+	bool lingers; /* it may still be sending when the pool closes it, so its input is dropped for a moment */
+	bool
+		needs_tunnel; /* from Client.in_at on, a backend of its own has to serve it. No answer may be pending */
+	Status refused; /* of a linked client: why its input was cut short. The other end tries the rest again */
+	size_t
+		answered_in; /* the same, before client_send(): `out` ends the answers to so much of `in`; 0: not known */
 	Park park;
 	unsigned woken;            /* WOKEN_* of storage/wait.h: what has happened since it last ran */
 	uint64_t slice_ends_ns;    /* a pooled client yields after this */
 	Status (*send)(Client *c); /* takes `out` in place of the socket; NULL: client_send() writes there */
-	struct PoolMember *member;     /* what the loop of a pool backend knows of it; else NULL */
+	struct PoolMember *member; /* what the loop of a pool backend knows of it; else NULL */
 
 	/* Who it is. An embedded client has none of this, so use my_client. */
 	uint64_t number;           /* client_number() */

@@ -74,7 +74,8 @@ typedef enum AnswerEnd {
 
 typedef struct AnswerFrame {
 	AnswerEnd end;
-	uint32_t done; /* all pieces so far answer so many bytes of requests. ANSWER_CONTINUES: 0 if that is unknown */
+	uint32_t
+		done; /* all pieces so far answer so many bytes of requests. ANSWER_CONTINUES: 0 if that is unknown */
 	uint64_t told_version;
 	Slice context; /* in the last piece: as the requests have left it */
 	Slice answers;

@@ -291,7 +291,8 @@ op_writes_wait(const Client *c)
 static inline Status
 op_write_commit(Client *c, bool last)
 {
-	return op_writes_wait(c) ? op_write_finish(c, last) : ST_OK; /* mostly there is nothing: reads come by here, too */
+	return op_writes_wait(c) ? op_write_finish(c, last)
+							 : ST_OK; /* mostly there is nothing: reads come by here, too */
 }
 /*
  * The same for the only request that waits: what became of it is given back, nothing is answered. look (may be NULL)

@@ -12,8 +12,8 @@
 
 /*
  * A request that leaves on a link carries the state of its connection that answers depend on. The linked client at the
- * other end gets that state, runs the requests through Protocol.handle(), and sends its own state back. The identity and
- * Client.told_version travel by themselves. Nodes send these bytes, so fields can only be added at the end.
+ * other end gets that state, runs the requests through Protocol.handle(), and sends its own state back. The identity
+ * and Client.told_version travel by themselves. Nodes send these bytes, so fields can only be added at the end.
  */
 typedef struct PoolKind {
 	Status (*put_context)(const Client *c, Buf *out);
@@ -33,7 +33,7 @@ bool pool_is_on(void);
 /* Postmaster, before fork. Connections that were moving when the node crashed are closed. */
 size_t pool_shmem_size(int slots);
 KV_CHECK Status pool_shmem_init(void *mem, int slots);
-/* Has the pool backend with this number to be started? The first always runs, and the others once they have a client. */
+/* Must the pool backend with this number be started? The first always runs, and the others once they have a client. */
 bool pool_is_needed(int number);
 
 /* Connections without a backend of their own. */

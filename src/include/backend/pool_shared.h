@@ -36,7 +36,8 @@ void pool_attach(int number, int room);
 static inline void
 pool_count(_Atomic uint64_t *counter, uint64_t n)
 {
-	atomic_store_explicit(counter, atomic_load_explicit(counter, memory_order_relaxed) + n, memory_order_relaxed);
+	atomic_store_explicit(counter, atomic_load_explicit(counter, memory_order_relaxed) + n,
+						  memory_order_relaxed);
 }
 
 /* How many more backends could serve somebody, by max_backends. */

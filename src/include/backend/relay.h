@@ -80,8 +80,8 @@ typedef struct Relay {
 	uint8_t spoken[RELAY_SPOKEN_MAX];
 	size_t spoken_len;
 	RelayCutoff cutoff;
-	uint64_t late_ns;         /* so much of the requests' time had passed before they were added */
-	struct RelayDial *dial;   /* from relay_dial_begin() until that has ended; else NULL */
+	uint64_t late_ns;       /* so much of the requests' time had passed before they were added */
+	struct RelayDial *dial; /* from relay_dial_begin() until that has ended; else NULL */
 } Relay;
 
 /* What a protocol has to know. */
@@ -98,7 +98,8 @@ typedef struct RelayKind {
 	/* Append the request that ask() would send; answer() knows its answer by `ask_tag`. */
 	Status (*put_ask)(Buf *out, Slice payload);
 	uint64_t ask_tag;
-	bool reads_keep_order; /* a read before a write that is lost is lost, too: a second try might show that write */
+	bool
+		reads_keep_order; /* a read before a write that is lost is lost, too: a second try might show that write */
 } RelayKind;
 
 /*

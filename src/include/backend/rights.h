@@ -36,8 +36,8 @@ extern bool keys_are_noted;
 static inline bool
 rights_on_all(unsigned wanted)
 {
-	return !RIGHTS_JUDGED ||
-		   (wanted == RIGHTS_OF_KEYS ? my_client->rights.all == wanted : (my_client->rights.all & wanted) == wanted);
+	return !RIGHTS_JUDGED || (wanted == RIGHTS_OF_KEYS ? my_client->rights.all == wanted
+													   : (my_client->rights.all & wanted) == wanted);
 }
 
 /*

@@ -42,8 +42,9 @@ typedef struct RouteRequest {
 	bool tells;        /* the protocol can tell this client where the leader is */
 	bool write;
 	/* For forwarding. */
-	bool once;      /* it must not be sent again after it has left */
-	bool needs_link; /* a pooled route_ask() fails with UNKNOWN_COMMAND where it would borrow a backend to relay it */
+	bool once; /* it must not be sent again after it has left */
+	bool
+		needs_link; /* a pooled route_ask() fails with UNKNOWN_COMMAND where it would borrow a backend to relay it */
 	bool many_keys; /* it may have more keys than `key` */
 	uint64_t tag;   /* the protocol's: RelayItem.tag */
 	int timeout_ms;
@@ -275,8 +276,8 @@ KV_CHECK Status route_at_leader(Router *r, Slice key, RouteHere here, RouteThere
 
 typedef struct RouteAnswer {
 	RouteLink *link; /* NULL for a pooled client */
-	Slice bytes;  /* they live until the link is used again */
-	bool elected; /* this node leads meanwhile, and nothing was done */
+	Slice bytes;     /* they live until the link is used again */
+	bool elected;    /* this node leads meanwhile, and nothing was done */
 } RouteAnswer;
 
 /* Send one request and wait for its answer, which is not for the client. Fails as `why` of RouteKind.refuse(); BUSY. */

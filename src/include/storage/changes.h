@@ -127,7 +127,7 @@ typedef struct FeedOptions {
 	const CursorPiece *pieces; /* in place of `cursor` */
 	uint32_t npieces;
 	size_t page_bytes;
-	uint64_t page_ns; /* a page ends after so long; 0: 50 ms */
+	uint64_t page_ns;      /* a page ends after so long; 0: 50 ms */
 	size_t deadline_bytes; /* memory for the next deadlines */
 	FeedShards shards;
 	/*

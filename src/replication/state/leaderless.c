@@ -49,6 +49,6 @@ leaderless_lacks_majority(void)
 		voters += p->voter;
 		connected += p->voter && (p->id == v.self || p->release.level != 0);
 	}
-	return voters > 1 &&
-		   (2 * connected <= voters || (v.leader == 0 && clock_mono_ms() >= v.leader_heard_ms + v.election_ms * 3 / 4));
+	return voters > 1 && (2 * connected <= voters ||
+						  (v.leader == 0 && clock_mono_ms() >= v.leader_heard_ms + v.election_ms * 3 / 4));
 }

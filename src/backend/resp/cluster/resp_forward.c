@@ -42,8 +42,8 @@ bool
 resp_may_be_slow(const RespCommand *c)
 {
 	return (c->flags & RESP_FAST) == 0 &&
-		   ((c->flags & (RESP_ATOMIC | RESP_READ | RESP_EXECUTES)) != 0 || strcmp(c->group, "scripting") == 0 ||
-			resp_command_is(c, "kvd|revert"));
+		   ((c->flags & (RESP_ATOMIC | RESP_READ | RESP_EXECUTES)) != 0 ||
+			strcmp(c->group, "scripting") == 0 || resp_command_is(c, "kvd|revert"));
 }
 
 /* Where keys are ordered, KEYS and SCAN go to the shard that has the first key that may match. */
@@ -104,7 +104,8 @@ refuse_at(RespClient *k, RoutePlace place, Status why)
 	k->router.final = true;
 	if (why != ST_TIMEOUT)
 		return resp_refuse(k, why);
-	return place == ROUTE_LEADER ? resp_refuse(k, ST_NOT_LEADER) : resp_error(k, "CLUSTERDOWN %s", status_detail());
+	return place == ROUTE_LEADER ? resp_refuse(k, ST_NOT_LEADER)
+								 : resp_error(k, "CLUSTERDOWN %s", status_detail());
 }
 
 /* RouteRequest.put() */
@@ -135,12 +136,14 @@ resp_forward(RespClient *k, const RespRequest *r, RoutePlace place)
 {
 	/* The leader forwards no such request to another shard. */
 	bool takes_moved = place == ROUTE_LEADER && (k->router.knows_shards || resp_keys(r).span == 0);
-	RouteRequest q = request_of(r, is_write(r->command) || (r->command->flags & RESP_EXECUTES) != 0, takes_moved);
+	RouteRequest q =
+		request_of(r, is_write(r->command) || (r->command->flags & RESP_EXECUTES) != 0, takes_moved);
 	Status st;
 
 	q.from = k->request_at;
 	q.continues = k->request_at < k->forwards_until;
-	if (!q.continues && (place == ROUTE_HERE || op_writes_wait(&k->client) || !route_joins(&k->router, place)))
+	if (!q.continues &&
+		(place == ROUTE_HERE || op_writes_wait(&k->client) || !route_joins(&k->router, place)))
 		KV_TRY(resp_commit(k));
 	if ((st = route_check_time(&k->router, place)) != ST_OK)
 		return refuse_at(k, place, st);
@@ -164,7 +167,8 @@ resp_forward_alone(RespClient *k, const RespRequest *r, RoutePlace place, bool w
 
 	q.slow |= write; /* the try of a blocking pop must take nothing for a client that has closed (rule B2) */
 	if (k->client.pooled)
-		return place == ROUTE_HERE && !route_is_asking(&k->router) ? resp_run_here(k, r) : ask_for_client(k, place, &q);
+		return place == ROUTE_HERE && !route_is_asking(&k->router) ? resp_run_here(k, r)
+																   : ask_for_client(k, place, &q);
 	if (place == ROUTE_HERE)
 		return route_run(&k->router, &q);
 	KV_TRY(route_add(&k->router, place, &q));

@@ -25,9 +25,11 @@ KV_CHECK Status resp_forward_alone(RespClient *k, const RespRequest *r, RoutePla
  */
 KV_CHECK Status resp_ask_leader(RespClient *k, Slice requests, int n, Slice *answer, bool *elected);
 /* The same at any place. */
-KV_CHECK Status resp_ask_at(RespClient *k, RoutePlace place, Slice requests, int n, Slice *answer, bool *elected);
+KV_CHECK Status resp_ask_at(RespClient *k, RoutePlace place, Slice requests, int n, Slice *answer,
+							bool *elected);
 
-/* ---- resp_whole_multi.c: the present request is MULTI. *end: of its EXEC in the input. ROUTE_HERE: it is queued here. */
+/* ---- resp_whole_multi.c */
+/* The present request is MULTI. *end: of its EXEC in the input. ROUTE_HERE: it is queued here. */
 RoutePlace resp_place_of_whole_multi(const RespClient *k, size_t *end);
 
 /* ---- resp_context.c */

@@ -208,9 +208,11 @@ answer_to(const RelayItem *i, Slice in, size_t *len, bool *refused)
 	return true;
 }
 
-const RelayKind resp_relay_kind = {
-	.reads_keep_order = true,
-	.prepare = greet, .ask = ask, .answer = answer_to, .put_ask = put_ask, .ask_tag = 1
-};
+const RelayKind resp_relay_kind = { .reads_keep_order = true,
+									.prepare = greet,
+									.ask = ask,
+									.answer = answer_to,
+									.put_ask = put_ask,
+									.ask_tag = 1 };
 
 /* ---- requests ------------------------------------------------------------- */

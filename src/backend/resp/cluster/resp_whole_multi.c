@@ -16,8 +16,8 @@ static bool
 has_own_say(const RespClient *k)
 {
 	return k->multi != NULL || k->tracking != NULL || k->client.subscribed || k->reply != REPLY_ON ||
-		   k->lacks_database || k->wants_debugger || resp_may_be_paused() || k->request_at < k->router.lost_until ||
-		   k->request_at < k->router.late.until;
+		   k->lacks_database || k->wants_debugger || resp_may_be_paused() ||
+		   k->request_at < k->router.lost_until || k->request_at < k->router.late.until;
 }
 
 /* NULL: no whole and sound request begins at *at. */
@@ -31,7 +31,8 @@ take_request(const Client *c, RespParser *parser, size_t *at, RespRequest *r)
 		return NULL;
 	*at += used;
 	r->arg = resp_args(parser, &r->n);
-	r->command = memchr(r->arg[0].data, '|', r->arg[0].len) == NULL ? resp_find_in_words(r->arg, (size_t) r->n) : NULL;
+	r->command =
+		memchr(r->arg[0].data, '|', r->arg[0].len) == NULL ? resp_find_in_words(r->arg, (size_t) r->n) : NULL;
 	return r->command != NULL && resp_has_arity(r->command, r->n) ? r->command : NULL;
 }
 
@@ -49,7 +50,8 @@ find_exec(const RespClient *k, RespParser *parser, size_t *end)
 		RouteRequest q = { .key = keys.span > 0 ? *keys.first : slice_of(NULL, 0), .needs_leader = true };
 		RoutePlace own = route_place(&k->router, &q);
 
-		if (own < ROUTE_LEADER || (place != ROUTE_HERE && own != place) || (c->flags & (RESP_NO_MULTI | RESP_PARENT)) != 0 ||
+		if (own < ROUTE_LEADER || (place != ROUTE_HERE && own != place) ||
+			(c->flags & (RESP_NO_MULTI | RESP_PARENT)) != 0 ||
 			!(resp_touches_keys(c) || (c->flags & RESP_ECHOES) != 0))
 			return ROUTE_HERE;
 		if (++n > QUEUED_MAX)

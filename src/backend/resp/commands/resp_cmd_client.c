@@ -391,8 +391,8 @@ const RespCommand resp_client_commands[] = {
 	  "[ip:port] [ID client-id] [ADDR ip:port] [LADDR ip:port] [USER username] [MAXAGE seconds] [SKIPME "
 	  "[YES|NO]]",
 	  "Closes connections." },
-	{ "client|list", cmd_client_list, -2, RESP_ALONE | RESP_ADMIN | RESP_BORROWS, ACCESS_OWN, RESP_NO_KEYS, PROTO_PING,
-	  "connection", "[TYPE type] [ID client-id ...]", "Describes connections." },
+	{ "client|list", cmd_client_list, -2, RESP_ALONE | RESP_ADMIN | RESP_BORROWS, ACCESS_OWN, RESP_NO_KEYS,
+	  PROTO_PING, "connection", "[TYPE type] [ID client-id ...]", "Describes connections." },
 	{ "client|no-evict", cmd_client_no_evict, 3, RESP_ALONE | RESP_ADMIN, ACCESS_MONITOR, RESP_NO_KEYS,
 	  PROTO_PING, "connection", "ON|OFF", "Does nothing: nobody is evicted." },
 	{ "client|reply", cmd_client_reply, 3, RESP_ALONE | RESP_NO_MULTI, ACCESS_FREE, RESP_NO_KEYS, PROTO_PING,

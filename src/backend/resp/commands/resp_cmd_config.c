@@ -292,7 +292,8 @@ const RespCommand resp_config_commands[] = {
 	  "server", "parameter [parameter ...]", "Returns settings under the names that Redis has." },
 	{ "config|resetstat", cmd_config_resetstat, 2, RESP_ALONE | RESP_ADMIN, ACCESS_ADMIN, RESP_NO_KEYS,
 	  PROTO_CONFIG, "server", "", "Resets the sections commandstats, latencystats and errorstats of INFO." },
-	{ "config|set", cmd_config_set, -4, RESP_ALONE | RESP_ADMIN | RESP_BORROWS, ACCESS_ADMIN, RESP_NO_KEYS, PROTO_CONFIG,
-	  "server", "parameter value [parameter value ...]", "Changes settings under the names that Redis has." },
+	{ "config|set", cmd_config_set, -4, RESP_ALONE | RESP_ADMIN | RESP_BORROWS, ACCESS_ADMIN, RESP_NO_KEYS,
+	  PROTO_CONFIG, "server", "parameter value [parameter value ...]",
+	  "Changes settings under the names that Redis has." },
 	{ 0 },
 };

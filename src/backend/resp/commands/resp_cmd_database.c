@@ -154,9 +154,9 @@ cmd_flush(RespClient *k, const RespRequest *r)
 }
 
 const RespCommand resp_database_commands[] = {
-	{ "flushall", cmd_flush, -1, RESP_WRITE | RESP_ALL_KEYS | RESP_BORROWS, ACCESS_KEYS, RESP_NO_KEYS, PROTO_DELETE_RANGE,
-	  "generic", "[ASYNC|SYNC]", "Deletes all keys of all databases." },
-	{ "flushdb", cmd_flush, -1, RESP_WRITE | RESP_ALL_KEYS | RESP_BORROWS, ACCESS_KEYS, RESP_NO_KEYS, PROTO_DELETE_RANGE,
-	  "generic", "[ASYNC|SYNC]", "Deletes all keys of the database." },
+	{ "flushall", cmd_flush, -1, RESP_WRITE | RESP_ALL_KEYS | RESP_BORROWS, ACCESS_KEYS, RESP_NO_KEYS,
+	  PROTO_DELETE_RANGE, "generic", "[ASYNC|SYNC]", "Deletes all keys of all databases." },
+	{ "flushdb", cmd_flush, -1, RESP_WRITE | RESP_ALL_KEYS | RESP_BORROWS, ACCESS_KEYS, RESP_NO_KEYS,
+	  PROTO_DELETE_RANGE, "generic", "[ASYNC|SYNC]", "Deletes all keys of the database." },
 	{ 0 },
 };

@@ -233,11 +233,11 @@ cmd_kvd_limits(RespClient *k, const RespRequest *r)
 #define AT_LEADER (RESP_ALONE | RESP_ADMIN | RESP_LEADER | RESP_NO_MULTI)
 
 const RespCommand resp_limit_commands[] = {
-	{ "kvd|limit", cmd_kvd_limit, -6, AT_LEADER | RESP_BORROWS, ACCESS_ADMIN, RESP_NO_KEYS, PROTO_CONFIG, "server",
-	  "db prefix CACHE|QUOTA bytes [NOSYNC]", "Limits the size of the keys with a prefix." },
-	{ "kvd|limits", cmd_kvd_limits, -2, AT_LEADER | RESP_BORROWS, ACCESS_MONITOR, RESP_NO_KEYS, PROTO_STATS, "server",
-	  "[HERE]", "Lists the size limits, with their sizes, hits and evictions." },
-	{ "kvd|unlimit", cmd_kvd_unlimit, 4, AT_LEADER | RESP_BORROWS, ACCESS_ADMIN, RESP_NO_KEYS, PROTO_CONFIG, "server",
-	  "db prefix", "Removes a size limit." },
+	{ "kvd|limit", cmd_kvd_limit, -6, AT_LEADER | RESP_BORROWS, ACCESS_ADMIN, RESP_NO_KEYS, PROTO_CONFIG,
+	  "server", "db prefix CACHE|QUOTA bytes [NOSYNC]", "Limits the size of the keys with a prefix." },
+	{ "kvd|limits", cmd_kvd_limits, -2, AT_LEADER | RESP_BORROWS, ACCESS_MONITOR, RESP_NO_KEYS, PROTO_STATS,
+	  "server", "[HERE]", "Lists the size limits, with their sizes, hits and evictions." },
+	{ "kvd|unlimit", cmd_kvd_unlimit, 4, AT_LEADER | RESP_BORROWS, ACCESS_ADMIN, RESP_NO_KEYS, PROTO_CONFIG,
+	  "server", "db prefix", "Removes a size limit." },
 	{ 0 },
 };

@@ -253,7 +253,8 @@ resp_multi_check_keys(RespClient *k, const RespRequest *r, bool *refused)
 	RespKeys keys = resp_keys(r);
 	RoutePlace shard;
 
-	if (route_gathers(&k->router) || !resp_queueing(k)) /* earlier requests may be dispatched again until then */
+	if (route_gathers(&k->router) ||
+		!resp_queueing(k)) /* earlier requests may be dispatched again until then */
 		KV_TRY(resp_commit(k));
 	KV_TRY(make_multi(k));
 	shard = k->multi->key.len > 0 ? shard_of(k) : route_place_of_key(&k->router, *keys.first);
@@ -380,7 +381,8 @@ cmd_kvd_versions(RespClient *k, const RespRequest *r)
 			st = op_get_any(&k->client, r->arg[i], &e);
 		if (st != ST_OK && st != ST_NOT_FOUND) {
 			k->client.out.len = mark;
-			k->router.final |= st == ST_WRONG_SHARD && !k->client.linked; /* no node forwards it to another shard */
+			k->router.final |=
+				st == ST_WRONG_SHARD && !k->client.linked; /* no node forwards it to another shard */
 			return resp_refuse(k, st);
 		}
 		KV_TRY(resp_int(k, (int64_t) begin_watch(&k->client, r->arg[i], st, &e)));
@@ -700,7 +702,8 @@ goes_to_all_shards(const struct RespMulti *m)
 static bool
 has_moved(Exec *x, RoutePlace place)
 {
-	x->refused = x->m->watches.n > 0 && x->m->watched_shard != ROUTE_LEADER && !route_is_asking(&x->k->router) &&
+	x->refused = x->m->watches.n > 0 && x->m->watched_shard != ROUTE_LEADER &&
+				 !route_is_asking(&x->k->router) &&
 				 x->m->watched_shard != (place > ROUTE_LEADER ? place : ROUTE_HERE);
 	if (x->refused)
 		x->k->client.out.len = x->mark;
@@ -795,7 +798,8 @@ exec_there(void *arg, RoutePlace place, bool *elected)
 	Status st;
 
 	if (op_writes_wait(&k->client)) /* the place has changed since cmd_exec() looked */
-		return k->called ? status_fail(ST_BUSY, "the leader has just changed: nothing was done") : client_yield(&k->client);
+		return k->called ? status_fail(ST_BUSY, "the leader has just changed: nothing was done")
+						 : client_yield(&k->client);
 	if (has_moved(x, place))
 		return resp_null_array(k);
 	st = put_block(x->m, &block, &requests);
@@ -848,7 +852,8 @@ cmd_exec(RespClient *k, const RespRequest *r)
 	if (!resp_queueing(k))
 		return resp_error(k, "ERR EXEC without MULTI");
 	if (has_others(k->multi) || goes_to_all_shards(k->multi) ||
-		route_place(&k->router, &(RouteRequest){ .key = first_key(k->multi), .needs_leader = true }) != ROUTE_HERE)
+		route_place(&k->router, &(RouteRequest){ .key = first_key(k->multi), .needs_leader = true }) !=
+			ROUTE_HERE)
 		KV_TRY(resp_commit(k));
 	k->multi->open = false;
 	st = k->multi->spoiled ? resp_error(k, "EXECABORT Transaction discarded because of previous errors.")
@@ -863,15 +868,17 @@ cmd_exec(RespClient *k, const RespRequest *r)
 const RespCommand resp_multi_commands[] = {
 	{ "kvd|versions", cmd_kvd_versions, -3, RESP_READ | RESP_NO_MULTI, ACCESS_KEYS, RESP_NO_KEYS, PROTO_MGET,
 	  "cluster", "internal-key [internal-key ...]", "Returns the versions of keys." },
-	{ "kvd|watched", cmd_kvd_watched, -4, RESP_ALONE | RESP_FOLLOWS | RESP_NO_MULTI, ACCESS_KEYS, RESP_NO_KEYS, PROTO_BATCH,
-	  "cluster", "internal-key version [internal-key version ...]",
+	{ "kvd|watched", cmd_kvd_watched, -4, RESP_ALONE | RESP_FOLLOWS | RESP_NO_MULTI, ACCESS_KEYS,
+	  RESP_NO_KEYS, PROTO_BATCH, "cluster", "internal-key version [internal-key version ...]",
 	  "As WATCH, at versions that were seen before." },
-	{ "discard", cmd_discard, 1, RESP_ALONE | RESP_FOLLOWS | RESP_FAST | RESP_AT_ONCE, ACCESS_FREE, RESP_NO_KEYS,
-	  PROTO_BATCH, "transactions", "", "Forgets the commands since MULTI, and what is watched." },
-	{ "exec", cmd_exec, 1, RESP_ALONE | RESP_FOLLOWS | RESP_AT_ONCE | RESP_EXECUTES, ACCESS_FREE, RESP_NO_KEYS, PROTO_BATCH, "transactions",
-	  "", "Runs the commands since MULTI atomically." },
-	{ "multi", cmd_multi, 1, RESP_ALONE | RESP_FOLLOWS | RESP_FAST | RESP_AT_ONCE | RESP_QUEUES, ACCESS_FREE, RESP_NO_KEYS, PROTO_BATCH,
-	  "transactions", "", "Begins a transaction: the commands that follow wait for EXEC." },
+	{ "discard", cmd_discard, 1, RESP_ALONE | RESP_FOLLOWS | RESP_FAST | RESP_AT_ONCE, ACCESS_FREE,
+	  RESP_NO_KEYS, PROTO_BATCH, "transactions", "",
+	  "Forgets the commands since MULTI, and what is watched." },
+	{ "exec", cmd_exec, 1, RESP_ALONE | RESP_FOLLOWS | RESP_AT_ONCE | RESP_EXECUTES, ACCESS_FREE,
+	  RESP_NO_KEYS, PROTO_BATCH, "transactions", "", "Runs the commands since MULTI atomically." },
+	{ "multi", cmd_multi, 1, RESP_ALONE | RESP_FOLLOWS | RESP_FAST | RESP_AT_ONCE | RESP_QUEUES, ACCESS_FREE,
+	  RESP_NO_KEYS, PROTO_BATCH, "transactions", "",
+	  "Begins a transaction: the commands that follow wait for EXEC." },
 	{ "unwatch", cmd_unwatch, 1, RESP_ALONE | RESP_PURE | RESP_FAST, ACCESS_FREE, RESP_NO_KEYS, PROTO_BATCH,
 	  "transactions", "", "Watches no keys any more." },
 	{ "watch", cmd_watch, -2, RESP_ALONE | RESP_FAST | RESP_AT_ONCE, ACCESS_KEYS, RESP_KEYS(1, -1, 1),

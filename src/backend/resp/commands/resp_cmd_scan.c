@@ -285,8 +285,8 @@ cmd_dbsize(RespClient *k, const RespRequest *r)
 }
 
 const RespCommand resp_scan_commands[] = {
-	{ "dbsize", cmd_dbsize, 1, RESP_READ | RESP_ALL_KEYS | RESP_BORROWS, ACCESS_KEYS, RESP_NO_KEYS, PROTO_COUNT, "generic",
-	  "", "Returns the number of keys in the database." },
+	{ "dbsize", cmd_dbsize, 1, RESP_READ | RESP_ALL_KEYS | RESP_BORROWS, ACCESS_KEYS, RESP_NO_KEYS,
+	  PROTO_COUNT, "generic", "", "Returns the number of keys in the database." },
 	{ "keys", cmd_keys, 2, RESP_READ | RESP_PATTERN | RESP_ALL_KEYS, ACCESS_KEYS, RESP_NO_KEYS, PROTO_SCAN,
 	  "generic", "pattern", "Returns all keys that match a pattern." },
 	{ "scan", cmd_scan, -2, RESP_READ | RESP_PATTERN | RESP_ALL_KEYS, ACCESS_KEYS, RESP_NO_KEYS, PROTO_SCAN,

@@ -226,13 +226,14 @@ cmd_memory_usage(RespClient *k, const RespRequest *r)
 }
 
 const RespCommand resp_server_commands[] = {
-	{ "wait", cmd_wait, 3, RESP_ALONE | RESP_IN_SCRIPT | RESP_LEADER | RESP_BORROWS, ACCESS_KEYS, RESP_NO_KEYS, PROTO_PING,
-	  "generic", "numreplicas timeout", "Waits until other nodes have what this connection has written." },
-	{ "waitaof", cmd_waitaof, 4, RESP_ALONE | RESP_IN_SCRIPT | RESP_LEADER | RESP_BORROWS, ACCESS_KEYS, RESP_NO_KEYS,
-	  PROTO_PING, "generic", "numlocal numreplicas timeout",
+	{ "wait", cmd_wait, 3, RESP_ALONE | RESP_IN_SCRIPT | RESP_LEADER | RESP_BORROWS, ACCESS_KEYS,
+	  RESP_NO_KEYS, PROTO_PING, "generic", "numreplicas timeout",
+	  "Waits until other nodes have what this connection has written." },
+	{ "waitaof", cmd_waitaof, 4, RESP_ALONE | RESP_IN_SCRIPT | RESP_LEADER | RESP_BORROWS, ACCESS_KEYS,
+	  RESP_NO_KEYS, PROTO_PING, "generic", "numlocal numreplicas timeout",
 	  "Waits until nodes have on disk what this connection has written." },
-	{ "bgsave", cmd_bgsave, -1, RESP_ALONE | RESP_ADMIN | RESP_BORROWS, ACCESS_ADMIN, RESP_NO_KEYS, PROTO_CHECKPOINT,
-	  "server", "[SCHEDULE]", "Begins to write what is in memory to tables." },
+	{ "bgsave", cmd_bgsave, -1, RESP_ALONE | RESP_ADMIN | RESP_BORROWS, ACCESS_ADMIN, RESP_NO_KEYS,
+	  PROTO_CHECKPOINT, "server", "[SCHEDULE]", "Begins to write what is in memory to tables." },
 	{ "lastsave", cmd_lastsave, 1, RESP_ALONE | RESP_IN_SCRIPT | RESP_FAST, ACCESS_MONITOR, RESP_NO_KEYS,
 	  PROTO_PING, "server", "", "Returns the present time: all that is written is saved." },
 	{ "memory", cmd_memory_usage, -2, RESP_READ | RESP_PARENT, ACCESS_KEYS, RESP_NO_KEYS, PROTO_GET, "server",

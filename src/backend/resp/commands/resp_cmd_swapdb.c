@@ -143,7 +143,7 @@ cmd_swapdb(RespClient *k, const RespRequest *r)
 }
 
 const RespCommand resp_swapdb_commands[] = {
-	{ "swapdb", cmd_swapdb, 3, RESP_ATOMIC | RESP_NO_MULTI | RESP_BORROWS, ACCESS_KEYS, RESP_NO_KEYS, PROTO_PUT, "generic",
-	  "index1 index2", "Exchanges the keys of two databases." },
+	{ "swapdb", cmd_swapdb, 3, RESP_ATOMIC | RESP_NO_MULTI | RESP_BORROWS, ACCESS_KEYS, RESP_NO_KEYS,
+	  PROTO_PUT, "generic", "index1 index2", "Exchanges the keys of two databases." },
 	{ 0 },
 };

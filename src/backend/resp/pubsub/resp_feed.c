@@ -120,7 +120,7 @@ resp_feed_refuse(RespClient *k, Status st)
 {
 	k->router.final = true;
 	return st == ST_NOT_LEADER && !resp_outage_closes(k, st) ? resp_put_error(&k->client.out, st, "")
-							   : resp_refuse(k, st); /* not READONLY */
+															 : resp_refuse(k, st); /* not READONLY */
 }
 
 Status
