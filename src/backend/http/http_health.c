@@ -7,6 +7,7 @@
 #include <stdio.h>
 
 #include "backend/etcd.h"
+#include "backend/resp.h"
 #include "common/config.h"
 #include "common/escape.h"
 #include "http_client.h"
@@ -44,6 +45,7 @@ http_readyz(HttpClient *k, const HttpHead *h, HttpAnswer *a)
 {
 	HealthCheck check[HEALTH_CHECKS];
 
+	resp_outage_note_balancer();
 	op_health(check);
 	for (int i = 0; i < HEALTH_CHECKS; i++) {
 		bool left_out = excluded(h->query, check[i].name);

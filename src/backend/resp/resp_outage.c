@@ -4,11 +4,14 @@
 #include "resp_outage.h"
 
 #include "backend/activity.h"
+#include "backend/resp.h"
+#include "backend/users.h"
 #include "common/config.h"
 #include "common/hash.h"
 #include "replication/leaderless.h"
 
 #define WORKER_WORDS 1024
+#define ANY_USER "*"
 
 enum { OUTAGE_AUTO, OUTAGE_ERROR, OUTAGE_CLOSE }; /* of the setting */
 
@@ -28,36 +31,54 @@ resp_outage_shmem_init(void *mem)
 }
 
 static _Atomic uint64_t *
-word_of_client(uint64_t *bit)
+word_at_this_address(const char *user, uint64_t *bit)
 {
 	const Identity *who = identity();
-	uint64_t hash = hash64(who->user, strlen(who->user), hash64(who->address, sizeof who->address, 0));
+	uint64_t hash = hash64(user, strlen(user), hash64(who->address, sizeof who->address, 0));
 
 	*bit = UINT64_C(1) << hash % 64;
 	return &workers[hash / 64 % WORKER_WORDS];
 }
 
-void
-resp_outage_note_worker(void)
+static bool
+is_noted(const char *user)
 {
 	uint64_t bit;
-	_Atomic uint64_t *word = word_of_client(&bit);
+	const _Atomic uint64_t *word = word_at_this_address(user, &bit);
+
+	return (atomic_load(word) & bit) != 0;
+}
+
+static void
+note(const char *user)
+{
+	uint64_t bit;
+	_Atomic uint64_t *word = word_at_this_address(user, &bit);
 
 	if ((atomic_load(word) & bit) == 0)
 		atomic_fetch_or(word, bit);
+}
+
+void
+resp_outage_note_worker(void)
+{
+	note(identity()->user);
+}
+
+/* On the node's own machine, it is more likely an operator who asks. */
+void
+resp_outage_note_balancer(void)
+{
+	if (!identity()->loopback)
+		note(ANY_USER);
 }
 
 /* A worker has further connections, and older libraries do not name themselves. */
 static bool
 expects_close(void)
 {
-	const _Atomic uint64_t *word;
-	uint64_t bit;
-
-	if (config.redis_outage != OUTAGE_AUTO)
-		return config.redis_outage == OUTAGE_CLOSE;
-	word = word_of_client(&bit);
-	return my_client->activity->text[ACTIVITY_LIBRARY][0] != '\0' || (atomic_load(word) & bit) != 0;
+	return config.redis_outage == OUTAGE_CLOSE || my_client->activity->text[ACTIVITY_LIBRARY][0] != '\0' ||
+		   is_noted(identity()->user) || is_noted(ANY_USER);
 }
 
 /* A library may repeat the request of a closed connection. So after a mere failover, an unknown outcome is told. */
@@ -66,14 +87,40 @@ is_outage(const RespClient *k, Status st)
 {
 	if (st == ST_NOT_LEADER)
 		return route_forwards(&k->router, false);
-	return st == ST_SHUTTING_DOWN ||
-		   ((st == ST_OUTCOME_UNKNOWN || st == ST_BUSY || st == ST_TIMEOUT) && leaderless_lacks_majority());
+	return (st == ST_OUTCOME_UNKNOWN || st == ST_BUSY || st == ST_TIMEOUT) && leaderless_lacks_majority();
+}
+
+/* This node stops, joins or was removed, so any client is better served by another one. */
+static bool
+is_planned(const RespClient *k, Status st)
+{
+	if (st == ST_STARTING)
+		return users_known() != ST_OK;
+	return st == ST_SHUTTING_DOWN || (is_outage(k, st) && leaderless_is_removed());
+}
+
+static bool
+has_own_socket(const RespClient *k)
+{
+	return !k->called && !k->client.linked && !k->router.from_node;
+}
+
+bool
+resp_outage_may_close(void)
+{
+	return config.redis_outage != OUTAGE_ERROR;
+}
+
+bool
+resp_outage_ends_wait(const RespClient *k)
+{
+	return has_own_socket(k) && leaderless_is_removed();
 }
 
 /* A blocking command reads the answers of its tries itself, and waits on. */
 bool
 resp_outage_closes(const RespClient *k, Status st)
 {
-	return !k->called && !k->client.linked && !k->router.from_node && k->txn == NULL && k->block == NULL &&
-		   is_outage(k, st) && expects_close();
+	return resp_outage_may_close() && has_own_socket(k) && k->txn == NULL && k->block == NULL &&
+		   (is_planned(k, st) || (is_outage(k, st) && expects_close()));
 }

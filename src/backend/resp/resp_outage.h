@@ -16,5 +16,9 @@ void resp_outage_shmem_init(void *mem);
 void resp_outage_note_worker(void);
 /* Is the client to be closed without a word, and not refused with `st`? */
 bool resp_outage_closes(const RespClient *k, Status st);
+/* Is a client in a blocking command to be closed, because no leader will ever come to this node? */
+bool resp_outage_ends_wait(const RespClient *k);
+/* False: the setting demands an error for every client. */
+bool resp_outage_may_close(void);
 
 #endif

@@ -11,6 +11,7 @@
 #include "backend/links.h"
 #include "backend/ops.h"
 #include "common/integer.h"
+#include "replication/leaderless.h"
 #include "route_internal.h"
 #include "storage/wait.h"
 
@@ -181,6 +182,15 @@ end_queue(Place *p, ExchangeState how)
 		exchange_end(first_exchange(&p->queue), how);
 }
 
+/* No leader will come to a removed node, so its requests need not wait for their deadlines. */
+static void
+expire_queue(Place *p, uint64_t now_ns)
+{
+	for (Link *at = p->queue.next; at != &p->queue; at = at->next)
+		OWNER_OF(at, Exchange, waits)->deadline_ns = now_ns;
+	end_queue(p, EXCHANGE_REFUSED);
+}
+
 static void
 serve_queue(Place *p, uint64_t now_ns)
 {
@@ -191,6 +201,8 @@ serve_queue(Place *p, uint64_t now_ns)
 	/* If this node leads meanwhile, or the shard has left the map, the clients decide again. */
 	if (p->id == ROUTE_LEADER ? wal_generation_open(wal_generation()) : address[0] == '\0')
 		end_queue(p, EXCHANGE_REFUSED);
+	else if (address[0] == '\0' && leaderless_is_removed() && leaderless_lacks_majority())
+		expire_queue(p, now_ns);
 	else if (address[0] == '\0')
 		p->next_try_ns = now_ns + PAUSE_NS;
 	else if (now_ns < p->declined_until_ns && strcmp(address, p->declined) == 0)

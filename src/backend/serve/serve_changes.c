@@ -6,6 +6,7 @@
 #include "backend/sleep.h"
 #include "member.h"
 #include "storage/wait.h"
+#include "replication/leaderless.h"
 
 static int
 seat_of_client(void)
@@ -23,10 +24,11 @@ wake(Waiter *w)
 void
 serve_changes_look(void)
 {
-	static bool was_cut_off;
-	bool cut_off = client_is_cut_off(loop_now_ns);
+	static bool was_cut_off, was_removed;
+	bool cut_off = client_is_cut_off(loop_now_ns), removed = cut_off && leaderless_is_removed();
 
-	if (wait_look_for_all(seat_of_client, wake) || cut_off != was_cut_off)
+	if (wait_look_for_all(seat_of_client, wake) || cut_off != was_cut_off || removed != was_removed)
 		members_wake_all(WOKEN_ROLE);
 	was_cut_off = cut_off;
+	was_removed = removed;
 }

@@ -20,6 +20,9 @@ void resp_guest_end(void);
 /* How many Redis clients of this node have selected a database other than 0? Links of other nodes do not count. */
 uint32_t resp_database_clients(void);
 
+/* The client asks whether this node is ready. So it may be a load balancer, and bring workers from other nodes. */
+void resp_outage_note_balancer(void);
+
 /* What its backends share: postmaster, before fork. */
 size_t resp_shmem_size(void);
 KV_CHECK Status resp_shmem_init(void *mem);

@@ -122,6 +122,8 @@ try_or_park(RespClient *k, RoutePlace place)
 	bool is_local = place <= ROUTE_LEADER, polls = is_local && client_check_leader() != ST_OK;
 	uint64_t now = clock_mono_ns(), try_ns;
 
+	if (polls && resp_outage_ends_wait(k))
+		return status_fail(ST_CLOSED, "this node was removed from its cluster");
 	b->due |= (block_renew_interests(k) && is_local) || b->changes != wait_changes() || polls;
 	b->changes = wait_changes();
 	try_ns = b->due ? next_try_ns(b, place, now) : WAIT_FOREVER;
