@@ -1,0 +1,242 @@
+#!/usr/bin/perl
+#
+# planned_work.t - programs behind HAProxy and by Sentinel get no error answer from a rolling restart, a transfer or a
+# replaced node, and their workers outlive the loss of the majority.
+#
+# Why so: a library recovers from a closed connection, but hands an error answer to its program. Some libraries also
+# fail the call whose connection was closed, as they do when Redis stops. Those calls are only counted. Each program has
+# its own user, because redis_outage tells workers by their user. HAProxy runs the recipe of the manual.
+#
+# KVD_SOAK=1 runs all twelve programs both ways, and outages of more than a minute.
+#
+use strict;
+use warnings;
+use Test::More;
+use FindBin;
+use lib "$FindBin::Bin/..";
+use List::Util qw(uniq);
+use Kvd::Production;
+use Kvd::Programs;
+use Kvd::Redis;
+use Kvd::Steady;
+use Kvd::Test;
+
+# A request waits 10 seconds for a leader.
+use constant { PATIENCE_S => 180, OUTAGE_S => $ENV{KVD_SOAK} ? 65 : 15 };
+
+my ($haproxy) = grep {-x} map {"$_/haproxy"} split(/:/, $ENV{PATH}), '/usr/sbin';
+plan skip_all => 'HAProxy is not installed: src/tools/test_deps world' if !$haproxy;
+plan skip_all => 'this suite operates nodes of kvd' if $ENV{KVD_ON_REDIS};
+plan skip_all => 'kvd was built without Lua' if !has_lua();
+
+# `ways` are those without KVD_SOAK. `worker` is a second process. For `rests`, see let_workers_rest().
+my %PROGRAMS = (
+	celery => { needs => [qw(py celery redis)], queue => 1, worker => 1, rests => 1, ways => ['haproxy'] },
+	rq => { needs => [qw(py rq)], queue => 1, worker => 1, rests => 1, ways => ['sentinel'] },
+	sidekiq => { needs => [qw(rb sidekiq)], queue => 1, worker => 1, ways => ['sentinel'] },
+	bullmq => { needs => [qw(js bullmq ioredis)], queue => 1, ways => ['haproxy'] },
+	socketio => { needs => [qw(js socket.io @socket.io/redis-adapter ioredis)], listens => 1, ways => ['sentinel'] },
+	django => { needs => [qw(py django_redis)], ways => ['sentinel'] },
+	channels => { needs => [qw(py channels_redis)] },
+	limits => { needs => [qw(py limits)] },
+	rails => { needs => [qw(rb active_support redis)] },
+	limiter => { needs => [qw(js rate-limiter-flexible ioredis)] },
+	sessions => { needs => [qw(js connect-redis express-session redis)] },
+	redlock => { needs => [qw(js redlock ioredis)] },
+);
+
+my $CODE = qr/\b(?:READONLY|LOADING|MASTERDOWN|TRYAGAIN|NOPERM|NOAUTH|WRONGPASS|ERR)\b/;
+my $ANSWER = qr/$CODE|(?:Response|Reply|Command|ReadOnly|Loading)Error|(?i:alert)|shutting down|is starting/;
+# IndexError is what the asyncio client of redis-py 4 makes of a connection that is closed during its handshake.
+my $CLOSED = qr/connect|No master found|ECONNRESET|EPIPE|socket|\bEOF\b|IndexError/i;
+
+my $cluster = Kvd::Production->new(proxy => 0, spare => 1)->start;
+my @ports = map { $cluster->node("n$_")->port } 1 .. 4;
+my $front = keep_port();
+my @running;
+
+sub start_haproxy
+{
+	my ($recipe) = slurp("$FindBin::Bin/../../doc/redis.md") =~ /^```haproxy\n(.*?)^```/ms or die "no recipe\n";
+	$recipe =~ s/bind \S+/bind 127.0.0.1:$front/;
+	$recipe =~ s/^ *server .*\n//mg;
+	my $path = test_dir() . '/haproxy';
+	spew("$path.cfg", join '', $recipe, map {"    server at$_ 127.0.0.1:$_ source 127.0.1.1\n"} @ports);
+	my $pid = start_command({ out => "$path.log", err => "$path.log" }, $haproxy, qw(-db -n 400 -f), "$path.cfg");
+	poll_until(sub { eval { Kvd::Redis->new($front) } }, PATIENCE_S, sub { 'HAProxy: ' . slurp("$path.log") });
+	return $pid;
+}
+
+sub start_program
+{
+	my ($kind) = @_;
+	my $row = $PROGRAMS{$kind};
+	my @ways = $ENV{KVD_SOAK} ? qw(haproxy sentinel) : @{ $row->{ways} // return };
+	my ($language, @modules) = @{ $row->{needs} };
+	SKIP: {
+		my @command = app("../steady/steady.$language", @modules) or skip "$kind is not installed", 1;
+		for my $way (@ways) {
+			my $name = "$kind-$way";
+			$cluster->add_user($name, qw(=rw --script));
+			push @running, Kvd::Steady->start(%$row, name => $name, password => $cluster->password($name),
+				command => \@command, functions => [ $kind, $row->{worker} ? "${kind}_worker" : () ], port => $front,
+				sentinels => $way eq 'sentinel' ? \@ports : []);
+		}
+	}
+	return;
+}
+
+sub wait_for_each
+{
+	my ($what, $condition, @left) = @_;
+	eval { poll_until(sub { !(@left = grep { !$_->exited && !$condition->($_) } @left) }, PATIENCE_S) };
+	return if !@left;
+	fail($what);
+	diag $_->describe for @left;
+	return;
+}
+
+# Two more calls of each program succeed, so one of them has begun after this moment.
+sub wait_for_calls
+{
+	my $latest = sub { ($_[0]->said($_[0]{queue} ? 'done' : 'ok'))[-1] // 0 };
+	my %before = map { ($_ => ($_->said('ok'))[-1] // 0) } @running;
+	my %calls = map { ($_ => scalar $_->said('ok')) } @running;
+	$_->resume for @running;
+	wait_for_each('the programs continue',
+		sub { $_[0]->said('ok') >= $calls{ $_[0] } + 2 && $latest->($_[0]) > $before{ $_[0] } }, @running);
+	return;
+}
+
+sub drain
+{
+	my (@queues) = @_;
+	my %before = map { ($_ => scalar $_->said('paused')) } @queues;
+	$_->pause for @queues;
+	wait_for_each('no job is lost', sub { $_[0]->said('paused') > $before{ $_[0] } && !$_[0]->jobs_not_done }, @queues);
+	return;
+}
+
+# Celery and RQ need several requests to take a job, and to finish it. If the connection is closed between them, Celery
+# may drop or repeat the job, and RQ exits, also with Redis. So these two wait for a job when their node leaves.
+sub let_workers_rest
+{
+	my @queues = grep { $_->{rests} } @running;
+	drain(@queues);
+	my $c = Kvd::Redis->new($cluster->wait_leader->port);
+	wait_for_each('the workers rest', sub {
+		my $name = $_[0]->name;
+		$name =~ /\Arq/ ? $c->call('HGET', "rq:worker:$name", 'state') eq 'idle' : $c->call(qw(HLEN unacked)) == 0;
+	}, @queues);
+	return;
+}
+
+sub start_nodes
+{
+	my (@nodes) = @_;
+	$cluster->start_node($_, no_wait => 1) for @nodes;
+	$_->wait_ready for @nodes;
+	$cluster->wait_settled;
+	return;
+}
+
+sub check_programs
+{
+	my ($when) = @_;
+	wait_for_calls();
+	my @exited = grep { $_->exited } @running;
+	is(join(' ', map { $_->name } @exited), '', "$when: no program exits") or diag map { $_->describe } @exited;
+	return;
+}
+
+sub transfer_to
+{
+	my ($node) = @_;
+	$cluster->administer(qw(cluster transfer), $node->name) if $cluster->wait_leader != $node;
+	$cluster->wait_settled;
+	return;
+}
+
+sub restart_each_node
+{
+	for my $node ($cluster->followers, $cluster->wait_leader) {
+		let_workers_rest();
+		$cluster->stop_node($node);
+		start_nodes($node);
+		check_programs('a restart of ' . $node->name);
+	}
+	return;
+}
+
+# The old node keeps running until all programs have left it.
+sub replace
+{
+	my ($old) = @_;
+	my $kvctl = sub { $cluster->kvctl(@_) };
+	$cluster->blank('n4');
+	change_members($kvctl, qr/is a member already/, 'add', 'n4@' . $cluster->peer_address('n4'));
+	$cluster->joined('n4');
+	$cluster->wait_voters(qw(n1 n2 n3 n4));
+	check_programs('a new node');
+	let_workers_rest();
+	change_members($kvctl, qr/no member has the name/, 'remove', $old->name);
+	$cluster->left($old->name);
+	check_programs('a removed node');
+	let_workers_rest();
+	$cluster->stop_node($old);
+	check_programs('its stop');
+	return;
+}
+
+sub check_reports
+{
+	drain(grep { $_->{queue} } @running);
+	for my $program (@running) {
+		my ($name, @errors) = ($program->name, $program->said('error'));
+		my @answers = ((grep { /$ANSWER/ || !/$CLOSED/ } @errors), grep {/$ANSWER/} split /\n/, $program->log);
+		is(join("\n", uniq @answers), '', "$name gets no error answer");
+		is(join(' ', $program->jobs_not_done, $program->jobs_done_twice), '', '... and runs each job once')
+			if $program->{queue};
+		note sprintf '%s: %d calls have succeeded, and %d have failed', $name, scalar $program->said('ok'), 0 + @errors;
+		note "    $_" for uniq @errors;
+	}
+	return;
+}
+
+# The node that leads now remains, in this role.
+sub lose_majority
+{
+	my ($role) = @_;
+	my @others = $cluster->followers;
+	transfer_to($others[1]) if $role eq 'follower';
+	wait_for_calls();
+	let_workers_rest();
+	$cluster->stop_node($_) for @others;
+	sleep OUTAGE_S;
+	start_nodes(@others);
+	check_programs("a $role without a majority");
+	return;
+}
+
+wait_for_channels($cluster->nodes);
+my $balancer = start_haproxy();
+start_program($_) for sort keys %PROGRAMS;
+check_programs('the start');
+
+restart_each_node();
+my $former_leader = $cluster->wait_leader;
+transfer_to(($cluster->followers)[0]);
+check_programs('a transfer');
+replace($former_leader);
+check_reports();
+
+$_->stop for grep { !$_->{queue} && !$_->{listens} } @running;
+@running = grep { $_->{queue} || $_->{listens} } @running;
+lose_majority($_) for qw(leader follower);
+
+$_->stop for @running;
+kill 'TERM', $balancer;
+waitpid $balancer, 0;
+$cluster->no_crashes;
+$cluster->stop_node($_) for $cluster->running;
+done_testing;

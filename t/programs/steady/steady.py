@@ -1,0 +1,118 @@
+"""The programs of Python that keep running: FUNCTION. t/Kvd/Steady.pm describes what they read and print."""
+import json
+import os
+import ssl
+import sys
+import time
+
+APP = json.loads(os.environ['STEADY'])
+NAME, URL = APP['name'], APP['url']
+SENTINELS = [('127.0.0.1', port) for port in APP['sentinels']]
+LOGIN = {'username': NAME, 'password': APP['password'], 'ssl': True}
+
+
+def say(text):
+    with open(APP['report'], 'a') as file:
+        file.write(f'{text}\n')
+
+
+def job(number):
+    say(f'done {number}')
+
+
+def repeat(call):
+    for number in range(1, 10000):
+        try:
+            if os.path.exists(APP['pause']):
+                say(f'paused {number}')
+            else:
+                call(number)
+                say(f'ok {number}')
+        except Exception as error:
+            say(f'error {error!r}')
+        time.sleep(0.3)
+
+
+def celery_task():
+    from celery import Celery
+    nodes = [URL.replace('rediss:', 'sentinel:').rsplit(':', 1)[0] + f':{port}' for _, port in SENTINELS]
+    app = Celery(NAME, broker=';'.join(nodes) or URL)
+    app.conf.update(task_default_queue=NAME, broker_use_ssl={'ssl_cert_reqs': ssl.CERT_REQUIRED},
+                    broker_transport_options={'master_name': 'mymaster', 'sentinel_kwargs': LOGIN})
+    return app.task(job, name='job')
+
+
+def celery():
+    repeat(celery_task().delay)
+
+
+def celery_worker():
+    celery_task().app.worker_main(['--quiet', 'worker', '--concurrency=1', '--without-mingle', '-n', NAME])
+
+
+def rq_queue():
+    from redis import Redis, Sentinel
+    from rq import Queue
+    if SENTINELS:
+        return Queue(NAME, connection=Sentinel(SENTINELS, sentinel_kwargs=LOGIN).master_for('mymaster', **LOGIN))
+    return Queue(NAME, connection=Redis.from_url(URL))
+
+
+def rq():
+    queue = rq_queue()
+    repeat(lambda number: queue.enqueue('steady.job', number))
+
+
+def rq_worker():
+    from rq import SimpleWorker  # a process for each job would cost most of the suite's time
+    queue = rq_queue()
+    worker = SimpleWorker([queue], name=NAME, connection=queue.connection)
+    worker.max_connection_wait_time = 2
+    worker.work(logging_level='WARNING')
+
+
+def django():
+    from django.conf import settings
+    from django.core.cache import cache
+    from redis.sentinel import SentinelManagedSSLConnection
+    options = {'BACKEND': 'django_redis.cache.RedisCache', 'LOCATION': URL}
+    if SENTINELS:
+        options['LOCATION'] = URL.replace('rediss:', 'redis:').split('@')[0] + '@mymaster'
+        options['OPTIONS'] = {'CLIENT_CLASS': 'django_redis.client.SentinelClient', 'SENTINELS': SENTINELS,
+                              'SENTINEL_KWARGS': LOGIN,
+                              'CONNECTION_POOL_KWARGS': {'connection_class': SentinelManagedSSLConnection}}
+    factory = 'django_redis.pool.' + ('SentinelConnectionFactory' if SENTINELS else 'ConnectionFactory')
+    settings.configure(CACHES={'default': options}, DJANGO_REDIS_CONNECTION_FACTORY=factory)
+
+    def call(number):
+        cache.set(NAME, number)
+        assert cache.get(NAME) == number
+    repeat(call)
+
+
+def channels():
+    import asyncio
+    from channels_redis.core import RedisChannelLayer
+    host = {'sentinels': SENTINELS, 'master_name': 'mymaster', 'sentinel_kwargs': LOGIN, **LOGIN}
+    layer, loop = RedisChannelLayer([host if SENTINELS else URL]), asyncio.new_event_loop()
+
+    async def call(number):
+        await layer.send(f'{NAME}.{number}', {'number': number})
+        assert await layer.receive(f'{NAME}.{number}') == {'number': number}
+    repeat(lambda number: loop.run_until_complete(call(number)))
+
+
+def limits():
+    from limits import parse, storage, strategies
+    if SENTINELS:
+        nodes = ','.join(f'{host}:{port}' for host, port in SENTINELS)
+        store = storage.storage_from_string(f'redis+sentinel://{nodes}/mymaster', sentinel_kwargs=LOGIN,
+                                            socket_timeout=60, **LOGIN)
+    else:
+        store = storage.storage_from_string(URL)
+    limiter = strategies.MovingWindowRateLimiter(store)
+    repeat(lambda number: limiter.hit(parse('100/second'), NAME))
+
+
+if __name__ == '__main__':
+    globals()[sys.argv[1]]()
