@@ -20,7 +20,8 @@ use Kvd::Test;
 use Kvd::Watch;
 use Kvd::Watcher;
 
-my $cluster = Kvd::Cluster->new(nodes => 3, proxy => 0, steady => 1, election => 2000)->start;
+my $cluster = Kvd::Cluster->new(nodes => 3, proxy => 0, steady => 1, election => 2000,
+	settings => { redis_outage => 'error' })->start;
 wait_for_etcd_api($cluster->nodes);
 
 sub page { my ($node, $path) = @_; return Kvd::Http->new($node->port)->ask(GET => $path) }
