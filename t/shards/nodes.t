@@ -12,6 +12,7 @@ use FindBin;
 use lib "$FindBin::Bin/..";
 use Kvd::Test;
 use Kvd::Cluster;
+use Kvd::Pool;
 use Kvd::Proto qw(:all);
 use Kvd::Redis;
 use Kvd::Shards;
@@ -103,6 +104,22 @@ for my $node ($new, $single) {
 }
 pass('a node that joins learns of the shards from the log, and is in all maps');
 is(Kvd::Redis->new($new->port)->call('GET', $there), $n, '... and passes requests on');
+
+# --- a key moves between the queueing of a forwarded transaction and its EXEC ------------------------
+
+my ($client, $slot, @wrong) = (Kvd::Redis->new(($cluster->followers)[0]->port), Kvd::Shards::slot($here));
+$n++;
+for my $to (qw(b a b a)) {
+	post($client, (['MULTI'], [ 'INCR', $here ], ['EXEC'], ['TIME']) x 1000); # TIME ends a frame
+	is($cluster->kvctl(qw(shard move), $to, "$slot-$slot")->{code}, 0, "a slot moves to $to");
+	push @wrong, grep { $_ ne "*1\r\n:" . ++$n . "\r\n" } map { (map { $client->answer } 1 .. 4)[2] } 1 .. 1000;
+	Kvd::Shards::wait_moves($cluster->wait_leader);
+}
+is($wrong[0], undef, '... and transactions follow it');
+for my $words ("'get', '$there'", "'set', '$there', 1") {
+	post($client, ['MULTI'], [ 'EVAL', "return redis.call($words)", 1, $here ], ['EXEC']);
+	like((map { $client->answer } 1 .. 3)[2], qr/^-(?!MASTERDOWN|CLUSTERDOWN)/m, 'a key that was never there is refused');
+}
 
 is($single->stop, 0, 'b stops');
 is($cluster->stop_node($_, 'fast'), 0, $_->name . ' stops') for $cluster->nodes;

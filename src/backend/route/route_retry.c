@@ -222,7 +222,8 @@ route_at_leader(Router *r, Slice key, RouteHere here, RouteThere there, void *ar
 		RoutePlace place = r->asks ? r->exchange->place : route_place(r, &q);
 		bool elected = false;
 		Status st = place != ROUTE_HERE ? there(arg, place, &elected) : here(arg);
-		bool moved = st == ST_WRONG_SHARD && key.data != NULL && route_crosses_shards(r) && shards_move();
+		bool moved = st == ST_WRONG_SHARD &&
+					 (reports_refusals(r) || (key.data != NULL && route_crosses_shards(r) && shards_move()));
 
 		if (elected)
 			continue;
