@@ -13,6 +13,7 @@ use lib "$FindBin::Bin/..";
 use Time::HiRes qw(time sleep);
 use Kvd::Test;
 use Kvd::Cluster;
+use Kvd::Etcd;
 
 use constant { ELECTION_MS => 400 };
 
@@ -47,6 +48,8 @@ subtest 'clients cannot resolve the name that the leader advertises' => sub {
 	my @hosts = map { '127.0.0.1:' . $_->port } $cluster->followers, $cluster->leader;
 	my $kvctl = sub { run_command(kvd_bin('kvctl'), '-u', @_) };
 	my $all = 'kv://' . join(',', @hosts) . '/?timeout=30s';
+	wait_for_etcd_api($cluster->nodes);
+	ok(eval { Kvd::Etcd->new(($cluster->followers)[0]->port)->put('call', 1) }, "a follower forwards etcd's calls");
 	spew(my $file = test_dir() . '/rows', "a\t1\n");
 	is($kvctl->("$all&retry=no", qw(put k v))->{err}, '', 'a write finds the leader among the other hosts');
 	is($kvctl->($all, @$_)->{err}, '', "so does $_->[0]")

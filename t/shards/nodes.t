@@ -118,7 +118,7 @@ for my $to (qw(b a b a)) {
 is($wrong[0], undef, '... and transactions follow it');
 for my $words ("'get', '$there'", "'set', '$there', 1") {
 	post($client, ['MULTI'], [ 'EVAL', "return redis.call($words)", 1, $here ], ['EXEC']);
-	like((map { $client->answer } 1 .. 3)[2], qr/^-(?!MASTERDOWN|CLUSTERDOWN)/m, 'a key that was never there is refused');
+	like((map { $client->answer } 1 .. 3)[2], qr/^-(?!MASTERDOWN|CLUSTERDOWN)/m, 'a foreign key is refused');
 }
 
 is($single->stop, 0, 'b stops');

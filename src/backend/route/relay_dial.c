@@ -11,15 +11,15 @@
 #define STEP_NS (1000 * MS_NS) /* for each address, and for each answer */
 #define LOOKUP_NS (10000 * MS_NS)
 
-/* Each stage from DIAL_SAYS_HELLO to DIAL_ASKS_WHO waits for the answer to one request. */
+/* Each stage from DIAL_SAYS_HELLO to DIAL_OFFERS_CALLS waits for the answer to one request. */
 typedef enum DialStage {
 	DIAL_LOOKS_UP,
 	DIAL_CONNECTS,
 	DIAL_SAYS_HELLO,
 	DIAL_SPEAKS,
 	DIAL_READS_CLOCK,
-	DIAL_OFFERS_CALLS,
 	DIAL_ASKS_WHO,
+	DIAL_OFFERS_CALLS, /* after this, the leader takes nothing but calls */
 	DIAL_DONE,
 	DIAL_FAILED
 } DialStage;
@@ -87,6 +87,8 @@ ask_next(Relay *r)
 		ask(r, DIAL_SPEAKS, PROTO_AUTH, s->question);
 	else if (r->cutoff.support == CUTOFF_NOT_ASKED)
 		ask(r, DIAL_READS_CLOCK, PROTO_AUTH, relay_clock_question());
+	else if (r->dial->direct && r->dial->stage != DIAL_ASKS_WHO)
+		ask(r, DIAL_ASKS_WHO, PROTO_AUTH, relay_who_question());
 	else
 		ask(r, DIAL_OFFERS_CALLS, PROTO_ETCD, slice_of(NULL, 0));
 }
@@ -96,13 +98,13 @@ take_auth(Relay *r, Slice answer)
 {
 	RelayDial *d = r->dial;
 
-	if (d->stage == DIAL_ASKS_WHO) {
-		d->stage = relay_is_own_cluster(answer) ? DIAL_DONE : DIAL_FAILED;
+	if (d->stage == DIAL_ASKS_WHO && !relay_is_own_cluster(answer)) {
+		d->stage = DIAL_FAILED;
 		return;
 	}
 	if (d->stage == DIAL_SPEAKS)
 		speech_take(r, &d->speech, answer);
-	else if (!relay_take_clock(r, answer))
+	else if (d->stage == DIAL_READS_CLOCK && !relay_take_clock(r, answer))
 		speech_begin(r, &d->speech, true, true);
 	ask_next(r);
 }
@@ -116,8 +118,6 @@ take_answer(Relay *r, const ProtoHeader *h, Slice answer)
 	if (d->stage == DIAL_SAYS_HELLO && relay_binary_take_hello(r, h, answer, &asked)) {
 		speech_begin(r, &d->speech, true, asked);
 		ask_next(r);
-	} else if (d->stage == DIAL_OFFERS_CALLS && h->status == ST_OK && d->direct) {
-		ask(r, DIAL_ASKS_WHO, PROTO_AUTH, relay_who_question());
 	} else if (d->stage == DIAL_OFFERS_CALLS) {
 		r->unsupported = h->status == ST_UNKNOWN_COMMAND;
 		d->stage = h->status == ST_OK ? DIAL_DONE : DIAL_FAILED;
