@@ -16,6 +16,7 @@ PORT, CA, PASSWORD, N = int(sys.argv[1]), sys.argv[2], sys.argv[3], int(sys.argv
 PATIENCE_S = 600
 resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
 context = ssl.create_default_context(cafile=CA)
+context.set_ecdh_curve("prime256v1")  # some systems prefer P-384, which takes ten times as long
 
 
 def encoded(*words):

@@ -89,7 +89,7 @@ hit_number(int slot, uint32_t number, Lsn at)
 	WaitSlot *s = &wait_shared->slots[slot];
 
 	my.matched = true;
-	if ((atomic_load(&s->marks[number % WAIT_MARKS / 64]) >> number % 64 & 1) == 0)
+	if ((atomic_load(wait_marks(s, number)) >> number % 64 & 1) == 0)
 		atomic_fetch_add_explicit(&wait_shared->wakeups, 1, memory_order_relaxed);
 	if (!wait_give_hit(slot, number, at))
 		return;

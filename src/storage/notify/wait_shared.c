@@ -154,7 +154,7 @@ wait_give_hit(int slot, uint32_t waiter, Lsn at)
 	WaitSlot *s = &wait_shared->slots[slot];
 	Lsn before;
 
-	atomic_fetch_or(&s->marks[waiter % WAIT_MARKS / 64], UINT64_C(1) << waiter % 64);
+	atomic_fetch_or(wait_marks(s, waiter), UINT64_C(1) << waiter % 64);
 	before = atomic_load(&s->hit);
 	while ((before == 0 || before > at) && !atomic_compare_exchange_weak(&s->hit, &before, at))
 		continue;

@@ -10,6 +10,7 @@
 #include <stdatomic.h>
 
 #include "interest_index.h"
+#include "ipc/procslot.h"
 
 #define WAIT_QUEUE_BYTES 2048
 /* A waiter's *mark* is its number modulo this. Waiters of a process that share a mark are woken together. */
@@ -40,17 +41,17 @@ typedef struct Note {
 typedef struct WaitSlot {
 	_Alignas(64) _Atomic Lsn
 		hit; /* the first record that may match; 0: none. wait_give_hit() lowers it, the owner takes it */
-	_Atomic uint32_t pushed;         /* bytes ever put into the queue; owner */
-	_Atomic uint32_t drained;        /* bytes ever taken out; notifier */
-	_Atomic uint32_t waiters;        /* how many have interests; owner */
-	_Atomic uint8_t pooled;          /* wake the owner also outside of wait_sleep(); owner */
+	_Atomic uint32_t pushed;  /* bytes ever put into the queue; owner */
+	_Atomic uint32_t drained; /* bytes ever taken out; notifier */
+	_Atomic uint32_t waiters; /* how many have interests; owner */
+	_Atomic uint8_t
+		pooled; /* not 0: its row of pool_marks + 1; wake it also outside of wait_sleep(); owner */
 	_Atomic uint8_t readers_poked;   /* wait_poke_readers() sets it, the owner takes it */
 	_Atomic uint8_t wants_room;      /* wake the owner when the queue is drained; owner */
 	_Atomic uint8_t paused;          /* do not wake the owner for a hit; owner */
 	_Atomic uint8_t poked;           /* wait_poke() sets it, the owner takes it */
 	uint8_t queue[WAIT_QUEUE_BYTES]; /* owner */
-	/* Whom `hit` concerns. wait_give_hit() sets a bit, and the owner takes it. */
-	_Atomic uint64_t marks[WAIT_MARKS / 64];
+	_Atomic uint64_t marks;          /* see wait_marks() */
 } WaitSlot;
 
 typedef struct WaitShared {
@@ -63,6 +64,7 @@ typedef struct WaitShared {
 	_Atomic uint32_t pause_us;
 	_Atomic uint64_t wanted_time; /* the earliest log time that is waited for and not reached; 0: none */
 	_Atomic uint64_t interests, wakeups;
+	_Alignas(64) _Atomic uint64_t pool_marks[PROC_PIPES_MAX + 1][WAIT_MARKS / 64]; /* see wait_marks() */
 	/* Constant. */
 	_Alignas(64) WaitSlot *slots;
 	_Atomic uint64_t
@@ -70,6 +72,18 @@ typedef struct WaitShared {
 } WaitShared;
 
 extern WaitShared *wait_shared;
+
+/*
+ * The word with this waiter's bit, which says whom `hit` concerns. wait_give_hit() sets a bit, and the owner takes it.
+ * Only a pool backend has other marks than 0.
+ */
+static inline _Atomic uint64_t *
+wait_marks(WaitSlot *s, uint32_t waiter)
+{
+	int pooled = atomic_load(&s->pooled);
+
+	return pooled != 0 ? &wait_shared->pool_marks[pooled - 1][waiter % WAIT_MARKS / 64] : &s->marks;
+}
 
 /* For kvstore.c and commit.c. */
 size_t wait_shmem_size(int slots);

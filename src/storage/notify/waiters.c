@@ -247,7 +247,7 @@ enter(Waiter *w)
 		all.seen = 0;
 	}
 	if (by_mark[mark] == NULL)
-		atomic_fetch_and(&s->marks[mark / 64], ~(UINT64_C(1) << mark % 64));
+		atomic_fetch_and(wait_marks(s, mark), ~(UINT64_C(1) << mark % 64));
 	w->number = mark;
 	while (find(w->number) != NULL)
 		w->number += WAIT_MARKS;
@@ -333,8 +333,8 @@ waiters_collect(void)
 		if (hit > all.seen)
 			all.seen = min_u64(hit, seen);
 		for (uint32_t i = 0; i < all.words; i++)
-			if (atomic_load(&s->marks[i]) != 0)
-				visit_marked(i, atomic_exchange(&s->marks[i], 0), take_hit);
+			if (atomic_load(wait_marks(s, i * 64)) != 0)
+				visit_marked(i, atomic_exchange(wait_marks(s, i * 64), 0), take_hit);
 	}
 	all.seen = seen;
 }
@@ -367,8 +367,8 @@ wait_look_for_all(int (*seat_of_client)(void), void (*wake)(Waiter *w))
 	uint32_t before = all.role_changes;
 	bool first = all.seat_of_client == NULL;
 
-	if (first)
-		atomic_store(&s->pooled, 1);
+	if (first) /* each pool backend has a pipe of its own */
+		atomic_store(&s->pooled, (uint8_t) (atomic_load(&my_slot->piped) + 1));
 	all.seat_of_client = seat_of_client;
 	waiters_collect();
 	if (atomic_load(&s->readers_poked) != 0 && atomic_exchange(&s->readers_poked, 0) != 0)
