@@ -55,7 +55,7 @@ add_or_remove(InterestIndex *index, Wish *w)
 		assert_null(index_remove(index, w->holder.members));
 		return;
 	}
-	w->interest = (Interest){ kinds[prng_below(&prng, 4)], draw_key(w->key), draw_key(w->end), 0 };
+	w->interest = (Interest){ kinds[prng_below(&prng, 4)], draw_key(w->key), draw_key(w->end), 0, 0 };
 	span = span_of_interest(w->interest);
 	assert_non_null(index_add(index, &w->holder, &span, 0));
 }
