@@ -13,7 +13,7 @@
 #include "storage/entry.h"
 
 static void
-grants_free(Grants *g)
+free_fixture(Grants *g)
 {
 	buf_free(&g->texts);
 	buf_free(&g->prefixes);
@@ -139,7 +139,7 @@ the_longest_prefix_decides(void **state)
 				span_rights = r->prefix < 0 ? -1 : (int) r->rights;
 			}
 		}
-		grants_free(&g);
+		free_fixture(&g);
 	}
 }
 
@@ -158,7 +158,7 @@ most_keys_are_in_the_numbers(void **state)
 	assert_true(key_span_has(&span, slice_of(key, sizeof key - 1)));
 	assert_false(key_span_has(&span, slice_of(secret, sizeof secret - 1)));
 	assert_false(key_span_has(&span, slice_of(other, sizeof other - 1))); /* another database */
-	grants_free(&g);
+	free_fixture(&g);
 }
 
 static void
@@ -187,7 +187,7 @@ long_prefixes_are_known_too(void **state)
 			assert_false(key_span_has(&span, slice_of(key, len + 3)));
 			key[at]--;
 		}
-		grants_free(&g);
+		free_fixture(&g);
 	}
 }
 
@@ -208,7 +208,7 @@ a_longer_grant_within_a_long_one_counts(void **state)
 	assert_false(key_span_has(&span, slice_of(inner, sizeof inner - 1)));
 	span = grants_span(&g, grants_find(&g, slice_str("session:secret:1")), KEYSPACE_USER);
 	assert_true(key_span_has(&span, slice_of(inner, sizeof inner - 1)));
-	grants_free(&g);
+	free_fixture(&g);
 }
 
 int
