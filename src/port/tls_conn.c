@@ -286,13 +286,19 @@ decrypt(Tls *t, uint8_t *out, size_t len, bool *end)
 	return (ssize_t) got;
 }
 
-/* An end without TLS's goodbye counts as one, as with plain TCP: whole requests and answers tell their length. */
+static bool tls_pending(const Conn *c);
+
+/*
+ * An end without TLS's goodbye counts as one, as with plain TCP: whole requests and answers tell their length.
+ * A client can send records without data for ever, such as new keys. So a server then returns as if a signal had come.
+ */
 static ssize_t
 tls_recv(Conn *c, void *out, size_t len)
 {
 	Tls *t = c->own;
 	ssize_t n = t->ready ? 1 : tls_shake(c, true);
-	bool end = false;
+	bool end = false, had_record = tls_pending(c);
+	size_t filled = 0;
 
 	while (n == 1) {
 		ssize_t got = decrypt(t, out, len, &end);
@@ -304,9 +310,14 @@ tls_recv(Conn *c, void *out, size_t len)
 			return end ? 0 : tls_broken(c);
 		if (got > 0)
 			return got;
+		if (!t->client && (had_record || filled > RECORD_BYTES + RECORD_MORE)) {
+			errno = EINTR;
+			return -1;
+		}
 		n = tls_fill(c);
 		if (n < 0)
 			return tls_waits(c, CONN_READ, true);
+		filled += (size_t) n;
 		n = n > 0;
 	}
 	return n;

@@ -382,6 +382,34 @@ test_sealed(void **state)
 	assert_memory_equal(in, "third", 5);
 }
 
+/* Records without data cannot keep a server from its other clients. */
+static void
+test_many_new_keys(void **state)
+{
+	(void) state;
+	make_pair(false);
+#ifdef WITH_OPENSSL
+	if (encrypted) {
+		uint8_t byte = 0;
+		int breaks = 0;
+
+		for (int i = 0; i < 3000; i++) {
+			assert_int_equal(SSL_key_update(*(SSL **) a.own, SSL_KEY_UPDATE_NOT_REQUESTED), 1);
+			assert_int_equal(SSL_do_handshake(*(SSL **) a.own), 1);
+		}
+		for (bool sent = false; byte != 'x';) {
+			ssize_t n;
+
+			sent = sent || conn_send(&a, "x", 1) == 1;
+			n = conn_recv(&b, &byte, 1);
+			assert_true(n == 1 || n == CONN_SIGNAL || (n == CONN_AGAIN && !sent));
+			breaks += n != 1;
+		}
+		assert_true(breaks > 0);
+	}
+#endif
+}
+
 int
 main(void)
 {
@@ -396,6 +424,7 @@ main(void)
 		cmocka_unit_test_teardown(test_full, close_pair),
 		cmocka_unit_test_teardown(test_turns, close_pair),
 		cmocka_unit_test_teardown(test_sealed, close_pair),
+		cmocka_unit_test_teardown(test_many_new_keys, close_pair),
 	};
 	const struct CMUnitTest fake[] = {
 		cmocka_unit_test_teardown(test_inside, close_pair),
