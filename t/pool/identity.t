@@ -85,6 +85,14 @@ like(try_login(), qr/may have 2 connections/, 'a third one is refused');
 close $second->socket;
 ok(poll_until(sub { try_login() eq 'OK' }), 'a pooled connection that ends makes room');
 
+say_why('a link that proves nothing');
+my $no_node = Kvd::Redis->new($node->port);
+is($no_node->call(qw(KVD LINK)), 'LINK', 'anybody can ask for one');
+$no_node->send_bytes(pack('V C x8', 0, 2) x 100); # FRAME_HELLO
+shutdown $no_node->socket, 1;
+ok(is_closed($no_node), '... and it ends');
+is($no_node->{in}, pack('V C x8', 0, 4) x 8, '... after a few refusals, so that none pile up');
+
 say_why('idle_timeout');
 my ($silent, $talking) = map { member($node) } 1, 2;
 is($node->kvctl(qw(config set idle_timeout 2s))->{code}, 0, 'it is set');

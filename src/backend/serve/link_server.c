@@ -25,11 +25,14 @@
 
 #define IDLE_NS (5000 * MS_NS) /* then a linked client is freed, unless it is subscribed */
 #define KEEP_BYTES 16384
+/* A node is greeted after four frames. Anybody can send more, and leave their answers unread. */
+#define OPENING_FRAMES_MAX 8
 
 typedef struct LinkClient {
 	Client client; /* comes first */
 	NodeLogin node;
 	bool greeted;
+	int opening_frames;
 	Buf visitors; /* Visitor *[], by the lower half of their ids */
 	int busy;     /* so many of them have a frame */
 } LinkClient;
@@ -300,6 +303,8 @@ take_frame(LinkClient *l, const Frame *f)
 	Visitor *v = find(l, f->id);
 	Status st = ST_OK;
 
+	if (!l->greeted && ++l->opening_frames > OPENING_FRAMES_MAX)
+		return status_fail(ST_BAD_REQUEST, "the other end of a link has not proved that it is a node");
 	if (!l->greeted && f->kind == FRAME_AUTH)
 		return take_auth(l, f->payload);
 	if (!l->greeted && (f->kind != FRAME_HELLO || !greet(l, f->id)))
