@@ -125,14 +125,19 @@ listen_to(TunnelEnd *e, const TunnelEnd *other)
 	return events_want(&e->source, conn_needs(&e->conn, want));
 }
 
-/* False: it has ended. */
+/* False: it has ended. A client whose backend has gone has no seat, so it cannot stay by sending more. */
 static bool
 tend(Tunnel *t)
 {
-	if (!t->client.ready && !t->backend.ready)
-		return t->client.unsent.bytes.len == 0 ||
-			   loop_now_ns < t->active_ns + MS_NS * (uint64_t) config.client_timeout;
-	t->active_ns = loop_now_ns;
+	bool ready = t->client.ready || t->backend.ready;
+
+	if (ready && !t->backend.broken)
+		t->active_ns = loop_now_ns;
+	if (t->client.unsent.bytes.len > 0 &&
+		loop_now_ns >= t->active_ns + MS_NS * (uint64_t) config.client_timeout)
+		return false;
+	if (!ready)
+		return true;
 	copy(&t->client, &t->backend);
 	copy(&t->backend, &t->client);
 	if (t->client.ended && t->backend.unsent.bytes.len == 0 && !t->backend.told_end) {
