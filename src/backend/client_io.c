@@ -18,6 +18,7 @@
 #include "common/process_local.h"
 #include "ipc/childsig.h"
 #include "ipc/delegate.h"
+#include "ipc/procslot.h"
 #include "port/clock.h"
 #include "port/net.h"
 #include "backend/audit_keys.h"
@@ -167,6 +168,7 @@ client_receive(Client *c)
 	KV_TRY(make_room(c));
 	if (c->ahead.len > 0)
 		return client_take_ahead(c);
+	procslot_note_sleep();
 	/* Who waits for an answer that the WAL writer has sends nothing before it. */
 	if (!conn_pending(&c->conn) && !delegate_pending() && !c->subscribed)
 		awake_wait(&c->awake, c->conn.fd);
@@ -359,6 +361,7 @@ send_slowly(Client *c, size_t *done)
 	uint64_t bytes = 0; /* in both directions */
 	bool ended = c->closing || my_client->door.stranger;
 
+	procslot_note_sleep();
 	while (*done < c->out.len) {
 		size_t before = *done + c->ahead.len;
 		int want = CONN_WRITE | (ended || ahead_is_full(c) ? 0 : CONN_READ);
