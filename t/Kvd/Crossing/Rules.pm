@@ -33,12 +33,14 @@ sub each_outcome
 
 sub one_answer_each
 {
-	my (undef, $visit) = @_;
+	my ($step, $visit) = @_;
 	my $wire = $visit->{wire};
 	my ($sent, $answered) = map { scalar @$_ } @$wire{qw(sent answers)};
 	my $rule = 'each request has one answer, in order';
 	# HTTP may end a connection with any answer that says so.
 	my $was_told = $answered && $answered < $sent && $wire->{answers}[-1]{closes};
+	# A Redis connection is closed when its login has ended.
+	$was_told ||= $answered < $sent && $step->{identity}{password_ends} && $step->{protocol}{family} eq 'Redis';
 	return each_outcome($rule, $visit, sub { $_[1]{miscounted} && 'one result for each queued request' })
 		if !$wire->{trouble} && $wire->{in} eq '' && ($sent == $answered || $was_told);
 	return { rule => $rule, request => $wire->{sent}[ $answered < $sent ? $answered : -1 ], wanted => "$sent answers",

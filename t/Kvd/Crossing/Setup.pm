@@ -23,7 +23,7 @@ sub common_settings
 	Kvd::Tls->new('ca')->issue('node') if $has_tls;
 	return { first_auth => 'required', first_user => $admin, peer_secret_file => $secret,
 		first_password_file => Kvd::Crossing::Site::password_file(Kvd::Crossing::Site::first_password($admin)),
-		login_timeout => '5min', snapshot_retention => '2s',
+		login_timeout => '5min', stuck_timeout => '40s', snapshot_retention => '2s',
 		$has_tls ? tls_settings('node') : () };
 }
 

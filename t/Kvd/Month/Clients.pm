@@ -403,7 +403,10 @@ sub try_archive
 	my ($c, $mark) = @_;
 	write_at($c, 'SET', $c->{key}, $c->{mark} = $mark);
 	my $written = 1000 * $c->{site}{clocks}->now;
+	my $strides = 0;
 	return await($c->{main}, sub {
+		# Each stride ends a handshake that is under way. So they become rarer, until one fits between two.
+		select undef, undef, undef, 0.02 * $strides++;
 		$c->{site}{stride}->();
 		archived_ms($c) > $written;
 	}, 'the archive to follow');
