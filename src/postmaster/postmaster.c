@@ -426,6 +426,8 @@ start_pools(void)
 	}
 }
 
+static bool spare_has_failed; /* the last one could not be forked */
+
 /* Start the backends that are missing. True: nobody takes clients, so the postmaster has to. */
 static bool
 keep_spares(void)
@@ -442,7 +444,8 @@ keep_spares(void)
 		/* No process to be had: then a client that comes is told so, or waits until slots are cleared. */
 		if (slot < 0)
 			break;
-		if (start_backend(slot, -1) != ST_OK) {
+		spare_has_failed = start_backend(slot, -1) != ST_OK;
+		if (spare_has_failed) {
 			warn_not_started(PROC_BACKEND);
 			break;
 		}
@@ -489,7 +492,7 @@ postmaster_place(ClientPlace *out)
 	}
 	v = look_at_spares();
 	out->pools = pool_is_on() && v.connection_room > 0 && spares_leave_clients(&v);
-	out->lends = v.process_room > 0 || v.waiting + v.coming > 0;
+	out->lends = (v.process_room > 0 && !spare_has_failed) || v.waiting + v.coming > 0;
 	if (!spares_leave_clients(&v)) {
 		out->what = PLACE_WAIT; /* somebody waits for it after all */
 	} else if (v.room > 0) {

@@ -39,13 +39,17 @@ sub wait_log
 
 say_why('backends: clients are refused with a reason, and served again afterwards');
 my $node = Kvd::Test->new('main')->init(spare_backends => 2)->start(under => \@limited);
+my ($refusal, @held) = (undef, $node->client);
 allow_forks(0);
-my (@held, $refusal);
 while (!defined $refusal && @held < 20) {
 	my $c = eval { $node->client(timeout => 20) };
 	if ($c) { push @held, $c } else { $refusal = $@ }
 }
 like($refusal, qr/cannot start another process/, 'a client for which there is no process is told so');
+my $late = $node->client(hello => 0, timeout => 20);
+poll_until(sub { $held[0]->stats('pool')->{'pool.connections'} }, 30, 'a silent client to be in the pool');
+$late->send_bytes(Kvd::Proto::frame(id => 1, type => $Kvd::Proto::CMD{PING}, payload => ''));
+like($late->receive->{text}, qr/cannot start another process/, '... also if it has waited in the pool');
 ok(wait_log($node, qr/WARNING: +cannot start a backend process for now: cannot fork: $EAGAIN/), 'the log says why');
 $node->signal('HUP');
 ok(wait_log($node, qr/settings reloaded/), 'a reload signals only processes that exist');
