@@ -19,6 +19,8 @@ stop_point_wait(const char *name)
 	char armed[PATH_BYTES], held[PATH_BYTES + sizeof ".held"];
 
 	snprintf(armed, sizeof armed, "%s/%s.%ld", stop_point_dir, name, (long) child_self());
+	if (!fs_is_file(armed))
+		snprintf(armed, sizeof armed, "%s/%s.any", stop_point_dir, name);
 	snprintf(held, sizeof held, "%s.held", armed);
 	if (!fs_is_file(armed) || fs_rename(armed, held) != ST_OK)
 		return; /* not armed, or no longer */

@@ -16,7 +16,8 @@ Kvd::StopPoint - holds a process of the server at a named place
 
 =head1 DESCRIPTION
 
-C<new(NAME, PID)> arms a point for one process, which stops the next time that it comes there. F<src/test/README.md>
+C<new(NAME, PID)> arms a point for one process, which stops the next time that it comes there. With the PID
+C<any>, it is the first process that does. F<src/test/README.md>
 lists the names. C<is_held> tells whether it has stopped, and C<wait_held> waits for that. C<release> lets it go on,
 or disarms the point. C<advance> lets it go on until it comes to the same point again.
 

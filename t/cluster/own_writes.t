@@ -61,7 +61,7 @@ is($client->get('binary', read => 'local')->{value}, 'new', '... and then sees i
 say_why("The leader's backend ends before it has told the versions of a call.");
 my $http = Kvd::Http->new($follower->port);
 $http->ask(GET => '/v1/kv/call');
-my $point = Kvd::StopPoint->new('call-written' => $follower->backend_of($http));
+my $point = Kvd::StopPoint->new('call-written' => 'any');
 $http->send_request(POST => '/v1/call', body => '["SET","call","newer"]', @json);
 $point->wait_held;
 must($redis, [qw(CLIENT KILL TYPE normal)]);
@@ -76,7 +76,7 @@ say_why('The leader hands over and leads again before it has told the versions o
 $cluster->wait_settled;
 $http = Kvd::Http->new($follower->port);
 $http->ask(GET => '/v1/kv/call');
-$point = Kvd::StopPoint->new('call-written' => $follower->backend_of($http));
+$point = Kvd::StopPoint->new('call-written' => 'any');
 kill STOP => @$replay;
 $http->send_request(POST => '/v1/call', body => '["SET","call","newest"]', @json);
 $point->wait_held;

@@ -44,6 +44,7 @@ my $pid = open2(my $said, my $go, $cluster->under, $python, "$FindBin::Bin/many_
 	Kvd::Production::ca_file(), $cluster->password('app'), $all);
 is(scalar <$said>, "$all ready\n", 'all connect at once, and log in') or die "no clients\n";
 my $operator = Kvd::Redis->new($follower->port);
+$operator->call(qw(AUTH boss), $cluster->password('boss'));
 poll_until(sub { $operator->call(qw(INFO clients)) =~ /^blocked_clients:$third\r/m }, 120, 'the workers to wait');
 cmp_ok(most_processes(), '<', 60, 'each node has few processes');
 cmp_ok($cluster->stats($leader)->{'pool.connections'}, '<', 40, 'the leader has a few links for all of them');

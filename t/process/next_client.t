@@ -20,9 +20,10 @@ seed();
 
 # --- 1. the same process, again and again -----------------------------------------------------------
 
-# There may be one client, so there is one process for all of them.
+# There may be one client, so there is one process for all of them. With a pool, a client that hesitates before
+# its first byte would wait there, and get another process.
 my $node = Kvd::Test->new('one')->init(max_connections => 1, reserved_connections => 2, spare_backends => 4,
-	max_value_size => '100kB')->start;
+	max_value_size => '100kB', pool_backends => 0)->start;
 sub spares { return @{ $node->children->{spare} || [] } }
 
 # The process that waits for the next client; there is only one.
