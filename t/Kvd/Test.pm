@@ -203,7 +203,9 @@ sub change_members
 # Bound, not listening, and not to be shared: the system gives it to nobody. Then it is: kvd may bind it, too.
 sub keep_port
 {
-	my $s = IO::Socket::INET->new(LocalAddr => '127.0.0.1', LocalPort => 0, Proto => 'tcp')
+	my (%o) = @_; # everywhere: for a server that listens on all addresses
+	my $s = IO::Socket::INET->new(Proto => 'tcp');
+	$s && $s->bind(0, $o{everywhere} ? Socket::INADDR_ANY() : Socket::INADDR_LOOPBACK())
 		or die "cannot keep a port: $!\n";
 	setsockopt $s, SOL_SOCKET, SO_REUSEADDR, pack('i', 1) or die "cannot share a port: $!\n";
 	push @kept_ports, $s;

@@ -257,7 +257,7 @@ my @http = (
 	[ '/KEY', GET => '/k', 'r' ], [ '/KEY', PUT => '/k', 'w', '{"value":"v"}' ], [ '/KEY', DELETE => '/k', 'w' ]);
 {
 	my $source = slurp("$FindBin::Bin/../../src/backend/http/http_route.c");
-	my %all = map { $_ => 1 } $source =~ /\{ "(\/[^"]*)"/g;
+	my %all = map { $_ => 1 } $source =~ /\{\s+"(\/[^"]*)"/g;
 	my %known = map { $_->[0] => 1 } @http;
 	is_deeply([ sort keys %known ], [ sort keys %all ], 'every path of HTTP is tried');
 }

@@ -60,7 +60,7 @@ like(run_command(kvd_bin('kvd'), '-D', test_dir() . '/never', '-c', 'peer_auth=r
 
 # --- what a start warns of ------------------------------------------------------------------------------
 my $alone = Kvd::Test->new('alone')->init;
-my @peers = ('peer_port=' . keep_port(), 'peer_listen_addresses=*');
+my @peers = ('peer_port=' . keep_port(everywhere => 1), 'peer_listen_addresses=*');
 for my $case ([ [], 0, 'on loopback nothing is open' ],
 	[ [ 'listen_addresses=*' ], 0, 'a server alone gives them to nobody' ],
 	[ [ @peers ], 1, 'other machines reach the port of nodes' ],

@@ -124,7 +124,7 @@ subtest 'a restore that takes long' => sub {
 	my $version = $delete_list->();
 	my $own = Kvd::Redis->new($node->port);
 	$own->call('PING');
-	my $point = Kvd::StopPoint->new(revert => $node->backend_of($own));
+	my $point = Kvd::StopPoint->new(revert => 'any');
 	$own->send_bytes(Kvd::Redis::encoded(qw(KVD REVERT list WRITE MISSING), $version, 'list', 'lisu', 0));
 	$point->wait_held;
 	$clocks->jump(200);

@@ -80,7 +80,7 @@ subtest 'a writer comes between the comparison and the write' => sub {
 	$redis->call(DEL => 'app:list', 'app:string');
 	my $own = Kvd::Redis->new($node->port);
 	$own->call('PING');
-	my $point = Kvd::StopPoint->new(revert => $node->backend_of($own));
+	my $point = Kvd::StopPoint->new(revert => 'any');
 	$own->send_bytes(Kvd::Redis::encoded(qw(KVD REVERT app:li WRITE MISSING), $version, 'app:li', 'app:t', 0));
 	$point->wait_held;
 	$redis->call(RPUSH => 'app:list', 'new');
