@@ -21,7 +21,7 @@ $ENV{KVD_TEST_PATHS} = 'strict';
 my $many = $ENV{KVD_TEST_WAITERS} // 100;
 
 my $cluster = Kvd::Cluster->new(nodes => 3, steady => 1, election => 2500, proxy => 0,
-	settings => { pool_backends => 2, max_backends => 30 })->start;
+	settings => { pool_backends => 2, max_backends => 30, redis_outage => 'error' })->start;
 my $leader = $cluster->wait_leader;
 my ($follower, $third) = $cluster->followers;
 wait_for_channels($cluster->nodes);
