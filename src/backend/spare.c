@@ -93,7 +93,7 @@ static bool
 take_from_pool(Arrival *m)
 {
 	acceptor.also = pool_back_fd();
-	if (!child_stop && pool_take_back(m))
+	if (!child_stop && (acceptor.also_is_ready || pool_returning() > 0) && pool_take_back(m))
 		return true;
 	*m = (Arrival){ .fd = -1, .socket = -1 };
 	return false;
@@ -166,6 +166,7 @@ next_client(Arrival *m)
 		proc_title(BACKEND_SPARE_TITLE);
 		while (m->fd < 0 && wait_once(m))
 			;
+		net_acceptor_leave(&acceptor);
 	}
 	pool_note_borrowed(m->fd >= 0 && m->kind == ARRIVAL_BORROWER);
 	procslot_set_duty(m->fd >= 0 ? DUTY_SERVING : DUTY_LEAVING);

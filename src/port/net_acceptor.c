@@ -3,9 +3,9 @@
  *
  * A connection stays in the kernel's queue until one of them takes it: one that dies before that has taken nothing.
  * Linux wakes one of those that wait (EPOLLEXCLUSIVE, since 4.5: epoll_ctl(2)); who is busy is not even looked at,
- * because a process is registered only while it waits. Elsewhere poll() wakes them all, one gets the connection, and
- * the others go on waiting. Who is woken and dies takes that wake-up with it (fs/eventpoll.c, ep_poll()): so no wait
- * may be long, and each begins with a look at the queue.
+ * because a process is registered only until it has a client. Elsewhere poll() wakes them all, one gets the connection,
+ * and the others go on waiting. Who is woken and dies takes that wake-up with it (fs/eventpoll.c, ep_poll()): so no
+ * wait may be long, and after a silent one the process registers again, which looks at the queue.
  */
 #define _GNU_SOURCE
 #include <errno.h>
@@ -22,6 +22,7 @@ void
 net_acceptor_init(NetAcceptor *a, const int *listeners, int n)
 {
 	a->waiter = a->also = -1;
+	a->registered = 0;
 	a->n = n < NET_LISTENERS_MAX ? n : NET_LISTENERS_MAX;
 	memcpy(a->listeners, listeners, (size_t) a->n * sizeof *listeners);
 }
@@ -35,22 +36,29 @@ descriptor(const NetAcceptor *a, int i)
 
 #if defined(EPOLLEXCLUSIVE)
 
+void
+net_acceptor_leave(NetAcceptor *a)
+{
+	while (a->registered > 0)
+		(void) epoll_ctl(a->waiter, EPOLL_CTL_DEL, descriptor(a, --a->registered), NULL);
+}
+
 /* -1 with errno. */
 static int
 wait_for_one(NetAcceptor *a, int timeout_ms, bool *ready)
 {
 	struct epoll_event events[NET_LISTENERS_MAX + 1];
-	int n = 0, registered = 0, err = 0;
+	int n = 0, err = 0;
 
 	if (a->waiter < 0)
 		a->waiter = epoll_create1(EPOLL_CLOEXEC);
 	if (a->waiter < 0)
 		return -1;
-	while (registered < a->n + (a->also >= 0) && err == 0) {
-		struct epoll_event e = { .events = EPOLLIN | EPOLLEXCLUSIVE, .data.u32 = (uint32_t) registered };
+	while (a->registered < a->n + (a->also >= 0) && err == 0) {
+		struct epoll_event e = { .events = EPOLLIN | EPOLLEXCLUSIVE, .data.u32 = (uint32_t) a->registered };
 
-		if (epoll_ctl(a->waiter, EPOLL_CTL_ADD, descriptor(a, registered), &e) == 0)
-			registered++;
+		if (epoll_ctl(a->waiter, EPOLL_CTL_ADD, descriptor(a, a->registered), &e) == 0)
+			a->registered++;
 		else
 			err = errno;
 	}
@@ -60,13 +68,19 @@ wait_for_one(NetAcceptor *a, int timeout_ms, bool *ready)
 	}
 	for (int i = 0; i < n; i++)
 		ready[events[i].data.u32] = true;
-	while (registered > 0)
-		(void) epoll_ctl(a->waiter, EPOLL_CTL_DEL, descriptor(a, --registered), NULL);
+	if (n <= 0)
+		net_acceptor_leave(a);
 	errno = err;
 	return err == 0 ? n : -1;
 }
 
 #else
+
+void
+net_acceptor_leave(NetAcceptor *a)
+{
+	(void) a;
+}
 
 static int
 wait_for_one(NetAcceptor *a, int timeout_ms, bool *ready)
@@ -92,6 +106,7 @@ net_acceptor_next(NetAcceptor *a, int timeout_ms, int *fd, bool *silent)
 
 	*fd = -1;
 	*silent = n == 0;
+	a->also_is_ready = ready[a->n];
 	if (n < 0 && errno != EINTR)
 		return status_fail_errno(ST_BUSY, "cannot wait for connections");
 	for (int i = 0; i < a->n && *fd < 0 && !ready[a->n]; i++)

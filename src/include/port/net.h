@@ -143,6 +143,8 @@ typedef struct NetAcceptor {
 	int n;
 	int waiter; /* of this process, -1: none yet */
 	int also;   /* a wait also ends when this descriptor is readable; -1: there is none */
+	bool also_is_ready; /* after the last wait */
+	int registered;     /* descriptors of `waiter` */
 } NetAcceptor;
 void net_acceptor_init(NetAcceptor *a, const int *listeners, int n);
 /*
@@ -150,6 +152,8 @@ void net_acceptor_init(NetAcceptor *a, const int *listeners, int n);
  * (*silent), another process was faster, or a signal came. BUSY: out of descriptors or memory.
  */
 KV_CHECK Status net_acceptor_next(NetAcceptor *a, int timeout_ms, int *fd, bool *silent);
+/* This process will not ask for the next connection soon. */
+void net_acceptor_leave(NetAcceptor *a);
 
 /* Wait until this new connection has bytes or ends, or another one comes, at most timeout_ms. */
 void net_acceptor_await_bytes(const NetAcceptor *a, int fd, int timeout_ms);
