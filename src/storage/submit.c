@@ -88,6 +88,24 @@ insert_later(const Submission *s, uint64_t time_ms, RecordId *out)
 	return st;
 }
 
+static PROCESS_LOCAL struct {
+	bool on, any;
+} gathered;
+
+void
+kvstore_gather(void)
+{
+	gathered.on = true;
+}
+
+void
+kvstore_announce(void)
+{
+	if (gathered.any)
+		procslot_wake(PROC_CONSENSUS);
+	gathered.on = gathered.any = false;
+}
+
 static inline __attribute__((always_inline)) Status
 insert(const Submission *s, uint64_t time_ms, RecordId *out)
 {
@@ -98,7 +116,11 @@ insert(const Submission *s, uint64_t time_ms, RecordId *out)
 	st = insert_once(s, time_ms, out);
 	if (st == ST_BUSY)
 		st = insert_later(s, time_ms, out);
-	if (st == ST_OK && !wal_alone())
+	if (st != ST_OK || wal_alone())
+		return st;
+	if (gathered.on)
+		gathered.any = true;
+	else
 		procslot_wake(PROC_CONSENSUS); /* it sends while this node syncs */
 	return st;
 }

@@ -18,9 +18,13 @@
 /* A client begins no further request after the first time, and an iteration no further client after the second. */
 #define SLICE_NS (2 * MS_NS)
 #define ITERATION_NS (10 * MS_NS)
-/* After so many batches of one client alone, or so many of writes alone, this process syncs the log by itself. */
+/*
+ * This process syncs the log by itself after so many batches of one client. A single node also does so after so many
+ * short batches of writes. With longer ones, or with replicas, it has enough to do while the WAL writer syncs.
+ */
 #define LONE_BATCHES 32
 #define WRITE_BATCHES 256
+#define SHORT_BATCH_REQUESTS 8
 
 uint64_t loop_now_ns;
 
@@ -30,6 +34,7 @@ static struct {
 	Buf timers;             /* PoolMember *[], a heap by due_ns, with room for all members */
 	const PoolMember *last; /* that has begun a batch */
 	uint64_t batches_of_last, batches_of_writes;
+	bool have_written;   /* in this members_run() */
 	uint32_t generation; /* of the gate */
 } members = { .all = { &members.all, &members.all },
 			  .ready = { &members.ready, &members.ready },
@@ -222,7 +227,8 @@ wake_confirmed(void)
 void
 members_tend_log(void)
 {
-	bool undisturbed = members.batches_of_last >= LONE_BATCHES || members.batches_of_writes >= WRITE_BATCHES;
+	bool undisturbed = members.batches_of_last >= LONE_BATCHES ||
+					   (members.batches_of_writes >= WRITE_BATCHES && wal_alone());
 	uint32_t generation;
 	Lsn last, first = wake_applied(&last);
 
@@ -239,10 +245,14 @@ members_tend_log(void)
 /* ---- running */
 
 static void
-note_batch(const PoolMember *m)
+note_batch(const PoolMember *m, uint64_t requests)
 {
+	bool writes = m->client->park.on == PARK_LOG;
+
 	members.batches_of_last = members.last == m ? members.batches_of_last + 1 : 0;
-	members.batches_of_writes = m->client->park.on == PARK_LOG ? members.batches_of_writes + 1 : 0;
+	members.batches_of_writes =
+		writes && requests <= SHORT_BATCH_REQUESTS ? members.batches_of_writes + 1 : 0;
+	members.have_written |= writes && members.batches_of_last < LONE_BATCHES;
 	members.last = m;
 	shortcut_count(SHORTCUT_POOL);
 }
@@ -290,19 +300,20 @@ member_run_client(PoolMember *m)
 	c->woken = m->ready ? c->woken : 0;
 	pool_count(&my_pool->requests, c->activity->requests - requests);
 	if (begins)
-		note_batch(m);
+		note_batch(m, c->activity->requests - requests);
 	begin_wait(m);
 	return st;
 }
 
 /* Those that are woken meanwhile run in the next call, after the loop has looked at the sockets. */
-void
+bool
 members_run(void)
 {
 	uint64_t until_ns = loop_now_ns + ITERATION_NS;
 	const Link *last = members.ready.previous;
 	bool more = members_are_ready();
 
+	members.have_written = false;
 	while (more && loop_now_ns < until_ns) {
 		PoolMember *m = OWNER_OF(members.ready.next, PoolMember, waits);
 
@@ -314,6 +325,7 @@ members_run(void)
 		loop_now_ns = clock_mono_ns();
 	}
 	client_switch(&no_client);
+	return members.have_written;
 }
 
 bool

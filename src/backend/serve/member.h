@@ -49,7 +49,8 @@ uint64_t members_wake_due(void);
 /* Have the log synced, and wake those whose records are applied. */
 void members_tend_log(void);
 /* Run those that are ready, for a bounded time. */
-void members_run(void);
+/* True: one has begun to wait for the log, and others may do so soon. */
+bool members_run(void);
 bool members_are_ready(void);
 bool members_exist(void);
 /* Has one client been the only active one for a while, and does it have its answers? */

@@ -23,11 +23,15 @@
 #include "serve_changes.h"
 #include "storage/access.h"
 #include "storage/wait.h"
+#include "storage/submit.h"
 
 #define TICK_NS (100 * MS_NS)
 #define SLEEP_NS (500 * MS_NS)
 /* A fast stop lets the requests that are under way finish for so long. */
 #define STOP_NS (3000 * MS_NS)
+/* Requests that arrive while writes run may join their sync, for so many further rounds and so long. */
+#define GATHER_ROUNDS 4
+#define GATHER_NS (2 * MS_NS)
 #define ARRIVALS_AT_ONCE 16
 /* Descriptors that are kept for tables, links, the queues and other files. */
 #define OTHER_FDS 384
@@ -131,11 +135,17 @@ has_stopped(void)
 static uint64_t
 work(void)
 {
-	uint64_t due_ns;
+	uint64_t due_ns, until_ns = loop_now_ns + GATHER_NS;
+	int rounds = 0;
+	bool wrote;
 
-	members_run();
-	due_ns = links_tend(loop_now_ns);
-	connections_send();
+	kvstore_gather();
+	do {
+		wrote = members_run();
+		due_ns = links_tend(loop_now_ns);
+		connections_send();
+	} while (wrote && rounds++ < GATHER_ROUNDS && loop_now_ns < until_ns && events_wait(0) > 0);
+	kvstore_announce();
 	members_tend_log();
 	serve_changes_look();
 	return min_u64(due_ns, members_wake_due());
