@@ -21,6 +21,7 @@
 #include "ipc/nodestate.h"
 #include "ipc/procslot.h"
 #include "port/child.h"
+#include "port/clock.h"
 #include "port/config_files.h"
 #include "port/core.h"
 #include "port/net.h"
@@ -32,6 +33,8 @@
 #include "backend/pool_shared.h"
 
 #define FIRST_BYTES_MS 20
+#define STREAM_GAP_NS UINT64_C(1000000) /* clients of the pool that follow each other so closely are a stream, ... */
+#define STREAM_CLIENTS 16               /* ... in which it waits for the first bytes of only one in so many */
 #define POOL_NAP_US 5000    /* while the queue of the pool is full, ... */
 #define POOL_NAPS 2000      /* ... and then the spare serves the client itself */
 #define LOOK_MS 1000        /* rule P2 */
@@ -119,13 +122,20 @@ too_many(void)
 static bool
 passes_on(int fd)
 {
+	static struct {
+		uint64_t last_ns;
+		unsigned clients;
+	} stream;
 	Status st;
 
 	if (!pool_is_on())
 		return false;
-	net_acceptor_await_bytes(&acceptor, fd, FIRST_BYTES_MS);
+	stream.clients = clock_mono_ns() < stream.last_ns + STREAM_GAP_NS ? stream.clients + 1 : 0;
+	if (stream.clients % STREAM_CLIENTS == 0)
+		net_acceptor_await_bytes(&acceptor, fd, FIRST_BYTES_MS);
 	for (int naps = 0; (st = backend_pass_to_pool(fd)) == ST_BUSY && naps < POOL_NAPS && !child_stop; naps++)
 		procslot_sleep(procslot_prepare_sleep(), POOL_NAP_US);
+	stream.last_ns = st == ST_OK ? clock_mono_ns() : 0;
 	return st == ST_OK;
 }
 

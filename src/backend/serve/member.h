@@ -48,8 +48,7 @@ void members_wake_killed(void);
 uint64_t members_wake_due(void);
 /* Have the log synced, and wake those whose records are applied. */
 void members_tend_log(void);
-/* Run those that are ready, for a bounded time. */
-/* True: one has begun to wait for the log, and others may do so soon. */
+/* Run those that are ready, for a bounded time. True: one has begun to wait for the log, and others may follow. */
 bool members_run(void);
 bool members_are_ready(void);
 bool members_exist(void);

@@ -57,7 +57,7 @@ uint64_t kvstore_deadline(int timeout_ms);
 /* Submit and await. */
 KV_CHECK Status kvstore_commit(const Submission *s, uint64_t *version);
 
-/* The consensus worker hears of the records that this process submits between these two only at the end, all at once. */
+/* The consensus worker hears of the records that this process submits between these two only at the end. */
 void kvstore_gather(void);
 void kvstore_announce(void);
 /* Have the WAL writer sync the log up to this record. */
