@@ -62,6 +62,7 @@ SKIP: {
 	my $before = $peak->();
 	$c->send_bytes(Kvd::Redis::encoded(qw(GET big)) x 40);
 	is(scalar(grep { length($c->answer) > length $big } 1 .. 40), 40, '... forty times');
+	skip 'the sanitizers keep freed memory', 1 if ($ENV{KVD_BUILD} // '') =~ /address/;
 	cmp_ok($peak->() - $before, '<', 40, '... of which no node keeps all');
 }
 my @many = map { [ 'INCR', 'many' ] } 1 .. 3000;

@@ -87,9 +87,9 @@ judge(RespClient *k, const RequestNote *note, uint32_t requests)
 	SlowShares shares = slow_judge(&t->batch, note, requests);
 	uint32_t calls = shares.slow ? requests : t->weight;
 
-	if (note != NULL && t->row != 0)
+	if (requests > 0 && note != NULL && t->row != 0)
 		resp_stats_time(t->row, shares.own * calls / requests, calls);
-	if (t->batch.waiting > 0)
+	if (requests > 0 && t->batch.waiting > 0)
 		resp_stats_time(t->waiting_row, shares.earlier * calls / requests, 0);
 	t->weight = 0;
 }

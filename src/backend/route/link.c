@@ -83,7 +83,8 @@ static void
 detach(Exchange *x, ExchangeState how)
 {
 	if (how == EXCHANGE_LOST) {
-		memcpy(x->address, x->link->address, sizeof x->address);
+		if (x->link != NULL)
+			memcpy(x->address, x->link->address, sizeof x->address);
 		x->answers.len = x->whole;
 		x->id += NEXT_CLIENT; /* a late answer finds nobody */
 	}

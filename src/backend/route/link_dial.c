@@ -75,7 +75,7 @@ dial_take_welcome(NodeLink *l)
 {
 	Slice came = queue_bytes(&l->in);
 
-	if (came.len < strlen(LINK_WELCOME))
+	if (came.data == NULL || came.len < strlen(LINK_WELCOME))
 		return;
 	if (!slice_eq(came, slice_str(LINK_WELCOME))) {
 		l->stage =

@@ -407,7 +407,7 @@ pooled_shrink(Router *r, size_t keep)
 {
 	Buf *all[] = { &r->queue, &r->exchange->requests, &r->exchange->answers };
 
-	for (size_t i = 0; i < sizeof all / sizeof *all && r->exchange->state == EXCHANGE_IDLE; i++)
+	for (size_t i = 0; i < sizeof all / sizeof(Buf *) && r->exchange->state == EXCHANGE_IDLE; i++)
 		if (all[i]->cap > keep)
 			buf_free(all[i]);
 }
