@@ -24,7 +24,8 @@ my $python = python_with('ssl') // plan skip_all => 'Python is not installed';
 my $files = `sh -c 'ulimit -Hn'`;
 plan skip_all => 'the hard limit on open files is too low (ulimit -Hn)' if $files =~ /\A\d/ && $files < $all + 500;
 
-my $cluster = Kvd::Production->new(proxy => 0)->start;
+# Beside other suites, the one client program can take minutes for its handshakes.
+my $cluster = Kvd::Production->new(proxy => 0, settings => $ENV{KVD_SOAK} ? {} : { login_timeout => '5min' })->start;
 my ($leader, $follower, $other) = ($cluster->leader, $cluster->followers);
 wait_for_channels($cluster->nodes);
 
