@@ -186,6 +186,8 @@ typedef struct KvShared {
 	_Atomic uint64_t pending_time_end;       /* its end and the generation that it was inserted in: commit.c */
 	_Atomic uint32_t flush_waits;            /* compaction worker sets it: a table waits for durable; flusher clears */
 	_Atomic Lsn keep_log;                    /* consensus worker: followers need the log from here; UINT64_MAX: none */
+	_Atomic Lsn joiners_log;                 /* consensus worker: joining nodes need the log from here; 0: none */
+	_Atomic uint32_t copies_refused;         /* WAL writer: see copies_are_refused() */
 	/* Compaction worker: archives need the log from here; UINT64_MAX: there is none, 0: not known yet. */
 	_Atomic Lsn archives;
 	_Atomic uint64_t backup_ms, archived_ms; /* compaction worker: everything older is in a backup, or archived */

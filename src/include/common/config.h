@@ -141,6 +141,8 @@ typedef enum ConfigSource {
 	X(SIZE, replication_window, 32 * MB, 18 * MB, 1024 * MB, "", RELOAD, "Largest amount of log sent to a follower that it has not acknowledged yet; must hold the largest record.") \
 	X(SIZE, wal_keep_max, 1024 * MB, 0, 1024 * 1024 * MB, "", RELOAD, "Largest amount of log to keep for a follower that is behind; one that is further behind gets tables instead.") \
 	X(TIME_MS, hash_check_interval, 3600000, 0, 2592000000, "", RELOAD, "How often the nodes compare their data; 0: only on command.") \
+	X(SIZE, hash_check_rate, 8 * MB, 4096, 1024 * MB, "", RELOAD, "Amount of data that each node reads in a second for the regular comparison; the leader's value counts.") \
+	X(INT, leader_priority, 0, 0, 100, "", RELOAD, "The leader hands over to a healthy node with a higher value.") \
 	X(BOOL, sched_batch, 1, 0, 1, "", RESTART, "Use throughput scheduling (SCHED_BATCH) while many clients send many requests; off: never.") \
 	X(BOOL, core_dumps, 0, 0, 1, "", RELOAD, "Let processes that crash leave a core with all of their memory, for developers; it holds keys and values.") \
 	X(TIME_MS, stuck_timeout, 10000, 100, 600000, "", RELOAD, "End a process that stays inside a critical section for longer than this; the node then restarts.")

@@ -31,6 +31,12 @@ typedef uint8_t Ailments;
 /* The worst of them, in words that follow the node's name. "": there is none. */
 const char *ailment_text(Ailments a);
 
+/* How far a node is with copying tables or log, by its own report. */
+typedef struct ReplCopy {
+	uint64_t done, total; /* bytes; total 0: it copies nothing */
+	uint64_t left_ms;     /* 0: not known; UINT64_MAX: it does not gain on the writes */
+} ReplCopy;
+
 typedef struct ReplPeer {
 	uint64_t id;
 	char name[MEMBERSHIP_NAME_MAX + 1];
@@ -41,6 +47,8 @@ typedef struct ReplPeer {
 	uint8_t closed;          /* what clients can't speak at client_address: bits of the setting protocols */
 	bool voter;
 	Ailments ailments;
+	uint8_t priority;        /* its leader_priority */
+	ReplCopy copy;
 	NodeRelease release;     /* all zero: not connected */
 	ReplPeerState state;     /* as this node sees it; positions only where this node leads */
 	Lsn sent, acked;
@@ -71,6 +79,7 @@ typedef struct ReplView {
 	int hash_agree, hash_asked;       /* on the leader: replicas that said the same, and that were asked */
 	Lsn verdict_lsn;                  /* on the leader, of the newest comparison that has ended; 0: none */
 	bool verdict_equal;
+	uint64_t compared_ranges;         /* by this node as the leader, since its start */
 	char verdict_text[160];
 	ReplAlarm alarm;
 	char alarm_text[160];             /* which node differs since when */
