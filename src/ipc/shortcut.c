@@ -25,6 +25,7 @@ static const struct {
 	[SHORTCUT_GET_RUN] = { "no-get-run", "path.get_run" },
 	[SHORTCUT_MIX] = { "no-mix", "path.mix" },
 	[SHORTCUT_POOL] = { "no-pool", "path.pool" },
+	[SHORTCUT_PREFETCH] = { "no-prefetch", "path.prefetch" },
 };
 
 #ifdef KV_DEBUG

@@ -6,8 +6,20 @@
 
 #include <errno.h>
 #include <sys/uio.h>
+#include <fcntl.h>
 
 #include "port/fs.h"
+
+void
+fs_will_need(int fd, uint64_t offset, size_t len)
+{
+#ifdef POSIX_FADV_WILLNEED
+	if (fs == &fs_posix)
+		(void) posix_fadvise(fd, (off_t) offset, (off_t) len, POSIX_FADV_WILLNEED);
+#else
+	(void) fd, (void) offset, (void) len;
+#endif
+}
 
 #ifdef RWF_NOWAIT
 

@@ -8,6 +8,7 @@
  * Invariants: `applied` moves from record to record and is published after the whole record (A1); the effective
  * log time is the running maximum of the stamps (T1).
  */
+#include "apply_prefetch.h"
 #include "common/elog.h"
 #include "common/kv_assert.h"
 #include "common/process_local.h"
@@ -20,6 +21,7 @@
 #include "move/shard_internal.h"
 #include "lease/lease_internal.h"
 #include "storage/op_effect.h"
+#include "storage/disk_ahead.h"
 #include "storage/session.h"
 #include "storage/clock_offset.h"
 
@@ -107,6 +109,7 @@ static struct {
 	bool wants_mark; /* the record has begun history */
 	uint32_t count;  /* operations of the record */
 	uint64_t records, ops;
+	Lsn record_end;  /* of the record that is being applied */
 	bool keeps_expired; /* a COPY is applied: an entry stays even if its deadline is over here (rule F7) */
 	size_t touched, touched_max; /* bytes of values that the record has copied (TOUCH), and may copy */
 } batch;
@@ -248,6 +251,14 @@ effect_of(const Op *op, Lsn first, const OpContext *at, OpVerdict *v, OpEffect *
 	return ST_OK;
 }
 
+/* Before the operation at r is evaluated. */
+static inline void
+prefetch_if_due(const Reader *r)
+{
+	if (disk_ahead_is_due())
+		apply_prefetch(slice_of(r->p, reader_left(r)), batch.record_end);
+}
+
 /* A verdict that is an answer, as against a failure to find one. */
 static bool
 is_verdict(Status s)
@@ -289,6 +300,7 @@ judge_group(Reader r, uint64_t version, uint64_t now_ms, uint32_t *n, GroupVerdi
 	do {
 		OpVerdict *out = *n == 0 ? &verdict->op : &v;
 
+		prefetch_if_due(&r);
 		KV_TRY(op_decode(&r, &op));
 		if (*n > 0 && !(op.flags & OP_GROUPED))
 			break;
@@ -519,6 +531,7 @@ touched_cost(const WalRecord *rec, size_t *out)
 		if (op.kind == OP_TOUCH) {
 			batch_flush(); /* what comes before the record has to be in the memtable */
 			st = state_get(&op, rec->header.lsn, &e);
+			prefetch_if_due(&r);
 		} else if (op.kind == OP_SHARD)
 			*out += SHARD_APPLY_MAX;
 		else if (op.kind != OP_DELETE_RANGE && own < op.value.len + INTEGER_TEXT_MAX)
@@ -568,6 +581,7 @@ apply_write(const WalRecord *rec, uint64_t now_ms)
 	Reader r = reader_of(rec->body.data, rec->body.len);
 	uint32_t n, done = 0;
 
+	batch.record_end = rec->end;
 	KV_TRY(make_memtable_room(rec));
 	batch.count = rec->header.count;
 	batch.touched = 0;

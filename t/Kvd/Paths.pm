@@ -53,6 +53,7 @@ sub start
 sub counters
 {
 	my $stats = $_[0]->stats('path.');
+	delete $stats->{'path.prefetch'}; # it needs cold data: t/130_cold_reads.t
 	return { map { (s/\Apath\.//r => $stats->{$_}) } keys %$stats };
 }
 

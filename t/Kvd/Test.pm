@@ -432,6 +432,7 @@ sub start
 	my $before = $self->log_size;
 	local $ENV{KVD_TEST_PEERS} = join ' ', grep {defined} $ENV{KVD_TEST_PEERS}, $self->{detours};
 	my $pid = start_command({ out => $self->{log_file}, err => $self->{log_file}, closed => $o{closed} },
+		$self->{disk} ? $self->{disk}->under : (),
 		@{ $o{under} || [] }, kvd_bin('kvd'), '-D', $self->{dir}, @{ $o{args} || [] });
 	if ($o{fails}) {
 		my $code = wait_for($pid, 30);

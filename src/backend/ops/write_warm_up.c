@@ -8,6 +8,7 @@
 #include "op_wait.h"
 #include "ops_internal.h"
 #include "port/clock.h"
+#include "storage/prefetch.h"
 #include "storage/range_check.h"
 #include "storage/session.h"
 #include "storage/twin.h"
@@ -54,6 +55,17 @@ warm_up_op(Snapshot *snapshot, const Op *op, size_t *value, Hashes *hashes)
 	return st == ST_IO_ERROR ? st : ST_OK;
 }
 
+static void
+prefetch_rest(const Reader *ops, const Snapshot *snapshot)
+{
+	Prefetch p = { 0 };
+
+	if (!prefetch_is_due())
+		return;
+	(void) prefetch_add_ops(&p, slice_of(ops->p, reader_left(ops)));
+	kvstore_prefetch(&p, snapshot->at);
+}
+
 /* w: the first request of these operations, or NULL if their sizes are known. */
 static Status
 warm_up(Slice ops, WriteRequest *w, const Submission *record, RangeCheck *live)
@@ -76,6 +88,7 @@ warm_up(Slice ops, WriteRequest *w, const Submission *record, RangeCheck *live)
 			st = ST_BUSY;
 		if (st != ST_OK)
 			break;
+		prefetch_rest(&reader, &snapshot);
 		if (w != NULL && op.kind == OP_TOUCH) {
 			w->touches = true;
 			w->touched += value > largest ? value : largest;

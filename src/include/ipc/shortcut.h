@@ -23,6 +23,7 @@ typedef enum Shortcut {
 	SHORTCUT_GET_RUN,   /* pipelined GETs are looked up together */
 	SHORTCUT_MIX,       /* a pipeline continues while the records of its earlier requests are not committed */
 	SHORTCUT_POOL,      /* many connections share a process */
+	SHORTCUT_PREFETCH,  /* the disk reads for many keys overlap */
 	SHORTCUTS
 } Shortcut;
 

@@ -14,5 +14,7 @@ typedef enum FsCached {
 } FsCached;
 
 FsCached fs_pread_cached(int fd, void *buf, size_t len, uint64_t offset, size_t *got);
+/* A hint: the kernel starts to read these bytes into its memory. The call does not wait for them. */
+void fs_will_need(int fd, uint64_t offset, size_t len);
 
 #endif

@@ -13,9 +13,13 @@
 #include "common/kv_assert.h"
 #include "lsm_internal.h"
 #include "common/process_local.h"
+#include "ipc/procslot.h"
 #include "storage/cache.h"
+#include "storage/lsm_prefetch.h"
 
 #define IN_FLIGHT 16
+/* A footer and a filter in each of a dozen tables, then index, data and value. Further reads are the lookup's. */
+#define PREFETCH_ROUNDS 32
 #define READS_COUNTED 64 /* figures of reads are that coarse, for each process */
 
 /* How far a search has come in the order of the tables. */
@@ -249,6 +253,61 @@ lsm_follow_value(const Version *v, Entry *e, Buf *own)
 	return st;
 }
 
+/* ---- a prefetch */
+
+/* Searches as far as the blocks in memory lead, and the one that was started before. TIMEOUT: it started another. */
+static Status
+search_ahead(Search *s, const Version *v, const LsmWanted *w, uint64_t snapshot)
+{
+	uint64_t hash = table_key_hash(w->key);
+	TableLookup *l = &s->lookup;
+	Place place = { 0, 1 };
+	uint32_t level;
+
+	do {
+		const Table *t = next_table(&place, v, w->key, snapshot, &level);
+
+		if (t == NULL)
+			return ST_NOT_FOUND;
+		table_lookup_begin(l, &t->info, w->key, hash, snapshot);
+		while (table_lookup_step(l))
+			;
+	} while (l->status == ST_NOT_FOUND);
+	if (l->status == ST_OK && (w->with_value || l->entry.typed) && found(l, &s->value, v))
+		while (resolve_step(l, &s->value))
+			;
+	return l->status;
+}
+
+/* Each round takes every search one disk read further, so the process waits about once for each round. */
+void
+lsm_prefetch(const Version *v, LsmWanted *wanted, int n, uint64_t snapshot)
+{
+	Search s = { 0 };
+
+	if (disk_refusal != NULL || !shortcut_is_on(SHORTCUT_PREFETCH))
+		return;
+	disk_waited = false;
+	if (n < 2)
+		return;
+	shortcut_count(SHORTCUT_PREFETCH);
+	for (int round = 0; round < PREFETCH_ROUNDS && n > 0; round++) {
+		int left = 0;
+
+		for (int i = 0; i < n; i++) {
+			disk_started = &wanted[i].started;
+			if (search_ahead(&s, v, &wanted[i], snapshot) == ST_TIMEOUT)
+				wanted[left++] = wanted[i];
+			if (round > 0)
+				critical_progress();
+		}
+		n = left;
+	}
+	disk_started = NULL;
+	table_lookup_end(&s.lookup);
+	value_lookup_end(&s.value);
+}
+
 /* ---- a batch */
 
 void
@@ -295,6 +354,7 @@ typedef struct Batch {
 	int begun;          /* keys */
 	int limit;          /* keys before this one will be answered */
 	int flying;
+	bool prefetched;
 	Search *order[IN_FLIGHT]; /* the first `flying` are under way */
 } Batch;
 
@@ -313,6 +373,17 @@ fill_up(Batch *b)
 	}
 }
 
+static __attribute__((noinline)) void
+prefetch_batch(Batch *b)
+{
+	LsmWanted wanted[LSM_BATCH_MAX];
+
+	for (int i = 0; i < b->limit; i++)
+		wanted[i] = (LsmWanted){ .key = b->keys[i], .with_value = true };
+	lsm_prefetch(b->v, wanted, b->limit, b->snapshot);
+	b->prefetched = true;
+}
+
 /* One step. False: the search is over, answered or given up. */
 static bool
 turn(Batch *b, Search *s)
@@ -322,6 +393,8 @@ turn(Batch *b, Search *s)
 			b->limit = s->key;
 		return false;
 	}
+	if (disk_ahead_is_due() && !b->prefetched)
+		prefetch_batch(b);
 	if (search_step(s, b->v))
 		return true;
 	search_result(s, b->out, b->st);

@@ -95,7 +95,7 @@ block_read(const BlockFile *f, BlockHandle h, Buf *own, Slice *out)
 	own->len = 0;
 	KV_TRY(buf_reserve(own, want));
 	KV_TRY(block_file(f, &fd));
-	KV_TRY(block_pread(fd, own->data, want, h.offset, &got));
+	KV_TRY(block_pread(f->number, fd, own->data, want, h.offset, &got));
 	if (got != want)
 		return block_damaged(f, h.offset, "the file ends within it");
 	own->len = want;

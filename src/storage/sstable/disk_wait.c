@@ -1,49 +1,79 @@
 /*
- * disk_wait.c - reads bytes of a file of blocks, unless that would wait and must not (disk_refusal).
+ * disk_wait.c - reads bytes of a file of blocks, unless that would wait and must not (disk_refusal, disk_started).
  */
 #include "ipc/stopwatch.h"
 #include "port/clock.h"
 #include "port/fs.h"
 #include "port/fs_cached.h"
 #include "sstable_internal.h"
+#include "storage/disk_ahead.h"
 
 /* Where the system cannot tell before, a read has waited if it took longer than this and a nanosecond for each byte. */
 #define SLOW_READ_NS 100000
 /* Then reads are refused for so many times as long, which bounds the share of time that the process waits. */
 #define COLD_FACTOR 20
 #define COLD_MAX_NS (1000 * MS_NS)
+/* A prefetch starts at most so many bytes of a block, and does not copy a larger block. */
+#define AHEAD_BYTES_MAX ((size_t) 128 << 10)
 
 PROCESS_LOCAL DiskRefusal disk_refusal;
+PROCESS_LOCAL StartedRead *disk_started;
+PROCESS_LOCAL bool disk_waited;
 static PROCESS_LOCAL uint64_t cold_until_ns;
 
 static Status
-read_without_wait(int fd, void *to, size_t len, uint64_t offset, size_t *got)
+read_timed(int fd, void *to, size_t len, uint64_t offset, size_t *got)
 {
-	FsCached cached = fs_pread_cached(fd, to, len, offset, got);
-	uint64_t began, took;
+	uint64_t began = clock_mono_ns(), took;
 
-	if (cached == FS_CACHED)
-		return ST_OK;
-	began = clock_mono_ns();
-	if (cached == FS_NOT_CACHED || began < cold_until_ns) {
-		disk_refusal();
-		return status_fail(ST_TIMEOUT, "the read would wait for the disk");
-	}
 	KV_TRY(fs_pread(fd, to, len, offset, got));
 	took = clock_mono_ns() - began;
-	if (took > SLOW_READ_NS + len)
+	if (took > SLOW_READ_NS + len) {
+		disk_waited = true;
 		cold_until_ns = began + took + (took * COLD_FACTOR < COLD_MAX_NS ? took * COLD_FACTOR : COLD_MAX_NS);
+	}
 	return ST_OK;
 }
 
+static Status
+read_or_refuse(int fd, void *to, size_t len, uint64_t offset, size_t *got)
+{
+	FsCached cached = fs_pread_cached(fd, to, len, offset, got);
+
+	if (cached == FS_CACHED)
+		return ST_OK;
+	if (disk_refusal != NULL && (cached == FS_NOT_CACHED || clock_mono_ns() < cold_until_ns)) {
+		disk_refusal();
+		return status_fail(ST_TIMEOUT, "the read would wait for the disk");
+	}
+	disk_waited |= cached == FS_NOT_CACHED;
+	return read_timed(fd, to, len, offset, got);
+}
+
+static Status
+read_or_start(uint64_t file, int fd, void *to, size_t len, uint64_t offset, size_t *got)
+{
+	if (len > AHEAD_BYTES_MAX) {
+		fs_will_need(fd, offset, AHEAD_BYTES_MAX);
+		return ST_BUSY;
+	}
+	if (disk_started->file == file && disk_started->offset == offset)
+		return fs_pread(fd, to, len, offset, got);
+	if (fs_pread_cached(fd, to, len, offset, got) == FS_CACHED)
+		return ST_OK;
+	fs_will_need(fd, offset, len);
+	*disk_started = (StartedRead){ file, offset };
+	return ST_TIMEOUT;
+}
+
 Status
-block_pread(int fd, void *to, size_t len, uint64_t offset, size_t *got)
+block_pread(uint64_t file, int fd, void *to, size_t len, uint64_t offset, size_t *got)
 {
 	Status st;
 
 	stopwatch_wait();
-	st = disk_refusal != NULL ? read_without_wait(fd, to, len, offset, got)
-							  : fs_pread(fd, to, len, offset, got);
+	st = disk_started != NULL ? read_or_start(file, fd, to, len, offset, got)
+							  : read_or_refuse(fd, to, len, offset, got);
 	stopwatch_waited(SPENT_DISK);
 	return st;
 }

@@ -57,7 +57,7 @@ check_table(const BlockFile *file, int fd, const char *path)
 	if (size != t->bytes || size < FOOTER_BYTES)
 		return status_fail(ST_CORRUPT, "%s has %llu bytes, not %llu: it is cut or not the right file", path,
 		                   (unsigned long long) size, (unsigned long long) t->bytes);
-	KV_TRY(block_pread(fd, raw, sizeof(raw), size - FOOTER_BYTES, &got));
+	KV_TRY(block_pread(file->number, fd, raw, sizeof(raw), size - FOOTER_BYTES, &got));
 	if (got != sizeof(raw))
 		return status_fail(ST_CORRUPT, "%s is shorter than its size says", path);
 	KV_TRY(footer_decode(raw, path, &f));

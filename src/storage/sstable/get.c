@@ -109,9 +109,12 @@ static bool
 step_filter(TableLookup *l)
 {
 	Slice page;
+	Status st = load(l, &page);
 
+	if (st == ST_TIMEOUT)
+		return done(l, st);
 	/* a page that can't be read says maybe: reading the table will tell what is wrong, or find the key */
-	if (load(l, &page) == ST_OK && !filter_probe(page.data, l->info->filter_pages, l->hash))
+	if (st == ST_OK && !filter_probe(page.data, l->info->filter_pages, l->hash))
 		return done(l, ST_NOT_FOUND);
 	begin_index(l);
 	return step_block(l);

@@ -243,7 +243,7 @@ table_blocks(const TableInfo *t)
 /* Descriptor of the file, checked when it is opened. CORRUPT: it is missing or another one. */
 KV_CHECK Status block_file(const BlockFile *f, int *fd);
 /* fs_pread(), whose time counts for the disk (ipc/stopwatch.h). */
-KV_CHECK Status block_pread(int fd, void *to, size_t len, uint64_t offset, size_t *got);
+KV_CHECK Status block_pread(uint64_t file, int fd, void *to, size_t len, uint64_t offset, size_t *got);
 /* The same check of a file that is not to stay open. */
 KV_CHECK Status block_file_check(const BlockFile *f);
 

@@ -43,7 +43,7 @@ value_footer_read(int fd, uint64_t file_id, const char *path, uint64_t *bytes, V
 	if (*bytes < FOOTER_BYTES)
 		return status_fail(ST_CORRUPT, "%s has %llu bytes, too few for a value file: it is cut", path,
 		                   (unsigned long long) *bytes);
-	KV_TRY(block_pread(fd, raw, sizeof(raw), *bytes - FOOTER_BYTES, &got));
+	KV_TRY(block_pread(file_id, fd, raw, sizeof(raw), *bytes - FOOTER_BYTES, &got));
 	if (got != sizeof(raw))
 		return status_fail(ST_CORRUPT, "%s is shorter than its size says", path);
 	KV_TRY(value_footer_decode(raw, path, f));
@@ -89,7 +89,7 @@ value_block_read(uint64_t file_id, uint64_t offset, uint32_t most, Buf *own, Sli
 	own->len = 0;
 	KV_TRY(buf_reserve(own, want));
 	KV_TRY(block_file(&f, &fd));
-	KV_TRY(block_pread(fd, own->data, want, offset - VALUE_PREFIX, &got));
+	KV_TRY(block_pread(file_id, fd, own->data, want, offset - VALUE_PREFIX, &got));
 	size = got < VALUE_PREFIX ? 0 : get_u32(own->data);
 	if (size == 0 || size > most || got < VALUE_PREFIX + (size_t) size + BLOCK_TRAILER)
 		return block_damaged(&f, offset, "impossible size");

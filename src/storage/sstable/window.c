@@ -66,7 +66,7 @@ move_to(ReadWindow *w, const BlockFile *f, BlockHandle h, size_t want)
 	w->bytes.len = 0;
 	KV_TRY(buf_reserve(&w->bytes, want));
 	KV_TRY(block_file(f, &fd));
-	KV_TRY(block_pread(fd, w->bytes.data, want, from, &got));
+	KV_TRY(block_pread(f->number, fd, w->bytes.data, want, from, &got));
 	w->at = from;
 	w->bytes.len = got;
 	return end > from + got ? block_damaged(f, h.offset, "the file ends within it") : ST_OK;

@@ -1,0 +1,29 @@
+/*
+ * disk_ahead.h - reads of blocks that only start the disk's work, so that the reads for many keys overlap.
+ */
+#ifndef STORAGE_DISK_AHEAD_H
+#define STORAGE_DISK_AHEAD_H
+
+#include "ipc/shortcut.h"
+#include "storage/sstable.h"
+
+/* The read that a lookup has started last. All zeros: none. */
+typedef struct StartedRead {
+	uint64_t file, offset;
+} StartedRead;
+
+/*
+ * While this is set, only the read that it names waits for the disk. Another read that would wait is started, is noted
+ * there, and fails with TIMEOUT. A large read is only started, and fails with BUSY.
+ */
+extern PROCESS_LOCAL StartedRead *disk_started;
+/* Each read that waits for the disk sets this, and a prefetch clears it. */
+extern PROCESS_LOCAL bool disk_waited;
+
+static inline bool
+disk_ahead_is_due(void)
+{
+	return disk_waited && disk_refusal == NULL && shortcut_is_on(SHORTCUT_PREFETCH);
+}
+
+#endif
