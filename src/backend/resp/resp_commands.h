@@ -44,6 +44,12 @@
 #define RESP_ECHOES                                                                                          \
 	(1 << 27) /* its answer depends only on its arguments, so it may travel with forwarded requests */
 
+/* At a full quota (WhenFull in storage/submit.h). Without one of these flags, a command may not add a byte. */
+#define RESP_UPDATES (1 << 20) /* it counts, or keeps track of data that exists */
+#define RESP_MOVES (2 << 20)   /* it adds what it removes elsewhere */
+#define RESP_REMOVES (3 << 20) /* it only removes data */
+#define RESP_WHEN_FULL(flags) ((flags) >> 20 & 3)
+
 /* The keys of a request: every `step`-th one of `span` arguments. span 0: it has none. */
 typedef struct RespKeys {
 	const Slice *first;

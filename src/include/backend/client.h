@@ -131,6 +131,7 @@ typedef struct WriteSum {
 	uint32_t ranges; /* how many of them delete a range, with how many bytes of keys */
 	size_t range_bytes;
 	bool deletes_only;
+	uint8_t when_full; /* WhenFull (storage/submit.h) */
 } WriteSum;
 
 /* Writes that wait to be committed together: op_write.c. */

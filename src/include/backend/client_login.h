@@ -81,6 +81,7 @@ typedef struct Rights {
 	char *why;           /* ... for this reason. NULL: they have not been read */
 	bool own_user;       /* rights_change_own() */
 	bool no_flush;       /* USER_NO_FLUSH */
+	bool confined;       /* USER_CONFINED */
 	bool by_certificate; /* they were read with tls = certificate */
 } Rights;
 

@@ -17,6 +17,7 @@
 
 #include "backend/ops.h"
 #include "storage/message.h"
+#include "storage/submit.h"
 
 /*
  * Answers of a transaction wait in memory until it is written. Bodies give up with BATCH_TOO_LARGE at so many bytes: a
@@ -62,6 +63,8 @@ KV_CHECK Status txn_failure(const Txn *t);
 Status txn_break(Txn *t, Status st);
 /* How many writes of keys the body has made so far. */
 size_t txn_writes(const Txn *t);
+/* A command has made the writes since txn_writes() was `before`, and its row says this about full size limits. */
+void txn_note_when_full(Txn *t, size_t before, WhenFull rule);
 /* The time that decides here whether something has expired, log time in ms. */
 uint64_t txn_now(const Txn *t);
 /* From now on read only what is applied. Not OK: give it back, the body runs again. */

@@ -80,6 +80,7 @@ typedef enum ConfigSource {
 	X(INT, memtable_count, 3, 2, 16, "", RESTART, "Number of memtables: one takes new writes, the others wait to be written to tables.") \
 	X(SIZE, block_cache_size, 128 * MB, 1 * MB, 1024 * 1024 * MB, "", RESTART, "Shared memory for the cache of table blocks.") \
 	X(SIZE, metadata_size, 32 * MB, 1 * MB, 65536 * MB, "", RESTART, "Shared memory for the list of tables and their key ranges.") \
+	X(SIZE, eviction_memory, 0, 0, 1024 * MB, "", RESTART, "Most memory with which all caches together choose what to evict. 0: 1/32 of the memory.") \
 	X(ENUM, huge_pages, "try", 0, 0, "try,on,off", RESTART, "Large memory pages: try uses those that the system has, on refuses to start without them, off uses none.") \
 	X(SIZE, table_size, 64 * MB, 1 * MB, 4096 * MB, "", RELOAD, "Size at which a compaction begins its next table file.") \
 	X(SIZE, blob_threshold, 1024, 0, 16 * MB, "", RELOAD, "Values of at least this size are stored in files of their own, apart from the keys; 0: none are.") \

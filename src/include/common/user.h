@@ -82,6 +82,7 @@ typedef struct UserNetwork {
 #define USER_TLS_ONLY 2
 #define USER_CERTIFICATE 4 /* may log in by a certificate that names it */
 #define USER_NO_FLUSH 8    /* may not delete many keys at once: backend/deletion.h */
+#define USER_CONFINED 16   /* may store data only within size limits */
 
 #define USER_GRANTS_MAX 128
 #define USER_PREFIX_MAX 1024 /* bytes of a grant's prefix */

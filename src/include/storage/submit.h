@@ -19,6 +19,14 @@ typedef struct LimitTicket {
 	int place;
 } LimitTicket;
 
+/* What a full size limit does with a record that may add data (rule Z6). The rows of its commands say it. */
+typedef enum WhenFull {
+	FULL_REFUSES,
+	FULL_UPDATES, /* the record may use the allowance, unless it creates a key */
+	FULL_ALLOWS,  /* the record may use the allowance */
+	FULL_IGNORES  /* the commands only remove data */
+} WhenFull;
+
 typedef struct Submission {
 	Slice body; /* made by op_encode() */
 	uint32_t count;
@@ -28,6 +36,7 @@ typedef struct Submission {
 	Ack ack;
 	int timeout_ms; /* for room in the ring */
 	bool no_sleep;  /* BUSY instead of a wait: try again in a few milliseconds */
+	WhenFull when_full;
 	/* With one of these, the record goes exactly where their check of the log ends (rules X1 and X7). */
 	struct Ahead *keys;
 	struct RangeCheck *ranges;
