@@ -68,6 +68,8 @@ block_reuse_free(void *block, size_t size)
 {
 	int s = stack_for(size);
 
+	if (size > BLOCK_REUSE_MAX) /* it may have been in use until long after it was taken */
+		block_reuse_count(size);
 	if (kept.started && s < SIZES && size == BLOCK_REUSE_MIN << s && kept.count[s] < BLOCKS_OF_SIZE &&
 		(kept.count[s] + 1U) * size <= BYTES_OF_SIZE)
 		kept.block[s][kept.count[s]++] = block;

@@ -6,6 +6,7 @@
 #
 use strict;
 use warnings;
+use List::Util qw(max);
 use Test::More;
 use FindBin;
 use lib "$FindBin::Bin/..";
@@ -29,18 +30,18 @@ for my $case (
 	my ($then, $command) = @$case;
 	my $c = Kvd::Redis->new($node->port);
 	$c->call('PING');
-	my $pid = $node->backend_of($c);
 	$c->call(@$command) for 1 .. 2;
 	$c->send_bytes(Kvd::Redis::encoded(qw(BLPOP nothing 0))) if $then =~ /BLPOP/;
 	close $c->socket if $then eq 'has left';
 	my $kb;
 	my $small = sub {
 		$c->call('PING') if $then eq 'sends PING';
-		($kb) = (eval { slurp("/proc/$pid/smaps_rollup") } // '') =~ /^Anonymous: +(\d+)/m;
-		return ($kb // 0) < 3000;
+		$kb = max(map { (eval { slurp("/proc/$_/smaps_rollup") } // '') =~ /^Anonymous: +(\d+)/m }
+			map { @{ $_ // [] } } @{ $node->children }{qw(pool borrowed backend spare)});
+		return $kb < 3000;
 	};
-	ok(eval { poll_until($small, 10) }, "after $command->[0], a client that $then")
-		or diag "its process has $kb kB";
+	ok(eval { poll_until($small, 30) }, "after $command->[0], a client that $then")
+		or diag "a process has $kb kB";
 }
 
 is($node->stop, 0, 'stop');
