@@ -38,7 +38,8 @@ my @REQUESTS = (
 	{ http => [ GET => '/v1/kv/k?freshness=local' ], deadline => 0, answer => qr/\A200 old\z/ },
 );
 
-my %OPTIONS = (proxy => 0, steady => 1, settings => { lease_reads => 'off' });
+# By default, a client that happens to have the address of one in BLPOP would be closed instead of refused.
+my %OPTIONS = (proxy => 0, steady => 1, settings => { lease_reads => 'off', redis_outage => 'error' });
 
 # Each fault gets the cluster, the node of the clients, and the other two. Without read leases no read succeeds.
 # The leader resigns after an election timeout. That is longer than GRACE_S, so a deadline that begins again is noticed.
