@@ -267,12 +267,24 @@ fit_memory(Config *c, Origin *from)
 		.max_connections = is_named(from, "max_connections"),
 		.max_backends = is_named(from, "max_backends"),
 		.disk_reserve = is_named(from, "disk_reserve"),
+		.command_memory = is_named(from, "command_memory"),
+		.user_memory = is_named(from, "user_memory"),
 	};
 
 	config_memory_fit(c, named, memory_limits);
 	for (int i = 0; i < config_table_count; i++)
 		if (!config_value_equal(&config_table[i], &before, c))
 			from[i].source = SOURCE_MEMORY;
+}
+
+bool
+config_cache_follows_machine(void)
+{
+	int i = config_find("block_cache_size");
+	Config plain;
+
+	config_value_default(&config_table[i], &plain);
+	return config.memory == 0 && origin[i].source == SOURCE_MEMORY && config.block_cache_size > plain.block_cache_size;
 }
 
 Status

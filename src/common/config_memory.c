@@ -17,6 +17,8 @@
 #define WORKERS_BYTES (22 * MB)
 #define CONNECTION_BYTES (MB / 4)
 #define CONNECTIONS_MIN 64
+#define COMMAND_PART 8
+#define COMMAND_MIN (48 * MB) /* enough for the largest value */
 
 #define MEMTABLE_MIN (32 * MB)
 #define MEMTABLE_MAX (256 * MB) /* larger ones make the replay after a crash too long */
@@ -26,6 +28,11 @@
 /* A large `memory` gives these fractions to each memtable and to the list of tables. */
 #define MEMTABLE_PART 32
 #define METADATA_PART 64
+/* Without `memory`, the block cache may grow to this fraction of a machine that has at least so much. */
+#define CACHE_PART 4
+#define CACHE_GROWS_FROM (900 * MB)
+#define CACHE_MAX (MB * 1024 * 1024)
+#define HUGE_PAGES_ON 1 /* of the setting; all memory is then taken at the start */
 
 static int64_t
 smaller(int64_t a, int64_t b)
@@ -109,6 +116,17 @@ share(Config *c, MemoryNamed named, int64_t room)
 }
 
 static void
+enlarge_cache(Config *c, MemoryLimits limits, int64_t budget)
+{
+	int64_t limit = limits.address_space > 0 ? smaller(limits.total, limits.address_space) : limits.total;
+	int64_t room = budget - rest(c) - (config_memory_parts(c) - c->block_cache_size);
+
+	if (limit >= CACHE_GROWS_FROM && c->huge_pages != HUGE_PAGES_ON)
+		c->block_cache_size =
+			larger(c->block_cache_size, whole_mb(smaller(smaller(limit / CACHE_PART, CACHE_MAX), room)));
+}
+
+static void
 limit_connections(Config *c, MemoryNamed named, int64_t budget)
 {
 	Config least = *c;
@@ -131,6 +149,18 @@ limit_backends(Config *c, int64_t total)
 	c->max_backends = smaller(c->max_backends, larger(most, CONNECTIONS_MIN));
 }
 
+/* The same holds for a command. */
+static void
+limit_commands(Config *c, MemoryNamed named, int64_t total)
+{
+	int64_t for_command = larger(whole_mb(total / COMMAND_PART), COMMAND_MIN);
+
+	if (!named.command_memory)
+		c->command_memory = smaller(c->command_memory, for_command);
+	if (!named.user_memory)
+		c->user_memory = smaller(c->user_memory, larger(2 * for_command, c->command_memory));
+}
+
 void
 config_memory_fit(Config *c, MemoryNamed named, MemoryLimits limits)
 {
@@ -144,9 +174,13 @@ config_memory_fit(Config *c, MemoryNamed named, MemoryLimits limits)
 	else if (!named.max_backends || c->max_backends > c->max_connections)
 		c->max_backends = c->max_connections;
 	share(c, named, budget - rest(c) - c->wal_buffers - c->metadata_size);
+	if (c->memory == 0 && !named.block_cache_size)
+		enlarge_cache(c, limits, budget);
 	/* The reserve must take all memtables when the disk is full (doc/troubleshooting.md). */
 	if (!named.disk_reserve && c->memtable_size > memtable_before)
 		c->disk_reserve += (c->memtable_count + 1) * (c->memtable_size - memtable_before);
 	if (!named.max_connections && !named.max_backends && limits.total > 0)
 		limit_backends(c, limits.total);
+	if (limits.total > 0)
+		limit_commands(c, named, limits.total);
 }

@@ -211,15 +211,3 @@ proc_signal(int signo, ProcSigHandler handler)
 	sigemptyset(&act.sa_mask);
 	(void) sigaction(signo, &act, NULL); /* fails only for signals that cannot be caught */
 }
-
-int
-proc_cpu_count(void)
-{
-#ifdef _SC_NPROCESSORS_ONLN
-	long n = sysconf(_SC_NPROCESSORS_ONLN);
-
-	return n > 1 ? (int) n : 1;
-#else
-	return 1;
-#endif
-}

@@ -1,13 +1,17 @@
 /*
- * proc_cpu.c - reads the CPU time of a process from Linux' /proc. Any process.
+ * proc_cpu.c - the CPUs that a process may use, and the time that it has used. Any process.
  */
+#define _GNU_SOURCE
 #include "port/proc_cpu.h"
 
+#include <sched.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
+#include "common/integer.h"
+#include "port/cgroup.h"
 #include "port/proc.h"
 
 /* proc(5): after the name in parentheses, so many fields come before utime, stime, cutime and cstime. */
@@ -34,4 +38,29 @@ proc_add_cpu(long pid, ProcCpu *sum)
 	sum->user_ms += (ticks[0] + ticks[2]) * 1000 / (uint64_t) hertz;
 	sum->system_ms += (ticks[1] + ticks[3]) * 1000 / (uint64_t) hertz;
 	return true;
+}
+
+/* The scheduler's mask reflects taskset and the cpuset of a container. */
+static long
+cpus_allowed(void)
+{
+#if defined __linux__ && defined CPU_COUNT
+	cpu_set_t set;
+
+	if (sched_getaffinity(0, sizeof set, &set) == 0)
+		return CPU_COUNT(&set);
+#endif
+#ifdef _SC_NPROCESSORS_ONLN
+	return sysconf(_SC_NPROCESSORS_ONLN);
+#else
+	return 1;
+#endif
+}
+
+int
+proc_cpu_count(void)
+{
+	long n = cpus_allowed();
+
+	return n > 1 ? (int) min_u64((uint64_t) n, cgroup_cpus()) : 1;
 }

@@ -12,13 +12,13 @@
 
 #include "common/config_memory.h"
 #include "common/elog.h"
+#include "port/cgroup.h"
 #include "port/proc.h"
 #include "postmaster_internal.h"
 
 /* Of the machine's memory: the rest is for the processes themselves and for the system's cache of files. */
 #define SHARE_OF 8
 #define SHARE 7
-#define CGROUP_TEXT_MAX 4096
 
 #define PARTS "memtable_size, memtable_count, block_cache_size, wal_buffers or metadata_size in kvd.conf"
 
@@ -34,79 +34,6 @@ bound(Limit *l, uint64_t bytes, const char *what)
 		*l = (Limit){ bytes, what };
 }
 
-/* A number in a file; 0: none there, or "max". */
-static uint64_t
-read_number(const char *path)
-{
-	char text[32];
-
-	return proc_read_text(path, text, sizeof text) ? strtoull(text, NULL, 10) : 0;
-}
-
-static void
-bound_by_file(Limit *l, const char *groups, const char *group, const char *file)
-{
-	char path[3 * CGROUP_TEXT_MAX];
-
-	snprintf(path, sizeof path, "%s%s/%s", groups, group, file);
-	bound(l, read_number(path), "this control group");
-}
-
-/* Above memory.high the kernel slows a group down until it has given memory back, which shared memory never is. */
-static void
-bound_by_group(Limit *l, const char *groups, const char *group)
-{
-	bound_by_file(l, groups, group, "memory.max");
-	bound_by_file(l, groups, group, "memory.high");
-}
-
-/* The same for version 1 of control groups. */
-static void
-bound_by_old_group(Limit *l, const char *groups, const char *group)
-{
-	char below[CGROUP_TEXT_MAX + sizeof "/memory"];
-
-	snprintf(below, sizeof below, "/memory%s", group);
-	bound_by_file(l, groups, below, "memory.limit_in_bytes");
-}
-
-/* Apply `one` to the group whose path begins at the end of `mark` in /proc/self/cgroup, and to the groups above it. */
-static void
-bound_by_own(Limit *l, const char *groups, const char *self, const char *mark,
-             void (*one)(Limit *, const char *, const char *))
-{
-	const char *path = strstr(self, mark);
-	char group[CGROUP_TEXT_MAX], *end;
-
-	if (path == NULL)
-		return;
-	path += strlen(mark) - 1;
-	snprintf(group, sizeof group, "%.*s", (int) strcspn(path, "\n"), path);
-	while ((end = strrchr(group, '/')) != NULL) {
-		one(l, groups, group);
-		*end = '\0';
-	}
-}
-
-/*
- * Of the control group we are in and those above it (Linux); of a container's, which looks like the root.
- * The test hook has groups of its own, and says in a file beside them which we are in.
- */
-static void
-bound_by_groups(Limit *l)
-{
-	const char *test = getenv("KVD_TEST_CGROUPS"), *groups = test != NULL ? test : "/sys/fs/cgroup";
-	char text[CGROUP_TEXT_MAX], self[CGROUP_TEXT_MAX];
-
-	bound_by_group(l, groups, "");
-	bound_by_old_group(l, groups, "");
-	snprintf(self, sizeof self, "%s%s", test != NULL ? test : "/proc", test != NULL ? "/self" : "/self/cgroup");
-	if (!proc_read_text(self, text, sizeof text))
-		return;
-	bound_by_own(l, groups, text, "0::/", bound_by_group);
-	bound_by_own(l, groups, text, ":memory:/", bound_by_old_group);
-}
-
 /* The test hook says what the machine has; else nobody knows better than the machine. */
 static Limit
 machine(void)
@@ -119,7 +46,7 @@ machine(void)
 		return l;
 	}
 	bound(&l, proc_memory_bytes(), "this machine");
-	bound_by_groups(&l);
+	bound(&l, cgroup_memory_bytes(), "this control group");
 	return l;
 }
 
@@ -239,7 +166,7 @@ memory_explain(uint64_t bytes)
 	if (config.memory > 0 && bytes > (uint64_t) config.memory)
 		elog(LOG_LEVEL_WARNING, "the server takes %s, which is more than memory = %s: parts that are set by name keep "
 		     "their size, and the others are as small as they can be", sum, memory.value);
-	if (config.memory == 0 &&
+	if (config.memory == 0 && !config_cache_follows_machine() &&
 	    (is_fitted("block_cache_size") || is_fitted("memtable_size") || is_fitted("memtable_count")))
 		elog(LOG_LEVEL_LOG, "the default sizes are too large for %s, so the server takes %s", what, sum);
 	if (is_fitted("max_backends") && config.max_backends < config.max_connections)

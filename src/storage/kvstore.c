@@ -16,6 +16,7 @@
 #include "lease/lease_internal.h"
 #include "parts/parts_internal.h"
 #include "storage/clock_offset.h"
+#include "storage/growing.h"
 #include "tail/tail_index.h"
 #include "notify/wait_shared.h"
 
@@ -97,6 +98,7 @@ kvstore_shmem_init(void *mem, const Control *control)
 		p += round_line((size_t) config.memtable_size);
 	}
 	cache_shmem_init(p, (size_t) config.block_cache_size); /* last: what comes first is prepared first */
+	growing_cache_init();
 	return ST_OK;
 }
 

@@ -17,6 +17,7 @@
 #include "ipc/procslot.h"
 #include "kvstore_internal.h"
 #include "port/clock.h"
+#include "storage/growing.h"
 
 /* REQUIRES SUPERVERSION. A superversion nobody can see, marked in use; NULL when all are pinned. */
 static Superversion *
@@ -58,6 +59,8 @@ make_current(Superversion *sv)
 	Superversion *old = atomic_load_explicit(&kvs->current, memory_order_relaxed);
 
 	atomic_store_explicit(&kvs->current, sv, memory_order_release);
+	if (old == NULL || old->version != sv->version)
+		growing_cache_follow(sv->version);
 	if (old != NULL)
 		old->retire_epoch = epoch_retire();
 }

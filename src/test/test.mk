@@ -29,6 +29,7 @@ $(BUILD)/unit/backend/resp/test_resp_moved: UNIT_WRAP = kvstore_submit route_pla
 EXTRA_src_test_unit_replication_catchup_test_fetch_client = -Isrc/interfaces/libkv
 $(BUILD)/unit/backend/http/test_http_login: UNIT_WRAP = login_basic login_token login_keep users_ask_login
 $(BUILD)/unit/port/test_net: UNIT_WRAP = accept4 bind getaddrinfo freeaddrinfo
+$(BUILD)/unit/port/test_cgroup: UNIT_WRAP = proc_read_text
 $(BUILD)/unit/port/test_fs: UNIT_WRAP = fsync fdatasync sync_file_range
 $(BUILD)/unit/replication/catchup/test_fetch_install: UNIT_WRAP = fetch_client_call fetch_client_ask_bytes fetch_client_take_bytes
 $(BUILD)/unit/port/test_shm_large: UNIT_WRAP = madvise mmap

@@ -21,7 +21,7 @@ typedef struct MemoryLimits {
 /* Which settings are set by name. */
 typedef struct MemoryNamed {
 	bool memtable_size, memtable_count, block_cache_size, metadata_size, max_connections, max_backends,
-		disk_reserve;
+		disk_reserve, command_memory, user_memory;
 } MemoryNamed;
 
 /* REQUIRES: the settings that are not set by name have their defaults in *c. */
@@ -32,6 +32,8 @@ int64_t config_memory_parts(const Config *c);
 /* ---- config.c */
 /* Later calls of config_apply() fit the settings into these limits. Children inherit them, so a reload agrees. */
 void config_set_limits(MemoryLimits limits);
+/* Is block_cache_size larger than its default only because the machine has room for it? */
+bool config_cache_follows_machine(void);
 /* The settings in force with name = value, and with the sizes that follow from it. */
 KV_CHECK Status config_preview(const char *name, const char *value, Config *out);
 

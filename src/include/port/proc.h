@@ -56,7 +56,7 @@ void proc_let_others_first(void);
  * tell.
  */
 uint64_t proc_queued_ns(void);
-/* Processors that are online; 1 where the system does not tell. */
+/* Processors that this process may use, also by its control group; 1 where the system does not tell. */
 int proc_cpu_count(void);
 /* Cryptographically random bytes from the system. */
 KV_CHECK Status proc_random(void *out, size_t len);

@@ -37,6 +37,12 @@ size_t cache_shmem_size(size_t cache_bytes);
 void cache_shmem_init(void *mem, size_t cache_bytes);
 /* The memory for blocks, which fills from its start. */
 Slice cache_frames(void);
+/* The same for the index, which lies before it. */
+Slice cache_index(size_t *used);
+/* Right after cache_shmem_init(): blocks take only so many bytes (>= CACHE_BYTES_MIN), until cache_allow() names more. */
+void cache_begin_with(size_t bytes);
+/* One process at a time. */
+void cache_allow(uint64_t bytes);
 
 /* REQUIRES an epoch pin. The bytes stay valid until the pin ends. False: not there. */
 bool cache_lookup(uint64_t file, uint64_t offset, CacheUse use, Slice *out);

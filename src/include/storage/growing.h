@@ -9,7 +9,8 @@
 
 #include "common/bytes.h"
 
-#define GROWING_PARTS 4 /* the log's ring, the list of tables, the memtables, the block cache */
+#define GROWING_PARTS                                                                                        \
+	5 /* the log's ring, the list of tables, the memtables, the cache's index and its blocks */
 
 /* Use began at the offset `first`, and goes on at 0 when it reaches the end. `used` is an estimate, and may fall. */
 typedef struct Growing {
@@ -19,5 +20,10 @@ typedef struct Growing {
 
 /* In the order of their addresses. Without `attached` (the postmaster, which has just made them) nothing is used. */
 void growing_parts(bool attached, Growing out[GROWING_PARTS]);
+
+struct Version;
+/* The block cache of the default size grows with the files: at its start, and under SUPERVERSION for each new Version. */
+void growing_cache_init(void);
+void growing_cache_follow(const struct Version *v);
 
 #endif

@@ -8,6 +8,10 @@
  * words and its own frames. A word is {tag:32, frame + 1:32}, 0 = empty; tag is a part of the hash whose
  * low bits are the word's home, so deletion can shift followers back without asking the frames.
  *
+ * The index begins small, and doubles as frames come into use, so a large cache costs nothing while it is empty. That
+ * happens in place, under the lock: the new size is cleared, its mask is published, and each indexed frame gets its word
+ * again. A reader with either mask sees only cleared words and words of indexed frames, so at worst it misses.
+ *
  * Life of a frame:  fresh or free -> indexed -> limbo -> free
  *   fill      (lock) content, header, then the index word with release order
  *   evict     (lock) index word removed; header and content stay as they are
@@ -38,6 +42,7 @@
 
 #include "common/figure.h"
 #include "common/hash.h"
+#include "common/integer.h"
 #include "common/kv_assert.h"
 #include "ipc/epoch.h"
 #include "ipc/lwlock.h"
@@ -67,20 +72,30 @@ typedef struct LimboBatch {
 	uint32_t first, n;
 } LimboBatch;
 
-typedef struct Shard {
-	/* constant after cache_shmem_init */
-	_Alignas(64) _Atomic uint64_t *index;
-	Frame *frames;           /* its first one; the shards' frames alternate, so the cache fills from one end */
+#define GROUP_FRAMES 64
+#define GROUP_WORDS (2 * GROUP_FRAMES)
+
+/* What a shard keeps for so many frames. The shards' groups alternate as their frames do. */
+typedef struct Group {
+	_Atomic uint64_t words[GROUP_WORDS];
 	/*
 	 * Beside the frames, a byte each, so that the clock's hand does not touch every frame it passes. Clock count:
 	 * readers raise it, the lock's holder lowers it; lost updates are harmless. Lock: 1 while a word names the frame.
 	 */
-	_Atomic uint8_t *used;
-	uint8_t *indexed_frame;
-	uint32_t mask;           /* index words - 1 */
+	_Atomic uint8_t used[GROUP_FRAMES];
+	uint8_t indexed[GROUP_FRAMES];
+} Group;
+
+typedef struct Shard {
+	/* constant after cache_shmem_init */
+	_Alignas(64) Group *groups;
+	Frame *frames;           /* its first one; the shards' frames alternate, so the cache fills from one end */
 	uint32_t nframes;
 	uint32_t shift;          /* log2 of the number of shards */
 	uint32_t batch;
+	/* They change rarely, and only rise. */
+	_Atomic uint32_t mask;    /* lock: index words - 1 */
+	_Atomic uint32_t allowed; /* cache_allow(): the frames that may be used, at most nframes */
 	/* lock */
 	_Alignas(64) uint32_t fresh; /* frames from here on were never used */
 	uint32_t hand;           /* clock */
@@ -106,35 +121,24 @@ static Cache *cache;          /* NULL: no cache (offline tools): all lookups mis
 static CLIENT_STATE PROCESS_LOCAL uint64_t hits_here;    /* not yet in cache->hits */
 static CLIENT_STATE PROCESS_LOCAL uint64_t misses_here;  /* not yet in a shard's misses */
 
-#define FRAME_BYTES (sizeof(Frame) + 2) /* and its two bytes in the shard */
-
 /* One line more than 4 KiB: the blocks that a batch looks at do not meet in the same sets of the processor's caches. */
 _Static_assert(sizeof(Frame) == CACHE_BLOCK_MAX + 64, "one header line before the block");
 _Static_assert((LWLOCK_CACHE_SHARDS & (LWLOCK_CACHE_SHARDS - 1)) == 0, "shards are chosen by mask");
 
 /* ---- layout */
 
-static uint32_t
-index_words(uint64_t frames)
-{
-	uint32_t words = 64;
-
-	while (words < frames * 2)
-		words *= 2;
-	return words;
-}
-
-/* Frames a shard can have in `bytes`, index included. */
+/* Frames a shard can have in `bytes`, index included. Its groups are a power of two, with at most 2^31 words. */
 static uint32_t
 frames_in(size_t bytes)
 {
-	uint64_t frames = bytes / FRAME_BYTES;
+	uint64_t most = 0;
 
-	if (frames > UINT32_C(1) << 30) /* the index has at most 2^31 words: 4 TiB in one shard */
-		frames = UINT32_C(1) << 30;
-	while (frames > 0 && frames * FRAME_BYTES + index_words(frames) * sizeof(uint64_t) > bytes)
-		frames--;
-	return (uint32_t) frames;
+	for (uint64_t groups = 1; groups <= UINT32_C(1) << 24 && groups * sizeof(Group) < bytes; groups *= 2) {
+		uint64_t frames = min_u64(groups * GROUP_FRAMES, (bytes - groups * sizeof(Group)) / sizeof(Frame));
+
+		most = frames > most ? frames : most;
+	}
+	return (uint32_t) most;
 }
 
 size_t
@@ -149,20 +153,40 @@ frame_at(const Shard *s, uint32_t i)
 	return &s->frames[(size_t) i << s->shift];
 }
 
-/* `mem`: `bytes` less those of its frames. */
-static void
-shard_init(Shard *s, Frame *first, uint8_t *mem, size_t bytes)
+static inline Group *
+group_at(const Shard *s, uint32_t i)
 {
-	s->nframes = frames_in(bytes);
+	return &s->groups[(size_t) i << s->shift];
+}
+
+#define WORD(s, i) (&group_at(s, (i) / GROUP_WORDS)->words[(i) % GROUP_WORDS])
+#define USED(s, frame) (&group_at(s, (frame) / GROUP_FRAMES)->used[(frame) % GROUP_FRAMES])
+#define INDEXED(s, frame) (group_at(s, (frame) / GROUP_FRAMES)->indexed[(frame) % GROUP_FRAMES])
+
+static inline uint32_t
+mask_of(const Shard *s)
+{
+	return atomic_load_explicit(&s->mask, memory_order_acquire);
+}
+
+static void
+index_clear(Shard *s, uint32_t words)
+{
+	for (uint32_t i = words; i-- > 0;)
+		atomic_store_explicit(WORD(s, i), 0, memory_order_relaxed);
+	atomic_store_explicit(&s->mask, words - 1, memory_order_release);
+}
+
+static void
+shard_init(Shard *s, Frame *first, Group *groups, size_t bytes)
+{
+	s->allowed = s->nframes = frames_in(bytes);
 	KV_ASSERT(s->nframes >= SHARD_FRAMES_MIN / 2);
 	s->frames = first;
 	s->shift = (uint32_t) __builtin_ctz(cache->nshards);
-	s->index = (_Atomic uint64_t *) mem;
-	s->mask = index_words(s->nframes) - 1;
-	s->used = (_Atomic uint8_t *) (s->index + s->mask + 1);
-	s->indexed_frame = (uint8_t *) (s->used + s->nframes);
-	/* Frames may hold anything: nobody comes to one that no word names. */
-	memset((void *) s->index, 0, (s->mask + 1) * sizeof *s->index + 2 * (size_t) s->nframes);
+	s->groups = groups;
+	/* Frames and their two bytes may hold anything: nobody comes to a fresh one. */
+	index_clear(s, GROUP_WORDS);
 	s->batch = s->nframes / BATCH_SHARE;
 	s->batch = s->batch < BATCH_MIN ? BATCH_MIN : s->batch > BATCH_MAX ? BATCH_MAX : s->batch;
 	s->free_first = NO_FRAME;
@@ -187,7 +211,7 @@ cache_shmem_init(void *mem, size_t cache_bytes)
 	index_bytes = each - frames_in(each) * sizeof(Frame);
 	frames = (Frame *) (base + cache->nshards * index_bytes);
 	for (uint32_t i = 0; i < cache->nshards; i++)
-		shard_init(&cache->shards[i], frames + i, base + i * index_bytes, each);
+		shard_init(&cache->shards[i], frames + i, (Group *) base + i, each);
 	hits_here = misses_here = 0;
 }
 
@@ -197,6 +221,35 @@ cache_frames(void)
 	const Shard *s = &cache->shards[0];
 
 	return (Slice){ (const uint8_t *) s->frames, ((size_t) s->nframes << s->shift) * sizeof(Frame) };
+}
+
+Slice
+cache_index(size_t *used)
+{
+	const Shard *s = &cache->shards[0];
+
+	*used = s->inserts > 0 ? ((size_t) (mask_of(s) + 1) / GROUP_WORDS << s->shift) * sizeof(Group) : 0;
+	return slice_of(s->groups, (size_t) ((uint8_t *) s->frames - (uint8_t *) s->groups));
+}
+
+void
+cache_begin_with(size_t bytes)
+{
+	for (uint32_t i = 0; i < cache->nshards; i++)
+		cache->shards[i].allowed = 0;
+	cache_allow(bytes);
+}
+
+void
+cache_allow(uint64_t bytes)
+{
+	for (uint32_t i = 0; cache != NULL && i < cache->nshards; i++) {
+		Shard *s = &cache->shards[i];
+		uint64_t frames = min_u64(bytes / sizeof(Frame) >> s->shift, s->nframes);
+
+		if (frames > s->allowed)
+			s->allowed = (uint32_t) frames;
+	}
 }
 
 /* ---- index */
@@ -230,10 +283,10 @@ frame_is(const Frame *f, uint64_t file, uint64_t offset)
 static Frame *
 index_find(const Shard *s, uint32_t tag, uint64_t file, uint64_t offset)
 {
-	uint32_t i = tag & s->mask;
+	uint32_t mask = mask_of(s), i = tag & mask;
 
-	for (uint32_t n = 0; n <= s->mask; n++, i = (i + 1) & s->mask) {
-		uint64_t w = atomic_load_explicit(&s->index[i], memory_order_acquire);
+	for (uint32_t n = 0; n <= mask; n++, i = (i + 1) & mask) {
+		uint64_t w = atomic_load_explicit(WORD(s, i), memory_order_acquire);
 		Frame *f;
 
 		if (w == 0)
@@ -250,11 +303,11 @@ index_find(const Shard *s, uint32_t tag, uint64_t file, uint64_t offset)
 static void
 index_add(Shard *s, uint32_t tag, uint32_t frame)
 {
-	uint32_t i = tag & s->mask;
+	uint32_t mask = mask_of(s), i = tag & mask;
 
-	while (atomic_load_explicit(&s->index[i], memory_order_relaxed) != 0)
-		i = (i + 1) & s->mask;
-	atomic_store_explicit(&s->index[i], (uint64_t) tag << 32 | (frame + 1), memory_order_release);
+	while (atomic_load_explicit(WORD(s, i), memory_order_relaxed) != 0)
+		i = (i + 1) & mask;
+	atomic_store_explicit(WORD(s, i), (uint64_t) tag << 32 | (frame + 1), memory_order_release);
 }
 
 /* Remove the frame's word and shift back the words after it that may move nearer to their home. */
@@ -262,23 +315,32 @@ static void
 index_remove(Shard *s, uint32_t tag, uint32_t frame)
 {
 	uint64_t word = (uint64_t) tag << 32 | (frame + 1);
-	uint32_t hole = tag & s->mask;
+	uint32_t mask = mask_of(s), hole = tag & mask;
 
-	while (atomic_load_explicit(&s->index[hole], memory_order_relaxed) != word)
-		hole = (hole + 1) & s->mask;
-	for (uint32_t i = (hole + 1) & s->mask;; i = (i + 1) & s->mask) {
-		uint64_t w = atomic_load_explicit(&s->index[i], memory_order_relaxed);
-		uint32_t home = (uint32_t) (w >> 32) & s->mask;
+	while (atomic_load_explicit(WORD(s, hole), memory_order_relaxed) != word)
+		hole = (hole + 1) & mask;
+	for (uint32_t i = (hole + 1) & mask;; i = (i + 1) & mask) {
+		uint64_t w = atomic_load_explicit(WORD(s, i), memory_order_relaxed);
+		uint32_t home = (uint32_t) (w >> 32) & mask;
 
 		if (w == 0)
 			break;
 		/* w may fill the hole unless its home lies in (hole, i], cyclically */
-		if (((i - home) & s->mask) >= ((i - hole) & s->mask)) {
-			atomic_store_explicit(&s->index[hole], w, memory_order_release);
+		if (((i - home) & mask) >= ((i - hole) & mask)) {
+			atomic_store_explicit(WORD(s, hole), w, memory_order_release);
 			hole = i;
 		}
 	}
-	atomic_store_explicit(&s->index[hole], 0, memory_order_release);
+	atomic_store_explicit(WORD(s, hole), 0, memory_order_release);
+}
+
+static void
+index_double(Shard *s)
+{
+	index_clear(s, 2 * (mask_of(s) + 1));
+	for (uint32_t i = 0; i < s->fresh; i++)
+		if (INDEXED(s, i))
+			index_add(s, tag_of(block_hash(frame_at(s, i)->file, frame_at(s, i)->offset)), i);
 }
 
 /* ---- frames (all under the lock) */
@@ -320,12 +382,12 @@ clock_pick(Shard *s)
 		uint8_t used;
 
 		s->hand = i + 1 < s->fresh ? i + 1 : 0;
-		if (!s->indexed_frame[i])
+		if (!INDEXED(s, i))
 			continue;
-		used = atomic_load_explicit(&s->used[i], memory_order_relaxed);
+		used = atomic_load_explicit(USED(s, i), memory_order_relaxed);
 		if (used == 0)
 			return i;
-		atomic_store_explicit(&s->used[i], (uint8_t) (used - 1), memory_order_relaxed);
+		atomic_store_explicit(USED(s, i), (uint8_t) (used - 1), memory_order_relaxed);
 	}
 	return NO_FRAME;
 }
@@ -334,7 +396,7 @@ clock_pick(Shard *s)
 static uint32_t
 frames_ready(const Shard *s)
 {
-	return s->nfree + (s->nframes - s->fresh);
+	return s->nfree + (s->allowed - s->fresh);
 }
 
 /* The clock's choice of up to s->batch frames, marked as out of the index; their headers are on the way. */
@@ -347,7 +409,7 @@ pick_batch(Shard *s, uint32_t picked[BATCH_MAX])
 		picked[n] = clock_pick(s);
 		if (picked[n] == NO_FRAME)
 			break;
-		s->indexed_frame[picked[n]] = 0; /* not twice */
+		INDEXED(s, picked[n]) = 0; /* not twice */
 		__builtin_prefetch(frame_at(s, picked[n]));
 	}
 	return n;
@@ -373,7 +435,7 @@ evict_batch(Shard *s)
 		const Frame *f = frame_at(s, picked[i]);
 
 		tags[i] = tag_of(block_hash(f->file, f->offset));
-		__builtin_prefetch(&s->index[tags[i] & s->mask], 1);
+		__builtin_prefetch(WORD(s, tags[i] & mask_of(s)), 1);
 	}
 	for (uint32_t i = 0; i < b.n; i++) {
 		index_remove(s, tags[i], picked[i]);
@@ -400,8 +462,11 @@ frame_take(Shard *s)
 		limbo_reclaim(s);
 	evict_batch(s);
 	s->refused = frames_ready(s) > 0 ? 0 : s->refused + 1;
-	if (s->fresh < s->nframes)
+	if (s->fresh < s->allowed) {
+		if (s->fresh > mask_of(s) / 2)
+			index_double(s);
 		return s->fresh++;
+	}
 	f = s->free_first;
 	if (f != NO_FRAME) {
 		s->free_first = frame_at(s, f)->next;
@@ -415,7 +480,7 @@ frame_take(Shard *s)
 static inline void
 hit(const Shard *s, const Frame *f, CacheUse use, Slice *out)
 {
-	_Atomic uint8_t *used = &s->used[(size_t) (f - s->frames) >> s->shift];
+	_Atomic uint8_t *used = USED(s, (uint32_t) ((size_t) (f - s->frames) >> s->shift));
 
 	if (atomic_load_explicit(used, memory_order_relaxed) < (uint8_t) use)
 		atomic_store_explicit(used, (uint8_t) use, memory_order_relaxed);
@@ -431,8 +496,9 @@ cache_probe_begin(CacheProbe *p, uint64_t file, uint64_t offset)
 	p->frame = NULL;
 	if (cache != NULL) {
 		const Shard *s = &cache->shards[shard_of(p->hash)];
+		uint32_t home = tag_of(p->hash) & mask_of(s);
 
-		__builtin_prefetch(&s->index[tag_of(p->hash) & s->mask]);
+		__builtin_prefetch(WORD(s, home));
 	}
 }
 
@@ -440,16 +506,17 @@ cache_probe_begin(CacheProbe *p, uint64_t file, uint64_t offset)
 void
 cache_probe_fetch(CacheProbe *p, uint32_t from, uint32_t bytes)
 {
-	uint32_t tag = tag_of(p->hash), i;
+	uint32_t tag = tag_of(p->hash), i, mask;
 	const Shard *s;
 
 	if (cache == NULL)
 		return;
 	KV_DEBUG_ASSERT(epoch_pinned() && from + bytes <= CACHE_BLOCK_MAX);
 	s = &cache->shards[shard_of(p->hash)];
-	i = tag & s->mask;
-	for (uint32_t n = 0; n <= s->mask; n++, i = (i + 1) & s->mask) {
-		uint64_t w = atomic_load_explicit(&s->index[i], memory_order_acquire);
+	mask = mask_of(s);
+	i = tag & mask;
+	for (uint32_t n = 0; n <= mask; n++, i = (i + 1) & mask) {
+		uint64_t w = atomic_load_explicit(WORD(s, i), memory_order_acquire);
 		const uint8_t *block;
 
 		if (w == 0)
@@ -533,8 +600,8 @@ insert_locked(Shard *s, uint32_t tag, uint64_t file, uint64_t offset, Slice bloc
 	atomic_store_explicit(&f->file, file, memory_order_relaxed);
 	atomic_store_explicit(&f->offset, offset, memory_order_relaxed);
 	atomic_store_explicit(&f->len, (uint32_t) block.len, memory_order_relaxed);
-	atomic_store_explicit(&s->used[i], (uint8_t) use, memory_order_relaxed);
-	s->indexed_frame[i] = 1;
+	atomic_store_explicit(USED(s, i), (uint8_t) use, memory_order_relaxed);
+	INDEXED(s, i) = 1;
 	index_add(s, tag, i);
 	figure_add(&s->inserts, 1);
 	figure_add(&s->indexed, 1);

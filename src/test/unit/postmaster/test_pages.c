@@ -19,7 +19,7 @@
 
 #define PAGES 100
 #define AT_START 10
-#define PART_PAGES 20 /* each growing part; the rest comes before them */
+#define PART_PAGES 16 /* each growing part; the rest comes before them */
 #define FIXED (PAGES - GROWING_PARTS * PART_PAGES)
 #define JOIN_NS UINT64_C(5000000)
 #define SECOND UINT64_C(1000000000)

@@ -524,6 +524,43 @@ test_hit_writes_nothing_shared(void **state)
 	}
 }
 
+static uint64_t
+frames_after(uint64_t file, uint64_t blocks)
+{
+	CacheStats stats;
+
+	for (uint64_t i = 0; i < blocks; i++) {
+		epoch_pin(0);
+		(void) insert(file, i * 4096, CACHE_SCAN);
+		epoch_unpin();
+	}
+	cache_stats(&stats);
+	return stats.frames_used;
+}
+
+static void
+test_it_grows_as_far_as_it_is_allowed(void **state)
+{
+	size_t used;
+	Slice index, out;
+
+	(void) state;
+	start(64 << 20);
+	cache_begin_with(8 << 20);
+	assert_in_range(frames_after(1, 5000), 1000, 2048);
+	index = cache_index(&used);
+	assert_true(used < index.len / 4);
+	for (size_t i = used; i < index.len; i++)
+		assert_int_equal(index.data[i], 0xee); /* nobody has touched it */
+	cache_allow(UINT64_MAX);
+	assert_in_range(frames_after(2, 9000), 10000, 11048);
+	epoch_pin(0);
+	for (uint64_t i = 0; i < 9000; i++)
+		assert_true(cache_lookup(2, i * 4096, CACHE_SCAN, &out));
+	epoch_unpin();
+	stop();
+}
+
 int
 main(void)
 {
@@ -533,6 +570,7 @@ main(void)
 		cmocka_unit_test(test_insert_twice),
 		cmocka_unit_test(test_replacement),
 		cmocka_unit_test(test_uses),
+		cmocka_unit_test(test_it_grows_as_far_as_it_is_allowed),
 		cmocka_unit_test(test_pin_protects),
 		cmocka_unit_test(test_random),
 		cmocka_unit_test(test_equal_tags),

@@ -1,0 +1,16 @@
+/*
+ * cgroup.h - the limits that Linux' control groups put on this process. Any process.
+ *
+ * A limit is the lowest one of the process's own group and of the groups above it, in version 1 or 2.
+ */
+#ifndef PORT_CGROUP_H
+#define PORT_CGROUP_H
+
+#include <stdint.h>
+
+/* Both return UINT64_MAX if there is no limit. */
+uint64_t cgroup_memory_bytes(void);
+/* The CPUs that the group's quota of time can keep busy, rounded up. */
+uint64_t cgroup_cpus(void);
+
+#endif

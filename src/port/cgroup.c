@@ -1,0 +1,90 @@
+/*
+ * cgroup.c - reads the limits of control groups from their files (port/cgroup.h).
+ */
+#include "port/cgroup.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/integer.h"
+#include "port/proc.h"
+
+#define TEXT_MAX 4096
+#define NO_LIMIT UINT64_MAX
+
+typedef uint64_t LimitOf(const char *folder);
+
+/* The number in this column of a file. A missing file, "max" and -1 give NO_LIMIT. */
+static uint64_t
+number_in(const char *folder, const char *file, int column)
+{
+	char path[3 * TEXT_MAX], text[64], *at = text;
+	long long number = 0;
+
+	snprintf(path, sizeof path, "%s/%s", folder, file);
+	if (!proc_read_text(path, text, sizeof text))
+		return NO_LIMIT;
+	for (int i = 0; i <= column; i++)
+		number = strtoll(at, &at, 10);
+	return number > 0 ? (uint64_t) number : NO_LIMIT;
+}
+
+/* Above memory.high the kernel slows a group down until it has given memory back, which shared memory never is. */
+static uint64_t
+memory_of(const char *folder)
+{
+	return min_u64(min_u64(number_in(folder, "memory.max", 0), number_in(folder, "memory.high", 0)),
+				   number_in(folder, "memory.limit_in_bytes", 0));
+}
+
+static uint64_t
+cpus_of(const char *folder)
+{
+	uint64_t quota = min_u64(number_in(folder, "cpu.max", 0), number_in(folder, "cpu.cfs_quota_us", 0));
+	uint64_t period = min_u64(number_in(folder, "cpu.max", 1), number_in(folder, "cpu.cfs_period_us", 0));
+
+	return quota == NO_LIMIT || period == NO_LIMIT ? NO_LIMIT : (quota + period - 1) / period;
+}
+
+/*
+ * The lowest limit in one hierarchy. `mark` is what stands before the group's path in /proc/self/cgroup. The root counts
+ * in any case, because a container's own group looks like it.
+ */
+static uint64_t
+lowest(const char *hierarchy, const char *mark, LimitOf *limit_of)
+{
+	const char *test = getenv("KVD_TEST_CGROUPS"), *root = test != NULL ? test : "/sys/fs/cgroup";
+	char text[TEXT_MAX], folder[2 * TEXT_MAX], *end;
+	const char *group = NULL;
+	uint64_t limit = NO_LIMIT;
+
+	snprintf(folder, sizeof folder, "%s/self", root);
+	if (proc_read_text(test != NULL ? folder : "/proc/self/cgroup", text, sizeof text))
+		group = strstr(text, mark);
+	group = group != NULL ? group + strlen(mark) : "";
+	snprintf(folder, sizeof folder, "%s%s%.*s/", root, hierarchy, (int) strcspn(group, "\n"), group);
+	while ((end = strrchr(folder, '/')) != NULL && (size_t) (end - folder) >= strlen(root) + strlen(hierarchy)) {
+		*end = '\0';
+		limit = min_u64(limit, limit_of(folder));
+	}
+	return limit;
+}
+
+uint64_t
+cgroup_memory_bytes(void)
+{
+	return min_u64(lowest("", "0::", memory_of), lowest("/memory", ":memory:", memory_of));
+}
+
+/* Version 1 mostly mounts two controllers together, and has the link "cpu" to them. */
+uint64_t
+cgroup_cpus(void)
+{
+	static const char *const marks[] = { ":cpu:", ":cpu,cpuacct:", ":cpuacct,cpu:" };
+	uint64_t cpus = lowest("", "0::", cpus_of);
+
+	for (size_t i = 0; i < sizeof marks / sizeof *marks; i++)
+		cpus = min_u64(cpus, lowest("/cpu", marks[i], cpus_of));
+	return cpus;
+}
