@@ -28,7 +28,7 @@ my $node;
 sub figure { return $node->client->stats('memory.')->{"memory.$_[0]"} }
 sub pids   { return $node->pid, map {@$_} values %{ $node->children } }
 
-# The pages of the shared memory that a process has mapped, as a string with a byte for each: 0x80 or 0.
+# The pages of the shared memory that a process has mapped, as a string with one byte 0x80 at the place of each.
 sub present
 {
 	my ($pid, $mapped) = @_;
@@ -39,7 +39,7 @@ sub present
 		open my $in, '<:raw', "/proc/$pid/pagemap" or last;
 		sysseek $in, $from / 4096 * 8, 0 or last;
 		sysread $in, my $words, $mapped / 4096 * 8 or last;
-		return pack 'C*', map { $_ >> 56 & 0x80 } unpack 'Q*', $words;
+		return $words & pack('Q', 1 << 63) x (length($words) / 8);
 	}
 	return '';
 }
