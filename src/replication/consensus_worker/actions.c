@@ -134,8 +134,11 @@ order_fetch(const RaftOut *o)
 {
 	const Member *from = membership_find(&cons.current.members, o->fetch_id);
 	FetchOrder order = { .from = o->fetch_from, .until = o->fetch_until, .snapshot = o->fetch_snapshot };
+	Member newer;
 
 	cons.fetch_ordered = true;
+	if (from == NULL && peers_describe(o->fetch_id, &newer)) /* it joined in the log that this node lacks */
+		from = &newer;
 	if (from == NULL)
 		return; /* over at once; the leader's next heartbeat asks again */
 	memcpy(order.address, from->client_address, sizeof order.address);

@@ -196,6 +196,19 @@ peers_reached(uint64_t id, Member *m)
 	return true;
 }
 
+bool
+peers_describe(uint64_t id, Member *out)
+{
+	const PeerOut *o = peer_out_find(id);
+
+	if (o == NULL || o->state != OUT_UP)
+		return false;
+	*out = (Member){ .incarnation = id };
+	memcpy(out->name, o->said.name, sizeof out->name);
+	memcpy(out->client_address, o->said.client_address, sizeof out->client_address);
+	return true;
+}
+
 void
 peers_direct_address(uint64_t id, char out[MEMBERSHIP_ADDRESS_MAX + 1])
 {
