@@ -146,7 +146,7 @@ begin(SnapshotWriter *w)
 	TransferSum sum;
 
 	sha256_begin(&w->hash);
-	KV_TRY(snapshot_open(false, &sum));
+	KV_TRY(snapshot_open(0, &sum));
 	KV_TRY(snapshot_list(&w->list));
 	KV_TRY(describe(w, &sum));
 	KV_TRY(measure(w));

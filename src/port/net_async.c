@@ -170,13 +170,24 @@ net_was_reset(int fd)
 	return poll(&p, 1, 0) > 0 && (p.revents & POLLERR) != 0;
 }
 
+/* A fixed send buffer also bounds the bytes in flight, and so the rate of a long link. It is the last resort. */
+static void
+limit_unsent(int fd, int bytes)
+{
+#ifdef TCP_NOTSENT_LOWAT
+	if (setsockopt(fd, IPPROTO_TCP, TCP_NOTSENT_LOWAT, &bytes, sizeof bytes) == 0)
+		return;
+#endif
+	set_int(fd, SOL_SOCKET, SO_SNDBUF, bytes);
+}
+
 void
 net_tune(int fd, int send_buffer, int stall_ms)
 {
 	(void) fcntl(fd, F_SETFL, O_NONBLOCK);
 	set_int(fd, IPPROTO_TCP, TCP_NODELAY, 1);
 	if (send_buffer > 0)
-		set_int(fd, SOL_SOCKET, SO_SNDBUF, send_buffer);
+		limit_unsent(fd, send_buffer);
 	set_probes(fd, KEEPALIVE_IDLE_S, KEEPALIVE_INTERVAL_S);
 #ifdef __linux__
 	if (stall_ms > 0)

@@ -533,7 +533,7 @@ oldest_hold(Lsn limit)
 
 /*
  * The log below this is of no use: tables have it, wal_keep, followers and archives (up to wal_keep_max) don't ask
- * for it. Where the disk is full, followers get tables instead.
+ * for it, nor do joining nodes (copies.c). Where the disk is full, followers get tables instead.
  */
 static Lsn
 retire_target(void)
@@ -541,6 +541,7 @@ retire_target(void)
 	Lsn flushed = atomic_load(&kvs->flushed), written = wal_written(), needed = atomic_load(&kvs->keep_log);
 	uint64_t keep = (uint64_t) config.wal_keep, most = (uint64_t) config.wal_keep_max;
 	Lsn below = flushed > keep ? flushed - keep : 0, least = written > most ? written - most : 0;
+	Lsn joiners = atomic_load(&kvs->joiners_log);
 
 	if (atomic_load(&kvs->no_space))
 		return oldest_hold(flushed);
@@ -548,6 +549,8 @@ retire_target(void)
 		needed = atomic_load(&kvs->archives);
 	if (needed < least)
 		needed = least;
+	if (joiners != 0 && joiners < needed)
+		needed = joiners;
 	return oldest_hold(below < needed ? below : needed);
 }
 

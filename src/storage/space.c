@@ -18,6 +18,7 @@
 #include "kvstore_internal.h"
 #include "port/clock.h"
 #include "port/fs.h"
+#include "storage/copies.h"
 
 #define CHECK_MS 250   /* how often free space is asked for */
 #define HYSTERESIS 4   /* 1/4 of a memtable more than needed ends the state */
@@ -112,6 +113,7 @@ space_check(uint64_t now_ms)
 	atomic_store(&kvs->space_free, left);
 	atomic_store(&kvs->crowded, left < needed + (uint64_t) config.disk_reserve / 2);
 	atomic_store(&kvs->space_needed, needed);
+	copies_check_space(left > needed && !full ? left - needed : 0, now_ms);
 	if (full != was) {
 		tell(full, left, needed);
 		atomic_store(&kvs->full_since_ms, full ? clock_wall_ms() : 0);

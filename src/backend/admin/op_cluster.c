@@ -153,8 +153,13 @@ put_member(Buf *b, const ReplView *v, int i)
 	if (p->trouble[0] == '\0' && p->ailments != 0)
 		KV_TRY(buf_printf(b, "it %s", ailment_text(p->ailments)));
 	if (p->release.level == 0)
-		return buf_printf(b, "\t\t\t\n");
-	return buf_printf(b, "\t%u\t%s\t%d\n", (unsigned) p->release.level, p->release.version, p->release.holds);
+		KV_TRY(buf_printf(b, "\t\t\t\t"));
+	else
+		KV_TRY(buf_printf(b, "\t%u\t%s\t%d\t", (unsigned) p->release.level, p->release.version, p->release.holds));
+	KV_TRY(put_number(b, p->copy.total != 0, p->copy.done));
+	KV_TRY(put_number(b, p->copy.total != 0, p->copy.total));
+	KV_TRY(put_number(b, p->copy.left_ms != 0, p->copy.left_ms));
+	return buf_printf(b, "%u\n", (unsigned) p->priority);
 }
 
 Status
@@ -166,7 +171,7 @@ op_cluster_status(Buf *b)
 	KV_TRY(put_cluster(b, &v));
 	KV_TRY(buf_printf(
 		b, "name\tid\trole\tvoter\tstate\tself\tpeer_address\tclient_address\tsent\tacked\tlag_bytes\t"
-		   "lag_ms\theard_ms\ttrouble\tlevel\tversion\tholds\n"));
+		   "lag_ms\theard_ms\ttrouble\tlevel\tversion\tholds\tcopied_bytes\tcopy_bytes\tcopy_left_ms\tpriority\n"));
 	for (int i = 0; i < v.n; i++)
 		KV_TRY(put_member(b, &v, i));
 	return ST_OK;

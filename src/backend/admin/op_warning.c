@@ -30,7 +30,7 @@ of_members(char *out)
 	for (const ReplPeer *p = v.peer; p < v.peer + v.n; p++) {
 		if (p->ailments != 0)
 			return snprintf(out, WARNING_MAX, "node %s %s", p->name, ailment_text(p->ailments)) > 0;
-		if (p->id != v.self && p->state != REPL_DOWN && p->trouble[0] != '\0') /* its clock is wrong */
+		if (p->id != v.self && p->state != REPL_DOWN && p->trouble[0] != '\0') /* such as a wrong clock */
 			return snprintf(out, WARNING_MAX, "node %s: %s", p->name, p->trouble) > 0;
 	}
 	return false;

@@ -9,6 +9,7 @@
 #include "replication/replstate.h"
 #include "replication/snapshot.h"
 #include "storage/shard.h"
+#include "storage/copies.h"
 
 #define ASK_SIZE (MEMBER_ID_SIZE + 24) /* from, term before it, most bytes, 0 */
 #define ANSWER_HEAD 16                 /* commit, end */
@@ -17,6 +18,7 @@
 
 typedef struct LogRequest {
 	Lsn from;
+	Lsn held; /* the log is kept from here on */
 	uint64_t term;
 	uint32_t most;
 	bool node; /* else a program that makes backups */
@@ -48,14 +50,21 @@ static Status
 decode(Client *c, const Request *r, LogRequest *out)
 {
 	Reader reader = reader_of(r->payload, r->header.length);
+	uint32_t flags;
 
 	if (r->header.length != ASK_SIZE)
 		return status_fail(ST_BAD_REQUEST, "LOG_READ has %d bytes", ASK_SIZE);
 	KV_TRY(check_member(c, &reader, &out->node));
-	out->from = read_u64(&reader);
+	out->held = out->from = read_u64(&reader);
 	out->term = read_u64(&reader);
 	out->most = read_u32(&reader);
-	if (read_u32(&reader) != 0 || out->from % 8 != 0)
+	flags = read_u32(&reader);
+	if (flags == FETCH_ASK_NEXT && kv_client(c)->log_sent != 0 && out->held <= kv_client(c)->log_sent) {
+		out->from = kv_client(c)->log_sent;
+		out->term = kv_client(c)->log_sent_term;
+		flags = 0;
+	}
+	if (flags != 0 || out->held % 8 != 0)
 		return status_fail(ST_BAD_REQUEST, "the last four bytes must be 0, a position is a multiple of 8");
 	if (out->most > LOG_BYTES_MAX)
 		out->most = LOG_BYTES_MAX;
@@ -94,7 +103,8 @@ append_records(Client *c, const LogRequest *l, Lsn until, Lsn *end)
 						 (unsigned long long) l->from, (unsigned long long) l->term);
 	while (st == ST_OK) {
 		st = buf_append_slice(&c->out, raw);
-		*end = rec.end;
+		*end = kv_client(c)->log_sent = rec.end;
+		kv_client(c)->log_sent_term = rec.header.term;
 		if (st == ST_OK)
 			st = wal_reader_next_raw(reader, &rec, &raw);
 		if (st == ST_OK && rec.end - l->from > l->most)
@@ -111,7 +121,7 @@ read_log(Client *c, const LogRequest *l, size_t head_at)
 		end = l->from;
 	uint8_t *head;
 
-	if (!(l->node ? kvstore_hold_log : kvstore_lend_log)(l->from))
+	if (!(l->node ? copies_hold_log : kvstore_lend_log)(l->held))
 		return status_fail(ST_NOT_FOUND, "the log begins at %llu here",
 						   (unsigned long long) wal_files_floor());
 	if (l->from > commit)

@@ -2,7 +2,7 @@
  * cmd_snapshot.c - SNAPSHOT_OPEN, SNAPSHOT_READ: all tables, for a follower whose log is gone here (rule C5) and for
  * backups.
  *
- * A backend. The files are links of its own (replication/catchup/snapshot.c): they last as long as the connection.
+ * A backend. The files are links of its own (replication/catchup/snapshot.c).
  */
 #include "backend/audit.h"
 #include "cmd_cluster_data.h"
@@ -11,6 +11,7 @@
 #include "replication/snapshot.h"
 #include "storage/level.h"
 
+#define AT_NODE 16              /* in the request, after the cluster's id */
 #define ANSWER_SIZE 48
 #define ANSWER_MORE 16          /* for who has no control file of this cluster */
 #define READ_SIZE 24            /* number, offset, length, 0 */
@@ -85,10 +86,12 @@ cmd_snapshot_open(Client *c, const Request *r)
 	bool node;
 	Status st = check_member(c, &reader, &node);
 
-	if (st == ST_OK && reader_left(&reader) != 0 && !with_offset)
+	if (st == ST_OK && node && reader_left(&reader) == sizeof(Lsn))
+		st = snapshot_resume(get_u64(r->payload + AT_NODE), read_u64(&reader), &sum);
+	else if (st == ST_OK && reader_left(&reader) != 0 && !with_offset)
 		st = status_fail(ST_BAD_REQUEST, "SNAPSHOT_OPEN has %d bytes", MEMBER_ID_SIZE);
-	if (st == ST_OK)
-		st = snapshot_open(node, &sum);
+	else if (st == ST_OK)
+		st = snapshot_open(get_u64(r->payload + AT_NODE), &sum);
 	audit("copy all data", slice_of(NULL, 0), st);
 	if (st != ST_OK)
 		return answer_error(c, r, st, 0);

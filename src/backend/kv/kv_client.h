@@ -22,6 +22,7 @@ typedef struct KvClient {
 	NodeLogin node;    /* the client may be another node, which proves itself */
 	uint32_t together; /* GETs that the last request was answered with, itself included */
 	Router router;
+	uint64_t log_sent, log_sent_term; /* end and term of the last record that LOG_READ has returned */
 } KvClient;
 
 static inline KvClient *

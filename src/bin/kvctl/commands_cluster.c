@@ -55,6 +55,26 @@ is_silent(const Table *c, const Table *m)
 		   strtoull(cell(m, "heard_ms"), NULL, 10) > strtoull(cell(c, "election_ms"), NULL, 10);
 }
 
+/* ", 12 % of 1.9 GB, 4 min left", or "" if the node copies nothing. */
+static void
+progress_words(const Table *t, char *out, size_t size)
+{
+	double done = strtod(cell(t, "copied_bytes"), NULL), total = strtod(cell(t, "copy_bytes"), NULL);
+	const char *ms = cell(t, "copy_left_ms");
+	char amount[32], time[32], left[48] = "";
+
+	out[0] = '\0';
+	if (total <= 0)
+		return;
+	size_text(total, amount, sizeof amount);
+	milliseconds(ms, "", time, sizeof time);
+	if (strtoull(ms, NULL, 10) == UINT64_MAX)
+		snprintf(left, sizeof left, ", not gaining on the writes");
+	else if (ms[0] != '\0')
+		snprintf(left, sizeof left, ", %s left", time);
+	snprintf(out, size, ", %d %% of %s%s", done < total ? (int) (100 * done / total) : 100, amount, left);
+}
+
 static void
 state_words(const Table *c, const Table *t, char *out, size_t size)
 {
@@ -64,13 +84,15 @@ state_words(const Table *c, const Table *t, char *out, size_t size)
 				  { "probing", "connected" },       { "streaming", "in step" },
 				  { "fetching", "fetching" },       { "recovering", "recovering" } };
 	const char *word = cell(t, "state");
+	char progress[112];
 
 	for (size_t i = 0; i < sizeof words / sizeof *words; i++)
 		if (strcmp(word, words[i].word) == 0)
 			word = words[i].shown;
 	if (is_silent(c, t))
 		word = "silent";
-	snprintf(out, size, "%s%s%s", word, cell(t, "trouble")[0] != '\0' ? ": " : "", cell(t, "trouble"));
+	progress_words(t, progress, sizeof progress);
+	snprintf(out, size, "%s%s%s%s", word, progress, cell(t, "trouble")[0] != '\0' ? ": " : "", cell(t, "trouble"));
 }
 
 /* Followers hear from their leader only: how long the others have been silent says nothing there. */
@@ -122,13 +144,16 @@ show_people(Ctl *ctl, const Table *c, Table *m, const Releases *releases)
 	show_cluster(ctl->out.file, c);
 	output_begin(&ctl->out, 7, columns);
 	while (table_next(m)) {
-		char lag[80], heard[32], state[160];
+		char lag[80], heard[32], state[320], role[48];
+		bool preferred = strtoull(cell(m, "priority"), NULL, 10) > 0;
 
+		snprintf(role, sizeof role, "%s%s%s", cell(m, "role"), preferred ? ", priority " : "",
+				 preferred ? cell(m, "priority") : "");
 		behind(m, lag, sizeof lag);
 		state_words(c, m, state, sizeof state);
 		heard_words(m, leads, heard, sizeof heard);
 		output_row(&ctl->out,
-				   (Cell[]){ CELL_OF_STR(cell(m, "name")), CELL_OF_STR(cell(m, "role")), CELL_OF_STR(state),
+				   (Cell[]){ CELL_OF_STR(cell(m, "name")), CELL_OF_STR(role), CELL_OF_STR(state),
 							 CELL_OF_STR(lag), CELL_OF_STR(heard), CELL_OF_STR(cell(m, "client_address")),
 							 CELL_OF_STR(releases_find(releases, cell(m, "name"))->version) });
 	}

@@ -61,6 +61,16 @@ typedef struct FetchPiece {
 bool fetch_piece(FetchPiece *out);
 void fetch_taken(void);
 
+/* How far the fetcher is with the order that stands. */
+typedef struct FetchProgress {
+	Lsn flushed;          /* the tables that it copies end here; 0: it copies none */
+	uint64_t done, total; /* their bytes */
+	bool of_log;          /* it copies log */
+} FetchProgress;
+FetchProgress fetch_progress(void);
+/* This node is in step, so a later copy is a new one. */
+void fetch_caught_up(void);
+
 /* ---- fetcher process */
 /*
  * One turn: a request and what it brings, or a whole snapshot; ends the process (EXIT_INSTALL) when that is

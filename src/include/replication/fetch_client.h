@@ -1,7 +1,7 @@
 /*
  * fetch_client.h - one connection to a node's client port, by which log and tables are copied (doc/protocol.md).
  *
- * One request, one answer. It waits in poll(), ten seconds at most without a byte; no locks, no shared memory: for the
+ * Answers come in order. It waits in poll(), ten seconds at most without a byte; no locks, no shared memory: for the
  * fetcher of a node and for programs that make backups.
  */
 #ifndef REPLICATION_FETCH_CLIENT_H
@@ -20,12 +20,16 @@
 #define FETCH_NO_NODE 0
 /* In the last field of LOG_READ: no log is wanted, but how far the leader is. */
 #define FETCH_ASK_POSITION 0x100
+/* There, too: the log that follows this connection's last answer. So a node can ask before it has that answer. */
+#define FETCH_ASK_NEXT 0x200
 
 typedef struct FetchClient {
 	Conn conn;
 	uint32_t id;
+	uint32_t unanswered; /* requests */
 	Buf out, in;
-	uint64_t took_us;   /* so long the last answer was waited for */
+	uint64_t distance_us; /* the quickest call on this connection; 0: not known */
+	uint64_t took_us;   /* so long the last answer was waited for, without distance_us */
 	uint8_t slow;       /* a bit for each of the last 8 answers: it took long */
 	uint32_t answer_ms; /* set by the caller: so long it waits for a byte; 0: ten seconds */
 	int command;        /* that was asked last */
@@ -49,7 +53,7 @@ KV_CHECK Status fetch_client_call(FetchClient *c, int command, Slice payload, Sl
 const char *fetch_client_refusal(Status refusal);
 /*
  * A call in two parts: the other node works on it meanwhile. What the last answer brought is valid until
- * fetch_client_answer(), which has to come before the next request.
+ * fetch_client_answer(). On a connection of its own, several requests of one command may wait for their answers.
  */
 KV_CHECK Status fetch_client_ask(FetchClient *c, int command, Slice payload);
 KV_CHECK Status fetch_client_answer(FetchClient *c, Slice *answer);

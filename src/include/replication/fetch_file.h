@@ -30,6 +30,11 @@ typedef struct FetchFile {
  * NO_SPACE are ours.
  */
 KV_CHECK Status fetch_file(FetchClient *c, const FetchFile *f);
+/*
+ * The same at the link's full rate, for a caller that asks ahead. It has asked for the first missing piece, and `step`
+ * asks for further ones: FETCH_CHUNK bytes each, from the end of what is here.
+ */
+KV_CHECK Status fetch_file_receive(FetchClient *c, const FetchFile *f);
 /* Remove a file that could not be written or synced. Gives `st` back, with the path and the words that it has. */
 Status fetch_file_drop(const char *path, Status st);
 

@@ -3,6 +3,9 @@
  *
  * FETCH_SNAPSHOTS/<slot>-<generation>-<n>/, made and removed by the backend that serves the other node.
  * What a backend that died left is removed by snapshot_sweep(), at the latest by the next start.
+ *
+ * The name of a member's directory ends with ".<its id>". Between two connections it is "idle.<its id>", and stays for
+ * as long as joiners_wants_tables() says.
  */
 #ifndef REPLICATION_SNAPSHOT_H
 #define REPLICATION_SNAPSHOT_H
@@ -14,9 +17,11 @@
 
 /*
  * ---- backend: one snapshot at a time; a new one takes the place of the old. The log is held from its end on; for who
- * is no member only as long as that costs little (kvstore_lend_log()).
+ * is no member (0) only as long as that costs little (kvstore_lend_log()).
  */
-KV_CHECK Status snapshot_open(bool member, TransferSum *out);
+KV_CHECK Status snapshot_open(uint64_t member, TransferSum *out);
+/* The same for a member that resumes after a break. It gets its earlier snapshot again if that ends at `flushed`. */
+KV_CHECK Status snapshot_resume(uint64_t member, Lsn flushed, TransferSum *out);
 /*
  * Bytes of the list or a table, fewer at its end, appended. NOT_FOUND: nothing open, or no such file in it.
  */
@@ -35,6 +40,6 @@ void snapshot_close(void);
  */
 KV_CHECK Status snapshot_sweep(void);
 /* Replay process, at start. */
-KV_CHECK Status snapshot_remove_all(void);
+KV_CHECK Status snapshot_sweep_at_start(void);
 
 #endif

@@ -19,6 +19,7 @@
 #include "ipc/lwlock.h"
 #include "ipc/procslot.h"
 #include "port/clock.h"
+#include "replication/joiners.h"
 #include "replication/snapshot.h"
 #include "storage/kvstore.h"
 
@@ -108,6 +109,24 @@ fetch_taken(void)
 	procslot_wake(PROC_FETCHER);
 }
 
+FetchProgress
+fetch_progress(void)
+{
+	FetchProgress p = { .flushed = atomic_load(&fetch_sh->flushed), .of_log = atomic_load(&fetch_sh->of_log) != 0 };
+
+	p.total = atomic_load(&fetch_sh->total);
+	p.done = atomic_load(&fetch_sh->done);
+	p.done = p.done < p.total ? p.done : p.total;
+	return p;
+}
+
+void
+fetch_caught_up(void)
+{
+	atomic_store(&fetch_sh->caught_up, 1);
+	procslot_wake(PROC_FETCHER);
+}
+
 /* ---- fetcher */
 static bool
 take_job(FetchJob *job)
@@ -192,25 +211,30 @@ do_log(FetchJob *job, FetchClient *c, bool *done)
 {
 	Status st = fetch_log(job, c, done);
 
+	atomic_store(&fetch_sh->of_log, st != ST_NOT_FOUND);
+	if (st == ST_NOT_FOUND && job->recalled) {
+		*done = true; /* the leader will order its own tables */
+		return ST_OK;
+	}
 	if (st == ST_NOT_FOUND) {
 		/* Retired since the leader looked: go on with tables. */
 		elog(LOG_LEVEL_LOG, "%s no longer has the log that this node needs: fetching its tables",
 			 job->order.address);
 		job->order.snapshot = true;
-		return fetch_snapshot(job, c);
+		fetch_client_close(c);
+		return ST_OK;
 	}
 	*done = *done || st == ST_CONDITION_FAILED;
 	return st;
 }
 
 static void
-take_other_address(FetchOrder *o, FetchClient *c)
+take_other_address(FetchOrder *o)
 {
 	FetchOrder was = *o;
 
 	if (o->direct_address[0] == '\0')
 		return;
-	fetch_client_close(c);
 	memcpy(o->address, was.direct_address, sizeof o->address);
 	memcpy(o->direct_address, was.address, sizeof o->direct_address);
 }
@@ -228,12 +252,16 @@ work(FetchJob *job, FetchClient *c, uint64_t *nap_us)
 		st = job->order.snapshot ? fetch_snapshot(job, c) : do_log(job, c, &done);
 		done = done || (job->order.snapshot && st == ST_CONDITION_FAILED);
 	}
-	*nap_us = st == ST_OK ? fetch_client_rest_us(c) : RETRY_US;
+	*nap_us = st == ST_OK ? 0 : RETRY_US;
 	if (st != ST_OK) {
+		if (fetch_stands(job) && fetch_source_is_lost(job, st, wal_inserted() + atomic_load(&fetch_sh->done)))
+			done = true;
 		st = after_failure(job, st);
-		take_other_address(&job->order, c);
+		fetch_client_close(c); /* answers may be on their way */
+		take_other_address(&job->order);
 	}
 	if (done) {
+		fetch_source_forget();
 		fetch_client_close(c);
 		fetch_end(job);
 	}
@@ -246,12 +274,25 @@ sweep(void)
 	static uint64_t swept_ns;
 	uint64_t now = clock_mono_ns();
 
-	if (swept_ns != 0 && now - swept_ns < SWEEP_NS)
+	if (atomic_exchange(&fetch_sh->caught_up, 0) != 0)
+		fetch_source_forget();
+	if (atomic_exchange(&fetch_sh->sweep_wanted, 0) == 0 && swept_ns != 0 && now - swept_ns < SWEEP_NS)
 		return;
 	swept_ns = now;
 	if (snapshot_sweep() != ST_OK)
 		elog(LOG_LEVEL_WARNING, "cannot remove snapshots without readers, trying again later: %s",
 			 status_detail());
+	if (joiners_save() != ST_OK)
+		elog(LOG_LEVEL_WARNING, "cannot note which nodes are joining, trying again later: %s", status_detail());
+}
+
+static void
+leave_job(FetchJob *job, FetchClient *c)
+{
+	fetch_client_close(c);
+	job->no = 0;
+	atomic_store(&fetch_sh->flushed, 0);
+	atomic_store(&fetch_sh->of_log, 0);
 }
 
 Status
@@ -264,13 +305,14 @@ fetch_step(uint64_t *nap_us)
 	*nap_us = IDLE_US;
 	sweep();
 	if (!take_job(&now)) {
-		fetch_client_close(&client);
-		job.no = 0;
+		leave_job(&job, &client);
 		return ST_OK;
 	}
 	if (now.no != job.no) {
-		fetch_client_close(&client);
+		leave_job(&job, &client);
 		job = now;
+		if (fetch_source_recall(&job) != ST_OK)
+			elog(LOG_LEVEL_WARNING, "cannot tell from which node the copy began: %s", status_detail());
 	}
 	return work(&job, &client, nap_us);
 }

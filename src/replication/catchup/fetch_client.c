@@ -1,5 +1,5 @@
 /*
- * fetch_client.c - a small client of the client protocol (doc/protocol.md): one request, one answer.
+ * fetch_client.c - a small client of the client protocol (doc/protocol.md).
  *
  * Fetcher process, and programs that make backups. It waits in poll(), bounded by FETCH_ANSWER_MS without a byte; no
  * locks, no shared memory.
@@ -141,6 +141,7 @@ fetch_client_ask(FetchClient *c, int command, Slice payload)
 		st = buf_append_slice(&c->out, payload);
 	if (st == ST_OK) {
 		proto_finish(&c->out, at, ++c->id, (uint8_t) command, 0);
+		c->unanswered++;
 		st = send_all(c);
 	}
 	if (st != ST_OK)
@@ -162,7 +163,8 @@ take_answer(FetchClient *c, Slice *answer, bool *in_step)
 	KV_TRY(receive(c, PROTO_HEADER_SIZE + (size_t) h.length));
 	if (!proto_crc_ok(c->in.data, &h))
 		return broken("brought a damaged answer");
-	*in_step = h.id == c->id && h.type == (c->command | PROTO_ANSWER);
+	c->unanswered--;
+	*in_step = h.id == c->id - c->unanswered && h.type == (c->command | PROTO_ANSWER);
 	if (h.status != ST_OK)
 		return told(&h, c->in.data + PROTO_HEADER_SIZE);
 	if (!*in_step)
@@ -180,6 +182,7 @@ fetch_client_answer(FetchClient *c, Slice *answer)
 								: take_answer(c, answer, &in_step);
 
 	c->took_us = (clock_mono_ns() - begun_ns) / 1000;
+	c->took_us -= c->took_us < c->distance_us ? c->took_us : c->distance_us;
 	c->slow = (uint8_t) (c->slow << 1 | (c->took_us >= FETCH_CALM_US));
 	if (!in_step)
 		fetch_client_close(c);
@@ -189,8 +192,14 @@ fetch_client_answer(FetchClient *c, Slice *answer)
 Status
 fetch_client_call(FetchClient *c, int command, Slice payload, Slice *answer)
 {
+	uint64_t begun_ns = clock_mono_ns(), us;
+
 	KV_TRY(fetch_client_ask(c, command, payload));
-	return fetch_client_answer(c, answer);
+	KV_TRY(fetch_client_answer(c, answer));
+	us = (clock_mono_ns() - begun_ns) / 1000;
+	if (c->call == NULL && (c->distance_us == 0 || us < c->distance_us))
+		c->distance_us = us;
+	return ST_OK;
 }
 
 uint64_t
@@ -309,6 +318,8 @@ void
 fetch_client_close(FetchClient *c)
 {
 	c->call = NULL;
+	c->unanswered = 0;
+	c->distance_us = 0;
 	conn_close(&c->conn);
 	buf_free(&c->out);
 	buf_free(&c->in);

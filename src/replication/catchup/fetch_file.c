@@ -19,20 +19,25 @@
 typedef struct Filling {
 	FetchClient *client;
 	const FetchFile *file;
+	bool asked_ahead; /* by the caller */
 	int fd;
 	uint64_t at, flushed;
 	uint32_t crc;
 	Buf piece;
 } Filling;
 
+static uint32_t
+piece_size(const Filling *f, uint64_t at)
+{
+	return f->file->bytes - at < FETCH_CHUNK ? (uint32_t) (f->file->bytes - at) : FETCH_CHUNK;
+}
+
 static Status
 ask(const Filling *f, uint64_t at)
 {
-	uint64_t left = f->file->bytes - at;
-
-	return left == 0 ? ST_OK
-					 : fetch_client_ask_bytes(f->client, f->file->number, at,
-											  left < FETCH_CHUNK ? (uint32_t) left : FETCH_CHUNK);
+	if (f->asked_ahead || at == f->file->bytes)
+		return ST_OK;
+	return fetch_client_ask_bytes(f->client, f->file->number, at, piece_size(f, at));
 }
 
 /* What an earlier attempt has left, as the disk has it. */
@@ -81,7 +86,7 @@ write_bytes(Filling *f, Slice piece, uint64_t writeback)
 static Status
 write_piece(Filling *f, Slice piece)
 {
-	if (!fetch_client_is_slowed(f->client))
+	if (f->asked_ahead || !fetch_client_is_slowed(f->client))
 		return write_bytes(f, piece, WRITEBACK);
 	for (size_t at = 0; at < piece.len; at += FETCH_SLICE) {
 		size_t left = piece.len - at;
@@ -101,6 +106,7 @@ fill(Filling *f)
 	KV_TRY(begin(f));
 	KV_TRY(ask(f, f->at));
 	while (f->at < f->file->bytes) {
+		f->client->bytes = piece_size(f, f->at);
 		KV_TRY(fetch_client_take_bytes(f->client, &f->piece, &piece));
 		KV_TRY(f->file->step(f->file->arg, piece.len));
 		KV_TRY(ask(f, f->at + piece.len));
@@ -120,10 +126,10 @@ fetch_file_drop(const char *path, Status st)
 	return status_fail(st, "%s: %s", path, why);
 }
 
-Status
-fetch_file(FetchClient *c, const FetchFile *file)
+static Status
+copy_file(FetchClient *c, const FetchFile *file, bool asked_ahead)
 {
-	Filling f = { .client = c, .file = file };
+	Filling f = { .client = c, .file = file, .asked_ahead = asked_ahead };
 	Status st, closed = ST_OK;
 
 	KV_TRY(fs_open(file->path, FS_CREATE, &f.fd));
@@ -141,4 +147,16 @@ fetch_file(FetchClient *c, const FetchFile *file)
 	st = fetch_file_drop(file->path, st);
 	fetch_client_close(c); /* a piece may be on its way */
 	return st;
+}
+
+Status
+fetch_file(FetchClient *c, const FetchFile *file)
+{
+	return copy_file(c, file, false);
+}
+
+Status
+fetch_file_receive(FetchClient *c, const FetchFile *file)
+{
+	return copy_file(c, file, true);
 }

@@ -15,6 +15,7 @@
 #include "common/elog.h"
 #include "fetch_internal.h"
 #include "port/fs.h"
+#include "replication/joiners.h"
 #include "replication/snapshot.h"
 #include "replication/votefile.h"
 #include "storage/kvstore.h"
@@ -158,7 +159,9 @@ fetch_install(bool *did)
 	Status st;
 
 	*did = false;
-	KV_TRY(snapshot_remove_all());
+	if (joiners_load() != ST_OK)
+		elog(LOG_LEVEL_WARNING, "nodes that are joining may have to copy again: %s", status_detail());
+	KV_TRY(snapshot_sweep_at_start());
 	KV_TRY(fetch_remove_gone());
 	st = fetch_read_complete(&c, self);
 	if (st == ST_OK)

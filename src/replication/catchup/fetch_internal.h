@@ -22,6 +22,10 @@ KV_CHECK Status fetch_prove(FetchClient *c, const Control *self, Slice hello);
 typedef struct FetchJob {
 	uint64_t no; /* of the order */
 	FetchOrder order;
+	bool older_source; /* it has refused FETCH_ASK_NEXT */
+	/* For fetch_source.c */
+	bool recalled; /* the order's address was replaced by that of an earlier attempt */
+	uint64_t patience_ms, failing_ms, received;
 } FetchJob;
 /* Does the order still stand? */
 bool fetch_stands(const FetchJob *job);
@@ -33,14 +37,35 @@ void fetch_end(const FetchJob *job);
 void fetch_nap(const FetchJob *job, uint64_t us);
 
 /* ---- fetch_log.c */
-/* One LOG_READ and what it brings. *done: there is no more. NOT_FOUND: the log here is gone there. */
-KV_CHECK Status fetch_log(const FetchJob *job, FetchClient *c, bool *done);
+/* One answer to LOG_READ is appended. *done: there is no more. NOT_FOUND: the log here is gone there. */
+KV_CHECK Status fetch_log(FetchJob *job, FetchClient *c, bool *done);
 /* Append a range of whole records at our end, piece by piece. BUSY: the order does not stand any more. */
 KV_CHECK Status fetch_append(const FetchJob *job, Slice records, Lsn at);
 
 /* ---- fetch_snapshot.c */
 /* All tables into FETCH_INCOMING, checked and marked complete. CONDITION_FAILED: they hold no more than we have. */
 KV_CHECK Status fetch_snapshot(const FetchJob *job, FetchClient *c);
+
+/* ---- fetch_source.c */
+/* The job has begun to copy so many bytes of tables. */
+KV_CHECK Status fetch_source_save(const FetchJob *job, uint64_t bytes);
+/* Let a new job continue at that node: with its tables, or with its log if they are installed. */
+KV_CHECK Status fetch_source_recall(FetchJob *job);
+/* After each failure: is it time to turn to the leader? `received` is any number that changes with progress. */
+bool fetch_source_is_lost(FetchJob *job, Status failure, uint64_t received);
+void fetch_source_forget(void);
+
+/* ---- fetch_stock.c */
+typedef struct FetchItem {
+	TransferFile file;
+	uint64_t place; /* in the list */
+	uint64_t asked; /* bytes that are here, or that were asked for */
+	bool checked;
+} FetchItem;
+/* Fill in an item for each of the list's n files, in the order of copying. Remove files that are not in the list. */
+KV_CHECK Status fetch_stock_take(const TransferList *list, FetchItem *items, uint64_t n);
+/* The item's file is complete, synced and checked. */
+KV_CHECK Status fetch_stock_add(const FetchItem *item);
 
 /* ---- fetch_incoming.c: files of FETCH_INCOMING that are not tables. Format: doc/formats-manifest.md */
 typedef struct FetchComplete {

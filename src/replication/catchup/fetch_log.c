@@ -8,6 +8,7 @@
  * it is.
  */
 #include "common/coding.h"
+#include "common/config.h"
 #include "common/proto.h"
 #include "fetch_internal.h"
 #include "fetch_shared.h"
@@ -19,6 +20,7 @@
 #define WAIT_US 2000 /* for room in the ring, or the consensus worker; both wake us or are quick */
 /* Bytes that are not synced yet: many short syncs disturb who shares the disk less than a long one. */
 #define AHEAD_MAX 4194304
+#define LOG_CHUNK 1048576  /* asked for at once */
 #define LOG_ANSWER_HEAD 16 /* commit, end */
 
 /* ---- one piece */
@@ -111,28 +113,57 @@ fetch_append(const FetchJob *job, Slice records, Lsn at)
 	return ST_OK;
 }
 
-/* ---- one request */
-Status
-fetch_log(const FetchJob *job, FetchClient *c, bool *done)
+/* ---- requests */
+static Status
+ask(const FetchJob *job, FetchClient *c, uint32_t flags)
 {
 	const Control *self = kvstore_control();
+	uint8_t request[48];
+
+	memcpy(request, self->cluster_id, 16);
+	put_u64(request + 16, self->node_incarnation);
+	put_u64(request + 24, wal_inserted());
+	put_u64(request + 32, wal_term());
+	put_u32(request + 40, job->older_source ? 4 * LOG_CHUNK : LOG_CHUNK);
+	put_u32(request + 44, flags);
+	return fetch_client_ask(c, PROTO_LOG_READ, slice_of(request, sizeof request));
+}
+
+/* Keep what is missing on its way, up to replication_window. */
+static Status
+ask_ahead(const FetchJob *job, FetchClient *c, uint64_t missing)
+{
+	uint64_t window = (uint64_t) config.replication_window;
+
+	while (!job->older_source && (uint64_t) c->unanswered * LOG_CHUNK < (missing < window ? missing : window))
+		KV_TRY(ask(job, c, FETCH_ASK_NEXT));
+	return ST_OK;
+}
+
+Status
+fetch_log(FetchJob *job, FetchClient *c, bool *done)
+{
 	Lsn at = wal_inserted(), commit, end;
-	uint8_t ask[48] = { 0 };
 	Slice answer;
+	Status st;
 
 	*done = false;
-	memcpy(ask, self->cluster_id, 16);
-	put_u64(ask + 16, self->node_incarnation);
-	put_u64(ask + 24, at);
-	put_u64(ask + 32, wal_term());
-	put_u32(ask + 40, FETCH_CHUNK);
-	KV_TRY(fetch_client_call(c, PROTO_LOG_READ, slice_of(ask, sizeof ask), &answer));
+	if (c->unanswered == 0)
+		KV_TRY(ask(job, c, 0));
+	st = fetch_client_answer(c, &answer);
+	if (st == ST_CLOSED && !job->older_source && fetch_client_refusal(ST_BAD_REQUEST) != NULL) {
+		job->older_source = true;
+		fetch_client_close(c);
+		return ST_OK;
+	}
+	KV_TRY(st);
 	if (answer.len < LOG_ANSWER_HEAD)
 		return status_fail(ST_CORRUPT, "the other node's answer is too short");
 	commit = get_u64(answer.data);
 	end = get_u64(answer.data + 8);
 	if (end < at || end - at != answer.len - LOG_ANSWER_HEAD || end > commit)
 		return status_fail(ST_CORRUPT, "the other node's answer contradicts itself");
+	KV_TRY(ask_ahead(job, c, commit - end));
 	KV_TRY(fetch_append(job, slice_of(answer.data + LOG_ANSWER_HEAD, answer.len - LOG_ANSWER_HEAD), at));
 	*done = end == at;
 	return ST_OK;

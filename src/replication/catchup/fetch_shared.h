@@ -8,12 +8,28 @@
 
 #include "replication/fetch.h"
 
+/* A member that joins. The consensus worker writes all fields, and before its start the replay process. */
+typedef struct Joiner {
+	_Atomic uint64_t id;     /* 0: the place is free */
+	_Atomic Lsn from;        /* the log is kept from here on; 0: it was given up */
+	_Atomic uint32_t tables; /* it has not installed them yet */
+	uint64_t reported;       /* changes when its copy of tables gets further */
+	uint64_t moved_ms;       /* when it last got further */
+	bool lacked_space;
+} Joiner;
+
 typedef struct FetchShared {
 	_Atomic uint32_t active;
 	_Atomic uint32_t posted;
 	uint64_t no;
 	FetchOrder order;
 	FetchPiece piece;
+	/* The fetcher writes these: see FetchProgress. */
+	_Atomic uint64_t flushed, done, total;
+	_Atomic uint32_t of_log;
+	/* The consensus worker sets these, and the fetcher clears them. */
+	_Atomic uint32_t sweep_wanted, caught_up;
+	Joiner joiners[MEMBERSHIP_NODES_MAX];
 } FetchShared;
 
 extern FetchShared *fetch_sh;

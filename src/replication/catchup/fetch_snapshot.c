@@ -1,7 +1,7 @@
 /*
  * fetch_snapshot.c - all tables and value files of another node into FETCH_INCOMING (rule C5).
  *
- * Fetcher process. The other node keeps its files while the connection lasts; here they are called by their
+ * Fetcher process. The other node keeps its files until they are installed; here they are called by their
  * global ids, so when the fetch is cut off, at any point, the next one goes on with what is there: a file
  * with the right name may be short, or wrong, but never another table's. Every byte is checked before
  * COMPLETE says that all is there. The node serves as before until then; the tables are installed by the
@@ -16,6 +16,8 @@
 #include "common/elog.h"
 #include "common/proto.h"
 #include "fetch_internal.h"
+#include "fetch_shared.h"
+#include "ipc/procslot.h"
 #include "port/child.h"
 #include "port/fs.h"
 #include "replication/fetch_file.h"
@@ -29,6 +31,8 @@ typedef struct Incoming {
 	FetchClient *client;
 	TransferSum sum;
 	TransferList *list;
+	FetchItem *items;     /* sum.files of them */
+	uint64_t asking;      /* the first item that was not asked for in full */
 	uint64_t done, total; /* bytes */
 } Incoming;
 
@@ -46,9 +50,26 @@ check_space(const Incoming *in)
 	status_fail(ST_NO_SPACE,
 				"%" PRIu64 " MB of tables do not fit: %" PRIu64 " MB free, %" PRIu64 " MB needed",
 				(in->total - in->done) >> 20, left >> 20, needed >> 20);
-	fetch_client_close(in->client); /* the other node need not keep its files for us meanwhile */
+	fetch_client_close(in->client);
 	fetch_nap(in->job, NO_SPACE_NAP_US);
 	return ST_NO_SPACE;
+}
+
+/* Keep replication_window on its way, also across the ends of files. */
+static Status
+ask_ahead(Incoming *in)
+{
+	while (in->asking < in->sum.files && in->client->unanswered < config.replication_window / FETCH_CHUNK) {
+		FetchItem *item = &in->items[in->asking];
+		uint64_t left = item->file.bytes - item->asked;
+		uint32_t n = left < FETCH_CHUNK ? (uint32_t) left : FETCH_CHUNK;
+
+		if (n > 0)
+			KV_TRY(fetch_client_ask_bytes(in->client, item->file.number, item->asked, n));
+		item->asked += n;
+		in->asking += n == left;
+	}
+	return ST_OK;
 }
 
 static Status
@@ -58,96 +79,54 @@ after_piece(void *arg, uint64_t bytes)
 
 	if (!fetch_stands(in->job))
 		return fetch_not_ordered();
-	in->done += bytes;
-	fetch_nap(in->job, fetch_client_rest_us(in->client));
-	return ST_OK;
-}
-
-static Status
-fetch_to(Incoming *in, const char *path, uint64_t number, uint64_t bytes)
-{
-	return fetch_file(in->client, &(FetchFile){ path, number, bytes, after_piece, in, NULL, NULL });
-}
-
-/* ---- what is there already */
-typedef struct Present {
-	Incoming *in;
-	Buf useless; /* names, NUL-terminated */
-} Present;
-
-/* The file of the list that this one is (part of). */
-static bool
-is_wanted(const Incoming *in, const char *name, TransferFile *f)
-{
-	char path[FS_PATH_MAX];
-	char *end;
-	unsigned long long id = strtoull(name, &end, 16);
-
-	if (end == name)
-		return false;
-	for (uint64_t i = 0; i < in->sum.files; i++) {
-		*f = transfer_list_file(in->list, i);
-		if (f->file_id != id)
-			continue;
-		transfer_fetched_path(FETCH_INCOMING, f, path, sizeof path);
-		if (strcmp(path + sizeof FETCH_INCOMING, name) == 0)
-			return true;
-	}
-	return false;
-}
-
-static Status
-look_at(void *arg, const char *name)
-{
-	Present *p = arg;
-	char path[FS_PATH_MAX];
-	TransferFile f;
-	uint64_t bytes;
-	int fd;
-
-	transfer_path(FETCH_INCOMING, TRANSFER_LIST, path, sizeof path);
-	if (strcmp(path + sizeof FETCH_INCOMING, name) == 0)
+	if (in->items == NULL) /* it is a piece of the list */
 		return ST_OK;
-	if (!is_wanted(p->in, name, &f))
-		return buf_append(&p->useless, name, strlen(name) + 1);
-	transfer_fetched_path(FETCH_INCOMING, &f, path, sizeof path);
-	KV_TRY(fs_open(path, FS_READ, &fd));
-	KV_TRY(fs_size(fd, &bytes));
-	KV_TRY(fs_close(fd));
-	p->in->done += bytes <= f.bytes ? bytes : 0;
-	return ST_OK;
-}
-
-/* Count what an earlier fetch has brought, remove what is of no use any more. */
-static Status
-look_around(Incoming *in)
-{
-	Present p = { .in = in };
-	Status st = fs_list(FETCH_INCOMING, look_at, &p);
-
-	for (size_t at = 0; st == ST_OK && at < p.useless.len;) {
-		const char *name = (const char *) p.useless.data + at;
-		char path[FS_PATH_MAX];
-
-		snprintf(path, sizeof path, FETCH_INCOMING "/%s", name);
-		st = fs_unlink(path);
-		at += strlen(name) + 1;
-	}
-	buf_free(&p.useless);
-	return st;
+	in->done += bytes;
+	atomic_store(&fetch_sh->done, in->done);
+	return ask_ahead(in);
 }
 
 /* ---- steps */
+
+static Status
+remove_list(void)
+{
+	char path[FS_PATH_MAX];
+
+	transfer_path(FETCH_INCOMING, TRANSFER_LIST, path, sizeof path);
+	return fs_is_file(path) ? fs_unlink(path) : ST_OK;
+}
+
+/* Where the tables of an earlier attempt end. 0: it has left no list that is of use. */
+static Lsn
+earlier_tables(const Incoming *in)
+{
+	TransferList *list;
+	TransferSum sum;
+
+	if (transfer_list_read(FETCH_INCOMING, &list) != ST_OK)
+		return 0;
+	transfer_list_sum(list, &sum);
+	transfer_list_free(list);
+	return sum.flushed > wal_commit() || in->job->order.repair ? sum.flushed : 0;
+}
+
 static Status
 open_remote(Incoming *in)
 {
 	const Control *self = kvstore_control();
-	uint8_t ask[24];
+	Lsn earlier = earlier_tables(in);
+	uint8_t ask[32];
 	Slice a;
+	Status st;
 
 	memcpy(ask, self->cluster_id, 16);
 	put_u64(ask + 16, self->node_incarnation);
-	KV_TRY(fetch_client_call(in->client, PROTO_SNAPSHOT_OPEN, slice_of(ask, sizeof ask), &a));
+	put_u64(ask + 24, earlier);
+	st = fetch_client_call(in->client, PROTO_SNAPSHOT_OPEN, slice_of(ask, sizeof ask), &a);
+	if (st == ST_CLOSED && fetch_client_refusal(ST_BAD_REQUEST) != NULL) /* an older release */
+		st = fetch_client_call(in->client, PROTO_SNAPSHOT_OPEN, slice_of(ask, 24), &a);
+	KV_TRY(st);
 	if (a.len != OPEN_ANSWER)
 		return status_fail(ST_CORRUPT, "the other node's answer has the wrong length");
 	in->sum = (TransferSum){ get_u64(a.data),      get_u64(a.data + 8),  get_u64(a.data + 16),
@@ -168,14 +147,10 @@ get_list(Incoming *in)
 {
 	char path[FS_PATH_MAX];
 	TransferSum said;
-	Status st;
 
 	transfer_path(FETCH_INCOMING, TRANSFER_LIST, path, sizeof path);
-	st = fs_unlink(path); /* of an earlier fetch */
-	if (st != ST_NOT_FOUND)
-		KV_TRY(st);
-	KV_TRY(fetch_to(in, path, TRANSFER_LIST, in->sum.list_bytes));
-	in->done = 0;
+	KV_TRY(remove_list());
+	KV_TRY(fetch_file(in->client, &(FetchFile){ path, TRANSFER_LIST, in->sum.list_bytes, after_piece, in, NULL, NULL }));
 	KV_TRY(transfer_list_read(FETCH_INCOMING, &in->list));
 	transfer_list_sum(in->list, &said);
 	if (memcmp(&said, &in->sum, sizeof said) != 0)
@@ -183,21 +158,47 @@ get_list(Incoming *in)
 	return ST_OK;
 }
 
-/* A file that turns out to be wrong goes, and is fetched anew by the next attempt. */
 static Status
-get_file(Incoming *in, uint64_t i)
+take_stock(Incoming *in)
 {
-	TransferFile f = transfer_list_file(in->list, i);
+	in->items = calloc(in->sum.files + 1, sizeof *in->items);
+	if (in->items == NULL)
+		return status_fail(ST_OUT_OF_MEMORY, "no memory for the list of tables");
+	KV_TRY(fetch_stock_take(in->list, in->items, in->sum.files));
+	for (uint64_t i = 0; i < in->sum.files; i++)
+		in->done += in->items[i].asked;
+	if (in->done > 0)
+		elog(LOG_LEVEL_LOG, "continuing an earlier copy: %" PRIu64 " MB are here already", in->done >> 20);
+	return ST_OK;
+}
+
+/* The consensus worker tells all members, which then keep the log after these tables. */
+static void
+announce(const Incoming *in)
+{
+	atomic_store(&fetch_sh->done, in->done);
+	atomic_store(&fetch_sh->total, in->total);
+	atomic_store(&fetch_sh->flushed, in->sum.flushed);
+	procslot_wake(PROC_CONSENSUS);
+}
+
+/* A wrong file is removed. So is the list, so that the next attempt asks for the other node's newest tables. */
+static Status
+get_file(Incoming *in, const FetchItem *item)
+{
+	const TransferFile *f = &item->file;
 	char path[FS_PATH_MAX];
 	Status st;
 
-	transfer_fetched_path(FETCH_INCOMING, &f, path, sizeof path);
-	KV_TRY(fetch_to(in, path, f.number, f.bytes));
-	st = transfer_verify(in->list, i, FETCH_INCOMING, NULL, NULL);
+	transfer_fetched_path(FETCH_INCOMING, f, path, sizeof path);
+	KV_TRY(fetch_file_receive(in->client, &(FetchFile){ path, f->number, f->bytes, after_piece, in, NULL, NULL }));
+	st = transfer_verify(in->list, item->place, FETCH_INCOMING, NULL, NULL);
 	if (st == ST_OK)
-		return ST_OK;
-	if (st == ST_CORRUPT || st == ST_FOREIGN)
+		return fetch_stock_add(item);
+	if (st == ST_CORRUPT || st == ST_FOREIGN) {
 		KV_TRY(fs_unlink(path));
+		KV_TRY(remove_list());
+	}
 	return status_fail(st, "%s was damaged on the other node or while it was copied: %s", path, status_detail());
 }
 
@@ -207,10 +208,14 @@ get_all(Incoming *in)
 	KV_TRY(open_remote(in));
 	KV_TRY(fs_mkdir(FETCH_INCOMING));
 	KV_TRY(get_list(in));
-	KV_TRY(look_around(in));
+	KV_TRY(take_stock(in));
 	KV_TRY(check_space(in));
+	announce(in);
+	KV_TRY(ask_ahead(in));
+	KV_TRY(fetch_source_save(in->job, in->total));
 	for (uint64_t i = 0; i < in->sum.files; i++)
-		KV_TRY(get_file(in, i));
+		if (!in->items[i].checked)
+			KV_TRY(get_file(in, &in->items[i]));
 	KV_TRY(fs_sync_dir(FETCH_INCOMING));
 	return fs_sync_dir(".");
 }
@@ -223,6 +228,7 @@ fetch_snapshot(const FetchJob *job, FetchClient *c)
 	Status st = get_all(&in);
 
 	transfer_list_free(in.list);
+	free(in.items);
 	if (st == ST_NOT_FOUND) /* only LOG_READ's has a meaning for our caller */
 		return status_fail(ST_CLOSED, "%s", status_detail());
 	KV_TRY(st);

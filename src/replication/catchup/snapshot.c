@@ -6,17 +6,24 @@
  */
 #include "replication/snapshot.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 
 #include "common/elog.h"
 #include "ipc/procslot.h"
 #include "port/fs.h"
+#include "storage/copies.h"
 #include "storage/kvstore.h"
+#include "replication/joiners.h"
 
 #define HOLD_TRIES 5 /* log retired between the list and our hold on it: take a newer list */
 
-static char dir[64]; /* "": nothing open */
+#define DIR_MAX 80
+
+static char dir[DIR_MAX]; /* "": nothing open */
+static uint64_t reader;   /* the member that it is for, or 0 */
+static bool lasting;      /* it outlasts the connection */
 static unsigned opened;
 static int file = -1;
 static uint64_t file_number;
@@ -29,39 +36,116 @@ close_file(void)
 	file = -1;
 }
 
+static uint64_t
+member_of(const char *name)
+{
+	const char *dot = strchr(name, '.');
+
+	return dot != NULL ? strtoull(dot + 1, NULL, 16) : 0;
+}
+
+/* NOT_FOUND: a newer connection has taken the directory, or it was swept. */
+static Status
+set_aside(const char *path)
+{
+	char idle[DIR_MAX];
+
+	snprintf(idle, sizeof idle, FETCH_SNAPSHOTS "/idle.%" PRIx64, member_of(path));
+	return fs_rename(path, idle);
+}
+
 void
 snapshot_close(void)
 {
 	close_file();
 	if (dir[0] == '\0')
 		return;
-	if (fs_remove_dir(dir) != ST_OK)
+	if (!(lasting && set_aside(dir) == ST_OK) && fs_remove_dir(dir) != ST_OK)
 		elog(LOG_LEVEL_WARNING, "cannot remove %s, trying again later: %s", dir, status_detail());
 	dir[0] = '\0';
+	lasting = false;
 	kvstore_release_log();
 }
 
-Status
-snapshot_open(bool member, TransferSum *out)
+static Status
+check_space(void)
+{
+	if (reader == 0 || !copies_are_refused())
+		return ST_OK;
+	return status_fail(ST_NO_SPACE, "its disk is too short of space to keep the log and tables for this copy");
+}
+
+static Status
+begin(uint64_t member)
 {
 	snapshot_close();
-	KV_TRY(fs_mkdir(FETCH_SNAPSHOTS));
-	for (int i = 0; i < HOLD_TRIES; i++) {
-		char name[sizeof dir];
+	reader = member;
+	KV_TRY(check_space());
+	return fs_mkdir(FETCH_SNAPSHOTS);
+}
 
-		snprintf(name, sizeof name, FETCH_SNAPSHOTS "/%d-%u-%u", my_slot_no,
-				 atomic_load(&my_slot->generation), opened++);
+static void
+new_name(char name[DIR_MAX])
+{
+	snprintf(name, DIR_MAX, FETCH_SNAPSHOTS "/%d-%u-%u.%" PRIx64, my_slot_no, atomic_load(&my_slot->generation),
+			 opened++, reader);
+}
+
+Status
+snapshot_open(uint64_t member, TransferSum *out)
+{
+	KV_TRY(begin(member));
+	for (int i = 0; i < HOLD_TRIES; i++) {
+		char name[DIR_MAX];
+
+		new_name(name);
 		KV_TRY(transfer_export(name, out));
 		snprintf(dir, sizeof dir, "%s", name);
-		if ((member ? kvstore_hold_log : kvstore_lend_log)(out->flushed))
+		if ((member != 0 ? copies_hold_log : kvstore_lend_log)(out->flushed))
 			return ST_OK;
 		snapshot_close();
 	}
 	return status_fail(ST_BUSY, "the tables change faster than this node can list them: try again");
 }
 
+static Status
+note_earlier(void *path, const char *name)
+{
+	if (member_of(name) == reader)
+		snprintf(path, FS_PATH_MAX, FETCH_SNAPSHOTS "/%s", name);
+	return ST_OK;
+}
+
+/* The backend of the earlier connection may not have noticed its end, so the directory is taken from it. */
+static Status
+take_earlier(TransferSum *out)
+{
+	char earlier[FS_PATH_MAX] = "";
+	TransferList *list;
+
+	KV_TRY(fs_list(FETCH_SNAPSHOTS, note_earlier, earlier));
+	if (earlier[0] == '\0')
+		return ST_NOT_FOUND;
+	new_name(dir);
+	KV_TRY(fs_rename(earlier, dir));
+	KV_TRY(snapshot_list(&list));
+	transfer_list_sum(list, out);
+	transfer_list_free(list);
+	return ST_OK;
+}
+
 Status
-snapshot_read(uint64_t number, uint64_t offset, size_t length, Buf *out)
+snapshot_resume(uint64_t member, Lsn flushed, TransferSum *out)
+{
+	KV_TRY(begin(member));
+	if (take_earlier(out) != ST_OK || out->flushed != flushed || !copies_hold_log(flushed))
+		KV_TRY(snapshot_open(member, out));
+	lasting = true;
+	return ST_OK;
+}
+
+static Status
+read_file(uint64_t number, uint64_t offset, size_t length, Buf *out)
 {
 	char path[FS_PATH_MAX];
 	size_t got;
@@ -69,6 +153,7 @@ snapshot_read(uint64_t number, uint64_t offset, size_t length, Buf *out)
 
 	if (dir[0] == '\0')
 		return status_fail(ST_NOT_FOUND, "no snapshot is open on this connection");
+	KV_TRY(check_space());
 	if (file < 0 || file_number != number) {
 		close_file();
 		transfer_path(dir, number, path, sizeof path);
@@ -79,6 +164,17 @@ snapshot_read(uint64_t number, uint64_t offset, size_t length, Buf *out)
 	st = fs_pread(file, out->data + out->len, length, offset, &got);
 	if (st == ST_OK)
 		out->len += got;
+	return st;
+}
+
+Status
+snapshot_read(uint64_t number, uint64_t offset, size_t length, Buf *out)
+{
+	size_t before = out->len;
+	Status st = read_file(number, offset, length, out);
+
+	if (out->len - before < length)
+		lasting = false; /* the next attempt would fail at the same place */
 	return st;
 }
 
@@ -104,7 +200,7 @@ snapshot_verify(const TransferList *list, uint64_t i)
 
 /* ---- house-keeping */
 typedef struct Sweep {
-	bool all;
+	bool all, at_start;
 	Buf names; /* NUL-terminated, one after another */
 } Sweep;
 
@@ -119,6 +215,12 @@ is_alive(int slot, unsigned generation)
 	return atomic_load(&s->state) == PROC_LIVE && atomic_load(&s->generation) == generation;
 }
 
+static bool
+must_go(const Sweep *s, const char *name)
+{
+	return s->all || (member_of(name) != 0 && copies_are_refused());
+}
+
 static Status
 note_dead(void *arg, const char *name)
 {
@@ -126,15 +228,15 @@ note_dead(void *arg, const char *name)
 	char *dash;
 	long slot = strtol(name, &dash, 10);
 
-	if (!s->all && *dash == '-' && is_alive((int) slot, (unsigned) strtoul(dash + 1, NULL, 10)))
+	if (!s->at_start && !must_go(s, name) && *dash == '-' &&
+		is_alive((int) slot, (unsigned) strtoul(dash + 1, NULL, 10)))
 		return ST_OK;
 	return buf_append(&s->names, name, strlen(name) + 1);
 }
 
 static Status
-remove_dead(bool all)
+remove_dead(Sweep s)
 {
-	Sweep s = { .all = all };
 	Status st = fs_list(FETCH_SNAPSHOTS, note_dead, &s);
 
 	for (size_t at = 0; st == ST_OK && at < s.names.len;) {
@@ -142,7 +244,9 @@ remove_dead(bool all)
 		char path[FS_PATH_MAX];
 
 		snprintf(path, sizeof path, FETCH_SNAPSHOTS "/%s", name);
-		st = fs_remove_dir(path);
+		if (must_go(&s, name) || member_of(name) == 0 || !joiners_wants_tables(member_of(name)) ||
+			set_aside(path) != ST_OK)
+			st = fs_remove_dir(path);
 		at += strlen(name) + 1;
 	}
 	buf_free(&s.names);
@@ -152,11 +256,11 @@ remove_dead(bool all)
 Status
 snapshot_sweep(void)
 {
-	return remove_dead(kvstore_no_space());
+	return remove_dead((Sweep){ .all = kvstore_no_space() });
 }
 
 Status
-snapshot_remove_all(void)
+snapshot_sweep_at_start(void)
 {
-	return remove_dead(true);
+	return remove_dead((Sweep){ .at_start = true });
 }

@@ -471,8 +471,11 @@ go_on(void)
 		if (cons.raft.role != RAFT_LEADER && leader != NULL && now.request.action == REPL_REPAIR) {
 			repair_under(leader);
 		} else if (cons.raft.role != RAFT_LEADER && leader != NULL) {
-			snprintf(text, sizeof text, "%s leads in term %llu", leader->name,
-					 (unsigned long long) cons.raft.vote.term);
+			snprintf(text, sizeof text, "%s leads in term %llu%s", leader->name,
+					 (unsigned long long) cons.raft.vote.term,
+					 standing_of(cons.raft.leader)->priority < standing_of(cons.raft.self)->priority
+						 ? ". It will hand the lead back, because its leader_priority is lower"
+						 : "");
 			/* The one that was asked for may have lost the election that it was told to begin. */
 			if (now.request.name[0] != '\0' && strcmp(leader->name, now.request.name) != 0)
 				refuse(text);

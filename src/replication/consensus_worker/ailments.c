@@ -110,25 +110,40 @@ log_change(Ailments now)
 
 /* ---- the other members */
 
+void
+ailments_tell(uint64_t id)
+{
+	RaftMsg m = { .kind = AILMENTS_MSG, .from = cons.raft.self, .to = id, .term = cons.raft.vote.term, .flags = own };
+
+	if (id == cons.raft.self || (child_retire && own == 0))
+		return;
+	standing_put(&m);
+	peers_send(&m);
+}
+
 static void
 tell_members(uint64_t us, bool changed)
 {
 	static uint64_t again_us;
-	RaftMsg m = { .kind = AILMENTS_MSG, .from = cons.raft.self, .term = cons.raft.vote.term, .flags = own };
 
-	if ((!changed && us < again_us) || (child_retire && own == 0))
+	if (!standing_examine(us) && !changed && us < again_us)
 		return;
-	again_us = us + (own != 0 ? cons.raft.timing.heartbeat_us : timeouts_us(1));
-	for (int i = 0; i < cons.current.members.n; i++) {
-		m.to = cons.current.members.node[i].incarnation;
-		if (m.to != cons.raft.self)
-			peers_send(&m);
-	}
+	again_us = us + (own != 0 || fetch_active() ? cons.raft.timing.heartbeat_us : timeouts_us(1));
+	for (int i = 0; i < cons.current.members.n; i++)
+		ailments_tell(cons.current.members.node[i].incarnation);
+}
+
+void
+ailments_tell_news(uint64_t us)
+{
+	if (standing_of(cons.raft.self)->phase != JOIN_IN_STEP || fetch_active())
+		tell_members(us, false);
 }
 
 void
 ailments_message(const RaftMsg *m)
 {
+	standing_message(m);
 	for (int i = 0; i < cons.current.members.n; i++)
 		if (cons.current.members.node[i].incarnation == m->from) {
 			reports[i].id = m->from;
@@ -154,6 +169,12 @@ ailments_of(uint64_t id)
 	return id == cons.raft.self ? own : (Ailments) (rank_of(id) / 2);
 }
 
+bool
+ailments_says_healthy(uint64_t id)
+{
+	return rank_of(id) == 0;
+}
+
 uint64_t
 ailments_in_step_us(uint64_t led_us)
 {
@@ -166,6 +187,18 @@ ailments_in_step_us(uint64_t led_us)
 
 /* ---- who leads */
 
+static bool
+leads_better(const RaftPeer *a, const RaftPeer *b)
+{
+	int preference = standing_of(a->id)->priority - standing_of(b->id)->priority;
+
+	if (rank_of(a->id) != rank_of(b->id))
+		return rank_of(a->id) < rank_of(b->id);
+	if (preference != 0 && standing_of(preference > 0 ? a->id : b->id)->phase == JOIN_IN_STEP)
+		return preference > 0;
+	return a->acked > b->acked;
+}
+
 uint64_t
 ailments_successor(void)
 {
@@ -176,8 +209,7 @@ ailments_successor(void)
 
 		if (!p->up || consensus_would(RAFT_EV_TRANSFER, NULL, p->id) != RAFT_ACCEPTED)
 			continue;
-		if (best == NULL || rank_of(p->id) < rank_of(best->id) ||
-			(rank_of(p->id) == rank_of(best->id) && p->acked > best->acked))
+		if (best == NULL || leads_better(p, best))
 			best = p;
 	}
 	return best != NULL ? best->id : 0;

@@ -305,6 +305,8 @@ on_message(const PeerEvent *p)
 	}
 	if (m.kind != AILMENTS_MSG || m.flags != 0) /* "I am healthy" comes even from a node that hears nobody */
 		report_heard(p->id);
+	if (m.kind == RAFT_CATCH_UP)
+		standing_leader_said(m.commit);
 	if (m.kind == WANTED_TIME_MSG)
 		wanted_time_message(&m);
 	else if (m.kind == AILMENTS_MSG)
@@ -327,6 +329,7 @@ look_at_peers(void)
 			clocks_new_link(p.id);
 		switch (p.kind) {
 		case PEER_EV_UP:
+			ailments_tell(p.id);
 			consensus_tell(RAFT_EV_PEER_UP, p.id, 0, 0);
 			gone_tell(p.id);
 			break;
@@ -423,6 +426,9 @@ every_while(uint64_t us)
 		clocks_tick();
 		watch_progress(us);
 		ailments_turn(us);
+		preferred_turn(us);
+		joiners_turn(&cons.current.members);
+		cons.raft.timing.window = (uint64_t) config.replication_window;
 		moves_turn(us);
 		gate_turn();
 		kvstore_keep_log(cons.raft.role == RAFT_LEADER && cons.raft.config.n > 1 ? raft_needed(&cons.raft)
@@ -459,6 +465,7 @@ consensus_turn(void)
 	admin_turn();
 	compare_turn(us);
 	wanted_us = wanted_time_turn(us);
+	ailments_tell_news(us);
 	send_ranges();
 	peers_flush();
 	every_while(us);

@@ -8,6 +8,7 @@
 #define REPLICATION_CONSENSUS_INTERNAL_H
 
 #include "replication/fetch.h"
+#include "replication/joiners.h"
 #include "replication/membership.h"
 #include "replication/peers.h"
 #include "replication/raft.h"
@@ -168,10 +169,35 @@ uint64_t wanted_time_turn(uint64_t us);
 void ailments_turn(uint64_t us);
 void ailments_message(const RaftMsg *m);
 Ailments ailments_of(uint64_t id);
+/* Has this other member said lately that it is healthy? */
+bool ailments_says_healthy(uint64_t id);
+/* Send this node's report, which has its Standing, too: to one member, or to all if the Standing has changed. */
+void ailments_tell(uint64_t id);
+void ailments_tell_news(uint64_t us);
 /* This node had a leader at `led_us`. When did it last keep up with it? Waiters end three election timeouts later. */
 uint64_t ailments_in_step_us(uint64_t led_us);
-/* Leader: the healthiest node that can take over now, and of those the furthest. 0: there is none. */
+/* Leader: the healthiest node that can take over now, then the preferred one, then the furthest. 0: none. */
 uint64_t ailments_successor(void);
+
+/* ---- standing.c: how far a node's copy is, and how fit it is to lead */
+typedef struct Standing {
+	JoinPhase phase;
+	uint8_t priority;
+	uint8_t reaches; /* other voters that it is connected to */
+	Lsn needs;       /* the log from here on */
+	ReplCopy copy;
+} Standing;
+/* Look at this node. Returns whether the members should hear of it at once. */
+bool standing_examine(uint64_t us);
+/* The leader has told this node to catch up, and has committed so much. */
+void standing_leader_said(Lsn commit);
+void standing_put(RaftMsg *m);
+void standing_message(const RaftMsg *m);
+/* The newest report, however old; all zero if there is none. */
+const Standing *standing_of(uint64_t id);
+
+/* ---- preferred.c: leader_priority (rule C14) */
+void preferred_turn(uint64_t us);
 
 /* ---- gone.c: the leader's process has ended (rule R6) */
 #define GONE_MSG (RAFT_HOST_KINDS + 11) /* if the sender led in `term`, it has been started again since */

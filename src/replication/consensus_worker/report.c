@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "common/config.h"
 #include "consensus_internal.h"
 #include "ipc/nodestate.h"
 #include "lag.h"
@@ -75,6 +76,9 @@ show_peer(const Member *m, uint64_t us, ReplPeer *out)
 		out->own_port[i] = peers_own_port(m->incarnation, i);
 	peers_direct_address(m->incarnation, out->direct_address);
 	out->ailments = ailments_of(m->incarnation);
+	out->priority = standing_of(m->incarnation)->priority;
+	if (m->incarnation == cons.raft.self || out->state != REPL_DOWN)
+		out->copy = standing_of(m->incarnation)->copy;
 	out->closed = (uint8_t) peers_closed(m->incarnation);
 	out->release = peers_release(m->incarnation);
 	if (m->incarnation == cons.raft.self) {
@@ -95,6 +99,9 @@ show_peer(const Member *m, uint64_t us, ReplPeer *out)
 		out->state = REPL_PROBE;
 	if (out->trouble[0] == '\0')
 		clocks_describe(m->incarnation, out->trouble, sizeof out->trouble);
+	if (out->trouble[0] == '\0' && joiners_lacked_space(m->incarnation))
+		snprintf(out->trouble, sizeof out->trouble, "%s lacked the disk space to keep the log for its copy",
+				 config.node_name);
 	if (p == NULL)
 		return;
 	out->heard_ms = report_heard_us(m->incarnation) / 1000;

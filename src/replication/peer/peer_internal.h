@@ -23,7 +23,7 @@
 	65536 /* bytes of messages that wait for a connection to take them; then they are dropped */
 #define PEERS_READY_MAX 4096 /* more than this waiting: no log bytes on top */
 #define PEERS_SEND_BUFFER                                                                                    \
-	524288 /* in the system: a heartbeat stands behind no more than this and one chunk */
+	524288 /* unsent in the system: a heartbeat waits for this, one chunk, and what is in flight */
 #define PEERS_IN_BUFFER                                                                                      \
 	(2 * (PEER_FRAME_MAX))     /* a frame being read while the one before is still looked at */
 #define PEERS_GREET_MS 5000    /* connect, hello, answer; where we connect at most two election timeouts */

@@ -570,15 +570,16 @@ static uint8_t answered[FETCH_CHUNK];
 static struct {
 	uint64_t number, at;
 	uint32_t n;
-} asked;
+} asked[256];
+static uint8_t asks, takes;
 
 Status
 __wrap_fetch_client_ask_bytes(FetchClient *c, uint64_t number, uint64_t at, uint32_t n)
 {
-	(void) c;
-	asked.number = number;
-	asked.at = at;
-	asked.n = n;
+	c->unanswered++;
+	asked[asks].number = number;
+	asked[asks].at = at;
+	asked[asks++].n = n;
 	return ST_OK;
 }
 
@@ -589,11 +590,12 @@ __wrap_fetch_client_take_bytes(FetchClient *c, Buf *own, Slice *bytes)
 	size_t got;
 	int fd;
 
-	(void) c;
+	c->unanswered--;
 	snprintf(out, sizeof out, "%s/leader/out", top);
-	transfer_path(out, asked.number, path, sizeof path);
+	transfer_path(out, asked[takes].number, path, sizeof path);
 	KV_TRY(fs_posix.open(path, FS_READ, &fd));
-	KV_TRY(fs_posix.pread(fd, answered, asked.n, asked.at, &got));
+	KV_TRY(fs_posix.pread(fd, answered, asked[takes].n, asked[takes].at, &got));
+	takes++;
 	KV_TRY(buf_set(own, slice_of(answered, got)));
 	*bytes = slice_buf(own);
 	return fs_posix.close(fd);

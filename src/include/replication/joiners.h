@@ -1,0 +1,37 @@
+/*
+ * joiners.h - what this node keeps for members that copy tables, until they have caught up (rule C13).
+ *
+ * Every member keeps the log after those tables, because it may lead when the copy ends. The node that is copied also
+ * keeps the tables. Both outlast broken connections and restarts.
+ */
+#ifndef REPLICATION_JOINERS_H
+#define REPLICATION_JOINERS_H
+
+#include "replication/membership.h"
+#include "storage/wal.h"
+
+/* Between nodes: never renumber. */
+typedef enum JoinPhase {
+	JOIN_UNKNOWN, /* an older release */
+	JOIN_WAITING, /* it is not in step, and copies nothing at present */
+	JOIN_TABLES,
+	JOIN_LOG,
+	JOIN_IN_STEP
+} JoinPhase;
+
+/* ---- consensus worker */
+/* A member has reported that it needs the log from `from` on, and that it has copied `done` bytes. */
+void joiners_hear(uint64_t id, JoinPhase phase, Lsn from, uint64_t done);
+/* Give up members that were removed or get nowhere, and all of them if the disk is short. */
+void joiners_turn(const Membership *members);
+/* Was this member given up because of the disk, and has it not been in step since? */
+bool joiners_lacked_space(uint64_t id);
+
+/* ---- any process: may this member still ask for the tables that it began with? */
+bool joiners_wants_tables(uint64_t id);
+/* ---- fetcher: write the list to its file, if it has changed. */
+KV_CHECK Status joiners_save(void);
+/* ---- replay process, before any log is recycled */
+KV_CHECK Status joiners_load(void);
+
+#endif

@@ -1,0 +1,72 @@
+/*
+ * fetch_source.c - a copy stays with the node that it began with.
+ *
+ * Fetcher process. Each node has other files, so a copy from a new leader would start from nothing. The first node is
+ * named in a file, which outlasts the restart that installs the tables. If that node does not answer, the fetcher
+ * waits for about as long as a quick copy from the leader would take.
+ */
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "common/elog.h"
+#include "fetch_internal.h"
+#include "port/clock.h"
+#include "port/fs.h"
+
+#define SOURCE_FILE "kvd.source"
+#define SOURCE_MAX (MEMBERSHIP_ADDRESS_MAX + 32)
+#define QUICK_BYTES_PER_MS 200000
+#define PATIENCE_MAX_MS 300000
+
+Status
+fetch_source_save(const FetchJob *job, uint64_t bytes)
+{
+	char text[SOURCE_MAX];
+	int len = snprintf(text, sizeof text, "%" PRIu64 " %s", bytes, job->order.address);
+
+	return job->order.repair ? ST_OK : fs_replace_file(SOURCE_FILE, text, (size_t) len);
+}
+
+void
+fetch_source_forget(void)
+{
+	if (fs_is_file(SOURCE_FILE) && fs_unlink(SOURCE_FILE) != ST_OK)
+		elog(LOG_LEVEL_WARNING, "%s", status_detail());
+}
+
+/* A repair takes the leader's tables, since only those are known to be right. */
+Status
+fetch_source_recall(FetchJob *job)
+{
+	char *text, *address;
+	uint64_t ms;
+	size_t len;
+	bool copying;
+
+	if (!job->order.snapshot || job->order.repair || !fs_is_file(SOURCE_FILE))
+		return ST_OK;
+	KV_TRY(fs_exists(FETCH_INCOMING, &copying));
+	KV_TRY(fs_read_file(SOURCE_FILE, SOURCE_MAX, &text, &len));
+	ms = strtoull(text, &address, 10) / QUICK_BYTES_PER_MS;
+	if (*address == ' ') {
+		snprintf(job->order.address, sizeof job->order.address, "%s", address + 1);
+		job->order.direct_address[0] = '\0';
+		job->order.snapshot = copying;
+		job->recalled = true;
+		job->patience_ms = ms < PATIENCE_MAX_MS ? ms : PATIENCE_MAX_MS;
+	}
+	free(text);
+	return ST_OK;
+}
+
+bool
+fetch_source_is_lost(FetchJob *job, Status failure, uint64_t received)
+{
+	uint64_t now = clock_mono_ms();
+
+	if (job->failing_ms == 0 || received != job->received)
+		job->failing_ms = now;
+	job->received = received;
+	return job->recalled && (failure == ST_CORRUPT || now - job->failing_ms > job->patience_ms);
+}

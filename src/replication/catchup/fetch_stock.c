@@ -1,0 +1,135 @@
+/*
+ * fetch_stock.c - what earlier attempts have left in FETCH_INCOMING.
+ *
+ * Fetcher process. The file CHECKED has the ids of the files that are complete, synced and checked, so that a later
+ * attempt does not read them again. An id is appended without a sync: if it is lost, its file is checked once more.
+ * Ids are random, so damaged ones name no file.
+ */
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "common/coding.h"
+#include "fetch_internal.h"
+#include "port/fs.h"
+
+#define CHECKED FETCH_INCOMING "/CHECKED"
+#define CHECKED_MAX ((size_t) 1 << 30)
+#define ID_SIZE sizeof(uint64_t)
+
+typedef struct Survey {
+	FetchItem *items; /* sorted by id */
+	uint64_t n;
+	Buf useless; /* paths, each with its NUL */
+} Survey;
+
+static int
+by_id(const void *a, const void *b)
+{
+	uint64_t x = ((const FetchItem *) a)->file.file_id, y = ((const FetchItem *) b)->file.file_id;
+
+	return (x > y) - (x < y);
+}
+
+/* The list begins with the newest tables. Compaction replaces those first, so they are copied last. */
+static int
+oldest_first(const void *a, const void *b)
+{
+	uint64_t x = ((const FetchItem *) a)->place, y = ((const FetchItem *) b)->place;
+
+	return (x < y) - (x > y);
+}
+
+static FetchItem *
+find(const Survey *s, uint64_t id)
+{
+	return bsearch(&(FetchItem){ .file.file_id = id }, s->items, s->n, sizeof *s->items, by_id);
+}
+
+static Status
+look_at(void *arg, const char *name)
+{
+	Survey *s = arg;
+	FetchItem *item = find(s, strtoull(name, NULL, 16));
+	char path[FS_PATH_MAX], wanted[FS_PATH_MAX];
+	Status st;
+	int fd;
+
+	snprintf(path, sizeof path, FETCH_INCOMING "/%s", name);
+	transfer_path(FETCH_INCOMING, TRANSFER_LIST, wanted, sizeof wanted);
+	if (strcmp(path, wanted) == 0 || strcmp(path, CHECKED) == 0)
+		return ST_OK;
+	if (item != NULL)
+		transfer_fetched_path(FETCH_INCOMING, &item->file, wanted, sizeof wanted);
+	if (item == NULL || strcmp(path, wanted) != 0)
+		return buf_append(&s->useless, path, strlen(path) + 1);
+	KV_TRY(fs_open(path, FS_READ, &fd));
+	st = fs_size(fd, &item->asked);
+	KV_TRY(fs_close(fd));
+	if (item->asked > item->file.bytes)
+		item->asked = 0;
+	return st;
+}
+
+/* Ids of files that are gone are dropped durably, because such a file may be fetched again. */
+static Status
+read_checked(const Survey *s)
+{
+	size_t len, kept = 0;
+	char *ids;
+	Status st = fs_read_file(CHECKED, CHECKED_MAX, &ids, &len);
+
+	if (st != ST_OK)
+		return st == ST_NOT_FOUND ? ST_OK : st;
+	for (size_t at = 0; at + ID_SIZE <= len; at += ID_SIZE) {
+		FetchItem *item = find(s, get_u64((const uint8_t *) ids + at));
+
+		if (item == NULL || item->asked != item->file.bytes)
+			continue;
+		item->checked = true;
+		memmove(ids + kept, ids + at, ID_SIZE);
+		kept += ID_SIZE;
+	}
+	st = fs_replace_file(CHECKED, ids, kept);
+	free(ids);
+	return st;
+}
+
+Status
+fetch_stock_take(const TransferList *list, FetchItem *items, uint64_t n)
+{
+	Survey s = { .items = items, .n = n };
+	Status st;
+
+	for (uint64_t i = 0; i < n; i++)
+		items[i] = (FetchItem){ .file = transfer_list_file(list, i), .place = i };
+	qsort(items, n, sizeof *items, by_id);
+	st = fs_list(FETCH_INCOMING, look_at, &s);
+	for (size_t at = 0; st == ST_OK && at < s.useless.len;) {
+		const char *path = (const char *) s.useless.data + at;
+
+		st = fs_unlink(path);
+		at += strlen(path) + 1;
+	}
+	buf_free(&s.useless);
+	KV_TRY(st);
+	KV_TRY(read_checked(&s));
+	qsort(items, n, sizeof *items, oldest_first);
+	return ST_OK;
+}
+
+Status
+fetch_stock_add(const FetchItem *item)
+{
+	uint8_t id[ID_SIZE];
+	uint64_t end;
+	Status st;
+	int fd;
+
+	put_u64(id, item->file.file_id);
+	KV_TRY(fs_open(CHECKED, FS_CREATE, &fd));
+	st = fs_size(fd, &end);
+	if (st == ST_OK)
+		st = fs_pwrite(fd, id, sizeof id, end);
+	KV_TRY(fs_close(fd));
+	return st;
+}

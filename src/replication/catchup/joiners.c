@@ -1,0 +1,185 @@
+/*
+ * joiners.c - what this node keeps for members that copy tables, until they have caught up (rule C13).
+ *
+ * The consensus worker keeps the list. It must not wait for the disk, so the fetcher writes the file. A list that is
+ * lost or out of date costs disk space or another copy, and never data.
+ */
+#include "replication/joiners.h"
+
+#include <stdlib.h>
+
+#include "common/coding.h"
+#include "common/elog.h"
+#include "fetch_shared.h"
+#include "ipc/procslot.h"
+#include "port/clock.h"
+#include "port/fs.h"
+#include "storage/copies.h"
+#include "storage/kvstore.h"
+
+#define JOINERS_FILE "kvd.joiners"
+#define ROW_SIZE ((size_t) 16) /* id, position */
+#define FILE_SIZE (MEMBERSHIP_NODES_MAX * ROW_SIZE)
+#define PATIENCE_MS 3600000 /* without progress */
+
+static Joiner *
+find(uint64_t id)
+{
+	for (int i = 0; i < MEMBERSHIP_NODES_MAX; i++)
+		if (atomic_load(&fetch_sh->joiners[i].id) == id)
+			return &fetch_sh->joiners[i];
+	return NULL;
+}
+
+static void
+keep_log(void)
+{
+	Lsn least = 0;
+
+	for (int i = 0; i < MEMBERSHIP_NODES_MAX; i++) {
+		Lsn from = atomic_load(&fetch_sh->joiners[i].from);
+
+		if (from != 0 && (least == 0 || from < least))
+			least = from;
+	}
+	copies_keep_log(least);
+}
+
+static void
+ask_for_sweep(void)
+{
+	atomic_store(&fetch_sh->sweep_wanted, 1);
+	procslot_wake(PROC_FETCHER);
+}
+
+static void
+keep(Joiner *j, Lsn from, bool tables)
+{
+	bool had_tables = atomic_exchange(&j->tables, tables) != 0;
+
+	if (atomic_exchange(&j->from, from) == from && had_tables == tables)
+		return;
+	j->moved_ms = clock_mono_ms();
+	keep_log();
+	if (tables || had_tables || from == 0)
+		ask_for_sweep();
+}
+
+static void
+forget(Joiner *j)
+{
+	keep(j, 0, false);
+	j->lacked_space = false;
+	atomic_store(&j->id, 0);
+}
+
+static void
+hear_of_tables(uint64_t id, Lsn from, uint64_t done)
+{
+	Joiner *j = find(id) != NULL ? find(id) : find(0);
+
+	if (j == NULL || from < wal_files_floor() || copies_are_refused() || kvstore_no_space())
+		return;
+	if (atomic_exchange(&j->id, id) == id && j->reported == from + done)
+		return;
+	j->reported = from + done;
+	j->moved_ms = clock_mono_ms();
+	keep(j, from, true);
+}
+
+void
+joiners_hear(uint64_t id, JoinPhase phase, Lsn from, uint64_t done)
+{
+	Joiner *j = find(id);
+	Lsn kept = j != NULL ? atomic_load(&j->from) : 0;
+
+	if (phase == JOIN_TABLES)
+		hear_of_tables(id, from, done);
+	else if (j != NULL && phase == JOIN_IN_STEP)
+		forget(j);
+	else if (kept != 0 && from >= kept) /* it has installed the tables */
+		keep(j, from, false);
+}
+
+void
+joiners_turn(const Membership *members)
+{
+	bool refused = copies_are_refused();
+
+	if (refused)
+		ask_for_sweep();
+	for (Joiner *j = fetch_sh->joiners; j < fetch_sh->joiners + MEMBERSHIP_NODES_MAX; j++) {
+		const Member *m = membership_find(members, atomic_load(&j->id));
+
+		if (m == NULL) {
+			forget(j);
+		} else if (refused) {
+			j->lacked_space = true;
+			keep(j, 0, false);
+		} else if (atomic_load(&j->from) != 0 && clock_mono_ms() - j->moved_ms > PATIENCE_MS) {
+			elog(LOG_LEVEL_WARNING, "node %s has copied nothing for an hour: no more log is kept for its copy", m->name);
+			keep(j, 0, false);
+		}
+	}
+}
+
+bool
+joiners_lacked_space(uint64_t id)
+{
+	const Joiner *j = find(id);
+
+	return j != NULL && j->lacked_space;
+}
+
+bool
+joiners_wants_tables(uint64_t id)
+{
+	const Joiner *j = find(id);
+
+	return j != NULL && atomic_load(&j->tables) != 0;
+}
+
+Status
+joiners_save(void)
+{
+	static uint8_t saved[FILE_SIZE] = { 1 }; /* at first it equals no list */
+	uint8_t rows[FILE_SIZE] = { 0 };
+	size_t len = 0;
+	Status st;
+
+	for (int i = 0; i < MEMBERSHIP_NODES_MAX; i++) {
+		Lsn from = atomic_load(&fetch_sh->joiners[i].from);
+
+		if (from == 0)
+			continue;
+		put_u64(rows + len, atomic_load(&fetch_sh->joiners[i].id));
+		put_u64(rows + len + 8, from);
+		len += ROW_SIZE;
+	}
+	if (memcmp(rows, saved, sizeof rows) == 0)
+		return ST_OK;
+	st = len > 0 ? fs_replace_file(JOINERS_FILE, rows, len) : fs_unlink(JOINERS_FILE);
+	if (st != ST_NOT_FOUND)
+		KV_TRY(st);
+	memcpy(saved, rows, sizeof rows);
+	return ST_OK;
+}
+
+Status
+joiners_load(void)
+{
+	char *rows;
+	size_t len;
+	Status st = fs_read_file(JOINERS_FILE, FILE_SIZE, &rows, &len);
+
+	if (st != ST_OK)
+		return st == ST_NOT_FOUND ? ST_OK : st;
+	for (size_t i = 0; i < len / ROW_SIZE; i++) {
+		const uint8_t *row = (const uint8_t *) rows + i * ROW_SIZE;
+
+		atomic_store(&fetch_sh->joiners[i].id, get_u64(row));
+		keep(&fetch_sh->joiners[i], get_u64(row + 8), true);
+	}
+	free(rows);
+	return ST_OK;
+}

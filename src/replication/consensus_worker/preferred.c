@@ -1,0 +1,97 @@
+/*
+ * preferred.c - the leader hands over to a node with a higher leader_priority (rule C14).
+ *
+ * Consensus worker only. Elections ignore priorities, so a failover is as quick as without them. The preferred node has
+ * to be fit for a while first. That time doubles whenever a preferred node loses the lead or fails to take it. Each
+ * node counts these setbacks for itself, since any of them may lead next.
+ */
+#include "common/elog.h"
+#include "consensus_internal.h"
+#include "lag.h"
+
+#define FIT_TIMEOUTS UINT64_C(10) /* all times are in election timeouts */
+#define SETBACKS_MAX 7
+#define FORGIVEN_TIMEOUTS 1800 /* after the last setback */
+
+static int setbacks;
+static uint64_t setback_us;
+
+static void
+note_setback(uint64_t us)
+{
+	setbacks += setbacks < SETBACKS_MAX;
+	setback_us = us;
+}
+
+static void
+count_setbacks(uint64_t us)
+{
+	static uint64_t leader;
+
+	if (us - setback_us > FORGIVEN_TIMEOUTS * cons.raft.timing.election_us)
+		setbacks = 0;
+	if (cons.raft.leader == 0 || cons.raft.leader == leader)
+		return;
+	if (standing_of(leader)->priority > standing_of(cons.raft.leader)->priority)
+		note_setback(us);
+	leader = cons.raft.leader;
+}
+
+/* A node that reaches fewer voters than this one would cut one of them off. */
+static bool
+is_fit(const RaftPeer *p)
+{
+	const Standing *s = standing_of(p->id);
+
+	return p->up && p->mode == RAFT_STREAM && raft_is_voter(&cons.raft.config, p->id) && ailments_says_healthy(p->id) &&
+		   s->phase == JOIN_IN_STEP && s->reaches >= standing_of(cons.raft.self)->reaches;
+}
+
+/* The fit node with the highest priority above this node's, or NULL. */
+static const RaftPeer *
+favourite(void)
+{
+	const RaftPeer *best = NULL;
+
+	for (const RaftPeer *p = cons.raft.peer; p < cons.raft.peer + cons.raft.npeers; p++)
+		if (standing_of(p->id)->priority > standing_of(best != NULL ? best->id : cons.raft.self)->priority && is_fit(p))
+			best = p;
+	return best;
+}
+
+/* Writes wait until the successor has all of the log. */
+static bool
+takes_over_quickly(const RaftPeer *p, uint64_t us)
+{
+	return (p->seen >= cons.end_told || lag_ms(p->seen, us) < cons.current.members.election_ms / 2) &&
+		   consensus_would(RAFT_EV_TRANSFER, NULL, p->id) == RAFT_ACCEPTED;
+}
+
+void
+preferred_turn(uint64_t us)
+{
+	static uint64_t fit_id, fit_since_us, tried_term;
+	bool leads = cons.raft.role == RAFT_LEADER && !cons.raft.transferring;
+	const RaftPeer *p = leads ? favourite() : NULL;
+	uint64_t wait_us;
+
+	count_setbacks(us);
+	if (leads && tried_term == cons.raft.vote.term) {
+		tried_term = 0;
+		note_setback(us);
+	}
+	if (p == NULL || p->id != fit_id) {
+		fit_id = p != NULL ? p->id : 0;
+		fit_since_us = us;
+		return;
+	}
+	wait_us = (FIT_TIMEOUTS << (setbacks > 1 ? setbacks - 1 : 0)) * cons.raft.timing.election_us;
+	if (us - fit_since_us < wait_us || !takes_over_quickly(p, us))
+		return;
+	elog(LOG_LEVEL_LOG, "node %s has a higher leader_priority, and has been healthy for %llu ms: letting it lead",
+		 membership_find(&cons.current.members, p->id)->name, (unsigned long long) (wait_us / 1000));
+	tried_term = cons.raft.vote.term;
+	fit_id = 0;
+	if (consensus_transfer(p->id) != ST_OK)
+		elog(LOG_LEVEL_WARNING, "the preferred node cannot lead: %s", status_detail());
+}

@@ -1,0 +1,142 @@
+/*
+ * standing.c - each node tells all members how far its copy is, and how fit it is to lead.
+ *
+ * Consensus worker only. The report travels in AILMENTS_MSG, in fields that older releases ignore and leave at 0.
+ */
+#include "common/config.h"
+#include "consensus_internal.h"
+
+#define RATE_LEAST_US UINT64_C(1000000) /* the time left is computed from at least so long a period */
+#define RATE_SPAN_US UINT64_C(30000000) /* and from at most twice this */
+
+/* The members' newest reports. */
+static struct {
+	uint64_t id;
+	Standing standing;
+} reports[MEMBERSHIP_NODES_MAX];
+
+/* So many bytes of tables and log were missing at that time. */
+typedef struct Sample {
+	uint64_t us, missing;
+} Sample;
+
+static Standing own = { .phase = JOIN_WAITING };
+static Lsn leader_commit;
+
+void
+standing_leader_said(Lsn commit)
+{
+	leader_commit = commit;
+}
+
+/* What is missing includes the log that is written meanwhile, so the estimate allows for the clients' writes. */
+static uint64_t
+time_left_ms(Sample now, bool begins)
+{
+	static Sample older, newer;
+
+	if (begins)
+		older = newer = now;
+	if (now.us - newer.us >= RATE_SPAN_US) {
+		older = newer;
+		newer = now;
+	}
+	if (now.us - older.us < RATE_LEAST_US || now.missing == 0)
+		return 0;
+	if (now.missing >= older.missing)
+		return UINT64_MAX;
+	return 1 + (uint64_t) ((double) now.missing / (double) (older.missing - now.missing) *
+						   (double) (now.us - older.us) / 1000);
+}
+
+static void
+examine_copy(Standing *s, uint64_t us)
+{
+	static Lsn log_begin;
+	FetchProgress tables = fetch_progress();
+	uint64_t missing;
+	bool begins;
+
+	if (tables.flushed == 0 && (cons.repairing || !tables.of_log))
+		return;
+	s->phase = tables.flushed != 0 ? JOIN_TABLES : JOIN_LOG;
+	begins = s->phase != own.phase || (s->phase == JOIN_TABLES && tables.flushed != own.needs);
+	if (begins)
+		log_begin = s->needs;
+	if (s->phase == JOIN_TABLES)
+		s->needs = tables.flushed;
+	missing = leader_commit > s->needs ? leader_commit - s->needs : 0;
+	if (s->phase == JOIN_TABLES) {
+		s->copy = (ReplCopy){ .done = tables.done, .total = tables.total };
+		missing += tables.total - tables.done;
+	} else if (s->needs >= log_begin) {
+		s->copy = (ReplCopy){ .done = s->needs - log_begin, .total = s->needs - log_begin + missing };
+	}
+	s->copy.left_ms = time_left_ms((Sample){ us, missing }, begins);
+}
+
+bool
+standing_examine(uint64_t us)
+{
+	Standing s = { .phase = JOIN_WAITING, .priority = (uint8_t) config.leader_priority };
+	bool changed;
+
+	s.needs = cons.repairing ? 0 : cons.durable_told; /* a repair discards this node's log */
+	for (int i = 0; i < cons.raft.npeers; i++)
+		s.reaches += cons.raft.peer[i].up && raft_is_voter(&cons.raft.config, cons.raft.peer[i].id);
+	if (fetch_active())
+		examine_copy(&s, us);
+	else if (!cons.repairing && replstate_lag_ms() < cons.current.members.election_ms)
+		s.phase = JOIN_IN_STEP;
+	changed = s.phase != own.phase || s.priority != own.priority || (s.phase == JOIN_TABLES && s.needs != own.needs);
+	if (s.phase == JOIN_IN_STEP && own.phase != JOIN_IN_STEP)
+		fetch_caught_up();
+	own = s;
+	return changed;
+}
+
+void
+standing_put(RaftMsg *m)
+{
+	m->pos_term = (uint64_t) own.phase | (uint64_t) own.priority << 8 | (uint64_t) own.reaches << 16;
+	m->pos = own.needs;
+	m->end = own.copy.done;
+	m->commit = own.copy.total;
+	m->clock_ms = own.copy.left_ms;
+}
+
+void
+standing_message(const RaftMsg *m)
+{
+	const Member *from = membership_find(&cons.current.members, m->from);
+	Standing s = { .phase = (JoinPhase) (m->pos_term & 0xff),
+				   .priority = (uint8_t) (m->pos_term >> 8),
+				   .reaches = (uint8_t) (m->pos_term >> 16),
+				   .needs = m->pos,
+				   .copy = { m->end, m->commit, m->clock_ms } };
+	int place = -1;
+
+	/* A node that joins may not know its leader as a member yet. */
+	for (int i = 0; i < MEMBERSHIP_NODES_MAX; i++)
+		if (reports[i].id == m->from || (place < 0 && membership_find(&cons.current.members, reports[i].id) == NULL))
+			place = i;
+	if (place >= 0) {
+		reports[place].id = m->from;
+		reports[place].standing = s;
+	}
+	if (from != NULL)
+		joiners_hear(m->from, s.phase, s.needs, s.copy.done);
+}
+
+const Standing *
+standing_of(uint64_t id)
+{
+	static const Standing unknown;
+
+	if (id == cons.raft.self)
+		return &own;
+	for (int i = 0; i < MEMBERSHIP_NODES_MAX; i++)
+		if (reports[i].id == id)
+			return &reports[i].standing;
+	return &unknown;
+}

@@ -1,0 +1,73 @@
+/*
+ * copies.c - disk space that this node spends on members that copy its tables and its log (rule C13).
+ *
+ * Copies may use the spare space down to MARGIN. On a smaller disk they may use half of it, so that a node can still
+ * be added to a cluster that is nearly full.
+ */
+#include "storage/copies.h"
+
+#include "common/elog.h"
+#include "ipc/procslot.h"
+#include "kvstore_internal.h"
+
+#define HOLD_FOR_MEMBER 2          /* a bit in a slot's hold, like HOLD_LENT */
+#define MARGIN (UINT64_C(4) << 30) /* lasts for the writes and compactions until the space is back */
+#define REFUSE_MS 5000
+
+void
+copies_keep_log(Lsn from)
+{
+	atomic_store(&kvs->joiners_log, from);
+}
+
+bool
+copies_hold_log(Lsn from)
+{
+	return copies_are_refused() ? kvstore_lend_log(from) : kvstore_hold_log(from | HOLD_FOR_MEMBER);
+}
+
+bool
+copies_are_refused(void)
+{
+	return atomic_load(&kvs->copies_refused) != 0;
+}
+
+static bool
+is_copied(void)
+{
+	for (int i = 0, high = procslot_high_water(); i < high; i++)
+		if ((atomic_load(&kvs->hold[i]) & HOLD_FOR_MEMBER) != 0)
+			return true;
+	return atomic_load(&kvs->joiners_log) != 0;
+}
+
+/* A backend that waits for a stalled member cannot do this itself. */
+static void
+weaken_holds(void)
+{
+	for (int i = 0, high = procslot_high_water(); i < high; i++) {
+		Lsn hold = atomic_load(&kvs->hold[i]);
+
+		if ((hold & HOLD_FOR_MEMBER) != 0)
+			atomic_compare_exchange_strong(&kvs->hold[i], &hold, (hold - HOLD_FOR_MEMBER) | HOLD_LENT);
+	}
+}
+
+void
+copies_check_space(uint64_t spare, uint64_t now_ms)
+{
+	static uint64_t most_spare, refuse_until_ms;
+
+	if (spare > most_spare || now_ms < refuse_until_ms || !is_copied())
+		most_spare = spare;
+	if (spare < most_spare / 2 && spare < MARGIN) {
+		elog(LOG_LEVEL_WARNING,
+			 "only %llu MB are left for writes, so this node releases the log and tables that it kept for another "
+			 "node's copy. Add disk space here, or write less until that node has joined",
+			 (unsigned long long) (spare >> 20));
+		refuse_until_ms = now_ms + REFUSE_MS;
+	}
+	atomic_store(&kvs->copies_refused, now_ms < refuse_until_ms);
+	if (copies_are_refused())
+		weaken_holds();
+}
