@@ -89,6 +89,10 @@ subtest 'cuts' => sub {
 	my $began = time;
 	$c->ping('x');
 	cmp_ok(time - $began, '>=', 2 * DELAY_MS / 1000, 'delayed both ways');
+	my $before = $proxy->counts('a>b');
+	$c->ping('x' x 100) for 1 .. 2;
+	my $after = $proxy->counts('a>b');
+	is_deeply([ map { $after->{$_} - $before->{$_} } qw(round_trips there back) ], [ 2, 232, 232 ], '... and counted');
 	$proxy->set('a>b', delay => 0, rate => RATE);
 	$c = Kvd::Client->new(port => $proxy->port('a>b'), timeout => 20);
 	$began = time;

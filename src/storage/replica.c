@@ -11,10 +11,12 @@
 #include "ipc/nodestate.h"
 #include "ipc/procslot.h"
 #include "kvstore_internal.h"
+#include "storage/hash_range.h"
 
 /* A read is ended after so many entries, or bytes of them: pins are short. */
 #define HASH_ENTRIES 4096
 #define HASH_BYTES (4 * 1048576)
+#define HASH_ENTRY_BYTES 16 /* what an entry counts for in a range, besides its key and value */
 
 /* ---- configuration */
 
@@ -153,6 +155,9 @@ typedef struct HashWalk {
 	uint64_t log_time;
 	Buf next; /* where the next read begins: behind the last key */
 	uint64_t hash, entries;
+	uint64_t bytes, most; /* of the range */
+	HashBound last;       /* how the last key begins, once the range has its bytes */
+	bool at_bound;        /* the range has ended before `last` */
 } HashWalk;
 
 /* The entry's parts hashed one by one, so that no two lists of entries are the same bytes. */
@@ -178,6 +183,21 @@ hash_entry(HashWalk *w, const Entry *e)
 	w->hash = hash64(parts, sizeof parts, 4);
 }
 
+/* Count the entry. Returns whether it begins the next range instead. */
+static bool
+ends_range(HashWalk *w, const Entry *e)
+{
+	Slice head = slice_of(e->key.data, e->key.len < HASH_BOUND_MAX ? e->key.len : HASH_BOUND_MAX);
+
+	w->bytes += e->key.len + e->value.len + HASH_ENTRY_BYTES;
+	if (w->bytes < w->most)
+		return false;
+	w->at_bound = w->last.len != 0 && !slice_eq(head, slice_of(w->last.key, w->last.len));
+	w->last.len = (uint32_t) head.len;
+	memcpy(w->last.key, head.data, head.len);
+	return w->at_bound;
+}
+
 /* Some entries within a read. NOT_FOUND: that was the last. */
 static Status
 hash_scan(HashWalk *w, Snapshot *s)
@@ -190,6 +210,8 @@ hash_scan(HashWalk *w, Snapshot *s)
 	KV_TRY(kvstore_scan_open(s, slice_buf(&w->next), slice_of(NULL, 0), true, false, false, &sc));
 	for (int i = 0; i < HASH_ENTRIES && bytes < HASH_BYTES; i++) {
 		st = kvstore_scan_next(sc, &e);
+		if (st == ST_OK && ends_range(w, &e))
+			st = ST_NOT_FOUND;
 		if (st != ST_OK)
 			break;
 		hash_entry(w, &e);
@@ -223,22 +245,35 @@ hash_some(HashWalk *w)
 }
 
 Status
-kvstore_content_hash(Lsn lsn, uint64_t log_time, Status (*between)(void *arg), void *arg, uint64_t *hash,
-					 uint64_t *entries)
+kvstore_hash_range(Lsn lsn, uint64_t log_time, uint64_t bytes, Status (*between)(void *arg), void *arg,
+				   HashCursor *cursor)
 {
 	static const uint8_t first_key = KEYSPACE_SYSTEM;
-	HashWalk w = { .lsn = lsn, .log_time = log_time };
-	Status st = buf_append(&w.next, &first_key, 1);
+	HashWalk w = { .lsn = lsn, .log_time = log_time, .hash = cursor->hash, .entries = cursor->entries, .most = bytes };
+	Status st = buf_set(&w.next, cursor->at.len > 0 ? slice_of(cursor->at.key, cursor->at.len) : slice_of(&first_key, 1));
 
 	while (st == ST_OK) {
 		st = hash_some(&w);
 		if (st == ST_OK && between != NULL)
 			st = between(arg);
 	}
-	*hash = w.hash;
-	*entries = w.entries;
+	*cursor = (HashCursor){ .hash = w.hash, .entries = w.entries };
+	if (w.at_bound)
+		cursor->at = w.last;
 	buf_free(&w.next);
-	if (st == ST_NOT_FOUND && nodestate() != NULL) /* all contents could be read */
-		atomic_store(&nodestate()->damaged, 0);
 	return st == ST_NOT_FOUND ? ST_OK : st;
+}
+
+Status
+kvstore_content_hash(Lsn lsn, uint64_t log_time, Status (*between)(void *arg), void *arg, uint64_t *hash,
+					 uint64_t *entries)
+{
+	HashCursor cursor = { 0 };
+
+	KV_TRY(kvstore_hash_range(lsn, log_time, HASH_ALL, between, arg, &cursor));
+	*hash = cursor.hash;
+	*entries = cursor.entries;
+	if (nodestate() != NULL) /* all contents could be read */
+		atomic_store(&nodestate()->damaged, 0);
+	return ST_OK;
 }

@@ -61,6 +61,16 @@ flush_soon(void)
 	commit_poke_walwriter();
 }
 
+/* While a range is compared with the other replicas, compaction keeps what has expired since its HASH record. */
+static uint64_t
+droppable_by(uint64_t time)
+{
+	uint64_t hash_time;
+	Lsn hash;
+
+	return history_expired_by(kvstore_hash_wanted(&hash, &hash_time) && hash_time < time ? hash_time : time);
+}
+
 static bool
 paid_for(uint64_t reads, uint64_t entries)
 {
@@ -158,7 +168,7 @@ plan_run(Lsn oldest)
 	for (int i = 0; i < WAITING_MAX; i++) {
 		DeadRun *r = &tidy.waiting[i];
 
-		if (r->at == 0 || r->at > oldest || r->time > history_expired_by(kvstore_applied_time()))
+		if (r->at == 0 || r->at > oldest || r->time > droppable_by(kvstore_applied_time()))
 			continue;
 		KV_TRY(plan(TIDY_FOR_READS, run_key(&r->first), run_key(&r->last), r->at, r->time));
 		r->at = 0;
@@ -225,10 +235,10 @@ flush_expired(const Superversion *sv)
 static Status
 plan_expired(const Version *v, Lsn oldest)
 {
-	uint64_t time = history_expired_by(kvstore_applied_time()), below;
+	uint64_t time = droppable_by(kvstore_applied_time()), below;
 	/* What has expired within the tables' own time needs no flush. */
 	const Table *t =
-		lsm_find_expired(v, history_expired_by(v->flushed_time), oldest, tidy.without_room, &below);
+		lsm_find_expired(v, droppable_by(v->flushed_time), oldest, tidy.without_room, &below);
 
 	if (read_time_reached(v->flushed, v->flushed_time) < v->flushed_time)
 		return ST_OK; /* compaction would keep the entries for a long read */
@@ -311,17 +321,12 @@ tidy_next(Lsn oldest, const LsmDown **out)
 	static bool again; /* the last call had work, so there may be more at once */
 	bool look = clock_mono_ms() >= tidy.look_ms;
 	Job *job = &tidy.job;
-	uint64_t hash_time;
-	Lsn hash;
 
 	*out = NULL;
 	if (look) {
 		tidy.look_ms = clock_mono_ms() + LOOK_MS;
 		KV_TRY(look_at_memory());
 	}
-	/* While replicas are compared, compaction keeps what has expired since. */
-	if (kvstore_hash_wanted(&hash, &hash_time))
-		return ST_OK;
 	if (!job->planned && (look || again) && clock_mono_ms() >= tidy.resume_ms)
 		KV_TRY(plan_next(oldest));
 	again = job->planned && (job->begun || begin(job));

@@ -54,7 +54,9 @@ but those that were killed.
 
 C<partition([A, ...], [B, ...])> blocks both directions between the groups, C<one_way(FROM, TO)> one,
 C<isolate(NODE)> all of a node's, C<bridge(NODE)> leaves only the links to and from NODE; C<heal> opens all.
-C<proxy> is the L<Kvd::Proxy>.
+C<proxy> is the L<Kvd::Proxy>. Its link C<< n1>n2 >> leads to a peer port. With C<all_links =E<gt> 1> there is also
+C<<< n1>>n2 >>> to the port for clients, which carries copies and forwarded requests. C<distance(NODE, MS, RATE)> gives
+all links of a node a round trip of MS, and each connection a rate in bytes a second (0: any).
 
 =head2 Load
 
@@ -82,6 +84,7 @@ sub new
 	my $self = bless { size => $o{nodes} || 3, settings => $o{settings} || {},
 		steady => $o{steady} // !$o{election}, election => $o{election} || STEADY_ELECTION_MS,
 		with_proxy => defined $o{proxy} ? $o{proxy} : 1, node => {}, members => [],
+		all_links => $o{all_links},
 		clocks => $o{clocks}, spare => $o{spare} || 0, host => $o{host} || '127.0.0.1' },
 		$class;
 	my @names = map { ($o{letter} || 'n') . $_ } 1 .. $self->{size} + $self->{spare};
@@ -92,6 +95,7 @@ sub new
 		for my $from (@names) {
 			for my $to (grep { $_ ne $from } @names) {
 				$links{"$from>$to"} = '127.0.0.1:' . $self->{node}{$to}{peer_port};
+				$links{"$from>>$to"} = '127.0.0.1:' . $self->{node}{$to}{client_port} if $o{all_links};
 			}
 		}
 		$self->{proxy} = Kvd::Proxy->start(%links);
@@ -158,8 +162,9 @@ sub detours
 	my ($self, $node) = @_;
 	return '' if !$self->{proxy};
 	my $from = $node->name;
-	return join ' ', map { $self->peer_address($_) . '=127.0.0.1:' . $self->proxy->port("$from>$_") }
-		grep { $_ ne $from } sort keys %{ $self->{node} };
+	my %link = map { $self->peer_address($_) => "$from>$_" } $self->others($node);
+	$link{"$self->{host}:$self->{node}{$_}{client_port}"} = "$from>>$_" for $self->{all_links} ? $self->others($node) : ();
+	return join ' ', map { "$_=127.0.0.1:" . $self->proxy->port($link{$_}) } sort keys %link;
 }
 
 sub delay_file { my ($node) = @_; return $node->dir . '.sync_delay' }
@@ -539,6 +544,15 @@ sub bridge
 	my ($self, $node) = @_;
 	my @others = $self->others($node);
 	$self->proxy->set([ $self->between(\@others, \@others) ], state => 'blocked');
+	return;
+}
+
+sub distance
+{
+	my ($self, $node, $round_trip_ms, $rate) = @_;
+	my $name = $self->node($node)->name;
+	$self->proxy->set([ grep {/\A$name>|>$name\z/} $self->proxy->links ], delay => $round_trip_ms / 2, rate => $rate,
+		window => $rate ? 65536 + $rate * $round_trip_ms / 1000 : 64 << 20);
 	return;
 }
 

@@ -25,6 +25,11 @@ C<cut> breaks what stands and changes no state. C<hold> stops one direction alon
 connected says, C<back> the answers, C<both>. C<delay> (ms) holds back all that passes, C<rate> bounds it,
 0 means not. C<set> returns when it is in force.
 
+For distance, C<delay> is half a round trip, and C<window> is how many bytes may be on their way in one direction of a
+connection (1 MB at first). C<counts(NAME...)> returns a hash with the bytes that have passed C<there> and C<back>, and
+the C<round_trips>: the longest chain of answers in each connection of which each was asked for after the one before had
+arrived. C<back_limit> holds the answers once so many bytes of them have passed in all; 0 lifts it.
+
 A link stops at a certain request with C<gate =E<gt> 'SIDE TYPE KIND'>: a piece that begins with a frame of this type
 (L<Kvd::Proto>), whose step or action has this number (-: any), is held (SIDE C<ask>), or its answer is (C<answer>).
 C<at_gate> names the links where that has happened; each gate stops once, and holds until the link's C<hold> is set.
@@ -48,6 +53,7 @@ use Kvd::Test ();
 use constant {
 	PIECE => 65536,       # read at a time
 	HELD => 1048576,      # of a direction in memory: then its sender waits
+	LATE => 0.01,         # seconds that a link with a rate makes up for
 	NAP => 0.5,           # seconds between looks at nothing
 };
 
@@ -77,7 +83,8 @@ sub start
 		$SIG{PIPE} = 'IGNORE';
 		$SIG{$_} = 'DEFAULT' for qw(INT TERM HUP);
 		my %link = map { $_ => { name => $_, listen => $listen{$_}, to => $links{$_}, state => 'open', hold => '-',
-			gate => '-', met => 0, delay => 0, rate => 0, connections => [] } } keys %links;
+			gate => '-', met => 0, delay => 0, rate => 0, window => HELD, there => 0, back => 0, round_trips => 0,
+			connections => [] } } keys %links;
 		my $self = bless { link => \%link, in => $from_test, out => $to_test, text => '' }, $class;
 		my $ok = eval { $self->loop; 1 };
 		print STDERR "proxy: $@" if !$ok;
@@ -129,6 +136,18 @@ sub at_gate
 	return @names;
 }
 
+sub counts
+{
+	my ($self, @names) = @_;
+	my %sum;
+	for my $name (@names) {
+		$self->port($name);
+		my @counts = split ' ', $self->ask("count $name");
+		$sum{$_} += shift @counts for qw(there back round_trips);
+	}
+	return \%sum;
+}
+
 sub cut
 {
 	my ($self, @names) = @_;
@@ -153,8 +172,9 @@ sub stop
 
 # --- in the proxy -----------------------------------------------------------------------------------
 
-# A connection has two ends; what came from one waits in the other's queue as [ when, bytes ].
-sub new_end { my ($socket) = @_; return { socket => $socket, queue => [], held => 0, closed => 0, budget => 0 } }
+# A connection has two ends; what came from one waits in the other's queue as [ when, bytes, hops ]. `hops` of
+# an end is how often the link was crossed, one time after the other, for what it has received.
+sub new_end { my ($socket) = @_; return { socket => $socket, queue => [], held => 0, closed => 0, hops => 0 } }
 
 sub loop
 {
@@ -187,7 +207,7 @@ sub interests
 		for my $c (@{ $link->{connections} }) {
 			for my $i (0, 1) {
 				my ($from, $to) = @$c[ $i, 1 - $i ];
-				vec($read, fileno $from->{socket}, 1) = 1 if !$from->{closed} && $to->{held} < HELD;
+				vec($read, fileno $from->{socket}, 1) = 1 if !$from->{closed} && $to->{held} < $link->{window};
 				next if !@{ $to->{queue} } || holds($link, $i);
 				my $due = $to->{queue}[0][0] - $now;
 				$due = $to->{next} - $now if defined $to->{next} && $to->{next} - $now > $due;
@@ -216,6 +236,7 @@ sub commands
 			next;
 		}
 		my $link = $self->{link}{$name};
+		print { $self->{out} } "@$link{qw(there back round_trips)} " if $what eq 'count';
 		%$link = (%$link, map { tr/,/ /r } @settings);
 		$link->{met} = 0 if { @settings }->{hold};
 		break_all($link) if $what eq 'cut' || $link->{state} eq 'reset';
@@ -227,6 +248,7 @@ sub commands
 sub holds
 {
 	my ($link, $from) = @_;
+	return 1 if $from == 1 && $link->{back_limit} && $link->{back} >= $link->{back_limit};
 	return $link->{hold} eq 'both' || $link->{hold} eq ('there', 'back')[$from];
 }
 
@@ -307,7 +329,7 @@ sub take
 		if (stops($link, $c, $i, $bytes)) {
 			@$link{qw(hold gate met)} = (('there', 'back')[$i], '-', 1);
 		}
-		push @{ $to->{queue} }, [ time + $link->{delay} / 1000, $bytes ];
+		push @{ $to->{queue} }, [ time + $link->{delay} / 1000, $bytes, $from->{hops} + 1 ];
 		syswrite $record, $bytes if $record;
 		$to->{held} += $n;
 	}
@@ -319,7 +341,7 @@ sub give
 {
 	my ($link, $to, $c) = @_;
 	my $now = time;
-	while (@{ $to->{queue} } && $to->{queue}[0][0] <= $now) {
+	while (@{ $to->{queue} } && $to->{queue}[0][0] <= $now && !($link->{back_limit} && holds($link, $to == $c->[0]))) {
 		my $piece = $to->{queue}[0];
 		my $most = length $piece->[1];
 		$most = $link->{rate} / 20 + 1 if $link->{rate} > 0 && $most > $link->{rate} / 20 + 1;
@@ -331,10 +353,15 @@ sub give
 		}
 		substr($piece->[1], 0, $n) = '';
 		$to->{held} -= $n;
+		$link->{ $to == $c->[0] ? 'back' : 'there' } += $n;
+		$link->{round_trips}++ if $to == $c->[0] && $piece->[2] > $to->{hops};
+		$to->{hops} = $piece->[2];
 		shift @{ $to->{queue} } if $piece->[1] eq '';
 		if ($link->{rate} > 0) {
-			$to->{next} = $now + $n / $link->{rate};
-			return;
+			$to->{next} = $now if ($to->{next} // 0) < $now - LATE;
+			$to->{next} += $n / $link->{rate};
+			return if $to->{next} > $now;
+			next;
 		}
 		$to->{next} = undef;
 	}

@@ -375,6 +375,7 @@ replication_emit(StatsEmit emit, void *arg)
 	KV_TRY(emit(arg, "replication.ailing", ailing));
 	KV_TRY(emit(arg, "replication.alarm", v.alarm != REPL_NO_ALARM));
 	KV_TRY(emit(arg, "replication.behind", replview_is_behind(&v)));
+	KV_TRY(emit(arg, "replication.compared_ranges", v.compared_ranges));
 	KV_TRY(emit(arg, "replication.damaged", atomic_load(&nodestate()->damaged)));
 	KV_TRY(emit(arg, "replication.elections", v.elections));
 	KV_TRY(emit(arg, "replication.fetching", v.fetching));

@@ -33,6 +33,8 @@ of_members(char *out)
 		if (p->id != v.self && p->state != REPL_DOWN && p->trouble[0] != '\0') /* such as a wrong clock */
 			return snprintf(out, WARNING_MAX, "node %s: %s", p->name, p->trouble) > 0;
 	}
+	if (v.leader == v.self && v.verdict_lsn != 0 && !v.verdict_equal) /* too few nodes have answered */
+		return snprintf(out, WARNING_MAX, "%s", v.verdict_text) > 0;
 	return false;
 }
 

@@ -284,6 +284,8 @@ const Metric metric_table[] = {
 	GAUGE("replication.level", 0, "kvd_feature_level", NULL, "The cluster's feature level."),
 	COUNTER("replication.elections", 0, "kvd_elections", NULL, "Elections begun by this node."),
 	COUNTER("replication.terms_led", 0, "kvd_elections_won", NULL, "Elections won by this node."),
+	COUNTER("replication.compared_ranges", 0, "kvd_compared_ranges", NULL,
+		"Ranges of keys that this node has had the replicas compare."),
 	GAUGE("replication.alarm", 0, "kvd_replicas_differ", NULL, "1 if the contents of nodes differ."),
 	GAUGE("replication.behind", 0, "kvd_behind", NULL, "1 while this node is behind in applying the log."),
 	GAUGE("replication.damaged", 0, "kvd_damaged", NULL, "1 if this node has met a damaged block of a table."),

@@ -1,9 +1,9 @@
 /*
  * check.h - do the replicas hold the same? (rule C7)
  *
- * The leader inserts a HASH record; each node, when it has applied it, computes the hash of its contents as
- * of there (checker process) and tells the leader, which judges. Three parts: the messages, one round's
- * judgement (pure), and the checker.
+ * A comparison has one round for each range of keys. The leader inserts a HASH record and names the range. Each node's
+ * checker hashes that range as of the record, and the leader evaluates the reports. There are three parts: the
+ * messages, the evaluation (pure), and the checker.
  *
  * The consensus worker (compare.c) begins a round on the leader, feeds it with its own and others' reports and
  * publishes the verdict; on a follower it sends check_own() to the leader, repeatedly, for messages may be lost. A
@@ -19,10 +19,11 @@
 #include "common/status.h"
 #include "replication/membership.h"
 #include "replication/raft.h"
+#include "storage/hash_range.h"
 
 #define CHECK_REPEAT_MS 2000
 #define CHECK_FORGET_MS 600000
-/* A round ends after this, with those that have answered: the slowest disk reads its tables meanwhile. */
+/* A round ends with those that have answered if no other node has got any further for so long. */
 #define CHECK_ROUND_MS 600000
 /*
  * Who has been gone for so long is not waited for if a majority agrees without him. A node that was started again may
@@ -33,6 +34,19 @@
 /* ---- messages (RaftMsg.kind) */
 #define CHECK_MSG_REPORT (RAFT_HOST_KINDS + 8)
 #define CHECK_MSG_REPAIR (RAFT_HOST_KINDS + 9)
+#define CHECK_MSG_ORDER (RAFT_HOST_KINDS + 12)
+#define CHECK_MSG_WORKING (RAFT_HOST_KINDS + 13) /* the checker has got further with the round at `pos` */
+
+/* What to hash. An older leader sends no order, and means all contents. */
+typedef struct CheckOrder {
+	uint64_t lsn, term; /* of the HASH record; term 0: no leader has sent this */
+	HashCursor from;
+	uint64_t bytes; /* of the range, or HASH_ALL */
+	/* So many nodes have agreed on all earlier ranges of a regular comparison. 0: no other leader may continue it. */
+	uint32_t agreed;
+} CheckOrder;
+void check_order_put(const CheckOrder *o, RaftMsg *m);
+bool check_order_get(const RaftMsg *m, CheckOrder *out);
 
 /* What one node found. */
 typedef struct CheckReport {
@@ -40,6 +54,8 @@ typedef struct CheckReport {
 	bool failed;  /* it can't tell: versions as of there are gone (it has just installed newer tables) */
 	bool damaged; /* it can't read its tables: it differs, whatever was in them */
 	uint64_t hash, entries;
+	uint64_t term;  /* of its order */
+	HashBound next; /* where the range has ended */
 } CheckReport;
 
 /* The caller sets from, to and term. */
@@ -66,19 +82,28 @@ typedef struct CheckVerdict {
 	int ndiffer;
 	uint64_t differ[MEMBERSHIP_NODES_MAX]; /* ids */
 	uint64_t hash, entries;                /* of the majority */
+	HashBound next;
 } CheckVerdict;
 
 typedef struct CheckRound {
 	uint64_t lsn; /* 0: none yet */
-	uint64_t begun_ms;
+	uint64_t lsn_before;
+	uint64_t begun_ms; /* or when a node last got further */
 	Membership members;
 	bool answered[MEMBERSHIP_NODES_MAX];
 	uint64_t gone_ms[MEMBERSHIP_NODES_MAX]; /* since when it cannot be reached; 0: it can */
+	bool excused[MEMBERSHIP_NODES_MAX];     /* it has not reported on the round before */
 	CheckReport report[MEMBERSHIP_NODES_MAX];
 } CheckRound;
 
 /* The HASH record is at lsn; those who are members now are asked. Forgets the round before. */
 void check_begin(CheckRound *r, uint64_t lsn, const Membership *m, uint64_t now_ms);
+/* The same for the next range. A node that has missed the last one is waited for only if a majority needs it. */
+void check_continue(CheckRound *r, uint64_t lsn, const Membership *m, uint64_t now_ms);
+/* Add the verdict on a range to that on the ranges before it, which is all zero at first. */
+void check_add(CheckVerdict *all, const CheckVerdict *range);
+bool check_differs(const CheckVerdict *v, uint64_t id);
+void check_add_differing(CheckVerdict *v, uint64_t id);
 /* Reports of other rounds and of strangers are dropped; of several the first counts. */
 void check_report(CheckRound *r, uint64_t id, const CheckReport *report);
 /* Tell, as often as you like, which members can be reached. */
@@ -93,9 +118,13 @@ void check_text(const CheckVerdict *v, const CheckRound *r, char *out, size_t si
 KV_CHECK Status check_may_repair(const CheckVerdict *v, const Membership *now, uint64_t leader,
 								 const char *name, uint64_t *id);
 
-/* ---- shared memory: what this node's checker process has found. Writer: checker; readers: anyone */
+/* ---- shared memory: what this node's checker process is to do, and what it has found */
 size_t check_shmem_size(void);
 void check_shmem_init(void *mem);
+/* Consensus worker: this replaces the order before. */
+void check_order(const CheckOrder *o);
+/* A number that rises while the checker reads. */
+uint64_t check_steps(void);
 /* The newest finding; false: none yet. */
 bool check_own(CheckReport *out);
 /* Checker process: compute what is wanted, wake the consensus worker. */

@@ -8,11 +8,60 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "common/coding.h"
 #include "replication/check.h"
 
 /* ---- messages */
 #define FAILED 1u /* RaftMsg.flags of a report */
 #define DAMAGED 2u
+
+_Static_assert(HASH_BOUND_MAX == RAFT_TAIL_MAX * sizeof(RaftTerm), "a bound travels in the place of the terms");
+
+static void
+put_bound(const HashBound *b, RaftMsg *m)
+{
+	m->clock_ms = b->len;
+	m->nterms = (b->len + 15) / 16;
+	for (size_t i = 0; i < m->nterms; i++)
+		m->terms[i] = (RaftTerm){ get_u64(b->key + 16 * i), get_u64(b->key + 16 * i + 8) };
+}
+
+static bool
+get_bound(const RaftMsg *m, HashBound *b)
+{
+	if (m->nterms > RAFT_TAIL_MAX || m->clock_ms > m->nterms * sizeof(RaftTerm))
+		return false;
+	b->len = (uint32_t) m->clock_ms;
+	for (size_t i = 0; i < m->nterms; i++) {
+		put_u64(b->key + 16 * i, m->terms[i].term);
+		put_u64(b->key + 16 * i + 8, m->terms[i].start);
+	}
+	return true;
+}
+
+void
+check_order_put(const CheckOrder *o, RaftMsg *m)
+{
+	m->kind = CHECK_MSG_ORDER;
+	m->term = o->term;
+	m->flags = o->agreed;
+	m->pos = o->lsn;
+	m->pos_term = o->bytes;
+	m->end = o->from.hash;
+	m->commit = o->from.entries;
+	put_bound(&o->from.at, m);
+}
+
+bool
+check_order_get(const RaftMsg *m, CheckOrder *out)
+{
+	*out = (CheckOrder){ .lsn = m->pos,
+						 .term = m->term,
+						 .from = { .hash = m->end, .entries = m->commit },
+						 .bytes = m->pos_term,
+						 .agreed = m->flags };
+	return m->kind == CHECK_MSG_ORDER && m->flags <= MEMBERSHIP_NODES_MAX && get_bound(m, &out->from.at);
+}
 
 void
 check_report_put(const CheckReport *r, RaftMsg *m)
@@ -22,6 +71,8 @@ check_report_put(const CheckReport *r, RaftMsg *m)
 	m->pos = r->lsn;
 	m->end = r->hash;
 	m->commit = r->entries;
+	m->pos_term = r->term;
+	put_bound(&r->next, m);
 }
 
 bool
@@ -33,8 +84,9 @@ check_report_get(const RaftMsg *m, CheckReport *out)
 						  .failed = (m->flags & FAILED) != 0,
 						  .damaged = (m->flags & DAMAGED) != 0,
 						  .hash = m->end,
-						  .entries = m->commit };
-	return true;
+						  .entries = m->commit,
+						  .term = m->pos_term };
+	return get_bound(m, &out->next);
 }
 
 void
@@ -62,12 +114,27 @@ check_begin(CheckRound *r, uint64_t lsn, const Membership *m, uint64_t now_ms)
 }
 
 void
+check_continue(CheckRound *r, uint64_t lsn, const Membership *m, uint64_t now_ms)
+{
+	bool missed[MEMBERSHIP_NODES_MAX] = { false };
+	uint64_t before = r->lsn;
+
+	for (int i = 0; i < r->members.n && i < m->n; i++)
+		missed[i] = !r->answered[i] && r->members.node[i].incarnation == m->node[i].incarnation;
+	check_begin(r, lsn, m, now_ms);
+	r->lsn_before = before;
+	memcpy(r->excused, missed, sizeof missed);
+}
+
+void
 check_report(CheckRound *r, uint64_t id, const CheckReport *report)
 {
-	if (r->lsn == 0 || report->lsn != r->lsn)
-		return;
 	for (int i = 0; i < r->members.n; i++) {
 		if (r->members.node[i].incarnation != id || r->answered[i])
+			continue;
+		if (report->lsn == r->lsn_before)
+			r->excused[i] = false;
+		if (report->lsn != r->lsn)
 			continue;
 		r->answered[i] = true;
 		r->report[i] = *report;
@@ -96,7 +163,7 @@ told(const CheckRound *r, int i)
 static bool
 same(const CheckReport *a, const CheckReport *b)
 {
-	return a->hash == b->hash && a->entries == b->entries;
+	return a->hash == b->hash && a->entries == b->entries && hash_bound_eq(&a->next, &b->next);
 }
 
 /* Voters that say what node i says. */
@@ -128,7 +195,7 @@ awaits(const CheckRound *r, uint64_t now_ms)
 
 	for (int i = 0; i < r->members.n; i++) {
 		missing += !r->answered[i];
-		gone += !r->answered[i] && r->gone_ms[i] != 0 && now_ms - r->gone_ms[i] >= CHECK_GONE_MS;
+		gone += !r->answered[i] && (r->excused[i] || (r->gone_ms[i] != 0 && now_ms - r->gone_ms[i] >= CHECK_GONE_MS));
 	}
 	return missing > 0 && now_ms - r->begun_ms < CHECK_ROUND_MS && (missing > gone || majority(r) < 0);
 }
@@ -170,6 +237,7 @@ check_judge(const CheckRound *r, uint64_t now_ms)
 		v.outcome = disagree(r) ? CHECK_NO_MAJORITY : CHECK_UNKNOWN;
 		return v;
 	}
+	v.next = r->report[right].next;
 	v.hash = r->report[right].hash;
 	v.entries = r->report[right].entries;
 	for (int i = 0; i < r->members.n; i++) {
@@ -182,6 +250,36 @@ check_judge(const CheckRound *r, uint64_t now_ms)
 	}
 	v.outcome = v.ndiffer > 0 ? CHECK_DIFFERS : CHECK_AGREE;
 	return v;
+}
+
+void
+check_add(CheckVerdict *all, const CheckVerdict *range)
+{
+	CheckVerdict before = *all;
+
+	*all = *range;
+	if (before.outcome != CHECK_NONE && before.agree < all->agree)
+		all->agree = before.agree;
+	for (int i = 0; i < before.ndiffer; i++)
+		check_add_differing(all, before.differ[i]);
+}
+
+bool
+check_differs(const CheckVerdict *v, uint64_t id)
+{
+	for (int i = 0; i < v->ndiffer; i++)
+		if (v->differ[i] == id)
+			return true;
+	return false;
+}
+
+void
+check_add_differing(CheckVerdict *v, uint64_t id)
+{
+	if (v->outcome == CHECK_NO_MAJORITY || check_differs(v, id) || v->ndiffer == MEMBERSHIP_NODES_MAX)
+		return;
+	v->differ[v->ndiffer++] = id;
+	v->outcome = CHECK_DIFFERS;
 }
 
 /* ---- for people */

@@ -1,8 +1,8 @@
 /*
- * check_worker.c - the checker process: hashes this node's contents as of a HASH record (rule C7), without
+ * check_worker.c - the checker process: hashes a range of keys as of a HASH record (rule C7), without
  * haste.
  *
- * Checker process; what it finds is in shared memory, written by it alone, `ready` last. It rests as long
+ * Checker process; what it finds is in shared memory, written by it alone. It rests as long
  * as it works, so that it never takes more than half of a core from those who serve.
  */
 #include <stdatomic.h>
@@ -10,20 +10,32 @@
 
 #include "common/elog.h"
 #include "ipc/childsig.h"
+#include "ipc/nodestate.h"
 #include "ipc/procslot.h"
 #include "ipc/stop_point.h"
 #include "port/clock.h"
 #include "replication/check.h"
 #include "storage/kvstore.h"
 
-#define IDLE_US 200000            /* a HASH record wakes nobody */
+#define IDLE_US 200000
+#define POLL_US 1000              /* at first, for the HASH record of an order: applying it wakes nobody */
 #define WORK_NS UINT64_C(5000000) /* at a stretch */
 
+/* Each part has a sequence number: odd while the part is being written, 0 before the first time. */
 typedef struct CheckShared {
-	_Atomic uint32_t seq; /* odd: being written; 0: nothing yet */
-	_Atomic uint64_t lsn, hash, entries;
-	_Atomic uint32_t failed, damaged;
+	/* The consensus worker writes these. */
+	_Atomic uint32_t order_seq;
+	CheckOrder order;
+	/* The checker writes these. */
+	_Atomic uint32_t report_seq;
+	CheckReport report;
+	_Atomic uint64_t steps;
 } CheckShared;
+
+typedef struct Work {
+	uint32_t seq; /* of its order */
+	uint64_t since_ns;
+} Work;
 
 static CheckShared *sh;
 
@@ -40,63 +52,114 @@ check_shmem_init(void *mem)
 	memset(mem, 0, sizeof(CheckShared));
 }
 
+static void
+write_part(_Atomic uint32_t *seq, void *part, const void *from, size_t size)
+{
+	atomic_fetch_or(seq, 1);
+	atomic_thread_fence(memory_order_release);
+	memcpy(part, from, size);
+	atomic_fetch_add(seq, 1);
+}
+
+/* Returns its sequence number, or 0 if it is being written. The writer wakes the reader afterwards. */
+static uint32_t
+read_part(_Atomic uint32_t *seq, const void *part, void *out, size_t size)
+{
+	uint32_t before = atomic_load(seq);
+
+	memcpy(out, part, size);
+	atomic_thread_fence(memory_order_acquire);
+	return (before & 1) == 0 && atomic_load(seq) == before ? before : 0;
+}
+
+void
+check_order(const CheckOrder *o)
+{
+	write_part(&sh->order_seq, &sh->order, o, sizeof *o);
+	procslot_wake(PROC_CHECKER);
+}
+
 bool
 check_own(CheckReport *out)
 {
-	uint32_t seq = atomic_load(&sh->seq);
-
-	if (seq == 0 || (seq & 1) != 0) /* being written: it will be there at the next look */
-		return false;
-	*out = (CheckReport){ .lsn = atomic_load(&sh->lsn),
-						  .failed = atomic_load(&sh->failed) != 0,
-						  .damaged = atomic_load(&sh->damaged) != 0,
-						  .hash = atomic_load(&sh->hash),
-						  .entries = atomic_load(&sh->entries) };
-	return atomic_load(&sh->seq) == seq;
+	return read_part(&sh->report_seq, &sh->report, out, sizeof *out) != 0;
 }
 
-static void
-publish(const CheckReport *r)
+uint64_t
+check_steps(void)
 {
-	atomic_fetch_add(&sh->seq, 1);
-	atomic_store(&sh->lsn, r->lsn);
-	atomic_store(&sh->failed, r->failed);
-	atomic_store(&sh->damaged, r->damaged);
-	atomic_store(&sh->hash, r->hash);
-	atomic_store(&sh->entries, r->entries);
-	atomic_fetch_add(&sh->seq, 1);
-	procslot_wake(PROC_CONSENSUS);
+	return atomic_load(&sh->steps);
 }
 
 /* Called every now and then while tables are read. */
 static Status
 rest(void *arg)
 {
-	uint64_t *since = arg, worked = clock_mono_ns() - *since;
+	Work *w = arg;
+	uint64_t worked = clock_mono_ns() - w->since_ns;
 
 	if (child_stop)
 		return status_fail(ST_SHUTTING_DOWN, "the node is stopping");
+	if (atomic_load(&sh->order_seq) != w->seq)
+		return status_fail(ST_SNAPSHOT_GONE, "the leader has asked for another range");
+	atomic_fetch_add(&sh->steps, 1);
 	if (worked < WORK_NS)
 		return ST_OK;
 	procslot_sleep(procslot_prepare_sleep(), worked / 1000);
-	*since = clock_mono_ns();
+	w->since_ns = clock_mono_ns();
+	return ST_OK;
+}
+
+/* A node stops counting as damaged when it has read all ranges since, one after the other. */
+static void
+note_readable(const HashBound *from, const HashBound *to)
+{
+	static HashBound reached;
+	static bool proving;
+
+	proving = from->len == 0 ? atomic_load(&nodestate()->damaged) != 0 : proving && hash_bound_eq(from, &reached);
+	reached = *to;
+	if (proving && to->len == 0)
+		atomic_store(&nodestate()->damaged, 0);
+}
+
+static Status
+hash_ordered(const CheckOrder *o, Work *w, CheckReport *r)
+{
+	HashCursor cursor = o->from;
+	uint64_t log_time;
+	Lsn lsn;
+
+	if (!kvstore_hash_wanted(&lsn, &log_time) || lsn != o->lsn)
+		return status_fail(ST_SNAPSHOT_GONE, "this node no longer keeps them");
+	KV_TRY(kvstore_hash_range(lsn, log_time, o->bytes, rest, w, &cursor));
+	note_readable(&o->from.at, &cursor.at);
+	r->hash = cursor.hash;
+	r->entries = cursor.entries;
+	r->next = cursor.at;
 	return ST_OK;
 }
 
 Status
 check_step(uint64_t *nap_us)
 {
-	CheckReport r = { 0 };
-	uint64_t log_time, since = clock_mono_ns();
-	Lsn lsn;
+	static uint64_t poll_us = POLL_US;
+	static uint32_t done_seq;
+	CheckOrder o;
+	Work w = { read_part(&sh->order_seq, &sh->order, &o, sizeof o), clock_mono_ns() };
+	CheckReport r = { .lsn = o.lsn, .term = o.term };
 	Status st;
 
 	*nap_us = IDLE_US;
-	/* The hash is wanted before the batch with its record is visible. */
-	if (!kvstore_hash_wanted(&lsn, &log_time) || kvstore_applied() < lsn)
+	if (w.seq == 0 || w.seq == done_seq)
 		return ST_OK;
+	if (kvstore_applied() <= o.lsn) {
+		*nap_us = poll_us = poll_us < IDLE_US / 2 ? 2 * poll_us : IDLE_US;
+		return ST_OK;
+	}
+	poll_us = POLL_US;
 	stop_point("checker");
-	st = kvstore_content_hash(lsn, log_time, rest, &since, &r.hash, &r.entries);
+	st = hash_ordered(&o, &w, &r);
 	if (st == ST_SHUTTING_DOWN)
 		return ST_OK;
 	if (st != ST_OK) {
@@ -105,15 +168,16 @@ check_step(uint64_t *nap_us)
 		 * read. SNAPSHOT_GONE is no fault: a newer HASH record has come, as when the node catches up.
 		 */
 		elog(st == ST_SNAPSHOT_GONE ? LOG_LEVEL_INFO : LOG_LEVEL_ERROR,
-			 "cannot hash this node's contents as of log position %llu: %s", (unsigned long long) lsn,
+			 "cannot hash this node's contents as of log position %llu: %s", (unsigned long long) o.lsn,
 			 status_detail());
-		r = (CheckReport){ .failed = st == ST_SNAPSHOT_GONE,
-						   .damaged = st == ST_CORRUPT || st == ST_IO_ERROR };
+		r.failed = st == ST_SNAPSHOT_GONE;
+		r.damaged = st == ST_CORRUPT || st == ST_IO_ERROR;
 		if (!r.failed && !r.damaged)
 			return st; /* no memory: later */
 	}
-	r.lsn = lsn;
-	publish(&r);
-	kvstore_hash_done(lsn);
+	done_seq = w.seq;
+	write_part(&sh->report_seq, &sh->report, &r, sizeof r);
+	procslot_wake(PROC_CONSENSUS);
+	kvstore_hash_done(o.lsn);
 	return ST_OK;
 }

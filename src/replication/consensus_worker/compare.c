@@ -1,8 +1,8 @@
 /*
  * compare.c - do the replicas hold the same? (rule C7), the consensus worker's part.
  *
- * Consensus worker only. The leader begins a comparison, regularly and when asked: a HASH record in the
- * log. Each node's checker process hashes its contents as of that record and tells this worker, which tells
+ * Consensus worker only. The leader begins a comparison, regularly and when asked. For each range of keys it puts a
+ * HASH record into the log and sends an order. Each node's checker hashes the range and tells this worker, which tells
  * the leader; the leader judges (check.c), raises or lifts the alarm. A node that is told to repair itself
  * orders the leader's tables, which take the place of its own at a restart; its log stays.
  */
@@ -18,14 +18,87 @@
 #include "storage/kvstore.h"
 
 #define REPAIR_RETRY_US UINT64_C(2000000)
+#define RANGE_US UINT64_C(1000000) /* a regular comparison takes a range of hash_check_rate in this time */
+#define COMMANDED_RANGES 8         /* one on command takes so many at once, and does not pause */
+#define RANGE_TRIES 3
+#define ORDER_REPEAT_US UINT64_C(500000)
+#define ORDER_WAIT_US UINT64_C(5000000) /* a HASH record without an order is of a round that has ended */
 
-static CheckRound current;   /* leader: the newest comparison */
-static CheckVerdict verdict; /* the newest that has ended */
+/* Leader: the comparison under way. */
+static struct {
+	bool running, regular;
+	bool in_round;       /* else the next range begins at next_us */
+	CheckVerdict so_far; /* its hash, entries and next are the cursor */
+	int tries;           /* of this range that too few nodes have answered */
+	uint64_t round_us, next_us, repeat_us;
+} pass;
+
+static CheckOrder order;     /* the newest that this node's checker was given */
+static CheckRound current;   /* leader: the newest round */
+static CheckVerdict verdict; /* of the newest comparison that has ended or found a difference */
 static char verdict_text[160];
-static bool announced = true; /* `current` has ended and was told */
-static uint64_t verdict_ms;   /* wall clock */
-static uint64_t begun_us;     /* when the last one was begun, or this node began to lead */
-static uint64_t led_term;     /* in which that was */
+static Lsn ended_lsn;       /* the last round of the newest comparison that has ended */
+static uint64_t verdict_ms; /* wall clock */
+static uint64_t begun_us;   /* when the last one was begun, or this node began to lead */
+static uint64_t led_term;   /* in which that was */
+static uint64_t ranges;
+
+static void
+give_order(const CheckOrder *o)
+{
+	order = *o;
+	check_order(o);
+}
+
+static void
+send_order(uint64_t us)
+{
+	RaftMsg m = { .from = cons.raft.self };
+
+	pass.repeat_us = us + ORDER_REPEAT_US;
+	check_order_put(&order, &m);
+	for (int i = 0; i < current.members.n; i++) {
+		m.to = current.members.node[i].incarnation;
+		if (m.to != cons.raft.self && !current.answered[i])
+			peers_send(&m);
+	}
+}
+
+/* A node of an older release can only hash everything. */
+static uint64_t
+range_bytes(void)
+{
+	for (int i = 0; i < cons.raft.npeers && pass.so_far.next.len == 0; i++)
+		if (cons.raft.peer[i].up && standing_of(cons.raft.peer[i].id)->phase == JOIN_UNKNOWN)
+			return HASH_ALL;
+	return (uint64_t) config.hash_check_rate * (pass.regular ? 1 : COMMANDED_RANGES);
+}
+
+static void
+begin_round(Lsn lsn)
+{
+	const CheckVerdict *v = &pass.so_far;
+
+	pass.in_round = true;
+	pass.round_us = now_us();
+	(v->next.len == 0 ? check_begin : check_continue)(&current, lsn, &cons.current.members, pass.round_us / 1000);
+	give_order(&(CheckOrder){ .lsn = lsn,
+							  .term = cons.raft.vote.term,
+							  .from = { v->next, v->hash, v->entries },
+							  .bytes = range_bytes(),
+							  .agreed = pass.regular && v->outcome == CHECK_AGREE ? (uint32_t) v->agree : 0 });
+	send_order(pass.round_us);
+}
+
+static void
+begin_pass(bool regular)
+{
+	memset(&pass, 0, sizeof pass);
+	pass.running = true;
+	pass.regular = regular;
+	begun_us = now_us();
+	led_term = cons.raft.vote.term;
+}
 
 Status
 compare_begin(Lsn *lsn)
@@ -33,20 +106,9 @@ compare_begin(Lsn *lsn)
 	if (cons.raft.role != RAFT_LEADER || !cons.gate_open)
 		return status_fail(ST_NOT_LEADER, "%s", "");
 	KV_TRY(kvstore_insert_hash(wal_generation(), lsn));
-	check_begin(&current, *lsn, &cons.current.members, now_us() / 1000);
-	announced = false;
-	begun_us = now_us();
-	led_term = cons.raft.vote.term;
+	begin_pass(false);
+	begin_round(*lsn);
 	return ST_OK;
-}
-
-static bool
-differs(const CheckVerdict *v, uint64_t id)
-{
-	for (int i = 0; i < v->ndiffer; i++)
-		if (v->differ[i] == id)
-			return true;
-	return false;
 }
 
 /* The last verdict. A member that has met a damaged block differs as well, without a comparison. */
@@ -55,14 +117,9 @@ verdict_with_damage(void)
 {
 	CheckVerdict v = verdict;
 
-	for (int i = 0; i < cons.current.members.n && v.outcome != CHECK_NO_MAJORITY; i++) {
-		uint64_t id = cons.current.members.node[i].incarnation;
-
-		if ((ailments_of(id) & AILS_DAMAGED) == 0 || differs(&v, id) || v.ndiffer == MEMBERSHIP_NODES_MAX)
-			continue;
-		v.differ[v.ndiffer++] = id;
-		v.outcome = CHECK_DIFFERS;
-	}
+	for (int i = 0; i < cons.current.members.n; i++)
+		if ((ailments_of(cons.current.members.node[i].incarnation) & AILS_DAMAGED) != 0)
+			check_add_differing(&v, cons.current.members.node[i].incarnation);
 	return v;
 }
 
@@ -74,7 +131,7 @@ compare_may_repair_self(uint64_t *successor)
 	uint64_t id;
 
 	*successor = ailments_successor();
-	for (int i = 0; i < m->n && differs(&v, *successor); i++)
+	for (int i = 0; i < m->n && check_differs(&v, *successor); i++)
 		if (m->node[i].voter && m->node[i].incarnation != cons.raft.self)
 			*successor = m->node[i].incarnation;
 	return check_may_repair(&v, m, *successor, membership_find(m, cons.raft.self)->name, &id);
@@ -101,51 +158,128 @@ compare_repair(const char *name, bool dry_run)
 /* ---- leader */
 
 static void
-judge(void)
+announce(void)
 {
+	verdict = pass.so_far;
+	verdict_ms = clock_wall_ms();
+	check_text(&verdict, &current, verdict_text, sizeof verdict_text);
+	elog(verdict.outcome == CHECK_AGREE     ? LOG_LEVEL_INFO
+		 : verdict.outcome == CHECK_UNKNOWN ? LOG_LEVEL_WARNING
+											: LOG_LEVEL_ERROR,
+		 "%s", verdict_text);
+}
+
+/* A difference raises the alarm at once. The other ranges follow all the same, since further nodes may differ. */
+static void
+end_round(const CheckVerdict *v, uint64_t us)
+{
+	uint64_t took_us = us - pass.round_us;
+
+	pass.in_round = false;
+	if (pass.regular)
+		pass.next_us = took_us < RANGE_US / 2 ? pass.round_us + RANGE_US : us + took_us;
+	if (v->outcome == CHECK_UNKNOWN && ++pass.tries < RANGE_TRIES)
+		return;
+	pass.tries = 0;
+	ranges++;
+	check_add(&pass.so_far, v);
+	pass.running = v->next.len != 0;
+	if (!pass.running)
+		ended_lsn = v->lsn;
+	if (!pass.running || (pass.so_far.ndiffer > verdict.ndiffer && verdict.outcome != CHECK_NO_MAJORITY))
+		announce();
+}
+
+/* A node that had no order has hashed everything. That counts only if everything was ordered. */
+static void
+hear_report(uint64_t id, CheckReport r)
+{
+	if (r.term == 0 && order.bytes != HASH_ALL)
+		r = (CheckReport){ .lsn = r.lsn, .failed = true };
+	if (r.term == 0 || r.term == order.term)
+		check_report(&current, id, &r);
+}
+
+static bool
+checker_got_further(void)
+{
+	static uint64_t steps;
+	uint64_t before = steps;
+
+	steps = check_steps();
+	return steps != before;
+}
+
+/* A node that catches up may need hours to get to the HASH record. */
+static bool
+can_answer(uint64_t id)
+{
+	const RaftPeer *p = raft_peer(&cons.raft, id);
+
+	return id == cons.raft.self || (p != NULL && p->up && p->mode != RAFT_INSTALL && p->mode != RAFT_CATCHUP);
+}
+
+static void
+judge(uint64_t us)
+{
+	CheckReport own;
 	CheckVerdict v;
 
-	if (announced || current.lsn == 0)
-		return;
+	if (check_own(&own))
+		hear_report(cons.raft.self, own);
+	if (checker_got_further())
+		current.begun_ms = us / 1000;
 	for (int i = 0; i < current.members.n; i++) {
 		uint64_t id = current.members.node[i].incarnation;
-		const RaftPeer *p = raft_peer(&cons.raft, id);
 
-		check_reached(&current, id, id == cons.raft.self || (p != NULL && p->up), now_us() / 1000);
+		check_reached(&current, id, can_answer(id), us / 1000);
 	}
-	v = check_judge(&current, now_us() / 1000);
-	if (v.outcome == CHECK_WAITING || v.outcome == CHECK_NONE)
-		return;
-	announced = true;
-	verdict = v;
-	verdict_ms = clock_wall_ms();
-	check_text(&v, &current, verdict_text, sizeof verdict_text);
-	elog(v.outcome == CHECK_AGREE     ? LOG_LEVEL_INFO
-		 : v.outcome == CHECK_UNKNOWN ? LOG_LEVEL_WARNING
-									  : LOG_LEVEL_ERROR,
-		 "%s", verdict_text);
+	v = check_judge(&current, us / 1000);
+	if (v.outcome != CHECK_WAITING)
+		end_round(&v, us);
+	else if (us >= pass.repeat_us)
+		send_order(us);
+}
+
+/* A regular comparison may take longer than a term, so a new leader continues at the range that it was last given. */
+static void
+take_over(void)
+{
+	CheckReport own;
+	bool was_last = check_own(&own) && own.lsn == order.lsn && !own.failed && !own.damaged && own.next.len == 0;
+
+	begin_pass(true);
+	memset(&current, 0, sizeof current);
+	pass.running = order.agreed != 0 && !was_last;
+	pass.so_far = (CheckVerdict){ .outcome = CHECK_AGREE,
+								  .agree = (int) order.agreed,
+								  .hash = order.from.hash,
+								  .entries = order.from.entries,
+								  .next = order.from.at };
 }
 
 static void
 lead(uint64_t us)
 {
-	CheckReport own;
+	bool regularly = config.hash_check_interval > 0 && cons.current.members.n > 1;
 	Lsn lsn;
 
-	if (led_term != cons.raft.vote.term) {
-		led_term = cons.raft.vote.term;
-		begun_us = us;
-		announced = true;
+	if (led_term != cons.raft.vote.term)
+		take_over();
+	if (pass.in_round)
+		judge(now_us());
+	if (pass.in_round || us < pass.next_us || !cons.gate_open)
+		return;
+	if (!pass.running && regularly && us >= begun_us + (uint64_t) config.hash_check_interval * 1000)
+		begin_pass(true);
+	if (!pass.running || (pass.regular && !regularly))
+		return;
+	if (kvstore_insert_hash(wal_generation(), &lsn) == ST_OK) {
+		begin_round(lsn);
+		return;
 	}
-	if (!announced && check_own(&own) && own.lsn == current.lsn)
-		check_report(&current, cons.raft.self, &own);
-	judge();
-	if (config.hash_check_interval > 0 && cons.current.members.n > 1 && announced &&
-		us - begun_us >= (uint64_t) config.hash_check_interval * 1000) {
-		begun_us = us;
-		if (compare_begin(&lsn) != ST_OK)
-			elog(LOG_LEVEL_DEBUG, "cannot compare the contents now: %s", status_detail());
-	}
+	pass.next_us = us + RANGE_US;
+	elog(LOG_LEVEL_DEBUG, "cannot compare the contents now: %s", status_detail());
 }
 
 /* ---- follower */
@@ -158,7 +292,7 @@ tell_leader(uint64_t us)
 	RaftMsg m = { .from = cons.raft.self, .to = cons.raft.leader, .term = cons.raft.vote.term };
 	CheckReport own;
 
-	if (cons.raft.leader == 0 || !check_own(&own))
+	if (cons.raft.leader == 0 || !check_own(&own) || (own.term != 0 && own.term != m.term))
 		return;
 	if (own.lsn != lsn) {
 		lsn = own.lsn;
@@ -197,17 +331,57 @@ compare_begin_repair(void)
 	consensus_persist_vote(); /* as after damage: it takes part again when it has all that is committed (rule L5) */
 }
 
+/* The leader repeats its order until it has the report. */
+static void
+hear_order(const CheckOrder *o, uint64_t leader)
+{
+	if (o->term < cons.raft.vote.term)
+		return;
+	if (o->lsn != order.lsn || o->term != order.term)
+		give_order(o);
+	else if (checker_got_further())
+		peers_send(&(RaftMsg){
+			.kind = CHECK_MSG_WORKING, .from = cons.raft.self, .to = leader, .term = o->term, .pos = o->lsn });
+}
+
 /* ---- both */
+
+/* A HASH record without an order is of an older leader, or it was replayed. Without a peer port, backends hash. */
+static void
+look_for_unordered(uint64_t us)
+{
+	static uint64_t since_us;
+	static Lsn unordered;
+	uint64_t log_time;
+	Lsn lsn;
+
+	if (config.peer_port == 0 || !kvstore_hash_wanted(&lsn, &log_time) || lsn == order.lsn)
+		return;
+	if (lsn != unordered) {
+		unordered = lsn;
+		since_us = us;
+	}
+	if (cons.raft.leader != 0 && standing_of(cons.raft.leader)->phase == JOIN_UNKNOWN &&
+		order.term < cons.raft.vote.term)
+		give_order(&(CheckOrder){ .lsn = lsn, .bytes = HASH_ALL });
+	else if (cons.raft.role == RAFT_LEADER || us - since_us > ORDER_WAIT_US)
+		kvstore_hash_done(lsn);
+}
 
 void
 compare_message(const RaftMsg *m)
 {
 	CheckReport report;
+	CheckOrder o;
 	uint64_t lsn;
 
 	if (m->kind == CHECK_MSG_REPORT && check_report_get(m, &report)) {
-		if (cons.raft.role == RAFT_LEADER && !announced)
-			check_report(&current, m->from, &report);
+		if (cons.raft.role == RAFT_LEADER)
+			hear_report(m->from, report);
+	} else if (m->kind == CHECK_MSG_WORKING && m->pos == current.lsn) {
+		current.begun_ms = now_us() / 1000;
+	} else if (check_order_get(m, &o)) {
+		hear_order(&o, m->from);
 	} else if (m->kind == CHECK_MSG_REPAIR && check_repair_get(m, &lsn)) {
 		if (m->from == cons.raft.leader && m->term == cons.raft.vote.term && cons.raft.role == RAFT_FOLLOWER)
 			compare_begin_repair();
@@ -217,11 +391,11 @@ compare_message(const RaftMsg *m)
 void
 compare_turn(uint64_t us)
 {
+	look_for_unordered(us);
 	if (cons.raft.role == RAFT_LEADER) {
 		lead(us);
 		return;
 	}
-	announced = true;
 	tell_leader(us);
 	order_repair(us);
 }
@@ -238,7 +412,8 @@ compare_show(ReplView *v)
 	v->hash_ms = verdict_ms;
 	v->hash_agree = verdict.agree;
 	v->hash_asked = verdict.asked;
-	v->verdict_lsn = verdict.lsn;
+	v->verdict_lsn = ended_lsn;
+	v->compared_ranges = ranges;
 	v->verdict_equal = verdict.outcome == CHECK_AGREE;
 	snprintf(v->verdict_text, sizeof v->verdict_text, "%s", verdict_text);
 	v->alarm = REPL_NO_ALARM;

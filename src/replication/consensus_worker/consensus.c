@@ -338,6 +338,7 @@ look_at_peers(void)
 			break;
 		case PEER_EV_LOST:
 			assemble_lost(p.id);
+			standing_lost(p.id);
 			break;
 		case PEER_EV_GONE:
 			gone_noticed(p.id);

@@ -193,6 +193,8 @@ bool standing_examine(uint64_t us);
 void standing_leader_said(Lsn commit);
 void standing_put(RaftMsg *m);
 void standing_message(const RaftMsg *m);
+/* Its connection has ended. It may come back with an older release, so only its priority is remembered. */
+void standing_lost(uint64_t id);
 /* The newest report, however old; all zero if there is none. */
 const Standing *standing_of(uint64_t id);
 

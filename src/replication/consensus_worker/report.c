@@ -6,7 +6,6 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "common/config.h"
 #include "consensus_internal.h"
 #include "ipc/nodestate.h"
 #include "lag.h"
@@ -101,7 +100,7 @@ show_peer(const Member *m, uint64_t us, ReplPeer *out)
 		clocks_describe(m->incarnation, out->trouble, sizeof out->trouble);
 	if (out->trouble[0] == '\0' && joiners_lacked_space(m->incarnation))
 		snprintf(out->trouble, sizeof out->trouble, "%s lacked the disk space to keep the log for its copy",
-				 config.node_name);
+				 leading ? "the leader" : "the node asked");
 	if (p == NULL)
 		return;
 	out->heard_ms = report_heard_us(m->incarnation) / 1000;

@@ -86,7 +86,7 @@ standing_examine(uint64_t us)
 		s.reaches += cons.raft.peer[i].up && raft_is_voter(&cons.raft.config, cons.raft.peer[i].id);
 	if (fetch_active())
 		examine_copy(&s, us);
-	else if (!cons.repairing && replstate_lag_ms() < cons.current.members.election_ms)
+	else if (cons.raft.role == RAFT_LEADER || (!cons.repairing && replstate_lag_ms() < cons.current.members.election_ms))
 		s.phase = JOIN_IN_STEP;
 	changed = s.phase != own.phase || s.priority != own.priority || (s.phase == JOIN_TABLES && s.needs != own.needs);
 	if (s.phase == JOIN_IN_STEP && own.phase != JOIN_IN_STEP)
@@ -126,6 +126,14 @@ standing_message(const RaftMsg *m)
 	}
 	if (from != NULL)
 		joiners_hear(m->from, s.phase, s.needs, s.copy.done);
+}
+
+void
+standing_lost(uint64_t id)
+{
+	for (int i = 0; i < MEMBERSHIP_NODES_MAX; i++)
+		if (reports[i].id == id)
+			reports[i].standing = (Standing){ .priority = reports[i].standing.priority };
 }
 
 const Standing *

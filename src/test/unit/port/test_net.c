@@ -602,6 +602,26 @@ await(int fd, bool read, bool write)
 	return p[1];
 }
 
+static int
+send_buffer_of(int fd)
+{
+	int bytes = 0;
+
+	assert_int_equal(getsockopt(fd, SOL_SOCKET, SO_SNDBUF, &bytes, &(socklen_t){ sizeof bytes }), 0);
+	return bytes;
+}
+
+static bool
+limits_unsent(int fd)
+{
+#ifdef TCP_NOTSENT_LOWAT
+	return setsockopt(fd, IPPROTO_TCP, TCP_NOTSENT_LOWAT, &(int){ 65536 }, sizeof(int)) == 0;
+#else
+	(void) fd;
+	return false;
+#endif
+}
+
 static void
 a_connection_nobody_waits_for(void **state)
 {
@@ -619,7 +639,10 @@ a_connection_nobody_waits_for(void **state)
 	assert_int_equal(net_connect_begin(&a, &out), ST_OK);
 	assert_true(await(out, false, true).writable);
 	assert_int_equal(net_connect_end(out), ST_OK);
+	n = send_buffer_of(out);
 	net_tune(out, 65536, 3000);
+	if (limits_unsent(out)) /* then the bytes in flight are the system's choice */
+		assert_int_equal(send_buffer_of(out), n);
 	await(listening, true, false);
 	assert_int_equal(net_accept(listening, &in), ST_OK);
 	assert_true(in >= 0);

@@ -335,6 +335,55 @@ messages_carry_all_of_it(void **state)
 	assert_true(CHECK_MSG_REPORT >= RAFT_HOST_KINDS && CHECK_MSG_REPAIR <= UINT8_MAX);
 }
 
+static void
+ranges_add_up(void **state)
+{
+	CheckVerdict all = { 0 }, v;
+
+	(void) state;
+	cluster(3, 0);
+	says(1, 7);
+	says(2, 7);
+	check_report(&round_, 3, &(CheckReport){ .lsn = LSN, .hash = 7, .entries = 10, .next = { 1, "k" } });
+	v = now();
+	check_add(&all, &v);
+	check_add(&all, &(CheckVerdict){ .outcome = CHECK_AGREE, .agree = 3 });
+	assert_true(all.outcome == CHECK_DIFFERS && all.agree == 2 && check_differs(&all, 3));
+	check_add(&all, &(CheckVerdict){ .outcome = CHECK_DIFFERS, .agree = 2, .ndiffer = 1, .differ = { 2 } });
+	assert_int_equal(all.ndiffer, 2);
+	assert_int_equal(repair(all, 1, "n3"), ST_BAD_REQUEST);
+}
+
+static void
+a_silent_node_delays_one_range_only(void **state)
+{
+	(void) state;
+	cluster(3, 0);
+	check_begin(&round_, LSN - 8, &m, 1000);
+	check_continue(&round_, LSN, &m, 1000);
+	says(1, 7);
+	assert_int_equal(now().outcome, CHECK_WAITING);
+	says(2, 7);
+	assert_int_equal(now().outcome, CHECK_AGREE);
+	check_report(&round_, 3, &(CheckReport){ .lsn = LSN - 8 }); /* it is back */
+	assert_int_equal(now().outcome, CHECK_WAITING);
+}
+
+static void
+an_order_carries_the_longest_bound(void **state)
+{
+	CheckOrder o = { .lsn = 8, .term = 2, .from = { { HASH_BOUND_MAX, "k" }, 3, 4 }, .bytes = 5, .agreed = 3 }, got;
+	RaftMsg msg = { 0 };
+
+	(void) state;
+	o.from.at.key[HASH_BOUND_MAX - 1] = 9;
+	check_order_put(&o, &msg);
+	assert_true(check_order_get(&msg, &got) && hash_bound_eq(&got.from.at, &o.from.at));
+	assert_true(got.lsn == 8 && got.term == 2 && got.from.hash == 3 && got.from.entries == 4 && got.bytes == 5);
+	msg.clock_ms++;
+	assert_false(check_order_get(&msg, &got));
+}
+
 int
 main(void)
 {
@@ -350,6 +399,9 @@ main(void)
 		cmocka_unit_test(who_cannot_tell_does_not_differ),
 		cmocka_unit_test(who_is_damaged_differs),
 		cmocka_unit_test(other_rounds_and_strangers_are_dropped),
+		cmocka_unit_test(ranges_add_up),
+		cmocka_unit_test(a_silent_node_delays_one_range_only),
+		cmocka_unit_test(an_order_carries_the_longest_bound),
 		cmocka_unit_test(messages_carry_all_of_it),
 	};
 
