@@ -62,7 +62,8 @@ copies_check_space(uint64_t spare, uint64_t now_ms)
 		most_spare = spare;
 	if (spare < most_spare / 2 && spare < MARGIN) {
 		elog(LOG_LEVEL_WARNING,
-			 "only %llu MB are left for writes, so this node releases the log and tables that it kept for another "
+			 "only %llu MB are left for writes, so this node releases the log and tables that it kept for "
+			 "another "
 			 "node's copy. Add disk space here, or write less until that node has joined",
 			 (unsigned long long) (spare >> 20));
 		refuse_until_ms = now_ms + REFUSE_MS;

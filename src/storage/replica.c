@@ -250,7 +250,8 @@ kvstore_hash_range(Lsn lsn, uint64_t log_time, uint64_t bytes, Status (*between)
 {
 	static const uint8_t first_key = KEYSPACE_SYSTEM;
 	HashWalk w = { .lsn = lsn, .log_time = log_time, .hash = cursor->hash, .entries = cursor->entries, .most = bytes };
-	Status st = buf_set(&w.next, cursor->at.len > 0 ? slice_of(cursor->at.key, cursor->at.len) : slice_of(&first_key, 1));
+	Slice start = cursor->at.len > 0 ? slice_of(cursor->at.key, cursor->at.len) : slice_of(&first_key, 1);
+	Status st = buf_set(&w.next, start);
 
 	while (st == ST_OK) {
 		st = hash_some(&w);

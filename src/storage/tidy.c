@@ -237,8 +237,7 @@ plan_expired(const Version *v, Lsn oldest)
 {
 	uint64_t time = droppable_by(kvstore_applied_time()), below;
 	/* What has expired within the tables' own time needs no flush. */
-	const Table *t =
-		lsm_find_expired(v, droppable_by(v->flushed_time), oldest, tidy.without_room, &below);
+	const Table *t = lsm_find_expired(v, droppable_by(v->flushed_time), oldest, tidy.without_room, &below);
 
 	if (read_time_reached(v->flushed, v->flushed_time) < v->flushed_time)
 		return ST_OK; /* compaction would keep the entries for a long read */

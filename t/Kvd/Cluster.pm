@@ -163,7 +163,8 @@ sub detours
 	return '' if !$self->{proxy};
 	my $from = $node->name;
 	my %link = map { $self->peer_address($_) => "$from>$_" } $self->others($node);
-	$link{"$self->{host}:$self->{node}{$_}{client_port}"} = "$from>>$_" for $self->{all_links} ? $self->others($node) : ();
+	$link{"$self->{host}:$self->{node}{$_}{client_port}"} = "$from>>$_"
+		for $self->{all_links} ? $self->others($node) : ();
 	return join ' ', map { "$_=127.0.0.1:" . $self->proxy->port($link{$_}) } sort keys %link;
 }
 

@@ -2,7 +2,7 @@
 #
 # compare_ranges.t - replicas are compared range by range, at a bounded rate, to a verdict (rule C7).
 #
-# Why so: with hash_check_rate at 4 kB, some kilobytes stand for a terabyte. A checker that is held stands for a slow disk.
+# Why so: with hash_check_rate at 4 kB, some kilobytes stand for a terabyte. A held checker stands for a slow disk.
 #
 use strict;
 use warnings;

@@ -14,6 +14,7 @@ use Kvd::Test;
 use Kvd::Preload;
 use Kvd::Production;
 use Kvd::Redis;
+use Kvd::Release;
 
 use constant { MB => 1 << 20, DATA_MB => 24 };
 
@@ -66,8 +67,8 @@ sub wait_joined
 	my ($node) = @_;
 	$cluster->joined($node->name);
 	$cluster->wait_voters(map { $_->name } $cluster->nodes);
-	like($cluster->kvctl({ timeout => 90 }, qw(--timeout 60s cluster check))->{out}, qr/ (\d) of \1 nodes hold the same/,
-		'it joins with the same contents');
+	like($cluster->kvctl({ timeout => 90 }, qw(--timeout 60s cluster check))->{out},
+		qr/ (\d) of \1 nodes hold the same/, 'it joins with the same contents');
 	$cluster->no_crashes;
 	$cluster->wait_for(sub { !grep { keeps($_) } $cluster->nodes }, 60, 'the nodes to release what they have kept');
 	$cluster->stop_node($_, 'fast') for $cluster->nodes;
@@ -103,9 +104,8 @@ subtest 'one copy' => sub {
 	wait_joined($new);
 
 	my $after = $proxy->counts(@links);
-	note explain $before, $after;
 	is(scalar(() = $new->log =~ /installed the tables/g), 1, 'the tables are installed once');
-	like($new->log, qr/continuing an earlier copy: (?:[7-9]|1\d) MB/, 'the copy resumes, though all tables were replaced');
+	like($new->log, qr/continuing an earlier copy: (?:[7-9]|1\d) MB/, 'it resumes, though all tables were replaced');
 	cmp_ok($here + $after->{back} - $before->{back}, '<', (2 * DATA_MB + 4 + 1) * MB, 'no byte comes twice');
 	cmp_ok($after->{round_trips} - $before->{round_trips}, '<', 35, 'there is no round trip for each file or megabyte');
 };
@@ -127,4 +127,25 @@ subtest 'a short disk at the leader' => sub {
 	$cluster->proxy->set('s2>>s1', back_limit => 0);
 	wait_joined($new);
 };
+
+for my $older ('leader', 'new node') {
+	subtest "the $older runs an older release" => sub {
+		my ($bin, $why) = release_programs('895a344e');
+		plan skip_all => $why if !defined $bin;
+		my $as = sub { local %ENV = (%ENV, $_[0] eq $older ? (KVD_BIN => $bin) : ()); return $_[1]->() };
+		local $ENV{KVD_FEATURE_LEVEL} = 'hold';
+		$cluster = Kvd::Cluster->new(nodes => 1, spare => 1, letter => $older =~ tr/ //dr, proxy => 0,
+			settings => { %SETTINGS, wal_keep_max => 0 });
+		my ($leader) = $cluster->nodes;
+		{
+			local $ENV{KVD_BIN} = $bin;
+			$cluster->start;
+		}
+		overwrite(3, 'a', $leader);
+		$as->(leader => sub { restart($leader) });
+		my $new = $as->('new node' => sub { add($leader->name =~ s/1/2/r) });
+		wait_joined($new);
+		like($new->log, qr/installed the tables/, '... by copying tables');
+	};
+}
 done_testing;

@@ -11,7 +11,7 @@
 #include "replication/snapshot.h"
 #include "storage/level.h"
 
-#define AT_NODE 16              /* in the request, after the cluster's id */
+#define AT_NODE 16 /* in the request, after the cluster's id */
 #define ANSWER_SIZE 48
 #define ANSWER_MORE 16          /* for who has no control file of this cluster */
 #define READ_SIZE 24            /* number, offset, length, 0 */

@@ -29,11 +29,11 @@ typedef struct FetchClient {
 	uint32_t unanswered; /* requests */
 	Buf out, in;
 	uint64_t distance_us; /* the quickest call on this connection; 0: not known */
-	uint64_t took_us;   /* so long the last answer was waited for, without distance_us */
-	uint8_t slow;       /* a bit for each of the last 8 answers: it took long */
-	uint32_t answer_ms; /* set by the caller: so long it waits for a byte; 0: ten seconds */
-	int command;        /* that was asked last */
-	uint32_t bytes;     /* so many, if it was SNAPSHOT_READ */
+	uint64_t took_us;     /* so long the last answer was waited for, without distance_us */
+	uint8_t slow;         /* a bit for each of the last 8 answers: it took long */
+	uint32_t answer_ms;   /* set by the caller: so long it waits for a byte; 0: ten seconds */
+	int command;          /* that was asked last */
+	uint32_t bytes;       /* so many, if it was SNAPSHOT_READ */
 	/* Instead of all that, for fetch_client_call(): somebody else's connection, which stays open. NULL: our own. */
 	Status (*call)(void *arg, int command, Slice payload, Slice *answer);
 	void *arg;

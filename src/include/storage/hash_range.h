@@ -30,7 +30,7 @@ hash_bound_eq(const HashBound *a, const HashBound *b)
 }
 
 /* As kvstore_content_hash(): advance the cursor over about `bytes` of entries, and over one at least. */
-KV_CHECK Status kvstore_hash_range(Lsn lsn, uint64_t log_time, uint64_t bytes, Status (*between)(void *arg), void *arg,
-								   HashCursor *cursor);
+KV_CHECK Status kvstore_hash_range(Lsn lsn, uint64_t log_time, uint64_t bytes, Status (*between)(void *arg),
+								   void *arg, HashCursor *cursor);
 
 #endif

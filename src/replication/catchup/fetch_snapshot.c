@@ -134,10 +134,12 @@ open_remote(Incoming *in)
 	in->total = in->sum.file_bytes;
 	if (in->sum.flushed <= wal_commit() && !in->job->order.repair)
 		return status_fail(ST_CONDITION_FAILED,
-						   "the other node's tables end at log position %" PRIu64 ", which this node has already",
+						   "the other node's tables end at log position %" PRIu64
+						   ", which this node has already",
 						   in->sum.flushed);
-	elog(LOG_LEVEL_LOG, "fetching tables in %" PRIu64 " files, %" PRIu64 " MB, from %s: all entries up to log "
-						"position %" PRIu64,
+	elog(LOG_LEVEL_LOG,
+		 "fetching tables in %" PRIu64 " files, %" PRIu64 " MB, from %s: all entries up to log "
+		 "position %" PRIu64,
 		 in->sum.files, in->sum.file_bytes >> 20, in->job->order.address, in->sum.flushed);
 	return ST_OK;
 }
@@ -150,7 +152,8 @@ get_list(Incoming *in)
 
 	transfer_path(FETCH_INCOMING, TRANSFER_LIST, path, sizeof path);
 	KV_TRY(remove_list());
-	KV_TRY(fetch_file(in->client, &(FetchFile){ path, TRANSFER_LIST, in->sum.list_bytes, after_piece, in, NULL, NULL }));
+	KV_TRY(fetch_file(in->client,
+					  &(FetchFile){ path, TRANSFER_LIST, in->sum.list_bytes, after_piece, in, NULL, NULL }));
 	KV_TRY(transfer_list_read(FETCH_INCOMING, &in->list));
 	transfer_list_sum(in->list, &said);
 	if (memcmp(&said, &in->sum, sizeof said) != 0)
@@ -191,7 +194,8 @@ get_file(Incoming *in, const FetchItem *item)
 	Status st;
 
 	transfer_fetched_path(FETCH_INCOMING, f, path, sizeof path);
-	KV_TRY(fetch_file_receive(in->client, &(FetchFile){ path, f->number, f->bytes, after_piece, in, NULL, NULL }));
+	KV_TRY(fetch_file_receive(in->client,
+							  &(FetchFile){ path, f->number, f->bytes, after_piece, in, NULL, NULL }));
 	st = transfer_verify(in->list, item->place, FETCH_INCOMING, NULL, NULL);
 	if (st == ST_OK)
 		return fetch_stock_add(item);
@@ -199,7 +203,8 @@ get_file(Incoming *in, const FetchItem *item)
 		KV_TRY(fs_unlink(path));
 		KV_TRY(remove_list());
 	}
-	return status_fail(st, "%s was damaged on the other node or while it was copied: %s", path, status_detail());
+	return status_fail(st, "%s was damaged on the other node or while it was copied: %s", path,
+					   status_detail());
 }
 
 static Status
@@ -237,7 +242,8 @@ fetch_snapshot(const FetchJob *job, FetchClient *c)
 		return fetch_not_ordered();
 	/* C5: again, it may have moved meanwhile. */
 	if (mark.flushed <= wal_commit() && !mark.repair)
-		return status_fail(ST_CONDITION_FAILED, "the other node's tables are no longer newer than this node's log");
+		return status_fail(ST_CONDITION_FAILED,
+						   "the other node's tables are no longer newer than this node's log");
 	KV_TRY(fetch_mark_complete(&mark, kvstore_control()));
 	elog(LOG_LEVEL_LOG, "all tables are copied; the node restarts to install them");
 	child_exit(EXIT_INSTALL);

@@ -117,7 +117,8 @@ joiners_turn(const Membership *members)
 			j->lacked_space = true;
 			keep(j, 0, false);
 		} else if (atomic_load(&j->from) != 0 && clock_mono_ms() - j->moved_ms > PATIENCE_MS) {
-			elog(LOG_LEVEL_WARNING, "node %s has copied nothing for an hour: no more log is kept for its copy", m->name);
+			elog(LOG_LEVEL_WARNING,
+				 "node %s has copied nothing for an hour: no more log is kept for its copy", m->name);
 			keep(j, 0, false);
 		}
 	}

@@ -72,7 +72,8 @@ check_space(void)
 {
 	if (reader == 0 || !copies_are_refused())
 		return ST_OK;
-	return status_fail(ST_NO_SPACE, "its disk is too short of space to keep the log and tables for this copy");
+	return status_fail(ST_NO_SPACE,
+					   "its disk is too short of space to keep the log and tables for this copy");
 }
 
 static Status
@@ -87,8 +88,8 @@ begin(uint64_t member)
 static void
 new_name(char name[DIR_MAX])
 {
-	snprintf(name, DIR_MAX, FETCH_SNAPSHOTS "/%d-%u-%u.%" PRIx64, my_slot_no, atomic_load(&my_slot->generation),
-			 opened++, reader);
+	snprintf(name, DIR_MAX, FETCH_SNAPSHOTS "/%d-%u-%u.%" PRIx64, my_slot_no,
+			 atomic_load(&my_slot->generation), opened++, reader);
 }
 
 Status

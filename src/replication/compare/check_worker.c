@@ -117,7 +117,8 @@ note_readable(const HashBound *from, const HashBound *to)
 	static HashBound reached;
 	static bool proving;
 
-	proving = from->len == 0 ? atomic_load(&nodestate()->damaged) != 0 : proving && hash_bound_eq(from, &reached);
+	proving =
+		from->len == 0 ? atomic_load(&nodestate()->damaged) != 0 : proving && hash_bound_eq(from, &reached);
 	reached = *to;
 	if (proving && to->len == 0)
 		atomic_store(&nodestate()->damaged, 0);

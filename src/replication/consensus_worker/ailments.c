@@ -113,7 +113,9 @@ log_change(Ailments now)
 void
 ailments_tell(uint64_t id)
 {
-	RaftMsg m = { .kind = AILMENTS_MSG, .from = cons.raft.self, .to = id, .term = cons.raft.vote.term, .flags = own };
+	RaftMsg m = {
+		.kind = AILMENTS_MSG, .from = cons.raft.self, .to = id, .term = cons.raft.vote.term, .flags = own
+	};
 
 	if (id == cons.raft.self || (child_retire && own == 0))
 		return;

@@ -81,12 +81,14 @@ begin_round(Lsn lsn)
 
 	pass.in_round = true;
 	pass.round_us = now_us();
-	(v->next.len == 0 ? check_begin : check_continue)(&current, lsn, &cons.current.members, pass.round_us / 1000);
-	give_order(&(CheckOrder){ .lsn = lsn,
-							  .term = cons.raft.vote.term,
-							  .from = { v->next, v->hash, v->entries },
-							  .bytes = range_bytes(),
-							  .agreed = pass.regular && v->outcome == CHECK_AGREE ? (uint32_t) v->agree : 0 });
+	(v->next.len == 0 ? check_begin : check_continue)(&current, lsn, &cons.current.members,
+													  pass.round_us / 1000);
+	give_order(
+		&(CheckOrder){ .lsn = lsn,
+					   .term = cons.raft.vote.term,
+					   .from = { v->next, v->hash, v->entries },
+					   .bytes = range_bytes(),
+					   .agreed = pass.regular && v->outcome == CHECK_AGREE ? (uint32_t) v->agree : 0 });
 	send_order(pass.round_us);
 }
 
@@ -246,7 +248,8 @@ static void
 take_over(void)
 {
 	CheckReport own;
-	bool was_last = check_own(&own) && own.lsn == order.lsn && !own.failed && !own.damaged && own.next.len == 0;
+	bool was_last =
+		check_own(&own) && own.lsn == order.lsn && !own.failed && !own.damaged && own.next.len == 0;
 
 	begin_pass(true);
 	memset(&current, 0, sizeof current);
@@ -325,8 +328,7 @@ compare_begin_repair(void)
 {
 	if (cons.repairing)
 		return;
-	elog(LOG_LEVEL_ERROR,
-		 "this node's contents differ from the majority's: fetching the leader's tables");
+	elog(LOG_LEVEL_ERROR, "this node's contents differ from the majority's: fetching the leader's tables");
 	cons.repairing = true;
 	consensus_persist_vote(); /* as after damage: it takes part again when it has all that is committed (rule L5) */
 }
@@ -340,8 +342,11 @@ hear_order(const CheckOrder *o, uint64_t leader)
 	if (o->lsn != order.lsn || o->term != order.term)
 		give_order(o);
 	else if (checker_got_further())
-		peers_send(&(RaftMsg){
-			.kind = CHECK_MSG_WORKING, .from = cons.raft.self, .to = leader, .term = o->term, .pos = o->lsn });
+		peers_send(&(RaftMsg){ .kind = CHECK_MSG_WORKING,
+							   .from = cons.raft.self,
+							   .to = leader,
+							   .term = o->term,
+							   .pos = o->lsn });
 }
 
 /* ---- both */

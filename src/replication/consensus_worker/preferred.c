@@ -43,8 +43,9 @@ is_fit(const RaftPeer *p)
 {
 	const Standing *s = standing_of(p->id);
 
-	return p->up && p->mode == RAFT_STREAM && raft_is_voter(&cons.raft.config, p->id) && ailments_says_healthy(p->id) &&
-		   s->phase == JOIN_IN_STEP && s->reaches >= standing_of(cons.raft.self)->reaches;
+	return p->up && p->mode == RAFT_STREAM && raft_is_voter(&cons.raft.config, p->id) &&
+		   ailments_says_healthy(p->id) && s->phase == JOIN_IN_STEP &&
+		   s->reaches >= standing_of(cons.raft.self)->reaches;
 }
 
 /* The fit node with the highest priority above this node's, or NULL. */
@@ -54,7 +55,8 @@ favourite(void)
 	const RaftPeer *best = NULL;
 
 	for (const RaftPeer *p = cons.raft.peer; p < cons.raft.peer + cons.raft.npeers; p++)
-		if (standing_of(p->id)->priority > standing_of(best != NULL ? best->id : cons.raft.self)->priority && is_fit(p))
+		if (standing_of(p->id)->priority > standing_of(best != NULL ? best->id : cons.raft.self)->priority &&
+			is_fit(p))
 			best = p;
 	return best;
 }
@@ -88,7 +90,8 @@ preferred_turn(uint64_t us)
 	wait_us = (FIT_TIMEOUTS << (setbacks > 1 ? setbacks - 1 : 0)) * cons.raft.timing.election_us;
 	if (us - fit_since_us < wait_us || !takes_over_quickly(p, us))
 		return;
-	elog(LOG_LEVEL_LOG, "node %s has a higher leader_priority, and has been healthy for %llu ms: letting it lead",
+	elog(LOG_LEVEL_LOG,
+		 "node %s has a higher leader_priority, and has been healthy for %llu ms: letting it lead",
 		 membership_find(&cons.current.members, p->id)->name, (unsigned long long) (wait_us / 1000));
 	tried_term = cons.raft.vote.term;
 	fit_id = 0;

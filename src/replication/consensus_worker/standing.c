@@ -81,14 +81,16 @@ standing_examine(uint64_t us)
 	Standing s = { .phase = JOIN_WAITING, .priority = (uint8_t) config.leader_priority };
 	bool changed;
 
-	s.needs = cons.repairing ? 0 : cons.durable_told; /* a repair discards this node's log */
+	s.needs = cons.repairing ? 0 : wal_durable(); /* a repair discards this node's log */
 	for (int i = 0; i < cons.raft.npeers; i++)
 		s.reaches += cons.raft.peer[i].up && raft_is_voter(&cons.raft.config, cons.raft.peer[i].id);
 	if (fetch_active())
 		examine_copy(&s, us);
-	else if (cons.raft.role == RAFT_LEADER || (!cons.repairing && replstate_lag_ms() < cons.current.members.election_ms))
+	else if (cons.raft.role == RAFT_LEADER ||
+			 (!cons.repairing && replstate_lag_ms() < cons.current.members.election_ms))
 		s.phase = JOIN_IN_STEP;
-	changed = s.phase != own.phase || s.priority != own.priority || (s.phase == JOIN_TABLES && s.needs != own.needs);
+	changed = s.phase != own.phase || s.priority != own.priority ||
+			  (s.phase == JOIN_TABLES && s.needs != own.needs);
 	if (s.phase == JOIN_IN_STEP && own.phase != JOIN_IN_STEP)
 		fetch_caught_up();
 	own = s;
@@ -118,7 +120,8 @@ standing_message(const RaftMsg *m)
 
 	/* A node that joins may not know its leader as a member yet. */
 	for (int i = 0; i < MEMBERSHIP_NODES_MAX; i++)
-		if (reports[i].id == m->from || (place < 0 && membership_find(&cons.current.members, reports[i].id) == NULL))
+		if (reports[i].id == m->from ||
+			(place < 0 && membership_find(&cons.current.members, reports[i].id) == NULL))
 			place = i;
 	if (place >= 0) {
 		reports[place].id = m->from;
