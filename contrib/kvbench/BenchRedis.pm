@@ -6,12 +6,13 @@ use strict;
 use warnings;
 use Exporter qw(import);
 use File::Basename qw(basename);
+use File::Find qw(find);
 use IO::Socket::INET;
 use List::Util qw(min);
 use Bench;
 
 our @EXPORT = qw($VALUE need_programs server_of cpus start_redis start_kvrocks tls_settings redis_cli load_once
-	certificate fill redis_benchmark start_busy print_row);
+	certificate fill redis_benchmark start_busy print_row drop_page_cache);
 
 our $VALUE = 100; # bytes
 
@@ -147,6 +148,13 @@ sub redis_benchmark
 	die "$name: $client gave no result; a longer run may help. It said: $out\n"
 		if ($result{rps} // '') !~ /\A[\d.]+\z/ || $result{rps} == 0;
 	return { rate => $result{rps}, p99 => 1000 * $result{p99_latency_ms} };
+}
+
+sub drop_page_cache
+{
+	my $drop = sub { system 'dd', "if=$_", qw(iflag=nocache count=0 status=none) if -f && -s _ > 1e6 };
+	find({ wanted => $drop, no_chdir => 1 }, $_[0]{dir});
+	return;
 }
 
 # A program for each CPU that never sleeps. It ends with this one, or after an hour.

@@ -9,7 +9,8 @@ use Exporter qw(import);
 use Bench;
 use BenchRedis;
 
-our @EXPORT = qw(start_kvd_replicas start_kvd_shards start_redis_replicas start_redis_shards);
+our @EXPORT = qw(start_kvd_replicas start_kvd_shards start_redis_replicas start_redis_shards secure_settings
+	require_login);
 
 use constant { NODES => 3, SLOTS => 16_384, USER => 'app', PASSWORD => 'only-for-this-benchmark' };
 
