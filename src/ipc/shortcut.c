@@ -26,6 +26,7 @@ static const struct {
 	[SHORTCUT_MIX] = { "no-mix", "path.mix" },
 	[SHORTCUT_POOL] = { "no-pool", "path.pool" },
 	[SHORTCUT_PREFETCH] = { "no-prefetch", "path.prefetch" },
+	[SHORTCUT_ELEMENT_SCAN] = { "no-element-scan", "path.element_scan" },
 };
 
 #ifdef KV_DEBUG

@@ -64,7 +64,8 @@ lowest(const char *hierarchy, const char *mark, LimitOf *limit_of)
 		group = strstr(text, mark);
 	group = group != NULL ? group + strlen(mark) : "";
 	snprintf(folder, sizeof folder, "%s%s%.*s/", root, hierarchy, (int) strcspn(group, "\n"), group);
-	while ((end = strrchr(folder, '/')) != NULL && (size_t) (end - folder) >= strlen(root) + strlen(hierarchy)) {
+	while ((end = strrchr(folder, '/')) != NULL &&
+		   (size_t) (end - folder) >= strlen(root) + strlen(hierarchy)) {
 		*end = '\0';
 		limit = min_u64(limit, limit_of(folder));
 	}

@@ -79,7 +79,7 @@ list_walk(Collection *c, ListEnd from, uint64_t skip, uint64_t n, ListVisit visi
 		uint64_t index = from == LIST_LEFT ? i : c->count - 1 - i;
 		Slice element;
 
-		st = sequence_get(&s, index, &element);
+		st = sequence_get_first_of(&s, index, from == LIST_LEFT ? skip + n - i : 1, &element);
 		if (st == ST_OK)
 			st = visit(arg, index, element);
 	}
@@ -164,7 +164,7 @@ each(Collection *c, uint64_t first, uint64_t n, ElementVisit visit, void *arg)
 	for (uint64_t i = first; i < first + n && st == ST_OK; i++) {
 		Element e = { 0 };
 
-		st = sequence_get(&s, i, &e.member);
+		st = sequence_get_first_of(&s, i, first + n - i, &e.member);
 		if (st == ST_OK)
 			st = parts_copy(c->parts, e.member, &e.member);
 		if (st == ST_OK)

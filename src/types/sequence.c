@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "common/kv_assert.h"
+#include "common/integer.h"
 
 #define FIRST_NUMBER (UINT64_C(1) << 63)
 
@@ -299,10 +300,12 @@ remove_from_run(Sequence *s, uint64_t first, uint64_t *n)
 /* ---- both forms */
 
 Status
-sequence_get(Sequence *s, uint64_t index, Slice *element)
+sequence_get_first_of(Sequence *s, uint64_t index, uint64_t wanted, Slice *element)
 {
+	Parts *parts = s->collection->parts;
 	uint8_t name[PART_NUMBER_SIZE];
 	uint64_t number = 0;
+	Status st;
 
 	KV_ASSERT(index < s->collection->count);
 	if (is_inline(s)) {
@@ -310,7 +313,16 @@ sequence_get(Sequence *s, uint64_t index, Slice *element)
 		return ST_OK;
 	}
 	KV_TRY(number_at(s, index, &number));
-	return parts_borrow(s->collection->parts, PART_ELEMENT, part_number(number, name), element);
+	parts->upcoming = min_u64(wanted, s->last.index + s->last.count - index);
+	st = parts_borrow(parts, PART_ELEMENT, part_number(number, name), element);
+	parts->upcoming = 0;
+	return st;
+}
+
+Status
+sequence_get(Sequence *s, uint64_t index, Slice *element)
+{
+	return sequence_get_first_of(s, index, 1, element);
 }
 
 Status

@@ -7,6 +7,7 @@
 
 #include "backend/work.h"
 #include "common/process_local.h"
+#include "element_scan.h"
 #include "ipc/logclock.h"
 #include "ops_internal.h"
 #include "storage/history.h"
@@ -16,6 +17,7 @@
 
 /* op_parts_bytes() reads so many elements. */
 #define SAMPLES 16
+#define WORK_SCAN_ELEMENTS ((size_t) 32 * WORK_LOOK_UP)
 /* A transaction takes so many expired fields along, or as many as it adds. It stops at so many bytes of parts. */
 #define EXPIRED_FIELDS 64
 #define EXPIRED_BYTES ((size_t) 1 << 20)
@@ -32,9 +34,10 @@ typedef struct Open {
 	uint64_t reused;     /* FieldView.reused at the last save */
 	uint64_t prefixed;   /* the generation that `prefix` is of */
 	Buf prefix, scratch;
-	bool unsaved;  /* parts that the head names have changed */
-	bool replaces; /* it is not what the key has */
-	bool drains;   /* op_collection_drains() */
+	ElementScan scan; /* only outside of a transaction */
+	bool unsaved;     /* parts that the head names have changed */
+	bool replaces;    /* it is not what the key has */
+	bool drains;      /* op_collection_drains() */
 } Open;
 
 typedef struct Indexed {
@@ -84,12 +87,21 @@ get_part(Parts *p, PartKind kind, Slice name, Slice *value)
 	Slice both;
 	Entry e;
 
-	KV_TRY(name_part(o, kind, name, room, &both));
 	count_part(false);
+	if (p->upcoming > 0 && element_scan_take(&o->scan, part_number_of(name.data), value))
+		return ST_OK;
+	KV_TRY(name_part(o, kind, name, room, &both));
 	KV_TRY(work_hold(WORK_PARTS_READ, p->taken));
 	KV_TRY(work_go_on(o->client, WORK_LOOK_UP));
 	if (o->client->txn != NULL)
 		return txn_part_get(o->client->txn, slice_buf(&o->prefix), is_new(o), both, value);
+	if (p->upcoming > 1) {
+		uint64_t number = part_number_of(name.data);
+
+		KV_TRY(element_scan_fill(&o->scan, &o->client->snapshot, slice_buf(&o->prefix), number, p->upcoming));
+		if (element_scan_take(&o->scan, number, value))
+			return work_go_on(o->client, WORK_SCAN_ELEMENTS + o->scan.values.len);
+	}
 	KV_TRY(twin_part_key(slice_buf(&o->prefix), kind, name, &o->scratch));
 	KV_TRY(kvstore_get(&o->client->snapshot, slice_buf(&o->scratch), &e));
 	*value = e.value;
@@ -309,6 +321,7 @@ op_collections_close(size_t mark)
 		buf_free(&o->collection.body);
 		buf_free(&o->prefix);
 		buf_free(&o->scratch);
+		buf_free(&o->scan.values);
 		free(o);
 	}
 	if (mark == 0 && opened.by_key.n > 0)

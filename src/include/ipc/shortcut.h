@@ -24,6 +24,7 @@ typedef enum Shortcut {
 	SHORTCUT_MIX,       /* a pipeline continues while the records of its earlier requests are not committed */
 	SHORTCUT_POOL,      /* many connections share a process */
 	SHORTCUT_PREFETCH,  /* the disk reads for many keys overlap */
+	SHORTCUT_ELEMENT_SCAN, /* neighbouring elements of a list are read by one scan */
 	SHORTCUTS
 } Shortcut;
 

@@ -45,6 +45,8 @@ struct Parts {
 	uint64_t next_page;  /* the head stores it, too */
 	Arena memory;        /* parts_alloc() */
 	size_t taken;        /* bytes of it */
+	/* A hint for get(): this PART_ELEMENT is the first of so many with consecutive numbers that will be read. */
+	uint64_t upcoming;
 };
 
 /* One command takes at most so much memory for one collection. */

@@ -38,6 +38,8 @@ void sequence_close(Sequence *s);
 
 /* REQUIRES index < count. *element lives until the next call that reads or writes a part of this collection. */
 KV_CHECK Status sequence_get(Sequence *s, uint64_t index, Slice *element);
+/* The same for a reader that will ask for `wanted` elements in rising order, from this one on. */
+KV_CHECK Status sequence_get_first_of(Sequence *s, uint64_t index, uint64_t wanted, Slice *element);
 /* Put an element before this index; count: at the end. It must not come from sequence_get(). */
 KV_CHECK Status sequence_insert(Sequence *s, uint64_t index, Slice element);
 /* REQUIRES index < count. */
