@@ -17,6 +17,9 @@
 #include "config_internal.h"
 
 #define SETTINGS_MAX 128 /* room in the arrays below; checked by config_init() */
+#define EVICTION_MEMORY_PART 32
+#define EVICTION_MEMORY_LEAST (8 * MB)
+#define EVICTION_MEMORY_MOST (512 * MB)
 
 typedef struct Origin {
 	ConfigSource source;
@@ -285,6 +288,20 @@ config_cache_follows_machine(void)
 
 	config_value_default(&config_table[i], &plain);
 	return config.memory == 0 && origin[i].source == SOURCE_MEMORY && config.block_cache_size > plain.block_cache_size;
+}
+
+size_t
+config_eviction_memory(void)
+{
+	const int64_t bounds[] = { config.memory, memory_limits.total, memory_limits.address_space };
+	int64_t bytes = EVICTION_MEMORY_MOST;
+
+	if (config.eviction_memory != 0)
+		return (size_t) config.eviction_memory;
+	for (size_t i = 0; i < sizeof bounds / sizeof *bounds; i++)
+		if (bounds[i] != 0 && bounds[i] / EVICTION_MEMORY_PART < bytes)
+			bytes = bounds[i] / EVICTION_MEMORY_PART;
+	return (size_t) (bytes > EVICTION_MEMORY_LEAST ? bytes : EVICTION_MEMORY_LEAST);
 }
 
 Status

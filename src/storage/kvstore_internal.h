@@ -228,9 +228,10 @@ typedef struct KvShared {
 	/* -- clients' scans add: dead keys stepped over, runs of them skipped, tables of level 0 searched */
 	_Alignas(64) _Atomic uint64_t dead_steps, dead_skips, level0_seeks;
 	_Atomic uint64_t tidied[TIDY_REASONS]; /* compaction worker: jobs of tidy.c that have ended */
-	/* Holder of APPLY, and the start: rises with each change of a lease that the reaper could not foresee. */
+	/* Holder of APPLY, the start, a refused grant: rises with each change of a lease that the reaper cannot foresee. */
 	_Atomic uint64_t lease_changes;
 	_Atomic uint64_t leases_expired; /* the reaper */
+	_Atomic uint32_t leases_of[4096]; /* by the hash of a user: storage/lease_count.h */
 	_Atomic bool twin_used;          /* holder of APPLY, and the start: twin_is_used() */
 	/* The reaper, as the sweeper. sweeper_behind_ns: when its last pass began; 0: it has nothing to do. */
 	_Atomic uint64_t parts_swept, sweeper_passes, sweeper_behind_ns;

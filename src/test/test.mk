@@ -96,6 +96,10 @@ $(BUILD)/test/kvrecord: $(call objs_of,src/test/record) $(lib)/libkv.a $(call ar
 $(BUILD)/test/bare: $(call objs_of,src/test/bare) $(call archives_to,port)
 	@mkdir -p $(@D)
 	$(CC) $(LDFLAGS_KVD) $(LDFLAGS) -o $@ $^ $(LDLIBS_KVD)
+# The workloads of contrib/kvbench/bench_cache.
+$(BUILD)/test/kvtrace: $(call objs_of,src/test/trace) $(call archives_to,port)
+	@mkdir -p $(@D)
+	$(CC) $(LDFLAGS_KVD) $(LDFLAGS) -o $@ $^ $(LDLIBS_KVD) -lm
 # Load by the shipped client library, for contrib/kvbench/bench_cluster.
 EXTRA_dir_src_test_load = -Isrc/interfaces/libkv
 $(BUILD)/test/kvload: $(call objs_of,src/test/load) $(lib)/libkv.a $(call archives_to,port)

@@ -12,6 +12,7 @@ use Kvd::Test;
 use Kvd::Cluster;
 use Kvd::Rdb qw(must);
 use Kvd::Redis;
+use Kvd::Shards;
 
 my $cluster = Kvd::Cluster->new(nodes => 3, proxy => 0, steady => 1)->start;
 my ($old, @followers) = ($cluster->leader, $cluster->followers);
@@ -30,6 +31,22 @@ for ([ $direct, [qw(WAIT 1 0)], 'the old leader' ], [ $forwarded, [qw(WAITAOF 1 
 	like(($r->ask([qw(SET c:k 2)], [qw(WAIT 1 0)]))[1], qr/\A:[12]\r\n/, '... and confirms the SET that is sent again');
 }
 like(($jobs->ask([qw(WAIT 1 0)]))[0], qr/\A:[12]\r\n/, 'a connection without such SETs gets no error');
+
+say_why('A follower that does not know a cache yet could not fail WAIT, so it gets no early answer.');
+{
+	my ($behind, $other) = $cluster->followers;
+	my ($known, $unknown) = map { Kvd::Redis->new($behind->port) } 1, 2;
+	must($_, [qw(SET job 2)]) for $known, $unknown;
+	my @held = Kvd::Shards::hold($behind, 'consensus');
+	must(Kvd::Redis->new($followers[0]->port), [qw(KVD LIMIT 0 new: CACHE 1000000 NOSYNC)]);
+	push @held, Kvd::Shards::hold($other, 'consensus');
+	$unknown->send_bytes(Kvd::Redis::encoded(qw(SET new:k v)));
+	ok(!IO::Select->new($unknown->socket)->can_read(0.2), 'the SET waits for a majority');
+	is($known->call(qw(SET c:k 2)), 'OK', '... unlike one in a cache that the follower knows');
+	kill CONT => @held;
+	is($unknown->answer, "+OK\r\n", '... and is answered then');
+	$cluster->wait_settled;
+}
 
 say_why('No follower can sync, so the handover fails, and the SET is neither committed nor lost.');
 my $leader = $cluster->wait_leader;

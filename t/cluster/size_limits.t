@@ -24,6 +24,17 @@ sub is_near_limit
 	return ok($bytes > 0.9 * LIMIT && $bytes < 1.1 * LIMIT, $name) || diag "$bytes bytes";
 }
 
+# Returns the connection once the node has begun the SET.
+sub begin_set
+{
+	my ($node, @arguments) = @_;
+	my ($observer, $writer) = map { Kvd::Redis->new($node->port) } 1, 2;
+	my $id = $writer->call(qw(CLIENT ID));
+	$writer->send_bytes(Kvd::Redis::encoded('SET', @arguments));
+	poll_until(sub { $observer->call(qw(CLIENT LIST ID), $id) =~ / cmd=set / }, 60, 'the write');
+	return $writer;
+}
+
 say_why('A follower takes limits and writes, and a new leader goes on evicting.');
 my $cluster = Kvd::Cluster->new(nodes => 3, proxy => 0, steady => 1)->start;
 my ($old, $follower) = ($cluster->leader, $cluster->followers);
@@ -41,7 +52,38 @@ is(limit_of($r, 'c:')->{size}, $cache->{size}, 'the new leader has the whole cac
 like(($r->ask([ 'SET', 'q:more', 'v' x 20_000 ]))[0], qr/\A-OOM the quota/, 'the quota holds');
 fill_prefix($r, 'c:', 2001, 4000, 500);
 is_near_limit(live_size('c:', $follower), 'the cache keeps its size');
+
+say_why('Neither an election nor another limit makes a write wait for the reaper.');
+set_limit($r, 'large:', quota => 100 << 20);
+my ($next) = grep { $_ != $cluster->leader } $cluster->running;
+$cluster->wait_settled;
+my $held = Kvd::Shards::hold($next, 'reaper');
+poll_until(sub { $next->kvctl(qw(cluster transfer), $next->name)->{code} == 0 }, 60, 'the handover');
+is(join('', $r->ask([qw(SET c:new v)], [qw(SET large:new v)])), "+OK\r\n" x 2, 'a new leader takes new keys');
+kill 'CONT', $held;
+limit_of($r, $_) for qw(q: large:);
+$held = Kvd::Shards::hold($next, 'reaper');
+set_limit($r, 'large:inner:', quota => LIMIT);
+is(join('', $r->ask([qw(SET q:new v)], [qw(SET large:newer v)])), "+OK\r\n" x 2, 'so do the neighbours of a new limit');
+kill 'CONT', $held;
 $cluster->stop_node($_) for $cluster->running;
+
+say_why('A quota that arrives full takes nothing.');
+my ($source, $target) = map { Kvd::Test->new($_)->init(port => keep_port())->start } qw(source target);
+$source->client->put('a', 'a key makes the placement ordered');
+is($source->kvctl(qw(shard add target), '127.0.0.1:' . $target->port)->{code}, 0, 'ordered shards');
+Kvd::Shards::wait_moves($source);
+$r = Kvd::Redis->new($source->port);
+set_limit($r, 'q:', quota => 5_010_000);
+fill_prefix($r, 'q:', 1, 100, 50_000);
+limit_of($r, 'q:');
+$held = Kvd::Shards::hold($target, 'reaper');
+is($source->kvctl(qw(shard move target q r))->{code}, 0, 'the keys move while the reaper is held up');
+Kvd::Shards::wait_moves($source);
+my $late = begin_set($target, 'q:more', 'v' x 50_000);
+kill 'CONT', $held;
+like($late->answer, qr/\A-OOM the quota/, '... and the first write is refused');
+$_->stop for $source, $target;
 
 say_why('Shards divide a limit by their slots.');
 my ($home, $second) = map { Kvd::Test->new($_)->init(port => keep_port())->start } qw(home second);
@@ -70,18 +112,13 @@ $home->kvctl(qw(shard move second 8192-16383));
 Kvd::Shards::wait_moves($home);
 set_limit($r, 'q:', quota => LIMIT);
 set_limit($r, 'e:', cache => LIMIT);
-my ($observer, @writers) = map { Kvd::Redis->new($home->port) } 0 .. 2;
 for my $name (map {"limit.0:$_.max_bytes"} qw(q: e:)) {
 	poll_until(sub { $home->kvctl('stats', $name)->{out} =~ /\s0$/ }, 60, "$name to be 0");
 }
 my $reaper = Kvd::Shards::hold($home, 'reaper');
 is($home->kvctl(qw(shard move s1 0-8191))->{code}, 0, 'slots come while the reaper is held up');
 Kvd::Shards::wait_moves($home);
-for my $i (0, 1) {
-	my $id = $writers[$i]->call(qw(CLIENT ID));
-	$writers[$i]->send_bytes(Kvd::Redis::encoded('SET', (qw(q:{b} e:{b}))[$i], 'v'));
-	poll_until(sub { $observer->call(qw(CLIENT LIST ID), $id) =~ / cmd=set / }, 60, 'the write');
-}
+my @writers = map { begin_set($home, $_, 'v') } qw(q:{b} e:{b});
 kill 'CONT', $reaper;
 is(join('', map { $_->answer } @writers), "+OK\r\n" x 2, '... and a quota and a cache take a write');
 

@@ -21,6 +21,9 @@ my $node = Kvd::Test->new('main')->init(history_max_size => '1MB', memtable_size
 	snapshot_retention => '1h', compression => 'none')->start;
 my $r = Kvd::Redis->new($node->port);
 set_limit($r, 'c:', cache => CACHE_MB * MB);
+fill_prefix($r, 'c:', 1, 2000, 1000);
+$node->kvctl('checkpoint');
+must($r, ['FLUSHDB']); # history would keep all that follows a large deletion of other keys
 must($r, [qw(SET job waiting)]);
 my $value = 'v' x (MB / 8);
 for my $round (1 .. WRITTEN_MB) {

@@ -31,7 +31,6 @@ for my $round (0 .. 39) {
 	$hits += grep {defined} @{ $r->call('MGET', map {"c:$round:$_"} 1 .. 30) };
 }
 cmp_ok(settled_limit($r, 'c:')->{evicted}, '>', 1000, 'the cache has evicted more keys than it holds');
-# A reaper that has waited seconds for a sync measures anew, and forgets which keys are new.
 cmp_ok($hits, '>', 1000, 'the 1,200 new keys were there for their first read');
 is($r->call('EXISTS', @hot), 100, 'the keys that were read most have stayed, too');
 is($node->stop, 0, 'the node stops');

@@ -68,6 +68,15 @@ size_of('low:');
 like(($r->ask($_))[0], qr/\A[^-]/, "$_->[0] works far above a quota that was lowered")
 	for [qw(LMOVE low:a low:b LEFT LEFT)], [qw(RENAME low:old low:new)], [qw(XREADGROUP GROUP g c STREAMS low:s >)];
 
+set_limit($r, 'late:', quota => QUOTA);
+for my $key (map {"late:$_"} 1 .. 20) {
+	$r->ask([ 'SET', $key, 'v' x 40_000, qw(PX 60) ]);
+	$r->ask([ 'SET', "$key+", 'v' x 40_000, qw(PX 60) ], [ 'PERSIST', $key ], [ 'PERSIST', "$key+" ]);
+	last if $r->call('EXISTS', $key, "$key+") == 2;
+	must($r, [ 'DEL', $key, "$key+" ]);
+}
+cmp_ok(live_size('late:', $node) =~ s/ .*//r, '<=', QUOTA, 'a key counts for as long as its deadline can be put off');
+
 set_limit($r, 'name:', quota => QUOTA);
 like(($r->ask([ 'RPUSH', 'name:' . 'n' x 16_000, ('e') x 500 ]))[0], qr/\A-OOM the quota/,
 	'a long name counts for each element that is stored with it');

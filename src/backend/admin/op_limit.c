@@ -24,6 +24,7 @@ try_change(Client *c, const SizeLimit *l, int timeout_ms, Stored *stored)
 	KV_TRY(size_limits_encode(&t, &stored->value));
 	KV_TRY(change_begin(&ch, c, timeout_ms));
 	KV_TRY(change_add(&ch, OP_PUT, size_limits_key(), slice_buf(&stored->value), stored->version));
+	c->run.next.deletes_only = true; /* a full disk takes it, because a lower cache makes room */
 	return change_end(&ch);
 }
 
@@ -99,10 +100,10 @@ emit_limit(const SizeLimit *l, StatsEmit emit, void *arg)
 		uint64_t value;
 		bool known;
 	} figures[] = {
-		{ "evicted", u.evicted, true },        { "hits", u.hits, true },
-		{ "keys", u.keys, u.measured },        { "max_bytes", u.measured ? u.share : l->bytes, true },
-		{ "misses", u.misses, true },          { "refused", u.refused, true },
-		{ "used_bytes", u.bytes, u.measured },
+		{ "evicted", u.evicted, true }, { "hits", u.hits, true },
+		{ "keys", u.keys, u.measured }, { "max_bytes", u.measured ? u.share : l->bytes, true },
+		{ "misses", u.misses, true },   { "refused", u.refused, true },
+		{ "scans", u.scans, true },     { "used_bytes", u.bytes, u.measured },
 	};
 	char name[SIZE_LIMIT_NAME_MAX], figure[SIZE_LIMIT_NAME_MAX + 32];
 
@@ -119,5 +120,5 @@ limit_figures_emit(StatsEmit emit, void *arg)
 {
 	for (int i = 0; i < size_limits()->n; i++)
 		KV_TRY(emit_limit(&size_limits()->limit[i], emit, arg));
-	return ST_OK;
+	return size_limits_have_cache() ? emit(arg, "limits.eviction_memory", size_limits_memory()) : ST_OK;
 }

@@ -263,6 +263,12 @@ change_no_flush(User *u, Slice value)
 	return change_flag(u, "no_flush", value, USER_NO_FLUSH);
 }
 
+static Status
+change_confined(User *u, Slice value)
+{
+	return change_flag(u, "confined", value, USER_CONFINED);
+}
+
 /* One line a word. */
 static const struct {
 	const char *word;
@@ -286,6 +292,7 @@ static const struct {
 	{ "connections", change_connections },
 	{ "certificate", change_certificate },
 	{ "no_flush", change_no_flush },
+	{ "confined", change_confined },
 };
 
 bool
@@ -327,6 +334,8 @@ user_change(User *u, Slice changes)
 	}
 	if (st == ST_OK && (u->flags & USER_NO_FLUSH) != 0 && (user_cluster_rights(u) & RIGHT_ADMIN) != 0)
 		return status_fail(ST_BAD_REQUEST, "an administrator may do everything, and so cannot have no-flush");
+	if (st == ST_OK && (u->flags & USER_CONFINED) != 0 && (user_cluster_rights(u) & RIGHT_ADMIN) != 0)
+		return status_fail(ST_BAD_REQUEST, "an administrator may do everything, and so cannot be confined");
 	return st;
 }
 
@@ -381,5 +390,7 @@ user_describe(const char *name, const User *u, Buf *out)
 		KV_TRY(put_line(out, name, "certificate", "yes"));
 	if ((u->flags & USER_NO_FLUSH) != 0)
 		KV_TRY(put_line(out, name, "no_flush", "yes"));
+	if ((u->flags & USER_CONFINED) != 0)
+		KV_TRY(put_line(out, name, "confined", "yes"));
 	return (u->flags & USER_TLS_ONLY) != 0 ? put_line(out, name, "tls", "yes") : ST_OK;
 }

@@ -56,7 +56,7 @@ static Status
 refuse_restricted(Slice group)
 {
 	return status_fail(ST_BAD_REQUEST,
-					   "the group %.*s cannot have no-flush: give that to each of its members",
+					   "the group %.*s cannot have no-flush or be confined: give that to each of its members",
 					   (int) group.len, (const char *) group.data);
 }
 
@@ -66,7 +66,7 @@ check_unrestricted(Slice name, Slice value)
 	static User u;
 
 	KV_TRY(user_decode(value, &u));
-	return (u.flags & USER_NO_FLUSH) == 0 ? ST_OK : refuse_restricted(name);
+	return (u.flags & (USER_NO_FLUSH | USER_CONFINED)) == 0 ? ST_OK : refuse_restricted(name);
 }
 
 /* EachStored */
@@ -91,7 +91,8 @@ groups_check(Change *ch, Slice own, Slice changes)
 	Status st = ST_OK, read;
 
 	while (st == ST_OK && user_next_change(&r, &word, &value, &read)) {
-		if (slice_eq(word, slice_str("no_flush")) && slice_eq(value, slice_str("yes")))
+		if ((slice_eq(word, slice_str("no_flush")) || slice_eq(word, slice_str("confined"))) &&
+			slice_eq(value, slice_str("yes")))
 			st = stored_each(USER_TAG, check_no_member, &own);
 		if (!slice_eq(word, slice_str("group")))
 			continue;

@@ -127,6 +127,7 @@ read_user(Snapshot *s, const Identity *who, CheckedLogin *login)
 	my_client->rights.until_ms = login->until_ms;
 	my_client->rights.since = login->version;
 	my_client->rights.no_flush = (login->user.flags & USER_NO_FLUSH) != 0;
+	my_client->rights.confined = (login->user.flags & USER_CONFINED) != 0;
 	KV_TRY(add_grants(&login->user, false));
 	return add_groups(s, &login->user);
 }

@@ -34,10 +34,8 @@ static const struct {
 	const char *name;
 	unsigned flag;
 } flags[] = {
-	{ "disabled", USER_DISABLED },
-	{ "tls", USER_TLS_ONLY },
-	{ "certificate", USER_CERTIFICATE },
-	{ "no_flush", USER_NO_FLUSH },
+	{ "disabled", USER_DISABLED }, { "tls", USER_TLS_ONLY },      { "certificate", USER_CERTIFICATE },
+	{ "no_flush", USER_NO_FLUSH }, { "confined", USER_CONFINED },
 };
 
 static Status

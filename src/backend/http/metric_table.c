@@ -116,6 +116,8 @@ const Metric metric_table[] = {
 	COUNTER("limit.*.misses", 0, "kvd_limit_misses", "limit", "Reads that did not find their key there."),
 	COUNTER("limit.*.evicted", 0, "kvd_limit_evictions", "limit", "Keys that this node has evicted from a cache."),
 	COUNTER("limit.*.refused", 0, "kvd_limit_refusals", "limit", "Writes that a size limit has refused."),
+	COUNTER("limit.*.scans", 0, "kvd_limit_scans", "limit", "Scans that this node has begun to measure a limit."),
+	GAUGE("limits.eviction_memory", 0, "kvd_eviction_memory_bytes", NULL, "How much of eviction_memory is in use."),
 	/* latency: histograms in http_metrics.c */
 	NO_METRIC("latency.*", "see kvd_log_sync_duration_seconds, kvd_commit_ and kvd_request_"),
 	/* log */

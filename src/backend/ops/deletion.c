@@ -12,6 +12,7 @@
 #include "storage/history_keep.h"
 #include "storage/range.h"
 #include "storage/shard.h"
+#include "storage/size_limit.h"
 #include "storage/twin.h"
 #include "txn_view.h"
 #include "types/collection.h"
@@ -43,6 +44,58 @@ measure(Slice first, Slice last, uint64_t *bytes)
 	return ST_OK;
 }
 
+/* Adds the bytes of the range that have this limit's prefix. */
+static Status
+measure_prefix(const SizeLimit *l, Slice first, Slice last, uint64_t *bytes)
+{
+	uint8_t key[1 + SIZE_LIMIT_PREFIX_MAX] = { l->space };
+	Slice start = slice_of(key, 1U + l->len);
+	Buf end = { 0 };
+	bool endless;
+	Status st;
+
+	memcpy(key + 1, l->prefix, l->len);
+	st = slice_prefix_end(start, &end, &endless);
+	if (st == ST_OK)
+		st = measure(slice_cmp(first, start) > 0 ? first : start,
+					 slice_cmp(last, slice_buf(&end)) < 0 ? last : slice_buf(&end), bytes);
+	buf_free(&end);
+	return st;
+}
+
+static bool
+lies_in_cache(const SizeLimits *t, const SizeLimit *l)
+{
+	const SizeLimit *around =
+		l->len > 0 ? size_limits_find(t, l->space, slice_of(l->prefix, l->len - 1U)) : NULL;
+
+	return around != NULL && around->kind == LIMIT_CACHE;
+}
+
+/*
+ * The keys of a cache may go at any time, so history does not grow for their sake (rule Z5). Hashed keys of a prefix
+ * do not lie together, and so cannot be told from the others.
+ */
+static Status
+measure_outside_caches(Slice first, Slice last, uint64_t *bytes)
+{
+	const SizeLimits *t = size_limits();
+	uint64_t cached = 0;
+
+	KV_TRY(measure(first, last, bytes));
+	for (const SizeLimit *l = t->limit; l < t->limit + t->n; l++) {
+		bool is_cache = l->kind == LIMIT_CACHE;
+
+		if (is_cache == lies_in_cache(t, l))
+			continue;
+		if (l->len > 0 && shard_is_hashed())
+			return ST_OK;
+		KV_TRY(measure_prefix(l, first, last, is_cache ? &cached : bytes));
+	}
+	*bytes -= cached < *bytes ? cached : *bytes;
+	return ST_OK;
+}
+
 void
 deletion_prepare(Slice first, Slice last)
 {
@@ -59,7 +112,7 @@ deletion_prepare(Slice first, Slice last)
 	}
 	if (!reads)
 		kvstore_begin_own_read(&s);
-	st = measure(first, last, &bytes);
+	st = measure_outside_caches(first, last, &bytes);
 	if (!reads)
 		kvstore_end_read();
 	if (st == ST_OK)

@@ -1,5 +1,5 @@
 /*
- * key_use.c - a table of times by the hash of a key (backend/key_use.h). Any backend writes any field, without a lock.
+ * key_use.c - since when the table of uses has all accesses (backend/key_use.h). Any backend writes any field.
  */
 #include "backend/key_use.h"
 
@@ -8,20 +8,18 @@
 #include "common/process_local.h"
 #include "port/clock.h"
 #include "storage/wal.h"
-
-#define SLOTS (1 << 18)
+#include "storage/use_table.h"
 
 /* Times are seconds of clock_mono_ns(). */
-typedef struct UseTable {
+typedef struct Noting {
 	_Alignas(64) _Atomic bool is_noted;
 	_Alignas(64) _Atomic bool was_asked;
 	_Atomic uint32_t unasked; /* accesses that were noted before that */
 	_Atomic uint64_t era;     /* present_era() as last seen; 0: accesses are missing */
 	_Atomic uint32_t since;   /* all accesses from then on are in the table */
-	_Atomic uint32_t last[SLOTS];
-} UseTable;
+} Noting;
 
-static UseTable *table;
+static Noting *table;
 static _Atomic bool never; /* for programs that only test operations */
 _Atomic bool *key_use_is_noted = &never;
 static PROCESS_LOCAL bool ignoring;
@@ -29,17 +27,16 @@ static PROCESS_LOCAL bool ignoring;
 size_t
 key_use_shmem_size(void)
 {
-	return sizeof *table;
+	return sizeof *table + use_table_shmem_size();
 }
 
-/* The times of an earlier life of this memory are below `since`, so they stay. */
 Status
 key_use_shmem_init(void *mem)
 {
-	table = memset(mem, 0, offsetof(UseTable, last));
+	table = memset(mem, 0, sizeof *table);
 	key_use_is_noted = &table->is_noted;
 	atomic_store(key_use_is_noted, true);
-	return ST_OK;
+	return use_table_shmem_init(table + 1);
 }
 
 /* It changes when this node gets keys that another node has served: as a new leader, or from another shard. */
@@ -62,21 +59,13 @@ now_in_era(void)
 	return now;
 }
 
-static _Atomic uint32_t *
-slot_of(Slice key)
-{
-	return &table->last[hash64(key.data, key.len, 0) % SLOTS];
-}
-
 void
 key_use_note(Slice key)
 {
-	_Atomic uint32_t *last = slot_of(key);
 	uint32_t now = now_in_era();
 
-	if (!ignoring && key.len > 0 && !is_twin_space(key.data[0]) &&
-		atomic_load_explicit(last, memory_order_relaxed) != now)
-		atomic_store_explicit(last, now, memory_order_relaxed);
+	if (!ignoring && key.len > 0 && !is_twin_space(key.data[0]))
+		use_table_touch(key, now);
 	if (!atomic_load(&table->was_asked) && atomic_fetch_add(&table->unasked, 1) >= KEY_USE_UNASKED)
 		atomic_store(key_use_is_noted, false);
 }
@@ -93,7 +82,7 @@ key_use_ignore(bool ignore)
 uint32_t
 key_use_idle_seconds(Slice key)
 {
-	uint32_t now, last, since;
+	uint32_t now, idle, since;
 
 	atomic_store(&table->was_asked, true);
 	if (!atomic_load(key_use_is_noted)) {
@@ -101,8 +90,9 @@ key_use_idle_seconds(Slice key)
 		atomic_store(key_use_is_noted, true);
 	}
 	now = now_in_era();
-	last = atomic_load(slot_of(key));
+	idle = use_table_idle(key, now);
 	since = atomic_load(&table->since);
-	last = last > since ? last : since;
-	return now > last ? now - last : 0;
+	if (now <= since)
+		return 0;
+	return idle < now - since ? idle : now - since;
 }

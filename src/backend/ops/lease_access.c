@@ -9,6 +9,9 @@
 #include "lease_access.h"
 
 #include "ops_internal.h"
+#include "storage/lease_count.h"
+
+#define CONFINED_LEASES_MAX 1000
 
 bool
 lease_client_is_admin(void)
@@ -93,6 +96,10 @@ lease_name_client(LeaseChange *change)
 
 	change->user = slice_str(identity()->user);
 	change->any_user = change->action != LEASE_GRANT && lease_client_is_admin();
+	if (change->action == LEASE_GRANT && my_client->rights.confined &&
+		!lease_count_grant(identity()->user, CONFINED_LEASES_MAX))
+		return status_fail(ST_NO_SPACE, "user %s is confined, and has %d leases already: revoke some",
+						   identity()->user, CONFINED_LEASES_MAX);
 	if (change->action == LEASE_GRANT || change->any_user)
 		return ST_OK;
 	kvstore_begin_read(&s, 0);

@@ -125,6 +125,25 @@ adds_nothing(const Op *op)
 	return op->kind == OP_DELETE || op->kind == OP_DELETE_RANGE || op->kind == OP_CHECK;
 }
 
+static __attribute__((noinline)) Status
+check_confined(const Op *op)
+{
+	bool limited;
+	Status st;
+
+	if ((op->kind != OP_PUT && op->kind != OP_INCR) || op->key.data[0] == KEYSPACE_SYSTEM)
+		return ST_OK;
+	KV_TRY(size_limits_cover(op->key, &limited));
+	if (limited)
+		return ST_OK;
+	st = status_fail(ST_DENIED,
+					 "user %s is confined to quotas and caches, and this key of database %d is in none",
+					 identity()->user, op->key.data[0] % KEYSPACE_TWIN - KEYSPACE_USER);
+	if (audit_keys_on())
+		audit_op(op, st);
+	return st;
+}
+
 Status
 op_write_add(Client *c, Op *op)
 {
@@ -139,6 +158,8 @@ op_write_add(Client *c, Op *op)
 		return status_fail(ST_BAD_REQUEST, "an impossible operation (kind %d)", (int) op->kind);
 	if (!may_at_once(op))
 		KV_TRY(judge_op(op));
+	if (my_client->rights.confined)
+		KV_TRY(check_confined(op));
 	if (!kvstore_level_allows(LEVEL_NEWEST))
 		KV_TRY(check_level(op));
 	if ((w->count > 0 && !w->separate) || w->stamped)
@@ -219,6 +240,7 @@ op_write_end(Client *c, const WriteOptions *o, uint64_t tag)
 	run->whole = run->body.len;
 	run->requests.len += sizeof *w;
 	run->ack = write_ack(o->ack);
+	run->sum.when_full = run->ops == 0 ? run->next.when_full : (uint8_t) FULL_REFUSES;
 	run->ops += w->count + w->stamped;
 	run->sum.ranges += run->next.ranges;
 	run->sum.range_bytes += run->next.range_bytes;
@@ -685,6 +707,7 @@ write_ahead(Client *c, Ahead *view, const Buf *body, uint32_t count)
 	if (c->run.singly || audit_writes_on() || !shortcut_is_on(SHORTCUT_AHEAD) || kvstore_no_space())
 		return ST_BAD_REQUEST;
 	w.record.timeout_ms = c->pooled ? c->run.timeout_ms : 0;
+	w.record.when_full = (WhenFull) c->run.sum.when_full;
 	KV_TRY(write_submit(&w, &record));
 	shortcut_count(SHORTCUT_AHEAD);
 	view->needs = record;

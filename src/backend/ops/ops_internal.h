@@ -131,6 +131,7 @@ write_of_run(const WriteRun *run, uint32_t generation)
 									  .class = run->sum.deletes_only ? SUBMIT_DELETES : SUBMIT_NORMAL,
 									  .ack = run->ack,
 									  .timeout_ms = run->timeout_ms,
+									  .when_full = (WhenFull) run->sum.when_full,
 									  .ranges = run->check },
 						  .looked = run->looked };
 }

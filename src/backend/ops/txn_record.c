@@ -271,6 +271,8 @@ record_make_run(Txn *t, uint32_t n, int timeout_ms)
 	KV_TRY(txn_each_part(t, add_visited, c));
 	if (kvstore_no_space() && only_removes(t)) /* a queue that has filled the disk can be emptied */
 		c->run.next.deletes_only = true;
+	c->run.next.when_full =
+		(uint8_t) (t->when_full == FULL_IGNORES && t->removals != t->writes ? FULL_ALLOWS : t->when_full);
 	return op_write_end(c, &o, 0);
 }
 

@@ -150,6 +150,15 @@ txn_writes(const Txn *t)
 	return t->writes;
 }
 
+void
+txn_note_when_full(Txn *t, size_t before, WhenFull rule)
+{
+	if (t->writes > before && rule > t->when_full)
+		t->when_full = rule;
+	if (rule == FULL_IGNORES)
+		t->removals += t->writes - before;
+}
+
 uint64_t
 txn_now(const Txn *t)
 {
@@ -221,7 +230,7 @@ read_view(Txn *t, Slice key, bool with_value, Entry *e)
 	if (st == ST_OK) {
 		hot_keys_read(key);
 		st = read_ahead(t, key, with_value, e);
-		if (keys_are_noted)
+		if (keys_are_noted && (t->is_read || st == ST_OK))
 			size_limits_note_read(key, !t->is_read   ? LIMIT_IN_TRANSACTION
 									   : st == ST_OK ? LIMIT_HIT
 													 : LIMIT_MISS);

@@ -95,12 +95,14 @@ struct Txn {
 	void *past_arg;
 
 	/* txn_messages.c */
-	size_t writes;    /* of keys, so far */
-	Cause next_cause; /* txn_with_cause() */
-	Buf events;       /* causes and publications, in their order */
-	Buf published;    /* the values of these messages */
-	size_t causes;    /* how many writes had one */
-	bool reports;     /* messages report the causes of keys that are `merged` */
+	size_t writes;      /* of keys, so far */
+	WhenFull when_full; /* the most lenient one of the commands that have written */
+	size_t removals;    /* the writes of commands with FULL_IGNORES */
+	Cause next_cause;   /* txn_with_cause() */
+	Buf events;         /* causes and publications, in their order */
+	Buf published;      /* the values of these messages */
+	size_t causes;      /* how many writes had one */
+	bool reports;       /* messages report the causes of keys that are `merged` */
 };
 
 static inline TxnKey *

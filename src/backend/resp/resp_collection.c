@@ -14,6 +14,10 @@
 #define ELEMENT_BYTES_MIN 6
 #define ELEMENT_COST 64 /* besides its bytes (backend/work.h) */
 
+_Static_assert(RESP_WHEN_FULL(RESP_UPDATES) == FULL_UPDATES && RESP_WHEN_FULL(RESP_MOVES) == FULL_ALLOWS &&
+				   RESP_WHEN_FULL(RESP_REMOVES) == FULL_IGNORES,
+			   "the flags are the rules");
+
 /* In a transaction, an error is the command's answer only if the command has changed nothing. */
 static Status
 answer_failure(RespClient *k, Status st, size_t mark, size_t opened, size_t writes)
@@ -65,6 +69,8 @@ resp_call(RespClient *k, const RespRequest *r, RespHandler run)
 	st = key_use_on() ? run_and_note_use(k, r, run) : run(k, r);
 	if (k->txn == NULL)
 		work_end();
+	else
+		txn_note_when_full(k->txn, writes, (WhenFull) RESP_WHEN_FULL(r->command->flags));
 	uses = k->uses_collections;
 	k->uses_collections = outer;
 	if (st == ST_OK)

@@ -27,12 +27,6 @@ resp_wait_ms(int64_t timeout)
 	return (uint64_t) (timeout == 0 || timeout > PROTO_DEADLINE_MAX_MS ? ENDLESS_MS : timeout);
 }
 
-uint64_t
-resp_early_term(const RespClient *k)
-{
-	return k->early_term != 0 ? k->early_term : atomic_load(&nodestate()->term);
-}
-
 void
 resp_early_note(RespClient *k, const RespRequest *r)
 {
@@ -43,18 +37,7 @@ resp_early_note(RespClient *k, const RespRequest *r)
 		return;
 	l = size_limits_find(size_limits(), resp_space(k->database), r->arg[1]);
 	if (l != NULL && l->no_sync)
-		k->early_term = resp_early_term(k);
-}
-
-static bool
-any_answers_early(void)
-{
-	const SizeLimits *t = size_limits_exist() ? size_limits() : NULL;
-
-	for (int i = 0; t != NULL && i < t->n; i++)
-		if (t->limit[i].no_sync)
-			return true;
-	return false;
+		k->early_term = atomic_load(&nodestate()->term);
 }
 
 bool
@@ -62,7 +45,7 @@ resp_early_is_asked(const RespClient *k, const RespRequest *r)
 {
 	return !resp_queueing(k) &&
 		   (resp_command_is(r->command, "wait") || resp_command_is(r->command, "waitaof")) &&
-		   (shard_number() != 0 || (k->early_term != 0 && any_answers_early()));
+		   (shard_number() != 0 || k->early_term != 0);
 }
 
 /* Does the node that gets this client's requests lead in that term? Without an answer, it does not. */
@@ -98,7 +81,7 @@ resp_early_wait(RespClient *k, const RespRequest *r)
 	k->router.holds_answers = holds;
 	if (st != ST_OK || out->len <= mark || out->data[mark] == '-')
 		return st;
-	same_term = k->early_term == 0 || !any_answers_early() ||
+	same_term = k->early_term == 0 ||
 				(leader_has_term(k, k->early_term) && k->early_term == atomic_load(&nodestate()->term));
 	k->early_term = 0;
 	if (same_term)
@@ -115,7 +98,7 @@ resp_early_await(const RespClient *k)
 	uint32_t generation = wal_generation();
 
 	KV_TRY(size_limits_await_early(size_limits_early_end(), RESP_DEADLINE_MS));
-	if ((k->router.from_node || (k->early_term != 0 && any_answers_early())) &&
+	if ((k->router.from_node || k->early_term != 0) &&
 		(!wal_generation_open(generation) || wal_generation() != generation))
 		return replstate_not_leader();
 	return ST_OK;

@@ -6,8 +6,6 @@
 
 #include "resp_client.h"
 
-/* RespClient.early_term, if the client sent such a SET now. */
-uint64_t resp_early_term(const RespClient *k);
 /* Call this before a request is written or forwarded. */
 void resp_early_note(RespClient *k, const RespRequest *r);
 /* Is the request a WAIT or WAITAOF that resp_early_wait() has to run? */

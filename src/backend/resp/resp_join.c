@@ -11,6 +11,7 @@
 #include "ipc/shortcut.h"
 #include "resp_collection.h"
 #include "resp_stats.h"
+#include "storage/size_limit.h"
 
 #define JOIN_REQUESTS_MAX 64
 #define JOIN_BYTES_MAX ((size_t) 256 << 10) /* of the requests after the first one */
@@ -47,6 +48,14 @@ joins(const RespCommand *c)
 	return false;
 }
 
+/* At a full quota, a command would get through with the allowance of another. */
+static bool
+has_other_rule(const Join *j, const RespCommand *c)
+{
+	return RESP_WHEN_FULL(c->flags) != RESP_WHEN_FULL(j->request[0].command->flags) && size_limits_exist() &&
+		   size_limits_are_tight();
+}
+
 /* Add the next request of the input, if all of it has come and it joins. Its arguments stay in the input. */
 static bool
 add_next(const Client *c, RespParser *parser, Join *j)
@@ -60,7 +69,7 @@ add_next(const Client *c, RespParser *parser, Join *j)
 	r->arg = resp_args(parser, &r->n);
 	r->command = resp_find(r->arg[0]);
 	if (r->command == NULL || !joins(r->command) || !resp_has_arity(r->command, r->n) ||
-		buf_append_slice(&j->args, slice_buf(&parser->args)) != ST_OK)
+		has_other_rule(j, r->command) || buf_append_slice(&j->args, slice_buf(&parser->args)) != ST_OK)
 		return false;
 	j->end += used;
 	j->n++;

@@ -207,7 +207,6 @@ new_visitor(LinkClient *l, uint64_t id, const Protocol *protocol)
 	v->id = id;
 	c->linked = true;
 	c->send = send_piece;
-	c->never_early = l->client.never_early;
 	client_stand_in(-1, 0, l->client.activity->address);
 	return v;
 }
@@ -248,6 +247,7 @@ take_request(LinkClient *l, const Frame *f)
 		return status_fail(ST_OUT_OF_MEMORY, "no memory for a forwarded request");
 	client_switch(v->member.client);
 	KV_TRY(take_sender(v, of_link, q.sender));
+	my_client->never_early = l->client.never_early; /* the context may set it for this frame */
 	KV_TRY(linked_begin(&q, true));
 	v->continues = loop_continues;
 	set_busy(v, true);

@@ -326,12 +326,13 @@ const Command command_table[] = {
 	  "  list               all limits, with their sizes, hits and evictions\n"
 	  "  set PREFIX         add or change a limit\n"
 	  "  remove PREFIX      remove a limit; the keys stay\n"
-	  "  --cache SIZE       above SIZE, evict the keys that are read least\n"
+	  "  --cache SIZE       above SIZE, evict the keys that are used least\n"
 	  "  --quota SIZE       above SIZE, refuse writes that add data\n"
 	  "  --no-sync          with --cache: answer Redis' SET before the sync; a crash may lose it\n"
 	  "  --database N       the database (default: 0); without PREFIX, all of its keys\n"
+	  "  --yes              do not ask before a cache evicts keys that are there\n"
 	  "Example: kvctl limit set cache: --cache 2GB\n",
-	  run_limit, 0, 2, { SIZE("--cache"), SIZE("--quota"), VALUE("--database"), FLAG("--no-sync") } },
+	  run_limit, 0, 2, { SIZE("--cache"), SIZE("--quota"), VALUE("--database"), FLAG("--no-sync"), FLAG("--yes") } },
 	{ "config", "[list [NAME] | get NAME | set NAME VALUE | reset NAME | reload]",
 	  "show or change the server's settings",
 	  "  list [NAME]        all settings, or one, with source, default and meaning\n"
@@ -384,11 +385,12 @@ const Command command_table[] = {
 	  "  --disable, --enable     disable a user, or enable it again\n"
 	  "  --tls-only              only by encrypted connections, until user revoke NAME --tls-only\n"
 	  "  --no-flush              deny flushes, SWAPDB and deletions of ranges, until user revoke NAME --no-flush\n"
+	  "  --confined              store data only within quotas and caches, until user revoke NAME --confined\n"
 	  "  --certificate           a certificate with this name (CN) logs in, too: see the setting tls_ca_file\n",
 	  run_user, 0, -1, { LIST("--grant"), LIST("--group"), LIST("--from"), FLAG("--admin"), FLAG("--monitor"),
 	    FLAG("--backup"), LIFETIME("--valid"), VALUE("--password-file"), FLAG("--no-password"), FLAG("--add"),
 	    FLAG("--drop-old"), FLAG("--disable"), FLAG("--enable"), FLAG("--tls-only"),
-	    FLAG("--certificate"), VALUE("--connections"), FLAG("--script"), FLAG("--no-flush") } },
+	    FLAG("--certificate"), VALUE("--connections"), FLAG("--script"), FLAG("--no-flush"), FLAG("--confined") } },
 	{ "token", "[ACTION [NAME] [ID]] [--valid TIME]", "show or change tokens, with which programs log in",
 	  "A program logs in with a token as that token's user. HTTP clients send it as: Authorization: Bearer TOKEN\n"
 	  "  list               the IDs of all tokens; the server does not know the tokens themselves\n"

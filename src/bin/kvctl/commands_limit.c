@@ -2,13 +2,14 @@
  * commands_limit.c - the command limit: caches and quotas.
  */
 #include <inttypes.h>
+#include <stdlib.h>
 
 #include "commands_clients.h"
 
 #define COUNT(array) ((int) (sizeof(array) / sizeof *(array)))
 
 /* Options in the order of the command's table. */
-enum { CACHE, QUOTA, DATABASE, NO_SYNC };
+enum { CACHE, QUOTA, DATABASE, NO_SYNC, YES };
 
 static const char *const columns[] = { "prefix", "db",   "kind",   "sync",    "limit",  "size",
 									   "keys",   "hits", "misses", "evicted", "refused" };
@@ -46,6 +47,49 @@ list_limits(Ctl *ctl)
 	return EXIT_DONE;
 }
 
+/* The size of the limit that has this prefix already. UINT64_MAX: there is none, or it is not measured yet. */
+static uint64_t
+listed_size(const kv_answer *limits, uint64_t database, kv_bytes prefix)
+{
+	for (size_t i = 0; i < limits->count; i++) {
+		const kv_answer *l = &limits->elements[i];
+
+		if (member_number(l, "db") == database && member_cell(l, "size").kind != CELL_NONE &&
+			slice_eq(member_text(l, "prefix"), slice_of(prefix.data, prefix.len)))
+			return member_number(l, "size");
+	}
+	return UINT64_MAX;
+}
+
+/* A mistyped size or prefix would evict keys at once. Only database 0 has estimates. */
+static int
+confirm_cache(Ctl *ctl, uint64_t database, kv_bytes prefix, uint64_t bytes)
+{
+	char has[SHORT_TEXT_BYTES], keeps[SHORT_TEXT_BYTES];
+	kv_answer *limits;
+	kv_size size = { 0 };
+	int code = ask_words(ctl, (kv_bytes[]){ word("KVD"), word("LIMITS") }, 2, &limits);
+
+	if (limits == NULL)
+		return code;
+	size.bytes = listed_size(limits, database, prefix);
+	kv_answer_free(limits);
+	size_text((double) bytes, keeps, sizeof keeps);
+	if (size.bytes == UINT64_MAX && database != 0)
+		return confirm_doubt(
+			ctl, "if these keys of database %" PRIu64 " have more than %s, the rest is evicted at once",
+			database, keeps);
+	code = size.bytes == UINT64_MAX ? kv_estimate(ctl->client, &(kv_range){ .prefix = prefix }, NULL, &size)
+									: KV_OK;
+	if (code != KV_OK)
+		return ctl_fail(ctl, code);
+	size_text((double) size.bytes, has, sizeof has);
+	return size.bytes <= bytes
+			   ? EXIT_DONE
+			   : confirm_doubt(ctl, "these keys have about %s, and all but %s is evicted at once", has,
+							   keeps);
+}
+
 static int
 set_limit(Ctl *ctl, const Args *a, kv_bytes database, kv_bytes prefix)
 {
@@ -60,6 +104,8 @@ set_limit(Ctl *ctl, const Args *a, kv_bytes database, kv_bytes prefix)
 	if (!cache && a->option[NO_SYNC] != NULL)
 		return ctl_usage(ctl, "--no-sync goes only with --cache");
 	code = arg_stored_prefix(ctl, prefix, "");
+	if (code == EXIT_DONE && cache && a->option[YES] == NULL && confirm_can_ask(ctl))
+		code = confirm_cache(ctl, strtoull(database.data, NULL, 10), prefix, bytes);
 	if (code != EXIT_DONE)
 		return code;
 	snprintf(number, sizeof number, "%" PRIu64, bytes);

@@ -45,7 +45,8 @@ enum {
 	OPT_CERTIFICATE,
 	OPT_CONNECTIONS,
 	OPT_SCRIPT,
-	OPT_NO_FLUSH
+	OPT_NO_FLUSH,
+	OPT_CONFINED
 };
 
 /* What the server is asked to change. */
@@ -134,7 +135,8 @@ add_options(Changes *c, const Args *a, bool revoke)
 				  { OPT_BACKUP, "backup", "yes", "no" },      { OPT_DISABLE, "disabled", "yes", "yes" },
 				  { OPT_ENABLE, "disabled", "no", "no" },     { OPT_TLS_ONLY, "tls", "yes", "no" },
 				  { OPT_NO_PASSWORD, "passwords", "0", "0" }, { OPT_CERTIFICATE, "certificate", "yes", "no" },
-				  { OPT_SCRIPT, "script", "yes", "no" },      { OPT_NO_FLUSH, "no_flush", "yes", "no" } };
+				  { OPT_SCRIPT, "script", "yes", "no" },      { OPT_NO_FLUSH, "no_flush", "yes", "no" },
+				  { OPT_CONFINED, "confined", "yes", "no" } };
 
 	for (int i = 0; i < a->listed; i++) {
 		const char *word = a->list_of[i] == OPT_GRANT   ? "grant"
@@ -313,6 +315,8 @@ take_fact(Shown *s, const char *word, const char *value)
 		return append_word(&s->rights, word, "");
 	if (strcmp(word, "no_flush") == 0)
 		return append_word(&s->rights, "no-flush", "");
+	if (strcmp(word, "confined") == 0)
+		return append_word(&s->rights, word, "");
 	if (strcmp(word, "from") == 0)
 		return append_word(&s->from, "", value);
 	if (strcmp(word, "until") == 0)

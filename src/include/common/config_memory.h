@@ -34,6 +34,8 @@ int64_t config_memory_parts(const Config *c);
 void config_set_limits(MemoryLimits limits);
 /* Is block_cache_size larger than its default only because the machine has room for it? */
 bool config_cache_follows_machine(void);
+/* The setting eviction_memory, or what its 0 stands for. */
+size_t config_eviction_memory(void);
 /* The settings in force with name = value, and with the sizes that follow from it. */
 KV_CHECK Status config_preview(const char *name, const char *value, Config *out);
 

@@ -29,6 +29,7 @@ typedef struct SizeLimit {
 	uint8_t space; /* a keyspace of users */
 	uint8_t len;
 	uint8_t prefix[SIZE_LIMIT_PREFIX_MAX];
+	uint32_t since; /* not stored: it changes at this node when the limit gets other keys */
 } SizeLimit;
 
 /* In the order of keyspace and prefix. */
@@ -84,14 +85,16 @@ const SizeLimits *size_limits(void);
 typedef struct LimitUsage {
 	bool measured; /* this node leads, and knows the next three */
 	uint64_t bytes, keys;
-	uint64_t share;                          /* the part of the limit that this shard may use */
-	uint64_t hits, misses, evicted, refused; /* at this node, since its start */
+	uint64_t share;                                 /* the part of the limit that this shard may use */
+	uint64_t hits, misses, evicted, refused, scans; /* at this node, since its start */
 } LimitUsage;
 LimitUsage size_limit_usage(const SizeLimit *l);
 /* From all caches, also removed ones. */
 uint64_t size_limits_evicted(void);
-
-/* ---- limit_sketch.c: backends */
+/* How much of eviction_memory this leader uses. */
+uint64_t size_limits_memory(void);
+/* Does this internal key or part belong to a limit? */
+KV_CHECK Status size_limits_cover(Slice key, bool *out);
 
 /* A client has looked up this internal key. A look-up in a transaction is neither a hit nor a miss. */
 typedef enum LimitRead { LIMIT_MISS, LIMIT_HIT, LIMIT_IN_TRANSACTION } LimitRead;

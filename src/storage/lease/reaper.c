@@ -10,6 +10,7 @@
  */
 #include <stdlib.h>
 
+#include "common/hash.h"
 #include "common/process_local.h"
 #include "ipc/logclock.h"
 #include "ipc/lwlock.h"
@@ -18,6 +19,7 @@
 #include "port/clock.h"
 #include "storage/history.h"
 #include "storage/size_limit.h"
+#include "storage/lease_count.h"
 
 #define WALK_MS (LEASE_TTL_MIN_MS / 2)
 /* With very many leases the walks take at most this part of the time, and leases may end late. */
@@ -30,6 +32,7 @@
 #define SWEEP_MS (30 * 60 * 1000)
 /* Leases that are given to lease_end() at once. */
 #define END_MAX 4096
+#define ACCOUNTS (sizeof kvs->leases_of / sizeof *kvs->leases_of)
 
 typedef struct Due {
 	uint64_t deadline, id;
@@ -46,6 +49,7 @@ typedef struct Reaper {
 	size_t next;         /* the first of them that is not done */
 	uint64_t sweep_ms;   /* when the next sweep begins */
 	LeaseWalk sweep;
+	uint32_t surplus[ACCOUNTS]; /* leases_of before the walk, less the leases that it has found */
 } Reaper;
 
 static PROCESS_LOCAL Reaper reaper;
@@ -65,6 +69,28 @@ steady_now(void)
 	return (clock > applied ? clock : applied) - history_steps();
 }
 
+/* ---- the leases of each user */
+
+static size_t
+account_of(const char *user)
+{
+	return (size_t) (hash64(user, strlen(user), 0) % ACCOUNTS);
+}
+
+/* A refusal asks for a walk, because the count may include grants that have failed or leases that have ended. */
+bool
+lease_count_grant(const char *user, uint32_t most)
+{
+	_Atomic uint32_t *count = &kvs->leases_of[account_of(user)];
+	bool fits = atomic_load(count) < most;
+
+	if (fits)
+		atomic_fetch_add(count, 1);
+	else
+		atomic_fetch_add(&kvs->lease_changes, 1);
+	return fits;
+}
+
 /* ---- the walk */
 
 /* An arriving lease is looked at after each walk, because its move may end at any time. */
@@ -77,6 +103,7 @@ note_lease(void *arg, const Entry *e, bool *stop)
 
 	*stop = false;
 	KV_TRY(lease_decode(e, &lease));
+	r->surplus[account_of(lease.user)]--;
 	due = (Due){ lease.move != 0 ? 0 : lease.deadline, lease.id };
 	if (lease.deadline < r->earliest)
 		r->earliest = lease.deadline;
@@ -103,6 +130,8 @@ walk(Reaper *r)
 	r->earliest = UINT64_MAX;
 	r->next = 0;
 	buf_clear(&r->due);
+	for (size_t i = 0; i < ACCOUNTS; i++)
+		r->surplus[i] = atomic_load(&kvs->leases_of[i]);
 	/* The number rises before `applied` passes the change: look once more if one is under way. */
 	if (lwlock_held(LWLOCK_APPLY, 0))
 		r->changes = 0;
@@ -114,6 +143,9 @@ walk(Reaper *r)
 		kvstore_end_read();
 	}
 	lease_walk_free(&w);
+	for (size_t i = 0; st == ST_OK && i < ACCOUNTS; i++)
+		if (r->surplus[i] != 0)
+			atomic_fetch_sub(&kvs->leases_of[i], r->surplus[i]);
 	if (r->due.len > 0)
 		qsort(r->due.data, r->due.len / sizeof(Due), sizeof(Due), by_deadline);
 	rest_ms = (clock_mono_ms() - began_ms) * WALK_SHARE;

@@ -4,24 +4,22 @@
  * Far from a limit, the bytes of the record are enough to tell. Near it, the writer looks up what the record replaces.
  * It is refused only by a size that includes all earlier writes, so a deletion makes room at once.
  */
+#include "common/process_local.h"
 #include "ipc/procslot.h"
 #include "limit_internal.h"
 #include "port/clock.h"
-#include "storage/message.h"
 #include "storage/op_effect.h"
-#include "types/collection.h"
+#include "storage/prefetch.h"
 
-/* A cache may be above its limit by this part, while the reaper evicts. */
-#define SLACK_PART 16
-/* Writes that seem to add nothing, or that remove something, may take a limit so far above its size (rule Z6). */
-#define LENIENT_PART 8
+/* The allowance: a cache may be above its limit by this part while the reaper evicts, and a quota by rule Z6. */
+#define ALLOWANCE_PART 16
+/* While its size is not known, a limit takes this part of its share. */
+#define UNMEASURED_PART 32
 /* Near a limit, a record that is larger than this part of it is divided, or has room made first. */
 #define LARGE_PART 32
-/* Writers may be so far ahead of the reaper. */
+/* Near a limit, writers may be so far ahead of the reaper. */
 #define BACKLOG_BYTES (UINT64_C(2) << 20)
-/* Removing elements may grow a collection by so much, until the sweeper comes. */
-#define REMOVAL_BYTES 1024
-/* After a walk has taken so long, a quota whose size is not known takes as much as a cache would. */
+/* The longest wait for a walk, where must_measure() asks for one. */
 #define WALK_PATIENCE_MS 2000
 #define TIGHT_BYTES (UINT64_C(4) << 20)
 #define NAP_US 200
@@ -37,46 +35,65 @@ typedef struct Demand {
 	int64_t growth;  /* it adds so many to what is applied */
 	uint64_t gross;  /* ... and so many if nothing that it removes makes room */
 	bool alone;      /* it is one group, and changes one key or collection */
-	bool removes;    /* a collection loses elements */
-	bool consumes;   /* a stream gets no entry, so its groups are at work */
-	bool adjusts;    /* fields that a hash has get a TTL, or count on */
+	bool creates;    /* it writes a key that is absent */
 	uint64_t ticket; /* `admitted` when the writer came */
 } Demand;
 
 typedef struct Room {
 	bool known, evicts;
+	bool
+		current; /* it is known, and the reaper has seen this share. Only then the figures refuse a write (rule Z3) */
 	uint64_t share, used, settled, admitted;
-	uint64_t base; /* the share, or the lowest size if the limit has always been above that */
-	uint64_t ceiling, lenient;
+	uint64_t ceiling, with_allowance;
 } Room;
+
+/* A key of a cache that the record writes. */
+typedef struct KeyUse {
+	uint64_t hash;
+	uint8_t place;
+} KeyUse;
+
+/* KeyUse[], during size_limits_admit(). They count once the record is admitted, however often it has tried. */
+static PROCESS_LOCAL Buf uses;
+
+/*
+ * A quota cannot take back what it has let in. So its writers wait for the walk if that is short, if the quota is new,
+ * or if a move may have filled it. Slots bring their share along, so they do not fill a quota that was half empty.
+ */
+static bool
+must_measure(const SizeLimit *l, const LimitScope *scope, uint32_t generation)
+{
+	LimitFigures *f = limit_figures(l);
+	uint64_t walk_ms = atomic_load(&f->walk_ms), ranges = atomic_load(&f->ranges);
+
+	if (l->kind == LIMIT_CACHE || (walk_ms != 0 && walk_ms + WALK_PATIENCE_MS < clock_mono_ms()))
+		return false;
+	if (scope->share < TIGHT_BYTES)
+		return true;
+	if (atomic_load(&f->generation) != generation || ranges == scope->ranges)
+		return false;
+	return ranges == 0 || !shard_is_hashed() || atomic_load(&f->used) >= atomic_load(&f->share) / 2;
+}
 
 static Room
 room_of(const SizeLimit *l, uint32_t generation)
 {
 	LimitFigures *f = limit_figures(l);
-	Room r = { .known = atomic_load(&f->stamp) == limit_stamp(generation) };
-	uint64_t walk_ms = atomic_load(&f->walk_ms), lowest = atomic_load(&f->lowest);
+	LimitScope scope = limit_scope_now(l, generation);
+	bool waits = atomic_load(&f->stamp) != scope.stamp && must_measure(l, &scope, generation);
+	Room r = { .known = atomic_load(&f->stamp) == scope.stamp, .share = scope.share, .ceiling = scope.share };
+	uint64_t lowest;
 
 	r.settled = atomic_load(&f->settled);
-	r.share = r.known ? atomic_load(&f->share) : l->bytes;
-	r.used = r.known ? atomic_load(&f->used) : l->bytes;
+	r.current = r.known && atomic_load(&f->share) == r.share;
+	lowest = r.current ? atomic_load(&f->lowest) : 0;
+	r.used = r.known ? atomic_load(&f->used) : r.share;
 	r.evicts = l->kind == LIMIT_CACHE && !(r.known && atomic_load(&f->stuck));
 	r.admitted = atomic_load(&f->admitted);
-	r.ceiling = r.share;
-	r.base = r.known && lowest > r.share ? lowest : r.share;
-	r.lenient = r.base + r.share / LENIENT_PART;
-	if (r.known ? r.evicts : walk_ms != 0 && walk_ms + WALK_PATIENCE_MS < clock_mono_ms())
-		r.ceiling += r.share / SLACK_PART;
+	r.with_allowance = (lowest > r.share ? lowest : r.share) + r.share / ALLOWANCE_PART;
+	if (r.known ? r.evicts : !waits)
+		r.ceiling += r.share / (r.known ? ALLOWANCE_PART : UNMEASURED_PART);
 	return r;
-}
-
-/* Slots have come or gone, and the reaper has not measured since. Its figures then refuse nothing (rule Z3). */
-static bool
-is_outdated(const SizeLimit *l, const Room *r)
-{
-	uint64_t number;
-
-	return !r->known || limit_share_of(l, shard_table(&number)) != r->share;
 }
 
 /* The log will refuse the record, and its writer will judge it anew. Its keys may have left this shard. */
@@ -137,6 +154,27 @@ read_staged(Slice guard, uint64_t *bytes)
 	return st;
 }
 
+static Status
+note_use(const SizeLimit *l, const Op *op)
+{
+	KeyUse use = { .place = l->place };
+
+	if (l->kind != LIMIT_CACHE || op->kind == OP_DELETE || is_twin_space(op->key.data[0]))
+		return ST_OK;
+	use.hash = use_hash(op->key);
+	use_prefetch(use.hash);
+	return buf_append(&uses, &use, sizeof use);
+}
+
+static void
+count_uses(void)
+{
+	const KeyUse *use = (const KeyUse *) (const void *) uses.data;
+
+	for (size_t i = 0; i < uses.len / sizeof *use; i++)
+		use_count(use[i].hash, use[i].place);
+}
+
 /* bytes[] goes by the places of the limits. *met has a bit for each one that the record may change. */
 static Status
 sum_record(const SizeLimits *t, Slice body, uint64_t *bytes, uint64_t *met)
@@ -160,8 +198,7 @@ sum_record(const SizeLimits *t, Slice body, uint64_t *bytes, uint64_t *met)
 			continue;
 		*met |= UINT64_C(1) << (l->place);
 		bytes[l->place] += size_after(&op);
-		if (is_guard(&op, OP_DELETE))
-			st = read_staged(op.key, &bytes[l->place]);
+		st = is_guard(&op, OP_DELETE) ? read_staged(op.key, &bytes[l->place]) : note_use(l, &op);
 	}
 	buf_free(&scratch);
 	return st;
@@ -171,22 +208,6 @@ typedef struct Written {
 	Slice key; /* comes first: common/key_table.h */
 	uint64_t size;
 } Written;
-
-static Status
-compare_heads(Demand *d, const Op *op, Entry *old)
-{
-	Head before, after = { 0 };
-
-	KV_TRY(kvstore_complete_head(old));
-	if (head_decode(old->value, &before) != ST_OK ||
-		(op->kind == OP_PUT && ((op->flags & OP_TYPED) == 0 || head_decode(op->value, &after) != ST_OK)))
-		return ST_OK;
-	d->removes |= after.count < before.count;
-	d->consumes |= after.type == TYPE_STREAM && after.count == before.count;
-	d->adjusts |= after.count == before.count && (op->cause == CAUSE_HEXPIRE || op->cause == CAUSE_HINCRBY ||
-												  op->cause == CAUSE_HINCRBYFLOAT);
-	return ST_OK;
-}
 
 /* A counter that exists may always count. */
 static Status
@@ -211,16 +232,27 @@ add_growth(Demand *d, Snapshot *s, const Op *op, KeyTable *written)
 		st = kvstore_peek(s, op->key, &old);
 	if (st != ST_OK && st != ST_NOT_FOUND)
 		return st;
-	if (st == ST_OK) {
-		old.key = op->key;
+	if (st == ST_OK)
 		w->size = limit_size_of(op->key, old.value.len);
-	}
+	d->creates |= w->size == 0 && op->kind != OP_DELETE && !is_twin_space(op->key.data[0]);
 	if (op->kind == OP_INCR && w->size > 0)
 		return ST_OK;
 	d->growth += (int64_t) size_after(op) - (int64_t) w->size;
 	d->gross += size_after(op) > w->size ? size_after(op) - w->size : 0;
 	w->size = size_after(op);
-	return st == ST_OK && old.typed ? compare_heads(d, op, &old) : ST_OK;
+	return ST_OK;
+}
+
+/* Starts the disk reads for the keys of the operations that are left. */
+static void
+prefetch_rest(Reader rest, Lsn at)
+{
+	Prefetch p = { 0 };
+	Op op;
+
+	while (reader_left(&rest) > 0 && op_decode(&rest, &op) == ST_OK && prefetch_add(&p, op.key, false))
+		continue;
+	kvstore_prefetch(&p, at);
 }
 
 static Status
@@ -236,7 +268,7 @@ find_growth(Demand *d)
 	d->growth = 0;
 	d->gross = 0;
 	d->alone = true;
-	d->removes = d->consumes = d->adjusts = false;
+	d->creates = false;
 	kvstore_begin_read(&s, 0);
 	s.log_time = kvstore_clock();
 	for (uint32_t n = 1; st == ST_OK && reader_left(&r) > 0 && (st = op_decode(&r, &op)) == ST_OK; n++) {
@@ -252,6 +284,8 @@ find_growth(Demand *d)
 			st = add_growth(d, &s, &op, &written);
 		}
 		d->alone &= n == 1 || (op.flags & OP_GROUPED) != 0;
+		if (st == ST_OK && prefetch_is_due())
+			prefetch_rest(r, s.at);
 		if (n % RENEW_OPS == 0)
 			kvstore_renew_read(&s);
 	}
@@ -294,24 +328,15 @@ fits(const Demand *d, const Room *r, uint64_t bytes)
 }
 
 /*
- * What a record removes may be gone already, or stay because a condition fails. So it makes no room for other requests
- * of the record, and none at all once the limit has grown by such writes. BUSY: ask again.
+ * What a record removes may be gone already, or stay because a condition fails. So it surely makes room only within
+ * its own key. Between keys it needs the allowance, and it makes no room for other requests of the record (rule Z6).
  */
-static Status
-doubt_removals(Demand *d, const Room *r, bool divisible)
+static bool
+may_use_allowance(const Demand *d)
 {
-	bool doubts = divisible;
+	WhenFull rule = d->record->when_full;
 
-	if (!divisible && r->known && d->gross > 0 && size_at_most(r) > r->lenient) {
-		if (r->settled < d->ticket && atomic_load(&limit_figures(d->limit)->walk_ms) == 0)
-			return ST_BUSY;
-		doubts = r->used > r->lenient && !(d->alone && d->growth <= 0);
-	}
-	if (doubts) {
-		d->growth = (int64_t) d->gross;
-		d->removes = d->consumes = d->adjusts = false;
-	}
-	return ST_OK;
+	return d->growth <= 0 || rule == FULL_ALLOWS || (rule == FULL_UPDATES && !d->creates);
 }
 
 /* For a record that may not fit. BUSY: ask again. */
@@ -319,19 +344,21 @@ static Status
 judge_growth(Demand *d, const Room *r, bool divisible)
 {
 	LimitFigures *f = limit_figures(d->limit);
-	uint64_t growth;
+	uint64_t growth, ceiling = r->ceiling;
 
 	KV_TRY(find_growth(d));
-	KV_TRY(doubt_removals(d, r, divisible));
-	if (d->growth <= (d->removes ? REMOVAL_BYTES : 0))
+	if (divisible)
+		d->growth = (int64_t) d->gross;
+	growth = d->growth > 0 ? (uint64_t) d->growth : 0;
+	if (d->gross == 0 || (growth == 0 && d->alone) || fits(d, r, growth) || is_fenced_out(d->record))
 		return ST_OK;
-	growth = (uint64_t) d->growth;
-	if (fits(d, r, growth) || ((d->removes || d->consumes || (d->adjusts && d->alone)) &&
-							   size_at_most(r) + growth <= r->base + r->share / SLACK_PART))
-		return ST_OK;
-	if (is_fenced_out(d->record))
-		return ST_OK;
-	if (is_outdated(d->limit, r))
+	if (!divisible && may_use_allowance(d)) {
+		ceiling = r->with_allowance;
+		if (size_at_most(r) + growth <= ceiling)
+			return ST_OK;
+	}
+	atomic_store(&f->needed_ms, clock_mono_ms());
+	if (!r->current)
 		return ST_BUSY;
 	if (r->evicts && growth > r->share)
 		return refuse(d, r);
@@ -339,7 +366,7 @@ judge_growth(Demand *d, const Room *r, bool divisible)
 		atomic_store(&f->wanted_ms, clock_mono_ms());
 		atomic_store(&f->wanted, growth);
 	}
-	return r->evicts || r->settled < d->ticket || r->used + growth <= r->ceiling ? ST_BUSY : refuse(d, r);
+	return r->evicts || r->settled < d->ticket || r->used + growth <= ceiling ? ST_BUSY : refuse(d, r);
 }
 
 /* BUSY: ask again. */
@@ -352,10 +379,10 @@ try_admit(Demand *d, bool divisible)
 
 	do {
 		r = room_of(d->limit, d->record->generation);
-		if (d->bytes == 0)
+		if (d->bytes == 0 || d->record->when_full == FULL_IGNORES)
 			continue;
 		if (fits(d, &r, d->bytes)) {
-			if (r.admitted > atomic_load(&f->followed) + BACKLOG_BYTES)
+			if (r.admitted > atomic_load(&f->followed) + BACKLOG_BYTES && !atomic_load(&f->far))
 				return ST_BUSY;
 		} else if (divisible &&
 				   (d->bytes > r.share / LARGE_PART || (r.known && !r.evicts && r.settled >= d->ticket))) {
@@ -367,7 +394,7 @@ try_admit(Demand *d, bool divisible)
 				return st;
 		}
 	} while (!atomic_compare_exchange_weak(&f->admitted, &r.admitted, r.admitted + bytes));
-	step = r.share / SLACK_PART < BACKLOG_BYTES ? r.share / SLACK_PART / 4 + 1 : BACKLOG_BYTES / 4;
+	step = r.share / ALLOWANCE_PART < BACKLOG_BYTES ? r.share / ALLOWANCE_PART / 4 + 1 : BACKLOG_BYTES / 4;
 	if ((r.admitted + bytes) / step != r.admitted / step)
 		procslot_wake(PROC_REAPER);
 	return ST_OK;
@@ -438,7 +465,7 @@ admit_staged(const Submission *s, const SizeLimits *t)
 		return st;
 	r = room_of(d.limit, s->generation);
 	d.growth = (int64_t) get_u64(op.value.data);
-	if ((uint64_t) d.growth <= r.lenient + size_at_most(&r) || is_fenced_out(s) || is_outdated(d.limit, &r))
+	if ((uint64_t) d.growth <= r.with_allowance + size_at_most(&r) || is_fenced_out(s) || !r.current)
 		return ST_OK;
 	return refuse(&d, &r);
 }
@@ -449,6 +476,7 @@ admit_by_table(const Submission *s, bool divisible, Admission *a)
 	const SizeLimits *t = size_limits();
 	uint64_t stamp = limit_stamp(s->generation);
 
+	buf_clear(&uses);
 	a->met = 0;
 	a->looks = atomic_load(&limit_shared->looks);
 	memset(a->bytes, 0, sizeof a->bytes);
@@ -458,6 +486,7 @@ admit_by_table(const Submission *s, bool divisible, Admission *a)
 		if ((a->met >> t->limit[i].place & 1) != 0)
 			KV_TRY(admit(&(Demand){ s, t, &t->limit[i], .bytes = a->bytes[t->limit[i].place] }, divisible,
 						 stamp));
+	count_uses();
 	return ST_OK;
 }
 
@@ -501,6 +530,7 @@ size_limits_are_tight(void)
 	return false;
 }
 
+/* A meter that pauses needs a walk. Nobody asks for one that would end too late. */
 void
 size_limits_await(int timeout_ms)
 {
@@ -508,12 +538,15 @@ size_limits_await(int timeout_ms)
 
 	for (int i = 0; i < size_limits()->n; i++) {
 		const SizeLimit l = size_limits()->limit[i];
-		uint64_t ticket = atomic_fetch_add(&limit_figures(&l)->admitted, 1) + 1;
+		LimitFigures *f = limit_figures(&l);
+		uint64_t ticket = atomic_fetch_add(&f->admitted, 1) + 1;
+		bool exact = atomic_load(&f->took_ms) < (uint64_t) timeout_ms;
 
-		for (Room r = { 0 }; (!r.known || r.settled < ticket) && clock_mono_ms() < deadline_ms;) {
+		while (clock_mono_ms() < deadline_ms && (!room_of(&l, wal_generation()).known ||
+												 atomic_load(exact ? &f->settled : &f->followed) < ticket)) {
+			if (exact)
+				atomic_store(&f->needed_ms, clock_mono_ms());
 			nap(&nap_us);
-			(void) size_limits();
-			r = room_of(&l, wal_generation());
 		}
 	}
 }

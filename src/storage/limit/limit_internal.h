@@ -12,42 +12,50 @@
 #define LIMIT_HEADER_SIZE 12
 #define LIMITS_BYTES_MAX (1 + SIZE_LIMITS_MAX * (LIMIT_HEADER_SIZE + SIZE_LIMIT_PREFIX_MAX))
 #define EARLY_PLACES 16384
-#define SKETCH_BYTES ((size_t) 4 << 20)
+/* The clock of a cache ticks so often while the cache takes in as much new data as it has: one turnover. */
+#define TURNOVER_TICKS 64U
 
 typedef struct LimitFigures {
 	/* Writers add at least 1 for each record, and as much as it can add to the size. */
 	_Alignas(64) _Atomic uint64_t admitted;
 	/* A writer that waits for so much room in a cache, and when it last said so. Monotonic. */
 	_Atomic uint64_t wanted, wanted_ms;
+	_Atomic uint64_t needed_ms; /* when a backend last waited for an exact size. Monotonic */
 	/* The reaper. It stores `settled` and `stamp` after the others, and readers load them first. */
 	_Alignas(64) _Atomic uint64_t used;
 	_Atomic uint64_t keys, share;
 	_Atomic uint64_t lowest;   /* of `used`, with this stamp */
 	_Atomic uint64_t settled;  /* so much of `admitted` is included in `used` */
 	_Atomic uint64_t followed; /* so much of it has been read from the log */
-	_Atomic uint64_t stamp;    /* limit_stamp() when `used` was found */
+	_Atomic uint64_t stamp;    /* LimitScope.stamp when `used` was found */
 	_Atomic uint64_t walk_ms;  /* the walk that is under way began then, monotonic; 0: there is none */
-	_Atomic bool stuck;        /* the cache is too large, and has nothing to evict */
+	_Atomic uint64_t took_ms;  /* the last walk */
+	_Atomic bool stuck;        /* the cache is too large, and has only keys on leases */
+	_Atomic bool far;          /* writers need not wait for the reaper to read their records */
+	/* Of the scope in which `used` was found. For a new limit, the holder of APPLY stores its generation, and 0. */
+	_Atomic uint32_t generation;
+	_Atomic uint64_t ranges;
 	/* Anybody adds. The holder of APPLY clears them when the limit goes. */
 	_Alignas(64) _Atomic uint64_t hits;
-	_Atomic uint64_t misses, evicted, refused;
+	_Atomic uint64_t misses, evicted, refused, scans;
 } LimitFigures;
 
 typedef struct LimitShared {
 	/* Holder of APPLY, and the start. `number` is odd while the others change. */
 	_Atomic uint32_t number, length;
 	_Atomic uint8_t table[LIMITS_BYTES_MAX];
-	_Atomic bool sketch_ready; /* the same; until then `early` and `sketch` may hold anything */
-	_Atomic uint64_t evicted;  /* the reaper */
-	_Atomic uint64_t looks;    /* the reaper adds 1 between reading `admitted` and the end of the log */
+	_Atomic uint32_t since[SIZE_LIMITS_MAX]; /* SizeLimit.since, by place */
+	_Atomic uint64_t caches;                 /* a bit for the place of each */
+	_Atomic bool early_ready;                /* until then `early` may hold anything */
+	/* The reaper: the clocks of the caches by place, all evictions, and how much of eviction_memory is in use. */
+	_Atomic uint32_t clock[SIZE_LIMITS_MAX];
+	_Alignas(64) _Atomic uint64_t evicted;
+	_Atomic uint64_t memory;
+	_Atomic uint64_t looks; /* the reaper adds 1 between reading `admitted` and the end of the log */
 	LimitFigures figures[SIZE_LIMITS_MAX];
-	_Alignas(64) _Atomic uint64_t
-		reads; /* in the sketch since it was halved. Backends add, and the reaper clears it */
 	/* Writers raise these: where the newest record ends that was answered early, of all keys and by a key's hash. */
 	_Alignas(64) _Atomic uint64_t newest_early;
 	_Alignas(64) _Atomic uint64_t early[EARLY_PLACES];
-	/* Backends raise counters, and the reaper halves them. An update that gets lost does no harm. */
-	_Alignas(64) _Atomic uint8_t sketch[SKETCH_BYTES];
 } LimitShared;
 
 extern LimitShared *limit_shared;
@@ -69,56 +77,77 @@ KV_CHECK Status limit_of_key(const SizeLimits *t, Slice key, Buf *scratch, Slice
 /* What a key or part with such a value counts. */
 uint64_t limit_size_of(Slice key, size_t value_len);
 
-/* ---- limit_keeper.c */
-/* The bytes of the limit that a shard with these ranges may use. NULL: it has all keys. */
-uint64_t limit_share_of(const SizeLimit *l, const Ownership *o);
+/* ---- limit_scope.c */
 
-/* ---- limit_sketch.c */
-uint64_t sketch_hash(Slice key);
-/* sketch_count() will soon be called. */
-void sketch_prefetch(uint64_t hash);
-/* Not 0 if the key was read lately, and higher if more often. */
-uint8_t sketch_count(uint64_t hash);
-void sketch_halve(void);
+/* Which keys a limit has at this leader. A size is valid for as long as the stamp stays. */
+typedef struct LimitScope {
+	uint64_t stamp;
+	uint64_t ranges; /* a hash of the shard's ranges that may have keys of the limit; never 0 */
+	uint64_t share;  /* the bytes of the limit that the shard may use */
+} LimitScope;
 
-/* ---- limit_victims.c */
-#define WRITE_MARKS 16
+/* o NULL: the shard has all keys. */
+LimitScope limit_scope(const SizeLimit *l, uint32_t generation, const Ownership *o);
+/* The same with the present ranges. */
+LimitScope limit_scope_now(const SizeLimit *l, uint32_t generation);
+/* Does each key that belongs to the i-th limit of `a` belong to the j-th of `b`, and the other way round? */
+bool limit_has_same_keys(const SizeLimits *a, int i, const SizeLimits *b, int j);
 
-/* So many bytes had been admitted to a cache when the log ended there. */
-typedef struct WriteMark {
-	uint64_t admitted;
-	Lsn at;
-} WriteMark;
+/* ---- use_table.c */
+#define USE_RANK_BITS 17
 
-typedef struct Victims {
-	KeyTable keys;
-	bool partial;  /* the cache has further keys that may be evicted */
-	bool left_out; /* a live key was ever left out, also one on a lease */
-	Buf order;
-	uint64_t draws;
-	WriteMark mark[WRITE_MARKS]; /* the oldest first. Keys that were written since then are new */
-	size_t marks;
-} Victims;
+uint64_t use_hash(Slice key);
+/* One of the next two functions will soon be called. */
+void use_prefetch(uint64_t hash);
+/* A client has read or written a key of the cache with this place. */
+void use_count(uint64_t hash, uint8_t place);
+/* The key with the lowest rank should go first. 0: no use of it is known. */
+uint32_t use_rank(uint64_t hash, uint8_t place);
+/* The reaper: all caches together have so many keys. Returns the bytes of the table. */
+size_t use_make_room(uint64_t keys);
 
-typedef struct Victim {
-	Slice key; /* comes first: common/key_table.h */
+/* ---- limit_sample.c */
+
+typedef struct SampledKey {
+	Slice key;     /* comes first: common/key_table.h */
+	uint64_t hash; /* use_hash() */
 	Lsn version;
 	uint64_t expire_ms;
-	uint64_t hash; /* sketch_hash() */
 	uint32_t value_len;
-	bool typed;
-} Victim;
+	bool typed, leased;
+} SampledKey;
+
+typedef struct Sample {
+	KeyTable keys;
+	int halvings;        /* it has one key in 2 to this power */
+	size_t tidied;       /* its number of keys when it was last tidied */
+	uint64_t drawn_from; /* the cache's number of keys when it was last thinned */
+} Sample;
+
+static inline SampledKey
+sampled_key_of(Slice key, uint64_t hash, const Entry *e)
+{
+	return (SampledKey){
+		key, hash, e->version, e->expire_ms, (uint32_t) e->value.len, e->typed, entry_lease(e) != 0
+	};
+}
+
+static inline bool
+sampled_key_has_expired(const SampledKey *k, uint64_t now_ms)
+{
+	return k->expire_ms != 0 && k->expire_ms <= now_ms;
+}
 
 /* The key now has this entry. NULL: it has none. */
-KV_CHECK Status victims_note(Victims *v, Slice key, const Entry *e);
+KV_CHECK Status sample_note(Sample *s, Slice key, const Entry *e);
 /* The entry that was noted last, without its value. NOT_FOUND: the key has none. BUSY: ask the store. */
-KV_CHECK Status victims_recall(const Victims *v, Slice key, uint64_t now_ms, Entry *out);
-bool victims_have_room(const Victims *v);
-/* Once in each step. `share` is the size that the cache may have. */
-void victims_note_writes(Victims *v, WriteMark now, uint64_t share);
-/* Appends the `wanted` least used keys of a sample to *out, each behind a u32 length. They stay in the table. */
-KV_CHECK Status victims_draw(Victims *v, size_t wanted, uint64_t now_ms, Buf *out);
-void victims_free(Victims *v);
+KV_CHECK Status sample_recall(const Sample *s, Slice key, uint64_t now_ms, Entry *out);
+size_t sample_bytes(const Sample *s);
+/* Drops at least half of the keys, and leaves a few thousand at most. */
+KV_CHECK Status sample_thin(Sample *s, uint64_t cache_keys);
+/* Call it in each step. Now and then it drops the keys that have expired or are not needed. */
+KV_CHECK Status sample_tidy(Sample *s, uint64_t cache_keys, uint64_t now_ms);
+bool sample_is_too_thin(const Sample *s, uint64_t cache_keys);
 
 /* ---- limit_meter.c. Within a read. */
 #define METER_BUCKETS 8192
@@ -137,8 +166,24 @@ typedef struct MeterView {
 
 typedef enum MeterPhase { METER_PARTS, METER_HEADS, METER_DONE } MeterPhase;
 
+/* Where the search for victims continues. */
+typedef struct Hand {
+	size_t index;    /* in a sample that has all keys */
+	Buf next;        /* else in the store */
+	int idle_rounds; /* since the last victim */
+	bool met_lease;  /* since then */
+} Hand;
+
 typedef struct Meter {
 	const SizeLimit *limit;
+	LimitScope scope;
+	uint64_t settled;   /* the sum includes so much of LimitFigures.admitted */
+	KeyTable changed;   /* the keys and parts that the log has named in this step */
+	bool fresh;         /* it has restarted in this step, so it needs none of them */
+	bool far;           /* the limit is so far away that the meter may pause */
+	uint64_t paused_ms; /* it has ignored the log since then, monotonic; 0: it is exact */
+	uint64_t debt_ns;   /* following the log has taken so much more than its share of the time */
+	uint64_t added;     /* bytes of new data since the last tick of the cache's clock */
 	MeterPhase phase;
 	Buf next; /* the walk goes on here; empty: at the beginning of the phase */
 	uint64_t began_ms, took_ms;
@@ -147,8 +192,9 @@ typedef struct Meter {
 	/* By deadline: the buckets above `passed` count, and those from `horizon` on have no place in `expiring`. */
 	Amount *expiring;
 	uint64_t bucket_ms, passed, horizon, keys_beyond;
-	Victims victims;
-	Buf refill; /* the walk for further victims goes on here */
+	Sample sample;
+	Sample victims; /* of the last step, as far as `sample` lacks them */
+	Hand hand;
 } Meter;
 
 /* Forget all, and begin a walk. */
@@ -156,19 +202,31 @@ KV_CHECK Status meter_restart(Meter *m, uint64_t now_ms);
 void meter_free(Meter *m);
 /* Subtract what has expired. It restarts the meter when that no longer knows the next deadlines. */
 KV_CHECK Status meter_pass_time(Meter *m, uint64_t now_ms);
-/* A key has changed between the snapshots. Call these in this order, each for all keys or parts that have. */
-KV_CHECK Status meter_subtract_key(Meter *m, MeterView *v, Slice key);
-KV_CHECK Status meter_change_part(Meter *m, MeterView *v, Slice part);
-KV_CHECK Status meter_add_key(Meter *m, MeterView *v, Slice key);
+/* A key or part may have changed between the snapshots. */
+KV_CHECK Status meter_note_change(Meter *m, Slice key);
+/* Counts the changes that were noted. */
+KV_CHECK Status meter_take_changes(Meter *m, MeterView *v);
+/* The next step will subtract this entry, and need not read it again. */
+KV_CHECK Status meter_expect_eviction(Meter *m, const Entry *e);
 /* Go on with the walk for a few milliseconds. */
 KV_CHECK Status meter_walk(Meter *m, MeterView *v);
-/* The same for the walk that finds victims. *wrapped: it has reached its end. */
-KV_CHECK Status meter_refill(Meter *m, MeterView *v, bool *wrapped);
-/* As kvstore_peek(), but without a read if the victims know the key. The snapshot is the one that they are as of. */
+/* Visits the limit's keys from *next on, for a few milliseconds or until the visitor returns BUSY. */
+typedef Status (*MeterVisit)(void *arg, Entry *e);
+KV_CHECK Status meter_each_key(Meter *m, MeterView *v, Buf *next, MeterVisit visit, void *arg, bool *ended);
+/* As kvstore_peek(), but without a read if the sample has the key. The sample has to be as of that snapshot. */
 KV_CHECK Status meter_look_up(Meter *m, Snapshot *s, Slice key, Entry *e);
 /* What an entry of a key counts, with its parts. */
 KV_CHECK Status meter_size_of(Meter *m, MeterView *v, Entry *e, uint64_t *bytes);
 /* Does the shard serve this key? writes: and does it take writes for it? */
 bool meter_owns(const MeterView *v, Slice key, bool writes);
+
+/* ---- limit_follow.c. Within a read. */
+/* Brings the meters, which go by place, from one snapshot of the view to the other. */
+KV_CHECK Status follow_log(Meter *meters, MeterView *v);
+
+/* ---- limit_evict.c. Within a read. */
+/* Adds deletions of about `excess` bytes to the record, or as many as one step may. */
+KV_CHECK Status evict_some(Meter *m, MeterView *v, uint64_t excess, FieldRemoval *record);
+bool evict_finds_nothing(const Meter *m);
 
 #endif

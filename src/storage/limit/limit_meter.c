@@ -7,15 +7,23 @@
  */
 #include <stdlib.h>
 
+#include "common/elog.h"
 #include "ipc/nodestate.h"
 #include "limit_internal.h"
 #include "port/clock.h"
 #include "types/collection.h"
+#include "storage/prefetch.h"
 
 #define BUCKET_MS_LEAST 100
 /* The buckets reach so many times as far as a walk takes. */
 #define WALK_SHARE 100
 #define WALK_MS 5
+#define RENEW_KEYS 1024
+
+typedef struct Changed {
+	Slice key; /* comes first: common/key_table.h */
+	int64_t growth;
+} Changed;
 
 typedef struct Generation {
 	Slice prefix; /* comes first: common/key_table.h */
@@ -26,19 +34,26 @@ void
 meter_free(Meter *m)
 {
 	buf_free(&m->next);
-	buf_free(&m->refill);
+	buf_free(&m->hand.next);
+	key_table_free(&m->changed);
 	key_table_free(&m->generations);
-	victims_free(&m->victims);
+	key_table_free(&m->sample.keys);
+	key_table_free(&m->victims.keys);
 	free(m->expiring);
-	*m = (Meter){ .limit = m->limit };
+	*m = (Meter){ .limit = m->limit, .scope = m->scope };
 }
 
 Status
 meter_restart(Meter *m, uint64_t now_ms)
 {
 	uint64_t took_ms = m->took_ms, began_ms = m->phase != METER_DONE ? m->began_ms : 0;
+	char name[SIZE_LIMIT_NAME_MAX];
 
+	elog(LOG_LEVEL_DEBUG, "the size limit %s is measured %s", size_limit_name(m->limit, name),
+		 m->paused_ms != 0 ? "after a pause" : "anew");
+	atomic_fetch_add(&limit_figures(m->limit)->scans, 1);
 	meter_free(m);
+	m->fresh = true;
 	m->generations.entry_size = sizeof(Generation);
 	m->phase = twin_is_used() ? METER_PARTS : METER_HEADS;
 	m->began_ms = began_ms != 0 ? began_ms : clock_mono_ms();
@@ -105,14 +120,12 @@ meter_size_of(Meter *m, MeterView *v, Entry *e, uint64_t *bytes)
 	return ST_OK;
 }
 
-/* sign: 1 or -1. An entry stops counting at the beginning of the bucket that has its deadline. */
+/* sign: 1 or -1. An entry stops counting at the end of the bucket that has its deadline, so never while it lives. */
 static Status
 count_entry(Meter *m, MeterView *v, Entry *e, int sign)
 {
-	uint64_t bucket = e->expire_ms / m->bucket_ms, keys = (uint64_t) sign, bytes;
+	uint64_t bucket = e->expire_ms / m->bucket_ms + 1, keys = (uint64_t) sign, bytes;
 
-	if (e->expire_ms != 0 && bucket <= m->passed)
-		return ST_OK;
 	KV_TRY(meter_size_of(m, v, e, &bytes));
 	m->sum.bytes += bytes * keys;
 	m->sum.keys += keys;
@@ -126,16 +139,12 @@ count_entry(Meter *m, MeterView *v, Entry *e, int sign)
 }
 
 static Status
-note_victim(Meter *m, MeterView *v, Entry *e)
-{
-	(void) v;
-	return m->limit->kind == LIMIT_CACHE ? victims_note(&m->victims, e->key, e) : ST_OK;
-}
-
-static Status
 add_entry(Meter *m, MeterView *v, Entry *e)
 {
-	KV_TRY(note_victim(m, v, e));
+	if (m->limit->kind == LIMIT_CACHE)
+		KV_TRY(sample_note(&m->sample, e->key, e));
+	if (entry_lease(e) == 0 && evict_finds_nothing(m))
+		m->hand.idle_rounds = 0;
 	return count_entry(m, v, e, 1);
 }
 
@@ -164,13 +173,6 @@ part_size(const Entry *e)
 	return e->expire_ms == 0 ? limit_size_of(e->key, e->value.len) : 0;
 }
 
-static Status
-add_part(Meter *m, MeterView *v, Entry *e)
-{
-	(void) v;
-	return count_part(m, e->key, part_size(e));
-}
-
 /* ---- changes */
 
 static bool
@@ -188,17 +190,27 @@ look_up(Snapshot *s, Slice key, Entry *e)
 	return st == ST_CORRUPT ? ST_NOT_FOUND : st;
 }
 
+/* BUSY: ask the store. */
+static Status
+recall(const Meter *m, Slice key, uint64_t now_ms, Entry *e)
+{
+	if (m->limit->kind != LIMIT_CACHE || atomic_load(&nodestate()->damaged) != 0)
+		return ST_BUSY;
+	if (m->victims.keys.n > 0 && sample_recall(&m->victims, key, now_ms, e) == ST_OK)
+		return ST_OK;
+	return sample_recall(&m->sample, key, now_ms, e);
+}
+
 Status
 meter_look_up(Meter *m, Snapshot *s, Slice key, Entry *e)
 {
-	bool recalls = m->limit->kind == LIMIT_CACHE && atomic_load(&nodestate()->damaged) == 0;
-	Status st = recalls ? victims_recall(&m->victims, key, s->log_time, e) : ST_BUSY;
+	Status st = recall(m, key, s->log_time, e);
 
 	return st == ST_BUSY ? look_up(s, key, e) : st;
 }
 
-Status
-meter_subtract_key(Meter *m, MeterView *v, Slice key)
+static Status
+subtract_key(Meter *m, MeterView *v, Slice key)
 {
 	Entry e;
 	Status st = has_passed(m, METER_HEADS, key) ? meter_look_up(m, &v->before, key, &e) : ST_NOT_FOUND;
@@ -208,15 +220,15 @@ meter_subtract_key(Meter *m, MeterView *v, Slice key)
 	return st == ST_NOT_FOUND ? ST_OK : st;
 }
 
-Status
-meter_add_key(Meter *m, MeterView *v, Slice key)
+static Status
+add_key(Meter *m, MeterView *v, Slice key)
 {
 	Entry e;
 	Status st = has_passed(m, METER_HEADS, key) ? look_up(&v->now, key, &e) : ST_NOT_FOUND;
 
 	if (st == ST_OK)
 		return add_entry(m, v, &e);
-	return st == ST_NOT_FOUND ? victims_note(&m->victims, key, NULL) : st;
+	return st == ST_NOT_FOUND ? sample_note(&m->sample, key, NULL) : st;
 }
 
 static Status
@@ -229,8 +241,8 @@ part_size_at(Snapshot *s, Slice part, uint64_t *bytes)
 	return st == ST_NOT_FOUND ? ST_OK : st;
 }
 
-Status
-meter_change_part(Meter *m, MeterView *v, Slice part)
+static Status
+change_part(Meter *m, MeterView *v, Slice part)
 {
 	uint64_t before, now;
 
@@ -241,13 +253,77 @@ meter_change_part(Meter *m, MeterView *v, Slice part)
 	return count_part(m, part, now - before);
 }
 
+Status
+meter_note_change(Meter *m, Slice key)
+{
+	m->changed.entry_size = sizeof(Changed);
+	return key_table_entry(&m->changed, key) != NULL ? ST_OK : ST_OUT_OF_MEMORY;
+}
+
+/* Starts the disk reads for the changed keys from the i-th on. */
+static void
+prefetch_changed(const Meter *m, Lsn at, size_t i, bool parts)
+{
+	Prefetch p = { 0 };
+
+	for (bool room = true; room && i < m->changed.n; i++) {
+		Slice key = ((const Changed *) key_table_at(&m->changed, i))->key;
+
+		if (is_twin_space(key.data[0]) == parts && has_passed(m, parts ? METER_PARTS : METER_HEADS, key))
+			room = prefetch_add(&p, key, false);
+	}
+	kvstore_prefetch(&p, at);
+}
+
+static Status
+each_changed(Meter *m, MeterView *v, bool parts, Status (*visit)(Meter *m, MeterView *v, Slice key))
+{
+	for (size_t i = 0; i < m->changed.n; i++) {
+		Changed *c = key_table_at(&m->changed, i);
+		uint64_t before = m->sum.bytes;
+
+		if (prefetch_is_due())
+			prefetch_changed(m, visit == add_key ? v->now.at : v->before.at, i, parts);
+		if (is_twin_space(c->key.data[0]) == parts)
+			KV_TRY(visit(m, v, c->key));
+		c->growth += (int64_t) (m->sum.bytes - before);
+		if (i % RENEW_KEYS == RENEW_KEYS - 1)
+			kvstore_renew_read(&v->now);
+	}
+	return ST_OK;
+}
+
+/* A head counts with its parts, so these change while it is subtracted. */
+Status
+meter_take_changes(Meter *m, MeterView *v)
+{
+	KV_TRY(each_changed(m, v, false, subtract_key));
+	KV_TRY(each_changed(m, v, true, change_part));
+	KV_TRY(each_changed(m, v, false, add_key));
+	for (size_t i = 0; i < m->changed.n; i++) {
+		const Changed *c = key_table_at(&m->changed, i);
+
+		m->added += c->growth > 0 ? (uint64_t) c->growth : 0;
+	}
+	key_table_free(&m->changed);
+	key_table_free(&m->victims.keys);
+	return ST_OK;
+}
+
+Status
+meter_expect_eviction(Meter *m, const Entry *e)
+{
+	return m->sample.halvings > 0 ? sample_note(&m->victims, e->key, e) : ST_OK;
+}
+
 /* ---- walks */
 
 typedef struct Walk {
 	Meter *meter;
 	MeterView *view;
 	bool parts;
-	Status (*visit)(Meter *m, MeterView *v, Entry *e);
+	MeterVisit visit;
+	void *arg;
 	Buf key, start, end;
 } Walk;
 
@@ -290,7 +366,7 @@ take_entry(Walk *w, Scan *scan, Entry *e)
 
 	KV_TRY(limit_of_key(w->view->table, e->key, &w->view->head, &head, &l));
 	if (l == own)
-		return meter_owns(w->view, head, false) ? w->visit(w->meter, w->view, e) : ST_OK;
+		return meter_owns(w->view, head, false) ? w->visit(w->arg, e) : ST_OK;
 	if (!shard_is_hashed() || head.len <= before || is_twin_space(head.data[0]))
 		return ST_OK;
 	given = slice_of(head.data + before, head.len - before);
@@ -340,12 +416,22 @@ walk(Walk *w, Buf *next, bool *ended)
 	return *ended ? ST_OK : st;
 }
 
+/* MeterVisit */
+static Status
+count_stored(void *arg, Entry *e)
+{
+	const Walk *w = arg;
+
+	return w->parts ? count_part(w->meter, e->key, part_size(e)) : add_entry(w->meter, w->view, e);
+}
+
 Status
 meter_walk(Meter *m, MeterView *v)
 {
 	bool parts = m->phase == METER_PARTS, ended;
+	Walk w = { m, v, parts, count_stored, .arg = &w };
 
-	KV_TRY(walk(&(Walk){ m, v, parts, .visit = parts ? add_part : add_entry }, &m->next, &ended));
+	KV_TRY(walk(&w, &m->next, &ended));
 	if (ended)
 		m->phase = parts ? METER_HEADS : METER_DONE;
 	if (m->phase == METER_DONE)
@@ -354,7 +440,7 @@ meter_walk(Meter *m, MeterView *v)
 }
 
 Status
-meter_refill(Meter *m, MeterView *v, bool *wrapped)
+meter_each_key(Meter *m, MeterView *v, Buf *next, MeterVisit visit, void *arg, bool *ended)
 {
-	return walk(&(Walk){ m, v, .visit = note_victim }, &m->refill, wrapped);
+	return walk(&(Walk){ m, v, false, visit, .arg = arg }, next, ended);
 }

@@ -31,37 +31,39 @@ size_limits_exist(void)
 	return limit_shared != NULL && atomic_load(&limit_shared->length) > 1;
 }
 
-/* The writer is in a critical section, so it ends its change or the node restarts. */
-static __attribute__((noinline)) void
-copy_table(void)
+/* Returns its number. The writer is in a critical section, so it ends its change or the node restarts. */
+static __attribute__((noinline)) uint32_t
+read_table(SizeLimits *out)
 {
 	uint8_t bytes[LIMITS_BYTES_MAX];
-	uint32_t length;
+	uint32_t since[SIZE_LIMITS_MAX], number, length;
 
 	do {
-		copy_number = atomic_load(&limit_shared->number);
+		number = atomic_load(&limit_shared->number);
 		length = atomic_load(&limit_shared->length);
 		for (uint32_t i = 0; i < length; i++)
 			bytes[i] = atomic_load(&limit_shared->table[i]);
-	} while (copy_number % 2 != 0 || copy_number != atomic_load(&limit_shared->number));
-	(void) !size_limits_decode(slice_of(bytes, length), &copy); /* publish() has checked it */
+		for (int i = 0; i < SIZE_LIMITS_MAX; i++)
+			since[i] = atomic_load(&limit_shared->since[i]);
+	} while (number % 2 != 0 || number != atomic_load(&limit_shared->number));
+	(void) !size_limits_decode(slice_of(bytes, length), out); /* publish() has checked it */
+	for (SizeLimit *l = out->limit; l < out->limit + out->n; l++)
+		l->since = since[l->place];
+	return number;
 }
 
 const SizeLimits *
 size_limits(void)
 {
 	if (atomic_load(&limit_shared->number) != copy_number)
-		copy_table();
+		copy_number = read_table(&copy);
 	return &copy;
 }
 
 bool
 size_limits_have_cache(void)
 {
-	for (int i = 0; size_limits_exist() && i < size_limits()->n; i++)
-		if (copy.limit[i].kind == LIMIT_CACHE)
-			return true;
-	return false;
+	return limit_shared != NULL && atomic_load(&limit_shared->caches) != 0;
 }
 
 uint64_t
@@ -85,17 +87,16 @@ clear_unused_figures(const SizeLimits *t)
 		atomic_store(&f->misses, 0);
 		atomic_store(&f->evicted, 0);
 		atomic_store(&f->refused, 0);
+		atomic_store(&f->scans, 0);
 	}
 }
 
 /* A node without limits never touches their pages. */
 static void
-clear_large_parts(void)
+clear_early_places(void)
 {
 	for (size_t i = 0; i < EARLY_PLACES; i++)
 		atomic_store_explicit(&limit_shared->early[i], 0, memory_order_relaxed);
-	for (size_t i = 0; i < SKETCH_BYTES; i++)
-		atomic_store_explicit(&limit_shared->sketch[i], 0, memory_order_relaxed);
 }
 
 /* SETs may follow the removal of their cache in the log, so its readers never stop looking for them (rule Z4). */
@@ -116,20 +117,43 @@ size_limits_had_no_sync(void)
 	return limit_shared != NULL && atomic_load(&limit_shared->newest_early) != 0;
 }
 
+/* A limit keeps its measured size if the change leaves it the same keys. */
+static void
+note_changes(const SizeLimits *old, const SizeLimits *t)
+{
+	uint64_t caches = 0;
+
+	for (int j = 0; j < t->n; j++) {
+		const SizeLimit *l = &t->limit[j], *was = size_limits_find(old, l->space, size_limit_prefix(l));
+		bool is_new = was == NULL || was->len != l->len || was->place != l->place || was->kind != l->kind;
+
+		if (is_new || !limit_has_same_keys(old, (int) (was - old->limit), t, j))
+			atomic_store(&limit_shared->since[l->place], atomic_load(&limit_shared->number));
+		if (is_new) {
+			atomic_store(&limit_figures(l)->generation, wal_generation());
+			atomic_store(&limit_figures(l)->ranges, 0);
+		}
+		caches |= (uint64_t) (l->kind == LIMIT_CACHE) << l->place;
+	}
+	atomic_store(&limit_shared->caches, caches);
+}
+
 static void
 publish(Slice bytes)
 {
-	SizeLimits t;
+	SizeLimits t, old;
 
 	if (size_limits_decode(bytes, &t) != ST_OK) {
 		elog(LOG_LEVEL_ERROR, "no size limit is in force: %s", status_detail());
 		bytes.len = 0;
 	}
-	if (!atomic_exchange(&limit_shared->sketch_ready, true))
-		clear_large_parts();
+	if (!atomic_exchange(&limit_shared->early_ready, true))
+		clear_early_places();
 	clear_unused_figures(&t);
 	expect_early_answers(&t);
+	(void) read_table(&old);
 	atomic_fetch_add(&limit_shared->number, 1);
+	note_changes(&old, &t);
 	for (size_t i = 0; i < bytes.len; i++)
 		atomic_store(&limit_shared->table[i], bytes.data[i]);
 	atomic_store(&limit_shared->length, (uint32_t) bytes.len);
@@ -163,7 +187,8 @@ LimitUsage
 size_limit_usage(const SizeLimit *l)
 {
 	LimitFigures *f = limit_figures(l);
-	LimitUsage u = { .measured = atomic_load(&f->stamp) == limit_stamp(wal_generation()),
+	LimitUsage u = { .measured = atomic_load(&f->stamp) == limit_scope_now(l, wal_generation()).stamp,
+					 .scans = atomic_load(&f->scans),
 					 .hits = atomic_load(&f->hits),
 					 .misses = atomic_load(&f->misses),
 					 .evicted = atomic_load(&f->evicted),
@@ -172,7 +197,7 @@ size_limit_usage(const SizeLimit *l)
 	if (u.measured) {
 		u.bytes = atomic_load(&f->used);
 		u.keys = atomic_load(&f->keys);
-		u.share = atomic_load(&f->share);
+		u.share = limit_scope_now(l, wal_generation()).share;
 	}
 	return u;
 }
@@ -183,7 +208,50 @@ size_limits_evicted(void)
 	return atomic_load(&limit_shared->evicted);
 }
 
+uint64_t
+size_limits_memory(void)
+{
+	return atomic_load(&limit_shared->memory);
+}
+
 /* ---- keys */
+
+Status
+size_limits_cover(Slice key, bool *out)
+{
+	const SizeLimit *l = NULL;
+	Buf scratch = { 0 };
+	Slice head;
+	Status st = limit_of_key(size_limits(), key, &scratch, &head, &l);
+
+	buf_free(&scratch);
+	*out = l != NULL;
+	return st;
+}
+
+static const SizeLimit *
+limit_of_head(const SizeLimits *t, Slice key)
+{
+	size_t before = limit_key_before();
+
+	return key.len > before ? size_limits_find(t, key.data[0], slice_of(key.data + before, key.len - before))
+							: NULL;
+}
+
+/* A miss is no use. The write that follows it is one. */
+void
+size_limits_note_read(Slice key, LimitRead how)
+{
+	const SizeLimit *l = limit_of_head(size_limits(), key);
+
+	if (l == NULL)
+		return;
+	if (how != LIMIT_IN_TRANSACTION)
+		atomic_fetch_add_explicit(how == LIMIT_HIT ? &limit_figures(l)->hits : &limit_figures(l)->misses, 1,
+								  memory_order_relaxed);
+	if (l->kind == LIMIT_CACHE && how != LIMIT_MISS)
+		use_count(use_hash(key), l->place);
+}
 
 size_t
 limit_key_before(void)
@@ -194,7 +262,6 @@ limit_key_before(void)
 Status
 limit_of_key(const SizeLimits *t, Slice key, Buf *scratch, Slice *head, const SizeLimit **out)
 {
-	size_t before = limit_key_before();
 	TwinKey part;
 
 	*head = key;
@@ -202,9 +269,7 @@ limit_of_key(const SizeLimits *t, Slice key, Buf *scratch, Slice *head, const Si
 		KV_TRY(twin_head_key(key, scratch));
 		*head = slice_buf(scratch);
 	}
-	*out = head->len > before
-			   ? size_limits_find(t, head->data[0], slice_of(head->data + before, head->len - before))
-			   : NULL;
+	*out = limit_of_head(t, *head);
 	return ST_OK;
 }
 

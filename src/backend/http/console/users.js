@@ -46,6 +46,7 @@ function userRow(user) {
 	const others = linesOf([
 		['admin', 'monitor', 'backup', 'script'].filter((name) => user[name]).join(', ') || false,
 		user.no_flush && 'no flush',
+		user.confined && 'confined',
 		...user.groups.map((/** @type {string} */ name) => `as group ${name}`)
 	]);
 	const keys = user.admin ? grantLine({ read: true, write: true }) : linesOf(user.grants.map(grantLine));

@@ -4,6 +4,7 @@
  *   u8 version, u8 database, u8 flags, u64 RespClient.early_term, u16 Router.asked_shard, u16 n,
  *   and n times u16: the shards written to
  */
+#include "backend/shards.h"
 #include "common/coding.h"
 #include "resp_forward.h"
 #include "resp_multi.h"
@@ -78,6 +79,9 @@ take_context(Client *c, Slice context, bool from_node)
 	k->router.knows_shards = (context.data[FLAGS_AT] & FLAG_TAKES_MOVED) != 0;
 	k->router.from_node = from_node;
 	k->early_term = 0;
+	if (from_node &&
+		get_u64(context.data + TERM_AT) == 0) /* that node does not know the cache yet (rule Z4) */
+		op_never_answer_early();
 	buf_clear(&k->router.written_shards);
 	return from_node ? ST_OK : resp_take_back_context(&k->router, context, true);
 }

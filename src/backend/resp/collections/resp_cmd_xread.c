@@ -393,7 +393,7 @@ const RespCommand resp_xread_commands[] = {
 	{ "xreadgroup",
 	  cmd_xread,
 	  -7,
-	  RESP_ATOMIC | RESP_BLOCKS,
+	  RESP_UPDATES | RESP_ATOMIC | RESP_BLOCKS,
 	  ACCESS_KEYS,
 	  { 0, 0, 0, stream_keys },
 	  PROTO_PUT,

@@ -225,6 +225,7 @@ cmd_kvd_passed(RespClient *k, const RespRequest *r)
 	if (closed && !has_other_nodes())
 		return resp_refuse_closed(k);
 	k->router.from_node = k->client.keeps_writes = true;
+	op_never_answer_early(); /* this connection does not tell whether WAIT there knows of such answers (rule Z4) */
 	k->needs_proof |= closed && secret_known();
 	return k->needs_proof ? resp_simple(k, RESP_PROVE) : resp_ok(k);
 }

@@ -79,15 +79,15 @@ cmd_incrbyfloat(RespClient *k, const RespRequest *r)
 }
 
 const RespCommand resp_number_commands[] = {
-	{ "decr", cmd_decr, 2, RESP_WRITE | RESP_FAST, ACCESS_KEYS, RESP_KEY(1), PROTO_INCR, "string", "key",
-	  "Subtracts one from a number." },
-	{ "decrby", cmd_decrby, 3, RESP_WRITE | RESP_FAST, ACCESS_KEYS, RESP_KEY(1), PROTO_INCR, "string",
-	  "key decrement", "Subtracts from a number." },
-	{ "incr", cmd_incr, 2, RESP_WRITE | RESP_FAST, ACCESS_KEYS, RESP_KEY(1), PROTO_INCR, "string", "key",
-	  "Adds one to a number." },
-	{ "incrby", cmd_incrby, 3, RESP_WRITE | RESP_FAST, ACCESS_KEYS, RESP_KEY(1), PROTO_INCR, "string",
-	  "key increment", "Adds to a number." },
-	{ "incrbyfloat", cmd_incrbyfloat, 3, RESP_ATOMIC | RESP_FAST, ACCESS_KEYS, RESP_KEY(1), PROTO_INCR,
-	  "string", "key increment", "Adds to a number that may have a fraction." },
+	{ "decr", cmd_decr, 2, RESP_UPDATES | RESP_WRITE | RESP_FAST, ACCESS_KEYS, RESP_KEY(1), PROTO_INCR,
+	  "string", "key", "Subtracts one from a number." },
+	{ "decrby", cmd_decrby, 3, RESP_UPDATES | RESP_WRITE | RESP_FAST, ACCESS_KEYS, RESP_KEY(1), PROTO_INCR,
+	  "string", "key decrement", "Subtracts from a number." },
+	{ "incr", cmd_incr, 2, RESP_UPDATES | RESP_WRITE | RESP_FAST, ACCESS_KEYS, RESP_KEY(1), PROTO_INCR,
+	  "string", "key", "Adds one to a number." },
+	{ "incrby", cmd_incrby, 3, RESP_UPDATES | RESP_WRITE | RESP_FAST, ACCESS_KEYS, RESP_KEY(1), PROTO_INCR,
+	  "string", "key increment", "Adds to a number." },
+	{ "incrbyfloat", cmd_incrbyfloat, 3, RESP_UPDATES | RESP_ATOMIC | RESP_FAST, ACCESS_KEYS, RESP_KEY(1),
+	  PROTO_INCR, "string", "key increment", "Adds to a number that may have a fraction." },
 	{ 0 },
 };

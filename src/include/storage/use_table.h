@@ -1,0 +1,21 @@
+/*
+ * use_table.h - when and how often keys were used at this node. Shared memory; any backend writes it without a lock.
+ *
+ * The one table serves OBJECT IDLETIME and the eviction of all caches. It grows with the keys of the caches, up to half
+ * of eviction_memory. When it is full, it forgets the keys that are used least.
+ */
+#ifndef STORAGE_USE_TABLE_H
+#define STORAGE_USE_TABLE_H
+
+#include "common/bytes.h"
+
+/* Postmaster, before fork. The room for growth is a mapping of its own, which takes memory only when it is used. */
+size_t use_table_shmem_size(void);
+KV_CHECK Status use_table_shmem_init(void *mem);
+
+/* Keys are internal keys, and `now` is in seconds of the monotonic clock. */
+void use_table_touch(Slice key, uint32_t now);
+/* Seconds since the last use_table_touch(). The answer may be too low, but is never too high. */
+uint32_t use_table_idle(Slice key, uint32_t now);
+
+#endif

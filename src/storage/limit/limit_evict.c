@@ -1,0 +1,170 @@
+/*
+ * limit_evict.c - chooses the keys that a cache evicts. The reaper runs it, within a read.
+ *
+ * The sample tells the cutoff: the rank below which an eighth of all keys of the cache lie. A hand goes round the keys,
+ * and evicts those below the cutoff. So the choice depends neither on the size of the cache nor on the order of names.
+ */
+#include <stdlib.h>
+
+#include "common/hash.h"
+#include "limit_internal.h"
+#include "storage/message.h"
+
+#define CUTOFF_PART 8
+#define CUTOFF_DRAWS 512
+/* It is larger than any sample, and prime. So steps of this length meet no key twice. */
+#define STRIDE UINT64_C(2654435761)
+/* The work of one step. */
+#define STEP_KEYS 65536
+#define STEP_WALKS 8
+#define STEP_VICTIMS 4096
+#define RECORD_BYTES_MAX ((size_t) 1 << 20)
+#define FETCH_AHEAD 8
+/* After so many rounds without a victim, the keys below the cutoff cannot be evicted, and any other one may go. */
+#define ROUNDS_PATIENT 3
+#define ROUNDS_MAX (ROUNDS_PATIENT + 1)
+
+typedef struct Eviction {
+	Meter *meter;
+	MeterView *view;
+	FieldRemoval *record;
+	uint64_t cutoff, excess;
+	uint32_t ops_max;
+} Eviction;
+
+/* Of keys that were used alike, the one that was written first goes first. Positions are below 2^51. */
+static uint64_t
+rank_of(const Meter *m, const SampledKey *k)
+{
+	return (uint64_t) use_rank(k->hash, m->limit->place) << (64 - USE_RANK_BITS) |
+		   k->version >> (51 + USE_RANK_BITS - 64);
+}
+
+static bool
+may_evict(const MeterView *v, const SampledKey *k)
+{
+	return !k->leased && !sampled_key_has_expired(k, v->now.log_time) && meter_owns(v, k->key, true);
+}
+
+static int
+by_rank(const void *a, const void *b)
+{
+	uint64_t x = *(const uint64_t *) a, y = *(const uint64_t *) b;
+
+	return (x > y) - (x < y);
+}
+
+static uint64_t
+find_cutoff(const Meter *m, const MeterView *v)
+{
+	const KeyTable *keys = &m->sample.keys;
+	uint64_t rank[CUTOFF_DRAWS], first = hash_mix(v->now.at) >> 32;
+	size_t n = 0;
+
+	for (size_t i = 0; i < keys->n && n < CUTOFF_DRAWS; i++) {
+		const SampledKey *k = key_table_at(keys, (size_t) ((first + i * STRIDE) % keys->n));
+
+		if (may_evict(v, k))
+			rank[n++] = rank_of(m, k);
+	}
+	if (n == 0 || m->hand.idle_rounds >= ROUNDS_PATIENT)
+		return UINT64_MAX;
+	qsort(rank, n, sizeof *rank, by_rank);
+	return rank[n / CUTOFF_PART];
+}
+
+static bool
+has_enough(const Eviction *ev)
+{
+	return ev->excess == 0 || ev->record->ops >= ev->ops_max || ev->record->body->len >= RECORD_BYTES_MAX;
+}
+
+static bool
+is_victim(const Eviction *ev, const SampledKey *k)
+{
+	ev->meter->hand.met_lease |= k->leased;
+	return rank_of(ev->meter, k) <= ev->cutoff && may_evict(ev->view, k);
+}
+
+/* The key leaves the meter when the log names it. */
+static Status
+add_victim(Eviction *ev, Entry *e)
+{
+	uint8_t version[8];
+	uint64_t freed;
+
+	put_u64(version, shard_version(e->version));
+	KV_TRY(meter_size_of(ev->meter, ev->view, e, &freed));
+	KV_TRY(meter_expect_eviction(ev->meter, e));
+	ev->excess -= freed < ev->excess ? freed : ev->excess;
+	ev->meter->hand.idle_rounds = 0;
+	ev->meter->hand.met_lease = false;
+	ev->record->ops++;
+	return op_encode(ev->record->body, &(Op){ .kind = OP_DELETE,
+											  .condition = COND_VERSION,
+											  .cause = CAUSE_EVICTED,
+											  .key = e->key,
+											  .expected = slice_of(version, sizeof version) });
+}
+
+static Status
+move_hand_in_memory(Eviction *ev, bool *wrapped)
+{
+	Meter *m = ev->meter;
+	const KeyTable *keys = &m->sample.keys;
+
+	for (int i = 0; i < STEP_KEYS && m->hand.index < keys->n && !has_enough(ev); i++) {
+		const SampledKey *k = key_table_at(keys, m->hand.index++);
+		Status st = ST_NOT_FOUND;
+		Entry e;
+
+		if (m->hand.index + FETCH_AHEAD <= keys->n)
+			use_prefetch(k[FETCH_AHEAD].hash);
+		if (is_victim(ev, k))
+			st = meter_look_up(m, &ev->view->now, k->key, &e);
+		if (st != ST_NOT_FOUND)
+			KV_TRY(st == ST_OK ? add_victim(ev, &e) : st);
+	}
+	*wrapped = m->hand.index >= keys->n;
+	if (*wrapped)
+		m->hand.index = 0;
+	return ST_OK;
+}
+
+/* MeterVisit */
+static Status
+visit_stored(void *arg, Entry *e)
+{
+	const SampledKey k = sampled_key_of(e->key, use_hash(e->key), e);
+
+	if (is_victim(arg, &k))
+		KV_TRY(add_victim(arg, e));
+	return has_enough(arg) ? ST_BUSY : ST_OK;
+}
+
+static Status
+move_hand_in_store(Eviction *ev, bool *wrapped)
+{
+	for (int i = 0; i < STEP_WALKS && !*wrapped && !has_enough(ev); i++)
+		KV_TRY(meter_each_key(ev->meter, ev->view, &ev->meter->hand.next, visit_stored, ev, wrapped));
+	return ST_OK;
+}
+
+bool
+evict_finds_nothing(const Meter *m)
+{
+	return m->hand.idle_rounds >= ROUNDS_MAX;
+}
+
+Status
+evict_some(Meter *m, MeterView *v, uint64_t excess, FieldRemoval *record)
+{
+	Eviction ev = { m, v, record, find_cutoff(m, v), excess, record->ops + STEP_VICTIMS };
+	bool wrapped = false;
+
+	if (ev.ops_max > KV_BATCH_OPS_MAX)
+		return ST_OK;
+	KV_TRY(m->sample.halvings == 0 ? move_hand_in_memory(&ev, &wrapped) : move_hand_in_store(&ev, &wrapped));
+	m->hand.idle_rounds += wrapped && !evict_finds_nothing(m);
+	return ST_OK;
+}

@@ -1,0 +1,101 @@
+/*
+ * limit_scope.c - which keys a limit has at this leader, and so for how long a measured size is valid. Any process.
+ */
+#include "common/hash.h"
+#include "common/process_local.h"
+#include "limit_internal.h"
+
+static bool
+is_within(const SizeLimits *t, int i, const SizeLimit *outer)
+{
+	return i < t->n && t->limit[i].space == outer->space &&
+		   slice_has_prefix(size_limit_prefix(&t->limit[i]), size_limit_prefix(outer));
+}
+
+bool
+limit_has_same_keys(const SizeLimits *a, int i, const SizeLimits *b, int j)
+{
+	const SizeLimit *l = &a->limit[i];
+
+	for (;; i++, j++) { /* the limits within it follow it */
+		bool in_a = is_within(a, i, l), in_b = is_within(b, j, l);
+
+		if (!in_a || !in_b)
+			return in_a == in_b;
+		if (!slice_eq(size_limit_prefix(&a->limit[i]), size_limit_prefix(&b->limit[j])))
+			return false;
+	}
+}
+
+static bool
+is_served(const OwnedRange *r)
+{
+	return r->state == RANGE_OWNED || r->state == RANGE_LEAVING;
+}
+
+/* With ordered keys, only the range at the prefix and those that begin within the prefix matter. */
+static uint64_t
+hash_of_ranges(const SizeLimit *l, const Ownership *o)
+{
+	Slice prefix = shard_is_hashed() ? slice_of(l->prefix, 0) : size_limit_prefix(l);
+	uint32_t i;
+	uint64_t hash;
+
+	if (o == NULL)
+		return 1;
+	i = ownership_find(o, slice_of(NULL, 0), prefix);
+	hash = is_served(&o->range[i]) ? 2 : 4;
+	for (i++; i < o->n && slice_has_prefix(cut_slice(&o->range[i].start), prefix); i++)
+		if (is_served(&o->range[i]) != is_served(&o->range[i - 1]))
+			hash = hash64(o->range[i].start.bytes, o->range[i].start.len, hash);
+	return hash | 1;
+}
+
+static uint32_t
+first_slot(const Ownership *o, uint32_t i)
+{
+	const Cut *c = &o->range[i < o->n ? i : 0].start;
+
+	if (i == o->n)
+		return SHARD_SLOTS;
+	return (c->len > 0 ? (uint32_t) c->bytes[0] << 8 : 0) | (c->len > 1 ? c->bytes[1] : 0);
+}
+
+/* Hashed keys spread evenly, so a shard gets as much of a limit as it has of the slots. */
+static uint64_t
+share_of(const SizeLimit *l, const Ownership *o)
+{
+	uint64_t slots = 0;
+
+	if (o == NULL || !shard_is_hashed())
+		return l->bytes;
+	for (uint32_t i = 0; i < o->n; i++)
+		slots += is_served(&o->range[i]) ? first_slot(o, i + 1) - first_slot(o, i) : 0;
+	return l->bytes / SHARD_SLOTS * slots + l->bytes % SHARD_SLOTS * slots / SHARD_SLOTS;
+}
+
+LimitScope
+limit_scope(const SizeLimit *l, uint32_t generation, const Ownership *o)
+{
+	uint64_t ranges = hash_of_ranges(l, o);
+
+	return (LimitScope){ hash_mix((uint64_t) l->since << 32 | generation) ^ ranges, ranges, share_of(l, o) };
+}
+
+/* Each write asks, and a shard may have thousands of ranges. */
+LimitScope
+limit_scope_now(const SizeLimit *l, uint32_t generation)
+{
+	static PROCESS_LOCAL struct {
+		uint64_t of[4];
+		LimitScope scope;
+	} known[SIZE_LIMITS_MAX];
+	uint64_t of[4] = { 0, generation, l->since, l->bytes };
+	const Ownership *o = shard_table(&of[0]);
+
+	if (memcmp(of, known[l->place].of, sizeof of) != 0) {
+		memcpy(known[l->place].of, of, sizeof of);
+		known[l->place].scope = limit_scope(l, generation, o);
+	}
+	return known[l->place].scope;
+}

@@ -1,0 +1,61 @@
+#!/usr/bin/perl
+#
+# limit_costs.t - the disk reads that a size limit costs: they overlap, and a distant limit needs few (rule Z7).
+#
+use strict;
+use warnings;
+use Test::More;
+use FindBin;
+use lib "$FindBin::Bin/..";
+use Kvd::Test;
+use Kvd::Disk;
+use Kvd::Limits;
+use Kvd::Rdb qw(must);
+use Kvd::Redis;
+use Kvd::Shards;
+
+use constant { MB => 1 << 20, KEYS => 20_000 };
+
+Kvd::Disk->or_skip;
+my $node = Kvd::Test->new('main')->init(block_cache_size => '2MB', compression => 'none');
+my $disk = $node->{disk} = Kvd::Disk->new;
+my $r = Kvd::Redis->new($node->start->port);
+
+sub figure { return $node->client->stats->{"limit.0:$_[0]"} // -1 }
+sub overwrite { my ($bytes, @n) = @_; return must($r, [ 'MSET', map { ("u:$_", 'w' x $bytes) } @n ]) }
+
+# The reaper has read the log up to here. KVD LIMITS would ask it for exact sizes.
+sub await_reaper
+{
+	my ($length) = must($r, [qw(APPEND m: x)]);
+	return poll_until(sub { figure('m:.used_bytes') == 2 + $length }, 60, 'the reaper');
+}
+
+overwrite(200, $_ * 1000 + 1 .. $_ * 1000 + 1000) for 0 .. KEYS / 1000 - 1;
+$node->kvctl('checkpoint');
+set_limit($r, $_, quota => 10 * MB) for qw(u: m:);
+poll_until(sub { figure('u:.keys') == KEYS }, 60, 'the size');
+my $cost = $disk->forget->cost(sub { overwrite(100, map { 200 * $_ } 1 .. 100); await_reaper() });
+ok($cost->{reads} >= 50 && $cost->{waits} <= $cost->{reads} / 5,
+	"the reaper's reads overlap: $cost->{reads} in $cost->{waits} waits");
+
+set_limit($r, 'u:', quota => 1000 * MB);
+await_reaper();
+my $scans = figure('u:.scans');
+my $reaper = Kvd::Shards::hold($node, 'reaper');
+overwrite(300, $_ * 1000 + 1 .. $_ * 1000 + 1000) for 0 .. KEYS / 1000 - 1;
+pass('far from the limit, writers do not wait for the reaper');
+kill 'CONT', $reaper;
+my $live = live_size('u:', $node) =~ s/ .*//r;
+ok(poll_until(sub { limit_of($r, 'u:')->{size} == $live }, 60, 'the size'), 'the list has the new size');
+is(figure('u:.scans'), $scans + 1, '... from one scan, in place of a lookup for each key');
+
+$reaper = Kvd::Shards::hold($node, 'reaper');
+overwrite(1, 1 .. KEYS);
+kill 'CONT', $reaper;
+set_limit($r, 'u:', quota => MB);
+is(join('', map { substr $_, 0, 3 } $r->ask(map { [ 'SET', "u:new$_", 'v' x 600_000 ] } 1, 2)), '+OK-OO',
+	'a limit that comes near is exact again');
+is($node->stop, 0, 'the node stops');
+
+done_testing;
