@@ -74,6 +74,8 @@ put_all(Buf *t, const Backup *b)
 					  b->version, id, b->control.format, b->control.wal_segment_size));
 	if (b->shard != 0)
 		KV_TRY(buf_printf(t, "shard\t%u\n", b->shard));
+	if (b->node != 0)
+		KV_TRY(buf_printf(t, "node\t%llu\n", (unsigned long long) b->node));
 	if (b->clock_offset != 0)
 		KV_TRY(buf_printf(t, "clock_offset\t%lld\n", (long long) b->clock_offset));
 #define PUT(name, field) KV_TRY(buf_printf(t, name "\t%llu\n", (unsigned long long) b->field));
@@ -195,6 +197,8 @@ take_line(Backup *b, size_t *room, const char *const field[FIELDS_MAX], int n)
 		return unhex(value, b->control.cluster_id, sizeof b->control.cluster_id);
 	if (strcmp(name, "level") == 0)
 		return take_u32(value, &b->control.format);
+	if (strcmp(name, "node") == 0)
+		return take_u64(value, &b->node);
 	if (strcmp(name, "shard") == 0)
 		return take_u32(value, &b->shard);
 	if (strcmp(name, "clock_offset") == 0)

@@ -523,7 +523,9 @@ backup_copy(const Repo *r, CopyJob *job, Backup *out)
 	char why[STATUS_DETAIL_MAX];
 	Status st, closed;
 
-	*out = (Backup){ .began_ms = clock_wall_ms(), .id = REPO_UNFINISHED, .shard = job->shard };
+	*out = (Backup){
+		.began_ms = clock_wall_ms(), .id = REPO_UNFINISHED, .shard = job->shard, .node = job->node
+	};
 	c.paced_ns = clock_mono_ns();
 	st = copy_all(&c);
 	snprintf(why, sizeof why, "%s", status_detail());

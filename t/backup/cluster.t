@@ -51,6 +51,19 @@ my $new = restored_is('a follower');
 like($new->kvctl('cluster')->{out}, qr/^\S+\tleader\t/, 'it is a cluster of one');
 $new->stop;
 
+say_why('backups keep to the node whose files the folder has');
+$cluster->wait_settled;
+$_->client->checkpoint for $cluster->nodes;
+is(kvctl('backup', $backups->dir, '--secret-file', $secret)->{code}, 0, 'a backup with tables');
+my @files = glob $backups->dir . '/files/*';
+for my $name (qw(n1 n2 n3)) {
+	change_members(\&kvctl, qr/leads already/, 'transfer', $name);
+	$cluster->wait_settled;
+	$cluster->wait_voters(qw(n1 n2 n3));
+	is(kvctl('backup', $backups->dir, '--secret-file', $secret)->{code}, 0, "a backup while $name leads");
+	is_deeply([ glob $backups->dir . '/files/*' ], \@files, '... copies no file again');
+}
+
 say_why('the leader goes, and others go on with the archive');
 is(kvctl('archive', $backups->dir, '--once', '--secret-file', $secret)->{code}, 0, 'archive');
 my $leader = $cluster->wait_leader;

@@ -221,6 +221,7 @@ source_ask(kv_client *client, SourceState *out)
 	if (code != KV_OK)
 		return code;
 	out->asked_follows = info.role == KV_ROLE_FOLLOWER;
+	out->asked_id = info.incarnation;
 	memcpy(out->cluster_id, info.cluster_id, sizeof out->cluster_id);
 	memcpy(question, info.cluster_id, sizeof info.cluster_id);
 	put_u32(question + POSITION_ASK - 4, FETCH_ASK_POSITION);
@@ -302,6 +303,55 @@ source_node(Ctl *ctl, const SourceState *s, const kv_bytes *node, bool of_shard,
 	snprintf(text, sizeof text, "one shard has no node \"%.100s\", and is copied from %s", name, address);
 	ctl_warn(ctl, text);
 	return EXIT_DONE;
+}
+
+/* Moves *t to the member that has this value in a column. Its cells are in *text. */
+static bool
+find_member(const SourceState *s, const char *column, const char *value, Buf *text, Table *t)
+{
+	char *members;
+
+	if (s->nodes.len == 0 || buf_set(text, slice_buf(&s->nodes)) != ST_OK)
+		return false;
+	members = strstr((char *) text->data, "\n\n");
+	if (members == NULL)
+		return false;
+	for (table_open(t, members + 2); table_next(t);)
+		if (strcmp(cell(t, column), value) == 0)
+			return true;
+	return false;
+}
+
+bool
+source_address_of(const SourceState *s, uint64_t id, char *address)
+{
+	char hex[17];
+	Buf text = { 0 };
+	bool usable;
+	Table t;
+
+	snprintf(hex, sizeof hex, "%016llx", (unsigned long long) id);
+	usable = find_member(s, "id", hex, &text, &t) && cell(&t, "trouble")[0] == '\0' &&
+			 (strcmp(cell(&t, "state"), "streaming") == 0 || strcmp(cell(&t, "role"), "leader") == 0);
+	if (usable)
+		snprintf(address, SOURCE_ADDRESS_MAX, "%s",
+				 id == s->asked_id ? s->asked : cell(&t, "client_address"));
+	buf_free(&text);
+	return usable && address[0] != '\0';
+}
+
+uint64_t
+source_id_at(const SourceState *s, const char *address)
+{
+	Buf text = { 0 };
+	uint64_t id;
+	Table t;
+
+	if (strcmp(address, s->asked) == 0)
+		return s->asked_id;
+	id = find_member(s, "client_address", address, &text, &t) ? strtoull(cell(&t, "id"), NULL, 16) : 0;
+	buf_free(&text);
+	return id;
 }
 
 /* ---- by a connection of libkv */

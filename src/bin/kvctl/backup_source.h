@@ -17,6 +17,7 @@ KV_CHECK Status source_secret(const Ctl *ctl, const kv_bytes *file);
 typedef struct SourceState {
 	char asked[SOURCE_ADDRESS_MAX]; /* the node that the client was connected to */
 	bool asked_follows;
+	uint64_t asked_id;
 	uint8_t cluster_id[16]; /* zero: no node was reached */
 	char leader[SOURCE_ADDRESS_MAX];
 	Lsn position; /* every acknowledged write is below it; 0: an older server does not tell this user */
@@ -35,6 +36,10 @@ int source_own_client(Ctl *ctl, const SourceState *s);
  * in another shard, so an unknown one gives only a warning.
  */
 int source_node(Ctl *ctl, const SourceState *s, const kv_bytes *node, bool of_shard, char *address);
+/* The address of the member with this id. False: it is not healthy and in step, or no member. */
+bool source_address_of(const SourceState *s, uint64_t id, char *address);
+/* The id of the member at this address; 0: not known. */
+uint64_t source_id_at(const SourceState *s, const char *address);
 
 /* A connection that logs in and encrypts as a client does. Zero-initialise; it must not move while it is open. */
 typedef struct SourceLink {

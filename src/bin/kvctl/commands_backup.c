@@ -156,13 +156,37 @@ is_fault_of_node(int code)
 		   code != ST_BUSY && !ctl_interrupted;
 }
 
+/* Each node has files of its own, so only the node of the newest backup has those that the repository has. */
+static bool
+find_last_node(const Repo *repo, const SourceState *state, char *address)
+{
+	Backup newest = { .node = 0 };
+	bool found = repo_find(repo, NULL, &newest) == ST_OK && source_address_of(state, newest.node, address);
+
+	backup_free(&newest); /* the copy reads it again, and reports a failure */
+	return found;
+}
+
+typedef struct Sources {
+	const char *address[3]; /* different ones, the best first */
+	int n;
+} Sources;
+
+static void
+add_source(Sources *s, const char *address)
+{
+	for (int i = 0; i < s->n; i++)
+		if (strcmp(s->address[i], address) == 0)
+			return;
+	s->address[s->n++] = address;
+}
+
 static int
 back_up(Ctl *ctl, const Repo *repo, const BackupTask *task, SourceState *state)
 {
-	char address[SOURCE_ADDRESS_MAX];
-	CopyJob job = {
-		.address = address, .rate = task->rate, .shard = task->shard, .id = task->id, .goal = task->goal
-	};
+	char address[SOURCE_ADDRESS_MAX], last[SOURCE_ADDRESS_MAX];
+	Sources from = { .n = 0 };
+	CopyJob job = { .rate = task->rate, .shard = task->shard, .id = task->id, .goal = task->goal };
 	bool led, linked;
 	Backup b;
 	int code = ask_leader(ctl, repo->root, state, &led);
@@ -173,13 +197,19 @@ back_up(Ctl *ctl, const Repo *repo, const BackupTask *task, SourceState *state)
 		return code;
 	job.at_least = state->position;
 	memcpy(job.cluster_id, state->cluster_id, sizeof job.cluster_id);
-	code = copy_from(ctl, repo, &job, &b, &linked);
-	if (is_fault_of_node(code) && (job.files == 0 || code == KV_CORRUPT) && task->node == NULL &&
-		strcmp(address, led ? state->leader : state->asked) != 0) {
+	if (task->node == NULL && find_last_node(repo, state, last))
+		add_source(&from, last);
+	add_source(&from, address);
+	if (task->node == NULL)
+		add_source(&from, led ? state->leader : state->asked);
+	for (int i = 0;; i++) {
+		job.address = from.address[i];
+		job.node = source_id_at(state, job.address);
+		code = copy_from(ctl, repo, &job, &b, &linked);
+		if (i + 1 >= from.n || !is_fault_of_node(code) || (job.files > 0 && code != KV_CORRUPT))
+			break;
 		if (job.files > 0)
 			ctl_warn(ctl, status_detail());
-		job.address = led ? state->leader : state->asked;
-		code = copy_from(ctl, repo, &job, &b, &linked);
 	}
 	if (code != KV_OK)
 		return backup_fail(ctl, repo->root, code);

@@ -21,6 +21,7 @@ typedef struct CopyGoal {
 
 typedef struct CopyJob {
 	const char *address; /* of the node, host:port for clients */
+	uint64_t node;       /* its id; 0: not known */
 	/* Instead of a connection of its own: one that is open, and the cluster that it leads to. NULL: its own. */
 	const FetchClient *via;
 	uint8_t cluster_id[16];

@@ -79,6 +79,7 @@ typedef struct Backup {
 	char version[32];       /* of the kvd that it was made with */
 	Control control;        /* of the cluster: no incarnation */
 	uint32_t shard;         /* its number; 0: no shard, or made by a kvctl that writes no sets */
+	uint64_t node;          /* the id of the node that it was copied from; 0: not known */
 	uint64_t began_ms, done_ms;
 	Lsn flushed;             /* tables: everything below */
 	uint64_t term, log_time; /* of the record before it, and reached there */
