@@ -27,7 +27,11 @@
 #define CACHE_SQUEEZED MB /* only if that keeps the node within `memory` */
 /* A large `memory` gives these fractions to each memtable and to the list of tables. */
 #define MEMTABLE_PART 32
-#define METADATA_PART 64
+#define METADATA_PART 16
+/* Without `memory`, that list may take this fraction of a machine of some size. It uses only what it needs. */
+#define METADATA_MACHINE_PART 8
+#define METADATA_GROWS_FROM (1536 * MB)
+#define METADATA_ENOUGH (2048 * MB) /* for a terabyte of any values: doc/configuration.md */
 /* Without `memory`, the block cache may grow to this fraction of a machine that has at least so much. */
 #define CACHE_PART 4
 #define CACHE_GROWS_FROM (900 * MB)
@@ -115,13 +119,34 @@ share(Config *c, MemoryNamed named, int64_t room)
 	c->block_cache_size = c->memory > 0 ? for_cache : smaller(c->block_cache_size, for_cache);
 }
 
+/* 0: the parts do not grow with the machine. */
+static int64_t
+machine_size(const Config *c, MemoryLimits limits)
+{
+	if (c->huge_pages == HUGE_PAGES_ON)
+		return 0;
+	return limits.address_space > 0 ? smaller(limits.total, limits.address_space) : limits.total;
+}
+
+static void
+enlarge_metadata(Config *c, MemoryLimits limits, int64_t budget)
+{
+	int64_t limit = machine_size(c, limits);
+	int64_t room = budget - rest(c) - (config_memory_parts(c) - c->metadata_size);
+
+	if (limit >= METADATA_GROWS_FROM)
+		c->metadata_size =
+			larger(c->metadata_size,
+				   whole_mb(smaller(smaller(limit / METADATA_MACHINE_PART, METADATA_ENOUGH), room)));
+}
+
 static void
 enlarge_cache(Config *c, MemoryLimits limits, int64_t budget)
 {
-	int64_t limit = limits.address_space > 0 ? smaller(limits.total, limits.address_space) : limits.total;
+	int64_t limit = machine_size(c, limits);
 	int64_t room = budget - rest(c) - (config_memory_parts(c) - c->block_cache_size);
 
-	if (limit >= CACHE_GROWS_FROM && c->huge_pages != HUGE_PAGES_ON)
+	if (limit >= CACHE_GROWS_FROM)
 		c->block_cache_size =
 			larger(c->block_cache_size, whole_mb(smaller(smaller(limit / CACHE_PART, CACHE_MAX), room)));
 }
@@ -176,6 +201,8 @@ config_memory_fit(Config *c, MemoryNamed named, MemoryLimits limits)
 	share(c, named, budget - rest(c) - c->wal_buffers - c->metadata_size);
 	if (c->memory == 0 && !named.block_cache_size)
 		enlarge_cache(c, limits, budget);
+	if (c->memory == 0 && !named.metadata_size)
+		enlarge_metadata(c, limits, budget);
 	/* The reserve must take all memtables when the disk is full (doc/troubleshooting.md). */
 	if (!named.disk_reserve && c->memtable_size > memtable_before)
 		c->disk_reserve += (c->memtable_count + 1) * (c->memtable_size - memtable_before);

@@ -39,10 +39,11 @@ typedef struct Block {
 	struct Block *next, *prev; /* free blocks only */
 } Block;
 
-/* All of it guarded by the HEAP lock; `used` is also read without it, for figures. */
+/* All of it guarded by the HEAP lock; `used` and `refusals` are also read without it, for figures. */
 typedef struct Heap {
 	Block *first, *end;
 	_Atomic size_t used;
+	_Atomic uint64_t refusals;
 	size_t total;
 	Block *free[CLASSES];
 } Heap;
@@ -159,7 +160,7 @@ shheap_alloc(size_t bytes)
 	Block *b;
 
 	if (bytes > heap->total)
-		return NULL;
+		bytes = heap->total; /* no block is that large */
 	size = (bytes + HEADER + ALIGN - 1) & ~(size_t) (ALIGN - 1);
 	if (size < BLOCK_MIN)
 		size = BLOCK_MIN;
@@ -183,6 +184,8 @@ shheap_alloc(size_t bytes)
 		}
 		set_word(b, size, true);
 		heap->used += size;
+	} else {
+		heap->refusals++;
 	}
 	lwlock_release(LWLOCK_HEAP, 0);
 	return b == NULL ? NULL : (char *) b + HEADER;
@@ -228,6 +231,12 @@ shheap_free(void *p)
 	}
 	list_add(b);
 	lwlock_release(LWLOCK_HEAP, 0);
+}
+
+uint64_t
+shheap_refusals(void)
+{
+	return heap->refusals;
 }
 
 size_t

@@ -15,6 +15,7 @@
 #include "replication/snapshot.h"
 #include "storage/hold.h"
 #include "storage/kvstore.h"
+#include "storage/metadata.h"
 
 #define HOLDS_NS UINT64_C(2000000000)
 #define SWEEP_NS UINT64_C(10000000000)
@@ -67,8 +68,10 @@ step(uint64_t *nap_us)
 
 	sweep(); /* first: behind a step that failed it would replace the words that say why */
 	st = kvstore_compactor_step(&did);
-	if (st == ST_OK)
+	if (st == ST_OK) {
+		kvstore_save_deadlines();
 		st = look_at_holds();
+	}
 	if (st == ST_CORRUPT && may_be_repaired()) {
 		if (!told)
 			elog(LOG_LEVEL_ERROR, "compactions pause until this node is repaired: %s", status_detail());
@@ -91,6 +94,7 @@ compactor_main(void)
 	st = kvstore_compactor_open();
 	if (st != ST_OK)
 		worker_cannot_start(st, "opening the manifest for writing");
+	kvstore_load_deadlines();
 	worker_loop("compaction", step);
 	procslot_detach();
 	child_exit(0);

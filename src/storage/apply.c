@@ -29,6 +29,8 @@
 #define PROGRESS_READS 64
 /* What a process keeps of a large record that wrapped around the ring. */
 #define SCRATCH_KEPT 65536
+/* A piece of log that reads a cold disk could take seconds. It ends early, so that its first writers get answers. */
+#define PIECE_PREFETCHES 2
 
 void
 apply_count_read(void)
@@ -109,6 +111,7 @@ static struct {
 	bool wants_mark; /* the record has begun history */
 	uint32_t count;  /* operations of the record */
 	uint64_t records, ops;
+	int prefetches;  /* since apply_begin() */
 	Lsn record_end;  /* of the record that is being applied */
 	bool keeps_expired; /* a COPY is applied: an entry stays even if its deadline is over here (rule F7) */
 	size_t touched, touched_max; /* bytes of values that the record has copied (TOUCH), and may copy */
@@ -163,6 +166,7 @@ apply_begin(void)
 {
 	batch.n = 0;
 	batch.cost = 0;
+	batch.prefetches = 0;
 	batch.at = atomic_load_explicit(&kvs->applied, memory_order_relaxed);
 	batch.time = atomic_load_explicit(&kvs->applied_time, memory_order_relaxed);
 	batch.revision = history_now().revision;
@@ -193,6 +197,7 @@ apply_publish(void)
 	atomic_fetch_add_explicit(&kvs->applied_ops, batch.ops, memory_order_relaxed);
 	batch.records = batch.ops = 0;
 	apply_set_moment(batch.at, batch.time, batch.revision);
+	apply_note_progress();
 }
 
 /*
@@ -255,8 +260,10 @@ effect_of(const Op *op, Lsn first, const OpContext *at, OpVerdict *v, OpEffect *
 static inline void
 prefetch_if_due(const Reader *r)
 {
-	if (disk_ahead_is_due())
-		apply_prefetch(slice_of(r->p, reader_left(r)), batch.record_end);
+	if (!disk_ahead_is_due())
+		return;
+	apply_prefetch(slice_of(r->p, reader_left(r)), batch.record_end);
+	batch.prefetches++;
 }
 
 /* A verdict that is an answer, as against a failure to find one. */
@@ -707,7 +714,7 @@ take_from_ring(Lsn until)
 	static Buf scratch; /* of a record that wraps around the ring */
 	WalRecord rec;
 
-	while (batch.at < until) {
+	while (batch.at < until && batch.prefetches < PIECE_PREFETCHES) {
 		Status st = wal_ring_read(batch.at, &scratch, &rec);
 
 		if (st != ST_OK)

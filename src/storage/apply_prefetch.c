@@ -5,6 +5,9 @@
  */
 #include "apply_prefetch.h"
 
+#include "ipc/procslot.h"
+#include "kvstore_internal.h"
+#include "port/clock.h"
 #include "storage/prefetch.h"
 
 /* Where few operations read, a search for them ends after so much log. */
@@ -46,6 +49,8 @@ apply_prefetch(Slice ops, Lsn next)
 	Lsn commit = wal_commit(), floor = wal_ring_floor();
 	Prefetch p = { 0 };
 
+	if (atomic_load(&kvs->apply_cold_ms) == 0)
+		atomic_store(&kvs->apply_cold_ms, clock_mono_ms());
 	if (prefetch_add_ops(&p, ops) && next < commit) {
 		if (next < floor)
 			add_from_files(&p, next, commit < floor ? commit : floor);
@@ -53,4 +58,23 @@ apply_prefetch(Slice ops, Lsn next)
 			add_from_ring(&p, next, commit);
 	}
 	kvstore_prefetch(&p, next);
+}
+
+void
+apply_note_progress(void)
+{
+	if (atomic_load_explicit(&kvs->apply_cold_ms, memory_order_relaxed) == 0)
+		return;
+	if (kvstore_applied() >= wal_commit() || atomic_load(&kvs->stalled))
+		atomic_store(&kvs->apply_cold_ms, 0);
+	if (!wal_generation_open(wal_generation()))
+		procslot_wake(PROC_CONSENSUS); /* it may be delaying an acknowledgement (rule C15) */
+}
+
+uint64_t
+kvstore_apply_cold_ms(void)
+{
+	uint64_t since = atomic_load(&kvs->apply_cold_ms);
+
+	return since != 0 ? clock_mono_ms() - since : 0;
 }

@@ -8,5 +8,7 @@
 
 /* REQUIRES APPLY and a pin. `ops` is the rest of the record that is being applied, which ends at `next`. */
 void apply_prefetch(Slice ops, Lsn next);
+/* REQUIRES APPLY. A piece of the log was applied and published. */
+void apply_note_progress(void);
 
 #endif

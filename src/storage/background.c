@@ -14,6 +14,7 @@
 #include "ipc/epoch.h"
 #include "ipc/nodestate.h"
 #include "ipc/procslot.h"
+#include "ipc/shheap.h"
 #include "kvstore_internal.h"
 #include "move/shard_internal.h"
 #include "port/clock.h"
@@ -138,7 +139,7 @@ flush_oldest(bool *did)
 {
 	static uint64_t not_before_ns;
 	MemSlot m;
-	uint64_t began;
+	uint64_t began, refusals = shheap_refusals();
 	Version *v;
 	Status st;
 
@@ -159,6 +160,7 @@ flush_oldest(bool *did)
 	}
 	began = clock_mono_ns();
 	st = write_out(&m, &v);
+	metadata_after_flush(st == ST_OK || shheap_refusals() == refusals);
 	not_before_ns = st == ST_NO_SPACE ? clock_mono_ns() + FLUSH_WAIT_NS : 0;
 	KV_TRY(st);
 	KV_TRY(publish(v, true));
@@ -343,7 +345,7 @@ compact_on_request(bool *did)
 	return ST_OK;
 }
 
-/* Tables that were there at the start are read slowly: reading their deadlines is the least urgent work. */
+/* Tables that kvd.deadlines lacks are read slowly: reading their deadlines is the least urgent work. */
 static Status
 survey(void)
 {
@@ -431,6 +433,7 @@ kvstore_compactor_step(bool *did)
 	if (superversion_reclaim())
 		unstall();
 	KV_TRY(lsm_collect());
+	metadata_check();
 	history_trim();
 	flushed = flush_oldest(did);
 	if (flushed == ST_OK)

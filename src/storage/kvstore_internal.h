@@ -172,6 +172,8 @@ typedef struct KvShared {
 	_Atomic uint32_t walwriter_idle;         /* WAL writer sets 1 before a long sleep; who clears it wakes it */
 	_Atomic uint32_t stalled;                /* applier: no free memtable; compactor clears it and wakes the waiters */
 	_Atomic uint32_t no_space;               /* WAL writer: less than disk_reserve is free */
+	_Atomic uint32_t metadata;               /* compaction worker: MetadataRoom */
+	_Atomic uint64_t apply_cold_ms;          /* holder of APPLY: when kvstore_apply_cold_ms() began; 0: not */
 	_Atomic uint32_t crowded;                /* the same: there is room for clients' writes alone */
 	/* WAL writer: free on the file system, and at least needed, when it last looked; since when writes are refused. */
 	_Atomic uint64_t space_free, space_needed, full_since_ms;
@@ -297,6 +299,14 @@ void space_check(uint64_t now_ms);
 uint64_t space_room(void);
 /* Compaction worker: the tables had so many bytes, and have now. */
 void space_reclaimed(uint64_t before, uint64_t after);
+
+/* ---- metadata.c */
+typedef enum MetadataRoom { METADATA_FREE, METADATA_IN_RESERVE, METADATA_STOPS_FLUSH } MetadataRoom;
+/* Compaction worker: between two compactions; after each attempt to flush. */
+void metadata_check(void);
+void metadata_after_flush(bool had_room);
+/* Would a deletion soon wait for a memtable that cannot be flushed? */
+bool metadata_stops_deletions(void);
 
 /* ---- apply.c */
 /*

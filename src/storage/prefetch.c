@@ -7,8 +7,10 @@
 #include "storage/lsm_prefetch.h"
 #include "storage/session.h"
 
-/* Prefetch.keys has this before each key: u32 its length, u8 with_value. */
+/* Prefetch.keys has this before each key: u32 its length, u8 LsmNeed. */
 #define KEY_HEAD 5
+
+PROCESS_LOCAL Forecast *forecasts;
 
 bool
 prefetch_is_due(void)
@@ -16,8 +18,8 @@ prefetch_is_due(void)
 	return disk_ahead_is_due();
 }
 
-bool
-prefetch_add(Prefetch *p, Slice key, bool with_value)
+static bool
+add(Prefetch *p, Slice key, LsmNeed need)
 {
 	uint8_t *at;
 
@@ -25,10 +27,22 @@ prefetch_add(Prefetch *p, Slice key, bool with_value)
 		return false;
 	at = p->keys.data + p->keys.len;
 	put_u32(at, (uint32_t) key.len);
-	at[4] = with_value;
+	at[4] = (uint8_t) need;
 	memcpy(at + KEY_HEAD, key.data, key.len);
 	p->keys.len += KEY_HEAD + key.len;
 	return ++p->n < PREFETCH_KEYS;
+}
+
+bool
+prefetch_add(Prefetch *p, Slice key, bool with_value)
+{
+	return add(p, key, with_value ? LSM_NEED_VALUE : LSM_NEED_ENTRY);
+}
+
+bool
+prefetch_add_seek(Prefetch *p, Slice start)
+{
+	return add(p, start, LSM_NEED_SEEK);
 }
 
 static bool
@@ -64,7 +78,7 @@ is_in_memtables(const Superversion *sv, const LsmWanted *w, Lsn at)
 
 	for (int i = 0; i < sv->nfrozen && !found; i++)
 		found = memtable_get(sv->frozen[i], w->key, at, &e);
-	return found && (e.kind != ENTRY_SAME_VALUE || !w->with_value);
+	return found && (e.kind != ENTRY_SAME_VALUE || w->need != LSM_NEED_VALUE);
 }
 
 void
@@ -76,8 +90,7 @@ kvstore_prefetch(Prefetch *p, Lsn at)
 	int n = 0;
 
 	for (int i = 0; i < p->n; i++) {
-		wanted[n] =
-			(LsmWanted){ .key = slice_of(next + KEY_HEAD, get_u32(next)), .with_value = next[4] != 0 };
+		wanted[n] = (LsmWanted){ .key = slice_of(next + KEY_HEAD, get_u32(next)), .need = (LsmNeed) next[4] };
 		next += KEY_HEAD + wanted[n].key.len;
 		if (!is_in_memtables(sv, &wanted[n], at))
 			n++;
@@ -85,4 +98,31 @@ kvstore_prefetch(Prefetch *p, Lsn at)
 	lsm_prefetch(sv->version, wanted, n, at);
 	buf_free(&p->keys);
 	p->n = 0;
+}
+
+void
+forecast_begin(Forecast *f, ForecastItem item, void *arg)
+{
+	*f = (Forecast){ .item = item, .arg = arg, .outer = forecasts };
+	forecasts = f;
+}
+
+Status
+forecast_end(const Forecast *f, Status st)
+{
+	forecasts = f->outer;
+	return st;
+}
+
+void
+forecast_prefetch(Lsn at)
+{
+	Prefetch p = { 0 };
+
+	for (Forecast *f = forecasts; f != NULL; f = f->outer)
+		while (f->item != NULL && p.n < PREFETCH_KEYS)
+			if (!f->item(f->arg, f->next++, &p))
+				f->item = NULL;
+	if (p.n > 0)
+		kvstore_prefetch(&p, at);
 }

@@ -84,10 +84,13 @@ kvstore_ranges_max(void)
 	return n;
 }
 
+/* Followers must have room for what their leader admits, and the default metadata_size depends on the machine. */
+#define RANGE_BYTES_MAX (4 * MB)
+
 size_t
 kvstore_range_bytes_max(void)
 {
-	return (size_t) config.metadata_size / 8;
+	return (size_t) (config.metadata_size / 8 < RANGE_BYTES_MAX ? config.metadata_size / 8 : RANGE_BYTES_MAX);
 }
 
 uint32_t

@@ -11,8 +11,10 @@
 #include "kvstore_internal.h"
 #include "lease/lease_internal.h"
 #include "port/clock.h"
+#include "storage/disk_ahead.h"
 #include "storage/disk_wait.h"
 #include "storage/history.h"
+#include "storage/prefetch.h"
 #include "storage/size_limit.h"
 #include "storage/twin.h"
 
@@ -324,9 +326,18 @@ head_if_live(Snapshot *s, Slice key, Entry *e)
 	return st;
 }
 
+/* A forecast uses the client's permissions, which may be half loaded while the system's keys are read. */
+static inline void
+follow_forecasts(const Snapshot *s, Slice key)
+{
+	if (forecasts != NULL && disk_ahead_is_due() && key.data[0] != KEYSPACE_SYSTEM)
+		forecast_prefetch(s->at);
+}
+
 Status
 kvstore_get(Snapshot *s, Slice key, Entry *out)
 {
+	follow_forecasts(s, key);
 	KV_TRY(read_if_live(s, superversion_get(reading, key, s->at, out), out));
 	return out->typed ? head_if_live(s, key, out) : ST_OK;
 }
@@ -334,6 +345,7 @@ kvstore_get(Snapshot *s, Slice key, Entry *out)
 Status
 kvstore_peek(Snapshot *s, Slice key, Entry *out)
 {
+	follow_forecasts(s, key);
 	KV_TRY(read_if_live(s, superversion_peek(reading, key, s->at, out), out));
 	return out->typed ? head_if_live(s, key, out) : ST_OK;
 }

@@ -19,6 +19,7 @@
 #include "port/clock.h"
 #include "port/fs.h"
 #include "storage/copies.h"
+#include "storage/metadata.h"
 
 #define CHECK_MS 250   /* how often free space is asked for */
 #define HYSTERESIS 4   /* 1/4 of a memtable more than needed ends the state */
@@ -126,7 +127,7 @@ space_check(uint64_t now_ms)
 bool
 kvstore_has_room(void)
 {
-	return atomic_load_explicit(&kvs->crowded, memory_order_relaxed) == 0;
+	return atomic_load_explicit(&kvs->crowded, memory_order_relaxed) == 0 && !kvstore_metadata_is_full();
 }
 
 /* ---- compaction worker */

@@ -12,6 +12,7 @@
 #include "lease/lease_internal.h"
 #include "port/clock.h"
 #include "storage/notifier.h"
+#include "storage/metadata.h"
 
 typedef struct Out {
 	Status (*emit)(void *arg, const char *name, uint64_t value);
@@ -192,7 +193,7 @@ emit_memtables(const Out *o)
 	EMIT(o, "space.reclaims", atomic_load(&kvs->reclaims));
 	EMIT(o, "space.refused", atomic_load(&kvs->refused));
 	EMIT(o, "write.conditions_failed", atomic_load(&kvs->condition_failures));
-	EMIT(o, "write.no_space", atomic_load(&kvs->no_space));
+	EMIT(o, "write.no_space", atomic_load(&kvs->no_space) || kvstore_metadata_is_full());
 	EMIT(o, "write.operations", atomic_load(&kvs->applied_ops));
 	EMIT(o, "write.rate_limit", throttle_now());
 	EMIT(o, "write.records", atomic_load(&kvs->applied_records));

@@ -13,6 +13,7 @@
 #include "port/clock.h"
 #include "storage/ahead.h"
 #include "storage/range_check.h"
+#include "storage/metadata.h"
 
 /* How often a record is validated again because other records came first. */
 #define TRIES_MAX 64
@@ -136,6 +137,9 @@ refuse_for_space(void)
 {
 	atomic_fetch_add_explicit(&kvs->refused, 1, memory_order_relaxed);
 	kvstore_release_files(); /* a client that only writes would keep the space it waits for */
+	if (kvstore_metadata_is_full())
+		return status_fail(ST_NO_SPACE,
+						   "the list of tables has filled metadata_size: raise it and restart the server");
 	return status_fail(ST_NO_SPACE,
 					   "the data directory's file system is nearly full (disk_reserve): free space "
 					   "there, or delete keys; writes then go on by themselves");
@@ -151,7 +155,7 @@ kvstore_submit(const Submission *s, RecordId *out)
 	if (s->ack == ACK_NONE)
 		KV_TRY(commit_bound_unwaited(s));
 	if (kvstore_no_space()) {
-		if (s->class == SUBMIT_NORMAL || wal_out_of_space())
+		if (s->class == SUBMIT_NORMAL || wal_out_of_space() || metadata_stops_deletions())
 			return refuse_for_space();
 		slowed = false; /* deletions bring back the space that writers wait for */
 	}

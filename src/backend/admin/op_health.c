@@ -6,6 +6,7 @@
 #include "ipc/nodestate.h"
 #include "replication/claim.h"
 #include "storage/shard.h"
+#include "storage/metadata.h"
 
 static const char *
 running(const ReplView *v)
@@ -43,6 +44,8 @@ static const char *
 space(const ReplView *v)
 {
 	(void) v;
+	if (kvstore_metadata_is_full())
+		return "writes are refused: metadata_size is full";
 	return kvstore_no_space() ? "writes are refused: the disk is full" : NULL;
 }
 

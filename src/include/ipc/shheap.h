@@ -16,6 +16,8 @@ void shheap_shmem_init(void *mem, size_t bytes);
 KV_CHECK void *shheap_alloc(size_t bytes);
 /* NULL is allowed. Asserts that it is an allocated block of this heap. */
 void shheap_free(void *p);
+/* How many allocations have failed so far. */
+uint64_t shheap_refusals(void);
 size_t shheap_used(void);
 size_t shheap_total(void);
 /* Its start, from which it fills. */

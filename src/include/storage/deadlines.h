@@ -1,7 +1,7 @@
 /*
  * deadlines.h - when the entries of a table expire, approximately.
  *
- * A summary exists in memory only. It is made while a table is written, or by reading the table after a start.
+ * A summary is no part of the table. It is made while the table is written, or later from a sample of its blocks.
  */
 #ifndef STORAGE_DEADLINES_H
 #define STORAGE_DEADLINES_H
@@ -25,6 +25,8 @@ typedef struct DeadlineSample {
 	uint64_t sample[DEADLINE_SAMPLES];
 } DeadlineSample;
 
+/* Of its key and its value, also if that is in a value file. */
+uint64_t deadlines_entry_bytes(const Entry *e);
 /* REQUIRES e->expire_ms != 0. */
 void deadlines_add(DeadlineSample *s, const Entry *e);
 /* REQUIRES at least one entry. */

@@ -29,6 +29,8 @@ typedef struct Table {
 	TableInfo info;
 	Slice smallest, largest;     /* internal keys, inclusive; in the shared heap */
 	const ValueShare *values;    /* [info.value_files] by file id: what it refers to; in the shared heap */
+	/* The bytes of those values, and their part of the size of the files. Its first Version sets both. */
+	uint64_t apart_bytes, apart_disk_bytes;
 	_Atomic uint32_t refs;       /* Versions that name it; compaction worker only */
 	/*
 	 * It holds something to purge that no compaction would come by: rewritten in place, alone, when nothing else is
@@ -62,7 +64,8 @@ typedef struct Version {
 	Table **tables[LSM_LEVELS];  /* level 0: newest first (by version_max); others: by smallest, disjoint */
 	RangeSet *ranges;            /* all range deletions below `flushed` that still hide something; NULL: none */
 	uint64_t bytes[LSM_LEVELS];  /* of the tables, without the values that they refer to */
-	uint32_t nvalues;
+	uint64_t *numbers;           /* of all tables, ascending */
+	uint32_t nnumbers, nvalues;
 	LiveValues *values;          /* by file id */
 	uint64_t retire_epoch;       /* compaction worker: set when replaced */
 	struct Version *next_retired;
@@ -294,6 +297,9 @@ const Table *lsm_find_expired(const Version *v, uint64_t now_ms, uint64_t oldest
  * opt->between. BUSY and OUT_OF_MEMORY may be tried again; a damaged table is logged and passed over.
  */
 KV_CHECK Status lsm_survey(const LsmCompactOptions *opt, uint64_t *bytes);
+/* The summaries of deadlines from kvd.deadlines; into it, if enough tables are new. A failure only costs a survey. */
+KV_CHECK Status lsm_load_deadlines(void);
+KV_CHECK Status lsm_save_deadlines(void);
 /* Expired keys of users are counted up to the log time lsm_expired_until(). Compaction adds later ones it drops. */
 uint64_t lsm_expired_keys(void);
 uint64_t lsm_expired_until(void);

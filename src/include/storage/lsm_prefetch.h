@@ -7,9 +7,12 @@
 #include "storage/disk_ahead.h"
 #include "storage/lsm.h"
 
+/* A seek ignores the filters. */
+typedef enum LsmNeed { LSM_NEED_ENTRY, LSM_NEED_VALUE, LSM_NEED_SEEK } LsmNeed;
+
 typedef struct LsmWanted {
 	Slice key;
-	bool with_value;
+	LsmNeed need;
 	StartedRead started; /* zeros at first */
 } LsmWanted;
 

@@ -17,6 +17,7 @@
 #ifndef STORAGE_PREFETCH_H
 #define STORAGE_PREFETCH_H
 
+#include "common/process_local.h"
 #include "storage/kvstore.h"
 
 #define PREFETCH_KEYS 256
@@ -30,6 +31,8 @@ typedef struct Prefetch {
 bool prefetch_is_due(void);
 /* Copies an internal key. with_value: for kvstore_get(), not only kvstore_peek(). False: p takes no further keys. */
 bool prefetch_add(Prefetch *p, Slice key, bool with_value);
+/* The same for the place where a scan will begin. */
+bool prefetch_add_seek(Prefetch *p, Slice start);
 /* The same for all keys that applying these encoded operations will read. */
 bool prefetch_add_ops(Prefetch *p, Slice ops);
 /*
@@ -37,5 +40,29 @@ bool prefetch_add_ops(Prefetch *p, Slice ops);
  * p. Entries of earlier lookups stay valid.
  */
 void kvstore_prefetch(Prefetch *p, Lsn at);
+
+/*
+ * A forecast does the same for code whose lookups are far from its list of keys. Between forecast_begin() and
+ * forecast_end(), kvstore_get() and kvstore_peek() prefetch its next items when that is due. Forecasts nest.
+ *
+ * ForecastItem adds the key of item i, if that has one. It is called once for each i, in order. False: no item is left.
+ */
+typedef bool (*ForecastItem)(void *arg, size_t i, Prefetch *p);
+typedef struct Forecast {
+	ForecastItem item; /* NULL after the last one */
+	void *arg;
+	size_t next;
+	struct Forecast *outer;
+} Forecast;
+
+extern PROCESS_LOCAL Forecast *forecasts; /* the innermost one */
+
+void forecast_begin(Forecast *f, ForecastItem item, void *arg);
+/* Returns st. */
+KV_CHECK Status forecast_end(const Forecast *f, Status st);
+void forecast_prefetch(Lsn at);
+
+/* For how long has apply not caught up, since it waited for the disk? 0: it has caught up. */
+uint64_t kvstore_apply_cold_ms(void);
 
 #endif

@@ -162,6 +162,10 @@ void table_path(uint64_t number, char *out, size_t size);
 #define TABLE_DIR "tables"
 void table_files_dir(const char *dir);
 
+/* Visits the entries of the first data block at or after this offset, or of the last one. It bypasses the cache. */
+KV_CHECK Status table_visit_block(const TableInfo *t, uint64_t offset, void (*visit)(void *arg, const Entry *e),
+                                  void *arg);
+
 /* While this is set, a read of a block that would wait for the disk calls it, and fails with TIMEOUT. */
 typedef void (*DiskRefusal)(void);
 extern PROCESS_LOCAL DiskRefusal disk_refusal;

@@ -42,6 +42,8 @@ typedef struct Record {
 	bool stays; /* that lease has keys that cannot be deleted now */
 	bool leaving;
 	uint32_t expired;
+	const uint64_t *ids; /* that lease, and those after it */
+	size_t ids_left;
 } Record;
 
 /* ---- the record */
@@ -101,6 +103,7 @@ add_key(void *arg, const Entry *index, bool *stop)
 	Slice key = slice_of(index->key.data + LEASE_KEY_SIZE, index->key.len - LEASE_KEY_SIZE);
 	RangeState state;
 
+	lease_prefetch(r->snapshot, index->key, r->ids, r->ids_left);
 	KV_TRY(state_of_key(r, index->key, key, &state));
 	if (state == RANGE_COMING || state == RANGE_LEAVING) {
 		r->stays = true;
@@ -186,6 +189,8 @@ add_leases(Record *r, const uint64_t *ids, size_t n, size_t *done)
 	*done = 0;
 	kvstore_begin_read(&r->snapshot, KVSTORE_ASK_CLOCK);
 	for (size_t i = 0; i < n && !r->full && st == ST_OK; i++) {
+		r->ids = ids + i;
+		r->ids_left = n - i;
 		st = add_lease(r, ids[i]);
 		if (r->has.ops == 0 && !r->snapshot.time_behind)
 			*done = i + 1;
@@ -271,6 +276,7 @@ sweep_key(void *arg, const Entry *index, bool *stop)
 	*stop = r->has.ops == SWEEP_KEYS || r->body.len >= SWEEP_BYTES;
 	if (*stop)
 		return ST_OK;
+	lease_prefetch(r->snapshot, index->key, NULL, 0);
 	st = lease_indexed_entry(&r->snapshot, index->key, &e);
 	r->before = r->has;
 	return st == ST_NOT_FOUND ? add_if_unchanged(r, OP_DELETE, index->key, index->version) : st;

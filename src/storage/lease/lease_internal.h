@@ -31,4 +31,10 @@ KV_CHECK Status lease_open(void);
 /* Within a read: count the leases that have not ended. *all is false if that has met a limit. */
 KV_CHECK Status lease_count(Snapshot *s, uint64_t *n, bool *all);
 
+/*
+ * If that is due, prefetches the keys that the index names from `from` on. That is an index key of the first of these
+ * leases. n 0: of all leases.
+ */
+void lease_prefetch(Snapshot s, Slice from, const uint64_t *ids, size_t n);
+
 #endif

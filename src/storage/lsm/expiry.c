@@ -2,7 +2,7 @@
  * expiry.c - how much of the tables has expired, and where a compaction for that pays.
  *
  * Anyone may ask under a pin how much of a table has expired. The rest is the compaction worker's. Files do not say
- * when their entries expire, so after a start it reads each table that has deadlines once.
+ * when their entries expire, so it surveys the tables that came from elsewhere, and that deadline_file.c does not know.
  */
 #include "common/elog.h"
 #include "lsm_internal.h"
@@ -11,11 +11,15 @@
 #define EXPIRED_PART 4
 /* Entries that a survey reads between two calls of opt->between: some milliseconds. */
 #define BETWEEN_ENTRIES 16384
+/* A survey reads one block for so many bytes of a table: about 1.5 % with the index. A smaller table is read whole. */
+#define SAMPLE_EVERY (UINT64_C(1) << 20)
+#define SAMPLES_MIN 16
 
 void
 table_set_deadlines(Table *t, const Deadlines *d)
 {
 	*t->deadlines = *d;
+	lsm_unsaved_bytes += t->info.bytes;
 	atomic_store_explicit(&t->deadlines_known, true, memory_order_release);
 }
 
@@ -50,7 +54,7 @@ lsm_add_expired(uint64_t since, uint64_t until, uint64_t n)
 		atomic_fetch_add(&lsm_shared->expired_keys, n);
 }
 
-/* ---- tables that were there at the start */
+/* ---- tables without a summary */
 
 static Table *
 first_unknown(const Version *v)
@@ -67,7 +71,7 @@ first_unknown(const Version *v)
 }
 
 static Status
-sample_table(const Table *t, const LsmCompactOptions *opt, DeadlineSample *sample)
+read_whole(const Table *t, const LsmCompactOptions *opt, DeadlineSample *sample)
 {
 	Iter *it = table_iter(&t->info, (TableIterOptions){ .read_ahead = true });
 	uint64_t n = 0;
@@ -87,12 +91,49 @@ sample_table(const Table *t, const LsmCompactOptions *opt, DeadlineSample *sampl
 	return st;
 }
 
+typedef struct Sampled {
+	DeadlineSample *deadlines;
+	double entries, bytes; /* with a deadline or not */
+} Sampled;
+
+static void
+take_entry(void *arg, const Entry *e)
+{
+	Sampled *s = arg;
+
+	s->entries++;
+	s->bytes += (double) deadlines_entry_bytes(e);
+	if (e->expire_ms != 0)
+		deadlines_add(s->deadlines, e);
+}
+
+/* A sample that has missed the few large values of a table tells nothing about most of its bytes. */
+static Status
+sample_table(const Table *t, const LsmCompactOptions *opt, DeadlineSample *sample)
+{
+	uint64_t n = t->info.bytes / SAMPLE_EVERY;
+	double bytes = (double) (t->info.key_bytes + t->info.value_bytes);
+	Sampled s = { .deadlines = sample };
+
+	if (n == 0)
+		return read_whole(t, opt, sample);
+	n = n > SAMPLES_MIN ? n : SAMPLES_MIN;
+	for (uint64_t i = 0; i < n; i++)
+		KV_TRY(table_visit_block(&t->info, t->info.bytes / (2 * n) * (2 * i + 1), take_entry, &s));
+	if (2 * s.bytes * (double) t->info.entries <= bytes * s.entries) {
+		*sample = (DeadlineSample){ 0 };
+		return read_whole(t, opt, sample);
+	}
+	sample->bytes = (uint64_t) ((double) sample->bytes / s.bytes * bytes);
+	return ST_OK;
+}
+
 Status
 lsm_survey(const LsmCompactOptions *opt, uint64_t *bytes)
 {
 	Table *t = first_unknown(lsm_writer.current);
 	DeadlineSample sample = { 0 };
-	Deadlines d = { 0 };
+	Deadlines d = { .at[0] = UINT64_MAX };
 	Status st;
 
 	*bytes = 0;
@@ -103,11 +144,10 @@ lsm_survey(const LsmCompactOptions *opt, uint64_t *bytes)
 		return st;
 	if (st == ST_OK && sample.seen > 0) {
 		deadlines_summarize(&sample, &d);
-	} else {
+	} else if (st != ST_OK) {
 		/* The node can serve all other keys. Nothing in this table counts as expired. */
 		elog(LOG_LEVEL_WARNING, "cannot read the expiry times of table %016llx, run kvd --check: %s",
-			 (unsigned long long) t->info.number, st == ST_OK ? "it has none" : status_detail());
-		d.at[0] = UINT64_MAX;
+			 (unsigned long long) t->info.number, status_detail());
 	}
 	table_set_deadlines(t, &d);
 	*bytes = t->info.bytes;

@@ -129,24 +129,11 @@ newer_part(const Version *v, const Table *t, const Keys *k, const RangeView *vie
 		   (double) (info->entries * OP_HEADER_SIZE + info->key_bytes + info->value_bytes);
 }
 
-/* A value file may be compressed, so a table's values count with their part of its size. */
-static uint64_t
-disk_bytes(const Version *v, const Table *t)
-{
-	uint64_t bytes = t->info.bytes;
-
-	for (uint32_t i = 0; i < t->info.value_files; i++) {
-		const ValueFileInfo *file = &version_values_find(v, t->values[i].file_id)->file->info;
-
-		bytes += (uint64_t) ((double) t->values[i].bytes / (double) file->value_bytes * (double) file->bytes);
-	}
-	return bytes;
-}
-
 static void
-add(EntrySum *sum, const Version *v, const Table *t, double part, uint64_t now_ms)
+add(EntrySum *sum, const Table *t, double part, uint64_t now_ms)
 {
 	const TableInfo *info = &t->info;
+	uint64_t disk_bytes = info->bytes + t->apart_disk_bytes;
 	TableExpired expired = table_expired(t, now_ms);
 
 	/* All of it: exactly. A double has no room for every 64-bit number. */
@@ -154,7 +141,7 @@ add(EntrySum *sum, const Version *v, const Table *t, double part, uint64_t now_m
 		sum->entries += info->entries;
 		sum->tombstones += info->tombstones;
 		sum->bytes += info->key_bytes + info->value_bytes;
-		sum->disk_bytes += disk_bytes(v, t);
+		sum->disk_bytes += disk_bytes;
 		sum->expired += expired.entries;
 		sum->expired_bytes += expired.bytes;
 		return;
@@ -162,7 +149,7 @@ add(EntrySum *sum, const Version *v, const Table *t, double part, uint64_t now_m
 	sum->entries += (uint64_t) ((double) info->entries * part);
 	sum->tombstones += (uint64_t) ((double) info->tombstones * part);
 	sum->bytes += (uint64_t) ((double) (info->key_bytes + info->value_bytes) * part);
-	sum->disk_bytes += (uint64_t) ((double) disk_bytes(v, t) * part);
+	sum->disk_bytes += (uint64_t) ((double) disk_bytes * part);
 	sum->expired += (uint64_t) ((double) expired.entries * part);
 	sum->expired_bytes += (uint64_t) ((double) expired.bytes * part);
 }
@@ -191,7 +178,7 @@ lsm_estimate(const Version *v, Slice start, Slice end, bool unbounded, const Ran
 				continue;
 			KV_TRY(view == NULL ? part_of(t, &k, cuts, &part) : shown_part(t, &k, view, cuts, &part));
 			most = view != NULL && part > 0 ? newer_part(v, t, &k, view) : 1;
-			add(sum, v, t, part < most ? part : most, now_ms);
+			add(sum, t, part < most ? part : most, now_ms);
 		}
 	}
 	return ST_OK;

@@ -257,7 +257,7 @@ lsm_follow_value(const Version *v, Entry *e, Buf *own)
 
 /* Searches as far as the blocks in memory lead, and the one that was started before. TIMEOUT: it started another. */
 static Status
-search_ahead(Search *s, const Version *v, const LsmWanted *w, uint64_t snapshot)
+search_ahead(Search *s, TableInfo *info, const Version *v, const LsmWanted *w, uint64_t snapshot)
 {
 	uint64_t hash = table_key_hash(w->key);
 	TableLookup *l = &s->lookup;
@@ -269,11 +269,14 @@ search_ahead(Search *s, const Version *v, const LsmWanted *w, uint64_t snapshot)
 
 		if (t == NULL)
 			return ST_NOT_FOUND;
-		table_lookup_begin(l, &t->info, w->key, hash, snapshot);
+		*info = t->info;
+		if (w->need == LSM_NEED_SEEK)
+			info->filter_pages = 0;
+		table_lookup_begin(l, info, w->key, hash, snapshot);
 		while (table_lookup_step(l))
 			;
 	} while (l->status == ST_NOT_FOUND);
-	if (l->status == ST_OK && (w->with_value || l->entry.typed) && found(l, &s->value, v))
+	if (l->status == ST_OK && (w->need == LSM_NEED_VALUE || l->entry.typed) && found(l, &s->value, v))
 		while (resolve_step(l, &s->value))
 			;
 	return l->status;
@@ -284,6 +287,7 @@ void
 lsm_prefetch(const Version *v, LsmWanted *wanted, int n, uint64_t snapshot)
 {
 	Search s = { 0 };
+	TableInfo info;
 
 	if (disk_refusal != NULL || !shortcut_is_on(SHORTCUT_PREFETCH))
 		return;
@@ -296,7 +300,7 @@ lsm_prefetch(const Version *v, LsmWanted *wanted, int n, uint64_t snapshot)
 
 		for (int i = 0; i < n; i++) {
 			disk_started = &wanted[i].started;
-			if (search_ahead(&s, v, &wanted[i], snapshot) == ST_TIMEOUT)
+			if (search_ahead(&s, &info, v, &wanted[i], snapshot) == ST_TIMEOUT)
 				wanted[left++] = wanted[i];
 			if (round > 0)
 				critical_progress();
@@ -379,7 +383,7 @@ prefetch_batch(Batch *b)
 	LsmWanted wanted[LSM_BATCH_MAX];
 
 	for (int i = 0; i < b->limit; i++)
-		wanted[i] = (LsmWanted){ .key = b->keys[i], .with_value = true };
+		wanted[i] = (LsmWanted){ .key = b->keys[i], .need = LSM_NEED_VALUE };
 	lsm_prefetch(b->v, wanted, b->limit, b->snapshot);
 	b->prefetched = true;
 }

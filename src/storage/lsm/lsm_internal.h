@@ -350,6 +350,8 @@ typedef struct TableExpired {
 TableExpired table_expired(const Table *t, uint64_t now_ms);
 /* Compaction worker, once. REQUIRES t->deadlines. */
 void table_set_deadlines(Table *t, const Deadlines *d);
+/* Compaction worker: the bytes of the tables that have got a summary since kvd.deadlines was written. */
+extern uint64_t lsm_unsaved_bytes;
 
 /* ---- estimates: lsm_estimate.c */
 /* Places in tables that one call looks up, at most. Tests make it smaller. */

@@ -11,6 +11,9 @@
  *   3. Of one key, a shallower level holds only newer versions than a deeper one. (By construction:
  *      compaction takes all older versions of its keys' ranges along; cannot be seen from the list.)
  */
+#include <stdlib.h>
+
+#include "common/integer.h"
 #include "common/kv_assert.h"
 #include "ipc/shheap.h"
 #include "lsm_internal.h"
@@ -75,6 +78,7 @@ version_table(const TableInfo *info, Slice smallest, Slice largest, const ValueS
 	memcpy(keys, smallest.data, smallest.len);
 	memcpy(keys + smallest.len, largest.data, largest.len);
 	t->info = *info;
+	t->apart_bytes = t->apart_disk_bytes = 0;
 	t->smallest = slice_of(keys, smallest.len);
 	t->largest = slice_of(keys + smallest.len, largest.len);
 	atomic_init(&t->refs, 0);
@@ -152,6 +156,7 @@ fill_level(Version *v, const Version *base, const Edit *e, uint32_t level)
 		Table *t = v->tables[level][i];
 
 		v->bytes[level] += t->info.bytes;
+		v->numbers[v->nnumbers++] = t->info.number;
 		atomic_fetch_add_explicit(&t->refs, 1, memory_order_relaxed);
 	}
 }
@@ -204,14 +209,16 @@ version_make(const Version *base, const Edit *e, Version **out)
 	for (int level = 0; level < LSM_LEVELS && base != NULL; level++)
 		room += base->ntables[level];
 	KV_TRY(make_ranges(base, e, &ranges));
-	v = shheap_alloc(sizeof *v + room * sizeof(Table *) + version_values_room(base, e) * sizeof(LiveValues));
+	v = shheap_alloc(sizeof *v + room * (sizeof(uint64_t) + sizeof(Table *)) +
+	                 version_values_room(base, e) * sizeof(LiveValues));
 	if (v == NULL) {
 		range_set_drop(ranges);
 		return heap_full();
 	}
 	memset(v, 0, sizeof *v);
 	v->ranges = ranges;
-	slots = (Table **) (v + 1);
+	v->numbers = (uint64_t *) (v + 1);
+	slots = (Table **) (v->numbers + room);
 	v->number = base != NULL ? base->number + 1 : 1;
 	if (base != NULL) {
 		v->flushed = base->flushed;
@@ -228,6 +235,7 @@ version_make(const Version *base, const Edit *e, Version **out)
 		fill_level(v, base, e, level);
 		slots += v->ntables[level];
 	}
+	qsort(v->numbers, v->nnumbers, sizeof *v->numbers, u64_order);
 	version_values_fill(v, base, e, (LiveValues *) (void *) slots);
 	*out = v;
 	return ST_OK;
@@ -343,9 +351,5 @@ lsm_version_has(const Version *v, uint64_t number)
 {
 	if ((number & VALUE_ID_BIT) != 0)
 		return version_values_find(v, number) != NULL;
-	for (int level = 0; level < LSM_LEVELS; level++)
-		for (uint32_t i = 0; i < v->ntables[level]; i++)
-			if (v->tables[level][i]->info.number == number)
-				return true;
-	return false;
+	return bsearch(&number, v->numbers, v->nnumbers, sizeof number, u64_order) != NULL;
 }

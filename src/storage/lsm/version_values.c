@@ -44,11 +44,22 @@ version_values_find(const Version *v, uint64_t file_id)
 uint64_t
 table_bytes(const Table *t)
 {
-	uint64_t bytes = t->info.bytes;
+	return t->info.bytes + t->apart_bytes;
+}
 
-	for (uint32_t i = 0; i < t->info.value_files; i++)
-		bytes += t->values[i].bytes;
-	return bytes;
+/* A value file may be compressed. A table that only moves has its sums already, and readers use them. */
+static void
+sum_shares(const Version *v, Table *t)
+{
+	if (t->apart_bytes != 0)
+		return;
+	for (uint32_t i = 0; i < t->info.value_files; i++) {
+		const ValueShare *s = &t->values[i];
+		const ValueFileInfo *file = &v->values[place_of(v->values, v->nvalues, s->file_id)].file->info;
+
+		t->apart_bytes += s->bytes;
+		t->apart_disk_bytes += (uint64_t) ((double) s->bytes / (double) file->value_bytes * (double) file->bytes);
+	}
 }
 
 static void
@@ -161,8 +172,10 @@ version_values_fill(Version *v, const Version *base, const Edit *e, LiveValues *
 		memcpy(room, base->values, v->nvalues * sizeof *room);
 	for (size_t i = 0; i < nvalues; i++)
 		insert(v, values[i]);
-	for (size_t i = 0; i < nadds; i++)
+	for (size_t i = 0; i < nadds; i++) {
 		count(v, adds[i].table, true);
+		sum_shares(v, adds[i].table);
+	}
 	for (size_t i = 0; i < ndeletes; i++) {
 		const Table *t = table_numbered(base, deletes[i].level, deletes[i].number);
 

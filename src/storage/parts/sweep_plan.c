@@ -5,6 +5,7 @@
 
 #include "common/hash.h"
 #include "recent_log.h"
+#include "storage/prefetch.h"
 #include "storage/twin.h"
 #include "types/collection.h"
 
@@ -13,6 +14,10 @@
 #define KEY_BYTES_MAX ((size_t) 16 << 20)
 /* A hash that finds its table full is compared with so many others. */
 #define RIVALS 16
+/* Of the keys that are deleted while the filter is incomplete, a pass takes so many. */
+#define GUESSES_MAX 4096
+/* A prefetch looks for due keys among so many. */
+#define PREFETCH_AMONG 16384
 
 typedef struct DueKey {
 	Slice key; /* comes first: common/key_table.h */
@@ -75,8 +80,18 @@ void
 sweep_plan_add(SweepPlan *p, Slice key, uint64_t due)
 {
 	lower(&p->earliest, due);
-	if (due < p->all_due && !list_key(&p->keys, key, due))
-		p->all_due = due;
+	if (!list_key(&p->keys, key, due))
+		lower(&p->all_due, due);
+}
+
+/* The pass through everything has not met this key yet. It will if the key has parts, so nothing depends on this. */
+static void
+guess(SweepPlan *p, Slice key)
+{
+	if (p->guesses > 0 && p->keys.n < KEYS_MAX / 2 && list_key(&p->keys, key, 0)) {
+		p->guesses--;
+		p->earliest = 0;
+	}
 }
 
 /* It may take the place of hashes that are due later. Those are left to the passes. */
@@ -136,6 +151,8 @@ take_op(void *arg, const Op *op)
 		note_deadline(p, op);
 		if (op->kind != OP_CHECK && may_have_parts(p, op->key))
 			sweep_plan_add(p, op->key, 0);
+		else if (op->kind == OP_DELETE || op->kind == OP_TOUCH)
+			guess(p, op->key);
 		return true;
 	}
 	if (op->kind != OP_PUT || !twin_parse(op->key, &part))
@@ -152,6 +169,10 @@ sweep_plan_follow(SweepPlan *p)
 {
 	Lsn applied = kvstore_applied();
 
+	if (p->read == 0) {
+		p->read = wal_gate_from();
+		p->guesses = GUESSES_MAX;
+	}
 	if (p->read == 0 || !recent_log_follow(p->read, applied, take_op, p))
 		p->all_due = p->earliest = 0;
 	p->read = applied;
@@ -159,26 +180,24 @@ sweep_plan_follow(SweepPlan *p)
 
 /* ---- a pass */
 
-/* A pass through everything finds again all that the plan knows. */
-static void
-begin_all(SweepPlan *p)
+/* That pass fills the filter again. */
+Status
+sweep_plan_begin_all(SweepPlan *p, Buf *start)
 {
-	key_table_free(&p->keys);
-	buf_free(&p->first);
-	buf_free(&p->end);
+	static const uint8_t first_twin = KEYSPACE_USER + KEYSPACE_TWIN;
+
 	memset(p->filter, 0, sizeof p->filter);
 	p->all_due = SWEEP_NEVER;
+	return buf_set(start, slice_of(&first_twin, 1));
 }
 
 void
-sweep_plan_begin(SweepPlan *p, uint64_t now)
+sweep_plan_begin(SweepPlan *p, uint64_t now, bool beside_all)
 {
 	bool any = p->earliest <= now;
 
 	p->now = now;
-	p->all = p->all_due <= now;
-	if (p->all)
-		begin_all(p);
+	p->guesses = beside_all ? GUESSES_MAX : 0;
 	p->range = p->first.len > 0;
 	p->left = any ? p->keys.n : 0;
 	if (any)
@@ -196,19 +215,35 @@ take_range(SweepPlan *p, Buf *start, Buf *end)
 	return ST_OK;
 }
 
+/* The heads of the next due keys, and both ends of their parts. They are taken from `left` downwards. */
+static void
+prefetch_due(KeyTable *t, size_t left, uint64_t now)
+{
+	Buf start = { 0 }, end = { 0 };
+	Prefetch p = { 0 };
+
+	if (!prefetch_is_due())
+		return;
+	for (size_t i = 1; i <= left && i <= PREFETCH_AMONG; i++) {
+		const DueKey *k = key_table_at(t, left - i);
+
+		if (k->due <= now &&
+			(!prefetch_add(&p, k->key, false) || twin_generations(k->key, &start, &end) != ST_OK ||
+			 !prefetch_add_seek(&p, slice_buf(&start)) || !prefetch_add_seek(&p, slice_buf(&end))))
+			break;
+	}
+	buf_free(&start);
+	buf_free(&end);
+	kvstore_prefetch(&p, kvstore_applied());
+}
+
 Status
 sweep_plan_next(SweepPlan *p, Buf *start, Buf *end)
 {
-	static const uint8_t first_twin = KEYSPACE_USER + KEYSPACE_TWIN;
-
-	p->overlaps = p->all || p->range;
-	if (p->all) {
-		p->all = false;
-		buf_clear(end);
-		return buf_set(start, slice_of(&first_twin, 1));
-	}
+	p->overlaps = p->range;
 	if (p->range)
 		return take_range(p, start, end);
+	prefetch_due(&p->keys, p->left, p->now);
 	while (p->left > 0) {
 		DueKey *k = key_table_at(&p->keys, --p->left);
 
@@ -239,6 +274,7 @@ sweep_plan_next_hash(SweepPlan *p, uint64_t now, Buf *key)
 {
 	if (p->hashes_left > p->hashes.n)
 		p->hashes_left = p->hashes.n;
+	prefetch_due(&p->hashes, p->hashes_left, now);
 	while (p->hashes_left > 0) {
 		DueKey *k = key_table_at(&p->hashes, --p->hashes_left);
 

@@ -41,9 +41,10 @@ typedef struct SweepPlan {
 	uint8_t filter[SWEEP_FILTER_BITS / 8];
 	/* Of the pass that is under way */
 	uint64_t now;
-	bool all, range; /* these stretches are still to come */
-	size_t left;     /* ... and the due ones of so many first keys */
-	bool overlaps;   /* later stretches may overlap the present one */
+	size_t guesses; /* so many more keys are listed although the filter lacks them */
+	bool range;     /* this stretch is still to come */
+	size_t left;    /* ... and the due ones of so many first keys */
+	bool overlaps;  /* later stretches may overlap the present one */
 	Buf scratch;
 } SweepPlan;
 
@@ -56,9 +57,11 @@ void sweep_plan_add(SweepPlan *p, Slice key, uint64_t due);
 /* A pass calls it for each key whose parts it meets. */
 void sweep_plan_has_parts(SweepPlan *p, Slice key);
 
-/* Begins a pass over what is due at this applied log time. */
-void sweep_plan_begin(SweepPlan *p, uint64_t now);
-/* Its next stretch of parts. An empty end is none. NOT_FOUND: the pass is over. OUT_OF_MEMORY. */
+/* Begins a pass through everything, which goes from *start on without an end. OUT_OF_MEMORY. */
+KV_CHECK Status sweep_plan_begin_all(SweepPlan *p, Buf *start);
+/* Begins a pass over what is listed and due at this applied log time. beside_all: the other pass is under way. */
+void sweep_plan_begin(SweepPlan *p, uint64_t now, bool beside_all);
+/* Within a read: its next stretch of parts. NOT_FOUND: the pass is over. OUT_OF_MEMORY. */
 KV_CHECK Status sweep_plan_next(SweepPlan *p, Buf *start, Buf *end);
 
 /* A field of this hash expires at this log time. */

@@ -3,7 +3,7 @@
  *
  * A pass goes through the stretches of the twin keyspaces that may have garbage (sweep_plan.h), from generation to
  * generation, and reads the head of each. The first pass goes through all, so the sweeper may be killed at any time. It
- * only deletes, so it works on a full disk.
+ * only deletes, so it works on a full disk. A pass through all may take hours, so the other passes run beside it.
  *
  * It also removes the expired fields of the hashes that it meets (field_expiry.c). A pass rests most of the time, and
  * may have the collections of all users before it. So the hashes that are known to be due have rounds of their own.
@@ -29,16 +29,21 @@
 #define PASS_REST_NS UINT64_C(500000000)
 #define WRITE_TIMEOUT_MS 5000
 
+typedef struct Pass {
+	bool under_way;
+	Buf next, limit; /* its stretch goes on at `next`; empty: it needs another. An empty limit is none */
+	Buf in_trash;    /* if `next` is a trash part: its elements are deleted up to here; else empty */
+	uint64_t due_ns; /* no step before */
+} Pass;
+
 typedef struct Sweeper {
 	uint32_t generation; /* of the gate */
 	SweepPlan plan;
-	bool passing;      /* a pass is under way */
-	Buf next, limit;   /* its stretch goes on at `next`; empty: it needs another. An empty limit is none */
-	Buf in_trash;      /* if `next` is a trash part: its elements are deleted up to here; else empty */
-	uint64_t due_ns;   /* no step before */
+	Pass listed, all;  /* over what the plan lists; through everything */
 	Lsn pass_at;       /* the plan had read the log up to here when the last pass began */
 	uint64_t round_ns; /* no round over the hashes begins before */
 	/* Of one step */
+	Pass *pass;
 	Snapshot snapshot;
 	Buf body;
 	uint32_t looks;      /* at generations */
@@ -218,20 +223,20 @@ empty_trash(Sweeper *w, const TwinKey *trash)
 		return st;
 	if (st == ST_NOT_FOUND || trash->name.len != PART_NUMBER_SIZE || e.value.len == 0 ||
 		get_varint(e.value.data, e.value.data + e.value.len, &count) == NULL)
-		return buf_set_next(&w->next, slice_buf(&w->found));
+		return buf_set_next(&w->pass->next, slice_buf(&w->found));
 	first = part_number_of(trash->name.data);
 	KV_TRY(twin_part_key(trash->prefix, PART_ELEMENT, part_number(first + count, number), &w->end));
-	if (w->in_trash.len == 0 || !slice_eq(slice_buf(&w->next), slice_buf(&w->found)))
-		KV_TRY(twin_part_key(trash->prefix, PART_ELEMENT, part_number(first, number), &w->in_trash));
-	KV_TRY(delete_parts(w, &w->in_trash, &done));
+	if (w->pass->in_trash.len == 0 || !slice_eq(slice_buf(&w->pass->next), slice_buf(&w->found)))
+		KV_TRY(twin_part_key(trash->prefix, PART_ELEMENT, part_number(first, number), &w->pass->in_trash));
+	KV_TRY(delete_parts(w, &w->pass->in_trash, &done));
 	if (!done)
-		return buf_set(&w->next, slice_buf(&w->found));
-	buf_clear(&w->in_trash);
+		return buf_set(&w->pass->next, slice_buf(&w->found));
+	buf_clear(&w->pass->in_trash);
 	KV_TRY(add_deletion(w, slice_buf(&w->found)));
-	return buf_set_next(&w->next, slice_buf(&w->found));
+	return buf_set_next(&w->pass->next, slice_buf(&w->found));
 }
 
-/* w->found is the first key from w->next on, which may be a deleted one. Moves w->next on. */
+/* w->found is the first key from w->pass->next on, which may be a deleted one. Moves w->pass->next on. */
 static Status
 sweep_generation(Sweeper *w)
 {
@@ -240,18 +245,19 @@ sweep_generation(Sweeper *w)
 	Fate fate;
 
 	if (!twin_parse(slice_buf(&w->found), &part))
-		return buf_set_next(&w->next, slice_buf(&w->found));
+		return buf_set_next(&w->pass->next, slice_buf(&w->found));
 	KV_TRY(find_fate(w, &part, &fate));
 	if (is_full(w))
 		return ST_OK; /* the next step comes here again */
 	if (fate == FATE_LIVE && part.kind <= PART_TRASH)
-		return part.kind == PART_TRASH ? empty_trash(w, &part) : buf_set_next(&w->next, slice_buf(&w->found));
+		return part.kind == PART_TRASH ? empty_trash(w, &part)
+									   : buf_set_next(&w->pass->next, slice_buf(&w->found));
 	KV_TRY(slice_prefix_end(part.prefix, &w->end, &unbounded));
 	if (fate == FATE_DEAD) {
-		KV_TRY(buf_set(&w->next, slice_buf(&w->found)));
-		KV_TRY(delete_parts(w, &w->next, &done));
+		KV_TRY(buf_set(&w->pass->next, slice_buf(&w->found)));
+		KV_TRY(delete_parts(w, &w->pass->next, &done));
 	}
-	return done ? buf_set(&w->next, slice_buf(&w->end)) : ST_OK;
+	return done ? buf_set(&w->pass->next, slice_buf(&w->end)) : ST_OK;
 }
 
 /* A generation with a damaged block stays as it is. The clients of its collection get that error. */
@@ -264,8 +270,8 @@ sweep_unless_damaged(Sweeper *w)
 
 	if (st != ST_CORRUPT || !twin_parse(slice_buf(&w->found), &part))
 		return st;
-	buf_clear(&w->in_trash);
-	return slice_prefix_end(part.prefix, &w->next, &unbounded);
+	buf_clear(&w->pass->in_trash);
+	return slice_prefix_end(part.prefix, &w->pass->next, &unbounded);
 }
 
 /* Sets w->found. A queue has many deleted parts before its first live one, so the walk is short. NOT_FOUND. */
@@ -276,8 +282,8 @@ find_next(Sweeper *w)
 	Entry e;
 	Status st;
 
-	KV_TRY(scan_open_readable(&w->snapshot, slice_buf(&w->next), slice_buf(&w->limit), w->limit.len == 0,
-							  &scan));
+	KV_TRY(scan_open_readable(&w->snapshot, slice_buf(&w->pass->next), slice_buf(&w->pass->limit),
+							  w->pass->limit.len == 0, &scan));
 	scan_bound(scan, 0, 0);
 	st = kvstore_scan_next(scan, &e);
 	if (st == ST_OK || st == ST_BUSY)
@@ -297,16 +303,17 @@ gather(Sweeper *w)
 	do {
 		Status st;
 
-		if (w->next.len == 0)
-			KV_TRY(sweep_plan_next(&w->plan, &w->next, &w->limit));
+		if (w->pass->next.len == 0)
+			KV_TRY(w->pass == &w->all ? ST_NOT_FOUND
+									  : sweep_plan_next(&w->plan, &w->pass->next, &w->pass->limit));
 		st = find_next(w);
 		w->looks++;
 		if (st == ST_NOT_FOUND)
-			buf_clear(&w->next);
+			buf_clear(&w->pass->next);
 		else
 			KV_TRY(st == ST_OK ? sweep_unless_damaged(w) : st);
 		/* This snapshot would show the same parts to the next stretch again. */
-		if (w->next.len == 0 && w->plan.overlaps && w->record.ops > 0)
+		if (w->pass->next.len == 0 && w->plan.overlaps && w->record.ops > 0)
 			break;
 	} while (!is_full(w) && clock_mono_ns() < until_ns);
 	return ST_OK;
@@ -344,16 +351,31 @@ take_step(Sweeper *w)
 		return st;
 	now_ns = clock_mono_ns();
 	if (w->parts + 2 * (uint64_t) w->record.fields < w->looks && !kvstore_no_space())
-		w->due_ns = now_ns + rest_ns(began_ns);
+		w->pass->due_ns = now_ns + rest_ns(began_ns);
 	if (w->record.ops > 0)
 		KV_TRY(field_expiry_write(&w->record));
 	atomic_fetch_add(&kvs->parts_swept, w->parts);
 	if (st == ST_OK)
 		return ST_OK;
-	w->passing = false;
-	if (w->due_ns < now_ns + PASS_REST_NS)
-		w->due_ns = now_ns + PASS_REST_NS;
-	atomic_fetch_add(&kvs->sweeper_passes, 1);
+	w->pass->under_way = false;
+	if (w->pass->due_ns < now_ns + PASS_REST_NS)
+		w->pass->due_ns = now_ns + PASS_REST_NS;
+	if (w->pass == &w->all || !w->all.under_way)
+		atomic_fetch_add(&kvs->sweeper_passes, 1);
+	return ST_OK;
+}
+
+static Status
+continue_pass(Sweeper *w, Pass *pass, uint64_t *nap_us)
+{
+	uint64_t now_ns;
+
+	w->pass = pass;
+	if (pass->under_way && clock_mono_ns() >= pass->due_ns)
+		KV_TRY(take_step(w));
+	now_ns = clock_mono_ns();
+	if (pass->under_way && pass->due_ns < now_ns + *nap_us * 1000)
+		*nap_us = pass->due_ns > now_ns ? (pass->due_ns - now_ns) / 1000 : 0;
 	return ST_OK;
 }
 
@@ -366,11 +388,16 @@ begin_pass_if_due(Sweeper *w)
 	if (deadline <= now && deadline > kvstore_applied_time())
 		KV_TRY(kvstore_advance_time(now));
 	sweep_plan_follow(&w->plan);
-	w->passing = w->plan.read != w->pass_at || w->plan.earliest <= kvstore_applied_time();
-	atomic_store(&kvs->sweeper_behind_ns, w->passing ? clock_mono_ns() : 0);
+	w->listed.under_way = w->plan.read != w->pass_at || w->plan.earliest <= kvstore_applied_time();
 	w->pass_at = w->plan.read;
-	if (w->passing)
-		sweep_plan_begin(&w->plan, kvstore_applied_time());
+	if (!w->all.under_way) {
+		atomic_store(&kvs->sweeper_behind_ns, w->listed.under_way ? clock_mono_ns() : 0);
+		w->all.under_way = w->plan.all_due <= kvstore_applied_time();
+		if (w->all.under_way)
+			KV_TRY(sweep_plan_begin_all(&w->plan, &w->all.next));
+	}
+	if (w->listed.under_way)
+		sweep_plan_begin(&w->plan, kvstore_applied_time(), w->all.under_way);
 	return ST_OK;
 }
 
@@ -444,9 +471,10 @@ expire_due_hashes(Sweeper *w, uint64_t *nap_us)
 static void
 start_anew(Sweeper *w)
 {
-	buf_clear(&w->next);
-	buf_clear(&w->in_trash);
-	w->passing = false;
+	buf_clear(&w->listed.next);
+	buf_clear(&w->listed.in_trash);
+	buf_clear(&w->all.in_trash);
+	w->listed.under_way = w->all.under_way = false;
 	sweep_plan_reset(&w->plan);
 	atomic_store(&kvs->sweeper_behind_ns, 0);
 }
@@ -456,7 +484,6 @@ sweeper_step(uint64_t *nap_us)
 {
 	uint32_t generation = wal_generation();
 	Sweeper *w = &sweeper;
-	uint64_t now_ns = clock_mono_ns();
 	Status st = ST_OK;
 
 	if (generation != w->generation)
@@ -464,12 +491,14 @@ sweeper_step(uint64_t *nap_us)
 	w->generation = generation;
 	if (!twin_is_used() || !wal_generation_open(generation) || kvstore_applied() < wal_gate_from())
 		return ST_OK;
-	if (now_ns >= w->due_ns && !w->passing)
+	if (clock_mono_ns() >= w->listed.due_ns && !w->listed.under_way)
 		st = begin_pass_if_due(w);
 	else
 		sweep_plan_follow(&w->plan);
-	if (st == ST_OK && now_ns >= w->due_ns && w->passing)
-		st = take_step(w);
+	if (st == ST_OK)
+		st = continue_pass(w, &w->listed, nap_us);
+	if (st == ST_OK)
+		st = continue_pass(w, &w->all, nap_us);
 	if (st == ST_OK)
 		st = expire_due_hashes(w, nap_us);
 	if (st != ST_OK) {
@@ -478,8 +507,5 @@ sweeper_step(uint64_t *nap_us)
 				   ? ST_OK
 				   : st;
 	}
-	now_ns = clock_mono_ns();
-	if (w->passing && w->due_ns < now_ns + *nap_us * 1000)
-		*nap_us = w->due_ns > now_ns ? (w->due_ns - now_ns) / 1000 : 0;
 	return ST_OK;
 }

@@ -11,14 +11,21 @@
 #include "common/integer.h"
 #include "storage/value_file.h"
 
+uint64_t
+deadlines_entry_bytes(const Entry *e)
+{
+	ValueRef ref;
+
+	return e->key.len +
+		   (e->kind == ENTRY_VALUE_REF && value_ref_decode(e->value, &ref) ? ref.length : e->value.len);
+}
+
 void
 deadlines_add(DeadlineSample *s, const Entry *e)
 {
 	uint64_t place = s->seen++;
-	ValueRef ref;
 
-	s->bytes += e->key.len;
-	s->bytes += e->kind == ENTRY_VALUE_REF && value_ref_decode(e->value, &ref) ? ref.length : e->value.len;
+	s->bytes += deadlines_entry_bytes(e);
 	if (s->first == 0 || e->expire_ms < s->first)
 		s->first = e->expire_ms;
 	if (e->expire_ms > s->last)

@@ -32,7 +32,7 @@ source_of(const char *name)
 }
 
 static void
-test_enough_memory_changes_only_the_cache(void **state)
+test_enough_memory_changes_only_cache_and_metadata(void **state)
 {
 	static const int64_t limits[] = { 0, 768 * MB, 24 * GB, INT64_MAX };
 	static const int64_t caches[] = { 128 * MB, 128 * MB, 6 * GB, 1024 * GB };
@@ -44,17 +44,19 @@ test_enough_memory_changes_only_the_cache(void **state)
 			ConfigItem item;
 
 			config_item(k, &item);
-			if (k != config_find("block_cache_size") && strstr(item.name, "_memory") == NULL)
+			if (k != config_find("block_cache_size") && k != config_find("metadata_size") &&
+				strstr(item.name, "_memory") == NULL)
 				assert_int_equal(item.source, SOURCE_DEFAULT);
 		}
 		assert_int_equal(config.block_cache_size, caches[i]);
+		assert_int_equal(config.metadata_size, limits[i] > GB ? 2 * GB : 32 * MB);
 		assert_int_equal(config.command_memory, limits[i] == 768 * MB ? 96 * MB : GB);
 		assert_int_equal(config.user_memory, limits[i] == 768 * MB ? 192 * MB : 4 * GB);
 		assert_int_equal(config_cache_follows_machine(), caches[i] > 128 * MB);
 	}
 	start("huge_pages = on", 24 * GB, 0);
 	assert_int_equal(config.block_cache_size, 128 * MB);
-	start("block_cache_size = 20GB", 24 * GB, 0);
+	start("block_cache_size = 20GB\nmetadata_size = 32MB", 24 * GB, 0);
 	assert_int_equal(config_memory_parts(&config), DEFAULT_PARTS - 128 * MB + 20 * GB);
 	assert_int_equal(config.max_connections, 16384);
 	assert_int_equal(config.max_backends, 1024);
@@ -176,7 +178,7 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_enough_memory_changes_only_the_cache),
+		cmocka_unit_test(test_enough_memory_changes_only_cache_and_metadata),
 		cmocka_unit_test(test_the_parts_fill_memory_and_stay_in_their_ranges),
 		cmocka_unit_test(test_named_settings_win_and_the_others_share_the_rest),
 		cmocka_unit_test(test_connections_get_what_the_parts_leave),
