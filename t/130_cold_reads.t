@@ -8,8 +8,12 @@ use strict;
 use warnings;
 use FindBin;
 use lib $FindBin::Bin;
+use JSON::PP;
 use Test::More;
 use Kvd::Disk;
+use Kvd::Etcd;
+use Kvd::Http;
+use Kvd::Parts;
 use Kvd::Redis;
 use Kvd::Test;
 
@@ -49,6 +53,14 @@ sub mget { return @{ $redis->call('MGET', @_) } }
 my @large = map {"large$_"} 1 .. KEYS;
 store(map { name($_) } $_ * STRIDE .. ($_ + 1) * STRIDE - 1) for 0 .. KEYS - 1;
 store(@large);
+my @fields = map { name($_ * 10) } 1 .. KEYS;
+$redis->call('HSET', 'hash', map { (name($_), 'v' x 900) } 1 .. 10 * KEYS);
+$redis->ask(map { [ 'HSET', "hash$_", map { ($_, 'v' x 900) } 1 .. 10 ] } 1 .. KEYS);
+wait_for_etcd_api($node);
+my $etcd = Kvd::Etcd->new($node->port);
+my $lease = $etcd->grant(3600);
+$etcd->must('kv/txn', { success => [ map { +{ request_put => { key => $_, lease => $lease } } } unread_keys() ] });
+wait_swept($node);
 is($node->client->checkpoint(compact => 1)->{status}, 'OK', 'all keys are in tables');
 
 reads_values('MGET with cold filters and indexes', \&mget);
@@ -56,6 +68,27 @@ reads_values('MGET', \&mget);
 reads_values('MGET from value files', \&mget, @large);
 reads_values('pipelined GETs', sub { map { Kvd::Redis::value_of($_) } $redis->ask(map { [ 'GET', $_ ] } @_) });
 reads_values('binary MGET', sub { map { $_->{value} } @{ $node->client->mget([@_])->{entries} } });
+reads_values('GETs in MULTI', sub {
+	@{ Kvd::Redis::value_of(($redis->ask(['MULTI'], (map { [ 'GET', $_ ] } @_), ['EXEC']))[-1]) };
+});
+reads_values("etcd's Txn", sub {
+	my $r = $etcd->must('kv/txn', { success => [ map { +{ request_range => { key => $_ } } } @_ ] });
+	map { $_->{response_range}{kvs}[0]{value} } @{ $r->{responses} };
+});
+reads_values('POST /v1/txn', sub {
+	my $r = Kvd::Http->new($node->port)->ask(POST => '/v1/txn', fields => ['Content-Type: application/json'],
+		body => encode_json({ then => [ map { +{ get => $_ } } @_ ] }));
+	map { $_->{value} } @{ decode_json($r->{body})->{results} };
+});
+overlaps("etcd's compares", sub {
+	my @compares = map { +{ key => $_, target => 'VALUE', value => value($_) } } unread_keys();
+	ok($etcd->must('kv/txn', { compare => \@compares })->{succeeded}, 'the compares hold');
+});
+overlaps('EXISTS', sub { is($redis->call('EXISTS', unread_keys()), KEYS, 'EXISTS finds its keys') });
+overlaps('HMGET', sub { is_deeply($redis->call('HMGET', 'hash', @fields), [ ('v' x 900) x KEYS ], 'the fields') });
+overlaps('pipelined HSETs', sub { $redis->ask(map { [ 'HSET', $_, 'f', 'v' ] } unread_keys()) });
+overlaps('the end of a lease', sub { $etcd->must('lease/revoke', { ID => $lease }) });
+overlaps('the sweeper', sub { $redis->ask(map { [ 'EXPIRE', "hash$_", 3600 ] } 1 .. KEYS); wait_swept($node) });
 overlaps('DEL', sub { is($redis->call('DEL', unread_keys()), KEYS, 'DEL finds its keys') });
 
 $disk->set(no_nowait => 1, read_us => 500);
@@ -63,8 +96,10 @@ reads_values('MGET without RWF_NOWAIT', \&mget);
 $disk->set(no_nowait => 0, read_us => 0);
 
 say_why('replay evaluates the conditions in the log again');
+$redis->call('DEL', 'hash', map {"hash$_"} 1 .. KEYS); # else the sweeper reads beside it
+wait_swept($node);
 $node->client->checkpoint;
-my @deleted = map { unread_keys() } 1 .. 4;
+my @deleted = map { unread_keys() } 1 .. 10;
 $redis->call('DEL', $_) for @deleted;
 $node->stop('immediate');
 overlaps('replay', sub { $node->start });

@@ -345,6 +345,14 @@ rights_judge_key(Slice internal, unsigned wanted)
 	return ST_OK;
 }
 
+bool
+rights_grant_read(Slice internal)
+{
+	const GrantRange *r = grants_find(&my_client->rights.grants, op_key_given(internal));
+
+	return r != NULL && (r->rights & RIGHT_READ) != 0;
+}
+
 Status
 rights_judge_name(Slice name, unsigned wanted, const char *what)
 {

@@ -242,11 +242,9 @@ begin_read(Call *call, TxnState *t)
 	return ST_OK;
 }
 
-Status
-step_txn(Call *call)
+static Status
+run_stages(Call *call, TxnState *t)
 {
-	TxnState *t = call->state;
-
 	if (call->written != 0)
 		t->revision = call->written;
 	if (call->written != 0 || t->stage == TXN_ANSWERING)
@@ -262,6 +260,17 @@ step_txn(Call *call)
 		t->before = history_now();
 	KV_TRY(txn_plan(call, t));
 	return answer(call, t);
+}
+
+Status
+step_txn(Call *call)
+{
+	TxnState *t = call->state;
+	TxnForecast keys = { .txn = t, .step = t->stage == TXN_ANSWERING ? t->at : 0 };
+	Forecast f;
+
+	forecast_begin(&f, txn_forecast, &keys);
+	return forecast_end(&f, run_stages(call, t));
 }
 
 void

@@ -7,6 +7,7 @@
 #ifndef BACKEND_ETCD_TXN_H
 #define BACKEND_ETCD_TXN_H
 
+#include "backend/forecast.h"
 #include "listing.h"
 #include "storage/read_time.h"
 
@@ -64,5 +65,14 @@ txn_steps(const TxnState *t, uint32_t *n)
 KV_CHECK Status txn_parse(Call *call, TxnState *t);
 /* txn_plan.c: choose the path; suspends to write or to pause. REQUIRES a read of now if TxnState.reads is set. */
 KV_CHECK Status txn_plan(Call *call, TxnState *t);
+
+typedef struct TxnForecast {
+	const TxnState *txn;
+	uint32_t step; /* the next one */
+	bool comparing;
+	PbList compares; /* if so: those that are left of the step before */
+} TxnForecast;
+/* txn_forecast.c: a ForecastItem, whose argument is a TxnForecast. */
+bool txn_forecast(void *arg, size_t i, Prefetch *p);
 
 #endif

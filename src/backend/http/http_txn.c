@@ -4,6 +4,7 @@
  * All of it is one transaction (backend/txn.h). Its results are written while it runs, but for the versions of what it
  * writes: those are known when it is done.
  */
+#include "backend/forecast.h"
 #include "backend/txn.h"
 #include "common/config.h"
 #include "common/json.h"
@@ -120,9 +121,8 @@ may_write(const HttpTxn *txn, HttpSteps list)
 }
 
 static Status
-run(Txn *t, void *arg)
+run_steps(Txn *t, Run *r)
 {
-	Run *r = arg;
 	const HttpStep *step;
 	Result *result;
 	size_t n;
@@ -143,6 +143,34 @@ run(Txn *t, void *arg)
 		if (result[i].written)
 			result[i].place = txn_place(t, step[i].op.key);
 	return ST_OK;
+}
+
+/* The items are the steps of all lists. */
+static bool
+forecast_step(void *arg, size_t i, Prefetch *p)
+{
+	const Run *r = arg;
+	size_t n;
+
+	for (HttpSteps list = STEPS_IF; list < STEPS_LISTS; list++, i -= n) {
+		const HttpStep *step = steps_of(r->txn, list, &n);
+
+		if (i >= n)
+			continue;
+		if (step[i].range == NULL && (step[i].reads || op_reads(&step[i].op)))
+			op_forecast_internal(p, step[i].op.key);
+		return true;
+	}
+	return false;
+}
+
+static Status
+run(Txn *t, void *arg)
+{
+	Forecast f;
+
+	forecast_begin(&f, forecast_step, arg);
+	return forecast_end(&f, run_steps(t, arg));
 }
 
 static Status

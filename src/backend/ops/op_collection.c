@@ -12,6 +12,7 @@
 #include "ops_internal.h"
 #include "storage/history.h"
 #include "storage/level.h"
+#include "storage/prefetch.h"
 #include "txn_parts.h"
 #include "types/fields.h"
 
@@ -107,6 +108,23 @@ get_part(Parts *p, PartKind kind, Slice name, Slice *value)
 	*value = e.value;
 	work_add(e.value.len);
 	return ST_OK;
+}
+
+void
+op_collection_prefetch(const Collection *c, const Slice *field, int n)
+{
+	Open *o = open_of(c);
+	uint8_t room[SHORT_NAME_MAX];
+	Prefetch p = { 0 };
+
+	if (o->prefixed == 0 || !prefetch_is_due())
+		return;
+	for (int i = 0; i < n; i++)
+		if (twin_part_key(slice_buf(&o->prefix), PART_FIELD, short_name(field[i], room), &o->scratch) !=
+				ST_OK ||
+			!prefetch_add(&p, slice_buf(&o->scratch), true))
+			break;
+	kvstore_prefetch(&p, o->client->snapshot.at);
 }
 
 static Status

@@ -6,6 +6,7 @@
 #include "backend/work.h"
 #include "commands/resp_key_specs.h"
 #include "resp_answer.h"
+#include "resp_forecast.h"
 #include "resp_roster.h"
 #include "resp_select.h"
 #include "resp_timing.h"
@@ -47,7 +48,7 @@ run_and_note_use(RespClient *k, const RespRequest *r, RespHandler run)
 		resp_command_is_among(c, "exists expiretime memory|usage object|encoding object|freq object|idletime "
 								 "object|refcount pexpiretime pttl ttl type");
 	bool ignored = key_use_ignore(looks || (k->no_touch && !resp_command_is(c, "touch")));
-	Status st = run(k, r);
+	Status st = resp_run_forecast(k, r, run);
 
 	key_use_ignore(ignored);
 	return st;
@@ -66,7 +67,7 @@ resp_call(RespClient *k, const RespRequest *r, RespHandler run)
 	k->uses_collections = false;
 	if (k->txn == NULL)
 		work_begin(0, RESP_DEADLINE_MS);
-	st = key_use_on() ? run_and_note_use(k, r, run) : run(k, r);
+	st = key_use_on() ? run_and_note_use(k, r, run) : resp_run_forecast(k, r, run);
 	if (k->txn == NULL)
 		work_end();
 	else

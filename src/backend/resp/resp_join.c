@@ -12,6 +12,7 @@
 #include "resp_collection.h"
 #include "resp_stats.h"
 #include "storage/size_limit.h"
+#include "resp_forecast.h"
 
 #define JOIN_REQUESTS_MAX 64
 #define JOIN_BYTES_MAX ((size_t) 256 << 10) /* of the requests after the first one */
@@ -91,6 +92,15 @@ gather(const RespClient *k, Join *j)
 		j->request[i].arg = arg;
 }
 
+static bool
+forecast_request(void *join, size_t i, Prefetch *p)
+{
+	const Join *j = join;
+
+	resp_forecast_first(p, &j->request[i], resp_client(my_client)->database);
+	return i + 1 < (size_t) j->n;
+}
+
 /* TxnBody */
 static Status
 run_all(Txn *t, void *join)
@@ -98,12 +108,14 @@ run_all(Txn *t, void *join)
 	const Join *j = join;
 	RespClient *k = resp_client(txn_client(t));
 	Status st = ST_OK;
+	Forecast f;
 
+	forecast_begin(&f, forecast_request, join);
 	route_forget_refusal(&k->router); /* of an earlier run of this body */
 	txn_forbid_staging(t);            /* alone, each of them costs only what it changes */
 	for (const RespRequest *r = j->request; st == ST_OK && r < j->request + j->n; r++)
 		st = resp_call_in(t, r, r->command->run);
-	return st;
+	return forecast_end(&f, st);
 }
 
 static Status

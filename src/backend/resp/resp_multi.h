@@ -25,4 +25,12 @@ void resp_queue_visit(RespClient *k, QueuedVisit visit);
 /* Forget MULTI and WATCH, and give their memory back. */
 void resp_multi_end(RespClient *k);
 
+/* A request in the queue; its arguments are the next n of RespMulti.args. */
+typedef struct Queued {
+	const struct RespCommand *command;
+	int n;
+	bool answered; /* by the transaction, here or at the leader */
+	size_t answer; /* if so: where its answer ends, counted from the beginning of the first one */
+} Queued;
+
 #endif

@@ -50,6 +50,9 @@ rights_reads(Slice internal)
 	return rights_on_all(RIGHT_READ) || key_span_has(&my_client->rights.reads, internal);
 }
 
+/* Does a grant allow it? This notes no refusal. */
+bool rights_grant_read(Slice internal);
+
 /* For rights_look() */
 void rights_renew(void);
 /*

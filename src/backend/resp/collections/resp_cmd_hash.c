@@ -137,8 +137,10 @@ resp_put_field_values(RespClient *k, Collection *c, const Slice *field, int n)
 {
 	for (int i = 0; i < n; i++) {
 		Slice value;
-		Status st = fields_get(c, field[i], &value);
+		Status st;
 
+		op_collection_prefetch(c, field + i, n - i);
+		st = fields_get(c, field[i], &value);
 		if (st != ST_OK && st != ST_NOT_FOUND)
 			return st;
 		KV_TRY(st == ST_OK ? resp_element(k, value) : resp_null(k));

@@ -128,6 +128,7 @@ answer_memberships(RespClient *k, const RespRequest *r, bool as_array)
 	for (int i = 2; i < r->n; i++) {
 		bool there;
 
+		op_collection_prefetch(c, r->arg + i, r->n - i);
 		KV_TRY(fields_have(c, r->arg[i], &there));
 		KV_TRY(resp_int(k, there));
 	}

@@ -225,8 +225,10 @@ cmd_zmscore(RespClient *k, const RespRequest *r)
 
 	KV_TRY(resp_open(k, r->arg[1], TYPE_ZSET, &c));
 	KV_TRY(resp_array(k, (size_t) r->n - 2));
-	for (int i = 2; i < r->n; i++)
+	for (int i = 2; i < r->n; i++) {
+		op_collection_prefetch(c, r->arg + i, r->n - i);
 		KV_TRY(answer_score(k, c, r->arg[i]));
+	}
 	return ST_OK;
 }
 

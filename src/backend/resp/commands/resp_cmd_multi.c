@@ -25,6 +25,7 @@
 #include "resp_commands.h"
 #include "cluster/resp_forward.h"
 #include "cluster/resp_length.h"
+#include "resp_forecast.h"
 #include "resp_multi.h"
 #include "cluster/resp_shards.h"
 #include "resp_roster.h"
@@ -43,14 +44,6 @@ typedef struct Watch {
 	uint64_t version;
 } Watch;
 #define ABSENT_AT (UINT64_C(1) << 62)
-
-/* A request in the queue; its arguments are the next n of RespMulti.args. */
-typedef struct Queued {
-	const RespCommand *command;
-	int n;
-	bool answered; /* by the transaction, here or at the leader */
-	size_t answer; /* if so: where its answer ends, counted from the beginning of the first one */
-} Queued;
 
 struct RespMulti {
 	bool open;    /* MULTI was said */
@@ -595,7 +588,9 @@ run_queue(Txn *t, void *arg)
 	size_t n;
 	Queued *q = queue_of(x->m, &n);
 	uint64_t until_ns = clock_mono_ns() + UINT64_C(1000000) * EXEC_MS_MAX;
+	QueueForecast ahead = { k, q, n, args };
 	Status st = ST_OK;
+	Forecast f;
 
 	k->database = x->database;
 	k->lacks_database = x->lacks_database;
@@ -610,6 +605,7 @@ run_queue(Txn *t, void *arg)
 	if (x->m->changed)
 		return resp_null_array(k);
 	KV_TRY(resp_array(k, n));
+	forecast_begin(&f, resp_forecast_queued, &ahead);
 	for (size_t i = 0; i < n && st == ST_OK; args += q[i++].n) {
 		q[i].answered = runs_in_turn(&q[i]);
 		if (q[i].answered)
@@ -621,7 +617,7 @@ run_queue(Txn *t, void *arg)
 		if (st == ST_OK && i + 1 < n)
 			st = between_commands(t, k, &q[i], until_ns);
 	}
-	return st;
+	return forecast_end(&f, st);
 }
 
 static Status

@@ -1,0 +1,24 @@
+/*
+ * op_forecast.c - adds the keys that a client has named to a prefetch (backend/forecast.h).
+ */
+#include "backend/forecast.h"
+
+#include "ops_internal.h"
+
+void
+op_forecast_internal(Prefetch *p, Slice key)
+{
+	if (rights_on_all(RIGHT_READ) || rights_grant_read(key))
+		(void) prefetch_add(p, key, true);
+}
+
+void
+op_forecast_key(Prefetch *p, Slice key, uint8_t keyspace)
+{
+	Buf memory = { 0 };
+	Slice copy;
+
+	if (op_key_copy(key, &memory, &copy) == ST_OK)
+		op_forecast_internal(p, op_key_in(op_key_given(copy), keyspace));
+	buf_free(&memory);
+}

@@ -1,0 +1,25 @@
+/*
+ * resp_forecast.h - tells storage which keys some requests will read, so that their disk reads overlap.
+ */
+#ifndef BACKEND_RESP_FORECAST_H
+#define BACKEND_RESP_FORECAST_H
+
+#include "backend/forecast.h"
+#include "resp_commands.h"
+#include "resp_multi.h"
+
+/* Adds the request's first key, if it has one. The request's own forecast has its other keys. */
+void resp_forecast_first(Prefetch *p, const RespRequest *r, int database);
+/* Calls `run` under a forecast of the request's keys. */
+KV_CHECK Status resp_run_forecast(RespClient *k, const RespRequest *r, RespHandler run);
+
+typedef struct QueueForecast {
+	const RespClient *client;
+	const Queued *queue;
+	size_t n;
+	Slice *args; /* of the next item */
+} QueueForecast;
+/* A ForecastItem for the requests of a MULTI. */
+bool resp_forecast_queued(void *arg, size_t i, Prefetch *p);
+
+#endif

@@ -1,0 +1,13 @@
+/*
+ * forecast.h - the keys of a client's request, as the items of a Forecast (storage/prefetch.h).
+ */
+#ifndef BACKEND_FORECAST_H
+#define BACKEND_FORECAST_H
+
+#include "storage/prefetch.h"
+
+/* These leave out a key that is invalid, or that the client may not read: the time of a request tells nothing of it. */
+void op_forecast_internal(Prefetch *p, Slice key);
+void op_forecast_key(Prefetch *p, Slice key, uint8_t keyspace);
+
+#endif
