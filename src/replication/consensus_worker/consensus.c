@@ -20,6 +20,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "apply_pace.h"
 #include "common/config.h"
 #include "common/elog.h"
 #include "consensus_internal.h"
@@ -234,7 +235,7 @@ look_at_log(void)
 		consensus_tell(RAFT_EV_TRUNCATED, 0, cons.end_told, 0);
 		consensus_tell(RAFT_EV_DURABLE, 0, 0, cons.durable_told);
 	}
-	durable = wal_durable();
+	durable = apply_pace_durable(wal_durable());
 	if (cons.gate_open) {
 		end = wal_inserted();
 		if (end != cons.end_told) {
@@ -463,6 +464,7 @@ consensus_turn(void)
 		consensus_tell(RAFT_EV_LOG_START, 0, wal_ring_floor(), wal_files_floor());
 	if (us >= raft_deadline_us(&cons.raft))
 		consensus_tell(RAFT_EV_TICK, 0, 0, 0);
+	apply_pace_turn(us);
 	admin_turn();
 	compare_turn(us);
 	wanted_us = wanted_time_turn(us);

@@ -194,7 +194,7 @@ report_turn(uint64_t us)
 	uint64_t states_now = states_of_members();
 	bool new_role = leader != r->leader || gate_open != cons.gate_open;
 
-	lag_note(cons.end_told, us);
+	lag_note(r->end, us);
 	if (atomic_load(&nodestate()->refilling) != 0 && replstate_lag_ms() != UINT32_MAX)
 		atomic_store(&nodestate()->refilling, 0);
 	if (us < next_us && term == r->vote.term && !new_role && config == cons.current.start &&

@@ -1,0 +1,62 @@
+/*
+ * apply_pace.c - a follower whose apply falls behind because of disk reads acknowledges more slowly (rule C15).
+ *
+ * To the leader that looks like a slow sync. So writers slow down only if no majority keeps up, and no message is
+ * needed. What is committed already, and the first records of a term, are acknowledged at once.
+ */
+#include "apply_pace.h"
+
+#include "common/elog.h"
+#include "consensus_internal.h"
+#include "lag.h"
+#include "storage/prefetch.h"
+
+#define LAG_ALLOWED_MS 200
+/* Beyond that lag, a follower applies so many bytes for each one that it acknowledges. */
+#define APPLIED_PER_ACKNOWLEDGED 2
+#define DELAY_MAX_US UINT64_C(2000000) /* well within the timeout of a write */
+#define LEADER_LAG_MAX_MS 1000
+/* The successor may be as far behind, and hand the lead back. */
+#define HAND_OVER_AGAIN_US UINT64_C(60000000)
+
+static bool
+lags_by(uint64_t ms)
+{
+	return kvstore_apply_cold_ms() > ms && lag_ms(kvstore_applied(), now_us()) > ms;
+}
+
+Lsn
+apply_pace_durable(Lsn durable)
+{
+	static Lsn resume_at;
+	static uint64_t resume_us;
+	const Raft *r = &cons.raft;
+	Lsn harmless = r->commit > cons.durable_told ? r->commit : cons.durable_told;
+
+	if (r->role != RAFT_FOLLOWER || durable <= harmless || !lags_by(LAG_ALLOWED_MS) ||
+		wal_term_at(r->commit - 1) != r->vote.term)
+		return durable;
+	if (kvstore_applied() < resume_at && now_us() < resume_us)
+		return harmless;
+	resume_at = kvstore_applied() + APPLIED_PER_ACKNOWLEDGED * (durable - harmless);
+	resume_us = now_us() + DELAY_MAX_US;
+	return durable;
+}
+
+void
+apply_pace_turn(uint64_t us)
+{
+	static uint64_t again_us;
+	uint64_t to;
+
+	if (!cons.gate_open || kvstore_applied() >= wal_gate_from() || us < again_us ||
+		!lags_by(LEADER_LAG_MAX_MS))
+		return;
+	to = ailments_successor();
+	if (to == 0 || ailments_of(to) != 0)
+		return;
+	again_us = us + HAND_OVER_AGAIN_US;
+	elog(LOG_LEVEL_WARNING, "this node %s: letting another node lead", ailment_text(AILS_BEHIND));
+	if (consensus_transfer(to) != ST_OK)
+		elog(LOG_LEVEL_WARNING, "no other node can lead: %s", status_detail());
+}
