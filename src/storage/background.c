@@ -569,12 +569,17 @@ files_ahead(void)
 	return (int) config.wal_spare_segments + (atomic_load(&kvs->no_space) ? 0 : (int) memtable + 1);
 }
 
+/* Of log in one step. A joining node may release hundreds of gigabytes at once, and writes wait during a step. */
+#define RETIRE_BYTES (UINT64_C(128) << 20)
+
 static Status
 retire_log(void)
 {
 	uint64_t segment = kvs->control.wal_segment_size;
 	Lsn old = atomic_load(&kvs->log_floor), below = retire_target(), history = history_kept().at;
+	Lsn most = (old > wal_files_floor() ? old : wal_files_floor()) + segment + RETIRE_BYTES;
 
+	below = most < below ? most : below;
 	below = (history != 0 && history < below ? history : below) / segment * segment;
 	if (below <= old)
 		return ST_OK;
@@ -668,6 +673,7 @@ kvstore_walwriter_step(uint32_t *sleep_ms)
 {
 	uint64_t now_ms = clock_mono_ns() / 1000000;
 	static Lsn durable_before;
+	Lsn floor_before = atomic_load(&kvs->log_floor);
 	bool prepared, marked, slow, flushed, worked;
 
 	atomic_store(&kvs->walwriter_idle, 0);
@@ -687,6 +693,7 @@ kvstore_walwriter_step(uint32_t *sleep_ms)
 	*sleep_ms = WALWRITER_SHORT_MS;
 	/* While others commit, a nap is enough: being woken by each of them would cost them a system call. */
 	worked |= durable_before != wal_durable();
+	worked |= atomic_load(&kvs->log_floor) - floor_before >= RETIRE_BYTES;
 	durable_before = wal_durable();
 	if (delegate_oldest(&slow) != 0 || append_unflushed() || (flushed && backlog()) || prepared) {
 		*sleep_ms = 0;

@@ -82,7 +82,7 @@ cmd_snapshot_open(Client *c, const Request *r)
 	bool with_offset = r->header.length == MEMBER_ID_SIZE + 1 && r->payload[MEMBER_ID_SIZE] == 1;
 	const Control *control = kvstore_control();
 	uint32_t level = kvstore_level();
-	TransferSum sum;
+	TransferSum sum = { 0 };
 	bool node;
 	Status st = check_member(c, &reader, &node);
 

@@ -133,6 +133,8 @@ tell_members(uint64_t us, bool changed)
 	again_us = us + (own != 0 || fetch_active() ? cons.raft.timing.heartbeat_us : timeouts_us(1));
 	for (int i = 0; i < cons.current.members.n; i++)
 		ailments_tell(cons.current.members.node[i].incarnation);
+	if (cons.raft.leader != 0 && membership_find(&cons.current.members, cons.raft.leader) == NULL)
+		ailments_tell(cons.raft.leader); /* it has joined in the log that this node lacks */
 }
 
 void
