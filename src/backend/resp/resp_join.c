@@ -155,7 +155,8 @@ resp_join(RespClient *k, const RespRequest *r, bool *taken)
 	*taken = false;
 	if (!may_join(k) || !joins(r->command))
 		return ST_OK;
-	j = (Join){ .request[0] = *r, .n = 1, .end = k->client.in_at };
+	j = (Join){ .n = 1, .end = k->client.in_at };
+	j.request[0] = *r;
 	gather(k, &j);
 	if (j.n > 1)
 		st = run_joined(k, &j, taken);
