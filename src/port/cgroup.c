@@ -48,7 +48,7 @@ cpus_of(const char *folder)
 }
 
 /*
- * The lowest limit in one hierarchy. `mark` is what stands before the group's path in /proc/self/cgroup. The root counts
+ * The lowest limit in one hierarchy. `mark` stands before the group's path in /proc/self/cgroup. The root counts
  * in any case, because a container's own group looks like it.
  */
 static uint64_t

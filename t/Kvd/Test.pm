@@ -559,7 +559,8 @@ sub backend_of
 	my ($self, $client) = @_;
 	my ($server, $here) = map { sprintf ':%04X', $_ } $client->socket->peerport, $client->socket->sockport;
 	# The kernel gives this list in pieces, and can skip a socket if others close in between.
-	my $inode = poll_until(sub { slurp('/proc/net/tcp') =~ /^ *\d+: \w+$server \w+$here (?:\S+ +){6}([1-9]\d*)/m && $1 },
+	my $inode = poll_until(
+		sub { slurp('/proc/net/tcp') =~ /^ *\d+: \w+$server \w+$here (?:\S+ +){6}([1-9]\d*)/m && $1 },
 		5, "a socket of the server for the client at port $here");
 	my $children = $self->children;
 	for my $pid (map { @{ $_ // [] } } @$children{qw(backend pool)}) {

@@ -34,7 +34,7 @@ $cluster->wait_for(sub { $cluster->wait_leader == $new or $cluster->kvctl(qw(clu
 
 $cluster->start_node($late);
 $cluster->wait_same;
-like($late->log, qr/far behind: fetching .* from node n4 /, 'the late node fetches from the leader that it did not know');
+like($late->log, qr/far behind: fetching .* from node n4 /, 'the late node fetches from the new leader');
 is($late->client->get('k', read => 'local')->{value}, 'new', '... and has the write');
 $cluster->no_crashes;
 done_testing;

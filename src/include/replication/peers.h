@@ -77,7 +77,7 @@ const char *peers_trouble(uint64_t id);
 bool peers_reached(uint64_t id, Member *m);
 /* The port that a member has for the i-th protocol alone (config_own_port()); 0: none, or it is not connected. */
 uint16_t peers_own_port(uint64_t id, int i);
-/* The name and the client address that a connected node gives for itself, even if it is no member. False: not connected. */
+/* The name and client address that a node gives for itself, even if it is no member. False: not connected. */
 bool peers_describe(uint64_t id, Member *out);
 /*
  * Its port for clients at the host where this node reaches it: a second way, since the address that it advertises to

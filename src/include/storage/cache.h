@@ -39,7 +39,7 @@ void cache_shmem_init(void *mem, size_t cache_bytes);
 Slice cache_frames(void);
 /* The same for the index, which lies before it. */
 Slice cache_index(size_t *used);
-/* Right after cache_shmem_init(): blocks take only so many bytes (>= CACHE_BYTES_MIN), until cache_allow() names more. */
+/* After cache_shmem_init(): blocks take only so many bytes (>= CACHE_BYTES_MIN), until cache_allow() names more. */
 void cache_begin_with(size_t bytes);
 /* One process at a time. */
 void cache_allow(uint64_t bytes);

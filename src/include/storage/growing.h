@@ -22,7 +22,7 @@ typedef struct Growing {
 void growing_parts(bool attached, Growing out[GROWING_PARTS]);
 
 struct Version;
-/* The block cache of the default size grows with the files: at its start, and under SUPERVERSION for each new Version. */
+/* The default block cache grows with the files: at its start, and under SUPERVERSION for each new Version. */
 void growing_cache_init(void);
 void growing_cache_follow(const struct Version *v);
 

@@ -9,7 +9,7 @@
  * low bits are the word's home, so deletion can shift followers back without asking the frames.
  *
  * The index begins small, and doubles as frames come into use, so a large cache costs nothing while it is empty. That
- * happens in place, under the lock: the new size is cleared, its mask is published, and each indexed frame gets its word
+ * happens in place, under the lock: the new size is cleared, its mask is stored, and each indexed frame gets its word
  * again. A reader with either mask sees only cleared words and words of indexed frames, so at worst it misses.
  *
  * Life of a frame:  fresh or free -> indexed -> limbo -> free
