@@ -95,7 +95,7 @@ cmp_ok(memory(), '>', 4 * MB, '... in which the table of uses has grown');
 
 set_limit($r, 'c:', cache => 100_000);
 # Among so many keys, a few pairs share their word in the table of uses.
-cmp_ok(settled_limit($r, 'c:')->{keys} - present(@items), '<', 10, 'a lowered cache keeps the keys that were used last');
+cmp_ok(settled_limit($r, 'c:')->{keys} - present(@items), '<', 10, 'a lowered cache keeps the most recent keys');
 is($node->stop, 0, 'the node stops');
 
 done_testing;
