@@ -2,32 +2,28 @@
 #
 # damaged_node.t - backups and archives of a cluster succeed although a follower has a damaged file.
 #
-# Why so: the other follower is stopped, so the damaged one is the only follower that kvctl could choose.
+# Why so: the other follower is stopped, so the damaged one is the only follower that kvctl could choose. The damaged
+# block has only clients' keys, because the node soon reads its own keys into the cache, where damage goes unnoticed.
 #
 use strict;
 use warnings;
+use Digest::SHA qw(sha512_hex);
 use Test::More;
 use FindBin;
 use lib "$FindBin::Bin/..";
 use Kvd::Test;
 use Kvd::Cluster;
+use Kvd::Damage;
 use Kvd::Shards;
 
 $Kvd::Test::KVCTL_OPTIONS = '?timeout=50s';
 my $cluster = Kvd::Cluster->new(nodes => 3, proxy => 0, steady => 1, election => 2000)->start;
 my $leader = $cluster->wait_leader;
 my ($bad, $other) = $cluster->followers;
-$leader->kvctl(qw(put k v));
+$leader->kvctl({ stdin => join '', map { "k$_\t" . sha512_hex($_) . "\n" } 1000 .. 1999 }, 'load');
 $cluster->wait_settled;
-is($bad->kvctl('checkpoint')->{code}, 0, 'a follower has a table');
+damage_largest_table($bad);
 my $compactor = Kvd::Shards::hold($bad, 'compactor'); # so the table stays
-my ($table) = reverse sort glob $bad->dir . '/tables/*.kvt';
-open my $file, '+<:raw', $table or die "$table: $!\n";
-sysseek $file, 10, 0;
-sysread $file, my $byte, 1;
-sysseek $file, 10, 0;
-syswrite $file, chr(ord($byte) ^ 1);
-close $file;
 
 my $r = $bad->kvctl('backup', test_dir() . '/named', '--node', $bad->name);
 like("$r->{code} $r->{err}", qr/\A4 .*on the node \S+:${\ $bad->port}\b.*cluster repair/, 'it cannot be copied');
@@ -37,7 +33,7 @@ $r = $bad->kvctl('backup', test_dir() . '/asked');
 like("$r->{code} $r->{err}", qr/\A0 .*warning: .*damaged/, 'unless it is named, kvctl goes on with the leader');
 is($bad->kvctl('backup', test_dir() . '/asked', '--verify')->{code}, 0, '... and that backup is whole');
 
-$bad->kvctl(qw(scan --local));
+isnt($bad->kvctl(qw(scan --local))->{code}, 0, 'a read meets the damage');
 $other->stop;
 $cluster->wait_for(sub {
 	my $rows = $cluster->members or return;
@@ -60,7 +56,7 @@ for my $follower ($cluster->followers) {
 	is($follower->kvctl('checkpoint')->{code}, 0, 'a start does not need that log');
 	$cluster->stop_node($follower);
 	my ($log) = grep { index(slurp($_), $marker) >= 0 } glob $follower->dir . '/wal/*.kvw';
-	open $file, '+<:raw', $log or die "$log: $!\n";
+	open my $file, '+<:raw', $log or die "$log: $!\n";
 	sysseek $file, index(slurp($log), $marker), 0;
 	syswrite $file, 'X';
 	close $file;
