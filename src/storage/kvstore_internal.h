@@ -215,6 +215,7 @@ typedef struct KvShared {
 	_Atomic uint64_t shard_changed; /* version of the operation that made the table */
 	_Atomic uint64_t shard_founded; /* version of the founding, if that was applied since the start */
 	_Atomic uint64_t shard_frozen;  /* monotonic ns of the newest FREEZE; who logs BACK for it sets it anew */
+	_Atomic uint32_t shard_thaws;   /* apply: BACK steps since the newest OUT, up to SHARD_FREEZE_DOUBLINGS */
 	Ownership *shard_table;         /* in this memory too */
 	_Atomic uint64_t shard_pace, shard_paced_move; /* bytes a second, of the range of a move; holder of APPLY */
 	_Atomic uint64_t shard_paid_ns; /* what was written to it is paid for up to this moment; writers */

@@ -302,6 +302,9 @@ put_table(uint64_t version, bool quiet)
 	return ST_OK;
 }
 
+/* A handover takes three round trips and a sync. So each one that was too slow gives the next twice the time. */
+#define SHARD_FREEZE_DOUBLINGS 4
+
 /* What a step that holds does besides changing the table. rest: what follows it in the operation. */
 static Status
 carry_out(const MoveStep *s, Slice rest, uint64_t version, ShardEffect *out)
@@ -323,6 +326,13 @@ carry_out(const MoveStep *s, Slice rest, uint64_t version, ShardEffect *out)
 	case STEP_FREEZE:
 		/* Not what is decided, only when it is asked for. */
 		atomic_store(&kvs->shard_frozen, clock_mono_ns());
+		return ST_OK;
+	case STEP_OUT:
+		atomic_store(&kvs->shard_thaws, 0);
+		return ST_OK;
+	case STEP_BACK:
+		if (atomic_load(&kvs->shard_thaws) < SHARD_FREEZE_DOUBLINGS)
+			atomic_fetch_add(&kvs->shard_thaws, 1);
 		return ST_OK;
 	case STEP_PACE:
 		shard_pace_set(s->move, s->position);
@@ -476,7 +486,7 @@ kvstore_shard_unfreeze(uint32_t generation, int timeout_ms)
 	MoveStep back = { .kind = STEP_BACK };
 	const OwnedRange *r = leaving(&back);
 
-	if (r == NULL || now < since + UINT64_C(1000000) * SHARD_FREEZE_MS ||
+	if (r == NULL || now < since + ((UINT64_C(1000000) * SHARD_FREEZE_MS) << atomic_load(&kvs->shard_thaws)) ||
 		!atomic_compare_exchange_strong(&kvs->shard_frozen, &since, now))
 		return ST_OK;
 	back.move = r->move;
