@@ -41,9 +41,8 @@ is_copied(void)
 	return atomic_load(&kvs->joiners_log) != 0;
 }
 
-/* A backend that waits for a stalled member cannot do this itself. */
-static void
-weaken_holds(void)
+void
+copies_weaken_holds(void)
 {
 	for (int i = 0, high = procslot_high_water(); i < high; i++) {
 		Lsn hold = atomic_load(&kvs->hold[i]);
@@ -70,5 +69,5 @@ copies_check_space(uint64_t spare, uint64_t now_ms)
 	}
 	atomic_store(&kvs->copies_refused, now_ms < refuse_until_ms);
 	if (copies_are_refused())
-		weaken_holds();
+		copies_weaken_holds();
 }

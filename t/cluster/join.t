@@ -15,6 +15,7 @@ use Kvd::Preload;
 use Kvd::Production;
 use Kvd::Redis;
 use Kvd::Release;
+use Kvd::Shards;
 
 use constant { MB => 1 << 20, DATA_MB => 24 };
 
@@ -126,6 +127,25 @@ subtest 'a short disk at the leader' => sub {
 	wait_shown($leader, qr/the leader lacked the disk space/, '... and kvctl cluster says why');
 	$cluster->proxy->set('s2>>s1', back_limit => 0);
 	wait_joined($new);
+};
+
+subtest 'a node stalls during its copy, and is removed' => sub {
+	$cluster = Kvd::Cluster->new(nodes => 1, spare => 1, letter => 'r', all_links => 1, settings => \%SETTINGS)->start;
+	my ($leader) = $cluster->nodes;
+	overwrite(4, 'a', $leader);
+	restart($leader);
+	$cluster->proxy->set('r2>>r1', back_limit => 2 * MB);
+	my $new = add('r2');
+	wait_shown($leader, qr/copying tables, [1-9]\d %/, 'the copy has begun');
+	my $fetcher = Kvd::Shards::hold($new, 'fetcher');
+	overwrite(2, 'b', $leader);
+	my ($kept) = grep { index(slurp($_), 'b' x 1000) >= 0 } glob $leader->dir . '/wal/*.kvw';
+	overwrite(6, 'c', $leader);
+	ok(-e $kept, 'the leader keeps log for it');
+	is($leader->kvctl(qw(cluster remove r2))->{code}, 0, 'it is removed');
+	$cluster->wait_for(sub { !keeps($leader) && !-e $kept }, 60, 'the leader to release the tables and the log');
+	kill 'CONT', $fetcher;
+	$cluster->kill9($_) for $cluster->running;
 };
 
 for my $older ('leader', 'new node') {

@@ -33,5 +33,7 @@ bool joiners_wants_tables(uint64_t id);
 KV_CHECK Status joiners_save(void);
 /* ---- replay process, before any log is recycled */
 KV_CHECK Status joiners_load(void);
+/* A member that was removed during its copy, or has stalled for too long. Each is named once; 0: none. */
+uint64_t joiners_take_abandoned(void);
 
 #endif

@@ -16,5 +16,7 @@ KV_CHECK bool copies_hold_log(Lsn from);
 bool copies_are_refused(void);
 /* WAL writer: writes would be refused if `spare` more bytes were used. */
 void copies_check_space(uint64_t spare, uint64_t now_ms);
+/* Backends keep at most wal_keep_max until they are asked again. One whose member has stalled never lets go. */
+void copies_weaken_holds(void);
 
 #endif

@@ -16,6 +16,7 @@ typedef struct Joiner {
 	uint64_t reported;       /* changes when its copy of tables gets further */
 	uint64_t moved_ms;       /* when it last got further */
 	bool lacked_space;
+	_Atomic uint64_t abandoned; /* a member whose tables are to be removed; the fetcher resets it */
 } Joiner;
 
 typedef struct FetchShared {

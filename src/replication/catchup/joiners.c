@@ -73,6 +73,27 @@ forget(Joiner *j)
 	atomic_store(&j->id, 0);
 }
 
+/* Its connection may still be open, and the backend there has tables and log of its own. */
+static void
+abandon(Joiner *j)
+{
+	if (atomic_load(&j->from) == 0)
+		return;
+	atomic_store(&j->abandoned, atomic_load(&j->id));
+	copies_weaken_holds();
+	keep(j, 0, false);
+}
+
+uint64_t
+joiners_take_abandoned(void)
+{
+	uint64_t id = 0;
+
+	for (int i = 0; i < MEMBERSHIP_NODES_MAX && id == 0; i++)
+		id = atomic_exchange(&fetch_sh->joiners[i].abandoned, 0);
+	return id;
+}
+
 static void
 hear_of_tables(uint64_t id, Lsn from, uint64_t done)
 {
@@ -112,6 +133,7 @@ joiners_turn(const Membership *members)
 		const Member *m = membership_find(members, atomic_load(&j->id));
 
 		if (m == NULL) {
+			abandon(j);
 			forget(j);
 		} else if (refused) {
 			j->lacked_space = true;
@@ -119,7 +141,7 @@ joiners_turn(const Membership *members)
 		} else if (atomic_load(&j->from) != 0 && clock_mono_ms() - j->moved_ms > PATIENCE_MS) {
 			elog(LOG_LEVEL_WARNING,
 				 "node %s has copied nothing for an hour: no more log is kept for its copy", m->name);
-			keep(j, 0, false);
+			abandon(j);
 		}
 	}
 }

@@ -202,6 +202,7 @@ snapshot_verify(const TransferList *list, uint64_t i)
 /* ---- house-keeping */
 typedef struct Sweep {
 	bool all, at_start;
+	uint64_t abandoned; /* a member, or 0 */
 	Buf names; /* NUL-terminated, one after another */
 } Sweep;
 
@@ -219,7 +220,7 @@ is_alive(int slot, unsigned generation)
 static bool
 must_go(const Sweep *s, const char *name)
 {
-	return s->all || (member_of(name) != 0 && copies_are_refused());
+	return s->all || (member_of(name) != 0 && (copies_are_refused() || member_of(name) == s->abandoned));
 }
 
 static Status
@@ -257,7 +258,13 @@ remove_dead(Sweep s)
 Status
 snapshot_sweep(void)
 {
-	return remove_dead((Sweep){ .all = kvstore_no_space() });
+	Sweep s = { .all = kvstore_no_space() };
+
+	do {
+		s.abandoned = joiners_take_abandoned();
+		KV_TRY(remove_dead(s));
+	} while (s.abandoned != 0);
+	return ST_OK;
 }
 
 Status
