@@ -69,9 +69,19 @@ subtest 'expired keys are removed while a range is compared' => sub {
 	like(check(), qr/3 of 3 nodes hold the same/, 'the contents are still equal');
 };
 
+subtest 'a repeated command lets the comparison under way finish' => sub {
+	$leader->client->put("middle$_", 'v' x 20_000) for 10 .. 29;
+	my $verdicts = sub { scalar(() = $leader->log =~ /hold the same/g) };
+	my ($before, $point) = ($verdicts->(), Kvd::StopPoint->new(checker => $leader->children->{checker}[0]));
+	$cluster->wait_for(sub { $point->is_held || !$leader->kvctl(qw(cluster check --timeout 1s)) }, 60, 'a comparison');
+	$point->advance for 1 .. 2;
+	like($leader->kvctl(qw(cluster check --timeout 3s))->{err}, qr/comparison continues/, 'a timeout does not end it');
+	$point->release;
+	$cluster->wait_for(sub { $verdicts->() == $before + 2 }, 60, 'a verdict for each command');
+};
+
 subtest 'a difference in one range is the verdict on all' => sub {
 	my ($bad) = $cluster->followers;
-	$leader->client->put("middle$_", 'v' x 20_000) for 10 .. 29;
 	$cluster->wait_settled;
 	$bad->kvctl(qw(checkpoint --compact));
 	damage_largest_table($bad);

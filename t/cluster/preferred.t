@@ -11,6 +11,7 @@ use FindBin;
 use lib "$FindBin::Bin/..";
 use Kvd::Test;
 use Kvd::Cluster;
+use Kvd::Damage;
 
 use constant { ELECTION_MS => 600, FIT_S => 6 };
 
@@ -27,7 +28,10 @@ sub returns_after
 	my ($began, $before) = (Kvd::Test::now(), scalar(() = handovers()));
 	$action->();
 	$cluster->wait_for(sub { select undef, undef, undef, 0.1; ($cluster->leader // 0) == $near }, 300, 'its lead');
-	return (() = handovers()) > $before ? Kvd::Test::now() - $began : undef;
+	my $took = Kvd::Test::now() - $began;
+	$cluster->wait_for(sub { $far->kvctl(qw(--format table cluster))->{out} =~ /: ${\ $near->name} leads/ }, 300,
+		'the far node to know it');
+	return (() = handovers()) > $before ? $took : undef;
 }
 
 sub takes_at_least
@@ -58,5 +62,19 @@ my $name = $near->name;
 is_deeply([ grep { !/\A$name / } handovers() ], [], 'the lead is handed to no other node');
 $journal->finish;
 $journal->verify;
+$cluster->stop_node($_, 'fast') for $cluster->nodes;
+
+say_why('the node with the highest priority differs, and takes itself for healthy after a restart');
+$cluster = Kvd::Cluster->new(letter => 'd', election => 2 * ELECTION_MS, steady => 1, proxy => 0)->start;
+my $judge = $cluster->wait_leader;
+my ($bad, $good) = $cluster->followers;
+damage_table($bad, 'key');
+like($judge->kvctl(qw(--timeout 50s cluster check))->{err}, qr/differs/, 'a comparison raises the alarm');
+$bad->kvctl(qw(config set leader_priority 9));
+$cluster->stop_node($bad, 'fast');
+$cluster->start_node($bad);
+$good->kvctl(qw(config set leader_priority 5));
+$cluster->wait_for(sub { select undef, undef, undef, 0.2; ($cluster->leader // $judge) != $judge }, 120, 'a change');
+unlike($judge->log, qr/node ${\ $bad->name} has a higher/, 'the leader passes that node over');
 $cluster->stop_node($_, 'fast') for $cluster->nodes;
 done_testing;

@@ -253,8 +253,8 @@ wait_compared(Lsn lsn, uint32_t generation, uint64_t deadline_ns, Buf *out)
 			break;
 		if (now_ns >= deadline_ns)
 			return status_fail(ST_TIMEOUT,
-							   "not all nodes have answered yet. kvctl cluster shows whether one is "
-							   "down, and later the result");
+							   "not all nodes have answered yet, and the comparison continues. kvctl cluster shows "
+							   "whether one is down, and later the result");
 		procslot_sleep_until(procslot_prepare_sleep(), nap_ns < deadline_ns ? nap_ns : deadline_ns);
 	}
 	KV_TRY(buf_append_slice(out, slice_str(v.verdict_text)));

@@ -203,7 +203,7 @@ snapshot_verify(const TransferList *list, uint64_t i)
 typedef struct Sweep {
 	bool all, at_start;
 	uint64_t abandoned; /* a member, or 0 */
-	Buf names; /* NUL-terminated, one after another */
+	Buf names;          /* NUL-terminated, one after another */
 } Sweep;
 
 static bool

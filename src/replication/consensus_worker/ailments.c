@@ -198,6 +198,8 @@ leads_better(const RaftPeer *a, const RaftPeer *b)
 
 	if (rank_of(a->id) != rank_of(b->id))
 		return rank_of(a->id) < rank_of(b->id);
+	if (compare_suspects(a->id) != compare_suspects(b->id))
+		return compare_suspects(b->id);
 	if (preference != 0 && standing_of(preference > 0 ? a->id : b->id)->phase == JOIN_IN_STEP)
 		return preference > 0;
 	return a->acked > b->acked;

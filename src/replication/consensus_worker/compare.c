@@ -27,6 +27,8 @@
 /* Leader: the comparison under way. */
 static struct {
 	bool running, regular;
+	bool again;          /* a command waits for its end */
+	Lsn first_lsn;       /* of its first round in this term */
 	bool in_round;       /* else the next range begins at next_us */
 	CheckVerdict so_far; /* its hash, entries and next are the cursor */
 	int tries;           /* of this range that too few nodes have answered */
@@ -37,7 +39,7 @@ static CheckOrder order;     /* the newest that this node's checker was given */
 static CheckRound current;   /* leader: the newest round */
 static CheckVerdict verdict; /* of the newest comparison that has ended or found a difference */
 static char verdict_text[160];
-static Lsn ended_lsn;       /* the last round of the newest comparison that has ended */
+static Lsn ended_lsn;       /* the first round of the newest comparison that has ended */
 static uint64_t verdict_ms; /* wall clock */
 static uint64_t begun_us;   /* when the last one was begun, or this node began to lead */
 static uint64_t led_term;   /* in which that was */
@@ -79,6 +81,8 @@ begin_round(Lsn lsn)
 {
 	const CheckVerdict *v = &pass.so_far;
 
+	if (pass.first_lsn == 0)
+		pass.first_lsn = lsn;
 	pass.in_round = true;
 	pass.round_us = now_us();
 	(v->next.len == 0 ? check_begin : check_continue)(&current, lsn, &cons.current.members,
@@ -107,10 +111,22 @@ compare_begin(Lsn *lsn)
 {
 	if (cons.raft.role != RAFT_LEADER || !cons.gate_open)
 		return status_fail(ST_NOT_LEADER, "%s", "");
+	/* If each command started anew, a script that repeats it would never get a verdict on a large store. */
+	if (led_term == cons.raft.vote.term && pass.running && !pass.regular && pass.so_far.next.len != 0) {
+		pass.again = true;
+		*lsn = order.lsn + 1;
+		return ST_OK;
+	}
 	KV_TRY(kvstore_insert_hash(wal_generation(), lsn));
 	begin_pass(false);
 	begin_round(*lsn);
 	return ST_OK;
+}
+
+bool
+compare_suspects(uint64_t id)
+{
+	return check_differs(&verdict, id);
 }
 
 /* The last verdict. A member that has met a damaged block differs as well, without a comparison. */
@@ -187,7 +203,7 @@ end_round(const CheckVerdict *v, uint64_t us)
 	check_add(&pass.so_far, v);
 	pass.running = v->next.len != 0;
 	if (!pass.running)
-		ended_lsn = v->lsn;
+		ended_lsn = pass.first_lsn;
 	if (!pass.running || (pass.so_far.ndiffer > verdict.ndiffer && verdict.outcome != CHECK_NO_MAJORITY))
 		announce();
 }
@@ -273,6 +289,8 @@ lead(uint64_t us)
 		judge(now_us());
 	if (pass.in_round || us < pass.next_us || !cons.gate_open)
 		return;
+	if (!pass.running && pass.again)
+		begin_pass(false);
 	if (!pass.running && regularly && us >= begun_us + (uint64_t) config.hash_check_interval * 1000)
 		begin_pass(true);
 	if (!pass.running || (pass.regular && !regularly))

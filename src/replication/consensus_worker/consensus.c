@@ -465,6 +465,7 @@ consensus_turn(void)
 	if (us >= raft_deadline_us(&cons.raft))
 		consensus_tell(RAFT_EV_TICK, 0, 0, 0);
 	apply_pace_turn(us);
+	preferred_count_setbacks(us);
 	admin_turn();
 	compare_turn(us);
 	wanted_us = wanted_time_turn(us);

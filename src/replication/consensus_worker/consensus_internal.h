@@ -148,7 +148,7 @@ void admin_turn(void);
 /* ---- compare.c: the replicas' contents (rule C7) */
 void compare_turn(uint64_t us);
 void compare_message(const RaftMsg *m);
-/* Leader: begin a comparison of the contents as of *lsn. compare_show() tells how it ended. NOT_LEADER, BUSY. */
+/* Leader: have the contents compared as of *lsn or later. compare_show() tells the verdict. NOT_LEADER, BUSY. */
 KV_CHECK Status compare_begin(Lsn *lsn);
 /* Leader: tell the node of this name to install our tables. BAD_REQUEST with the reason. */
 KV_CHECK Status compare_repair(const char *name, bool dry_run);
@@ -156,6 +156,8 @@ KV_CHECK Status compare_repair(const char *name, bool dry_run);
 KV_CHECK Status compare_may_repair_self(uint64_t *successor);
 /* Follower: install the leader's tables. */
 void compare_begin_repair(void);
+/* Has the newest verdict that this node gave found other contents there than at a majority? */
+bool compare_suspects(uint64_t id);
 void compare_show(ReplView *v);
 
 /* ---- wanted_time.c: processes wait for a log time */
@@ -200,6 +202,8 @@ const Standing *standing_of(uint64_t id);
 
 /* ---- preferred.c: leader_priority (rule C14) */
 void preferred_turn(uint64_t us);
+/* In each turn, since a lead may be short. */
+void preferred_count_setbacks(uint64_t us);
 
 /* ---- gone.c: the leader's process has ended (rule R6) */
 #define GONE_MSG (RAFT_HOST_KINDS + 11) /* if the sender led in `term`, it has been started again since */

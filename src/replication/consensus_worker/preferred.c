@@ -23,8 +23,8 @@ note_setback(uint64_t us)
 	setback_us = us;
 }
 
-static void
-count_setbacks(uint64_t us)
+void
+preferred_count_setbacks(uint64_t us)
 {
 	static uint64_t leader;
 
@@ -44,7 +44,7 @@ is_fit(const RaftPeer *p)
 	const Standing *s = standing_of(p->id);
 
 	return p->up && p->mode == RAFT_STREAM && raft_is_voter(&cons.raft.config, p->id) &&
-		   ailments_says_healthy(p->id) && s->phase == JOIN_IN_STEP &&
+		   ailments_says_healthy(p->id) && !compare_suspects(p->id) && s->phase == JOIN_IN_STEP &&
 		   s->reaches >= standing_of(cons.raft.self)->reaches;
 }
 
@@ -77,7 +77,6 @@ preferred_turn(uint64_t us)
 	const RaftPeer *p = leads ? favourite() : NULL;
 	uint64_t wait_us;
 
-	count_setbacks(us);
 	if (leads && tried_term == cons.raft.vote.term) {
 		tried_term = 0;
 		note_setback(us);

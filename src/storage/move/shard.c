@@ -486,7 +486,8 @@ kvstore_shard_unfreeze(uint32_t generation, int timeout_ms)
 	MoveStep back = { .kind = STEP_BACK };
 	const OwnedRange *r = leaving(&back);
 
-	if (r == NULL || now < since + ((UINT64_C(1000000) * SHARD_FREEZE_MS) << atomic_load(&kvs->shard_thaws)) ||
+	if (r == NULL ||
+		now < since + ((UINT64_C(1000000) * SHARD_FREEZE_MS) << atomic_load(&kvs->shard_thaws)) ||
 		!atomic_compare_exchange_strong(&kvs->shard_frozen, &since, now))
 		return ST_OK;
 	back.move = r->move;
