@@ -27,10 +27,7 @@ my $c = $leader->client;
 $c->put("key$_", 'v' x 1024) for 10 .. 41;
 $c->put('long' x 100 . $_, 'v' x 1024) for 10 .. 19;
 my $whole = result(check());
-is(ranges($leader), 1, 'little data is one range');
 $_->kvctl(qw(config set hash_check_rate 4kB)) for $cluster->nodes;
-$cluster->wait_for(sub { my $before = ranges($leader); check(); ranges($leader) == $before + 2 }, 60, 'two ranges');
-is(result(check()), $whole, 'several ranges give the same hash');
 
 subtest 'a regular comparison outlasts its leader' => sub {
 	my ($first, $next) = ($leader, $cluster->followers);
@@ -49,6 +46,18 @@ subtest 'a regular comparison outlasts its leader' => sub {
 	$cluster->wait_for(sub { ranges($leader) >= 5 }, 60, 'its count');
 	is(ranges($leader), 5, '... after the five ranges that were left');
 	$first->kvctl(qw(config set hash_check_interval 1h));
+};
+
+subtest 'a drill gets the hash of one position' => sub {
+	my $dir = test_dir();
+	my $point = Kvd::StopPoint->new(checker => $leader->children->{checker}[0]);
+	my $drill = Kvd::Test::start_command({ err => "$dir/drill.err" },
+		kvd_bin('kvctl'), '-D', $leader->dir, 'backup', "$dir/backups", '--drill', "$dir/drill");
+	$point->wait_held;
+	is($leader->client->put('key10', 'changed')->{status}, 'OK', 'the first key changes meanwhile');
+	$point->release;
+	waitpid $drill, 0;
+	is("$? " . slurp("$dir/drill.err"), '0 ', 'the drill passes');
 };
 
 subtest 'expired keys are removed while a range is compared' => sub {
@@ -86,9 +95,14 @@ subtest 'a difference in one range is the verdict on all' => sub {
 	$bad->kvctl(qw(checkpoint --compact));
 	damage_largest_table($bad);
 	my $name = $bad->name;
-	like(check(), qr/$name differs from the other nodes/, 'it names the node');
-	like(check(), qr/$name differs from the other nodes/, '... again');
+	my ($from, $before) = ($leader->log_size, ranges($leader));
+	$leader->kvctl(qw(config set), @$_) for [qw(hash_check_rate 128kB)], [qw(hash_check_interval 1ms)];
+	$cluster->wait_for(sub { ranges($leader) >= $before + 5 }, 90, 'a regular comparison, and a range of the next');
+	$leader->kvctl(qw(config set hash_check_interval 0));
+	like($leader->log($from), qr/$name differs from the other nodes/, 'it names the node');
+	unlike($leader->log($from), qr/hold the same/, '... although the last range is equal');
 	is(metric($bad, 'replication.damaged'), 1, 'the ranges that it can read do not make it healthy');
+	like(check(), qr/$name differs from the other nodes/, 'a comparison on command names it, too');
 	$cluster->stop_node($bad, 'fast');
 	like(check(), qr/2 of 3 nodes hold the same/, 'a comparison ends without a node that is down');
 };

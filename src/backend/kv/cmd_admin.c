@@ -215,7 +215,7 @@ cmd_checkpoint(Client *c, const Request *r)
 	if (r->header.length != 8 || (get_u32(r->payload + 4) & ~(uint32_t) PROTO_CHECKPOINT_COMPACT) != 0)
 		st = status_fail(ST_BAD_REQUEST, "CHECKPOINT has a deadline and flags, 8 bytes");
 	else
-		st = op_checkpoint(get_u32(r->payload + 4) != 0, deadline_of(get_u32(r->payload)), &target);
+		st = op_checkpoint(get_u32(r->payload + 4) != 0, request_deadline(r, get_u32(r->payload)), &target);
 	if (st != ST_OK)
 		return answer_error(c, r, st, 0);
 	put_u64(payload, target);

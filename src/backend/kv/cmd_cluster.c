@@ -35,7 +35,7 @@ decode_cluster(const Request *r, ReplRequest *q, int *timeout_ms)
 						   "CLUSTER begins with a known action, flags, two zero bytes and a deadline");
 	q->action = (ReplAction) p[0];
 	q->dry_run = (p[1] & PROTO_CLUSTER_DRY_RUN) != 0;
-	*timeout_ms = deadline_of(get_u32(p + 4));
+	*timeout_ms = request_deadline(r, get_u32(p + 4));
 	KV_TRY(take_text(&reader, MEMBERSHIP_NAME_MAX, "name", q->name));
 	KV_TRY(take_text(&reader, MEMBERSHIP_ADDRESS_MAX, "address", q->address));
 	if (reader_left(&reader) != 0)

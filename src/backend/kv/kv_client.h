@@ -193,6 +193,20 @@ deadline_of(uint32_t ms)
 	return ms > PROTO_DEADLINE_MAX_MS ? PROTO_DEADLINE_MAX_MS : (int) ms;
 }
 
+#define LONG_DEADLINE_MAX_MS 86400000
+
+/* The same for any request. One that goes through all data may take longer. */
+static inline int
+request_deadline(const Request *r, uint32_t ms)
+{
+	bool all_data = r->header.type == PROTO_CHECKPOINT ||
+					(r->header.type == PROTO_CLUSTER && r->payload[0] == PROTO_CLUSTER_CHECK);
+
+	if (!all_data || ms == 0)
+		return deadline_of(ms);
+	return ms > LONG_DEADLINE_MAX_MS ? LONG_DEADLINE_MAX_MS : (int) ms;
+}
+
 /* In front of an answer to READ_LOCAL_TOLD: applied position, lag in ms, 4 zero bytes. */
 #define FRESHNESS_HEAD 16
 

@@ -198,7 +198,7 @@ routing_request(const Request *r)
 	if (!routing_key(r, &q.key))
 		q.key = slice_of(NULL, 0);
 	if (r->header.length >= 8) /* prefixes, CLUSTER and SHARD_MAP have their deadline at the same place */
-		q.timeout_ms = deadline_of(get_u32(r->payload + 4));
+		q.timeout_ms = request_deadline(r, get_u32(r->payload + 4));
 	q.tag = ROUTING_TAG(type, has_version, r->header.id);
 	return q;
 }

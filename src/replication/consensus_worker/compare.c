@@ -19,7 +19,6 @@
 
 #define REPAIR_RETRY_US UINT64_C(2000000)
 #define RANGE_US UINT64_C(1000000) /* a regular comparison takes a range of hash_check_rate in this time */
-#define COMMANDED_RANGES 8         /* one on command takes so many at once, and does not pause */
 #define RANGE_TRIES 3
 #define ORDER_REPEAT_US UINT64_C(500000)
 #define ORDER_WAIT_US UINT64_C(5000000) /* a HASH record without an order is of a round that has ended */
@@ -66,14 +65,17 @@ send_order(uint64_t us)
 	}
 }
 
-/* A node of an older release can only hash everything. */
+/*
+ * A comparison on command has one range, because a backup's drill needs the hash of all contents at one position. A
+ * node of an older release can only hash everything.
+ */
 static uint64_t
 range_bytes(void)
 {
 	for (int i = 0; i < cons.raft.npeers && pass.so_far.next.len == 0; i++)
 		if (cons.raft.peer[i].up && standing_of(cons.raft.peer[i].id)->phase == JOIN_UNKNOWN)
 			return HASH_ALL;
-	return (uint64_t) config.hash_check_rate * (pass.regular ? 1 : COMMANDED_RANGES);
+	return pass.regular ? (uint64_t) config.hash_check_rate : HASH_ALL;
 }
 
 static void
