@@ -223,7 +223,8 @@ emit_sweeper(const Out *o)
 
 	EMIT(o, "collection.parts_swept", atomic_load(&kvs->parts_swept));
 	EMIT(o, "collection.sweeps", atomic_load(&kvs->sweeper_passes));
-	EMIT(o, "collection.sweep_age_ms", began_ns != 0 ? (clock_mono_ns() - began_ns) / 1000000 : 0);
+	/* It is rounded up, because 0 means that there is nothing to do. */
+	EMIT(o, "collection.sweep_age_ms", began_ns != 0 ? (clock_mono_ns() - began_ns) / 1000000 + 1 : 0);
 	return ST_OK;
 }
 
