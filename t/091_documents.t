@@ -256,5 +256,14 @@ my %rate_of_ratio = reverse $benchmarks =~ /^\|(?:[^|\n]+\|){2,3} ([\d,]+) \| (\
 my ($worst) = sort { $a <=> $b } keys %rate_of_ratio;
 like($readme, qr{worst row.* \Q$rate_of_ratio{$worst}\E/s}, "README shows the worst row, with the ratio $worst");
 
+# 9. Bounds: rows "| `NAME`, `NAME` | `file` | ...". A name is a constant or a setting.
+my @bounds = grep {/^\| (?!bound )/} split /\n/, slurp("$tree/doc/bounds.md");
+cmp_ok(scalar @bounds, '>', 30, 'there are bounds');
+for my $row (@bounds) {
+	my ($names, $file) = $row =~ /^\| (`[^|]+`) \| `(\S+)` \|/ or die "doc/bounds.md has the row $row\n";
+	my $source = slurp("$tree/$file");
+	ok(scalar($source =~ /^(?:#define $_ |\tX\(\w+, $_,)/m), "the bound $_ is in $file") for $names =~ /`(\w+)`/g;
+}
+
 $node->stop;
 done_testing();

@@ -24,6 +24,7 @@
 #include "ipc/nodestate.h"
 #include "ipc/peer_times.h"
 #include "ipc/resources.h"
+#include "ipc/scaled_bound.h"
 #include "ipc/shortcut.h"
 #include "ipc/stop_point.h"
 #include "postmaster_internal.h"
@@ -140,6 +141,7 @@ shortcut_size(void)
 static Status
 shortcut_make(void *mem)
 {
+	scaled_bounds_from_environment();
 	stop_point_dir = getenv("KVD_TEST_STOP_POINTS");
 	return shortcut_shmem_init(mem, shmem_slots());
 }

@@ -14,6 +14,7 @@
 #include "ipc/epoch.h"
 #include "ipc/nodestate.h"
 #include "ipc/procslot.h"
+#include "ipc/scaled_bound.h"
 #include "ipc/shheap.h"
 #include "kvstore_internal.h"
 #include "move/shard_internal.h"
@@ -570,7 +571,7 @@ files_ahead(void)
 }
 
 /* Of log in one step. A joining node may release hundreds of gigabytes at once, and writes wait during a step. */
-#define RETIRE_BYTES (UINT64_C(128) << 20)
+#define RETIRE_BYTES scaled_bound(UINT64_C(128) << 20)
 
 static Status
 retire_log(void)

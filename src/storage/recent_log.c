@@ -3,10 +3,11 @@
  */
 #include "recent_log.h"
 
+#include "ipc/scaled_bound.h"
 #include "kvstore_internal.h"
 #include "storage/history.h"
 
-#define FOLLOW_BYTES_MAX (UINT64_C(1) << 30)
+#define FOLLOW_BYTES_MAX scaled_bound(UINT64_C(1) << 30)
 
 /* A copy of [from, to) from the ring: it may be overwritten at any moment (rule C3). */
 static bool

@@ -9,12 +9,13 @@
  * TOUCH found it live, so none of these came before it; and what came after it reaches the tables no sooner than it.
  */
 #include "kvstore_internal.h"
+#include "ipc/scaled_bound.h"
 
 /*
  * A table refers to a bounded number of value files, and a flush must not get near that bound. Half of it is 512 GiB
  * of large values; a node that has more copies them.
  */
-#define VALUE_FILES_MAX (VALUE_SHARES_MAX / 2)
+#define VALUE_FILES_MAX scaled_bound(VALUE_SHARES_MAX / 2)
 
 bool
 same_value_wanted(const Superversion *sv, size_t length)

@@ -9,6 +9,7 @@
 #include "storage/session.h"
 
 #include "kvstore_internal.h"
+#include "ipc/scaled_bound.h"
 
 /* Newest entry of key below `below` that lives at now_ms. *found false: there is none. */
 static Status
@@ -111,6 +112,7 @@ kvstore_session_is_own(uint64_t id)
 Status
 session_count(Snapshot *s, uint64_t *out, uint64_t *last_ms)
 {
+	const uint64_t most = scaled_bound(SESSION_COUNT_MAX);
 	uint8_t first[SESSION_KEY_SIZE], last[SESSION_KEY_SIZE];
 	Scan *sc;
 	Entry e;
@@ -119,14 +121,14 @@ session_count(Snapshot *s, uint64_t *out, uint64_t *last_ms)
 	KV_TRY(kvstore_scan_open(s, session_key(0, first), session_key(UINT64_MAX, last), false, false, true, &sc));
 	kvstore_scan_keys_only(sc);
 	*out = *last_ms = 0;
-	while (*out < SESSION_COUNT_MAX && (st = kvstore_scan_next(sc, &e)) == ST_OK) {
+	while (*out < most && (st = kvstore_scan_next(sc, &e)) == ST_OK) {
 		if (e.key.len != SESSION_KEY_SIZE) /* the tables of shards stand between them */
 			continue;
 		++*out;
 		*last_ms = e.expire_ms > *last_ms ? e.expire_ms : *last_ms;
 	}
 	kvstore_scan_close(sc);
-	return *out == SESSION_COUNT_MAX || st == ST_NOT_FOUND || st == ST_BUSY ? ST_OK : st;
+	return *out == most || st == ST_NOT_FOUND || st == ST_BUSY ? ST_OK : st;
 }
 
 Status

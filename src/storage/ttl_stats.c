@@ -7,10 +7,11 @@
  */
 #include "ipc/logclock.h"
 #include "ipc/nodestate.h"
+#include "ipc/scaled_bound.h"
 #include "kvstore_internal.h"
 #include "storage/usage.h"
 
-#define WALKED_MAX 20000 /* so many keys take a few ms; more are estimated */
+#define WALKED_MAX scaled_bound(20000) /* so many keys take a few ms; more are estimated */
 #define FOREVER (UINT64_MAX - 1)
 #define FIRST_STEP_MS 250
 

@@ -8,6 +8,7 @@
  * Parts that a head names already must not change before that record. So a collection with very many changes is staged
  * as a whole, under a new generation. Other writers wait meanwhile, so that this happens once (op_txn.c).
  */
+#include "ipc/scaled_bound.h"
 #include "ops_internal.h"
 #include "backend/work.h"
 #include "common/config.h"
@@ -477,7 +478,7 @@ static Status
 count_base_part(Stage *s, Slice kind_and_name, Slice value, bool *stop)
 {
 	s->counted += kind_and_name.len + value.len;
-	*stop = s->counted > COPIED_BYTES_MAX;
+	*stop = s->counted > scaled_bound(COPIED_BYTES_MAX);
 	return ST_OK;
 }
 
@@ -488,7 +489,7 @@ check_copies(Stage *s)
 	Slice base = { 0 };
 	size_t sum = 0;
 
-	for (size_t i = 0; i < s->txn->generations.n && sum <= COPIED_BYTES_MAX; i++) {
+	for (size_t i = 0; i < s->txn->generations.n && sum <= scaled_bound(COPIED_BYTES_MAX); i++) {
 		TxnGeneration *g = s->generation = txn_generation_at(s->txn, i);
 		bool stop = false;
 		Status st = ST_NOT_FOUND;
@@ -506,7 +507,7 @@ check_copies(Stage *s)
 			return st;
 		sum += s->counted;
 	}
-	if (sum <= COPIED_BYTES_MAX)
+	if (sum <= scaled_bound(COPIED_BYTES_MAX))
 		return ST_OK;
 	return status_fail(
 		ST_BATCH_TOO_LARGE,

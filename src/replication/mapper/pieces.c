@@ -12,13 +12,14 @@
 #include "mapper_internal.h"
 
 #include "common/shard_map.h"
+#include "ipc/scaled_bound.h"
 #include "storage/live_bytes.h"
 #include "storage/range.h"
 #include "storage/shard.h"
 #include "storage/twin.h"
 
 #define PIECES_WANTED 256 /* of ordered keys in a shard: so evenly can it give away */
-#define PIECE_BYTES_MIN 65536
+#define PIECE_BYTES_MIN scaled_bound(65536)
 #define WALKED_SLOTS 1024 /* at most */
 #define HEAD 10
 #define RENEW 64 /* estimates in one read: a pin does not last long */

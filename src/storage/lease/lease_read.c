@@ -3,13 +3,14 @@
  *
  * Any process, within a read of its own.
  */
+#include "ipc/scaled_bound.h"
 #include "kvstore_internal.h"
 #include "lease_internal.h"
 #include "storage/history.h"
 #include "storage/shard.h"
 
 /* Statistics count no further. */
-#define COUNT_MAX 10000
+#define COUNT_MAX scaled_bound(10000)
 
 Status
 lease_get(Snapshot *s, uint64_t id, Lease *out)

@@ -14,6 +14,7 @@
 #include "common/process_local.h"
 #include "ipc/logclock.h"
 #include "ipc/lwlock.h"
+#include "ipc/scaled_bound.h"
 #include "kvstore_internal.h"
 #include "lease_internal.h"
 #include "port/clock.h"
@@ -194,7 +195,7 @@ end_due(Reaper *r)
 	uint64_t now = steady_now();
 	size_t n = 0;
 
-	for (; n < END_MAX && next_due(r) != NULL && next_due(r)->deadline <= now; r->next++)
+	for (; n < scaled_bound(END_MAX) && next_due(r) != NULL && next_due(r)->deadline <= now; r->next++)
 		ids[n++] = next_due(r)->id;
 	return n > 0 ? end_readable(r, ids, n) : ST_OK;
 }

@@ -1,12 +1,13 @@
 /*
  * limit_follow.c - tells the meters which keys the log has changed since the last step. The reaper runs it.
  */
+#include "ipc/scaled_bound.h"
 #include "limit_internal.h"
 #include "port/clock.h"
 #include "recent_log.h"
 
 /* If the keys that have changed in one step take more memory, their limit is measured again. */
-#define CHANGED_BYTES_MAX ((size_t) 128 << 20)
+#define CHANGED_BYTES_MAX scaled_bound((size_t) 128 << 20)
 /* The meter of a limit that is far away pauses rather than look up more keys in one step. */
 #define FAR_KEYS_MAX 16384
 /* A range deletion with more keys has the limits that it may concern measured again. */

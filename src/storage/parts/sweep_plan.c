@@ -4,18 +4,19 @@
 #include "sweep_plan.h"
 
 #include "common/hash.h"
+#include "ipc/scaled_bound.h"
 #include "recent_log.h"
 #include "storage/prefetch.h"
 #include "storage/twin.h"
 #include "types/collection.h"
 
 /* Each table of keys takes at most so much memory. */
-#define KEYS_MAX 262144
+#define KEYS_MAX scaled_bound(262144)
 #define KEY_BYTES_MAX ((size_t) 16 << 20)
 /* A hash that finds its table full is compared with so many others. */
 #define RIVALS 16
 /* Of the keys that are deleted while the filter is incomplete, a pass takes so many. */
-#define GUESSES_MAX 4096
+#define GUESSES_MAX scaled_bound(4096)
 /* A prefetch looks for due keys among so many. */
 #define PREFETCH_AMONG 16384
 
@@ -39,13 +40,19 @@ sweep_plan_reset(SweepPlan *p)
 
 /* ---- the filter. Each half of a key's hash names one bit. */
 
+static size_t
+filter_byte(uint64_t hash)
+{
+	return (hash & (scaled_bound(SWEEP_FILTER_BITS) - 1)) / 8;
+}
+
 void
 sweep_plan_has_parts(SweepPlan *p, Slice key)
 {
 	uint64_t hash = hash64(key.data, key.len, 0);
 
 	for (int i = 0; i < 2; i++, hash >>= 32)
-		p->filter[hash % SWEEP_FILTER_BITS / 8] |= (uint8_t) (1U << hash % 8);
+		p->filter[filter_byte(hash)] |= (uint8_t) (1U << hash % 8);
 }
 
 static bool
@@ -54,7 +61,7 @@ may_have_parts(const SweepPlan *p, Slice key)
 	uint64_t hash = hash64(key.data, key.len, 0);
 
 	for (int i = 0; i < 2; i++, hash >>= 32)
-		if ((p->filter[hash % SWEEP_FILTER_BITS / 8] & 1U << hash % 8) == 0)
+		if ((p->filter[filter_byte(hash)] & 1U << hash % 8) == 0)
 			return false;
 	return true;
 }

@@ -1,0 +1,22 @@
+/*
+ * scaled_bound.h - bounds that a test can lower, so that little data goes beyond them (doc/bounds.md).
+ *
+ * KVD_TEST_BOUNDS_SHIFT=N halves each of them N times.
+ */
+#ifndef IPC_SCALED_BOUND_H
+#define IPC_SCALED_BOUND_H
+
+#include <stdint.h>
+
+/* The postmaster sets it before it forks. */
+extern unsigned scaled_bound_shift;
+void scaled_bounds_from_environment(void);
+
+/* It rounds up, so no bound becomes 0. */
+static inline uint64_t
+scaled_bound(uint64_t bound)
+{
+	return ((bound - 1) >> scaled_bound_shift) + 1;
+}
+
+#endif

@@ -1,0 +1,203 @@
+#!/usr/bin/perl
+#
+# 132_bounds.t - results stay right beyond the constants that bound work (doc/bounds.md).
+#
+# Why so: the bounds are 4,096 times smaller here, and clocks jump. A held reaper meets all changes in one step.
+
+use strict;
+use warnings;
+use FindBin;
+use lib $FindBin::Bin;
+use List::Util qw(sum);
+use Test::More;
+use Kvd::Clocks;
+use Kvd::Http;
+use Kvd::Limits;
+use Kvd::Parts;
+use Kvd::Proto qw(%CMD %NODE_CMD);
+use Kvd::Rdb qw(must);
+use Kvd::Redis;
+use Kvd::Shards;
+use Kvd::StopPoint;
+use Kvd::Test;
+
+use constant { MB => 1 << 20, HOUR_S => 3600, DAY_MS => 86_400_000 };
+use constant { CHECKPOINT_COMPACT => 1, CLUSTER_CHECK => 6, MAP_PIECES => 18 };
+
+plan skip_all => 'clocks that jump need Linux' if $^O ne 'linux';
+$ENV{KVD_TEST_BOUNDS_SHIFT} = 12;
+$ENV{KVD_TEST_TYPE_LIMITS} = '4,64,64,4,8,500';
+
+my $clocks = Kvd::Clocks->new;
+my ($node, $nodes);
+
+sub redis { return Kvd::Redis->new($node->port) }
+sub metric { my ($name) = @_; return $node->client->stats->{$name} }
+sub measured { my ($prefix) = @_; return join ' ', @{ limit_of(redis(), $prefix) }{qw(size keys)} }
+
+sub on_new_node
+{
+	my ($what, $code, %settings) = @_;
+	$node = Kvd::Test->new('n' . ++$nodes)->init(stuck_timeout => '10min', compression => 'none', %settings);
+	$node->start(under => [ $clocks->under ]);
+	subtest $what => $code;
+	is($node->stop, 0, 'the node stops');
+	return;
+}
+
+sub without
+{
+	my ($process, $code) = @_;
+	my $pid = Kvd::Shards::hold($node, $process);
+	$code->();
+	kill 'CONT', $pid;
+	return;
+}
+
+on_new_node 'statistics', sub {
+	$node->client->session_open(DAY_MS) for 1 .. 5;
+	Kvd::Http->new($node->port)->ask(POST => '/v1/lease?ttl=1h') for 1 .. 5;
+	is(metric('session.open'), 3, 'SESSION_COUNT_MAX: the count stays there');
+	is(metric('leases.open'), 3, 'COUNT_MAX: so does that of leases');
+
+	fill_prefix(redis(), 'brief', 1, 1000, 10, qw(EX 600));
+	fill_prefix(redis(), 'lasting', 1, 1000, 10);
+	my $expired = sub { (redis()->call(qw(INFO stats)) =~ /^expired_keys:(\d+)/m)[0] };
+	is($expired->(), 0, 'WALKED_MAX: no key has expired');
+	$clocks->jump(HOUR_S);
+	$node->client->put('k', 'v');
+	cmp_ok(abs($expired->() - 1000), '<=', 250, '... and later about half of them');
+};
+
+on_new_node 'END_MAX', sub {
+	Kvd::Http->new($node->port)->ask(POST => '/v1/lease?ttl=2s') for 1 .. 20;
+	without reaper => sub { $clocks->jump(3) };
+	ok(poll_until(sub { metric('leases.expired') == 20 }, 60, 'the leases to end'), 'all leases end');
+	is(metric('leases.open'), 0, '... and none is left');
+};
+
+on_new_node 'COPIED_BYTES_MAX', sub {
+	my $r = redis();
+	must($r, [ qw(RPUSH large), ('v' x 1000) x 600 ], [ qw(RPUSH small), ('v' x 100) x 600 ]);
+	is($r->call(qw(COPY small copy)), 1, 'a small list is copied');
+	like(($r->ask([qw(COPY large copy REPLACE)]))[0], qr/\A-.*1024 M/, 'a large one is refused');
+	is(contents($r, 'copy'), contents($r, 'small'), '... and nothing has changed');
+};
+
+on_new_node 'the sweeper', sub {
+	my $r = redis();
+	my $delete = sub { must($r, [ 'DEL', map {"h$_"} @_ ]) };
+	must($r, map { [ 'HSET', "h$_", map { ("e$_", "v$_") } 1 .. 20 ] } 1 .. 1100);
+	my $parts = $r->call(qw(KVD VERIFY h1));
+	fill_prefix($r, 'string', 1, 50, 1);
+	is(wait_swept($node), 0, 'SWEEP_FILTER_BITS: with more collections than bits, no live part goes');
+
+	without reaper => sub { $delete->(1 .. 200) };
+	is(wait_swept($node), 200 * $parts, 'KEYS_MAX: the parts of all deleted keys go');
+	without reaper => sub { must($r, [ qw(SET large), 'v' x MB ]); $delete->(201 .. 210) };
+	is(wait_swept($node), 210 * $parts, 'FOLLOW_BYTES_MAX: so do those in log that is skipped');
+
+	$node->stop;
+	$node->start(under => [ $clocks->under ]);
+	$r = redis();
+	$delete->(211 .. 230);
+	is(wait_swept($node), 20 * $parts, 'GUESSES_MAX: so do those that are deleted right after a start');
+	is(contents($r, "h$_"), expected('hash', 20), "h$_ is whole") for 231, 999, 1100;
+};
+
+on_new_node 'size limits', sub {
+	my $r = redis();
+	my $is_scanned = sub {
+		my ($what, $code) = @_;
+		measured('q:');
+		my $scans = metric('limit.0:q:.scans');
+		$code->();
+		my $live = live_size('q:', $node);
+		ok(poll_until(sub { measured('q:') eq $live }, 60, "the size $live"), "$what: the size is exact");
+		cmp_ok(metric('limit.0:q:.scans'), '>', $scans, '... after a new scan');
+	};
+	set_limit($r, 'q:', quota => 100 * MB);
+	$is_scanned->(CHANGED_BYTES_MAX => sub { must($r, [ 'MSET', map { ("q:$_" . 'k' x 100, 'v') } 1 .. 1000 ]) });
+	$is_scanned->(FOLLOW_BYTES_MAX => sub { must($r, [ qw(SET q:large), 'v' x MB ]) });
+	fill_prefix($r, "q:$_:", 1, 10, 100, EX => $_ * 24 * HOUR_S) for 10, 30;
+	$is_scanned->(METER_BUCKETS => sub { $clocks->jump(20 * 24 * HOUR_S); $node->client->put('k', 'v') });
+};
+
+on_new_node 'writers wait for the reaper', sub {
+	my $put = sub { my ($key, $bytes, @more) = @_; $node->client->put($key, 'v' x $bytes, @more)->{status} };
+	set_limit(redis(), 'q:', quota => 100 * MB);
+	measured('q:');
+	without reaper => sub {
+		is($put->('q:a', 3 * MB), 'OK', 'BACKLOG_BYTES: a writer gets ahead');
+		is($put->('q:b', 1, deadline => 200), 'TIMEOUT', '... and the next one waits');
+		set_limit(redis(), 'c:', cache => 8 * MB);
+		is($put->('c:a', 200_000), 'OK', 'UNMEASURED_PART: a write needs no scan');
+		is($put->('c:b', 200_000, deadline => 200), 'TIMEOUT', '... and the next one waits');
+	};
+	is($put->($_, 200_000), 'OK', "then $_ is written") for qw(q:b c:b);
+	ok(poll_until(sub { measured('c:') eq '400006 2' }, 60, 'the size'), 'the size is exact');
+};
+
+on_new_node 'VALUE_FILES_MAX', sub {
+	my $r = redis();
+	my $flushed = sub {
+		my $before = metric('flush.bytes');
+		must($r, [@_]);
+		$node->client->checkpoint;
+		return metric('flush.bytes') - $before;
+	};
+	$flushed->(qw(SET a), 'a' x 100_000);
+	cmp_ok($flushed->(qw(EXPIRE a 1000)), '<', 50_000, 'with few files, a new TTL leaves the value in place');
+	$flushed->(qw(SET b), 'b' x 100_000);
+	cmp_ok($flushed->(qw(EXPIRE a 9000)), '>', 100_000, 'with many, it copies the value');
+	$node->client->checkpoint(compact => 1);
+	ok($r->call('GET', $_) eq $_ x 100_000, "$_ has its value") for qw(a b);
+	cmp_ok($r->call(qw(TTL a)), '>', 8000, '... and a has the new TTL');
+};
+
+on_new_node 'RETIRE_BYTES', sub {
+	fill_prefix(redis(), 'k', 1, 12, MB);
+	$node->client->checkpoint;
+	my @old = (sort grep {m{/[0-9a-f]{16}[^/]*$}i} glob $node->dir . '/wal/*')[ 0 .. 7 ];
+	is(scalar(grep {-e} @old), 8, 'the log is kept');
+	$node->kvctl(qw(config set wal_keep 0));
+	ok(poll_until(sub { !grep {-e} @old }, 60, 'the old log to go'), 'all steps follow without a further write');
+}, wal_keep => '64MB', wal_segment_size => '1MB', history_retention => 0, history_max_size => '1MB';
+
+on_new_node 'work on all data outlasts PROTO_DEADLINE_MAX_MS', sub {
+	my $c = $node->client;
+	my $time_passes = sub { $clocks->jump(HOUR_S); $node->client->put('k', $_) for 1 .. 20 };
+	my $id;
+	$c->put('k', 'v');
+	without compactor => sub {
+		$id = $c->request($CMD{CHECKPOINT}, pack 'VV', DAY_MS, CHECKPOINT_COMPACT);
+		poll_until(sub { metric('memtable.frozen') }, 60, 'the checkpoint to begin');
+		$time_passes->();
+	};
+	is($c->answer($id, $CMD{CHECKPOINT})->{status}, 'OK', 'a compaction');
+
+	my $point = Kvd::StopPoint->new(checker => 'any');
+	$id = $c->request($CMD{CLUSTER}, pack 'Cx3Vvv', CLUSTER_CHECK, DAY_MS, 0, 0);
+	$point->wait_held;
+	$time_passes->();
+	$point->release;
+	is($c->answer($id, $CMD{CLUSTER})->{status}, 'OK', 'a comparison');
+}, peer_port => keep_port();
+
+subtest 'PIECES_WANTED' => sub {
+	($node) = Kvd::Shards->new(1, placement => 'ordered', compression => 'none')->start->nodes;
+	fill_prefix(redis(), 'k', 10_001, 18_000, 500);
+	$node->client->checkpoint;
+	my $rest = $node->client(forwarded => 1)->call($NODE_CMD{SHARD_MAP}, pack 'Cx3V', MAP_PIECES, 0)->{payload};
+	my (@bytes, @starts, @ends);
+	while (length $rest) {
+		my (undef, $start, $end) = unpack 'Q<CC', $rest;
+		($bytes[@bytes], $starts[@starts], $ends[@ends], $rest) = unpack "Q<x2 a$start a$end a*", $rest;
+	}
+	ok(@bytes > 128 && @bytes < 512, 'the pieces grow with the data: there are ' . @bytes);
+	is_deeply([ @starts, '' ], [ '', @ends ], 'they cover all keys');
+	cmp_ok(abs(sum(@bytes) / (8000 * 506) - 1), '<', 0.2, '... and all bytes');
+	$node->stop;
+};
+
+done_testing;
