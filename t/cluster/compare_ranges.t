@@ -83,7 +83,6 @@ subtest 'a repeated command lets the comparison under way finish' => sub {
 	my $verdicts = sub { scalar(() = $leader->log =~ /hold the same/g) };
 	my ($before, $point) = ($verdicts->(), Kvd::StopPoint->new(checker => $leader->children->{checker}[0]));
 	$cluster->wait_for(sub { $point->is_held || !$leader->kvctl(qw(cluster check --timeout 1s)) }, 60, 'a comparison');
-	$point->advance for 1 .. 2;
 	like($leader->kvctl(qw(cluster check --timeout 3s))->{err}, qr/comparison continues/, 'a timeout does not end it');
 	$point->release;
 	$cluster->wait_for(sub { $verdicts->() == $before + 2 }, 60, 'a verdict for each command');

@@ -47,8 +47,9 @@ subtest 'the checker looks while the record that asks for the hash is being appl
 
 subtest 'a newer record overtakes the checker' => sub {
 	my $point = Kvd::StopPoint->new(checker => $late->children->{checker}[0]);
-	compare();
+	$_->kvctl(qw(config set hash_check_interval 1ms)) for $cluster->nodes; # a command overtakes only a regular one
 	$point->wait_held;
+	$_->kvctl(qw(config set hash_check_interval 1h)) for $cluster->nodes;
 	compare();
 	$cluster->wait_settled;
 	$point->release;

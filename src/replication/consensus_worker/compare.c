@@ -65,6 +65,15 @@ send_order(uint64_t us)
 	}
 }
 
+static bool
+has_older_member(void)
+{
+	for (int i = 0; i < cons.raft.npeers; i++)
+		if (cons.raft.peer[i].up && standing_of(cons.raft.peer[i].id)->phase == JOIN_UNKNOWN)
+			return true;
+	return false;
+}
+
 /*
  * A comparison on command has one range, because a backup's drill needs the hash of all contents at one position. A
  * node of an older release can only hash everything.
@@ -72,10 +81,9 @@ send_order(uint64_t us)
 static uint64_t
 range_bytes(void)
 {
-	for (int i = 0; i < cons.raft.npeers && pass.so_far.next.len == 0; i++)
-		if (cons.raft.peer[i].up && standing_of(cons.raft.peer[i].id)->phase == JOIN_UNKNOWN)
-			return HASH_ALL;
-	return pass.regular ? (uint64_t) config.hash_check_rate : HASH_ALL;
+	if (!pass.regular || (pass.so_far.next.len == 0 && has_older_member()))
+		return HASH_ALL;
+	return (uint64_t) config.hash_check_rate;
 }
 
 static void
@@ -114,7 +122,7 @@ compare_begin(Lsn *lsn)
 	if (cons.raft.role != RAFT_LEADER || !cons.gate_open)
 		return status_fail(ST_NOT_LEADER, "%s", "");
 	/* If each command started anew, a script that repeats it would never get a verdict on a large store. */
-	if (led_term == cons.raft.vote.term && pass.running && !pass.regular && pass.so_far.next.len != 0) {
+	if (led_term == cons.raft.vote.term && pass.running && !pass.regular && !has_older_member()) {
 		pass.again = true;
 		*lsn = order.lsn + 1;
 		return ST_OK;
