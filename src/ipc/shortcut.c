@@ -27,6 +27,7 @@ static const struct {
 	[SHORTCUT_POOL] = { "no-pool", "path.pool" },
 	[SHORTCUT_PREFETCH] = { "no-prefetch", "path.prefetch" },
 	[SHORTCUT_ELEMENT_SCAN] = { "no-element-scan", "path.element_scan" },
+	[SHORTCUT_FAR_LIMIT] = { "no-far-limit", "path.far_limit" },
 };
 
 #ifdef KV_DEBUG

@@ -17,6 +17,7 @@ use Kvd::Shards;
 use constant { MB => 1 << 20, KEYS => 20_000 };
 
 Kvd::Disk->or_skip;
+$ENV{KVD_TEST_PATHS} = 'strict';
 my $node = Kvd::Test->new('main')->init(block_cache_size => '2MB', compression => 'none');
 my $disk = $node->{disk} = Kvd::Disk->new;
 my $r = Kvd::Redis->new($node->start->port);
@@ -56,6 +57,24 @@ kill 'CONT', $reaper;
 set_limit($r, 'u:', quota => MB);
 is(join('', map { substr $_, 0, 3 } $r->ask(map { [ 'SET', "u:new$_", 'v' x 600_000 ] } 1, 2)), '+OK-OO',
 	'a limit that comes near is exact again');
+ok($node->client->stats->{'path.far_limit'}, 'the pauses are counted');
+set_limit($r, 'u:', quota => 1000 * MB);
+overwrite(200, $_ * 1000 + 1 .. $_ * 1000 + 1000) for 0 .. KEYS / 1000 - 1;
+$node->kvctl('checkpoint');
 is($node->stop, 0, 'the node stops');
+
+$ENV{KVD_TEST_PATHS} = 'no-far-limit';
+$r = Kvd::Redis->new($node->start->port);
+limit_of($r, 'u:');
+must($r, [ 'SET', 'u:large', 'v' x 500_000 ]);
+$disk->forget;
+must($r, [ 'MGET', ('u:1') x 100, 'u:none', map { 'u:' . 200 * $_ } 1 .. 100 ]);
+must($r, [ 'MGET', ('u:1') x 99, 'u:large' ]);
+is(figure('u:.hits') . ' ' . figure('u:.misses'), '300 1', 'reads that the pool puts back count once');
+like($r->call(qw(INFO stats)), qr/keyspace_hits:300\s+keyspace_misses:1\s/, '... also in INFO');
+overwrite(1, 1 .. KEYS);
+await_reaper();
+is($node->client->stats->{'path.far_limit'}, 0, 'the switch turns the pauses off');
+is($node->stop, 0, 'the node stops again');
 
 done_testing;

@@ -234,7 +234,7 @@ op_await_range(Client *c)
 static void
 note_read(Slice key, Status found)
 {
-	if (keys_are_noted && (found == ST_OK || found == ST_NOT_FOUND))
+	if (keys_are_noted && !my_client->put_back && (found == ST_OK || found == ST_NOT_FOUND))
 		size_limits_note_read(key, found == ST_OK ? LIMIT_HIT : LIMIT_MISS);
 }
 

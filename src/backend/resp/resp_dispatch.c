@@ -526,10 +526,11 @@ get_run(RespClient *k, bool *taken)
 	size_t end = c->in_at, used;
 	GetRun run;
 	Slice last;
+	Status st;
 
 	if (c->in_at < k->alone_until)
 		return ST_OK;
-	run.n = 0;
+	run.n = run.answered = 0;
 	while (run.n < KVSTORE_BATCH_MAX &&
 		   (used = take_get(c->in.data + end, c->in.len - end, &run.key[run.n])) > 0 &&
 		   used < c->in.len - c->in_at && (shard_number() == 0 || get_stays(k, run.key[run.n]))) {
@@ -546,7 +547,10 @@ get_run(RespClient *k, bool *taken)
 	KV_TRY(resp_commit(k)); /* before any byte is overwritten: it may have the requests read again */
 	for (int i = 0; i < run.n; i++)
 		run.key[i] = resp_internal(k, run.key[i]);
-	KV_TRY(answer_gets_twice(k, &run));
+	resp_lookups_hold();
+	st = answer_gets_twice(k, &run);
+	resp_lookups_release(run.answered > 0 && !client_is_parked(c));
+	KV_TRY(st);
 	if (run.answered == 0 || client_is_parked(c)) {
 		put_back(&run);
 		k->alone_until = client_is_parked(c) ? 0 : end;
@@ -621,12 +625,14 @@ next_request(RespClient *k, Status *st)
 		return false;
 	}
 	c->request_since_ns = 0;
+	resp_lookups_hold();
 	if (found == RESP_REQUEST)
 		*st = k->reply == REPLY_ON ? dispatch(k) : dispatch_silently(k);
 	else if (found == RESP_BROKEN)
 		*st = refuse_bytes(k);
 	else if (found == RESP_REFUSED)
 		*st = refuse_size(k);
+	resp_lookups_release(!client_is_interrupted(c) && !k->router.rewinds);
 	return true;
 }
 

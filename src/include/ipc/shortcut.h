@@ -25,6 +25,7 @@ typedef enum Shortcut {
 	SHORTCUT_POOL,      /* many connections share a process */
 	SHORTCUT_PREFETCH,  /* the disk reads for many keys overlap */
 	SHORTCUT_ELEMENT_SCAN, /* neighbouring elements of a list are read by one scan */
+	SHORTCUT_FAR_LIMIT,    /* the meter of a size limit that is far away pauses */
 	SHORTCUTS
 } Shortcut;
 

@@ -2,6 +2,7 @@
  * limit_follow.c - tells the meters which keys the log has changed since the last step. The reaper runs it.
  */
 #include "ipc/scaled_bound.h"
+#include "ipc/shortcut.h"
 #include "limit_internal.h"
 #include "port/clock.h"
 #include "recent_log.h"
@@ -57,6 +58,7 @@ note_key(Follower *f, Slice key)
 	f->changed_bytes -= key_table_bytes(&m->changed);
 	if (m->far && m->changed.n > FAR_KEYS_MAX) {
 		m->paused_ms = clock_mono_ms();
+		shortcut_count(SHORTCUT_FAR_LIMIT);
 		key_table_free(&m->changed);
 		return ST_OK;
 	}

@@ -6,6 +6,7 @@
 #include "common/config_memory.h"
 #include "common/process_local.h"
 #include "ipc/epoch.h"
+#include "ipc/shortcut.h"
 #include "limit_internal.h"
 #include "port/clock.h"
 
@@ -116,10 +117,11 @@ pace_meter(Keeper *k, Meter *m, uint64_t admitted, uint64_t passed_ns)
 		m->added += admitted - atomic_load(&limit_figures(m->limit)->followed);
 		return rested || is_near(m, admitted, 3) ? meter_restart(m, k->time) : ST_OK;
 	}
-	m->far = !is_near(m, admitted, 2);
+	m->far = shortcut_is_on(SHORTCUT_FAR_LIMIT) && !is_near(m, admitted, 2);
 	m->debt_ns = m->far && m->debt_ns > earned_ns ? m->debt_ns - earned_ns : 0;
 	if (m->debt_ns > credit_ms * MS_NS) {
 		m->paused_ms = clock_mono_ms();
+		shortcut_count(SHORTCUT_FAR_LIMIT);
 		return ST_OK;
 	}
 	if (m->phase == METER_DONE && sample_is_too_thin(&m->sample, m->sum.keys))

@@ -4,6 +4,7 @@
 #include "common/elog.h"
 #include "common/process_local.h"
 #include "limit_internal.h"
+#include "storage/limit_reads.h"
 
 LimitShared *limit_shared;
 
@@ -238,19 +239,62 @@ limit_of_head(const SizeLimits *t, Slice key)
 							: NULL;
 }
 
+typedef struct NotedRead {
+	LimitFigures *figures;
+	uint64_t hash;
+	LimitRead how;
+	uint8_t place;
+	bool is_use;
+} NotedRead;
+
+/* Further reads of a request count at once. */
+#define HELD_READS_MAX 1024
+
+static PROCESS_LOCAL NotedRead held_reads[HELD_READS_MAX];
+static PROCESS_LOCAL size_t reads_held;
+static PROCESS_LOCAL bool holds_reads;
+
+static void
+count_read(const NotedRead *r)
+{
+	if (r->how != LIMIT_IN_TRANSACTION)
+		atomic_fetch_add_explicit(r->how == LIMIT_HIT ? &r->figures->hits : &r->figures->misses, 1,
+								  memory_order_relaxed);
+	if (r->is_use)
+		use_count(r->hash, r->place);
+}
+
+void
+limit_reads_hold(void)
+{
+	holds_reads = true;
+}
+
+void
+limit_reads_release(bool count)
+{
+	for (size_t i = 0; count && i < reads_held; i++)
+		count_read(&held_reads[i]);
+	reads_held = 0;
+	holds_reads = false;
+}
+
 /* A miss is no use. The write that follows it is one. */
 void
 size_limits_note_read(Slice key, LimitRead how)
 {
 	const SizeLimit *l = limit_of_head(size_limits(), key);
+	NotedRead r;
 
 	if (l == NULL)
 		return;
-	if (how != LIMIT_IN_TRANSACTION)
-		atomic_fetch_add_explicit(how == LIMIT_HIT ? &limit_figures(l)->hits : &limit_figures(l)->misses, 1,
-								  memory_order_relaxed);
-	if (l->kind == LIMIT_CACHE && how != LIMIT_MISS)
-		use_count(use_hash(key), l->place);
+	r = (NotedRead){ limit_figures(l), 0, how, l->place, l->kind == LIMIT_CACHE && how != LIMIT_MISS };
+	if (r.is_use)
+		r.hash = use_hash(key);
+	if (holds_reads && reads_held < HELD_READS_MAX)
+		held_reads[reads_held++] = r;
+	else
+		count_read(&r);
 }
 
 size_t
