@@ -8,9 +8,10 @@
 void
 dialer_begin(Dialer *d, const char *address)
 {
+	char instead[sizeof d->host + sizeof ":65535"];
 	uint16_t port;
 
-	if (address_split(address, 0, d->host, &port) != ST_OK)
+	if (address_split(net_detour(address, instead, sizeof instead), 0, d->host, &port) != ST_OK)
 		return;
 	if (net_number(d->host, port, d->addresses))
 		d->count = 1;
