@@ -8,7 +8,7 @@
 #include "storage/lease_place.h"
 #include "storage/shard.h"
 
-/* The last page of a move has the notes from before its FREEZE. A later note has to wait for the outcome. */
+/* The last pass of a move has the notes from before its FREEZE. A later note has to wait for the outcome. */
 static Status
 await_owned(uint32_t generation, Slice key, Slice place, int timeout_ms)
 {

@@ -16,11 +16,19 @@ KV_CHECK Status lease_place_note(uint32_t generation, Slice place, uint64_t id, 
 								 int timeout_ms);
 
 typedef Status (*LeasePlaceVisit)(void *arg, uint64_t id);
+
+typedef struct LeasePlaceWalk {
+	Lsn since;  /* older notes are skipped */
+	Slice from; /* so are those with a lower key */
+	LeasePlaceVisit visit;
+	void *arg;
+	Buf last; /* result: the key of the last note that is done, if any. The caller frees it */
+} LeasePlaceWalk;
+
 /*
- * Within a read: visits the live leases that have a note in [start, end), written from `since` on. An empty end is
- * none. BUSY: there are more than one read may look at. A failure of the visitor ends the walk, too.
+ * Within a read: visits the live leases that have a note in [start, end). An empty end is none.
+ * BUSY: continue after `last` in another read. A failure of the visitor ends the walk, too.
  */
-KV_CHECK Status lease_place_each(Snapshot *s, const Cut *start, const Cut *end, Lsn since,
-								 LeasePlaceVisit visit, void *arg);
+KV_CHECK Status lease_place_each(Snapshot *s, const Cut *start, const Cut *end, LeasePlaceWalk *w);
 
 #endif

@@ -10,7 +10,6 @@
 #define ID_AT (2 + CUT_MAX + 1)
 /* A note outlasts its lease by at least so much, since a lease does not age during an election. */
 #define SLACK_MS 60000
-#define WALK_MS_MAX 1000
 
 /* No cut is longer than CUT_MAX, so the rest of a place does not matter. Padding and length keep the order. */
 static Slice
@@ -69,21 +68,34 @@ visit_note(Snapshot *s, const Entry *note, LeasePlaceVisit visit, void *arg)
 	return left_ms > 0 ? visit(arg, lease.id) : ST_OK;
 }
 
-Status
-lease_place_each(Snapshot *s, const Cut *start, const Cut *end, Lsn since, LeasePlaceVisit visit, void *arg)
+static Status
+visit_notes(Snapshot *s, Scan *scan, LeasePlaceWalk *w)
 {
-	static const uint8_t after_all[] = { KEYSPACE_SYSTEM, PLACE_TAG + 1 };
-	uint8_t first[LEASE_PLACE_KEY_SIZE], last[LEASE_PLACE_KEY_SIZE];
-	Slice to = end->len > 0 ? note_key(slice_of(end->bytes, end->len), 0, last)
-							: slice_of(after_all, sizeof after_all);
-	Scan *scan;
 	Entry e;
 	Status st;
 
-	KV_TRY(scan_open_changes(s, note_key(slice_of(start->bytes, start->len), 0, first), to, since, &scan));
-	scan_bound(scan, SCAN_KEYS_MAX, WALK_MS_MAX);
-	while ((st = kvstore_scan_next(scan, &e)) == ST_OK && (st = visit_note(s, &e, visit, arg)) == ST_OK)
-		continue;
-	kvstore_scan_close(scan);
+	while ((st = kvstore_scan_next(scan, &e)) == ST_OK) {
+		KV_TRY(visit_note(s, &e, w->visit, w->arg));
+		KV_TRY(buf_set(&w->last, e.key));
+	}
+	if (st == ST_BUSY)
+		KV_TRY(buf_set(&w->last, kvstore_scan_last(scan)));
 	return st == ST_NOT_FOUND ? ST_OK : st;
+}
+
+Status
+lease_place_each(Snapshot *s, const Cut *start, const Cut *end, LeasePlaceWalk *w)
+{
+	static const uint8_t after_all[] = { KEYSPACE_SYSTEM, PLACE_TAG + 1 };
+	uint8_t first[LEASE_PLACE_KEY_SIZE], last[LEASE_PLACE_KEY_SIZE];
+	Slice from = note_key(slice_of(start->bytes, start->len), 0, first);
+	Slice to = end->len > 0 ? note_key(slice_of(end->bytes, end->len), 0, last)
+							: slice_of(after_all, sizeof after_all);
+	Scan *scan;
+	Status st;
+
+	KV_TRY(scan_open_changes(s, slice_cmp(w->from, from) > 0 ? w->from : from, to, w->since, &scan));
+	st = visit_notes(s, scan, w);
+	kvstore_scan_close(scan);
+	return st;
 }

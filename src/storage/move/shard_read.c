@@ -23,7 +23,7 @@
 /* A larger one would hold up who waits behind its record at the target. */
 #define PAGE_BYTES (4u * 1048576)
 
-/* A pass copies the keys of the range, then their parts. */
+/* A pass copies the keys of the range, then the leases that are noted for it, then the parts. */
 enum { KEYS, PARTS, STRETCHES };
 
 typedef struct Stretch {
@@ -189,33 +189,64 @@ add_lease(Page *p, uint64_t id)
 	return lease_encode_change(p->out, &bring, OP_GROUPED);
 }
 
+static size_t
+page_bytes_max(const Page *p)
+{
+	return p->ask->most < PAGE_BYTES ? p->ask->most : PAGE_BYTES;
+}
+
 /* LeasePlaceVisit. BUSY: the page is full. */
 static Status
 add_noted_lease(void *arg, uint64_t id)
 {
 	Page *p = arg;
 
-	if (p->head.count >= PAGE_OPS || p->out->len - p->ops_at + p->index_bytes > 2 * (size_t) PAGE_BYTES)
+	if (p->head.count >= PAGE_OPS || p->out->len - p->ops_at + p->index_bytes > page_bytes_max(p))
 		return ST_BUSY;
 	return add_lease(p, id);
 }
 
-/* Leases that are noted for the range come at the end of a pass. If entries have taken their room, a page follows. */
-static Status
-add_noted_leases(Page *p, const Buf *last)
-{
-	Status st =
-		lease_place_each(&p->snapshot, &p->ask->start, &p->ask->end, p->ask->since, add_noted_lease, p);
+/*
+ * A position among the notes is the start of the parts, this mark, and a note's key. It sorts before every part of the
+ * range (storage/twin.h), so an older release continues with the first part.
+ */
+static const uint8_t note_mark[2] = { 0, 0 };
 
-	p->head.more = st == ST_BUSY && last->len > 0;
-	return st == ST_BUSY ? ST_OK : st;
+static Status
+set_note_position(const Stretch *parts, Slice note, Buf *last)
+{
+	KV_TRY(buf_set(last, parts->start));
+	KV_TRY(buf_append(last, note_mark, sizeof note_mark));
+	return buf_append_slice(last, note);
+}
+
+static Status
+add_noted_leases(Page *p, Buf *last)
+{
+	const Stretch *parts = &p->stretch[PARTS];
+	size_t note_at = parts->start.len + sizeof note_mark;
+	LeasePlaceWalk w = { .since = p->ask->since, .visit = add_noted_lease, .arg = p };
+	Status st;
+
+	if (p->ask->in_parts) {
+		if (parts->from.len < note_at || memcmp(parts->from.data, parts->start.data, parts->start.len) != 0 ||
+			memcmp(parts->from.data + parts->start.len, note_mark, sizeof note_mark) != 0)
+			return ST_OK; /* the pass is beyond the notes */
+		w.from = slice_of(parts->from.data + note_at, parts->from.len - note_at);
+	}
+	st = lease_place_each(&p->snapshot, &p->ask->start, &p->ask->end, &w);
+	p->head.more = st == ST_BUSY;
+	if (st == ST_OK || st == ST_BUSY)
+		st = w.last.len > 0 ? set_note_position(parts, slice_buf(&w.last), last) : ST_OK;
+	buf_free(&w.last);
+	return st;
 }
 
 /* The entry gets a new version at the target, which is its revision there. It keeps its other attributes. */
 static Status
 add_entry(Page *p, const Entry *e, bool *full)
 {
-	size_t most = p->ask->most < PAGE_BYTES ? p->ask->most : PAGE_BYTES;
+	size_t most = page_bytes_max(p);
 	uint8_t given[OP_GIVEN_SIZE];
 	Op op = op_of(p, e);
 
@@ -364,10 +395,10 @@ fill(Page *p, Buf *last)
 	p->head.more = full;
 	if (st == ST_OK && !p->head.more && !p->ask->in_parts)
 		st = add_all(p, &p->stretch[KEYS], last);
-	if (st == ST_OK && !p->head.more && twin_is_used())
-		st = add_all(p, &p->stretch[PARTS], last);
 	if (st == ST_OK && !p->head.more)
 		st = add_noted_leases(p, last);
+	if (st == ST_OK && !p->head.more && twin_is_used())
+		st = add_all(p, &p->stretch[PARTS], last);
 	p->head.in_parts = p->head.more && last->len > 0 && is_twin_space(last->data[0]);
 	buf_free(&from);
 	return st;

@@ -8,8 +8,10 @@
 #include "../../../lib/cut.h"
 #include "ipc/nodestate.h"
 #include "replication/claim.h"
+#include "storage/lease_place.h"
 #include "storage/shard.h"
 #include "storage/shard_copy.h"
+#include "storage/twin.h"
 
 #define LEASE 5
 #define ATTEMPT 9
@@ -243,6 +245,102 @@ keys_that_are_leaving_wait(void)
 	CHECK(reap(LEASE).expired == 1 && is_stored('h', "-"));
 }
 
+/* However often the switch was too slow, it holds the keys for at most 1.6 s. */
+static void
+the_wait_for_a_switch_stops_growing(void)
+{
+	start_shard();
+	pass_time(TTL_MS);
+	for (int i = 0; i < 8; i++) {
+		take_step(step_of(STEP_FREEZE, 1, ATTEMPT));
+		CHECK(reap(LEASE).leaving);
+		atomic_fetch_sub(&kvs->shard_frozen, UINT64_C(1600000000));
+		MUST(kvstore_shard_unfreeze(wal_generation(), WAIT_MS));
+	}
+	CHECK(reap(LEASE).expired == 1 && is_stored('h', "-"));
+}
+
+#define NOTED_FIRST 10
+#define NOTED_END 40
+
+typedef struct Brought {
+	int pages, puts, lease[NOTED_END];
+} Brought;
+
+static void
+count_ops(Slice ops, Brought *b)
+{
+	Reader r = reader_of(ops.data, ops.len);
+	Op op;
+
+	while (reader_left(&r) > 0) {
+		MUST(op_decode(&r, &op));
+		b->puts += op.kind == OP_PUT;
+		if (op.kind == OP_LEASE)
+			b->lease[lease_change_of(&op).id]++;
+	}
+}
+
+static Brought
+read_pass(uint32_t page_bytes)
+{
+	CopyAsk ask = { .move = 1, .attempt = ATTEMPT, .most = page_bytes, .start = cut("g"), .end = cut("p") };
+	CopyProgress progress = { 0 };
+	Brought b = { 0 };
+
+	copy_begin(&progress, 1, kvstore_applied());
+	for (copy_pass(&progress, 0); copy_goes_on(&progress); b.pages++) {
+		Buf bytes = { 0 };
+		CopyPage page;
+
+		CHECK(b.pages < 2 * NOTED_END);
+		copy_ask(&progress, &ask);
+		MUST(shard_read_page(&ask, &bytes));
+		MUST(copy_page_decode(&page, slice_buf(&bytes)));
+		MUST(copy_got(&progress, &page));
+		count_ops(page.ops, &b);
+		buf_free(&bytes);
+	}
+	copy_free(&progress);
+	return b;
+}
+
+/* It is a part of the first key that the range can have. */
+static void
+write_part(const char *name)
+{
+	Buf prefix = { 0 }, part = { 0 }, body = { 0 };
+	uint64_t version;
+
+	MUST(twin_prefix(key('g'), 1, &prefix));
+	MUST(twin_part_key(slice_buf(&prefix), (PartKind) 1, slice_str(name), &part));
+	MUST(op_encode(&body, &(Op){ .kind = OP_PUT, .key = slice_buf(&part), .value = slice_str("v") }));
+	MUST(kvstore_write(wal_generation(), &body, 1, ACK_QUORUM, WAIT_MS, false, &version));
+	buf_free(&prefix);
+	buf_free(&part);
+	buf_free(&body);
+}
+
+/* The leases with odd ids are noted for the range. */
+static void
+leases_without_keys_fill_many_pages(void)
+{
+	start_shard();
+	for (uint64_t id = NOTED_FIRST; id < NOTED_END; id++)
+		MUST(lease_place_note(wal_generation(), slice_str(id % 2 ? "g" : "p"), grant(id), TTL_MS, WAIT_MS));
+	CHECK(read_pass(1).pages > (NOTED_END - NOTED_FIRST) / 2);
+	CHECK(read_pass(1).lease[NOTED_END - 1] == 1);
+	write_part("a");
+	write_part("b");
+	for (uint32_t page_bytes = 1; page_bytes < 2000; page_bytes += 13) {
+		Brought b = read_pass(page_bytes);
+
+		CHECK(b.puts == 3);
+		for (int id = NOTED_FIRST; id < NOTED_END; id++)
+			CHECK(b.lease[id] == id % 2);
+	}
+}
+
 #define CASES(X)                                                                                             \
 	X(a_lease_gets_its_whole_ttl_when_the_move_ends)                                                         \
 	X(an_arriving_lease_can_be_renewed)                                                                      \
@@ -250,5 +348,7 @@ keys_that_are_leaving_wait(void)
 	X(a_revoked_lease_does_not_arrive)                                                                       \
 	X(a_cancelled_move_leaves_nothing)                                                                       \
 	X(the_next_move_ends_no_keys_of_the_last)                                                                \
+	X(the_wait_for_a_switch_stops_growing)                                                                   \
+	X(leases_without_keys_fill_many_pages)                                                                   \
 	X(keys_that_are_leaving_wait)
 RUN_CASES(CASES)
