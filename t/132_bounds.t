@@ -8,6 +8,7 @@ use strict;
 use warnings;
 use FindBin;
 use lib $FindBin::Bin;
+use IO::Select;
 use List::Util qw(sum);
 use Test::More;
 use Kvd::Clocks;
@@ -183,6 +184,49 @@ on_new_node 'work on all data outlasts PROTO_DEADLINE_MAX_MS', sub {
 	$point->release;
 	is($c->answer($id, $CMD{CLUSTER})->{status}, 'OK', 'a comparison');
 }, peer_port => keep_port();
+
+# Once $has_begun is true, hours pass for kvctl alone. Returns its exit code and its message.
+sub outwait_kvctl
+{
+	my ($has_begun, @arguments) = @_;
+	my ($own, $err) = (Kvd::Clocks->new, test_dir() . "/kvctl.$nodes");
+	my $pid = start_command({ err => $err }, $own->under, kvd_bin('kvctl'), @arguments);
+	my $code;
+	poll_until($has_begun, 60, 'the work to begin');
+	poll_until(sub { $own->jump(HOUR_S); defined($code = Kvd::Test::wait_for($pid, 1)) }, 60, 'kvctl to give up');
+	return "$code " . slurp($err);
+}
+
+on_new_node 'CHECKPOINT_TIMEOUT_MS', sub {
+	$node->client->put('k', 'v');
+	without compactor => sub {
+		like(outwait_kvctl(sub { metric('memtable.frozen') }, '-p', $node->port, 'checkpoint'), qr/\A4 .*--timeout/,
+			'kvctl gives up');
+	};
+	ok(poll_until(sub { metric('flush.bytes') }, 60, 'the flush'), 'the server goes on');
+};
+
+on_new_node 'LONG_DEADLINE_MAX_MS', sub {
+	my $c = $node->client;
+	$c->put('k', 'v');
+	without compactor => sub {
+		my $id = $c->request($CMD{CHECKPOINT}, pack 'VV', 40 * DAY_MS, 0);
+		poll_until(sub { metric('memtable.frozen') }, 60, 'the checkpoint to begin');
+		# The backend may read its clock only after the first jump.
+		poll_until(sub { $clocks->jump(25 * HOUR_S); IO::Select->new($c->socket)->can_read(15) }, 60, 'the answer');
+		is($c->answer($id, $CMD{CHECKPOINT})->{status}, 'TIMEOUT', 'the request ends long before its 40 days');
+	};
+	ok(poll_until(sub { metric('flush.bytes') }, 60, 'the flush'), 'the server goes on');
+};
+
+subtest 'WAIT_MS' => sub {
+	$node = Kvd::Test->new('n' . ++$nodes)->init;
+	$node->start;
+	kill 'STOP', $node->pid;
+	like(outwait_kvctl(sub {1}, '-D', $node->dir, 'stop'), qr/\A4 .*has not ended yet/, 'kvctl gives up');
+	kill 'CONT', $node->pid;
+	is($node->wait_end(60), 0, 'the server stops later');
+};
 
 subtest 'PIECES_WANTED' => sub {
 	($node) = Kvd::Shards->new(1, placement => 'ordered', compression => 'none')->start->nodes;

@@ -13,7 +13,6 @@
 #include "common/sha256.h"
 
 #define NAME "BACKUP"
-#define BYTES_MAX (64u << 20) /* a million files */
 #define FIELDS_MAX 4
 
 /* Numbers, in the order of their lines. */
@@ -287,7 +286,7 @@ backup_read(const char *dir, Backup *out)
 	*out = (Backup){ .nfiles = 0 };
 	snprintf(out->id, sizeof out->id, "%s", id != NULL ? id + 1 : dir);
 	snprintf(path, sizeof path, "%.480s/" NAME, dir);
-	KV_TRY(store_read_file(path, BYTES_MAX, &text, &len));
+	KV_TRY(store_read_file(path, SIZE_MAX - 1, &text, &len));
 	st = parse(out, text, len, path);
 	free(text);
 	return st;

@@ -11,13 +11,14 @@
 #include <stdlib.h>
 
 #include "ipc/lwlock.h"
+#include "ipc/scaled_bound.h"
 #include "kvstore_internal.h"
 #include "move/shard_internal.h"
 
 /* Reading so many bytes of log costs about as much as stepping over one key. */
 #define LOG_BYTES_PER_KEY 64
 /* A scan copies at most so much log. */
-#define LOG_BYTES_MAX (UINT64_C(16) << 20)
+#define LOG_BYTES_MAX scaled_bound(UINT64_C(16) << 20)
 
 uint32_t dead_run_look = 16, dead_run_min = 64;
 

@@ -11,6 +11,7 @@ use Test::More;
 use FindBin;
 use lib "$FindBin::Bin/..";
 use Kvd::Test;
+use Kvd::Clocks;
 use Kvd::Preload;
 use Kvd::Production;
 use Kvd::Redis;
@@ -129,23 +130,51 @@ subtest 'a short disk at the leader' => sub {
 	wait_joined($new);
 };
 
-subtest 'a node stalls during its copy, and is removed' => sub {
-	$cluster = Kvd::Cluster->new(nodes => 1, spare => 1, letter => 'r', all_links => 1, settings => \%SETTINGS)->start;
+# Returns the leader, the new node, its held fetcher, and a function that says whether all is released.
+sub stall_copy
+{
+	my ($letter, %options) = @_;
+	$cluster = Kvd::Cluster->new(nodes => 1, spare => 1, letter => $letter, all_links => 1,
+		settings => { %SETTINGS, stuck_timeout => '10min' }, %options)->start;
 	my ($leader) = $cluster->nodes;
 	overwrite(4, 'a', $leader);
 	restart($leader);
-	$cluster->proxy->set('r2>>r1', back_limit => 2 * MB);
-	my $new = add('r2');
+	$cluster->proxy->set("${letter}2>>${letter}1", back_limit => 2 * MB);
+	my $new = add("${letter}2");
 	wait_shown($leader, qr/copying tables, [1-9]\d %/, 'the copy has begun');
 	my $fetcher = Kvd::Shards::hold($new, 'fetcher');
 	overwrite(2, 'b', $leader);
 	my ($kept) = grep { index(slurp($_), 'b' x 1000) >= 0 } glob $leader->dir . '/wal/*.kvw';
 	overwrite(6, 'c', $leader);
 	ok(-e $kept, 'the leader keeps log for it');
+	return ($leader, $new, $fetcher, sub { !keeps($leader) && !-e $kept });
+}
+
+subtest 'a node stalls during its copy, and is removed' => sub {
+	my ($leader, undef, $fetcher, $is_released) = stall_copy('r');
 	is($leader->kvctl(qw(cluster remove r2))->{code}, 0, 'it is removed');
-	$cluster->wait_for(sub { !keeps($leader) && !-e $kept }, 60, 'the leader to release the tables and the log');
+	$cluster->wait_for($is_released, 60, 'the leader to release the tables and the log');
 	kill 'CONT', $fetcher;
 	$cluster->kill9($_) for $cluster->running;
+};
+
+subtest 'a node stalls for more than an hour' => sub {
+	plan skip_all => 'clocks that jump need Linux' if $^O ne 'linux';
+	my $clocks = Kvd::Clocks->new;
+	my ($leader, $new, $fetcher, $is_released) = stall_copy('p', clocks => $clocks);
+	my $jumped = 0;
+	# A late report of progress starts the hour again.
+	$cluster->wait_for(sub {
+		if (time - $jumped > 15) {
+			$clocks->jump(3601);
+			$jumped = time;
+		}
+		return $is_released->();
+	}, 60, 'the leader to release the tables and the log');
+	like($leader->log, qr/p2 has copied nothing for an hour/, 'the leader releases both, and says why');
+	$cluster->proxy->set('p2>>p1', back_limit => 0);
+	kill 'CONT', $fetcher;
+	wait_joined($new);
 };
 
 for my $older ('leader', 'new node') {

@@ -17,6 +17,7 @@ my ($links, %cluster) = Kvd::Shards::clusters(a => 1, b => 1);
 my ($source, $target) = map { $_->nodes } @cluster{qw(a b)};
 my $slot = Kvd::Shards::slot('bar');
 my $redis = Kvd::Redis->new($source->port);
+$redis->call('SET', "{bar}$_", $_ x 400_000) for 1 .. 6;
 $links->set([ $links->links ], delay => 50);
 
 is($source->kvctl(qw(shard move b), $slot)->{code}, 0, 'a move begins');
@@ -27,5 +28,6 @@ poll_until(sub {
 }, 60, 'the move to end under writes');
 is_deeply(\@counts, [ 1 .. @counts ], 'each write has succeeded once');
 is(Kvd::Redis->new($target->port)->call(qw(GET bar)), scalar @counts, 'the new shard has them all');
+ok(Kvd::Redis->new($target->port)->call('GET', "{bar}$_") eq $_ x 400_000, "... and large value $_") for 1 .. 6;
 Kvd::Shards::stop($source, $target);
 done_testing;

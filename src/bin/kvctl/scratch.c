@@ -14,12 +14,10 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "port/clock.h"
 #include "port/proc.h"
 
 #define TEXT_MAX 65536
 #define MORE_MAX 8
-#define START_NS UINT64_C(600000000000)
 
 extern char **environ; /* NOLINT(readability-redundant-declaration): POSIX has it in no header */
 
@@ -158,7 +156,6 @@ connect_to(Ctl *ctl, const char *dir, const PidFile *p)
 kv_client *
 scratch_start(Ctl *ctl, const char *dir, pid_t *pid)
 {
-	uint64_t until = clock_mono_ns() + START_NS;
 	struct timespec nap = { 0, 20000000 };
 	pid_t parent = getpid();
 	char kvd[CTL_PATH_MAX];
@@ -190,7 +187,7 @@ scratch_start(Ctl *ctl, const char *dir, pid_t *pid)
 		(void) dup2(open("/dev/null", O_WRONLY), STDOUT_FILENO);
 		become(kvd, argv, parent, false);
 	}
-	while (*pid > 0 && clock_mono_ns() < until && !ctl_interrupted) {
+	while (*pid > 0 && !ctl_interrupted) {
 		if (waitpid(*pid, NULL, WNOHANG) == *pid)
 			*pid = 0;
 		else if (is_ready(dir, &p))

@@ -124,6 +124,29 @@ a_shard_is_added_gets_a_range_and_is_removed(void **state)
 	assert_int_equal(add("s2"), 3); /* never the same id again */
 }
 
+static void
+a_full_list_takes_a_move_when_another_has_ended(void **state)
+{
+	const unsigned each = HOME_MOVES_MAX / 4;
+
+	(void) state;
+	begin();
+	for (unsigned i = 0; i < 4; i++) {
+		const char source[] = { 'f', (char) ('0' + i), 0 }, target[] = { 't', (char) ('0' + i), 0 };
+		uint16_t from = add(source), to = add(target);
+
+		has(from, i * each, (i + 1) * each, 1);
+		for (unsigned n = i * each; n < (i + 1) * each; n++)
+			assert_int_equal(move(n, n + 1, to), ST_OK);
+	}
+	store_and_read();
+	refused(move(9000, 9001, 2), "moves are waiting already");
+	assert_int_equal(home_begin_moves(&h), 4);
+	has(3, 0, 1, 2);
+	assert_int_equal(home_end_moves(&h), 1);
+	assert_int_equal(move(9000, 9001, 2), ST_OK);
+}
+
 /* The home is replaced like any other: first another one keeps the map. */
 static void
 the_home_may_be_removed(void **state)
@@ -404,6 +427,7 @@ main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_shard_is_added_gets_a_range_and_is_removed),
+		cmocka_unit_test(a_full_list_takes_a_move_when_another_has_ended),
 		cmocka_unit_test(the_home_may_be_removed),
 		cmocka_unit_test(what_cannot_be_is_refused),
 		cmocka_unit_test(one_move_into_and_one_out_of_a_shard_at_a_time),

@@ -4,6 +4,7 @@
  */
 #include "queue_test.h"
 
+#include "ipc/scaled_bound.h"
 #include "storage/level.h"
 #include "storage/shard.h"
 
@@ -43,6 +44,20 @@ child_stack(void)
 		CHECK(steps_to(top, true) <= FEW_STEPS);
 		write_keys(OP_DELETE, top, top + 1, 0);
 	}
+}
+
+static void
+child_long_log(void)
+{
+	start_engine();
+	scaled_bound_shift = 12; /* LOG_BYTES_MAX is 4 kB */
+	write_keys(OP_PUT, 0, 11000, 0);
+	write_keys(OP_DELETE, 0, 10000, 0);
+	(void) steps_to(10000, false);
+	write_keys(OP_PUT, 11000, 12000, 0);
+	write_keys(OP_PUT, 5000, 5001, 0);
+	CHECK(steps_to(5000, false) >= 4000);
+	CHECK(steps_to(5000, false) <= FEW_STEPS);
 }
 
 /* Two consumers: one records the run just after the other has taken its snapshot. */
@@ -193,6 +208,7 @@ main(void)
 	const struct CMUnitTest tests[] = {
 		IN_CHILD("the head of a queue costs a few steps after a million deletions", child_queue),
 		IN_CHILD("so does the top of a stack", child_stack),
+		IN_CHILD("after too much log, a scan steps over the run once", child_long_log),
 		IN_CHILD("an older snapshot uses a newer run", child_older_snapshot),
 		IN_CHILD("but not across a range that a move has dropped", child_dropped_range),
 		IN_CHILD("skipping changes no result", child_random),

@@ -3,7 +3,9 @@
  */
 #include "ahead_test.h"
 
+#include "../../../../backend/ops/txn_ranges.h"
 #include "../../../../backend/ops/txn_turn.h"
+#include "port/clock.h"
 #include "shard/ownership.h"
 
 static int runs;                /* of the body */
@@ -203,6 +205,21 @@ after_two_conflicts_it_takes_the_turn(void)
 	CHECK(!has_turn());
 }
 
+static void
+a_run_of_an_hour_gets_a_turn_of_ten_seconds(void)
+{
+	const uint64_t second = 1000000000, now = clock_mono_ns();
+	RangeRuns slow = { .deadline_ns = now + 3600 * second, .began_ns = now - 3600 * second, .conflicts = 1 };
+	RangeCheck check = { .conflict = CONFLICT_WRITE };
+
+	start_with_keys();
+	MUST(range_check_add(&check, key('c'), key('m'), false));
+	ranges_after_conflict(&slow, &check);
+	CHECK(slow.turn_ns >= now + 10 * second && slow.turn_ns <= clock_mono_ns() + 10 * second);
+	ranges_end(&slow);
+	range_check_free(&check);
+}
+
 /* ---- X8 */
 
 static uint64_t deadline_ms;
@@ -288,6 +305,7 @@ x8_the_log_time_is_advanced_once(void)
 	X(x7_a_write_in_the_tail_before_the_walk_is_seen)                                                        \
 	X(x7_only_what_was_walked_counts)                                                                        \
 	X(x7_the_store_tells_what_has_left_the_ring)                                                             \
+	X(a_run_of_an_hour_gets_a_turn_of_ten_seconds)                                                           \
 	X(after_two_conflicts_it_takes_the_turn)                                                                 \
 	X(x8_the_log_time_is_advanced_once)                                                                      \
 	X(x8_an_expiry_is_a_conflict)                                                                            \

@@ -73,6 +73,52 @@ test_lost(void **state)
 	fake_stop(&f);
 }
 
+static void
+stay_silent(Fake *f, int fd, int n)
+{
+	ProtoHeader h;
+
+	(void) n;
+	if (fake_hello(f, fd))
+		while (fake_request(f, fd, &h))
+			continue;
+}
+
+static void
+test_silence(void **state)
+{
+	Slice answer;
+	Fake f;
+
+	(void) state;
+	fake_start(&f, stay_silent);
+	assert_int_equal(open_to(&f, 0), ST_OK);
+	client.answer_ms = 20;
+	assert_int_equal(fetch_client_call(&client, PROTO_PING, slice_of("x", 1), &answer), ST_TIMEOUT);
+	client.answer_ms = 0;
+	assert_false(fetch_client_is_open(&client));
+	fake_stop(&f);
+}
+
+/* Even a copy of a petabyte gives its source up after five minutes without a byte. */
+static void
+test_lost_source(void **state)
+{
+	FetchJob job = { .order = { .snapshot = true, .address = "127.0.0.1:1" } };
+
+	(void) state;
+	(void) place_enter();
+	assert_int_equal(fetch_source_save(&job, UINT64_C(1) << 50), ST_OK);
+	assert_int_equal(fetch_source_recall(&job), ST_OK);
+	assert_false(fetch_source_is_lost(&job, ST_TIMEOUT, 0));
+	job.failing_ms -= 100000;
+	assert_false(fetch_source_is_lost(&job, ST_TIMEOUT, 0));
+	job.failing_ms -= 200001;
+	assert_true(fetch_source_is_lost(&job, ST_TIMEOUT, 0));
+	assert_false(fetch_source_is_lost(&job, ST_TIMEOUT, 1));
+	assert_int_equal(place_leave_full(), 0);
+}
+
 static int with_proof; /* bytes of it that liar() answers; -1: it does not know AUTH */
 
 static void
@@ -122,6 +168,7 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = { cmocka_unit_test(test_calls), cmocka_unit_test(test_lost),
+										cmocka_unit_test(test_silence), cmocka_unit_test(test_lost_source),
 										cmocka_unit_test(test_proof) };
 	int failed = cmocka_run_group_tests(tests, NULL, NULL);
 
