@@ -457,14 +457,15 @@ sub change_permission
 	return;
 }
 
+# `pause` is the mean time between two steps. It cannot be 0, because rand(0) means rand(1).
 # `copies` is a number, or 'each' for one at each node. A `plain` client needs a cluster without shards.
 my @CLIENTS = (
 	{ name => 'appender', step => \&append_and_read, copies => 4, pause => 0.03 },
 	{ name => 'counter', step => \&count_up, copies => 1, pause => 0.1 },
-	{ name => 'watcher', step => \&watch_by_http, copies => 'each', pause => 0, watches => 1 },
-	{ name => 'etcd-watcher', step => \&watch_by_etcd, copies => 1, pause => 0, watches => 1, plain => 1 },
+	{ name => 'watcher', step => \&watch_by_http, copies => 'each', pause => 0.5, watches => 1 },
+	{ name => 'etcd-watcher', step => \&watch_by_etcd, copies => 1, pause => 0.01, watches => 1, plain => 1 },
 	{ name => 'publisher', step => \&publish, copies => 1, pause => 0.1, plain => 1 },
-	{ name => 'subscriber', step => \&subscribe, copies => 'each', pause => 0, listens => 1, plain => 1 },
+	{ name => 'subscriber', step => \&subscribe, copies => 'each', pause => 0.5, listens => 1, plain => 1 },
 	{ name => 'expirer', step => \&expire_inside, copies => 1, pause => 0.05 },
 	{ name => 'taker', step => \&take_expired, copies => 1, pause => 0.04 },
 	{ name => 'racer', step => \&race, copies => 2, pause => 0.1 },
@@ -474,7 +475,7 @@ my @CLIENTS = (
 	{ name => 'rereader', step => \&read_own_write, copies => 'each', pause => 0.1, plain => 1 },
 	{ name => 'filler', step => \&use_quota, copies => 1, pause => 0.1, user => ADMINISTRATOR },
 	{ name => 'producer', step => \&produce, copies => 1, pause => 0.05 },
-	{ name => 'worker', step => \&work, copies => 2, pause => 0 },
+	{ name => 'worker', step => \&work, copies => 2, pause => 0.5 },
 	{ name => 'waiter', step => \&wait_for_job, copies => 'each', pause => 0.1 },
 	{ name => 'holder', step => \&hold_lock, copies => 2, pause => 0.1 },
 	{ name => 'reader', step => \&read_old_value, copies => 1, pause => 0.03 },
