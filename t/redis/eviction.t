@@ -98,4 +98,16 @@ set_limit($r, 'c:', cache => 100_000);
 cmp_ok(settled_limit($r, 'c:')->{keys} - present(@items), '<', 10, 'a lowered cache keeps the most recent keys');
 is($node->stop, 0, 'the node stops');
 
+# This table of uses has room for 229,376 keys.
+$node = Kvd::Test->new('few_counts')->init(eviction_memory => '4MB')->start;
+$r = Kvd::Redis->new($node->port);
+set_limit($r, 'c:', cache => 300_000 * 20);
+@items = add('c:item', 5000, 20);
+for (1 .. 4) {
+	present(@items) for 1 .. 2;
+	add('c:page', 90_000, 20);
+}
+is(present(@items), scalar @items, 'with more keys than counts, the popular keys stay');
+is($node->stop, 0, 'that node stops');
+
 done_testing;
