@@ -195,6 +195,7 @@ prepare_tls(Run *r)
 
 	if (ca == NULL)
 		return ST_OK;
+	o.protocol = TLS_ALPN_KVD; /* without it, the pool would copy all bytes to a backend */
 	return tls_client_context(&o, check ? TLS_CHECK_NAME : TLS_CHECK_NOTHING, &r->tls);
 }
 
