@@ -7,6 +7,7 @@
 
 #include "common/escape.h"
 #include "common/integer.h"
+#include "storage/level.h"
 
 /* ---- changes ---------------------------------------------------------------- */
 
@@ -266,7 +267,10 @@ change_no_flush(User *u, Slice value)
 static Status
 change_confined(User *u, Slice value)
 {
-	return change_flag(u, "confined", value, USER_CONFINED);
+	KV_TRY(change_flag(u, "confined", value, USER_CONFINED));
+	if ((u->flags & USER_CONFINED) != 0 && !kvstore_level_allows(LEVEL_CONFINED))
+		return kvstore_level_refuse(ST_BAD_REQUEST, "confined users need", LEVEL_CONFINED);
+	return ST_OK;
 }
 
 /* One line a word. */

@@ -23,8 +23,9 @@ typedef enum Level {
 	LEVEL_CHECKS = 2, /* OP_CHECK, OP_TOUCH, OP_SHARD, OP_AT, keyspaces behind KEYSPACE_USER */
 	/* History, leases, attributes, messages, collections; formats 3 of tables and manifest. */
 	LEVEL_HISTORY = 3,
-	LEVEL_CACHE = 4, /* deadlines of hash fields; size limits */
-	LEVEL_NEWEST = LEVEL_CACHE
+	LEVEL_CACHE = 4,    /* deadlines of hash fields; size limits */
+	LEVEL_CONFINED = 5, /* confined users */
+	LEVEL_NEWEST = LEVEL_CONFINED
 } Level;
 
 /*
