@@ -150,7 +150,7 @@ put_member(Buf *b, const ReplView *v, int i)
 	KV_TRY(put_number(b, m.lag_known, m.lag_ms));
 	KV_TRY(put_number(b, m.heard, m.heard_ms));
 	KV_TRY(put_text(b, p->trouble));
-	if (p->trouble[0] == '\0' && p->ailments != 0)
+	if (p->trouble[0] == '\0' && p->ailments != 0 && (p->ailments != AILS_BEHIND || p->copy.total == 0))
 		KV_TRY(buf_printf(b, "it %s", ailment_text(p->ailments)));
 	if (p->release.level == 0)
 		KV_TRY(buf_printf(b, "\t\t\t\t"));
