@@ -77,6 +77,13 @@ say_flush_comes(bool comes)
 	atomic_store_explicit(&kvs->answering_many, comes, memory_order_relaxed);
 }
 
+/* A single node closes its gate to add a second one, and then commits all that it has inserted (rule G7). */
+static Lsn
+sure_to_commit(void)
+{
+	return wal_alone() && !wal_out_of_space() ? UINT64_MAX : wal_commit();
+}
+
 void
 gather_answer(void)
 {
@@ -92,7 +99,8 @@ gather_answer(void)
 		say_flush_comes(true); /* the first may be back before the last has its answer */
 	if (due)
 		stop_point("delegated-answer");
-	sent = delegate_send(kvstore_applied(), wal_commit(), wal_generation(), (uint64_t) config.client_timeout);
+	sent = delegate_send(kvstore_applied(), sure_to_commit(), wal_generation(),
+						 (uint64_t) config.client_timeout);
 	if (sent == 0)
 		return;
 	say_flush_comes(waits || sent >= MANY_ANSWERS);
