@@ -23,8 +23,11 @@ poll_until(sub { $cluster->stats($first)->{'path.delegate'} > 100 }, 120, 'answe
 
 change_members(sub { $cluster->kvctl(@_) }, qr/already/, 'add', 'n2@' . $cluster->peer_address($second));
 my $before = $cluster->stats($first)->{'write.operations'};
-poll_until(sub { -s $log || $cluster->stats($first)->{'write.operations'} > $before + 100 }, 120, 'further writes');
-is(slurp($log), '', 'the writers continue');
+# A write that meets the closed gate may get NOT_LEADER, after which libkv repeats it.
+my $ENDED = qr/closed|operations in/;
+poll_until(sub { slurp($log) =~ $ENDED || $cluster->stats($first)->{'write.operations'} > $before + 100 }, 120,
+	'further writes');
+unlike(slurp($log), $ENDED, 'the writers continue');
 kill 'KILL', $writers;
 waitpid $writers, 0;
 done_testing;
