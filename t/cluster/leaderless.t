@@ -68,11 +68,14 @@ is($cluster->kvctl(qw(auth open))->{code}, 0, 'clients from other addresses need
 my ($removed, $left) = $cluster->followers;
 my $waiter = send_to($removed, 'BLPOP jobs 0');
 my @named = ('CLIENT SETINFO LIB-NAME test');
+my $idle = send_to($removed, 'PING');
+is(outcome($idle), '+PONG', 'a client that will be idle');
 change_members(sub { $cluster->kvctl(@_) }, qr/no member has the name/, 'remove', $removed->name);
 says($removed, 'this node was removed');
 like($removed->log, qr/WARNING: .* no member of their cluster/, 'its log says so');
 unlike($removed->log, qr/A lost majority/, '... and nothing of a lost majority');
 is(outcome($waiter), 'closed', 'it closes a Redis client that would wait for ever');
+is(outcome($idle), 'closed', '... and an idle one, before its next request can fail');
 SKIP: {
 	skip 'further addresses need Linux', 2 if $^O ne 'linux';
 	is(outcome(send_from('127.0.1.1', $removed, $_)), 'closed', "... and any that sends $_") for 'GET k', 'SET k v';

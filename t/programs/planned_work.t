@@ -168,7 +168,7 @@ sub restart_each_node
 	return;
 }
 
-# The old node keeps running until all programs have left it.
+# The old node keeps running for a while. It closes its clients at some time until its stop, so the workers rest.
 sub replace
 {
 	my ($old) = @_;
@@ -181,8 +181,10 @@ sub replace
 	let_workers_rest();
 	change_members($kvctl, qr/no member has the name/, 'remove', $old->name);
 	$cluster->left($old->name);
+	my @all = @running;
+	@running = grep { !$_->{rests} } @all;
 	check_programs('a removed node');
-	let_workers_rest();
+	@running = @all;
 	$cluster->stop_node($old);
 	check_programs('its stop');
 	return;

@@ -182,10 +182,27 @@ end_queue(Place *p, ExchangeState how)
 		exchange_end(first_exchange(&p->queue), how);
 }
 
-/* No leader will come to a removed node, so its requests need not wait for their deadlines. */
+static void
+carry_queue(Place *p, uint64_t now_ns)
+{
+	NodeLink *l = p->current;
+
+	if (l == NULL || l->stage != LINK_READY || now_ns >= l->clock_ns + CLOCK_TRUSTED_NS)
+		return;
+	while (!link_is_alone(&p->queue) && queue_bytes(&l->out).len < LINK_WINDOW_BYTES)
+		node_link_carry(l, first_exchange(&p->queue), now_ns);
+}
+
+/*
+ * No leader will come to a removed node, so its requests need not wait for their deadlines. Those that were waiting
+ * when it learned of that go to its last leader, which refuses them if it no longer leads.
+ */
 static void
 expire_queue(Place *p, uint64_t now_ns)
 {
+	if (now_ns < p->next_try_ns + PROBE_NS)
+		carry_queue(p, now_ns);
+	p->next_try_ns = 0;
 	for (Link *at = p->queue.next; at != &p->queue; at = at->next)
 		OWNER_OF(at, Exchange, waits)->deadline_ns = now_ns;
 	end_queue(p, EXCHANGE_REFUSED);
@@ -209,9 +226,8 @@ serve_queue(Place *p, uint64_t now_ns)
 		end_queue(p, EXCHANGE_NO_LINK);
 	else if (l == NULL || strcmp(address, l->address) != 0)
 		open_link(p, address, now_ns);
-	else if (l->stage == LINK_READY && now_ns < l->clock_ns + CLOCK_TRUSTED_NS)
-		while (!link_is_alone(&p->queue) && queue_bytes(&l->out).len < LINK_WINDOW_BYTES)
-			node_link_carry(l, first_exchange(&p->queue), now_ns);
+	else
+		carry_queue(p, now_ns);
 }
 
 /* Returns how long the place can be left alone. */

@@ -30,6 +30,7 @@
 #define LINK_UNSENT_BYTES ((size_t) 16 << 20)
 
 volatile sig_atomic_t loop_continues;
+uint64_t loop_removed_ns;
 static Link senders = { &senders, &senders };
 
 static Connection *
@@ -214,6 +215,9 @@ is_finished(const Connection *n)
 	if (!takes_requests(c))
 		return has_left_its_wait(c);
 	if (c->closing || (child_stop && !n->is_link))
+		return true;
+	/* A library replaces an idle connection that it finds closed, but fails a request that gets no answer. */
+	if (n->active_ns < loop_removed_ns && c->known && c->protocol->setting == PROTOCOLS_REDIS)
 		return true;
 	return !client_has_ahead(c) &&
 		   (c->input_ended || (child_retire && !n->is_link && c->in_at == c->in.len && c->discard == 0));

@@ -36,6 +36,8 @@ typedef struct Connection {
 
 /* How often this process has got SIGCONT. */
 extern volatile sig_atomic_t loop_continues;
+/* When the loop noticed that this node was removed from its cluster; 0: it is a member. */
+extern uint64_t loop_removed_ns;
 
 /* ---- connection.c */
 

@@ -20,6 +20,7 @@
 #include "ipc/procslot.h"
 #include "port/child.h"
 #include "port/proc.h"
+#include "replication/leaderless.h"
 #include "serve_changes.h"
 #include "storage/access.h"
 #include "storage/wait.h"
@@ -87,10 +88,22 @@ admit(void)
 /* ---- what concerns all members */
 
 static void
+look_at_membership(void)
+{
+	if (!leaderless_is_removed() || !leaderless_lacks_majority()) {
+		loop_removed_ns = 0;
+	} else if (loop_removed_ns == 0) {
+		loop_removed_ns = loop_now_ns;
+		members_wake_all(WOKEN_SIGNAL);
+	}
+}
+
+static void
 tick(void)
 {
 	loop.ticked_ns = loop_now_ns;
 	count_cpu();
+	look_at_membership();
 	kvstore_release_files();
 	/* A process that was killed while it passed a socket on has left its count. */
 	if (loop.stale_incoming > 0 && !loop.has_arrivals)
