@@ -15,6 +15,8 @@
 #include "replication/leaderless.h"
 #include "storage/level.h"
 
+/* A removed node loses its connections, and learns why only when it has dialled again. */
+#define REDIAL_US UINT64_C(3000000)
 #define NO_CONTACT_US UINT64_C(15000000)        /* so long without any other member: say what may help */
 #define NO_CONTACT_AGAIN_US UINT64_C(600000000) /* and how often */
 
@@ -186,6 +188,7 @@ static void
 watch_majority(uint64_t us)
 {
 	static Trouble lost;
+	static uint64_t reached_us;
 	const Membership *m = &cons.current.members;
 	int up = 0;
 
@@ -194,9 +197,11 @@ watch_majority(uint64_t us)
 
 		up += m->node[i].voter && (m->node[i].incarnation == cons.raft.self || (p != NULL && p->up));
 	}
-	if (cons.raft.leader != 0) /* the next loss is logged at once */
+	if (up > membership_voters(m) / 2)
+		reached_us = us;
+	if (cons.raft.leader != 0) /* the next loss is logged soon */
 		lost = (Trouble){ .at_once = true };
-	if (lasts(&lost, cons.raft.leader != 0 || up > membership_voters(m) / 2, us))
+	if (lasts(&lost, cons.raft.leader != 0 || us - reached_us < REDIAL_US, us))
 		elog(
 			LOG_LEVEL_WARNING,
 			"there is no leader, and this node reaches only %d of %d voters. Start the others, or repair the "
