@@ -16,7 +16,7 @@ use Kvd::StopPoint;
 
 my $cluster = Kvd::Cluster->new(proxy => 0, settings => { log_level => 'info', compression => 'none',
 	history_retention => 0, snapshot_retention => 0, blob_threshold => 0, stuck_timeout => '10min' })->start;
-my $leader = $cluster->wait_leader;
+my $leader = $cluster->wait_leader->wait_config; # the configuration is an entry, too
 
 sub metric { my ($node, $name) = @_; return $node->client->stats($name)->{$name} }
 sub ranges { return metric($_[0], 'replication.compared_ranges') }
