@@ -12,7 +12,6 @@
 #include "port/proc.h"
 
 #define SELF "/proc/self/cgroup"
-#define ROOT "/sys/fs/cgroup"
 #define FILES(...) (files = (const char *const[]){ __VA_ARGS__, NULL })
 
 static const char *const *files; /* paths and contents in turn */
@@ -32,14 +31,16 @@ static void
 the_lowest_quota_counts(void **state)
 {
 	(void) state;
-	FILES(SELF, "0::/\n", ROOT "/cpu.max", "max 100000\n");
+	FILES(SELF, "0::/\n", "/sys/fs/cgroup/cpu.max", "max 100000\n");
 	assert_int_equal(cgroup_cpus(), UINT64_MAX);
-	FILES(SELF, "0::/a/b\n", ROOT "/a/cpu.max", "250000 100000\n", ROOT "/a/b/cpu.max", "800000 100000\n");
+	FILES(SELF, "0::/a/b\n", "/sys/fs/cgroup/a/cpu.max", "250000 100000\n", "/sys/fs/cgroup/a/b/cpu.max",
+		  "800000 100000\n");
 	assert_int_equal(cgroup_cpus(), 3);
-	FILES(SELF, "5:memory:/x\n4:cpu,cpuacct:/a\n", ROOT "/cpu/cpu.cfs_quota_us", "-1\n",
-		  ROOT "/cpu/a/cpu.cfs_quota_us", "200000\n", ROOT "/cpu/a/cpu.cfs_period_us", "50000\n");
+	FILES(SELF, "5:memory:/x\n4:cpu,cpuacct:/a\n", "/sys/fs/cgroup/cpu/cpu.cfs_quota_us", "-1\n",
+		  "/sys/fs/cgroup/cpu/a/cpu.cfs_quota_us", "200000\n", "/sys/fs/cgroup/cpu/a/cpu.cfs_period_us",
+		  "50000\n");
 	assert_int_equal(cgroup_cpus(), 4);
-	FILES(ROOT "/cpu.max", "50000 100000\n");
+	FILES("/sys/fs/cgroup/cpu.max", "50000 100000\n");
 	assert_int_equal(proc_cpu_count(), 1);
 	files = NULL;
 }
