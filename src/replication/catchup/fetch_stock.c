@@ -9,6 +9,7 @@
 #include <stdlib.h>
 
 #include "common/coding.h"
+#include "common/integer.h"
 #include "fetch_internal.h"
 #include "port/fs.h"
 
@@ -25,18 +26,14 @@ typedef struct Survey {
 static int
 by_id(const void *a, const void *b)
 {
-	uint64_t x = ((const FetchItem *) a)->file.file_id, y = ((const FetchItem *) b)->file.file_id;
-
-	return (x > y) - (x < y);
+	return u64_order(&((const FetchItem *) a)->file.file_id, &((const FetchItem *) b)->file.file_id);
 }
 
 /* The list begins with the newest tables. Compaction replaces those first, so they are copied last. */
 static int
 oldest_first(const void *a, const void *b)
 {
-	uint64_t x = ((const FetchItem *) a)->place, y = ((const FetchItem *) b)->place;
-
-	return (x < y) - (x > y);
+	return u64_order(&((const FetchItem *) b)->place, &((const FetchItem *) a)->place);
 }
 
 static FetchItem *

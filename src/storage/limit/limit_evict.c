@@ -7,6 +7,7 @@
 #include <stdlib.h>
 
 #include "common/hash.h"
+#include "common/integer.h"
 #include "limit_internal.h"
 #include "storage/message.h"
 
@@ -46,14 +47,6 @@ may_evict(const MeterView *v, const SampledKey *k)
 	return !k->leased && !sampled_key_has_expired(k, v->now.log_time) && meter_owns(v, k->key, true);
 }
 
-static int
-by_rank(const void *a, const void *b)
-{
-	uint64_t x = *(const uint64_t *) a, y = *(const uint64_t *) b;
-
-	return (x > y) - (x < y);
-}
-
 static uint64_t
 find_cutoff(const Meter *m, const MeterView *v)
 {
@@ -69,7 +62,7 @@ find_cutoff(const Meter *m, const MeterView *v)
 	}
 	if (n == 0 || m->hand.idle_rounds >= ROUNDS_PATIENT)
 		return UINT64_MAX;
-	qsort(rank, n, sizeof *rank, by_rank);
+	qsort(rank, n, sizeof *rank, u64_order);
 	return rank[n / CUTOFF_PART];
 }
 
