@@ -515,7 +515,8 @@ static bool
 get_stays(RespClient *k, Slice key)
 {
 	resp_slot_guess_key(k, key);
-	return route_place_of_key(&k->router, key) == ROUTE_HERE && !route_may_follow(&k->router, key, false);
+	return route_place_of_key(&k->router, key, k->database) == ROUTE_HERE &&
+		   !route_may_follow(&k->router, key, false);
 }
 
 /* The GETs at the front of the input, if there are several. */

@@ -33,12 +33,13 @@ route_crosses_shards(const Router *r)
 }
 
 RoutePlace
-route_place_of_key(const Router *r, Slice key)
+route_place_of_key(const Router *r, Slice key, int database)
 {
 	uint16_t shard;
 
-	if (shards_self() == 0 || !route_crosses_shards(r))
+	if (shards_self() == 0 || !route_crosses_shards(r) || key.data == NULL)
 		return ROUTE_HERE;
+	(void) database;
 	if (r->from_node)
 		return shards_gave(key, &shard) ? shard : ROUTE_HERE;
 	shard = shards_owner(key)->id;
@@ -56,7 +57,7 @@ shard_of(const Router *r, const RouteRequest *q)
 		return ROUTE_HERE;
 	if (q->write && route_crosses_shards(r))
 		op_await_switch(q->key);
-	return route_place_of_key(r, q->key);
+	return route_place_of_key(r, q->key, q->database);
 }
 
 RoutePlace

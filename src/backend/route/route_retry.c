@@ -213,9 +213,9 @@ route_rewind(Router *r)
 /* ---- steps of a command */
 
 Status
-route_at_leader(Router *r, Slice key, RouteHere here, RouteThere there, void *arg)
+route_at_leader(Router *r, Slice key, int database, RouteHere here, RouteThere there, void *arg)
 {
-	const RouteRequest q = { .key = key, .needs_leader = true };
+	const RouteRequest q = { .key = key, .database = database, .needs_leader = true };
 
 	r->final = true;
 	for (;;) {

@@ -38,6 +38,7 @@ typedef struct RouteRequest {
 	/* For route_place(). */
 	Slice key;         /* the first one, as the client gave it; data NULL: no key decides the shard */
 	uint16_t shard;    /* the request is for this shard, whatever the client knows; 0: the key decides */
+	int database;      /* of Redis. Any other than 0 is whole in one shard, whatever the key */
 	bool needs_leader; /* a follower cannot answer it */
 	bool tells;        /* the protocol can tell this client where the leader is */
 	bool write;
@@ -165,7 +166,7 @@ route_to_leader(const Router *r, bool tells)
 	return !wal_generation_open(wal_generation()) && route_forwards(r, tells);
 }
 /* The shard that gets requests about this key from this client, or ROUTE_HERE. */
-RoutePlace route_place_of_key(const Router *r, Slice key);
+RoutePlace route_place_of_key(const Router *r, Slice key, int database);
 /* A write waits here while its key is being handed over to another shard. */
 RoutePlace route_place(const Router *r, const RouteRequest *q);
 /*
@@ -270,7 +271,8 @@ typedef Status (*RouteThere)(void *arg, RoutePlace place, bool *elected);
  * Call `here` on the leader of the shard that has `key` (data NULL: of this shard), and `there` elsewhere, again after
  * each change of leader. The outcome is final.
  */
-KV_CHECK Status route_at_leader(Router *r, Slice key, RouteHere here, RouteThere there, void *arg);
+KV_CHECK Status route_at_leader(Router *r, Slice key, int database, RouteHere here, RouteThere there,
+								void *arg);
 
 /* ---- route_link.c: connections */
 

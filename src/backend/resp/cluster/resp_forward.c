@@ -65,6 +65,7 @@ place_of(const RespClient *k, const RespRequest *r)
 {
 	const RespCommand *c = r->command;
 	RouteRequest q = { .write = is_write(c),
+					   .database = resp_touches_keys(c) ? k->database : 0,
 					   .needs_leader = resp_touches_keys(c) || (c->flags & RESP_LEADER) != 0 };
 	RespKeys keys;
 

@@ -47,7 +47,9 @@ find_exec(const RespClient *k, RespParser *parser, size_t *end)
 
 	while ((c = take_request(&k->client, parser, end, &r)) != NULL && (c->flags & RESP_EXECUTES) == 0) {
 		RespKeys keys = resp_keys(&r);
-		RouteRequest q = { .key = keys.span > 0 ? *keys.first : slice_of(NULL, 0), .needs_leader = true };
+		RouteRequest q = { .key = keys.span > 0 ? *keys.first : slice_of(NULL, 0),
+						   .database = k->database,
+						   .needs_leader = true };
 		RoutePlace own = route_place(&k->router, &q);
 
 		if (own < ROUTE_LEADER || (place != ROUTE_HERE && own != place) ||

@@ -230,7 +230,8 @@ first_key(const struct RespMulti *m)
 static RoutePlace
 shard_of(const RespClient *k)
 {
-	return k->multi->key.len > 0 ? route_place_of_key(&k->router, first_key(k->multi)) : ROUTE_HERE;
+	return k->multi->key.len > 0 ? route_place_of_key(&k->router, first_key(k->multi), k->database)
+								 : ROUTE_HERE;
 }
 
 bool
@@ -250,10 +251,10 @@ resp_multi_check_keys(RespClient *k, const RespRequest *r, bool *refused)
 		!resp_queueing(k)) /* earlier requests may be dispatched again until then */
 		KV_TRY(resp_commit(k));
 	KV_TRY(make_multi(k));
-	shard = k->multi->key.len > 0 ? shard_of(k) : route_place_of_key(&k->router, *keys.first);
+	shard = k->multi->key.len > 0 ? shard_of(k) : route_place_of_key(&k->router, *keys.first, k->database);
 	*refused = shard == ROUTE_HERE && op_judge_keys(keys.first, keys.span, keys.step) == ST_CROSS_SHARD;
 	for (size_t i = 0; i < keys.span && !*refused; i += keys.step)
-		*refused = route_place_of_key(&k->router, keys.first[i]) != shard;
+		*refused = route_place_of_key(&k->router, keys.first[i], k->database) != shard;
 	if (!*refused)
 		return k->multi->key.len > 0 ? ST_OK : buf_set(&k->multi->key, *keys.first);
 	resp_queue_spoil(k);
@@ -452,7 +453,7 @@ cmd_watch(RespClient *k, const RespRequest *r)
 	if (st == ST_OK && k->multi->settled == 0 && !route_is_asking(&k->router))
 		k->multi->watched_shard = shard_of(k);
 	if (st == ST_OK && k->multi->settled < k->multi->watches.n)
-		st = route_at_leader(&k->router, first_key(k->multi), watch_here, watch_there, k);
+		st = route_at_leader(&k->router, first_key(k->multi), k->database, watch_here, watch_there, k);
 	if (client_is_interrupted(&k->client))
 		return st;
 	refused = k->client.out.len > mark; /* by the leader */
@@ -827,7 +828,7 @@ run_exec(RespClient *k, struct RespMulti *m)
 	(void) queue_of(m, &n);
 	KV_TRY(resp_array(k, n));
 	x.begin = out->len;
-	st = route_at_leader(&k->router, first_key(m), exec_here, exec_there, &x);
+	st = route_at_leader(&k->router, first_key(m), k->database, exec_here, exec_there, &x);
 	if (x.refused)
 		return ST_OK;
 	if (st == ST_OK)
@@ -848,8 +849,9 @@ cmd_exec(RespClient *k, const RespRequest *r)
 	if (!resp_queueing(k))
 		return resp_error(k, "ERR EXEC without MULTI");
 	if (has_others(k->multi) || goes_to_all_shards(k->multi) ||
-		route_place(&k->router, &(RouteRequest){ .key = first_key(k->multi), .needs_leader = true }) !=
-			ROUTE_HERE)
+		route_place(&k->router, &(RouteRequest){ .key = first_key(k->multi),
+												 .database = k->database,
+												 .needs_leader = true }) != ROUTE_HERE)
 		KV_TRY(resp_commit(k));
 	k->multi->open = false;
 	st = k->multi->spoiled ? resp_error(k, "EXECABORT Transaction discarded because of previous errors.")

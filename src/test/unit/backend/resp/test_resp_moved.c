@@ -45,13 +45,14 @@ leave(void)
 	MUST(kvstore_shard_step(wal_generation(), &s, 1000, &at));
 }
 
-RoutePlace __wrap_route_place_of_key(const Router *r, Slice key);
+RoutePlace __wrap_route_place_of_key(const Router *r, Slice key, int database);
 RoutePlace __wrap_route_place(const Router *r, const RouteRequest *q);
 Status __wrap_route_add(Router *r, RoutePlace place, const RouteRequest *q);
 
 RoutePlace
-__wrap_route_place_of_key(const Router *r, Slice key)
+__wrap_route_place_of_key(const Router *r, Slice key, int database)
 {
+	(void) database;
 	bool gone = leaves == HAS_LEFT && key.data[0] == 'm';
 
 	(void) r;
@@ -63,7 +64,7 @@ __wrap_route_place_of_key(const Router *r, Slice key)
 RoutePlace
 __wrap_route_place(const Router *r, const RouteRequest *q)
 {
-	return q->key.data != NULL && leaves == HAS_LEFT ? __wrap_route_place_of_key(r, q->key) : ROUTE_HERE;
+	return q->key.data != NULL && leaves == HAS_LEFT ? __wrap_route_place_of_key(r, q->key, 0) : ROUTE_HERE;
 }
 
 Status

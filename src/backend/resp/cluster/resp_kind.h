@@ -1,0 +1,18 @@
+/*
+ * resp_kind.h - does this connection take all shards for one server?
+ *
+ * A *plain* client does. A client of Redis Cluster asks each shard by itself, so it needs the answer of that shard alone.
+ * Where the connection has not shown which one it is (resp_slot_guess.h), the setting redis_clients decides.
+ */
+#ifndef BACKEND_RESP_KIND_H
+#define BACKEND_RESP_KIND_H
+
+#include "resp_client.h"
+
+/* Of the setting redis_clients. */
+enum { CLIENTS_AUTO, CLIENTS_PLAIN, CLIENTS_CLUSTER };
+
+/* False for a request that another node has forwarded: the client's own node asks the shards. */
+bool resp_is_plain(const RespClient *k);
+
+#endif
