@@ -241,7 +241,8 @@ my ($other) = grep { $_ != $owner } $shards->nodes;
 wait_for_channels($shards->nodes);
 all_stories('other shard', $other->port, $owner->port);
 for my $node ($shards->nodes) {
-	like(Kvd::Redis->new($node->port)->call(qw(BLPOP {bar}b {foo}b 0)), qr/\ACROSSSLOT/, 'keys of two slots');
+	my @keys = $node == $owner ? qw({bar}b {foo}b) : qw({foo}b {bar}b); # as a cluster client would route it
+	like(Kvd::Redis->new($node->port)->call('BLPOP', @keys, 0), qr/\ACROSSSLOT/, 'keys of two slots');
 }
 
 say_why('the key moves from one waiter to the other');

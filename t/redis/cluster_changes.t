@@ -104,7 +104,8 @@ is($few_keys->call(GET => $leaving[0]), $leaving[0], '... also one that has used
 is_deeply(values_of($lister, @of_first), \@of_first, '... and one that has its keys from a listing');
 like($only_lister->call('DBSIZE'), qr/\ACLUSTERDOWN another shard has keys now/, 'a listing by the old map is refused');
 is($only_lister->call('DBSIZE'), scalar @staying, '... once');
-is($_->call('DBSIZE'), scalar @staying, '... and not after a command on a key') for $ordinary, $routing;
+is($routing->call('DBSIZE'), scalar @staying, '... and not after a command on a key');
+is($ordinary->call('DBSIZE'), scalar @keys, 'a client that has shown that it is plain counts all keys');
 is_deeply([ map { $turned->call(GET => $_) } $leaving[0], $foreign, $leaving[0] ], [ $moved, $foreign, $leaving[0] ],
 	'a key that the shard never had shows that a client has no map');
 spew("$dir/moved", '');

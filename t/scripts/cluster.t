@@ -93,7 +93,10 @@ is($at_a->call(qw(SCRIPT LOAD), $set), sha1_hex($set), 'SCRIPT LOAD');
 is($at_a->call('EVALSHA', sha1_hex($set), 1, $far, $far, "{$far}x"), 2, '... has reached the other shard');
 like($at_a->call('EVAL', $set, 1, $here, $here, $_), qr/\ACROSSSLOT/, 'a second slot is refused') for $near, $far;
 like($at_a->call('EVAL', $set, 1, $here, $near), qr/\ACROSSSLOT/, '... also if the named key is not used');
-like($at_a->call('EVAL', $set, 0, $far), qr/\AERR the script uses a key of another shard/, 'so is a far key, unnamed');
+my $routing = client($shards->node('a'));
+$routing->call('READWRITE');
+like($routing->call('EVAL', $set, 0, $far), qr/\AERR the script uses a key of another shard/,
+	'so is a far key that a cluster client has not named');
 is($at_a->call('EXISTS', $_), 0, '... and nothing is written') for $here, $near;
 
 is($_->call(qw(FUNCTION LOAD), library(1)), 'lib', 'each shard may be given the same library') for $at_a, $at_b;

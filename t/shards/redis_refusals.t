@@ -3,7 +3,7 @@
 # redis_refusals.t - what shards cannot do for a Redis client is refused at once, and in the right words.
 #
 # Why so: a refusal that is taken for a passing one is tried again for ten seconds. The counter of commands shows such
-# tries, so no time is measured. With ordered keys a client knows of no shards, and takes one shard's keys for all.
+# tries, so no time is measured.
 #
 use strict;
 use warnings;
@@ -72,25 +72,5 @@ poll_until(sub { $asker->call('WATCH', $near) eq $moved }, 120, 'the slot to mov
 is($_->call('EXEC'), $moved, 'EXEC names the new shard to a cluster client') for @queued[ 0, 1 ];
 is(join(' ', map { said($_, 'EXEC') } @queued[ 2 .. 5 ]), 'null null 2 3',
 	'... and else follows the key, unless that is watched');
-
-say_why('ordered keys: k5 and what follows is on the second shard');
-my $first = Kvd::Test->new('first')->init(port => keep_port())->start;
-my $second = Kvd::Test->new('second')->init(port => keep_port())->start;
-my $c = Kvd::Redis->new($first->port);
-$c->call('MSET', map { ("k$_", 1) } qw(10 11 70 71));
-for my $command ([ qw(shard add b), '127.0.0.1:' . $second->port ], [ qw(shard move b k5), '' ]) {
-	my $r = $first->kvctl(@$command);
-	is($r->{code}, 0, "@$command[0, 1]") or diag $r->{err};
-}
-poll_until(sub { $c->call(qw(MGET k10 k70)) =~ /\ACROSSSLOT/ && $c->call(qw(GET k70)) eq 1 }, 120, 'the range to move');
-for my $node ($first, $second) {
-	$c = Kvd::Redis->new($node->port);
-	poll_until(sub { ($c->call(qw(GET k10)) // '') . ($c->call(qw(GET k70)) // '') eq 11 }, 60, 'the map');
-	is_deeply($c->call(qw(KEYS k7*)), [qw(k70 k71)], $node->name . ': KEYS of a prefix that one shard has');
-	is_deeply($c->call(qw(SCAN 0 MATCH k1*)), [ 0, [qw(k10 k11)] ], '... and SCAN');
-	like($c->call(@$_), qr/\AERR several shards have keys of this range/, "... but not @$_")
-		for [qw(KEYS k*)], [qw(SCAN 0)], ['DBSIZE'], ['FLUSHALL'], ['FLUSHDB'];
-}
-is($first->kvctl('count')->{out}, "4\n", 'nothing was deleted');
 
 done_testing;

@@ -445,13 +445,15 @@ op_judge_keys(const Slice *keys, size_t n, size_t step)
 
 		/* Also if this shard has both slots: the next move may part them. */
 		if (i > 0 && o->placement == PLACEMENT_HASHED && shard_slot(keys[i]) != shard_slot(keys[0]))
-			return shard_refusal(ST_CROSS_SHARD);
+			return op_refuse_apart(keys[0], keys[i]);
 		if (!here) {
 			note_wrong(o, at, slice_of(prefix, len));
 			my_client->op_wait.move = o->range[at].state == RANGE_COMING ? o->range[at].move : 0;
 		}
 		all.here |= here;
 		all.elsewhere |= !here;
+		if (all.here && all.elsewhere)
+			return op_refuse_apart(keys[0], keys[i]);
 	}
 	return shard_judge_request(&all);
 }

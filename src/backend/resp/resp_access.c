@@ -456,8 +456,10 @@ refuse_write(RespClient *k, const WriteOutcome *o, RespSays says)
 
 	if (k->txn != NULL)
 		return resp_refuse_each(k, o->status, 1);
+	/* A move has just separated the keys of a DEL, which spans the shards when it is read again. */
+	st = o->status == ST_CROSS_SHARD && says == RESP_NUMBER ? ST_WRONG_SHARD : o->status;
 	k->timing.fails = says == RESP_AS_HELD || says == RESP_RECEIVERS ? 0 : (uint32_t) (o->tag >> COUNT_AT);
-	st = resp_refuse_each(k, o->status, says == RESP_AS_HELD ? (int) (o->tag >> COUNT_AT) : 1);
+	st = resp_refuse_each(k, st, says == RESP_AS_HELD ? (int) (o->tag >> COUNT_AT) : 1);
 	k->timing.fails = running;
 	return st;
 }

@@ -8,6 +8,8 @@
 
 #include "backend/login.h"
 #include "backend/work.h"
+#include "cluster/resp_kind.h"
+#include "cluster/resp_part.h"
 #include "common/double_text.h"
 #include "common/elog.h"
 #include "common/integer.h"
@@ -321,6 +323,8 @@ resp_refuse(RespClient *k, Status st)
 		return ST_CLOSED;
 	if (client_is_interrupted(&k->client))
 		return ST_BUSY;
+	if (k->is_part && (st == ST_WRONG_SHARD || st == ST_CROSS_SHARD))
+		return k->txn != NULL ? st : buf_append_slice(&k->client.out, slice_str(RESP_PART_ELSEWHERE));
 	if (route_takes(&k->router, st))
 		return ST_OK;
 	resp_count_failure(k, rejects(st));
@@ -328,6 +332,10 @@ resp_refuse(RespClient *k, Status st)
 		k->client.closing = k->cut_off = true;
 		return ST_CLOSED;
 	}
+	if (st == ST_CROSS_SHARD && (!shard_is_hashed() || resp_is_for_plain(k)))
+		return resp_error(k, "CROSSSLOT %s", status_detail());
+	if (st == ST_WRONG_SHARD && resp_is_plain(k) && k->router.tries.n > 0) /* it has followed for too long */
+		st = route_time_is_over(FIRST_SHARD);
 	if (st == ST_WRONG_SHARD && say_moved(k, &said))
 		return said;
 	audit_error(st);

@@ -76,6 +76,7 @@ typedef struct RespClient {
 	bool may_be_slow;    /* the last command */
 	struct RespMulti *multi;
 	struct RespBlock *block;                 /* the blocking command that is under way; NULL: none */
+	struct RespSpan *span;                   /* the command that spans the shards now; NULL: none */
 	struct RespSubscriptions *subscriptions; /* resp_subscribe.h; NULL: none */
 	struct RespTracking *tracking;           /* resp_tracking.h; NULL: it is off */
 	struct RespFeed *feed;                   /* resp_feed.c; NULL: neither needs it */
@@ -92,15 +93,20 @@ typedef struct RespClient {
 	size_t request_at;     /* the present request begins here in the input */
 	size_t alone_until;    /* requests up to here in the input are not joined: resp_join.h */
 	size_t counted_until,
-		shown_until;       /* requests up to here run again, and statistics and MONITOR have them */
-	size_t forwards_until; /* a MULTI that ends here in the input is being forwarded whole */
-	bool mutes;            /* the answer that is due is not wanted: CLIENT REPLY */
-	bool cut_off;          /* it gets no further answer: resp_outage.h */
-	bool needs_proof;      /* of `node`, before any other command: the port is closed to Redis clients */
-	NodeLogin node;        /* which proves itself, and says for whom they are */
-	Buf for_shards;        /* requests that the other shards get after the commit: resp_shards.h */
-	uint16_t tells_shard;  /* the one whose turn it is */
-	bool monitors;         /* it has sent MONITOR */
+		shown_until;        /* requests up to here run again, and statistics and MONITOR have them */
+	size_t forwards_until;  /* a MULTI that ends here in the input is being forwarded whole */
+	size_t unspanned_until; /* the request that ends here has met a shard that takes no parts */
+	bool is_part;           /* the present request came in KVD PART: resp_part.h */
+	bool sender_is_plain;   /* of a linked client: resp_kind.h */
+	uint16_t
+		script_shard;     /* a script that names no key has begun with a key of this other shard; 0: not so */
+	bool mutes;           /* the answer that is due is not wanted: CLIENT REPLY */
+	bool cut_off;         /* it gets no further answer: resp_outage.h */
+	bool needs_proof;     /* of `node`, before any other command: the port is closed to Redis clients */
+	NodeLogin node;       /* which proves itself, and says for whom they are */
+	Buf for_shards;       /* requests that the other shards get after the commit: resp_shards.h */
+	uint16_t tells_shard; /* the one whose turn it is */
+	bool monitors;        /* it has sent MONITOR */
 	MonitorCursor monitor;
 	/* The term of its oldest SET that may have been answered early, and that no WAIT has confirmed; 0: none. */
 	uint64_t early_term;
@@ -240,7 +246,7 @@ KV_CHECK Status resp_peek(RespClient *k, Slice key, Entry *e);
  * after these cannot be read, or is a collection. With `any_type` a collection gives null.
  */
 KV_CHECK Status resp_values(RespClient *k, const Slice *keys, int n, size_t enough, bool any_type, int *done);
-/* REQUIRES a read that is open. BAD_REQUEST: keys are ordered, and other shards have some of the database. */
+/* REQUIRES a read that is open. BAD_REQUEST: the client expects all of the database, and other shards have some. */
 KV_CHECK Status resp_check_all_here(RespClient *k);
 /* Of KEYS or SCAN: what all matching keys begin with. */
 KV_CHECK Status resp_pattern_prefix(const RespRequest *r, Buf *prefix);

@@ -44,6 +44,10 @@
 #define RESP_ECHOES                                                                                          \
 	(1 << 27) /* its answer depends only on its arguments, so it may travel with forwarded requests */
 
+#define RESP_SPANS (1 << 22) /* it needs no atomicity, so its keys may be in several shards (resp_span.h) */
+#define RESP_PAGES (1 << 23) /* SCAN */
+#define RESP_ALL_DATABASES (1 << 29) /* FLUSHALL */
+
 /* At a full quota (WhenFull in storage/submit.h). Without one of these flags, a command may not add a byte. */
 #define RESP_UPDATES (1 << 20) /* it counts, or keeps track of data that exists */
 #define RESP_MOVES (2 << 20)   /* it adds what it removes elsewhere */
@@ -113,6 +117,7 @@ typedef struct RespCommand {
 	X(multi) \
 	X(number) \
 	X(object) \
+	X(part) \
 	X(pause) \
 	X(pop) \
 	X(publish) \
@@ -134,6 +139,7 @@ typedef struct RespCommand {
 	X(swapdb) \
 	X(tracking) \
 	X(try) \
+	X(watch) \
 	X(xgroup) \
 	X(xinfo) \
 	X(xpending) \

@@ -11,6 +11,8 @@
 #include "backend/shards.h"
 #include "backend/users.h"
 #include "backend/work.h"
+#include "cluster/resp_part.h"
+#include "cluster/resp_span.h"
 #include "common/config.h"
 #include "ipc/shortcut.h"
 #include "port/clock.h"
@@ -110,6 +112,8 @@ find_command(RespClient *k, RespRequest *r)
 		return resp_error(k, "ERR wrong number of arguments for '%s' command", c->name);
 	}
 	r->command = c;
+	if (c == resp_part_commands)
+		resp_part_unwrap(k, r);
 	return ST_OK;
 }
 
@@ -190,10 +194,12 @@ may_follow(const RespClient *k, const RespRequest *r)
 static Status
 route(RespClient *k, const RespRequest *r, bool *taken)
 {
-	bool shards = shard_number() != 0;
+	bool shards = shard_number() != 0, may_span;
 	RoutePlace place;
 	size_t end;
 
+	if (k->is_part)
+		return resp_part_route(k, r, taken);
 	*taken = true;
 	if (shards)
 		resp_slot_guess_request(k, r);
@@ -207,10 +213,13 @@ route(RespClient *k, const RespRequest *r, bool *taken)
 	}
 	if (shards && resp_multi_follows_keys(k, r))
 		return resp_multi_check_keys(k, r, taken);
+	may_span = shards && resp_may_span(k, r);
+	if (may_span && (r->command->flags & RESP_BLOCKS) == 0 && resp_has_to_span(k, r))
+		return resp_span(k, r);
 	place = resp_place(k, r);
 	if (client_is_interrupted(&k->client))
 		return ST_BUSY;
-	if (shards && (place == ROUTE_HERE || (place == ROUTE_LEADER && stays_here(k, r)))) {
+	if (shards && !may_span && (place == ROUTE_HERE || (place == ROUTE_LEADER && stays_here(k, r)))) {
 		KV_TRY(check_shard(k, r, &place, taken));
 		if (*taken)
 			return ST_OK;
@@ -606,6 +615,7 @@ next_request(RespClient *k, Status *st)
 		resp_timing_end(k, false);
 	k->request_at = c->in_at;
 	k->answered = c->out.len;
+	k->is_part = false;
 	if (c->run.ops == 0 && !route_gathers(&k->router))
 		route_mark(&k->router, c->in_at, c->out.len);
 	if (!resp_coming(&k->parser) && !resp_queueing(k) && k->reply == REPLY_ON && !c->subscribed &&
@@ -748,7 +758,7 @@ static void
 begin_batch(RespClient *k)
 {
 	k->timing.batch.waiting = 0;
-	k->alone_until = 0;
+	k->alone_until = k->unspanned_until = 0;
 	k->counted_until = k->shown_until = client_is_borrowed(&k->client) ? SIZE_MAX : 0;
 	k->forwards_until = 0;
 	route_begin_batch(&k->router);

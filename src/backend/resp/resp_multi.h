@@ -5,6 +5,7 @@
 #define BACKEND_RESP_MULTI_H
 
 #include "resp_client.h"
+#include "cluster/resp_anchor.h"
 
 /* Has the client said MULTI? Then its requests wait for EXEC. */
 bool resp_queueing(const RespClient *k);
@@ -32,5 +33,11 @@ typedef struct Queued {
 	bool answered; /* by the transaction, here or at the leader */
 	size_t answer; /* if so: where its answer ends, counted from the beginning of the first one */
 } Queued;
+/* Is EXEC running? */
+bool resp_multi_executes(const RespClient *k);
+/* REQUIRES that. resp_anchor_add() for all keys that are watched or queued. */
+KV_CHECK Status resp_multi_find_anchor(const RespClient *k, RespAnchor *a);
+/* REQUIRES that, too. A script has found the first key of the transaction. */
+KV_CHECK Status resp_multi_set_anchor(RespClient *k, const RespAnchor *a);
 
 #endif

@@ -5,6 +5,7 @@
 
 #include "backend/link_frames.h"
 #include "blocking/resp_block.h"
+#include "cluster/resp_span.h"
 #include "common/process_local.h"
 #include "common/config.h"
 #include "resp_answer.h"
@@ -112,6 +113,7 @@ end(Client *c)
 	RespClient *k = resp_client(c);
 
 	resp_block_end(k);
+	resp_span_end(k);
 	resp_multi_end(k);
 	resp_feed_end(k);
 	resp_script_end();

@@ -35,10 +35,13 @@ bool link_left_it_here(const RouteLink *l, const RelayItem *i);
 /* Why is the item neither RELAY_DONE nor RELAY_REFUSED? */
 KV_CHECK Status link_failure(const RouteLink *l, const RelayItem *i);
 
+/* ---- route_questions.c */
+
+void questions_shrink(Router *r, size_t keep);
+void questions_free(Router *r);
+
 /* ---- route_retry.c */
 
-/* Before the next try. BUSY: the client is pooled, and has parked. */
-Status route_pause(Router *r, RouteTries *t);
 /* Append the answer to an item that relay_next() has given, or to where the request has to follow. */
 KV_CHECK Status retry_answer(RouteLink *l, const RelayItem *i);
 

@@ -118,6 +118,7 @@ route_shrink_links(Router *r, size_t keep)
 		relay_shrink(&l->relay, keep);
 	if (r->exchange != NULL)
 		pooled_shrink(r, keep);
+	questions_shrink(r, keep);
 }
 
 void
@@ -129,6 +130,7 @@ route_end(Router *r)
 		free(l);
 	}
 	r->links = NULL;
+	questions_free(r);
 	if (r->exchange != NULL)
 		exchange_free(r->exchange);
 	r->exchange = NULL;

@@ -23,8 +23,8 @@
 
 /* ---- pauses */
 
-static bool
-has_time(RouteTries *t, int timeout_ms)
+bool
+route_has_time(RouteTries *t, int timeout_ms)
 {
 	uint64_t now = clock_mono_ns();
 
@@ -94,7 +94,7 @@ route_takes(Router *r, Status st)
 	if (r->kind->rereads_ms == 0 || r->final || r->client->txn != NULL || !route_forwards(r, false) ||
 		(!to_leader && r->knows_shards))
 		return false;
-	r->rewinds = r->rewinds || has_time(&r->tries, r->kind->rereads_ms);
+	r->rewinds = r->rewinds || route_has_time(&r->tries, r->kind->rereads_ms);
 	return r->rewinds;
 }
 
@@ -156,7 +156,7 @@ follow(Router *r, const RouteRequest *q, RouteTries tries, size_t mark, Status s
 	while (st == ST_OK && r->pending) {
 		r->pending = false;
 		r->client->out.len = mark;
-		if (has_time(&tries, q->timeout_ms)) {
+		if (route_has_time(&tries, q->timeout_ms)) {
 			(void) route_pause(r, &tries);
 			st = try_there(r, q, &tries);
 		} else {
@@ -222,15 +222,14 @@ route_at_leader(Router *r, Slice key, int database, RouteHere here, RouteThere t
 		RoutePlace place = r->asks ? r->exchange->place : route_place(r, &q);
 		bool elected = false;
 		Status st = place != ROUTE_HERE ? there(arg, place, &elected) : here(arg);
-		bool moved = st == ST_WRONG_SHARD &&
-					 (reports_refusals(r) || (key.data != NULL && route_crosses_shards(r) && shards_move()));
+		bool moved = st == ST_WRONG_SHARD && (reports_refusals(r) || route_crosses_shards(r));
 
 		if (elected)
 			continue;
-		if (place != ROUTE_HERE || (st != ST_NOT_LEADER && !moved) || client_is_interrupted(r->client))
+		if ((!moved && (place != ROUTE_HERE || st != ST_NOT_LEADER)) || client_is_interrupted(r->client))
 			return st;
 		r->final = !reports_refusals(r);
-		if (!route_forwards(r, false) || !has_time(&r->tries, r->kind->rereads_ms))
+		if (!route_forwards(r, false) || !route_has_time(&r->tries, r->kind->rereads_ms))
 			return st;
 		KV_TRY(route_pause(r, &r->tries));
 	}

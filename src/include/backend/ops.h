@@ -130,6 +130,8 @@ KV_CHECK Status op_advance_time(Client *c);
  * be asked again then.
  */
 void op_await_range(Client *c);
+/* CROSS_SHARD, with a text that names these keys of a client, and how to bring them together. */
+KV_CHECK Status op_refuse_apart(Slice one, Slice other);
 /* Before it is decided where a write of this key goes: if its range leaves just now, wait until it has. */
 void op_await_switch(Slice key);
 /*

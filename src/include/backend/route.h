@@ -108,8 +108,9 @@ struct Router {
 	/* A pooled client has a question for this shard, and a borrowed backend that relays it sends it there; 0: none. */
 	uint16_t asked_shard;
 
-	RouteLink *links;   /* route_link.c */
-	Buf written_shards; /* the other shards that have got a write of the client, as u16 */
+	struct RouteQuestion *questions; /* route_questions.c */
+	RouteLink *links;                /* route_link.c */
+	Buf written_shards;              /* the other shards that have got a write of the client, as u16 */
 
 	/* route_pooled.c */
 	struct Exchange *exchange;
@@ -244,6 +245,10 @@ bool route_takes(Router *r, Status st);
  * map tells). True: the request follows, and what was appended for it is taken back.
  */
 bool route_redirect(Router *r, RoutePlace shard, Slice nodes);
+/* May there be another try? */
+bool route_has_time(RouteTries *t, int timeout_ms);
+/* Before the next try. BUSY: the client is pooled, and has parked. */
+Status route_pause(Router *r, RouteTries *t);
 /* TIMEOUT, for a request that has followed for too long, and would go there next. */
 KV_CHECK Status route_time_is_over(RoutePlace to);
 /* The request is run again here at once, so forget the refusal that route_takes() has taken. */
@@ -289,7 +294,7 @@ void route_shrink_links(Router *r, size_t keep);
 static inline void
 route_shrink(Router *r, size_t keep)
 {
-	if (r->links != NULL || r->exchange != NULL)
+	if (r->links != NULL || r->exchange != NULL || r->questions != NULL)
 		route_shrink_links(r, keep);
 }
 /* The client has left. */

@@ -83,6 +83,7 @@ my @VALUES = (
 	[ qr/\A(?:script|kvd\|scripts arg)\z/, sub { pick($SCRIPT, @LUA) } ],
 	[ 'function', sub { 'f' . below(@LUA + 1) } ],
 	[ qr/\A(?:function-code|library-name|serialized-libraries)\z/, \&library ],
+	[ qr/\Akvd\|part (?:place|arg)\z/, sub { $_[0]{key}->() } ],
 	[ 'kvd|scripts command', sub {'SCRIPT'} ],
 	[ 'kvd|scripts subcommand', sub {'LOAD'} ],
 	[ 'sha1', sub {$DIGEST} ],

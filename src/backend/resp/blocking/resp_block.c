@@ -6,6 +6,7 @@
  */
 #include <stdlib.h>
 
+#include "backend/route_questions.h"
 #include "backend/sleep.h"
 #include "cluster/resp_forward.h"
 #include "common/integer.h"
@@ -58,6 +59,9 @@ resp_block_end(RespClient *k)
 	ticket_end(&b->ticket);
 	buf_free(&b->answer);
 	buf_free(&b->last_words);
+	buf_free(&b->span.words);
+	buf_free(&b->span.shards);
+	route_questions_close(&k->router);
 	free(b);
 	k->block = NULL;
 	k->continues = NULL;
@@ -97,8 +101,8 @@ next_try_ns(const RespBlock *b, RoutePlace place, uint64_t now)
 }
 
 /* Rule B2. */
-static Status
-begin_try(RespClient *k)
+Status
+block_begin_try(RespClient *k)
 {
 	if (!k->client.linked && net_state(k->client.conn.fd) != NET_OPEN)
 		return status_fail(ST_CLOSED, "client closed the connection");
@@ -107,8 +111,8 @@ begin_try(RespClient *k)
 	return ST_OK;
 }
 
-static Status
-give_up(RespClient *k, RespBlocked state)
+Status
+block_give_up(RespClient *k, RespBlocked state)
 {
 	k->block->step = BLOCK_ANSWERED;
 	return state == UNBLOCKED_ERROR ? resp_error(k, "UNBLOCKED client unblocked via CLIENT UNBLOCK")
@@ -132,11 +136,11 @@ try_or_park(RespClient *k, RoutePlace place)
 		b->tried_last = now >= b->deadline_ns;
 		b->not_before_ns = polls ? now + BLOCK_POLL_NS : 0;
 		if (place != ROUTE_LEADER || block_look_at_copy(k))
-			return begin_try(k);
+			return block_begin_try(k);
 		try_ns = WAIT_FOREVER;
 	}
 	if (now >= b->deadline_ns)
-		return give_up(k, UNBLOCKED_TIMEOUT);
+		return block_give_up(k, UNBLOCKED_TIMEOUT);
 	if (resp_roster_blocked() == NOT_BLOCKED)
 		resp_roster_set_blocked(true);
 	if (is_local || b->due)
@@ -151,12 +155,18 @@ wait_for_change(RespClient *k)
 	RespBlocked state = k->called ? UNBLOCKED_TIMEOUT : resp_roster_blocked();
 	RoutePlace place;
 
+	if (k->block->span.whole.n > 0) {
+		k->block->step = BLOCK_SPANS;
+		return ST_OK;
+	}
 	if (state == UNBLOCKED_ERROR || state == UNBLOCKED_TIMEOUT)
-		return give_up(k, state);
+		return block_give_up(k, state);
 	KV_TRY(client_check_wait(false));
 	if (!k->block
 			 ->has_parked) /* earlier answers leave first, so a client that is slow to read holds up no line */
 		return park_until(k, 1);
+	if (block_has_to_span(k))
+		return block_begin_span(k);
 	place = resp_place(k, &k->block->inner);
 	return client_is_interrupted(&k->client) ? ST_BUSY : try_or_park(k, place);
 }
@@ -166,17 +176,17 @@ static Status
 look_for_other_shard(RespClient *k)
 {
 	RespBlock *b = k->block;
-	bool ready = client_check_wait(false) != ST_OK;
+	int ready = client_check_wait(false) != ST_OK;
 
 	b->due |= block_renew_interests(k) || b->changes != wait_changes() || !replstate_may_lead();
 	b->changes = wait_changes();
-	if (b->due && !ready)
-		ready = resp_would_answer(k, &b->inner);
+	if (b->due && ready == 0)
+		ready = resp_would_answer(k, &b->inner, b->deadline_ns > b->began_ns);
 	k->client.put_back = false;
 	if (client_is_parked(&k->client))
 		return ST_BUSY;
 	b->due = false;
-	if (!ready && clock_mono_ns() < b->deadline_ns && !k->called)
+	if (ready == 0 && clock_mono_ns() < b->deadline_ns && !k->called)
 		return park_until(k, WAIT_FOREVER);
 	b->step = BLOCK_ANSWERED;
 	return resp_int(k, ready);
@@ -191,6 +201,7 @@ run_steps(RespClient *k, const RespRequest *unused)
 	static Status (*const steps[])(RespClient * k) = {
 		[BLOCK_WAITS] = wait_for_change,  [BLOCK_TRIES] = block_try,      [BLOCK_COMMITS] = block_commit,
 		[BLOCK_FORWARDS] = block_forward, [BLOCK_RECALLS] = block_recall, [BLOCK_AWAITS] = block_await,
+		[BLOCK_SPANS] = block_span,
 	};
 	RespBlock *b = k->block;
 	Status st = ST_OK;

@@ -24,6 +24,8 @@ typedef struct RespWait {
 bool resp_may_block(void);
 /* Has the command waited already? Then a try that finds nothing must write nothing, or it would wake itself. */
 bool resp_has_blocked(void);
+/* The try has found nothing in so many of its keys. */
+void resp_block_passes(int keys);
 /* REQUIRES resp_may_block(). In place of an answer. */
 KV_CHECK Status resp_block_wait(RespClient *k, const RespWait *wait);
 /* A timeout in seconds with a fraction, and one in whole milliseconds. BAD_REQUEST: the text is Redis'. */
@@ -40,8 +42,8 @@ KV_CHECK Status resp_timeout_ms(Slice arg, int64_t *ms);
 
 /* Run one try on this node, in a transaction. *waits: as far as is known before the commit, it has found nothing. */
 KV_CHECK Status resp_try(RespClient *k, const RespRequest *r, bool again, bool *waits);
-/* Run a later try, and throw its writes and its answer away. False: it has found nothing. */
-bool resp_would_answer(RespClient *k, RespRequest *r);
+/* Run a try, and throw its writes and its answer away. Returns at which key it has ended, from 1 on; 0: it waits. */
+int resp_would_answer(RespClient *k, RespRequest *r, bool again);
 /* The timeout that a try would tell. False: the command has none, or a wrong one. */
 bool resp_timeout_of(const RespRequest *r, int64_t *ms);
 /* Does the answer of a try say that the command has to wait? wait->last_words points into it. */
@@ -58,7 +60,7 @@ bool resp_read_option(const RespRequest *r, const char *name, Slice *value);
 
 /* Run a command that is RESP_BLOCKS. REQUIRES that it is not in MULTI or in a script. */
 KV_CHECK Status resp_block(RespClient *k, const RespRequest *r);
-/* Answer 1 as soon as the command `r` would answer, or 0 after `ms`. REQUIRES that its keys are valid. */
+/* Answer resp_would_answer() as soon as it is not 0, or after `ms`. REQUIRES that the keys are valid. */
 KV_CHECK Status resp_block_look(RespClient *k, const RespRequest *r, int ms);
 /* The client leaves. */
 void resp_block_end(RespClient *k);

@@ -6,6 +6,7 @@
 
 #include "resp_block.h"
 #include "resp_receipt.h"
+#include "resp_roster.h"
 
 /* So often a waiter tries if it cannot rely on being woken. */
 #define BLOCK_POLL_NS (250 * MS_NS)
@@ -18,8 +19,21 @@ typedef enum BlockStep {
 	BLOCK_FORWARDS, /* it runs at RespBlock.place */
 	BLOCK_RECALLS,  /* its answer was lost, and that place is asked for the receipt */
 	BLOCK_AWAITS,   /* another shard waits for the keys */
+	BLOCK_SPANS,    /* several shards are asked which key to try */
 	BLOCK_ANSWERED
 } BlockStep;
+
+/* resp_block_span.c */
+typedef struct BlockSpan {
+	RespRequest
+		whole;  /* the client's command, while RespBlock.inner has only some keys; n 0: it does not span */
+	Buf words;  /* Slice[] of `whole` */
+	Buf shards; /* uint16_t[]: which one was asked for each key */
+	char count[24]; /* of the keys of RespBlock.inner */
+	bool asks;      /* questions are open */
+	bool waits;     /* no key had an element, so the shards wait for one */
+	int tries;      /* since then */
+} BlockSpan;
 
 typedef struct RespBlock {
 	RespRequest inner; /* the client's command */
@@ -50,8 +64,24 @@ typedef struct RespBlock {
 	Ticket ticket;
 	uint64_t sent_ns;
 
+	BlockSpan span;
+
 	Slice arg[]; /* KVD, two words, and the arguments of `inner`. Their bytes follow */
 } RespBlock;
+
+/* ---- resp_block.c */
+
+/* Choose BLOCK_TRIES, unless the client has closed. */
+KV_CHECK Status block_begin_try(RespClient *k);
+/* Answer that the wait is over. */
+KV_CHECK Status block_give_up(RespClient *k, RespBlocked state);
+
+/* ---- resp_block_span.c */
+
+bool block_has_to_span(const RespClient *k);
+/* Choose BLOCK_SPANS, which from then on takes the place of BLOCK_WAITS. */
+KV_CHECK Status block_begin_span(RespClient *k);
+KV_CHECK Status block_span(RespClient *k);
 
 /* ---- resp_block_line.c */
 
@@ -71,6 +101,9 @@ KV_CHECK Status block_commit(RespClient *k);
 KV_CHECK Status block_forward(RespClient *k);
 KV_CHECK Status block_recall(RespClient *k);
 KV_CHECK Status block_await(RespClient *k);
+void block_set_deadline(RespBlock *b, int64_t timeout_ms);
+/* How long another shard may wait for the keys before it answers. */
+int block_await_ms(const RespClient *k);
 /* Choose BLOCK_AWAITS. */
 void block_begin_await(RespClient *k, RoutePlace shard);
 /* A try has run here, and has appended its answer from `mark` on, or holds it. Choose BLOCK_COMMITS. */

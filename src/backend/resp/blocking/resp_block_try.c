@@ -9,6 +9,7 @@
 #include "backend/sleep.h"
 #include "cluster/resp_forward.h"
 #include "cluster/resp_older.h"
+#include "cluster/resp_span.h"
 #include "common/integer.h"
 #include "common/redis_wire.h"
 #include "resp_answer.h"
@@ -68,8 +69,8 @@ lacks_leader(const RespClient *k, Slice answer)
 		   (begins(answer, "-CLUSTERDOWN ") && k->block->place > ROUTE_LEADER);
 }
 
-static void
-set_deadline(RespBlock *b, int64_t timeout_ms)
+void
+block_set_deadline(RespBlock *b, int64_t timeout_ms)
 {
 	uint64_t ms = (uint64_t) timeout_ms;
 
@@ -85,7 +86,7 @@ block_postpone(RespClient *k)
 
 	if (k->called || (!b->again && !resp_timeout_of(&b->inner, &ms)))
 		return false;
-	set_deadline(b, ms);
+	block_set_deadline(b, ms);
 	b->not_before_ns = clock_mono_ns() + (RETRY_NS << b->failures);
 	b->failures += b->failures < RETRY_DOUBLINGS;
 	b->due = true;
@@ -122,7 +123,7 @@ wait_as_told(RespBlock *b)
 	if (b->again)
 		return ST_OK;
 	b->again = true;
-	set_deadline(b, b->wait.timeout_ms);
+	block_set_deadline(b, b->wait.timeout_ms);
 	return fix_arguments(b);
 }
 
@@ -136,6 +137,8 @@ use_answer(RespClient *k)
 	ticket_end(&b->ticket);
 	if (resp_try_waits(answer, &b->wait))
 		return wait_as_told(b);
+	if (begins(answer, "-CROSSSLOT ") && resp_may_span(k, &b->inner)) /* the map of this node is behind */
+		return block_begin_span(k);
 	if ((lacks_leader(k, answer) || (b->found_nothing && begins(answer, "-ERR outcome unknown"))) &&
 		block_postpone(k))
 		return ST_OK;
@@ -247,6 +250,8 @@ block_try(RespClient *k)
 	size_t mark = c->out.len;
 	Status st;
 
+	if (block_has_to_span(k))
+		return block_begin_span(k);
 	buf_clear(&b->answer);
 	b->place = resp_place(k, &b->inner);
 	k->router.borrows = false;
@@ -341,14 +346,22 @@ await_here(RespClient *k, const RespRequest *r)
 }
 
 /* A backend that sleeps for the answer notices nothing else, and the timers of a subscriber do not run meanwhile. */
+int
+block_await_ms(const RespClient *k)
+{
+	const RespBlock *b = k->block;
+	uint64_t now = clock_mono_ns(), left_ns = b->deadline_ns > now ? b->deadline_ns - now : 0;
+	bool briefly = !k->client.pooled || k->client.subscribed;
+
+	return (int) min_u64(left_ns / MS_NS + 1, briefly ? RESP_AWAIT_BRIEF_MS : RESP_AWAIT_MS);
+}
+
 void
 block_begin_await(RespClient *k, RoutePlace shard)
 {
 	RespBlock *b = k->block;
-	uint64_t now = clock_mono_ns(), left_ns = b->deadline_ns > now ? b->deadline_ns - now : 0;
-	bool briefly = !k->client.pooled || k->client.subscribed;
 
-	b->await_ms = (int) min_u64(left_ns / MS_NS + 1, briefly ? RESP_AWAIT_BRIEF_MS : RESP_AWAIT_MS);
+	b->await_ms = block_await_ms(k);
 	k->router.tries = (RouteTries){ 0 };
 	b->place = shard;
 	b->step = BLOCK_AWAITS;

@@ -19,6 +19,7 @@
 /* Of the try that runs now. */
 static CLIENT_STATE struct {
 	bool runs, again, waits;
+	int passed;   /* resp_block_passes() */
 	Slice ticket; /* empty: it has none */
 } current;
 
@@ -34,6 +35,12 @@ bool
 resp_has_blocked(void)
 {
 	return current.runs && current.again;
+}
+
+void
+resp_block_passes(int keys)
+{
+	current.passed = keys;
 }
 
 Status
@@ -213,17 +220,21 @@ cmd_kvd_recall(RespClient *k, const RespRequest *r)
 static Status
 try_without_effect(Txn *t, void *request)
 {
-	Status st = resp_call_in(t, request, run_try);
+	Status st;
 
+	txn_allow_any_slot(t);
+	st = resp_call_in(t, request, run_try);
 	return st == ST_OK ? ST_NOT_FOUND : st;
 }
 
-bool
-resp_would_answer(RespClient *k, RespRequest *r)
+int
+resp_would_answer(RespClient *k, RespRequest *r, bool again)
 {
-	current.again = true;
-	return op_txn(&k->client, RESP_DEADLINE_MS, try_without_effect, r, NULL) != ST_NOT_FOUND ||
-		   !current.waits;
+	current.again = again;
+	current.passed = 0;
+	if (op_txn(&k->client, RESP_DEADLINE_MS, try_without_effect, r, NULL) == ST_NOT_FOUND && current.waits)
+		return 0;
+	return current.passed + 1;
 }
 
 /* It takes nothing, so a client that leaves meanwhile loses no element, and a lost answer does no harm. */
@@ -246,7 +257,7 @@ cmd_kvd_await(RespClient *k, const RespRequest *r)
 const RespCommand resp_try_commands[] = {
 	{ "kvd|await", cmd_kvd_await, -5, RESP_ALONE | RESP_NO_MULTI, ACCESS_KEYS, RESP_NO_KEYS, PROTO_PING,
 	  "cluster", "milliseconds command arg [arg ...]",
-	  "Waits until a blocking command would answer, and tells whether it would." },
+	  "Waits until a blocking command would answer, and tells for which key." },
 	{ "kvd|recall", cmd_kvd_recall, -5, RESP_ATOMIC | RESP_NO_MULTI, ACCESS_KEYS, RESP_NO_KEYS, PROTO_BATCH,
 	  "cluster", "ticket command arg [arg ...]", "Repeats the answer of KVD TRY, or cancels that try." },
 	{ "kvd|try",

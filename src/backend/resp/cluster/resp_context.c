@@ -8,6 +8,7 @@
 #include "common/coding.h"
 #include "resp_forward.h"
 #include "resp_multi.h"
+#include "resp_kind.h"
 
 enum {
 	VERSION_AT,
@@ -18,7 +19,7 @@ enum {
 	SHARDS_AT = ASKED_AT + 2,
 	HEAD_BYTES = SHARDS_AT + 2
 };
-enum { FLAG_NO_TOUCH = 1, FLAG_TAKES_MOVED = 2, FLAG_LACKS_DATABASE = 4 };
+enum { FLAG_NO_TOUCH = 1, FLAG_TAKES_MOVED = 2, FLAG_LACKS_DATABASE = 4, FLAG_PLAIN = 8 };
 
 /* PoolKind.put_context() */
 static Status
@@ -30,7 +31,7 @@ put_context(const Client *c, Buf *out)
 
 	head[FLAGS_AT] =
 		(uint8_t) ((k->no_touch ? FLAG_NO_TOUCH : 0) | (k->router.knows_shards ? FLAG_TAKES_MOVED : 0) |
-				   (k->lacks_database ? FLAG_LACKS_DATABASE : 0));
+				   (k->lacks_database ? FLAG_LACKS_DATABASE : 0) | (resp_is_for_plain(k) ? FLAG_PLAIN : 0));
 	put_u64(head + TERM_AT, k->early_term);
 	put_u16(head + ASKED_AT, k->router.asked_shard);
 	put_u16(head + SHARDS_AT, (uint16_t) (shards->len / 2));
@@ -77,6 +78,7 @@ take_context(Client *c, Slice context, bool from_node)
 	k->no_touch = (context.data[FLAGS_AT] & FLAG_NO_TOUCH) != 0;
 	k->lacks_database = (context.data[FLAGS_AT] & FLAG_LACKS_DATABASE) != 0;
 	k->router.knows_shards = (context.data[FLAGS_AT] & FLAG_TAKES_MOVED) != 0;
+	k->sender_is_plain = (context.data[FLAGS_AT] & FLAG_PLAIN) != 0;
 	k->router.from_node = from_node;
 	k->early_term = 0;
 	if (from_node &&

@@ -15,9 +15,6 @@
 #include "resp_multi.h"
 #include "resp_older.h"
 
-/* A client waits so long for a leader. Libraries for Redis give up sooner than ours. */
-#define PATIENCE_MS 10000
-
 static bool
 is_write(const RespCommand *c)
 {
@@ -35,7 +32,7 @@ patience_ms(bool slow)
 
 	if (slow)
 		replstate_leader_address(leader);
-	return leader[0] != '\0' ? RESP_DEADLINE_MS + (int) config.script_timeout : PATIENCE_MS;
+	return leader[0] != '\0' ? RESP_DEADLINE_MS + (int) config.script_timeout : RESP_PATIENCE_MS;
 }
 
 bool
@@ -136,7 +133,9 @@ Status
 resp_forward(RespClient *k, const RespRequest *r, RoutePlace place)
 {
 	/* The leader forwards no such request to another shard. */
-	bool takes_moved = place == ROUTE_LEADER && (k->router.knows_shards || resp_keys(r).span == 0);
+	bool takes_moved = place == ROUTE_LEADER &&
+					   (k->router.knows_shards ||
+						(resp_keys(r).span == 0 && r->command->keys.find == NULL && k->database == 0));
 	RouteRequest q =
 		request_of(r, is_write(r->command) || (r->command->flags & RESP_EXECUTES) != 0, takes_moved);
 	Status st;
@@ -159,6 +158,15 @@ ask_for_client(RespClient *k, RoutePlace place, const RouteRequest *q)
 	Status st = route_ask(&k->router, place, q, &a);
 
 	return st == ST_OK ? buf_append_slice(&k->client.out, a.bytes) : refuse_at(k, place, st);
+}
+
+Status
+resp_ask_shard(RespClient *k, const RespRequest *r, uint16_t shard)
+{
+	const RouteRequest q = request_of(r, is_write(r->command), false);
+
+	op_end_read(&k->client);
+	return ask_for_client(k, shard, &q);
 }
 
 Status
@@ -217,6 +225,8 @@ resp_ask_at(RespClient *k, RoutePlace place, Slice requests, int n, Slice *answe
 		*answer = slice_of(a.bytes.data + from, len);
 	if (slice_has_prefix(*answer, slice_str("-EXECABORT "))) /* the client has not seen the cause */
 		*answer = first_error(a.bytes);
+	if (slice_has_prefix(*answer, slice_str("-MOVED ")) && route_crosses_shards(&k->router))
+		return status_fail(ST_WRONG_SHARD, "the keys have moved to another shard");
 	return ST_OK;
 }
 
@@ -250,7 +260,7 @@ const RouteKind resp_route_kind = {
 	.relay = &resp_relay_kind,
 	.link_size = sizeof(RespLink),
 	.sends_on = true,
-	.rereads_ms = PATIENCE_MS,
+	.rereads_ms = RESP_PATIENCE_MS,
 	.answer = put_answer,
 	.run = run_here,
 	.refuse = refuse,

@@ -7,6 +7,9 @@
 #include "resp_client.h"
 #include "backend/pool.h"
 
+/* A client waits so long for a leader. Libraries for Redis give up sooner than ours. */
+#define RESP_PATIENCE_MS 10000
+
 /* May the leader take long over this command? */
 bool resp_may_be_slow(const struct RespCommand *c);
 
@@ -18,13 +21,15 @@ RoutePlace resp_place(const RespClient *k, const RespRequest *r);
 KV_CHECK Status resp_forward(RespClient *k, const RespRequest *r, RoutePlace place);
 /* Run a request here or at `place`, have it follow its keys, and append its answer. REQUIRES resp_commit(). */
 KV_CHECK Status resp_forward_alone(RespClient *k, const RespRequest *r, RoutePlace place, bool write);
+/* Have another shard run a request that may write, and append its answer. REQUIRES resp_commit(). */
+KV_CHECK Status resp_ask_shard(RespClient *k, const RespRequest *r, uint16_t shard);
 /*
  * Send the leader n requests that take effect together. *answer: that to the last one, or the error for which the
  * leader discarded them; it lives until the next request is forwarded. *elected: this node leads meanwhile, and nothing
  * was done. Not OK: what became of them.
  */
 KV_CHECK Status resp_ask_leader(RespClient *k, Slice requests, int n, Slice *answer, bool *elected);
-/* The same at any place. */
+/* The same at any place. WRONG_SHARD: the keys have moved, and the client must not be told so. */
 KV_CHECK Status resp_ask_at(RespClient *k, RoutePlace place, Slice requests, int n, Slice *answer,
 							bool *elected);
 

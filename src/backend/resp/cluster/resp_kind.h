@@ -1,7 +1,7 @@
 /*
  * resp_kind.h - does this connection take all shards for one server?
  *
- * A *plain* client does. A client of Redis Cluster asks each shard by itself, so it needs the answer of that shard alone.
+ * A *plain* client does. A client of Redis Cluster asks each shard by itself, so it needs only that shard's answer.
  * Where the connection has not shown which one it is (resp_slot_guess.h), the setting redis_clients decides.
  */
 #ifndef BACKEND_RESP_KIND_H
@@ -14,5 +14,7 @@ enum { CLIENTS_AUTO, CLIENTS_PLAIN, CLIENTS_CLUSTER };
 
 /* False for a request that another node has forwarded: the client's own node asks the shards. */
 bool resp_is_plain(const RespClient *k);
+/* The same of the client whose request this is, also if another node has forwarded it. */
+bool resp_is_for_plain(const RespClient *k);
 
 #endif

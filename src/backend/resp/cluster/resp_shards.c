@@ -13,12 +13,15 @@
 #include "resp_answer.h"
 #include "resp_collection.h"
 #include "resp_early.h"
+#include "resp_forward.h"
 #include "resp_length.h"
 #include "resp_link.h"
 #include "resp_older.h"
 
 /* For each other shard. A follower that has forwarded the command waits for 10 seconds. */
 #define PATIENCE_MS 3000
+/* KVD KEEP may fail: that shard then answers NOSCRIPT, and clients send the text again. */
+#define KEEP_REQUEST "*3\r\n$3\r\nKVD\r\n$4\r\nKEEP\r\n"
 
 bool
 resp_has_other_shards(void)
@@ -69,7 +72,10 @@ tell_each(RespClient *k, uint16_t shard, Slice requests)
 	size_t len = 0;
 
 	while (resp_answer_length(requests, &len) && len > 0) {
-		KV_TRY(tell(k, shard, slice_of(requests.data, len)));
+		Status st = tell(k, shard, slice_of(requests.data, len));
+
+		if (st != ST_OK && !slice_has_prefix(requests, slice_str(KEEP_REQUEST)))
+			return st;
 		requests = slice_of(requests.data + len, requests.len - len);
 	}
 	return ST_OK;
@@ -239,6 +245,7 @@ run_body(Txn *t, void *arg)
 
 	route_forget_refusal(&k->router); /* of an earlier run of this body */
 	buf_clear(&k->for_shards);
+	k->script_shard = 0;
 	return resp_call_in(t, call->request, call->run);
 }
 
@@ -252,6 +259,16 @@ run_body_for_one_shard(Txn *t, void *arg)
 	return k->for_shards.len == 0 ? ST_OK : status_fail(ST_BUSY, "the command concerns other shards");
 }
 
+/* The transaction has failed with st, perhaps because its script has to run in another shard. */
+static Status
+follow_or_refuse(RespClient *k, const RespRequest *r, Status st)
+{
+	if (st != ST_BAD_REQUEST || k->script_shard == 0)
+		return resp_refuse(k, st);
+	KV_TRY(resp_commit(k));
+	return resp_ask_shard(k, r, k->script_shard);
+}
+
 /* Most scripts have nothing for the other shards. So they stay in the pool, and share the sync of their pipeline. */
 Status
 resp_atomic_everywhere(RespClient *k, const RespRequest *r, RespHandler run)
@@ -259,6 +276,8 @@ resp_atomic_everywhere(RespClient *k, const RespRequest *r, RespHandler run)
 	size_t mark;
 	Status st;
 
+	if (k->txn == NULL && route_is_asking(&k->router))
+		return resp_ask_shard(k, r, k->script_shard);
 	if (k->txn != NULL || !resp_has_other_shards())
 		return resp_atomic(k, r, run);
 	if (k->client.pooled || k->client.in_at < k->client.in.len) {
@@ -266,7 +285,7 @@ resp_atomic_everywhere(RespClient *k, const RespRequest *r, RespHandler run)
 		buf_clear(&k->for_shards);
 		st = resp_txn(k, run_body_for_one_shard, &(Call){ r, run }, k->client.out.len, 1);
 		if (st != ST_BUSY || k->for_shards.len == 0 || client_is_interrupted(&k->client))
-			return st == ST_OK ? ST_OK : resp_refuse(k, st);
+			return st == ST_OK ? ST_OK : follow_or_refuse(k, r, st);
 	}
 	if (k->client.pooled)
 		return client_put_back(&k->client);
@@ -278,5 +297,5 @@ resp_atomic_everywhere(RespClient *k, const RespRequest *r, RespHandler run)
 	if (st == ST_OK)
 		return ST_OK;
 	k->client.out.len = mark;
-	return resp_refuse(k, st);
+	return follow_or_refuse(k, r, st);
 }

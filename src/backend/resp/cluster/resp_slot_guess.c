@@ -9,8 +9,10 @@
 #include <stdlib.h>
 
 #include "backend/shards.h"
+#include "common/config.h"
 #include "port/clock.h"
 #include "resp_commands.h"
+#include "resp_kind.h"
 
 #define CHANCE_MAX 1e-6
 /* SCAN and KEYS give any client keys of this shard alone. For so long after them, its keys prove nothing. */
@@ -106,7 +108,8 @@ resp_slot_guess_key(RespClient *k, Slice key)
 
 	if (k->guess.table != shard_number())
 		note_shards(k);
-	if (k->guess.settled || k->router.from_node || k->client.linked || k->called || !resp_has_slots())
+	if (k->guess.settled || k->router.from_node || k->client.linked || k->called || !resp_has_slots() ||
+		config.redis_clients == CLIENTS_PLAIN)
 		return;
 	o = shard_table(&number);
 	r = &o->range[ownership_find(o, slice_of(place, shard_place_prefix(PLACEMENT_HASHED, key, place)), key)];
@@ -129,7 +132,7 @@ resp_slot_guess_is_stale(RespClient *k, const RespRequest *r)
 	bool stale;
 
 	if ((r->command->flags & RESP_ALL_KEYS) == 0 || k->router.from_node || k->client.linked || k->called ||
-		!resp_has_slots() || (k->guess.settled && !k->router.knows_shards))
+		!resp_has_slots() || (k->guess.settled && !k->router.knows_shards) || resp_is_plain(k))
 		return false;
 	stale = (receivers() & ~k->guess.shards) != 0;
 	note_shards(k);

@@ -2,6 +2,7 @@
  * resp_cmd_database.c - whole databases: FLUSHDB, FLUSHALL.
  */
 #include "backend/deletion.h"
+#include "cluster/resp_part.h"
 #include "resp_answer.h"
 #include "resp_commands.h"
 #include "resp_word.h"
@@ -112,7 +113,8 @@ flush_in_transaction(RespClient *k, int database)
 static Status
 flush(RespClient *k, const RespRequest *r, Status (*one)(RespClient *k, int database))
 {
-	bool all = resp_command_is(r->command, "flushall");
+	bool all = (r->command->flags & RESP_ALL_DATABASES) != 0;
+	size_t mark = k->client.out.len;
 	uint8_t first = resp_space(all ? 0 : k->database);
 	Status st = rights_flush();
 
@@ -128,7 +130,8 @@ flush(RespClient *k, const RespRequest *r, Status (*one)(RespClient *k, int data
 			KV_TRY(one(k, i));
 	KV_TRY(txn_note_deletion(
 		k->txn, (BulkDeletion){ .kind = all ? DELETES_ALL : DELETES_DATABASE, .database = k->database }));
-	return resp_ok(k);
+	KV_TRY(resp_ok(k));
+	return resp_part_add_coverage(k, r, mark);
 }
 
 /* RESP_ATOMIC */
@@ -154,9 +157,10 @@ cmd_flush(RespClient *k, const RespRequest *r)
 }
 
 const RespCommand resp_database_commands[] = {
-	{ "flushall", cmd_flush, -1, RESP_WRITE | RESP_ALL_KEYS | RESP_BORROWS, ACCESS_KEYS, RESP_NO_KEYS,
-	  PROTO_DELETE_RANGE, "generic", "[ASYNC|SYNC]", "Deletes all keys of all databases." },
-	{ "flushdb", cmd_flush, -1, RESP_WRITE | RESP_ALL_KEYS | RESP_BORROWS, ACCESS_KEYS, RESP_NO_KEYS,
-	  PROTO_DELETE_RANGE, "generic", "[ASYNC|SYNC]", "Deletes all keys of the database." },
+	{ "flushall", cmd_flush, -1, RESP_WRITE | RESP_ALL_KEYS | RESP_BORROWS | RESP_SPANS | RESP_ALL_DATABASES,
+	  ACCESS_KEYS, RESP_NO_KEYS, PROTO_DELETE_RANGE, "generic", "[ASYNC|SYNC]",
+	  "Deletes all keys of all databases." },
+	{ "flushdb", cmd_flush, -1, RESP_WRITE | RESP_ALL_KEYS | RESP_BORROWS | RESP_SPANS, ACCESS_KEYS,
+	  RESP_NO_KEYS, PROTO_DELETE_RANGE, "generic", "[ASYNC|SYNC]", "Deletes all keys of the database." },
 	{ 0 },
 };

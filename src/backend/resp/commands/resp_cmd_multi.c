@@ -1,5 +1,5 @@
 /*
- * resp_cmd_multi.c - MULTI, EXEC, DISCARD, WATCH, UNWATCH.
+ * resp_cmd_multi.c - MULTI, EXEC, DISCARD.
  *
  * Requests behind MULTI are kept as they came. EXEC runs them one after the other in one transaction (backend/txn.h),
  * at one moment, each seeing what those before it have done; it may have to run them again. A watched key is one whose
@@ -26,44 +26,12 @@
 #include "cluster/resp_forward.h"
 #include "cluster/resp_length.h"
 #include "resp_forecast.h"
-#include "resp_multi.h"
+#include "resp_multi_state.h"
 #include "cluster/resp_shards.h"
 #include "resp_roster.h"
-#include "resp_field_watch.h"
 
-/* Requests that wait for EXEC, with their arguments: what one transaction can write, and a little. */
-#define QUEUE_BYTES_MAX (2 * (size_t) KV_RECORD_MAX)
 /* The longest time that the commands of a transaction may compute. */
 #define EXEC_MS_MAX RESP_DEADLINE_MS
-/* KVD VERSIONS renews its read after so many keys. */
-#define VERSIONS_RENEW 256
-
-typedef struct Watch {
-	Slice key; /* comes first: common/key_table.h. Internal */
-	/* field_watch_begin(), or ABSENT_AT and the snapshot at which it was absent. Leaders of older releases say 0. */
-	uint64_t version;
-} Watch;
-#define ABSENT_AT (UINT64_C(1) << 62)
-
-struct RespMulti {
-	bool open;    /* MULTI was said */
-	bool spoiled; /* a request was refused: EXEC does nothing */
-	bool changed; /* a watched key is not as it was */
-	int database; /* that is selected after the requests that wait */
-	KeyTable watches;
-	size_t settled; /* so many of them have their versions */
-	Buf queue;      /* Queued[] */
-	Buf args;       /* Slice[], in `memory` */
-	Arena memory;   /* a byte stands before each argument */
-	size_t bytes;
-	Buf key;                  /* the first one, whose shard gets the transaction */
-	RoutePlace watched_shard; /* that has told the versions, by route_place_of_key(); 0: another node knows */
-
-	/* The transaction is done, and the other commands run. One of them may park. */
-	bool committed;
-	size_t next;
-	Buf results, answer; /* of the transaction's commands; of EXEC, up to `next` */
-};
 
 /* ---- the queue --------------------------------------------------------------- */
 
@@ -90,8 +58,8 @@ resp_database_after(const RespClient *k, const RespRequest *r)
 }
 
 /* For CLIENT LIST. */
-static void
-show_state(const struct RespMulti *m)
+void
+multi_show_state(const struct RespMulti *m)
 {
 	resp_roster_set_multi(m->open ? (int) (m->queue.len / sizeof(Queued)) : -1, (int) m->watches.n);
 }
@@ -113,7 +81,7 @@ resp_multi_end(RespClient *k)
 	key_table_free(&m->watches);
 	buf_free(&m->queue);
 	buf_free(&m->args);
-	buf_free(&m->key);
+	buf_free(&m->anchor.key);
 	buf_free(&m->results);
 	buf_free(&m->answer);
 	arena_free(&m->memory);
@@ -122,8 +90,8 @@ resp_multi_end(RespClient *k)
 	resp_roster_set_multi(-1, 0);
 }
 
-static Status
-make_multi(RespClient *k)
+Status
+multi_make(RespClient *k)
 {
 	if (k->multi != NULL)
 		return ST_OK;
@@ -185,7 +153,7 @@ resp_queue(RespClient *k, const RespRequest *r, bool *taken)
 	st = rights_command(r->command->access, r->command->name);
 	if (st == ST_OK)
 		st = keep_request(k->multi, r);
-	show_state(k->multi);
+	multi_show_state(k->multi);
 	if (st == ST_OK)
 		return resp_simple(k, "QUEUED");
 	resp_queue_spoil(k);
@@ -200,12 +168,12 @@ cmd_multi(RespClient *k, const RespRequest *r)
 	(void) r;
 	if (resp_queueing(k))
 		return resp_error(k, "ERR MULTI calls can not be nested");
-	st = make_multi(k);
+	st = multi_make(k);
 	if (st != ST_OK)
 		return resp_refuse(k, st);
 	k->multi->open = true;
-	k->multi->database = k->database;
-	show_state(k->multi);
+	k->multi->first_database = k->multi->database = k->database;
+	multi_show_state(k->multi);
 	return resp_ok(k);
 }
 
@@ -221,257 +189,46 @@ cmd_discard(RespClient *k, const RespRequest *r)
 
 /* ---- shards ------------------------------------------------------------------ */
 
-static Slice
-first_key(const struct RespMulti *m)
+/* Run the steps of WATCH or EXEC at the leader of the transaction's shard. */
+Status
+multi_at_leader(RespClient *k, RouteHere here, RouteThere there, void *arg)
 {
-	return m->key.len > 0 ? slice_buf(&m->key) : slice_of(NULL, 0);
-}
+	const RespAnchor *a = &k->multi->anchor;
 
-static RoutePlace
-shard_of(const RespClient *k)
-{
-	return k->multi->key.len > 0 ? route_place_of_key(&k->router, first_key(k->multi), k->database)
-								 : ROUTE_HERE;
+	return route_at_leader(&k->router, resp_anchor_key(a), a->database, here, there, arg);
 }
 
 bool
 resp_multi_follows_keys(const RespClient *k, const RespRequest *r)
 {
-	return resp_queueing(k) != ((r->command->flags & RESP_AT_ONCE) != 0) && resp_keys(r).span > 0 &&
-		   !k->router.from_node && route_crosses_shards(&k->router);
+	return resp_queueing(k) != ((r->command->flags & RESP_AT_ONCE) != 0) &&
+		   (resp_keys(r).span > 0 || (r->command->flags & RESP_SPANS) != 0) && !k->router.from_node &&
+		   route_crosses_shards(&k->router);
 }
 
 Status
 resp_multi_check_keys(RespClient *k, const RespRequest *r, bool *refused)
 {
+	int database = resp_database_after(k, r);
 	RespKeys keys = resp_keys(r);
-	RoutePlace shard;
+	Status st;
 
 	if (route_gathers(&k->router) ||
 		!resp_queueing(k)) /* earlier requests may be dispatched again until then */
 		KV_TRY(resp_commit(k));
-	KV_TRY(make_multi(k));
-	shard = k->multi->key.len > 0 ? shard_of(k) : route_place_of_key(&k->router, *keys.first, k->database);
-	*refused = shard == ROUTE_HERE && op_judge_keys(keys.first, keys.span, keys.step) == ST_CROSS_SHARD;
-	for (size_t i = 0; i < keys.span && !*refused; i += keys.step)
-		*refused = route_place_of_key(&k->router, keys.first[i], k->database) != shard;
+	KV_TRY(multi_make(k));
+	st = resp_anchor_add(k, &k->multi->anchor, r, database);
+	for (size_t i = keys.step; i < keys.span && st == ST_OK && shard_is_hashed() && database == 0;
+		 i += keys.step)
+		if (shard_slot(keys.first[i]) != shard_slot(*keys.first))
+			st = op_refuse_apart(*keys.first, keys.first[i]);
+	*refused = st != ST_OK;
 	if (!*refused)
-		return k->multi->key.len > 0 ? ST_OK : buf_set(&k->multi->key, *keys.first);
-	resp_queue_spoil(k);
-	return resp_refuse(k, status_fail(ST_CROSS_SHARD, "the keys of a transaction are in different shards"));
-}
-
-/* ---- WATCH ------------------------------------------------------------------- */
-
-/* A peek leaves out what is in a value file, but the head of a hash has its earliest deadline. */
-static bool
-lacks_head(Status found, const Entry *e)
-{
-	return found == ST_OK && e->typed && e->value.data == NULL;
-}
-
-static Status
-peek_watched(Txn *t, Slice key, Entry *e)
-{
-	Status st = txn_peek(t, key, e);
-
-	return lacks_head(st, e) ? txn_get_any(t, key, e) : st;
-}
-
-/* Returns Watch.version, after a look-up that gave `found`. */
-static uint64_t
-begin_watch(Client *c, Slice key, Status found, const Entry *e)
-{
-	return found == ST_OK ? field_watch_begin(c, key, e) : ABSENT_AT | c->snapshot.at;
-}
-
-/* Which version has each new key now? */
-static Status
-look_at_watched(Txn *t, void *arg)
-{
-	struct RespMulti *m = arg;
-
-	KV_TRY(txn_leave_tail(t));
-	for (size_t i = m->settled; i < m->watches.n; i++) {
-		Watch *w = key_table_at(&m->watches, i);
-		Entry e;
-		Status st = peek_watched(t, w->key, &e);
-
-		if (st != ST_OK && st != ST_NOT_FOUND)
-			return st;
-		w->version = begin_watch(txn_client(t), w->key, st, &e);
-	}
-	return ST_OK;
-}
-
-/* RouteHere */
-static Status
-watch_here(void *arg)
-{
-	RespClient *k = arg;
-
-	return op_txn(&k->client, RESP_DEADLINE_MS, look_at_watched, k->multi, NULL);
-}
-
-static Status
-put_versions_request(const struct RespMulti *m, Buf *out)
-{
-	KV_TRY(buf_printf(out, "*%zu\r\n$3\r\nKVD\r\n$8\r\nVERSIONS\r\n", 2 + m->watches.n - m->settled));
-	for (size_t i = m->settled; i < m->watches.n; i++)
-		KV_TRY(redis_put_word(out, ((const Watch *) key_table_at(&m->watches, i))->key));
-	return ST_OK;
-}
-
-/* RouteThere */
-static Status
-watch_there(void *arg, RoutePlace place, bool *elected)
-{
-	RespClient *k = arg;
-	struct RespMulti *m = k->multi;
-	Buf request = { 0 };
-	Status st = put_versions_request(m, &request);
-	Slice answer;
-	int64_t n;
-
-	if (st == ST_OK)
-		st = resp_ask_at(k, place, slice_buf(&request), 1, &answer, elected);
-	buf_free(&request);
-	if (st != ST_OK || *elected)
-		return st;
-	if (answer.data[0] == '-')
-		return buf_append_slice(&k->client.out, answer); /* the leader's refusal is the client's */
-	if (!resp_take_number(&answer, &n) || n != (int64_t) (m->watches.n - m->settled))
-		return status_fail(ST_BUSY, "the leader does not report versions now");
-	for (size_t i = m->settled; i < m->watches.n && resp_take_number(&answer, &n); i++)
-		((Watch *) key_table_at(&m->watches, i))->version = (uint64_t) n;
-	return ST_OK;
-}
-
-/* Is it an internal key of a database? */
-static bool
-is_internal(Slice key)
-{
-	return key.len > op_key_before() && key.len <= INTERNAL_KEY_MAX && key.data[0] >= KEYSPACE_USER &&
-		   key.data[0] < KEYSPACE_USER + RESP_DATABASES;
-}
-
-/* KVD VERSIONS key ...: Watch.version of each. */
-static Status
-cmd_kvd_versions(RespClient *k, const RespRequest *r)
-{
-	Status st = resp_begin_read(k);
-	size_t mark = k->client.out.len;
-	Entry e = { 0 };
-
-	if (st != ST_OK)
-		return resp_refuse(k, st);
-	KV_TRY(resp_array(k, (size_t) r->n - 2));
-	for (int i = 2; i < r->n; i++) {
-		if (i % VERSIONS_RENEW == 0)
-			op_renew_read(&k->client);
-		st = is_internal(r->arg[i]) ? op_peek_internal(&k->client, r->arg[i], &e)
-									: status_fail(ST_BAD_REQUEST, "this is not an internal key");
-		if (lacks_head(st, &e))
-			st = op_get_any(&k->client, r->arg[i], &e);
-		if (st != ST_OK && st != ST_NOT_FOUND) {
-			k->client.out.len = mark;
-			k->router.final |=
-				st == ST_WRONG_SHARD && !k->client.linked; /* no node forwards it to another shard */
-			return resp_refuse(k, st);
-		}
-		KV_TRY(resp_int(k, (int64_t) begin_watch(&k->client, r->arg[i], st, &e)));
-	}
-	return ST_OK;
-}
-
-/* One more, unless it is watched already. Keys and requests share their bound. */
-static Status
-add_watch(struct RespMulti *m, Slice key, uint64_t version)
-{
-	size_t n = m->watches.n, bytes = sizeof(Watch) + key.len;
-	Watch *w;
-
-	if (bytes > QUEUE_BYTES_MAX - m->bytes)
-		return status_fail(ST_BATCH_TOO_LARGE, "the keys that are watched take more than %zu bytes",
-						   QUEUE_BYTES_MAX);
-	w = key_table_entry(&m->watches, key);
-	if (w == NULL)
-		return ST_OUT_OF_MEMORY;
-	if (m->watches.n > n) {
-		m->bytes += bytes;
-		w->version = version;
-	}
-	return ST_OK;
-}
-
-/* Nothing more is to be found out about the watched keys. failed: the next EXEC must not go through. */
-static void
-settle(struct RespMulti *m, bool failed)
-{
-	if (m == NULL)
-		return;
-	m->settled = m->watches.n;
-	m->changed |= failed;
-}
-
-/* KVD WATCHED key version ...: as if WATCH had found these versions. */
-static Status
-cmd_kvd_watched(RespClient *k, const RespRequest *r)
-{
-	Status st = make_multi(k);
-	int64_t version;
-
-	for (int i = 2; i + 1 < r->n && st == ST_OK; i += 2)
-		st = is_internal(r->arg[i]) && integer_parse(r->arg[i + 1], &version)
-				 ? add_watch(k->multi, r->arg[i], (uint64_t) version)
-				 : status_fail(ST_BAD_REQUEST, "syntax error");
-	settle(k->multi, st != ST_OK);
-	return st == ST_OK ? resp_ok(k) : resp_refuse(k, st);
-}
-
-static Status
-cmd_watch(RespClient *k, const RespRequest *r)
-{
-	size_t mark = k->client.out.len;
-	Status st = ST_OK;
-	bool refused;
-
-	if (resp_queueing(k))
-		return resp_error(k, "ERR WATCH inside MULTI is not allowed");
-	for (int i = 1; i < r->n && st == ST_OK; i++)
-		st = resp_check_key(r->arg[i]);
-	if (st == ST_OK)
-		st = make_multi(k);
-	if (st == ST_OK &&
-		k->multi->changed) { /* EXEC fails anyway, and a key that was refused is to be refused again */
-		key_table_free(&k->multi->watches);
-		k->multi->watches = (KeyTable){ .entry_size = sizeof(Watch) };
-		k->multi->settled = 0;
-	}
-	for (int i = 1; i < r->n && st == ST_OK; i++)
-		st = add_watch(k->multi, resp_internal(k, r->arg[i]), 0);
-	if (st == ST_OK && k->multi->settled == 0 && !route_is_asking(&k->router))
-		k->multi->watched_shard = shard_of(k);
-	if (st == ST_OK && k->multi->settled < k->multi->watches.n)
-		st = route_at_leader(&k->router, first_key(k->multi), k->database, watch_here, watch_there, k);
-	if (client_is_interrupted(&k->client))
-		return st;
-	refused = k->client.out.len > mark; /* by the leader */
-	settle(k->multi, st != ST_OK || refused);
-	if (k->multi != NULL)
-		show_state(k->multi);
-	if (refused)
-		return st;
-	return st == ST_OK ? resp_ok(k) : resp_refuse(k, st);
-}
-
-static Status
-cmd_unwatch(RespClient *k, const RespRequest *r)
-{
-	(void) r;
-	if (k->txn == NULL) /* inside of EXEC the watch is over anyway */
+		return ST_OK;
+	if (!resp_queueing(k) && k->multi->watches.n == 0)
 		resp_multi_end(k);
-	return resp_ok(k);
+	resp_queue_spoil(k);
+	return resp_refuse(k, st);
 }
 
 /* ---- EXEC -------------------------------------------------------------------- */
@@ -520,6 +277,53 @@ resp_queue_visit(RespClient *k, QueuedVisit visit)
 	}
 }
 
+Status
+resp_multi_find_anchor(const RespClient *k, RespAnchor *a)
+{
+	const struct RespMulti *m = k->multi;
+	Slice *args = (Slice *) (void *) m->args.data;
+	int database = m->first_database;
+	size_t n;
+	const Queued *q = queue_of(m, &n);
+
+	if (resp_anchor_is_set(&m->anchor) && a != &m->anchor)
+		return resp_anchor_add_key(k, a, slice_buf(&m->anchor.key), m->anchor.database);
+	for (size_t i = 0; i < m->watches.n; i++) {
+		Slice key = ((const Watch *) key_table_at(&m->watches, i))->key;
+
+		KV_TRY(resp_anchor_add_key(k, a, op_key_given(key), key.data[0] - KEYSPACE_USER));
+	}
+	for (size_t i = 0; i < n; args += q[i++].n) {
+		RespRequest r = { q[i].command, q[i].n, args };
+
+		database = selected_by(&r, database);
+		KV_TRY(resp_anchor_add(k, a, &r, database));
+	}
+	return ST_OK;
+}
+
+Status
+resp_multi_set_anchor(RespClient *k, const RespAnchor *a)
+{
+	return resp_anchor_add_key(k, &k->multi->anchor, slice_buf(&a->key), a->database);
+}
+
+bool
+resp_multi_executes(const RespClient *k)
+{
+	return k->multi != NULL && k->multi->executes;
+}
+
+/* A move may have separated the keys since they were queued, or there were no shards then. */
+static Status
+check_keys_again(RespClient *k)
+{
+	if (shard_number() == 0 || k->router.from_node || !route_crosses_shards(&k->router) ||
+		route_is_asking(&k->router))
+		return ST_OK;
+	return resp_multi_find_anchor(k, &k->multi->anchor);
+}
+
 static bool
 has_others(const struct RespMulti *m)
 {
@@ -542,30 +346,6 @@ may_write(const struct RespMulti *m)
 		if ((q[i].command->flags & (RESP_WRITE | RESP_ATOMIC)) != 0)
 			return true;
 	return false;
-}
-
-/* Is every watched key as it was? */
-static Status
-compare_watched(Txn *t, struct RespMulti *m)
-{
-	for (size_t i = 0; i < m->watches.n && !m->changed; i++) {
-		const Watch *w = key_table_at(&m->watches, i);
-		Entry e;
-		Status st = peek_watched(t, w->key, &e);
-		bool same = st == ST_OK ? field_watch_has_version(w->version, &e) : w->version == 0;
-
-		if (st != ST_OK && st != ST_NOT_FOUND)
-			return st;
-		/* The client may have seen it while it was there. */
-		if (st == ST_NOT_FOUND && (w->version & ABSENT_AT) != 0) {
-			KV_TRY(txn_see_own_applied(t, w->key));
-			KV_TRY(kvstore_stayed_absent(&txn_client(t)->snapshot, w->key, w->version - ABSENT_AT, &same));
-		}
-		m->changed = !same;
-		if (st == ST_OK && same)
-			KV_TRY(field_watch_check(t, w->key, w->version, &e, &m->args, &m->changed));
-	}
-	return ST_OK;
 }
 
 /* One slow command after the other must not hold the read's memtables and files, nor run without end. */
@@ -601,7 +381,7 @@ run_queue(Txn *t, void *arg)
 	if (!may_write(x->m))
 		KV_TRY(txn_only_reads(t));
 	x->m->changed = false; /* the write that an earlier run met may have been lost */
-	KV_TRY(compare_watched(t, x->m));
+	KV_TRY(multi_compare_watched(t, x->m));
 	k->client.out.len = x->mark; /* the body makes all of the answer, which may be held */
 	if (x->m->changed)
 		return resp_null_array(k);
@@ -699,7 +479,7 @@ goes_to_all_shards(const struct RespMulti *m)
 static bool
 has_moved(Exec *x, RoutePlace place)
 {
-	x->refused = x->m->watches.n > 0 && x->m->watched_shard != ROUTE_LEADER &&
+	x->refused = x->m->watches.n > 0 && (x->m->watched_shard != ROUTE_LEADER || place > ROUTE_LEADER) &&
 				 !route_is_asking(&x->k->router) &&
 				 x->m->watched_shard != (place > ROUTE_LEADER ? place : ROUTE_HERE);
 	if (x->refused)
@@ -707,14 +487,14 @@ has_moved(Exec *x, RoutePlace place)
 	return x->refused;
 }
 
-/* RouteHere */
 static Status
-exec_here(void *arg)
+run_here(void *arg)
 {
 	Exec *x = arg;
 
 	if (has_moved(x, ROUTE_HERE))
 		return resp_null_array(x->k);
+	KV_TRY(check_keys_again(x->k));
 	if (!has_others(x->m) && !goes_to_all_shards(x->m)) /* they are done once it is committed */
 		return resp_txn(x->k, run_queue, arg, x->mark, 1);
 	if (x->k->client.pooled && goes_to_all_shards(x->m))
@@ -782,6 +562,15 @@ take_answers(const Exec *x, Slice answers)
 	return buf_append_slice(&x->k->client.out, answers);
 }
 
+/* An attempt on this node may have taken the head of the array back, or selected another database. */
+static Status
+begin_answer(const Exec *x)
+{
+	x->k->database = x->database;
+	x->k->client.out.len = x->mark;
+	return resp_array(x->k, x->m->queue.len / sizeof(Queued));
+}
+
 /* RouteThere */
 static Status
 exec_there(void *arg, RoutePlace place, bool *elected)
@@ -799,6 +588,8 @@ exec_there(void *arg, RoutePlace place, bool *elected)
 						 : client_yield(&k->client);
 	if (has_moved(x, place))
 		return resp_null_array(k);
+	KV_TRY(check_keys_again(k));
+	KV_TRY(begin_answer(x));
 	st = put_block(x->m, &block, &requests);
 	if (st == ST_OK)
 		st = resp_ask_at(k, place, slice_buf(&block), requests, &answer, elected);
@@ -811,6 +602,22 @@ exec_there(void *arg, RoutePlace place, bool *elected)
 	k->client.out.len = x->mark;
 	x->refused = true;
 	return buf_append_slice(&k->client.out, answer);
+}
+
+/* RouteHere. If the only keys are those that a script finds, the transaction follows them. */
+static Status
+exec_here(void *arg)
+{
+	Exec *x = arg;
+	RespClient *k = x->k;
+	bool elected;
+	Status st;
+
+	k->script_shard = 0;
+	st = run_here(x);
+	if (st == ST_OK || k->script_shard == 0 || client_is_interrupted(&k->client))
+		return st;
+	return exec_there(x, k->script_shard, &elected);
 }
 
 static Status
@@ -828,7 +635,9 @@ run_exec(RespClient *k, struct RespMulti *m)
 	(void) queue_of(m, &n);
 	KV_TRY(resp_array(k, n));
 	x.begin = out->len;
-	st = route_at_leader(&k->router, first_key(m), k->database, exec_here, exec_there, &x);
+	st = resp_anchor_is_set(&m->anchor) ? ST_OK : check_keys_again(k);
+	if (st == ST_OK)
+		st = multi_at_leader(k, exec_here, exec_there, &x);
 	if (x.refused)
 		return ST_OK;
 	if (st == ST_OK)
@@ -849,11 +658,12 @@ cmd_exec(RespClient *k, const RespRequest *r)
 	if (!resp_queueing(k))
 		return resp_error(k, "ERR EXEC without MULTI");
 	if (has_others(k->multi) || goes_to_all_shards(k->multi) ||
-		route_place(&k->router, &(RouteRequest){ .key = first_key(k->multi),
-												 .database = k->database,
+		route_place(&k->router, &(RouteRequest){ .key = resp_anchor_key(&k->multi->anchor),
+												 .database = k->multi->anchor.database,
 												 .needs_leader = true }) != ROUTE_HERE)
 		KV_TRY(resp_commit(k));
 	k->multi->open = false;
+	k->multi->executes = true;
 	st = k->multi->spoiled ? resp_error(k, "EXECABORT Transaction discarded because of previous errors.")
 						   : run_exec(k, k->multi);
 	if (client_is_interrupted(&k->client))
@@ -864,11 +674,6 @@ cmd_exec(RespClient *k, const RespRequest *r)
 }
 
 const RespCommand resp_multi_commands[] = {
-	{ "kvd|versions", cmd_kvd_versions, -3, RESP_READ | RESP_NO_MULTI, ACCESS_KEYS, RESP_NO_KEYS, PROTO_MGET,
-	  "cluster", "internal-key [internal-key ...]", "Returns the versions of keys." },
-	{ "kvd|watched", cmd_kvd_watched, -4, RESP_ALONE | RESP_FOLLOWS | RESP_NO_MULTI, ACCESS_KEYS,
-	  RESP_NO_KEYS, PROTO_BATCH, "cluster", "internal-key version [internal-key version ...]",
-	  "As WATCH, at versions that were seen before." },
 	{ "discard", cmd_discard, 1, RESP_ALONE | RESP_FOLLOWS | RESP_FAST | RESP_AT_ONCE, ACCESS_FREE,
 	  RESP_NO_KEYS, PROTO_BATCH, "transactions", "",
 	  "Forgets the commands since MULTI, and what is watched." },
@@ -877,10 +682,5 @@ const RespCommand resp_multi_commands[] = {
 	{ "multi", cmd_multi, 1, RESP_ALONE | RESP_FOLLOWS | RESP_FAST | RESP_AT_ONCE | RESP_QUEUES, ACCESS_FREE,
 	  RESP_NO_KEYS, PROTO_BATCH, "transactions", "",
 	  "Begins a transaction: the commands that follow wait for EXEC." },
-	{ "unwatch", cmd_unwatch, 1, RESP_ALONE | RESP_PURE | RESP_FAST, ACCESS_FREE, RESP_NO_KEYS, PROTO_BATCH,
-	  "transactions", "", "Watches no keys any more." },
-	{ "watch", cmd_watch, -2, RESP_ALONE | RESP_FAST | RESP_AT_ONCE, ACCESS_KEYS, RESP_KEYS(1, -1, 1),
-	  PROTO_BATCH, "transactions", "key [key ...]",
-	  "Makes the next EXEC fail if one of these keys changes before it." },
 	{ 0 },
 };

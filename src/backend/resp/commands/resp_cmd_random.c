@@ -3,6 +3,7 @@
  *
  * The place is found by estimates, byte by byte: how many entries lie before a key that begins so?
  */
+#include "cluster/resp_part.h"
 #include "common/prng.h"
 #include "port/proc.h"
 #include "resp_answer.h"
@@ -185,22 +186,22 @@ static Status
 cmd_randomkey(RespClient *k, const RespRequest *r)
 {
 	Buf place = { 0 }, key = { 0 };
+	size_t mark = k->client.out.len;
 	Status st = resp_begin_read(k);
 
-	(void) r;
 	if (st == ST_OK)
 		st = choose(k, &place, &key);
-	if (st != ST_OK)
-		st = resp_refuse(k, st);
-	else
+	if (st == ST_OK)
 		st = key.len > 0 ? resp_bulk(k, op_key_at_place(slice_buf(&key))) : resp_null(k);
+	if (st == ST_OK)
+		st = resp_part_add_coverage(k, r, mark);
 	buf_free(&place);
 	buf_free(&key);
-	return st;
+	return st == ST_OK ? ST_OK : resp_refuse(k, st);
 }
 
 const RespCommand resp_random_commands[] = {
-	{ "randomkey", cmd_randomkey, 1, RESP_READ, ACCESS_KEYS, RESP_NO_KEYS, PROTO_SCAN, "generic", "",
-	  "Returns a random key." },
+	{ "randomkey", cmd_randomkey, 1, RESP_READ | RESP_SPANS, ACCESS_KEYS, RESP_NO_KEYS, PROTO_SCAN, "generic",
+	  "", "Returns a random key." },
 	{ 0 },
 };

@@ -6,11 +6,14 @@
 
 #include "backend/shards.h"
 #include "backend/work.h"
+#include "cluster/resp_kind.h"
+#include "cluster/resp_part.h"
 #include "resp_answer.h"
 #include "resp_commands.h"
 #include "resp_cursor.h"
 #include "resp_key_count.h"
 #include "resp_match.h"
+#include "resp_multi.h"
 #include "resp_options.h"
 #include "resp_word.h"
 #include "storage/range.h"
@@ -19,17 +22,26 @@
 #define PAGE_LOOKS 1000
 
 /*
- * Clients of Redis Cluster ask each shard for its keys. Where keys are ordered, clients know of no shards, and would
- * take one shard's keys for all. So there a range that other shards have a part of is refused.
+ * Clients of Redis Cluster ask each shard for its keys. The command of a plain client spans the shards, but cannot do
+ * so in MULTI or in a script.
  */
-static Status
-whole_or_refused(Status st)
+static bool
+wants_own_keys(const RespClient *k)
 {
-	if (st != ST_WRONG_SHARD)
+	return k->is_part ||
+		   (shard_is_hashed() && (!resp_is_for_plain(k) || (!resp_multi_executes(k) && !k->in_script)));
+}
+
+/* A database other than 0 moves as a whole, and the request follows it. */
+static Status
+whole_or_refused(const RespClient *k, Status st)
+{
+	if ((st != ST_WRONG_SHARD && st != ST_CROSS_SHARD) || k->database != 0)
 		return st;
 	return status_fail(ST_BAD_REQUEST,
-					   "several shards have keys of this range: name a prefix that one shard has, or "
-					   "use kvctl (scan, count, del --prefix), which asks all shards");
+					   "several shards have keys of this range: name a prefix that one shard has, or %s",
+					   k->txn != NULL ? "send the command outside of MULTI and scripts"
+									  : "use kvctl (scan, count, del --prefix), which asks all shards");
 }
 
 Status
@@ -37,9 +49,9 @@ resp_check_all_here(RespClient *k)
 {
 	uint8_t space = resp_space(k->database);
 
-	if (shard_number() == 0 || shard_is_hashed() || shards_apart())
+	if (shard_number() == 0 || wants_own_keys(k) || shards_apart())
 		return ST_OK;
-	return whole_or_refused(op_shard_read(&k->client, slice_of(&space, 1), range_space_end(space)));
+	return whole_or_refused(k, op_shard_read(&k->client, slice_of(&space, 1), range_space_end(space)));
 }
 
 /* ---- keys that match ------------------------------------------------------ */
@@ -58,6 +70,7 @@ typedef struct Walk {
 	size_t steps; /* of matches, since the last check */
 	Buf last;     /* the beginning of the key before, as far as a cursor can hold it; with a limit */
 	Buf next;     /* where the next page begins; empty: there is none */
+	Buf border;   /* a part of SCAN ends at this place, where its shard's range ends; empty: nowhere */
 } Walk;
 
 static void
@@ -68,6 +81,7 @@ walk_free(Walk *w)
 	buf_free(&w->from);
 	buf_free(&w->last);
 	buf_free(&w->next);
+	buf_free(&w->border);
 }
 
 /* RespMatchBudget.spent(). The read cannot be renewed in the middle of a walk. */
@@ -92,7 +106,7 @@ walk_begin(Walk *w)
 	KV_TRY(resp_match_prefix(w->pattern, &w->start, &whole));
 	w->all = w->pattern.len == w->start.len + 1 && !whole && w->pattern.data[w->start.len] == '*';
 	w->budget = (RespMatchBudget){ RESP_MATCH_STEPS, count_steps, w };
-	w->range = (KeyRange){ .space = resp_space(w->k->database), .own = shard_is_hashed() };
+	w->range = (KeyRange){ .space = resp_space(w->k->database), .own = wants_own_keys(w->k) };
 	if (whole) { /* this key only */
 		KV_TRY(buf_append_slice(&w->end, slice_buf(&w->start)));
 		KV_TRY(buf_append(&w->end, "", 1));
@@ -133,6 +147,12 @@ may_end_before(const Walk *w, Slice key)
 	return key.len <= RESP_CURSOR_KEY_MAX || !slice_eq(cut(key), slice_buf(&w->last));
 }
 
+static bool
+is_beyond_border(const Walk *w, Slice place)
+{
+	return w->border.len > 0 && slice_cmp(place, slice_buf(&w->border)) >= 0;
+}
+
 /* ScanVisit: append the key if it matches. */
 static Status
 visit(Client *c, void *arg, const Entry *e, bool *stop)
@@ -142,6 +162,9 @@ visit(Client *c, void *arg, const Entry *e, bool *stop)
 	bool matches = true;
 
 	(void) c;
+	*stop = is_beyond_border(w, place);
+	if (*stop)
+		return ST_OK;
 	if (w->limit > 0 && (w->found >= w->limit || (w->looks >= w->limit && w->looks >= PAGE_LOOKS)) &&
 		may_end_before(w, place)) {
 		*stop = true;
@@ -166,8 +189,8 @@ walk(Walk *w)
 	ScanEnd end;
 
 	for (;;) {
-		KV_TRY(whole_or_refused(op_scan(c, &w->range, false, true, visit, w, &end)));
-		if (end != SCAN_PAUSED)
+		KV_TRY(whole_or_refused(w->k, op_scan(c, &w->range, false, true, visit, w, &end)));
+		if (end != SCAN_PAUSED || is_beyond_border(w, slice_buf(&c->key)))
 			return ST_OK;
 		/* The read has lasted long enough: go on in another one, behind the last key. */
 		KV_TRY(buf_set(&w->from, slice_buf(&c->key)));
@@ -203,10 +226,13 @@ keys(RespClient *k, Slice pattern)
 static Status
 cmd_keys(RespClient *k, const RespRequest *r)
 {
+	size_t mark = k->client.out.len;
 	Status st = resp_begin_read(k);
 
 	if (st == ST_OK)
 		st = keys(k, r->arg[1]);
+	if (st == ST_OK)
+		st = resp_part_add_coverage(k, r, mark);
 	return st == ST_OK ? ST_OK : resp_refuse(k, st);
 }
 
@@ -221,31 +247,46 @@ answer_page(RespClient *k, const Walk *w, size_t at)
 	snprintf(
 		cursor, sizeof cursor, "%llu",
 		(unsigned long long) (w->next.len > 0 ? resp_cursor_put(identity()->user, slice_buf(&w->next)) : 0));
-	KV_TRY(resp_array(k, 2));
+	KV_TRY(resp_array(k, k->is_part ? 3 : 2));
 	KV_TRY(resp_text(k, cursor));
 	KV_TRY(resp_array(k, (size_t) w->found));
 	resp_put_first(k, at, head);
 	return ST_OK;
 }
 
+/* Where another shard has to continue the page (cluster/resp_span_scan.c). */
+static Status
+answer_next_place(RespClient *k, const Walk *w, bool is_here)
+{
+	if (!is_here)
+		return resp_bulk(k, slice_buf(&w->from));
+	return w->next.len == 0 && w->border.len > 0 ? resp_bulk(k, slice_buf(&w->border)) : resp_null(k);
+}
+
 /* An unknown cursor, such as another user's, begins anew: a key may come twice, but must not be missed. */
 static Status
-scan(RespClient *k, uint64_t cursor, const RespScanOptions *o)
+scan(RespClient *k, const RespRequest *r, uint64_t cursor, const RespScanOptions *o)
 {
 	Walk w = { .k = k, .pattern = o->pattern, .limit = o->count };
 	size_t at = k->client.out.len;
-	bool known;
+	bool known = false, is_here = true;
 	Status st = cursor != 0 ? resp_cursor_get(identity()->user, cursor, &w.from, &known) : ST_OK;
 
+	if (st == ST_OK && k->is_part && !known)
+		st = buf_set(&w.from, r->arg[-1]);
+	if (st == ST_OK && k->is_part)
+		st = resp_part_find_range(k, slice_buf(&w.from), &is_here, &w.border);
 	if (st == ST_OK)
 		st = walk_begin(&w);
 	w.typed = o->has_type;
 	w.type = type_by_name(o->type);
 	w.range.heads = w.typed;
-	if (st == ST_OK && (!w.typed || w.type != TYPE_NONE || resp_is_word(o->type, "string")))
+	if (st == ST_OK && is_here && (!w.typed || w.type != TYPE_NONE || resp_is_word(o->type, "string")))
 		st = walk(&w);
 	if (st == ST_OK)
 		st = answer_page(k, &w, at);
+	if (st == ST_OK && k->is_part)
+		st = answer_next_place(k, &w, is_here);
 	if (st != ST_OK)
 		k->client.out.len = at;
 	walk_free(&w);
@@ -264,7 +305,7 @@ cmd_scan(RespClient *k, const RespRequest *r)
 	if (st == ST_OK)
 		st = resp_begin_read(k);
 	if (st == ST_OK)
-		st = scan(k, cursor, &o);
+		st = scan(k, r, cursor, &o);
 	return st == ST_OK ? ST_OK : resp_refuse(k, st);
 }
 
@@ -273,24 +314,28 @@ cmd_scan(RespClient *k, const RespRequest *r)
 static Status
 cmd_dbsize(RespClient *k, const RespRequest *r)
 {
+	size_t mark = k->client.out.len;
 	uint64_t n = 0;
 	Status st = resp_begin_read(k);
 
-	(void) r;
 	if (st == ST_OK)
 		st = resp_check_all_here(k);
 	if (st == ST_OK)
 		st = resp_count_keys(k, k->database, &n, NULL);
-	return st == ST_OK ? resp_int(k, (int64_t) n) : resp_refuse(k, st);
+	if (st == ST_OK)
+		st = resp_int(k, (int64_t) n);
+	if (st == ST_OK)
+		st = resp_part_add_coverage(k, r, mark);
+	return st == ST_OK ? ST_OK : resp_refuse(k, st);
 }
 
 const RespCommand resp_scan_commands[] = {
-	{ "dbsize", cmd_dbsize, 1, RESP_READ | RESP_ALL_KEYS | RESP_BORROWS, ACCESS_KEYS, RESP_NO_KEYS,
-	  PROTO_COUNT, "generic", "", "Returns the number of keys in the database." },
-	{ "keys", cmd_keys, 2, RESP_READ | RESP_PATTERN | RESP_ALL_KEYS, ACCESS_KEYS, RESP_NO_KEYS, PROTO_SCAN,
-	  "generic", "pattern", "Returns all keys that match a pattern." },
-	{ "scan", cmd_scan, -2, RESP_READ | RESP_PATTERN | RESP_ALL_KEYS, ACCESS_KEYS, RESP_NO_KEYS, PROTO_SCAN,
-	  "generic", "cursor [MATCH pattern] [COUNT count] [TYPE type]",
+	{ "dbsize", cmd_dbsize, 1, RESP_READ | RESP_ALL_KEYS | RESP_BORROWS | RESP_SPANS, ACCESS_KEYS,
+	  RESP_NO_KEYS, PROTO_COUNT, "generic", "", "Returns the number of keys in the database." },
+	{ "keys", cmd_keys, 2, RESP_READ | RESP_PATTERN | RESP_ALL_KEYS | RESP_SPANS, ACCESS_KEYS, RESP_NO_KEYS,
+	  PROTO_SCAN, "generic", "pattern", "Returns all keys that match a pattern." },
+	{ "scan", cmd_scan, -2, RESP_READ | RESP_PATTERN | RESP_ALL_KEYS | RESP_SPANS | RESP_PAGES, ACCESS_KEYS,
+	  RESP_NO_KEYS, PROTO_SCAN, "generic", "cursor [MATCH pattern] [COUNT count] [TYPE type]",
 	  "Returns some keys, and a cursor for the next ones." },
 	{ 0 },
 };

@@ -3,6 +3,7 @@
  *
  * A built-in script (resp_builtin.h) runs for everybody. Any other one needs Lua and the permission.
  */
+#include "cluster/resp_kind.h"
 #include "resp_answer.h"
 #include "resp_builtin.h"
 #include "resp_script.h"
@@ -77,6 +78,30 @@ no_script(RespClient *k)
 	return resp_error(k, "NOSCRIPT No matching script. Please use EVAL.");
 }
 
+/* A plain client may use EVALSHA for any key once it has sent the text. So a new text also goes to the other shards. */
+static Status
+store_everywhere(RespClient *k, const ScriptDigest *d, Slice text)
+{
+	bool was_there = true, is_there = false;
+
+	if (resp_has_other_shards() && resp_is_for_plain(k))
+		KV_TRY(script_store_has(k, d, &was_there));
+	KV_TRY(store_if_possible(k, d, text, false));
+	if (!was_there)
+		KV_TRY(script_store_has(k, d, &is_there));
+	return is_there ? resp_for_other_shards(k, "KEEP", &text, 1) : ST_OK;
+}
+
+static Status
+cmd_kvd_keep(RespClient *k, const RespRequest *r)
+{
+	ScriptDigest d = script_digest(r->arg[2]);
+
+	KV_TRY(rights_command(ACCESS_SCRIPT, r->command->name));
+	KV_TRY(store_if_possible(k, &d, r->arg[2], false));
+	return resp_ok(k);
+}
+
 static Status
 run_text(RespClient *k, ScriptCall *call, Slice text, bool read_only)
 {
@@ -92,7 +117,7 @@ run_text(RespClient *k, ScriptCall *call, Slice text, bool read_only)
 		st = resp_script_compile(k, &call->digest, text, &flags);
 	if (st != ST_OK)
 		return resp_script_refuse(k, st);
-	KV_TRY(store_if_possible(k, &call->digest, text, false));
+	KV_TRY(store_everywhere(k, &call->digest, text));
 	return resp_script_run(k, call, flags, read_only);
 }
 
@@ -268,6 +293,8 @@ const RespCommand resp_script_commands[] = {
 	  "sha1 numkeys [key ...] [arg ...]", "Runs a stored script by its digest." },
 	{ "evalsha_ro", cmd_eval, -3, RESP_READ, ACCESS_KEYS, RESP_SCRIPT_KEYS, PROTO_GET, "scripting",
 	  "sha1 numkeys [key ...] [arg ...]", "Runs a stored script that does not write." },
+	{ "kvd|keep", cmd_kvd_keep, 3, RESP_ATOMIC | RESP_NO_MULTI, ACCESS_SCRIPT, RESP_NO_KEYS, PROTO_PUT, "scripting",
+	  "script", "Stores a script on this shard, for as long as EVAL does." },
 	{ "kvd|scripts", resp_script_shared, -4, RESP_WRITE | RESP_NO_MULTI, ACCESS_OWN, RESP_NO_KEYS, PROTO_PUT,
 	  "scripting", "command subcommand [arg ...]", "Runs a command of SCRIPT or FUNCTION on this shard only." },
 	{ "script", resp_cmd_nothing_to_do, -2, RESP_ALONE | RESP_PARENT, ACCESS_FREE, RESP_NO_KEYS, PROTO_PING,

@@ -6,6 +6,7 @@
  */
 #include "resp_script.h"
 
+#include "backend/shards.h"
 #include "backend/work.h"
 #include "common/config.h"
 #include "common/integer.h"
@@ -14,6 +15,7 @@
 #include "resp_answer.h"
 #include "resp_collection.h"
 #include "cluster/resp_shards.h"
+#include "resp_multi.h"
 #include "resp_timing.h"
 #include "resp_rights.h"
 #include "resp_version.h"
@@ -44,6 +46,7 @@ typedef struct Host {
 	ScriptHost script;
 	RespClient *k;
 	const ScriptCall *call; /* NULL while a text is compiled or loaded */
+	int database;           /* in which it began */
 	bool read_only;
 	RespRunning kind;
 	bool slow; /* SCRIPT KILL may end it now */
@@ -51,6 +54,7 @@ typedef struct Host {
 	Buf words;                 /* the present command's Slice[], then their bytes */
 	uint8_t error[ERROR_KEPT]; /* how the last error of a command begins */
 	size_t error_len;
+	RespAnchor anchor;
 } Host;
 
 Status
@@ -180,26 +184,44 @@ use_slot(RespClient *k, Slice key)
 	return resp_check_key(key) == ST_OK ? txn_use_slot(k->txn, resp_internal(k, key)) : ST_OK;
 }
 
-/*
- * A request follows its declared keys to another shard. It cannot follow one that only the script knows, so then the
- * refusal must be final.
- */
 static Status
-check_shard(const Host *h, const RespRequest *r)
+find_named_anchor(Host *h)
 {
-	RespKeys keys = resp_keys(r);
-	Status st;
-
-	for (size_t i = 0; i < keys.span; i += keys.step)
-		KV_TRY(use_slot(h->k, keys.first[i]));
-	st = keys.span > 0 ? op_judge_keys(keys.first, keys.span, keys.step) : ST_OK;
-	if (st != ST_WRONG_SHARD)
-		return st;
 	if (h->call->keys > 0)
-		KV_TRY(op_judge_keys(h->call->key, (size_t) h->call->keys, 1));
+		return resp_anchor_add_key(h->k, &h->anchor, h->call->key[0], h->database);
+	return resp_multi_executes(h->k) ? resp_multi_find_anchor(h->k, &h->anchor) : ST_OK;
+}
+
+/* The script ends without an effect, and its request is sent to that shard: resp_atomic_everywhere(). */
+static Status
+follow_first_key(Host *h)
+{
+	uint16_t shard = resp_anchor_shard(&h->anchor);
+
+	if (shard == shards_self())
+		return resp_multi_executes(h->k) ? resp_multi_set_anchor(h->k, &h->anchor) : ST_OK;
+	h->k->script_shard = route_crosses_shards(&h->k->router) ? shard : 0;
 	return status_fail(ST_BAD_REQUEST,
 					   "the script uses a key of another shard, and nothing was written: all its keys "
 					   "must be on the shard of the keys that the request names");
+}
+
+/* If all keys have just left this shard, the transaction finds that out, and the request is routed again. */
+static Status
+check_shard(Host *h, const RespRequest *r)
+{
+	RespKeys keys = resp_keys(r);
+	bool is_first;
+
+	if (!resp_anchor_is_set(&h->anchor))
+		KV_TRY(find_named_anchor(h));
+	is_first = !resp_anchor_is_set(&h->anchor);
+	KV_TRY(resp_anchor_add(h->k, &h->anchor, r, h->k->database));
+	for (size_t i = 0; i < keys.span; i += keys.step)
+		KV_TRY(use_slot(h->k, keys.first[i]));
+	if (is_first && resp_anchor_is_set(&h->anchor))
+		KV_TRY(follow_first_key(h));
+	return keys.span > 0 && h->k->database == 0 ? op_judge_keys(keys.first, keys.span, keys.step) : ST_OK;
 }
 
 static Status
@@ -354,6 +376,7 @@ end(Host *h, Status st)
 	if (h->slow)
 		resp_roster_set_running(RUNS_NOTHING);
 	buf_free(&h->words);
+	buf_free(&h->anchor.key);
 	return st == ST_OK || (st == ST_BAD_REQUEST && h->call == NULL) ? st : txn_break(h->k->txn, st);
 }
 
@@ -433,6 +456,7 @@ resp_script_run(RespClient *k, ScriptCall *call, unsigned flags, bool read_only)
 		KV_TRY(use_slot(k, call->key[0]));
 	KV_TRY(begin(&h, k, call->function.data != NULL ? RUNS_FUNCTION : RUNS_SCRIPT));
 	h.call = call;
+	h.database = database;
 	h.read_only = read_only || (flags & SCRIPT_NO_WRITES) != 0;
 	call->version = k->version;
 	call->answer_max = most < TXN_ANSWERS_MAX ? most : TXN_ANSWERS_MAX;

@@ -11,7 +11,7 @@
 
 #include <cmocka.h>
 
-#include "../../../../backend/resp/commands/resp_cursor.h"
+#include "../../../../backend/resp/resp_cursor.h"
 #include "backend/resp.h"
 
 static Buf found;

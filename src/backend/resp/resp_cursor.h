@@ -14,8 +14,8 @@
 #define RESP_CURSORS 16384
 /* Longest position. */
 #define RESP_CURSOR_KEY_MAX 112
-/* Numbers stay below: some clients read them as floating point. */
-#define RESP_CURSOR_BITS 53
+/* Some clients read cursors as floating point, which leaves 53 bits. The id of a shard takes the other 13. */
+#define RESP_CURSOR_BITS 40
 
 /* Keep a position, at most RESP_CURSOR_KEY_MAX bytes. Returns its number, never 0. */
 uint64_t resp_cursor_put(const char *owner, Slice key);

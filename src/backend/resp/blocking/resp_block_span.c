@@ -1,0 +1,243 @@
+/*
+ * resp_block_span.c - a blocking pop whose keys are in several shards or slots. A backend.
+ *
+ * All shards are asked at the same time which of their keys has an element. That takes nothing. The command is then
+ * narrowed to the first such key, and tried in the usual way. So only one shard ever pops, and its receipt applies.
+ */
+#include <stdio.h>
+
+#include "backend/route_questions.h"
+#include "backend/shards.h"
+#include "backend/sleep.h"
+#include "cluster/resp_forward.h"
+#include "cluster/resp_length.h"
+#include "cluster/resp_older.h"
+#include "cluster/resp_span.h"
+#include "common/integer.h"
+#include "common/redis_wire.h"
+#include "resp_answer.h"
+#include "resp_block_state.h"
+#include "resp_pause.h"
+#include "resp_roster.h"
+
+/* A backend that sleeps has to wait for the answers of all shards, so it asks them for so long at a time. */
+#define SLEEPER_MS 50
+/* After so many tries in a row that have found nothing, each further one comes after a pause. */
+#define PROMPT_TRIES 3
+#define PAUSE_NS (20 * MS_NS)
+
+static uint16_t *
+shards_of_keys(const RespBlock *b)
+{
+	return (uint16_t *) (void *) b->span.shards.data;
+}
+
+/* Does the number of keys stand before them? */
+static bool
+counts_keys(const RespRequest *r)
+{
+	return r->command->keys.find != NULL;
+}
+
+bool
+block_has_to_span(const RespClient *k)
+{
+	const RespBlock *b = k->block;
+
+	return shard_number() != 0 && b->span.whole.n == 0 && resp_may_span(k, &b->inner) &&
+		   resp_has_to_span(k, &b->inner);
+}
+
+Status
+block_begin_span(RespClient *k)
+{
+	RespBlock *b = k->block;
+	Status st = resp_span_check_keys(k, &b->inner);
+	int64_t ms;
+
+	b->step = st == ST_OK ? BLOCK_SPANS : BLOCK_ANSWERED;
+	if (st != ST_OK)
+		return resp_refuse(k, st);
+	block_remove_interests(k);
+	block_set_deadline(b, resp_timeout_of(&b->inner, &ms) ? ms : 1); /* a try reports a wrong one */
+	KV_TRY(buf_append(&b->span.words, b->inner.arg, (size_t) b->inner.n * sizeof(Slice)));
+	b->span.whole = (RespRequest){ b->inner.command, b->inner.n, (Slice *) (void *) b->span.words.data };
+	return buf_reserve(&b->span.shards, (size_t) b->inner.n * sizeof(uint16_t));
+}
+
+/* Have RespBlock.inner be the command with only those keys that are in `shard`, or for 0 with the key at `index`. */
+static void
+narrow(RespBlock *b, uint16_t shard, size_t index)
+{
+	const RespRequest *whole = &b->span.whole;
+	RespKeys keys = resp_keys(whole);
+	size_t before = (size_t) (keys.first - whole->arg), after = (size_t) whole->n - before - keys.span, n = 0;
+
+	for (size_t i = 0; i < keys.span; i++)
+		if (shard != 0 ? shards_of_keys(b)[i] == shard : i == index)
+			b->inner.arg[before + n++] = keys.first[i];
+	memcpy(b->inner.arg + before + n, keys.first + keys.span, after * sizeof(Slice));
+	b->inner.n = (int) (before + n + after);
+	if (counts_keys(whole))
+		b->inner.arg[before - 1] = slice_of(b->span.count, integer_format((int64_t) n, b->span.count));
+}
+
+/* ---- a round of questions */
+
+static Status
+open_questions(RespClient *k)
+{
+	RespBlock *b = k->block;
+	RespKeys keys = resp_keys(&b->span.whole);
+	Status st = ST_OK;
+	RouteQuestion *q;
+	char ms[24];
+
+	shards_look();
+	for (size_t i = 0; i < keys.span; i++) {
+		shards_of_keys(b)[i] = shards_owner(keys.first[i])->id;
+		KV_TRY(route_question(&k->router, shards_of_keys(b)[i], &q));
+	}
+	b->arg[1] = slice_str("AWAIT");
+	b->arg[2] = slice_of(ms, integer_format(b->await_ms, ms));
+	for (q = NULL; st == ST_OK && (q = route_next_question(&k->router, q)) != NULL;) {
+		narrow(b, q->shard, 0);
+		st = redis_put_command(&q->request, b->arg, (size_t) b->inner.n + RESP_TRY_WORDS);
+	}
+	b->arg[2] = slice_of(NULL, 0);
+	b->span.asks = true;
+	return st;
+}
+
+/* The index of the key that the shard has named, or SIZE_MAX. An error names the first one, whose try tells it. */
+static size_t
+key_named_by(const RespBlock *b, const RouteQuestion *q)
+{
+	Slice answer = slice_buf(&q->answer);
+	size_t n = resp_keys(&b->span.whole).span;
+	int64_t number = 1;
+
+	if (!q->ended || q->outcome != ST_OK || (resp_take_number(&answer, &number) && number < 1))
+		return SIZE_MAX;
+	for (size_t i = 0; i < n; i++)
+		if (shards_of_keys(b)[i] == q->shard && --number == 0)
+			return i;
+	return SIZE_MAX;
+}
+
+typedef struct Round {
+	size_t ready;    /* the first key that is worth a try; SIZE_MAX: none */
+	bool has_failed; /* a question has */
+	uint16_t down;   /* a shard that was not reached in time; 0: none */
+} Round;
+
+static Round
+look_at_answers(const RespClient *k)
+{
+	Round round = { .ready = SIZE_MAX };
+
+	for (const RouteQuestion *q = NULL; (q = route_next_question(&k->router, q)) != NULL;) {
+		round.ready = min_u64(round.ready, key_named_by(k->block, q));
+		round.has_failed |= q->ended && q->outcome != ST_OK;
+		if (q->ended && q->outcome == ST_TIMEOUT)
+			round.down = q->shard;
+	}
+	return round;
+}
+
+/* The earlier key comes first. But a client that has been waiting is served by whatever key gets an element. */
+static bool
+is_decided(const RespClient *k, const Round *round)
+{
+	const RespBlock *b = k->block;
+
+	if (b->span.waits || round->ready == SIZE_MAX)
+		return b->span.waits && (round->ready != SIZE_MAX || round->has_failed);
+	for (const RouteQuestion *q = NULL; (q = route_next_question(&k->router, q)) != NULL;)
+		for (size_t i = 0; i < round->ready && !q->ended; i++)
+			if (shards_of_keys(b)[i] == q->shard)
+				return false;
+	return true;
+}
+
+static Status
+end_round(RespClient *k, const Round *round)
+{
+	RespBlock *b = k->block;
+	uint64_t now = clock_mono_ns();
+
+	k->client.park = (Park){ 0 };
+	route_questions_close(&k->router);
+	b->span.asks = false;
+	b->span.waits = round->ready == SIZE_MAX && !(b->span.waits && round->has_failed);
+	if (round->ready != SIZE_MAX && (now < b->deadline_ns || b->span.tries < PROMPT_TRIES)) {
+		b->not_before_ns = ++b->span.tries > PROMPT_TRIES ? now + PAUSE_NS : 0;
+		narrow(b, 0, round->ready);
+		b->step = BLOCK_TRIES;
+		return b->again ? block_begin_try(k) : ST_OK;
+	}
+	if (round->down != 0) {
+		b->step = BLOCK_ANSWERED;
+		return resp_error(k, "CLUSTERDOWN nothing was done, because shard %.*s could not be reached in time",
+						  RESP_SHOWN(resp_shard_name(round->down)));
+	}
+	if (now >= b->deadline_ns || k->called)
+		return block_give_up(k, UNBLOCKED_TIMEOUT);
+	b->again = true;
+	b->span.tries = 0;
+	b->not_before_ns = round->has_failed ? now + BLOCK_POLL_NS : 0;
+	b->has_parked = false;
+	resp_roster_set_blocked(true);
+	return ST_OK;
+}
+
+static int
+await_ms(const RespClient *k)
+{
+	const RespBlock *b = k->block;
+
+	if (!b->span.waits)
+		return b->again;
+	return k->client.pooled ? block_await_ms(k) : (int) min_u64(SLEEPER_MS, (uint64_t) block_await_ms(k));
+}
+
+/* Earlier answers leave before a wait, and a client that has closed is noticed. */
+static Status
+begin_round(RespClient *k)
+{
+	RespBlock *b = k->block;
+	uint64_t now = clock_mono_ns();
+
+	if (b->again && resp_may_be_paused() && resp_pause_holds(b->inner.command))
+		b->not_before_ns = now + RESP_PAUSE_LOOK_NS;
+	if (!k->called && (now < b->not_before_ns || (b->span.waits && !b->has_parked))) {
+		b->has_parked = true;
+		return client_park(&k->client, (Park){ .on = PARK_CHANGE, .until_ns = b->not_before_ns | 1 });
+	}
+	b->await_ms = await_ms(k);
+	return open_questions(k);
+}
+
+Status
+block_span(RespClient *k)
+{
+	RespBlock *b = k->block;
+	RespBlocked state = k->called ? NOT_BLOCKED : resp_roster_blocked();
+	RouteRequest how = { .tag = 1, .needs_link = b->span.waits };
+	Round round;
+	Status st;
+
+	if (state == UNBLOCKED_ERROR || state == UNBLOCKED_TIMEOUT)
+		return block_give_up(k, state);
+	if (state == BLOCKED)
+		KV_TRY(client_check_wait(false));
+	if (!b->span.asks)
+		KV_TRY(begin_round(k));
+	how.timeout_ms = b->await_ms + RESP_PATIENCE_MS;
+	st = route_ask_all(&k->router, &how);
+	round = look_at_answers(k);
+	if (st == ST_OK || (client_is_parked(&k->client) && is_decided(k, &round)))
+		return end_round(k, &round);
+	k->client.park.needs_client = b->again;
+	return st;
+}

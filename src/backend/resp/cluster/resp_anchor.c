@@ -1,0 +1,61 @@
+/*
+ * resp_anchor.c - checks that the keys of a transaction or a script are in one shard (resp_anchor.h). A backend.
+ */
+#include "resp_anchor.h"
+
+#include "backend/shards.h"
+#include "resp_kind.h"
+
+static uint16_t
+shard_of(Slice key, int database)
+{
+	return database == 0 ? shards_owner(key)->id : shards_self();
+}
+
+uint16_t
+resp_anchor_shard(const RespAnchor *a)
+{
+	return shard_of(slice_buf(&a->key), a->database);
+}
+
+/* Redis Cluster refuses two slots of one shard only at EXEC, as the transaction itself does here. */
+Status
+resp_anchor_add_key(const RespClient *k, RespAnchor *a, Slice key, int database)
+{
+	if (shards_self() == 0 || shards_apart() || (key.len == 0 && database == 0))
+		return ST_OK;
+	if (!resp_anchor_is_set(a)) {
+		a->database = database;
+		return buf_set(&a->key, key);
+	}
+	if (database != 0 || a->database != 0)
+		return shard_of(key, database) == resp_anchor_shard(a)
+				   ? ST_OK
+				   : status_fail(
+						 ST_CROSS_SHARD,
+						 "these keys of the databases %d and %d are in different shards, so nothing was done",
+						 a->database, database);
+	if (shard_is_hashed() && resp_is_for_plain(k) ? shard_slot(key) != shard_slot(slice_buf(&a->key))
+												  : shard_of(key, 0) != resp_anchor_shard(a))
+		return op_refuse_apart(slice_buf(&a->key), key);
+	return ST_OK;
+}
+
+Status
+resp_anchor_add(const RespClient *k, RespAnchor *a, const RespRequest *r, int database)
+{
+	RespKeys keys = resp_keys(r);
+	Buf prefix = { 0 };
+	Status st = ST_OK;
+
+	for (size_t i = 0; i < keys.span; i += keys.step)
+		KV_TRY(resp_anchor_add_key(k, a, keys.first[i], database));
+	if (keys.span > 0 || (r->command->flags & RESP_SPANS) == 0)
+		return ST_OK;
+	if ((r->command->flags & RESP_PATTERN) != 0 && !shard_is_hashed())
+		st = resp_pattern_prefix(r, &prefix);
+	if (st == ST_OK)
+		st = resp_anchor_add_key(k, a, slice_buf(&prefix), database);
+	buf_free(&prefix);
+	return st;
+}

@@ -1,0 +1,35 @@
+/*
+ * resp_anchor.h - the *anchor* of a transaction or a script is its first key. It runs in that key's shard.
+ */
+#ifndef BACKEND_RESP_ANCHOR_H
+#define BACKEND_RESP_ANCHOR_H
+
+#include "resp_commands.h"
+
+/* All zero: there is none yet. Free the key. */
+typedef struct RespAnchor {
+	Buf key;
+	int database; /* any other than 0 decides the shard without a key */
+} RespAnchor;
+
+static inline bool
+resp_anchor_is_set(const RespAnchor *a)
+{
+	return a->key.len > 0 || a->database != 0;
+}
+
+/* As RouteRequest.key. */
+static inline Slice
+resp_anchor_key(const RespAnchor *a)
+{
+	return a->key.len > 0 ? slice_buf(&a->key) : slice_of(NULL, 0);
+}
+
+/* The key becomes the anchor, or has to be with it. CROSS_SHARD names both. */
+KV_CHECK Status resp_anchor_add_key(const RespClient *k, RespAnchor *a, Slice key, int database);
+/* The same for all keys of a request. Where keys are ordered, the prefix of a pattern counts as a key. */
+KV_CHECK Status resp_anchor_add(const RespClient *k, RespAnchor *a, const RespRequest *r, int database);
+/* The shard that has it by this node's map. REQUIRES that it is set. */
+uint16_t resp_anchor_shard(const RespAnchor *a);
+
+#endif

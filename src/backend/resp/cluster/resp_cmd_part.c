@@ -1,0 +1,198 @@
+/*
+ * resp_cmd_part.c - KVD PART: a shard's part of a command that spans the shards (resp_part.h). A backend.
+ */
+#include "resp_part.h"
+
+#include "common/hash.h"
+#include "resp_answer.h"
+#include "resp_forward.h"
+
+/* ---- bounds and coverage */
+
+static Status
+set_slot(Buf *place, unsigned slot)
+{
+	const uint8_t bytes[] = { (uint8_t) (slot >> 8), (uint8_t) slot };
+
+	return buf_set(place, slice_of(bytes, slot % SHARD_SLOTS != 0 ? sizeof bytes : 0));
+}
+
+Status
+resp_part_bounds(const RespRequest *r, PartBounds *b)
+{
+	bool unbounded, has_slot;
+	uint16_t slot = 0;
+
+	*b = (PartBounds){ 0 };
+	if ((r->command->flags & RESP_PATTERN) == 0)
+		return ST_OK;
+	KV_TRY(resp_pattern_prefix(r, &b->start));
+	KV_TRY(slice_prefix_end(slice_buf(&b->start), &b->end, &unbounded));
+	if (unbounded)
+		buf_clear(&b->end);
+	if (!shard_is_hashed())
+		return ST_OK;
+	has_slot = shard_range_slot(slice_buf(&b->start), slice_buf(&b->end), unbounded, &slot);
+	KV_TRY(set_slot(&b->start, has_slot ? slot : 0));
+	return set_slot(&b->end, has_slot ? slot + 1U : SHARD_SLOTS);
+}
+
+void
+resp_part_bounds_free(PartBounds *b)
+{
+	buf_free(&b->start);
+	buf_free(&b->end);
+}
+
+bool
+resp_part_clip(const PartBounds *b, Slice *start, Slice *end)
+{
+	if (slice_cmp(*start, slice_buf(&b->start)) < 0)
+		*start = slice_buf(&b->start);
+	if (b->end.len > 0 && (end->len == 0 || slice_cmp(*end, slice_buf(&b->end)) > 0))
+		*end = slice_buf(&b->end);
+	return end->len == 0 || slice_cmp(*start, *end) < 0;
+}
+
+static uint64_t
+coverage_of(int database, Slice start, Slice end)
+{
+	uint64_t seed = (uint64_t) database + 1;
+
+	return (start.len > 0 ? hash64(start.data, start.len, seed) : hash_mix(seed)) -
+		   (end.len > 0 ? hash64(end.data, end.len, seed) : 0);
+}
+
+static int
+databases_of(const RespRequest *r)
+{
+	return (r->command->flags & RESP_ALL_DATABASES) != 0 ? 1 : 1;
+}
+
+uint64_t
+resp_part_whole_coverage(const RespRequest *r, const PartBounds *b)
+{
+	uint64_t sum = 0;
+
+	for (int i = 0; i < databases_of(r); i++)
+		sum += coverage_of(i, slice_buf(&b->start), slice_buf(&b->end));
+	return sum;
+}
+
+/* The ranges of one database that the shard has at the snapshot, one after the other. */
+typedef struct OwnRanges {
+	uint32_t next;
+	Slice start, end; /* places */
+	PartBounds memory;
+} OwnRanges;
+
+/* NOT_FOUND: there is no more. */
+static Status
+next_own(RespClient *k, int database, OwnRanges *own)
+{
+	bool found;
+
+	KV_TRY(op_next_own(&k->client, resp_space(database), &own->next, &own->memory.start, &own->memory.end,
+					   &found));
+	if (!found)
+		return ST_NOT_FOUND;
+	own->start = op_key_place(slice_buf(&own->memory.start));
+	own->end = op_key_place(slice_buf(&own->memory.end));
+	return ST_OK;
+}
+
+static Status
+add_database(RespClient *k, int database, const PartBounds *b, uint64_t *sum)
+{
+	OwnRanges own = { 0 };
+	Status st;
+
+	while ((st = next_own(k, database, &own)) == ST_OK)
+		if (resp_part_clip(b, &own.start, &own.end))
+			*sum += coverage_of(database, own.start, own.end);
+	resp_part_bounds_free(&own.memory);
+	return st == ST_NOT_FOUND ? ST_OK : st;
+}
+
+Status
+resp_part_add_coverage(RespClient *k, const RespRequest *r, size_t mark)
+{
+	uint64_t sum = 0;
+	PartBounds b;
+	Status st;
+
+	if (!k->is_part)
+		return ST_OK;
+	st = resp_part_bounds(r, &b);
+	for (int i = 0; i < databases_of(r) && st == ST_OK; i++)
+		st = add_database(k, i, &b, &sum);
+	resp_part_bounds_free(&b);
+	if (st != ST_OK) {
+		k->client.out.len = mark;
+		return st;
+	}
+	KV_TRY(resp_int(k, (int64_t) sum));
+	return resp_begin_before(k, mark, resp_array, 2);
+}
+
+Status
+resp_part_find_range(RespClient *k, Slice place, bool *has, Buf *end)
+{
+	OwnRanges own = { 0 };
+	Status st;
+
+	do
+		st = next_own(k, 0, &own);
+	while (st == ST_OK && own.end.len > 0 && slice_cmp(own.end, place) <= 0);
+	*has = st == ST_OK && slice_cmp(own.start, place) <= 0;
+	if (*has)
+		st = buf_set(end, own.end);
+	resp_part_bounds_free(&own.memory);
+	return st == ST_NOT_FOUND ? ST_OK : st;
+}
+
+/* ---- the request */
+
+void
+resp_part_unwrap(RespClient *k, RespRequest *r)
+{
+	const RespCommand *c = resp_find(r->arg[RESP_PART_WORDS]);
+	int n = r->n - RESP_PART_WORDS;
+
+	k->is_part = (k->router.from_node || k->client.linked) && k->multi == NULL && shard_number() != 0 &&
+				 c != NULL && (c->flags & (RESP_SPANS | RESP_BLOCKS)) == RESP_SPANS && resp_has_arity(c, n);
+	if (k->is_part)
+		*r = (RespRequest){ c, n, r->arg + RESP_PART_WORDS };
+}
+
+/* A borrowed backend of the node that asks relays the part if the other node takes no link. */
+Status
+resp_part_route(RespClient *k, const RespRequest *r, bool *taken)
+{
+	const RespRequest whole = { r->command, r->n + RESP_PART_WORDS, r->arg - RESP_PART_WORDS };
+	RoutePlace place = route_place(&k->router, &(RouteRequest){ .needs_leader = true });
+
+	if (k->router.asked_shard != 0 && !k->client.pooled)
+		place = k->router.asked_shard;
+	*taken = true;
+	KV_TRY(resp_commit(k));
+	if (place < ROUTE_LEADER && !wal_generation_open(wal_generation()))
+		return resp_refuse(k, replstate_not_leader());
+	if (place == ROUTE_HERE && k->client.pooled && (r->command->flags & RESP_BORROWS) != 0)
+		place = ROUTE_BORROWED;
+	*taken = place != ROUTE_HERE;
+	return *taken ? resp_forward(k, &whole, place) : ST_OK;
+}
+
+static Status
+cmd_kvd_part(RespClient *k, const RespRequest *r)
+{
+	(void) r;
+	return resp_error(k, "ERR only the nodes of shards send KVD PART");
+}
+
+const RespCommand resp_part_commands[] = {
+	{ "kvd|part", cmd_kvd_part, -4, RESP_ALONE | RESP_NO_MULTI, ACCESS_KEYS, RESP_NO_KEYS, PROTO_PING,
+	  "cluster", "place command [arg ...]", "Runs a command on the keys of this shard alone." },
+	{ 0 },
+};

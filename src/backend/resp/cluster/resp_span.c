@@ -1,0 +1,291 @@
+/*
+ * resp_span.c - which requests span the shards, their rounds, and their failures (resp_span.h). A backend.
+ */
+#include <stdlib.h>
+
+#include "backend/shards.h"
+#include "common/redis_wire.h"
+#include "resp_answer.h"
+#include "resp_forward.h"
+#include "resp_kind.h"
+#include "resp_multi.h"
+#include "resp_older.h"
+#include "resp_shards.h"
+#include "resp_span_state.h"
+
+/* ---- which requests */
+
+static bool
+names_keys(const RespCommand *c)
+{
+	return c->keys.first > 0 || c->keys.find != NULL;
+}
+
+/* Ordered shards have no clients of Redis Cluster. A node divides a forwarded request if its keys have just moved. */
+bool
+resp_may_span(const RespClient *k, const RespRequest *r)
+{
+	int flags = r->command->flags;
+
+	if ((flags & RESP_SPANS) == 0 || resp_queueing(k) || shards_self() == 0 || shards_apart() ||
+		!route_crosses_shards(&k->router) || (k->database != 0 && (flags & RESP_ALL_DATABASES) == 0) ||
+		k->request_at < k->unspanned_until || shards_serves() != ST_OK)
+		return false;
+	if (!names_keys(r->command))
+		return !k->router.from_node && (!shard_is_hashed() || resp_is_plain(k) || span_continues_scan(r));
+	return resp_keys(r).span > 1 && (!shard_is_hashed() || resp_is_for_plain(k));
+}
+
+/*
+ * A relay does not say that its client is plain, and a blocking pop is a transaction, so both keep to one slot. Without
+ * the pool, a request follows only its first key, so during a move it is divided from the start.
+ */
+bool
+resp_has_to_span(const RespClient *k, const RespRequest *r)
+{
+	RespKeys keys = resp_keys(r);
+	bool blocks = (r->command->flags & RESP_BLOCKS) != 0, by_slot;
+	uint16_t shard;
+
+	if (!names_keys(r->command))
+		return resp_has_other_shards();
+	shard = shards_owner(*keys.first)->id;
+	by_slot =
+		shard_is_hashed() &&
+		(blocks || (!k->client.pooled && (shard != shards_self() || route_to_leader(&k->router, false))));
+	for (size_t i = 0; i < keys.span; i++) {
+		if (by_slot ? shard_slot(keys.first[i]) != shard_slot(*keys.first)
+					: shards_owner(keys.first[i])->id != shard)
+			return true;
+		if (!k->client.pooled && !blocks && shards_move_of(keys.first[i]) != KEY_STAYS)
+			return true;
+	}
+	return false;
+}
+
+static bool
+writes(const RespRequest *r)
+{
+	return (r->command->flags & RESP_READ) == 0;
+}
+
+Status
+resp_span_check_keys(RespClient *k, const RespRequest *r)
+{
+	RespKeys keys = resp_keys(r);
+
+	op_end_read(&k->client);
+	(void) rights_look();
+	for (size_t i = 0; i < keys.span; i++) {
+		KV_TRY(resp_check_key(keys.first[i]));
+		if (writes(r))
+			KV_TRY(rights_key(resp_internal(k, keys.first[i]), RIGHTS_OF_KEYS));
+	}
+	return ST_OK;
+}
+
+/* ---- for the kinds */
+
+Status
+span_put_head(Buf *out, Slice place, size_t words)
+{
+	KV_TRY(buf_printf(out, "*%zu\r\n$3\r\nKVD\r\n$4\r\nPART\r\n", RESP_PART_WORDS + words));
+	return redis_put_word(out, place);
+}
+
+Status
+span_keep(RespSpan *s, Slice elements)
+{
+	if (s->elements.len + elements.len <= TXN_ANSWERS_MAX)
+		return buf_append_slice(&s->elements, elements);
+	return status_fail(ST_BATCH_TOO_LARGE, "the answer takes more than %zu bytes: ask for less at a time",
+					   TXN_ANSWERS_MAX);
+}
+
+Status
+span_bad_answer(void)
+{
+	return status_fail(ST_PROTOCOL, "a shard has answered its part of the command in an unknown form");
+}
+
+/* ---- failures */
+
+/* Clients repeat a command after `code`, so a write that is done in part must not begin with it. */
+static Status
+answer_failure(RespClient *k, const RespRequest *r, const char *code, const char *why)
+{
+	const RespSpan *s = k->span;
+
+	if (!writes(r) || (s->parts_done == 0 && code != NULL))
+		return resp_error(k, "%s nothing was done, because %s", code != NULL ? code : "TRYAGAIN", why);
+	if (names_keys(r->command))
+		return resp_error(k, "ERR outcome unknown: the other shards have deleted %lld of the keys, but %s",
+						  (long long) s->count, why);
+	return resp_error(k, "ERR outcome unknown: the other shards have deleted their keys, but %s", why);
+}
+
+static bool
+has_moved(const RouteQuestion *q)
+{
+	return q->outcome == ST_WRONG_SHARD ||
+		   (q->outcome == ST_OK && slice_eq(slice_buf(&q->answer), slice_str(RESP_PART_ELSEWHERE)));
+}
+
+static bool
+has_failed(const RouteQuestion *q)
+{
+	return !has_moved(q) && (q->outcome != ST_OK || q->answer.data[0] == '-');
+}
+
+static bool
+answers_with(const RouteQuestion *q, const char *text)
+{
+	return q->outcome == ST_OK && slice_has_prefix(slice_buf(&q->answer), slice_str(text));
+}
+
+/* All shards that have failed are named, with the reason of the first one. */
+static Status
+answer_failed_shards(RespClient *k, const RespRequest *r, const RouteQuestion *first)
+{
+	Slice reason = slice_buf(&first->answer);
+	bool is_certain = true;
+	Buf why = { 0 };
+	Status st = ST_OK;
+
+	for (const RouteQuestion *q = first; q != NULL && st == ST_OK; q = route_next_question(&k->router, q)) {
+		is_certain &= q->outcome != ST_OUTCOME_UNKNOWN && !answers_with(q, "-ERR outcome unknown");
+		if (has_failed(q))
+			st = buf_printf(&why, "%sshard %.*s", q != first ? " and " : "",
+							RESP_SHOWN(resp_shard_name(q->shard)));
+	}
+	if (first->outcome == ST_OK)
+		reason = slice_of(reason.data + 1, reason.len - 3);
+	if (st == ST_OK)
+		st = buf_printf(&why, " failed: %.*s%c", (int) reason.len, (const char *) reason.data, 0);
+	if (st == ST_OK && first->outcome == ST_OK && is_certain && (!writes(r) || k->span->parts_done == 0) &&
+		!answers_with(first, "-MASTERDOWN "))
+		st = resp_put_forwarded(&k->client.out, first->shard, slice_buf(&first->answer));
+	else if (st == ST_OK)
+		st = answer_failure(k, r, is_certain ? "CLUSTERDOWN" : NULL, (const char *) why.data);
+	buf_free(&why);
+	return st;
+}
+
+/* ---- rounds */
+
+void
+resp_span_end(RespClient *k)
+{
+	RespSpan *s = k->span;
+
+	if (s == NULL)
+		return;
+	route_questions_close(&k->router);
+	resp_part_bounds_free(&s->bounds);
+	buf_free(&s->elements);
+	buf_free(&s->keys);
+	buf_free(&s->place);
+	free(s);
+	k->span = NULL;
+}
+
+/* *failed: the first question that has failed, or NULL. */
+static Status
+run_round(RespClient *k, const RespRequest *r, const RouteQuestion **failed)
+{
+	RespSpan *s = k->span;
+	bool slow = (r->command->flags & RESP_FAST) == 0;
+	const RouteRequest how = { .write = writes(r),
+							   .once = writes(r),
+							   .slow = slow && !writes(r),
+							   .tag = 1,
+							   .timeout_ms = slow && k->client.pooled ? RESP_DEADLINE_MS : RESP_PATIENCE_MS };
+
+	if (!s->asks) {
+		shards_look();
+		KV_TRY(s->kind->ask(k, r));
+	}
+	s->asks = true;
+	KV_TRY(route_ask_all(&k->router, &how));
+	s->asks = s->has_advanced = false;
+	for (const RouteQuestion *q = NULL; (q = route_next_question(&k->router, q)) != NULL;) {
+		if (has_failed(q)) {
+			*failed = *failed != NULL ? *failed : q;
+		} else if (!has_moved(q)) {
+			s->parts_done++;
+			KV_TRY(s->kind->take(k, r, q->shard, slice_buf(&q->answer)));
+		}
+	}
+	return ST_OK;
+}
+
+/* During an upgrade, the request is read again, and gets the answer that it got before the upgrade. */
+static bool
+falls_back(RespClient *k, const RespRequest *r, const RouteQuestion *failed)
+{
+	if (failed->outcome != ST_OK || !resp_asks_for_upgrade(slice_buf(&failed->answer)) ||
+		(writes(r) && k->span->parts_done > 0))
+		return false;
+	k->unspanned_until = k->client.in_at;
+	route_mark(&k->router, k->request_at, k->client.out.len);
+	return k->router.rewinds = true;
+}
+
+static Status
+run_rounds(RespClient *k, const RespRequest *r)
+{
+	RespSpan *s = k->span;
+
+	for (;;) {
+		const RouteQuestion *failed = NULL;
+
+		KV_TRY(run_round(k, r, &failed));
+		if (s->is_complete)
+			return s->kind->answer(k, r);
+		if (failed != NULL)
+			return falls_back(k, r, failed) ? ST_OK : answer_failed_shards(k, r, failed);
+		route_questions_close(&k->router);
+		if (s->has_advanced)
+			s->tries = (RouteTries){ 0 };
+		else if (route_has_time(&s->tries, RESP_PATIENCE_MS))
+			KV_TRY(route_pause(&k->router, &s->tries));
+		else
+			return answer_failure(k, r, "TRYAGAIN",
+								  "a move between shards takes too long: see kvctl shard moves");
+	}
+}
+
+static Status
+finish(RespClient *k, Status st)
+{
+	resp_span_end(k);
+	k->router.final = true;
+	return st == ST_OK || st == ST_CLOSED || st == ST_OUT_OF_MEMORY ? st : resp_refuse(k, st);
+}
+
+/* RespHandler */
+static Status
+continue_span(RespClient *k, const RespRequest *r)
+{
+	Status st = run_rounds(k, r);
+
+	return client_is_parked(&k->client) ? st : finish(k, st);
+}
+
+Status
+resp_span(RespClient *k, const RespRequest *r)
+{
+	Status st;
+
+	KV_TRY(resp_commit(k));
+	op_end_read(&k->client);
+	k->span = calloc(1, sizeof *k->span);
+	if (k->span == NULL)
+		return status_fail(ST_OUT_OF_MEMORY, "no memory to ask the shards");
+	if (names_keys(r->command))
+		k->span->kind = &span_of_keys;
+	else
+		k->span->kind = (r->command->flags & RESP_PAGES) != 0 ? &span_of_scan : &span_of_all;
+	st = k->span->kind->begin(k, r);
+	return st == ST_OK ? resp_continue_with(k, r, continue_span) : finish(k, st);
+}

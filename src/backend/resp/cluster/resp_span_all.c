@@ -1,0 +1,110 @@
+/*
+ * resp_span_all.c - asks the shards for KEYS, DBSIZE, RANDOMKEY, FLUSHDB and FLUSHALL. A backend.
+ *
+ * A round counts only if its parts cover each place once (resp_part.h). Otherwise all shards are asked again.
+ */
+#include "backend/shards.h"
+#include "common/hash.h"
+#include "common/redis_wire.h"
+#include "resp_answer.h"
+#include "resp_length.h"
+#include "resp_span_state.h"
+
+static Status
+begin(RespClient *k, const RespRequest *r)
+{
+	return resp_part_bounds(r, &k->span->bounds);
+}
+
+/* By the map, which may be behind. */
+static bool
+has_some(uint16_t shard, const PartBounds *b)
+{
+	size_t n;
+	const ShardRange *range = shard_map_ranges(shards_map(), &n);
+
+	for (size_t i = 0; i < n; i++) {
+		Slice start = range[i].start, end = i + 1 < n ? range[i + 1].start : slice_str("");
+
+		if (range[i].shard == shard && resp_part_clip(b, &start, &end))
+			return true;
+	}
+	return false;
+}
+
+static Status
+ask(RespClient *k, const RespRequest *r)
+{
+	RespSpan *s = k->span;
+	bool asks_all = s->tries.n > 0 || (r->command->flags & RESP_ALL_DATABASES) != 0;
+	size_t n;
+	const ShardInfo *shard = shard_map_shards(shards_map(), &n);
+
+	s->coverage = resp_part_whole_coverage(r, &s->bounds);
+	s->count = 0;
+	buf_clear(&s->elements);
+	for (size_t i = 0; i < n; i++) {
+		RouteQuestion *q;
+
+		if (!asks_all && !has_some(shard[i].id, &s->bounds))
+			continue;
+		KV_TRY(route_question(&k->router, shard[i].id, &q));
+		KV_TRY(span_put_head(&q->request, slice_str(""), (size_t) r->n));
+		for (int word = 0; word < r->n; word++)
+			KV_TRY(redis_put_word(&q->request, r->arg[word]));
+	}
+	return ST_OK;
+}
+
+/* Numbers are added, and arrays are joined. Of other answers that are not null, each has the same chance. */
+static Status
+merge(RespSpan *s, Slice answer)
+{
+	Slice rest = answer;
+	RedisValue v;
+
+	if (redis_take(&rest, &v) != ST_OK)
+		return span_bad_answer();
+	s->type = answer.data[0];
+	if (v.kind == REDIS_INTEGER || v.kind == REDIS_ARRAY) {
+		s->count += v.kind == REDIS_INTEGER ? v.integer : (int64_t) v.count;
+		return span_keep(s, rest);
+	}
+	if (v.kind == REDIS_NULL || hash_mix(clock_mono_ns()) % (uint64_t) ++s->count != 0)
+		return ST_OK;
+	return buf_set(&s->elements, answer);
+}
+
+static Status
+take(RespClient *k, const RespRequest *r, uint16_t shard, Slice answer)
+{
+	RespSpan *s = k->span;
+	int64_t n, coverage;
+	Slice inner;
+
+	(void) r;
+	(void) shard;
+	if (!resp_take_number(&answer, &n) || redis_take_whole(&answer, &inner) != ST_OK ||
+		!resp_take_number(&answer, &coverage))
+		return span_bad_answer();
+	s->coverage -= (uint64_t) coverage;
+	s->is_complete = s->coverage == 0;
+	return merge(s, inner);
+}
+
+static Status
+answer(RespClient *k, const RespRequest *r)
+{
+	const RespSpan *s = k->span;
+
+	(void) r;
+	if (s->type == ':')
+		return resp_int(k, s->count);
+	if (s->type == '*')
+		KV_TRY(resp_array(k, (size_t) s->count));
+	else if (s->count == 0)
+		return resp_null(k);
+	return buf_append_slice(&k->client.out, slice_buf(&s->elements));
+}
+
+const SpanKind span_of_all = { begin, ask, take, answer };

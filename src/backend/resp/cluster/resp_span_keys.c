@@ -1,0 +1,104 @@
+/*
+ * resp_span_keys.c - divides the keys of MGET, DEL and their like among the shards. A backend.
+ *
+ * A part answers either with a number, and these are added, or with an element for each of its keys.
+ */
+#include "backend/shards.h"
+#include "common/redis_wire.h"
+#include "resp_answer.h"
+#include "resp_length.h"
+#include "resp_span_state.h"
+
+/* An element of RespSpan.keys. */
+typedef struct SpanKey {
+	uint16_t shard; /* that was last asked for it */
+	bool is_done;
+	uint32_t at, len; /* of its answer in RespSpan.elements */
+} SpanKey;
+
+static SpanKey *
+keys_of(const RespClient *k)
+{
+	return (SpanKey *) (void *) k->span->keys.data;
+}
+
+static Status
+begin(RespClient *k, const RespRequest *r)
+{
+	size_t bytes = resp_keys(r).span * sizeof(SpanKey);
+
+	KV_TRY(resp_span_check_keys(k, r));
+	KV_TRY(buf_reserve(&k->span->keys, bytes));
+	memset(keys_of(k), 0, bytes);
+	return ST_OK;
+}
+
+/* RouteQuestion.at counts the keys of a shard. */
+static Status
+ask(RespClient *k, const RespRequest *r)
+{
+	RespKeys keys = resp_keys(r);
+	SpanKey *key = keys_of(k);
+	RouteQuestion *q;
+
+	for (size_t i = 0; i < keys.span; i++) {
+		if (key[i].is_done)
+			continue;
+		key[i].shard = shards_owner(keys.first[i])->id;
+		KV_TRY(route_question(&k->router, key[i].shard, &q));
+		q->at++;
+	}
+	for (q = NULL; (q = route_next_question(&k->router, q)) != NULL;) {
+		KV_TRY(span_put_head(&q->request, slice_str(""), 1 + q->at));
+		KV_TRY(redis_put_word(&q->request, r->arg[0]));
+		for (size_t i = 0; i < keys.span; i++)
+			if (!key[i].is_done && key[i].shard == q->shard)
+				KV_TRY(redis_put_word(&q->request, keys.first[i]));
+	}
+	return ST_OK;
+}
+
+static Status
+take(RespClient *k, const RespRequest *r, uint16_t shard, Slice answer)
+{
+	RespSpan *s = k->span;
+	SpanKey *key = keys_of(k), *end = key + resp_keys(r).span;
+	int64_t n;
+
+	s->type = answer.data[0];
+	if (!resp_take_number(&answer, &n))
+		return span_bad_answer();
+	s->count += n;
+	s->is_complete = true;
+	KV_TRY(span_keep(s, answer));
+	for (; key < end; key++) {
+		Slice element = { 0 };
+
+		if (!key->is_done && key->shard == shard) {
+			key->at = (uint32_t) (s->elements.len - answer.len);
+			if (s->type == '*' && redis_take_whole(&answer, &element) != ST_OK)
+				return span_bad_answer();
+			key->len = (uint32_t) element.len;
+			key->is_done = true;
+		}
+		s->is_complete &= key->is_done;
+	}
+	return ST_OK;
+}
+
+static Status
+answer(RespClient *k, const RespRequest *r)
+{
+	const RespSpan *s = k->span;
+	const SpanKey *key = keys_of(k);
+	size_t n = resp_keys(r).span;
+
+	if (s->type != '*')
+		return resp_int(k, s->count);
+	KV_TRY(resp_array(k, n));
+	for (size_t i = 0; i < n; i++)
+		KV_TRY(buf_append(&k->client.out, s->elements.data + key[i].at, key[i].len));
+	return ST_OK;
+}
+
+const SpanKind span_of_keys = { begin, ask, take, answer };

@@ -1,0 +1,119 @@
+/*
+ * resp_span_scan.c - makes a page of SCAN of the parts of one shard after the other. A backend.
+ *
+ * A scan goes by places and not by shards, so a move cannot take a key past it. The shard that ends a page keeps its
+ * position, and its id is in the upper bits of the cursor. So the client may continue at any node.
+ *
+ * A part answers with a cursor, the keys, and the place at which another shard has to continue, or null.
+ */
+#include <stdio.h>
+
+#include "backend/shards.h"
+#include "resp_cursor.h"
+#include "common/integer.h"
+#include "common/redis_wire.h"
+#include "resp_answer.h"
+#include "resp_length.h"
+#include "resp_options.h"
+#include "resp_span_state.h"
+
+#define POSITIONS (UINT64_C(1) << RESP_CURSOR_BITS)
+
+bool
+span_continues_scan(const RespRequest *r)
+{
+	uint64_t cursor;
+
+	return (r->command->flags & RESP_PAGES) != 0 && resp_scan_cursor(r->arg[1], &cursor) == ST_OK &&
+		   cursor / POSITIONS <= SHARD_ID_MAX &&
+		   shard_map_shard(shards_map(), (uint16_t) (cursor / POSITIONS)) != NULL;
+}
+
+static Status
+begin(RespClient *k, const RespRequest *r)
+{
+	RespSpan *s = k->span;
+
+	KV_TRY(resp_scan_cursor(r->arg[1], &s->cursor));
+	KV_TRY(resp_part_bounds(r, &s->bounds));
+	return buf_set(&s->place, slice_buf(&s->bounds.start));
+}
+
+/* A scan starts again if the shard that kept its position was removed. A cursor without a shard is of the first one. */
+static uint16_t
+next_shard(RespSpan *s)
+{
+	uint16_t keeper = s->cursor >= POSITIONS ? (uint16_t) (s->cursor / POSITIONS) : FIRST_SHARD;
+	const ShardMap *map = shards_map();
+	size_t n;
+
+	if (s->cursor != 0 && shard_map_shard(map, keeper) != NULL)
+		return keeper;
+	s->cursor = 0;
+	return shard_map_ranges(map, &n)[shard_map_find(map, slice_str(""), slice_buf(&s->place))].shard;
+}
+
+static Status
+put_number(Buf *out, uint64_t n)
+{
+	char text[24];
+
+	(void) snprintf(text, sizeof text, "%llu", (unsigned long long) n);
+	return redis_put_word(out, slice_str(text));
+}
+
+static Status
+ask(RespClient *k, const RespRequest *r)
+{
+	RespSpan *s = k->span;
+	RespScanOptions o;
+	RouteQuestion *q;
+
+	KV_TRY(resp_scan_options(r->arg + 2, r->n - 2, "type", &o));
+	KV_TRY(route_question(&k->router, next_shard(s), &q));
+	KV_TRY(span_put_head(&q->request, slice_buf(&s->place), (size_t) r->n + 2));
+	KV_TRY(redis_put_word(&q->request, r->arg[0]));
+	KV_TRY(put_number(&q->request, s->cursor % POSITIONS));
+	for (int i = 2; i < r->n; i++)
+		KV_TRY(redis_put_word(&q->request, r->arg[i]));
+	KV_TRY(redis_put_word(&q->request, slice_str("COUNT")));
+	return put_number(&q->request, o.count > s->count ? (uint64_t) (o.count - s->count) : 1);
+}
+
+static Status
+take(RespClient *k, const RespRequest *r, uint16_t shard, Slice answer)
+{
+	RespSpan *s = k->span;
+	RedisValue cursor, place;
+	int64_t n, position;
+	Slice keys;
+
+	(void) r;
+	if (!resp_take_number(&answer, &n) || redis_take(&answer, &cursor) != ST_OK ||
+		!integer_parse(cursor.text, &position) || redis_take_whole(&answer, &keys) != ST_OK ||
+		!resp_take_number(&keys, &n) || redis_take(&answer, &place) != ST_OK)
+		return span_bad_answer();
+	s->count += n;
+	KV_TRY(span_keep(s, keys));
+	s->is_complete = place.kind == REDIS_NULL ||
+					 (s->bounds.end.len > 0 && slice_cmp(place.text, slice_buf(&s->bounds.end)) >= 0);
+	s->cursor = position != 0 ? shard * POSITIONS + (uint64_t) position : 0;
+	if (s->is_complete)
+		return ST_OK;
+	s->has_advanced = !slice_eq(place.text, slice_buf(&s->place));
+	return buf_set(&s->place, place.text);
+}
+
+static Status
+answer(RespClient *k, const RespRequest *r)
+{
+	const RespSpan *s = k->span;
+
+	(void) r;
+	KV_TRY(resp_array(k, 2));
+	KV_TRY(put_number(&k->client.out, s->cursor));
+	KV_TRY(resp_array(k, (size_t) s->count));
+	return buf_append_slice(&k->client.out, slice_buf(&s->elements));
+}
+
+const SpanKind span_of_scan = { begin, ask, take, answer };

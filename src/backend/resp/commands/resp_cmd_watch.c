@@ -1,0 +1,271 @@
+/*
+ * resp_cmd_watch.c - WATCH and UNWATCH. A watched key is one whose version the transaction of EXEC compares first.
+ *
+ * The client's own node keeps the versions. It asks the leader for them (KVD VERSIONS), and sends them with the
+ * transaction (KVD WATCHED).
+ */
+#include "cluster/resp_forward.h"
+#include "cluster/resp_length.h"
+#include "common/integer.h"
+#include "common/redis_wire.h"
+#include "resp_answer.h"
+#include "resp_field_watch.h"
+#include "resp_multi_state.h"
+
+/* KVD VERSIONS renews its read after so many keys. */
+#define VERSIONS_RENEW 256
+
+static RoutePlace
+shard_of(const RespClient *k)
+{
+	return route_place_of_key(&k->router, resp_anchor_key(&k->multi->anchor), k->multi->anchor.database);
+}
+
+/* A peek leaves out what is in a value file, but the head of a hash has its earliest deadline. */
+static bool
+lacks_head(Status found, const Entry *e)
+{
+	return found == ST_OK && e->typed && e->value.data == NULL;
+}
+
+static Status
+peek_watched(Txn *t, Slice key, Entry *e)
+{
+	Status st = txn_peek(t, key, e);
+
+	return lacks_head(st, e) ? txn_get_any(t, key, e) : st;
+}
+
+/* Returns Watch.version, after a look-up that gave `found`. */
+static uint64_t
+begin_watch(Client *c, Slice key, Status found, const Entry *e)
+{
+	return found == ST_OK ? field_watch_begin(c, key, e) : ABSENT_AT | c->snapshot.at;
+}
+
+/* Which version has each new key now? */
+static Status
+look_at_watched(Txn *t, void *arg)
+{
+	struct RespMulti *m = arg;
+
+	KV_TRY(txn_leave_tail(t));
+	for (size_t i = m->settled; i < m->watches.n; i++) {
+		Watch *w = key_table_at(&m->watches, i);
+		Entry e;
+		Status st = peek_watched(t, w->key, &e);
+
+		if (st != ST_OK && st != ST_NOT_FOUND)
+			return st;
+		w->version = begin_watch(txn_client(t), w->key, st, &e);
+	}
+	return ST_OK;
+}
+
+/* RouteHere */
+static Status
+watch_here(void *arg)
+{
+	RespClient *k = arg;
+
+	return op_txn(&k->client, RESP_DEADLINE_MS, look_at_watched, k->multi, NULL);
+}
+
+static Status
+put_versions_request(const struct RespMulti *m, Buf *out)
+{
+	KV_TRY(buf_printf(out, "*%zu\r\n$3\r\nKVD\r\n$8\r\nVERSIONS\r\n", 2 + m->watches.n - m->settled));
+	for (size_t i = m->settled; i < m->watches.n; i++)
+		KV_TRY(redis_put_word(out, ((const Watch *) key_table_at(&m->watches, i))->key));
+	return ST_OK;
+}
+
+/* RouteThere */
+static Status
+watch_there(void *arg, RoutePlace place, bool *elected)
+{
+	RespClient *k = arg;
+	struct RespMulti *m = k->multi;
+	Buf request = { 0 };
+	Status st = put_versions_request(m, &request);
+	Slice answer;
+	int64_t n;
+
+	if (st == ST_OK)
+		st = resp_ask_at(k, place, slice_buf(&request), 1, &answer, elected);
+	buf_free(&request);
+	if (st != ST_OK || *elected)
+		return st;
+	if (answer.data[0] == '-')
+		return buf_append_slice(&k->client.out, answer); /* the leader's refusal is the client's */
+	if (!resp_take_number(&answer, &n) || n != (int64_t) (m->watches.n - m->settled))
+		return status_fail(ST_BUSY, "the leader does not report versions now");
+	for (size_t i = m->settled; i < m->watches.n && resp_take_number(&answer, &n); i++)
+		((Watch *) key_table_at(&m->watches, i))->version = (uint64_t) n;
+	return ST_OK;
+}
+
+/* Is it an internal key of a database? */
+static bool
+is_internal(Slice key)
+{
+	return key.len > op_key_before() && key.len <= INTERNAL_KEY_MAX && key.data[0] >= KEYSPACE_USER &&
+		   key.data[0] < KEYSPACE_USER + RESP_DATABASES;
+}
+
+/* KVD VERSIONS key ...: Watch.version of each. */
+static Status
+cmd_kvd_versions(RespClient *k, const RespRequest *r)
+{
+	Status st = resp_begin_read(k);
+	size_t mark = k->client.out.len;
+	Entry e = { 0 };
+
+	if (st != ST_OK)
+		return resp_refuse(k, st);
+	KV_TRY(resp_array(k, (size_t) r->n - 2));
+	for (int i = 2; i < r->n; i++) {
+		if (i % VERSIONS_RENEW == 0)
+			op_renew_read(&k->client);
+		st = is_internal(r->arg[i]) ? op_peek_internal(&k->client, r->arg[i], &e)
+									: status_fail(ST_BAD_REQUEST, "this is not an internal key");
+		if (lacks_head(st, &e))
+			st = op_get_any(&k->client, r->arg[i], &e);
+		if (st != ST_OK && st != ST_NOT_FOUND) {
+			k->client.out.len = mark;
+			k->router.final |=
+				st == ST_WRONG_SHARD && !k->client.linked; /* no node forwards it to another shard */
+			return resp_refuse(k, st);
+		}
+		KV_TRY(resp_int(k, (int64_t) begin_watch(&k->client, r->arg[i], st, &e)));
+	}
+	return ST_OK;
+}
+
+/* One more, unless it is watched already. Keys and requests share their bound. */
+static Status
+add_watch(struct RespMulti *m, Slice key, uint64_t version)
+{
+	size_t n = m->watches.n, bytes = sizeof(Watch) + key.len;
+	Watch *w;
+
+	if (bytes > QUEUE_BYTES_MAX - m->bytes)
+		return status_fail(ST_BATCH_TOO_LARGE, "the keys that are watched take more than %zu bytes",
+						   QUEUE_BYTES_MAX);
+	w = key_table_entry(&m->watches, key);
+	if (w == NULL)
+		return ST_OUT_OF_MEMORY;
+	if (m->watches.n > n) {
+		m->bytes += bytes;
+		w->version = version;
+	}
+	return ST_OK;
+}
+
+/* Nothing more is to be found out about the watched keys. failed: the next EXEC must not go through. */
+static void
+settle(struct RespMulti *m, bool failed)
+{
+	if (m == NULL)
+		return;
+	m->settled = m->watches.n;
+	m->changed |= failed;
+}
+
+/* KVD WATCHED key version ...: as if WATCH had found these versions. */
+static Status
+cmd_kvd_watched(RespClient *k, const RespRequest *r)
+{
+	Status st = multi_make(k);
+	int64_t version;
+
+	for (int i = 2; i + 1 < r->n && st == ST_OK; i += 2)
+		st = is_internal(r->arg[i]) && integer_parse(r->arg[i + 1], &version)
+				 ? add_watch(k->multi, r->arg[i], (uint64_t) version)
+				 : status_fail(ST_BAD_REQUEST, "syntax error");
+	settle(k->multi, st != ST_OK);
+	return st == ST_OK ? resp_ok(k) : resp_refuse(k, st);
+}
+
+static Status
+cmd_watch(RespClient *k, const RespRequest *r)
+{
+	size_t mark = k->client.out.len;
+	Status st = ST_OK;
+	bool refused;
+
+	if (resp_queueing(k))
+		return resp_error(k, "ERR WATCH inside MULTI is not allowed");
+	for (int i = 1; i < r->n && st == ST_OK; i++)
+		st = resp_check_key(r->arg[i]);
+	if (st == ST_OK)
+		st = multi_make(k);
+	if (st == ST_OK &&
+		k->multi->changed) { /* EXEC fails anyway, and a key that was refused is to be refused again */
+		key_table_free(&k->multi->watches);
+		k->multi->watches = (KeyTable){ .entry_size = sizeof(Watch) };
+		k->multi->settled = 0;
+	}
+	for (int i = 1; i < r->n && st == ST_OK; i++)
+		st = add_watch(k->multi, resp_internal(k, r->arg[i]), 0);
+	if (st == ST_OK && k->multi->settled == 0 && !route_is_asking(&k->router))
+		k->multi->watched_shard = shard_of(k);
+	if (st == ST_OK && k->multi->settled < k->multi->watches.n)
+		st = multi_at_leader(k, watch_here, watch_there, k);
+	if (client_is_interrupted(&k->client))
+		return st;
+	refused = k->client.out.len > mark; /* by the leader */
+	settle(k->multi, st != ST_OK || refused);
+	if (k->multi != NULL)
+		multi_show_state(k->multi);
+	if (refused)
+		return st;
+	return st == ST_OK ? resp_ok(k) : resp_refuse(k, st);
+}
+
+static Status
+cmd_unwatch(RespClient *k, const RespRequest *r)
+{
+	(void) r;
+	if (k->txn == NULL) /* inside of EXEC the watch is over anyway */
+		resp_multi_end(k);
+	return resp_ok(k);
+}
+
+/* Is every watched key as it was? */
+Status
+multi_compare_watched(Txn *t, struct RespMulti *m)
+{
+	for (size_t i = 0; i < m->watches.n && !m->changed; i++) {
+		const Watch *w = key_table_at(&m->watches, i);
+		Entry e;
+		Status st = peek_watched(t, w->key, &e);
+		bool same = st == ST_OK ? field_watch_has_version(w->version, &e) : w->version == 0;
+
+		if (st != ST_OK && st != ST_NOT_FOUND)
+			return st;
+		/* The client may have seen it while it was there. */
+		if (st == ST_NOT_FOUND && (w->version & ABSENT_AT) != 0) {
+			KV_TRY(txn_see_own_applied(t, w->key));
+			KV_TRY(kvstore_stayed_absent(&txn_client(t)->snapshot, w->key, w->version - ABSENT_AT, &same));
+		}
+		m->changed = !same;
+		if (st == ST_OK && same)
+			KV_TRY(field_watch_check(t, w->key, w->version, &e, &m->args, &m->changed));
+	}
+	return ST_OK;
+}
+
+const RespCommand resp_watch_commands[] = {
+	{ "kvd|versions", cmd_kvd_versions, -3, RESP_READ | RESP_NO_MULTI, ACCESS_KEYS, RESP_NO_KEYS, PROTO_MGET,
+	  "cluster", "internal-key [internal-key ...]", "Returns the versions of keys." },
+	{ "kvd|watched", cmd_kvd_watched, -4, RESP_ALONE | RESP_FOLLOWS | RESP_NO_MULTI, ACCESS_KEYS,
+	  RESP_NO_KEYS, PROTO_BATCH, "cluster", "internal-key version [internal-key version ...]",
+	  "As WATCH, at versions that were seen before." },
+	{ "unwatch", cmd_unwatch, 1, RESP_ALONE | RESP_PURE | RESP_FAST, ACCESS_FREE, RESP_NO_KEYS, PROTO_BATCH,
+	  "transactions", "", "Watches no keys any more." },
+	{ "watch", cmd_watch, -2, RESP_ALONE | RESP_FAST | RESP_AT_ONCE, ACCESS_KEYS, RESP_KEYS(1, -1, 1),
+	  PROTO_BATCH, "transactions", "key [key ...]",
+	  "Makes the next EXEC fail if one of these keys changes before it." },
+	{ 0 },
+};

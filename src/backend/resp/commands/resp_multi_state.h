@@ -1,0 +1,53 @@
+/*
+ * resp_multi_state.h - a transaction before its EXEC: what resp_cmd_multi.c and resp_cmd_watch.c share.
+ */
+#ifndef BACKEND_RESP_MULTI_STATE_H
+#define BACKEND_RESP_MULTI_STATE_H
+
+#include "common/key_table.h"
+#include "resp_multi.h"
+
+/* Requests that wait for EXEC, with their arguments: what one transaction can write, and a little. */
+#define QUEUE_BYTES_MAX (2 * (size_t) KV_RECORD_MAX)
+
+typedef struct Watch {
+	Slice key; /* comes first: common/key_table.h. Internal */
+	/* field_watch_begin(), or ABSENT_AT and the snapshot at which it was absent. Leaders of older releases say 0. */
+	uint64_t version;
+} Watch;
+#define ABSENT_AT (UINT64_C(1) << 62)
+
+struct RespMulti {
+	bool open;     /* MULTI was said */
+	bool spoiled;  /* a request was refused: EXEC does nothing */
+	bool changed;  /* a watched key is not as it was */
+	bool executes; /* EXEC has come */
+	int first_database;
+	int database; /* that is selected after the requests that wait */
+	KeyTable watches;
+	size_t settled; /* so many of them have their versions */
+	Buf queue;      /* Queued[] */
+	Buf args;       /* Slice[], in `memory` */
+	Arena memory;   /* a byte stands before each argument */
+	size_t bytes;
+	RespAnchor anchor;
+	RoutePlace watched_shard; /* that has told the versions, by route_place_of_key(); 0: another node knows */
+
+	/* The transaction is done, and the other commands run. One of them may park. */
+	bool committed;
+	size_t next;
+	Buf results, answer; /* of the transaction's commands; of EXEC, up to `next` */
+};
+
+/* ---- resp_cmd_multi.c */
+
+/* Have RespClient.multi. */
+KV_CHECK Status multi_make(RespClient *k);
+void multi_show_state(const struct RespMulti *m);
+KV_CHECK Status multi_at_leader(RespClient *k, RouteHere here, RouteThere there, void *arg);
+
+/* ---- resp_cmd_watch.c */
+
+KV_CHECK Status multi_compare_watched(Txn *t, struct RespMulti *m);
+
+#endif

@@ -1,0 +1,223 @@
+/*
+ * route_questions.c - asks several shards at the same time (backend/route_questions.h). A backend.
+ *
+ * Each question of a pooled client has a Router of its own, and so its own exchange and its own tries. The client keeps
+ * its closed questions, so that the other nodes meet the same ids again.
+ */
+#include "backend/route_questions.h"
+
+#include <stdlib.h>
+
+#include "backend/ops.h"
+#include "backend/shards.h"
+#include "common/integer.h"
+#include "link.h"
+#include "route_internal.h"
+
+/* A slow question has more time, but only once a node has taken it. */
+#define REACH_NS (10000 * MS_NS)
+
+Status
+route_question(Router *r, uint16_t shard, RouteQuestion **out)
+{
+	RouteQuestion **at = &r->questions, *q;
+
+	while (*at != NULL && (*at)->shard < shard)
+		at = &(*at)->next;
+	q = *at;
+	if (q == NULL || q->shard != shard) {
+		q = calloc(1, sizeof *q);
+		if (q == NULL) {
+			(void) status_fail(ST_OUT_OF_MEMORY, "no memory to ask the shards");
+			return ST_OUT_OF_MEMORY;
+		}
+		q->shard = shard;
+		q->way = (Router){ .kind = r->kind, .client = r->client };
+		q->next = *at;
+		*at = q;
+	}
+	q->open = true;
+	*out = q;
+	return ST_OK;
+}
+
+RouteQuestion *
+route_next_question(const Router *r, const RouteQuestion *q)
+{
+	RouteQuestion *next = q != NULL ? q->next : r->questions;
+
+	while (next != NULL && !next->open)
+		next = next->next;
+	return next;
+}
+
+static Status
+end_with(RouteQuestion *q, Status outcome, Slice answer)
+{
+	q->ended = true;
+	q->outcome = outcome;
+	return buf_set(&q->answer, outcome == ST_OK ? answer : slice_str(status_detail()));
+}
+
+static Status
+find_place(const RouteQuestion *q, RoutePlace *place)
+{
+	*place = q->shard == shards_self() && !wal_generation_open(wal_generation()) ? ROUTE_LEADER : q->shard;
+	return op_shard_addresses(q->shard).len > 0 ? ST_OK
+												: status_fail(ST_WRONG_SHARD, "the shard is not in the map");
+}
+
+/* ---- on links */
+
+static Status
+advance(Router *r, RouteQuestion *q, RouteRequest request, RouteAnswer *a)
+{
+	Router *way = &q->way;
+	RoutePlace place = way->asks ? way->exchange->place : ROUTE_HERE;
+	uint64_t reach_ns;
+	Status st;
+
+	if (!way->asks)
+		KV_TRY(find_place(q, &place));
+	if (request.write)
+		KV_TRY(route_note_write(r, place));
+	request.bytes = slice_buf(&q->request);
+	r->asked_shard = (uint16_t) place; /* the context is made of the client's own Router */
+	st = pooled_ask(way, place, &request, a);
+	r->asked_shard = 0;
+	if (!client_is_parked(r->client) || way->exchange->state == EXCHANGE_SENT || way->exchange->borrows)
+		return st;
+	reach_ns = way->tries.since_ns + REACH_NS;
+	r->client->park.until_ns = min_u64(r->client->park.until_ns, reach_ns);
+	if (clock_mono_ns() < reach_ns)
+		return st;
+	r->client->park = (Park){ 0 };
+	route_cancel(way);
+	return route_timed_out(place);
+}
+
+static Status
+ask_on_links(Router *r, const RouteRequest *how)
+{
+	Client *c = r->client;
+	Park park = { .until_ns = UINT64_MAX };
+
+	for (RouteQuestion *q = NULL; (q = route_next_question(r, q)) != NULL;) {
+		RouteAnswer a = { 0 };
+		Status st;
+
+		if (q->ended)
+			continue;
+		st = advance(r, q, *how, &a);
+		if (!client_is_parked(c)) {
+			KV_TRY(st == ST_CLOSED ? st : end_with(q, st, a.bytes));
+			continue;
+		}
+		park.on = PARK_LINK;
+		park.until_ns =
+			min_u64(park.until_ns, c->park.on == PARK_ITERATION ? clock_mono_ns() : c->park.until_ns);
+		c->park = (Park){ 0 };
+	}
+	return park.on != PARK_NONE ? client_park(c, park) : ST_OK;
+}
+
+/* ---- on relays */
+
+static Status
+send_on_relay(Router *r, RouteQuestion *q, RouteRequest request)
+{
+	RoutePlace place;
+
+	request.bytes = slice_buf(&q->request);
+	KV_TRY(find_place(q, &place));
+	KV_TRY(link_for(r, place, slice_of(NULL, 0), &q->link));
+	KV_TRY(link_add(q->link, &request));
+	relay_begin(&q->link->relay, r->kind->relay);
+	return ST_OK;
+}
+
+static Status
+receive_on_relay(Router *r, RouteQuestion *q)
+{
+	RouteLink *l = q->link;
+	const RelayItem *i = relay_next(&l->relay, r->kind->relay);
+
+	if (relay_has_answer(i))
+		return end_with(q, ST_OK, relay_answer(&l->relay, i));
+	return end_with(q,
+					link_left_it_here(l, i) ? status_fail(ST_WRONG_SHARD, "the leader has changed")
+											: link_failure(l, i),
+					slice_of(NULL, 0));
+}
+
+static Status
+ask_on_relays(Router *r, const RouteRequest *how)
+{
+	RouteQuestion *q = NULL;
+	Status st = ST_OK;
+
+	while ((q = route_next_question(r, q)) != NULL) {
+		Status sent = send_on_relay(r, q, *how);
+
+		if (sent != ST_OK && end_with(q, sent, slice_of(NULL, 0)) != ST_OK)
+			st = ST_OUT_OF_MEMORY;
+	}
+	while ((q = route_next_question(r, q)) != NULL) {
+		if (!q->ended && receive_on_relay(r, q) != ST_OK)
+			st = ST_OUT_OF_MEMORY;
+		if (q->link != NULL)
+			relay_clear(&q->link->relay);
+		q->link = NULL;
+	}
+	return st;
+}
+
+Status
+route_ask_all(Router *r, const RouteRequest *how)
+{
+	KV_ASSERT(!route_gathers(r));
+	op_end_read(r->client);
+	return r->client->pooled ? ask_on_links(r, how) : ask_on_relays(r, how);
+}
+
+/* ---- the end */
+
+void
+route_questions_close(Router *r)
+{
+	for (RouteQuestion *q = r->questions; q != NULL; q = q->next) {
+		route_cancel(&q->way);
+		route_begin_batch(&q->way);
+		q->open = q->ended = false;
+		q->at = q->request.len = q->answer.len = 0;
+	}
+}
+
+void
+questions_shrink(Router *r, size_t keep)
+{
+	for (RouteQuestion *q = r->questions; q != NULL; q = q->next) {
+		if (q->open || q->request.cap + q->answer.cap <= keep)
+			continue;
+		buf_free(&q->request);
+		buf_free(&q->answer);
+		if (q->way.exchange != NULL)
+			pooled_shrink(&q->way, keep);
+	}
+}
+
+void
+questions_free(Router *r)
+{
+	while (r->questions != NULL) {
+		RouteQuestion *q = r->questions;
+
+		r->questions = q->next;
+		if (q->way.exchange != NULL)
+			exchange_free(q->way.exchange);
+		buf_free(&q->way.written_shards);
+		buf_free(&q->request);
+		buf_free(&q->answer);
+		free(q);
+	}
+}
