@@ -36,7 +36,7 @@ typedef struct Found {
 static bool
 is_harmless(const char *name)
 {
-	static const char *const names[] = { CONFIG_FILE, "kvd.lock", "kvd.alive", "lost+found" };
+	static const char *const names[] = { CONFIG_FILE, CONFIG_SETUP_DIR, "kvd.lock", "kvd.alive", "lost+found" };
 
 	for (size_t i = 0; i < sizeof names / sizeof *names; i++)
 		if (strcmp(name, names[i]) == 0)

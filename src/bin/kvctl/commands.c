@@ -8,6 +8,7 @@
 #include "commands_clients.h"
 #include "common/address_secret.h"
 #include "kvctl.h"
+#include "setup.h"
 
 #define FLAG(name) { name, ARG_NONE, false }
 #define VALUE(name) { name, ARG_TEXT, false }
@@ -437,6 +438,23 @@ const Command command_table[] = {
 	{ "reload", "-D DIR", "make the server read its settings files again", "", run_reload, 0, 0, NO_OPTIONS },
 	{ "status", "-D DIR", "show whether a server is running",
 	  "The exit code is 0 if it is running and 3 if it is not.\n", run_status, 0, 0, NO_OPTIONS },
+	{ "setup", "new | install | add | replace | renew ...", "set up a cluster with TLS and logins",
+	  "  setup new FOLDER HOST...          write a bundle for each machine, and a folder for clients\n"
+	  "  setup install BUNDLE [-D DIR]     on that machine: install and start the node; without -D, as the service\n"
+	  "  setup add FOLDER HOST...          write the bundle of a further node\n"
+	  "  setup replace FOLDER NODE [HOST]  write a new bundle for a node whose data is lost\n"
+	  "  setup renew FOLDER                write bundles with new certificates\n"
+	  "HOST is a name or an address, perhaps with :PORT (default: 7400) or :PORT/PEER_PORT. See doc/setup.md.\n"
+	  "  --name NAME        put this name, such as a load balancer's, into the certificates; may be repeated\n"
+	  "  -c NAME=VALUE      give new nodes this setting; may be repeated\n"
+	  "  --valid TIME       how long the nodes' certificates are valid (default: 730d)\n"
+	  "  --ca FILE          new: use this CA instead of making one\n"
+	  "  --ca-key FILE      the key of that CA, which is not copied\n"
+	  "  --shard-of FOLDER  new: use the CA, secret and administrator of that cluster, to become its shard\n"
+	  "  --no-start         install: only make the data directory\n"
+	  "  --any-host         install: do not check that this machine has the node's address\n",
+	  run_setup, 1, -1, { LIST("--name"), LIST("-c"), AGE("--valid"), VALUE("--ca"), VALUE("--ca-key"),
+	    VALUE("--shard-of"), FLAG("--no-start"), FLAG("--any-host") } },
 	{ "help", "[COMMAND]", "list the commands, or explain one", "", run_help, 0, 1, NO_OPTIONS },
 };
 const int command_count = (int) (sizeof command_table / sizeof command_table[0]);

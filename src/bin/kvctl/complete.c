@@ -80,6 +80,7 @@ static const Expected arguments[] = {
 	{ "config set", SETTINGS, NULL },
 	{ "config reset", SETTINGS, NULL },
 	{ "shard", LIST, "status moves add remove rebalance move pause resume cancel" },
+	{ "setup", LIST, "new install add replace renew" },
 	{ "cluster", CLUSTER, NULL },
 	{ "cluster remove", MEMBERS, NULL },
 	{ "cluster promote", MEMBERS, NULL },

@@ -1,0 +1,81 @@
+/*
+ * setup.h - kvctl setup: a cluster with TLS and logins in three steps (doc/setup.md).
+ *
+ * setup_folder.c       the operator's folder: new, add, replace, renew
+ * setup_bundle.c       the file that is copied to a node, and the addresses and files that both sides use
+ * setup_install.c      install, on the node's machine
+ * setup_certificate.c  keys and certificates
+ */
+#ifndef KVCTL_SETUP_H
+#define KVCTL_SETUP_H
+
+#include "kvctl.h"
+#include "setup_certificate.h"
+
+#define SETUP_ADMINISTRATOR "admin"
+#define SETUP_HOST_MAX 119 /* with brackets and a port, it fits advertise_address */
+
+/* The options of the command, in the order of its row. */
+enum {
+	SETUP_NAME,
+	SETUP_SETTING,
+	SETUP_VALID,
+	SETUP_CA,
+	SETUP_CA_KEY,
+	SETUP_SHARD_OF,
+	SETUP_NO_START,
+	SETUP_ANY_HOST
+};
+
+typedef struct SetupAddress {
+	char host[SETUP_HOST_MAX + 1];
+	char shown[SETUP_HOST_MAX + 3]; /* an IPv6 address has brackets */
+	unsigned port, peer_port;
+} SetupAddress;
+
+typedef enum BundlePart {
+	BUNDLE_NAME,
+	BUNDLE_ADDRESS,
+	BUNDLE_JOINS,  /* how it becomes a member: "found", or the word after kvctl cluster */
+	BUNDLE_OTHERS, /* HOST:PORT of the other nodes */
+	BUNDLE_PASSWORD,
+	/* These become files of their names. */
+	BUNDLE_KEY,
+	BUNDLE_CERTIFICATE,
+	BUNDLE_CA,
+	BUNDLE_SECRET,
+	BUNDLE_SETTINGS,
+	BUNDLE_PARTS
+} BundlePart;
+
+/* Each part is text. Those before BUNDLE_KEY are one line, without its end. */
+typedef struct Bundle {
+	Buf part[BUNDLE_PARTS];
+} Bundle;
+
+typedef struct SetupPath {
+	char text[CTL_PATH_MAX];
+} SetupPath;
+
+/* ---- setup_bundle.c. All failures are for ctl_fail(). */
+
+extern const char *const bundle_part_names[BUNDLE_PARTS];
+
+/* Free the bundle in any case. Each part that was read has a NUL after it. */
+KV_CHECK Status bundle_read(const char *path, Bundle *b);
+KV_CHECK Status bundle_write(const char *path, const Bundle *b);
+void bundle_free(Bundle *b);
+
+/* HOST, HOST:PORT or HOST:PORT/PEER_PORT. */
+KV_CHECK Status setup_parse_address(const char *text, SetupAddress *out);
+SetupPath setup_path(const char *dir, const char *name);
+/* Replace *out by a text file, without carriage returns and a byte order mark. A NUL follows it. */
+KV_CHECK Status setup_read_file(const char *path, Buf *out);
+KV_CHECK Status setup_write_file(const char *dir, const char *name, Slice text);
+
+/* ---- setup_folder.c and setup_install.c */
+
+int run_setup(Ctl *ctl, const Args *a);
+int setup_install(Ctl *ctl, const Args *a);
+
+#endif

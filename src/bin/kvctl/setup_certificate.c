@@ -1,0 +1,248 @@
+/*
+ * setup_certificate.c - keys and certificates (setup_certificate.h). kvctl.
+ */
+#include "setup_certificate.h"
+
+#ifdef WITH_OPENSSL
+
+#include <openssl/ec.h>
+#include <openssl/err.h>
+#include <openssl/pem.h>
+#include <openssl/x509v3.h>
+
+#define DAY_S 86400
+#define SERIAL_BITS 127
+
+/* All that one certificate needs, so that one place frees it. */
+typedef struct Parts {
+	X509 *made, *ca;
+	EVP_PKEY *key, *ca_key;
+	BIGNUM *serial;
+	BIO *text;
+	Buf names;
+} Parts;
+
+static Status
+failed(const char *what)
+{
+	const char *reason = ERR_reason_error_string(ERR_peek_last_error());
+
+	ERR_clear_error();
+	return status_fail(ST_USAGE, "%s: %s", what, reason != NULL ? reason : "OpenSSL gives no reason");
+}
+
+static Status
+append_text(BIO *text, Buf *out)
+{
+	char *data = NULL;
+	long len = BIO_get_mem_data(text, &data);
+
+	return buf_append(out, data, (size_t) len);
+}
+
+static X509 *
+read_certificate(Slice pem)
+{
+	BIO *in = BIO_new_mem_buf(pem.data, (int) pem.len);
+	X509 *x = in != NULL ? PEM_read_bio_X509(in, NULL, NULL, NULL) : NULL;
+
+	BIO_free(in);
+	return x;
+}
+
+/* OpenSSL asks at the terminal for the passphrase of an encrypted key. */
+static EVP_PKEY *
+read_key(Slice pem)
+{
+	BIO *in = BIO_new_mem_buf(pem.data, (int) pem.len);
+	EVP_PKEY *key = in != NULL ? PEM_read_bio_PrivateKey(in, NULL, NULL, NULL) : NULL;
+
+	BIO_free(in);
+	return key;
+}
+
+Status
+certificate_make_key(Buf *out)
+{
+	EVP_PKEY_CTX *maker = EVP_PKEY_CTX_new_id(EVP_PKEY_EC, NULL);
+	BIO *text = BIO_new(BIO_s_mem());
+	EVP_PKEY *key = NULL;
+	bool made = maker != NULL && text != NULL && EVP_PKEY_keygen_init(maker) > 0 &&
+				EVP_PKEY_CTX_set_ec_paramgen_curve_nid(maker, NID_X9_62_prime256v1) > 0 &&
+				EVP_PKEY_keygen(maker, &key) > 0 &&
+				PEM_write_bio_PrivateKey(text, key, NULL, NULL, 0, NULL, NULL) > 0;
+	Status st = made ? append_text(text, out) : failed("cannot make a key");
+
+	EVP_PKEY_free(key);
+	EVP_PKEY_CTX_free(maker);
+	BIO_free(text);
+	return st;
+}
+
+static Status
+read_authority(const CertificateOrder *order, Parts *p)
+{
+	if ((p->ca = read_certificate(order->ca)) == NULL)
+		return failed("the CA's certificate is not PEM");
+	if ((p->ca_key = read_key(order->ca_key)) == NULL)
+		return failed("cannot read the CA's key, which has to be PEM");
+	if (X509_check_private_key(p->ca, p->ca_key) != 1)
+		return failed("the CA's key does not belong to the first certificate of its file");
+	if (X509_check_ca(p->ca) == 0)
+		return status_fail(ST_USAGE, "the certificate is not that of a CA, so it may not sign others");
+	return X509_cmp_current_time(X509_get0_notAfter(p->ca)) > 0
+			   ? ST_OK
+			   : status_fail(ST_USAGE, "the CA's certificate has expired");
+}
+
+/* As OpenSSL's configuration writes them. The common name is among them, for peer_tls = certificate. */
+static Status
+list_names(const CertificateOrder *order, Buf *out)
+{
+	KV_TRY(buf_printf(out, "DNS:%s", order->name));
+	for (const char *at = order->hosts; *at != '\0'; at += strspn(at, "\n")) {
+		size_t len = strcspn(at, "\n");
+		bool is_address = strspn(at, "0123456789.") == len || memchr(at, ':', len) != NULL;
+
+		KV_TRY(buf_printf(out, ",%s:%.*s", is_address ? "IP" : "DNS", (int) len, at));
+		at += len;
+	}
+	return buf_append(out, "", 1);
+}
+
+static bool
+extend(const Parts *p, int kind, const char *value)
+{
+	X509V3_CTX context = { 0 };
+	X509_EXTENSION *extension;
+	bool added;
+
+	X509V3_set_ctx(&context, p->ca != NULL ? p->ca : p->made, p->made, NULL, NULL, 0);
+	extension = X509V3_EXT_nconf_nid(NULL, &context, kind, value);
+	added = extension != NULL && X509_add_ext(p->made, extension, -1) == 1;
+	X509_EXTENSION_free(extension);
+	return added;
+}
+
+/* Python from 3.13 on refuses a chain that lacks the key identifiers or the usage of the CA's key. */
+static bool
+add_extensions(const Parts *p)
+{
+	if (!extend(p, NID_subject_key_identifier, "hash"))
+		return false;
+	if (p->ca == NULL)
+		return extend(p, NID_basic_constraints, "critical,CA:TRUE") &&
+			   extend(p, NID_key_usage, "critical,keyCertSign,cRLSign");
+	return extend(p, NID_basic_constraints, "critical,CA:FALSE") &&
+		   extend(p, NID_key_usage, "critical,digitalSignature") &&
+		   extend(p, NID_ext_key_usage, "serverAuth,clientAuth") &&
+		   extend(p, NID_authority_key_identifier, "keyid,issuer") &&
+		   extend(p, NID_subject_alt_name, (const char *) p->names.data);
+}
+
+/* It is valid from yesterday on, since the machines' clocks may differ, and no longer than its CA. */
+static bool
+set_validity(const Parts *p, uint64_t valid_s)
+{
+	X509 *x = p->made;
+
+	if (X509_gmtime_adj(X509_getm_notBefore(x), -DAY_S) == NULL ||
+		X509_time_adj_ex(X509_getm_notAfter(x), (int) (valid_s / DAY_S), (long) (valid_s % DAY_S), NULL) ==
+			NULL)
+		return false;
+	return p->ca == NULL || ASN1_TIME_compare(X509_get0_notAfter(x), X509_get0_notAfter(p->ca)) <= 0 ||
+		   X509_set1_notAfter(x, X509_get0_notAfter(p->ca)) == 1;
+}
+
+static bool
+fill_and_sign(const CertificateOrder *order, const Parts *p)
+{
+	EVP_PKEY *signer = p->ca != NULL ? p->ca_key : p->key;
+	bool has_own_digest = EVP_PKEY_id(signer) == EVP_PKEY_ED25519 || EVP_PKEY_id(signer) == EVP_PKEY_ED448;
+	X509 *x = p->made;
+
+	return X509_set_version(x, 2) == 1 &&
+		   BN_rand(p->serial, SERIAL_BITS, BN_RAND_TOP_ONE, BN_RAND_BOTTOM_ANY) == 1 &&
+		   BN_to_ASN1_INTEGER(p->serial, X509_get_serialNumber(x)) != NULL &&
+		   X509_NAME_add_entry_by_txt(X509_get_subject_name(x), "CN", MBSTRING_UTF8,
+									  (const uint8_t *) order->name, -1, -1, 0) == 1 &&
+		   X509_set_issuer_name(x, X509_get_subject_name(p->ca != NULL ? p->ca : x)) == 1 &&
+		   X509_set_pubkey(x, p->key) == 1 && set_validity(p, order->valid_ms / 1000) && add_extensions(p) &&
+		   X509_sign(x, signer, has_own_digest ? NULL : EVP_sha256()) > 0;
+}
+
+static Status
+issue(const CertificateOrder *order, Parts *p, Buf *out)
+{
+	if (order->hosts != NULL) {
+		KV_TRY(read_authority(order, p));
+		KV_TRY(list_names(order, &p->names));
+	}
+	if (p->made == NULL || p->key == NULL || p->serial == NULL || p->text == NULL ||
+		!fill_and_sign(order, p) || PEM_write_bio_X509(p->text, p->made) != 1)
+		return failed("cannot make a certificate");
+	KV_TRY(append_text(p->text, out));
+	return p->ca == NULL || X509_check_issued(p->ca, p->ca) == X509_V_OK ? ST_OK
+																		 : buf_append_slice(out, order->ca);
+}
+
+Status
+certificate_issue(const CertificateOrder *order, Buf *out)
+{
+	Parts p = {
+		.made = X509_new(), .key = read_key(order->key), .serial = BN_new(), .text = BIO_new(BIO_s_mem())
+	};
+	Status st = issue(order, &p, out);
+
+	X509_free(p.made);
+	X509_free(p.ca);
+	EVP_PKEY_free(p.key);
+	EVP_PKEY_free(p.ca_key);
+	BN_free(p.serial);
+	BIO_free(p.text);
+	buf_free(&p.names);
+	return st;
+}
+
+Status
+certificate_check_time(Slice pem, int *days)
+{
+	X509 *x = read_certificate(pem);
+	Status st = ST_OK;
+	int seconds = 0;
+
+	if (x == NULL || ASN1_TIME_diff(days, &seconds, NULL, X509_get0_notAfter(x)) != 1)
+		st = failed("cannot read the certificate");
+	else if (*days <= 0 && seconds <= 0)
+		st = status_fail(ST_USAGE, "the certificate has expired: make a new bundle with kvctl setup renew");
+	else if (X509_cmp_current_time(X509_get0_notBefore(x)) > 0)
+		st = status_fail(ST_USAGE, "the certificate is not valid yet: check the clock of this machine");
+	X509_free(x);
+	return st;
+}
+
+#else
+
+Status
+certificate_make_key(Buf *out)
+{
+	(void) out;
+	return status_fail(ST_USAGE, "this kvctl was built without TLS: install libssl-dev, and build it again");
+}
+
+Status
+certificate_issue(const CertificateOrder *order, Buf *out)
+{
+	(void) order;
+	return certificate_make_key(out);
+}
+
+Status
+certificate_check_time(Slice pem, int *days)
+{
+	(void) pem;
+	*days = 0;
+	return certificate_make_key(NULL);
+}
+
+#endif

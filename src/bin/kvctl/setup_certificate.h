@@ -1,0 +1,26 @@
+/*
+ * setup_certificate.h - makes keys and certificates with OpenSSL, for kvctl setup. All of them are PEM.
+ *
+ * Each function appends its result. Each fails with USAGE, also in a build without OpenSSL.
+ */
+#ifndef KVCTL_SETUP_CERTIFICATE_H
+#define KVCTL_SETUP_CERTIFICATE_H
+
+#include "common/bytes.h"
+
+typedef struct CertificateOrder {
+	const char *name; /* the common name */
+	/* Names and addresses, a line each. NULL: it is a new CA, which signs itself. */
+	const char *hosts;
+	Slice key;
+	Slice ca, ca_key; /* the first certificate of `ca` signs */
+	uint64_t valid_ms;
+} CertificateOrder;
+
+KV_CHECK Status certificate_make_key(Buf *out);
+/* An intermediate CA's certificates follow the new one. */
+KV_CHECK Status certificate_issue(const CertificateOrder *order, Buf *out);
+/* Is the first certificate valid now, by this machine's clock? *days: for so many more. */
+KV_CHECK Status certificate_check_time(Slice pem, int *days);
+
+#endif

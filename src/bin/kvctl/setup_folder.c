@@ -1,0 +1,504 @@
+/*
+ * setup_folder.c - kvctl setup new, add, replace and renew: they keep the operator's folder (setup.h). kvctl.
+ *
+ * The bundles in the folder are its list of nodes. Each command makes all that it needs in memory before it writes.
+ */
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "common/config.h"
+#include "port/clock.h"
+#include "port/config_files.h"
+#include "port/fs.h"
+#include "port/proc.h"
+#include "setup.h"
+
+#define DAY_MS UINT64_C(86400000)
+#define CA_VALID_MS (7300 * DAY_MS)
+#define NODE_VALID_MS (730 * DAY_MS) /* Apple's systems refuse more than 825 days */
+#define FOUNDERS_MAX 7
+#define NODES_MAX 99 /* in the life of a folder */
+#define SECRET_BYTES 32
+#define PASSWORD_BYTES 16
+
+typedef struct Node {
+	bool exists, is_changed;
+	SetupAddress at;
+	Bundle bundle;
+} Node;
+
+typedef struct Folder {
+	const char *dir;
+	const Args *args;
+	bool has_own_ca; /* its key is in the folder */
+	Buf ca, ca_key, secret, password;
+	Buf names;    /* that all certificates have, a line each */
+	Buf settings; /* that all nodes get */
+	Buf text;
+	int last, count;          /* the highest number of a node; how many there are */
+	Node node[NODES_MAX + 1]; /* by their numbers */
+} Folder;
+
+static const char *
+option(const Folder *f, int which)
+{
+	return f->args->option[which] != NULL ? f->args->option[which]->data : NULL;
+}
+
+static const char *
+word(const Folder *f, int i)
+{
+	return f->args->positional[i].data;
+}
+
+static SetupPath
+bundle_path(const Folder *f, int number)
+{
+	char name[32];
+
+	(void) snprintf(name, sizeof name, "n%d.bundle", number);
+	return setup_path(f->dir, name);
+}
+
+/* ---- what all nodes share */
+
+static Status
+put_random(Buf *out, size_t n)
+{
+	uint8_t bytes[SECRET_BYTES];
+
+	KV_TRY(proc_random(bytes, n));
+	for (size_t i = 0; i < n; i++)
+		KV_TRY(buf_printf(out, "%02x", bytes[i]));
+	return buf_append(out, "\n", 1);
+}
+
+/* The certificate's file goes to all nodes and clients. */
+static Status
+read_authority(Folder *f, const char *path, const char *key_path)
+{
+	KV_TRY(setup_read_file(path, &f->ca));
+	if (strstr((const char *) f->ca.data, "PRIVATE KEY") != NULL)
+		return status_fail(
+			ST_USAGE,
+			"%s has a key in it, which the nodes must not get: put the certificates in a file of their own",
+			path);
+	if (option(f, SETUP_CA_KEY) == NULL && (key_path == NULL || !fs_is_file(key_path)))
+		return status_fail(ST_USAGE, "name the key of the CA: --ca-key FILE");
+	f->has_own_ca = option(f, SETUP_CA_KEY) == NULL;
+	return setup_read_file(f->has_own_ca ? key_path : option(f, SETUP_CA_KEY), &f->ca_key);
+}
+
+static Status
+read_shared(Folder *f, const char *dir)
+{
+	if (!fs_is_file(setup_path(dir, "cluster.secret").text))
+		return status_fail(ST_USAGE, "%s is not a folder that kvctl setup new has written", dir);
+	KV_TRY(read_authority(f, setup_path(dir, "client/ca.pem").text, setup_path(dir, "ca.key").text));
+	KV_TRY(setup_read_file(setup_path(dir, "cluster.secret").text, &f->secret));
+	KV_TRY(setup_read_file(setup_path(dir, "client/admin.password").text, &f->password));
+	KV_TRY(setup_read_file(setup_path(dir, "names").text, &f->names));
+	return setup_read_file(setup_path(dir, CONFIG_FILE).text, &f->settings);
+}
+
+/* Clients that trust several clusters tell their CAs apart by name. */
+static Status
+make_shared(Folder *f)
+{
+	char name[48];
+
+	KV_TRY(put_random(&f->secret, SECRET_BYTES));
+	KV_TRY(put_random(&f->password, PASSWORD_BYTES));
+	if (option(f, SETUP_CA) != NULL)
+		return read_authority(f, option(f, SETUP_CA), NULL);
+	if (option(f, SETUP_CA_KEY) != NULL)
+		return status_fail(ST_USAGE, "name the certificate of the CA: --ca FILE");
+	f->has_own_ca = true;
+	(void) snprintf(name, sizeof name, "kvd CA %llx", (unsigned long long) clock_wall_ms());
+	KV_TRY(certificate_make_key(&f->ca_key));
+	return certificate_issue(
+		&(CertificateOrder){ .name = name, .key = slice_buf(&f->ca_key), .valid_ms = CA_VALID_MS }, &f->ca);
+}
+
+static Status
+add_setting(Folder *f, const char *assignment)
+{
+	const char *equals = strchr(assignment, '=');
+	char name[64];
+
+	if (equals == NULL)
+		return status_fail(ST_USAGE, "-c %s: expected NAME=VALUE", assignment);
+	(void) snprintf(name, sizeof name, "%.*s", (int) (equals - assignment), assignment);
+	KV_TRY(config_check(name, equals + 1));
+	buf_clear(&f->text);
+	KV_TRY(config_conf_text(slice_buf(&f->settings), name, equals + 1, &f->text));
+	return buf_set(&f->settings, slice_buf(&f->text));
+}
+
+static Status
+add_name(Folder *f, const char *name)
+{
+	SetupAddress at;
+
+	KV_TRY(setup_parse_address(name, &at));
+	return buf_printf(&f->names, "%s\n", at.host);
+}
+
+static Status
+take_options(Folder *f)
+{
+	const Args *a = f->args;
+
+	for (int i = 0; i < a->listed; i++)
+		KV_TRY(a->list_of[i] == SETUP_NAME ? add_name(f, a->list[i]) : add_setting(f, a->list[i]));
+	return ST_OK;
+}
+
+/* ---- nodes */
+
+static Status
+place_node(Folder *f, int number, const char *address)
+{
+	SetupAddress at;
+
+	KV_TRY(setup_parse_address(address, &at));
+	if (number > NODES_MAX)
+		return status_fail(ST_USAGE, "a folder has the nodes n1 to n%d: use kvctl setup replace", NODES_MAX);
+	for (int i = 1; i <= f->last; i++)
+		if (i != number && f->node[i].exists && strcmp(f->node[i].at.host, at.host) == 0 &&
+			f->node[i].at.port == at.port)
+			return status_fail(ST_USAGE, "%s:%u is the node n%d already", at.shown, at.port, i);
+	f->count += !f->node[number].exists;
+	f->node[number].exists = true;
+	f->node[number].at = at;
+	f->last = number > f->last ? number : f->last;
+	return ST_OK;
+}
+
+static Status
+read_folder(Folder *f)
+{
+	KV_TRY(read_shared(f, f->dir));
+	for (int i = 1; i <= NODES_MAX; i++) {
+		if (!fs_is_file(bundle_path(f, i).text))
+			continue;
+		KV_TRY(bundle_read(bundle_path(f, i).text, &f->node[i].bundle));
+		KV_TRY(place_node(f, i, (const char *) f->node[i].bundle.part[BUNDLE_ADDRESS].data));
+	}
+	if (f->count == 0)
+		return status_fail(ST_USAGE, "%s has no bundles: copy those of the nodes back into it", f->dir);
+	return take_options(f);
+}
+
+/* All nodes but one, with commas: for clients, or as cluster_members has them. */
+static Status
+list_nodes(const Folder *f, int but, bool as_members, Buf *out)
+{
+	const char *comma = "";
+
+	for (int i = 1; i <= f->last; i++) {
+		const SetupAddress *at = &f->node[i].at;
+
+		if (!f->node[i].exists || i == but)
+			continue;
+		KV_TRY(as_members ? buf_printf(out, "%sn%d@%s:%u", comma, i, at->shown, at->peer_port)
+						  : buf_printf(out, "%s%s:%u", comma, at->shown, at->port));
+		comma = ",";
+	}
+	return ST_OK;
+}
+
+static Status
+put_settings(const Folder *f, int number, Buf *out)
+{
+	const SetupAddress *at = &f->node[number].at;
+	bool is_loopback = strncmp(at->host, "127.", 4) == 0 || strcmp(at->host, "::1") == 0 ||
+					   strcmp(at->host, "localhost") == 0;
+	const char *listens = is_loopback ? at->host : "*";
+
+	KV_TRY(buf_printf(out,
+					  "# kvctl setup has written this file, and never changes it again. See man "
+					  "kvd.conf.\n\nnode_name = n%d\ncluster_members = '",
+					  number));
+	KV_TRY(list_nodes(f, 0, true, out));
+	KV_TRY(buf_printf(out,
+					  "'\nlisten_addresses = '%s'\nport = %u\nadvertise_address = "
+					  "'%s:%u'\npeer_listen_addresses = '%s'\n\n",
+					  listens, at->port, at->shown, at->port, listens));
+	KV_TRY(buf_printf(out, "tls = require\n"
+						   "tls_cert_file = '" CONFIG_SETUP_DIR "/node.pem'\n"
+						   "tls_key_file = '" CONFIG_SETUP_DIR "/node.key'\n"
+						   "peer_secret_file = '" CONFIG_SETUP_DIR "/cluster.secret'\n"
+						   "first_auth = required\n"
+						   "first_user = " SETUP_ADMINISTRATOR "\n"
+						   "first_password_file = '" CONFIG_SETUP_DIR "/admin.password'\n\n"));
+	KV_TRY(buf_append_slice(out, slice_buf(&f->settings)));
+	config_init();
+	return config_apply(slice_buf(out), slice_str(""), false, NULL);
+}
+
+static Status
+certify(Folder *f, int number)
+{
+	Buf *part = f->node[number].bundle.part;
+	char name[16];
+	CertificateOrder order = { .name = name,
+							   .key = slice_buf(&part[BUNDLE_KEY]),
+							   .ca = slice_buf(&f->ca),
+							   .ca_key = slice_buf(&f->ca_key),
+							   .valid_ms = option(f, SETUP_VALID) != NULL ? f->args->number[SETUP_VALID]
+																		  : NODE_VALID_MS };
+
+	(void) snprintf(name, sizeof name, "n%d", number);
+	buf_clear(&f->text);
+	KV_TRY(buf_printf(&f->text, "%s\nlocalhost\n127.0.0.1\n", f->node[number].at.host));
+	KV_TRY(buf_append_slice(&f->text, slice_buf(&f->names)));
+	KV_TRY(buf_append(&f->text, "", 1));
+	order.hosts = (const char *) f->text.data;
+	f->node[number].is_changed = true;
+	buf_clear(&part[BUNDLE_CERTIFICATE]);
+	KV_TRY(buf_set(&part[BUNDLE_CA], order.ca));
+	return certificate_issue(&order, &part[BUNDLE_CERTIFICATE]);
+}
+
+static Status
+make_bundle(Folder *f, int number, const char *joins)
+{
+	const SetupAddress *at = &f->node[number].at;
+	const uint8_t *line_end = memchr(f->password.data, '\n', f->password.len);
+	Buf *part = f->node[number].bundle.part;
+
+	bundle_free(&f->node[number].bundle);
+	KV_TRY(buf_printf(&part[BUNDLE_NAME], "n%d", number));
+	KV_TRY(buf_printf(&part[BUNDLE_ADDRESS], "%s:%u/%u", at->shown, at->port, at->peer_port));
+	KV_TRY(buf_set(&part[BUNDLE_JOINS], slice_str(joins)));
+	KV_TRY(list_nodes(f, number, false, &part[BUNDLE_OTHERS]));
+	KV_TRY(buf_append(&part[BUNDLE_PASSWORD], f->password.data,
+					  line_end != NULL ? (size_t) (line_end - f->password.data) : f->password.len));
+	KV_TRY(buf_set(&part[BUNDLE_SECRET], slice_buf(&f->secret)));
+	KV_TRY(put_settings(f, number, &part[BUNDLE_SETTINGS]));
+	KV_TRY(certificate_make_key(&part[BUNDLE_KEY]));
+	return certify(f, number);
+}
+
+/* ---- files and words */
+
+/* As one word of a shell. */
+static Status
+put_quoted(Buf *out, const char *text)
+{
+	const char *quote = text[strcspn(text, " \t\n!\"#$&'()*;<>?[\\]^`{|}~")] != '\0' ? "'" : "";
+
+	KV_TRY(buf_append_slice(out, slice_str(quote)));
+	for (; *text != '\0'; text++)
+		KV_TRY(buf_append_slice(out, *text == '\'' ? slice_str("'\\''") : slice_of(text, 1)));
+	return buf_append_slice(out, slice_str(quote));
+}
+
+/* They work in the folder of the clients. */
+static Status
+put_client_lines(const Folder *f, Buf *out)
+{
+	const Node *first = f->node;
+
+	while (!first->exists)
+		first++;
+	KV_TRY(buf_printf(out, "  export KVD_HOST='"));
+	KV_TRY(list_nodes(f, 0, false, out));
+	return buf_printf(out,
+					  "' KVD_USER=admin\n"
+					  "  export KVD_SSLROOTCERT=\"$PWD/ca.pem\" KVD_PASSWORD_FILE=\"$PWD/admin.password\"\n"
+					  "  kvctl put hello world\n"
+					  "  REDISCLI_AUTH=$(cat admin.password) redis-cli --tls --cacert ca.pem -h %s -p %u "
+					  "--user admin get hello\n"
+					  "  curl --cacert ca.pem --location-trusted -u \"admin:$(cat admin.password)\" "
+					  "'https://%s:%u/v1/kv/hello'\n"
+					  "  export REDIS_URL=\"rediss://admin:$(cat admin.password)@%s:%u\"\n",
+					  first->at.host, first->at.port, first->at.shown, first->at.port, first->at.shown,
+					  first->at.port);
+}
+
+static Status
+write_changes(Folder *f)
+{
+	KV_TRY(setup_write_file(f->dir, "names", slice_buf(&f->names)));
+	KV_TRY(setup_write_file(f->dir, CONFIG_FILE, slice_buf(&f->settings)));
+	for (int i = 1; i <= f->last; i++)
+		if (f->node[i].is_changed)
+			KV_TRY(bundle_write(bundle_path(f, i).text, &f->node[i].bundle));
+	KV_TRY(buf_set(
+		&f->text,
+		slice_str(
+			"These lines work in this folder. Programs need only ca.pem, and a user of their own.\n\n")));
+	KV_TRY(put_client_lines(f, &f->text));
+	return setup_write_file(f->dir, "client/README", slice_buf(&f->text));
+}
+
+static Status
+describe_steps(Folder *f, bool is_new)
+{
+	Buf *out = &f->text;
+
+	buf_clear(out);
+	if (is_new)
+		KV_TRY(buf_printf(
+			out, "The folder %s has the cluster's keys. Keep it, and let nobody else read it.\n", f->dir));
+	KV_TRY(buf_printf(out, "Copy each bundle to its machine, and install it there:\n\n"));
+	for (int i = 1; i <= f->last; i++) {
+		if (!f->node[i].is_changed)
+			continue;
+		KV_TRY(buf_printf(out, "  scp "));
+		KV_TRY(put_quoted(out, bundle_path(f, i).text));
+		KV_TRY(buf_printf(out, " %s: && ssh -t %s sudo kvctl setup install n%d.bundle\n", f->node[i].at.shown,
+						  f->node[i].at.host, i));
+	}
+	if (!is_new)
+		return ST_OK;
+	if (option(f, SETUP_SHARD_OF) != NULL)
+		return buf_printf(out, "\nThen tell the first cluster:\n\n  kvctl shard add NAME %s:%u\n",
+						  f->node[1].at.shown, f->node[1].at.port);
+	KV_TRY(buf_printf(out, "\nThen use the cluster:\n\n  cd "));
+	KV_TRY(put_quoted(out, setup_path(f->dir, "client").text));
+	KV_TRY(buf_append(out, "\n", 1));
+	return put_client_lines(f, out);
+}
+
+/* ---- the commands */
+
+/* FsListFn */
+static Status
+refuse_file(void *folder, const char *name)
+{
+	return status_fail(
+		ST_USAGE,
+		"%s is not empty (%s), and nothing is overwritten: name a new folder, or use add, replace or renew",
+		((const Folder *) folder)->dir, name);
+}
+
+static Status
+found_cluster(Folder *f)
+{
+	if (f->args->n - 2 > FOUNDERS_MAX)
+		return status_fail(ST_USAGE, "a cluster has at most %d nodes, and usually three or five",
+						   FOUNDERS_MAX);
+	for (int i = 2; i < f->args->n; i++)
+		KV_TRY(place_node(f, i - 1, word(f, i)));
+	KV_TRY(option(f, SETUP_SHARD_OF) != NULL ? read_shared(f, option(f, SETUP_SHARD_OF)) : make_shared(f));
+	KV_TRY(take_options(f));
+	for (int i = 1; i <= f->last; i++)
+		KV_TRY(make_bundle(f, i, "found"));
+	KV_TRY(fs_mkdir(f->dir));
+	KV_TRY(fs_list(f->dir, refuse_file, f));
+	KV_TRY(fs_sync_dir(setup_path(f->dir, "..").text));
+	KV_TRY(fs_mkdir(setup_path(f->dir, "client").text));
+	if (f->has_own_ca)
+		KV_TRY(setup_write_file(f->dir, "ca.key", slice_buf(&f->ca_key)));
+	KV_TRY(setup_write_file(f->dir, "client/ca.pem", slice_buf(&f->ca)));
+	(void) chmod(setup_path(f->dir, "client/ca.pem").text, 0644); /* so that programs can read a copy */
+	KV_TRY(setup_write_file(f->dir, "client/admin.password", slice_buf(&f->password)));
+	return setup_write_file(f->dir, "cluster.secret", slice_buf(&f->secret));
+}
+
+static Status
+add_nodes(Folder *f)
+{
+	KV_TRY(read_folder(f));
+	for (int i = 2; i < f->args->n; i++) {
+		KV_TRY(place_node(f, f->last + 1, word(f, i)));
+		KV_TRY(make_bundle(f, f->last, "add"));
+	}
+	return ST_OK;
+}
+
+/* The new node gets a new key. The old bundle stays under another name. */
+static Status
+replace_node(Folder *f)
+{
+	const char *name = word(f, 2);
+	char old[64];
+	int number = 0;
+
+	KV_TRY(read_folder(f));
+	for (int i = 1; i <= f->last; i++)
+		if (slice_eq(slice_buf(&f->node[i].bundle.part[BUNDLE_NAME]), slice_str(name)) && f->node[i].exists)
+			number = i;
+	if (number == 0)
+		return status_fail(ST_USAGE, "%s has no node \"%s\": name one such as n%d", f->dir, name, f->last);
+	if (f->count == 1)
+		return status_fail(ST_USAGE, "%s is the only node, so no other has its data: restore a backup", name);
+	if (f->args->n > 3)
+		KV_TRY(place_node(f, number, word(f, 3)));
+	KV_TRY(make_bundle(f, number, "replace"));
+	(void) snprintf(old, sizeof old, "n%d.replaced.%llu", number, (unsigned long long) clock_wall_ms());
+	return fs_rename(bundle_path(f, number).text, setup_path(f->dir, old).text);
+}
+
+/* The nodes keep their keys. */
+static Status
+renew_certificates(Folder *f)
+{
+	KV_TRY(read_folder(f));
+	for (int i = 1; i <= f->last; i++)
+		if (f->node[i].exists)
+			KV_TRY(certify(f, i));
+	return ST_OK;
+}
+
+#define OF(option) (1U << (option))
+#define FOR_CERTIFICATES (OF(SETUP_NAME) | OF(SETUP_VALID) | OF(SETUP_CA_KEY))
+
+typedef struct Step {
+	const char *name, *arguments;
+	int min, max; /* words, with its name */
+	unsigned options;
+	Status (*prepare)(Folder *f); /* NULL: install */
+} Step;
+
+static const Step steps[] = {
+	{ "new", "FOLDER HOST...", 3, INT32_MAX,
+	  FOR_CERTIFICATES | OF(SETUP_SETTING) | OF(SETUP_CA) | OF(SETUP_SHARD_OF), found_cluster },
+	{ "add", "FOLDER HOST...", 3, INT32_MAX, FOR_CERTIFICATES | OF(SETUP_SETTING), add_nodes },
+	{ "replace", "FOLDER NODE [HOST]", 3, 4, FOR_CERTIFICATES | OF(SETUP_SETTING), replace_node },
+	{ "renew", "FOLDER", 2, 2, FOR_CERTIFICATES, renew_certificates },
+	{ "install", "BUNDLE [-D DIR]", 2, 2, OF(SETUP_NO_START) | OF(SETUP_ANY_HOST), NULL },
+};
+
+static int
+change_folder(Ctl *ctl, const Args *a, const Step *step)
+{
+	Folder f = { .dir = a->positional[1].data, .args = a };
+	Buf *all[] = { &f.ca, &f.ca_key, &f.secret, &f.password, &f.names, &f.settings, &f.text };
+	Status st = step->prepare(&f);
+
+	if (st == ST_OK)
+		st = write_changes(&f);
+	if (st == ST_OK)
+		st = describe_steps(&f, step->prepare == found_cluster);
+	if (st == ST_OK && !ctl->quiet)
+		(void) fwrite(f.text.data, 1, f.text.len, ctl->out.file);
+	if (st == ST_OK && f.count % 2 == 0)
+		ctl_warn(ctl,
+				 "an even number of nodes survives no more failures than one node fewer: use three or five");
+	for (size_t i = 0; i < sizeof all / sizeof(Buf *); i++)
+		buf_free(all[i]);
+	for (int i = 1; i <= NODES_MAX; i++)
+		bundle_free(&f.node[i].bundle);
+	return st == ST_OK ? EXIT_DONE : ctl_fail_hint(ctl, ST_USAGE, "");
+}
+
+int
+run_setup(Ctl *ctl, const Args *a)
+{
+	for (const Step *step = steps; step < steps + sizeof steps / sizeof *steps; step++) {
+		if (strcmp(step->name, a->positional[0].data) != 0)
+			continue;
+		if (a->n < step->min || a->n > step->max)
+			return ctl_usage(ctl, "usage: setup %s %s", step->name, step->arguments);
+		for (int i = 0; i <= SETUP_ANY_HOST; i++)
+			if (a->option[i] != NULL && (step->options & OF(i)) == 0)
+				return ctl_usage(ctl, "%s is not an option of %s", command_find("setup")->option[i].name,
+								 step->name);
+		return step->prepare != NULL ? change_folder(ctl, a, step) : setup_install(ctl, a);
+	}
+	return ctl_usage(ctl, "expected new, install, add, replace or renew; see kvctl help setup");
+}

@@ -1,0 +1,383 @@
+/*
+ * setup_install.c - kvctl setup install: a bundle becomes a running node (setup.h). kvctl.
+ *
+ * All checks come before the first change. A directory that has the bundle's key is that node, so the command can be
+ * repeated: it then replaces only the certificates, and does the steps that are left.
+ */
+#include <pwd.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "port/config_files.h"
+#include "port/fs.h"
+#include "port/net.h"
+#include "setup.h"
+
+#define SERVICE "kvd"
+#define SERVICE_DIR "/var/lib/kvd"
+#define PREVIOUS_DIR CONFIG_SETUP_DIR "/previous"
+#define WORDS_MAX 8
+#define WORDS(...) ((const char *const[WORDS_MAX]){ __VA_ARGS__ })
+
+typedef struct Install {
+	Ctl *ctl;
+	Bundle bundle;
+	SetupAddress at;
+	const char *dir;
+	SetupPath keys; /* the folder for them */
+	bool is_service;
+	uid_t user; /* of the node */
+	gid_t group;
+	bool is_installed; /* the directory is this node's already */
+	bool has_unused;   /* it is that of a server that nobody has used, such as a package has started */
+	int days;          /* that the certificate has left */
+	Buf text;
+} Install;
+
+static const char *
+part(const Install *in, BundlePart which)
+{
+	return (const char *) in->bundle.part[which].data;
+}
+
+/* ---- other programs, and other commands of kvctl */
+
+static Status
+await_child(pid_t child, const char *what)
+{
+	int status = 0;
+
+	if (child < 0 || waitpid(child, &status, 0) < 0)
+		return status_fail_errno(ST_USAGE, "cannot run %s", what);
+	return WIFEXITED(status) && WEXITSTATUS(status) == 0 ? ST_OK
+														 : status_fail(ST_USAGE, "%s has failed", what);
+}
+
+static _Noreturn void
+become(const char *const *words)
+{
+	execvp(words[0], (char *const *) (uintptr_t) words);
+	perror(words[0]);
+	_exit(EXIT_USAGE);
+}
+
+static Status
+run_program(const char *const *words)
+{
+	pid_t child = fflush(NULL) == 0 ? fork() : -1;
+
+	if (child == 0)
+		become(words);
+	return await_child(child, words[0]);
+}
+
+/* `as` names the server. What the command prints becomes Install.text, with a NUL after it. */
+static Status
+run_kvctl(Install *in, Ctl as, const char *const *words)
+{
+	kv_bytes all[WORDS_MAX];
+	char *printed = NULL;
+	size_t len = 0;
+	int n = 0, code;
+	Status st;
+
+	as.exe = in->ctl->exe;
+	as.out = (Output){ .file = open_memstream(&printed, &len), .format = FORMAT_TSV };
+	if (as.out.file == NULL)
+		return status_fail_errno(ST_USAGE, "cannot run kvctl %s", words[0]);
+	for (; words[n] != NULL; n++)
+		all[n] = kv_str(words[n]);
+	code = command_run(&as, all, n);
+	kv_close(as.client);
+	output_free(&as.out);
+	st = fclose(as.out.file) == 0 && code == EXIT_DONE
+			 ? buf_set(&in->text, slice_of(printed, len + 1))
+			 : status_fail(ST_USAGE, "kvctl %s has failed", words[0]);
+	free(printed);
+	return st;
+}
+
+static Status
+ask_here(Install *in, const char *const *words)
+{
+	return run_kvctl(in, (Ctl){ .dir = in->dir }, words);
+}
+
+/* ---- checks */
+
+static Status
+find_owner(Install *in)
+{
+	const struct passwd *user = in->is_service ? getpwnam(SERVICE) : NULL;
+	struct stat dir;
+
+	in->user = geteuid();
+	in->group = getegid();
+	if (in->user == 0 && stat(in->dir, &dir) == 0) {
+		in->user = dir.st_uid;
+		in->group = dir.st_gid;
+	}
+	if (!in->is_service)
+		return ST_OK;
+	if (access("/run/systemd/system", F_OK) != 0)
+		return status_fail(ST_USAGE, "this machine does not run systemd: name a data directory with -D DIR");
+	if (geteuid() != 0)
+		return status_fail(
+			ST_USAGE, "only root may set up the service: use sudo, or name a data directory with -D DIR");
+	if (user == NULL)
+		return status_fail(
+			ST_USAGE,
+			"there is no user kvd: install the package, or run systemd-sysusers after make install");
+	in->user = user->pw_uid;
+	in->group = user->pw_gid;
+	return ST_OK;
+}
+
+static Status
+refuse_data(const Install *in, const char *what)
+{
+	return status_fail(ST_USAGE,
+					   "%s has %s, which setup does not overwrite: stop its server and move the directory "
+					   "away, or name another one with -D",
+					   in->dir, what);
+}
+
+static Status
+check_unused(Install *in)
+{
+	PidFile p;
+
+	if (pidfile_read(in->dir, &p) != ST_OK)
+		return refuse_data(in, "the data of a server");
+	KV_TRY(ask_here(in, WORDS("redis", "INFO", "keyspace")));
+	if (strstr((const char *) in->text.data, "keys=") != NULL)
+		return refuse_data(in, "a server with keys");
+	KV_TRY(ask_here(in, WORDS("user", "list")));
+	if (in->text.len > 1)
+		return refuse_data(in, "a server with users");
+	KV_TRY(ask_here(in, WORDS("config", "get", "peer_port")));
+	if (strcmp((const char *) in->text.data, "0\n") != 0)
+		return refuse_data(in, "a node of a cluster");
+	in->has_unused = true;
+	return ST_OK;
+}
+
+static bool
+stays(const char *name)
+{
+	return strcmp(name, CONFIG_SETUP_DIR) == 0 || strcmp(name, "lost+found") == 0;
+}
+
+/* FsListFn */
+static Status
+refuse_file(void *install, const char *name)
+{
+	return stays(name) ? ST_OK : refuse_data(install, name);
+}
+
+static Status
+check_directory(Install *in)
+{
+	SetupPath key = setup_path(in->keys.text, bundle_part_names[BUNDLE_KEY]);
+	bool has_data = fs_is_file(setup_path(in->dir, "kvd.control").text);
+	Status st;
+
+	if (fs_is_file(key.text)) {
+		KV_TRY(setup_read_file(key.text, &in->text));
+		in->is_installed = has_data;
+		return slice_eq(slice_buf(&in->text), slice_buf(&in->bundle.part[BUNDLE_KEY]))
+				   ? ST_OK
+				   : refuse_data(in, "the key of another node");
+	}
+	st = has_data ? check_unused(in) : fs_list(in->dir, refuse_file, in);
+	return st == ST_NOT_FOUND ? ST_OK : st;
+}
+
+static bool
+is_this_machine(const char *host)
+{
+	NetAddress address;
+	bool named;
+	int n;
+
+	return net_resolve(host, 1, &address, 1, &n, &named) == ST_OK && net_is_here(host);
+}
+
+static Status
+check_all(Install *in, const Args *a)
+{
+	KV_TRY(bundle_read(a->positional[1].data, &in->bundle));
+	KV_TRY(setup_parse_address(part(in, BUNDLE_ADDRESS), &in->at));
+	KV_TRY(certificate_check_time(slice_buf(&in->bundle.part[BUNDLE_CERTIFICATE]), &in->days));
+	KV_TRY(find_owner(in));
+	KV_TRY(check_directory(in));
+	if (in->is_installed || a->option[SETUP_ANY_HOST] != NULL || is_this_machine(in->at.host))
+		return ST_OK;
+	return status_fail(ST_USAGE,
+					   "the bundle is for %s, which is not this machine: copy the right one, or add "
+					   "--any-host if that address is translated",
+					   in->at.host);
+}
+
+/* ---- files */
+
+/* FsListFn */
+static Status
+move_aside(void *install, const char *name)
+{
+	const char *dir = ((const Install *) install)->dir;
+
+	return stays(name) ? ST_OK
+					   : fs_rename(setup_path(dir, name).text,
+								   setup_path(setup_path(dir, PREVIOUS_DIR).text, name).text);
+}
+
+/* Only the certificates are ever replaced. */
+static Status
+write_part(const Install *in, BundlePart which)
+{
+	const char *dir = which == BUNDLE_SETTINGS ? in->dir : in->keys.text, *name = bundle_part_names[which];
+
+	if (which != BUNDLE_CERTIFICATE && which != BUNDLE_CA &&
+		(in->is_installed || fs_is_file(setup_path(dir, name).text)))
+		return ST_OK;
+	return setup_write_file(dir, name, slice_buf(&in->bundle.part[which]));
+}
+
+/* The server reads the password only when it makes the directory. */
+static Status
+write_files(Install *in)
+{
+	char kvd[CTL_PATH_MAX];
+
+	if (geteuid() != in->user && (setgid(in->group) != 0 || setuid(in->user) != 0))
+		return status_fail_errno(ST_USAGE, "cannot become the owner of %s", in->dir);
+	KV_TRY(fs_mkdir(in->keys.text));
+	if (in->has_unused) {
+		KV_TRY(fs_mkdir(setup_path(in->dir, PREVIOUS_DIR).text));
+		KV_TRY(fs_list(in->dir, move_aside, in));
+		KV_TRY(fs_sync_dir(in->dir));
+	}
+	for (int i = BUNDLE_PASSWORD; i < BUNDLE_PARTS; i++)
+		KV_TRY(write_part(in, (BundlePart) i));
+	if (in->is_installed)
+		return ST_OK;
+	kvd_path(in->ctl, kvd, sizeof kvd);
+	(void) unsetenv("KVD_FIRST_AUTH"); /* it would override kvd.conf */
+	if (freopen("/dev/null", "w", stdout) == NULL)
+		return status_fail_errno(ST_USAGE, "cannot open /dev/null");
+	KV_TRY(run_program(WORDS(kvd, "-D", in->dir, "--init-only")));
+	return fs_unlink(setup_path(in->keys.text, bundle_part_names[BUNDLE_PASSWORD]).text);
+}
+
+/* A child does it as the node's user, so that root follows no link of that user. */
+static Status
+make_directory(Install *in)
+{
+	pid_t child;
+
+	if (in->has_unused)
+		KV_TRY(in->is_service ? run_program(WORDS("systemctl", "stop", SERVICE))
+							  : ask_here(in, WORDS("stop")));
+	KV_TRY(fs_mkdir(in->dir));
+	KV_TRY(fs_sync_dir(setup_path(in->dir, "..").text));
+	if (in->is_service && chown(in->dir, in->user, in->group) != 0)
+		return status_fail_errno(ST_USAGE, "cannot give %s to the user kvd", in->dir);
+	child = fflush(NULL) == 0 ? fork() : -1;
+	if (child == 0)
+		_exit(write_files(in) == ST_OK ? EXIT_DONE : ctl_fail_hint(in->ctl, ST_USAGE, ""));
+	return await_child(child, "the installation");
+}
+
+/* ---- the start */
+
+static bool
+waits_for_cluster(const Install *in)
+{
+	PidFile p;
+
+	return pidfile_read(in->dir, &p) == ST_OK && strcmp(p.state, "waiting") == 0;
+}
+
+static Status
+join_cluster(Install *in)
+{
+	const Ctl others = { .host = part(in, BUNDLE_OTHERS), .timeout_ms = 60000 };
+	const char *name = part(in, BUNDLE_NAME);
+	bool adds = strcmp(part(in, BUNDLE_JOINS), "add") == 0;
+	char member[256];
+
+	(void) snprintf(member, sizeof member, "%s%c%s:%u", name, adds ? '@' : ' ', in->at.shown,
+					in->at.peer_port);
+	if (setenv("KVD_SSLROOTCERT", setup_path(in->keys.text, bundle_part_names[BUNDLE_CA]).text, 1) != 0 ||
+		setenv("KVD_USER", SETUP_ADMINISTRATOR, 1) != 0 ||
+		setenv("KVD_PASSWORD", part(in, BUNDLE_PASSWORD), 1) != 0 || unsetenv("KVD_PASSWORD_FILE") != 0)
+		return status_fail_errno(ST_USAGE, "cannot set the environment");
+	if (run_kvctl(in, others,
+				  adds ? WORDS("cluster", "add", member)
+					   : WORDS("cluster", "replace", name, strchr(member, ' ') + 1)) == ST_OK)
+		return ST_OK;
+	return status_fail(
+		ST_USAGE,
+		"%s runs, but is no member yet: repeat this command, or run as an administrator: kvctl cluster %s %s",
+		name, part(in, BUNDLE_JOINS), member);
+}
+
+/* *state: what became of the node. */
+static Status
+start_node(Install *in, const char **state)
+{
+	PidFile p;
+
+	if (pidfile_read(in->dir, &p) != ST_OK)
+		KV_TRY(in->is_service ? run_program(WORDS("systemctl", "--quiet", "enable", "--now", SERVICE))
+							  : ask_here(in, WORDS("start")));
+	*state = "runs";
+	if (!waits_for_cluster(in))
+		return ST_OK;
+	*state = "runs, and the cluster forms as soon as all its nodes do";
+	if (strcmp(part(in, BUNDLE_JOINS), "found") == 0)
+		return ST_OK;
+	*state = "has joined the cluster, and votes when it has copied the data";
+	return join_cluster(in);
+}
+
+static Status
+install(Install *in, const Args *a)
+{
+	const char *state = "is installed";
+	FILE *out = in->ctl->out.file;
+
+	KV_TRY(check_all(in, a));
+	KV_TRY(make_directory(in));
+	if (a->option[SETUP_NO_START] == NULL)
+		KV_TRY(start_node(in, &state));
+	if (in->ctl->quiet)
+		return ST_OK;
+	if (in->has_unused)
+		terminal_printf(
+			out, "The empty server that ran here was moved to %s/" PREVIOUS_DIR ", with its settings.\n",
+			in->dir);
+	terminal_printf(out, "%s %s. Its certificate is valid for %d days.\n", part(in, BUNDLE_NAME), state,
+					in->days);
+	terminal_printf(out, "The bundle has secrets, so delete the copy that you made for this machine.\n");
+	return ST_OK;
+}
+
+int
+setup_install(Ctl *ctl, const Args *a)
+{
+	Install in = { .ctl = ctl, .dir = ctl->dir != NULL ? ctl->dir : SERVICE_DIR };
+	PidFile p;
+	Status st;
+
+	in.is_service = ctl->dir == NULL ||
+					(strcmp(in.dir, SERVICE_DIR) == 0 && pidfile_read(in.dir, &p) == ST_OK && p.service);
+	in.keys = setup_path(in.dir, CONFIG_SETUP_DIR);
+	st = install(&in, a);
+	bundle_free(&in.bundle);
+	buf_free(&in.text);
+	return st == ST_OK ? EXIT_DONE : ctl_fail_hint(ctl, ST_USAGE, "");
+}

@@ -1,0 +1,155 @@
+#!/usr/bin/perl
+#
+# setup.t - kvctl setup makes a cluster with TLS and logins, changes its nodes, and renews their certificates.
+#
+# Why so: the lines that it prints for clients run as they are. After each refusal the directory has to be as it was.
+#
+use strict;
+use warnings;
+use Test::More;
+use FindBin;
+use lib "$FindBin::Bin/..";
+use File::Basename qw(dirname);
+use File::Path qw(remove_tree);
+use Kvd::Redis;
+use Kvd::Test;
+use Kvd::Tls;
+
+plan skip_all => tls_missing() if tls_missing();
+
+my $dir = $ENV{HOME} = test_dir();
+$ENV{PATH} = dirname(kvd_bin('kvctl')) . ":$ENV{PATH}";
+my $folder = "$dir/our cluster";
+my @port = map { keep_port() } 0 .. 5;
+my @host = map { "127.0.0.1:$_/" . keep_port() } @port;
+my @small = map { ('-c', $_) } qw(memory=256MB wal_segment_size=4MB wal_spare_segments=1);
+my $parent = $$;
+
+sub kvctl { return run_command(kvd_bin('kvctl'), @_) }
+sub bundle { return "$folder/n$_[0].bundle" }
+sub stop_all { kvctl(qw(stop -m immediate -D), $_) for glob "$dir/d[0-9]"; return }
+END { local $?; stop_all() if $parent && $$ == $parent }
+
+sub setup
+{
+	my (@words) = @_;
+	my $r = kvctl('setup', @words);
+	is($r->{code}, 0, "setup $words[0]") or diag $r->{err};
+	return $r->{out};
+}
+
+sub refused
+{
+	my ($why, @words) = @_;
+	my $files = sub { join "\n", map { -f ? "$_ " . slurp($_) : $_ } glob "'$folder/*' $dir/absent $dir/d?/setup/*" };
+	my $before = $files->();
+	my $r = kvctl('setup', @words);
+	like("$r->{code} $r->{err}", qr/\A2 .*$why/, "$words[0] is refused: $why");
+	ok($files->() eq $before, '... and changes nothing');
+	return;
+}
+
+sub wait_for_voters
+{
+	my ($n) = @_;
+	my $out;
+	poll_until(sub { $n == (() = ($out = kvctl('-D', "$dir/d1", 'cluster')->{out}) =~ /\t(?:leader|follower)\t/g) },
+		120, sub {"$n voters: $out"});
+	return;
+}
+
+sub as_client { return run_command('sh', '-ec', join "\n", @_) }
+
+refused('is not HOST', 'new', $folder, 'db1,db2,db3');
+refused('is the node n1 already', 'new', $folder, qw(db1 db1));
+refused('memry', 'new', $folder, qw(db1 -c memry=1GB));
+my @lines = grep { !/\Ascp/ } setup('new', $folder, @host[ 1 .. 3 ], @small, qw(--valid 30d)) =~ /^  (.*)/mg;
+my @login = grep {/\A(?:cd|export)/} @lines;
+refused('is not empty', 'new', $folder, 'db1');
+is((stat)[2] & 077, 0, 'a secret is for its owner alone')
+	for bundle(1), map {"$folder/$_"} qw(ca.key cluster.secret client/admin.password);
+is(index(slurp(bundle(1)), slurp("$folder/ca.key")), -1, "no node gets the CA's key");
+
+say_why('wrong bundles and directories');
+my $text = slurp(bundle(1));
+for my $case ([ 'cut short', substr $text, 0, 900 ], [ 'damaged', $text =~ s/tls = require/tls = off/r ],
+	[ 'not a bundle', '' ], [ 'newer release', $text =~ s/1/2/r ]) {
+	spew("$dir/bad", $case->[1]);
+	refused($case->[0], 'install', "$dir/bad", '-D', "$dir/absent");
+}
+setup('new', "$dir/far", '192.0.2.1');
+refused('not this machine', 'install', "$dir/far/n1.bundle", '-D', "$dir/absent");
+setup('renew', "$dir/far", qw(--valid 1ms));
+refused('has expired', 'install', "$dir/far/n1.bundle", '-D', "$dir/absent");
+kvctl('start', '-D', "$dir/d1", '-p', $port[1], @small);
+kvctl('-D', "$dir/d1", qw(redis --database 3 SET k v));
+refused('a server with keys', 'install', bundle(1), '-D', "$dir/d1");
+kvctl('-D', "$dir/d1", qw(redis FLUSHALL));
+
+say_why('three nodes');
+spew("$dir/pasted", "\xef\xbb\xbf" . $text =~ s/\n/\r\n/gr);
+like(setup('install', "$dir/pasted", '-D', "$dir/d1"), qr/empty server .* was moved/, '... over an empty server');
+setup('install', bundle($_), '-D', "$dir/d$_") for 2, 3;
+refused('the key of another node', 'install', bundle(2), '-D', "$dir/d1");
+wait_for_voters(3);
+poll_until(sub { as_client(@login, grep {/\Akvctl/} @lines)->{code} == 0 }, 60, 'the line for kvctl to work');
+for my $line ((grep {/redis-cli|curl/} @lines), 'redis-cli --cacert ca.pem -u "$REDIS_URL" get hello') {
+	my $r = as_client(@login, $line);
+	SKIP: {
+		skip 'the program is not installed', 1 if $r->{code} == 127;
+		like($r->{out}, qr/\Aworld\n?\z/, substr $line, 0, 50) or diag $r->{err};
+	}
+}
+like(Kvd::Redis->new($port[2])->call(qw(GET hello)), qr/\ANOAUTH/, 'a login is required');
+is(kvctl('-D', "$dir/d2", qw(config get tls))->{out}, "require\n", '... and TLS');
+
+say_why('new certificates, while a client connects again and again');
+my $loop = "for i in \$(seq 5000); do kvctl get hello; if [ -e '$dir/end' ]; then exit; fi; sleep 0.02; done";
+my $client = start_command({ out => "$dir/loop", err => "$dir/loop.err" }, 'sh', '-ec', join "\n", @login, $loop);
+poll_until(sub { -s "$dir/loop" }, 60, 'the client');
+my $key = slurp("$dir/d1/setup/node.key");
+setup('renew', $folder, qw(--name kvd.example.org));
+like(setup('install', bundle($_), '-D', "$dir/d$_"), qr/valid for 7(?:29|30) days/, '... for two years') for 1 .. 3;
+my $seen = run_command('sh', '-c', 'openssl s_client -connect "$0" -CAfile "$1" -x509_strict -verify_return_error '
+	. '-verify_hostname kvd.example.org </dev/null', "127.0.0.1:$port[1]", "$folder/client/ca.pem");
+is($seen->{code}, 0, 'the node shows the new one') or diag $seen->{err};
+is(slurp("$dir/d1/setup/node.key"), $key, '... and keeps its key');
+spew("$dir/end", '');
+is(Kvd::Test::wait_for($client, 60), 0, 'no request has failed') or diag slurp("$dir/loop.err");
+
+say_why('a lost node, and a further one');
+kvctl(qw(stop -D), "$dir/d3");
+remove_tree("$dir/d3");
+for my $case ([ 3, 'replace', $folder, 'n3' ], [ 4, 'add', $folder, $host[4] ]) {
+	my ($n, @words) = @$case;
+	setup(@words);
+	like(setup('install', bundle($n), '-D', "$dir/d$n"), qr/has joined/, '... joins');
+	poll_until(sub { kvctl('-D', "$dir/d$n", qw(get --local hello))->{out} eq 'world' }, 120, 'its copy');
+	wait_for_voters($n);
+}
+
+say_why('another shard');
+my ($add) = setup('new', "$dir/second", $host[5], '--shard-of', $folder) =~ /^  (kvctl shard add .*)/m;
+setup('install', "$dir/second/n1.bundle", '-D', "$dir/d5");
+my $added = as_client(@login, "$add --timeout 60s");
+is($added->{code}, 0, $add) or diag $added->{err};
+stop_all();
+
+say_why('make cluster SECURE=1');
+spew("$dir/demo", '');
+my $demo = start_command({ out => "$dir/demo", err => "$dir/demo" }, qw(env SECURE=1), "TMPDIR=$dir",
+	'KVD_BIN=' . dirname(kvd_bin('kvd')), "$FindBin::Bin/../../src/tools/cluster");
+poll_until(sub { slurp("$dir/demo") =~ /Ctrl-C/ }, 120, sub { slurp("$dir/demo") });
+is(as_client(slurp("$dir/demo") =~ /^  ((?:cd|export) .*)/mg, 'kvctl --timeout 60s get hello')->{out}, 'world',
+	'it prints lines that work');
+kill 'INT', $demo;
+is(Kvd::Test::wait_for($demo, 60), 0, '... and stops');
+
+say_why("the operator's own CA");
+Kvd::Tls->new('own');
+my @own = ('--ca', Kvd::Tls::file('own.pem'), '--ca-key', Kvd::Tls::file('own.key'));
+refused('does not belong', 'new', "$dir/absent", 'db1', @own[ 0 .. 2 ], "$folder/ca.key");
+setup('new', "$dir/with_own", 'db1', @own);
+is(run_command(qw(openssl verify -CAfile), $own[1], "$dir/with_own/n1.bundle")->{code}, 0, '... has signed');
+refused('--ca-key FILE', 'renew', "$dir/with_own");
+done_testing;
