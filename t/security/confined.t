@@ -20,6 +20,7 @@ sub at_follower { return Kvd::Redis->new(($cluster->followers)[0]->port) }
 
 my $r = at_follower();
 is($r->call(qw(SET free v)), 'OK', 'the user writes outside of the limits');
+$r->call(qw(RPUSH jobs a b c));
 $cluster->administer(qw(user set app --confined));
 is($r->call('SET', 'c:q:kept', 'v' x 60_000), 'OK', 'once it is confined, it writes within its quota');
 
@@ -41,6 +42,9 @@ $cluster->stop_node($cluster->wait_leader);
 $cluster->wait_settled;
 $r = at_follower();
 check_limits('after');
+is($r->call(qw(LPOP jobs)), 'a', 'the user can pop outside of the limits');
+like(join('', $r->ask(['MULTI'], [qw(LPOP jobs)], [qw(SET out v)], ['EXEC'])), qr/is confined/, '... but store nothing with it');
+like(($r->ask([qw(LPOP jobs)], [qw(SET out v)]))[1], qr/is confined/, '... or after it');
 is($r->call(qw(DEL free)), 1, 'the user can delete its keys outside of the limits');
 $r->call('AUTH', 'boss', $cluster->password('boss'));
 is($r->call(qw(SET out v)), 'OK', 'the next user of the connection is not confined');

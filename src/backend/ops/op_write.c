@@ -158,7 +158,7 @@ op_write_add(Client *c, Op *op)
 		return status_fail(ST_BAD_REQUEST, "an impossible operation (kind %d)", (int) op->kind);
 	if (!may_at_once(op))
 		KV_TRY(judge_op(op));
-	if (my_client->rights.confined)
+	if (my_client->rights.confined && sum->when_full != FULL_IGNORES)
 		KV_TRY(check_confined(op));
 	if (!kvstore_level_allows(LEVEL_NEWEST))
 		KV_TRY(check_level(op));

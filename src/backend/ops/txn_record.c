@@ -264,6 +264,8 @@ record_make_run(Txn *t, uint32_t n, int timeout_ms)
 		return status_fail(ST_BATCH_TOO_LARGE, "a transaction writes at most %d keys, this one %u",
 						   KV_BATCH_OPS_MAX, n);
 	KV_TRY(op_write_begin(c, &o));
+	c->run.next.when_full =
+		(uint8_t) (t->when_full == FULL_IGNORES && t->removals != t->writes ? FULL_ALLOWS : t->when_full);
 	KV_TRY(add_ranges(t));
 	KV_TRY(add_keys(t, true));
 	KV_TRY(txn_each_message(t, add_visited, c));
@@ -271,8 +273,6 @@ record_make_run(Txn *t, uint32_t n, int timeout_ms)
 	KV_TRY(txn_each_part(t, add_visited, c));
 	if (kvstore_no_space() && only_removes(t)) /* a queue that has filled the disk can be emptied */
 		c->run.next.deletes_only = true;
-	c->run.next.when_full =
-		(uint8_t) (t->when_full == FULL_IGNORES && t->removals != t->writes ? FULL_ALLOWS : t->when_full);
 	return op_write_end(c, &o, 0);
 }
 
