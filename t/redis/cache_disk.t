@@ -14,6 +14,7 @@ use Kvd::Test;
 use Kvd::Limits;
 use Kvd::Rdb qw(must);
 use Kvd::Redis;
+use Kvd::Shards;
 
 use constant { MB => 1 << 20, CACHE_MB => 8, WRITTEN_MB => 400, MOST_MB => 200 };
 
@@ -36,5 +37,29 @@ eval {
 cmp_ok($used, '<', MOST_MB, 'tables and value files take at most half of what was written');
 cmp_ok(settled_limit($r, 'c:')->{size}, '>', 0.9 * CACHE_MB * MB, 'the cache is full');
 is($r->call(qw(GET job)), 'waiting', 'the other key is there');
+
+$node->stop;
+
+say_why('With hashed keys, too, history keeps a flush only for the keys outside of caches.');
+my ($home, $second) = map {
+	Kvd::Test->new($_)->init(port => keep_port(), history_max_size => '1MB', compression => 'none')->start
+} qw(home second);
+$home->kvctl(qw(shard add second), '127.0.0.1:' . $second->port);
+Kvd::Shards::wait_moves($home);
+$r = Kvd::Redis->new($home->port);
+set_limit($r, 'c:', cache => CACHE_MB * MB);
+limit_of($r, 'c:');
+
+# The keys that pin history begin with a zero byte and "hk".
+sub pins { return scalar grep { slurp($_) =~ /\0hk\0{4}/ } glob $home->dir . '/wal/*.kvw' }
+
+for my $flush ([qw(redis FLUSHDB)], [qw(redis FLUSHALL)], [qw(del --prefix c:)]) {
+	fill_prefix($r, 'c:', 1, 200, 10_000);
+	fill_prefix($r, 'job', 1, 20, 10);
+	is($home->kvctl(@$flush)->{code} . ' ' . pins(), '0 0', "@$flush pins nothing");
+}
+fill_prefix($r, $_, 1, 200, 10_000) for qw(c: job);
+must($r, ['FLUSHALL']);
+ok(pins(), 'a flush of many other keys does');
 
 done_testing;

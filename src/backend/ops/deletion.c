@@ -10,6 +10,7 @@
 #include "common/elog.h"
 #include "storage/history.h"
 #include "storage/history_keep.h"
+#include "storage/limit_uncached.h"
 #include "storage/range.h"
 #include "storage/shard.h"
 #include "storage/size_limit.h"
@@ -73,9 +74,20 @@ lies_in_cache(const SizeLimits *t, const SizeLimit *l)
 }
 
 /*
- * The keys of a cache may go at any time, so history does not grow for their sake (rule Z5). Hashed keys of a prefix
- * do not lie together, and so cannot be told from the others.
+ * If the count gives up or fails, the estimate of all keys stays, so the deletion can be undone. It also stays for a
+ * deletion in steps, which begins at a key and would count in each step.
  */
+static Status
+measure_hashed(Slice first, Slice last, uint64_t *bytes)
+{
+	uint64_t counted;
+
+	if (first.len <= op_key_before() && limit_count_uncached(first, last, &counted) == ST_OK)
+		*bytes = counted;
+	return ST_OK;
+}
+
+/* The keys of a cache may go at any time, so history does not grow for their sake (rule Z5). */
 static Status
 measure_outside_caches(Slice first, Slice last, uint64_t *bytes)
 {
@@ -89,7 +101,7 @@ measure_outside_caches(Slice first, Slice last, uint64_t *bytes)
 		if (is_cache == lies_in_cache(t, l))
 			continue;
 		if (l->len > 0 && shard_is_hashed())
-			return ST_OK;
+			return measure_hashed(first, last, bytes);
 		KV_TRY(measure_prefix(l, first, last, is_cache ? &cached : bytes));
 	}
 	*bytes -= cached < *bytes ? cached : *bytes;

@@ -12,6 +12,7 @@
 #include "ops_internal.h"
 #include "common/kv_assert.h"
 #include "common/proto.h"
+#include "storage/limit_uncached.h"
 #include "storage/range.h"
 #include "storage/session.h"
 
@@ -184,6 +185,9 @@ prepare_deletion(Client *c, const Step *step)
 	Op first;
 
 	KV_TRY(op_decode(&reader, &first));
+	if (!step->range->unbounded &&
+		limit_range_is_cached(first.key.data[0], step->range->start, step->range->end))
+		return ST_OK;
 	if (!step->range->unbounded && !shard_is_hashed())
 		KV_TRY(op_key_copy(step->range->end, &c->key, &last));
 	deletion_prepare(first.key, last);

@@ -1,0 +1,14 @@
+/*
+ * limit_uncached.h - what a deletion of hashed keys takes from outside of caches (rule Z5).
+ */
+#ifndef STORAGE_LIMIT_UNCACHED_H
+#define STORAGE_LIMIT_UNCACHED_H
+
+#include "storage/kvstore.h"
+
+/* Do all keys of [start, end), as clients name them, belong to caches? */
+bool limit_range_is_cached(uint8_t space, Slice start, Slice end);
+/* Within a read: the bytes of the internal keys of [first, last) outside of caches. BUSY: there is too much to count. */
+KV_CHECK Status limit_count_uncached(Slice first, Slice last, uint64_t *bytes);
+
+#endif
