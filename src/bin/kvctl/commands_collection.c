@@ -7,11 +7,11 @@
 #include <strings.h>
 
 #include "common/item.h"
+#include "common/proto.h"
 #include "common/redis_wire.h"
 #include "kv_raw.h"
 #include "kvctl.h"
 
-#define VERIFY_MS 600000 /* it reads every part of the collection */
 #define KEY_SHOWN 100
 #define COLUMN_NAME_MAX 40
 
@@ -296,7 +296,7 @@ int
 run_verify(Ctl *ctl, const Args *a)
 {
 	const kv_bytes words[] = { kv_str("KVD"), kv_str("VERIFY"), a->positional[0] };
-	kv_call_options o = { .timeout_ms = ctl->timeout_ms == 0 ? VERIFY_MS : 0 };
+	kv_call_options o = { .timeout_ms = ctl->timeout_ms == 0 ? PROTO_DEADLINE_MAX_MS : 0 };
 	kv_answer *answer;
 	char shown[64];
 	int code = EXIT_USAGE;
