@@ -3,6 +3,8 @@
  */
 #include "storage/op.h"
 
+#include "limit/limit_saved.h"
+#include "parts/sweep_saved.h"
 #include "storage/lease_format.h"
 #include "storage/level.h"
 #include "storage/message.h"
@@ -191,6 +193,8 @@ op_level(const Op *op)
 
 	if ((op->flags & OP_TYPED) != 0 && op->value.len > 1 && op->value.data[1] > 1) /* the form of the head */
 		return LEVEL_CACHE;
+	if (is_saved_size_key(op->key) || slice_eq(op->key, sweep_saved_key()))
+		return LEVEL_CONFINED;
 	if (op->cause == CAUSE_EVICTED || slice_eq(op->key, size_limits_key()))
 		return LEVEL_CACHE;
 	if (op->kind >= OP_MESSAGE || op->cause != 0 || (op->flags & OP_TYPED) != 0 || is_twin_space(op->key.data[0]))

@@ -41,6 +41,7 @@ typedef struct Demand {
 
 typedef struct Room {
 	bool known, evicts;
+	bool estimated; /* the size is saved or carried, and refuses nothing (rule Z8) */
 	bool
 		current; /* it is known, and the reaper has seen this share. Only then the figures refuse a write (rule Z3) */
 	uint64_t share, used, settled, admitted;
@@ -57,6 +58,7 @@ typedef struct KeyUse {
 static PROCESS_LOCAL Buf uses;
 
 /*
+ * This applies until the reaper has published a size, which may be an estimate.
  * A quota cannot take back what it has let in. So its writers wait for the walk if that is short, if the quota is new,
  * or if a move may have filled it. Slots bring their share along, so they do not fill a quota that was half empty.
  */
@@ -84,6 +86,7 @@ room_of(const SizeLimit *l, uint32_t generation)
 	Room r = { .known = atomic_load(&f->stamp) == scope.stamp, .share = scope.share, .ceiling = scope.share };
 	uint64_t lowest;
 
+	r.estimated = atomic_load(&f->source) != SIZE_MEASURED;
 	r.settled = atomic_load(&f->settled);
 	r.current = r.known && atomic_load(&f->share) == r.share;
 	lowest = r.current ? atomic_load(&f->lowest) : 0;
@@ -366,7 +369,9 @@ judge_growth(Demand *d, const Room *r, bool divisible)
 		atomic_store(&f->wanted_ms, clock_mono_ms());
 		atomic_store(&f->wanted, growth);
 	}
-	return r->evicts || r->settled < d->ticket || r->used + growth <= ceiling ? ST_BUSY : refuse(d, r);
+	if (r->evicts || r->estimated || r->settled < d->ticket || r->used + growth <= ceiling)
+		return ST_BUSY;
+	return refuse(d, r);
 }
 
 /* BUSY: ask again. */
@@ -542,8 +547,11 @@ size_limits_await(int timeout_ms)
 		uint64_t ticket = atomic_fetch_add(&f->admitted, 1) + 1;
 		bool exact = atomic_load(&f->took_ms) < (uint64_t) timeout_ms;
 
-		while (clock_mono_ms() < deadline_ms && (!room_of(&l, wal_generation()).known ||
-												 atomic_load(exact ? &f->settled : &f->followed) < ticket)) {
+		while (clock_mono_ms() < deadline_ms) {
+			Room r = room_of(&l, wal_generation());
+
+			if (r.known && !r.estimated && (exact ? r.settled : atomic_load(&f->followed)) >= ticket)
+				break;
 			if (exact)
 				atomic_store(&f->needed_ms, clock_mono_ms());
 			nap(&nap_us);

@@ -6,6 +6,7 @@
 
 #include "common/key_table.h"
 #include "kvstore_internal.h"
+#include "limit_saved.h"
 #include "storage/size_limit.h"
 #include "storage/twin.h"
 
@@ -14,6 +15,13 @@
 #define EARLY_PLACES 16384
 /* The clock of a cache ticks so often while the cache takes in as much new data as it has: one turnover. */
 #define TURNOVER_TICKS 64U
+
+/* Where a size comes from (rule Z8). */
+typedef enum SizeSource {
+	SIZE_MEASURED,
+	SIZE_SAVED,  /* an earlier leader has saved it, and the meter pauses */
+	SIZE_CARRIED /* an earlier size plus the changes since, while a walk is under way */
+} SizeSource;
 
 typedef struct LimitFigures {
 	/* Writers add at least 1 for each record, and as much as it can add to the size. */
@@ -30,6 +38,7 @@ typedef struct LimitFigures {
 	_Atomic uint64_t stamp;    /* LimitScope.stamp when `used` was found */
 	_Atomic uint64_t walk_ms;  /* the walk that is under way began then, monotonic; 0: there is none */
 	_Atomic uint64_t took_ms;  /* the last walk */
+	_Atomic uint32_t source;   /* SizeSource of `used`; stored after `settled`, and loaded before it */
 	_Atomic bool stuck;        /* the cache is too large, and has only keys on leases */
 	_Atomic bool far;          /* writers need not wait for the reaper to read their records */
 	/* Of the scope in which `used` was found. For a new limit, the holder of APPLY stores its generation, and 0. */
@@ -188,6 +197,9 @@ typedef struct Meter {
 	Buf next; /* the walk goes on here; empty: at the beginning of the phase */
 	uint64_t began_ms, took_ms;
 	Amount sum;
+	SizeSource source;
+	uint64_t joined;      /* bytes of the limits within this one that have just been removed */
+	int64_t carried;      /* the size, with SIZE_CARRIED */
 	KeyTable generations; /* the bytes of the parts of each */
 	/* By deadline: the buckets above `passed` count, and those from `horizon` on have no place in `expiring`. */
 	Amount *expiring;
@@ -196,6 +208,14 @@ typedef struct Meter {
 	Sample victims; /* of the last step, as far as `sample` lacks them */
 	Hand hand;
 } Meter;
+
+static inline uint64_t
+meter_bytes(const Meter *m)
+{
+	if (m->source != SIZE_CARRIED)
+		return m->sum.bytes;
+	return m->carried > 0 ? (uint64_t) m->carried : 0;
+}
 
 /* Forget all, and begin a walk. */
 KV_CHECK Status meter_restart(Meter *m, uint64_t now_ms);

@@ -24,6 +24,9 @@
 #define FAR_CREDIT_MS 30
 /* Together, the samples of all caches may always have so much. */
 #define SAMPLE_BYTES_LEAST ((size_t) 256 << 10)
+/* A saved size below this is not worth a pause. Any other is replaced by a walk after SAVED_MS at the latest. */
+#define SAVED_BYTES_LEAST (UINT64_C(1) << 20)
+#define SAVED_MS 3600000
 
 typedef struct Keeper {
 	uint64_t stamp; /* limit_stamp() of the table; 0: there is none */
@@ -31,7 +34,9 @@ typedef struct Keeper {
 	Meter meter[SIZE_LIMITS_MAX]; /* by place */
 	Lsn at;                       /* the meters are as of here */
 	uint64_t time;
-	uint64_t stepped_ns; /* when the last step began, monotonic */
+	uint64_t stepped_ns;              /* when the last step began, monotonic */
+	SavedSize saved[SIZE_LIMITS_MAX]; /* by place: what the log has */
+	uint64_t table_version;           /* 0: it has to be read */
 	/* Of one step */
 	MeterView view;
 	uint64_t admitted[SIZE_LIMITS_MAX]; /* in the order of the table */
@@ -52,9 +57,18 @@ meter_at(Keeper *k, int i)
 static void
 change_table(Keeper *k, const SizeLimits *table)
 {
-	for (int i = 0; i < k->table.n; i++)
-		meter_at(k, i)->limit = NULL;
+	for (int i = 0; i < k->table.n; i++) {
+		const SizeLimit *l = &k->table.limit[i],
+						*heir = size_limits_find(table, l->space, size_limit_prefix(l));
+		Meter *m = meter_at(k, i);
+
+		if (heir != NULL && heir->len < l->len)
+			k->meter[heir->place].joined +=
+				m->phase == METER_DONE && m->paused_ms == 0 ? m->sum.bytes : l->bytes;
+		m->limit = NULL;
+	}
 	k->table = *table;
+	k->table_version = 0;
 	for (int i = 0; i < k->table.n; i++)
 		meter_at(k, i)->limit = &k->table.limit[i];
 	for (Meter *m = k->meter; m < k->meter + SIZE_LIMITS_MAX; m++) {
@@ -80,19 +94,6 @@ forget_all(Keeper *k)
 
 /* ---- before the log is read */
 
-/* While a size is not known, writers count their allowance from `settled`. */
-static Status
-begin_scope(Keeper *k, Meter *m)
-{
-	LimitFigures *f = limit_figures(m->limit);
-
-	if (atomic_load(&f->stamp) != m->scope.stamp) {
-		atomic_store(&f->stamp, 0);
-		atomic_store(&f->settled, atomic_load(&f->followed));
-	}
-	return meter_restart(m, k->time);
-}
-
 /* May the limit have grown to so many quarters of its share, or does somebody wait for its exact size? */
 static bool
 is_near(const Meter *m, uint64_t admitted, uint64_t quarters)
@@ -105,12 +106,81 @@ is_near(const Meter *m, uint64_t admitted, uint64_t quarters)
 		   atomic_load(&f->needed_ms) + WANTED_MS > clock_mono_ms();
 }
 
+/* A saved size serves until writes come near the limit, or have cost as much as a walk will. */
+static bool
+needs_walk(const Meter *m, uint64_t admitted)
+{
+	LimitFigures *f = limit_figures(m->limit);
+	uint64_t written = admitted - m->settled, now_ms = clock_mono_ms();
+
+	return !shortcut_is_on(SHORTCUT_FAR_LIMIT) || m->sum.bytes < SAVED_BYTES_LEAST ||
+		   m->sum.bytes > m->scope.share || written > m->sum.bytes / 4 ||
+		   (written > 0 && is_near(m, admitted, 3)) || m->paused_ms + SAVED_MS < now_ms ||
+		   atomic_load(&f->needed_ms) + WANTED_MS > now_ms;
+}
+
+/* Begins a walk with this estimate. By an estimate, a cache evicts no more than is added from now on. */
+static Status
+walk_carrying(Keeper *k, Meter *m, uint64_t bytes)
+{
+	KV_TRY(meter_restart(m, k->time));
+	m->source = SIZE_CARRIED;
+	m->carried = (int64_t) (m->limit->kind == LIMIT_CACHE && bytes > m->scope.share ? m->scope.share : bytes);
+	return ST_OK;
+}
+
+static Status
+walk_if_needed(Keeper *k, Meter *m, uint64_t admitted)
+{
+	return needs_walk(m, admitted) ? walk_carrying(k, m, m->sum.bytes + (admitted - m->settled)) : ST_OK;
+}
+
+/* A limit within this one has come or gone. The old size is an upper bound, with that of the keys that have joined. */
+static Status
+change_scope(Keeper *k, Meter *m, uint64_t admitted)
+{
+	LimitFigures *f = limit_figures(m->limit);
+	uint64_t bytes = atomic_load(&f->used) + (admitted - atomic_load(&f->settled)) + m->joined;
+
+	atomic_store(&f->lowest, bytes);
+	return walk_carrying(k, m, bytes);
+}
+
+/* While a size is not known, writers count their allowance from `settled`. */
+static Status
+begin_scope(Keeper *k, Meter *m, uint64_t admitted)
+{
+	LimitFigures *f = limit_figures(m->limit);
+	SavedSize *saved = &k->saved[m->limit->place];
+
+	KV_TRY(saved_size_read(&k->view.now, m->limit->place, saved));
+	if (atomic_load(&f->stamp) == m->scope.stamp)
+		return meter_restart(m, k->time);
+	atomic_store(&f->stamp, 0);
+	atomic_store(&f->settled, atomic_load(&f->followed));
+	atomic_store(&f->lowest, UINT64_MAX);
+	if (k->at != 0 || saved->table_version != k->table_version || saved->ranges != m->scope.ranges)
+		return meter_restart(m, k->time);
+	meter_free(m);
+	m->source = SIZE_SAVED;
+	m->phase = METER_DONE;
+	m->sum = (Amount){ saved->bytes, saved->keys };
+	m->settled = atomic_load(&f->settled);
+	m->paused_ms = clock_mono_ms();
+	m->far = true;
+	atomic_store(&f->share, m->scope.share);
+	atomic_store(&f->lowest, saved->lowest);
+	return walk_if_needed(k, m, admitted);
+}
+
 /* Far from the limit, the bytes that writers have admitted bound its size well enough (rule Z7). */
 static Status
 pace_meter(Keeper *k, Meter *m, uint64_t admitted, uint64_t passed_ns)
 {
 	uint64_t credit_ms = FAR_CREDIT_MS + m->took_ms, earned_ns = passed_ns / FAR_TIME_PART;
 
+	if (m->source == SIZE_SAVED)
+		return walk_if_needed(k, m, admitted);
 	if (m->paused_ms != 0) {
 		bool rested = m->phase == METER_DONE && m->paused_ms + credit_ms * FAR_TIME_PART < clock_mono_ms();
 
@@ -135,12 +205,20 @@ prepare_meters(Keeper *k)
 	uint64_t passed_ns = clock_mono_ns() - k->stepped_ns;
 
 	k->stepped_ns += passed_ns;
+	if (k->table_version == 0)
+		KV_TRY(saved_size_table_version(&k->view.now, &k->table_version));
 	for (int i = 0; i < k->table.n; i++) {
 		Meter *m = meter_at(k, i);
+		LimitFigures *f = limit_figures(m->limit);
 		uint64_t stamp = m->scope.stamp;
 
 		m->scope = limit_scope(&k->table.limit[i], k->record.generation, k->view.owned);
-		KV_TRY(m->scope.stamp != stamp ? begin_scope(k, m) : pace_meter(k, m, k->admitted[i], passed_ns));
+		if (m->scope.stamp == stamp)
+			KV_TRY(pace_meter(k, m, k->admitted[i], passed_ns));
+		else if (stamp != 0 && atomic_load(&f->stamp) == stamp && atomic_load(&f->ranges) == m->scope.ranges)
+			KV_TRY(change_scope(k, m, k->admitted[i]));
+		else
+			KV_TRY(begin_scope(k, m, k->admitted[i]));
 	}
 	return ST_OK;
 }
@@ -152,14 +230,15 @@ publish_size(const Keeper *k, const Meter *m)
 {
 	LimitFigures *f = limit_figures(m->limit);
 
-	if (atomic_load(&f->stamp) != m->scope.stamp || m->scope.share != atomic_load(&f->share) ||
-		m->sum.bytes < atomic_load(&f->lowest))
-		atomic_store(&f->lowest, m->sum.bytes);
+	if (m->scope.share != atomic_load(&f->share) ||
+		(m->source == SIZE_MEASURED && m->sum.bytes < atomic_load(&f->lowest)))
+		atomic_store(&f->lowest, meter_bytes(m));
 	atomic_store(&f->share, m->scope.share);
-	atomic_store(&f->used, m->sum.bytes);
-	atomic_store(&f->keys, m->sum.keys);
+	atomic_store(&f->used, meter_bytes(m));
+	atomic_store(&f->keys, m->source == SIZE_CARRIED ? k->saved[m->limit->place].keys : m->sum.keys);
 	atomic_store(&f->took_ms, m->took_ms);
 	atomic_store(&f->settled, m->settled);
+	atomic_store(&f->source, m->source);
 	atomic_store(&f->stamp, m->scope.stamp);
 	atomic_store(&f->generation, k->record.generation);
 	atomic_store(&f->ranges, m->scope.ranges);
@@ -170,7 +249,7 @@ static void
 advance_clock(Meter *m)
 {
 	uint64_t tick_bytes =
-		(m->sum.bytes > SIZE_LIMIT_LEAST ? m->sum.bytes : SIZE_LIMIT_LEAST) / TURNOVER_TICKS;
+		(meter_bytes(m) > SIZE_LIMIT_LEAST ? meter_bytes(m) : SIZE_LIMIT_LEAST) / TURNOVER_TICKS;
 	uint64_t ticks = m->added / tick_bytes, most = TURNOVER_TICKS / 8;
 
 	m->added %= tick_bytes;
@@ -196,11 +275,11 @@ keep_cache(Keeper *k, Meter *m)
 {
 	LimitFigures *f = limit_figures(m->limit);
 	uint64_t target = target_of(f, m->scope.share);
-	bool too_large = m->sum.bytes > target && m->paused_ms == 0;
+	bool too_large = meter_bytes(m) > target && m->paused_ms == 0 && m->phase != METER_PARTS;
 
 	advance_clock(m);
 	if (too_large)
-		KV_TRY(evict_some(m, &k->view, m->sum.bytes - target + m->scope.share / SPARE_PART, &k->record));
+		KV_TRY(evict_some(m, &k->view, meter_bytes(m) - target + m->scope.share / SPARE_PART, &k->record));
 	k->busy |= too_large && !evict_finds_nothing(m);
 	atomic_store(&f->stuck, too_large && evict_finds_nothing(m) && m->hand.met_lease);
 	return ST_OK;
@@ -218,10 +297,9 @@ keep_limit(Keeper *k, Meter *m, uint64_t admitted)
 	atomic_store(&f->followed, admitted);
 	atomic_store(&f->far, m->far);
 	atomic_store(&f->walk_ms, m->phase != METER_DONE ? m->began_ms : 0);
-	if (m->phase != METER_DONE) {
-		k->busy = true;
+	k->busy |= m->phase != METER_DONE;
+	if (m->phase != METER_DONE && m->source != SIZE_CARRIED)
 		return ST_OK;
-	}
 	if (m->limit->kind == LIMIT_CACHE)
 		KV_TRY(keep_cache(k, m));
 	publish_size(k, m);
@@ -293,6 +371,36 @@ write_evictions(Keeper *k)
 	return st;
 }
 
+/* Nobody waits for the record. If the log does not take it now, the next step tries again. */
+static Status
+save_size(Keeper *k, const Meter *m, uint64_t admitted)
+{
+	LimitFigures *f = limit_figures(m->limit);
+	SavedSize *saved = &k->saved[m->limit->place];
+	const SavedSize now = { k->table_version, m->scope.ranges,
+							atomic_load(&f->used) + (admitted - atomic_load(&f->settled)),
+							atomic_load(&f->keys), atomic_load(&f->lowest) };
+	Submission s = {
+		.count = 1, .generation = k->record.generation, .class = SUBMIT_DELETES, .no_sleep = true
+	};
+	RecordId record;
+	Status st;
+
+	if (atomic_load(&f->stamp) != m->scope.stamp || atomic_load(&f->share) != m->scope.share ||
+		!saved_size_is_stale(saved, &now, m->limit->kind == LIMIT_QUOTA ? m->scope.share : UINT64_MAX))
+		return ST_OK;
+	buf_clear(&k->body);
+	KV_TRY(saved_size_encode(&now, m->limit->place, &k->body));
+	s.body = slice_buf(&k->body);
+	s.fence = (WalFence){ judged_word, k->record.judged };
+	st = kvstore_submit(&s, &record);
+	if (st != ST_OK)
+		return st == ST_BUSY || st == ST_NO_SPACE ? ST_OK : st;
+	kvstore_leave(&record);
+	*saved = now;
+	return ST_OK;
+}
+
 /* ---- steps */
 
 /* Note what writers have admitted, and wait until their records are applied. */
@@ -361,6 +469,8 @@ take_step(Keeper *k, uint32_t generation)
 		return st;
 	}
 	st = k->record.ops > 0 ? write_evictions(k) : ST_OK;
+	for (int i = 0; st == ST_OK && i < k->table.n && kvstore_level_allows(LEVEL_CONFINED); i++)
+		st = save_size(k, meter_at(k, i), k->admitted[i]);
 	return st == ST_WRONG_SHARD ? ST_OK : st; /* the next step chooses again */
 }
 

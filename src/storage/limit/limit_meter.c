@@ -269,7 +269,8 @@ prefetch_changed(const Meter *m, Lsn at, size_t i, bool parts)
 	for (bool room = true; room && i < m->changed.n; i++) {
 		Slice key = ((const Changed *) key_table_at(&m->changed, i))->key;
 
-		if (is_twin_space(key.data[0]) == parts && has_passed(m, parts ? METER_PARTS : METER_HEADS, key))
+		if (is_twin_space(key.data[0]) == parts &&
+			(m->source == SIZE_CARRIED || has_passed(m, parts ? METER_PARTS : METER_HEADS, key)))
 			room = prefetch_add(&p, key, false);
 	}
 	kvstore_prefetch(&p, at);
@@ -293,13 +294,42 @@ each_changed(Meter *m, MeterView *v, bool parts, Status (*visit)(Meter *m, Meter
 	return ST_OK;
 }
 
+/* Until the walk has summed the generations, parts count on their own. Afterwards they count with their head. */
+static Status
+carry_changed(Meter *m, MeterView *v, Snapshot *s, int sign)
+{
+	for (size_t i = 0; m->source == SIZE_CARRIED && i < m->changed.n; i++) {
+		Slice key = ((const Changed *) key_table_at(&m->changed, i))->key;
+		bool is_part = is_twin_space(key.data[0]);
+		uint64_t bytes = 0;
+		Status st;
+		Entry e;
+
+		if (prefetch_is_due())
+			prefetch_changed(m, s->at, i, is_part);
+		st = look_up(s, key, &e);
+		if (st == ST_OK && m->phase == METER_PARTS)
+			bytes = is_part ? part_size(&e) : limit_size_of(key, e.value.len);
+		else if (st == ST_OK && !is_part)
+			st = meter_size_of(m, v, &e, &bytes);
+		if (st != ST_OK && st != ST_NOT_FOUND)
+			return st;
+		m->carried += sign * (int64_t) bytes;
+		if (i % RENEW_KEYS == RENEW_KEYS - 1)
+			kvstore_renew_read(&v->now);
+	}
+	return ST_OK;
+}
+
 /* A head counts with its parts, so these change while it is subtracted. */
 Status
 meter_take_changes(Meter *m, MeterView *v)
 {
+	KV_TRY(carry_changed(m, v, &v->before, -1));
 	KV_TRY(each_changed(m, v, false, subtract_key));
 	KV_TRY(each_changed(m, v, true, change_part));
 	KV_TRY(each_changed(m, v, false, add_key));
+	KV_TRY(carry_changed(m, v, &v->now, 1));
 	for (size_t i = 0; i < m->changed.n; i++) {
 		const Changed *c = key_table_at(&m->changed, i);
 
@@ -434,8 +464,11 @@ meter_walk(Meter *m, MeterView *v)
 	KV_TRY(walk(&w, &m->next, &ended));
 	if (ended)
 		m->phase = parts ? METER_HEADS : METER_DONE;
-	if (m->phase == METER_DONE)
+	if (m->phase == METER_DONE) {
 		m->took_ms = clock_mono_ms() - m->began_ms;
+		m->source = SIZE_MEASURED;
+	}
+	m->hand.idle_rounds = 0; /* the hand has not seen these keys */
 	return ST_OK;
 }
 

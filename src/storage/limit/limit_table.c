@@ -195,6 +195,7 @@ size_limit_usage(const SizeLimit *l)
 					 .evicted = atomic_load(&f->evicted),
 					 .refused = atomic_load(&f->refused) };
 
+	u.measured &= atomic_load(&f->source) != SIZE_CARRIED;
 	if (u.measured) {
 		u.bytes = atomic_load(&f->used);
 		u.keys = atomic_load(&f->keys);

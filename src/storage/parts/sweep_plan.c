@@ -38,6 +38,29 @@ sweep_plan_reset(SweepPlan *p)
 	p->read = p->earliest = p->all_due = 0;
 }
 
+void
+sweep_plan_resume(SweepPlan *p, Lsn swept, uint64_t due)
+{
+	p->read = swept;
+	p->all_due = due;
+	p->unfiltered = KEYS_MAX;
+}
+
+/* Clients see the fields of hashes expire, so a new leader has to find those before they are due. */
+uint64_t
+sweep_plan_next_deadline(const SweepPlan *p)
+{
+	uint64_t due = p->hashes.n > 0 ? 0 : p->all_due;
+
+	for (size_t i = 0; i < p->keys.n && due != 0; i++) {
+		const DueKey *k = key_table_at(&p->keys, i);
+
+		if (k->due != 0)
+			lower(&due, k->due);
+	}
+	return due;
+}
+
 /* ---- the filter. Each half of a key's hash names one bit. */
 
 static size_t
@@ -101,6 +124,14 @@ guess(SweepPlan *p, Slice key)
 	}
 }
 
+static void
+add_unfiltered(SweepPlan *p, Slice key)
+{
+	sweep_plan_add(p, key, 0);
+	if (--p->unfiltered == 0)
+		p->all_due = 0;
+}
+
 /* It may take the place of hashes that are due later. Those are left to the passes. */
 void
 sweep_plan_add_hash(SweepPlan *p, Slice key, uint64_t due)
@@ -158,6 +189,8 @@ take_op(void *arg, const Op *op)
 		note_deadline(p, op);
 		if (op->kind != OP_CHECK && may_have_parts(p, op->key))
 			sweep_plan_add(p, op->key, 0);
+		else if (op->kind != OP_CHECK && p->unfiltered > 0)
+			add_unfiltered(p, op->key);
 		else if (op->kind == OP_DELETE || op->kind == OP_TOUCH)
 			guess(p, op->key);
 		return true;
@@ -194,6 +227,7 @@ sweep_plan_begin_all(SweepPlan *p, Buf *start)
 	static const uint8_t first_twin = KEYSPACE_USER + KEYSPACE_TWIN;
 
 	memset(p->filter, 0, sizeof p->filter);
+	p->unfiltered = 0;
 	p->all_due = SWEEP_NEVER;
 	return buf_set(start, slice_of(&first_twin, 1));
 }

@@ -2,8 +2,8 @@
  * sweep_plan.h - where the sweeper has to look. It lives in the reaper's private memory.
  *
  * Parts die only when their key is written, deleted with a range, or expires, and when a staged build ends. So the plan
- * follows the log, and lists those keys. Whatever it cannot list costs a pass through everything (rule K8): the first
- * pass of a leader, a step of a move, log that has left the ring, and more keys than its table takes.
+ * follows the log, and lists those keys. Whatever it cannot list costs a pass through everything (rule K8): a new
+ * leader without saved progress, a step of a move, log that is gone, and more keys than its table takes.
  */
 #ifndef STORAGE_SWEEP_PLAN_H
 #define STORAGE_SWEEP_PLAN_H
@@ -39,6 +39,8 @@ typedef struct SweepPlan {
 	size_t hashes_left;  /* so many first ones are still to come in this round */
 	/* A Bloom filter of the keys that may have parts. Writes of other keys cost no look. */
 	uint8_t filter[SWEEP_FILTER_BITS / 8];
+	/* A resumed plan has no complete filter. It lists so many more keys that the filter lacks, and then fills it. */
+	size_t unfiltered;
 	/* Of the pass that is under way */
 	uint64_t now;
 	size_t guesses; /* so many more keys are listed although the filter lacks them */
@@ -50,6 +52,10 @@ typedef struct SweepPlan {
 
 /* Forgets everything. The next pass goes through all parts. */
 void sweep_plan_reset(SweepPlan *p);
+/* Continues where another leader has stopped (sweep_saved.h). */
+void sweep_plan_resume(SweepPlan *p, Lsn swept, uint64_t due);
+/* After a pass: when something will be due that the later log does not name. 0: the plan cannot be resumed. */
+uint64_t sweep_plan_next_deadline(const SweepPlan *p);
 /* Takes in the log that was applied since the last call. */
 void sweep_plan_follow(SweepPlan *p);
 /* The key has to be looked at from this log time on. */

@@ -2,8 +2,10 @@
  * sweeper.c - deletes the parts that no head names any more, through the log. The reaper runs it, on a leader.
  *
  * A pass goes through the stretches of the twin keyspaces that may have garbage (sweep_plan.h), from generation to
- * generation, and reads the head of each. The first pass goes through all, so the sweeper may be killed at any time. It
- * only deletes, so it works on a full disk. A pass through all may take hours, so the other passes run beside it.
+ * generation, and reads the head of each. It begins with the saved progress, or else with a pass through all, so the
+ * sweeper may be killed at any time.
+ *
+ * It only deletes, so it works on a full disk. A pass through all may take hours, so the other passes run beside it.
  *
  * It also removes the expired fields of the hashes that it meets (field_expiry.c). A pass rests most of the time, and
  * may have the collections of all users before it. So the hashes that are known to be due have rounds of their own.
@@ -12,12 +14,14 @@
  * stays dead, and so do the elements that a trash part names (rules K2 to K4).
  */
 #include "common/process_local.h"
+#include "ipc/nodestate.h"
 #include "kvstore_internal.h"
 #include "port/clock.h"
 #include "port/proc.h"
 #include "storage/twin.h"
 #include "sweep_plan.h"
 #include "types/collection.h"
+#include "sweep_saved.h"
 
 /* One step deletes at most so many parts one by one, in so many bytes, and looks for at most so long. */
 #define STEP_PARTS 4096
@@ -28,6 +32,10 @@
 #define REST_MAX_NS UINT64_C(2000000000)
 #define PASS_REST_NS UINT64_C(500000000)
 #define WRITE_TIMEOUT_MS 5000
+/* Progress is first saved after so many looks. From then on it is saved after so many looks, or so much log. */
+#define SAVE_FIRST_LOOKS 1024
+#define SAVE_LOOKS 16
+#define SAVE_LOG_BYTES (UINT64_C(64) << 10)
 
 typedef struct Pass {
 	bool under_way;
@@ -42,6 +50,9 @@ typedef struct Sweeper {
 	Pass listed, all;  /* over what the plan lists; through everything */
 	Lsn pass_at;       /* the plan had read the log up to here when the last pass began */
 	uint64_t round_ns; /* no round over the hashes begins before */
+	bool resumed;      /* the saved progress has been read in this generation */
+	SweepSaved saved;
+	uint64_t unsaved_looks;
 	/* Of one step */
 	Pass *pass;
 	Snapshot snapshot;
@@ -308,6 +319,7 @@ gather(Sweeper *w)
 									  : sweep_plan_next(&w->plan, &w->pass->next, &w->pass->limit));
 		st = find_next(w);
 		w->looks++;
+		w->unsaved_looks++;
 		if (st == ST_NOT_FOUND)
 			buf_clear(&w->pass->next);
 		else
@@ -335,6 +347,30 @@ rest_ns(uint64_t began_ns)
 	return rest < REST_MAX_NS ? rest : REST_MAX_NS;
 }
 
+/* After a pass. What a damaged block has hidden is left to the next leader. */
+static Status
+save_progress(Sweeper *w)
+{
+	SweepSaved now = { .swept = w->pass_at };
+	bool is_due = w->saved.swept == 0
+					  ? w->unsaved_looks >= SAVE_FIRST_LOOKS
+					  : w->unsaved_looks >= SAVE_LOOKS || w->pass_at > w->saved.swept + SAVE_LOG_BYTES;
+
+	if (!is_due || w->all.under_way || w->listed.under_way || !kvstore_level_allows(LEVEL_CONFINED) ||
+		kvstore_no_space() || atomic_load(&nodestate()->damaged) != 0)
+		return ST_OK;
+	now.due = sweep_plan_next_deadline(&w->plan);
+	if (now.due == 0)
+		return ST_OK;
+	KV_TRY(field_expiry_begin(w->generation, WRITE_TIMEOUT_MS, &w->record));
+	KV_TRY(sweep_saved_encode(&now, &w->body));
+	w->record.ops = 1;
+	KV_TRY(field_expiry_write(&w->record));
+	w->saved = now;
+	w->unsaved_looks = 0;
+	return ST_OK;
+}
+
 static Status
 take_step(Sweeper *w)
 {
@@ -360,6 +396,7 @@ take_step(Sweeper *w)
 	w->pass->under_way = false;
 	if (w->pass->due_ns < now_ns + PASS_REST_NS)
 		w->pass->due_ns = now_ns + PASS_REST_NS;
+	KV_TRY(save_progress(w));
 	if (w->pass == &w->all || !w->all.under_way)
 		atomic_fetch_add(&kvs->sweeper_passes, 1);
 	return ST_OK;
@@ -479,6 +516,16 @@ start_anew(Sweeper *w)
 	atomic_store(&kvs->sweeper_behind_ns, 0);
 }
 
+static Status
+resume(Sweeper *w)
+{
+	KV_TRY(sweep_saved_read(&w->saved));
+	if (w->saved.swept != 0)
+		sweep_plan_resume(&w->plan, w->saved.swept, w->saved.due);
+	w->resumed = true;
+	return ST_OK;
+}
+
 Status
 sweeper_step(uint64_t *nap_us)
 {
@@ -488,9 +535,12 @@ sweeper_step(uint64_t *nap_us)
 
 	if (generation != w->generation)
 		start_anew(w);
+	w->resumed &= generation == w->generation;
 	w->generation = generation;
 	if (!twin_is_used() || !wal_generation_open(generation) || kvstore_applied() < wal_gate_from())
 		return ST_OK;
+	if (!w->resumed)
+		KV_TRY(resume(w));
 	if (clock_mono_ns() >= w->listed.due_ns && !w->listed.under_way)
 		st = begin_pass_if_due(w);
 	else

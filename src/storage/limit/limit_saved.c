@@ -1,0 +1,72 @@
+/*
+ * limit_saved.c - the sizes that a leader saves for the next one (doc/formats-ops.md). The reaper runs it.
+ *
+ * A saved size is an estimate. It admits writes, but never refuses one (rule Z8).
+ */
+#include "limit_saved.h"
+
+#include "limit_internal.h"
+
+#define SAVED_BYTES 40
+/* A size is saved again when it has changed by this part, plus DRIFT_BYTES. */
+#define DRIFT_PART 64
+#define DRIFT_BYTES 1024
+/* For a quota, this part of the distance from its limit is enough, too. */
+#define ROOM_PART 8
+
+Status
+saved_size_table_version(Snapshot *s, uint64_t *out)
+{
+	Entry e;
+	Status st = kvstore_peek(s, size_limits_key(), &e);
+
+	*out = st == ST_OK ? e.version : 0;
+	return st == ST_NOT_FOUND || st == ST_CORRUPT ? ST_OK : st;
+}
+
+Status
+saved_size_read(Snapshot *s, uint8_t place, SavedSize *out)
+{
+	const uint8_t key[] = { KEYSPACE_SYSTEM, SAVED_SIZE_TAG, place };
+	Entry e;
+	Status st = kvstore_get(s, slice_of(key, sizeof key), &e);
+
+	*out = (SavedSize){ 0 };
+	if (st == ST_OK && e.value.len == SAVED_BYTES) {
+		const uint8_t *p = e.value.data;
+
+		*out = (SavedSize){ get_u64(p), get_u64(p + 8), get_u64(p + 16), get_u64(p + 24), get_u64(p + 32) };
+	}
+	return st == ST_NOT_FOUND || st == ST_CORRUPT ? ST_OK : st;
+}
+
+Status
+saved_size_encode(const SavedSize *size, uint8_t place, Buf *body)
+{
+	const uint8_t key[] = { KEYSPACE_SYSTEM, SAVED_SIZE_TAG, place };
+	uint8_t value[SAVED_BYTES];
+	Op put = { .kind = OP_PUT, .key = slice_of(key, sizeof key) };
+
+	put_u64(value, size->table_version);
+	put_u64(value + 8, size->ranges);
+	put_u64(value + 16, size->bytes);
+	put_u64(value + 24, size->keys);
+	put_u64(value + 32, size->lowest);
+	put.value = slice_of(value, sizeof value);
+	return op_encode(body, &put);
+}
+
+static uint64_t
+distance(uint64_t a, uint64_t b)
+{
+	return a > b ? a - b : b - a;
+}
+
+bool
+saved_size_is_stale(const SavedSize *saved, const SavedSize *now, uint64_t quota)
+{
+	uint64_t drift = distance(saved->bytes, now->bytes);
+
+	return saved->table_version != now->table_version || saved->ranges != now->ranges ||
+		   drift > now->bytes / DRIFT_PART + DRIFT_BYTES || drift > distance(now->bytes, quota) / ROOM_PART;
+}

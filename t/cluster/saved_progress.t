@@ -1,0 +1,95 @@
+#!/usr/bin/perl
+#
+# saved_progress.t - a start or an election scans neither size limits nor collections (rules Z8 and K8).
+#
+use strict;
+use warnings;
+use Test::More;
+use FindBin;
+use lib "$FindBin::Bin/..";
+use List::Util qw(sum0);
+use Kvd::Test;
+use Kvd::Cluster;
+use Kvd::Disk;
+use Kvd::Limits;
+use Kvd::Rdb qw(must);
+use Kvd::Redis;
+
+use constant MB => 1 << 20;
+
+Kvd::Disk->or_skip;
+my $node = Kvd::Test->new('main')->init(compression => 'none', block_cache_size => '2MB');
+my $disk = $node->{disk} = Kvd::Disk->new;
+my $r = Kvd::Redis->new($node->start->port);
+
+sub metric { return $node->client->stats->{ $_[0] } // -1 }
+sub await_metric { my ($name, $least) = @_; return poll_until(sub { metric($name) >= $least }, 120, $name) }
+
+# The reaper saves at the end of a step, so this waits for two. The write then waits for the saved sizes.
+sub await_saved { limit_of($r, 'q:') for 1, 2; return must($r, [qw(SET other v)]) }
+
+sub restart
+{
+	$node->client->checkpoint(compact => 1);
+	$node->stop;
+	return $disk->forget->cost(sub {
+		$r = Kvd::Redis->new($node->start->port);
+		await_metric($_, 1) for qw(limit.0:q:.used_bytes limit.0:c:.used_bytes collection.sweeps);
+	});
+}
+
+set_limit($r, 'q:', quota => 10 * MB);
+set_limit($r, 'c:', cache => 8 * MB);
+fill_prefix($r, $_, 1, 8300, 1000) for qw(q: c:);
+must($r, map { [ 'RPUSH', "list$_", ('v' x 2000) x 10 ] } 1 .. 1100);
+await_saved();
+for my $list (1, 2) {
+	must($r, [ 'DEL', "list$list" ]);
+	await_metric('collection.parts_swept', 10 * $list);
+}
+poll_until(sub { metric('collection.sweep_age_ms') == 0 }, 120, 'the sweeper');
+must($r, [qw(DEL list3)]);
+my $read = restart()->{bytes};
+my $tables = sum0(map { -s } glob $node->dir . '/tables/*');
+cmp_ok($read, '<', $tables / 50, "a start reads $read of $tables bytes");
+is(metric('limit.0:q:.scans') + metric('limit.0:c:.scans'), 0, '... and scans no limit');
+my $swept = metric('collection.parts_swept');
+must($r, [qw(SET list4 v)]);
+ok(await_metric('collection.parts_swept', $swept + 10), 'a list that this sweeper has never seen is swept');
+
+say_why('The disk is so slow that the scans outlast the writes.');
+sub writes_during_scan
+{
+	my ($prefix, $name, $first) = @_;
+	$disk->forget->set(read_us => 50_000);
+	$first->() if $first;
+	fill_prefix($r, "$prefix$name", 1, 8, 100_000);
+	cmp_ok(metric("limit.0:$prefix.used_bytes"), '<=', 0, "after a $name, $prefix takes 800 kB during its scan");
+	$disk->set(read_us => 0);
+	return;
+}
+writes_during_scan($_, 'start') for qw(q: c:);
+limit_of($r, 'q:');
+writes_during_scan('q:', 'change', sub { set_limit($r, 'q:inner', quota => MB) });
+for my $prefix (qw(q: c:)) {
+	my $row = settled_limit($r, $prefix);
+	is("$row->{size} $row->{keys}", live_size($prefix, $node), "then the size of $prefix is exact");
+	cmp_ok($row->{size}, '>', 7.5 * MB, '... and not too much is evicted');
+}
+$node->stop;
+
+say_why('An election does not renew the allowance of a full quota.');
+my $cluster = Kvd::Cluster->new(nodes => 3, proxy => 0, steady => 1)->start;
+$r = Kvd::Redis->new(($cluster->followers)[0]->port);
+poll_until(sub { ($r->ask([qw(KVD LIMIT 0 q: QUOTA 65536)]))[0] =~ /\A\+/ }, 60, 'the feature level');
+must($r, [qw(HSET q:h a 1)], [ qw(SET q:fill), 'v' x 65_000 ]);
+limit_of($r, 'q:');
+my $grow = sub { substr(($r->ask([ qw(HINCRBY q:h), $_[0] x 1500, 1 ]))[0], 0, 2) };
+like(join('', map { $grow->($_) } 'b' .. 'f'), qr/\A(:1)+(-O)+\z/, 'counters use up the allowance');
+await_saved();
+$cluster->stop_node($cluster->leader);
+$cluster->wait_leader;
+limit_of($r, 'q:');
+is($grow->('g'), '-O', 'the next leader refuses them, too');
+
+done_testing;
