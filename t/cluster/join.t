@@ -22,7 +22,7 @@ use constant { MB => 1 << 20, DATA_MB => 24 };
 
 Kvd::Production->or_skip;
 my %SETTINGS = (wal_keep_max => '1MB', history_max_size => '1MB', compression => 'none', table_size => '1MB',
-	blob_threshold => 0, snapshot_retention => 0);
+	blob_threshold => 0, snapshot_retention => 0, replication_window => '18MB');
 my $cluster;
 
 # Sets each key once, and then replaces all tables.

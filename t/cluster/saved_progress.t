@@ -14,6 +14,7 @@ use Kvd::Disk;
 use Kvd::Limits;
 use Kvd::Rdb qw(must);
 use Kvd::Redis;
+use Kvd::Shards;
 
 use constant MB => 1 << 20;
 
@@ -48,7 +49,6 @@ for my $list (1, 2) {
 	await_metric('collection.parts_swept', 10 * $list);
 }
 poll_until(sub { metric('collection.sweep_age_ms') == 0 }, 120, 'the sweeper');
-must($r, [qw(DEL list3)]);
 my $read = restart()->{bytes};
 my $tables = sum0(map { -s } glob $node->dir . '/tables/*');
 cmp_ok($read, '<', $tables / 50, "a start reads $read of $tables bytes");
@@ -76,6 +76,12 @@ for my $prefix (qw(q: c:)) {
 	is("$row->{size} $row->{keys}", live_size($prefix, $node), "then the size of $prefix is exact");
 	cmp_ok($row->{size}, '>', 7.5 * MB, '... and not too much is evicted');
 }
+my $reaper = Kvd::Shards::hold($node, 'reaper');
+must($r, [qw(DEL list3)]);
+$node->kill9('postmaster');
+kill 'KILL', $reaper;
+$node->start;
+ok(await_metric('collection.parts_swept', 10), 'a list that was deleted just before a crash is swept');
 $node->stop;
 
 say_why('An election does not renew the allowance of a full quota.');

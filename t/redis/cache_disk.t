@@ -51,7 +51,7 @@ set_limit($r, 'c:', cache => CACHE_MB * MB);
 limit_of($r, 'c:');
 
 # The keys that pin history begin with a zero byte and "hk".
-sub pins { return scalar grep { slurp($_) =~ /\0hk\0{4}/ } glob $home->dir . '/wal/*.kvw' }
+sub pins { return scalar map { slurp($_) =~ /\0hk\0{4}/g } glob $home->dir . '/wal/*.kvw' }
 
 for my $flush ([qw(redis FLUSHDB)], [qw(redis FLUSHALL)], [qw(del --prefix c:)]) {
 	fill_prefix($r, 'c:', 1, 200, 10_000);
@@ -61,5 +61,14 @@ for my $flush ([qw(redis FLUSHDB)], [qw(redis FLUSHALL)], [qw(del --prefix c:)])
 fill_prefix($r, $_, 1, 200, 10_000) for qw(c: job);
 must($r, ['FLUSHALL']);
 ok(pins(), 'a flush of many other keys does');
+
+$home->stop;
+$ENV{KVD_TEST_BOUNDS_SHIFT} = 12;
+$r = Kvd::Redis->new($home->start->port);
+fill_prefix($r, 'c:', 1, 200, 10_000);
+fill_prefix($r, 'job', 1, 200, 10);
+my $pins = pins();
+must($r, ['FLUSHALL']);
+cmp_ok(pins(), '>', $pins, 'COUNT_KEYS_MAX: so does a flush of more keys than are counted');
 
 done_testing;

@@ -43,7 +43,8 @@ $cluster->wait_settled;
 $r = at_follower();
 check_limits('after');
 is($r->call(qw(LPOP jobs)), 'a', 'the user can pop outside of the limits');
-like(join('', $r->ask(['MULTI'], [qw(LPOP jobs)], [qw(SET out v)], ['EXEC'])), qr/is confined/, '... but store nothing with it');
+like(join('', $r->ask(['MULTI'], [qw(LPOP jobs)], [qw(SET out v)], ['EXEC'])), qr/is confined/,
+	'... but store nothing with it');
 like(($r->ask([qw(LPOP jobs)], [qw(SET out v)]))[1], qr/is confined/, '... or after it');
 is($r->call(qw(DEL free)), 1, 'the user can delete its keys outside of the limits');
 $r->call('AUTH', 'boss', $cluster->password('boss'));

@@ -8,7 +8,7 @@
 
 /* Do all keys of [start, end), as clients name them, belong to caches? */
 bool limit_range_is_cached(uint8_t space, Slice start, Slice end);
-/* Within a read: the bytes of the internal keys of [first, last) outside of caches. BUSY: there is too much to count. */
+/* Within a read: the bytes of the internal keys of [first, last) outside of caches. BUSY: too much to count. */
 KV_CHECK Status limit_count_uncached(Slice first, Slice last, uint64_t *bytes);
 
 #endif

@@ -5,10 +5,11 @@
  */
 #include "storage/limit_uncached.h"
 
+#include "ipc/scaled_bound.h"
 #include "limit_internal.h"
 #include "port/clock.h"
 
-#define COUNT_KEYS_MAX 65536
+#define COUNT_KEYS_MAX scaled_bound(65536)
 #define COUNT_MS_MAX 1000
 
 static bool
