@@ -1,6 +1,6 @@
 #!/usr/bin/perl
 #
-# redis_shards.t - pub/sub, notifications and tracking with several shards.
+# redis_shards.t - pub/sub, notifications and tracking for clients of Redis Cluster.
 #
 # Why so: each shard has a log of its own. PUBLISH has to reach all of them once, a shard channel only its slot's, and a
 # client must never keep a value whose changes its node cannot see.
@@ -16,7 +16,7 @@ use Kvd::Redis;
 $ENV{KVD_TEST_NO_PERIODIC_LOOK} = 1;
 use Kvd::Shards;
 
-my $shards = Kvd::Shards->new(2, notify_keyspace_events => 'keyspace,string')->start;
+my $shards = Kvd::Shards->new(2, redis_clients => 'cluster', notify_keyspace_events => 'keyspace,string')->start;
 my ($first, $second) = $shards->nodes;
 wait_for_channels($shards->nodes);
 

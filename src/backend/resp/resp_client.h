@@ -79,6 +79,7 @@ typedef struct RespClient {
 	struct RespSpan *span;                   /* the command that spans the shards now; NULL: none */
 	struct RespSubscriptions *subscriptions; /* resp_subscribe.h; NULL: none */
 	struct RespTracking *tracking;           /* resp_tracking.h; NULL: it is off */
+	struct RespChanges *changes;             /* resp_cmd_changes.c */
 	struct RespFeed *feed;                   /* resp_feed.c; NULL: neither needs it */
 	struct RespListeners *listeners;         /* resp_listeners.h; NULL: it has sent no KVD LISTEN */
 	/* resp_continue_with(). NULL: a parked request runs again from its beginning. */
@@ -99,14 +100,13 @@ typedef struct RespClient {
 	bool is_part;           /* the present request came in KVD PART: resp_part.h */
 	bool sender_is_plain;   /* of a linked client: resp_kind.h */
 	uint16_t
-		script_shard;     /* a script that names no key has begun with a key of this other shard; 0: not so */
-	bool mutes;           /* the answer that is due is not wanted: CLIENT REPLY */
-	bool cut_off;         /* it gets no further answer: resp_outage.h */
-	bool needs_proof;     /* of `node`, before any other command: the port is closed to Redis clients */
-	NodeLogin node;       /* which proves itself, and says for whom they are */
-	Buf for_shards;       /* requests that the other shards get after the commit: resp_shards.h */
-	uint16_t tells_shard; /* the one whose turn it is */
-	bool monitors;        /* it has sent MONITOR */
+		script_shard; /* a script that names no key has begun with a key of this other shard; 0: not so */
+	bool mutes;       /* the answer that is due is not wanted: CLIENT REPLY */
+	bool cut_off;     /* it gets no further answer: resp_outage.h */
+	bool needs_proof; /* of `node`, before any other command: the port is closed to Redis clients */
+	NodeLogin node;   /* which proves itself, and says for whom they are */
+	Buf for_shards;   /* requests that the other shards get after the commit: resp_shards.h */
+	bool monitors;    /* it has sent MONITOR */
 	MonitorCursor monitor;
 	/* The term of its oldest SET that may have been answered early, and that no WAIT has confirmed; 0: none. */
 	uint64_t early_term;

@@ -94,6 +94,7 @@ typedef struct RespCommand {
 	X(auth) \
 	X(bitfield) \
 	X(bits) \
+	X(changes) \
 	X(client) \
 	X(cluster) \
 	X(command) \

@@ -213,6 +213,10 @@ route(RespClient *k, const RespRequest *r, bool *taken)
 	}
 	if (shards && resp_multi_follows_keys(k, r))
 		return resp_multi_check_keys(k, r, taken);
+	if (shards && resp_listens_everywhere(k, r)) {
+		*taken = false;
+		return ST_OK;
+	}
 	may_span = shards && resp_may_span(k, r);
 	if (may_span && (r->command->flags & RESP_BLOCKS) == 0 && resp_has_to_span(k, r))
 		return resp_span(k, r);

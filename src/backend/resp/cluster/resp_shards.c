@@ -5,6 +5,7 @@
 
 #include <stdio.h>
 
+#include "backend/route_questions.h"
 #include "backend/shards.h"
 #include "common/coding.h"
 #include "common/integer.h"
@@ -14,6 +15,7 @@
 #include "resp_collection.h"
 #include "resp_early.h"
 #include "resp_forward.h"
+#include "resp_kind.h"
 #include "resp_length.h"
 #include "resp_link.h"
 #include "resp_older.h"
@@ -48,21 +50,44 @@ resp_for_other_shards(RespClient *k, const char *name, const Slice *arg, int n)
 	return st;
 }
 
+static const RouteRequest telling = { .write = true, .once = true, .tag = 1, .timeout_ms = PATIENCE_MS };
+
+Status
+resp_question_other_shards(RespClient *k, Slice request)
+{
+	size_t n;
+	const ShardInfo *shard = shard_map_shards(shards_map(), &n);
+	RouteQuestion *q;
+	Status st = ST_OK;
+
+	for (size_t i = 0; i < n && st == ST_OK; i++)
+		if (shard[i].id != shards_self() && (st = route_question(&k->router, shard[i].id, &q)) == ST_OK)
+			st = buf_set(&q->request, request);
+	if (st != ST_OK)
+		route_questions_close(&k->router);
+	return st;
+}
+
+static Status
+check_answer(uint16_t shard, Slice answer)
+{
+	if (answer.data[0] != '-')
+		return ST_OK;
+	if (resp_asks_for_upgrade(answer))
+		return status_fail(ST_UNKNOWN_COMMAND, "its upgrade is unfinished: upgrade the other shard, %.*s",
+						   RESP_SHOWN(resp_shard_name(shard)));
+	return status_fail(ST_BUSY, "%.*s", (int) answer.len - 3, (const char *) answer.data + 1);
+}
+
 static Status
 tell(RespClient *k, uint16_t shard, Slice request)
 {
-	const RouteRequest q = {
-		.write = true, .once = true, .tag = 1, .timeout_ms = PATIENCE_MS, .bytes = request
-	};
+	RouteRequest q = telling;
 	RouteAnswer a;
 
+	q.bytes = request;
 	KV_TRY(route_ask(&k->router, shard, &q, &a));
-	if (a.bytes.data[0] != '-')
-		return ST_OK;
-	if (resp_asks_for_upgrade(a.bytes))
-		return status_fail(ST_UNKNOWN_COMMAND, "its upgrade is unfinished: upgrade the other shard, %.*s",
-						   RESP_SHOWN(resp_shard_name(shard)));
-	return status_fail(ST_BUSY, "%.*s", (int) a.bytes.len - 3, (const char *) a.bytes.data + 1);
+	return check_answer(shard, a.bytes);
 }
 
 /* A request has the form of an answer, so the same function finds its end. */
@@ -107,39 +132,42 @@ resp_tell_other_shards(RespClient *k)
 	return failed == 0 ? ST_OK : not_confirmed(failed, why);
 }
 
-/* The other shard with the lowest id after this one; 0: there is none. */
-static uint16_t
-next_shard(uint16_t after)
+/* Add the numbers that the shards have answered. One that was removed meanwhile does not count. */
+static Status
+add_answers(const RespClient *k, int64_t *sum)
 {
-	size_t n;
-	const ShardInfo *shard = shard_map_shards(shards_map(), &n);
-	uint16_t next = 0;
+	for (const RouteQuestion *q = NULL; (q = route_next_question(&k->router, q)) != NULL;) {
+		Slice answer = slice_buf(&q->answer);
+		char why[STATUS_DETAIL_MAX];
+		int64_t n;
 
-	for (size_t i = 0; i < n; i++)
-		if (shard[i].id > after && shard[i].id != shards_self() && (next == 0 || shard[i].id < next))
-			next = shard[i].id;
-	return next;
+		if (q->outcome == ST_OK && check_answer(q->shard, answer) == ST_OK) {
+			*sum += resp_take_number(&answer, &n) ? n : 0;
+		} else if (shard_map_shard(shards_map(), q->shard) != NULL) {
+			answer = q->outcome == ST_OK ? slice_str(status_detail()) : answer;
+			(void) snprintf(why, sizeof why, "%.*s", (int) answer.len, (const char *) answer.data);
+			return not_confirmed(q->shard, why);
+		}
+	}
+	return ST_OK;
 }
 
-/* RespHandler. The answer waits in RespClient.held. */
+/* RespHandler. This shard's answer waits in RespClient.held. */
 static Status
-tell_in_turn(RespClient *k, const RespRequest *unused)
+tell_all(RespClient *k, const RespRequest *unused)
 {
-	(void) unused;
-	for (; k->tells_shard != 0; k->tells_shard = next_shard(k->tells_shard)) {
-		char why[STATUS_DETAIL_MAX];
-		Status st = tell(k, k->tells_shard, slice_buf(&k->for_shards));
+	Slice own = slice_buf(&k->held);
+	int64_t here, elsewhere = 0;
+	Status st;
 
-		if (client_is_parked(&k->client))
-			return ST_BUSY;
-		if (st == ST_OK)
-			continue;
-		memcpy(why, status_detail(), strlen(status_detail()) + 1);
-		st = not_confirmed(k->tells_shard, why);
-		buf_clear(&k->held);
-		KV_TRY(resp_put_error(&k->held, st, status_detail()));
-	}
-	buf_clear(&k->for_shards);
+	(void) unused;
+	KV_TRY(route_ask_all(&k->router, &telling));
+	st = add_answers(k, &elsewhere);
+	route_questions_close(&k->router);
+	if (st != ST_OK)
+		return resp_put_error(&k->client.out, st, status_detail());
+	if (elsewhere > 0 && resp_is_for_plain(k) && resp_take_number(&own, &here))
+		return resp_int(k, here + elsewhere);
 	return buf_append_slice(&k->client.out, slice_buf(&k->held));
 }
 
@@ -148,8 +176,10 @@ static Status
 commit_and_tell(RespClient *k, const RespRequest *r)
 {
 	KV_TRY(resp_commit_own(k, &k->held));
-	k->tells_shard = k->held.len > 0 && k->held.data[0] != '-' ? next_shard(0) : 0;
-	return resp_continue_with(k, r, tell_in_turn);
+	if (k->held.len > 0 && k->held.data[0] != '-')
+		KV_TRY(resp_question_other_shards(k, slice_buf(&k->for_shards)));
+	buf_clear(&k->for_shards);
+	return resp_continue_with(k, r, tell_all);
 }
 
 Status

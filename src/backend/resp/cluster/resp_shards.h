@@ -18,6 +18,8 @@ resp_goes_to_all_shards(const RespCommand *c)
 }
 /* Add KVD `name` and these arguments to k->for_shards, which is emptied whenever a transaction's body begins. */
 KV_CHECK Status resp_for_other_shards(RespClient *k, const char *name, const Slice *arg, int n);
+/* Open a question (backend/route_questions.h) with this request for each other shard. */
+KV_CHECK Status resp_question_other_shards(RespClient *k, Slice request);
 /* Send those requests. OUTCOME_UNKNOWN: a shard has not confirmed one. */
 KV_CHECK Status resp_tell_other_shards(RespClient *k);
 /* The run has only the write of `r`, and k->for_shards one request. Commit, send that, and answer. It may park. */

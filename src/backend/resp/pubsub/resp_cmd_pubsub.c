@@ -5,6 +5,7 @@
  */
 #include "common/integer.h"
 #include "resp_answer.h"
+#include "resp_census.h"
 #include "resp_commands.h"
 #include "resp_feed.h"
 #include "resp_listeners.h"
@@ -29,19 +30,19 @@ kind_of(const RespRequest *r)
 	return strstr(r->command->name, "shard") != NULL ? TO_SHARD_CHANNEL : TO_CHANNEL;
 }
 
-/* Append a Slice for each name of the list that the request asks for, and that the client may read. */
+/* Append a Slice for each name that the request asks for, and that the client may read. */
 static Status
-choose_names(const RespRequest *r, const Buf *list, Buf *names)
+choose_names(const RespRequest *r, const KeyTable *rows, Buf *names)
 {
-	Reader reader = reader_of(list->data, list->len);
 	int64_t steps = PATTERN_STEPS * (int64_t) RESP_CHANNEL_BYTES;
-	uint32_t subscribers;
-	Slice name;
 
-	while (resp_channels_next(&reader, &name, &subscribers) && steps >= 0)
+	for (size_t i = 0; i < rows->n && steps >= 0; i++) {
+		Slice name = ((const CensusRow *) key_table_at(rows, i))->name;
+
 		if (rights_name(name, RIGHT_READ, "this channel") == ST_OK &&
 			(r->n == 2 || resp_match_within(r->arg[2], name, &steps)))
 			KV_TRY(buf_append(names, &name, sizeof name));
+	}
 	return steps >= 0 ? ST_OK : status_fail(ST_BAD_REQUEST, "matching this pattern takes too long");
 }
 
@@ -56,11 +57,33 @@ put_names(RespClient *k, const Buf *names)
 	return ST_OK;
 }
 
+/* The census has parked or failed. */
+static Status
+without_census(RespClient *k, Status st)
+{
+	return client_is_parked(&k->client) ? st : resp_feed_refuse(k, st);
+}
+
+/* RespHandler */
+static Status
+answer_channels(RespClient *k, const RespRequest *r)
+{
+	Census c = { .kind = kind_of(r) };
+	Buf names = { 0 };
+	Status st = resp_census(k, &c);
+
+	if (st == ST_OK)
+		st = choose_names(r, &c.rows, &names);
+	st = st == ST_OK ? put_names(k, &names) : without_census(k, st);
+	key_table_free(&c.rows);
+	buf_free(&names);
+	return st;
+}
+
 /* PUBSUB CHANNELS, SHARDCHANNELS */
 static Status
 cmd_channels(RespClient *k, const RespRequest *r)
 {
-	Buf list = { 0 }, names = { 0 };
 	Status st;
 
 	if (r->n > 3)
@@ -68,13 +91,34 @@ cmd_channels(RespClient *k, const RespRequest *r)
 						  "ERR unknown subcommand or wrong number of arguments for '%.*s'. Try PUBSUB HELP.",
 						  RESP_SHOWN(r->arg[1]));
 	st = check_asker(k);
-	if (st == ST_OK)
-		st = resp_channels_list(kind_of(r), &list);
-	if (st == ST_OK && list.len > 0)
-		st = choose_names(r, &list, &names);
-	st = st == ST_OK ? put_names(k, &names) : resp_refuse(k, st);
-	buf_free(&list);
-	buf_free(&names);
+	return st == ST_OK ? resp_continue_with(k, r, answer_channels) : resp_refuse(k, st);
+}
+
+/* Names and counts: of each name that was asked for, or else of each row. */
+static Status
+put_counts(RespClient *k, const Census *c, bool as_asked)
+{
+	size_t n = as_asked ? c->n : c->rows.n;
+
+	KV_TRY(resp_array(k, 2 * n));
+	for (size_t i = 0; i < n; i++) {
+		const CensusRow *row = as_asked ? key_table_find(&c->rows, c->names[i]) : key_table_at(&c->rows, i);
+
+		KV_TRY(resp_bulk(k, row->name));
+		KV_TRY(resp_int(k, row->subscribers));
+	}
+	return ST_OK;
+}
+
+/* RespHandler */
+static Status
+answer_numsub(RespClient *k, const RespRequest *r)
+{
+	Census c = { .kind = kind_of(r), .names = r->arg + 2, .n = (size_t) r->n - 2 };
+	Status st = c.n > 0 ? resp_census(k, &c) : ST_OK;
+
+	st = st == ST_OK ? put_counts(k, &c, true) : without_census(k, st);
+	key_table_free(&c.rows);
 	return st;
 }
 
@@ -86,14 +130,20 @@ cmd_numsub(RespClient *k, const RespRequest *r)
 
 	for (int i = 2; i < r->n && st == ST_OK; i++)
 		st = rights_name(r->arg[i], RIGHT_READ, "this channel");
-	if (st != ST_OK)
-		return resp_refuse(k, st);
-	KV_TRY(resp_array(k, 2 * ((size_t) r->n - 2)));
-	for (int i = 2; i < r->n; i++) {
-		KV_TRY(resp_bulk(k, r->arg[i]));
-		KV_TRY(resp_int(k, resp_channels_subscribers(kind_of(r), r->arg[i])));
-	}
-	return ST_OK;
+	return st == ST_OK ? resp_continue_with(k, r, answer_numsub) : resp_refuse(k, st);
+}
+
+/* RespHandler */
+static Status
+answer_numpat(RespClient *k, const RespRequest *unused)
+{
+	Census c = { .kind = TO_PATTERN };
+	Status st = resp_census(k, &c);
+
+	(void) unused;
+	st = st == ST_OK ? resp_int(k, (int64_t) c.rows.n) : without_census(k, st);
+	key_table_free(&c.rows);
+	return st;
 }
 
 static Status
@@ -101,8 +151,7 @@ cmd_numpat(RespClient *k, const RespRequest *r)
 {
 	Status st = check_asker(k);
 
-	(void) r;
-	return st == ST_OK ? resp_int(k, resp_channels_names(TO_PATTERN)) : resp_refuse(k, st);
+	return st == ST_OK ? resp_continue_with(k, r, answer_numpat) : resp_refuse(k, st);
 }
 
 static bool
@@ -114,6 +163,29 @@ take_kind(Slice word, SubscriptionKind *kind)
 		return false;
 	*kind = (SubscriptionKind) n;
 	return true;
+}
+
+/* KVD CENSUS. Any client can claim to be a node, so it gets only the names that its user may read. */
+static Status
+cmd_census(RespClient *k, const RespRequest *r)
+{
+	Census c = { .names = r->arg + 3, .n = (size_t) r->n - 3 };
+	Status st;
+
+	if (!k->router.from_node || !take_kind(r->arg[2], &c.kind))
+		return resp_error(k, "ERR only nodes send this command, with a kind of 0 to 2");
+	st = check_asker(k);
+	if (st == ST_OK)
+		st = resp_census_of_shard(&c);
+	for (size_t i = c.rows.n; i-- > 0;) {
+		CensusRow *row = key_table_at(&c.rows, i);
+
+		if (rights_name(row->name, RIGHT_READ, "this channel") != ST_OK)
+			key_table_remove(&c.rows, row);
+	}
+	st = st == ST_OK ? put_counts(k, &c, false) : resp_refuse(k, st);
+	key_table_free(&c.rows);
+	return st;
 }
 
 /* KVD LISTEN COUNTS serial [kind count name ...]. A full table does not keep the other counts from falling. */
@@ -163,6 +235,8 @@ cmd_listen(RespClient *k, const RespRequest *r)
 #define COUNTS (RESP_ALONE | RESP_IN_SCRIPT | RESP_LEADER | RESP_PUBSUB)
 
 const RespCommand resp_pubsub_commands[] = {
+	{ "kvd|census", cmd_census, -3, RESP_ALONE | RESP_NO_MULTI, ACCESS_KEYS, RESP_NO_KEYS, PROTO_WATCH,
+	  "cluster", "kind [channel ...]", "Counts this shard's subscribers for another shard." },
 	{ "kvd|listen", cmd_listen, -4, RESP_ALONE | RESP_NO_MULTI, ACCESS_KEYS, RESP_NO_KEYS, PROTO_WATCH,
 	  "cluster", "kind channel [channel ...]",
 	  "Counts the subscriptions of a follower's client until the connection ends." },

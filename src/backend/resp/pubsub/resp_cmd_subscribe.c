@@ -4,6 +4,7 @@
  * A subscription gets what is published after the leader's position at that moment. A client that has not logged in
  * may listen to Sentinel's channels, and gets nothing from the log.
  */
+#include "cluster/resp_kind.h"
 #include "resp_answer.h"
 #include "resp_commands.h"
 #include "resp_events.h"
@@ -133,6 +134,34 @@ confirm_new(RespClient *k, const RespRequest *r)
 	return ST_OK;
 }
 
+static void
+mark_new(RespClient *k, SubscriptionKind kind, bool is_new)
+{
+	for (size_t i = k->subscriptions->first_new; i < resp_subscriptions(k, kind); i++)
+		subscription_at(k, kind, i)->is_new = is_new;
+}
+
+/* RespHandler. A shard of an older release sends no events, so its channels are refused as before. */
+static Status
+await_other_shards(RespClient *k, const RespRequest *r)
+{
+	SubscriptionKind kind = kind_of(r);
+	Remote *remote = &k->subscriptions->remote;
+	Status st = remote_await(remote);
+
+	if (client_is_parked(&k->client))
+		return st;
+	if (st == ST_OK && kind == TO_SHARD_CHANNEL && remote->audience != NULL && !remote_covers(remote))
+		st = op_judge_keys(r->arg + 1, (size_t) r->n - 1, 1);
+	if (st != ST_OK)
+		return refuse_new(k, kind, k->subscriptions->first_new, st);
+	mark_new(k, kind, true);
+	KV_TRY(resp_subscriptions_put_remote(k));
+	mark_new(k, kind, false);
+	k->answered = k->client.out.len;
+	return resp_continue_with(k, r, confirm_new);
+}
+
 static Status
 cmd_subscribe(RespClient *k, const RespRequest *r)
 {
@@ -146,7 +175,7 @@ cmd_subscribe(RespClient *k, const RespRequest *r)
 			return refuse_new(k, kind, first, st);
 	}
 	k->subscriptions->first_new = first;
-	return resp_continue_with(k, r, confirm_new);
+	return resp_continue_with(k, r, await_other_shards);
 }
 
 /* ---- unsubscribing */
@@ -219,6 +248,12 @@ cmd_unsubscribe(RespClient *k, const RespRequest *r)
 }
 
 /* ---- a client that is subscribed */
+
+bool
+resp_listens_everywhere(const RespClient *k, const RespRequest *r)
+{
+	return (r->command->flags & RESP_PUBSUB) != 0 && resp_listener_may(r) && resp_is_plain(k);
+}
 
 bool
 resp_listener_may(const RespRequest *r)

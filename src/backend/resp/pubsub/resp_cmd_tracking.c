@@ -151,6 +151,14 @@ turn_on(RespClient *k, const Wish *w, bool *broken)
 	return ST_OK;
 }
 
+/* RespHandler. While a shard does not answer, the keys of other shards are invalidated as soon as they are read. */
+static Status
+await_other_shards(RespClient *k, const RespRequest *unused)
+{
+	(void) unused;
+	return remote_await(&k->tracking->remote) == ST_BUSY ? ST_BUSY : resp_ok(k);
+}
+
 static Status
 cmd_tracking(RespClient *k, const RespRequest *r)
 {
@@ -169,6 +177,8 @@ cmd_tracking(RespClient *k, const RespRequest *r)
 		k->client.closing |= was_on; /* it must not go on trusting its cache */
 	}
 	resp_feed_settle(k);
+	if (st == ST_OK && k->tracking != NULL)
+		return resp_continue_with(k, r, await_other_shards);
 	return st == ST_OK ? resp_ok(k) : resp_feed_refuse(k, st);
 }
 

@@ -119,6 +119,8 @@ Status
 resp_feed_refuse(RespClient *k, Status st)
 {
 	k->router.final = true;
+	if (st == ST_TIMEOUT)
+		return resp_error(k, "CLUSTERDOWN %s", status_detail());
 	return st == ST_NOT_LEADER && !resp_outage_closes(k, st) ? resp_put_error(&k->client.out, st, "")
 															 : resp_refuse(k, st); /* not READONLY */
 }
@@ -163,7 +165,10 @@ next_due_ns(const RespClient *k)
 {
 	uint64_t until_ms = my_client->rights.until_ms, every_ns = RARE_LOOK_NS;
 
-	if (resp_subscribed_to_sentinel(k) || (k->feed != NULL && k->feed->watch == NULL))
+	if ((k->subscriptions != NULL && remote_polls(&k->subscriptions->remote)) ||
+		(k->tracking != NULL && remote_polls(&k->tracking->remote)))
+		every_ns = REMOTE_POLL_NS;
+	else if (resp_subscribed_to_sentinel(k) || (k->feed != NULL && k->feed->watch == NULL))
 		every_ns = CLIENT_DUE_MS * MS_NS;
 	else if (k->feed == NULL)
 		return WAIT_FOREVER;
@@ -192,6 +197,7 @@ resp_feed_end(RespClient *k)
 {
 	k->monitors = false;
 	resp_listeners_end(k);
+	resp_changes_end(k);
 	resp_tracking_end(k);
 	resp_unsubscribe_all(k);
 	resp_feed_settle(k);
@@ -269,7 +275,10 @@ catch_up(RespClient *k)
 		if (more && (k->answered >= OUT_FLUSH_BYTES || client_should_yield(&k->client)))
 			return client_yield(&k->client);
 	}
-	return ST_OK;
+	if (k->subscriptions == NULL)
+		return ST_OK;
+	KV_TRY(remote_await(&k->subscriptions->remote));
+	return resp_subscriptions_put_remote(k);
 }
 
 Status
@@ -355,6 +364,21 @@ recover(RespClient *k, Status st)
 	return resp_tracking_flush(k);
 }
 
+/* The events before a gap are still sent. Not OK closes the connection. */
+static Status
+put_remote(RespClient *k)
+{
+	Status st = resp_subscriptions_put_remote(k);
+
+	if (st != ST_OK)
+		return close_with(k, st);
+	st = remote_look(&k->subscriptions->remote);
+	if (st == ST_OK)
+		return ST_OK;
+	KV_TRY(resp_feed_refuse(k, st));
+	return ST_CLOSED;
+}
+
 Status
 resp_feed_put_due(Client *c)
 {
@@ -370,6 +394,8 @@ resp_feed_put_due(Client *c)
 		if (st != ST_OK)
 			KV_TRY(recover(k, st));
 	}
+	if (resp_subscribed_to_log(k))
+		KV_TRY(put_remote(k));
 	if (k->subscriptions != NULL && !more)
 		KV_TRY(resp_subscriptions_put_due(k));
 	KV_TRY(resp_tracking_put_mail(k));

@@ -97,6 +97,7 @@ walk_range(void *arg, const FeedRange *range)
 	if (r.space != CHANNEL_PLAIN && r.space != CHANNEL_SHARD && !r.single)
 		r.filter = w->filter;
 	KV_TRY(w->visit(w->client, &r));
+	remote_add(&w->client->subscriptions->remote, &r);
 	w->done++;
 	return ST_OK;
 }
@@ -191,6 +192,7 @@ resp_subscribe(RespClient *k, SubscriptionKind kind, Slice name, uint64_t from)
 	all = k->subscriptions;
 	if (all == NULL)
 		return status_fail(ST_OUT_OF_MEMORY, "no memory for a subscription");
+	all->remote.client = k;
 	if (key_table_find(&all->of[kind], name) != NULL)
 		return ST_OK;
 	if (is_sentinel(kind, name) && all->reported == NULL &&
@@ -245,6 +247,7 @@ resp_unsubscribe_all(RespClient *k)
 			resp_channels_leave(((const Subscription *) key_table_at(&all->of[kind], i))->member);
 		key_table_free(&all->of[kind]);
 	}
+	remote_leave(&all->remote);
 	free(all->reported);
 	buf_free(&all->channel);
 	free(all);
@@ -278,7 +281,7 @@ typedef struct Delivery {
 static bool
 is_for(const Subscription *s, const Delivery *d)
 {
-	return s != NULL && (d->revision == 0 || (s->from != 0 && d->revision >= s->from));
+	return s != NULL && !s->is_new && (d->revision == 0 || (s->from != 0 && d->revision >= s->from));
 }
 
 static Status
@@ -330,6 +333,19 @@ resp_subscriptions_event(RespClient *k, const Event *e)
 	if (is_for(key_table_find(&all->of[TO_SHARD_CHANNEL], e->key), &d))
 		return put_message(k, "smessage", NULL, e->key, e->entry.value);
 	return ST_OK;
+}
+
+/* EventVisit */
+static Status
+take_remote_event(void *client, const Event *e)
+{
+	return resp_subscribed_to_log(client) ? resp_subscriptions_event(client, e) : ST_OK;
+}
+
+Status
+resp_subscriptions_put_remote(RespClient *k)
+{
+	return remote_deliver(&k->subscriptions->remote, take_remote_event, k);
 }
 
 /* RespEventEmit */
@@ -408,7 +424,7 @@ resp_subscriptions_put_due(RespClient *k)
 	}
 	if (all->to_log > 0)
 		KV_TRY(resp_announce_check(k));
-	if (all->shard_table == shard_number())
+	if (all->shard_table == shard_number() || remote_covers(&all->remote))
 		return ST_OK;
 	all->shard_table = shard_number();
 	return leave_moved_channels(k);

@@ -11,6 +11,7 @@
 #include "resp_announce.h"
 #include "resp_keyspace.h"
 #include "cluster/resp_places.h"
+#include "resp_remote.h"
 
 /* The channel on which RESP2 gets the invalidations of CLIENT TRACKING. */
 #define RESP_INVALIDATE_CHANNEL "__redis__:invalidate"
@@ -21,6 +22,7 @@ typedef struct Subscription {
 	uint32_t member; /* in the table of channels; 0: none */
 	bool tallied;    /* it counts in RespAnnounced.share */
 	bool sentinel;   /* it is, or matches, a channel of Sentinel */
+	bool is_new;     /* the events that have come from other shards are older than it */
 } Subscription;
 
 struct RespSubscriptions {
@@ -31,6 +33,7 @@ struct RespSubscriptions {
 	uint64_t shard_table;            /* shard_number() when the shard channels were last checked */
 	Buf channel;                     /* scratch, for notifications */
 	RespAnnounced announced;
+	Remote remote;
 	/* Of the command that is under way. */
 	size_t first_new; /* its subscriptions begin here in their table */
 	Lsn ends_at;      /* its subscriptions get the messages below this position */
@@ -62,6 +65,8 @@ resp_only_listens(const RespClient *k)
 }
 
 /* ---- resp_cmd_subscribe.c */
+/* Does a plain client subscribe or unsubscribe? Then the shard of a channel does not matter. */
+bool resp_listens_everywhere(const RespClient *k, const RespRequest *r);
 /* Is this one of these commands? The error for any other. */
 bool resp_listener_may(const RespRequest *r);
 KV_CHECK Status resp_refuse_listener(RespClient *k, const RespRequest *r);
@@ -89,6 +94,8 @@ void resp_unsubscribe_all(RespClient *k);
 KV_CHECK Status resp_subscriptions_watch(RespClient *k);
 /* Append the messages that an event gives. */
 KV_CHECK Status resp_subscriptions_event(RespClient *k, const Event *e);
+/* The same for the events that have come from other shards. */
+KV_CHECK Status resp_subscriptions_put_remote(RespClient *k);
 /* Append what does not come from the log, and keep the leader informed. It may end subscriptions. */
 KV_CHECK Status resp_subscriptions_put_due(RespClient *k);
 

@@ -48,6 +48,22 @@ may_read(Slice key)
 
 /* ---- on and off */
 
+/* Remote.invalidate() */
+static bool
+take_remote_event(RespClient *k, const Event *e)
+{
+	resp_tracking_event(k, e);
+	return k->tracking->all_changed || k->tracking->changed.n > 0;
+}
+
+/* FeedRangeVisit */
+static Status
+watch_range(void *client, const FeedRange *range)
+{
+	remote_add(&((RespClient *) client)->tracking->remote, range);
+	return resp_feed_add(client, range);
+}
+
 Status
 resp_tracking_begin(RespClient *k, const TrackingOptions *o)
 {
@@ -59,6 +75,7 @@ resp_tracking_begin(RespClient *k, const TrackingOptions *o)
 		if (t == NULL)
 			return status_fail(ST_OUT_OF_MEMORY, "no memory for tracking");
 		t->prefixes.entry_size = t->keys.entry_size = t->changed.entry_size = sizeof(Slice);
+		t->remote = (Remote){ .client = k, .invalidate = take_remote_event };
 		t->shard_table = shard_number();
 		t->rights_number = my_client->rights.number;
 		memcpy(t->user, identity()->user, sizeof t->user);
@@ -86,7 +103,7 @@ resp_tracking_add_prefix(RespClient *k, Slice prefix)
 		return ST_OK;
 	if (key_table_entry(&k->tracking->prefixes, prefix) == NULL)
 		return ST_OUT_OF_MEMORY;
-	return visit_prefix(k, prefix, resp_feed_add);
+	return visit_prefix(k, prefix, watch_range);
 }
 
 Status
@@ -115,6 +132,7 @@ resp_tracking_end(RespClient *k)
 	key_table_free(&t->keys);
 	key_table_free(&t->changed);
 	buf_free(&t->scratch);
+	remote_leave(&t->remote);
 	free(t);
 	k->tracking = NULL;
 	resp_feed_outdate(k);
@@ -151,7 +169,7 @@ watch_key(RespClient *k, Slice entry)
 	if (t->keys.n == KEYS_MAX || t->keys.n >= resp_tracked_keys_max() || t->keys.key_bytes > KEY_BYTES_MAX)
 		return false;
 	added = key_table_entry(&t->keys, entry);
-	if (added == NULL || resp_feed_add(k, &range) == ST_OK)
+	if (added == NULL || watch_range(k, &range) == ST_OK)
 		return added != NULL;
 	key_table_remove(&t->keys, added);
 	return false;
@@ -165,8 +183,9 @@ track_key(RespClient *k, int database, Slice key)
 
 	if (t->all_changed || resp_check_key(key) != ST_OK)
 		return;
-	/* Another shard's key cannot be watched here, and a refused read must not reveal when its key changes. */
-	if (!may_read(key) || (shard_number() != 0 && op_judge_keys(&key, 1, 1) != ST_OK))
+	/* Another shard's events may not come here, and a refused read must not reveal when its key changes. */
+	if (!may_read(key) ||
+		(shard_number() != 0 && !remote_covers(&t->remote) && op_judge_keys(&key, 1, 1) != ST_OK))
 		note_change(t, entry);
 	else if (!t->o.bcast && !watch_key(k, entry))
 		t->all_changed = true;
@@ -262,8 +281,9 @@ resp_tracking_prepare(RespClient *k)
 
 	if (t == NULL)
 		return;
+	t->all_changed |= remote_look(&t->remote) != ST_OK;
 	/* The client may have cached keys that have left this shard, or of which it may not be told any more. */
-	t->all_changed |= t->shard_table != shard_number() ||
+	t->all_changed |= (t->shard_table != shard_number() && !remote_covers(&t->remote)) ||
 					  (!rights_on_all(RIGHT_READ) && (t->rights_number != my_client->rights.number ||
 													  strcmp(t->user, identity()->user) != 0));
 	t->shard_table = shard_number();

@@ -11,6 +11,7 @@
 #include "common/key_table.h"
 #include "resp_client.h"
 #include "storage/changes.h"
+#include "resp_remote.h"
 
 typedef struct TrackingOptions {
 	bool bcast, optin, optout, noloop;
@@ -29,6 +30,7 @@ struct RespTracking {
 	KeyTable changed; /* whose invalidations are still to be sent */
 	bool all_changed;
 	Buf scratch;
+	Remote remote;
 
 	/* What the client has cached depends on these. */
 	uint64_t shard_table, rights_number;

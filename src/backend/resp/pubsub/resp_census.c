@@ -1,0 +1,98 @@
+/*
+ * resp_census.c - adds up the subscribers of the shards (resp_census.h). A backend on a leader.
+ */
+#include "resp_census.h"
+
+#include "backend/route_questions.h"
+#include "cluster/resp_kind.h"
+#include "cluster/resp_older.h"
+#include "cluster/resp_shards.h"
+#include "common/redis_wire.h"
+
+#define PATIENCE_MS 3000
+
+static Status
+add(Census *c, Slice name, int64_t subscribers)
+{
+	CensusRow *row = key_table_entry(&c->rows, name);
+
+	if (row == NULL)
+		return ST_OUT_OF_MEMORY;
+	row->subscribers += subscribers;
+	return ST_OK;
+}
+
+Status
+resp_census_of_shard(Census *c)
+{
+	Buf list = { 0 };
+	Status st = c->n == 0 ? resp_channels_list(c->kind, &list) : ST_OK;
+	Reader reader = list.len > 0 ? reader_of(list.data, list.len) : reader_of("", 0);
+	uint32_t subscribers;
+	Slice name;
+
+	c->rows.entry_size = sizeof(CensusRow);
+	while (st == ST_OK && resp_channels_next(&reader, &name, &subscribers))
+		st = add(c, name, subscribers);
+	buf_free(&list);
+	for (size_t i = 0; i < c->n && st == ST_OK; i++)
+		if (key_table_find(&c->rows, c->names[i]) == NULL)
+			st = add(c, c->names[i], resp_channels_subscribers(c->kind, c->names[i]));
+	return st;
+}
+
+static Status
+open_questions(RespClient *k, const Census *c)
+{
+	Buf request = { 0 };
+	Status st =
+		buf_printf(&request, "*%zu\r\n$3\r\nKVD\r\n$6\r\nCENSUS\r\n$1\r\n%d\r\n", 3 + c->n, (int) c->kind);
+
+	for (size_t i = 0; i < c->n && st == ST_OK; i++)
+		st = redis_put_word(&request, c->names[i]);
+	if (st == ST_OK)
+		st = resp_question_other_shards(k, slice_buf(&request));
+	buf_free(&request);
+	return st;
+}
+
+/* A shard that has been removed, or runs an older release, is left out. */
+static Status
+add_answer(Census *c, const RouteQuestion *q)
+{
+	Slice answer = slice_buf(&q->answer), shard = resp_shard_name(q->shard);
+	RedisValue all, name, count;
+
+	if (shard.len == 0 || resp_asks_for_upgrade(answer))
+		return ST_OK;
+	if (q->outcome != ST_OK || redis_take(&answer, &all) != ST_OK || all.kind != REDIS_ARRAY)
+		return status_fail(ST_TIMEOUT, "shard %.*s has not counted its subscribers", RESP_SHOWN(shard));
+	for (size_t i = 0; i < all.count; i += 2) {
+		KV_TRY(redis_take(&answer, &name));
+		KV_TRY(redis_take(&answer, &count));
+		KV_TRY(add(c, name.text, count.integer));
+	}
+	return ST_OK;
+}
+
+/* A transaction and a script cannot wait for other shards. */
+Status
+resp_census(RespClient *k, Census *c)
+{
+	Status st;
+
+	if (route_next_question(&k->router, NULL) == NULL) {
+		if (k->txn != NULL || k->multi != NULL || !resp_has_other_shards() || !resp_is_for_plain(k))
+			return resp_census_of_shard(c);
+		KV_TRY(open_questions(k, c));
+	}
+	st = route_ask_all(&k->router, &(RouteRequest){ .tag = 1, .timeout_ms = PATIENCE_MS });
+	if (client_is_parked(&k->client))
+		return ST_BUSY;
+	if (st == ST_OK)
+		st = resp_census_of_shard(c);
+	for (const RouteQuestion *q = NULL; st == ST_OK && (q = route_next_question(&k->router, q)) != NULL;)
+		st = add_answer(c, q);
+	route_questions_close(&k->router);
+	return st;
+}

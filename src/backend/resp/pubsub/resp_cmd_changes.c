@@ -1,0 +1,162 @@
+/*
+ * resp_cmd_changes.c - KVD CHANGES: a node of another shard asks for this shard's events (resp_remote.h).
+ *
+ * The request has the cursor, and an answer has only whole changes. So it can be repeated, also at a new leader. The
+ * watch is kept for the next request only because opening one may walk over its keys.
+ */
+#include <stdlib.h>
+
+#include "backend/watch.h"
+#include "common/integer.h"
+#include "resp_answer.h"
+#include "resp_commands.h"
+#include "resp_remote.h"
+#include "storage/shard.h"
+
+#define WAIT_MAX_MS 5000
+
+typedef struct RespChanges {
+	Watch *watch;
+	Scope scope;
+	uint64_t cursor;
+	uint64_t until_ns; /* of the request's wait */
+	bool had_keys;     /* at the last answer */
+	Buf answer;
+} RespChanges;
+
+void
+resp_changes_end(RespClient *k)
+{
+	if (k->changes == NULL)
+		return;
+	watch_close(k->changes->watch);
+	buf_free(&k->changes->answer);
+	free(k->changes);
+	k->changes = NULL;
+}
+
+static bool
+has_keys(void)
+{
+	uint64_t number;
+	const Ownership *o = shard_table(&number);
+
+	for (uint32_t i = 0; o != NULL && i < o->n; i++)
+		if (o->range[i].state == RANGE_OWNED || o->range[i].state == RANGE_LEAVING)
+			return true;
+	return false;
+}
+
+/* FeedRangeVisit */
+static Status
+add_range(void *arg, const FeedRange *range)
+{
+	const RespChanges *c = arg;
+	FeedRange r = *range;
+
+	r.filter = r.space != CHANNEL_SHARD ? get_u64(c->scope.filter) : 0;
+	return watch_add(c->watch, &r);
+}
+
+static Status
+open_watch(RespChanges *c)
+{
+	unsigned wants = c->scope.wants;
+	WatchOptions o = { .cursor = c->cursor, .shards = WATCH_OWN, .rights = WATCH_UNCHECKED, .future = true };
+
+	if (c->cursor == CHANGES_FROM_START)
+		o.cursor = watch_floor();
+	o.flags = FEED_KEYS_ONLY | ((wants & WANTS_EXPIRY) != 0 ? 0U : FEED_NO_EXPIRY) |
+			  ((wants & WANTS_NEW) != 0 ? FEED_PREVIOUS : 0U) |
+			  ((wants & WANTS_EACH_DELETION) != 0 ? FEED_EXPAND : FEED_NEVER_EXPAND);
+	KV_TRY(watch_open(&o, &c->watch));
+	return scope_each_range(&c->scope, add_range, c);
+}
+
+/* EventVisit */
+static Status
+put_event(void *arg, const Event *e)
+{
+	RespChanges *c = arg;
+	bool is_silent = e->kind == EVENT_RANGE ||
+					 (e->kind == EVENT_DELETE && e->reason == REASON_DELETED && e->cause == CAUSE_SILENT);
+
+	if ((is_silent && (c->scope.wants & WANTS_INVALIDATIONS) == 0) ||
+		(e->kind != EVENT_RANGE && rights_name(e->key, RIGHT_READ, "this") != ST_OK))
+		return ST_OK;
+	return c->answer.len <= CHANGES_BYTES_MAX ? scope_put_event(&c->answer, e) : ST_SNAPSHOT_GONE;
+}
+
+/* Complete the answer, or park. */
+static Status
+gather(RespClient *k, RespChanges *c)
+{
+	bool has = has_keys(); /* before the page, which then has the last changes of keys that have left */
+	FeedPage page;
+
+	if (!replstate_may_lead())
+		return replstate_not_leader();
+	if (c->watch == NULL)
+		KV_TRY(open_watch(c));
+	watch_catch_up(c->watch);
+	KV_TRY(watch_read(&k->client, c->watch, put_event, c, &page));
+	if (page.fragment ||
+		(c->answer.len == CHANGES_HEAD && (has || !c->had_keys) && clock_mono_ns() < c->until_ns))
+		return watch_park(&k->client, c->watch, c->until_ns);
+	c->cursor = page.cursor;
+	c->had_keys = has || page.more;
+	put_u64(c->answer.data, page.cursor);
+	c->answer.data[CHANGES_HEAD - 1] =
+		(uint8_t) ((page.more ? CHANGES_MORE : 0) | (c->had_keys ? 0 : CHANGES_NO_KEYS));
+	return ST_OK;
+}
+
+/* RespHandler */
+static Status
+answer(RespClient *k, const RespRequest *unused)
+{
+	static const uint8_t lost[CHANGES_HEAD] = { [CHANGES_HEAD - 1] = CHANGES_LOST };
+	Status st = gather(k, k->changes);
+
+	(void) unused;
+	if (client_is_parked(&k->client))
+		return ST_BUSY;
+	if (st == ST_OK) {
+		st = resp_bulk(k, slice_buf(&k->changes->answer));
+		buf_free(&k->changes->answer);
+		return st;
+	}
+	resp_changes_end(k);
+	return st == ST_SNAPSHOT_GONE ? resp_bulk(k, slice_of(lost, sizeof lost)) : resp_refuse(k, st);
+}
+
+static Status
+cmd_changes(RespClient *k, const RespRequest *r)
+{
+	static const uint8_t head[CHANGES_HEAD];
+	int64_t cursor, wait_ms;
+	Scope scope;
+
+	if (!k->router.from_node || !scope_read(r->arg[2], &scope) || !integer_parse(r->arg[3], &cursor) ||
+		cursor < 0 || !integer_parse(r->arg[4], &wait_ms) || wait_ms < 0 || wait_ms > WAIT_MAX_MS)
+		return resp_error(k, "ERR only nodes send this command, with a scope, a cursor and a timeout");
+	if (k->changes != NULL &&
+		(k->changes->cursor != (uint64_t) cursor || memcmp(&k->changes->scope, &scope, sizeof scope) != 0))
+		resp_changes_end(k);
+	if (k->changes == NULL) {
+		k->changes = malloc(sizeof *k->changes);
+		if (k->changes == NULL)
+			return status_fail(ST_OUT_OF_MEMORY, "no memory for a subscription");
+		*k->changes = (RespChanges){ .scope = scope, .cursor = (uint64_t) cursor, .had_keys = true };
+	}
+	k->changes->until_ns = clock_mono_ns() + (uint64_t) wait_ms * MS_NS;
+	KV_TRY(buf_set(&k->changes->answer, slice_of(head, sizeof head)));
+	return resp_continue_with(k, r, answer);
+}
+
+const RespCommand resp_changes_commands[] = {
+	{ "kvd|changes", cmd_changes, 5, RESP_ALONE | RESP_NO_MULTI, ACCESS_KEYS, RESP_NO_KEYS, PROTO_WATCH,
+	  "cluster", "scope cursor timeout",
+	  "Returns this shard's events for the subscribers of another shard." },
+	{ 0 },
+};

@@ -1,0 +1,540 @@
+/*
+ * resp_remote.c - audiences, and their streams of events from the other shards (resp_remote.h). A backend.
+ */
+#include "resp_remote.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "backend/agent.h"
+#include "backend/events.h"
+#include "backend/shards.h"
+#include "cluster/resp_kind.h"
+#include "cluster/resp_older.h"
+#include "cluster/resp_shards.h"
+#include "common/config.h"
+#include "common/redis_wire.h"
+#include "resp_feed.h"
+
+#define WAIT_MS "1000" /* of a request at a shard that has no event */
+#define REQUEST_MS 3000
+#define PATIENCE_NS (8000 * MS_NS) /* then a shard counts as down */
+#define RETRY_NS (100 * MS_NS)
+#define RARE_RETRY_NS (1000 * MS_NS)
+
+typedef struct Audience {
+	Link all, members, streams;
+	Identity login;
+	bool tracks;
+	bool knows_map; /* so a shard without a stream is a new one */
+	Scope scope;
+	uint64_t barrier; /* the newest one */
+} Audience;
+
+typedef enum StreamState { STREAM_UP, STREAM_DOWN, STREAM_OLDER_RELEASE } StreamState;
+
+typedef struct ShardStream {
+	Link all;
+	Audience *audience; /* NULL: the agent is to end */
+	Client *agent;      /* NULL without the pool */
+	uint16_t shard;
+	StreamState state;
+	bool has_no_keys;
+	uint64_t cursor;
+	uint64_t barrier; /* the newest one that it has passed */
+	uint64_t failing_since_ns, retry_ns;
+	/* The request that is under way. */
+	Buf request;
+	Scope asked_scope;
+	uint64_t asked_barrier, asked_ns;
+} ShardStream;
+
+static Link audiences = { &audiences, &audiences };
+
+static void
+wake(const Remote *m)
+{
+	resp_feed_hurry(m->client);
+	if (m->client->client.pooled)
+		agent_wake(&m->client->client);
+}
+
+static void
+note_gap(Remote *m, uint16_t shard)
+{
+	m->has_gap = true;
+	m->gap_shard = shard;
+	wake(m);
+}
+
+/* ---- one stream */
+
+static void
+lose_events(ShardStream *s)
+{
+	s->cursor = CHANGES_FROM_NOW;
+	for (Link *at = s->audience->members.next; at != &s->audience->members; at = at->next)
+		note_gap(OWNER_OF(at, Remote, members), s->shard);
+}
+
+static void
+pass_barrier(ShardStream *s)
+{
+	if (s->barrier == s->asked_barrier)
+		return;
+	s->barrier = s->asked_barrier;
+	for (Link *at = s->audience->members.next; at != &s->audience->members; at = at->next)
+		if (OWNER_OF(at, Remote, members)->barrier != 0)
+			wake(OWNER_OF(at, Remote, members));
+}
+
+static void
+hand_out(Remote *m, Reader events)
+{
+	bool has_news = false;
+	Event e;
+
+	while (!m->has_gap && reader_left(&events) > 0) {
+		if (!scope_take_event(&events, &e) || m->inbox.len > CHANGES_BYTES_MAX)
+			note_gap(m, 0);
+		else if (!scope_has(&m->scope, &e))
+			continue;
+		else if (m->invalidate != NULL)
+			has_news |= m->invalidate(m->client, &e);
+		else
+			m->has_gap = scope_put_event(&m->inbox, &e) != ST_OK;
+	}
+	if (has_news || m->has_gap || m->inbox.len > 0)
+		wake(m);
+}
+
+static Status
+take_answer(ShardStream *s, Slice answer)
+{
+	Audience *a = s->audience;
+	RedisValue v;
+	Reader events;
+	uint8_t flags;
+
+	if (resp_asks_for_upgrade(answer))
+		return ST_UNKNOWN_COMMAND;
+	if (!slice_has_prefix(answer, slice_str("$")) || redis_take(&answer, &v) != ST_OK ||
+		v.text.len < CHANGES_HEAD)
+		return ST_PROTOCOL;
+	if (s->state == STREAM_DOWN && a->tracks)
+		lose_events(s);
+	events = reader_of(v.text.data, v.text.len);
+	s->cursor = read_u64(&events);
+	flags = read_u8(&events);
+	s->state = STREAM_UP;
+	s->failing_since_ns = s->retry_ns = 0;
+	s->has_no_keys = (flags & CHANGES_NO_KEYS) != 0;
+	if ((flags & CHANGES_LOST) != 0) {
+		s->state = STREAM_DOWN;
+		lose_events(s);
+	}
+	for (Link *at = a->members.next; at != &a->members && reader_left(&events) > 0; at = at->next)
+		hand_out(OWNER_OF(at, Remote, members), events);
+	if ((flags & (CHANGES_MORE | CHANGES_LOST)) == 0)
+		pass_barrier(s);
+	return ST_OK;
+}
+
+/* Until a shard is upgraded, clients get what they got from the older release: only their own shard's events. */
+static void
+take_failure(ShardStream *s, Status why)
+{
+	uint64_t now = clock_mono_ns();
+
+	if (s->failing_since_ns == 0)
+		s->failing_since_ns = now;
+	if (why == ST_UNKNOWN_COMMAND && s->cursor <= CHANGES_FROM_START) {
+		s->state = STREAM_OLDER_RELEASE;
+		s->cursor = CHANGES_FROM_NOW;
+	} else if (s->state == STREAM_UP && now - s->failing_since_ns >= PATIENCE_NS - REQUEST_MS * MS_NS) {
+		s->state = STREAM_DOWN;
+		lose_events(s);
+	} else if (s->state == STREAM_DOWN && !s->audience->tracks) {
+		lose_events(s); /* for those who have joined since */
+	}
+	if (s->state != STREAM_UP)
+		pass_barrier(s);
+	s->retry_ns = now + (s->state == STREAM_UP ? RETRY_NS : RARE_RETRY_NS);
+}
+
+static Scope
+scope_of(const Audience *a)
+{
+	int64_t classes = config.notify_keyspace_events;
+	Scope scope = a->scope;
+
+	if (a->tracks)
+		scope.wants = WANTS_INVALIDATIONS | WANTS_EXPIRY;
+	else
+		scope.wants = (uint8_t) (((classes & NOTIFY_EXPIRED) != 0 ? WANTS_EXPIRY : 0) |
+								 ((classes & NOTIFY_NEW) != 0 ? WANTS_NEW : 0) |
+								 ((classes & NOTIFY_GENERIC) != 0 ? WANTS_EACH_DELETION : 0));
+	return scope;
+}
+
+static Status
+make_request(ShardStream *s)
+{
+	bool waits = s->agent != NULL && s->barrier == s->audience->barrier && s->cursor > CHANGES_FROM_START;
+	char cursor[24];
+	int digits = snprintf(cursor, sizeof cursor, "%llu", (unsigned long long) s->cursor);
+	const Slice word[] = { slice_str("KVD"), slice_str("CHANGES"),
+						   slice_of(&s->asked_scope, sizeof s->asked_scope),
+						   slice_of(cursor, (size_t) digits), slice_str(waits ? WAIT_MS : "0") };
+
+	s->asked_scope = scope_of(s->audience);
+	s->asked_barrier = s->audience->barrier;
+	s->asked_ns = clock_mono_ns();
+	return redis_put_command(&s->request, word, sizeof word / sizeof *word);
+}
+
+/* Would its answer lack events that are needed now, or keep a barrier waiting? */
+static bool
+is_outdated(const ShardStream *s)
+{
+	Scope scope = scope_of(s->audience);
+
+	return memcmp(&scope, &s->asked_scope, sizeof scope) != 0 ||
+		   (s->asked_barrier == s->barrier && s->barrier != s->audience->barrier);
+}
+
+/* Begin or continue one request. An agent may park. */
+static void
+ask(ShardStream *s, Router *router)
+{
+	RouteRequest q = { .tag = 1, .timeout_ms = REQUEST_MS };
+	RouteAnswer answer = { 0 };
+	Status st = ST_OK;
+
+	if (s->agent != NULL && (s->request.len == 0 || is_outdated(s))) {
+		route_cancel(router);
+		route_begin_batch(router);
+		buf_clear(&s->request);
+	}
+	if (s->request.len == 0)
+		st = make_request(s);
+	q.bytes = slice_buf(&s->request);
+	if (st == ST_OK)
+		st = route_ask(router, s->shard, &q, &answer);
+	if (client_is_parked(router->client))
+		return;
+	buf_clear(&s->request);
+	if (st == ST_OK)
+		st = take_answer(s, answer.bytes);
+	if (st != ST_OK)
+		take_failure(s, st);
+}
+
+static void
+free_stream(ShardStream *s)
+{
+	buf_free(&s->request);
+	free(s);
+}
+
+static void
+end_stream(ShardStream *s)
+{
+	link_remove(&s->all);
+	s->audience = NULL;
+	if (s->agent != NULL)
+		agent_wake(s->agent);
+	else
+		free_stream(s);
+}
+
+/* The stream of a removed shard has to have seen its last keys leave. An answer that is on its way may tell that. */
+static bool
+ends_with_its_shard(ShardStream *s)
+{
+	if (shard_map_shard(shards_map(), s->shard) != NULL || (s->request.len > 0 && !s->has_no_keys))
+		return false;
+	if (!s->has_no_keys && s->state != STREAM_OLDER_RELEASE)
+		lose_events(s);
+	s->asked_barrier = s->audience->barrier;
+	pass_barrier(s);
+	end_stream(s);
+	return true;
+}
+
+static void follow_map(Audience *a);
+
+static void
+run_agent(Client *agent, void *stream)
+{
+	ShardStream *s = stream;
+
+	shards_look();
+	if (s->audience == NULL) {
+		route_cancel(&resp_client(agent)->router);
+		free_stream(s);
+		return;
+	}
+	follow_map(s->audience);
+	if (ends_with_its_shard(s)) {
+		(void) client_yield(agent);
+		return;
+	}
+	if (clock_mono_ns() >= s->retry_ns)
+		ask(s, &resp_client(agent)->router);
+	if (!client_is_parked(agent))
+		(void) client_park(
+			agent, (Park){ .on = s->retry_ns != 0 ? PARK_TIME : PARK_ITERATION, .until_ns = s->retry_ns });
+}
+
+/* ---- an audience */
+
+static bool
+has_stream(const Audience *a, uint16_t shard)
+{
+	for (Link *at = a->streams.next; at != &a->streams; at = at->next)
+		if (OWNER_OF(at, ShardStream, all)->shard == shard)
+			return true;
+	return false;
+}
+
+static void
+add_stream(Audience *a, uint16_t shard)
+{
+	ShardStream first = { .audience = a,
+						  .shard = shard,
+						  .cursor = a->knows_map ? CHANGES_FROM_START : CHANGES_FROM_NOW };
+	ShardStream *s = malloc(sizeof *s);
+
+	if (s == NULL || (my_client->pooled && (first.agent = agent_new(run_agent, s)) == NULL)) {
+		free(s);
+		lose_events(&first);
+		return;
+	}
+	*s = first;
+	link_append(&a->streams, &s->all);
+}
+
+/* REQUIRES that my_client has the audience's login. */
+static void
+follow_map(Audience *a)
+{
+	size_t n = 0;
+	const ShardInfo *shard = resp_has_other_shards() ? shard_map_shards(shards_map(), &n) : NULL;
+
+	for (size_t i = 0; i < n; i++)
+		if (shard[i].id != shards_self() && !has_stream(a, shard[i].id))
+			add_stream(a, shard[i].id);
+	a->knows_map = true;
+}
+
+static void
+wake_agents(const Audience *a)
+{
+	for (Link *at = a->streams.next; at != &a->streams; at = at->next)
+		if (OWNER_OF(at, ShardStream, all)->agent != NULL)
+			agent_wake(OWNER_OF(at, ShardStream, all)->agent);
+}
+
+/* NULL: there is no memory. */
+static Audience *
+find_audience(bool tracks)
+{
+	Audience *a;
+
+	for (Link *at = audiences.next; at != &audiences; at = at->next) {
+		a = OWNER_OF(at, Audience, all);
+		if (a->tracks == tracks && identity_same(&a->login, identity(), false))
+			return a;
+	}
+	a = malloc(sizeof *a);
+	if (a == NULL)
+		return NULL;
+	*a = (Audience){ .login = *identity(), .tracks = tracks };
+	link_init(&a->members);
+	link_init(&a->streams);
+	link_append(&audiences, &a->all);
+	return a;
+}
+
+/* ---- its members */
+
+void
+remote_leave(Remote *m)
+{
+	Audience *a = m->audience;
+
+	if (a == NULL)
+		return;
+	buf_free(&m->inbox);
+	link_remove(&m->members);
+	m->audience = NULL;
+	m->barrier = 0;
+	if (!link_is_alone(&a->members))
+		return;
+	for (Link *at = a->streams.next, *next; at != &a->streams; at = next) {
+		next = at->next;
+		end_stream(OWNER_OF(at, ShardStream, all));
+	}
+	link_remove(&a->all);
+	free(a);
+}
+
+static void
+share_scope(const Remote *m)
+{
+	Scope before = m->audience->scope;
+
+	scope_merge(&m->audience->scope, &m->scope);
+	if (memcmp(&before, &m->audience->scope, sizeof before) != 0)
+		wake_agents(m->audience);
+}
+
+void
+remote_add(Remote *m, const FeedRange *range)
+{
+	scope_add(&m->scope, range);
+	if (m->audience != NULL)
+		share_scope(m);
+}
+
+/* A client joins while there is only one shard, too, so that it misses nothing of the second one. */
+static void
+settle(Remote *m)
+{
+	bool tracks = m->invalidate != NULL;
+	bool belongs = (tracks || m->scope.keys.used || m->scope.channels.used) &&
+				   (!resp_has_other_shards() || resp_is_plain(m->client));
+
+	if (m->audience != NULL && (!belongs || !identity_same(&m->audience->login, identity(), false))) {
+		if (!link_is_alone(&m->audience->streams) && (belongs || tracks))
+			note_gap(m, 0);
+		remote_leave(m);
+	}
+	if (!belongs)
+		return;
+	if (m->audience == NULL && (m->audience = find_audience(tracks)) != NULL) {
+		link_append(&m->audience->members, &m->members);
+		share_scope(m);
+	}
+	if (m->audience != NULL)
+		follow_map(m->audience);
+	else
+		note_gap(m, 0);
+}
+
+bool
+remote_polls(const Remote *m)
+{
+	return !m->client->client.pooled && m->audience != NULL && !link_is_alone(&m->audience->streams);
+}
+
+static void
+poll_streams(const Remote *m)
+{
+	op_end_read(&m->client->client);
+	for (Link *at = m->audience->streams.next, *next; at != &m->audience->streams; at = next) {
+		ShardStream *s = OWNER_OF(at, ShardStream, all);
+		uint64_t now = clock_mono_ns();
+
+		next = at->next;
+		if (!ends_with_its_shard(s) && now >= s->retry_ns &&
+			(m->barrier != 0 || now >= s->asked_ns + REMOTE_POLL_NS / 2))
+			ask(s, &m->client->router);
+	}
+}
+
+static Status
+fail_with_gap(const Remote *m)
+{
+	Slice name = resp_shard_name(m->gap_shard);
+
+	if (name.len == 0)
+		return status_fail(ST_TIMEOUT, "this subscriber may have missed messages of other shards");
+	return status_fail(ST_TIMEOUT, "the messages of shard %.*s do not arrive", RESP_SHOWN(name));
+}
+
+Status
+remote_look(Remote *m)
+{
+	settle(m);
+	if (remote_polls(m))
+		poll_streams(m);
+	if (!m->has_gap)
+		return ST_OK;
+	m->has_gap = false;
+	return fail_with_gap(m);
+}
+
+/* 0: all streams have passed the member's barrier. */
+static uint16_t
+awaited_shard(const Remote *m)
+{
+	for (Link *at = m->audience->streams.next; at != &m->audience->streams; at = at->next) {
+		const ShardStream *s = OWNER_OF(at, ShardStream, all);
+
+		if (s->barrier < m->barrier &&
+			(s->state == STREAM_UP || (s->state == STREAM_DOWN && m->invalidate == NULL)))
+			return s->shard;
+	}
+	return 0;
+}
+
+Status
+remote_await(Remote *m)
+{
+	Client *c = &m->client->client;
+	uint16_t shard;
+
+	settle(m);
+	if (m->audience == NULL)
+		return ST_OK;
+	if (m->barrier == 0) {
+		m->barrier = ++m->audience->barrier;
+		m->until_ns = clock_mono_ns() + PATIENCE_NS;
+		wake_agents(m->audience);
+	}
+	if (remote_polls(m))
+		poll_streams(m);
+	shard = m->has_gap ? 0 : awaited_shard(m);
+	if (shard != 0 && clock_mono_ns() < m->until_ns)
+		return c->pooled ? client_park(c, (Park){ .on = PARK_LINK, .until_ns = m->until_ns })
+						 : client_park_for_ms(c, REMOTE_POLL_NS / MS_NS);
+	m->barrier = 0;
+	if (shard != 0)
+		note_gap(m, shard);
+	return m->has_gap ? fail_with_gap(m) : ST_OK;
+}
+
+Status
+remote_deliver(Remote *m, EventVisit visit, void *arg)
+{
+	Status st = ST_OK;
+	Reader events;
+	Event e;
+
+	if (m->inbox.len == 0)
+		return ST_OK;
+	events = reader_of(m->inbox.data, m->inbox.len);
+	(void) rights_look();
+	while (st == ST_OK && scope_take_event(&events, &e))
+		st = visit(arg, &e);
+	buf_free(&m->inbox);
+	if (st != ST_OK)
+		note_gap(m, 0);
+	return st;
+}
+
+bool
+remote_covers(const Remote *m)
+{
+	if (m->audience == NULL)
+		return false;
+	for (Link *at = m->audience->streams.next; at != &m->audience->streams; at = at->next) {
+		const ShardStream *s = OWNER_OF(at, ShardStream, all);
+
+		if (s->state != STREAM_UP || s->cursor == CHANGES_FROM_NOW)
+			return false;
+	}
+	return true;
+}

@@ -1,0 +1,129 @@
+/*
+ * resp_scope.c - scopes, and the events that other shards send (resp_scope.h). Pure.
+ */
+#include "resp_scope.h"
+
+#include "common/integer.h"
+#include "storage/message.h"
+
+#define DATABASES (KEYSPACE_LAST - KEYSPACE_USER + 1)
+
+/* 0: the space has neither the keys of a database nor their causes. */
+static uint16_t
+database_bit(uint8_t space)
+{
+	int database = space - (space > KEYSPACE_LAST ? CHANNEL_CAUSES : 0) - KEYSPACE_USER;
+
+	return (uint16_t) (database >= 0 && database < DATABASES ? 1U << database : 0);
+}
+
+static Slice
+text_of(const ScopePrefix *p)
+{
+	return slice_of(p->bytes, p->len);
+}
+
+static void
+widen(ScopePrefix *p, Slice name)
+{
+	size_t most = min_u64(name.len, p->used ? p->len : SCOPE_PREFIX_MAX);
+	ScopePrefix common = { .used = 1 };
+
+	for (; common.len < most && (!p->used || p->bytes[common.len] == name.data[common.len]); common.len++)
+		common.bytes[common.len] = name.data[common.len];
+	*p = common;
+}
+
+static void
+widen_keys(Scope *s, Slice prefix, uint16_t databases, uint64_t filter)
+{
+	put_u64(s->filter, !s->keys.used || get_u64(s->filter) == filter ? filter : 0);
+	put_u16(s->databases, get_u16(s->databases) | databases);
+	widen(&s->keys, prefix);
+}
+
+void
+scope_add(Scope *s, const FeedRange *r)
+{
+	if (r->space == CHANNEL_SHARD)
+		widen(&s->channels, r->start);
+	else if (r->space <= KEYSPACE_LAST)
+		widen_keys(s, r->start, database_bit(r->space), r->filter);
+}
+
+void
+scope_merge(Scope *s, const Scope *other)
+{
+	if (other->channels.used)
+		widen(&s->channels, text_of(&other->channels));
+	if (other->keys.used)
+		widen_keys(s, text_of(&other->keys), get_u16(other->databases), get_u64(other->filter));
+}
+
+bool
+scope_has(const Scope *s, const Event *e)
+{
+	if (e->space == CHANNEL_SHARD)
+		return s->channels.used && slice_has_prefix(e->key, text_of(&s->channels));
+	if (e->kind == EVENT_RANGE)
+		return s->keys.used;
+	return (get_u16(s->databases) & database_bit(e->space)) != 0 &&
+		   slice_has_prefix(e->key, text_of(&s->keys));
+}
+
+bool
+scope_read(Slice bytes, Scope *out)
+{
+	if (bytes.len != sizeof *out)
+		return false;
+	memcpy(out, bytes.data, sizeof *out);
+	return out->keys.len <= SCOPE_PREFIX_MAX && out->channels.len <= SCOPE_PREFIX_MAX;
+}
+
+Status
+scope_each_range(const Scope *s, FeedRangeVisit visit, void *arg)
+{
+	for (int space = KEYSPACE_USER; space <= KEYSPACE_LAST; space++) {
+		if ((get_u16(s->databases) & database_bit((uint8_t) space)) == 0)
+			continue;
+		KV_TRY(resp_visit_prefix((uint8_t) space, text_of(&s->keys), false, visit, arg));
+		if ((s->wants & WANTS_INVALIDATIONS) == 0)
+			KV_TRY(
+				resp_visit_prefix((uint8_t) (CHANNEL_CAUSES + space), text_of(&s->keys), false, visit, arg));
+	}
+	return s->channels.used ? resp_visit_prefix(CHANNEL_SHARD, text_of(&s->channels), false, visit, arg)
+							: ST_OK;
+}
+
+/* The bounds of a deleted range stay behind, because the user may not be allowed to read them. */
+Status
+scope_put_event(Buf *out, const Event *e)
+{
+	uint8_t head[13] = { (uint8_t) e->kind, (uint8_t) e->reason, e->cause, e->space, e->previous != NULL };
+	Slice key = e->kind != EVENT_RANGE ? e->key : slice_str("");
+	Slice message = e->kind == EVENT_MESSAGE ? e->entry.value : slice_str("");
+
+	put_u32(head + 5, (uint32_t) key.len);
+	put_u32(head + 9, (uint32_t) message.len);
+	KV_TRY(buf_append(out, head, sizeof head));
+	KV_TRY(buf_append_slice(out, key));
+	return buf_append_slice(out, message);
+}
+
+bool
+scope_take_event(Reader *r, Event *e)
+{
+	static const Entry existed;
+	uint32_t key_len, message_len;
+
+	*e = (Event){ .kind = (EventKind) read_u8(r), .revision = UINT64_MAX };
+	e->reason = (DeleteReason) read_u8(r);
+	e->cause = read_u8(r);
+	e->space = read_u8(r);
+	e->previous = read_u8(r) != 0 ? &existed : NULL;
+	key_len = read_u32(r);
+	message_len = read_u32(r);
+	e->key = read_bytes(r, key_len);
+	e->entry.value = read_bytes(r, message_len);
+	return reader_ok(r);
+}

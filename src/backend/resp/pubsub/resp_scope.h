@@ -1,0 +1,47 @@
+/*
+ * resp_scope.h - what one node asks another shard for with KVD CHANGES, and the answer (doc/protocol-nodes.md). Pure.
+ */
+#ifndef BACKEND_RESP_SCOPE_H
+#define BACKEND_RESP_SCOPE_H
+
+#include "common/coding.h"
+#include "resp_keyspace.h"
+
+#define SCOPE_PREFIX_MAX 62
+
+typedef struct ScopePrefix {
+	uint8_t used, len;
+	uint8_t bytes[SCOPE_PREFIX_MAX]; /* zero after `len` */
+} ScopePrefix;
+
+/* A superset of some ranges, which only grows. All zero: nothing. It is sent and compared as it lies in memory. */
+typedef struct Scope {
+	ScopePrefix keys, channels; /* the latter are shard channels */
+	uint8_t databases[2];       /* u16, a bit for each */
+	uint8_t filter[8];          /* u64, FeedRange.filter of the keys */
+	uint8_t wants;              /* WANTS_* */
+} Scope;
+
+enum { WANTS_EXPIRY = 1, WANTS_NEW = 2, WANTS_EACH_DELETION = 4, WANTS_INVALIDATIONS = 8 };
+
+/* Two cursors with a meaning of their own. The second one is for a shard that has just been added. */
+enum { CHANGES_FROM_NOW = 0, CHANGES_FROM_START = 1 };
+/* An answer is a u64 cursor, a byte of these, and events. */
+enum { CHANGES_MORE = 1, CHANGES_NO_KEYS = 2, CHANGES_LOST = 4 };
+#define CHANGES_HEAD 9
+/* Of the events in one answer, and of those that wait for one subscriber. One further event may follow. */
+#define CHANGES_BYTES_MAX ((size_t) 32 << 20)
+
+/* REQUIRES that the range is one name, or all names with a prefix. */
+void scope_add(Scope *s, const FeedRange *r);
+void scope_merge(Scope *s, const Scope *other);
+bool scope_has(const Scope *s, const Event *e);
+/* False: these bytes are no scope. */
+bool scope_read(Slice bytes, Scope *out);
+KV_CHECK Status scope_each_range(const Scope *s, FeedRangeVisit visit, void *arg);
+
+KV_CHECK Status scope_put_event(Buf *out, const Event *e);
+/* It has no version, and its revision is above all cursors. False: no whole event follows. */
+bool scope_take_event(Reader *r, Event *e);
+
+#endif

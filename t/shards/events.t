@@ -1,0 +1,107 @@
+#!/usr/bin/perl
+#
+# events.t - a plain Redis client gets the messages, notifications and invalidations of all shards.
+#
+# Why so: the listeners connect to a follower of the production set-up before there are shards, and stay while it grows
+# and shrinks. The third shard has no pool, so that relays carry events from it and to it.
+#
+use strict;
+use warnings;
+use Test::More;
+use FindBin;
+use lib "$FindBin::Bin/..";
+use Kvd::Production;
+use Kvd::Redis;
+use Kvd::Shards;
+use Kvd::Test;
+
+Kvd::Production->or_skip;
+my $cluster = Kvd::Production->new(election => 2000)->start;
+my ($home) = $cluster->followers;
+$cluster->add_user(qw(narrow m:open=r));
+wait_for_channels($home);
+
+sub on
+{
+	my ($node, @requests) = @_;
+	my $c = Kvd::Redis->new($node->port);
+	$c->call(split / /) for @requests;
+	return $c;
+}
+
+sub login { return "AUTH $_[0] " . $cluster->password($_[0]) }
+sub pending { return [ sort map { Kvd::Redis::as_line($_) =~ s/.*__://r } $_[0]->pending ] }
+sub move { $cluster->administer(qw(shard move), @_); return Kvd::Shards::wait_moves($home) }
+
+sub add_shard
+{
+	my ($name, @settings) = @_;
+	my $port = keep_port();
+	my $node = Kvd::Test->new($name)->init(port => $port, $cluster->admit($port), @settings)->start;
+	$cluster->administer(qw(shard add), $name, "127.0.0.1:$port");
+	return $node;
+}
+
+on($home, login('boss'), 'CONFIG SET notify-keyspace-events KA');
+my $c = on($home, map {"SET $_:1 old"} qw(a m x));
+my $notified = on($home, 'PSUBSCRIBE __keyspace@0__:*');
+my $narrow = on($home, login('narrow'), 'PSUBSCRIBE __keyspace@0__:*');
+my $early = on($home, 'SSUBSCRIBE m:news');
+my $tracker = on($home, 'HELLO 3', 'CLIENT TRACKING ON', 'GET m:1');
+my $broadcast = on($home, 'HELLO 3', 'CLIENT TRACKING ON BCAST PREFIX x:');
+
+my ($second, $third) = (add_shard('s2'), add_shard('s3', pool_backends => 0));
+move(qw(s2 m n));
+move(qw(s3 x y));
+is_deeply(pending($_), [], 'new shards and moves make no events') for $notified, $early, $tracker, $broadcast;
+
+$c->call('SET', $_, 'new') for qw(a:1 m:1 m:open x:1);
+is_deeply(pending($notified), [ map {"$_ set"} qw(a:1 m:1 m:open x:1) ], 'notifications come from all shards');
+is_deeply(pending($narrow), ['m:open set'], '... for the keys that the user may read');
+is_deeply([ $tracker->lines(1) ], ['invalidate m:1'], 'a key stays tracked when it moves');
+is_deeply([ $broadcast->lines(1) ], ['invalidate x:1'], 'BCAST covers other shards');
+is($tracker->call(qw(GET m:1)), 'new', 'a key of another shard is read');
+is_deeply(pending($tracker), [], '... and may be cached');
+$c->call(qw(PEXPIRE m:1 500));
+is_deeply([ $tracker->lines(1) ], ['invalidate m:1'], '... until it changes');
+is_deeply([ map {s/.*__://r} $notified->lines(2) ], [ 'm:1 expire', 'm:1 expired' ], 'expiry is reported');
+
+$c->call(qw(SPUBLISH m:news before));
+my @late = map { on($_, 'SSUBSCRIBE m:news') } $home, $second, $third;
+is_deeply(pending($early), ['smessage m:news before'], 'a shard channel has moved under its subscriber');
+is_deeply(pending($_), [], 'a new subscriber gets no earlier message') for @late;
+
+my @plain = map { on($_, 'SUBSCRIBE news') } $home, $second, $third;
+is($c->call(qw(PUBLISH news 1)), 3, 'PUBLISH counts the subscribers of all shards');
+is_deeply(on($_)->call(qw(PUBSUB NUMSUB news none news)), [qw(news 3 none 0 news 3)], 'so does PUBSUB')
+	for $home, $third;
+is_deeply($c->call(qw(PUBSUB SHARDCHANNELS)), ['m:news'], '... which names a channel once');
+is(on($second)->call(qw(PUBSUB NUMPAT)), 1, '... and a pattern');
+is((on($second)->ask(['MULTI'], [qw(PUBSUB NUMPAT)], ['EXEC']))[-1], "*1\r\n:0\r\n", 'in MULTI it counts one shard');
+is_deeply(on($second, login('narrow'), 'KVD PASSED')->call(qw(KVD CENSUS 0)), [], 'a census keeps to permissions');
+
+my @sent;
+for my $to (qw(s1 s2)) {
+	$cluster->administer(qw(shard move), $to, qw(m n));
+	poll_until(sub {
+		for (1 .. 10) {
+			$c->call(qw(SPUBLISH m:news), scalar @sent);
+			push @sent, 'smessage m:news ' . @sent;
+		}
+		return $cluster->administer(qw(shard moves --format csv)) !~ /^\d/m;
+	}, 60, 'the move');
+}
+is_deeply([ sort $_->lines(scalar @sent), @{ pending($_) } ], [ sort @sent ], 'moves lose and double no message')
+	for $early, @late;
+
+$_->socket->close for @late, @plain;
+poll_until(sub { $cluster->kvctl(qw(shard remove s2))->{out} =~ /no longer a shard/ }, 120, 's2 to go');
+$c->call(qw(SET m:2 back));
+is_deeply([ map {s/.*__://r} $notified->lines(1) ], ['m:2 set'], 'a subscriber outlasts a shard');
+
+$third->stop;
+like(on($home)->call(qw(SSUBSCRIBE x:news)), qr/\ACLUSTERDOWN .* shard s3/, 'with a shard down, nobody subscribes');
+like($notified->answer, qr/\A-CLUSTERDOWN .* shard s3/, '... a subscriber is told');
+is_deeply([ $broadcast->lines(1) ], ['invalidate null'], '... and caches are emptied');
+$_->stop for $second, $cluster->nodes;
+done_testing;
