@@ -428,6 +428,139 @@ get_list(Copy *c)
 	return ST_OK;
 }
 
+/* ---- after a failover: the tables of the newest backup, which are another node's, and all log since */
+
+/* As much as the node may lack, from that backup and from the archive. */
+static Status
+take_stored_log(Copy *c, const ArchiveIndex *index)
+{
+	Buf piece = { 0 };
+	WalRecord record;
+	LogChain chain;
+	Slice raw;
+	Status st = ST_OK;
+
+	KV_TRY(log_chain_open(&chain, c->repo, &c->before, index));
+	while (st == ST_OK && (chain.now.at < c->before.end || chain.now.at < c->sum.flushed)) {
+		st = log_chain_next(&chain, &record, &raw);
+		if (st == ST_OK)
+			st = buf_append_slice(&piece, raw);
+		if (st == ST_OK && piece.len >= FETCH_SLICE) {
+			st = log_writer_append(&c->log, slice_buf(&piece));
+			buf_clear(&piece);
+		}
+	}
+	log_chain_close(&chain);
+	if (st == ST_OK || st == ST_NOT_FOUND)
+		st = log_writer_append(&c->log, slice_buf(&piece));
+	buf_free(&piece);
+	return st;
+}
+
+/* NOT_FOUND, CONDITION_FAILED: the node does not continue it. */
+static Status
+continue_log(Copy *c)
+{
+	const Backup *old = &c->before;
+	ArchiveIndex index = { .n = 0 };
+	char path[FS_PATH_MAX];
+	bool more;
+	Status st;
+
+	backup_file_path(&c->work, c->b, BACKUP_LOG, path);
+	KV_TRY(wal_offline(&c->b->control));
+	KV_TRY(log_writer_begin(&c->log, path, c->self.cluster_id,
+							&(LogPoint){ old->flushed, old->term, old->log_time }));
+	st = archive_index(c->repo, &index);
+	if (st == ST_OK)
+		st = take_stored_log(c, &index);
+	archive_index_free(&index);
+	return st == ST_OK ? log_writer_fetch(&c->log, &c->client, &more) : st;
+}
+
+static Status
+take_stored_list(const Copy *c)
+{
+	char path[FS_PATH_MAX], local[FS_PATH_MAX], *list;
+	size_t len;
+	Status st;
+
+	backup_file_path(c->repo, &c->before, BACKUP_LIST, path);
+	KV_TRY(c->repo->store->fetch(path, local));
+	KV_TRY(fs_read_file(local, SIZE_MAX / 2, &list, &len));
+	backup_file_path(&c->work, c->b, BACKUP_LIST, path);
+	st = fs_replace_file(path, list, len);
+	free(list);
+	return st;
+}
+
+static Status
+take_stored_files(Copy *c)
+{
+	const Backup *old = &c->before;
+	Backup *b = c->b;
+
+	KV_TRY(take_stored_list(c));
+	b->files = calloc(old->nfiles + 1, sizeof *b->files);
+	if (b->files == NULL)
+		return status_fail(ST_OUT_OF_MEMORY, "no memory for the names of %zu files", old->nfiles);
+	for (size_t i = 0; i < old->nfiles; i++)
+		if (strcmp(old->files[i].name, BACKUP_LOG) != 0)
+			add_file(c, old->files[i].name, old->files[i].bytes, old->files[i].crc);
+	b->node = old->node;
+	b->flushed = old->flushed;
+	b->term = old->term;
+	b->log_time = old->log_time;
+	c->sum.files = b->nfiles - 1;
+	c->total = 0;
+	return wait_for_store(c, true);
+}
+
+/* *why_not stays NULL if it has worked. The bound on the log also bounds the time of a restore. */
+static Status
+extend_newest(Copy *c, const char **why_not)
+{
+	const Backup *old = &c->before;
+	Status st;
+
+	if (c->sum.flushed > old->flushed + c->sum.file_bytes)
+		*why_not = "the log since then is larger than the tables";
+	else if (old->clock_offset != c->b->clock_offset)
+		*why_not = "the clock was set since then";
+	if (*why_not != NULL)
+		return ST_OK;
+	st = backup_check_sizes(c->repo, old);
+	if (st == ST_OK)
+		st = backup_check_frame(c->repo, old);
+	if (st == ST_OK)
+		st = continue_log(c);
+	if (st == ST_OK)
+		return take_stored_files(c);
+	if (st != ST_CORRUPT && st != ST_NOT_FOUND && st != ST_CONDITION_FAILED)
+		return st;
+	*why_not = st == ST_CORRUPT ? "that backup or the log since then is damaged"
+								: "neither this node nor an archive has the log since then";
+	return log_writer_close(&c->log);
+}
+
+static Status
+get_tables(Copy *c)
+{
+	CopyJob *job = c->job;
+	bool both_have_tables = c->before.nfiles > 2 && c->sum.files > 0; /* LIST and LOG are always there */
+
+	job->why_all = NULL;
+	if (job->may_extend && both_have_tables && c->before.node != 0 && c->before.node != job->node) {
+		KV_TRY(extend_newest(c, &job->why_all));
+		if (job->why_all == NULL)
+			return ST_OK;
+	}
+	KV_TRY(begin_log(c));
+	return get_list(c);
+}
+
+/* ---- all of it */
+
 /* The newest backup says which cluster's this repository is, and has the sums of most files. */
 static Status
 look_back(Copy *c)
@@ -505,8 +638,7 @@ copy_all(Copy *c)
 	KV_TRY(fs_mkdir(c->dir));
 	repo_path(&c->work, REPO_INCOMING, "", incoming);
 	KV_TRY(fs_mkdir(incoming));
-	KV_TRY(begin_log(c));
-	KV_TRY(get_list(c));
+	KV_TRY(get_tables(c));
 	KV_TRY(end_log(c));
 	if (c->job->approve != NULL)
 		KV_TRY(c->job->approve(c->job->arg));

@@ -52,10 +52,21 @@ check(Slice records, LogPoint *to)
 }
 
 Status
+log_writer_append(LogWriter *w, Slice records)
+{
+	LogPoint to = w->now;
+
+	KV_TRY(check(records, &to));
+	KV_TRY(fs_pwrite(w->fd, records.data, records.len, w->bytes));
+	w->bytes += records.len;
+	w->now = to;
+	return ST_OK;
+}
+
+Status
 log_writer_fetch(LogWriter *w, FetchClient *c, bool *more)
 {
 	uint8_t ask[48] = { 0 };
-	LogPoint to = w->now;
 	Slice a, records;
 
 	memcpy(ask, w->cluster_id, 16);
@@ -68,11 +79,7 @@ log_writer_fetch(LogWriter *w, FetchClient *c, bool *more)
 		return status_fail(ST_CLOSED, "the node's answer has the wrong length");
 	records = slice_of(a.data + ANSWER_HEAD, a.len - ANSWER_HEAD);
 	*more = records.len > 0 && get_u64(a.data + 8) < get_u64(a.data);
-	KV_TRY(check(records, &to));
-	KV_TRY(fs_pwrite(w->fd, records.data, records.len, w->bytes));
-	w->bytes += records.len;
-	w->now = to;
-	return ST_OK;
+	return log_writer_append(w, records);
 }
 
 Status

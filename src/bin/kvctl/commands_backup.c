@@ -181,6 +181,18 @@ add_source(Sources *s, const char *address)
 	s->address[s->n++] = address;
 }
 
+static void
+explain_full_copy(Ctl *ctl, const CopyJob *job)
+{
+	char text[STATUS_DETAIL_MAX];
+
+	snprintf(text, sizeof text,
+			 "all tables were copied from %s: the previous backup has those of a node that is not available, "
+			 "and %s",
+			 job->address, job->why_all);
+	ctl_warn(ctl, text);
+}
+
 static int
 back_up(Ctl *ctl, const Repo *repo, const BackupTask *task, SourceState *state)
 {
@@ -205,6 +217,7 @@ back_up(Ctl *ctl, const Repo *repo, const BackupTask *task, SourceState *state)
 	for (int i = 0;; i++) {
 		job.address = from.address[i];
 		job.node = source_id_at(state, job.address);
+		job.may_extend = task->node == NULL && job.node != 0;
 		code = copy_from(ctl, repo, &job, &b, &linked);
 		if (i + 1 >= from.n || !is_fault_of_node(code) || (job.files > 0 && code != KV_CORRUPT))
 			break;
@@ -213,6 +226,8 @@ back_up(Ctl *ctl, const Repo *repo, const BackupTask *task, SourceState *state)
 	}
 	if (code != KV_OK)
 		return backup_fail(ctl, repo->root, code);
+	if (job.why_all != NULL)
+		explain_full_copy(ctl, &job);
 	show_backup(ctl, repo->root, &b, &job);
 	if (led &&
 		source_tell(ctl, state, linked, &(Hold){ HOLD_BACKUP, b.end, b.began_ms, { NULL, 0 } }) != KV_OK)

@@ -30,6 +30,7 @@ typedef struct CopyJob {
 	Lsn at_least;         /* everything below has to be in it; 0: what the node has */
 	uint64_t rate;        /* most bytes in a second; 0: no bound */
 	const CopyGoal *goal; /* NULL: none */
+	bool may_extend;      /* the newest backup's tables may stand in for those of another node */
 	/* Told now and then: bytes copied, of how many. Not OK ends it. */
 	Status (*progress)(void *arg, uint64_t bytes, uint64_t of);
 	/* Asked before the backup gets its name. Not OK: there is no backup. NULL: nobody is asked. */
@@ -37,6 +38,7 @@ typedef struct CopyJob {
 	void *arg;
 	/* out */
 	uint64_t files, new_files, new_bytes; /* tables and value files; those that were not there yet */
+	const char *why_all;                  /* why they could not; else NULL */
 } CopyJob;
 
 /*

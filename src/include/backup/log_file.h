@@ -64,6 +64,8 @@ KV_CHECK Status log_writer_go_on(LogWriter *w, const char *path, const LogFile *
  * written, not synced. NOT_FOUND: it no longer has the log from here. CONDITION_FAILED: not yet, or it has another log.
  */
 KV_CHECK Status log_writer_fetch(LogWriter *w, FetchClient *c, bool *more);
+/* The same for whole records that are at hand. */
+KV_CHECK Status log_writer_append(LogWriter *w, Slice records);
 KV_CHECK Status log_writer_sync(LogWriter *w);
 /* After a failure, too. */
 KV_CHECK Status log_writer_close(LogWriter *w);
