@@ -6,6 +6,7 @@
 
 #include "backup/archive.h"
 #include "backup/log_file.h"
+#include "backup/periods.h"
 #include "backup/repository.h"
 #include "backup/set.h"
 
@@ -57,10 +58,6 @@ KV_CHECK Status set_encode(const BackupSet *s, Buf *out);
 /* The file of this name in sets/. Free it only after OK. CORRUPT, FOREIGN. */
 KV_CHECK Status set_read(const Repo *r, const char *name, BackupSet *out);
 
-/* ---- target.c */
-/* Can each member of the set whose folder is here be restored to this moment? */
-bool target_all_have(const Sets *s, const BackupSet *set, uint64_t ms);
-
 /* ---- log_file.c */
 void log_head_encode(const uint8_t cluster_id[16], const LogPoint *from, uint8_t out[LOG_FILE_HEAD]);
 
@@ -78,8 +75,8 @@ uint64_t archive_complete_until(const ArchiveIndex *x, const Backup *b, Lsn end,
 KV_CHECK Status backup_first_moment(const Repo *r, const Backup *b, uint64_t *ms);
 
 /* ---- passing.c */
-/* Moments so close to one at which keys passed between shards are not restored: clocks of leaders differ. */
-#define PASSING_MS 2000
+/* Append the marks that a record of this time gives. */
+KV_CHECK Status passing_add_marks(const WalRecord *r, uint64_t ms, Buf *marks);
 /* Has an older kvctl marked this backup as made while keys passed? */
 bool passing_marked(const Repo *r, const char *id);
 /* Is it a record by which keys pass? */

@@ -54,27 +54,6 @@ intersect(Buf *common, const Repo *r)
 	return st;
 }
 
-/* Appends the part of `span` that all members of the set have. */
-static Status
-add_common(const Sets *s, const BackupSet *set, RepoWindow span, Buf *windows)
-{
-	Buf common = { 0 };
-	size_t n;
-	const SetMember *m = set_members(set, &n);
-	Status st = buf_append(&common, &span, sizeof span);
-
-	for (size_t i = 0; st == ST_OK && i < n; i++) {
-		const ShardFolder *f = sets_folder(s, m[i].cluster_id);
-
-		if (f != NULL)
-			st = intersect(&common, &f->repo);
-	}
-	if (st == ST_OK)
-		st = buf_append_slice(windows, slice_buf(&common));
-	buf_free(&common);
-	return st;
-}
-
 /* Are there backups from before sets were written? Their history has no record of moves. */
 static bool
 has_older_backups(const ShardFolder *f)
@@ -82,30 +61,32 @@ has_older_backups(const ShardFolder *f)
 	return f->backups.len > 0 && !((const BackupEnd *) (const void *) f->backups.data)->in_set_only;
 }
 
-/* Sets that follow each other with the same ranges make one span: no keys changed their shard in it. */
+/* The whole periods up to the end of this set, as far as the folder has them. */
 static Status
-common_windows(const Sets *s, const ShardFolder *own, Buf *windows)
+common_windows(const Sets *s, const BackupSet *newest, const Repo *r, Buf *windows)
 {
-	size_t n, next;
-	const BackupSet *set = sets_list(s, &n);
+	Buf periods = { 0 };
+	size_t n;
+	Status st = sets_periods(s, 0, newest->until_ms, &periods);
+	const Period *p = periods_list(&periods, &n);
 
-	for (size_t i = 0; i < n; i = next) {
-		RepoWindow span = { .from_ms = set[i].since_ms };
-		bool member = false;
+	for (size_t i = 0; st == ST_OK && i < n; i++)
+		if (p[i].kind == PERIOD_WHOLE)
+			st = buf_append(windows, &(RepoWindow){ .from_ms = p[i].from_ms, .until_ms = p[i].until_ms },
+							sizeof(RepoWindow));
+	buf_free(&periods);
+	return st == ST_OK ? intersect(windows, r) : st;
+}
 
-		for (next = i; next < n && holdings_unchanged(&set[i].map, &set[next].map) &&
-					   set[i].members.len == set[next].members.len;
-			 next++) {
-			span.from_ms = set[next].since_ms < span.from_ms ? set[next].since_ms : span.from_ms;
-			span.until_ms = set[next].until_ms > span.until_ms ? set[next].until_ms : span.until_ms;
-			member = member || set_member(&set[next], own->cluster_id) != NULL;
-		}
-		if (i == 0 && (set[0].map.departed == 0 || has_older_backups(own)))
-			span.from_ms = 0;
-		if (member)
-			KV_TRY(add_common(s, &set[next - 1], span, windows));
-	}
-	return ST_OK;
+static Status
+is_whole(const Sets *s, uint64_t ms, bool *whole)
+{
+	Buf periods = { 0 };
+	Status st = sets_periods(s, ms, ms, &periods);
+
+	*whole = periods_nearest(&periods, ms, true) != 0;
+	buf_free(&periods);
+	return st;
 }
 
 Status
@@ -114,9 +95,10 @@ repo_common_windows(const Repo *r, Buf *windows, size_t *n)
 	Sets s;
 	Status st = sets_of_shard(r, &s);
 	const ShardFolder *own = sets_folders(&s, n);
+	const BackupSet *newest = st == ST_OK ? sets_newest(&s, false) : NULL;
 
-	if (st == ST_OK && sets_newest(&s, false) != NULL)
-		st = common_windows(&s, own, windows);
+	if (newest != NULL)
+		st = common_windows(&s, newest, r, windows);
 	else if (st == ST_OK && (!s.sharded || has_older_backups(own)))
 		st = repo_windows(r, windows, n);
 	(void) windows_of(windows, n);
@@ -133,13 +115,15 @@ sets_advice(const Sets *s, Buf *options)
 
 	while (n-- > 0) {
 		const char *id = set_members(&set[n], &members)->backup;
+		bool whole;
 
 		if (!set_is_complete(s, &set[n], false))
 			continue;
 		if (id[0] != '\0')
 			return buf_printf(options, "--backup %s", id);
 		moment_text_exact(set[n].until_ms, moment);
-		if (target_all_have(s, &set[n], set[n].until_ms))
+		KV_TRY(is_whole(s, set[n].until_ms, &whole));
+		if (whole)
 			return buf_printf(options, "--time '%s'", moment);
 	}
 	return ST_OK;

@@ -30,24 +30,64 @@ passing_is(const WalRecord *r)
 		   (step.kind == STEP_GONE || step.kind == STEP_OWN);
 }
 
-bool
-passing_adds_shard(const WalRecord *r, const BackupSet *set)
+/* The map that the record stores; else one without shards. The caller frees it. */
+static ShardMap
+map_of(const WalRecord *r)
 {
 	Reader body = reader_of(r->body.data, r->body.len);
 	ShardMap map = { 0 };
-	size_t used, shards = 0, members, known = 0;
-	const SetMember *m = set_members(set, &members);
+	size_t used;
 	Op op;
 
-	if (r->header.kind != WAL_WRITE || r->body.len < OP_HEADER_SIZE || op_decode(&body, &op) != ST_OK ||
-		op.kind != OP_PUT || !slice_eq(op.key, slice_of(MAP_KEY, sizeof MAP_KEY - 1)))
-		return false;
-	if (shard_map_decode_front(&map, op.value, &used) == ST_OK)
-		(void) shard_map_shards(&map, &shards);
+	if (r->header.kind == WAL_WRITE && r->body.len >= OP_HEADER_SIZE && op_decode(&body, &op) == ST_OK &&
+		op.kind == OP_PUT && slice_eq(op.key, slice_of(MAP_KEY, sizeof MAP_KEY - 1)) &&
+		shard_map_decode_front(&map, op.value, &used) != ST_OK)
+		buf_clear(&map.shards);
+	return map;
+}
+
+bool
+passing_adds_shard(const WalRecord *r, const BackupSet *set)
+{
+	ShardMap map = map_of(r);
+	size_t shards, members, known = 0;
+	const SetMember *m = set_members(set, &members);
+
+	(void) shard_map_shards(&map, &shards);
 	for (size_t i = 0; shards > 0 && i < members; i++)
 		known += shard_map_shard(&map, m[i].shard) != NULL;
 	shard_map_free(&map);
 	return known < shards;
+}
+
+/* The founding has 0 in the place of a StepKind (doc/formats-ops.md). */
+static bool
+is_founding(const WalRecord *r)
+{
+	Reader body = reader_of(r->body.data, r->body.len);
+	Op op;
+
+	return r->header.kind == WAL_WRITE && r->body.len >= OP_HEADER_SIZE &&
+		   op_header_kind(r->body.data) == OP_SHARD && op_decode(&body, &op) == ST_OK && op.value.len > 0 &&
+		   op.value.data[0] == 0;
+}
+
+Status
+passing_add_marks(const WalRecord *r, uint64_t ms, Buf *marks)
+{
+	ShardMap map = map_of(r);
+	Mark mark = { .kind = MARK_MAP, .ms = ms, .end = r->end, .version = map.version };
+	size_t n;
+	const ShardInfo *shard = shard_map_shards(&map, &n);
+	Status st = ST_OK;
+
+	for (size_t i = 0; st == ST_OK && i < n; i++) {
+		mark.shard = shard[i].id;
+		st = buf_append(marks, &mark, sizeof mark);
+	}
+	shard_map_free(&map);
+	mark.kind = is_founding(r) ? MARK_FOUNDING : MARK_HANDOVER;
+	return mark.kind == MARK_FOUNDING || passing_is(r) ? buf_append(marks, &mark, sizeof mark) : st;
 }
 
 /* ---- backups that were made meanwhile */

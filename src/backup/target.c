@@ -25,6 +25,7 @@ typedef struct Search {
 	const Sets *sets;
 	Wish wish;
 	const BackupSet *set; /* whose newest state is wanted; NULL: another state */
+	bool has_sets;        /* then periods.c judges a time. Else only this shard's own log can */
 	/* out */
 	Obstacle obstacle;
 	uint64_t before_ms, after_ms; /* PASSING: the nearest moments that are far enough from it */
@@ -153,41 +154,15 @@ typedef struct Walk {
 	Lsn offset_from; /* the backup has the offset that was in force here */
 	uint64_t time;   /* the wall time that the chain has reached */
 	bool stopped;    /* a record is there that is not wanted */
-	Buf passed;      /* uint64_t[]: when keys passed between shards, if no set shows that it does no harm */
+	Buf passed;      /* uint64_t[]: when keys passed between shards, after the set that is wanted */
 	bool moved;      /* false: the times are only those at which a shard was added */
 } Walk;
-
-/*
- * Keys passed with this record. If a set has the wanted moment, and the record is on its proper side of that moment,
- * this shard gets the ranges of the set. The other shard of the move checks the same for its record.
- */
-static bool
-is_harmless(const Walk *w, const WalRecord *record)
-{
-	const Search *s = w->search;
-	const uint8_t *cluster = w->chain.file.cluster_id;
-	uint64_t wanted = s->wish.time_ms;
-	size_t n;
-	const BackupSet *set = sets_list(s->sets, &n);
-
-	if (s->set != NULL)
-		return record->end <= set_member(s->set, cluster)->to;
-	for (size_t i = 0; i < n && wanted != 0; i++) {
-		const SetMember *m = set_member(&set[i], cluster);
-		/* If no keys had moved by the first set, it also covers the moments before it. */
-		bool covers_earlier = m != NULL && i == 0 && set[i].map.departed == 0 && record->end > m->from;
-
-		if (m != NULL && (covers_earlier || wanted >= set[i].since_ms / 1000 * 1000) &&
-			wanted <= set[i].until_ms && (record->end <= m->from) == (w->time <= wanted))
-			return true;
-	}
-	return false;
-}
 
 static Status
 step(Walk *w, WalRecord *record)
 {
 	Slice raw;
+	const BackupSet *set = w->search->set;
 	bool adds;
 
 	KV_TRY(log_chain_next(&w->chain, record, &raw));
@@ -195,8 +170,9 @@ step(Walk *w, WalRecord *record)
 		clock_offset_of_record(record, &w->clock_offset);
 	w->time = logclock_shift(w->chain.now.time, -w->clock_offset);
 	/* A map that names a shard without backups would leave the restored shards waiting for it. */
-	adds = w->search->set != NULL && !w->search->wish.apart && passing_adds_shard(record, w->search->set);
-	if ((!adds && !passing_is(record)) || is_harmless(w, record))
+	adds = set != NULL && !w->search->wish.apart && passing_adds_shard(record, set);
+	if ((!adds && !passing_is(record)) ||
+		(set != NULL && record->end <= set_member(set, w->chain.file.cluster_id)->to))
 		return ST_OK;
 	w->moved = w->moved || !adds;
 	return buf_append(&w->passed, &w->time, sizeof w->time);
@@ -259,6 +235,8 @@ is_passing(Search *s, const Target *t, const Walk *walk)
 
 	if (s->wish.anyway || s->wish.backup != NULL || n == 0) /* a backup that is named is meant */
 		return false;
+	if (s->has_sets && s->wish.time_ms != 0)
+		return false;
 	if (s->set != NULL) /* after the newest set nothing is known of the other shards */
 		from = end = at[0];
 	else if (s->wish.time_ms == 0) /* the others end elsewhere */
@@ -309,67 +287,40 @@ has_time(const Sets *sets, const Repo *r, uint64_t ms)
 	return has;
 }
 
-bool
-target_all_have(const Sets *s, const BackupSet *set, uint64_t ms)
-{
-	size_t n;
-	const SetMember *m = set_members(set, &n);
+/* ---- refusals. Each moment that they name can be restored. */
 
-	for (size_t i = 0; i < n; i++) {
-		const ShardFolder *f = sets_folder(s, m[i].cluster_id);
-
-		if (f != NULL && !has_time(s, &f->repo, ms))
-			return false;
-	}
-	return true;
-}
-
-/* ---- refusals. Each moment that they name has been tried. */
-
-/* The last set that began by then, or the first one that lasted until then. NULL: there is none. */
+/* The last set that began by then. NULL: there is none. */
 static const BackupSet *
-set_around(const Sets *s, uint64_t ms, bool later)
+set_before(const Sets *s, uint64_t ms)
 {
 	size_t n;
-	const BackupSet *set = sets_list(s, &n), *found = NULL;
+	const BackupSet *set = sets_list(s, &n);
 
-	for (size_t i = 0; i < n; i++)
-		if (later ? found == NULL && set[i].until_ms >= ms : set[i].since_ms <= ms)
-			found = &set[i];
-	return found;
-}
-
-static bool
-is_good(const Search *s, uint64_t ms, bool later)
-{
-	const BackupSet *set = set_around(s->sets, ms, later), *next = set_around(s->sets, ms, true);
-	size_t n;
-
-	if (set == NULL)
-		return !s->sets->sharded && has_time(s->sets, s->repo, ms);
-	if (sets_folders(s->sets, &n) != NULL && ms > set->until_ms && n < set->members.len / sizeof(SetMember))
-		return false; /* the folders that are not here may end with the set */
-	if (ms > set->until_ms && (next == NULL || !target_all_have(s->sets, next, ms)))
-		return false; /* a shard that was added after the set may have had keys, and no backup */
-	return target_all_have(s->sets, set, ms);
+	while (n > 0 && set[n - 1].since_ms > ms)
+		n--;
+	return n > 0 ? &set[n - 1] : NULL;
 }
 
 static Status
 advise_times(const Search *s, Buf *advice)
 {
-	const BackupSet *last = s->set != NULL ? s->set : set_around(s->sets, s->before_ms, false);
-	uint64_t before = s->before_ms;
-	char moment[MOMENT_TEXT];
+	uint64_t wanted = s->set != NULL ? UINT64_MAX : s->wish.time_ms != 0 ? s->wish.time_ms : s->before_ms;
+	Buf periods = { 0 };
+	Status st = s->has_sets ? sets_periods(s->sets, 0, UINT64_MAX, &periods) : ST_OK;
 
-	if (last != NULL && (before < last->until_ms || !is_good(s, before, false)))
-		before = last->until_ms;
-	moment_text_exact(before, moment);
-	if (is_good(s, before, false))
-		KV_TRY(buf_printf(advice, "--time '%s'", moment));
-	moment_text_exact(s->after_ms, moment);
-	if (is_good(s, s->after_ms, true))
-		KV_TRY(buf_printf(advice, advice->len > 0 ? " or '%s'" : "--time '%s'", moment));
-	return ST_OK;
+	for (int later = 0; st == ST_OK && later < 2; later++) {
+		uint64_t ms = later ? s->after_ms : s->before_ms;
+		char moment[MOMENT_TEXT];
+
+		if (s->sets->sharded)
+			ms = periods_nearest(&periods, wanted, later);
+		if (ms == 0 || (!s->sets->sharded && !has_time(s->sets, s->repo, ms)))
+			continue;
+		moment_text_exact(ms, moment);
+		st = buf_printf(advice, advice->len > 0 ? " or '%s'" : "--time '%s'", moment);
+	}
+	buf_free(&periods);
+	return st;
 }
 
 /* A shard that was added after the newest set has no link to the others. OK: they have nothing to offer either. */
@@ -490,7 +441,7 @@ refuse_missing(const Search *s)
 
 /* ---- what else has to be restored */
 
-/* Does the member's folder end before a moment that lies after the set? It may have been removed by then. */
+/* Does the member's folder end before a moment that lies after the set? Then it was removed. */
 static bool
 ends_before(const Search *s, const BackupSet *set, const SetMember *m)
 {
@@ -511,30 +462,6 @@ static void KV_PRINTF(2, 3) add_note(Target *t, const char *fmt, ...)
 }
 
 static void
-note_ended(const Search *s, const BackupSet *set, Target *t)
-{
-	size_t n;
-	const SetMember *m = set_members(set, &n);
-
-	for (size_t i = 0; i < n; i++)
-		if (ends_before(s, set, &m[i]))
-			add_note(
-				t,
-				"warning: the backups of shard %s end earlier. If it still had keys then, they are missing\n",
-				m[i].name);
-}
-
-/* If all shards were replaced between two runs, no set links the new ones to the old ones. */
-static void
-note_successors(const Search *s, Target *t)
-{
-	if (s->set != NULL && s->sets->unrelated_ms > s->set->until_ms)
-		add_note(
-			t, "warning: folders beside this one have newer backups of other shards. If those have replaced "
-			   "these shards, restore them instead\n");
-}
-
-static void
 note_shards(const Search *s, Target *t)
 {
 	const BackupSet *set = s->set, *all;
@@ -545,7 +472,7 @@ note_shards(const Search *s, Target *t)
 	if (s->wish.backup != NULL)
 		set = sets_named(s->sets, t->backup.id);
 	else if (s->wish.time_ms != 0)
-		set = set_around(s->sets, s->wish.time_ms, false);
+		set = set_before(s->sets, s->wish.time_ms);
 	if (set == NULL && (s->wish.backup != NULL || s->sets->sets.len == 0) && t->backup.shard != 0)
 		add_note(
 			t,
@@ -566,15 +493,56 @@ note_shards(const Search *s, Target *t)
 	else if (s->wish.time_ms > set->until_ms)
 		add_note(t, ", and any that was added since");
 	add_note(t, "\n");
-	note_successors(s, t);
-	note_ended(s, set, t);
+}
+
+/* A whole second stands for the first moment in it that can be restored. One shard by itself needs no others. */
+static Status
+judge_time(Search *s, Obstacle *obstacle)
+{
+	uint64_t ms = s->wish.time_ms, whole;
+	Buf periods = { 0 };
+	size_t n;
+	Status st = sets_periods(s->sets, ms, ms % 1000 == 0 ? ms + 999 : ms, &periods);
+	const Period *p = periods_list(&periods, &n);
+
+	whole = periods_nearest(&periods, ms, true);
+	if (whole != 0)
+		s->wish.time_ms = whole;
+	else if (n > 0 && p->kind == PERIOD_MOVING)
+		*obstacle = OBSTACLE_PASSING;
+	else if (!s->wish.apart)
+		*obstacle = OBSTACLE_MISSING;
+	buf_free(&periods);
+	return st;
+}
+
+/* If all shards were replaced between two runs, no set links the new ones to the old ones. */
+static Status
+refuse_replaced(const Search *s)
+{
+	Buf advice = { 0 };
+	Status st = sets_advice(s->sets, &advice);
+
+	if (st == ST_OK && advice.len == 0)
+		st = buf_printf(&advice, "--apart");
+	if (st == ST_OK)
+		st = status_fail(ST_USAGE,
+						 "folders beside this one have newer backups of other shards. If those have replaced "
+						 "these shards, restore them instead. For the last state of these shards, add %.*s",
+						 (int) advice.len, advice.data);
+	buf_free(&advice);
+	return st;
 }
 
 static Status
 find(Search *s, Target *t)
 {
+	Obstacle of_all = OBSTACLE_NONE;
 	bool has;
 
+	s->has_sets = sets_newest(s->sets, false) != NULL;
+	if (s->has_sets && s->wish.time_ms != 0 && !s->wish.anyway)
+		KV_TRY(judge_time(s, &of_all));
 	KV_TRY(search(s, t));
 	if (s->obstacle == OBSTACLE_MISSING && s->wish.time_ms != 0) { /* its milliseconds may be cut off */
 		KV_TRY(repo_has_moment(s->repo, &s->wish.time_ms, &has));
@@ -583,12 +551,16 @@ find(Search *s, Target *t)
 			KV_TRY(search(s, t));
 		}
 	}
+	if (s->obstacle == OBSTACLE_NONE) {
+		s->obstacle = of_all;
+		s->moved = true;
+	}
 	if (s->obstacle != OBSTACLE_NONE)
 		return s->obstacle == OBSTACLE_MISSING ? refuse_missing(s) : refuse_passing(s, t);
+	if (s->set != NULL && !s->wish.apart && s->sets->unrelated_ms > s->set->until_ms)
+		return refuse_replaced(s);
 	if (!s->wish.apart && !s->wish.anyway)
 		note_shards(s, t);
-	if (s->wish.lsn != 0 && t->backup.shard != 0)
-		snprintf(t->note, sizeof t->note, "warning: " NO_VERSION "\n");
 	return ST_OK;
 }
 

@@ -37,8 +37,9 @@ static struct {
 	Target from;
 	Control control; /* of the new directory */
 	Lsn jump;
-	bool hash;  /* tell the hash of all contents */
-	bool apart; /* one shard by itself */
+	uint64_t below_version; /* --lsn; 0: none */
+	bool hash;              /* tell the hash of all contents */
+	bool apart;             /* one shard by itself */
 } todo;
 
 /* ---- what people see */
@@ -145,6 +146,7 @@ restore_check(const char *repo, const Wish *wish)
 	bool newest = wish->backup == NULL && wish->time_ms == 0 && wish->lsn == 0;
 	Status st;
 
+	todo.below_version = wish->lsn;
 	todo.apart = wish->apart || wish->anyway;
 	KV_TRY(repo_open(&todo.repo, repo));
 	if (newest)
@@ -263,6 +265,19 @@ check_replayed(void)
 	return todo.hash ? tell_hash() : ST_OK;
 }
 
+/* Only the restored store knows whether its versions are log positions. A drill means a position. */
+static Status
+check_versions(void)
+{
+	Lsn last = todo.from.end.at - 1;
+
+	if (todo.below_version == 0 || todo.hash || shard_version(last) == last)
+		return ST_OK;
+	return status_fail(ST_USAGE,
+					   "this shard had received keys by then, so its versions are no log positions, and "
+					   "--lsn cannot find one. Use --time, with the time that kvctl history shows");
+}
+
 /* The log begins anew; where the data knows of a cluster, this node is the only member. */
 static Status
 begin_anew(void *arg)
@@ -278,6 +293,7 @@ begin_anew(void *arg)
 	procslot_attach(PROC_REPLAY, PROC_REPLAY);
 	KV_TRY(wal_restart_without(todo.jump));
 	KV_TRY(kvstore_open());
+	KV_TRY(check_versions());
 	if (todo.apart && shard_number() != 0)
 		KV_TRY(initdir_make_marker(SHARDS_APART_FILE));
 	if (shard_number() != 0)
@@ -397,6 +413,8 @@ restore_do(const char *shown, bool hash)
 	/* The marker stays: no server starts there without data. */
 	if (st == ST_CORRUPT && initdir_sweep() == ST_OK)
 		return damaged(why);
+	if (st == ST_USAGE && initdir_sweep() == ST_OK)
+		return status_fail(st, "nothing was restored: %s", why);
 	if (unread && initdir_sweep() == ST_OK)
 		return status_fail(st, "nothing was restored: %s. Once the cause is gone, run the same command again",
 						   why);

@@ -91,17 +91,18 @@ like(Kvd::Backup->new('repo/s5')->restore(@then)->{out}, $warning, 'kvd says tha
 unlike(Kvd::Backup->new('repo/s2')->restore(@then)->{out}, $warning, '... and does not say it of an older one');
 
 say_why('all shards are replaced between two backups');
-my $replaced = qr/^warning: folders beside this one have newer backups of other shards/m;
-unlike(Kvd::Backup->new('repo/s1')->restore->{out}, $replaced, 'the folders of removed shards cause no warning');
+my $replaced = qr/folders beside this one have newer backups of other shards/;
+is(Kvd::Backup->new('repo/s1')->restore->{code}, 0, 'the folders of removed shards are no obstacle');
 my $sixth = Kvd::Test->new('s6')->init(port => keep_port())->start;
 is(add($sixth), 0, 'a sixth shard');
 for my $name (qw(s5 s2 s1)) {
 	poll_until(sub { $sixth->kvctl('shard', 'remove', $name)->{out} =~ /no longer a shard/ }, 120, "$name to go");
 }
 is($sixth->kvctl('backup', $folder)->{code}, 0, 'a backup of it alone');
-like(Kvd::Backup->new('repo/s1')->restore->{out}, $replaced, 'the restore of an old shard warns');
+@advice = Kvd::Backup->new('repo/s1')->restore->{err} =~ /$replaced.* add (--\w+) '?([^'\n]+)/;
+ok(@advice, 'the restore of an old shard is refused');
+is(Kvd::Backup->new('repo/s1')->restore(@advice)->{code}, 0, '... unless its last state is named');
 $r = Kvd::Backup->new('repo/s6')->restore;
 is($r->{code}, 0, 'the new one is restored');
-unlike($r->{out}, $replaced, '... without that warning');
 $_->stop for $home, $second, $third, $fourth, $fifth, $sixth;
 done_testing();

@@ -112,7 +112,7 @@ $alone->stop;
 my @by_position = (kvd_bin('kvd'), '-D', test_dir() . '/by_position', '--restore', "$folder/b", '--apart', '--lsn');
 my ($last) = run_command(@by_position, 1 << 50)->{err} =~ /to (\d+)\. --lsn takes a log position, .* use --time/;
 ok($last, 'a version that is no position of a shard is refused with the reason');
-like(run_command(@by_position, $last // 1)->{out}, qr/^warning: --lsn takes a log position/m, '... any other warns');
+is(run_command(@by_position, $last // 1)->{code}, 0, '... any other is restored');
 for my $name ($shards->names) {
 	my $node = $shards->node($name);
 	$node->stop;

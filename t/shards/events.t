@@ -94,7 +94,14 @@ for my $to (qw(s1 s2)) {
 is_deeply([ sort $_->lines(scalar @sent), @{ pending($_) } ], [ sort @sent ], 'moves lose and double no message')
 	for $early, @late;
 
-$_->socket->close for @late, @plain;
+my $distant = on($second, 'SSUBSCRIBE a:news');
+my ($heir) = grep { $_ != $home } $cluster->followers;
+$c->call(qw(SPUBLISH a:news 1));
+$cluster->administer(qr/leads already/, qw(cluster transfer), $heir->name);
+$c->call(qw(SPUBLISH a:news 2));
+is_deeply(pending($distant), [ map {"smessage a:news $_"} 1, 2 ], 'nor does a new leader of the other shard');
+
+$_->socket->close for $distant, @late, @plain;
 poll_until(sub { $cluster->kvctl(qw(shard remove s2))->{out} =~ /no longer a shard/ }, 120, 's2 to go');
 $c->call(qw(SET m:2 back));
 is_deeply([ map {s/.*__://r} $notified->lines(1) ], ['m:2 set'], 'a subscriber outlasts a shard');

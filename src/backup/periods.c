@@ -1,0 +1,313 @@
+/*
+ * periods.c - which points in time a set of shards can restore (backup/periods.h). Pure.
+ *
+ * A moment is whole if no handover is near it, and each shard of that moment has it in its folder. The answer changes
+ * only at the edges of sets, windows and marks, so only those are judged.
+ */
+#include "backup/periods.h"
+
+#include <stdlib.h>
+
+#include "common/integer.h"
+
+/* A moment, and the sets around it. Each may be NULL. */
+typedef struct Moment {
+	const Timelines *all;
+	uint64_t ms;
+	const BackupSet *before, *after; /* the last one that has begun; the first one that has not ended */
+} Moment;
+
+static const Mark *
+marks_of(const Timeline *f, size_t *n)
+{
+	*n = f->marks.len / sizeof(Mark);
+	return (const Mark *) (const void *) f->marks.data;
+}
+
+static const RepoWindow *
+windows_of(const Timeline *f, size_t *n)
+{
+	*n = f->windows.len / sizeof(RepoWindow);
+	return (const RepoWindow *) (const void *) f->windows.data;
+}
+
+bool
+sets_are_alike(const BackupSet *earlier, const BackupSet *later)
+{
+	return holdings_unchanged(&earlier->map, &later->map) && earlier->members.len == later->members.len &&
+		   set_has_members_of(earlier, later);
+}
+
+static bool
+is_within_sets(const Moment *m)
+{
+	return m->before != NULL && m->after != NULL &&
+		   (m->ms <= m->before->until_ms || sets_are_alike(m->before, m->after));
+}
+
+/* ---- handovers */
+
+/*
+ * A set shows the ranges of its time, and of all earlier times if no keys had moved yet. A shard gets these ranges if
+ * its clock puts the handover on the same side of the moment as its log puts it of the set.
+ */
+static bool
+is_in_the_way(const Moment *m, const Timeline *f, const Mark *handover)
+{
+	const BackupSet *set = is_within_sets(m) ? m->before : NULL;
+	const SetMember *member;
+
+	if (handover->ms + PASSING_MS < m->ms || handover->ms > m->ms + PASSING_MS)
+		return false;
+	if (m->before == NULL && m->after != NULL && m->after->map.departed == 0)
+		set = m->after;
+	member = set != NULL ? set_member(set, f->cluster_id) : NULL;
+	if (member == NULL) /* the other side of the handover decides */
+		return set == NULL;
+	if (handover->end > member->from)
+		return handover->ms <= m->ms;
+	return m->before == NULL || handover->ms > m->ms;
+}
+
+static bool
+is_moving(const Moment *m)
+{
+	for (size_t i = 0, n; i < m->all->folders; i++) {
+		const Mark *mark = marks_of(&m->all->folder[i], &n);
+
+		for (size_t k = 0; k < n; k++)
+			if (mark[k].kind == MARK_HANDOVER && is_in_the_way(m, &m->all->folder[i], &mark[k]))
+				return true;
+	}
+	return false;
+}
+
+/* ---- one shard */
+
+static bool
+has_mark(const Timeline *f, MarkKind kind, uint64_t from_ms, uint64_t until_ms)
+{
+	size_t n;
+	const Mark *mark = marks_of(f, &n);
+
+	for (size_t i = 0; i < n; i++)
+		if (mark[i].kind == kind && mark[i].ms >= from_ms && mark[i].ms <= until_ms)
+			return true;
+	return false;
+}
+
+static bool
+has_log(const Timeline *f, uint64_t from_ms, uint64_t until_ms)
+{
+	size_t n;
+	const RepoWindow *w = windows_of(f, &n);
+
+	for (size_t i = 0; i < n; i++)
+		if (w[i].from_ms <= from_ms && until_ms <= w[i].until_ms)
+			return true;
+	return false;
+}
+
+static const SetMember *
+member_by_id(const BackupSet *set, uint16_t shard)
+{
+	size_t n = 0;
+	const SetMember *member = set != NULL ? set_members(set, &n) : NULL;
+
+	for (size_t i = 0; i < n; i++)
+		if (member[i].shard == shard)
+			return &member[i];
+	return NULL;
+}
+
+/* is_named: the map of that moment has the shard. Otherwise it may have been added later, and is then not needed. */
+static bool
+shard_has(const Moment *m, uint16_t shard, bool is_named)
+{
+	const SetMember *member = member_by_id(m->before, shard);
+	uint64_t gap_ms = m->before != NULL ? m->before->until_ms : 0;
+
+	member = member != NULL ? member : member_by_id(m->after, shard);
+	for (size_t i = 0; member != NULL && i < m->all->folders; i++) {
+		const Timeline *f = &m->all->folder[i];
+
+		if (memcmp(f->cluster_id, member->cluster_id, sizeof f->cluster_id) != 0)
+			continue;
+		if (has_mark(f, MARK_FOUNDING, m->ms + 1, UINT64_MAX))
+			return !is_named && (shard != FIRST_SHARD || has_log(f, m->ms, m->ms));
+		return has_log(f, m->ms, m->ms) &&
+			   (is_within_sets(m) || !has_mark(f, MARK_DAMAGE, gap_ms, m->ms + PASSING_MS));
+	}
+	return member != NULL && m->after != NULL; /* its folder is elsewhere, and may end with the newest set */
+}
+
+/* ---- all shards of a moment */
+
+static bool
+members_have(const Moment *m, const BackupSet *set, bool are_named)
+{
+	size_t n;
+	const SetMember *member = set_members(set, &n);
+
+	for (size_t i = 0; i < n; i++)
+		if (!shard_has(m, member[i].shard, are_named))
+			return false;
+	return true;
+}
+
+/* The marks of one map follow each other. */
+typedef struct StoredMap {
+	const Mark *first, *limit;
+} StoredMap;
+
+static bool
+shards_of_map_have(const Moment *m, StoredMap map, bool are_named)
+{
+	for (const Mark *at = map.first; at < map.limit && at->kind == MARK_MAP && at->end == map.first->end;
+		 at++)
+		if (!shard_has(m, at->shard, are_named))
+			return false;
+	return true;
+}
+
+/* Shards that the settings have named were never a single server, so there is no earlier state without them. */
+static bool
+is_from_settings(StoredMap map)
+{
+	return map.first->version == 1 && map.first + 1 < map.limit && map.first[1].end == map.first->end;
+}
+
+/* The newest or the oldest map that any shard has stored in this time. */
+static StoredMap
+find_map(const Timelines *all, uint64_t from_ms, uint64_t until_ms, bool newest)
+{
+	StoredMap best = { 0 };
+
+	for (size_t i = 0, n; i < all->folders; i++) {
+		const Mark *mark = marks_of(&all->folder[i], &n);
+
+		for (size_t k = 0; k < n; k++)
+			if (mark[k].kind == MARK_MAP && mark[k].ms >= from_ms && mark[k].ms <= until_ms &&
+				(best.first == NULL ||
+				 (newest ? mark[k].version > best.first->version : mark[k].version < best.first->version)))
+				best = (StoredMap){ mark + k, mark + n };
+	}
+	return best;
+}
+
+/* Would a newer map since then be known? */
+static bool
+is_logged_since(const Moment *m, uint64_t ms)
+{
+	for (size_t i = 0; i < m->all->folders; i++)
+		if (has_log(&m->all->folder[i], ms, m->ms))
+			return true;
+	return false;
+}
+
+/* Between sets, the last map tells the shards. After a gap in the log, the next one does. */
+static bool
+all_shards_have(const Moment *m)
+{
+	uint64_t gap_ms = m->before != NULL ? m->before->until_ms : 0;
+	StoredMap map;
+
+	if (is_within_sets(m))
+		return members_have(m, m->before, true);
+	map = find_map(m->all, gap_ms, m->ms, true);
+	if (map.first != NULL && is_logged_since(m, map.first->ms))
+		return shards_of_map_have(m, map, true);
+	if (m->before != NULL && is_logged_since(m, gap_ms))
+		return members_have(m, m->before, true);
+	if (m->after == NULL || !is_logged_since(m, m->ms))
+		return false;
+	map = find_map(m->all, m->ms + 1, m->after->since_ms, false);
+	return map.first != NULL ? shards_of_map_have(m, map, is_from_settings(map))
+							 : members_have(m, m->after, false);
+}
+
+static PeriodKind
+judge(const Timelines *all, uint64_t ms)
+{
+	Moment m = { .all = all, .ms = ms };
+
+	for (size_t i = 0; i < all->sets; i++) {
+		if (all->set[i].since_ms <= ms)
+			m.before = &all->set[i];
+		if (all->set[i].until_ms >= ms && m.after == NULL)
+			m.after = &all->set[i];
+	}
+	if (is_moving(&m))
+		return PERIOD_MOVING;
+	return all_shards_have(&m) ? PERIOD_WHOLE : PERIOD_LACKING;
+}
+
+/* ---- periods */
+
+static Status
+add_edges(Buf *edges, uint64_t first_ms, uint64_t last_ms)
+{
+	const uint64_t both[] = { first_ms, last_ms + 1 };
+
+	return buf_append(edges, both, sizeof both);
+}
+
+static Status
+find_edges(const Timelines *t, Buf *edges)
+{
+	for (size_t i = 0; i < t->sets; i++)
+		KV_TRY(add_edges(edges, t->set[i].since_ms, t->set[i].until_ms));
+	for (size_t i = 0, windows, marks; i < t->folders; i++) {
+		const RepoWindow *w = windows_of(&t->folder[i], &windows);
+		const Mark *mark = marks_of(&t->folder[i], &marks);
+
+		for (size_t k = 0; k < windows; k++)
+			KV_TRY(add_edges(edges, w[k].from_ms, w[k].until_ms));
+		for (size_t k = 0; k < marks; k++) {
+			KV_TRY(buf_append(edges, &mark[k].ms, sizeof mark[k].ms));
+			if (mark[k].kind != MARK_MAP)
+				KV_TRY(
+					add_edges(edges, mark[k].ms - min_u64(mark[k].ms, PASSING_MS), mark[k].ms + PASSING_MS));
+		}
+	}
+	if (edges->len > 0)
+		qsort(edges->data, edges->len / sizeof(uint64_t), sizeof(uint64_t), u64_order);
+	return ST_OK;
+}
+
+Status
+periods_of(const Timelines *t, uint64_t from_ms, uint64_t until_ms, Buf *periods)
+{
+	Period last = { from_ms, until_ms, judge(t, from_ms) };
+	Buf edges = { 0 };
+	Status st = find_edges(t, &edges);
+	const uint64_t *edge = (const uint64_t *) (const void *) edges.data;
+
+	for (size_t i = 0; st == ST_OK && i < edges.len / sizeof *edge && edge[i] <= until_ms; i++) {
+		bool is_new = edge[i] > from_ms && (i == 0 || edge[i] != edge[i - 1]);
+		PeriodKind kind = is_new ? judge(t, edge[i]) : last.kind;
+
+		if (kind == last.kind)
+			continue;
+		last.until_ms = edge[i] - 1;
+		st = buf_append(periods, &last, sizeof last);
+		last = (Period){ edge[i], until_ms, kind };
+	}
+	buf_free(&edges);
+	return st == ST_OK ? buf_append(periods, &last, sizeof last) : st;
+}
+
+uint64_t
+periods_nearest(const Buf *periods, uint64_t ms, bool later)
+{
+	size_t n;
+	const Period *all = periods_list(periods, &n);
+
+	for (size_t i = 0; i < n; i++) {
+		const Period *p = &all[later ? i : n - 1 - i];
+
+		if (p->kind == PERIOD_WHOLE && (later ? p->until_ms >= ms : p->from_ms <= ms))
+			return ms < p->from_ms ? p->from_ms : min_u64(ms, p->until_ms);
+	}
+	return 0;
+}

@@ -1,0 +1,53 @@
+#!/usr/bin/perl
+#
+# wrong_states.t - a time before all shards ran, and a version that is no log position, are refused.
+#
+# Why so: both lie within the log of the shard's own folder.
+#
+use strict;
+use warnings;
+use Test::More;
+use FindBin;
+use lib "$FindBin::Bin/..";
+use Kvd::Backup;
+use Kvd::Shards;
+use Kvd::Test;
+use Time::HiRes qw(time);
+
+my $shards = Kvd::Shards->new(2);
+my ($first, $second) = $shards->nodes;
+my $folder = test_dir() . '/repo';
+
+$first->start;
+Kvd::Shards::wait_founded($first);
+my $alone = int(time) + 1.001;
+poll_until(sub { time > $alone }, 60, 'the next second');
+$second->start;
+Kvd::Shards::wait_founded($second);
+is($first->kvctl('archive', $folder, '--once')->{code}, 0, 'an archive');
+my ($from) = Kvd::Backup->new('repo/a')->restore('--time', "\@$alone")->{err} =~ /What can: .*from (.+?) to /;
+ok($from, 'a time at which only one shard ran is refused');
+is(Kvd::Backup->new("repo/$_")->restore('--time', $from // 'none')->{code}, 0, '... the advice works') for qw(a b);
+
+my $key = $shards->key_of('a');
+$first->client->put($key, 'x' x 50_000);
+$first->kvctl(qw(shard move b), Kvd::Shards::slot($key));
+Kvd::Shards::wait_moves($first);
+$second->client->put($key, 'a mistake');
+is($first->kvctl('archive', $folder, '--once')->{code}, 0, 'an archive after a move');
+my $of_second = Kvd::Backup->new('repo/b');
+my ($last) = $of_second->restore(qw(--anyway --lsn), 1 << 50)->{err} =~ /to (\d+)\./;
+like($of_second->restore(qw(--anyway --lsn), $last)->{err}, qr/nothing was restored: .*Use --time/,
+	'a number that is a position but not its version is refused');
+is($first->kvctl('backup', $folder, '--drill', test_dir() . '/drill')->{code}, 0, 'a drill still passes');
+$_->stop for $shards->nodes;
+
+my ($single, $added) = map { Kvd::Test->new($_)->init(port => keep_port())->start } qw(single added);
+$single->client->put('key', 'value');
+my $before = int(time) + 1.001;
+poll_until(sub { time > $before }, 60, 'the next second');
+$single->kvctl(qw(shard add s2), '127.0.0.1:' . $added->port);
+$single->kvctl('backup', test_dir() . '/grown');
+is(Kvd::Backup->new('grown/s1')->restore('--time', "\@$before")->{code}, 0, 'a server that ran alone is restored so');
+$_->stop for $single, $added;
+done_testing;
