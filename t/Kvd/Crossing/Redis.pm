@@ -36,7 +36,7 @@ my @TRAITS = (
 	[ qr/\Aevalsha_ro\z/, not_redis => 1 ],
 	[ qr/\Ap?(?:un)?subscribe\z/, before_login => 1 ],
 	[ qr/\A\@pubsub\z/, ends_redis => 1 ],
-	[ qr/\A(?:s?publish|pubsub\|.*|kvd\|(?:publish|written|(?:un)?listen))\z/, compare => 'access' ],
+	[ qr/\A(?:s?publish|pubsub\|.*|kvd\|(?:census|changes|publish|written|(?:un)?listen))\z/, compare => 'access' ],
 	[ qr/\As(?:un)?subscribe\z/, stays_in_shard => 1, ends_with_move => 1 ],
 	[ qr/\Ascan\z/, has_cursor => 1 ],
 	[ qr/\Adbsize\z/, compare => 'access' ], # it is an estimate where many deleted keys lie
