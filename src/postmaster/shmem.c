@@ -32,6 +32,7 @@
 #include "replication/fetch.h"
 #include "replication/replstate.h"
 #include "storage/kvstore.h"
+#include "storage/joined.h"
 
 static void *mapping;
 static size_t mapping_bytes;
@@ -193,6 +194,13 @@ check_make(void *mem)
 }
 
 static Status
+joined_make(void *mem)
+{
+	joined_shmem_init(mem);
+	return ST_OK;
+}
+
+static Status
 move_progress_make(void *mem)
 {
 	move_progress_shmem_init(mem);
@@ -278,6 +286,7 @@ static const struct {
 	{ fetch_shmem_size, fetch_make },
 	{ check_shmem_size, check_make },
 	{ move_progress_shmem_size, move_progress_make },
+	{ joined_shmem_size, joined_make },
 	{ kvstore_size, kvstore_make },
 };
 #define PIECES (sizeof pieces / sizeof *pieces)

@@ -5,6 +5,8 @@
  *   page      u64 at, ranges, version, u32 flags (1 more, 2 in parts), u32 operations, u32 length of last, rest, last,
  *             operations
  *   progress  u64 since, ranges, begun, u8 flags (1 copied, 2 in parts), last
+ *
+ * The database of `last` is in bits 27 to 30 of `most`, and in bits 2 to 5 of the flags.
  */
 #include "shard/copy.h"
 
@@ -17,6 +19,11 @@
 #define PROGRESS_COPIED 1
 #define IN_PARTS 2
 #define ASK_IN_PARTS 0x80000000u
+#define DATABASE_MAX 15u
+#define DATABASE_SHIFT 2
+#define DATABASE_BITS (DATABASE_MAX << DATABASE_SHIFT)
+#define ASK_DATABASE_SHIFT 27
+#define ASK_MOST ((1u << ASK_DATABASE_SHIFT) - 1)
 
 /* ---- passes */
 
@@ -35,6 +42,7 @@ copy_pass(CopyProgress *p, uint64_t least)
 		return;
 	buf_clear(&p->last);
 	p->in_parts = false;
+	p->database = 0;
 	p->begun = 0;
 	p->least = least;
 	p->fresh = true;
@@ -49,6 +57,7 @@ copy_ask(const CopyProgress *p, CopyAsk *ask)
 	ask->least = p->least > p->ranges ? p->least : p->ranges;
 	ask->last = slice_buf(&p->last);
 	ask->in_parts = p->in_parts;
+	ask->database = p->database;
 }
 
 Status
@@ -59,8 +68,10 @@ copy_got(CopyProgress *p, const CopyPage *page)
 		p->fresh = false;
 	}
 	p->ranges = page->ranges;
-	if (!page->more || page->last.len > 0)
+	if (!page->more || page->last.len > 0) {
 		p->in_parts = page->more && page->in_parts;
+		p->database = page->more ? page->database : 0;
+	}
 	if (page->more)
 		return page->last.len > 0 ? buf_set(&p->last, page->last) : ST_OK;
 	buf_clear(&p->last);
@@ -88,7 +99,8 @@ copy_ask_encode(const CopyAsk *a, Buf *out)
 	put_u64(head + 16, a->since);
 	put_u64(head + 24, a->ranges);
 	put_u64(head + 32, a->least);
-	put_u32(head + 40, (a->most & ~ASK_IN_PARTS) | (a->in_parts ? ASK_IN_PARTS : 0));
+	put_u32(head + 40, (a->most < ASK_MOST ? a->most : ASK_MOST) |
+						   (uint32_t) a->database << ASK_DATABASE_SHIFT | (a->in_parts ? ASK_IN_PARTS : 0));
 	put_u32(head + 44, a->wait_ms);
 	KV_TRY(buf_append(out, head, sizeof head));
 	KV_TRY(cut_encode(&a->start, out));
@@ -109,7 +121,8 @@ copy_ask_decode(CopyAsk *a, Slice bytes)
 					.since = get_u64(head + 16),
 					.ranges = get_u64(head + 24),
 					.least = get_u64(head + 32),
-					.most = get_u32(head + 40) & ~ASK_IN_PARTS,
+					.most = get_u32(head + 40) & ASK_MOST,
+					.database = get_u32(head + 40) >> ASK_DATABASE_SHIFT & DATABASE_MAX,
 					.in_parts = (get_u32(head + 40) & ASK_IN_PARTS) != 0,
 					.wait_ms = get_u32(head + 44) };
 	cut_decode(&r, &a->start);
@@ -126,7 +139,8 @@ copy_page_head(const CopyPage *p, uint8_t head[COPY_PAGE_HEAD])
 	put_u64(head, p->at);
 	put_u64(head + 8, p->ranges);
 	put_u64(head + 16, p->version);
-	put_u32(head + 24, (p->more ? PAGE_MORE : 0) | (p->in_parts ? IN_PARTS : 0));
+	put_u32(head + 24, (uint32_t) p->database << DATABASE_SHIFT | (p->more ? PAGE_MORE : 0) |
+						   (p->in_parts ? IN_PARTS : 0));
 	put_u32(head + 28, p->count);
 	put_u32(head + 32, (uint32_t) p->last.len);
 	put_u32(head + 36, p->rest_us);
@@ -145,11 +159,12 @@ copy_page_decode(CopyPage *p, Slice bytes)
 					 .version = get_u64(head + 16),
 					 .more = (get_u32(head + 24) & PAGE_MORE) != 0,
 					 .in_parts = (get_u32(head + 24) & IN_PARTS) != 0,
+					 .database = head[24] >> DATABASE_SHIFT & DATABASE_MAX,
 					 .count = get_u32(head + 28),
 					 .rest_us = get_u32(head + 36) };
 	p->last = read_bytes(&r, get_u32(head + 32));
 	p->ops = read_bytes(&r, reader_left(&r));
-	if (!reader_ok(&r) || get_u32(head + 24) > (PAGE_MORE | IN_PARTS))
+	if (!reader_ok(&r) || get_u32(head + 24) > (PAGE_MORE | IN_PARTS | DATABASE_BITS))
 		return status_fail(ST_CORRUPT, "a page of a range is invalid");
 	return ST_OK;
 }
@@ -162,7 +177,8 @@ copy_progress_encode(const CopyProgress *p, Buf *out)
 	put_u64(head, p->since);
 	put_u64(head + 8, p->ranges);
 	put_u64(head + 16, p->begun);
-	head[24] = (uint8_t) ((p->copied ? PROGRESS_COPIED : 0) | (p->in_parts ? IN_PARTS : 0));
+	head[24] = (uint8_t) (p->database << DATABASE_SHIFT | (p->copied ? PROGRESS_COPIED : 0) |
+						  (p->in_parts ? IN_PARTS : 0));
 	KV_TRY(buf_append(out, head, sizeof head));
 	return buf_append_slice(out, slice_buf(&p->last));
 }
@@ -172,13 +188,14 @@ copy_progress_decode(CopyProgress *p, Slice bytes)
 {
 	const uint8_t *head = bytes.data;
 
-	if (bytes.len < PROGRESS_HEAD || head[24] > (PROGRESS_COPIED | IN_PARTS))
+	if (bytes.len < PROGRESS_HEAD || head[24] > (PROGRESS_COPIED | IN_PARTS | DATABASE_BITS))
 		return status_fail(ST_CORRUPT, "the progress of a copy is invalid");
 	p->since = get_u64(head);
 	p->ranges = get_u64(head + 8);
 	p->begun = get_u64(head + 16);
 	p->copied = (head[24] & PROGRESS_COPIED) != 0;
 	p->in_parts = (head[24] & IN_PARTS) != 0;
+	p->database = head[24] >> DATABASE_SHIFT;
 	p->least = 0;
 	p->fresh = false;
 	return buf_set(&p->last, slice_of(head + PROGRESS_HEAD, bytes.len - PROGRESS_HEAD));

@@ -4,7 +4,8 @@
  * Little-endian (doc/formats-ops.md): the map (common/shard_map.c), then, if anything follows:
  *
  *   u8 format 1, u8 1 if paused, u16 last id given, u32 moves, u64 last number given
- *   each shard of the map: u16 weight, u8 1 if founded, u8 which nodes are down (older releases ignore it)
+ *   each shard of the map: u16 weight, u8 1 if founded (3 if the set also grew from one server; to older releases
+ *              that is the same), u8 which nodes are down (older releases ignore it)
  *   each move: u64 number, u64 bytes, u16 from, u16 to, u8 state, u8 length of the start, u8 of the end, u8 0,
  *              start, end
  */
@@ -12,6 +13,8 @@
 #include "shard/home.h"
 
 #define FORMAT 1
+#define FOUNDED 1
+#define GREW 2
 #define HEAD 16
 #define SHARD_SIZE 4
 #define MOVE_HEAD 24
@@ -47,7 +50,7 @@ home_encode(const Home *h, Buf *out)
 	KV_TRY(buf_append(out, head, sizeof head));
 	for (size_t i = 0; i < shards; i++) {
 		put_u16(shard, home_shards(h)[i].weight);
-		shard[2] = home_shards(h)[i].founded;
+		shard[2] = home_shards(h)[i].founded ? FOUNDED | (h->grew ? GREW : 0) : 0;
 		shard[3] = home_shards(h)[i].down;
 		KV_TRY(buf_append(out, shard, sizeof shard));
 	}
@@ -103,6 +106,7 @@ decode_rest(Home *h, Reader *r)
 		if (p == NULL)
 			break;
 		s = (HomeShard){ get_u16(p), p[2] != 0, p[3] };
+		h->grew |= (p[2] & GREW) != 0;
 		KV_TRY(buf_append(&h->shards, &s, sizeof s));
 	}
 	for (uint32_t i = 0; i < get_u32(head + 4) && reader_ok(r); i++)

@@ -157,7 +157,7 @@ give(Plan *p, PlanPiece *piece)
 {
 	Account *from = account_of(p, piece->shard), *to;
 
-	if (!from->empties && (!from->gives || !is_too_much(from, piece->bytes)))
+	if (piece->stays || (!from->empties && (!from->gives || !is_too_much(from, piece->bytes))))
 		return;
 	to = choose_taker(p, piece);
 	if (to == NULL && from->empties)

@@ -388,6 +388,8 @@ SKIP: {
 	skip $why, 2 if !defined $programs;
 	say_why('The last release would take such a hash for a damaged one.');
 	my $old = do { local $ENV{KVD_BIN} = $programs; Kvd::Test->new('old')->init(port => keep_port())->start };
+	$home->stop; # Its set has all databases, and so takes no older release.
+	$home = Kvd::Test->new('alone')->init(port => keep_port())->start;
 	shard(qw(add old), '127.0.0.1:' . $old->port);
 	$r = Kvd::Redis->new($home->port);
 	must($r, [ qw(HSETEX o PXAT), LATER, qw(FIELDS 1 a 1) ]);

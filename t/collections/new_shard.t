@@ -18,13 +18,14 @@ use Kvd::Test;
 
 sub server { my ($name, %more) = @_; return Kvd::Test->new($name)->init(port => keep_port(), %more)->start }
 sub add { my ($home, $new) = @_; return $home->kvctl(qw(shard add), $new->name, '127.0.0.1:' . $new->port) }
+sub outcome { my ($r) = @_; return "$r->{code} $r->{err}" =~ s/kvctl: .* permanently.*\n//gr }
 
 my ($home, $second) = map { server($_) } qw(home second);
 my $r = Kvd::Redis->new($home->port);
 my $library = "#!lua name=lib\nredis.register_function('f', function() return 7 end)";
 $r->call(qw(FUNCTION LOAD), $library) if has_lua();
 my $added = add($home, $second);
-is("$added->{code} $added->{err}", '0 ', 'a shard is added');
+is(outcome($added), '0 ', 'a shard is added');
 is(Kvd::Redis->new($second->port)->call(qw(FCALL f 0)), 7, '... and has the libraries') if has_lua();
 
 SKIP: {
@@ -38,7 +39,7 @@ SKIP: {
 	for my $login ([ '-u', "kv://boss:$word\@127.0.0.1:" . $first->port ], [ '-D', $first->dir ]) {
 		my $new = shift @new;
 		$added = run_command(kvd_bin('kvctl'), @$login, qw(shard add), $new->name, '127.0.0.1:' . $new->port);
-		is("$added->{code} $added->{err}", '0 ', 'a shard is added ' . $new->name =~ tr/_/ /r);
+		is(outcome($added), '0 ', 'a shard is added ' . $new->name =~ tr/_/ /r);
 		my $there = Kvd::Redis->new($new->port);
 		poll_until(sub { $there->call('AUTH', 'boss', $word) eq 'OK' }, 60, 'the users to arrive');
 		is($there->call(qw(FCALL f 0)), 7, '... and has the libraries');
@@ -51,6 +52,15 @@ SKIP: {
 	my ($programs, $why) = release_programs('9151a58');
 	skip $why, 1 if !defined $programs;
 	my $old = do { local $ENV{KVD_BIN} = $programs; server('old') };
+	like(add($home, $old)->{err}, qr/upgrade it first/, 'shards with all databases take no older release');
+	$home->stop;
+	$home = server('alone');
+	$r = Kvd::Redis->new($home->port);
+	$r->call(qw(SELECT 1));
+	like(add($home, $old)->{err}, qr/1 client at the leader uses/, '... nor does a server whose database 1 is in use');
+	$r->ask([qw(SET key value)], [qw(SELECT 0)]);
+	like(add($home, $old)->{err}, qr/keys in Redis databases/, '... or has keys');
+	$r->call('FLUSHALL');
 	is(add($home, $old)->{code}, 0, 'a shard of an older release is added');
 	fill($r, $_, "{bar}$_", 200) for @TYPES;
 	fill($r, 'list', '{foo}inline', 3);

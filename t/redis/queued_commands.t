@@ -74,12 +74,6 @@ for my $node ($follower, $leader) {
 	like($c->call(qw(CLIENT SETNAME), 'x' x 300), qr/has 300 bytes, and at most 256/, '... as is a long name');
 	like($c->call(qw(CLIENT INFO)), qr/ name=mine .* user=app .*resp=2/, '... and the connection is as it was');
 	is($c->call(qw(GET app:1)), 'a', '... and works');
-
-	$c->call(qw(SELECT 1));
-	my $at = $where =~ /leader/ ? 'the leader' : '127.0.0.1:' . $follower->port;
-	like(ctl(qw(--timeout 50s shard add s2 --dry-run), '127.0.0.1:' . keep_port())->{err},
-		qr/1 client at \Q$at\E uses/, "$where: an idle client of database 1 prevents a second shard");
-	$c->call(qw(SELECT 0));
 }
 
 say_why('each command of the table, with arguments that name the administrator');

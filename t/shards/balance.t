@@ -41,7 +41,7 @@ sub rebalance
 for my $prefix ('{b}:', 'bull:{b}:') {
 	start($prefix =~ /bull/ ? 'inner' : 'leading');
 	fill(@$_) for [ 'a', 200 ], [ $prefix, 1000 ], [ '~', 200 ];
-	like(add()->{err}, qr/keys are ordered here.*\{tag\}/, 'shard add warns of ordered keys');
+	like(add()->{err}, qr/keys stay ordered, permanently/, 'shard add warns of ordered keys');
 	rebalance();
 	cmp_ok((counts())[1], '>', 0, 'keys have moved');
 	is($r->call('EVAL', 'return #redis.call("mget", KEYS[1], KEYS[2])', 2, "${prefix}1001", "${prefix}2000"), 2,
@@ -55,7 +55,7 @@ is($one->kvctl(qw(shard move s1), '{b}', '{b~')->{code}, 0, 'a whole tag can mov
 for my $placement (qw(hashed ordered)) {
 	start($placement);
 	$r->call(qw(SET key1001 x)) if $placement eq 'ordered';
-	is(add()->{err}, '', 'shard add does not warn of hashed keys') if $placement eq 'hashed';
+	like(add()->{err}, qr/hashed, permanently/, 'shard add warns of hashed keys') if $placement eq 'hashed';
 	add() if $placement eq 'ordered';
 	fill('key', 1000);
 	rebalance();

@@ -12,32 +12,16 @@ use FindBin;
 use lib "$FindBin::Bin/..";
 use Kvd::Test;
 use Kvd::Proto qw(%NODE_CMD);
-use Kvd::Redis;
 use Kvd::Shards;
 
 use constant ACTION_MOVE => 4;
 
 $Kvd::Test::KVCTL_OPTIONS = '?timeout=50s';
 
-say_why('keys of other Redis databases cannot move, so several shards take none');
 my ($first, $second) = map { Kvd::Test->new($_)->init(port => keep_port())->start } qw(first second);
 my @add = (qw(shard add s2), '127.0.0.1:' . $second->port);
 $first->kvctl(qw(put key value));
-my $early = Kvd::Redis->new($first->port);
-is($early->call(qw(SELECT 1)), 'OK', 'a server that is alone has database 1');
-like($first->kvctl(@add)->{err}, qr/1 client at the leader uses Redis databases/, '... whose client prevents a shard');
-my $link = Kvd::Redis->new($first->port); # as of a node that could not be asked
-$link->ask([qw(KVD PASSED)], [qw(SELECT 1)]);
-$early->ask([qw(SELECT 0)], ['MULTI'], [qw(SELECT 1)], ['FLUSHDB']);
 is($first->kvctl(@add)->{code}, 0, 'a second shard');
-for my $node ($first, $second) {
-	like(Kvd::Redis->new($node->port)->call(qw(SELECT 1)), qr/not allowed/, $node->name . ' refuses SELECT at once');
-}
-like($link->call(qw(SET late value)), qr/only in database 0/, 'a connection that had selected it stores nothing');
-is($link->call(qw(GET late)), undef, '... indeed');
-like($early->call('EXEC')->[1], qr/last SELECT was refused/, 'a transaction that selects it flushes nothing');
-like($early->call('FLUSHDB'), qr/last SELECT was refused/, '... nor does its connection afterwards');
-is($first->kvctl(qw(get key))->{out}, 'value', '... indeed');
 
 say_why('a move says why it waits, also if its target is down and cannot tell');
 $second->stop;
@@ -56,13 +40,7 @@ is($first->kvctl(qw(shard resume))->{code}, 0, 'resume');
 Kvd::Shards::wait_moves($first);
 like($first->kvctl(qw(shard remove s2))->{out}, qr/no longer a shard/, 'when the list is empty, so is the shard');
 is($first->kvctl(qw(get key))->{out}, 'value', 'its key is back');
-
-say_why('the last shard has all databases again, and is checked again');
-my $late = Kvd::Redis->new($first->port);
-is($late->call(@$_), 'OK', "@$_") for [qw(SELECT 1)], [qw(SET late value)];
-my $third = Kvd::Test->new('third')->init(port => keep_port())->start;
-like($first->kvctl(qw(shard add s3), '127.0.0.1:' . $third->port)->{err}, qr/databases other than 0/, 'add refuses');
-$_->stop for $first, $second, $third;
+$_->stop for $first, $second;
 
 say_why('a move that the table of ranges has no room for');
 my $shards = Kvd::Shards->new(2)->start;

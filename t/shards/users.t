@@ -50,7 +50,7 @@ my $backup = run_command(kvd_bin('kvctl'), '-u', $as_ann, 'backup', test_dir() .
 is($backup->{code}, 0, '... and so does a backup') or diag $backup->{err};
 is($_->stop, 0, 'stop') for $n1, $n2;
 
-# A new shard gets neither data nor the map before it has the users: a server without users serves everybody.
+# A new shard has the users before it is in the map: a server without users serves everybody.
 my ($n3, $n4) = map { Kvd::Test->new($_) } qw(n3 n4);
 $_->init(port => $_->{client_port} = keep_port(), peer_secret_file => $secret) for $n3, $n4;
 my $links = Kvd::Shards::links($n3, $n4);
@@ -61,23 +61,8 @@ is($n3->kvctl('auth', 'required')->{code}, 0, '... and asks for logins');
 $as_ann = 'kv://ann:longpassword1@127.0.0.1:' . $n3->port;
 sub by_ann { return run_command(kvd_bin('kvctl'), '-u', $as_ann, @_) }
 is(by_ann('shard', 'add', 's2', '127.0.0.1:' . $n4->port)->{code}, 0, 'a second shard');
-is(strangers($n4), 'OK', 's2 has no users yet');
-my $early = by_ann('shard', 'remove', 's1');
-isnt($early->{code}, 0, 'so the home cannot be removed');
-like($early->{err}, qr/does not have all users yet/, '... which says why');
-is(by_ann('shard', 'rebalance')->{code}, 0, 'half of the data is to go to s2');
-my %seen;
-
-sub try_keys
-{
-	my $stranger = $n4->client(forwarded => 1);
-	$seen{ $stranger->get("key$_")->{status} }++ for 1 .. 12;
-	return $seen{LOGIN_NEEDED};
-}
-try_keys();
+is(strangers($n4), 'LOGIN_NEEDED', 's2 has been given the users');
 $links->heal;
-poll_until(\&try_keys, 60, 's2 to ask for logins');
-is(join(' ', sort keys %seen), 'LOGIN_NEEDED WRONG_SHARD', 'nobody could read there without');
 poll_until(sub { by_ann('shard', 'remove', 's1')->{code} == 0 }, 60, 's2 to have the users');
 is(strangers($n4), 'LOGIN_NEEDED', 'the next home asks for logins');
 is($_->stop, 0, 'stop') for $n3, $n4;

@@ -20,9 +20,11 @@ note_change(const MapRequest *q, Status st)
 										 [PROTO_MAP_MOVE] = "shard move",
 										 [PROTO_MAP_PAUSE] = "shard pause",
 										 [PROTO_MAP_RESUME] = "shard resume",
-										 [PROTO_MAP_CANCEL] = "shard cancel" };
+										 [PROTO_MAP_CANCEL] = "shard cancel",
+										 [PROTO_MAP_PIN] = "shard pin",
+										 [PROTO_MAP_UNPIN] = "shard unpin" };
 
-	if (!q->dry_run && st != ST_NOT_LEADER)
+	if (!q->dry_run && q->action <= PROTO_MAP_UNPIN && st != ST_NOT_LEADER)
 		audit(words[q->action], q->name, st);
 }
 
@@ -57,7 +59,7 @@ static Status
 ask_shard(const Client *c, uint8_t action, Slice payload, int timeout_ms, Buf *out)
 {
 	KV_TRY(check_proved(c));
-	if (action < PROTO_MAP_REPORT || action > PROTO_MAP_DATABASE_CLIENTS)
+	if (action < PROTO_MAP_REPORT || action > PROTO_MAP_GIVE)
 		return status_fail(ST_BAD_REQUEST, "SHARD_MAP knows no action %u", action);
 	if (action == PROTO_MAP_DATABASE_CLIENTS)
 		return put_database_clients(out);
@@ -79,7 +81,11 @@ ask_shard(const Client *c, uint8_t action, Slice payload, int timeout_ms, Buf *o
 		return map_limits(out);
 	if (action == PROTO_MAP_USERS)
 		return map_users(payload, ((const KvClient *) (const void *) c)->node.proved, out);
-	return map_pieces(out);
+	if (action == PROTO_MAP_JOINS)
+		return map_joins(payload, timeout_ms, out);
+	if (action == PROTO_MAP_GIVE)
+		return map_take_given(payload, timeout_ms);
+	return map_pieces(payload, out);
 }
 
 static Status

@@ -5,6 +5,7 @@
  * recognise a copy. It is refused with WRONG_SHARD.
  */
 #include "backend/shards.h"
+#include "common/databases_key.h"
 #include "common/lock_key.h"
 #include "kv_client.h"
 #include "shard/home.h"
@@ -48,6 +49,8 @@ routing_key(const Request *r, Slice *key)
 	case PROTO_ELEMENTS:
 		(void) reader_take(&reader, proto_key_offset(r->header.type));
 		*key = slice_of(reader.p, reader_left(&reader));
+		if (reader_ok(&reader) && r->payload[2] != 0) /* its database */
+			*key = databases_key();
 		return reader_ok(&reader) && key->len > 0;
 	case PROTO_MGET:
 		(void) reader_take(&reader, PROTO_READ_PREFIX + 8);

@@ -1,6 +1,7 @@
 /*
  * write.c - PUT, DELETE, INCR, BATCH: into the run of writes, and the answers when it is committed.
  */
+#include "backend/joining.h"
 #include "backend/value_size.h"
 #include "common/config.h"
 #include "ipc/logclock.h"
@@ -236,6 +237,7 @@ add_ops(Client *c, const Request *r, Reader *reader, const WriteOptions *o, uint
 	}
 	if (reader_left(reader) != 0)
 		return status_fail(ST_BAD_REQUEST, "bytes left over after the last operation");
+	op_join_batch(c);
 	return op_write_end(c, o, tag_of(r));
 }
 

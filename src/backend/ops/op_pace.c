@@ -4,6 +4,7 @@
  * Others do not, unless they share a batch with such a one.
  */
 #include "ops_internal.h"
+#include "storage/databases.h"
 #include "storage/shard.h"
 #include "storage/twin.h"
 
@@ -22,9 +23,9 @@ shard_paced_bytes(Slice body)
 
 		if (is_twin_space(key.data[0]) && op.kind != OP_DELETE_RANGE && twin_head_key(key, &head) == ST_OK)
 			key = slice_buf(&head);
-		if (key.data[0] != KEYSPACE_USER)
+		if (!is_database_space(key.data[0]))
 			continue;
-		r = &o->range[ownership_find(o, slice_of(NULL, 0), op_key_place(key))];
+		r = range_of_key(o, key);
 		if (r->move == move && r->keep != 0)
 			bytes += op_encoded_size(&op);
 	}

@@ -12,6 +12,7 @@
 #include "ipc/move_progress.h"
 #include "ipc/procslot.h"
 #include "port/clock.h"
+#include "storage/databases.h"
 #include "storage/range.h"
 #include "storage/shard.h"
 #include "storage/twin.h"
@@ -70,7 +71,7 @@ note_wrong(const Ownership *o, uint32_t at, Slice place)
 	if (r->state == RANGE_COMING)
 		wrong.move--;
 	if (shard_is_hashed() && place.len >= SHARD_PLACE_PREFIX)
-		wrong.slot = (uint16_t) (place.data[0] << 8 | place.data[1]);
+		wrong.slot = (uint16_t) (place.data[0] << 8 | place.data[1]) % SHARD_SLOTS;
 	if (wrong.shard == 0)
 		ask_map(o, place);
 	wrong_start = r->start;
@@ -128,10 +129,11 @@ static OwnershipVerdict
 judge(const Ownership *o, Slice first, Slice end, bool write)
 {
 	Slice none = slice_of(NULL, 0);
-	uint32_t from = ownership_find(o, none, slice_of(first.data + 1, first.len - 1)), to = from, at;
+	bool further = first.data[0] != KEYSPACE_USER;
+	uint32_t from = (uint32_t) (range_of_key(o, first) - o->range), to = from, at;
 	OwnershipVerdict v;
 
-	if (end.len == 1) { /* the end of the keyspace */
+	if (end.len == 1 || further) { /* the end of the keyspace */
 		to = o->n - 1;
 	} else if (end.len > 1) {
 		Slice place = slice_of(end.data + 1, end.len - 1);
@@ -144,18 +146,18 @@ judge(const Ownership *o, Slice first, Slice end, bool write)
 	awaited = 0;
 	if (v != OWNERSHIP_ELSEWHERE)
 		return v;
-	note_wrong(o, at, slice_of(first.data + 1, first.len - 1));
+	note_wrong(o, at, further ? databases_key() : op_key_place(first));
 	if (o->range[at].state != RANGE_COMING || !shard_arrives(o->range[at].move))
 		return v;
 	awaited = o->range[at].move;
 	return OWNERSHIP_WAIT;
 }
 
-/* Further databases have no place: they stay where they are. */
+/* In a set without further databases, what an older release has left in them is served where it is. */
 static bool
 has_place(Slice key)
 {
-	return key.data[0] == KEYSPACE_USER;
+	return key.data[0] == KEYSPACE_USER || (is_database_space(key.data[0]) && shards_take_databases());
 }
 
 /* It was not here by the table as of a snapshot: is it now? */
@@ -316,7 +318,7 @@ op_next_own(Client *c, uint8_t space, uint32_t *i, Buf *first, Buf *last, bool *
 	KV_TRY(shard_founded());
 	KV_TRY(shard_table_at(&c->snapshot, &o));
 	if (o == NULL || space != KEYSPACE_USER) {
-		*found = *i == 0;
+		*found = *i == 0 && (o == NULL || !shards_take_databases() || is_read(o, o->n - 1));
 		*i = 1;
 		KV_TRY(buf_set(first, slice_of(&space, 1)));
 		return buf_set(last, range_space_end(space));
@@ -342,8 +344,10 @@ shard_pass(Client *c, Slice key, bool reverse, Buf *next, bool *passes)
 	KV_TRY(shard_table_at(&c->snapshot, &o));
 	if (o == NULL || !has_place(key))
 		return ST_OK;
-	i = ownership_find(o, slice_of(NULL, 0), op_key_place(key));
+	i = (uint32_t) (range_of_key(o, key) - o->range);
 	*passes = is_read(o, i);
+	if (!*passes && key.data[0] != KEYSPACE_USER)
+		return buf_set(next, reverse ? slice_of(key.data, 1) : range_space_end(key.data[0]));
 	return *passes ? ST_OK : bound(o, reverse ? i : i + 1, next);
 }
 
@@ -352,7 +356,7 @@ static Status
 check_database(const Op *op)
 {
 	if (op->key.data[0] == KEYSPACE_SYSTEM || op->kind == OP_DELETE || op->kind == OP_DELETE_RANGE ||
-		op->kind == OP_CHECK || shards_take_databases())
+		op->kind == OP_CHECK)
 		return ST_OK;
 	return status_fail(ST_BAD_REQUEST, "with several shards, keys can be stored only in database 0");
 }

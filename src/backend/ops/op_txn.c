@@ -5,6 +5,7 @@
  * Where that is not possible, conditions in the log decide. That is always right, but the key's next writer has to wait
  * for the sync. A body that has walked a range always writes that way, and its ranges are checked (txn_ranges.h).
  */
+#include "backend/joining.h"
 #include "ipc/shortcut.h"
 #include "ipc/stopwatch.h"
 #include "op_wait.h"
@@ -389,6 +390,7 @@ run_once(Client *c, Run *r, bool *again)
 		st = r->body(&t, r->arg);
 	(void) !op_collections_close(collections); /* a failure breaks the transaction */
 	c->txn = NULL;
+	txn_join_used(&t);
 	ranges_end_walks(c, &r->ranges);
 	if (st == ST_OK && t.broken != ST_OK)
 		st = status_fail(t.broken, "%s", t.why);

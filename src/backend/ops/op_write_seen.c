@@ -7,6 +7,7 @@
  * this walk to the insertion.
  */
 #include "backend/deletion.h"
+#include "backend/joining.h"
 #include "backend/work.h"
 #include "ops_internal.h"
 #include "port/clock.h"
@@ -117,6 +118,7 @@ add_group(const SeenWrite *w)
 			   .expected = slice_of(no_version, sizeof no_version) };
 	if (w->changed)
 		KV_TRY(op_write_add(w->client, &op));
+	op_join_batch(w->client);
 	return op_write_end(w->client, w->options, 0);
 }
 

@@ -28,6 +28,7 @@
 #include "replication/replstate.h"
 #include "shard/shard_list.h"
 #include "storage/op.h"
+#include "storage/databases.h"
 
 #define PLAN_FILE "kvd.shard"
 #define PLAN_HEADER 8
@@ -50,7 +51,7 @@ static uint64_t map_of;                /* the table's number when it was read */
 static uint64_t map_version;           /* of the key */
 static CLIENT_STATE bool looked_early; /* before a restored shard had stored its new map */
 static uint16_t self;
-static bool apart;
+static bool apart, grew;
 static bool has_database_keys; /* as of the table with the number map_of */
 
 static Slice
@@ -61,18 +62,38 @@ map_key(void)
 
 /* ---- the plan */
 
+static bool
+wants_plan(void)
+{
+	return config.shards[0] != '\0' || config.placement == SETTING_HASHED;
+}
+
+/* For `placement = hashed` alone. The shard gets its addresses when it is founded. */
+static Status
+put_single_shard(Buf *out)
+{
+	Home h = { .map.version = 1 };
+	Status st = home_begin(&h, slice_str("s1"), slice_of(NULL, 0), PLACEMENT_HASHED);
+
+	if (st == ST_OK)
+		st = shard_map_encode(&h.map, out);
+	home_free(&h);
+	return st;
+}
+
 static Status
 make_plan(Buf *out)
 {
 	Placement placement = config.placement == SETTING_ORDERED ? PLACEMENT_ORDERED : PLACEMENT_HASHED;
 	uint8_t head[PLAN_HEADER] = { 0 };
+	bool listed = config.shards[0] != '\0';
 	ShardMap m = { 0 };
 	uint16_t id;
 
 	KV_TRY(buf_append(out, head, sizeof head));
-	KV_TRY(shard_list_map(config.shards, placement, out));
+	KV_TRY(listed ? shard_list_map(config.shards, placement, out) : put_single_shard(out));
 	KV_TRY(shard_map_decode(&m, slice_of(out->data + PLAN_HEADER, out->len - PLAN_HEADER)));
-	id = shard_list_id(&m, config.shard);
+	id = listed ? shard_list_id(&m, config.shard) : FIRST_SHARD;
 	shard_map_free(&m);
 	if (id == 0)
 		return status_fail(ST_BAD_SETTING,
@@ -94,10 +115,9 @@ shards_check_settings(void)
 
 	KV_TRY(readdress_check_setting());
 	if (config.shards[0] == '\0')
-		return config.shard[0] == '\0' && config.placement != SETTING_HASHED
+		return config.shard[0] == '\0'
 				   ? ST_OK
-				   : status_fail(ST_BAD_SETTING, "%s is set, but shards is not: it names all shards",
-								 config.shard[0] != '\0' ? "shard" : "placement");
+				   : status_fail(ST_BAD_SETTING, "shard is set, but shards is not: it names all shards");
 	st = make_plan(&plan);
 	buf_free(&plan);
 	return st;
@@ -109,7 +129,7 @@ shards_keep_plan(void)
 	Buf plan = { 0 };
 	Status st;
 
-	if (config.shards[0] == '\0') { /* an initialisation that was cut off may have left one */
+	if (!wants_plan()) { /* an initialisation that was cut off may have left one */
 		st = fs_unlink(PLAN_FILE);
 		return st == ST_NOT_FOUND ? ST_OK : st;
 	}
@@ -128,8 +148,8 @@ shards_settings_count(void)
 	size_t len;
 	bool same;
 
-	if (config.shards[0] == '\0')
-		return config.shard[0] == '\0' && config.placement != SETTING_HASHED;
+	if (!wants_plan())
+		return config.shard[0] == '\0';
 	if (fs_read_file(PLAN_FILE, PLAN_MAX, &then, &len) != ST_OK)
 		return false;
 	same = make_plan(&now) == ST_OK && slice_eq(slice_buf(&now), slice_of(then, len));
@@ -188,7 +208,7 @@ write_map(uint32_t generation, const ShardMap *m, int timeout_ms)
 	Buf value = { 0 }, body = { 0 };
 	uint64_t version;
 	Op op = { .kind = OP_PUT, .key = map_key() };
-	Status st = shard_map_encode(m, &value);
+	Status st = map_encode_first(m, &value);
 
 	op.value = slice_buf(&value);
 	if (st == ST_OK)
@@ -350,6 +370,17 @@ leave_self(uint16_t id)
 }
 
 static Status
+read_origin(void)
+{
+	Home h = { 0 };
+	Status st = home_decode(&h, slice_buf(&map_bytes));
+
+	grew = h.grew;
+	home_free(&h);
+	return st;
+}
+
+static Status
 read_map(uint16_t id)
 {
 	uint64_t version = map_version;
@@ -369,6 +400,7 @@ read_map(uint16_t id)
 	if (version == map_version)
 		return ST_OK;
 	KV_TRY(shard_map_decode_front(&map, slice_buf(&map_bytes), &used));
+	KV_TRY(read_origin());
 	if (apart)
 		KV_TRY(leave_self(id));
 	map_version = version;
@@ -388,7 +420,7 @@ shards_look_again(void)
 	if (number == SHARD_AWAITED || (number == map_of && map_version >= shard_map_version()))
 		return;
 	table = shard_table(&number);
-	if (read_map(table->self) == ST_OK && (number == map_of || table->placement == PLACEMENT_HASHED ||
+	if (read_map(table->self) == ST_OK && (number == map_of || grew || table->placement == PLACEMENT_HASHED ||
 										   map_has_database_keys(&has_database_keys) == ST_OK)) {
 		map_of = number;
 		self = table->self; /* whoever finds it set goes on to look into the map */
@@ -403,10 +435,22 @@ shards_map(void)
 }
 
 bool
+shards_grew_from_plain(void)
+{
+	return grew;
+}
+
+Slice
+shards_key_in(Slice key, int database)
+{
+	return database != 0 && grew ? databases_key() : key;
+}
+
+/* A request may have begun before the first shard was added, and so without a map. */
+bool
 shards_take_databases(void)
 {
-	return shard_number() == 0 ||
-		   (self != 0 && map.placement == PLACEMENT_ORDERED && map.shards.len == sizeof(ShardInfo));
+	return self == 0 || grew || (map.placement == PLACEMENT_ORDERED && map.shards.len == sizeof(ShardInfo));
 }
 
 bool

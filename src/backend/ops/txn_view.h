@@ -6,6 +6,7 @@
 
 #include "backend/txn.h"
 #include "common/key_table.h"
+#include "shard/ownership.h"
 #include "storage/ahead.h"
 #include "storage/range_check.h"
 
@@ -70,8 +71,10 @@ struct Txn {
 	uint16_t slot;     /* of its keys, if they have slots */
 	bool slotted;      /* `slot` is known */
 	bool any_slot;     /* txn_allow_any_slot() */
-	bool numbered;     /* each key has its place, and nothing was asked or done since */
-	Status broken;     /* a read or a copy failed: whatever the body makes of it, nothing is written */
+	bool joins_nothing; /* txn_join_nothing() */
+	Cut first_joined;   /* storage/joined.h */
+	bool numbered;      /* each key has its place, and nothing was asked or done since */
+	Status broken;      /* a read or a copy failed: whatever the body makes of it, nothing is written */
 	char why[STATUS_DETAIL_MAX];
 
 	/* The fields of hashes (rule K10) */

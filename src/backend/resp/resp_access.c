@@ -2,6 +2,7 @@
  * resp_access.c - keys as commands see them: in the client's database, read at the snapshot of the pipeline, written
  * with its other writes.
  */
+#include "backend/joining.h"
 #include "common/config.h"
 #include "backend/work.h"
 #include "ipc/logclock.h"
@@ -338,6 +339,7 @@ resp_write_pairs(RespClient *k, const Slice *pair, int n, OpCondition condition,
 		op.key = resp_internal(k, pair[2 * i]);
 		KV_TRY(op_write_add(&k->client, &op));
 	}
+	op_join_batch(&k->client);
 	return op_write_end(&k->client, &write_durably, tag_of(k, says));
 }
 

@@ -3,10 +3,12 @@
  */
 #include "resp_collection.h"
 
+#include "backend/joining.h"
 #include "backend/work.h"
 #include "commands/resp_key_specs.h"
 #include "resp_answer.h"
 #include "resp_forecast.h"
+#include "resp_multi.h"
 #include "resp_roster.h"
 #include "resp_select.h"
 #include "resp_timing.h"
@@ -87,6 +89,8 @@ resp_call_in(Txn *t, const RespRequest *r, RespHandler run)
 	RespClient *k = resp_client(txn_client(t));
 	Status st;
 
+	if ((r->command->flags & RESP_SPANS) != 0 && !k->in_script && !resp_multi_executes(k))
+		txn_join_nothing(t);
 	k->txn = t;
 	st = resp_timing_call(k, r, run);
 	k->txn = NULL;

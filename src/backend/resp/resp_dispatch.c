@@ -11,6 +11,7 @@
 #include "backend/shards.h"
 #include "backend/users.h"
 #include "backend/work.h"
+#include "cluster/resp_databases.h"
 #include "cluster/resp_part.h"
 #include "cluster/resp_span.h"
 #include "common/config.h"
@@ -150,7 +151,7 @@ stays_here(const RespClient *k, const RespRequest *r)
 static Status
 check_shard(RespClient *k, const RespRequest *r, RoutePlace *place, bool *refused)
 {
-	RespKeys keys = resp_keys(r);
+	RespKeys keys = resp_placing_keys(k, r);
 	Status st = keys.span > 0 ? op_judge_keys(keys.first, keys.span, keys.step) : ST_OK;
 
 	*refused = false;
@@ -184,7 +185,7 @@ refuse_old_map(RespClient *k)
 static bool
 may_follow(const RespClient *k, const RespRequest *r)
 {
-	RespKeys keys = resp_keys(r);
+	RespKeys keys = resp_placing_keys(k, r);
 
 	return keys.span > 0 && !stays_here(k, r) &&
 		   route_may_follow(&k->router, *keys.first, (r->command->flags & RESP_READ) == 0);
@@ -529,7 +530,7 @@ get_stays(RespClient *k, Slice key)
 {
 	resp_slot_guess_key(k, key);
 	return route_place_of_key(&k->router, key, k->database) == ROUTE_HERE &&
-		   !route_may_follow(&k->router, key, false);
+		   !route_may_follow(&k->router, shards_key_in(key, k->database), false);
 }
 
 /* The GETs at the front of the input, if there are several. */

@@ -8,6 +8,7 @@
 
 #include "backend/activity.h"
 #include "backend/audit_keys.h"
+#include "backend/joining.h"
 #include "ipc/shortcut.h"
 #include "resp_collection.h"
 #include "resp_stats.h"
@@ -112,7 +113,8 @@ run_all(Txn *t, void *join)
 
 	forecast_begin(&f, forecast_request, join);
 	route_forget_refusal(&k->router); /* of an earlier run of this body */
-	txn_forbid_staging(t);            /* alone, each of them costs only what it changes */
+	txn_join_nothing(t);
+	txn_forbid_staging(t); /* alone, each of them costs only what it changes */
 	for (const RespRequest *r = j->request; st == ST_OK && r < j->request + j->n; r++)
 		st = resp_call_in(t, r, r->command->run);
 	return forecast_end(&f, st);

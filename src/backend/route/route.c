@@ -37,9 +37,9 @@ route_place_of_key(const Router *r, Slice key, int database)
 {
 	uint16_t shard;
 
+	key = shards_key_in(key, database);
 	if (shards_self() == 0 || !route_crosses_shards(r) || key.data == NULL)
 		return ROUTE_HERE;
-	(void) database;
 	if (r->from_node)
 		return shards_gave(key, &shard) ? shard : ROUTE_HERE;
 	shard = shards_owner(key)->id;
@@ -49,14 +49,16 @@ route_place_of_key(const Router *r, Slice key, int database)
 static RoutePlace
 shard_of(const Router *r, const RouteRequest *q)
 {
+	Slice key = shards_key_in(q->key, q->database);
+
 	if (q->shard != 0)
 		return !r->from_node && q->shard != shards_self() && op_shard_addresses(q->shard).len > 0
 				   ? q->shard
 				   : ROUTE_HERE;
-	if (q->key.data == NULL)
+	if (key.data == NULL)
 		return ROUTE_HERE;
 	if (q->write && route_crosses_shards(r))
-		op_await_switch(q->key);
+		op_await_switch(key);
 	return route_place_of_key(r, q->key, q->database);
 }
 

@@ -413,12 +413,14 @@ const Command command_table[] = {
 	  "  remove NAME             move a shard's data to the others; when it has none left, remove the shard\n"
 	  "  rebalance               move data until each shard has its share\n"
 	  "  move NAME SLOTS         move slots, like 0-99, to the shard NAME. If keys are ordered: move NAME FIRST END\n"
+	  "  pin PREFIX...           keep the ordered keys with these prefixes in one shard; unpin PREFIX ends that\n"
+	  "  pins                    list the prefixes that are pinned, or that clients have lately used together\n"
 	  "  moves                   list the running and the waiting moves\n"
 	  "  pause, resume           pause all moves, including running ones; continue them\n"
 	  "  cancel [NUMBER]         cancel all moves, or the one with this number, as far as that is still possible\n"
 	  "  --weight N              of a shard that is added: 200 gets twice as much data as 100, the usual weight\n"
 	  "  --dry-run               print what the command would do, or why it would be refused, and change nothing\n",
-	  run_shard, 0, 4, { FLAG("--dry-run"), VALUE("--weight") } },
+	  run_shard, 0, -1, { FLAG("--dry-run"), VALUE("--weight") } },
 	{ "start", "-D DIR [--wait TIME] [-c NAME=VALUE]...", "start a server in the background",
 	  "start creates DIR if it does not exist, and waits until the server is ready. If the server ends instead, start\n"
 	  "prints the last lines of its log, DIR/kvd.log.\n"

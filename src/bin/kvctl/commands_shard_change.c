@@ -3,12 +3,14 @@
  *
  * Changes go to the home, whichever node is asked. What moves is told by the target's leader, who does the work.
  */
+#include <limits.h>
 #include <stdlib.h>
 #include <time.h>
 
 #include "answer_table.h"
 #include "cluster_releases.h"
 #include "kvctl.h"
+#include "commands_shard_pin.h"
 
 #define EMPTY_DUMP 10 /* bytes of FUNCTION DUMP without libraries: a version and a checksum */
 #define LIBRARIES_MS 30000
@@ -31,6 +33,9 @@ static const struct {
 	{ "move", KV_SHARD_MOVE, 2, 3, true,
 	  "the NAME of the shard that gets them and slots, like 0-99; where keys are ordered, the first key and "
 	  "the one after the last" },
+	{ "pin", KV_SHARD_PIN, 1, INT_MAX, false, "the PREFIXes of keys that have to stay in one shard" },
+	{ "unpin", KV_SHARD_UNPIN, 1, 1, false, "a PREFIX" },
+	{ "pins", KV_SHARD_PINS, 0, 0, false, "nothing" },
 	{ "pause", KV_SHARD_PAUSE, 0, 0, false, "nothing" },
 	{ "resume", KV_SHARD_RESUME, 0, 0, false, "nothing" },
 	{ "cancel", KV_SHARD_CANCEL, 0, 2, false,
@@ -317,10 +322,13 @@ is_number(const char *text)
 static void
 show_plan(Ctl *ctl, char *text)
 {
+	const char *notes = table_behind(text);
 	Table moves;
 
+	if (notes != NULL)
+		ctl_warn(ctl, notes);
 	table_open(&moves, text);
-	if (*moves.next == '\0' && output_is_table(&ctl->out))
+	if (*moves.next == '\0' && notes == NULL && output_is_table(&ctl->out))
 		output_fact(&ctl->out, "would", CELL_OF_STR("each shard has its share: nothing would move"), NULL);
 	else
 		show_moves(ctl, NULL, NULL, &moves);
@@ -406,6 +414,22 @@ copy_libraries(Ctl *ctl, kv_client *client, const char *addresses)
 	kv_answer_free(dump);
 }
 
+/* An older server has no warnings. Any other failure is one that the change itself reports, or can do without. */
+static void
+show_warnings(Ctl *ctl, kv_client *client, const Args *a)
+{
+	kv_value text = { 0 };
+	char *rest = NULL;
+
+	if (kv_shard_change(client, KV_SHARD_WARNINGS, a->positional[0].data,
+						a->n > 2 ? a->positional[2].data : NULL, a->n > 3 ? a->positional[3].data : NULL,
+						true, (int) ctl->timeout_ms, &text) == KV_OK &&
+		text.len > 0)
+		for (char *line = strtok_r(text.data, "\n", &rest); line != NULL; line = strtok_r(NULL, "\n", &rest))
+			ctl_warn(ctl, line);
+	kv_value_free(&text);
+}
+
 static int
 change(Ctl *ctl, int action, const Args *a, bool dry_run)
 {
@@ -422,6 +446,8 @@ change(Ctl *ctl, int action, const Args *a, bool dry_run)
 		return ctl_usage(
 			ctl, "keys are in order here, without slots: name the first key and the one after the last "
 				 "(\"\": all that follow)");
+	if (action == KV_SHARD_ADD || action == KV_SHARD_REBALANCE || action == KV_SHARD_MOVE)
+		show_warnings(ctl, client, a);
 	code = action == KV_SHARD_ADD ? confirm_etcd_clients(ctl, client) : confirm_empty(ctl, action, a);
 	if (code != EXIT_DONE)
 		return code;
@@ -438,11 +464,6 @@ change(Ctl *ctl, int action, const Args *a, bool dry_run)
 					CELL_OF_STR(text.data != NULL ? (char *) text.data : ""), NULL);
 	if (code == KV_OK && action == KV_SHARD_ADD && !dry_run)
 		copy_libraries(ctl, client, argument[1]);
-	if (code == KV_OK && action == KV_SHARD_ADD && is_ordered(client))
-		ctl_warn(
-			ctl,
-			"keys are ordered here, and a transaction or script needs all its keys in one shard. A move may "
-			"separate any keys, unless they begin with the same {tag}");
 	kv_value_free(&text);
 	return code == KV_OK ? EXIT_DONE : ctl_fail(ctl, code);
 }
@@ -459,7 +480,8 @@ run_shard(Ctl *ctl, const Args *a)
 	if (i == ACTIONS)
 		return ctl_usage(
 			ctl,
-			"unknown action \"%s\"; use status, moves, add, remove, rebalance, move, pause, resume or cancel",
+			"unknown action \"%s\"; use status, moves, add, remove, rebalance, move, pin, unpin, pins, "
+			"pause, resume or cancel",
 			word);
 	if (given < actions[i].least || given > actions[i].most)
 		return ctl_usage(ctl, "shard %s takes %s", word, actions[i].takes);
@@ -469,5 +491,7 @@ run_shard(Ctl *ctl, const Args *a)
 		return ctl_usage(ctl, "only shard add takes --weight");
 	if (actions[i].action == KV_SHARD_STATUS)
 		return status(ctl, strcmp(word, "moves") == 0);
+	if (actions[i].action >= KV_SHARD_PIN)
+		return run_shard_pin(ctl, actions[i].action, a);
 	return change(ctl, actions[i].action, a, dry_run);
 }

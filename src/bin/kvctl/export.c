@@ -181,10 +181,10 @@ export_all(Export *e, const Args *a, int only)
 {
 	const kv_scan_options o = { .range = range_from(a->option[PREFIX], NULL, NULL),
 								.page_bytes = PAGE_BYTES };
-	int last = only >= 0 ? only : has_shards(e->ctl->client) ? 0 : DATABASES - 1;
+	int last = only >= 0 ? only : !has_databases(e->ctl->client) ? 0 : DATABASES - 1;
 
-	if (only > 0 && has_shards(e->ctl->client))
-		return status_fail(ST_USAGE, "shards have only database 0");
+	if (only > 0 && !has_databases(e->ctl->client))
+		return status_fail(ST_USAGE, "these shards have only database 0");
 	KV_TRY(e->target->open(e, a->positional[0].data));
 	if (o.range.prefix.len == 0)
 		KV_TRY(export_libraries(e));

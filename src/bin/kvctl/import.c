@@ -129,6 +129,7 @@ run_import(Ctl *ctl, const Args *a)
 
 		be_patient(ctl);
 		m.sharded = has_shards(ctl->client);
+		m.has_databases = has_databases(ctl->client);
 		m.lacks_field_ttls =
 			!knows_field_deadlines(ctl->client) || releases_lack_level(ctl->client, LEVEL_OF_FIELD_TTLS);
 		kv_get_info(ctl->client, &info);

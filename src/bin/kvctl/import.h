@@ -87,6 +87,7 @@ typedef struct Import {
 	bool checked;          /* a first pass has reported all that there is to say */
 	bool defers;           /* commands follow the snapshot, so no key may expire yet, and `owned` is kept */
 	bool spares;           /* they come from a file, and may change only the keys in `owned` */
+	bool has_databases;    /* besides database 0 */
 	bool sharded;          /* a command must not name keys of several slots or shards */
 	bool lacks_field_ttls; /* kvd's release or its feature level does */
 	int only,

@@ -334,7 +334,7 @@ deadlines_restore(Import *m, uint64_t *keys)
 	Status st = ST_OK;
 
 	p.shifts = knows_field_deadlines(m->batch.client);
-	for (p.database = 0; st == ST_OK && p.database < (m->sharded ? 1 : DATABASES); p.database++)
+	for (p.database = 0; st == ST_OK && p.database < (m->has_databases ? DATABASES : 1); p.database++)
 		if (m->only < 0 || m->into == p.database)
 			st = only_owned ? restore_owned(&p, &m->owned[p.database]) : restore_listed(&p);
 	*keys = p.restored;

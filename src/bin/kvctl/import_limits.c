@@ -16,11 +16,11 @@ Status
 import_database(const Import *m, int database, int *here)
 {
 	*here = m->only < 0 ? database : database == m->only ? m->into : -1;
-	if (*here < (m->sharded ? 1 : DATABASES))
+	if (*here < (m->has_databases ? DATABASES : 1))
 		return ST_OK;
 	return status_fail(
 		ST_USAGE, "it is in database %d, and kvd has %s; import one database with --database N --into M",
-		*here, m->sharded ? "only database 0 where there are shards" : "the databases 0 to 15");
+		*here, !m->has_databases ? "only database 0 in these shards" : "the databases 0 to 15");
 }
 
 Status

@@ -376,6 +376,8 @@ bool database_option(Ctl *ctl, const kv_bytes *option, int *database);
 void be_patient(Ctl *ctl);
 /* Can two keys be in different shards or slots? */
 bool has_shards(kv_client *client);
+/* False: these are shards that have only Redis' database 0. */
+bool has_databases(kv_client *client);
 
 /* --- commands_txn.c --- */
 /* As kv_get() and so on; in the open transaction if there is one. */

@@ -150,7 +150,7 @@ revert_all(RevertSteps *r, const char *action)
 		st = revert_database(r, action, database, &cursor);
 	while (st == ST_OK && all && ++database < REVERT_DATABASES);
 	buf_free(&cursor);
-	/* Shards have only database 0. */
+	/* Some sets of shards have only database 0. */
 	if (st == ST_BAD_REQUEST && all && database == 1 && strstr(status_detail(), "no database") != NULL)
 		return ST_OK;
 	return st;

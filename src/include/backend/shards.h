@@ -50,7 +50,11 @@ shards_look(void)
 const ShardMap *shards_map(void);
 /* This shard's id; 0: there is one shard, without a map. */
 uint16_t shards_self(void);
-/* May keys be stored in Redis databases other than 0? They cannot move, so only while there is one shard. */
+/* Was this set made out of one server or cluster, at feature level 5? Its Redis clients then count as plain. */
+bool shards_grew_from_plain(void);
+/* The key of database 0 that decides where this key of a Redis database is. */
+Slice shards_key_in(Slice key, int database);
+/* May keys be stored in Redis databases other than 0? In a set that has not grown so, only while it has one shard. */
 bool shards_take_databases(void);
 /* Were such keys here when the table last changed? An older release took them; they can be read and deleted. */
 bool shards_have_database_keys(void);

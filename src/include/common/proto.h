@@ -158,7 +158,11 @@ typedef enum ProtoMapAction {
 	PROTO_MAP_PAUSE,
 	PROTO_MAP_RESUME,
 	PROTO_MAP_CANCEL,
-	PROTO_MAP_LAST_CHANGE = PROTO_MAP_CANCEL,
+	PROTO_MAP_PIN,       /* two prefixes */
+	PROTO_MAP_UNPIN,     /* a prefix */
+	PROTO_MAP_PINS,
+	PROTO_MAP_WARNINGS,  /* "add", "rebalance" or "move", and the range of a move */
+	PROTO_MAP_LAST_CHANGE = PROTO_MAP_WARNINGS,
 	PROTO_MAP_REPORT = 16, /* a shard tells the home about itself, and gets a newer map */
 	PROTO_MAP_JOIN = 17,   /* the home has an empty cluster become a shard */
 	PROTO_MAP_PIECES = 18, /* what a shard has, cut into pieces that can move */
@@ -167,7 +171,9 @@ typedef enum ProtoMapAction {
 	PROTO_MAP_ANNOUNCE = 21, /* a home with new addresses sends its map */
 	PROTO_MAP_RUN = 22,      /* what tells this running server from a copy of it */
 	PROTO_MAP_LIMITS = 23,   /* the home's size limits */
-	PROTO_MAP_DATABASE_CLIENTS = 24 /* how many clients of this node use a Redis database other than 0 */
+	PROTO_MAP_DATABASE_CLIENTS = 24, /* how many clients of this node use a Redis database other than 0 */
+	PROTO_MAP_JOINS = 25,    /* which keys belong together */
+	PROTO_MAP_GIVE = 26      /* the home gives a new shard its users or scripts */
 } ProtoMapAction;
 
 #define PROTO_CLUSTER_DRY_RUN 1 /* flag of CLUSTER, SHARD_MAP */

@@ -56,6 +56,8 @@ KV_CHECK Status readdress_check_setting(void);
 
 /* ---- users.c: the home's users, if their hash is not `known`. FOREIGN: the other node has not proved itself. */
 KV_CHECK Status map_users(Slice known, bool proved, Buf *out);
+/* Leader of a new shard: store the home's users, or some of its scripts. BAD_REQUEST. */
+KV_CHECK Status map_take_given(Slice list, int timeout_ms);
 /* Leader: appends the table of size limits. */
 KV_CHECK Status map_limits(Buf *out);
 /* May several shards have users? Not without a secret: they would not tell each other, and no range could move. */
@@ -66,7 +68,10 @@ KV_CHECK Status map_may_have_users(void);
 KV_CHECK Status map_sessions(Buf *out);
 
 /* ---- pieces.c: what this shard has, cut into pieces that can move. BAD_REQUEST: it is not one of several. */
-KV_CHECK Status map_pieces(Buf *out);
+KV_CHECK Status map_pieces(Slice joins, Buf *out);
+
+/* ---- pins.c: leader. Store the given joins (shard/joins.h), and append all. BAD_REQUEST: not at feature level 5. */
+KV_CHECK Status map_joins(Slice given, int timeout_ms, Buf *out);
 
 /* ---- join.c: the leader of an empty cluster founds it as a shard */
 /*
@@ -74,6 +79,9 @@ KV_CHECK Status map_pieces(Buf *out);
  * clients reach its nodes, the leader first.
  */
 KV_CHECK Status map_join(Slice request, int timeout_ms, Buf *addresses);
+
+/* What a shard that is founded by its settings stores as its first map. */
+KV_CHECK Status map_encode_first(const ShardMap *m, Buf *out);
 
 /* Does this shard have keys in Redis databases other than 0? REQUIRES no read under way. */
 KV_CHECK Status map_has_database_keys(bool *any);

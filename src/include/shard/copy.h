@@ -21,15 +21,16 @@
 
 /* How far the copy of a move is. Positions are the source's. Zero-initialise; copy_free(). */
 typedef struct CopyProgress {
-	uint64_t move;   /* 0: there is none */
-	uint64_t since;  /* all changes below this are here, of keys that were copied at all */
-	uint64_t ranges; /* and all range deletions below this */
-	uint64_t begun;  /* once the pass under way has ended, `since` is this; 0: none is under way */
-	uint64_t least;  /* each page of the pass has to show at least this; not stored */
-	bool copied;     /* the first pass has ended */
-	bool fresh;      /* a pass is wanted that has no page yet; not stored */
-	bool in_parts;   /* `last` is of a part */
-	Buf last;        /* the pass under way is done up to this place and with it; empty: nowhere */
+	uint64_t move;    /* 0: there is none */
+	uint64_t since;   /* all changes below this are here, of keys that were copied at all */
+	uint64_t ranges;  /* and all range deletions below this */
+	uint64_t begun;   /* once the pass under way has ended, `since` is this; 0: none is under way */
+	uint64_t least;   /* each page of the pass has to show at least this; not stored */
+	bool copied;      /* the first pass has ended */
+	bool fresh;       /* a pass is wanted that has no page yet; not stored */
+	bool in_parts;    /* `last` is of a part */
+	uint8_t database; /* of `last` */
+	Buf last;         /* the pass under way is done up to this place and with it; empty: nowhere */
 } CopyProgress;
 
 /* A page that is wanted. */
@@ -41,8 +42,9 @@ typedef struct CopyAsk {
 	uint32_t most;    /* bytes of operations, about; one entry in any case */
 	uint32_t wait_ms; /* TIMEOUT */
 	Cut start, end;
-	Slice last;    /* go on behind this place; empty: at the start */
-	bool in_parts; /* it is of a part */
+	Slice last;       /* go on behind this place; empty: at the start */
+	bool in_parts;    /* it is of a part */
+	uint8_t database; /* and of this database */
 } CopyAsk;
 
 /* What came. Slices point into the answer. */
@@ -52,6 +54,7 @@ typedef struct CopyPage {
 	uint64_t version; /* the newest that the source had given: `version` of the COPY step */
 	bool more;        /* the pass goes on behind `last` */
 	bool in_parts;    /* which is of a part */
+	uint8_t database; /* and of this database */
 	uint32_t count;   /* operations; 0 is possible, also if there is more */
 	uint32_t rest_us; /* the source has clients to serve: it would rather be left alone for so long */
 	Slice last;       /* a place; empty: no key has been looked at yet */

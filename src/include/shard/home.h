@@ -54,6 +54,7 @@ typedef struct Home {
 	uint64_t last_move;
 	uint16_t last_shard; /* ids are never used again */
 	bool paused;         /* no move begins, and those under way rest unless writes wait for them */
+	bool grew;           /* out of one server or cluster, at feature level 5 (backend/shards.h) */
 	Buf bytes;           /* map points into these, and into: */
 	Arena texts;
 } Home;

@@ -21,6 +21,7 @@ typedef struct PlanPiece {
 	uint64_t bytes;
 	uint16_t shard; /* has it now */
 	uint16_t to;    /* filled in: should have it */
+	bool stays;     /* it must not move */
 } PlanPiece;
 
 /* A run of pieces, [first, first + n), that goes from one shard to another. */

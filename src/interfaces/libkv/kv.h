@@ -579,11 +579,12 @@ typedef enum kv_shard_action {
 	KV_SHARD_MOVE,             /* name of the shard that gets them, slots ("5" or "0-99") */
 	KV_SHARD_PAUSE,            /* moves rest, and none begins */
 	KV_SHARD_RESUME,
-	/*
-	 * Moves that wait are dropped, others end if they still can. name: the number of one, or NULL; what, more: those
-	 * that touch these places, as for MOVE, or NULL.
-	 */
-	KV_SHARD_CANCEL
+	/* name: the number of a move, or NULL; what, more: those that touch these places, as for MOVE, or NULL */
+	KV_SHARD_CANCEL,           /* moves that wait are dropped, others end if they still can */
+	KV_SHARD_PIN,              /* name, what: two prefixes of ordered keys that a rebalance keeps in one shard */
+	KV_SHARD_UNPIN,            /* name: a prefix, whose pins are removed */
+	KV_SHARD_PINS,             /* a table of the prefixes that are pinned or used together */
+	KV_SHARD_WARNINGS          /* name: "add", "rebalance" or "move" with its places. A line for each loss to clients */
 } kv_shard_action;
 /*
  * Which shards there are and what moves between them. what, more: as said above, else NULL. out: for STATUS three

@@ -4,6 +4,7 @@
  * Pure functions. What one request does at once has to be in one shard. With hashed keys it even has to be in one
  * slot: keys of two slots may share a shard today and be parted by the next move.
  */
+#include "common/databases_key.h"
 #include "common/lock_key.h"
 #include "common/proto_lease.h"
 #include "route.h"
@@ -178,6 +179,10 @@ route_place(const ShardMap *m, int command, Slice payload, RouteTarget *out, uin
 
 	if (command == PROTO_LEASE || command == PROTO_LOCK)
 		return (command == PROTO_LEASE ? place_lease : place_lock)(m, payload, out);
+	if (command == PROTO_ELEMENTS && payload.data[2] != 0) { /* its database */
+		*out = route_owner(m, databases_key());
+		return ST_OK;
+	}
 	if (command == PROTO_GET || command == PROTO_HISTORY || command == PROTO_ELEMENTS) {
 		(void) read_bytes(&r, proto_key_offset(command));
 		*out = route_owner(m, slice_of(r.p, reader_left(&r)));

@@ -8,6 +8,7 @@
  * `low` to `high`, of the first one (in reverse the last) only what is behind `from`.
  */
 #include "route.h"
+#include "common/databases_key.h"
 
 #define PAUSE_FIRST_MS 2
 #define PAUSE_MAX_MS 100
@@ -144,6 +145,8 @@ walk_part(kv_client *c, RouteWalk *w)
 		part_hashed(&c->router->map, w);
 	else if (c->router != NULL)
 		KV_TRY(part_ordered(&c->router->map, w));
+	if (c->router != NULL && c->database != 0)
+		w->shard = route_owner(&c->router->map, databases_key()).shard;
 	if (w->whole)
 		KV_TRY(check_whole(w));
 	if (w->fixed && w->shard != 0 && w->fixed_shard == 0)

@@ -14,6 +14,7 @@
 #include "ipc/procslot.h"
 #include "storage/access.h"
 #include "storage/shard.h"
+#include "storage/level.h"
 
 #define SPREAD_MS 5000 /* a new map is everywhere after a second, if all are up */
 #define SPREAD_NAP_US 100000
@@ -33,6 +34,7 @@ none_yet(void)
 typedef struct Addition {
 	Slice name, addresses;
 	uint16_t weight, id;
+	bool is_current; /* the new shard is at feature level 5 */
 } Addition;
 
 /* MapChange */
@@ -69,6 +71,25 @@ try_shard(const Home *h, const Addition *a, Buf *addresses)
 	if (st == ST_CLOSED || st == ST_CANNOT_CONNECT || st == ST_TIMEOUT || st == ST_NOT_LEADER)
 		return status_prefix(ST_BAD_REQUEST, "the new shard cannot be reached");
 	return st == ST_OK ? ST_OK : status_prefix(ST_BAD_REQUEST, "this cannot become a shard");
+}
+
+/* Databases other than 0 need feature level 5 in all shards. */
+static Status
+check_release(Home *h, Addition *a, const MapRequest *q)
+{
+	Status st = joins_ask(a->addresses, slice_of(NULL, 0), NULL);
+
+	if (st != ST_OK && st != ST_BAD_REQUEST)
+		return status_prefix(ST_BAD_REQUEST, "the new shard cannot be reached");
+	a->is_current = st == ST_OK;
+	if (shard_number() == 0)
+		h->grew = a->is_current && kvstore_level_allows(LEVEL_CONFINED);
+	if (h->grew)
+		return a->is_current
+				   ? ST_OK
+				   : status_fail(ST_BAD_REQUEST, "the new shard is below feature level 5: upgrade it first");
+	KV_TRY(check_databases());
+	return check_database_clients(q->database_clients);
 }
 
 /* A cluster that was alone becomes the first shard, as it is. */
@@ -116,6 +137,8 @@ say_added(const Addition *a, int timeout_ms, Buf *text)
 	Status st = join_found(a->id, timeout_ms);
 
 	KV_TRY(buf_printf(text, "%.*s is a shard now. ", (int) a->name.len, (const char *) a->name.data));
+	if (a->is_current && scripts_give(a->addresses) != ST_OK)
+		KV_TRY(buf_printf(text, "It lacks Redis' scripts, so load them again (%s). ", status_detail()));
 	if (st == ST_OK)
 		return buf_printf(text, "It has no data yet: kvctl shard rebalance gives it its share");
 	return buf_printf(text, "It will be notified as soon as it answers (%s)", status_detail());
@@ -131,10 +154,6 @@ add(const MapRequest *q, int timeout_ms, Buf *text)
 	bool first = shard_number() == 0, changed;
 	Status st = take_weight(q->more, &a.weight);
 
-	if (st == ST_OK)
-		st = check_databases();
-	if (st == ST_OK)
-		st = check_database_clients(q->database_clients);
 	if (st == ST_OK && access_number() != 0)
 		st = map_may_have_users();
 	if (st == ST_OK)
@@ -144,6 +163,10 @@ add(const MapRequest *q, int timeout_ms, Buf *text)
 	if (st == ST_OK)
 		st = try_shard(&h, &a, &addresses);
 	a.addresses = slice_buf(&addresses);
+	if (st == ST_OK)
+		st = check_release(&h, &a, q);
+	if (st == ST_OK && !q->dry_run && a.is_current)
+		st = users_give(a.addresses);
 	if (st == ST_OK && q->dry_run) {
 		st = buf_printf(text, "%.*s would be a shard", (int) a.name.len, (const char *) a.name.data);
 	} else if (st == ST_OK) {
@@ -199,7 +222,7 @@ take_key(Slice key, Cut *out)
 	return ST_OK;
 }
 
-static Status
+Status
 take_places(const Home *h, const MapRequest *q, Cut *start, Cut *end)
 {
 	if (h->map.placement == PLACEMENT_HASHED)
@@ -278,6 +301,7 @@ plan_moves(bool dry_run, int timeout_ms, Buf *text, size_t *planned)
 {
 	uint64_t version, bytes = 0;
 	Home h = { 0 }, now = { 0 };
+	Buf notes = { 0 };
 	size_t n = 0;
 	const HomeMove *m;
 	Status st = map_load(&h, &version);
@@ -287,7 +311,7 @@ plan_moves(bool dry_run, int timeout_ms, Buf *text, size_t *planned)
 			status_fail(ST_BAD_REQUEST,
 						"%zu moves are not done yet: wait for them, or stop them with kvctl shard cancel", n);
 	if (st == ST_OK)
-		st = even_plan(&h);
+		st = even_plan(&h, &notes);
 	m = home_moves(&h, &n);
 	*planned = n;
 	for (size_t i = 0; i < n; i++)
@@ -297,11 +321,15 @@ plan_moves(bool dry_run, int timeout_ms, Buf *text, size_t *planned)
 	if (st == ST_OK && dry_run)
 		st = put_moves_table(&h, text);
 	else if (st == ST_OK && n == 0)
-		st = buf_printf(text, "each shard has its share: nothing has to move");
+		st = buf_printf(text,
+						notes.len > 0 ? "nothing can move" : "each shard has its share: nothing has to move");
 	else if (st == ST_OK)
 		st = buf_printf(text, "%zu %s with about %llu %s", n, n == 1 ? "move" : "moves",
 						(unsigned long long) (bytes < 1048576 ? bytes / 1024 : bytes / 1048576),
 						bytes < 1048576 ? "kB" : "MB");
+	if (st == ST_OK && notes.len > 0)
+		st = buf_printf(text, "%s%.*s", dry_run ? "\n" : ". ", (int) notes.len, (const char *) notes.data);
+	buf_free(&notes);
 	home_free(&h);
 	home_free(&now);
 	return st;
@@ -429,6 +457,8 @@ check_heir(const Home *h, const MapRequest *q)
 	if (q->action != PROTO_MAP_REMOVE || s == NULL || s->id != home_id(&h->map) || heir == NULL)
 		return ST_OK;
 	st = users_are_there(heir->addresses);
+	if (st == ST_OK && !q->dry_run)
+		st = joins_hand_over(heir->addresses);
 	return st == ST_OK ? ST_OK
 					   : status_prefix(ST_BAD_REQUEST, "%.*s is to keep the map of the shards then",
 									   (int) heir->name.len, (const char *) heir->name.data);
@@ -481,6 +511,20 @@ change_and_say(const MapRequest *q, int timeout_ms, Buf *text)
 	return st;
 }
 
+/* These requests are also for a server that is no shard yet. */
+static Status
+pins_or_warnings(const MapRequest *q, Buf *text)
+{
+	uint64_t version;
+	Home h = { 0 };
+	Status st = shard_number() != 0 ? map_load(&h, &version) : ST_OK;
+
+	if (st == ST_OK)
+		st = q->action == PROTO_MAP_WARNINGS ? warnings_request(&h, q, text) : pins_request(&h, q, text);
+	home_free(&h);
+	return st;
+}
+
 Status
 map_request(const MapRequest *q, int timeout_ms, Buf *text)
 {
@@ -492,6 +536,8 @@ map_request(const MapRequest *q, int timeout_ms, Buf *text)
 	KV_TRY(kvstore_wait_gate(wal_generation(), timeout_ms));
 	if (q->action == PROTO_MAP_ADD)
 		st = add(q, timeout_ms, text);
+	else if (q->action >= PROTO_MAP_PIN)
+		st = pins_or_warnings(q, text);
 	else if (shard_number() == 0)
 		st = none_yet();
 	else if (q->action == PROTO_MAP_REBALANCE)

@@ -152,9 +152,29 @@ first_placement(Placement *out)
 {
 	bool any;
 
-	KV_TRY(has_keys(KEYSPACE_USER, KEYSPACE_USER, &any));
+	KV_TRY(has_keys(KEYSPACE_USER, KEYSPACE_LAST, &any));
 	*out = any ? PLACEMENT_ORDERED : PLACEMENT_HASHED;
 	return ST_OK;
+}
+
+Status
+map_encode_first(const ShardMap *m, Buf *out)
+{
+	const ShardInfo *s = shard_map_shard(m, FIRST_SHARD);
+	Home h = { .map.version = m->version, .grew = true };
+	Buf nodes = { 0 };
+	Status st;
+
+	if (m->placement == PLACEMENT_HASHED && s->addresses.len > 0) /* by the list `shards` */
+		return shard_map_encode(m, out);
+	st = s->addresses.len > 0 ? buf_set(&nodes, s->addresses) : own_nodes(s->addresses, &nodes);
+	if (st == ST_OK)
+		st = home_begin(&h, s->name, slice_buf(&nodes), m->placement);
+	if (st == ST_OK)
+		st = home_encode(&h, out);
+	buf_free(&nodes);
+	home_free(&h);
+	return st;
 }
 
 static Status

@@ -15,6 +15,7 @@
 #include "port/proc.h"
 #include "shard/clean_up.h"
 #include "storage/shard.h"
+#include "storage/joined.h"
 
 #define PAUSE_US 1000000 /* between two reports, ... */
 #define PAUSE_SHARD_US                                                                                       \
@@ -206,6 +207,8 @@ begin_moves(uint32_t generation, const Home *h)
 		if (m[i].state != HOME_MOVES || m[i].to != o->self)
 			continue;
 		r = &o->range[ownership_find(o, slice_of(NULL, 0), slice_of(s.start.bytes, s.start.len))];
+		if (r->move < s.move && s.end.len == 0 && !h->grew && (r->state != RANGE_GONE || r->dropped))
+			KV_TRY(check_databases()); /* the move would wipe what an older release has left there */
 		if (r->move < s.move)
 			KV_TRY(kvstore_shard_step(generation, &s, MAPPER_TIMEOUT_MS, &position));
 	}
@@ -282,6 +285,7 @@ mapper_step(uint64_t *nap_us)
 	if (keep_up(generation, nap_us) != ST_OK &&
 		wal_generation_open(generation)) /* else another node sees to it */
 		complain("the map of shards cannot be brought up to date");
+	joined_save(0);
 	*nap_us = with_jitter(*nap_us);
 	return ST_OK;
 }

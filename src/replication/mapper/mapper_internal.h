@@ -75,16 +75,33 @@ KV_CHECK Status sessions_left(Slice addresses, uint64_t *open, uint64_t *left_ms
 KV_CHECK Status limits_copy(ShardLink *l, Slice home, uint32_t generation);
 
 /* ---- users.c */
+/* The home sends a new shard its users, and the texts of its scripts. */
+KV_CHECK Status users_give(Slice addresses);
+KV_CHECK Status scripts_give(Slice addresses);
 /* Does another shard have the same users as this one? BUSY: not yet. */
 KV_CHECK Status users_are_there(Slice addresses);
 /* The leader of another shard takes over the home's users. `home`: its addresses. *same: this shard has them now. */
 KV_CHECK Status users_copy(ShardLink *l, Slice home, uint32_t generation, int timeout_ms, bool *same);
 
 /* ---- even.c: the home. Plan moves after which each shard has its share. What asking the shards fails with. */
-KV_CHECK Status even_plan(Home *h);
+/* notes: gets sentences on why the shards stay uneven, and on what clients may notice. */
+KV_CHECK Status even_plan(Home *h, Buf *notes);
+
+/* ---- pins.c: the home. h is empty on a server that is no shard yet. */
+/* map_joins() at another shard. list may be NULL. */
+KV_CHECK Status joins_ask(Slice addresses, Slice given, Buf *list);
+KV_CHECK Status joins_collect(const Home *h, Buf *list);
+/* Give the next home all that this one knows. */
+KV_CHECK Status joins_hand_over(Slice addresses);
+KV_CHECK Status pins_request(const Home *h, const MapRequest *q, Buf *text);
+
+/* ---- warnings.c: the same */
+KV_CHECK Status warnings_request(const Home *h, const MapRequest *q, Buf *text);
 
 /* ---- change.c: the home's leader. Plan, and have the moves wait for their turn. BAD_REQUEST: others are not done. */
 KV_CHECK Status plan_moves(bool dry_run, int timeout_ms, Buf *text, size_t *planned);
+/* The range that a request names. BAD_REQUEST. */
+KV_CHECK Status take_places(const Home *h, const MapRequest *q, Cut *start, Cut *end);
 
 /* ---- status.c */
 /* "0-99", or keys in quotes. */

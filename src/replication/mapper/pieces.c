@@ -13,6 +13,7 @@
 
 #include "common/shard_map.h"
 #include "ipc/scaled_bound.h"
+#include "shard/joins.h"
 #include "storage/live_bytes.h"
 #include "storage/range.h"
 #include "storage/shard.h"
@@ -49,7 +50,7 @@ measure(Measure how, Snapshot *s, const Cut *start, const Cut *end, uint64_t *by
 	uint8_t first[1 + CUT_MAX] = { KEYSPACE_USER }, last[1 + CUT_MAX] = { KEYSPACE_USER };
 	uint8_t twin_room[2][TWIN_BOUND_ROOM(1 + CUT_MAX)];
 	Slice from = slice_of(first, (size_t) start->len + 1);
-	Slice to = end->len > 0 ? slice_of(last, (size_t) end->len + 1) : range_user_end();
+	Slice to = end->len > 0 ? slice_of(last, (size_t) end->len + 1) : range_space_end(KEYSPACE_LAST);
 
 	memcpy(first + 1, start->bytes, start->len);
 	memcpy(last + 1, end->bytes, end->len);
@@ -150,24 +151,9 @@ next_cut(const Cut *start, const Cut *end, uint64_t wanted, Cut *out, bool *foun
 	return ST_OK;
 }
 
-/*
- * Keys that are equal up to the end of their {tag} stay together, and so do those of a lock (rule M14). A cut among
- * them moves after them. False: no cut is left before `end`.
- */
-static bool
-pass_tag(Cut *cut, const Cut *end)
-{
-	size_t prefix = shard_cut_inside_tag(slice_of(cut->bytes, cut->len));
-
-	if (prefix == 0)
-		return true;
-	cut->len = (uint8_t) prefix;
-	cut->bytes[prefix - 1]++;
-	return end->len == 0 || slice_cmp(slice_of(cut->bytes, cut->len), slice_of(end->bytes, end->len)) < 0;
-}
-
+/* Keys with one {tag} stay together, and so do those of a lock (rule M14) and of a joined family. */
 static Status
-cut_keys(const Cut *start, const Cut *end, uint64_t wanted, Snapshot *s, Buf *out)
+cut_keys(const Cut *start, const Cut *end, uint64_t wanted, const Buf *joins, Snapshot *s, Buf *out)
 {
 	Cut from = *start, to;
 	uint64_t bytes;
@@ -176,7 +162,8 @@ cut_keys(const Cut *start, const Cut *end, uint64_t wanted, Snapshot *s, Buf *ou
 	while (found) {
 		kvstore_renew_read(s);
 		KV_TRY(next_cut(&from, end, wanted, &to, &found));
-		found = found && pass_tag(&to, end);
+		to = joins_next_cut(joins, &from, found ? &to : end);
+		found = to.len > 0 && (end->len == 0 || slice_cmp(cut_slice(&to), cut_slice(end)) < 0);
 		if (!found)
 			to = *end;
 		KV_TRY(measure(kvstore_live_bytes, s, &from, &to, &bytes));
@@ -202,8 +189,9 @@ own_bytes(const Ownership *o, uint64_t *bytes)
 }
 
 Status
-map_pieces(Buf *out)
+map_pieces(Slice joins, Buf *out)
 {
+	Buf list = { 0 };
 	uint64_t number, bytes;
 	const Ownership *o = shard_table(&number);
 	Snapshot s;
@@ -213,6 +201,8 @@ map_pieces(Buf *out)
 		return status_fail(ST_BAD_REQUEST, "this server is not one of several shards");
 	kvstore_begin_read(&s, 0);
 	st = own_bytes(o, &bytes);
+	if (st == ST_OK)
+		st = joins_decode(&list, joins);
 	for (uint32_t i = 0; i < o->n && st == ST_OK; i++) {
 		Cut end = i + 1 < o->n ? o->range[i + 1].start : (Cut){ 0 };
 		uint64_t wanted = bytes / PIECES_WANTED < PIECE_BYTES_MIN ? PIECE_BYTES_MIN : bytes / PIECES_WANTED;
@@ -221,8 +211,9 @@ map_pieces(Buf *out)
 			continue;
 		st = o->placement == PLACEMENT_HASHED
 				 ? cut_slots(&o->range[i].start, &end, bytes / WALKED_SLOTS, &s, out)
-				 : cut_keys(&o->range[i].start, &end, wanted, &s, out);
+				 : cut_keys(&o->range[i].start, &end, wanted, &list, &s, out);
 	}
 	kvstore_end_read();
+	buf_free(&list);
 	return st;
 }

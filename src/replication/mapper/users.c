@@ -3,6 +3,7 @@
  *
  * Users, tokens and the mode are keys of the system keyspace. Each shard's mapper compares its own with the home's and
  * takes over what differs. While the home has none, nothing is taken over: a server that asks for logins still does.
+ * A new shard is given the users before it is in the map, and then the texts of scripts.
  *
  * A list, little-endian, in the order of keys: each u32 length of the key, u32 of the value, u64 deadline (0: none),
  * key, value.
@@ -13,9 +14,12 @@
 #include "port/secret.h"
 #include "storage/lease.h"
 #include "storage/op.h"
+#include "storage/shard.h"
 
 #define HEAD 16
-#define WRITE_OPS 64 /* in one record */
+#define SCRIPT_TAG 'x'     /* backend/script_texts.h */
+#define GIVEN_BYTES 262144 /* a request ends with the entry that passes this size */
+#define WRITE_OPS 64       /* in one record */
 
 static const uint8_t tags[] = { 'a', 't', 'u' }; /* behind the keyspace: the mode, tokens, users */
 
@@ -58,24 +62,26 @@ walk(Buf *from, Slice end, Buf *out)
 }
 
 static Status
+list_tag(uint8_t tag, Buf *out)
+{
+	uint8_t first[2] = { KEYSPACE_SYSTEM, tag }, end[2] = { KEYSPACE_SYSTEM, (uint8_t) (tag + 1) };
+	Buf from = { 0 };
+	Status st;
+
+	KV_TRY(buf_set(&from, slice_of(first, sizeof first)));
+	do
+		st = walk(&from, slice_of(end, sizeof end), out);
+	while (st == ST_BUSY);
+	buf_free(&from);
+	return st == ST_NOT_FOUND ? ST_OK : st;
+}
+
+static Status
 list_users(Buf *out)
 {
-	Buf from = { 0 };
-	Status st = ST_OK;
-
-	for (size_t i = 0; i < sizeof tags && st == ST_OK; i++) {
-		uint8_t first[2] = { KEYSPACE_SYSTEM, tags[i] },
-				end[2] = { KEYSPACE_SYSTEM, (uint8_t) (tags[i] + 1) };
-
-		st = buf_set(&from, slice_of(first, sizeof first));
-		if (st == ST_OK)
-			do
-				st = walk(&from, slice_of(end, sizeof end), out);
-			while (st == ST_BUSY);
-		st = st == ST_NOT_FOUND ? ST_OK : st;
-	}
-	buf_free(&from);
-	return st;
+	for (size_t i = 0; i < sizeof tags; i++)
+		KV_TRY(list_tag(tags[i], out));
+	return ST_OK;
 }
 
 static void
@@ -137,7 +143,7 @@ next_user(Reader *r, User *out)
 	out->key = read_bytes(r, get_u32(head));
 	out->value = read_bytes(r, get_u32(head + 4));
 	return reader_ok(r) && out->key.len >= 2 && out->key.data[0] == KEYSPACE_SYSTEM &&
-		   memchr(tags, out->key.data[1], sizeof tags) != NULL;
+		   (memchr(tags, out->key.data[1], sizeof tags) != NULL || out->key.data[1] == SCRIPT_TAG);
 }
 
 typedef struct Changes {
@@ -290,5 +296,69 @@ users_copy(ShardLink *l, Slice home, uint32_t generation, int timeout_ms, bool *
 		st = take_over(&c, slice_buf(&own), answer);
 	buf_free(&c.body);
 	buf_free(&own);
+	return st;
+}
+
+/* ---- giving */
+
+static Status
+give(Slice addresses, Slice list)
+{
+	ShardLink link = SHARD_LINK_CLOSED;
+	Reader r = reader_of(list.data, list.len);
+	const uint8_t *sent = r.p;
+	Status st = ST_OK;
+	Slice answer;
+	User u;
+
+	while (st == ST_OK && next_user(&r, &u))
+		if (r.p - sent >= GIVEN_BYTES || reader_left(&r) == 0) {
+			st = map_call(&link, addresses, PROTO_MAP_GIVE, slice_of(sent, (size_t) (r.p - sent)), &answer);
+			sent = r.p;
+		}
+	link_close(&link);
+	return st;
+}
+
+Status
+users_give(Slice addresses)
+{
+	Buf list = { 0 };
+	Status st = list_users(&list);
+
+	if (st == ST_OK)
+		st = give(addresses, slice_buf(&list));
+	buf_free(&list);
+	return st;
+}
+
+Status
+scripts_give(Slice addresses)
+{
+	Buf list = { 0 };
+	Status st = list_tag(SCRIPT_TAG, &list);
+
+	if (st == ST_OK)
+		st = give(addresses, slice_buf(&list));
+	buf_free(&list);
+	return st;
+}
+
+Status
+map_take_given(Slice list, int timeout_ms)
+{
+	Changes c = { .generation = wal_generation(), .timeout_ms = timeout_ms };
+	uint64_t number;
+	const Ownership *o = shard_table(&number);
+	Status st;
+
+	if (!is_sound(list))
+		return status_fail(ST_BAD_REQUEST, "the list of users or scripts is invalid");
+	for (uint32_t i = 0; o != NULL && i < o->n; i++)
+		if (o->range[i].state == RANGE_OWNED)
+			return status_fail(ST_BAD_REQUEST, "only a new shard is given users and scripts");
+	KV_TRY(kvstore_wait_gate(c.generation, timeout_ms));
+	st = take_over(&c, slice_of(NULL, 0), list);
+	buf_free(&c.body);
 	return st;
 }

@@ -7,6 +7,7 @@
  */
 #include "changes_internal.h"
 #include "move/shard_internal.h"
+#include "storage/range.h"
 
 /* An OWN or a GONE that held. */
 typedef struct Handover {
@@ -89,7 +90,7 @@ piece_end(const Pieces *p, const Piece *piece, uint8_t buf[1 + CUT_MAX])
 {
 	Cut end = end_cut(p, piece);
 
-	return shard_cut_key(&end, true, buf);
+	return end.len > 0 ? shard_cut_key(&end, true, buf) : range_user_end();
 }
 
 /* Have a piece begin at the cut. */

@@ -11,6 +11,7 @@
 #include "port/clock.h"
 #include "storage/access.h"
 #include "storage/shard.h"
+#include "storage/databases.h"
 
 /* The most that one record holds. */
 #define RECORD_KEYS 16384
@@ -90,8 +91,8 @@ state_of_key(Record *r, Slice index_key, Slice key, RangeState *state)
 		return st == ST_NOT_FOUND ? ST_OK : st;
 	KV_TRY(shard_table_at(&r->snapshot, &o));
 	*state = RANGE_OWNED;
-	if (o != NULL && key.data[0] == KEYSPACE_USER)
-		*state = o->range[ownership_find(o, slice_of(NULL, 0), slice_of(key.data + 1, key.len - 1))].state;
+	if (o != NULL && is_database_space(key.data[0]))
+		*state = range_of_key(o, key)->state;
 	return ST_OK;
 }
 

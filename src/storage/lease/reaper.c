@@ -19,6 +19,7 @@
 #include "lease_internal.h"
 #include "port/clock.h"
 #include "storage/history.h"
+#include "storage/joined.h"
 #include "storage/size_limit.h"
 #include "storage/lease_count.h"
 
@@ -58,6 +59,8 @@ static PROCESS_LOCAL Reaper reaper;
 bool
 reaper_is_needed(void)
 {
+	if (joined_is_due(JOINED_SAVE_MS))
+		return true;
 	return atomic_load(&kvs->lease_changes) != 0 || atomic_load(&kvs->twin_used) || size_limits_exist();
 }
 

@@ -11,6 +11,7 @@
 #include "ipc/nodestate.h"
 #include "limit_internal.h"
 #include "port/clock.h"
+#include "storage/databases.h"
 #include "types/collection.h"
 #include "storage/prefetch.h"
 
@@ -90,10 +91,9 @@ meter_owns(const MeterView *v, Slice key, bool writes)
 {
 	RangeState state;
 
-	if (v->owned == NULL || key.data[0] != KEYSPACE_USER)
+	if (v->owned == NULL || !is_database_space(key.data[0]))
 		return true;
-	state = v->owned->range[ownership_find(v->owned, slice_of(NULL, 0), slice_of(key.data + 1, key.len - 1))]
-				.state;
+	state = range_of_key(v->owned, key)->state;
 	return state == RANGE_OWNED || (state == RANGE_LEAVING && !writes);
 }
 

@@ -43,7 +43,7 @@ hash_of_ranges(const SizeLimit *l, const Ownership *o)
 
 	if (o == NULL)
 		return 1;
-	i = ownership_find(o, slice_of(NULL, 0), prefix);
+	i = l->space == KEYSPACE_USER ? ownership_find(o, slice_of(NULL, 0), prefix) : o->n - 1;
 	hash = is_served(&o->range[i]) ? 2 : 4;
 	for (i++; i < o->n && slice_has_prefix(cut_slice(&o->range[i].start), prefix); i++)
 		if (is_served(&o->range[i]) != is_served(&o->range[i - 1]))
@@ -67,7 +67,7 @@ share_of(const SizeLimit *l, const Ownership *o)
 {
 	uint64_t slots = 0;
 
-	if (o == NULL || !shard_is_hashed())
+	if (o == NULL || !shard_is_hashed() || l->space != KEYSPACE_USER)
 		return l->bytes;
 	for (uint32_t i = 0; i < o->n; i++)
 		slots += is_served(&o->range[i]) ? first_slot(o, i + 1) - first_slot(o, i) : 0;

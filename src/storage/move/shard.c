@@ -176,7 +176,7 @@ Slice
 shard_cut_key(const Cut *c, bool end, uint8_t buf[1 + CUT_MAX])
 {
 	if (end && c->len == 0)
-		return range_user_end();
+		return range_space_end(KEYSPACE_LAST); /* storage/databases.h */
 	buf[0] = KEYSPACE_USER;
 	memcpy(buf + 1, c->bytes, c->len);
 	return slice_of(buf, (size_t) c->len + 1);
@@ -271,20 +271,54 @@ found(Slice table, uint64_t version, uint64_t now_ms, bool *held)
 	return ST_OK;
 }
 
-/* The step is alone in its record, so the version after its own is free. An empty twin needs no deletion. */
-static Status
-delete_range(const MoveStep *s, uint64_t version)
+/* May the keyspace have entries? One short walk tells. If it fails, a needless deletion does no harm. */
+static bool
+may_have_entries(uint8_t space, Lsn below)
 {
-	uint8_t start[1 + CUT_MAX], end[1 + CUT_MAX], twins[2][TWIN_BOUND_ROOM(1 + CUT_MAX)];
-	RangeDelete r = { .version = version };
+	Snapshot s = { .at = below };
+	Scan *sc;
+	Entry e;
+	Status st;
+	bool may;
 
-	r.start = shard_cut_key(&s->start, false, start);
-	r.end = shard_cut_key(&s->end, true, end);
-	KV_TRY(apply_range(&r));
+	apply_count_read();
+	if (scan_open_in(atomic_load(&kvs->current), &s, slice_of(&space, 1), &sc) != ST_OK)
+		return true;
+	kvstore_scan_keys_only(sc);
+	st = kvstore_scan_next(sc, &e);
+	if (st != ST_OK)
+		e.key = st == ST_BUSY ? kvstore_scan_last(sc) : slice_of(NULL, 0);
+	may = st != ST_NOT_FOUND && (e.key.len == 0 || e.key.data[0] == space);
+	kvstore_scan_close(sc);
+	return may;
+}
+
+/* An empty twin needs no deletion. */
+static Status
+delete_with_parts(Slice start, Slice end, uint64_t version)
+{
+	uint8_t twins[2][TWIN_BOUND_ROOM(1 + CUT_MAX)];
+
+	KV_TRY(apply_range(&(RangeDelete){ start, end, version }));
 	if (!twin_is_used())
 		return ST_OK;
 	return apply_range(
-		&(RangeDelete){ twin_bound_in(r.start, twins[0]), twin_bound_in(r.end, twins[1]), version + 1 });
+		&(RangeDelete){ twin_bound_in(start, twins[0]), twin_bound_in(end, twins[1]), version + 1 });
+}
+
+/* The step is alone in its record, which has more than two bytes for each database. So these versions are free. */
+static Status
+delete_range(const MoveStep *s, uint64_t version)
+{
+	uint8_t start[1 + CUT_MAX], end[1 + CUT_MAX];
+
+	KV_TRY(delete_with_parts(shard_cut_key(&s->start, false, start),
+							 s->end.len > 0 ? shard_cut_key(&s->end, true, end) : range_user_end(), version));
+	for (uint8_t space = KEYSPACE_USER + 1; s->end.len == 0 && space <= KEYSPACE_LAST; space++)
+		if (may_have_entries(space, version) || may_have_entries(space + KEYSPACE_TWIN, version))
+			KV_TRY(delete_with_parts(slice_of(&space, 1), range_space_end(space),
+									 version + 2 * (uint64_t) (space - KEYSPACE_USER)));
+	return ST_OK;
 }
 
 /* The table has changed. quiet: in nothing that requests are judged by. */

@@ -354,7 +354,9 @@ place_page(Page *p, Buf *from)
 	if (at == parts)
 		keys->from = keys->end;
 	if (p->ask->last.len > 0) {
-		KV_TRY(buf_set(from, slice_of(at->start.data, 1)));
+		uint8_t space = (uint8_t) (at->start.data[0] + p->ask->database);
+
+		KV_TRY(buf_set(from, slice_of(&space, 1)));
 		KV_TRY(buf_append_slice(from, p->ask->last));
 		KV_TRY(buf_append(from, "", 1)); /* a zero byte: the next key there can be */
 		at->from = slice_buf(from);
@@ -400,6 +402,8 @@ fill(Page *p, Buf *last)
 	if (st == ST_OK && !p->head.more && twin_is_used())
 		st = add_all(p, &p->stretch[PARTS], last);
 	p->head.in_parts = p->head.more && last->len > 0 && is_twin_space(last->data[0]);
+	if (p->head.more && last->len > 0)
+		p->head.database = (uint8_t) (last->data[0] % KEYSPACE_TWIN - KEYSPACE_USER);
 	buf_free(&from);
 	return st;
 }

@@ -10,6 +10,7 @@
 #include "common/key_table.h"
 #include "kvstore_internal.h"
 #include "storage/access.h"
+#include "storage/databases.h"
 #include "storage/message.h"
 #include "storage/shard.h"
 #include "storage/twin.h"
@@ -254,9 +255,8 @@ add_if_owned(Snapshot *s, Slice key, uint64_t until_ms, FieldRemoval *r)
 	const Ownership *o;
 
 	KV_TRY(shard_table_at(s, &o));
-	if (o != NULL && key.len > 0 && key.data[0] == KEYSPACE_USER &&
-		o->range[ownership_find(o, slice_of(NULL, 0), slice_of(key.data + 1, key.len - 1))].state !=
-			RANGE_OWNED)
+	if (o != NULL && key.len > 0 && is_database_space(key.data[0]) &&
+		range_of_key(o, key)->state != RANGE_OWNED)
 		return ST_OK;
 	return field_expiry_add(s, key, until_ms, r);
 }

@@ -18,6 +18,7 @@
 #include "kvstore_internal.h"
 #include "port/clock.h"
 #include "port/proc.h"
+#include "storage/databases.h"
 #include "storage/twin.h"
 #include "sweep_plan.h"
 #include "types/collection.h"
@@ -162,10 +163,10 @@ may_sweep(Sweeper *w, Slice key, bool *may)
 	const OwnedRange *r;
 
 	KV_TRY(shard_table_at(&w->snapshot, &o));
-	*may = o == NULL || key.data[0] != KEYSPACE_USER;
+	*may = o == NULL || !is_database_space(key.data[0]);
 	if (*may)
 		return ST_OK;
-	r = &o->range[ownership_find(o, slice_of(NULL, 0), slice_of(key.data + 1, key.len - 1))];
+	r = range_of_key(o, key);
 	*may = r->state == RANGE_OWNED && (r->keep == 0 || r->move != shard_paced_move());
 	return ST_OK;
 }

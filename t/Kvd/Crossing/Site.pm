@@ -170,7 +170,7 @@ sub contents
 {
 	my ($self) = @_;
 	return $self->{contents}{ $self->leader->name } //= Kvd::Crossing::Contents->new($self->leader->port,
-		$self->is_sharded ? 1 : DATABASES, ADMIN, first_password(ADMIN));
+		$self->is_sharded && !$self->{is_ordered} ? 1 : DATABASES, ADMIN, first_password(ADMIN));
 }
 
 # --- changes ----------------------------------------------------------------------------------------

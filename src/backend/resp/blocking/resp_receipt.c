@@ -112,8 +112,11 @@ Status
 receipt_recall(RespClient *k, Slice ticket, RespKeys keys)
 {
 	Slice answer;
+	Slice placing = shards_key_in(*keys.first, k->database);
 	int order;
 
+	if (k->database != 0)
+		keys = (RespKeys){ .first = &placing, .span = 1, .step = 1 };
 	KV_TRY(get_receipt(k->txn, ticket, &order, &answer));
 	if (order == 0 && answer.len > 0)
 		return buf_append_slice(&k->client.out, answer);

@@ -9,7 +9,8 @@
 static uint16_t
 shard_of(Slice key, int database)
 {
-	return database == 0 ? shards_owner(key)->id : shards_self();
+	return database == 0 || shards_grew_from_plain() ? shards_owner(shards_key_in(key, database))->id
+													 : shards_self();
 }
 
 uint16_t

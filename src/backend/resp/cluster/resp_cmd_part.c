@@ -3,6 +3,7 @@
  */
 #include "resp_part.h"
 
+#include "backend/shards.h"
 #include "common/hash.h"
 #include "resp_answer.h"
 #include "resp_forward.h"
@@ -66,7 +67,7 @@ coverage_of(int database, Slice start, Slice end)
 static int
 databases_of(const RespRequest *r)
 {
-	return (r->command->flags & RESP_ALL_DATABASES) != 0 ? 1 : 1;
+	return (r->command->flags & RESP_ALL_DATABASES) != 0 && shards_grew_from_plain() ? RESP_DATABASES : 1;
 }
 
 uint64_t

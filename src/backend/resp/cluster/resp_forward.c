@@ -70,6 +70,8 @@ place_of(const RespClient *k, const RespRequest *r)
 		return ROUTE_HERE;
 	if (k->router.asked_shard != 0 && !k->client.pooled)
 		return k->router.asked_shard;
+	if ((c->flags & (RESP_ALL_DATABASES | RESP_SPANS)) == RESP_ALL_DATABASES)
+		q.database = 1;
 	if ((c->flags & RESP_PATTERN) != 0 && shard_number() != 0 && !shard_is_hashed())
 		return place_of_pattern(k, r, &q);
 	keys = resp_keys(r);

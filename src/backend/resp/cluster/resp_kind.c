@@ -16,7 +16,7 @@ is_taken_for_plain(const RespClient *k)
 		return config.redis_clients == CLIENTS_PLAIN;
 	if (k->guess.settled && !k->called)
 		return true;
-	return !shard_is_hashed();
+	return shards_grew_from_plain();
 }
 
 bool

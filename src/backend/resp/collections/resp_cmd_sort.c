@@ -152,7 +152,7 @@ static Status
 check_same_shard(const Sort *s, Slice key)
 {
 	const Slice both[] = { s->r->arg[1], key };
-	Status st = op_judge_keys(both, 2, 1);
+	Status st = s->k->database == 0 ? op_judge_keys(both, 2, 1) : ST_OK;
 
 	if (st != ST_CROSS_SHARD)
 		return st;

@@ -2,6 +2,8 @@
  * resp_cmd_database.c - whole databases: FLUSHDB, FLUSHALL.
  */
 #include "backend/deletion.h"
+#include "cluster/resp_databases.h"
+#include "cluster/resp_shards.h"
 #include "cluster/resp_part.h"
 #include "resp_answer.h"
 #include "resp_commands.h"
@@ -119,7 +121,9 @@ flush(RespClient *k, const RespRequest *r, Status (*one)(RespClient *k, int data
 	Status st = rights_flush();
 
 	if (st == ST_OK)
-		st = resp_check_all_here(k);
+		st = all && k->database != 0 && !k->is_part && resp_has_other_shards()
+				 ? resp_check_whole_databases(k, 0, k->database)
+				 : resp_check_all_here(k);
 	if (st == ST_BAD_REQUEST)
 		return resp_refuse(k, st);
 	KV_TRY(st);

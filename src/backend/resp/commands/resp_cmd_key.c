@@ -1,6 +1,7 @@
 /*
  * resp_cmd_key.c - commands on keys, whatever their value is.
  */
+#include "cluster/resp_databases.h"
 #include "common/integer.h"
 #include "resp_answer.h"
 #include "resp_collection.h"
@@ -184,6 +185,7 @@ cmd_copy(RespClient *k, const RespRequest *r)
 		return resp_error(k, "ERR Copying to another database is not allowed in cluster mode");
 	if (database == k->database && slice_eq(r->arg[1], r->arg[2]))
 		return resp_error(k, "ERR source and destination objects are the same");
+	KV_TRY(resp_check_databases(k, r->arg[1], r->arg[2], database));
 	KV_TRY(copy_key(k, CAUSE_COPY_TO, r->arg[1], r->arg[2], database, replace, &done));
 	return resp_int(k, done);
 }
@@ -201,6 +203,7 @@ cmd_move(RespClient *k, const RespRequest *r)
 		return answered;
 	if (database == k->database)
 		return resp_error(k, "ERR source and destination objects are the same");
+	KV_TRY(resp_check_databases(k, r->arg[1], r->arg[1], database));
 	KV_TRY(copy_key(k, CAUSE_MOVE_TO, r->arg[1], r->arg[1], database, false, &done));
 	if (done)
 		KV_TRY(txn_delete(txn_with_cause(k->txn, CAUSE_MOVE_FROM), resp_internal(k, r->arg[1])));

@@ -28,8 +28,8 @@
 static bool
 wants_own_keys(const RespClient *k)
 {
-	return k->is_part ||
-		   (shard_is_hashed() && (!resp_is_for_plain(k) || (!resp_multi_executes(k) && !k->in_script)));
+	return k->is_part || (shard_is_hashed() && k->database == 0 &&
+						  (!resp_is_for_plain(k) || (!resp_multi_executes(k) && !k->in_script)));
 }
 
 /* A database other than 0 moves as a whole, and the request follows it. */

@@ -5,6 +5,7 @@
  */
 #include "backend/collection.h"
 #include "backend/deletion.h"
+#include "cluster/resp_databases.h"
 #include "common/integer.h"
 #include "resp_answer.h"
 #include "resp_commands.h"
@@ -103,7 +104,7 @@ exchange_all(RespClient *k, Names *in_a, Names *in_b, int a, int b)
 
 		if (x.len == 0 && y.len == 0)
 			return ST_OK;
-		KV_TRY(exchange(k, order <= 0 ? x : y, a, b));
+		KV_TRY(exchange(k, op_key_at_place(order <= 0 ? x : y), a, b));
 		if (order <= 0)
 			skip_name(in_a, x);
 		if (order >= 0)
@@ -129,6 +130,8 @@ cmd_swapdb(RespClient *k, const RespRequest *r)
 	KV_TRY(rights_flush());
 	if (a == b)
 		return resp_ok(k);
+	KV_TRY(resp_check_whole_databases(k, (int) a, (int) b));
+	txn_allow_any_slot(k->txn);
 	st = collect(k, (int) a, &in_a);
 	if (st == ST_OK)
 		st = collect(k, (int) b, &in_b);
@@ -143,7 +146,7 @@ cmd_swapdb(RespClient *k, const RespRequest *r)
 }
 
 const RespCommand resp_swapdb_commands[] = {
-	{ "swapdb", cmd_swapdb, 3, RESP_ATOMIC | RESP_NO_MULTI | RESP_BORROWS, ACCESS_KEYS, RESP_NO_KEYS,
-	  PROTO_PUT, "generic", "index1 index2", "Exchanges the keys of two databases." },
+	{ "swapdb", cmd_swapdb, 3, RESP_ATOMIC | RESP_NO_MULTI | RESP_BORROWS | RESP_ALL_DATABASES, ACCESS_KEYS,
+	  RESP_NO_KEYS, PROTO_PUT, "generic", "index1 index2", "Exchanges the keys of two databases." },
 	{ 0 },
 };

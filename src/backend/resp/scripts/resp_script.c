@@ -6,6 +6,7 @@
  */
 #include "resp_script.h"
 
+#include "backend/joining.h"
 #include "backend/shards.h"
 #include "backend/work.h"
 #include "common/config.h"
@@ -455,6 +456,8 @@ resp_script_run(RespClient *k, ScriptCall *call, unsigned flags, bool read_only)
 	if (call->keys > 0 && shard_number() != 0)
 		KV_TRY(use_slot(k, call->key[0]));
 	KV_TRY(begin(&h, k, call->function.data != NULL ? RUNS_FUNCTION : RUNS_SCRIPT));
+	for (size_t i = 0; i < (size_t) call->keys; i++)
+		txn_join_named(k->txn, resp_space(database), call->key[i]);
 	h.call = call;
 	h.database = database;
 	h.read_only = read_only || (flags & SCRIPT_NO_WRITES) != 0;

@@ -1,0 +1,56 @@
+/*
+ * op_joining.c - finds the keys of transactions and batches, and leaves out bulk loads. A backend.
+ */
+#include "backend/joining.h"
+
+#include "ops_internal.h"
+#include "storage/joined.h"
+#include "txn_view.h"
+
+/* A batch without conditions is a part of a bulk load from one of these sizes on. */
+#define BULK_OPS 100
+#define BULK_BYTES 131072
+
+void
+txn_join_nothing(Txn *t)
+{
+	t->joins_nothing = true;
+}
+
+void
+txn_join_named(Txn *t, uint8_t space, Slice key)
+{
+	joined_note(&t->first_joined, space, key);
+}
+
+void
+txn_join_used(Txn *t)
+{
+	if (t->joins_nothing || t->is_read || t->any_slot || (t->keys.n < 2 && t->first_joined.len == 0))
+		return;
+	for (size_t i = 0; i < t->keys.n; i++) {
+		Slice key = txn_key_at(t, i)->key;
+
+		joined_note(&t->first_joined, key.data[0], op_key_place(key));
+	}
+}
+
+void
+op_join_batch(const Client *c)
+{
+	const WriteRequest *w =
+		(const WriteRequest *) (const void *) (c->run.requests.data + c->run.requests.len);
+	Reader r;
+	Cut first;
+	Op op;
+
+	if (w->count < 2 || w->elsewhere || shard_is_hashed())
+		return;
+	r = reader_of(c->run.body.data + w->body_at, c->run.body.len - w->body_at);
+	if (!w->conditional &&
+		joined_session_loads(w->session, w->count >= BULK_OPS || reader_left(&r) >= BULK_BYTES))
+		return;
+	first.len = 0;
+	while (reader_left(&r) > 0 && op_decode(&r, &op) == ST_OK)
+		joined_note(&first, op.key.data[0], op_key_place(op.key));
+}

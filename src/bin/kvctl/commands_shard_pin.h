@@ -1,0 +1,12 @@
+/*
+ * commands_shard_pin.h - shard pin, unpin and pins: which ordered keys stay in one shard.
+ */
+#ifndef KVCTL_COMMANDS_SHARD_PIN_H
+#define KVCTL_COMMANDS_SHARD_PIN_H
+
+#include "kvctl.h"
+
+/* action: KV_SHARD_PIN, KV_SHARD_UNPIN or KV_SHARD_PINS. Returns the exit code. */
+int run_shard_pin(Ctl *ctl, int action, const Args *a);
+
+#endif

@@ -1,0 +1,18 @@
+/*
+ * joining.h - tells storage/joined.h which keys the atomic operations of all protocols use together.
+ */
+#ifndef BACKEND_JOINING_H
+#define BACKEND_JOINING_H
+
+#include "backend/txn.h"
+
+/* The transaction has several keys only to be faster, and could as well span shards. */
+void txn_join_nothing(Txn *t);
+/* The request names this client's key, which therefore has to be here even if the body does not use it. */
+void txn_join_named(Txn *t, uint8_t space, Slice key);
+/* After the body: all that it has read, watched or written. */
+void txn_join_used(Txn *t);
+/* Before op_write_end() of a client's atomic write that is no transaction. */
+void op_join_batch(const Client *c);
+
+#endif

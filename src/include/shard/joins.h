@@ -1,0 +1,66 @@
+/*
+ * joins.h - which ordered keys belong together. Pure.
+ *
+ * Programs make ever new names, so a *join* is not about two keys, but about their *families*: all keys with a prefix.
+ * A family ends with the last colon or slash before the first digit, if the key has one. So rq:job:7f3a is of the
+ * family rq:job:, and bull:mail:wait of bull:mail:. A list of joins is a Buf of Join[].
+ */
+#ifndef SHARD_JOINS_H
+#define SHARD_JOINS_H
+
+#include "shard/ownership.h"
+
+#define JOINS_MAX 4096 /* of a longer list, the oldest ones are dropped */
+#define JOIN_PINS_MAX 1024
+#define JOIN_KEPT_MS (UINT64_C(8) * 86400000) /* longer than the pause of a weekly job */
+
+/* Stored: never renumber. */
+typedef enum JoinKind {
+	JOIN_USED = 0,    /* an atomic operation has used keys of both families */
+	JOIN_ENTITY = 1,  /* it has used keys with the same number, such as user:7:name and user:7:mail */
+	JOIN_PINNED = 2,  /* by an operator; it does not expire */
+	JOIN_UNPINNED = 3 /* it overrides older copies of the pin */
+} JoinKind;
+
+typedef struct Join {
+	uint64_t time_ms; /* by the wall clock */
+	uint8_t kind;     /* JoinKind */
+	Cut family[2];    /* ascending; unused bytes are zero */
+} Join;
+
+static inline Join *
+joins_of(const Buf *list, size_t *n)
+{
+	*n = list->len / sizeof(Join);
+	return (Join *) (void *) list->data;
+}
+
+/* Do all keys of both families have to be in one shard? */
+static inline bool
+join_binds(const Join *j)
+{
+	return j->kind == JOIN_USED || j->kind == JOIN_PINNED;
+}
+
+/* The first CUT_MAX bytes. */
+Cut cut_of_key(Slice key);
+Join join_of_prefixes(JoinKind kind, Slice one, Slice other);
+/* False: no rebalance would separate the two keys anyway. */
+bool join_of_keys(Slice one, Slice other, Join *out);
+/* Has [start, end) keys of the family? */
+bool family_overlaps(const Cut *family, const Cut *start, const Cut *end);
+/* Has it some keys of the join, but not all? */
+bool join_is_divided(const Join *j, const Cut *start, const Cut *end);
+/*
+ * Where a piece that begins at `start` ends, if its size asks for `wanted`: at the next bound of a family, and never
+ * inside one. An empty cut is the end of all keys.
+ */
+Cut joins_next_cut(const Buf *list, const Cut *start, const Cut *wanted);
+
+/* Keep the newest copy of each join, and drop the expired ones. */
+void joins_tidy(Buf *list, uint64_t now_ms);
+KV_CHECK Status joins_encode(const Buf *list, Buf *out);
+/* Appends to the list. BAD_REQUEST. */
+KV_CHECK Status joins_decode(Buf *list, Slice bytes);
+
+#endif

@@ -1,0 +1,170 @@
+/*
+ * pins.c - the home collects the joins of all shards (shard/joins.h), and adds those that operators ask for.
+ *
+ * A backend or the mapper. A join stays with the shard that noted it, and the home stores what it collects.
+ */
+#include "mapper_internal.h"
+
+#include "common/escape.h"
+#include "storage/joined.h"
+#include "storage/level.h"
+
+Status
+map_joins(Slice given, int timeout_ms, Buf *out)
+{
+	Buf list = { 0 };
+	Status st;
+
+	KV_TRY(kvstore_wait_gate(wal_generation(), timeout_ms));
+	if (!kvstore_level_allows(LEVEL_CONFINED))
+		return kvstore_level_refuse(ST_BAD_REQUEST, "these shards need", LEVEL_CONFINED);
+	st = joins_decode(&list, given);
+	if (st == ST_OK)
+		st = given.len > 0 ? joined_store(&list, timeout_ms) : joined_load(&list);
+	if (st == ST_OK)
+		st = joins_encode(&list, out);
+	buf_free(&list);
+	return st;
+}
+
+Status
+joins_ask(Slice addresses, Slice given, Buf *list)
+{
+	ShardLink link = SHARD_LINK_CLOSED;
+	Slice answer;
+	Status st = map_call(&link, addresses, PROTO_MAP_JOINS, given, &answer);
+
+	if (st == ST_OK && list != NULL)
+		st = joins_decode(list, answer);
+	link_close(&link);
+	return st;
+}
+
+Status
+joins_collect(const Home *h, Buf *list)
+{
+	size_t n;
+	const ShardInfo *s = shard_map_shards(&h->map, &n);
+
+	if (h->map.placement == PLACEMENT_HASHED)
+		return ST_OK;
+	for (size_t i = 1; i < n; i++) {
+		Status st = home_shards(h)[i].founded ? joins_ask(s[i].addresses, slice_of(NULL, 0), list) : ST_OK;
+
+		/* An older release knows no joins, and an empty shard may be down for good. */
+		if (st != ST_OK && st != ST_BAD_REQUEST && home_ranges_of(h, s[i].id) > 0)
+			return status_prefix(st, "shard %.*s", (int) s[i].name.len, (const char *) s[i].name.data);
+	}
+	return kvstore_level_allows(LEVEL_CONFINED) && !kvstore_no_space() ? joined_store(list, MAPPER_TIMEOUT_MS)
+																	   : joined_load(list);
+}
+
+Status
+joins_hand_over(Slice addresses)
+{
+	Buf bytes = { 0 };
+	Status st = map_joins(slice_of(NULL, 0), MAPPER_TIMEOUT_MS, &bytes);
+
+	if (st == ST_OK && bytes.len > 0)
+		st = joins_ask(addresses, slice_buf(&bytes), NULL);
+	buf_free(&bytes);
+	return st == ST_BAD_REQUEST ? ST_OK : st; /* an older release */
+}
+
+static Status
+put_pins(const Buf *list, Buf *text)
+{
+	static const char *const reasons[] = {
+		[JOIN_USED] = "used", [JOIN_ENTITY] = "used by number", [JOIN_PINNED] = "pinned"
+	};
+	size_t n;
+	const Join *j = joins_of(list, &n);
+
+	KV_TRY(buf_printf(text, "prefix\twith\treason\n"));
+	for (size_t i = 0; i < n; i++) {
+		if (j[i].kind == JOIN_UNPINNED)
+			continue;
+		for (int side = 0; side < 2; side++) {
+			KV_TRY(escape_text(text, cut_slice(&j[i].family[side])));
+			KV_TRY(buf_append(text, "\t", 1));
+		}
+		KV_TRY(buf_printf(text, "%s\n", reasons[j[i].kind]));
+	}
+	return ST_OK;
+}
+
+/* The change is newer than all before it, also if another node's clock was ahead. */
+static uint64_t
+next_time(const Buf *list)
+{
+	uint64_t time_ms = clock_wall_ms();
+	size_t n;
+	const Join *j = joins_of(list, &n);
+
+	for (size_t i = 0; i < n; i++)
+		if (j[i].time_ms >= time_ms)
+			time_ms = j[i].time_ms + 1;
+	return time_ms;
+}
+
+static Status
+pin(Buf *list, Slice one, Slice other)
+{
+	Join added = join_of_prefixes(JOIN_PINNED, one, other);
+	size_t n, pins = 0;
+	const Join *j = joins_of(list, &n);
+
+	if (one.len == 0 || other.len == 0 || one.len > CUT_MAX || other.len > CUT_MAX)
+		return status_fail(ST_BAD_REQUEST, "a prefix of a pin has 1 to %d bytes", CUT_MAX);
+	for (size_t i = 0; i < n; i++)
+		pins += j[i].kind == JOIN_PINNED;
+	if (pins >= JOIN_PINS_MAX)
+		return status_fail(ST_BAD_REQUEST, "there are %d pins already: use shorter prefixes", JOIN_PINS_MAX);
+	added.time_ms = next_time(list);
+	return buf_append(list, &added, sizeof added);
+}
+
+static Status
+unpin(const Buf *list, Slice prefix)
+{
+	uint64_t time_ms = next_time(list);
+	size_t n, found = 0;
+	Join *j = joins_of(list, &n);
+
+	for (size_t i = 0; i < n; i++)
+		if (j[i].kind == JOIN_PINNED &&
+			(slice_eq(cut_slice(&j[i].family[0]), prefix) || slice_eq(cut_slice(&j[i].family[1]), prefix))) {
+			j[i].kind = JOIN_UNPINNED;
+			j[i].time_ms = time_ms;
+			found++;
+		}
+	return found > 0 ? ST_OK : status_fail(ST_BAD_REQUEST, "no pin has this prefix: see kvctl shard pins");
+}
+
+static Status
+change_pins(const Home *h, const MapRequest *q, Buf *list, Buf *text)
+{
+	bool pins = q->action == PROTO_MAP_PIN;
+
+	if (h->map.placement == PLACEMENT_HASHED)
+		return status_fail(ST_BAD_REQUEST,
+						   "keys are hashed here: give those that belong together the same {tag}");
+	KV_TRY(pins ? pin(list, q->name, q->what) : unpin(list, q->name));
+	if (!q->dry_run)
+		KV_TRY(joined_store(list, MAPPER_TIMEOUT_MS));
+	return buf_printf(text,
+					  pins ? "pinned. If these keys are apart, kvctl shard rebalance brings them together"
+						   : "unpinned");
+}
+
+Status
+pins_request(const Home *h, const MapRequest *q, Buf *text)
+{
+	Buf list = { 0 };
+	Status st = joins_collect(h, &list);
+
+	if (st == ST_OK)
+		st = q->action == PROTO_MAP_PINS ? put_pins(&list, text) : change_pins(h, q, &list, text);
+	buf_free(&list);
+	return st;
+}

@@ -1,0 +1,73 @@
+/*
+ * warnings.c - what clients would lose by a change of the shards, one line for each loss. A backend of the home.
+ */
+#include "mapper_internal.h"
+
+#include "common/escape.h"
+#include "shard/joins.h"
+
+#define SHOWN_JOINS 5
+
+static Status
+warn_of_first_shard(Buf *text)
+{
+	Placement placement;
+
+	KV_TRY(first_placement(&placement));
+	KV_TRY(buf_printf(text, "these servers stop serving etcd's API, permanently\n"));
+	if (placement == PLACEMENT_HASHED)
+		return buf_printf(
+			text, "the server is empty, so its keys become hashed, permanently: a transaction, script or "
+				  "MSET in database 0 then needs the same {tag} in all its keys\n");
+	return buf_printf(text, "keys stay ordered, permanently, so clients of Redis Cluster cannot be used. A "
+							"transaction or script needs all its keys in one shard: kvctl shard pins lists "
+							"the keys that a rebalance keeps together\n");
+}
+
+static Status
+warn_of_join(const Join *j, Buf *text)
+{
+	KV_TRY(buf_printf(text, "this range has only some of the keys that begin with \""));
+	KV_TRY(escape_text(text, cut_slice(&j->family[0])));
+	KV_TRY(buf_printf(text, "\" and \""));
+	KV_TRY(escape_text(text, cut_slice(&j->family[1])));
+	return buf_printf(text, "\", which are %s together: transactions over two shards are refused\n",
+					  j->kind == JOIN_PINNED ? "pinned" : "used");
+}
+
+static Status
+warn_of_move(const Home *h, const MapRequest *q, Buf *text)
+{
+	size_t n, shown = 0;
+	Buf list = { 0 };
+	const Join *j;
+	Cut start, end;
+	Status st;
+
+	KV_TRY(take_places(h, q, &start, &end));
+	if (end.len == 0 && h->grew)
+		KV_TRY(buf_printf(text, "Redis' databases 1 to 15 move with this range\n"));
+	st = joins_collect(h, &list);
+	j = joins_of(&list, &n);
+	for (size_t i = 0; i < n && shown < SHOWN_JOINS && st == ST_OK; i++)
+		if (join_is_divided(&j[i], &start, &end)) {
+			st = warn_of_join(&j[i], text);
+			shown++;
+		}
+	buf_free(&list);
+	return st;
+}
+
+Status
+warnings_request(const Home *h, const MapRequest *q, Buf *text)
+{
+	if (home_id(&h->map) == 0)
+		return slice_eq(q->name, slice_str("add")) ? warn_of_first_shard(text) : ST_OK;
+	if (slice_eq(q->name, slice_str("move")))
+		return warn_of_move(h, q, text);
+	if (!slice_eq(q->name, slice_str("rebalance")) || h->moves.len > 0 ||
+		h->map.placement == PLACEMENT_HASHED)
+		return ST_OK;
+	return buf_printf(text, "keys that kvctl shard pins does not list may be separated, and a transaction or "
+							"script over two shards is refused\n");
+}

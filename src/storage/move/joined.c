@@ -1,0 +1,270 @@
+/*
+ * joined.c - the joins that backends have noted, and those that are stored. Any process.
+ */
+#include "storage/joined.h"
+
+#include "common/coding.h"
+#include "common/elog.h"
+#include "common/hash.h"
+#include "port/clock.h"
+#include "storage/databases.h"
+#include "storage/level.h"
+#include "storage/op.h"
+#include "storage/shard.h"
+
+#define JOINED_KEY "\0joined"
+#define PROBES 8
+#define LOADERS 61
+#define RENEW_MS 3600000 /* a join that is still in use gets a new time so often */
+#define SAVE_TIMEOUT_MS 1000
+#define STORE_TRIES 8
+#define WORDS ((sizeof(Cut[2]) + 1 + 7) / 8)
+
+/* A join without its time: the families, then the kind. */
+typedef union Packed {
+	uint64_t word[WORDS];
+	uint8_t byte[WORDS * 8];
+} Packed;
+
+/* Writer: the backend that has exchanged `hash`. Readers skip a slot whose words do not have that hash. */
+typedef struct Slot {
+	_Atomic uint64_t hash, time_ms, word[WORDS];
+} Slot;
+
+typedef struct Shared {
+	_Atomic uint64_t unsaved_ns; /* since when; 0: all is stored. Backends set it, joined_save() clears it */
+	_Atomic uint64_t loader[LOADERS]; /* sessions; any backend */
+	Slot slot[JOINS_MAX];
+} Shared;
+
+static Shared *sh; /* NULL in programs that serve no clients */
+
+size_t
+joined_shmem_size(void)
+{
+	return sizeof(Shared);
+}
+
+void
+joined_shmem_init(void *mem)
+{
+	sh = mem; /* new shared memory is zero, and pages that stay so cost nothing */
+}
+
+/* ---- noting */
+
+static uint64_t
+hash_of(const Packed *p)
+{
+	return hash64(p->byte, sizeof p->byte, 0);
+}
+
+static void
+mark_unsaved(void)
+{
+	uint64_t none = 0;
+
+	(void) atomic_compare_exchange_strong(&sh->unsaved_ns, &none, clock_mono_ns());
+}
+
+/* The slot with this hash, or else the oldest one that could have it. */
+static Slot *
+slot_for(uint64_t hash)
+{
+	Slot *oldest = &sh->slot[hash % JOINS_MAX];
+
+	for (uint64_t i = 0; i < PROBES; i++) {
+		Slot *s = &sh->slot[(hash + i) % JOINS_MAX];
+
+		if (atomic_load(&s->hash) == hash)
+			return s;
+		if (atomic_load(&s->time_ms) < atomic_load(&oldest->time_ms))
+			oldest = s;
+	}
+	return oldest;
+}
+
+static void
+note(const Join *j)
+{
+	uint64_t now = clock_wall_ms(), hash, was;
+	Packed p = { 0 };
+	Slot *s;
+
+	memcpy(p.byte, j->family, sizeof j->family);
+	p.byte[sizeof j->family] = j->kind;
+	hash = hash_of(&p);
+	s = slot_for(hash);
+	was = atomic_load(&s->hash);
+	if ((was == hash && now < atomic_load(&s->time_ms) + RENEW_MS) ||
+		!atomic_compare_exchange_strong(&s->hash, &was, hash))
+		return;
+	atomic_store(&s->time_ms, now);
+	for (size_t i = 0; i < WORDS; i++)
+		atomic_store(&s->word[i], p.word[i]);
+	mark_unsaved();
+}
+
+void
+joined_note(Cut *first, uint8_t space, Slice key)
+{
+	Join j;
+
+	if (sh == NULL || shard_is_hashed() || !is_database_space(space) || key.len == 0)
+		return;
+	if (space != KEYSPACE_USER)
+		key = databases_key();
+	if (first->len == 0)
+		*first = cut_of_key(key);
+	else if (join_of_keys(cut_slice(first), key, &j))
+		note(&j);
+}
+
+bool
+joined_session_loads(uint64_t session, bool is_bulk)
+{
+	if (sh == NULL || session == 0)
+		return is_bulk;
+	if (is_bulk)
+		atomic_store(&sh->loader[session % LOADERS], session);
+	return is_bulk || atomic_load(&sh->loader[session % LOADERS]) == session;
+}
+
+/* ---- storing */
+
+static Status
+add_noted(Buf *list)
+{
+	for (size_t at = 0; sh != NULL && at < JOINS_MAX; at++) {
+		Slot *s = &sh->slot[at];
+		Join j = { .time_ms = atomic_load(&s->time_ms) };
+		Packed p;
+
+		for (size_t i = 0; i < WORDS; i++)
+			p.word[i] = atomic_load(&s->word[i]);
+		if (j.time_ms == 0 || hash_of(&p) != atomic_load(&s->hash))
+			continue;
+		memcpy(j.family, p.byte, sizeof j.family);
+		j.kind = p.byte[sizeof j.family];
+		KV_TRY(buf_append(list, &j, sizeof j));
+	}
+	return ST_OK;
+}
+
+static Slice
+stored_key(void)
+{
+	return slice_of(JOINED_KEY, sizeof JOINED_KEY - 1);
+}
+
+typedef struct Stored {
+	Buf value;
+	uint64_t version; /* 0: there is none */
+} Stored;
+
+static Status
+add_stored(Buf *list, Stored *stored)
+{
+	Snapshot s;
+	Entry e;
+	Status st;
+
+	kvstore_begin_read(&s, 0);
+	st = kvstore_get(&s, stored_key(), &e);
+	if (st == ST_OK) {
+		stored->version = e.version;
+		st = buf_set(&stored->value, e.value);
+	}
+	kvstore_end_read();
+	if (st == ST_OK)
+		st = joins_decode(list, slice_buf(&stored->value));
+	joins_tidy(list, clock_wall_ms());
+	return st == ST_NOT_FOUND ? ST_OK : st;
+}
+
+Status
+joined_load(Buf *list)
+{
+	Stored stored = { 0 };
+	Status st;
+
+	KV_TRY(add_noted(list));
+	st = add_stored(list, &stored);
+	buf_free(&stored.value);
+	return st;
+}
+
+/* Does nothing if another process has stored its list since `version`. */
+static Status
+replace(Slice value, uint64_t version, int timeout_ms)
+{
+	uint8_t expected[sizeof version];
+	Buf body = { 0 };
+	Op op = { .kind = OP_PUT, .key = stored_key(), .value = value, .condition = COND_ABSENT };
+	Status st;
+
+	if (version != 0) {
+		put_u64(expected, shard_version(version));
+		op.condition = COND_VERSION;
+		op.expected = slice_of(expected, sizeof expected);
+	}
+	st = op_encode(&body, &op);
+	if (st == ST_OK)
+		st = kvstore_write(wal_generation(), &body, 1, ACK_QUORUM, timeout_ms, false, &version);
+	buf_free(&body);
+	return st;
+}
+
+/* *done: the store had all of the list already. */
+static Status
+try_to_store(Buf *list, int timeout_ms, bool *done)
+{
+	Stored stored = { 0 };
+	Buf value = { 0 };
+	Status st = add_stored(list, &stored);
+
+	if (st == ST_OK)
+		st = joins_encode(list, &value);
+	*done = slice_eq(slice_buf(&value), slice_buf(&stored.value));
+	if (st == ST_OK && !*done)
+		st = replace(slice_buf(&value), stored.version, timeout_ms);
+	buf_free(&stored.value);
+	buf_free(&value);
+	return st;
+}
+
+Status
+joined_store(Buf *list, int timeout_ms)
+{
+	bool done = false;
+
+	if (!kvstore_level_allows(LEVEL_CONFINED))
+		return kvstore_level_refuse(ST_BAD_REQUEST, "pins of keys need", LEVEL_CONFINED);
+	KV_TRY(add_noted(list));
+	for (int i = 0; i < STORE_TRIES && !done; i++)
+		KV_TRY(try_to_store(list, timeout_ms, &done));
+	return done ? ST_OK : status_fail(ST_BUSY, "others change which keys belong together: try again");
+}
+
+bool
+joined_is_due(uint64_t after_ms)
+{
+	uint64_t since = sh != NULL ? atomic_load(&sh->unsaved_ns) : 0;
+
+	return since != 0 && clock_mono_ns() >= since + after_ms * MS_NS && wal_generation_open(wal_generation());
+}
+
+void
+joined_save(uint64_t after_ms)
+{
+	Buf list = { 0 };
+
+	if (!joined_is_due(after_ms) || !kvstore_level_allows(LEVEL_CONFINED) || kvstore_no_space())
+		return;
+	atomic_store(&sh->unsaved_ns, 0);
+	if (joined_store(&list, SAVE_TIMEOUT_MS) != ST_OK) {
+		elog(LOG_LEVEL_LOG, "the list of keys that are used together is stored later: %s", status_detail());
+		mark_unsaved();
+	}
+	buf_free(&list);
+}

@@ -1,0 +1,81 @@
+#!/usr/bin/perl
+#
+# together.t - a rebalance keeps the keys together that clients have used together, or that an operator has pinned.
+#
+# Why so: other data lies between these keys, and has to be spread all the same. The shard that has them is removed
+# while their transaction runs, because two moves would separate them for a moment.
+#
+use strict;
+use warnings;
+use Test::More;
+use FindBin;
+use lib "$FindBin::Bin/..";
+use Kvd::Test;
+use Kvd::Redis;
+use Kvd::Shards;
+
+$Kvd::Test::KVCTL_OPTIONS = '?timeout=50s';
+
+my ($first, $second) = map { Kvd::Test->new($_)->init(port => keep_port())->start } qw(first second);
+my $c = Kvd::Redis->new($first->port);
+my $jobs = 0;
+
+sub shard
+{
+	my (@words) = @_;
+	my $r = $first->kvctl('shard', @words);
+	is($r->{code}, 0, "shard @words") or diag $r->{err};
+	return $r;
+}
+
+sub job_fails
+{
+	$jobs++;
+	$c->ask([qw(WATCH active)], ['MULTI'], [ 'SET', "queue:job:$jobs", 1 ], [qw(INCR unacked)]);
+	return ref $c->call('EXEC') eq 'ARRAY' ? 0 : 1;
+}
+
+sub failures_while_moving
+{
+	my $failures = 0;
+	poll_until(sub { $failures += job_fails(); $first->kvctl(qw(shard moves))->{out} eq '' }, 120, 'the moves');
+	return $failures + job_fails();
+}
+
+for my $prefix (qw(item: page: track: view:)) {
+	$c->ask(map { [ 'SET', "$prefix$_", 'v' x 1000 ] } 1 .. 400);
+}
+$c->ask([qw(RPUSH l 1)], [qw(RPUSH m 1)], map { [ $_, qw(l m page:1 view:1) ] } qw(MGET EXISTS DEL UNLINK));
+is(shard('pins')->{out}, '', 'pipelines, MGET, EXISTS and DEL join nothing');
+job_fails();
+$c->ask([qw(MSET user:7:a 1 user:7:b 1)], [ 'EVAL', 'return 1', qw(2 bull:q:1 bull:q:wait) ]);
+my $used = "active\tqueue:job:\tused\nactive\tunacked\tused\nbull:q:\tbull:q:\tused\nuser:\tuser:\tused by number\n";
+is(shard('pins')->{out}, $used, 'transactions, scripts and MSET do, before there are shards');
+is($first->stop, 0, 'a restart');
+$c = Kvd::Redis->new($first->start->port);
+is(shard('pins')->{out}, $used, '... keeps that');
+
+my @add = (qw(add s2), '127.0.0.1:' . $second->port);
+like(shard(@add, '--dry-run')->{err}, qr/etcd's API.*ordered, permanently/s, '... says what is permanent');
+shard(@add);
+like(shard(qw(move s2 r v --dry-run))->{err}, qr/"active" and "unacked"/, '... says what it would separate');
+shard('rebalance');
+is(failures_while_moving(), 0, 'no transaction fails');
+my ($keys) = Kvd::Redis->new($second->port)->call(qw(INFO keyspace)) =~ /db0:keys=(\d+)/;
+cmp_ok(abs($keys - 800), '<', 200, 'the data between its keys is spread');
+
+like($c->call(qw(MSET item:1 a view:1 b)), qr/kvctl shard pin/, 'keys that are apart');
+shard(qw(pin item: page: view:));
+like(shard(qw(rebalance --dry-run))->{err}, qr/stay uneven, because .* pinned together/, '... says why');
+shard('rebalance');
+is(failures_while_moving(), 0, 'no transaction fails');
+is($c->call(qw(MSET item:1 a view:1 b)), 'OK', 'the pin has brought them together');
+
+shard(qw(remove s1));
+is(failures_while_moving(), 0, 'no transaction fails while its keys leave');
+like(shard('pins')->{out}, qr/^item:\tview:\tpinned$/m, 'the next coordinator shard has the pins');
+shard(qw(unpin item:));
+unlike(shard('pins')->{out}, qr/pinned/, '... and an old copy does not bring them back');
+is($c->call(qw(GET unacked)), $jobs, 'each transaction was done once');
+Kvd::Shards::stop($first, $second);
+done_testing;
