@@ -46,6 +46,7 @@ $cluster->kill9($leader);
 $cluster->wait_leader(not => [$leader]);
 for my $round (1, 2) {
 	put_into_tables("small-$round", 'value');
+	is($cluster->kvctl('archive', $backups->dir, '--once')->{code}, 0, 'the archive has that log') if $round == 2;
 	is(back_up()->{err}, '', 'a backup without it');
 	is_deeply(files(), $files, '... copies no table');
 }

@@ -106,6 +106,12 @@ poll_until(sub { $cluster->kvctl(qw(shard remove s2))->{out} =~ /no longer a sha
 $c->call(qw(SET m:2 back));
 is_deeply([ map {s/.*__://r} $notified->lines(1) ], ['m:2 set'], 'a subscriber outlasts a shard');
 
+is(on($home, login('boss'))->call('FLUSHDB'), 'OK', 'a flush');
+like(($broadcast->lines(1))[0], qr/\Ainvalidate/, '... invalidates');
+is_deeply(pending($notified), [], '... and makes no notifications');
+
+$broadcast = on($home, 'HELLO 3', 'CLIENT TRACKING ON BCAST PREFIX x:');
+pending($broadcast);
 $third->stop;
 like(on($home)->call(qw(SSUBSCRIBE x:news)), qr/\ACLUSTERDOWN .* shard s3/, 'with a shard down, nobody subscribes');
 like($notified->answer, qr/\A-CLUSTERDOWN .* shard s3/, '... a subscriber is told');
