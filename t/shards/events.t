@@ -66,6 +66,11 @@ $c->call(qw(PEXPIRE m:1 500));
 is_deeply([ $tracker->lines(1) ], ['invalidate m:1'], '... until it changes');
 is_deeply([ map {s/.*__://r} $notified->lines(2) ], [ 'm:1 expire', 'm:1 expired' ], 'expiry is reported');
 
+my $of_database = on($home, 'SUBSCRIBE __keyspace@1__:a');
+move(qw(s2 y), '');
+on($home, 'SELECT 1', 'SET a 1');
+is_deeply(pending($of_database), ['a set'], 'a database in another shard notifies, too');
+
 $c->call(qw(SPUBLISH m:news before));
 my @late = map { on($_, 'SSUBSCRIBE m:news') } $home, $second, $third;
 is_deeply(pending($early), ['smessage m:news before'], 'a shard channel has moved under its subscriber');
