@@ -22,6 +22,8 @@ C<reference> is the port of a node without shortcuts (L<Kvd::Paths>). It gets th
 redis-server, too. The steps are then drawn so that many of them take shortcuts. C<neighbours> are
 L<Kvd::Neighbours> at kvd.
 
+C<far> are prefixes of keys in other shards than the usual keys. Steps that span the shards are then drawn, too.
+
 A round empties both servers, fills some keys, sends random steps, and reads all keys. Steps travel alone, in pipelines
 and in MULTI. L<Kvd::Compare::Steps> draws them, and L<Kvd::Compare::Rules> says which answers agree. The events of each
 key must be the same, in the same order. Last, kvd verifies its collections.
@@ -49,7 +51,8 @@ sub new
 {
 	my ($class, %options) = @_;
 	my $self = bless { version => 2, %options }, $class;
-	$self->{$_} = { port => $self->{$_} } for $self->servers;
+	my @markers = $self->{far} ? map {"${_}marker"} 'k:', @{ $self->{far} } : ();
+	$self->{$_} = { port => $self->{$_}, markers => \@markers } for $self->servers;
 	$self->connect_all;
 	$self->{redis}{admin}->call(qw(CONFIG SET notify-keyspace-events Kg$lshzt));
 	return $self;
@@ -75,13 +78,17 @@ sub connect_all
 sub events_of
 {
 	my ($server) = @_;
-	my %events;
-	$server->{admin}->call(qw(PUBLISH end now));
-	for (;;) {
-		my (undef, undef, $channel, $event) = @{ value_of($server->{listener}->answer) };
-		return \%events if $channel eq 'end';
-		$events{$channel} .= " $event";
+	my (%events, %awaited);
+	for my $marker (@{ $server->{markers} }) { # the events of other shards may come after a message
+		$server->{admin}->ask([ 'SET', $marker, 1 ], [ 'DEL', $marker ]);
+		$awaited{"__keyspace\@0__:$marker del"} = 1;
 	}
+	$server->{admin}->call(qw(PUBLISH end now));
+	for ($awaited{'end now'} = 1; %awaited;) {
+		my (undef, undef, $channel, $event) = @{ value_of($server->{listener}->answer) };
+		delete $awaited{"$channel $event"} or $events{$channel} .= " $event";
+	}
+	return \%events;
 }
 
 # --- one round --------------------------------------------------------------
@@ -205,6 +212,7 @@ sub run
 	local $Kvd::Compare::Draw::PEER = $self->{peer} // 'redis7';
 	for (1 .. $rounds) {
 		my @steps = Kvd::Compare::Steps::draw_round(!!$self->{reference});
+		@steps = Kvd::Compare::Steps::with_spanning($self->{far}, @steps);
 		my $difference = $self->play(@steps) or next;
 		return report($difference, @steps) if $difference->{name} eq 'connection'; # kvd may be restarting
 		return report($self->shrink($difference, @steps));

@@ -27,9 +27,49 @@ C<log> is what the libraries print.
 
 use strict;
 use warnings;
+use Exporter 'import';
 use JSON::PP qw(encode_json);
+use Test::More;
 use Kvd::Production;
+use Kvd::Programs;
 use Kvd::Test;
+
+our @EXPORT = qw(wait_for_each wait_for_calls drain check_running);
+
+use constant PATIENCE_S => 180;
+
+# `worker` is a second process.
+my %PROGRAMS = (
+	celery => { needs => [qw(py celery redis)], queue => 1, worker => 1 },
+	rq => { needs => [qw(py rq)], queue => 1, worker => 1 },
+	sidekiq => { needs => [qw(rb sidekiq)], queue => 1, worker => 1 },
+	bullmq => { needs => [qw(js bullmq ioredis)], queue => 1 },
+	socketio => { needs => [qw(js socket.io @socket.io/redis-adapter ioredis)], listens => 1 },
+	django => { needs => [qw(py django_redis)] },
+	channels => { needs => [qw(py channels_redis)] },
+	limits => { needs => [qw(py limits)] },
+	rails => { needs => [qw(rb active_support redis)] },
+	limiter => { needs => [qw(js rate-limiter-flexible ioredis)] },
+	sessions => { needs => [qw(js connect-redis express-session redis)] },
+	redlock => { needs => [qw(js redlock ioredis)] },
+);
+
+sub kinds { my @kinds = sort keys %PROGRAMS; return @kinds }
+
+# Starts one of the kinds, with a user of its own in this Kvd::Production. Returns nothing if it is not installed.
+sub of_kind
+{
+	my ($class, $kind, $cluster, %o) = @_;
+	my $row = $PROGRAMS{$kind};
+	my ($language, @modules) = @{ $row->{needs} };
+	SKIP: {
+		my @command = app("../steady/steady.$language", @modules) or skip "$kind is not installed", 1;
+		$cluster->add_user($o{name}, qw(=rw --script));
+		return $class->start(%$row, password => $cluster->password($o{name}), command => \@command,
+			functions => [ $kind, $row->{worker} ? "${kind}_worker" : () ], sentinels => [], %o);
+	}
+	return;
+}
 
 sub start
 {
@@ -94,6 +134,49 @@ sub stop
 	my @pids = values %{ delete $self->{pids} };
 	kill 'KILL', @pids;
 	waitpid $_, 0 for @pids;
+	return;
+}
+
+# --- several programs -------------------------------------------------------------------------------
+
+sub wait_for_each
+{
+	my ($what, $condition, @left) = @_;
+	eval { poll_until(sub { !(@left = grep { !$_->exited && !$condition->($_) } @left) }, PATIENCE_S) };
+	return if !@left;
+	fail($what);
+	diag $_->describe for @left;
+	return;
+}
+
+# Two more calls of each program succeed, so one of them has begun after this moment.
+sub wait_for_calls
+{
+	my (@running) = @_;
+	my $latest = sub { ($_[0]->said($_[0]{queue} ? 'done' : 'ok'))[-1] // 0 };
+	my %before = map { ($_ => ($_->said('ok'))[-1] // 0) } @running;
+	my %calls = map { ($_ => scalar $_->said('ok')) } @running;
+	$_->resume for @running;
+	wait_for_each('the programs continue',
+		sub { $_[0]->said('ok') >= $calls{ $_[0] } + 2 && $latest->($_[0]) > $before{ $_[0] } }, @running);
+	return;
+}
+
+sub drain
+{
+	my (@queues) = @_;
+	my %before = map { ($_ => scalar $_->said('paused')) } @queues;
+	$_->pause for @queues;
+	wait_for_each('no job is lost', sub { $_[0]->said('paused') > $before{ $_[0] } && !$_[0]->jobs_not_done }, @queues);
+	return;
+}
+
+sub check_running
+{
+	my ($when, @running) = @_;
+	wait_for_calls(@running);
+	my @exited = grep { $_->exited } @running;
+	is(join(' ', map { $_->name } @exited), '', "$when: no program exits") or diag map { $_->describe } @exited;
 	return;
 }
 

@@ -20,6 +20,7 @@ use Kvd::Neighbours;
 use Kvd::Paths;
 use Kvd::Proto qw(%CMD op write_prefix);
 use Kvd::Redis;
+use Kvd::Shards;
 
 use constant { ROUNDS => $ENV{KVD_ROUNDS} || ($ENV{KVD_SOAK} ? 1000 : 4), TINY => '4,64,64,4,8' };
 use constant BUSY_MAX_S => 300 + 10 * ROUNDS;
@@ -109,6 +110,19 @@ for my $path (@Kvd::Paths::SHORT) {
 }
 Kvd::Paths::was_taken($Kvd::Paths::REFERENCE, Kvd::Paths::counters($reference->client));
 is($reference->stop, 0, 'the node stops');
+
+# The usual keys stay in the first shard, and the client is at the second one.
+my @shards = map { Kvd::Test->new("s$_")->init(%SETTINGS, port => keep_port())->start } 1 .. 3;
+$shards[0]->kvctl(qw(put k:ordered 1));
+for my $command ((map { [ 'add', $_->name, '127.0.0.1:' . $_->port ] } @shards[ 1, 2 ]), [qw(move s2 y: y;)],
+	[qw(move s3 z: z;)]) {
+	is($shards[0]->kvctl('shard', @$command)->{code}, 0, "shard @$command[0, 1]");
+}
+Kvd::Shards::wait_moves($shards[0]);
+wait_for_channels(@shards);
+compare('through one node of three shards', $shards[1], version => $_, far => [qw(y: z:)], rounds => ROUNDS / 2)
+	for 2, 3;
+Kvd::Shards::stop(@shards);
 
 $ENV{KVD_TEST_TYPE_LIMITS} = TINY;
 my $tiny = Kvd::Test->new('tiny')->init(%SETTINGS)->start;

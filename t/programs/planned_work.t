@@ -16,7 +16,6 @@ use FindBin;
 use lib "$FindBin::Bin/..";
 use List::Util qw(uniq);
 use Kvd::Production;
-use Kvd::Programs;
 use Kvd::Redis;
 use Kvd::Steady;
 use Kvd::Test;
@@ -29,21 +28,10 @@ plan skip_all => 'HAProxy is not installed: src/tools/test_deps world' if !$hapr
 plan skip_all => 'this suite operates nodes of kvd' if $ENV{KVD_ON_REDIS};
 plan skip_all => 'kvd was built without Lua' if !has_lua();
 
-# `ways` are those without KVD_SOAK. `worker` is a second process. For `rests`, see let_workers_rest().
-my %PROGRAMS = (
-	celery => { needs => [qw(py celery redis)], queue => 1, worker => 1, rests => 1, ways => ['haproxy'] },
-	rq => { needs => [qw(py rq)], queue => 1, worker => 1, rests => 1, ways => ['sentinel'] },
-	sidekiq => { needs => [qw(rb sidekiq)], queue => 1, worker => 1, ways => ['sentinel'] },
-	bullmq => { needs => [qw(js bullmq ioredis)], queue => 1, ways => ['haproxy'] },
-	socketio => { needs => [qw(js socket.io @socket.io/redis-adapter ioredis)], listens => 1, ways => ['sentinel'] },
-	django => { needs => [qw(py django_redis)], ways => ['sentinel'] },
-	channels => { needs => [qw(py channels_redis)] },
-	limits => { needs => [qw(py limits)] },
-	rails => { needs => [qw(rb active_support redis)] },
-	limiter => { needs => [qw(js rate-limiter-flexible ioredis)] },
-	sessions => { needs => [qw(js connect-redis express-session redis)] },
-	redlock => { needs => [qw(js redlock ioredis)] },
-);
+# The programs that run without KVD_SOAK, and those for let_workers_rest().
+my %WAYS = ((map { ($_ => ['haproxy']) } qw(celery bullmq)),
+	map { ($_ => ['sentinel']) } qw(rq sidekiq socketio django));
+my %RESTS = (celery => 1, rq => 1);
 
 my $CODE = qr/\b(?:READONLY|LOADING|MASTERDOWN|TRYAGAIN|NOPERM|NOAUTH|WRONGPASS|ERR)\b/;
 my $ANSWER = qr/$CODE|(?:Response|Reply|Command|ReadOnly|Loading)Error|(?i:alert)|shutting down|is starting/;
@@ -70,50 +58,9 @@ sub start_haproxy
 sub start_program
 {
 	my ($kind) = @_;
-	my $row = $PROGRAMS{$kind};
-	my @ways = $ENV{KVD_SOAK} ? qw(haproxy sentinel) : @{ $row->{ways} // return };
-	my ($language, @modules) = @{ $row->{needs} };
-	SKIP: {
-		my @command = app("../steady/steady.$language", @modules) or skip "$kind is not installed", 1;
-		for my $way (@ways) {
-			my $name = "$kind-$way";
-			$cluster->add_user($name, qw(=rw --script));
-			push @running, Kvd::Steady->start(%$row, name => $name, password => $cluster->password($name),
-				command => \@command, functions => [ $kind, $row->{worker} ? "${kind}_worker" : () ], port => $front,
-				sentinels => $way eq 'sentinel' ? \@ports : []);
-		}
-	}
-	return;
-}
-
-sub wait_for_each
-{
-	my ($what, $condition, @left) = @_;
-	eval { poll_until(sub { !(@left = grep { !$_->exited && !$condition->($_) } @left) }, PATIENCE_S) };
-	return if !@left;
-	fail($what);
-	diag $_->describe for @left;
-	return;
-}
-
-# Two more calls of each program succeed, so one of them has begun after this moment.
-sub wait_for_calls
-{
-	my $latest = sub { ($_[0]->said($_[0]{queue} ? 'done' : 'ok'))[-1] // 0 };
-	my %before = map { ($_ => ($_->said('ok'))[-1] // 0) } @running;
-	my %calls = map { ($_ => scalar $_->said('ok')) } @running;
-	$_->resume for @running;
-	wait_for_each('the programs continue',
-		sub { $_[0]->said('ok') >= $calls{ $_[0] } + 2 && $latest->($_[0]) > $before{ $_[0] } }, @running);
-	return;
-}
-
-sub drain
-{
-	my (@queues) = @_;
-	my %before = map { ($_ => scalar $_->said('paused')) } @queues;
-	$_->pause for @queues;
-	wait_for_each('no job is lost', sub { $_[0]->said('paused') > $before{ $_[0] } && !$_[0]->jobs_not_done }, @queues);
+	push @running, Kvd::Steady->of_kind($kind, $cluster, name => "$kind-$_", port => $front, rests => $RESTS{$kind},
+		sentinels => $_ eq 'sentinel' ? \@ports : [])
+		for $ENV{KVD_SOAK} ? qw(haproxy sentinel) : @{ $WAYS{$kind} // [] };
 	return;
 }
 
@@ -140,14 +87,7 @@ sub start_nodes
 	return;
 }
 
-sub check_programs
-{
-	my ($when) = @_;
-	wait_for_calls();
-	my @exited = grep { $_->exited } @running;
-	is(join(' ', map { $_->name } @exited), '', "$when: no program exits") or diag map { $_->describe } @exited;
-	return;
-}
+sub check_programs { my ($when) = @_; return check_running($when, @running) }
 
 sub transfer_to
 {
@@ -211,7 +151,7 @@ sub lose_majority
 	my ($role) = @_;
 	my @others = $cluster->followers;
 	transfer_to($others[1]) if $role eq 'follower';
-	wait_for_calls();
+	wait_for_calls(@running);
 	let_workers_rest();
 	$cluster->stop_node($_) for @others;
 	sleep OUTAGE_S;
@@ -222,7 +162,7 @@ sub lose_majority
 
 wait_for_channels($cluster->nodes);
 my $balancer = start_haproxy();
-start_program($_) for sort keys %PROGRAMS;
+start_program($_) for Kvd::Steady->kinds;
 check_programs('the start');
 
 restart_each_node();

@@ -5,7 +5,7 @@
 # Why so: these features keep their promises in quiet tests. Their faults need a second event at the right moment, such
 # as a slow sync between an event and a read. So the clients run all the time, each fault happens once, and a checker
 # reads the whole history afterwards. All clients must get on after each fault. A second round does the same while the
-# keys move between two shards. KVD_SOAK=1 repeats both rounds for two hours, or for KVD_SOAK_SECONDS.
+# keys move between two of three shards. KVD_SOAK=1 repeats both rounds for two hours, or for KVD_SOAK_SECONDS.
 #
 use strict;
 use warnings;

@@ -142,6 +142,24 @@ sub draw_round
 		map { { requests => $_, pipeline => -1, multi => 0 } } for_all_keys('contents'));
 }
 
+sub draw_spanning
+{
+	my (@far) = @_;
+	my $far_key = sub { one(@far) . int rand 3 };
+	my @keys = some(5, sub { one($far_key->(), any_key()) });
+	my $list = $far_key->();
+	return one([ [ 'SET', $far_key->(), element() ] ], [ [ 'RPUSH', $list, element() ] ], [ [ 'MGET', @keys ] ],
+		[ [ one(qw(EXISTS TOUCH DEL UNLINK)), @keys ] ], [ ['DBSIZE'], [qw(SCAN 0 COUNT 1000)] ],
+		[ [ 'RPUSH', $list, element() ], [ one(qw(BLPOP BRPOP)), @keys, $list, 60 ] ]);
+}
+
+# Adds steps whose keys are in several shards, outside of transactions.
+sub with_spanning
+{
+	my ($far, @steps) = @_;
+	return map { ($_, $far && !$_->{multi} && rand() < 0.3 ? { %$_, requests => draw_spanning(@$far) } : ()) } @steps;
+}
+
 # The requests of these steps, as one list for each pipeline.
 sub pipelines
 {

@@ -385,12 +385,12 @@ sub work
 	return;
 }
 
-# Blocks at the client's own node, and then pushes through any other.
+# Blocks at the client's own node, and then pushes through any other. Each second wait spans the shards.
 sub wait_for_job
 {
 	my ($c) = @_;
 	my $key = TAG . "wait$c->{number}." . ++$c->{count};
-	redis($c)->send_bytes(Kvd::Redis::encoded('BLPOP', $key, BLOCK_S));
+	redis($c)->send_bytes(Kvd::Redis::encoded('BLPOP', $key, $c->{count} % 2 ? qw({b}none {c}none) : (), BLOCK_S));
 	sleep 0.05;
 	call(elsewhere($c), 'RPUSH', $key, 'job');
 	my $pushed = now();

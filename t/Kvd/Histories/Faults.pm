@@ -2,7 +2,7 @@ package Kvd::Histories::Faults;
 
 =head1 NAME
 
-Kvd::Histories::Faults - the production set-up, perhaps with a second shard, and what can go wrong with it
+Kvd::Histories::Faults - the production set-up, perhaps with two more shards, and what can go wrong with it
 
 =head1 SYNOPSIS
 
@@ -13,6 +13,7 @@ Kvd::Histories::Faults - the production set-up, perhaps with a second shard, and
 =head1 DESCRIPTION
 
 Each fault ends before C<inflict> returns. A majority of the nodes always has a right clock, and a sound disk with room.
+The keys move between the shards C<three> and C<one>. C<front> never has them, so it forwards all that its clients send.
 Without shards, one node has no pool, so that links and relays are both used. To add a fault, add a row to C<@FAULTS>.
 
 =cut
@@ -45,12 +46,16 @@ sub start
 		settings => { blob_threshold => 0, compression => 'none', stuck_timeout => '600s' });
 	my $self = bless { cluster => $cluster, preload => [ preload('full_disk') ] }, $class;
 	if ($o{sharded}) {
-		my $port = keep_port();
-		my $list = 'three=' . join(',', map {"127.0.0.1:$_->{client_port}"} $cluster->nodes) . " one=127.0.0.1:$port";
-		$_->{settings} = { shards => $list, shard => 'three' } for $cluster->nodes;
-		$self->{single} = Kvd::Test->new("${letter}0")
-			->init($cluster->admit($port), port => $port, shards => $list, shard => 'one')->start;
-		$self->{owner} = SLOT < Kvd::Shards::SLOTS / 2 ? 'three' : 'one';
+		my %port = map { ($_ => keep_port()) } qw(front one);
+		my %shards = (redis_clients => 'plain', shards => join ' ',
+			'three=' . join(',', map {"127.0.0.1:$_->{client_port}"} $cluster->nodes),
+			map {"$_=127.0.0.1:$port{$_}"} qw(front one));
+		$_->{settings} = { %shards, shard => 'three' } for $cluster->nodes;
+		@$self{qw(front single)} = map {
+			Kvd::Test->new("$letter-$_")->init($cluster->admit($port{$_}), port => $port{$_}, %shards, shard => $_)
+		} qw(front one);
+		$_->start for @$self{qw(front single)};
+		$self->{owner} = 'one'; # SLOT is in the last third
 	}
 	@{ $self->{paths} }{ map { $_->name } $cluster->nodes } = shuffle '', '', 'no-pool' if !$o{sharded};
 	$self->start_node($_, no_wait => 1) for $cluster->nodes;
@@ -63,7 +68,7 @@ sub start
 }
 
 sub cluster { my ($self) = @_; return $self->{cluster} }
-sub nodes { my ($self) = @_; return ($self->{cluster}->nodes, $self->{single} // ()) }
+sub nodes { my ($self) = @_; return ($self->{cluster}->nodes, grep {defined} @$self{qw(single front)}) }
 sub ports { my ($self) = @_; return map { $_->port } $self->nodes }
 sub leader { my ($self) = @_; return $self->{cluster}->wait_leader }
 sub follower { my ($self) = @_; return (shuffle $self->{cluster}->followers)[0] }
