@@ -262,10 +262,11 @@ include src/test/test.mk
 
 ## make               build build/bin/{kvd,kvctl,kvbench,kv_waldump,kv_sstdump} and the client library
 ## make start         build, then run kvd -D data in the foreground
-## make cluster       build, then run three nodes on loopback to try; Ctrl-C stops them
+## make cluster       build, then run three nodes on loopback to try; Ctrl-C stops them. SECURE=1: TLS and logins
 ## make shards        the same with three shards, of one node each
 ## make check         build and run the quick tests: layers, unit, sim, most suites
 ## make check-world   all tests: also model, fuzz, tsan and the slow suites
+## make check-deploy  the recipes for systemd, Docker and Kubernetes, and power cuts, in a guest; needs root
 ## make unit          unit tests only;  make unit-ROOM for one room (e.g. unit-storage/wal)
 ## make lint          formatter and linter on source files added since the first release
 ## make sim           the cluster simulator: many seeds, then every known mistake
@@ -343,6 +344,9 @@ install-documents:
 	install -m 644 contrib/monitoring/* $(DOCS)/contrib/monitoring/
 	install -m 755 contrib/etcd-export $(DOCS)/contrib/
 	install -m 644 contrib/container/* $(DOCS)/contrib/container/
+	install -d $(DOCS)/contrib/helm/templates
+	install -m 644 contrib/helm/*.* $(DOCS)/contrib/helm/
+	install -m 644 contrib/helm/templates/* $(DOCS)/contrib/helm/templates/
 
 # Folders that other programs share are left in place.
 uninstall:

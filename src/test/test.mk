@@ -342,7 +342,7 @@ LONG_TESTS = $(patsubst %,t/%.t, \
 	collections/ways_in locks/stalled_disks pool/limits redis/bounds redis/shares redis/size_limits redis/tidy \
 	scripts/bounds scripts/neighbours security/least_rights security/quotas etcd/import_snapshot \
 	watch/redis_failover pool/many_clients)
-TESTS ?= $(LONG_TESTS) $(filter-out $(LONG_TESTS),$(sort $(wildcard t/*.t t/*/*.t contrib/*/t/*.t)))
+TESTS ?= $(LONG_TESTS) $(filter-out $(LONG_TESTS) t/deploy/%,$(sort $(wildcard t/*.t t/*/*.t contrib/*/t/*.t)))
 # A suite that hangs fails, so that the others are still reported. It ends its own servers, so only it gets the signal.
 suite_limit = $(if $(TIMEOUT),$(if $(KVD_SOAK),,$(TIMEOUT) --foreground -k 30 1800))
 run_suite = --exec 'src/tools/time_suite $(BUILD)/logs/times $(suite_limit) perl -It'
@@ -422,3 +422,10 @@ check-slow: deps-for-tests
 check-world: deps-for-tests
 	@src/tools/test_deps world
 	@$(stages) test-programs unit suites posix tsan model --beside layers sim fuzz $(BESIDE)
+
+# The manual's recipes and power cuts, in a guest under qemu. It needs root, and is no part of check-world.
+.PHONY: check-deploy
+check-deploy: deps-for-tests
+	@src/tools/test_deps deploy
+	@$(MAKE) --no-print-directory -j$(JOBS) all
+	prove -v t/deploy/*.t

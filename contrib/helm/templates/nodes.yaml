@@ -1,0 +1,103 @@
+{{- $name := .Release.Name }}
+{{- if or (lt (int .Values.nodes) 1) (gt (int .Values.nodes) 7) }}{{ fail "nodes is 1 to 7, and usually 3 or 5" }}{{ end }}
+{{- if gt (len (printf "%s-0.%s-nodes.%s.svc:7400" $name $name .Release.Namespace)) 127 }}
+{{- fail "a node's address would have more than 127 bytes: choose a shorter name for the release" }}
+{{- end }}
+{{- $members := list }}
+{{- range until (int .Values.nodes) }}
+{{- $members = append $members (printf "%s-%d@%s-%d.%s-nodes:8400" $name . $name . $name) }}
+{{- end }}
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ $name }}
+  labels: {{- include "kvd.labels" . | nindent 4 }}
+data:
+  members: {{ join "," $members | quote }}
+  start.sh: {{ .Files.Get "start.sh" | toJson }}
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: {{ $name }}
+  labels: {{- include "kvd.labels" . | nindent 4 }}
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels: {{- include "kvd.nodeLabels" . | nindent 6 }}
+---
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: {{ $name }}
+  labels: {{- include "kvd.labels" . | nindent 4 }}
+spec:
+  serviceName: {{ $name }}-nodes
+  replicas: {{ .Values.nodes }}
+  # All start at once, since the first one waits for the others. Updates still go one by one.
+  podManagementPolicy: Parallel
+  selector:
+    matchLabels: {{- include "kvd.nodeLabels" . | nindent 6 }}
+  template:
+    metadata:
+      labels: {{- include "kvd.nodeLabels" . | nindent 8 }}
+    spec:
+      {{- include "kvd.pod" . | nindent 6 }}
+      terminationGracePeriodSeconds: 90
+      affinity:
+        podAntiAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+            {{- range list "kubernetes.io/hostname" "topology.kubernetes.io/zone" }}
+            - weight: 100
+              podAffinityTerm:
+                topologyKey: {{ . }}
+                labelSelector:
+                  matchLabels: {{- include "kvd.nodeLabels" $ | nindent 20 }}
+            {{- end }}
+      containers:
+        - name: kvd
+          {{- include "kvd.container" . | nindent 10 }}
+          command: [sh, /chart/start.sh]
+          env:
+            - { name: SERVICE, value: {{ quote $name }} }
+            - { name: KVD_NODE_NAME, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
+            - { name: KVD_ADVERTISE_ADDRESS, value: $(KVD_NODE_NAME).{{ $name }}-nodes.{{ .Release.Namespace }}.svc }
+            - { name: KVD_PEER_ADVERTISE_ADDRESS, value: $(KVD_NODE_NAME).{{ $name }}-nodes }
+            - { name: KVD_PEER_PORT, value: "8400" }
+            - { name: KVD_PEER_LISTEN_ADDRESSES, value: "*" }
+            - { name: KVD_PEER_SECRET_FILE, value: /run/kvd/cluster.secret }
+            - { name: KVD_FOLLOWER_REQUESTS, value: forward }
+            - { name: KVD_TLS, value: require }
+            - { name: KVD_TLS_CERT_FILE, value: /secret/tls.crt }
+            - { name: KVD_TLS_KEY_FILE, value: /secret/tls.key }
+            - { name: KVD_FIRST_AUTH, value: required }
+            - { name: KVD_FIRST_USER, value: admin }
+            - { name: KVD_FIRST_PASSWORD_FILE, value: /run/kvd/admin-password }
+            # kvctl in a pod logs in as the administrator.
+            - { name: KVD_USER, value: admin }
+            - { name: KVD_PASSWORD_FILE, value: /run/kvd/admin-password }
+            - { name: KVD_SSLROOTCERT, value: /secret/ca.crt }
+            {{- include "kvd.settings" . | indent 12 }}
+          ports:
+            - { name: clients, containerPort: 7400 }
+            - { name: nodes, containerPort: 8400 }
+          # A node that waits for the others, or replays its log, is not to be restarted: it has an hour.
+          startupProbe:
+            { httpGet: { path: /livez, port: clients }, periodSeconds: 5, timeoutSeconds: 5, failureThreshold: 720 }
+          livenessProbe: { httpGet: { path: /livez, port: clients }, timeoutSeconds: 5, failureThreshold: 6 }
+          readinessProbe: { httpGet: { path: /readyz, port: clients }, periodSeconds: 5, timeoutSeconds: 5 }
+          # The Service stops sending new clients meanwhile.
+          lifecycle: { preStop: { exec: { command: [sleep, "3"] } } }
+          resources: {{ toJson .Values.resources }}
+          volumeMounts:
+            - { name: data, mountPath: /var/lib/kvd }
+            - { name: chart, mountPath: /chart }
+            - { name: secret, mountPath: /secret }
+            - { name: run, mountPath: /run/kvd }
+      volumes:
+        - { name: chart, configMap: { name: {{ $name }} } }
+        - { name: secret, secret: { secretName: {{ include "kvd.secret" . }}, defaultMode: 0440 } }
+        - { name: run, emptyDir: { medium: Memory } }
+  volumeClaimTemplates:
+    - metadata: { name: data }
+      spec: {{- include "kvd.claim" . | nindent 8 }}

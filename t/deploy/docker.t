@@ -1,0 +1,39 @@
+#!/usr/bin/perl
+#
+# docker.t - the manual's recipes for the image and for compose, from outside the containers.
+#
+use strict;
+use warnings;
+use Test::More;
+use FindBin;
+use lib "$FindBin::Bin/..";
+use Kvd::Guest;
+use Kvd::Test;
+
+my $guest = Kvd::Guest->start;
+$guest->prepare_docker;
+$guest->ok('the image is built, and runs', recipe('doc/install.md', 'docker run -d'));
+$guest->until('curl -f localhost:7400/readyz');
+like($guest->ok('redis-cli and curl', recipe('doc/install.md', 'docker cp')), qr/OK\nworld\z/, '... write and read');
+like($guest->must(qq{curl -f -H Accept:text/html --cacert localhost.pem }
+		. qq{-u "admin:\$(cat admin.password)" https://localhost:7400$_->[0]}),
+	$_->[1], "the console gets $_->[0]") for [ '/', qr/<html/ ], [ '/v1/status', qr/"version"/ ];
+like($guest->must('redis-cli -p 7400 get hello'), qr/NOAUTH/, 'a client without a login gets nothing');
+like($guest->must('docker run --rm kvd kvctl --version'), qr/\Akvctl /, 'the image runs other commands');
+like($guest->run('docker run --rm -v /srv/new:/var/lib/kvd kvd')->{err}, qr/chown 970/, "root's folder is explained");
+
+$guest->ok('a backup and its restore', recipe('doc/install.md', '--restore /backups'));
+$guest->must('docker stop kvd', 'docker run -d --name restored -v restored:/var/lib/kvd kvd');
+is($guest->until('docker exec restored kvctl get hello'), 'world', '... has the key');
+$guest->must('docker rm -f restored');
+
+my ($up, @others) = slurp("$TREE/contrib/container/compose.yaml") =~ /^#   (docker compose .*)/mg;
+my $settings = join '', map {"\\n  KVD_\U$_\E: $Kvd::Guest::SETTINGS{$_}"} sort keys %Kvd::Guest::SETTINGS;
+$guest->must("sed -i 's/^x-settings.*/&$settings/' contrib/container/compose.yaml");
+$guest->ok('compose', $up);
+$guest->until(map {"curl -f localhost:$_/readyz"} 7400 .. 7402);
+my ($password) = $guest->ok('... and its commands', @others) =~ /(\S+)\n\z/;
+is($guest->must("REDISCLI_AUTH='$password' redis-cli -p 740$_ --user app incr n"), $_ + 1 . "\n", "port 740$_ writes")
+	for 0 .. 2;
+$guest->stop;
+done_testing;

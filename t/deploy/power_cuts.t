@@ -1,0 +1,94 @@
+#!/usr/bin/perl
+#
+# power_cuts.t - no acknowledged write is lost when the disks under one node, or under all three, lose their caches.
+#
+# Why so: here the real kernel and ext4 are between kvd and the disk. Each second cut is with wal_direct = off.
+# The control runs kvd under eatmydata, which leaves its syncs out: if that loses nothing, the cuts prove nothing.
+#
+use strict;
+use warnings;
+use Test::More;
+use FindBin;
+use lib "$FindBin::Bin/..";
+use Kvd::Guest;
+use Kvd::Test;
+use Kvd::VolatileDisk;
+
+use constant { CUTS => $ENV{KVD_SOAK} ? 40 : 4, WRITERS => 3 };
+
+seed();
+my @disks = map { Kvd::VolatileDisk->start("d$_") } 0 .. 2;
+my @devices = qw(/dev/vdc /dev/vdd /dev/vde);
+my $guest = Kvd::Guest->start(drives => [ map { $_->drive } @disks ]);
+$guest->must('cp /input/bin/* /usr/bin/', map { ("mkdir /d$_", "mkfs.ext4 -q -J size=16 $devices[$_]") } 0 .. 2);
+
+# Returns whether the first node gets ready.
+sub start_nodes
+{
+	my ($site, $cut) = @_;
+	my @nodes = @{ $site->{nodes} };
+	my %settings = (%Kvd::Guest::SETTINGS, wal_direct => $cut % 2 ? 'on' : 'off', election_timeout => '2s',
+		@nodes > 1 ? (cluster_members => join ',', map {"n$_\@127.0.0.1:840$_"} @nodes) : ());
+	my $settings = join ' ', map {"-c $_=$settings{$_}"} sort keys %settings;
+	$guest->must(map {
+		("mount -o noinit_itable $devices[$_] /d$_", "systemd-run -q -G -u node$_ -p KillSignal=KILL $site->{under} "
+			. "kvd -D /d$_/$site->{name} -p 740$_ -c node_name=n$_ $settings")
+	} @nodes);
+	return $guest->until('systemctl -q is-active node0 || exit 0', 'curl -f localhost:7400/readyz') ne '';
+}
+
+sub stop_nodes
+{
+	my ($site) = @_;
+	return $guest->until(map { ("systemctl stop node$_ || true", "! mountpoint -q /d$_ || umount /d$_") }
+		@{ $site->{nodes} });
+}
+
+# Returns the number of acknowledged elements of each list. A writer ends at its first error.
+sub write_until_cut
+{
+	my ($site, $cut) = @_;
+	my @cut = @disks[ @{ $site->{nodes} } ];
+	my @lists = map {"$site->{name}.$cut.$_"} 1 .. WRITERS;
+	$guest->must(map {
+		"(seq -f 'RPUSH $_ %g' 3000 | redis-cli -p 7400 2>&1 | sed -u '/^[0-9]/!Q') >$_ 2>/dev/null &"
+	} @lists);
+	$guest->until("grep -qx 50 $lists[0]");
+	$guest->must('kvctl checkpoint >/dev/null 2>&1 &', 'sleep ' . rand 0.5);
+	$_->cut for @cut;
+	poll_until(sub { (grep { $_->is_dead } @cut) > @cut / 2 }, 120, 'the disks to fail');
+	stop_nodes($site);
+	$_->restore_power for @cut;
+	return map { ($_ => $guest->must("tail -n 1 $_") || 0) } @lists;
+}
+
+# Returns how many writes were acknowledged, and how many of them are lost.
+sub try_cuts
+{
+	my (%site) = @_;
+	my ($runs, $all, $lost, %acknowledged) = (start_nodes(\%site, 0), 0, 0);
+	die "the first start has failed\n" if !$runs;
+	for my $cut (1 .. $site{cuts}) {
+		%acknowledged = (%acknowledged, write_until_cut(\%site, $cut));
+		$runs = start_nodes(\%site, $cut) or last;
+	}
+	for my $list (sort keys %acknowledged) {
+		my @stored = $runs ? split /\n/, $guest->must("redis-cli -p 7400 LRANGE $list 0 -1") : ();
+		$all += $acknowledged{$list};
+		$lost += grep { ($stored[ $_ - 1 ] // '') ne $_ } 1 .. $acknowledged{$list};
+	}
+	like($guest->until('kvctl --timeout 60s cluster check | grep "3 of 3"'), qr/3 of 3/, 'the replicas agree')
+		if @{ $site{nodes} } > 1;
+	stop_nodes(\%site);
+	return ($all, $lost);
+}
+
+for my $nodes ([0], [ 0 .. 2 ]) {
+	my ($all, $lost) = try_cuts(name => 'of' . @$nodes, nodes => $nodes, cuts => CUTS, under => '');
+	is($lost, 0, sprintf '%d node(s), %d cuts: none of %d writes is lost', 0 + @$nodes, CUTS, $all)
+		or diag $guest->must('journalctl -n 30 -u node0');
+}
+my ($all, $lost) = try_cuts(name => 'control', nodes => [0], cuts => 1, under => 'eatmydata');
+cmp_ok($lost, '>', 0, "the control loses $lost of $all");
+$guest->stop;
+done_testing;

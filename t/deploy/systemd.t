@@ -1,0 +1,62 @@
+#!/usr/bin/perl
+#
+# systemd.t - doc/setup.md from the packages to a program and its backups, and then a reboot.
+#
+# Why so: db1 is the guest itself, with the real service. db2 and db3 are network namespaces in it, and use -D.
+#
+use strict;
+use warnings;
+use Test::More;
+use FindBin;
+use lib "$FindBin::Bin/..";
+use Kvd::Guest;
+use Kvd::Test;
+
+sub step { my ($text) = @_; return recipe('doc/setup.md', $text) }
+
+# In a copy of the built tree, so that nothing is compiled again.
+sub build_packages
+{
+	on_host('sh', '-ec', 'mkdir "$1/tree"; tar -C "$0" -c --format=posix --exclude=./build/t --exclude="./build-*" '
+		. '--exclude=./.git . | tar -C "$1/tree" -x; cd "$1/tree"; '
+		. 'DEB_BUILD_OPTIONS="nocheck noautodbgsym" dpkg-buildpackage -b -us -uc -nc', $TREE, test_dir());
+	return glob test_dir() . '/kvd{,-client}_*.deb';
+}
+
+my @MACHINES = ('ip link add lan up type bridge', 'ip address add 10.9.0.1/24 dev lan', map {
+	("ip netns add db$_", "ip link add to$_ up master lan type veth peer eth0 netns db$_",
+		"ip -n db$_ address add 10.9.0.$_/24 dev eth0", "ip -n db$_ link set eth0 up", "ip -n db$_ link set lo up")
+} 2, 3);
+my @LOGIN = grep { !/\Akvctl/ } split /\n/, step('export KVD_HOST');
+my $SETTINGS = join '', map {" -c $_=$Kvd::Guest::SETTINGS{$_}"} sort keys %Kvd::Guest::SETTINGS;
+
+my $guest = Kvd::Guest->start(files => [ build_packages() ]);
+$guest->must(@MACHINES, (map {"echo 10.9.0.$_ db$_ >>/etc/hosts"} 1 .. 3), 'cp /input/*.deb .',
+	"ssh-keygen -q -t ed25519 -N '' -f .ssh/id_ed25519", 'cat .ssh/*.pub >>.ssh/authorized_keys',
+	'echo StrictHostKeyChecking no >.ssh/config');
+$guest->ok('the packages start a server', step('apt install'), 'kvctl ping');
+$guest->ok('the bundles', step('setup new prod db1') =~ s/\n/$SETTINGS/r);
+like($guest->run('kvctl setup install prod/n2.bundle')->{err}, qr/not this machine/, "another machine's is refused");
+$guest->ok('the first node', step('scp prod'), 'systemctl is-active kvd');
+$guest->ok("node $_", "ip netns exec db$_ kvctl setup install prod/n$_.bundle -D /srv/n$_") for 2, 3;
+$guest->until(map {"curl -f db$_:7400/readyz"} 1 .. 3);
+like($guest->until(step('export KVD_HOST')), qr/leader/, 'kvctl connects');
+like($guest->run('ip netns exec db2 redis-cli -h db1 -p 7400 get k 2>&1')->{out}, qr/TLS/, 'the service requires TLS');
+like($guest->must('redis-cli -p 7400 get k'), qr/NOAUTH/, '... and a login');
+
+$guest->write_file('program.py', step('import Sentinel'));
+is($guest->ok('the program', @LOGIN, step('user add app'), 'python3 ~/program.py'), "1\n", '... counts');
+$guest->write_file('/etc/haproxy/haproxy.cfg', recipe('doc/redis.md', 'listen kvd'));
+is($guest->ok('HAProxy', 'systemctl start haproxy', @LOGIN,
+	'redis-cli --cacert ca.pem -u "rediss://app:$(cat app.password)@localhost:6379" incr visits'), "2\n", '... counts');
+$guest->ok('the backups', @LOGIN, step('cron.daily'), 'kvctl backup /srv/kvd-backups --verify');
+my $pid = $guest->must('systemctl show -p MainPID kvd');
+$guest->ok('new certificates', 'kvctl setup renew prod', 'kvctl setup install prod/n1.bundle', 'systemctl reload kvd');
+is($guest->must('systemctl show -p MainPID kvd'), $pid, '... need no restart');
+
+$guest->reboot;
+$guest->until('systemctl is-active kvd');
+$guest->must(@MACHINES, 'ip netns exec db2 kvctl start -D /srv/n2');
+is($guest->until(@LOGIN, 'kvctl get visits'), 2, 'after a reboot, the service is part of the majority');
+$guest->stop;
+done_testing;
