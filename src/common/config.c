@@ -69,7 +69,7 @@ config_is_guard(const char *name)
 	for (size_t i = 0; i < sizeof names / sizeof *names; i++)
 		if (strcmp(name, names[i]) == 0)
 			return true;
-	return strncmp(name, "tls", 3) == 0 || strncmp(name, "audit", 5) == 0;
+	return strncmp(name, "tls", 3) == 0 || strncmp(name, "audit", 5) == 0 || strncmp(name, "unix", 4) == 0;
 }
 
 int

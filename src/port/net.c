@@ -20,6 +20,7 @@
 
 #include "port/clock.h"
 #include "port/proc.h"
+#include "port/net_unix.h"
 
 #define PORT_ZERO_TRIES 20 /* a port the system chose for one family may be taken in the other: ask again */
 #define CONNECT_ADDRESSES_MAX 16 /* of one name; more share too little time */
@@ -93,7 +94,7 @@ net_local_port(int fd)
 	struct sockaddr_storage a;
 	socklen_t len = sizeof a;
 
-	if (getsockname(fd, (struct sockaddr *) &a, &len) != 0)
+	if (getsockname(fd, (struct sockaddr *) &a, &len) != 0 || a.ss_family == AF_UNIX)
 		return 0;
 	if (a.ss_family == AF_INET6)
 		return ntohs(((struct sockaddr_in6 *) &a)->sin6_port);
@@ -378,7 +379,13 @@ name_of_end(int fd, bool peer, char *out, size_t size)
 	socklen_t len = sizeof a;
 	char host[NI_MAXHOST], service[NI_MAXSERV];
 
-	if ((peer ? getpeername(fd, (struct sockaddr *) &a, &len) : getsockname(fd, (struct sockaddr *) &a, &len)) != 0 ||
+	if ((peer ? getpeername(fd, (struct sockaddr *) &a, &len) : getsockname(fd, (struct sockaddr *) &a, &len)) != 0)
+		a.ss_family = AF_UNSPEC;
+	if (a.ss_family == AF_UNIX && net_unix_accepted(fd, out, size - 2)) { /* as Redis names it */
+		memcpy(out + strlen(out), ":0", sizeof ":0");
+		return;
+	}
+	if (a.ss_family == AF_UNSPEC ||
 		getnameinfo((struct sockaddr *) &a, len, host, sizeof host, service, sizeof service,
 			NI_NUMERICHOST | NI_NUMERICSERV) != 0) {
 		snprintf(out, size, "unknown");

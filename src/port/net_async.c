@@ -22,6 +22,7 @@
 #include "common/kv_assert.h"
 #include "port/clock.h"
 #include "port/conn.h"
+#include "port/net_unix.h"
 
 /* An idle connection to a node that is gone is noticed after about 5 + 3 * 2 s. */
 #define KEEPALIVE_IDLE_S 5
@@ -167,7 +168,8 @@ net_was_reset(int fd)
 {
 	struct pollfd p = { .fd = fd };
 
-	return poll(&p, 1, 0) > 0 && (p.revents & POLLERR) != 0;
+	return poll(&p, 1, 0) > 0 &&
+		   ((p.revents & POLLERR) != 0 || ((p.revents & POLLHUP) != 0 && net_unix_accepted(fd, NULL, 0)));
 }
 
 /* A fixed send buffer also bounds the bytes in flight, and so the rate of a long link. It is the last resort. */

@@ -7,6 +7,7 @@
 #include <sys/socket.h>
 
 #include "port/net.h"
+#include "port/net_unix.h"
 
 typedef union Address {
 	struct sockaddr any;
@@ -47,6 +48,10 @@ net_peer_address(int fd, uint8_t out[16], bool *loopback)
 	if (getpeername(fd, &a.any, &len) != 0)
 		a.any.sa_family = AF_UNSPEC;
 	family = read_address(&a, out);
+	if (family == 0 && net_unix_accepted(fd, NULL, 0)) {
+		memcpy(out, localhost, sizeof localhost);
+		family = 4;
+	}
 	if (family == 0)
 		return 0;
 	/*

@@ -106,6 +106,8 @@ clients_listen(int *port)
 	Status st;
 
 	nlisteners = 0;
+	if (config.unix_socket[0] != '\0')
+		KV_TRY(unix_socket_listen(LISTEN_BACKLOG, &listeners[nlisteners++]));
 	st = listen_on(port);
 	if (st != ST_OK)
 		return config_blame(config_blame(st, "port"), "listen_addresses");

@@ -710,6 +710,7 @@ postmaster_run(const Control *c, const char *dir)
 	step((PmEvent){ .event = PM_EV_BEGIN });
 	while (state.phase != PM_DONE)
 		turn();
+	unix_socket_remove();
 	pidfile_remove();
 	elog(LOG_LEVEL_LOG, "the server has stopped%s", state.exit_code == 0 ? "" : " because of an error");
 	free(children);

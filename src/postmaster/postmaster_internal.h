@@ -239,6 +239,10 @@ _Noreturn void mover_main(void);
 _Noreturn void notifier_main(void);
 _Noreturn void reaper_main(void);
 
+/* ---- unix_socket.c */
+KV_CHECK Status unix_socket_listen(int backlog, int *fd);
+void unix_socket_remove(void);
+
 /* ---- clients.c: listening sockets, accepting, refusing */
 /* On all ports for clients. *port: what is asked for (0: any), then what it became. */
 KV_CHECK Status clients_listen(int *port);

@@ -10,6 +10,7 @@
 #include "common/environment.h"
 #include "kvctl.h"
 #include "port/clock.h"
+#include "port/net_unix.h"
 
 #define DIR_POLL_MS 20
 
@@ -72,6 +73,17 @@ address_uri(const char *hosts, const char *port, bool replace, bool *used, char 
 	return ST_OK;
 }
 
+static Status
+socket_uri(const char *path, char *out, size_t size)
+{
+	size_t at = (size_t) snprintf(out, size, "kv://");
+
+	for (; *path != '\0' && at < size; path++)
+		at +=
+			(size_t) snprintf(out + at, size - at, strchr("/%:,@?", *path) != NULL ? "%%%02X" : "%c", *path);
+	return at < size ? ST_OK : status_fail(ST_USAGE, "the address is too long");
+}
+
 /* The port is known a moment after the server has its lock. */
 static Status
 await_port(const Ctl *ctl, PidFile *p)
@@ -110,6 +122,8 @@ address_of(const Ctl *ctl, char *out, size_t size)
 			host = environment_value("KVD_HOST");
 		if (host == NULL || host[0] == '\0')
 			host = "127.0.0.1";
+		if (net_unix_is_path(host))
+			return socket_uri(host, out, size);
 		if (strstr(host, "://") != NULL || (port != NULL && address_has_secret(port)))
 			return status_fail(ST_USAGE, "-h and KVD_HOST take hosts, and -p a number: give a URI with -u");
 		KV_TRY(address_uri(host, port != NULL && port[0] != '\0' ? port : NULL, ctl->host == NULL, &used, out,

@@ -371,7 +371,8 @@ has_databases(kv_client *client)
 {
 	const kv_bytes ping = kv_str("PING");
 	kv_answer *answer = NULL;
-	bool refused = has_shards(client) && kv_call(client, &ping, 1, &(kv_call_options){ .database = 1 }, &answer) == KV_BAD_REQUEST &&
+	bool refused = has_shards(client) &&
+				   kv_call(client, &ping, 1, &(kv_call_options){ .database = 1 }, &answer) == KV_BAD_REQUEST &&
 				   strstr(kv_error(), "no database") != NULL;
 
 	kv_answer_free(answer);

@@ -59,6 +59,9 @@ typedef enum ConfigSource {
 	X(ENUM, http_query_plus, "plus", 0, 0, "plus,space", RELOAD, "What a + in the query of an HTTP request stands for: plus is the character itself, space is what HTML forms and most libraries mean.") \
 	X(INT, redis_port, 0, 0, 65535, "", RESTART, "Another TCP port on which clients speak the Redis protocol and nothing else; 0: none.") \
 	X(INT, etcd_port, 0, 0, 65535, "", RESTART, "Another TCP port on which clients speak etcd's API and nothing else; 0: none.") \
+	X(STRING, unix_socket, "", 0, 103, "", RESTART, "Path of a Unix socket that serves clients as port does, relative to the data directory; empty: none.") \
+	X(STRING, unix_socket_mode, "0660", 3, 4, "", RESTART, "Permissions of that socket, in octal; a client needs the one to write.") \
+	X(STRING, unix_socket_group, "", 0, 63, "", RESTART, "Group of that socket, by name or number; empty: that of kvd's user.") \
 	X(STRING, etcd_version, "3.6.5", 0, 31, "", RELOAD, "Version of etcd that this node reports to etcd's clients: three numbers with dots between them.") \
 	X(ENUM, tls, "off", 0, 0, "off,on,require,certificate", RELOAD, "Encrypted connections of clients: on accepts them on the same ports as plain ones, require accepts plain ones from this machine only; with certificate, all holders of a certificate of tls_ca_file are administrators, and nobody else gets in.") \
 	X(STRING, tls_cert_file, "", 0, 255, "", RELOAD, "Certificate that clients see, followed by its chain, as PEM; relative to the data directory. A new file is loaded automatically.") \
@@ -122,7 +125,7 @@ typedef enum ConfigSource {
 	X(ENUM, peer_auth, "auto", 0, 0, "auto,prefer,require", RELOAD, "Which nodes this one talks to: require means only those that prove that they know the secret, prefer allows others too, auto is require if there is a secret.") \
 	X(ENUM, peer_tls, "auto", 0, 0, "auto,off,prefer,require,certificate", RELOAD, "Encryption between nodes, by the secret that they share: require accepts nothing else, prefer allows plain connections too; auto is like peer_auth; certificate asks for certificates, too.") \
 	X(STRING, peer_ca_file, "", 0, 255, "", RELOAD, "Certificates of the CAs that sign those of nodes, as PEM; a node shows tls_cert_file to others. Relative to the data directory; empty: nodes use no certificates.") \
-	X(STRING, cluster_members, "", 0, 255, "", RESTART, "First members of a cluster: name@host:peer_port of each, separated by commas. New nodes form the cluster; later it only helps them find each other.") \
+	X(STRING, cluster_members, "", 0, 2047, "", RESTART, "First members of a cluster: name@host:peer_port of each, separated by commas. New nodes form the cluster; later it only helps them find each other.") \
 	X(TEXT, shards, "", 0, 2047, "", RESTART, "All shards that share one set of keys: name=host:port,host:port of each, separated by spaces. Only read when the data directory is made.") \
 	X(STRING, shard, "", 0, 32, "", RESTART, "Which of the shards this node belongs to. Only read when the data directory is made.") \
 	X(TEXT, shard_addresses, "", 0, 2047, "", RESTART, "New addresses of shards that cannot find each other any more, written like shards. Each value counts once, at the first start with it.") \

@@ -14,6 +14,7 @@
 #include "port/core.h"
 #include "port/net.h"
 #include "route.h"
+#include "port/net_unix.h"
 
 #define PAUSE_FIRST_MS 5   /* between two rounds over the hosts, doubled each time */
 #define PAUSE_MAX_MS 200
@@ -142,11 +143,12 @@ connect_one(kv_client *c, const Host *host, int ms)
 	Status st;
 
 	c->at = *host;
-	st = net_connect_from(host->name, host->port, c->address, ms, &fd);
+	st = host->port == 0 ? net_unix_connect(host->name, &fd)
+		: net_connect_from(host->name, host->port, c->address, ms, &fd);
 	if (st != ST_OK)
 		return st == ST_TIMEOUT ? ST_CANNOT_CONNECT : st;
 	io_attach(c, fd);
-	st = encrypt_connection(c, deadline);
+	st = host->port == 0 ? ST_OK : encrypt_connection(c, deadline);
 	if (st == ST_OK)
 		st = say_hello(c, deadline);
 	if (st != ST_OK)

@@ -11,6 +11,7 @@
 #include "common/environment.h"
 #include "common/escape.h"
 #include "libkv_internal.h"
+#include "port/net_unix.h"
 
 #define SCHEME "kv://"
 #define SECURE_SCHEME "kvs://"
@@ -59,7 +60,9 @@ host_parse(const char *text, size_t len, uint16_t default_port, Host *out)
 	if (len == 0 || len > KV_HOST_NAME_MAX || memchr(name, 0, len) != NULL)
 		return status_fail(ST_USAGE, "a host name has 1 to %d characters", KV_HOST_NAME_MAX);
 	out->port = default_port;
-	if (after < end) {
+	if (len > 1 && net_unix_is_path(name) && slice_eq(slice_of(after, (size_t) (end - after)), slice_str(":0"))) {
+		out->port = 0;
+	} else if (after < end) {
 		if (*after != ':')
 			return status_fail(ST_USAGE, "\"%.*s\" after a host; expected :port", (int) (end - after), after);
 		KV_TRY(port_parse(after + 1, (size_t) (end - after - 1), &out->port));
@@ -306,6 +309,21 @@ splits_password(const char *uri)
 	return hosts != NULL && strchr(hosts + 3 + strcspn(hosts + 3, "/?"), '@') != NULL;
 }
 
+/* A Unix socket gets the port 0. */
+static void
+find_sockets(Options *o)
+{
+	char path[KV_HOST_NAME_MAX + 1];
+
+	for (Host *h = o->hosts; h < o->hosts + o->host_count; h++) {
+		if (!net_unix_is_path(h->name) && percent_decode(h->name, strlen(h->name), path) == ST_OK &&
+			net_unix_is_path(path))
+			memcpy(h->name, path, strlen(path) + 1);
+		if (net_unix_is_path(h->name))
+			h->port = 0;
+	}
+}
+
 Status
 options_parse(const char *uri, Options *o)
 {
@@ -317,5 +335,6 @@ options_parse(const char *uri, Options *o)
 		return status_fail(ST_USAGE,
 			"this URI cannot be read. If it has a password, write %%2F there for /, and %%3F for ?");
 	KV_TRY(address_hide_in_status(st));
+	find_sockets(o);
 	return credentials_find(o->hosts[0].name, o->hosts[0].port, &o->login.who);
 }

@@ -11,6 +11,7 @@
 #include "fetch_internal.h"
 #include "port/clock.h"
 #include "port/net.h"
+#include "port/net_unix.h"
 #include "port/tls.h"
 #include "replication/address.h"
 
@@ -279,19 +280,31 @@ fetch_client_open(FetchClient *c, const char *address, const Control *self)
 	return fetch_client_meet(c, address, &same);
 }
 
+/* kvctl may have reached the node by its Unix socket, whose address is PATH:0. */
+static Status
+dial(const char *address, char host[MEMBERSHIP_ADDRESS_MAX + 1], int *fd)
+{
+	uint16_t port;
+
+	if (net_unix_is_path(address) && slice_has_suffix(slice_str(address), slice_str(":0"))) {
+		(void) snprintf(host, MEMBERSHIP_ADDRESS_MAX + 1, "%.*s", (int) strlen(address) - 2, address);
+		return net_unix_connect(host, fd);
+	}
+	KV_TRY(address_split(address, 0, host, &port));
+	return net_connect(host, port, FETCH_CONNECT_MS, fd);
+}
+
 /* Connect and greet, encrypted or not. */
 static Status
 meet(FetchClient *c, const char *address, Control *self, bool encrypted)
 {
 	char host[MEMBERSHIP_ADDRESS_MAX + 1];
 	const TlsContext *t = encrypted ? tls_node_client() : NULL;
-	uint16_t port;
 	Status st;
 	int fd;
 
 	fetch_client_close(c);
-	KV_TRY(address_split(address, 0, host, &port));
-	KV_TRY(net_connect(host, port, FETCH_CONNECT_MS, &fd));
+	KV_TRY(dial(address, host, &fd));
 	net_tune(fd, 0, FETCH_ANSWER_MS);
 	net_reset_on_close(fd); /* a request to another shard that is given up must not arrive later */
 	conn_open(&c->conn, fd);

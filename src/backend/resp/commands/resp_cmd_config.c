@@ -112,7 +112,7 @@ static const Parameter parameters[] = {
 	{ .name = "slowlog-max-len", .number = &config.slow_log_length, .unit = 1, .setting = "slow_log_length" },
 	{ .name = "tcp-keepalive", .number = &config.tcp_keepalive, .unit = 1000, .setting = "tcp_keepalive" },
 	{ .name = "timeout", .number = &config.idle_timeout, .unit = 1000, .setting = "idle_timeout" },
-	{ .name = "unixsocket", .text = "" },
+	{ .name = "unixsocket", .text = config.unix_socket },
 };
 #define PARAMETERS (sizeof parameters / sizeof *parameters)
 
