@@ -18,6 +18,27 @@ has_feature(const Buf *features, const char *name)
 }
 
 /*
+ * A wrapper such as crypt hides its path, but passes on features of its store. Among the stores without buckets and
+ * public links, a local disk is the one that keeps metadata of users.
+ */
+static void
+find_local_path(const Buf *features)
+{
+	static const char mark[] = "\"Root\": \"";
+	const char *root = strstr((const char *) features->data, mark);
+	bool is_plain = has_feature(features, "IsLocal") && !has_feature(features, "UnWrap");
+	size_t len;
+
+	known.is_local = is_plain || (has_feature(features, "UserMetadata") && !known.has_buckets &&
+								  !has_feature(features, "PublicLink"));
+	root = is_plain && root != NULL ? root + strlen(mark) : "";
+	len = strcspn(root, "\"\\");
+	if (root[0] != '/' || root[len] != '"' || len >= sizeof known.local_path)
+		len = 0;
+	snprintf(known.local_path, sizeof known.local_path, "%.*s", (int) len, root);
+}
+
+/*
  * Buckets cannot rename, and need not. With PartialUploads rclone stages by itself. Services with public links replace
  * a file as a whole, and would keep each deleted one in their trash.
  */
@@ -38,6 +59,7 @@ ask_about(const char *folder)
 		known.has_buckets = has_feature(&features, "BucketBased");
 		known.writes_in_place = has_feature(&features, "Move") && !has_feature(&features, "PartialUploads") &&
 								!has_feature(&features, "PublicLink");
+		find_local_path(&features);
 		snprintf(asked, sizeof asked, "%s", folder);
 	}
 	buf_free(&features);

@@ -120,10 +120,18 @@ void upload_end(bool own);
 typedef struct RemoteFeatures {
 	bool writes_in_place; /* an upload that fails destroys the object that it was to replace */
 	bool has_buckets;
+	bool is_local;                /* its files are on this machine */
+	char local_path[FS_PATH_MAX]; /* of the folder there; "" if rclone does not tell it */
 } RemoteFeatures;
 KV_CHECK Status remote_features(const char *folder, RemoteFeatures *out);
 /* REQUIRES listing_cover() of the folder. *lacks: the first upload will create a bucket. */
 KV_CHECK Status remote_lacks_bucket(const char *folder, bool *lacks);
+
+/* ---- remote_sync.c: both do nothing unless the remote is on this machine */
+/* Objects that were written or removed, each with its NUL. */
+KV_CHECK Status remote_sync(Slice objects);
+/* Everything, at the price of syncing all file systems. */
+KV_CHECK Status remote_sync_disks(const char *folder);
 
 /* ---- remote_replace.c */
 /* The object has the file's content at once. After a failure, one that existed has its old content or the new one. */

@@ -15,13 +15,15 @@
 static Status
 upload(const char *local, const char *object)
 {
-	return rclone_run("write", object, WORDS("copyto", IN_ANY_CASE, local, object), NO_INPUT);
+	KV_TRY(rclone_run("write", object, WORDS("copyto", IN_ANY_CASE, local, object), NO_INPUT));
+	return remote_sync(slice_of(object, strlen(object) + 1));
 }
 
 static Status
 promote(const char *staged, const char *object)
 {
-	return rclone_run("write", object, WORDS("moveto", IN_ANY_CASE, staged, object), NO_INPUT);
+	KV_TRY(rclone_run("write", object, WORDS("moveto", IN_ANY_CASE, staged, object), NO_INPUT));
+	return remote_sync(slice_of(object, strlen(object) + 1));
 }
 
 static Status

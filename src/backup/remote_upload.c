@@ -20,7 +20,8 @@ static Upload filling, moving[REMOTE_TRANSFERS];
 static unsigned made;
 static Buf doomed; /* lines: names below `doomed_in` */
 static char doomed_in[FS_PATH_MAX];
-static Buf emptied; /* folders, each with its NUL */
+static Buf unsynced; /* objects that were written or removed, each with its NUL */
+static Buf emptied;  /* folders, each with its NUL */
 
 static void
 discard(Upload *u)
@@ -76,6 +77,7 @@ upload_put(const char *local, const char *object)
 	snprintf(path, sizeof path, "%.400s/%.100s", filling.dir, name);
 	KV_TRY(store_folder.size(local, &bytes));
 	KV_TRY(fs_rename(local, path));
+	KV_TRY(buf_append(&unsynced, object, strlen(object) + 1));
 	filling.files++;
 	filling.bytes += bytes;
 	return filling.bytes >= REMOTE_BATCH_BYTES || filling.files >= REMOTE_BATCH_FILES ? send_filled() : ST_OK;
@@ -117,6 +119,7 @@ upload_remove(const char *object)
 	if (strcmp(doomed_in, listing_base()) != 0)
 		KV_TRY(remove_doomed());
 	snprintf(doomed_in, sizeof doomed_in, "%s", listing_base());
+	KV_TRY(buf_append(&unsynced, object, strlen(object) + 1));
 	return buf_printf(&doomed, "%s\n", object + strlen(doomed_in) + 1);
 }
 
@@ -132,7 +135,10 @@ upload_sync(void)
 	KV_TRY(send_filled());
 	for (size_t i = 0; i < REMOTE_TRANSFERS; i++)
 		KV_TRY(finish(&moving[i]));
-	return remove_doomed();
+	KV_TRY(remove_doomed());
+	KV_TRY(remote_sync(slice_buf(&unsynced)));
+	buf_free(&unsynced);
+	return ST_OK;
 }
 
 void
@@ -143,6 +149,7 @@ upload_end(bool own)
 	if (own)
 		discard(&filling);
 	memset(moving, 0, sizeof moving);
+	buf_free(&unsynced);
 	filling = (Upload){ .files = 0 };
 	buf_free(&doomed);
 	buf_free(&emptied);

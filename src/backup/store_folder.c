@@ -159,6 +159,26 @@ unlock(int fd)
 		(void) status_detail(); /* nothing was written through it */
 }
 
+/* Makes a folder and its missing parents, so that they survive a power cut. */
+static Status
+make_path(const char *root)
+{
+	char path[FS_PATH_MAX], above[FS_PATH_MAX + sizeof "/.."];
+
+	for (size_t len = 1; len <= strlen(root); len++) {
+		if (root[len] != '/' && root[len] != '\0')
+			continue;
+		snprintf(path, sizeof path, "%.*s", (int) len, root);
+		if (fs_list(path, store_ignore_name, NULL) != ST_NOT_FOUND)
+			continue;
+		KV_TRY(fs_mkdir(path));
+		snprintf(above, sizeof above, "%s/..", path);
+		if (fs_may_use(above, false) == ST_OK)
+			KV_TRY(fs_sync_dir(above));
+	}
+	return fs_mkdir(root); /* says what is wrong with a name that exists */
+}
+
 const Store store_folder = {
 	.check_name = check_name,
 	.anchor = anchor,
@@ -170,7 +190,7 @@ const Store store_folder = {
 	.expect = expect,
 	.refresh = refresh,
 	.free_space = fs_free_space,
-	.mkdir = fs_mkdir,
+	.mkdir = make_path,
 	.workplace = same_path,
 	.put = fs_rename,
 	.poll = always_ready,

@@ -314,6 +314,7 @@ rename_root(const char *root, const char *to)
 	KV_TRY(object_of(to, object));
 	KV_TRY(rclone_run("write to", object, WORDS("copy", "--exclude", records, "--", from, object), NO_INPUT));
 	KV_TRY(rclone_run("write to", object, WORDS("copy", "--", from, object), NO_INPUT));
+	KV_TRY(remote_sync_disks(object));
 	KV_TRY(
 		rclone_run("remove files from", from, WORDS("delete", "--exclude", records, "--", from), NO_INPUT));
 	KV_TRY(rclone_run("remove files from", from, WORDS("delete", "--rmdirs", "--", from), NO_INPUT));

@@ -3,6 +3,7 @@
  *
  * For programs that are no server.
  */
+#define _GNU_SOURCE
 #include "port/program.h"
 
 #include <errno.h>
@@ -204,4 +205,10 @@ program_kill(Program *p)
 	p->pid = 0;
 	close_if_open(&p->out);
 	close_if_open(&p->err);
+}
+
+void
+program_sync_disks(void)
+{
+	sync();
 }

@@ -87,7 +87,7 @@ SKIP: {
 	$clocks->jump(25);
 	ok(poll_until(sub { slurp('outage') =~ $_ }, 60, sub { slurp('outage') }), 'the archive warns')
 		for qr/warning: the newest writes are not archived yet/, qr/warning: rclone is still trying .* refused/;
-	kill 'TERM', $pid;
+	kill 'KILL', $pid;
 	waitpid $pid, 0;
 	poll_until(sub { !(() = glob 'far/kvd/.lock-*') }, 60, 'the keeper');
 }

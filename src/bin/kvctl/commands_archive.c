@@ -21,6 +21,10 @@ enum { NODE, ONCE, EVERY, BACKUP_EVERY, SECRET_FILE };
 #define BACKUP_RETRY_NS UINT64_C(3600000000000)
 #define OVERDUE_NS UINT64_C(20000000000) /* after the next round should have begun */
 #define HOLD_EVERY_NS UINT64_C(60000000000)
+#define LAST_ROUND_S 30
+
+static pid_t main_process;
+static volatile sig_atomic_t terminated; /* by TERM; only the last round follows, and no backup */
 
 typedef struct Archiving {
 	Ctl *ctl;
@@ -82,7 +86,7 @@ open_archive(Archiving *g, bool anew)
 	if (st == ST_CORRUPT)
 		ctl_warn(g->ctl, status_detail());
 	if (st == ST_CORRUPT || st == ST_NOT_FOUND) {
-		code = backup_into(g->ctl, g->repo.root, g->task);
+		code = terminated ? EXIT_REFUSED : backup_into(g->ctl, g->repo.root, g->task);
 		if (code != EXIT_DONE)
 			return code;
 		st = archive_open(&g->archive, &g->repo, true);
@@ -294,13 +298,13 @@ archive_loop(Archiving *g, uint64_t every_ms, bool once)
 		if (once && round != KV_OK && round != ST_NOT_FOUND)
 			return backup_fail(g->ctl, g->repo.root, round);
 		code = after_round(g, round);
-		if (code == EXIT_DONE && round == KV_OK)
+		if (code == EXIT_DONE && round == KV_OK && !terminated)
 			code = renew_backup(g, once);
 		if (once && round == KV_OK)
 			break;
 		if (code == EXIT_DONE && has_grown(g, client))
 			return GROWN;
-		if (code == EXIT_DONE && !once)
+		if (code == EXIT_DONE && !once && !ctl_interrupted)
 			net_poll(&none, 1, next_ns);
 	}
 	return code;
@@ -337,6 +341,58 @@ archive_one(Ctl *ctl, const char *root, const BackupTask *task, void *arg)
 	return code;
 }
 
+static int
+archive_all(Ctl *ctl, const char *root, BackupTask task, Wanted w)
+{
+	bool shards = false;
+	int code = shards_in_use(ctl, &shards);
+
+	if (code == EXIT_DONE && !shards)
+		code = archive_one(ctl, root, &task, &w);
+	if (code == GROWN)
+		ctl_warn(ctl, "there are several shards now: from here on, each has a folder of its own in this one");
+	else if (code != EXIT_DONE || !shards)
+		return code;
+	return shards_archive(ctl, root, w.once ? 0 : w.every_ms, task, archive_one, &w);
+}
+
+/* A second TERM, the alarm, and a TERM to a child process end the process at once. */
+static void
+on_term(int signo)
+{
+	(void) signo;
+	if (terminated || getpid() != main_process) {
+		(void) signal(SIGTERM, SIG_DFL);
+		(void) raise(SIGTERM);
+	}
+	terminated = ctl_interrupted = 1;
+	(void) alarm(LAST_ROUND_S);
+}
+
+/* After TERM it copies what was written since the last round, and then ends by that signal. */
+static int
+archive_until_term(Ctl *ctl, const char *root, BackupTask task, Wanted w)
+{
+	struct sigaction action = { .sa_handler = on_term, .sa_flags = SA_RESTART }, old_term, old_alarm;
+	int code;
+
+	main_process = getpid();
+	(void) sigaction(SIGALRM, &action, &old_alarm);
+	(void) sigaction(SIGTERM, &action, &old_term);
+	code = archive_all(ctl, root, task, w);
+	if (terminated) {
+		ctl_interrupted = 0;
+		w.once = true;
+		if (archive_all(ctl, root, task, w) != EXIT_DONE)
+			ctl_warn(ctl, "the archive ends without the newest writes");
+		(void) fflush(NULL);
+		(void) raise(SIGTERM);
+	}
+	(void) sigaction(SIGTERM, &old_term, NULL);
+	(void) sigaction(SIGALRM, &old_alarm, NULL);
+	return code;
+}
+
 int
 run_archive(Ctl *ctl, const Args *a)
 {
@@ -346,7 +402,6 @@ run_archive(Ctl *ctl, const Args *a)
 					 a->option[BACKUP_EVERY] != NULL ? a->number[BACKUP_EVERY] : BACKUP_EVERY_MS };
 	const char *root = a->positional[0].data;
 	BackupTask task = { .node = a->option[NODE] };
-	bool shards = false;
 	int code;
 
 	if (w.every_ms == 0 || w.backup_every_ms == 0)
@@ -355,13 +410,7 @@ run_archive(Ctl *ctl, const Args *a)
 		return ctl_fail_hint(ctl, KV_USAGE, "");
 	proc_let_others_first();
 	code = backup_check_folder(ctl, root);
-	if (code == EXIT_DONE)
-		code = shards_in_use(ctl, &shards);
-	if (code == EXIT_DONE && !shards)
-		code = archive_one(ctl, root, &task, &w);
-	if (code == GROWN)
-		ctl_warn(ctl, "there are several shards now: from here on, each has a folder of its own in this one");
-	else if (code != EXIT_DONE || !shards)
+	if (code != EXIT_DONE)
 		return code;
-	return shards_archive(ctl, root, w.once ? 0 : w.every_ms, task, archive_one, &w);
+	return w.once ? archive_all(ctl, root, task, w) : archive_until_term(ctl, root, task, w);
 }

@@ -35,5 +35,7 @@ KV_CHECK Status program_errors(const Program *p, Buf *err);
 KV_CHECK Status program_wait(Program *p, Buf *out, Buf *err, int *code);
 /* Does nothing if none is running. */
 void program_kill(Program *p);
+/* Syncs all file systems, for what a program has written to files whose names are not known. */
+void program_sync_disks(void);
 
 #endif
