@@ -42,7 +42,7 @@ hint_of(int code)
 		return "see which nodes are up: kvctl cluster";
 	switch (code) {
 	case KV_CANNOT_CONNECT:
-		return "is kvd running? start it with: kvctl start -D DIR";
+		return "is kvd running? start it with: kvctl start -D DIR, or name its address: -h HOST";
 	case KV_OUTCOME_UNKNOWN:
 		return "read the data before you repeat the command";
 	case KV_TIMEOUT:

@@ -216,6 +216,8 @@ connect_round(kv_client *c, uint64_t deadline_ns, Round *r)
 
 	if (c->leader.name[0] != '\0') {
 		st = try_leader(c, deadline_left_ms(deadline_ns) / (n + 1) + 1, r);
+		if (st == ST_TLS_NEEDED) /* a follower on this machine did not ask for it, and waiting does not help */
+			return status_prefix(st, "%s:%u is the leader", c->at.name, c->at.port);
 		if (st == ST_OK || st == ST_LOGIN_FAILED || st == ST_LOGIN_NEEDED)
 			return st;
 	}
