@@ -10,13 +10,16 @@
  */
 #include "common/elog.h"
 #include "common/address_secret.h"
+#include "common/environment.h"
 #include "common/process_local.h"
+#include "common/elog_journal.h"
 
 #include <errno.h>
 #include <stdarg.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -24,10 +27,11 @@
 #define MESSAGE_MAX_BYTES 2048 /* longer messages are cut */
 
 static const char *const level_name[] = { "DEBUG", "INFO", "LOG", "WARNING", "ERROR", "FATAL", "PANIC" };
+static const char *const level_priority[] = { "<7>", "<6>", "<6>", "<4>", "<3>", "<2>", "<2>" };
 
 static int log_fd = 2;
 static LogLevel log_min = LOG_LEVEL_LOG;
-static bool log_json;
+static bool log_json, log_journal;
 static CLIENT_STATE const char *process_name = "kvd";
 
 typedef struct Line {
@@ -37,12 +41,33 @@ typedef struct Line {
 
 #define LINE_ROOM (LINE_MAX_BYTES - 8) /* what is added by line_add; the rest is for "}\n and NUL */
 
+/* The variable is inherited also where the stream is not, so it names the stream's device and inode. */
+static bool
+is_journal(int fd)
+{
+	const char *stream = environment_value("JOURNAL_STREAM");
+	char own[48];
+	struct stat s;
+
+	if (stream == NULL || fstat(fd, &s) != 0)
+		return false;
+	snprintf(own, sizeof own, "%ju:%ju", (uintmax_t) s.st_dev, (uintmax_t) s.st_ino);
+	return strcmp(stream, own) == 0;
+}
+
+const char *
+elog_journal_prefix(LogLevel level)
+{
+	return is_journal(STDERR_FILENO) ? level_priority[level] : "";
+}
+
 void
 elog_setup(int fd, LogLevel min, bool json)
 {
 	log_fd = fd;
 	log_min = min;
 	log_json = json;
+	log_journal = is_journal(fd);
 }
 
 void
@@ -164,6 +189,7 @@ static void
 line_build(Line *l, LogLevel level, const char *message)
 {
 	l->len = 0;
+	line_add_text(l, log_journal ? level_priority[level] : "");
 	line_add_text(l, log_json ? "{\"time\":\"" : "");
 	line_add_now(l);
 	line_add_text(l, log_json ? "\",\"pid\":" : " [");

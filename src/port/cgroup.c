@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/resource.h>
 
 #include "common/integer.h"
 #include "port/proc.h"
@@ -88,4 +89,23 @@ cgroup_cpus(void)
 	for (size_t i = 0; i < sizeof marks / sizeof *marks; i++)
 		cpus = min_u64(cpus, lowest("/cpu", marks[i], cpus_of));
 	return cpus;
+}
+
+static uint64_t
+processes_of(const char *folder)
+{
+	return number_in(folder, "pids.max", 0);
+}
+
+uint64_t
+cgroup_processes(void)
+{
+	uint64_t most = min_u64(lowest("", "0::", processes_of), lowest("/pids", ":pids:", processes_of));
+#ifdef RLIMIT_NPROC
+	struct rlimit r;
+
+	if (getrlimit(RLIMIT_NPROC, &r) == 0 && r.rlim_cur != RLIM_INFINITY)
+		most = min_u64(most, r.rlim_cur);
+#endif
+	return most;
 }

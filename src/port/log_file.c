@@ -9,11 +9,13 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <libgen.h>
 #include <stdio.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "port/child.h"
+#include "port/fs.h"
 
 #define NAME_MAX_BYTES 256 /* as the setting log_file */
 
@@ -71,8 +73,44 @@ log_file_on_signal(int signo)
 	(void) log_file_reopen();
 }
 
+static const char *
+folder_of(const char *path, char room[NAME_MAX_BYTES])
+{
+	snprintf(room, NAME_MAX_BYTES, "%s", path);
+	return dirname(room);
+}
+
 Status
-log_file_append(const char *path, Slice line)
+log_file_check(const char *path)
+{
+	char room[NAME_MAX_BYTES];
+	struct stat s;
+
+	if (path[0] == '\0')
+		return ST_OK;
+	if (stat(path, &s) == 0 && S_ISDIR(s.st_mode))
+		errno = EISDIR;
+	else if (access(path, W_OK) == 0 || (errno == ENOENT && access(folder_of(path, room), W_OK | X_OK) == 0))
+		return ST_OK;
+	return status_fail_errno(ST_IO_ERROR, "cannot write to %s", path);
+}
+
+/* Any earlier line may have made the file, so its name is synced, too. A pipe or a terminal has nothing to sync. */
+static Status
+make_durable(const char *path, int fd)
+{
+	char room[NAME_MAX_BYTES];
+	struct stat s;
+
+	if (fstat(fd, &s) == 0 && !S_ISREG(s.st_mode))
+		return ST_OK;
+	if (fsync(fd) != 0)
+		return status_fail_errno(ST_IO_ERROR, "cannot sync %s", path);
+	return fs_sync_dir(folder_of(path, room));
+}
+
+Status
+log_file_append(const char *path, Slice line, bool durable)
 {
 	Status st = ST_OK;
 	ssize_t n;
@@ -85,6 +123,8 @@ log_file_append(const char *path, Slice line)
 	if (n != (ssize_t) line.len)
 		st = n < 0 ? status_fail_errno(ST_IO_ERROR, "cannot write to %s", path)
 				   : status_fail(ST_NO_SPACE, "%s took only a part of a line", path);
+	else if (durable)
+		st = make_durable(path, fd);
 	if (close(fd) != 0 && st == ST_OK)
 		st = status_fail_errno(ST_IO_ERROR, "cannot write to %s", path);
 	return st;

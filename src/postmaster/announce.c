@@ -29,3 +29,9 @@ announce_state(const char *dir, uint64_t started_ms, int port, const char *state
 				 status_detail());
 	return pidfile_write(dir, started_ms, port, state);
 }
+
+int
+announce_exit_code(Status st)
+{
+	return st == ST_BAD_SETTING && supervisor_is_there() ? EXIT_USAGE : EXIT_FATAL;
+}

@@ -9,12 +9,14 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "backend/audit_file.h"
 #include "backend/first_auth.h"
 #include "backend/shards.h"
 #include "backup/moment.h"
 #include "common/address_secret.h"
 #include "common/config.h"
 #include "common/elog.h"
+#include "common/elog_journal.h"
 #include "common/integer.h"
 #include "port/child.h"
 #include "port/config_files.h"
@@ -25,14 +27,15 @@
 #include "port/secret.h"
 #include "postmaster_internal.h"
 #include "storage/kvstore.h"
+#include "replication/address.h"
 
-#define EXIT_USAGE 2
 #define PATH_MAX_SHOWN 4096 /* as long as Linux allows a path to be */
 
 typedef struct Arguments {
 	const char *dir;
 	bool init_only, check, show_config, recover_alone; /* modes that end */
 	bool cluster_init, join;                           /* ways to start the first time */
+	bool check_config;
 	bool yes;
 	const char *restore; /* folder; NULL: nothing is restored */
 	Wish wish;
@@ -45,7 +48,7 @@ static const char help_text[] =
 	"kvd " KVD_VERSION " - distributed key-value server\n"
 	"\n"
 	"usage: kvd -D DIR [-p PORT] [-c NAME=VALUE]... [--cluster-init | --join] [--init-only]\n"
-	"       kvd -D DIR --check | --config | --recover-alone [--yes]\n"
+	"       kvd -D DIR --check | --config | --check-config | --recover-alone [--yes]\n"
 	"       kvd -D DIR --restore FOLDER [--time TIME | --lsn N | --backup ID]\n"
 	"       kvd -D DIR --import-etcd FILE\n"
 	"       kvd --make-secret FILE\n"
@@ -59,6 +62,7 @@ static const char help_text[] =
 	"  --check         read all files of a stopped server and report damage. Exit codes: 0 no damage,\n"
 	"                  1 something cannot be read, 3 damage, 4 a server runs in DIR\n"
 	"  --config        print all settings: name, value, unit, source, default, help\n"
+	"  --check-config  check the settings, and the certificates, secret and logs that they name, then end\n"
 	"  --recover-alone turn a stopped node into a cluster of one, after the majority of its cluster is lost\n"
 	"                  for good. kvd prints what may be lost; it changes something only with --yes\n"
 	"  --restore FOLDER  make the data directory DIR from a backup (kvctl backup FOLDER), then end\n"
@@ -91,25 +95,24 @@ usage(const char *message, const char *what)
 }
 
 static _Noreturn void
-fail(void)
+fail(Status st)
 {
 	(void) address_hide_in_status(ST_USAGE);
-	fprintf(stderr, "kvd: %s\n", status_detail());
-	exit(EXIT_FATAL);
+	fprintf(stderr, "%skvd: %s\n", elog_journal_prefix(LOG_LEVEL_FATAL), status_detail());
+	exit(announce_exit_code(st));
 }
 
 static void
 must(Status st)
 {
 	if (st != ST_OK)
-		fail();
+		fail(st);
 }
 
 static void
 set(const char *assignment)
 {
-	if (config_set_command_line(assignment) != ST_OK)
-		fail();
+	must(config_set_command_line(assignment));
 }
 
 /* The value of option argv[*i], which may be stuck to it: "-p7400". */
@@ -132,7 +135,7 @@ flag_of(Arguments *a, const char *s)
 	} flags[] = { { "--init-only", &a->init_only }, { "--check", &a->check }, { "--config", &a->show_config },
 		{ "--cluster-init", &a->cluster_init }, { "--join", &a->join }, { "--recover-alone", &a->recover_alone },
 		{ "--yes", &a->yes }, { "--hash", &a->hash }, { "--anyway", &a->wish.anyway },
-		{ "--apart", &a->wish.apart } };
+		{ "--apart", &a->wish.apart }, { "--check-config", &a->check_config } };
 
 	for (size_t i = 0; i < sizeof flags / sizeof *flags; i++)
 		if (strcmp(flags[i].name, s) == 0)
@@ -145,8 +148,7 @@ make_secret(const char *path)
 {
 	if (path == NULL)
 		usage("name the file to make: ", "--make-secret FILE");
-	if (secret_make_file(path) != ST_OK)
-		fail();
+	must(secret_make_file(path));
 	printf("made %s. Copy it to each node of the cluster, readable by kvd's user alone, and name it there:\n"
 	       "peer_secret_file = '/path/to/file'\n", path);
 	exit(proc_output_end("kvd", 0, EXIT_FATAL));
@@ -191,6 +193,8 @@ check_modes(const Arguments *a)
 	if (a->cluster_init + a->join + a->check + a->show_config + a->recover_alone + (a->restore != NULL) > 1)
 		usage("--cluster-init and --join are for the first start of a node: use only one of them, and no --check, "
 		      "--config, --recover-alone or --restore", "");
+	if (a->check_config && modes + a->cluster_init + a->join + (a->import != NULL) > 0)
+		usage("--check-config works only with -D and -c", "");
 	if (a->import != NULL && modes + a->cluster_init + a->join > 0)
 		usage("--import-etcd works only with -D and -c", "");
 	if ((a->hash || a->wish.anyway || a->wish.apart) && a->restore == NULL)
@@ -288,6 +292,34 @@ enter_existing(const char *dir, const char *mode, char *abs, size_t size)
 	must(st);
 }
 
+/* A worker would find these only later, and its failure looks like one that another start may mend. */
+static void
+check_addresses(void)
+{
+	char peer[MEMBERSHIP_ADDRESS_MAX + 1], client[MEMBERSHIP_ADDRESS_MAX + 1];
+
+	if (config.port != 0 && config.peer_port != 0)
+		must(address_of_self(peer, client));
+}
+
+/* What a reload would refuse. A server may run in the directory. */
+static int
+check_config(const char *dir)
+{
+	char abs[PATH_MAX_SHOWN];
+
+	enter_existing(dir, "--check-config", abs, sizeof abs);
+	must(config_load(".", false, NULL));
+	worker_apply_settings();
+	must(kvstore_check_compression(config.compression));
+	must(secret_load());
+	must(certificate_begin());
+	must(log_file_check(config.log_file));
+	must(audit_file_check());
+	check_addresses();
+	return 0;
+}
+
 /* A size of log files that somebody asked for and does not get should not go unnoticed. */
 static void
 warn_segment_size(const Control *control)
@@ -337,6 +369,8 @@ open_log(void)
 {
 	int fd;
 
+	if (log_file_check(config.log_file) != ST_OK)
+		fail(status_prefix(ST_BAD_SETTING, "log_file"));
 	must(log_file_open(config.log_file, &fd));
 	worker_log_fd(fd);
 	worker_apply_settings();
@@ -409,6 +443,7 @@ static int
 serve(Control *control, const char *dir)
 {
 	open_log();
+	check_addresses();
 	warn_addresses();
 	exposure_warn();
 	must(certificate_begin());
@@ -586,6 +621,8 @@ main(int argc, char **argv)
 		enter(a.dir, dir, sizeof dir);
 		return restore(&a, dir);
 	}
+	if (a.check_config)
+		return check_config(a.dir);
 	if (a.show_config || a.check || a.recover_alone)
 		enter_existing(a.dir, a.check ? "--check" : a.show_config ? "--config" : "--recover-alone", dir,
 		               sizeof dir);

@@ -15,12 +15,14 @@
 #include <string.h>
 
 #include "backend/activity.h"
+#include "backend/audit_file.h"
 #include "backend/audit_keys.h"
 #include "backend/pool.h"
 #include "backend/shards.h"
 #include "common/config.h"
 #include "common/elog.h"
 #include "common/process_local.h"
+#include "common/user.h"
 #include "ipc/childsig.h"
 #include "ipc/nodestate.h"
 #include "pmstate.h"
@@ -135,7 +137,12 @@ announce_ready(void)
 		printf("Redis protocol also on port %d\n", (int) config.redis_port);
 	if (config.etcd_port != 0)
 		printf("etcd's API also on port %d\n", (int) config.etcd_port);
-	printf("try: kvctl -p %d put hello world\n", real_port);
+	if (config.first_auth == USER_MODE_REQUIRED)
+		printf("try: kvctl -D '%s' put hello world\n", data_dir);
+	else if (strcmp(host, "*") == 0 || strcmp(host, "127.0.0.1") == 0 || strcmp(host, "0.0.0.0") == 0)
+		printf("try: kvctl -p %d put hello world\n", real_port);
+	else
+		printf("try: kvctl -h %s -p %d put hello world\n", host, real_port);
 	fflush(stdout);
 }
 
@@ -531,6 +538,14 @@ reopen_log(void)
 	signal_kinds(PM_ALL, SIGUSR1);
 }
 
+/* The node serves all the same, and /v1/status warns. */
+static void
+check_audit_log(void)
+{
+	if (audit_file_check() != ST_OK)
+		elog(LOG_LEVEL_ERROR, "%s", status_detail());
+}
+
 static void
 reload(void)
 {
@@ -545,6 +560,7 @@ reload(void)
 	if (config_warning()[0] != '\0')
 		elog(LOG_LEVEL_WARNING, "%s", config_warning());
 	audit_keys_warn();
+	check_audit_log();
 	if (secret_load() != ST_OK)
 		elog(LOG_LEVEL_ERROR, "the secret of the cluster stays as it was: %s", status_detail());
 	certificate_reload();
@@ -688,23 +704,28 @@ prepare(void)
 	for (size_t i = 0; i < sizeof signals / sizeof *signals; i++)
 		proc_signal(signals[i], on_signal);
 	real_port = (int) config.port;
-	KV_TRY(clients_listen(&real_port));
+	if (clients_listen(&real_port) != ST_OK)
+		return ST_IO_ERROR; /* worth another start: the port may become free, or the address may come up */
 	return fresh_memory();
 }
 
 int
 postmaster_run(const Control *c, const char *dir)
 {
+	Status st;
+
 	control = c;
 	data_dir = dir;
 	started_ms = clock_wall_ms();
 	run_began_ms = clock_mono_ms();
 	pm_init(&state);
 	state.peers = config.peer_port != 0;
-	if (prepare() != ST_OK) {
+	check_audit_log();
+	st = prepare();
+	if (st != ST_OK) {
 		elog(LOG_LEVEL_FATAL, "%s", status_detail());
 		free(children);
-		return EXIT_FATAL;
+		return announce_exit_code(st);
 	}
 	write_pidfile();
 	step((PmEvent){ .event = PM_EV_BEGIN });

@@ -143,6 +143,9 @@ void pidfile_remove(void);
 
 /* ---- announce.c: the same, and the service manager is told. */
 KV_CHECK Status announce_state(const char *dir, uint64_t started_ms, int port, const char *state);
+#define EXIT_USAGE 2
+/* Of a start that has failed. A service manager gets EXIT_USAGE for a wrong setting, so that it does not try again. */
+int announce_exit_code(Status st);
 
 /* ---- memory.c */
 /* Tell the settings the limits of this machine, before they are read. */

@@ -13,6 +13,7 @@
 #include "backend/login.h"
 #include "backend/pool.h"
 #include "backend/key_use.h"
+#include "backend/audit_file.h"
 #include "backend/refusals.h"
 #include "backend/resp.h"
 #include "ipc/delegate.h"
@@ -276,6 +277,7 @@ static const struct {
 	{ pool_size, pool_init },
 	{ login_size, login_make },
 	{ refusals_shmem_size, refusals_shmem_init },
+	{ audit_file_shmem_size, audit_file_shmem_init },
 	{ resp_shmem_size, resp_shmem_init },
 	{ resp_digests_shmem_size, resp_digests_shmem_init },
 	{ resp_pause_shmem_size, resp_pause_shmem_init },

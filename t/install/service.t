@@ -79,7 +79,7 @@ for my $address ("$dir/notify", $^O eq 'linux' ? "\@$name" : ()) {
 SKIP: {
 	skip 'systemd-analyze is not installed', 2 if run_command('sh', '-c', 'command -v systemd-analyze')->{code} != 0;
 	my $program = kvd_bin('kvd');
-	spew("$dir/kvd.service", slurp($unit_file) =~ s{/usr/bin/kvd}{$program}r);
+	spew("$dir/kvd.service", slurp($unit_file) =~ s{/usr/bin/kvd}{$program}gr);
 	my $r = run_command('systemd-analyze', 'verify', '--man=no', "$dir/kvd.service");
 	unlike($r->{out} . $r->{err}, qr/kvd\.service/, 'systemd understands every line');
 	$r = run_command('systemd-analyze', 'security', '--offline=yes', '--threshold=20', "$dir/kvd.service");
@@ -130,6 +130,33 @@ SKIP: {
 	chown 12345, 12345, $member, glob "$member/{*,*/*}";
 	is(run_command(kvd_bin('kvd'), '-D', $data = $member, qw(--recover-alone --yes))->{code}, 0, '--recover-alone');
 	is_deeply($of_root->(), [], '... gives its files to the owner');
+}
+
+# 7. The manager is told of trouble.
+{
+	my $node = Kvd::Test->new('typo')->init->start;
+	my $conf = $node->dir . '/kvd.conf';
+	my $good = slurp($conf);
+	my @kvd = (kvd_bin('kvd'), '-D', $node->dir);
+	my ($check) = slurp($unit_file) =~ m{^ExecReload=/usr/bin/kvd -D \S+ (\S+)$}m;
+	is(run_command(@kvd, $check)->{code}, 0, 'good settings may be reloaded');
+	$node->stop;
+	for my $line ('memry = 1GB', 'tls = require', 'peer_secret_file = absent', "log_file = 'absent/log'") {
+		spew($conf, "$good\n$line\n");
+		is(run_command(@kvd, $check)->{code}, 1, "$line: the reload fails");
+		is(run_command({ timeout => 60 }, @kvd)->{code}, 1, '... and so does a start');
+		local $ENV{NOTIFY_SOCKET} = "$dir/nobody";
+		is(run_command({ timeout => 60 }, @kvd)->{code}, 2, '... which the unit does not repeat');
+	}
+	spew($conf, "$good\naudit_log = 'absent/audit'\n");
+	like(run_command(@kvd, $check)->{err}, qr/audit_log: cannot write/, 'the reload checks the audit log');
+
+	spew($conf, "$good\naudit_keys = a\ntls = require\n");
+	spew("$dir/journal", '');
+	local $ENV{JOURNAL_STREAM} = join ':', (stat "$dir/journal")[ 0, 1 ];
+	waitpid start_command({ err => "$dir/journal" }, @kvd), 0;
+	like(slurp("$dir/journal"), qr/^<4>\d.* WARNING: .*^<2>kvd: tls/ms, 'lines in the journal have priorities');
+	unlike(run_command(@kvd)->{err}, qr/^</m, '... and other lines have none');
 }
 
 done_testing;

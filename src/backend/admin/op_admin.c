@@ -4,6 +4,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "backend/audit_file.h"
 #include "backend/script_texts.h"
 #include "backend/users.h"
 #include "admin_internal.h"
@@ -15,8 +16,10 @@
 #include "ipc/logclock.h"
 #include "ipc/nodestate.h"
 #include "ipc/procslot.h"
+#include "port/cgroup.h"
 #include "port/clock.h"
 #include "port/tls.h"
+#include "port/proc.h"
 
 /* When the certificate that clients see ends; 0: there is none. */
 static uint64_t
@@ -30,8 +33,11 @@ static Status
 emit_node(StatsEmit emit, void *arg)
 {
 	const NodeState *n = nodestate();
+	uint64_t processes = cgroup_processes();
 
+	KV_TRY(emit(arg, "audit.failing", audit_file_is_failing()));
 	KV_TRY(emit(arg, "auth.mode", users_mode()));
+	KV_TRY(emit(arg, "clock.ahead", logclock_error() > 0));
 	KV_TRY(emit(arg, "clock.error_ms", (uint64_t) imaxabs(logclock_error())));
 	KV_TRY(emit(arg, "clock.offset_ms", (uint64_t) imaxabs(logclock_offset())));
 	KV_TRY(emit(arg, "node.gate_open", atomic_load(&n->gate_open)));
@@ -47,6 +53,8 @@ emit_node(StatsEmit emit, void *arg)
 	KV_TRY(emit(arg, "memory.wal_buffers", (uint64_t) config.wal_buffers));
 	KV_TRY(emit(arg, "node.term", atomic_load(&n->term)));
 	KV_TRY(emit(arg, "node.uptime_ms", clock_wall_ms() - n->started_ms));
+	KV_TRY(emit(arg, "system.files_max", (uint64_t) proc_most_fds()));
+	KV_TRY(emit(arg, "system.processes_max", processes != UINT64_MAX ? processes : 0));
 	return emit(arg, "tls.expires_s", certificate_ends());
 }
 

@@ -1,78 +1,76 @@
 /*
- * op_warning.c - what needs an operator: ailing members, wrong clocks, old backups. A backend.
- *
- * The ages are those of the alerts in contrib/monitoring.
+ * op_warning.c - what needs an operator. It gives this node's facts to the rules that kvctl doctor uses, too.
  */
-#include <inttypes.h>
 #include <stdio.h>
 
 #include "admin_internal.h"
-#include "common/config.h"
-#include "ipc/logclock.h"
+#include "backend/findings.h"
 #include "port/clock.h"
-#include "storage/usage.h"
 
-#define MINUTE_MS UINT64_C(60000)
-#define DAY_MS (MINUTE_MS * 60 * 24)
-#define BACKUP_OLD_MS (2 * DAY_MS)
-/* An archive counts as stopped between these ages. After that, its end was probably meant. */
-#define ARCHIVE_OLD_MS (10 * MINUTE_MS)
-#define ARCHIVE_GONE_MS DAY_MS
+#define AILMENT_TEXT 64
 
-static bool
-of_members(char *out)
+static Status
+take_metric(void *checklist, const char *name, uint64_t value)
 {
+	checklist_take_metric(checklist, name, value);
+	return ST_OK;
+}
+
+static void
+take_finding(void *arg, const ChecklistFinding *f)
+{
+	NodeFindings *all = arg;
+
+	if (all->n == FINDINGS_MAX)
+		return;
+	if (f->severity == SEVERITY_PROBLEM && all->first_problem == NULL)
+		all->first_problem = all->item[all->n].text;
+	all->item[all->n++] = *f;
+}
+
+static const char *
+alarm_of(const ReplView *v)
+{
+	bool too_few_answers = v->leader == v->self && v->verdict_lsn != 0 && !v->verdict_equal;
+
+	return v->alarm != REPL_NO_ALARM ? v->alarm_text : too_few_answers ? v->verdict_text : "";
+}
+
+/* This node's own trouble is its clock, which has a rule of its own. */
+static ChecklistMember
+member_of(const OpMember *m, char ailment[AILMENT_TEXT])
+{
+	const ReplPeer *p = m->peer;
+	const char *trouble = m->self ? "" : p->trouble;
+
+	snprintf(ailment, AILMENT_TEXT, "it %s", ailment_text(p->ailments));
+	return (ChecklistMember){ .name = p->name,
+							  .peer_address = p->peer_address,
+							  .trouble = p->ailments != 0 ? ailment : trouble,
+							  .voter = p->voter,
+							  .down = strcmp(m->state, "down") == 0 };
+}
+
+Status
+op_findings(NodeFindings *out)
+{
+	Checklist c = { .address = "HOST", .settings = &config, .report = take_finding, .arg = out };
+	char ailments[CHECKLIST_MEMBERS_MAX][AILMENT_TEXT];
+	OpMember members[CHECKLIST_MEMBERS_MAX];
 	ReplView v;
 
+	out->n = 0;
+	out->first_problem = NULL;
+	KV_TRY(op_stats(take_metric, &c));
 	replstate_view(&v);
-	if (v.alarm != REPL_NO_ALARM)
-		return snprintf(out, WARNING_MAX, "%s", v.alarm_text) > 0;
-	for (const ReplPeer *p = v.peer; p < v.peer + v.n; p++) {
-		if (p->ailments != 0)
-			return snprintf(out, WARNING_MAX, "node %s %s", p->name, ailment_text(p->ailments)) > 0;
-		if (p->id != v.self && p->state != REPL_DOWN && p->trouble[0] != '\0') /* such as a wrong clock */
-			return snprintf(out, WARNING_MAX, "node %s: %s", p->name, p->trouble) > 0;
+	for (int i = 0; i < v.n && i < CHECKLIST_MEMBERS_MAX; i++) {
+		op_member(&v, i, &members[i]);
+		c.member[c.members++] = member_of(&members[i], ailments[i]);
+		if (members[i].self && members[i].client_address[0] != '\0')
+			c.address = members[i].client_address;
 	}
-	if (v.leader == v.self && v.verdict_lsn != 0 && !v.verdict_equal) /* too few nodes have answered */
-		return snprintf(out, WARNING_MAX, "%s", v.verdict_text) > 0;
-	return false;
-}
-
-static bool
-of_clock(char *out)
-{
-	int64_t error = logclock_error();
-
-	return error != 0 &&
-		   snprintf(out, WARNING_MAX, "the clock of node %s is %" PRIdMAX " s %s", config.node_name,
-					(imaxabs(error) + 500) / 1000, error > 0 ? "ahead" : "behind") > 0;
-}
-
-static uint64_t
-age_of(uint64_t ms)
-{
-	uint64_t now = clock_wall_ms();
-
-	return ms != 0 && now > ms ? now - ms : 0;
-}
-
-static bool
-of_backups(char *out)
-{
-	StoreUsage u;
-	uint64_t age;
-
-	kvstore_usage(&u);
-	age = age_of(u.archived_ms);
-	if (age > ARCHIVE_OLD_MS && age < ARCHIVE_GONE_MS)
-		return snprintf(out, WARNING_MAX, "the archive is %" PRIu64 " minutes behind", age / MINUTE_MS) > 0;
-	age = age_of(u.backup_ms);
-	return age > BACKUP_OLD_MS &&
-		   snprintf(out, WARNING_MAX, "the newest backup is %" PRIu64 " days old", age / DAY_MS) > 0;
-}
-
-const char *
-op_warning(char room[WARNING_MAX])
-{
-	return of_members(room) || of_clock(room) || of_backups(room) ? room : NULL;
+	c.alarm = alarm_of(&v);
+	c.now_ms = clock_wall_ms();
+	checklist_run(&c);
+	return ST_OK;
 }

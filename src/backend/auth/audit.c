@@ -9,6 +9,7 @@
 #include <stdio.h>
 #include <time.h>
 
+#include "backend/audit_file.h"
 #include "backend/audit_keys.h"
 #include "backend/client.h"
 #include "backend/counters.h"
@@ -22,7 +23,6 @@
 #include "common/json.h"
 #include "common/user.h"
 #include "port/clock.h"
-#include "port/log_file.h"
 
 static Status
 put_who(Buf *out, const Identity *who)
@@ -73,14 +73,7 @@ audit_put(Buf *out, const Identity *who, const char *action, Slice object, uint6
 void
 audit_write(Slice lines)
 {
-	if (log_file_append(config.audit_log, lines) != ST_OK)
-		elog(LOG_LEVEL_WARNING, "a line is missing in audit_log: %s", status_detail());
-}
-
-void
-audit(const char *action, Slice object, Status result)
-{
-	audit_times(action, object, 1, result);
+	audit_file_append(lines, false);
 }
 
 /* What was refused may be an address with a password, given in the wrong place. */
@@ -92,8 +85,8 @@ without_secret(Slice object, char text[STATUS_DETAIL_MAX])
 	return address_has_secret(text) ? slice_str(address_hide(text)) : object;
 }
 
-void
-audit_times(const char *action, Slice object, uint64_t n, Status result)
+static void
+write_line(const char *action, Slice object, uint64_t n, Status result, bool durable)
 {
 	char why[STATUS_DETAIL_MAX], shown[STATUS_DETAIL_MAX];
 	Buf line = { 0 };
@@ -105,11 +98,24 @@ audit_times(const char *action, Slice object, uint64_t n, Status result)
 	st = audit_put(&line, identity(), action, result == ST_OK ? object : without_secret(object, shown), n,
 				   result, why);
 	if (st == ST_OK)
-		audit_write(slice_buf(&line));
+		audit_file_append(slice_buf(&line), durable);
 	else
 		elog(LOG_LEVEL_WARNING, "a line is missing in audit_log: %s", status_detail());
 	buf_free(&line);
 	(void) status_fail(result, "%s", why);
+}
+
+/* Only what may have changed something is synced, so logins and refusals cannot keep the disk busy. */
+void
+audit(const char *action, Slice object, Status result)
+{
+	write_line(action, object, 1, result, result == ST_OK || result == ST_OUTCOME_UNKNOWN);
+}
+
+void
+audit_times(const char *action, Slice object, uint64_t n, Status result)
+{
+	write_line(action, object, n, result, false);
 }
 
 void
@@ -125,7 +131,7 @@ audit_login(const char *user, Status result)
 		user = "(no user)";
 	if (result == ST_LOGIN_FAILED)
 		refusals_add_login(user);
-	audit("login", slice_str(user), result);
+	write_line("login", slice_str(user), 1, result, false);
 }
 
 void

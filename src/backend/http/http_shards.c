@@ -4,6 +4,7 @@
  * The map gives names and ranges. Only the leader of a shard knows which of its nodes are up, so this node asks each
  * leader for /v1/shards?own, in the client's name. A server without shards lists itself as the only one.
  */
+#include "backend/findings.h"
 #include "backend/shards.h"
 #include "common/escape.h"
 #include "common/json.h"
@@ -78,7 +79,7 @@ put_keys(Client *c, Buf *b)
 static Status
 put_nodes(Buf *b)
 {
-	char warning[WARNING_MAX];
+	NodeFindings found;
 	const ReplPeer *leader;
 	uint64_t up = 0;
 	ReplView v;
@@ -93,7 +94,8 @@ put_nodes(Buf *b)
 	leader = v.leader != 0 ? replview_peer(&v, v.leader) : NULL;
 	KV_TRY(http_json_number(b, "nodes", true, (uint64_t) v.n));
 	KV_TRY(http_json_number(b, "up", true, up));
-	KV_TRY(http_json_text(b, "warning", op_warning(warning)));
+	KV_TRY(op_findings(&found));
+	KV_TRY(http_json_text(b, "warning", found.first_problem));
 	KV_TRY(http_json_text(b, "leader", leader != NULL ? leader->name : NULL));
 	return http_json_text(b, "leader_address", leader != NULL ? leader->client_address : NULL);
 }

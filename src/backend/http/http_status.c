@@ -1,8 +1,9 @@
 /*
  * http_status.c - GET /v1/status: how this node does, and what it knows of the others, as JSON. What the console shows.
  *
- * Looks at shared memory only, so that a page which asks each second costs nothing.
+ * Reads no keys and asks no other node, so that a page which asks each second costs little.
  */
+#include "backend/findings.h"
 #include "backend/shards.h"
 #include "common/config.h"
 #include "common/escape.h"
@@ -30,14 +31,32 @@ put_node(Buf *b, const ReplView *v)
 	return http_json_text(b, "alarm", v->alarm != REPL_NO_ALARM ? v->alarm_text : NULL);
 }
 
+static Status
+put_findings(Buf *b)
+{
+	NodeFindings found;
+
+	KV_TRY(op_findings(&found));
+	KV_TRY(http_json_text(b, "warning", found.first_problem));
+	KV_TRY(http_json_open(b, "findings", '['));
+	for (const ChecklistFinding *f = found.item; f < found.item + found.n; f++) {
+		KV_TRY(http_json_element(b, '{'));
+		KV_TRY(http_json_text(b, "severity", severity_name(f->severity)));
+		KV_TRY(http_json_text(b, "check", f->check));
+		KV_TRY(http_json_text(b, "text", f->text));
+		KV_TRY(http_json_text(b, "fix", f->fix));
+		KV_TRY(http_json_close(b, '}'));
+	}
+	return http_json_close(b, ']');
+}
+
 /* What needs an operator, and the checks of /readyz. */
 static Status
 put_health(Buf *b)
 {
 	HealthCheck check[HEALTH_CHECKS];
-	char warning[WARNING_MAX];
 
-	KV_TRY(http_json_text(b, "warning", op_warning(warning)));
+	KV_TRY(put_findings(b));
 	op_health(check);
 	KV_TRY(http_json_open(b, "trouble", '{'));
 	for (int i = 0; i < HEALTH_CHECKS; i++) {

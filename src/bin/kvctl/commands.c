@@ -7,6 +7,7 @@
 #include "backup/store.h"
 #include "commands_clients.h"
 #include "common/address_secret.h"
+#include "doctor.h"
 #include "kvctl.h"
 #include "setup.h"
 
@@ -311,6 +312,12 @@ const Command command_table[] = {
 	  "  --interval TIME    the time between two frames (default: 1s)\n"
 	  "  --once             print one frame, also on a terminal\n",
 	  run_top, 0, 0, { TIME("--interval"), FLAG("--once") } },
+	{ "doctor", "[--skip CHECK]...", "check whether a cluster is fit for production",
+	  "Asks all nodes of all shards, and prints each finding with a command that mends it. It changes nothing,\n"
+	  "and needs the permission --monitor.\n"
+	  "  --skip CHECK       leave out a check whose findings you accept, such as voters\n"
+	  "The exit code is 0 if all is well, 1 with findings, and 4 if there are none but something was not checked.\n",
+	  run_doctor, 0, 0, { { "--skip", ARG_TEXT, true } } },
 	{ "slow", "[--count N | --reset]", "show the slow requests of a node, and where their time went",
 	  "The newest come first. A request is slow from slow_request_us on (10 ms). Its time goes to:\n"
 	  "  cpu                computing, or waiting for a free processor\n"

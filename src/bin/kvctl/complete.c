@@ -7,6 +7,7 @@
  */
 #include <ctype.h>
 
+#include "common/checklist.h"
 #include "common/config.h"
 #include "kvctl.h"
 
@@ -47,6 +48,7 @@ static const Expected values[] = {
 	{ "-m", LIST, "smart fast immediate" },
 	{ "--group", USERS, NULL },
 	{ "--password-file", FILES, NULL },
+	{ "--skip", LIST, CHECKLIST_NAMES },
 	{ "--ack", LIST, "quorum local none" },
 	{ "--format", LIST, "table json csv tsv raw" },
 	{ "--encoding", LIST, "utf-8 utf-16le utf-16be windows-1252 bytes" },

@@ -27,9 +27,6 @@ typedef struct HealthCheck {
 } HealthCheck;
 /* At once, whatever else goes on. */
 void op_health(HealthCheck out[HEALTH_CHECKS]);
-#define WARNING_MAX 320
-/* The first thing that needs an operator although clients may be served, such as an old backup. NULL: there is none. */
-const char *op_warning(char room[WARNING_MAX]);
 
 /* ---- the cluster: op_cluster.c */
 /* A member as this node sees it. The words are those of doc/protocol.md. */

@@ -8,9 +8,11 @@
 
 #include <stdint.h>
 
-/* Both return UINT64_MAX if there is no limit. */
+/* All return UINT64_MAX if there is no limit. */
 uint64_t cgroup_memory_bytes(void);
 /* The CPUs that the group's quota of time can keep busy, rounded up. */
 uint64_t cgroup_cpus(void);
+/* The group's limit on processes, or that of the user (ulimit -u) if it is lower. */
+uint64_t cgroup_processes(void);
 
 #endif

@@ -21,7 +21,9 @@ KV_CHECK Status log_file_open(const char *path, int *fd);
  */
 int log_file_reopen(void);
 /* Append a line to any file, made if missing: one write, so that lines of several processes do not mix. */
-KV_CHECK Status log_file_append(const char *path, Slice line);
+KV_CHECK Status log_file_append(const char *path, Slice line, bool durable);
+/* Could this process open or make the file? It makes nothing. An empty path is OK. */
+KV_CHECK Status log_file_check(const char *path);
 /* A signal handler that does this. */
 void log_file_on_signal(int signo);
 

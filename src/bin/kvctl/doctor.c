@@ -1,0 +1,277 @@
+/*
+ * doctor.c - asks each node of each shard for its metrics and settings, and applies the checklist to them.
+ *
+ * The members of a shard come from its leader, or from any node if the leader cannot be asked. Whatever cannot be
+ * asked becomes a finding, so an incomplete run never looks like a clean one.
+ */
+#include "doctor.h"
+
+#include <stdlib.h>
+
+#include "answer_table.h"
+#include "kv_raw.h"
+#include "port/clock.h"
+
+/* A node's answer to CLUSTER. The strings point into the text. */
+typedef struct View {
+	kv_value text;
+	const char *cluster, *node, *leader, *alarm;
+	ChecklistMember member[CHECKLIST_MEMBERS_MAX];
+	const char *address[CHECKLIST_MEMBERS_MAX];
+	int members;
+} View;
+
+typedef struct Visit {
+	Doctor *doctor;
+	const char *shard; /* "" without shards */
+	kv_client *entry;  /* the first node that has answered */
+	View of_entry, of_leader;
+	const View *view;        /* the better of the two */
+	char where[DOCTOR_NAME]; /* the node that is being checked */
+} Visit;
+
+static Status
+read_view(kv_client *node, View *v)
+{
+	char *members;
+	Table t;
+
+	KV_TRY((Status) kv_cluster(node, KV_CLUSTER_STATUS, NULL, NULL, 0, 0, &v->text));
+	members = table_behind(v->text.data);
+	if (members != NULL)
+		table_open(&t, v->text.data);
+	if (members == NULL || !table_next(&t)) {
+		(void) status_fail(ST_PROTOCOL, "its answer has no list of members");
+		return ST_PROTOCOL;
+	}
+	v->cluster = cell(&t, "cluster");
+	v->node = cell(&t, "node");
+	v->leader = cell(&t, "leader");
+	v->alarm = cell(&t, "alarm");
+	table_open(&t, members);
+	for (v->members = 0; v->members < CHECKLIST_MEMBERS_MAX && table_next(&t); v->members++) {
+		const char *trouble = cell(&t, "trouble");
+		bool node_tells_it = strncmp(trouble, "its clock", 9) == 0;
+
+		v->address[v->members] = cell(&t, "client_address");
+		v->member[v->members] = (ChecklistMember){ .name = cell(&t, "name"),
+												   .peer_address = cell(&t, "peer_address"),
+												   .trouble = node_tells_it ? "" : trouble,
+												   .voter = strcmp(cell(&t, "voter"), "1") == 0,
+												   .down = strcmp(cell(&t, "state"), "down") == 0 };
+	}
+	return v->members > 0 ? ST_OK : status_fail(ST_FOREIGN, "it belongs to no cluster yet");
+}
+
+/* Connects to the i-th member, and makes sure that no other server has answered. Close *node in any case. */
+static Status
+open_member(const Visit *v, int i, kv_client **node, View *own)
+{
+	if (v->view->address[i][0] == '\0')
+		return status_fail(ST_CANNOT_CONNECT, "its address is not known");
+	KV_TRY((Status) kv_raw_open(node, v->doctor->ctl->client, v->view->address[i]));
+	KV_TRY(read_view(*node, own));
+	if (strcmp(own->cluster, v->view->cluster) != 0 || strcmp(own->node, v->view->member[i].name) != 0)
+		return status_fail(ST_FOREIGN, "another server answers at its advertise_address, %s",
+						   v->view->address[i]);
+	return ST_OK;
+}
+
+static void
+add_unchecked(const Visit *v, Status st, const char *address)
+{
+	ChecklistFinding f = { .severity = SEVERITY_UNCHECKED, .check = "nodes" };
+
+	snprintf(f.text, sizeof f.text, "%s",
+			 st == ST_LOGIN_NEEDED ? "a login is needed, and -D logs in only at its own node"
+								   : status_detail());
+	if (st == ST_DENIED)
+		snprintf(f.fix, sizeof f.fix, "kvctl user grant NAME --monitor  # as an administrator");
+	else if (st == ST_LOGIN_NEEDED || st == ST_LOGIN_FAILED || st == ST_TLS_NEEDED)
+		snprintf(f.fix, sizeof f.fix,
+				 "KVD_USER=NAME KVD_PASSWORD_FILE=FILE KVD_SSLROOTCERT=ca.pem kvctl -h HOST doctor");
+	else
+		snprintf(f.fix, sizeof f.fix, "kvctl -h %s doctor  # when it is up, from a machine that reaches it",
+				 address[0] != '\0' ? address : "HOST");
+	doctor_add(v->doctor, v->where, &f);
+}
+
+static const char *
+name_of_cluster(const Visit *v)
+{
+	return v->shard[0] != '\0' ? v->shard : "cluster";
+}
+
+static void
+take_finding(void *arg, const ChecklistFinding *f)
+{
+	const Visit *v = arg;
+
+	doctor_add(v->doctor, f->of_cluster ? name_of_cluster(v) : v->where, f);
+}
+
+static Status
+read_metrics(kv_client *client, Checklist *c)
+{
+	kv_value text = { 0 };
+	Status st = (Status) kv_stats(client, NULL, &text);
+	char *rest = NULL, *line = st == ST_OK ? strtok_r(text.data, "\n", &rest) : NULL;
+
+	for (; line != NULL; line = strtok_r(NULL, "\n", &rest)) {
+		char *value = strchr(line, ' ');
+
+		if (value != NULL) {
+			*value++ = '\0';
+			checklist_take_metric(c, line, strtoull(value, NULL, 10));
+		}
+	}
+	kv_value_free(&text);
+	return st;
+}
+
+static DoctorNode *
+append_node(const Visit *v, kv_client *client)
+{
+	DoctorNode **end = &v->doctor->nodes, *node = calloc(1, sizeof *node);
+	kv_info info;
+
+	if (node == NULL)
+		return NULL;
+	kv_get_info(client, &info);
+	snprintf(node->name, sizeof node->name, "%s", v->where);
+	snprintf(node->version, sizeof node->version, "%s", info.server_version);
+	snprintf(node->address, sizeof node->address, strchr(info.host, ':') != NULL ? "[%s]:%u" : "%s:%u",
+			 info.host, info.port);
+	while (*end != NULL)
+		end = &(*end)->next;
+	*end = node;
+	return node;
+}
+
+static Status
+check_node(Visit *v, kv_client *client, bool with_cluster)
+{
+	Config settings = { 0 };
+	Checklist c = { .settings = &settings, .now_ms = clock_wall_ms(), .report = take_finding, .arg = v };
+	DoctorNode *node = append_node(v, client);
+
+	if (node == NULL)
+		return status_fail(ST_OUT_OF_MEMORY, "out of memory");
+	KV_TRY(read_metrics(client, &c));
+	KV_TRY((Status) kv_config_list(client, NULL, &node->text));
+	KV_TRY(doctor_read_settings(node, &settings));
+	c.address = node->address;
+	c.alarm = v->view->alarm;
+	c.members = with_cluster ? v->view->members : 0;
+	memcpy(c.member, v->view->member, sizeof c.member);
+	checklist_run(&c);
+	v->doctor->node_count++;
+	return ST_OK;
+}
+
+/* The entry keeps its connection, because the address that it advertises may be useless here. */
+static void
+check_member(Visit *v, int i)
+{
+	const char *name = v->view->member[i].name;
+	kv_client *node = NULL;
+	View own = { 0 };
+	Status st = strcmp(name, v->of_entry.node) == 0 ? ST_OK : open_member(v, i, &node, &own);
+
+	snprintf(v->where, sizeof v->where, "%s%s%s", v->shard, v->shard[0] != '\0' ? "/" : "", name);
+	if (st == ST_OK)
+		st = check_node(v, node != NULL ? node : v->entry, strcmp(name, v->view->node) == 0);
+	if (st != ST_OK)
+		add_unchecked(v, st, v->view->address[i]);
+	kv_value_free(&own.text);
+	kv_close(node);
+}
+
+/* If the leader cannot be asked, check_member() will say why. */
+static void
+choose_view(Visit *v)
+{
+	const View *first = v->view = &v->of_entry;
+	kv_client *leader = NULL;
+
+	for (int i = 0; i < first->members && leader == NULL && strcmp(first->node, first->leader) != 0; i++)
+		if (strcmp(first->member[i].name, first->leader) == 0 &&
+			open_member(v, i, &leader, &v->of_leader) == ST_OK)
+			v->view = &v->of_leader;
+	kv_close(leader);
+}
+
+/* addresses: "" for the shard that kvctl is connected to. */
+static void
+check_shard(Doctor *d, const char *shard, const char *addresses)
+{
+	Visit v = { .doctor = d, .shard = shard, .entry = d->ctl->client };
+	Status st = addresses[0] != '\0' ? (Status) kv_raw_open(&v.entry, d->ctl->client, addresses) : ST_OK;
+
+	snprintf(v.where, sizeof v.where, "%s", name_of_cluster(&v));
+	if (st == ST_OK)
+		st = read_view(v.entry, &v.of_entry);
+	if (st == ST_OK) {
+		choose_view(&v);
+		for (int i = 0; i < v.view->members && !ctl_interrupted; i++)
+			check_member(&v, i);
+	} else {
+		add_unchecked(&v, st, addresses);
+	}
+	if (addresses[0] != '\0')
+		kv_close(v.entry);
+	kv_value_free(&v.of_entry.text);
+	kv_value_free(&v.of_leader.text);
+}
+
+static void
+check_shards(Doctor *d)
+{
+	kv_shard_map map;
+	int code = kv_shards(d->ctl->client, 0, &map);
+
+	if (code != KV_OK && code != KV_UNKNOWN_COMMAND)
+		add_unchecked(&(Visit){ .doctor = d, .where = "shards" }, (Status) code, "");
+	if (code != KV_OK || map.self == 0)
+		check_shard(d, "", "");
+	else
+		for (size_t i = 0; i < map.shard_count && !ctl_interrupted; i++)
+			check_shard(d, map.shards[i].name, map.shards[i].id == map.self ? "" : map.shards[i].addresses);
+	kv_shards_free(&map);
+}
+
+static bool
+is_check(const char *name)
+{
+	char word[32];
+
+	return snprintf(word, sizeof word, " %s ", name) < (int) sizeof word && strchr(name, ' ') == NULL &&
+		   strstr(" " CHECKLIST_NAMES " ", word) != NULL;
+}
+
+int
+run_doctor(Ctl *ctl, const Args *a)
+{
+	Doctor d = { .ctl = ctl, .args = a };
+	int code = EXIT_DONE;
+
+	for (int i = 0; i < a->listed; i++)
+		if (!is_check(a->list[i]))
+			return ctl_usage(ctl, "--skip %s: expected one of " CHECKLIST_NAMES, a->list[i]);
+	if (ctl_client(ctl, &code) == NULL)
+		return code;
+	check_shards(&d);
+	doctor_compare_nodes(&d);
+	if (d.out_of_memory)
+		code = ctl_fail(ctl, status_fail(ST_OUT_OF_MEMORY, "out of memory"));
+	else
+		code = ctl_interrupted ? ctl_fail(ctl, status_fail(ST_CLOSED, "cancelled")) : doctor_report(&d);
+	for (DoctorNode *node = d.nodes, *next; node != NULL; node = next) {
+		next = node->next;
+		kv_value_free(&node->text);
+		buf_free(&node->settings);
+		free(node);
+	}
+	buf_free(&d.findings);
+	return code;
+}

@@ -1,0 +1,49 @@
+/*
+ * doctor.h - kvctl doctor. doctor.c asks the nodes and applies the rules of common/checklist.h, doctor_settings.c
+ * compares the nodes with each other, and doctor_report.c prints the findings.
+ */
+#ifndef DOCTOR_H
+#define DOCTOR_H
+
+#include "common/checklist.h"
+#include "kvctl.h"
+
+#define DOCTOR_NAME 128
+#define DOCTOR_ADDRESS 272
+
+typedef struct DoctorSetting {
+	const char *name, *value, *source;
+	bool pending, needs_restart; /* pending: the files have another value */
+} DoctorSetting;
+
+/* A node that has answered. */
+typedef struct DoctorNode {
+	char name[DOCTOR_NAME]; /* "n1", or with shards "a/n1" */
+	char address[DOCTOR_ADDRESS];
+	char version[64];
+	kv_value text; /* its answer to CONFIG, cut up */
+	Buf settings;  /* DoctorSetting, which point into the text */
+	struct DoctorNode *next;
+} DoctorNode;
+
+typedef struct Doctor {
+	Ctl *ctl;
+	const Args *args;
+	DoctorNode *nodes;
+	int node_count;
+	Buf findings;
+	bool out_of_memory;
+} Doctor;
+
+int run_doctor(Ctl *ctl, const Args *a);
+
+/* Fills node->settings from node->text, and `out` with those that this release knows. */
+KV_CHECK Status doctor_read_settings(DoctorNode *node, Config *out);
+void doctor_compare_nodes(Doctor *d);
+
+/* Keeps the finding, unless --skip names its check. where: a node, a shard, or "cluster". */
+void doctor_add(Doctor *d, const char *where, const ChecklistFinding *f);
+/* Returns the exit code. */
+int doctor_report(const Doctor *d);
+
+#endif

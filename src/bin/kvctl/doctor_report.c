@@ -1,0 +1,136 @@
+/*
+ * doctor_report.c - the findings of kvctl doctor, the gravest first. Programs get a row for each finding and node.
+ * People get a finding once, with all nodes that have it.
+ */
+#include "doctor.h"
+
+typedef struct Entry {
+	char where[DOCTOR_NAME];
+	ChecklistFinding is;
+} Entry;
+
+/* NULL after the last one. */
+static const Entry *
+entry_at(const Doctor *d, size_t i)
+{
+	const Entry *all = (const void *) d->findings.data;
+
+	return i < d->findings.len / sizeof *all ? &all[i] : NULL;
+}
+
+static bool
+are_alike(const Entry *a, const Entry *b)
+{
+	return strcmp(a->is.check, b->is.check) == 0 && strcmp(a->is.text, b->is.text) == 0;
+}
+
+void
+doctor_add(Doctor *d, const char *where, const ChecklistFinding *f)
+{
+	Entry added = { .is = *f };
+	const Entry *e;
+
+	for (int i = 0; i < d->args->listed; i++)
+		if (strcmp(d->args->list[i], f->check) == 0)
+			return;
+	for (size_t i = 0; (e = entry_at(d, i)) != NULL; i++)
+		if (are_alike(e, &added) && strcmp(e->where, where) == 0)
+			return;
+	snprintf(added.where, sizeof added.where, "%s", where);
+	d->out_of_memory |= buf_append(&d->findings, &added, sizeof added) != ST_OK;
+}
+
+static bool
+repeats_earlier(const Doctor *d, const Entry *e, bool with_fix)
+{
+	for (const Entry *earlier = entry_at(d, 0); earlier != NULL && earlier < e; earlier++)
+		if (are_alike(earlier, e) && (!with_fix || strcmp(earlier->is.fix, e->is.fix) == 0))
+			return true;
+	return false;
+}
+
+/* A comment that does not fit into the window gets a line of its own. */
+static void
+print_fix(const Output *o, const char *fix)
+{
+	const char *comment = strstr(fix, "  # ");
+
+	if (comment != NULL && o->window != 0 && strlen(fix) + 4 > o->window) {
+		terminal_printf(o->file, "  $ %.*s\n", (int) (comment - fix), fix);
+		terminal_printf(o->file, "  %s\n", comment);
+	} else {
+		terminal_printf(o->file, "  $ %s\n", fix);
+	}
+}
+
+static void
+print_group(const Doctor *d, const Entry *first)
+{
+	const Output *o = &d->ctl->out;
+	const Entry *e;
+	Fold fold;
+
+	fprintf(o->file, "%s: %s", severity_name(first->is.severity), first->is.check);
+	for (size_t i = 0; (e = entry_at(d, i)) != NULL; i++)
+		if (are_alike(first, e))
+			terminal_printf(o->file, "%s%s", e == first ? " (" : ", ", e->where);
+	fputs(")\n", o->file);
+	terminal_printf(fold_begin(&fold, o->file), "  %s\n", first->is.text);
+	fold_end(&fold);
+	for (size_t i = 0; (e = entry_at(d, i)) != NULL; i++)
+		if (are_alike(first, e) && !repeats_earlier(d, e, true))
+			print_fix(o, e->is.fix);
+	fputc('\n', o->file);
+}
+
+/* Returns how many it has printed. */
+static int
+print_findings(const Doctor *d, Severity severity)
+{
+	Output *o = &d->ctl->out;
+	const Entry *e;
+	int n = 0;
+
+	for (size_t i = 0; (e = entry_at(d, i)) != NULL; i++) {
+		if (e->is.severity != severity || (output_is_table(o) && repeats_earlier(d, e, false)))
+			continue;
+		n++;
+		if (output_is_table(o))
+			print_group(d, e);
+		else
+			output_row(o, (Cell[]){ CELL_OF_STR(severity_name(severity)), CELL_OF_STR(e->is.check),
+									CELL_OF_STR(e->where), CELL_OF_STR(e->is.text), CELL_OF_STR(e->is.fix) });
+	}
+	return n;
+}
+
+static const char *
+plural(int n)
+{
+	return n == 1 ? "" : "s";
+}
+
+int
+doctor_report(const Doctor *d)
+{
+	static const char *const columns[] = { "severity", "check", "where", "text", "fix" };
+	Output *o = &d->ctl->out;
+	int problems, warnings, unchecked;
+
+	if (!output_is_table(o))
+		output_begin(o, (int) (sizeof columns / sizeof *columns), columns);
+	problems = print_findings(d, SEVERITY_PROBLEM);
+	warnings = print_findings(d, SEVERITY_WARNING);
+	unchecked = print_findings(d, SEVERITY_UNCHECKED);
+	if (output_is_table(o))
+		fprintf(o->file,
+				"%d node%s checked: %d problem%s, %d warning%s, %d unchecked.\n"
+				"Check the rest of production.md yourself: alerts, restores and your programs.\n",
+				d->node_count, plural(d->node_count), problems, plural(problems), warnings, plural(warnings),
+				unchecked);
+	else
+		output_end(o, false);
+	if (problems + warnings > 0)
+		return EXIT_ABSENT;
+	return unchecked > 0 || d->node_count == 0 ? EXIT_REFUSED : EXIT_DONE;
+}

@@ -1,0 +1,151 @@
+/*
+ * doctor_settings.c - settings and releases that differ between nodes, and settings that wait for a restart.
+ */
+#include <fnmatch.h>
+
+#include "answer_table.h"
+#include "doctor.h"
+
+Status
+doctor_read_settings(DoctorNode *node, Config *out)
+{
+	enum { NAME, VALUE, UNIT, SOURCE, RESTART, FIELDS };
+	Table t = { .names = FIELDS, .next = node->text.data }; /* this answer has no heading */
+
+	while (t.next != NULL && table_next(&t)) {
+		DoctorSetting s = { .name = t.cell[NAME],
+							.value = t.cell[VALUE],
+							.source = t.cell[SOURCE],
+							.pending = strcmp(t.cell[RESTART], "pending") == 0,
+							.needs_restart = strcmp(t.cell[RESTART], "no") != 0 };
+
+		(void) !config_assign(s.name, s.value, out); /* another release may have other settings */
+		KV_TRY(buf_append(&node->settings, &s, sizeof s));
+	}
+	return ST_OK;
+}
+
+/* NULL after the last one. */
+static const DoctorSetting *
+setting_at(const DoctorNode *node, size_t i)
+{
+	const DoctorSetting *all = (const void *) node->settings.data;
+
+	return i < node->settings.len / sizeof *all ? &all[i] : NULL;
+}
+
+/* A size that follows from the setting memory counts as absent, so that one difference is one finding. */
+static const DoctorSetting *
+find_setting(const DoctorNode *node, const char *name)
+{
+	const DoctorSetting *s;
+
+	for (size_t i = 0; (s = setting_at(node, i)) != NULL; i++)
+		if (strcmp(s->name, name) == 0)
+			return strcmp(s->source, config_source_name(SOURCE_MEMORY)) != 0 ? s : NULL;
+	return NULL;
+}
+
+/* These describe one node, or count only when a data directory or a cluster is made. */
+static bool
+may_differ(const char *name)
+{
+	static const char *const patterns[] = { "*port",           "*address*",       "*_file",
+											"first_*",         "shard*",          "unix_*",
+											"node_name",       "http_hosts",      "cluster_members",
+											"placement",       "leader_priority", "wal_segment_size",
+											"election_timeout" };
+
+	for (size_t i = 0; i < sizeof patterns / sizeof *patterns; i++)
+		if (fnmatch(patterns[i], name, 0) == 0)
+			return true;
+	return false;
+}
+
+static bool
+is_from(const DoctorSetting *s, ConfigSource source)
+{
+	return strcmp(s->source, config_source_name(source)) == 0;
+}
+
+/* Two releases may have different defaults. */
+static bool
+agree(const DoctorSetting *a, const DoctorSetting *b)
+{
+	return b != NULL &&
+		   (strcmp(a->value, b->value) == 0 || (is_from(a, SOURCE_DEFAULT) && is_from(b, SOURCE_DEFAULT)));
+}
+
+/* The value that most nodes have, and the first node that has it. NULL if no node has the setting. */
+static const DoctorSetting *
+most_common(const Doctor *d, const char *name, const DoctorNode **owner)
+{
+	const DoctorSetting *best = NULL;
+	int most = 0;
+
+	for (const DoctorNode *a = d->nodes; a != NULL && 2 * most <= d->node_count; a = a->next) {
+		const DoctorSetting *s = find_setting(a, name);
+		int n = 0;
+
+		for (const DoctorNode *b = a; s != NULL && b != NULL; b = b->next)
+			n += agree(s, find_setting(b, name));
+		if (n > most) {
+			most = n;
+			best = s;
+			*owner = a;
+		}
+	}
+	return best;
+}
+
+static void
+advise_value(ChecklistFinding *f, const DoctorNode *node, const DoctorSetting *s, const char *value)
+{
+	if (strchr(value, '\'') != NULL || strlen(value) > 80) /* the line has to be safe to paste */
+		value = "VALUE";
+	if (is_from(s, SOURCE_ENV) || is_from(s, SOURCE_COMMAND_LINE))
+		snprintf(f->fix, sizeof f->fix, "sudo systemctl edit kvd  # %s comes from its %s", s->name,
+				 s->source);
+	else if (config_is_guard(s->name))
+		snprintf(f->fix, sizeof f->fix, CHECKLIST_EDIT_CONF "%s = '%.80s'", s->name, value);
+	else
+		snprintf(f->fix, sizeof f->fix, "kvctl -h %.140s config set %.40s '%.80s'%s", node->address, s->name,
+				 value, s->needs_restart ? "  # then restart it" : "");
+}
+
+static void
+check_setting(Doctor *d, const DoctorNode *node, const DoctorSetting *s)
+{
+	ChecklistFinding f = { .severity = SEVERITY_WARNING,
+						   .check = "settings",
+						   .fix = "sudo systemctl restart kvd  # one node at a time" };
+	const DoctorNode *owner = node;
+	const DoctorSetting *usual = may_differ(s->name) ? NULL : most_common(d, s->name, &owner);
+
+	if (s->pending) {
+		snprintf(f.text, sizeof f.text, "changed settings wait for a restart");
+		doctor_add(d, node->name, &f);
+	} else if (usual != NULL && !is_from(s, SOURCE_MEMORY) && !agree(s, usual)) {
+		snprintf(f.text, sizeof f.text, "%.40s is '%.60s', but '%.60s' on %s", s->name, s->value,
+				 usual->value, owner->name);
+		advise_value(&f, node, s, usual->value);
+		doctor_add(d, node->name, &f);
+	}
+}
+
+void
+doctor_compare_nodes(Doctor *d)
+{
+	ChecklistFinding f = { .severity = SEVERITY_WARNING, .check = "settings", .fix = CHECKLIST_UPGRADE };
+	const DoctorNode *first = d->nodes;
+	const DoctorSetting *s;
+
+	for (const DoctorNode *node = first; node != NULL; node = node->next) {
+		for (size_t i = 0; (s = setting_at(node, i)) != NULL; i++)
+			check_setting(d, node, s);
+		snprintf(f.text, sizeof f.text, "the release is %s, but %s on %s", node->version, first->version,
+				 first->name);
+		if (strcmp(node->version, first->version) != 0)
+			doctor_add(d, node->name, &f);
+	}
+}

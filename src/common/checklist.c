@@ -1,0 +1,439 @@
+/*
+ * checklist.c - the rules of doc/production.md (common/checklist.h). A rule is a function and a row of rules[].
+ *
+ * The ages of backups and certificates are those of the alerts in contrib/monitoring.
+ */
+#include "common/checklist.h"
+
+#include <inttypes.h>
+#include <stdarg.h>
+#include <string.h>
+
+#include "common/user.h"
+
+#define MINUTE_MS UINT64_C(60000)
+#define DAY_MS (MINUTE_MS * 60 * 24)
+#define BACKUP_OLD_MS (2 * DAY_MS)
+/* An archive counts as stopped between these ages. After that, its end was probably meant. */
+#define ARCHIVE_OLD_MS (10 * MINUTE_MS)
+#define ARCHIVE_GONE_MS DAY_MS
+#define CERTIFICATE_SOON_MS (14 * DAY_MS)
+#define SYNC_SLOW_MS 100
+#define SYNCS_ENOUGH 100 /* for a 99th percentile */
+#define OWN_FILES 1024   /* tables, log files and other nodes */
+#define OWN_PROCESSES 64 /* workers, the pool and spare backends */
+
+#define FIX_CLOCK "sudo timedatectl set-ntp true  # on that machine"
+#define FIX_SPACE "kvctl checkpoint --compact  # at that node, after deleting keys; or enlarge its disk"
+
+#define METRICS(X)                                                                                           \
+	X(AUDIT_FAILING, "audit.failing")                                                                        \
+	X(AUTH_MODE, "auth.mode")                                                                                \
+	X(ARCHIVED, "backup.archive_seen_ms")                                                                    \
+	X(BACKED_UP, "backup.last_ms")                                                                           \
+	X(CLOCK_AHEAD, "clock.ahead")                                                                            \
+	X(CLOCK_ERROR, "clock.error_ms")                                                                         \
+	X(SYNCS, "latency.log_sync_count")                                                                       \
+	X(SYNC_P50, "latency.log_sync_ns_p50")                                                                   \
+	X(SYNC_P99, "latency.log_sync_ns_p99")                                                                   \
+	X(MEMORY_LIMIT, "memory.limit")                                                                          \
+	X(MEMORY_MAPPED, "memory.mapped")                                                                        \
+	X(METADATA_TOTAL, "metadata.bytes_total")                                                                \
+	X(METADATA_USED, "metadata.bytes_used")                                                                  \
+	X(POOLED, "pool.connections")                                                                            \
+	X(BACKENDS, "process.backends")                                                                          \
+	X(LEADER_KNOWN, "replication.leader_known")                                                              \
+	X(SPACE_FREE, "space.free")                                                                              \
+	X(SPACE_NEEDED, "space.needed")                                                                          \
+	X(FILES_MAX, "system.files_max")                                                                         \
+	X(PROCESSES_MAX, "system.processes_max")                                                                 \
+	X(TLS_EXPIRES, "tls.expires_s")
+
+#define AS_ID(id, name) M_##id,
+#define AS_NAME(id, name) name,
+enum { METRICS(AS_ID) METRIC_COUNT };
+static const char *const metric_names[] = { METRICS(AS_NAME) };
+_Static_assert(METRIC_COUNT <= CHECKLIST_METRICS_MAX, "each metric needs a bit");
+#define HAS(id) (UINT32_C(1) << M_##id)
+
+void
+checklist_take_metric(Checklist *c, const char *name, uint64_t value)
+{
+	for (int i = 0; i < METRIC_COUNT; i++)
+		if (name[0] == metric_names[i][0] && strcmp(name, metric_names[i]) == 0) {
+			c->metric[i] = value;
+			c->known |= UINT32_C(1) << i;
+		}
+}
+
+const char *
+severity_name(Severity s)
+{
+	return s == SEVERITY_PROBLEM ? "problem" : s == SEVERITY_WARNING ? "warning" : "unchecked";
+}
+
+/* A rule first writes the fix into its finding, and then reports the finding with its text. */
+static void advise(ChecklistFinding *f, const char *fmt, ...) KV_PRINTF(2, 3);
+static void report(const Checklist *c, ChecklistFinding *f, const char *fmt, ...) KV_PRINTF(3, 4);
+
+static void
+advise(ChecklistFinding *f, const char *fmt, ...)
+{
+	va_list args;
+
+	va_start(args, fmt);
+	vsnprintf(f->fix, sizeof f->fix, fmt, args);
+	va_end(args);
+}
+
+static void
+report(const Checklist *c, ChecklistFinding *f, const char *fmt, ...)
+{
+	va_list args;
+
+	va_start(args, fmt);
+	vsnprintf(f->text, sizeof f->text, fmt, args);
+	va_end(args);
+	c->report(c->arg, f);
+}
+
+static void
+advise_setting(const Checklist *c, ChecklistFinding *f, const char *name, uint64_t value, const char *unit)
+{
+	advise(f, "kvctl -h %s config set %s %" PRIu64 "%s  # then restart it", c->address, name, value, unit);
+}
+
+/* ---- the cluster */
+
+static void
+replicas_agree(const Checklist *c, ChecklistFinding *f)
+{
+	advise(f, "kvctl -h %s cluster check  # if it names a node: kvctl cluster repair NAME", c->address);
+	if (c->alarm[0] != '\0')
+		report(c, f, "%s", c->alarm);
+}
+
+static void
+members_are_healthy(const Checklist *c, ChecklistFinding *f)
+{
+	for (const ChecklistMember *m = c->member; m < c->member + c->members; m++) {
+		if (m->down || m->trouble[0] == '\0')
+			continue;
+		if (strstr(m->trouble, "damaged") != NULL && c->members > 1)
+			advise(f, "kvctl -h %s cluster repair %s", c->address, m->name);
+		else if (strstr(m->trouble, "damaged") != NULL)
+			advise(f, "kvd -D NEW_DIR --restore FOLDER");
+		else if (strstr(m->trouble, "disk space") != NULL)
+			advise(f, FIX_SPACE);
+		else if (strstr(m->trouble, "clock") != NULL)
+			advise(f, FIX_CLOCK);
+		else
+			advise(f, "kvctl -h %s cluster  # shows whether it catches up", c->address);
+		if (strncmp(m->trouble, "it ", 3) == 0)
+			report(c, f, "node %s %s", m->name, m->trouble + 3);
+		else
+			report(c, f, "node %s: %s", m->name, m->trouble);
+	}
+}
+
+static void
+members_are_up(const Checklist *c, ChecklistFinding *f)
+{
+	for (const ChecklistMember *m = c->member; m < c->member + c->members; m++) {
+		advise(f, "sudo systemctl start kvd  # on %s; if its disk is lost: kvctl setup replace FOLDER %s",
+			   m->name, m->name);
+		if (m->down)
+			report(c, f, "node %s is down%s%s", m->name, m->trouble[0] != '\0' ? ": " : "", m->trouble);
+	}
+}
+
+static void
+voters_are_enough(const Checklist *c, ChecklistFinding *f)
+{
+	int voters = 0;
+
+	for (int i = 0; i < c->members; i++)
+		voters += c->member[i].voter;
+	if (c->settings->peer_port == 0)
+		advise(f, "kvctl setup new FOLDER HOST HOST HOST  # to keep this server's data, see shards.md");
+	else
+		advise(f, "kvctl setup add FOLDER HOST%s  # or kvctl cluster add", voters == 1 ? " HOST" : "");
+	if (voters < 3)
+		report(c, f, "with %d voter%s, the failure of one node stops all writes", voters,
+			   voters == 1 ? "" : "s");
+	else if (voters % 2 == 0)
+		report(c, f, "%d voters survive no more failures than %d", voters, voters - 1);
+}
+
+static bool
+share_host(const ChecklistMember *a, const ChecklistMember *b)
+{
+	const char *port = strrchr(a->peer_address, ':');
+
+	return port != NULL &&
+		   strncmp(a->peer_address, b->peer_address, (size_t) (port - a->peer_address) + 1) == 0;
+}
+
+static void
+voters_are_apart(const Checklist *c, ChecklistFinding *f)
+{
+	for (const ChecklistMember *m = c->member; m < c->member + c->members; m++)
+		for (const ChecklistMember *other = c->member; other < m; other++)
+			if (m->voter && other->voter && share_host(m, other)) {
+				advise(f, "kvctl setup replace FOLDER %s NEW_HOST", m->name);
+				report(c, f, "%s is on the same machine as %s", m->name, other->name);
+				break;
+			}
+}
+
+static uint64_t
+age_of(const Checklist *c, int metric)
+{
+	uint64_t ms = c->metric[metric];
+
+	return ms != 0 && c->now_ms > ms ? c->now_ms - ms : 0;
+}
+
+static void
+archive_runs(const Checklist *c, ChecklistFinding *f)
+{
+	uint64_t age = age_of(c, M_ARCHIVED);
+
+	advise(f, "kvctl archive FOLDER  # or restart its service");
+	if (age > ARCHIVE_OLD_MS && age < ARCHIVE_GONE_MS)
+		report(c, f, "the archive is %" PRIu64 " minutes behind", age / MINUTE_MS);
+}
+
+static void
+backup_is_recent(const Checklist *c, ChecklistFinding *f)
+{
+	uint64_t age = age_of(c, M_BACKED_UP);
+
+	advise(f, "kvctl backup FOLDER  # daily, on another machine");
+	if (c->metric[M_BACKED_UP] == 0) {
+		f->severity = SEVERITY_WARNING;
+		report(c, f, "no backup has been made");
+	} else if (age > BACKUP_OLD_MS) {
+		report(c, f, "the newest backup is %" PRIu64 " days old", age / DAY_MS);
+	}
+}
+
+static void
+logins_are_required(const Checklist *c, ChecklistFinding *f)
+{
+	advise(f, "kvctl user add NAME --admin && kvctl auth required");
+	if (c->metric[M_AUTH_MODE] == USER_MODE_OPEN)
+		report(c, f, "nobody has to log in");
+	else if (c->metric[M_AUTH_MODE] == USER_MODE_LOCAL)
+		report(c, f, "clients on a node's machine, or behind a proxy there, need no login");
+}
+
+/* ---- one node */
+
+static void
+leader_is_known(const Checklist *c, ChecklistFinding *f)
+{
+	advise(f, "sudo systemctl start kvd  # on the nodes that are down; or open peer_port between the nodes");
+	if (c->metric[M_LEADER_KNOWN] == 0)
+		report(c, f, "no leader is known");
+}
+
+static void
+clock_is_right(const Checklist *c, ChecklistFinding *f)
+{
+	const char *way = c->metric[M_CLOCK_AHEAD] != 0 ? "ahead" : "behind";
+
+	advise(f, FIX_CLOCK);
+	if (c->metric[M_CLOCK_ERROR] != 0)
+		report(c, f, "the clock of node %s is %" PRIu64 " s %s", c->settings->node_name,
+			   (c->metric[M_CLOCK_ERROR] + 500) / 1000, (c->known & HAS(CLOCK_AHEAD)) != 0 ? way : "off");
+}
+
+static void
+certificate_lasts(const Checklist *c, ChecklistFinding *f)
+{
+	uint64_t end_ms = c->metric[M_TLS_EXPIRES] * 1000, days = (end_ms - c->now_ms + DAY_MS - 1) / DAY_MS;
+
+	advise(f, "kvctl setup renew FOLDER  # then install the bundles; or replace the files");
+	if (end_ms != 0 && end_ms <= c->now_ms)
+		report(c, f, "a certificate has expired");
+	else if (end_ms != 0 && end_ms - c->now_ms < CERTIFICATE_SOON_MS)
+		report(c, f, "a certificate expires within %" PRIu64 " day%s", days, days == 1 ? "" : "s");
+}
+
+static void
+audit_is_written(const Checklist *c, ChecklistFinding *f)
+{
+	advise(f, CHECKLIST_EDIT_CONF "audit_log = '/var/log/kvd/audit'; or free disk space");
+	if (c->metric[M_AUDIT_FAILING] != 0)
+		report(c, f, "the audit log %s cannot be written", c->settings->audit_log);
+}
+
+static void
+space_is_left(const Checklist *c, ChecklistFinding *f)
+{
+	uint64_t left = c->metric[M_SPACE_FREE], needed = c->metric[M_SPACE_NEEDED];
+
+	advise(f, FIX_SPACE);
+	if (left / 2 < needed)
+		report(c, f, "%" PRIu64 " MB are free, and writes are refused below %" PRIu64 " MB", left >> 20,
+			   needed >> 20);
+	advise(f, "kvctl -h %s config set disk_reserve 384MB", c->address);
+	if (c->settings->disk_reserve == 0)
+		report(c, f, "disk_reserve is 0, so a full disk leaves no room to delete keys");
+}
+
+static void
+syncs_are_fast(const Checklist *c, ChecklistFinding *f)
+{
+	bool enough = c->metric[M_SYNCS] >= SYNCS_ENOUGH;
+	uint64_t ms = c->metric[enough ? M_SYNC_P99 : M_SYNC_P50] / 1000000;
+
+	advise(f, "kvctl setup replace FOLDER %s NEW_HOST  # with a local SSD; or stop what else uses the disk",
+		   c->settings->node_name);
+	if (ms >= SYNC_SLOW_MS)
+		report(c, f, "%d %% of the syncs since the start took %" PRIu64 " ms or more", enough ? 1 : 50, ms);
+}
+
+static bool
+is_nearly_full(uint64_t used, uint64_t most)
+{
+	return most != 0 && used > most - most / 5;
+}
+
+static void
+memory_fits(const Checklist *c, ChecklistFinding *f)
+{
+	uint64_t mapped = c->metric[M_MEMORY_MAPPED] >> 20, limit = c->metric[M_MEMORY_LIMIT] >> 20;
+
+	advise_setting(c, f, "memory", limit >= 1024 ? limit / 4 : limit / 2, "MB");
+	if (is_nearly_full(mapped, limit))
+		report(c, f, "shared memory takes %" PRIu64 " of %" PRIu64 " MB, which leaves little for connections",
+			   mapped, limit);
+}
+
+static void
+metadata_fits(const Checklist *c, ChecklistFinding *f)
+{
+	advise_setting(c, f, "metadata_size", (uint64_t) (2 * c->settings->metadata_size / MB), "MB");
+	if (is_nearly_full(c->metric[M_METADATA_USED], c->metric[M_METADATA_TOTAL]))
+		report(c, f, "more than 80 %% of metadata_size is in use");
+}
+
+static void
+check_connections(const Checklist *c, ChecklistFinding *f, const char *setting, uint64_t used, int64_t most)
+{
+	advise_setting(c, f, setting, most < 32768 ? 2 * (uint64_t) most : 65536, "");
+	if (is_nearly_full(used, (uint64_t) most))
+		report(c, f, "%" PRIu64 " connections count against %s = %" PRId64, used, setting, most);
+}
+
+static void
+connections_are_left(const Checklist *c, ChecklistFinding *f)
+{
+	check_connections(c, f, "max_backends", c->metric[M_BACKENDS], c->settings->max_backends);
+	check_connections(c, f, "max_connections", c->metric[M_BACKENDS] + c->metric[M_POOLED],
+					  c->settings->max_connections);
+}
+
+static void
+system_allows_enough(const Checklist *c, ChecklistFinding *f)
+{
+	uint64_t files = (uint64_t) c->settings->max_connections + OWN_FILES;
+	uint64_t processes = (uint64_t) c->settings->max_backends + OWN_PROCESSES;
+
+	advise(f, "sudo systemctl edit kvd  # LimitNOFILE=524288, then restart it; elsewhere ulimit -n");
+	if (c->metric[M_FILES_MAX] < files)
+		report(c, f, "the system allows %" PRIu64 " open files, and max_connections needs %" PRIu64,
+			   c->metric[M_FILES_MAX], files);
+	advise(f, "sudo systemctl edit kvd  # TasksMax=infinity and LimitNPROC=infinity, then restart it");
+	if (c->metric[M_PROCESSES_MAX] != 0 && c->metric[M_PROCESSES_MAX] < processes)
+		report(c, f, "the system allows %" PRIu64 " processes, and max_backends needs %" PRIu64,
+			   c->metric[M_PROCESSES_MAX], processes);
+}
+
+static void
+tls_is_required(const Checklist *c, ChecklistFinding *f)
+{
+	bool off = c->settings->tls == TLS_OFF;
+
+	advise(f, CHECKLIST_EDIT_CONF "tls = require%s", off ? ", with a certificate as in tls.md" : "");
+	if (c->settings->tls < TLS_REQUIRE)
+		report(c, f, "%s", off ? "TLS is off" : "clients may connect without TLS");
+}
+
+static void
+peers_are_trusted(const Checklist *c, ChecklistFinding *f)
+{
+	enum {
+		AUTH_PREFERRED = 1,
+		ENCRYPTION_OFF = 1,
+		ENCRYPTION_PREFERRED = 2
+	}; /* choices of the two settings */
+	const Config *s = c->settings;
+
+	if (s->peer_port == 0)
+		return;
+	if (s->peer_secret_file[0] == '\0') {
+		advise(f, "kvd --make-secret FILE  # then see \"A running cluster\" in cluster-secret.md");
+		report(c, f, "without a secret, anybody who reaches peer_port can copy the data");
+	} else if (s->peer_auth == AUTH_PREFERRED) {
+		advise(f, CHECKLIST_EDIT_CONF "remove peer_auth");
+		report(c, f, "nodes that do not know the secret are let in");
+	} else if (s->peer_tls == ENCRYPTION_OFF || s->peer_tls == ENCRYPTION_PREFERRED) {
+		advise(f, CHECKLIST_EDIT_CONF "peer_tls = prefer on all nodes, then remove it");
+		report(c, f, "nodes may talk to each other without TLS");
+	}
+}
+
+typedef enum Scope { OF_NODE, OF_CLUSTER } Scope;
+
+/* The console's headline is the first problem, in this order. */
+static const struct Rule {
+	const char *check;
+	void (*run)(const Checklist *c, ChecklistFinding *f);
+	Scope scope;
+	Severity severity;
+	uint32_t needs;
+} rules[] = {
+	{ "data", replicas_agree, OF_CLUSTER, SEVERITY_PROBLEM, 0 },
+	{ "nodes", members_are_healthy, OF_CLUSTER, SEVERITY_PROBLEM, 0 },
+	{ "clocks", clock_is_right, OF_NODE, SEVERITY_PROBLEM, HAS(CLOCK_ERROR) },
+	{ "backups", archive_runs, OF_CLUSTER, SEVERITY_PROBLEM, HAS(ARCHIVED) },
+	{ "backups", backup_is_recent, OF_CLUSTER, SEVERITY_PROBLEM, HAS(BACKED_UP) },
+	{ "audit", audit_is_written, OF_NODE, SEVERITY_PROBLEM, HAS(AUDIT_FAILING) },
+	{ "certificates", certificate_lasts, OF_NODE, SEVERITY_PROBLEM, HAS(TLS_EXPIRES) },
+	{ "memory", metadata_fits, OF_NODE, SEVERITY_PROBLEM, HAS(METADATA_USED) },
+	{ "nodes", leader_is_known, OF_NODE, SEVERITY_PROBLEM, HAS(LEADER_KNOWN) },
+	{ "nodes", members_are_up, OF_CLUSTER, SEVERITY_PROBLEM, 0 },
+	{ "voters", voters_are_enough, OF_CLUSTER, SEVERITY_WARNING, 0 },
+	{ "voters", voters_are_apart, OF_CLUSTER, SEVERITY_WARNING, 0 },
+	{ "logins", logins_are_required, OF_CLUSTER, SEVERITY_WARNING, HAS(AUTH_MODE) },
+	{ "tls", tls_is_required, OF_NODE, SEVERITY_WARNING, 0 },
+	{ "secret", peers_are_trusted, OF_NODE, SEVERITY_WARNING, 0 },
+	{ "space", space_is_left, OF_NODE, SEVERITY_WARNING, HAS(SPACE_FREE) },
+	{ "disks", syncs_are_fast, OF_NODE, SEVERITY_WARNING, HAS(SYNCS) },
+	{ "memory", memory_fits, OF_NODE, SEVERITY_WARNING, HAS(MEMORY_LIMIT) },
+	{ "connections", connections_are_left, OF_NODE, SEVERITY_WARNING, HAS(BACKENDS) },
+	{ "system", system_allows_enough, OF_NODE, SEVERITY_WARNING, HAS(FILES_MAX) },
+};
+
+void
+checklist_run(const Checklist *c)
+{
+	for (const struct Rule *r = rules; r < rules + sizeof rules / sizeof *rules; r++) {
+		ChecklistFinding f = { .severity = r->severity,
+							   .check = r->check,
+							   .of_cluster = r->scope == OF_CLUSTER };
+
+		if (r->scope == OF_CLUSTER && c->members == 0)
+			continue;
+		if ((r->needs & ~c->known) == 0) {
+			r->run(c, &f);
+			continue;
+		}
+		f.severity = SEVERITY_UNCHECKED;
+		advise(&f, CHECKLIST_UPGRADE);
+		report(c, &f, "an older release does not report what this check needs");
+	}
+}

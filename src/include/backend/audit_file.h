@@ -1,0 +1,21 @@
+/*
+ * audit_file.h - the file that audit_log names, and whether its lines arrive.
+ *
+ * Shared memory has one flag: the last write has failed. Each backend sets or clears it after its own write.
+ */
+#ifndef BACKEND_AUDIT_FILE_H
+#define BACKEND_AUDIT_FILE_H
+
+#include "common/bytes.h"
+
+size_t audit_file_shmem_size(void);
+KV_CHECK Status audit_file_shmem_init(void *mem);
+
+/* durable: the lines survive a power cut. A failure is logged. */
+void audit_file_append(Slice lines, bool durable);
+/* BAD_SETTING if this process could not open the file. It creates nothing, and needs no shared memory. */
+KV_CHECK Status audit_file_check(void);
+/* That check fails, or the last write has failed. */
+bool audit_file_is_failing(void);
+
+#endif

@@ -1,0 +1,63 @@
+/*
+ * checklist.h - the rules of doc/production.md that a program can check. Pure.
+ *
+ * A server applies them to itself for /v1/status. kvctl doctor applies them to what each node reports, so they also
+ * cover nodes of older releases.
+ */
+#ifndef COMMON_CHECKLIST_H
+#define COMMON_CHECKLIST_H
+
+#include "common/config.h"
+
+#define CHECKLIST_NAMES                                                                                      \
+	"nodes data voters clocks backups certificates audit space disks memory connections system logins tls "  \
+	"secret settings"
+#define CHECKLIST_METRICS_MAX 32
+#define CHECKLIST_MEMBERS_MAX 16
+#define FINDING_TEXT 320
+/* Fixes that several rules give. The first is followed by what to change. */
+#define CHECKLIST_EDIT_CONF "sudo editor /var/lib/kvd/kvd.conf && sudo systemctl reload kvd  # "
+#define CHECKLIST_UPGRADE "sudo apt install ./kvd_*.deb ./kvd-client_*.deb  # upgrade, one node at a time"
+
+typedef enum Severity {
+	SEVERITY_PROBLEM,  /* something has failed, or will fail soon */
+	SEVERITY_WARNING,  /* the set-up is not fit for production */
+	SEVERITY_UNCHECKED /* the facts are missing */
+} Severity;
+
+typedef struct ChecklistFinding {
+	Severity severity;
+	const char *check; /* static; one of CHECKLIST_NAMES */
+	bool of_cluster;   /* it is about the whole cluster, or the whole shard */
+	char text[FINDING_TEXT];
+	char fix[FINDING_TEXT]; /* a line for a shell; words in capitals are for the operator to fill in */
+} ChecklistFinding;
+
+typedef struct ChecklistMember {
+	const char *name, *peer_address;
+	const char *trouble; /* as in the answer to CLUSTER; "" if there is none */
+	bool voter, down;
+} ChecklistMember;
+
+/* What is known of one node. Begin with zeros. The strings and the settings belong to the caller. */
+typedef struct Checklist {
+	const char *address; /* for kvctl -h */
+	const Config *settings;
+	uint64_t now_ms;
+	uint64_t metric[CHECKLIST_METRICS_MAX];
+	uint32_t known; /* a bit for each metric that the node has reported */
+	/* The cluster, as this node sees it. Without members, the rules about the whole cluster are left out. */
+	ChecklistMember member[CHECKLIST_MEMBERS_MAX];
+	int members;
+	const char *alarm; /* why the last comparison of the replicas has failed, or "" */
+	void (*report)(void *arg, const ChecklistFinding *f);
+	void *arg;
+} Checklist;
+
+/* Call this for each metric of STATS. It ignores those that no rule needs. */
+void checklist_take_metric(Checklist *c, const char *name, uint64_t value);
+/* Calls c->report for each finding. */
+void checklist_run(const Checklist *c);
+const char *severity_name(Severity s);
+
+#endif
