@@ -55,6 +55,7 @@ libkv.
 %make_build WERROR= CFLAGS="%{?build_cflags}" LDFLAGS="%{?build_ldflags}"
 
 %install
+install -d %{buildroot}%{_sysconfdir}/kvd
 %make_install WERROR= CFLAGS="%{?build_cflags}" LDFLAGS="%{?build_ldflags}" PREFIX=%{_prefix} LIBDIR=%{_libdir} UNITDIR=%{_unitdir}
 rm %{buildroot}%{_docdir}/kvd/LICENSE
 
@@ -81,6 +82,7 @@ getent passwd kvd >/dev/null || useradd -r -g kvd -d /var/lib/kvd -s /sbin/nolog
 %{_bindir}/kv_sstdump
 %{_bindir}/kv_waldump
 %{_bindir}/kvd
+%dir %{_sysconfdir}/kvd
 %{_unitdir}/kvd.service
 %{_sysusersdir}/kvd.conf
 %{_mandir}/man1/kv_*.1*

@@ -3,7 +3,6 @@
  *
  * For programs that are no server.
  */
-#define _GNU_SOURCE
 #include "port/program.h"
 
 #include <errno.h>
