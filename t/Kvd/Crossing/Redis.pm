@@ -44,7 +44,7 @@ my @TRAITS = (
 	[ qr/\Ax(?:auto)?claim\z/, no_mistakes => 1 ],
 	[ qr/\Akvd\|try\z/, ends_redis => 1, stays_in_shard => 0, compare => 'exact' ],
 	[ qr/\Adump\z/, compare => 'access' ], # the order of members and the encodings differ
-	[ qr/\Akvd\|fill\z/, ends_redis => 1 ],
+	[ qr/\Akvd\|(?:fill|keep)\z/, ends_redis => 1 ],
 	[ qr/\Akvd\|revert\z/, ends_redis => 1, no_mistakes => 1 ],
 	[ qr/\Arestore-asking\z/, compare => 'exact', not_redis => 0 ],
 	[ qr/\A(?:delex|delifeq|hgetdel|msetex)\z/, ends_redis => 1 ], # Redis 7.0 lacks them
