@@ -125,7 +125,8 @@ sub exited
 sub describe
 {
 	my ($self) = @_;
-	return "\n--- $self->{name}\n" . substr(slurp($self->{report}), -150) . substr $self->log, -1000;
+	my ($last_line) = $self->log =~ /(.*)\n*\z/;
+	return "\n--- $self->{name}: $last_line\n" . substr(slurp($self->{report}), -150) . substr $self->log, -1000;
 }
 
 sub stop

@@ -91,7 +91,9 @@ my @cases = ([ send_to($left, 'GET k'), '-MASTERDOWN', 'redis_outage = auto tell
 if ($^O eq 'linux') {
 	my $worker = send_from('127.0.1.2', $left, 'BLPOP jobs 0');
 	outcome(send_from($_, $left, 'GET /readyz HTTP/1.0', '')) for qw(127.0.0.1 127.0.1.3);
+	outcome(send_from('127.0.1.4', $left, 'SENTINEL MASTERS'));
 	push @cases, [ send_from('127.0.1.2', $left, 'GET k'), 'closed', '... another connection of a worker', $worker ],
+		[ send_from('127.0.1.4', $left, 'GET k'), 'closed', '... a client of Sentinel' ],
 		[ send_from('127.0.1.3', $left, 'GET k'), 'closed', '... and a client of a load balancer' ];
 }
 is(outcome($_->[0]), $_->[1], $_->[2]) for @cases;

@@ -71,9 +71,12 @@ sub let_workers_rest
 	my @queues = grep { $_->{rests} } @running;
 	drain(@queues);
 	my $c = Kvd::Redis->new($cluster->wait_leader->port);
+	my @everywhere = map { Kvd::Redis->new($_->port) } $cluster->running;
 	wait_for_each('the workers rest', sub {
 		my $name = $_[0]->name;
-		$name =~ /\Arq/ ? $c->call('HGET', "rq:worker:$name", 'state') eq 'idle' : $c->call(qw(HLEN unacked)) == 0;
+		return $c->call(qw(HLEN unacked)) == 0 if $name !~ /\Arq/;
+		$_->call('AUTH', $name, $cluster->password($name)) for @everywhere;
+		return grep { $_->call(qw(CLIENT LIST)) =~ / flags=b / } @everywhere;
 	}, @queues);
 	return;
 }

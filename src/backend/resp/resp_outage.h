@@ -12,7 +12,7 @@
 size_t resp_outage_shmem_size(void);
 void resp_outage_shmem_init(void *mem);
 
-/* The client has sent a blocking command, so its user and its address are those of a worker. */
+/* The client has sent a blocking command or looked for the master, so its user and address are those of a program. */
 void resp_outage_note_worker(void);
 /* Is the client to be closed without a word, and not refused with `st`? */
 bool resp_outage_closes(const RespClient *k, Status st);

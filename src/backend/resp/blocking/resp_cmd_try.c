@@ -10,6 +10,7 @@
 #include "resp_block.h"
 #include "resp_collection.h"
 #include "resp_float.h"
+#include "resp_outage.h"
 #include "resp_receipt.h"
 #include "resp_version.h"
 #include "resp_word.h"
@@ -196,6 +197,7 @@ cmd_kvd_try(RespClient *k, const RespRequest *r)
 
 	if (!find_inner(r, &inner) || (!again && !resp_is_word(word, "first")))
 		return resp_error(k, "ERR syntax error");
+	resp_outage_note_worker(); /* it may come here when its node stops */
 	current.ticket = slice_of(word.data + word.len, ticket);
 	st = resp_try(k, &inner, again, &waits);
 	current.ticket = slice_of(NULL, 0);

@@ -10,6 +10,7 @@
 #include "resp_answer.h"
 #include "resp_commands.h"
 #include "resp_places.h"
+#include "resp_outage.h"
 
 #define ID_SIZE 41
 #define NODE_FIELDS 11 /* that put_node() writes */
@@ -134,6 +135,15 @@ put_sentinel(RespClient *k, const RespPlaces *all, const RespPlace *p)
 	return put_fields(k, fields, COUNT(fields));
 }
 
+/* The client may continue here with a new connection, and its library expects a failed master to close that. */
+static void
+find_master(RespClient *k, RespPlaces *p)
+{
+	resp_outage_note_worker();
+	resp_outage_note_balancer();
+	resp_places(&k->client, p);
+}
+
 static Status
 cmd_sentinel_address(RespClient *k, const RespRequest *r)
 {
@@ -141,7 +151,7 @@ cmd_sentinel_address(RespClient *k, const RespRequest *r)
 	char port[8];
 
 	(void) r;
-	resp_places(&k->client, &p);
+	find_master(k, &p);
 	if (p.leader.port == 0)
 		return resp_null_array(k);
 	snprintf(port, sizeof port, "%u", p.leader.port);
@@ -156,7 +166,7 @@ cmd_sentinel_masters(RespClient *k, const RespRequest *r)
 	RespPlaces p;
 
 	(void) r;
-	resp_places(&k->client, &p);
+	find_master(k, &p);
 	KV_TRY(resp_array(k, p.leader.port != 0));
 	return p.leader.port != 0 ? put_master(k, &p, slice_str(config.sentinel_master_name)) : ST_OK;
 }
