@@ -71,6 +71,7 @@ my %USES = (
 	'lease TIME' => ['grant %'],
 	'user --valid' => ['set app --valid %'],
 	'token --valid' => ['add nobody --valid %'],
+	'setup --valid' => ['renew missing --valid %'],
 	'top --interval' => ['--interval % --format json'],
 	'help --timeout' => ['--timeout %'],
 	(map { ("$_ --wait" => ['--wait %']) } qw(start stop restart)),
@@ -140,6 +141,8 @@ sub use_with
 say_why('kvctl'); # prefixes come after the moments, because del deletes all keys
 for my $name (sort { $type_of{$a} cmp $type_of{$b} or $a cmp $b } grep { $USES{$_} } keys %type_of) {
 	cross($name, $type_of{$name}, sub { use_with($name, @_) }, $USES{$name}[1]);
+	$redis->call(qw(DEL put counted loaded)); # else they expire between two outputs that are compared
+	$redis->call(qw(SET swapped 1));
 	next if $type_of{$name} ne 'moment';
 	my $year = strftime('%Y', localtime $then - 1000 * 86400);
 	like(use_with($name, '1000d ago')->{err}, qr/history reaches back only|\b$year-/, '... also one with "ago"');

@@ -63,7 +63,8 @@ like($node->log, qr/a subscription of the user "greedy" was refused/, 'the log n
 	my ($same, $at) = (client('modest'), 0);
 	do { $at = $same->call('SCAN', $at, qw(COUNT 1))->[0] } while $at;
 	$greedy->ask(([qw(SCAN 0 COUNT 1)]) x 1000) for 1 .. 17;
-	is($modest->call('SCAN', $cursor, qw(COUNT 6000))->[1][0], 'key16001', 'a SCAN goes on after 34,000 other pages');
+	is($modest->call('SCAN', $cursor, qw(COUNT 6000))->[1][0], 'key' . (10_001 + @$first), # a slow page ends early
+		'a SCAN goes on after 34,000 other pages');
 
 	$greedy->call(qw(CLIENT SETNAME theirs));
 	$same->call(qw(CLIENT SETNAME ours));
