@@ -88,7 +88,7 @@ start_writer();
 wait_for_writer();
 my $from_shop = 'kubectl -n shop exec writer -- env';
 like(shell("$from_shop KVD_USER= kvctl get k1 2>&1 || true"), qr/log in/, 'a client needs a login');
-like(shell("$from_shop KVD_USER= KVD_SSLROOTCERT= kvctl get k1 2>&1 || true"), qr/TLS/, '... and TLS');
+like(shell("$from_shop KVD_USER= KVD_SSLROOTCERT= kvctl get k1 2>&1 || true"), qr/only encrypted/, '... and TLS');
 
 my $secrets = secrets();
 step('history_retention');

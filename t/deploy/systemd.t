@@ -41,7 +41,8 @@ $guest->ok('the first node', step('scp prod'), 'systemctl is-active kvd');
 $guest->ok("node $_", "ip netns exec db$_ kvctl setup install prod/n$_.bundle -D /srv/n$_") for 2, 3;
 $guest->until(map {"curl -f db$_:7400/readyz"} 1 .. 3);
 like($guest->until(step('export KVD_HOST')), qr/leader/, 'kvctl connects');
-like($guest->run('ip netns exec db2 redis-cli -h db1 -p 7400 get k 2>&1')->{out}, qr/TLS/, 'the service requires TLS');
+like($guest->run('ip netns exec db2 redis-cli -h db1 -p 7400 get k 2>&1')->{out}, qr/only encrypted/,
+	'the service requires TLS');
 like($guest->must('redis-cli -p 7400 get k'), qr/NOAUTH/, '... and a login');
 
 $guest->write_file('program.py', step('import Sentinel'));
@@ -53,10 +54,21 @@ $guest->ok('the backups', @LOGIN, step('cron.daily'), 'kvctl backup /srv/kvd-bac
 my $pid = $guest->must('systemctl show -p MainPID kvd');
 $guest->ok('new certificates', 'kvctl setup renew prod', 'kvctl setup install prod/n1.bundle', 'systemctl reload kvd');
 is($guest->must('systemctl show -p MainPID kvd'), $pid, '... need no restart');
+like($guest->run(@LOGIN, 'kvctl --format table doctor')->{out}, qr/^3 nodes checked: 0 problems/m,
+	'the doctor finds no problem');
+
+my $CONF = '/var/lib/kvd/kvd.conf';
+isnt($guest->run("echo max_conections = 9 >>$CONF", 'systemctl reload kvd')->{code}, 0, 'a typo fails a reload');
+is($guest->run('! systemctl restart kvd', 'systemctl is-failed kvd')->{out}, "failed\n", '... and a start');
+like($guest->must('journalctl --sync', 'journalctl -u kvd -p err'), qr/max_conections/, '... as the journal says');
+$guest->must("sed -i /max_conections/d $CONF",
+	map {qq{echo "$_" >>$CONF}} "unix_socket = '/run/kvd/kvd.sock'", "audit_log = '/var/log/kvd/audit.log'");
 
 $guest->reboot;
 $guest->until('systemctl is-active kvd');
 $guest->must(@MACHINES, 'ip netns exec db2 kvctl start -D /srv/n2');
 is($guest->until(@LOGIN, 'kvctl get visits'), 2, 'after a reboot, the service is part of the majority');
+like($guest->must('redis-cli -s /run/kvd/kvd.sock auth app wrong'), qr/WRONGPASS/, 'the service has a Unix socket');
+like($guest->until('grep app /var/log/kvd/audit.log'), qr/login/, '... and an audit log');
 $guest->stop;
 done_testing;
