@@ -30,6 +30,9 @@ is(kinds($all), 'ConfigMap CronJob Job NetworkPolicy PersistentVolumeClaim PodDi
 	. 'Service StatefulSet', 'all options');
 like($all->{out}, qr/,db-4\@db-4\.db-nodes:8400"/, '... with five members');
 like($all->{out}, qr/KVD_LEASE_READS, value: "off"/, '... and a setting');
+my $changed = render(qw(settings.history_retention=null settings.follower_requests=auto settings.tls=null))->{out};
+is(join(' ', $changed =~ /KVD_(?:HISTORY_RETENTION|FOLLOWER_REQUESTS|TLS), value: (.*) \}/g), 'require "auto"',
+	'null removes a setting, and no variable comes twice');
 like(render('backup.to=/backups')->{err}, qr/is written rclone:/, 'backups inside a pod are refused');
 like(render(qw(backup.to=rclone:s3:a restore.from=rclone:s3:a))->{err}, qr/another folder/, '... or to the source');
 like(slurp("$TREE/contrib/helm/Chart.yaml"), qr/^appVersion: \Q$_\E$/m, 'the chart has the version of kvd')

@@ -34,12 +34,14 @@ imagePullPolicy: {{ .Values.imagePullPolicy }}
 securityContext: { allowPrivilegeEscalation: false, capabilities: { drop: [ALL] } }
 {{- end }}
 
-{{/* Helm reads numbers as floating point, and would print a large one with an exponent. */}}
+{{/* Helm reads numbers as floating point, and would print a large one with an exponent. null removes a setting. */}}
 {{- define "kvd.settings" -}}
 {{- range $name, $value := .Values.settings }}
 {{- if kindIs "bool" $value }}{{ $value = ternary "on" "off" $value }}{{ end }}
 {{- if kindIs "float64" $value }}{{ $value = toJson $value }}{{ end }}
+{{- if not (kindIs "invalid" $value) }}
 - { name: KVD_{{ upper $name }}, value: {{ quote $value }} }
+{{- end }}
 {{- end }}
 {{- end }}
 

@@ -66,8 +66,12 @@ spec:
             - { name: KVD_PEER_PORT, value: "8400" }
             - { name: KVD_PEER_LISTEN_ADDRESSES, value: "*" }
             - { name: KVD_PEER_SECRET_FILE, value: /run/kvd/cluster.secret }
+            {{- if kindIs "invalid" (.Values.settings).follower_requests }}
             - { name: KVD_FOLLOWER_REQUESTS, value: forward }
+            {{- end }}
+            {{- if kindIs "invalid" (.Values.settings).tls }}
             - { name: KVD_TLS, value: require }
+            {{- end }}
             - { name: KVD_TLS_CERT_FILE, value: /secret/tls.crt }
             - { name: KVD_TLS_KEY_FILE, value: /secret/tls.key }
             - { name: KVD_FIRST_AUTH, value: required }
