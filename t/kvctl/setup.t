@@ -63,6 +63,7 @@ sub as_client { return run_command('sh', '-ec', join "\n", @_) }
 refused('is not HOST', 'new', $folder, 'db1,db2,db3');
 refused('is the node n1 already', 'new', $folder, qw(db1 db1));
 refused('memry', 'new', $folder, qw(db1 -c memry=1GB));
+refused('HOST:PORT', 'new', $folder, qw(db1 -c port=7500));
 my @lines = grep { !/\Ascp/ } setup('new', $folder, @host[ 1 .. 3 ], @small, qw(--valid 30d)) =~ /^  (.*)/mg;
 my @login = grep {/\A(?:cd|export)/} @lines;
 refused('is not empty', 'new', $folder, 'db1');
@@ -90,7 +91,7 @@ say_why('three nodes');
 spew("$dir/pasted", "\xef\xbb\xbf" . $text =~ s/\n/\r\n/gr);
 like(setup('install', "$dir/pasted", '-D', "$dir/d1"), qr/empty server .* was moved/, '... over an empty server');
 setup('install', bundle($_), '-D', "$dir/d$_") for 2, 3;
-refused('the key of another node', 'install', bundle(2), '-D', "$dir/d1");
+refused('the key of another node.*copy the right bundle', 'install', bundle(2), '-D', "$dir/d1");
 wait_for_voters(3);
 poll_until(sub { as_client(@login, grep {/\Akvctl/} @lines)->{code} == 0 }, 60, 'the line for kvctl to work');
 for my $line ((grep {/redis-cli|curl/} @lines), 'redis-cli --cacert ca.pem -u "$REDIS_URL" get hello') {
@@ -102,13 +103,14 @@ for my $line ((grep {/redis-cli|curl/} @lines), 'redis-cli --cacert ca.pem -u "$
 }
 like(Kvd::Redis->new($port[2])->call(qw(GET hello)), qr/\ANOAUTH/, 'a login is required');
 is(kvctl('-D', "$dir/d2", qw(config get tls))->{out}, "require\n", '... and TLS');
+is(kvctl('-D', "$dir/d2", qw(config get follower_requests))->{out}, "forward\n", 'any node serves any request');
 
 say_why('new certificates, while a client connects again and again');
 my $loop = "for i in \$(seq 5000); do kvctl get hello; if [ -e '$dir/end' ]; then exit; fi; sleep 0.02; done";
 my $client = start_command({ out => "$dir/loop", err => "$dir/loop.err" }, 'sh', '-ec', join "\n", @login, $loop);
 poll_until(sub { -s "$dir/loop" }, 60, 'the client');
 my $key = slurp("$dir/d1/setup/node.key");
-setup('renew', $folder, qw(--name kvd.example.org));
+setup('renew', $folder, qw(--name *.example.org));
 like(setup('install', bundle($_), '-D', "$dir/d$_"), qr/valid for 7(?:29|30) days/, '... for two years') for 1 .. 3;
 my $seen = run_command('sh', '-c', 'openssl s_client -connect "$0" -CAfile "$1" -x509_strict -verify_return_error '
 	. '-verify_hostname kvd.example.org </dev/null', "127.0.0.1:$port[1]", "$folder/client/ca.pem");
@@ -128,7 +130,24 @@ for my $case ([ 3, 'replace', $folder, 'n3' ], [ 4, 'add', $folder, $host[4] ]) 
 	wait_for_voters($n);
 }
 
+say_why('the same bundles after the loss of all nodes, and of one disk');
+is(as_client(@login, "kvctl --timeout 60s backup '$dir/backups'")->{code}, 0, 'a backup');
+my @restore = ('install', bundle(1), '-D', "$dir/d1", '--restore', "$dir/backups");
+refused('the data of a node', @restore);
+stop_all();
+remove_tree(glob "$dir/d[0-9]");
+setup(@restore);
+wait_for_voters(1);
+for my $n (2, 3, 2) {
+	kvctl(qw(stop -D), "$dir/d$n");
+	remove_tree("$dir/d$n");
+	poll_until(sub { kvctl(qw(setup install), bundle($n), '-D', "$dir/d$n")->{out} =~ /has joined/ }, 120, "n$n");
+	wait_for_voters(scalar(() = glob "$dir/d[0-9]"));
+	is(as_client(@login, "kvctl -h 127.0.0.1:$port[$n] --timeout 60s get hello")->{out}, 'world', "n$n serves");
+}
+
 say_why('another shard');
+refused('leave out --ca', 'new', "$dir/absent", 'db1', '--shard-of', $folder, qw(--ca ca.pem));
 my ($add) = setup('new', "$dir/second", $host[5], '--shard-of', $folder) =~ /^  (kvctl shard add .*)/m;
 setup('install', "$dir/second/n1.bundle", '-D', "$dir/d5");
 my $added = as_client(@login, "$add --timeout 60s");
@@ -152,4 +171,16 @@ refused('does not belong', 'new', "$dir/absent", 'db1', @own[ 0 .. 2 ], "$folder
 setup('new', "$dir/with_own", 'db1', @own);
 is(run_command(qw(openssl verify -CAfile), $own[1], "$dir/with_own/n1.bundle")->{code}, 0, '... has signed');
 refused('--ca-key FILE', 'renew', "$dir/with_own");
+
+my @confined = ('--ca', "$dir/confined.pem", '--ca-key', "$folder/ca.key");
+spew("$dir/extensions", "basicConstraints=CA:TRUE\nnameConstraints=permitted;DNS:example.org\n");
+spew("$dir/request", run_command(qw(openssl req -new -subj /CN=confined -key), $confined[3])->{out});
+run_command(qw(openssl x509 -req -set_serial 7 -in), "$dir/request", '-extfile', "$dir/extensions", '-CA', $own[1],
+	'-CAkey', $own[3], '-out', $confined[1]);
+refused('up to the root', 'new', "$dir/absent", 'db1.example.org', @confined);
+spew($confined[1], slurp($confined[1]) . slurp($own[1]));
+refused('permitted subtree', 'new', "$dir/absent", 'db1.example.com', @confined);
+setup('new', "$dir/confined", 'db1.example.org', @confined);
+is(run_command(qw(openssl verify -CAfile), $confined[1], "$dir/confined/n1.bundle")->{code}, 0,
+	'... with a CA that is confined to a domain');
 done_testing;

@@ -99,12 +99,14 @@ read_authority(const CertificateOrder *order, Parts *p)
 static Status
 list_names(const CertificateOrder *order, Buf *out)
 {
-	KV_TRY(buf_printf(out, "DNS:%s", order->name));
+	if (!order->only_hosts)
+		KV_TRY(buf_printf(out, "DNS:%s,DNS:localhost,IP:127.0.0.1", order->name));
 	for (const char *at = order->hosts; *at != '\0'; at += strspn(at, "\n")) {
 		size_t len = strcspn(at, "\n");
 		bool is_address = strspn(at, "0123456789.") == len || memchr(at, ':', len) != NULL;
 
-		KV_TRY(buf_printf(out, ",%s:%.*s", is_address ? "IP" : "DNS", (int) len, at));
+		KV_TRY(
+			buf_printf(out, "%s%s:%.*s", out->len > 0 ? "," : "", is_address ? "IP" : "DNS", (int) len, at));
 		at += len;
 	}
 	return buf_append(out, "", 1);
@@ -221,6 +223,51 @@ certificate_check_time(Slice pem, int *days)
 	return st;
 }
 
+static bool
+trust_all(X509_STORE *store, Slice pem)
+{
+	BIO *in = BIO_new_mem_buf(pem.data, (int) pem.len);
+	bool added = in != NULL;
+
+	for (X509 *x; added && (x = PEM_read_bio_X509(in, NULL, NULL, NULL)) != NULL; X509_free(x))
+		added = X509_STORE_add_cert(store, x) == 1;
+	BIO_free(in);
+	return added;
+}
+
+static Status
+refuse_chain(int error)
+{
+	const char *hint = error == X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT
+						   ? "; append the rest of the chain to its file, up to the root"
+						   : "";
+
+	return status_fail(ST_USAGE, "clients would refuse what this CA signs: %s%s",
+					   X509_verify_cert_error_string(error), hint);
+}
+
+Status
+certificate_check_chain(Slice pem, Slice ca)
+{
+	X509 *x = read_certificate(pem);
+	X509_STORE *store = X509_STORE_new();
+	X509_STORE_CTX *check = X509_STORE_CTX_new();
+	Status st = ST_OK;
+
+	if (x == NULL || store == NULL || check == NULL || !trust_all(store, ca) ||
+		X509_STORE_set_flags(store, X509_V_FLAG_NO_CHECK_TIME) != 1 ||
+		X509_STORE_CTX_init(check, store, x, NULL) != 1 ||
+		X509_STORE_CTX_set_purpose(check, X509_PURPOSE_SSL_SERVER) != 1)
+		st = failed("cannot check the certificate");
+	else if (X509_verify_cert(check) != 1)
+		st = refuse_chain(X509_STORE_CTX_get_error(check));
+	ERR_clear_error();
+	X509_STORE_CTX_free(check);
+	X509_STORE_free(store);
+	X509_free(x);
+	return st;
+}
+
 #else
 
 Status
@@ -242,6 +289,14 @@ certificate_check_time(Slice pem, int *days)
 {
 	(void) pem;
 	*days = 0;
+	return certificate_make_key(NULL);
+}
+
+Status
+certificate_check_chain(Slice pem, Slice ca)
+{
+	(void) pem;
+	(void) ca;
 	return certificate_make_key(NULL);
 }
 

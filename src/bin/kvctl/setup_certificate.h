@@ -12,6 +12,7 @@ typedef struct CertificateOrder {
 	const char *name; /* the common name */
 	/* Names and addresses, a line each. NULL: it is a new CA, which signs itself. */
 	const char *hosts;
+	bool only_hosts; /* otherwise it is also valid for the common name, localhost and 127.0.0.1 */
 	Slice key;
 	Slice ca, ca_key; /* the first certificate of `ca` signs */
 	uint64_t valid_ms;
@@ -20,6 +21,8 @@ typedef struct CertificateOrder {
 KV_CHECK Status certificate_make_key(Buf *out);
 /* An intermediate CA's certificates follow the new one. */
 KV_CHECK Status certificate_issue(const CertificateOrder *order, Buf *out);
+/* Would a client that trusts the file `ca` accept a server with this certificate? Times are not checked. */
+KV_CHECK Status certificate_check_chain(Slice pem, Slice ca);
 /* Is the first certificate valid now, by this machine's clock? *days: for so many more. */
 KV_CHECK Status certificate_check_time(Slice pem, int *days);
 

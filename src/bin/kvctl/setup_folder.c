@@ -31,6 +31,7 @@ typedef struct Folder {
 	const char *dir;
 	const Args *args;
 	bool has_own_ca; /* its key is in the folder */
+	bool only_hosts; /* the CA may not sign for localhost */
 	Buf ca, ca_key, secret, password;
 	Buf names;    /* that all certificates have, a line each */
 	Buf settings; /* that all nodes get */
@@ -120,6 +121,18 @@ make_shared(Folder *f)
 		&(CertificateOrder){ .name = name, .key = slice_buf(&f->ca_key), .valid_ms = CA_VALID_MS }, &f->ca);
 }
 
+static bool
+follows_from_hosts(const char *setting)
+{
+	static const char *const names[] = { "node_name", "cluster_members",   "port",
+										 "peer_port", "advertise_address", "peer_advertise_address" };
+
+	for (size_t i = 0; i < sizeof names / sizeof *names; i++)
+		if (strcmp(setting, names[i]) == 0)
+			return true;
+	return false;
+}
+
 static Status
 add_setting(Folder *f, const char *assignment)
 {
@@ -129,6 +142,9 @@ add_setting(Folder *f, const char *assignment)
 	if (equals == NULL)
 		return status_fail(ST_USAGE, "-c %s: expected NAME=VALUE", assignment);
 	(void) snprintf(name, sizeof name, "%.*s", (int) (equals - assignment), assignment);
+	if (follows_from_hosts(name))
+		return status_fail(ST_USAGE,
+						   "%s follows from the list of machines: write each as HOST:PORT/PEER_PORT", name);
 	KV_TRY(config_check(name, equals + 1));
 	buf_clear(&f->text);
 	KV_TRY(config_conf_text(slice_buf(&f->settings), name, equals + 1, &f->text));
@@ -138,10 +154,11 @@ add_setting(Folder *f, const char *assignment)
 static Status
 add_name(Folder *f, const char *name)
 {
+	const char *wildcard = strncmp(name, "*.", 2) == 0 ? "*." : "";
 	SetupAddress at;
 
-	KV_TRY(setup_parse_address(name, &at));
-	return buf_printf(&f->names, "%s\n", at.host);
+	KV_TRY(setup_parse_address(name + strlen(wildcard), &at));
+	return buf_printf(&f->names, "%s%s\n", wildcard, at.host);
 }
 
 static Status
@@ -223,9 +240,12 @@ put_settings(const Folder *f, int number, Buf *out)
 	KV_TRY(list_nodes(f, 0, true, out));
 	KV_TRY(buf_printf(out,
 					  "'\nlisten_addresses = '%s'\nport = %u\nadvertise_address = "
-					  "'%s:%u'\npeer_listen_addresses = '%s'\n\n",
-					  listens, at->port, at->shown, at->port, listens));
-	KV_TRY(buf_printf(out, "tls = require\n"
+					  "'%s:%u'\npeer_listen_addresses = '%s'\n"
+					  "peer_port = %u\npeer_advertise_address = '%s:%u'\n\n",
+					  listens, at->port, at->shown, at->port, listens, at->peer_port, at->shown,
+					  at->peer_port));
+	KV_TRY(buf_printf(out, "follower_requests = forward\n"
+						   "tls = require\n"
 						   "tls_cert_file = '" CONFIG_SETUP_DIR "/node.pem'\n"
 						   "tls_key_file = '" CONFIG_SETUP_DIR "/node.key'\n"
 						   "peer_secret_file = '" CONFIG_SETUP_DIR "/cluster.secret'\n"
@@ -237,6 +257,7 @@ put_settings(const Folder *f, int number, Buf *out)
 	return config_apply(slice_buf(out), slice_str(""), false, NULL);
 }
 
+/* A company's CA is often confined to its domain. It then signs only the names that the operator has given. */
 static Status
 certify(Folder *f, int number)
 {
@@ -251,14 +272,20 @@ certify(Folder *f, int number)
 
 	(void) snprintf(name, sizeof name, "n%d", number);
 	buf_clear(&f->text);
-	KV_TRY(buf_printf(&f->text, "%s\nlocalhost\n127.0.0.1\n", f->node[number].at.host));
+	KV_TRY(buf_printf(&f->text, "%s\n", f->node[number].at.host));
 	KV_TRY(buf_append_slice(&f->text, slice_buf(&f->names)));
 	KV_TRY(buf_append(&f->text, "", 1));
 	order.hosts = (const char *) f->text.data;
 	f->node[number].is_changed = true;
 	buf_clear(&part[BUNDLE_CERTIFICATE]);
 	KV_TRY(buf_set(&part[BUNDLE_CA], order.ca));
-	return certificate_issue(&order, &part[BUNDLE_CERTIFICATE]);
+	KV_TRY(certificate_issue(&order, &part[BUNDLE_CERTIFICATE]));
+	if (certificate_check_chain(slice_buf(&part[BUNDLE_CERTIFICATE]), order.ca) == ST_OK)
+		return ST_OK;
+	f->only_hosts = order.only_hosts = true;
+	buf_clear(&part[BUNDLE_CERTIFICATE]);
+	KV_TRY(certificate_issue(&order, &part[BUNDLE_CERTIFICATE]));
+	return certificate_check_chain(slice_buf(&part[BUNDLE_CERTIFICATE]), order.ca);
 }
 
 static Status
@@ -313,7 +340,9 @@ put_client_lines(const Folder *f, Buf *out)
 					  "--user admin get hello\n"
 					  "  curl --cacert ca.pem --location-trusted -u \"admin:$(cat admin.password)\" "
 					  "'https://%s:%u/v1/kv/hello'\n"
-					  "  export REDIS_URL=\"rediss://admin:$(cat admin.password)@%s:%u\"\n",
+					  "  export REDIS_URL=\"rediss://admin:$(cat admin.password)@%s:%u\"\n"
+					  "\nA program with that URL has to trust ca.pem: name it in SSL_CERT_FILE, "
+					  "or for Node.js in NODE_EXTRA_CA_CERTS.\n",
 					  first->at.host, first->at.port, first->at.shown, first->at.port, first->at.shown,
 					  first->at.port);
 }
@@ -349,8 +378,8 @@ describe_steps(Folder *f, bool is_new)
 			continue;
 		KV_TRY(buf_printf(out, "  scp "));
 		KV_TRY(put_quoted(out, bundle_path(f, i).text));
-		KV_TRY(buf_printf(out, " %s: && ssh -t %s sudo kvctl setup install n%d.bundle\n", f->node[i].at.shown,
-						  f->node[i].at.host, i));
+		KV_TRY(buf_printf(out, " %s: && ssh -t %s 'sudo kvctl setup install n%d.bundle && rm n%d.bundle'\n",
+						  f->node[i].at.shown, f->node[i].at.host, i, i));
 	}
 	if (!is_new)
 		return ST_OK;
@@ -378,6 +407,8 @@ refuse_file(void *folder, const char *name)
 static Status
 found_cluster(Folder *f)
 {
+	if (option(f, SETUP_SHARD_OF) != NULL && option(f, SETUP_CA) != NULL)
+		return status_fail(ST_USAGE, "a shard has the CA of the first cluster: leave out --ca");
 	if (f->args->n - 2 > FOUNDERS_MAX)
 		return status_fail(ST_USAGE, "a cluster has at most %d nodes, and usually three or five",
 						   FOUNDERS_MAX);
@@ -460,7 +491,7 @@ static const Step steps[] = {
 	{ "add", "FOLDER HOST...", 3, INT32_MAX, FOR_CERTIFICATES | OF(SETUP_SETTING), add_nodes },
 	{ "replace", "FOLDER NODE [HOST]", 3, 4, FOR_CERTIFICATES | OF(SETUP_SETTING), replace_node },
 	{ "renew", "FOLDER", 2, 2, FOR_CERTIFICATES, renew_certificates },
-	{ "install", "BUNDLE [-D DIR]", 2, 2, OF(SETUP_NO_START) | OF(SETUP_ANY_HOST), NULL },
+	{ "install", "BUNDLE [-D DIR]", 2, 2, OF(SETUP_RESTORE) | OF(SETUP_NO_START) | OF(SETUP_ANY_HOST), NULL },
 };
 
 static int
@@ -476,6 +507,8 @@ change_folder(Ctl *ctl, const Args *a, const Step *step)
 		st = describe_steps(&f, step->prepare == found_cluster);
 	if (st == ST_OK && !ctl->quiet)
 		(void) fwrite(f.text.data, 1, f.text.len, ctl->out.file);
+	if (st == ST_OK && f.only_hosts)
+		ctl_warn(ctl, "this CA may not sign for localhost, so give a proxy a name of its own with --name");
 	if (st == ST_OK && f.count % 2 == 0)
 		ctl_warn(ctl,
 				 "an even number of nodes survives no more failures than one node fewer: use three or five");

@@ -4,12 +4,15 @@
  * All checks come before the first change. A directory that has the bundle's key is that node, so the command can be
  * repeated: it then replaces only the certificates, and does the steps that are left.
  */
+#include <poll.h>
 #include <pwd.h>
 #include <stdlib.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "answer_table.h"
+#include "port/clock.h"
 #include "port/config_files.h"
 #include "port/fs.h"
 #include "port/net.h"
@@ -18,6 +21,9 @@
 #define SERVICE "kvd"
 #define SERVICE_DIR "/var/lib/kvd"
 #define PREVIOUS_DIR CONFIG_SETUP_DIR "/previous"
+#define ASK_MS 3000 /* whether the other nodes are a cluster */
+#define PAUSE_MS 300
+#define JOIN_MS 60000
 #define WORDS_MAX 8
 #define WORDS(...) ((const char *const[WORDS_MAX]){ __VA_ARGS__ })
 
@@ -26,7 +32,8 @@ typedef struct Install {
 	Bundle bundle;
 	SetupAddress at;
 	const char *dir;
-	SetupPath keys; /* the folder for them */
+	const char *backups; /* to restore from, or NULL */
+	SetupPath keys;      /* the folder for them */
 	bool is_service;
 	uid_t user; /* of the node */
 	gid_t group;
@@ -189,7 +196,10 @@ check_directory(Install *in)
 		in->is_installed = has_data;
 		return slice_eq(slice_buf(&in->text), slice_buf(&in->bundle.part[BUNDLE_KEY]))
 				   ? ST_OK
-				   : refuse_data(in, "the key of another node");
+				   : status_fail(ST_USAGE,
+								 "%s has the key of another node than this %s: copy the right bundle. "
+								 "Only to replace the node here, stop it and move the directory away",
+								 in->dir, part(in, BUNDLE_NAME));
 	}
 	st = has_data ? check_unused(in) : fs_list(in->dir, refuse_file, in);
 	return st == ST_NOT_FOUND ? ST_OK : st;
@@ -213,6 +223,8 @@ check_all(Install *in, const Args *a)
 	KV_TRY(certificate_check_time(slice_buf(&in->bundle.part[BUNDLE_CERTIFICATE]), &in->days));
 	KV_TRY(find_owner(in));
 	KV_TRY(check_directory(in));
+	if (in->is_installed && in->backups != NULL)
+		return refuse_data(in, "the data of a node");
 	if (in->is_installed || a->option[SETUP_ANY_HOST] != NULL || is_this_machine(in->at.host))
 		return ST_OK;
 	return status_fail(ST_USAGE,
@@ -260,9 +272,9 @@ write_files(Install *in)
 		KV_TRY(fs_list(in->dir, move_aside, in));
 		KV_TRY(fs_sync_dir(in->dir));
 	}
-	for (int i = BUNDLE_PASSWORD; i < BUNDLE_PARTS; i++)
+	for (int i = in->backups != NULL ? BUNDLE_KEY : BUNDLE_PASSWORD; i < BUNDLE_PARTS; i++)
 		KV_TRY(write_part(in, (BundlePart) i));
-	if (in->is_installed)
+	if (in->is_installed || in->backups != NULL)
 		return ST_OK;
 	kvd_path(in->ctl, kvd, sizeof kvd);
 	(void) unsetenv("KVD_FIRST_AUTH"); /* it would override kvd.conf */
@@ -291,6 +303,16 @@ make_directory(Install *in)
 	return await_child(child, "the installation");
 }
 
+/* It runs as the caller, who can read the backups. kvd gives the files to the directory's owner. */
+static Status
+restore_data(const Install *in)
+{
+	char kvd[CTL_PATH_MAX];
+
+	kvd_path(in->ctl, kvd, sizeof kvd);
+	return run_program(WORDS(kvd, "-D", in->dir, "--restore", in->backups));
+}
+
 /* ---- the start */
 
 static bool
@@ -301,47 +323,111 @@ waits_for_cluster(const Install *in)
 	return pidfile_read(in->dir, &p) == ST_OK && strcmp(p.state, "waiting") == 0;
 }
 
+/* The login is taken back, so that no server inherits it. */
 static Status
-join_cluster(Install *in)
+ask_others(Install *in, Ctl as, const char *const *words)
 {
-	const Ctl others = { .host = part(in, BUNDLE_OTHERS), .timeout_ms = 60000 };
-	const char *name = part(in, BUNDLE_NAME);
-	bool adds = strcmp(part(in, BUNDLE_JOINS), "add") == 0;
-	char member[256];
+	Status st;
 
-	(void) snprintf(member, sizeof member, "%s%c%s:%u", name, adds ? '@' : ' ', in->at.shown,
-					in->at.peer_port);
 	if (setenv("KVD_SSLROOTCERT", setup_path(in->keys.text, bundle_part_names[BUNDLE_CA]).text, 1) != 0 ||
 		setenv("KVD_USER", SETUP_ADMINISTRATOR, 1) != 0 ||
 		setenv("KVD_PASSWORD", part(in, BUNDLE_PASSWORD), 1) != 0 || unsetenv("KVD_PASSWORD_FILE") != 0)
 		return status_fail_errno(ST_USAGE, "cannot set the environment");
-	if (run_kvctl(in, others,
-				  adds ? WORDS("cluster", "add", member)
-					   : WORDS("cluster", "replace", name, strchr(member, ' ') + 1)) == ST_OK)
+	st = run_kvctl(in, as, words);
+	(void) unsetenv("KVD_SSLROOTCERT");
+	(void) unsetenv("KVD_USER");
+	(void) unsetenv("KVD_PASSWORD");
+	return st;
+}
+
+/* What a running cluster says about this node's name. */
+typedef struct Standing {
+	bool is_member, has_lost_data;
+	char leader[SETUP_HOST_MAX + 16]; /* it is asked next, since only it knows of the loss */
+} Standing;
+
+static Status
+ask_standing(Install *in, Standing *s)
+{
+	enum { NAME, ROLE, ADDRESS = 9, TROUBLE = 11, FIELDS };
+	const char *host = s->leader[0] != '\0' ? s->leader : part(in, BUNDLE_OTHERS);
+
+	KV_TRY(ask_others(in, (Ctl){ .host = host, .timeout_ms = ASK_MS, .mute = true }, WORDS("cluster")));
+	*s = (Standing){ 0 };
+	for (Table t = { .names = FIELDS, .next = (char *) in->text.data }; table_next(&t);) {
+		if (strcmp(t.cell[NAME], part(in, BUNDLE_NAME)) == 0) {
+			s->is_member = true;
+			s->has_lost_data = strstr(t.cell[TROUBLE], "has lost its data") != NULL;
+		} else if (strcmp(t.cell[ROLE], "leader") == 0) {
+			(void) snprintf(s->leader, sizeof s->leader, "%s", t.cell[ADDRESS]);
+		}
+	}
+	return ST_OK;
+}
+
+/*
+ * *way is that of the bundle, which may be from before a lost disk or a restore. A running cluster knows better.
+ * Unless the bundle says so, a member is replaced only when the leader has found an empty node at its address.
+ */
+static Status
+correct_way(Install *in, const char **way)
+{
+	uint64_t end_ns = clock_mono_ns() + JOIN_MS * UINT64_C(1000000);
+	Standing s = { 0 };
+
+	while (waits_for_cluster(in) && part(in, BUNDLE_OTHERS)[0] != '\0' && ask_standing(in, &s) == ST_OK) {
+		if (!s.is_member || s.has_lost_data || strcmp(*way, "replace") == 0) {
+			*way = s.is_member ? "replace" : "add";
+			break;
+		}
+		if (clock_mono_ns() > end_ns || ctl_interrupted)
+			return status_fail(
+				ST_USAGE,
+				"the cluster has a node %s, but does not reach this one at %s:%u: see kvctl cluster",
+				part(in, BUNDLE_NAME), in->at.shown, in->at.peer_port);
+		(void) poll(NULL, 0, PAUSE_MS);
+	}
+	return ST_OK;
+}
+
+static Status
+join_cluster(Install *in, const char *way)
+{
+	const char *name = part(in, BUNDLE_NAME);
+	bool adds = strcmp(way, "add") == 0;
+	char member[256];
+
+	(void) snprintf(member, sizeof member, "%s%c%s:%u", name, adds ? '@' : ' ', in->at.shown,
+					in->at.peer_port);
+	if (ask_others(in, (Ctl){ .host = part(in, BUNDLE_OTHERS), .timeout_ms = JOIN_MS },
+				   adds ? WORDS("cluster", "add", member)
+						: WORDS("cluster", "replace", name, strchr(member, ' ') + 1)) == ST_OK)
 		return ST_OK;
 	return status_fail(
 		ST_USAGE,
 		"%s runs, but is no member yet: repeat this command, or run as an administrator: kvctl cluster %s %s",
-		name, part(in, BUNDLE_JOINS), member);
+		name, way, member);
 }
 
 /* *state: what became of the node. */
 static Status
 start_node(Install *in, const char **state)
 {
+	const char *way = part(in, BUNDLE_JOINS);
 	PidFile p;
 
 	if (pidfile_read(in->dir, &p) != ST_OK)
 		KV_TRY(in->is_service ? run_program(WORDS("systemctl", "--quiet", "enable", "--now", SERVICE))
 							  : ask_here(in, WORDS("start")));
+	KV_TRY(correct_way(in, &way));
 	*state = "runs";
 	if (!waits_for_cluster(in))
 		return ST_OK;
 	*state = "runs, and the cluster forms as soon as all its nodes do";
-	if (strcmp(part(in, BUNDLE_JOINS), "found") == 0)
+	if (strcmp(way, "found") == 0)
 		return ST_OK;
 	*state = "has joined the cluster, and votes when it has copied the data";
-	return join_cluster(in);
+	return join_cluster(in, way);
 }
 
 static Status
@@ -352,6 +438,8 @@ install(Install *in, const Args *a)
 
 	KV_TRY(check_all(in, a));
 	KV_TRY(make_directory(in));
+	if (in->backups != NULL)
+		KV_TRY(restore_data(in));
 	if (a->option[SETUP_NO_START] == NULL)
 		KV_TRY(start_node(in, &state));
 	if (in->ctl->quiet)
@@ -375,6 +463,7 @@ setup_install(Ctl *ctl, const Args *a)
 
 	in.is_service = ctl->dir == NULL ||
 					(strcmp(in.dir, SERVICE_DIR) == 0 && pidfile_read(in.dir, &p) == ST_OK && p.service);
+	in.backups = a->option[SETUP_RESTORE] != NULL ? a->option[SETUP_RESTORE]->data : NULL;
 	in.keys = setup_path(in.dir, CONFIG_SETUP_DIR);
 	st = install(&in, a);
 	bundle_free(&in.bundle);
