@@ -54,7 +54,7 @@ sub mend
 
 {
 	my @host = map { "127.0.0.$_:" . keep_port() } 1 .. 3;
-	kvctl(qw(setup new), "$dir/prod", (map { "$_/" . keep_port() } @host),
+	kvctl(qw(setup new), "$dir/prod", (map { "$_/" . keep_port() } @host), qw(-c follower_requests=auto),
 		map { ('-c', $_) } qw(memory=256MB wal_segment_size=4MB wal_spare_segments=1 election_timeout=3s));
 	kvctl(qw(setup install), "$dir/prod/n$_.bundle", '-D', "$dir/d$_") for 1 .. 3;
 	local @ENV{qw(KVD_HOST KVD_USER KVD_SSLROOTCERT KVD_PASSWORD_FILE)} =
