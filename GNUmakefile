@@ -338,9 +338,10 @@ install-pages: $(MAN_PAGES)
 # In the folders that their links expect.
 DOCS = $(DESTDIR)$(PREFIX)/share/doc/kvd
 install-documents:
-	install -d $(DOCS)/doc $(DOCS)/contrib/monitoring $(DOCS)/contrib/container
+	install -d $(DOCS)/doc/dev $(DOCS)/contrib/monitoring $(DOCS)/contrib/container
 	install -m 644 README.md CONTRIBUTING.md LICENSE $(DOCS)/
 	install -m 644 doc/*.md doc/*.png $(DOCS)/doc/
+	install -m 644 doc/dev/*.md $(DOCS)/doc/dev/
 	install -m 644 contrib/monitoring/* $(DOCS)/contrib/monitoring/
 	install -m 755 contrib/etcd-export $(DOCS)/contrib/
 	install -m 644 contrib/container/* $(DOCS)/contrib/container/

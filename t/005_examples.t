@@ -1,6 +1,6 @@
 #!/usr/bin/perl
 #
-# 005_examples.t - the examples of doc/protocol-examples.md are what the server does, byte for byte.
+# 005_examples.t - the examples of doc/dev/protocol-examples.md are what the server does, byte for byte.
 #
 # Why so: strangers write clients from that document alone, and an example that is wrong costs them more than a missing
 # one. The bytes are taken from the document itself: blocks that begin with ```hex NAME, lines > (client) and <
@@ -17,7 +17,7 @@ use Kvd::Proto qw(:all);
 
 # [ title, sent bytes, expected answer as a pattern, shown ]
 my @examples;
-my $examples = slurp("$FindBin::Bin/../doc/protocol-examples.md");
+my $examples = slurp("$FindBin::Bin/../doc/dev/protocol-examples.md");
 while ($examples =~ /^```hex +([^\n]+)\n(.*?)^```$/msg) {
 	my ($title, $block) = ($1, $2);
 	my ($sent, $pattern, $shown) = ('', '', '');
@@ -58,8 +58,8 @@ for my $example (@examples) {
 is($c->{in}, '', 'one answer each, no more');
 is_deeply([ grep { !$shown{ $CMD{$_} } } sort keys %CMD ], [], 'every command has an example');
 
-# The commands and codes that doc/protocol.md lists are those this test library knows, with the same numbers.
-my $document = slurp("$FindBin::Bin/../doc/protocol.md");
+# The commands and codes that doc/dev/protocol.md lists are those this test library knows, with the same numbers.
+my $document = slurp("$FindBin::Bin/../doc/dev/protocol.md");
 my %listed = $document =~ /^\| (\d+) \| ([A-Z_]+) \| (?:yes )?\| [^|\n]+ \|$/mg;
 is_deeply({ reverse %listed }, { %CMD, %NODE_CMD }, 'the table of commands');
 my %codes = $document =~ /^\| (\d+) \| ([A-Z_]+) \| [^\n]+ \|$/mg;

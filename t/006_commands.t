@@ -3,7 +3,7 @@
 # 006_commands.t - every command of the protocol, through a client written from the document alone.
 #
 # Why so: the C library and the server share code and could share a misunderstanding; this client shares nothing but
-# doc/protocol.md. Each command is checked for what it answers and for what it leaves behind, including all its
+# doc/dev/protocol.md. Each command is checked for what it answers and for what it leaves behind, including all its
 # errors, and the reads are checked again from tables, after everything was flushed.
 #
 use strict;

@@ -117,7 +117,7 @@ sub has_heading
 }
 
 # 4. Every path and link leads somewhere; every page is in the index.
-my @documents = ('README.md', 'CONTRIBUTING.md', map { s{^\Q$tree\E/}{}r } glob "$tree/doc/*.md");
+my @documents = ('README.md', 'CONTRIBUTING.md', map { s{^\Q$tree\E/}{}r } glob "$tree/doc/{,dev/}*.md");
 find({ no_chdir => 1, wanted => sub { push @documents, s{^\Q$tree\E/}{}r if m{/README(?:\.md)?$} } }, "$tree/src",
 	"$tree/contrib");
 for my $document (@documents) {
@@ -136,7 +136,7 @@ for my $document (@documents) {
 unlike(slurp("$tree/src/backend/http/console/settings.js"), qr/config set \S+=/, 'so says the console');
 my $index = slurp("$tree/doc/README.md");
 ok(index($index, "($_)") >= 0, "doc/README.md lists $_")
-	for grep { $_ ne 'README.md' } map { s{.*/}{}r } glob "$tree/doc/*.md";
+	for grep { $_ ne 'README.md' } map { s{.*/doc/}{}r } glob "$tree/doc/{,dev/}*.md";
 ok(index($readme, '(doc/README.md)') >= 0, 'README leads to that index');
 is(readlink "$tree/README", 'README.md', 'README is README.md');
 my @rooms = map { s{^\Q$tree\E/}{}r } grep { matches("$_/*.c") } glob "$tree/src/{*,*/*}";
@@ -169,7 +169,7 @@ for my $line (@said) {
 $r = run_command('make', '-C', $tree, 'install-documents', "DESTDIR=$dir/root", 'PREFIX=/usr');
 is($r->{code}, 0, 'they are installed') or diag $r->{err};
 my $installed = "$dir/root/usr/share/doc/kvd";
-my @pages = map { s{^\Q$installed\E/}{}r } glob "$installed/*.md $installed/doc/*.md $installed/contrib/*/*.md";
+my @pages = map { s{^\Q$installed\E/}{}r } glob "$installed/{,doc/,doc/dev/,contrib/*/}*.md";
 cmp_ok(scalar @pages, '>', 10, 'there are installed documents');
 for my $page (@pages) {
 	my @dead = grep { !-e "$installed/" . dirname($page) . "/$_" } map { s/#.*//r }

@@ -9,7 +9,7 @@
 # asked first, or that node passes them on: every other history). 10 histories of 4,500 operations in check; KVD_SOAK=1
 # makes it 200 of 20,000.
 #
-# Behind each ten of them clients go by doc/protocol.md alone (Kvd::Stamped), and the leader's backends, which serve
+# Behind each ten of them clients go by doc/dev/protocol.md alone (Kvd::Stamped), and the leader's backends, which serve
 # them and the followers, stand still until somebody gives up. What was answered "not done" then must not be done later.
 #
 # Two watchers follow all of it: one the histories, and one the journal. They must see each acknowledged write once.

@@ -26,7 +26,7 @@ my $cluster = Kvd::Cluster->new(nodes => 3, proxy => 0,
 my $leader = $cluster->wait_leader;
 my ($bad, $good) = $cluster->followers;
 
-# --- CRC-32C as the table format has it (doc/formats-tables.md) --------------------------------------
+# --- CRC-32C as the table format has it (doc/dev/formats-tables.md) --------------------------------------
 my @table = map { my $c = $_; $c = $c & 1 ? 0x82f63b78 ^ ($c >> 1) : $c >> 1 for 1 .. 8; $c } 0 .. 255;
 
 sub crc32c

@@ -20,7 +20,7 @@ $Kvd::Test::KVCTL_OPTIONS = '?timeout=50s';
 # Nobody is left, no snapshot is given up because somebody else was slow.
 my $node = Kvd::Test->new('main')->init(client_timeout => '10min', snapshot_retention => '10min')->start;
 my $c = $node->client(timeout => 120);
-my $KEYS_MAX = 262144; # of one request, as doc/protocol.md says
+my $KEYS_MAX = 262144; # of one request, as doc/dev/protocol.md says
 my $N = 300_000;
 my $id = 1;
 

@@ -44,7 +44,7 @@ shown(Slice value, bool full)
 	return full || value.len <= SHOWN_BYTES ? value : slice_of(value.data, SHOWN_BYTES);
 }
 
-/* Of a change of the ranges that a shard has: its first byte says what it is (doc/formats-ops.md). */
+/* Of a change of the ranges that a shard has: its first byte says what it is (doc/dev/formats-ops.md). */
 static const char *
 shard_step_name(uint8_t kind)
 {

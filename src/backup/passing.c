@@ -60,7 +60,7 @@ passing_adds_shard(const WalRecord *r, const BackupSet *set)
 	return known < shards;
 }
 
-/* The founding has 0 in the place of a StepKind (doc/formats-ops.md). */
+/* The founding has 0 in the place of a StepKind (doc/dev/formats-ops.md). */
 static bool
 is_founding(const WalRecord *r)
 {

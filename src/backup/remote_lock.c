@@ -1,5 +1,5 @@
 /*
- * remote_lock.c - one process at a time changes a remote, which has no locks (doc/formats-backup.md).
+ * remote_lock.c - one process at a time changes a remote, which has no locks (doc/dev/formats-backup.md).
  *
  * A process writes an object that names it, and then lists the folder. It gives way if it sees another such object.
  * Of two processes at least one sees the other. A keeper renews the object, and removes it however the process ends.

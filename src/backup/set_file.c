@@ -1,5 +1,5 @@
 /*
- * set_file.c - the files in sets/: one set each (doc/formats-backup.md).
+ * set_file.c - the files in sets/: one set each (doc/dev/formats-backup.md).
  */
 #include <inttypes.h>
 #include <stdio.h>

@@ -10,9 +10,9 @@
 
 _Static_assert(KV_KEY_MAX == 65536 && KV_VALUE_MAX == 16777216 && KV_FRAME_MAX == 17039360 &&
 				   KV_BATCH_OPS_MAX == 65536,
-			   "doc/protocol.md states these limits");
+			   "doc/dev/protocol.md states these limits");
 
-/* Where the fields lie (doc/protocol.md, "Frame"). The CRC covers all behind itself. */
+/* Where the fields lie (doc/dev/protocol.md, "Frame"). The CRC covers all behind itself. */
 enum { AT_LENGTH = 0, AT_CRC = 4, AT_ID = 8, AT_TYPE = 12, AT_FLAGS = 13, AT_STATUS = 14, CRC_FROM = 8 };
 
 void

@@ -1,7 +1,7 @@
 /*
  * shard_map.c - slots, places, and the map's bytes.
  *
- * Format, little-endian (doc/protocol.md):
+ * Format, little-endian (doc/dev/protocol.md):
  *
  *   u64 version, u8 placement, u8 0, u16 number of shards, u32 number of ranges
  *   each shard: u16 id, u8 length of the name, u8 0, u16 length of the addresses, name, addresses

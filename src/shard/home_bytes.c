@@ -1,7 +1,7 @@
 /*
  * home_bytes.c - what the home keeps, as bytes.
  *
- * Little-endian (doc/formats-ops.md): the map (common/shard_map.c), then, if anything follows:
+ * Little-endian (doc/dev/formats-ops.md): the map (common/shard_map.c), then, if anything follows:
  *
  *   u8 format 1, u8 1 if paused, u16 last id given, u32 moves, u64 last number given
  *   each shard of the map: u16 weight, u8 1 if founded (3 if the set also grew from one server; to older releases

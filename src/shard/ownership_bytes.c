@@ -1,7 +1,7 @@
 /*
  * ownership_bytes.c - the table of ranges and the steps of a move as bytes.
  *
- * Little-endian (doc/formats-ops.md):
+ * Little-endian (doc/dev/formats-ops.md):
  *
  *   table   u8 format 1, u8 placement, u16 self, u32 ranges, u32 bases
  *           each range: u8 state, u8 flags (1 rising, 2 dropped), u16 other, u64 move, attempt, freeze, keep, ranges,

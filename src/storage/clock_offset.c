@@ -1,5 +1,5 @@
 /*
- * clock_offset.c - the clock offset in the log and in the tables (doc/formats-ops.md).
+ * clock_offset.c - the clock offset in the log and in the tables (doc/dev/formats-ops.md).
  *
  * The header says which process runs each function. The log clock's shared memory has the applied value.
  */

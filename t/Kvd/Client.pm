@@ -17,7 +17,7 @@ Kvd::Client - a client of the kvd protocol in Perl, for tests
 Every answer is a hash with C<status> (the code's name), C<code>, C<id>, C<type>, C<payload> and, for errors,
 C<detail> and C<text>. The high-level calls add what the command answers.
 
-C<receive> dies of an answer that breaks doc/protocol.md: a wrong CRC, length, flag or status, or a payload with
+C<receive> dies of an answer that breaks doc/dev/protocol.md: a wrong CRC, length, flag or status, or a payload with
 missing or leftover bytes. It also dies if the answer is not that to the oldest request made by C<request>, and if the
 connection ends within a frame. Of requests that a test builds and sends by C<send_bytes>, it checks the form of the
 answers; the test checks their order. C<trust_crc> saves the time of the CRC for payloads of more than 1 MiB.

@@ -2,7 +2,7 @@ package Kvd::Locks;
 
 =head1 NAME
 
-Kvd::Locks - leases and locks for tests: the bytes of doc/protocol-leases.md, and a program of libkv
+Kvd::Locks - leases and locks for tests: the bytes of doc/dev/protocol-leases.md, and a program of libkv
 
 =head1 SYNOPSIS
 

@@ -2,7 +2,7 @@ package Kvd::Proto;
 
 =head1 NAME
 
-Kvd::Proto - the bytes of the kvd protocol (doc/protocol.md), for tests
+Kvd::Proto - the bytes of the kvd protocol (doc/dev/protocol.md), for tests
 
 =head1 SYNOPSIS
 

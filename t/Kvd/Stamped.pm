@@ -2,7 +2,7 @@ package Kvd::Stamped;
 
 =head1 NAME
 
-Kvd::Stamped - clients that go by doc/protocol.md alone, and write down what they are told
+Kvd::Stamped - clients that go by doc/dev/protocol.md alone, and write down what they are told
 
 =head1 SYNOPSIS
 
@@ -41,9 +41,9 @@ sub start
 	my ($class, $cluster, $name, %o) = @_;
 	my $self = bless { cluster => $cluster, name => $name, path => test_dir() . "/$name", pids => [] }, $class;
 	my ($document) = __FILE__ =~ m{\A(.*)/t/Kvd/[^/]+\z};
-	my %in_doubt = map { $_ => 1 } slurp(($document || '.') . '/doc/protocol.md') =~
+	my %in_doubt = map { $_ => 1 } slurp(($document || '.') . '/doc/dev/protocol.md') =~
 		/^\| \d+ \| ([A-Z_]+) \| .* \| in doubt \|$/mg;
-	die "doc/protocol.md has no table of outcomes\n" if !$in_doubt{OUTCOME_UNKNOWN};
+	die "doc/dev/protocol.md has no table of outcomes\n" if !$in_doubt{OUTCOME_UNKNOWN};
 	my @nodes = $cluster->nodes;
 	my $parent = $$;
 	for my $i (0 .. $o{clients} - 1) {

@@ -2,7 +2,7 @@ package Kvd::Watch;
 
 =head1 NAME
 
-Kvd::Watch - the command WATCH (doc/protocol-watch.md), for tests
+Kvd::Watch - the command WATCH (doc/dev/protocol-watch.md), for tests
 
 =head1 SYNOPSIS
 

@@ -1,6 +1,6 @@
 #!/usr/bin/perl
 #
-# strict_client.t - the suites' client of the binary protocol refuses answers that break doc/protocol.md.
+# strict_client.t - the suites' client of the binary protocol refuses answers that break doc/dev/protocol.md.
 #
 # Why so: all suites rely on that client to notice a wrong answer. A socket pair stands for the server, so each fault
 # can be written exactly.

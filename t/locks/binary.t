@@ -1,6 +1,6 @@
 #!/usr/bin/perl
 #
-# binary.t - leases, attributes and locks in the binary protocol, as doc/protocol-leases.md has them.
+# binary.t - leases, attributes and locks in the binary protocol, as doc/dev/protocol-leases.md has them.
 #
 # Why so: a lock is right only if it is fair, if each wait ends for the right reason, and if a repeated request does no
 # harm. In etcd, a waiter got a lock after its lease had ended, and another one went on waiting with a dead lease.

@@ -87,7 +87,7 @@ my $first = 1 << 20;
 
 sub log_read { return $_[0]->call($NODE_CMD{LOG_READ}, $id . ($_[1] || $self) . pack 'Q<Q<VV', $first, 0, 1000, 0) }
 
-# AUTH as in doc/protocol-nodes.md. Gives the second step's answer and what was sent, or the first one's if it failed.
+# AUTH as in dev/protocol-nodes.md. Gives the second step's answer and what was sent, or the first one's if it failed.
 sub auth
 {
 	my ($client, $key, %o) = @_;

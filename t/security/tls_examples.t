@@ -1,6 +1,6 @@
 #!/usr/bin/perl
 #
-# tls_examples.t - every example of doc/protocol-examples.md once more, through TLS.
+# tls_examples.t - every example of doc/dev/protocol-examples.md once more, through TLS.
 #
 # Why so: an encrypted connection shall be like any other. TEST_TLS=1 does this for any suite (t/Kvd/Tls.pm).
 #

@@ -1,5 +1,5 @@
 /*
- * user_list.c - the lists of users and of tokens, in pages (doc/protocol.md, USER).
+ * user_list.c - the lists of users and of tokens, in pages (doc/dev/protocol.md, USER).
  *
  * A backend. A client that asks for no page gets the whole list, as long as that fits into one answer.
  */

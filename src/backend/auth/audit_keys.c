@@ -219,7 +219,7 @@ audit_range(const char *action, const KeyRange *range, Status st)
 	note_range(action, all && range->places ? slice_of(NULL, 0) : range->start, range->end, all, st);
 }
 
-/* A library (doc/formats-ops.md) runs with each caller's permissions, so its changes are always audited. */
+/* A library (doc/dev/formats-ops.md) runs with each caller's permissions, so its changes are always audited. */
 static bool
 is_library(Slice internal)
 {

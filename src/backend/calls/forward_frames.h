@@ -1,5 +1,5 @@
 /*
- * forward_frames.h - forwarded calls and their answers as frames of the binary protocol (doc/protocol-nodes.md). Pure.
+ * forward_frames.h - forwarded calls and their answers as frames of the binary protocol (dev/protocol-nodes.md). Pure.
  */
 #ifndef BACKEND_FORWARD_FRAMES_H
 #define BACKEND_FORWARD_FRAMES_H

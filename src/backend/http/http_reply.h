@@ -6,7 +6,7 @@
 
 #include "http_head.h"
 
-/* What only nodes say to each other: doc/protocol-nodes.md, "Forwarded HTTP". */
+/* What only nodes say to each other: doc/dev/protocol-nodes.md, "Forwarded HTTP". */
 #define HTTP_NODE_PATH "/v1/node"
 #define HTTP_NODE_OPTION "kvd-node" /* in Connection, which no proxy forwards and no web page can set */
 #define HTTP_SHARD_FIELD "Kvd-Shard"

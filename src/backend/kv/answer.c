@@ -10,7 +10,7 @@
 
 #define GET_HEAD 16 /* version, ttl */
 
-/* For people a sentence, behind it for programs who has the key (doc/protocol.md). */
+/* For people a sentence, behind it for programs who has the key (doc/dev/protocol.md). */
 static Status
 answer_wrong_shard(Client *c, uint32_t id, uint8_t type)
 {

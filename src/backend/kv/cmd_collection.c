@@ -1,5 +1,5 @@
 /*
- * cmd_collection.c - CALL and ELEMENTS (doc/protocol-collections.md).
+ * cmd_collection.c - CALL and ELEMENTS (doc/dev/protocol-collections.md).
  */
 #include "backend/elements.h"
 #include "backend/resp.h"

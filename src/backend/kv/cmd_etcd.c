@@ -1,5 +1,5 @@
 /*
- * cmd_etcd.c - ETCD: from now on a follower forwards calls of etcd's API on this connection (doc/protocol-nodes.md).
+ * cmd_etcd.c - ETCD: from now on a follower forwards calls of etcd's API on this connection (dev/protocol-nodes.md).
  */
 #include "backend/calls.h"
 #include "backend/etcd.h"

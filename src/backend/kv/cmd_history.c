@@ -1,5 +1,5 @@
 /*
- * cmd_history.c - HISTORY and COMPACT (doc/history.md, doc/protocol.md).
+ * cmd_history.c - HISTORY and COMPACT (doc/history.md, doc/dev/protocol.md).
  */
 #include "backend/elements.h"
 #include "backend/history.h"

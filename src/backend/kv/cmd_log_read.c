@@ -1,5 +1,5 @@
 /*
- * cmd_log_read.c - LOG_READ: committed log for a follower that is behind, and for backups (doc/protocol-nodes.md).
+ * cmd_log_read.c - LOG_READ: committed log for a follower that is behind, and for backups (doc/dev/protocol-nodes.md).
  *
  * A backend, from the log's files; nothing is pinned but the log itself, from the place that was asked for
  * last, until the connection ends (the slot's own hold, which goes with the slot).

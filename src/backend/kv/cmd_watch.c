@@ -1,5 +1,5 @@
 /*
- * cmd_watch.c - WATCH: pages of changes (doc/protocol-watch.md).
+ * cmd_watch.c - WATCH: pages of changes (doc/dev/protocol-watch.md).
  *
  * The next page is read when the last one has left, so the socket is the flow control. A page is one frame, unless it
  * would exceed frame_max: a largest value and its previous one do not fit together.

@@ -9,7 +9,7 @@
 
 /* Longest first request that is waited for: a stranger gets no large buffer. HELLO with its name is shorter. */
 #define HELLO_LENGTH_MAX LOGIN_REQUEST_MAX
-/* Where doc/protocol.md puts the sizes inside an operation. */
+/* Where doc/dev/protocol.md puts the sizes inside an operation. */
 enum { AT_OP_KEY = 4, AT_OP_VALUE = 8 };
 
 /* Size of a request that may be refused before all of it has come: OK, or the code to refuse it with. */

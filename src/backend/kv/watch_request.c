@@ -8,7 +8,7 @@
 #define FLAGS_ALL 255
 
 _Static_assert(PROTO_WATCH_RANGES_MAX == FEED_RANGES_MAX && PROTO_WATCH_PIECES_MAX == FEED_PIECES_MAX,
-			   "doc/protocol-watch.md states these limits");
+			   "doc/dev/protocol-watch.md states these limits");
 
 static const struct {
 	uint32_t wire;

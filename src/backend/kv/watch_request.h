@@ -1,5 +1,5 @@
 /*
- * watch_request.h - the payload of WATCH (doc/protocol-watch.md).
+ * watch_request.h - the payload of WATCH (doc/dev/protocol-watch.md).
  */
 #ifndef BACKEND_KV_WATCH_REQUEST_H
 #define BACKEND_KV_WATCH_REQUEST_H

@@ -1,5 +1,5 @@
 /*
- * answer_table.h - tables in a server's answer (doc/protocol.md, CLUSTER and SHARD_MAP): lines of fields separated by
+ * answer_table.h - tables in a server's answer (dev/protocol.md, CLUSTER and SHARD_MAP): lines of fields separated by
  * tabs, names of the fields first.
  */
 #ifndef ANSWER_TABLE_H

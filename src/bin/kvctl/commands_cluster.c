@@ -1,7 +1,7 @@
 /*
  * commands_cluster.c - cluster: its status, and changes of its members.
  *
- * The server answers a status as two tables with tabs (doc/protocol.md). A person gets a sentence about the
+ * The server answers a status as two tables with tabs (doc/dev/protocol.md). A person gets a sentence about the
  * cluster and a line a node in words, programs get the numbers of every node.
  */
 #include <inttypes.h>

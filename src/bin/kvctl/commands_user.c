@@ -1,7 +1,7 @@
 /*
  * commands_user.c - user, token, auth: who may do what.
  *
- * The server takes changes as texts WORD=VALUE (doc/protocol.md); options become such texts by one table. A password
+ * The server takes changes as texts WORD=VALUE (dev/protocol.md); options become such texts by one table. A password
  * never leaves this process: the server gets what checks it (common/scram.h).
  */
 #include <inttypes.h>

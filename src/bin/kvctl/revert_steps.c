@@ -1,5 +1,5 @@
 /*
- * revert_steps.c - the steps of KVD REVERT (revert_steps.h, doc/protocol-collections.md).
+ * revert_steps.c - the steps of KVD REVERT (revert_steps.h, doc/dev/protocol-collections.md).
  */
 #include "revert_steps.h"
 

@@ -1,5 +1,5 @@
 /*
- * setup_bundle.c - reads and writes the bundle of a node (setup.h; doc/formats.md has its format). kvctl.
+ * setup_bundle.c - reads and writes the bundle of a node (setup.h; doc/dev/formats.md has its format). kvctl.
  */
 #include <stdlib.h>
 

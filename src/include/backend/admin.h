@@ -29,7 +29,7 @@ typedef struct HealthCheck {
 void op_health(HealthCheck out[HEALTH_CHECKS]);
 
 /* ---- the cluster: op_cluster.c */
-/* A member as this node sees it. The words are those of doc/protocol.md. */
+/* A member as this node sees it. The words are those of doc/dev/protocol.md. */
 typedef struct OpMember {
 	const ReplPeer *peer; /* in the view */
 	const char *role, *state;
@@ -53,7 +53,7 @@ typedef struct UserRequest {
 	int timeout_ms;
 } UserRequest;
 /*
- * Do it, and append text that tells what there is, or was done: doc/protocol.md. Once a change is answered with OK,
+ * Do it, and append text that tells what there is, or was done: doc/dev/protocol.md. Once a change is answered with OK,
  * nothing more is written, on any node, with a right that it took away.
  */
 KV_CHECK Status op_user(Client *c, const UserRequest *q, Buf *out);

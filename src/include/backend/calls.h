@@ -56,7 +56,7 @@ void calls_reset_identity(void);
 void calls_come_by_proxy(void);
 /* The client has left: close all calls. Nothing happens without calls_begin(). */
 void calls_end(void);
-/* Protocol.handle() for a follower that forwards calls (doc/protocol-nodes.md), after calls_begin(). */
+/* Protocol.handle() for a follower that forwards calls (doc/dev/protocol-nodes.md), after calls_begin(). */
 KV_CHECK Status calls_serve_follower(Client *c);
 
 /* NULL: there is none. */

@@ -1,5 +1,5 @@
 /*
- * kv.h - the binary protocol of doc/protocol.md, as a backend's protocol.
+ * kv.h - the binary protocol of doc/dev/protocol.md, as a backend's protocol.
  */
 #ifndef BACKEND_KV_H
 #define BACKEND_KV_H

@@ -1,5 +1,5 @@
 /*
- * link_frames.h - the frames of a link, between nodes and to borrowed backends (doc/protocol-nodes.md). Pure.
+ * link_frames.h - the frames of a link, between nodes and to borrowed backends (doc/dev/protocol-nodes.md). Pure.
  */
 #ifndef BACKEND_LINK_FRAMES_H
 #define BACKEND_LINK_FRAMES_H

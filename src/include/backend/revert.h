@@ -1,5 +1,5 @@
 /*
- * revert.h - brings keys back from history, in bounded steps (doc/protocol-collections.md, KVD REVERT).
+ * revert.h - brings keys back from history, in bounded steps (doc/dev/protocol-collections.md, KVD REVERT).
  *
  * A step compares some keys of one shard as they were with what they are now, and writes the old state in one
  * transaction. So each key comes back whole, also a large collection. A step may be repeated.

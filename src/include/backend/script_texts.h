@@ -1,5 +1,5 @@
 /*
- * script_texts.h - the stored texts of Lua scripts and their sizes. They are keys of the system (doc/formats-ops.md).
+ * script_texts.h - the stored texts of Lua scripts and their sizes. They are keys of the system (dev/formats-ops.md).
  */
 #ifndef BACKEND_SCRIPT_TEXTS_H
 #define BACKEND_SCRIPT_TEXTS_H

@@ -1,5 +1,5 @@
 /*
- * archive.h - log beside the backups: with it, every moment since a backup can be restored (doc/formats-backup.md).
+ * archive.h - log beside the backups: with it, every moment since a backup can be restored (doc/dev/formats-backup.md).
  *
  * One program at a time adds to it, besides others that make backups. What it has comes in files that go on from each
  * other; a gap between two of them begins with a backup.

@@ -1,6 +1,6 @@
 /*
  * log_file.h - a stretch of the log in a file of its own: records as they are, behind a header
- * (doc/formats-backup.md).
+ * (doc/dev/formats-backup.md).
  *
  * Records are checked by what the cluster's log is checked by: wal_offline() has to be called before.
  */

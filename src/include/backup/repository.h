@@ -1,5 +1,5 @@
 /*
- * repository.h - a folder of backups: what is in it, read and checked (doc/formats-backup.md).
+ * repository.h - a folder of backups: what is in it, read and checked (doc/dev/formats-backup.md).
  *
  *	files/<file id>.kvt .kvv    tables and value files, shared by all backups: they never change
  *	backups/<id>/               BACKUP, LIST, LOG

@@ -1,5 +1,5 @@
 /*
- * set.h - sets: which backups of several shards belong together (doc/formats-backup.md).
+ * set.h - sets: which backups of several shards belong together (doc/dev/formats-backup.md).
  *
  * A set names all shards, their ranges, and a stretch of each shard's log during which no range changed its shard. It
  * is written only when every shard's folder reaches its stretch, and then into each of these folders. So each shard can

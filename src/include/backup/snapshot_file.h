@@ -1,5 +1,5 @@
 /*
- * snapshot_file.h - a backup in one file, as "etcdctl snapshot save" gets it from a node (doc/formats-backup.md).
+ * snapshot_file.h - a backup in one file, as "etcdctl snapshot save" gets it from a node (doc/dev/formats-backup.md).
  *
  * It is a tar archive of a folder with one backup, and the SHA-256 of that archive. etcdctl demands this checksum
  * after a multiple of 512 bytes.

@@ -3,7 +3,7 @@
  *
  * The items of a hash, list, set or sorted set are its elements. A stream has its entries, then its counters, and then
  * each group, followed by each of its consumers with that consumer's pending entries. An item names all that it
- * belongs to, so a series can be cut anywhere. doc/protocol-collections.md has the bytes and the JSON.
+ * belongs to, so a series can be cut anywhere. doc/dev/protocol-collections.md has the bytes and the JSON.
  */
 #ifndef COMMON_ITEM_H
 #define COMMON_ITEM_H

@@ -1,7 +1,7 @@
 /*
  * limits.h - protocol constants: the bounds that every node and client agrees on.
  *
- * They are part of the protocol (doc/protocol.md), sent in the hello answer. Changing one
+ * They are part of the protocol (doc/dev/protocol.md), sent in the hello answer. Changing one
  * is a new protocol version.
  */
 #ifndef COMMON_LIMITS_H

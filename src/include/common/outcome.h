@@ -2,7 +2,7 @@
  * outcome.h - what an answer says about a write: was it done?
  *
  * The one place that knows. Whoever sends a write on, or sends it again, decides by it what may be said to the client.
- * The table of doc/protocol.md ("What became of a write") says the same.
+ * The table of doc/dev/protocol.md ("What became of a write") says the same.
  */
 #ifndef COMMON_OUTCOME_H
 #define COMMON_OUTCOME_H

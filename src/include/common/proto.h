@@ -1,5 +1,5 @@
 /*
- * proto.h - frames and numbers of the client protocol (doc/protocol.md), both ends.
+ * proto.h - frames and numbers of the client protocol (doc/dev/protocol.md), both ends.
  */
 #ifndef COMMON_PROTO_H
 #define COMMON_PROTO_H
@@ -189,7 +189,7 @@ typedef enum ProtoClusterAction {
 	PROTO_CLUSTER_UPGRADE
 } ProtoClusterAction;
 
-/* WATCH (doc/protocol-watch.md). In the flags of an answer's frame: more frames answer the same request. */
+/* WATCH (doc/dev/protocol-watch.md). In the flags of an answer's frame: more frames answer the same request. */
 #define PROTO_FRAME_MORE 1
 /* Sizes of the fixed parts: of the request, its ranges and its pieces; of a page, its changes, items and pieces. */
 #define PROTO_WATCH_HEAD 32
@@ -262,7 +262,7 @@ typedef enum ProtoSessionAction { PROTO_SESSION_OPEN, PROTO_SESSION_CLOSE } Prot
 #define PROTO_HISTORY_HEAD 24
 #define PROTO_HISTORY_EVENT 32
 #define PROTO_HISTORY_NO_VALUES 1
-/* doc/protocol-collections.md: before the commands of CALL; before the key of ELEMENTS, and before its items. */
+/* doc/dev/protocol-collections.md: before the commands of CALL; before the key of ELEMENTS, and before its items. */
 #define PROTO_CALL_HEAD 8
 #define PROTO_ELEMENTS_ASKED 32
 #define PROTO_ELEMENTS_HEAD 48

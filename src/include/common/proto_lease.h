@@ -1,5 +1,5 @@
 /*
- * proto_lease.h - the numbers of leases and locks in the client protocol (doc/protocol-leases.md), for both ends.
+ * proto_lease.h - the numbers of leases and locks in the client protocol (doc/dev/protocol-leases.md), for both ends.
  */
 #ifndef COMMON_PROTO_LEASE_H
 #define COMMON_PROTO_LEASE_H

@@ -87,7 +87,7 @@ size_t shard_map_find(const ShardMap *m, Slice prefix, Slice key);
 /* NULL: no such shard. */
 const ShardInfo *shard_map_shard(const ShardMap *m, uint16_t id);
 
-/* The bytes that travel (doc/protocol.md, "Shards"). OUT_OF_MEMORY. */
+/* The bytes that travel (doc/dev/protocol.md, "Shards"). OUT_OF_MEMORY. */
 KV_CHECK Status shard_map_encode(const ShardMap *m, Buf *out);
 /* `m` points into `bytes` afterwards. CORRUPT: this is no map; m is empty then. OUT_OF_MEMORY. */
 KV_CHECK Status shard_map_decode(ShardMap *m, Slice bytes);

@@ -6,7 +6,7 @@
  * a sentence for people, is kept per thread by status_fail() and read by
  * status_detail(), like errno: valid until the next status_fail() in this thread.
  *
- * Codes below 100 travel in the protocol (doc/protocol.md): numbers are final,
+ * Codes below 100 travel in the protocol (doc/dev/protocol.md): numbers are final,
  * never reuse one. Codes from 100 on exist only inside a client.
  */
 #ifndef COMMON_STATUS_H

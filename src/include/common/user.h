@@ -1,7 +1,7 @@
 /*
  * user.h - a user as it is stored: how somebody proves to be it, from where, and what it may do. Pure.
  *
- * Keys of the system keyspace, values little-endian (doc/formats.md):
+ * Keys of the system keyspace, values little-endian (doc/dev/formats.md):
  *
  *   "\0u" NAME     offset bytes
  *                       0 1     format 1

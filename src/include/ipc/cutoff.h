@@ -13,7 +13,7 @@
 
 #include "common/process_local.h"
 
-/* The step of AUTH, mechanism 4, that sets the cutoff (doc/protocol-nodes.md). */
+/* The step of AUTH, mechanism 4, that sets the cutoff (doc/dev/protocol-nodes.md). */
 #define CUTOFF_AUTH_STEP 4
 
 typedef struct Cutoff {

@@ -1,6 +1,6 @@
 /*
  * node_proof.h - the side that asks: this node proves to another one that it knows the cluster's secret, and has the
- * other one prove it, too. Requests and answers of AUTH, mechanism 4 (doc/protocol-nodes.md), without a connection.
+ * other one prove it, too. Requests and answers of AUTH, mechanism 4 (doc/dev/protocol-nodes.md), without a connection.
  *
  *   node_proof_ask()    step 1
  *   node_proof_read()   its answer; step 2

@@ -3,7 +3,7 @@
  * tables.
  *
  * The consensus worker orders, the fetcher process (one auxiliary child) does it, as a client of the
- * leader's client port: LOG_READ, SNAPSHOT_OPEN and SNAPSHOT_READ (doc/protocol-nodes.md). Only committed log is
+ * leader's client port: LOG_READ, SNAPSHOT_OPEN and SNAPSHOT_READ (doc/dev/protocol-nodes.md). Only committed log is
  * fetched, which never changes, so a change of leader does no harm. Shared memory; who writes what:
  * fetch.c.
  *

@@ -1,5 +1,5 @@
 /*
- * fetch_client.h - one connection to a node's client port, by which log and tables are copied (doc/protocol.md).
+ * fetch_client.h - one connection to a node's client port, by which log and tables are copied (doc/dev/protocol.md).
  *
  * Answers come in order. It waits in poll(), ten seconds at most without a byte; no locks, no shared memory: for the
  * fetcher of a node and for programs that make backups.

@@ -91,11 +91,11 @@ typedef struct MapRequest {
 	uint8_t action; /* ProtoMapAction */
 	bool dry_run;
 	uint32_t database_clients; /* of this node: they have selected a Redis database other than 0 */
-	Slice name, what, more;    /* as the action has them (doc/protocol.md) */
+	Slice name, what, more;    /* as the action has them (doc/dev/protocol.md) */
 } MapRequest;
 /* Leader of the home. Appends a sentence, or a table, about what was done. BAD_REQUEST: refused, with the reason. */
 KV_CHECK Status map_request(const MapRequest *q, int timeout_ms, Buf *text);
-/* Any node: tables of shards and moves, as it knows them (doc/protocol.md). */
+/* Any node: tables of shards and moves, as it knows them (doc/dev/protocol.md). */
 KV_CHECK Status map_status(Buf *text);
 
 #endif

@@ -1,7 +1,7 @@
 /*
  * membership.h - who is in the cluster: the body of a CONFIG record, and the file that remembers it.
  *
- * Formats: doc/formats-vote.md.
+ * Formats: doc/dev/formats-vote.md.
  */
 #ifndef REPLICATION_MEMBERSHIP_H
 #define REPLICATION_MEMBERSHIP_H

@@ -4,7 +4,7 @@
  * Each node keeps one connection to each other member and sends its messages on that one; what the other
  * has to say comes on the connection that it made. So a message travels in one direction only, and a broken
  * direction breaks nothing else. Non-blocking; one process (consensus worker), no locks, no shared memory
- * but the log's ring, which is only read. Format: doc/peer-protocol.md.
+ * but the log's ring, which is only read. Format: doc/dev/peer-protocol.md.
  *
  * A connection is used after a hello that names cluster, both nodes' incarnations and the protocol's
  * version; anyone else is refused, and told why (rule C1). A peer that cannot be reached is tried again

@@ -1,5 +1,5 @@
 /*
- * votefile.h - term and vote of this node, on disk in two copies (rule L8). Format: doc/formats-vote.md.
+ * votefile.h - term and vote of this node, on disk in two copies (rule L8). Format: doc/dev/formats-vote.md.
  */
 #ifndef REPLICATION_VOTEFILE_H
 #define REPLICATION_VOTEFILE_H

@@ -80,7 +80,7 @@ void copy_ask(const CopyProgress *p, CopyAsk *ask);
 KV_CHECK Status copy_got(CopyProgress *p, const CopyPage *page);
 void copy_free(CopyProgress *p);
 
-/* ---- bytes (doc/protocol-nodes.md, SHARD_READ; doc/formats-ops.md, "Ranges of a shard"). OUT_OF_MEMORY; CORRUPT. */
+/* ---- bytes (dev/protocol-nodes.md, SHARD_READ; dev/formats-ops.md, "Ranges of a shard"). OUT_OF_MEMORY; CORRUPT. */
 KV_CHECK Status copy_ask_encode(const CopyAsk *a, Buf *out);
 KV_CHECK Status copy_ask_decode(CopyAsk *a, Slice bytes);
 /* What stands in front of `last` and the operations. */

@@ -146,7 +146,7 @@ typedef enum OwnershipVerdict { OWNERSHIP_HERE, OWNERSHIP_WAIT, OWNERSHIP_ELSEWH
 OwnershipVerdict ownership_judge(const Ownership *o, uint32_t first, uint32_t last, bool write,
 								 uint32_t *wrong);
 
-/* As it is stored under a key of the system (doc/formats-ops.md). OUT_OF_MEMORY. */
+/* As it is stored under a key of the system (doc/dev/formats-ops.md). OUT_OF_MEMORY. */
 KV_CHECK Status ownership_encode(const Ownership *o, Buf *out);
 /* The same in format 1, which every release reads: without what ownership_note_gone() keeps. */
 KV_CHECK Status ownership_encode_ranges(const Ownership *o, Buf *out);

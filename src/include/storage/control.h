@@ -1,7 +1,7 @@
 /*
  * control.h - the file `kvd.control`: what a data directory is, fixed when it is made.
  *
- * Format (doc/formats.md): magic, format version, identities, CRC; written with fs_replace_file(): when the
+ * Format (doc/dev/formats.md): magic, format version, identities, CRC; written with fs_replace_file(): when the
  * directory is made, when a node that was made blank becomes a member of a cluster, and when its feature level rises.
  */
 #ifndef STORAGE_CONTROL_H

@@ -241,7 +241,7 @@ KV_CHECK Status kvstore_took_effect(Slice key, uint64_t version);
 /*
  * Why an operation did not take effect: judge it anew against the state below `below` (the first
  * version of its group).
- * *status as in doc/protocol.md; OK when it can't be told any more (a deadline passed since). For OP_CHECK, which
+ * *status as in doc/dev/protocol.md; OK when it can't be told any more (a deadline passed since). For OP_CHECK, which
  * leaves nothing to look up, this is the outcome: OK only if it held at any moment since kvstore_hold().
  * *version: of the key then, 0 absent.
  */

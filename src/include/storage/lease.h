@@ -8,7 +8,7 @@
  * Deadlines of leases are in *steady time*: log time without its steps (storage/history.h). It passes only under a
  * leader.
  *
- * State, in the system keyspace (doc/formats-leases.md):
+ * State, in the system keyspace (doc/dev/formats-leases.md):
  *
  *   lease   key 0 'l' id:8        value: ttl:8 deadline:8 move:8 user
  *   index   key 0 'k' id:8 key    value: none. The internal key was put on this lease; it may have left it since

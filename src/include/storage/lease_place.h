@@ -1,7 +1,7 @@
 /*
  * lease_place.h - notes that a lease was granted for a key or a lock, so that a move takes it along without any key.
  *
- * A note is a key of the system with a deadline (doc/formats-leases.md). Notes are in the order of their places.
+ * A note is a key of the system with a deadline (doc/dev/formats-leases.md). Notes are in the order of their places.
  */
 #ifndef STORAGE_LEASE_PLACE_H
 #define STORAGE_LEASE_PLACE_H

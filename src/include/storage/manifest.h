@@ -1,5 +1,5 @@
 /*
- * manifest.h - reading the manifest, the list of tables: at start, and by tools. Format in doc/formats-manifest.md.
+ * manifest.h - reading the manifest, the list of tables: at start, and by tools. Format in doc/dev/formats-manifest.md.
  *
  * Reads only. An edit at the end that is cut off did not take effect: it is dropped, with a line in the log.
  */

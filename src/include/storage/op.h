@@ -2,7 +2,7 @@
  * op.h - the operations in the body of a WAL_WRITE record.
  *
  * They are replicated: what an operation does depends only on the state before it and on the record
- * (rule A4), never on settings or clocks of a node. Format (doc/formats-ops.md has examples), little-endian, operations
+ * (rule A4), never on settings or clocks of a node. Format (dev/formats-ops.md has examples), little-endian, operations
  * back to back:
  *
  *   offset size

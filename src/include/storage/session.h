@@ -5,7 +5,7 @@
  * serial does it at most once and answers as the first time. All of it is decided at apply, in log order, from
  * log and state alone (rule A4), so that every replica, and every later leader, decides alike.
  *
- * State, in the system keyspace (integers of keys big-endian, of values little-endian; also in doc/formats-ops.md):
+ * State, in the system keyspace (integers of keys big-endian, of values little-endian; also in doc/dev/formats-ops.md):
  *
  *   session   key 0 's' id:8          value: none, or 1 and the owner's name. id = position of the registering
  *                                     operation, and above it, in the upper 13 bits, the shard's id. Gone at its

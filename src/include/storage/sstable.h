@@ -1,5 +1,5 @@
 /*
- * sstable.h - immutable sorted tables: builder, reader. Format in doc/formats-tables.md.
+ * sstable.h - immutable sorted tables: builder, reader. Format in doc/dev/formats-tables.md.
  *
  * A table is a file of checksummed blocks: data blocks, filter pages, index blocks (a tree of any
  * height, whose blocks go through the cache like all others), properties, footer. A block's

@@ -1,5 +1,5 @@
 /*
- * value_file.h - large values, apart from their keys: builder, reader. Format in doc/formats-values.md.
+ * value_file.h - large values, apart from their keys: builder, reader. Format in doc/dev/formats-values.md.
  *
  * A value file is an immutable file of checksummed blocks. Small values share blocks of at most CACHE_BLOCK_MAX
  * bytes, which are cached as those of tables are; a larger value has a block of its own, read past the cache.

@@ -1,7 +1,7 @@
 /*
  * stream.h - a stream: entries in the order of their ids, and consumer groups. Pure.
  *
- * doc/formats-collections.md has the format. Open a stream, use it, store it if it has changed, and close it:
+ * doc/dev/formats-collections.md has the format. Open a stream, use it, store it if it has changed, and close it:
  *
  *     Stream s;
  *     Status st = stream_open(&s, c);

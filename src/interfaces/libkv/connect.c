@@ -23,7 +23,7 @@
 #define PAUSE_SLICE_MS 20  /* how soon a cancelled pause ends */
 #define HELLO_CUTS_MAX 3   /* on the first connection: a server whose processes start over cuts it off once or twice */
 
-/* The answer to HELLO, doc/protocol.md. */
+/* The answer to HELLO, doc/dev/protocol.md. */
 static Status
 read_hello(kv_client *c, Slice answer)
 {

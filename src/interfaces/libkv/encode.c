@@ -1,5 +1,5 @@
 /*
- * encode.c - the parts that requests are made of (doc/protocol.md): prefixes, operations, ranges.
+ * encode.c - the parts that requests are made of (doc/dev/protocol.md): prefixes, operations, ranges.
  *
  * Pure functions on the caller's memory. What the server would refuse by size is refused here already, so
  * that a large value need not travel for that.

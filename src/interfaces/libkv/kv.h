@@ -65,7 +65,7 @@
 extern "C" {
 #endif
 
-/* Codes below 100 come from the server (doc/protocol.md), the others from this library. Numbers are final. */
+/* Codes below 100 come from the server (doc/dev/protocol.md), the others from this library. Numbers are final. */
 enum kv_code {
 	KV_OK = 0,
 	KV_NOT_FOUND = 1,
@@ -609,7 +609,7 @@ typedef enum kv_cluster_action {
 } kv_cluster_action;
 /*
  * out: for STATUS two tables, an empty line between: lines of fields separated by tabs, names of fields first
- * (doc/protocol.md); for the others a sentence. dry_run: what would be done, or why not, and nothing is done.
+ * (doc/dev/protocol.md); for the others a sentence. dry_run: what would be done, or why not, and nothing is done.
  * KV_BAD_REQUEST: refused, kv_error() says why. timeout_ms 0: the handle's for STATUS, 30 s for the others.
  */
 KV_API int kv_cluster(kv_client *c, int action, const char *name, const char *address, int dry_run, int timeout_ms,
@@ -628,7 +628,7 @@ typedef enum kv_user_action {
 	KV_USER_TOKEN_DELETE       /* name of a user; changes: "id=..." of one token, or none for all */
 } kv_user_action;
 /*
- * changes: n texts WORD=VALUE, in which prefixes may have any bytes (doc/protocol.md lists the words). out: text, lines
+ * changes: n texts WORD=VALUE, in which prefixes may have any bytes (dev/protocol.md lists the words). out: text, lines
  * of fields separated by tabs. Once a change has returned KV_OK, nothing more is written with a right that it took
  * away. KV_NOT_FOUND: there is no such user. timeout_ms 0: 30 s.
  */
@@ -862,7 +862,7 @@ KV_API int kv_lock_list(kv_client *c, kv_bytes prefix, kv_lock_visit visit, void
  */
 typedef struct kv_reply {
 	int code;                  /* of this request */
-	int command;               /* its number in doc/protocol.md: 2 ping, 3 put, 4 get, 6 delete, 10 batch, 11 incr */
+	int command;               /* its number in dev/protocol.md: 2 ping, 3 put, 4 get, 6 delete, 10 batch, 11 incr */
 	uint64_t version;          /* get: of the value; writes: as kv_put() gives it */
 	uint64_t ttl_ms;           /* get */
 	uint64_t detail;           /* failures: the key's version (put, delete, incr), the operation's place (batch) */

@@ -1,5 +1,5 @@
 /*
- * session.c - writes that may be sent again: the session at the server, and what its answers mean (doc/protocol.md,
+ * session.c - writes that may be sent again: the session at the server, and what its answers mean (doc/dev/protocol.md,
  * SESSION).
  *
  * Runs in the client's threads. A session is opened when the first write needs one, renewed after half of its life

@@ -1,5 +1,5 @@
 /*
- * watch.h - what the files of a watch share. The wire format is in doc/protocol-watch.md.
+ * watch.h - what the files of a watch share. The wire format is in doc/dev/protocol-watch.md.
  *
  *	watch.c          the calls of kv.h: pages become whole changes
  *	watch_streams.c  which shards are asked, and the wait for their pages

@@ -1,7 +1,7 @@
 /*
  * watch_cursor.c - the cursor of a watch: a version for each piece of the watched places, and the shard to ask for it.
  *
- * Pure functions. They follow the client's rules in doc/protocol-watch.md, "Several shards". The map is only a hint: a
+ * Pure functions. They follow the client's rules in dev/protocol-watch.md, "Several shards". The map is only a hint: a
  * shard that is asked for a version that is not its own names the next shard to ask.
  *
  * As text, a cursor is the first piece's version, then ",START:VERSION" for each other piece, with START in hex.

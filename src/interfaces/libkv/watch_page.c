@@ -1,5 +1,5 @@
 /*
- * watch_page.c - reads the pages that answer WATCH (doc/protocol-watch.md). Pure functions.
+ * watch_page.c - reads the pages that answer WATCH (doc/dev/protocol-watch.md). Pure functions.
  */
 #include "watch.h"
 

@@ -1,5 +1,5 @@
 /*
- * fetch_client.c - a small client of the client protocol (doc/protocol.md).
+ * fetch_client.c - a small client of the client protocol (doc/dev/protocol.md).
  *
  * Fetcher process, and programs that make backups. It waits in poll(), bounded by FETCH_ANSWER_MS without a byte; no
  * locks, no shared memory.
@@ -20,7 +20,7 @@
 #define FETCH_CALM_US 2000    /* a megabyte from the page cache over loopback or a fast network */
 #define FETCH_REST_MAX_US 50000
 #define FETCH_NAME "kvd fetcher"
-/* HELLO's answer, doc/protocol.md */
+/* HELLO's answer, doc/dev/protocol.md */
 #define HELLO_HEAD 58
 #define AT_CLUSTER_ID 32
 

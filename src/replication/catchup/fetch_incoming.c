@@ -3,7 +3,7 @@
  *
  * COMPLETE is written by the fetcher when everything else is there and synced; PLAN by the replay process
  * before it moves the first file. Both are replaced as a whole, synced, and have a checksum. Format:
- * doc/formats-manifest.md.
+ * doc/dev/formats-manifest.md.
  */
 #include <stdlib.h>
 #include <string.h>

@@ -67,7 +67,7 @@ KV_CHECK Status fetch_stock_take(const TransferList *list, FetchItem *items, uin
 /* The item's file is complete, synced and checked. */
 KV_CHECK Status fetch_stock_add(const FetchItem *item);
 
-/* ---- fetch_incoming.c: files of FETCH_INCOMING that are not tables. Format: doc/formats-manifest.md */
+/* ---- fetch_incoming.c: files of FETCH_INCOMING that are not tables. Format: doc/dev/formats-manifest.md */
 typedef struct FetchComplete {
 	Lsn flushed;
 	uint64_t term, log_time;

@@ -3,12 +3,12 @@
  * secret.
  *
  * Fetcher process. What comes from the other node becomes data here, so it has to prove itself as well. The other end:
- * backend/kv/cmd_auth.c; format: doc/protocol-nodes.md.
+ * backend/kv/cmd_auth.c; format: doc/dev/protocol-nodes.md.
  */
 #include "fetch_internal.h"
 #include "port/node_proof.h"
 
-/* HELLO's answer, doc/protocol.md */
+/* HELLO's answer, doc/dev/protocol.md */
 #define AT_INCARNATION 48
 
 static Status

@@ -1,7 +1,7 @@
 /*
  * join.c - an empty cluster becomes a shard: the home asks its leader, which founds it with nothing to have yet.
  *
- * Both may be done again: whoever is this very shard already says so. Request, little-endian (doc/protocol.md):
+ * Both may be done again: whoever is this very shard already says so. Request, little-endian (doc/dev/protocol.md):
  *
  *   u8 1 only to see whether it could, u8 0, u16 the shard's id, then what the home has stored, with this shard
  */

@@ -1,7 +1,7 @@
 /*
  * report.c - what a shard tells the home: where its nodes are, what came to it, and which moves were in vain.
  *
- * Little-endian (doc/protocol.md, SHARD_MAP):
+ * Little-endian (doc/dev/protocol.md, SHARD_MAP):
  *
  *   u16 shard, u16 length of the addresses, u32 ranges, u32 moves, u64 version of its map, addresses
  *   each range that it has and the map does not know: u64 move, u8 length of the start, u8 of the end, start, end

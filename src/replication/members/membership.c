@@ -1,7 +1,7 @@
 /*
  * membership.c - who is in the cluster: the body of a CONFIG record, and questions about it.
  *
- * Pure. Formats, byte by byte: doc/formats-vote.md. Format 1, of clusters of one before there were others,
+ * Pure. Formats, byte by byte: doc/dev/formats-vote.md. Format 1, of clusters of one before there were others,
  * is still read. Format 2 has no level; it is still written while the level is the first.
  */
 #include "replication/membership.h"

@@ -3,7 +3,7 @@
  * that have moved since.
  *
  * Consensus worker; kvd while it makes or joins a cluster. No locks. Replaced as a whole, synced. Format
- * (doc/formats-vote.md), little-endian:
+ * (doc/dev/formats-vote.md), little-endian:
  *    0   8  magic "KVDMEMB\0"     12   4  length of the body      24   n  body: as of a CONFIG record
  *    8   4  format                16   8  LSN of the record       24+n 4  crc32c of all before
  */

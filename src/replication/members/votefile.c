@@ -3,7 +3,7 @@
  *
  * Consensus worker (and the postmaster when it makes a data directory). No locks.
  *
- * Format (doc/formats-vote.md), VOTEFILE_SIZE bytes, little-endian, the same in both files:
+ * Format (doc/dev/formats-vote.md), VOTEFILE_SIZE bytes, little-endian, the same in both files:
  *    0   8  magic "KVDVOTE\0"     16   8  sequence: newest wins     40   4  flags
  *    8   4  format                24   8  term                      44   8  incarnation of this node
  *   12   4  0                     32   8  voted_for                 52   8  0     60  4  crc32c of bytes 0..59

@@ -4,7 +4,7 @@
  * Three proofs: in the hello, in the answer, and 32 bytes that the connecting node sends behind it. Each covers all
  * that was said before it, so cluster, nodes, purpose and both sides' random bytes: what was recorded elsewhere is of
  * no use.
- * Format: doc/peer-protocol.md.
+ * Format: doc/dev/peer-protocol.md.
  */
 #ifndef PEER_PROOF_H
 #define PEER_PROOF_H

@@ -1,7 +1,7 @@
 /*
  * peer_proto.c - bytes of the peer protocol.
  *
- * Pure. Format: doc/peer-protocol.md. All numbers little-endian.
+ * Pure. Format: doc/dev/peer-protocol.md. All numbers little-endian.
  *
  * Invariant: a decoder never reads past its input and never gives out a value that the rest of the server
  * could not have made (lengths, counts, texts).

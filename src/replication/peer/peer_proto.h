@@ -1,5 +1,5 @@
 /*
- * peer_proto.h - the peer protocol: bytes on connections between nodes. Format: doc/peer-protocol.md.
+ * peer_proto.h - the peer protocol: bytes on connections between nodes. Format: doc/dev/peer-protocol.md.
  *
  * Pure: nothing here knows sockets. What comes from a socket is not trusted: decoders check all of it.
  */

@@ -1,5 +1,5 @@
 /*
- * history_apply.c - the replicated part of history: its beginning, its marks, and COMPACT (doc/formats-ops.md).
+ * history_apply.c - the replicated part of history: its beginning, its marks, and COMPACT (doc/dev/formats-ops.md).
  *
  * Run by the holder of APPLY, and at the start. A mark is a version of the system key `clock`. It names the end of a
  * record and the log time there, and its version is one below that end. So a point read at any position finds the

@@ -1,5 +1,5 @@
 /*
- * lease_format.c - the bytes of leases: their keys, their values and their operations (doc/formats-leases.md).
+ * lease_format.c - the bytes of leases: their keys, their values and their operations (doc/dev/formats-leases.md).
  *
  * Pure; any process.
  */

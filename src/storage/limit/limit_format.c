@@ -1,5 +1,5 @@
 /*
- * limit_format.c - the table of size limits, and its bytes (doc/formats-ops.md). Pure.
+ * limit_format.c - the table of size limits, and its bytes (doc/dev/formats-ops.md). Pure.
  */
 #include <stdio.h>
 

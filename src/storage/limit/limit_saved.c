@@ -1,5 +1,5 @@
 /*
- * limit_saved.c - the sizes that a leader saves for the next one (doc/formats-ops.md). The reaper runs it.
+ * limit_saved.c - the sizes that a leader saves for the next one (doc/dev/formats-ops.md). The reaper runs it.
  *
  * A saved size is an estimate. It admits writes, but never refuses one (rule Z8).
  */

@@ -2,7 +2,7 @@
  * deadline_file.c - keeps the tables' summaries of deadlines in a file, so that a start need not read the tables.
  *
  * Compaction worker only. The file is a cache: a table's id stands for its contents, and lsm_survey() makes a summary
- * that is missing. doc/formats-manifest.md has the format.
+ * that is missing. doc/dev/formats-manifest.md has the format.
  */
 #include <stdlib.h>
 

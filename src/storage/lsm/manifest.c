@@ -2,7 +2,7 @@
  * manifest.c - writing the manifest: the list of tables as a log of edits.
  *
  * Run by the compaction worker, and once by whoever makes a data directory; the format is in
- * doc/formats-manifest.md. No locks: the worker is alone.
+ * doc/dev/formats-manifest.md. No locks: the worker is alone.
  *
  * An edit is synced before the Version it makes is used. A manifest is whole (list of tables, synced) before
  * CURRENT names it.

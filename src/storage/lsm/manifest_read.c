@@ -1,5 +1,5 @@
 /*
- * manifest_read.c - reading the manifest at start and offline; format in doc/formats-manifest.md.
+ * manifest_read.c - reading the manifest at start and offline; format in doc/dev/formats-manifest.md.
  *
  * Replay process (or a tool), before anyone writes. A record at the end that is cut off or fails its
  * checksum was never synced, so the Version it would have made was never used: it is dropped. Damage

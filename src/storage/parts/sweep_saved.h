@@ -1,5 +1,5 @@
 /*
- * sweep_saved.h - how far the sweeper has come, saved in a system key for the next leader (doc/formats-ops.md).
+ * sweep_saved.h - how far the sweeper has come, saved in a system key for the next leader (doc/dev/formats-ops.md).
  */
 #ifndef STORAGE_SWEEP_SAVED_H
 #define STORAGE_SWEEP_SAVED_H

@@ -1,7 +1,7 @@
 /*
  * format.c - checksum, footer and properties of a table file.
  *
- * Pure; any process. The byte tables are in doc/formats-tables.md.
+ * Pure; any process. The byte tables are in doc/dev/formats-tables.md.
  */
 #include "common/crc32c.h"
 #include "sstable_internal.h"

@@ -1,7 +1,7 @@
 /*
  * sstable_internal.h - the table format's constants and what the files of this room share.
  *
- * The bytes are documented in doc/formats-tables.md; change both, and TABLE_FORMAT_VERSION.
+ * The bytes are documented in doc/dev/formats-tables.md; change both, and TABLE_FORMAT_VERSION.
  */
 #ifndef SSTABLE_INTERNAL_H
 #define SSTABLE_INTERNAL_H
@@ -66,7 +66,7 @@ _Static_assert(PROPERTIES_MAX <= BLOCK_BYTES_MAX, "properties are a block");
 _Static_assert(ENTRY_KIND_MAX <= ENTRY_KIND_MASK, "a kind has its bits");
 _Static_assert(BLOCK_TARGET <= UINT16_MAX, "restarts are offsets of 16 bits");
 _Static_assert(BLOCK_TARGET == 4096 && FILTER_PAGE == 4096 && KV_RECORD_MAX == 17039360 && KV_VALUE_MAX == 16777216,
-               "numbers in doc/formats-tables.md and formats-values.md");
+               "numbers in doc/dev/formats-tables.md and formats-values.md");
 _Static_assert(PROPERTIES_FIXED == 13 * sizeof(uint64_t) + 6 * sizeof(uint32_t), "its fields");
 _Static_assert(FOOTER_BYTES == 3 * sizeof(uint64_t) + 3 * sizeof(uint32_t) + 12 + 2 * sizeof(uint32_t) + 8,
                "a table's: places, sizes, zeros, version and checksum, magic");

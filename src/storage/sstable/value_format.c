@@ -1,7 +1,7 @@
 /*
  * value_format.c - references, shares and the footer of value files.
  *
- * Pure; any process. The byte tables are in doc/formats-values.md.
+ * Pure; any process. The byte tables are in doc/dev/formats-values.md.
  */
 #include "value_internal.h"
 

@@ -1,7 +1,7 @@
 /*
  * value_internal.h - constants of the format of value files, and what the files about them share.
  *
- * The bytes are documented in doc/formats-values.md; change both, and VALUE_FORMAT_VERSION.
+ * The bytes are documented in doc/dev/formats-values.md; change both, and VALUE_FORMAT_VERSION.
  */
 #ifndef VALUE_INTERNAL_H
 #define VALUE_INTERNAL_H

@@ -10,7 +10,7 @@
  * 1. Its synced bytes are written as they are, so a write that a power failure cuts off leaves them in old sectors and
  *    new ones. (The page cache does the same with whole pages.)
  * 2. The ring may have given them up: they are kept in shared memory, or read back.
- * 3. The zeros stand behind the log's end, where bytes mean nothing (doc/formats.md).
+ * 3. The zeros stand behind the log's end, where bytes mean nothing (doc/dev/formats.md).
  */
 #include <string.h>
 

@@ -1,7 +1,7 @@
 /*
  * wal_format.c - a log record as bytes.
  *
- * Pure; runs everywhere; no locks. The format (little-endian, also in doc/formats.md):
+ * Pure; runs everywhere; no locks. The format (little-endian, also in doc/dev/formats.md):
  *
  *	 0  u32  crc       crc32c, started with the cluster's seed, over the body, then bytes 4..39
  *	 4  u32  length    40 + body, without padding

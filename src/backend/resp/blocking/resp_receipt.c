@@ -1,5 +1,5 @@
 /*
- * resp_receipt.c - tickets, and their receipts as keys of the system (doc/formats-ops.md). A backend.
+ * resp_receipt.c - tickets, and their receipts as keys of the system (doc/dev/formats-ops.md). A backend.
  *
  * Each id needs a key, so a process uses its ids again. Serials have a fixed width, and compare as text.
  */

@@ -1,5 +1,5 @@
 /*
- * resp_scope.h - what one node asks another shard for with KVD CHANGES, and the answer (doc/protocol-nodes.md). Pure.
+ * resp_scope.h - what one node asks another shard for with KVD CHANGES, and the answer (dev/protocol-nodes.md). Pure.
  */
 #ifndef BACKEND_RESP_SCOPE_H
 #define BACKEND_RESP_SCOPE_H

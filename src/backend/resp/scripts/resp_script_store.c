@@ -1,5 +1,5 @@
 /*
- * resp_script_store.c - the texts of scripts and libraries, as keys of the system (doc/formats-ops.md).
+ * resp_script_store.c - the texts of scripts and libraries, as keys of the system (doc/dev/formats-ops.md).
  *
  * They are read and written in the client's transaction. So a pipeline or a MULTI can use a script that it has just
  * loaded, and every node that comes to lead has the same ones.

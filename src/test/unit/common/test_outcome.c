@@ -1,5 +1,5 @@
 /*
- * test_outcome.c - what each code says about a write, held against the table in doc/protocol.md, which clients are
+ * test_outcome.c - what each code says about a write, held against the table in doc/dev/protocol.md, which clients are
  * written from.
  */
 #include <setjmp.h>
@@ -15,7 +15,7 @@
 
 #include "common/outcome.h"
 
-#define DOCUMENT "doc/protocol.md" /* tests run in the source tree */
+#define DOCUMENT "doc/dev/protocol.md" /* tests run in the source tree */
 
 static const char *const words[] = { [OUTCOME_DONE] = "done",
 									 [OUTCOME_JUDGED] = "decided",

@@ -2,7 +2,7 @@
  * fake_server.h - a server for tests of libkv, that misbehaves on order.
  *
  * One thread serves one connection after the other on a loopback port of the system's choice. What it does on its
- * n-th connection is told by a function of the test; fake_polite() answers as doc/protocol.md says, from a fixed
+ * n-th connection is told by a function of the test; fake_polite() answers as doc/dev/protocol.md says, from a fixed
  * set of keys "k00" to "k09" with values "v00" to "v09".
  *
  * While fake_conn_on is set both sides talk through the kind of connection that stands in test/lib/fake_conn.h.

@@ -42,7 +42,7 @@ test_keys(void **state)
 	fake_stop(&f);
 }
 
-/* The bytes of a put with everything, as doc/protocol.md lays them out. */
+/* The bytes of a put with everything, as doc/dev/protocol.md lays them out. */
 static void
 test_wire(void **state)
 {

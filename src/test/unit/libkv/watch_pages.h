@@ -1,5 +1,5 @@
 /*
- * watch_pages.h - builds pages of WATCH as doc/protocol-watch.md describes them, for tests and the fuzzer.
+ * watch_pages.h - builds pages of WATCH as doc/dev/protocol-watch.md describes them, for tests and the fuzzer.
  */
 #ifndef WATCH_PAGES_H
 #define WATCH_PAGES_H

@@ -15,7 +15,7 @@ sound(void)
 static void
 test_known_bytes(void **state)
 {
-	/* doc/formats.md shows these bytes; a change of them is a new format. */
+	/* doc/dev/formats.md shows these bytes; a change of them is a new format. */
 	static const uint8_t want[WAL_HEADER_SIZE] = {
 		0x44, 0x33, 0x22, 0x11, 45,   0,    0,    0,    /* crc, length */
 		0x00, 0x10, 0,    0,    0,    0,    0,    0,    /* lsn 4096 */
