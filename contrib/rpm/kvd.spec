@@ -66,6 +66,10 @@ prove t/001_start.t t/005_examples.t
 # As contrib/systemd/kvd.sysusers says. A macro cannot read that file: it is still in the archive when macros expand.
 getent group kvd >/dev/null || groupadd -r kvd
 getent passwd kvd >/dev/null || useradd -r -g kvd -d /var/lib/kvd -s /sbin/nologin -c "kvd server" kvd
+# The new version is started at once, perhaps unattended. It must not end the way back by itself.
+if [ "$1" -gt 1 ] && [ -e /var/lib/kvd/kvd.control ]; then
+    runuser -u kvd -- touch /var/lib/kvd/kvd.hold
+fi
 
 %post
 %{?systemd_post:%systemd_post kvd.service}

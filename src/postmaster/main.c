@@ -646,5 +646,6 @@ main(int argc, char **argv)
 		return recover(&control, a.yes);
 	if (a.cluster_init)
 		print_next_steps();
+	must(level_hold_apply(&control));
 	return serve(&control, dir);
 }

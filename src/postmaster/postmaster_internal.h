@@ -135,6 +135,9 @@ KV_CHECK Status import_do(const char *shown);
 /* ---- await_network.c: wait a while for addresses to listen on that this machine does not have yet */
 void await_network(void);
 
+/* ---- level_hold.c: remembers feature_level = hold in the working directory, or sets it again. */
+KV_CHECK Status level_hold_apply(const Control *control);
+
 /* ---- pidfile.c: postmaster.pid, for kvctl. Lines: pid, port, start (ms since 1970), directory, state, addresses */
 #define PIDFILE "postmaster.pid"
 #define PIDFILE_WAITING "waiting" /* state of a blank node */

@@ -154,6 +154,9 @@ subtest 'a server of the last release' => sub {
 	is("@{ $ask->(qw(HGETALL h)) }", 'f v', 'the last release opens the directory again');
 	$node->stop;
 	$node->start;
+	like(table($node), qr/^feature level 3\nheld by/m, 'a start without the variable keeps the hold');
+	$node->stop;
+	$node->start(args => [qw(-c feature_level=auto)]);
 	poll_until(sub { level($node) == 5 }, 60, 'the level to rise');
 	is($ask->(qw(HEXPIRE h 1000 FIELDS 1 f))->[0], 1, 'without the hold, a field gets its TTL');
 	$node->stop;
@@ -240,6 +243,7 @@ subtest 'one follower holds the cluster' => sub {
 };
 
 subtest 'a change of the setting confirms' => sub {
+	unlink $n1->dir . '/kvd.hold' or die "n1 has not remembered its hold: $!\n";
 	$n2->append_conf(feature_level => 'hold');
 	replace($_, $new) for $n2, $n1, $n3;
 	lead($n1);

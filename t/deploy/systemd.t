@@ -56,6 +56,7 @@ $guest->ok('new certificates', 'kvctl setup renew prod', 'kvctl setup install pr
 is($guest->must('systemctl show -p MainPID kvd'), $pid, '... need no restart');
 like($guest->run(@LOGIN, 'kvctl --format table doctor')->{out}, qr/^3 nodes checked: 0 problems/m,
 	'the doctor finds no problem');
+like($guest->ok('an upgrade of the package', 'dpkg -i kvd_*.deb'), qr/downgrade stays possible/, '... holds the level');
 
 my $CONF = '/var/lib/kvd/kvd.conf';
 isnt($guest->run("echo max_conections = 9 >>$CONF", 'systemctl reload kvd')->{code}, 0, 'a typo fails a reload');

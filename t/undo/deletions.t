@@ -3,7 +3,7 @@
 # deletions.t - each way to delete many keys is logged with the command that undoes it, and no-flush denies each.
 #
 # Why so: an operator pastes that command into a shell, so the test does. One table has all ways, so that none is
-# logged but allowed, or the other way round. The last release does not know no-flush, and must not let such a user in.
+# logged but allowed, or the other way round. Version 0.2 does not know no-flush.
 #
 use strict;
 use warnings;
@@ -117,27 +117,21 @@ is($node->stop, 0, 'stops');
 
 SKIP: {
 	my ($bin, $why) = release_programs('895a344e');
-	skip $why, 5 if !$bin;
+	skip $why, 3 if !$bin;
 	{
 		local $ENV{KVD_BIN} = $bin;
 		$node = Kvd::Test->new('held')->init;
 	}
-	my @held = (args => [ '-c', 'feature_level=hold' ]);
-	$node->start(@held);
-	chomp($password = $node->kvctl(qw(user add app =rw --no-flush))->{out});
+	$node->start(args => [ '-c', 'feature_level=hold' ]);
+	chomp($password = $node->kvctl(qw(user add app =rw))->{out});
+	like($node->kvctl(qw(user set app --no-flush))->{err}, qr/need feature level 4/, 'a held level refuses no-flush');
 	$node->stop;
 	{
 		local $ENV{KVD_BIN} = $bin;
 		$node->start;
-		like((Kvd::Redis->new($node->port)->ask([ AUTH => 'app', $password ]))[0], qr/\A-/,
-			'the last release does not let the user in');
-		like($node->kvctl(qw(user list))->{out}, qr/^app\t.*no longer/m, '... lists it');
-		is($node->kvctl(qw(user grant app x=rw))->{code}, 0, '... and changes it');
 	}
+	is(Kvd::Redis->new($node->port)->call(AUTH => 'app', $password), 'OK', '... so a downgrade locks nobody out');
 	like($node->kvctl('slow')->{err}, qr/older than kvctl: upgrade it/, 'kvctl slow says that this release is too old');
-	$node->stop;
-	$node->start(@held);
-	like(redis(['FLUSHALL']), qr/no-flush/, 'afterwards it logs in, and is still restricted');
 	$node->stop;
 }
 done_testing;

@@ -261,7 +261,11 @@ change_certificate(User *u, Slice value)
 static Status
 change_no_flush(User *u, Slice value)
 {
-	return change_flag(u, "no_flush", value, USER_NO_FLUSH);
+	KV_TRY(change_flag(u, "no_flush", value, USER_NO_FLUSH));
+	/* A release of a lower level would lock such a user out. */
+	if ((u->flags & USER_NO_FLUSH) != 0 && !kvstore_level_allows(LEVEL_CACHE))
+		return kvstore_level_refuse(ST_BAD_REQUEST, "users with no-flush need", LEVEL_CACHE);
+	return ST_OK;
 }
 
 static Status

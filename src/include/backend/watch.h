@@ -32,7 +32,8 @@ typedef enum WatchShards {
 	 * page has FeedPage.moved and the cursor for the next shard, and the next call fails so.
 	 */
 	WATCH_WHOLE = FEED_WHOLE,
-	WATCH_PIECES = FEED_PIECES, /* the client follows FeedPage.pieces from shard to shard (doc/dev/protocol.md) */
+	WATCH_PIECES =
+		FEED_PIECES, /* the client follows FeedPage.pieces from shard to shard (doc/dev/protocol.md) */
 	WATCH_OWN =
 		FEED_OWN /* the keys that this shard has at each moment; FeedPage.moved says that they are others now */
 } WatchShards;
