@@ -11,7 +11,7 @@
 
 typedef struct Account {
 	uint16_t id;
-	bool gives, empties;
+	bool gives, empties, has_pieces;
 	uint64_t has, share;
 } Account;
 
@@ -73,6 +73,7 @@ open_accounts(Plan *p, const PlanShard *shards, size_t n, const PlanPiece *piece
 		if (a == NULL)
 			return status_fail(ST_USAGE, "shard %u has data and is not in the plan", pieces[i].shard);
 		a->has += pieces[i].bytes;
+		a->has_pieces = true;
 		total += pieces[i].bytes;
 	}
 	for (size_t i = 0; i < n; i++) {
@@ -91,7 +92,7 @@ is_uneven(const Plan *p)
 	for (size_t i = 0; i < p->n; i++) {
 		const Account *a = &p->accounts[i];
 
-		if ((a->empties && a->has > 0) || a->has > a->share + margin(a) || a->has + margin(a) < a->share)
+		if ((a->empties && a->has_pieces) || a->has > a->share + margin(a) || a->has + margin(a) < a->share)
 			return true;
 	}
 	return false;

@@ -209,6 +209,21 @@ balance(const Together *t)
 	return st;
 }
 
+/* An empty gap between joined keys evens nothing, but would cost a move and two ranges of the map. */
+static void
+keep_empty_gaps(const Together *t, uint16_t shard)
+{
+	for (PlacedPiece *p = t->piece, *end; p < t->piece + t->n; p = end) {
+		bool is_gap = p->plan.shard == shard;
+
+		for (end = p; end < t->piece + t->n && end->plan.shard == p->plan.shard && end->plan.to == p->plan.to;
+			 end++)
+			is_gap &= end->plan.bytes == 0 && !end->plan.stays && !end->glued && !end->joined;
+		for (; is_gap && p < end; p++)
+			p->plan.to = shard;
+	}
+}
+
 static void
 find_obstacle(Together *t, uint64_t total)
 {
@@ -244,6 +259,9 @@ plan_together(Together *t, const Buf *joins)
 		if (t->piece[i].joined && t->piece[i].group == i)
 			settle_group(t, i, total);
 	KV_TRY(balance(t));
+	for (size_t i = 0; i < t->n_shards; i++)
+		if (t->shards[i].weight > 0)
+			keep_empty_gaps(t, t->shards[i].id);
 	find_obstacle(t, total);
 	return ST_OK;
 }

@@ -62,7 +62,10 @@ only_pins_last(void **state)
 	buf_free(&list);
 }
 
-/* The pieces are a, b, c ..., and each digit is the shard of one. Returns whether a group needs several moves. */
+/*
+ * The pieces are a, b, c ..., and each digit is the shard of one. The piece f is empty. Returns whether a group needs
+ * several moves.
+ */
 static bool
 plan_is(const Buf *list, uint32_t first_weight, const char *before, const char *after)
 {
@@ -73,7 +76,8 @@ plan_is(const Buf *list, uint32_t first_weight, const char *before, const char *
 	for (size_t i = 0; i < t.n; i++)
 		piece[i] = (PlacedPiece){ .start = { 1, { (uint8_t) ('a' + i) } },
 								  .end = { 1, { (uint8_t) ('b' + i) } },
-								  .plan = { .bytes = 1000, .shard = (uint16_t) (before[i] - '0') } };
+								  .plan = { .bytes = 'a' + i == 'f' ? 0 : 1000,
+											.shard = (uint16_t) (before[i] - '0') } };
 	assert_int_equal(plan_together(&t, list), ST_OK);
 	for (size_t i = 0; i < t.n; i++)
 		assert_int_equal(piece[i].plan.to, after[i] - '0');
@@ -96,6 +100,19 @@ a_group_stays_or_moves_as_one_range(void **state)
 	buf_free(&list);
 }
 
+static void
+an_empty_gap_moves_only_to_empty_a_shard(void **state)
+{
+	Buf list = { 0 };
+
+	(void) state;
+	use(&list, "e", "g");
+	assert_false(plan_is(&list, 100, "1111111", "1222111"));
+	assert_false(plan_is(&list, 0, "2222212", "2222222"));
+	assert_false(plan_is(&list, 0, "2222121", "2222111"));
+	buf_free(&list);
+}
+
 int
 main(void)
 {
@@ -103,6 +120,7 @@ main(void)
 		cmocka_unit_test(cuts_go_around_families),
 		cmocka_unit_test(only_pins_last),
 		cmocka_unit_test(a_group_stays_or_moves_as_one_range),
+		cmocka_unit_test(an_empty_gap_moves_only_to_empty_a_shard),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
