@@ -118,7 +118,7 @@ is_deeply([ map { value_of($_) } $at_a->ask(([ 'EVAL', $count, 1, $here ]) x 200
 cmp_ok(syncs() - $syncs, '<', 50, '... they share their syncs');
 is_deeply([ $listener->lines(2) ], [ 'message news 50', 'message news 150' ], '... and their messages come once');
 is($shards->node('b')->stop, 0, 'that shard stops');
-like($at_a->call(qw(FUNCTION DELETE lib)), qr/\AERR outcome unknown: .* shard 2/, 'a change says that it is not there');
+like($at_a->call(qw(FUNCTION DELETE lib)), qr/\AERR outcome unknown: .* shard b/, 'a change says that it is not there');
 $shards->node('b')->start;
 poll_until(sub { $at_a->call(qw(FUNCTION DELETE lib)) eq 'OK' }, 30, 'the repeated change');
 is_deeply(client($shards->node('b'))->call(qw(FUNCTION LIST)), [], '... and can be repeated');

@@ -49,6 +49,19 @@ sub check
 	return;
 }
 
+# Database 0 has the key a in another shard than the other databases.
+sub check_select_inside
+{
+	my ($node) = @_;
+	my $c = in_database($node, 0);
+	is(($c->ask(['MULTI'], [qw(SELECT 1)], [qw(EXISTS k7)], ['EXEC']))[3], "*2\r\n+OK\r\n:1\r\n", 'SELECT in MULTI');
+	like($c->call('EVAL', 'redis.call("SELECT", 0) return redis.call("GET", "a")', 0), qr/\ACROSSSLOT .* databases/,
+		'a script does not leave the shard of its database');
+	is(($c->ask(['MULTI'], [qw(SELECT 0)], [qw(EXISTS a)], ['EXEC']))[3], "*2\r\n+OK\r\n:1\r\n", '... but MULTI does');
+	$c->ask(['MULTI'], [qw(SET a changed)], [qw(MOVE a 1)], ['EXEC']);
+	return is($c->call(qw(GET a)), 'zero', 'MULTI with a MOVE to another shard writes nothing');
+}
+
 sub check_backup
 {
 	my ($node, $folder) = @_;
@@ -79,6 +92,7 @@ for my $placement (qw(ordered hashed)) {
 	like(run($first, qw(shard move s2), $placement eq 'hashed' ? '16000-16383' : ('m', ''))->{err},
 		qr/databases 1 to 15 move/, '... with a warning');
 	check('moved', $first, $second);
+	check_select_inside($_) for $first, $second;
 	in_database($second, 2)->call(qw(RPUSH jobs one));
 	is_deeply(value_of($waiter->answer), [qw(jobs one)], 'a waiter follows its database');
 	is(in_database($second, 1)->call('EVALSHA', $script, 0), 7, 'the new shard has the scripts');

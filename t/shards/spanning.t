@@ -104,6 +104,8 @@ sub check_keys
 		fill();
 		is(join('', $c->ask([$flush], [ 'EXISTS', @all ], ['RANDOMKEY'])), "+OK\r\n:0\r\n\$-1\r\n", $flush);
 	}
+	like(($c->ask(['MULTI'], ['RANDOMKEY'], ['EXEC']))[2], qr/-ERR several shards/,
+		'RANDOMKEY in MULTI does not take an empty shard for the whole');
 	return;
 }
 
@@ -119,6 +121,11 @@ sub check_refusals
 	is($c->call('EXISTS', "${B}x", "${C}x"), 0, '... which have written nothing');
 	like(($c->ask(['MULTI'], $_, ['EXEC']))[2], qr/-ERR several shards/, "@$_ in MULTI gives no part for the whole")
 		for ['DBSIZE'], ['FLUSHALL'], [qw(KEYS *)];
+	$c->ask(['MULTI'], $_, [ 'SET', "${A}x", 1 ], ['EXEC']) for ['FLUSHDB'], ['DBSIZE'];
+	$c->call('EVAL', 'redis.call("SET", KEYS[1], 1) redis.call("KEYS", "*")', 1, "${A}x") if $has_lua;
+	is($c->call('DEL', "${A}x"), 0, '... and the commands around it write nothing');
+	is(($c->ask([ 'WATCH', "${B}x", "${C}x" ], ['MULTI'], [ 'SET', "${B}x", 1 ], ['EXEC']))[3], "*-1\r\n",
+		'EXEC fails after a WATCH that was refused');
 	return;
 }
 
@@ -212,12 +219,14 @@ sub check_with_shard_down
 	my @reads = ([ 'MGET', "${A}k1", "${B}k1" ], ['DBSIZE'], [qw(KEYS *)], [qw(SCAN 0 COUNT 1000)],
 		[ 'BLPOP', "${A}q", "${B}q", 1 ]);
 	my @readers = map { send_only(client(0), @$_) } @reads;
+	my @of_one_key = map { send_only(client(0), $_, "${B}k1") } qw(GET WATCH);
 	my $deleter = send_only(client(0), 'DEL', "${A}k1", "${B}k1", "${C}k1");
 	my $c = client(0);
 	poll_until(sub { $c->call('EXISTS', "${A}k1") == 0 }, 60, 'the running shard to delete');
 	my $flusher = send_only(client(0), 'FLUSHALL');
 	like($readers[$_]->answer, qr/\A-CLUSTERDOWN nothing was done, because shard s3 /, "$reads[$_][0] names the shard")
 		for 0 .. $#reads;
+	like($_->answer, qr/\A-CLUSTERDOWN no node of the shard s3 /, '... as a command of one key does') for @of_one_key;
 	like($deleter->answer, qr/\A-ERR .* deleted 2 of the keys, but shard s3 /, 'DEL says what was done');
 	like($flusher->answer, qr/\A-ERR .* deleted their keys, but shard s3 /, '... and so does FLUSHALL');
 	return;

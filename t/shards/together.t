@@ -55,13 +55,23 @@ is($first->stop, 0, 'a restart');
 $c = Kvd::Redis->new($first->start->port);
 is(shard('pins')->{out}, $used, '... keeps that');
 
+$c->ask([qw(RPUSH aj: 1)], [qw(SADD am: 1)]);
+for my $case ('SINTER ad: ad/', 'PFCOUNT ae: ae/', 'BRPOPLPUSH af: af/ 0.01', 'MULTI;GET ag:;KEYS ag/*;EXEC',
+	'MULTI;GET ah:;SPUBLISH ah/ m;EXEC', 'MULTI;RPOPLPUSH ai: ai/;EXEC', 'SORT_RO aj: GET aj/*',
+	'SADD l 1;SMOVE am: am/ 1;SREM l 1')
+{
+	my ($name) = $case =~ /(\w+):/;
+	$c->ask(map { [split] } split /;/, $case);
+	like($first->kvctl(qw(shard pins))->{out}, qr{^$name/\t$name:\tused$}m, "$case joins its keys");
+}
+
 my @add = (qw(add s2), '127.0.0.1:' . $second->port);
 like(shard(@add, '--dry-run')->{err}, qr/etcd's API.*ordered, permanently/s, '... says what is permanent');
 shard(@add);
 like(shard(qw(move s2 r v --dry-run))->{err}, qr/"active" and "unacked"/, '... says what it would separate');
 shard('rebalance');
 is(failures_while_moving(), 0, 'no transaction fails');
-my ($keys) = Kvd::Redis->new($second->port)->call(qw(INFO keyspace)) =~ /db0:keys=(\d+)/;
+my ($keys) = Kvd::Redis->new($second->port)->call(qw(INFO keyspace local)) =~ /db0:keys=(\d+)/;
 cmp_ok(abs($keys - 800), '<', 200, 'the data between its keys is spread');
 
 like($c->call(qw(MSET item:1 a view:1 b)), qr/kvctl shard pin/, 'keys that are apart');
@@ -77,5 +87,8 @@ like(shard('pins')->{out}, qr/^item:\tview:\tpinned$/m, 'the next coordinator sh
 shard(qw(unpin item:));
 unlike(shard('pins')->{out}, qr/pinned/, '... and an old copy does not bring them back');
 is($c->call(qw(GET unacked)), $jobs, 'each transaction was done once');
+
+$c->call(qw(MOVE unacked 1));
+like(shard('pins')->{out}, qr/^unacked\t\(databases 1 to 15\)\tused$/m, '... names the other databases');
 Kvd::Shards::stop($first, $second);
 done_testing;

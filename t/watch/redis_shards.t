@@ -68,7 +68,7 @@ $c->call(qw(PUBLISH news 6));
 is_deeply(pending($_), ['message news 6'], 'other subscriptions go on') for @subscribers;
 
 is($second->stop, 0, 'a shard stops');
-like($c->call(qw(PUBLISH news 7)), qr/\AERR outcome unknown: .* perhaps not on shard 2/, 'PUBLISH says so');
+like($c->call(qw(PUBLISH news 7)), qr/\AERR outcome unknown: .* perhaps not on shard b/, 'PUBLISH says so');
 is_deeply(pending($subscribers[0]), ['message news 7'], '... and reaches the others');
 is($first->stop, 0, 'stop');
 done_testing;

@@ -36,6 +36,15 @@ txn_join_used(Txn *t)
 }
 
 void
+op_join_pair(uint8_t space, Slice one, Slice other)
+{
+	Cut first = { 0 };
+
+	joined_note(&first, space, one);
+	joined_note(&first, space, other);
+}
+
+void
 op_join_batch(const Client *c)
 {
 	const WriteRequest *w =

@@ -76,6 +76,8 @@ resp_call(RespClient *k, const RespRequest *r, RespHandler run)
 		txn_note_when_full(k->txn, writes, (WhenFull) RESP_WHEN_FULL(r->command->flags));
 	uses = k->uses_collections;
 	k->uses_collections = outer;
+	if (st == ST_OK && (k->client.out.len <= mark || k->client.out.data[mark] != '-'))
+		st = resp_keep_together(k, r);
 	if (st == ST_OK)
 		return uses ? op_collections_close(opened) : ST_OK;
 	if (uses || st == ST_WRONG_TYPE || st == ST_BAD_REQUEST || work_is_stopped())

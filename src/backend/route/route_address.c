@@ -2,6 +2,7 @@
  * route_address.c - where the leader and the nodes of other shards are reached, and the words for failing to.
  */
 #include "backend/ops.h"
+#include "backend/shards.h"
 #include "replication/leaderless.h"
 #include "replication/replstate.h"
 #include "route_internal.h"
@@ -51,12 +52,15 @@ Status
 route_timed_out(RoutePlace place)
 {
 	const char *leaderless = leaderless_reason();
-	Slice nodes;
+	const ShardInfo *shard;
 
 	if (place <= ROUTE_LEADER)
 		return status_fail(ST_TIMEOUT, "%s",
 						   leaderless != NULL ? leaderless : "no leader could be reached in time");
-	nodes = op_shard_addresses((uint16_t) place);
-	return status_fail(ST_TIMEOUT, "no node of the shard that has this key could be reached in time: %.*s",
-					   (int) nodes.len, nodes.len > 0 ? (const char *) nodes.data : "");
+	shard = shard_map_shard(shards_map(), (uint16_t) place);
+	if (shard == NULL)
+		return status_fail(ST_TIMEOUT, "no node of the shard that has this key could be reached in time");
+	return status_fail(ST_TIMEOUT, "no node of the shard %.*s could be reached in time: %.*s",
+					   (int) shard->name.len, (const char *) shard->name.data, (int) shard->addresses.len,
+					   shard->addresses.len > 0 ? (const char *) shard->addresses.data : "");
 }

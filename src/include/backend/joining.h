@@ -12,6 +12,8 @@ void txn_join_nothing(Txn *t);
 void txn_join_named(Txn *t, uint8_t space, Slice key);
 /* After the body: all that it has read, watched or written. */
 void txn_join_used(Txn *t);
+/* One command needs both of these client's keys in one shard. */
+void op_join_pair(uint8_t space, Slice one, Slice other);
 /* Before op_write_end() of a client's atomic write that is no transaction. */
 void op_join_batch(const Client *c);
 

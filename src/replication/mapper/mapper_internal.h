@@ -91,6 +91,8 @@ KV_CHECK Status even_plan(Home *h, Buf *notes);
 /* map_joins() at another shard. list may be NULL. */
 KV_CHECK Status joins_ask(Slice addresses, Slice given, Buf *list);
 KV_CHECK Status joins_collect(const Home *h, Buf *list);
+/* Append a prefix of a join as operators read it. */
+KV_CHECK Status joins_put_family(Buf *text, const Cut *family);
 /* Give the next home all that this one knows. */
 KV_CHECK Status joins_hand_over(Slice addresses);
 KV_CHECK Status pins_request(const Home *h, const MapRequest *q, Buf *text);

@@ -5,6 +5,7 @@
  */
 #include "mapper_internal.h"
 
+#include "common/databases_key.h"
 #include "common/escape.h"
 #include "storage/joined.h"
 #include "storage/level.h"
@@ -71,6 +72,14 @@ joins_hand_over(Slice addresses)
 	return st == ST_BAD_REQUEST ? ST_OK : st; /* an older release */
 }
 
+Status
+joins_put_family(Buf *text, const Cut *family)
+{
+	if (family->len == CUT_MAX && slice_has_prefix(databases_key(), cut_slice(family)))
+		return buf_printf(text, "(databases 1 to 15)");
+	return escape_text(text, cut_slice(family));
+}
+
 static Status
 put_pins(const Buf *list, Buf *text)
 {
@@ -85,7 +94,7 @@ put_pins(const Buf *list, Buf *text)
 		if (j[i].kind == JOIN_UNPINNED)
 			continue;
 		for (int side = 0; side < 2; side++) {
-			KV_TRY(escape_text(text, cut_slice(&j[i].family[side])));
+			KV_TRY(joins_put_family(text, &j[i].family[side]));
 			KV_TRY(buf_append(text, "\t", 1));
 		}
 		KV_TRY(buf_printf(text, "%s\n", reasons[j[i].kind]));

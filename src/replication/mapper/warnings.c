@@ -3,7 +3,6 @@
  */
 #include "mapper_internal.h"
 
-#include "common/escape.h"
 #include "shard/joins.h"
 
 #define SHOWN_JOINS 5
@@ -28,9 +27,9 @@ static Status
 warn_of_join(const Join *j, Buf *text)
 {
 	KV_TRY(buf_printf(text, "this range has only some of the keys that begin with \""));
-	KV_TRY(escape_text(text, cut_slice(&j->family[0])));
+	KV_TRY(joins_put_family(text, &j->family[0]));
 	KV_TRY(buf_printf(text, "\" and \""));
-	KV_TRY(escape_text(text, cut_slice(&j->family[1])));
+	KV_TRY(joins_put_family(text, &j->family[1]));
 	return buf_printf(text, "\", which are %s together: transactions over two shards are refused\n",
 					  j->kind == JOIN_PINNED ? "pinned" : "used");
 }

@@ -3,8 +3,10 @@
  */
 #include "resp_anchor.h"
 
+#include "backend/joining.h"
 #include "backend/shards.h"
 #include "resp_kind.h"
+#include "resp_multi.h"
 
 static uint16_t
 shard_of(Slice key, int database)
@@ -59,4 +61,53 @@ resp_anchor_add(const RespClient *k, RespAnchor *a, const RespRequest *r, int da
 		st = resp_anchor_add_key(k, a, slice_buf(&prefix), database);
 	buf_free(&prefix);
 	return st;
+}
+
+static bool
+is_one_of_several(const RespClient *k)
+{
+	return k->txn != NULL && (k->in_script || resp_multi_executes(k));
+}
+
+Status
+resp_refuse_whole(const RespClient *k, const char *why)
+{
+	Status st = status_fail(ST_BAD_REQUEST, "%s", why);
+
+	return is_one_of_several(k) ? txn_break(k->txn, st) : st;
+}
+
+static Status
+keep_with_pattern(const RespClient *k, const RespRequest *r)
+{
+	Buf prefix = { 0 };
+	Status st = resp_pattern_prefix(r, &prefix);
+
+	if (st == ST_OK)
+		txn_join_named(k->txn, resp_space(k->database), slice_buf(&prefix));
+	buf_free(&prefix);
+	return st;
+}
+
+/* A transaction knows the key of a command that has only one. Scripts and batches report their own. */
+Status
+resp_keep_together(const RespClient *k, const RespRequest *r)
+{
+	int flags = r->command->flags;
+	RespKeys keys;
+
+	if ((flags & RESP_PATTERN) != 0)
+		return is_one_of_several(k) ? keep_with_pattern(k, r) : ST_OK;
+	if (r->command->keys.find != NULL && strcmp(r->command->group, "scripting") == 0)
+		return ST_OK;
+	keys = resp_keys(r);
+	if (keys.span < 2 && (flags & RESP_PUBSUB) == 0)
+		return ST_OK;
+	if (is_one_of_several(k))
+		for (size_t i = 0; i < keys.span; i += keys.step)
+			txn_join_named(k->txn, resp_space(k->database), keys.first[i]);
+	else if ((flags & (RESP_SPANS | RESP_WRITE)) == 0)
+		for (size_t i = keys.step; i < keys.span; i += keys.step)
+			op_join_pair(resp_space(k->database), *keys.first, keys.first[i]);
+	return ST_OK;
 }

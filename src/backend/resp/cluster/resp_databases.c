@@ -5,6 +5,7 @@
 
 #include "backend/shards.h"
 #include "common/process_local.h"
+#include "resp_multi.h"
 #include "storage/databases.h"
 #include "storage/range.h"
 
@@ -14,7 +15,8 @@ resp_placing_keys(const RespClient *k, const RespRequest *r)
 	static PROCESS_LOCAL Slice of_databases;
 	RespKeys keys = resp_keys(r);
 
-	if (k->database == 0 || keys.span == 0 || !shards_grew_from_plain() || !resp_touches_keys(r->command))
+	if (keys.span == 0 || resp_database_after(k, r) == 0 || !shards_grew_from_plain() ||
+		!resp_touches_keys(r->command))
 		return keys;
 	of_databases = databases_key();
 	return (RespKeys){ .first = &of_databases, .span = 1, .step = 1 };
@@ -26,9 +28,8 @@ resp_check_databases(const RespClient *k, Slice key, Slice target, int database)
 	if (!shards_grew_from_plain() || database == k->database ||
 		shards_owner(shards_key_in(key, k->database)) == shards_owner(shards_key_in(target, database)))
 		return ST_OK;
-	return status_fail(ST_BAD_REQUEST,
-					   "this key of database 0 and the other databases are in different shards, so "
-					   "nothing was done: use DUMP and RESTORE");
+	return resp_refuse_whole(k, "this key of database 0 and the other databases are in different shards, so "
+								"nothing was done: use DUMP and RESTORE");
 }
 
 Status
@@ -47,5 +48,5 @@ resp_check_whole_databases(RespClient *k, int one, int other)
 		shard_is_hashed() ? ST_WRONG_SHARD : op_shard_read(&k->client, slice_of(&space, 1), range_user_end());
 	if (st != ST_WRONG_SHARD)
 		return st;
-	return status_fail(ST_BAD_REQUEST, "database 0 is divided among slots or shards, so nothing was done");
+	return resp_refuse_whole(k, "database 0 is divided among slots or shards, so nothing was done");
 }

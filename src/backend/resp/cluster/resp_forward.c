@@ -68,8 +68,9 @@ place_of(const RespClient *k, const RespRequest *r)
 
 	if (resp_queueing(k))
 		return ROUTE_HERE;
-	if (k->router.asked_shard != 0 && !k->client.pooled)
-		return k->router.asked_shard;
+	if (k->router.asked_shard != 0 &&
+		!k->client.pooled) /* watches travel with their EXEC, which may go elsewhere */
+		return resp_command_is(c, "kvd|watched") ? ROUTE_HERE : k->router.asked_shard;
 	if ((c->flags & (RESP_ALL_DATABASES | RESP_SPANS)) == RESP_ALL_DATABASES)
 		q.database = 1;
 	if ((c->flags & RESP_PATTERN) != 0 && shard_number() != 0 && !shard_is_hashed())
@@ -96,8 +97,8 @@ resp_place(const RespClient *k, const RespRequest *r)
 	return (c->flags & RESP_ECHOES) != 0 && !k->client.subscribed ? before : ROUTE_HERE;
 }
 
-static Status
-refuse_at(RespClient *k, RoutePlace place, Status why)
+Status
+resp_refuse_at(RespClient *k, RoutePlace place, Status why)
 {
 	if (client_is_interrupted(&k->client) || why == ST_CLOSED)
 		return why;
@@ -138,8 +139,10 @@ resp_forward(RespClient *k, const RespRequest *r, RoutePlace place)
 	bool takes_moved = place == ROUTE_LEADER &&
 					   (k->router.knows_shards ||
 						(resp_keys(r).span == 0 && r->command->keys.find == NULL && k->database == 0));
-	RouteRequest q =
-		request_of(r, is_write(r->command) || (r->command->flags & RESP_EXECUTES) != 0, takes_moved);
+	/* The WATCH that has borrowed this backend follows its keys itself. */
+	bool is_watch = k->router.asked_shard != 0 && resp_command_is(r->command, "kvd|versions");
+	RouteRequest q = request_of(r, is_write(r->command) || (r->command->flags & RESP_EXECUTES) != 0,
+								takes_moved || is_watch);
 	Status st;
 
 	q.from = k->request_at;
@@ -148,7 +151,7 @@ resp_forward(RespClient *k, const RespRequest *r, RoutePlace place)
 		(place == ROUTE_HERE || op_writes_wait(&k->client) || !route_joins(&k->router, place)))
 		KV_TRY(resp_commit(k));
 	if ((st = route_check_time(&k->router, place)) != ST_OK)
-		return refuse_at(k, place, st);
+		return resp_refuse_at(k, place, st);
 	op_end_read(&k->client);
 	return place == ROUTE_HERE ? route_run(&k->router, &q) : route_add(&k->router, place, &q);
 }
@@ -159,7 +162,7 @@ ask_for_client(RespClient *k, RoutePlace place, const RouteRequest *q)
 	RouteAnswer a;
 	Status st = route_ask(&k->router, place, q, &a);
 
-	return st == ST_OK ? buf_append_slice(&k->client.out, a.bytes) : refuse_at(k, place, st);
+	return st == ST_OK ? buf_append_slice(&k->client.out, a.bytes) : resp_refuse_at(k, place, st);
 }
 
 Status
@@ -255,7 +258,7 @@ refuse(Router *router, const RouteRequest *q, RoutePlace place, Status why, cons
 {
 	(void) q;
 	(void) doubt;
-	return refuse_at(resp_client(router->client), place, why);
+	return resp_refuse_at(resp_client(router->client), place, why);
 }
 
 const RouteKind resp_route_kind = {

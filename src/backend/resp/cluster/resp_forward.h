@@ -42,4 +42,7 @@ extern const PoolKind resp_pool_kind;
 /* RouteKind.take_back() */
 KV_CHECK Status resp_take_back_context(Router *router, Slice context, bool local);
 
+/* Answer a request whose forwarding to `place` has failed. */
+KV_CHECK Status resp_refuse_at(RespClient *k, RoutePlace place, Status why);
+
 #endif

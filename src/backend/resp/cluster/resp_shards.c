@@ -107,10 +107,10 @@ tell_each(RespClient *k, uint16_t shard, Slice requests)
 }
 
 static Status
-not_confirmed(unsigned shard, const char *why)
+not_confirmed(uint16_t shard, const char *why)
 {
-	return status_fail(ST_OUTCOME_UNKNOWN, "the command is done here, but perhaps not on shard %u: %s", shard,
-					   why);
+	return status_fail(ST_OUTCOME_UNKNOWN, "the command is done here, but perhaps not on shard %.*s: %s",
+					   RESP_SHOWN(resp_shard_name(shard)), why);
 }
 
 /* A shard that fails does not keep the requests from the others. */
@@ -120,7 +120,7 @@ resp_tell_other_shards(RespClient *k)
 	char why[STATUS_DETAIL_MAX];
 	size_t n;
 	const ShardInfo *shard = shard_map_shards(shards_map(), &n);
-	unsigned failed = 0;
+	uint16_t failed = 0;
 
 	for (size_t i = 0; i < n; i++) {
 		if (shard[i].id == shards_self() || tell_each(k, shard[i].id, slice_buf(&k->for_shards)) == ST_OK)

@@ -8,6 +8,7 @@
 #include <math.h>
 #include <stdlib.h>
 
+#include "backend/joining.h"
 #include "backend/work.h"
 #include "common/integer.h"
 #include "resp_answer.h"
@@ -156,9 +157,9 @@ check_same_shard(const Sort *s, Slice key)
 
 	if (st != ST_CROSS_SHARD)
 		return st;
-	return status_fail(ST_BAD_REQUEST,
-					   "the keys that BY and GET name must be in the shard of the sorted key: "
-					   "with hashed keys, give the key and the patterns the same {tag}");
+	st = status_fail(ST_BAD_REQUEST, "the keys that BY and GET name must be in the shard of the sorted key: "
+									 "with hashed keys, give the key and the patterns the same {tag}");
+	return s->k->txn != NULL ? txn_break(s->k->txn, st) : st;
 }
 
 static Status
@@ -210,6 +211,8 @@ look_up(Sort *s, Slice pattern, Slice member, Slice *value)
 	if (resp_check_key(key) != ST_OK)
 		return ST_NOT_FOUND;
 	KV_TRY(check_same_shard(s, key));
+	KV_TRY(rights_key(resp_internal(s->k, key), RIGHT_READ));
+	op_join_pair(resp_space(s->k->database), s->r->arg[1], key);
 	st = field.len > 0 ? read_field(s, key, field) : read_string(s, key);
 	*value = slice_buf(&s->value);
 	return st == ST_WRONG_TYPE ? ST_NOT_FOUND : st;

@@ -16,6 +16,7 @@
 #include <stdlib.h>
 
 #include "backend/work.h"
+#include "cluster/resp_kind.h"
 #include "common/integer.h"
 #include "common/key_table.h"
 #include "common/redis_wire.h"
@@ -206,6 +207,19 @@ resp_multi_follows_keys(const RespClient *k, const RespRequest *r)
 		   route_crosses_shards(&k->router);
 }
 
+/* A plain client expects no refusal of WATCH, so its EXEC may be on the way, and must not run unguarded. */
+static Status
+fail_watch(RespClient *k)
+{
+	if (k->multi->watches.n == 0)
+		resp_multi_end(k);
+	if (!resp_is_plain(k))
+		return ST_OK;
+	KV_TRY(multi_make(k));
+	k->multi->changed = true;
+	return ST_OK;
+}
+
 Status
 resp_multi_check_keys(RespClient *k, const RespRequest *r, bool *refused)
 {
@@ -225,8 +239,8 @@ resp_multi_check_keys(RespClient *k, const RespRequest *r, bool *refused)
 	*refused = st != ST_OK;
 	if (!*refused)
 		return ST_OK;
-	if (!resp_queueing(k) && k->multi->watches.n == 0)
-		resp_multi_end(k);
+	if (!resp_queueing(k))
+		KV_TRY(fail_watch(k));
 	resp_queue_spoil(k);
 	return resp_refuse(k, st);
 }
@@ -594,6 +608,11 @@ exec_there(void *arg, RoutePlace place, bool *elected)
 	if (st == ST_OK)
 		st = resp_ask_at(k, place, slice_buf(&block), requests, &answer, elected);
 	buf_free(&block);
+	if (st == ST_TIMEOUT && !client_is_interrupted(&k->client)) {
+		k->client.out.len = x->mark;
+		x->refused = true;
+		return resp_refuse_at(k, place, st);
+	}
 	if (st != ST_OK || *elected)
 		return st;
 	elements = answer;

@@ -191,6 +191,8 @@ cmd_randomkey(RespClient *k, const RespRequest *r)
 
 	if (st == ST_OK)
 		st = choose(k, &place, &key);
+	if (st == ST_OK && key.len == 0) /* null says that no shard has a key */
+		st = resp_check_all_here(k);
 	if (st == ST_OK)
 		st = key.len > 0 ? resp_bulk(k, op_key_at_place(slice_buf(&key))) : resp_null(k);
 	if (st == ST_OK)

@@ -20,6 +20,7 @@
 
 /* A page of SCAN looks at so many keys at least: clients ask for ten, most of which may not match. */
 #define PAGE_LOOKS 1000
+#define DIVIDED "several shards have keys of this range: name a prefix that one shard has, or "
 
 /*
  * Clients of Redis Cluster ask each shard for its keys. The command of a plain client spans the shards, but cannot do
@@ -38,10 +39,9 @@ whole_or_refused(const RespClient *k, Status st)
 {
 	if ((st != ST_WRONG_SHARD && st != ST_CROSS_SHARD) || k->database != 0)
 		return st;
-	return status_fail(ST_BAD_REQUEST,
-					   "several shards have keys of this range: name a prefix that one shard has, or %s",
-					   k->txn != NULL ? "send the command outside of MULTI and scripts"
-									  : "use kvctl (scan, count, del --prefix), which asks all shards");
+	if (k->txn != NULL)
+		return resp_refuse_whole(k, DIVIDED "send the command outside of MULTI and scripts");
+	return resp_refuse_whole(k, DIVIDED "use kvctl (scan, count, del --prefix), which asks all shards");
 }
 
 Status

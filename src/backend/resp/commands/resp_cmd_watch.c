@@ -94,6 +94,8 @@ watch_there(void *arg, RoutePlace place, bool *elected)
 	if (st == ST_OK)
 		st = resp_ask_at(k, place, slice_buf(&request), 1, &answer, elected);
 	buf_free(&request);
+	if (st == ST_TIMEOUT)
+		return resp_refuse_at(k, place, st);
 	if (st != ST_OK || *elected)
 		return st;
 	if (answer.data[0] == '-')
@@ -179,6 +181,8 @@ cmd_kvd_watched(RespClient *k, const RespRequest *r)
 	Status st = multi_make(k);
 	int64_t version;
 
+	if (st == ST_OK && !k->client.pooled)
+		k->multi->watched_shard = k->router.asked_shard;
 	for (int i = 2; i + 1 < r->n && st == ST_OK; i += 2)
 		st = is_internal(r->arg[i]) && integer_parse(r->arg[i + 1], &version)
 				 ? add_watch(k->multi, r->arg[i], (uint64_t) version)

@@ -201,6 +201,8 @@ follow_first_key(Host *h)
 
 	if (shard == shards_self())
 		return resp_multi_executes(h->k) ? resp_multi_set_anchor(h->k, &h->anchor) : ST_OK;
+	if (h->database != 0 && !resp_multi_executes(h->k)) /* that shard would send it back to its database */
+		KV_TRY(resp_anchor_add_key(h->k, &h->anchor, slice_str(""), h->database));
 	h->k->script_shard = route_crosses_shards(&h->k->router) ? shard : 0;
 	return status_fail(ST_BAD_REQUEST,
 					   "the script uses a key of another shard, and nothing was written: all its keys "
