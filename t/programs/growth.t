@@ -73,7 +73,7 @@ cmp_ok(10 * bytes_of('none', grep { !/\A(?:$is_other)/ } @{ $c->call(qw(KEYS *))
 shard('rebalance');
 check_other_data('after the rebalance');
 for my $shard (@new) {
-	my ($keys) = Kvd::Redis->new($shard->wait_leader->port)->call(qw(INFO keyspace)) =~ /db0:keys=(\d+)/;
+	my ($keys) = Kvd::Redis->new($shard->wait_leader->port)->call(qw(INFO keyspace local)) =~ /db0:keys=(\d+)/;
 	cmp_ok($keys, '>', PAGES, 'a new shard has its part of the keys');
 }
 shard('remove', $_) for qw(s2 s2 s3 s3);

@@ -178,8 +178,11 @@ list_databases(Import *m, Buf *listed)
 	const Slice start = slice_str("\ndb");
 	RedisValue v;
 
-	KV_TRY(source_say(&m->source, "INFO"));
+	KV_TRY(source_say(&m->source, "INFO keyspace"));
 	KV_TRY(source_answer(&m->source, &v, NULL));
+	if (v.kind == REDIS_ERROR &&
+		slice_has_prefix(v.text, slice_str("TRYAGAIN"))) /* a shard of a kvd is down */
+		return status_fail(ST_TIMEOUT, "%.*s", (int) v.text.len, (const char *) v.text.data);
 	for (size_t i = 0; i < v.text.len; i++) {
 		Slice rest = slice_of(v.text.data + i, v.text.len - i);
 		const uint8_t *colon = slice_has_prefix(rest, start) ? memchr(rest.data, ':', rest.len) : NULL;
@@ -287,6 +290,8 @@ warn_of_other_data(Import *m, bool names_database)
 	if (count_lines(v.text, "cluster_enabled:1") > 0)
 		import_warn(
 			m, "this server is one node of a Redis Cluster and has only its own slots: import each master");
+	KV_TRY(source_say(&m->source, "INFO keyspace"));
+	KV_TRY(source_answer(&m->source, &v, NULL));
 	(void) snprintf(own, sizeof own, "db%d:", m->only);
 	if (names_database && (v.kind == REDIS_ERROR || count_lines(v.text, "db") > count_lines(v.text, own)))
 		import_warn(

@@ -18,6 +18,7 @@
 #include "resp_answer.h"
 #include "resp_commands.h"
 #include "cluster/resp_places.h"
+#include "cluster/resp_totals.h"
 #include "resp_key_count.h"
 #include "resp_roster.h"
 #include "resp_stats.h"
@@ -284,12 +285,10 @@ put_errorstats(Buf *b, const Figures *f)
 
 /* Of the databases that have keys, if the client may read them all. No other node is asked. */
 static Status
-put_keyspace(RespClient *k, Buf *b)
+count_here(RespClient *k, RespTotal *total)
 {
 	const ReadOptions here = { .freshness = READ_LOCAL };
 
-	if (nodestate_check_refilled() != ST_OK) /* the rest of INFO is still of use */
-		return ST_OK;
 	if (k->txn == NULL)
 		KV_TRY(op_begin_read(&k->client, &here));
 	for (int i = 0; i < RESP_DATABASES; i++) {
@@ -304,9 +303,7 @@ put_keyspace(RespClient *k, Buf *b)
 		if (is_damage(k, st))
 			continue;
 		KV_TRY(st);
-		if (n > 0)
-			KV_TRY(buf_printf(b, "db%d:keys=%llu,expires=%llu,avg_ttl=%llu\r\n", i, (unsigned long long) n,
-							  (unsigned long long) ttls.keys, (unsigned long long) ttls.mean_ms));
+		total[i] = (RespTotal){ n, ttls.keys, (double) ttls.keys * (double) ttls.mean_ms };
 	}
 	if (k->txn == NULL)
 		op_end_read(&k->client);
@@ -341,6 +338,32 @@ named(const RespRequest *r, const char *section)
 	return false;
 }
 
+/*
+ * Libraries send a bare INFO when they connect, so that never waits for another shard. INFO all is for monitoring,
+ * which has to go on while a shard is down: it then has no numbers of keys.
+ */
+static Status
+put_keyspace(RespClient *k, const RespRequest *r, bool all, Buf *b)
+{
+	RespTotal total[RESP_DATABASES] = { 0 };
+
+	if (nodestate_check_refilled() != ST_OK) /* the rest of INFO is still of use */
+		return ST_OK;
+	KV_TRY(count_here(k, total));
+	if ((all || named(r, "keyspace")) && !named(r, "local") && resp_totals_may_span(k)) {
+		Status st = resp_totals_add_others(k, total);
+
+		if (st != ST_OK)
+			return all && st == ST_TIMEOUT ? ST_OK : st;
+	}
+	for (const RespTotal *t = total; t < total + RESP_DATABASES; t++)
+		if (t->keys > 0)
+			KV_TRY(buf_printf(b, "db%d:keys=%llu,expires=%llu,avg_ttl=%.0f\r\n", (int) (t - total),
+							  (unsigned long long) t->keys, (unsigned long long) t->expiring,
+							  t->expiring > 0 ? t->ttls_ms / (double) t->expiring : 0));
+	return ST_OK;
+}
+
 /* A section that the client may not see is refused if it is named, and else left out. */
 static Status
 put_sections(RespClient *k, const RespRequest *r, Buf *b)
@@ -363,7 +386,7 @@ put_sections(RespClient *k, const RespRequest *r, Buf *b)
 		if (hidden)
 			KV_TRY(rights_command(ACCESS_MONITOR, "this section of INFO"));
 		KV_TRY(buf_printf(b, "%s# %s\r\n", b->len > 0 ? "\r\n" : "", sections[i].title));
-		KV_TRY(sections[i].put != NULL ? sections[i].put(b, &f) : put_keyspace(k, b));
+		KV_TRY(sections[i].put != NULL ? sections[i].put(b, &f) : put_keyspace(k, r, all, b));
 	}
 	return ST_OK;
 }
