@@ -64,6 +64,8 @@ for my $case ('SINTER ad: ad/', 'PFCOUNT ae: ae/', 'BRPOPLPUSH af: af/ 0.01', 'M
 	$c->ask(map { [split] } split /;/, $case);
 	like($first->kvctl(qw(shard pins))->{out}, qr{^$name/\t$name:\tused$}m, "$case joins its keys");
 }
+$c->ask(['MULTI'], [qw(KEYS an:*)], ['EXEC']);
+like(shard('pins')->{out}, qr/^an:\tan:\tused$/m, 'a pattern alone keeps the keys of its prefix together');
 
 my @add = (qw(add s2), '127.0.0.1:' . $second->port);
 like(shard(@add, '--dry-run')->{err}, qr/etcd's API.*ordered, permanently/s, '... says what is permanent');

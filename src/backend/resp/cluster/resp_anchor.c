@@ -83,8 +83,11 @@ keep_with_pattern(const RespClient *k, const RespRequest *r)
 	Buf prefix = { 0 };
 	Status st = resp_pattern_prefix(r, &prefix);
 
-	if (st == ST_OK)
+	/* It takes two keys to make a join, and the transaction may have no other. */
+	if (st == ST_OK && prefix.len > 0 && (st = buf_append(&prefix, "*", 1)) == ST_OK) {
+		txn_join_named(k->txn, resp_space(k->database), slice_of(prefix.data, prefix.len - 1));
 		txn_join_named(k->txn, resp_space(k->database), slice_buf(&prefix));
+	}
 	buf_free(&prefix);
 	return st;
 }
