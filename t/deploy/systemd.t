@@ -71,5 +71,9 @@ $guest->must(@MACHINES, 'ip netns exec db2 kvctl start -D /srv/n2');
 is($guest->until(@LOGIN, 'kvctl get visits'), 2, 'after a reboot, the service is part of the majority');
 like($guest->must('redis-cli -s /run/kvd/kvd.sock auth app wrong'), qr/WRONGPASS/, 'the service has a Unix socket');
 like($guest->until('grep app /var/log/kvd/audit.log'), qr/login/, '... and an audit log');
+
+$guest->must('kvctl stop -D /srv/n2', 'systemctl stop kvd', 'mv /var/lib/kvd /var/lib/kvd.lost', 'cp prod/n1.bundle .');
+$guest->ok('the service is restored', step('--restore'));
+is($guest->until(@LOGIN, 'kvctl get visits'), 2, '... with its data, TLS and users');
 $guest->stop;
 done_testing;
