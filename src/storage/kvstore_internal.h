@@ -227,7 +227,7 @@ typedef struct KvShared {
 	int nsamples;
 	_Alignas(64) HistoryShared history;
 	/* -- snapshots of paged scans, and when a page was last read, monotonic ms; anyone who reads a page */
-	struct { _Atomic Lsn at; _Atomic uint64_t used_ms; } scans[SCANS_KEPT];
+	struct { _Atomic Lsn at; _Atomic uint64_t used_ms, time, checksum; } scans[SCANS_KEPT]; /* paged_scan.c */
 	/* -- clients' scans add: dead keys stepped over, runs of them skipped, tables of level 0 searched */
 	_Alignas(64) _Atomic uint64_t dead_steps, dead_skips, level0_seeks;
 	_Atomic uint64_t tidied[TIDY_REASONS]; /* compaction worker: jobs of tidy.c that have ended */

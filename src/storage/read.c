@@ -10,11 +10,12 @@
 #include "ipc/logclock.h"
 #include "kvstore_internal.h"
 #include "lease/lease_internal.h"
-#include "port/clock.h"
+#include "paged_scan.h"
 #include "storage/disk_ahead.h"
 #include "storage/disk_wait.h"
 #include "storage/history.h"
 #include "storage/prefetch.h"
+#include "storage/read_time.h"
 #include "storage/size_limit.h"
 #include "storage/twin.h"
 
@@ -22,6 +23,7 @@
 static CLIENT_STATE PROCESS_LOCAL const Superversion *reading;
 static CLIENT_STATE PROCESS_LOCAL uint64_t files_of; /* number of the Version whose files may be open here */
 static CLIENT_STATE PROCESS_LOCAL uint64_t held_time; /* log time when this process began to hold versions */
+static CLIENT_STATE PROCESS_LOCAL uint64_t page_time; /* paged_scan_time() of this read; 0: it is no later page */
 
 const Superversion *
 read_superversion(void)
@@ -90,28 +92,6 @@ kvstore_begin_own_read(Snapshot *s)
 	enter_read(s, 0, 0);
 }
 
-/*
- * A paged scan goes on: its snapshot is to be kept for snapshot_retention from now on. Where there are more scans than
- * places, or two take one at once, one of them is kept from its beginning only.
- */
-static void
-note_scan(Lsn at)
-{
-	int place = 0;
-
-	for (int i = 0; i < SCANS_KEPT; i++) {
-		if (atomic_load_explicit(&kvs->scans[i].at, memory_order_relaxed) == at) {
-			place = i;
-			break;
-		}
-		if (atomic_load_explicit(&kvs->scans[i].used_ms, memory_order_relaxed) <
-			atomic_load_explicit(&kvs->scans[place].used_ms, memory_order_relaxed))
-			place = i;
-	}
-	atomic_store_explicit(&kvs->scans[place].used_ms, clock_mono_ns() / 1000000, memory_order_relaxed);
-	atomic_store_explicit(&kvs->scans[place].at, at, memory_order_relaxed);
-}
-
 Status
 kvstore_begin_read_at(Snapshot *s, uint64_t now, Lsn at)
 {
@@ -132,8 +112,20 @@ kvstore_begin_read_at(Snapshot *s, uint64_t now, Lsn at)
 						   (unsigned long long) at,
 						   size_limits_have_cache() ? ", or with a cache than history_max_size" : "");
 	}
-	note_scan(at);
+	paged_scan_note(at, 0);
 	enter_read(s, at, now);
+	return ST_OK;
+}
+
+Status
+read_begin_page(Snapshot *s, uint64_t now, Lsn at)
+{
+	uint64_t before = kvstore_applied_time(), written;
+
+	KV_TRY(paged_scan_time(at, &written));
+	KV_TRY(kvstore_begin_read_at(s, now, at));
+	paged_scan_note(at, written);
+	page_time = written != 0 ? written : before;
 	return ST_OK;
 }
 
@@ -174,6 +166,7 @@ kvstore_end_read(void)
 {
 	KV_ASSERT(reading != NULL);
 	reading = NULL;
+	page_time = 0;
 	disk_refusal = NULL;
 	lsm_batch_end();
 	epoch_unpin();
@@ -313,6 +306,43 @@ read_if_live(Snapshot *s, Status found, Entry *e)
 	return ST_NOT_FOUND;
 }
 
+uint64_t
+read_settled_time(const Snapshot *s)
+{
+	return page_time != 0 && page_time < s->log_time ? page_time : s->log_time;
+}
+
+bool
+read_may_be_renewed(const Snapshot *s, const Entry *e)
+{
+	return page_time != 0 && e->kind != ENTRY_DELETE && e->expire_ms > page_time && e->expire_ms <= s->log_time;
+}
+
+Status
+read_present_deadline(Snapshot *s, Slice key, uint64_t *expire_ms)
+{
+	Entry e;
+
+	KV_TRY(read_if_live(s, superversion_peek(reading, key, kvstore_applied(), &e), &e));
+	*expire_ms = e.expire_ms;
+	return ST_OK;
+}
+
+/* The entry of a paged scan's snapshot. If it has expired, but the key was renewed, it gets the new deadline. */
+static __attribute__((noinline)) Status
+get_for_page(Snapshot *s, Slice key, Status (*find)(const Superversion *, Slice, Lsn, Entry *), Entry *out)
+{
+	uint64_t expire_ms;
+
+	KV_TRY(find(reading, key, s->at, out));
+	if (!read_may_be_renewed(s, out))
+		return ST_OK;
+	KV_TRY(read_present_deadline(s, key, &expire_ms));
+	KV_TRY(find(reading, key, s->at, out)); /* a large value lasts only until the next look-up */
+	out->expire_ms = expire_ms;
+	return ST_OK;
+}
+
 static __attribute__((noinline)) Status
 head_if_live(Snapshot *s, Slice key, Entry *e)
 {
@@ -337,16 +367,22 @@ follow_forecasts(const Snapshot *s, Slice key)
 Status
 kvstore_get(Snapshot *s, Slice key, Entry *out)
 {
+	Status found;
+
 	follow_forecasts(s, key);
-	KV_TRY(read_if_live(s, superversion_get(reading, key, s->at, out), out));
+	found = page_time != 0 ? get_for_page(s, key, superversion_get, out) : superversion_get(reading, key, s->at, out);
+	KV_TRY(read_if_live(s, found, out));
 	return out->typed ? head_if_live(s, key, out) : ST_OK;
 }
 
 Status
 kvstore_peek(Snapshot *s, Slice key, Entry *out)
 {
+	Status found;
+
 	follow_forecasts(s, key);
-	KV_TRY(read_if_live(s, superversion_peek(reading, key, s->at, out), out));
+	found = page_time != 0 ? get_for_page(s, key, superversion_peek, out) : superversion_peek(reading, key, s->at, out);
+	KV_TRY(read_if_live(s, found, out));
 	return out->typed ? head_if_live(s, key, out) : ST_OK;
 }
 

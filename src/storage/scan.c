@@ -11,6 +11,7 @@
 #include <stdlib.h>
 
 #include "kvstore_internal.h"
+#include "paged_scan.h"
 #include "port/clock.h"
 #include "storage/twin.h"
 
@@ -40,6 +41,7 @@ struct Scan {
 	uint32_t keys_max;
 	uint64_t until_ns;
 	DeadWalk dead;
+	Snapshot settled; /* for `dead`, which must not skip a key that may have been renewed */
 };
 
 /* What comes into the memtable that is written to may be newer than what hides the rest: it is walked through. */
@@ -116,6 +118,10 @@ kvstore_scan_open(Snapshot *s, Slice start, Slice end, bool unbounded, bool reve
 	KV_TRY(open_scan(sv, s, start, end, unbounded, reverse, (TableIterOptions){ .fill_cache = fill_cache }, out));
 	if (!fill_cache || (start.len > 0 && start.data[0] == KEYSPACE_SYSTEM))
 		return ST_OK;
+	(*out)->settled = *s;
+	(*out)->settled.log_time = read_settled_time(s);
+	if ((*out)->settled.log_time < s->log_time)
+		s = &(*out)->settled;
 	(*out)->dead = (DeadWalk){ .snapshot = s, .reverse = reverse, .tables_time = sv->version->flushed_time };
 	if (sv->version->ntables[0] > 0)
 		atomic_fetch_add_explicit(&kvs->level0_seeks, sv->version->ntables[0], memory_order_relaxed);
@@ -194,7 +200,9 @@ is_live(Scan *sc, const Entry *e)
 {
 	if (sc->has_ranges && range_view_at(&sc->ranges.base, e->key, &sc->cover) > e->version)
 		return false;
-	return sc->opt.since == 0 ? read_entry_live(sc->snapshot, e) : e->version >= sc->opt.since;
+	if (sc->opt.since != 0)
+		return e->version >= sc->opt.since;
+	return read_entry_live(sc->snapshot, e) || read_may_be_renewed(sc->snapshot, e);
 }
 
 static inline bool
@@ -363,7 +371,11 @@ kvstore_scan_next(Scan *sc, Entry *out)
 
 	do {
 		KV_TRY(next_stored(sc, out));
-		st = out->typed && sc->opt.since == 0 ? hash_check_live(sc->snapshot, out) : ST_OK;
+		st = ST_OK;
+		if (out->expire_ms != 0 && read_may_be_renewed(sc->snapshot, out))
+			st = read_present_deadline(sc->snapshot, out->key, &out->expire_ms);
+		if (st == ST_OK && out->typed && sc->opt.since == 0)
+			st = hash_check_live(sc->snapshot, out);
 	} while (st == ST_NOT_FOUND);
 	return st;
 }

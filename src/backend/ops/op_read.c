@@ -6,6 +6,7 @@
 #include "ops_internal.h"
 #include "port/clock.h"
 #include "txn_turn.h"
+#include "storage/read_time.h"
 
 /* A follower that has not got a version by then, in a set of shards, has its leader say whose it is. */
 #define FOLLOWER_WAIT_MS 200
@@ -104,7 +105,7 @@ start_read(Client *c, const ReadOptions *o)
 	else if (o->snapshot == 0)
 		kvstore_begin_read(&c->snapshot, now);
 	else
-		KV_TRY(kvstore_begin_read_at(&c->snapshot, now, snapshot_position(c, o->snapshot)));
+		KV_TRY(read_begin_page(&c->snapshot, now, snapshot_position(c, o->snapshot)));
 	c->reading = c->snapshot.hides_hashes = true;
 	/*
 	 * If this node was deposed between the barrier and the snapshot, it may have applied what the new leader has not

@@ -17,4 +17,10 @@ KV_CHECK Status read_time_of_write(const Snapshot *s, HistoryNow before, Lsn ver
  */
 uint64_t read_time_reached(Lsn flushed, uint64_t time);
 
+/*
+ * kvstore_begin_read_at() for a later page of a client's scan. If an entry has expired since the snapshot, but its key
+ * is live now, scans, kvstore_get() and kvstore_peek() return that entry with the key's present deadline.
+ */
+KV_CHECK Status read_begin_page(Snapshot *s, uint64_t now, Lsn at);
+
 #endif

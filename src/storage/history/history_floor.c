@@ -11,6 +11,7 @@
 #include "history_internal.h"
 #include "ipc/procslot.h"
 #include "port/clock.h"
+#include "paged_scan.h"
 
 #define TRIM_EVERY_MS 100
 /* An idle leader logs an empty record after this part of history_retention, and not sooner than IDLE_MIN_MS. */
@@ -349,5 +350,5 @@ history_expired_by(uint64_t time)
 {
 	LogPoint kept = history_kept();
 
-	return kept.at != 0 && kept.time < time ? kept.time : time;
+	return paged_scans_expired_by(kept.at != 0 && kept.time < time ? kept.time : time);
 }

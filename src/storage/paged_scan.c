@@ -1,0 +1,108 @@
+/*
+ * paged_scan.c - the table of paged scans, and the log time of their snapshots. Any process; no locks.
+ *
+ * If there are more scans than places, or two take a place at once, one of them is kept from its beginning only.
+ */
+#include "paged_scan.h"
+
+#include "history/history_internal.h"
+#include "kvstore_internal.h"
+#include "port/clock.h"
+
+/* The search for the next write gives up after so many other records. */
+#define RECORDS_MAX 1000
+
+/* Two processes may write one place at once. The checksum shows whether its time belongs to its snapshot. */
+static uint64_t
+checksum(Lsn at, uint64_t time)
+{
+	return at + time * UINT64_C(0x9e3779b97f4a7c15);
+}
+
+static uint64_t
+noted_time(int place, Lsn at)
+{
+	uint64_t time = atomic_load(&kvs->scans[place].time);
+
+	return atomic_load(&kvs->scans[place].checksum) == checksum(at, time) ? time : 0;
+}
+
+/* The place that has this snapshot, or else the one that was used least recently. */
+static int
+place_for(Lsn at)
+{
+	int place = 0;
+
+	for (int i = 0; i < SCANS_KEPT; i++) {
+		if (atomic_load(&kvs->scans[i].at) == at)
+			return i;
+		if (atomic_load(&kvs->scans[i].used_ms) < atomic_load(&kvs->scans[place].used_ms))
+			place = i;
+	}
+	return place;
+}
+
+void
+paged_scan_note(Lsn at, uint64_t time)
+{
+	int place = place_for(at);
+
+	atomic_store(&kvs->scans[place].used_ms, clock_mono_ms());
+	atomic_store(&kvs->scans[place].at, at);
+	if (time == 0)
+		return;
+	atomic_store(&kvs->scans[place].time, time);
+	atomic_store(&kvs->scans[place].checksum, checksum(at, time));
+}
+
+static Status
+find_next_write(const Snapshot *s, Lsn at, uint64_t *time)
+{
+	HistoryWalk w = { .until = s->at };
+	HistoryPlace place;
+	WalRecord record;
+	Status st;
+
+	KV_TRY(history_locate(s, at, &place));
+	w.at = place.record;
+	w.time = place.record_time;
+	for (int i = 0; (st = history_walk_next(&w, &record)) == ST_OK; i++)
+		if (record.header.kind == WAL_WRITE || i == RECORDS_MAX)
+			break;
+	history_walk_end(&w);
+	*time = st == ST_OK ? w.time : 0;
+	return st == ST_NOT_FOUND ? ST_OK : st;
+}
+
+Status
+paged_scan_time(Lsn at, uint64_t *time)
+{
+	Snapshot s;
+	Status st;
+
+	*time = noted_time(place_for(at), at);
+	if (*time != 0 || at >= kvstore_applied() || !history_begun())
+		return ST_OK;
+	st = history_begin_read_before(&s, &at, UINT64_MAX);
+	if (st == ST_SNAPSHOT_GONE) { /* compaction may have dropped what expired before the floor */
+		*time = history_floor_time();
+		return ST_OK;
+	}
+	KV_TRY(st);
+	st = find_next_write(&s, at, time);
+	history_end_read();
+	return st;
+}
+
+uint64_t
+paged_scans_expired_by(uint64_t time)
+{
+	for (int i = 0; i < SCANS_KEPT; i++) {
+		Lsn at = atomic_load(&kvs->scans[i].at);
+		uint64_t noted = at >= atomic_load(&kvs->snapshot_floor) ? noted_time(i, at) : 0;
+
+		if (noted != 0 && noted < time)
+			time = noted;
+	}
+	return time;
+}
