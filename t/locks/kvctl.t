@@ -97,6 +97,10 @@ subtest 'the lock is lost' => sub {
 	lease($c, 'revoke', id => line($c, 'revoked')->[0]{lease});
 	is(wait_end($revoked), 5, 'a revoked lease ends the command, with exit code 5');
 	is($node->kvctl(qw(lock killed true))->{code}, 0, 'the lock of a dead kvctl becomes free');
+	my $deleted = hold(qw(deleted --ttl 5s));
+	$node->kvctl(qw(del --prefix lock:{deleted}/));
+	is(wait_end($deleted), 5, "the deletion of the holder's key ends the command, too");
+	like(slurp($deleted->{out}), qr/was deleted/, '... and kvctl says so');
 
 	# The command reports SIGTERM and goes on. So does its child.
 	my $script = '$| = 1; $SIG{TERM} = sub { print "term\n" };'

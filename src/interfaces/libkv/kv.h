@@ -816,6 +816,9 @@ typedef struct kv_held {
  * before. kv_cancel() ends all waits of the handle. KV_TIMEOUT, KV_LEASE_GONE. KV_NOT_FOUND: somebody deleted the
  * waiter's key.
  *
+ * Until kv_unlock(), each renewal of the lease by this handle checks the holder's key. If somebody has deleted it, the
+ * lease is lost for this handle, as if it had been revoked.
+ *
  * After a failure of this call or the next two, the key may remain in the line until the lease's next renewal.
  */
 KV_API int kv_lock(kv_client *c, kv_bytes name, uint64_t lease, kv_bytes value, int wait_ms, kv_held **out);

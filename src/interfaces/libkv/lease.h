@@ -84,6 +84,7 @@ typedef struct Place {
 	uint32_t number;
 	LockKey key;
 	Slice name;     /* in `key` */
+	bool holds;     /* the program has the lock, and has not begun to release it */
 	bool abandoned; /* it could not be released, and each renewal of its lease tries again */
 	struct Place *next;
 } Place;
@@ -98,6 +99,9 @@ KV_CHECK Status place_call(kv_client *via, const Place *p, ProtoLockAction actio
 						   Call *call);
 /* Release it and free it. After a failure it is abandoned. */
 KV_CHECK Status place_release(kv_client *via, Place *p, int timeout_ms);
+void place_set_holds(Place *p, bool holds);
+/* LEASE_GONE: the key of a lock that the program holds on this lease was deleted or overwritten. */
+KV_CHECK Status places_check(kv_client *owner, kv_client *via, uint64_t lease, uint64_t deadline_ns);
 /* Leave its release to the next renewal. */
 void place_abandon(Place *p);
 /* Free one that is certainly not in the line. */

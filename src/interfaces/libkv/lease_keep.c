@@ -64,12 +64,12 @@ keep(void *arg)
 
 		if (clock_mono_ns() >= lease_lost_ns(&state)) {
 			lease_note_gone(k->owner, k->lease);
-			if (state.gone)
+			if (state.gone && last != ST_LEASE_GONE)
 				(void) lease_gone(k->lease);
 			else if (last == ST_OK)
 				(void) status_fail(ST_LEASE_GONE, "lease " LEASE_ID_FORMAT " was not renewed in time",
 								   k->lease);
-			else
+			else if (last != ST_LEASE_GONE)
 				(void) status_prefix(last, "lease " LEASE_ID_FORMAT " could not be renewed in time",
 									 k->lease);
 			if (k->lost != NULL)

@@ -13,6 +13,9 @@
 
 #include "lease.h"
 #include "port/clock.h"
+
+/* A renewal checks the keys of its locks for at most this part of the TTL, so that the next one is in time. */
+#define CHECK_PART 6
 #include "route.h"
 
 Status
@@ -227,11 +230,16 @@ lease_renew(kv_client *owner, kv_client *via, uint64_t id, uint64_t deadline_ns)
 	Status st = lease_state(owner, id).gone ? lease_gone(id) : run_round(&r);
 
 	buf_free(&r.known);
+	if (st == ST_OK) {
+		uint64_t checked_ns = clock_mono_ns() + lease_state(owner, id).ttl_ms * NS_PER_MS / CHECK_PART;
+
+		lease_note_round(owner, id, sent_ns, r.searched);
+		st = places_check(owner, via, id, checked_ns < deadline_ns ? checked_ns : deadline_ns);
+	}
 	if (st == ST_LEASE_GONE) {
 		lease_note_gone(owner, id);
 		places_clean(owner, NULL, id, 0);
 	} else if (st == ST_OK) {
-		lease_note_round(owner, id, sent_ns, r.searched);
 		places_clean(owner, via, id, deadline_ns);
 	}
 	return st;

@@ -187,8 +187,10 @@ take(kv_client *c, kv_bytes name, uint64_t lease, kv_bytes value, int wait_ms, k
 		via = waiter->twin;
 		st = wait_in_line(via, p, deadline_ns);
 	}
-	if (st == ST_OK)
+	if (st == ST_OK) {
+		place_set_holds(p, true);
 		*out = &p->held;
+	}
 	st = (Status) call_end(via, st == ST_OK ? ST_OK : give_up(via, p, st));
 	if (waiter != NULL)
 		waiter->busy = false;
@@ -224,6 +226,7 @@ kv_unlock(kv_held *held)
 	if (held == NULL)
 		return KV_OK;
 	c = place_of(held)->owner;
+	place_set_holds(place_of(held), false);
 	st = call_begin(c);
 	if (st == ST_OK)
 		return call_end(c, place_release(c, place_of(held), 0));

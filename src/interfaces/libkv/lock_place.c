@@ -8,6 +8,7 @@
 
 #include "lease.h"
 #include "port/proc.h"
+#include "port/clock.h"
 
 static bool
 is_taken(const kv_client *owner, const LockKey *key)
@@ -148,4 +149,63 @@ places_clean(kv_client *owner, kv_client *via, uint64_t lease, uint64_t deadline
 		else if (place_release(via, p, deadline_left_ms(deadline_ns) + 1) != ST_OK)
 			return;
 	}
+}
+
+/* ---- locks that are held */
+
+void
+place_set_holds(Place *p, bool holds)
+{
+	pthread_mutex_lock(&p->owner->lease_lock);
+	p->holds = holds;
+	pthread_mutex_unlock(&p->owner->lease_lock);
+}
+
+/* Other threads may free the places, so they are copied. */
+static Status
+copy_held(kv_client *owner, uint64_t lease, Buf *out)
+{
+	Status st = ST_OK;
+
+	pthread_mutex_lock(&owner->lease_lock);
+	for (const Place *p = owner->places; p != NULL && st == ST_OK; p = p->next)
+		if (p->holds && p->held.lease == lease)
+			st = buf_append(out, p, sizeof *p);
+	pthread_mutex_unlock(&owner->lease_lock);
+	return st;
+}
+
+static bool
+is_still_held(const Place *copy)
+{
+	bool held = false;
+
+	pthread_mutex_lock(&copy->owner->lease_lock);
+	for (const Place *p = copy->owner->places; p != NULL && !held; p = p->next)
+		held = p->holds && p->held.token == copy->held.token &&
+			   slice_eq(lock_key_whole(&p->key), lock_key_whole(&copy->key));
+	pthread_mutex_unlock(&copy->owner->lease_lock);
+	return held;
+}
+
+/* ACQUIRE with a token only reads. Any other failure says nothing about the key, and the next renewal asks again. */
+Status
+places_check(kv_client *owner, kv_client *via, uint64_t lease, uint64_t deadline_ns)
+{
+	Buf held = { 0 };
+	Status st = copy_held(owner, lease, &held);
+
+	for (size_t at = 0; st == ST_OK && at < held.len && clock_mono_ns() < deadline_ns; at += sizeof(Place)) {
+		Place *p = (Place *) (void *) (held.data + at);
+		Call call = { .repeatable = true, .timeout_ms = deadline_left_ms(deadline_ns) + 1 };
+
+		p->name = slice_of(p->key.text + strlen(LOCK_KEY_START), p->name.len);
+		if (place_call(via, p, PROTO_LOCK_ACQUIRE, (kv_bytes){ NULL, 0 }, &call) == ST_NOT_FOUND &&
+			is_still_held(p))
+			st = status_fail(ST_LEASE_GONE,
+							 "the key of a lock on lease " LEASE_ID_FORMAT " was deleted or overwritten",
+							 lease);
+	}
+	buf_free(&held);
+	return st;
 }
