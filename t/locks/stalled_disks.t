@@ -58,7 +58,10 @@ sub renew_while_stalled
 	$leader->kvctl(qw(--timeout 2s cluster transfer), $stalled->name);
 	$cluster->slow_disk($_, 0) for $cluster->nodes;
 	$cluster->by_leader(sub { $_[0]->put('after', 'v') }, seconds => 120);
-	poll_until(sub { status_of('abandoned') eq 'NOT_FOUND' }, 60, 'the end of the lease that nobody renews');
+	poll_until(sub {
+		Kvd::Http->new($leader->port)->ask(POST => RENEW, body => '');
+		return status_of('abandoned') eq 'NOT_FOUND';
+	}, 60, 'the end of the lease that nobody renews');
 	return $late ? 'the renewal was late' : was_deposed() ? 'there was an election' : '';
 }
 

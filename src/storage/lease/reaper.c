@@ -276,8 +276,10 @@ reaper_step(uint64_t *nap_us)
 	Status st;
 
 	*nap_us = UINT64_C(1000) * WALK_MS / 2;
-	if (!wal_generation_open(generation) || kvstore_applied() < wal_gate_from())
+	if (!wal_generation_open(generation))
 		return ST_OK;
+	if (kvstore_applied() < wal_gate_from())
+		return lease_bridge(generation);
 	if (generation != r->generation)
 		begin_leading(r, generation);
 	st = turn(r);
