@@ -262,4 +262,8 @@ void forward_end(void);
 /* ---- serve_follower.c */
 void follower_forget(void);
 
+/* ---- history_mark.c */
+/* A step has returned `stepped`. Returns what counts instead: the task may have to wait, and run again. */
+KV_CHECK Status task_mark_history(Task *t, Status stepped);
+
 #endif

@@ -10,6 +10,7 @@
 #include "ipc/epoch.h"
 #include "ipc/nodestate.h"
 #include "storage/size_limit.h"
+#include "storage/history.h"
 
 /* A local read waits so long for what this node has passed back. It may be cut off from the leader by now. */
 #define PASSED_BACK_NS (1000 * MS_NS)
@@ -88,6 +89,9 @@ confirm(Task *t, CallRead how, uint32_t generation)
 	bool leads = wal_generation_open(generation);
 	Lsn index;
 
+	/* Rule H7: the leader takes a question for a position as a served call, but this one may still be refused. */
+	if (!history_knows_etcd())
+		how = CALL_READ_LEADER;
 	if (!leads && ((how == CALL_READ_LEADER && t->unary) || loop.for_follower))
 		return ST_NOT_LEADER;
 	if (t->arrival <= reads.done.arrivals && reads.done.generation == generation)

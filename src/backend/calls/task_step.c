@@ -8,8 +8,6 @@
 #include "storage/history.h"
 
 #define STEP_NS MS_NS
-/* Calls wait so long for the mark of etcd's API. Without a majority, local reads go on afterwards. */
-#define MARK_NS (1000 * MS_NS)
 
 /* ---- for methods */
 
@@ -86,44 +84,6 @@ task_needs_leader(Task *t)
 		(void) task_hold(t, wal_generation_open(wal_generation()) ? TASK_HELD : TASK_UNSENT);
 }
 
-/*
- * Rule H7. The mark precedes the cluster's first call, so that it does not raise the revision between two calls. A
- * follower serves a watch alone, so it asks its leader for a position.
- */
-static Status
-mark_first_call(Task *t)
-{
-	static CLIENT_STATE struct {
-		uint32_t generation;
-		Lsn end;
-		uint64_t until_ns;
-	} mark;
-	uint32_t generation = wal_generation();
-
-	op_end_read(loop.client);
-	if (!history_begun() || calls_shard_refusal() != NULL || rights_login_valid() != ST_OK)
-		return ST_OK;
-	KV_TRY(history_note_etcd_call());
-	if (history_knows_etcd())
-		return ST_OK;
-	if (!wal_generation_open(generation)) {
-		if (t->call.method->kind == CALL_STREAM)
-			KV_TRY(call_read(&t->call, CALL_READ_CONFIRMED));
-		op_end_read(loop.client);
-		return ST_OK;
-	}
-	if (mark.end == 0 || mark.generation != generation) {
-		if (wal_out_of_space() || history_insert_etcd(generation, &mark.end) != ST_OK)
-			return ST_OK; /* the next call tries again */
-		mark.generation = generation;
-		mark.until_ns = loop.now_ns + MARK_NS;
-	}
-	if (loop.now_ns >= mark.until_ns)
-		return ST_OK;
-	loop.held_for = lower_position(loop.held_for, mark.end);
-	return task_hold(t, TASK_HELD);
-}
-
 static Status
 run_method(Task *t)
 {
@@ -137,8 +97,6 @@ run_method(Task *t)
 	}
 	if (!m->any_shards && calls_shard_refusal() != NULL)
 		return call_fail(&t->call, CALL_FAILED_PRECONDITION, calls_shard_refusal());
-	if (!t->begun && !history_knows_etcd() && (!m->any_shards || loop.for_follower))
-		KV_TRY(mark_first_call(t));
 	if (m->kind == CALL_EACH && !t->unary)
 		return each_step(&t->call);
 	t->begun = true;
@@ -179,6 +137,8 @@ task_step(Task *t)
 		task_move(t, TASK_READY);
 		return;
 	}
+	if (!history_knows_etcd())
+		st = task_mark_history(t, st);
 	if (t->state != TASK_WRITING)
 		(void) task_admit_replies(t, 0);
 	task_count_bytes(t);

@@ -359,6 +359,10 @@ tell_current_leader(Call *call, ObserveState *s, CallRead how)
 
 	KV_TRY(etcd_request(call, &q));
 	KV_TRY(line_open(&s->line, q.name));
+	if (how == CALL_READ_CONFIRMED) {
+		KV_TRY(keys_check_rights(call->client, line_keys(&s->line), RIGHT_READ, "read"));
+		KV_TRY(call_mark_history(call));
+	}
 	KV_TRY(call_read(call, how));
 	return tell_leader(call, s, op_read_revision(call->client));
 }

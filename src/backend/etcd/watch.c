@@ -207,6 +207,11 @@ create(Call *call, WatchState *s, Slice message)
 		forget_watcher(s, w);
 		return refuse(call, reason);
 	}
+	st = call_mark_history(call);
+	if (st != ST_OK) {
+		forget_watcher(s, w);
+		return st;
+	}
 	s->next_id += q.watch_id == 0;
 	return send_notice(call, (Notice){ .id = w->id,
 									   .revision = w->next > now.revision ? now.revision : w->next - 1,

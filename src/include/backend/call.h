@@ -230,5 +230,7 @@ KV_CHECK Status call_log_in(Call *call, Slice user, Slice password);
  * had no leader for three election timeouts.
  */
 KV_CHECK Status call_wait(Call *call, uint64_t deadline_ns, Lsn position);
+/* Streams: a request is accepted, and has no reply yet (rule H7). It may end the read, and suspend the call. */
+KV_CHECK Status call_mark_history(Call *call);
 
 #endif

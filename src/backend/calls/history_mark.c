@@ -1,0 +1,87 @@
+/*
+ * history_mark.c - the first call that the cluster serves changes how history expires (rule H7).
+ *
+ * A call that is refused changes nothing. The mark raises the revision, so it enters the log before the call's own
+ * write, and a call that only reads runs again after it.
+ */
+#include "calls_internal.h"
+#include "common/process_local.h"
+#include "port/clock.h"
+#include "storage/history.h"
+
+/* Calls wait so long for the mark. Without a majority, local reads continue afterwards. */
+#define MARK_NS (1000 * MS_NS)
+
+static CLIENT_STATE struct {
+	uint32_t generation;
+	Lsn end;
+	uint64_t until_ns;
+} mark;
+
+/* *awaited: the mark is in this leader's log, and the call should wait for it. */
+static Status
+store_mark(bool *awaited)
+{
+	uint32_t generation = wal_generation();
+
+	*awaited = false;
+	op_end_read(loop.client);
+	if (!history_begun() || calls_shard_refusal() != NULL || rights_login_valid() != ST_OK)
+		return ST_OK;
+	KV_TRY(history_note_etcd_call());
+	if (history_knows_etcd() || !wal_generation_open(generation))
+		return ST_OK;
+	if (mark.end == 0 || mark.generation != generation) {
+		if (wal_out_of_space() || history_insert_etcd(generation, &mark.end) != ST_OK)
+			return ST_OK; /* the next call tries again */
+		mark.generation = generation;
+		mark.until_ns = loop.now_ns + MARK_NS;
+	}
+	*awaited = loop.now_ns < mark.until_ns;
+	return ST_OK;
+}
+
+static Status
+await_mark(Task *t)
+{
+	loop.held_for = lower_position(loop.held_for, mark.end);
+	return task_hold(t, TASK_HELD);
+}
+
+/* A follower serves a stream alone, so it asks for a position, and its leader then stores the mark. */
+Status
+call_mark_history(Call *call)
+{
+	bool awaited;
+
+	if (history_knows_etcd())
+		return ST_OK;
+	KV_TRY(store_mark(&awaited));
+	if (awaited)
+		return await_mark(task_of(call));
+	if (!history_knows_etcd() && !wal_generation_open(wal_generation()))
+		KV_TRY(call_read(call, CALL_READ_CONFIRMED));
+	op_end_read(call->client);
+	return ST_OK;
+}
+
+Status
+task_mark_history(Task *t, Status stepped)
+{
+	bool awaited;
+
+	if (!t->unary || t->finished || (t->call.method->any_shards && !loop.for_follower))
+		return stepped;
+	if (t->state == TASK_WRITING || t->has_written) {
+		if (t->state == TASK_WRITING || stepped == ST_OK)
+			(void) !store_mark(&awaited); /* the write cannot be taken back, and the next call tries again */
+		return stepped;
+	}
+	if (t->state != TASK_RUNNING || stepped != ST_OK)
+		return stepped;
+	KV_TRY(store_mark(&awaited));
+	if (!awaited)
+		return ST_OK;
+	task_reset(t);
+	return await_mark(t);
+}

@@ -1,0 +1,39 @@
+#!/usr/bin/perl
+#
+# first_call.t - only a call that is served turns off the expiry of history (rule H7).
+#
+use strict;
+use warnings;
+use Test::More;
+use FindBin;
+use lib "$FindBin::Bin/..";
+use Kvd::Cluster;
+use Kvd::Etcd;
+use Kvd::Test;
+
+my $dir = $ENV{HOME} = test_dir();
+run_command(kvd_bin('kvd'), '--make-secret', "$dir/secret");
+my $cluster = Kvd::Cluster->new(nodes => 2, proxy => 0, steady => 1,
+	settings => { peer_secret_file => "$dir/secret" })->start;
+my ($leader, $follower) = ($cluster->wait_leader, $cluster->followers);
+
+sub admin { my $node = shift; return run_command(kvd_bin('kvctl'), '-D', $node->dir, @_)->{out} =~ s/\n\z//r }
+sub ages { return join ' ', map { admin($_, qw(stats history.ages)) =~ /(\d)\s*\z/ } $leader, $follower }
+
+poll_until(sub { $leader->kvctl(qw(lease grant 1h))->{code} == 0 }, 60, 'the cluster to keep history');
+admin($leader, @$_) for [qw(user add boss --admin)], [qw(user add app app/=r)], [qw(auth required)];
+my $token = admin($leader, qw(token add app));
+for my $node ($leader, $follower) {
+	my $app = Kvd::Etcd->new($node->port, token => $token);
+	poll_until(sub { ($app->call('kv/put', { key => 'k' })->{code} // 0) == 7 }, 60, 'the user');
+	is($app->call(@$_)->{code}, 7, "$_->[0] is refused")
+		for [ 'kv/range', { key => 'k' } ], [ 'kv/range', { key => 'k', range_end => 'l' } ],
+		[ 'lease/grant', { TTL => 5 } ];
+	ok($app->watch(key => 'k')->{created}{canceled}, 'so is a watch');
+	is(ages(), '1 1', 'history still expires');
+}
+my $app = Kvd::Etcd->new($follower->port, token => $token);
+my @revisions = map { $app->must('kv/range', { key => 'app/a', range_end => 'app/b' })->{header}{revision} } 1, 2;
+is($revisions[0], $revisions[1], 'the mark precedes the first call that is served');
+ok(poll_until(sub { ages() eq '0 0' }, 60, 'the mark'), 'history no longer expires');
+done_testing;
