@@ -64,6 +64,11 @@ is(shown(($c->ask(['MULTI'], ['PING'], ['EXEC']))[-1]), '*-1\r\n', 'a key whose 
 one($c, 'WATCH', 'w');
 $other->ask([qw(SET w 1)], [qw(DEL w)]);
 is(shown(($c->ask(['MULTI'], ['PING'], ['EXEC']))[-1]), '*-1\r\n', 'one that came and went, absent before');
+for my $steps ([ [qw(SET w 1 NX)], [qw(DEL w)] ], [ [qw(RPUSH w a)], [qw(LPOP w)] ], [ [qw(INCR w)], [qw(DEL w)] ]) {
+	one($c, 'WATCH', 'w');
+	$other->ask(['MULTI'], @$steps, ['EXEC']);
+	is(shown(($c->ask(['MULTI'], ['PING'], ['EXEC']))[-1]), '*-1\r\n', "... also in one transaction: $steps->[0][0]");
+}
 
 say_why('what another door does counts the same');
 one($c, qw(SET w 1));

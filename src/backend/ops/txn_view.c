@@ -370,6 +370,7 @@ keep_value(Txn *t, TxnKey *k, Slice value, size_t len)
 		memmove(k->value, value.data, value.len);
 	k->len = len;
 	k->write = WRITE_PUT;
+	k->was_put = true;
 	return ST_OK;
 }
 

@@ -33,6 +33,7 @@ typedef struct TxnKey {
 	uint32_t place;        /* of its operation in the record, once they are numbered */
 	Cause cause;           /* of its last write; CAUSE_KIND: it has none */
 	bool shrinks;          /* the disk is full, and each of its writes has removed elements of a collection */
+	bool was_put;          /* the transaction has given it a value, which it may have deleted since */
 	bool aside;            /* txn_set_aside() */
 	bool merged;           /* `cause` does not stand for all its writes */
 	uint64_t expired_hash; /* the version of a hash without live fields that is stored there; 0: none */
@@ -133,12 +134,12 @@ txn_show_attributes(const TxnKey *k, Entry *e)
 		e->attributes.lease = 0;
 }
 
-/* Is there anything to do in the log? What is known to be absent need not be deleted. */
+/* Is there anything to do in the log? What is known to be absent need not be deleted, unless WATCH must see it. */
 static inline bool
 txn_is_written(const TxnKey *k)
 {
 	return k->write != WRITE_NOTHING &&
-		   !(k->write == WRITE_DELETE && k->need != NEED_NOTHING && k->seen == 0);
+		   !(k->write == WRITE_DELETE && k->need != NEED_NOTHING && k->seen == 0 && !k->was_put);
 }
 
 /* ---- txn_record.c, op_txn.c */
