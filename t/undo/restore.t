@@ -89,6 +89,22 @@ subtest 'a writer comes between the comparison and the write' => sub {
 	is_deeply($redis->call(LRANGE => 'app:list', 0, -1), ['new'], "the writer's key stays");
 };
 
+subtest 'a key gets a lease between the comparison and the write' => sub {
+	my $then = $c->put('late:changed', 'old')->{version};
+	$c->put("late:$_", 'new') for qw(changed added);
+	chomp(my $lease = $node->kvctl(qw(lease grant 10min))->{out});
+	my $own = Kvd::Redis->new($node->port);
+	$own->call('PING');
+	my $point = Kvd::StopPoint->new(revert => 'any');
+	$own->send_bytes(Kvd::Redis::encoded(qw(KVD REVERT late: WRITE ADDED), $then, 'late:', 'late;', 0));
+	$point->wait_held;
+	$node->kvctl('put', "late:$_", 'leased', '--lease', $lease) for qw(changed added);
+	$point->release;
+	$own->answer;
+	is_deeply($redis->call(qw(MGET late:changed late:added)), [qw(leased leased)], 'it is left alone');
+	$node->kvctl(qw(lease revoke), $lease);
+};
+
 subtest 'a time' => sub {
 	my $at = sprintf '@%.3f', time + 0.001;
 	is($node->kvctl('count', 'many:', '--at', $at)->{out}, "4500\n", 'the moment has passed');

@@ -61,7 +61,8 @@ typedef struct Step {
 	size_t from, to;                /* the part of them that one transaction writes */
 	uint64_t present;               /* of the missing keys, so many have been written by others meanwhile */
 	uint64_t expired[REVERT_ADDED]; /* of each kind, so many have expired meanwhile */
-	uint64_t kept_ms;               /* when the moment was last kept */
+	uint64_t leased[REVERT_ADDED + 1]; /* and so many have got a lease */
+	uint64_t kept_ms;                  /* when the moment was last kept */
 } Step;
 
 static const Listed *
@@ -367,22 +368,26 @@ put_old(Txn *t, Step *s, const Listed *item)
 	return op_collections_close(mark);
 }
 
-/*
- * Only missing keys and hashes with expired fields are checked. So the writers of other changed keys cause no conflict:
- * the later write wins.
- */
+/* Each key is read again, because a client may have created it or put it on a lease since it was listed. */
 static Status
 write_key(Txn *t, Step *s, const Listed *item)
 {
-	bool there = false, expired;
+	bool expired;
+	Entry e;
+	Status st = txn_peek(t, item->key, &e);
 
+	if (st != ST_OK && st != ST_NOT_FOUND)
+		return st;
+	if (st == ST_OK && s->asked->up_to == REVERT_MISSING) {
+		s->present++;
+		return ST_OK;
+	}
+	if (st == ST_OK && entry_lease(&e) != 0) {
+		s->leased[item->kind]++;
+		return ST_OK;
+	}
 	if (item->kind == REVERT_ADDED)
 		return txn_delete(t, item->key);
-	if (s->asked->up_to == REVERT_MISSING)
-		KV_TRY(txn_exists(t, item->key, &there));
-	s->present += there;
-	if (there)
-		return ST_OK;
 	KV_TRY(has_expired(s, item, txn_now(t), &expired));
 	s->expired[item->kind] += expired;
 	return expired ? ST_OK : put_old(t, s, item);
@@ -415,6 +420,7 @@ write_keys(Txn *t, void *arg)
 
 	s->present = 0;
 	memset(s->expired, 0, sizeof s->expired);
+	memset(s->leased, 0, sizeof s->leased);
 	t->copies_from = &s->past;
 	t->keep_moment = keep_while_copying;
 	t->get_past = get_past;
@@ -446,6 +452,10 @@ write_in_parts(Client *c, Step *s, size_t n)
 		for (int kind = 0; kind < REVERT_ADDED; kind++) {
 			s->asked->count[kind] -= s->expired[kind];
 			s->asked->count[REVERT_EXPIRED] += s->expired[kind];
+		}
+		for (int kind = 0; kind <= REVERT_ADDED; kind++) {
+			s->asked->count[kind] -= s->leased[kind];
+			s->asked->count[REVERT_LEASED] += s->leased[kind];
 		}
 		s->from = s->to;
 	}
