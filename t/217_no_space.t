@@ -13,6 +13,7 @@ use FindBin;
 use lib $FindBin::Bin;
 use Kvd::Test;
 use Kvd::Cluster;
+use Kvd::Preload;
 
 my $cluster = Kvd::Cluster->new(nodes => 3, proxy => 0)->start;
 is($cluster->by_leader(sub { $_[0]->put('before', 1) })->{status}, 'OK', 'the leader takes writes');
@@ -24,4 +25,19 @@ is($cluster->by_leader(sub { $_[0]->put('after', 2) }, seconds => 150)->{status}
 is($full->kvctl('config', 'reset', 'disk_reserve')->{code}, 0, 'there is space again');
 $cluster->wait_same;
 pass('all hold the same');
+
+subtest 'the members change while a node has no free byte' => sub {
+	plan skip_all => 'the full disk needs Linux' if $^O ne 'linux';
+	my ($node, $leaves) = $cluster->followers;
+	my ($flag, $file) = (test_dir() . '/full', $node->dir . '/kvd.members');
+	$cluster->stop_node($node);
+	$cluster->start_node($node, under => [ preload('full_disk'), "KVD_TEST_FULL_DISK=$flag" ]);
+	$cluster->wait_settled;
+	my $before = -s $file;
+	spew($flag, '');
+	change_members(sub { $cluster->kvctl(@_) }, qr/no member/, 'remove', $leaves->name);
+	ok(poll_until(sub { $node->log =~ /will be written when there is space/ }, 60, 'the warning'), 'it continues');
+	unlink $flag;
+	ok(poll_until(sub { -s $file < $before }, 60, 'the file'), '... and saves them later');
+};
 done_testing;

@@ -8,7 +8,12 @@
 #include "common/elog.h"
 #include "common/kv_assert.h"
 #include "consensus_internal.h"
+#include "port/clock.h"
 #include "storage/level.h"
+
+#define SAVE_AGAIN_MS 1000
+
+static uint64_t save_again_ms; /* 0: the file of members is written */
 
 RaftConfig
 raft_config_of(const MembershipAt *m)
@@ -55,16 +60,45 @@ log_members(void)
 	elog(LOG_LEVEL_LOG, "members: %s", text);
 }
 
+/* The log and the tables decide who is a member (rule C2). The file is a copy, so it can wait for space. */
+static void
+save_members(void)
+{
+	Status st = membership_file_write(&cons.current.members, cons.current.start);
+
+	if (st != ST_OK && st != ST_NO_SPACE)
+		elog_stop(st, "cannot write " MEMBERSHIP_FILE ": %s", status_detail());
+	if (st != ST_OK && save_again_ms == 0)
+		elog(LOG_LEVEL_WARNING, MEMBERSHIP_FILE " will be written when there is space: %s", status_detail());
+	save_again_ms = st == ST_OK ? 0 : clock_mono_ms() + SAVE_AGAIN_MS;
+}
+
+/* The node may have stopped before it could write the file. */
+static bool
+file_is_outdated(void)
+{
+	Membership m;
+	Lsn at;
+
+	return membership_file_read(&m, &at) == ST_OK && at != 0 && at < cons.current.start;
+}
+
+void
+configuration_turn(void)
+{
+	static bool checked;
+
+	if (save_again_ms != 0 ? clock_mono_ms() >= save_again_ms : !checked && file_is_outdated())
+		save_members();
+	checked = true;
+}
+
 static void
 use_members(void)
 {
-	Status st;
-
 	log_members();
 	peers_set_members(&cons.current.members, cons.current.start);
-	st = membership_file_write(&cons.current.members, cons.current.start);
-	if (st != ST_OK)
-		elog_stop(st, "cannot write " MEMBERSHIP_FILE ": %s", status_detail());
+	save_members();
 }
 
 void

@@ -433,6 +433,7 @@ every_while(uint64_t us)
 		cons.raft.timing.window = (uint64_t) config.replication_window;
 		moves_turn(us);
 		gate_turn();
+		configuration_turn();
 		kvstore_keep_log(cons.raft.role == RAFT_LEADER && cons.raft.config.n > 1 ? raft_needed(&cons.raft)
 																				 : UINT64_MAX);
 	}

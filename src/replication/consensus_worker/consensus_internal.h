@@ -76,6 +76,8 @@ void configuration_follow(const MembershipAt *incoming);
  * never falls. Whenever commit or the configuration has moved.
  */
 void configuration_publish_level(void);
+/* Write the file of members, if a full disk has prevented that. */
+void configuration_turn(void);
 
 /* ---- gate.c: may clients write? */
 void gate_open(void);
