@@ -276,6 +276,7 @@ settle(Copy *c)
 		return fetch_file_drop(c->last.part, st);
 	if (st == ST_CORRUPT || st == ST_FOREIGN) {
 		snprintf(why, sizeof why, "%s", status_detail());
+		fetch_client_report_damage(&c->client, transfer_list_file(c->list, c->last.i).number);
 		KV_TRY(fs_unlink(c->last.part));
 		return status_fail(
 			st,

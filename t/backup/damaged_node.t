@@ -27,8 +27,7 @@ my $compactor = Kvd::Shards::hold($bad, 'compactor'); # so the table stays
 
 my $r = $bad->kvctl('backup', test_dir() . '/named', '--node', $bad->name);
 like("$r->{code} $r->{err}", qr/\A4 .*on the node \S+:${\ $bad->port}\b.*cluster repair/, 'it cannot be copied');
-like($leader->kvctl(qw(cluster repair), $bad->name)->{err}, qr/only copies .* checkpoint --compact.* cluster replace$/m,
-	'no read has met the damage, so a repair is refused, and names the other ways');
+is($cluster->stats($bad)->{'replication.damaged'}, 1, 'the node knows that now, although no read has met the damage');
 $r = $bad->kvctl('backup', test_dir() . '/asked');
 like("$r->{code} $r->{err}", qr/\A0 .*warning: .*damaged/, 'unless it is named, kvctl goes on with the leader');
 is($bad->kvctl('backup', test_dir() . '/asked', '--verify')->{code}, 0, '... and that backup is whole');

@@ -14,7 +14,7 @@
 #define AT_NODE 16 /* in the request, after the cluster's id */
 #define ANSWER_SIZE 48
 #define ANSWER_MORE 16          /* for who has no control file of this cluster */
-#define READ_SIZE 24            /* number, offset, length, 0 */
+#define READ_SIZE 24            /* number, offset, length, check */
 #define READ_BYTES_MAX 4194304u /* at once */
 #define YIELD_US 9000           /* for a megabyte */
 #define PART_BYTES 196608       /* of a piece that waits, read at once */
@@ -117,14 +117,18 @@ cmd_snapshot_read(Client *c, const Request *r)
 	size_t at;
 	Status st;
 
-	if (r->header.length != READ_SIZE || get_u32(r->payload + 20) != 0) {
-		(void) status_fail(ST_BAD_REQUEST, "SNAPSHOT_READ has %d bytes, the last four 0", READ_SIZE);
+	if (r->header.length != READ_SIZE || get_u32(r->payload + 20) > 1) {
+		(void) status_fail(ST_BAD_REQUEST, "SNAPSHOT_READ has %d bytes, the last four 0 or 1", READ_SIZE);
 		return answer_error(c, r, ST_BAD_REQUEST, 0);
 	}
 	st = patient ? check_may_back_up(c) : check_proved(c);
 	if (st != ST_OK)
 		return answer_error(c, r, st, 0);
 	number = get_u64(r->payload);
+	if (get_u32(r->payload + 20) == 1) {
+		KV_TRY(answer_begin(c, &at));
+		return answer_done(c, r, at, snapshot_check_file(number));
+	}
 	offset = get_u64(r->payload + 8);
 	length = get_u32(r->payload + 16);
 	if (length > READ_BYTES_MAX)

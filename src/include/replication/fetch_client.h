@@ -77,4 +77,10 @@ fetch_client_is_open(const FetchClient *c)
 	return c->conn.fd >= 0 || c->call != NULL;
 }
 
+/*
+ * This file has arrived damaged. The other node checks its own, so that it knows if it needs a repair. Answers that are
+ * on their way are dropped. An older release refuses the request, so failures are ignored. status_detail() stays.
+ */
+void fetch_client_report_damage(FetchClient *c, uint64_t number);
+
 #endif

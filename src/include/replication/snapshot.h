@@ -30,6 +30,8 @@ KV_CHECK Status snapshot_read(uint64_t number, uint64_t offset, size_t length, B
 KV_CHECK Status snapshot_list(TransferList **out);
 /* REQUIRES that list. Compare every byte of its file i with the checksums, once for each file. CORRUPT, NOT_FOUND. */
 KV_CHECK Status snapshot_verify(const TransferList *list, uint64_t i);
+/* The same for the file that snapshot_read() knows by this number. With CORRUPT, this node counts as damaged. */
+KV_CHECK Status snapshot_check_file(uint64_t number);
 /* At the end of the connection; cheap when nothing is open. */
 void snapshot_close(void);
 

@@ -251,6 +251,23 @@ fetch_client_take_bytes(FetchClient *c, Buf *own, Slice *bytes)
 	return ST_OK;
 }
 
+void
+fetch_client_report_damage(FetchClient *c, uint64_t number)
+{
+	uint8_t ask[24] = { [20] = 1 };
+	char why[STATUS_DETAIL_MAX];
+	Status st = ST_OK;
+	Slice unused;
+
+	snprintf(why, sizeof why, "%s", status_detail());
+	put_u64(ask, number);
+	while (st == ST_OK && c->unanswered > 0)
+		st = fetch_client_answer(c, &unused);
+	if (st == ST_OK)
+		(void) !fetch_client_call(c, PROTO_SNAPSHOT_READ, slice_of(ask, sizeof ask), &unused);
+	(void) status_fail(ST_CORRUPT, "%s", why);
+}
+
 static Status
 greet(FetchClient *c, Control *self)
 {

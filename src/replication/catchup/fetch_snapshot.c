@@ -200,6 +200,7 @@ get_file(Incoming *in, const FetchItem *item)
 	if (st == ST_OK)
 		return fetch_stock_add(item);
 	if (st == ST_CORRUPT || st == ST_FOREIGN) {
+		fetch_client_report_damage(in->client, f->number);
 		KV_TRY(fs_unlink(path));
 		KV_TRY(remove_list());
 	}

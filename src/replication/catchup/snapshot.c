@@ -11,6 +11,7 @@
 #include <stdlib.h>
 
 #include "common/elog.h"
+#include "ipc/nodestate.h"
 #include "ipc/procslot.h"
 #include "port/fs.h"
 #include "storage/copies.h"
@@ -194,9 +195,30 @@ snapshot_verify(const TransferList *list, uint64_t i)
 
 	transfer_path(dir, f.number, sent, sizeof sent);
 	transfer_fetched_path(dir, &f, fetched, sizeof fetched);
-	if (strcmp(sent, fetched) != 0)
+	if (strcmp(sent, fetched) != 0 && !fs_is_file(fetched))
 		KV_TRY(fs_link(sent, fetched));
 	return transfer_verify(list, i, dir, NULL, NULL);
+}
+
+Status
+snapshot_check_file(uint64_t number)
+{
+	TransferList *list;
+	TransferSum sum;
+	Status st;
+
+	if (dir[0] == '\0')
+		return status_fail(ST_NOT_FOUND, "no snapshot is open on this connection");
+	KV_TRY(snapshot_list(&list));
+	transfer_list_sum(list, &sum);
+	st = status_fail(ST_NOT_FOUND, "the snapshot has no such file");
+	for (uint64_t i = 0; i < sum.files; i++)
+		if (transfer_list_file(list, i).number == number)
+			st = snapshot_verify(list, i);
+	transfer_list_free(list);
+	if (st == ST_CORRUPT)
+		atomic_store(&nodestate()->damaged, 1);
+	return st;
 }
 
 /* ---- house-keeping */

@@ -356,9 +356,7 @@ check_may_repair(const CheckVerdict *v, const Membership *now, uint64_t leader, 
 	if (v->outcome != CHECK_DIFFERS || !differs)
 		return refuse(
 			"the last comparison found no difference on it (to compare again: kvctl cluster check). "
-			"If only copies of its files meet damage, run kvctl checkpoint --compact on it. "
-			"If that does not help, or it does not start, give it an empty directory and run kvctl cluster "
-			"replace",
+			"If it does not start, give it an empty directory and run kvctl cluster replace",
 			name);
 	if (m->incarnation == leader)
 		return refuse("it is the leader. Let another node lead first: kvctl cluster transfer", name);
