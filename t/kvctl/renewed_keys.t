@@ -30,7 +30,8 @@ for my $command ([qw(dump --json)], [qw(export -)]) {
 	open $pipe{ $command->[0] }, '-|', kvd_bin('kvctl'), '-p', $node->port, @$command or die "kvctl: $!\n";
 	read $pipe{ $command->[0] }, my $first, 1;
 }
-must($r, (map { [ EXPIRE => $_, 9000 ] } qw(hash renewed)), map { [ SET => $_, qw(new EX 9000) ] } qw(reborn rewritten));
+must($r, (map { [ EXPIRE => $_, 9000 ] } qw(hash renewed)),
+	map { [ SET => $_, qw(new EX 9000) ] } qw(reborn rewritten));
 $clocks->jump(41);
 poll_until(sub { !$r->call(qw(EXISTS expires)) }, 60, 'the old deadline');
 for my $name (sort keys %pipe) {

@@ -123,9 +123,15 @@ check_model('after a crash');
 
 subtest 'a snapshot inside a batch' => sub {
 	set('snapshot_retention=1min');
-	my $v = $c->batch([ map { op(kind => 'put', key => "half$_", value => 1) } 1 .. 4 ])->{version};
-	$c->put('later', 1);
-	is(scalar @{ $c->scan(start => 'half', end => 'halg', snapshot => $v + 2)->{entries} }, 4, 'shows all of it');
+	my ($page, $try);
+	poll_until(sub {
+		my $prefix = 'half' . ++$try;
+		my $v = $c->batch([ map { op(kind => 'put', key => "$prefix:$_", value => 1) } 1 .. 4 ])->{version};
+		$c->put('later', 1);
+		$page = $c->scan(start => "$prefix:", end => "$prefix;", snapshot => $v + 2);
+		return $page->{status} ne 'SNAPSHOT_GONE';
+	}, 60, 'the WAL writer to know the setting');
+	is(scalar @{ $page->{entries} }, 4, 'shows all of it');
 	set('snapshot_retention=0');
 };
 

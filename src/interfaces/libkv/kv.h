@@ -814,10 +814,7 @@ typedef struct kv_held {
  * It waits for at most wait_ms, -1: without a limit, and keeps its place through failovers. It waits on another
  * connection, so other threads can use the handle. Meanwhile it renews a lease that this handle has granted or renewed
  * before. kv_cancel() ends all waits of the handle. KV_TIMEOUT, KV_LEASE_GONE. KV_NOT_FOUND: somebody deleted the
- * waiter's key.
- *
- * Until kv_unlock(), each renewal of the lease by this handle checks the holder's key. If somebody has deleted it, the
- * lease is lost for this handle, as if it had been revoked.
+ * waiter's key. Each renewal checks a holder's key: if that is gone, the lease is lost for this handle.
  *
  * After a failure of this call or the next two, the key may remain in the line until the lease's next renewal.
  */
