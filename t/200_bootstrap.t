@@ -294,6 +294,7 @@ $r = $node{n2}->start(fails => 1, args => [@memory]);
 like($r->{out}, qr/interrupted here: run it again/, 'cut off: a start is refused');
 $r = run_command(kvd_bin('kvd'), '-D', $node{n2}->dir, @memory, '--recover-alone', '--yes');
 is($r->{code}, 0, '--recover-alone --yes') or diag "$r->{out}$r->{err}";
+like($r->{out}, qr/Name a new folder in backup jobs/, '... says that the old folder takes no more backups');
 isnt(cluster_id($node{n2}), $before, 'a new cluster');
 launch($node{n2}, @memory);
 $node{n2}->wait_ready;

@@ -136,12 +136,29 @@ members_are_healthy(const Checklist *c, ChecklistFinding *f)
 	}
 }
 
+static bool
+majority_is_up(const Checklist *c)
+{
+	int lead = 0;
+
+	for (const ChecklistMember *m = c->member; m < c->member + c->members; m++)
+		if (m->voter)
+			lead += m->down ? -1 : 1;
+	return lead > 0;
+}
+
 static void
 members_are_up(const Checklist *c, ChecklistFinding *f)
 {
 	for (const ChecklistMember *m = c->member; m < c->member + c->members; m++) {
-		advise(f, "sudo systemctl start kvd  # on %s; if its disk is lost: kvctl setup replace FOLDER %s",
-			   m->name, m->name);
+		if (majority_is_up(c))
+			advise(f, "sudo systemctl start kvd  # on %s; if its disk is lost: kvctl setup replace FOLDER %s",
+				   m->name, m->name);
+		else
+			advise(f,
+				   "sudo systemctl start kvd  # on %s; if most disks are lost: \"A lost majority\" in "
+				   "cluster.md",
+				   m->name);
 		if (m->down)
 			report(c, f, "node %s is down%s%s", m->name, m->trouble[0] != '\0' ? ": " : "", m->trouble);
 	}

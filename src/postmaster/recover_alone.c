@@ -227,6 +227,7 @@ recover_alone(const Control *control, bool yes)
 	KV_TRY(fs_unlink(MARKER));
 	KV_TRY(fs_sync_dir("."));
 	printf("Done: this node is a cluster of one, with a new identity. Start it, then add others: kvctl "
-		   "cluster add\n");
+		   "cluster add, or kvctl setup install with their bundles\n"
+		   "Name a new folder in backup jobs and archive services now: the old one refuses this cluster.\n");
 	return ST_OK;
 }

@@ -14,7 +14,7 @@
 #define NOW_MS (1000 * DAY_MS)
 
 static Checklist node;
-static char found[4096];
+static char found[4096], last_fix[FINDING_TEXT];
 
 static void
 note(void *arg, const ChecklistFinding *f)
@@ -24,6 +24,7 @@ note(void *arg, const ChecklistFinding *f)
 	(void) arg;
 	assert_true(f->fix[0] != '\0' && f->text[0] != '\0');
 	assert_non_null(strstr(CHECKLIST_NAMES, f->check));
+	memcpy(last_fix, f->fix, sizeof last_fix);
 	snprintf(found + len, sizeof found - len, "%s %s", severity_name(f->severity), f->check);
 }
 
@@ -137,6 +138,10 @@ members(void **state)
 	expect_findings("warning voters");
 	node.member[2].down = true;
 	expect_findings("problem nodes");
+	assert_non_null(strstr(last_fix, "setup replace"));
+	node.member[1].down = node.member[2].down = true;
+	expect_findings("problem nodesproblem nodes");
+	assert_non_null(strstr(last_fix, "A lost majority"));
 	node.member[2].trouble = "it has a damaged table";
 	expect_findings("problem nodes");
 	node.alarm = "contents differ";
