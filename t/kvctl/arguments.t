@@ -72,6 +72,7 @@ my %USES = (
 	'user --valid' => ['set app --valid %'],
 	'token --valid' => ['add nobody --valid %'],
 	'setup --valid' => ['renew missing --valid %'],
+	'setup --time' => ['install missing --restore backups --time %'],
 	'top --interval' => ['--interval % --format json'],
 	'help --timeout' => ['--timeout %'],
 	(map { ("$_ --wait" => ['--wait %']) } qw(start stop restart)),
@@ -143,7 +144,7 @@ for my $name (sort { $type_of{$a} cmp $type_of{$b} or $a cmp $b } grep { $USES{$
 	cross($name, $type_of{$name}, sub { use_with($name, @_) }, $USES{$name}[1]);
 	$redis->call(qw(DEL put counted loaded)); # else they expire between two outputs that are compared
 	$redis->call(qw(SET swapped 1));
-	next if $type_of{$name} ne 'moment';
+	next if $type_of{$name} ne 'moment' || $name eq 'setup --time'; # without a bundle, it reads no backup
 	my $year = strftime('%Y', localtime $then - 1000 * 86400);
 	like(use_with($name, '1000d ago')->{err}, qr/history reaches back only|\b$year-/, '... also one with "ago"');
 	next if $name !~ /--at/;

@@ -104,6 +104,13 @@ for my $line ((grep {/redis-cli|curl/} @lines), 'redis-cli --cacert ca.pem -u "$
 like(Kvd::Redis->new($port[2])->call(qw(GET hello)), qr/\ANOAUTH/, 'a login is required');
 is(kvctl('-D', "$dir/d2", qw(config get tls))->{out}, "require\n", '... and TLS');
 is(kvctl('-D', "$dir/d2", qw(config get follower_requests))->{out}, "forward\n", 'any node serves any request');
+my $to_leader = qr/ask the leader: kvctl -h 127\.0\.0\.1 -p (?:$port[1]|$port[2]|$port[3]) hotkeys/;
+ok(poll_until(
+	sub { 2 == grep { kvctl('-D', "$dir/d$_", qw(--format table hotkeys))->{err} =~ $to_leader } 1 .. 3 }, 60,
+	'two hints'), 'hotkeys at a follower names the leader');
+like(as_client(@login, 'kvctl --timeout 60s user add shop shop:=rw >shop.password', 'chmod 600 shop.password',
+	'KVD_USER=shop KVD_PASSWORD_FILE=shop.password kvctl --timeout 60s lock job true')->{err},
+	qr/user grant USER 'lock:/, 'a denied lock names the grant that it needs');
 
 say_why('new certificates, while a client connects again and again');
 my $loop = "for i in \$(seq 5000); do kvctl get hello; if [ -e '$dir/end' ]; then exit; fi; sleep 0.02; done";
@@ -132,11 +139,17 @@ for my $case ([ 3, 'replace', $folder, 'n3' ], [ 4, 'add', $folder, $host[4] ]) 
 
 say_why('the same bundles after the loss of all nodes, and of one disk');
 is(as_client(@login, "kvctl --timeout 60s backup '$dir/backups'")->{code}, 0, 'a backup');
+my $mistake = as_client(@login, 'kvctl --timeout 60s put hello mistake')->{out} =~ s/\n//r;
+is(as_client(@login, "kvctl --timeout 60s backup '$dir/backups'")->{code}, 0, 'another one, after a mistake');
+my ($good) = kvctl('backup', "$dir/backups", '--list')->{out} =~ /\A(\w+)/;
 my @restore = ('install', bundle(1), '-D', "$dir/d1", '--restore', "$dir/backups");
 refused('the data of a node', @restore);
+refused('only one of', @restore, '--backup', $good, '--lsn', $mistake);
+refused('--time needs --restore', 'install', bundle(1), '-D', "$dir/absent", qw(--time 14:59));
 stop_all();
 remove_tree(glob "$dir/d[0-9]");
-setup(@restore);
+is(kvctl('setup', @restore, '--time', '2001-01-01 00:00')->{code}, 2, 'a time before the backups is refused');
+setup(@restore, '--backup', $good);
 wait_for_voters(1);
 for my $n (2, 3, 2) {
 	kvctl(qw(stop -D), "$dir/d$n");

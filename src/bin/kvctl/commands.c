@@ -461,10 +461,14 @@ const Command command_table[] = {
 	  "  --ca-key FILE      the key of that CA, which is not copied\n"
 	  "  --shard-of FOLDER  new: use the CA, secret and administrator of that cluster, to become its shard\n"
 	  "  --restore FOLDER   install: begin with the newest data of these backups; the other nodes then join\n"
+	  "  --time MOMENT      with --restore: the data as it was then, such as '2026-12-18 14:59:07'\n"
+	  "  --lsn N            with --restore: as the writes with versions below N had left it\n"
+	  "  --backup ID        with --restore: as of the end of this backup\n"
 	  "  --no-start         install: only make the data directory\n"
 	  "  --any-host         install: do not check that this machine has the node's address\n",
 	  run_setup, 1, -1, { LIST("--name"), LIST("-c"), AGE("--valid"), VALUE("--ca"), VALUE("--ca-key"),
-	    VALUE("--shard-of"), VALUE("--restore"), FLAG("--no-start"), FLAG("--any-host") } },
+	    VALUE("--shard-of"), VALUE("--restore"), MOMENT("--time"), VALUE("--lsn"), VALUE("--backup"),
+	    FLAG("--no-start"), FLAG("--any-host") } },
 	{ "help", "[COMMAND]", "list the commands, or explain one", "", run_help, 0, 1, NO_OPTIONS },
 };
 const int command_count = (int) (sizeof command_table / sizeof command_table[0]);

@@ -249,6 +249,27 @@ run_clients(Ctl *ctl, const Args *a)
 	return end_connections(ctl, "ID", a->positional[1].data);
 }
 
+/* A follower's list lacks the requests that it forwards, so it is usually empty. ROLE names its leader. */
+static void
+point_to_leader(Ctl *ctl)
+{
+	kv_bytes word = kv_str("ROLE");
+	kv_answer *role = NULL;
+	char text[512];
+
+	if (kv_call(ctl->client, &word, 1, NULL, &role) != KV_OK)
+		return;
+	if (role->count > 2 && slice_eq(slice_kv(role->elements[0].text), slice_str("slave")) &&
+		role->elements[2].integer > 0) {
+		snprintf(text, sizeof text,
+				 "a follower counts only its local reads; ask the leader: kvctl -h %.*s -p %d hotkeys",
+				 (int) role->elements[1].text.len, (const char *) role->elements[1].text.data,
+				 (int) role->elements[2].integer);
+		ctl_warn(ctl, text);
+	}
+	kv_answer_free(role);
+}
+
 int
 run_hotkeys(Ctl *ctl, const Args *a)
 {
@@ -266,5 +287,7 @@ run_hotkeys(Ctl *ctl, const Args *a)
 		fputs("Estimated from a sample of this node's last minute.\n", ctl->out.file);
 	show_members(&ctl->out, keys, columns, COUNT(columns));
 	kv_answer_free(keys);
+	if (output_is_table(&ctl->out))
+		point_to_leader(ctl);
 	return EXIT_DONE;
 }

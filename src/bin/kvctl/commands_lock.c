@@ -144,6 +144,8 @@ run_locked(Ctl *ctl, const Locking *l, kv_held **held, bool *lost)
 		return lock_command_run(ctl, l->command, l->lease, l->ttl_ms, lost);
 	if (code == KV_TIMEOUT && l->wait_ms >= 0)
 		return ctl_fail_hint(ctl, KV_CONDITION_FAILED, "the command was not started");
+	if (code == KV_DENIED)
+		return ctl_fail_hint(ctl, code, "a lock needs: kvctl user grant USER 'lock:{NAME}/=rw'");
 	(void) ctl_fail(ctl, code);
 	/* The exit code 5 says that the command has run. */
 	return code == KV_OUTCOME_UNKNOWN || code == KV_NOT_FOUND ? EXIT_REFUSED : exit_code_of(code);

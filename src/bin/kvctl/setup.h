@@ -24,6 +24,9 @@ enum {
 	SETUP_CA_KEY,
 	SETUP_SHARD_OF,
 	SETUP_RESTORE,
+	SETUP_TIME, /* these three are passed on to kvd --restore */
+	SETUP_LSN,
+	SETUP_BACKUP,
 	SETUP_NO_START,
 	SETUP_ANY_HOST
 };

@@ -491,7 +491,10 @@ static const Step steps[] = {
 	{ "add", "FOLDER HOST...", 3, INT32_MAX, FOR_CERTIFICATES | OF(SETUP_SETTING), add_nodes },
 	{ "replace", "FOLDER NODE [HOST]", 3, 4, FOR_CERTIFICATES | OF(SETUP_SETTING), replace_node },
 	{ "renew", "FOLDER", 2, 2, FOR_CERTIFICATES, renew_certificates },
-	{ "install", "BUNDLE [-D DIR]", 2, 2, OF(SETUP_RESTORE) | OF(SETUP_NO_START) | OF(SETUP_ANY_HOST), NULL },
+	{ "install", "BUNDLE [-D DIR]", 2, 2,
+	  OF(SETUP_RESTORE) | OF(SETUP_TIME) | OF(SETUP_LSN) | OF(SETUP_BACKUP) | OF(SETUP_NO_START) |
+		  OF(SETUP_ANY_HOST),
+	  NULL },
 };
 
 static int

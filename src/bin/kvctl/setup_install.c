@@ -35,7 +35,8 @@ typedef struct Install {
 	const char *backups; /* to restore from, or NULL */
 	SetupPath keys;      /* the folder for them */
 	bool is_service;
-	uid_t user; /* of the node */
+	const char *point_option, *point; /* such as --time and its value; NULL: the newest data */
+	uid_t user;                       /* of the node */
 	gid_t group;
 	bool is_installed; /* the directory is this node's already */
 	bool has_unused;   /* it is that of a server that nobody has used, such as a package has started */
@@ -216,8 +217,25 @@ is_this_machine(const char *host)
 }
 
 static Status
+choose_point(Install *in, const Args *a)
+{
+	for (int i = SETUP_TIME; i <= SETUP_BACKUP; i++) {
+		if (a->option[i] == NULL)
+			continue;
+		if (in->point != NULL)
+			return status_fail(ST_USAGE, "give only one of --time, --lsn and --backup");
+		in->point_option = command_find("setup")->option[i].name;
+		in->point = a->option[i]->data;
+		if (in->backups == NULL)
+			return status_fail(ST_USAGE, "%s needs --restore FOLDER", in->point_option);
+	}
+	return ST_OK;
+}
+
+static Status
 check_all(Install *in, const Args *a)
 {
+	KV_TRY(choose_point(in, a));
 	KV_TRY(bundle_read(a->positional[1].data, &in->bundle));
 	KV_TRY(setup_parse_address(part(in, BUNDLE_ADDRESS), &in->at));
 	KV_TRY(certificate_check_time(slice_buf(&in->bundle.part[BUNDLE_CERTIFICATE]), &in->days));
@@ -310,7 +328,7 @@ restore_data(const Install *in)
 	char kvd[CTL_PATH_MAX];
 
 	kvd_path(in->ctl, kvd, sizeof kvd);
-	return run_program(WORDS(kvd, "-D", in->dir, "--restore", in->backups));
+	return run_program(WORDS(kvd, "-D", in->dir, "--restore", in->backups, in->point_option, in->point));
 }
 
 /* ---- the start */
@@ -450,6 +468,9 @@ install(Install *in, const Args *a)
 			in->dir);
 	terminal_printf(out, "%s %s. Its certificate is valid for %d days.\n", part(in, BUNDLE_NAME), state,
 					in->days);
+	if (in->backups != NULL)
+		terminal_printf(out,
+						"It has the bundle's settings. Next, install the other bundles without --restore.\n");
 	terminal_printf(out, "The bundle has secrets, so delete the copy that you made for this machine.\n");
 	return ST_OK;
 }
