@@ -12,6 +12,8 @@
 
 #define JOIN_HEAD 9
 
+_Static_assert((JOINS_MAX & (JOINS_MAX - 1)) == 0, "keep_fairly() finds a share bit by bit");
+
 /* ---- families */
 
 Cut
@@ -198,12 +200,88 @@ by_subject(const void *a, const void *b)
 }
 
 static int
-by_importance(const void *a, const void *b)
+by_age(const void *a, const void *b)
+{
+	return newest_first(a, b);
+}
+
+static int
+pins_first(const void *a, const void *b)
 {
 	const Join *x = a, *y = b;
 	int order = (y->kind == JOIN_PINNED) - (x->kind == JOIN_PINNED);
 
-	return order != 0 ? order : newest_first(x, y);
+	return order != 0 ? order : compare_subjects(x, y);
+}
+
+/* How many of the sorted joins agree with the first one in the byte `depth` of their first family? */
+static size_t
+branch_length(const Join *j, size_t n, size_t depth)
+{
+	size_t i = 1;
+
+	while (i < n && j[i].family[0].bytes[depth] == j->family[0].bytes[depth])
+		i++;
+	return i;
+}
+
+/* How many joins are left if each branch keeps at most `share`? */
+static size_t
+left_with(const Join *j, size_t n, size_t depth, size_t share)
+{
+	size_t left = 0;
+
+	for (size_t i = 0, len; i < n; i += len) {
+		len = branch_length(j + i, n - i, depth);
+		left += len < share ? len : share;
+	}
+	return left;
+}
+
+/*
+ * Move `room` of the n sorted joins to the front. Their first families agree in `depth` bytes. The branches after those
+ * get equal shares, so a program that makes ever new families displaces only its own (rule P7).
+ */
+static void
+keep_fairly(Join *j, size_t n, size_t depth, size_t room)
+{
+	size_t share = 0, spare, kept = 0;
+
+	if (room == n || room == 0)
+		return;
+	while (depth < CUT_MAX && j->family[0].bytes[depth] == j[n - 1].family[0].bytes[depth])
+		depth++;
+	if (depth == CUT_MAX) {
+		qsort(j, n, sizeof *j, by_age);
+		return;
+	}
+	for (size_t step = JOINS_MAX; step > 0; step /= 2)
+		if (left_with(j, n, depth, share + step) <= room)
+			share += step;
+	spare = room - left_with(j, n, depth, share);
+	for (size_t i = 0, len; i < n; i += len) {
+		size_t part;
+
+		len = branch_length(j + i, n - i, depth);
+		part = len <= share ? len : share + (spare > 0);
+		spare -= part > share;
+		keep_fairly(j + i, len, depth + 1, part);
+		memmove(j + kept, j + i, part * sizeof *j);
+		kept += part;
+	}
+}
+
+/* Leave JOINS_MAX of the n joins, with all pins among them. */
+static void
+shorten(Join *j, size_t n)
+{
+	size_t pins = 0;
+
+	qsort(j, n, sizeof *j, pins_first);
+	while (pins < JOINS_MAX && j[pins].kind == JOIN_PINNED)
+		pins++;
+	keep_fairly(j + pins, n - pins, 0, JOINS_MAX - pins);
+	qsort(j, JOINS_MAX, sizeof *j, by_subject);
 }
 
 void
@@ -220,9 +298,8 @@ joins_tidy(Buf *list, uint64_t now_ms)
 			(kept == 0 || compare_subjects(&j[kept - 1], &j[i]) != 0))
 			j[kept++] = j[i];
 	if (kept > JOINS_MAX) {
-		qsort(j, kept, sizeof *j, by_importance);
+		shorten(j, kept);
 		kept = JOINS_MAX;
-		qsort(j, kept, sizeof *j, by_subject);
 	}
 	list->len = kept * sizeof *j;
 }

@@ -353,6 +353,17 @@ rights_grant_read(Slice internal)
 	return r != NULL && (r->rights & RIGHT_READ) != 0;
 }
 
+bool
+rights_grant_any(Slice name)
+{
+	const GrantRange *r;
+
+	if (rights_on_all(RIGHT_READ))
+		return true;
+	r = grants_find(&my_client->rights.grants, name);
+	return r != NULL && (r->rights & RIGHTS_OF_KEYS) != 0;
+}
+
 Status
 rights_judge_name(Slice name, unsigned wanted, const char *what)
 {

@@ -3,6 +3,7 @@
  */
 #include "backend/joining.h"
 
+#include "backend/rights.h"
 #include "ops_internal.h"
 #include "storage/joined.h"
 #include "txn_view.h"
@@ -10,6 +11,14 @@
 /* A batch without conditions is a part of a bulk load from one of these sizes on. */
 #define BULK_OPS 100
 #define BULK_BYTES 131072
+
+/* A request may name a key that is never judged. Its user has no say in where the keys of others are kept. */
+static void
+note_key(Cut *first, uint8_t space, Slice key)
+{
+	if (!shard_is_hashed() && rights_grant_any(key))
+		joined_note(first, space, key, my_client->rights.account);
+}
 
 void
 txn_join_nothing(Txn *t)
@@ -20,7 +29,7 @@ txn_join_nothing(Txn *t)
 void
 txn_join_named(Txn *t, uint8_t space, Slice key)
 {
-	joined_note(&t->first_joined, space, key);
+	note_key(&t->first_joined, space, key);
 }
 
 void
@@ -31,7 +40,7 @@ txn_join_used(Txn *t)
 	for (size_t i = 0; i < t->keys.n; i++) {
 		Slice key = txn_key_at(t, i)->key;
 
-		joined_note(&t->first_joined, key.data[0], op_key_place(key));
+		note_key(&t->first_joined, key.data[0], op_key_place(key));
 	}
 }
 
@@ -40,8 +49,8 @@ op_join_pair(uint8_t space, Slice one, Slice other)
 {
 	Cut first = { 0 };
 
-	joined_note(&first, space, one);
-	joined_note(&first, space, other);
+	note_key(&first, space, one);
+	note_key(&first, space, other);
 }
 
 void
@@ -61,5 +70,5 @@ op_join_batch(const Client *c)
 		return;
 	first.len = 0;
 	while (reader_left(&r) > 0 && op_decode(&r, &op) == ST_OK)
-		joined_note(&first, op.key.data[0], op_key_place(op.key));
+		note_key(&first, op.key.data[0], op_key_place(op.key));
 }

@@ -456,6 +456,20 @@ pass_on_allowed(void *arg, const Event *e)
 	return may_read(e->key, e->key, false) == ST_OK ? pass_on(w, *e) : ST_OK;
 }
 
+/* EventVisit. The deletion of a range does not concern a client that may read none of it. */
+static Status
+drop_foreign_range(void *arg, const Event *e)
+{
+	Watch *w = arg;
+	bool last, concerns = true;
+
+	if (e->kind == EVENT_RANGE) {
+		KV_TRY(buf_set(&w->from, e->key));
+		KV_TRY(rights_next_span(&w->from, e->end, e->end.len == 0, &w->to, &last, &concerns));
+	}
+	return concerns ? w->visit(w->arg, e) : ST_OK;
+}
+
 /* ---- pages */
 
 void
@@ -494,10 +508,12 @@ read_feed(Watch *w, EventVisit visit, void *arg, FeedPage *page)
 	if (w->suspended)
 		skip = NULL;
 	KV_TRY(check_rights(w));
-	if (w->rights != WATCH_ALLOWED_ONLY)
-		return changes_read(w->feed, until, skip, visit, arg, page);
 	w->visit = visit;
 	w->arg = arg;
+	if (w->rights == WATCH_UNCHECKED && !rights_on_all(RIGHT_READ))
+		return changes_read(w->feed, until, skip, drop_foreign_range, w, page);
+	if (w->rights != WATCH_ALLOWED_ONLY)
+		return changes_read(w->feed, until, skip, visit, arg, page);
 	w->events = 0;
 	KV_TRY(changes_read(w->feed, until, skip, pass_on_allowed, w, page));
 	page->events = w->events;

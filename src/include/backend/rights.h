@@ -52,6 +52,8 @@ rights_reads(Slice internal)
 
 /* Does a grant allow it? This notes no refusal. */
 bool rights_grant_read(Slice internal);
+/* The same for reading or writing a key as clients name it. */
+bool rights_grant_any(Slice name);
 
 /* For rights_look() */
 void rights_renew(void);

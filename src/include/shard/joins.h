@@ -10,7 +10,7 @@
 
 #include "shard/ownership.h"
 
-#define JOINS_MAX 4096 /* of a longer list, the oldest ones are dropped */
+#define JOINS_MAX 4096 /* of a longer list, the prefixes that have the most lose some */
 #define JOIN_PINS_MAX 1024
 #define JOIN_KEPT_MS (UINT64_C(8) * 86400000) /* longer than the pause of a weekly job */
 

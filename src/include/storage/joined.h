@@ -12,8 +12,11 @@
 size_t joined_shmem_size(void);
 void joined_shmem_init(void *mem);
 
-/* One atomic operation uses this client's key of this keyspace. *first: its first key, empty at the beginning. */
-void joined_note(Cut *first, uint8_t space, Slice key);
+/*
+ * One atomic operation uses this client's key of this keyspace. *first: its first key, empty at the beginning.
+ * account: that of its user (rule P7).
+ */
+void joined_note(Cut *first, uint8_t space, Slice key, uint16_t account);
 /* Has this session sent a batch of a bulk load? is_bulk: it does so now. */
 bool joined_session_loads(uint64_t session, bool is_bulk);
 

@@ -28,7 +28,7 @@ typedef union Packed {
 
 /* Writer: the backend that has exchanged `hash`. Readers skip a slot whose words do not have that hash. */
 typedef struct Slot {
-	_Atomic uint64_t hash, time_ms, word[WORDS];
+	_Atomic uint64_t hash, time_ms, account, word[WORDS];
 } Slot;
 
 typedef struct Shared {
@@ -67,25 +67,50 @@ mark_unsaved(void)
 	(void) atomic_compare_exchange_strong(&sh->unsaved_ns, &none, clock_mono_ns());
 }
 
-/* The slot with this hash, or else the oldest one that could have it. */
 static Slot *
-slot_for(uint64_t hash)
+probe(uint64_t hash, uint64_t i)
 {
-	Slot *oldest = &sh->slot[hash % JOINS_MAX];
+	return &sh->slot[(hash + i) % JOINS_MAX];
+}
 
+/* A free or stale slot is taken first, and then one of the account that has the most. The new join counts, too. */
+static int
+dispensability(const Slot *s, uint64_t hash, uint16_t account, uint64_t now_ms)
+{
+	uint64_t owner = atomic_load(&s->account);
+	int n = owner == account;
+
+	if (now_ms >= atomic_load(&s->time_ms) + RENEW_MS)
+		return PROBES + 2;
+	for (uint64_t i = 0; i < PROBES; i++)
+		n += atomic_load(&probe(hash, i)->account) == owner;
+	return n;
+}
+
+/* The slot with this hash, or else the oldest of the most dispensable ones that could have it. */
+static Slot *
+slot_for(uint64_t hash, uint16_t account, uint64_t now_ms)
+{
+	Slot *best = probe(hash, 0);
+	int most = 0;
+
+	for (uint64_t i = 0; i < PROBES; i++)
+		if (atomic_load(&probe(hash, i)->hash) == hash)
+			return probe(hash, i);
 	for (uint64_t i = 0; i < PROBES; i++) {
-		Slot *s = &sh->slot[(hash + i) % JOINS_MAX];
+		Slot *s = probe(hash, i);
+		int n = dispensability(s, hash, account, now_ms);
 
-		if (atomic_load(&s->hash) == hash)
-			return s;
-		if (atomic_load(&s->time_ms) < atomic_load(&oldest->time_ms))
-			oldest = s;
+		if (n > most || (n == most && atomic_load(&s->time_ms) < atomic_load(&best->time_ms))) {
+			best = s;
+			most = n;
+		}
 	}
-	return oldest;
+	return best;
 }
 
 static void
-note(const Join *j)
+note(const Join *j, uint16_t account)
 {
 	uint64_t now = clock_wall_ms(), hash, was;
 	Packed p = { 0 };
@@ -94,19 +119,20 @@ note(const Join *j)
 	memcpy(p.byte, j->family, sizeof j->family);
 	p.byte[sizeof j->family] = j->kind;
 	hash = hash_of(&p);
-	s = slot_for(hash);
+	s = slot_for(hash, account, now);
 	was = atomic_load(&s->hash);
 	if ((was == hash && now < atomic_load(&s->time_ms) + RENEW_MS) ||
 		!atomic_compare_exchange_strong(&s->hash, &was, hash))
 		return;
 	atomic_store(&s->time_ms, now);
+	atomic_store(&s->account, account);
 	for (size_t i = 0; i < WORDS; i++)
 		atomic_store(&s->word[i], p.word[i]);
 	mark_unsaved();
 }
 
 void
-joined_note(Cut *first, uint8_t space, Slice key)
+joined_note(Cut *first, uint8_t space, Slice key, uint16_t account)
 {
 	Join j;
 
@@ -117,7 +143,7 @@ joined_note(Cut *first, uint8_t space, Slice key)
 	if (first->len == 0)
 		*first = cut_of_key(key);
 	else if (join_of_keys(cut_slice(first), key, &j))
-		note(&j);
+		note(&j, account);
 }
 
 bool

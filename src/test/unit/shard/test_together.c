@@ -4,6 +4,7 @@
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
+#include <stdio.h>
 
 #include <cmocka.h>
 
@@ -59,6 +60,34 @@ only_pins_last(void **state)
 	assert_int_equal(list.len, 2 * sizeof pin);
 	joins_tidy(&list, JOIN_KEPT_MS);
 	assert_int_equal(list.len, sizeof pin);
+	buf_free(&list);
+}
+
+static void
+a_crowded_prefix_displaces_only_itself(void **state)
+{
+	Buf list = { 0 };
+	const Join *j;
+	char name[32];
+	size_t n;
+
+	(void) state;
+	use(&list, "team:a:job:1", "team:a:queue");
+	use(&list, "team:c:job:1", "team:c:queue");
+	for (int i = 0; i < 2 * JOINS_MAX; i++) {
+		Join newer;
+
+		(void) snprintf(name, sizeof name, "team:b:%d:", i);
+		newer = join_of_prefixes(JOIN_USED, slice_str(i % 2 != 0 ? name : "team:b:"), slice_str(name));
+		newer.time_ms = 1;
+		assert_int_equal(buf_append(&list, &newer, sizeof newer), ST_OK);
+	}
+	joins_tidy(&list, 1);
+	joins_tidy(&list, 1); /* it would drop a join that the first call has doubled */
+	j = joins_of(&list, &n);
+	assert_int_equal(n, JOINS_MAX);
+	assert_string_equal((const char *) j[0].family[0].bytes, "team:a:");
+	assert_string_equal((const char *) j[n - 1].family[0].bytes, "team:c:");
 	buf_free(&list);
 }
 
@@ -119,6 +148,7 @@ main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(cuts_go_around_families),
 		cmocka_unit_test(only_pins_last),
+		cmocka_unit_test(a_crowded_prefix_displaces_only_itself),
 		cmocka_unit_test(a_group_stays_or_moves_as_one_range),
 		cmocka_unit_test(an_empty_gap_moves_only_to_empty_a_shard),
 	};
