@@ -80,7 +80,26 @@ say_why('after FLUSHALL, while clients have written some keys anew');
 	$c->ask([qw(SELECT 3)], [qw(SET elsewhere 1)]);
 	$other->kvctl('backup', $backups, '-D', $other->dir);
 	like($other->kvctl(@$_)->{err}, qr/warning: .*other Redis databases/, "$_->[0] $_->[-1] says what it leaves out")
-		for [ @restore, '--missing' ], [qw(dump --json --local)], [ qw(dump --json --prefix), '' ];
+		for [ @restore, qw(--as copy:) ], [qw(dump --json --local)], [ qw(dump --json --prefix), '' ];
+
+	$c->ask([qw(SET p:timed old EX 3600)], [ qw(RPUSH p:list), 1 .. 5000 ], [qw(SELECT 0)], [qw(SET p:zero old)]);
+	$other->kvctl('backup', $backups, '-D', $other->dir);
+	$c->ask(['FLUSHALL'], [qw(SET p:zero new)], [qw(SELECT 3)], [qw(HSET p:new f v)]);
+	$other->kvctl(@restore, '--missing');
+	my $keys = sub { join ' ', sort @{ $c->call(qw(KEYS *)) } };
+	is($keys->(), 'elsewhere p:list p:new p:timed', '--missing covers all databases');
+	my @some = ('restore', $backups, qw(--prefix p:));
+	like($other->kvctl(@some, qw(--database 3))->{err}, qr/the server has keys/, 'keys are not mixed in database 3');
+	is($other->kvctl(@some, '--replace')->{out} . $c->call(qw(EXISTS p:new)), "1\n1", '--replace leaves it alone');
+	$other->kvctl(@some, qw(--replace --database 3));
+	is($keys->(), 'elsewhere p:list p:timed', '... unless it is named');
+	$other->kvctl('dump', "$dir/3.json", qw(--database 3));
+	is($other->kvctl('load', "$dir/3.json", qw(--database 16))->{code}, 2, 'load refuses a database that kvd lacks');
+	$other->kvctl('load', "$dir/3.json", qw(--database 4));
+	$c->call(qw(SELECT 4));
+	is($keys->() . ' ' . $c->call(qw(LLEN p:list)), 'elsewhere p:list p:timed 5000', 'load --database');
+	cmp_ok($c->call(qw(TTL p:timed)), '>', 0, '... and the TTL has survived both');
+	is($other->kvctl(qw(count --prefix p:))->{out}, "1\n", 'neither has touched database 0');
 	$other->stop;
 }
 

@@ -45,8 +45,15 @@ my $commands = test_dir() . '/appendonly.aof';
 spew($commands, commands('HSET c:h a 1', 'HSET c:h b 2'));
 is($node->kvctl('import', $commands)->{err}, '', 'commands are replayed without a warning');
 set_limit($r, 'c:', cache => CACHE_BYTES);
-like($node->kvctl('import', $commands)->{err}, qr/\A[^\n]*database 0 has a cache[^\n]*\n\z/,
-	'... unless a cache may evict a key between two of them');
+must($r, ['FLUSHALL']);
+my ($redis) = Kvd::Rdb::start_source();
+for my $source ([$commands], $redis ? [ "redis://127.0.0.1:$redis", '--follow' ] : ()) {
+	my $run = $node->kvctl('import', @$source);
+	like("$run->{code} $run->{err}", qr/\A2 .*database 0 has a cache/, 'a cache that may evict between two is refused')
+		or last;
+	is($r->call('DBSIZE'), 0, '... before anything is stored');
+}
+is($node->kvctl('import', $commands, qw(--database 0 --into 1))->{code}, 0, 'another database takes them');
 
 set_limit($r, 'c:', quota => CACHE_BYTES);
 like(($r->ask([ qw(KVD FILL c:gone list 5), "\1\1v" ]))[0], qr/continues a list of 5 elements, but the key has 0/,

@@ -193,6 +193,7 @@ const Command command_table[] = {
 	  "  --header, --no-header    CSV: the first row names the columns, or it is a record\n"
 	  "  --encoding E       utf-8, utf-16le, utf-16be, windows-1252, or bytes (store them unchanged); by default load\n"
 	  "                     goes by the file's byte-order mark\n"
+	  "  --database N       store the records in this Redis database (default: 0)\n"
 	  "  --skip N           skip the first N records, because an earlier load has stored them\n"
 	  "  --ttl TIME         TTL of the records that have none of their own\n" ACK_HELP
 	  "If the connection breaks, load connects again for up to a minute (or --timeout). It repeats the batches that\n"
@@ -200,7 +201,7 @@ const Command command_table[] = {
 	  "long as nobody else writes the same keys. A file that is sorted by key loads fastest.\n",
 	  run_load, 0, 1, { FLAG("--json"), FLAG("--tsv"), FLAG("--csv"), TIME("--ttl"), VALUE("--ack"), VALUE("--skip"),
 	    VALUE("--delimiter"), VALUE("--key"), VALUE("--value"), FLAG("--header"), FLAG("--no-header"),
-	    VALUE("--encoding") } },
+	    VALUE("--encoding"), VALUE("--database") } },
 	{ "dump", "[FILE] [--csv | --json | --tsv] [--prefix P] [--start S] [--end E]", "write keys and values to a file",
 	  "dump writes the records in the order of their keys, as of one moment, in a format that load reads. They go to\n"
 	  "FILE, or to standard output if FILE is left out or -. FILE appears under its name when it is complete.\n"
@@ -225,9 +226,10 @@ const Command command_table[] = {
 	  "  --finish           let the keys expire again after --follow has failed or was killed\n"
 	  "  --database N       import only this database\n"
 	  "  --into M           and store its keys in database M\n"
-	  "  --source-ca FILE   trust this CA for rediss:// instead of the system's\n",
+	  "  --source-ca FILE   trust this CA for rediss:// instead of the system's\n"
+	  "  --source-cert FILE, --source-key FILE    the client certificate for rediss://, and its private key\n",
 	  run_import, 0, 1, { FLAG("--follow"), VALUE("--database"), VALUE("--into"), VALUE("--source-ca"),
-	    FLAG("--finish"), FLAG("--skip-unsupported") } },
+	    VALUE("--source-cert"), VALUE("--source-key"), FLAG("--finish"), FLAG("--skip-unsupported") } },
 	{ "export", "FILE | redis://HOST [--prefix P]", "copy the data to a Redis or Valkey",
 	  "export writes the keys, TTLs and functions of all databases to an RDB file (-: standard output), or into a\n"
 	  "running server, where it replaces keys of the same names. A server is named as for import. With /N at its end,\n"
@@ -235,8 +237,10 @@ const Command command_table[] = {
 	  "  --prefix P         export only the keys that begin with P, and no functions\n"
 	  "  --database N       export only this database\n"
 	  "  --for SERVER       write the file for this server, such as redis-6, redis-8 or valkey-9 (default: redis-7)\n"
-	  "  --target-ca FILE   trust this CA for rediss:// instead of the system's\n",
-	  run_export, 1, 1, { PREFIX("--prefix"), VALUE("--database"), VALUE("--for"), VALUE("--target-ca") } },
+	  "  --target-ca FILE   trust this CA for rediss:// instead of the system's\n"
+	  "  --target-cert FILE, --target-key FILE    the client certificate for rediss://, and its private key\n",
+	  run_export, 1, 1, { PREFIX("--prefix"), VALUE("--database"), VALUE("--for"), VALUE("--target-ca"),
+	    VALUE("--target-cert"), VALUE("--target-key") } },
 	{ "backup", "FOLDER [--node NAME] [--rate SIZE] | FOLDER --list | --verify | --expire AGE",
 	  "copy everything to a folder of backups while the server runs",
 	  "backup adds a backup to FOLDER, which it makes if it does not exist. Each backup is a whole one, but only what\n"
@@ -280,8 +284,9 @@ const Command command_table[] = {
 	  "  --yes              do not ask\n"
 	  "With FOLDER, restore reads the keys that begin with P from a backup, and writes them to the server. For\n"
 	  "that it makes a copy in FOLDER, which needs room for all of the data, and removes it at the end. To restore\n"
-	  "everything: kvd -D NEW --restore FOLDER. Only that restores other Redis databases than 0.\n"
+	  "everything: kvd -D NEW --restore FOLDER.\n"
 	  "  --prefix P         only keys that begin with P; '' means all keys\n"
+	  "  --database N       this Redis database (default: all with --missing, otherwise 0)\n"
 	  "  --as P2            write them with P2 instead of P, and keep the existing keys\n"
 	  "  --time MOMENT      as they were then, such as '2026-12-18 14:59:07'; without it, the newest that FOLDER has\n"
 	  "  --lsn N            as the writes with versions below N had left them\n"

@@ -7,8 +7,11 @@
  */
 #include <inttypes.h>
 
+#include "common/integer.h"
 #include "common/proto.h"
 #include "backup/moment.h"
+#include "kv_raw.h"
+#include "port/clock.h"
 #include "redis_batch.h"
 #include "restore_sources.h"
 #include "revert_steps.h"
@@ -20,13 +23,15 @@ enum { PREFIX, AS, TIME, LSN, REPLACE, BACKUP, WORK_DIR, MISSING };
 
 typedef struct Restoring {
 	Ctl *ctl;
-	kv_client *from, *to;
+	kv_client *to;
+	int first, last, database; /* the Redis databases to restore, and the one at hand */
 	kv_bytes prefix, as;
 	kv_batch *batch;
 	RedisBatch pieces; /* of collections */
 	Buf key;
 	bool alone;   /* keys may be on several shards: each is written by itself */
 	bool replace; /* what is there goes when the first copy has something to bring */
+	bool warns;   /* of keys in other databases */
 	bool others;  /* the backup has keys in other databases */
 	uint64_t keys, collections, leased;
 } Restoring;
@@ -41,25 +46,19 @@ flush(Restoring *r)
 	return code;
 }
 
-/* The TTL that the scan gave is old by as long as the collections before the key took. So the key is read again. */
+/* The TTL that the scan gave is old by as long as the collections before the key took. So this sends the deadline. */
 static int
-copy_expiring_string(Restoring *r, kv_bytes key)
+copy_string(Restoring *r, const kv_iter *it, const kv_item *item)
 {
-	kv_value v = { 0 };
-	int code = kv_get(r->from, key, NULL, &v);
+	Expiry expiry = { .ms = min_u64(kv_raw_deadline(it, item), INT64_MAX), .absolute = true };
 
-	if (code == KV_OK)
-		code = batch_put_string(&r->pieces, 0, slice_buf(&r->key), slice_of(v.data, v.len),
-								expiry_from_now(v.ttl_ms));
-	else if (code == KV_NOT_FOUND) {
-		r->keys--;
-		code = KV_OK;
-	}
-	kv_value_free(&v);
-	return code;
+	if (expiry.ms == 0 || expiry.ms > clock_wall_ms())
+		return batch_put_string(&r->pieces, r->database, slice_buf(&r->key), slice_kv(item->value), expiry);
+	r->keys--;
+	return KV_OK;
 }
 
-/* A collection, a string whose TTL the binary protocol cannot give, or any key that is only written if it is absent. */
+/* For what a batch cannot write: collections, very long TTLs, other databases, and keys that have to be absent. */
 static int
 copy_by_commands(Restoring *r, kv_iter *it, const kv_item *item)
 {
@@ -68,11 +67,9 @@ copy_by_commands(Restoring *r, kv_iter *it, const kv_item *item)
 
 	if (code != KV_OK)
 		return code;
-	if (kv_iter_collection(it)->type == KV_TYPE_STRING && item->ttl_ms == 0)
-		return batch_put_string(&r->pieces, 0, slice_buf(&r->key), slice_kv(item->value), (Expiry){ 0 });
 	if (kv_iter_collection(it)->type == KV_TYPE_STRING)
-		return copy_expiring_string(r, item->key);
-	return batch_copy_collection(&r->pieces, it, item, slice_buf(&r->key));
+		return copy_string(r, it, item);
+	return batch_copy_collection(&r->pieces, it, item, r->database, slice_buf(&r->key));
 }
 
 /* The key with the other prefix. */
@@ -90,7 +87,7 @@ copy_item(Restoring *r, kv_iter *it, const kv_item *item)
 	KV_TRY(buf_append(&r->key, (const char *) item->key.data + r->prefix.len, item->key.len - r->prefix.len));
 	key = (kv_bytes){ r->key.data, r->key.len };
 	r->keys++;
-	if (r->pieces.if_absent || kv_iter_collection(it)->type != KV_TYPE_STRING ||
+	if (r->pieces.if_absent || r->database != 0 || kv_iter_collection(it)->type != KV_TYPE_STRING ||
 		item->ttl_ms > (r->collections > 0 ? 0 : PROTO_TTL_MAX))
 		return copy_by_commands(r, it, item);
 	if (r->alone)
@@ -117,6 +114,25 @@ look_for(kv_client *c, const kv_bytes *prefix)
 	return code;
 }
 
+/* Only database 0 can drop a range. */
+static int
+delete_each(Restoring *r, kv_range range)
+{
+	kv_item item;
+	kv_iter *it;
+	int code;
+
+	KV_TRY(kv_scan(r->to, &(kv_scan_options){ .range = range, .keys_only = 1 }, &it));
+	while ((code = kv_iter_next(it, &item)) == KV_OK) {
+		const Slice del[] = { slice_str("DEL"), slice_kv(item.key) };
+
+		if ((code = batch_write(&r->pieces, r->database, del, 2, true)) != KV_OK)
+			break;
+	}
+	kv_iter_free(it);
+	return code == KV_NOT_FOUND ? (int) batch_send(&r->pieces) : code;
+}
+
 /* Nothing may be mixed with what is there. */
 static int
 make_room(Restoring *r)
@@ -126,6 +142,8 @@ make_room(Restoring *r)
 
 	if (r->pieces.if_absent)
 		return KV_OK;
+	if (r->replace && r->database != 0)
+		return delete_each(r, range);
 	if (r->replace)
 		return r->alone ? kv_drop_range(r->to, &range, NULL, NULL) : kv_batch_drop_range(r->batch, &range);
 	code = look_for(r->to, &r->as);
@@ -147,7 +165,6 @@ copy_all(Restoring *r, kv_client *from)
 	kv_iter *it;
 	int code = kv_scan_attributes(from, &o, &it);
 
-	r->from = from;
 	if (code == KV_OK)
 		kv_iter_set_typed(it);
 	while (code == KV_OK && (code = kv_iter_next(it, &item)) == KV_OK) {
@@ -167,6 +184,17 @@ copy_all(Restoring *r, kv_client *from)
 }
 
 static int
+copy_databases(Restoring *r, kv_client *from)
+{
+	r->others = r->others || (r->warns && has_other_databases(from));
+	for (r->database = r->first; r->database <= r->last; r->database++) {
+		kv_raw_set_database(from, r->database);
+		KV_TRY(copy_all(r, from));
+	}
+	return KV_OK;
+}
+
+static int
 copy_from(Restoring *r, const char *dir)
 {
 	int code = EXIT_REFUSED;
@@ -174,8 +202,7 @@ copy_from(Restoring *r, const char *dir)
 	kv_client *from = scratch_start(r->ctl, dir, &pid);
 
 	if (from != NULL) {
-		r->others = r->others || has_other_databases(from);
-		code = copy_all(r, from);
+		code = copy_databases(r, from);
 		if (code == KV_BAD_REQUEST && r->pieces.if_absent &&
 			strstr(status_detail(), "ERR syntax error") != NULL)
 			code = status_fail(ST_USAGE,
@@ -209,7 +236,7 @@ restore_from(Restoring *r, const RestoreWish *w)
 	warn_of_leased_keys(r->ctl, r->leased);
 	if (r->others)
 		ctl_warn(r->ctl,
-				 "the backup has keys in other Redis databases than 0, which only kvd --restore brings back");
+				 "the backup has keys in other Redis databases than 0, which are left out: see --database");
 	if (code != EXIT_DONE || r->keys > 0)
 		return code;
 	(void) status_fail(ST_NOT_FOUND, "the backup has no %skey with this prefix: nothing was changed",
@@ -251,6 +278,18 @@ report(const Restoring *r)
 	output_fact(&r->ctl->out, "keys", CELL_OF_U64(r->keys - kept), NULL);
 }
 
+/* Only --missing takes all by default, because it neither deletes nor refuses what the server has. named -1: none. */
+static Status
+choose_databases(Restoring *r, int named)
+{
+	bool all = named < 0 && r->pieces.if_absent && has_databases(r->to);
+
+	r->first = r->database = named < 0 ? 0 : named;
+	r->last = all ? DATABASES - 1 : r->first;
+	r->warns = named < 0 && !all;
+	return check_database(r->to, named);
+}
+
 int
 run_restore(Ctl *ctl, const Args *a)
 {
@@ -258,7 +297,7 @@ run_restore(Ctl *ctl, const Args *a)
 	Restoring r = { .ctl = ctl };
 	RestoreWish wish;
 	kv_shard_map m;
-	int code;
+	int database = -1, code;
 
 	if (restore_has_at(a))
 		return restore_from_history(ctl, a);
@@ -276,6 +315,8 @@ run_restore(Ctl *ctl, const Args *a)
 	if (as->len == 0 && a->option[REPLACE] != NULL)
 		return ctl_usage(ctl, "%s is empty, so --replace would delete every key: name a prefix",
 						 as == prefix ? "--prefix" : "--as");
+	if (!database_option(ctl, args_option(command_find("restore"), a, "--database"), &database))
+		return EXIT_USAGE;
 	code = take_wish(ctl, a, &wish);
 	if (code != EXIT_DONE)
 		return code;
@@ -283,6 +324,8 @@ run_restore(Ctl *ctl, const Args *a)
 	if (r.to == NULL)
 		return code;
 	r.pieces = (RedisBatch){ .client = r.to, .if_absent = a->option[MISSING] != NULL };
+	if (choose_databases(&r, database) != ST_OK)
+		return ctl_usage(ctl, "%s", status_detail());
 	r.prefix = *prefix;
 	r.as = *as;
 	r.alone = kv_shards(r.to, 0, &m) == KV_OK && m.self != 0;
@@ -291,8 +334,10 @@ run_restore(Ctl *ctl, const Args *a)
 	if (r.batch == NULL)
 		return ctl_fail(ctl, KV_OUT_OF_MEMORY);
 	r.replace = a->option[REPLACE] != NULL;
+	kv_raw_set_database(r.to, r.first);
 	code = r.replace ? KV_OK : make_room(&r); /* before the long part */
 	code = code == KV_OK ? restore_from(&r, &wish) : ctl_fail_hint(ctl, code, "");
+	kv_raw_set_database(r.to, 0);
 	kv_batch_free(r.batch);
 	batch_free(&r.pieces);
 	buf_free(&r.key);

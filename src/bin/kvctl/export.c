@@ -13,11 +13,10 @@
 #include "kv_raw.h"
 
 #define PAGE_BYTES (1u << 20)
-#define DATABASES 16
 /* Redis refuses or drops a key that expires after INT64_MAX. A day is left for the way there, and for its clock. */
 #define DEADLINE_MAX ((uint64_t) INT64_MAX - 86400000)
 
-enum { PREFIX, DATABASE, FOR, TARGET_CA };
+enum { PREFIX, DATABASE, FOR, TARGET_CA, TARGET_CERT, TARGET_KEY };
 
 static Status
 export_item(Export *e, const Item *item)
@@ -183,8 +182,7 @@ export_all(Export *e, const Args *a, int only)
 								.page_bytes = PAGE_BYTES };
 	int last = only >= 0 ? only : !has_databases(e->ctl->client) ? 0 : DATABASES - 1;
 
-	if (only > 0 && !has_databases(e->ctl->client))
-		return status_fail(ST_USAGE, "these shards have only database 0");
+	KV_TRY(check_database(e->ctl->client, only));
 	KV_TRY(e->target->open(e, a->positional[0].data));
 	if (o.range.prefix.len == 0)
 		KV_TRY(export_libraries(e));
@@ -248,9 +246,8 @@ parse_arguments(Export *e, const Args *a, int *only)
 		return ctl_usage(e->ctl, "write a server as redis://HOST:PORT, and a file of this name as ./NAME");
 	if (url && source_address_parse(name, &e->address) != ST_OK)
 		return ctl_usage(e->ctl, "%s", status_detail());
-	if (a->option[TARGET_CA] != NULL && !e->address.tls)
-		return ctl_usage(e->ctl, "--target-ca is for TLS: write rediss://HOST");
-	e->address.ca = a->option[TARGET_CA] != NULL ? a->option[TARGET_CA]->data : NULL;
+	if (source_address_set_tls(&e->address, "target", &a->option[TARGET_CA]) != ST_OK)
+		return ctl_usage(e->ctl, "%s", status_detail());
 	e->target = url ? &export_to_server : &export_to_file;
 	if (a->option[FOR] != NULL && !parse_server(a->option[FOR]->data, e))
 		return ctl_usage(e->ctl,

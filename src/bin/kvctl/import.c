@@ -12,7 +12,7 @@
 	"no imported key expires yet. Empty kvd and import again, or keep what it has with: kvctl import "       \
 	"--finish"
 
-enum { FOLLOW, DATABASE, INTO, SOURCE_CA, FINISH, SKIP_UNSUPPORTED };
+enum { FOLLOW, DATABASE, INTO, SOURCE_CA, SOURCE_CERT, SOURCE_KEY, FINISH, SKIP_UNSUPPORTED };
 
 static int
 fail(Import *m, Status st, const char *hint)
@@ -63,6 +63,9 @@ import(Import *m, const char *from, bool names_database)
 {
 	Status st = m->sharded ? (Status) kv_shards(m->batch.client, 0, &m->map) : ST_OK;
 
+	for (int here = 0; m->follows && st == ST_OK && here < (m->has_databases ? DATABASES : 1); here++)
+		if (m->only < 0 || here == m->into)
+			st = import_check_no_cache(m, here);
 	if (st == ST_OK)
 		st = source_is_url(from) ? import_server(m, names_database) : import_file(m, from);
 	if (st == ST_OK && m->spares)
@@ -100,11 +103,10 @@ parse_arguments(Import *m, const Args *a)
 		return ctl_usage(ctl, "--follow and --source-ca need a running Redis: redis://HOST");
 	if (url && source_address_parse(a->positional[0].data, &m->address) != ST_OK)
 		return ctl_usage(ctl, "%s", status_detail());
-	if (a->option[SOURCE_CA] != NULL && !m->address.tls)
-		return ctl_usage(ctl, "--source-ca is for TLS: write rediss://HOST");
+	if (source_address_set_tls(&m->address, "source", &a->option[SOURCE_CA]) != ST_OK)
+		return ctl_usage(ctl, "%s", status_detail());
 	if (!url && a->n > 0 && ctl->shell && strcmp(a->positional[0].data, "-") == 0)
 		return ctl_usage(ctl, "name a file, because kvctl reads the commands from standard input");
-	m->address.ca = a->option[SOURCE_CA] != NULL ? a->option[SOURCE_CA]->data : NULL;
 	m->only = url ? m->address.database : -1;
 	if (!database_option(ctl, a->option[DATABASE], &m->only))
 		return EXIT_USAGE;

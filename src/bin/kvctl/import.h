@@ -28,7 +28,8 @@ typedef struct SourceAddress {
 	char host[256];
 	uint16_t port;
 	bool tls;
-	const char *ca; /* NULL: those that the system trusts */
+	const char *ca; /* or TLS_SYSTEM_CA */
+	const char *cert, *key; /* of kvctl; empty: none */
 	Buf user, password;
 	int database; /* -1: the URL names none */
 } SourceAddress;
@@ -36,6 +37,8 @@ typedef struct SourceAddress {
 bool source_is_url(const char *text);
 /* USAGE. It overwrites the password in `url`, which `ps` shows to all. */
 KV_CHECK Status source_address_parse(const char *url, SourceAddress *out);
+/* Takes the options --SIDE-ca, --SIDE-cert and --SIDE-key, in this order. USAGE. */
+KV_CHECK Status source_address_set_tls(SourceAddress *a, const char *side, const kv_bytes *const option[3]);
 
 typedef struct Source {
 	const SourceAddress *address;
@@ -67,7 +70,6 @@ KV_CHECK Status source_expect(Source *s, RedisValue *v, Slice *elements);
 /* ---- the import */
 
 #define REPLICATION_ID_MAX 64
-#define DATABASES 16
 #define IMPORT_STRING_MAX ((size_t) 1 << 30) /* Redis has no larger block of elements */
 #define EOF_MARK_BYTES 40                    /* Redis may send so many after a snapshot */
 
@@ -92,6 +94,7 @@ typedef struct Import {
 	bool lacks_field_ttls; /* kvd's release or its feature level does */
 	int only,
 		into; /* the one database that is imported, and where it goes; -1: all, each to its own number */
+	bool lacks_cache[DATABASES]; /* kvd has said so */
 	size_t value_max;
 	kv_shard_map map; /* empty unless `sharded` */
 	uint64_t keys, commands, bytes;
@@ -111,6 +114,8 @@ typedef struct Import {
 /* ---- import_limits.c */
 /* Where a database of Redis goes; -1: it is not imported. USAGE: kvd cannot have it. */
 KV_CHECK Status import_database(const Import *m, int database, int *here);
+/* USAGE: this database of kvd may evict a key that a later command of Redis builds on. */
+KV_CHECK Status import_check_no_cache(Import *m, int here);
 /* These fail with KEY_TOO_LARGE or VALUE_TOO_LARGE. */
 KV_CHECK Status import_check_name(Slice key, bool collection);
 KV_CHECK Status import_check_size(const Import *m, uint64_t bytes); /* of a value or an element */

@@ -333,6 +333,13 @@ keeps_ttl(const Slice *word, size_t n)
 		   (n > 5 && word_is(word[0], "set") && word_is(word[3], "keepttl"));
 }
 
+static Status
+check_no_cache(Replay *r, const Touched *t, void *unused)
+{
+	(void) unused;
+	return import_check_no_cache(r->import, t->database);
+}
+
 /* Each command is first translated as in a first pass, so one that is refused changes nothing. */
 static Status
 apply_to_keys(Replay *r, Slice *word, size_t n)
@@ -351,6 +358,8 @@ apply_to_keys(Replay *r, Slice *word, size_t n)
 	if (st == ST_BAD_VERSION || st == ST_VALUE_TOO_LARGE || st == ST_KEY_TOO_LARGE || st == ST_CROSS_SHARD ||
 		st == ST_USAGE)
 		return refuse(r, word, n, st);
+	if (st == ST_OK && !replaces)
+		st = each_key(r, word, n, check_no_cache, NULL);
 	if (st != ST_OK || !stores)
 		return st;
 	KV_TRY(each_key(r, word, n, own_key, &replaces));
@@ -445,6 +454,7 @@ apply_swap(Replay *r, const Slice *word, size_t n)
 			return translate_malformed(r, word[0]);
 		if (import_database(r->import, (int) database[i], &r->here) != ST_OK)
 			return status_prefix(ST_USAGE, "SWAPDB");
+		KV_TRY(import_check_no_cache(r->import, r->here));
 		KV_TRY(require_nothing(r, &size, 1, "SWAPDB"));
 	}
 	swap_tables(r->import->owned, database);

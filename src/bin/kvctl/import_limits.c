@@ -24,6 +24,31 @@ import_database(const Import *m, int database, int *here)
 }
 
 Status
+import_check_no_cache(Import *m, int here)
+{
+	const Slice info[] = { slice_str("INFO"), slice_str("memory") };
+	RedisBatch b = { .client = m->batch.client };
+	Status st;
+
+	if (m->lacks_cache[here])
+		return ST_OK;
+	st = batch_add(&b, here, info, 2, true);
+	if (st == ST_OK)
+		st = batch_send(&b);
+	for (size_t i = 0; st == ST_OK && i < b.answers.len; i++)
+		if (slice_has_prefix(slice_after(slice_of(b.answers.data, b.answers.len), i),
+							 slice_str("maxmemory_policy:allkeys")))
+			st = status_fail(ST_USAGE,
+							 "database %d has a cache, which may evict a key between two of Redis' commands: "
+							 "set its limit after the import, or import only a snapshot",
+							 here);
+	batch_free(&b);
+	/* A kvd that does not know the question is too old to have caches. */
+	m->lacks_cache[here] = st == ST_OK || st == ST_BAD_REQUEST;
+	return m->lacks_cache[here] ? ST_OK : st;
+}
+
+Status
 import_check_name(Slice key, bool collection)
 {
 	if (key.len > 0 && key.len <= (collection ? COLLECTION_KEY_MAX : KV_KEY_MAX))

@@ -128,30 +128,6 @@ replay_send(Replay *r)
 	return batch_send(&r->import->batch);
 }
 
-/* A command expects the key that Redis had. A kvd that refuses the question is too old to have caches. */
-static void
-warn_of_cache(Replay *r)
-{
-	const kv_bytes words[] = { kv_str("INFO"), kv_str("memory") };
-	const Slice evicts = slice_str("maxmemory_policy:allkeys");
-	kv_answer *info;
-
-	if (r->warned_of_cache || r->here >= DATABASES || r->asked_for_cache[r->here])
-		return;
-	r->asked_for_cache[r->here] = true;
-	if (kv_call(r->import->batch.client, words, 2, &(kv_call_options){ .database = r->here }, &info) != KV_OK)
-		return;
-	for (size_t i = 0; i < info->text.len && !r->warned_of_cache; i++)
-		r->warned_of_cache = slice_has_prefix(slice_after(slice_kv(info->text), i), evicts);
-	kv_answer_free(info);
-	if (r->warned_of_cache)
-		import_tell(
-			r->import,
-			"database %d has a cache. If it evicts a key during the import, Redis' later commands make "
-			"that key anew, without its earlier contents and its TTL: set the limit after the import",
-			r->here);
-}
-
 Status
 replay_write(Replay *r, const Slice *word, size_t n)
 {
@@ -162,7 +138,6 @@ replay_write(Replay *r, const Slice *word, size_t n)
 		return translate_malformed(r, word[0]);
 	if (r->import->checks)
 		return replay_check(r, word, n);
-	warn_of_cache(r);
 	if (!r->joins) {
 		KV_TRY(send_waiting(r));
 		return batch_write(b, r->here, word, n, false);

@@ -23,7 +23,6 @@ typedef struct Replay {
 	DeferredCommand deferred;
 	Buf waiting, waiting_bytes, waiting_words; /* the commands of the next transaction */
 	RedisBatch asking;
-	bool asked_for_cache[DATABASES], warned_of_cache;
 	KeyTable names; /* of commands: does kvd have it? */
 	/* The streams for which Redis has sent XCLAIM. Each key follows a byte with its database here. */
 	KeyTable claims;

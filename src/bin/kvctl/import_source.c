@@ -93,6 +93,22 @@ source_address_parse(const char *url, SourceAddress *out)
 	return parse_place(at != NULL ? at + 1 : p, out);
 }
 
+Status
+source_address_set_tls(SourceAddress *a, const char *side, const kv_bytes *const option[3])
+{
+	static const char *const names[] = { "ca", "cert", "key" };
+
+	for (int i = 0; i < 3; i++)
+		if (option[i] != NULL && !a->tls)
+			return status_fail(ST_USAGE, "--%s-%s is for TLS: write rediss://HOST", side, names[i]);
+	a->ca = option[0] != NULL ? option[0]->data : TLS_SYSTEM_CA;
+	a->cert = option[1] != NULL ? option[1]->data : "";
+	a->key = option[2] != NULL ? option[2]->data : "";
+	if (a->key[0] != '\0' && a->cert[0] == '\0')
+		return status_fail(ST_USAGE, "--%s-key needs --%s-cert", side, side);
+	return ST_OK;
+}
+
 /* ---- bytes */
 
 static Status
@@ -221,7 +237,7 @@ static Status
 encrypt(Source *s)
 {
 	const TlsOptions options = {
-		.cert = "", .key = "", .ca = s->address->ca != NULL ? s->address->ca : TLS_SYSTEM_CA, .tls12 = true
+		.cert = s->address->cert, .key = s->address->key, .ca = s->address->ca, .tls12 = true
 	};
 	TlsContext *context;
 	Status st;

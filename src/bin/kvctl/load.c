@@ -6,7 +6,7 @@
  * are stored for certain (--skip): a put that is done twice leaves what one leaves.
  *
  * Collections are written by Redis commands (redis_batch.h). From the first one on, all records go that way, so that
- * they keep their order.
+ * they keep their order. So do all records for another database than 0.
  *
  * Invariant: `flight` lists the batches that were sent and not answered, oldest first; what was answered is counted
  * in `stored`, and in `whole` as long as nothing before it has failed. So whatever happens, "stored" is true for
@@ -43,6 +43,7 @@ typedef struct Load {
 	kv_client *client;
 	const char *name;
 	kv_write_options options;      /* ack, default TTL */
+	int database;
 	Records records;
 	kv_batch *batch;
 	unsigned long batch_line;      /* of the first record in it */
@@ -150,7 +151,7 @@ static Status
 call_collection(Load *l, const Record *r, Expiry expiry)
 {
 	Filling f = { .batch = &l->calls, .key = slice_kv(r->key), .type = r->type, .begun = r->continued,
-		.sent = r->from };
+		.sent = r->from, .database = l->database };
 	Reader items = reader_of(r->items.len > 0 ? r->items.data : (const uint8_t *) "", r->items.len);
 	Status st = ST_OK;
 	Item item;
@@ -181,7 +182,7 @@ call_record(Load *l, const Record *r, Expiry expiry)
 	if (l->called.records++ == 0)
 		l->called.first_line = l->records.lines.number;
 	st = r->type != KV_TYPE_STRING ? call_collection(l, r, expiry)
-		: batch_put_string(&l->calls, 0, slice_kv(r->key), slice_kv(r->value), expiry);
+		: batch_put_string(&l->calls, l->database, slice_kv(r->key), slice_kv(r->value), expiry);
 	return st == ST_OK ? ST_OK : finish_calls(l, st);
 }
 
@@ -219,7 +220,8 @@ add_record(Load *l, const Record *r)
 		o.ttl_ms = r->expires_ms - now;
 	}
 	/* Only the Redis protocol takes a TTL above PROTO_TTL_MAX. */
-	if (r->type != KV_TYPE_STRING || l->calls.client != NULL || (r->ttl_ms > PROTO_TTL_MAX && r->ttl_ms <= INT64_MAX))
+	if (r->type != KV_TYPE_STRING || l->calls.client != NULL || l->database != 0 ||
+		(r->ttl_ms > PROTO_TTL_MAX && r->ttl_ms <= INT64_MAX))
 		return call_record(l, r, (Expiry){ .ms = o.ttl_ms });
 	st = (Status) kv_batch_put(l->batch, r->key, r->value, &o);
 	if (st == ST_BATCH_TOO_LARGE && kv_batch_count(l->batch) > 0) {
@@ -409,6 +411,8 @@ load_fd(Ctl *ctl, Load *l)
 	if (l->client == NULL)
 		return code;
 	be_patient(ctl);
+	if (check_database(l->client, l->database) != ST_OK)
+		return ctl_usage(ctl, "%s", status_detail());
 	choose_batches(l);
 	l->batch = kv_batch_new();
 	if (l->batch == NULL) {
@@ -422,7 +426,7 @@ load_fd(Ctl *ctl, Load *l)
 }
 
 /* Options in the order of the command's table. */
-enum { JSON, TSV, CSV, TTL, ACK, SKIP, DELIMITER, KEY, VALUE, HEADER, NO_HEADER, ENCODING };
+enum { JSON, TSV, CSV, TTL, ACK, SKIP, DELIMITER, KEY, VALUE, HEADER, NO_HEADER, ENCODING, DATABASE };
 
 static const char *
 text_of(const Args *a, int option)
@@ -492,6 +496,8 @@ run_load(Ctl *ctl, const Args *a)
 
 	if (choose_options(&l, a) != ST_OK || choose_form(&l.records, ctl->out.format, path, a) != ST_OK)
 		return ctl_usage(ctl, "%s", status_detail());
+	if (!database_option(ctl, a->option[DATABASE], &l.database))
+		return EXIT_USAGE;
 	l.records.csv.is_heading = ask_heading;
 	l.records.csv.arg = &l;
 	if (path == NULL && ctl->shell)

@@ -243,9 +243,9 @@ filling_add(void *filling, const Item *item)
 }
 
 Status
-batch_copy_collection(RedisBatch *b, kv_iter *it, const kv_item *item, Slice key)
+batch_copy_collection(RedisBatch *b, kv_iter *it, const kv_item *item, int database, Slice key)
 {
-	Filling f = { .batch = b, .key = key, .type = kv_iter_collection(it)->type };
+	Filling f = { .batch = b, .database = database, .key = key, .type = kv_iter_collection(it)->type };
 	Expiry expiry = { 0 };
 	kv_elements *elements;
 	Item next;
@@ -261,6 +261,16 @@ batch_copy_collection(RedisBatch *b, kv_iter *it, const kv_item *item, Slice key
 	kv_elements_free(elements);
 	buf_free(&f.items);
 	return st;
+}
+
+Status
+check_database(kv_client *client, int database)
+{
+	if (database >= DATABASES)
+		return status_fail(ST_USAGE, "kvd has the databases 0 to %d", DATABASES - 1);
+	if (database > 0 && !has_databases(client))
+		return status_fail(ST_USAGE, "these shards have only database 0");
+	return ST_OK;
 }
 
 bool

@@ -9,6 +9,8 @@
 #include "common/item.h"
 #include "kv.h"
 
+#define DATABASES 16
+
 /* Begin with { .client = ... }. Free with batch_free(). */
 typedef struct RedisBatch {
 	kv_client *client;
@@ -59,8 +61,10 @@ typedef struct Filling {
 KV_CHECK Status filling_add(void *filling, const Item *item);
 KV_CHECK Status filling_end(Filling *f, Expiry expiry);
 /* Copy the collection that a typed scan has just given as `item`, perhaps from another server, to `key`. */
-KV_CHECK Status batch_copy_collection(RedisBatch *b, kv_iter *it, const kv_item *item, Slice key);
+KV_CHECK Status batch_copy_collection(RedisBatch *b, kv_iter *it, const kv_item *item, int database, Slice key);
 
+/* USAGE: the server has no such database. */
+KV_CHECK Status check_database(kv_client *client, int database);
 /* Has a Redis database other than 0 keys? False also if the server is too old to tell, or the user may not know. */
 bool has_other_databases(kv_client *client);
 

@@ -16,9 +16,8 @@
 /* A question that somebody has forgotten must not let the log grow for days. */
 #define KEPT_WHILE_ASKING_MS 3600000
 
-static const char *const own_options[] = { "--start",   "--end", "--database", "--shard",
-										   "--dry-run", "--yes", NULL };
-static const char *const shared_options[] = { "--at", "--prefix", "--missing", "--replace", NULL };
+static const char *const own_options[] = { "--start", "--end", "--shard", "--dry-run", "--yes", NULL };
+static const char *const shared_options[] = { "--at", "--prefix", "--missing", "--replace", "--database", NULL };
 
 typedef struct Undo {
 	Ctl *ctl;
