@@ -50,4 +50,15 @@ is(later_page(), 'renewed=old rewritten=old', 'they have the values of the snaps
 is($node->kvctl(@$_)->{code}, 0, "@$_") for [qw(history --compact now)], [qw(checkpoint --compact)];
 is(later_page(reverse => 1), 'rewritten=old renewed=old', 'compaction keeps them for the scan');
 
+say_why('A large collection expires while it is read.');
+must($r, [ qw(RPUSH long:list), ('v' x 100_000) x 50, 'last element' ], [qw(EXPIRE long:list 40)], [qw(SET long:z v)]);
+open my $export, '-|', kvd_bin('kvctl'), '-p', $node->port, qw(export - --prefix long:) or die "kvctl: $!\n";
+read $export, my $file, 1;
+$clocks->jump(41);
+poll_until(sub { !$r->call(qw(EXISTS long:list)) }, 60, 'the deadline');
+must($r, [qw(SET other v)]);
+$node->kvctl(qw(checkpoint --compact));
+$file .= do { local $/; <$export> };
+ok(close($export) && $file =~ /last element.*long:z/s, 'export finishes it, and continues');
+
 done_testing;

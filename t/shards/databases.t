@@ -107,6 +107,11 @@ for my $placement (qw(ordered hashed)) {
 	check_backup($first, "backup-$placement");
 	my $file = test_dir() . "/$placement.rdb";
 	run($first, 'export', $file);
+	run($first, 'backup', "$file.backup");
+	$zero->call('FLUSHALL');
+	run($first, 'restore', "$file.backup", '--prefix', '', '--missing');
+	run($first, 'restore', "$file.backup", qw(--prefix l --replace --database 15));
+	check('restored into the running shards', $first);
 	is(in_database($first, 1)->call('FLUSHALL'), 'OK', 'FLUSHALL');
 	is(in_database($first, $_)->call('DBSIZE'), 0, "... empties database $_") for 0, 1, 15;
 	run($first, 'import', $file);

@@ -89,6 +89,20 @@ read_items(Client *c, Slice key, ElementsPage *page)
 	return ST_OK;
 }
 
+/* The client has passed the first pages on, so it gets the rest of that version even if the key has expired since. */
+static Status
+read_expired_items(Client *c, Slice key, ElementsPage *page)
+{
+	const Snapshot present = c->snapshot;
+	Status st;
+
+	c->snapshot.now = c->snapshot.log_time = 1;
+	st = read_items(c, key, page);
+	c->snapshot.now = present.now;
+	c->snapshot.log_time = present.log_time;
+	return st;
+}
+
 Status
 op_elements(Client *c, const ReadOptions *o, ElementsPage *page)
 {
@@ -102,8 +116,13 @@ op_elements(Client *c, const ReadOptions *o, ElementsPage *page)
 	if (st == ST_OK && page->space != 0)
 		memory.data[key.data - memory.data] = page->space;
 	c->snapshot.hides_hashes = o->snapshot == 0 && page->version == 0; /* else the client has seen the key */
-	if (st == ST_OK)
-		st = read_items(c, key, page);
+	if (st == ST_OK) {
+		bool begun = o->snapshot != 0 && page->version != 0 && page->from != 0 && !c->snapshot.past;
+		Entry head;
+
+		st = begun && op_peek_internal(c, key, &head) == ST_NOT_FOUND ? read_expired_items(c, key, page)
+																	  : read_items(c, key, page);
+	}
 	c->snapshot.hides_hashes = true;
 	closed = op_collections_close(opened);
 	buf_free(&memory);

@@ -28,7 +28,7 @@ typedef struct SourceAddress {
 	char host[256];
 	uint16_t port;
 	bool tls;
-	const char *ca; /* or TLS_SYSTEM_CA */
+	const char *ca;         /* or TLS_SYSTEM_CA */
 	const char *cert, *key; /* of kvctl; empty: none */
 	Buf user, password;
 	int database; /* -1: the URL names none */

@@ -70,12 +70,9 @@ waiting_of(const Replay *r, size_t *n)
 static Status
 send_together(Replay *r, const Waiting *w, size_t count)
 {
-	const Slice multi = slice_str("MULTI"), exec = slice_str("EXEC");
 	RedisBatch *b = &r->import->batch;
 
 	b->undone = false;
-	if (count > 1)
-		KV_TRY(batch_add(b, w[0].database, &multi, 1, false));
 	for (size_t i = 0; i < count; i++) {
 		Slice in = slice_of(r->waiting_bytes.data + w[i].at, r->waiting_bytes.len - w[i].at), *word;
 		size_t n;
@@ -83,9 +80,7 @@ send_together(Replay *r, const Waiting *w, size_t count)
 		KV_TRY(take_command(&in, &r->waiting_words, &word, &n));
 		KV_TRY(batch_add(b, w[i].database, word, n, false));
 	}
-	if (count > 1)
-		KV_TRY(batch_add(b, b->database, &exec, 1, false));
-	return batch_send(b);
+	return batch_send_once(b);
 }
 
 static Status

@@ -151,7 +151,7 @@ static Status
 call_collection(Load *l, const Record *r, Expiry expiry)
 {
 	Filling f = { .batch = &l->calls, .key = slice_kv(r->key), .type = r->type, .begun = r->continued,
-		.sent = r->from, .database = l->database };
+		.sent = r->from, .database = l->database, .more = r->more };
 	Reader items = reader_of(r->items.len > 0 ? r->items.data : (const uint8_t *) "", r->items.len);
 	Status st = ST_OK;
 	Item item;

@@ -11,6 +11,7 @@
 #include "kv_raw.h"
 #include "kvctl.h"
 #include "port/clock.h"
+#include "port/proc.h"
 
 #define BATCH_BYTES ((size_t) 256 << 10)
 #define BATCH_COMMANDS 1000
@@ -20,6 +21,9 @@
 #define PAUSE_NS 250000000
 #define SHOWN_BYTES 100
 #define FILL_WORDS 6
+#define RECEIPT_MS 100000 /* the server certainly remembers a ticket so long */
+#define MULTI "*1\r\n$5\r\nMULTI\r\n"
+#define ONCE "*3\r\n$3\r\nKVD\r\n$4\r\nONCE\r\n$48\r\n%016llx%016llx%016llx\r\n"
 #define EXEC "*1\r\n$4\r\nEXEC\r\n"
 
 static Slice
@@ -98,7 +102,7 @@ check_answers(RedisBatch *b)
 			return name_command(command, st);
 		}
 		b->present += b->if_absent && v.kind == REDIS_NULL;
-		if (slice_eq(command, slice_str("*1\r\n$5\r\nMULTI\r\n")))
+		if (slice_eq(command, slice_str(MULTI)))
 			queued = commands;
 		if (!slice_eq(command, slice_str(EXEC)))
 			continue;
@@ -116,6 +120,15 @@ passes(Status st)
 	return st == ST_OUTCOME_UNKNOWN || st == ST_NOT_LEADER || st == ST_BUSY || st == ST_STARTING;
 }
 
+static void
+forget_commands(RedisBatch *b)
+{
+	buf_clear(&b->commands);
+	b->count = 0;
+	b->database = 0;
+	b->once = b->fills = false;
+}
+
 Status
 batch_send(RedisBatch *b)
 {
@@ -131,10 +144,82 @@ batch_send(RedisBatch *b)
 			break;
 		(void) nanosleep(&(struct timespec){ .tv_nsec = PAUSE_NS }, NULL);
 	}
-	buf_clear(&b->commands);
-	b->count = 0;
-	b->database = 0;
-	b->once = b->fills = false;
+	forget_commands(b);
+	return st;
+}
+
+/* Only the answer to EXEC counts: an array if it has run now, and null if it had run before. */
+static Status
+call_transaction(RedisBatch *b, const Buf *block)
+{
+	Slice answers, last = { 0 };
+	RedisValue v;
+
+	KV_TRY((Status) kv_raw_commands(b->client, (kv_bytes){ block->data, block->len }, &(kv_call_options){ 0 },
+									&b->answers));
+	for (answers = slice_of(b->answers.data, b->answers.len); answers.len > 0;)
+		KV_TRY(redis_take_whole(&answers, &last));
+	KV_TRY(redis_take(&last, &v));
+	return v.kind == REDIS_ERROR ? redis_failure(v.text) : ST_OK;
+}
+
+/* *refused: the server has certainly done nothing, and repeating will not help. */
+static Status
+repeat_transaction(RedisBatch *b, const Buf *block, bool *refused)
+{
+	uint64_t until_ms = clock_mono_ms() + RECEIPT_MS;
+	Status st = call_transaction(b, block);
+	bool in_doubt = false;
+
+	for (int tries = 1; passes(st) && tries < TRIES && !ctl_interrupted && clock_mono_ms() < until_ms;
+		 tries++) {
+		in_doubt |= st == ST_OUTCOME_UNKNOWN;
+		(void) nanosleep(&(struct timespec){ .tv_nsec = PAUSE_NS }, NULL);
+		st = call_transaction(b, block);
+	}
+	*refused = !in_doubt && (st == ST_BAD_REQUEST || st == ST_DENIED || st == ST_NO_SPACE);
+	if (in_doubt && clock_mono_ms() >= until_ms)
+		return status_fail(ST_OUTCOME_UNKNOWN, "kvd was away too long to tell whether a write was done once");
+	return in_doubt && st != ST_OK ? status_prefix(ST_OUTCOME_UNKNOWN, "after a lost answer") : st;
+}
+
+static Status
+make_transaction(RedisBatch *b, bool with_ticket, Buf *block)
+{
+	if (b->serial == 0)
+		KV_TRY(proc_random(b->id, sizeof b->id));
+	KV_TRY(buf_set(block, slice_str(MULTI)));
+	if (with_ticket)
+		KV_TRY(buf_printf(block, ONCE, b->id[0], b->id[1], ++b->serial));
+	KV_TRY(buf_append_slice(block, slice_buf(&b->commands)));
+	return buf_append_slice(block, slice_str(EXEC));
+}
+
+/* An older server takes the commands this way. If one of them is wrong, the failure names its key. */
+static Status
+send_without_ticket(RedisBatch *b, Buf *block)
+{
+	if (b->count > 1) {
+		KV_TRY(make_transaction(b, false, block));
+		KV_TRY(buf_set(&b->commands, slice_buf(block)));
+	}
+	return batch_send(b);
+}
+
+Status
+batch_send_once(RedisBatch *b)
+{
+	Buf block = { 0 };
+	bool refused = false;
+	Status st = make_transaction(b, true, &block);
+
+	b->undone = false;
+	if (st == ST_OK)
+		st = repeat_transaction(b, &block, &refused);
+	if (refused)
+		st = send_without_ticket(b, &block);
+	buf_free(&block);
+	forget_commands(b);
 	return st;
 }
 
@@ -188,8 +273,9 @@ batch_put_string(RedisBatch *b, int database, Slice key, Slice value, Expiry exp
 	return write_with_expiry(b, database, fills ? fill : set, fills ? FILL_WORDS : 3, expiry, !b->if_absent);
 }
 
-Status
-filling_end(Filling *f, Expiry expiry)
+/* One piece of several must not run twice, nor after the next one. */
+static Status
+write_piece(Filling *f, Expiry expiry, bool more)
 {
 	char digits[INTEGER_TEXT_MAX];
 	const Slice word[] = { slice_str("KVD"),
@@ -200,14 +286,25 @@ filling_end(Filling *f, Expiry expiry)
 						   : f->type == KV_TYPE_HASH && f->batch->timed_fields ? slice_str("ANY")
 																			   : number_text(f->sent, digits),
 						   slice_buf(&f->items) };
-	Status st =
-		write_with_expiry(f->batch, f->database, word, FILL_WORDS, expiry, !f->begun && !f->batch->if_absent);
+	RedisBatch *b = f->batch;
+	bool alone = f->begun || (more && !b->if_absent);
+	Status st = alone ? batch_send(b) : ST_OK;
 
+	if (st == ST_OK)
+		st = write_with_expiry(b, f->database, word, FILL_WORDS, expiry, !alone && !b->if_absent);
+	if (st == ST_OK && alone)
+		st = batch_send_once(b);
 	f->begun = f->batch->fills = true;
 	f->sent += f->elements;
 	f->count = f->elements = 0;
 	buf_clear(&f->items);
 	return st;
+}
+
+Status
+filling_end(Filling *f, Expiry expiry)
+{
+	return write_piece(f, expiry, f->more);
 }
 
 /* Only the answer to the first piece tells whether the others may follow. */
@@ -217,10 +314,10 @@ end_piece(Filling *f)
 	uint64_t present;
 
 	if (f->begun || !f->batch->if_absent)
-		return filling_end(f, (Expiry){ 0 });
+		return write_piece(f, (Expiry){ 0 }, true);
 	KV_TRY(batch_send(f->batch));
 	present = f->batch->present;
-	KV_TRY(filling_end(f, (Expiry){ 0 }));
+	KV_TRY(write_piece(f, (Expiry){ 0 }, true));
 	KV_TRY(batch_send(f->batch));
 	f->left = f->batch->present != present;
 	return ST_OK;

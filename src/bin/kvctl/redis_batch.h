@@ -16,13 +16,14 @@ typedef struct RedisBatch {
 	kv_client *client;
 	Buf commands;
 	size_t count;
-	int database;      /* of the last command */
-	bool once;         /* they must not be sent again after a failure */
-	bool fills;        /* one of them writes a collection */
-	bool timed_fields; /* the latest collection has a field with a deadline */
-	bool if_absent;    /* keys that exist are left as they are */
-	uint64_t present;  /* how many of those there were */
-	bool undone;       /* batch_send() has failed at an EXEC, none of whose commands has run */
+	int database;                     /* of the last command */
+	bool once;                        /* they must not be sent again after a failure */
+	bool fills;                       /* one of them writes a collection */
+	bool timed_fields;                /* the latest collection has a field with a deadline */
+	bool if_absent;                   /* keys that exist are left as they are */
+	uint64_t present;                 /* how many of those there were */
+	bool undone;                      /* batch_send() has failed at an EXEC, none of whose commands has run */
+	unsigned long long id[2], serial; /* the ticket of batch_send_once() */
 	kv_value answers;
 } RedisBatch;
 
@@ -34,6 +35,8 @@ bool batch_is_full(const RedisBatch *b, size_t more);
 KV_CHECK Status batch_write(RedisBatch *b, int database, const Slice *word, size_t n, bool repeatable);
 /* Run the commands, and keep their answers. It fails with the first error among these, and names its key. */
 KV_CHECK Status batch_send(RedisBatch *b);
+/* Run the commands as one transaction, which takes effect once even if a failover loses its answer. */
+KV_CHECK Status batch_send_once(RedisBatch *b);
 void batch_free(RedisBatch *b);
 
 /* When a key expires: after so many ms, or at so many ms since 1970. 0: never. */
@@ -55,13 +58,15 @@ typedef struct Filling {
 	uint64_t sent; /* elements of the earlier pieces */
 	Buf items;
 	uint64_t count, elements; /* of these */
+	bool more;                /* further pieces follow after filling_end() */
 	bool left;                /* the key exists, and the batch leaves it as it is */
 } Filling;
 /* An ItemVisit. */
 KV_CHECK Status filling_add(void *filling, const Item *item);
 KV_CHECK Status filling_end(Filling *f, Expiry expiry);
 /* Copy the collection that a typed scan has just given as `item`, perhaps from another server, to `key`. */
-KV_CHECK Status batch_copy_collection(RedisBatch *b, kv_iter *it, const kv_item *item, int database, Slice key);
+KV_CHECK Status batch_copy_collection(RedisBatch *b, kv_iter *it, const kv_item *item, int database,
+									  Slice key);
 
 /* USAGE: the server has no such database. */
 KV_CHECK Status check_database(kv_client *client, int database);

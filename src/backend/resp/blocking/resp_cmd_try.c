@@ -153,7 +153,7 @@ run_try(RespClient *k, const RespRequest *r)
 	current.runs = false;
 	if (st != ST_OK || current.waits || current.ticket.len == 0 || txn_writes(k->txn) == 0)
 		return st;
-	return receipt_store(k, current.ticket, slice_of(out->data + mark, out->len - mark));
+	return receipt_store(k->txn, current.ticket, slice_of(out->data + mark, out->len - mark));
 }
 
 Status

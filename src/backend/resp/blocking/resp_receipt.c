@@ -95,17 +95,28 @@ put_receipt(Txn *t, Slice ticket, Slice answer)
 }
 
 Status
-receipt_store(RespClient *k, Slice ticket, Slice answer)
+receipt_exists(Txn *t, Slice ticket, bool *exists)
 {
 	Slice stored;
 	int order;
-	Status st = get_receipt(k->txn, ticket, &order, &stored);
+
+	KV_TRY(get_receipt(t, ticket, &order, &stored));
+	*exists = order >= 0;
+	return ST_OK;
+}
+
+Status
+receipt_store(Txn *t, Slice ticket, Slice answer)
+{
+	Slice stored;
+	int order;
+	Status st = get_receipt(t, ticket, &order, &stored);
 
 	if (st == ST_OK && order >= 0)
 		st = status_fail(ST_BAD_REQUEST, "the node that sent this try no longer waits for it");
 	if (st == ST_OK)
-		st = put_receipt(k->txn, ticket, answer);
-	return st == ST_OK ? ST_OK : txn_break(k->txn, st);
+		st = put_receipt(t, ticket, answer);
+	return st == ST_OK ? ST_OK : txn_break(t, st);
 }
 
 Status

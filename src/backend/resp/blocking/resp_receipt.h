@@ -26,9 +26,11 @@ typedef struct Ticket {
 KV_CHECK Status ticket_begin(Ticket *t);
 void ticket_end(Ticket *t);
 
-/* Both REQUIRE a transaction, and a ticket of TICKET_SIZE bytes. */
+/* These REQUIRE a transaction, and a ticket of TICKET_SIZE bytes. */
+/* Has this ticket, or a later one with its id, left a receipt? */
+KV_CHECK Status receipt_exists(Txn *t, Slice ticket, bool *exists);
 /* Store the answer of a try that has written. If the try is too late, the transaction fails. */
-KV_CHECK Status receipt_store(RespClient *k, Slice ticket, Slice answer);
+KV_CHECK Status receipt_store(Txn *t, Slice ticket, Slice answer);
 /* Append the stored answer, or RECEIPT_NOT_DONE. keys: those of the try. BAD_REQUEST: the answer is not known here. */
 KV_CHECK Status receipt_recall(RespClient *k, Slice ticket, RespKeys keys);
 

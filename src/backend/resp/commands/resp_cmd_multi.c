@@ -16,6 +16,7 @@
 #include <stdlib.h>
 
 #include "backend/work.h"
+#include "blocking/resp_receipt.h"
 #include "cluster/resp_kind.h"
 #include "common/integer.h"
 #include "common/key_table.h"
@@ -374,6 +375,38 @@ between_commands(Txn *t, RespClient *k, const Queued *done, uint64_t until_ns)
 					   EXEC_MS_MAX / 1000);
 }
 
+/* A receipt ends the transaction as a changed key of WATCH does. So nothing may have been written before. */
+static Status
+cmd_kvd_once(RespClient *k, const RespRequest *r)
+{
+	if (!resp_multi_executes(k) || k->in_script ||
+		r->arg != (const Slice *) (const void *) k->multi->args.data || r->arg[2].len != TICKET_SIZE)
+		return resp_error(k, "ERR KVD ONCE takes a ticket, and is the first command after MULTI");
+	k->multi->ticket = r->arg[2];
+	KV_TRY(receipt_exists(k->txn, r->arg[2], &k->multi->changed));
+	return resp_ok(k);
+}
+
+/* A receipt has no answers, so it may only stand for a transaction in which no command has failed. */
+static Status
+end_once(Txn *t, const Exec *x)
+{
+	Buf *out = &x->k->client.out;
+	size_t n, at = 0;
+	const Queued *q = queue_of(x->m, &n);
+
+	if (x->m->changed) {
+		out->len = x->mark;
+		return resp_null_array(x->k);
+	}
+	KV_TRY(txn_failure(t));
+	for (size_t i = 0; i < n; at = q[i++].answer)
+		if (q[i].answer > at && out->data[x->begin + at] == '-')
+			return status_fail(ST_BAD_REQUEST, "%s has failed after KVD ONCE: nothing was done",
+							   q[i].command->name);
+	return txn_writes(t) > 0 ? receipt_store(t, x->m->ticket, slice_str("")) : ST_OK;
+}
+
 static Status
 run_queue(Txn *t, void *arg)
 {
@@ -395,13 +428,14 @@ run_queue(Txn *t, void *arg)
 	if (!may_write(x->m))
 		KV_TRY(txn_only_reads(t));
 	x->m->changed = false; /* the write that an earlier run met may have been lost */
+	x->m->ticket = slice_of(NULL, 0);
 	KV_TRY(multi_compare_watched(t, x->m));
 	k->client.out.len = x->mark; /* the body makes all of the answer, which may be held */
 	if (x->m->changed)
 		return resp_null_array(k);
 	KV_TRY(resp_array(k, n));
 	forecast_begin(&f, resp_forecast_queued, &ahead);
-	for (size_t i = 0; i < n && st == ST_OK; args += q[i++].n) {
+	for (size_t i = 0; i < n && st == ST_OK && !x->m->changed; args += q[i++].n) {
 		q[i].answered = runs_in_turn(&q[i]);
 		if (q[i].answered)
 			st = resp_call_in(t, &(RespRequest){ q[i].command, q[i].n, args }, q[i].command->run);
@@ -412,7 +446,8 @@ run_queue(Txn *t, void *arg)
 		if (st == ST_OK && i + 1 < n)
 			st = between_commands(t, k, &q[i], until_ns);
 	}
-	return forecast_end(&f, st);
+	KV_TRY(forecast_end(&f, st));
+	return x->m->ticket.len > 0 ? end_once(t, x) : ST_OK;
 }
 
 static Status
@@ -698,6 +733,8 @@ const RespCommand resp_multi_commands[] = {
 	  "Forgets the commands since MULTI, and what is watched." },
 	{ "exec", cmd_exec, 1, RESP_ALONE | RESP_FOLLOWS | RESP_AT_ONCE | RESP_EXECUTES, ACCESS_FREE,
 	  RESP_NO_KEYS, PROTO_BATCH, "transactions", "", "Runs the commands since MULTI atomically." },
+	{ "kvd|once", cmd_kvd_once, 3, RESP_ATOMIC, ACCESS_KEYS, RESP_NO_KEYS, PROTO_BATCH, "transactions",
+	  "ticket", "Lets kvctl repeat a transaction whose answer was lost." },
 	{ "multi", cmd_multi, 1, RESP_ALONE | RESP_FOLLOWS | RESP_FAST | RESP_AT_ONCE | RESP_QUEUES, ACCESS_FREE,
 	  RESP_NO_KEYS, PROTO_BATCH, "transactions", "",
 	  "Begins a transaction: the commands that follow wait for EXEC." },

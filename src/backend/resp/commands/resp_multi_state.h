@@ -18,6 +18,7 @@ typedef struct Watch {
 #define ABSENT_AT (UINT64_C(1) << 62)
 
 struct RespMulti {
+	Slice ticket;  /* of KVD ONCE, in this attempt; empty: none */
 	bool open;     /* MULTI was said */
 	bool spoiled;  /* a request was refused: EXEC does nothing */
 	bool changed;  /* a watched key is not as it was */
