@@ -76,6 +76,7 @@ sub new
 	$client->call('AUTH', @{ $site->login_of({ user => $site->ADMIN }) }{qw(user password)});
 	my %commands = map { ($_->{name} => $_) } Kvd::Crossing::RedisSyntax::read_commands($client);
 	delete $commands{monitor}; # its lines answer no request
+	delete $commands{'kvd|once'}; # it changes what EXEC does with the other commands
 	delete $commands{'function|flush'} if !has_lua(); # everybody may flush while there is no library
 	return bless { name => "RESP$version", family => 'Redis', version => $version, commands => \%commands }, $class;
 }

@@ -16,7 +16,6 @@
 #include <stdlib.h>
 
 #include "backend/work.h"
-#include "blocking/resp_receipt.h"
 #include "cluster/resp_kind.h"
 #include "common/integer.h"
 #include "common/key_table.h"
@@ -30,6 +29,7 @@
 #include "resp_forecast.h"
 #include "resp_multi_state.h"
 #include "cluster/resp_shards.h"
+#include "resp_receipt.h"
 #include "resp_roster.h"
 
 /* The longest time that the commands of a transaction may compute. */
