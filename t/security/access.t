@@ -137,7 +137,7 @@ my %redis = (
 		'INFO stats', 'INFO clients', 'CONFIG GET port', 'CLIENT NO-EVICT ON', 'LASTSAVE',
 		'LATENCY LATEST', 'MODULE LIST',
 		'SLOWLOG GET', 'SLOWLOG LEN', 'SLOWLOG DETAILS', 'LATENCY DOCTOR', 'LATENCY HISTORY sync',
-		'LATENCY HISTOGRAM', 'KVD LIMITS' ],
+		'LATENCY HISTOGRAM', 'KVD LIMITS', 'MONITOR' ],
 	a => [
 		'CONFIG SET maxmemory 0', 'CONFIG RESETSTAT', 'CLIENT KILL ID 999999', 'LATENCY RESET', 'SLOWLOG RESET', 'SAVE',
 		'BGSAVE', 'CLIENT UNBLOCK 999999', 'FUNCTION LOAD x', 'FUNCTION DELETE x', 'FUNCTION RESTORE x',
@@ -201,7 +201,7 @@ sub redis_client
 		map { @$_ } values %redis,
 		[ map { $_->[0] } @internal ];
 	my $source = join '', map { slurp($_) =~ /^const RespCommand (.*)/ms }
-		glob "$FindBin::Bin/../../src/backend/resp/{,collections/}resp_cmd_*.c";
+		glob "$FindBin::Bin/../../src/backend/resp/*/resp_cmd_*.c";
 	my @all = $source =~ /^\t\{ "([a-z_|-]+)"/mg;
 	cmp_ok(@all, '>', 100, 'the names of Redis commands are found');
 	is_deeply([ grep { !$known{$_} } @all ], [], 'every command of the Redis protocol is tried');
@@ -224,7 +224,7 @@ sub try_redis
 		push @wrong, "$line: $answer" if ($answer =~ /\A-(?:NOPERM|NOAUTH)/) == allowed($user, $needs);
 		push @wrong, "DRYRUN $line" if $line !~ $BEYOND_DRYRUN
 			&& ($boss->call(qw(ACL DRYRUN), $user, split / /, $line) eq 'OK') != allowed($user, $needs);
-		undef $c if $line =~ /^(?:KVD|AUTH|RESET|QUIT|.?SUBSCRIBE c)/;
+		undef $c if $line =~ /^(?:KVD|AUTH|RESET|QUIT|MONITOR|.?SUBSCRIBE c)/;
 	}
 	return @wrong;
 }
