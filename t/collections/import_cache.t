@@ -46,13 +46,12 @@ spew($commands, commands('HSET c:h a 1', 'HSET c:h b 2'));
 is($node->kvctl('import', $commands)->{err}, '', 'commands are replayed without a warning');
 set_limit($r, 'c:', cache => CACHE_BYTES);
 must($r, ['FLUSHALL']);
-my ($redis) = Kvd::Rdb::start_source();
-for my $source ([$commands], $redis ? [ "redis://127.0.0.1:$redis", '--follow' ] : ()) {
-	my $run = $node->kvctl('import', @$source);
-	like("$run->{code} $run->{err}", qr/\A2 .*database 0 has a cache/, 'a cache that may evict between two is refused')
-		or last;
-	is($r->call('DBSIZE'), 0, '... before anything is stored');
-}
+my $refused = $node->kvctl('import', $commands);
+like("$refused->{code} $refused->{err}", qr/\A2 .*database 0 has a cache/, 'a key that may be evicted is refused');
+is($r->call('DBSIZE'), 0, '... before anything is stored');
+spew("$commands.2", commands('SET c:page text', 'RPUSH jobs a', 'RPUSH jobs b'));
+$node->kvctl('import', "$commands.2");
+is_deeply($r->call(qw(LRANGE jobs 0 -1)), [qw(a b)], 'keys beside the cache are imported');
 is($node->kvctl('import', $commands, qw(--database 0 --into 1))->{code}, 0, 'another database takes them');
 
 set_limit($r, 'c:', quota => CACHE_BYTES);

@@ -63,9 +63,6 @@ import(Import *m, const char *from, bool names_database)
 {
 	Status st = m->sharded ? (Status) kv_shards(m->batch.client, 0, &m->map) : ST_OK;
 
-	for (int here = 0; m->follows && st == ST_OK && here < (m->has_databases ? DATABASES : 1); here++)
-		if (m->only < 0 || here == m->into)
-			st = import_check_no_cache(m, here);
 	if (st == ST_OK)
 		st = source_is_url(from) ? import_server(m, names_database) : import_file(m, from);
 	if (st == ST_OK && m->spares)
@@ -142,6 +139,7 @@ run_import(Ctl *ctl, const Args *a)
 	import_forget_keys(&m);
 	kv_shards_free(&m.map);
 	source_close(&m.source);
+	kv_answer_free(m.limits);
 	batch_free(&m.batch);
 	buf_free(&m.filling.items);
 	buf_free(&m.address.user);

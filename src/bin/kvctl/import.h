@@ -94,7 +94,8 @@ typedef struct Import {
 	bool lacks_field_ttls; /* kvd's release or its feature level does */
 	int only,
 		into; /* the one database that is imported, and where it goes; -1: all, each to its own number */
-	bool lacks_cache[DATABASES]; /* kvd has said so */
+	bool knows_cache[DATABASES], has_cache[DATABASES];
+	kv_answer *limits; /* NULL: there is no cache, or the user may not list them */
 	size_t value_max;
 	kv_shard_map map; /* empty unless `sharded` */
 	uint64_t keys, commands, bytes;
@@ -114,8 +115,8 @@ typedef struct Import {
 /* ---- import_limits.c */
 /* Where a database of Redis goes; -1: it is not imported. USAGE: kvd cannot have it. */
 KV_CHECK Status import_database(const Import *m, int database, int *here);
-/* USAGE: this database of kvd may evict a key that a later command of Redis builds on. */
-KV_CHECK Status import_check_no_cache(Import *m, int here);
+/* USAGE: kvd may evict this key, on which a command of Redis builds. NULL stands for any key of the database. */
+KV_CHECK Status import_check_no_cache(Import *m, int here, const Slice *key);
 /* These fail with KEY_TOO_LARGE or VALUE_TOO_LARGE. */
 KV_CHECK Status import_check_name(Slice key, bool collection);
 KV_CHECK Status import_check_size(const Import *m, uint64_t bytes); /* of a value or an element */

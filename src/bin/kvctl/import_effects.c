@@ -337,7 +337,7 @@ static Status
 check_no_cache(Replay *r, const Touched *t, void *unused)
 {
 	(void) unused;
-	return import_check_no_cache(r->import, t->database);
+	return import_check_no_cache(r->import, t->database, t->sorted == NULL ? &t->key : NULL);
 }
 
 /* Each command is first translated as in a first pass, so one that is refused changes nothing. */
@@ -454,7 +454,7 @@ apply_swap(Replay *r, const Slice *word, size_t n)
 			return translate_malformed(r, word[0]);
 		if (import_database(r->import, (int) database[i], &r->here) != ST_OK)
 			return status_prefix(ST_USAGE, "SWAPDB");
-		KV_TRY(import_check_no_cache(r->import, r->here));
+		KV_TRY(import_check_no_cache(r->import, r->here, NULL));
 		KV_TRY(require_nothing(r, &size, 1, "SWAPDB"));
 	}
 	swap_tables(r->import->owned, database);

@@ -4,6 +4,7 @@
 #include <inttypes.h>
 
 #include "cluster_releases.h"
+#include "commands_clients.h"
 #include "common/limits.h"
 #include "common/shard_map.h"
 #include "import.h"
@@ -23,29 +24,58 @@ import_database(const Import *m, int database, int *here)
 		*here, !m->has_databases ? "only database 0 in these shards" : "the databases 0 to 15");
 }
 
-Status
-import_check_no_cache(Import *m, int here)
+static Status
+ask_for_caches(Import *m, int here)
 {
 	const Slice info[] = { slice_str("INFO"), slice_str("memory") };
 	RedisBatch b = { .client = m->batch.client };
-	Status st;
+	Status st = batch_add(&b, here, info, 2, true);
 
-	if (m->lacks_cache[here])
-		return ST_OK;
-	st = batch_add(&b, here, info, 2, true);
 	if (st == ST_OK)
 		st = batch_send(&b);
 	for (size_t i = 0; st == ST_OK && i < b.answers.len; i++)
-		if (slice_has_prefix(slice_after(slice_of(b.answers.data, b.answers.len), i),
-							 slice_str("maxmemory_policy:allkeys")))
-			st = status_fail(ST_USAGE,
-							 "database %d has a cache, which may evict a key between two of Redis' commands: "
-							 "set its limit after the import, or import only a snapshot",
-							 here);
+		m->has_cache[here] |= slice_has_prefix(slice_after(slice_of(b.answers.data, b.answers.len), i),
+											   slice_str("maxmemory_policy:allkeys"));
 	batch_free(&b);
+	if (m->has_cache[here] && m->limits == NULL)
+		st = (Status) kv_call(m->batch.client, (kv_bytes[]){ kv_str("KVD"), kv_str("LIMITS") }, 2, NULL,
+							  &m->limits);
 	/* A kvd that does not know the question is too old to have caches. */
-	m->lacks_cache[here] = st == ST_OK || st == ST_BAD_REQUEST;
-	return m->lacks_cache[here] ? ST_OK : st;
+	m->knows_cache[here] = st == ST_OK || st == ST_BAD_REQUEST || (st == ST_DENIED && m->has_cache[here]);
+	return m->knows_cache[here] ? ST_OK : st;
+}
+
+/* The limit with the longest prefix decides. */
+static bool
+is_in_cache(const kv_answer *limits, int database, Slice key)
+{
+	size_t longest = 0;
+	bool cached = false;
+
+	for (const kv_answer *l = limits->elements; l < limits->elements + limits->count; l++) {
+		Slice prefix = member_text(l, "prefix");
+
+		if (member_number(l, "db") != (uint64_t) database || prefix.len < longest ||
+			!slice_has_prefix(key, prefix))
+			continue;
+		longest = prefix.len;
+		cached = slice_eq(member_text(l, "kind"), slice_str("cache"));
+	}
+	return cached;
+}
+
+Status
+import_check_no_cache(Import *m, int here, const Slice *key)
+{
+	if (!m->knows_cache[here])
+		KV_TRY(ask_for_caches(m, here));
+	if (!m->has_cache[here] || (key != NULL && m->limits != NULL && !is_in_cache(m->limits, here, *key)))
+		return ST_OK;
+	return status_fail(
+		ST_USAGE,
+		"database %d has a cache, which may evict a key between two of Redis' commands: "
+		"set its limit after the import, or import only a snapshot%s",
+		here, m->limits == NULL ? ". A user with --monitor can import keys outside of the cache" : "");
 }
 
 Status
