@@ -565,7 +565,11 @@ home_end_moves(Home *h)
 
 	for (size_t i = n; i > 0; i--)
 		if (m[i - 1].state != HOME_WAITS && is_done(h, &m[i - 1])) {
-			cut_out(&h->moves, i - 1, sizeof *m);
+			/* A later move into the source raises the number of the neighbouring ranges, too. */
+			if (owner_of(h, cut_slice(&m[i - 1].start), cut_slice(&m[i - 1].end)) == m[i - 1].from)
+				(void) home_not_moved(h, m[i - 1].move);
+			else
+				cut_out(&h->moves, i - 1, sizeof *m);
 			ended++;
 		}
 	return ended;

@@ -147,6 +147,20 @@ a_full_list_takes_a_move_when_another_has_ended(void **state)
 	assert_int_equal(move(9000, 9001, 2), ST_OK);
 }
 
+static void
+a_move_that_a_later_one_overtakes_begins_again(void **state)
+{
+	(void) state;
+	begin();
+	has(add("s2"), 100, 300, ++h.last_move);
+	assert_int_equal(move(10, 20, 2), ST_OK);
+	assert_int_equal(move(100, 200, 1), ST_OK);
+	assert_int_equal(home_begin_moves(&h), 2);
+	has(1, 0, 200, 3);
+	assert_int_equal(home_end_moves(&h), 2);
+	assert_int_equal(home_begin_moves(&h), 1);
+}
+
 /* The home is replaced like any other: first another one keeps the map. */
 static void
 the_home_may_be_removed(void **state)
@@ -428,6 +442,7 @@ main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_shard_is_added_gets_a_range_and_is_removed),
 		cmocka_unit_test(a_full_list_takes_a_move_when_another_has_ended),
+		cmocka_unit_test(a_move_that_a_later_one_overtakes_begins_again),
 		cmocka_unit_test(the_home_may_be_removed),
 		cmocka_unit_test(what_cannot_be_is_refused),
 		cmocka_unit_test(one_move_into_and_one_out_of_a_shard_at_a_time),
