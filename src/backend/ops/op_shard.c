@@ -419,6 +419,8 @@ shard_refusal(Status judged)
 {
 	if (judged == ST_WRONG_SHARD)
 		return wrong_shard();
+	if (shard_is_hashed())
+		return status_fail(judged, "its keys are in different slots: give them the same {tag}");
 	return status_fail(judged,
 					   "its keys are on several shards: an atomic operation must stay within one shard");
 }

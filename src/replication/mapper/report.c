@@ -14,6 +14,7 @@
 
 #include "storage/shard.h"
 
+#define REMOVED "this shard was removed: its nodes can be stopped"
 #define RANGE_HEAD 10
 #define NODES_DOWN (UINT64_C(1) << 63) /* no move has such a number */
 
@@ -112,7 +113,7 @@ report_make(const Home *h, Buf *out)
 
 	buf_clear(out);
 	if (self == NULL)
-		return status_fail(ST_INTERNAL, "the map of shards does not know this one");
+		return status_fail(ST_INTERNAL, REMOVED);
 	st = own_nodes(self->addresses, &addresses);
 	/* Only news: else a shard that was replaced would take its place back before it hears of that. */
 	if (slice_eq(slice_buf(&addresses), self->addresses))
@@ -206,7 +207,7 @@ report_take(Home *h, void *arg, bool *changed)
 	if (addresses == NULL)
 		return status_fail(ST_BAD_REQUEST, "a report of a shard is cut off");
 	if (shard_map_shard(&h->map, id) == NULL)
-		return status_fail(ST_BAD_REQUEST, "this shard was removed: its nodes can be stopped");
+		return status_fail(ST_BAD_REQUEST, REMOVED);
 	KV_TRY(home_set_addresses(h, id, slice_of(addresses, get_u16(head + 2)), changed));
 	KV_TRY(take_ranges(h, id, &r, get_u32(head + 4), changed));
 	*changed |= take_moves(h, id, &r, get_u32(head + 8));
@@ -215,6 +216,14 @@ report_take(Home *h, void *arg, bool *changed)
 	*changed |= home_end_moves(h) > 0;
 	*changed |= home_begin_moves(h) > 0;
 	return ST_OK;
+}
+
+/* Such a shard gets the newer map, from which its nodes learn that they are no longer sent messages. */
+static bool
+has_missed_its_removal(const Home *h, Slice report)
+{
+	return shard_map_shard(&h->map, get_u16(report.data)) == NULL &&
+		   h->map.version > get_u64(report.data + 12);
 }
 
 Status
@@ -226,7 +235,8 @@ map_take_report(Slice report, int timeout_ms, Buf *news)
 
 	if (report.len < REPORT_HEAD)
 		st = status_fail(ST_BAD_REQUEST, "a report of a shard is cut off");
-	if (st == ST_OK && map_is_home(&h)) /* else whoever asks hears which shard is the home */
+	/* At another shard, whoever asks hears which one is the home. */
+	if (st == ST_OK && map_is_home(&h) && !has_missed_its_removal(&h, report))
 		st = map_change(&h, report_take, &report, timeout_ms);
 	if (st == ST_OK && h.map.version > get_u64(report.data + 12))
 		st = home_encode(&h, news);

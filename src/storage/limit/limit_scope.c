@@ -61,13 +61,15 @@ first_slot(const Ownership *o, uint32_t i)
 	return (c->len > 0 ? (uint32_t) c->bytes[0] << 8 : 0) | (c->len > 1 ? c->bytes[1] : 0);
 }
 
-/* Hashed keys spread evenly, so a shard gets as much of a limit as it has of the slots. */
+/* Hashed keys spread evenly, so a shard gets as much of a limit as it has of the slots. Those of one tag do not. */
 static uint64_t
 share_of(const SizeLimit *l, const Ownership *o)
 {
 	uint64_t slots = 0;
+	uint16_t only_slot;
 
-	if (o == NULL || !shard_is_hashed() || l->space != KEYSPACE_USER)
+	if (o == NULL || !shard_is_hashed() || l->space != KEYSPACE_USER ||
+		shard_range_slot(size_limit_prefix(l), size_limit_prefix(l), false, &only_slot))
 		return l->bytes;
 	for (uint32_t i = 0; i < o->n; i++)
 		slots += is_served(&o->range[i]) ? first_slot(o, i + 1) - first_slot(o, i) : 0;

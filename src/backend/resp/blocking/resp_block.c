@@ -59,8 +59,7 @@ resp_block_end(RespClient *k)
 	ticket_end(&b->ticket);
 	buf_free(&b->answer);
 	buf_free(&b->last_words);
-	buf_free(&b->span.words);
-	buf_free(&b->span.shards);
+	block_end_span(k);
 	route_questions_close(&k->router);
 	free(b);
 	k->block = NULL;

@@ -65,6 +65,37 @@ block_begin_span(RespClient *k)
 	return buf_reserve(&b->span.shards, (size_t) b->inner.n * sizeof(uint16_t));
 }
 
+/* Only a client with an interest can be woken in a pool. No client's key is empty, so this one matches none. */
+static Interest
+idle_interest(void)
+{
+	static const uint8_t space = KEYSPACE_USER;
+
+	return interest_key(slice_of(&space, 1));
+}
+
+/* A CLIENT UNBLOCK that has come during the round stays in force. */
+static void
+mark_blocked(RespBlock *b)
+{
+	if (!b->span.can_wake)
+		wait_add(idle_interest());
+	b->span.can_wake = true;
+	if (resp_roster_blocked() == NOT_BLOCKED)
+		resp_roster_set_blocked(true);
+}
+
+void
+block_end_span(RespClient *k)
+{
+	BlockSpan *span = &k->block->span;
+
+	if (span->can_wake)
+		wait_remove(idle_interest());
+	buf_free(&span->words);
+	buf_free(&span->shards);
+}
+
 /* Have RespBlock.inner be the command with only those keys that are in `shard`, or for 0 with the key at `index`. */
 static void
 narrow(RespBlock *b, uint16_t shard, size_t index)
@@ -187,7 +218,7 @@ end_round(RespClient *k, const Round *round)
 	b->span.tries = 0;
 	b->not_before_ns = round->has_failed ? now + BLOCK_POLL_NS : 0;
 	b->has_parked = false;
-	resp_roster_set_blocked(true);
+	mark_blocked(b);
 	return ST_OK;
 }
 

@@ -33,6 +33,7 @@ typedef struct BlockSpan {
 	bool asks;      /* questions are open */
 	bool waits;     /* no key had an element, so the shards wait for one */
 	int tries;      /* since then */
+	bool can_wake;  /* the client has the interest by which CLIENT UNBLOCK wakes it */
 } BlockSpan;
 
 typedef struct RespBlock {
@@ -82,6 +83,7 @@ bool block_has_to_span(const RespClient *k);
 /* Choose BLOCK_SPANS, which from then on takes the place of BLOCK_WAITS. */
 KV_CHECK Status block_begin_span(RespClient *k);
 KV_CHECK Status block_span(RespClient *k);
+void block_end_span(RespClient *k);
 
 /* ---- resp_block_line.c */
 

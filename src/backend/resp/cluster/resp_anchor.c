@@ -44,6 +44,19 @@ resp_anchor_add_key(const RespClient *k, RespAnchor *a, Slice key, int database)
 	return ST_OK;
 }
 
+/* The prefix of the request's pattern, if that tells its shard. A client of Redis Cluster asks each shard itself. */
+static Status
+placing_prefix(const RespClient *k, const RespRequest *r, Buf *prefix)
+{
+	uint16_t slot;
+
+	KV_TRY(resp_pattern_prefix(r, prefix));
+	if (shard_is_hashed() &&
+		(!resp_is_for_plain(k) || !shard_range_slot(slice_buf(prefix), slice_buf(prefix), false, &slot)))
+		buf_clear(prefix);
+	return ST_OK;
+}
+
 Status
 resp_anchor_add(const RespClient *k, RespAnchor *a, const RespRequest *r, int database)
 {
@@ -55,8 +68,8 @@ resp_anchor_add(const RespClient *k, RespAnchor *a, const RespRequest *r, int da
 		KV_TRY(resp_anchor_add_key(k, a, keys.first[i], database));
 	if (keys.span > 0 || (r->command->flags & RESP_SPANS) == 0)
 		return ST_OK;
-	if ((r->command->flags & RESP_PATTERN) != 0 && !shard_is_hashed())
-		st = resp_pattern_prefix(r, &prefix);
+	if ((r->command->flags & RESP_PATTERN) != 0)
+		st = placing_prefix(k, r, &prefix);
 	if (st == ST_OK)
 		st = resp_anchor_add_key(k, a, slice_buf(&prefix), database);
 	buf_free(&prefix);

@@ -25,6 +25,20 @@
 /* KVD KEEP may fail: that shard then answers NOSCRIPT, and clients send the text again. */
 #define KEEP_REQUEST "*3\r\n$3\r\nKVD\r\n$4\r\nKEEP\r\n"
 
+static bool
+is_removed(void)
+{
+	return shards_self() != 0 && !shards_apart() && shard_map_shard(shards_map(), shards_self()) == NULL;
+}
+
+Status
+resp_check_gets_messages(void)
+{
+	if (!is_removed())
+		return ST_OK;
+	return status_fail(ST_BAD_REQUEST, "this node's shard was removed: subscribe at a node of another shard");
+}
+
 bool
 resp_has_other_shards(void)
 {
@@ -33,7 +47,7 @@ resp_has_other_shards(void)
 	if (shard_number() == 0 || shards_apart())
 		return false;
 	(void) shard_map_shards(shards_map(), &n);
-	return n > 1;
+	return n > 1 || is_removed();
 }
 
 Status

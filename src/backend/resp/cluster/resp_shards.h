@@ -10,6 +10,8 @@
 #include "resp_commands.h"
 
 bool resp_has_other_shards(void);
+/* BAD_REQUEST: this shard was removed, so the others no longer send it what is published. */
+KV_CHECK Status resp_check_gets_messages(void);
 /* Then its transaction has to be waited for, and resp_tell_other_shards() follows. */
 static inline bool
 resp_goes_to_all_shards(const RespCommand *c)

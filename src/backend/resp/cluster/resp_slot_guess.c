@@ -98,6 +98,14 @@ note_shards(RespClient *k)
 		k->guess.shards |= bit_of(r[i].shard);
 }
 
+/* A plain client may read in the order of slots what another connection of its pool has listed. */
+static bool
+expects_plain_clients(void)
+{
+	return config.redis_clients == CLIENTS_PLAIN ||
+		   (config.redis_clients == CLIENTS_AUTO && shards_grew_from_plain());
+}
+
 void
 resp_slot_guess_key(RespClient *k, Slice key)
 {
@@ -109,7 +117,7 @@ resp_slot_guess_key(RespClient *k, Slice key)
 	if (k->guess.table != shard_number())
 		note_shards(k);
 	if (k->guess.settled || k->router.from_node || k->client.linked || k->called || !resp_has_slots() ||
-		config.redis_clients == CLIENTS_PLAIN)
+		expects_plain_clients())
 		return;
 	o = shard_table(&number);
 	r = &o->range[ownership_find(o, slice_of(place, shard_place_prefix(PLACEMENT_HASHED, key, place)), key)];

@@ -5,6 +5,7 @@
  * may listen to Sentinel's channels, and gets nothing from the log.
  */
 #include "cluster/resp_kind.h"
+#include "cluster/resp_shards.h"
 #include "resp_answer.h"
 #include "resp_commands.h"
 #include "resp_events.h"
@@ -68,6 +69,7 @@ subscribe_to(RespClient *k, SubscriptionKind kind, Slice name)
 	}
 	KV_TRY(rights_login_valid());
 	KV_TRY(resp_may_subscribe(kind, name, has_room && name.len <= SENTINEL_NAME_MAX));
+	KV_TRY(resp_check_gets_messages());
 	KV_TRY(resp_feed_open(k, kind != TO_SHARD_CHANNEL && resp_events_have(name, kind == TO_PATTERN)));
 	return resp_subscribe(k, kind, name, shard_version(kvstore_applied()));
 }

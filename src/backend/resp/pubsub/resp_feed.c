@@ -10,6 +10,7 @@
 
 #include "backend/sleep.h"
 #include "backend/watch.h"
+#include "cluster/resp_shards.h"
 #include "common/config.h"
 #include "ipc/childsig.h"
 #include "port/clock.h"
@@ -370,6 +371,8 @@ put_remote(RespClient *k)
 {
 	Status st = resp_subscriptions_put_remote(k);
 
+	if (st == ST_OK)
+		st = resp_check_gets_messages();
 	if (st != ST_OK)
 		return close_with(k, st);
 	st = remote_look(&k->subscriptions->remote);
