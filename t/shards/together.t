@@ -28,11 +28,20 @@ sub shard
 	return $r;
 }
 
+sub try_job
+{
+	$c->ask([qw(WATCH active)], ['MULTI'], [ 'SET', "queue:job:$jobs", 1 ], [qw(INCR unacked)]);
+	return scalar $c->call('EXEC');
+}
+
+# A watched key that moves counts as changed, so EXEC may answer nil once.
 sub job_fails
 {
 	$jobs++;
-	$c->ask([qw(WATCH active)], ['MULTI'], [ 'SET', "queue:job:$jobs", 1 ], [qw(INCR unacked)]);
-	return ref $c->call('EXEC') eq 'ARRAY' ? 0 : 1;
+	my $answer = try_job() // try_job();
+	return 0 if ref $answer eq 'ARRAY';
+	diag $answer // 'nil';
+	return 1;
 }
 
 sub failures_while_moving
