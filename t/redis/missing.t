@@ -84,7 +84,7 @@ is(shown(($client->ask([qw(COMMAND INFO msetex)]))[0]) =~ s/\\r\\n(?:\$\d+\\r\\n
 		. 'find_keys %2 type keynum spec %3 keynumidx :0 firstkey :1 keystep :2 *0 ', 'a specification in RESP3');
 my @categories = @{ $client->call(qw(ACL CAT)) };
 is(scalar(grep { @{ $client->call(qw(ACL CAT), $_) } } @categories), 21, 'ACL CAT has the categories of Redis 7');
-is_deeply([ sort @{ $client->call(qw(ACL CAT transaction)) } ], [qw(discard exec multi unwatch watch)],
+is_deeply([ sort @{ $client->call(qw(ACL CAT transaction)) } ], [qw(discard exec kvd|once multi unwatch watch)],
 	'... and their commands');
 
 is($node->stop, 0, 'the node stops');
