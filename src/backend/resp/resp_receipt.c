@@ -108,11 +108,10 @@ receipt_exists(Txn *t, Slice ticket, bool *exists)
 Status
 receipt_store(Txn *t, Slice ticket, Slice answer)
 {
-	Slice stored;
-	int order;
-	Status st = get_receipt(t, ticket, &order, &stored);
+	bool exists = false;
+	Status st = receipt_exists(t, ticket, &exists);
 
-	if (st == ST_OK && order >= 0)
+	if (st == ST_OK && exists)
 		st = status_fail(ST_BAD_REQUEST, "the node that sent this try no longer waits for it");
 	if (st == ST_OK)
 		st = put_receipt(t, ticket, answer);

@@ -13,10 +13,10 @@
 
 #include "lease.h"
 #include "port/clock.h"
+#include "route.h"
 
 /* A renewal checks the keys of its locks for at most this part of the TTL, so that the next one is in time. */
 #define CHECK_PART 6
-#include "route.h"
 
 Status
 lease_call(kv_client *via, uint16_t shard, const ProtoLease *q, uint64_t deadline_ns, LeaseAnswer *out)
