@@ -20,6 +20,7 @@
 #include "move/shard_internal.h"
 #include "port/clock.h"
 #include "port/fs.h"
+#include "storage/hold.h"
 #include "storage/read_time.h"
 #include "storage/size_limit.h"
 
@@ -55,16 +56,11 @@ Status
 kvstore_jump(Lsn to)
 {
 	LsmState state = { to, newest->flushed_term, newest->flushed_time };
-	Iter *nothing = iter_merge(NULL, 0);
+	Iter mark = hold_mark_new_cluster(newest->flushed);
 	Version *v;
-	Status st;
 
-	KV_ASSERT(newest->flushed == kvstore_applied() && to >= newest->flushed);
-	if (nothing == NULL)
-		return ST_OUT_OF_MEMORY;
-	st = lsm_flush(nothing, &state, newest->flushed, &v);
-	iter_close(nothing);
-	return st;
+	KV_ASSERT(newest->flushed == kvstore_applied() && to > newest->flushed);
+	return lsm_flush(&mark, &state, newest->flushed, &v);
 }
 
 /*

@@ -37,9 +37,41 @@ hold_encode(Buf *body, const Hold *h)
 	return op_encode(body, &op);
 }
 
+static void
+show_mark(Iter *it)
+{
+	it->valid = true;
+}
+
+static void
+pass_mark(Iter *it)
+{
+	it->valid = false;
+}
+
+Iter
+hold_mark_new_cluster(uint64_t version)
+{
+	static const IterOps once = { .seek_first = show_mark, .next = pass_mark };
+	Entry mark = { .key = slice_of(first_key, sizeof first_key),
+				   .value = slice_str(""),
+				   .version = version,
+				   .kind = ENTRY_PUT };
+
+	return (Iter){ .ops = &once, .entry = mark };
+}
+
+void
+hold_written(const Hold *h)
+{
+	if (h->kind == HOLD_BACKUP)
+		atomic_store(&kvs->backup_ms, h->until_ms);
+}
+
 typedef struct Known {
 	Lsn from;                        /* lowest of all archives */
 	uint64_t backup_ms, archived_ms; /* newest */
+	uint64_t cluster_began;          /* the version of the mark, which is the first key */
 } Known;
 
 static void
@@ -47,7 +79,11 @@ take(Known *k, const Entry *e)
 {
 	uint64_t from, until;
 
-	if (e->value.len != VALUE_SIZE || e->key.len <= sizeof first_key)
+	if (e->key.len == sizeof first_key)
+		k->cluster_began = e->version;
+	if (e->version <= k->cluster_began)
+		return;
+	if (e->value.len != VALUE_SIZE)
 		return; /* of a later release */
 	from = get_u64(e->value.data);
 	until = get_u64(e->value.data + 8);
@@ -78,6 +114,7 @@ Status
 hold_look(void)
 {
 	Known k = { .from = UINT64_MAX };
+	uint64_t shown_ms = atomic_load(&kvs->backup_ms);
 	Snapshot s;
 	Status st;
 
@@ -86,7 +123,7 @@ hold_look(void)
 	kvstore_end_read();
 	KV_TRY(st);
 	atomic_store(&kvs->archives, k.from);
-	atomic_store(&kvs->backup_ms, k.backup_ms);
+	atomic_compare_exchange_strong(&kvs->backup_ms, &shown_ms, k.backup_ms); /* hold_written() may know more */
 	atomic_store(&kvs->archived_ms, k.archived_ms);
 	if (k.archived_ms != 0)
 		atomic_store(&kvs->archive_seen_ms, k.archived_ms);

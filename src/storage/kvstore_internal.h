@@ -192,7 +192,7 @@ typedef struct KvShared {
 	_Atomic uint32_t copies_refused;         /* WAL writer: see copies_are_refused() */
 	/* Compaction worker: archives need the log from here; UINT64_MAX: there is none, 0: not known yet. */
 	_Atomic Lsn archives;
-	_Atomic uint64_t backup_ms, archived_ms; /* compaction worker: everything older is in a backup, or archived */
+	_Atomic uint64_t backup_ms, archived_ms; /* compaction worker, hold_written(): all before is saved */
 	_Atomic uint64_t archive_seen_ms;        /* compaction worker: the last archived_ms that was not 0 */
 	_Atomic Lsn log_floor;                   /* WAL writer: the log below is about to go; see kvstore_hold_log() */
 	/* Newest HASH record applied, 0: none or done. Holder of APPLY sets, kvstore_hash_done() and WAL writer clear. */

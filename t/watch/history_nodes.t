@@ -75,10 +75,22 @@ sub begins_anew
 	cmp_ok($new, '>', $lost + 2**39, 'versions have jumped');
 	is(value_at($c, 'key', at => $c->stats->{'history.floor'}), 'last', 'history begins at the jump');
 	is(join(' ', map { $_->{value} } @{ $c->history('key')->{events} }), 'new last', '... for a key, too');
+	my $moment = Time::HiRes::time() * 1000;
+	is($c->checkpoint->{status}, 'OK', 'the compaction worker runs, which looks for backups');
+	is("@{ $c->stats }{qw(backup.last_ms backup.archive_seen_ms)}", '0 0', "the old cluster's do not count");
+	$node->kvctl('backup', $node->dir . '.backups');
+	cmp_ok($c->stats->{'backup.last_ms'}, '>', $moment - 1, 'its own backup counts at once');
+	$node->stop;
+	$node->start;
+	ok(poll_until(sub { $node->client->stats->{'backup.last_ms'} }, 60, 'the backup'), '... and after a restart');
 	$node->stop;
 	return;
 }
 
+my $archive = start_command({}, kvd_bin('kvctl'), '-p', $cluster->wait_leader->port, 'archive', test_dir() . '/archive');
+poll_until(sub { $cluster->stats($late)->{'backup.archived_ms'} }, 120, 'an archive');
+kill 'TERM', $archive;
+waitpid $archive, 0;
 my $before = put('key', 'last');
 $cluster->wait_same;
 my $repo = test_dir() . '/backups';

@@ -43,6 +43,8 @@ hold(Client *c, const Request *r)
 	st = hold_encode(&body, &h);
 	if (st == ST_OK)
 		st = op_write_system(&body, timeout_ms, &version);
+	if (st == ST_OK)
+		hold_written(&h);
 	buf_free(&body);
 	return st;
 }

@@ -9,6 +9,7 @@
 #define STORAGE_HOLD_H
 
 #include "common/bytes.h"
+#include "storage/entry.h"
 #include "storage/wal.h"
 
 #define HOLD_NAME_MAX 64
@@ -25,6 +26,13 @@ typedef struct Hold {
 
 /* The operation that notes it. BAD_REQUEST: the name. */
 KV_CHECK Status hold_encode(Buf *body, const Hold *h);
+/* Backend, when that operation is applied: STATS shows a backup at once. */
+void hold_written(const Hold *h);
+/*
+ * A restored or recovered store is a new cluster, which the old folders do not protect. This is the entry after which
+ * older holds no longer count, as a source for lsm_flush(). Do not close it.
+ */
+Iter hold_mark_new_cluster(uint64_t version);
 /* Compaction worker, now and then, outside of reads: what the keys say is published for the WAL writer and STATS. */
 KV_CHECK Status hold_look(void);
 
