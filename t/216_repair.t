@@ -20,7 +20,6 @@ use Kvd::Cluster;
 seed();
 
 # Values in the tables: what is spoiled is looked for there.
-# What was found is known to the leader that judged, so it must not change because somebody is held up for a second.
 my $cluster = Kvd::Cluster->new(nodes => 3, proxy => 0,
 	settings => { blob_threshold => 0, stuck_timeout => '600s' })->start;
 my $leader = $cluster->wait_leader;
@@ -116,6 +115,19 @@ sub leader_is_good
 	return;
 }
 
+# The new leader has restarted, so it knows only what the others tell it.
+sub change_leader
+{
+	my ($next) = grep { $_ != $bad && $_ != $leader } $cluster->nodes;
+	$cluster->stop_node($next);
+	$cluster->start_node($next);
+	$cluster->wait_for(sub {
+		$cluster->kvctl('cluster', 'transfer', $next->name);
+		return ($leader = $cluster->wait_leader) == $next;
+	}, $cluster->patience, 'another leader');
+	return;
+}
+
 # A comparison whose leader stands still in the middle, so that another one is elected, must not be answered by what was
 # found before: it is made again, by the new leader.
 sub finds_in_spite_of_election
@@ -170,6 +182,9 @@ for my $kind ('forged', 'damaged') {
 	my $name = $bad->name;
 	cluster_says(!!0, qr/\Q$name\E/, "a $kind value is found", 'check');
 	alarm_is(1);
+	change_leader();
+	alarm_is(1);
+	like($leader->kvctl('cluster')->{out}, qr/\Q$name\E differs/, 'a new leader names the node, too');
 	my ($other) = grep { $_ != $bad && $_ != $leader } $cluster->nodes;
 	isnt($cluster->kvctl('cluster', 'repair', $other->name)->{code}, 0, 'a node that does not differ is not repaired');
 	is($cluster->by_leader(sub { $_[0]->put("before-$kind", 'x') })->{status}, 'OK', 'a write before the repair');
@@ -183,6 +198,8 @@ for my $kind ('forged', 'damaged') {
 	is($cluster->by_leader(sub { $_[0]->put("after-$kind", 'x') })->{status}, 'OK', 'a write after the repair');
 	$cluster->wait_same;
 	cluster_says(!!1, qr/3 of 3/, 'all the same again', 'check');
+	alarm_is(0);
+	change_leader();
 	alarm_is(0);
 	is($_->kvctl('checkpoint')->{code}, 0, 'tables on ' . $_->name) for $cluster->nodes;
 }

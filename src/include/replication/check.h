@@ -36,6 +36,7 @@
 #define CHECK_MSG_REPAIR (RAFT_HOST_KINDS + 9)
 #define CHECK_MSG_ORDER (RAFT_HOST_KINDS + 12)
 #define CHECK_MSG_WORKING (RAFT_HOST_KINDS + 13) /* the checker has got further with the round at `pos` */
+#define CHECK_MSG_VERDICT (RAFT_HOST_KINDS + 14)
 
 /* What to hash. An older leader sends no order, and means all contents. */
 typedef struct CheckOrder {
@@ -66,7 +67,7 @@ void check_repair_put(uint64_t lsn, RaftMsg *m);
 bool check_repair_get(const RaftMsg *m, uint64_t *lsn);
 
 /* ---- one round, on the leader; pure */
-typedef enum CheckOutcome {
+typedef enum CheckOutcome { /* on the wire, too */
 	CHECK_NONE, /* no round yet */
 	CHECK_WAITING,
 	CHECK_AGREE,   /* a majority of the voters says the same, and nobody else anything different */
@@ -84,6 +85,10 @@ typedef struct CheckVerdict {
 	uint64_t hash, entries;                /* of the majority */
 	HashBound next;
 } CheckVerdict;
+
+/* The caller sets from, to and term. Only AGREE, DIFFERS and NO_MAJORITY are taken. */
+void check_verdict_put(const CheckVerdict *v, RaftMsg *m);
+bool check_verdict_get(const RaftMsg *m, CheckVerdict *out);
 
 typedef struct CheckRound {
 	uint64_t lsn; /* 0: none yet */

@@ -103,6 +103,41 @@ check_repair_get(const RaftMsg *m, uint64_t *lsn)
 	return m->kind == CHECK_MSG_REPAIR;
 }
 
+_Static_assert(MEMBERSHIP_NODES_MAX <= RAFT_TAIL_MAX, "the nodes that differ travel in the place of the terms");
+
+void
+check_verdict_put(const CheckVerdict *v, RaftMsg *m)
+{
+	m->kind = CHECK_MSG_VERDICT;
+	m->flags = v->outcome;
+	m->pos = v->lsn;
+	m->end = v->hash;
+	m->commit = v->entries;
+	m->pos_term = (uint64_t) v->asked;
+	m->clock_ms = (uint64_t) v->agree;
+	m->nterms = (uint32_t) v->ndiffer;
+	for (int i = 0; i < v->ndiffer; i++)
+		m->terms[i] = (RaftTerm){ v->differ[i], 0 };
+}
+
+bool
+check_verdict_get(const RaftMsg *m, CheckVerdict *out)
+{
+	if (m->kind != CHECK_MSG_VERDICT || m->flags < CHECK_AGREE || m->flags > CHECK_NO_MAJORITY ||
+		m->nterms > MEMBERSHIP_NODES_MAX || m->pos_term > MEMBERSHIP_NODES_MAX || m->clock_ms > m->pos_term)
+		return false;
+	*out = (CheckVerdict){ .outcome = (CheckOutcome) m->flags,
+						   .lsn = m->pos,
+						   .hash = m->end,
+						   .entries = m->commit,
+						   .asked = (int) m->pos_term,
+						   .agree = (int) m->clock_ms,
+						   .ndiffer = (int) m->nterms };
+	for (int i = 0; i < out->ndiffer; i++)
+		out->differ[i] = m->terms[i].term;
+	return true;
+}
+
 /* ---- a round */
 void
 check_begin(CheckRound *r, uint64_t lsn, const Membership *m, uint64_t now_ms)

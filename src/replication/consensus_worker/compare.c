@@ -183,12 +183,73 @@ compare_repair(const char *name, bool dry_run)
 	return ST_OK;
 }
 
+/* ---- the alarm. Each node that knows of one repeats it, so that it outlasts elections and rolling restarts. */
+
+static bool
+has_alarm(void)
+{
+	return verdict.outcome == CHECK_DIFFERS || verdict.outcome == CHECK_NO_MAJORITY;
+}
+
+static void
+send_verdict(uint64_t to)
+{
+	RaftMsg m = { .from = cons.raft.self, .to = to, .term = cons.raft.vote.term };
+
+	check_verdict_put(&verdict, &m);
+	peers_send(&m);
+}
+
+static void
+spread_verdict(void)
+{
+	for (int i = 0; i < cons.current.members.n; i++)
+		if (cons.current.members.node[i].incarnation != cons.raft.self)
+			send_verdict(cons.current.members.node[i].incarnation);
+}
+
+static void
+repeat_alarm(uint64_t us)
+{
+	static uint64_t next_us;
+
+	if (!has_alarm() || us < next_us)
+		return;
+	next_us = us + CHECK_REPEAT_MS * UINT64_C(1000);
+	spread_verdict();
+}
+
+static bool
+is_about_members(const CheckVerdict *v)
+{
+	for (int i = 0; i < v->ndiffer; i++)
+		if (membership_find(&cons.current.members, v->differ[i]) != NULL)
+			return true;
+	return v->ndiffer == 0;
+}
+
+/* The later verdict wins. A node that has missed the end of an alarm gets it as the answer. */
+static void
+hear_verdict(const CheckVerdict *v, uint64_t from)
+{
+	if (v->lsn < verdict.lsn)
+		send_verdict(from);
+	if (v->lsn <= verdict.lsn || !is_about_members(v))
+		return;
+	verdict = *v;
+	check_text(v, &(CheckRound){ .members = cons.current.members }, verdict_text, sizeof verdict_text);
+}
+
 /* ---- leader */
 
 static void
 announce(void)
 {
+	bool had_alarm = has_alarm();
+
 	verdict = pass.so_far;
+	if (had_alarm || has_alarm())
+		spread_verdict();
 	verdict_ms = clock_wall_ms();
 	check_text(&verdict, &current, verdict_text, sizeof verdict_text);
 	elog(verdict.outcome == CHECK_AGREE     ? LOG_LEVEL_INFO
@@ -405,6 +466,7 @@ void
 compare_message(const RaftMsg *m)
 {
 	CheckReport report;
+	CheckVerdict v;
 	CheckOrder o;
 	uint64_t lsn;
 
@@ -413,6 +475,8 @@ compare_message(const RaftMsg *m)
 			hear_report(m->from, report);
 	} else if (m->kind == CHECK_MSG_WORKING && m->pos == current.lsn) {
 		current.begun_ms = now_us() / 1000;
+	} else if (check_verdict_get(m, &v)) {
+		hear_verdict(&v, m->from);
 	} else if (check_order_get(m, &o)) {
 		hear_order(&o, m->from);
 	} else if (m->kind == CHECK_MSG_REPAIR && check_repair_get(m, &lsn)) {
@@ -425,6 +489,7 @@ void
 compare_turn(uint64_t us)
 {
 	look_for_unordered(us);
+	repeat_alarm(us);
 	if (cons.raft.role == RAFT_LEADER) {
 		lead(us);
 		return;
@@ -451,8 +516,7 @@ compare_show(ReplView *v)
 	snprintf(v->verdict_text, sizeof v->verdict_text, "%s", verdict_text);
 	v->alarm = REPL_NO_ALARM;
 	v->alarm_text[0] = '\0';
-	if (cons.raft.role == RAFT_LEADER &&
-		(verdict.outcome == CHECK_DIFFERS || verdict.outcome == CHECK_NO_MAJORITY)) {
+	if (cons.raft.role == RAFT_LEADER && has_alarm()) {
 		v->alarm = REPL_ALARM_DIFFERS;
 		snprintf(v->alarm_text, sizeof v->alarm_text, "%s", verdict_text);
 	}

@@ -29,6 +29,7 @@
 #include "ipc/procslot.h"
 #include "port/clock.h"
 #include "port/proc.h"
+#include "replication/check.h"
 #include "replication/votefile.h"
 #include "storage/kvstore.h"
 #include "storage/level.h"
@@ -304,7 +305,8 @@ on_message(const PeerEvent *p)
 		gone_message(&m);
 		return;
 	}
-	if (m.kind != AILMENTS_MSG || m.flags != 0) /* "I am healthy" comes even from a node that hears nobody */
+	/* "I am healthy" and an alarm come even from a node that hears nobody. */
+	if ((m.kind != AILMENTS_MSG || m.flags != 0) && m.kind != CHECK_MSG_VERDICT)
 		report_heard(p->id);
 	if (m.kind == RAFT_CATCH_UP)
 		standing_leader_said(m.commit);
