@@ -112,6 +112,20 @@ subtest 'one copy' => sub {
 	cmp_ok($after->{round_trips} - $before->{round_trips}, '<', 35, 'there is no round trip for each file or megabyte');
 };
 
+subtest 'the doctor and a node that reads the log from before it was added' => sub {
+	$cluster = Kvd::Cluster->new(nodes => 1, spare => 1, letter => 'e', all_links => 1,
+		settings => { wal_keep => '64MB', compression => 'none' })->start;
+	my ($leader) = $cluster->nodes;
+	$leader->client->put("key$_", 'a' x (MB / 4)) for 1 .. 32;
+	restart($leader);
+	$cluster->proxy->set('e2>>e1', back_limit => 5 * MB);
+	my $new = add('e2');
+	$cluster->wait_for(sub { $new->kvctl('cluster')->{out} =~ /\Ae1\t.*\n\z/ }, 60, 'the old list of members');
+	like($leader->kvctl('doctor')->{out}, qr/^unchecked\tnodes\te2\tit is still joining/m, 'it is no other server');
+	$cluster->proxy->set('e2>>e1', back_limit => 0);
+	wait_joined($new);
+};
+
 subtest 'a short disk at the leader' => sub {
 	$cluster = Kvd::Cluster->new(nodes => 1, spare => 1, letter => 's', all_links => 1,
 		settings => { %SETTINGS, disk_reserve => '32MB' })->start;
@@ -122,6 +136,13 @@ subtest 'a short disk at the leader' => sub {
 	$cluster->proxy->set('s2>>s1', back_limit => 2 * MB);
 	my $new = add('s2');
 	wait_shown($leader, qr/copying tables, [1-9]\d %/, 'the copy has begun');
+	$cluster->kill9($new);
+	wait_shown($leader, qr/s2 .*down/, 'the new node restarts');
+	my $findings = test_dir() . '/findings';
+	my $doctor = start_command({ out => $findings }, kvd_bin('kvctl'), '-p', $leader->port, qw(--timeout 60s doctor));
+	$cluster->start_node($new, no_wait => 1);
+	waitpid $doctor, 0;
+	is(join(' ', slurp($findings) =~ /is down|unchecked|tls\ts2/g), "tls\ts2", 'the doctor waits for it');
 	overwrite(8, 'b', $leader) for 1 .. 17;
 	unlike($leader->log, qr/writes are refused/, 'more is written than the disk has room for');
 	like($leader->log, qr/releases the log and tables that it kept .* Add disk space/, 'the leader ends the attempt');

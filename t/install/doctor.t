@@ -63,7 +63,11 @@ sub mend
 	mend(finds('1; warning backups cluster', 'a new cluster lacks only a backup'));
 	kvctl('-h', $host[0], qw(config set script_timeout 9s));
 	mend(finds('1; warning settings n1', 'one node differs from the others'));
-	finds('0', 'both are mended');
+	kvctl('-h', $_, qw(config set sentinel_master_name), 'm' x 62 . ($_ eq $host[0] ? 1 : 2)) for @host;
+	my ($long) = finds('1; warning settings n1', 'a long value differs at its end');
+	like($long->{text}, qr/'m{62}1', but 'm{62}2'/, '... and is shown whole');
+	mend($long);
+	finds('0', 'all are mended');
 	is(kvctl(qw(doctor --skip votes))->{code}, 2, 'an unknown check is refused');
 
 	spew("$dir/app", kvctl(qw(user add app =rw))->{out});
@@ -74,6 +78,16 @@ sub mend
 
 	poll_until(sub { kvctl(qw(cluster transfer n1)); kvctl('cluster')->{out} =~ /^n1\t.*\bleader\t/m },
 		60, 'n1 to lead');
+	{
+		local $ENV{KVD_HOST} = join ',', reverse @host;
+		like(kvctl(qw(--format table cluster))->{out}, qr/as seen by n1/, 'of several hosts, cluster asks the leader');
+		kvctl('-h', $host[0], qw(config set slow_request_us 1));
+		run_command({ stdin => "put hot v\n" . "get hot\n" x 1000 }, kvd_bin('kvctl'), '-h', $host[0]);
+		like(kvctl($_)->{out}, qr/\bhot\b/, "... and so does $_") for qw(slow hotkeys top);
+		kvctl('-h', $host[0], qw(config reset slow_request_us));
+		like(kvctl('-h', "$host[2],$host[1]", qw(--format table cluster))->{out}, qr/as seen by n3/,
+			'without the leader, the first one answers');
+	}
 	{
 		delete local $ENV{KVD_SSLROOTCERT};
 		like(run_command(preload('many_addresses'), kvd_bin('kvctl'), qw(--timeout 60s put k v))->{err},

@@ -358,7 +358,7 @@ status(Ctl *ctl)
 {
 	kv_value text = { 0 };
 	int code = EXIT_DONE;
-	kv_client *client = ctl_client(ctl, &code);
+	kv_client *client = ctl_client_at_leader(ctl, &code);
 
 	if (client == NULL)
 		return code;

@@ -7,6 +7,7 @@
 #include "cluster_releases.h"
 #include "common/crc32c.h"
 #include "common/sha256.h"
+#include "kv_raw.h"
 #include "kvctl.h"
 #include "port/fs.h"
 
@@ -95,6 +96,8 @@ ctl_fail(Ctl *ctl, int code)
 {
 	bool runs = strstr(kv_error(), "does not answer") != NULL || strstr(kv_error(), " runs, but ") != NULL;
 
+	if (strstr(kv_error(), "handshake took too long") != NULL)
+		return ctl_fail_hint(ctl, code, hint_of(KV_TIMEOUT));
 	return ctl_fail_hint(ctl, code, runs ? "" : hint_of(code));
 }
 
@@ -293,4 +296,14 @@ ctl_client(Ctl *ctl, int *exit_code)
 		*exit_code = fail_to_connect(ctl, code);
 	}
 	return ctl->client;
+}
+
+kv_client *
+ctl_client_at_leader(Ctl *ctl, int *exit_code)
+{
+	kv_client *client = ctl_client(ctl, exit_code);
+
+	if (client != NULL && ctl->txn == NULL)
+		kv_raw_prefer_leader(client);
+	return client;
 }

@@ -7,10 +7,13 @@
 #include "doctor.h"
 
 #include <stdlib.h>
+#include <time.h>
 
 #include "answer_table.h"
 #include "kv_raw.h"
 #include "port/clock.h"
+
+#define LOOK_NS 500000000L
 
 /* A node's answer to CLUSTER. The strings point into the text. */
 typedef struct View {
@@ -71,6 +74,8 @@ open_member(const Visit *v, int i, kv_client **node, View *own)
 		return status_fail(ST_CANNOT_CONNECT, "its address is not known");
 	KV_TRY((Status) kv_raw_open(node, v->doctor->ctl->client, v->view->address[i]));
 	KV_TRY(read_view(*node, own));
+	if (strcmp(own->cluster, v->view->cluster) == 0 && own->node[0] == '\0')
+		return status_fail(ST_STARTING, "it is still joining, and copies the data");
 	if (strcmp(own->cluster, v->view->cluster) != 0 || strcmp(own->node, v->view->member[i].name) != 0)
 		return status_fail(ST_FOREIGN, "another server answers at its advertise_address, %s",
 						   v->view->address[i]);
@@ -80,13 +85,15 @@ open_member(const Visit *v, int i, kv_client **node, View *own)
 static void
 add_unchecked(const Visit *v, Status st, const char *address)
 {
-	ChecklistFinding f = { .severity = SEVERITY_UNCHECKED, .check = "nodes" };
+	DoctorFinding f = { .severity = SEVERITY_UNCHECKED, .check = "nodes" };
 
 	snprintf(f.text, sizeof f.text, "%s",
 			 st == ST_LOGIN_NEEDED ? "a login is needed, and -D logs in only at its own node"
 								   : status_detail());
 	if (st == ST_DENIED)
 		snprintf(f.fix, sizeof f.fix, "kvctl user grant NAME --monitor  # as an administrator");
+	else if (st == ST_STARTING)
+		snprintf(f.fix, sizeof f.fix, "kvctl cluster  # shows when it is in step");
 	else if (st == ST_LOGIN_NEEDED || st == ST_LOGIN_FAILED || st == ST_TLS_NEEDED)
 		snprintf(f.fix, sizeof f.fix,
 				 "KVD_USER=NAME KVD_PASSWORD_FILE=FILE KVD_SSLROOTCERT=ca.pem kvctl -h HOST doctor");
@@ -106,8 +113,11 @@ static void
 take_finding(void *arg, const ChecklistFinding *f)
 {
 	const Visit *v = arg;
+	DoctorFinding copy = { .severity = f->severity, .check = f->check };
 
-	doctor_add(v->doctor, f->of_cluster ? name_of_cluster(v) : v->where, f);
+	memcpy(copy.text, f->text, sizeof f->text);
+	memcpy(copy.fix, f->fix, sizeof f->fix);
+	doctor_add(v->doctor, f->of_cluster ? name_of_cluster(v) : v->where, &copy);
 }
 
 static Status
@@ -201,6 +211,31 @@ choose_view(Visit *v)
 	kv_close(leader);
 }
 
+static bool
+lacks_learner(const View *v)
+{
+	for (int i = 0; i < v->members; i++)
+		if (v->member[i].down && !v->member[i].voter)
+			return true;
+	return false;
+}
+
+/* A new node restarts to join, and to install its copy. So a learner counts as down only if it stays away. */
+static Status
+read_settled_view(Visit *v)
+{
+	uint64_t wait_ms = v->doctor->ctl->timeout_ms > 0 ? v->doctor->ctl->timeout_ms : CTL_TIMEOUT_MS;
+	uint64_t deadline_ns = clock_mono_ns() + wait_ms * 1000000;
+
+	for (;;) {
+		KV_TRY(read_view(v->entry, &v->of_entry));
+		choose_view(v);
+		if (!lacks_learner(v->view) || ctl_interrupted || clock_mono_ns() >= deadline_ns)
+			return ST_OK;
+		nanosleep(&(struct timespec){ 0, LOOK_NS }, NULL);
+	}
+}
+
 /* addresses: "" for the shard that kvctl is connected to. */
 static void
 check_shard(Doctor *d, const char *shard, const char *addresses)
@@ -210,9 +245,8 @@ check_shard(Doctor *d, const char *shard, const char *addresses)
 
 	snprintf(v.where, sizeof v.where, "%s", name_of_cluster(&v));
 	if (st == ST_OK)
-		st = read_view(v.entry, &v.of_entry);
+		st = read_settled_view(&v);
 	if (st == ST_OK) {
-		choose_view(&v);
 		for (int i = 0; i < v.view->members && !ctl_interrupted; i++)
 			check_member(&v, i);
 	} else {

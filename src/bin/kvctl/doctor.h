@@ -10,6 +10,14 @@
 
 #define DOCTOR_NAME 128
 #define DOCTOR_ADDRESS 272
+#define DOCTOR_TEXT (2 * CONFIG_TEXT_MAX + FINDING_TEXT)
+
+/* A ChecklistFinding with room for two values of a setting. */
+typedef struct DoctorFinding {
+	Severity severity;
+	const char *check;
+	char text[DOCTOR_TEXT], fix[DOCTOR_TEXT];
+} DoctorFinding;
 
 typedef struct DoctorSetting {
 	const char *name, *value, *source;
@@ -42,7 +50,7 @@ KV_CHECK Status doctor_read_settings(DoctorNode *node, Config *out);
 void doctor_compare_nodes(Doctor *d);
 
 /* Keeps the finding, unless --skip names its check. where: a node, a shard, or "cluster". */
-void doctor_add(Doctor *d, const char *where, const ChecklistFinding *f);
+void doctor_add(Doctor *d, const char *where, const DoctorFinding *f);
 /* Returns the exit code. */
 int doctor_report(const Doctor *d);
 

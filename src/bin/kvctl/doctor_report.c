@@ -6,7 +6,7 @@
 
 typedef struct Entry {
 	char where[DOCTOR_NAME];
-	ChecklistFinding is;
+	DoctorFinding is;
 } Entry;
 
 /* NULL after the last one. */
@@ -25,7 +25,7 @@ are_alike(const Entry *a, const Entry *b)
 }
 
 void
-doctor_add(Doctor *d, const char *where, const ChecklistFinding *f)
+doctor_add(Doctor *d, const char *where, const DoctorFinding *f)
 {
 	Entry added = { .is = *f };
 	const Entry *e;

@@ -99,24 +99,24 @@ most_common(const Doctor *d, const char *name, const DoctorNode **owner)
 }
 
 static void
-advise_value(ChecklistFinding *f, const DoctorNode *node, const DoctorSetting *s, const char *value)
+advise_value(DoctorFinding *f, const DoctorNode *node, const DoctorSetting *s, const char *value)
 {
-	if (strchr(value, '\'') != NULL || strlen(value) > 80) /* the line has to be safe to paste */
+	if (strchr(value, '\'') != NULL) /* the line has to be safe to paste */
 		value = "VALUE";
 	if (is_from(s, SOURCE_ENV) || is_from(s, SOURCE_COMMAND_LINE))
 		snprintf(f->fix, sizeof f->fix, "sudo systemctl edit kvd  # %s comes from its %s", s->name,
 				 s->source);
 	else if (config_is_guard(s->name))
-		snprintf(f->fix, sizeof f->fix, CHECKLIST_EDIT_CONF "%s = '%.80s'", s->name, value);
+		snprintf(f->fix, sizeof f->fix, CHECKLIST_EDIT_CONF "%s = '%s'", s->name, value);
 	else
-		snprintf(f->fix, sizeof f->fix, "kvctl -h %.140s config set %.40s '%.80s'%s", node->address, s->name,
+		snprintf(f->fix, sizeof f->fix, "kvctl -h %s config set %s '%s'%s", node->address, s->name,
 				 value, s->needs_restart ? "  # then restart it" : "");
 }
 
 static void
 check_setting(Doctor *d, const DoctorNode *node, const DoctorSetting *s)
 {
-	ChecklistFinding f = { .severity = SEVERITY_WARNING,
+	DoctorFinding f = { .severity = SEVERITY_WARNING,
 						   .check = "settings",
 						   .fix = "sudo systemctl restart kvd  # one node at a time" };
 	const DoctorNode *owner = node;
@@ -126,7 +126,7 @@ check_setting(Doctor *d, const DoctorNode *node, const DoctorSetting *s)
 		snprintf(f.text, sizeof f.text, "changed settings wait for a restart");
 		doctor_add(d, node->name, &f);
 	} else if (usual != NULL && !is_from(s, SOURCE_MEMORY) && !agree(s, usual)) {
-		snprintf(f.text, sizeof f.text, "%.40s is '%.60s', but '%.60s' on %s", s->name, s->value,
+		snprintf(f.text, sizeof f.text, "%s is '%s', but '%s' on %s", s->name, s->value,
 				 usual->value, owner->name);
 		advise_value(&f, node, s, usual->value);
 		doctor_add(d, node->name, &f);
@@ -136,7 +136,7 @@ check_setting(Doctor *d, const DoctorNode *node, const DoctorSetting *s)
 void
 doctor_compare_nodes(Doctor *d)
 {
-	ChecklistFinding f = { .severity = SEVERITY_WARNING, .check = "settings", .fix = CHECKLIST_UPGRADE };
+	DoctorFinding f = { .severity = SEVERITY_WARNING, .check = "settings", .fix = CHECKLIST_UPGRADE };
 	const DoctorNode *first = d->nodes;
 	const DoctorSetting *s;
 

@@ -422,6 +422,8 @@ run_top(Ctl *ctl, const Args *a)
 		return ctl_usage(ctl, "--interval must be from 100ms to 1h, such as 2s");
 	if (ctl->out.format != FORMAT_AUTO && ctl->out.format != FORMAT_TABLE)
 		return ctl_usage(ctl, "top is for people; clients and hotkeys have --format");
+	if (ctl_client_at_leader(ctl, &code) == NULL)
+		return code;
 	ended = 0;
 	code = look_again(ctl, &look);
 	if (code == EXIT_DONE) {

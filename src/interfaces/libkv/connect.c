@@ -9,6 +9,7 @@
 #include <stdlib.h>
 #include <time.h>
 
+#include "kv_raw.h"
 #include "libkv_internal.h"
 #include "port/clock.h"
 #include "port/core.h"
@@ -21,6 +22,7 @@
 #define SOON_DOUBLINGS 3   /* a request is repeated at least every 40 ms ... */
 #define SOON_TRIES 15      /* ... for half a second, in which a leader that died is replaced */
 #define PAUSE_SLICE_MS 20  /* how soon a cancelled pause ends */
+#define LEADER_LOOK_MS 2000 /* for each host that may be the leader */
 #define HELLO_CUTS_MAX 3   /* on the first connection: a server whose processes start over cuts it off once or twice */
 
 /* The answer to HELLO, doc/dev/protocol.md. */
@@ -383,6 +385,40 @@ kv_reconnect(kv_client *c)
 	}
 	pthread_mutex_unlock(&c->lock);
 	return st;
+}
+
+/* The hosts may belong to several shards, and one of them may not know yet that it was deposed. */
+static void
+find_leader(kv_client *c)
+{
+	const kv_info first = c->info;
+	int n = c->options.host_count, share_ms = c->options.timeout_ms / n + 1;
+
+	io_close(c);
+	for (int i = 1; i < n && !c->cancelled; i++) {
+		int host = (c->host + i) % n;
+
+		if (connect_one(c, &c->options.hosts[host], share_ms < LEADER_LOOK_MS ? share_ms : LEADER_LOOK_MS) != ST_OK)
+			continue;
+		if (c->info.role == KV_ROLE_LEADER && c->info.term >= first.term &&
+			memcmp(c->info.cluster_id, first.cluster_id, sizeof first.cluster_id) == 0) {
+			c->host = host;
+			return;
+		}
+		io_close(c);
+	}
+	c->info = first;
+}
+
+void
+kv_raw_prefer_leader(kv_client *c)
+{
+	if (c->options.host_count < 2 || kv_reconnect(c) != KV_OK) /* the next call reports that failure */
+		return;
+	pthread_mutex_lock(&c->lock);
+	if (c->info.role != KV_ROLE_LEADER)
+		find_leader(c);
+	pthread_mutex_unlock(&c->lock);
 }
 
 int

@@ -20,6 +20,8 @@ int kv_raw_call_within(kv_client *c, int timeout_ms, int command, const void *pa
  * `like` does, and has its time limit and its name.
  */
 int kv_raw_open(kv_client **out, kv_client *like, const char *addresses);
+/* Connects to the leader if it is among the handle's hosts. Otherwise the next call goes to the same host as before. */
+void kv_raw_prefer_leader(kv_client *c);
 /* CALL with any number of commands in the Redis protocol. *out: their answers in RESP3, errors among them. */
 int kv_raw_commands(kv_client *c, kv_bytes commands, const kv_call_options *o, kv_value *out);
 /*
