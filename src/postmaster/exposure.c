@@ -14,6 +14,7 @@
 #include "port/secret.h"
 #include "port/tls.h"
 #include "postmaster_internal.h"
+#include "replication/replstate.h"
 
 static bool
 is_loopback(const char *host)
@@ -80,6 +81,12 @@ exposure_warn(void)
 void
 exposure_warn_open(void)
 {
+	static bool looked;
+
+	/* A node that joins has no users until it has caught up. With a secret it admits nobody meanwhile. */
+	if (looked || (secret_known() && replstate_lag_ms() == UINT32_MAX))
+		return;
+	looked = true;
 	if (is_open(config.listen_addresses) && users_mode() == USER_MODE_OPEN)
 		elog(LOG_LEVEL_WARNING,
 			 "other machines can reach this node (listen_addresses = %s), and nobody has to log in: whoever "

@@ -24,6 +24,8 @@ step(uint64_t *nap_us)
 	bool did = false;
 	Status st = kvstore_replay_step(&did);
 
+	if (st == ST_OK)
+		exposure_warn_open();
 	*nap_us = did ? 0 : NAP_US;
 	return st;
 }

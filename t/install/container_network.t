@@ -175,6 +175,7 @@ subtest 'three nodes' => sub {
 		qr/$lost/, 'a node without its volume is replaced');
 	poll_until(sub { (kvctl_in($lost, qw(get hello --local))->{out} // '') eq 'world' }, 60, 'the new node');
 	pass('the new node has all');
+	unlike(slurp(test_dir() . "/$lost.log"), qr/nobody has to log in/, '... and has not called itself open meanwhile');
 	stop_services();
 };
 

@@ -64,6 +64,15 @@ subtest 'among the leases' => sub {
 	});
 };
 
+subtest 'a start that is refused advises nothing that needs the node to run' => sub {
+	my $node = Kvd::Test->new('start')->init->start->wait_config;
+	Kvd::Etcd->new($node->port)->grant(LONG);
+	damage_largest_table($node, 0.003);
+	$node->stop;
+	like(run_command({ timeout => 60 }, kvd_bin('kvd'), '-D', $node->dir)->{err},
+		qr/damaged block.*empty directory.*cluster replace/, 'it has to be replaced');
+};
+
 subtest 'the walk that skips damage reads leases from value files' => sub {
 	my $node = Kvd::Test->new('values')->init;
 	$node->append_conf(blob_threshold => '1B');

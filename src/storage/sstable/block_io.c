@@ -15,6 +15,15 @@
 #include "port/fs.h"
 #include "sstable_internal.h"
 
+/* A repair needs a node that runs. Damage ends a start, and the process that applies the log. */
+static const char *
+advice_for_node(void)
+{
+	if (atomic_load(&nodestate()->phase) == NODE_STARTING || my_slot_no == PROC_REPLAY)
+		return "start this node with an empty directory and run kvctl cluster replace, or restore a backup";
+	return "repair this node from the others (kvctl cluster repair), or restore a backup";
+}
+
 Status
 block_damaged(const BlockFile *f, uint64_t offset, const char *what)
 {
@@ -26,8 +35,7 @@ block_damaged(const BlockFile *f, uint64_t offset, const char *what)
 		atomic_store(&nodestate()->damaged, 1);
 	f->kind->path(f->number, path, sizeof(path));
 	return status_fail(ST_CORRUPT, "%s: damaged block at byte %llu (%s): %s", path, (unsigned long long) offset, what,
-	                   of_node ? "repair this node from the others (kvctl cluster repair), or restore a backup"
-	                           : "restore the file or this node's data");
+	                   of_node ? advice_for_node() : "restore the file or this node's data");
 }
 
 Status
