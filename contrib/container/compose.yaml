@@ -37,19 +37,20 @@ services:
     <<: *node
     environment: { <<: *settings, KVD_NODE_NAME: n1, KVD_ADVERTISE_ADDRESS: n1 }
     ports: ["127.0.0.1:7400:7400"]
-    volumes: ["n1:/var/lib/kvd", "secret:/run/kvd:ro"]
+    volumes: ["n1:/var/lib/kvd", "secret:/run/kvd:ro", "backups:/backups"]
   n2:
     <<: *node
     environment: { <<: *settings, KVD_NODE_NAME: n2, KVD_ADVERTISE_ADDRESS: n2 }
     ports: ["127.0.0.1:7401:7400"]
-    volumes: ["n2:/var/lib/kvd", "secret:/run/kvd:ro"]
+    volumes: ["n2:/var/lib/kvd", "secret:/run/kvd:ro", "backups:/backups"]
   n3:
     <<: *node
     environment: { <<: *settings, KVD_NODE_NAME: n3, KVD_ADVERTISE_ADDRESS: n3 }
     ports: ["127.0.0.1:7402:7400"]
-    volumes: ["n3:/var/lib/kvd", "secret:/run/kvd:ro"]
+    volumes: ["n3:/var/lib/kvd", "secret:/run/kvd:ro", "backups:/backups"]
 
 volumes:
+  backups:
   secret:
   n1:
   n2:

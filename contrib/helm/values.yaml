@@ -27,7 +27,7 @@ service:
 existingSecret: ""
 tls:
   clusterDomain: cluster.local
-  # Further names for the certificate, such as that of a load balancer.
+  # Further names or IP addresses for the certificate, such as those of a load balancer.
   names: []
   # Raise this number to get a new certificate from the same CA.
   generation: 1

@@ -7,6 +7,7 @@ use warnings;
 use Test::More;
 use FindBin;
 use lib "$FindBin::Bin/..";
+use MIME::Base64 qw(decode_base64);
 use Kvd::Guest qw($CACHE $TREE);
 use Kvd::Test;
 
@@ -33,6 +34,9 @@ like($all->{out}, qr/KVD_LEASE_READS, value: "off"/, '... and a setting');
 my $changed = render(qw(settings.history_retention=null settings.follower_requests=auto settings.tls=null))->{out};
 is(join(' ', $changed =~ /KVD_(?:HISTORY_RETENTION|FOLLOWER_REQUESTS|TLS), value: (.*) \}/g), 'require "auto"',
 	'null removes a setting, and no variable comes twice');
+my ($certificate) = render('tls.names={kvd.example.org,192.0.2.7}')->{out} =~ /ca\.crt: \S+\n +tls\.crt: (\S+)/;
+like(run_command({ stdin => decode_base64($certificate) }, qw(openssl x509 -noout -text))->{out},
+	qr/DNS:kvd\.example\.org,.*IP Address:192\.0\.2\.7/, "the certificate has a load balancer's name and address");
 like(render('backup.to=/backups')->{err}, qr/is written rclone:/, 'backups inside a pod are refused');
 like(render(qw(backup.to=rclone:s3:a restore.from=rclone:s3:a))->{err}, qr/another folder/, '... or to the source');
 like(slurp("$TREE/contrib/helm/Chart.yaml"), qr/^appVersion: \Q$_\E$/m, 'the chart has the version of kvd')

@@ -12,14 +12,18 @@
 {{- else }}
 {{- $ca = genCA (printf "kvd CA %s" (randAlphaNum 8)) 7300 }}
 {{- end }}
-{{- $hosts := concat (list "localhost" $name (printf "%s.%s" $name .Release.Namespace)) .Values.tls.names }}
+{{- $hosts := list "localhost" $name (printf "%s.%s" $name .Release.Namespace) }}
+{{- $addresses := list "127.0.0.1" }}
+{{- range .Values.tls.names }}
+{{- if regexMatch "^[0-9.]+$|:" . }}{{ $addresses = append $addresses . }}{{ else }}{{ $hosts = append $hosts . }}{{ end }}
+{{- end }}
 {{- range $host := list $name (printf "*.%s-nodes" $name) }}
 {{- $full := printf "%s.%s.svc" $host $.Release.Namespace }}
 {{- $hosts = concat $hosts (list $full (printf "%s.%s" $full $.Values.tls.clusterDomain)) }}
 {{- end }}
 {{- $order := toJson .Values.tls | b64enc }}
 {{- if ne (get $old "tls-order") $order }}
-{{- $new := genSignedCert $name (list "127.0.0.1") $hosts (int .Values.tls.days) $ca }}
+{{- $new := genSignedCert $name $addresses $hosts (int .Values.tls.days) $ca }}
 {{- $_ := set (set $old "tls.crt" (b64enc $new.Cert)) "tls.key" (b64enc $new.Key) }}
 {{- end }}
 apiVersion: v1
