@@ -3,7 +3,7 @@
 #   docker compose -f contrib/container/compose.yaml up -d
 #   docker compose -f contrib/container/compose.yaml exec n1 kvctl cluster
 #
-# Commands inside a container may do everything. All others have to log in:
+# Commands inside a container may do everything at its node. All others have to log in:
 #
 #   docker compose -f contrib/container/compose.yaml exec n1 kvctl user add app =rw
 name: kvd

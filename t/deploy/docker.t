@@ -35,7 +35,7 @@ $guest->until(map {"curl -f localhost:$_/readyz"} 7400 .. 7402);
 my ($password) = $guest->ok('... and its commands', @others) =~ /(\S+)\n\z/;
 is($guest->must("REDISCLI_AUTH='$password' redis-cli -p 740$_ --user app incr n"), $_ + 1 . "\n", "port 740$_ writes")
 	for 0 .. 2;
-$guest->ok("a node's backup is on a volume", 'docker exec kvd-n1-1 kvctl --timeout 60s backup /backups',
+$guest->ok("a node's backup is on a volume", recipe('contrib/container/README.md', 'user add backup'),
 	'docker exec kvd-n2-1 kvctl backup /backups --verify');
 $guest->stop;
 done_testing;

@@ -87,7 +87,8 @@ sub begins_anew
 	return;
 }
 
-my $archive = start_command({}, kvd_bin('kvctl'), '-p', $cluster->wait_leader->port, 'archive', test_dir() . '/archive');
+my $archive =
+	start_command({}, kvd_bin('kvctl'), '-p', $cluster->wait_leader->port, 'archive', test_dir() . '/archive');
 poll_until(sub { $cluster->stats($late)->{'backup.archived_ms'} }, 120, 'an archive');
 kill 'TERM', $archive;
 waitpid $archive, 0;
