@@ -265,3 +265,30 @@ plan_together(Together *t, const Buf *joins)
 	find_obstacle(t, total);
 	return ST_OK;
 }
+
+static bool
+continues(const PlacedPiece *p, const PlacedPiece *next)
+{
+	return p->plan.shard == next->plan.shard && p->plan.to == next->plan.to &&
+		   slice_eq(cut_slice(&p->end), cut_slice(&next->start));
+}
+
+Status
+together_add_moves(const Together *t, uint64_t cost, Home *h)
+{
+	const PlacedPiece *p = t->piece;
+	uint64_t bytes = 0;
+	size_t from = 0;
+	Status st = ST_OK;
+
+	for (size_t i = 0; i < t->n && st == ST_OK; i++) {
+		bytes += p[i].plan.bytes - cost;
+		if (i + 1 < t->n && continues(&p[i], &p[i + 1]))
+			continue;
+		if (p[i].plan.to != p[i].plan.shard)
+			st = home_move(h, &p[from].start, &p[i].end, p[i].plan.to, bytes);
+		from = i + 1;
+		bytes = 0;
+	}
+	return st == ST_BAD_REQUEST && h->moves.len > 0 ? ST_OK : st;
+}

@@ -12,6 +12,7 @@
 #include "backend/ops.h"
 #include "backend/route.h"
 #include "backend/slow.h"
+#include "common/long_deadline.h"
 #include "common/proto_lease.h"
 #include "port/secret.h"
 
@@ -192,8 +193,6 @@ deadline_of(uint32_t ms)
 		return PROTO_DEADLINE_MS;
 	return ms > PROTO_DEADLINE_MAX_MS ? PROTO_DEADLINE_MAX_MS : (int) ms;
 }
-
-#define LONG_DEADLINE_MAX_MS 86400000
 
 /* The same for any request. One that goes through all data may take longer. */
 static inline int

@@ -13,6 +13,7 @@
 #include <sys/stat.h>
 
 #include "backup_source.h"
+#include "common/long_deadline.h"
 #include "port/beside.h"
 #include "port/proc.h"
 #include "scratch.h"
@@ -50,7 +51,7 @@ ask_hash(kv_client *client, Contents *c)
 {
 	kv_value text = { 0 };
 	const char *p;
-	int code = kv_cluster(client, KV_CLUSTER_CHECK, NULL, NULL, 0, CTL_DRILL_MS, &text);
+	int code = kv_cluster(client, KV_CLUSTER_CHECK, NULL, NULL, 0, LONG_DEADLINE_MAX_MS, &text);
 
 	if (code == KV_OK && text.data != NULL && take_hash(text.data, c)) {
 		p = strpbrk(text.data, "0123456789"); /* the position comes first */

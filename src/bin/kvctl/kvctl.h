@@ -49,7 +49,6 @@ enum {
 };
 
 #define CTL_TIMEOUT_MS 5000
-#define CTL_DRILL_MS 86400000 /* all nodes read all of their data */
 
 static inline Slice
 slice_kv(kv_bytes b)

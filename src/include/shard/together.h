@@ -8,6 +8,7 @@
 #ifndef SHARD_TOGETHER_H
 #define SHARD_TOGETHER_H
 
+#include "shard/home.h"
 #include "shard/joins.h"
 #include "shard/plan.h"
 
@@ -33,5 +34,10 @@ typedef struct Together {
 
 /* Fails as plan_balance() does. */
 KV_CHECK Status plan_together(Together *t, const Buf *joins);
+/*
+ * Have the planned moves wait. Neighbours that go the same way are one move. When the list or a shard's table is full,
+ * the rest is left for the next plan. cost: what each piece counts for beyond its data. Fails as home_move() does.
+ */
+KV_CHECK Status together_add_moves(const Together *t, uint64_t cost, Home *h);
 
 #endif

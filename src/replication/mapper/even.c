@@ -94,33 +94,6 @@ ask_all(const Home *h, Pieces *p, Buf *shards)
 	return ST_OK;
 }
 
-static bool
-continues(const PlacedPiece *p, const PlacedPiece *next)
-{
-	return p->plan.shard == next->plan.shard && p->plan.to == next->plan.to &&
-		   slice_eq(cut_slice(&p->end), cut_slice(&next->start));
-}
-
-/* Neighbours that go the same way are one move. */
-static Status
-add_moves(Home *h, const Together *t)
-{
-	const PlacedPiece *p = t->piece;
-	uint64_t cost = h->map.placement == PLACEMENT_HASHED ? SLOT_COST : 0, bytes = 0;
-	size_t from = 0;
-
-	for (size_t i = 0; i < t->n; i++) {
-		bytes += p[i].plan.bytes - cost;
-		if (i + 1 < t->n && continues(&p[i], &p[i + 1]))
-			continue;
-		if (p[i].plan.to != p[i].plan.shard)
-			KV_TRY(home_move(h, &p[from].start, &p[i].end, p[i].plan.to, bytes));
-		from = i + 1;
-		bytes = 0;
-	}
-	return ST_OK;
-}
-
 static Status
 put_notes(const Home *h, const Together *t, Buf *notes)
 {
@@ -149,13 +122,10 @@ plan_pieces(Home *h, const Pieces *p, const Buf *shards, Buf *notes)
 				   .n_shards = shards->len / sizeof(PlanShard),
 				   .piece = (PlacedPiece *) (void *) p->placed.data,
 				   .n = p->placed.len / sizeof(PlacedPiece) };
-	Status st;
 
 	KV_TRY(plan_together(&t, &p->joins));
 	KV_TRY(put_notes(h, &t, notes));
-	st = add_moves(h, &t);
-	/* A table is full: the rest is planned when these are done. */
-	return st == ST_BAD_REQUEST && h->moves.len > 0 ? ST_OK : st;
+	return together_add_moves(&t, h->map.placement == PLACEMENT_HASHED ? SLOT_COST : 0, h);
 }
 
 Status

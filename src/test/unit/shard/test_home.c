@@ -8,6 +8,7 @@
 
 #include "shard/home.h"
 #include "shard/names.h"
+#include "shard/together.h"
 
 static Home h;
 static bool changed;
@@ -145,6 +146,55 @@ a_full_list_takes_a_move_when_another_has_ended(void **state)
 	has(3, 0, 1, 2);
 	assert_int_equal(home_end_moves(&h), 1);
 	assert_int_equal(move(9000, 9001, 2), ST_OK);
+}
+
+enum { LEAVING = 8, SCATTERED = HOME_MOVES_MAX + 100 };
+
+/* Plan that the first half of the shards get the scattered slots, and carry that out. Returns the number of moves. */
+static size_t
+gather_scattered(void)
+{
+	static PlacedPiece piece[SCATTERED];
+	PlanShard shards[2 * LEAVING];
+	Together t = {
+		.shards = shards, .n_shards = sizeof shards / sizeof *shards, .piece = piece, .n = SCATTERED
+	};
+	size_t n, planned;
+	const ShardRange *r = shard_map_ranges(&h.map, &n);
+
+	for (unsigned i = 0; i < 2 * LEAVING; i++)
+		shards[i] = (PlanShard){ (uint16_t) (i + 1), i < LEAVING ? HOME_WEIGHT : 0 };
+	for (unsigned i = 0; i < SCATTERED; i++) {
+		piece[i] = (PlacedPiece){ .start = slot(i), .end = slot(i + 1), .plan.bytes = 1000 };
+		piece[i].plan.shard = r[shard_map_find(&h.map, slice_str(""), cut_slice(&piece[i].start))].shard;
+	}
+	assert_int_equal(plan_together(&t, &(Buf){ 0 }), ST_OK);
+	assert_int_equal(together_add_moves(&t, 0, &h), ST_OK);
+	(void) home_moves(&h, &planned);
+	while (home_begin_moves(&h) > 0) {
+		const HomeMove *m = home_moves(&h, &n);
+
+		for (size_t i = 0; i < n; i++)
+			if (m[i].state == HOME_MOVES)
+				assert_int_equal(home_has(&h, m[i].to, &m[i].start, &m[i].end, m[i].move, &changed), ST_OK);
+		assert_true(home_end_moves(&h) > 0);
+	}
+	return planned;
+}
+
+static void
+the_next_plan_has_the_moves_that_did_not_fit(void **state)
+{
+	(void) state;
+	begin();
+	for (unsigned i = 1; i < 2 * LEAVING; i++)
+		add((const char[]){ 'n', (char) ('a' + i), 0 });
+	for (unsigned i = 0; i < SCATTERED; i++)
+		has((uint16_t) (LEAVING + 1 + i % LEAVING), i, i + 1, ++h.last_move);
+	assert_int_equal(gather_scattered(), HOME_MOVES_MAX);
+	assert_true(gather_scattered() >= SCATTERED - HOME_MOVES_MAX);
+	for (unsigned i = 0; i < LEAVING; i++)
+		assert_int_equal(home_ranges_of(&h, (uint16_t) (LEAVING + 1 + i)), 0);
 }
 
 static void
@@ -442,6 +492,7 @@ main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_shard_is_added_gets_a_range_and_is_removed),
 		cmocka_unit_test(a_full_list_takes_a_move_when_another_has_ended),
+		cmocka_unit_test(the_next_plan_has_the_moves_that_did_not_fit),
 		cmocka_unit_test(a_move_that_a_later_one_overtakes_begins_again),
 		cmocka_unit_test(the_home_may_be_removed),
 		cmocka_unit_test(what_cannot_be_is_refused),
