@@ -11,9 +11,11 @@ use Test::More;
 use FindBin;
 use lib "$FindBin::Bin/..";
 use Kvd::Test;
+use Kvd::Production;
 use Kvd::Proto qw(:all);
 use Kvd::Redis;
 use Kvd::Shards;
+use Kvd::Watch;
 
 $ENV{HOME} = test_dir(); # no ~/.kvpass
 sub user
@@ -94,5 +96,51 @@ is_deeply(redis($node, @app)->call('SCAN', $cursor, qw(MATCH hr:*)), [ 0, [ map 
 	'another user begins anew');
 like(redis($node, @outsider)->call('SCAN', $cursor, 'MATCH', $_), qr/\ANOPERM /, "$_ is refused")
 	for 'hr:mallorx*', 'hr:mallory*';
+
+subtest 'the bounds of ordered shards' => sub {
+	Kvd::Production->or_skip;
+	my $cluster = Kvd::Production->new(election => 2000)->start->add_user(qw(ann c:=rw m:=rw));
+	my ($follower) = $cluster->followers;
+	my $port = keep_port();
+	my $second = Kvd::Test->new('s2')->init(port => $port, $cluster->admit($port))->start;
+	my $move = sub { $cluster->administer(qw(shard move), @_); Kvd::Shards::wait_moves($follower) };
+	my @keys = qw(c:1 m:1 m:9);
+	redis($follower)->ask(map { [ 'SET', $_, 1 ] } @keys, qw(a e k y));
+	$cluster->administer(qw(shard add s2), "127.0.0.1:$port");
+	$move->('s2', @$_) for [qw(b:secret e:secret)], [qw(g:secret h:secret)], [qw(m:5 p:secret)], [ 'x:secret', '' ];
+
+	my @ann = (user => 'ann', password => $cluster->password('ann'));
+	my $map_for = sub { $follower->client(@_)->call($CMD{SHARDS}, '')->{payload} };
+	ok(poll_until(sub { $map_for->() =~ /x:secret/ }, 60, 'the map'), 'an administrator sees them');
+	unlike($map_for->(@ann), qr/secret/, 'the map of another user has no foreign bound');
+	like($map_for->(@ann), qr/m:5/, '... but its own');
+	is(substr($map_for->(@ann), -14), pack('vvQ<a*', 2, 2, 0, 'm;'), '... and it ends with the shard of the databases');
+	for my $key (qw(c:1 m:9)) {
+		my $r = $cluster->wait_leader->client(@ann, forwarded => 1)->get($key);
+		is($r->{status}, 'WRONG_SHARD', "$key is redirected");
+		unlike(join('', explain $r), qr/secret/, '... without one');
+	}
+	for my $keys ([ prefix => 'c:' ], [ prefix => '', allowed => 1, follows => 1 ]) {
+		my $page = Kvd::Watch->new($second->client(@ann), @$keys, stream => 1)->page;
+		like(join('', map {"[$_->{start} $_->{end}]"} @{ $page->{pieces} }), qr/\A(?!.*secret)\[/, 'a watch names none');
+	}
+	my $as_node = redis($second, @ann[ 1, 3 ]);
+	$as_node->call(qw(KVD PASSED));
+	is_deeply($as_node->call(qw(KVD PART c: SCAN 0 MATCH c:*)), [ 0, ['c:1'], undef ], 'nor does a part of a SCAN');
+	is_deeply(scan_all(redis($follower, @ann[ 1, 3 ]), qw(MATCH m:*)), [qw(m:1 m:9)], 'SCAN crosses an own bound');
+
+	my @kvctl = ($cluster->under, qw(KVD_SSLMODE=verify-full KVD_USER=ann),
+		'KVD_PASSWORD_FILE=' . $cluster->file_of(qw(ann password)), kvd_bin('kvctl'), qw(-h 127.0.0.1 -p), $follower->port);
+	my $listed = sub { my $r = run_command(@kvctl, @_); join(' ', sort $r->{out} =~ /\b([a-z]:\d)\b/g) . ($r->{code} ? $r->{err} : '') };
+	like(run_command(@kvctl, 'get', $_)->{out}, qr/\A1$/, "libkv finds $_") for @keys;
+	is($listed->('scan', @$_), "@keys", "... and scans @$_") for [], ['--reverse'];
+	my @watch = (qw(watch --prefix), '', qw(--count 3 --cursor-file), test_dir() . '/cursor');
+	is($listed->(@watch, '--initial'), "@keys", '... and watches');
+	is($listed->(qw(watch --initial --count 1 --range a e)), 'c:1', '... also up to a foreign key');
+	$move->(qw(s2 k:secret m:5));
+	redis($follower)->call('SET', $_, 2) for qw(a e k y), @keys;
+	is($listed->(@watch), "@keys", '... and resumes after a move');
+	$_->stop for $second, $cluster->nodes;
+};
 
 done_testing;

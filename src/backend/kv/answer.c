@@ -25,10 +25,8 @@ answer_wrong_shard(Client *c, uint32_t id, uint8_t type)
 	KV_TRY(buf_append_slice(&c->out, slice_str(status_detail())));
 	KV_TRY(buf_append(&c->out, shard, sizeof shard));
 	KV_TRY(buf_append_slice(&c->out, op_shard_addresses(to->shard)));
-	if (to->move > 0) {
-		KV_TRY(buf_append(&c->out, "", 1));
+	if (to->move > 0)
 		KV_TRY(op_wrong_range(&c->out));
-	}
 	proto_finish(&c->out, at, id, type, ST_WRONG_SHARD);
 	return ST_OK;
 }

@@ -1,6 +1,7 @@
 /*
  * cmd_shards.c - SHARDS: the map of shards, as this node knows it.
  */
+#include "backend/seen_bounds.h"
 #include "backend/shards.h"
 #include "kv_client.h"
 #include "replication/claim.h"
@@ -17,8 +18,10 @@ cmd_shards(Client *c, const Request *r)
 	if (shards_serves() != ST_OK)
 		return answer_error(c, r, claim_state() == CLAIM_COPY ? ST_BAD_REQUEST : ST_STARTING, 0);
 	shards_look();
+	op_end_read(c);
+	(void) rights_look();
 	put_u16(head, shards_self());
 	KV_TRY(answer_begin(c, &at));
 	KV_TRY(buf_append(&c->out, head, sizeof head));
-	return answer_done(c, r, at, shard_map_encode(shards_map(), &c->out));
+	return answer_done(c, r, at, seen_map_encode(shards_map(), &c->out));
 }

@@ -5,6 +5,7 @@
  * has been given away since, or is only half copied. Writes go by the newest table; the log's fence refuses what was
  * judged by an older one (op_write.c).
  */
+#include "backend/seen_bounds.h"
 #include "backend/shards.h"
 #include "op_wait.h"
 #include "ops_internal.h"
@@ -81,10 +82,15 @@ note_wrong(const Ownership *o, uint32_t at, Slice place)
 Status
 op_wrong_range(Buf *out)
 {
-	KV_TRY(buf_append(out, &wrong_start.len, 1));
-	KV_TRY(buf_append(out, wrong_start.bytes, wrong_start.len));
-	KV_TRY(buf_append(out, &wrong_end.len, 1));
-	return buf_append(out, wrong_end.bytes, wrong_end.len);
+	Cut start = wrong_start, end = wrong_end;
+
+	if (!seen_bounds_shrink(&start, &end))
+		return ST_OK;
+	KV_TRY(buf_append(out, "", 1));
+	KV_TRY(buf_append(out, &start.len, 1));
+	KV_TRY(buf_append(out, start.bytes, start.len));
+	KV_TRY(buf_append(out, &end.len, 1));
+	return buf_append(out, end.bytes, end.len);
 }
 
 static Status

@@ -9,6 +9,7 @@
 
 #include <stdlib.h>
 
+#include "backend/seen_bounds.h"
 #include "backend/sleep.h"
 #include "backend/watchers.h"
 #include "common/proto.h"
@@ -195,7 +196,8 @@ watch_open(const WatchOptions *o, Watch **out)
 						 .page_ns = my_client->pooled ? CLIENT_BUDGET_NS : 0,
 						 .deadline_bytes = (size_t) config.watch_memory,
 						 .shards = (FeedShards) o->shards,
-						 .needed = o->needed };
+						 .needed = o->needed,
+						 .disguise = seen_bounds_lower };
 	Watch *w;
 	Status st;
 

@@ -135,6 +135,8 @@ typedef struct FeedOptions {
 	 * `cursor`, as far as the node has that log, even if COMPACT has passed it. So that version's write is whole.
 	 */
 	uint64_t needed;
+	/* Changes the bounds of a piece to those that the reader may see. False: none of it is left. May be NULL. */
+	bool (*disguise)(Cut *start, Cut *end);
 } FeedOptions;
 
 /* BAD_REQUEST: the pieces are not in order. OUT_OF_MEMORY. */

@@ -79,6 +79,7 @@ typedef struct Pieces {
 	bool sharded;
 	Lsn stop;     /* the pass does not read a record from here on: a piece has not arrived yet */
 	Buf reported; /* FeedPiece[] */
+	bool (*disguise)(Cut *start, Cut *end); /* of FeedOptions */
 } Pieces;
 
 KV_CHECK Status pieces_open(Pieces *p, const FeedOptions *o);

@@ -28,6 +28,7 @@ pieces_open(Pieces *p, const FeedOptions *o)
 	const CursorPiece *given = o->npieces > 0 ? o->pieces : &whole;
 
 	p->stop = NO_POSITION;
+	p->disguise = o->disguise;
 	if (o->npieces > FEED_PIECES_MAX)
 		return status_fail(ST_BATCH_TOO_LARGE, "a cursor has at most %d pieces", FEED_PIECES_MAX);
 	for (uint32_t i = 0; i == 0 || i < o->npieces; i++) {
@@ -291,6 +292,22 @@ resolve(Feed *f, Piece *piece, const OwnedRange *r)
 	return ST_OK;
 }
 
+/* A reader has no version for a piece that it does not see. */
+static Status
+find_watched(Feed *f, Piece *piece)
+{
+	uint8_t first[1 + CUT_MAX], last[1 + CUT_MAX];
+	Cut start = piece->start, end = end_cut(&f->pieces, piece);
+
+	piece->watched =
+		f->shards != FEED_PIECES || f->pieces.disguise == NULL || f->pieces.disguise(&start, &end);
+	if (!piece->watched)
+		return ST_OK;
+	return watched_overlaps(&f->watched, shard_cut_key(&start, false, first),
+							end.len > 0 ? shard_cut_key(&end, true, last) : range_user_end(),
+							&piece->watched);
+}
+
 /* o NULL: there is no table, and all places are here. */
 static Status
 resolve_all(Feed *f, const Ownership *o)
@@ -305,13 +322,11 @@ resolve_all(Feed *f, const Ownership *o)
 	list = pieces_list(p, &n);
 	p->stop = NO_POSITION;
 	for (Piece *piece = list; piece < list + n; piece++) {
-		uint8_t start[1 + CUT_MAX], end[1 + CUT_MAX];
 		PieceState before = piece->state;
 
 		piece->watched = true;
 		if (o != NULL && f->shards != FEED_OWN)
-			KV_TRY(watched_overlaps(&f->watched, shard_cut_key(&piece->start, false, start),
-									piece_end(p, piece, end), &piece->watched));
+			KV_TRY(find_watched(f, piece));
 		KV_TRY(resolve(
 			f, piece,
 			o == NULL ? &owned : &o->range[ownership_find(o, slice_of(NULL, 0), cut_slice(&piece->start))]));
@@ -413,7 +428,7 @@ pieces_leave(Feed *f, Lsn record)
 }
 
 static Status
-report(Pieces *p, const Piece *piece)
+report(Pieces *p, const Piece *piece, bool disguised)
 {
 	FeedPiece now = { .start = piece->start,
 					  .end = end_cut(p, piece),
@@ -424,6 +439,8 @@ report(Pieces *p, const Piece *piece)
 	FeedPiece *last =
 		p->reported.len > 0 ? (FeedPiece *) (void *) (p->reported.data + p->reported.len) - 1 : NULL;
 
+	if (disguised && !p->disguise(&now.start, &now.end))
+		return ST_OK;
 	if (last == NULL || !slice_eq(cut_slice(&last->end), cut_slice(&now.start)) ||
 		last->version != now.version || last->state != now.state || last->shard != now.shard ||
 		last->move != now.move)
@@ -463,7 +480,7 @@ pieces_report(Feed *f, Lsn delivered, Lsn applied)
 		if ((here || (piece->state == PIECE_HANDED_ON && f->shards == FEED_WHOLE)) && piece->version < lowest)
 			lowest = piece->version;
 		if (f->pieces.sharded && (!here || piece->version <= reached))
-			KV_TRY(report(&f->pieces, piece));
+			KV_TRY(report(&f->pieces, piece, f->pieces.disguise != NULL));
 	}
 	if (lowest == UINT64_MAX)
 		lowest = cursor > f->cursor ? cursor : f->cursor;
@@ -488,7 +505,7 @@ pieces_check_whole(Feed *f)
 	for (const Piece *piece = list; piece < list + n; piece++)
 		apart |= piece->watched && (piece->state == PIECE_HERE || piece->shard != away->shard);
 	buf_clear(&f->pieces.reported);
-	KV_TRY(report(&f->pieces, away));
+	KV_TRY(report(&f->pieces, away, false));
 	put_reported(f);
 	if (apart)
 		return status_fail(ST_CROSS_SHARD,

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "backend/seen_bounds.h"
 #include "backend/shards.h"
 #include "backend/work.h"
 #include "cluster/resp_kind.h"
@@ -260,7 +261,10 @@ answer_next_place(RespClient *k, const Walk *w, bool is_here)
 {
 	if (!is_here)
 		return resp_bulk(k, slice_buf(&w->from));
-	return w->next.len == 0 && w->border.len > 0 ? resp_bulk(k, slice_buf(&w->border)) : resp_null(k);
+	if (w->next.len > 0 || w->border.len == 0)
+		return resp_null(k);
+	/* The client may read all keys that can match, so a hidden border lies beyond them. */
+	return seen_bound_is_hidden(slice_buf(&w->border)) ? resp_null(k) : resp_bulk(k, slice_buf(&w->border));
 }
 
 /* An unknown cursor, such as another user's, begins anew: a key may come twice, but must not be missed. */

@@ -1,0 +1,148 @@
+/*
+ * seen_bounds.c - hides the bounds of ranges that lie among other users' keys (backend/seen_bounds.h). A backend.
+ */
+#include "backend/seen_bounds.h"
+
+#include <stdlib.h>
+
+#include "backend/rights.h"
+#include "grants.h"
+
+typedef struct Gap {
+	Cut start, end;
+} Gap;
+
+static Cut
+cut_at_or_before(Slice key)
+{
+	Cut c = { .len = (uint8_t) (key.len < CUT_MAX ? key.len : CUT_MAX) };
+
+	if (c.len > 0)
+		memcpy(c.bytes, key.data, c.len);
+	return c;
+}
+
+/* REQUIRES that there is such a cut. */
+static Cut
+cut_at_or_after(Slice key)
+{
+	Cut c = cut_at_or_before(key);
+
+	if (key.len <= CUT_MAX)
+		return c;
+	while (c.len > 1 && c.bytes[c.len - 1] == UINT8_MAX)
+		c.len--;
+	c.bytes[c.len - 1]++;
+	return c;
+}
+
+/* False: the client may see the bound. */
+static bool
+find_gap(Slice bound, Gap *gap)
+{
+	const Rights *r = &my_client->rights;
+	const GrantRange *all, *first, *end;
+	size_t n = grants_ranges(&r->grants, &all);
+
+	*gap = (Gap){ 0 };
+	if (bound.len == 0 || shard_is_hashed() || (r->cluster & (RIGHT_MONITOR | RIGHT_BACKUP)) != 0 ||
+		rights_grant_any(bound))
+		return false;
+	first = end = grants_find(&r->grants, bound);
+	if (first == NULL)
+		return true;
+	while (first > all && (first[-1].rights & RIGHTS_OF_KEYS) == 0)
+		first--;
+	while (end < all + n && (end->rights & RIGHTS_OF_KEYS) == 0)
+		end++;
+	if (first > all)
+		gap->start = cut_at_or_after(grants_start(&r->grants, first));
+	if (end < all + n)
+		gap->end = cut_at_or_before(grants_start(&r->grants, end));
+	return !slice_eq(cut_slice(&gap->start), bound);
+}
+
+bool
+seen_bound_is_hidden(Slice bound)
+{
+	Gap gap;
+
+	return find_gap(bound, &gap);
+}
+
+static bool
+lower_end(const Cut *start, Cut *end)
+{
+	Gap gap;
+
+	if (end->len == 0)
+		return true;
+	if (find_gap(cut_slice(end), &gap))
+		*end = gap.start;
+	return slice_cmp(cut_slice(start), cut_slice(end)) < 0;
+}
+
+bool
+seen_bounds_lower(Cut *start, Cut *end)
+{
+	Gap gap;
+
+	if (find_gap(cut_slice(start), &gap))
+		*start = gap.start;
+	return lower_end(start, end);
+}
+
+bool
+seen_bounds_shrink(Cut *start, Cut *end)
+{
+	Gap gap;
+
+	if (!find_gap(cut_slice(start), &gap))
+		return lower_end(start, end);
+	*start = gap.end;
+	return start->len > 0 && lower_end(start, end);
+}
+
+/* The range replaces one with the same start. */
+static Status
+add_range(ShardMap *m, ShardRange range)
+{
+	size_t n;
+	const ShardRange *r = shard_map_ranges(m, &n);
+
+	if (n > 0 && slice_eq(r[n - 1].start, range.start))
+		m->ranges.len -= sizeof range;
+	return buf_append(&m->ranges, &range, sizeof range);
+}
+
+/* A gap has the move 0, so that a client which is granted keys there later follows any refusal. */
+static Status
+add_seen_range(ShardMap *m, const ShardRange *r, bool is_last, Gap *gap)
+{
+	if (!find_gap(r->start, gap))
+		return add_range(m, *r);
+	KV_TRY(add_range(m, (ShardRange){ cut_slice(&gap->start), r->shard, 0 }));
+	if (gap->end.len == 0 || (!is_last && slice_cmp(r[1].start, cut_slice(&gap->end)) <= 0))
+		return ST_OK;
+	return add_range(m, (ShardRange){ cut_slice(&gap->end), r->shard, r->move });
+}
+
+Status
+seen_map_encode(const ShardMap *m, Buf *out)
+{
+	ShardMap seen = { .version = m->version, .placement = m->placement, .shards = m->shards };
+	size_t n;
+	const ShardRange *r = shard_map_ranges(m, &n);
+	Gap *gaps = calloc(n + 1, sizeof *gaps); /* `seen` points into them */
+	Status st = ST_OK;
+
+	if (gaps == NULL)
+		return status_fail(ST_OUT_OF_MEMORY, "no memory for the map of shards");
+	for (size_t i = 0; i < n && st == ST_OK; i++)
+		st = add_seen_range(&seen, &r[i], i + 1 == n, &gaps[i]);
+	if (st == ST_OK)
+		st = shard_map_encode(&seen, out);
+	buf_free(&seen.ranges);
+	free(gaps);
+	return st;
+}
