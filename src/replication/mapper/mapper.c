@@ -227,13 +227,26 @@ clean_up(uint32_t generation, const Home *h)
 	return kvstore_shard_step(generation, &s, MAPPER_TIMEOUT_MS, &position);
 }
 
+/* Clients can still log in at its nodes, so it goes on copying the users. */
+static bool
+notice_removal(const Home *h, uint16_t self)
+{
+	static bool logged;
+	bool removed = shard_map_shard(&h->map, self) == NULL;
+
+	if (removed && !logged)
+		elog(LOG_LEVEL_WARNING, "this shard was removed: its nodes can be stopped");
+	logged = removed;
+	return removed;
+}
+
 static Status
 keep_up(uint32_t generation, uint64_t *nap_us)
 {
 	uint64_t version, number;
 	const Ownership *o = shard_table(&number);
 	Home h = { 0 };
-	bool users = false;
+	bool users = false, is_member;
 	Status st = map_load(&h, &version);
 
 	if (st == ST_OK && o != NULL) {
@@ -246,9 +259,10 @@ keep_up(uint32_t generation, uint64_t *nap_us)
 	}
 	if (st == ST_OK && o != NULL)
 		st = map_load(&h, &version);
-	if (st == ST_OK && o != NULL && users) /* else anybody could read here what needs a login at the home */
+	is_member = st == ST_OK && o != NULL && !notice_removal(&h, o->self);
+	if (is_member && users) /* else anybody could read here what needs a login at the home */
 		st = begin_moves(generation, &h);
-	if (st == ST_OK && o != NULL)
+	if (st == ST_OK && is_member)
 		st = clean_up(generation, &h);
 	home_free(&h);
 	return st;

@@ -112,8 +112,12 @@ report_make(const Home *h, Buf *out)
 	Status st;
 
 	buf_clear(out);
-	if (self == NULL)
-		return status_fail(ST_INTERNAL, REMOVED);
+	if (o == NULL)
+		return status_fail(ST_INTERNAL, "this node belongs to no shard");
+	put_u16(head, o->self);
+	put_u64(head + 12, h->map.version);
+	if (self == NULL) /* a removed shard only asks for news */
+		return buf_append(out, head, sizeof head);
 	st = own_nodes(self->addresses, &addresses);
 	/* Only news: else a shard that was replaced would take its place back before it hears of that. */
 	if (slice_eq(slice_buf(&addresses), self->addresses))
@@ -129,11 +133,9 @@ report_make(const Home *h, Buf *out)
 	if (st == ST_OK)
 		st = put_down(addresses.len > 0 ? slice_buf(&addresses) : self->addresses, out, &moves);
 	if (st == ST_OK) {
-		put_u16(out->data, o->self);
 		put_u16(out->data + 2, (uint16_t) addresses.len);
 		put_u32(out->data + 4, ranges);
 		put_u32(out->data + 8, moves);
-		put_u64(out->data + 12, h->map.version);
 	}
 	buf_free(&addresses);
 	return st;
@@ -218,12 +220,12 @@ report_take(Home *h, void *arg, bool *changed)
 	return ST_OK;
 }
 
-/* Such a shard gets the newer map, from which its nodes learn that they are no longer sent messages. */
+/* Such a shard still gets newer maps. They tell it of its removal, and where to copy the users from. */
 static bool
-has_missed_its_removal(const Home *h, Slice report)
+is_of_removed_shard(const Home *h, Slice report)
 {
 	return shard_map_shard(&h->map, get_u16(report.data)) == NULL &&
-		   h->map.version > get_u64(report.data + 12);
+		   h->map.version >= get_u64(report.data + 12);
 }
 
 Status
@@ -236,7 +238,7 @@ map_take_report(Slice report, int timeout_ms, Buf *news)
 	if (report.len < REPORT_HEAD)
 		st = status_fail(ST_BAD_REQUEST, "a report of a shard is cut off");
 	/* At another shard, whoever asks hears which one is the home. */
-	if (st == ST_OK && map_is_home(&h) && !has_missed_its_removal(&h, report))
+	if (st == ST_OK && map_is_home(&h) && !is_of_removed_shard(&h, report))
 		st = map_change(&h, report_take, &report, timeout_ms);
 	if (st == ST_OK && h.map.version > get_u64(report.data + 12))
 		st = home_encode(&h, news);

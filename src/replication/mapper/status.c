@@ -5,6 +5,7 @@
  */
 #include "mapper_internal.h"
 
+#include "common/databases_key.h"
 #include "common/escape.h"
 #include "ipc/move_progress.h"
 #include "storage/shard.h"
@@ -18,19 +19,32 @@ slot_of(const Cut *c, bool end)
 	return (unsigned) c->bytes[0] << 8 | c->bytes[1];
 }
 
+static bool
+is_of_databases(const Cut *bound)
+{
+	return bound->len == CUT_MAX && slice_has_prefix(databases_key(), cut_slice(bound));
+}
+
+static Status
+put_bound(const Cut *bound, Buf *text)
+{
+	if (is_of_databases(bound))
+		return buf_printf(text, "(databases 1 to 15)");
+	KV_TRY(buf_append(text, "\"", 1));
+	KV_TRY(escape_text(text, cut_slice(bound)));
+	return buf_append(text, "\"", 1);
+}
+
 Status
 put_range(const Home *h, const Cut *start, const Cut *end, Buf *text)
 {
 	if (h->map.placement == PLACEMENT_HASHED)
 		return buf_printf(text, "%u-%u", slot_of(start, false), slot_of(end, true) - 1);
-	KV_TRY(buf_append(text, "\"", 1));
-	KV_TRY(escape_text(text, slice_of(start->bytes, start->len)));
-	KV_TRY(buf_append(text, "\" to ", 5));
-	if (end->len == 0)
-		return buf_append(text, "the end", 7);
-	KV_TRY(buf_append(text, "\"", 1));
-	KV_TRY(escape_text(text, slice_of(end->bytes, end->len)));
-	return buf_append(text, "\"", 1);
+	KV_TRY(put_bound(start, text));
+	if (is_of_databases(start))
+		return ST_OK;
+	KV_TRY(buf_printf(text, " to "));
+	return end->len == 0 ? buf_printf(text, "the end") : put_bound(end, text);
 }
 
 static Status
