@@ -66,6 +66,23 @@ $c->call(qw(PEXPIRE m:1 500));
 is_deeply([ $tracker->lines(1) ], ['invalidate m:1'], '... until it changes');
 is_deeply([ map {s/.*__://r} $notified->lines(2) ], [ 'm:1 expire', 'm:1 expired' ], 'expiry is reported');
 
+for my $node (has_lua() ? ($home, $second, $third) : ()) {
+	my $caching = on($node, 'HELLO 3', 'CLIENT TRACKING ON');
+	for my $prefix (qw(a m x)) {
+		my @script = ('EVAL', 'return redis.call("GET", ARGV[1])', 1, "$prefix:named");
+		for my $requests ([ [ @script, "$prefix:1" ] ], [ ['MULTI'], [ @script, "$prefix:1" ], ['EXEC'] ]) {
+			$caching->send_bytes(join '', map { Kvd::Redis::encoded(@$_) } @$requests);
+			$caching->answer for @$requests;
+			is_deeply(pending($caching), ['invalidate null'],
+				$node->name . ", $prefix, $requests->[0][0]: a script that reads an unnamed key is not cached");
+		}
+		next if $node == $third || $prefix eq 'x';
+		$caching->call(@script, "$prefix:named");
+		is_deeply(pending($caching), [], '... but one that names it is');
+	}
+	$caching->socket->close;
+}
+
 my $of_database = on($home, 'SUBSCRIBE __keyspace@1__:a');
 move(qw(s2 y), '');
 on($home, 'SELECT 1', 'SET a 1');
@@ -75,6 +92,14 @@ $c->call(qw(SPUBLISH m:news before));
 my @late = map { on($_, 'SSUBSCRIBE m:news') } $home, $second, $third;
 is_deeply(pending($early), ['smessage m:news before'], 'a shard channel has moved under its subscriber');
 is_deeply(pending($_), [], 'a new subscriber gets no earlier message') for @late;
+
+$cluster->add_user(qw(sender m:=w));
+for my $node ($home, $second, $third) {
+	my $sender = on($node, login('sender'));
+	ok(eval { poll_until(sub { $sender->call(qw(SPUBLISH m:news counted)) eq '4' }, 60) },
+		'SPUBLISH counts the subscribers of all shards');
+}
+pending($_) for $early, @late;
 
 my @plain = map { on($_, 'SUBSCRIBE news') } $home, $second, $third;
 is($c->call(qw(PUBLISH news 1)), 3, 'PUBLISH counts the subscribers of all shards');
@@ -111,6 +136,12 @@ poll_until(sub { $cluster->kvctl(qw(shard remove s2))->{out} =~ /no longer a sha
 $c->call(qw(SET m:2 back));
 is_deeply([ map {s/.*__://r} $notified->lines(1) ], ['m:2 set'], 'a subscriber outlasts a shard');
 
+my $old_login = login('sender');
+$cluster->rotate_password('sender');
+ok(eval { poll_until(sub { on($second)->call(split / /, $old_login) =~ /\AWRONGPASS/ }, 60) },
+	'a removed shard learns that a password has ended');
+is(on($second)->call(split / /, login('sender')), 'OK', '... and the new one');
+
 is(on($home, login('boss'))->call('FLUSHDB'), 'OK', 'a flush');
 like(($broadcast->lines(1))[0], qr/\Ainvalidate/, '... invalidates');
 is_deeply(pending($notified), [], '... and makes no notifications');
@@ -121,5 +152,6 @@ $third->stop;
 like(on($home)->call(qw(SSUBSCRIBE x:news)), qr/\ACLUSTERDOWN .* shard s3/, 'with a shard down, nobody subscribes');
 like($notified->answer, qr/\A-CLUSTERDOWN .* shard s3/, '... a subscriber is told');
 is_deeply([ $broadcast->lines(1) ], ['invalidate null'], '... and caches are emptied');
+is($c->call(qw(SPUBLISH a:quiet 1)), 0, 'SPUBLISH goes on');
 $_->stop for $second, $cluster->nodes;
 done_testing;

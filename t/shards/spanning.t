@@ -152,6 +152,12 @@ sub check_pops
 	$c->call('ZADD', "${C}z", 1, 'one');
 	like(bytes($c, 'BLPOP', @lists, "${C}z", 60), qr/\A-WRONGTYPE/, '... or a wrong type');
 	is_deeply($c->call('BZMPOP', 60, 3, "${C}y", "${B}z", "${C}z", 'MIN'), [ "${C}z", [ [ 'one', 1 ] ] ], 'BZMPOP');
+	my @popped = $c->ask((map { [ 'RPUSH', $_, 1, 2 ] } @lists[ 2, 3 ]), ([ 'LMPOP', 4, @lists, qw(LEFT COUNT 5) ]) x 3);
+	is_deeply([ map { Kvd::Redis::value_of($_) } @popped[ 2 .. 4 ] ], [ (map { [ $_, [ 1, 2 ] ] } @lists[ 2, 3 ]), undef ],
+		'LMPOP takes the keys in their order, and does not wait');
+	like(bytes($c, 'LMPOP', 4, @lists, 'UP'), qr/\A-ERR syntax/, '... and reports a mistake');
+	$c->call('ZADD', "${C}z", 1, 'one');
+	is_deeply($c->call('ZMPOP', 2, "${B}z", "${C}z", 'MIN'), [ "${C}z", [ [ 'one', 1 ] ] ], 'ZMPOP');
 	for my $list (@lists[ 1 .. 3 ]) {
 		my $waiter = send_only(client($node), 'BLPOP', @lists, 0);
 		wait_blocked($node);
@@ -236,6 +242,8 @@ sub check_cluster_clients
 {
 	my $c = client(1);
 	fill();
+	$c->ask([qw(CLUSTER INFO)], [qw(CLUSTER KEYSLOT k)]);
+	is($c->call('DBSIZE'), 3 * EACH, 'CLUSTER INFO and KEYSLOT leave a client plain');
 	$c->call(qw(CLUSTER SLOTS));
 	is($c->call('DBSIZE'), EACH, 'a client of Redis Cluster counts the keys of one shard');
 	like(bytes($c, 'MGET', "${B}k1", "${C}k1"), qr/\A-CROSSSLOT Keys in request don't hash/, '... and gets CROSSSLOT');

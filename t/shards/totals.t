@@ -23,6 +23,7 @@ is($first->kvctl('shard', @$_)->{code}, 0, "shard @$_")
 	for [ qw(add s2), '127.0.0.1:' . $second->port ], [ qw(move s2 x), '' ];
 Kvd::Shards::wait_moves($first);
 is(databases($_), 'db0:keys=3,expires=2 db3:keys=1,expires=0', "INFO $_ counts all shards") for qw(keyspace all);
+ok(eval { poll_until(sub { databases() eq databases('keyspace') }, 60) }, '... and so does a bare INFO');
 is(databases(qw(keyspace local)), 'db0:keys=1,expires=1', '... or one');
 
 my $file = test_dir() . '/all.rdb';
@@ -36,9 +37,13 @@ for my $source ('redis://127.0.0.1:' . $first->port, $file) {
 }
 like($first->kvctl('dump')->{err}, qr/databases/, 'a dump warns that it lacks that database');
 
+$first->kvctl(qw(shard pause));
+$first->kvctl(qw(shard move s1), "\xff" x 64, '');
+like($first->kvctl(qw(shard moves))->{out}, qr/\t\(databases 1 to 15\)\t/, 'a move names the databases');
+
 $second->stop;
 like($c->call(qw(INFO keyspace)), qr/TRYAGAIN .*shard s2 has not counted/, 'a shard that is down is named');
 like($c->call(qw(INFO all)), qr/# Keyspace\r\n\z/, '... and monitoring gets all but the keys');
-is(databases(), 'db0:keys=1,expires=1', '... and a bare INFO does not need it');
+like($c->call('INFO'), qr/# Keyspace\r\n\z/, '... as does a bare INFO');
 $_->stop for $first, $copy;
 done_testing;

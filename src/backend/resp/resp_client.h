@@ -87,6 +87,8 @@ typedef struct RespClient {
 	const struct RespCommand *continued;
 	Txn *txn;              /* in which commands run now; NULL: each by itself */
 	bool in_script;        /* a script has called the present command */
+	bool tracks_script;    /* the answer of a script that is under way may be cached: resp_tracking.h */
+	bool read_unnamed;     /* that script may have read a key that its request does not name */
 	bool uses_collections; /* the present command does: resp_call() */
 	size_t answered;       /* the answers to all requests before the present one end here in `out` */
 	size_t read_bytes;     /* that were looked up since the read was last renewed */

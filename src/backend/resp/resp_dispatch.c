@@ -14,6 +14,7 @@
 #include "cluster/resp_databases.h"
 #include "cluster/resp_part.h"
 #include "cluster/resp_span.h"
+#include "commands/resp_key_specs.h"
 #include "common/config.h"
 #include "ipc/shortcut.h"
 #include "port/clock.h"
@@ -217,6 +218,12 @@ route(RespClient *k, const RespRequest *r, bool *taken)
 	if (shards && resp_listens_everywhere(k, r)) {
 		*taken = false;
 		return ST_OK;
+	}
+	if (shards && r->command->keys.find != NULL && !k->client.linked && !k->router.from_node &&
+		resp_command_is_among(r->command, "lmpop zmpop")) {
+		KV_TRY(resp_block_span_mpop(k, r, taken));
+		if (*taken)
+			return ST_OK;
 	}
 	may_span = shards && resp_may_span(k, r);
 	if (may_span && (r->command->flags & RESP_BLOCKS) == 0 && resp_has_to_span(k, r))

@@ -16,6 +16,8 @@
 
 /* A slow question has more time, but only once a node has taken it. */
 #define REACH_NS (10000 * MS_NS)
+/* A relay waits so long beyond a deadline. A question that has less time than that does without. */
+#define BRIEF_MS 1000
 
 Status
 route_question(Router *r, uint16_t shard, RouteQuestion **out)
@@ -132,6 +134,8 @@ send_on_relay(Router *r, RouteQuestion *q, RouteRequest request)
 	KV_TRY(find_place(q, &place));
 	KV_TRY(link_for(r, place, slice_of(NULL, 0), &q->link));
 	KV_TRY(link_add(q->link, &request));
+	if (request.timeout_ms < BRIEF_MS && place > ROUTE_LEADER)
+		q->link->relay.late_ns = BRIEF_MS * MS_NS;
 	relay_begin(&q->link->relay, r->kind->relay);
 	return ST_OK;
 }

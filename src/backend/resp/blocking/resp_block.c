@@ -9,6 +9,7 @@
 #include "backend/route_questions.h"
 #include "backend/sleep.h"
 #include "cluster/resp_forward.h"
+#include "cluster/resp_span.h"
 #include "common/integer.h"
 #include "port/net_state.h"
 #include "resp_answer.h"
@@ -16,6 +17,8 @@
 #include "resp_outage.h"
 #include "resp_pause.h"
 #include "resp_roster.h"
+
+#define MPOP_SECONDS "10" /* for which a pop that does not block tries to reach its shards */
 
 /* ---- the state */
 
@@ -114,6 +117,8 @@ Status
 block_give_up(RespClient *k, RespBlocked state)
 {
 	k->block->step = BLOCK_ANSWERED;
+	if (k->block->span.at_once)
+		return resp_error(k, "TRYAGAIN nothing was popped, because the shards have not answered in time");
 	return state == UNBLOCKED_ERROR ? resp_error(k, "UNBLOCKED client unblocked via CLIENT UNBLOCK")
 									: resp_null_array(k);
 }
@@ -258,4 +263,36 @@ resp_block(RespClient *k, const RespRequest *r)
 	if (client_check_leader() != ST_OK && !knows_leader())
 		(void) block_postpone(k);
 	return resp_continue_with(k, r, run_steps);
+}
+
+/* ---- LMPOP and ZMPOP over several shards */
+
+static Status
+span_as(RespClient *k, const RespRequest *r, const RespRequest *blocking)
+{
+	KV_TRY(resp_commit(k));
+	op_end_read(&k->client);
+	KV_TRY(begin(k, blocking));
+	k->block->span.at_once = true;
+	KV_TRY(block_begin_span(k));
+	return resp_continue_with(k, r, run_steps);
+}
+
+Status
+resp_block_span_mpop(RespClient *k, const RespRequest *r, bool *taken)
+{
+	const Slice head[] = { slice_str(r->command->name[0] == 'l' ? "blmpop" : "bzmpop"),
+						   slice_str(MPOP_SECONDS) };
+	Buf words = { 0 };
+	Status st = buf_append(&words, head, sizeof head);
+	RespRequest blocking;
+
+	if (st == ST_OK)
+		st = buf_append(&words, r->arg + 1, (size_t) (r->n - 1) * sizeof(Slice));
+	blocking = (RespRequest){ resp_find(head[0]), r->n + 1, (Slice *) (void *) words.data };
+	*taken = st == ST_OK && resp_may_span(k, &blocking) && resp_has_to_span(k, &blocking);
+	if (*taken)
+		st = span_as(k, r, &blocking);
+	buf_free(&words);
+	return st;
 }

@@ -200,7 +200,11 @@ end_round(RespClient *k, const Round *round)
 	k->client.park = (Park){ 0 };
 	route_questions_close(&k->router);
 	b->span.asks = false;
-	b->span.waits = round->ready == SIZE_MAX && !(b->span.waits && round->has_failed);
+	if (b->span.at_once && round->ready == SIZE_MAX && !round->has_failed) {
+		b->step = BLOCK_ANSWERED;
+		return resp_null_array(k);
+	}
+	b->span.waits = !b->span.at_once && round->ready == SIZE_MAX && !(b->span.waits && round->has_failed);
 	if (round->ready != SIZE_MAX && (now < b->deadline_ns || b->span.tries < PROMPT_TRIES)) {
 		b->not_before_ns = ++b->span.tries > PROMPT_TRIES ? now + PAUSE_NS : 0;
 		narrow(b, 0, round->ready);

@@ -34,6 +34,7 @@ typedef struct BlockSpan {
 	bool waits;     /* no key had an element, so the shards wait for one */
 	int tries;      /* since then */
 	bool can_wake;  /* the client has the interest by which CLIENT UNBLOCK wakes it */
+	bool at_once;   /* it stands for LMPOP or ZMPOP, so it answers as soon as all keys are found empty */
 } BlockSpan;
 
 typedef struct RespBlock {

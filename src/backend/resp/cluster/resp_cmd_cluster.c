@@ -17,6 +17,7 @@
 #include "replication/address.h"
 #include "resp_answer.h"
 #include "resp_commands.h"
+#include "resp_kind.h"
 #include "resp_places.h"
 #include "resp_slot_guess.h"
 
@@ -180,6 +181,15 @@ has_slots(RespClient *k)
 	if (!k->in_script) /* what a script asks says nothing of its client */
 		resp_slot_guess_settle(k);
 	return true;
+}
+
+/* The same for a command that tells no route, and so leaves a plain client plain. */
+static bool
+has_slots_to_describe(RespClient *k)
+{
+	if (!k->client.reading)
+		shards_look();
+	return resp_is_plain(k) ? resp_has_slots() : has_slots(k);
 }
 
 static Status
@@ -370,7 +380,7 @@ cmd_cluster_info(RespClient *k, const RespRequest *r)
 	int len;
 
 	(void) r;
-	if (!has_slots(k))
+	if (!has_slots_to_describe(k))
 		return refuse(k);
 	s = shard_map_shards(shards_map(), &shards);
 	for (size_t i = 0; i < shards; i++) {
@@ -425,7 +435,7 @@ cmd_cluster_myid(RespClient *k, const RespRequest *r)
 static Status
 cmd_cluster_keyslot(RespClient *k, const RespRequest *r)
 {
-	return has_slots(k) ? resp_int(k, shard_slot(r->arg[2])) : refuse(k);
+	return has_slots_to_describe(k) ? resp_int(k, shard_slot(r->arg[2])) : refuse(k);
 }
 
 static Status

@@ -6,6 +6,7 @@
  */
 #include "backend/shards.h"
 #include "common/coding.h"
+#include "pubsub/resp_tracking.h"
 #include "resp_forward.h"
 #include "resp_multi.h"
 #include "resp_kind.h"
@@ -19,7 +20,14 @@ enum {
 	SHARDS_AT = ASKED_AT + 2,
 	HEAD_BYTES = SHARDS_AT + 2
 };
-enum { FLAG_NO_TOUCH = 1, FLAG_TAKES_MOVED = 2, FLAG_LACKS_DATABASE = 4, FLAG_PLAIN = 8 };
+enum {
+	FLAG_NO_TOUCH = 1,
+	FLAG_TAKES_MOVED = 2,
+	FLAG_LACKS_DATABASE = 4,
+	FLAG_PLAIN = 8,
+	FLAG_TRACKS_SCRIPT = 16,
+	FLAG_READ_UNNAMED = 32
+};
 
 /* PoolKind.put_context() */
 static Status
@@ -31,7 +39,8 @@ put_context(const Client *c, Buf *out)
 
 	head[FLAGS_AT] =
 		(uint8_t) ((k->no_touch ? FLAG_NO_TOUCH : 0) | (k->router.knows_shards ? FLAG_TAKES_MOVED : 0) |
-				   (k->lacks_database ? FLAG_LACKS_DATABASE : 0) | (resp_is_for_plain(k) ? FLAG_PLAIN : 0));
+				   (k->lacks_database ? FLAG_LACKS_DATABASE : 0) | (resp_is_for_plain(k) ? FLAG_PLAIN : 0) |
+				   (k->tracks_script ? FLAG_TRACKS_SCRIPT : 0) | (k->read_unnamed ? FLAG_READ_UNNAMED : 0));
 	put_u64(head + TERM_AT, k->early_term);
 	put_u16(head + ASKED_AT, k->router.asked_shard);
 	put_u16(head + SHARDS_AT, (uint16_t) (shards->len / 2));
@@ -54,6 +63,8 @@ Status
 resp_take_back_context(Router *router, Slice context, bool local)
 {
 	KV_TRY(check(context));
+	if ((context.data[FLAGS_AT] & FLAG_READ_UNNAMED) != 0)
+		resp_tracking_miss_read(resp_client(router->client));
 	if (local)
 		resp_client(router->client)->early_term = get_u64(context.data + TERM_AT);
 	for (size_t i = 0; i < get_u16(context.data + SHARDS_AT); i++)
@@ -79,6 +90,8 @@ take_context(Client *c, Slice context, bool from_node)
 	k->lacks_database = (context.data[FLAGS_AT] & FLAG_LACKS_DATABASE) != 0;
 	k->router.knows_shards = (context.data[FLAGS_AT] & FLAG_TAKES_MOVED) != 0;
 	k->sender_is_plain = (context.data[FLAGS_AT] & FLAG_PLAIN) != 0;
+	k->tracks_script = (context.data[FLAGS_AT] & FLAG_TRACKS_SCRIPT) != 0;
+	k->read_unnamed = false;
 	k->router.from_node = from_node;
 	k->early_term = 0;
 	if (from_node &&

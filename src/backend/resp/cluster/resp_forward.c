@@ -8,6 +8,7 @@
 
 #include "common/config.h"
 #include "common/redis_wire.h"
+#include "pubsub/resp_tracking.h"
 #include "resp_answer.h"
 #include "resp_commands.h"
 #include "resp_length.h"
@@ -156,12 +157,21 @@ resp_forward(RespClient *k, const RespRequest *r, RoutePlace place)
 	return place == ROUTE_HERE ? route_run(&k->router, &q) : route_add(&k->router, place, &q);
 }
 
+/* Only a link tells what a script has read at another node. */
+static void
+note_relayed(RespClient *k)
+{
+	if (k->tracks_script && !k->client.pooled)
+		resp_tracking_miss_read(k);
+}
+
 static Status
 ask_for_client(RespClient *k, RoutePlace place, const RouteRequest *q)
 {
 	RouteAnswer a;
 	Status st = route_ask(&k->router, place, q, &a);
 
+	note_relayed(k);
 	return st == ST_OK ? buf_append_slice(&k->client.out, a.bytes) : resp_refuse_at(k, place, st);
 }
 
@@ -220,6 +230,7 @@ resp_ask_at(RespClient *k, RoutePlace place, Slice requests, int n, Slice *answe
 	size_t from, len;
 	Status st = route_ask(&k->router, place, &q, &a);
 
+	note_relayed(k);
 	*elected = a.elected;
 	*answer = a.bytes;
 	if (st != ST_OK || a.elected)
@@ -241,6 +252,7 @@ static Status
 put_answer(RouteLink *l, const RouteRequest *q, const RelayItem *i)
 {
 	(void) q;
+	note_relayed(resp_client(l->router->client));
 	return resp_put_forwarded(&l->router->client->out, l->place, relay_answer(&l->relay, i));
 }
 

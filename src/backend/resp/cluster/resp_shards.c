@@ -22,6 +22,7 @@
 
 /* For each other shard. A follower that has forwarded the command waits for 10 seconds. */
 #define PATIENCE_MS 3000
+#define SILENT_S 5
 /* KVD KEEP may fail: that shard then answers NOSCRIPT, and clients send the text again. */
 #define KEEP_REQUEST "*3\r\n$3\r\nKVD\r\n$4\r\nKEEP\r\n"
 
@@ -80,6 +81,35 @@ resp_question_other_shards(RespClient *k, Slice request)
 	if (st != ST_OK)
 		route_questions_close(&k->router);
 	return st;
+}
+
+/* For each shard, the second of the monotonic clock until which this process does not ask it briefly. */
+static uint32_t silent_until[SHARD_ID_MAX + 1];
+
+Status
+resp_question_live_shards(RespClient *k, Slice request, bool *all)
+{
+	uint64_t now = clock_mono_ms() / 1000;
+
+	KV_TRY(resp_question_other_shards(k, request));
+	*all = true;
+	for (RouteQuestion *q = NULL; (q = route_next_question(&k->router, q)) != NULL;) {
+		q->open = now >= silent_until[q->shard];
+		*all &= q->open;
+		if (!q->open)
+			buf_clear(&q->request);
+	}
+	return ST_OK;
+}
+
+Status
+resp_ask_briefly(RespClient *k, int timeout_ms)
+{
+	KV_TRY(route_ask_all(&k->router, &(RouteRequest){ .tag = 1, .timeout_ms = timeout_ms }));
+	for (const RouteQuestion *q = NULL; (q = route_next_question(&k->router, q)) != NULL;)
+		if (q->outcome != ST_OK)
+			silent_until[q->shard] = (uint32_t) (clock_mono_ms() / 1000) + SILENT_S;
+	return ST_OK;
 }
 
 static Status

@@ -22,7 +22,11 @@ resp_goes_to_all_shards(const RespCommand *c)
 KV_CHECK Status resp_for_other_shards(RespClient *k, const char *name, const Slice *arg, int n);
 /* Open a question (backend/route_questions.h) with this request for each other shard. */
 KV_CHECK Status resp_question_other_shards(RespClient *k, Slice request);
-/* Send those requests. OUTCOME_UNKNOWN: a shard has not confirmed one. */
+/* For a command that goes on while a shard is down: leave out those that resp_ask_briefly() has lately asked in vain. */
+KV_CHECK Status resp_question_live_shards(RespClient *k, Slice request, bool *all);
+/* Ask the open questions, which only read. It may park. */
+KV_CHECK Status resp_ask_briefly(RespClient *k, int timeout_ms);
+/* Send the requests of k->for_shards. OUTCOME_UNKNOWN: a shard has not confirmed one. */
 KV_CHECK Status resp_tell_other_shards(RespClient *k);
 /* The run has only the write of `r`, and k->for_shards one request. Commit, send that, and answer. It may park. */
 KV_CHECK Status resp_write_everywhere(RespClient *k, const RespRequest *r);

@@ -14,6 +14,7 @@
 
 #define QUESTION "*3\r\n$4\r\nINFO\r\n$8\r\nkeyspace\r\n$5\r\nlocal\r\n"
 #define PATIENCE_MS 3000 /* exporters have to get the rest of INFO in time */
+#define BRIEF_MS 250
 
 bool
 resp_totals_may_span(const RespClient *k)
@@ -59,13 +60,24 @@ add_answer(const RouteQuestion *q, RespTotal *total)
 	return ST_OK;
 }
 
-Status
-resp_totals_add_others(RespClient *k, RespTotal total[RESP_DATABASES])
+static Status
+ask(RespClient *k, bool briefly)
 {
-	Status st;
+	bool all;
 
-	KV_TRY(resp_question_other_shards(k, slice_str(QUESTION)));
-	st = route_ask_all(&k->router, &(RouteRequest){ .tag = 1, .timeout_ms = PATIENCE_MS });
+	if (!briefly) {
+		KV_TRY(resp_question_other_shards(k, slice_str(QUESTION)));
+		return route_ask_all(&k->router, &(RouteRequest){ .tag = 1, .timeout_ms = PATIENCE_MS });
+	}
+	KV_TRY(resp_question_live_shards(k, slice_str(QUESTION), &all));
+	return all ? resp_ask_briefly(k, BRIEF_MS) : status_fail(ST_TIMEOUT, "a shard has not answered lately");
+}
+
+Status
+resp_totals_add_others(RespClient *k, bool briefly, RespTotal total[RESP_DATABASES])
+{
+	Status st = ask(k, briefly);
+
 	for (const RouteQuestion *q = NULL; st == ST_OK && (q = route_next_question(&k->router, q)) != NULL;)
 		st = add_answer(q, total);
 	route_questions_close(&k->router);

@@ -15,6 +15,6 @@ typedef struct RespTotal {
 /* Does the client take several shards for one server, and may its request wait for them? */
 bool resp_totals_may_span(const RespClient *k);
 /* Add what the other shards show to this client. TIMEOUT names one that has failed. */
-KV_CHECK Status resp_totals_add_others(RespClient *k, RespTotal total[RESP_DATABASES]);
+KV_CHECK Status resp_totals_add_others(RespClient *k, bool briefly, RespTotal total[RESP_DATABASES]);
 
 #endif

@@ -339,22 +339,24 @@ named(const RespRequest *r, const char *section)
 }
 
 /*
- * Libraries send a bare INFO when they connect, so that never waits for another shard. INFO all is for monitoring,
- * which has to go on while a shard is down: it then has no numbers of keys.
+ * Libraries send a bare INFO when they connect, so that hardly waits for another shard. INFO all is for monitoring.
+ * Both have to go on while a shard is down: they then have no numbers of keys.
  */
 static Status
 put_keyspace(RespClient *k, const RespRequest *r, bool all, Buf *b)
 {
 	RespTotal total[RESP_DATABASES] = { 0 };
+	const KeyRange keys = resp_all_of(0);
 
 	if (nodestate_check_refilled() != ST_OK) /* the rest of INFO is still of use */
 		return ST_OK;
 	KV_TRY(count_here(k, total));
-	if ((all || named(r, "keyspace")) && !named(r, "local") && resp_totals_may_span(k)) {
-		Status st = resp_totals_add_others(k, total);
+	if (!named(r, "local") && resp_totals_may_span(k) && rights_range(&keys, RIGHT_READ) == ST_OK) {
+		bool bare = !all && !named(r, "keyspace");
+		Status st = resp_totals_add_others(k, bare, total);
 
 		if (st != ST_OK)
-			return all && st == ST_TIMEOUT ? ST_OK : st;
+			return (all || bare) && st == ST_TIMEOUT ? ST_OK : st;
 	}
 	for (const RespTotal *t = total; t < total + RESP_DATABASES; t++)
 		if (t->keys > 0)

@@ -5,11 +5,14 @@
 
 #include "backend/route_questions.h"
 #include "cluster/resp_kind.h"
+#include "cluster/resp_length.h"
 #include "cluster/resp_older.h"
 #include "cluster/resp_shards.h"
 #include "common/redis_wire.h"
+#include "resp_answer.h"
 
 #define PATIENCE_MS 3000
+#define PUBLISHER_MS 1000
 
 static Status
 add(Census *c, Slice name, int64_t subscribers)
@@ -95,4 +98,50 @@ resp_census(RespClient *k, Census *c)
 		st = add_answer(c, q);
 	route_questions_close(&k->router);
 	return st;
+}
+
+/* ---- SPUBLISH */
+
+/* RespHandler. The message is committed, so a shard that does not answer only goes uncounted. */
+static Status
+add_receivers(RespClient *k, const RespRequest *unused)
+{
+	Census c = { .rows.entry_size = sizeof(CensusRow) };
+	Slice own = slice_buf(&k->held);
+	int64_t here, elsewhere;
+
+	(void) unused;
+	KV_TRY(resp_ask_briefly(k, PUBLISHER_MS));
+	for (const RouteQuestion *q = NULL; (q = route_next_question(&k->router, q)) != NULL;)
+		(void) add_answer(&c, q);
+	route_questions_close(&k->router);
+	elsewhere = c.rows.n > 0 ? ((const CensusRow *) key_table_at(&c.rows, 0))->subscribers : 0;
+	key_table_free(&c.rows);
+	if (elsewhere > 0 && resp_take_number(&own, &here))
+		return resp_int(k, here + elsewhere);
+	return buf_append_slice(&k->client.out, slice_buf(&k->held));
+}
+
+/* RespHandler */
+static Status
+commit_and_count(RespClient *k, const RespRequest *r)
+{
+	bool all;
+
+	KV_TRY(resp_commit_own(k, &k->held));
+	if (k->held.len > 0 && k->held.data[0] == ':')
+		KV_TRY(resp_question_live_shards(k, slice_buf(&k->for_shards), &all));
+	buf_clear(&k->for_shards);
+	return resp_continue_with(k, r, add_receivers);
+}
+
+Status
+resp_census_of_receivers(RespClient *k, const RespRequest *r)
+{
+	const char kind = '0' + TO_SHARD_CHANNEL;
+	const Slice arg[] = { slice_of(&kind, 1), r->arg[1] };
+
+	KV_TRY(resp_for_other_shards(k, "CENSUS", arg, 2));
+	buf_clear(&k->held);
+	return resp_continue_with(k, r, commit_and_count);
 }

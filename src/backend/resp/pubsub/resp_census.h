@@ -6,7 +6,7 @@
 
 #include "common/key_table.h"
 #include "resp_channels.h"
-#include "resp_client.h"
+#include "resp_commands.h"
 
 typedef struct CensusRow {
 	Slice name; /* comes first: common/key_table.h */
@@ -24,5 +24,7 @@ typedef struct Census {
 KV_CHECK Status resp_census_of_shard(Census *c);
 /* It may park, and is then called again. TIMEOUT: a shard has not answered. */
 KV_CHECK Status resp_census(RespClient *k, Census *c);
+/* The run has only the SPUBLISH `r`. Commit it, and answer with the subscribers of all shards. It may park. */
+KV_CHECK Status resp_census_of_receivers(RespClient *k, const RespRequest *r);
 
 #endif

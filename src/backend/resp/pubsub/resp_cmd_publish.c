@@ -5,7 +5,9 @@
  * leader that has committed a PUBLISH sends it to each other shard as KVD PUBLISH.
  */
 #include "backend/work.h"
+#include "cluster/resp_kind.h"
 #include "resp_answer.h"
+#include "resp_census.h"
 #include "resp_channels.h"
 #include "resp_commands.h"
 #include "resp_events.h"
@@ -70,10 +72,12 @@ static Status
 publish(RespClient *k, const RespRequest *r, ChannelSpace space)
 {
 	bool everywhere = resp_goes_to_all_shards(r->command), alone = everywhere && k->txn == NULL;
+	bool counts_all =
+		space == CHANNEL_SHARD && k->txn == NULL && resp_has_other_shards() && resp_is_for_plain(k);
 	Buf value = { 0 };
 	Status st;
 
-	if (alone) {
+	if (alone || counts_all) {
 		KV_TRY(resp_commit(k));
 		buf_clear(&k->for_shards);
 	}
@@ -81,6 +85,8 @@ publish(RespClient *k, const RespRequest *r, ChannelSpace space)
 	buf_free(&value);
 	if (st != ST_OK)
 		return resp_refuse(k, st);
+	if (counts_all)
+		return resp_census_of_receivers(k, r);
 	return alone ? resp_write_everywhere(k, r) : ST_OK;
 }
 

@@ -180,6 +180,8 @@ cmd_census(RespClient *k, const RespRequest *r)
 	for (size_t i = c.rows.n; i-- > 0;) {
 		CensusRow *row = key_table_at(&c.rows, i);
 
+		if (c.n > 0 && rights_grant_any(row->name)) /* a publisher is told the number, too */
+			continue;
 		if (rights_name(row->name, RIGHT_READ, "this channel") != ST_OK)
 			key_table_remove(&c.rows, row);
 	}

@@ -136,6 +136,7 @@ resp_tracking_end(RespClient *k)
 	remote_leave(&t->remote);
 	free(t);
 	k->tracking = NULL;
+	k->tracks_script = k->read_unnamed = false;
 	resp_feed_outdate(k);
 }
 
@@ -192,11 +193,25 @@ track_key(RespClient *k, int database, Slice key)
 		t->all_changed = true;
 }
 
-/* What any script reads is tracked. Its named keys stand for that, because the leader runs it. */
+static bool
+runs_script(const RespCommand *c)
+{
+	return c->keys.find != NULL && strcmp(c->group, "scripting") == 0;
+}
+
+/* The named keys of a script stand for what it reads, because a key has to be watched before it is read. */
 static bool
 is_tracked(const RespCommand *c)
 {
-	return (c->flags & RESP_READ) != 0 || (c->keys.find != NULL && strcmp(c->group, "scripting") == 0);
+	return (c->flags & RESP_READ) != 0 || runs_script(c);
+}
+
+void
+resp_tracking_miss_read(RespClient *k)
+{
+	k->read_unnamed = true;
+	if (k->tracking != NULL)
+		resp_feed_hurry(k);
 }
 
 /* QueuedVisit */
@@ -210,7 +225,8 @@ track_request(RespClient *k, const RespRequest *r, int database)
 		return;
 	for (size_t i = 0; i < keys.span; i += keys.step)
 		track_key(k, database, keys.first[i]);
-	if (t->all_changed || t->changed.n > 0)
+	k->tracks_script |= !t->o.bcast && runs_script(r->command);
+	if (t->all_changed || t->changed.n > 0 || k->tracks_script)
 		resp_feed_hurry(k);
 }
 
@@ -437,7 +453,11 @@ resp_tracking_flush(RespClient *k)
 	Buf names = { 0 };
 	Status st;
 
-	if (t == NULL || (!t->all_changed && t->changed.n == 0))
+	if (t == NULL)
+		return ST_OK;
+	t->all_changed |= k->read_unnamed;
+	k->tracks_script = k->read_unnamed = false;
+	if (!t->all_changed && t->changed.n == 0)
 		return ST_OK;
 	st = t->all_changed ? invalidate_all(k) : invalidate_changed(k, &names);
 	buf_free(&names);

@@ -6,6 +6,7 @@
 #include "cluster/resp_kind.h"
 #include "resp_answer.h"
 #include "resp_builtin.h"
+#include "resp_rights.h"
 #include "resp_script.h"
 #include "resp_script_room.h"
 #include "cluster/resp_shards.h"
@@ -233,7 +234,10 @@ static Status
 flush_step(Txn *t, void *more)
 {
 	*(bool *) more = false;
-	return rights_command(ACCESS_SCRIPT, "script|flush") == ST_OK ? script_store_flush(t, more) : ST_OK;
+	if (rights_command(ACCESS_SCRIPT, "script|flush") != ST_OK)
+		return ST_OK;
+	KV_TRY(resp_check_script_flush());
+	return script_store_flush(t, more);
 }
 
 static Status

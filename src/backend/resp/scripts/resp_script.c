@@ -13,6 +13,7 @@
 #include "common/integer.h"
 #include "port/clock.h"
 #include "port/proc.h"
+#include "pubsub/resp_tracking.h"
 #include "resp_answer.h"
 #include "resp_collection.h"
 #include "cluster/resp_shards.h"
@@ -227,6 +228,25 @@ check_shard(Host *h, const RespRequest *r)
 	return keys.span > 0 && h->k->database == 0 ? op_judge_keys(keys.first, keys.span, keys.step) : ST_OK;
 }
 
+static bool
+is_named(const Host *h, Slice key)
+{
+	for (int i = 0; i < h->call->keys; i++)
+		if (slice_eq(h->call->key[i], key))
+			return h->k->database == h->database;
+	return false;
+}
+
+static void
+note_unnamed_reads(const Host *h, const RespRequest *r)
+{
+	RespKeys keys = resp_keys(r);
+
+	for (size_t i = 0; i < keys.span && !h->k->read_unnamed; i += keys.step)
+		if (!is_named(h, keys.first[i]))
+			resp_tracking_miss_read(h->k);
+}
+
 static Status
 run_command(Host *h, const RespRequest *r, int version)
 {
@@ -237,6 +257,8 @@ run_command(Host *h, const RespRequest *r, int version)
 	if (shard_number() != 0)
 		KV_TRY(check_shard(h, r));
 	KV_TRY(rights_command(r->command->access, r->command->name));
+	if (k->tracks_script && (r->command->flags & RESP_READ) != 0)
+		note_unnamed_reads(h, r);
 	count_command(r->command->counts);
 	(void) resp_stats_count(resp_stats_row(r->command->name), 1);
 	if (monitor_wants())
