@@ -122,7 +122,8 @@ subtest 'the bounds of ordered shards' => sub {
 	}
 	for my $keys ([ prefix => 'c:' ], [ prefix => '', allowed => 1, follows => 1 ]) {
 		my $page = Kvd::Watch->new($second->client(@ann), @$keys, stream => 1)->page;
-		like(join('', map {"[$_->{start} $_->{end}]"} @{ $page->{pieces} }), qr/\A(?!.*secret)\[/, 'a watch names none');
+		like(join('', map {"[$_->{start} $_->{end}]"} @{ $page->{pieces} }), qr/\A(?!.*secret)\[/,
+			'a watch names none');
 	}
 	my $as_node = redis($second, @ann[ 1, 3 ]);
 	$as_node->call(qw(KVD PASSED));
@@ -130,8 +131,12 @@ subtest 'the bounds of ordered shards' => sub {
 	is_deeply(scan_all(redis($follower, @ann[ 1, 3 ]), qw(MATCH m:*)), [qw(m:1 m:9)], 'SCAN crosses an own bound');
 
 	my @kvctl = ($cluster->under, qw(KVD_SSLMODE=verify-full KVD_USER=ann),
-		'KVD_PASSWORD_FILE=' . $cluster->file_of(qw(ann password)), kvd_bin('kvctl'), qw(-h 127.0.0.1 -p), $follower->port);
-	my $listed = sub { my $r = run_command(@kvctl, @_); join(' ', sort $r->{out} =~ /\b([a-z]:\d)\b/g) . ($r->{code} ? $r->{err} : '') };
+		'KVD_PASSWORD_FILE=' . $cluster->file_of(qw(ann password)), kvd_bin('kvctl'),
+		qw(-h 127.0.0.1 -p), $follower->port);
+	my $listed = sub {
+		my $r = run_command(@kvctl, @_);
+		return join(' ', sort $r->{out} =~ /\b([a-z]:\d)\b/g) . ($r->{code} ? $r->{err} : '');
+	};
 	like(run_command(@kvctl, 'get', $_)->{out}, qr/\A1$/, "libkv finds $_") for @keys;
 	is($listed->('scan', @$_), "@keys", "... and scans @$_") for [], ['--reverse'];
 	my @watch = (qw(watch --prefix), '', qw(--count 3 --cursor-file), test_dir() . '/cursor');

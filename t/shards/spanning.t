@@ -152,8 +152,10 @@ sub check_pops
 	$c->call('ZADD', "${C}z", 1, 'one');
 	like(bytes($c, 'BLPOP', @lists, "${C}z", 60), qr/\A-WRONGTYPE/, '... or a wrong type');
 	is_deeply($c->call('BZMPOP', 60, 3, "${C}y", "${B}z", "${C}z", 'MIN'), [ "${C}z", [ [ 'one', 1 ] ] ], 'BZMPOP');
-	my @popped = $c->ask((map { [ 'RPUSH', $_, 1, 2 ] } @lists[ 2, 3 ]), ([ 'LMPOP', 4, @lists, qw(LEFT COUNT 5) ]) x 3);
-	is_deeply([ map { Kvd::Redis::value_of($_) } @popped[ 2 .. 4 ] ], [ (map { [ $_, [ 1, 2 ] ] } @lists[ 2, 3 ]), undef ],
+	my @popped =
+		$c->ask((map { [ 'RPUSH', $_, 1, 2 ] } @lists[ 2, 3 ]), ([ 'LMPOP', 4, @lists, qw(LEFT COUNT 5) ]) x 3);
+	is_deeply([ map { Kvd::Redis::value_of($_) } @popped[ 2 .. 4 ] ],
+		[ (map { [ $_, [ 1, 2 ] ] } @lists[ 2, 3 ]), undef ],
 		'LMPOP takes the keys in their order, and does not wait');
 	like(bytes($c, 'LMPOP', 4, @lists, 'UP'), qr/\A-ERR syntax/, '... and reports a mistake');
 	$c->call('ZADD', "${C}z", 1, 'one');

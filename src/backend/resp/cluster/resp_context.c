@@ -6,7 +6,6 @@
  */
 #include "backend/shards.h"
 #include "common/coding.h"
-#include "pubsub/resp_tracking.h"
 #include "resp_forward.h"
 #include "resp_multi.h"
 #include "resp_kind.h"
@@ -64,7 +63,7 @@ resp_take_back_context(Router *router, Slice context, bool local)
 {
 	KV_TRY(check(context));
 	if ((context.data[FLAGS_AT] & FLAG_READ_UNNAMED) != 0)
-		resp_tracking_miss_read(resp_client(router->client));
+		resp_client(router->client)->read_unnamed = true;
 	if (local)
 		resp_client(router->client)->early_term = get_u64(context.data + TERM_AT);
 	for (size_t i = 0; i < get_u16(context.data + SHARDS_AT); i++)

@@ -8,7 +8,6 @@
 
 #include "common/config.h"
 #include "common/redis_wire.h"
-#include "pubsub/resp_tracking.h"
 #include "resp_answer.h"
 #include "resp_commands.h"
 #include "resp_length.h"
@@ -162,7 +161,7 @@ static void
 note_relayed(RespClient *k)
 {
 	if (k->tracks_script && !k->client.pooled)
-		resp_tracking_miss_read(k);
+		k->read_unnamed = true;
 }
 
 static Status

@@ -22,7 +22,7 @@ resp_goes_to_all_shards(const RespCommand *c)
 KV_CHECK Status resp_for_other_shards(RespClient *k, const char *name, const Slice *arg, int n);
 /* Open a question (backend/route_questions.h) with this request for each other shard. */
 KV_CHECK Status resp_question_other_shards(RespClient *k, Slice request);
-/* For a command that goes on while a shard is down: leave out those that resp_ask_briefly() has lately asked in vain. */
+/* For a command that goes on while a shard is down: omit those that resp_ask_briefly() has lately asked in vain. */
 KV_CHECK Status resp_question_live_shards(RespClient *k, Slice request, bool *all);
 /* Ask the open questions, which only read. It may park. */
 KV_CHECK Status resp_ask_briefly(RespClient *k, int timeout_ms);

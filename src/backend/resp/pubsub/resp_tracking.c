@@ -206,14 +206,6 @@ is_tracked(const RespCommand *c)
 	return (c->flags & RESP_READ) != 0 || runs_script(c);
 }
 
-void
-resp_tracking_miss_read(RespClient *k)
-{
-	k->read_unnamed = true;
-	if (k->tracking != NULL)
-		resp_feed_hurry(k);
-}
-
 /* QueuedVisit */
 static void
 track_request(RespClient *k, const RespRequest *r, int database)

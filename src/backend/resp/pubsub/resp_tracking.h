@@ -48,8 +48,6 @@ KV_CHECK Status resp_tracking_add_prefix(RespClient *k, Slice prefix);
 void resp_tracking_end(RespClient *k);
 /* Before each request of a client that tracks: watch the keys that it will read. It may commit earlier writes. */
 KV_CHECK Status resp_tracking_request(RespClient *k, const RespRequest *r);
-/* A script may have read a key that is not watched. Everything is invalidated after its answer. */
-void resp_tracking_miss_read(RespClient *k);
 /* NOLOOP at a follower: ask the leader for the versions of forwarded writes. REQUIRES resp_commit(). It may park. */
 KV_CHECK Status resp_tracking_learn_writes(RespClient *k);
 

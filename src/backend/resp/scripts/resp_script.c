@@ -13,7 +13,6 @@
 #include "common/integer.h"
 #include "port/clock.h"
 #include "port/proc.h"
-#include "pubsub/resp_tracking.h"
 #include "resp_answer.h"
 #include "resp_collection.h"
 #include "cluster/resp_shards.h"
@@ -244,7 +243,7 @@ note_unnamed_reads(const Host *h, const RespRequest *r)
 
 	for (size_t i = 0; i < keys.span && !h->k->read_unnamed; i += keys.step)
 		if (!is_named(h, keys.first[i]))
-			resp_tracking_miss_read(h->k);
+			h->k->read_unnamed = true;
 }
 
 static Status
