@@ -57,14 +57,26 @@ my $swept = metric('collection.parts_swept');
 must($r, [qw(SET list4 v)]);
 ok(await_metric('collection.parts_swept', $swept + 10), 'a list that this sweeper has never seen is swept');
 
+for my $prefix (qw(q: c:)) {
+	my $cost = $disk->forget->cost(sub {
+		for my $n (1 .. 5) {
+			my $size = metric("limit.0:$prefix.used_bytes");
+			must($r, [ 'SET', "${prefix}few$n", 'v' x 100 ]);
+			poll_until(sub { my $now = metric("limit.0:$prefix.used_bytes"); $now > 0 && $now != $size }, 60, 'the size');
+		}
+	});
+	cmp_ok($cost->{bytes}, '<', $tables / 50, "a few writes near the limit of $prefix read $cost->{bytes} bytes");
+}
+
 say_why('The disk is so slow that the scans outlast the writes.');
 sub writes_during_scan
 {
 	my ($prefix, $name, $first) = @_;
 	$disk->forget->set(read_us => 50_000);
+	my $before = $disk->counters->{bytes};
 	$first->() if $first;
 	fill_prefix($r, "$prefix$name", 1, 8, 100_000);
-	cmp_ok(metric("limit.0:$prefix.used_bytes"), '<=', 0, "after a $name, $prefix takes 800 kB during its scan");
+	cmp_ok($disk->counters->{bytes} - $before, '<', 8 * MB, "after a $name, $prefix takes 800 kB during its scan");
 	$disk->set(read_us => 0);
 	return;
 }
@@ -76,7 +88,11 @@ for my $prefix (qw(q: c:)) {
 	is("$row->{size} $row->{keys}", live_size($prefix, $node), "then the size of $prefix is exact");
 	cmp_ok($row->{size}, '>', 7.5 * MB, '... and not too much is evicted');
 }
+set_limit($r, 'q:', quota => limit_of($r, 'q:')->{size});
+await_saved();
+restart();
 my $reaper = Kvd::Shards::hold($node, 'reaper');
+is($r->call(qw(SET q:more v)), 'OK', 'a quota that is full by its saved size does not wait for the scan');
 must($r, [qw(DEL list3)]);
 $node->kill9('postmaster');
 kill 'KILL', $reaper;

@@ -11,9 +11,7 @@
 #include "storage/op_effect.h"
 #include "storage/prefetch.h"
 
-/* The allowance: a cache may be above its limit by this part while the reaper evicts, and a quota by rule Z6. */
-#define ALLOWANCE_PART 16
-/* While its size is not known, a limit takes this part of its share. */
+/* While its size is unknown or estimated, a limit takes this part of its share more. */
 #define UNMEASURED_PART 32
 /* Near a limit, a record that is larger than this part of it is divided, or has room made first. */
 #define LARGE_PART 32
@@ -94,8 +92,10 @@ room_of(const SizeLimit *l, uint32_t generation)
 	r.evicts = l->kind == LIMIT_CACHE && !(r.known && atomic_load(&f->stuck));
 	r.admitted = atomic_load(&f->admitted);
 	r.with_allowance = (lowest > r.share ? lowest : r.share) + r.share / ALLOWANCE_PART;
-	if (r.known ? r.evicts : !waits)
-		r.ceiling += r.share / (r.known ? ALLOWANCE_PART : UNMEASURED_PART);
+	if (r.known && r.evicts)
+		r.ceiling += r.share / ALLOWANCE_PART;
+	else if (r.known ? r.estimated && r.share >= TIGHT_BYTES : !waits)
+		r.ceiling += r.share / UNMEASURED_PART;
 	return r;
 }
 

@@ -15,11 +15,13 @@
 #define EARLY_PLACES 16384
 /* The clock of a cache ticks so often while the cache takes in as much new data as it has: one turnover. */
 #define TURNOVER_TICKS 64U
+/* The allowance: a cache may be above its limit by this part while the reaper evicts, and a quota by rule Z6. */
+#define ALLOWANCE_PART 16
 
 /* Where a size comes from (rule Z8). */
 typedef enum SizeSource {
 	SIZE_MEASURED,
-	SIZE_SAVED,  /* an earlier leader has saved it, and the meter pauses */
+	SIZE_SAVED,  /* an earlier leader has saved it, and the meter pauses or is paced */
 	SIZE_CARRIED /* an earlier size plus the changes since, while a walk is under way */
 } SizeSource;
 
@@ -193,6 +195,8 @@ typedef struct Meter {
 	uint64_t paused_ms; /* it has ignored the log since then, monotonic; 0: it is exact */
 	uint64_t debt_ns;   /* following the log has taken so much more than its share of the time */
 	uint64_t added;     /* bytes of new data since the last tick of the cache's clock */
+	uint64_t paced_ms;  /* since then its walk has only kept pace with the writes, monotonic; 0: it hurries */
+	int64_t credit;     /* a paced walk may read so many bytes */
 	MeterPhase phase;
 	Buf next; /* the walk goes on here; empty: at the beginning of the phase */
 	uint64_t began_ms, took_ms;
@@ -215,6 +219,12 @@ meter_bytes(const Meter *m)
 	if (m->source != SIZE_CARRIED)
 		return m->sum.bytes;
 	return m->carried > 0 ? (uint64_t) m->carried : 0;
+}
+
+static inline bool
+meter_may_walk(const Meter *m)
+{
+	return m->phase != METER_DONE && (m->paced_ms == 0 || m->credit > 0);
 }
 
 /* Forget all, and begin a walk. */

@@ -4,6 +4,7 @@
  * It keeps nothing that the store does not have, so it may be killed at any time.
  */
 #include "common/config_memory.h"
+#include "common/integer.h"
 #include "common/process_local.h"
 #include "ipc/epoch.h"
 #include "ipc/shortcut.h"
@@ -27,6 +28,8 @@
 /* A saved size below this is not worth a pause. Any other is replaced by a walk after SAVED_MS at the latest. */
 #define SAVED_BYTES_LEAST (UINT64_C(1) << 20)
 #define SAVED_MS 3600000
+/* That walk reads so many bytes for each one that is written. So it ends before the allowance of an estimate does. */
+#define WALK_PACE 64
 
 typedef struct Keeper {
 	uint64_t stamp; /* limit_stamp() of the table; 0: there is none */
@@ -106,17 +109,17 @@ is_near(const Meter *m, uint64_t admitted, uint64_t quarters)
 		   atomic_load(&f->needed_ms) + WANTED_MS > clock_mono_ms();
 }
 
-/* A saved size serves until writes come near the limit, or have cost as much as a walk will. */
+/* Is an estimate, which has served since then, no longer good enough? */
 static bool
-needs_walk(const Meter *m, uint64_t admitted)
+is_urgent(const Meter *m, uint64_t since_ms)
 {
-	LimitFigures *f = limit_figures(m->limit);
-	uint64_t written = admitted - m->settled, now_ms = clock_mono_ms();
+	uint64_t bytes = meter_bytes(m), share = m->scope.share, now_ms = clock_mono_ms();
+	bool overfills = m->limit->kind == LIMIT_CACHE ? bytes > share + share / ALLOWANCE_PART
+												   : bytes > share && m->source == SIZE_CARRIED;
 
-	return !shortcut_is_on(SHORTCUT_FAR_LIMIT) || m->sum.bytes < SAVED_BYTES_LEAST ||
-		   m->sum.bytes > m->scope.share || written > m->sum.bytes / 4 ||
-		   (written > 0 && is_near(m, admitted, 3)) || m->paused_ms + SAVED_MS < now_ms ||
-		   atomic_load(&f->needed_ms) + WANTED_MS > now_ms;
+	return !shortcut_is_on(SHORTCUT_FAR_LIMIT) || bytes < SAVED_BYTES_LEAST || overfills ||
+		   since_ms + SAVED_MS < now_ms ||
+		   atomic_load(&limit_figures(m->limit)->needed_ms) + WANTED_MS > now_ms;
 }
 
 /* Begins a walk with this estimate. By an estimate, a cache evicts no more than is added from now on. */
@@ -129,10 +132,30 @@ walk_carrying(Keeper *k, Meter *m, uint64_t bytes)
 	return ST_OK;
 }
 
+/* A saved size serves until writes come near the limit, or have cost as much as a walk will. */
 static Status
 walk_if_needed(Keeper *k, Meter *m, uint64_t admitted)
 {
-	return needs_walk(m, admitted) ? walk_carrying(k, m, m->sum.bytes + (admitted - m->settled)) : ST_OK;
+	uint64_t written = admitted - m->settled, since_ms = m->paused_ms;
+	bool hurries = written > m->sum.bytes / 4 || is_urgent(m, since_ms);
+
+	if (!hurries && (written == 0 || !is_near(m, admitted, 3)))
+		return ST_OK;
+	KV_TRY(walk_carrying(k, m, m->sum.bytes + written));
+	m->paced_ms = hurries ? 0 : since_ms;
+	m->credit = (int64_t) written * WALK_PACE;
+	return ST_OK;
+}
+
+/* The time for which a walk has waited for writes is no part of its duration. */
+static void
+pace_walk(Meter *m, uint64_t admitted, uint64_t passed_ns)
+{
+	if (!meter_may_walk(m))
+		m->began_ms = min_u64(m->began_ms + passed_ns / MS_NS, clock_mono_ms());
+	m->credit += (int64_t) (admitted - m->settled) * WALK_PACE;
+	if (m->far || is_urgent(m, m->paced_ms))
+		m->paced_ms = 0;
 }
 
 /* A limit within this one has come or gone. The old size is an upper bound, with that of the keys that have joined. */
@@ -181,6 +204,8 @@ pace_meter(Keeper *k, Meter *m, uint64_t admitted, uint64_t passed_ns)
 
 	if (m->source == SIZE_SAVED)
 		return walk_if_needed(k, m, admitted);
+	if (m->paced_ms != 0)
+		pace_walk(m, admitted, passed_ns);
 	if (m->paused_ms != 0) {
 		bool rested = m->phase == METER_DONE && m->paused_ms + credit_ms * FAR_TIME_PART < clock_mono_ms();
 
@@ -238,7 +263,7 @@ publish_size(const Keeper *k, const Meter *m)
 	atomic_store(&f->keys, m->source == SIZE_CARRIED ? k->saved[m->limit->place].keys : m->sum.keys);
 	atomic_store(&f->took_ms, m->took_ms);
 	atomic_store(&f->settled, m->settled);
-	atomic_store(&f->source, m->source);
+	atomic_store(&f->source, m->paced_ms != 0 ? SIZE_SAVED : m->source);
 	atomic_store(&f->stamp, m->scope.stamp);
 	atomic_store(&f->generation, k->record.generation);
 	atomic_store(&f->ranges, m->scope.ranges);
@@ -275,11 +300,12 @@ keep_cache(Keeper *k, Meter *m)
 {
 	LimitFigures *f = limit_figures(m->limit);
 	uint64_t target = target_of(f, m->scope.share);
+	uint64_t spare = m->paced_ms == 0 ? m->scope.share / SPARE_PART : 0;
 	bool too_large = meter_bytes(m) > target && m->paused_ms == 0 && m->phase != METER_PARTS;
 
 	advance_clock(m);
 	if (too_large)
-		KV_TRY(evict_some(m, &k->view, meter_bytes(m) - target + m->scope.share / SPARE_PART, &k->record));
+		KV_TRY(evict_some(m, &k->view, meter_bytes(m) - target + spare, &k->record));
 	k->busy |= too_large && !evict_finds_nothing(m);
 	atomic_store(&f->stuck, too_large && evict_finds_nothing(m) && m->hand.met_lease);
 	return ST_OK;
@@ -290,14 +316,14 @@ keep_limit(Keeper *k, Meter *m, uint64_t admitted)
 {
 	LimitFigures *f = limit_figures(m->limit);
 
-	if (m->phase != METER_DONE)
+	if (meter_may_walk(m))
 		KV_TRY(meter_walk(m, &k->view));
 	if (m->paused_ms == 0)
 		m->settled = admitted;
 	atomic_store(&f->followed, admitted);
 	atomic_store(&f->far, m->far);
 	atomic_store(&f->walk_ms, m->phase != METER_DONE ? m->began_ms : 0);
-	k->busy |= m->phase != METER_DONE;
+	k->busy |= meter_may_walk(m);
 	if (m->phase != METER_DONE && m->source != SIZE_CARRIED)
 		return ST_OK;
 	if (m->limit->kind == LIMIT_CACHE)

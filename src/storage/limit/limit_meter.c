@@ -452,7 +452,9 @@ count_stored(void *arg, Entry *e)
 {
 	const Walk *w = arg;
 
-	return w->parts ? count_part(w->meter, e->key, part_size(e)) : add_entry(w->meter, w->view, e);
+	w->meter->credit -= (int64_t) (e->key.len + e->value.len);
+	KV_TRY(w->parts ? count_part(w->meter, e->key, part_size(e)) : add_entry(w->meter, w->view, e));
+	return meter_may_walk(w->meter) ? ST_OK : ST_BUSY;
 }
 
 Status
@@ -467,6 +469,7 @@ meter_walk(Meter *m, MeterView *v)
 	if (m->phase == METER_DONE) {
 		m->took_ms = clock_mono_ms() - m->began_ms;
 		m->source = SIZE_MEASURED;
+		m->paced_ms = 0;
 	}
 	m->hand.idle_rounds = 0; /* the hand has not seen these keys */
 	return ST_OK;
