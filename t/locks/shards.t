@@ -14,6 +14,8 @@ use JSON::PP;
 use Kvd::Http;
 use Kvd::Locks;
 use Kvd::Proto qw(:all);
+use Kvd::Rdb qw(must);
+use Kvd::Redis;
 use Kvd::Shards;
 use Kvd::Test;
 
@@ -67,6 +69,28 @@ subtest 'one lease for several shards' => sub {
 	$p->ask('revoke');
 	is_deeply([ map { leases_at($_) } $home, $away ], [], 'no lease is left');
 	$p->finish;
+};
+
+subtest 'a flush keeps the locks' => sub {
+	for my $node ($home, Kvd::Test->new('ordered')->init->start) {
+		my ($c, $r) = ($node->client, Kvd::Redis->new($node->port));
+		chomp(my $id = $node->kvctl(qw(lease grant 10min))->{out});
+		my @names = grep { $shards->name_of($_) eq 'a' } map {"flushed$_"} 1 .. 12;
+		lock_call($c, 'acquire', name => $_, lease => unpack 'Q>', pack 'H*', $id) for @names;
+		my $locks = $node->kvctl(qw(lock --list))->{out};
+		my @flushes = ([ 1, ['FLUSHDB'] ], [ 1100, ['FLUSHALL'] ], [ 1, ['MULTI'], ['FLUSHALL'], ['EXEC'] ]);
+		push @flushes, [ 1, [qw(SWAPDB 0 1)] ] if $node != $home;
+		for (@flushes) {
+			my ($keys, @commands) = @$_;
+			must($r, [ 'MSET', map { ("{$other}$_", 1) } 1 .. $keys ],
+				map { [ 'MSET', "a{$_}", 1, "lock:{$_}/plain", 1, "z{$_}", 1 ] } @names);
+			$node->kvctl('put', $other, 'v', '--lease', $id);
+			must($r, @commands);
+			is($node->kvctl(qw(lock --list))->{out}, $locks, "$commands[0][0] keeps holders and tokens");
+			is(0 + $node->kvctl('count')->{out}, scalar @names, '... and no other key');
+		}
+		$node->kvctl(qw(lease revoke), $id);
+	}
 };
 
 subtest 'a lock moves' => sub {

@@ -2,6 +2,7 @@
  * resp_cmd_database.c - whole databases: FLUSHDB, FLUSHALL.
  */
 #include "backend/deletion.h"
+#include "backend/flush.h"
 #include "cluster/resp_databases.h"
 #include "cluster/resp_shards.h"
 #include "cluster/resp_part.h"
@@ -21,19 +22,7 @@
 static Status
 flush_range(RespClient *k, int database)
 {
-	Buf first = { 0 }, last = { 0 };
-	uint32_t next = 0;
-	bool found = true;
-	Status st = ST_OK;
-
-	while (st == ST_OK && found) {
-		st = op_next_own(&k->client, resp_space(database), &next, &first, &last, &found);
-		if (st == ST_OK && found)
-			st = txn_delete_range(txn_with_cause(k->txn, CAUSE_SILENT), slice_buf(&first), slice_buf(&last));
-	}
-	buf_free(&first);
-	buf_free(&last);
-	return st;
+	return flush_by_ranges(&k->client, resp_space(database));
 }
 
 /*
@@ -66,6 +55,8 @@ note_key(Client *c, void *arg, const Entry *e, bool *stop)
 
 	(void) c;
 	*stop = ++few->n > FEW || few->keys.len > FEW_BYTES;
+	if (flush_spares(e))
+		return ST_OK;
 	put_u32(len, (uint32_t) e->key.len);
 	KV_TRY(buf_append(&few->keys, len, sizeof len));
 	return buf_append_slice(&few->keys, e->key);
@@ -99,7 +90,7 @@ flush_few(RespClient *k, int database)
 }
 
 /*
- * A range deletion needs no walk and no check, so MULTI and scripts prefer it until history would soon yield. Where
+ * A range deletion needs no walk over the keys, so MULTI and scripts prefer it until history would soon yield. Where
  * keys are hashed they have no choice, because their walks stay in one slot.
  */
 static Status

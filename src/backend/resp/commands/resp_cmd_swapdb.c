@@ -5,6 +5,7 @@
  */
 #include "backend/collection.h"
 #include "backend/deletion.h"
+#include "backend/flush.h"
 #include "cluster/resp_databases.h"
 #include "common/integer.h"
 #include "resp_answer.h"
@@ -29,6 +30,8 @@ add_name(Client *c, void *arg, const Entry *e, bool *stop)
 		return status_fail(ST_BATCH_TOO_LARGE, "databases of more than %d keys cannot be exchanged",
 						   KV_BATCH_OPS_MAX / 2);
 	*stop = false;
+	if (flush_spares(e))
+		return ST_OK;
 	KV_TRY(buf_append(&names->bytes, &len, sizeof len));
 	return buf_append_slice(&names->bytes, e->key);
 }

@@ -1,0 +1,214 @@
+/*
+ * op_flush.c - deletes all keys of a database but those of locks (backend/flush.h). A backend on the leader.
+ *
+ * The range deletions leave out the *spans* that have locks, and the other keys there are deleted one by one. With
+ * ordered keys, the only span is that of all names of locks. With hashed keys, a span is a slot.
+ */
+#include "backend/flush.h"
+
+#include "backend/work.h"
+#include "common/lock_key.h"
+#include "ops_internal.h"
+#include "storage/lease.h"
+#include "storage/range.h"
+#include "txn_view.h"
+
+/* The first name after those of all locks. */
+#define LOCK_KEY_END "lock:|"
+/* Each span divides a range, and each of the 16 databases may need two ranges already. */
+#define SPANS_MAX (KV_BATCH_RANGES_MAX / 2)
+
+typedef struct Flush {
+	Client *client;
+	uint16_t slot[SPANS_MAX]; /* of the spans, ascending; 0 with ordered keys */
+	int spans;
+	Buf first, last; /* what is left of one of this shard's ranges */
+	Buf start, end;  /* of a span */
+	Buf keys;        /* that a walk has found, each after its length */
+	LeaseWalk index;
+} Flush;
+
+static bool
+names_lock(Slice key)
+{
+	Slice name;
+
+	return key.data[0] == KEYSPACE_USER && lock_key_name(op_key_given(key), &name);
+}
+
+bool
+flush_spares(const Entry *e)
+{
+	return entry_lease(e) != 0 && !e->typed && names_lock(e->key);
+}
+
+/* ---- finding the spans */
+
+static Status
+add_span(Flush *f, uint16_t slot)
+{
+	int at = 0;
+
+	while (at < f->spans && f->slot[at] < slot)
+		at++;
+	if (at < f->spans && f->slot[at] == slot)
+		return ST_OK;
+	if (f->spans == SPANS_MAX)
+		return status_fail(ST_BATCH_TOO_LARGE,
+						   "a flush can keep %d locks in a shard with hashed keys, and more are held. "
+						   "Release some of them first; kvctl lock --list shows them",
+						   SPANS_MAX);
+	memmove(f->slot + at + 1, f->slot + at, (size_t) (f->spans++ - at) * sizeof *f->slot);
+	f->slot[at] = slot;
+	return ST_OK;
+}
+
+/* LeaseWalkVisit */
+static Status
+note_leased_key(void *arg, const Entry *index, bool *stop)
+{
+	Flush *f = arg;
+	Slice key = slice_of(index->key.data + LEASE_KEY_SIZE, index->key.len - LEASE_KEY_SIZE);
+	Entry e;
+	Status st = names_lock(key) ? lease_indexed_entry(&f->client->snapshot, index->key, &e) : ST_NOT_FOUND;
+
+	*stop = false;
+	if (st != ST_OK)
+		return st == ST_NOT_FOUND ? ST_OK : st;
+	return add_span(f, shard_is_hashed() ? (uint16_t) (key.data[1] << 8 | key.data[2]) : 0);
+}
+
+static Status
+set_name_bound(Buf *bound, const char *name)
+{
+	buf_clear(bound);
+	return buf_printf(bound, "%c%s%s", KEYSPACE_USER, shard_is_hashed() ? RANGE_NAMES_SLOT : "", name);
+}
+
+/* The index of the leases is much shorter than the slots. A lock that is taken meanwhile is a conflict (rule X7). */
+static Status
+find_spans(Flush *f)
+{
+	Client *c = f->client;
+	uint64_t since_ns = 0;
+
+	KV_TRY(txn_leave_tail(c->txn));
+	KV_TRY(set_name_bound(&f->start, LOCK_KEY_START));
+	KV_TRY(set_name_bound(&f->end, LOCK_KEY_END));
+	KV_TRY(range_check_add(c->walked, slice_buf(&f->start), slice_buf(&f->end), false));
+	KV_TRY(lease_walk_index(&f->index));
+	while (!f->index.done) {
+		KV_TRY(lease_walk_on(&f->index, &c->snapshot, note_leased_key, f));
+		KV_TRY(work_next_walk(c, &since_ns));
+	}
+	return ST_OK;
+}
+
+static Status
+set_slot_bound(Buf *bound, uint32_t slot)
+{
+	const uint8_t start[] = { KEYSPACE_USER, (uint8_t) (slot >> 8), (uint8_t) slot };
+
+	return buf_set(bound, slot < SHARD_SLOTS ? slice_of(start, sizeof start) : range_space_end(KEYSPACE_USER));
+}
+
+/* Sets `start` and `end` to the part of a span that lies between `first` and `last`. */
+static Status
+bound_span(Flush *f, uint16_t slot)
+{
+	KV_TRY(shard_is_hashed() ? set_slot_bound(&f->start, slot) : set_name_bound(&f->start, LOCK_KEY_START));
+	KV_TRY(shard_is_hashed() ? set_slot_bound(&f->end, slot + 1U) : set_name_bound(&f->end, LOCK_KEY_END));
+	if (slice_cmp(slice_buf(&f->start), slice_buf(&f->first)) < 0)
+		KV_TRY(buf_set(&f->start, slice_buf(&f->first)));
+	if (slice_cmp(slice_buf(&f->end), slice_buf(&f->last)) > 0)
+		KV_TRY(buf_set(&f->end, slice_buf(&f->last)));
+	return ST_OK;
+}
+
+/* ---- deleting */
+
+/* ScanVisit */
+static Status
+note_key(Client *c, void *arg, const Entry *e, bool *stop)
+{
+	uint8_t len[4];
+
+	(void) c;
+	*stop = false;
+	if (flush_spares(e))
+		return ST_OK;
+	put_u32(len, (uint32_t) e->key.len);
+	KV_TRY(buf_append(arg, len, sizeof len));
+	return buf_append_slice(arg, e->key);
+}
+
+static Status
+delete_within_span(Flush *f)
+{
+	Client *c = f->client;
+	KeyRange range = { .places = true, .own = true, .noted = true };
+	uint64_t since_ns = 0;
+	ScanEnd end;
+
+	range.end = op_key_place(slice_buf(&f->end));
+	range.unbounded = f->end.data[0] != KEYSPACE_USER;
+	txn_allow_any_slot(c->txn);
+	do {
+		range.start = op_key_place(slice_buf(&f->start));
+		buf_clear(&f->keys);
+		KV_TRY(op_scan(c, &range, false, true, note_key, &f->keys, &end));
+		if (end == SCAN_PAUSED) {
+			f->start.len = 1;
+			KV_TRY(buf_append_slice(&f->start, slice_buf(&c->key)));
+			range.after_start = true;
+		}
+		for (Reader r = reader_of(f->keys.data, f->keys.len); reader_left(&r) > 0;)
+			KV_TRY(txn_delete(txn_with_cause(c->txn, CAUSE_SILENT), read_bytes(&r, read_u32(&r))));
+		KV_TRY(work_next_walk(c, &since_ns));
+	} while (end == SCAN_PAUSED);
+	return ST_OK;
+}
+
+static Status
+delete_up_to(const Flush *f, const Buf *end)
+{
+	if (slice_cmp(slice_buf(&f->first), slice_buf(end)) >= 0)
+		return ST_OK;
+	return txn_delete_range(txn_with_cause(f->client->txn, CAUSE_SILENT), slice_buf(&f->first), slice_buf(end));
+}
+
+static Status
+delete_around_spans(Flush *f)
+{
+	for (int i = 0; i < f->spans; i++) {
+		KV_TRY(bound_span(f, f->slot[i]));
+		if (slice_cmp(slice_buf(&f->start), slice_buf(&f->end)) >= 0)
+			continue;
+		KV_TRY(delete_up_to(f, &f->start));
+		KV_TRY(delete_within_span(f));
+		KV_TRY(buf_set(&f->first, slice_buf(&f->end)));
+	}
+	return delete_up_to(f, &f->last);
+}
+
+Status
+flush_by_ranges(Client *c, uint8_t space)
+{
+	Flush f = { .client = c };
+	Status st = space == KEYSPACE_USER ? find_spans(&f) : ST_OK;
+	uint32_t next = 0;
+	bool found = true;
+
+	while (st == ST_OK && found) {
+		st = op_next_own(c, space, &next, &f.first, &f.last, &found);
+		if (st == ST_OK && found)
+			st = delete_around_spans(&f);
+	}
+	lease_walk_free(&f.index);
+	buf_free(&f.first);
+	buf_free(&f.last);
+	buf_free(&f.start);
+	buf_free(&f.end);
+	buf_free(&f.keys);
+	return st;
+}
