@@ -20,6 +20,7 @@ use Kvd::Test;
 use constant { KEYS => 100, STRIDE => 200, PER_BLOCK => 5 };
 
 Kvd::Disk->or_skip;
+$ENV{KVD_TEST_PATHS} = 'strict';
 my $node = Kvd::Test->new('main')->init(block_cache_size => '2MB', table_size => '1MB');
 my $disk = $node->{disk} = Kvd::Disk->new;
 my $redis = Kvd::Redis->new($node->start->port);
@@ -91,6 +92,15 @@ overlaps('the end of a lease', sub { $etcd->must('lease/revoke', { ID => $lease 
 overlaps('the sweeper', sub { $redis->ask(map { [ 'EXPIRE', "hash$_", 3600 ] } 1 .. KEYS); wait_swept($node) });
 overlaps('DEL', sub { is($redis->call('DEL', unread_keys()), KEYS, 'DEL finds its keys') });
 
+sub retries_of_cold_get
+{
+	my ($key, $before) = ((unread_keys())[0], $node->client->stats->{'path.cold_retry'});
+	$disk->forget;
+	is($redis->call('GET', $key), value($key), 'a single cold GET has its value');
+	return $node->client->stats->{'path.cold_retry'} - $before;
+}
+is(retries_of_cold_get(), 6, '... and borrows a backend after a few iterations');
+
 $disk->set(no_nowait => 1, read_us => 500);
 reads_values('MGET without RWF_NOWAIT', \&mget);
 $disk->set(no_nowait => 0, read_us => 0);
@@ -106,9 +116,10 @@ overlaps('replay', sub { $node->start });
 is(Kvd::Redis->new($node->port)->call('EXISTS', @deleted), 0, 'the keys stay deleted');
 
 $node->stop;
-$ENV{KVD_TEST_PATHS} = 'no-prefetch';
+$ENV{KVD_TEST_PATHS} = 'no-prefetch no-cold-retry';
 $redis = Kvd::Redis->new($node->start->port);
 cmp_ok($disk->forget->cost(sub { mget(unread_keys()) })->{waits}, '>=', KEYS, 'without the shortcut each key waits');
+is(retries_of_cold_get(), 0, '... at once without the shortcut');
 $node->stop;
 
 done_testing;

@@ -28,6 +28,7 @@ static const struct {
 	[SHORTCUT_PREFETCH] = { "no-prefetch", "path.prefetch" },
 	[SHORTCUT_ELEMENT_SCAN] = { "no-element-scan", "path.element_scan" },
 	[SHORTCUT_FAR_LIMIT] = { "no-far-limit", "path.far_limit" },
+	[SHORTCUT_COLD_RETRY] = { "no-cold-retry", "path.cold_retry" },
 };
 
 #ifdef KV_DEBUG

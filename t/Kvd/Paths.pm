@@ -53,7 +53,7 @@ sub start
 sub counters
 {
 	my $stats = $_[0]->stats('path.');
-	delete $stats->{'path.prefetch'}; # it needs cold data: t/130_cold_reads.t
+	delete @$stats{qw(path.prefetch path.cold_retry)}; # they need cold data: t/130_cold_reads.t
 	delete $stats->{'path.element_scan'}; # it needs long lists: t/collections/long_ranges.t
 	delete $stats->{'path.far_limit'}; # it needs a size limit: t/redis/limit_costs.t
 	return { map { (s/\Apath\.//r => $stats->{$_}) } keys %$stats };

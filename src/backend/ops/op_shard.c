@@ -252,8 +252,9 @@ look_up_judged(Client *c, Slice key, Status (*look_up)(Snapshot *s, Slice key, E
 	Status st = op_judge_read(c, key);
 
 	if (st == ST_OK) {
-		hot_keys_read(key);
 		st = look_up(&c->snapshot, key, e);
+		if (!c->put_back)
+			hot_keys_read(key);
 		note_read(key, st);
 	}
 	if (audit_keys_on())

@@ -3,8 +3,10 @@
  */
 #include "op_wait.h"
 
+#include "backend/audit_keys.h"
 #include "backend/txn.h"
 #include "common/integer.h"
+#include "ipc/shortcut.h"
 #include "ops_internal.h"
 #include "storage/disk_wait.h"
 
@@ -12,6 +14,8 @@
 #define PAUSE_PART 8
 #define PAUSE_MAX_MS 100
 #define TAIL_RETRIES_MAX 4
+/* A lookup may need a filter, an index block and a data block, one after the other. */
+#define COLD_RETRIES_MAX 6
 
 RequestWait *
 op_wait_of(Client *c)
@@ -71,8 +75,24 @@ put_back_for_disk(void)
 {
 	Status st = client_put_back(my_client);
 
+	op_wait_of(my_client)->cold = true;
 	if (my_client->txn != NULL)
 		(void) txn_break(my_client->txn, st);
+}
+
+bool
+op_retry_cold(Client *c)
+{
+	RequestWait *w = op_wait_of(c);
+	bool cold = w->cold;
+
+	w->cold = false;
+	if (!cold || !shortcut_is_on(SHORTCUT_COLD_RETRY) || audit_keys_on() || w->retries++ >= COLD_RETRIES_MAX)
+		return false;
+	shortcut_count(SHORTCUT_COLD_RETRY);
+	c->put_back = false;
+	(void) op_park(c, (Park){ .on = PARK_ITERATION, .spent = SPENT_DISK });
+	return true;
 }
 
 void

@@ -723,6 +723,16 @@ return_to_request(RespClient *k)
 	c->put_back = false;
 }
 
+/* Is a quick read of one key all that is left? The reads of many keys overlap in a borrowed backend. */
+static bool
+reads_one_key(const RespClient *k)
+{
+	const RespCommand *c = k->timing.command;
+
+	return c != NULL && (c->flags & (RESP_READ | RESP_FAST)) == (RESP_READ | RESP_FAST) && c->arity > 0 &&
+		   k->client.in_at == k->client.in.len && !op_writes_wait(&k->client);
+}
+
 /* Requests were refused because leadership or a range has moved, or one was put back: route them again. */
 static bool
 go_back(RespClient *k, Status *st)
@@ -735,7 +745,7 @@ go_back(RespClient *k, Status *st)
 		k->request_at = c->in_at;
 		k->answered = c->out.len;
 		k->forwards_until = 0;
-	} else if (c->put_back && !client_is_parked(c)) {
+	} else if (c->put_back && !client_is_parked(c) && !(reads_one_key(k) && op_retry_cold(c))) {
 		return_to_request(k);
 		k->router.borrows = true;
 	} else {

@@ -177,6 +177,7 @@ typedef struct RequestWait {
 	size_t in_at; /* Client.in_at, which tells it from other requests */
 	uint64_t since_ns;
 	int retries;
+	bool cold;                /* it was put back for a block that the disk is now reading */
 	Lsn log_end;              /* when it first waited for a SET that was answered early */
 	uint64_t time_ms;         /* it has had log time advanced to this */
 	uint64_t yields_until_ns; /* to contention locks */

@@ -173,11 +173,20 @@ KV_CHECK Status op_get(Client *c, Slice key, Entry *e);
 static inline Status
 op_get_any(Client *c, Slice key, Entry *e)
 {
+	Status st;
+
 	if (shard_number() != 0 || !rights_reads(key) || keys_are_noted)
 		return op_get_judged(c, key, e);
-	hot_keys_read(key);
-	return kvstore_get(&c->snapshot, key, e);
+	st = kvstore_get(&c->snapshot, key, e);
+	if (!c->put_back)
+		hot_keys_read(key);
+	return st;
 }
+/*
+ * A request was put back. If the disk was the reason, park it for one iteration instead, a few times: a quick disk
+ * delivers the block while the other clients run. False: it stays put back.
+ */
+bool op_retry_cold(Client *c);
 /* An internal key. WRONG_TYPE: it is a collection. */
 static inline Status
 op_get_internal(Client *c, Slice key, Entry *e)

@@ -26,6 +26,7 @@ typedef enum Shortcut {
 	SHORTCUT_PREFETCH,  /* the disk reads for many keys overlap */
 	SHORTCUT_ELEMENT_SCAN, /* neighbouring elements of a list are read by one scan */
 	SHORTCUT_FAR_LIMIT,    /* the meter of a size limit that is far away pauses */
+	SHORTCUT_COLD_RETRY,   /* a pooled read waits some iterations for its block before it borrows a backend */
 	SHORTCUTS
 } Shortcut;
 
