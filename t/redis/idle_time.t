@@ -67,16 +67,17 @@ is($cluster->kvctl(qw(cluster transfer))->{code}, 0, 'another node leads');
 $cluster->wait_settled;
 ok(was_used('last', $began), '... and does not take a key for idle that the old leader has served');
 
-# Nobody has asked the next node yet, so it stops noting accesses, and misses this GET.
+# Nobody asks the next node before it has served many accesses.
 my $node = Kvd::Test->new('busy')->init->start;
 $near = Kvd::Redis->new($node->port);
-$near->call(qw(SET missed 1));
+$near->call(qw(MSET used 1 unused 1));
 my $set = Kvd::Test::now();
 $near->call('MGET', ('none') x 10_000) for 0 .. UNASKED / 10_000;
 poll_until(sub { Kvd::Test::now() > $set + IDLE_S }, 60, 'two seconds');
 $began = Kvd::Test::now();
-$near->call(qw(GET missed));
-ok(was_used('missed', $began), 'a node that has missed accesses counts from the first question');
+$near->call(qw(GET used));
+cmp_ok(idle('unused'), '>=', IDLE_S, 'the first question gets the right answer');
+ok(was_used('used', $began), '... and no access was missed');
 is($node->stop, 0, 'the node stops');
 
 done_testing;

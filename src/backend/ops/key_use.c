@@ -12,16 +12,11 @@
 
 /* Times are seconds of clock_mono_ns(). */
 typedef struct Noting {
-	_Alignas(64) _Atomic bool is_noted;
-	_Alignas(64) _Atomic bool was_asked;
-	_Atomic uint32_t unasked; /* accesses that were noted before that */
-	_Atomic uint64_t era;     /* present_era() as last seen; 0: accesses are missing */
-	_Atomic uint32_t since;   /* all accesses from then on are in the table */
+	_Alignas(64) _Atomic uint64_t era; /* present_era() as last seen */
+	_Atomic uint32_t since;            /* all accesses from then on are in the table */
 } Noting;
 
-static Noting *table;
-static _Atomic bool never; /* for programs that only test operations */
-_Atomic bool *key_use_is_noted = &never;
+static Noting *table; /* NULL in programs that only test operations */
 static PROCESS_LOCAL bool ignoring;
 
 size_t
@@ -34,8 +29,6 @@ Status
 key_use_shmem_init(void *mem)
 {
 	table = memset(mem, 0, sizeof *table);
-	key_use_is_noted = &table->is_noted;
-	atomic_store(key_use_is_noted, true);
 	return use_table_shmem_init(table + 1);
 }
 
@@ -62,12 +55,8 @@ now_in_era(void)
 void
 key_use_note(Slice key)
 {
-	uint32_t now = now_in_era();
-
-	if (!ignoring && key.len > 0 && !is_twin_space(key.data[0]))
-		use_table_touch(key, now);
-	if (!atomic_load(&table->was_asked) && atomic_fetch_add(&table->unasked, 1) >= KEY_USE_UNASKED)
-		atomic_store(key_use_is_noted, false);
+	if (table != NULL && !ignoring && key.len > 0 && !is_twin_space(key.data[0]))
+		use_table_touch(key, now_in_era());
 }
 
 bool
@@ -82,16 +71,8 @@ key_use_ignore(bool ignore)
 uint32_t
 key_use_idle_seconds(Slice key)
 {
-	uint32_t now, idle, since;
+	uint32_t now = now_in_era(), idle = use_table_idle(key, now), since = atomic_load(&table->since);
 
-	atomic_store(&table->was_asked, true);
-	if (!atomic_load(key_use_is_noted)) {
-		atomic_store(&table->era, 0);
-		atomic_store(key_use_is_noted, true);
-	}
-	now = now_in_era();
-	idle = use_table_idle(key, now);
-	since = atomic_load(&table->since);
 	if (now <= since)
 		return 0;
 	return idle < now - since ? idle : now - since;

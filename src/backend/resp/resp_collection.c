@@ -44,12 +44,8 @@ answer_failure(RespClient *k, Status st, size_t mark, size_t opened, size_t writ
 static Status
 run_and_note_use(RespClient *k, const RespRequest *r, RespHandler run)
 {
-	const RespCommand *c = r->command;
-	bool looks =
-		(c->flags & RESP_READ) != 0 &&
-		resp_command_is_among(c, "exists expiretime memory|usage object|encoding object|freq object|idletime "
-								 "object|refcount pexpiretime pttl ttl type");
-	bool ignored = key_use_ignore(looks || (k->no_touch && !resp_command_is(c, "touch")));
+	bool ignored = key_use_ignore((r->command->flags & RESP_INSPECTS) != 0 ||
+								  (k->no_touch && !resp_command_is(r->command, "touch")));
 	Status st = resp_run_forecast(k, r, run);
 
 	key_use_ignore(ignored);
@@ -69,7 +65,7 @@ resp_call(RespClient *k, const RespRequest *r, RespHandler run)
 	k->uses_collections = false;
 	if (k->txn == NULL)
 		work_begin(0, RESP_DEADLINE_MS);
-	st = key_use_on() ? run_and_note_use(k, r, run) : resp_run_forecast(k, r, run);
+	st = run_and_note_use(k, r, run);
 	if (k->txn == NULL)
 		work_end();
 	else

@@ -47,6 +47,7 @@
 #define RESP_SPANS (1 << 22) /* it needs no atomicity, so its keys may be in several shards (resp_span.h) */
 #define RESP_PAGES (1 << 23) /* SCAN */
 #define RESP_ALL_DATABASES (1 << 29) /* FLUSHALL */
+#define RESP_INSPECTS (1 << 30)      /* it asks what a key is, which does not end the key's idle time */
 
 /* At a full quota (WhenFull in storage/submit.h). Without one of these flags, a command may not add a byte. */
 #define RESP_UPDATES (1 << 20) /* it counts, or keeps track of data that exists */

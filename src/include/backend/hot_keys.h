@@ -34,8 +34,7 @@ void hot_keys_sample_many(const Slice *keys, int n);
 static inline void
 hot_keys_read(Slice key)
 {
-	if (key_use_on())
-		key_use_note(key);
+	key_use_note(key);
 	if (__builtin_expect(--my_client->hot_pace.left < 0, 0))
 		hot_keys_sample(key);
 }
@@ -43,7 +42,7 @@ hot_keys_read(Slice key)
 static inline void
 hot_keys_read_many(const Slice *keys, int n)
 {
-	for (int i = 0; key_use_on() && i < n; i++)
+	for (int i = 0; i < n; i++)
 		key_use_note(keys[i]);
 	my_client->hot_pace.left -= n;
 	if (__builtin_expect(my_client->hot_pace.left < 0, 0))
@@ -53,7 +52,7 @@ hot_keys_read_many(const Slice *keys, int n)
 static inline void
 hot_keys_written(const Op *op)
 {
-	if (key_use_on() && op->kind != OP_CHECK)
+	if (op->kind != OP_CHECK)
 		key_use_note(op->key);
 	if (__builtin_expect(--my_client->hot_pace.left < 0, 0))
 		hot_keys_sample_op(op);

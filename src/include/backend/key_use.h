@@ -1,32 +1,16 @@
 /*
  * key_use.h - when each key was last read or written at this node. Shared memory.
- *
- * Noting an access costs a hash. So a node stops after KEY_USE_UNASKED accesses unless somebody has asked for an idle
- * time, and begins again with the first such question.
  */
 #ifndef BACKEND_KEY_USE_H
 #define BACKEND_KEY_USE_H
 
-#include <stdatomic.h>
-
 #include "common/bytes.h"
-
-#define KEY_USE_UNASKED 100000
 
 /* Postmaster, before fork. */
 size_t key_use_shmem_size(void);
 KV_CHECK Status key_use_shmem_init(void *mem);
 
-/* Any backend writes it. */
-extern _Atomic bool *key_use_is_noted;
-
-static inline bool
-key_use_on(void)
-{
-	return __builtin_expect(atomic_load_explicit(key_use_is_noted, memory_order_relaxed), 0);
-}
-
-/* REQUIRES key_use_on(). A client has used this internal key. */
+/* A client has used this internal key. */
 void key_use_note(Slice key);
 /* The accesses of this process do not count from now on, or count again. Returns the earlier choice. */
 bool key_use_ignore(bool ignore);

@@ -35,9 +35,9 @@ const RespCommand resp_object_commands[] = {
 	{ "client|no-touch", cmd_client_no_touch, 3, RESP_ALONE, ACCESS_FREE, RESP_NO_KEYS, PROTO_PING,
 	  "connection", "ON|OFF",
 	  "Sets whether the commands of the connection leave the idle times of keys as they are." },
-	{ "object|idletime", cmd_object_number, 3, RESP_READ, ACCESS_KEYS, RESP_KEY(2), PROTO_GET, "generic",
-	  "key", "Returns for how many seconds nobody has used a key." },
-	{ "object|refcount", cmd_object_number, 3, RESP_READ, ACCESS_KEYS, RESP_KEY(2), PROTO_GET, "generic",
-	  "key", "Returns 1 if a key exists: no two keys share a value." },
+	{ "object|idletime", cmd_object_number, 3, RESP_READ | RESP_INSPECTS, ACCESS_KEYS, RESP_KEY(2), PROTO_GET,
+	  "generic", "key", "Returns for how many seconds nobody has used a key." },
+	{ "object|refcount", cmd_object_number, 3, RESP_READ | RESP_INSPECTS, ACCESS_KEYS, RESP_KEY(2), PROTO_GET,
+	  "generic", "key", "Returns 1 if a key exists: no two keys share a value." },
 	{ 0 },
 };
