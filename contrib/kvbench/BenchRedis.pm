@@ -72,15 +72,15 @@ sub start_redis
 	return { pid => $pid, port => $port, dir => $dir, tls => $tls };
 }
 
-# Kvrocks syncs only if it is told to. Its block cache is in MB.
+# Kvrocks syncs only if it is told to. Its block cache is in MB. Its default of 8 workers lets reads of a disk overlap.
 sub start_kvrocks
 {
-	my ($program, $cache_mb) = @_;
+	my ($program, $cache_mb, $on_disk) = @_;
 	my $dir = "$tmp/kvrocks" . ++$serial;
 	mkdir $dir or die "$dir: $!\n";
 	my $port = free_port();
 	my $pid = spawn_process("$dir.log", $program, '--port', $port, '--bind', '127.0.0.1', '--dir', $dir,
-		'--workers', cpus(), '--rocksdb.write_options.sync', 'yes',
+		'--workers', $on_disk ? 8 : cpus(), '--rocksdb.write_options.sync', 'yes',
 		$cache_mb ? ('--rocksdb.block_cache_size', $cache_mb) : ());
 	wait_until($program, 60, sub { IO::Socket::INET->new(PeerAddr => '127.0.0.1', PeerPort => $port) });
 	return { pid => $pid, port => $port, dir => $dir, trims_exactly => 1 }; # its XADD refuses MAXLEN ~
