@@ -219,7 +219,6 @@ sub try_redis
 	$boss->ask([ qw(MSET k v l v n 1) ], [ qw(EXPIRE k 1000) ]);
 	for my $case (@internal, map { my $needs = $_; map { [ $_, $needs ] } @{ $redis{$needs} } } sort keys %redis) {
 		my ($line, $needs) = @$case;
-		$needs = 'w' if $line =~ /SCRIPT FLUSH/ && allowed($user, 's'); # for others it removes nothing
 		$c ||= redis_client($user);
 		my ($answer) = $c->ask([ split / /, $line ]);
 		push @wrong, "$line: $answer" if ($answer =~ /\A-(?:NOPERM|NOAUTH)/) == allowed($user, $needs);

@@ -95,20 +95,9 @@ needs_lua(const RespRequest *r)
 }
 
 Status
-resp_check_script_flush(void)
-{
-	if (rights_command(ACCESS_SCRIPT, "script|flush") != ST_OK || rights_on_all(RIGHT_WRITE))
-		return ST_OK;
-	return status_fail(ST_DENIED, "SCRIPT FLUSH removes the scripts of all users, so it needs the "
-								  "permission to write all keys");
-}
-
-Status
 resp_check_command(const RespCommand *c)
 {
 	KV_TRY(rights_command(c->access, c->name));
-	if (resp_command_is(c, "script|flush"))
-		return resp_check_script_flush();
 	return resp_command_is_among(c, "flushall flushdb swapdb") ? rights_flush() : ST_OK;
 }
 

@@ -13,7 +13,5 @@ KV_CHECK Status resp_check_command(const RespCommand *c);
  * that the arity has been checked.
  */
 KV_CHECK Status resp_check_rights(const RespRequest *r);
-/* A user without `script` may send SCRIPT FLUSH, which then removes nothing. DENIED. */
-KV_CHECK Status resp_check_script_flush(void);
 
 #endif

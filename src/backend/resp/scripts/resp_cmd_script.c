@@ -6,7 +6,6 @@
 #include "cluster/resp_kind.h"
 #include "resp_answer.h"
 #include "resp_builtin.h"
-#include "resp_rights.h"
 #include "resp_script.h"
 #include "resp_script_room.h"
 #include "cluster/resp_shards.h"
@@ -234,9 +233,8 @@ static Status
 flush_step(Txn *t, void *more)
 {
 	*(bool *) more = false;
-	if (rights_command(ACCESS_SCRIPT, "script|flush") != ST_OK)
+	if (rights_command(ACCESS_SCRIPT, "script|flush") != ST_OK || !rights_on_all(RIGHT_WRITE))
 		return ST_OK;
-	KV_TRY(resp_check_script_flush());
 	return script_store_flush(t, more);
 }
 
