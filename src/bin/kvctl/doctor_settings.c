@@ -109,16 +109,16 @@ advise_value(DoctorFinding *f, const DoctorNode *node, const DoctorSetting *s, c
 	else if (config_is_guard(s->name))
 		snprintf(f->fix, sizeof f->fix, CHECKLIST_EDIT_CONF "%s = '%s'", s->name, value);
 	else
-		snprintf(f->fix, sizeof f->fix, "kvctl -h %s config set %s '%s'%s", node->address, s->name,
-				 value, s->needs_restart ? "  # then restart it" : "");
+		snprintf(f->fix, sizeof f->fix, "kvctl -h %s config set %s '%s'%s", node->address, s->name, value,
+				 s->needs_restart ? "  # then restart it" : "");
 }
 
 static void
 check_setting(Doctor *d, const DoctorNode *node, const DoctorSetting *s)
 {
 	DoctorFinding f = { .severity = SEVERITY_WARNING,
-						   .check = "settings",
-						   .fix = "sudo systemctl restart kvd  # one node at a time" };
+						.check = "settings",
+						.fix = "sudo systemctl restart kvd  # one node at a time" };
 	const DoctorNode *owner = node;
 	const DoctorSetting *usual = may_differ(s->name) ? NULL : most_common(d, s->name, &owner);
 
@@ -126,8 +126,8 @@ check_setting(Doctor *d, const DoctorNode *node, const DoctorSetting *s)
 		snprintf(f.text, sizeof f.text, "changed settings wait for a restart");
 		doctor_add(d, node->name, &f);
 	} else if (usual != NULL && !is_from(s, SOURCE_MEMORY) && !agree(s, usual)) {
-		snprintf(f.text, sizeof f.text, "%s is '%s', but '%s' on %s", s->name, s->value,
-				 usual->value, owner->name);
+		snprintf(f.text, sizeof f.text, "%s is '%s', but '%s' on %s", s->name, s->value, usual->value,
+				 owner->name);
 		advise_value(&f, node, s, usual->value);
 		doctor_add(d, node->name, &f);
 	}
