@@ -7,6 +7,7 @@
 #include "apply_pace.h"
 
 #include "common/elog.h"
+#include "common/integer.h"
 #include "consensus_internal.h"
 #include "lag.h"
 #include "storage/prefetch.h"
@@ -25,6 +26,17 @@ lags_by(uint64_t ms)
 	return kvstore_apply_cold_ms() > ms && lag_ms(kvstore_applied(), now_us()) > ms;
 }
 
+/* The leader promotes a learner by what it acknowledges, so that must not be ahead of a backlog of apply. */
+static Lsn
+durable_of_learner(Lsn durable)
+{
+	Lsn applied = kvstore_applied();
+
+	if (applied >= cons.raft.commit)
+		return durable;
+	return min_u64(durable, applied > cons.durable_told ? applied : cons.durable_told);
+}
+
 Lsn
 apply_pace_durable(Lsn durable)
 {
@@ -33,6 +45,8 @@ apply_pace_durable(Lsn durable)
 	const Raft *r = &cons.raft;
 	Lsn harmless = r->commit > cons.durable_told ? r->commit : cons.durable_told;
 
+	if (r->role == RAFT_FOLLOWER && !raft_is_voter(&r->config, r->self))
+		return durable_of_learner(durable);
 	if (r->role != RAFT_FOLLOWER || durable <= harmless || !lags_by(LAG_ALLOWED_MS) ||
 		wal_term_at(r->commit - 1) != r->vote.term)
 		return durable;
