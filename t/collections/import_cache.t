@@ -9,7 +9,7 @@ use FindBin;
 use lib "$FindBin::Bin/..";
 use Kvd::Test;
 use Kvd::Limits;
-use Kvd::Rdb qw(commands must);
+use Kvd::Rdb qw(commands must start_source);
 use Kvd::Redis;
 
 use constant { ELEMENTS => 3000, CACHE_BYTES => 1_000_000 };
@@ -53,6 +53,22 @@ spew("$commands.2", commands('SET c:page text', 'RPUSH jobs a', 'RPUSH jobs b'))
 $node->kvctl('import', "$commands.2");
 is_deeply($r->call(qw(LRANGE jobs 0 -1)), [qw(a b)], 'keys beside the cache are imported');
 is($node->kvctl('import', $commands, qw(--database 0 --into 1))->{code}, 0, 'another database takes them');
+
+SKIP: {
+	delete $ENV{REDISCLI_AUTH};
+	my ($port) = start_source() or skip 'redis-server is not installed', 2;
+	my ($redis, $said) = (Kvd::Redis->new($port), test_dir() . '/said');
+	my $pid = start_command({ out => $said, err => $said }, kvd_bin('kvctl'), '-p', $node->port, 'import',
+		"redis://127.0.0.1:$port", '--follow');
+	poll_until(sub { -e $said && slurp($said) =~ /lag 0$/m }, 60, 'the snapshot');
+	must($redis, [qw(HSET late:h a 1)]);
+	poll_until(sub { $redis->call(qw(WAIT 1 1000)) }, 60, 'the first command');
+	set_limit($r, 'late:', cache => CACHE_BYTES);
+	must($redis, [qw(HSET late:h b 2)]);
+	kill 'TERM', $pid;
+	isnt(Kvd::Test::wait_for($pid, 90), 0, 'a cache that is set during the import stops it');
+	like(slurp($said), qr/keys in a new cache may be incomplete/, '... with the reason');
+}
 
 set_limit($r, 'c:', quota => CACHE_BYTES);
 like(($r->ask([ qw(KVD FILL c:gone list 5), "\1\1v" ]))[0], qr/continues a list of 5 elements, but the key has 0/,

@@ -12,6 +12,7 @@ use Kvd::Cluster;
 use Kvd::Proxy;
 use Kvd::Rdb;
 use Kvd::Redis;
+use Kvd::Shards;
 
 use constant ELEMENTS => 50_000;
 
@@ -76,5 +77,47 @@ SKIP: {
 	kill 'TERM', $pid;
 	is(Kvd::Test::wait_for($pid, 90), 0, 'import --follow continues') or diag slurp("$dir/said");
 	is($kvd->call(qw(GET n)), 3, '... and applies each command once');
+}
+
+spew("$dir/unrelated.aof", commands('INCR cart:n', 'INCR stock:n'));
+is($leader->kvctl('import', "$dir/unrelated.aof")->{code}, 0, 'unrelated commands share a transaction');
+must($kvd, ['MULTI'], [qw(INCR left:n)], [qw(INCR right:n)], ['EXEC']);
+my $pins;
+poll_until(sub { ($pins = $leader->kvctl(qw(shard pins))->{out}) =~ /left:/ }, 60, 'the joined keys');
+unlike($pins, qr/cart:/, '... which does not tie their keys to one shard');
+$cluster->kill9($_) for $cluster->running;
+
+SKIP: {
+	my ($port) = start_source() or skip 'redis-server is not installed', 2;
+	my $redis = Kvd::Redis->new($port);
+	my ($links, %shard) = Kvd::Shards::clusters({ election => 1000 }, a => 1, b => 3);
+	my ($entry, $far) = map { $shard{$_}->wait_leader } qw(a b);
+	my $front = Kvd::Proxy->start(entry => '127.0.0.1:' . $entry->port);
+	my @keys = map {"n$_"} 1 .. 20;
+	my ($far_key) = grep { Kvd::Shards::slot($_) >= 8192 } @keys;
+	my $pid = start_command({ out => "$dir/shards", err => "$dir/shards" }, kvd_bin('kvctl'), '-p',
+		$front->port('entry'), 'import', "redis://127.0.0.1:$port", '--follow');
+	my $increment = sub { must($redis, ['MULTI'], (map { [ RPUSH => $_, 'v' ] } @keys), ['EXEC']) };
+	my $stored = sub { poll_until(sub { $redis->call(qw(WAIT 1 1000)) }, 60, sub { slurp("$dir/shards") }) };
+	poll_until(sub { -e "$dir/shards" && slurp("$dir/shards") =~ /lag 0$/m }, 60, 'the snapshot');
+	$increment->();
+	$stored->();
+	$front->set('entry', hold => 'back');
+	must($redis, [ RPUSH => $far_key, 'v' ]);
+	$kvd = Kvd::Redis->new($far->port);
+	poll_until(sub { $kvd->call('LLEN', $far_key) eq '2' }, 60, 'the second command');
+	$shard{b}->kill9($far);
+	$front->set('entry', state => 'reset');
+	$front->heal;
+	$stored->();
+	my $slot = Kvd::Shards::slot($far_key);
+	is($entry->kvctl(qw(shard move a), "$slot-$slot")->{code}, 0, 'a key moves');
+	Kvd::Shards::wait_moves($entry);
+	$increment->();
+	kill 'TERM', $pid;
+	is(Kvd::Test::wait_for($pid, 90), 0, '--follow outlasts the failover of a shard') or diag slurp("$dir/shards");
+	$kvd = Kvd::Redis->new($entry->port);
+	is_deeply([ map { $kvd->call('LLEN', $_) } @keys ], [ map { $_ eq $far_key ? 3 : 2 } @keys ],
+		'... and applies each command once');
 }
 done_testing;

@@ -140,6 +140,8 @@ run_import(Ctl *ctl, const Args *a)
 	kv_shards_free(&m.map);
 	source_close(&m.source);
 	kv_answer_free(m.limits);
+	for (int i = 0; i < DATABASES; i++)
+		key_table_free(&m.built_on[i]);
 	batch_free(&m.batch);
 	buf_free(&m.filling.items);
 	buf_free(&m.address.user);

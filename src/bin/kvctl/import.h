@@ -96,6 +96,8 @@ typedef struct Import {
 		into; /* the one database that is imported, and where it goes; -1: all, each to its own number */
 	bool knows_cache[DATABASES], has_cache[DATABASES];
 	kv_answer *limits; /* NULL: there is no cache, or the user may not list them */
+	KeyTable
+		built_on[DATABASES]; /* keys that import_check_no_cache() has passed; the empty one stands for all */
 	size_t value_max;
 	kv_shard_map map; /* empty unless `sharded` */
 	uint64_t keys, commands, bytes;
@@ -117,6 +119,8 @@ typedef struct Import {
 KV_CHECK Status import_database(const Import *m, int database, int *here);
 /* USAGE: kvd may evict this key, on which a command of Redis builds. NULL stands for any key of the database. */
 KV_CHECK Status import_check_no_cache(Import *m, int here, const Slice *key);
+/* After such commands were stored. USAGE: one of their keys is in a cache by now. */
+KV_CHECK Status import_check_no_new_cache(Import *m);
 /* These fail with KEY_TOO_LARGE or VALUE_TOO_LARGE. */
 KV_CHECK Status import_check_name(Slice key, bool collection);
 KV_CHECK Status import_check_size(const Import *m, uint64_t bytes); /* of a value or an element */
@@ -126,6 +130,9 @@ KV_CHECK Status import_check_request(const Slice *word, size_t n);
 KV_CHECK Status import_check_item(const Import *m, Slice key, CollectionType type, const Item *item);
 /* The slot or the shard of a key. All keys of a command must have the same. */
 int import_place(const Import *m, Slice key);
+int import_shard_of_place(const Import *m, int place);
+/* Fetch the map again. *moved: keys have moved since it was last fetched. */
+KV_CHECK Status import_refresh_map(Import *m, bool *moved);
 
 /* ---- import_keys.c */
 /* A warning. The second form is for what a first pass has said already. */

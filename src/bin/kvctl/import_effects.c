@@ -298,6 +298,16 @@ replay_check(Replay *r, const Slice *word, size_t n)
 	return import_check_request(word, n);
 }
 
+int
+replay_shard(Replay *r, const Slice *word, size_t n)
+{
+	Checked c = { word, -1 };
+
+	if (r->here != 0 || each_key(r, word, n, check_place, &c) != ST_OK || c.place < 0)
+		return 0;
+	return import_shard_of_place(r->import, c.place);
+}
+
 typedef struct Cause {
 	Status st;
 	char text[STATUS_DETAIL_MAX];

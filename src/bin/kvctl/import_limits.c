@@ -31,15 +31,19 @@ ask_for_caches(Import *m, int here)
 	RedisBatch b = { .client = m->batch.client };
 	Status st = batch_add(&b, here, info, 2, true);
 
+	m->has_cache[here] = false;
 	if (st == ST_OK)
 		st = batch_send(&b);
 	for (size_t i = 0; st == ST_OK && i < b.answers.len; i++)
 		m->has_cache[here] |= slice_has_prefix(slice_after(slice_of(b.answers.data, b.answers.len), i),
 											   slice_str("maxmemory_policy:allkeys"));
 	batch_free(&b);
-	if (m->has_cache[here] && m->limits == NULL)
+	if (m->has_cache[here]) {
+		kv_answer_free(m->limits);
+		m->limits = NULL;
 		st = (Status) kv_call(m->batch.client, (kv_bytes[]){ kv_str("KVD"), kv_str("LIMITS") }, 2, NULL,
 							  &m->limits);
+	}
 	/* A kvd that does not know the question is too old to have caches. */
 	m->knows_cache[here] = st == ST_OK || st == ST_BAD_REQUEST || (st == ST_DENIED && m->has_cache[here]);
 	return m->knows_cache[here] ? ST_OK : st;
@@ -64,8 +68,8 @@ is_in_cache(const kv_answer *limits, int database, Slice key)
 	return cached;
 }
 
-Status
-import_check_no_cache(Import *m, int here, const Slice *key)
+static Status
+check_no_cache(Import *m, int here, const Slice *key)
 {
 	if (!m->knows_cache[here])
 		KV_TRY(ask_for_caches(m, here));
@@ -76,6 +80,35 @@ import_check_no_cache(Import *m, int here, const Slice *key)
 		"database %d has a cache, which may evict a key between two of Redis' commands: "
 		"set its limit after the import, or import only a snapshot%s",
 		here, m->limits == NULL ? ". A user with --monitor can import keys outside of the cache" : "");
+}
+
+Status
+import_check_no_cache(Import *m, int here, const Slice *key)
+{
+	KV_TRY(check_no_cache(m, here, key));
+	m->built_on[here].entry_size = sizeof(Slice);
+	return m->checks || key_table_entry(&m->built_on[here], key != NULL ? *key : slice_str("")) != NULL
+			   ? ST_OK
+			   : ST_OUT_OF_MEMORY;
+}
+
+Status
+import_check_no_new_cache(Import *m)
+{
+	for (int here = 0; here < DATABASES; here++) {
+		KeyTable *keys = &m->built_on[here];
+
+		if (keys->n > 0)
+			KV_TRY(ask_for_caches(m, here));
+		for (size_t i = 0; i < keys->n; i++) {
+			const Slice *key = key_table_at(keys, i);
+
+			if (check_no_cache(m, here, key->len > 0 ? key : NULL) != ST_OK)
+				return status_prefix(ST_USAGE, "keys in a new cache may be incomplete");
+		}
+		key_table_free(keys);
+	}
+	return ST_OK;
 }
 
 Status
@@ -142,14 +175,40 @@ import_check_item(const Import *m, Slice key, CollectionType type, const Item *i
 	return import_check_request((Slice[]){ key, item->member, item->value }, 3);
 }
 
+static int
+shard_at(const kv_shard_map *map, Slice place)
+{
+	size_t at = map->range_count;
+
+	while (at > 1 && slice_cmp(place, slice_kv(map->ranges[at - 1].start)) < 0)
+		at--;
+	return at > 0 ? map->ranges[at - 1].shard : 0;
+}
+
 int
 import_place(const Import *m, Slice key)
 {
-	size_t at = m->map.range_count;
+	return m->map.hashed ? shard_slot(key) : shard_at(&m->map, key);
+}
 
-	if (m->map.hashed)
-		return shard_slot(key);
-	while (at > 1 && slice_cmp(key, slice_kv(m->map.ranges[at - 1].start)) < 0)
-		at--;
-	return at > 0 ? m->map.ranges[at - 1].shard : 0;
+int
+import_shard_of_place(const Import *m, int place)
+{
+	const uint8_t slot[] = { (uint8_t) (place >> 8), (uint8_t) place };
+
+	return m->map.hashed ? shard_at(&m->map, slice_of(slot, sizeof slot)) : place;
+}
+
+Status
+import_refresh_map(Import *m, bool *moved)
+{
+	kv_shard_map map;
+
+	KV_TRY((Status) kv_shards(m->batch.client, 0, &map));
+	*moved = map.range_count != m->map.range_count;
+	for (size_t i = 0; !*moved && i < map.range_count; i++)
+		*moved = map.ranges[i].move != m->map.ranges[i].move;
+	kv_shards_free(&m->map);
+	m->map = map;
+	return ST_OK;
 }

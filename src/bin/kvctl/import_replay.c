@@ -2,12 +2,15 @@
  * import_replay.c - kvctl import: takes Redis' commands apart, and sends them to kvd.
  *
  * A *unit* is one command, or a MULTI up to its EXEC. Consecutive units become one MULTI, so that they share a sync. If
- * kvd refuses that as too large, each unit is sent alone. If it refuses a unit, each of its commands is.
+ * kvd refuses that as too large, each unit is sent alone. If it refuses a unit, each of its commands is. With shards,
+ * each shard gets one MULTI with its commands, and units do not count.
  *
  * Invariant: while commands wait for their transaction, the batch is empty. So no later command overtakes a refused
  * one.
  */
 #include "import_replay.h"
+
+#include <stdlib.h>
 
 #define JOINED_BYTES ((size_t) 256 << 10)
 #define JOINED_COMMANDS 1000
@@ -18,6 +21,7 @@
 typedef struct Waiting {
 	size_t at; /* in Replay.waiting_bytes */
 	int database;
+	int shard; /* replay_shard() */
 	bool ends_unit;
 } Waiting;
 
@@ -68,7 +72,7 @@ waiting_of(const Replay *r, size_t *n)
 }
 
 static Status
-send_together(Replay *r, const Waiting *w, size_t count)
+add_commands(Replay *r, const Waiting *w, size_t count)
 {
 	RedisBatch *b = &r->import->batch;
 
@@ -80,7 +84,14 @@ send_together(Replay *r, const Waiting *w, size_t count)
 		KV_TRY(take_command(&in, &r->waiting_words, &word, &n));
 		KV_TRY(batch_add(b, w[i].database, word, n, false));
 	}
-	return batch_send_once(b);
+	return ST_OK;
+}
+
+static Status
+send_together(Replay *r, const Waiting *w, size_t count)
+{
+	KV_TRY(add_commands(r, w, count));
+	return batch_send_once(&r->import->batch);
 }
 
 static Status
@@ -96,11 +107,10 @@ send_unit(Replay *r, const Waiting *w, size_t count)
 }
 
 static Status
-send_waiting(Replay *r)
+send_units(Replay *r, const Waiting *w, size_t n)
 {
-	size_t n, first = 0;
-	const Waiting *w = waiting_of(r, &n);
-	Status st = n > 0 ? send_together(r, w, n) : ST_OK;
+	size_t first = 0;
+	Status st = send_together(r, w, n);
 
 	if (st != ST_OK && !r->import->batch.undone)
 		return st;
@@ -109,6 +119,62 @@ send_waiting(Replay *r)
 			KV_TRY(send_unit(r, w + first, i + 1 - first));
 			first = i + 1;
 		}
+	return ST_OK;
+}
+
+static int
+by_shard(const void *one, const void *other)
+{
+	const Waiting *a = one, *b = other;
+
+	return a->shard != b->shard ? a->shard - b->shard : (a->at > b->at) - (a->at < b->at);
+}
+
+/* Receipts do not move with keys. So a transaction that was repeated after a move may have run twice. */
+static Status
+send_to_shard(Replay *r, const Waiting *w, size_t n)
+{
+	RedisBatch *b = &r->import->batch;
+	bool moved;
+	Status st;
+
+	b->repeated = false;
+	st = send_together(r, w, n);
+	if (st == ST_OK ? !b->repeated : !b->undone)
+		return st;
+	KV_TRY(import_refresh_map(r->import, &moved));
+	if (st == ST_OK)
+		return moved ? status_fail(ST_OUTCOME_UNKNOWN, "an answer was lost while keys moved between shards")
+					 : ST_OK;
+	KV_TRY(add_commands(r, w, n));
+	return batch_send(b);
+}
+
+/* Commands for different shards share no key, so their order is free. None passes a command of an unknown shard. */
+static Status
+send_to_shards(Replay *r, Waiting *w, size_t n)
+{
+	for (size_t first = 0, i = 0; i <= n; i++)
+		if (i == n || w[i].shard == 0) {
+			qsort(w + first, i - first, sizeof *w, by_shard);
+			first = i + 1;
+		}
+	for (size_t first = 0, i = 1; i <= n; i++)
+		if (i == n || w[i].shard != w[first].shard || w[i].database != w[first].database) {
+			KV_TRY(send_to_shard(r, w + first, i - first));
+			first = i;
+		}
+	return ST_OK;
+}
+
+static Status
+send_waiting(Replay *r)
+{
+	size_t n;
+	Waiting *w = waiting_of(r, &n);
+
+	if (n > 0)
+		KV_TRY(r->import->sharded ? send_to_shards(r, w, n) : send_units(r, w, n));
 	buf_clear(&r->waiting);
 	buf_clear(&r->waiting_bytes);
 	return ST_OK;
@@ -138,6 +204,7 @@ replay_write(Replay *r, const Slice *word, size_t n)
 		return batch_write(b, r->here, word, n, false);
 	}
 	KV_TRY(batch_send(b));
+	w.shard = r->import->sharded ? replay_shard(r, word, n) : 0;
 	KV_TRY(redis_put_command(&r->waiting_bytes, word, n));
 	return buf_append(&r->waiting, &w, sizeof w);
 }
@@ -182,7 +249,7 @@ take_unit(Replay *r, Slice in, Slice *unit)
 {
 	Slice rest = in, *word;
 	size_t n, words = 0;
-	bool multi = false, alone = r->import->sharded;
+	bool multi = false, alone = false;
 
 	do {
 		Status st = take_command(&rest, &r->words, &word, &n);
@@ -229,7 +296,8 @@ replay_commands(Replay *r, Slice *in)
 		KV_TRY(apply_unit(r, unit));
 		*in = slice_of(in->data + unit.len, in->len - unit.len);
 	}
-	return st == ST_NOT_FOUND ? replay_send(r) : st;
+	KV_TRY(st == ST_NOT_FOUND ? replay_send(r) : st);
+	return import_check_no_new_cache(r->import);
 }
 
 void

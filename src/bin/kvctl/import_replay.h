@@ -47,6 +47,8 @@ void replay_free(Replay *r);
 KV_CHECK Status replay_apply(Replay *r, Slice *word, size_t n);
 /* Would kvd take this command, which it has, with these keys and of this size? */
 KV_CHECK Status replay_check(Replay *r, const Slice *word, size_t n);
+/* The shard that has the keys of this command. 0: not known. */
+int replay_shard(Replay *r, const Slice *word, size_t n);
 
 /* ---- import_translate.c */
 /* Write a command, or others that have the same effect. With Import.checks it fails if kvd cannot hold the result. */

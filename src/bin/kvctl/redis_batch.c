@@ -98,7 +98,9 @@ check_answers(RedisBatch *b)
 		if (v.kind == REDIS_ERROR) {
 			Status st = redis_failure(v.text);
 
-			b->undone = (st == ST_BAD_REQUEST || st == ST_DENIED) && slice_eq(command, slice_str(EXEC));
+			b->undone = st == ST_CROSS_SHARD
+							? queued.data != NULL
+							: (st == ST_BAD_REQUEST || st == ST_DENIED) && slice_eq(command, slice_str(EXEC));
 			return name_command(command, st);
 		}
 		b->present += b->if_absent && v.kind == REDIS_NULL;
@@ -177,7 +179,9 @@ repeat_transaction(RedisBatch *b, const Buf *block, bool *refused)
 		(void) nanosleep(&(struct timespec){ .tv_nsec = PAUSE_NS }, NULL);
 		st = call_transaction(b, block);
 	}
-	*refused = !in_doubt && (st == ST_BAD_REQUEST || st == ST_DENIED || st == ST_NO_SPACE);
+	*refused =
+		!in_doubt && (st == ST_BAD_REQUEST || st == ST_DENIED || st == ST_NO_SPACE || st == ST_CROSS_SHARD);
+	b->repeated |= in_doubt;
 	if (in_doubt && clock_mono_ms() >= until_ms)
 		return status_fail(ST_OUTCOME_UNKNOWN, "kvd was away too long to tell whether a write was done once");
 	return in_doubt && st != ST_OK ? status_prefix(ST_OUTCOME_UNKNOWN, "after a lost answer") : st;

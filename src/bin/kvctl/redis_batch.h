@@ -23,6 +23,7 @@ typedef struct RedisBatch {
 	bool if_absent;                   /* keys that exist are left as they are */
 	uint64_t present;                 /* how many of those there were */
 	bool undone;                      /* batch_send() has failed at an EXEC, none of whose commands has run */
+	bool repeated;                    /* batch_send_once() has lost an answer; the caller resets this */
 	unsigned long long id[2], serial; /* the ticket of batch_send_once() */
 	kv_value answers;
 } RedisBatch;

@@ -38,8 +38,9 @@ resp_anchor_add_key(const RespClient *k, RespAnchor *a, Slice key, int database)
 						 ST_CROSS_SHARD,
 						 "these keys of the databases %d and %d are in different shards, so nothing was done",
 						 a->database, database);
-	if (shard_is_hashed() && resp_is_for_plain(k) ? shard_slot(key) != shard_slot(slice_buf(&a->key))
-												  : shard_of(key, 0) != resp_anchor_shard(a))
+	if (shard_is_hashed() && resp_is_for_plain(k) && !a->any_slot
+			? shard_slot(key) != shard_slot(slice_buf(&a->key))
+			: shard_of(key, 0) != resp_anchor_shard(a))
 		return op_refuse_apart(slice_buf(&a->key), key);
 	return ST_OK;
 }

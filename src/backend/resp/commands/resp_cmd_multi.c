@@ -35,6 +35,8 @@
 /* The longest time that the commands of a transaction may compute. */
 #define EXEC_MS_MAX RESP_DEADLINE_MS
 
+static Status cmd_kvd_once(RespClient *k, const RespRequest *r);
+
 /* ---- the queue --------------------------------------------------------------- */
 
 bool
@@ -134,6 +136,7 @@ keep_request(struct RespMulti *m, const RespRequest *r)
 		return st;
 	}
 	m->bytes += bytes;
+	m->anchor.any_slot |= r->command->run == cmd_kvd_once;
 	m->database = selected_by(r, m->database);
 	return ST_OK;
 }
@@ -383,6 +386,7 @@ cmd_kvd_once(RespClient *k, const RespRequest *r)
 		r->arg != (const Slice *) (const void *) k->multi->args.data || r->arg[2].len != TICKET_SIZE)
 		return resp_error(k, "ERR KVD ONCE takes a ticket, and is the first command after MULTI");
 	k->multi->ticket = r->arg[2];
+	txn_allow_any_slot(k->txn); /* kvctl combines unrelated commands, which also must not join their keys */
 	KV_TRY(receipt_exists(k->txn, r->arg[2], &k->multi->changed));
 	return resp_ok(k);
 }
