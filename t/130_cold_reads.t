@@ -57,6 +57,9 @@ store(@large);
 my @fields = map { name($_ * 10) } 1 .. KEYS;
 $redis->call('HSET', 'hash', map { (name($_), 'v' x 900) } 1 .. 10 * KEYS);
 $redis->ask(map { [ 'HSET', "hash$_", map { ($_, 'v' x 900) } 1 .. 10 ] } 1 .. KEYS);
+sub members { return map { name($_) . 'm' x 50 } @_ }
+$redis->ask([ 'SADD', 'set', members(1 .. 100 * KEYS) ], [ 'ZADD', 'zset', map { (1, $_) } members(1 .. 100 * KEYS) ],
+	[ 'HSET', 'written', map { ($_, 1) } members(1 .. 100 * KEYS) ]);
 wait_for_etcd_api($node);
 my $etcd = Kvd::Etcd->new($node->port);
 my $lease = $etcd->grant(3600);
@@ -87,6 +90,10 @@ overlaps("etcd's compares", sub {
 });
 overlaps('EXISTS', sub { is($redis->call('EXISTS', unread_keys()), KEYS, 'EXISTS finds its keys') });
 overlaps('HMGET', sub { is_deeply($redis->call('HMGET', 'hash', @fields), [ ('v' x 900) x KEYS ], 'the fields') });
+my @members = members(map { 100 * $_ } 1 .. KEYS);
+overlaps($_->[0], sub { is($redis->call(@$_), 0, "$_->[0] finds its elements") })
+	for [ qw(SADD set), @members ], [ qw(ZADD zset), map { (1, $_) } @members ],
+	[ qw(HSET written), map { ($_, 2) } @members ];
 overlaps('pipelined HSETs', sub { $redis->ask(map { [ 'HSET', $_, 'f', 'v' ] } unread_keys()) });
 overlaps('the end of a lease', sub { $etcd->must('lease/revoke', { ID => $lease }) });
 overlaps('the sweeper', sub { $redis->ask(map { [ 'EXPIRE', "hash$_", 3600 ] } 1 .. KEYS); wait_swept($node) });
@@ -106,7 +113,7 @@ reads_values('MGET without RWF_NOWAIT', \&mget);
 $disk->set(no_nowait => 0, read_us => 0);
 
 say_why('replay evaluates the conditions in the log again');
-$redis->call('DEL', 'hash', map {"hash$_"} 1 .. KEYS); # else the sweeper reads beside it
+$redis->call(qw(DEL hash set zset written), map {"hash$_"} 1 .. KEYS); # else the sweeper reads beside it
 wait_swept($node);
 $node->client->checkpoint;
 my @deleted = map { unread_keys() } 1 .. 10;

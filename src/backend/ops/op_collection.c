@@ -113,17 +113,26 @@ get_part(Parts *p, PartKind kind, Slice name, Slice *value)
 void
 op_collection_prefetch(const Collection *c, const Slice *field, int n)
 {
+	op_collection_prefetch_apart(c, field, n, sizeof *field);
+}
+
+void
+op_collection_prefetch_apart(const Collection *c, const Slice *first, int n, size_t stride)
+{
 	Open *o = open_of(c);
 	uint8_t room[SHORT_NAME_MAX];
 	Prefetch p = { 0 };
 
 	if (o->prefixed == 0 || !prefetch_is_due())
 		return;
-	for (int i = 0; i < n; i++)
-		if (twin_part_key(slice_buf(&o->prefix), PART_FIELD, short_name(field[i], room), &o->scratch) !=
+	for (int i = 0; i < n; i++) {
+		const Slice *field = (const void *) ((const char *) first + (size_t) i * stride);
+
+		if (twin_part_key(slice_buf(&o->prefix), PART_FIELD, short_name(*field, room), &o->scratch) !=
 				ST_OK ||
 			!prefetch_add(&p, slice_buf(&o->scratch), true))
 			break;
+	}
 	kvstore_prefetch(&p, o->client->snapshot.at);
 }
 

@@ -21,6 +21,8 @@
 KV_CHECK Status op_collection_open(Client *c, Slice key, CollectionType type, Collection **out);
 /* Call it before each lookup in a loop over fields or members, with those that are left. Their disk reads overlap. */
 void op_collection_prefetch(const Collection *c, const Slice *field, int n);
+/* The same for fields that lie `stride` bytes apart. */
+void op_collection_prefetch_apart(const Collection *c, const Slice *first, int n, size_t stride);
 /*
  * A new, empty collection that replaces whatever the key has when it is saved, with its deadline and lease. Until then
  * the key's old collection can be opened and read. `exists` says whether the key has a value of any type.

@@ -42,8 +42,10 @@ set_fields(RespClient *k, const RespRequest *r, bool answers_count)
 	KV_TRY(resp_open_to_write(k, r->arg[1], TYPE_HASH, &c));
 	KV_TRY(resp_check_elements(k, r->arg + 2, r->n - 2));
 	before = fields_tally(c);
-	for (int i = 2; i < r->n; i += 2)
+	for (int i = 2; i < r->n; i += 2) {
+		op_collection_prefetch_apart(c, r->arg + i, (r->n - i) / 2, 2 * sizeof *r->arg);
 		KV_TRY(fields_put(c, r->arg[i], r->arg[i + 1]));
+	}
 	added = fields_tally(c) - before;
 	KV_TRY(resp_save(c, CAUSE_HSET));
 	return answers_count ? resp_int(k, (int64_t) added) : resp_ok(k);

@@ -20,8 +20,10 @@ cmd_sadd(RespClient *k, const RespRequest *r)
 	KV_TRY(resp_open_to_write(k, r->arg[1], TYPE_SET, &c));
 	KV_TRY(resp_check_elements(k, r->arg + 2, r->n - 2));
 	before = c->count;
-	for (int i = 2; i < r->n; i++)
+	for (int i = 2; i < r->n; i++) {
+		op_collection_prefetch(c, r->arg + i, r->n - i);
 		KV_TRY(fields_put(c, r->arg[i], no_value));
+	}
 	if (c->count > before)
 		KV_TRY(resp_save(c, CAUSE_SADD));
 	return resp_int(k, (int64_t) (c->count - before));

@@ -93,8 +93,10 @@ resp_zadd(RespClient *k, Slice key, const Buf *array, const ZaddOptions *o)
 	KV_TRY(resp_open_to_write(k, key, TYPE_ZSET, &c));
 	for (size_t i = 0; i < n; i++)
 		KV_TRY(resp_check_elements(k, &entries[i].member, 1));
-	for (size_t i = 0; i < n; i++)
+	for (size_t i = 0; i < n; i++) {
+		op_collection_prefetch_apart(c, &entries[i].member, (int) (n - i), sizeof *entries);
 		KV_TRY(add_member(c, entries[i], o, &out));
+	}
 	if (out.changed > 0)
 		KV_TRY(resp_save(c, o->incr ? CAUSE_ZINCR : CAUSE_ZADD));
 	if (o->incr)

@@ -58,6 +58,7 @@ resp_remove_fields(RespClient *k, const RespRequest *r, CollectionType type, Cau
 	KV_TRY(resp_open_to_write(k, r->arg[1], type, &c));
 	before = c->count;
 	for (int i = 2; i < r->n && c->count > 0; i++) {
+		op_collection_prefetch(c, r->arg + i, r->n - i);
 		KV_TRY(fields_remove(c, r->arg[i]));
 		parts_forget(c->parts);
 	}
