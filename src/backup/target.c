@@ -12,6 +12,8 @@
 #include "ipc/logclock.h"
 #include "storage/clock_offset.h"
 
+#define STEP_SEARCH_BYTES                                                                                    \
+	((Lsn) 256 << 20)  /* of later log; beyond that, only backups show a step of the clocks */
 #define WINDOWS_TOLD 3 /* the newest ones; a message has no room for more */
 /* The bases of a shard's versions (shard/ownership.h) are known only when its tables and log have been restored. */
 #define NO_VERSION                                                                                           \
@@ -30,6 +32,7 @@ typedef struct Search {
 	Obstacle obstacle;
 	uint64_t before_ms, after_ms; /* PASSING: the nearest moments that are far enough from it */
 	bool moved;                   /* PASSING: as in Walk */
+	int64_t clock_offset;         /* at the end that was found */
 } Search;
 
 /* Is its state, before any log, not yet beyond what is wanted? */
@@ -151,12 +154,24 @@ typedef struct Walk {
 	const Search *search;
 	LogChain chain;
 	int64_t clock_offset;
-	Lsn offset_from; /* the backup has the offset that was in force here */
-	uint64_t time;   /* the wall time that the chain has reached */
-	bool stopped;    /* a record is there that is not wanted */
-	Buf passed;      /* uint64_t[]: when keys passed between shards, after the set that is wanted */
-	bool moved;      /* false: the times are only those at which a shard was added */
+	int64_t end_offset; /* at the last record that is wanted */
+	Lsn stepped_at;     /* the end of the last record that sets the offset */
+	Lsn offset_from;    /* the backup has the offset that was in force here */
+	uint64_t time;      /* the wall time that the chain has reached */
+	bool stopped;       /* a record is there that is not wanted */
+	Buf passed;         /* uint64_t[]: when keys passed between shards, after the set that is wanted */
+	bool moved;         /* false: the times are only those at which a shard was added */
 } Walk;
+
+static void
+note_step(Walk *w, const WalRecord *record)
+{
+	int64_t offset = INT64_MIN;
+
+	clock_offset_of_record(record, &offset);
+	if (offset != INT64_MIN)
+		w->stepped_at = record->end;
+}
 
 static Status
 step(Walk *w, WalRecord *record)
@@ -166,6 +181,7 @@ step(Walk *w, WalRecord *record)
 	bool adds;
 
 	KV_TRY(log_chain_next(&w->chain, record, &raw));
+	note_step(w, record);
 	if (record->end > w->offset_from)
 		clock_offset_of_record(record, &w->clock_offset);
 	w->time = logclock_shift(w->chain.now.time, -w->clock_offset);
@@ -184,7 +200,7 @@ walk_to_end(Walk *walk, const Wish *w, Target *t)
 	bool only_this = w->backup != NULL && w->time_ms == 0 && w->lsn == 0;
 	WalRecord record;
 
-	walk->clock_offset = t->backup.clock_offset;
+	walk->clock_offset = walk->end_offset = t->backup.clock_offset;
 	walk->offset_from = t->backup.end;
 	walk->time = t->end_ms = logclock_shift(walk->chain.now.time, -walk->clock_offset);
 	t->end = walk->chain.now;
@@ -194,6 +210,7 @@ walk_to_end(Walk *walk, const Wish *w, Target *t)
 		if (!walk->stopped) {
 			t->end = walk->chain.now;
 			t->end_ms = walk->time;
+			walk->end_offset = walk->clock_offset;
 		}
 	}
 	return ST_OK;
@@ -211,6 +228,18 @@ look_behind(Walk *walk, const Wish *w, const Target *t)
 			end = walk->time + PASSING_MS + 1000; /* a good moment has to be found behind it */
 }
 
+static bool
+has_later_step(Walk *walk, const Target *t)
+{
+	WalRecord record;
+	Slice raw;
+
+	while (walk->stepped_at <= t->end.at && walk->chain.now.at - t->end.at < STEP_SEARCH_BYTES &&
+		   log_chain_next(&walk->chain, &record, &raw) == ST_OK)
+		note_step(walk, &record);
+	return walk->stepped_at > t->end.at;
+}
+
 static Status
 walk(const Repo *r, const Wish *w, Target *t, Walk *walk)
 {
@@ -221,6 +250,7 @@ walk(const Repo *r, const Wish *w, Target *t, Walk *walk)
 	st = walk_to_end(walk, w, t);
 	if (st == ST_OK && !w->anyway)
 		look_behind(walk, w, t);
+	t->clock_was_set = st == ST_OK && w->time_ms != 0 && has_later_step(walk, t);
 	log_chain_close(&walk->chain);
 	return st == ST_NOT_FOUND ? ST_OK : st;
 }
@@ -266,6 +296,7 @@ search(Search *s, Target *t)
 		return ST_OK;
 	KV_TRY(archive_index(s->repo, &t->index));
 	st = walk(s->repo, &s->wish, t, &seen);
+	s->clock_offset = seen.end_offset;
 	t->until_ms = archive_complete_until(&t->index, &t->backup, t->end.at, t->end_ms);
 	if (st == ST_OK && (seen.stopped || was_covered(&s->wish, t))) {
 		if (s->wish.time_ms != 0)
@@ -534,6 +565,36 @@ refuse_replaced(const Search *s)
 	return st;
 }
 
+/* Were the clocks set between this backup and the target, in a way that gives the wanted time a second meaning? */
+static bool
+shows_step(const Search *s, const Target *t, const Backup *b)
+{
+	uint64_t time = logclock_shift(s->wish.time_ms, b->clock_offset);
+
+	return b->clock_offset != s->clock_offset &&
+		   (b->end > t->end.at || (time >= b->end_time && time < t->end.time));
+}
+
+static Status
+find_clock_step(const Search *s, Target *t)
+{
+	Buf ids = { 0 };
+	size_t n;
+	Status st = repo_backups(s->repo, &ids, &n);
+	const char *id = (const char *) ids.data;
+
+	for (size_t i = 0; st == ST_OK && i < n; i++, id += strlen(id) + 1) {
+		Backup b;
+
+		if (repo_find(s->repo, id, &b) != ST_OK) /* a damaged one must not prevent the restore of another */
+			continue;
+		t->clock_was_set |= shows_step(s, t, &b);
+		backup_free(&b);
+	}
+	buf_free(&ids);
+	return st;
+}
+
 static Status
 find(Search *s, Target *t)
 {
@@ -561,7 +622,7 @@ find(Search *s, Target *t)
 		return refuse_replaced(s);
 	if (!s->wish.apart && !s->wish.anyway)
 		note_shards(s, t);
-	return ST_OK;
+	return s->wish.time_ms != 0 ? find_clock_step(s, t) : ST_OK;
 }
 
 Status

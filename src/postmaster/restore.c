@@ -160,6 +160,11 @@ restore_check(const char *repo, const Wish *wish)
 		   b->nfiles, (todo.from.end.at - b->flushed) >> 20);
 	fputs(address_hide(todo.from.note), stdout);
 	fflush(stdout);
+	if (todo.from.clock_was_set)
+		fputs("kvd: warning: this time is ambiguous, because the server's clocks were set. Check the "
+			  "restored data, "
+			  "or use --lsn or --backup\n",
+			  stderr);
 	if (newest && address_hide_in_status(archive_check_whole(&todo.repo, &todo.from.index, b->end)) != ST_OK)
 		fprintf(stderr, "kvd: warning: %s\n", status_detail());
 	st = backup_check_frame(&todo.repo, b);

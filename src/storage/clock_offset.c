@@ -5,6 +5,8 @@
  */
 #include "storage/clock_offset.h"
 
+#include <stdlib.h>
+
 #include "ipc/logclock.h"
 #include "kvstore_internal.h"
 #include "storage/op.h"
@@ -65,4 +67,63 @@ clock_offset_of_record(const WalRecord *record, int64_t *offset_ms)
 	if (record->header.kind == WAL_WRITE && record->header.count == 1 && op_decode(&r, &op) == ST_OK &&
 		is_offset(op.key, op.value))
 		*offset_ms = (int64_t) get_u64(op.value.data);
+}
+
+/* ---- times of day in history */
+
+/* The offset at a position. *version: of the write that has set it, or 0. */
+static Status
+offset_at(Lsn at, int64_t *offset_ms, Lsn *version)
+{
+	Snapshot then = { .at = at };
+	Entry e;
+	Status st = kvstore_get(&then, offset_key(), &e);
+
+	*offset_ms = st == ST_OK && e.value.len == VALUE_SIZE ? (int64_t) get_u64(e.value.data) : 0;
+	*version = st == ST_OK ? e.version : 0;
+	return st == ST_NOT_FOUND ? ST_OK : st;
+}
+
+/* Did a leader pass this log time between two positions? The time before a new term may have been skipped. */
+static Status
+was_passed(const Snapshot *s, uint64_t time, Lsn from, Lsn until, bool *passed)
+{
+	HistoryWalk w = { .until = s->at };
+	HistoryPlace place;
+	WalRecord next;
+	Status st = time < s->log_time ? history_locate_time(s, time, &place) : ST_SNAPSHOT_GONE;
+
+	*passed = false;
+	if (st != ST_OK || place.cursor <= from || place.cursor > until)
+		return st == ST_SNAPSHOT_GONE ? ST_OK : st;
+	w.at = place.cursor;
+	st = history_walk_next(&w, &next);
+	*passed = st == ST_OK && next.header.kind != WAL_TERM;
+	history_walk_end(&w);
+	return st;
+}
+
+Status
+clock_offset_locate(const Snapshot *s, Lsn floor, uint64_t wall_ms, HistoryPlace *out)
+{
+	int64_t now = logclock_offset(), offset;
+
+	KV_TRY(history_locate_time(s, logclock_shift(wall_ms, now), out));
+	for (Lsn until = s->at, from; until >= floor; until = from) {
+		bool ambiguous;
+
+		KV_TRY(offset_at(until, &offset, &from));
+		if (offset == now)
+			continue;
+		ambiguous = out->cursor > from && out->cursor <= until;
+		if (!ambiguous)
+			KV_TRY(was_passed(s, logclock_shift(wall_ms, offset), from, until, &ambiguous));
+		if (ambiguous)
+			return status_fail(
+				ST_SNAPSHOT_GONE,
+				"this time is ambiguous, because the clocks were set %s by %lld s: name a version "
+				"from kvctl history or from the log",
+				now > offset ? "back" : "forward", (llabs(now - offset) + 500) / 1000);
+	}
+	return ST_OK;
 }

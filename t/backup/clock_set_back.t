@@ -23,6 +23,8 @@ $clocks->wrong('main', 3600);
 my $node = Kvd::Test->new('main')->init->start(under => [ $clocks->under('main') ]);
 my ($archived, $plain) = map { Kvd::Backup->new($_) } qw(archived plain);
 
+my $WARNING = qr/\Akvd: warning: this time is ambiguous.*\n/;
+
 sub must { my $r = $node->kvctl(@_); die "kvctl @_: $r->{err}" if $r->{code} != 0; return $r->{out} }
 
 # Restores both ends of each period, and gives the last end in seconds.
@@ -30,16 +32,20 @@ sub listed_end
 {
 	my ($repo, $what) = @_;
 	my @times = must('backup', $repo->dir, qw(--list --format table)) =~ /from (.*) to (.*) can be restored/g;
-	is($repo->restore('--time', $_)->{err}, '', "$what: $_ is restored") for @times;
+	is($repo->restore('--time', $_)->{err} =~ s/$WARNING//r, '', "$what: $_ is restored") for @times;
 	my ($year, $month, $day, $hour, $minute, $second) = $times[-1] =~ /(\d+)/g;
 	return timegm($second, $minute, $hour, $day, $month - 1, $year);
 }
 
 must(qw(put k before));
 must('backup', $_->dir) for $archived, $plain;
+my $before = time;
 $clocks->wrong('main', 0);
 poll_until(sub { must(qw(put k after)); abs($node->client->stats->{'clock.offset_ms'}) > 3e6 }, 60, 'the correction');
 must('archive', $archived->dir, '--once');
+like($node->kvctl(qw(get k --at), sprintf '@%.3f', $before)->{err}, qr/ambiguous, because the clocks were set back/,
+	'--at refuses a time before the step');
+like($archived->restore('--time', sprintf '@%.3f', $before + 3600)->{err}, $WARNING, '--time warns of it');
 listed_end($archived, 'before a new backup');
 
 must('checkpoint');
@@ -51,5 +57,13 @@ for ([ $archived, 'with an archive' ], [ $plain, 'without one' ]) {
 	my $end = listed_end(@$_);
 	ok($end >= $began && $end <= time, '... and the list ends at the right time');
 }
+
+sub read_now { return $node->kvctl(qw(get k --at), sprintf '@%.3f', $clocks->now + $_[0]) }
+$clocks->jump(100);
+is(read_now(-50)->{out}, 'last', '--at takes a time after the step');
+$clocks->wrong('main', -90);
+poll_until(sub { must(qw(put k again)); $node->client->stats->{'clock.offset_ms'} > 3_650_000 }, 60, 'another step');
+$clocks->jump(10);
+like(read_now(-95)->{err}, qr/ambiguous/, '... unless the clock has shown it twice');
 $node->stop;
 done_testing();

@@ -12,6 +12,7 @@
 #include "ops_internal.h"
 #include "port/clock.h"
 #include "storage/shard.h"
+#include "storage/clock_offset.h"
 
 /* A client's clock may be a little ahead. A read waits for a time that is at most so far in the future. */
 #define CLOCK_AHEAD_MS 1000
@@ -83,7 +84,7 @@ begin_at(Snapshot *s, const ReadOptions *o)
 	if (!o->at_time && cursor >= kvstore_applied())
 		return in_the_future(o->at);
 	KV_TRY(history_begin_read(s, &cursor));
-	st = o->at_time ? history_locate_time(s, time, &place) : history_locate(s, cursor + 1, &place);
+	st = o->at_time ? clock_offset_locate(s, cursor, o->at, &place) : history_locate(s, cursor + 1, &place);
 	if (st != ST_OK) {
 		history_end_read();
 		return st;

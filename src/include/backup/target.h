@@ -19,10 +19,11 @@ typedef struct Wish {
 typedef struct Target {
 	Backup backup;
 	ArchiveIndex index;
-	LogPoint end;      /* the log is replayed up to here */
-	uint64_t end_ms;   /* the wall time of the last record */
-	uint64_t until_ms; /* for people: all that was written before is there */
-	char note[512];    /* for people: lines about the other shards; "": none */
+	LogPoint end;       /* the log is replayed up to here */
+	uint64_t end_ms;    /* the wall time of the last record */
+	uint64_t until_ms;  /* for people: all that was written before is there */
+	bool clock_was_set; /* so the wanted time may mean another state */
+	char note[512];     /* for people: lines about the other shards; "": none */
 } Target;
 
 /*

@@ -6,7 +6,7 @@
 #ifndef STORAGE_CLOCK_OFFSET_H
 #define STORAGE_CLOCK_OFFSET_H
 
-#include "storage/entry.h"
+#include "storage/history.h"
 #include "storage/wal.h"
 
 /* The consensus worker of the leader logs a new offset. It fails as wal_insert() does. */
@@ -15,6 +15,11 @@ KV_CHECK Status clock_offset_insert(uint32_t generation, int64_t offset_ms, Lsn 
 void clock_offset_apply(const Entry *e);
 /* The start takes the offset from the tables, once they are open. */
 KV_CHECK Status clock_offset_open(void);
+/*
+ * history_locate_time() for a time of day, in a read of history from `floor`. SNAPSHOT_GONE also if the clocks were set
+ * since that time, or have shown it twice.
+ */
+KV_CHECK Status clock_offset_locate(const Snapshot *s, Lsn floor, uint64_t wall_ms, HistoryPlace *out);
 /* Sets *offset_ms if this record sets the offset. */
 void clock_offset_of_record(const WalRecord *record, int64_t *offset_ms);
 
