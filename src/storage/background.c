@@ -479,28 +479,48 @@ snapshot_reach(void)
 	return (uint64_t) (config.history_max_size > config.memtable_size ? config.history_max_size : config.memtable_size);
 }
 
+/* Scans may hold the floor below this sample. One sample is awaited at a time, so they cannot stop expiry. */
+static void
+raise_floor_time(int sample)
+{
+	Lsn floor = atomic_load(&kvs->snapshot_floor);
+	uint64_t time = floor >= kvs->samples[sample].applied ? kvs->samples[sample].time : kvs->awaited.time;
+
+	if (floor < kvs->awaited.applied)
+		return;
+	kvs->awaited = kvs->samples[sample];
+	if (time > atomic_load(&kvs->snapshot_floor_time))
+		atomic_store(&kvs->snapshot_floor_time, time);
+}
+
 /* Sample (time, applied); the floor is what was applied snapshot_retention ago, or what scans under way still need. */
 static void
 move_snapshot_floor(uint64_t now_ms)
 {
 	uint64_t keep = (uint64_t) config.snapshot_retention;
 	uint64_t step = keep / (SNAPSHOT_SAMPLES / 2);
-	uint64_t reach = snapshot_reach(), applied = kvstore_applied();
+	uint64_t reach = snapshot_reach(), applied, time;
 	int n = kvs->nsamples, old = 0;
 
+	apply_moment(&applied, &time);
 	if (atomic_load(&kvs->no_space))
 		raise_snapshot_floor(kvstore_applied()); /* what they keep is what the disk lacks (space.c) */
+	if (atomic_load(&kvs->snapshot_floor) >= applied)
+		atomic_store(&kvs->snapshot_floor_time, time);
 	if (n > 0 && now_ms < kvs->samples[n - 1].mono_ms + step && applied - kvs->samples[n - 1].applied < reach / 8)
 		return;
 	while (old < n && (kvs->samples[old].mono_ms + keep <= now_ms || applied - kvs->samples[old].applied >= reach))
 		old++;
-	if (old > 0)
+	if (old > 0) {
 		raise_snapshot_floor(oldest_scan(kvs->samples[old - 1].applied, keep, now_ms));
+		raise_floor_time(old - 1);
+	}
 	if (n == SNAPSHOT_SAMPLES && old == 0)
 		return; /* retention was raised: samples are spaced too densely; wait until the oldest may go */
 	memmove(kvs->samples, kvs->samples + old, (size_t) (n - old) * sizeof kvs->samples[0]);
 	kvs->samples[n - old].mono_ms = now_ms;
-	kvs->samples[n - old].applied = kvstore_applied();
+	kvs->samples[n - old].applied = applied;
+	kvs->samples[n - old].time = time;
 	kvs->nsamples = n - old + 1;
 }
 

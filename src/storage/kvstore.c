@@ -233,6 +233,7 @@ kvstore_replay(bool alone)
 	/* What was compared before the start is past: nothing kept the versions for it. */
 	atomic_store(&kvs->hash_lsn, 0);
 	atomic_store(&kvs->snapshot_floor, until);
+	atomic_store(&kvs->snapshot_floor_time, kvstore_applied_time());
 	return ST_OK;
 }
 

@@ -28,6 +28,12 @@
 #define SNAPSHOT_SAMPLES 128
 /* Paged scans whose snapshots are kept for longer than that, as long as their pages are read. */
 #define SCANS_KEPT 64
+#define SCAN_TIMES_KEPT 1021
+
+typedef struct ScanTime {
+	_Atomic uint64_t time, checksum;
+} ScanTime;
+
 /* The log may be this many memtables ahead of the tables before a memtable is flushed that is not full. */
 #define LOG_AHEAD_MEMTABLES 4
 
@@ -223,11 +229,13 @@ typedef struct KvShared {
 	/* -- recovery result; replay process writes once, before the consensus worker starts */
 	WalRecovery recovered;
 	/* -- samples for the snapshot floor: WAL writer only */
-	struct { uint64_t mono_ms; Lsn applied; } samples[SNAPSHOT_SAMPLES];
+	struct { uint64_t mono_ms; Lsn applied; uint64_t time; } samples[SNAPSHOT_SAMPLES], awaited;
 	int nsamples;
+	_Atomic uint64_t snapshot_floor_time; /* the start, then the WAL writer: log time at or below snapshot_floor */
 	_Alignas(64) HistoryShared history;
 	/* -- snapshots of paged scans, and when a page was last read, monotonic ms; anyone who reads a page */
-	struct { _Atomic Lsn at; _Atomic uint64_t used_ms, time, checksum; } scans[SCANS_KEPT]; /* paged_scan.c */
+	struct { _Atomic Lsn at; _Atomic uint64_t used_ms; ScanTime time; } scans[SCANS_KEPT]; /* paged_scan.c */
+	ScanTime first_pages[SCAN_TIMES_KEPT];
 	/* -- clients' scans add: dead keys stepped over, runs of them skipped, tables of level 0 searched */
 	_Alignas(64) _Atomic uint64_t dead_steps, dead_skips, level0_seeks;
 	_Atomic uint64_t tidied[TIDY_REASONS]; /* compaction worker: jobs of tidy.c that have ended */

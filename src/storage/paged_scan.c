@@ -8,6 +8,7 @@
 #include "history/history_internal.h"
 #include "kvstore_internal.h"
 #include "port/clock.h"
+#include "storage/read_time.h"
 
 /* The search for the next write gives up after so many other records. */
 #define RECORDS_MAX 1000
@@ -20,11 +21,27 @@ checksum(Lsn at, uint64_t time)
 }
 
 static uint64_t
-noted_time(int place, Lsn at)
+noted_time(ScanTime *t, Lsn at)
 {
-	uint64_t time = atomic_load(&kvs->scans[place].time);
+	uint64_t time = atomic_load(&t->time);
 
-	return atomic_load(&kvs->scans[place].checksum) == checksum(at, time) ? time : 0;
+	return atomic_load(&t->checksum) == checksum(at, time) ? time : 0;
+}
+
+static void
+note_time(ScanTime *t, Lsn at, uint64_t time)
+{
+	atomic_store(&t->time, time);
+	atomic_store(&t->checksum, checksum(at, time));
+}
+
+void
+read_note_first_page(const Snapshot *s)
+{
+	ScanTime *t = &kvs->first_pages[s->at % SCAN_TIMES_KEPT];
+
+	if (!s->past && !read_is_later_page() && noted_time(t, s->at) == 0)
+		note_time(t, s->at, s->log_time);
 }
 
 /* The place that has this snapshot, or else the one that was used least recently. */
@@ -49,10 +66,8 @@ paged_scan_note(Lsn at, uint64_t time)
 
 	atomic_store(&kvs->scans[place].used_ms, clock_mono_ms());
 	atomic_store(&kvs->scans[place].at, at);
-	if (time == 0)
-		return;
-	atomic_store(&kvs->scans[place].time, time);
-	atomic_store(&kvs->scans[place].checksum, checksum(at, time));
+	if (time != 0)
+		note_time(&kvs->scans[place].time, at, time);
 }
 
 static Status
@@ -80,29 +95,16 @@ paged_scan_time(Lsn at, uint64_t *time)
 	Snapshot s;
 	Status st;
 
-	*time = noted_time(place_for(at), at);
+	*time = noted_time(&kvs->scans[place_for(at)].time, at);
 	if (*time != 0 || at >= kvstore_applied() || !history_begun())
 		return ST_OK;
 	st = history_begin_read_before(&s, &at, UINT64_MAX);
-	if (st == ST_SNAPSHOT_GONE) { /* compaction may have dropped what expired before the floor */
-		*time = history_floor_time();
-		return ST_OK;
+	if (st == ST_SNAPSHOT_GONE) {
+		*time = noted_time(&kvs->first_pages[at % SCAN_TIMES_KEPT], at);
+		return *time != 0 ? ST_OK : ST_NOT_FOUND;
 	}
 	KV_TRY(st);
 	st = find_next_write(&s, at, time);
 	history_end_read();
 	return st;
-}
-
-uint64_t
-paged_scans_expired_by(uint64_t time)
-{
-	for (int i = 0; i < SCANS_KEPT; i++) {
-		Lsn at = atomic_load(&kvs->scans[i].at);
-		uint64_t noted = at >= atomic_load(&kvs->snapshot_floor) ? noted_time(i, at) : 0;
-
-		if (noted != 0 && noted < time)
-			time = noted;
-	}
-	return time;
 }

@@ -24,6 +24,8 @@ static CLIENT_STATE PROCESS_LOCAL const Superversion *reading;
 static CLIENT_STATE PROCESS_LOCAL uint64_t files_of; /* number of the Version whose files may be open here */
 static CLIENT_STATE PROCESS_LOCAL uint64_t held_time; /* log time when this process began to hold versions */
 static CLIENT_STATE PROCESS_LOCAL uint64_t page_time; /* paged_scan_time() of this read; 0: it is no later page */
+static CLIENT_STATE PROCESS_LOCAL uint64_t page_time_max; /* above page_time if that is only a lower bound */
+static CLIENT_STATE PROCESS_LOCAL Lsn present; /* what was applied when `reading` was taken */
 
 const Superversion *
 read_superversion(void)
@@ -57,6 +59,7 @@ static void
 enter_read(Snapshot *s, Lsn at, uint64_t now)
 {
 	apply_moment(&s->at, &s->log_time);
+	present = s->at;
 	if (at != 0)
 		s->at = at;
 	s->now = now;
@@ -121,11 +124,18 @@ Status
 read_begin_page(Snapshot *s, uint64_t now, Lsn at)
 {
 	uint64_t before = kvstore_applied_time(), written;
+	uint64_t floor_time = atomic_load(&kvs->snapshot_floor_time);
+	Status st = paged_scan_time(at, &written);
 
-	KV_TRY(paged_scan_time(at, &written));
+	if (st != ST_OK && st != ST_NOT_FOUND)
+		return st;
 	KV_TRY(kvstore_begin_read_at(s, now, at));
 	paged_scan_note(at, written);
-	page_time = written != 0 ? written : before;
+	page_time = page_time_max = written != 0 ? written : before;
+	if (st == ST_NOT_FOUND) {
+		page_time = floor_time != 0 ? floor_time : 1;
+		page_time_max = history_floor_time();
+	}
 	return ST_OK;
 }
 
@@ -318,12 +328,34 @@ read_may_be_renewed(const Snapshot *s, const Entry *e)
 	return page_time != 0 && e->kind != ENTRY_DELETE && e->expire_ms > page_time && e->expire_ms <= s->log_time;
 }
 
+bool
+read_is_later_page(void)
+{
+	return page_time != 0;
+}
+
+Snapshot
+read_present(const Snapshot *s)
+{
+	return (Snapshot){ .at = present, .log_time = s->log_time };
+}
+
+Status
+read_confirm_renewal(uint64_t deadline)
+{
+	if (deadline > page_time_max)
+		return ST_OK;
+	return status_fail(ST_SNAPSHOT_GONE, "this node's history is too short to tell whether a key had expired when "
+										 "the scan began: begin the scan again");
+}
+
 Status
 read_present_deadline(Snapshot *s, Slice key, uint64_t *expire_ms)
 {
 	Entry e;
 
 	KV_TRY(read_if_live(s, superversion_peek(reading, key, kvstore_applied(), &e), &e));
+	KV_TRY(read_confirm_renewal(*expire_ms));
 	*expire_ms = e.expire_ms;
 	return ST_OK;
 }
@@ -337,6 +369,7 @@ get_for_page(Snapshot *s, Slice key, Status (*find)(const Superversion *, Slice,
 	KV_TRY(find(reading, key, s->at, out));
 	if (!read_may_be_renewed(s, out))
 		return ST_OK;
+	expire_ms = out->expire_ms;
 	KV_TRY(read_present_deadline(s, key, &expire_ms));
 	KV_TRY(find(reading, key, s->at, out)); /* a large value lasts only until the next look-up */
 	out->expire_ms = expire_ms;

@@ -14,6 +14,7 @@
 #include "paged_scan.h"
 #include "port/clock.h"
 #include "storage/twin.h"
+#include "storage/read_time.h"
 
 /* Versions of one key skipped one by one before seeking past them. */
 #define SKIP_BY_STEPS 8

@@ -61,4 +61,59 @@ $node->kvctl(qw(checkpoint --compact));
 $file .= do { local $/; <$export> };
 ok(close($export) && $file =~ /last element.*long:z/s, 'export finishes it, and continues');
 
+say_why('Fields are renewed while the pipe holds kvctl.');
+must($r, (map { [ HSETEX => $_, qw(EX 40 FIELDS 3 ends old kept old lasting old) ] } qw(b:all b:some b:none)),
+	[qw(HSET b:some plain old)], (map { [ HEXPIRE => $_, qw(35 FIELDS 1 ends) ] } qw(b:all b:some)));
+for my $command ([qw(dump --json)], [qw(export - --for redis-7.4)]) {
+	open $pipe{ $command->[0] }, '-|', kvd_bin('kvctl'), '-p', $node->port, @$command or die "kvctl: $!\n";
+	read $pipe{ $command->[0] }, $pipe{"$command->[0] text"}, 1;
+}
+must($r, map { ([ HSETEX => $_, qw(EX 9000 FIELDS 1 kept new) ], [ HPERSIST => $_, qw(FIELDS 1 lasting) ]) }
+	qw(b:all b:some));
+$clocks->jump(41);
+poll_until(sub { !$r->call(qw(EXISTS b:none)) }, 60, 'the old deadline');
+my @fields = (map({ ([ HGETALL => $_ ], [ HPEXPIRETIME => $_, qw(FIELDS 2 kept lasting) ]) } qw(b:all b:some)),
+	[qw(EXISTS b:none)]);
+sub fields { return join ' ', map { ref $_ ? sort @$_ : $_ } must($r, @fields) }
+must($r, map { [ HSETEX => $_, qw(KEEPTTL FIELDS 1 kept old) ] } qw(b:all b:some));
+my $expected = fields();
+spew(test_dir() . "/$_", $pipe{"$_ text"} . do { local $/; readline $pipe{$_} }) for qw(dump export);
+for ([qw(dump load --json)], [qw(export import)]) {
+	my ($name, @back) = @$_;
+	ok(close $pipe{$name}, "$name succeeds");
+	must($r, [qw(DEL b:all b:some)]);
+	$node->kvctl(@back, test_dir() . "/$name");
+	is(fields(), $expected, '... with the renewed fields and their new deadlines');
+}
+
+sub pass_deadline_and_forget
+{
+	$clocks->jump(41);
+	poll_until(sub { !$r->call(qw(EXISTS expires)) }, 60, 'the deadline');
+	must($r, [qw(SET other v)]);
+	is($node->kvctl(@$_)->{code}, 0, "@$_") for [qw(history --compact now)], [qw(checkpoint --compact)];
+	return;
+}
+
+say_why('History ends before the second page.');
+must($r, [qw(DEL rewritten)], [qw(SET reborn old EX 1)], (map { [ SET => $_, qw(old EX 40) ] } qw(expires renewed)),
+	[ qw(RPUSH long:list), ('v' x 100_000) x 50, 'last element' ], [qw(EXPIRE long:list 40)]);
+$node->stop; # raises the snapshot floor above these writes
+$node->start(under => [ $clocks->under($node) ]);
+($r, $c) = (Kvd::Redis->new($node->port), $node->client);
+$clocks->jump(2);
+poll_until(sub { !$r->call(qw(EXISTS reborn)) }, 60, 'the first deadline');
+my $foreign = $c->mget(['other'])->{snapshot}; # as if another node had read the first page
+must($r, [qw(SET other v)]);
+$snapshot = $c->scan(limit => 1)->{snapshot};
+open $export, '-|', kvd_bin('kvctl'), '-p', $node->port, qw(export - --prefix long:) or die "kvctl: $!\n";
+read $export, $file, 1;
+must($r, map { [ SET => $_, qw(new EX 9000) ] } qw(reborn renewed));
+pass_deadline_and_forget() for 1, 2;
+is(later_page(), 'renewed=old', 'the scan has the renewed key, and not the one that had expired');
+is($c->scan(start => 'r', snapshot => $foreign)->{status}, 'SNAPSHOT_GONE', 'a node that cannot tell refuses');
+is($c->scan(start => 'e', end => 'f', snapshot => $foreign)->{status}, 'OK', '... but only such keys');
+$file .= do { local $/; <$export> };
+ok(close($export) && $file =~ /last element.*long:z/s, 'export finishes a large collection that has expired');
+
 done_testing;

@@ -15,6 +15,7 @@
 #include "http_scan.h"
 #include "ipc/childsig.h"
 #include "ipc/logclock.h"
+#include "storage/read_time.h"
 
 #define FIELDS                                                                                               \
 	"Content-Type: application/x-ndjson\r\nCache-Control: no-store\r\nX-Content-Type-Options: nosniff\r\n"
@@ -118,6 +119,7 @@ next_page(Client *c, Lines *l, bool *more)
 	if (st == ST_OK) {
 		/* What is committed below a position is the same on all nodes, and for ever. */
 		read->snapshot = op_snapshot(c);
+		read_note_first_page(&c->snapshot);
 		read->freshness = READ_LOCAL;
 	}
 	op_end_read(c);

@@ -7,6 +7,7 @@
 #include "backend/activity.h"
 #include "backend/elements.h"
 #include "kv_client.h"
+#include "storage/read_time.h"
 
 #define SCAN_HEAD 16 /* snapshot, count, more, zero */
 #define SCAN_ITEM 24 /* lengths, version, ttl */
@@ -192,6 +193,7 @@ scan_page(Client *c, const RangeRequest *q, size_t at)
 	KV_TRY(op_scan(c, &q->range, (q->flags & PROTO_SCAN_REVERSE) != 0, p.keys_only, page_add, &p, &end));
 	if (end == SCAN_PAUSED) /* the last key looked at follows the entries */
 		KV_TRY(buf_append_slice(&c->out, op_key_at_place(slice_buf(&c->key))));
+	read_note_first_page(&c->snapshot);
 	put_u64(answer_at(c, at), op_snapshot(c));
 	put_u32(answer_at(c, at) + 8, p.count);
 	answer_at(c, at)[12] = more[end];
@@ -236,6 +238,7 @@ cmd_count(Client *c, const Request *r)
 		st = op_count(c, &q.range, q.limit, &count, &end);
 	if (st != ST_OK)
 		return answer_error(c, r, st, 0);
+	read_note_first_page(&c->snapshot);
 	put_u64(head, op_snapshot(c));
 	put_u64(head + 8, count);
 	head[16] = end != SCAN_DONE;

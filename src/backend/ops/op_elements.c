@@ -3,13 +3,35 @@
  */
 #include "backend/collection.h"
 #include "backend/elements.h"
+#include "storage/read_time.h"
 #include "types/fields.h"
 #include "types/items.h"
+
+/* A first page looks for a renewal among so many expired fields. */
+#define RENEWAL_LOOKS_MAX 1000
 
 typedef struct Filling {
 	ElementsPage *page;
 	size_t begin; /* of the page in `out` */
+	const Snapshot *snapshot;
+	Slice key;
+	Collection *collection;
 } Filling;
+
+/* Rule A10. */
+static Status
+put_timed_field(const Filling *f, Item item)
+{
+	int64_t offset = f->collection->clock_offset;
+	uint64_t deadline = fields_shifted(item.time_ms, offset);
+	Status st = hash_renewed_deadline(f->snapshot, f->key, &item.member, &deadline);
+
+	if (st == ST_OK) {
+		item.kind = deadline != 0 ? ITEM_TIMED_FIELD : ITEM_FIELD;
+		item.time_ms = deadline != 0 ? fields_shifted(deadline, -offset) : 0;
+	}
+	return st == ST_OK || st == ST_NOT_FOUND ? f->page->put(f->page->out, &item) : st;
+}
 
 /* The item that has no room is where the next page begins. */
 static Status
@@ -19,7 +41,7 @@ add_item(void *arg, const Item *item)
 	ElementsPage *p = f->page;
 	size_t mark = p->out->len;
 
-	KV_TRY(p->put(p->out, item));
+	KV_TRY(item->kind == ITEM_TIMED_FIELD ? put_timed_field(f, *item) : p->put(p->out, item));
 	if (p->items == 0 || (p->items != p->limit && p->out->len - f->begin <= p->bytes)) {
 		p->items++;
 		return ST_OK;
@@ -64,27 +86,60 @@ resume_view(Collection *hash, ElementsPage *page)
 	return st;
 }
 
+/* Moves the view back before the old deadline of the first field that was renewed since the snapshot. */
+static Status
+show_renewed_fields(const Filling *f)
+{
+	Collection *hash = f->collection;
+	const FieldView view = hash->view;
+	uint64_t live;
+
+	hash->view.now_ms = read_settled_time(f->snapshot);
+	KV_TRY(fields_count_live(hash, &live));
+	hash->view = view;
+	for (uint64_t i = 0; i < live; i++) {
+		uint64_t deadline = 0;
+		Slice field;
+		Status st = fields_by_deadline(hash, hash->count - live + i, &field, &deadline);
+
+		if (st != ST_OK || deadline > view.now_ms)
+			return st == ST_NOT_FOUND ? ST_OK : st;
+		if (i < RENEWAL_LOOKS_MAX)
+			st = hash_renewed_deadline(f->snapshot, f->key, &field, &(uint64_t){ deadline });
+		parts_forget(hash->parts);
+		if (st != ST_NOT_FOUND) {
+			hash->view.now_ms = deadline - 1;
+			return st;
+		}
+	}
+	return ST_OK;
+}
+
 /* A first page that names a version continues a scan, and has all the fields that the scan has counted. */
 static Status
 read_items(Client *c, Slice key, ElementsPage *page)
 {
-	Filling f = { page, page->out->len };
+	Filling f = { .page = page, .begin = page->out->len, .snapshot = &c->snapshot, .key = key };
 	bool continues = page->from != 0 || page->version != 0;
 	Collection *collection;
 	Status st;
 
 	KV_TRY(find_head(c, key, page));
 	KV_TRY(op_collection_open(c, key, TYPE_NONE, &collection));
+	f.collection = collection;
 	page->has_deadlines = fields_have_deadlines(collection);
 	if (continues && page->has_deadlines && collection->count > 0)
 		KV_TRY(resume_view(collection, page));
+	else if (fields_have_expired(collection))
+		KV_TRY(show_renewed_fields(&f));
 	page->summary.type = collection->type;
 	KV_TRY(fields_count_live(collection, &page->summary.count));
 	st = items_each(collection, page->from, add_item, &f);
-	if (continues)
+	if (continues || collection->view.now_ms < c->snapshot.log_time)
 		collection->view.live_until = 0;
 	if (page->next == 0)
 		return st;
+	read_note_first_page(&c->snapshot);
 	page->next += collection->view.skipped + (collection->count - page->summary.count) * collection->count;
 	return ST_OK;
 }

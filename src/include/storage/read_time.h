@@ -22,5 +22,14 @@ uint64_t read_time_reached(Lsn flushed, uint64_t time);
  * is live now, scans, kvstore_get() and kvstore_peek() return that entry with the key's present deadline.
  */
 KV_CHECK Status read_begin_page(Snapshot *s, uint64_t now, Lsn at);
+/* A client may continue this read with further pages. Notes its log time, which history may not keep until then. */
+void read_note_first_page(const Snapshot *s);
+/* Entries that had expired by this log time are gone for the open read, whatever was written after its snapshot. */
+uint64_t read_settled_time(const Snapshot *s);
+/*
+ * If the deadline of a field has passed during a paged scan, this replaces it by the field's present one, or by 0 for
+ * none. NOT_FOUND: it has not passed then, or the field was not renewed. field NULL stands for any field of the hash.
+ */
+KV_CHECK Status hash_renewed_deadline(const Snapshot *s, Slice key, const Slice *field, uint64_t *deadline);
 
 #endif

@@ -8,10 +8,10 @@
  * node decides by itself, and nothing that is applied depends on it.
  */
 #include "common/elog.h"
+#include "common/integer.h"
 #include "history_internal.h"
 #include "ipc/procslot.h"
 #include "port/clock.h"
-#include "paged_scan.h"
 
 #define TRIM_EVERY_MS 100
 /* An idle leader logs an empty record after this part of history_retention, and not sooner than IDLE_MIN_MS. */
@@ -350,5 +350,5 @@ history_expired_by(uint64_t time)
 {
 	LogPoint kept = history_kept();
 
-	return paged_scans_expired_by(kept.at != 0 && kept.time < time ? kept.time : time);
+	return kept.at != 0 ? min_u64(min_u64(kept.time, time), atomic_load(&kvs->snapshot_floor_time)) : time;
 }

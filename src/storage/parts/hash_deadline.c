@@ -4,6 +4,8 @@
  * No entry stores that deadline. It follows from the tree of the fields' deadlines, and mostly its root is enough.
  */
 #include "kvstore_internal.h"
+#include "paged_scan.h"
+#include "storage/read_time.h"
 #include "storage/twin.h"
 #include "types/fields.h"
 
@@ -30,6 +32,17 @@ get_part(Parts *p, PartKind kind, Slice name, Slice *value)
 	return ST_OK;
 }
 
+static const PartsOps ops = { .get = get_part };
+
+static void
+close_hash(StoredParts *stored, Collection *hash)
+{
+	parts_forget(&stored->parts);
+	buf_free(&hash->body);
+	buf_free(&stored->prefix);
+	buf_free(&stored->scratch);
+}
+
 uint64_t
 hash_first_deadline(const Entry *e)
 {
@@ -44,7 +57,6 @@ hash_first_deadline(const Entry *e)
 Status
 hash_deadline(Snapshot *s, const Entry *e, uint64_t exact_until_ms, uint64_t *deadline)
 {
-	static const PartsOps ops = { .get = get_part };
 	StoredParts stored = { .parts.ops = &ops, .snapshot = s, .key = e->key };
 	Collection hash = { .parts = &stored.parts };
 	Entry whole = *e;
@@ -57,11 +69,48 @@ hash_deadline(Snapshot *s, const Entry *e, uint64_t exact_until_ms, uint64_t *de
 		st = collection_load(&hash, whole.value);
 	if (st == ST_OK)
 		st = fields_last_deadline(&hash, exact_until_ms, deadline);
-	parts_forget(&stored.parts);
-	buf_free(&hash.body);
-	buf_free(&stored.prefix);
-	buf_free(&stored.scratch);
+	close_hash(&stored, &hash);
 	return st == ST_CORRUPT ? ST_OK : st;
+}
+
+/* NOT_FOUND: the key is no hash, or the field is not live. */
+static Status
+find_live_field(const StoredParts *stored, Collection *hash, const Slice *field, uint64_t *deadline)
+{
+	bool there;
+	Entry head;
+
+	KV_TRY(kvstore_peek(stored->snapshot, stored->key, &head));
+	if (!head.typed)
+		return ST_NOT_FOUND;
+	head.key = stored->key;
+	KV_TRY(kvstore_complete_head(&head));
+	KV_TRY(collection_load(hash, head.value));
+	if (hash->type != TYPE_HASH)
+		return ST_NOT_FOUND;
+	hash->view.now_ms = stored->snapshot->log_time;
+	if (field == NULL) {
+		KV_TRY(fields_last_deadline(hash, hash->view.now_ms, deadline));
+		return *deadline > hash->view.now_ms ? ST_OK : ST_NOT_FOUND;
+	}
+	KV_TRY(fields_have(hash, *field, &there));
+	return there ? fields_deadline(hash, *field, deadline) : ST_NOT_FOUND;
+}
+
+Status
+hash_renewed_deadline(const Snapshot *s, Slice key, const Slice *field, uint64_t *deadline)
+{
+	Snapshot present = read_present(s);
+	StoredParts stored = { .parts.ops = &ops, .snapshot = &present, .key = key };
+	Collection hash = { .parts = &stored.parts };
+	uint64_t old = *deadline;
+	Status st;
+
+	if (old <= read_settled_time(s) || old > s->log_time)
+		return ST_NOT_FOUND;
+	st = find_live_field(&stored, &hash, field, deadline);
+	close_hash(&stored, &hash);
+	return st == ST_OK ? read_confirm_renewal(old) : st;
 }
 
 Status
@@ -73,8 +122,11 @@ hash_check_live(Snapshot *s, const Entry *e)
 		return ST_OK;
 	KV_TRY(hash_deadline(s, e, kvstore_read_time(s) + NEAR_MS, &deadline));
 	if (deadline <= s->log_time) {
-		s->hidden_hash = e->version;
-		return ST_NOT_FOUND;
+		Status st = hash_renewed_deadline(s, e->key, NULL, &deadline);
+
+		if (st == ST_NOT_FOUND)
+			s->hidden_hash = e->version;
+		return st;
 	}
 	s->time_behind |= deadline <= kvstore_read_time(s);
 	snapshot_rely_on_field(s, deadline);
