@@ -62,7 +62,8 @@ for my $prefix (qw(q: c:)) {
 		for my $n (1 .. 5) {
 			my $size = metric("limit.0:$prefix.used_bytes");
 			must($r, [ 'SET', "${prefix}few$n", 'v' x 100 ]);
-			poll_until(sub { my $now = metric("limit.0:$prefix.used_bytes"); $now > 0 && $now != $size }, 60, 'the size');
+			poll_until(sub { my $now = metric("limit.0:$prefix.used_bytes"); $now > 0 && $now != $size },
+				60, 'the size');
 		}
 	});
 	cmp_ok($cost->{bytes}, '<', $tables / 50, "a few writes near the limit of $prefix read $cost->{bytes} bytes");
