@@ -83,6 +83,7 @@ exchange(RespClient *k, Slice key, int a, int b)
 	Entry in_a = { 0 }, in_b = { 0 };
 	Buf value = { 0 };
 	Status st = txn_get_any(k->txn, resp_internal_in(key, a), &in_a), found_a = st, found_b;
+	bool a_is_lock = st == ST_OK && flush_spares(&in_a);
 
 	if (st == ST_OK)
 		st = buf_set(&value, in_a.value); /* lives on over the next look-up */
@@ -90,6 +91,10 @@ exchange(RespClient *k, Slice key, int a, int b)
 	if (st == ST_OK || st == ST_NOT_FOUND)
 		st = txn_get_any(k->txn, resp_internal_in(key, b), &in_b);
 	found_b = st;
+	if (st == ST_OK && (a_is_lock || flush_spares(&in_b))) { /* its namesake stays, too */
+		buf_free(&value);
+		return ST_OK;
+	}
 	if (st == ST_OK || st == ST_NOT_FOUND)
 		st = put_or_delete(k, key, a, found_b == ST_OK, &in_b);
 	if (st == ST_OK)
