@@ -9,8 +9,11 @@ use strict;
 use warnings;
 use Test::More;
 use FindBin;
+use POSIX ();
 use lib "$FindBin::Bin/..";
 use Kvd::Test;
+use Kvd::Http;
+use Kvd::Locks ();
 use Kvd::Production;
 use Kvd::Proto qw(:all);
 use Kvd::Redis;
@@ -97,9 +100,48 @@ is_deeply(redis($node, @app)->call('SCAN', $cursor, qw(MATCH hr:*)), [ 0, [ map 
 like(redis($node, @outsider)->call('SCAN', $cursor, 'MATCH', $_), qr/\ANOPERM /, "$_ is refused")
 	for 'hr:mallorx*', 'hr:mallory*';
 
+# Returns the answers to ann's requests that name a forbidden key, by request. Some also name her key $own.
+sub answers_about
+{
+	my ($cluster, $node, $key, $own) = @_;
+	my %answer;
+	my ($low, $high) = sort $key, $own;
+	my $r = redis($node, 'ann', $cluster->password('ann'));
+	for my $requests ('GET ?', 'MGET ! ?', 'MGET ? !', 'MGET c:1 m:1 ?', 'MSET ! 1 ? 1', 'MSET ? 1 ! 1', 'DEL ! ?',
+		'RENAME ! ?', 'COPY ? ! DB 1', 'SORT !l STORE ?', 'MULTI,GET !,GET ?,EXEC', 'MULTI,GET ?,GET !,EXEC',
+		'WATCH ! ?,UNWATCH', 'WATCH ?,MULTI,GET !,EXEC', 'EVAL return(1) 2 ! ?', 'EVAL return(1) 2 ? !',
+		"EVAL return(redis.call('get',ARGV[1])) 1 ! ?", 'BLPOP !l ? 0.01', 'LMPOP 2 ? !l LEFT', 'SPUBLISH ? x',
+		'SCAN 0 MATCH ?*', 'KEYS ?*', 'MULTI,GET !,KEYS ?*,EXEC', 'KVD PASSED,GET ?', 'KVD PART ? SCAN 0 MATCH ?*',
+		'KVD PART ? SCAN 0 MATCH !*', 'KVD PART ? KEYS !*', 'KVD PART ? DBSIZE', 'KVD PART x MGET ?') {
+		$answer{$requests} = [ map { $r->call(split) } split /,(?!ARGV)/, $requests =~ s/\?/$key/gr =~ s/!/$own/gr ];
+	}
+	for my $forwarded (0, 1) {
+		my $c = $node->client(user => 'ann', password => $cluster->password('ann'), forwarded => $forwarded);
+		my $watch = sub { my $w = Kvd::Watch->new($c, @_, deadline => 1); $w->page; $w->{error} // {} };
+		my %got = (get => $c->get($key), put => $c->put($key, 1), mget => $c->mget([ $own, $key ]),
+			batch => $c->batch([ map { op(kind => 'put', key => $_, value => 1) } $key, $own ]),
+			scan => $c->call($CMD{SCAN}, scan_payload(start => $low, end => $high)),
+			delete => $c->call($CMD{DELETE_RANGE}, delete_range_payload(start => $key, end => "${key}z")),
+			lease => $c->call($CMD{LEASE}, Kvd::Locks::lease_payload('show', id => 1, key => $key)),
+			watch => $watch->(prefix => $key), allowed => $watch->(prefix => $key, allowed => 1),
+			range => $watch->(ranges => [ [ $low, "${high}z" ] ], allowed => 1));
+		$answer{"$_ $forwarded"} = [ @{ $got{$_} }{qw(status text)} ] for keys %got;
+	}
+	my $http = Kvd::Http->new($node->port);
+	$http->{token} = $cluster->token('ann');
+	for (['kv/?'], ['history/?'], ['scan#prefix=?'], ['keys#prefix=?'], ['scan#start=<&end=>z'],
+		['lease/0000000000000001#key=?'], [ 'txn', '{"then":[{"get":"!"},{"get":"?"}]}' ]) {
+		my ($path, $body) = map { s/\?/$key/gr =~ s/!/$own/r =~ s/</$low/r =~ s/>/$high/r =~ tr/#/?/r } @$_;
+		my $got = $http->ask($body ? (POST => "/v1/$path", body => $body, fields => ['Content-Type: application/json'])
+			: (GET => "/v1/$path"));
+		$answer{"@$_"} = [ $got->{code}, $got->{code} == 200 ? () : $got->{body} ];
+	}
+	return { map { ($_ => join('', explain $answer{$_}) =~ s/$key/?/gr =~ s/\s+/ /gr) } keys %answer };
+}
+
 subtest 'the bounds of ordered shards' => sub {
 	Kvd::Production->or_skip;
-	my $cluster = Kvd::Production->new(election => 2000)->start->add_user(qw(ann c:=rw m:=rw));
+	my $cluster = Kvd::Production->new(election => 2000)->start->add_user(qw(ann c:=rw m:=rw --script));
 	my ($follower) = $cluster->followers;
 	my $port = keep_port();
 	my $second = Kvd::Test->new('s2')->init(port => $port, $cluster->admit($port))->start;
@@ -130,6 +172,15 @@ subtest 'the bounds of ordered shards' => sub {
 	is_deeply($as_node->call(qw(KVD PART c: SCAN 0 MATCH c:*)), [ 0, ['c:1'], undef ], 'nor does a part of a SCAN');
 	is_deeply(scan_all(redis($follower, @ann[ 1, 3 ]), qw(MATCH m:*)), [qw(m:1 m:9)], 'SCAN crosses an own bound');
 
+	for my $node ($follower, $second) {
+		for my $own (qw(c:1 m:1)) {
+			my ($below, $above) = map { answers_about($cluster, $node, $_, $own) } qw(e:r e:t);
+			is($below->{$_}, $above->{$_}, "with $own, no bound shows in $_") for sort keys %$below;
+			is(redis($node, @ann[ 1, 3 ])->call('EVAL', "return redis.call('get', KEYS[2])", 2, 'e:r', $own), 1,
+				'a script may name a forbidden key that it does not use');
+		}
+	}
+
 	my @kvctl = ($cluster->under, qw(KVD_SSLMODE=verify-full KVD_USER=ann),
 		'KVD_PASSWORD_FILE=' . $cluster->file_of(qw(ann password)), kvd_bin('kvctl'),
 		qw(-h 127.0.0.1 -p), $follower->port);
@@ -145,6 +196,18 @@ subtest 'the bounds of ordered shards' => sub {
 	$move->(qw(s2 k:secret m:5));
 	redis($follower)->call('SET', $_, 2) for qw(a e k y), @keys;
 	is($listed->(@watch), "@keys", '... and resumes after a move');
+
+	my $late = redis($follower, @ann[ 1, 3 ]);
+	my $binary = $follower->client(@ann);
+	my $replay = Kvd::Shards::hold($follower, 'replay');
+	$cluster->wait_leader->kvctl(qw(user grant ann y=rw));
+	my $pid = fork // die "fork: $!\n";
+	if (!$pid) { sleep 1; kill 'CONT', $replay; POSIX::_exit(0) }
+	my $put = $binary->request($CMD{PUT}, put_payload('y', 3));
+	is($late->call(qw(MSET c:1 3 y 3)), 'OK', 'a follower that lacks a new grant does not refuse its key');
+	is($late->call(qw(GET y)), 3, '... and finds its shard');
+	is($binary->answer($put, $CMD{PUT})->{status}, 'OK', '... also in the binary protocol');
+	waitpid $pid, 0;
 	$_->stop for $second, $cluster->nodes;
 };
 

@@ -7,6 +7,7 @@
 
 #include "backend/rights.h"
 #include "grants.h"
+#include "common/databases_key.h"
 
 typedef struct Gap {
 	Cut start, end;
@@ -36,6 +37,56 @@ cut_at_or_after(Slice key)
 	return c;
 }
 
+static bool
+is_seen(Slice place)
+{
+	return place.len == 0 || shard_is_hashed() ||
+		   (my_client->rights.cluster & (RIGHT_MONITOR | RIGHT_BACKUP)) != 0 || rights_grant_any(place);
+}
+
+bool
+seen_key_is_hidden(Slice key)
+{
+	const Rights *r = &my_client->rights;
+
+	if (shard_number() == 0 || shard_is_hashed())
+		return false;
+	if (r->looked != judged_number())
+		(void) rights_look();
+	if (r->number == RIGHTS_UNKNOWN && r->refused != ST_OK) /* this node cannot read the users yet */
+		return false;
+	return !is_seen(key) && !slice_eq(key, databases_key());
+}
+
+Slice
+seen_first_key(const Slice *keys, size_t span, size_t step)
+{
+	size_t i = 0;
+
+	while (i + step < span && seen_key_is_hidden(keys[i]))
+		i += step;
+	return keys[i];
+}
+
+bool
+seen_range_has_key(Slice start, Slice end, bool unbounded)
+{
+	const Rights *r = &my_client->rights;
+	const GrantRange *all;
+
+	if (!unbounded && slice_cmp(start, end) >= 0)
+		return false;
+	if (!seen_key_is_hidden(start.len > 0 ? start : slice_of("", 1)))
+		return true;
+	for (size_t i = 0, n = grants_ranges(&r->grants, &all); i < n; i++) {
+		Slice first = grants_start(&r->grants, &all[i]);
+
+		if ((all[i].rights & RIGHTS_OF_KEYS) != 0 && slice_cmp(first, start) > 0)
+			return unbounded || slice_cmp(first, end) < 0;
+	}
+	return false;
+}
+
 /* False: the client may see the bound. */
 static bool
 find_gap(Slice bound, Gap *gap)
@@ -45,8 +96,7 @@ find_gap(Slice bound, Gap *gap)
 	size_t n = grants_ranges(&r->grants, &all);
 
 	*gap = (Gap){ 0 };
-	if (bound.len == 0 || shard_is_hashed() || (r->cluster & (RIGHT_MONITOR | RIGHT_BACKUP)) != 0 ||
-		rights_grant_any(bound))
+	if (is_seen(bound))
 		return false;
 	first = end = grants_find(&r->grants, bound);
 	if (first == NULL)

@@ -8,6 +8,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "backend/seen_bounds.h"
 #include "backend/shards.h"
 #include "backend/work.h"
 #include "common/json.h"
@@ -169,8 +170,8 @@ bool
 http_is_on_one_shard(Slice start, Slice end, bool unbounded)
 {
 	const ShardRange *range;
-	size_t n, first;
-	uint16_t slot;
+	size_t n;
+	uint16_t slot, shard = 0;
 
 	if (shard_is_hashed())
 		return shard_range_slot(start, end, unbounded, &slot);
@@ -178,10 +179,16 @@ http_is_on_one_shard(Slice start, Slice end, bool unbounded)
 	range = shard_map_ranges(shards_map(), &n);
 	if (n == 0)
 		return false;
-	first = shard_map_find(shards_map(), slice_of(NULL, 0), start);
-	for (size_t i = first + 1; i < n && (unbounded || slice_cmp(range[i].start, end) < 0); i++)
-		if (range[i].shard != range[first].shard)
+	for (size_t i = 0; i < n; i++) {
+		bool ends_within = i + 1 == n || (!unbounded && slice_cmp(end, range[i + 1].start) <= 0);
+		Slice from = slice_cmp(start, range[i].start) > 0 ? start : range[i].start;
+
+		if (!seen_range_has_key(from, ends_within ? end : range[i + 1].start, ends_within && unbounded))
+			continue;
+		if (shard != 0 && range[i].shard != shard)
 			return false;
+		shard = range[i].shard;
+	}
 	return true;
 }
 

@@ -4,6 +4,7 @@
  * A stamped write is not forwarded to another shard: its session belongs to this one, so the other one could not
  * recognise a copy. It is refused with WRONG_SHARD.
  */
+#include "backend/seen_bounds.h"
 #include "backend/shards.h"
 #include "common/databases_key.h"
 #include "common/lock_key.h"
@@ -171,6 +172,9 @@ routing_stays(const KvClient *k, const Request *r, RoutePlace *place)
 	q.needs_leader = q.write || is_linearizable_read(r);
 	/* The key of a data directory is good for its own node, which therefore does not send its owner elsewhere. */
 	q.tells = identity()->login != LOGIN_HOUSE;
+	/* A follower would refuse this write, but the leader may know of a newer grant. */
+	if (q.write && route_to_leader(&k->router, false) && seen_key_is_hidden(q.key))
+		q.tells = false;
 	*place = route_place(&k->router, &q);
 	if (r->header.type == PROTO_LOCK &&
 		q.key.data != NULL) /* it may wait until after a move that is yet to begin */

@@ -3,6 +3,7 @@
  */
 #include "backend/lease.h"
 
+#include "backend/seen_bounds.h"
 #include "ops_internal.h"
 #include "port/clock.h"
 #include "storage/lease_place.h"
@@ -33,7 +34,7 @@ op_lease_follow(const LeaseRenewal *lease, Slice key, int timeout_ms)
 	Slice internal;
 	Status st;
 
-	if (shard_table(&number) == NULL)
+	if (shard_table(&number) == NULL || seen_key_is_hidden(key))
 		return ST_OK;
 	st = op_key_copy(key, &memory, &internal);
 	if (st == ST_OK)

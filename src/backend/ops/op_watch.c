@@ -197,7 +197,8 @@ watch_open(const WatchOptions *o, Watch **out)
 						 .deadline_bytes = (size_t) config.watch_memory,
 						 .shards = (FeedShards) o->shards,
 						 .needed = o->needed,
-						 .disguise = seen_bounds_lower };
+						 .disguise =
+							 (FeedShards) o->shards == FEED_WHOLE ? seen_bounds_shrink : seen_bounds_lower };
 	Watch *w;
 	Status st;
 

@@ -11,6 +11,7 @@
 
 #include <stdlib.h>
 
+#include "backend/seen_bounds.h"
 #include "op_wait.h"
 #include "ops_internal.h"
 #include "common/coding.h"
@@ -488,8 +489,8 @@ owner_by_table(Slice place, Slice key, uint64_t move)
 	}
 }
 
-const ShardInfo *
-shards_owner(Slice key)
+static const ShardInfo *
+true_owner(Slice key)
 {
 	uint8_t prefix[SHARD_PLACE_PREFIX];
 	size_t n = shard_place_prefix(map.placement, key, prefix), ranges;
@@ -502,6 +503,18 @@ shards_owner(Slice key)
 	r += shard_map_find(&map, slice_of(prefix, n), key);
 	newer = shard_map_shard(&map, owner_by_table(slice_of(prefix, n), key, r->move));
 	return newer != NULL ? newer : shard_map_shard(&map, r->shard);
+}
+
+/* A hidden key counts as this shard's, unless this shard was removed. */
+const ShardInfo *
+shards_owner(Slice key)
+{
+	const ShardInfo *owner = true_owner(key);
+
+	if (owner->id == self || !seen_key_is_hidden(key))
+		return owner;
+	owner = shard_map_shard(&map, self);
+	return owner != NULL ? owner : true_owner(databases_key());
 }
 
 bool
@@ -523,7 +536,7 @@ shards_gave(Slice key, uint16_t *shard)
 	size_t n = shard_place_prefix(map.placement, key, prefix);
 
 	*shard = owner_by_table(slice_of(prefix, n), key, 0);
-	return *shard != 0 && *shard != self && shard_map_shard(&map, *shard) != NULL;
+	return *shard != 0 && *shard != self && shard_map_shard(&map, *shard) != NULL && !seen_key_is_hidden(key);
 }
 
 static bool
@@ -554,7 +567,7 @@ shards_move_of(Slice key)
 {
 	uint8_t prefix[SHARD_PLACE_PREFIX];
 	uint64_t number;
-	const Ownership *o = shards_move() ? shard_table(&number) : NULL;
+	const Ownership *o = shards_move() && !seen_key_is_hidden(key) ? shard_table(&number) : NULL;
 	const OwnedRange *r;
 
 	if (o == NULL)

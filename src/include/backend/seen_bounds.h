@@ -5,13 +5,23 @@
  * neither read nor write. A bound inside a gap is replaced by an edge of the gap, which the client knows from its
  * grants. So each of its own keys keeps its shard. Users with `monitor` or `backup` see the true bounds.
  *
- * All functions REQUIRE rights_look(). An empty end is no bound.
+ * The functions for bounds REQUIRE rights_look(). An empty end is no bound.
  */
 #ifndef BACKEND_SEEN_BOUNDS_H
 #define BACKEND_SEEN_BOUNDS_H
 
 #include "common/shard_map.h"
 #include "shard/ownership.h"
+
+/*
+ * Is the key in a gap? Then it has no say in where a request runs, and the shard that runs it refuses the access. A
+ * leader that knows of a newer grant answers WRONG_SHARD instead, and the request is routed again.
+ */
+bool seen_key_is_hidden(Slice key);
+/* The first key that is not hidden, or else the last one. REQUIRES span > 0. */
+Slice seen_first_key(const Slice *keys, size_t span, size_t step);
+/* Has the range a key that is not hidden? */
+bool seen_range_has_key(Slice start, Slice end, bool unbounded);
 
 bool seen_bound_is_hidden(Slice bound);
 /* Lower both bounds, so that neighbouring ranges stay neighbours. False: nothing is left of the range. */

@@ -299,8 +299,7 @@ find_watched(Feed *f, Piece *piece)
 	uint8_t first[1 + CUT_MAX], last[1 + CUT_MAX];
 	Cut start = piece->start, end = end_cut(&f->pieces, piece);
 
-	piece->watched =
-		f->shards != FEED_PIECES || f->pieces.disguise == NULL || f->pieces.disguise(&start, &end);
+	piece->watched = f->pieces.disguise == NULL || f->pieces.disguise(&start, &end);
 	if (!piece->watched)
 		return ST_OK;
 	return watched_overlaps(&f->watched, shard_cut_key(&start, false, first),

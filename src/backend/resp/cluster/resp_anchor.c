@@ -4,6 +4,7 @@
 #include "resp_anchor.h"
 
 #include "backend/joining.h"
+#include "backend/seen_bounds.h"
 #include "backend/shards.h"
 #include "resp_kind.h"
 #include "resp_multi.h"
@@ -27,10 +28,12 @@ resp_anchor_add_key(const RespClient *k, RespAnchor *a, Slice key, int database)
 {
 	if (shards_self() == 0 || shards_apart() || (key.len == 0 && database == 0))
 		return ST_OK;
-	if (!resp_anchor_is_set(a)) {
+	if (!resp_anchor_is_set(a) || (a->database == 0 && seen_key_is_hidden(slice_buf(&a->key)))) {
 		a->database = database;
 		return buf_set(&a->key, key);
 	}
+	if (database == 0 && seen_key_is_hidden(key))
+		return ST_OK;
 	if (database != 0 || a->database != 0)
 		return shard_of(key, database) == resp_anchor_shard(a)
 				   ? ST_OK

@@ -6,6 +6,7 @@
  */
 #include "resp_forward.h"
 
+#include "backend/seen_bounds.h"
 #include "common/config.h"
 #include "common/redis_wire.h"
 #include "resp_answer.h"
@@ -77,7 +78,7 @@ place_of(const RespClient *k, const RespRequest *r)
 		return place_of_pattern(k, r, &q);
 	keys = resp_keys(r);
 	if (keys.span > 0 && resp_touches_keys(c))
-		q.key = *keys.first;
+		q.key = keys.span == 1 ? *keys.first : seen_first_key(keys.first, keys.span, keys.step);
 	return route_place(&k->router, &q);
 }
 

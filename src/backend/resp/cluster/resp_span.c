@@ -3,6 +3,7 @@
  */
 #include <stdlib.h>
 
+#include "backend/seen_bounds.h"
 #include "backend/shards.h"
 #include "common/redis_wire.h"
 #include "resp_answer.h"
@@ -49,13 +50,13 @@ resp_has_to_span(const RespClient *k, const RespRequest *r)
 
 	if (!names_keys(r->command))
 		return resp_has_other_shards();
-	shard = shards_owner(*keys.first)->id;
+	shard = shards_owner(seen_first_key(keys.first, keys.span, keys.step))->id;
 	by_slot =
 		shard_is_hashed() &&
 		(blocks || (!k->client.pooled && (shard != shards_self() || route_to_leader(&k->router, false))));
 	for (size_t i = 0; i < keys.span; i++) {
 		if (by_slot ? shard_slot(keys.first[i]) != shard_slot(*keys.first)
-					: shards_owner(keys.first[i])->id != shard)
+					: shards_owner(keys.first[i])->id != shard && !seen_key_is_hidden(keys.first[i]))
 			return true;
 		if (!k->client.pooled && !blocks && shards_move_of(keys.first[i]) != KEY_STAYS)
 			return true;

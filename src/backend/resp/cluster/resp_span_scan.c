@@ -8,6 +8,7 @@
  */
 #include <stdio.h>
 
+#include "backend/seen_bounds.h"
 #include "backend/shards.h"
 #include "resp_cursor.h"
 #include "common/integer.h"
@@ -50,6 +51,8 @@ next_shard(RespSpan *s)
 	if (s->cursor != 0 && shard_map_shard(map, keeper) != NULL)
 		return keeper;
 	s->cursor = 0;
+	if (seen_key_is_hidden(slice_buf(&s->place)))
+		return shards_owner(slice_buf(&s->place))->id;
 	return shard_map_ranges(map, &n)[shard_map_find(map, slice_str(""), slice_buf(&s->place))].shard;
 }
 

@@ -278,7 +278,7 @@ scan(RespClient *k, const RespRequest *r, uint64_t cursor, const RespScanOptions
 
 	if (st == ST_OK && k->is_part && !known)
 		st = buf_set(&w.from, r->arg[-1]);
-	if (st == ST_OK && k->is_part)
+	if (st == ST_OK && k->is_part && !seen_key_is_hidden(slice_buf(&w.from)))
 		st = resp_part_find_range(k, slice_buf(&w.from), &is_here, &w.border);
 	if (st == ST_OK)
 		st = walk_begin(&w);
