@@ -109,7 +109,8 @@ set_slot_bound(Buf *bound, uint32_t slot)
 {
 	const uint8_t start[] = { KEYSPACE_USER, (uint8_t) (slot >> 8), (uint8_t) slot };
 
-	return buf_set(bound, slot < SHARD_SLOTS ? slice_of(start, sizeof start) : range_space_end(KEYSPACE_USER));
+	return buf_set(bound,
+				   slot < SHARD_SLOTS ? slice_of(start, sizeof start) : range_space_end(KEYSPACE_USER));
 }
 
 /* Sets `start` and `end` to the part of a span that lies between `first` and `last`. */
@@ -174,7 +175,8 @@ delete_up_to(const Flush *f, const Buf *end)
 {
 	if (slice_cmp(slice_buf(&f->first), slice_buf(end)) >= 0)
 		return ST_OK;
-	return txn_delete_range(txn_with_cause(f->client->txn, CAUSE_SILENT), slice_buf(&f->first), slice_buf(end));
+	return txn_delete_range(txn_with_cause(f->client->txn, CAUSE_SILENT), slice_buf(&f->first),
+							slice_buf(end));
 }
 
 static Status
