@@ -53,10 +53,17 @@ now_in_era(void)
 }
 
 void
+key_use_note_many(const Slice *keys, int n)
+{
+	if (table != NULL && !ignoring)
+		use_table_touch(keys, n, now_in_era());
+}
+
+void
 key_use_note(Slice key)
 {
-	if (table != NULL && !ignoring && key.len > 0 && !is_twin_space(key.data[0]))
-		use_table_touch(key, now_in_era());
+	if (key.len > 0 && !is_twin_space(key.data[0]))
+		key_use_note_many(&key, 1);
 }
 
 bool

@@ -42,8 +42,7 @@ hot_keys_read(Slice key)
 static inline void
 hot_keys_read_many(const Slice *keys, int n)
 {
-	for (int i = 0; i < n; i++)
-		key_use_note(keys[i]);
+	key_use_note_many(keys, n);
 	my_client->hot_pace.left -= n;
 	if (__builtin_expect(my_client->hot_pace.left < 0, 0))
 		hot_keys_sample_many(keys, n);

@@ -12,6 +12,8 @@ KV_CHECK Status key_use_shmem_init(void *mem);
 
 /* A client has used this internal key. */
 void key_use_note(Slice key);
+/* The same for several keys, none of which is a part of a collection. */
+void key_use_note_many(const Slice *keys, int n);
 /* The accesses of this process do not count from now on, or count again. Returns the earlier choice. */
 bool key_use_ignore(bool ignore);
 /*

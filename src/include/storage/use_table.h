@@ -14,7 +14,7 @@ size_t use_table_shmem_size(void);
 KV_CHECK Status use_table_shmem_init(void *mem);
 
 /* Keys are internal keys, and `now` is in seconds of the monotonic clock. */
-void use_table_touch(Slice key, uint32_t now);
+void use_table_touch(const Slice *keys, int n, uint32_t now);
 /* Seconds since the last use_table_touch(). The answer may be too low, but is never too high. */
 uint32_t use_table_idle(Slice key, uint32_t now);
 

@@ -16,6 +16,7 @@
 #define FIRST_BITS 15
 #define FIRST_SETS ((size_t) 1 << FIRST_BITS)
 #define WORDS_PER_KEY 2
+#define TOUCH_AHEAD 16
 
 #define TAG_MASK 0x3FFFFU
 #define TICK_MASK 0xFFFU
@@ -219,10 +220,10 @@ find_least(const UseSet *set, uint64_t *word)
 	return found;
 }
 
-void
-use_table_touch(Slice key, uint32_t now)
+static void
+touch(uint64_t hash, uint32_t now)
 {
-	uint64_t hash = use_hash(key), word = 0;
+	uint64_t word = 0;
 	UseSet *set = set_of(hash);
 	int way;
 	Use u;
@@ -242,6 +243,24 @@ use_table_touch(Slice key, uint32_t now)
 		}
 		u.second = now;
 	} while (!atomic_compare_exchange_weak(&set->word[way], &word, pack(u)));
+}
+
+/* The cache misses of several keys overlap. */
+void
+use_table_touch(const Slice *keys, int n, uint32_t now)
+{
+	uint64_t hash[TOUCH_AHEAD];
+
+	for (int first = 0; first < n; first += TOUCH_AHEAD) {
+		int count = n - first < TOUCH_AHEAD ? n - first : TOUCH_AHEAD;
+
+		for (int i = 0; i < count; i++) {
+			hash[i] = use_hash(keys[first + i]);
+			use_prefetch(hash[i]);
+		}
+		for (int i = 0; i < count; i++)
+			touch(hash[i], now);
+	}
 }
 
 /* Two processes that add a key at once may give it two words. */
