@@ -12,6 +12,7 @@ use FindBin;
 use lib "$FindBin::Bin/..";
 use POSIX ();
 use Time::HiRes qw(sleep);
+use Kvd::Backup;
 use Kvd::Production;
 use Kvd::Redis;
 use Kvd::Release;
@@ -72,10 +73,10 @@ sub upgrade
 my @writers = map { start_writer($_) } $cluster->nodes;
 my ($first, @others) = ($cluster->followers, $cluster->wait_leader);
 all_write('all are old');
-my ($backups, @saved) = (test_dir() . '/backups', acknowledged($first));
+my ($backups, @saved) = (Kvd::Backup->new('backups'), acknowledged($first));
 {
 	local $ENV{KVD_BIN} = $old;
-	$cluster->administer('backup', $backups);
+	$cluster->administer('backup', $backups->{dir});
 }
 upgrade($first);
 $cluster->administer(qw(cluster transfer), $first->name);
@@ -95,8 +96,8 @@ for my $node ($cluster->nodes) {
 like($cluster->administer(qw(cluster check)), qr/ 3 of 3 /, 'the replicas agree');
 $cluster->no_crashes;
 
-my $restored = Kvd::Test->new('restored');
-is(run_command(kvd_bin('kvd'), '-D', $restored->dir, '--restore', $backups)->{code}, 0, 'the old backup is restored');
+my ($restored, $code) = @{ $backups->restore }{qw(node code)};
+is($code, 0, 'the old backup is restored');
 my %is_restored = map { ($_ => 1) } split /\n/, $restored->start->kvctl('get', $first->name)->{out};
 is_deeply([ grep { $is_restored{$_} } @saved ], \@saved, '... with each write that was acknowledged before it');
 $restored->stop;
