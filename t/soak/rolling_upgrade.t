@@ -98,7 +98,8 @@ $cluster->no_crashes;
 
 my ($restored, $code) = @{ $backups->restore }{qw(node code)};
 is($code, 0, 'the old backup is restored');
-my %is_restored = map { ($_ => 1) } split /\n/, $restored->start->kvctl('get', $first->name)->{out};
+my $listed = run_command(kvd_bin('kvctl'), '-D', $restored->start->dir, 'get', $first->name);
+my %is_restored = map { ($_ => 1) } split /\n/, $listed->{out};
 is_deeply([ grep { $is_restored{$_} } @saved ], \@saved, '... with each write that was acknowledged before it');
 $restored->stop;
 done_testing;
