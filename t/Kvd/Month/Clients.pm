@@ -406,7 +406,7 @@ sub try_archive
 	my $strides = 0;
 	return await($c->{main}, sub {
 		# Each stride ends a handshake that is under way. So they become rarer, until one fits between two.
-		select undef, undef, undef, 0.02 * $strides++;
+		select undef, undef, undef, 0.02 * 1.25**$strides++;
 		$c->{site}{stride}->();
 		archived_ms($c) > $written;
 	}, 'the archive to follow');
