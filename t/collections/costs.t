@@ -70,6 +70,7 @@ subtest 'an entry wakes one consumer of each group' => sub {
 };
 
 subtest 'walks over pending entries' => sub {
+	start('pending', pool_backends => 0); # a slow machine's pool would put the commands back, and count them twice
 	fill($r, 'stream', 'p', 2000);
 	$r->ask([qw(XGROUP CREATE p g 0)], [qw(XREADGROUP GROUP g c STREAMS p >)]);
 	for ([qw(XPENDING p g IDLE 9999999 - + 10)], [qw(XAUTOCLAIM p g c 9999999 0 COUNT 200)]) {
