@@ -84,15 +84,19 @@ subtest 'a single server' => sub {
 	has_the_work($node, 'the older release has all data');
 	$node->stop;
 
-	holding(sub { $node->start });
+	my $delay = test_dir() . '/sync_delay';
+	holding(sub { local $ENV{KVD_TEST_SYNC_DELAY} = $delay; $node->start });
 	is($old_kvctl->('backup', $repo)->{code}, 0, 'the older kvctl makes backups while the level is held');
 	like($node->kvctl(qw(cluster upgrade --dry-run))->{out}, qr/would raise the feature level from 2 to 5/, 'dry run');
 	is(level($node), 2, '... which changes nothing');
 	$node->client->put('moment', 'before');
 	my $second = int(time) + 1;
 	poll_until(sub { time > $second + 0.1 }, 30, 'the next second');
+	spew($delay, "100\n");
 	like($node->kvctl(qw(cluster upgrade))->{out}, qr/raised .* from 2 to 5\. Backups .* new kvctl/, 'confirmed');
 	is(Kvd::Redis->new($node->port)->call(qw(HSET h f v)), 1, 'a hash can be stored at once');
+	spew($delay, "0\n");
+	is($node->client->stats->{'pool.sleeps'}, 0, '... and the pool has not slept until history began');
 	like($node->kvctl(qw(cluster upgrade))->{out}, qr/is 5 already/, 'a second confirmation does no harm');
 	like(table($node), qr/\| \Q$version\E\n.*^feature level 5\n\z/ms, 'kvctl cluster has version and level');
 

@@ -9,13 +9,16 @@
 #include "backend/shards.h"
 #include "common/process_local.h"
 #include "ipc/logclock.h"
+#include "op_wait.h"
 #include "ops_internal.h"
 #include "port/clock.h"
+#include "storage/level.h"
 #include "storage/shard.h"
 #include "storage/clock_offset.h"
 
 /* A client's clock may be a little ahead. A read waits for a time that is at most so far in the future. */
 #define CLOCK_AHEAD_MS 1000
+#define BEGIN_WAIT_MS 1000
 #define CLOCK_NAP_US 2000
 #define UNIX_TIME_LEAST 1000000000
 
@@ -289,4 +292,11 @@ op_compact(uint64_t revision, int timeout_ms, uint64_t *floor)
 	if (st != ST_NOT_LEADER)
 		op_audit_compact(st);
 	return st;
+}
+
+bool
+op_park_for_history(Client *c)
+{
+	return c->pooled && !c->subscribed && !history_begun() && kvstore_level_allows(LEVEL_HISTORY) &&
+		   wal_generation_open(wal_generation()) && op_pause(c, BEGIN_WAIT_MS) == ST_BUSY;
 }

@@ -8,6 +8,7 @@
 #include "backend/activity.h"
 #include "backend/counters.h"
 #include "backend/first_auth.h"
+#include "backend/history.h"
 #include "backend/login.h"
 #include "backend/ops.h"
 #include "backend/park.h"
@@ -98,7 +99,7 @@ client_run(Client *c)
 	c->park = (Park){ 0 };
 	op_wait_resume(c);
 	shards_look();
-	c->awaits_users = !resumes && shards_park(c);
+	c->awaits_users = !resumes && (shards_park(c) || op_park_for_history(c));
 	if (c->awaits_users)
 		return ST_OK;
 	if (first_auth_waits)

@@ -46,4 +46,10 @@ KV_CHECK Status op_compact(uint64_t revision, int timeout_ms, uint64_t *floor);
 /* The audit log gets this outcome of a COMPACT. op_compact() does that itself. */
 void op_audit_compact(Status outcome);
 
+/*
+ * History begins one sync after the feature level has risen. Until then a leader parks each pooled client before its
+ * requests, which would sleep in history_require(). True: the client is parked.
+ */
+bool op_park_for_history(Client *c);
+
 #endif
