@@ -221,6 +221,7 @@ sim: $(sim)/kvsim $(sim)/kvmoves
 	@$(sim)/kvsim --regressions src/test/sim/regressions --seeds $(SIM_SEEDS) --steps $(SIM_STEPS)
 	@$(sim)/kvsim --bugs
 	@$(sim)/kvmoves --seeds $(MOVES_SEEDS)
+	@$(sim)/kvmoves --first 1798710218 --seeds 1
 	@$(sim)/kvmoves --bugs
 
 # Fixed seeds, so that a change that breaks nothing stays green; soak takes others.

@@ -42,6 +42,9 @@ follow(Client *c)
 	uint64_t move = r->state == RANGE_GONE ? r->move : r->move - 1;
 
 	c->naps = 0;
+	/* A stored refusal, and the range has come back since. The server then names no shard: shard_was_wrong(). */
+	if (r->state == RANGE_OWNED || r->state == RANGE_LEAVING)
+		return;
 	if (r->state == RANGE_NONE && W.map.move > c->move) { /* the shard does not know any more: the map does */
 		c->to = W.map.owner;
 		c->move = W.map.move;
