@@ -86,6 +86,8 @@ for my $end ('CLIENT KILL', 'a disconnection') {
 	isnt($redis->call(qw(CONFIG GET hash-max-listpack-entries))->[1], 77,
 		'CLIENT KILL ends the commands about the server that follow a transaction');
 }
+# Each of its commands has to take less than a second, or it counts as gone.
+$redis->call('MSET', map { ($_, $_ x 2500) } qw(a b)) if ($ENV{KVD_BUILD} // '') =~ /address/;
 my $reader = Kvd::Redis->new($node->port);
 $reader->send_bytes($slow x 20 . $last);
 is(last_words($reader->socket), ":0\r\n" x 20 . "+OK\r\n", 'a client that has only stopped sending gets all answers');
