@@ -131,12 +131,15 @@ renew_hold(Archiving *g)
 {
 	uint64_t now = clock_mono_ns();
 	Hold h;
+	int code;
 
 	if (g->held_ns != 0 && now - g->held_ns < HOLD_EVERY_NS)
 		return;
-	g->held_ns = now;
 	h = (Hold){ HOLD_ARCHIVE, g->archive.log.now.at, g->archive.until_ms, slice_str(g->name) };
-	if (source_tell(g->ctl, &g->state, g->linked, &h) != KV_OK && !g->troubled)
+	code = source_tell(g->ctl, &g->state, g->linked, &h);
+	if (code != KV_TIMEOUT && code != KV_OUTCOME_UNKNOWN) /* after these, the next round tries again */
+		g->held_ns = now;
+	if (code != KV_OK && !g->troubled)
 		ctl_warn(g->ctl, status_detail());
 }
 
