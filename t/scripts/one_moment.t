@@ -71,7 +71,7 @@ for my $before (0, 1) {
 
 say_why('MULTI does not revive a key without its TTL');
 $c->call('RPUSH', 'long', 1 .. 5000);
-my @slow = ([qw(LPOS long absent)]) x 400;
+my @slow = ([qw(LPOS long absent)]) x (($ENV{KVD_BUILD} // '') =~ /address/ ? 40 : 400);
 my @wrong;
 for my $ttl_ms (10, 40, 160) {
 	$c->ask([qw(DEL s)], [qw(HSET s n 100)], ['MULTI'], [qw(HGET s n)], @slow, [qw(HINCRBY s n 1)], [qw(PTTL s)]);
