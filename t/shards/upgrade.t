@@ -48,8 +48,9 @@ sub refusals_name_the_shard
 }
 subtest 'an older release' => \&refusals_name_the_shard;
 $older->append_conf(feature_level => 'hold');
-$older->restart;
-Kvd::Shards::wait_founded($older);
+$_->restart for $older, $newer; # the newer one then forgets that the other took no link
+Kvd::Shards::wait_founded($_) for $older, $newer;
+$redis = Kvd::Redis->new($newer->port);
 subtest 'a level that is held' => \&refusals_name_the_shard;
 
 is($older->kvctl(qw(cluster upgrade))->{code}, 0, 'the operator confirms');

@@ -32,6 +32,7 @@ typedef struct Gathered {
 	size_t from, to; /* in the client's input */
 	size_t end;      /* in the frame */
 	bool continues, once;
+	bool has_answers; /* only of the first one: the client has got bytes of this frame */
 } Gathered;
 
 /* ---- one exchange */
@@ -266,7 +267,8 @@ pooled_add(Router *r, RoutePlace place, const RouteRequest *q)
 	KV_ASSERT(r->exchange->place == place && r->exchange->state == EXCHANGE_IDLE);
 	KV_TRY(add_request(r, q));
 	return buf_append(
-		&r->queue, &(Gathered){ q->from, r->client->in_at, r->exchange->requests.len, q->continues, q->once },
+		&r->queue,
+		&(Gathered){ q->from, r->client->in_at, r->exchange->requests.len, q->continues, q->once, false },
 		sizeof(Gathered));
 }
 
@@ -281,7 +283,7 @@ count_answered(const Router *r, const Gathered *all)
 }
 
 static Status
-take_answers(Router *r, const Gathered *all)
+take_answers(Router *r, Gathered *all)
 {
 	Exchange *x = r->exchange;
 	Client *c = r->client;
@@ -289,7 +291,12 @@ take_answers(Router *r, const Gathered *all)
 
 	if (x->answers.len == 0)
 		return ST_OK;
-	KV_TRY(buf_append_slice(&c->out, slice_buf(&x->answers)));
+	if (x->place > ROUTE_LEADER && r->kind->put_from_shard != NULL && !all->has_answers &&
+		x->answers.len == x->whole)
+		KV_TRY(r->kind->put_from_shard(&c->out, x->place, slice_buf(&x->answers)));
+	else
+		KV_TRY(buf_append_slice(&c->out, slice_buf(&x->answers)));
+	all->has_answers = true;
 	x->cut |= x->answers.len > x->whole;
 	x->answers.len = x->whole = 0;
 	if (x->state != EXCHANGE_SENT)
@@ -312,7 +319,7 @@ drop_last_line(Buf *out)
 Status
 pooled_finish(Router *r)
 {
-	const Gathered *all = (const Gathered *) (const void *) r->queue.data;
+	Gathered *all = (Gathered *) (void *) r->queue.data;
 	size_t n = r->queue.len / sizeof *all, answered;
 	ExchangeState how;
 

@@ -82,6 +82,8 @@ typedef struct RouteKind {
 	Status (*refuse)(Router *r, const RouteRequest *q, RoutePlace place, Status why, const RouteLink *doubt);
 	/* A pooled client gets the context that its requests have left. local: in a borrowed backend. May be NULL. */
 	Status (*take_back)(Router *r, Slice context, bool local);
+	/* Appends whole answers that a link has brought from another shard. NULL: they stay as they are. */
+	Status (*put_from_shard)(Buf *out, RoutePlace shard, Slice answers);
 } RouteKind;
 
 /* The tries of a request, or of a pipeline that makes no progress. All zero: there was none yet. */

@@ -282,4 +282,5 @@ const RouteKind resp_route_kind = {
 	.run = run_here,
 	.refuse = refuse,
 	.take_back = resp_take_back_context,
+	.put_from_shard = resp_put_forwarded,
 };
