@@ -14,8 +14,8 @@ use Kvd::Test;
 use Kvd::Proto qw(:all);
 use Kvd::Redis;
 
-my $node = Kvd::Test->new('main')->init(stuck_timeout => '5s')->start;
 my $sanitized = ($ENV{KVD_BUILD} // '') =~ /address/;
+my $node = Kvd::Test->new('main')->init(stuck_timeout => $sanitized ? '50s' : '5s')->start;
 sub connection { return Kvd::Redis->new($node->port) }
 sub figure
 {
