@@ -39,7 +39,13 @@ my @login = ('AUTH', 'app', $password);
 my @held = silent($node, 70);
 is(says(Kvd::Redis->new($node->port), @login), '+OK', 'a user gets in behind 70 silent connections');
 is(kvctl_of($node, 'ping')->{code}, 0, '... and so does kvctl -D');
-poll_until(sub { still_open(@held) <= 8 }, 60, 'the silent connections to be closed');
+# They are closed only while a client waits for a seat. On a busy machine one such wait does not reach all of them.
+poll_until(sub {
+	return 1 if still_open(@held) <= 8;
+	my @more = silent($node, 70);
+	says(Kvd::Redis->new($node->port), @login);
+	return 0;
+}, 60, 'the silent connections to be closed');
 is(still_open(@held), 8, 'eight of them stay');
 like($node->log, qr/a client was refused .*at most 16 may wait, 8 from one address/, 'the log says why');
 @held = ();

@@ -190,25 +190,24 @@ count_as(uint64_t door, uint64_t address)
 }
 
 static bool
-share_has_room(int more)
+share_has_room(void)
 {
-	return seats_at_most(TALLY_DOOR, tally_of(WAITS_IN_SHARE)) + more <= share_of(room()) &&
-		   seats_at_most(TALLY_ADDRESS, tally_of(my_client->door.address)) + more <= share_of(room()) / 2;
+	return seats_at_most(TALLY_DOOR, tally_of(WAITS_IN_SHARE)) < share_of(room()) &&
+		   seats_at_most(TALLY_ADDRESS, tally_of(my_client->door.address)) < share_of(room()) / 2;
 }
 
-/* False: other strangers use up the share. It looks again, since two processes may take the last place at once. */
+/* False: other strangers use up the share. */
 static bool
 enter_share(void)
 {
-	if (!share_has_room(1))
+	if (!share_has_room())
 		seats_sweep();
-	if (share_has_room(1)) {
-		count_as(tally_of(WAITS_IN_SHARE), tally_of(my_client->door.address));
-		if (share_has_room(0))
-			return true;
+	if (!share_has_room()) {
+		count_as(tally_of(WAITS_BEYOND_SHARE), 0);
+		return false;
 	}
-	count_as(tally_of(WAITS_BEYOND_SHARE), 0);
-	return false;
+	count_as(tally_of(WAITS_IN_SHARE), tally_of(my_client->door.address));
+	return true;
 }
 
 /* Is a program's pool logging in, one connection after the other? */
