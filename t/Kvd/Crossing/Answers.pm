@@ -71,6 +71,14 @@ sub compare
 		wanted => Kvd::Crossing::Contents::describe($plain->{contents}, @places) });
 }
 
+sub watch_has_failed
+{
+	my ($visit) = @_;
+	my ($outcomes, @names) = ($visit->{outcomes}, map { lc($_->{name} // '') } @{ $visit->{wire}{sent} });
+	return grep({ $_ eq 'watch' } @names)
+		&& grep { $names[$_] eq 'exec' && $outcomes->[$_]{raw} =~ /\A(?:\*-1|_)\r\n\z/ } 0 .. $#$outcomes;
+}
+
 # No other server can say what is right after a write in doubt, after one to all keys of some shard, or when a move may
 # end a subscription.
 sub is_comparable
@@ -79,6 +87,7 @@ sub is_comparable
 	my ($way, $sent) = ($step->{way}, $visit->{wire}{sent});
 	return 0 if ($way->{turns} || {})->{unknown} && grep { $_->{kind} eq 'unknown' } @{ $visit->{outcomes} };
 	return 0 if $way->{away} && $way->{start} && grep { $_->{ends_with_move} } @$sent;
+	return 0 if $way->{name} =~ /during a move/ && watch_has_failed($visit); # a key that moves counts as changed
 	return !($way->{away} && grep { $_->{whole_shard} && $_->{writes} } @$sent);
 }
 
