@@ -26,9 +26,12 @@ seed();
 $SIG{PIPE} = 'IGNORE';
 my $until = time + ($ENV{KVD_SOAK} ? $ENV{KVD_SOAK_SECONDS} // 7200 : 0);
 my $clocks = Kvd::Clocks->new;
-my $cluster = Kvd::Production->new(clocks => $clocks, steady => 1, election => ELECTION_MS, proxy => 0)->start;
+# With fast clocks the usual stuck_timeout lasts a third of a second, which is too short under the sanitizers.
+my %patient = ($ENV{KVD_BUILD} // '') =~ /address/ ? (stuck_timeout => '10min') : ();
+my $cluster = Kvd::Production->new(clocks => $clocks, steady => 1, election => ELECTION_MS, proxy => 0,
+	settings => \%patient)->start;
 my @under = (under => [ $clocks->under ]);
-my $single = Kvd::Test->new('single')->init(port => keep_port())->start(@under);
+my $single = Kvd::Test->new('single')->init(port => keep_port(), %patient)->start(@under);
 wait_for_channels($cluster->nodes, $single);
 
 # Has each follower answered the leader within the last stride?
