@@ -9,6 +9,7 @@ use FindBin;
 use lib "$FindBin::Bin/..";
 use List::Util qw(sum0);
 use Kvd::Test;
+use Kvd::Clocks;
 use Kvd::Cluster;
 use Kvd::Disk;
 use Kvd::Limits;
@@ -92,6 +93,25 @@ for my $prefix (qw(q: c:)) {
 set_limit($r, 'q:', quota => limit_of($r, 'q:')->{size});
 await_saved();
 restart();
+$disk->forget->set(read_us => 100_000);
+like($r->call(qw(SET q:large), 'v' x 900_000), qr/\AOOM .* is an estimate/, 'a full quota refuses during a long scan');
+$disk->set(read_us => 0);
+limit_of($r, 'q:');
+like($r->call(qw(SET q:large), 'v' x 900_000), qr/\AOOM .* limit set\z/, '... and by its exact size afterwards');
+
+set_limit($r, 'h:', cache => 8 * MB);
+must($r, [ 'HSET', "h:$_", map { ($_, 'v' x 1000) } 1 .. 100 ]) for 1 .. 90;
+settled_limit($r, 'h:');
+await_saved();
+restart();
+await_metric('limit.0:h:.used_bytes', 1);
+my $room = 8 * MB - metric('limit.0:h:.used_bytes');
+$disk->forget->set(read_us => 100_000);
+cmp_ok($disk->cost(sub { must($r, [ qw(SET h:new), 'v' x ($room + 280_000) ]) })->{bytes}, '<', 6 * MB,
+	'a cache that cannot evict yet takes more as its scan advances');
+$disk->set(read_us => 0);
+
+restart();
 my $reaper = Kvd::Shards::hold($node, 'reaper');
 is($r->call(qw(SET q:more v)), 'OK', 'a quota that is full by its saved size does not wait for the scan');
 must($r, [qw(DEL list3)]);
@@ -99,6 +119,18 @@ $node->kill9('postmaster');
 kill 'KILL', $reaper;
 $node->start;
 ok(await_metric('collection.parts_swept', 10), 'a list that was deleted just before a crash is swept');
+$node->stop;
+
+my $clocks = Kvd::Clocks->new;
+$node = Kvd::Test->new('expired')->init;
+$r = Kvd::Redis->new($node->start(under => [ $clocks->under ])->port);
+set_limit($r, 'q:', quota => 5 * MB);
+fill_prefix($r, 'q:', 1, 50, 100_000, EX => 3600);
+await_saved();
+$node->stop;
+$clocks->jump(7200);
+$r = Kvd::Redis->new($node->start(under => [ $clocks->under ])->port);
+is($r->call(qw(SET q:new), 'v' x 900_000), 'OK', 'a short scan finds that the keys of a saved size have expired');
 $node->stop;
 
 say_why('An election does not renew the allowance of a full quota.');

@@ -4,6 +4,7 @@
  * Far from a limit, the bytes of the record are enough to tell. Near it, the writer looks up what the record replaces.
  * It is refused only by a size that includes all earlier writes, so a deletion makes room at once.
  */
+#include "common/integer.h"
 #include "common/process_local.h"
 #include "ipc/procslot.h"
 #include "limit_internal.h"
@@ -11,7 +12,7 @@
 #include "storage/op_effect.h"
 #include "storage/prefetch.h"
 
-/* While its size is unknown or estimated, a limit takes this part of its share more. */
+/* While its size is unknown or estimated, a limit takes this part of its share more. See room_of(). */
 #define UNMEASURED_PART 32
 /* Near a limit, a record that is larger than this part of it is divided, or has room made first. */
 #define LARGE_PART 32
@@ -39,7 +40,7 @@ typedef struct Demand {
 
 typedef struct Room {
 	bool known, evicts;
-	bool estimated; /* the size is saved or carried, and refuses nothing (rule Z8) */
+	bool estimated; /* the size is saved or carried (rule Z8) */
 	bool
 		current; /* it is known, and the reaper has seen this share. Only then the figures refuse a write (rule Z3) */
 	uint64_t share, used, settled, admitted;
@@ -75,6 +76,10 @@ must_measure(const SizeLimit *l, const LimitScope *scope, uint32_t generation)
 	return ranges == 0 || !shard_is_hashed() || atomic_load(&f->used) >= atomic_load(&f->share) / 2;
 }
 
+/*
+ * While a limit can neither refuse nor evict, its ceiling rises with the walk. So fast writers slow down, and do not
+ * stop until the walk ends.
+ */
 static Room
 room_of(const SizeLimit *l, uint32_t generation)
 {
@@ -82,7 +87,7 @@ room_of(const SizeLimit *l, uint32_t generation)
 	LimitScope scope = limit_scope_now(l, generation);
 	bool waits = atomic_load(&f->stamp) != scope.stamp && must_measure(l, &scope, generation);
 	Room r = { .known = atomic_load(&f->stamp) == scope.stamp, .share = scope.share, .ceiling = scope.share };
-	uint64_t lowest;
+	uint64_t lowest, walked = min_u64(atomic_load(&f->walked), r.share);
 
 	r.estimated = atomic_load(&f->source) != SIZE_MEASURED;
 	r.settled = atomic_load(&f->settled);
@@ -92,9 +97,11 @@ room_of(const SizeLimit *l, uint32_t generation)
 	r.evicts = l->kind == LIMIT_CACHE && !(r.known && atomic_load(&f->stuck));
 	r.admitted = atomic_load(&f->admitted);
 	r.with_allowance = (lowest > r.share ? lowest : r.share) + r.share / ALLOWANCE_PART;
-	if (r.known && r.evicts)
+	if (r.known ? r.evicts && r.estimated && atomic_load(&f->sums_parts) : !waits)
+		r.ceiling += (r.share + walked) / UNMEASURED_PART;
+	else if (r.known && r.evicts)
 		r.ceiling += r.share / ALLOWANCE_PART;
-	else if (r.known ? r.estimated && r.share >= TIGHT_BYTES : !waits)
+	else if (r.known && r.estimated && r.share >= TIGHT_BYTES)
 		r.ceiling += r.share / UNMEASURED_PART;
 	return r;
 }
@@ -315,10 +322,12 @@ refuse(const Demand *d, const Room *r)
 	return status_fail(
 		ST_NO_SPACE,
 		"the %s for the prefix \"%.200s\" in database %d %s: it has %llu of %llu bytes%s, and the write "
-		"adds %lld. Delete keys, or raise the limit with kvctl limit set",
+		"adds %lld. Delete keys, or raise the limit with kvctl limit set%s",
 		l->kind == LIMIT_QUOTA ? "quota" : "cache", prefix, l->space - KEYSPACE_USER, why,
 		(unsigned long long) r->used, (unsigned long long) r->share,
-		r->share != l->bytes ? " on this shard" : "", (long long) d->growth);
+		r->share != l->bytes ? " on this shard" : "", (long long) d->growth,
+		r->estimated ? ". This size is an estimate while kvd scans the keys, so a later try may succeed"
+					 : "");
 }
 
 /* Smaller writes leave the room that is being made for a large one. */
@@ -369,9 +378,9 @@ judge_growth(Demand *d, const Room *r, bool divisible)
 		atomic_store(&f->wanted_ms, clock_mono_ms());
 		atomic_store(&f->wanted, growth);
 	}
-	if (r->evicts || r->estimated || r->settled < d->ticket || r->used + growth <= ceiling)
+	if (r->evicts || r->settled < d->ticket || r->used + growth <= ceiling)
 		return ST_BUSY;
-	return refuse(d, r);
+	return r->estimated && !atomic_load(&f->long_walk) ? ST_BUSY : refuse(d, r);
 }
 
 /* BUSY: ask again. */

@@ -40,6 +40,9 @@ typedef struct LimitFigures {
 	_Atomic uint64_t stamp;    /* LimitScope.stamp when `used` was found */
 	_Atomic uint64_t walk_ms;  /* the walk that is under way began then, monotonic; 0: there is none */
 	_Atomic uint64_t took_ms;  /* the last walk */
+	_Atomic uint64_t walked;   /* Meter.walked of the walk that is under way; 0: there is none */
+	_Atomic bool sums_parts;   /* that walk has reached no key yet, so a cache cannot evict */
+	_Atomic bool long_walk;    /* that walk takes too long for a writer to wait for it */
 	_Atomic uint32_t source;   /* SizeSource of `used`; stored after `settled`, and loaded before it */
 	_Atomic bool stuck;        /* the cache is too large, and has only keys on leases */
 	_Atomic bool far;          /* writers need not wait for the reaper to read their records */
@@ -200,6 +203,8 @@ typedef struct Meter {
 	MeterPhase phase;
 	Buf next; /* the walk goes on here; empty: at the beginning of the phase */
 	uint64_t began_ms, took_ms;
+	uint64_t walked;     /* bytes that the walk has counted */
+	uint64_t hurried_ns; /* the time of its steps that were not paced, and have not ended their phase */
 	Amount sum;
 	SizeSource source;
 	uint64_t joined;      /* bytes of the limits within this one that have just been removed */

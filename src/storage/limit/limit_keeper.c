@@ -30,6 +30,8 @@
 #define SAVED_MS 3600000
 /* That walk reads so many bytes for each one that is written. So it ends before the allowance of an estimate does. */
 #define WALK_PACE 64
+/* A write that does not fit by an estimate waits for so much of the walk at most (rule Z8). */
+#define SHORT_WALK_MS 100
 
 typedef struct Keeper {
 	uint64_t stamp; /* limit_stamp() of the table; 0: there is none */
@@ -66,8 +68,7 @@ change_table(Keeper *k, const SizeLimits *table)
 		Meter *m = meter_at(k, i);
 
 		if (heir != NULL && heir->len < l->len)
-			k->meter[heir->place].joined +=
-				m->phase == METER_DONE && m->paused_ms == 0 ? m->sum.bytes : l->bytes;
+			k->meter[heir->place].joined += meter_bytes(m);
 		m->limit = NULL;
 	}
 	k->table = *table;
@@ -158,7 +159,7 @@ pace_walk(Meter *m, uint64_t admitted, uint64_t passed_ns)
 		m->paced_ms = 0;
 }
 
-/* A limit within this one has come or gone. The old size is an upper bound, with that of the keys that have joined. */
+/* A limit within this one has come or gone. The estimate is the old size, plus that of the keys that have joined. */
 static Status
 change_scope(Keeper *k, Meter *m, uint64_t admitted)
 {
@@ -251,6 +252,18 @@ prepare_meters(Keeper *k)
 /* ---- after the log is read */
 
 static void
+publish_walk(const Meter *m)
+{
+	LimitFigures *f = limit_figures(m->limit);
+	bool walks = m->phase != METER_DONE;
+
+	atomic_store(&f->walk_ms, walks ? m->began_ms : 0);
+	atomic_store(&f->walked, walks ? m->walked : 0);
+	atomic_store(&f->sums_parts, m->phase == METER_PARTS);
+	atomic_store(&f->long_walk, walks && m->hurried_ns > SHORT_WALK_MS * MS_NS);
+}
+
+static void
 publish_size(const Keeper *k, const Meter *m)
 {
 	LimitFigures *f = limit_figures(m->limit);
@@ -322,7 +335,7 @@ keep_limit(Keeper *k, Meter *m, uint64_t admitted)
 		m->settled = admitted;
 	atomic_store(&f->followed, admitted);
 	atomic_store(&f->far, m->far);
-	atomic_store(&f->walk_ms, m->phase != METER_DONE ? m->began_ms : 0);
+	publish_walk(m);
 	k->busy |= meter_may_walk(m);
 	if (m->phase != METER_DONE && m->source != SIZE_CARRIED)
 		return ST_OK;

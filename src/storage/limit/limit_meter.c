@@ -453,6 +453,7 @@ count_stored(void *arg, Entry *e)
 	const Walk *w = arg;
 
 	w->meter->credit -= (int64_t) (e->key.len + e->value.len);
+	w->meter->walked += limit_size_of(e->key, e->value.len);
 	KV_TRY(w->parts ? count_part(w->meter, e->key, part_size(e)) : add_entry(w->meter, w->view, e));
 	return meter_may_walk(w->meter) ? ST_OK : ST_BUSY;
 }
@@ -462,10 +463,13 @@ meter_walk(Meter *m, MeterView *v)
 {
 	bool parts = m->phase == METER_PARTS, ended;
 	Walk w = { m, v, parts, count_stored, .arg = &w };
+	uint64_t began_ns = clock_mono_ns();
 
 	KV_TRY(walk(&w, &m->next, &ended));
 	if (ended)
 		m->phase = parts ? METER_HEADS : METER_DONE;
+	else if (m->paced_ms == 0)
+		m->hurried_ns += clock_mono_ns() - began_ns;
 	if (m->phase == METER_DONE) {
 		m->took_ms = clock_mono_ms() - m->began_ms;
 		m->source = SIZE_MEASURED;

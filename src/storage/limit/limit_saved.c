@@ -1,7 +1,7 @@
 /*
  * limit_saved.c - the sizes that a leader saves for the next one (doc/dev/formats-ops.md). The reaper runs it.
  *
- * A saved size is an estimate. It admits writes, but never refuses one (rule Z8).
+ * A saved size is an estimate. It refuses a write only if the walk that replaces it takes long (rule Z8).
  */
 #include "limit_saved.h"
 
