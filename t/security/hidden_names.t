@@ -103,7 +103,7 @@ like(redis($node, @outsider)->call('SCAN', $cursor, 'MATCH', $_), qr/\ANOPERM /,
 # Returns the answers to ann's requests that name a forbidden key, by request. Some also name her key $own.
 sub answers_about
 {
-	my ($cluster, $node, $key, $own) = @_;
+	my ($cluster, $node, $key, $own, $skipped) = @_;
 	my %answer;
 	my ($low, $high) = sort $key, $own;
 	my $r = redis($node, 'ann', $cluster->password('ann'));
@@ -113,6 +113,7 @@ sub answers_about
 		"EVAL return(redis.call('get',ARGV[1])) 1 ! ?", 'BLPOP !l ? 0.01', 'LMPOP 2 ? !l LEFT', 'SPUBLISH ? x',
 		'SCAN 0 MATCH ?*', 'KEYS ?*', 'MULTI,GET !,KEYS ?*,EXEC', 'KVD PASSED,GET ?', 'KVD PART ? SCAN 0 MATCH ?*',
 		'KVD PART ? SCAN 0 MATCH !*', 'KVD PART ? KEYS !*', 'KVD PART ? DBSIZE', 'KVD PART x MGET ?') {
+		next if $skipped && $requests =~ $skipped;
 		$answer{$requests} = [ map { $r->call(split) } split /,(?!ARGV)/, $requests =~ s/\?/$key/gr =~ s/!/$own/gr ];
 	}
 	for my $forwarded (0, 1) {
@@ -180,6 +181,13 @@ subtest 'the bounds of ordered shards' => sub {
 				'a script may name a forbidden key that it does not use');
 		}
 	}
+
+	my $needs_second = qr/c:1|DB 1/;
+	my $before = answers_about($cluster, $follower, 'e:r', 'm:1', $needs_second);
+	$second->stop;
+	is_deeply(answers_about($cluster, $follower, $_, 'm:1', $needs_second), $before,
+		"a shard that is down changes no answer about $_") for qw(e:r e:t);
+	$second->start;
 
 	my @kvctl = ($cluster->under, qw(KVD_SSLMODE=verify-full KVD_USER=ann),
 		'KVD_PASSWORD_FILE=' . $cluster->file_of(qw(ann password)), kvd_bin('kvctl'),

@@ -442,21 +442,24 @@ shard_was_wrong(void)
 					   "send it as a new write");
 }
 
-static Status
-judge_keys(const Slice *keys, size_t n, size_t step, bool only_seen)
+Status
+op_judge_keys(const Slice *keys, size_t n, size_t step)
 {
 	uint64_t number;
 	const Ownership *o = shard_table(&number);
 	WriteRequest all = { 0 };
 
+	KV_TRY(shard_founded());
 	for (size_t i = 0; o != NULL && i < n; i += step) {
 		uint8_t prefix[SHARD_PLACE_PREFIX];
 		size_t len = shard_place_prefix(o->placement, keys[i], prefix);
-		uint32_t at = ownership_find(o, slice_of(prefix, len), keys[i]), wrong_at;
-		bool here = ownership_judge(o, at, at, false, &wrong_at) == OWNERSHIP_HERE;
+		uint32_t at, wrong_at;
+		bool here;
 
-		if (only_seen && seen_key_is_hidden(keys[i]))
+		if (seen_key_is_hidden(keys[i]))
 			continue;
+		at = ownership_find(o, slice_of(prefix, len), keys[i]);
+		here = ownership_judge(o, at, at, false, &wrong_at) == OWNERSHIP_HERE;
 		/* Also if this shard has both slots: the next move may part them. */
 		if (i > 0 && o->placement == PLACEMENT_HASHED && shard_slot(keys[i]) != shard_slot(keys[0]))
 			return op_refuse_apart(keys[0], keys[i]);
@@ -470,13 +473,6 @@ judge_keys(const Slice *keys, size_t n, size_t step, bool only_seen)
 			return op_refuse_apart(seen_first_key(keys, n, step), keys[i]);
 	}
 	return shard_judge_request(&all);
-}
-
-Status
-op_judge_keys(const Slice *keys, size_t n, size_t step)
-{
-	KV_TRY(shard_founded());
-	return judge_keys(keys, n, step, false) == ST_OK ? ST_OK : judge_keys(keys, n, step, true);
 }
 
 bool
@@ -510,7 +506,7 @@ void
 op_await_switch(Slice key)
 {
 	uint64_t number, until = op_deadline(my_client, ARRIVAL_MS);
-	const Ownership *o = shard_table(&number);
+	const Ownership *o = seen_key_is_hidden(key) ? NULL : shard_table(&number);
 	uint8_t prefix[SHARD_PLACE_PREFIX];
 	size_t len = o != NULL ? shard_place_prefix(o->placement, key, prefix) : 0;
 

@@ -509,10 +509,10 @@ true_owner(Slice key)
 const ShardInfo *
 shards_owner(Slice key)
 {
-	const ShardInfo *owner = true_owner(key);
+	const ShardInfo *owner;
 
-	if (owner->id == self || !seen_key_is_hidden(key))
-		return owner;
+	if (!seen_key_is_hidden(key))
+		return true_owner(key);
 	owner = shard_map_shard(&map, self);
 	return owner != NULL ? owner : true_owner(databases_key());
 }
@@ -535,8 +535,8 @@ shards_gave(Slice key, uint16_t *shard)
 	uint8_t prefix[SHARD_PLACE_PREFIX];
 	size_t n = shard_place_prefix(map.placement, key, prefix);
 
-	*shard = owner_by_table(slice_of(prefix, n), key, 0);
-	return *shard != 0 && *shard != self && shard_map_shard(&map, *shard) != NULL && !seen_key_is_hidden(key);
+	*shard = seen_key_is_hidden(key) ? 0 : owner_by_table(slice_of(prefix, n), key, 0);
+	return *shard != 0 && *shard != self && shard_map_shard(&map, *shard) != NULL;
 }
 
 static bool

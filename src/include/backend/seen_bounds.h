@@ -15,7 +15,8 @@
 
 /*
  * Is the key in a gap? Then it has no say in where a request runs, and the shard that runs it refuses the access. A
- * leader that knows of a newer grant answers WRONG_SHARD instead, and the request is routed again.
+ * leader that knows of a newer grant answers WRONG_SHARD instead, and the request is routed again. Ask this before
+ * you compare the key with any bound, so that the time of the request does not depend on one either.
  */
 bool seen_key_is_hidden(Slice key);
 /* The first key that is not hidden, or else the last one. REQUIRES span > 0. */

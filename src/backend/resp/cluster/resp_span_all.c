@@ -3,6 +3,7 @@
  *
  * A round counts only if its parts cover each place once (resp_part.h). Otherwise all shards are asked again.
  */
+#include "backend/seen_bounds.h"
 #include "backend/shards.h"
 #include "common/hash.h"
 #include "common/redis_wire.h"
@@ -23,6 +24,8 @@ has_some(uint16_t shard, const PartBounds *b)
 	size_t n;
 	const ShardRange *range = shard_map_ranges(shards_map(), &n);
 
+	if (seen_key_is_hidden(slice_buf(&b->start)))
+		return shard == shards_owner(slice_buf(&b->start))->id;
 	for (size_t i = 0; i < n; i++) {
 		Slice start = range[i].start, end = i + 1 < n ? range[i + 1].start : slice_str("");
 
