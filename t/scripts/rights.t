@@ -47,8 +47,10 @@ like($plain->call(@$_), qr/\ANOPERM .* permission script/, "@$_[ 0, 1 ]" =~ s/ r
 	for [ 'EVAL', $text, 0, 'app:k' ], [ 'EVALSHA', sha1_hex($text), 0, 'app:k' ], [ qw(SCRIPT LOAD), $text ],
 	[qw(FCALL get 0 app:k)], [qw(FUNCTION LIST)];
 is($plain->call(qw(SCRIPT FLUSH)), 'OK', 'SCRIPT FLUSH is accepted, as it always was');
-is($app->call(qw(SCRIPT FLUSH)), 'OK', '... also from a user of one prefix');
 is_deeply($app->call(qw(SCRIPT EXISTS), sha1_hex($text)), [1], '... and deletes nothing');
+$app->call(qw(SCRIPT FLUSH));
+is_deeply($app->call(qw(SCRIPT EXISTS), sha1_hex($text)), [0], 'with the permission script, it deletes');
+$app->call(qw(SCRIPT LOAD), $text);
 my $release = 'if redis.call("get",KEYS[1]) == ARGV[1]  then return redis.call("del",KEYS[1]) else return 0 end';
 is_deeply([ map { value_of($_) } $plain->ask([qw(SET app:lock me)], [ qw(SCRIPT LOAD), $release ],
 	[ 'EVALSHA', sha1_hex($release), qw(1 app:lock me) ]) ], [ 'OK', sha1_hex($release), 1 ], 'a lock script works');

@@ -233,7 +233,7 @@ static Status
 flush_step(Txn *t, void *more)
 {
 	*(bool *) more = false;
-	if (rights_command(ACCESS_SCRIPT, "script|flush") != ST_OK || !rights_on_all(RIGHT_WRITE))
+	if (rights_command(ACCESS_SCRIPT, "script|flush") != ST_OK)
 		return ST_OK;
 	return script_store_flush(t, more);
 }
