@@ -81,10 +81,8 @@ sub mend
 	{
 		local $ENV{KVD_HOST} = join ',', reverse @host;
 		like(kvctl(qw(--format table cluster))->{out}, qr/as seen by n1/, 'of several hosts, cluster asks the leader');
-		kvctl('-h', $host[0], qw(config set slow_request_us 1));
-		run_command({ stdin => "put hot v\n" . "get hot\n" x 1000 }, kvd_bin('kvctl'), '-h', $host[0]);
-		like(kvctl($_)->{out}, qr/\bhot\b/, "... and so does $_") for qw(slow hotkeys top);
-		kvctl('-h', $host[0], qw(config reset slow_request_us));
+		like(kvctl(qw(--format table hotkeys))->{err}, qr/ask the leader: kvctl -h/,
+			'a command about one node asks the first one');
 		like(kvctl('-h', "$host[2],$host[1]", qw(--format table cluster))->{out}, qr/as seen by n3/,
 			'without the leader, the first one answers');
 	}

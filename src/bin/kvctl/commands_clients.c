@@ -228,31 +228,24 @@ end_connections(Ctl *ctl, const char *filter, const char *value)
 	return EXIT_DONE;
 }
 
-/* It asks the same node as top, because an ID belongs to one node. */
 int
 run_clients(Ctl *ctl, const Args *a)
 {
 	const char *action = a->n > 0 ? a->positional[0].data : "list";
 	const kv_bytes *user = a->option[0];
-	bool lists = strcmp(action, "list") == 0;
 	uint64_t id;
-	int code;
 
-	if (lists && (a->n > 1 || user != NULL))
-		return ctl_usage(ctl, "list takes no arguments");
-	if (!lists && strcmp(action, "kill") != 0)
+	if (strcmp(action, "list") == 0)
+		return a->n > 1 || user != NULL ? ctl_usage(ctl, "list takes no arguments") : list_connections(ctl);
+	if (strcmp(action, "kill") != 0)
 		return ctl_usage(ctl, "unknown action \"%s\"; use list or kill", action);
-	if (!lists && (a->n == 2) == (user != NULL))
+	if ((a->n == 2) == (user != NULL))
 		return ctl_usage(ctl, "kill takes either an id or --user NAME");
-	if (a->n == 2 && (u64_parse(a->positional[1].data, &id) != ST_OK || id == 0 || id > INT64_MAX))
-		return ctl_usage(ctl, "\"%s\" is no id of a connection; kvctl clients lists them",
-						 (const char *) a->positional[1].data);
-	if (ctl_client_at_leader(ctl, &code) == NULL)
-		return code;
-	if (lists)
-		return list_connections(ctl);
 	if (user != NULL)
 		return end_connections(ctl, "USER", user->data);
+	if (u64_parse(a->positional[1].data, &id) != ST_OK || id == 0 || id > INT64_MAX)
+		return ctl_usage(ctl, "\"%s\" is no id of a connection; kvctl clients lists them",
+						 (const char *) a->positional[1].data);
 	return end_connections(ctl, "ID", a->positional[1].data);
 }
 
@@ -287,8 +280,6 @@ run_hotkeys(Ctl *ctl, const Args *a)
 
 	if (a->option[0] != NULL && u64_parse(a->option[0]->data, &most) != ST_OK)
 		return ctl_usage(ctl, "--limit: %s", status_detail());
-	if (ctl_client_at_leader(ctl, &code) == NULL)
-		return code;
 	code = ask_hot_keys(ctl, most, &keys);
 	if (keys == NULL)
 		return code;

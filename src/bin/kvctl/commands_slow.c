@@ -151,7 +151,7 @@ run_slow(Ctl *ctl, const Args *a)
 			return ctl_usage(ctl, "--count: %s", status_detail());
 		snprintf(count, sizeof count, "%llu", (unsigned long long) min_u64(n, INT64_MAX));
 	}
-	client = ctl_client_at_leader(ctl, &code);
+	client = ctl_client(ctl, &code);
 	if (client == NULL)
 		return code;
 	code = kv_call(client, (kv_bytes[]){ { "SLOWLOG", 7 }, { verb, strlen(verb) }, { count, strlen(count) } },

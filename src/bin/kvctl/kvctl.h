@@ -124,7 +124,7 @@ int ctl_key_login(const char *dir, kv_client *client);
 bool ctl_renew_key(Ctl *ctl);
 /* The handle, made at the first call and connected; NULL after a message (*exit_code tells). */
 kv_client *ctl_client(Ctl *ctl, int *exit_code);
-/* The same for commands that show what one node sees: of several hosts, it takes the leader. */
+/* The same for what only the leader knows of the cluster: of several hosts, it takes the leader. */
 kv_client *ctl_client_at_leader(Ctl *ctl, int *exit_code);
 /* Print "kvctl: command: error; hint" for a failure with status_detail(). Returns the exit code that belongs to it. */
 int ctl_fail(Ctl *ctl, int code);

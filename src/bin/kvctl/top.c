@@ -248,7 +248,7 @@ put_hot_keys(Buf *frame, const kv_answer *keys)
 {
 	KV_TRY(buf_printf(frame, "\nHottest keys of the last minute, estimated from a sample\n"));
 	if (keys->count == 0)
-		return buf_printf(frame, "(none)\n");
+		return buf_printf(frame, "(none) In a cluster, ask the leader: it counts what followers forward.\n");
 	KV_TRY(buf_printf(frame, "%10s %10s %2s %s\n", "READS", "WRITES", "DB", "KEY"));
 	for (const kv_answer *k = keys->elements; k < keys->elements + keys->count; k++) {
 		KV_TRY(buf_printf(frame, "%10" PRIu64 " %10" PRIu64 " %2" PRIu64 " ", member_number(k, "reads"),
@@ -422,8 +422,6 @@ run_top(Ctl *ctl, const Args *a)
 		return ctl_usage(ctl, "--interval must be from 100ms to 1h, such as 2s");
 	if (ctl->out.format != FORMAT_AUTO && ctl->out.format != FORMAT_TABLE)
 		return ctl_usage(ctl, "top is for people; clients and hotkeys have --format");
-	if (ctl_client_at_leader(ctl, &code) == NULL)
-		return code;
 	ended = 0;
 	code = look_again(ctl, &look);
 	if (code == EXIT_DONE) {
