@@ -7,7 +7,7 @@ use warnings;
 use Test::More;
 use FindBin;
 use lib "$FindBin::Bin/..";
-use List::Util qw(sum0);
+use List::Util qw(max sum0);
 use Kvd::Test;
 use Kvd::Clocks;
 use Kvd::Cluster;
@@ -105,7 +105,7 @@ settled_limit($r, 'h:');
 await_saved();
 restart();
 await_metric('limit.0:h:.used_bytes', 1);
-my $room = 8 * MB - metric('limit.0:h:.used_bytes');
+my $room = max(0, 8 * MB - metric('limit.0:h:.used_bytes'));
 $disk->forget->set(read_us => 100_000);
 cmp_ok($disk->cost(sub { must($r, [ qw(SET h:new), 'v' x ($room + 280_000) ]) })->{bytes}, '<', 6 * MB,
 	'a cache that cannot evict yet takes more as its scan advances');

@@ -97,7 +97,7 @@ room_of(const SizeLimit *l, uint32_t generation)
 	r.evicts = l->kind == LIMIT_CACHE && !(r.known && atomic_load(&f->stuck));
 	r.admitted = atomic_load(&f->admitted);
 	r.with_allowance = (lowest > r.share ? lowest : r.share) + r.share / ALLOWANCE_PART;
-	if (r.known ? r.evicts && r.estimated && atomic_load(&f->sums_parts) : !waits)
+	if (r.known ? r.evicts && r.estimated && atomic_load(&f->before_keys) : !waits)
 		r.ceiling += (r.share + walked) / UNMEASURED_PART;
 	else if (r.known && r.evicts)
 		r.ceiling += r.share / ALLOWANCE_PART;

@@ -41,8 +41,8 @@ typedef struct LimitFigures {
 	_Atomic uint64_t walk_ms;  /* the walk that is under way began then, monotonic; 0: there is none */
 	_Atomic uint64_t took_ms;  /* the last walk */
 	_Atomic uint64_t walked;   /* Meter.walked of the walk that is under way; 0: there is none */
-	_Atomic bool sums_parts;   /* that walk has reached no key yet, so a cache cannot evict */
-	_Atomic bool long_walk;    /* that walk takes too long for a writer to wait for it */
+	_Atomic bool before_keys;  /* no walk has reached the keys yet, so a cache cannot evict */
+	_Atomic bool long_walk;    /* the walk takes too long for a writer to wait for it */
 	_Atomic uint32_t source;   /* SizeSource of `used`; stored after `settled`, and loaded before it */
 	_Atomic bool stuck;        /* the cache is too large, and has only keys on leases */
 	_Atomic bool far;          /* writers need not wait for the reaper to read their records */

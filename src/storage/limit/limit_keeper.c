@@ -259,7 +259,7 @@ publish_walk(const Meter *m)
 
 	atomic_store(&f->walk_ms, walks ? m->began_ms : 0);
 	atomic_store(&f->walked, walks ? m->walked : 0);
-	atomic_store(&f->sums_parts, m->phase == METER_PARTS);
+	atomic_store(&f->before_keys, m->phase == METER_PARTS || m->source == SIZE_SAVED);
 	atomic_store(&f->long_walk, walks && m->hurried_ns > SHORT_WALK_MS * MS_NS);
 }
 
