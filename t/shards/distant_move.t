@@ -29,5 +29,14 @@ poll_until(sub {
 is_deeply(\@counts, [ 1 .. @counts ], 'each write has succeeded once');
 is(Kvd::Redis->new($target->port)->call(qw(GET bar)), scalar @counts, 'the new shard has them all');
 ok(Kvd::Redis->new($target->port)->call('GET', "{bar}$_") eq $_ x 400_000, "... and large value $_") for 1 .. 6;
+
+for my $paths (qw(strict no-pool)) {
+	local $ENV{KVD_TEST_PATHS} = $paths;
+	$source->stop;
+	$cluster{a}->start;
+	my $before = $links->counts('a1>b1')->{there};
+	Kvd::Redis->new($source->port)->call(qw(SET foo), 'v' x 100_000);
+	cmp_ok($links->counts('a1>b1')->{there} - $before, '>', 100_000, "$paths: forwarded commands take that link, too");
+}
 Kvd::Shards::stop($source, $target);
 done_testing;

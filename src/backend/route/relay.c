@@ -220,7 +220,10 @@ link_open(Relay *r, const RelayKind *kind, bool once, uint64_t deadline_ns)
 		relay_close(r);
 	fresh = !r->open;
 	if (fresh) {
-		if (address[0] == '\0' || address_split(address, 0, host, &port) != ST_OK ||
+		char instead[sizeof address];
+
+		if (address[0] == '\0' ||
+			address_split(net_detour(address, instead, sizeof instead), 0, host, &port) != ST_OK ||
 			net_connect_from(host, port, 0, CONNECT_MS, &fd) != ST_OK)
 			return false;
 		conn_open(&r->conn, fd);
