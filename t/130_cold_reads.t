@@ -60,6 +60,9 @@ $redis->ask(map { [ 'HSET', "hash$_", map { ($_, 'v' x 900) } 1 .. 10 ] } 1 .. K
 sub members { return map { name($_) . 'm' x 50 } @_ }
 $redis->ask([ 'SADD', 'set', members(1 .. 100 * KEYS) ], [ 'ZADD', 'zset', map { (1, $_) } members(1 .. 100 * KEYS) ],
 	[ 'HSET', 'written', map { ($_, 1) } members(1 .. 100 * KEYS) ]);
+my @pairs = map { (name($_ * 337 % 1000), 'v' x 900) } 1 .. 1000; # neighbouring slots name distant fields
+my @walked = qw(whole scanned asked queued dumped);
+$redis->call('HSET', $_, @pairs) for @walked;
 wait_for_etcd_api($node);
 my $etcd = Kvd::Etcd->new($node->port);
 my $lease = $etcd->grant(3600);
@@ -90,6 +93,17 @@ overlaps("etcd's compares", sub {
 });
 overlaps('EXISTS', sub { is($redis->call('EXISTS', unread_keys()), KEYS, 'EXISTS finds its keys') });
 overlaps('HMGET', sub { is_deeply($redis->call('HMGET', 'hash', @fields), [ ('v' x 900) x KEYS ], 'the fields') });
+reads_values('a pipeline of mixed reads', sub {
+	map { Kvd::Redis::value_of($_) } grep {/\A\$/} $redis->ask(map { ([ 'TTL', $_ ], [ 'GET', $_ ]) } @_);
+});
+reads_values('pipelined GETEXs', sub {
+	map { Kvd::Redis::value_of($_) } $redis->ask(map { [ GETEX => $_, 'PERSIST' ] } @_);
+});
+overlaps('pipelined HGETs', sub { $redis->ask(map { [ qw(HGET asked), $_ ] } @fields) });
+overlaps('HGETs in MULTI', sub { $redis->ask(['MULTI'], (map { [ qw(HGET queued), $_ ] } @fields), ['EXEC']) });
+overlaps('HGETALL', sub { is_deeply({ @{ $redis->call(qw(HGETALL whole)) } }, {@pairs}, 'all fields') });
+overlaps('HSCAN', sub { is_deeply({ @{ $redis->call(qw(HSCAN scanned 0 COUNT 1000))->[1] } }, {@pairs}, 'a page') });
+overlaps('a dump of a hash', sub { is($node->kvctl(qw(dump --json --prefix dumped))->{code}, 0, 'kvctl dump') });
 my @members = members(map { 100 * $_ } 1 .. KEYS);
 overlaps($_->[0], sub { is($redis->call(@$_), 0, "$_->[0] finds its elements") })
 	for [ qw(SADD set), @members ], [ qw(ZADD zset), map { (1, $_) } @members ],
@@ -113,7 +127,7 @@ reads_values('MGET without RWF_NOWAIT', \&mget);
 $disk->set(no_nowait => 0, read_us => 0);
 
 say_why('replay evaluates the conditions in the log again');
-$redis->call(qw(DEL hash set zset written), map {"hash$_"} 1 .. KEYS); # else the sweeper reads beside it
+$redis->call(qw(DEL hash set zset written), @walked, map {"hash$_"} 1 .. KEYS); # else the sweeper reads beside it
 wait_swept($node);
 $node->client->checkpoint;
 my @deleted = map { unread_keys() } 1 .. 10;

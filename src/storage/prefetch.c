@@ -6,6 +6,8 @@
 #include "kvstore_internal.h"
 #include "storage/lsm_prefetch.h"
 #include "storage/session.h"
+#include "storage/twin.h"
+#include "types/collection.h"
 
 /* Prefetch.keys has this before each key: u32 its length, u8 LsmNeed. */
 #define KEY_HEAD 5
@@ -114,6 +116,49 @@ forecast_end(const Forecast *f, Status st)
 	return st;
 }
 
+/* Prefetch.fields has for each field: u32 the length of the key, u8 that of the short name, the key, the name. */
+void
+forecast_add_field(Prefetch *p, Slice key, Slice field)
+{
+	uint8_t room[SHORT_NAME_MAX], head[KEY_HEAD];
+	Slice name = short_name(field, room);
+	size_t before = p->fields.len;
+
+	put_u32(head, (uint32_t) key.len);
+	head[4] = (uint8_t) name.len;
+	if (buf_append(&p->fields, head, sizeof head) != ST_OK || buf_append_slice(&p->fields, key) != ST_OK ||
+		buf_append_slice(&p->fields, name) != ST_OK)
+		p->fields.len = before;
+}
+
+/* The key of a part depends on the head, so this follows the prefetch of the heads. */
+static void
+prefetch_fields(Slice fields, Lsn at)
+{
+	Reader r = reader_of(fields.data, fields.len);
+	Buf prefix = { 0 }, part = { 0 };
+	Prefetch p = { 0 };
+
+	while (reader_left(&r) > 0) {
+		uint32_t key_len = read_u32(&r);
+		uint8_t name_len = read_u8(&r);
+		Slice key = read_bytes(&r, key_len);
+		Slice name = read_bytes(&r, name_len);
+		Head head;
+		Entry e;
+
+		if (superversion_peek(read_superversion(), key, at, &e) == ST_OK && e.typed &&
+			superversion_get(read_superversion(), key, at, &e) == ST_OK &&
+			head_decode(e.value, &head) == ST_OK && head.generation != 0 &&
+			twin_prefix(key, head.generation, &prefix) == ST_OK &&
+			twin_part_key(slice_buf(&prefix), PART_FIELD, name, &part) == ST_OK)
+			(void) prefetch_add(&p, slice_buf(&part), true);
+	}
+	kvstore_prefetch(&p, at);
+	buf_free(&prefix);
+	buf_free(&part);
+}
+
 void
 forecast_prefetch(Lsn at)
 {
@@ -125,4 +170,7 @@ forecast_prefetch(Lsn at)
 				f->item = NULL;
 	if (p.n > 0)
 		kvstore_prefetch(&p, at);
+	if (p.fields.len > 0)
+		prefetch_fields(slice_buf(&p.fields), at);
+	buf_free(&p.fields);
 }

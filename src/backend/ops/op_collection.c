@@ -10,6 +10,7 @@
 #include "element_scan.h"
 #include "ipc/logclock.h"
 #include "ops_internal.h"
+#include "slot_walk.h"
 #include "storage/history.h"
 #include "storage/level.h"
 #include "storage/prefetch.h"
@@ -35,6 +36,7 @@ typedef struct Open {
 	uint64_t reused;     /* FieldView.reused at the last save */
 	uint64_t prefixed;   /* the generation that `prefix` is of */
 	Buf prefix, scratch;
+	SlotWalk walk;
 	ElementScan scan; /* only outside of a transaction */
 	bool unsaved;     /* parts that the head names have changed */
 	bool replaces;    /* it is not what the key has */
@@ -94,6 +96,7 @@ get_part(Parts *p, PartKind kind, Slice name, Slice *value)
 	KV_TRY(name_part(o, kind, name, room, &both));
 	KV_TRY(work_hold(WORK_PARTS_READ, p->taken));
 	KV_TRY(work_go_on(o->client, WORK_LOOK_UP));
+	slot_walk_note(&o->walk, &o->client->snapshot, slice_buf(&o->prefix), kind, name);
 	if (o->client->txn != NULL)
 		return txn_part_get(o->client->txn, slice_buf(&o->prefix), is_new(o), both, value);
 	if (p->upcoming > 1) {

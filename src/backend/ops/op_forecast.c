@@ -15,10 +15,22 @@ op_forecast_internal(Prefetch *p, Slice key)
 void
 op_forecast_key(Prefetch *p, Slice key, uint8_t keyspace)
 {
+	op_forecast_field(p, key, keyspace, NULL);
+}
+
+void
+op_forecast_field(Prefetch *p, Slice key, uint8_t keyspace, const Slice *field)
+{
+	int before = p->n;
 	Buf memory = { 0 };
 	Slice copy;
 
-	if (op_key_copy(key, &memory, &copy) == ST_OK)
-		op_forecast_internal(p, op_key_in(op_key_given(copy), keyspace));
+	if (op_key_copy(key, &memory, &copy) == ST_OK) {
+		Slice internal = op_key_in(op_key_given(copy), keyspace);
+
+		op_forecast_internal(p, internal);
+		if (field != NULL && p->n > before)
+			forecast_add_field(p, internal, *field);
+	}
 	buf_free(&memory);
 }

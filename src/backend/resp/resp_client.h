@@ -95,6 +95,7 @@ typedef struct RespClient {
 	Buf held;              /* an answer that waits for those of earlier writes */
 	size_t request_at;     /* the present request begins here in the input */
 	size_t alone_until;    /* requests up to here in the input are not joined: resp_join.h */
+	size_t forecast_until; /* requests up to here have been in a forecast: resp_forecast.c */
 	size_t counted_until,
 		shown_until;        /* requests up to here run again, and statistics and MONITOR have them */
 	size_t forwards_until;  /* a MULTI that ends here in the input is being forwarded whole */

@@ -780,7 +780,7 @@ static void
 begin_batch(RespClient *k)
 {
 	k->timing.batch.waiting = 0;
-	k->alone_until = k->unspanned_until = 0;
+	k->alone_until = k->unspanned_until = k->forecast_until = 0;
 	k->counted_until = k->shown_until = client_is_borrowed(&k->client) ? SIZE_MAX : 0;
 	k->forwards_until = 0;
 	route_begin_batch(&k->router);

@@ -5,9 +5,19 @@
 
 typedef struct Named {
 	const RespRequest *request;
-	int database;
+	RespClient *client;
 	RespKeys keys; /* known from the first item on */
 } Named;
+
+static const Slice *
+first_field(const RespRequest *r)
+{
+	Slice syntax = slice_str(r->command->syntax);
+
+	if (slice_has_prefix(syntax, slice_str("key field")) || slice_has_prefix(syntax, slice_str("key member")))
+		return r->n > 2 ? &r->arg[2] : NULL;
+	return NULL;
+}
 
 void
 resp_forecast_first(Prefetch *p, const RespRequest *r, int database)
@@ -15,7 +25,7 @@ resp_forecast_first(Prefetch *p, const RespRequest *r, int database)
 	RespKeys keys = resp_keys(r);
 
 	if (keys.span > 0)
-		op_forecast_key(p, *keys.first, resp_space(database));
+		op_forecast_field(p, *keys.first, resp_space(database), first_field(r));
 }
 
 bool
@@ -31,6 +41,43 @@ resp_forecast_queued(void *arg, size_t i, Prefetch *p)
 	return true;
 }
 
+/* Adds the request at RespClient.forecast_until. False: it has not come, or later ones may use another database. */
+static bool
+add_pipelined(RespClient *k, RespParser *parser, Prefetch *p)
+{
+	const Buf *in = &k->client.in;
+	RespRequest r;
+	size_t used;
+
+	if (k->forecast_until >= in->len ||
+		resp_parse(parser, slice_of(in->data + k->forecast_until, in->len - k->forecast_until), &used) !=
+			RESP_REQUEST)
+		return false;
+	k->forecast_until += used;
+	r.arg = resp_args(parser, &r.n);
+	r.command = resp_find(r.arg[0]);
+	if (r.command == NULL || !resp_has_arity(r.command, r.n))
+		return true;
+	if ((r.command->flags & (RESP_READ | RESP_ATOMIC)) != 0)
+		resp_forecast_first(p, &r, k->database);
+	return (r.command->flags & RESP_SELECTS) == 0;
+}
+
+/* Each request is looked at once, and only when the pipeline has reached the end of the last forecast. */
+static void
+add_pipeline(RespClient *k, Prefetch *p)
+{
+	RespParser parser = { .max_value = k->parser.max_value, .max_request = k->parser.max_request, .room = 1 };
+
+	if (k->client.in_at <= k->forecast_until)
+		return;
+	k->forecast_until = k->client.in_at;
+	while (p->n < PREFETCH_KEYS && add_pipelined(k, &parser, p))
+		continue;
+	buf_free(&parser.args);
+	buf_free(&parser.copies);
+}
+
 static bool
 add_named(void *arg, size_t i, Prefetch *p)
 {
@@ -38,16 +85,18 @@ add_named(void *arg, size_t i, Prefetch *p)
 
 	if (i == 0)
 		n->keys = resp_keys(n->request);
-	if (i * n->keys.step >= n->keys.span)
+	if (i * n->keys.step >= n->keys.span) {
+		add_pipeline(n->client, p);
 		return false;
-	op_forecast_key(p, n->keys.first[i * n->keys.step], resp_space(n->database));
+	}
+	op_forecast_key(p, n->keys.first[i * n->keys.step], resp_space(n->client->database));
 	return true;
 }
 
 Status
 resp_run_forecast(RespClient *k, const RespRequest *r, RespHandler run)
 {
-	Named named = { .request = r, .database = k->database };
+	Named named = { .request = r, .client = k };
 	Forecast f;
 
 	forecast_begin(&f, add_named, &named);

@@ -8,9 +8,9 @@
 #include "resp_commands.h"
 #include "resp_multi.h"
 
-/* Adds the request's first key, if it has one. The request's own forecast has its other keys. */
+/* Adds the request's first key and field, if it has any. The request's own forecast has its other keys. */
 void resp_forecast_first(Prefetch *p, const RespRequest *r, int database);
-/* Calls `run` under a forecast of the request's keys. */
+/* Calls `run` under a forecast of the request's keys, and of the requests that follow in the pipeline. */
 KV_CHECK Status resp_run_forecast(RespClient *k, const RespRequest *r, RespHandler run);
 
 typedef struct QueueForecast {

@@ -9,5 +9,7 @@
 /* These leave out a key that is invalid, or that the client may not read: the time of a request tells nothing of it. */
 void op_forecast_internal(Prefetch *p, Slice key);
 void op_forecast_key(Prefetch *p, Slice key, uint8_t keyspace);
+/* The key, and one of its fields or members unless that is NULL. */
+void op_forecast_field(Prefetch *p, Slice key, uint8_t keyspace, const Slice *field);
 
 #endif

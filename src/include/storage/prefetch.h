@@ -24,6 +24,7 @@
 
 typedef struct Prefetch {
 	Buf keys;
+	Buf fields; /* forecast_add_field() */
 	int n;
 } Prefetch;
 
@@ -60,6 +61,8 @@ extern PROCESS_LOCAL Forecast *forecasts; /* the innermost one */
 void forecast_begin(Forecast *f, ForecastItem item, void *arg);
 /* Returns st. */
 KV_CHECK Status forecast_end(const Forecast *f, Status st);
+/* For a ForecastItem that has added this key: if it is a large collection, this field or member will be read, too. */
+void forecast_add_field(Prefetch *p, Slice key, Slice field);
 void forecast_prefetch(Lsn at);
 
 /* For how long has apply not caught up, since it waited for the disk? 0: it has caught up. */
