@@ -99,6 +99,7 @@ reads_values('a pipeline of mixed reads', sub {
 reads_values('pipelined GETEXs', sub {
 	map { Kvd::Redis::value_of($_) } $redis->ask(map { [ GETEX => $_, 'PERSIST' ] } @_);
 });
+overlaps('reads between writes', sub { $redis->ask(map { ([ GET => $_ ], [ EXPIRE => $_, 9000 ]) } unread_keys()) });
 overlaps('pipelined HGETs', sub { $redis->ask(map { [ qw(HGET asked), $_ ] } @fields) });
 overlaps('HGETs in MULTI', sub { $redis->ask(['MULTI'], (map { [ qw(HGET queued), $_ ] } @fields), ['EXEC']) });
 overlaps('HGETALL', sub { is_deeply({ @{ $redis->call(qw(HGETALL whole)) } }, {@pairs}, 'all fields') });

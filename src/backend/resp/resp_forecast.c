@@ -98,7 +98,12 @@ resp_run_forecast(RespClient *k, const RespRequest *r, RespHandler run)
 {
 	Named named = { .request = r, .client = k };
 	Forecast f;
+	Status st;
 
 	forecast_begin(&f, add_named, &named);
-	return forecast_end(&f, run(k, r));
+	st = run(k, r);
+	/* The next request may be a plain write, whose own prefetch would leave none due. */
+	if (st == ST_OK && k->client.in_at < k->client.in.len && prefetch_is_due() && kvstore_is_reading())
+		forecast_prefetch(k->client.snapshot.at);
+	return forecast_end(&f, st);
 }
