@@ -85,6 +85,14 @@ on_new_node 'COPIED_BYTES_MAX', sub {
 	is(contents($r, 'copy'), contents($r, 'small'), '... and nothing has changed');
 };
 
+on_new_node 'TXN_BYTES_MAX', sub {
+	my $r = redis();
+	my @steps = map { ([ qw(SETRANGE k), 10 * MB, 'x' ], [ RENAME => 'k', "k$_" ], [ DEL => "k$_" ]) } 1 .. 10;
+	like(($r->ask(['MULTI'], [qw(SET first v)], @steps, ['EXEC']))[-1], qr/\A-.*transaction takes more than/,
+		'a transaction with too many large values is refused');
+	is($r->call('DBSIZE'), 0, '... and writes nothing');
+};
+
 on_new_node 'the sweeper', sub {
 	my $r = redis();
 	my $delete = sub { must($r, [ 'DEL', map {"h$_"} @_ ]) };

@@ -116,4 +116,18 @@ is($c->scan(start => 'e', end => 'f', snapshot => $foreign)->{status}, 'OK', '..
 $file .= do { local $/; <$export> };
 ok(close($export) && $file =~ /last element.*long:z/s, 'export finishes a large collection that has expired');
 
+say_why('SCAN_TIMES_KEPT: other scans displace the time of a first page.');
+must($r, map { [ SET => $_, qw(old EX 40) ] } qw(expires renewed));
+$node->stop;
+$node->start(under => [ $clocks->under($node) ]);
+($r, $c) = (Kvd::Redis->new($node->port), $node->client);
+$snapshot = $c->scan(start => 'o', limit => 1)->{snapshot};
+must($r, [qw(SET renewed new EX 9000)]);
+for (1 .. 20_000) {
+	last if ($c->scan(start => 'o', limit => 1)->{snapshot} - $snapshot) % 1021 == 0;
+	$c->put(other => 'v');
+}
+pass_deadline_and_forget() for 1, 2;
+is($c->scan(start => 'r', snapshot => $snapshot)->{status}, 'SNAPSHOT_GONE', 'the scan is refused, and omits no key');
+
 done_testing;

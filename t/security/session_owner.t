@@ -97,12 +97,16 @@ is($shop->put('shop:n', 'x', stamp => [ $session, 5, 5 ])->{status}, 'SESSION_EX
 is($shop->session_close($session)->{status}, 'OK', '... and can be closed again');
 
 my $app = client_of($next, 'app');
+my @more = map { $shop->session_open->{session} } 1 .. 1030;
 my ($of_shop, $of_app) = map { $_->session_open->{session} } $shop, $app;
 $shop->incr('shop:n', 7, stamp => [ $of_shop, 1, 1 ]);
 is(run_command(kvd_bin('kvctl'), '-D', $next->dir, qw(user del shop))->{code}, 0, 'the owner is deleted');
 add_user($next, 'shop', 'other:=rw');
 is(client_of($next, 'shop')->incr('other:n', 1, stamp => [ $of_shop, 1, 1 ])->{status}, 'SESSION_EXPIRED',
 	'... a new user of that name does not get its session');
+$shop = client_of($next, 'shop');
+is(scalar(grep { $shop->put('other:k', 'v', stamp => [ $_, 1, 1 ])->{status} ne 'SESSION_EXPIRED' } @more), 0,
+	'... nor one of more than a record closes');
 is($app->put('app:kept', 'v', stamp => [ $of_app, 1, 1 ])->{status}, 'OK', '... and the sessions of others stay');
 $cluster->stop_node($_) for $cluster->running;
 

@@ -223,6 +223,23 @@ a_move_ends_though_the_table_is_full(void **state)
 
 /* A deletion of [p, g) would be one of everything else. */
 static void
+a_full_list_of_bases_takes_no_more(void **state)
+{
+	uint64_t at = 100;
+
+	(void) state;
+	assert_true(take(&target, STEP_COMING, 1, 0, 0, at));
+	for (int i = 0; i <= OWNERSHIP_BASES_MAX; i++) {
+		MoveStep s = step(STEP_BASE, 1, 100, 0);
+
+		assert_true(take(&target, STEP_NEWBASE, 1, 100, 0, ++at));
+		s.version = ownership_version(&target, ++at);
+		assert_int_equal(ownership_step(&target, &s, at), i < OWNERSHIP_BASES_MAX);
+	}
+	assert_int_equal(target.bases, OWNERSHIP_BASES_MAX);
+}
+
+static void
 bounds_the_wrong_way_round_change_nothing(void **state)
 {
 	MoveStep s;
@@ -313,6 +330,7 @@ main(void)
 		cmocka_unit_test_setup(a_cancelled_move_leaves_one_range, begin),
 		cmocka_unit_test_setup(what_is_gone_stays_apart_until_it_is_dropped, begin),
 		cmocka_unit_test_setup(versions_rise, begin),
+		cmocka_unit_test_setup(a_full_list_of_bases_takes_no_more, begin),
 		cmocka_unit_test(versions_lead_back_to_positions),
 		cmocka_unit_test_setup(nothing_is_cut_in_silence, begin),
 		cmocka_unit_test_setup(a_move_ends_though_the_table_is_full, begin),

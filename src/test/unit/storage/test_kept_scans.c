@@ -77,12 +77,42 @@ a_snapshot_lives_as_long_as_its_pages_are_read(void **state)
 	run_child(child_scans);
 }
 
+static void
+child_too_many(void)
+{
+	Lsn scan[SCANS_KEPT + 1];
+
+	start_engine();
+	config.snapshot_retention = RETENTION_MS;
+	for (int i = 0; i <= SCANS_KEPT; i++) {
+		pass_time();
+		scan[i] = kvstore_applied();
+		for (int j = 0; j <= i; j++) {
+			ahead_ns += 1000000;
+			MUST(read_page(scan[j]));
+		}
+	}
+	pass_time();
+	CHECK(read_page(scan[0]) == ST_SNAPSHOT_GONE);
+	for (int i = 1; i <= SCANS_KEPT; i++)
+		MUST(read_page(scan[i]));
+}
+
+static void
+a_further_scan_displaces_the_one_that_has_rested_longest(void **state)
+{
+	(void) state;
+	run_child(child_too_many);
+}
+
 int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup_teardown(a_snapshot_lives_as_long_as_its_pages_are_read, engine_test_setup,
 										engine_test_teardown),
+		cmocka_unit_test_setup_teardown(a_further_scan_displaces_the_one_that_has_rested_longest,
+										engine_test_setup, engine_test_teardown),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
