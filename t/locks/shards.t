@@ -75,7 +75,7 @@ subtest 'a flush keeps the locks' => sub {
 	for my $node ($home, Kvd::Test->new('ordered')->init->start) {
 		my ($c, $r) = ($node->client, Kvd::Redis->new($node->port));
 		chomp(my $id = $node->kvctl(qw(lease grant 10min))->{out});
-		my @names = grep { $shards->name_of($_) eq 'a' } map {"flushed$_"} 1 .. 12;
+		my @names = grep { $shards->name_of($_) eq 'a' } map {"flushed$_"} 1 .. 120;
 		lock_call($c, 'acquire', name => $_, lease => unpack 'Q>', pack 'H*', $id) for @names;
 		my $locks = $node->kvctl(qw(lock --list))->{out};
 		my @flushes = ([ 1, ['FLUSHDB'] ], [ 1100, ['FLUSHALL'] ], [ 1, ['MULTI'], ['FLUSHALL'], ['EXEC'] ]);
@@ -93,6 +93,17 @@ subtest 'a flush keeps the locks' => sub {
 		}
 		$node->kvctl(qw(lease revoke), $id);
 	}
+};
+
+subtest 'a flush with more keys between its locks than one write takes' => sub {
+	my $node = Kvd::Test->new('crowded')->init(placement => 'hashed')->start;
+	my ($c, $r) = ($node->client, Kvd::Redis->new($node->port));
+	my $id = lease($c, 'grant', ttl => 600_000)->{leases}[0]{id};
+	lock_call($c, 'acquire', name => 'near', lease => $id);
+	for my $part (1 .. 7) { must($r, [ 'MSET', map { ("{near}$part.$_", 1) } 1 .. 10_000 ]) }
+	like(($r->ask(['MULTI'], ['FLUSHALL'], ['EXEC']))[-1], qr/too many keys lie between the locks/, 'is refused');
+	is(0 + $node->kvctl('count')->{out}, 70_001, '... and deletes nothing');
+	$node->stop;
 };
 
 subtest 'a lock moves' => sub {

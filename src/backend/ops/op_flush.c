@@ -2,7 +2,8 @@
  * op_flush.c - deletes all keys of a database but those of locks (backend/flush.h). A backend on the leader.
  *
  * The range deletions leave out the *spans* that have locks, and the other keys there are deleted one by one. With
- * ordered keys, the only span is that of all names of locks. With hashed keys, a span is a slot.
+ * ordered keys, the only span is that of all names of locks. With hashed keys, a span is a slot. If a record has
+ * too few ranges for that, the nearest spans are joined.
  */
 #include "backend/flush.h"
 
@@ -18,13 +19,19 @@
 /* Each span divides a range, and each of the 16 databases may need two ranges already. */
 #define SPANS_MAX (KV_BATCH_RANGES_MAX / 2)
 
+/* Slots; 0 with ordered keys. */
+typedef struct Span {
+	uint16_t first, last;
+} Span;
+
 typedef struct Flush {
 	Client *client;
-	uint16_t slot[SPANS_MAX]; /* of the spans, ascending; 0 with ordered keys */
+	Span span[SPANS_MAX + 1]; /* ascending */
 	int spans;
-	Buf first, last; /* what is left of one of this shard's ranges */
-	Buf start, end;  /* of a span */
-	Buf keys;        /* that a walk has found, each after its length */
+	uint32_t deleted; /* keys within spans */
+	Buf first, last;  /* what is left of one of this shard's ranges */
+	Buf start, end;   /* of a span */
+	Buf keys;         /* that a walk has found, each after its length */
 	LeaseWalk index;
 } Flush;
 
@@ -44,23 +51,31 @@ flush_spares(const Entry *e)
 
 /* ---- finding the spans */
 
-static Status
+static void
+join_nearest_spans(Flush *f)
+{
+	Span *nearest = f->span, *last = &f->span[--f->spans];
+
+	for (Span *s = f->span; s < last; s++)
+		if (s[1].first - s->last < nearest[1].first - nearest->last)
+			nearest = s;
+	nearest[1].first = nearest->first;
+	memmove(nearest, nearest + 1, (size_t) (last - nearest) * sizeof *last);
+}
+
+static void
 add_span(Flush *f, uint16_t slot)
 {
 	int at = 0;
 
-	while (at < f->spans && f->slot[at] < slot)
+	while (at < f->spans && f->span[at].last < slot)
 		at++;
-	if (at < f->spans && f->slot[at] == slot)
-		return ST_OK;
-	if (f->spans == SPANS_MAX)
-		return status_fail(ST_BATCH_TOO_LARGE,
-						   "a flush can keep %d locks in a shard with hashed keys, and more are held. "
-						   "Release some of them first; kvctl lock --list shows them",
-						   SPANS_MAX);
-	memmove(f->slot + at + 1, f->slot + at, (size_t) (f->spans++ - at) * sizeof *f->slot);
-	f->slot[at] = slot;
-	return ST_OK;
+	if (at < f->spans && f->span[at].first <= slot)
+		return;
+	memmove(f->span + at + 1, f->span + at, (size_t) (f->spans++ - at) * sizeof *f->span);
+	f->span[at] = (Span){ slot, slot };
+	if (f->spans > SPANS_MAX)
+		join_nearest_spans(f);
 }
 
 /* LeaseWalkVisit */
@@ -75,7 +90,8 @@ note_leased_key(void *arg, const Entry *index, bool *stop)
 	*stop = false;
 	if (st != ST_OK)
 		return st == ST_NOT_FOUND ? ST_OK : st;
-	return add_span(f, shard_is_hashed() ? (uint16_t) (key.data[1] << 8 | key.data[2]) : 0);
+	add_span(f, shard_is_hashed() ? (uint16_t) (key.data[1] << 8 | key.data[2]) : 0);
+	return ST_OK;
 }
 
 static Status
@@ -104,21 +120,14 @@ find_spans(Flush *f)
 	return ST_OK;
 }
 
-static Status
-set_slot_bound(Buf *bound, uint32_t slot)
-{
-	const uint8_t start[] = { KEYSPACE_USER, (uint8_t) (slot >> 8), (uint8_t) slot };
-
-	return buf_set(bound,
-				   slot < SHARD_SLOTS ? slice_of(start, sizeof start) : range_space_end(KEYSPACE_USER));
-}
-
 /* Sets `start` and `end` to the part of a span that lies between `first` and `last`. */
 static Status
-bound_span(Flush *f, uint16_t slot)
+bound_span(Flush *f, Span span)
 {
-	KV_TRY(shard_is_hashed() ? set_slot_bound(&f->start, slot) : set_name_bound(&f->start, LOCK_KEY_START));
-	KV_TRY(shard_is_hashed() ? set_slot_bound(&f->end, slot + 1U) : set_name_bound(&f->end, LOCK_KEY_END));
+	KV_TRY(shard_is_hashed() ? op_slot_start(&f->start, KEYSPACE_USER, span.first)
+							 : set_name_bound(&f->start, LOCK_KEY_START));
+	KV_TRY(shard_is_hashed() ? op_slot_start(&f->end, KEYSPACE_USER, span.last + 1U)
+							 : set_name_bound(&f->end, LOCK_KEY_END));
 	if (slice_cmp(slice_buf(&f->start), slice_buf(&f->first)) < 0)
 		KV_TRY(buf_set(&f->start, slice_buf(&f->first)));
 	if (slice_cmp(slice_buf(&f->end), slice_buf(&f->last)) > 0)
@@ -132,15 +141,21 @@ bound_span(Flush *f, uint16_t slot)
 static Status
 note_key(Client *c, void *arg, const Entry *e, bool *stop)
 {
+	Flush *f = arg;
 	uint8_t len[4];
 
-	(void) c;
 	*stop = false;
 	if (flush_spares(e))
 		return ST_OK;
+	if (++f->deleted > KV_BATCH_OPS_MAX - KV_BATCH_RANGES_MAX)
+		return txn_break(
+			c->txn,
+			status_fail(ST_BATCH_TOO_LARGE,
+						"too many keys lie between the locks that a flush has to keep, so nothing was done. "
+						"Delete keys or release locks first; kvctl lock --list shows them"));
 	put_u32(len, (uint32_t) e->key.len);
-	KV_TRY(buf_append(arg, len, sizeof len));
-	return buf_append_slice(arg, e->key);
+	KV_TRY(buf_append(&f->keys, len, sizeof len));
+	return buf_append_slice(&f->keys, e->key);
 }
 
 static Status
@@ -157,7 +172,7 @@ delete_within_span(Flush *f)
 	do {
 		range.start = op_key_place(slice_buf(&f->start));
 		buf_clear(&f->keys);
-		KV_TRY(op_scan(c, &range, false, true, note_key, &f->keys, &end));
+		KV_TRY(op_scan(c, &range, false, true, note_key, f, &end));
 		if (end == SCAN_PAUSED) {
 			f->start.len = 1;
 			KV_TRY(buf_append_slice(&f->start, slice_buf(&c->key)));
@@ -183,7 +198,7 @@ static Status
 delete_around_spans(Flush *f)
 {
 	for (int i = 0; i < f->spans; i++) {
-		KV_TRY(bound_span(f, f->slot[i]));
+		KV_TRY(bound_span(f, f->span[i]));
 		if (slice_cmp(slice_buf(&f->start), slice_buf(&f->end)) >= 0)
 			continue;
 		KV_TRY(delete_up_to(f, &f->start));

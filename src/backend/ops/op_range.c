@@ -67,9 +67,8 @@ go_on(const KeyRange *range, uint8_t space, bool reverse, Bounds *b)
 	return st;
 }
 
-/* The first place of a slot, as an internal key; behind the last one: the end of the keyspace. */
-static Status
-set_slot(Buf *to, uint8_t space, uint32_t slot)
+Status
+op_slot_start(Buf *to, uint8_t space, uint32_t slot)
 {
 	uint8_t begin[OP_KEY_ROOM] = { space, (uint8_t) (slot >> 8), (uint8_t) slot };
 
@@ -84,8 +83,8 @@ put_slots(const KeyRange *range, uint8_t space, Bounds *b)
 
 	b->slots = range->start.len > 0 || !range->unbounded;
 	b->all_slots = !range->some_slots;
-	KV_TRY(set_slot(&b->first, space, range->some_slots ? range->first_slot : 0));
-	return set_slot(&b->last, space, last + 1);
+	KV_TRY(op_slot_start(&b->first, space, range->some_slots ? range->first_slot : 0));
+	return op_slot_start(&b->last, space, last + 1);
 }
 
 /* Whatever comes of it, free it. */
@@ -144,7 +143,7 @@ sieve_slot(Sieve *v, Slice key, bool *passes)
 	if (*passes)
 		return ST_OK;
 	slot = (uint32_t) key.data[1] << 8 | key.data[2];
-	KV_TRY(set_slot(&v->next, key.data[0], slot + (high && !v->reverse)));
+	KV_TRY(op_slot_start(&v->next, key.data[0], slot + (high && !v->reverse)));
 	if (v->reverse)
 		return high ? buf_append_slice(&v->next, r->end) : ST_OK;
 	KV_TRY(buf_append_slice(&v->next, r->start));
@@ -518,7 +517,7 @@ look_at_some(Client *c, const KeyRange *range, const Bounds *b, uint32_t *all, u
 		Scan *scan;
 		Entry e;
 
-		st = set_slot(&from, b->first.data[0], first + n * i / SAMPLE_SLOTS);
+		st = op_slot_start(&from, b->first.data[0], first + n * i / SAMPLE_SLOTS);
 		if (st == ST_OK)
 			st = kvstore_scan_open(&c->snapshot, slice_buf(&from), slice_buf(&b->last), false, false, true,
 								   &scan);

@@ -176,6 +176,10 @@ KV_CHECK Status held_await(Client *c, uint64_t deadline_ns);
 /* The part of op_write_commit() for the answers that are held. It gives all of them, or parks. */
 KV_CHECK Status op_held_answer(Client *c);
 
+/* ---- op_range.c */
+/* The first place of a slot, as an internal key. After the last slot, it is the end of the keyspace. */
+KV_CHECK Status op_slot_start(Buf *to, uint8_t space, uint32_t slot);
+
 /* ---- write_outcome.c */
 /*
  * REQUIRES a read that began after the record was applied, and versions held since before it was inserted. What became
