@@ -9,11 +9,10 @@
 
 #include "backup/moment.h"
 #include "backup_internal.h"
+#include "clock_steps.h"
 #include "ipc/logclock.h"
 #include "storage/clock_offset.h"
 
-#define STEP_SEARCH_BYTES                                                                                    \
-	((Lsn) 256 << 20)  /* of later log; beyond that, only backups show a step of the clocks */
 #define WINDOWS_TOLD 3 /* the newest ones; a message has no room for more */
 /* The bases of a shard's versions (shard/ownership.h) are known only when its tables and log have been restored. */
 #define NO_VERSION                                                                                           \
@@ -155,23 +154,12 @@ typedef struct Walk {
 	LogChain chain;
 	int64_t clock_offset;
 	int64_t end_offset; /* at the last record that is wanted */
-	Lsn stepped_at;     /* the end of the last record that sets the offset */
 	Lsn offset_from;    /* the backup has the offset that was in force here */
 	uint64_t time;      /* the wall time that the chain has reached */
 	bool stopped;       /* a record is there that is not wanted */
 	Buf passed;         /* uint64_t[]: when keys passed between shards, after the set that is wanted */
 	bool moved;         /* false: the times are only those at which a shard was added */
 } Walk;
-
-static void
-note_step(Walk *w, const WalRecord *record)
-{
-	int64_t offset = INT64_MIN;
-
-	clock_offset_of_record(record, &offset);
-	if (offset != INT64_MIN)
-		w->stepped_at = record->end;
-}
 
 static Status
 step(Walk *w, WalRecord *record)
@@ -181,7 +169,6 @@ step(Walk *w, WalRecord *record)
 	bool adds;
 
 	KV_TRY(log_chain_next(&w->chain, record, &raw));
-	note_step(w, record);
 	if (record->end > w->offset_from)
 		clock_offset_of_record(record, &w->clock_offset);
 	w->time = logclock_shift(w->chain.now.time, -w->clock_offset);
@@ -228,18 +215,6 @@ look_behind(Walk *walk, const Wish *w, const Target *t)
 			end = walk->time + PASSING_MS + 1000; /* a good moment has to be found behind it */
 }
 
-static bool
-has_later_step(Walk *walk, const Target *t)
-{
-	WalRecord record;
-	Slice raw;
-
-	while (walk->stepped_at <= t->end.at && walk->chain.now.at - t->end.at < STEP_SEARCH_BYTES &&
-		   log_chain_next(&walk->chain, &record, &raw) == ST_OK)
-		note_step(walk, &record);
-	return walk->stepped_at > t->end.at;
-}
-
 static Status
 walk(const Repo *r, const Wish *w, Target *t, Walk *walk)
 {
@@ -250,7 +225,6 @@ walk(const Repo *r, const Wish *w, Target *t, Walk *walk)
 	st = walk_to_end(walk, w, t);
 	if (st == ST_OK && !w->anyway)
 		look_behind(walk, w, t);
-	t->clock_was_set = st == ST_OK && w->time_ms != 0 && has_later_step(walk, t);
 	log_chain_close(&walk->chain);
 	return st == ST_NOT_FOUND ? ST_OK : st;
 }
@@ -565,36 +539,6 @@ refuse_replaced(const Search *s)
 	return st;
 }
 
-/* Were the clocks set between this backup and the target, in a way that gives the wanted time a second meaning? */
-static bool
-shows_step(const Search *s, const Target *t, const Backup *b)
-{
-	uint64_t time = logclock_shift(s->wish.time_ms, b->clock_offset);
-
-	return b->clock_offset != s->clock_offset &&
-		   (b->end > t->end.at || (time >= b->end_time && time < t->end.time));
-}
-
-static Status
-find_clock_step(const Search *s, Target *t)
-{
-	Buf ids = { 0 };
-	size_t n;
-	Status st = repo_backups(s->repo, &ids, &n);
-	const char *id = (const char *) ids.data;
-
-	for (size_t i = 0; st == ST_OK && i < n; i++, id += strlen(id) + 1) {
-		Backup b;
-
-		if (repo_find(s->repo, id, &b) != ST_OK) /* a damaged one must not prevent the restore of another */
-			continue;
-		t->clock_was_set |= shows_step(s, t, &b);
-		backup_free(&b);
-	}
-	buf_free(&ids);
-	return st;
-}
-
 static Status
 find(Search *s, Target *t)
 {
@@ -622,7 +566,7 @@ find(Search *s, Target *t)
 		return refuse_replaced(s);
 	if (!s->wish.apart && !s->wish.anyway)
 		note_shards(s, t);
-	return s->wish.time_ms != 0 ? find_clock_step(s, t) : ST_OK;
+	return s->wish.time_ms != 0 ? clock_steps_check(s->repo, s->wish.time_ms, s->clock_offset, t) : ST_OK;
 }
 
 Status

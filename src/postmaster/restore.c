@@ -161,9 +161,8 @@ restore_check(const char *repo, const Wish *wish)
 	fputs(address_hide(todo.from.note), stdout);
 	fflush(stdout);
 	if (todo.from.clock_was_set)
-		fputs("kvd: warning: this time is ambiguous, because the server's clocks were set. Check the "
-			  "restored data, "
-			  "or use --lsn or --backup\n",
+		fputs("kvd: warning: the server's clocks were set later. This is the state at which they showed "
+			  "that time, even if they were wrong\n",
 			  stderr);
 	if (newest && address_hide_in_status(archive_check_whole(&todo.repo, &todo.from.index, b->end)) != ST_OK)
 		fprintf(stderr, "kvd: warning: %s\n", status_detail());

@@ -23,7 +23,7 @@ $clocks->wrong('main', 3600);
 my $node = Kvd::Test->new('main')->init->start(under => [ $clocks->under('main') ]);
 my ($archived, $plain) = map { Kvd::Backup->new($_) } qw(archived plain);
 
-my $WARNING = qr/\Akvd: warning: this time is ambiguous.*\n/;
+my $WARNING = qr/\Akvd: warning: the server's clocks were set later.*\n/;
 
 sub must { my $r = $node->kvctl(@_); die "kvctl @_: $r->{err}" if $r->{code} != 0; return $r->{out} }
 
@@ -37,12 +37,22 @@ sub listed_end
 	return timegm($second, $minute, $hour, $day, $month - 1, $year);
 }
 
+# A new offset is in force a moment before it is in the log.
+sub archive_steps
+{
+	my ($steps) = @_;
+	return poll_until(sub {
+		must('archive', $archived->dir, '--once');
+		$steps <= map { slurp($_) =~ /clock_offset/g } glob $archived->dir . '/log/*.kvl';
+	}, 60, 'the step in the archive');
+}
+
 must(qw(put k before));
 must('backup', $_->dir) for $archived, $plain;
 my $before = time;
 $clocks->wrong('main', 0);
 poll_until(sub { must(qw(put k after)); abs($node->client->stats->{'clock.offset_ms'}) > 3e6 }, 60, 'the correction');
-must('archive', $archived->dir, '--once');
+archive_steps(1);
 like($node->kvctl(qw(get k --at), sprintf '@%.3f', $before)->{err}, qr/ambiguous, because the clocks were set back/,
 	'--at refuses a time before the step');
 like($archived->restore('--time', sprintf '@%.3f', $before + 3600)->{err}, $WARNING, '--time warns of it');
@@ -63,7 +73,22 @@ $clocks->jump(100);
 is(read_now(-50)->{out}, 'last', '--at takes a time after the step');
 $clocks->wrong('main', -90);
 poll_until(sub { must(qw(put k again)); $node->client->stats->{'clock.offset_ms'} > 3_650_000 }, 60, 'another step');
+archive_steps(2);
 $clocks->jump(10);
 like(read_now(-95)->{err}, qr/ambiguous/, '... unless the clock has shown it twice');
+
+say_why('A restore refuses that time, too, and names both states.');
+must(qw(put k end));
+must('archive', $archived->dir, '--once');
+my @twice = ('--time', sprintf '@%.3f', $clocks->now - 95);
+for my $when ('in the archive', 'before a backup') {
+	my $refused = $archived->restore(@twice);
+	isnt($refused->{code}, 0, "a step $when: the time is refused");
+	my @nodes = map { $archived->restore('--lsn', $_)->{node}->start } $refused->{err} =~ /--lsn (\d+)/g;
+	is(join(' ', map { $_->kvctl(qw(get k))->{out} } @nodes), 'last again', '... and the advice works');
+	$_->stop for @nodes;
+	must('backup', $_->dir) for $archived, $plain;
+}
+like($plain->restore(@twice)->{err}, qr/ambiguous.*--lsn \d/, 'so it is without an archive');
 $node->stop;
 done_testing();

@@ -22,7 +22,7 @@ typedef struct Target {
 	LogPoint end;       /* the log is replayed up to here */
 	uint64_t end_ms;    /* the wall time of the last record */
 	uint64_t until_ms;  /* for people: all that was written before is there */
-	bool clock_was_set; /* so the wanted time may mean another state */
+	bool clock_was_set; /* after that time, so the clock may have been wrong then */
 	char note[512];     /* for people: lines about the other shards; "": none */
 } Target;
 
