@@ -18,6 +18,7 @@ use Kvd::Test;
 use Kvd::Backup;
 use Kvd::Journal;
 use Kvd::Proto qw(:all);
+use Kvd::Proxy;
 
 use constant MOMENTS => $ENV{KVD_SOAK} ? 200 : 6;
 
@@ -163,4 +164,22 @@ is($r->{code}, 2, 'verify finds it');
 like($r->{out}, qr/\.kvl" is damaged/, '... and names the file');
 like($backups->restore->{err}, qr/\.kvl" is damaged/, 'the newest moment is refused');
 is($node->stop, 0, 'the server ends well');
+
+say_why('A report that has timed out is repeated in the next round, and not after a minute.');
+$node = Kvd::Test->new('reported')->init->start;
+$backups = Kvd::Backup->new('reported_repo');
+is($node->kvctl('backup', $backups->dir)->{code}, 0, 'a backup');
+my $proxy = Kvd::Proxy->start(node => '127.0.0.1:' . $node->port);
+$proxy->set('node', gate => "ask $NODE_CMD{HOLD} -");
+my $said = test_dir() . '/reported.err';
+my $reporter = start_command({ err => $said }, kvd_bin('kvctl'), '-p', $proxy->port('node'), 'archive', $backups->dir,
+	qw(--every 100ms));
+poll_until(sub { $proxy->at_gate && slurp($said) =~ /warning/ }, 60, 'the timeout');
+note slurp($said);
+$proxy->cut;
+$proxy->heal;
+ok(eval { poll_until(sub { $node->client->stats('backup')->{'backup.archived_ms'} }, 30, 'the report'); 1 },
+	'the server learns of the archive');
+ended($reporter);
+$node->stop;
 done_testing();

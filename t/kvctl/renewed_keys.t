@@ -64,6 +64,8 @@ ok(close($export) && $file =~ /last element.*long:z/s, 'export finishes it, and 
 say_why('Fields are renewed while the pipe holds kvctl.');
 must($r, (map { [ HSETEX => $_, qw(EX 40 FIELDS 3 ends old kept old lasting old) ] } qw(b:all b:some b:none)),
 	[qw(HSET b:some plain old)], (map { [ HEXPIRE => $_, qw(35 FIELDS 1 ends) ] } qw(b:all b:some)));
+# More fields than RENEWAL_LOOKS_MAX expire before the renewed ones.
+must($r, map { [ HSETEX => $_, qw(EX 35 FIELDS 1500), map { ($_, 'old') } 1 .. 1500 ] } qw(b:some b:none));
 for my $command ([qw(dump --json)], [qw(export - --for redis-7.4)]) {
 	open $pipe{ $command->[0] }, '-|', kvd_bin('kvctl'), '-p', $node->port, @$command or die "kvctl: $!\n";
 	read $pipe{ $command->[0] }, $pipe{"$command->[0] text"}, 1;
