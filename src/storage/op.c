@@ -10,6 +10,7 @@
 #include "storage/message.h"
 #include "storage/range.h"
 #include "storage/session.h"
+#include "storage/new_caches.h"
 #include "storage/size_limit.h"
 
 enum { AT_KIND = 0, AT_CONDITION = 1, AT_FLAGS = 2, AT_CAUSE = 3, AT_KEY = 4, AT_VALUE = 8, AT_EXPECTED = 12 };
@@ -193,7 +194,7 @@ op_level(const Op *op)
 
 	if ((op->flags & OP_TYPED) != 0 && op->value.len > 1 && op->value.data[1] > 1) /* the form of the head */
 		return LEVEL_CACHE;
-	if (is_saved_size_key(op->key) || slice_eq(op->key, sweep_saved_key()))
+	if (is_saved_size_key(op->key) || slice_eq(op->key, sweep_saved_key()) || slice_eq(op->key, new_caches_key()))
 		return LEVEL_CONFINED;
 	if (op->cause == CAUSE_EVICTED || slice_eq(op->key, size_limits_key()))
 		return LEVEL_CACHE;

@@ -64,9 +64,10 @@ SKIP: {
 	must($redis, [qw(HSET late:h a 1)]);
 	poll_until(sub { $redis->call(qw(WAIT 1 1000)) }, 60, 'the first command');
 	set_limit($r, 'late:', cache => CACHE_BYTES);
+	must($r, [qw(KVD UNLIMIT 0 late:)]);
 	must($redis, [qw(HSET late:h b 2)]);
 	kill 'TERM', $pid;
-	isnt(Kvd::Test::wait_for($pid, 90), 0, 'a cache that is set during the import stops it');
+	isnt(Kvd::Test::wait_for($pid, 90), 0, 'a cache that is set and removed during the import stops it');
 	like(slurp($said), qr/keys in a new cache may be incomplete/, '... with the reason');
 }
 

@@ -6,16 +6,40 @@
 #include "backend/audit.h"
 #include "backend/size_limits.h"
 #include "storage/level.h"
+#include "storage/new_caches.h"
 #include "user_store.h"
 
+static bool
+is_cached(const SizeLimits *t, const SizeLimit *place)
+{
+	const SizeLimit *l = size_limits_find(t, place->space, size_limit_prefix(place));
+
+	return l != NULL && l->kind == LIMIT_CACHE;
+}
+
 static Status
-try_change(Client *c, const SizeLimit *l, int timeout_ms, Stored *stored)
+count_new_cache(Change *ch, const Stored *counts, uint8_t space)
+{
+	uint8_t value[NEW_CACHES_SIZE] = { 0 },
+			*count = value + sizeof(uint64_t) * (size_t) (space - KEYSPACE_USER);
+
+	if (counts->value.len == sizeof value)
+		memcpy(value, counts->value.data, sizeof value);
+	put_u64(count, get_u64(count) + 1);
+	return change_add(ch, OP_PUT, new_caches_key(), slice_of(value, sizeof value), counts->version);
+}
+
+static Status
+try_change(Client *c, const SizeLimit *l, int timeout_ms, Stored *stored, Stored *counts)
 {
 	SizeLimits t;
 	Change ch;
+	bool was_cached;
 
+	KV_TRY(stored_read(new_caches_key(), counts));
 	KV_TRY(stored_read(size_limits_key(), stored));
 	KV_TRY(size_limits_decode(slice_buf(&stored->value), &t));
+	was_cached = is_cached(&t, l);
 	if (l->bytes != 0)
 		KV_TRY(size_limits_put(&t, l));
 	else if (!size_limits_remove(&t, l))
@@ -24,6 +48,8 @@ try_change(Client *c, const SizeLimit *l, int timeout_ms, Stored *stored)
 	KV_TRY(size_limits_encode(&t, &stored->value));
 	KV_TRY(change_begin(&ch, c, timeout_ms));
 	KV_TRY(change_add(&ch, OP_PUT, size_limits_key(), slice_buf(&stored->value), stored->version));
+	if (!was_cached && is_cached(&t, l) && kvstore_level_allows(LEVEL_CONFINED))
+		KV_TRY(count_new_cache(&ch, counts, l->space));
 	c->run.next.deletes_only = true; /* a full disk takes it, because a lower cache makes room */
 	return change_end(&ch);
 }
@@ -33,7 +59,7 @@ static Status
 change_table(Client *c, const SizeLimit *l, int timeout_ms)
 {
 	RecordId tail = { .generation = wal_generation(), .term = wal_term() };
-	Stored stored = { 0 };
+	Stored stored = { 0 }, counts = { 0 };
 	Status st = ST_CONDITION_FAILED;
 
 	if (!replstate_may_lead())
@@ -42,7 +68,8 @@ change_table(Client *c, const SizeLimit *l, int timeout_ms)
 	if (!kvstore_level_allows(LEVEL_CACHE))
 		return kvstore_level_refuse(ST_BUSY, "size limits need", LEVEL_CACHE);
 	for (int i = 0; i < CHANGE_TRIES && st == ST_CONDITION_FAILED; i++)
-		st = try_change(c, l, timeout_ms, &stored);
+		st = try_change(c, l, timeout_ms, &stored, &counts);
+	stored_free(&counts);
 	stored_free(&stored);
 	if (st == ST_CONDITION_FAILED)
 		return status_fail(ST_BUSY, "others change the size limits, too: try again");

@@ -111,6 +111,7 @@ typedef struct RespCommand {
 	X(hash) \
 	X(hash_ttl) \
 	X(hll) \
+	X(import) \
 	X(info) \
 	X(key) \
 	X(limit) \

@@ -119,6 +119,19 @@ receipt_store(Txn *t, Slice ticket, Slice answer)
 }
 
 Status
+receipt_settle(Txn *t, Slice ticket, bool *done)
+{
+	Slice answer;
+	int order;
+
+	KV_TRY(get_receipt(t, ticket, &order, &answer));
+	if (order > 0)
+		return status_fail(ST_BAD_REQUEST, "a later ticket has replaced this one");
+	*done = order == 0 && !slice_eq(answer, slice_str(RECEIPT_NOT_DONE));
+	return order == 0 ? ST_OK : put_receipt(t, ticket, slice_str(RECEIPT_NOT_DONE));
+}
+
+Status
 receipt_recall(RespClient *k, Slice ticket, RespKeys keys)
 {
 	Slice answer;

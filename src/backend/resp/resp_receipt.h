@@ -31,6 +31,8 @@ void ticket_end(Ticket *t);
 KV_CHECK Status receipt_exists(Txn *t, Slice ticket, bool *exists);
 /* Store the answer of a try that has written. If the try is too late, the transaction fails. */
 KV_CHECK Status receipt_store(Txn *t, Slice ticket, Slice answer);
+/* Has the transaction with this ticket written here? If not, it never will. */
+KV_CHECK Status receipt_settle(Txn *t, Slice ticket, bool *done);
 /* Append the stored answer, or RECEIPT_NOT_DONE. keys: those of the try. BAD_REQUEST: the answer is not known here. */
 KV_CHECK Status receipt_recall(RespClient *k, Slice ticket, RespKeys keys);
 

@@ -53,6 +53,7 @@ end_replay(Import *m)
 {
 	uint64_t restored;
 
+	KV_TRY(import_check_no_new_cache(m));
 	KV_TRY(deadlines_restore(m, &restored));
 	m->defers = false;
 	return import_count_owned(m);
@@ -63,6 +64,8 @@ import(Import *m, const char *from, bool names_database)
 {
 	Status st = m->sharded ? (Status) kv_shards(m->batch.client, 0, &m->map) : ST_OK;
 
+	if (st == ST_OK && (m->follows || !source_is_url(from)))
+		import_note_caches(m);
 	if (st == ST_OK)
 		st = source_is_url(from) ? import_server(m, names_database) : import_file(m, from);
 	if (st == ST_OK && m->spares)
@@ -82,6 +85,8 @@ import(Import *m, const char *from, bool names_database)
 	(void) fflush(m->ctl->out.file);
 	st = import_follow(m);
 	source_close(&m->source);
+	if (st == ST_OK)
+		st = import_check_no_new_cache(m);
 	return st == ST_OK ? finish(m, false) : fail(m, st, DEFERRED_HINT);
 }
 
@@ -140,8 +145,6 @@ run_import(Ctl *ctl, const Args *a)
 	kv_shards_free(&m.map);
 	source_close(&m.source);
 	kv_answer_free(m.limits);
-	for (int i = 0; i < DATABASES; i++)
-		key_table_free(&m.built_on[i]);
 	batch_free(&m.batch);
 	buf_free(&m.filling.items);
 	buf_free(&m.address.user);

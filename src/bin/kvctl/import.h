@@ -78,6 +78,11 @@ typedef struct LeftOut {
 	const char *why; /* NULL: the user has been told */
 } LeftOut;
 
+typedef struct Caches {
+	bool exist[DATABASES];
+	uint64_t made[DATABASES]; /* changes whenever further keys become part of a cache */
+} Caches;
+
 typedef struct Import {
 	Ctl *ctl;
 	RedisBatch batch;
@@ -93,11 +98,12 @@ typedef struct Import {
 	bool sharded;          /* a command must not name keys of several slots or shards */
 	bool lacks_field_ttls; /* kvd's release or its feature level does */
 	int only,
-		into; /* the one database that is imported, and where it goes; -1: all, each to its own number */
-	bool knows_cache[DATABASES], has_cache[DATABASES];
-	kv_answer *limits; /* NULL: there is no cache, or the user may not list them */
-	KeyTable
-		built_on[DATABASES]; /* keys that import_check_no_cache() has passed; the empty one stands for all */
+		into;      /* the one database that is imported, and where it goes; -1: all, each to its own number */
+	Caches caches; /* before the first key was stored */
+	Status caches_status; /* not OK: kvd did not tell them */
+	kv_answer *limits;    /* NULL: there is no cache, or the user may not list them */
+	uint32_t built_on;    /* a bit for each database that import_check_no_new_cache() has to check */
+	uint64_t looked_ms;   /* by import_look_around() */
 	size_t value_max;
 	kv_shard_map map; /* empty unless `sharded` */
 	uint64_t keys, commands, bytes;
@@ -117,10 +123,14 @@ typedef struct Import {
 /* ---- import_limits.c */
 /* Where a database of Redis goes; -1: it is not imported. USAGE: kvd cannot have it. */
 KV_CHECK Status import_database(const Import *m, int database, int *here);
+/* Call this before the first key is stored. A failure matters only to the next function. */
+void import_note_caches(Import *m);
 /* USAGE: kvd may evict this key, on which a command of Redis builds. NULL stands for any key of the database. */
 KV_CHECK Status import_check_no_cache(Import *m, int here, const Slice *key);
-/* After such commands were stored. USAGE: one of their keys is in a cache by now. */
+/* After the last such command. USAGE: one of their databases has got a cache since the import began. */
 KV_CHECK Status import_check_no_new_cache(Import *m);
+/* Between commands. Every few seconds it makes that check early, and fetches the map. */
+KV_CHECK Status import_look_around(Import *m);
 /* These fail with KEY_TOO_LARGE or VALUE_TOO_LARGE. */
 KV_CHECK Status import_check_name(Slice key, bool collection);
 KV_CHECK Status import_check_size(const Import *m, uint64_t bytes); /* of a value or an element */
@@ -131,8 +141,8 @@ KV_CHECK Status import_check_item(const Import *m, Slice key, CollectionType typ
 /* The slot or the shard of a key. All keys of a command must have the same. */
 int import_place(const Import *m, Slice key);
 int import_shard_of_place(const Import *m, int place);
-/* Fetch the map again. *moved: keys have moved since it was last fetched. */
-KV_CHECK Status import_refresh_map(Import *m, bool *moved);
+/* Fetch the map again. OUTCOME_UNKNOWN: a write was repeated whose receipt may have left with a shard. */
+KV_CHECK Status import_refresh_map(Import *m);
 
 /* ---- import_keys.c */
 /* A warning. The second form is for what a first pass has said already. */
@@ -156,6 +166,8 @@ void import_forget_keys(Import *m);
 KV_CHECK Status import_records(Import *m, RdbReader *r);
 /* One key, from the answer to DUMP. */
 KV_CHECK Status import_payload(Import *m, Slice payload, RdbRecord *record);
+/* Sends a SCRIPT or FUNCTION command, also across a failover. REQUIRES an empty batch. */
+KV_CHECK Status import_send_everywhere(Import *m, const Slice *word, size_t n);
 /* A FUNCTION command. If kvd refuses it, that counts as a key that kvd cannot take. */
 KV_CHECK Status import_function(Import *m, const Slice *word, size_t n);
 KV_CHECK Status import_library(Import *m, Slice text);

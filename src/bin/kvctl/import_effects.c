@@ -408,6 +408,18 @@ flush_owned(Replay *r, int database)
 	return ST_OK;
 }
 
+/* Database 0 is divided among the shards, and each other database is in one shard. */
+static Status
+flush_in_shards(Replay *r, int database)
+{
+	const Slice name = slice_str("FLUSHDB");
+
+	if (database != 0)
+		return replay_write_alone(r, database, &name, 1);
+	KV_TRY(replay_send(r));
+	return (Status) kv_drop_range(r->import->batch.client, &(kv_range){ 0 }, NULL, NULL);
+}
+
 static Status
 apply_flush(Replay *r, bool all)
 {
@@ -422,9 +434,11 @@ apply_flush(Replay *r, bool all)
 	if (m->spares || m->checks)
 		return ST_OK;
 	if (!m->sharded)
-		return replay_write(r, &name, 1);
-	KV_TRY(replay_send(r));
-	return (Status) kv_drop_range(m->batch.client, &(kv_range){ 0 }, NULL, NULL);
+		return replay_write_alone(r, r->here, &name, 1);
+	for (int i = 0; i < (m->has_databases ? DATABASES : 1); i++)
+		if (all || i == r->here)
+			KV_TRY(flush_in_shards(r, i));
+	return ST_OK;
 }
 
 /* A command of a file must not touch what kvd had before. The first pass sees kvd as it was then. */
@@ -469,7 +483,18 @@ apply_swap(Replay *r, const Slice *word, size_t n)
 	}
 	swap_tables(r->import->owned, database);
 	swap_tables(r->import->left_out, database);
-	return replay_write(r, word, n);
+	return replay_write_alone(r, r->here, word, n);
+}
+
+static Status
+apply_script(Replay *r, const Slice *word, size_t n)
+{
+	if (r->import->checks)
+		return import_check_request(word, n);
+	if (r->import->spares && n > 1 && word_is(word[1], "flush"))
+		return ST_OK;
+	KV_TRY(replay_send(r));
+	return import_send_everywhere(r->import, word, n);
 }
 
 static Status
@@ -482,6 +507,8 @@ apply_function(Replay *r, const Slice *word, size_t n)
 	KV_TRY(replay_send(r));
 	if (n > 2 && word_is(word[1], "load"))
 		return import_library(r->import, word[n - 1]);
+	if (word_is(word[1], "restore") && (n == 3 || (n == 4 && word_is(word[3], "append"))))
+		return import_function(r->import, (Slice[]){ word[0], word[1], word[2], slice_str("REPLACE") }, 4);
 	if (word_is(word[1], "flush") || word_is(word[n - 1], "flush"))
 		KV_TRY(require_nothing(r, list, 2, "FUNCTION FLUSH"));
 	return import_function(r->import, word, n);
@@ -521,7 +548,7 @@ replay_apply(Replay *r, Slice *word, size_t n)
 	if (word_is(word[0], "function"))
 		return apply_function(r, word, n);
 	if (word_is(word[0], "script"))
-		return m->spares && n > 1 && word_is(word[1], "flush") ? ST_OK : replay_write(r, word, n);
+		return apply_script(r, word, n);
 	if (word_is(word[0], "swapdb"))
 		return apply_swap(r, word, n);
 	st = import_database(m, r->database, &r->here);

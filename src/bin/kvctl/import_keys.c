@@ -257,6 +257,16 @@ import_visit_fields(Slice payload, ItemVisit visit, void *arg)
 
 /* ---- all records */
 
+/* A receipt tells nothing of the other shards. But shards take each of these commands twice, even FUNCTION DELETE. */
+Status
+import_send_everywhere(Import *m, const Slice *word, size_t n)
+{
+	bool repeats = m->map.shard_count > 1 || (n > 1 && word_is(word[1], "load"));
+
+	KV_TRY(batch_add(&m->batch, 0, word, n, repeats));
+	return repeats ? batch_send(&m->batch) : batch_send_once(&m->batch);
+}
+
 /* A first pass loads an empty text. kvd refuses that in any case, but first says whether it takes any library. */
 Status
 import_function(Import *m, const Slice *word, size_t n)
@@ -268,8 +278,7 @@ import_function(Import *m, const Slice *word, size_t n)
 	if (m->checks && (!loads || m->skips || m->refusal != ST_OK))
 		return ST_OK;
 	KV_TRY(batch_send(&m->batch));
-	KV_TRY(batch_add(&m->batch, 0, m->checks ? probe : word, m->checks ? 3 : n, word_is(word[1], "load")));
-	st = batch_send(&m->batch);
+	st = import_send_everywhere(m, m->checks ? probe : word, m->checks ? 3 : n);
 	if (st != ST_BAD_REQUEST && st != ST_DENIED)
 		return st;
 	if (m->checks && st == ST_BAD_REQUEST && strstr(status_detail(), "runs no scripts") == NULL)

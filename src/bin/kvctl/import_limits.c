@@ -8,8 +8,10 @@
 #include "common/limits.h"
 #include "common/shard_map.h"
 #include "import.h"
+#include "port/clock.h"
 #include "types/stream.h"
 
+#define LOOK_EVERY_MS 5000
 #define WORD_FRAMING 16    /* bytes that the Redis protocol adds to an argument, at most */
 #define REQUEST_SPARE 1024 /* bytes for the head of a call, a SELECT and a deadline */
 
@@ -24,29 +26,84 @@ import_database(const Import *m, int database, int *here)
 		*here, !m->has_databases ? "only database 0 in these shards" : "the databases 0 to 15");
 }
 
+/* An earlier release tells only whether a database has a cache now. One that refuses INFO is too old to have any. */
 static Status
-ask_for_caches(Import *m, int here)
+ask_older_server(const Import *m, Caches *c)
 {
-	const Slice info[] = { slice_str("INFO"), slice_str("memory") };
-	RedisBatch b = { .client = m->batch.client };
-	Status st = batch_add(&b, here, info, 2, true);
+	const kv_bytes word[] = { kv_str("INFO"), kv_str("memory") };
 
-	m->has_cache[here] = false;
-	if (st == ST_OK)
-		st = batch_send(&b);
-	for (size_t i = 0; st == ST_OK && i < b.answers.len; i++)
-		m->has_cache[here] |= slice_has_prefix(slice_after(slice_of(b.answers.data, b.answers.len), i),
-											   slice_str("maxmemory_policy:allkeys"));
-	batch_free(&b);
-	if (m->has_cache[here]) {
-		kv_answer_free(m->limits);
-		m->limits = NULL;
-		st = (Status) kv_call(m->batch.client, (kv_bytes[]){ kv_str("KVD"), kv_str("LIMITS") }, 2, NULL,
-							  &m->limits);
+	memcpy(c->made, m->caches.made, sizeof c->made);
+	for (int here = 0; here < (m->has_databases ? DATABASES : 1); here++) {
+		kv_answer *info;
+		Status st = (Status) kv_call(m->batch.client, word, 2, &(kv_call_options){ .database = here }, &info);
+
+		if (st != ST_OK)
+			return st == ST_BAD_REQUEST ? ST_OK : st;
+		for (size_t i = 0; i < info->text.len; i++)
+			c->exist[here] |=
+				slice_has_prefix(slice_after(slice_kv(info->text), i), slice_str("maxmemory_policy:allkeys"));
+		kv_answer_free(info);
 	}
-	/* A kvd that does not know the question is too old to have caches. */
-	m->knows_cache[here] = st == ST_OK || st == ST_BAD_REQUEST || (st == ST_DENIED && m->has_cache[here]);
-	return m->knows_cache[here] ? ST_OK : st;
+	return ST_OK;
+}
+
+/* A shard whose table of limits lags may still evict for a cache that was removed. */
+static Status
+add_caches(const kv_answer *shards, Caches *c)
+{
+	for (const kv_answer *s = shards->elements; s < shards->elements + shards->count; s++) {
+		if (s->count < 1 + 2 * DATABASES)
+			return status_fail(ST_PROTOCOL, "the answer to KVD CACHES is too short");
+		if (s->elements[0].integer != shards->elements[0].elements[0].integer)
+			return status_fail(ST_BUSY, "the shards do not have the same size limits yet");
+		for (int here = 0; here < DATABASES; here++) {
+			c->made[here] += (uint64_t) s->elements[1 + 2 * here].integer;
+			c->exist[here] |= s->elements[2 + 2 * here].integer != 0;
+		}
+	}
+	return ST_OK;
+}
+
+static Status
+ask_for_caches(const Import *m, Caches *c)
+{
+	kv_answer *shards;
+	Status st = ask_each_shard(m->batch.client, (kv_bytes[]){ kv_str("KVD"), kv_str("CACHES") }, 2, &shards);
+
+	*c = (Caches){ 0 };
+	if (st == ST_OK)
+		st = add_caches(shards, c);
+	kv_answer_free(shards);
+	return st == ST_BAD_REQUEST ? ask_older_server(m, c) : st;
+}
+
+/* The second question makes sure that no shard has a cache that the list no longer shows. */
+static Status
+note_caches(Import *m)
+{
+	Caches c;
+	Status st;
+
+	KV_TRY(ask_for_caches(m, &c));
+	m->caches = c;
+	if (memchr(c.exist, true, sizeof c.exist) == NULL)
+		return ST_OK;
+	kv_answer_free(m->limits);
+	m->limits = NULL;
+	st = (Status) kv_call(m->batch.client, (kv_bytes[]){ kv_str("KVD"), kv_str("LIMITS") }, 2, NULL,
+						  &m->limits);
+	return st == ST_OK || st == ST_DENIED ? ask_for_caches(m, &c) : st;
+}
+
+void
+import_note_caches(Import *m)
+{
+	int tries = 0;
+
+	do
+		m->caches_status = note_caches(m);
+	while (batch_tries_again(m->caches_status, ++tries));
+	m->looked_ms = clock_mono_ms();
 }
 
 /* The limit with the longest prefix decides. */
@@ -68,12 +125,15 @@ is_in_cache(const kv_answer *limits, int database, Slice key)
 	return cached;
 }
 
-static Status
-check_no_cache(Import *m, int here, const Slice *key)
+Status
+import_check_no_cache(Import *m, int here, const Slice *key)
 {
-	if (!m->knows_cache[here])
-		KV_TRY(ask_for_caches(m, here));
-	if (!m->has_cache[here] || (key != NULL && m->limits != NULL && !is_in_cache(m->limits, here, *key)))
+	if (m->caches_status != ST_OK)
+		return status_fail(
+			m->caches_status,
+			"kvd could not tell its caches when the import began: check that all shards are up");
+	m->built_on |= (uint32_t) !m->checks << here;
+	if (!m->caches.exist[here] || (key != NULL && m->limits != NULL && !is_in_cache(m->limits, here, *key)))
 		return ST_OK;
 	return status_fail(
 		ST_USAGE,
@@ -82,33 +142,50 @@ check_no_cache(Import *m, int here, const Slice *key)
 		here, m->limits == NULL ? ". A user with --monitor can import keys outside of the cache" : "");
 }
 
-Status
-import_check_no_cache(Import *m, int here, const Slice *key)
+static Status
+compare_caches(Import *m)
 {
-	KV_TRY(check_no_cache(m, here, key));
-	m->built_on[here].entry_size = sizeof(Slice);
-	return m->checks || key_table_entry(&m->built_on[here], key != NULL ? *key : slice_str("")) != NULL
-			   ? ST_OK
-			   : ST_OUT_OF_MEMORY;
+	Caches now;
+
+	if (m->built_on == 0)
+		return ST_OK;
+	KV_TRY(ask_for_caches(m, &now));
+	for (int here = 0; here < DATABASES; here++)
+		if ((m->built_on >> here & 1) != 0 &&
+			(now.made[here] != m->caches.made[here] || (now.exist[here] && !m->caches.exist[here])))
+			return status_fail(
+				ST_USAGE,
+				"the limits of database %d have changed during the import, and keys in a new cache "
+				"may be incomplete: set limits after the import",
+				here);
+	m->built_on = 0;
+	return ST_OK;
 }
 
 Status
 import_check_no_new_cache(Import *m)
 {
-	for (int here = 0; here < DATABASES; here++) {
-		KeyTable *keys = &m->built_on[here];
+	int tries = 0;
+	Status st;
 
-		if (keys->n > 0)
-			KV_TRY(ask_for_caches(m, here));
-		for (size_t i = 0; i < keys->n; i++) {
-			const Slice *key = key_table_at(keys, i);
+	do
+		st = compare_caches(m);
+	while (batch_tries_again(st, ++tries));
+	return st;
+}
 
-			if (check_no_cache(m, here, key->len > 0 ? key : NULL) != ST_OK)
-				return status_prefix(ST_USAGE, "keys in a new cache may be incomplete");
-		}
-		key_table_free(keys);
-	}
-	return ST_OK;
+/* A question that fails is left to the next look, or to the last check. */
+Status
+import_look_around(Import *m)
+{
+	Status st;
+
+	if (m->checks || clock_mono_ms() - m->looked_ms < LOOK_EVERY_MS)
+		return ST_OK;
+	(void) !import_refresh_map(m);
+	st = compare_caches(m);
+	m->looked_ms = clock_mono_ms();
+	return st == ST_USAGE ? st : ST_OK;
 }
 
 Status
@@ -199,15 +276,29 @@ import_shard_of_place(const Import *m, int place)
 	return m->map.hashed ? shard_at(&m->map, slice_of(slot, sizeof slot)) : place;
 }
 
+static bool
+has_shard(const kv_shard_map *map, int id)
+{
+	for (size_t i = 0; i < map->shard_count; i++)
+		if (map->shards[i].id == id)
+			return true;
+	return false;
+}
+
 Status
-import_refresh_map(Import *m, bool *moved)
+import_refresh_map(Import *m)
 {
 	kv_shard_map map;
 
+	if (!m->sharded)
+		return ST_OK;
 	KV_TRY((Status) kv_shards(m->batch.client, 0, &map));
-	*moved = map.range_count != m->map.range_count;
-	for (size_t i = 0; !*moved && i < map.range_count; i++)
-		*moved = map.ranges[i].move != m->map.ranges[i].move;
+	for (size_t i = 0; m->batch.repeated && i < m->map.shard_count; i++)
+		if (!has_shard(&map, m->map.shards[i].id)) {
+			kv_shards_free(&map);
+			return status_fail(ST_OUTCOME_UNKNOWN, "an answer was lost while a shard was removed");
+		}
+	m->batch.repeated = false;
 	kv_shards_free(&m->map);
 	m->map = map;
 	return ST_OK;

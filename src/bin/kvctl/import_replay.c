@@ -14,7 +14,7 @@
 
 #define JOINED_BYTES ((size_t) 256 << 10)
 #define JOINED_COMMANDS 1000
-/* A larger MULTI may exceed a transaction of kvd, so its commands run one by one. */
+/* A larger MULTI may exceed a transaction of kvd, so each of its commands is a unit. */
 #define MULTI_BYTES_MAX ((size_t) 1 << 20)
 #define MULTI_WORDS_MAX 20000
 
@@ -130,24 +130,18 @@ by_shard(const void *one, const void *other)
 	return a->shard != b->shard ? a->shard - b->shard : (a->at > b->at) - (a->at < b->at);
 }
 
-/* Receipts do not move with keys. So a transaction that was repeated after a move may have run twice. */
+/* If the transaction is refused, keys may have moved. */
 static Status
 send_to_shard(Replay *r, const Waiting *w, size_t n)
 {
 	RedisBatch *b = &r->import->batch;
-	bool moved;
-	Status st;
+	Status st = send_together(r, w, n);
 
-	b->repeated = false;
-	st = send_together(r, w, n);
-	if (st == ST_OK ? !b->repeated : !b->undone)
+	if (st != ST_OK && !b->undone)
 		return st;
-	KV_TRY(import_refresh_map(r->import, &moved));
-	if (st == ST_OK)
-		return moved ? status_fail(ST_OUTCOME_UNKNOWN, "an answer was lost while keys moved between shards")
-					 : ST_OK;
-	KV_TRY(add_commands(r, w, n));
-	return batch_send(b);
+	for (size_t i = 0; st != ST_OK && i < n; i++)
+		KV_TRY(send_together(r, w + i, 1));
+	return st != ST_OK || b->repeated ? import_refresh_map(r->import) : ST_OK;
 }
 
 /* Commands for different shards share no key, so their order is free. None passes a command of an unknown shard. */
@@ -189,20 +183,41 @@ replay_send(Replay *r)
 	return batch_send(&r->import->batch);
 }
 
+static bool
+is_full(const Replay *r, size_t more)
+{
+	return r->waiting.len / sizeof(Waiting) >= JOINED_COMMANDS || r->waiting_bytes.len + more > JOINED_BYTES;
+}
+
+Status
+replay_write_alone(Replay *r, int database, const Slice *word, size_t n)
+{
+	Import *m = r->import;
+
+	if (m->checks)
+		return ST_OK;
+	KV_TRY(replay_send(r));
+	KV_TRY(batch_add(&m->batch, database, word, n, false));
+	KV_TRY(batch_send_once(&m->batch));
+	return m->batch.repeated ? import_refresh_map(m) : ST_OK;
+}
+
 Status
 replay_write(Replay *r, const Slice *word, size_t n)
 {
 	RedisBatch *b = &r->import->batch;
-	Waiting w = { .at = r->waiting_bytes.len, .database = r->here };
+	Waiting w = { .database = r->here, .ends_unit = !r->atomic };
+	size_t bytes = 0;
 
 	if (deadline_defer_command(&word, &n, &r->deferred) != ST_OK)
 		return translate_malformed(r, word[0]);
 	if (r->import->checks)
 		return replay_check(r, word, n);
-	if (!r->joins) {
+	for (size_t i = 0; i < n; i++)
+		bytes += word[i].len;
+	if (!r->atomic && is_full(r, bytes))
 		KV_TRY(send_waiting(r));
-		return batch_write(b, r->here, word, n, false);
-	}
+	w.at = r->waiting_bytes.len;
 	KV_TRY(batch_send(b));
 	w.shard = r->import->sharded ? replay_shard(r, word, n) : 0;
 	KV_TRY(redis_put_command(&r->waiting_bytes, word, n));
@@ -236,20 +251,13 @@ replay_ask(Replay *r, const Slice *word, size_t n, RedisValue *v, Slice *element
 
 /* ---- units */
 
-static bool
-runs_alone(Slice name)
-{
-	return word_is(name, "function") || word_is(name, "script") || word_is(name, "swapdb") ||
-		   word_is(name, "flushall") || word_is(name, "flushdb");
-}
-
-/* The bytes of the next unit. Sets Replay.joins. */
+/* The bytes of the next unit. Sets Replay.atomic. */
 static Status
 take_unit(Replay *r, Slice in, Slice *unit)
 {
 	Slice rest = in, *word;
 	size_t n, words = 0;
-	bool multi = false, alone = false;
+	bool multi = false;
 
 	do {
 		Status st = take_command(&rest, &r->words, &word, &n);
@@ -259,11 +267,10 @@ take_unit(Replay *r, Slice in, Slice *unit)
 			(void) status_fail(st, "Redis has sent something that is no command");
 		KV_TRY(st);
 		multi = word_is(word[0], "multi") || (multi && !word_is(word[0], "exec"));
-		alone |= runs_alone(word[0]);
 		words += n;
 	} while (multi);
 	*unit = slice_of(in.data, in.len - rest.len);
-	r->joins = !alone && unit->len <= MULTI_BYTES_MAX && words <= MULTI_WORDS_MAX;
+	r->atomic = unit->len <= MULTI_BYTES_MAX && words <= MULTI_WORDS_MAX;
 	return ST_OK;
 }
 
@@ -274,7 +281,7 @@ apply_unit(Replay *r, Slice unit)
 	Waiting *w;
 	size_t n;
 
-	if (r->waiting.len / sizeof *w >= JOINED_COMMANDS || r->waiting_bytes.len + unit.len > JOINED_BYTES)
+	if (is_full(r, unit.len))
 		KV_TRY(r->import->checks ? ST_OK : send_waiting(r));
 	while (unit.len > 0) {
 		KV_TRY(take_command(&unit, &r->words, &word, &n));
@@ -289,6 +296,7 @@ apply_unit(Replay *r, Slice unit)
 Status
 replay_commands(Replay *r, Slice *in)
 {
+	uint64_t before = r->import->commands;
 	Slice unit = { 0 };
 	Status st;
 
@@ -297,7 +305,7 @@ replay_commands(Replay *r, Slice *in)
 		*in = slice_of(in->data + unit.len, in->len - unit.len);
 	}
 	KV_TRY(st == ST_NOT_FOUND ? replay_send(r) : st);
-	return import_check_no_new_cache(r->import);
+	return r->import->commands > before ? import_look_around(r->import) : ST_OK;
 }
 
 void

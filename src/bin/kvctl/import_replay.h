@@ -16,7 +16,7 @@ typedef struct Replay {
 	Import *import;
 	int database;   /* that Redis has selected */
 	int here;       /* where the present command goes */
-	bool joins;     /* it may share a transaction with others */
+	bool atomic;    /* its unit has to stay in one transaction */
 	bool malformed; /* the last failure is that bytes are no command */
 	Buf words;      /* Slice[]: of that command */
 	Buf made;       /* Slice[]: of a translation */
@@ -35,6 +35,8 @@ KV_CHECK Status replay_commands(Replay *r, Slice *in);
 void replay_skip_notes(Slice *in);
 /* One command that kvd has, for the database Replay.here. With Import.checks it is replay_check(). */
 KV_CHECK Status replay_write(Replay *r, const Slice *word, size_t n);
+/* A command about whole databases, in a transaction of its own. */
+KV_CHECK Status replay_write_alone(Replay *r, int database, const Slice *word, size_t n);
 KV_CHECK Status replay_send(Replay *r);
 /* Ask kvd. The answer and its elements live until the next question. */
 KV_CHECK Status replay_ask_aside(Replay *r, const Slice *word, size_t n, RedisValue *v, Slice *elements);

@@ -23,7 +23,9 @@
 #define FILL_WORDS 6
 #define RECEIPT_MS 100000 /* the server certainly remembers a ticket so long */
 #define MULTI "*1\r\n$5\r\nMULTI\r\n"
-#define ONCE "*3\r\n$3\r\nKVD\r\n$4\r\nONCE\r\n$48\r\n%016llx%016llx%016llx\r\n"
+#define TICKET "%016llx%016llx%016llx"
+#define TICKET_SIZE 48
+#define ONCE "*3\r\n$3\r\nKVD\r\n$4\r\nONCE\r\n$48\r\n" TICKET "\r\n"
 #define EXEC "*1\r\n$4\r\nEXEC\r\n"
 
 static Slice
@@ -116,10 +118,26 @@ check_answers(RedisBatch *b)
 	return ST_OK;
 }
 
-static bool
-passes(Status st)
+bool
+batch_tries_again(Status st, int tries)
 {
-	return st == ST_OUTCOME_UNKNOWN || st == ST_NOT_LEADER || st == ST_BUSY || st == ST_STARTING;
+	bool passes = st == ST_OUTCOME_UNKNOWN || st == ST_NOT_LEADER || st == ST_BUSY || st == ST_STARTING;
+
+	if (!passes || tries >= TRIES || ctl_interrupted)
+		return false;
+	(void) nanosleep(&(struct timespec){ .tv_nsec = PAUSE_NS }, NULL);
+	return true;
+}
+
+Status
+ask_each_shard(kv_client *client, const kv_bytes *word, size_t n, kv_answer **shards)
+{
+	*shards = NULL;
+	KV_TRY((Status) kv_call(client, word, n, NULL, shards));
+	for (size_t i = 0; i < (*shards)->count; i++)
+		if ((*shards)->elements[i].kind == (int) REDIS_ERROR)
+			return redis_failure(slice_kv((*shards)->elements[i].text));
+	return ST_OK;
 }
 
 static void
@@ -142,15 +160,14 @@ batch_send(RedisBatch *b)
 									  &(kv_call_options){ 0 }, &b->answers);
 		if (st == ST_OK)
 			st = check_answers(b);
-		if (!passes(st) || b->once || tries == TRIES || ctl_interrupted)
+		if (b->once || !batch_tries_again(st, tries))
 			break;
-		(void) nanosleep(&(struct timespec){ .tv_nsec = PAUSE_NS }, NULL);
 	}
 	forget_commands(b);
 	return st;
 }
 
-/* Only the answer to EXEC counts: an array if it has run now, and null if it had run before. */
+/* Only the answer to EXEC counts. */
 static Status
 call_transaction(RedisBatch *b, const Buf *block)
 {
@@ -165,28 +182,6 @@ call_transaction(RedisBatch *b, const Buf *block)
 	return v.kind == REDIS_ERROR ? redis_failure(v.text) : ST_OK;
 }
 
-/* *refused: the server has certainly done nothing, and repeating will not help. */
-static Status
-repeat_transaction(RedisBatch *b, const Buf *block, bool *refused)
-{
-	uint64_t until_ms = clock_mono_ms() + RECEIPT_MS;
-	Status st = call_transaction(b, block);
-	bool in_doubt = false;
-
-	for (int tries = 1; passes(st) && tries < TRIES && !ctl_interrupted && clock_mono_ms() < until_ms;
-		 tries++) {
-		in_doubt |= st == ST_OUTCOME_UNKNOWN;
-		(void) nanosleep(&(struct timespec){ .tv_nsec = PAUSE_NS }, NULL);
-		st = call_transaction(b, block);
-	}
-	*refused =
-		!in_doubt && (st == ST_BAD_REQUEST || st == ST_DENIED || st == ST_NO_SPACE || st == ST_CROSS_SHARD);
-	b->repeated |= in_doubt;
-	if (in_doubt && clock_mono_ms() >= until_ms)
-		return status_fail(ST_OUTCOME_UNKNOWN, "kvd was away too long to tell whether a write was done once");
-	return in_doubt && st != ST_OK ? status_prefix(ST_OUTCOME_UNKNOWN, "after a lost answer") : st;
-}
-
 static Status
 make_transaction(RedisBatch *b, bool with_ticket, Buf *block)
 {
@@ -197,6 +192,48 @@ make_transaction(RedisBatch *b, bool with_ticket, Buf *block)
 		KV_TRY(buf_printf(block, ONCE, b->id[0], b->id[1], ++b->serial));
 	KV_TRY(buf_append_slice(block, slice_buf(&b->commands)));
 	return buf_append_slice(block, slice_str(EXEC));
+}
+
+/* Has the last transaction run? If not, it never will. Its keys may have moved, so each shard is asked. */
+static Status
+settle(RedisBatch *b, uint64_t sent_ms, bool *done)
+{
+	char ticket[TICKET_SIZE + 1];
+	int tries = 0;
+	Status st;
+
+	(void) snprintf(ticket, sizeof ticket, TICKET, b->id[0], b->id[1], b->serial);
+	do {
+		kv_answer *shards;
+
+		st = ask_each_shard(b->client, (kv_bytes[]){ kv_str("KVD"), kv_str("SETTLE"), kv_str(ticket) }, 3,
+							&shards);
+		for (size_t i = 0; st == ST_OK && i < shards->count; i++)
+			*done |= shards->elements[i].integer != 0;
+		kv_answer_free(shards);
+		if (!*done && clock_mono_ms() - sent_ms >= RECEIPT_MS)
+			return status_fail(ST_OUTCOME_UNKNOWN, "kvd was away too long to tell whether a write was done");
+	} while (batch_tries_again(st, ++tries));
+	b->repeated |= !*done;
+	return st == ST_OK ? ST_OK : status_prefix(ST_OUTCOME_UNKNOWN, "after a lost answer");
+}
+
+/* Each try has a ticket of its own. */
+static Status
+send_with_ticket(RedisBatch *b, Buf *block)
+{
+	for (int tries = 1;; tries++) {
+		uint64_t sent_ms = clock_mono_ms();
+		bool done = false;
+		Status st;
+
+		KV_TRY(make_transaction(b, true, block));
+		st = call_transaction(b, block);
+		if (st == ST_OUTCOME_UNKNOWN)
+			KV_TRY(settle(b, sent_ms, &done));
+		if (done || !batch_tries_again(st, tries))
+			return done ? ST_OK : st;
+	}
 }
 
 /* An older server takes the commands this way. If one of them is wrong, the failure names its key. */
@@ -214,13 +251,10 @@ Status
 batch_send_once(RedisBatch *b)
 {
 	Buf block = { 0 };
-	bool refused = false;
-	Status st = make_transaction(b, true, &block);
+	Status st = send_with_ticket(b, &block);
 
 	b->undone = false;
-	if (st == ST_OK)
-		st = repeat_transaction(b, &block, &refused);
-	if (refused)
+	if (st == ST_BAD_REQUEST || st == ST_DENIED || st == ST_NO_SPACE || st == ST_CROSS_SHARD)
 		st = send_without_ticket(b, &block);
 	buf_free(&block);
 	forget_commands(b);

@@ -23,7 +23,7 @@ typedef struct RedisBatch {
 	bool if_absent;                   /* keys that exist are left as they are */
 	uint64_t present;                 /* how many of those there were */
 	bool undone;                      /* batch_send() has failed at an EXEC, none of whose commands has run */
-	bool repeated;                    /* batch_send_once() has lost an answer; the caller resets this */
+	bool repeated;                    /* batch_send_once() has found no receipt; the caller resets this */
 	unsigned long long id[2], serial; /* the ticket of batch_send_once() */
 	kv_value answers;
 } RedisBatch;
@@ -38,6 +38,10 @@ KV_CHECK Status batch_write(RedisBatch *b, int database, const Slice *word, size
 KV_CHECK Status batch_send(RedisBatch *b);
 /* Run the commands as one transaction, which takes effect once even if a failover loses its answer. */
 KV_CHECK Status batch_send_once(RedisBatch *b);
+/* After so many tries of something repeatable: is another one worthwhile? Then this has paused for it. */
+bool batch_tries_again(Status st, int tries);
+/* One try of KVD SETTLE or KVD CACHES. It fails if any shard does. Free *shards in any case. */
+KV_CHECK Status ask_each_shard(kv_client *client, const kv_bytes *word, size_t n, kv_answer **shards);
 void batch_free(RedisBatch *b);
 
 /* When a key expires: after so many ms, or at so many ms since 1970. 0: never. */

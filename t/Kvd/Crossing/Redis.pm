@@ -77,6 +77,7 @@ sub new
 	my %commands = map { ($_->{name} => $_) } Kvd::Crossing::RedisSyntax::read_commands($client);
 	delete $commands{monitor}; # its lines answer no request
 	delete $commands{'kvd|once'}; # it changes what EXEC does with the other commands
+	delete @commands{qw(kvd|caches kvd|settle)}; # they answer once for each shard
 	delete $commands{'function|flush'} if !has_lua(); # everybody may flush while there is no library
 	return bless { name => "RESP$version", family => 'Redis', version => $version, commands => \%commands }, $class;
 }

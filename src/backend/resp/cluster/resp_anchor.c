@@ -70,6 +70,8 @@ resp_anchor_add(const RespClient *k, RespAnchor *a, const RespRequest *r, int da
 
 	for (size_t i = 0; i < keys.span; i += keys.step)
 		KV_TRY(resp_anchor_add_key(k, a, keys.first[i], database));
+	if ((r->command->flags & (RESP_ALL_DATABASES | RESP_SPANS)) == RESP_ALL_DATABASES)
+		return resp_anchor_add_key(k, a, slice_str(""), 1);
 	if (keys.span > 0 || (r->command->flags & RESP_SPANS) == 0)
 		return ST_OK;
 	if ((r->command->flags & RESP_PATTERN) != 0)

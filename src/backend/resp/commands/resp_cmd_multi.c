@@ -141,6 +141,13 @@ keep_request(struct RespMulti *m, const RespRequest *r)
 	return ST_OK;
 }
 
+/* kvctl needs a ticket for SWAPDB, which it sends as the only write of its transaction. */
+static bool
+may_queue(const struct RespMulti *m, const RespCommand *c)
+{
+	return (c->flags & RESP_NO_MULTI) == 0 || (m->anchor.any_slot && (c->flags & RESP_ALL_DATABASES) != 0);
+}
+
 Status
 resp_queue(RespClient *k, const RespRequest *r, bool *taken)
 {
@@ -149,7 +156,7 @@ resp_queue(RespClient *k, const RespRequest *r, bool *taken)
 	*taken = (r->command->flags & RESP_AT_ONCE) == 0;
 	if (!*taken)
 		return ST_OK;
-	if ((r->command->flags & RESP_NO_MULTI) != 0) {
+	if (!may_queue(k->multi, r->command)) {
 		resp_queue_spoil(k);
 		if (resp_command_is(r->command, "auth"))
 			resp_wipe(k);

@@ -10,6 +10,7 @@
 #include "common/integer.h"
 #include "resp_answer.h"
 #include "resp_commands.h"
+#include "resp_multi.h"
 
 /* Keys of a database in their order: of each its length (uint32_t), a byte for its keyspace, the key. */
 typedef struct Names {
@@ -135,6 +136,8 @@ cmd_swapdb(RespClient *k, const RespRequest *r)
 		return resp_error(k, "ERR invalid second DB index");
 	if (a < 0 || a >= RESP_DATABASES || b < 0 || b >= RESP_DATABASES)
 		return resp_error(k, "ERR DB index is out of range");
+	if (resp_multi_executes(k) && txn_writes(k->txn) > 0)
+		return resp_error(k, "ERR SWAPDB cannot follow another write of its transaction");
 	KV_TRY(rights_flush());
 	if (a == b)
 		return resp_ok(k);

@@ -1,0 +1,18 @@
+/*
+ * new_caches.h - the system key that counts how often keys of each database have become part of a cache.
+ */
+#ifndef STORAGE_NEW_CACHES_H
+#define STORAGE_NEW_CACHES_H
+
+#include "storage/op.h"
+
+#define NEW_CACHES_KEY "\0caches"
+#define NEW_CACHES_SIZE (sizeof(uint64_t) * (KEYSPACE_LAST - KEYSPACE_USER + 1))
+
+static inline Slice
+new_caches_key(void)
+{
+	return slice_of(NEW_CACHES_KEY, sizeof NEW_CACHES_KEY - 1);
+}
+
+#endif
