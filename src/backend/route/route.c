@@ -97,5 +97,8 @@ route_may_follow(const Router *r, Slice key, bool write)
 	if (write && r->kind->rereads_ms == 0)
 		return true;
 	move = shards_move_of(key);
-	return move == KEY_LEAVES || (move == KEY_COMES && !r->from_node);
+	/* A borrowed backend reads its pipeline again, as the pool does. Alone, each write would need its own sync. */
+	if (move == KEY_LEAVES)
+		return !r->client->linked || r->kind->rereads_ms == 0;
+	return move == KEY_COMES && !r->from_node;
 }
