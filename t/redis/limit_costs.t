@@ -75,6 +75,18 @@ like($r->call(qw(INFO stats)), qr/keyspace_hits:300\s+keyspace_misses:1\s/, '...
 overwrite(1, 1 .. KEYS);
 await_reaper();
 is($node->client->stats->{'path.far_limit'}, 0, 'the switch turns the pauses off');
+
+fill_prefix($r, 'c:', 1, 12_000, 900);
+$node->kvctl('checkpoint');
+$reaper = Kvd::Shards::hold($node, 'reaper');
+set_limit($r, 'c:', cache => 20 * MB);
+like($node->kvctl(qw(--format table limit))->{out}, qr/^c:.* not measured yet/m, 'the list explains a missing size');
+kill 'CONT', $reaper;
+limit_of($r, 'c:');
+$disk->forget->set(read_us => 3000, depth => 1);
+set_limit($r, 'c:', cache => 5 * MB);
+cmp_ok(settled_limit($r, 'c:')->{size}, '>', 4.9 * MB, 'on a slow disk, several records evict as much as is needed');
+$disk->set(read_us => 0);
 is($node->stop, 0, 'the node stops again');
 
 done_testing;

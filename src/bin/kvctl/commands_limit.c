@@ -25,6 +25,8 @@ short_cell(const kv_answer *limit, const char *column, char text[SHORT_TEXT_BYTE
 {
 	Cell cell = member_as_text(limit, column, text);
 
+	if (cell.kind == CELL_NONE && strcmp(column, "size") == 0)
+		return CELL_OF_STR("not measured yet");
 	if (cell.kind == CELL_NONE || (strcmp(column, "limit") != 0 && strcmp(column, "size") != 0))
 		return cell;
 	size_text((double) member_number(limit, column), text, SHORT_TEXT_BYTES);

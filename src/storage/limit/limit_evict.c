@@ -18,7 +18,6 @@
 /* The work of one step. */
 #define STEP_KEYS 65536
 #define STEP_WALKS 8
-#define STEP_VICTIMS 4096
 #define RECORD_BYTES_MAX ((size_t) 1 << 20)
 #define FETCH_AHEAD 8
 /* After so many rounds without a victim, the keys below the cutoff cannot be evicted, and any other one may go. */
@@ -150,9 +149,9 @@ evict_finds_nothing(const Meter *m)
 }
 
 Status
-evict_some(Meter *m, MeterView *v, uint64_t excess, FieldRemoval *record)
+evict_some(Meter *m, MeterView *v, uint64_t excess, uint32_t most, FieldRemoval *record)
 {
-	Eviction ev = { m, v, record, find_cutoff(m, v), excess, record->ops + STEP_VICTIMS };
+	Eviction ev = { m, v, record, find_cutoff(m, v), excess, record->ops + most };
 	bool wrapped = false;
 
 	if (ev.ops_max > KV_BATCH_OPS_MAX)

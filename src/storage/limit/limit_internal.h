@@ -204,7 +204,8 @@ typedef struct Meter {
 	Buf next; /* the walk goes on here; empty: at the beginning of the phase */
 	uint64_t began_ms, took_ms;
 	uint64_t walked;     /* bytes that the walk has counted */
-	uint64_t hurried_ns; /* the time of its steps that were not paced, and have not ended their phase */
+	uint64_t hurried_ms; /* the walk has not been paced since then, monotonic */
+	bool long_walk;      /* LimitFigures.long_walk */
 	Amount sum;
 	SizeSource source;
 	uint64_t joined;      /* bytes of the limits within this one that have just been removed */
@@ -260,8 +261,8 @@ bool meter_owns(const MeterView *v, Slice key, bool writes);
 KV_CHECK Status follow_log(Meter *meters, MeterView *v);
 
 /* ---- limit_evict.c. Within a read. */
-/* Adds deletions of about `excess` bytes to the record, or as many as one step may. */
-KV_CHECK Status evict_some(Meter *m, MeterView *v, uint64_t excess, FieldRemoval *record);
+/* Adds deletions of about `excess` bytes to the record, but at most `most` of them. */
+KV_CHECK Status evict_some(Meter *m, MeterView *v, uint64_t excess, uint32_t most, FieldRemoval *record);
 bool evict_finds_nothing(const Meter *m);
 
 #endif

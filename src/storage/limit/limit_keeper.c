@@ -32,6 +32,10 @@
 #define WALK_PACE 64
 /* A write that does not fit by an estimate waits for so much of the walk at most (rule Z8). */
 #define SHORT_WALK_MS 100
+/* A record evicts so many keys of a cache: fewer if applying it has delayed the log by more than EVICTION_MS. */
+#define VICTIMS_LEAST 256U
+#define VICTIMS_MAX 4096U
+#define EVICTION_MS 100
 
 typedef struct Keeper {
 	uint64_t stamp; /* limit_stamp() of the table; 0: there is none */
@@ -42,7 +46,11 @@ typedef struct Keeper {
 	uint64_t stepped_ns;              /* when the last step began, monotonic */
 	SavedSize saved[SIZE_LIMITS_MAX]; /* by place: what the log has */
 	uint64_t table_version;           /* 0: it has to be read */
+	uint32_t victims;                 /* of each cache in the next record */
+	uint64_t quickest_ms;             /* of the records of evictions */
+	uint64_t waited_ms;               /* for the log, since the last walk */
 	/* Of one step */
+	uint64_t walk_until_ms;
 	MeterView view;
 	uint64_t admitted[SIZE_LIMITS_MAX]; /* in the order of the table */
 	Buf body;
@@ -260,7 +268,7 @@ publish_walk(const Meter *m)
 	atomic_store(&f->walk_ms, walks ? m->began_ms : 0);
 	atomic_store(&f->walked, walks ? m->walked : 0);
 	atomic_store(&f->before_keys, m->phase == METER_PARTS || m->source == SIZE_SAVED);
-	atomic_store(&f->long_walk, walks && m->hurried_ns > SHORT_WALK_MS * MS_NS);
+	atomic_store(&f->long_walk, walks && m->long_walk);
 }
 
 static void
@@ -318,9 +326,26 @@ keep_cache(Keeper *k, Meter *m)
 
 	advance_clock(m);
 	if (too_large)
-		KV_TRY(evict_some(m, &k->view, meter_bytes(m) - target + spare, &k->record));
+		KV_TRY(evict_some(m, &k->view, meter_bytes(m) - target + spare, k->victims, &k->record));
 	k->busy |= too_large && !evict_finds_nothing(m);
 	atomic_store(&f->stuck, too_large && evict_finds_nothing(m) && m->hand.met_lease);
+	return ST_OK;
+}
+
+/* A walk that ends each phase in one go is short, however busy the machine is. */
+static Status
+continue_walk(Keeper *k, Meter *m)
+{
+	if (m->paced_ms == 0 && m->hurried_ms == 0)
+		m->hurried_ms = clock_mono_ms();
+	do {
+		MeterPhase phase = m->phase;
+
+		KV_TRY(meter_walk(m, &k->view));
+		kvstore_renew_read(&k->view.now);
+		m->long_walk |=
+			m->phase == phase && m->hurried_ms != 0 && m->hurried_ms + SHORT_WALK_MS < clock_mono_ms();
+	} while (meter_may_walk(m) && !m->far && clock_mono_ms() < k->walk_until_ms);
 	return ST_OK;
 }
 
@@ -330,7 +355,7 @@ keep_limit(Keeper *k, Meter *m, uint64_t admitted)
 	LimitFigures *f = limit_figures(m->limit);
 
 	if (meter_may_walk(m))
-		KV_TRY(meter_walk(m, &k->view));
+		KV_TRY(continue_walk(k, m));
 	if (m->paused_ms == 0)
 		m->settled = admitted;
 	atomic_store(&f->followed, admitted);
@@ -393,17 +418,33 @@ count_evictions(Keeper *k, Lsn version)
 	return ST_OK;
 }
 
+/* Each node may read its disk for each victim, while all later records wait. The quickest record tells the distance. */
+static void
+size_next_eviction(Keeper *k, uint64_t took_ms)
+{
+	k->waited_ms += took_ms;
+	k->quickest_ms = min_u64(k->quickest_ms, took_ms);
+	if (took_ms > k->quickest_ms + EVICTION_MS)
+		k->victims /= k->victims > VICTIMS_LEAST ? 2 : 1;
+	else if (k->record.ops >= k->victims && k->victims < VICTIMS_MAX)
+		k->victims *= 2;
+}
+
 static Status
 write_evictions(Keeper *k)
 {
 	const Submission s = { slice_buf(&k->body),  k->record.ops,
 						   k->record.generation, { judged_word, k->record.judged },
 						   SUBMIT_DELETES,       .timeout_ms = WRITE_TIMEOUT_MS };
+	uint64_t began_ms = clock_mono_ms();
 	Snapshot unused;
 	Lsn version;
 	Status st;
 
-	KV_TRY(kvstore_commit(&s, &version));
+	st = kvstore_commit(&s, &version);
+	if (st == ST_OK || st == ST_OUTCOME_UNKNOWN)
+		size_next_eviction(k, clock_mono_ms() - began_ms);
+	KV_TRY(st);
 	kvstore_begin_read(&unused, 0);
 	st = count_evictions(k, version);
 	kvstore_end_read();
@@ -447,6 +488,7 @@ static Status
 await_writers(Keeper *k, uint32_t generation)
 {
 	RecordId tail = { .generation = generation, .term = wal_term() };
+	uint64_t began_ms = clock_mono_ms();
 	bool open = false;
 
 	for (int i = 0; i < k->table.n; i++) {
@@ -457,7 +499,10 @@ await_writers(Keeper *k, uint32_t generation)
 	}
 	atomic_fetch_add(&limit_shared->looks, 1);
 	tail.end = wal_reserved();
-	return open ? kvstore_await(&tail, ACK_QUORUM, kvstore_deadline(WRITE_TIMEOUT_MS)) : ST_OK;
+	if (open)
+		KV_TRY(kvstore_await(&tail, ACK_QUORUM, kvstore_deadline(WRITE_TIMEOUT_MS)));
+	k->waited_ms += clock_mono_ms() - began_ms;
+	return ST_OK;
 }
 
 /* Within a read. */
@@ -474,6 +519,9 @@ measure(Keeper *k)
 	KV_TRY(follow_log(k->meter, v));
 	k->at = v->now.at;
 	epoch_keep(k->at);
+	/* The walks get as much time as the round trips to distant nodes have taken. */
+	k->walk_until_ms = clock_mono_ms() + min_u64(k->waited_ms, SHORT_WALK_MS);
+	k->waited_ms = 0;
 	for (int i = 0; i < k->table.n; i++)
 		KV_TRY(keep_limit(k, meter_at(k, i), k->admitted[i]));
 	return ST_OK;
@@ -487,8 +535,11 @@ take_step(Keeper *k, uint32_t generation)
 	const SizeLimits *table;
 	Status st;
 
-	if (generation != k->record.generation)
+	if (generation != k->record.generation) {
 		forget_all(k);
+		k->victims = VICTIMS_LEAST;
+		k->quickest_ms = UINT64_MAX;
+	}
 	k->time = clock > k->time ? clock : k->time;
 	k->record.body = &k->body;
 	KV_TRY(field_expiry_begin(generation, WRITE_TIMEOUT_MS, &k->record));

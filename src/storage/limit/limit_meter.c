@@ -463,13 +463,10 @@ meter_walk(Meter *m, MeterView *v)
 {
 	bool parts = m->phase == METER_PARTS, ended;
 	Walk w = { m, v, parts, count_stored, .arg = &w };
-	uint64_t began_ns = clock_mono_ns();
 
 	KV_TRY(walk(&w, &m->next, &ended));
 	if (ended)
 		m->phase = parts ? METER_HEADS : METER_DONE;
-	else if (m->paced_ms == 0)
-		m->hurried_ns += clock_mono_ns() - began_ns;
 	if (m->phase == METER_DONE) {
 		m->took_ms = clock_mono_ms() - m->began_ms;
 		m->source = SIZE_MEASURED;
