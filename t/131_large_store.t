@@ -41,6 +41,23 @@ subtest 'a start knows the deadlines without reading the tables' => sub {
 	my ($exact, $sampled) = map { [ unpack 'x16 Q< x128 Q<', $_ ] } $saved, slurp($file);
 	cmp_ok(abs($sampled->[0] / $exact->[0] - 1), '<', 0.2, '... which tells how many bytes expire');
 	cmp_ok(abs($sampled->[1] - $exact->[1]), '<', 600_000, '... and when');
+
+	my $delete = sub {
+		Kvd::Redis->new($node->port)->ask(map { my $r = $_; map { [ 'DEL', "k$r:" . 10 * $_ ] } 1 .. 100 } @_);
+	};
+	$delete->(1 .. 12);
+	$node->stop;
+	$cost = $disk->forget->cost(sub { $node->start });
+	SKIP: {
+		skip 'the disk of this machine has stalled', 1 if $node->log =~ /memtables were not flushed/;
+		cmp_ok($cost->{bytes}, '<', $tables / 50, 'nor does it repeat the lookups of deletions');
+	}
+	$delete->(13 .. 24);
+	$disk->set(sync_us => 5_000_000);
+	is($node->stop, 0, 'a stop on a very slow disk');
+	like($node->log, qr/memtables were not flushed/, '... gives that flush up');
+	$disk->set(sync_us => 0);
+	is(Kvd::Redis->new($node->start->port)->call('DBSIZE'), 21_601, '... and loses nothing');
 	$node->stop;
 };
 

@@ -32,11 +32,12 @@
 /* A piece of log that reads a cold disk could take seconds. It ends early, so that its first writers get answers. */
 #define PIECE_PREFETCHES 2
 
+/* The lookups of this process, and how many of them are in `replay_reads`. */
+static PROCESS_LOCAL uint32_t reads, reads_published;
+
 void
 apply_count_read(void)
 {
-	static PROCESS_LOCAL uint32_t reads;
-
 	if (++reads % PROGRESS_READS == 0)
 		critical_progress();
 }
@@ -195,6 +196,9 @@ apply_publish(void)
 	batch_flush();
 	atomic_fetch_add_explicit(&kvs->applied_records, batch.records, memory_order_relaxed);
 	atomic_fetch_add_explicit(&kvs->applied_ops, batch.ops, memory_order_relaxed);
+	if (reads != reads_published)
+		atomic_fetch_add_explicit(&kvs->replay_reads, reads - reads_published, memory_order_relaxed);
+	reads_published = reads;
 	batch.records = batch.ops = 0;
 	apply_set_moment(batch.at, batch.time, batch.revision);
 	apply_note_progress();

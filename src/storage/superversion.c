@@ -179,6 +179,7 @@ superversion_freeze(void)
 	make_current(sv);
 	count_free();
 	lwlock_release(LWLOCK_SUPERVERSION, 0);
+	atomic_store_explicit(&kvs->replay_reads, 0, memory_order_relaxed);
 	atomic_fetch_add_explicit(&kvs->freezes, 1, memory_order_relaxed);
 	procslot_wake(PROC_COMPACTOR);
 	return ST_OK;
