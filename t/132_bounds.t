@@ -8,6 +8,7 @@ use strict;
 use warnings;
 use FindBin;
 use lib $FindBin::Bin;
+use File::Path qw(remove_tree);
 use IO::Select;
 use List::Util qw(sum);
 use Test::More;
@@ -250,6 +251,18 @@ subtest 'PIECES_WANTED' => sub {
 	is_deeply([ @starts, '' ], [ '', @ends ], 'they cover all keys');
 	cmp_ok(abs(sum(@bytes) / (8000 * 506) - 1), '<', 0.2, '... and all bytes');
 	$node->stop;
+};
+
+subtest 'MEASURE_MS' => sub {
+	remove_tree($node->dir); # the first shard has its name
+	my @shards = Kvd::Shards->new(3)->start->nodes;
+	($node) = @shards;
+	set_limit(redis(), 'q:', quota => 100 * MB);
+	measured('q:');
+	my @held = map { Kvd::Shards::hold($_, 'reaper') } @shards;
+	like($node->kvctl('limit')->{out}, qr/\Aq:\t/, 'kvctl gets the list although each shard waits in vain');
+	kill 'CONT', @held;
+	$_->stop for @shards;
 };
 
 done_testing;

@@ -33,11 +33,25 @@ short_cell(const kv_answer *limit, const char *column, char text[SHORT_TEXT_BYTE
 	return CELL_OF_STR(text);
 }
 
+/* One shard after the other may wait for a scan. */
+static int
+ask_limits(Ctl *ctl, kv_answer **limits)
+{
+	int code = EXIT_DONE;
+
+	*limits = NULL;
+	if (ctl_client(ctl, &code) == NULL)
+		return code;
+	if (has_shards(ctl->client))
+		be_patient(ctl);
+	return ask_words(ctl, (kv_bytes[]){ word("KVD"), word("LIMITS") }, 2, limits);
+}
+
 static int
 list_limits(Ctl *ctl)
 {
 	kv_answer *limits;
-	int code = ask_words(ctl, (kv_bytes[]){ word("KVD"), word("LIMITS") }, 2, &limits);
+	int code = ask_limits(ctl, &limits);
 
 	if (limits == NULL)
 		return code;
@@ -70,7 +84,7 @@ confirm_cache(Ctl *ctl, uint64_t database, kv_bytes prefix, uint64_t bytes)
 	char has[SHORT_TEXT_BYTES], keeps[SHORT_TEXT_BYTES];
 	kv_answer *limits;
 	kv_size size = { 0 };
-	int code = ask_words(ctl, (kv_bytes[]){ word("KVD"), word("LIMITS") }, 2, &limits);
+	int code = ask_limits(ctl, &limits);
 
 	if (limits == NULL)
 		return code;
