@@ -80,6 +80,11 @@ my @add = (qw(add s2), '127.0.0.1:' . $second->port);
 like(shard(@add, '--dry-run')->{err}, qr/etcd's API.*ordered, permanently/s, '... says what is permanent');
 shard(@add);
 like(shard(qw(move s2 r v --dry-run))->{err}, qr/"active" and "unacked"/, '... says what it would separate');
+unlike(shard(qw(rebalance --dry-run))->{err}, qr/quota/, '... does not mention limits while there are none');
+is($first->kvctl(qw(limit set page: --quota 1GB))->{code}, 0, 'a quota');
+like(shard(@$_, '--dry-run')->{err}, qr/whole limit in each shard/, '... warns that it may double')
+	for ['rebalance'], [qw(move s2 page:2 v)];
+like(shard(qw(--format table))->{out}, qr/only database 0/, '... says what its sizes leave out');
 shard('rebalance');
 is(failures_while_moving(), 0, 'no transaction fails');
 my ($keys) = Kvd::Redis->new($second->port)->call(qw(INFO keyspace local)) =~ /db0:keys=(\d+)/;

@@ -4,6 +4,7 @@
 #include "mapper_internal.h"
 
 #include "shard/joins.h"
+#include "storage/size_limit.h"
 
 #define SHOWN_JOINS 5
 
@@ -34,6 +35,16 @@ warn_of_join(const Join *j, Buf *text)
 					  j->kind == JOIN_PINNED ? "pinned" : "used");
 }
 
+/* With hashed keys the shards divide a limit instead. */
+static Status
+warn_of_limits(const Home *h, Buf *text)
+{
+	if (h->map.placement == PLACEMENT_HASHED || size_limits()->n == 0)
+		return ST_OK;
+	return buf_printf(text, "if the keys of a cache or quota are separated, they may use the whole limit in "
+							"each shard: after kvctl shard pin PREFIX, a rebalance keeps them together\n");
+}
+
 static Status
 warn_of_move(const Home *h, const MapRequest *q, Buf *text)
 {
@@ -46,6 +57,7 @@ warn_of_move(const Home *h, const MapRequest *q, Buf *text)
 	KV_TRY(take_places(h, q, &start, &end));
 	if (end.len == 0 && h->grew)
 		KV_TRY(buf_printf(text, "Redis' databases 1 to 15 move with this range\n"));
+	KV_TRY(warn_of_limits(h, text));
 	st = joins_collect(h, &list);
 	j = joins_of(&list, &n);
 	for (size_t i = 0; i < n && shown < SHOWN_JOINS && st == ST_OK; i++)
@@ -67,6 +79,7 @@ warnings_request(const Home *h, const MapRequest *q, Buf *text)
 	if (!slice_eq(q->name, slice_str("rebalance")) || h->moves.len > 0 ||
 		h->map.placement == PLACEMENT_HASHED)
 		return ST_OK;
+	KV_TRY(warn_of_limits(h, text));
 	return buf_printf(text, "keys that kvctl shard pins does not list may be separated, and a transaction or "
 							"script over two shards is refused\n");
 }
