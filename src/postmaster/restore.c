@@ -330,19 +330,24 @@ make_control(void)
 	return jump_target(&todo.control, known, since, &todo.jump);
 }
 
+/* kvctl setup brings the settings, starts the node and has the others join, so it leaves fewer steps. */
 static void
 tell_what_next(const char *shown)
 {
-	printf("restored into %s, as a new cluster of one node.\n"
-		   "  start it:         kvctl start -D %s\n"
-		   "  look at the data: kvctl -D %s count; kvctl -D %s get KEY\n"
-		   "  settings:         a backup has none. Compare %s/kvd.conf with that of the old server (port, "
-		   "addresses)\n"
-		   "  other nodes:      they join with empty directories: kvctl cluster add (doc/backup.md)\n"
+	bool by_setup;
+
+	printf("restored into %s, as a new cluster of one node.\n", shown);
+	if (fs_exists(CONFIG_SETUP_DIR, &by_setup) != ST_OK || !by_setup)
+		printf("  start it:         kvctl start -D %s\n"
+			   "  look at the data: kvctl -D %s count; kvctl -D %s get KEY\n"
+			   "  settings:         a backup has none. Compare %s/kvd.conf with that of the old server "
+			   "(port, addresses)\n"
+			   "  other nodes:      they join with empty directories: kvctl cluster add (doc/backup.md)\n",
+			   shown, shown, shown, shown);
+	printf("  users:            passwords and permissions are as they were then, so repeat later changes\n"
 		   "  backups:          name a new folder now, also in cron jobs and archive services: the old one "
 		   "takes none of this cluster\n"
-		   "Stop the old server before clients use this one: from now on the two differ.\n",
-		   shown, shown, shown, shown, shown);
+		   "Stop the old server before clients use this one: from now on the two differ.\n");
 }
 
 static void

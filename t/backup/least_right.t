@@ -76,6 +76,8 @@ admin($leader, qw(put k secret));
 is(run_command(kvd_bin('kvctl'), '-p', $follower->port, 'backup', $backups->dir, '--secret-file', $secret)->{err}, '',
 	'the secret without a login works, too');
 is(restored_value($backups, 'k'), 'secret', '... and has the newest write');
+like(run_command(@saver, '-p', $leader->port, 'backup', $backups->dir, '--drill', "$dir/drill")->{err},
+	qr/a drill compares .* permission monitor/, 'a refused drill says why it needs more than a backup');
 my @driller = as_user($leader, 'driller', '--backup', '--monitor');
 is(run_command(@driller, '-p', $leader->port, 'backup', $backups->dir, '--drill', "$dir/drill")->{err}, '',
 	'a drill needs --monitor besides');

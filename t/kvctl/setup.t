@@ -108,6 +108,9 @@ my $to_leader = qr/ask the leader: kvctl -h 127\.0\.0\.1 -p (?:$port[1]|$port[2]
 ok(poll_until(
 	sub { 2 == grep { kvctl('-D', "$dir/d$_", qw(--format table hotkeys))->{err} =~ $to_leader } 1 .. 3 }, 60,
 	'two hints'), 'hotkeys at a follower names the leader');
+ok(poll_until(
+	sub { 2 == grep { kvctl('-D', "$dir/d$_", qw(--format table slow))->{err} =~ /leader: kvctl -h .* slow/ } 1 .. 3 },
+	60, 'two hints'), '... and so does slow');
 like(as_client(@login, 'kvctl --timeout 60s user add shop shop:=rw >shop.password', 'chmod 600 shop.password',
 	'KVD_USER=shop KVD_PASSWORD_FILE=shop.password kvctl --timeout 60s lock job true')->{err},
 	qr/user grant USER 'lock:/, 'a denied lock names the grant that it needs');
@@ -149,7 +152,9 @@ refused('--time needs --restore', 'install', bundle(1), '-D', "$dir/absent", qw(
 stop_all();
 remove_tree(glob "$dir/d[0-9]");
 is(kvctl('setup', @restore, '--time', '2001-01-01 00:00')->{code}, 2, 'a time before the backups is refused');
-setup(@restore, '--backup', $good);
+my $advice = setup(@restore, '--backup', $good);
+unlike($advice, qr/kvctl start|cluster add|Compare/, '... advises no step that the bundles make needless');
+like($advice, qr/passwords.*new folder.*other bundles/s, '... but those that are left');
 wait_for_voters(1);
 for my $n (2, 3, 2) {
 	kvctl(qw(stop -D), "$dir/d$n");

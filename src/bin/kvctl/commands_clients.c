@@ -249,9 +249,8 @@ run_clients(Ctl *ctl, const Args *a)
 	return end_connections(ctl, "ID", a->positional[1].data);
 }
 
-/* A follower's list lacks the requests that it forwards, so it is usually empty. ROLE names its leader. */
-static void
-point_to_leader(Ctl *ctl)
+void
+point_to_leader(Ctl *ctl, const char *why, const char *command)
 {
 	kv_bytes word = kv_str("ROLE");
 	kv_answer *role = NULL;
@@ -261,10 +260,9 @@ point_to_leader(Ctl *ctl)
 		return;
 	if (role->count > 2 && slice_eq(slice_kv(role->elements[0].text), slice_str("slave")) &&
 		role->elements[2].integer > 0) {
-		snprintf(text, sizeof text,
-				 "a follower counts only its local reads; ask the leader: kvctl -h %.*s -p %d hotkeys",
+		snprintf(text, sizeof text, "%s; ask the leader: kvctl -h %.*s -p %d %s", why,
 				 (int) role->elements[1].text.len, (const char *) role->elements[1].text.data,
-				 (int) role->elements[2].integer);
+				 (int) role->elements[2].integer, command);
 		ctl_warn(ctl, text);
 	}
 	kv_answer_free(role);
@@ -288,6 +286,6 @@ run_hotkeys(Ctl *ctl, const Args *a)
 	show_members(&ctl->out, keys, columns, COUNT(columns));
 	kv_answer_free(keys);
 	if (output_is_table(&ctl->out))
-		point_to_leader(ctl);
+		point_to_leader(ctl, "a follower counts only its local reads", "hotkeys");
 	return EXIT_DONE;
 }

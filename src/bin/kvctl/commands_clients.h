@@ -15,6 +15,8 @@ int run_limit(Ctl *ctl, const Args *a);
 
 /* Sends a Redis command. Returns an exit code. *out is for kv_answer_free(); NULL: a failure was printed. */
 int ask_words(Ctl *ctl, const kv_bytes *words, int n, kv_answer **out);
+/* At a follower, warns with the command that asks the leader. Elsewhere it does nothing. */
+void point_to_leader(Ctl *ctl, const char *why, const char *command);
 
 /* These answer with an array of maps, for kv_answer_free(). They return an exit code, and have printed any failure. */
 int ask_connections(Ctl *ctl, kv_answer **out);

@@ -275,7 +275,8 @@ report(const Restoring *r)
 			 kept == 1 ? "key was" : "keys were", kept == 1 ? "it" : "them");
 	if (kept > 0)
 		ctl_warn(r->ctl, text);
-	output_fact(&r->ctl->out, "keys", CELL_OF_U64(r->keys - kept), NULL);
+	snprintf(text, sizeof text, "OK (%" PRIu64 " restored)", r->keys - kept);
+	output_fact(&r->ctl->out, "keys", CELL_OF_U64(r->keys - kept), text);
 }
 
 /* Only --missing takes all by default, because it neither deletes nor refuses what the server has. named -1: none. */

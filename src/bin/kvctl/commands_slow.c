@@ -3,6 +3,7 @@
  */
 #include <time.h>
 
+#include "commands_clients.h"
 #include "common/escape.h"
 #include "common/integer.h"
 #include "kvctl.h"
@@ -165,5 +166,7 @@ run_slow(Ctl *ctl, const Args *a)
 	else if (!resets)
 		show_for_programs(ctl, entries);
 	kv_answer_free(entries);
+	if (!resets && output_is_table(&ctl->out))
+		point_to_leader(ctl, "a follower does not know why a forwarded request was slow", "slow");
 	return EXIT_DONE;
 }

@@ -58,6 +58,9 @@ ask_hash(kv_client *client, Contents *c)
 		c->at = p != NULL ? strtoull(p, NULL, 10) : 0;
 	}
 	kv_value_free(&text);
+	if (code == KV_DENIED)
+		return status_prefix((Status) code,
+							 "a drill compares the backup with the result of kvctl cluster check");
 	if (code == KV_OK && c->at == 0)
 		code = status_fail(ST_USAGE,
 						   "the server does not report the hash of its contents: it is an older release");
