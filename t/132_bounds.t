@@ -265,4 +265,19 @@ subtest 'MEASURE_MS' => sub {
 	$_->stop for @shards;
 };
 
+subtest 'OWNERSHIP_BASES_MAX' => sub {
+	my @shards = map { Kvd::Test->new("bases$_")->init(port => keep_port())->start } 1 .. 3;
+	($node) = @shards;
+	my $change = sub { is($node->kvctl('shard', @_)->{code}, 0, "shard @_"); Kvd::Shards::wait_moves($node) };
+	fill_prefix(redis(), 'k', 1, 100, 1000);
+	$change->(qw(add s2), '127.0.0.1:' . $shards[1]->port);
+	$change->(move => $_, qw(k l)) for qw(s2 s1);
+	$node->kvctl(qw(shard move s2 k l));
+	poll_until(sub { $node->kvctl(qw(shard moves))->{out} =~ /too many moves.* new one$/m }, 60, 'the reason');
+	is(redis()->call(qw(SET k1 v)), 'OK', 'the source serves the range of a move that cannot end');
+	$change->(@$_) for ['cancel'], [ qw(add s3), '127.0.0.1:' . $shards[2]->port ], [qw(remove s2)], [qw(move s3 k l)];
+	is(redis()->call(qw(GET k1)), 'v', 'a new shard takes it');
+	$_->stop for @shards;
+};
+
 done_testing;

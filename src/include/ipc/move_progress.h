@@ -29,6 +29,7 @@ typedef enum MoveTrouble {
 	MOVE_CLOCKS,    /* the two shards' times differ: keys would live longer or shorter than they should */
 	MOVE_PACED,     /* it does: the source slows writes to the range, which are faster than the copy */
 	MOVE_RANGES,    /* this shard still works on range deletions that have come */
+	MOVE_NO_BASES,  /* this shard cannot raise its versions again: OWNERSHIP_BASES_MAX */
 	MOVE_TROUBLES
 } MoveTrouble;
 

@@ -11,6 +11,7 @@
 
 #include "common/elog.h"
 #include "ipc/move_progress.h"
+#include "ipc/scaled_bound.h"
 #include "ipc/stop_point.h"
 #include "mover_internal.h"
 #include "port/clock.h"
@@ -41,6 +42,8 @@
 /* Freezes that came to nothing: the next one waits, so that clients do not wait all the time. */
 #define FREEZE_PAUSE_US 50000
 #define FREEZE_PAUSE_MAX_US 5000000
+/* The last bases are for ranges that their source has given up, and that nobody would serve otherwise. */
+#define BASES_FOR_COPIES scaled_bound(OWNERSHIP_BASES_MAX - 16)
 
 static struct {
 	bool busy;
@@ -60,6 +63,7 @@ static struct {
 	uint64_t ranges, told_ranges; /* range deletions below are in this shard's log; and the source knows */
 	MovePace pace;
 	int freezes;
+	bool handed_over; /* the source has given the range up */
 	Welcome welcome;
 	/* what goes wrong */
 	uint64_t retry_us, complained_ns;
@@ -132,6 +136,7 @@ begin(uint32_t generation)
 	job.pace = (MovePace){ 0 };
 	job.rest_us = 0;
 	job.freezes = 0;
+	job.handed_over = false;
 	job.welcome = (Welcome){ 0 };
 	mover_begin(&job.mover, r->move, r->other, o->self, &r->start, &end, job.wish == MAP_END);
 	source_choose(r->other);
@@ -199,6 +204,7 @@ log_step(void)
 
 	KV_TRY(kvstore_shard_step(job.generation, s, LOG_MS, &position));
 	look_here(s, position, &told);
+	job.handed_over |= s->kind == STEP_OWN;
 	if (s->kind == STEP_COMING && told.view.state == RANGE_COMING) {
 		if (told.view.attempt != position)
 			return status_fail(ST_NOT_LEADER, "another node has taken over the move");
@@ -514,10 +520,21 @@ is_overtaken(uint32_t generation)
 		   (job.wish == MAP_REST && job.mover.wants == MOVER_ASK && job.mover.step.kind == STEP_FREEZE);
 }
 
+static bool
+lacks_base(void)
+{
+	uint64_t number;
+
+	return job.mover.wants == MOVER_LOG && job.mover.step.kind == STEP_NEWBASE &&
+		   shard_table(&number)->bases >= (job.handed_over ? OWNERSHIP_BASES_MAX : BASES_FOR_COPIES);
+}
+
 /* This shard's own clients need what is left of the disk, and may delete ranges. */
 static MoveTrouble
 lack(void)
 {
+	if (lacks_base())
+		return MOVE_NO_BASES;
 	if (!copies() && (job.mover.wants != MOVER_ASK || job.mover.step.kind != STEP_FREEZE))
 		return MOVE_NO_TROUBLE; /* somebody waits for the move */
 	if (!kvstore_has_room())
@@ -531,7 +548,7 @@ wait_for_room(void)
 {
 	MoveTrouble now = lack();
 
-	if (now == MOVE_NO_ROOM)
+	if (now == MOVE_NO_ROOM || now == MOVE_NO_BASES)
 		complain(now, "");
 	else if (now != job.lacks)
 		move_progress_trouble(now);
