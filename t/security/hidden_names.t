@@ -100,6 +100,11 @@ is_deeply(redis($node, @app)->call('SCAN', $cursor, qw(MATCH hr:*)), [ 0, [ map 
 like(redis($node, @outsider)->call('SCAN', $cursor, 'MATCH', $_), qr/\ANOPERM /, "$_ is refused")
 	for 'hr:mallorx*', 'hr:mallory*';
 
+$admin->call(qw(KVD LIMIT 0 hr: QUOTA 1000000));
+is(redis($node, @outsider)->call(qw(KVD CACHES HERE))->[0], 0, 'no checksum gives the prefixes of limits away');
+ok($_->call(qw(KVD CACHES HERE))->[0], '... but those who may list them get it')
+	for $admin, map { redis($node, user($node, "the$_", "--$_")) } qw(admin monitor);
+
 # Returns the answers to ann's requests that name a forbidden key, by request. Some also name her key $own.
 sub answers_about
 {

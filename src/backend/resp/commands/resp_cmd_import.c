@@ -126,6 +126,16 @@ get_or_empty(Txn *t, Slice key, Entry *e)
 	return st == ST_NOT_FOUND ? ST_OK : st;
 }
 
+/* A checksum would confirm guesses at the prefixes of others. Only those who may list the limits need it. */
+static uint32_t
+checksum_of_limits(Slice table)
+{
+	(void) rights_look();
+	if (table.len <= 1 || (my_client->rights.cluster & RIGHT_MONITOR) == 0)
+		return 0;
+	return crc32c(0, table.data, table.len);
+}
+
 /* TxnBody. Below the feature level of the counts, the version of the table stands for them. */
 static Status
 tell_caches(Txn *t, void *question)
@@ -138,7 +148,7 @@ tell_caches(Txn *t, void *question)
 	KV_TRY(get_or_empty(t, size_limits_key(), &e));
 	uncounted = kvstore_level_allows(LEVEL_CONFINED) ? 0 : e.version;
 	KV_TRY(resp_array(k, 1 + 2 * RESP_DATABASES));
-	KV_TRY(resp_int(k, e.value.len > 1 ? crc32c(0, e.value.data, e.value.len) : 0));
+	KV_TRY(resp_int(k, checksum_of_limits(e.value)));
 	KV_TRY(get_or_empty(t, new_caches_key(), &e));
 	for (size_t i = 0; i < RESP_DATABASES; i++) {
 		KV_TRY(resp_int(k, (int64_t) (e.value.len == NEW_CACHES_SIZE
