@@ -44,6 +44,8 @@ sub count_in_pipeline
 	return;
 }
 poll_until(sub { $links->counts('b1>a1')->{back} >= 500_000 }, 60, 'the copy to begin');
+like($_->kvctl(qw(shard moves))->{out}, qr/\t$slot-$slot\t[34]\d{6}\t/, $_->name . ' tells the size of the move')
+	for $source, $target;
 cmp_ok($disk->cost(sub { count_in_pipeline($redis) })->{syncs}, '<', 25, 'a pipeline shares syncs during the move');
 $links->set('b1>a1', back_limit => 0);
 poll_until(sub {

@@ -56,6 +56,7 @@ number_or_none(const char *text)
 /* As the mover tells it; empty: not known. */
 typedef struct MoveDone {
 	char phase[16], done[24], rate[24], trouble[128];
+	uint64_t bytes; /* of the whole range; 0: not known */
 } MoveDone;
 
 /* From the row of this move in the table that a node gives. False: it does not work on it. */
@@ -69,8 +70,11 @@ find_move(char *text, const char *move, MoveDone *out)
 		return false;
 	table_open(&m, behind);
 	while (table_next(&m)) {
-		if (strcmp(cell(&m, "move"), move) != 0 ||
-			(cell(&m, "phase")[0] == '\0' && cell(&m, "trouble")[0] == '\0'))
+		if (strcmp(cell(&m, "move"), move) != 0)
+			continue;
+		if (out->bytes == 0)
+			out->bytes = strtoull(cell(&m, "bytes"), NULL, 10);
+		if (cell(&m, "phase")[0] == '\0' && cell(&m, "trouble")[0] == '\0')
 			continue;
 		snprintf(out->phase, sizeof out->phase, "%s", cell(&m, "phase"));
 		snprintf(out->done, sizeof out->done, "%s", cell(&m, "done"));
@@ -101,6 +105,16 @@ ask_for_move(kv_client *node, kv_bytes address, void *arg)
 			find_move(text.data, s->move, s->out);
 	kv_value_free(&text);
 	return found;
+}
+
+/* NodeAsk: each node of the source knows the size. */
+static bool
+ask_for_size(kv_client *node, kv_bytes address, void *arg)
+{
+	const MoveSearch *s = arg;
+
+	(void) ask_for_move(node, address, arg);
+	return s->out->bytes != 0;
 }
 
 /* NodeAsk */
@@ -141,6 +155,8 @@ ask_about_move(kv_client *like, const kv_shard_map *map, const Table *m, MoveDon
 {
 	const char *const shard[] = { cell(m, "from"), cell(m, "to") };
 
+	if (out->bytes == 0)
+		(void) ask_shard(like, map, shard[0], ask_for_size, &(MoveSearch){ cell(m, "move"), out });
 	if (ask_shard(like, map, shard[1], ask_for_move, &(MoveSearch){ cell(m, "move"), out })) {
 		if (strcmp(out->trouble, "this shard cannot write") == 0)
 			add_advice(like, shard[1], out);
@@ -166,18 +182,20 @@ time_left(uint64_t bytes, const MoveDone *d, char *out, size_t size)
 static void
 show_move(Ctl *ctl, const Table *m, const MoveDone *d)
 {
-	uint64_t bytes = strtoull(cell(m, "bytes"), NULL, 10);
-	char size[32], done[32] = "", rate[40] = "", left[32], state[160];
+	uint64_t bytes = d->bytes, copied = strtoull(d->done, NULL, 10);
+	char size[32] = "", done[32] = "", rate[40] = "", left[32], state[160];
 
 	if (!output_is_table(&ctl->out)) {
 		output_row(&ctl->out,
 				   (Cell[]){ number_or_none(cell(m, "move")), CELL_OF_STR(cell(m, "state")),
 							 CELL_OF_STR(cell(m, "from")), CELL_OF_STR(cell(m, "to")),
-							 CELL_OF_STR(cell(m, "range")), number_or_none(cell(m, "bytes")),
-							 number_or_none(d->done), number_or_none(d->rate), CELL_OF_STR(d->trouble) });
+							 CELL_OF_STR(cell(m, "range")), CELL_OF_U64(bytes), number_or_none(d->done),
+							 number_or_none(d->rate), CELL_OF_STR(d->trouble) });
 		return;
 	}
-	size_text((double) bytes, size, sizeof size);
+	/* The copy also carries a header for each key, and later writes. */
+	if (bytes != 0)
+		size_text((double) (copied > bytes ? copied : bytes), size, sizeof size);
 	if (d->done[0] != '\0')
 		size_text(strtod(d->done, NULL), done, sizeof done);
 	if (strtoull(d->rate, NULL, 10) > 0) {
@@ -208,7 +226,7 @@ show_moves(Ctl *ctl, kv_client *client, const kv_shard_map *map, Table *m)
 	}
 	output_begin(&ctl->out, 9, output_is_table(&ctl->out) ? people : programs);
 	while (table_next(m)) {
-		MoveDone d = { 0 };
+		MoveDone d = { .bytes = strtoull(cell(m, "bytes"), NULL, 10) };
 
 		if (map != NULL && cell(m, "move")[0] != '\0')
 			ask_about_move(client, map, m, &d);

@@ -83,6 +83,9 @@ KV_CHECK Status users_are_there(Slice addresses);
 /* The leader of another shard takes over the home's users. `home`: its addresses. *same: this shard has them now. */
 KV_CHECK Status users_copy(ShardLink *l, Slice home, uint32_t generation, int timeout_ms, bool *same);
 
+/* ---- pieces.c: an estimate that reads no keys, and includes old versions. 0 if it fails. */
+uint64_t range_size_here(const Cut *start, const Cut *end);
+
 /* ---- even.c: the home. Plan moves after which each shard has its share. What asking the shards fails with. */
 /* notes: gets sentences on why the shards stay uneven, and on what clients may notice. */
 KV_CHECK Status even_plan(Home *h, Buf *notes);

@@ -66,6 +66,19 @@ size_between(const Cut *start, const Cut *end, uint64_t *bytes)
 	return measure(stored_bytes, NULL, start, end, bytes);
 }
 
+uint64_t
+range_size_here(const Cut *start, const Cut *end)
+{
+	uint64_t bytes;
+	Snapshot s;
+	Status st;
+
+	kvstore_begin_read(&s, 0);
+	st = size_between(start, end, &bytes);
+	kvstore_end_read();
+	return st == ST_OK ? bytes : 0;
+}
+
 /* ---- pieces */
 
 static Status

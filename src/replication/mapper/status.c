@@ -90,6 +90,18 @@ put_progress(const MoveProgress *p, Buf *text)
 					  move_trouble_text(p->trouble));
 }
 
+/* The map has no size for a move that an operator has asked for. Its source tells one once it has begun. */
+static uint64_t
+size_of_move(const HomeMove *m)
+{
+	uint64_t number;
+	const Ownership *o = shard_table(&number);
+
+	if (m->bytes != 0 || m->state != HOME_MOVES || o == NULL || o->self != m->from)
+		return m->bytes;
+	return range_size_here(&m->start, &m->end);
+}
+
 Status
 put_moves_table(const Home *h, Buf *text)
 {
@@ -110,7 +122,7 @@ put_moves_table(const Home *h, Buf *text)
 		KV_TRY(put_name(h, m[i].to, text));
 		KV_TRY(buf_append(text, "\t", 1));
 		KV_TRY(put_range(h, &m[i].start, &m[i].end, text));
-		KV_TRY(buf_printf(text, "\t%llu", (unsigned long long) m[i].bytes));
+		KV_TRY(buf_printf(text, "\t%llu", (unsigned long long) size_of_move(&m[i])));
 		KV_TRY(put_progress(m[i].move != 0 && m[i].move == p.move ? &p : NULL, text));
 	}
 	return ST_OK;
