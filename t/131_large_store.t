@@ -17,7 +17,7 @@ use Kvd::Test;
 Kvd::Disk->or_skip;
 
 subtest 'a start knows the deadlines without reading the tables' => sub {
-	my $node = Kvd::Test->new('start')->init(memtable_size => '64MB')->start;
+	my $node = Kvd::Test->new('start')->init(memtable_size => '64MB', l0_trigger => 10)->start;
 	my $redis = Kvd::Redis->new($node->port);
 	for my $round (1 .. 24) {
 		$redis->ask(map { [ 'SET', "k$round:$_", 'v' x 900, $_ % 2 ? qw(EX 100000) : () ] } 1 .. 1000);
@@ -58,6 +58,15 @@ subtest 'a start knows the deadlines without reading the tables' => sub {
 	like($node->log, qr/memtables were not flushed/, '... gives that flush up');
 	$disk->set(sync_us => 0);
 	is(Kvd::Redis->new($node->start->port)->call('DBSIZE'), 21_601, '... and loses nothing');
+	$node->client->checkpoint;
+	$node->kvctl(qw(config set block_cache_size 2MB));
+
+	local $ENV{KVD_TEST_BOUNDS_SHIFT} = 6;
+	$redis = Kvd::Redis->new($node->restart->port);
+	$redis->call('DEL', map { my $r = $_; map {"k$r:${_}5"} 1 .. 99 } 1 .. 12);
+	ok(poll_until(sub { $node->client->stats->{'flush.count'} }, 60, 'a flush'), 'with little memory it flushes');
+	$node->kill9('postmaster');
+	cmp_ok($disk->forget->cost(sub { $node->start })->{bytes}, '<', $tables / 50, '... so a crash costs no more');
 	$node->stop;
 };
 

@@ -10,19 +10,7 @@
 #include "port/proc.h"
 #include "postmaster_internal.h"
 #include "replication/consensus.h"
-#include "storage/prefetch.h"
-
-/* Docker kills a server after 10 seconds. */
-#define LAST_FLUSH_MS 4000
-
-/* The engine still runs when this process ends, and nothing further is committed. */
-static void
-shorten_next_start(void)
-{
-	if (!kvstore_no_space() && kvstore_replay_is_costly() && kvstore_checkpoint(LAST_FLUSH_MS) != ST_OK)
-		elog(LOG_LEVEL_LOG, "the memtables were not flushed within %d ms, so the next start replays their log",
-			 LAST_FLUSH_MS);
-}
+#include "storage/replay_cost.h"
 
 static void
 on_retire(int signo)
@@ -50,7 +38,7 @@ consensus_main(void)
 		consensus_turn();
 	}
 	consensus_stop();
-	shorten_next_start();
+	replay_cost_before_stop();
 	procslot_detach();
 	child_exit(0);
 }

@@ -32,12 +32,14 @@
 /* A piece of log that reads a cold disk could take seconds. It ends early, so that its first writers get answers. */
 #define PIECE_PREFETCHES 2
 
-/* The lookups of this process, and how many of them are in `replay_reads`. */
-static PROCESS_LOCAL uint32_t reads, reads_published;
+/* The lookups of this process that no memtable has answered, and that `replay_reads` lacks. */
+static PROCESS_LOCAL uint32_t table_reads;
 
 void
 apply_count_read(void)
 {
+	static PROCESS_LOCAL uint32_t reads;
+
 	if (++reads % PROGRESS_READS == 0)
 		critical_progress();
 }
@@ -51,11 +53,14 @@ static Status
 state_get(const Op *op, Lsn below, Entry *out)
 {
 	const Superversion *sv = atomic_load_explicit(&kvs->current, memory_order_acquire);
+	bool whole = op_needs_value(op);
+	Status st;
 
 	apply_count_read();
-	if (op_needs_value(op))
-		return superversion_get(sv, op->key, below, out);
-	KV_TRY(superversion_peek(sv, op->key, below, out));
+	st = whole ? superversion_get(sv, op->key, below, out) : superversion_peek(sv, op->key, below, out);
+	table_reads += st != ST_OK || out->version < sv->version->flushed;
+	if (st != ST_OK || whole)
+		return st;
 	if (op->kind == OP_TOUCH && out->value.data == NULL && !same_value_wanted(sv, out->value.len))
 		return superversion_get(sv, op->key, below, out); /* it is to be copied */
 	return ST_OK;
@@ -196,9 +201,9 @@ apply_publish(void)
 	batch_flush();
 	atomic_fetch_add_explicit(&kvs->applied_records, batch.records, memory_order_relaxed);
 	atomic_fetch_add_explicit(&kvs->applied_ops, batch.ops, memory_order_relaxed);
-	if (reads != reads_published)
-		atomic_fetch_add_explicit(&kvs->replay_reads, reads - reads_published, memory_order_relaxed);
-	reads_published = reads;
+	if (table_reads > 0)
+		atomic_fetch_add_explicit(&kvs->replay_reads, table_reads, memory_order_relaxed);
+	table_reads = 0;
 	batch.records = batch.ops = 0;
 	apply_set_moment(batch.at, batch.time, batch.revision);
 	apply_note_progress();

@@ -5,7 +5,6 @@
  */
 #include "apply_prefetch.h"
 
-#include "ipc/epoch.h"
 #include "ipc/procslot.h"
 #include "kvstore_internal.h"
 #include "port/clock.h"
@@ -13,9 +12,6 @@
 
 /* Where few operations read, a search for them ends after so much log. */
 #define LOG_AHEAD ((Lsn) 1 << 20)
-/* A cold lookup reads about so many bytes. Fewer tables than TABLE_BYTES_LEAST are read quickly in any case. */
-#define LOOKUP_BYTES 8192
-#define TABLE_BYTES_LEAST (UINT64_C(16) << 20)
 
 static bool
 add_record(Prefetch *p, const WalRecord *rec, Lsn from)
@@ -81,20 +77,4 @@ kvstore_apply_cold_ms(void)
 	uint64_t since = atomic_load(&kvs->apply_cold_ms);
 
 	return since != 0 ? clock_mono_ms() - since : 0;
-}
-
-bool
-kvstore_replay_is_costly(void)
-{
-	const Superversion *sv;
-	uint64_t bytes;
-	bool flushing;
-
-	epoch_enter();
-	sv = atomic_load_explicit(&kvs->current, memory_order_acquire);
-	bytes = lsm_bytes(sv->version);
-	flushing = sv->nfrozen > 0; /* their lookups are no longer known */
-	epoch_leave();
-	return bytes >= TABLE_BYTES_LEAST &&
-		   (flushing || atomic_load(&kvs->replay_reads) * LOOKUP_BYTES > bytes / 100);
 }

@@ -22,6 +22,7 @@
 #include "port/fs.h"
 #include "storage/hold.h"
 #include "storage/read_time.h"
+#include "storage/replay_cost.h"
 #include "storage/size_limit.h"
 
 #define RETRY_US 1000          /* a publication waits for readers to let go: pins last a request */
@@ -700,6 +701,7 @@ kvstore_walwriter_step(uint32_t *sleep_ms)
 	procslot_reap(kvstore_slot_cleared);
 	delegate_collect();
 	worked |= commit_serve_delegated();
+	replay_cost_check(now_ms);
 	bound_log();
 	replica_drop_unclaimed_hash();
 	space_check(now_ms);

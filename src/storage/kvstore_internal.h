@@ -208,7 +208,7 @@ typedef struct KvShared {
 	_Alignas(64) Throttle throttle;
 	/* -- figures; writers: holder of APPLY, and for condition_failures also ahead.c */
 	_Alignas(64) _Atomic uint64_t applied_records, applied_ops, freezes, stalls, condition_failures;
-	_Atomic uint64_t replay_reads; /* holder of APPLY: about so many lookups have gone into the active memtable */
+	_Atomic uint64_t replay_reads; /* holder of APPLY: the active memtable has cost about so many lookups in tables */
 	_Atomic uint64_t session_repeats, session_refusals; /* stamped groups met again; without a session */
 	_Atomic uint64_t range_deletes;
 	/* Backends: a ring of the range deletions that were admitted last. Each is an account << 32 | bytes of keys. */

@@ -67,7 +67,5 @@ void forecast_prefetch(Lsn at);
 
 /* For how long has apply not caught up, since it waited for the disk? 0: it has caught up. */
 uint64_t kvstore_apply_cold_ms(void);
-/* Could the next start read more than 1 % of the tables, because it repeats the lookups of the unflushed log? */
-bool kvstore_replay_is_costly(void);
 
 #endif
