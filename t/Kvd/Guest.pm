@@ -19,7 +19,7 @@ C<recipe(PAGE, TEXT)> is the first block of code on a page that contains the tex
 root, and returns what C<run_command> does. C<ok> tests that they succeed, and returns their output. C<until> repeats
 them until they succeed.
 
-Without F</dev/kvm> the guest is emulated, and some twenty times slower. C<%Kvd::Guest::SETTINGS> suit that.
+Without KVM the guest is emulated, and some twenty times slower. C<%Kvd::Guest::SETTINGS> suit that.
 
 =cut
 
@@ -100,13 +100,16 @@ sub start
 	return $self;
 }
 
+# Some virtual machines have the device without the processor's support, and a guest then hangs as it boots.
+sub has_kvm { return -w '/dev/kvm' && slurp('/proc/cpuinfo') =~ /\b(?:vmx|svm)\b/ }
+
 sub boot
 {
 	my ($class, %o) = @_;
 	my $self = bless { port => keep_port(), log => test_dir() . '/guest.log' }, $class;
 	my @drives = ("file=$IMAGE/disk,cache=unsafe" . ($o{keeps_changes} ? '' : ',snapshot=on'), @{ $o{drives} // [] });
 	$self->{pid} = start_command({ out => $self->{log}, err => $self->{log} }, 'qemu-system-x86_64',
-		-w '/dev/kvm' ? qw(-accel kvm -cpu host -smp 2) : qw(-accel tcg -cpu Nehalem -smp 1),
+		has_kvm() ? qw(-accel kvm -cpu host -smp 2) : qw(-accel tcg -cpu Nehalem -smp 1),
 		qw(-m 4096 -nodefaults -display none -device virtio-rng-pci), '-serial', "file:$self->{log}.console",
 		'-kernel', "$IMAGE/kernel", '-initrd', "$IMAGE/initrd",
 		'-append', 'root=/dev/vda rw console=ttyS0 quiet net.ifnames=0 mitigations=off norandmaps apparmor=0 audit=0',
