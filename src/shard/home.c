@@ -86,7 +86,28 @@ home_id(const ShardMap *m)
 	return n > 0 ? s[0].id : 0;
 }
 
+bool
+home_has_run(const Home *h, uint16_t id)
+{
+	size_t n;
+	const ShardInfo *s = shard_map_shard(&h->map, id);
+
+	return s != NULL && home_shards(h)[s - infos(h, &n)].has_run;
+}
+
 /* ---- shards */
+
+bool
+home_set_has_run(Home *h, uint16_t id)
+{
+	size_t n;
+	const ShardInfo *s = shard_map_shard(&h->map, id);
+
+	if (s == NULL || home_has_run(h, id))
+		return false;
+	home_shards(h)[s - infos(h, &n)].has_run = true;
+	return true;
+}
 
 static Status
 check_addresses(const Home *h, uint16_t self, Slice addresses)
@@ -131,7 +152,7 @@ home_begin(Home *h, Slice name, Slice addresses, Placement placement)
 	ShardRange all = { .shard = 1 };
 
 	h->map.placement = placement;
-	KV_TRY(append_shard(h, 1, name, addresses, (HomeShard){ HOME_WEIGHT, true, 0 }));
+	KV_TRY(append_shard(h, 1, name, addresses, (HomeShard){ HOME_WEIGHT, true, 0, false }));
 	return buf_append(&h->map.ranges, &all, sizeof all);
 }
 
@@ -172,7 +193,7 @@ home_add(Home *h, Slice name, Slice addresses, uint16_t weight, uint16_t *id)
 	KV_TRY(check_addresses(h, 0, addresses));
 	KV_TRY(check_reach(h, addresses));
 	*id = (uint16_t) (h->last_shard + 1);
-	return append_shard(h, *id, name, addresses, (HomeShard){ weight, false, 0 });
+	return append_shard(h, *id, name, addresses, (HomeShard){ weight, false, 0, false });
 }
 
 /* Does any move concern it? */

@@ -12,6 +12,7 @@ use FindBin;
 use lib "$FindBin::Bin/..";
 use Kvd::Test;
 use Kvd::Proto qw(:all);
+use Kvd::Redis;
 use Kvd::Shards;
 
 sub map_of
@@ -19,6 +20,13 @@ sub map_of
 	my ($node) = @_;
 	my $r = $node->client->call($CMD{SHARDS}, '');
 	return $r->{status} eq 'OK' ? $r->{payload} : $r->{status};
+}
+
+# The map changes once for each shard, to note that it has run.
+sub wait_for_notes
+{
+	my (@nodes) = @_;
+	return poll_until(sub { !grep { unpack('x8 Q<', map_of($_)) != 1 + @nodes } @nodes }, 60, 'the same map');
 }
 
 # --- settings --------------------------------------------------------------------------------------
@@ -43,11 +51,12 @@ refused(qr/Use placement = hashed/, 'shards=a=h:1 b=h:2', 'shard=a', 'placement=
 
 my $shards = Kvd::Shards->new(3)->start;
 my @nodes = $shards->nodes;
+wait_for_notes(@nodes);
 my @maps = map { map_of($_) } @nodes;
 is(unpack('v', $maps[$_]), $_ + 1, "node of shard $_ knows its own shard") for 0 .. 2;
 is(substr($maps[$_], 8), substr($maps[0], 8), "... and has the same map as the others") for 1, 2;
 my ($version, $placement, $zero, $count, $ranges) = unpack 'x8 Q< C C v V', $maps[0];
-is("$version $placement $zero $count $ranges", '1 1 0 3 3', 'three shards, hashed, three ranges');
+is("$version $placement $zero $count $ranges", '4 1 0 3 3', 'three shards, hashed, three ranges');
 
 my $r = $nodes[1]->kvctl('shard', '--format', 'tsv');
 is($r->{code}, 0, 'kvctl shard') or diag $r->{err};
@@ -80,6 +89,47 @@ is(map_of($alone), "\0" x 24, '... and has no map');
 like($alone->kvctl('shard', '--format', 'table')->{out}, qr/one shard, which has all keys/, 'kvctl shard says so');
 
 is($_->stop, 0, 'stop') for @nodes, $alone;
+
+# --- a lost directory ------------------------------------------------------------------------------
+
+run_command('rm', '-rf', map { $_->dir } @nodes);
+my $secret = test_dir() . '/secret';
+run_command(kvd_bin('kvd'), '--make-secret', $secret);
+$shards = Kvd::Shards->new(2, peer_secret_file => $secret)->start;
+wait_for_notes($shards->nodes);
+is($shards->node('a')->kvctl(qw(user add app =rw))->{code}, 0, 'a user');
+
+sub start_empty
+{
+	my ($node) = @_;
+	my $settings = slurp($node->dir . '/kvd.conf');
+	$node->stop;
+	run_command('rm', '-rf', $node->dir);
+	mkdir $node->dir, 0700;
+	spew($node->dir . '/kvd.conf', "${settings}first_user = admin\nfirst_password_file = '$secret'\n");
+	return $node->start;
+}
+
+for my $names ([qw(b a)], [qw(a b)]) {
+	my ($lost, $other) = map { $shards->node($_) } @$names;
+	my $key = $shards->key_of($lost->name);
+	my $refuses = sub { eval { poll_until(sub { ($lost->client->get($key)->{text} // '') =~ /has run before/ }, 20) } };
+	start_empty($lost);
+	ok($refuses->(), "an empty directory does not serve as shard $names->[0]");
+	$other->stop;
+	start_empty($lost);
+	Kvd::Shards::wait_founded($lost);
+	$other->start;
+	ok($refuses->(), '... also if the other shard starts later');
+	ok((grep { $_ eq 'app' } @{ Kvd::Redis->new($other->port)->call(qw(ACL USERS)) }), '... which keeps its users');
+	$lost->stop;
+	like($lost->start->kvctl('put', $key, 'v')->{err}, qr/restore a backup.*remove kvd\.copy/s, '... with advice');
+	unlink $lost->dir . '/kvd.copy';
+	ok(poll_until(sub { $other->kvctl('put', $key, 'v')->{code} == 0 }, 60), '... which lets it continue');
+	poll_until(sub { grep { $_ eq 'app' } @{ Kvd::Redis->new($lost->port)->call(qw(ACL USERS)) } }, 60, 'the users')
+		if $lost->name eq 'b';
+}
+$_->stop for $shards->nodes;
 
 # --- make shards -----------------------------------------------------------------------------------
 {

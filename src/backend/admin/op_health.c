@@ -29,7 +29,7 @@ static const char *
 data(const ReplView *v)
 {
 	if (shard_number() != 0 && claim_serves() != ST_OK)
-		return "this node is a copy of a shard whose original may be running";
+		return "this node is a copy of a shard whose original may be running, or has lost its data";
 	if (v->recovering)
 		return "this node lost log to damage and is getting it back from another one";
 	if (v->fetching)

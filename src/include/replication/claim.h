@@ -15,7 +15,7 @@
 
 /* The data was restored or recovered, and the shard has not taken its place among the others since. */
 #define CLAIM_RESTORED_FILE "kvd.restored"
-/* The original was found running. The file says where, for people. */
+/* The original was found running, or this directory is a new one in its place. The file says which. */
 #define CLAIM_COPY_FILE "kvd.copy"
 
 typedef enum ClaimState {

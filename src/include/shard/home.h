@@ -22,6 +22,7 @@
 #define HOME_MOVES_MAX 1024
 #define HOME_WEIGHT 100 /* of a shard whose share nobody has said */
 #define HOME_WEIGHT_MAX 10000
+#define HOME_FIRST_VERSION 1 /* of the map that each shard makes from its settings */
 
 /* Stored: never renumber. */
 typedef enum HomeMoveState {
@@ -42,6 +43,8 @@ typedef struct HomeShard {
 	uint16_t weight; /* its share of the data, relative to the others'; 0: it is being emptied */
 	bool founded;    /* its nodes know that they belong to this set */
 	uint8_t down; /* bit i: its leader does not reach the node at address i + 1; address 0 is the leader's */
+	/* It has stored a later map than the first. A directory of this shard with only the first map is not the same. */
+	bool has_run;
 } HomeShard;
 
 #define HOME_DOWN_BITS 8 /* later nodes are taken to be up */
@@ -96,6 +99,8 @@ KV_CHECK Status home_set_addresses(Home *h, uint16_t id, Slice addresses, bool *
 KV_CHECK Status home_replace_addresses(Home *h, uint16_t id, Slice addresses);
 /* Note HomeShard.down of a shard. Returns whether that is news. */
 bool home_set_down(Home *h, uint16_t id, uint8_t down);
+/* Set HomeShard.has_run of a shard. Returns whether that is news. */
+bool home_set_has_run(Home *h, uint16_t id);
 /* Is the node at this place of s->addresses down? False if h has other addresses for that shard. */
 bool home_node_is_down(const Home *h, const ShardInfo *s, unsigned place);
 /* Have places go to another shard, when it is their turn. They have to belong to one shard. */
@@ -124,6 +129,7 @@ int home_end_moves(Home *h);
 /* ---- questions */
 /* NULL: no shard has this name. */
 const ShardInfo *home_find(const Home *h, Slice name);
+bool home_has_run(const Home *h, uint16_t id);
 /* How many ranges of the map it has. */
 size_t home_ranges_of(const Home *h, uint16_t id);
 /* Is shard number i of the map to be emptied, and not empty yet? */

@@ -4,8 +4,12 @@
  * The mapper writes the state, all processes read it. A leader checks when it begins to lead, and whenever the map
  * gives other addresses for its shard. A node that the map lists and that was not restored asks nobody but one other
  * shard for its map.
+ *
+ * The setting `shards` founds a shard in any empty directory, also after a lost disk. So the map notes which shards
+ * have run, and a new directory of such a shard is treated like a copy.
  */
 #include <stdio.h>
+#include <stdlib.h>
 
 #include "mapper_internal.h"
 
@@ -19,6 +23,10 @@
 	"To look at its data, stop it, rename " CLAIM_COPY_FILE                                                  \
 	" in its directory to kvd.apart, and start it. To let it "                                               \
 	"replace the original, stop the original and remove " CLAIM_COPY_FILE
+#define LOST_TEXT "this shard has run before, but its data directory is new"
+#define LOST_ADVICE                                                                                          \
+	"Bring back the old directory, or restore a backup. To continue without its data, "                      \
+	"remove " CLAIM_COPY_FILE " in the new directory"
 
 static Buf checked_addresses; /* what the map said of this shard at the last check */
 
@@ -26,6 +34,22 @@ static void
 set_state(ClaimState state)
 {
 	atomic_store(&nodestate()->claim, state);
+}
+
+/* Why a node with CLAIM_COPY_FILE serves nothing, and what to do. */
+static const char *
+copy_reason(void)
+{
+	bool lost = false;
+	char *text;
+	size_t len;
+
+	if (fs_read_file(CLAIM_COPY_FILE, STATUS_DETAIL_MAX, &text, &len) == ST_OK) {
+		lost = slice_eq(slice_of(text, len), slice_str(LOST_TEXT));
+		free(text);
+	}
+	return lost ? LOST_TEXT ". " LOST_ADVICE
+				: "this node is a copy of a shard that was found running elsewhere. " COPY_ADVICE;
 }
 
 Status
@@ -41,8 +65,7 @@ claim_load(bool apart)
 	KV_TRY(fs_exists(CLAIM_RESTORED_FILE, &restored));
 	KV_TRY(readdress_is_due(&readdress));
 	if (copy)
-		elog(LOG_LEVEL_WARNING, "this node serves nothing: it is a copy of a shard that was found running "
-								"elsewhere. " COPY_ADVICE);
+		elog(LOG_LEVEL_WARNING, "this node serves nothing: %s", copy_reason());
 	set_state(copy ? CLAIM_COPY : restored || readdress ? CLAIM_WAITS : CLAIM_UNCHECKED);
 	return ST_OK;
 }
@@ -61,8 +84,7 @@ claim_serves(void)
 		return status_fail(ST_STARTING, "this shard does not serve before it knows that its original has "
 										"stopped; its log says more");
 	case CLAIM_COPY:
-		return status_fail(ST_STARTING,
-						   "this node is a copy of a shard that was found running elsewhere. " COPY_ADVICE);
+		return status_fail(ST_STARTING, "%s", copy_reason());
 	default:
 		return ST_OK;
 	}
@@ -102,6 +124,65 @@ ask_for_map(const ShardInfo *other, uint16_t self, Home *out)
 	if (st == ST_OK)
 		st = home_decode(out, answer);
 	link_close(&link);
+	return st;
+}
+
+/* The settings of a set that grew from one server name no other shard. */
+bool
+claim_note_run(Home *h, uint16_t id)
+{
+	return !h->grew && kvstore_level_allows(LEVEL_CONFINED) && home_set_has_run(h, id);
+}
+
+static bool
+is_new(const Home *own, uint16_t id)
+{
+	return own->map.version == HOME_FIRST_VERSION && !home_has_run(own, id);
+}
+
+static Status
+become_lost(uint32_t generation, const Home *own, uint64_t version)
+{
+	/* This write fails if another leader has stored a later map. */
+	KV_TRY(map_store(generation, own, version, MAPPER_TIMEOUT_MS));
+	KV_TRY(fs_replace_file(CLAIM_COPY_FILE, LOST_TEXT, strlen(LOST_TEXT)));
+	set_state(CLAIM_COPY);
+	elog(LOG_LEVEL_WARNING, "this node serves nothing: %s", copy_reason());
+	/* If the operator accepts the loss, the shard rejoins as if it had been restored from an empty backup. */
+	KV_TRY(fs_replace_file(CLAIM_RESTORED_FILE, "", 0));
+	return claim_serves();
+}
+
+Status
+claim_compare(uint32_t generation, uint16_t id, const Home *other)
+{
+	uint64_t version;
+	Home own = { 0 };
+	Status st = map_load(&own, &version);
+
+	if (st == ST_OK && is_new(&own, id) && home_has_run(other, id))
+		st = become_lost(generation, &own, version);
+	home_free(&own);
+	return st;
+}
+
+/* A new directory asks until another shard has answered. It serves meanwhile, since the others may not exist yet. */
+static Status
+check_new(uint32_t generation, const Home *h, uint16_t id)
+{
+	static bool answered;
+	size_t n;
+	const ShardInfo *s = shard_map_shards(&h->map, &n);
+	Home other = { 0 };
+	Status st;
+
+	if (answered || !is_new(h, id) || claim_state() == CLAIM_WAITS)
+		return ST_OK;
+	for (size_t i = 0; i < n && other.map.version <= HOME_FIRST_VERSION; i++)
+		answered |= s[i].id != id && ask_for_map(&s[i], id, &other) == ST_OK;
+	st = claim_compare(generation, id, &other);
+	answered &= st == ST_OK;
+	home_free(&other);
 	return st;
 }
 
@@ -146,7 +227,7 @@ forget_restore(void)
 
 /* The original is not running: this shard takes its place. Each step may be done again. */
 static Status
-take_place(uint32_t generation, Home *h, uint64_t version, Home *newest)
+take_place(uint32_t generation, uint16_t id, Home *h, uint64_t version, Home *newest)
 {
 	Home *map = newest->map.version > h->map.version ? newest : h;
 	bool restored;
@@ -156,6 +237,8 @@ take_place(uint32_t generation, Home *h, uint64_t version, Home *newest)
 		KV_TRY(readdress_map(map));
 	if (map_is_home(map))
 		rejoin_as_home(map, restored);
+	if (restored && is_new(map, id))
+		(void) claim_note_run(map, id);
 	KV_TRY(map_store(generation, map, version, MAPPER_TIMEOUT_MS));
 	if (restored)
 		KV_TRY(rejoin_ranges(generation, map));
@@ -184,7 +267,7 @@ check(uint32_t generation, Home *h, uint64_t version, const ShardInfo *self)
 						 "program has that address",
 						 (int) self->name.len, (const char *) self->name.data, search.address, search.why);
 	else if (search.restored)
-		st = take_place(generation, h, version, &newest);
+		st = take_place(generation, self->id, h, version, &newest);
 	else
 		st = ST_OK;
 	home_free(&newest);
@@ -219,6 +302,8 @@ claim_check(uint32_t generation, uint16_t id)
 	KV_TRY(map_load(&h, &version));
 	self = shard_map_shard(&h.map, id);
 	st = self != NULL ? buf_set(&addresses, self->addresses) : ST_OK;
+	if (st == ST_OK)
+		st = check_new(generation, &h, id);
 	if (st == ST_OK && self != NULL &&
 		!(claim_is_checked(generation) && slice_eq(self->addresses, slice_buf(&checked_addresses))))
 		st = check(generation, &h, version, self);

@@ -62,11 +62,13 @@ with_jitter(uint64_t us)
 
 /* Put a newer map into this shard's log. *home: who keeps it. */
 static Status
-learn(uint32_t generation, Slice news, uint64_t version, uint16_t *home)
+learn(uint32_t generation, uint16_t self, Slice news, uint64_t version, uint16_t *home)
 {
 	Home h = { 0 };
 	Status st = home_decode(&h, news);
 
+	if (st == ST_OK)
+		st = claim_compare(generation, self, &h);
 	if (st == ST_OK)
 		st = map_store(generation, &h, version, MAPPER_TIMEOUT_MS);
 	*home = home_id(&h.map);
@@ -103,7 +105,7 @@ report_to_home(uint32_t generation, const Home *h, uint64_t version, uint16_t se
 	in_vain = true;
 	KV_TRY(map_call(&home_link, to->addresses, PROTO_MAP_REPORT, slice_buf(&report), &news));
 	if (news.len > 0)
-		KV_TRY(learn(generation, news, version, &home));
+		KV_TRY(learn(generation, self, news, version, &home));
 	in_vain = news.len == 0 && to->id != home;
 	if (to->id != home)
 		return ST_OK;
@@ -290,7 +292,7 @@ mapper_step(uint64_t *nap_us)
 		return claim_follow();
 	}
 	if (claim_check(generation, o->self) != ST_OK) {
-		if (wal_generation_open(generation))
+		if (wal_generation_open(generation) && claim_state() != CLAIM_COPY)
 			complain("this shard cannot rejoin the others yet");
 		return ST_OK;
 	}

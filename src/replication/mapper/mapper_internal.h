@@ -31,6 +31,10 @@ bool own_nodes_are_among(Slice addresses);
 /* ---- claim.c: the mapper */
 /* Leader of shard `id`: check the claim if that is due. claim_state() has the result. BUSY: it is not known yet. */
 KV_CHECK Status claim_check(uint32_t generation, uint16_t id);
+/* Before the map of another shard is stored. STARTING: it shows that this directory is not the one that ran as `id`. */
+KV_CHECK Status claim_compare(uint32_t generation, uint16_t id, const Home *other);
+/* Any process: note in h that a shard has run, if claim_compare() needs that. Returns whether h has changed. */
+bool claim_note_run(Home *h, uint16_t id);
 /* A node that does not lead leaves the check to its leader. */
 KV_CHECK Status claim_follow(void);
 

@@ -196,6 +196,22 @@ take_moves(Home *h, uint16_t id, Reader *r, uint32_t n)
 	return home_set_down(h, id, down) || changed;
 }
 
+/* version: of the map that shard `id` has stored, or 0 if it only asks for the map. */
+static Status
+take_version(Home *h, uint16_t id, uint64_t version, bool *changed)
+{
+	uint16_t home = home_id(&h->map);
+
+	/* The refusal keeps that shard from replacing its users with those of an empty directory. */
+	if (h->map.version == HOME_FIRST_VERSION && version > HOME_FIRST_VERSION)
+		return status_fail(ST_BUSY, "the coordinator shard has lost its data: restore its backup");
+	if (id != home && version >= HOME_FIRST_VERSION)
+		*changed |= claim_note_run(h, home);
+	if (version > HOME_FIRST_VERSION)
+		*changed |= claim_note_run(h, id);
+	return ST_OK;
+}
+
 /* The home's side, for map_change(): arg is the report, a Slice. */
 static Status
 report_take(Home *h, void *arg, bool *changed)
@@ -211,6 +227,7 @@ report_take(Home *h, void *arg, bool *changed)
 	if (shard_map_shard(&h->map, id) == NULL)
 		return status_fail(ST_BAD_REQUEST, REMOVED);
 	KV_TRY(home_set_addresses(h, id, slice_of(addresses, get_u16(head + 2)), changed));
+	KV_TRY(take_version(h, id, get_u64(head + 12), changed));
 	KV_TRY(take_ranges(h, id, &r, get_u32(head + 4), changed));
 	*changed |= take_moves(h, id, &r, get_u32(head + 8));
 	if (!reader_ok(&r) || reader_left(&r) != 0)
