@@ -46,17 +46,18 @@ services:
     <<: *node
     environment: { <<: *settings, KVD_SHARD: a, KVD_NODE_NAME: a, KVD_ADVERTISE_ADDRESS: a }
     ports: ["127.0.0.1:7400:7400"]
-    volumes: ["a:/var/lib/kvd", "secret:/run/kvd:ro", "backups:/backups"]
+    # In the short form, Docker takes "a:" for a drive of Windows.
+    volumes: [{ type: volume, source: a, target: /var/lib/kvd }, "secret:/run/kvd:ro", "backups:/backups"]
   b:
     <<: *node
     environment: { <<: *settings, KVD_SHARD: b, KVD_NODE_NAME: b, KVD_ADVERTISE_ADDRESS: b }
     ports: ["127.0.0.1:7401:7400"]
-    volumes: ["b:/var/lib/kvd", "secret:/run/kvd:ro", "backups:/backups"]
+    volumes: [{ type: volume, source: b, target: /var/lib/kvd }, "secret:/run/kvd:ro", "backups:/backups"]
   c:
     <<: *node
     environment: { <<: *settings, KVD_SHARD: c, KVD_NODE_NAME: c, KVD_ADVERTISE_ADDRESS: c }
     ports: ["127.0.0.1:7402:7400"]
-    volumes: ["c:/var/lib/kvd", "secret:/run/kvd:ro", "backups:/backups"]
+    volumes: [{ type: volume, source: c, target: /var/lib/kvd }, "secret:/run/kvd:ro", "backups:/backups"]
 
 volumes:
   backups:

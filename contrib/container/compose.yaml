@@ -18,6 +18,8 @@ x-node: &node
 x-settings: &settings
   KVD_LISTEN_ADDRESSES: "*"
   KVD_PEER_LISTEN_ADDRESSES: "*"
+  # A restored node does not take its port and address from the list of members.
+  KVD_PEER_PORT: "8400"
   KVD_PEER_SECRET_FILE: /run/kvd/cluster.secret
   KVD_FIRST_AUTH: local
   KVD_CLUSTER_MEMBERS: n1@n1:8400,n2@n2:8400,n3@n3:8400
@@ -35,17 +37,17 @@ services:
     volumes: ["secret:/run/kvd"]
   n1:
     <<: *node
-    environment: { <<: *settings, KVD_NODE_NAME: n1, KVD_ADVERTISE_ADDRESS: n1 }
+    environment: { <<: *settings, KVD_NODE_NAME: n1, KVD_ADVERTISE_ADDRESS: n1, KVD_PEER_ADVERTISE_ADDRESS: n1 }
     ports: ["127.0.0.1:7400:7400"]
     volumes: ["n1:/var/lib/kvd", "secret:/run/kvd:ro", "backups:/backups"]
   n2:
     <<: *node
-    environment: { <<: *settings, KVD_NODE_NAME: n2, KVD_ADVERTISE_ADDRESS: n2 }
+    environment: { <<: *settings, KVD_NODE_NAME: n2, KVD_ADVERTISE_ADDRESS: n2, KVD_PEER_ADVERTISE_ADDRESS: n2 }
     ports: ["127.0.0.1:7401:7400"]
     volumes: ["n2:/var/lib/kvd", "secret:/run/kvd:ro", "backups:/backups"]
   n3:
     <<: *node
-    environment: { <<: *settings, KVD_NODE_NAME: n3, KVD_ADVERTISE_ADDRESS: n3 }
+    environment: { <<: *settings, KVD_NODE_NAME: n3, KVD_ADVERTISE_ADDRESS: n3, KVD_PEER_ADVERTISE_ADDRESS: n3 }
     ports: ["127.0.0.1:7402:7400"]
     volumes: ["n3:/var/lib/kvd", "secret:/run/kvd:ro", "backups:/backups"]
 

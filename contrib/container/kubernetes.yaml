@@ -87,6 +87,8 @@ spec:
             # Followers send clients to this name, so it has to resolve in every namespace.
             - { name: KVD_ADVERTISE_ADDRESS, value: $(KVD_NODE_NAME).kvd.$(NAMESPACE).svc }
             - { name: KVD_LISTEN_ADDRESSES, value: "*" }
+            - { name: KVD_PEER_ADVERTISE_ADDRESS, value: $(KVD_NODE_NAME).kvd }
+            - { name: KVD_PEER_PORT, value: "8400" }
             - { name: KVD_PEER_LISTEN_ADDRESSES, value: "*" }
             - { name: KVD_CLUSTER_MEMBERS, value: "kvd-0@kvd-0.kvd:8400,kvd-1@kvd-1.kvd:8400,kvd-2@kvd-2.kvd:8400" }
             - { name: KVD_PEER_SECRET_FILE, value: /run/kvd/cluster.secret }

@@ -29,13 +29,23 @@ $guest->must('docker rm -f restored');
 
 my ($up, @others) = slurp("$TREE/contrib/container/compose.yaml") =~ /^#   (docker compose .*)/mg;
 my $settings = join '', map {"\\n  KVD_\U$_\E: $Kvd::Guest::SETTINGS{$_}"} sort keys %Kvd::Guest::SETTINGS;
-$guest->must("sed -i 's/^x-settings.*/&$settings/' contrib/container/compose.yaml");
+$guest->must("sed -i 's/^x-settings.*/&$settings/' contrib/container/compose*.yaml");
 $guest->ok('compose', $up);
 $guest->until(map {"curl -f localhost:$_/readyz"} 7400 .. 7402);
 my ($password) = $guest->ok('... and its commands', @others) =~ /(\S+)\n\z/;
 is($guest->must("REDISCLI_AUTH='$password' redis-cli -p 740$_ --user app incr n"), $_ + 1 . "\n", "port 740$_ writes")
 	for 0 .. 2;
 $guest->ok("a node's backup is on a volume", recipe('contrib/container/README.md', 'user add backup'),
-	'docker exec kvd-n2-1 kvctl backup /backups --verify');
+	'docker exec kvd-n2-1 kvctl backup /backups/1 --verify');
+$guest->ok('... and is restored', 'export COMPOSE_FILE=contrib/container/compose.yaml',
+	recipe('contrib/container/README.md', 'cluster add'));
+is($guest->until('docker exec kvd-n3-1 kvctl get n'), 3, '... to all nodes');
+$guest->must('docker compose -f contrib/container/compose.yaml down -v');
+
+($up, @others) = slurp("$TREE/contrib/container/compose-shards.yaml") =~ /^#   (docker compose .*)/mg;
+$guest->ok('compose with shards', "$up --wait", @others);
+$guest->must(map {"docker exec kvd-shards-a-1 kvctl --timeout 60s $_"} 'put c in-b', 'backup /backups/1');
+$guest->ok('... and a lost volume', recipe('contrib/container/README.md', 'kvd-shards_b'));
+is($guest->until('docker exec kvd-shards-a-1 kvctl get c'), 'in-b', '... is restored');
 $guest->stop;
 done_testing;

@@ -104,6 +104,8 @@ step('delete pvc');
 check_cluster(kvd => 3);
 step('nodes=5');
 check_cluster(kvd => 5);
+like(shell('helm upgrade kvd contrib/helm --reuse-values --set nodes=3 2>&1 || true'), qr/kvd-3 is still a member/,
+	'the chart does not stop pods that are members');
 check_writes('kvd-4', my @backed_up = wait_for_writer());
 
 my $store = keep_port();

@@ -31,6 +31,7 @@ is(kinds($all), 'ConfigMap CronJob Job NetworkPolicy PersistentVolumeClaim PodDi
 	. 'Service StatefulSet', 'all options');
 like($all->{out}, qr/,db-4\@db-4\.db-nodes:8400"/, '... with five members');
 like($all->{out}, qr/KVD_LEASE_READS, value: "off"/, '... and a setting');
+like($all->{out}, qr{readinessProbe:\s.*/readyz\?exclude=space}, 'nodes with full disks stay in the Service');
 my $changed = render(qw(settings.history_retention=null settings.follower_requests=auto settings.tls=null))->{out};
 is(join(' ', $changed =~ /KVD_(?:HISTORY_RETENTION|FOLLOWER_REQUESTS|TLS), value: (.*) \}/g), 'require "auto"',
 	'null removes a setting, and no variable comes twice');

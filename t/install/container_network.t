@@ -50,6 +50,7 @@ sub services
 	my ($common) = $text =~ /^x-settings: &settings\n((?:  .*\n)+)/m or die "$file has no settings\n";
 	my %common = $common =~ /^  (KVD_\w+): "?(.*?)"?$/mg;
 	my %services;
+	unlike($text, qr{"\w:/}, 'no volume looks like a drive of Windows to Docker');
 	while ($text =~ /^  (\w+):\n    <<: \*node\n(?:(?!^  \w).*\n)*?    environment: \{ <<: \*settings, (.*) \}$/mg) {
 		my ($name, $own) = ($1, $2);
 		$services{$name} = { %common, $own =~ /(KVD_\w+): ([^, ]+)/g };
@@ -176,6 +177,16 @@ subtest 'three nodes' => sub {
 	poll_until(sub { (kvctl_in($lost, qw(get hello --local))->{out} // '') eq 'world' }, 60, 'the new node');
 	pass('the new node has all');
 	unlike(slurp(test_dir() . "/$lost.log"), qr/nobody has to log in/, '... and has not called itself open meanwhile');
+
+	my $backups = test_dir() . '/backups';
+	done_in('a backup', $near, '-D', $dir{$near}, 'backup', $backups);
+	stop_services();
+	$dir{$_} = test_dir() . "/$_-restored" for @names;
+	is(in_container(n1 => sub { run_command(@_, $kvd, '-D', $dir{n1}, '--restore', $backups) })->{code}, 0, 'a restore');
+	start_service($_) for qw(n1 n2);
+	poll_until(sub { leader('n1') }, 60, 'the restored node');
+	done_in('... takes another node', 'n1', qw(cluster add n2@n2:8400));
+	poll_until(sub { kvctl_in('n2', qw(get hello --local))->{out} eq 'world' }, 60, 'the added node');
 	stop_services();
 };
 

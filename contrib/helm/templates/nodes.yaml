@@ -3,6 +3,15 @@
 {{- if gt (len (printf "%s-0.%s-nodes.%s.svc:7400" $name $name .Release.Namespace)) 127 }}
 {{- fail "a node's address would have more than 127 bytes: choose a shorter name for the release" }}
 {{- end }}
+{{- /* A removed node is not ready. Any other would still count as a voter, so the rest could lose their majority. */}}
+{{- range untilStep (int .Values.nodes) 7 1 }}
+{{- $pod := lookup "v1" "Pod" $.Release.Namespace (printf "%s-%d" $name .) }}
+{{- range ($pod.status).conditions }}
+{{- if and (eq .type "Ready") (eq .status "True") }}
+{{- fail (printf "%[1]s is still a member: run `kvctl cluster remove %[1]s`, and wait until its pod is not ready" $pod.metadata.name) }}
+{{- end }}
+{{- end }}
+{{- end }}
 {{- $members := list }}
 {{- range until (int .Values.nodes) }}
 {{- $members = append $members (printf "%s-%d@%s-%d.%s-nodes:8400" $name . $name . $name) }}
@@ -89,7 +98,9 @@ spec:
           startupProbe:
             { httpGet: { path: /livez, port: clients }, periodSeconds: 5, timeoutSeconds: 5, failureThreshold: 720 }
           livenessProbe: { httpGet: { path: /livez, port: clients }, timeoutSeconds: 5, failureThreshold: 6 }
-          readinessProbe: { httpGet: { path: /readyz, port: clients }, periodSeconds: 5, timeoutSeconds: 5 }
+          # The disks of all nodes fill together, and clients still have to reach them to read and to delete.
+          readinessProbe:
+            { httpGet: { path: "/readyz?exclude=space", port: clients }, periodSeconds: 5, timeoutSeconds: 5 }
           # The Service stops sending new clients meanwhile.
           lifecycle: { preStop: { exec: { command: [sleep, "3"] } } }
           resources: {{ toJson .Values.resources }}
