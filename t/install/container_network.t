@@ -201,6 +201,12 @@ subtest 'three shards' => sub {
 	is(done_in('all are read elsewhere', 'b', qw(count)), "9\n", '... none is missing');
 	my @lines = grep { /^\s*[abc]\s/ } split /\n/, done_in('the map', 'c', 'shard');
 	is(scalar @lines, 3, 'three shards');
+	SKIP: {
+		skip 'redis-cli is not installed', 1 if !grep { -x "$_/redis-cli" } split /:/, $ENV{PATH};
+		local $ENV{REDISCLI_AUTH} = slurp($secret{password}) =~ s/\n//r;
+		is(in_container(a => sub { run_command(@_, qw(redis-cli -h b -p 7400 --user admin dbsize)) })->{out}, "9\n",
+			'a Redis client sees the keys of all shards');
+	}
 	stop_services();
 };
 
