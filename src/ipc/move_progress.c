@@ -69,8 +69,7 @@ move_trouble_text(MoveTrouble trouble)
 		[MOVE_CLOCKS] = "the clocks of the two shards differ by more than a second",
 		[MOVE_PACED] = "writes to the range are slowed down, as more is written than can be copied",
 		[MOVE_RANGES] = "the target shard is still working on range deletions",
-		[MOVE_NO_BASES] = "the target shard has taken too many moves: cancel this one, and replace that "
-						  "shard with a new one"
+		[MOVE_NO_BASES] = "the target shard has taken too many moves: cancel, and replace it with a new one"
 	};
 
 	return trouble < MOVE_TROUBLES ? texts[trouble] : "";
