@@ -182,7 +182,8 @@ subtest 'three nodes' => sub {
 	done_in('a backup', $near, '-D', $dir{$near}, 'backup', $backups);
 	stop_services();
 	$dir{$_} = test_dir() . "/$_-restored" for @names;
-	is(in_container(n1 => sub { run_command(@_, $kvd, '-D', $dir{n1}, '--restore', $backups) })->{code}, 0, 'a restore');
+	is(in_container(n1 => sub { run_command(@_, $kvd, '-D', $dir{n1}, '--restore', $backups) })->{code},
+		0, 'a restore');
 	start_service($_) for qw(n1 n2);
 	poll_until(sub { leader('n1') }, 60, 'the restored node');
 	done_in('... takes another node', 'n1', qw(cluster add n2@n2:8400));
