@@ -52,7 +52,16 @@ my $broadcast = on($home, 'HELLO 3', 'CLIENT TRACKING ON BCAST PREFIX x:');
 
 my ($second, $third) = (add_shard('s2'), add_shard('s3', pool_backends => 0));
 move(qw(s2 m n));
+my $mapper = Kvd::Shards::hold($second, 'mapper');
 move(qw(s3 x y));
+my $stale = on($second, 'MULTI');
+$stale->call(has_lua() ? ('EVAL', 'return redis.call("GET", KEYS[1])', 1) : 'GET', 'x:1');
+my $borrowed = sub { $cluster->wait_leader->client->stats->{'pool.left.request'} };
+my $before = $borrowed->();
+$stale->send_bytes(Kvd::Redis::encoded('EXEC'));
+poll_until(sub { !has_lua() || $borrowed->() > $before }, 60, 'the old shard to get the transaction');
+kill 'CONT', $mapper;
+is_deeply([ $stale->lines(1) ], ['old'], 'a transaction that an old map has sent astray finds its shard');
 is_deeply(pending($_), [], 'new shards and moves make no events') for $notified, $early, $tracker, $broadcast;
 
 $c->call('SET', $_, 'new') for qw(a:1 m:1 m:open x:1);

@@ -163,6 +163,7 @@ take_answer(NodeLink *l, const Frame *f)
 	if ((l->local || x->place == ROUTE_LEADER) && a.told_version > x->client->told_version)
 		x->client->told_version = a.told_version;
 	x->not_leader = a.end == ANSWER_NOT_LEADER;
+	x->moved = a.end == ANSWER_WRONG_SHARD;
 	l->refused |= x->not_leader;
 	l->used_ns = l->heard_ns;
 	if (a.end == ANSWER_CONTINUES)

@@ -51,6 +51,7 @@ typedef struct Exchange {
 	size_t done;
 	bool cut;                                 /* the client has got a part of the answers after `done` */
 	bool not_leader;                          /* it was refused for this reason */
+	bool moved;                               /* the last answer was WRONG_SHARD */
 	char address[MEMBERSHIP_ADDRESS_MAX + 1]; /* of the node that has lost it */
 } Exchange;
 

@@ -49,7 +49,7 @@ prepare(Router *r, RoutePlace place)
 	x->place = place;
 	x->borrows = place == ROUTE_BORROWED;
 	x->reason = r->borrows ? POOL_FOR_BUDGET : POOL_FOR_REQUEST;
-	x->once = x->slow = x->cut = x->not_leader = false;
+	x->once = x->slow = x->cut = x->not_leader = x->moved = false;
 	x->timeout_ms = 0;
 	x->whole = x->done = x->requests.len = x->answers.len = 0;
 	return ST_OK;
@@ -169,6 +169,8 @@ note_progress(Router *r)
 static bool
 goes_back_to_sender(const Router *r, ExchangeState how)
 {
+	if (r->client->linked && r->exchange->borrows && r->exchange->moved)
+		return true;
 	return r->client->linked && r->exchange->place == ROUTE_BORROWED &&
 		   (r->exchange->not_leader || (how == EXCHANGE_NO_BACKEND && (child_stop || child_retire)));
 }
@@ -341,7 +343,7 @@ pooled_finish(Router *r)
 	route_mark(r, all[answered].from, r->client->out.len);
 	r->rewinds = true;
 	if (goes_back_to_sender(r, how))
-		r->client->refused = ST_NOT_LEADER;
+		r->client->refused = r->exchange->moved ? ST_WRONG_SHARD : ST_NOT_LEADER;
 	return ST_OK;
 }
 
@@ -389,6 +391,8 @@ pooled_ask(Router *r, RoutePlace place, const RouteRequest *q, RouteAnswer *out)
 	}
 	if (goes_back_to_sender(r, how)) {
 		r->final = false;
+		if (r->exchange->moved)
+			return status_fail(ST_WRONG_SHARD, "the keys have moved to another shard");
 		return status_fail(ST_NOT_LEADER, "this node does not lead any more");
 	}
 	if (how != EXCHANGE_LOST || !q->once)
