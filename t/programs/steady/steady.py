@@ -46,7 +46,26 @@ def celery():
     repeat(celery_task().delay)
 
 
+class TickCallbacks(set):
+    """kombu 5.2 changes this set while it iterates over it, if a callback meets a closed connection. That ends the
+    worker, with any server. Here the worker handles it like any other closed connection."""
+
+    def __iter__(self):
+        from redis import ConnectionError
+        try:
+            yield from super().__iter__()
+        except RuntimeError as error:
+            raise ConnectionError('closed during a tick') from error
+
+
 def celery_worker():
+    from kombu.asynchronous import Hub
+    init = Hub.__init__
+
+    def init_with_callbacks(hub, *args, **kwargs):
+        init(hub, *args, **kwargs)
+        hub.on_tick = TickCallbacks()
+    Hub.__init__ = init_with_callbacks
     celery_task().app.worker_main(['--quiet', 'worker', '--concurrency=1', '--without-mingle', '-n', NAME])
 
 
