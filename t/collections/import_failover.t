@@ -190,5 +190,13 @@ SKIP: {
 		is(Kvd::Test::wait_for($pid, 90), 0, "$name: lost answers and other limits do not stop the import")
 			or diag slurp("$dir/$name");
 	}
+
+	my $pid = follow($second->port, $port, "$dir/removed");
+	poll_until(sub { $second->kvctl(qw(shard remove s1)); $second->kvctl('shard')->{out} =~ /\As2\t.*\n\z/ },
+		90, 'the removal');
+	must(Kvd::Redis->new($port), [qw(HSET afterwards a 1)]);
+	kill 'TERM', $pid;
+	Kvd::Test::wait_for($pid, 90);
+	like(slurp("$dir/removed"), qr/coordinator shard was removed/, 'without the counts of caches, the import stops');
 }
 done_testing;

@@ -81,6 +81,7 @@ typedef struct LeftOut {
 typedef struct Caches {
 	bool exist[DATABASES];
 	uint64_t made[DATABASES]; /* changes whenever further keys become part of a cache */
+	int coordinator;          /* the shard that keeps those counts */
 } Caches;
 
 typedef struct Import {

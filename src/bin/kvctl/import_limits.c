@@ -64,15 +64,30 @@ add_caches(const kv_answer *shards, Caches *c)
 	return ST_OK;
 }
 
+/* A single server becomes the first shard. */
+static Status
+find_coordinator(const Import *m, Caches *c)
+{
+	kv_shard_map map;
+
+	KV_TRY((Status) kv_shards(m->batch.client, 0, &map));
+	if (map.self != 0 && map.shard_count > 0)
+		c->coordinator = map.shards[0].id;
+	kv_shards_free(&map);
+	return ST_OK;
+}
+
 static Status
 ask_for_caches(const Import *m, Caches *c)
 {
 	kv_answer *shards;
 	Status st = ask_each_shard(m->batch.client, (kv_bytes[]){ kv_str("KVD"), kv_str("CACHES") }, 2, &shards);
 
-	*c = (Caches){ 0 };
+	*c = (Caches){ .coordinator = 1 };
 	if (st == ST_OK)
 		st = add_caches(shards, c);
+	if (st == ST_OK)
+		st = find_coordinator(m, c);
 	kv_answer_free(shards);
 	return st == ST_BAD_REQUEST ? ask_older_server(m, c) : st;
 }
@@ -150,6 +165,10 @@ compare_caches(Import *m)
 	if (m->built_on == 0)
 		return ST_OK;
 	KV_TRY(ask_for_caches(m, &now));
+	if (now.coordinator != m->caches.coordinator)
+		return status_fail(ST_USAGE,
+						   "the coordinator shard was removed during the import, so kvctl cannot tell "
+						   "whether a cache has evicted keys: empty kvd, and import again");
 	for (int here = 0; here < DATABASES; here++)
 		if ((m->built_on >> here & 1) != 0 &&
 			(now.made[here] != m->caches.made[here] || (now.exist[here] && !m->caches.exist[here])))
