@@ -86,13 +86,21 @@ home_id(const ShardMap *m)
 	return n > 0 ? s[0].id : 0;
 }
 
-bool
-home_has_run(const Home *h, uint16_t id)
+HomeShard *
+home_shard(const Home *h, uint16_t id)
 {
 	size_t n;
 	const ShardInfo *s = shard_map_shard(&h->map, id);
 
-	return s != NULL && home_shards(h)[s - infos(h, &n)].has_run;
+	return s != NULL ? &home_shards(h)[s - infos(h, &n)] : NULL;
+}
+
+bool
+home_has_run(const Home *h, uint16_t id)
+{
+	const HomeShard *s = home_shard(h, id);
+
+	return s != NULL && s->has_run;
 }
 
 /* ---- shards */
@@ -100,12 +108,11 @@ home_has_run(const Home *h, uint16_t id)
 bool
 home_set_has_run(Home *h, uint16_t id)
 {
-	size_t n;
-	const ShardInfo *s = shard_map_shard(&h->map, id);
+	HomeShard *s = home_shard(h, id);
 
-	if (s == NULL || home_has_run(h, id))
+	if (s == NULL || s->has_run)
 		return false;
-	home_shards(h)[s - infos(h, &n)].has_run = true;
+	s->has_run = true;
 	return true;
 }
 
@@ -152,7 +159,7 @@ home_begin(Home *h, Slice name, Slice addresses, Placement placement)
 	ShardRange all = { .shard = 1 };
 
 	h->map.placement = placement;
-	KV_TRY(append_shard(h, 1, name, addresses, (HomeShard){ HOME_WEIGHT, true, 0, false }));
+	KV_TRY(append_shard(h, 1, name, addresses, (HomeShard){ .weight = HOME_WEIGHT, .founded = true }));
 	return buf_append(&h->map.ranges, &all, sizeof all);
 }
 
@@ -193,7 +200,7 @@ home_add(Home *h, Slice name, Slice addresses, uint16_t weight, uint16_t *id)
 	KV_TRY(check_addresses(h, 0, addresses));
 	KV_TRY(check_reach(h, addresses));
 	*id = (uint16_t) (h->last_shard + 1);
-	return append_shard(h, *id, name, addresses, (HomeShard){ weight, false, 0, false });
+	return append_shard(h, *id, name, addresses, (HomeShard){ .weight = weight });
 }
 
 /* Does any move concern it? */

@@ -5,7 +5,8 @@
  *
  *   u8 format 1, u8 1 if paused, u16 last id given, u32 moves, u64 last number given
  *   each shard of the map: u16 weight, u8 1 if founded (plus 2 if the set grew from one server, plus 4 if the shard
- *              has run; to older releases that is the same), u8 which nodes are down (older releases ignore it)
+ *              has run, plus 8 if it is lost; to older releases that is the same), u8 which nodes are down (older
+ *              releases ignore it)
  *   each move: u64 number, u64 bytes, u16 from, u16 to, u8 state, u8 length of the start, u8 of the end, u8 0,
  *              start, end
  */
@@ -16,6 +17,7 @@
 #define FOUNDED 1
 #define GREW 2
 #define HAS_RUN 4
+#define LOST 8
 #define HEAD 16
 #define SHARD_SIZE 4
 #define MOVE_HEAD 24
@@ -54,6 +56,8 @@ home_encode(const Home *h, Buf *out)
 		shard[2] = home_shards(h)[i].founded ? FOUNDED | (h->grew ? GREW : 0) : 0;
 		if (home_shards(h)[i].founded && home_shards(h)[i].has_run)
 			shard[2] |= HAS_RUN;
+		if (home_shards(h)[i].lost)
+			shard[2] |= LOST;
 		shard[3] = home_shards(h)[i].down;
 		KV_TRY(buf_append(out, shard, sizeof shard));
 	}
@@ -108,7 +112,7 @@ decode_rest(Home *h, Reader *r)
 		p = reader_take(r, SHARD_SIZE);
 		if (p == NULL)
 			break;
-		s = (HomeShard){ get_u16(p), p[2] != 0, p[3], (p[2] & HAS_RUN) != 0 };
+		s = (HomeShard){ get_u16(p), p[2] != 0, p[3], (p[2] & HAS_RUN) != 0, (p[2] & LOST) != 0 };
 		h->grew |= (p[2] & GREW) != 0;
 		KV_TRY(buf_append(&h->shards, &s, sizeof s));
 	}
@@ -123,7 +127,7 @@ decode_rest(Home *h, Reader *r)
 static Status
 assume_rest(Home *h)
 {
-	static const HomeShard usual = { HOME_WEIGHT, true, 0, false };
+	static const HomeShard usual = { .weight = HOME_WEIGHT, .founded = true };
 	size_t shards, ranges;
 	const ShardInfo *s = shard_map_shards(&h->map, &shards);
 	const ShardRange *r = shard_map_ranges(&h->map, &ranges);

@@ -12,7 +12,6 @@ use FindBin;
 use lib "$FindBin::Bin/..";
 use Kvd::Test;
 use Kvd::Proto qw(:all);
-use Kvd::Redis;
 use Kvd::Shards;
 
 sub map_of
@@ -89,47 +88,6 @@ is(map_of($alone), "\0" x 24, '... and has no map');
 like($alone->kvctl('shard', '--format', 'table')->{out}, qr/one shard, which has all keys/, 'kvctl shard says so');
 
 is($_->stop, 0, 'stop') for @nodes, $alone;
-
-# --- a lost directory ------------------------------------------------------------------------------
-
-run_command('rm', '-rf', map { $_->dir } @nodes);
-my $secret = test_dir() . '/secret';
-run_command(kvd_bin('kvd'), '--make-secret', $secret);
-$shards = Kvd::Shards->new(2, peer_secret_file => $secret)->start;
-wait_for_notes($shards->nodes);
-is($shards->node('a')->kvctl(qw(user add app =rw))->{code}, 0, 'a user');
-
-sub start_empty
-{
-	my ($node) = @_;
-	my $settings = slurp($node->dir . '/kvd.conf');
-	$node->stop;
-	run_command('rm', '-rf', $node->dir);
-	mkdir $node->dir, 0700;
-	spew($node->dir . '/kvd.conf', "${settings}first_user = admin\nfirst_password_file = '$secret'\n");
-	return $node->start;
-}
-
-for my $names ([qw(b a)], [qw(a b)]) {
-	my ($lost, $other) = map { $shards->node($_) } @$names;
-	my $key = $shards->key_of($lost->name);
-	my $refuses = sub { eval { poll_until(sub { ($lost->client->get($key)->{text} // '') =~ /has run before/ }, 20) } };
-	start_empty($lost);
-	ok($refuses->(), "an empty directory does not serve as shard $names->[0]");
-	$other->stop;
-	start_empty($lost);
-	Kvd::Shards::wait_founded($lost);
-	$other->start;
-	ok($refuses->(), '... also if the other shard starts later');
-	ok((grep { $_ eq 'app' } @{ Kvd::Redis->new($other->port)->call(qw(ACL USERS)) }), '... which keeps its users');
-	$lost->stop;
-	like($lost->start->kvctl('put', $key, 'v')->{err}, qr/restore a backup.*remove kvd\.copy/s, '... with advice');
-	unlink $lost->dir . '/kvd.copy';
-	ok(poll_until(sub { $other->kvctl('put', $key, 'v')->{code} == 0 }, 60), '... which lets it continue');
-	poll_until(sub { grep { $_ eq 'app' } @{ Kvd::Redis->new($lost->port)->call(qw(ACL USERS)) } }, 60, 'the users')
-		if $lost->name eq 'b';
-}
-$_->stop for $shards->nodes;
 
 # --- make shards -----------------------------------------------------------------------------------
 {

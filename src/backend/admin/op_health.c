@@ -2,9 +2,11 @@
  * op_health.c - is this node ready to serve clients? Looks at shared memory only: no disk, no other node.
  */
 #include "admin_internal.h"
+#include "backend/shards.h"
 #include "ipc/childsig.h"
 #include "ipc/nodestate.h"
 #include "replication/claim.h"
+#include "replication/first_start.h"
 #include "storage/shard.h"
 #include "storage/metadata.h"
 
@@ -28,8 +30,10 @@ leader(const ReplView *v)
 static const char *
 data(const ReplView *v)
 {
-	if (shard_number() != 0 && claim_serves() != ST_OK)
+	if (shard_number() != 0 && (shards_is_copy() || claim_serves() != ST_OK))
 		return "this node is a copy of a shard whose original may be running, or has lost its data";
+	if (first_start_serves() != ST_OK)
+		return "this shard is new, and waits until all shards have answered";
 	if (v->recovering)
 		return "this node lost log to damage and is getting it back from another one";
 	if (v->fetching)

@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "port/clock.h"
+#include "replication/first_start.h"
 
 Credential
 credential_of_password(const ScramKeys *keys)
@@ -117,8 +118,10 @@ login_check(Snapshot *s, const Identity *who, bool knows_connection, CheckedLogi
 	Entry e;
 	Status st = kvstore_get(s, user_key(slice_str(who->user), key), &e);
 
-	if (st == ST_NOT_FOUND)
+	if (st == ST_NOT_FOUND) {
+		KV_TRY(first_start_serves());
 		return status_fail(ST_DENIED, "there is no user %s any more", who->user);
+	}
 	KV_TRY(st);
 	out->version = e.version;
 	KV_TRY(buf_set(&out->stored, e.value));

@@ -12,6 +12,7 @@
 #include "common/config.h"
 #include "login_check.h"
 #include "port/secret.h"
+#include "replication/first_start.h"
 #include "replication/replstate.h"
 #include "storage/access.h"
 #include "storage/kvstore.h"
@@ -213,7 +214,10 @@ users_login(const char *name, UserLogin *out)
 		out->n = u.passwords;
 	}
 	buf_free(&value);
-	return st == ST_NOT_FOUND ? users_known() : st;
+	if (st != ST_NOT_FOUND)
+		return st;
+	KV_TRY(first_start_serves());
+	return users_known();
 }
 
 Status
@@ -229,6 +233,8 @@ users_of_token(const uint8_t hash[SHA256_SIZE], char user[USER_NAME_MAX + 1])
 	if (st == ST_OK)
 		snprintf(user, USER_NAME_MAX + 1, "%.*s", (int) name.len, (const char *) name.data);
 	kvstore_end_read();
+	if (st == ST_NOT_FOUND)
+		KV_TRY(first_start_serves());
 	return st == ST_NOT_FOUND ? status_fail(st, "there is no such token, or it is no longer valid") : st;
 }
 

@@ -4,7 +4,6 @@
 #include "backend/seen_bounds.h"
 #include "backend/shards.h"
 #include "kv_client.h"
-#include "replication/claim.h"
 
 Status
 cmd_shards(Client *c, const Request *r)
@@ -16,7 +15,7 @@ cmd_shards(Client *c, const Request *r)
 		return answer_error(c, r, status_fail(ST_BAD_REQUEST, "SHARDS has no payload"), 0);
 	/* This map would send clients to the original. To ask a copy again does not help. */
 	if (shards_serves() != ST_OK)
-		return answer_error(c, r, claim_state() == CLAIM_COPY ? ST_BAD_REQUEST : ST_STARTING, 0);
+		return answer_error(c, r, shards_is_copy() ? ST_BAD_REQUEST : ST_STARTING, 0);
 	shards_look();
 	op_end_read(c);
 	(void) rights_look();

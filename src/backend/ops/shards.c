@@ -25,6 +25,7 @@
 #include "port/fs.h"
 #include "replication/address.h"
 #include "replication/claim.h"
+#include "replication/first_start.h"
 #include "replication/mapper.h"
 #include "replication/replstate.h"
 #include "shard/shard_list.h"
@@ -195,6 +196,8 @@ shards_await(void)
 	if (st == ST_NOT_FOUND)
 		return ST_OK;
 	KV_TRY(st);
+	if (m.shards.len > sizeof(ShardInfo) && !apart)
+		first_start_set_listed();
 	shard_map_free(&m);
 	free(bytes);
 	kvstore_shard_await();
@@ -323,10 +326,19 @@ wait_for_claim(void)
 	return ST_OK;
 }
 
+bool
+shards_is_copy(void)
+{
+	return claim_state() == CLAIM_COPY || first_start_seen() == FIRST_START_LOST;
+}
+
 Status
 shards_serves(void)
 {
-	if (shard_number() == 0 || (claim_state() == CLAIM_HOLDS && !looked_early))
+	if (shard_number() == 0)
+		return ST_OK;
+	KV_TRY(first_start_serves());
+	if (claim_state() == CLAIM_HOLDS && !looked_early)
 		return ST_OK;
 	if (is_undecided())
 		KV_TRY(wait_for_claim());
@@ -371,12 +383,14 @@ leave_self(uint16_t id)
 }
 
 static Status
-read_origin(void)
+read_origin(uint16_t id)
 {
 	Home h = { 0 };
 	Status st = home_decode(&h, slice_buf(&map_bytes));
 
 	grew = h.grew;
+	if (st == ST_OK && !apart)
+		first_start_look(&h, id);
 	home_free(&h);
 	return st;
 }
@@ -401,7 +415,7 @@ read_map(uint16_t id)
 	if (version == map_version)
 		return ST_OK;
 	KV_TRY(shard_map_decode_front(&map, slice_buf(&map_bytes), &used));
-	KV_TRY(read_origin());
+	KV_TRY(read_origin(id));
 	if (apart)
 		KV_TRY(leave_self(id));
 	map_version = version;
@@ -498,7 +512,7 @@ true_owner(Slice key)
 	const ShardInfo *newer;
 
 	/* A copy refuses the request itself: what is meant for it must not reach the running shards. */
-	if (claim_state() == CLAIM_COPY && shard_map_shard(&map, self) != NULL)
+	if ((claim_state() == CLAIM_COPY || first_start_serves() != ST_OK) && shard_map_shard(&map, self) != NULL)
 		return shard_map_shard(&map, self);
 	r += shard_map_find(&map, slice_of(prefix, n), key);
 	newer = shard_map_shard(&map, owner_by_table(slice_of(prefix, n), key, r->move));

@@ -35,6 +35,8 @@ bool shards_apart(void);
 /* ---- backends */
 /* STARTING, with the reason: this node may be a copy of a shard that runs elsewhere (replication/claim.h). */
 KV_CHECK Status shards_serves(void);
+/* Does this node refuse to serve until an operator acts? A shard that has lost its data counts as a copy. */
+bool shards_is_copy(void);
 void shards_look_again(void);
 /*
  * Before requests are handled; REQUIRES no read under way. Founds the shard if that is to be done and this node

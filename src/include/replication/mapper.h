@@ -28,6 +28,8 @@ typedef enum MapWish {
 MapWish map_wish(uint64_t move);
 /* Is this shard the home by this map? Then its map is the true one. */
 bool map_is_home(const Home *h);
+/* This shard's id; 0: it is not founded. */
+uint16_t map_self(void);
 /* A change of h. *changed false: nothing is to be stored. What it fails with map_change() does. */
 typedef Status (*MapChange)(Home *h, void *arg, bool *changed);
 /*

@@ -45,6 +45,7 @@ typedef struct HomeShard {
 	uint8_t down; /* bit i: its leader does not reach the node at address i + 1; address 0 is the leader's */
 	/* It has stored a later map than the first. A directory of this shard with only the first map is not the same. */
 	bool has_run;
+	bool lost; /* set only by the shard itself, in its own copy (replication/first_start.h) */
 } HomeShard;
 
 #define HOME_DOWN_BITS 8 /* later nodes are taken to be up */
@@ -129,6 +130,8 @@ int home_end_moves(Home *h);
 /* ---- questions */
 /* NULL: no shard has this name. */
 const ShardInfo *home_find(const Home *h, Slice name);
+/* NULL: no shard has this id. */
+HomeShard *home_shard(const Home *h, uint16_t id);
 bool home_has_run(const Home *h, uint16_t id);
 /* How many ranges of the map it has. */
 size_t home_ranges_of(const Home *h, uint16_t id);

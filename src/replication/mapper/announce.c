@@ -74,6 +74,10 @@ map_take_announcement(Slice map, int timeout_ms)
 		st = map_load(&own, &version);
 	if (st == ST_CORRUPT || st == ST_NOT_FOUND || (st == ST_OK && !is_from_home(&own, &news)))
 		st = status_fail(ST_BAD_REQUEST, "this map does not come from this shard's coordinator");
+	if (st == ST_OK && first_start_shows_loss(&news, home_id(&news.map), &own))
+		st = status_fail(ST_BUSY, "this map comes from a coordinator that has lost its data");
+	if (st == ST_OK)
+		st = first_start_compare(generation, map_self(), &news);
 	if (st == ST_OK && news.map.version > own.map.version)
 		st = map_store(generation, &news, version, timeout_ms);
 	home_free(&own);

@@ -4,9 +4,6 @@
  * The mapper writes the state, all processes read it. A leader checks when it begins to lead, and whenever the map
  * gives other addresses for its shard. A node that the map lists and that was not restored asks nobody but one other
  * shard for its map.
- *
- * The setting `shards` founds a shard in any empty directory, also after a lost disk. So the map notes which shards
- * have run, and a new directory of such a shard is treated like a copy.
  */
 #include <stdio.h>
 #include <stdlib.h>
@@ -18,15 +15,10 @@
 #include "ipc/procslot.h"
 #include "port/fs.h"
 
-#define ANSWER_MS 2000
 #define COPY_ADVICE                                                                                          \
 	"To look at its data, stop it, rename " CLAIM_COPY_FILE                                                  \
 	" in its directory to kvd.apart, and start it. To let it "                                               \
 	"replace the original, stop the original and remove " CLAIM_COPY_FILE
-#define LOST_TEXT "this shard has run before, but its data directory is new"
-#define LOST_ADVICE                                                                                          \
-	"Bring back the old directory, or restore a backup. To continue without its data, "                      \
-	"remove " CLAIM_COPY_FILE " in the new directory"
 
 static Buf checked_addresses; /* what the map said of this shard at the last check */
 
@@ -36,9 +28,8 @@ set_state(ClaimState state)
 	atomic_store(&nodestate()->claim, state);
 }
 
-/* Why a node with CLAIM_COPY_FILE serves nothing, and what to do. */
-static const char *
-copy_reason(void)
+static bool
+copy_file_says_lost(void)
 {
 	bool lost = false;
 	char *text;
@@ -48,8 +39,16 @@ copy_reason(void)
 		lost = slice_eq(slice_of(text, len), slice_str(LOST_TEXT));
 		free(text);
 	}
-	return lost ? LOST_TEXT ". " LOST_ADVICE
-				: "this node is a copy of a shard that was found running elsewhere. " COPY_ADVICE;
+	return lost;
+}
+
+/* Why a node with CLAIM_COPY_FILE serves nothing, and what to do. */
+static const char *
+copy_reason(void)
+{
+	return copy_file_says_lost()
+			   ? LOST_TEXT ". " LOST_ADVICE
+			   : "this node is a copy of a shard that was found running elsewhere. " COPY_ADVICE;
 }
 
 Status
@@ -109,81 +108,31 @@ become_copy(const ShardInfo *self, const char *original)
 	return ST_OK;
 }
 
-/* The map of another shard. A report without addresses, ranges or moves changes nothing there. */
 static Status
-ask_for_map(const ShardInfo *other, uint16_t self, Home *out)
+become_lost(void)
 {
-	ShardLink link = SHARD_LINK_CLOSED;
-	uint8_t report[REPORT_HEAD] = { 0 };
-	Slice answer;
-	Status st;
-
-	put_u16(report, self);
-	link.client.answer_ms = ANSWER_MS;
-	st = map_call(&link, other->addresses, PROTO_MAP_REPORT, slice_of(report, sizeof report), &answer);
-	if (st == ST_OK)
-		st = home_decode(out, answer);
-	link_close(&link);
-	return st;
-}
-
-/* The settings of a set that grew from one server name no other shard. */
-bool
-claim_note_run(Home *h, uint16_t id)
-{
-	return !h->grew && kvstore_level_allows(LEVEL_CONFINED) && home_set_has_run(h, id);
-}
-
-static bool
-is_new(const Home *own, uint16_t id)
-{
-	return own->map.version == HOME_FIRST_VERSION && !home_has_run(own, id);
-}
-
-static Status
-become_lost(uint32_t generation, const Home *own, uint64_t version)
-{
-	/* This write fails if another leader has stored a later map. */
-	KV_TRY(map_store(generation, own, version, MAPPER_TIMEOUT_MS));
 	KV_TRY(fs_replace_file(CLAIM_COPY_FILE, LOST_TEXT, strlen(LOST_TEXT)));
 	set_state(CLAIM_COPY);
-	elog(LOG_LEVEL_WARNING, "this node serves nothing: %s", copy_reason());
 	/* If the operator accepts the loss, the shard rejoins as if it had been restored from an empty backup. */
 	KV_TRY(fs_replace_file(CLAIM_RESTORED_FILE, "", 0));
+	elog(LOG_LEVEL_WARNING, "this node serves nothing: %s", copy_reason());
 	return claim_serves();
 }
 
-Status
-claim_compare(uint32_t generation, uint16_t id, const Home *other)
-{
-	uint64_t version;
-	Home own = { 0 };
-	Status st = map_load(&own, &version);
-
-	if (st == ST_OK && is_new(&own, id) && home_has_run(other, id))
-		st = become_lost(generation, &own, version);
-	home_free(&own);
-	return st;
-}
-
-/* A new directory asks until another shard has answered. It serves meanwhile, since the others may not exist yet. */
 static Status
-check_new(uint32_t generation, const Home *h, uint16_t id)
+check_first_start(uint32_t generation, uint16_t id, Home *h)
 {
-	static bool answered;
-	size_t n;
-	const ShardInfo *s = shard_map_shards(&h->map, &n);
-	Home other = { 0 };
-	Status st;
+	bool restored;
 
-	if (answered || !is_new(h, id) || claim_state() == CLAIM_WAITS)
+	if (first_start_of(h, id) == FIRST_START_CONFIRMED)
 		return ST_OK;
-	for (size_t i = 0; i < n && other.map.version <= HOME_FIRST_VERSION; i++)
-		answered |= s[i].id != id && ask_for_map(&s[i], id, &other) == ST_OK;
-	st = claim_compare(generation, id, &other);
-	answered &= st == ST_OK;
-	home_free(&other);
-	return st;
+	KV_TRY(fs_exists(CLAIM_RESTORED_FILE, &restored));
+	if (restored)
+		return ST_OK;
+	if (first_start_of(h, id) == FIRST_START_LOST)
+		return become_lost();
+	KV_TRY(readdress_map(h));
+	return first_start_ask(generation, id, h);
 }
 
 /*
@@ -200,7 +149,7 @@ search_by_others(const Home *h, OriginalSearch *search, Home *newest)
 		const ShardInfo *self;
 		Home other = { 0 };
 
-		if (s[i].id == search->shard->id || ask_for_map(&s[i], search->shard->id, &other) != ST_OK)
+		if (s[i].id == search->shard->id || report_ask_for_map(&s[i], search->shard->id, &other) != ST_OK)
 			continue;
 		self = shard_map_shard(&other.map, search->shard->id);
 		if (self != NULL && (search->restored || other.map.version > h->map.version))
@@ -216,9 +165,9 @@ search_by_others(const Home *h, OriginalSearch *search, Home *newest)
 }
 
 static Status
-forget_restore(void)
+remove_marker(const char *name)
 {
-	Status st = fs_unlink(CLAIM_RESTORED_FILE);
+	Status st = fs_unlink(name);
 
 	if (st == ST_NOT_FOUND)
 		return ST_OK;
@@ -229,21 +178,23 @@ forget_restore(void)
 static Status
 take_place(uint32_t generation, uint16_t id, Home *h, uint64_t version, Home *newest)
 {
-	Home *map = newest->map.version > h->map.version ? newest : h;
+	Home *map = newest->map.version > h->map.version || first_start_shows_loss(h, id, newest) ? newest : h;
 	bool restored;
 
 	KV_TRY(fs_exists(CLAIM_RESTORED_FILE, &restored));
+	if (!restored)
+		KV_TRY(first_start_compare(generation, id, newest));
 	if (map == newest)
 		KV_TRY(readdress_map(map));
 	if (map_is_home(map))
 		rejoin_as_home(map, restored);
-	if (restored && is_new(map, id))
-		(void) claim_note_run(map, id);
+	if (restored)
+		first_start_accept(map, id);
 	KV_TRY(map_store(generation, map, version, MAPPER_TIMEOUT_MS));
 	if (restored)
 		KV_TRY(rejoin_ranges(generation, map));
 	KV_TRY(readdress_done());
-	return forget_restore();
+	return remove_marker(CLAIM_RESTORED_FILE);
 }
 
 static Status
@@ -303,7 +254,7 @@ claim_check(uint32_t generation, uint16_t id)
 	self = shard_map_shard(&h.map, id);
 	st = self != NULL ? buf_set(&addresses, self->addresses) : ST_OK;
 	if (st == ST_OK)
-		st = check_new(generation, &h, id);
+		st = check_first_start(generation, id, &h);
 	if (st == ST_OK && self != NULL &&
 		!(claim_is_checked(generation) && slice_eq(self->addresses, slice_buf(&checked_addresses))))
 		st = check(generation, &h, version, self);
@@ -324,13 +275,16 @@ claim_follow(void)
 {
 	ReplView v;
 
-	if (claim_state() == CLAIM_HOLDS || claim_state() == CLAIM_COPY)
+	/* A follower knows of a loss by the map, and so also learns that it was accepted. */
+	if (claim_state() == CLAIM_HOLDS ||
+		(claim_state() == CLAIM_COPY && fs_is_file(CLAIM_COPY_FILE) && !copy_file_says_lost()))
 		return ST_OK;
 	replstate_view(&v);
 	if (v.leader == 0 || v.leader == v.self)
 		return ST_OK;
 	KV_TRY(readdress_done());
-	KV_TRY(forget_restore());
+	KV_TRY(remove_marker(CLAIM_RESTORED_FILE));
+	KV_TRY(remove_marker(CLAIM_COPY_FILE));
 	set_state(CLAIM_HOLDS);
 	return ST_OK;
 }

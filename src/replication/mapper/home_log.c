@@ -96,13 +96,19 @@ map_store(uint32_t generation, const Home *h, uint64_t version, int timeout_ms)
 	return st;
 }
 
-bool
-map_is_home(const Home *h)
+uint16_t
+map_self(void)
 {
 	uint64_t number;
 	const Ownership *o = shard_table(&number);
 
-	return o != NULL && o->self == home_id(&h->map);
+	return o != NULL ? o->self : 0;
+}
+
+bool
+map_is_home(const Home *h)
+{
+	return map_self() != 0 && map_self() == home_id(&h->map);
 }
 
 Status

@@ -68,9 +68,11 @@ learn(uint32_t generation, uint16_t self, Slice news, uint64_t version, uint16_t
 	Status st = home_decode(&h, news);
 
 	if (st == ST_OK)
-		st = claim_compare(generation, self, &h);
+		st = first_start_compare(generation, self, &h);
 	if (st == ST_OK)
 		st = map_store(generation, &h, version, MAPPER_TIMEOUT_MS);
+	if (st == ST_OK && first_start_of(&h, self) == FIRST_START_UNCONFIRMED)
+		mapper_hurry();
 	*home = home_id(&h.map);
 	home_free(&h);
 	return st;
@@ -262,6 +264,8 @@ keep_up(uint32_t generation, uint64_t *nap_us)
 	if (st == ST_OK && o != NULL)
 		st = map_load(&h, &version);
 	is_member = st == ST_OK && o != NULL && !notice_removal(&h, o->self);
+	if (is_member && first_start_waits(first_start_of(&h, o->self)))
+		*nap_us = HURRY_US;
 	if (is_member && users) /* else anybody could read here what needs a login at the home */
 		st = begin_moves(generation, &h);
 	if (st == ST_OK && is_member)
@@ -277,6 +281,7 @@ mapper_step(uint64_t *nap_us)
 	uint32_t generation = wal_generation();
 	uint64_t number, now = clock_mono_ns();
 	const Ownership *o;
+	Status st;
 
 	*nap_us = PAUSE_US;
 	if (now - last_ns < UINT64_C(1000) * HURRY_US) {
@@ -291,9 +296,10 @@ mapper_step(uint64_t *nap_us)
 			*nap_us = HURRY_US;
 		return claim_follow();
 	}
-	if (claim_check(generation, o->self) != ST_OK) {
-		if (wal_generation_open(generation) && claim_state() != CLAIM_COPY)
-			complain("this shard cannot rejoin the others yet");
+	st = claim_check(generation, o->self);
+	if (st != ST_OK) {
+		if (wal_generation_open(generation) && st != ST_STARTING)
+			complain("this shard cannot join the others yet");
 		return ST_OK;
 	}
 	if (claim_state() == CLAIM_COPY)

@@ -7,6 +7,7 @@
 #include "common/proto.h"
 #include "port/clock.h"
 #include "replication/claim.h"
+#include "replication/first_start.h"
 #include "replication/mapper.h"
 #include "replication/replstate.h"
 #include "replication/shard_link.h"
@@ -29,14 +30,38 @@ uint8_t own_nodes_down(Slice addresses);
 bool own_nodes_are_among(Slice addresses);
 
 /* ---- claim.c: the mapper */
-/* Leader of shard `id`: check the claim if that is due. claim_state() has the result. BUSY: it is not known yet. */
+/*
+ * Leader of shard `id`: check the claim if that is due. claim_state() has the result. BUSY: it is not known yet.
+ * STARTING: the shard is lost, which this check or the next one logs.
+ */
 KV_CHECK Status claim_check(uint32_t generation, uint16_t id);
-/* Before the map of another shard is stored. STARTING: it shows that this directory is not the one that ran as `id`. */
-KV_CHECK Status claim_compare(uint32_t generation, uint16_t id, const Home *other);
-/* Any process: note in h that a shard has run, if claim_compare() needs that. Returns whether h has changed. */
-bool claim_note_run(Home *h, uint16_t id);
 /* A node that does not lead leaves the check to its leader. */
 KV_CHECK Status claim_follow(void);
+
+/* ---- first_start.c: any process of a leader. `own` is the map of shard `id`. STARTING: that shard is lost. */
+#define LOST_TEXT "this shard has run before, but its data directory is new"
+#define LOST_ADVICE                                                                                          \
+	"Bring back the old directory, or restore a backup. To continue without its data, "                      \
+	"remove " CLAIM_COPY_FILE " in the new directory of its leader"
+typedef struct Reporter {
+	uint16_t id;
+	uint64_t version; /* of the map that it has stored, or 0 if it only asks for the map */
+	bool is_noted;    /* first_start_is_noted() by that map */
+} Reporter;
+FirstStart first_start_of(const Home *own, uint16_t id);
+bool first_start_waits(FirstStart state);
+/* The home takes a report, with Reporter.version. Returns whether h has to be stored as a new version. */
+bool first_start_note(Home *h, uint16_t id, uint64_t version);
+/* Has a home noted in h that this shard has run? */
+bool first_start_is_noted(const Home *h, uint16_t id);
+/* The operator has restored this shard, or has accepted its loss. REQUIRES `id` in the map. */
+void first_start_accept(Home *own, uint16_t id);
+bool first_start_shows_loss(const Home *own, uint16_t id, const Home *other);
+/* Call these before a map or a report of another shard is used. `version` is that of map_load(). */
+KV_CHECK Status first_start_compare(uint32_t generation, uint16_t id, const Home *other);
+KV_CHECK Status first_start_check_report(Home *own, uint64_t version, const Reporter *from);
+/* The mapper asks the other shards, if the directory is new. BUSY: it has to wait for one. */
+KV_CHECK Status first_start_ask(uint32_t generation, uint16_t id, const Home *own);
 
 /* ---- original.c */
 typedef struct OriginalSearch {
@@ -70,6 +95,8 @@ KV_CHECK Status announce_map(const Home *h);
 #define REPORT_HEAD 20
 /* What the home has to know of this shard and h, this node's map, does not tell. */
 KV_CHECK Status report_make(const Home *h, Buf *out);
+/* Get the map of another shard. */
+KV_CHECK Status report_ask_for_map(const ShardInfo *other, uint16_t self, Home *out);
 
 /* ---- sessions.c: what map_sessions() says at another shard */
 KV_CHECK Status sessions_left(Slice addresses, uint64_t *open, uint64_t *left_ms);

@@ -6,7 +6,8 @@
  *   u16 shard, u16 length of the addresses, u32 ranges, u32 moves, u64 version of its map, addresses
  *   each range that it has and the map does not know: u64 move, u8 length of the start, u8 of the end, start, end
  *   each move that ended here without the range: u64 number
- *   if nodes are down, counted as one more move: u64 NODES_DOWN plus HomeShard.down. Older releases ignore it
+ *   counted as one more move, if it has any of these: u64 STATE, plus HomeShard.down, plus IS_NOTED if its map says
+ *     that it has run. Older releases ignore what they do not know of it
  *
  * All of it is true of its own log, so it may come late, or twice.
  */
@@ -16,7 +17,9 @@
 
 #define REMOVED "this shard was removed: its nodes can be stopped"
 #define RANGE_HEAD 10
-#define NODES_DOWN (UINT64_C(1) << 63) /* no move has such a number */
+#define STATE (UINT64_C(1) << 63) /* no move has such a number */
+#define IS_NOTED (UINT64_C(1) << 8)
+#define ANSWER_MS 2000
 
 /* Does the map know of all these places who has them since this move, or a newer one? */
 static bool
@@ -89,13 +92,13 @@ put_moves(const Home *h, const Ownership *o, Buf *out, uint32_t *count)
 }
 
 static Status
-put_down(Slice addresses, Buf *out, uint32_t *count)
+put_state(Slice addresses, bool is_noted, Buf *out, uint32_t *count)
 {
 	uint8_t number[8], down = own_nodes_down(addresses);
 
-	if (down == 0)
+	if (down == 0 && !is_noted)
 		return ST_OK;
-	put_u64(number, NODES_DOWN | down);
+	put_u64(number, STATE | (is_noted ? IS_NOTED : 0) | down);
 	++*count;
 	return buf_append(out, number, sizeof number);
 }
@@ -131,13 +134,32 @@ report_make(const Home *h, Buf *out)
 	if (st == ST_OK)
 		st = put_moves(h, o, out, &moves);
 	if (st == ST_OK)
-		st = put_down(addresses.len > 0 ? slice_buf(&addresses) : self->addresses, out, &moves);
+		st = put_state(addresses.len > 0 ? slice_buf(&addresses) : self->addresses,
+					   first_start_is_noted(h, o->self), out, &moves);
 	if (st == ST_OK) {
 		put_u16(out->data + 2, (uint16_t) addresses.len);
 		put_u32(out->data + 4, ranges);
 		put_u32(out->data + 8, moves);
 	}
 	buf_free(&addresses);
+	return st;
+}
+
+/* A report without addresses, ranges or moves changes nothing there. */
+Status
+report_ask_for_map(const ShardInfo *other, uint16_t self, Home *out)
+{
+	ShardLink link = SHARD_LINK_CLOSED;
+	uint8_t report[REPORT_HEAD] = { 0 };
+	Slice answer;
+	Status st;
+
+	put_u16(report, self);
+	link.client.answer_ms = ANSWER_MS;
+	st = map_call(&link, other->addresses, PROTO_MAP_REPORT, slice_of(report, sizeof report), &answer);
+	if (st == ST_OK)
+		st = home_decode(out, answer);
+	link_close(&link);
 	return st;
 }
 
@@ -188,28 +210,12 @@ take_moves(Home *h, uint16_t id, Reader *r, uint32_t n)
 	for (; n > 0 && reader_ok(r); n--) {
 		uint64_t number = read_u64(r);
 
-		if ((number & NODES_DOWN) != 0)
+		if ((number & STATE) != 0)
 			down = (uint8_t) number;
 		else
 			changed |= home_not_moved(h, number);
 	}
 	return home_set_down(h, id, down) || changed;
-}
-
-/* version: of the map that shard `id` has stored, or 0 if it only asks for the map. */
-static Status
-take_version(Home *h, uint16_t id, uint64_t version, bool *changed)
-{
-	uint16_t home = home_id(&h->map);
-
-	/* The refusal keeps that shard from replacing its users with those of an empty directory. */
-	if (h->map.version == HOME_FIRST_VERSION && version > HOME_FIRST_VERSION)
-		return status_fail(ST_BUSY, "the coordinator shard has lost its data: restore its backup");
-	if (id != home && version >= HOME_FIRST_VERSION)
-		*changed |= claim_note_run(h, home);
-	if (version > HOME_FIRST_VERSION)
-		*changed |= claim_note_run(h, id);
-	return ST_OK;
 }
 
 /* The home's side, for map_change(): arg is the report, a Slice. */
@@ -227,7 +233,7 @@ report_take(Home *h, void *arg, bool *changed)
 	if (shard_map_shard(&h->map, id) == NULL)
 		return status_fail(ST_BAD_REQUEST, REMOVED);
 	KV_TRY(home_set_addresses(h, id, slice_of(addresses, get_u16(head + 2)), changed));
-	KV_TRY(take_version(h, id, get_u64(head + 12), changed));
+	*changed |= first_start_note(h, id, get_u64(head + 12));
 	KV_TRY(take_ranges(h, id, &r, get_u32(head + 4), changed));
 	*changed |= take_moves(h, id, &r, get_u32(head + 8));
 	if (!reader_ok(&r) || reader_left(&r) != 0)
@@ -245,6 +251,16 @@ is_of_removed_shard(const Home *h, Slice report)
 		   h->map.version >= get_u64(report.data + 12);
 }
 
+static Status
+check_first_start(Home *h, uint64_t version, Slice report)
+{
+	uint64_t last_move = get_u32(report.data + 8) > 0 ? get_u64(report.data + report.len - 8) : 0;
+	const Reporter from = { get_u16(report.data), get_u64(report.data + 12),
+							(last_move & STATE) != 0 && (last_move & IS_NOTED) != 0 };
+
+	return first_start_check_report(h, version, &from);
+}
+
 Status
 map_take_report(Slice report, int timeout_ms, Buf *news)
 {
@@ -254,6 +270,8 @@ map_take_report(Slice report, int timeout_ms, Buf *news)
 
 	if (report.len < REPORT_HEAD)
 		st = status_fail(ST_BAD_REQUEST, "a report of a shard is cut off");
+	if (st == ST_OK)
+		st = check_first_start(&h, version, report);
 	/* At another shard, whoever asks hears which one is the home. */
 	if (st == ST_OK && map_is_home(&h) && !is_of_removed_shard(&h, report))
 		st = map_change(&h, report_take, &report, timeout_ms);

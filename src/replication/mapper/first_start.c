@@ -1,0 +1,229 @@
+/*
+ * first_start.c - tells the first start of a shard from a start after the loss of all its directories.
+ *
+ * The leader compares its map with each map and report of another shard, before it acts on them. A new directory also
+ * asks for those maps. Without wait_for_shards it serves meanwhile, because the other shards may not exist yet.
+ */
+#include <stdio.h>
+
+#include "mapper_internal.h"
+
+#include "common/config.h"
+
+static bool listed;
+static FirstStart seen;
+static bool has_answered[SHARD_ID_MAX + 1]; /* in the mapper */
+
+void
+first_start_set_listed(void)
+{
+	listed = true;
+	seen = FIRST_START_UNCONFIRMED;
+}
+
+static bool
+is_first_map(const Home *h)
+{
+	return h->map.version == HOME_FIRST_VERSION;
+}
+
+/* A shard waits for the coordinator's note, too. So each shard that has served knows that all others have run. */
+FirstStart
+first_start_of(const Home *own, uint16_t id)
+{
+	const HomeShard *s = home_shard(own, id);
+
+	if (s != NULL && s->lost)
+		return FIRST_START_LOST;
+	if (!listed || s == NULL || (s->has_run && (is_first_map(own) || home_has_run(own, home_id(&own->map)))))
+		return FIRST_START_CONFIRMED;
+	return FIRST_START_UNCONFIRMED;
+}
+
+/* A directory of an older feature level is not new. The level is 0 until the node knows it. */
+static bool
+may_be_new(void)
+{
+	return kvstore_level() == 0 || kvstore_level_allows(LEVEL_CONFINED);
+}
+
+bool
+first_start_waits(FirstStart state)
+{
+	return state == FIRST_START_UNCONFIRMED && config.wait_for_shards && may_be_new();
+}
+
+static Status
+refuse_as_lost(void)
+{
+	return status_fail(ST_STARTING, LOST_TEXT ". " LOST_ADVICE);
+}
+
+void
+first_start_look(const Home *own, uint16_t id)
+{
+	seen = first_start_of(own, id);
+}
+
+FirstStart
+first_start_seen(void)
+{
+	return seen;
+}
+
+Status
+first_start_serves(void)
+{
+	if (seen == FIRST_START_LOST)
+		return refuse_as_lost();
+	if (first_start_waits(seen))
+		return status_fail(ST_STARTING,
+						   "this shard's data directory is new, and wait_for_shards is on: it serves "
+						   "once all shards have answered. Start the other shards");
+	return ST_OK;
+}
+
+/* ---- the notes in the map */
+
+/* The settings of a set that grew from one server name no other shard. */
+static bool
+takes_notes(const Home *h)
+{
+	return !h->grew && kvstore_level_allows(LEVEL_CONFINED);
+}
+
+bool
+first_start_note(Home *h, uint16_t id, uint64_t version)
+{
+	size_t n, others = 0;
+	bool changed;
+
+	if (!takes_notes(h) || id == home_id(&h->map) || version == 0)
+		return false;
+	if (version == HOME_FIRST_VERSION) /* it needs a later map, which tells its directory from a new one */
+		return is_first_map(h);
+	changed = home_set_has_run(h, id);
+	(void) shard_map_shards(&h->map, &n);
+	for (size_t i = 1; i < n; i++)
+		others += home_shards(h)[i].has_run;
+	return (others == n - 1 && home_set_has_run(h, home_id(&h->map))) || changed;
+}
+
+bool
+first_start_is_noted(const Home *h, uint16_t id)
+{
+	return !is_first_map(h) && home_has_run(h, id);
+}
+
+void
+first_start_accept(Home *own, uint16_t id)
+{
+	HomeShard *s = home_shard(own, id);
+
+	s->lost = false;
+	s->has_run |= takes_notes(own) && (is_first_map(own) || id == home_id(&own->map));
+}
+
+/* ---- signs of a loss */
+
+/* Shard `id` has a note in some map. Must another directory of the coordinator have made it? */
+static bool
+lacks_note(const Home *coordinator, uint16_t id)
+{
+	const HomeShard *s = home_shard(coordinator, id);
+
+	return s != NULL ? !s->has_run : id > coordinator->last_shard;
+}
+
+bool
+first_start_shows_loss(const Home *own, uint16_t id, const Home *other)
+{
+	size_t n;
+	const ShardInfo *s = shard_map_shards(&other->map, &n);
+
+	if (home_has_run(own, id) || other->map.version <= HOME_FIRST_VERSION)
+		return false;
+	if (id != home_id(&own->map))
+		return is_first_map(own) && home_has_run(other, id);
+	for (size_t i = 0; i < n; i++)
+		if (home_shards(other)[i].has_run && lacks_note(own, s[i].id))
+			return true;
+	return is_first_map(own);
+}
+
+/* The write fails if the log has a later map than `own`. */
+static Status
+mark_lost(uint32_t generation, uint16_t id, Home *own, uint64_t version)
+{
+	if (!takes_notes(own))
+		return status_fail(ST_BUSY, "this shard has lost its data: restore its backup");
+	home_shard(own, id)->lost = true;
+	KV_TRY(map_store(generation, own, version, MAPPER_TIMEOUT_MS));
+	mapper_hurry();
+	return refuse_as_lost();
+}
+
+Status
+first_start_compare(uint32_t generation, uint16_t id, const Home *other)
+{
+	uint64_t version;
+	Home own = { 0 };
+	Status st = map_load(&own, &version);
+
+	if (st == ST_OK && first_start_of(&own, id) == FIRST_START_LOST)
+		st = refuse_as_lost();
+	else if (st == ST_OK && first_start_shows_loss(&own, id, other))
+		st = mark_lost(generation, id, &own, version);
+	home_free(&own);
+	return st;
+}
+
+/* A refusal also keeps the reporter from replacing its users with those of an empty directory. */
+Status
+first_start_check_report(Home *own, uint64_t version, const Reporter *from)
+{
+	uint16_t id = map_self();
+	bool is_behind = is_first_map(own) && from->version > HOME_FIRST_VERSION;
+
+	if (first_start_of(own, id) == FIRST_START_LOST)
+		return refuse_as_lost();
+	if (home_has_run(own, id))
+		return ST_OK;
+	if (!map_is_home(own))
+		return is_behind ? status_fail(ST_BUSY, "the shard that was asked has only its first map") : ST_OK;
+	if (is_behind || (from->is_noted && lacks_note(own, from->id)))
+		return mark_lost(wal_generation(), id, own, version);
+	return ST_OK;
+}
+
+/* ---- asking the others */
+
+Status
+first_start_ask(uint32_t generation, uint16_t id, const Home *own)
+{
+	size_t n;
+	const ShardInfo *s = shard_map_shards(&own->map, &n);
+	char silent[STATUS_DETAIL_MAX] = "";
+
+	if (first_start_of(own, id) != FIRST_START_UNCONFIRMED || !is_first_map(own) || !may_be_new())
+		return ST_OK;
+	for (size_t i = 0; i < n; i++) {
+		Home other = { 0 };
+		Status st;
+
+		if (s[i].id == id || has_answered[s[i].id])
+			continue;
+		if (report_ask_for_map(&s[i], id, &other) != ST_OK) {
+			snprintf(silent, sizeof silent, "%.*s: %s", (int) s[i].name.len, (const char *) s[i].name.data,
+					 status_detail());
+			continue;
+		}
+		st = first_start_compare(generation, id, &other);
+		home_free(&other);
+		KV_TRY(st);
+		has_answered[s[i].id] = true;
+	}
+	if (silent[0] != '\0' && config.wait_for_shards)
+		return status_fail(ST_BUSY, "its data directory is new, so it waits for shard %s", silent);
+	return ST_OK;
+}
