@@ -116,15 +116,14 @@ subtest 'the doctor and a node that reads the log from before it was added' => s
 	$cluster = Kvd::Cluster->new(nodes => 1, spare => 1, letter => 'e', all_links => 1,
 		settings => { wal_keep => '64MB', compression => 'none' })->start;
 	my ($leader) = $cluster->nodes;
+	# A new leader takes writes before it records its members. That record has to be in the part that e2 gets.
+	$cluster->wait_for(sub { $leader->log =~ /members: e1$/m }, 60, 'the first record of the members');
 	$leader->client->put("key$_", 'a' x (MB / 4)) for 1 .. 32;
 	restart($leader);
 	$cluster->proxy->set('e2>>e1', back_limit => 5 * MB);
 	my $new = add('e2');
-	$cluster->wait_for(sub { $new->kvctl(qw(stats log.applied))->{out} =~ /^log\.applied\t(\d+)/m && $1 > 4 * MB },
-		60, 'the old log');
-	# It usually has the old list of members now, but may have kept the one with which it joined.
-	my $finding = $new->kvctl('cluster')->{out} =~ /^e2\t/m ? qr/\ttls\te2\t/ : qr/\tnodes\te2\tit is still joining/;
-	like($leader->kvctl('doctor')->{out}, $finding, 'it is no other server');
+	$cluster->wait_for(sub { $new->kvctl('cluster')->{out} =~ /\Ae1\t.*\n\z/ }, 60, 'the old list of members');
+	like($leader->kvctl('doctor')->{out}, qr/^unchecked\tnodes\te2\tit is still joining/m, 'it is no other server');
 	$cluster->proxy->set('e2>>e1', back_limit => 0);
 	wait_joined($new);
 };
