@@ -68,5 +68,13 @@ for my $placement (qw(hashed ordered)) {
 	$planned += (split /\t/)[5] for split /\n/, $one->kvctl(qw(shard rebalance --dry-run --format tsv))->{out};
 	cmp_ok($planned, '<', 100_000, '... and that gives no reason to move much');
 }
+
+start('large');
+$r->call('SET', $_, 'x' x ($_ eq 'big' ? 2_000_000 : 1)) for qw(a big z);
+add();
+my $plan = $one->kvctl(qw(shard rebalance --dry-run));
+like($plan->{err}, qr/stay uneven, because .* to "big\\x00" /, 'the bound after a large key is only one byte longer');
+rebalance();
+is(join(' ', map { $r->call('STRLEN', $_) } qw(a big z)), '1 2000000 1', '... and the keys on both sides are found');
 $_->stop for $one, $two;
 done_testing;

@@ -133,13 +133,12 @@ next_cut(const Cut *start, const Cut *end, uint64_t wanted, Cut *out, bool *foun
 	if (bytes < 2 * wanted)
 		return ST_OK;
 	for (int i = 0; i < CUT_MAX / 2; i++) {
-		unsigned low = 0,
-				 high = 256; /* the byte: with low there is too little in front, with high too much */
+		int low = -1, high = 256; /* the byte: with low there is too little in front, with high too much */
 
 		at.len = (uint8_t) (i + 1);
 		while (high - low > 1) {
 			Slice place = slice_of(at.bytes, at.len);
-			unsigned middle = (low + high) / 2;
+			int middle = (low + high + 1) / 2;
 
 			at.bytes[i] = (uint8_t) middle;
 			if (to.len > 0 && slice_cmp(place, to) >= 0) {
@@ -159,6 +158,8 @@ next_cut(const Cut *start, const Cut *end, uint64_t wanted, Cut *out, bool *foun
 			if (bytes <= wanted + wanted / 4)
 				return ST_OK;
 		}
+		if (low < 0) /* The bytes before this one are a large key, and no cut is closer to it. */
+			break;
 		at.bytes[i] = (uint8_t) low;
 	}
 	return ST_OK;
