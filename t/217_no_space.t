@@ -14,8 +14,11 @@ use lib $FindBin::Bin;
 use Kvd::Test;
 use Kvd::Cluster;
 use Kvd::Preload;
+use Kvd::Proto qw(%CMD put_payload);
+use Kvd::Redis;
+use Kvd::StopPoint;
 
-my $cluster = Kvd::Cluster->new(nodes => 3, proxy => 0)->start;
+my $cluster = Kvd::Cluster->new(nodes => 3, proxy => 0, settings => { follower_requests => 'forward' })->start;
 is($cluster->by_leader(sub { $_[0]->put('before', 1) })->{status}, 'OK', 'the leader takes writes');
 my $full = $cluster->wait_leader;
 is($full->kvctl('config', 'set', 'disk_reserve', '1000TB')->{code}, 0, 'then has no space');
@@ -25,6 +28,26 @@ is($cluster->by_leader(sub { $_[0]->put('after', 2) }, seconds => 150)->{status}
 is($full->kvctl('config', 'reset', 'disk_reserve')->{code}, 0, 'there is space again');
 $cluster->wait_same;
 pass('all hold the same');
+
+# A Redis request travels on a link, and a binary one on a relay.
+subtest 'forwarded writes wait for a leader that is slow while it hands over' => sub {
+	my $slow = $cluster->wait_leader;
+	my ($node) = $cluster->followers;
+	my ($redis, $binary) = (Kvd::Redis->new($node->port), $node->client);
+	$redis->call(qw(INCR count));
+	$binary->put('k', 1);
+	my @points = map { Kvd::StopPoint->new(insert => $_) } map {@$_} values %{ $slow->children };
+	$redis->send_bytes(Kvd::Redis::encoded(qw(INCR count)));
+	my $id = $binary->request($CMD{PUT}, put_payload('k', 2));
+	poll_until(sub { 2 <= grep { $_->is_held } @points }, 60, 'both writes to reach the leader');
+	$slow->kvctl(qw(config set disk_reserve 1000TB));
+	$cluster->wait_leader(not => [$slow]);
+	sleep 2;    # A leader that has failed is given up after half a second.
+	$_->release for @points;
+	is($redis->answer, ":2\r\n", 'INCR is done once');
+	is($binary->answer($id, $CMD{PUT})->{status}, 'OK', 'PUT is done');
+	$slow->kvctl(qw(config reset disk_reserve));
+};
 
 subtest 'the members change while a node has no free byte' => sub {
 	plan skip_all => 'the full disk needs Linux' if $^O ne 'linux';

@@ -20,7 +20,7 @@
 #define LOOK_NS (100 * MS_NS)
 /* A link with exchanges is asked for a sign of life after this time of silence. */
 #define PROBE_NS (250 * MS_NS)
-/* A node that gives none for so long is left: the former leader; a node of another shard that has more nodes. */
+/* A node that gives none for so long is left: a failed leader; a node of another shard that has more nodes. */
 #define DEPOSED_NS (250 * MS_NS)
 #define SILENT_NS (2000 * MS_NS)
 #define DEAD_NS (40000 * MS_NS) /* any node */
@@ -116,10 +116,14 @@ static void
 check_silence(Place *p, NodeLink *l, uint64_t now_ns)
 {
 	uint64_t since_ns = l->asked_ns > l->heard_ns ? l->asked_ns : l->heard_ns;
+	bool deposed;
 
 	if ((l->stage == LINK_READY && l->asked_ns == 0) || now_ns < since_ns + DEPOSED_NS)
 		return;
-	if (now_ns >= since_ns + DEAD_NS || (p->id == ROUTE_LEADER && has_other(p, 0, l) && has_other(p, 1, l))) {
+	deposed = p->id == ROUTE_LEADER && has_other(p, 0, l) && has_other(p, 1, l);
+	if (deposed && route_awaits_former_leader(l->address, now_ns - since_ns)) {
+		take_back_reads(l);
+	} else if (deposed || now_ns >= since_ns + DEAD_NS) {
 		l->stage = LINK_BROKEN;
 	} else if (p->id != ROUTE_LEADER && l == p->current && l->stage != LINK_LOOKS_UP &&
 			   now_ns >= since_ns + SILENT_NS && has_other(p, p->turn + 1, l)) {

@@ -453,7 +453,8 @@ asks_another(Relay *r)
 		UINT64_C(1000000) * LOOK_MS) /* it was woken to send: what was answered is on its way */
 		return false;
 	if (r->nodes.len == 0)
-		return relay_leader(r) == RELAY_OTHER_LEADER;
+		return relay_leader(r) == RELAY_OTHER_LEADER &&
+			   !(has_once(r, r->next, r->end) && route_awaits_former_leader(r->address, now - r->heard_ns));
 	if (now - r->heard_ns < r->patience_ns || memchr(r->nodes.data, ',', r->nodes.len) == NULL ||
 		has_once(r, r->next, r->end))
 		return false;

@@ -10,6 +10,11 @@
 
 /* "": no leader is known. direct: prefer the address at which nodes reach it. Returns whether it is that one. */
 bool route_leader_address(bool direct, char out[MEMBERSHIP_ADDRESS_MAX + 1]);
+/*
+ * Should a write still wait for this former leader, whose connection has been silent for so long? A node that was heard
+ * within an election timeout has handed over rather than failed, and only it can tell the outcome.
+ */
+bool route_awaits_former_leader(const char *address, uint64_t silent_ns);
 /* One of the addresses that commas separate; after the last one the first follows. "": there is none. */
 void route_address_in_turn(Slice nodes, int turn, char out[MEMBERSHIP_ADDRESS_MAX + 1]);
 /* OUTCOME_UNKNOWN and TIMEOUT, with their texts. */
