@@ -111,6 +111,31 @@ cmp_ok($disk->cost(sub { must($r, [ qw(SET h:new), 'v' x ($room + 280_000) ]) })
 	'a cache that cannot evict yet takes more as its scan advances');
 $disk->set(read_us => 0);
 
+set_limit($r, 'o:', quota => 10 * MB);
+set_limit($r, 'o:in:', quota => 1000 * MB);
+fill_prefix($r, 'o:in:', 1, 8300, 1000);
+limit_of($r, 'o:in:');
+await_saved();
+restart();
+$disk->forget->set(read_us => 100_000);
+fill_prefix($r, 'o:in:new', 1, 9, 100_000);
+must($r, [qw(KVD UNLIMIT 0 o:in:)]);
+like($r->call(qw(SET o:large), 'v' x 2_000_000), qr/\AOOM/, 'a quota inherits what a paused limit within has taken');
+$disk->set(read_us => 0);
+
+set_limit($r, 'o:in:', quota => 1000 * MB);
+must($r, [qw(DEL o:large)]);
+await_saved();
+restart();
+limit_of($r, 'o:');
+my $scans = metric('limit.0:o:in:.scans');
+$disk->forget->set(read_us => 100_000);
+set_limit($r, 'o:in:', cache => 1000 * MB);
+await_metric('limit.0:o:in:.scans', $scans + 1);
+must($r, [qw(KVD UNLIMIT 0 o:in:)]);
+isnt($r->call(qw(SET o:large), 'v' x 2_000_000), 'OK', '... and does not take a half-done scan for a size');
+$disk->set(read_us => 0);
+
 restart();
 my $reaper = Kvd::Shards::hold($node, 'reaper');
 is($r->call(qw(SET q:more v)), 'OK', 'a quota that is full by its saved size does not wait for the scan');

@@ -66,6 +66,25 @@ meter_at(Keeper *k, int i)
 	return &k->meter[k->table.limit[i].place];
 }
 
+/* The published size plus all that was admitted since. Unlike a meter's sum, it is valid during pauses and walks. */
+static uint64_t
+size_at_most(LimitFigures *f, uint64_t admitted)
+{
+	return atomic_load(&f->used) + (admitted - atomic_load(&f->settled));
+}
+
+/* The keys of a removed limit join the limit around it. If their size is unknown, so is the sum. */
+static void
+join_meter(const Meter *removed, Meter *outer)
+{
+	LimitFigures *f = limit_figures(removed->limit);
+
+	if (removed->scope.stamp != 0 && atomic_load(&f->stamp) == removed->scope.stamp)
+		outer->joined += size_at_most(f, atomic_load(&f->admitted)) + removed->joined;
+	else
+		outer->scope.stamp = 0;
+}
+
 /* A meter stays with its place. It restarts later if its scope has changed. */
 static void
 change_table(Keeper *k, const SizeLimits *table)
@@ -76,7 +95,7 @@ change_table(Keeper *k, const SizeLimits *table)
 		Meter *m = meter_at(k, i);
 
 		if (heir != NULL && heir->len < l->len)
-			k->meter[heir->place].joined += meter_bytes(m);
+			join_meter(m, &k->meter[heir->place]);
 		m->limit = NULL;
 	}
 	k->table = *table;
@@ -111,7 +130,7 @@ static bool
 is_near(const Meter *m, uint64_t admitted, uint64_t quarters)
 {
 	LimitFigures *f = limit_figures(m->limit);
-	uint64_t at_most = atomic_load(&f->used) + (admitted - atomic_load(&f->settled));
+	uint64_t at_most = size_at_most(f, admitted);
 
 	return atomic_load(&f->stamp) != m->scope.stamp || m->scope.share < FAR_SHARE_LEAST ||
 		   at_most >= m->scope.share / 4 * quarters ||
@@ -172,7 +191,7 @@ static Status
 change_scope(Keeper *k, Meter *m, uint64_t admitted)
 {
 	LimitFigures *f = limit_figures(m->limit);
-	uint64_t bytes = atomic_load(&f->used) + (admitted - atomic_load(&f->settled)) + m->joined;
+	uint64_t bytes = size_at_most(f, admitted) + m->joined;
 
 	atomic_store(&f->lowest, bytes);
 	return walk_carrying(k, m, bytes);
@@ -457,8 +476,7 @@ save_size(Keeper *k, const Meter *m, uint64_t admitted)
 {
 	LimitFigures *f = limit_figures(m->limit);
 	SavedSize *saved = &k->saved[m->limit->place];
-	const SavedSize now = { k->table_version, m->scope.ranges,
-							atomic_load(&f->used) + (admitted - atomic_load(&f->settled)),
+	const SavedSize now = { k->table_version, m->scope.ranges, size_at_most(f, admitted),
 							atomic_load(&f->keys), atomic_load(&f->lowest) };
 	Submission s = {
 		.count = 1, .generation = k->record.generation, .class = SUBMIT_DELETES, .no_sleep = true
