@@ -82,6 +82,10 @@ typedef struct Caches {
 	bool exist[DATABASES];
 	uint64_t made[DATABASES]; /* changes whenever further keys become part of a cache */
 	int coordinator;          /* the shard that keeps those counts */
+	/* A server of an earlier release lacks those counts. */
+	bool uncounted;
+	uint64_t run; /* a hash of the node's run_id; 0: the node has a cache, or does not tell its evictions */
+	uint64_t evicted; /* by that node since its start */
 } Caches;
 
 typedef struct Import {

@@ -5,6 +5,8 @@
 
 #include "cluster_releases.h"
 #include "commands_clients.h"
+#include "common/hash.h"
+#include "common/integer.h"
 #include "common/limits.h"
 #include "common/shard_map.h"
 #include "import.h"
@@ -26,6 +28,47 @@ import_database(const Import *m, int database, int *here)
 		*here, !m->has_databases ? "only database 0 in these shards" : "the databases 0 to 15");
 }
 
+/* The rest of the line of INFO that begins with `name`; empty if there is none. */
+static Slice
+info_field(const kv_answer *info, const char *name)
+{
+	Slice rest = slice_kv(info->text);
+	size_t len = 0;
+
+	while (rest.len > 0 && !slice_has_prefix(rest, slice_str(name)))
+		rest = slice_after(rest, 1);
+	if (rest.len > 0)
+		rest = slice_after(rest, strlen(name));
+	while (len < rest.len && rest.data[len] != '\r')
+		len++;
+	return slice_of(rest.data, len);
+}
+
+/* Evictions reveal a cache that has come and gone, unless another cache explains them. Only a monitor sees them. */
+static Status
+ask_for_evictions(const Import *m, Caches *c)
+{
+	const kv_bytes limits[] = { kv_str("KVD"), kv_str("LIMITS"), kv_str("HERE") };
+	const kv_bytes info[] = { kv_str("INFO"), kv_str("server"), kv_str("stats") };
+	bool has_cache = false;
+	kv_answer *a;
+	Status st = (Status) kv_call(m->batch.client, limits, 3, NULL, &a);
+	Slice run;
+
+	c->uncounted = st != ST_BAD_REQUEST; /* a release without limits needs no counts */
+	if (st != ST_OK)
+		return st == ST_BAD_REQUEST || st == ST_DENIED ? ST_OK : st;
+	for (size_t i = 0; i < a->count; i++)
+		has_cache |= slice_eq(member_text(&a->elements[i], "kind"), slice_str("cache"));
+	kv_answer_free(a);
+	KV_TRY((Status) kv_call(m->batch.client, info, 3, NULL, &a));
+	run = info_field(a, "run_id:");
+	if (!has_cache && integer_parse_u64(info_field(a, "evicted_keys:"), &c->evicted))
+		c->run = hash64(run.data, run.len, 0);
+	kv_answer_free(a);
+	return ST_OK;
+}
+
 /* An earlier release tells only whether a database has a cache now. One that refuses INFO is too old to have any. */
 static Status
 ask_older_server(const Import *m, Caches *c)
@@ -39,12 +82,10 @@ ask_older_server(const Import *m, Caches *c)
 
 		if (st != ST_OK)
 			return st == ST_BAD_REQUEST ? ST_OK : st;
-		for (size_t i = 0; i < info->text.len; i++)
-			c->exist[here] |=
-				slice_has_prefix(slice_after(slice_kv(info->text), i), slice_str("maxmemory_policy:allkeys"));
+		c->exist[here] = slice_has_prefix(info_field(info, "maxmemory_policy:"), slice_str("allkeys"));
 		kv_answer_free(info);
 	}
-	return ST_OK;
+	return ask_for_evictions(m, c);
 }
 
 /* A shard whose table of limits lags may still evict for a cache that was removed. */
@@ -147,6 +188,12 @@ import_check_no_cache(Import *m, int here, const Slice *key)
 		return status_fail(
 			m->caches_status,
 			"kvd could not tell its caches when the import began: check that all shards are up");
+	if (m->caches.uncounted && !m->checks) {
+		import_tell(m,
+					"this release of kvd does not record new caches, so kvctl may miss one that makes keys "
+					"incomplete: set no cache until the import has finished");
+		m->caches.uncounted = false; /* one warning is enough */
+	}
 	m->built_on |= (uint32_t) !m->checks << here;
 	if (!m->caches.exist[here] || (key != NULL && m->limits != NULL && !is_in_cache(m->limits, here, *key)))
 		return ST_OK;
@@ -169,6 +216,9 @@ compare_caches(Import *m)
 		return status_fail(ST_USAGE,
 						   "the coordinator shard was removed during the import, so kvctl cannot tell "
 						   "whether a cache has evicted keys: empty kvd, and import again");
+	if (now.run != 0 && now.run == m->caches.run && now.evicted != m->caches.evicted)
+		return status_fail(ST_USAGE, "kvd has evicted keys during the import, and keys in a new cache may be "
+									 "incomplete: set limits after the import");
 	for (int here = 0; here < DATABASES; here++)
 		if ((m->built_on >> here & 1) != 0 &&
 			(now.made[here] != m->caches.made[here] || (now.exist[here] && !m->caches.exist[here])))
