@@ -96,14 +96,40 @@ subtest 'a flush keeps the locks' => sub {
 };
 
 subtest 'a flush with more keys between its locks than one write takes' => sub {
-	my $node = Kvd::Test->new('crowded')->init(placement => 'hashed')->start;
+	local $ENV{KVD_TEST_BOUNDS_SHIFT} = 10; # one write takes 64 such keys
+	my $node = Kvd::Test->new('crowded')->init(placement => 'hashed', port => keep_port())->start;
+	my $added = Kvd::Test->new('added')->init(port => keep_port())->start;
 	my ($c, $r) = ($node->client, Kvd::Redis->new($node->port));
 	my $id = lease($c, 'grant', ttl => 600_000)->{leases}[0]{id};
+	my $count = sub { 0 + $node->kvctl('count')->{out} };
+	my $neighbours = [ 'MSET', map { ("a{near}$_", 1, "z{near}$_", 1) } 1 .. 100 ];
+	my $fill = sub { must($r, $neighbours, map { [ 'SET', "key$_", 1 ] } 1 .. 3000) };
 	lock_call($c, 'acquire', name => 'near', lease => $id);
-	for my $part (1 .. 7) { must($r, [ 'MSET', map { ("{near}$part.$_", 1) } 1 .. 10_000 ]) }
-	like(($r->ask(['MULTI'], ['FLUSHALL'], ['EXEC']))[-1], qr/too many keys lie between the locks/, 'is refused');
-	is(0 + $node->kvctl('count')->{out}, 70_001, '... and deletes nothing');
-	$node->stop;
+	must($r, $neighbours);
+	$r->ask(['MULTI'], ['FLUSHALL'], ['EXEC']);
+	is($count->(), 1, 'the keys in the slot of a lock need no room in the write');
+
+	lock_call($c, 'acquire', name => "many$_", lease => $id) for 1 .. 1199;
+	my $locks = $node->kvctl(qw(lock --list))->{out};
+	$fill->();
+	like(($r->ask(['MULTI'], ['FLUSHALL'], ['EXEC']))[-1], qr/too many keys lie between the locks/, 'MULTI is refused');
+	is($count->(), 4400, '... and deletes nothing');
+	is(join('', $r->ask([qw(MOVE key1 1)], ['FLUSHDB'], [qw(SET after 1)])), ":1\r\n+OK\r\n+OK\r\n", 'FLUSHDB works');
+	is($count->(), 1201, '... and deletes all other keys');
+	is($node->kvctl(qw(lock --list))->{out}, $locks, '... but keeps more locks than there may be range deletions');
+	like($r->call(qw(INFO keyspace)), qr/db1:/, '... and the other databases');
+
+	for ([ qw(add s2), '127.0.0.1:' . $added->port ], ['rebalance']) {
+		my $run = $node->kvctl('shard', @$_);
+		$run->{code} == 0 or die $run->{err};
+	}
+	poll_until(sub { $node->kvctl(qw(shard moves))->{out} eq '' }, 120, 'the moves');
+	$fill->();
+	is($r->call('FLUSHALL'), 'OK', 'FLUSHALL works in two shards');
+	is($count->(), 1200, '... and leaves only the locks');
+	is((must($r, [qw(SELECT 1)], ['DBSIZE']))[1], 0, '... and nothing in the other databases');
+	is(scalar(() = $added->log =~ /kvctl restore/g), 1, '... and logs one way to undo it');
+	Kvd::Shards::stop($node, $added);
 };
 
 subtest 'a lock moves' => sub {

@@ -9,6 +9,7 @@
 
 #include "backend/audit.h"
 #include "backend/key.h"
+#include "deleted_names.h"
 #include "storage/op.h"
 #include "common/elog.h"
 #include "common/escape.h"
@@ -253,16 +254,14 @@ audit_op(const Op *op, Status st)
 	static const char *const actions[] = {
 		[OP_PUT] = "write key", [OP_DELETE] = "delete key", [OP_INCR] = "write key", [OP_TOUCH] = "write key"
 	};
-	size_t before = op_key_before();
-	bool unbounded = op->kind == OP_DELETE_RANGE && op->value.len <= before;
+	DeletedNames names = op->kind == OP_DELETE_RANGE ? deleted_names(op) : (DeletedNames){ 0 };
 
 	if (is_twin_space(op->key.data[0])) /* its head has the line */
 		return;
 	if (is_library(op->key))
 		note_library(op, st);
 	else if (op->kind == OP_DELETE_RANGE && op->key.data[0] != KEYSPACE_SYSTEM)
-		note_range("delete range", op->key.len > before ? op_key_given(op->key) : slice_of(NULL, 0),
-				   unbounded ? slice_of(NULL, 0) : op_key_given(op->value), unbounded, st);
+		note_range("delete range", names.start, names.end, names.end.len == 0, st);
 	else if ((size_t) op->kind < sizeof actions / sizeof *actions && actions[op->kind] != NULL)
 		note_key(actions[op->kind], op->key, st);
 }

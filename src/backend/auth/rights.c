@@ -12,6 +12,7 @@
 
 #include "backend/key.h"
 #include "backend/refusals.h"
+#include "deleted_names.h"
 #include "storage/message.h"
 #include "storage/size_limit.h"
 #include "storage/wait.h"
@@ -455,12 +456,9 @@ rights_each_grant(RightsVisit visit, void *arg)
 static Status
 judge_deleted(const Op *op)
 {
-	size_t before = op_key_before();
-	Slice none = slice_of(NULL, 0);
-	bool unbounded = op->value.len <= before;
+	DeletedNames names = deleted_names(op);
 
-	return judge_span(op->key.len > before ? op_key_given(op->key) : none,
-					  unbounded ? none : op_key_given(op->value), unbounded, RIGHT_WRITE);
+	return judge_span(names.start, names.end, names.end.len == 0, RIGHT_WRITE);
 }
 
 Status

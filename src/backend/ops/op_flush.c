@@ -2,13 +2,15 @@
  * op_flush.c - deletes all keys of a database but those of locks (backend/flush.h). A backend on the leader.
  *
  * The range deletions leave out the *spans* that have locks, and the other keys there are deleted one by one. With
- * ordered keys, the only span is that of all names of locks. With hashed keys, a span is a slot. If a record has
- * too few ranges for that, the nearest spans are joined.
+ * ordered keys, the only span is that of all names of locks. With hashed keys, each slot has such a span. If a
+ * record has too few ranges for that, the nearest spans are joined. If it cannot take their keys either, the flush
+ * takes *steps*, each of which empties some slots.
  */
 #include "backend/flush.h"
 
 #include "backend/work.h"
 #include "common/lock_key.h"
+#include "ipc/scaled_bound.h"
 #include "ops_internal.h"
 #include "storage/lease.h"
 #include "storage/range.h"
@@ -18,6 +20,7 @@
 #define LOCK_KEY_END "lock:|"
 /* Each span divides a range, and each of the 16 databases may need two ranges already. */
 #define SPANS_MAX (KV_BATCH_RANGES_MAX / 2)
+#define SINGLY_MAX scaled_bound(KV_BATCH_OPS_MAX - KV_BATCH_RANGES_MAX)
 
 /* Slots; 0 with ordered keys. */
 typedef struct Span {
@@ -26,6 +29,7 @@ typedef struct Span {
 
 typedef struct Flush {
 	Client *client;
+	uint32_t from, to;        /* the slots of a step; to 0: this is the whole flush */
 	Span span[SPANS_MAX + 1]; /* ascending */
 	int spans;
 	uint32_t deleted; /* keys within spans */
@@ -68,6 +72,8 @@ add_span(Flush *f, uint16_t slot)
 {
 	int at = 0;
 
+	if (f->to != 0 && (slot < f->from || slot >= f->to))
+		return;
 	while (at < f->spans && f->span[at].last < slot)
 		at++;
 	if (at < f->spans && f->span[at].first <= slot)
@@ -120,19 +126,31 @@ find_spans(Flush *f)
 	return ST_OK;
 }
 
+/* Narrows [first, last) to what lies within [start, end). */
+static Status
+narrow(Buf *first, Buf *last, const Buf *start, const Buf *end)
+{
+	if (slice_cmp(slice_buf(first), slice_buf(start)) < 0)
+		KV_TRY(buf_set(first, slice_buf(start)));
+	return slice_cmp(slice_buf(last), slice_buf(end)) > 0 ? buf_set(last, slice_buf(end)) : ST_OK;
+}
+
+static Status
+set_span_bound(Buf *bound, uint16_t slot, const char *name)
+{
+	if (!shard_is_hashed())
+		return set_name_bound(bound, name);
+	KV_TRY(op_slot_start(bound, KEYSPACE_USER, slot));
+	return buf_append_slice(bound, slice_str(name));
+}
+
 /* Sets `start` and `end` to the part of a span that lies between `first` and `last`. */
 static Status
 bound_span(Flush *f, Span span)
 {
-	KV_TRY(shard_is_hashed() ? op_slot_start(&f->start, KEYSPACE_USER, span.first)
-							 : set_name_bound(&f->start, LOCK_KEY_START));
-	KV_TRY(shard_is_hashed() ? op_slot_start(&f->end, KEYSPACE_USER, span.last + 1U)
-							 : set_name_bound(&f->end, LOCK_KEY_END));
-	if (slice_cmp(slice_buf(&f->start), slice_buf(&f->first)) < 0)
-		KV_TRY(buf_set(&f->start, slice_buf(&f->first)));
-	if (slice_cmp(slice_buf(&f->end), slice_buf(&f->last)) > 0)
-		KV_TRY(buf_set(&f->end, slice_buf(&f->last)));
-	return ST_OK;
+	KV_TRY(set_span_bound(&f->start, span.first, LOCK_KEY_START));
+	KV_TRY(set_span_bound(&f->end, span.last, LOCK_KEY_END));
+	return narrow(&f->start, &f->end, &f->first, &f->last);
 }
 
 /* ---- deleting */
@@ -147,12 +165,12 @@ note_key(Client *c, void *arg, const Entry *e, bool *stop)
 	*stop = false;
 	if (flush_spares(e))
 		return ST_OK;
-	if (++f->deleted > KV_BATCH_OPS_MAX - KV_BATCH_RANGES_MAX)
+	if (++f->deleted > SINGLY_MAX)
 		return txn_break(
 			c->txn,
 			status_fail(ST_BATCH_TOO_LARGE,
 						"too many keys lie between the locks that a flush has to keep, so nothing was done. "
-						"Delete keys or release locks first; kvctl lock --list shows them"));
+						"Flush outside of MULTI and scripts, or release locks first: see kvctl lock --list"));
 	put_u32(len, (uint32_t) e->key.len);
 	KV_TRY(buf_append(&f->keys, len, sizeof len));
 	return buf_append_slice(&f->keys, e->key);
@@ -208,10 +226,31 @@ delete_around_spans(Flush *f)
 	return delete_up_to(f, &f->last);
 }
 
-Status
-flush_by_ranges(Client *c, uint8_t space)
+bool
+flush_may_use_ranges(void)
 {
-	Flush f = { .client = c };
+	return kvstore_admit_ranges(kvstore_ranges_max() / 8 * 5, kvstore_range_bytes_max() / 8 * 5) == ST_OK;
+}
+
+/* Thousands of locks would use up the range deletions. So later steps do without them, unless one slot needs them. */
+static Status
+delete_step(Flush *f)
+{
+	KV_TRY(op_slot_start(&f->start, KEYSPACE_USER, f->from));
+	KV_TRY(op_slot_start(&f->end, KEYSPACE_USER, f->to));
+	KV_TRY(narrow(&f->first, &f->last, &f->start, &f->end));
+	if (slice_cmp(slice_buf(&f->first), slice_buf(&f->last)) >= 0)
+		return ST_OK;
+	if (f->to - f->from == 1 || flush_may_use_ranges())
+		return delete_around_spans(f);
+	KV_TRY(narrow(&f->start, &f->end, &f->first, &f->last));
+	return delete_within_span(f);
+}
+
+static Status
+flush_space(Client *c, uint8_t space, uint32_t from, uint32_t to)
+{
+	Flush f = { .client = c, .from = from, .to = to };
 	Status st = space == KEYSPACE_USER ? find_spans(&f) : ST_OK;
 	uint32_t next = 0;
 	bool found = true;
@@ -219,7 +258,7 @@ flush_by_ranges(Client *c, uint8_t space)
 	while (st == ST_OK && found) {
 		st = op_next_own(c, space, &next, &f.first, &f.last, &found);
 		if (st == ST_OK && found)
-			st = delete_around_spans(&f);
+			st = to != 0 ? delete_step(&f) : delete_around_spans(&f);
 	}
 	lease_walk_free(&f.index);
 	buf_free(&f.first);
@@ -228,4 +267,16 @@ flush_by_ranges(Client *c, uint8_t space)
 	buf_free(&f.end);
 	buf_free(&f.keys);
 	return st;
+}
+
+Status
+flush_by_ranges(Client *c, uint8_t space)
+{
+	return flush_space(c, space, 0, 0);
+}
+
+Status
+flush_slots(Client *c, uint32_t from, uint32_t to)
+{
+	return flush_space(c, KEYSPACE_USER, from, to);
 }

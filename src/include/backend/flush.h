@@ -10,5 +10,9 @@
 bool flush_spares(const Entry *e);
 /* Deletes this shard's keys of a keyspace by ranges. REQUIRES a transaction of the client. */
 KV_CHECK Status flush_by_ranges(Client *c, uint8_t space);
+/* The same for the slots [from, to) of database 0. REQUIRES hashed keys. */
+KV_CHECK Status flush_slots(Client *c, uint32_t from, uint32_t to);
+/* False: so many range deletions are kept that history would soon yield to further ones. */
+bool flush_may_use_ranges(void);
 
 #endif

@@ -8,6 +8,7 @@
 #include "cluster/resp_part.h"
 #include "resp_answer.h"
 #include "resp_commands.h"
+#include "resp_collection.h"
 #include "resp_word.h"
 #include "storage/range.h"
 #include "storage/twin.h"
@@ -96,17 +97,29 @@ flush_few(RespClient *k, int database)
 static Status
 flush_in_transaction(RespClient *k, int database)
 {
-	if (shard_is_hashed() ||
-		kvstore_admit_ranges(kvstore_ranges_max() / 8 * 5, kvstore_range_bytes_max() / 8 * 5) == ST_OK)
+	if (shard_is_hashed() || flush_may_use_ranges())
 		return flush_range(k, database);
 	return flush_one(k, database, flush_range);
+}
+
+static bool
+is_flushall(const RespRequest *r)
+{
+	return (r->command->flags & RESP_ALL_DATABASES) != 0;
+}
+
+static Status
+note_flush(RespClient *k, const RespRequest *r)
+{
+	return txn_note_deletion(k->txn, (BulkDeletion){ .kind = is_flushall(r) ? DELETES_ALL : DELETES_DATABASE,
+													 .database = k->database });
 }
 
 /* REQUIRES a transaction. one: how one database is emptied. */
 static Status
 flush(RespClient *k, const RespRequest *r, Status (*one)(RespClient *k, int database))
 {
-	bool all = (r->command->flags & RESP_ALL_DATABASES) != 0;
+	bool all = is_flushall(r);
 	size_t mark = k->client.out.len;
 	uint8_t first = resp_space(all ? 0 : k->database);
 	Status st = rights_flush();
@@ -123,8 +136,7 @@ flush(RespClient *k, const RespRequest *r, Status (*one)(RespClient *k, int data
 	for (int i = 0; i < RESP_DATABASES; i++)
 		if (all || i == k->database)
 			KV_TRY(one(k, i));
-	KV_TRY(txn_note_deletion(
-		k->txn, (BulkDeletion){ .kind = all ? DELETES_ALL : DELETES_DATABASE, .database = k->database }));
+	KV_TRY(note_flush(k, r));
 	KV_TRY(resp_ok(k));
 	return resp_part_add_coverage(k, r, mark);
 }
@@ -135,6 +147,95 @@ flush_alone(RespClient *k, const RespRequest *r)
 {
 	txn_allow_any_slot(k->txn);
 	return flush(k, r, flush_few);
+}
+
+/* A flush outside of MULTI and scripts. */
+typedef struct Steps {
+	RespClient *k;
+	const RespRequest *r;
+	uint64_t table;       /* shard_number() before the first step */
+	uint32_t done, slots; /* so many slots are empty, and the next step takes so many */
+	bool has_written;
+} Steps;
+
+/* The first step that writes logs how to undo them all. The last one empties the other databases, and answers. */
+static Status
+take_step(const Steps *s)
+{
+	RespClient *k = s->k;
+	size_t mark = k->client.out.len;
+
+	if (shard_number() != s->table)
+		return status_fail(ST_BUSY, "slots are moving");
+	txn_allow_any_slot(k->txn);
+	KV_TRY(flush_slots(&k->client, s->done, s->done + s->slots));
+	if (!s->has_written)
+		KV_TRY(note_flush(k, s->r));
+	if (s->done + s->slots < SHARD_SLOTS)
+		return ST_OK;
+	for (int i = 1; i < RESP_DATABASES && is_flushall(s->r); i++)
+		KV_TRY(flush_few(k, i));
+	KV_TRY(resp_ok(k));
+	return resp_part_add_coverage(k, s->r, mark);
+}
+
+/* TxnBody */
+static Status
+run_step(Txn *t, void *steps)
+{
+	const Steps *s = steps;
+	Status st;
+
+	route_forget_refusal(&s->k->router); /* of an earlier run of this body */
+	if (s->slots == SHARD_SLOTS)
+		return resp_call_in(t, s->r, flush_alone);
+	s->k->txn = t;
+	st = take_step(s);
+	s->k->txn = NULL;
+	return st;
+}
+
+/* A step that is too large is halved. Each slot is emptied once and atomically, as if it were in a shard of its own. */
+static Status
+flush_in_steps(Steps *s)
+{
+	s->slots = SHARD_SLOTS / 2;
+	while (s->done < SHARD_SLOTS) {
+		uint64_t version = 0;
+		Status st = op_txn(&s->k->client, RESP_DEADLINE_MS, run_step, s, &version);
+
+		if (st == ST_OK) {
+			s->has_written |= version != 0;
+			s->done += s->slots;
+			s->slots = s->done & -s->done; /* the second half that is due now */
+		} else if (st == ST_BATCH_TOO_LARGE && s->slots > 1) {
+			s->slots /= 2;
+		} else {
+			return !s->has_written
+					   ? st
+					   : status_prefix(
+							 ST_OUTCOME_UNKNOWN,
+							 "the flush has emptied only some slots, so repeat it. Its next step has failed");
+		}
+	}
+	return ST_OK;
+}
+
+/* It is one transaction, unless too many hashed keys lie between locks. */
+static Status
+flush_outside_transaction(RespClient *k, const RespRequest *r)
+{
+	Steps s = { k, r, shard_number(), .slots = SHARD_SLOTS };
+	Status st;
+
+	KV_TRY(resp_submit(k));
+	st = resp_txn(k, run_step, &s, k->client.out.len, 1);
+	if (st == ST_BATCH_TOO_LARGE && shard_is_hashed() && (is_flushall(r) || k->database == 0) &&
+		rights_on_all(RIGHT_WRITE)) {
+		KV_TRY(resp_commit(k));
+		st = k->client.pooled ? client_put_back(&k->client) : flush_in_steps(&s);
+	}
+	return st == ST_OK ? ST_OK : resp_refuse(k, st);
 }
 
 static bool
@@ -148,7 +249,7 @@ cmd_flush(RespClient *k, const RespRequest *r)
 {
 	if (!flush_options(r))
 		return resp_error(k, "ERR syntax error");
-	return k->txn == NULL ? resp_atomic(k, r, flush_alone) : flush(k, r, flush_in_transaction);
+	return k->txn == NULL ? flush_outside_transaction(k, r) : flush(k, r, flush_in_transaction);
 }
 
 const RespCommand resp_database_commands[] = {
