@@ -280,4 +280,35 @@ subtest 'OWNERSHIP_BASES_MAX' => sub {
 	$_->stop for @shards;
 };
 
+on_new_node 'a confined user invents more tickets than it may store receipts' => sub {
+	my $r = redis();
+	set_limit($r, 'q:', quota => MB);
+	my ($password) = $node->kvctl(qw(user add tenant q:=rw --confined))->{out} =~ /(\S+)/;
+	must($r, [ qw(AUTH tenant), $password ]);
+	my $tickets = 0;
+	my $ticket = sub { sprintf '%032x%016x', $_[0] // $tickets, ++$tickets };
+	my $next_period = sub { $clocks->jump(121 - $r->call('TIME')->[0] % 120); must($r, [qw(SET q:tick 1)]) };
+	my @move = qw(BLMOVE q:list q:list LEFT RIGHT 1);
+	my %store = (
+		SETTLE => sub { [ qw(KVD SETTLE), @_ ] },
+		RECALL => sub { [ qw(KVD RECALL), @_, @move ] },
+		TRY => sub { [ qw(KVD TRY), "FIRST@_", @move ] },
+		ONCE => sub { (['MULTI'], [ qw(KVD ONCE), @_ ], [qw(SET q:key 1)], ['EXEC']) },
+	);
+	must($r, [qw(RPUSH q:list a b)]);
+	for my $name (sort keys %store) {
+		my $refused = sub { ($r->ask($store{$name}->($ticket->(@_))))[-1] =~ /too many request ids/ };
+		$next_period->();
+		is(scalar(grep { $refused->(0) } 1 .. 20), 0, "$name may use one id again and again");
+		is(scalar(grep { $refused->() } 1 .. 20), 5, '... but only 16 ids in all');
+		ok(!$refused->(0), '... which continue to work');
+	}
+	$next_period->();
+	must($r, [qw(DEL q:list)], [ qw(RPUSH q:list), 'v' x 3500, 'w' x 3500 ]);
+	my @used = map { $ticket->() } 1 .. 4;
+	must($r, map { $store{TRY}->($_) } @used);
+	is(join('', map { substr $_, 0, 1 } $r->ask(map { $store{RECALL}->($_) } @used)), '$$--',
+		'large answers are left out beyond half of the budget');
+};
+
 done_testing;

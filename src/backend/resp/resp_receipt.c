@@ -2,6 +2,9 @@
  * resp_receipt.c - tickets, and their receipts as keys of the system (doc/dev/formats-ops.md). A backend.
  *
  * Each id needs a key, so a process uses its ids again. Serials have a fixed width, and compare as text.
+ *
+ * No quota counts receipts, and a client can invent tickets. So a confined user has a budget for each *period* of
+ * KEEP_MS, and pays for the largest receipt of each id. No receipt outlives the next period.
  */
 #include "resp_receipt.h"
 
@@ -9,6 +12,7 @@
 
 #include "backend/shards.h"
 #include "common/process_local.h"
+#include "ipc/scaled_bound.h"
 #include "port/proc.h"
 
 enum { TAG_RECEIPT = 'r', ID_SIZE = 32, SERIAL_SIZE = TICKET_SIZE - ID_SIZE };
@@ -16,6 +20,9 @@ enum { TAG_RECEIPT = 'r', ID_SIZE = 32, SERIAL_SIZE = TICKET_SIZE - ID_SIZE };
 #define KEEP_MS (UINT64_C(2) * RECEIPT_TRUSTED_MS)
 /* A longer answer is not stored. */
 #define ANSWER_MAX ((size_t) 1 << 20)
+/* The budget of a confined user, in units. Answers that need more than one unit get only the first half of it. */
+#define CONFINED_UNITS_MAX scaled_bound(65536)
+#define UNIT_BYTES 1024
 
 typedef struct ReceiptKey {
 	uint8_t bytes[2 + ID_SIZE];
@@ -78,14 +85,91 @@ get_receipt(Txn *t, Slice ticket, int *order, Slice *answer)
 	return ST_OK;
 }
 
+/* What the user has paid in this period, for one id or for all. */
+typedef struct Account {
+	Buf key;
+	uint64_t units;
+} Account;
+
+/* An empty id stands for all ids. */
+static Status
+read_account(Txn *t, uint64_t period, Slice id, Account *a)
+{
+	Entry e;
+	Status st;
+
+	/* The wide number makes the key longer than that of any receipt. */
+	KV_TRY(buf_printf(&a->key, "%c%c%0*llx%s%c", KEYSPACE_SYSTEM, TAG_RECEIPT, ID_SIZE,
+					  (unsigned long long) period, identity()->user, 0));
+	KV_TRY(buf_append_slice(&a->key, id));
+	st = txn_get(t, slice_buf(&a->key), &e);
+	if (st == ST_OK && e.value.len == sizeof a->units)
+		a->units = get_u64(e.value.data);
+	return st == ST_NOT_FOUND ? ST_OK : st;
+}
+
+static Status
+add_to_account(Txn *t, const Account *a, uint64_t units)
+{
+	uint8_t value[sizeof units];
+
+	put_u64(value, a->units + units);
+	return txn_put(txn_with_cause(t, CAUSE_SILENT), slice_buf(&a->key), slice_of(value, sizeof value),
+				   txn_now(t) + KEEP_MS);
+}
+
+/* Most receipts replace one that is paid for, and so do not conflict at the user's total. */
+static Status
+pay(Txn *t, Slice ticket, Slice *answer, Account *of_id, Account *total)
+{
+	uint64_t period = txn_now(t) / KEEP_MS, units = 1 + answer->len / UNIT_BYTES;
+
+	KV_TRY(read_account(t, period, slice_of(ticket.data, ID_SIZE), of_id));
+	if (units <= of_id->units)
+		return ST_OK;
+	KV_TRY(read_account(t, period, slice_of(NULL, 0), total));
+	if (units > 1 && total->units + units - of_id->units > CONFINED_UNITS_MAX / 2) {
+		answer->len = 0;
+		units = 1;
+	}
+	if (units <= of_id->units)
+		return ST_OK;
+	if (total->units >= CONFINED_UNITS_MAX)
+		return status_fail(ST_NO_SPACE,
+						   "user %s is confined, and has used too many request ids: try again in two minutes",
+						   identity()->user);
+	KV_TRY(add_to_account(t, total, units - of_id->units));
+	return add_to_account(t, of_id, units - of_id->units);
+}
+
+/* Empties the answer if there is room only for a receipt without it. NO_SPACE: there is no room for that either. */
+static Status
+admit_receipt(Txn *t, Slice ticket, Slice *answer)
+{
+	Account of_id = { 0 }, total = { 0 };
+	Status st;
+
+	if (answer->len > ANSWER_MAX)
+		answer->len = 0;
+	(void) rights_look();
+	if (!my_client->rights.confined)
+		return ST_OK;
+	st = pay(t, ticket, answer, &of_id, &total);
+	buf_free(&of_id.key);
+	buf_free(&total.key);
+	return st;
+}
+
 static Status
 put_receipt(Txn *t, Slice ticket, Slice answer)
 {
 	ReceiptKey key;
 	Buf value = { 0 };
-	Status st = buf_append(&value, ticket.data + ID_SIZE, SERIAL_SIZE);
+	Status st;
 
-	if (st == ST_OK && answer.len <= ANSWER_MAX)
+	KV_TRY(admit_receipt(t, ticket, &answer));
+	st = buf_append(&value, ticket.data + ID_SIZE, SERIAL_SIZE);
+	if (st == ST_OK)
 		st = buf_append_slice(&value, answer);
 	if (st == ST_OK)
 		st = txn_put(txn_with_cause(t, CAUSE_SILENT), key_of(&key, ticket), slice_buf(&value),
