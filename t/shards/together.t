@@ -107,4 +107,27 @@ is($c->call(qw(GET unacked)), $jobs, 'each transaction was done once');
 $c->call(qw(MOVE unacked 1));
 like(shard('pins')->{out}, qr/^unacked\t\(databases 1 to 15\)\tused$/m, '... names the other databases');
 Kvd::Shards::stop($first, $second);
+
+($first, $second) = map { Kvd::Test->new($_)->init(port => keep_port())->start } qw(third fourth);
+$c = Kvd::Redis->new($first->port);
+$c->ask([qw(KVD LIMIT 0 tenant: QUOTA 1300000)], [ qw(KVD LIMIT 0), '', qw(QUOTA 9000000) ]);
+$c->ask(map { [ 'SET', $_, 'v' x 1000 ] } (map {"tenant:$_"} 1000 .. 2199), map {"z$_"} 1 .. 400);
+shard(qw(add s2), '127.0.0.1:' . $second->port);
+
+sub keys_after
+{
+	my (@words) = @_;
+	shard(@words);
+	poll_until(sub { $first->kvctl(qw(shard moves))->{out} eq '' }, 120, 'the moves');
+	return (Kvd::Redis->new($second->port)->call(qw(INFO keyspace local)) =~ /db0:keys=(\d+)/)[0] // 0;
+}
+
+keys_after('move', $_, qw(tenant:18 u)) for qw(s2 s1);
+like(shard(qw(rebalance --dry-run))->{err}, qr/stay uneven, because .* has a quota/, '... names a large quota');
+cmp_ok(keys_after('rebalance'), '>', 0, 'a quota on all keys is spread');
+like($c->call('SET', $_, 'v' x 300_000), qr/\AOOM/, "a quota on a prefix is still full at $_")
+	for qw(tenant:0 tenant:9);
+keys_after(qw(move s2 tenant:21 tenant:3));
+cmp_ok(abs(keys_after('rebalance') - 800), '<', 200, 'a quota that the operator has divided is spread');
+Kvd::Shards::stop($first, $second);
 done_testing;

@@ -8,6 +8,7 @@
 #include "mapper_internal.h"
 
 #include "shard/together.h"
+#include "storage/size_limit.h"
 
 /*
  * Each slot counts for so much more than it has: a set that is nearly empty is divided by slots, for the data that will
@@ -20,7 +21,8 @@
 typedef struct Pieces {
 	Buf placed; /* PlacedPiece[] */
 	Buf joins;  /* Join[] */
-	Buf asked;  /* the joins as bytes */
+	Buf quotas; /* Join[]: the prefixes that have to be one piece */
+	Buf asked;  /* both lists as bytes */
 } Pieces;
 
 static Status
@@ -72,6 +74,70 @@ by_start(const void *a, const void *b)
 	return slice_cmp(cut_slice(&x->start), cut_slice(&y->start));
 }
 
+static bool
+is_in_one_shard(const ShardMap *map, Slice prefix)
+{
+	size_t n;
+	const ShardRange *r = shard_map_ranges(map, &n);
+
+	for (size_t i = 1; i < n; i++)
+		if (r[i].shard != r[i - 1].shard && r[i].start.len > prefix.len &&
+			slice_has_prefix(r[i].start, prefix))
+			return false;
+	return true;
+}
+
+/*
+ * With ordered keys, each shard allows a whole quota. A quota that is divided already is not gathered, because its keys
+ * may exceed its limit or one shard's disk.
+ */
+static Status
+collect_quotas(const ShardMap *map, Buf *quotas)
+{
+	const SizeLimits *t = size_limits();
+
+	for (const SizeLimit *l = t->limit; l < t->limit + t->n && map->placement == PLACEMENT_ORDERED; l++) {
+		Join j = join_of_prefixes(JOIN_USED, size_limit_prefix(l), size_limit_prefix(l));
+
+		if (l->kind == LIMIT_QUOTA && l->space == KEYSPACE_USER && l->len > 0 &&
+			is_in_one_shard(map, size_limit_prefix(l)))
+			KV_TRY(buf_append(quotas, &j, sizeof j));
+	}
+	return ST_OK;
+}
+
+/* Has a quota keys both from `start` on and before `end`? */
+static bool
+meets_quota(const Buf *quotas, const Cut *start, const Cut *end)
+{
+	size_t n;
+	const Join *j = joins_of(quotas, &n);
+
+	for (size_t i = 0; i < n; i++)
+		if (family_overlaps(&j[i].family[0], start, end))
+			return true;
+	return false;
+}
+
+/* A shard also cuts at the bounds of its ranges, and one of an earlier release cuts anywhere. */
+static void
+unite_quotas(Pieces *p)
+{
+	PlacedPiece *piece = (PlacedPiece *) (void *) p->placed.data, *last = piece;
+
+	for (size_t i = 1; i < p->placed.len / sizeof *piece; i++) {
+		if (last->plan.shard == piece[i].plan.shard &&
+			slice_eq(cut_slice(&last->end), cut_slice(&piece[i].start)) &&
+			meets_quota(&p->quotas, &piece[i].start, &last->end)) {
+			last->end = piece[i].end;
+			last->plan.bytes += piece[i].plan.bytes;
+		} else {
+			*++last = piece[i];
+		}
+	}
+	p->placed.len = (size_t) (last + 1 - piece) * sizeof *piece;
+}
+
 static Status
 ask_all(const Home *h, Pieces *p, Buf *shards)
 {
@@ -80,6 +146,8 @@ ask_all(const Home *h, Pieces *p, Buf *shards)
 
 	KV_TRY(joins_collect(h, &p->joins));
 	KV_TRY(joins_encode(&p->joins, &p->asked));
+	KV_TRY(collect_quotas(&h->map, &p->quotas));
+	KV_TRY(joins_encode(&p->quotas, &p->asked));
 	for (size_t i = 0; i < n; i++) {
 		PlanShard one = { s[i].id, home_shards(h)[i].weight };
 
@@ -89,13 +157,25 @@ ask_all(const Home *h, Pieces *p, Buf *shards)
 		if (home_ranges_of(h, s[i].id) > 0)
 			KV_TRY(pieces_of(h, &s[i], p));
 	}
-	if (p->placed.len > 0) /* one shard may have ranges between another's */
+	if (p->placed.len > 0) { /* one shard may have ranges between another's */
 		qsort(p->placed.data, p->placed.len / sizeof(PlacedPiece), sizeof(PlacedPiece), by_start);
+		unite_quotas(p);
+	}
 	return ST_OK;
 }
 
+static const char *
+why_undivided(const PlacedPiece *p, const Buf *quotas)
+{
+	if (p->joined)
+		return "has keys that are used or pinned together: see kvctl shard pins";
+	if (meets_quota(quotas, &p->start, &p->end))
+		return "has a quota: kvctl shard move can divide it, but each shard then allows the whole limit";
+	return "cannot be divided: it has a large key, one {tag}, or the databases 1 to 15";
+}
+
 static Status
-put_notes(const Home *h, const Together *t, Buf *notes)
+put_notes(const Home *h, const Together *t, const Buf *quotas, Buf *notes)
 {
 	const PlacedPiece *p = t->obstacle;
 
@@ -103,10 +183,7 @@ put_notes(const Home *h, const Together *t, Buf *notes)
 		KV_TRY(buf_printf(notes, "The shards stay uneven, because "));
 		KV_TRY(put_range(h, &p->start, &p->end, notes));
 		KV_TRY(buf_printf(notes, " (%llu kB) %s.%s", (unsigned long long) p->plan.bytes / 1024,
-						  p->joined
-							  ? "has keys that are used or pinned together: see kvctl shard pins"
-							  : "cannot be divided: it has a large key, one {tag}, or the databases 1 to 15",
-						  t->parted != NULL ? " " : ""));
+						  why_undivided(p, quotas), t->parted != NULL ? " " : ""));
 	}
 	if (t->parted == NULL)
 		return ST_OK;
@@ -124,7 +201,7 @@ plan_pieces(Home *h, const Pieces *p, const Buf *shards, Buf *notes)
 				   .n = p->placed.len / sizeof(PlacedPiece) };
 
 	KV_TRY(plan_together(&t, &p->joins));
-	KV_TRY(put_notes(h, &t, notes));
+	KV_TRY(put_notes(h, &t, &p->quotas, notes));
 	return together_add_moves(&t, h->map.placement == PLACEMENT_HASHED ? SLOT_COST : 0, h);
 }
 
@@ -139,6 +216,7 @@ even_plan(Home *h, Buf *notes)
 		st = plan_pieces(h, &p, &shards, notes);
 	buf_free(&p.placed);
 	buf_free(&p.joins);
+	buf_free(&p.quotas);
 	buf_free(&p.asked);
 	buf_free(&shards);
 	return st;

@@ -41,8 +41,9 @@ warn_of_limits(const Home *h, Buf *text)
 {
 	if (h->map.placement == PLACEMENT_HASHED || size_limits()->n == 0)
 		return ST_OK;
-	return buf_printf(text, "if the keys of a cache or quota are separated, they may use the whole limit in "
-							"each shard: after kvctl shard pin PREFIX, a rebalance keeps them together\n");
+	return buf_printf(
+		text, "if the keys of a cache or quota are separated, they may use the whole limit in "
+			  "each shard: a rebalance keeps the prefix of a quota together, and any pinned prefix\n");
 }
 
 static Status
