@@ -5,8 +5,8 @@
  *
  *   u8 format 1, u8 1 if paused, u16 last id given, u32 moves, u64 last number given
  *   each shard of the map: u16 weight, u8 1 if founded (plus 2 if the set grew from one server, plus 4 if the shard
- *              has run, plus 8 if it is lost; to older releases that is the same), u8 which nodes are down (older
- *              releases ignore it)
+ *              has run, plus 8 if it is lost, plus 16 for checks_loss; older releases read all that as 1, and write
+ *              1), u8 which nodes are down (older releases ignore it)
  *   each move: u64 number, u64 bytes, u16 from, u16 to, u8 state, u8 length of the start, u8 of the end, u8 0,
  *              start, end
  */
@@ -18,6 +18,7 @@
 #define GREW 2
 #define HAS_RUN 4
 #define LOST 8
+#define CHECKS_LOSS 16
 #define HEAD 16
 #define SHARD_SIZE 4
 #define MOVE_HEAD 24
@@ -56,6 +57,8 @@ home_encode(const Home *h, Buf *out)
 		shard[2] = home_shards(h)[i].founded ? FOUNDED | (h->grew ? GREW : 0) : 0;
 		if (home_shards(h)[i].founded && home_shards(h)[i].has_run)
 			shard[2] |= HAS_RUN;
+		if (home_shards(h)[i].founded && h->checks_loss)
+			shard[2] |= CHECKS_LOSS;
 		if (home_shards(h)[i].lost)
 			shard[2] |= LOST;
 		shard[3] = home_shards(h)[i].down;
@@ -114,6 +117,7 @@ decode_rest(Home *h, Reader *r)
 			break;
 		s = (HomeShard){ get_u16(p), p[2] != 0, p[3], (p[2] & HAS_RUN) != 0, (p[2] & LOST) != 0 };
 		h->grew |= (p[2] & GREW) != 0;
+		h->checks_loss |= (p[2] & CHECKS_LOSS) != 0;
 		KV_TRY(buf_append(&h->shards, &s, sizeof s));
 	}
 	for (uint32_t i = 0; i < get_u32(head + 4) && reader_ok(r); i++)

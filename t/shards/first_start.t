@@ -9,7 +9,9 @@ use FindBin;
 use lib "$FindBin::Bin/..";
 use Kvd::Test;
 use Kvd::Proto qw(:all);
+use Kvd::Http;
 use Kvd::Redis;
+use Kvd::Release;
 use Kvd::Shards;
 
 my ($LOST, $WAITS) = (qr/has run before/, qr/wait_for_shards is on/);
@@ -166,7 +168,97 @@ subtest 'a coordinator of three nodes' => sub {
 	$other->start;
 	accept_loss($leader);
 	comes_to_answer($_, $key, qr/\ANOT_FOUND/, $_->name . ' serves when the loss is accepted') for $cluster->nodes;
-	$_->stop for $other, $cluster->nodes;
+	remove_all($other, $cluster->nodes);
+};
+
+sub remove_shard
+{
+	my ($name, $coordinator) = @_;
+	poll_until(sub { $coordinator->kvctl(qw(shard remove), $name)->{out} =~ /no longer a shard/ }, 120, 'the removal');
+	return;
+}
+
+subtest 'what lies in no range of keys' => sub {
+	my $shards = Kvd::Shards->new(2, peer_secret_file => $secret, wait_for_shards => 'on')->start;
+	my ($other, $lost) = $shards->nodes;
+	my ($key, $folder) = ($shards->key_of('b'), test_dir() . '/backups');
+	my $back_up = sub { $other->kvctl(qw(--timeout 2s), @_, '--secret-file', $secret) };
+	is($lost->kvctl('put', $key, 'v')->{code}, 0, 'a key');
+	is($back_up->('backup', $folder)->{code}, 0, 'a backup');
+	$lost->stop;
+	comes_to_answer(lose_directory($lost)->start, $key, $LOST, 'the shard is lost');
+
+	my $redis = Kvd::Redis->new($lost->port);
+	like(($redis->ask([split]))[0], $LOST, $_)
+		for 'FUNCTION LIST', 'FUNCTION DUMP', 'FUNCTION FLUSH', 'FCALL f 0', 'SCRIPT EXISTS ' . 'a' x 40,
+		'SCRIPT FLUSH', 'ACL USERS', 'ACL LIST', 'ACL GETUSER app', 'KVD LIMITS';
+	like($redis->call(qw(CLUSTER INFO)), qr/cluster_state:fail/, 'CLUSTER INFO');
+	like(Kvd::Http->new($lost->port)->ask(GET => $_)->{body}, $LOST, $_) for qw(/v1/users /v1/scripts);
+	like($back_up->(@$_)->{err}, $LOST, "$_->[0] is refused")
+		for [ 'backup', $folder ], [ qw(archive --once), $folder ];
+	ok(!-e "$folder/b+old1", '... and leaves the backups of the shard in their place');
+
+	my $settings = slurp($lost->dir . '/kvd.conf');
+	remove_all($lost);
+	is(run_command(kvd_bin('kvd'), '-D', $lost->dir, '--restore', "$folder/b")->{code}, 0, 'a restore');
+	spew($lost->dir . '/kvd.conf', $settings);
+	comes_to_answer($lost->start, $key, qr/\AOK v/, '... brings the key back');
+	remove_all($shards->nodes);
+};
+
+subtest 'new shards that all have shard_addresses' => sub {
+	my $shards = Kvd::Shards->new(2, wait_for_shards => 'on');
+	$_->append_conf(shard_addresses => $shards->list)->start for $shards->nodes;
+	comes_to_answer($shards->node($_), $shards->key_of($_), qr/\ANOT_FOUND/, "$_ serves") for $shards->names;
+	remove_all($shards->nodes);
+};
+
+subtest 'a shard that was removed' => sub {
+	my $shards = Kvd::Shards->new(2, peer_secret_file => $secret, wait_for_shards => 'on')->start;
+	my ($other, $removed) = $shards->nodes;
+	my $answer;
+	remove_shard('b', $other);
+	$removed->stop;
+	my $http = Kvd::Http->new(lose_directory($removed)->start->port);
+	my $path = '/v1/kv/' . $shards->key_of('b');
+	poll_until(sub { ($answer = $http->ask(PUT => $path, body => 'v')->{body}) !~ /$WAITS|founded/ }, 60, 'an answer');
+	like($answer, $LOST, 'its empty directory takes no write for the range that it once had');
+	remove_all($shards->nodes);
+};
+
+subtest 'shards of an older release' => sub {
+	my ($old, $why) = release_programs('76ca88f4');
+	plan skip_all => $why if !defined $old;
+	my $shards;
+	my $start = sub {
+		local $ENV{KVD_BIN} = $old;
+		$shards = Kvd::Shards->new(@_, peer_secret_file => $secret)->start;
+	};
+	my $serves = sub { $_[0]->kvctl('put', $shards->key_of($_[0]->name), 'v')->{err} eq '' };
+	my $upgrade = sub {
+		my $node = $shards->node(@_);
+		$node->append_conf(wait_for_shards => 'on')->restart;
+		poll_until(sub { $node->kvctl(qw(cluster upgrade))->{code} == 0 }, 60, 'the new level');
+		ok($serves->($node), "@_ serves after its upgrade");
+	};
+	$start->(2);
+	$upgrade->($_) for qw(b a);
+	remove_all($shards->nodes);
+
+	$start->(3);
+	my (undef, $next, $third) = $shards->nodes;
+	$upgrade->($_) for qw(a c);
+	remove_shard('a', $shards->node('a'));
+	poll_until(sub { $_->kvctl('shard')->{out} =~ /\Ab\t/ }, 60, 'the new map') for $next, $third;
+	$upgrade->('b');
+	my $slot = Kvd::Shards::slot($shards->key_of('b'));
+	is($next->kvctl(qw(shard move c), "$slot-$slot")->{code}, 0, 'a move, which needs reports');
+	Kvd::Shards::wait_moves($next);
+	ok($serves->($next), 'a coordinator that has dropped the notes is not taken for lost');
+
+	$third->stop;
+	comes_to_answer(lose_directory($third)->start, $shards->key_of('c'), $LOST, 'a later loss is noticed');
+	remove_all($shards->nodes);
 };
 
 done_testing;

@@ -4,6 +4,7 @@
 #include <stdio.h>
 
 #include "backend/audit.h"
+#include "backend/shards.h"
 #include "backend/size_limits.h"
 #include "storage/level.h"
 #include "storage/new_caches.h"
@@ -64,6 +65,7 @@ change_table(Client *c, const SizeLimit *l, int timeout_ms)
 
 	if (!replstate_may_lead())
 		return replstate_not_leader();
+	KV_TRY(shards_check_directory());
 	KV_TRY(kvstore_wait_gate(tail.generation, timeout_ms));
 	if (!kvstore_level_allows(LEVEL_CACHE))
 		return kvstore_level_refuse(ST_BUSY, "size limits need", LEVEL_CACHE);

@@ -5,6 +5,7 @@
  * relied on, such as another administrator. So of two administrators at once the log decides; the later one reads anew.
  */
 #include "backend/audit.h"
+#include "backend/shards.h"
 #include "common/config.h"
 #include "port/clock.h"
 #include "replication/mapper.h"
@@ -391,6 +392,7 @@ op_user(Client *c, const UserRequest *request, Buf *out)
 	KV_TRY(find_name(q));
 	if (!reads(q) && !kvstore_level_allows(LEVEL_CHECKS))
 		return kvstore_level_refuse(ST_BUSY, "users need", LEVEL_CHECKS);
+	KV_TRY(shards_check_directory());
 	KV_TRY(check_right(q));
 	st = do_action(c, q, out);
 	(void) !rights_change_own(false);

@@ -5,6 +5,7 @@
  */
 #include "common/escape.h"
 #include "user_change.h"
+#include "backend/shards.h"
 #include "user_store.h"
 
 #define PAGE_BYTES 1048576 /* a page ends with the entry that passes this size */
@@ -106,5 +107,6 @@ op_users_each(Slice from, UserVisit visit, void *arg)
 {
 	if (from.len > SCRAM_USER_MAX)
 		return status_fail(ST_BAD_REQUEST, "the name of a user has at most %d bytes", SCRAM_USER_MAX);
+	KV_TRY(shards_check_directory());
 	return stored_each_from(USER_TAG, from, visit_user, &(Visiting){ visit, arg });
 }

@@ -3,6 +3,7 @@
  */
 #include "backend/user_view.h"
 
+#include "backend/shards.h"
 #include "user_store.h"
 
 static Status
@@ -18,6 +19,7 @@ user_view_names(Buf *out)
 {
 	rights_look();
 	KV_TRY(rights_command(ACCESS_ADMIN, "a list of users"));
+	KV_TRY(shards_check_directory());
 	if (users_mode() != USER_MODE_REQUIRED && !users_exist(USER_ANYBODY))
 		KV_TRY(buf_append(out, USER_ANYBODY, sizeof USER_ANYBODY));
 	return stored_each(USER_TAG, add_name, out);
@@ -64,6 +66,7 @@ user_view_as(Slice name, UserAsk ask, void *arg)
 	if (self.user[0] != '\0' && slice_eq(name, slice_str(self.user)))
 		return ask(arg, name);
 	KV_TRY(rights_command(ACCESS_ADMIN, "a question about another user"));
+	KV_TRY(shards_check_directory());
 	KV_TRY(identity_of(name, &other));
 	identity_become(&other);
 	rights_look();

@@ -4,6 +4,7 @@
  * A backend, from the log's files; nothing is pinned but the log itself, from the place that was asked for
  * last, until the connection ends (the slot's own hold, which goes with the slot).
  */
+#include "backend/shards.h"
 #include "cmd_cluster_data.h"
 #include "replication/fetch_client.h"
 #include "replication/replstate.h"
@@ -37,6 +38,8 @@ check_member(Client *c, Reader *r, bool *node)
 	if (cluster == NULL)
 		return status_fail(ST_BAD_REQUEST, "cluster and node are missing");
 	KV_TRY(*node ? check_proved(c) : check_may_back_up(c));
+	if (!*node)
+		KV_TRY(shards_check_directory());
 	replstate_view(&view);
 	if (memcmp(cluster, control->cluster_id, sizeof control->cluster_id) != 0)
 		return status_fail(ST_FOREIGN, "this is a node of another cluster");
@@ -162,6 +165,7 @@ tell_position(Client *c, const Request *r)
 
 	if (memcmp(r->payload, kvstore_control()->cluster_id, sizeof kvstore_control()->cluster_id) != 0)
 		return status_fail(ST_FOREIGN, "this is a node of another cluster");
+	KV_TRY(shards_check_directory());
 	op_end_read(c);
 	KV_TRY(op_begin_read(c, &o));
 	st = put_position(c);

@@ -65,7 +65,8 @@ ask_shard(const Client *c, uint8_t action, Slice payload, int timeout_ms, Buf *o
 		return put_database_clients(out);
 	if (action == PROTO_MAP_RUN)
 		return claim_put_run(out);
-	if (shard_number() != 0) /* without waiting for the check: the shard that asks may be in its own */
+	/* This does not wait for the check, because the shard that asks may be in its own. */
+	if (shard_number() != 0 && !(action == PROTO_MAP_REPORT && map_is_asked_at_first_start(payload)))
 		KV_TRY(claim_serves());
 	if (!replstate_may_lead())
 		return replstate_not_leader();

@@ -3,6 +3,8 @@
  */
 #include "backend/script_texts.h"
 
+#include "backend/shards.h"
+
 typedef struct TextWalk {
 	bool sizes_only;
 	ScriptTextVisit visit;
@@ -86,6 +88,7 @@ script_texts_each(Slice digest, ScriptTextVisit visit, void *arg)
 	Snapshot s;
 	Status st;
 
+	KV_TRY(shards_check_directory());
 	kvstore_begin_read(&s, 0);
 	st = walk(&s, digest, &(TextWalk){ false, visit, arg });
 	kvstore_end_read();

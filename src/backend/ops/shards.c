@@ -333,6 +333,13 @@ shards_is_copy(void)
 }
 
 Status
+shards_check_directory(void)
+{
+	KV_TRY(first_start_serves());
+	return claim_state() == CLAIM_COPY ? claim_serves() : ST_OK;
+}
+
+Status
 shards_serves(void)
 {
 	if (shard_number() == 0)
@@ -512,7 +519,7 @@ true_owner(Slice key)
 	const ShardInfo *newer;
 
 	/* A copy refuses the request itself: what is meant for it must not reach the running shards. */
-	if ((claim_state() == CLAIM_COPY || first_start_serves() != ST_OK) && shard_map_shard(&map, self) != NULL)
+	if (shards_check_directory() != ST_OK && shard_map_shard(&map, self) != NULL)
 		return shard_map_shard(&map, self);
 	r += shard_map_find(&map, slice_of(prefix, n), key);
 	newer = shard_map_shard(&map, owner_by_table(slice_of(prefix, n), key, r->move));

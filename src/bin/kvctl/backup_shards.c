@@ -80,13 +80,14 @@ ask_shard(kv_client *client, Survey *s, SetMember *member)
 	kv_shard_map m = { 0 };
 	int code = source_ask(client, &state);
 
-	memcpy(member->cluster_id, state.cluster_id, sizeof member->cluster_id);
 	member->from = member->to = state.position;
 	s->older = s->older || state.older;
 	if (code == KV_OK)
 		code = kv_shards(client, 0, &m);
 	if (code == KV_OK && m.self != member->shard)
 		code = status_fail(ST_BUSY, "the server at its address is not this shard; try again in a moment");
+	if (code == KV_OK) /* only a server that serves as this shard may displace the shard's backups */
+		memcpy(member->cluster_id, state.cluster_id, sizeof member->cluster_id);
 	s->lacks_shard = s->lacks_shard || (code == KV_OK && names_newer_shard(&m, &s->shards));
 	if (code == KV_OK)
 		code = take_map(s, &m, state.older);

@@ -134,7 +134,8 @@ ask_leader(Ctl *ctl, const char *root, SourceState *state, bool *led)
 	int code = source_ask(ctl->client, state);
 
 	*led = code == KV_OK;
-	if (code == KV_DENIED || code == KV_LOGIN_NEEDED || memcmp(state->cluster_id, none, sizeof none) == 0)
+	if (code == KV_DENIED || code == KV_LOGIN_NEEDED || code == KV_STARTING ||
+		memcmp(state->cluster_id, none, sizeof none) == 0)
 		return backup_fail(ctl, root, code);
 	if (code != KV_OK)
 		ctl_warn(

@@ -37,6 +37,11 @@ bool shards_apart(void);
 KV_CHECK Status shards_serves(void);
 /* Does this node refuse to serve until an operator acts? A shard that has lost its data counts as a copy. */
 bool shards_is_copy(void);
+/*
+ * STARTING: this directory is a copy, or may be the empty one of a lost shard. It never waits. Call it before giving
+ * out what lies in no range of keys: users, limits, scripts, or a backup.
+ */
+KV_CHECK Status shards_check_directory(void);
 void shards_look_again(void);
 /*
  * Before requests are handled; REQUIRES no read under way. Founds the shard if that is to be done and this node

@@ -49,6 +49,8 @@ void mapper_hurry(void);
  * gives news. BAD_REQUEST.
  */
 KV_CHECK Status map_take_report(Slice report, int timeout_ms, Buf *news);
+/* Does this report only ask a new shard for its map? It answers before its claim holds, which waits for the others. */
+bool map_is_asked_at_first_start(Slice report);
 
 /* ---- announce.c: leader. Store the map that a home with new addresses has sent, if it is newer. BAD_REQUEST. */
 KV_CHECK Status map_take_announcement(Slice map, int timeout_ms);

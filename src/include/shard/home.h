@@ -59,7 +59,8 @@ typedef struct Home {
 	uint16_t last_shard; /* ids are never used again */
 	bool paused;         /* no move begins, and those under way rest unless writes wait for them */
 	bool grew;           /* out of one server or cluster, at feature level 5 (backend/shards.h) */
-	Buf bytes;           /* map points into these, and into: */
+	bool checks_loss; /* founded from a list at level 5, and no older release has dropped its notes since */
+	Buf bytes;        /* map points into these, and into: */
 	Arena texts;
 } Home;
 

@@ -3,6 +3,9 @@
  *
  * The leader compares its map with each map and report of another shard, before it acts on them. A new directory also
  * asks for those maps. Without wait_for_shards it serves meanwhile, because the other shards may not exist yet.
+ *
+ * An older release drops the notes when it stores a map, and Home.checks_loss with them. A new directory never begins
+ * with such a map, so its shard neither waits nor counts as lost.
  */
 #include <stdio.h>
 
@@ -35,7 +38,9 @@ first_start_of(const Home *own, uint16_t id)
 
 	if (s != NULL && s->lost)
 		return FIRST_START_LOST;
-	if (!listed || s == NULL || (s->has_run && (is_first_map(own) || home_has_run(own, home_id(&own->map)))))
+	if (!listed || !own->checks_loss || s == NULL)
+		return FIRST_START_CONFIRMED;
+	if (s->has_run && (is_first_map(own) || home_has_run(own, home_id(&own->map))))
 		return FIRST_START_CONFIRMED;
 	return FIRST_START_UNCONFIRMED;
 }
@@ -45,6 +50,23 @@ static bool
 may_be_new(void)
 {
 	return kvstore_level() == 0 || kvstore_level_allows(LEVEL_CONFINED);
+}
+
+Status
+first_start_encode_map(const ShardMap *m, Buf *out)
+{
+	Buf plain = { 0 };
+	Home h = { 0 };
+	Status st = shard_map_encode(m, &plain);
+
+	if (st == ST_OK)
+		st = home_decode(&h, slice_buf(&plain));
+	h.checks_loss = may_be_new();
+	if (st == ST_OK)
+		st = home_encode(&h, out);
+	home_free(&h);
+	buf_free(&plain);
+	return st;
 }
 
 bool
@@ -141,10 +163,10 @@ first_start_shows_loss(const Home *own, uint16_t id, const Home *other)
 	size_t n;
 	const ShardInfo *s = shard_map_shards(&other->map, &n);
 
-	if (home_has_run(own, id) || other->map.version <= HOME_FIRST_VERSION)
+	if (!own->checks_loss || home_has_run(own, id) || other->map.version <= HOME_FIRST_VERSION)
 		return false;
-	if (id != home_id(&own->map))
-		return is_first_map(own) && home_has_run(other, id);
+	if (id != home_id(&own->map)) /* a removed shard has no note any more, and others have its first range */
+		return is_first_map(own) && (home_has_run(other, id) || home_shard(other, id) == NULL);
 	for (size_t i = 0; i < n; i++)
 		if (home_shards(other)[i].has_run && lacks_note(own, s[i].id))
 			return true;
@@ -191,7 +213,7 @@ first_start_check_report(Home *own, uint64_t version, const Reporter *from)
 		return ST_OK;
 	if (!map_is_home(own))
 		return is_behind ? status_fail(ST_BUSY, "the shard that was asked has only its first map") : ST_OK;
-	if (is_behind || (from->is_noted && lacks_note(own, from->id)))
+	if (own->checks_loss && (is_behind || (from->is_noted && lacks_note(own, from->id))))
 		return mark_lost(wal_generation(), id, own, version);
 	return ST_OK;
 }

@@ -166,7 +166,7 @@ map_encode_first(const ShardMap *m, Buf *out)
 	Status st;
 
 	if (m->placement == PLACEMENT_HASHED && s->addresses.len > 0) /* by the list `shards` */
-		return shard_map_encode(m, out);
+		return first_start_encode_map(m, out);
 	st = s->addresses.len > 0 ? buf_set(&nodes, s->addresses) : own_nodes(s->addresses, &nodes);
 	if (st == ST_OK)
 		st = home_begin(&h, s->name, slice_buf(&nodes), m->placement);

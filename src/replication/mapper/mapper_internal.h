@@ -50,6 +50,8 @@ typedef struct Reporter {
 } Reporter;
 FirstStart first_start_of(const Home *own, uint16_t id);
 bool first_start_waits(FirstStart state);
+/* Appends the first map of a shard that is founded from the list `shards`. */
+KV_CHECK Status first_start_encode_map(const ShardMap *m, Buf *out);
 /* The home takes a report, with Reporter.version. Returns whether h has to be stored as a new version. */
 bool first_start_note(Home *h, uint16_t id, uint64_t version);
 /* Has a home noted in h that this shard has run? */

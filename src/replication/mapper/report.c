@@ -261,6 +261,13 @@ check_first_start(Home *h, uint64_t version, Slice report)
 	return first_start_check_report(h, version, &from);
 }
 
+bool
+map_is_asked_at_first_start(Slice report)
+{
+	return first_start_seen() == FIRST_START_UNCONFIRMED && claim_state() == CLAIM_WAITS &&
+		   report.len == REPORT_HEAD && get_u64(report.data + 12) == 0;
+}
+
 Status
 map_take_report(Slice report, int timeout_ms, Buf *news)
 {

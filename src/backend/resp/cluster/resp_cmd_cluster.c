@@ -389,7 +389,7 @@ cmd_cluster_info(RespClient *k, const RespRequest *r)
 			nodes += s[i].addresses.data[j] == ',';
 	}
 	resp_places(&k->client, &places);
-	failed = places.leads || places.leader.port != 0 ? 0 : own_slots();
+	failed = (places.leads || places.leader.port != 0) && shards_check_directory() == ST_OK ? 0 : own_slots();
 	len = snprintf(
 		text, sizeof text,
 		"cluster_enabled:1\r\ncluster_state:%s\r\ncluster_slots_assigned:%d\r\ncluster_slots_ok:%u\r\n"

@@ -215,6 +215,8 @@ cmd_kvd_limits(RespClient *k, const RespRequest *r)
 	op_end_read(&k->client);
 	if (!replstate_may_lead())
 		return resp_refuse(k, replstate_not_leader());
+	if (shards_check_directory() != ST_OK)
+		return resp_refuse(k, ST_STARTING);
 	size_limits_await(MEASURE_MS);
 	all.table = *size_limits();
 	for (int i = 0; i < all.table.n; i++) {

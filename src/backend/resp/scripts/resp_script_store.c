@@ -7,6 +7,7 @@
 #include "resp_script.h"
 
 #include "backend/script_texts.h"
+#include "backend/shards.h"
 #include "common/coding.h"
 #include "resp_script_room.h"
 #include "storage/level.h"
@@ -56,6 +57,7 @@ script_store_use(RespClient *k, const ScriptDigest *d, Buf *text)
 	Slice key = key_of(&memory, TAG_SCRIPT, d, sizeof *d);
 	Entry e;
 
+	KV_TRY(shards_check_directory());
 	KV_TRY((text != NULL ? txn_get : txn_peek)(k->txn, key, &e));
 	if (text != NULL)
 		KV_TRY(buf_set(text, e.value));
@@ -70,6 +72,7 @@ script_store_has(RespClient *k, const ScriptDigest *d, bool *there)
 {
 	StoreKey memory;
 
+	KV_TRY(shards_check_directory());
 	return txn_exists(k->txn, key_of(&memory, TAG_SCRIPT, d, sizeof *d), there);
 }
 
@@ -120,6 +123,7 @@ script_store_flush(Txn *t, bool *more)
 	Buf from = { 0 };
 	Status st;
 
+	KV_TRY(shards_check_directory());
 	KV_TRY(txn_leave_tail(t));
 	KV_TRY(txn_delete_own(t, slice_of(first, sizeof first), CAUSE_SILENT));
 	KV_TRY(buf_append(&from, first, sizeof first));
@@ -166,6 +170,7 @@ catalog_get(RespClient *k, Slice *rows)
 	Status st = txn_get(k->txn, key_of(&memory, TAG_LIBRARY, "", 0), &e);
 
 	*rows = slice_of(NULL, 0);
+	KV_TRY(shards_check_directory());
 	if (st != ST_OK)
 		return st == ST_NOT_FOUND ? ST_OK : st;
 	if (e.value.len == 0 || e.value.data[0] != CATALOG_FORMAT)
