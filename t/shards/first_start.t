@@ -133,7 +133,7 @@ subtest 'without it' => sub {
 		like($lost->start->kvctl('put', $key, 'v')->{err}, qr/restore a backup.*remove kvd\.copy/s, 'it gives advice');
 		accept_loss($lost);
 		ok(poll_until(sub { $other->kvctl('put', $key, 'v')->{code} == 0 }, 60), '... which lets it continue');
-		poll_until(sub { has_user($lost) }, 60, 'the users') if $lost->name eq 'b';
+		ok(has_user($lost), '... and it has the users by then') if $lost->name eq 'b';
 	}
 	remove_all($shards->nodes);
 };
@@ -223,6 +223,12 @@ subtest 'a shard that was removed' => sub {
 	my $path = '/v1/kv/' . $shards->key_of('b');
 	poll_until(sub { ($answer = $http->ask(PUT => $path, body => 'v')->{body}) !~ /$WAITS|founded/ }, 60, 'an answer');
 	like($answer, $LOST, 'its empty directory takes no write for the range that it once had');
+	poll_until(sub { -e $removed->dir . '/kvd.copy' }, 60, 'kvd.copy');
+	$removed->stop;
+	accept_loss($removed);
+	$removed->start;
+	poll_until(sub { $removed->log =~ /whose map lists it/ }, 60, 'the reason');
+	like(answer($removed, $shards->key_of('b')), $LOST, '... also without kvd.copy');
 	remove_all($shards->nodes);
 };
 

@@ -174,6 +174,28 @@ remove_marker(const char *name)
 	return st == ST_OK ? fs_sync_dir(".") : st;
 }
 
+/* An empty directory knows neither which ranges its shard has by now, nor who has to log in. */
+static Status
+prepare_after_loss(uint32_t generation, const Home *newest)
+{
+	ShardLink link = SHARD_LINK_CLOSED;
+	bool same = false;
+	Status st = ST_OK;
+
+	if (newest->map.version == 0)
+		return status_fail(ST_BUSY,
+						   "to continue without its data, it needs another shard whose map lists it");
+	if (map_is_home(newest))
+		return ST_OK;
+	for (int looks = 0; looks < 2 && st == ST_OK && !same; looks++) /* a list is taken at the second look */
+		st = users_copy(&link, shard_map_shard(&newest->map, home_id(&newest->map))->addresses, generation,
+						MAPPER_TIMEOUT_MS, &same);
+	link_close(&link);
+	if (st != ST_OK)
+		return status_prefix(ST_BUSY, "it needs the users of the coordinator shard");
+	return same ? ST_OK : status_fail(ST_BUSY, "the users of the coordinator shard are changing");
+}
+
 /* The original is not running: this shard takes its place. Each step may be done again. */
 static Status
 take_place(uint32_t generation, uint16_t id, Home *h, uint64_t version, Home *newest)
@@ -186,6 +208,8 @@ take_place(uint32_t generation, uint16_t id, Home *h, uint64_t version, Home *ne
 		KV_TRY(first_start_compare(generation, id, newest));
 	if (map == newest)
 		KV_TRY(readdress_map(map));
+	if (first_start_of(h, id) == FIRST_START_LOST)
+		KV_TRY(prepare_after_loss(generation, newest));
 	if (map_is_home(map))
 		rejoin_as_home(map, restored);
 	if (restored)
