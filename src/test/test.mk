@@ -284,7 +284,7 @@ layers:
 LINT_SINCE = 333f0fa
 # The linter's search of all paths takes nine tenths of its time. It reads the files that have changed since this
 # commit, up to which each file has passed it. `make soak` has it read all of them.
-ANALYZE_SINCE = ff56b304
+ANALYZE_SINCE = 23d4adee
 CLANG_FORMAT ?= clang-format
 CLANG_TIDY ?= clang-tidy
 LINT_FILES = $(if $(filter lint%,$(MAKECMDGOALS)),$(sort $(shell git diff -M --diff-filter=A --name-only $(LINT_SINCE) -- '*.c' '*.h'; \
