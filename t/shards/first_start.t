@@ -33,6 +33,21 @@ sub comes_to_answer
 	return like($answer, $like, $name);
 }
 
+# kvctl repeats a refused request until its timeout. On a busy machine, that may come before the first answer.
+sub tells_of_loss
+{
+	my ($run, $name) = @_;
+	my $r;
+	eval { poll_until(sub { ($r = $run->())->{code} == 0 || $r->{err} =~ $LOST }, 60) };
+	return like($r->{err}, $LOST, $name);
+}
+
+sub as_owner
+{
+	my ($node, @arguments) = @_;
+	return run_command(kvd_bin('kvctl'), '-D', $node->dir, @arguments);
+}
+
 # With wait_for_shards, a node serves only when the map notes that all shards have run.
 sub wait_for_notes
 {
@@ -105,7 +120,7 @@ subtest 'with wait_for_shards' => sub {
 	comes_to_answer($_, $key{$_}, $LOST, 'two lost shards do not confirm each other') for $one, $two;
 	ok(has_user($three), 'the third keeps its users');
 	local @ENV{qw(KVD_USER KVD_PASSWORD_FILE)} = ('app', $secret);
-	like($two->kvctl(qw(--timeout 1s get), $key{$two})->{err}, $LOST, 'a login hears of the loss');
+	tells_of_loss(sub { $two->kvctl(qw(--timeout 1s get), $key{$two}) }, 'a login hears of the loss');
 	remove_all(@nodes);
 };
 
@@ -146,7 +161,7 @@ subtest 'a coordinator of three nodes' => sub {
 	my $other = Kvd::Test->new('b')->init(%settings, port => $port, shard => 'b')->start;
 	my $elect_another = sub {
 		my ($next) = $cluster->followers;
-		is($cluster->wait_leader->kvctl(qw(cluster transfer), $next->name)->{code}, 0, 'another leader');
+		is(as_owner($cluster->wait_leader, qw(cluster transfer), $next->name)->{code}, 0, 'another leader');
 		return $next;
 	};
 	$_->{settings} = { %settings, shard => 'a' } for $cluster->nodes;
@@ -182,7 +197,7 @@ subtest 'what lies in no range of keys' => sub {
 	my $shards = Kvd::Shards->new(2, peer_secret_file => $secret, wait_for_shards => 'on')->start;
 	my ($other, $lost) = $shards->nodes;
 	my ($key, $folder) = ($shards->key_of('b'), test_dir() . '/backups');
-	my $back_up = sub { $other->kvctl(qw(--timeout 2s), @_, '--secret-file', $secret) };
+	my $back_up = sub { $other->kvctl(@_, '--secret-file', $secret) };
 	is($lost->kvctl('put', $key, 'v')->{code}, 0, 'a key');
 	is($back_up->('backup', $folder)->{code}, 0, 'a backup');
 	$lost->stop;
@@ -191,12 +206,14 @@ subtest 'what lies in no range of keys' => sub {
 	my $redis = Kvd::Redis->new($lost->port);
 	like(($redis->ask([split]))[0], $LOST, $_)
 		for 'FUNCTION LIST', 'FUNCTION DUMP', 'FUNCTION FLUSH', 'FCALL f 0', 'SCRIPT EXISTS ' . 'a' x 40,
-		'SCRIPT FLUSH', 'ACL USERS', 'ACL LIST', 'ACL GETUSER app', 'KVD LIMITS';
+		'SCRIPT FLUSH', 'ACL USERS', 'ACL LIST', 'ACL GETUSER app', 'KVD LIMITS', 'CONFIG SET wait_for_shards off';
+	tells_of_loss(sub { $lost->kvctl(qw(--timeout 1s config set wait_for_shards off)) }, 'a setting needs a login');
+	is(as_owner($lost, qw(config set rebalance on))->{code}, 0, '... or the directory');
 	like($redis->call(qw(CLUSTER INFO)), qr/cluster_state:fail/, 'CLUSTER INFO');
 	like(Kvd::Http->new($lost->port)->ask(GET => $_)->{body}, $LOST, $_) for qw(/v1/users /v1/scripts);
-	like($back_up->(@$_)->{err}, $LOST, "$_->[0] is refused")
-		for [ 'backup', $folder ], [ qw(archive --once), $folder ];
-	ok(!-e "$folder/b+old1", '... and leaves the backups of the shard in their place');
+	tells_of_loss(sub { $back_up->(qw(--timeout 2s backup), $folder) }, 'a backup is refused');
+	tells_of_loss(sub { $back_up->(qw(--timeout 2s archive --once), $folder) }, '... and so is the archive');
+	ok(!-e "$folder/b+old1", 'the backups of the shard stay in their place');
 
 	my $settings = slurp($lost->dir . '/kvd.conf');
 	remove_all($lost);

@@ -13,6 +13,8 @@
 #include "backend/key.h"
 #include "backend/refusals.h"
 #include "deleted_names.h"
+#include "port/secret.h"
+#include "replication/first_start.h"
 #include "storage/message.h"
 #include "storage/size_limit.h"
 #include "storage/wait.h"
@@ -514,6 +516,9 @@ rights_command(Access access, const char *name)
 
 	if (access == ACCESS_FREE || access == ACCESS_KEYS || access == ACCESS_OWN)
 		return ST_OK;
+	/* A shard that has lost its data has lost its users, too. Shards without a secret have none. */
+	if (access == ACCESS_ADMIN && identity()->login == LOGIN_NONE && secret_required())
+		KV_TRY(first_start_serves());
 	rights_look();
 	n = grants_ranges(&my_client->rights.grants, &r);
 	writer = (my_client->rights.all & RIGHT_WRITE) != 0;
