@@ -1,6 +1,6 @@
 # Three shards of one node each, on one machine: together they hold one set of keys. In the folder of the sources:
 #
-#   docker compose -f contrib/container/compose-shards.yaml up -d
+#   docker compose -f contrib/container/compose-shards.yaml up --wait
 #   docker compose -f contrib/container/compose-shards.yaml exec a kvctl shard
 #
 # Programs in other containers of this network connect to kv://a,b,c/. From outside use Redis clients or a port of HTTP:
@@ -18,6 +18,12 @@ x-node: &node
   stop_grace_period: 60s
   depends_on:
     secret: { condition: service_completed_successfully }
+  # The image's ping also succeeds at a shard that serves nothing, so ask /readyz. The image has no curl.
+  healthcheck:
+    start_period: 60s
+    test: >-
+      bash -c 'exec 3<>/dev/tcp/127.0.0.1/7400 && printf "GET /readyz HTTP/1.0\r\n\r\n" >&3 &&
+      read -r _ status _ <&3 && cat <&3 && test $$status = 200'
 
 x-settings: &settings
   KVD_LISTEN_ADDRESSES: "*"

@@ -43,7 +43,7 @@ is($guest->until('docker exec kvd-n3-1 kvctl get n'), 3, '... to all nodes');
 $guest->must('docker compose -f contrib/container/compose.yaml down -v');
 
 ($up, @others) = slurp("$TREE/contrib/container/compose-shards.yaml") =~ /^#   (docker compose .*)/mg;
-$guest->ok('compose with shards', "$up --wait", @others);
+$guest->ok('compose with shards', $up, @others);
 $guest->must(map {"docker exec kvd-shards-a-1 kvctl --timeout 60s $_"} 'put c in-b', 'backup /backups/1');
 $guest->ok('... and a lost volume', recipe('contrib/container/README.md', 'kvd-shards_b'));
 is($guest->until('docker exec kvd-shards-a-1 kvctl get c'), 'in-b', '... is restored');

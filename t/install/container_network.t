@@ -191,6 +191,15 @@ subtest 'three nodes' => sub {
 	stop_services();
 };
 
+# What Docker runs in a container of compose-shards.yaml. A file without a check has that of the image.
+sub health_of
+{
+	my ($name) = @_;
+	my ($script) = slurp("$FindBin::Bin/../../contrib/container/compose-shards.yaml") =~ /test: >-\n((?: {6}.*\n)+)/;
+	my @check = defined $script ? (qw(sh -c), $script =~ s/\$\$/\$/gr) : ($kvctl, 'ping');
+	return in_container($name, sub { run_command(@_, @check) });
+}
+
 subtest 'three shards' => sub {
 	$services = services('compose-shards.yaml');
 	my @names = sort keys %$services;
@@ -207,6 +216,18 @@ subtest 'three shards' => sub {
 		local $ENV{REDISCLI_AUTH} = slurp($secret{password}) =~ s/\n//r;
 		is(in_container(a => sub { run_command(@_, qw(redis-cli -h b -p 7400 --user admin dbsize)) })->{out}, "9\n",
 			'a Redis client sees the keys of all shards');
+	}
+	is(health_of('b')->{code}, 0, 'a shard that serves is healthy');
+	stop_services();
+
+	$dir{b} = test_dir() . '/b-new';
+	for ([ b => qr/wait_for_shards is on/, 'waits for the others' ], [ a => qr/has run before/, 'knows of its loss' ]) {
+		my ($next, $refusal, $what) = @$_;
+		start_service($next);
+		poll_until(sub { kvctl_in('b', qw(get c --timeout 1s))->{err} =~ $refusal }, 60, "a shard that $what");
+		my $health = health_of('b');
+		is($health->{code}, 1, "a shard without its volume that $what is not healthy");
+		like($health->{out}, qr/^\[-\]data /m, '... and the check says why');
 	}
 	stop_services();
 };
