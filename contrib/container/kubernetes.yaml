@@ -6,6 +6,7 @@
 #   kvd --make-secret password            # of the administrator `admin`
 #   kubectl create secret generic kvd --from-file=cluster.secret --from-file=password
 #   kubectl apply -f contrib/container/kubernetes.yaml
+#   kubectl rollout status statefulset/kvd
 #   kubectl exec kvd-0 -- kvctl user add app =rw
 #
 # Clients in the same namespace use kv://app@kvd-0.kvd,kvd-1.kvd,kvd-2.kvd/, others add .NAMESPACE.svc to each host.
