@@ -8,6 +8,9 @@ Source0:        %{name}-%{version}.tar.gz
 BuildRequires:  gcc
 BuildRequires:  make
 BuildRequires:  perl-Test-Harness
+BuildRequires:  perl(constant) perl(lib) perl(Cwd) perl(Digest::SHA) perl(Errno) perl(Exporter) perl(File::Basename)
+BuildRequires:  perl(File::Path) perl(FindBin) perl(IO::Socket::INET) perl(List::Util) perl(MIME::Base64) perl(POSIX)
+BuildRequires:  perl(Socket) perl(Test::More) perl(Time::HiRes)
 BuildRequires:  pkgconfig(libedit)
 BuildRequires:  pkgconfig(liblz4)
 BuildRequires:  pkgconfig(libzstd)

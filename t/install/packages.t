@@ -61,9 +61,18 @@ SKIP: {
 # 4. What the systems around them need.
 my ($user, $comment, $home) = slurp("$tree/contrib/systemd/kvd.sysusers") =~ /^u (\S+) - (".*") (\S+)$/m;
 like($spec, qr/^%pre\n(?:.+\n)*.* useradd .*-d \Q$home\E .*-c \Q$comment $user\E$/m, 'the RPM makes the same user');
+my @checked = map {"$tree/$_"} $spec =~ m{ (t/\S+\.t)\b}g;
+my %used;
+while (my $file = shift @checked) {
+	push @checked, map { "$tree/t/$_.pm" =~ s{::}{/}gr } grep { !$used{$_}++ && /^Kvd::/ }
+		slurp($file) =~ /^use ([\w:]+)/mg;
+}
+is_deeply([ grep { !/^(?:Kvd::|strict|warnings)/ && $spec !~ /^BuildRequires:.* perl\($_\)/m } sort keys %used ], [],
+	"the RPM asks for its tests' modules, which Fedora packs one by one");
 like(slurp("$tree/debian/control"), qr/^Package: kvd\n(?:.+\n)*Depends: .*\bprocps\b/m, 'a reload has its /bin/kill');
 like(slurp($_), qr/^  restart: unless-stopped$/m, 'nodes come back after a reboot')
 	for glob "$tree/contrib/container/compose*.yaml";
+unlike(slurp("$tree/doc/install.md"), qr/-v kvd.backups:/, "Podman takes no volume for compose's kvd_backups");
 my $manifest = slurp("$tree/contrib/container/kubernetes.yaml");
 is(scalar(() = $manifest =~ /allowPrivilegeEscalation: false, capabilities: \{ drop: \[ALL\]/g),
 	scalar(() = $manifest =~ /^ +image: /mg), 'each container keeps the restricted Pod Security Standard');
