@@ -346,6 +346,20 @@ tests:
               summary: db1 has a damaged table
               description: Reads of the keys in it fail on this node until it is repaired.
 
+  - name: a shard serves no keys
+    interval: 1m
+    input_series:
+      - { series: 'kvd_shard_out_of_service{job="kvd", cluster="main", instance="db1"}', values: '1x5' }
+    alert_rule_test:
+      - { alertname: KvdShardOutOfService, eval_time: 1m }
+      - alertname: KvdShardOutOfService
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: { severity: critical, job: kvd, cluster: main, instance: db1 }
+            exp_annotations:
+              summary: db1 serves no keys
+              description: Its shard has lost its data, is a copy, or waits for other shards.
+
   - name: an archive stops after ten minutes, and the nodes forget it an hour later
     interval: 1m
     input_series:

@@ -111,6 +111,14 @@ groups:
           summary: '{{ $labels.instance }} has a damaged table'
           description: Reads of the keys in it fail on this node until it is repaired.
 
+      - alert: KvdShardOutOfService
+        expr: kvd_shard_out_of_service == 1
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: '{{ $labels.instance }} serves no keys'
+          description: Its shard has lost its data, is a copy, or waits for other shards.
+
       - alert: KvdLogLost
         expr: kvd_recovers_log == 1
         for: 10m

@@ -43,6 +43,7 @@
 	X(POOLED, "pool.connections")                                                                            \
 	X(BACKENDS, "process.backends")                                                                          \
 	X(LEADER_KNOWN, "replication.leader_known")                                                              \
+	X(OUT_OF_SERVICE, "shard.out_of_service")                                                                \
 	X(SPACE_FREE, "space.free")                                                                              \
 	X(SPACE_NEEDED, "space.needed")                                                                          \
 	X(FILES_MAX, "system.files_max")                                                                         \
@@ -248,6 +249,15 @@ logins_are_required(const Checklist *c, ChecklistFinding *f)
 /* ---- one node */
 
 static void
+shard_serves(const Checklist *c, ChecklistFinding *f)
+{
+	advise(f, "kvctl -h %s shard  # says why, and what to do", c->address);
+	if (c->metric[M_OUT_OF_SERVICE] != 0)
+		report(c, f,
+			   "this node serves no keys: its shard has lost its data, is a copy, or waits for other shards");
+}
+
+static void
 leader_is_known(const Checklist *c, ChecklistFinding *f)
 {
 	advise(f, "sudo systemctl start kvd  # on the nodes that are down; or open peer_port between the nodes");
@@ -422,6 +432,7 @@ static const struct Rule {
 	{ "certificates", certificate_lasts, OF_NODE, SEVERITY_PROBLEM, HAS(TLS_EXPIRES) },
 	{ "memory", metadata_fits, OF_NODE, SEVERITY_PROBLEM, HAS(METADATA_USED) },
 	{ "nodes", leader_is_known, OF_NODE, SEVERITY_PROBLEM, HAS(LEADER_KNOWN) },
+	{ "nodes", shard_serves, OF_NODE, SEVERITY_PROBLEM, HAS(OUT_OF_SERVICE) },
 	{ "nodes", members_are_up, OF_CLUSTER, SEVERITY_PROBLEM, 0 },
 	{ "voters", voters_are_enough, OF_CLUSTER, SEVERITY_WARNING, 0 },
 	{ "voters", voters_are_apart, OF_CLUSTER, SEVERITY_WARNING, 0 },

@@ -142,6 +142,15 @@ subtest 'shards' => sub {
 	$target->stop('immediate');
 };
 
+subtest 'a new shard' => sub {
+	my $port = keep_port();
+	my $list = "a=127.0.0.1:$port b=127.0.0.1:" . keep_port();
+	my $node = Kvd::Test->new('new')->init(port => $port, shards => $list, shard => 'a')->start;
+	Kvd::Shards::wait_founded($node);
+	moves($node, 'it has to wait', sub { $node->kvctl(qw(config set wait_for_shards on)) }, 'kvd_shard_out_of_service');
+	$node->stop;
+};
+
 subtest 'a cluster' => sub {
 	my $clocks = Kvd::Clocks->new;
 	my $cluster = Kvd::Cluster->new(clocks => $clocks, proxy => 0, steady => 1, election => 2000)->start;

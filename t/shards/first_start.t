@@ -38,7 +38,7 @@ sub tells_of_loss
 {
 	my ($run, $name) = @_;
 	my $r;
-	eval { poll_until(sub { ($r = $run->())->{code} == 0 || $r->{err} =~ $LOST }, 60) };
+	eval { poll_until(sub { ($r = $run->())->{err} =~ $LOST }, 60) };
 	return like($r->{err}, $LOST, $name);
 }
 
@@ -145,7 +145,8 @@ subtest 'without it' => sub {
 			ok(has_user($other), '... which keeps its users');
 		}
 		$lost->stop;
-		like($lost->start->kvctl('put', $key, 'v')->{err}, qr/restore a backup.*remove kvd\.copy/s, 'it gives advice');
+		like($lost->start->kvctl('put', $key, 'v')->{err},
+			qr/restore a backup.*remove kvd\.copy.*leader$/, 'it gives advice');
 		accept_loss($lost);
 		ok(poll_until(sub { $other->kvctl('put', $key, 'v')->{code} == 0 }, 60), '... which lets it continue');
 		ok(has_user($lost), '... and it has the users by then') if $lost->name eq 'b';
@@ -202,6 +203,10 @@ subtest 'what lies in no range of keys' => sub {
 	is($back_up->('backup', $folder)->{code}, 0, 'a backup');
 	$lost->stop;
 	comes_to_answer(lose_directory($lost)->start, $key, $LOST, 'the shard is lost');
+
+	is_deeply([ $other->kvctl('doctor')->{out} =~ m{^problem\tnodes\t(\w+)/.*serves no keys}mg ], ['b'], 'the doctor');
+	tells_of_loss(sub { $other->kvctl(qw(--timeout 1s shard)) }, 'kvctl shard');
+	like(answer($lost, $key), qr/shard b has run before/, 'a refusal names the shard');
 
 	my $redis = Kvd::Redis->new($lost->port);
 	like(($redis->ask([split]))[0], $LOST, $_)

@@ -4,7 +4,9 @@
  * A backend, outside of reads. The map may have hundreds of kilobytes; that is decoded once an answer.
  */
 #include "admin_internal.h"
+#include "backend/shards.h"
 #include "ipc/move_progress.h"
+#include "replication/claim.h"
 #include "replication/mapper.h"
 #include "storage/shard.h"
 
@@ -53,6 +55,8 @@ shard_figures_emit(StatsEmit emit, void *arg)
 	KV_TRY(emit(arg, "shard.count", shards));
 	KV_TRY(emit(arg, "shard.id", o != NULL ? o->self : 0));
 	KV_TRY(emit(arg, "shard.ranges", o != NULL ? own_ranges(o) : 1));
+	KV_TRY(emit(arg, "shard.out_of_service",
+				o != NULL && (shards_check_directory() != ST_OK || claim_serves() != ST_OK)));
 	KV_TRY(emit(arg, "shard.map_version", version));
 	KV_TRY(emit(arg, "shard.moves_running", running));
 	KV_TRY(emit(arg, "shard.moves_waiting", waiting));

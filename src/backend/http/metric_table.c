@@ -269,6 +269,8 @@ const Metric metric_table[] = {
 	NO_METRIC("shard.id", "a number within the map of shards"),
 	GAUGE("shard.map_version", 0, "kvd_shard_map_version", NULL,
 		"Version of the map of shards that this node has; the same on all nodes after a moment."),
+	GAUGE("shard.out_of_service", 0, "kvd_shard_out_of_service", NULL,
+		  "1 if this node serves no keys: its shard has lost its data, is a copy, or waits for other shards."),
 	GAUGE("shard.ranges", 0, "kvd_shard_ranges", NULL, "Ranges of keys or slots that this shard has."),
 	GAUGE("shard.moves_running", 0, "kvd_shard_moves", "state=\"running\"", "Moves between shards that are not done."),
 	GAUGE("shard.moves_waiting", 0, "kvd_shard_moves", "state=\"waiting\"", "Moves between shards that are not done."),

@@ -150,6 +150,19 @@ look_at_node(kv_client *node, kv_bytes address, void *arg)
 	return false;
 }
 
+/* The nodes of a shard that refuses to serve are up, so its reason is shown. */
+static bool
+ask_size(Ctl *ctl, kv_client *client, int shard, kv_size *size)
+{
+	int code = kv_shard_size(client, shard, 0, size);
+
+	if (code == KV_OK)
+		code = kv_raw_count_few(client, &(kv_range){ 0 }, NULL, shard, &size->keys);
+	if (code == KV_STARTING)
+		ctl_warn(ctl, kv_error());
+	return code == KV_OK;
+}
+
 static Cell
 sized(const Shard *s, uint64_t value)
 {
@@ -170,8 +183,7 @@ show(Ctl *ctl, kv_client *client, const kv_shard_map *m)
 
 		s = (Shard){ 0 };
 		(void) shard_ask_nodes(client, m->shards[i].addresses, look_at_node, &s);
-		s.sized = s.leader[0] != '\0' && kv_shard_size(client, m->shards[i].id, 0, &s.size) == KV_OK &&
-				  kv_raw_count_few(client, &(kv_range){ 0 }, NULL, m->shards[i].id, &s.size.keys) == KV_OK;
+		s.sized = s.leader[0] != '\0' && ask_size(ctl, client, m->shards[i].id, &s.size);
 		if (m->hashed)
 			slots_text(m, m->shards[i].id, &slots, ranges, sizeof ranges);
 		else

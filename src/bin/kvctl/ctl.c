@@ -51,7 +51,7 @@ hint_of(int code)
 	case KV_TOO_MANY_CONNECTIONS:
 		return "close some clients, or raise the setting max_connections";
 	case KV_STARTING:
-		return "try again in a moment";
+		return strstr(kv_error(), "kvd.copy") != NULL ? "" : "try again in a moment";
 	case KV_NOT_LEADER:
 		if (strstr(kv_error(), "cannot resolve") != NULL)
 			return "name all hosts (-u kv://host,host,host/), or give the nodes an advertise_address that clients know";

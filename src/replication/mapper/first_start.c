@@ -15,6 +15,8 @@
 
 static bool listed;
 static FirstStart seen;
+static char own_name[sizeof "shard " + SHARD_NAME_MAX] =
+	"this shard";                           /* a refusal may reach a client through others */
 static bool has_answered[SHARD_ID_MAX + 1]; /* in the mapper */
 
 void
@@ -78,13 +80,17 @@ first_start_waits(FirstStart state)
 static Status
 refuse_as_lost(void)
 {
-	return status_fail(ST_STARTING, LOST_TEXT ". " LOST_ADVICE);
+	return status_fail(ST_STARTING, "%s " LOST_REASON ". " LOST_ADVICE, own_name);
 }
 
 void
 first_start_look(const Home *own, uint16_t id)
 {
+	const ShardInfo *s = shard_map_shard(&own->map, id);
+
 	seen = first_start_of(own, id);
+	if (s != NULL)
+		snprintf(own_name, sizeof own_name, "shard %.*s", (int) s->name.len, (const char *) s->name.data);
 }
 
 FirstStart
@@ -100,8 +106,9 @@ first_start_serves(void)
 		return refuse_as_lost();
 	if (first_start_waits(seen))
 		return status_fail(ST_STARTING,
-						   "this shard's data directory is new, and wait_for_shards is on: it serves "
-						   "once all shards have answered. Start the other shards");
+						   "the data directory of %s is new, and wait_for_shards is on: it serves "
+						   "once all shards have answered. Start the other shards",
+						   own_name);
 	return ST_OK;
 }
 

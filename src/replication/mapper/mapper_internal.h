@@ -39,7 +39,8 @@ KV_CHECK Status claim_check(uint32_t generation, uint16_t id);
 KV_CHECK Status claim_follow(void);
 
 /* ---- first_start.c: any process of a leader. `own` is the map of shard `id`. STARTING: that shard is lost. */
-#define LOST_TEXT "this shard has run before, but its data directory is new"
+#define LOST_REASON "has run before, but its data directory is new"
+#define LOST_TEXT "this shard " LOST_REASON
 #define LOST_ADVICE                                                                                          \
 	"Bring back the old directory, or restore a backup. To continue without its data, "                      \
 	"remove " CLAIM_COPY_FILE " in the new directory of its leader"
