@@ -79,6 +79,21 @@ subtest 'leader' => sub {
 	cmp_ok($terms, '<=', 1, "at most one election ($terms)");
 };
 
+subtest 'a leader whose disk alone stalls hands over (rule G6)' => sub {
+	my $handed_over;
+	for (my $try = 1; !$handed_over && $try <= TRIES; $try++) {
+		my $stalled = $cluster->wait_leader;
+		my $logged = $stalled->log_size;
+		$cluster->slow_disk($stalled, 5 * ELECTION_MS);
+		$cluster->wait_for(sub { $stalled->log($logged) =~ /no longer leads/ || ($cluster->leader // 0) != $stalled },
+			60, 'the leader to give up');
+		$cluster->slow_disk($stalled, 0);
+		$handed_over = $stalled->log($logged) =~ /makes no progress: letting another node lead/;
+	}
+	ok($handed_over, 'it names its disk as the reason');
+	$journal->wait_progress;
+};
+
 $_->finish for $journal, $history;
 $journal->verify;
 $history->check_history;

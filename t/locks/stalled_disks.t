@@ -4,6 +4,7 @@
 #
 # Why so: no leader can commit then, and after a handover no renewal enters the log until the stall is over. So the
 # leader must not try one by itself. One that an operator asks for, and that fails, must not end the repeats.
+# Disks never stall at the same moment. Here the follower's disk takes one record more than the leader's.
 #
 use strict;
 use warnings;
@@ -32,6 +33,23 @@ sub was_deposed { return scalar($leader->log =~ /no longer leads/) }
 sub inserted { return $cluster->stats($leader)->{'log.inserted'} }
 sub status_of { my ($key) = @_; return $cluster->wait_leader->client->get($key)->{status} }
 
+# Returns whether the second disk had stalled well before the leader judges its own, which it does after 3 s.
+sub stall_disks
+{
+	my $began = time;
+	my $settled = inserted();
+	poll_until(sub { $cluster->stats($leader)->{'log.durable'} >= $settled }, 60, "the leader's last sync");
+	$cluster->slow_disk($leader, SYNC_MS);
+	$leader->client->put('ahead', 'v', ack => 'none');
+	my $ahead = inserted();
+	poll_until(sub { $cluster->stats($stalled)->{'log.durable'} >= $ahead || was_deposed() }, 60, 'one more record');
+	$cluster->slow_disk($stalled, SYNC_MS);
+	$leader->client->put('stall', 'v', ack => 'none');
+	return time - $began < 1;
+}
+
+my $decision; # the first one that the leader makes about its disk
+
 # What the machine was too busy for, if anything. Such a run tells nothing about the lease.
 sub renew_while_stalled
 {
@@ -43,10 +61,10 @@ sub renew_while_stalled
 		$etcd->put($key, 'v', lease => $id{$key});
 	}
 	$cluster->wait_settled;
-	$cluster->slow_disk($_, SYNC_MS) for $stalled, $leader;
-	$leader->client->put('stall', 'v', ack => 'none');
-	poll_until(sub { $leader->log =~ /makes no progress/ || was_deposed() }, 60, 'the stall');
-	poll_until(sub { $leader->log =~ /no other node can lead/ || was_deposed() }, 60, 'what the leader does');
+	my $logged = $leader->log_size;
+	stall_disks() or return 'the second disk stalled too late';
+	poll_until(sub { $leader->log($logged) =~ /makes no progress.*\n/ || was_deposed() }, 60, 'the stall');
+	($decision) = ($leader->log($logged) =~ s/no longer leads.*//sr) =~ /(makes no progress.*)/;
 
 	my $before = inserted();
 	my $http = Kvd::Http->new($leader->port)->send_request(POST => RENEW, body => '');
@@ -73,6 +91,10 @@ SKIP: {
 	is(status_of('renewed'), 'OK', 'the lease lives on, unlike the one that nobody renews');
 	is(Kvd::Http->new($leader->port)->ask(POST => RENEW, body => '')->{code}, 200, 'and can be renewed');
 }
-unlike($leader->log, qr/makes no progress.*\n.*no longer leads/, 'the leader has not handed over because of its disk');
+SKIP: {
+	skip 'the machine was too busy to stall two disks under one leader', 1 if !defined $decision;
+	like($decision, qr/other disks stall, too/, 'the leader does not hand over because of its disk');
+}
+$cluster->slow_disk($_, 0) for $cluster->nodes;
 is($cluster->stop_node($_, 'fast'), 0, $_->name . ' stops') for $cluster->nodes;
 done_testing;

@@ -27,6 +27,7 @@
 #include "ipc/logclock.h"
 #include "ipc/nodestate.h"
 #include "ipc/procslot.h"
+#include "lag.h"
 #include "port/clock.h"
 #include "port/proc.h"
 #include "replication/check.h"
@@ -375,12 +376,20 @@ send_ranges(void)
 	}
 }
 
+/* Disks do not stall at the same moment, so one that stalls may have more of the log than the leader's. */
+static bool
+peer_stalls(const RaftPeer *p, Lsn durable, uint64_t us)
+{
+	return p->acked <= durable ||
+		   (p->acked < cons.end_told && lag_ms(p->acked, us) >= cons.raft.timing.election_us / 1000);
+}
+
 /*
  * Do so many other disks stall that nothing can be committed without this one? A node that is away or catching up does
  * not count, because it may need a leader whose disk works.
  */
 static bool
-others_stall_too(Lsn durable)
+others_stall_too(Lsn durable, uint64_t us)
 {
 	const Raft *r = &cons.raft;
 	int voters = raft_voters(&r->config), working = voters - 1;
@@ -388,7 +397,8 @@ others_stall_too(Lsn durable)
 	for (int i = 0; i < r->npeers; i++) {
 		const RaftPeer *p = &r->peer[i];
 
-		working -= raft_is_voter(&r->config, p->id) && p->up && p->mode == RAFT_STREAM && p->acked <= durable;
+		if (raft_is_voter(&r->config, p->id) && p->up && p->mode == RAFT_STREAM)
+			working -= peer_stalls(p, durable, us);
 	}
 	return working < voters - 1 && working <= voters / 2;
 }
@@ -410,7 +420,7 @@ watch_progress(uint64_t us)
 		return;
 	cons.progress_us = us;
 	/* If most disks stall, no leader can commit. After a handover, no lease could be renewed until the stall ends. */
-	if (!cons.term_wanted && others_stall_too(durable)) {
+	if (!cons.term_wanted && others_stall_too(durable, us)) {
 		elog(LOG_LEVEL_WARNING,
 			 "the disk of the log makes no progress, and no other node can lead: other disks stall, too");
 		return;
