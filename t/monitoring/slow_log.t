@@ -12,8 +12,9 @@ use FindBin;
 use lib "$FindBin::Bin/..";
 use Digest::SHA qw(sha1_hex);
 use JSON::PP;
-use List::Util qw(min sum);
+use List::Util qw(sum);
 use MIME::Base64;
+use Time::HiRes qw(CLOCK_MONOTONIC clock_gettime sleep);
 use Kvd::Cluster;
 use Kvd::Etcd;
 use Kvd::Http;
@@ -215,11 +216,25 @@ is_deeply([ map { $_->[3][1] } grep { $_->[3][0] eq 'GET' } @{ $as{eye}->call(qw
 my $seen = page($node, fields => [ 'Authorization: Basic ' . encode_base64("eye:$login{eye}[2]", '') ]);
 like($seen . join('', $as{eye}->ask([qw(SLOWLOG DETAILS -1)])), qr/\A(?!.*closed).*open:1.*open:1/s, '... everywhere');
 like(($as{app}->ask([ split ' ' ]))[0], qr/\A-NOPERM/, "$_ needs --monitor") for 'SLOWLOG DETAILS', 'LATENCY DOCTOR';
-my $first_login = add_user($node, 'new');
-limit(0);
-$as{app}->ask(([qw(AUTH new wrong)]) x 3, $first_login);
-my @logins = map { $_->{cpu_us} } grep { $_->{command} eq 'AUTH' } entries();
-cmp_ok(2 * min(@logins[ 0 .. 2 ]), '<', $logins[3], 'the check of a wrong password does not count as time');
+
+# The check of the password is held for 0.6 s. Returns the microseconds of its entry, and those that have really passed.
+sub held_login
+{
+	my ($command) = @_;
+	my $began = clock_gettime(CLOCK_MONOTONIC);
+	limit(0);
+	my $point = Kvd::StopPoint->new(password => 'any');
+	post($as{app}, $command);
+	$point->wait_held;
+	sleep 0.6;
+	$point->release;
+	$as{app}->answer;
+	my $entry = poll_until(sub { (grep { $_->{command} eq 'AUTH' } entries())[0] }, 30, 'the entry of the login');
+	return ($entry->{total_us}, 1e6 * (clock_gettime(CLOCK_MONOTONIC) - $began));
+}
+my ($counted, $passed) = held_login([qw(AUTH app wrong)]);
+cmp_ok($passed - $counted, '>=', 500_000, 'the check of a wrong password does not count as time');
+cmp_ok((held_login($login{eye}))[0], '>=', 500_000, '... but that of a right one does');
 $node->stop;
 
 SKIP: {

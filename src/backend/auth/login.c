@@ -20,6 +20,7 @@
 #include "common/user.h"
 #include "ipc/childsig.h"
 #include "ipc/procslot.h"
+#include "ipc/stop_point.h"
 #include "ipc/stopwatch.h"
 #include "login_check.h"
 #include "login_internal.h"
@@ -297,6 +298,7 @@ check_password(const char *name, Slice password)
 	credential = credential_of(name, &u.keys[key >= 0 ? key : 0]);
 	secret_wipe(&u, sizeof u);
 	KV_TRY(st);
+	stop_point("password");
 	return key >= 0 ? admit(name, credential) : fail(name);
 }
 
