@@ -123,12 +123,13 @@ is($slow->answer, "+OK\r\n", '... until the quota is measured');
 say_why('a SET in a cache is answered before its sync, and six clients read that key');
 $operator->ask([qw(KVD LIMIT 0 c: CACHE 10000000 NOSYNC)], [qw(KVD LIMITS)]);
 my @early = map { member($node) } 1 .. 6;
-my $walwriter = Kvd::Shards::hold($node, 'walwriter');
+# The reaper would sync the log by itself when it next measures the cache.
+my @syncers = map { Kvd::Shards::hold($node, $_) } qw(reaper walwriter);
 is($slow->call(qw(SET c:k early)), 'OK', 'the SET is answered');
 post($_, [qw(GET c:k)]) for @early;
 is_served('... and so are reads of other keys');
 is(scalar(grep { has_answer($_) } @early), 0, '... while its readers wait');
-kill 'CONT', $walwriter;
+kill 'CONT', @syncers;
 is(join(' ', map { $_->lines(1) } @early), join(' ', ('early') x 6), '... and then see it');
 is(figure($node, 'pool.sleeps'), 0, 'no request has slept');
 is($node->stop, 0, 'the node stops');
