@@ -257,6 +257,17 @@ sub kill_those_in
 	return;
 }
 
+# The new name makes the directory this run's own. Otherwise another run could kill this one, as remove_tree enters it.
+sub remove_old_run
+{
+	my ($dir) = @_;
+	my $own = "$dir.$$";
+	rename $dir, $own or return;
+	kill_those_in($own);
+	remove_tree($own);
+	return;
+}
+
 sub test_dir
 {
 	return $base if defined $base;
@@ -266,12 +277,12 @@ sub test_dir
 		my ($pid) = $old =~ /\.(\d+)\z/ or next;
 		# Servers die with their test (see start): a directory whose test is gone is nobody's. Process ids come again.
 		next if $pid != $$ && (is_alive($pid) || -e "$old/failed");
-		kill_those_in($old);
-		remove_tree($old);
+		remove_old_run($old);
 	}
 	# Failed runs are kept, but not all of them for ever.
-	my @failed = sort { -M $a <=> -M $b } grep { -e "$_/failed" } glob "$build/t/$suite.*";
-	remove_tree($_) for splice @failed, 2 < @failed ? 2 : scalar @failed;
+	my %age = map { ($_ => scalar -M "$_/failed") } grep { /\.(\d+)\z/ && !is_alive($1) } glob "$build/t/$suite.*";
+	my @failed = sort { $age{$a} <=> $age{$b} } grep { defined $age{$_} } keys %age;
+	remove_old_run($_) for @failed[ 2 .. $#failed ];
 	$base = "$build/t/$suite.$$";
 	make_path($base, { mode => 0700 });
 	return $base;
