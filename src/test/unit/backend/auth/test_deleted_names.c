@@ -9,6 +9,7 @@
 #include <cmocka.h>
 
 #include "../../../../backend/auth/deleted_names.h"
+#include "../../../../backend/ops/ops_internal.h"
 
 static const ShardHead hashed = { .hashed = 1 };
 
