@@ -50,7 +50,7 @@ typedef struct Run {
 	int late;        /* runs that were repeated because of any conflict */
 	RangeRuns ranges;
 	bool field_expired; /* that was its last conflict */
-	bool fields_by_log; /* it has had log time advanced for fields, and now goes by that time alone */
+	uint64_t asked_ms;  /* the log time that it has asked for, after which fields ignore the clock; 0: none */
 	/* What the last run has left */
 	bool met_expiry; /* so it is repeated, which is no conflict */
 	uint64_t version;
@@ -322,7 +322,9 @@ begin_view(Txn *t, Run *r)
 	ranges_begin(c, &r->ranges, &t->walked);
 	ahead_begin(&t->view, &c->snapshot, generation);
 	(void) txn_now(t); /* rule X9: the clock is asked here, not when a slow body meets its first deadline */
-	t->fields_ms = r->fields_by_log ? c->snapshot.log_time : txn_now(t);
+	t->fields_ms = r->asked_ms != 0 ? c->snapshot.log_time : txn_now(t);
+	if (t->fields_ms < r->asked_ms) /* a parked request may be woken before its TIME record is applied */
+		t->fields_ms = r->asked_ms;
 	return no_tail || t->view.at < own->end || t->view.at < t->must_see ? txn_leave_tail(t) : ST_OK;
 }
 
@@ -357,8 +359,10 @@ settle_fields(Txn *t, Run *r, bool succeeded)
 	range_check_deadline(&t->walked, &live);
 	if (t->fields_early && succeeded && !t->has_aside)
 		(void) record_number_ops(t, &writes);
-	if (t->fields_early && !writes)
-		s->time_behind = r->fields_by_log = true;
+	if (t->fields_early && !writes) {
+		s->time_behind = true;
+		r->asked_ms = t->fields_ms;
+	}
 }
 
 /* The run has met a conflict. The reaper heeds no turn, so it is asked to leave the hashes alone. */
@@ -522,7 +526,7 @@ run_all(Client *c, Run *r)
 	r->deadline_ns = now + (uint64_t) r->timeout_ms * 1000000;
 	r->ranges.deadline_ns = r->deadline_ns;
 	r->exact = c->pooled; /* it cannot wait for a sum that only the log knows */
-	r->fields_by_log = c->pooled && op_wait_of(c)->time_ms != 0;
+	r->asked_ms = c->pooled ? op_wait_of(c)->time_ms : 0;
 	for (int runs = 0; again && st == ST_OK && runs < TXN_RUNS_MAX; runs += !ranges_have_turn(&r->ranges)) {
 		size_t shown = monitor_begin_attempt();
 		bool counts = !r->is_read && (runs == 0 || !r->met_expiry);

@@ -179,7 +179,7 @@ typedef struct RequestWait {
 	int retries;
 	bool cold;                /* it was put back for a block that the disk is now reading */
 	Lsn log_end;              /* when it first waited for a SET that was answered early */
-	uint64_t time_ms;         /* it has had log time advanced to this */
+	uint64_t time_ms;         /* it has asked for this log time, which may not be applied yet */
 	uint64_t yields_until_ns; /* to contention locks */
 	LimitTicket limit;
 } RequestWait;
