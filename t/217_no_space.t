@@ -36,11 +36,13 @@ subtest 'forwarded writes wait for a leader that is slow while it hands over' =>
 	my ($redis, $binary) = (Kvd::Redis->new($node->port), $node->client);
 	$redis->call(qw(INCR count));
 	$binary->put('k', 1);
+	my $operator = $slow->client; # A new connection may have to pass the pool backend, which will be held.
+	$operator->stats;
 	my @points = map { Kvd::StopPoint->new(insert => $_) } map {@$_} values %{ $slow->children };
 	$redis->send_bytes(Kvd::Redis::encoded(qw(INCR count)));
 	my $id = $binary->request($CMD{PUT}, put_payload('k', 2));
 	poll_until(sub { 2 <= grep { $_->is_held } @points }, 60, 'both writes to reach the leader');
-	$slow->kvctl(qw(config set disk_reserve 1000TB));
+	is($operator->config(set => 'disk_reserve=1000TB')->{status}, 'OK', 'the leader has no space');
 	$cluster->wait_leader(not => [$slow]);
 	sleep 2;    # A leader that has failed is given up after half a second.
 	$_->release for @points;

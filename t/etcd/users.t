@@ -20,6 +20,7 @@ my $has_tls = !defined tls_missing();
 my $ca = $has_tls && Kvd::Tls->new('ca')->issue('node')->issue('app')->issue('nobody');
 run_command(kvd_bin('kvd'), '--make-secret', "$dir/secret");
 my $cluster = Kvd::Cluster->new(nodes => 2, proxy => 0, settings => { peer_secret_file => "$dir/secret",
+	login_timeout => '10min', # The calls to a node share a connection, which a refused token logs out.
 	audit_log => 'audit.log', audit_keys => 'hidden/',
 	$ca ? (tls_settings('node'), tls_ca_file => $ca->pem) : () })->start;
 wait_for_etcd_api($cluster->nodes);

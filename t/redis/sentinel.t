@@ -191,11 +191,12 @@ $cluster->stop_node($_) for $cluster->running;
 
 my $node = Kvd::Test->new('alone')->init(idle_timeout => '1s', login_timeout => '1s')->start;
 $node->kvctl(@$_) for [qw(user add boss --admin)], [qw(auth required)];
-my $listener = on($node->port);
-like($listener->call(@$_), qr/\ANOAUTH/, "@$_ needs a login")
+like(on($node->port)->call(@$_), qr/\ANOAUTH/, "@$_ needs a login")
 	for [qw(SUBSCRIBE news)], [qw(PSUBSCRIBE news.*)], [qw(SUBSCRIBE +switch-master news)], [qw(SUBSCRIBE *)];
-like($listener->call('PSUBSCRIBE', map {"[+$_]*"} 1 .. 65), qr/at most 64 subs/, 'a stranger has a bound');
-is($listener->call('PING'), 'PONG', '... and nothing of a refused command is done');
+my ($refusal, $pong) = on($node->port)->ask([ 'PSUBSCRIBE', map {"[+$_]*"} 1 .. 65 ], ['PING']);
+like($refusal, qr/at most 64 subs/, 'a stranger has a bound');
+is($pong, "+PONG\r\n", '... and nothing of a refused command is done');
+my $listener = on($node->port);
 is_deeply($listener->call(qw(SUBSCRIBE +switch-master)), [ 'subscribe', '+switch-master', 1 ], 'no login is needed');
 for (1, 2) {
 	my $idle = on($node->port);
