@@ -6,6 +6,7 @@
  */
 #include "calls_internal.h"
 #include "common/process_local.h"
+#include "ipc/stop_point.h"
 #include "port/clock.h"
 #include "storage/history.h"
 
@@ -79,7 +80,10 @@ task_mark_history(Task *t, Status stepped)
 	}
 	if (t->state != TASK_RUNNING || stepped != ST_OK)
 		return stepped;
+	stop_point("history-mark");
 	KV_TRY(store_mark(&awaited));
+	/* The mark of this process has been applied meanwhile, but perhaps only after the step has read. */
+	awaited |= history_knows_etcd() && mark.end != 0 && mark.generation == wal_generation();
 	if (!awaited)
 		return ST_OK;
 	task_reset(t);

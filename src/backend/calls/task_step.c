@@ -118,7 +118,7 @@ conclude(Task *t, Status st)
 void
 task_step(Task *t)
 {
-	bool early;
+	bool early, marked = history_knows_etcd();
 	Status st;
 
 	if (!loop.client->reading)
@@ -137,7 +137,7 @@ task_step(Task *t)
 		task_move(t, TASK_READY);
 		return;
 	}
-	if (!history_knows_etcd())
+	if (!marked)
 		st = task_mark_history(t, st);
 	if (t->state != TASK_WRITING)
 		(void) task_admit_replies(t, 0);
