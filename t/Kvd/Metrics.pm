@@ -27,6 +27,7 @@ sub page
 	print $s "GET $path HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n",
 		(defined $accept ? "Accept: $accept\r\n" : ''), "\r\n";
 	my ($head, $body) = split /\r\n\r\n/, do { local $/; readline $s } // '', 2;
+	defined $head or die "GET $path: the connection has ended\n";
 	$head =~ m{\AHTTP/1\.1 200 OK\r\n} or die "GET $path: $head\n";
 	my ($type) = $head =~ /^Content-Type: (.*?)\r?$/m;
 	return ($body, $type);

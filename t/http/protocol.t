@@ -149,8 +149,10 @@ $r = ask('/v1/kv/a', node => $follower);
 is("$r->{code} $r->{field}{location}", '307 http://127.0.0.1:' . $leader->port . '/v1/kv/a', '... and reads');
 is(ask('/v1/kv/a?freshness=local', node => $follower)->{code}, 404, '... but not local ones');
 $cluster->stop_node($_) for $leader, $other;
-poll_until(sub { $r = ask('/readyz', node => $follower); $r->{code} == 503 }, 60, 'a node alone to be unready');
-like($r->{body}, qr/^\[-\]leader no leader is known$/m, 'a node without a leader says so');
+# A node that stops may have handed the lead to this one, which is then unready for another reason at first.
+poll_until(sub { $r = ask('/readyz', node => $follower); $r->{body} =~ /^\[-\]leader no leader is known$/m },
+	60, sub {"a node alone to say that it has no leader: $r->{body}"});
+is($r->{code}, 503, 'a node without a leader says so');
 like($r->{body}, qr/^\[\+\]space ok$/m, '... and what is well');
 is(ask('/readyz?exclude=leader', node => $follower)->{code}, 200, '... which can be left out');
 is(ask('/livez', node => $follower)->{code}, 200, '... and is alive');
