@@ -68,11 +68,11 @@ block_reuse_free(void *block, size_t size)
 {
 	int s = stack_for(size);
 
-	if (size > BLOCK_REUSE_MAX) /* it may have been in use until long after it was taken */
-		block_reuse_count(size);
 	if (kept.started && s < SIZES && size == BLOCK_REUSE_MIN << s && kept.count[s] < BLOCKS_OF_SIZE &&
-		(kept.count[s] + 1U) * size <= BYTES_OF_SIZE)
+		(kept.count[s] + 1U) * size <= BYTES_OF_SIZE) {
 		kept.block[s][kept.count[s]++] = block;
-	else
-		free(block);
+		return;
+	}
+	block_reuse_count(size); /* small blocks count, too, because a large arena consists of them */
+	free(block);
 }

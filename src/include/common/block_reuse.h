@@ -22,7 +22,10 @@ void block_reuse_free(void *block, size_t size);
 
 /* The process has had so many bytes from malloc() in another way. */
 void block_reuse_count(size_t size);
-/* The bytes of those, and of larger blocks taken or freed, since the last call. 0 before block_reuse_start(). */
+/*
+ * The bytes of those, of blocks above BLOCK_REUSE_MAX that were taken, and of all blocks that went back to free(),
+ * since the last call. 0 before block_reuse_start().
+ */
 size_t block_reuse_taken(void);
 
 #endif

@@ -71,6 +71,20 @@ buffers_and_arenas_keep_their_bytes(void **state)
 	}
 }
 
+/* Otherwise an idle backend does not give that memory back. */
+static void
+a_large_arena_of_small_blocks_is_counted(void **state)
+{
+	Arena arena = { 0 };
+
+	(void) state;
+	(void) block_reuse_taken();
+	for (int i = 0; i < 1000; i++)
+		assert_non_null(arena_alloc(&arena, 1000));
+	arena_free(&arena);
+	assert_in_range(block_reuse_taken(), 900000, 1100000);
+}
+
 int
 main(void)
 {
@@ -78,6 +92,7 @@ main(void)
 		cmocka_unit_test(sizes_are_exact_until_the_start),
 		cmocka_unit_test(a_freed_block_is_the_next_of_its_size),
 		cmocka_unit_test(buffers_and_arenas_keep_their_bytes),
+		cmocka_unit_test(a_large_arena_of_small_blocks_is_counted),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
