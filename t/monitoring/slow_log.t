@@ -14,7 +14,7 @@ use Digest::SHA qw(sha1_hex);
 use JSON::PP;
 use List::Util qw(sum);
 use MIME::Base64;
-use Time::HiRes qw(CLOCK_MONOTONIC clock_gettime sleep);
+use Time::HiRes qw(sleep);
 use Kvd::Cluster;
 use Kvd::Etcd;
 use Kvd::Http;
@@ -221,7 +221,7 @@ like(($as{app}->ask([ split ' ' ]))[0], qr/\A-NOPERM/, "$_ needs --monitor") for
 sub held_login
 {
 	my ($command) = @_;
-	my $began = clock_gettime(CLOCK_MONOTONIC);
+	my $began = Kvd::Test::now();
 	limit(0);
 	my $point = Kvd::StopPoint->new(password => 'any');
 	post($as{app}, $command);
@@ -230,7 +230,7 @@ sub held_login
 	$point->release;
 	$as{app}->answer;
 	my $entry = poll_until(sub { (grep { $_->{command} eq 'AUTH' } entries())[0] }, 30, 'the entry of the login');
-	return ($entry->{total_us}, 1e6 * (clock_gettime(CLOCK_MONOTONIC) - $began));
+	return ($entry->{total_us}, 1e6 * (Kvd::Test::now() - $began));
 }
 my ($counted, $passed) = held_login([qw(AUTH app wrong)]);
 cmp_ok($passed - $counted, '>=', 500_000, 'the check of a wrong password does not count as time');

@@ -191,9 +191,11 @@ $cluster->stop_node($_) for $cluster->running;
 
 my $node = Kvd::Test->new('alone')->init(idle_timeout => '1s', login_timeout => '1s')->start;
 $node->kvctl(@$_) for [qw(user add boss --admin)], [qw(auth required)];
-like(on($node->port)->call(@$_), qr/\ANOAUTH/, "@$_ needs a login")
-	for [qw(SUBSCRIBE news)], [qw(PSUBSCRIBE news.*)], [qw(SUBSCRIBE +switch-master news)], [qw(SUBSCRIBE *)];
-my ($refusal, $pong) = on($node->port)->ask([ 'PSUBSCRIBE', map {"[+$_]*"} 1 .. 65 ], ['PING']);
+my @need_login = ([qw(SUBSCRIBE news)], [qw(PSUBSCRIBE news.*)], [qw(SUBSCRIBE +switch-master news)],
+	[qw(SUBSCRIBE *)]);
+my @answers = on($node->port)->ask(@need_login, [ 'PSUBSCRIBE', map {"[+$_]*"} 1 .. 65 ], ['PING']);
+like(shift @answers, qr/\A-NOAUTH/, "@$_ needs a login") for @need_login;
+my ($refusal, $pong) = @answers;
 like($refusal, qr/at most 64 subs/, 'a stranger has a bound');
 is($pong, "+PONG\r\n", '... and nothing of a refused command is done');
 my $listener = on($node->port);
