@@ -1,6 +1,6 @@
-# git archive --prefix=kvd-0.3.0/ -o kvd-0.3.0.tar.gz HEAD && rpmbuild -ta kvd-0.3.0.tar.gz
+# git archive --prefix=kvd-0.4.0/ -o kvd-0.4.0.tar.gz HEAD && rpmbuild -ta kvd-0.4.0.tar.gz
 Name:           kvd
-Version:        0.3.0
+Version:        0.4.0
 Release:        1%{?dist}
 Summary:        Replicated key-value server
 License:        PostgreSQL
@@ -118,6 +118,9 @@ fi
 %{_mandir}/man3/libkv.3*
 
 %changelog
+* Thu Dec 31 2026 kvd developers <kvd@packages.invalid> - 0.4.0-1
+- New version
+
 * Mon Dec 28 2026 kvd developers <kvd@packages.invalid> - 0.3.0-1
 - New version
 
