@@ -47,7 +47,10 @@ sub after_event
 }
 
 after_event('get', sub { is($binary->get('get')->{value}, 'new', 'GET after an event') });
-after_event('http', sub { is(Kvd::Http->new($leader->port)->ask(GET => '/v1/kv/http')->{body}, 'new', 'HTTP') });
+my $http = Kvd::Http->new($leader->port);
+for my $key (qw(first second)) {
+	after_event($key, sub { is($http->ask(GET => "/v1/kv/$key")->{body}, 'new', "HTTP: a connection's $key request") });
+}
 after_event('multi', sub {
 	is_deeply(value_of(($there->ask(['MULTI'], [qw(GET multi)], ['EXEC']))[2]), ['new'],
 		'a transaction that only reads');
@@ -63,6 +66,24 @@ after_event('range', sub { $binary->delete_range(start => 'range', end => 'rangf
 is($binary->get('range')->{status}, 'NOT_FOUND', 'deleting a range in steps finds the key');
 after_event('compact', sub { is($binary->compact($_[0]{revision})->{status}, 'OK',
 	"COMPACT at the event's revision") });
+
+say_why('a read keeps the position that it waits for, and a read that arrives meanwhile needs a newer one');
+my $second_writer = Kvd::Redis->new($leader->port);
+for my $case ([ leader => $there ], [ follower => $here ]) {
+	my ($where, $reader) = @$case;
+	for my $first ([qw(GET none)], [qw(LPOP none)], [qw(BLPOP none 0.001)]) {
+		my $key = "$where:$first->[0]";
+		after_event($key, sub {
+			my (undef, $watch) = @_;
+			$reader->send_bytes(Kvd::Redis::encoded(@$first));
+			$second_writer->send_bytes(Kvd::Redis::encoded(SET => $key, 'newer'));
+			$watch->change;
+			$reader->send_bytes(Kvd::Redis::encoded(GET => $key));
+			is(join(' ', $reader->lines(2)), 'null newer', "GET after a parked $first->[0], at the $where");
+			$second_writer->answer;
+		});
+	}
+}
 
 my $cache = Kvd::Redis->new($follower->port);
 $cache->ask([qw(HELLO 3)], [qw(CLIENT TRACKING ON)], [qw(GET cached)]);

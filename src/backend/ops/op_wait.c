@@ -173,6 +173,18 @@ await_round(Client *c, uint32_t generation, int timeout_ms)
 	return status_fail(ST_TIMEOUT, "no majority has confirmed in time that this node leads");
 }
 
+/* As with a round, the position that a client waits for serves all of its input. Writers may keep the newest ahead. */
+static Lsn
+keep_first_position(OpWait *w, uint32_t generation, Lsn newest)
+{
+	w->ticket = 0;
+	if (w->index != 0 && w->generation == generation)
+		return w->index;
+	w->generation = generation;
+	w->index = kvstore_applied() < newest ? newest : 0;
+	return newest;
+}
+
 Status
 op_await_barrier(Client *c, int timeout_ms)
 {
@@ -187,7 +199,7 @@ op_await_barrier(Client *c, int timeout_ms)
 		KV_TRY(await_round(c, generation, timeout_ms));
 		index = c->op_wait.index;
 	} else {
-		c->op_wait.ticket = 0;
+		index = keep_first_position(&c->op_wait, generation, index);
 	}
 	return kvstore_applied() >= index ? ST_OK : op_await_applied(c, index - 1, timeout_ms);
 }

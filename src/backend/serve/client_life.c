@@ -97,6 +97,7 @@ client_run(Client *c)
 	}
 	c->resumes = resumes;
 	c->park = (Park){ 0 };
+	c->op_wait.parked &= resumes; /* rule R4: after a park that was cancelled, the input may be new */
 	op_wait_resume(c);
 	shards_look();
 	c->awaits_users = !resumes && (shards_park(c) || op_park_for_history(c));
