@@ -144,6 +144,9 @@ for my $p (@planted) {
 	@got = grep { !@match || $_ ne $match[0] } @got;
 }
 is_deeply(\@got, [], 'nothing else is reported');
+like(scalar qx($tree/src/tools/check_layers $dir --changed src/include/ipc/alone.h 2>&1), qr/does not compile alone/,
+	'a changed header is compiled');
+unlike(scalar qx($tree/src/tools/check_layers $dir --changed 2>&1), qr/does not compile alone/, '... and no other');
 
 # Two rooms that may include each other: the table itself is refused.
 open my $script, '<', "$tree/src/tools/check_layers" or die;

@@ -287,11 +287,12 @@ LINT_SINCE = 333f0fa
 ANALYZE_SINCE = 23d4adee
 CLANG_FORMAT ?= clang-format
 CLANG_TIDY ?= clang-tidy
-LINT_FILES = $(if $(filter lint%,$(MAKECMDGOALS)),$(sort $(shell git diff -M --diff-filter=A --name-only $(LINT_SINCE) -- '*.c' '*.h'; \
-	git ls-files --others --exclude-standard -- '*.c' '*.h')))
+files_of_diff = $(sort $(shell git diff --name-only $(1); git ls-files --others --exclude-standard))
+ADDED_SOURCES = $(filter %.c %.h,$(call files_of_diff,-M --diff-filter=A $(LINT_SINCE)))
+LINT_FILES = $(if $(filter lint%,$(MAKECMDGOALS)),$(ADDED_SOURCES))
 TIDY_RUNS = $(patsubst %,tidy-%,$(filter %.c,$(LINT_FILES)))
 TSC ?= tsc
-.PHONY: lint lint-run lint-page $(TIDY_RUNS)
+.PHONY: lint lint-run lint-sources lint-page $(TIDY_RUNS)
 lint: deps-for-tests
 	@src/tools/test_deps lint
 	@git rev-parse -q --verify '$(LINT_SINCE)^{commit}' >/dev/null || \
@@ -300,12 +301,33 @@ lint: deps-for-tests
 # The console's scripts say their types in comments.
 lint-page:
 	@$(TSC) -p $(PAGE)
-lint-run: $(TIDY_RUNS) lint-page
+lint-run: lint-sources lint-page
+lint-sources: $(TIDY_RUNS)
 	@$(if $(LINT_FILES),$(CLANG_FORMAT) --dry-run -Werror $(LINT_FILES))
 	@echo "lint: $(words $(LINT_FILES)) files passed"
 $(TIDY_RUNS): tidy-%:
 	@$(CLANG_TIDY) --quiet $$(git cat-file blob $(ANALYZE_SINCE):$* 2>/dev/null | cmp -s - $* && echo '--checks=-clang-analyzer-*') \
 		$* -- $(filter-out -Wno-tsan,$(CFLAGS_KVD)) $(CFLAGS) $(CPPFLAGS_KVD) $(CPPFLAGS) $(call extra_of,$*) 2>/dev/null
+
+# The checks that most often refuse a change. They read the files that differ from the commit SINCE.
+SINCE ?= $(shell git merge-base HEAD '@{upstream}' 2>/dev/null || git merge-base HEAD main 2>/dev/null || echo HEAD)
+CHANGED = $(call files_of_diff,--diff-filter=d $(SINCE))
+# These compare the documents, and the suites' lists of commands, with the programs.
+PRECOMMIT_TESTS = t/091_documents.t t/092_lists.t t/security/access.t t/redis/missing.t t/redis/protocol.t \
+	$(if $(filter src/bin/kvctl/%,$(CHANGED)),t/kvctl/arguments.t t/install/completion.t) \
+	$(if $(filter src/tools/%,$(CHANGED)),t/090_tools.t)
+.PHONY: precommit precommit-layers precommit-suites
+precommit:
+	@git rev-parse -q --verify '$(SINCE)^{commit}' >/dev/null && git cat-file -e $(LINT_SINCE) || \
+		{ echo "precommit: this needs a clone with the commits $(SINCE) and $(LINT_SINCE)" >&2; exit 1; }
+	@src/tools/test_deps lint
+	@$(MAKE) --no-print-directory -j$(JOBS) --output-sync --keep-going precommit-layers precommit-suites lint-sources \
+		$(if $(filter $(PAGE)/%,$(CHANGED)),lint-page) LINT_FILES='$(filter $(CHANGED),$(ADDED_SOURCES))'
+	@echo "precommit: passed"
+precommit-layers:
+	@src/tools/check_layers . --changed $(CHANGED)
+precommit-suites: all
+	@KVD_BIN=$(abspath $(bin)) KVD_BUILD=$(abspath $(BUILD)) $(PROVE) $(PROVE_FLAGS) -It $(PRECOMMIT_TESTS)
 
 UNIT_RUNS = $(UNIT_BIN:$(BUILD)/unit/%=run-unit-%)
 .PHONY: $(UNIT_RUNS)

@@ -200,9 +200,7 @@ sub redis_client
 	my %known = map { lc $_ => 1 } map { my @w = split / /; ($w[0], "$w[0]|" . ($w[1] // '')) }
 		map { @$_ } values %redis,
 		[ map { $_->[0] } @internal ];
-	my $source = join '', map { slurp($_) =~ /^const RespCommand (.*)/ms }
-		glob "$FindBin::Bin/../../src/backend/resp/*/resp_cmd_*.c";
-	my @all = $source =~ /^\t\{ "([a-z_|-]+)"/mg;
+	my @all = @{ redis_client('boss')->call(qw(COMMAND LIST)) };
 	cmp_ok(@all, '>', 100, 'the names of Redis commands are found');
 	is_deeply([ grep { !$known{$_} } @all ], [], 'every command of the Redis protocol is tried');
 }
