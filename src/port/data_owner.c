@@ -4,9 +4,12 @@
  * The directory's own owner proves nothing: a container may always run as root on a folder of the host's user. Each
  * start writes admin.key, so that file tells. Before the first start, kvd.control does.
  */
+#define _GNU_SOURCE
 #include "port/data_owner.h"
 
+#include <grp.h>
 #include <stdio.h>
+#include <unistd.h>
 
 #include "port/fs.h"
 
@@ -29,4 +32,13 @@ data_owner_check(const char *dir)
 		"root writes. For the service, use systemctl restart kvd. Otherwise run this command "
 		"with sudo -u '#%ld', or give the directory to root with chown -R",
 		dir, owner, owner);
+}
+
+Status
+data_owner_become(uid_t user, gid_t group)
+{
+	if (geteuid() != user && (setgroups(1, &group) != 0 || setgid(group) != 0 || setuid(user) != 0))
+		return status_fail_errno(ST_USAGE, "cannot become user %ld, who owns the data directory",
+								 (long) user);
+	return ST_OK;
 }

@@ -139,6 +139,13 @@ for my $case ([ 3, 'replace', $folder, 'n3' ], [ 4, 'add', $folder, $host[4] ]) 
 	poll_until(sub { kvctl('-D', "$dir/d$n", qw(get --local hello))->{out} eq 'world' }, 120, 'its copy');
 	wait_for_voters($n);
 }
+like(slurp(bundle(1)), qr/^\[others\]\n.*:$port[4]\n/m, 'the older bundles know the further node');
+
+say_why('a new password');
+spew("$dir/stale.bundle", slurp(bundle(2)));
+spew("$folder/client/admin.password", as_client(@login, 'kvctl --timeout 60s user passwd admin')->{out});
+poll_until(sub { as_client(@login, 'kvctl get hello')->{code} == 0 }, 60, 'the new password');
+setup('renew', $folder);
 
 say_why('the same bundles after the loss of all nodes, and of one disk');
 is(as_client(@login, "kvctl --timeout 60s backup '$dir/backups'")->{code}, 0, 'a backup');
@@ -156,6 +163,8 @@ my $advice = setup(@restore, '--backup', $good);
 unlike($advice, qr/kvctl start|cluster add|Compare/, '... advises no step that the bundles make needless');
 like($advice, qr/passwords.*new folder.*other bundles/s, '... but those that are left');
 wait_for_voters(1);
+my $stale = kvctl(qw(setup install), "$dir/stale.bundle", '-D', "$dir/d2");
+like("$stale->{code} $stale->{err}", qr/\A2 .*cannot join.*setup renew/, 'a bundle with the old password is an error');
 for my $n (2, 3, 2) {
 	kvctl(qw(stop -D), "$dir/d$n");
 	remove_tree("$dir/d$n");
@@ -171,6 +180,17 @@ setup('install', "$dir/second/n1.bundle", '-D', "$dir/d5");
 my $added = as_client(@login, "$add --timeout 60s");
 is($added->{code}, 0, $add) or diag $added->{err};
 stop_all();
+
+SKIP: {
+	my @as_other = ($^X, '-e', '$< = $> = 12345; exit !(-x shift && -x shift)', kvd_bin('kvd'), $dir);
+	chmod 0711, $dir;
+	skip 'this needs root, and a build that other users can run', 3 if $> != 0 || run_command(@as_other)->{code} != 0;
+	mkdir "$dir/d6" and chown 12345, 12345, "$dir/d6" or die "$dir/d6: $!\n";
+	setup('new', "$dir/single", $host[0], @small);
+	setup('install', "$dir/single/n1.bundle", '-D', "$dir/d6");
+	is((stat "$dir/d6/admin.key")[4], 12345, "... by root starts the node as the directory's owner");
+	stop_all();
+}
 
 say_why('make cluster SECURE=1');
 spew("$dir/demo", '');

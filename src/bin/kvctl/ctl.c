@@ -130,8 +130,10 @@ ctl_fail_hint(Ctl *ctl, int code, const char *hint)
 	char why[STATUS_DETAIL_MAX], advice[256];
 	bool too_old, of_shard;
 
-	if (ctl->mute)
+	if (ctl->mute) {
+		ctl->muted_failure = (Status) code;
 		return exit_code_of(code);
+	}
 	snprintf(why, sizeof why, "%s", kv_error());
 	too_old = server_is_too_old(ctl, code);
 	of_shard = (too_old || may_be_for_release(why)) && ctl->client != NULL &&

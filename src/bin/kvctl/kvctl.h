@@ -93,6 +93,7 @@ typedef struct Ctl {
 	bool keep_going;
 	bool quiet;                    /* no progress */
 	bool mute;                     /* no messages either: somebody is typing */
+	Status muted_failure;          /* the last one that was not told for that reason */
 	kv_client *client;             /* made by ctl_client() */
 	uint32_t key_sum;              /* checksum of the admin.key that ctl_renew_key() saw last */
 	bool administers;              /* the command may take a reserved connection */
@@ -429,6 +430,9 @@ bool try_allowed(Ctl *ctl, kv_client *client, int code);
 
 /* The URI that the options ask for; empty: the environment. CANNOT_CONNECT: no server runs in -D, or it has no port. */
 KV_CHECK Status address_of(const Ctl *ctl, char *out, size_t size);
+struct PidFile;
+/* The URI of the server that runs in ctl->dir. It ends with an option, so that "&" and others may follow. */
+KV_CHECK Status address_of_directory(const Ctl *ctl, const struct PidFile *p, char *out, size_t size);
 /* Why the server in -D can't be reached; NULL: it was named otherwise, or does not run. */
 const char *address_hint(const Ctl *ctl);
 
@@ -441,7 +445,7 @@ typedef struct PidFile {
 	uint64_t start_s;
 	char dir[CTL_PATH_MAX];
 	char state[32];
-	char listen[256];
+	char listen[256];       /* an address, or the Unix socket of a server that has none */
 	bool holds_level;       /* by its environment */
 	bool service;           /* a service manager has started it */
 } PidFile;

@@ -2,6 +2,7 @@
  * setup_folder.c - kvctl setup new, add, replace and renew: they keep the operator's folder (setup.h). kvctl.
  *
  * The bundles in the folder are its list of nodes. Each command makes all that it needs in memory before it writes.
+ * Of an old bundle it keeps only what is the node's own. All other parts are made from the folder each time.
  */
 #include <sys/stat.h>
 #include <unistd.h>
@@ -22,7 +23,8 @@
 #define PASSWORD_BYTES 16
 
 typedef struct Node {
-	bool exists, is_changed;
+	bool exists;
+	bool is_changed; /* it has a new certificate, so its bundle has to be installed */
 	SetupAddress at;
 	Bundle bundle;
 } Node;
@@ -278,7 +280,6 @@ certify(Folder *f, int number)
 	order.hosts = (const char *) f->text.data;
 	f->node[number].is_changed = true;
 	buf_clear(&part[BUNDLE_CERTIFICATE]);
-	KV_TRY(buf_set(&part[BUNDLE_CA], order.ca));
 	KV_TRY(certificate_issue(&order, &part[BUNDLE_CERTIFICATE]));
 	if (certificate_check_chain(slice_buf(&part[BUNDLE_CERTIFICATE]), order.ca) == ST_OK)
 		return ST_OK;
@@ -288,24 +289,43 @@ certify(Folder *f, int number)
 	return certificate_check_chain(slice_buf(&part[BUNDLE_CERTIFICATE]), order.ca);
 }
 
+/* The parts that are the node's own. */
 static Status
 make_bundle(Folder *f, int number, const char *joins)
 {
 	const SetupAddress *at = &f->node[number].at;
-	const uint8_t *line_end = memchr(f->password.data, '\n', f->password.len);
 	Buf *part = f->node[number].bundle.part;
 
 	bundle_free(&f->node[number].bundle);
 	KV_TRY(buf_printf(&part[BUNDLE_NAME], "n%d", number));
 	KV_TRY(buf_printf(&part[BUNDLE_ADDRESS], "%s:%u/%u", at->shown, at->port, at->peer_port));
 	KV_TRY(buf_set(&part[BUNDLE_JOINS], slice_str(joins)));
-	KV_TRY(list_nodes(f, number, false, &part[BUNDLE_OTHERS]));
-	KV_TRY(buf_append(&part[BUNDLE_PASSWORD], f->password.data,
-					  line_end != NULL ? (size_t) (line_end - f->password.data) : f->password.len));
-	KV_TRY(buf_set(&part[BUNDLE_SECRET], slice_buf(&f->secret)));
-	KV_TRY(put_settings(f, number, &part[BUNDLE_SETTINGS]));
 	KV_TRY(certificate_make_key(&part[BUNDLE_KEY]));
 	return certify(f, number);
+}
+
+/* The parts of all bundles that follow from the folder. */
+static Status
+fill_bundles(Folder *f)
+{
+	const uint8_t *line_end = memchr(f->password.data, '\n', f->password.len);
+	Slice password = slice_of(f->password.data,
+							  line_end != NULL ? (size_t) (line_end - f->password.data) : f->password.len);
+
+	for (int i = 1; i <= f->last; i++) {
+		Buf *part = f->node[i].bundle.part;
+
+		if (!f->node[i].exists)
+			continue;
+		buf_clear(&part[BUNDLE_OTHERS]);
+		buf_clear(&part[BUNDLE_SETTINGS]);
+		KV_TRY(list_nodes(f, i, false, &part[BUNDLE_OTHERS]));
+		KV_TRY(put_settings(f, i, &part[BUNDLE_SETTINGS]));
+		KV_TRY(buf_set(&part[BUNDLE_PASSWORD], password));
+		KV_TRY(buf_set(&part[BUNDLE_SECRET], slice_buf(&f->secret)));
+		KV_TRY(buf_set(&part[BUNDLE_CA], slice_buf(&f->ca)));
+	}
+	return ST_OK;
 }
 
 /* ---- files and words */
@@ -353,7 +373,7 @@ write_changes(Folder *f)
 	KV_TRY(setup_write_file(f->dir, "names", slice_buf(&f->names)));
 	KV_TRY(setup_write_file(f->dir, CONFIG_FILE, slice_buf(&f->settings)));
 	for (int i = 1; i <= f->last; i++)
-		if (f->node[i].is_changed)
+		if (f->node[i].exists)
 			KV_TRY(bundle_write(bundle_path(f, i).text, &f->node[i].bundle));
 	KV_TRY(buf_set(
 		&f->text,
@@ -418,6 +438,7 @@ found_cluster(Folder *f)
 	KV_TRY(take_options(f));
 	for (int i = 1; i <= f->last; i++)
 		KV_TRY(make_bundle(f, i, "found"));
+	KV_TRY(fill_bundles(f));
 	KV_TRY(fs_mkdir(f->dir));
 	KV_TRY(fs_list(f->dir, refuse_file, f));
 	KV_TRY(fs_sync_dir(setup_path(f->dir, "..").text));
@@ -438,7 +459,7 @@ add_nodes(Folder *f)
 		KV_TRY(place_node(f, f->last + 1, word(f, i)));
 		KV_TRY(make_bundle(f, f->last, "add"));
 	}
-	return ST_OK;
+	return fill_bundles(f);
 }
 
 /* The new node gets a new key. The old bundle stays under another name. */
@@ -460,6 +481,7 @@ replace_node(Folder *f)
 	if (f->args->n > 3)
 		KV_TRY(place_node(f, number, word(f, 3)));
 	KV_TRY(make_bundle(f, number, "replace"));
+	KV_TRY(fill_bundles(f));
 	(void) snprintf(old, sizeof old, "n%d.replaced.%llu", number, (unsigned long long) clock_wall_ms());
 	return fs_rename(bundle_path(f, number).text, setup_path(f->dir, old).text);
 }
@@ -472,7 +494,7 @@ renew_certificates(Folder *f)
 	for (int i = 1; i <= f->last; i++)
 		if (f->node[i].exists)
 			KV_TRY(certify(f, i));
-	return ST_OK;
+	return fill_bundles(f);
 }
 
 #define OF(option) (1U << (option))

@@ -14,6 +14,7 @@
 #include "answer_table.h"
 #include "port/clock.h"
 #include "port/config_files.h"
+#include "port/data_owner.h"
 #include "port/fs.h"
 #include "port/net.h"
 #include "setup.h"
@@ -81,7 +82,10 @@ run_program(const char *const *words)
 	return await_child(child, words[0]);
 }
 
-/* `as` names the server. What the command prints becomes Install.text, with a NUL after it. */
+/*
+ * `as` names the server. What the command prints becomes Install.text, with a NUL after it.
+ * A mute command has not told its failure, so that is returned as it is.
+ */
 static Status
 run_kvctl(Install *in, Ctl as, const char *const *words)
 {
@@ -100,9 +104,12 @@ run_kvctl(Install *in, Ctl as, const char *const *words)
 	code = command_run(&as, all, n);
 	kv_close(as.client);
 	output_free(&as.out);
-	st = fclose(as.out.file) == 0 && code == EXIT_DONE
-			 ? buf_set(&in->text, slice_of(printed, len + 1))
-			 : status_fail(ST_USAGE, "kvctl %s has failed", words[0]);
+	if (fclose(as.out.file) == 0 && code == EXIT_DONE)
+		st = buf_set(&in->text, slice_of(printed, len + 1));
+	else if (as.muted_failure != ST_OK)
+		st = as.muted_failure;
+	else
+		st = status_fail(ST_USAGE, "kvctl %s has failed", words[0]);
 	free(printed);
 	return st;
 }
@@ -111,6 +118,19 @@ static Status
 ask_here(Install *in, const char *const *words)
 {
 	return run_kvctl(in, (Ctl){ .dir = in->dir }, words);
+}
+
+/* A child does the step as the node's user, so that root follows no link of that user, and leaves no file. */
+static Status
+run_as_owner(Install *in, Status (*step)(Install *in), const char *what)
+{
+	pid_t child = fflush(NULL) == 0 ? fork() : -1;
+
+	if (child != 0)
+		return await_child(child, what);
+	if (data_owner_become(in->user, in->group) != ST_OK || step(in) != ST_OK)
+		_exit(ctl_fail_hint(in->ctl, ST_USAGE, ""));
+	_exit(EXIT_DONE);
 }
 
 /* ---- checks */
@@ -282,8 +302,6 @@ write_files(Install *in)
 {
 	char kvd[CTL_PATH_MAX];
 
-	if (geteuid() != in->user && (setgid(in->group) != 0 || setuid(in->user) != 0))
-		return status_fail_errno(ST_USAGE, "cannot become the owner of %s", in->dir);
 	KV_TRY(fs_mkdir(in->keys.text));
 	if (in->has_unused) {
 		KV_TRY(fs_mkdir(setup_path(in->dir, PREVIOUS_DIR).text));
@@ -302,12 +320,9 @@ write_files(Install *in)
 	return fs_unlink(setup_path(in->keys.text, bundle_part_names[BUNDLE_PASSWORD]).text);
 }
 
-/* A child does it as the node's user, so that root follows no link of that user. */
 static Status
 make_directory(Install *in)
 {
-	pid_t child;
-
 	if (in->has_unused)
 		KV_TRY(in->is_service ? run_program(WORDS("systemctl", "stop", SERVICE))
 							  : ask_here(in, WORDS("stop")));
@@ -315,10 +330,7 @@ make_directory(Install *in)
 	KV_TRY(fs_sync_dir(setup_path(in->dir, "..").text));
 	if (in->is_service && chown(in->dir, in->user, in->group) != 0)
 		return status_fail_errno(ST_USAGE, "cannot give %s to the user kvd", in->dir);
-	child = fflush(NULL) == 0 ? fork() : -1;
-	if (child == 0)
-		_exit(write_files(in) == ST_OK ? EXIT_DONE : ctl_fail_hint(in->ctl, ST_USAGE, ""));
-	return await_child(child, "the installation");
+	return run_as_owner(in, write_files, "the installation");
 }
 
 /* It runs as the caller, who can read the backups. kvd gives the files to the directory's owner. */
@@ -383,6 +395,25 @@ ask_standing(Install *in, Standing *s)
 	return ST_OK;
 }
 
+/* Nodes that wait for their cluster do not listen, and those that are forming it do not serve yet. */
+static bool
+may_be_unformed(Status st)
+{
+	return st == ST_CANNOT_CONNECT || st == ST_CLOSED || st == ST_TIMEOUT || st == ST_STARTING ||
+		   st == ST_NOT_LEADER;
+}
+
+static Status
+explain_refusal(const Install *in, Status st)
+{
+	return status_fail(ST_USAGE, "%s runs, but cannot join, because it cannot ask the other nodes: %s. %s",
+					   part(in, BUNDLE_NAME), status_detail(),
+					   st == ST_LOGIN_FAILED ? "Put the administrator's password into the folder's "
+											   "client/admin.password, run kvctl setup renew, "
+											   "and install the new bundle"
+											 : "Mend that, and repeat this command");
+}
+
 /*
  * *way is that of the bundle, which may be from before a lost disk or a restore. A running cluster knows better.
  * Unless the bundle says so, a member is replaced only when the leader has found an empty node at its address.
@@ -393,7 +424,11 @@ correct_way(Install *in, const char **way)
 	uint64_t end_ns = clock_mono_ns() + JOIN_MS * UINT64_C(1000000);
 	Standing s = { 0 };
 
-	while (waits_for_cluster(in) && part(in, BUNDLE_OTHERS)[0] != '\0' && ask_standing(in, &s) == ST_OK) {
+	while (waits_for_cluster(in) && part(in, BUNDLE_OTHERS)[0] != '\0') {
+		Status st = ask_standing(in, &s);
+
+		if (st != ST_OK)
+			return may_be_unformed(st) || !waits_for_cluster(in) ? ST_OK : explain_refusal(in, st);
 		if (!s.is_member || s.has_lost_data || strcmp(*way, "replace") == 0) {
 			*way = s.is_member ? "replace" : "add";
 			break;
@@ -427,6 +462,12 @@ join_cluster(Install *in, const char *way)
 		name, way, member);
 }
 
+static Status
+start_server(Install *in)
+{
+	return ask_here(in, WORDS("start"));
+}
+
 /* *state: what became of the node. */
 static Status
 start_node(Install *in, const char **state)
@@ -436,7 +477,7 @@ start_node(Install *in, const char **state)
 
 	if (pidfile_read(in->dir, &p) != ST_OK)
 		KV_TRY(in->is_service ? run_program(WORDS("systemctl", "--quiet", "enable", "--now", SERVICE))
-							  : ask_here(in, WORDS("start")));
+							  : run_as_owner(in, start_server, "the start"));
 	KV_TRY(correct_way(in, &way));
 	*state = "runs";
 	if (!waits_for_cluster(in))
