@@ -92,6 +92,14 @@ net_unix_listen(const char *path, mode_t mode, gid_t group, int backlog, int *fd
 	return st;
 }
 
+bool
+net_unix_is_socket(const char *path)
+{
+	struct stat file;
+
+	return lstat(path, &file) == 0 && S_ISSOCK(file.st_mode);
+}
+
 Status
 net_unix_connect(const char *path, int *fd)
 {

@@ -94,7 +94,7 @@ listen_on(int *port)
 			KV_TRY(listen_at(host, first, port));
 	}
 	if (nlisteners == first)
-		return status_fail(ST_BAD_SETTING, "listen_addresses names no address: set one, or * for all");
+		*port = 0;
 	return ST_OK;
 }
 

@@ -14,6 +14,7 @@
 #include "port/secret.h"
 #include "port/tls.h"
 #include "postmaster_internal.h"
+#include "replication/address.h"
 #include "replication/replstate.h"
 
 static bool
@@ -65,6 +66,10 @@ exposure_warn(void)
 {
 	warn_plain_text();
 	audit_keys_warn();
+	if (config.port == 0 && config.unix_socket[0] != '\0' && address_has_tcp())
+		elog(LOG_LEVEL_WARNING,
+			 "port = 0 does not switch TCP off: the system chooses a port, which unix_socket_mode "
+			 "does not protect. To serve only the socket, set listen_addresses = ''");
 	if (secret_known() && !secret_required())
 		elog(LOG_LEVEL_WARNING,
 			 "peer_auth = prefer: nodes that do not know the secret are let in, too. Once all know it: "

@@ -298,6 +298,7 @@ check_addresses(void)
 {
 	char peer[MEMBERSHIP_ADDRESS_MAX + 1], client[MEMBERSHIP_ADDRESS_MAX + 1];
 
+	must(unix_socket_check_alone());
 	if (config.port != 0 && config.peer_port != 0)
 		must(address_of_self(peer, client));
 }
@@ -392,6 +393,7 @@ make_directory(const Arguments *a)
 	must(first_auth_check());
 	if (blank || a->cluster_init)
 		must(bootstrap_settings(a->join));
+	must(unix_socket_check_alone());
 	if (a->init_only && (blank || a->cluster_init))
 		must(initdir_make(blank, KEEP_ALL));
 	else
@@ -577,7 +579,7 @@ prepare(const Arguments *a, const char *dir)
 	worker_apply_settings();
 	must(access_check(dir));
 	must(lock_take(dir));
-	if (!serves && fs_my_user() == 0 && (empty || data_owner_check(dir) != ST_OK))
+	if (!serves && fs_my_user() == 0 && (empty ? getenv(DATA_OWNER_STAYS) == NULL : data_owner_check(dir) != ST_OK))
 		work_for_owner();
 	else
 		access_warn(dir);

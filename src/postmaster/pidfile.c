@@ -3,7 +3,8 @@
  *
  * Postmaster only. Text, one item a line, replaced as a whole:
  *   1 process id   2 port   3 start, ms since 1970   4 data directory   5 starting | ready | stopping |
- *     waiting (for a cluster)   6 listen_addresses   7 "hold", only if the environment holds the feature level
+ *     waiting (for a cluster)   6 listen_addresses; if that is empty, the Unix socket, which begins with / or ./
+ *   7 "hold", only if the environment holds the feature level
  *   last "service", only if a service manager has started the server
  * And postmaster.opts: the settings of the command line, a line NAME=VALUE each, for kvctl restart.
  * It is no lock (that is kvd.lock): after a kill -9 it stays and is stale. Nor is it synced: after a power failure
@@ -16,8 +17,10 @@
 #include "common/elog.h"
 #include "port/child.h"
 #include "port/fs.h"
+#include "port/net_unix.h"
 #include "port/supervisor.h"
 #include "postmaster_internal.h"
+#include "replication/address.h"
 
 #define PIDFILE_TMP PIDFILE ".tmp"
 #define OPTIONS_FILE "postmaster.opts"
@@ -80,8 +83,10 @@ Status
 pidfile_write(const char *dir, uint64_t started_ms, int port, const char *state)
 {
 	Buf text = { 0 };
-	Status st = buf_printf(&text, "%ld\n%d\n%" PRIu64 "\n%s\n%s\n%s\n%s", (long) child_self(), port, started_ms, dir,
-	                       state, config.listen_addresses, environment_holds_level() ? "hold\n" : "");
+	const char *listens = address_has_tcp() ? config.listen_addresses : config.unix_socket;
+	const char *dot = address_has_tcp() || net_unix_is_path(listens) ? "" : "./";
+	Status st = buf_printf(&text, "%ld\n%d\n%" PRIu64 "\n%s\n%s\n%s%s\n%s", (long) child_self(), port, started_ms, dir,
+	                       state, dot, listens, environment_holds_level() ? "hold\n" : "");
 
 	if (st == ST_OK && supervisor_is_there())
 		st = buf_printf(&text, "service\n");

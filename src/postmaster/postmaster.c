@@ -130,14 +130,17 @@ announce_ready(void)
 	announced = true;
 	snprintf(host, sizeof host, "%s", config.listen_addresses);
 	host[strcspn(host, ", ")] = '\0';
-	printf("kvd %s is ready, listening on %s:%d, data in %s\n", KVD_VERSION, host, real_port, data_dir);
+	if (real_port == 0)
+		printf("kvd %s is ready, listening on the socket %s, data in %s\n", KVD_VERSION, config.unix_socket, data_dir);
+	else
+		printf("kvd %s is ready, listening on %s:%d, data in %s\n", KVD_VERSION, host, real_port, data_dir);
 	if (config.http_port != 0)
 		printf("HTTP also on port %d\n", (int) config.http_port);
 	if (config.redis_port != 0)
 		printf("Redis protocol also on port %d\n", (int) config.redis_port);
 	if (config.etcd_port != 0)
 		printf("etcd's API also on port %d\n", (int) config.etcd_port);
-	if (config.first_auth == USER_MODE_REQUIRED)
+	if (config.first_auth == USER_MODE_REQUIRED || real_port == 0)
 		printf("try: kvctl -D '%s' put hello world\n", data_dir);
 	else if (strcmp(host, "*") == 0 || strcmp(host, "127.0.0.1") == 0 || strcmp(host, "0.0.0.0") == 0)
 		printf("try: kvctl -p %d put hello world\n", real_port);
@@ -724,6 +727,7 @@ postmaster_run(const Control *c, const char *dir)
 	st = prepare();
 	if (st != ST_OK) {
 		elog(LOG_LEVEL_FATAL, "%s", status_detail());
+		unix_socket_remove();
 		free(children);
 		return announce_exit_code(st);
 	}

@@ -246,11 +246,13 @@ _Noreturn void notifier_main(void);
 _Noreturn void reaper_main(void);
 
 /* ---- unix_socket.c */
+/* BAD_SETTING: listen_addresses is empty, and this server cannot do with its socket alone. */
+KV_CHECK Status unix_socket_check_alone(void);
 KV_CHECK Status unix_socket_listen(int backlog, int *fd);
 void unix_socket_remove(void);
 
 /* ---- clients.c: listening sockets, accepting, refusing */
-/* On all ports for clients. *port: what is asked for (0: any), then what it became. */
+/* On all ports for clients. *port: what is asked for (0: any), then what it became (0: no TCP). */
 KV_CHECK Status clients_listen(int *port);
 /* Descriptors to poll; accepting: also those of new clients, unless accepting pauses. */
 int clients_poll_fds(int *fds, int max, bool accepting);

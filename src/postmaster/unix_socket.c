@@ -9,6 +9,7 @@
 #include "port/fs.h"
 #include "port/net_unix.h"
 #include "postmaster_internal.h"
+#include "replication/address.h"
 
 static bool is_made;
 
@@ -35,6 +36,33 @@ find_group(gid_t *id)
 }
 
 Status
+unix_socket_check_alone(void)
+{
+	const struct {
+		const char *name;
+		bool is_set;
+	} needs_tcp[] = { { "peer_port", config.peer_port != 0 },
+					  { "shards", config.shards[0] != '\0' },
+					  { "http_port", config.http_port != 0 },
+					  { "redis_port", config.redis_port != 0 },
+					  { "etcd_port", config.etcd_port != 0 } };
+
+	if (address_has_tcp())
+		return ST_OK;
+	if (config.unix_socket[0] == '\0')
+		return config_blame(
+			status_fail(ST_BAD_SETTING,
+						"listen_addresses names no address: set one, or * for all, or set unix_socket"),
+			"listen_addresses");
+	for (size_t i = 0; i < sizeof needs_tcp / sizeof *needs_tcp; i++)
+		if (needs_tcp[i].is_set)
+			return status_fail(ST_BAD_SETTING,
+							   "listen_addresses names no address, but a server with %s needs one: set it",
+							   needs_tcp[i].name);
+	return ST_OK;
+}
+
+Status
 unix_socket_listen(int backlog, int *fd)
 {
 	unsigned long mode = strtoul(config.unix_socket_mode, NULL, 8);
@@ -53,4 +81,5 @@ unix_socket_remove(void)
 {
 	if (is_made && fs_unlink(config.unix_socket) == ST_IO_ERROR)
 		elog(LOG_LEVEL_WARNING, "%s", status_detail());
+	is_made = false;
 }

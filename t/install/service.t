@@ -108,7 +108,7 @@ for my $case ([ cluster => 'local', '--cluster-init', '-p', keep_port(), '-c', '
 
 # 6. Root leaves no file that the service's user cannot open.
 SKIP: {
-	skip 'only root can use the directory of another user', 10 if $> != 0;
+	skip 'only root can use the directory of another user', 12 if $> != 0;
 	my $node = Kvd::Test->new('owned');
 	my $data = $node->dir;
 	my $of_root = sub { [ grep { (lstat)[4] == 0 } glob "$data/{*,*/*}" ] };
@@ -128,6 +128,11 @@ SKIP: {
 		"the restart of another user's server is refused");
 	is($node->state, 'ready', '... before the stop');
 	$node->stop;
+	my $volume = "$dir/volume";
+	mkdir $volume and chown 12345, 12345, $volume or die "$volume: $!\n";
+	is(run_command(kvd_bin('kvctl'), $_, '-D', $volume, qw(-p 0 -c memory=256MB))->{code}, 0,
+		"root's kvctl $_ in a folder of another user that was empty") for qw(start restart);
+	run_command(kvd_bin('kvctl'), qw(stop -D), $volume);
 	my $member = "$dir/cluster";
 	chown 12345, 12345, $member, glob "$member/{*,*/*}";
 	is(run_command(kvd_bin('kvd'), '-D', $data = $member, qw(--recover-alone --yes))->{code}, 0, '--recover-alone');

@@ -63,4 +63,40 @@ $node->kill9('postmaster');
 ok(-S "$dir/kvd.sock" && $node->start && connection(), 'a start replaces the socket of a crashed server');
 $node->stop;
 ok(!-e "$dir/kvd.sock", 'a stop removes it');
+like($node->log, qr/port = 0 does not switch TCP off/, 'a port that the system chooses beside it is warned of');
+my $busy = IO::Socket::INET->new(LocalAddr => '127.0.0.1', Listen => 1);
+is($node->start(fails => 1, args => [ '-p', $busy->sockport ])->{code}, 1, 'a start fails at its port');
+ok(!-e "$dir/kvd.sock", '... and leaves no socket');
+
+say_why('a server with only the socket');
+$node->append_conf(listen_addresses => '');
+like($node->start(fails => 1, args => [ '-c', $_ ])->{out}, qr/names no address/, "it cannot have $_")
+	for 'unix_socket=', map { "${_}_port=" . keep_port() } qw(peer redis);
+$node->start;
+SKIP: {
+	skip 'this needs Linux', 1 if $^O ne 'linux';
+	my %tcp = map { ('socket:[' . (split)[9] . ']' => 1) } map { split /\n/, slurp($_) } glob '/proc/net/tcp*';
+	is(scalar(grep { $tcp{ readlink() // '' } } glob '/proc/' . $node->pid . '/fd/*'), 0, 'it has no TCP socket');
+}
+my $plain = Kvd::Test->new('plain')->init(port => keep_port())->start;
+my $empty = Kvd::Test->new('empty')->init(listen_addresses => '', unix_socket => 'own')->start;
+like(kvctl(qw(-D empty shard add b), '127.0.0.1:' . $plain->port)->{err}, qr/listen_addresses/, 'it becomes no shard');
+$empty->stop;
+kvctl(qw(-D node auth open));
+for my $command ('status', 'put k again', 'cluster', 'cluster check', 'shard', 'clients', 'stats', 'slow',
+	'hotkeys', 'redis ROLE', 'config list', 'lock name -- true', 'dump only.tsv', 'load only.tsv', 'export only.rdb',
+	'import only.rdb', 'backup only', 'restore only --prefix k --missing', 'backup only --drill drilled', 'reload') {
+	my $r = kvctl(qw(-D node --timeout 60s), split ' ', $command);
+	is($r->{code}, 0, "kvctl -D DIR $command") or diag $r->{err};
+}
+unlike(join('', @{ kvctl(qw(-D node doctor)) }{qw(out err)}), qr/unchecked|:0\b|cannot/, '... doctor');
+for my $source ('kvd.sock', 'unix://kvd.sock?db=0') {
+	$plain->kvctl(qw(del k));
+	my $r = kvctl('-p', $plain->port, 'import', $source);
+	is($plain->kvctl(qw(get k))->{out}, 'again', "import $source") or diag $r->{err};
+}
+like(kvctl('-p', $plain->port, qw(export kvd.sock))->{err}, qr/the target is a kvd/, 'export reaches a socket');
+$node->stop;
+like(kvctl($_, qw(-D node))->{out}, qr/ready: .*socket \S+kvd\.sock/, "kvctl $_") for qw(start restart);
+is(kvctl(qw(stop -D node))->{code}, 0, 'kvctl stop');
 done_testing;

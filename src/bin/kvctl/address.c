@@ -93,13 +93,41 @@ await_port(const Ctl *ctl, PidFile *p)
 	struct timespec pause = { 0, DIR_POLL_MS * 1000000L };
 
 	while (pidfile_read(ctl->dir, p) == ST_OK) {
-		if (p->port != 0)
+		if (p->port != 0 || net_unix_is_path(p->listen))
 			return ST_OK;
 		if (ctl_interrupted || clock_mono_ns() >= deadline)
 			return status_fail(ST_CANNOT_CONNECT, "the server in \"%s\" has no port yet", ctl->dir);
 		nanosleep(&pause, NULL);
 	}
 	return ST_CANNOT_CONNECT;
+}
+
+/* A relative path starts from the data directory. */
+static Status
+directory_socket_uri(const char *dir, const PidFile *p, char *out, size_t size)
+{
+	char path[CTL_PATH_MAX + sizeof p->listen + 2];
+
+	if (p->listen[0] == '/')
+		return socket_uri(p->listen, out, size);
+	(void) snprintf(path, sizeof path, "%s%s%s", net_unix_is_path(dir) ? "" : "./", dir, p->listen + 1);
+	return socket_uri(path, out, size);
+}
+
+/* Within this machine nothing has to be encrypted, whatever the environment says of others. */
+Status
+address_of_directory(const Ctl *ctl, const PidFile *p, char *out, size_t size)
+{
+	char server[CTL_PATH_MAX];
+
+	if (net_unix_is_path(p->listen))
+		KV_TRY(directory_socket_uri(ctl->dir, p, server, sizeof server));
+	else
+		(void) snprintf(server, sizeof server, strchr(p->listen, ':') != NULL ? "kv://[%s]:%d" : "kv://%s:%d",
+						p->listen, p->port);
+	if ((size_t) snprintf(out, size, "%s/?sslmode=disable", server) >= size)
+		return status_fail(ST_USAGE, "the address is too long");
+	return ST_OK;
 }
 
 Status
@@ -136,11 +164,7 @@ address_of(const Ctl *ctl, char *out, size_t size)
 		n = snprintf(out, size, "%s", ctl->uri);
 	else if (ctl->dir != NULL) {
 		KV_TRY(await_port(ctl, &p));
-		/* Within this machine nothing has to be encrypted, whatever the environment says of others. */
-		n = snprintf(out, size,
-					 strchr(p.listen, ':') != NULL ? "kv://[%s]:%d/?sslmode=disable"
-												   : "kv://%s:%d/?sslmode=disable",
-					 p.listen, p.port);
+		return address_of_directory(ctl, &p, out, size);
 	}
 	return n < 0 || (size_t) n >= size ? status_fail(ST_USAGE, "the address is too long") : ST_OK;
 }

@@ -18,6 +18,7 @@
 #include "port/clock.h"
 #include "port/data_owner.h"
 #include "port/log_file.h"
+#include "port/net_unix.h"
 
 #define CONTROL_NAME "kvd.control"
 #define WAIT_MS 60000          /* for ready, or for the end */
@@ -127,8 +128,11 @@ init_dir(Ctl *ctl, const char *kvd, const Args *a)
 	kvd_args(argv, ctl, kvd, a, "--init-only");
 	fflush(NULL);
 	child = fork();
-	if (child == 0)
+	if (child == 0) {
+		if (setenv(DATA_OWNER_STAYS, "1", 1) != 0)
+			_exit(ctl_fail(ctl, status_fail_errno(ST_USAGE, "cannot set " DATA_OWNER_STAYS)));
 		exec_kvd(kvd, argv);
+	}
 	while (child > 0 && waitpid(child, &status, 0) < 0 && errno == EINTR)
 		;
 	if (child < 0) {
@@ -221,8 +225,12 @@ show_running(Ctl *ctl, const PidFile *p, const char *what, const char *behind)
 {
 	char shown[CTL_PATH_MAX + 1024];
 
-	snprintf(shown, sizeof shown, strchr(p->listen, ':') != NULL ? "%s: process %ld, [%s]:%d, data in %s%s"
-		: "%s: process %ld, %s:%d, data in %s%s", what, p->pid, p->listen, p->port, p->dir, behind);
+	if (net_unix_is_path(p->listen))
+		snprintf(shown, sizeof shown, "%s: process %ld, socket %s, data in %s%s", what, p->pid, p->listen, p->dir,
+			behind);
+	else
+		snprintf(shown, sizeof shown, strchr(p->listen, ':') != NULL ? "%s: process %ld, [%s]:%d, data in %s%s"
+			: "%s: process %ld, %s:%d, data in %s%s", what, p->pid, p->listen, p->port, p->dir, behind);
 	return say(ctl, p, shown);
 }
 
@@ -314,6 +322,9 @@ start(Ctl *ctl, const Args *a, uint64_t wait_ms)
 	if (still_running(ctl, &p, wait_ms)) {
 		if (p.elsewhere)
 			(void) status_fail(ST_BUSY, "a server is running in \"%s\" already, in another container", ctl->dir);
+		else if (net_unix_is_path(p.listen))
+			(void) status_fail(ST_BUSY, "a server is running in \"%s\" already: process %ld, socket %s", ctl->dir,
+				p.pid, p.listen);
 		else
 			(void) status_fail(ST_BUSY, "a server is running in \"%s\" already: process %ld, port %d", ctl->dir,
 				p.pid, p.port);

@@ -48,13 +48,12 @@ look(kv_client *client, Members *m)
 static kv_client *
 connect_to(const Ctl *ctl, const PidFile *p)
 {
-	char uri[512];
+	char server[CTL_PATH_MAX], uri[CTL_PATH_MAX + 32];
 	kv_client *c;
 
-	snprintf(uri, sizeof uri,
-			 strchr(p->listen, ':') != NULL ? "kv://[%s]:%d/?sslmode=disable&timeout=2s&admin=yes"
-											: "kv://%s:%d/?sslmode=disable&timeout=2s&admin=yes",
-			 p->listen, p->port);
+	if (address_of_directory(ctl, p, server, sizeof server) != ST_OK)
+		return NULL;
+	snprintf(uri, sizeof uri, "%s&timeout=2s&admin=yes", server);
 	if (kv_open(&c, uri, "kvctl") != KV_OK)
 		return NULL;
 	if (ctl_key_login(ctl->dir, c) == KV_OK && kv_reconnect(c) == KV_OK)

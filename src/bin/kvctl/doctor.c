@@ -12,6 +12,7 @@
 #include "answer_table.h"
 #include "kv_raw.h"
 #include "port/clock.h"
+#include "port/net_unix.h"
 
 #define LOOK_NS 500000000L
 
@@ -150,8 +151,11 @@ append_node(const Visit *v, kv_client *client)
 	kv_get_info(client, &info);
 	snprintf(node->name, sizeof node->name, "%s", v->where);
 	snprintf(node->version, sizeof node->version, "%s", info.server_version);
-	snprintf(node->address, sizeof node->address, strchr(info.host, ':') != NULL ? "[%s]:%u" : "%s:%u",
-			 info.host, info.port);
+	if (net_unix_is_path(info.host))
+		snprintf(node->address, sizeof node->address, "%s", info.host);
+	else
+		snprintf(node->address, sizeof node->address, strchr(info.host, ':') != NULL ? "[%s]:%u" : "%s:%u",
+				 info.host, info.port);
 	while (*end != NULL)
 		end = &(*end)->next;
 	*end = node;

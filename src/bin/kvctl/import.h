@@ -26,7 +26,8 @@
 
 typedef struct SourceAddress {
 	char host[256];
-	uint16_t port;
+	uint16_t port; /* 0: `host` is the path of a Unix socket */
+	char shown[264];
 	bool tls;
 	const char *ca;         /* or TLS_SYSTEM_CA */
 	const char *cert, *key; /* of kvctl; empty: none */
@@ -34,6 +35,7 @@ typedef struct SourceAddress {
 	int database; /* -1: the URL names none */
 } SourceAddress;
 
+/* The path of a Unix socket counts as one. */
 bool source_is_url(const char *text);
 /* USAGE. It overwrites the password in `url`, which `ps` shows to all. */
 KV_CHECK Status source_address_parse(const char *url, SourceAddress *out);

@@ -7,6 +7,7 @@
 #include "import.h"
 #include "port/clock.h"
 #include "port/net.h"
+#include "port/net_unix.h"
 #include "port/tls.h"
 
 #define REDIS_PORT 6379
@@ -15,13 +16,19 @@
 #define RECEIVE_BYTES ((size_t) 256 << 10)
 #define SAID_WORDS 8
 
-/* ---- redis://USER:PASSWORD@HOST:PORT/DATABASE */
+/* ---- redis://USER:PASSWORD@HOST:PORT/DATABASE, and unix://USER:PASSWORD@/PATH?db=DATABASE */
+
+static bool
+begins_with(const char *text, const char *start)
+{
+	return slice_has_prefix(slice_str(text), slice_str(start));
+}
 
 bool
 source_is_url(const char *text)
 {
-	return strncmp(text, "redis://", strlen("redis://")) == 0 ||
-		   strncmp(text, "rediss://", strlen("rediss://")) == 0;
+	return begins_with(text, "redis://") || begins_with(text, "rediss://") || begins_with(text, "unix://") ||
+		   net_unix_is_socket(text);
 }
 
 static Status
@@ -75,22 +82,52 @@ parse_place(const char *p, SourceAddress *out)
 		out->database = (int) (database & INT32_MAX);
 	}
 	out->port = (uint16_t) port;
+	(void) snprintf(out->shown, sizeof out->shown, "%s:%u", out->host, out->port);
 	return sound ? ST_OK
 				 : status_fail(ST_USAGE, "write the server as redis://USER:PASSWORD@HOST:PORT/DATABASE");
+}
+
+/* The path has `len` bytes. */
+static Status
+parse_socket(const char *path, size_t len, SourceAddress *out)
+{
+	const char *query = path + len;
+	uint64_t database = 0;
+	bool sound = len > 0 && len < sizeof out->host;
+
+	if (sound && *query != '\0') {
+		sound = begins_with(query, "?db=") &&
+				integer_parse_u64(slice_str(query + strlen("?db=")), &database) && database <= INT32_MAX;
+		out->database = (int) (database & INT32_MAX);
+	}
+	if (!sound)
+		return status_fail(ST_USAGE, "write the socket as unix://USER:PASSWORD@/PATH?db=DATABASE");
+	memcpy(out->host, path, len);
+	memcpy(out->shown, path, len);
+	return ST_OK;
+}
+
+static Status
+parse_url(const char *url, SourceAddress *out)
+{
+	const char *p = strchr(url, '/') + 2, *at = begins_with(url, "unix:///") ? NULL : strrchr(p, '@');
+
+	out->tls = begins_with(url, "rediss://");
+	if (at != NULL) {
+		KV_TRY(parse_login(p, at, out));
+		p = at + 1;
+	}
+	return begins_with(url, "unix://") ? parse_socket(p, strcspn(p, "?"), out) : parse_place(p, out);
 }
 
 Status
 source_address_parse(const char *url, SourceAddress *out)
 {
-	const char *p = strchr(url, '/') + 2, *at = strrchr(p, '@'), *password = getenv("REDISCLI_AUTH");
+	const char *password = getenv("REDISCLI_AUTH");
 
-	out->tls = url[strlen("redis")] == 's';
 	out->database = -1;
-	if (at != NULL)
-		KV_TRY(parse_login(p, at, out));
-	if (out->password.len == 0 && password != NULL)
-		KV_TRY(buf_set(&out->password, slice_str(password)));
-	return parse_place(at != NULL ? at + 1 : p, out);
+	KV_TRY(strstr(url, "://") != NULL ? parse_url(url, out) : parse_socket(url, strlen(url), out));
+	return out->password.len == 0 && password != NULL ? buf_set(&out->password, slice_str(password)) : ST_OK;
 }
 
 Status
@@ -115,9 +152,8 @@ static Status
 lost(const Source *s, ssize_t code)
 {
 	if (code == CONN_BROKEN)
-		return conn_failed(&s->conn, ST_CLOSED, "the connection to Redis at %s:%u broke", s->address->host,
-						   s->address->port);
-	return status_fail(ST_CLOSED, "Redis at %s:%u %s", s->address->host, s->address->port,
+		return conn_failed(&s->conn, ST_CLOSED, "the connection to Redis at %s broke", s->address->shown);
+	return status_fail(ST_CLOSED, "Redis at %s %s", s->address->shown,
 					   code == CONN_END ? "has closed the connection" : "has been silent for a minute");
 }
 
@@ -213,8 +249,7 @@ source_answer(Source *s, RedisValue *v, Slice *elements)
 		KV_TRY(source_await(s));
 	}
 	if (st != ST_OK)
-		return status_fail(st, "%s:%u does not answer in the Redis protocol", s->address->host,
-						   s->address->port);
+		return status_fail(st, "%s does not answer in the Redis protocol", s->address->shown);
 	s->at += whole.len;
 	KV_TRY(redis_take(&whole, v));
 	if (elements != NULL)
@@ -228,7 +263,7 @@ source_expect(Source *s, RedisValue *v, Slice *elements)
 	KV_TRY(source_answer(s, v, elements));
 	if (v->kind != REDIS_ERROR)
 		return ST_OK;
-	return status_fail(ST_BAD_REQUEST, "Redis at %s:%u answers: %.*s", s->address->host, s->address->port,
+	return status_fail(ST_BAD_REQUEST, "Redis at %s answers: %.*s", s->address->shown,
 					   (int) (v->text.len < STATUS_DETAIL_MAX ? v->text.len : STATUS_DETAIL_MAX),
 					   (const char *) v->text.data);
 }
@@ -257,11 +292,12 @@ source_connect(Source *s)
 	int fd;
 
 	source_close(s);
-	if (net_connect_from(a->host, a->port, 0, CONNECT_MS, &fd) != ST_OK)
+	if ((a->port == 0 ? net_unix_connect(a->host, &fd)
+					  : net_connect_from(a->host, a->port, 0, CONNECT_MS, &fd)) != ST_OK)
 		return status_prefix(ST_CANNOT_CONNECT, "Redis");
 	conn_open(&s->conn, fd);
 	if (a->tls && encrypt(s) != ST_OK)
-		return status_prefix(ST_PROTOCOL, "Redis at %s:%u", a->host, a->port);
+		return status_prefix(ST_PROTOCOL, "Redis at %s", a->shown);
 	if (a->password.len == 0)
 		return ST_OK;
 	if (a->user.len == 0)

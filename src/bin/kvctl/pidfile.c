@@ -11,6 +11,7 @@
 
 #include "kvctl.h"
 #include "port/fs.h"
+#include "port/net_unix.h"
 
 #define PIDFILE "postmaster.pid"
 #define OPTIONS_FILE "postmaster.opts"
@@ -55,6 +56,8 @@ pidfile_parse(const char *text, PidFile *out)
 		snprintf(out->listen, sizeof out->listen, "127.0.0.1");
 	out->holds_level = strstr(text, "hold\n") != NULL;
 	out->service = strstr(text, "service\n") != NULL;
+	if (net_unix_is_path(out->listen))
+		return ST_OK;
 	/* To connect, one address is enough, and "all" means this machine too. */
 	out->listen[strcspn(out->listen, ", ")] = '\0';
 	if (strcmp(out->listen, "*") == 0 || strcmp(out->listen, "0.0.0.0") == 0)

@@ -22,6 +22,8 @@ net_unix_is_path(const char *host)
  * usual one. BAD_SETTING.
  */
 KV_CHECK Status net_unix_listen(const char *path, mode_t mode, gid_t group, int backlog, int *fd);
+/* Is this file a socket? A link to one is not, since /dev/stdin can be such a link. */
+bool net_unix_is_socket(const char *path);
 /* A connected, non-blocking socket. CANNOT_CONNECT. */
 KV_CHECK Status net_unix_connect(const char *path, int *fd);
 /* Was this connection accepted at such a socket? Then `out` gets its path, unless size is 0. Async-signal-safe. */

@@ -15,7 +15,7 @@ KV_CHECK Status address_split(const char *text, uint16_t default_port, char host
 /* The same host at another port. False: the text is no address. */
 bool address_at_port(const char *text, uint16_t port, char out[MEMBERSHIP_ADDRESS_MAX + 1]);
 /*
- * By the settings: peer_address "" without peer_port. A wildcard or empty listen address is advertised as
+ * By the settings: peer_address "" without peer_port. client_address "" without TCP. A wildcard is advertised as
  * 127.0.0.1; the postmaster warns of that when it starts. BAD_SETTING names the setting.
  */
 KV_CHECK Status address_of_self(char peer_address[MEMBERSHIP_ADDRESS_MAX + 1],
@@ -26,6 +26,8 @@ bool address_is_guess(void);
 
 /* The address that the setting cluster_members has for a name; "": none. What is malformed there names nobody. */
 void address_listed(const char *list, const char *name, char out[MEMBERSHIP_ADDRESS_MAX + 1]);
+/* False: listen_addresses is empty, so this server has only a Unix socket. */
+bool address_has_tcp(void);
 /* The port at which this node listens for clients. */
 uint16_t address_own_port(void);
 

@@ -109,6 +109,8 @@ own_address(char out[MEMBERSHIP_ADDRESS_MAX + 1])
 {
 	char peers[MEMBERSHIP_ADDRESS_MAX + 1];
 
+	if (!address_has_tcp())
+		return status_fail(ST_BAD_SETTING, "other shards cannot reach this server: set listen_addresses");
 	return address_of_self(peers, out);
 }
 

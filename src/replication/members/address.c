@@ -95,6 +95,12 @@ address_is_guess(void)
 	return config.peer_advertise_address[0] == '\0' && config.peer_listen_addresses[0] == '*';
 }
 
+bool
+address_has_tcp(void)
+{
+	return config.listen_addresses[strspn(config.listen_addresses, ", ")] != '\0';
+}
+
 uint16_t
 address_own_port(void)
 {
@@ -107,7 +113,9 @@ address_of_self(char peer_address[MEMBERSHIP_ADDRESS_MAX + 1],
 {
 	uint16_t port = address_own_port();
 
-	peer_address[0] = '\0';
+	peer_address[0] = client_address[0] = '\0';
+	if (!address_has_tcp())
+		return ST_OK;
 	if (config.peer_port != 0)
 		KV_TRY(advertised("peer_advertise_address", config.peer_advertise_address,
 						  config.peer_listen_addresses, (uint16_t) config.peer_port, peer_address));
