@@ -20,10 +20,12 @@ my $bench = "$FindBin::Bin/../bench_peers";
 $ENV{KVD_BIN} = dirname(kvd_bin('kvd'));
 
 like(run_command($bench, qw(--rows nosuch))->{err}, qr/no row "nosuch"/, 'an unknown row is refused');
+like(run_command($bench, qw(--pool-backends 17))->{err}, qr/from 0 to 16/, '... and so are too many pool backends');
 
 my $r = run_command({ timeout => 300 }, $bench, qw(--server redis-server --client redis-benchmark --rows set8),
-	qw(--runs 1 --seconds 0.1 --scale 0.002 --old), kvd_bin('kvd'));
+	qw(--runs 1 --seconds 0.1 --scale 0.002 --pool-backends 3 --old), kvd_bin('kvd'));
 is($r->{code}, 0, 'a short run') or diag $r->{err};
+like($r->{out}, qr/pool_backends = 3 -->/, '... names its pool backends');
 my ($line) = $r->{out} =~ /^\| SET, 8 clients \|(.*)/m;
 my @cells = map {tr/,//dr} ($line // '') =~ /([\d,.]+) \|/g;
 is(scalar @cells, 7, '... fills each cell') or diag $r->{out};
