@@ -25,7 +25,7 @@ typedef struct Counters {
 	_Atomic uint64_t bytes_in, bytes_out;
 	_Atomic uint64_t started, reused, connections;
 	_Atomic uint64_t in_seconds; /* of the commands, so many are in NodeCounters.second */
-	_Atomic uint64_t transactions, transactions_late;
+	_Atomic uint64_t transactions, attempts, transactions_late;
 	_Atomic uint64_t parts_read, parts_written, staged_builds;
 	_Atomic uint64_t scripts, scripts_stopped;
 	_Atomic uint64_t watch_events, watch_too_old;
@@ -155,6 +155,12 @@ void
 count_transaction(bool late)
 {
 	figure_add(late ? &all[my_slot_no].transactions_late : &all[my_slot_no].transactions, 1);
+}
+
+void
+count_attempt(void)
+{
+	figure_add(&all[my_slot_no].attempts, 1);
 }
 
 void
@@ -352,6 +358,7 @@ counters_emit(StatsEmit emit, void *arg)
 	KV_TRY(emit(arg, "script.stopped", sum(offsetof(Counters, scripts_stopped))));
 	KV_TRY(emit(arg, "transaction.run", sum(offsetof(Counters, transactions))));
 	KV_TRY(emit(arg, "transaction.repeated", sum(offsetof(Counters, transactions_late))));
+	KV_TRY(emit(arg, "transaction.attempts", sum(offsetof(Counters, attempts))));
 	KV_TRY(emit(arg, "watch.events", sum(offsetof(Counters, watch_events))));
 	KV_TRY(emit(arg, "watch.too_old", sum(offsetof(Counters, watch_too_old))));
 	KV_TRY(shortcut_emit(emit, arg));

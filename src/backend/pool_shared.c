@@ -5,10 +5,12 @@
 
 #include "common/config.h"
 #include "common/elog.h"
+#include "common/prng.h"
 #include "ipc/childsig.h"
 #include "ipc/procslot.h"
 #include "ipc/shortcut.h"
 #include "port/child.h"
+#include "port/clock.h"
 #include "port/net.h"
 #include "port/proc.h"
 
@@ -73,6 +75,8 @@ pool_attach(int number, int room)
 {
 	my_pool = &pool_shared->pool[number];
 	atomic_store(&my_pool->connections, 0);
+	atomic_store(&my_pool->open_links, 0);
+	atomic_store(&my_pool->lacks_since_ns, 0);
 	atomic_store(&my_pool->room, room);
 	atomic_store(&my_pool->generation, atomic_load(&my_slot->generation));
 	atomic_store(&my_pool->slot, my_slot_no + 1);
@@ -85,6 +89,21 @@ pool_lives(const PoolFigures *f)
 
 	return slot >= 0 && atomic_load(&procslot_get(slot)->generation) == atomic_load(&f->generation) &&
 		   atomic_load(&procslot_get(slot)->state) == PROC_LIVE;
+}
+
+int
+pool_my_number(void)
+{
+	return (int) (my_pool - pool_shared->pool);
+}
+
+void
+pool_wake(int number)
+{
+	const PoolFigures *f = &pool_shared->pool[number];
+
+	if (pool_lives(f))
+		procslot_wake(atomic_load(&f->slot) - 1);
 }
 
 bool
@@ -113,6 +132,12 @@ connections_of(const PoolFigures *f)
 	int incoming = atomic_load(&f->incoming);
 
 	return incoming + (pool_lives(f) ? atomic_load(&f->connections) : 0);
+}
+
+static int
+links_of(const PoolFigures *f)
+{
+	return pool_lives(f) ? atomic_load(&f->open_links) : 0;
 }
 
 int
@@ -147,6 +172,33 @@ int
 pool_free_backends(void)
 {
 	return (int) config.max_backends - procslot_count_duty(DUTY_SERVING);
+}
+
+int
+pool_others_lacking(uint64_t before_ns)
+{
+	int n = 0;
+
+	for (int i = 0; i < pool_backends_most(); i++) {
+		const PoolFigures *f = &pool_shared->pool[i];
+		uint64_t since_ns = atomic_load(&f->lacks_since_ns);
+
+		n += f != my_pool && since_ns != 0 && since_ns < before_ns && pool_lives(f);
+	}
+	return n;
+}
+
+uint64_t
+pool_last_lent_ns(void)
+{
+	uint64_t last_ns = 0;
+
+	for (int i = 0; i < pool_backends_most(); i++) {
+		uint64_t lent_ns = atomic_load(&pool_shared->pool[i].lent_ns);
+
+		last_ns = lent_ns > last_ns ? lent_ns : last_ns;
+	}
+	return last_ns;
 }
 
 int
@@ -197,13 +249,18 @@ pool_emit(Status (*emit)(void *arg, const char *name, uint64_t value), void *arg
 		{ "pool.left.request", offsetof(PoolFigures, left[POOL_FOR_REQUEST]) },
 		{ "pool.left.budget", offsetof(PoolFigures, left[POOL_FOR_BUDGET]) },
 	};
-	uint64_t backends = 0;
+	uint64_t backends = 0, links_most = 0;
 
-	for (int i = 0; pool_shared != NULL && i < pool_backends_most(); i++)
+	for (int i = 0; pool_shared != NULL && i < pool_backends_most(); i++) {
+		uint64_t links = (uint64_t) links_of(&pool_shared->pool[i]);
+
 		backends += pool_lives(&pool_shared->pool[i]);
+		links_most = links > links_most ? links : links_most;
+	}
 	KV_TRY(emit(arg, "pool.backends", backends));
 	KV_TRY(emit(arg, "pool.connections", (uint64_t) pool_connections()));
 	KV_TRY(emit(arg, "pool.borrowed", (uint64_t) pool_borrowed()));
+	KV_TRY(emit(arg, "pool.links_most", links_most));
 	for (size_t i = 0; i < sizeof sums / sizeof *sums; i++)
 		KV_TRY(emit(arg, sums[i].name, sum(sums[i].offset)));
 	return emit(arg, "pool.left.speed", 0); /* a released name: no backend is borrowed for this reason */
@@ -247,42 +304,68 @@ take(int fd, Arrival *out)
 	return false;
 }
 
-/* -1: none has a descriptor left. */
+/*
+ * -1: none has a descriptor left. Of those with the same load, one that runs already is preferred. Then chance decides,
+ * because clients open connections in patterns, such as a busy one and an idle one in turn.
+ */
 static int
-least_busy(void)
+least_busy(int (*load_of)(const PoolFigures *f))
 {
 	int best = -1, fewest = INT32_MAX;
+	uint64_t ties = 0;
+	Prng chance;
 
+	prng_seed(&chance, clock_mono_ns());
 	for (int i = 0; i < pool_backends_most(); i++) {
 		const PoolFigures *f = &pool_shared->pool[i];
-		int n = connections_of(f);
+		bool lives = pool_lives(f);
+		int n = 2 * load_of(f) + (!lives && i != 0); /* the first one is always started */
 
-		if (n < fewest && (!pool_lives(f) || atomic_load(&f->incoming) < atomic_load(&f->room))) {
+		if (n > fewest || (lives && atomic_load(&f->incoming) >= atomic_load(&f->room)))
+			continue;
+		ties = n < fewest ? 1 : ties + 1;
+		fewest = n;
+		if (prng_below(&chance, ties) == 0)
 			best = i;
-			fewest = n;
-		}
 	}
 	return best;
 }
 
-Status
-pool_give(int fd)
+static Status
+give_to(int number, int fd)
 {
-	int number = least_busy();
-	PoolFigures *f;
+	PoolFigures *f = &pool_shared->pool[number];
 
-	if (number < 0)
-		return status_fail(ST_TOO_MANY_CONNECTIONS, "the pool has no free descriptor");
-	f = &pool_shared->pool[number];
 	atomic_fetch_add(&f->incoming, 1);
 	if (put(number, &(Arrival){ .fd = fd, .socket = -1 }) != ST_OK) {
 		pool_count_taken(&f->incoming);
 		return ST_BUSY;
 	}
-	procslot_count_client();
 	if (my_slot != NULL && !pool_lives(f))
 		child_report(REPORT_POOL_WISHED);
 	return ST_OK;
+}
+
+Status
+pool_give(int fd)
+{
+	int number = least_busy(connections_of);
+
+	if (number < 0)
+		return status_fail(ST_TOO_MANY_CONNECTIONS, "the pool has no free descriptor");
+	KV_TRY(give_to(number, fd));
+	procslot_count_client();
+	return ST_OK;
+}
+
+/* The receiver checks again, so links that arrive together are spread, too. */
+bool
+pool_give_link(int fd)
+{
+	int number = least_busy(links_of);
+
+	return number >= 0 && links_of(&pool_shared->pool[number]) < links_of(my_pool) &&
+		   give_to(number, fd) == ST_OK;
 }
 
 void
@@ -297,7 +380,7 @@ pool_count_taken(_Atomic int *queued)
 int
 pool_queue_fd(void)
 {
-	return queues[my_pool - pool_shared->pool][0];
+	return queues[pool_my_number()][0];
 }
 
 bool

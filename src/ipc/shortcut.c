@@ -29,6 +29,7 @@ static const struct {
 	[SHORTCUT_ELEMENT_SCAN] = { "no-element-scan", "path.element_scan" },
 	[SHORTCUT_FAR_LIMIT] = { "no-far-limit", "path.far_limit" },
 	[SHORTCUT_COLD_RETRY] = { "no-cold-retry", "path.cold_retry" },
+	[SHORTCUT_CONFLICT_QUEUE] = { "no-conflict-queue", "path.conflict_queue" },
 };
 
 #ifdef KV_DEBUG
@@ -45,6 +46,10 @@ obey(const char *word)
 
 	if (strcmp(word, "busy") == 0)
 		known = shortcut_hook.busy = true;
+	if (strcmp(word, "slow-body") == 0)
+		known = shortcut_hook.slow_body = true;
+	if (strcmp(word, "unlimited") == 0)
+		known = shortcut_hook.unlimited = true;
 	if (strcmp(word, "strict") == 0)
 		known = shortcut_hook.strict = true;
 	for (int s = 0; s < SHORTCUTS; s++)

@@ -10,6 +10,7 @@
 #include "common/config.h"
 #include "common/kv_assert.h"
 #include "backend/backend.h"
+#include "backend/conflict_queue.h"
 #include "backend/login.h"
 #include "backend/pool.h"
 #include "backend/key_use.h"
@@ -275,6 +276,7 @@ static const struct {
 	{ shortcut_size, shortcut_make },
 	{ backend_size, backend_make },
 	{ pool_size, pool_init },
+	{ conflict_queue_shmem_size, conflict_queue_shmem_init },
 	{ login_size, login_make },
 	{ refusals_shmem_size, refusals_shmem_init },
 	{ audit_file_shmem_size, audit_file_shmem_init },

@@ -55,6 +55,7 @@ sub counters
 	my $stats = $_[0]->stats('path.');
 	delete @$stats{qw(path.prefetch path.cold_retry)}; # they need cold data: t/130_cold_reads.t
 	delete $stats->{'path.element_scan'}; # it needs long lists: t/collections/long_ranges.t
+	delete $stats->{'path.conflict_queue'}; # it needs a hot key: t/pool/hot_keys.t
 	delete $stats->{'path.far_limit'}; # it needs a size limit: t/redis/limit_costs.t
 	return { map { (s/\Apath\.//r => $stats->{$_}) } keys %$stats };
 }

@@ -5,8 +5,10 @@
  * Where that is not possible, conditions in the log decide. That is always right, but the key's next writer has to wait
  * for the sync. A body that has walked a range always writes that way, and its ranges are checked (txn_ranges.h).
  */
+#include "backend/conflict_queue.h"
 #include "backend/joining.h"
 #include "ipc/shortcut.h"
+#include "ipc/stop_point.h"
 #include "ipc/stopwatch.h"
 #include "op_wait.h"
 #include "ops_internal.h"
@@ -33,6 +35,9 @@
 #define EXPIRIES_POOLED 3
 /* The reaper leaves its hashes alone for so long, and for twice the time of the last run. */
 #define SPARED_MS 1000
+/* A request that has waited for so long ignores the conflict queue. */
+#define QUEUED_MS 1000
+#define SLOW_BODY_US 100
 
 typedef struct Run {
 	TxnBody body;
@@ -53,6 +58,7 @@ typedef struct Run {
 	uint64_t asked_ms;  /* the log time that it has asked for, after which fields ignore the clock; 0: none */
 	/* What the last run has left */
 	bool met_expiry; /* so it is repeated, which is no conflict */
+	bool met_conflict;
 	uint64_t version;
 	Lsn inserted;   /* the position of its record, if that is not known to be applied; else 0 */
 	RecordId needs; /* its answer holds only if the log up to here is applied */
@@ -151,8 +157,9 @@ write_with_conditions(Txn *t, Run *r, bool *again)
 
 /* A pooled client cannot wait for conditions. It runs again when the writes in its way are applied. */
 static Status
-refuse_pooled(Txn *t, const Run *r, Status st)
+refuse_pooled(Txn *t, Run *r, Status st)
 {
+	r->met_conflict = st == ST_CONDITION_FAILED;
 	if (st == ST_CONDITION_FAILED || st == ST_WRONG_SHARD)
 		return op_retry_after_tail(t->client, r->timeout_ms);
 	if (st == ST_BAD_REQUEST && t->client->run.singly && op_pause(t->client, TURN_MS) == ST_BUSY)
@@ -377,6 +384,21 @@ protect_next_run(const Txn *t, Run *r)
 			field_expiry_put_off(txn_key_at(t, i)->key, now + SPARED_MS + 2 * took_ms);
 }
 
+static Status
+run_body(Txn *t, const Run *r)
+{
+	Status st;
+
+	if (!r->is_read)
+		count_attempt();
+	st = r->body(t, r->arg);
+	if (shortcut_hook.slow_body)
+		clock_nap_us(SLOW_BODY_US);
+	if (!client_is_interrupted(t->client))
+		stop_point("transaction");
+	return st;
+}
+
 /* One run, from a new snapshot to the log. */
 static Status
 run_once(Client *c, Run *r, bool *again)
@@ -391,7 +413,7 @@ run_once(Client *c, Run *r, bool *again)
 	r->version = r->inserted = 0;
 	c->txn = &t;
 	if (st == ST_OK)
-		st = r->body(&t, r->arg);
+		st = run_body(&t, r);
 	(void) !op_collections_close(collections); /* a failure breaks the transaction */
 	c->txn = NULL;
 	txn_join_used(&t);
@@ -421,6 +443,7 @@ run_once(Client *c, Run *r, bool *again)
 	op_end_read(c);
 	if (st == ST_OK && !*again) {
 		st = finish(&t, r, again);
+		r->met_conflict |= *again;
 		if (*again)
 			protect_next_run(&t, r);
 	}
@@ -453,6 +476,43 @@ take_turn(Client *c, Run *r)
 	release_turn(r);
 	r->turn = turn_take(r->wanted, c->pooled ? TURN_AT_ONCE : r->deadline_ns) ? r->wanted : TURN_NONE;
 	return r->turn == TURN_NONE && c->pooled ? park_for_turn(c) : ST_OK;
+}
+
+/* A pooled request parks before its body while that would run in vain. */
+static Status
+await_attempt(Client *c, Run *r)
+{
+	RequestWait *w;
+
+	if (!c->pooled || r->is_read)
+		return take_turn(c, r);
+	w = op_wait_of(c);
+	if (r->wanted != TURN_NONE) {
+		w->wants_turn = true;
+		w->turn = r->wanted;
+	}
+	if (!conflict_queue_allows_attempt() && op_waited_ms(c) < QUEUED_MS)
+		return op_park(c, (Park){ .on = PARK_CONFLICT_QUEUE,
+								  .until_ns = op_deadline(c, QUEUED_MS),
+								  .spent = SPENT_CONFLICTS });
+	r->wanted = w->wants_turn ? w->turn : TURN_NONE;
+	KV_TRY(take_turn(c, r));
+	w->wants_turn = false;
+	return ST_OK;
+}
+
+/* A pooled request forgets its attempts when it is interrupted. So each is counted by its end, not by its number. */
+static void
+note_pooled_attempt(const Client *c, const Run *r, Status st, bool again)
+{
+	bool repeats = again && st == ST_OK;
+
+	if (r->met_conflict)
+		conflict_queue_note_conflict();
+	if (r->met_conflict || (repeats && !r->met_expiry))
+		count_transaction(true);
+	if (!repeats && !client_is_interrupted(c))
+		count_transaction(false);
 }
 
 /*
@@ -522,29 +582,28 @@ run_all(Client *c, Run *r)
 
 	KV_ASSERT(c->run.ops == 0);
 	work_begin(now, r->timeout_ms);
-	r->turn = TURN_NONE;
+	r->turn = r->wanted = TURN_NONE;
 	r->deadline_ns = now + (uint64_t) r->timeout_ms * 1000000;
 	r->ranges.deadline_ns = r->deadline_ns;
 	r->exact = c->pooled; /* it cannot wait for a sum that only the log knows */
 	r->asked_ms = c->pooled ? op_wait_of(c)->time_ms : 0;
 	for (int runs = 0; again && st == ST_OK && runs < TXN_RUNS_MAX; runs += !ranges_have_turn(&r->ranges)) {
 		size_t shown = monitor_begin_attempt();
-		bool counts = !r->is_read && (runs == 0 || !r->met_expiry);
 
 		c->out.len = mark;
-		if (counts && !c->pooled)
+		r->met_conflict = false;
+		if (!c->pooled && !r->is_read && (runs == 0 || !r->met_expiry))
 			count_transaction(runs > 0);
-		if (runs > 0) {
-			st = take_turn(c, r);
-			if (st == ST_OK)
-				st = work_check(c);
-		}
+		if (runs > 0 || c->pooled)
+			st = await_attempt(c, r);
+		if (runs > 0 && st == ST_OK)
+			st = work_check(c);
 		if (st == ST_OK)
 			st = run_once(c, r, &again);
 		if (!again && r->inserted == 0 && r->needs.end != 0)
 			st = confirm_reads(c, r, st, &again);
-		if (counts && c->pooled && !client_is_interrupted(c)) /* else it counts when it runs again */
-			count_transaction(runs > 0);
+		if (c->pooled && !r->is_read)
+			note_pooled_attempt(c, r, st, again);
 		monitor_end_attempt(shown, again || client_is_interrupted(c));
 		if (again && st == ST_OK)
 			st = may_repeat(c, r);

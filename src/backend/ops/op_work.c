@@ -11,6 +11,7 @@
 #include "common/process_local.h"
 #include "ipc/childsig.h"
 #include "ipc/procslot.h"
+#include "ipc/shortcut.h"
 #include "ops_internal.h"
 #include "port/clock.h"
 #include "port/net_state.h"
@@ -175,7 +176,7 @@ check_all(Client *c)
 
 	if (work.began_ns == 0)
 		work.began_ns = now;
-	if (c->pooled && now >= work.began_ns + CLIENT_BUDGET_NS)
+	if (c->pooled && now >= work.began_ns + CLIENT_BUDGET_NS && !shortcut_hook.unlimited)
 		return client_put_back(c);
 	if (c->txn != NULL)
 		KV_TRY(txn_hold_memory(c->txn));

@@ -3,6 +3,7 @@
  *
  * A borrowed backend runs one frame at a time, of any client, and is given back when it has been idle for a while.
  * A burst of short requests shares a few of them. A backend with a long request does not count among those few.
+ * When max_backends are in use, they go to the oldest requests of the node, whichever pool backend has those.
  */
 #include "link.h"
 
@@ -17,13 +18,14 @@
 #define IDLE_NS (1000 * MS_NS)
 /* With max_backends in use, a request is refused if none has become free for this time. */
 #define REFUSE_NS (1000 * MS_NS)
+/* A request leaves a backend to one of another pool backend that is so much older. Moving a backend takes time. */
+#define OLDER_NS (100 * MS_NS)
 #define LOOK_NS (20 * MS_NS)
 
 static struct {
 	Link queue; /* exchanges */
 	Link links;
-	uint64_t lent_ns; /* when an exchange last got a backend */
-} borrowed = { { &borrowed.queue, &borrowed.queue }, { &borrowed.links, &borrowed.links }, 0 };
+} borrowed = { { &borrowed.queue, &borrowed.queue }, { &borrowed.links, &borrowed.links } };
 
 typedef struct Census {
 	int all, starting, quick;
@@ -117,12 +119,28 @@ borrow_another(Census *n, uint64_t now_ns)
 	return true;
 }
 
-static void
+/* Would older requests of other pool backends find too few free backends, if this process took `taken` more? */
+static bool
+others_come_first(const Exchange *x, int taken)
+{
+	int lacking = is_stopping() ? 0 : pool_others_lacking(x->began_ns - OLDER_NS);
+
+	return lacking > 0 && lacking > pool_free_backends() - taken;
+}
+
+static bool
+has_waited_in_vain(const Exchange *x, uint64_t now_ns)
+{
+	return is_stopping() || (now_ns >= x->began_ns + REFUSE_NS && now_ns >= pool_last_lent_ns() + REFUSE_NS);
+}
+
+/* Returns PoolFigures.lacks_since_ns. */
+static uint64_t
 serve_queue(Census *n, uint64_t now_ns)
 {
 	int few = FEW_BACKENDS / pool_backends_most(), coming = is_stopping() ? 0 : n->starting;
 	Link *idle = borrowed.links.next;
-	uint64_t over_share = 0;
+	uint64_t over_share = 0, lacks_since_ns = 0;
 
 	for (Link *at = borrowed.queue.next, *next; at != &borrowed.queue; at = next) {
 		Exchange *x = OWNER_OF(at, Exchange, waits);
@@ -131,20 +149,30 @@ serve_queue(Census *n, uint64_t now_ns)
 		next = at->next;
 		if (x->user != 0 && (x->user == over_share || has_used_share(x->user, n))) {
 			over_share = x->user;
-		} else if (l != NULL) {
+			continue;
+		}
+		if (l != NULL && others_come_first(x, 0)) {
+			node_link_free(l);
+			return x->began_ns;
+		}
+		if (l != NULL) {
 			pool_count(&my_pool->left[x->reason], 1);
-			borrowed.lent_ns = now_ns;
+			atomic_store(&my_pool->lent_ns, now_ns);
 			node_link_carry(l, x, now_ns);
-		} else if (coming > 0) {
+			continue;
+		}
+		if (coming == 0 && n->quick >= few && n->quick >= FEW_MIN && !is_stopping())
+			break;
+		lacks_since_ns = lacks_since_ns != 0 ? lacks_since_ns : x->began_ns;
+		if (coming > 0) {
 			coming--;
-		} else if (n->quick >= few && n->quick >= FEW_MIN && !is_stopping()) {
-			return;
-		} else if (!borrow_another(n, now_ns)) {
-			if (!is_stopping() && (now_ns < x->began_ns + REFUSE_NS || now_ns < borrowed.lent_ns + REFUSE_NS))
-				return;
+		} else if (others_come_first(x, n->starting + 1) || !borrow_another(n, now_ns)) {
+			if (!has_waited_in_vain(x, now_ns))
+				break;
 			exchange_end(x, EXCHANGE_NO_BACKEND);
 		}
 	}
+	return link_is_alone(&borrowed.queue) ? 0 : lacks_since_ns;
 }
 
 static void
@@ -164,10 +192,11 @@ borrow_tend(uint64_t now_ns)
 	uint64_t due_ns = WAIT_FOREVER;
 	Census n;
 
-	if (link_is_alone(&borrowed.links) && link_is_alone(&borrowed.queue))
+	if (link_is_alone(&borrowed.links) && link_is_alone(&borrowed.queue) &&
+		atomic_load(&my_pool->lacks_since_ns) == 0)
 		return due_ns;
 	n = review_links(now_ns);
-	serve_queue(&n, now_ns);
+	atomic_store(&my_pool->lacks_since_ns, serve_queue(&n, now_ns));
 	for (Link *at = borrowed.links.next; at != &borrowed.links; at = at->next) {
 		NodeLink *l = OWNER_OF(at, NodeLink, all);
 

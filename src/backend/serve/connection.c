@@ -50,6 +50,8 @@ connection_close(Connection *n)
 {
 	events_forget(&n->source);
 	count_connections(-1);
+	if (n->is_link)
+		atomic_fetch_sub(&my_pool->open_links, 1);
 	work_keep_queued(&n->memory, 0);
 	member_remove(&n->member);
 	link_remove(&n->sends);

@@ -60,7 +60,10 @@ welcome_link(Connection *n)
 	uint8_t greeting[sizeof LINK_GREETING - 1];
 	Conn *conn = &n->member.client->conn;
 
+	if (!child_stop && !child_retire && pool_give_link(n->source.fd))
+		return ST_CLOSED;
 	n->is_link = true;
+	atomic_fetch_add(&my_pool->open_links, 1);
 	if (net_receive_some(conn->fd, greeting, sizeof greeting) != (int) sizeof greeting ||
 		!conn_send_now(conn, LINK_WELCOME, strlen(LINK_WELCOME)))
 		return ST_CLOSED;

@@ -4,6 +4,7 @@
 #include "member.h"
 
 #include "backend/activity.h"
+#include "backend/conflict_queue.h"
 #include "backend/ops.h"
 #include "backend/pool_shared.h"
 #include "backend/seat.h"
@@ -29,7 +30,7 @@
 uint64_t loop_now_ns;
 
 static struct {
-	Link all, ready, on_log, on_round;
+	Link all, ready, on_log, on_round, on_conflict;
 	size_t count;
 	Buf timers;             /* PoolMember *[], a heap by due_ns, with room for all members */
 	const PoolMember *last; /* that has begun a batch */
@@ -39,6 +40,7 @@ static struct {
 } members = { .all = { &members.all, &members.all },
 			  .ready = { &members.ready, &members.ready },
 			  .on_log = { &members.on_log, &members.on_log },
+			  .on_conflict = { &members.on_conflict, &members.on_conflict },
 			  .on_round = { &members.on_round, &members.on_round } };
 
 /* ---- timers */
@@ -107,15 +109,17 @@ member_wake_at(PoolMember *m, uint64_t at_ns)
 uint64_t
 members_wake_due(void)
 {
+	uint64_t queue_ns = link_is_alone(&members.on_conflict) ? WAIT_FOREVER : conflict_queue_due_ns();
+
 	for (size_t n; members.timers.len > 0;) {
 		PoolMember *first = heap(&n)[0];
 
 		if (first->due_ns > loop_now_ns)
-			return first->due_ns;
+			return min_u64(first->due_ns, queue_ns);
 		drop_timer(first);
 		member_wake(first->client, WOKEN_DEADLINE);
 	}
-	return WAIT_FOREVER;
+	return queue_ns;
 }
 
 /* ---- members */
@@ -224,6 +228,19 @@ wake_confirmed(void)
 	}
 }
 
+/* They run before all others, because this process is the head of the conflict queue for one iteration only. */
+static void
+wake_conflicting(void)
+{
+	while (!link_is_alone(&members.on_conflict)) {
+		PoolMember *m = OWNER_OF(members.on_conflict.previous, PoolMember, waits);
+
+		m->ready = true;
+		link_remove(&m->waits);
+		link_append(members.ready.next, &m->waits);
+	}
+}
+
 void
 members_tend_log(void)
 {
@@ -264,7 +281,7 @@ begin_wait(PoolMember *m)
 		[PARK_NONE] = WAITS_FOR_REQUEST,    [PARK_ITERATION] = WAITS_FOR_BACKEND,
 		[PARK_TIME] = WAITS_FOR_SERVER,     [PARK_LOG] = WAITS_FOR_LOG,
 		[PARK_CHANGE] = WAITS_FOR_CHANGE,   [PARK_LINK] = WAITS_FOR_NODE,
-		[PARK_BACKEND] = WAITS_FOR_NOTHING,
+		[PARK_BACKEND] = WAITS_FOR_NOTHING, [PARK_CONFLICT_QUEUE] = WAITS_FOR_KEY,
 	};
 	Client *c = m->client;
 	bool listens = c->subscribed && (c->park.on == PARK_NONE || c->park.on == PARK_CHANGE);
@@ -277,6 +294,8 @@ begin_wait(PoolMember *m)
 	member_wake_at(m, c->park.until_ns);
 	if (c->park.on == PARK_ITERATION)
 		member_wake(c, 0);
+	else if (c->park.on == PARK_CONFLICT_QUEUE && !m->ready)
+		link_append(&members.on_conflict, &m->waits);
 	else if (c->park.position != 0 && !m->ready)
 		link_append(&members.on_log, &m->waits);
 	else if (c->op_wait.parked && c->op_wait.ticket != 0 && c->op_wait.index == 0 && !m->ready)
@@ -310,9 +329,13 @@ bool
 members_run(void)
 {
 	uint64_t until_ns = loop_now_ns + ITERATION_NS;
-	const Link *last = members.ready.previous;
-	bool more = members_are_ready();
+	const Link *last;
+	bool more;
 
+	if (!link_is_alone(&members.on_conflict) && conflict_queue_enter())
+		wake_conflicting();
+	last = members.ready.previous;
+	more = members_are_ready();
 	members.have_written = false;
 	while (more && loop_now_ns < until_ns) {
 		PoolMember *m = OWNER_OF(members.ready.next, PoolMember, waits);
@@ -325,6 +348,9 @@ members_run(void)
 		loop_now_ns = clock_mono_ns();
 	}
 	client_switch(&no_client);
+	/* A process that has become the head meanwhile stays it for those that have parked before. */
+	if (link_is_alone(&members.on_conflict))
+		conflict_queue_leave();
 	return members.have_written;
 }
 

@@ -92,8 +92,10 @@ typedef enum ParkOn {
 	PARK_TIME,      /* only Park.until_ns */
 	PARK_LOG,       /* until Park.position is applied. The loop has the log synced */
 	PARK_CHANGE,    /* one of its interests (storage/wait.h). All earlier requests have their answers */
-	PARK_LINK,      /* the answer of another node */
-	PARK_BACKEND    /* the answer of a borrowed backend */
+	/* until its pool backend is the head of the queue (backend/conflict_queue.h) */
+	PARK_CONFLICT_QUEUE,
+	PARK_LINK,   /* the answer of another node */
+	PARK_BACKEND /* the answer of a borrowed backend */
 } ParkOn;
 
 typedef struct Park {
@@ -181,6 +183,8 @@ typedef struct RequestWait {
 	Lsn log_end;              /* when it first waited for a SET that was answered early */
 	uint64_t time_ms;         /* it has asked for this log time, which may not be applied yet */
 	uint64_t yields_until_ns; /* to contention locks */
+	bool wants_turn;          /* its next attempt needs the contention lock `turn` */
+	uint32_t turn;
 	LimitTicket limit;
 } RequestWait;
 

@@ -34,6 +34,8 @@ void count_connection(void);
 void count_refused_connection(void);
 /* A transaction has begun; one has to run again, because others were faster. */
 void count_transaction(bool late);
+/* The body of a transaction begins, whatever becomes of it. */
+void count_attempt(void);
 /* A command has read or written a part of a collection; a transaction has staged a collection. */
 void count_part(bool written);
 void count_staged_build(void);

@@ -23,6 +23,10 @@ typedef struct PoolFigures {
 	_Atomic uint32_t generation;   /* of that slot */
 	_Atomic int room;              /* further connections for which it has descriptors */
 	_Atomic int connections;
+	_Atomic int open_links; /* those of its connections that are links of other nodes */
+	/* When its oldest request began that waits for a further borrowed backend; 0: it has none. */
+	_Atomic uint64_t lacks_since_ns;
+	_Atomic uint64_t lent_ns; /* when one of its requests last got a borrowed backend */
 	_Atomic int incoming; /* a process adds before it passes a socket on, and the pool backend subtracts */
 	_Alignas(64) _Atomic uint64_t requests, arrived, refused, sleeps, links, left[POOL_REASONS];
 } PoolFigures;
@@ -32,6 +36,8 @@ extern PoolFigures *my_pool;
 
 /* This process becomes the pool backend with this number. */
 void pool_attach(int number, int room);
+int pool_my_number(void);
+void pool_wake(int number);
 
 static inline void
 pool_count(_Atomic uint64_t *counter, uint64_t n)
@@ -42,6 +48,10 @@ pool_count(_Atomic uint64_t *counter, uint64_t n)
 
 /* How many more backends could serve somebody, by max_backends. */
 int pool_free_backends(void);
+/* How many other pool backends lack a borrowed backend for a request that began before this time. */
+int pool_others_lacking(uint64_t before_ns);
+/* When any request of this node last got a borrowed backend. */
+uint64_t pool_last_lent_ns(void);
 /* This backend is borrowed, and so counts as no connection; or it is not any more. */
 void pool_note_borrowed(bool borrowed);
 
@@ -52,6 +62,8 @@ void pool_note_borrowed(bool borrowed);
  * TOO_MANY_CONNECTIONS: none has a descriptor for it.
  */
 KV_CHECK Status pool_give(int fd);
+/* Give a copy of a link's unread socket to a pool backend with fewer links than this one. False: this one keeps it. */
+bool pool_give_link(int fd);
 /* The descriptor that is readable while this pool backend's queue has a socket. */
 int pool_queue_fd(void);
 /* False: the queue is empty. */

@@ -27,6 +27,7 @@ typedef enum Shortcut {
 	SHORTCUT_ELEMENT_SCAN, /* neighbouring elements of a list are read by one scan */
 	SHORTCUT_FAR_LIMIT,    /* the meter of a size limit that is far away pauses */
 	SHORTCUT_COLD_RETRY,   /* a pooled read waits some iterations for its block before it borrows a backend */
+	SHORTCUT_CONFLICT_QUEUE, /* pool backends run conflicting transactions one after the other */
 	SHORTCUTS
 } Shortcut;
 
@@ -35,6 +36,8 @@ typedef struct ShortcutHook {
 	bool off[SHORTCUTS];
 	bool busy;   /* the node acts as if other clients were writing all the time */
 	bool strict; /* a pooled request that sleeps ends its process. Builds with a sanitizer always have it */
+	bool slow_body; /* each transaction sleeps after its body, so bodies overlap as on many CPUs */
+	bool unlimited; /* no pooled request is put back for the time that it takes */
 } ShortcutHook;
 
 extern ShortcutHook shortcut_hook;
