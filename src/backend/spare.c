@@ -145,6 +145,7 @@ static bool
 wait_once(Arrival *m)
 {
 	bool silent;
+	Status st;
 
 	(void) reload_if_asked();
 	if (take_from_pool(m))
@@ -152,7 +153,10 @@ wait_once(Arrival *m)
 	if (!wanted())
 		return false;
 	(void) idle_memory_tend();
-	if (net_acceptor_next(&acceptor, LOOK_MS, &m->fd, &silent) != ST_OK) {
+	st = net_acceptor_next(&acceptor, LOOK_MS, &m->fd, &silent);
+	if (st == ST_CLOSED) /* the node stops */
+		return false;
+	if (st != ST_OK) {
 		elog(LOG_LEVEL_WARNING, "%s", status_detail());
 		procslot_sleep(procslot_prepare_sleep(), TROUBLE_US);
 		return true;

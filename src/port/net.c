@@ -280,7 +280,17 @@ net_accept(int listen_fd, int *fd)
 		return ST_OK;
 	if (errno == EMFILE || errno == ENFILE || errno == ENOBUFS || errno == ENOMEM)
 		return status_fail_errno(ST_BUSY, "cannot accept a connection");
-	return status_fail_errno(ST_IO_ERROR, "cannot accept a connection");
+	return status_fail_errno(errno == EINVAL ? ST_CLOSED : ST_IO_ERROR, "cannot accept a connection");
+}
+
+bool
+net_stop_listening(int listen_fd)
+{
+	int listens = 1;
+	socklen_t len = sizeof listens;
+
+	return shutdown(listen_fd, SHUT_RD) == 0 && getsockopt(listen_fd, SOL_SOCKET, SO_ACCEPTCONN, &listens, &len) == 0 &&
+		!listens;
 }
 
 /* Wait until a connection under way is made; 0 or its error. */

@@ -8,6 +8,8 @@
  *    refused socket is kept for at most LINGER_MS, so that the client can read the reason before the connection is
  *    reset under it.
  * 2. Out of descriptors or slots that are being cleared: accepting pauses, the loop never spins.
+ * 3. A TLS client cannot be told that the node starts, and would fail at a reset. So it is held until the node is
+ *    ready, for at most HOLD_MS.
  */
 #include <stdio.h>
 #include <string.h>
@@ -28,6 +30,8 @@
 #define ACCEPTS_A_TURN 32        /* then signals and dead children get their turn */
 #define LINGER_MAX 64            /* refused sockets kept at once; the oldest goes */
 #define LINGER_MS 1000
+#define HOLD_MAX 512             /* held sockets; the oldest goes */
+#define HOLD_MS 5000
 #define PAUSE_DESCRIPTORS_MS 100 /* out of descriptors: wait for clients to leave */
 #define PAUSE_SLOTS_MS 2         /* the WAL writer is clearing dead slots right now */
 #define PAUSE_LEAVING_MS 10      /* a connection that has not logged in is about to be closed */
@@ -40,6 +44,13 @@ typedef struct Refused {
 	char text[sizeof((ClientPlace *) 0)->text];
 } Refused;
 
+typedef struct Held {
+	int fd;
+	uint64_t until_ms;
+} Held;
+
+static Held held[HOLD_MAX]; /* oldest first */
+static CLIENT_STATE int nheld;
 static int listeners[NET_LISTENERS_MAX];
 static int nlisteners;
 static Refused refused[LINGER_MAX]; /* oldest first */
@@ -126,7 +137,9 @@ clients_close_in_backend(void)
 {
 	for (int i = 0; i < nrefused; i++)
 		close_quietly(refused[i].fd);
-	nrefused = 0;
+	for (int i = 0; i < nheld; i++)
+		close_quietly(held[i].fd);
+	nrefused = nheld = 0;
 }
 
 void
@@ -178,22 +191,53 @@ clients_timeout(int most)
 	return at > now ? (int) (at - now) : 0;
 }
 
+static int
+take_refused(int i)
+{
+	int fd = refused[i].fd;
+
+	nrefused--;
+	memmove(refused + i, refused + i + 1, sizeof refused[0] * (size_t) (nrefused - i));
+	return fd;
+}
+
 static void
 forget_refused(int i)
 {
-	close_quietly(refused[i].fd);
-	nrefused--;
-	memmove(refused + i, refused + i + 1, sizeof refused[0] * (size_t) (nrefused - i));
+	close_quietly(take_refused(i));
 }
 
-/* False: the connection has to be closed now, which is all that its client is told. */
-static bool
-tell_why(Refused *r)
+static int
+take_held(void)
 {
+	int fd = held[0].fd;
+
+	nheld--;
+	memmove(held, held + 1, sizeof held[0] * (size_t) nheld);
+	return fd;
+}
+
+static void
+hold(int fd)
+{
+	if (nheld == HOLD_MAX)
+		close_quietly(take_held());
+	held[nheld++] = (Held){ .fd = fd, .until_ms = clock_mono_ms() + HOLD_MS };
+}
+
+/* False: this client cannot be told, so it has been closed, or is held. */
+static bool
+tell_why(int i)
+{
+	Refused *r = &refused[i];
 	RefusalStep how = r->code != ST_OK ? backend_refuse(r->fd, r->code, r->text) : REFUSAL_SENT;
 
 	if (how == REFUSAL_SENT)
 		r->code = ST_OK;
+	else if (how == REFUSAL_RESETS && r->code == ST_STARTING)
+		hold(take_refused(i));
+	else if (how == REFUSAL_RESETS)
+		forget_refused(i);
 	return how != REFUSAL_RESETS;
 }
 
@@ -202,6 +246,8 @@ clients_tick(void)
 {
 	while (nrefused > 0 && refused[0].until_ms <= clock_mono_ms())
 		forget_refused(0);
+	while (nheld > 0 && held[0].until_ms <= clock_mono_ms())
+		close_quietly(take_held());
 }
 
 static void
@@ -216,8 +262,7 @@ refuse(int fd, Status code, const char *text)
 	snprintf(r->text, sizeof r->text, "%s", text);
 	if (code == ST_TOO_MANY_CONNECTIONS)
 		login_log_refusal(text);
-	if (!tell_why(r))
-		forget_refused(nrefused - 1);
+	(void) tell_why(nrefused - 1);
 }
 
 static void
@@ -263,6 +308,21 @@ place_client(int fd, const ClientPlace *place)
 	return true;
 }
 
+/* The same, but the pool may take it. */
+static bool
+place_new_client(int fd, ClientPlace place)
+{
+	if (place.pools && backend_pass_to_pool(fd) == ST_OK)
+		return true;
+	if (place.pools && !has_ordinary_slot(&place) && pool_send_back(&(Arrival){ .fd = fd, .socket = -1 }) == ST_OK) {
+		close_quietly(fd); /* it waits there for a slot, and holds up no client of the pool */
+		return true;
+	}
+	if (place.what == PLACE_WAIT)
+		place = (ClientPlace){ .what = PLACE_REFUSE, .code = ST_BUSY, .text = "too many clients wait for a process" };
+	return place_client(fd, &place);
+}
+
 /* One client. False: no more for now. */
 static bool
 accept_one(int listener)
@@ -271,7 +331,7 @@ accept_one(int listener)
 	Status st;
 	int fd;
 
-	postmaster_place(&place);
+	postmaster_place(false, &place);
 	if (place.what == PLACE_WAIT && !place.pools) {
 		pause_accepting(PAUSE_SLOTS_MS);
 		return false;
@@ -289,17 +349,43 @@ accept_one(int listener)
 		pause_accepting(PAUSE_DESCRIPTORS_MS);
 		return false;
 	}
-	if (fd < 0)
-		return false;
-	if (place.pools && backend_pass_to_pool(fd) == ST_OK)
-		return true;
-	if (place.pools && !has_ordinary_slot(&place) && pool_send_back(&(Arrival){ .fd = fd, .socket = -1 }) == ST_OK) {
-		close_quietly(fd); /* it waits there for a slot, and holds up no client of the pool */
-		return true;
+	return fd >= 0 && place_new_client(fd, place);
+}
+
+void
+clients_release_held(void)
+{
+	ClientPlace place;
+
+	for (int i = nrefused - 1; i >= 0; i--)
+		if (refused[i].code == ST_STARTING) /* it has been silent so far */
+			hold(take_refused(i));
+	while (nheld > 0) {
+		postmaster_place(true, &place);
+		(void) place_new_client(take_held(), place);
 	}
-	if (place.what == PLACE_WAIT)
-		place = (ClientPlace){ .what = PLACE_REFUSE, .code = ST_BUSY, .text = "too many clients wait for a process" };
-	return place_client(fd, &place);
+}
+
+/* Those in the queue are told why. So are later ones, where the system keeps listening. */
+void
+clients_stop_listening(void)
+{
+	static bool has_stopped;
+	int kept = 0;
+
+	if (has_stopped)
+		return;
+	has_stopped = true;
+	unix_socket_remove();
+	for (int i = 0; i < nlisteners; i++) {
+		for (int k = 0; k < LINGER_MAX && accept_one(listeners[i]); k++)
+			;
+		if (net_local_port(listeners[i]) != 0 && net_stop_listening(listeners[i]))
+			close_quietly(listeners[i]);
+		else
+			listeners[kept++] = listeners[i];
+	}
+	nlisteners = kept;
 }
 
 /* With all backends in use, no spare takes what waits for one. */
@@ -309,7 +395,7 @@ take_back_one(void)
 	ClientPlace place;
 	Arrival came;
 
-	postmaster_place(&place);
+	postmaster_place(false, &place);
 	if (place.lends || place.what == PLACE_WAIT || worth_waiting(&place, true)) {
 		back_paused_until_ms = clock_mono_ms() + PAUSE_LEAVING_MS;
 	} else if (pool_take_back(&came)) {
@@ -337,7 +423,7 @@ refused_ready(int fd)
 
 	for (int i = 0; i < nrefused; i++)
 		if (refused[i].fd == fd) {
-			if (!tell_why(&refused[i]) || child_pipe_get(fd, dropped, sizeof dropped) < 0)
+			if (tell_why(i) && child_pipe_get(fd, dropped, sizeof dropped) < 0)
 				forget_refused(i);
 			return;
 		}

@@ -6,6 +6,7 @@
  */
 #include "common/elog.h"
 #include "ipc/childsig.h"
+#include "ipc/stop_point.h"
 #include "port/child.h"
 #include "port/proc.h"
 #include "postmaster_internal.h"
@@ -17,6 +18,8 @@ on_retire(int signo)
 {
 	(void) signo;
 	child_retire = 1;
+	if (my_slot_no >= 0)
+		procslot_wake(my_slot_no);
 }
 
 void
@@ -24,18 +27,26 @@ consensus_main(void)
 {
 	Control control;
 	Status st = control_read(&control);
+	bool stops = false;
 
 	if (st == ST_OK)
 		st = consensus_start(&control);
 	if (st != ST_OK)
 		worker_cannot_start(st, "beginning to take part in the cluster");
 	proc_signal(RETIRE_CONSENSUS_SIGNAL, on_retire);
+	stop_point("start");
 	child_report(REPORT_READY);
 	while (!child_stop) {
 		if (child_reload)
 			worker_reload();
 		child_end_if_orphaned();
-		consensus_turn();
+		if (child_retire && !stops) {
+			stops = true;
+			consensus_begin_stop();
+			child_report(REPORT_HANDED_OVER);
+		} else {
+			consensus_turn();
+		}
 	}
 	consensus_stop();
 	replay_cost_before_stop();

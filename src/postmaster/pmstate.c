@@ -3,7 +3,8 @@
  *
  * Run by the postmaster; tested as stories (src/test/unit/postmaster/test_pmstate.c).
  *
- *   STARTING -> RUNNING -> [SMART ->] STOP_BACKENDS -> STOP_CONSENSUS -> STOP_ENGINE -> STOP_WALWRITER -> DONE
+ *   STARTING -> RUNNING -> NOTICE -> [SMART ->] STOP_BACKENDS -> STOP_CONSENSUS -> STOP_ENGINE -> STOP_WALWRITER
+ *      -> DONE
  *      any of them -> KILLING (a child may have left shared memory half changed, or SIGQUIT)
  *      KILLING -> STARTING with fresh shared memory, or DONE
  *
@@ -139,16 +140,39 @@ on_stop(PmState *s, PmActions *a, const PmEvent *e)
 		a->why = e->event == PM_EV_IMMEDIATE ? "received immediate stop request"
 		                                     : "received stop request while starting";
 		kill_all(s, a, e->now_ms);
-	} else if (e->event == PM_EV_FAST && (s->phase == PM_RUNNING || s->phase == PM_SMART)) {
+	} else if (s->phase == PM_RUNNING) {
+		s->fast = e->event == PM_EV_FAST;
+		s->notice_ms = e->notice_ms;
+		s->hand_over_ms = e->hand_over_ms;
+		a->why = s->fast ? "received fast stop request" : "received smart stop request, waiting for clients to leave";
+		a->give_notice = true;
+		enter(s, PM_NOTICE, e->now_ms);
+	} else if (e->event == PM_EV_FAST && pm_serves(s)) {
 		a->why = "received fast stop request";
-		stop_from(s, a, PM_STOP_BACKENDS, e->now_ms);
-	} else if (e->event == PM_EV_SMART && s->phase == PM_RUNNING) {
-		a->why = "received smart stop request, waiting for clients to leave";
-		enter(s, PM_SMART, e->now_ms);
-		a->retire = true;
-		if (s->alive[PROC_BACKEND] == 0)
+		if (s->fast) /* a second Ctrl-C */
+			s->notice_ms = 0;
+		s->fast = true;
+		if (s->phase == PM_SMART)
 			stop_from(s, a, PM_STOP_BACKENDS, e->now_ms);
 	}
+}
+
+static void
+end_notice_if_due(PmState *s, PmActions *a, uint64_t now_ms)
+{
+	if (s->phase != PM_NOTICE || now_ms - s->since_ms < s->notice_ms || now_ms - s->since_ms < s->hand_over_ms)
+		return;
+	a->retire = !s->fast;
+	if (s->fast || s->alive[PROC_BACKEND] == 0)
+		stop_from(s, a, PM_STOP_BACKENDS, now_ms);
+	else
+		enter(s, PM_SMART, now_ms);
+}
+
+bool
+pm_serves(const PmState *s)
+{
+	return s->phase == PM_RUNNING || s->phase == PM_NOTICE || s->phase == PM_SMART;
 }
 
 bool
@@ -193,7 +217,7 @@ on_install(PmState *s, PmActions *a, uint64_t now_ms)
 static void
 on_crash(PmState *s, PmActions *a, const PmEvent *e)
 {
-	if (s->phase == PM_RUNNING || s->phase == PM_SMART) {
+	if (pm_serves(s)) {
 		s->restart = s->phase == PM_RUNNING;
 		s->exit_code = s->restart ? 0 : EXIT_FATAL;
 		a->why = s->restart ? "restarting the node" : "stopping at once: a process crashed while clients were leaving";
@@ -322,11 +346,11 @@ pm_step(PmState *s, const PmEvent *e)
 		launch_for_shards(s, &a);
 		break;
 	case PM_EV_NOTIFIER:
-		if (s->phase == PM_RUNNING || s->phase == PM_SMART)
+		if (pm_serves(s))
 			launch(s, &a, PROC_NOTIFIER);
 		break;
 	case PM_EV_REAPER:
-		if (s->phase == PM_RUNNING || s->phase == PM_SMART)
+		if (pm_serves(s))
 			launch(s, &a, PROC_REAPER);
 		break;
 	case PM_EV_BACKEND:
@@ -340,6 +364,9 @@ pm_step(PmState *s, const PmEvent *e)
 	case PM_EV_IMMEDIATE:
 		on_stop(s, &a, e);
 		break;
+	case PM_EV_HANDED_OVER:
+		s->hand_over_ms = 0;
+		break;
 	case PM_EV_FORK_FAILED:
 		/* The launch was counted; nobody is there to end. */
 		s->alive[e->kind]--;
@@ -350,13 +377,14 @@ pm_step(PmState *s, const PmEvent *e)
 		on_tick(s, &a, e->now_ms);
 		break;
 	}
+	end_notice_if_due(s, &a, e->now_ms);
 	return a;
 }
 
 Status
 pm_accept(const PmState *s)
 {
-	if (s->phase == PM_RUNNING)
+	if (s->phase == PM_RUNNING || s->phase == PM_NOTICE)
 		return ST_OK;
 	if (s->phase == PM_STARTING || (s->phase == PM_KILLING && s->restart))
 		return ST_STARTING;
@@ -368,7 +396,7 @@ pm_state_name(const PmState *s)
 {
 	switch (pm_accept(s)) {
 	case ST_OK:
-		return "ready";
+		return s->phase == PM_NOTICE ? "stopping" : "ready";
 	case ST_STARTING:
 		return "starting";
 	default:

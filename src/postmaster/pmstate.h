@@ -13,6 +13,7 @@
 typedef enum PmPhase {
 	PM_STARTING,       /* replay runs; clients are told so */
 	PM_RUNNING,
+	PM_NOTICE,         /* a stop has begun: /readyz fails and the lead is handed over, while all clients are served */
 	PM_SMART,          /* no new clients; waits for those there are to leave */
 	PM_STOP_BACKENDS,  /* then, each after the one before has ended: */
 	PM_STOP_CONSENSUS, /* closes the gate; with it go fetcher and checker */
@@ -35,6 +36,7 @@ typedef enum PmEventKind {
 	PM_EV_SMART,
 	PM_EV_FAST,
 	PM_EV_IMMEDIATE,
+	PM_EV_HANDED_OVER,
 	PM_EV_FORK_FAILED,    /* an auxiliary child could not be started */
 	PM_EV_TICK
 } PmEventKind;
@@ -45,6 +47,8 @@ typedef struct PmEvent {
 	ProcKind kind;     /* ENDED: who */
 	int signal, code;  /* ENDED: how */
 	bool critical;     /* ENDED: inside a critical section */
+	uint64_t notice_ms;    /* SMART, FAST: how long load balancers need to notice the stop; 0: there are none */
+	uint64_t hand_over_ms; /* SMART, FAST: the longest wait for HANDED_OVER; 0: this node leads no others */
 } PmEvent;
 
 #define PM_KINDS (PROC_BACKEND + 1)
@@ -63,6 +67,8 @@ typedef struct PmState {
 	bool peers;               /* set after pm_init(): there may be other nodes, so their processes run, too */
 	bool shards;              /* there are other shards, so the processes for them run */
 	bool planned;             /* KILLING: not after a crash, but to install fetched tables */
+	bool fast;                /* NOTICE: the mode of the stop */
+	uint64_t notice_ms, hand_over_ms; /* NOTICE: it lasts until both have passed */
 } PmState;
 
 /* Masks of PM_BIT(kind). */
@@ -71,6 +77,7 @@ typedef struct PmActions {
 	unsigned term, quit, kill;/* children to end: the stop signal of their kind, SIGQUIT, SIGKILL */
 	bool fresh;               /* make fresh shared memory, then send PM_EV_BEGIN */
 	bool planned;             /* with fresh: nothing has crashed */
+	bool give_notice;         /* tell the consensus worker that the node stops */
 	bool retire;              /* backends take no more clients: those that wait for one end */
 	bool ready;               /* the node has just become ready */
 	bool exit;                /* end with exit_code */
@@ -87,6 +94,8 @@ void pm_init(PmState *s);
 PmActions pm_step(PmState *s, const PmEvent *e);
 /* May a new client be served? OK, STARTING, SHUTTING_DOWN. */
 Status pm_accept(const PmState *s);
+/* Are clients served, if only those that are connected? */
+bool pm_serves(const PmState *s);
 /* starting, ready or stopping: what people and kvctl are told. */
 const char *pm_state_name(const PmState *s);
 /* Does it use shared memory as a backend does? The node goes on when such a process ends or cannot be forked. */

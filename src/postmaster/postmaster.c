@@ -173,7 +173,7 @@ launch_kinds(unsigned mask)
 		if (!(mask & PM_BIT(kind)))
 			continue;
 		/* A failed fork may have changed the phase: then the rest of the mask is not started either. */
-		if (state.phase == PM_STARTING || state.phase == PM_RUNNING || state.phase == PM_SMART) {
+		if (state.phase == PM_STARTING || pm_serves(&state)) {
 			if (launch_child((ProcKind) kind, kind, -1, close_in_child, &children[kind].pid) == ST_OK)
 				continue;
 			if (pm_is_like_backend((ProcKind) kind))
@@ -213,14 +213,16 @@ step(PmEvent e)
 		elog(LOG_LEVEL_LOG, "%s", a.why);
 	if (a.quit != 0)
 		run_began_ms = e.now_ms;
+	if (a.give_notice)
+		signal_kinds(PM_BIT(PROC_CONSENSUS), RETIRE_CONSENSUS_SIGNAL);
+	if (pm_accept(&state) == ST_SHUTTING_DOWN)
+		clients_stop_listening(); /* before any client is closed (rule P9) */
 	signal_kinds(a.quit, SIGQUIT);
 	signal_kinds(a.term & PM_BIT(PROC_BACKEND), CHILDSIG_STOP_BACKEND);
 	signal_kinds(a.term & ~PM_BIT(PROC_BACKEND), CHILDSIG_STOP_WORKER);
 	signal_kinds(a.kill, SIGKILL);
-	if (a.retire) {
+	if (a.retire)
 		signal_kinds(PM_BIT(PROC_BACKEND), CHILDSIG_RETIRE_BACKEND);
-		signal_kinds(PM_BIT(PROC_CONSENSUS), RETIRE_CONSENSUS_SIGNAL);
-	}
 	if (a.ready)
 		announce_ready();
 	if (strcmp(pm_state_name(&state), before) != 0)
@@ -484,7 +486,7 @@ just_full(void)
 }
 
 void
-postmaster_place(ClientPlace *out)
+postmaster_place(bool accepted, ClientPlace *out)
 {
 	int first = shmem_first_reserved();
 	SparesView v;
@@ -501,9 +503,9 @@ postmaster_place(ClientPlace *out)
 		return;
 	}
 	v = look_at_spares();
-	out->pools = pool_is_on() && v.connection_room > 0 && spares_leave_clients(&v);
+	out->pools = pool_is_on() && v.connection_room > 0 && (accepted || spares_leave_clients(&v));
 	out->lends = (v.process_room > 0 && !spare_has_failed) || v.waiting + v.coming > 0;
-	if (!spares_leave_clients(&v)) {
+	if (!accepted && !spares_leave_clients(&v)) {
 		out->what = PLACE_WAIT; /* somebody waits for it after all */
 	} else if (v.room > 0) {
 		out->slot = next_free_slot();
@@ -582,6 +584,22 @@ term_means(void)
 	return proc_is_first() ? PM_EV_FAST : PM_EV_SMART;
 }
 
+/* The consensus worker gives up a hand-over after one election timeout. The limit here is for one that is stuck. */
+static void
+begin_stop(PmEventKind mode)
+{
+	PmEvent e = { .event = mode };
+
+	if (state.phase == PM_RUNNING && nodestate_is_polled())
+		e.notice_ms = (uint64_t) config.stop_notice;
+	if (state.peers && atomic_load(&nodestate()->role) == NODE_LEADER)
+		e.hand_over_ms = 2 * (uint64_t) config.election_timeout;
+	step(e);
+	if (e.notice_ms > 0)
+		elog(LOG_LEVEL_LOG, "serving for another %" PRIu64 " ms, so that load balancers see /readyz fail (stop_notice)",
+		     e.notice_ms);
+}
+
 static void
 handle_signals(void)
 {
@@ -592,10 +610,10 @@ handle_signals(void)
 		for (int i = 0; i < n; i++)
 			switch (got[i]) {
 			case SIGTERM:
-				step((PmEvent){ .event = term_means() });
+				begin_stop(term_means());
 				break;
 			case SIGINT:
-				step((PmEvent){ .event = PM_EV_FAST });
+				begin_stop(PM_EV_FAST);
 				break;
 			case SIGQUIT:
 				step((PmEvent){ .event = PM_EV_IMMEDIATE });
@@ -634,6 +652,8 @@ handle_reports(void)
 			step((PmEvent){ .event = PM_EV_REPLAYED });
 		else if (got[i] == REPORT_READY)
 			step((PmEvent){ .event = PM_EV_READY });
+		else if (got[i] == REPORT_HANDED_OVER)
+			step((PmEvent){ .event = PM_EV_HANDED_OVER });
 		else if (got[i] == REPORT_END_CLIENT)
 			signal_ended_clients();
 }
@@ -675,6 +695,8 @@ turn(void)
 	reap_children();
 	if (state.phase == PM_DONE)
 		return;
+	if (pm_accept(&state) != ST_STARTING)
+		clients_release_held();
 	clients_ready(fds + 2, ready + 2, n - 2);
 	clients_tick();
 	certificate_tick();

@@ -254,6 +254,10 @@ void unix_socket_remove(void);
 /* ---- clients.c: listening sockets, accepting, refusing */
 /* On all ports for clients. *port: what is asked for (0: any), then what it became (0: no TCP). */
 KV_CHECK Status clients_listen(int *port);
+/* From now on the system refuses connections, whichever process has the sockets. Further calls do nothing. */
+void clients_stop_listening(void);
+/* The start is over: serve or refuse those who have waited for that. Call it before spares take all slots. */
+void clients_release_held(void);
 /* Descriptors to poll; accepting: also those of new clients, unless accepting pauses. */
 int clients_poll_fds(int *fds, int max, bool accepting);
 /* Are there any in the queue? */
@@ -280,7 +284,8 @@ typedef struct ClientPlace {
 	bool pools; /* whatever `what` says, the pool has room for a Redis or HTTP client */
 	bool lends; /* a spare will take what a pool backend sends back */
 } ClientPlace;
-void postmaster_place(ClientPlace *out);
+/* accepted: the postmaster has the client already, so no spare will take it. */
+void postmaster_place(bool accepted, ClientPlace *out);
 /* Fork a backend; on failure the caller refuses the client. */
 KV_CHECK Status postmaster_serve(int slot, int client_fd);
 /* Runs the server in the current directory until it stops; returns the exit code. */

@@ -21,7 +21,7 @@ C<sentinels>, which are ports. It appends these lines to the file C<report>:
   error TEXT      a call has failed
   paused NUMBER   a call was left out, because the file `pause` exists
 
-C<log> is what the libraries print.
+C<log> is what the libraries print. In Python, C<every> sets another pause between two calls, in seconds.
 
 =cut
 
@@ -76,13 +76,21 @@ sub start
 	my ($class, %o) = @_;
 	my $self = bless { %o, map { ($_ => test_dir() . "/$o{name}.$_") } qw(report pause log) }, $class;
 	my $password = $o{password} =~ s/([^\w-])/sprintf '%%%02X', ord $1/ger;
-	local $ENV{STEADY} = encode_json({ %$self{qw(name password report pause)},
+	$self->{json} = encode_json({ %$self{qw(name password report pause every)},
 		sentinels => [ map { 0 + $_ } @{ $o{sentinels} } ], url => "rediss://$o{name}:$password\@127.0.0.1:$o{port}" });
-	local @ENV{qw(SSL_CERT_FILE NODE_EXTRA_CA_CERTS)} = (Kvd::Production::ca_file()) x 2;
 	spew($_, '') for @$self{qw(report log)};
-	$self->{pids}{$_} = start_command({ out => $self->{log}, err => $self->{log} }, @{ $o{command} }, $_)
-		for @{ $o{functions} };
+	$self->start_function($_) for @{ $o{functions} };
 	return $self;
+}
+
+sub start_function
+{
+	my ($self, $function) = @_;
+	local $ENV{STEADY} = $self->{json};
+	local @ENV{qw(SSL_CERT_FILE NODE_EXTRA_CA_CERTS)} = (Kvd::Production::ca_file()) x 2;
+	$self->{pids}{$function} =
+		start_command({ out => $self->{log}, err => $self->{log} }, @{ $self->{command} }, $function);
+	return;
 }
 
 sub name { my ($self) = @_; return $self->{name} }

@@ -15,6 +15,7 @@ use Test::More;
 use FindBin;
 use lib "$FindBin::Bin/..";
 use List::Util qw(uniq);
+use Kvd::HAProxy;
 use Kvd::Production;
 use Kvd::Redis;
 use Kvd::Steady;
@@ -23,8 +24,7 @@ use Kvd::Test;
 # A request waits 10 seconds for a leader.
 use constant { PATIENCE_S => 180, OUTAGE_S => $ENV{KVD_SOAK} ? 65 : 15 };
 
-my ($haproxy) = grep {-x} map {"$_/haproxy"} split(/:/, $ENV{PATH}), '/usr/sbin';
-plan skip_all => 'HAProxy is not installed: src/tools/test_deps world' if !$haproxy;
+Kvd::HAProxy->or_skip;
 plan skip_all => 'this suite operates nodes of kvd' if $ENV{KVD_ON_REDIS};
 plan skip_all => 'kvd was built without Lua' if !has_lua();
 
@@ -40,20 +40,9 @@ my $CLOSED = qr/connect|No master found|ECONNRESET|EPIPE|socket|\bEOF\b|IndexErr
 
 my $cluster = Kvd::Production->new(proxy => 0, spare => 1)->start;
 my @ports = map { $cluster->node("n$_")->port } 1 .. 4;
-my $front = keep_port();
+my $balancer = Kvd::HAProxy->start(ports => \@ports);
+my $front = $balancer->port;
 my @running;
-
-sub start_haproxy
-{
-	my ($recipe) = slurp("$FindBin::Bin/../../doc/redis.md") =~ /^```haproxy\n(.*?)^```/ms or die "no recipe\n";
-	$recipe =~ s/bind \S+/bind 127.0.0.1:$front/;
-	$recipe =~ s/^ *server .*\n//mg;
-	my $path = test_dir() . '/haproxy';
-	spew("$path.cfg", join '', $recipe, map {"    server at$_ 127.0.0.1:$_ source 127.0.1.1\n"} @ports);
-	my $pid = start_command({ out => "$path.log", err => "$path.log" }, $haproxy, qw(-db -n 400 -f), "$path.cfg");
-	poll_until(sub { eval { Kvd::Redis->new($front) } }, PATIENCE_S, sub { 'HAProxy: ' . slurp("$path.log") });
-	return $pid;
-}
 
 sub start_program
 {
@@ -164,7 +153,6 @@ sub lose_majority
 }
 
 wait_for_channels($cluster->nodes);
-my $balancer = start_haproxy();
 start_program($_) for Kvd::Steady->kinds;
 check_programs('the start');
 
@@ -180,8 +168,7 @@ $_->stop for grep { !$_->{queue} && !$_->{listens} } @running;
 lose_majority($_) for qw(leader follower);
 
 $_->stop for @running;
-kill 'TERM', $balancer;
-waitpid $balancer, 0;
+$balancer->stop;
 $cluster->no_crashes;
 $cluster->stop_node($_) for $cluster->running;
 done_testing;

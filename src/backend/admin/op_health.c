@@ -14,7 +14,9 @@ static const char *
 running(const ReplView *v)
 {
 	(void) v;
-	return child_stop || child_retire ? "the server is shutting down" : NULL;
+	return child_stop || child_retire || atomic_load(&nodestate()->phase) == NODE_STOPPING
+			   ? "the server is shutting down"
+			   : NULL;
 }
 
 static const char *

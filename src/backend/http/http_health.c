@@ -11,6 +11,7 @@
 #include "common/config.h"
 #include "common/escape.h"
 #include "http_client.h"
+#include "ipc/nodestate.h"
 
 Status
 http_livez(HttpClient *k, const HttpHead *h, HttpAnswer *a)
@@ -56,6 +57,8 @@ http_readyz(HttpClient *k, const HttpHead *h, HttpAnswer *a)
 		if (!good)
 			a->code = 503;
 	}
+	if (a->code != 503)
+		nodestate_note_probe();
 	return ST_OK;
 }
 

@@ -50,7 +50,7 @@ typedef enum ConfigSource {
  * Bounds that depend on protocol constants are checked at start by the rooms that own them.
  */
 #define CONFIG_LIST(X) \
-	X(STRING, listen_addresses, "127.0.0.1", 0, 255, "", RESTART, "Addresses to listen on for clients, separated by commas; * means all.") \
+	X(STRING, listen_addresses, "127.0.0.1", 0, 255, "", RESTART, "Addresses to listen on for clients, separated by commas; * means all, and empty leaves only unix_socket.") \
 	X(INT, port, 7400, 0, 65535, "", RESTART, "TCP port for clients; with 0 the system chooses one.") \
 	X(SET, protocols, "http,redis,etcd", 0, 0, "http,redis,etcd", RELOAD, "Protocols that the port accepts besides the binary one of kvctl, the client library and other nodes; empty: no others.") \
 	X(SET, notify_keyspace_events, "", 0, 0, "keyspace,keyevent,generic,string,list,set,hash,zset,expired,evicted,stream,module,new,keymiss", RELOAD, "Keyspace notifications that Redis clients of this node can subscribe to; empty: none.") \
@@ -151,6 +151,7 @@ typedef enum ConfigSource {
 	X(INT, leader_priority, 0, 0, 100, "", RELOAD, "The leader hands over to a healthy node with a higher value.") \
 	X(BOOL, sched_batch, 1, 0, 1, "", RESTART, "Use throughput scheduling (SCHED_BATCH) while many clients send many requests; off: never.") \
 	X(BOOL, core_dumps, 0, 0, 1, "", RELOAD, "Let processes that crash leave a core with all of their memory, for developers; it holds keys and values.") \
+	X(TIME_MS, stop_notice, 2000, 0, 600000, "", RELOAD, "If a load balancer polls /readyz, a node that is told to stop fails that check and keeps serving for this long.") \
 	X(TIME_MS, stuck_timeout, 10000, 100, 600000, "", RELOAD, "End a process that stays inside a critical section for longer than this; the node then restarts.")
 
 #define MB INT64_C(1048576)

@@ -43,10 +43,11 @@ bool child_watches_postmaster(void);
 /* All processes shall read the settings again, as if an operator had asked the postmaster. */
 void child_ask_reload(void);
 
-/* Tell the postmaster how far the start is. Dropped in processes that have no report pipe. */
+/* Tell the postmaster how far the start or the stop is. Dropped in processes that have no report pipe. */
 #define REPORT_MANIFEST_OPEN 'm' /* replay process: the compaction worker may start */
 #define REPORT_REPLAYED 'r'      /* replay process: WAL writer and consensus worker may start */
 #define REPORT_READY 'g'         /* consensus worker: the gate is open */
+#define REPORT_HANDED_OVER 'h'   /* consensus worker of a stopping node: another node leads, or none can */
 #define REPORT_FEW_WAIT 'b'      /* backend, mover: few backends wait for the next clients */
 #define REPORT_END_CLIENT 'k'    /* backend: others are to get CHILDSIG_END_CLIENT */
 #define REPORT_POOL_WISHED 'p'   /* backend: a connection waits for a pool backend that is not running */

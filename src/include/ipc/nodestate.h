@@ -45,6 +45,8 @@ typedef struct NodeState {
 	_Atomic uint64_t passed_back;
 	/* written by any backend, by compare and swap: when the log last said that etcd's clients use many connections */
 	_Atomic uint64_t etcd_warned_ns;
+	/* written by any backend: when it told a probe that the node is ready, and when that was done before (monotonic) */
+	_Atomic uint64_t probed_ms, probed_before_ms;
 	/* set by any process that reads a damaged block; cleared by the one that has read all contents without damage */
 	_Atomic uint32_t damaged;
 	/* set by the replay process when a repair has replaced the tables; cleared by the consensus worker */
@@ -59,6 +61,10 @@ void nodestate_shmem_init(void *mem);
 NodeState *nodestate(void);
 /* Has `reloads` risen since this process asked last? A child inherits what the postmaster has seen. */
 bool nodestate_take_reload(void);
+/* A probe was told that the node is ready. */
+void nodestate_note_probe(void);
+/* Does somebody ask that again and again, as a load balancer does? */
+bool nodestate_is_polled(void);
 /* Before a local read. STARTING: a repair has taken data away that this node had, and it has not caught up since. */
 KV_CHECK Status nodestate_check_refilled(void);
 

@@ -30,9 +30,11 @@ KV_CHECK Status net_listen_more(const char *host, uint16_t port, int backlog, in
 bool net_is_here(const char *host);
 /*
  * Next connection (blocking, TCP_NODELAY, keepalive, CLOEXEC); *fd = -1 when none is waiting. BUSY: out of
- * descriptors.
+ * descriptors. CLOSED: after net_stop_listening().
  */
 KV_CHECK Status net_accept(int listen_fd, int *fd);
+/* Make the system refuse connections, although other processes have the socket, too. False: only Linux can do so. */
+bool net_stop_listening(int listen_fd);
 /*
  * Connected blocking socket with TCP_NODELAY. Fails within timeout_ms (CANNOT_CONNECT or TIMEOUT); a process of its own
  * looks a name up meanwhile. All addresses of a name are tried, each with a fair part of the time.

@@ -4,7 +4,7 @@
  * Consensus worker only. An ailing node tells all members with each heartbeat interval, since messages may be lost. A
  * healthy node does so once in an election timeout. One of an older release says nothing, and counts as healthy.
  *
- * A node in a smart stop takes no new clients, and may wait long for its old ones. So it gives up the lead, too. It
+ * A node that stops may wait long for its clients. So it gives up the lead, too, whenever it has it. It
  * stops saying that it is healthy, which makes the others prefer another successor.
  */
 #include "common/elog.h"

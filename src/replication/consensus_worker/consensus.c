@@ -490,20 +490,34 @@ consensus_turn(void)
 
 /* ---- stop */
 
-/* An orderly stop does not make the others wait for an election. */
+/* An orderly stop does not make the others wait for an election. It waits for a successor once in a term. */
 static void
 hand_over(void)
 {
+	static uint64_t waited_in_term;
 	uint64_t until = now_us() + cons.raft.timing.election_us;
 
-	if (cons.raft.role != RAFT_LEADER || raft_voters(&cons.raft.config) == 1)
+	if (cons.raft.role != RAFT_LEADER || raft_voters(&cons.raft.config) == 1 ||
+		cons.raft.vote.term == waited_in_term)
 		return;
-	if (consensus_transfer(0) != ST_OK) {
+	if (!cons.raft.transferring && consensus_transfer(0) != ST_OK) {
 		elog(LOG_LEVEL_LOG, "stopping while this node leads, since no other node can: %s", status_detail());
 		return;
 	}
-	while (cons.raft.role == RAFT_LEADER && now_us() < until)
+	elog(LOG_LEVEL_LOG, "this node is stopping: letting another node lead");
+	waited_in_term = cons.raft.vote.term;
+	while ((cons.raft.role == RAFT_LEADER || cons.raft.leader == 0) && now_us() < until)
 		consensus_turn();
+}
+
+void
+consensus_begin_stop(void)
+{
+	uint64_t successor = ailments_successor();
+
+	atomic_store(&nodestate()->phase, NODE_STOPPING);
+	if (cons.raft.transferring || (successor != 0 && ailments_of(successor) <= ailments_of(cons.raft.self)))
+		hand_over();
 }
 
 void

@@ -21,7 +21,7 @@ def job(number):
 
 
 def repeat(call):
-    for number in range(1, 10000):
+    for number in range(1, 100000):
         try:
             if os.path.exists(APP['pause']):
                 say(f'paused {number}')
@@ -30,7 +30,7 @@ def repeat(call):
                 say(f'ok {number}')
         except Exception as error:
             say(f'error {error!r}')
-        time.sleep(0.3)
+        time.sleep(APP['every'] or 0.3)
 
 
 def celery_task():
@@ -66,6 +66,10 @@ def celery_worker():
         init(hub, *args, **kwargs)
         hub.on_tick = TickCallbacks()
     Hub.__init__ = init_with_callbacks
+    celery_stock_worker()
+
+
+def celery_stock_worker():
     celery_task().app.worker_main(['--quiet', 'worker', '--concurrency=1', '--without-mingle', '-n', NAME])
 
 
@@ -88,6 +92,12 @@ def rq_worker():
     worker = SimpleWorker([queue], name=NAME, connection=queue.connection)
     worker.max_connection_wait_time = 2
     worker.work(logging_level='WARNING')
+
+
+def rq_stock_worker():
+    from rq import Worker
+    queue = rq_queue()
+    Worker([queue], connection=queue.connection).work(logging_level='WARNING')
 
 
 def django():

@@ -218,6 +218,45 @@ fast_stop_ends_one_kind_after_the_other(void **state)
 }
 
 static void
+stops_with_notice(PmEventKind mode, uint64_t notice_ms, uint64_t hand_over_ms)
+{
+	running(1);
+	a = pm_step(&s, &(PmEvent){ .event = mode, .now_ms = now, .notice_ms = notice_ms, .hand_over_ms = hand_over_ms });
+	assert_true(a.give_notice && !a.retire);
+	assert_nothing();
+	assert_int_equal(pm_accept(&s), ST_OK);
+	assert_string_equal(pm_state_name(&s), "stopping");
+}
+
+static void
+clients_are_served_until_the_notice_and_the_hand_over_have_ended(void **state)
+{
+	(void) state;
+	stops_with_notice(PM_EV_FAST, 2000, 5000);
+	happens(PM_EV_HANDED_OVER);
+	passes(1999);
+	assert_nothing();
+	passes(1);
+	assert_int_equal(a.term, BACKEND);
+
+	stops_with_notice(PM_EV_SMART, 0, 5000);
+	happens(PM_EV_HANDED_OVER);
+	assert_true(a.retire);
+	assert_int_equal(pm_accept(&s), ST_SHUTTING_DOWN);
+
+	stops_with_notice(PM_EV_SMART, 0, 5000);
+	happens(PM_EV_FAST);
+	assert_nothing();
+	passes(5000); /* the consensus worker is stuck */
+	assert_int_equal(a.term, BACKEND);
+
+	stops_with_notice(PM_EV_FAST, 2000, 0);
+	ends(PROC_BACKEND, SIGSEGV, 0, false);
+	four_workers_die();
+	assert_true(a.exit);
+}
+
+static void
 fast_stop_without_clients(void **state)
 {
 	(void) state;
@@ -707,6 +746,7 @@ main(void)
 		cmocka_unit_test(a_killed_reaper_is_replaced),
 		cmocka_unit_test(processes_for_other_shards_run_once_there_are_some),
 		cmocka_unit_test(fast_stop_ends_one_kind_after_the_other),
+		cmocka_unit_test(clients_are_served_until_the_notice_and_the_hand_over_have_ended),
 		cmocka_unit_test(fast_stop_without_clients),
 		cmocka_unit_test(smart_stop_waits_for_clients),
 		cmocka_unit_test(smart_stop_without_clients_goes_on_at_once),

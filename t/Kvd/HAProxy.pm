@@ -1,0 +1,81 @@
+package Kvd::HAProxy;
+
+=head1 NAME
+
+Kvd::HAProxy - HAProxy with the recipe of doc/redis.md
+
+=head1 SYNOPSIS
+
+  Kvd::HAProxy->or_skip;
+  my $balancer = Kvd::HAProxy->start(ports => \@ports);
+  $balancer->wait_up(@ports);
+  ... $balancer->port ...
+  $balancer->stop;
+
+=head1 DESCRIPTION
+
+C<check> replaces the recipe's health check with other lines. C<wait_up> waits until HAProxy uses exactly these servers.
+
+=cut
+
+use strict;
+use warnings;
+use File::Basename qw(dirname);
+use IO::Socket::INET;
+use Test::More ();
+use Kvd::Test;
+
+use constant PATIENCE_S => 180;
+
+my ($program) = grep {-x} map {"$_/haproxy"} split(/:/, $ENV{PATH}), '/usr/sbin';
+
+sub or_skip
+{
+	Test::More::plan(skip_all => 'HAProxy is not installed: src/tools/test_deps world') if !$program;
+	return;
+}
+
+sub start
+{
+	my ($class, %o) = @_;
+	my $self = bless { port => keep_port(), stats => keep_port() }, $class;
+	my ($recipe) = slurp(dirname(__FILE__) . '/../../doc/redis.md') =~ /^```haproxy\n(.*?)^```/ms or die "no recipe\n";
+	$recipe =~ s/bind \S+/bind 127.0.0.1:$self->{port}/;
+	$recipe =~ s/^ *server .*\n//mg;
+	$recipe =~ s/option httpchk.*/$o{check}/ if $o{check};
+	my $path = test_dir() . "/haproxy.$self->{port}";
+	spew("$path.cfg", join '', "global\n    stats socket 127.0.0.1:$self->{stats}\n", $recipe,
+		map {"    server at$_ 127.0.0.1:$_ source 127.0.1.1\n"} @{ $o{ports} });
+	$self->{pid} = start_command({ out => "$path.log", err => "$path.log" }, $program, qw(-db -n 400 -f), "$path.cfg");
+	poll_until(sub { $self->stats }, PATIENCE_S, sub { 'HAProxy: ' . slurp("$path.log") });
+	return $self;
+}
+
+sub port { my ($self) = @_; return $self->{port} }
+
+sub stats
+{
+	my ($self) = @_;
+	my $socket = IO::Socket::INET->new("127.0.0.1:$self->{stats}") or return '';
+	print {$socket} "show stat\n";
+	return join '', <$socket>;
+}
+
+sub wait_up
+{
+	my ($self, @ports) = @_;
+	my $wanted = join ' ', sort @ports;
+	poll_until(sub { $wanted eq join ' ', sort $self->stats =~ /^kvd,at(\d+),.*,UP\b/mg }, PATIENCE_S,
+		sub { "HAProxy to use $wanted: " . $self->stats });
+	return;
+}
+
+sub stop
+{
+	my ($self) = @_;
+	kill 'TERM', $self->{pid};
+	waitpid $self->{pid}, 0;
+	return;
+}
+
+1;
