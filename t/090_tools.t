@@ -261,6 +261,32 @@ $out = qx($tree/src/tools/run_stages $dir/logs $dir/make test-programs --beside 
 is($? >> 8, 1, 'a stage in the background can fail the run');
 like($out, qr{^late +ok .*Failed test 'the sum'.*\nFAILED early t/a\.t\n\z}ms, '... and is reported like the others');
 
+# --- check_released ---------------------------------------------------------
+write_file('release/t/fails.t', <<'PERL');
+use Test::More;
+pass('a key');
+fail('... has 17 bytes');
+subtest group => sub { fail('inner') };
+fail('last');
+done_testing;
+PERL
+write_file('release/t/dies.t', "use Test::More; pass('first'); die;\n");
+
+# Whether it passes, and the differences that are not expected.
+sub differences
+{
+	my ($suite, $reason, @tests) = @_;
+	write_file('list', join '', "$reason\n", map {"    t/fails.t: $_\n"} @tests);
+	my $said = qx($tree/src/tools/check_released $dir/release $dir/list t/$suite.t 2>&1);
+	return join '|', $? == 0 ? 'passes' : 'fails', $said =~ /(?:DIFFERS \S+|list:\d+:|check_released: the) (.*)/g;
+}
+is(differences(fails => ''), 'fails|a key ... has 17 bytes|inner|last', 'check_released names each difference');
+is(differences(fails => 'addition: x', 'a key ... has * bytes', 'inner'), 'fails|last', '... that is not listed');
+is(differences(fails => 'addition: x', 'a key *', 'inner', 'last'), 'passes', '... and passes if all are');
+is(differences(dies => 'addition: x', '*'), 'fails|the suite dies after first', 'a suite that dies differs');
+like(differences(fails => 'new default: x', '*'), qr/\Afails\|write "corrected result:"/, 'another reason is refused');
+is(differences(none => ''), 'fails|release has no suite t/none.t', '... and so is an unknown suite');
+
 # --- time_suite -------------------------------------------------------------
 system "$tree/src/tools/time_suite", "$dir/times", $^X, '-e', '1 while (times)[0] + (times)[1] < 0.2; exit 3', 't/d.t';
 is($? >> 8, 3, "time_suite has the suite's exit code");

@@ -2,7 +2,7 @@
 
 # A program that hangs ends its suite after so many seconds, where coreutils are.
 TIMEOUT := $(shell command -v timeout 2>/dev/null)
-limit = $(if $(TIMEOUT),$(TIMEOUT) -k 10 $(1))
+limit = $(if $(TIMEOUT),$(TIMEOUT) -k 10 $$(($(1) * $${KVD_PATIENCE:-1})))
 
 # src/test/unit/ROOM/test_x.c becomes one cmocka program that links ROOM and the rooms below it;
 # src/test/unit/libkv/ links the client library.
@@ -356,7 +356,7 @@ unit-soak: deps-for-tests
 LONG_TESTS = $(patsubst %,t/%.t, \
 	crossing/crossing programs/planned_work programs/retries cluster/false_alarms cluster/deadlines etcd/check_perf backup/sets failed_seeds \
 	shards/events cluster/given_up security/login backup/changing_shards cluster/leader_gone security/login_recheck etcd/patroni \
-	soak/month backup/archive backup/moves 215_linearizable 218_sessions_failover backup/slow_remote \
+	soak/rolling_upgrade soak/month backup/archive backup/moves 215_linearizable 218_sessions_failover backup/slow_remote \
 	backup/long_archive etcd/loop soak/histories locks/kvctl backup/cluster backup/restore_keys backup/backup \
 	backup/archive_boundaries backup/full_disk backup/least_right backup/restore_some 212_catch_up 218_full_ring \
 	102_full_disk 100_log_damage 002_crash crossing/default_version crossing/value_size collections/random \
@@ -367,7 +367,7 @@ LONG_TESTS = $(patsubst %,t/%.t, \
 	watch/redis_failover pool/many_clients pool/hot_keys pool/spread)
 TESTS ?= $(LONG_TESTS) $(filter-out $(LONG_TESTS) t/deploy/%,$(sort $(wildcard t/*.t t/*/*.t contrib/*/t/*.t)))
 # A suite that hangs fails, so that the others are still reported. It ends its own servers, so only it gets the signal.
-suite_limit = $(if $(TIMEOUT),$(if $(KVD_SOAK),,$(TIMEOUT) --foreground -k 30 1800))
+suite_limit = $(if $(TIMEOUT),$(if $(KVD_SOAK),,$(TIMEOUT) --foreground -k 30 $(shell expr 1800 \* $(or $(KVD_PATIENCE),1))))
 run_suite = --exec 'src/tools/time_suite $(BUILD)/logs/times $(suite_limit) perl -It'
 # A make of its own builds, so that it finds the libraries that were installed just now.
 $(BUILD)/logs:
@@ -445,6 +445,29 @@ check-slow: deps-for-tests
 check-world: deps-for-tests
 	@src/tools/test_deps world
 	@$(stages) test-programs unit suites posix tsan model --beside layers sim fuzz $(BESIDE)
+
+# The last release's own suites for the protocols, kvctl and the settings, against today's programs. Its tree is kept
+# out of the reach of git, so that its suites build no earlier releases.
+RELEASED_TESTS = $(patsubst %,t/%.t,001_start 004_malformed 005_examples 006_commands 203_sessions 400_kvctl_commands \
+	402_kvctl_control 403_kvctl_shell cluster/saved_settings process/reload process/unix_socket install/doctor \
+	$(addprefix redis/,acl advertised_address answers before_login client_states clients cluster connections expired \
+		followers info keys missing newer pause pipelines protocol queued_commands sentinel transactions versions) \
+	$(addprefix collections/,blocking commands cursors dump keys lists sorted_sets streams) \
+	$(addprefix http/,clients forward framing keys own_ports plus protocol requests scan short_form transactions values) \
+	$(addprefix etcd/,calls guards http2 ports probes users watch_messages) \
+	$(addprefix watch/,events history kvctl long_poll notifications redis_dialogs redis_pubsub) \
+	scripts/answers scripts/commands locks/binary locks/http locks/libkv security/access security/user_commands \
+	monitoring/metrics shards/redis_refusals shards/spanning pool/answers) t/kvctl
+LAST_RELEASE = $(shell perl -It -MKvd::Release -e 'print Kvd::Release::LAST')
+.PHONY: check-released
+check-released: deps-for-tests
+	@git cat-file -e '$(LAST_RELEASE)^{commit}' || \
+		{ echo "check-released: commit $(LAST_RELEASE) is not here; this needs a clone with its history" >&2; exit 1; }
+	@$(MAKE) --no-print-directory -j$(JOBS) all $(TEST_PROGRAMS)
+	@rm -rf $(BUILD)/released && mkdir $(BUILD)/released && git archive $(LAST_RELEASE) | tar -x -C $(BUILD)/released
+	@KVD_BIN=$(abspath $(bin)) KVD_BUILD=$(abspath $(BUILD)) GIT_CEILING_DIRECTORIES=$(abspath $(BUILD)) \
+		src/tools/check_released -j $$((2 * $(JOBS))) $(BUILD)/released t/released_differences \
+		$(if $(filter file,$(origin TESTS)),$(RELEASED_TESTS),$(TESTS))
 
 # The manual's recipes and power cuts, in a guest under qemu. It needs root, and is no part of check-world.
 .PHONY: check-deploy

@@ -25,6 +25,9 @@ use Kvd::Test;
 
 our @EXPORT = qw(release_programs);
 
+# The last release. `make check-released` reads this, too.
+use constant LAST => '2575051d';
+
 # Both are read now, because suites change HOME and KVD_BIN.
 my $cache = ($ENV{XDG_CACHE_HOME} || ($ENV{HOME} // test_dir()) . '/.cache') . '/kvd-test';
 my $kvd = kvd_bin('kvd');

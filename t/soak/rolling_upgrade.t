@@ -2,8 +2,7 @@
 #
 # rolling_upgrade.t - the production set-up is upgraded from the last release while clients write at each node.
 #
-# Why so: old and new nodes forward in different ways, so each kind leads once while the other kind forwards to it.
-# It builds a further release, and so runs only with KVD_SOAK=1.
+# Why so: old and new nodes may forward in different ways, so each kind leads once while the other forwards to it.
 #
 use strict;
 use warnings;
@@ -20,9 +19,8 @@ use Kvd::Test;
 
 use constant { PATIENCE_S => 120, WRITES_MAX => 100_000 };
 
-plan skip_all => 'it builds the last release: KVD_SOAK=1' if !$ENV{KVD_SOAK};
 Kvd::Production->or_skip;
-my ($old, $why) = release_programs('76ca88f4');
+my ($old, $why) = release_programs(Kvd::Release::LAST);
 plan skip_all => $why if !defined $old;
 $SIG{PIPE} = 'IGNORE';
 
@@ -81,9 +79,8 @@ my ($backups, @saved) = (Kvd::Backup->new('backups'), acknowledged($first));
 upgrade($first);
 $cluster->administer(qw(cluster transfer), $first->name);
 all_write('the new one leads');
-like($cluster->kvctl(qw(user add tenant --confined))->{err}, qr/need feature level 5/, 'the new level has to wait');
-upgrade($_) for @others;
 $cluster->administer(qr/already/, qw(user add tenant --confined));
+upgrade($_) for @others;
 kill 'KILL', @writers;
 waitpid $_, 0 for @writers;
 
