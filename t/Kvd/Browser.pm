@@ -71,7 +71,7 @@ sub new
 	my $self = bless { pid => $pid, next => 0, text => '', requests => [], complaints => [],
 		refused => [] }, $class;
 	local $SIG{ALRM} = sub { die "the browser does not start:\n" . slurp("$base.log") };
-	alarm PATIENCE_S;
+	alarm scaled_timeout(PATIENCE_S);
 	open $self->{to}, '>', "$base.in" or die "cannot open $base.in: $!\n";
 	open $self->{from}, '<', "$base.out" or die "cannot open $base.out: $!\n";
 	alarm 0;
@@ -99,7 +99,7 @@ sub dark
 sub message
 {
 	my ($self) = @_;
-	my $until = time + PATIENCE_S;
+	my $until = time + scaled_timeout(PATIENCE_S);
 	my $end;
 	while (($end = index $self->{text}, "\0") < 0) {
 		my $left = $until - time;

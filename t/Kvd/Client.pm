@@ -40,6 +40,7 @@ use Errno qw(EAGAIN EINTR);
 use Digest::SHA qw(hmac_sha256 sha256);
 use MIME::Base64;
 use Kvd::Access;
+use Kvd::Patience;
 use Kvd::Proto qw(:all);
 
 use constant FRAME_MAX => 17_039_360;
@@ -47,12 +48,12 @@ use constant FRAME_MAX => 17_039_360;
 sub new
 {
 	my ($class, %o) = @_;
-	my $self = bless { in => '', next_id => 1, asked => [], timeout => 60, %o }, $class;
+	my $self = bless { in => '', next_id => 1, asked => [], %o, timeout => scaled_timeout($o{timeout} // 60) }, $class;
 	my $socket = IO::Socket::INET->new(
 		PeerAddr => $o{host} || '127.0.0.1',
 		PeerPort => Kvd::Access::port_for($o{port}),
 		Proto => 'tcp',
-		Timeout => 60
+		Timeout => scaled_timeout(60)
 	) or die "cannot connect to port $o{port}: $@\n";
 	setsockopt $socket, IPPROTO_TCP, TCP_NODELAY, 1;
 	binmode $socket;
@@ -104,7 +105,7 @@ sub log_in
 sub new_patiently
 {
 	my ($class, %o) = @_;
-	my $until = time + ($o{patience} || 30);
+	my $until = time + scaled_timeout($o{patience} || 30);
 	while (1) {
 		my $self = eval { $class->new(%o) };
 		return $self if $self;

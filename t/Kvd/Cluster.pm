@@ -638,7 +638,7 @@ sub finish
 	die "recorder $self->{name} ended with $code: $text\n" if $code != 0;
 	my %report = map { /\A(\S+) ([\d.]+)\z/ ? ($1, $2) : () } split /\n/, $text;
 	Test::More::note("$self->{name}: " . join ' ', map {"$_=$report{$_}"} sort keys %report);
-	Test::More::cmp_ok($report{slowest_ms} / 1000, '<=', $self->{timeout_s} + GRACE_S,
+	Test::More::cmp_ok($report{slowest_ms} / 1000, '<=', $self->{timeout_s} + Kvd::Test::scaled_timeout(GRACE_S),
 		"$self->{name}: each call has ended by its deadline");
 	return \%report;
 }

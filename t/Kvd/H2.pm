@@ -31,13 +31,14 @@ C<fields_of(MESSAGE)> gives { NUMBER =E<gt> [ VALUES ] }.
 
 use strict;
 use warnings;
+use Kvd::Patience;
 use Exporter 'import';
 use IO::Select;
 use IO::Socket::INET;
 use Socket qw(IPPROTO_TCP TCP_NODELAY);
 
 use constant { DATA => 0, HEADERS => 1, RST_STREAM => 3, SETTINGS => 4, PING => 6, GOAWAY => 7, WINDOW_UPDATE => 8,
-	CONTINUATION => 9, END_STREAM => 1, END_HEADERS => 4, FRAME_MAX => 16384, PATIENCE_S => 120 };
+	CONTINUATION => 9, END_STREAM => 1, END_HEADERS => 4, FRAME_MAX => 16384, PATIENCE_S => scaled_timeout(120) };
 use constant { (map { (uc $_ => "/etcdserverpb.KV/$_") } qw(Put Range Txn)), WATCH => '/etcdserverpb.Watch/Watch',
 	GRANT => '/etcdserverpb.Lease/LeaseGrant', KEEP_ALIVE => '/etcdserverpb.Lease/LeaseKeepAlive',
 	LOCK => '/v3lockpb.Lock/Lock', STATUS => '/etcdserverpb.Maintenance/Status',

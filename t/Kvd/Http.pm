@@ -29,8 +29,9 @@ use warnings;
 use IO::Socket::INET;
 use Socket qw(SOL_SOCKET SO_RCVBUF pack_sockaddr_in inet_aton);
 use Kvd::Access;
+use Kvd::Patience;
 
-use constant PATIENCE_S => 60;
+use constant PATIENCE_S => scaled_timeout(60);
 
 sub new
 {

@@ -21,6 +21,7 @@ use strict;
 use warnings;
 use Exporter 'import';
 use IO::Select;
+use Kvd::Patience;
 use Kvd::Redis;
 
 our @EXPORT = qw(loop_of run_loops);
@@ -39,7 +40,8 @@ sub run_loops
 	my @errors;
 	$_->{client}->send_bytes($_->{bytes}) for @loops;
 	while ($running->count) {
-		my @ready = $running->can_read(Kvd::Redis::PATIENCE_S) or die "no connection of the load gets an answer\n";
+		my @ready = $running->can_read(scaled_timeout(Kvd::Redis::PATIENCE_S))
+			or die "no connection of the load gets an answer\n";
 		for my $loop (map { $_->[1] } @ready) {
 			my $client = $loop->{client};
 			push @errors, grep {/\A-/} map { $client->answer } 1 .. $loop->{answers};

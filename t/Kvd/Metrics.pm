@@ -15,6 +15,7 @@ use strict;
 use warnings;
 use Exporter 'import';
 use IO::Socket::INET;
+use Kvd::Patience;
 
 our @EXPORT = qw(scrape metrics page);
 
@@ -22,7 +23,7 @@ our @EXPORT = qw(scrape metrics page);
 sub page
 {
 	my ($port, $path, $accept) = @_;
-	my $s = IO::Socket::INET->new(PeerAddr => '127.0.0.1', PeerPort => $port, Timeout => 20)
+	my $s = IO::Socket::INET->new(PeerAddr => '127.0.0.1', PeerPort => $port, Timeout => scaled_timeout(20))
 		or die "cannot connect: $@\n";
 	print $s "GET $path HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n",
 		(defined $accept ? "Accept: $accept\r\n" : ''), "\r\n";

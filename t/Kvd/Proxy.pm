@@ -111,7 +111,7 @@ sub ask
 	local $SIG{PIPE} = 'IGNORE';
 	print { $self->{to} } map({"$_\n"} @lines), "done\n";
 	local $SIG{ALRM} = sub { die "the proxy does not answer\n" };
-	alarm 20;
+	alarm Kvd::Test::scaled_timeout(20);
 	my $answer = readline $self->{from};
 	alarm 0;
 	die "the proxy has died\n" if !defined $answer;

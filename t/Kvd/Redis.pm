@@ -182,8 +182,8 @@ sub answer
 {
 	my ($self) = @_;
 	if ($self->skip_usual(1)) {
-		local $SIG{ALRM} = sub { die "no answer within " . PATIENCE_S . " s\n" };
-		alarm PATIENCE_S;
+		local $SIG{ALRM} = sub { die "no answer within " . scaled_timeout(PATIENCE_S) . " s\n" };
+		alarm scaled_timeout(PATIENCE_S);
 		my $whole = eval { $self->skip; 1 };
 		alarm 0;
 		die $@ if !$whole;

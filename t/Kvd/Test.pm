@@ -66,6 +66,11 @@ Calls CODE every 10 ms (sooner at first) until it is true, and returns that; die
 or a function that gives one. Tests wait for conditions, they never sleep and hope. In a long wait, a CODE that is
 expensive is called less often, down to every 100 ms, so that waiting takes little CPU time.
 
+=item scaled_timeout(SECONDS)
+
+SECONDS times C<KVD_PATIENCE>, for a suite's own timeout that is not under test. C<poll_until>, the waits for programs
+and nodes, and the clients apply that factor by themselves.
+
 =item keep_port()
 
 A port of the loopback that nobody else gets while the test runs, also when no server uses it.
@@ -107,10 +112,11 @@ use POSIX qw(:sys_wait_h);
 use Time::HiRes qw(time sleep clock_gettime CLOCK_MONOTONIC);
 use Kvd::Access;
 use Kvd::Client;
+use Kvd::Patience;
 use Kvd::Seeds;
 
 our @EXPORT = qw(poll_until seed say_why slurp spew kvd_bin test_dir run_command start_command
-	open_terminal keep_port change_members);
+	open_terminal keep_port change_members scaled_timeout);
 
 use constant RUN_S => 300; # whoever runs for longer never ends
 
@@ -175,7 +181,7 @@ sub poll_until
 		return $result if $result;
 		# There is a look after the time, however long this process was held up.
 		die 'waited in vain for ' . (ref $what ? $what->() : $what // 'a condition') . "\n"
-			if $asked > $began + ($seconds // 30);
+			if $asked > $began + scaled_timeout($seconds // 30);
 		sleep max($nap, min(3 * (now() - $asked), ($asked - $began) / 10, 0.1));
 		$nap = min($nap * 1.5, 0.01);
 	}
@@ -330,7 +336,7 @@ sub exit_code
 sub wait_for
 {
 	my ($pid, $seconds) = @_;
-	my $until = now() + $seconds;
+	my $until = now() + scaled_timeout($seconds);
 	my $nap = 0.001;
 	while (1) {
 		my $got = waitpid $pid, WNOHANG;
@@ -362,7 +368,8 @@ sub run_command
 	if (!defined $code) {
 		kill 'KILL', $pid;
 		waitpid $pid, 0;
-		die "@command did not end within " . ($o->{timeout} || RUN_S) . " s; it said: " . slurp("$stem.err") . "\n";
+		die "@command did not end within " . scaled_timeout($o->{timeout} || RUN_S) . " s; it said: "
+			. slurp("$stem.err") . "\n";
 	}
 	my %result = (code => $code, out => slurp("$stem.out"), err => slurp("$stem.err"));
 	unlink "$stem.in", "$stem.out", "$stem.err";
@@ -655,7 +662,7 @@ sub kvctl
 {
 	my ($self, @args) = @_;
 	my @o = ref $args[0] ? shift @args : ();
-	my $uri = 'kv://127.0.0.1:' . $self->port . "/$KVCTL_OPTIONS";
+	my $uri = 'kv://127.0.0.1:' . $self->port . '/' . $KVCTL_OPTIONS =~ s/\btimeout=\K(\d+)/scaled_timeout($1)/er;
 	my @where = $KVCTL_OPTIONS eq '' ? ('-p', $self->port) : ('-u', $uri);
 	return run_command(@o, Kvd::Access::under($self->port), kvd_bin('kvctl'), @where, @args);
 }

@@ -107,7 +107,7 @@ sub asked
 sub connection
 {
 	my ($self) = @_;
-	my $until = time + 90;
+	my $until = time + Kvd::Test::scaled_timeout(90);
 	while (!$self->{c}) {
 		my $port = ($self->{node}->pid_file)[1];
 		$self->{c} = eval { Kvd::Client->new(port => $port, timeout => 30, name => "writer $self->{no}") } if $port;
@@ -229,7 +229,7 @@ sub verify
 	my ($found, $n) = $self->look;
 	my @strange = $self->strange($found);
 	# ack=local is answered before the write can be read: such a key may be a moment late.
-	my $until = time + 20;
+	my $until = time + Kvd::Test::scaled_timeout(20);
 	my $last = 0;
 	while (@strange && !grep({ !$self->{weak}{$_} } @strange) && !$last) {
 		$last = time > $until; # there is a look after the time, however long this process was held up

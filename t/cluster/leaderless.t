@@ -48,7 +48,7 @@ sub outcome
 {
 	my ($socket) = @_;
 	my $got = '';
-	while (IO::Select->new($socket)->can_read(60)) {
+	while (IO::Select->new($socket)->can_read(scaled_timeout(60))) {
 		sysread $socket, $got, 1000, length $got or return 'closed';
 		return $1 if $got =~ /^(?!\+OK)(\S+)\s/m;
 	}

@@ -135,7 +135,7 @@ sub work
 				my @values;
 				my $done = eval {
 					local $SIG{ALRM} = sub { die "no answer\n" };
-					alarm 90;
+					alarm scaled_timeout(90);
 					@values = $use->{$what}->($what eq 'move' ? transfer() : ());
 					alarm 0;
 					1;

@@ -23,7 +23,7 @@ sub message
 {
 	my ($socket) = @_;
 	my $text = '';
-	ok(IO::Select->new($socket)->can_read(60), 'a message comes') or return {};
+	ok(IO::Select->new($socket)->can_read(scaled_timeout(60)), 'a message comes') or return {};
 	$socket->recv($text, 4096);
 	return { map { split /=/, $_, 2 } split /\n/, $text };
 }

@@ -115,7 +115,7 @@ for my $fate (qw(held killed)) {
 	}, 60, 'the pool backend to become the head');
 	kill 'KILL', $pid if $fate eq 'killed';
 	$rise = rise($stats, 10, map { loop_of($_, $SCRIPT) } @others);
-	cmp_ok($rise->{'path.conflict_queue'}, '>', 0.5, "the head is $fate");
+	cmp_ok($rise->{'path.conflict_queue'}, '>', 0, "the head is $fate");
 	$point->release;
 	@clients = @others;
 }

@@ -14,6 +14,7 @@ use lib "$FindBin::Bin/..";
 use Kvd::Etcd;
 use Kvd::H2;
 use Kvd::Redis;
+use Kvd::StopPoint;
 use Kvd::Test;
 
 plan skip_all => 'kvd is built without Lua' if !has_lua();
@@ -34,11 +35,12 @@ my %writes = (set => [qw(SET z:set 1)], push => [qw(RPUSH z:push 1)], late => [q
 my %writer = map { $_ => Kvd::Redis->new($node->port) } keys %writes;
 my %id = map { $_ => $writer{$_}->call(qw(CLIENT ID)) } keys %writes;
 my $before = runs();
+my $has_read = Kvd::StopPoint->new(transaction => 'any');
 $owner->send_bytes(Kvd::Redis::encoded('EVAL',
 	$SPIN . "spin(#redis.call('keys', 'z:*') == 0 and 3000 or 50000) redis.call('set', 'out', 1)", 0));
-poll_until(sub { runs() == $before + 1 }, 60, 'the first run');
-select undef, undef, undef, 0.3;
+$has_read->wait_held;
 $c->call(qw(SET z:conflict 1));
+$has_read->release;
 poll_until(sub { runs() == $before + 2 }, 60, 'the second run');
 
 $writer{$_}->send_bytes(Kvd::Redis::encoded(@{ $writes{$_} })) for keys %writes;

@@ -99,9 +99,9 @@ END
 	my @ids = map { $_->call(qw(CLIENT ID)) } $idle, $deaf;
 	$admin->call(qw(SET large), 'x' x 1e6);
 	$deaf->send_bytes(Kvd::Redis::encoded(qw(GET large)) x 100);
-	IO::Select->new($deaf->socket)->can_read(60);
+	IO::Select->new($deaf->socket)->can_read(scaled_timeout(60));
 	is($admin->call(qw(CLIENT KILL ID), $_), 1, 'CLIENT KILL') for @ids;
-	ok(IO::Select->new($idle->socket)->can_read(20) && !sysread($idle->socket, my $byte, 1),
+	ok(IO::Select->new($idle->socket)->can_read(scaled_timeout(20)) && !sysread($idle->socket, my $byte, 1),
 		'... closes a connection that sends nothing');
 	ok(eval { poll_until(sub { !grep { is_listed($admin, $_) } @ids }, 20) }, '... and frees one that reads nothing');
 	is(client($leader)->call('PING'), 'PONG', '... but not the next one');

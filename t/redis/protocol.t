@@ -41,7 +41,7 @@ sub all_of
 	$s->flush;
 	shutdown $s, 1 if !$left;
 	local $SIG{ALRM} = sub { die "the connection does not end\n" };
-	alarm 60;
+	alarm scaled_timeout(60);
 	my $all = do { local $/; <$s> };
 	alarm 0;
 	return defined $all ? $all : '';

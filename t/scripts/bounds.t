@@ -13,6 +13,7 @@ use IO::Select;
 use lib "$FindBin::Bin/..";
 use Kvd::Test;
 use Kvd::Redis;
+use Kvd::StopPoint;
 
 plan skip_all => 'kvd is built without Lua' if !has_lua();
 my $node = Kvd::Test->new('main')->init(script_timeout => '60s')->start;
@@ -35,16 +36,16 @@ my $many = "for i = 1, 70000 do redis.call('del', 'absent' .. i) end ";
 is($c->call('EVAL', $many . "return redis.call('set', 'done', 1)", 0), 'OK', '70,000 absent keys and one write');
 my $checked = $c->call(qw(SCRIPT LOAD), $many . <<'LUA');
 local seen = redis.call('get', 'late')
-local stop = redis.call('time')[1] + (seen and 0 or 2)
-repeat until redis.call('time')[1] + 0 >= stop
 redis.call('set', 'copy', seen or 'nothing')
 LUA
 my $other = connection();
+my $has_read = Kvd::StopPoint->new(transaction => 'any');
 $c->send_bytes(Kvd::Redis::encoded('EVALSHA', $checked, 0));
-select undef, undef, undef, 0.5;
-my $before = value_of(($other->ask([qw(SET late 1)], [qw(GET copy)]))[1]);    # undef: the script comes after this write
+$has_read->wait_held;
+$other->call(qw(SET late 1));
+$has_read->release;
 $c->answer;
-is($c->call(qw(GET copy)), $before // 1, '... and they are still checked');
+is($c->call(qw(GET copy)), 1, '... and they are still checked');
 like($c->call('EVAL', "for i = 1, 65537 do redis.call('set', 'k' .. i, 1) end", 0),
 	qr/\AERR a transaction writes at most 65536 keys/, 'writes are limited');
 
@@ -64,7 +65,7 @@ for my $way (sort keys %ways) {
 		my $last = pop @requests;
 		$victim->ask(@requests);
 		$victim->send_bytes(Kvd::Redis::encoded(@$last));
-		select undef, undef, undef, 0.2;
+		poll_until(sub { $c->call(qw(CLIENT LIST ID), $id) =~ / cmd=$last->[0] /i }, 60, "$way to begin");
 		$end eq 'CLIENT KILL' ? $c->call(qw(CLIENT KILL ID), $id) : close $victim->socket;
 		ok(eval { poll_until(sub { $c->call(qw(CLIENT LIST)) !~ /\bid=$id / }, 20) }, "$end ends $way");
 	}

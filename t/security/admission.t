@@ -55,7 +55,7 @@ my $began = time;
 my @answers = map { push @held, Kvd::Redis->new($node->port); says($held[-1], qw(GET app:1)) } 1 .. 64;
 is(scalar(grep {/\A-NOAUTH /} @answers), 64, 'all connections talk, and never log in');
 is(says(Kvd::Redis->new($node->port), @login), '+OK', '... a user still gets in');
-my ($gone) = IO::Select->new(map { $_->socket } @held)->can_read(60);
+my ($gone) = IO::Select->new(map { $_->socket } @held)->can_read(scaled_timeout(60));
 like(scalar readline $gone, qr/\A-ERR max number of clients reached: .*at most 16 may wait, 8 from one address/,
 	'... and the one that made room is told the limit');
 @held = ();

@@ -250,7 +250,8 @@ is($setter->config(set => 'login_timeout=1s')->{status}, 'OK', 'a short login_ti
 $c = IO::Socket::INET->new(PeerAddr => '127.0.0.1', PeerPort => $port) or die "connect: $!\n";
 select undef, undef, undef, 0.2; # if no backend takes it meanwhile, a new one will
 kill 'CONT', $node->pid;
-ok(IO::Select->new($c)->can_read(60) && !sysread($c, my $byte, 1), '... holds for the next client');
+ok(IO::Select->new($c)->can_read(scaled_timeout(60)) && !sysread($c, my $byte, 1),
+	'... holds for the next client');
 undef $setter;
 $c = $node->client;
 ok(!defined $c->receive, 'who does not log in is left after login_timeout');
