@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "backend/activity.h"
+#include "backend/attempt.h"
 #include "backend/counters.h"
 #include "common/figure.h"
 #include "common/process_local.h"
@@ -76,10 +77,31 @@ count_command(int command)
 	my_client->time.commands[command]++;
 }
 
+/* AttemptCounter */
+static void
+add_commands(uint32_t command, uint64_t n)
+{
+	figure_add(&all[my_slot_no].command[command], n);
+	my_client->time.commands[command] += n;
+}
+
+void
+count_inner_command(int command)
+{
+	attempt_count(add_commands, (uint32_t) command, 1);
+}
+
+/* AttemptCounter */
+static void
+add_errors(uint32_t code, uint64_t n)
+{
+	figure_add(&all[my_slot_no].error[code], n);
+}
+
 void
 count_error(Status code)
 {
-	figure_add(&all[my_slot_no].error[(unsigned) code < STATUS_SLOTS ? code : 0], 1);
+	attempt_count(add_errors, (unsigned) code < STATUS_SLOTS ? code : 0, 1);
 }
 
 void

@@ -69,7 +69,8 @@ try_here(HttpClient *k, const HttpJob *job)
 	if (!client_is_interrupted(c))
 		return st == ST_OK ? follow(k, job) : st;
 	c->out.len = mark;
-	c->put_back = k->router.pending = false;
+	(void) client_take_put_back(c);
+	k->router.pending = false;
 	if (client_is_parked(c))
 		return ST_BUSY;
 	if (k->trip.lacks_backend)

@@ -319,9 +319,8 @@ run_route(HttpClient *k, const HttpHead *h, const Route *r)
 	if (!k->client.pooled || (!job.borrows && !k->trip.under_way)) {
 		Status st = job.serve(k, h);
 
-		if (!k->client.put_back)
+		if (!client_take_put_back(&k->client))
 			return st;
-		k->client.put_back = false;
 	}
 	job.borrows = true;
 	return http_pool_serve(k, &job);

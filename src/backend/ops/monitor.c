@@ -6,6 +6,7 @@
  */
 #include "backend/monitor.h"
 
+#include "backend/attempt.h"
 #include "backend/park.h"
 #include "backend/slow_log.h"
 #include "common/coding.h"
@@ -16,8 +17,6 @@
 #define RECORD_ALIGN 32
 /* No word is cut below this length to make room for later ones. */
 #define WORD_LEAST 128
-/* An attempt that shows more than this does not wait for its end. */
-#define ATTEMPT_BYTES (RING_BYTES / 4)
 #define LEASE_NS (3 * SECOND_NS)
 /* A record that is not whole after this time is given up: its writer was killed or stopped. */
 #define STUCK_NS SECOND_NS
@@ -42,10 +41,6 @@ typedef struct Ring {
 } Ring;
 
 static Ring *ring;
-
-/* The records of the attempt of a transaction that runs. */
-static Buf held;
-static int attempts;
 
 size_t
 monitor_shmem_size(void)
@@ -138,26 +133,6 @@ word_max_of(const Slice *words, size_t n, size_t room)
 	return WORD_LEAST;
 }
 
-static void
-publish_held(void)
-{
-	Head h;
-
-	for (size_t at = 0; at < held.len; at += h.len) {
-		memcpy(&h, held.data + at, sizeof h);
-		publish(held.data + at, h.len);
-	}
-	buf_clear(&held);
-}
-
-static bool
-hold(const uint8_t *record, size_t len)
-{
-	if (attempts == 1 && held.len > ATTEMPT_BYTES)
-		publish_held();
-	return attempts > 0 && buf_append(&held, record, len) == ST_OK;
-}
-
 void
 monitor_show(const RequestNote *note, const Slice *words, size_t n, bool from_script)
 {
@@ -181,26 +156,7 @@ monitor_show(const RequestNote *note, const Slice *words, size_t n, bool from_sc
 	for (size_t i = 0; i < n && put_word(record, &h, words[i]); i++)
 		continue;
 	memcpy(record, &h, sizeof h);
-	if (!hold(record, h.len))
-		publish(record, h.len);
-}
-
-size_t
-monitor_begin_attempt(void)
-{
-	attempts++;
-	return held.len;
-}
-
-void
-monitor_end_attempt(size_t mark, bool is_repeated)
-{
-	if (is_repeated || client_is_interrupted(my_client))
-		held.len = mark;
-	if (--attempts > 0 || held.cap == 0)
-		return;
-	publish_held();
-	buf_free(&held);
+	attempt_record(publish, record, h.len);
 }
 
 /* ---- readers */

@@ -5,6 +5,7 @@
  * Where that is not possible, conditions in the log decide. That is always right, but the key's next writer has to wait
  * for the sync. A body that has walked a range always writes that way, and its ranges are checked (txn_ranges.h).
  */
+#include "backend/attempt.h"
 #include "backend/conflict_queue.h"
 #include "backend/joining.h"
 #include "ipc/shortcut.h"
@@ -588,8 +589,9 @@ run_all(Client *c, Run *r)
 	r->exact = c->pooled; /* it cannot wait for a sum that only the log knows */
 	r->asked_ms = c->pooled ? op_wait_of(c)->time_ms : 0;
 	for (int runs = 0; again && st == ST_OK && runs < TXN_RUNS_MAX; runs += !ranges_have_turn(&r->ranges)) {
-		size_t shown = monitor_begin_attempt();
+		Attempt attempt;
 
+		attempt_begin(&attempt);
 		c->out.len = mark;
 		r->met_conflict = false;
 		if (!c->pooled && !r->is_read && (runs == 0 || !r->met_expiry))
@@ -604,7 +606,7 @@ run_all(Client *c, Run *r)
 			st = confirm_reads(c, r, st, &again);
 		if (c->pooled && !r->is_read)
 			note_pooled_attempt(c, r, st, again);
-		monitor_end_attempt(shown, again || client_is_interrupted(c));
+		attempt_end(&attempt, !again && !client_is_interrupted(c));
 		if (again && st == ST_OK)
 			st = may_repeat(c, r);
 	}

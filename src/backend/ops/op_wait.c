@@ -90,7 +90,7 @@ op_retry_cold(Client *c)
 	if (!cold || !shortcut_is_on(SHORTCUT_COLD_RETRY) || audit_keys_on() || w->retries++ >= COLD_RETRIES_MAX)
 		return false;
 	shortcut_count(SHORTCUT_COLD_RETRY);
-	c->put_back = false;
+	(void) client_take_put_back(c);
 	(void) op_park(c, (Park){ .on = PARK_ITERATION, .spent = SPENT_DISK });
 	return true;
 }

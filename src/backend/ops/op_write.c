@@ -630,8 +630,7 @@ write_run(Client *c, bool last, bool followed)
 	run->begun = true;
 	st = write_parts(c, &how);
 	held_release_versions(c);
-	if (c->put_back) {
-		c->put_back = false;
+	if (client_take_put_back(c)) {
 		KV_TRY(op_held_answer(c));
 		st = client_put_back(c);
 	}

@@ -2,6 +2,7 @@
  * resp_access.c - keys as commands see them: in the client's database, read at the snapshot of the pipeline, written
  * with its other writes.
  */
+#include "backend/attempt.h"
 #include "backend/joining.h"
 #include "common/config.h"
 #include "backend/work.h"
@@ -466,6 +467,20 @@ refuse_write(RespClient *k, const WriteOutcome *o, RespSays says)
 	return st;
 }
 
+/* The failure is that of an earlier request, so it counts whatever becomes of the present attempt. */
+static Status
+refuse_earlier_write(RespClient *k, const WriteOutcome *o, RespSays says)
+{
+	Attempt a;
+	Status st;
+
+	attempt_begin(&a);
+	st = refuse_write(k, o, says);
+	attempt_keep();
+	attempt_end(&a, true);
+	return st;
+}
+
 static Status
 answer_outcome(RespClient *k, const WriteOutcome *o, RespSays says)
 {
@@ -474,7 +489,7 @@ answer_outcome(RespClient *k, const WriteOutcome *o, RespSays says)
 	if (says == RESP_ONE_OR_ZERO && (o->status == ST_OK || is_condition(o->status)))
 		return resp_int(k, o->status == ST_OK);
 	if (o->status != ST_OK)
-		return refuse_write(k, o, says);
+		return k->txn != NULL ? refuse_write(k, o, says) : refuse_earlier_write(k, o, says);
 	if (says == RESP_AS_HELD)
 		return buf_append_slice(&k->client.out, o->answer);
 	if (says == RESP_RECEIVERS)

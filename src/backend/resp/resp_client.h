@@ -60,6 +60,17 @@ typedef struct SlotGuess {
 	uint8_t *used;        /* a bit for each slot; NULL: it has used none */
 } SlotGuess;
 
+/* What is known of requests that may run again. Each field is an offset into the input, and 0 in a new batch. */
+typedef struct RespBatch {
+	size_t admitted_until;  /* requests up to here are admitted: resp_admit.h */
+	size_t caching_end;     /* CLIENT CACHING applies to the request that ends here */
+	size_t put_back_at;     /* Router.borrows applies to the request that begins here */
+	size_t alone_until;     /* requests up to here are not joined: resp_join.h */
+	size_t forecast_until;  /* requests up to here have been in a forecast: resp_forecast.c */
+	size_t forwards_until;  /* a MULTI that ends here is being forwarded whole */
+	size_t unspanned_until; /* the request that ends here has met a shard that takes no parts */
+} RespBatch;
+
 /* A client, and what only this protocol has to know of it. */
 typedef struct RespClient {
 	Client client; /* comes first: resp_client() */
@@ -94,14 +105,9 @@ typedef struct RespClient {
 	size_t read_bytes;     /* that were looked up since the read was last renewed */
 	Buf held;              /* an answer that waits for those of earlier writes */
 	size_t request_at;     /* the present request begins here in the input */
-	size_t alone_until;    /* requests up to here in the input are not joined: resp_join.h */
-	size_t forecast_until; /* requests up to here have been in a forecast: resp_forecast.c */
-	size_t counted_until,
-		shown_until;        /* requests up to here run again, and statistics and MONITOR have them */
-	size_t forwards_until;  /* a MULTI that ends here in the input is being forwarded whole */
-	size_t unspanned_until; /* the request that ends here has met a shard that takes no parts */
-	bool is_part;           /* the present request came in KVD PART: resp_part.h */
-	bool sender_is_plain;   /* of a linked client: resp_kind.h */
+	RespBatch batch;
+	bool is_part;         /* the present request came in KVD PART: resp_part.h */
+	bool sender_is_plain; /* of a linked client: resp_kind.h */
 	uint16_t
 		script_shard; /* a script that names no key has begun with a key of this other shard; 0: not so */
 	bool mutes;       /* the answer that is due is not wanted: CLIENT REPLY */

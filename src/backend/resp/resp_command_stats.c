@@ -7,6 +7,7 @@
  */
 #include <stdatomic.h>
 
+#include "backend/attempt.h"
 #include "common/hash.h"
 #include "ipc/procslot.h"
 #include "ipc/stopwatch.h"
@@ -20,7 +21,7 @@
 #define SAMPLE 64
 
 typedef struct Row {
-	_Atomic uint64_t ticks, failed, rejected, repeated;
+	_Atomic uint64_t ticks, failed, rejected;
 	_Atomic uint64_t bucket[RESP_STATS_BUCKETS];
 } Row;
 
@@ -71,28 +72,56 @@ resp_stats_count(uint32_t row, uint32_t calls)
 	return (uint32_t) (before % SAMPLE + calls) / SAMPLE * SAMPLE;
 }
 
+/* The next four functions are AttemptCounters. */
+static void
+add_calls(uint32_t row, uint64_t n)
+{
+	(void) resp_stats_count(row, (uint32_t) n);
+}
+
+static void
+add_ticks(uint32_t row, uint64_t n)
+{
+	atomic_fetch_add_explicit(&stats->row[row].ticks, n, memory_order_relaxed);
+}
+
+static void
+add_to_bucket(uint32_t bucket_and_row, uint64_t n)
+{
+	atomic_fetch_add_explicit(&stats->row[bucket_and_row % ROWS].bucket[bucket_and_row / ROWS], n,
+							  memory_order_relaxed);
+}
+
+static void
+add_failures(uint32_t rejected_and_row, uint64_t n)
+{
+	Row *r = &stats->row[rejected_and_row % ROWS];
+
+	atomic_fetch_add(rejected_and_row >= ROWS ? &r->rejected : &r->failed, n);
+}
+
+void
+resp_stats_count_inner(uint32_t row)
+{
+	attempt_count(add_calls, row, 1);
+}
+
 void
 resp_stats_time(uint32_t row, uint64_t ticks, uint32_t calls)
 {
 	uint64_t us = calls > 0 ? ticks_to_us(ticks / calls) : 0;
-	size_t bucket = 0;
+	uint32_t bucket = 0;
 
 	while (bucket < RESP_STATS_BUCKETS - 1 && us > UINT64_C(1) << bucket)
 		bucket++;
-	atomic_fetch_add_explicit(&stats->row[row].ticks, ticks, memory_order_relaxed);
-	atomic_fetch_add_explicit(&stats->row[row].bucket[bucket], calls, memory_order_relaxed);
+	attempt_count(add_ticks, row, ticks);
+	attempt_count(add_to_bucket, bucket * ROWS + row, calls);
 }
 
 void
 resp_stats_count_failure(uint32_t row, bool rejected)
 {
-	atomic_fetch_add(rejected ? &stats->row[row].rejected : &stats->row[row].failed, 1);
-}
-
-void
-resp_stats_count_repeated(uint32_t row)
-{
-	atomic_fetch_add(&stats->row[row].repeated, 1);
+	attempt_count(add_failures, rejected ? ROWS + row : row, 1);
 }
 
 void
@@ -106,7 +135,6 @@ resp_command_stats_reset(void)
 		atomic_store(&r->ticks, 0);
 		atomic_store(&r->failed, 0);
 		atomic_store(&r->rejected, 0);
-		atomic_store(&r->repeated, 0);
 		for (size_t bucket = 0; bucket < RESP_STATS_BUCKETS; bucket++)
 			atomic_store(&r->bucket[bucket], 0);
 	}
@@ -117,7 +145,7 @@ resp_stats_next(uint32_t *row, RespCommandStats *out)
 {
 	while (++*row < ROWS) {
 		const Row *r = &stats->row[*row];
-		uint64_t counted = 0, not_run;
+		uint64_t counted = 0;
 
 		for (size_t stripe = 0; stripe < STRIPES; stripe++)
 			counted += atomic_load(&stats->calls[stripe][*row]);
@@ -127,8 +155,7 @@ resp_stats_next(uint32_t *row, RespCommandStats *out)
 								   .us = ticks_to_us(atomic_load(&r->ticks)),
 								   .failed = atomic_load(&r->failed),
 								   .rejected = atomic_load(&r->rejected) };
-		not_run = out->rejected + atomic_load(&r->repeated);
-		out->calls = counted > not_run ? counted - not_run : 0;
+		out->calls = counted > out->rejected ? counted - out->rejected : 0;
 		for (size_t i = 0; i < RESP_STATS_BUCKETS; i++) {
 			out->bucket[i] = atomic_load(&r->bucket[i]);
 			out->timed += out->bucket[i];

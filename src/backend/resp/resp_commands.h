@@ -49,6 +49,11 @@
 #define RESP_ALL_DATABASES (1 << 29) /* FLUSHALL */
 #define RESP_INSPECTS (1 << 30)      /* it asks what a key is, which does not end the key's idle time */
 
+/* A node sends it to one particular shard, so neither its client's database nor a move sends it elsewhere. */
+#define RESP_ADDRESSED (INT64_C(1) << 31)
+/* It reads or changes its connection, so it means nothing at the other end of a link, and is refused there. */
+#define RESP_OF_CONNECTION (INT64_C(1) << 32)
+
 /* At a full quota (WhenFull in storage/submit.h). Without one of these flags, a command may not add a byte. */
 #define RESP_UPDATES (1 << 20) /* it counts, or keeps track of data that exists */
 #define RESP_MOVES (2 << 20)   /* it adds what it removes elsewhere */
@@ -78,7 +83,7 @@ typedef struct RespCommand {
 	const char *name; /* in lower case */
 	RespHandler run;
 	int arity; /* arguments with the name; -n: at least n */
-	int flags;
+	int64_t flags;
 	Access access; /* the permission that it needs */
 	RespKeyPlaces keys;
 	int counts;         /* as which command of common/proto.h STATS counts it */

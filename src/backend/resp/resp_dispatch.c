@@ -18,6 +18,7 @@
 #include "common/config.h"
 #include "ipc/shortcut.h"
 #include "port/clock.h"
+#include "resp_admit.h"
 #include "resp_answer.h"
 #include "blocking/resp_block.h"
 #include "resp_collection.h"
@@ -70,16 +71,6 @@ refuse_subcommand(RespClient *k, const RespRequest *r)
 	return resp_error(k, "ERR unknown subcommand '%.*s'. Try %s HELP.", RESP_SHOWN(r->arg[1]), name);
 }
 
-/* Does the client have to log in first? It may end the read that is open. */
-static bool
-lacks_login(RespClient *k)
-{
-	if (identity()->login != LOGIN_NONE || (my_client->rights.all != 0 && rights_are_fresh()))
-		return false;
-	op_end_read(&k->client);
-	return users_ask_login(identity());
-}
-
 /* The command, or NULL after an answer. */
 static Status
 find_command(RespClient *k, RespRequest *r)
@@ -97,7 +88,7 @@ find_command(RespClient *k, RespRequest *r)
 		c = resp_find_sub(parent, r->arg[1]);
 		if (c == NULL && resp_is_word(r->arg[1], "help")) {
 			KV_TRY(resp_commit(k));
-			return lacks_login(k) ? resp_refuse(k, users_refuse()) : resp_help(k, parent);
+			return resp_lacks_login(k) ? resp_refuse(k, users_refuse()) : resp_help(k, parent);
 		}
 		if (c == NULL)
 			return refuse_subcommand(k, r);
@@ -210,7 +201,7 @@ route(RespClient *k, const RespRequest *r, bool *taken)
 	if ((r->command->flags & RESP_QUEUES) != 0 &&
 		(place = resp_place_of_whole_multi(k, &end)) != ROUTE_HERE) {
 		KV_TRY(resp_forward(k, r, place));
-		k->forwards_until = end;
+		k->batch.forwards_until = end;
 		return ST_OK;
 	}
 	if (shards && resp_multi_follows_keys(k, r))
@@ -245,25 +236,6 @@ route(RespClient *k, const RespRequest *r, bool *taken)
 	return resp_forward(k, r, place);
 }
 
-/* A MULTI that was opened before a login became necessary does not survive this. */
-static Status
-refuse_without_login(RespClient *k, const RespRequest *r)
-{
-	KV_TRY(resp_commit(k));
-	resp_queue_spoil(k);
-	if (resp_command_is(r->command, "exec") || resp_command_is(r->command, "discard"))
-		resp_multi_end(k);
-	return resp_refuse(k, users_refuse());
-}
-
-static Status
-refuse_without_database(RespClient *k)
-{
-	KV_TRY(resp_commit(k));
-	resp_queue_spoil(k);
-	return resp_select_refuse(k);
-}
-
 static Status
 refuse_debugging(RespClient *k)
 {
@@ -273,21 +245,10 @@ refuse_debugging(RespClient *k)
 						 "scripts, whose writes then take effect");
 }
 
-static inline void
-show(RespClient *k, const RespRequest *r)
-{
-	if (k->request_at < k->shown_until)
-		return;
-	k->shown_until = k->client.in_at;
-	if (monitor_wants())
-		resp_timing_show(k, r, false);
-}
-
 /* A request of a MULTI that is forwarded whole. The other node checks it. */
 static Status
 forward_queued(RespClient *k, RespRequest *r)
 {
-	show(k, r);
 	resp_script_prepare(r);
 	return resp_forward(k, r, route_gathers_for(&k->router));
 }
@@ -309,67 +270,70 @@ refuse_lost(RespClient *k, const RespCommand *c)
 	return resp_refuse(k, route_check_lost(&k->router, (c->flags & RESP_READ) == 0));
 }
 
+/* This part of a request may repeat. refusal: of resp_admit(). */
 static Status
-dispatch(RespClient *k)
+attempt(RespClient *k, RespRequest *r, RespHandler refusal)
 {
-	RespRequest r;
 	bool taken;
 
-	r.arg = resp_args(&k->parser, &r.n);
-	if (k->continues != NULL) {
-		r.command = k->continued;
-		resp_timing_resume(k, r.command);
-		return resp_continue_with(k, &r, k->continues);
-	}
-	KV_TRY(find_command(k, &r));
-	if (r.command == NULL) {
-		resp_queue_spoil(k);
-		return ST_OK;
-	}
-	k->may_be_slow = (r.command->flags & (RESP_FAST | RESP_WRITE)) == 0;
-	if (k->request_at >= k->counted_until) {
-		k->counted_until = k->client.in_at;
-		count_command(r.command->counts);
-		activity_requests(r.command->name, !k->called); /* a call is one request of its own protocol */
-		resp_timing_begin(k, r.command);
-	} else {
-		resp_timing_resume(k, r.command);
-	}
-	if (k->request_at < k->forwards_until)
-		return forward_queued(k, &r);
-	if (k->request_at < k->router.lost_until && was_sent(k, r.command))
-		return refuse_lost(k, r.command);
-	if (route_is_asking(&k->router)) /* it has passed the checks, and may have taken effect */
-		return resp_run(k, &r);
-	if (k->needs_proof && !k->node.proved && !resp_command_is(r.command, "kvd|auth") &&
-		!resp_command_is(r.command, "kvd|passed"))
-		return resp_refuse_closed(k);
-	if ((r.command->flags & RESP_BEFORE_LOGIN) == 0 && lacks_login(k))
-		return refuse_without_login(k, &r);
-	if ((r.command->flags & RESP_BEFORE_LOGIN) == 0 && resp_login_has_ended(k))
-		return resp_close_for_login(k);
-	if (resp_only_listens(k) && !resp_listener_may(&r))
-		return resp_refuse_listener(k, &r);
-	if (resp_select_forbids(k, r.command))
-		return refuse_without_database(k);
-	show(k, &r);
-	if (!resp_script_admit(k, &r))
+	if (k->continues != NULL)
+		return resp_continue_with(k, r, k->continues);
+	if (k->request_at < k->batch.forwards_until)
+		return forward_queued(k, r);
+	if (k->request_at < k->router.lost_until && was_sent(k, r->command))
+		return refuse_lost(k, r->command);
+	if (route_is_asking(&k->router))
+		return resp_run(k, r);
+	if (refusal != NULL)
+		return refusal(k, r);
+	if (!resp_script_admit(k, r))
 		return refuse_debugging(k);
 	if (resp_may_be_paused())
-		KV_TRY(resp_pause_wait(k, &r));
+		KV_TRY(resp_pause_wait(k, r));
 	if (k->tracking != NULL)
-		KV_TRY(resp_tracking_request(k, &r));
-	if ((r.command->flags & RESP_LEADER) != 0 && resp_early_is_asked(k, &r))
-		return k->client.pooled ? resp_forward(k, &r, ROUTE_BORROWED) : resp_early_wait(k, &r);
+		KV_TRY(resp_tracking_request(k, r));
+	if ((r->command->flags & RESP_LEADER) != 0 && resp_early_is_asked(k, r))
+		return k->client.pooled ? resp_forward(k, r, ROUTE_BORROWED) : resp_early_wait(k, r);
 	if (!route_all_here() || k->router.borrows || route_gathers(&k->router) ||
-		(r.command->flags & RESP_BORROWS) != 0) {
-		KV_TRY(route(k, &r, &taken));
+		(r->command->flags & RESP_BORROWS) != 0) {
+		KV_TRY(route(k, r, &taken));
 		if (taken)
 			return ST_OK;
 	}
 	if (route_gathers(&k->router))
 		KV_TRY(resp_commit(k));
-	return resp_run(k, &r);
+	return resp_run(k, r);
+}
+
+/* Will the present request run again from its beginning? */
+static inline bool
+is_abandoned(const RespClient *k)
+{
+	return k->router.rewinds ||
+		   (client_is_interrupted(&k->client) && k->continues == NULL && k->request_at < k->client.in_at);
+}
+
+static Status
+dispatch(RespClient *k)
+{
+	RespRequest r = { .command = k->continued };
+	RespHandler refusal;
+	Attempt a;
+	Status st;
+
+	r.arg = resp_args(&k->parser, &r.n);
+	if (k->continues == NULL)
+		KV_TRY(find_command(k, &r));
+	if (r.command == NULL) {
+		resp_queue_spoil(k);
+		return ST_OK;
+	}
+	k->may_be_slow = (r.command->flags & (RESP_FAST | RESP_WRITE)) == 0;
+	refusal = resp_admit(k, &r);
+	resp_attempt_begin(&a);
+	st = attempt(k, &r, refusal);
+	resp_attempt_end(&a, !is_abandoned(k));
+	return st;
 }
 
 /* Is the request SUBSCRIBE or one of its like? Their confirmations are pushes, and no answers. */
@@ -519,7 +483,7 @@ answer_gets_twice(RespClient *k, GetRun *run)
 	st = answer_gets(k, run, resp_begin_read(k));
 	if (client_is_interrupted(c) ||
 		(c->pooled && c->reading && c->snapshot.time_behind)) { /* each runs by itself */
-		c->put_back = false;
+		(void) client_take_put_back(c);
 		op_end_read(c);
 		c->out.len = mark;
 		run->answered = 0;
@@ -528,6 +492,7 @@ answer_gets_twice(RespClient *k, GetRun *run)
 	KV_TRY(st);
 	if (!op_read_again(c, mark, &st))
 		return ST_OK;
+	attempt_discard();
 	return answer_gets(k, run, st == ST_OK ? resp_begin_read(k) : st);
 }
 
@@ -547,10 +512,12 @@ get_run(RespClient *k, bool *taken)
 	Client *c = &k->client;
 	size_t end = c->in_at, used;
 	GetRun run;
+	uint32_t admitted = 0;
+	Attempt a;
 	Slice last;
 	Status st;
 
-	if (c->in_at < k->alone_until)
+	if (c->in_at < k->batch.alone_until)
 		return ST_OK;
 	run.n = run.answered = 0;
 	while (run.n < KVSTORE_BATCH_MAX &&
@@ -560,8 +527,8 @@ get_run(RespClient *k, bool *taken)
 		end += used;
 	}
 	if (run.n > 1 && end < c->in.len && op_writes_wait(c) && shortcut_is_on(SHORTCUT_MIX))
-		k->alone_until = end; /* each reads the tail of the log, so that later writes share the sync */
-	*taken = run.n > 1 && c->in_at >= k->alone_until && shortcut_is_on(SHORTCUT_GET_RUN) &&
+		k->batch.alone_until = end; /* each reads the tail of the log, so that later writes share the sync */
+	*taken = run.n > 1 && c->in_at >= k->batch.alone_until && shortcut_is_on(SHORTCUT_GET_RUN) &&
 			 !slow_wants_each() && !resp_login_has_ended(k);
 	if (!*taken)
 		return ST_OK;
@@ -569,17 +536,19 @@ get_run(RespClient *k, bool *taken)
 	KV_TRY(resp_commit(k)); /* before any byte is overwritten: it may have the requests read again */
 	for (int i = 0; i < run.n; i++)
 		run.key[i] = resp_internal(k, run.key[i]);
-	resp_lookups_hold();
+	resp_attempt_begin(&a);
 	st = answer_gets_twice(k, &run);
-	resp_lookups_release(run.answered > 0 && !client_is_parked(c));
+	resp_attempt_end(&a, run.answered > 0 && !client_is_parked(c));
 	KV_TRY(st);
 	if (run.answered == 0 || client_is_parked(c)) {
 		put_back(&run);
-		k->alone_until = client_is_parked(c) ? 0 : end;
+		k->batch.alone_until = client_is_parked(c) ? 0 : end;
 		return ST_OK;
 	}
-	resp_timing_gets(k, op_key_given(run.key[0]), (uint32_t) run.answered);
-	activity_requests("get", k->called ? 0 : (uint64_t) run.answered);
+	for (int i = 0; i < run.answered; i++)
+		admitted += resp_admit_through(k, run.key[i]);
+	resp_timing_gets(k, op_key_given(run.key[0]), (uint32_t) run.answered, admitted);
+	activity_requests("get", k->called ? 0 : admitted);
 	last = run.key[run.answered - 1];
 	c->in_at = (size_t) (last.data + last.len + 2 - c->in.data);
 	if (shard_is_hashed())
@@ -614,6 +583,16 @@ refuse_size(RespClient *k)
 	return resp_error(k, "ERR %s", why);
 }
 
+/* Nothing of the request before applies to this one, however that has ended. */
+static inline void
+begin_request(RespClient *k)
+{
+	k->request_at = k->client.in_at;
+	k->answered = k->client.out.len;
+	k->router.borrows &= k->request_at == k->batch.put_back_at;
+	k->is_part = false;
+}
+
 /* The next request. False: wait for more. */
 static bool
 next_request(RespClient *k, Status *st)
@@ -625,9 +604,7 @@ next_request(RespClient *k, Status *st)
 
 	if (k->timing.command != NULL)
 		resp_timing_end(k, false);
-	k->request_at = c->in_at;
-	k->answered = c->out.len;
-	k->is_part = false;
+	begin_request(k);
 	if (c->run.ops == 0 && !route_gathers(&k->router))
 		route_mark(&k->router, c->in_at, c->out.len);
 	if (!resp_coming(&k->parser) && !resp_queueing(k) && k->reply == REPLY_ON && !c->subscribed &&
@@ -648,14 +625,12 @@ next_request(RespClient *k, Status *st)
 		return false;
 	}
 	c->request_since_ns = 0;
-	resp_lookups_hold();
 	if (found == RESP_REQUEST)
 		*st = k->reply == REPLY_ON ? dispatch(k) : dispatch_silently(k);
 	else if (found == RESP_BROKEN)
 		*st = refuse_bytes(k);
 	else if (found == RESP_REFUSED)
 		*st = refuse_size(k);
-	resp_lookups_release(!client_is_interrupted(c) && !k->router.rewinds);
 	return true;
 }
 
@@ -669,7 +644,7 @@ flush(RespClient *k)
 	if (k->called && k->client.out.len > KV_FRAME_MAX && k->client.in_at < k->client.in.len)
 		return status_fail(ST_BATCH_TOO_LARGE, "the answers do not fit into a frame");
 	/* A forwarded MULTI may be refused, and then its answers are taken back. */
-	if (k->called || (k->client.linked && k->multi != NULL) || k->client.in_at < k->forwards_until)
+	if (k->called || (k->client.linked && k->multi != NULL) || k->client.in_at < k->batch.forwards_until)
 		return ST_OK;
 	k->request_at = k->client.in_at;
 	KV_TRY(resp_commit(k));
@@ -706,6 +681,7 @@ static Status
 finish(RespClient *k)
 {
 	k->request_at = k->client.in_at;
+	k->router.borrows = false;
 	KV_TRY(resp_commit(k));
 	return k->tracking != NULL ? resp_tracking_learn_writes(k) : ST_OK;
 }
@@ -720,7 +696,7 @@ return_to_request(RespClient *k)
 		resp_parse_restart(&k->parser);
 	c->in_at = k->request_at;
 	c->out.len = k->answered;
-	c->put_back = false;
+	(void) client_take_put_back(c);
 }
 
 /* Is a quick read of one key all that is left? The reads of many keys overlap in a borrowed backend. */
@@ -744,10 +720,11 @@ go_back(RespClient *k, Status *st)
 		resp_parse_restart(&k->parser);
 		k->request_at = c->in_at;
 		k->answered = c->out.len;
-		k->forwards_until = 0;
+		k->batch.forwards_until = 0;
 	} else if (c->put_back && !client_is_parked(c) && !(reads_one_key(k) && op_retry_cold(c))) {
 		return_to_request(k);
 		k->router.borrows = true;
+		k->batch.put_back_at = c->in_at;
 	} else {
 		return false;
 	}
@@ -780,9 +757,8 @@ static void
 begin_batch(RespClient *k)
 {
 	k->timing.batch.waiting = 0;
-	k->alone_until = k->unspanned_until = k->forecast_until = 0;
-	k->counted_until = k->shown_until = client_is_borrowed(&k->client) ? SIZE_MAX : 0;
-	k->forwards_until = 0;
+	k->batch = (RespBatch){ .admitted_until = client_is_borrowed(&k->client) ? SIZE_MAX : 0 };
+	k->router.borrows = false;
 	route_begin_batch(&k->router);
 	k->parser.max_value = longest_argument(k);
 }
@@ -800,9 +776,8 @@ run_requests(RespClient *k)
 	while (!c->closing && c->in_at < c->in.len && next_request(k, &st)) {
 		if (st != ST_OK || k->router.rewinds || client_is_interrupted(c))
 			return st;
-		k->router.borrows = false;
-		if (route_is_asking(
-				&k->router)) /* it was refused when it ran again; the next one must not get its answer */
+		/* If it was refused when it ran again, the next request must not get the answer to its question. */
+		if (route_is_asking(&k->router))
 			route_cancel(&k->router);
 		KV_TRY(resp_hold_answer(k));
 		k->request_at = c->in_at;

@@ -49,11 +49,11 @@ add_pipelined(RespClient *k, RespParser *parser, Prefetch *p)
 	RespRequest r;
 	size_t used;
 
-	if (k->forecast_until >= in->len ||
-		resp_parse(parser, slice_of(in->data + k->forecast_until, in->len - k->forecast_until), &used) !=
-			RESP_REQUEST)
+	if (k->batch.forecast_until >= in->len ||
+		resp_parse(parser, slice_of(in->data + k->batch.forecast_until, in->len - k->batch.forecast_until),
+				   &used) != RESP_REQUEST)
 		return false;
-	k->forecast_until += used;
+	k->batch.forecast_until += used;
 	r.arg = resp_args(parser, &r.n);
 	r.command = resp_find(r.arg[0]);
 	if (r.command == NULL || !resp_has_arity(r.command, r.n))
@@ -69,9 +69,9 @@ add_pipeline(RespClient *k, Prefetch *p)
 {
 	RespParser parser = { .max_value = k->parser.max_value, .max_request = k->parser.max_request, .room = 1 };
 
-	if (k->client.in_at <= k->forecast_until)
+	if (k->client.in_at <= k->batch.forecast_until)
 		return;
-	k->forecast_until = k->client.in_at;
+	k->batch.forecast_until = k->client.in_at;
 	while (p->n < PREFETCH_KEYS && add_pipelined(k, &parser, p))
 		continue;
 	buf_free(&parser.args);

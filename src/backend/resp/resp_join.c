@@ -6,12 +6,11 @@
  */
 #include "resp_join.h"
 
-#include "backend/activity.h"
 #include "backend/audit_keys.h"
 #include "backend/joining.h"
 #include "ipc/shortcut.h"
+#include "resp_admit.h"
 #include "resp_collection.h"
-#include "resp_stats.h"
 #include "storage/size_limit.h"
 #include "resp_forecast.h"
 
@@ -31,9 +30,9 @@ may_join(const RespClient *k)
 {
 	const Client *c = &k->client;
 
-	return c->in_at < c->in.len && c->in_at > k->alone_until && route_all_here() && k->parser.room <= 1 &&
-		   k->tracking == NULL && k->reply == REPLY_ON && !audit_keys_on() && shortcut_is_on(SHORTCUT_JOIN) &&
-		   !slow_wants_each();
+	return c->in_at < c->in.len && c->in_at > k->batch.alone_until && route_all_here() &&
+		   k->parser.room <= 1 && k->tracking == NULL && k->reply == REPLY_ON && !audit_keys_on() &&
+		   shortcut_is_on(SHORTCUT_JOIN) && !slow_wants_each();
 }
 
 /* Strings do not join, because a watcher gets each value of a string. Of a collection it only gets the size. */
@@ -135,16 +134,14 @@ run_joined(RespClient *k, Join *j, bool *taken)
 		c->in_at = first_end;
 		if (client_is_parked(c))
 			return ST_BUSY;
-		c->put_back = false;
-		k->alone_until = j->end;
+		(void) client_take_put_back(c);
+		attempt_discard();
+		k->batch.alone_until = j->end;
 		return ST_OK;
 	}
 	shortcut_count(SHORTCUT_JOIN);
-	for (int i = 1; i < j->n && j->end > k->counted_until; i++) {
-		count_command(j->request[i].command->counts);
-		activity_requests(j->request[i].command->name, !k->called);
-		(void) resp_stats_count(resp_stats_row(j->request[i].command->name), 1);
-	}
+	for (int i = 1; i < j->n; i++)
+		resp_admit_joined(k, &j->request[i]);
 	return st == ST_OK ? ST_OK : resp_refuse_each(k, st, j->n);
 }
 

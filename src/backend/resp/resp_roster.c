@@ -5,15 +5,14 @@
 
 #include <stdatomic.h>
 
+#include "backend/attempt.h"
 #include "backend/seat.h"
-#include "common/process_local.h"
 #include "ipc/procslot.h"
 #include "resp_encodings.h"
 #include "resp_stats.h"
 #include "pubsub/resp_subscribe.h"
 #include "pubsub/resp_tracking.h"
 #include "commands/resp_time.h"
-#include "storage/limit_reads.h"
 #include "storage/wait.h"
 
 _Static_assert(CARD_SUBSCRIPTIONS == SUBSCRIPTION_KINDS, "a card counts each kind");
@@ -209,11 +208,9 @@ resp_roster_asked(void)
 	return my_client->seat >= 0 && seat_is_asked(my_client->seat);
 }
 
-static PROCESS_LOCAL uint64_t held_lookups[2];
-static PROCESS_LOCAL bool holds_lookups;
-
+/* AttemptCounter */
 static void
-add_lookups(bool hit, uint64_t more)
+add_lookups(uint32_t hit, uint64_t more)
 {
 	_Atomic uint64_t *n = &by_slot[my_slot_no].lookups[hit];
 
@@ -223,35 +220,13 @@ add_lookups(bool hit, uint64_t more)
 void
 resp_roster_count_lookup(bool hit)
 {
-	if (holds_lookups)
-		held_lookups[hit]++;
-	else
-		add_lookups(hit, 1);
-}
-
-void
-resp_lookups_hold(void)
-{
-	holds_lookups = true;
-	limit_reads_hold();
-}
-
-void
-resp_lookups_release(bool count)
-{
-	for (int hit = 0; hit < 2; hit++) {
-		if (count && held_lookups[hit] > 0)
-			add_lookups(hit, held_lookups[hit]);
-		held_lookups[hit] = 0;
-	}
-	holds_lookups = false;
-	limit_reads_release(count);
+	attempt_count(add_lookups, hit, 1);
 }
 
 uint64_t
 resp_roster_lookups(bool hits)
 {
-	uint64_t sum = held_lookups[hits];
+	uint64_t sum = attempt_counted(add_lookups, hits);
 
 	for (int i = 0, slots = procslot_high_water(); i < slots; i++)
 		sum += atomic_load_explicit(&by_slot[i].lookups[hits], memory_order_relaxed);

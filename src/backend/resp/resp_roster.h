@@ -42,8 +42,5 @@ bool resp_card_subscribes(const RespCard *card);
 /* A command has looked up a key. The sums over all clients are keyspace_hits and keyspace_misses of INFO. */
 void resp_roster_count_lookup(bool hit);
 uint64_t resp_roster_lookups(bool hits);
-/* Around one try of a request. Its lookups do not count if it will run again, here or for a size limit. */
-void resp_lookups_hold(void);
-void resp_lookups_release(bool count);
 
 #endif

@@ -4,6 +4,7 @@
 #include <stdio.h>
 
 #include "backend/activity.h"
+#include "backend/attempt.h"
 #include "backend/login.h"
 #include "backend/shards.h"
 #include "backend/users.h"
@@ -90,6 +91,7 @@ run_read(RespClient *k, const RespRequest *r)
 		return ST_OK;
 	}
 	route_forget_refusal(&k->router);
+	attempt_discard();
 	return st == ST_OK ? resp_call(k, r, r->command->run) : resp_refuse(k, st);
 }
 
@@ -145,7 +147,8 @@ run_read_in_tail(RespClient *k, const RespRequest *r)
 		return run_read(k, r);
 	if (resp_read_held(k, atomic_body, &call) == ST_OK)
 		return ST_OK;
-	k->client.put_back = false;
+	(void) client_take_put_back(&k->client);
+	attempt_discard();
 	return run_read(k, r);
 }
 

@@ -5,6 +5,7 @@
 
 #include <stdatomic.h>
 
+#include "backend/attempt.h"
 #include "common/hash.h"
 
 /* Scripts can make up any number of codes. Further ones are not counted. */
@@ -52,6 +53,13 @@ code_of(Slice error)
 	return slice_of(error.data, len);
 }
 
+/* AttemptCounter */
+static void
+add_errors(uint32_t index, uint64_t n)
+{
+	atomic_fetch_add(&stats->error[index].count, n);
+}
+
 void
 resp_stats_count_error(Slice error)
 {
@@ -68,7 +76,7 @@ resp_stats_count_error(Slice error)
 			there = hash;
 		}
 		if (there == hash) {
-			atomic_fetch_add(&e->count, 1);
+			attempt_count(add_errors, (uint32_t) i, 1);
 			return;
 		}
 	}

@@ -27,12 +27,12 @@ void resp_command_stats_reset(void);
 uint32_t resp_stats_row(const char *name);
 /* Returns for how many calls the time of these is to count. Mostly 0: they need not be timed. */
 uint32_t resp_stats_count(uint32_t row, uint32_t calls);
+/* A script has called the command. This and the next two count only if the attempt is through (backend/attempt.h). */
+void resp_stats_count_inner(uint32_t row);
 /* So many calls took this time together. calls 0: it is further time of calls that are timed already. */
 void resp_stats_time(uint32_t row, uint64_t ticks, uint32_t calls);
 /* A call that was counted has failed, or was rejected before it began. */
 void resp_stats_count_failure(uint32_t row, bool rejected);
-/* A pool backend has put it back, so it will be counted again. */
-void resp_stats_count_repeated(uint32_t row);
 
 #define RESP_STATS_BUCKETS 28
 

@@ -126,15 +126,14 @@ resp_timing_row_of_get(void)
 }
 
 void
-resp_timing_gets(RespClient *k, Slice key, uint32_t n)
+resp_timing_gets(RespClient *k, Slice key, uint32_t n, uint32_t admitted)
 {
 	RespTiming *t = &k->timing;
-	bool is_counted = client_is_borrowed(&k->client);
 	RequestNote note;
 
 	t->row = resp_timing_row_of_get();
-	t->weight = is_counted ? n : resp_stats_count(t->row, n);
-	for (uint32_t i = 0; i < n && !is_counted; i++)
+	t->weight = n - admitted + resp_stats_count(t->row, admitted);
+	for (uint32_t i = 0; i < admitted; i++)
 		count_command(PROTO_GET);
 	if (t->weight != 0 || slow_is_due()) {
 		describe_command(k, "get", &note);

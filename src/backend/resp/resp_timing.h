@@ -65,8 +65,8 @@ resp_timing_park(RespClient *k)
 }
 
 uint32_t resp_timing_row_of_get(void);
-/* Count so many GETs that were looked up together. key: the first, as the client has named it. */
-void resp_timing_gets(RespClient *k, Slice key, uint32_t n);
+/* Time n GETs that were looked up together, and count those just admitted. key: the first, as the client named it. */
+void resp_timing_gets(RespClient *k, Slice key, uint32_t n, uint32_t admitted);
 /* A request comes after MULTI. */
 void resp_timing_queue(RespClient *k, const RespRequest *r);
 /* Run a command for a script, for EXEC, or with others in one transaction, as resp_call() does, and time it. */

@@ -10,13 +10,55 @@
 #include "route_internal.h"
 #include "link.h"
 
+/* A borrowed backend keeps the connections of its earlier clients. Each request names its client and context again. */
+static RouteLink *idle_relays;
+
+static RouteLink *
+take_idle_relay(const RouteKind *kind, RoutePlace place)
+{
+	RouteLink **at = &idle_relays, *l;
+
+	while ((l = *at) != NULL && (l->kind != kind || l->place != place))
+		at = &l->next;
+	if (l != NULL)
+		*at = l->next;
+	return l;
+}
+
+static void
+free_link(RouteLink *l)
+{
+	relay_end(&l->relay);
+	free(l);
+}
+
+void
+route_close_idle_relays(void)
+{
+	while (idle_relays != NULL)
+		free_link(take_idle_relay(idle_relays->kind, idle_relays->place));
+}
+
+static void
+release_link(RouteLink *l)
+{
+	if (!client_is_borrowed(my_client) || my_client->closing || l->relay.items.len > 0) {
+		free_link(l);
+		return;
+	}
+	l->router = NULL;
+	l->next = idle_relays;
+	idle_relays = l;
+}
+
 static RouteLink *
 new_link(Router *r, RoutePlace place)
 {
-	RouteLink *l = calloc(1, r->kind->link_size);
+	RouteLink *l = take_idle_relay(r->kind, place);
 
-	if (l == NULL)
+	if (l == NULL && (l = calloc(1, r->kind->link_size)) == NULL)
 		return NULL;
+	l->kind = r->kind;
 	l->router = r;
 	l->place = place;
 	l->next = r->links;
@@ -126,8 +168,7 @@ route_end(Router *r)
 {
 	for (RouteLink *l = r->links, *next; l != NULL; l = next) {
 		next = l->next;
-		relay_end(&l->relay);
-		free(l);
+		release_link(l);
 	}
 	r->links = NULL;
 	questions_free(r);

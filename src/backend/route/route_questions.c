@@ -93,7 +93,7 @@ advance(Router *r, RouteQuestion *q, RouteRequest request, RouteAnswer *a)
 	r->client->park.until_ns = min_u64(r->client->park.until_ns, reach_ns);
 	if (clock_mono_ns() < reach_ns)
 		return st;
-	r->client->park = (Park){ 0 };
+	client_unpark(r->client);
 	route_cancel(way);
 	return route_timed_out(place);
 }
@@ -118,7 +118,7 @@ ask_on_links(Router *r, const RouteRequest *how)
 		park.on = PARK_LINK;
 		park.until_ns =
 			min_u64(park.until_ns, c->park.on == PARK_ITERATION ? clock_mono_ns() : c->park.until_ns);
-		c->park = (Park){ 0 };
+		client_unpark(c);
 	}
 	return park.on != PARK_NONE ? client_park(c, park) : ST_OK;
 }

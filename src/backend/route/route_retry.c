@@ -201,7 +201,8 @@ route_rewind(Router *r)
 {
 	Client *c = r->client;
 
-	r->rewinds = r->borrows = c->put_back = false;
+	r->rewinds = r->borrows = false;
+	(void) client_take_put_back(c);
 	c->in_at = r->safe_in;
 	c->out.len = r->safe_out;
 	if (c->refused != ST_OK)

@@ -24,7 +24,7 @@ run_agent(PoolMember *m)
 	Agent *a = OWNER_OF(m, Agent, member);
 	Client *c = m->client;
 
-	c->park = (Park){ 0 };
+	client_unpark(c);
 	a->run(c, a->arg);
 	c->woken = 0;
 	if (client_is_parked(c)) {

@@ -2,9 +2,10 @@
  * borrowed.c - a backend runs frames for the clients of a pool backend, one after the other. It may sleep.
  *
  * The link is the linked client's socket. So a request notices that its client has gone as it does in any backend: the
- * pool backend then closes the link. The Client stays for the next frame of its protocol, and with it its relays.
+ * pool backend then closes the link. Each client of the pool gets a new Client here, and only relays are used again.
  */
 #include "backend/ops.h"
+#include "backend/route.h"
 #include "backend/slow_log.h"
 #include "backend/work.h"
 #include "backend_internal.h"
@@ -106,7 +107,7 @@ stand_in(const Protocol *protocol, const LocalSender *sender)
 {
 	Client *c = my_client;
 
-	if (c->protocol != protocol) {
+	if (c->protocol != protocol || c->number != sender->number) {
 		end_client();
 		c = client_new(protocol);
 	}
@@ -165,7 +166,8 @@ serve_frame(void)
 	KV_TRY(linked_put_end(my_client, st, lender.id, &lender.out));
 	client_shrink(my_client, KEEP_BYTES);
 	KV_TRY(send_frames());
-	if (st != ST_OK || my_client->closing)
+	my_client->closing |= st != ST_OK;
+	if (my_client->closing)
 		end_client();
 	if (lender.out.cap > KEEP_BYTES)
 		buf_free(&lender.out);
@@ -184,6 +186,7 @@ borrowed_serve(int fd)
 	for (st = send_plain(FRAME_CLOCK, clock_mono_ns() / MS_NS); st == ST_OK;)
 		st = serve_frame();
 	end_client();
+	route_close_idle_relays();
 	procslot_end_client();
 	buf_free(&lender.in);
 	buf_free(&lender.out);

@@ -96,7 +96,7 @@ client_run(Client *c)
 		return ST_OK;
 	}
 	c->resumes = resumes;
-	c->park = (Park){ 0 };
+	client_unpark(c);
 	c->op_wait.parked &= resumes; /* rule R4: after a park that was cancelled, the input may be new */
 	op_wait_resume(c);
 	shards_look();

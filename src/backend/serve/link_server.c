@@ -125,7 +125,7 @@ run_frame(Visitor *v)
 	v->continues = loop_continues;
 	if (!is_stopping() || c->park.on != PARK_CHANGE)
 		return member_run_client(&v->member);
-	c->park = (Park){ 0 };
+	client_unpark(c);
 	c->refused = ST_NOT_LEADER;
 	c->in.len = c->in_at;
 	return ST_OK;

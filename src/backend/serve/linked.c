@@ -4,6 +4,7 @@
 #include "linked.h"
 
 #include "backend/audit_keys.h"
+#include "backend/ops.h"
 #include "backend/pool.h"
 #include "ipc/cutoff.h"
 #include "port/clock.h"
@@ -13,6 +14,9 @@ linked_begin(const RequestFrame *q, bool from_node)
 {
 	Client *c = my_client;
 
+	/* Rule O8: the last frame has left nothing. Only another node's own questions subscribe. */
+	KV_ASSERT(!client_is_interrupted(c) && !c->reading && c->txn == NULL && !op_writes_wait(c));
+	KV_ASSERT(c->out.len == 0 && (c->pooled || !c->subscribed));
 	c->linked = c->known = true;
 	c->closing = false;
 	c->refused = ST_OK;

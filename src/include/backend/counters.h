@@ -18,6 +18,8 @@ void count_command(int command);
 /* What all other clients have sent; changes whenever one of them asks for something. */
 uint64_t bytes_of_others(void);
 void count_error(Status code);
+/* A script has called the command. Like an error, it counts only if the attempt is through (backend/attempt.h). */
+void count_inner_command(int command);
 /* Of the client that is served: no other has had it since the node started. */
 uint64_t client_number(void);
 uint64_t client_number_new(void);

@@ -33,10 +33,6 @@ monitor_wants(void)
  */
 void monitor_show(const RequestNote *note, const Slice *words, size_t n, bool from_script);
 
-/* Of the attempts of a transaction, only the last one shows what its scripts call. Returns a mark. */
-size_t monitor_begin_attempt(void);
-void monitor_end_attempt(size_t mark, bool is_repeated);
-
 /* ---- readers */
 
 typedef struct MonitorCursor {

@@ -62,4 +62,25 @@ client_is_interrupted(const Client *c)
 	return c->put_back || client_is_parked(c);
 }
 
+/*
+ * Only the next two functions end an interruption. The interrupted step has no result, so their caller has to repeat
+ * it, have it done elsewhere, or be right without it.
+ */
+
+/* Returns whether the request was put back. */
+static inline bool
+client_take_put_back(Client *c)
+{
+	bool was_put_back = c->put_back;
+
+	c->put_back = false;
+	return was_put_back;
+}
+
+static inline void
+client_unpark(Client *c)
+{
+	c->park = (Park){ 0 };
+}
+
 #endif

@@ -29,6 +29,7 @@ typedef struct Router Router;
 /* A connection to the leader or to another shard. A protocol may keep more after it: RouteKind.link_size. */
 typedef struct RouteLink {
 	Relay relay; /* comes first */
+	const struct RouteKind *kind;
 	Router *router;
 	RoutePlace place;
 	struct RouteLink *next;
@@ -299,7 +300,8 @@ route_shrink(Router *r, size_t keep)
 	if (r->links != NULL || r->exchange != NULL || r->questions != NULL)
 		route_shrink_links(r, keep);
 }
-/* The client has left. */
+/* The client has left. A borrowed backend keeps its connections for later clients, until the second call. */
 void route_end(Router *r);
+void route_close_idle_relays(void);
 
 #endif

@@ -175,7 +175,12 @@ wait_for_change(RespClient *k)
 	return client_is_interrupted(&k->client) ? ST_BUSY : try_or_park(k, place);
 }
 
-/* KVD AWAIT. A real try also reports any failure, so a failure makes it worth while. */
+/*
+ * KVD AWAIT. A real try also reports any failure, so a failure makes it worth while.
+ *
+ * A look without a wait decides which key is popped, so it has to be exact, and may borrow a backend. A waiting look
+ * must not keep a backend. If it is put back, it names the key, and the try finds out more.
+ */
 static Status
 look_for_other_shard(RespClient *k)
 {
@@ -186,7 +191,11 @@ look_for_other_shard(RespClient *k)
 	b->changes = wait_changes();
 	if (b->due && ready == 0)
 		ready = resp_would_answer(k, &b->inner, b->deadline_ns > b->began_ns);
-	k->client.put_back = false;
+	if (k->client.put_back && !client_is_parked(&k->client) && b->deadline_ns - b->began_ns <= MS_NS) {
+		resp_block_end(k);
+		return ST_BUSY;
+	}
+	(void) client_take_put_back(&k->client);
 	if (client_is_parked(&k->client))
 		return ST_BUSY;
 	b->due = false;

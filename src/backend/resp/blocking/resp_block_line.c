@@ -114,8 +114,8 @@ block_look_at_copy(RespClient *k)
 		more = st == ST_OK && !b->passed_turn && claim_leaves_more(key, &e);
 	}
 	op_end_read(c);
-	c->put_back = false; /* the look is not worth a wait */
-	c->park = (Park){ 0 };
+	(void) client_take_put_back(c); /* the look is not worth a wait */
+	client_unpark(c);
 	if (more)
 		block_remove_interests(k);
 	b->passed_turn |= more;

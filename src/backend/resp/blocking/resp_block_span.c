@@ -197,7 +197,7 @@ end_round(RespClient *k, const Round *round)
 	RespBlock *b = k->block;
 	uint64_t now = clock_mono_ns();
 
-	k->client.park = (Park){ 0 };
+	client_unpark(&k->client);
 	route_questions_close(&k->router);
 	b->span.asks = false;
 	if (b->span.at_once && round->ready == SIZE_MAX && !round->has_failed) {

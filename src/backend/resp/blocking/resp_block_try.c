@@ -261,8 +261,7 @@ block_try(RespClient *k)
 	if (b->place != ROUTE_HERE || !c->pooled)
 		return begin_forward(b, b->place);
 	st = keys_may_leave(k) ? client_put_back(c) : try_here(k, NULL);
-	if (c->put_back) {
-		c->put_back = false;
+	if (client_take_put_back(c)) {
 		take_back(k, mark);
 		return begin_forward(b, ROUTE_BORROWED);
 	}
@@ -398,7 +397,7 @@ await_on_link(RespClient *k, const char *ms)
 		k->client.park.needs_client = true;
 		return st;
 	}
-	k->client.park = (Park){ 0 };
+	client_unpark(&k->client);
 	b->not_before_ns = clock_mono_ns() + BLOCK_POLL_NS;
 	return ST_OK;
 }

@@ -115,7 +115,7 @@ keep_with_pattern(const RespClient *k, const RespRequest *r)
 Status
 resp_keep_together(const RespClient *k, const RespRequest *r)
 {
-	int flags = r->command->flags;
+	int64_t flags = r->command->flags;
 	RespKeys keys;
 
 	if ((flags & RESP_PATTERN) != 0)

@@ -80,8 +80,11 @@ take_context(Client *c, Slice context, bool from_node)
 	KV_TRY(check(context));
 	if (k->continues != NULL)
 		return status_fail(ST_BAD_REQUEST, "the last forwarded request of this client is unfinished");
+	/* Rule O8: what the context does not carry, no earlier frame has set. */
+	KV_ASSERT(k->reply == REPLY_ON && !k->mutes && k->name.len == 0 && !k->wants_debugger && !k->monitors);
+	KV_ASSERT(k->tracking == NULL && k->subscriptions == NULL && k->block == NULL && k->span == NULL);
 	resp_multi_end(k);
-	c->keeps_writes = c->pooled; /* a borrowed backend has the writes of many clients */
+	c->keeps_writes = c->pooled; /* a borrowed backend has only some of its writes */
 	k->router.asked_shard = c->pooled ? 0 : get_u16(context.data + ASKED_AT);
 	k->version = context.data[VERSION_AT];
 	k->database = context.data[DATABASE_AT];

@@ -63,7 +63,7 @@ place_of(const RespClient *k, const RespRequest *r)
 {
 	const RespCommand *c = r->command;
 	RouteRequest q = { .write = is_write(c),
-					   .database = resp_touches_keys(c) ? k->database : 0,
+					   .database = resp_touches_keys(c) && (c->flags & RESP_ADDRESSED) == 0 ? k->database : 0,
 					   .needs_leader = resp_touches_keys(c) || (c->flags & RESP_LEADER) != 0 };
 	RespKeys keys;
 
@@ -147,7 +147,7 @@ resp_forward(RespClient *k, const RespRequest *r, RoutePlace place)
 	Status st;
 
 	q.from = k->request_at;
-	q.continues = k->request_at < k->forwards_until;
+	q.continues = k->request_at < k->batch.forwards_until;
 	if (!q.continues &&
 		(place == ROUTE_HERE || op_writes_wait(&k->client) || !route_joins(&k->router, place)))
 		KV_TRY(resp_commit(k));

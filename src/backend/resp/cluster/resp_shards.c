@@ -5,6 +5,7 @@
 
 #include <stdio.h>
 
+#include "backend/attempt.h"
 #include "backend/route_questions.h"
 #include "backend/shards.h"
 #include "common/coding.h"
@@ -339,6 +340,7 @@ follow_or_refuse(RespClient *k, const RespRequest *r, Status st)
 {
 	if (st != ST_BAD_REQUEST || k->script_shard == 0)
 		return resp_refuse(k, st);
+	attempt_discard();
 	KV_TRY(resp_commit(k));
 	return resp_ask_shard(k, r, k->script_shard);
 }
@@ -360,6 +362,7 @@ resp_atomic_everywhere(RespClient *k, const RespRequest *r, RespHandler run)
 		st = resp_txn(k, run_body_for_one_shard, &(Call){ r, run }, k->client.out.len, 1);
 		if (st != ST_BUSY || k->for_shards.len == 0 || client_is_interrupted(&k->client))
 			return st == ST_OK ? ST_OK : follow_or_refuse(k, r, st);
+		attempt_discard();
 	}
 	if (k->client.pooled)
 		return client_put_back(&k->client);

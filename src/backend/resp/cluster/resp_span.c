@@ -26,11 +26,11 @@ names_keys(const RespCommand *c)
 bool
 resp_may_span(const RespClient *k, const RespRequest *r)
 {
-	int flags = r->command->flags;
+	int64_t flags = r->command->flags;
 
 	if ((flags & RESP_SPANS) == 0 || resp_queueing(k) || shards_self() == 0 || shards_apart() ||
 		!route_crosses_shards(&k->router) || (k->database != 0 && (flags & RESP_ALL_DATABASES) == 0) ||
-		k->request_at < k->unspanned_until || shards_serves() != ST_OK)
+		k->request_at < k->batch.unspanned_until || shards_serves() != ST_OK)
 		return false;
 	if (!names_keys(r->command))
 		return !k->router.from_node && (!shard_is_hashed() || resp_is_plain(k) || span_continues_scan(r));
@@ -227,7 +227,7 @@ falls_back(RespClient *k, const RespRequest *r, const RouteQuestion *failed)
 	if (failed->outcome != ST_OK || !resp_asks_for_upgrade(slice_buf(&failed->answer)) ||
 		(writes(r) && k->span->parts_done > 0))
 		return false;
-	k->unspanned_until = k->client.in_at;
+	k->batch.unspanned_until = k->client.in_at;
 	route_mark(&k->router, k->request_at, k->client.out.len);
 	return k->router.rewinds = true;
 }

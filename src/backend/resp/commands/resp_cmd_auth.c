@@ -113,11 +113,11 @@ cmd_acl_whoami(RespClient *k, const RespRequest *r)
 }
 
 const RespCommand resp_auth_commands[] = {
-	{ "kvd|auth", cmd_kvd_auth, 3, RESP_ALONE | RESP_NO_MULTI | RESP_BEFORE_LOGIN, ACCESS_FREE, RESP_NO_KEYS,
-	  PROTO_AUTH, "cluster", "payload",
+	{ "kvd|auth", cmd_kvd_auth, 3, RESP_ALONE | RESP_NO_MULTI | RESP_BEFORE_LOGIN | RESP_OF_CONNECTION,
+	  ACCESS_FREE, RESP_NO_KEYS, PROTO_AUTH, "cluster", "payload",
 	  "Proves that the client is another node, and names the client whose requests it forwards." },
-	{ "auth", cmd_auth, -2, RESP_ALONE | RESP_FAST | RESP_NO_MULTI | RESP_BEFORE_LOGIN, ACCESS_FREE,
-	  RESP_NO_KEYS, PROTO_PING, "connection", "[username] password", "Logs the client in." },
+	{ "auth", cmd_auth, -2, RESP_ALONE | RESP_FAST | RESP_NO_MULTI | RESP_BEFORE_LOGIN | RESP_OF_CONNECTION,
+	  ACCESS_FREE, RESP_NO_KEYS, PROTO_PING, "connection", "[username] password", "Logs the client in." },
 	{ "acl", cmd_acl_whoami, -2, RESP_ALONE | RESP_PARENT, ACCESS_FREE, RESP_NO_KEYS, PROTO_PING, "server",
 	  "", "Commands about users." },
 	{ "acl|whoami", cmd_acl_whoami, 2, RESP_ALONE, ACCESS_FREE, RESP_NO_KEYS, PROTO_PING, "server", "",

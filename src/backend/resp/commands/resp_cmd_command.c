@@ -93,7 +93,7 @@ static const char *const without_keys[] = {
 	"function|stats",          "publish", "script|exists", "script|flush", "script|load",   "spublish"
 };
 
-static int
+static int64_t
 shown_flags(const RespCommand *c)
 {
 	if ((c->flags & RESP_PARENT) != 0)
@@ -108,7 +108,7 @@ shown_flags(const RespCommand *c)
 static Words
 words_of(const RespCommand *c, bool categories)
 {
-	int flags = shown_flags(c);
+	int64_t flags = shown_flags(c);
 	Words all = { 0 };
 
 	for (size_t i = 0; i < WORDS; i++)

@@ -15,6 +15,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "backend/attempt.h"
 #include "backend/work.h"
 #include "cluster/resp_kind.h"
 #include "common/integer.h"
@@ -491,6 +492,7 @@ run_others(RespClient *k, struct RespMulti *m)
 
 		if (i < m->next)
 			continue;
+		attempt_keep();
 		if (work_client_has_gone(began_ns, clock_mono_ns()) && work_connection_has_ended())
 			return status_fail(ST_CLOSED, "the connection has ended during a long EXEC");
 		if (q[i].answered)
@@ -682,6 +684,7 @@ exec_here(void *arg)
 	st = run_here(x);
 	if (st == ST_OK || k->script_shard == 0 || client_is_interrupted(&k->client))
 		return st;
+	attempt_discard();
 	return exec_there(x, k->script_shard, &elected);
 }
 

@@ -32,8 +32,8 @@ cmd_client_no_touch(RespClient *k, const RespRequest *r)
 }
 
 const RespCommand resp_object_commands[] = {
-	{ "client|no-touch", cmd_client_no_touch, 3, RESP_ALONE, ACCESS_FREE, RESP_NO_KEYS, PROTO_PING,
-	  "connection", "ON|OFF",
+	{ "client|no-touch", cmd_client_no_touch, 3, RESP_ALONE | RESP_OF_CONNECTION, ACCESS_FREE, RESP_NO_KEYS,
+	  PROTO_PING, "connection", "ON|OFF",
 	  "Sets whether the commands of the connection leave the idle times of keys as they are." },
 	{ "object|idletime", cmd_object_number, 3, RESP_READ | RESP_INSPECTS, ACCESS_KEYS, RESP_KEY(2), PROTO_GET,
 	  "generic", "key", "Returns for how many seconds nobody has used a key." },

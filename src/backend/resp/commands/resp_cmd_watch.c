@@ -261,15 +261,16 @@ multi_compare_watched(Txn *t, struct RespMulti *m)
 }
 
 const RespCommand resp_watch_commands[] = {
-	{ "kvd|versions", cmd_kvd_versions, -3, RESP_READ | RESP_NO_MULTI, ACCESS_KEYS, RESP_NO_KEYS, PROTO_MGET,
-	  "cluster", "internal-key [internal-key ...]", "Returns the versions of keys." },
+	{ "kvd|versions", cmd_kvd_versions, -3, RESP_READ | RESP_NO_MULTI | RESP_ADDRESSED, ACCESS_KEYS,
+	  RESP_NO_KEYS, PROTO_MGET, "cluster", "internal-key [internal-key ...]",
+	  "Returns the versions of keys." },
 	{ "kvd|watched", cmd_kvd_watched, -4, RESP_ALONE | RESP_FOLLOWS | RESP_NO_MULTI, ACCESS_KEYS,
 	  RESP_NO_KEYS, PROTO_BATCH, "cluster", "internal-key version [internal-key version ...]",
 	  "As WATCH, at versions that were seen before." },
 	{ "unwatch", cmd_unwatch, 1, RESP_ALONE | RESP_PURE | RESP_FAST, ACCESS_FREE, RESP_NO_KEYS, PROTO_BATCH,
 	  "transactions", "", "Watches no keys any more." },
-	{ "watch", cmd_watch, -2, RESP_ALONE | RESP_FAST | RESP_AT_ONCE, ACCESS_KEYS, RESP_KEYS(1, -1, 1),
-	  PROTO_BATCH, "transactions", "key [key ...]",
+	{ "watch", cmd_watch, -2, RESP_ALONE | RESP_FAST | RESP_AT_ONCE | RESP_OF_CONNECTION, ACCESS_KEYS,
+	  RESP_KEYS(1, -1, 1), PROTO_BATCH, "transactions", "key [key ...]",
 	  "Makes the next EXEC fail if one of these keys changes before it." },
 	{ 0 },
 };

@@ -103,8 +103,8 @@ cmd_spublish(RespClient *k, const RespRequest *r)
 }
 
 const RespCommand resp_publish_commands[] = {
-	{ "kvd|publish", cmd_publish, 4, RESP_WRITE | RESP_PUBSUB | RESP_NO_MULTI, ACCESS_KEYS, RESP_NO_KEYS,
-	  PROTO_PUT, "pubsub", "channel message", "As PUBLISH, but on this shard only." },
+	{ "kvd|publish", cmd_publish, 4, RESP_WRITE | RESP_PUBSUB | RESP_NO_MULTI | RESP_ADDRESSED, ACCESS_KEYS,
+	  RESP_NO_KEYS, PROTO_PUT, "pubsub", "channel message", "As PUBLISH, but on this shard only." },
 	{ "publish", cmd_publish, 3, RESP_WRITE | RESP_ALL_SHARDS | RESP_PUBSUB | RESP_FAST, ACCESS_KEYS,
 	  RESP_NO_KEYS, PROTO_PUT, "pubsub", "channel message",
 	  "Sends a message to the subscribers of a channel." },

@@ -272,7 +272,7 @@ resp_refuse_listener(RespClient *k, const RespRequest *r)
 					  r->command->name);
 }
 
-#define OF_SUBSCRIBER (RESP_ALONE | RESP_PUBSUB | RESP_NO_MULTI | RESP_SUBSCRIBED)
+#define OF_SUBSCRIBER (RESP_ALONE | RESP_PUBSUB | RESP_NO_MULTI | RESP_SUBSCRIBED | RESP_OF_CONNECTION)
 
 const RespCommand resp_subscribe_commands[] = {
 	{ "psubscribe", cmd_subscribe, -2, OF_SUBSCRIBER | RESP_BEFORE_LOGIN, ACCESS_FREE, RESP_NO_KEYS,

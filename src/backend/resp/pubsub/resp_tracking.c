@@ -212,8 +212,9 @@ track_request(RespClient *k, const RespRequest *r, int database)
 {
 	struct RespTracking *t = k->tracking;
 	RespKeys keys = resp_keys(r);
+	bool caching = k->batch.caching_end == k->client.in_at;
 
-	if (!is_tracked(r->command) || (t->o.optin ? !t->caching : t->o.optout && t->caching))
+	if (!is_tracked(r->command) || (t->o.optin ? !caching : t->o.optout && caching))
 		return;
 	for (size_t i = 0; i < keys.span; i += keys.step)
 		track_key(k, database, keys.first[i]);
@@ -222,13 +223,31 @@ track_request(RespClient *k, const RespRequest *r, int database)
 		resp_feed_hurry(k);
 }
 
+/* As in Redis, CLIENT CACHING outlasts other CLIENT commands, and covers a whole MULTI. */
+static bool
+uses_up_caching(const RespClient *k, const RespCommand *c)
+{
+	if (resp_queueing(k))
+		return (c->flags & RESP_EXECUTES) != 0 || resp_command_is(c, "discard");
+	return (c->flags & RESP_QUEUES) == 0 && strncmp(c->name, "client|", 7) != 0;
+}
+
+void
+resp_tracking_admit(RespClient *k, const RespRequest *r)
+{
+	if (!k->tracking->caching || !uses_up_caching(k, r->command))
+		return;
+	k->tracking->caching = false;
+	k->batch.caching_end = k->client.in_at;
+}
+
 Status
 resp_tracking_request(RespClient *k, const RespRequest *r)
 {
 	struct RespTracking *t = k->tracking;
-	bool exec = resp_command_is(r->command, "exec");
+	bool exec = (r->command->flags & RESP_EXECUTES) != 0;
 
-	if (resp_queueing(k) && !exec && !resp_command_is(r->command, "discard"))
+	if (resp_queueing(k) && !exec)
 		return ST_OK;
 	if (exec || (r->command->flags & (RESP_WRITE | RESP_ATOMIC)) != 0)
 		t->wrote_at_leader |= route_to_leader(&k->router, false);
@@ -240,8 +259,6 @@ resp_tracking_request(RespClient *k, const RespRequest *r)
 		resp_queue_visit(k, track_request);
 	else
 		track_request(k, r, k->database);
-	if (!resp_command_is(r->command, "multi") && strncmp(r->command->name, "client|", 7) != 0)
-		t->caching = false;
 	return ST_OK;
 }
 

@@ -46,7 +46,9 @@ KV_CHECK Status resp_tracking_begin(RespClient *k, const TrackingOptions *o);
 KV_CHECK Status resp_tracking_add_prefix(RespClient *k, Slice prefix);
 /* resp_feed_settle() has to follow. */
 void resp_tracking_end(RespClient *k);
-/* Before each request of a client that tracks: watch the keys that it will read. It may commit earlier writes. */
+/* Once for each request of a client that tracks: an earlier CLIENT CACHING now belongs to this request. */
+void resp_tracking_admit(RespClient *k, const RespRequest *r);
+/* Before each attempt of such a request: watch the keys that it will read. It may commit earlier writes. */
 KV_CHECK Status resp_tracking_request(RespClient *k, const RespRequest *r);
 /* NOLOOP at a follower: ask the leader for the versions of forwarded writes. REQUIRES resp_commit(). It may park. */
 KV_CHECK Status resp_tracking_learn_writes(RespClient *k);

@@ -260,8 +260,8 @@ run_command(Host *h, const RespRequest *r, int version)
 	KV_TRY(rights_command(r->command->access, r->command->name));
 	if (k->tracks_script && (r->command->flags & RESP_READ) != 0)
 		note_unnamed_reads(h, r);
-	count_command(r->command->counts);
-	(void) resp_stats_count(resp_stats_row(r->command->name), 1);
+	count_inner_command(r->command->counts);
+	resp_stats_count_inner(resp_stats_row(r->command->name));
 	if (monitor_wants())
 		resp_timing_show(k, r, true);
 	k->version = version;

@@ -1,0 +1,137 @@
+/*
+ * resp_admit.c - admits requests, and refuses those that their connection may not send (resp_admit.h). A backend.
+ */
+#include "resp_admit.h"
+
+#include "backend/activity.h"
+#include "backend/users.h"
+#include "pubsub/resp_subscribe.h"
+#include "pubsub/resp_tracking.h"
+#include "resp_answer.h"
+#include "resp_multi.h"
+#include "resp_select.h"
+#include "resp_timing.h"
+
+bool
+resp_lacks_login(RespClient *k)
+{
+	if (identity()->login != LOGIN_NONE || (my_client->rights.all != 0 && rights_are_fresh()))
+		return false;
+	op_end_read(&k->client);
+	return users_ask_login(identity());
+}
+
+/* ---- refusals */
+
+/* A MULTI that was opened before a login became necessary does not survive this. */
+static Status
+refuse_without_login(RespClient *k, const RespRequest *r)
+{
+	KV_TRY(resp_commit(k));
+	resp_queue_spoil(k);
+	if (resp_command_is(r->command, "exec") || resp_command_is(r->command, "discard"))
+		resp_multi_end(k);
+	return resp_refuse(k, users_refuse());
+}
+
+static Status
+refuse_without_database(RespClient *k, const RespRequest *r)
+{
+	(void) r;
+	KV_TRY(resp_commit(k));
+	resp_queue_spoil(k);
+	return resp_select_refuse(k);
+}
+
+static Status
+refuse_without_proof(RespClient *k, const RespRequest *r)
+{
+	(void) r;
+	return resp_refuse_closed(k);
+}
+
+static Status
+refuse_ended_login(RespClient *k, const RespRequest *r)
+{
+	(void) r;
+	return resp_close_for_login(k);
+}
+
+static Status
+refuse_on_link(RespClient *k, const RespRequest *r)
+{
+	KV_TRY(resp_commit(k));
+	resp_queue_spoil(k);
+	return resp_error(k, "ERR '%s' is about its connection, and cannot be forwarded: nothing was done",
+					  r->command->name);
+}
+
+/* A SELECT travels inside of its MULTI, and the sender reads the answer. */
+static bool
+needs_own_connection(const RespClient *k, const RespCommand *c)
+{
+	return (c->flags & RESP_OF_CONNECTION) != 0 && !((c->flags & RESP_SELECTS) != 0 && resp_queueing(k));
+}
+
+static RespHandler
+refusal_of(RespClient *k, const RespRequest *r)
+{
+	const RespCommand *c = r->command;
+
+	if (k->needs_proof && !k->node.proved && !resp_command_is(c, "kvd|auth") &&
+		!resp_command_is(c, "kvd|passed"))
+		return refuse_without_proof;
+	if (k->client.linked && needs_own_connection(k, c))
+		return refuse_on_link;
+	if ((c->flags & RESP_BEFORE_LOGIN) == 0 && resp_lacks_login(k))
+		return refuse_without_login;
+	if ((c->flags & RESP_BEFORE_LOGIN) == 0 && resp_login_has_ended(k))
+		return refuse_ended_login;
+	if (resp_only_listens(k) && !resp_listener_may(r))
+		return resp_refuse_listener;
+	return resp_select_forbids(k, c) ? refuse_without_database : NULL;
+}
+
+/* The request may have taken effect already, or it belongs to a MULTI that another node checks. */
+static bool
+is_past_refusal(const RespClient *k)
+{
+	return k->continues != NULL || route_is_asking(&k->router) || k->request_at < k->batch.forwards_until;
+}
+
+/* ---- admission */
+
+static inline void
+count_request(const RespClient *k, const RespCommand *c)
+{
+	count_command(c->counts);
+	activity_requests(c->name, !k->called); /* a call is one request of its own protocol */
+}
+
+RespHandler
+resp_admit(RespClient *k, const RespRequest *r)
+{
+	RespHandler refusal = is_past_refusal(k) ? NULL : refusal_of(k, r);
+
+	if (k->request_at < k->batch.admitted_until) {
+		resp_timing_resume(k, r->command);
+		return refusal;
+	}
+	k->batch.admitted_until = k->client.in_at;
+	count_request(k, r->command);
+	resp_timing_begin(k, r->command);
+	if (refusal == NULL && monitor_wants())
+		resp_timing_show(k, r, false);
+	if (k->tracking != NULL)
+		resp_tracking_admit(k, r);
+	return refusal;
+}
+
+void
+resp_admit_joined(RespClient *k, const RespRequest *r)
+{
+	if (!resp_admit_through(k, r->arg[r->n - 1]))
+		return;
+	count_request(k, r->command);
+	(void) resp_stats_count(resp_stats_row(r->command->name), 1);
+}

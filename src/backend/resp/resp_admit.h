@@ -1,0 +1,52 @@
+/*
+ * resp_admit.h - a request is admitted once, and then has attempts until one is through (rule O7).
+ *
+ * Admission counts the request, shows it to MONITOR, and uses up CLIENT CACHING. A borrowed backend admits nothing,
+ * because its pool backend has done that.
+ */
+#ifndef BACKEND_RESP_ADMIT_H
+#define BACKEND_RESP_ADMIT_H
+
+#include "backend/attempt.h"
+#include "resp_client.h"
+#include "storage/limit_reads.h"
+
+/*
+ * Call this before each attempt of the present request. If its connection may not send it, the result is the function
+ * that refuses it; otherwise it is NULL.
+ */
+RespHandler resp_admit(RespClient *k, const RespRequest *r);
+/* Admit a later request of the input that has run together with the present one. */
+void resp_admit_joined(RespClient *k, const RespRequest *r);
+
+/* Mark the request with this last argument as admitted. True: it was not before, so the caller has to count it. */
+static inline bool
+resp_admit_through(RespClient *k, Slice last)
+{
+	size_t end = (size_t) (last.data + last.len + 2 - k->client.in.data);
+
+	if (end <= k->batch.admitted_until)
+		return false;
+	k->batch.admitted_until = end;
+	return true;
+}
+
+/* Does the client have to log in first? This may end the read that is open. */
+bool resp_lacks_login(RespClient *k);
+
+/* As in backend/attempt.h. An abandoned attempt does not count as a use of the keys of a cache either. */
+static inline void
+resp_attempt_begin(Attempt *a)
+{
+	attempt_begin(a);
+	limit_reads_hold();
+}
+
+static inline void
+resp_attempt_end(const Attempt *a, bool is_through)
+{
+	limit_reads_release(is_through);
+	attempt_end(a, is_through);
+}
+
+#endif

@@ -1,0 +1,39 @@
+/*
+ * attempt.h - what an attempt counts is kept only if the attempt is through (rule O7).
+ *
+ * A request may run several times: after a conflict, after it has parked, or in a borrowed backend. The statistics must
+ * not depend on that. Attempts nest, because an attempt of a request may have several attempts of a transaction.
+ */
+#ifndef BACKEND_ATTEMPT_H
+#define BACKEND_ATTEMPT_H
+
+#include "common/bytes.h"
+
+/* Where the counts and the records of an attempt begin among those that wait. */
+typedef struct AttemptStart {
+	size_t counts, records;
+} AttemptStart;
+
+typedef struct Attempt {
+	AttemptStart outer;
+} Attempt;
+
+void attempt_begin(Attempt *a);
+/* If it is through, its counts go to the attempt around it, or take effect. Otherwise they are dropped. */
+void attempt_end(const Attempt *a, bool is_through);
+/* What the innermost attempt has done so far is not repeated, so its counts take effect now. */
+void attempt_keep(void);
+/* The innermost attempt begins again in another way, so its counts are dropped. */
+void attempt_discard(void);
+
+typedef void (*AttemptCounter)(uint32_t which, uint64_t n);
+/* Call add(which, n) when the attempt is through. Outside of an attempt, that is now. */
+void attempt_count(AttemptCounter add, uint32_t which, uint64_t n);
+/* How much is still to be added there. */
+uint64_t attempt_counted(AttemptCounter add, uint32_t which);
+
+typedef void (*AttemptPublisher)(uint8_t *record, size_t len);
+/* The same for a record, which is copied. An attempt with very many records publishes them before its end. */
+void attempt_record(AttemptPublisher publish, uint8_t *record, size_t len);
+
+#endif
