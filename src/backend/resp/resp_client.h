@@ -71,6 +71,17 @@ typedef struct RespBatch {
 	size_t unspanned_until; /* the request that ends here has met a shard that takes no parts */
 } RespBatch;
 
+/* The WAIT or WAITAOF that is under way: commands/resp_cmd_wait.c */
+typedef struct CopiesWait {
+	enum { COPIES_OF_OWN_SHARD, COPIES_OF_SAME_TERM, COPIES_OF_OTHER_SHARDS } step;
+	bool wants_local;
+	int64_t wanted;           /* followers */
+	int64_t local, followers; /* the lowest numbers of the shards so far */
+	uint64_t began_ns, until_ns;
+	Lsn position;        /* that they have to reach, if this node leads; 0: it is not known yet */
+	size_t shards_asked; /* of Router.written_shards */
+} CopiesWait;
+
 /* A client, and what only this protocol has to know of it. */
 typedef struct RespClient {
 	Client client; /* comes first: resp_client() */
@@ -119,6 +130,7 @@ typedef struct RespClient {
 	MonitorCursor monitor;
 	/* The term of its oldest SET that may have been answered early, and that no WAIT has confirmed; 0: none. */
 	uint64_t early_term;
+	CopiesWait copies;
 	Router router;
 	RespTiming timing;
 	SlotGuess guess;

@@ -43,6 +43,16 @@ resp_keys(const RespRequest *r)
 	return (RespKeys){ r->arg + at->first, (size_t) (last - at->first) + 1, (size_t) at->step };
 }
 
+int
+resp_wait_ms(const RespRequest *r)
+{
+	int64_t ms;
+
+	if ((r->command->flags & RESP_TIMEOUT_LAST) == 0 || !integer_parse(r->arg[r->n - 1], &ms) || ms < 0)
+		return 0;
+	return ms == 0 || ms > PROTO_DEADLINE_MAX_MS ? RESP_DEADLINE_MS : (int) ms;
+}
+
 RespKeys
 resp_counted_keys(const RespRequest *r, int at)
 {

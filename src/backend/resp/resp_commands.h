@@ -53,6 +53,8 @@
 #define RESP_ADDRESSED (INT64_C(1) << 31)
 /* It reads or changes its connection, so it means nothing at the other end of a link, and is refused there. */
 #define RESP_OF_CONNECTION (INT64_C(1) << 32)
+/* It waits for at most the milliseconds of its last argument: resp_wait_ms(). The client's node keeps that time. */
+#define RESP_TIMEOUT_LAST (INT64_C(1) << 33)
 
 /* At a full quota (WhenFull in storage/submit.h). Without one of these flags, a command may not add a byte. */
 #define RESP_UPDATES (1 << 20) /* it counts, or keeps track of data that exists */
@@ -147,6 +149,7 @@ typedef struct RespCommand {
 	X(swapdb) \
 	X(tracking) \
 	X(try) \
+	X(wait) \
 	X(watch) \
 	X(xgroup) \
 	X(xinfo) \
@@ -185,6 +188,8 @@ bool resp_is_for_scripts(const RespCommand *c);
 RespKeys resp_keys(const RespRequest *r);
 /* For RespKeyPlaces.find(): the keys that follow their number, which is arg[at]. None if that number is wrong. */
 RespKeys resp_counted_keys(const RespRequest *r, int at);
+/* For how long the request may wait by its own timeout; 0: it has none, or a wrong one. */
+int resp_wait_ms(const RespRequest *r);
 /* The command after `c` in the tables, or the first one for NULL. NULL: that was the last one. */
 const RespCommand *resp_next(const RespCommand *c);
 /* NULL: there is none. The name is of any case. */

@@ -292,8 +292,6 @@ attempt(RespClient *k, RespRequest *r, RespHandler refusal)
 		KV_TRY(resp_pause_wait(k, r));
 	if (k->tracking != NULL)
 		KV_TRY(resp_tracking_request(k, r));
-	if ((r->command->flags & RESP_LEADER) != 0 && resp_early_is_asked(k, r))
-		return k->client.pooled ? resp_forward(k, r, ROUTE_BORROWED) : resp_early_wait(k, r);
 	if (!route_all_here() || k->router.borrows || route_gathers(&k->router) ||
 		(r->command->flags & RESP_BORROWS) != 0) {
 		KV_TRY(route(k, r, &taken));

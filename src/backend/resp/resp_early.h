@@ -8,13 +8,7 @@
 
 /* Call this before a request is written or forwarded. */
 void resp_early_note(RespClient *k, const RespRequest *r);
-/* Is the request a WAIT or WAITAOF that resp_early_wait() has to run? */
-bool resp_early_is_asked(const RespClient *k, const RespRequest *r);
-/* Run it here and at the shards that the client has written to. It fails if the term has changed since the SETs. */
-KV_CHECK Status resp_early_wait(RespClient *k, const RespRequest *r);
-/* For how long those commands wait with this timeout. REQUIRES that it is not negative. */
-uint64_t resp_wait_ms(int64_t timeout);
-/* For those commands: wait until this node has applied all SETs that it has answered. NOT_LEADER, TIMEOUT. */
-KV_CHECK Status resp_early_await(const RespClient *k);
+/* After the leader has applied those SETs. OUTCOME_UNKNOWN: the term has changed since then. It may park. */
+KV_CHECK Status resp_early_confirm(RespClient *k);
 
 #endif

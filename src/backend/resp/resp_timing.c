@@ -52,7 +52,7 @@ describe(const RespClient *k, const RespRequest *r, RequestNote *note)
 	bool script = c->keys.find == resp_script_keys;
 
 	describe_command(k, c->name, note);
-	note->waits = (c->flags & (RESP_BLOCKS | RESP_BEFORE_LOGIN)) != 0 || resp_command_is(c, "wait");
+	note->waits = (c->flags & (RESP_BLOCKS | RESP_BEFORE_LOGIN | RESP_TIMEOUT_LAST)) != 0;
 	if (keys.span > 0)
 		note_set_key(note, *keys.first);
 	if (script)

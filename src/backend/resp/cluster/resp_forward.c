@@ -91,6 +91,8 @@ resp_place(const RespClient *k, const RespRequest *r)
 
 	if ((c->flags & RESP_AT_ONCE) != 0) /* EXEC and WATCH keep their state here, and ask by themselves */
 		return ROUTE_HERE;
+	if ((c->flags & RESP_TIMEOUT_LAST) != 0 && !client_is_borrowed(&k->client)) /* so does WAIT */
+		return ROUTE_HERE;
 	if (place != ROUTE_HERE || !k->client.pooled || resp_queueing(k))
 		return place;
 	if ((c->flags & RESP_BORROWS) != 0 || (before == ROUTE_BORROWED && resp_touches_keys(c)))
@@ -123,14 +125,21 @@ static RouteRequest
 request_of(const RespRequest *r, bool write, bool takes_moved)
 {
 	bool slow = resp_may_be_slow(r->command);
+	int wait_ms = resp_wait_ms(r);
 
 	return (RouteRequest){ .write = write,
-						   .slow = slow,
+						   .slow = slow || wait_ms > 0,
 						   .once = write,
 						   .tag = 1 | (takes_moved ? RESP_TAG_TAKES_MOVED : 0),
-						   .timeout_ms = patience_ms(slow),
+						   .timeout_ms = patience_ms(slow) + wait_ms,
 						   .parsed = r,
 						   .put = put_parsed };
+}
+
+RouteRequest
+resp_describe_read(const RespRequest *r)
+{
+	return request_of(r, false, false);
 }
 
 Status

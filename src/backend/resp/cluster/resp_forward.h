@@ -17,6 +17,8 @@ extern const RouteKind resp_route_kind;
 
 /* Where does the request run? One that MULTI queues, or that leaves something with the connection, stays here. */
 RoutePlace resp_place(const RespClient *k, const RespRequest *r);
+/* For route_ask(): a request that changes nothing. Its time includes the timeout that it names. */
+RouteRequest resp_describe_read(const RespRequest *r);
 /* Have it gather with others for the same place. ROUTE_HERE: run it by itself, and have it follow if its keys leave. */
 KV_CHECK Status resp_forward(RespClient *k, const RespRequest *r, RoutePlace place);
 /* Run a request here or at `place`, have it follow its keys, and append its answer. REQUIRES resp_commit(). */

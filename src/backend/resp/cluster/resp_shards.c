@@ -8,13 +8,10 @@
 #include "backend/attempt.h"
 #include "backend/route_questions.h"
 #include "backend/shards.h"
-#include "common/coding.h"
-#include "common/integer.h"
 #include "common/redis_wire.h"
 #include "port/clock.h"
 #include "resp_answer.h"
 #include "resp_collection.h"
-#include "resp_early.h"
 #include "resp_forward.h"
 #include "resp_kind.h"
 #include "resp_length.h"
@@ -232,78 +229,6 @@ resp_write_everywhere(RespClient *k, const RespRequest *r)
 {
 	buf_clear(&k->held);
 	return resp_continue_with(k, r, commit_and_tell);
-}
-
-/* Lower count[] to the n numbers of an answer to WAIT or WAITAOF. */
-static void
-keep_lowest(Slice answer, int64_t *count, int n)
-{
-	const uint8_t *at = answer.data, *end = answer.data + answer.len;
-
-	for (int i = 0; i < n; i++) {
-		const uint8_t *colon = memchr(at, ':', (size_t) (end - at));
-		const uint8_t *stop = colon != NULL ? memchr(colon, '\r', (size_t) (end - colon)) : NULL;
-		int64_t number;
-
-		if (stop == NULL || !integer_parse(slice_of(colon + 1, (size_t) (stop - colon - 1)), &number))
-			number = 0;
-		count[i] = number < count[i] ? number : count[i];
-		at = stop != NULL ? stop : end;
-	}
-}
-
-/* The timeout is the last argument. The shard gets what is left of it. */
-static Status
-ask_to_wait(RespClient *k, const RespRequest *r, RoutePlace shard, uint64_t until_ms, RouteAnswer *answer)
-{
-	uint64_t now_ms = clock_mono_ms();
-	int left_ms = until_ms > now_ms ? (int) (until_ms - now_ms) : 1;
-	Slice arg[4] = { r->arg[0], r->arg[1], r->arg[2] };
-	RouteRequest q = { .tag = 1, .slow = true, .timeout_ms = left_ms + PATIENCE_MS };
-	Buf request = { 0 };
-	char digits[16];
-	Status st;
-
-	snprintf(digits, sizeof digits, "%d", left_ms);
-	arg[r->n - 1] = slice_str(digits);
-	st = redis_put_command(&request, arg, (size_t) r->n);
-	q.bytes = slice_buf(&request);
-	if (st == ST_OK)
-		st = route_ask(&k->router, shard, &q, answer);
-	buf_free(&request);
-	return st;
-}
-
-Status
-resp_wait_at_other_shards(RespClient *k, const RespRequest *r, size_t mark, uint64_t began_ms)
-{
-	Buf *out = &k->client.out;
-	int64_t count[2] = { INT64_MAX, INT64_MAX }, ms;
-	int n = r->n == 4 ? 2 : 1;
-
-	if (!integer_parse(r->arg[r->n - 1], &ms))
-		return ST_OK;
-	keep_lowest(slice_of(out->data + mark, out->len - mark), count, n);
-	out->len = mark;
-	for (size_t at = 0; at < k->router.written_shards.len; at += 2) {
-		uint16_t shard = get_u16(k->router.written_shards.data + at);
-		RouteAnswer a;
-		Status st;
-
-		if (op_shard_addresses(shard).len == 0)
-			continue;
-		st = ask_to_wait(k, r, shard, began_ms + resp_wait_ms(ms), &a);
-		if (st != ST_OK)
-			return st == ST_TIMEOUT ? resp_error(k, "CLUSTERDOWN %s", status_detail()) : resp_refuse(k, st);
-		if (a.bytes.data[0] == '-')
-			return buf_append_slice(out, a.bytes);
-		keep_lowest(a.bytes, count, n);
-	}
-	if (n == 2) {
-		KV_TRY(resp_array(k, 2));
-		KV_TRY(resp_int(k, count[0]));
-	}
-	return resp_int(k, count[n - 1]);
 }
 
 typedef struct Call {

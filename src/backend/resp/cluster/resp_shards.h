@@ -30,12 +30,6 @@ KV_CHECK Status resp_ask_briefly(RespClient *k, int timeout_ms);
 KV_CHECK Status resp_tell_other_shards(RespClient *k);
 /* The run has only the write of `r`, and k->for_shards one request. Commit, send that, and answer. It may park. */
 KV_CHECK Status resp_write_everywhere(RespClient *k, const RespRequest *r);
-/*
- * r is a WAIT or WAITAOF that began at `began_ms`, and the output from `mark` on is this shard's answer. Ask each other
- * shard that the client has written to, and keep the lowest numbers, or the first error.
- */
-KV_CHECK Status resp_wait_at_other_shards(RespClient *k, const RespRequest *r, size_t mark,
-										  uint64_t began_ms);
 /* As resp_atomic(), for a command that is RESP_ALL_SHARDS. */
 KV_CHECK Status resp_atomic_everywhere(RespClient *k, const RespRequest *r, RespHandler run);
 

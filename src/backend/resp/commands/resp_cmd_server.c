@@ -5,18 +5,15 @@
 
 #include "backend/collection.h"
 #include "common/integer.h"
-#include "ipc/procslot.h"
 #include "port/clock.h"
 #include "resp_answer.h"
 #include "resp_argument.h"
 #include "resp_collection.h"
 #include "resp_commands.h"
-#include "resp_early.h"
 #include "cluster/resp_places.h"
 #include "resp_time.h"
 #include "resp_word.h"
 
-#define LOOK_US 2000      /* WAIT: how often followers are looked at */
 #define SAVE_MS 600000    /* a checkpoint writes out at most all memtables */
 #define ENTRY_OVERHEAD 32 /* MEMORY USAGE: version, deadline, lengths and links in memory */
 
@@ -110,85 +107,6 @@ cmd_role(RespClient *k, const RespRequest *r)
 	return ST_OK;
 }
 
-/* How many other nodes have all up to `at`? *more: others may still get there. */
-static int
-count_replicas(const Client *c, Lsn at, bool *more)
-{
-	RespPlaces p;
-	int n = 0;
-
-	resp_places(c, &p);
-	for (int i = 0; i < p.others; i++)
-		n += p.other[i].acked >= at;
-	if (n < p.voters / 2) /* positions are published with a delay, but what is applied is on a majority */
-		n = p.voters / 2;
-	*more = n < p.others;
-	return n;
-}
-
-/*
- * All that this connection has written is applied, or was answered early. Wait until `wanted` followers have it on
- * disk, and this node too if `local`. *here: this node has it on disk. A script does not wait.
- */
-static Status
-await_copies(RespClient *k, bool local, int64_t wanted, Slice timeout, bool *here, int *followers)
-{
-	uint64_t until = clock_mono_ns();
-	Lsn at;
-	int64_t ms;
-	bool more;
-
-	KV_TRY(resp_integer(timeout, "timeout is not an integer or out of range", &ms));
-	if (ms < 0)
-		return resp_mistake("timeout is negative");
-	if (k->txn == NULL)
-		KV_TRY(resp_early_await(k));
-	at = kvstore_applied();
-	until += resp_wait_ms(ms) * 1000000;
-	for (;;) {
-		*here = wal_durable() >= at;
-		*followers = count_replicas(&k->client, at, &more);
-		if (((*followers >= wanted || !more) && (*here || !local)) || k->in_script ||
-			clock_mono_ns() >= until)
-			return ST_OK;
-		procslot_sleep(procslot_prepare_sleep(), LOOK_US);
-	}
-}
-
-static Status
-cmd_wait(RespClient *k, const RespRequest *r)
-{
-	int64_t wanted;
-	bool here;
-	int n;
-	Status st = resp_integer(r->arg[1], NULL, &wanted);
-
-	if (st == ST_OK)
-		st = await_copies(k, false, wanted, r->arg[2], &here, &n);
-	return st == ST_OK ? resp_int(k, n) : resp_refuse(k, st);
-}
-
-static Status
-cmd_waitaof(RespClient *k, const RespRequest *r)
-{
-	int64_t local, wanted;
-	bool here;
-	int n;
-	Status st = resp_integer(r->arg[1], NULL, &local);
-
-	if (st == ST_OK && local != 0 && local != 1)
-		st = resp_mistake("value is out of range, value must between 0 and 1");
-	if (st == ST_OK)
-		st = resp_integer_from(r->arg[2], 0, "value is out of range, must be positive", &wanted);
-	if (st == ST_OK)
-		st = await_copies(k, local != 0, wanted, r->arg[3], &here, &n);
-	if (st != ST_OK)
-		return resp_refuse(k, st);
-	KV_TRY(resp_array(k, 2));
-	KV_TRY(resp_int(k, here));
-	return resp_int(k, n);
-}
-
 /* ---- what Redis has and kvd has no need of --------------------------------- */
 
 /* For tools that clean up: there is nothing. */
@@ -226,12 +144,6 @@ cmd_memory_usage(RespClient *k, const RespRequest *r)
 }
 
 const RespCommand resp_server_commands[] = {
-	{ "wait", cmd_wait, 3, RESP_ALONE | RESP_IN_SCRIPT | RESP_LEADER | RESP_BORROWS, ACCESS_KEYS,
-	  RESP_NO_KEYS, PROTO_PING, "generic", "numreplicas timeout",
-	  "Waits until other nodes have what this connection has written." },
-	{ "waitaof", cmd_waitaof, 4, RESP_ALONE | RESP_IN_SCRIPT | RESP_LEADER | RESP_BORROWS, ACCESS_KEYS,
-	  RESP_NO_KEYS, PROTO_PING, "generic", "numlocal numreplicas timeout",
-	  "Waits until nodes have on disk what this connection has written." },
 	{ "bgsave", cmd_bgsave, -1, RESP_ALONE | RESP_ADMIN | RESP_BORROWS, ACCESS_ADMIN, RESP_NO_KEYS,
 	  PROTO_CHECKPOINT, "server", "[SCHEDULE]", "Begins to write what is in memory to tables." },
 	{ "lastsave", cmd_lastsave, 1, RESP_ALONE | RESP_IN_SCRIPT | RESP_FAST, ACCESS_MONITOR, RESP_NO_KEYS,

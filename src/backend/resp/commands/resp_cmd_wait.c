@@ -1,0 +1,270 @@
+/*
+ * resp_cmd_wait.c - WAIT and WAITAOF. A backend.
+ *
+ * The client's node asks the leader of its own shard, and then each other shard that the client has written to. The
+ * answer has the lowest numbers. In a script or after MULTI, the leader answers at once, as Redis does.
+ */
+#include "backend/work.h"
+#include "cluster/resp_forward.h"
+#include "cluster/resp_length.h"
+#include "cluster/resp_places.h"
+#include "common/coding.h"
+#include "common/integer.h"
+#include "common/redis_wire.h"
+#include "ipc/childsig.h"
+#include "ipc/procslot.h"
+#include "resp_answer.h"
+#include "resp_argument.h"
+#include "resp_commands.h"
+#include "resp_early.h"
+#include "resp_multi.h"
+#include "storage/size_limit.h"
+
+#define WAITAOF_WORDS 4
+/* The followers are looked at again after this part of the time so far, within these bounds. */
+#define PAUSE_PART 8
+#define PAUSE_MIN_NS MS_NS
+#define PAUSE_MAX_NS (100 * MS_NS)
+/* A client may close its side right after a request, and still read. Its wait continues for so long (rule P7). */
+#define HALF_CLOSED_NS (1000 * MS_NS)
+
+typedef struct Question {
+	RespClient *k;
+	const RespRequest *request;
+	bool is_refused; /* the output has the error */
+} Question;
+
+/* ---- at the leader */
+
+/* How many other nodes have all up to `at`? *more: others may still get there. */
+static int
+count_replicas(const Client *c, Lsn at, bool *more)
+{
+	RespPlaces p;
+	int n = 0;
+
+	resp_places(c, &p);
+	for (int i = 0; i < p.others; i++)
+		n += p.other[i].acked >= at;
+	if (n < p.voters / 2) /* positions are published with a delay, but what is applied is on a majority */
+		n = p.voters / 2;
+	*more = n < p.others;
+	return n;
+}
+
+/* All that the client has written is applied, or was answered early (rule Z4). */
+static Status
+find_position(RespClient *k)
+{
+	uint32_t generation = wal_generation();
+
+	if (k->txn == NULL) {
+		KV_TRY(op_await_early(&k->client, size_limits_early_end(), RESP_DEADLINE_MS));
+		if ((k->router.from_node || k->early_term != 0) &&
+			(!wal_generation_open(generation) || wal_generation() != generation))
+			return replstate_not_leader();
+	}
+	k->copies.position = kvstore_applied();
+	return ST_OK;
+}
+
+static Status
+pause_for_followers(Client *c, const CopiesWait *w, uint64_t now_ns)
+{
+	uint64_t waited_ns = now_ns - w->began_ns;
+	uint64_t pause_ns =
+		min_u64(min_u64(PAUSE_MIN_NS + waited_ns / PAUSE_PART, PAUSE_MAX_NS), w->until_ns - now_ns);
+
+	if (c->pooled)
+		return client_park(c, (Park){ .on = PARK_TIME,
+									  .needs_client = waited_ns >= HALF_CLOSED_NS,
+									  .until_ns = now_ns + pause_ns,
+									  .spent = SPENT_ON_PURPOSE });
+	if (work_client_has_gone(w->began_ns, now_ns))
+		return status_fail(ST_CLOSED, "the connection has ended during WAIT");
+	procslot_sleep(procslot_prepare_sleep(), pause_ns / 1000 + 1);
+	return ST_OK;
+}
+
+/* RouteHere */
+static Status
+wait_here(void *question)
+{
+	RespClient *k = ((Question *) question)->k;
+	CopiesWait *w = &k->copies;
+
+	if (w->position == 0)
+		KV_TRY(find_position(k));
+	for (;;) {
+		uint64_t now_ns = clock_mono_ns();
+		bool more, local = wal_durable() >= w->position;
+		int followers = count_replicas(&k->client, w->position, &more);
+
+		if (((followers >= w->wanted || !more) && (local || !w->wants_local)) || now_ns >= w->until_ns ||
+			child_stop) {
+			w->local = local;
+			w->followers = followers;
+			return ST_OK;
+		}
+		if (!wal_generation_open(wal_generation()) &&
+			(k->router.from_node || route_forwards(&k->router, false)))
+			return replstate_not_leader();
+		KV_TRY(pause_for_followers(&k->client, w, now_ns));
+	}
+}
+
+/* ---- at other nodes */
+
+/* RouteRequest.put(). The other node gets the time that is left. */
+static Status
+put_question(const void *question, Buf *out)
+{
+	const Question *q = question;
+	uint64_t now_ns = clock_mono_ns(), until_ns = q->k->copies.until_ns;
+	int64_t left_ms = until_ns > now_ns ? (int64_t) ((until_ns - now_ns - 1) / MS_NS + 1) : 1;
+	size_t n = (size_t) q->request->n;
+	Slice arg[WAITAOF_WORDS];
+	char digits[24];
+
+	memcpy(arg, q->request->arg, n * sizeof *arg);
+	arg[n - 1] = slice_of(digits, integer_format(left_ms, digits));
+	return redis_put_command(out, arg, n);
+}
+
+static Status
+keep_lowest(CopiesWait *w, Slice answer)
+{
+	int64_t elements, local = 1, followers;
+
+	if ((answer.data[0] == '*' &&
+		 !(resp_take_number(&answer, &elements) && resp_take_number(&answer, &local))) ||
+		!resp_take_number(&answer, &followers))
+		return status_fail(ST_PROTOCOL, "another node has answered WAIT in an unknown form");
+	w->local = local < w->local ? local : w->local;
+	w->followers = followers < w->followers ? followers : w->followers;
+	return ST_OK;
+}
+
+/* RouteThere */
+static Status
+wait_there(void *question, RoutePlace place, bool *elected)
+{
+	Question *q = question;
+	RespClient *k = q->k;
+	RouteRequest request = resp_describe_read(q->request);
+	RouteAnswer a;
+	Status st;
+
+	request.parsed = q;
+	request.put = put_question;
+	st = route_ask(&k->router, place, &request, &a);
+	*elected = a.elected;
+	if (client_is_interrupted(&k->client) || a.elected)
+		return st;
+	q->is_refused = st != ST_OK || a.bytes.data[0] == '-';
+	if (st != ST_OK)
+		return resp_refuse_at(k, place, st);
+	return q->is_refused ? buf_append_slice(&k->client.out, a.bytes) : keep_lowest(&k->copies, a.bytes);
+}
+
+static Status
+wait_everywhere(Question *q)
+{
+	RespClient *k = q->k;
+	CopiesWait *w = &k->copies;
+	const Buf *shards = &k->router.written_shards;
+	bool elected;
+
+	if (w->step == COPIES_OF_OWN_SHARD) {
+		KV_TRY(route_at_leader(&k->router, slice_of(NULL, 0), 0, wait_here, wait_there, q));
+		w->step = COPIES_OF_SAME_TERM;
+	}
+	if (w->step == COPIES_OF_SAME_TERM && !q->is_refused) {
+		KV_TRY(resp_early_confirm(k));
+		w->step = COPIES_OF_OTHER_SHARDS;
+	}
+	for (; w->shards_asked < shards->len / 2 && !q->is_refused; w->shards_asked++) {
+		uint16_t shard = get_u16(shards->data + 2 * w->shards_asked);
+
+		if (route_is_asking(&k->router) || op_shard_addresses(shard).len > 0)
+			KV_TRY(wait_there(q, shard, &elected));
+	}
+	return ST_OK;
+}
+
+/* ---- the commands */
+
+static Status
+answer(const Question *q, Status st)
+{
+	if (q->is_refused || st == ST_CLOSED)
+		return st;
+	if (st != ST_OK)
+		return resp_refuse(q->k, st);
+	if (q->request->n == WAITAOF_WORDS) {
+		KV_TRY(resp_array(q->k, 2));
+		KV_TRY(resp_int(q->k, q->k->copies.local));
+	}
+	return resp_int(q->k, q->k->copies.followers);
+}
+
+/* RespHandler */
+static Status
+continue_wait(RespClient *k, const RespRequest *r)
+{
+	Question q = { k, r, false };
+
+	return answer(&q, wait_everywhere(&q));
+}
+
+static Status
+begin_wait(RespClient *k, const RespRequest *r, bool local, int64_t wanted)
+{
+	bool at_once = k->in_script || resp_multi_executes(k);
+	uint64_t now_ns = clock_mono_ns();
+	Question q = { k, r, false };
+	int64_t ms;
+	Status st = resp_integer(r->arg[r->n - 1], "timeout is not an integer or out of range", &ms);
+
+	if (st != ST_OK || ms < 0)
+		return resp_refuse(k, st != ST_OK ? st : resp_mistake("timeout is negative"));
+	k->copies = (CopiesWait){ .wants_local = local,
+							  .wanted = wanted,
+							  .local = 1,
+							  .followers = INT64_MAX,
+							  .began_ns = now_ns,
+							  .until_ns = now_ns + (at_once ? 0 : MS_NS * (uint64_t) resp_wait_ms(r)) };
+	return at_once ? answer(&q, wait_here(&q)) : resp_continue_with(k, r, continue_wait);
+}
+
+static Status
+cmd_wait(RespClient *k, const RespRequest *r)
+{
+	int64_t wanted;
+	Status st = resp_integer(r->arg[1], NULL, &wanted);
+
+	return st == ST_OK ? begin_wait(k, r, false, wanted) : resp_refuse(k, st);
+}
+
+static Status
+cmd_waitaof(RespClient *k, const RespRequest *r)
+{
+	int64_t local, wanted = 0;
+	Status st = resp_integer(r->arg[1], NULL, &local);
+
+	if (st == ST_OK && local != 0 && local != 1)
+		st = resp_mistake("value is out of range, value must between 0 and 1");
+	if (st == ST_OK)
+		st = resp_integer_from(r->arg[2], 0, "value is out of range, must be positive", &wanted);
+	return st == ST_OK ? begin_wait(k, r, local != 0, wanted) : resp_refuse(k, st);
+}
+
+const RespCommand resp_wait_commands[] = {
+	{ "wait", cmd_wait, 3, RESP_ALONE | RESP_IN_SCRIPT | RESP_LEADER | RESP_TIMEOUT_LAST, ACCESS_KEYS,
+	  RESP_NO_KEYS, PROTO_PING, "generic", "numreplicas timeout",
+	  "Waits until other nodes have what this connection has written." },
+	{ "waitaof", cmd_waitaof, 4, RESP_ALONE | RESP_IN_SCRIPT | RESP_LEADER | RESP_TIMEOUT_LAST, ACCESS_KEYS,
+	  RESP_NO_KEYS, PROTO_PING, "generic", "numlocal numreplicas timeout",
+	  "Waits until nodes have on disk what this connection has written." },
+	{ 0 },
+};
