@@ -15,7 +15,9 @@
 
 enum { OUTAGE_AUTO, OUTAGE_ERROR, OUTAGE_CLOSE }; /* of the setting */
 
-/* Shared memory: a bit for each hash of a user and an address. Any backend sets them, and nobody clears them. */
+typedef enum Sign { SIGN_OF_PROGRAM, SIGN_OF_WORKER } Sign;
+
+/* Shared memory: a bit for each hash of a sign, a user and an address. Any backend sets them, and nobody clears them. */
 static _Atomic uint64_t *workers;
 
 size_t
@@ -31,29 +33,29 @@ resp_outage_shmem_init(void *mem)
 }
 
 static _Atomic uint64_t *
-word_at_this_address(const char *user, uint64_t *bit)
+word_at_this_address(Sign sign, const char *user, uint64_t *bit)
 {
 	const Identity *who = identity();
-	uint64_t hash = hash64(user, strlen(user), hash64(who->address, sizeof who->address, 0));
+	uint64_t hash = hash64(user, strlen(user), hash64(who->address, sizeof who->address, sign));
 
 	*bit = UINT64_C(1) << hash % 64;
 	return &workers[hash / 64 % WORKER_WORDS];
 }
 
 static bool
-is_noted(const char *user)
+is_noted(Sign sign, const char *user)
 {
 	uint64_t bit;
-	const _Atomic uint64_t *word = word_at_this_address(user, &bit);
+	const _Atomic uint64_t *word = word_at_this_address(sign, user, &bit);
 
 	return (atomic_load(word) & bit) != 0;
 }
 
 static void
-note(const char *user)
+note(Sign sign, const char *user)
 {
 	uint64_t bit;
-	_Atomic uint64_t *word = word_at_this_address(user, &bit);
+	_Atomic uint64_t *word = word_at_this_address(sign, user, &bit);
 
 	if ((atomic_load(word) & bit) == 0)
 		atomic_fetch_or(word, bit);
@@ -62,7 +64,13 @@ note(const char *user)
 void
 resp_outage_note_worker(void)
 {
-	note(identity()->user);
+	note(SIGN_OF_WORKER, identity()->user);
+}
+
+void
+resp_outage_note_program(void)
+{
+	note(SIGN_OF_PROGRAM, identity()->user);
 }
 
 /* On the node's own machine, it is more likely an operator who asks. */
@@ -70,15 +78,33 @@ void
 resp_outage_note_balancer(void)
 {
 	if (!identity()->loopback)
-		note(ANY_USER);
+		note(SIGN_OF_PROGRAM, ANY_USER);
 }
 
-/* A worker has further connections, and older libraries do not name themselves. */
+/* An error would end the worker of a queue, which has further connections. */
 static bool
-expects_close(void)
+prefers_close(void)
 {
-	return config.redis_outage == OUTAGE_CLOSE || my_client->activity->text[ACTIVITY_LIBRARY][0] != '\0' ||
-		   is_noted(identity()->user) || is_noted(ANY_USER);
+	return config.redis_outage == OUTAGE_CLOSE || is_noted(SIGN_OF_WORKER, identity()->user);
+}
+
+/* Older libraries do not name themselves. */
+static bool
+is_program(void)
+{
+	return my_client->activity->text[ACTIVITY_LIBRARY][0] != '\0' ||
+		   is_noted(SIGN_OF_PROGRAM, identity()->user) || is_noted(SIGN_OF_PROGRAM, ANY_USER);
+}
+
+/* May this request, or a later one of its pipeline, have taken effect? A library would send it a second time. */
+static bool
+may_have_written(const RespClient *k, Status st)
+{
+	const Router *r = &k->router;
+
+	if (st == ST_OUTCOME_UNKNOWN || k->request_at < r->lost_until || k->client.held.items.len > 0)
+		return true;
+	return st != ST_NOT_LEADER && route_gathers(r) && r->writes;
 }
 
 /* A library may repeat the request of a closed connection. So after a mere failover, an unknown outcome is told. */
@@ -121,6 +147,8 @@ resp_outage_ends_wait(const RespClient *k)
 bool
 resp_outage_closes(const RespClient *k, Status st)
 {
-	return resp_outage_may_close() && has_own_socket(k) && k->txn == NULL && k->block == NULL &&
-		   (is_planned(k, st) || (is_outage(k, st) && expects_close()));
+	if (!resp_outage_may_close() || !has_own_socket(k) || k->txn != NULL || k->block != NULL ||
+		!(is_planned(k, st) || is_outage(k, st)))
+		return false;
+	return prefers_close() || (!may_have_written(k, st) && (is_planned(k, st) || is_program()));
 }

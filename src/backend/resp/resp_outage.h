@@ -12,8 +12,10 @@
 size_t resp_outage_shmem_size(void);
 void resp_outage_shmem_init(void *mem);
 
-/* The client has sent a blocking command or looked for the master, so its user and address are those of a program. */
+/* The client has sent a blocking command, so its user and address are those of a queue's worker. */
 void resp_outage_note_worker(void);
+/* The client has looked for the master, so they are those of a program. */
+void resp_outage_note_program(void);
 /* Is the client to be closed without a word, and not refused with `st`? */
 bool resp_outage_closes(const RespClient *k, Status st);
 /* Is a client in a blocking command to be closed, because no leader will ever come to this node? */

@@ -139,7 +139,7 @@ put_sentinel(RespClient *k, const RespPlaces *all, const RespPlace *p)
 static void
 find_master(RespClient *k, RespPlaces *p)
 {
-	resp_outage_note_worker();
+	resp_outage_note_program();
 	resp_outage_note_balancer();
 	resp_places(&k->client, p);
 }
