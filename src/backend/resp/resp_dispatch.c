@@ -193,7 +193,9 @@ route(RespClient *k, const RespRequest *r, bool *taken)
 
 	if (k->is_part)
 		return resp_part_route(k, r, taken);
-	*taken = true;
+	*taken = !resp_queueing(k) || (r->command->flags & RESP_AT_ONCE) == 0 || resp_keys(r).span == 0;
+	if (!*taken) /* WATCH inside MULTI is refused wherever its keys are */
+		return ST_OK;
 	if (shards)
 		resp_slot_guess_request(k, r);
 	if (shards && resp_slot_guess_is_stale(k, r))

@@ -5,6 +5,8 @@
 
 #include "backend/seen_bounds.h"
 #include "backend/shards.h"
+#include "backend/work.h"
+#include "common/integer.h"
 #include "common/redis_wire.h"
 #include "resp_answer.h"
 #include "resp_forward.h"
@@ -95,12 +97,27 @@ span_put_head(Buf *out, Slice place, size_t words)
 }
 
 Status
+span_check_memory(size_t bytes)
+{
+	Status st;
+
+	work_begin(0, RESP_DEADLINE_MS);
+	st = work_hold(WORK_ANSWER, bytes);
+	work_end();
+	return st;
+}
+
+Status
 span_keep(RespSpan *s, Slice elements)
 {
-	if (s->elements.len + elements.len <= TXN_ANSWERS_MAX)
-		return buf_append_slice(&s->elements, elements);
-	return status_fail(ST_BATCH_TOO_LARGE, "the answer takes more than %zu bytes: ask for less at a time",
-					   TXN_ANSWERS_MAX);
+	size_t bytes = s->elements.len + elements.len;
+
+	if (bytes > TXN_ANSWERS_MAX)
+		return status_fail(ST_BATCH_TOO_LARGE, "the answer takes more than %zu bytes: ask for less at a time",
+						   TXN_ANSWERS_MAX);
+	/* As on one node, the last value does not count. Its size is known only when the answer is made. */
+	KV_TRY(span_check_memory(bytes - (size_t) min_u64(bytes, KV_VALUE_MAX)));
+	return buf_append_slice(&s->elements, elements);
 }
 
 Status

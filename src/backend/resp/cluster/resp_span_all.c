@@ -103,6 +103,7 @@ answer(RespClient *k, const RespRequest *r)
 	(void) r;
 	if (s->type == ':')
 		return resp_int(k, s->count);
+	KV_TRY(span_check_memory(s->elements.len));
 	if (s->type == '*')
 		KV_TRY(resp_array(k, (size_t) s->count));
 	else if (s->count == 0)

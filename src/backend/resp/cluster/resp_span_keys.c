@@ -91,10 +91,14 @@ answer(RespClient *k, const RespRequest *r)
 {
 	const RespSpan *s = k->span;
 	const SpanKey *key = keys_of(k);
-	size_t n = resp_keys(r).span;
+	size_t n = resp_keys(r).span, before_last_value = 0;
 
 	if (s->type != '*')
 		return resp_int(k, s->count);
+	for (size_t i = 0, bytes = 0; i < n; bytes += key[i++].len)
+		if (key[i].len > sizeof "$-1\r\n")
+			before_last_value = bytes;
+	KV_TRY(span_check_memory(before_last_value));
 	KV_TRY(resp_array(k, n));
 	for (size_t i = 0; i < n; i++)
 		KV_TRY(buf_append(&k->client.out, s->elements.data + key[i].at, key[i].len));

@@ -113,6 +113,7 @@ answer(RespClient *k, const RespRequest *r)
 	const RespSpan *s = k->span;
 
 	(void) r;
+	KV_TRY(span_check_memory(s->elements.len));
 	KV_TRY(resp_array(k, 2));
 	KV_TRY(put_number(&k->client.out, s->cursor));
 	KV_TRY(resp_array(k, (size_t) s->count));

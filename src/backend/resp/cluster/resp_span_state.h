@@ -45,6 +45,8 @@ bool span_continues_scan(const RespRequest *r);
 
 /* Begin KVD PART for a command of so many words. */
 KV_CHECK Status span_put_head(Buf *out, Slice place, size_t words);
+/* BATCH_TOO_LARGE: an answer of so many bytes exceeds command_memory or user_memory. */
+KV_CHECK Status span_check_memory(size_t bytes);
 /* Add to RespSpan.elements. BATCH_TOO_LARGE */
 KV_CHECK Status span_keep(RespSpan *s, Slice elements);
 /* PROTOCOL: a shard's answer has not the form that its part has. */

@@ -11,12 +11,12 @@
 /* A refusal takes back the answers to them, so those have to be in the last piece of their frame. */
 #define QUEUED_MAX 512
 
-/* All that would make this node answer one of the requests itself. */
+/* All that would make this node answer one of the requests itself. After a refusal, it finds the cause. */
 static bool
-has_own_say(const RespClient *k)
+must_answer_locally(const RespClient *k)
 {
 	return k->multi != NULL || k->tracking != NULL || k->client.subscribed || k->reply != REPLY_ON ||
-		   k->lacks_database || k->wants_debugger || resp_may_be_paused() ||
+		   k->lacks_database || k->wants_debugger || k->router.tries.n > 0 || resp_may_be_paused() ||
 		   k->request_at < k->router.lost_until || k->request_at < k->router.late.until;
 }
 
@@ -70,7 +70,7 @@ resp_place_of_whole_multi(const RespClient *k, size_t *end)
 	RoutePlace place;
 
 	*end = k->client.in_at;
-	if (!k->client.pooled || has_own_say(k) || !shortcut_is_on(SHORTCUT_MIX))
+	if (!k->client.pooled || must_answer_locally(k) || !shortcut_is_on(SHORTCUT_MIX))
 		return ROUTE_HERE;
 	place = find_exec(k, &parser, end);
 	buf_free(&parser.args);
