@@ -329,6 +329,7 @@ dispatch(RespClient *k)
 		return ST_OK;
 	}
 	k->may_be_slow = (r.command->flags & (RESP_FAST | RESP_WRITE)) == 0;
+	k->client.is_quick &= !k->may_be_slow;
 	refusal = resp_admit(k, &r);
 	resp_attempt_begin(&a);
 	st = attempt(k, &r, refusal);
@@ -759,6 +760,7 @@ begin_batch(RespClient *k)
 	k->timing.batch.waiting = 0;
 	k->batch = (RespBatch){ .admitted_until = client_is_borrowed(&k->client) ? SIZE_MAX : 0 };
 	k->router.borrows = false;
+	k->client.is_quick = true;
 	route_begin_batch(&k->router);
 	k->parser.max_value = longest_argument(k);
 }

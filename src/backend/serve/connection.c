@@ -2,6 +2,7 @@
  * connection.c - a pooled connection receives, runs its requests, sends and closes (connection.h). Nothing here waits.
  *
  * Some clients send a whole pipeline before they read. So requests are still received while answers cannot be sent.
+ * Others send and close without reading. Their answers are dropped, but the requests that have arrived still run.
  */
 #include "connection.h"
 
@@ -70,6 +71,19 @@ connection_release(Connection *n)
 	return conn;
 }
 
+/* The socket has failed. Not OK: the connection has to be closed now. */
+static Status
+lose_client(Connection *n, const char *what)
+{
+	Client *c = n->member.client;
+
+	if (n->is_link || n->stage != STAGE_OPEN || c->door.stranger)
+		return conn_failed(&c->conn, ST_CLOSED, what);
+	n->gone_ns = n->gone_ns != 0 ? n->gone_ns : loop_now_ns;
+	member_wake(c, 0);
+	return ST_OK;
+}
+
 /* ---- receiving */
 
 /* A client that only has to wait its turn is slowed by its socket. One that does not read must be able to go on. */
@@ -114,7 +128,7 @@ receive(Connection *n, bool *fresh)
 		client_drop_handled(c);
 	before = to->len;
 	end = receive_available(&c->conn, to, c->door.stranger ? 1 : BATCH_BYTES);
-	c->input_ended = end == CONN_END;
+	c->input_ended = end == CONN_END || end == CONN_BROKEN || (n->gone_ns != 0 && to->len == before);
 	if (n->stage >= STAGE_CLOSING) {
 		c->lingers |= to->len > before;
 		to->len = before;
@@ -126,7 +140,7 @@ receive(Connection *n, bool *fresh)
 		n->rests = false;
 		*fresh = direct;
 	}
-	return end == CONN_BROKEN ? conn_failed(&c->conn, ST_CLOSED, "cannot receive from the client") : ST_OK;
+	return end == CONN_BROKEN ? lose_client(n, "cannot receive from the client") : ST_OK;
 }
 
 /* ---- sending */
@@ -167,9 +181,14 @@ send_answers(Connection *n)
 
 	KV_TRY(client_send(c));
 	link_remove(&n->sends);
-	sent = queue_send(&n->unsent, &c->conn);
+	sent = n->gone_ns == 0 ? queue_send(&n->unsent, &c->conn) : 0;
 	if (sent < 0)
-		return conn_failed(&c->conn, ST_CLOSED, "cannot send to the client");
+		KV_TRY(lose_client(n, "cannot send to the client"));
+	if (n->gone_ns != 0) {
+		buf_free(&n->unsent.bytes);
+		n->unsent = (ByteQueue){ 0 };
+		sent = 0;
+	}
 	count_sent((uint64_t) sent);
 	n->full_bytes += (uint64_t) sent;
 	n->active_ns = sent > 0 ? loop_now_ns : n->active_ns;
@@ -298,7 +317,7 @@ serve(Connection *n)
 {
 	bool fresh = false;
 
-	if ((n->readable || child_stop || child_retire) && may_receive(n))
+	if ((n->readable || n->gone_ns != 0 || child_stop || child_retire) && may_receive(n))
 		KV_TRY(receive(n, &fresh));
 	n->readable = false;
 	if (n->stage == STAGE_OPEN &&

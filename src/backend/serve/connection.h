@@ -29,7 +29,8 @@ typedef struct Connection {
 	bool is_link;           /* it has begun with LINK_GREETING */
 	bool rests;             /* it has given its buffers back */
 	sig_atomic_t continues; /* loop_continues when its socket was last looked at */
-	uint64_t active_ns;     /* when bytes last came or left */
+	uint64_t gone_ns;   /* since then its answers are dropped, because its socket has failed; 0: it has not */
+	uint64_t active_ns; /* when bytes last came or left */
 	uint64_t full_ns,
 		full_bytes; /* since when its socket takes not all (0: it does), and the bytes moved since then */
 } Connection;

@@ -18,6 +18,9 @@
 #define LINGER_MS 1000
 #define STOP_LINGER_MS 100
 #define REST_MS 200 /* after so long a silence, it gives its buffers back */
+/* For so long the requests of a client that has gone continue: quick ones, and any others (rule P7). */
+#define GONE_QUICK_MS 30000
+#define GONE_MS 1000
 #define STRANGER_LOOK_MS 1000
 /* poll() reports room for sending only when there is much. A slow client makes little, so it is tried so often. */
 #define SEND_AGAIN_MS 250
@@ -109,6 +112,8 @@ connection_check_time(Connection *n)
 	if (n->stage == STAGE_LINGERING)
 		return is_past(n, n->active_ns, child_stop || child_retire ? STOP_LINGER_MS : LINGER_MS) ? ST_CLOSED
 																								 : ST_OK;
+	if (n->gone_ns != 0 && is_past(n, n->gone_ns, c->is_quick ? GONE_QUICK_MS : GONE_MS))
+		return status_fail(ST_CLOSED, "the client has gone");
 	KV_TRY(check_login(n));
 	if (n->stage == STAGE_HANDSHAKE)
 		return check_handshake(n);

@@ -235,6 +235,7 @@ struct Client {
 	bool linked;    /* it has no socket, and stands for the client of another process at the end of a link */
 	bool resumes;   /* it was parked, so Protocol.handle() continues a batch */
 	bool put_back;  /* the present request has done nothing, and needs a borrowed backend */
+	bool is_quick;  /* no request of this batch so far can take long. A protocol need not tell */
 	bool congested; /* many of its answers wait to be sent */
 	bool
 		input_ended; /* the pool knows that it sends no more. It may have gone, or still wait for its answers */
