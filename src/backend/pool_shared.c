@@ -3,6 +3,8 @@
  */
 #include "backend/pool_shared.h"
 
+#include <stdlib.h>
+
 #include "common/config.h"
 #include "common/elog.h"
 #include "common/prng.h"
@@ -34,7 +36,9 @@ pool_backends_most(void)
 	static int by_cpus;
 
 	if (by_cpus == 0) {
-		by_cpus = proc_cpu_count() - 1;
+		const char *for_test = getenv("KVD_TEST_POOL_BACKENDS");
+
+		by_cpus = for_test != NULL ? (int) strtol(for_test, NULL, 10) : proc_cpu_count() - 1;
 		by_cpus = by_cpus < 1 ? 1 : by_cpus > AUTO_POOL_BACKENDS_MAX ? AUTO_POOL_BACKENDS_MAX : by_cpus;
 	}
 	return config.pool_backends >= 0 ? (int) config.pool_backends : by_cpus;

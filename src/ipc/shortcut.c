@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "ipc/procslot.h"
+#include "ipc/rare_way.h"
 
 typedef struct Taken {
 	_Alignas(64) _Atomic uint64_t times[SHORTCUTS]; /* the slot's owner; its next owner counts on */
@@ -42,7 +43,7 @@ static Taken *taken; /* by slot; NULL in a program that has only the engine */
 static Status
 obey(const char *word)
 {
-	bool all = strcmp(word, "none") == 0, known = all;
+	bool all = strcmp(word, "none") == 0, known = all || rare_way_take_word(word);
 
 	if (strcmp(word, "busy") == 0)
 		known = shortcut_hook.busy = true;
@@ -61,7 +62,7 @@ obey(const char *word)
 size_t
 shortcut_shmem_size(int slots)
 {
-	return (size_t) slots * sizeof(Taken);
+	return (size_t) slots * sizeof(Taken) + rare_way_shmem_size();
 }
 
 Status
@@ -71,6 +72,7 @@ shortcut_shmem_init(void *mem, int slots)
 	char word[32];
 
 	taken = memset(mem, 0, shortcut_shmem_size(slots));
+	rare_way_shmem_init(taken + slots);
 	for (int used; text != NULL && sscanf(text, "%31s%n", word, &used) == 1; text += used)
 		KV_TRY(obey(word));
 	return ST_OK;
@@ -95,5 +97,5 @@ shortcut_emit(Status (*emit)(void *arg, const char *name, uint64_t value), void 
 			sum += atomic_load_explicit(&taken[i].times[s], memory_order_relaxed);
 		KV_TRY(emit(arg, names[s].figure, sum));
 	}
-	return ST_OK;
+	return rare_way_emit(emit, arg);
 }

@@ -8,6 +8,7 @@
 #include "common/process_local.h"
 #include "ipc/epoch.h"
 #include "ipc/logclock.h"
+#include "ipc/rare_way.h"
 #include "kvstore_internal.h"
 #include "lease/lease_internal.h"
 #include "paged_scan.h"
@@ -250,11 +251,23 @@ get_system_key(const Superversion *sv, Slice key, Lsn at, Entry *out)
 	return st;
 }
 
+/* For tests: fail as a lookup does whose block is not in memory. */
+static inline Status
+check_forced_cold(Slice key)
+{
+	if (!rare_way_is_on[RARE_COLD] || disk_refusal == NULL || key.data[0] == KEYSPACE_SYSTEM ||
+		!rare_way_draw(RARE_COLD))
+		return ST_OK;
+	disk_refusal();
+	return status_fail(ST_TIMEOUT, "the read would wait for the disk");
+}
+
 Status
 superversion_get(const Superversion *sv, Slice key, Lsn at, Entry *out)
 {
 	Entry older;
 
+	KV_TRY(check_forced_cold(key));
 	if (!memtables_get(sv, key, at, out))
 		return disk_refusal != NULL && key.data[0] == KEYSPACE_SYSTEM ? get_system_key(sv, key, at, out)
 																	  : lsm_get(sv->version, key, at, out);
@@ -279,6 +292,7 @@ read_leave_value_out(Entry *e)
 Status
 superversion_peek(const Superversion *sv, Slice key, Lsn at, Entry *out)
 {
+	KV_TRY(check_forced_cold(key));
 	if (!memtables_get(sv, key, at, out))
 		KV_TRY(lsm_peek(sv->version, key, at, out));
 	read_leave_value_out(out);
@@ -535,6 +549,8 @@ kvstore_get_many(Snapshot *s, const Slice *keys, int n, Entry *out, Status *st)
 	bool found[KVSTORE_BATCH_MAX] = { false };
 
 	KV_ASSERT(n >= 0 && n <= KVSTORE_BATCH_MAX);
+	if (n > 0 && (st[0] = check_forced_cold(keys[0])) != ST_OK)
+		return 1;
 	memtable_get_many(reading->active, keys, n, s->at, out, found);
 	for (int i = 0; i < reading->nfrozen; i++)
 		memtable_get_many(reading->frozen[i], keys, n, s->at, out, found);

@@ -17,7 +17,7 @@ C<pool_node> starts a node with one pool backend. C<member>
 connects, sends the given requests, and waits until the pool answers the connection. C<wait_pooled> only waits.
 Other Redis clients must be silent meanwhile.
 
-C<together> sends requests while the pool backend is stopped, so that it finds them all at once. C<post> just sends.
+C<together> sends requests while the pool backends are stopped, so that each finds its own all at once. C<post> just sends.
 Neither reads an answer; C<has_answer> tells whether one has come. C<figure> is a number of STATS.
 
 =cut
@@ -88,11 +88,11 @@ sub post
 sub together
 {
 	my ($node, @posts) = @_;
-	my $pid = pool_pid($node);
-	kill 'STOP', $pid;
-	poll_until(sub { slurp("/proc/$pid/stat") =~ /\) T / }, 60, 'the pool backend to stop');
+	my @pids = @{ poll_until(sub { $node->children->{pool} }, 60, 'a pool backend') };
+	kill 'STOP', @pids;
+	poll_until(sub { !grep { slurp("/proc/$_/stat") !~ /\) T / } @pids }, 60, 'the pool backends to stop');
 	ref eq 'CODE' ? $_->() : post(@$_) for @posts;
-	kill 'CONT', $pid;
+	kill 'CONT', @pids;
 	return;
 }
 

@@ -136,6 +136,9 @@ our %SMALL = (
 	metadata_size => '4MB',
 );
 
+# What pool_backends = auto means for each server of a suite, whatever the number of CPUs is.
+$ENV{KVD_TEST_POOL_BACKENDS} //= 3;
+
 my $main_pid = $$;
 my $base;       # directory of this run of this suite
 my @kept_ports; # their sockets

@@ -11,6 +11,7 @@
 #include "common/process_local.h"
 #include "ipc/childsig.h"
 #include "ipc/procslot.h"
+#include "ipc/rare_way.h"
 #include "ipc/shortcut.h"
 #include "ops_internal.h"
 #include "port/clock.h"
@@ -176,7 +177,8 @@ check_all(Client *c)
 
 	if (work.began_ns == 0)
 		work.began_ns = now;
-	if (c->pooled && now >= work.began_ns + CLIENT_BUDGET_NS && !shortcut_hook.unlimited)
+	if (c->pooled && !shortcut_hook.unlimited &&
+		(now >= work.began_ns + CLIENT_BUDGET_NS || rare_way_is_forced(RARE_BUDGET)))
 		return client_put_back(c);
 	if (c->txn != NULL)
 		KV_TRY(txn_hold_memory(c->txn));
@@ -225,7 +227,7 @@ Status
 work_go_on(Client *c, size_t cost)
 {
 	work.cost += cost;
-	if (work.cost < WORK_STEP)
+	if (work.cost < WORK_STEP && !(rare_way_is_on[RARE_BUDGET] && c->pooled))
 		return ST_OK;
 	work.cost = 0;
 	if (c->reading)

@@ -18,6 +18,7 @@
 #include "first_bytes.h"
 #include "ipc/childsig.h"
 #include "ipc/cutoff.h"
+#include "ipc/rare_way.h"
 #include "linked.h"
 #include "port/net.h"
 #include "replication/replstate.h"
@@ -241,7 +242,7 @@ take_request(LinkClient *l, const Frame *f)
 		(uint32_t) f->id >= LINK_INDEXES ||
 		(v != NULL && (v->busy || v->member.client->protocol != protocol)))
 		return status_fail(ST_BAD_REQUEST, "a frame of a link is malformed");
-	if (is_stopping())
+	if (is_stopping() || rare_way_is_forced(RARE_REFUSE))
 		return frame_put_answer(&l->client.out, f->id, &(AnswerFrame){ .end = ANSWER_NOT_LEADER });
 	if (v == NULL && (v = new_visitor(l, f->id, protocol)) == NULL)
 		return status_fail(ST_OUT_OF_MEMORY, "no memory for a forwarded request");

@@ -11,6 +11,7 @@
 #include "client_life.h"
 #include "common/integer.h"
 #include "ipc/procslot.h"
+#include "ipc/rare_way.h"
 #include "ipc/shortcut.h"
 #include "serve_log.h"
 #include "storage/wait.h"
@@ -292,7 +293,7 @@ begin_wait(PoolMember *m)
 	if (listens)
 		member_wake_at(m, c->due_ns != 0 ? c->due_ns : loop_now_ns + CLIENT_DUE_MS * MS_NS);
 	member_wake_at(m, c->park.until_ns);
-	if (c->park.on == PARK_ITERATION)
+	if (c->park.on == PARK_ITERATION || (client_is_parked(c) && rare_way_is_forced(RARE_WAKE)))
 		member_wake(c, 0);
 	else if (c->park.on == PARK_CONFLICT_QUEUE && !m->ready)
 		link_append(&members.on_conflict, &m->waits);
@@ -310,7 +311,7 @@ member_run_client(PoolMember *m)
 	uint64_t requests = c->activity->requests;
 	Status st;
 
-	c->slice_ends_ns = loop_now_ns + SLICE_NS;
+	c->slice_ends_ns = rare_way_is_forced(RARE_YIELD) ? 0 : loop_now_ns + SLICE_NS;
 	(void) activity_wait(WAITS_FOR_NOTHING);
 	procslot_forbid_sleep(&my_pool->sleeps);
 	st = client_run(c);
