@@ -14,9 +14,11 @@ Kvd::Paths - starts nodes that take certain shortcuts, and asserts that they hav
 
 =head1 DESCRIPTION
 
-A path has the C<words> for KVD_TEST_PATHS, the shortcuts that it C<lacks>, and a C<weight>: its share of a suite's
-effort. If it C<pools>, a suite gives its clients L<Kvd::Neighbours>. C<$REFERENCE> has no shortcut.
-doc/testing.md explains the shortcuts.
+A path has the C<words> for KVD_TEST_PATHS, the shortcuts that it C<lacks>, and two shares of a suite's effort:
+C<weight> for Redis and HTTP, and C<own_weight> for the protocols whose connections have their own backends.
+C<share(PATH, N)> is its part of N rounds of Redis or HTTP. If it C<pools>, a suite gives its clients
+L<Kvd::Neighbours>. C<$REFERENCE> has no shortcut, and C<$FORCED> takes the rare ways now and then, by the suite's seed.
+C<words(PATH)> includes that seed. doc/testing.md explains the words.
 
 C<was_taken> is one test. The counters of the shortcuts that the path lacks must be 0. All other counters of the server
 must have risen, so a new shortcut fails until the suites reach it. Further arguments name the shortcuts that the
@@ -26,33 +28,43 @@ requests of a suite cannot take.
 
 use strict;
 use warnings;
+use List::Util qw(sum);
+use POSIX qw(ceil);
 use Test::More ();
+use Kvd::Test ();
 
 our $REFERENCE = { id => 'reference', name => 'node without shortcuts', words => 'none', lacks => qr/./ };
-our $BUSY = { id => 'busy', name => 'busy node', words => 'busy no-pool', lacks => qr/\Apool\z/, weight => 3 };
+our $BUSY = { id => 'busy', name => 'busy node', words => 'busy no-pool', lacks => qr/\Apool\z/, weight => 1,
+	own_weight => 3 };
 our $POOLED = { id => 'pooled', name => 'node that pools', words => 'no-delegate', pools => 1,
-	lacks => qr/\A(?:delegate|predict)\z/, weight => 1 };
+	lacks => qr/\A(?:delegate|predict)\z/, weight => 7, own_weight => 1 };
+our $FORCED = { %$POOLED, id => 'forced', name => 'node that is forced onto rare ways', weight => 8, own_weight => 0,
+	words => 'no-delegate strict cold budget yield wake refuse' };
 
 our @SHORT = (
 	$BUSY,
 	{ id => 'behind', name => 'busy node that does not run ahead', words => 'busy no-ahead no-pool',
-		lacks => qr/\A(?:ahead|predict|pool)\z/, weight => 1 },
+		lacks => qr/\A(?:ahead|predict|pool)\z/, weight => 1, own_weight => 1 },
 	{ id => 'quiet', name => 'quiet node', words => 'no-delegate no-pool',
-		lacks => qr/\A(?:delegate|predict|pool)\z/, weight => 1 },
+		lacks => qr/\A(?:delegate|predict|pool)\z/, weight => 1, own_weight => 1 },
 	$POOLED,
+	$FORCED,
 );
+
+sub share { my ($path, $n) = @_; return ceil($n * $path->{weight} / sum map { $_->{weight} } @SHORT) }
+sub words { my ($path) = @_; return $path->{words} . ($path == $FORCED ? ' seed=' . Kvd::Test::seed() : '') }
 
 sub start
 {
 	my ($path, $node, @options) = @_;
-	local $ENV{KVD_TEST_PATHS} = $path->{words};
+	local $ENV{KVD_TEST_PATHS} = words($path);
 	return $node->start(@options);
 }
 
 # { shortcut => how often it was taken }, from a client of the binary protocol.
 sub counters
 {
-	my $stats = $_[0]->stats('path.');
+	my $stats = { map { %{ $_[0]->stats($_) } } 'path.', 'forced.' };
 	delete @$stats{qw(path.prefetch path.cold_retry)}; # they need cold data: t/130_cold_reads.t
 	delete $stats->{'path.element_scan'}; # it needs long lists: t/collections/long_ranges.t
 	delete $stats->{'path.conflict_queue'}; # it needs a hot key: t/pool/hot_keys.t

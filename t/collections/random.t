@@ -102,9 +102,9 @@ sub start_with { return Kvd::Paths::start($_[0], Kvd::Test->new($_[0]{id})->init
 my $reference = start_with($Kvd::Paths::REFERENCE);
 for my $path (@Kvd::Paths::SHORT) {
 	my $node = start_with($path);
-	compare("a $path->{name}", $node, version => 2, reference => $reference->port, rounds => $path->{weight} * ROUNDS,
-		neighbours => $path->{pools} && Kvd::Neighbours->at($node));
-	Kvd::Paths::was_taken($path, Kvd::Paths::counters($node->client), qw(delegate predict),
+	compare("a $path->{name}", $node, version => 2, reference => $reference->port,
+		rounds => Kvd::Paths::share($path, 8 * ROUNDS), neighbours => $path->{pools} && Kvd::Neighbours->at($node));
+	Kvd::Paths::was_taken($path, Kvd::Paths::counters($node->client), qw(delegate predict forced.refuse),
 		$ENV{KVD_TYPES} ? 'join' : ());
 	is($node->stop, 0, 'the node stops');
 }
@@ -140,7 +140,7 @@ $cluster->wait_settled;
 compare('tiny limits and records, through a follower', $follower, version => 2);
 compare('the same as a user', $follower, version => 3, login => $login, rounds => ROUNDS / 2);
 $cluster->stop_node($follower);
-$ENV{KVD_TEST_PATHS} = $Kvd::Paths::POOLED->{words};
+$ENV{KVD_TEST_PATHS} = Kvd::Paths::words($Kvd::Paths::FORCED);
 $cluster->start_node($follower);
 $cluster->wait_settled;
 $cluster->kvctl('cluster', 'transfer') if $cluster->leader == $follower;

@@ -38,7 +38,7 @@ for (1 .. $steps) {
 }
 my @kinds = $findings->summary;
 is(scalar @kinds, 0, "$steps steps break no rule") or diag join "\n", @kinds;
-Kvd::Paths::was_taken($_->{path}, $_->{taken} // $_->shortcuts)
+Kvd::Paths::was_taken($_->{path}, $_->{taken} // $_->shortcuts, $_->nodes > 1 ? () : 'forced.refuse')
 	for grep { $_->{path} && !$ENV{KVD_STEP} && $steps >= STEPS } $world->sites;
 is($_->stop, 0, $_->name . ' stops') for map { $_->nodes } $world->sites;
 done_testing;

@@ -204,7 +204,7 @@ my @paths = ($Kvd::Paths::REFERENCE, @Kvd::Paths::SHORT);
 my @nodes = map { Kvd::Paths::start($_, Kvd::Test->new($_->{id})->init(answering_as($peer))) } @paths;
 my @neighbours = map { $paths[$_]{pools} && Kvd::Neighbours->at($nodes[$_]) } 0 .. $#paths;
 for my $i (1 .. $#paths) {
-	my $batches = $paths[$i]{weight} * BATCHES;
+	my $batches = Kvd::Paths::share($paths[$i], 6 * BATCHES);
 	for my $version (2, 3) {
 		my $wrong = compare($version, $batches, $neighbours[$i], @nodes[ 0, $i ]);
 		ok(!$wrong, "$peer, RESP$version, a $paths[$i]{name}: the same answers to " . BATCH * $batches . ' commands')
@@ -222,8 +222,8 @@ SKIP: {
 		}
 	}
 }
-# Only commands on collections join.
-Kvd::Paths::was_taken($paths[$_], Kvd::Paths::counters($nodes[$_]->client), qw(join delegate predict))
+# Only commands on collections join, and only a link is refused.
+Kvd::Paths::was_taken($paths[$_], Kvd::Paths::counters($nodes[$_]->client), qw(join delegate predict forced.refuse))
 	for 0 .. $#paths;
 
 $_->stop for @nodes;

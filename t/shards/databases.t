@@ -62,6 +62,37 @@ sub check_select_inside
 	return is($c->call(qw(GET a)), 'zero', 'MULTI with a MOVE to another shard writes nothing');
 }
 
+# Channels, scripts and libraries belong to no database, so each shard gets them once from any database.
+sub check_all_shards
+{
+	my (@nodes) = @_;
+	wait_for_channels(@nodes);
+	for my $kind ('', 'S') {
+		my @subscribers = map { in_database($_, 1) } @nodes;
+		$_->call("${kind}SUBSCRIBE", 'b') for @subscribers;
+		my @sent;
+		for my $c (map { in_database($_, 1) } @nodes) {
+			push @sent, map { @sent . " $_" } qw(alone multi script);
+			$c->ask([ "${kind}PUBLISH", 'b', $sent[-3] ], ['MULTI'], [ "${kind}PUBLISH", 'b', $sent[-2] ], ['EXEC'],
+				[ 'EVAL', "redis.call('${kind}PUBLISH', 'b', ARGV[1])", 0, $sent[-1] ]);
+		}
+		in_database($nodes[0], 0)->call("${kind}PUBLISH", qw(b end));
+		for my $subscriber (@subscribers) {
+			my @got;
+			push @got, value_of($subscriber->answer)->[2] until @got && $got[-1] eq 'end';
+			is("@got", "@sent end", "${kind}PUBLISH in database 1 reaches each subscriber once");
+		}
+	}
+	for my $n (0 .. $#nodes) {
+		my $digest = in_database($nodes[$n], 1)->call(qw(SCRIPT LOAD), "return 1$n");
+		in_database($nodes[$n], 1)
+			->call(qw(FUNCTION LOAD), "#!lua name=l$n\nredis.register_function('f$n', function() return 2$n end)");
+		is(join('', in_database($_, 0)->ask([ 'EVALSHA', $digest, 0 ], [ 'FCALL', "f$n", 0 ])), ":1$n\r\n:2$n\r\n",
+			'... and a script and a library each shard') for @nodes;
+	}
+	return;
+}
+
 sub check_backup
 {
 	my ($node, $folder) = @_;
@@ -93,6 +124,7 @@ for my $placement (qw(ordered hashed)) {
 		qr/databases 1 to 15 move/, '... with a warning');
 	check('moved', $first, $second);
 	check_select_inside($_) for $first, $second;
+	check_all_shards($first, $second);
 	in_database($second, 2)->call(qw(RPUSH jobs one));
 	is_deeply(value_of($waiter->answer), [qw(jobs one)], 'a waiter follows its database');
 	is(in_database($second, 1)->call('EVALSHA', $script, 0), 7, 'the new shard has the scripts');

@@ -34,16 +34,16 @@ my %ELEMENTS = (
 # The second collection of each type has parts, because this element is too long for a head.
 my %EXTRA = (OWN . '%s' => '-7', OWN . '%s2' => 'wide' x 300, HIDDEN . '%s' => CANARY);
 
-my %collections; # of the present step
+my ($database, %collections) = (0); # of the present step
 
 # A step has only the collections that its requests name, because reading all of them again and again takes long.
 sub prepare_step
 {
 	my ($step) = @_;
 	my %is_named = map { ($_ => 1) } map { (split(/ /, $_->{text}), @{ $_->{keys} || [] }) } @{ $step->{requests} };
-	%collections = ();
+	($database, %collections) = ($step->{database} // 0);
 	for my $type (keys %ELEMENTS) {
-		$collections{ '0 ' . sprintf $_, $type } = [ [ $type, $ELEMENTS{$type}->($EXTRA{$_}) ], -1 ]
+		$collections{ "$database " . sprintf $_, $type } = [ [ $type, $ELEMENTS{$type}->($EXTRA{$_}) ], -1 ]
 			for grep { $is_named{ sprintf $_, $type } } keys %EXTRA;
 	}
 	return;
@@ -55,7 +55,7 @@ sub initial
 	my %values = (OWN . 1 => 'one', OWN . 2 => '20', OWN . 3 => 'expires', HIDDEN . 1 => CANARY . ' value',
 		HIDDEN . CANARY => 'its name is secret');
 	return { %collections,
-		map { ("0 $_" => [ $values{$_}, $values{$_} eq 'expires' ? FUTURE_S * 1000 : -1 ]) } keys %values };
+		map { ("$database $_" => [ $values{$_}, $values{$_} eq 'expires' ? FUTURE_S * 1000 : -1 ]) } keys %values };
 }
 
 sub draw_collection { my ($type) = @_; return sprintf pick(sort(keys %EXTRA), OWN . '%s', OWN . '%s2'), $type }

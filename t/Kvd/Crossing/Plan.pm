@@ -2,8 +2,8 @@ package Kvd::Crossing::Plan;
 
 # Draws the steps. They depend on the seed and on the server's commands, never on answers or on time.
 #
-# A step is { number, check, protocol, way, identity, wrapping, split, tls, choice, requests }. "check" names the module
-# that runs it, and "choice" is a number by which it chooses among nodes.
+# A step is { number, check, protocol, way, identity, wrapping, split, tls, database, choice, requests }. "check" names
+# the module that runs it, and "choice" is a number by which it chooses among nodes.
 
 use strict;
 use warnings;
@@ -18,6 +18,7 @@ use constant {
 	WIDE_KEYS => 3000,
 	LARGE_TIMES => 80,
 	BURSTS => 20,
+	CONNECTION_CHANGES => 6,
 };
 
 # run: the possible lengths of a run of one command.
@@ -31,7 +32,7 @@ my @WRAPPINGS = (
 
 # Every so many steps, one is of another kind.
 my @SPECIAL = ({ every => 60, draw => \&atomic_step }, { every => 130, draw => \&memory_step },
-	{ every => 5, draw => \&shortcut_step });
+	{ every => 5, draw => \&shortcut_step }, { every => 13, draw => \&connection_step });
 
 sub new
 {
@@ -78,8 +79,10 @@ sub ordinary_step
 	my @requests = draw_requests($protocol, $identity, $wrapping);
 	# Each of these requests is a failed login, whose answer is delayed by up to two seconds.
 	@requests = pick(@requests) if $identity->{password_ends} && $protocol->{logs_in_each_time};
+	my $database = $protocol->{family} eq 'Redis' && $step->{way}{site} ne 'hashed' && chance(25) ? 1 : 0;
+	unshift @requests, $protocol->request('SELECT', $database) if $database;
 	return (check => 'Answers', wrapping => $wrapping, split => chance(25) ? 1 + below(1 << 30) : 0,
-		requests => \@requests);
+		database => $database, requests => \@requests);
 }
 
 # A protocol and one of the lists that its method gives, with all combinations in turn.
@@ -124,11 +127,26 @@ sub shortcut_step
 {
 	my (undef, $step) = @_;
 	my $protocol = $step->{protocol};
-	my $way = deal('short ways', map { ($_) x $_->{weight} } @Kvd::Crossing::Ways::SHORT);
-	my @bursts = grep {@$_} [ $protocol->greeting ], map { draw_burst($protocol, $way->{site}) } 1 .. BURSTS;
+	my $weight = $protocol->{family} =~ /\A(?:Redis|HTTP)\z/ ? 'weight' : 'own_weight';
+	my $way = deal("short ways by $weight", map { ($_) x $_->{$weight} } @Kvd::Crossing::Ways::SHORT);
+	my @bursts = grep {@$_} [ $protocol->greeting ], $protocol->can('typical_bursts') ? $protocol->typical_bursts : (),
+		map { draw_burst($protocol, $way->{site}) } 1 .. BURSTS;
 	return (check => 'Answers', wrapping => { name => 'bursts' }, way => $way, bursts => [ map { scalar @$_ } @bursts ],
 		identity => Kvd::Crossing::Identities::named(pick('prefix and scripts', 'administrator')),
 		requests => [ map {@$_} @bursts ]);
+}
+
+# One pipeline changes its connection again and again, and each change is followed by requests that show it.
+sub connection_step
+{
+	my ($self) = @_;
+	my $protocol = pick(grep { $_->{family} eq 'Redis' } @{ $self->{protocols} });
+	my @requests = map { ($protocol->change_connection($_ == CONNECTION_CHANGES), companion($protocol)) }
+		1 .. CONNECTION_CHANGES;
+	return (check => 'Answers', wrapping => { name => 'changes of the connection' }, protocol => $protocol,
+		way => deal('connection ways', grep { !$_->{start} } @Kvd::Crossing::Ways::ALL),
+		identity => Kvd::Crossing::Identities::named(pick('prefix', 'administrator')),
+		requests => [ $protocol->greeting, @requests, $protocol->probes ]);
 }
 
 sub next_step

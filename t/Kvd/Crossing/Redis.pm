@@ -7,7 +7,9 @@ use warnings;
 use Kvd::Redis;
 use Kvd::Crossing::Data;
 use Kvd::Crossing::Draw;
+use Kvd::Crossing::Identities;
 use Kvd::Crossing::RedisSyntax;
+use Kvd::Crossing::Site;
 
 # What COMMAND does not tell: patterns for "NAME" or "@GROUP", and what holds for their requests. Later rows win.
 my @TRAITS = (
@@ -154,6 +156,33 @@ sub draw
 	# A mistake: a word is missing, or two others stand in its place.
 	my $wrong = $self->request(@words[ 0 .. $#words - 1 ], chance(50) ? () : (OWN . 'x', OWN . 'y'));
 	return $wrong->{needs} ? $request : { %$wrong, keys => [] };
+}
+
+# Reads that leave the pool: one that is put back for its size, and one that always borrows a backend.
+my @SILENT = ([ 'SRANDMEMBER', OWN . 'set2', -2000 ], ['DBSIZE'], [ 'GET', OWN . 1 ]);
+my @CHANGES = ([qw(SELECT 0)], [qw(SELECT 1)], [qw(HELLO 2)], [qw(HELLO 3)], [qw(CLIENT SETNAME one)],
+	[qw(CLIENT SETNAME other)], [qw(CLIENT NO-TOUCH ON)], [qw(CLIENT REPLY ON)]);
+my @GUEST = (Kvd::Crossing::Identities::GUEST, Kvd::Crossing::Site::first_password(Kvd::Crossing::Identities::GUEST));
+my @LAST_CHANGES = ([ 'AUTH', @GUEST ], [ qw(HELLO 3 AUTH), @GUEST ], ['RESET']);
+
+# A request that changes the connection right after a read whose answer is skipped, and requests that show the change.
+sub change_connection
+{
+	my ($self, $may_end_login) = @_;
+	my $change = $self->request(@{ pick($may_end_login ? @LAST_CHANGES : @CHANGES) });
+	my @silent = ([qw(CLIENT REPLY SKIP)], pick($SILENT[0], @SILENT));
+	return { %$change, text => join(' ; ', (map {"@$_"} @silent), $change->{text}),
+		bytes => join('', map { Kvd::Redis::encoded(@$_) } @silent) . $change->{bytes} },
+		$self->request(qw(CLIENT GETNAME)), $self->request('GET', OWN . 2);
+}
+
+# Pipelines that take the shortcuts of this protocol, so that a path with few steps meets them, too.
+sub typical_bursts
+{
+	my ($self) = @_;
+	my ($push, $set, $get) = map { $self->request(@$_) } [ 'RPUSH', OWN . 'list', draw_value() ],
+		[ 'SET', OWN . 4, draw_value() ], [ 'GET', OWN . 4 ];
+	return [ $push, $push ], [ $set, $set, $get, $push ], [ $get, $get ];
 }
 
 sub transaction

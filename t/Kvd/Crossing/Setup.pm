@@ -51,9 +51,9 @@ sub clusters
 sub pooled_cluster
 {
 	my ($settings) = @_;
-	local $ENV{KVD_TEST_PATHS} = $Kvd::Paths::POOLED->{words};
+	local $ENV{KVD_TEST_PATHS} = Kvd::Paths::words($Kvd::Paths::FORCED);
 	my $site = clusters($settings, p => [qw(forward forward)]);
-	$site->{path} = { %$Kvd::Paths::POOLED, name => 'cluster that pools' };
+	$site->{path} = { %$Kvd::Paths::FORCED, name => 'cluster that pools' };
 	return $site;
 }
 
@@ -67,12 +67,13 @@ sub single
 	return Kvd::Crossing::Site->new(nodes => { $name => [$node] }, has_tls => $settings->{tls}, path => $path);
 }
 
-# Two shards with ordered keys, of which one is busy. A server keeps the order if it has keys when the first shard is
-# added.
+# Two shards with ordered keys, of which the second takes this path. A server keeps the order if it has keys when the
+# first shard is added.
 sub ordered
 {
-	my ($settings) = @_;
-	my ($first, $second) = map { single($settings, @$_)->settle } ['s1'], [ 's2', $Kvd::Paths::BUSY ];
+	my ($settings, $path) = @_;
+	$path //= $Kvd::Paths::BUSY;
+	my ($first, $second) = map { single($settings, @$_)->settle } ["s1-$path->{id}"], [ "s2-$path->{id}", $path ];
 	$first->contents->replace(Kvd::Crossing::Data::initial());
 	$first->kvctl('shard', 'add', 's2', '127.0.0.1:' . $second->leader->port);
 	my $site = Kvd::Crossing::Site->new(nodes => { s1 => [ $first->nodes ], s2 => [ $second->nodes ] },
@@ -101,20 +102,34 @@ sub set_limits
 	return;
 }
 
+# The feature level rises only while all members run.
+sub stop_follower
+{
+	my ($site) = @_;
+	my ($follower) = $site->followers;
+	poll_until(sub { eval { $site->kvctl(qw(limit set --database 0 --quota 10GB)); 1 } }, 60, 'the feature level');
+	$follower->stop;
+	@$_ = grep { $_ != $follower } @$_ for values %{ $site->{nodes} };
+	return $site->settle;
+}
+
 sub start_sites
 {
 	my $settings = { %{ common_settings() }, @_ };
 	my %sites = (
 		cluster => clusters($settings, n => [qw(forward forward redirect)]),
 		'pooled cluster' => pooled_cluster($settings),
+		'cluster without a follower' => clusters($settings, d => [qw(forward forward forward)]),
 		hashed => clusters($settings, a => [qw(forward forward)], b => [qw(forward forward)]),
 		single => single($settings, 'single', $Kvd::Paths::REFERENCE),
 		(map { ($_->{id} => single($settings, $_->{id}, $_)) } @Kvd::Paths::SHORT),
 		ordered => ordered($settings),
+		'ordered and forced' => ordered($settings, $Kvd::Paths::FORCED),
 	);
 	$_->wait_ready for map { $_->nodes } values %sites;
 	grant_lease($_->settle) for values %sites;
 	set_limits(\%sites);
+	stop_follower($sites{'cluster without a follower'});
 	return \%sites;
 }
 

@@ -31,8 +31,9 @@ our $PLAINEST = { name => $Kvd::Paths::REFERENCE->{name}, site => 'single', node
 
 # Nodes with certain shortcuts.
 our @SHORT = (
-	(map { +{ %$PLAINEST, name => $_->{name}, site => $_->{id}, weight => $_->{weight} } } @Kvd::Paths::SHORT),
-	{ name => 'follower that pools', weight => 2, site => 'pooled cluster', node => sub { ($_[0]->followers)[0] } },
+	(map { +{ %$PLAINEST, name => $_->{name}, site => $_->{id}, %$_{qw(weight own_weight)} } } @Kvd::Paths::SHORT),
+	{ name => 'follower that pools', weight => 6, own_weight => 2, site => 'pooled cluster',
+		node => sub { ($_[0]->followers)[0] } },
 );
 
 our @ALL = (
@@ -43,6 +44,9 @@ our @ALL = (
 		node => sub { (grep { redirects($_) } $_[0]->followers)[0] } },
 	shard_ways('hashed', 2),
 	shard_ways('ordered', 1),
+	shard_ways('ordered and forced', 2),
+	{ name => 'one follower is down', weight => 8, site => 'cluster without a follower',
+		node => sub { one_of($_[1], $_[0]->leader, $_[0]->followers) } },
 	@SHORT,
 	{ name => 'during a change of leader', weight => 2, site => 'cluster', start => sub { $_[0]->start_transfer },
 		turns => { elsewhere => 1, later => 1, unknown => 1 }, node => sub { one_of($_[1], $_[0]->nodes) } },

@@ -22,6 +22,7 @@ use strict;
 use warnings;
 use List::Util qw(shuffle);
 use Time::HiRes qw(sleep);
+use Kvd::Paths;
 use Kvd::Preload;
 use Kvd::Production;
 use Kvd::Redis;
@@ -37,17 +38,19 @@ use constant {
 
 my $sites = 0;
 
+my @POOL = (pool_backends => 7); # as on a machine with eight CPUs
+
 sub start
 {
 	my ($class, %o) = @_;
 	my $letter = chr(ord('a') + $sites % 26) x (1 + $sites++ / 26);
 	# Values stay in the tables, uncompressed, so that a block can be found by its contents.
 	my $cluster = Kvd::Production->new(spare => $o{sharded} ? 0 : 1, letter => $letter, election => ELECTION_MS,
-		settings => { blob_threshold => 0, compression => 'none', stuck_timeout => '600s' });
+		settings => { blob_threshold => 0, compression => 'none', stuck_timeout => '600s', @POOL });
 	my $self = bless { cluster => $cluster, preload => [ preload('full_disk') ] }, $class;
 	if ($o{sharded}) {
 		my %port = map { ($_ => keep_port()) } qw(front one);
-		my %shards = (redis_clients => 'plain', shards => join ' ',
+		my %shards = (@POOL, redis_clients => 'plain', shards => join ' ',
 			'three=' . join(',', map {"127.0.0.1:$_->{client_port}"} $cluster->nodes),
 			map {"$_=127.0.0.1:$port{$_}"} qw(front one));
 		$_->{settings} = { %shards, shard => 'three' } for $cluster->nodes;
@@ -57,7 +60,8 @@ sub start
 		$_->start for @$self{qw(front single)};
 		$self->{owner} = 'one'; # SLOT is in the last third
 	}
-	@{ $self->{paths} }{ map { $_->name } $cluster->nodes } = shuffle '', '', 'no-pool' if !$o{sharded};
+	@{ $self->{paths} }{ map { $_->name } $cluster->nodes } =
+		shuffle '', Kvd::Paths::words($Kvd::Paths::FORCED), $o{sharded} ? '' : 'no-pool';
 	$self->start_node($_, no_wait => 1) for $cluster->nodes;
 	$_->wait_ready for $cluster->nodes;
 	$cluster->wait_settled;
