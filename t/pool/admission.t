@@ -55,6 +55,11 @@ for my $node ($cluster->leader, ($cluster->followers)[0]) {
 		$new->()->ask([ 'SET', 'large', LARGE ], [qw(SET small s)]);
 		is(value_of($c->answer)->[1][0], $first, "CLIENT CACHING $word applies to a read that is put back");
 	}
+	my $c = $new->();
+	$c->ask([qw(HELLO 3)], [qw(CLIENT TRACKING ON BCAST NOLOOP PREFIX own)], ['MULTI'], [qw(GET large)],
+		[qw(SET own 1)], ['EXEC']);
+	$new->()->call(qw(SET owner 1));
+	is_deeply(value_of($c->answer)->[1], ['owner'], 'NOLOOP applies to a write that is put back');
 }
 $cluster->stop_node($_) for $cluster->nodes;
 

@@ -2,7 +2,7 @@
 #
 # as_one_node.t - shards treat clients that close early, make mistakes or ask for too much as one node does.
 #
-# Why so: the shards meet inside of a user's prefix, and the first one has a follower. The second one is forced onto the
+# Why so: the shards meet inside of a user's prefix, and the first one has a follower. All nodes are forced onto the
 # rare ways.
 #
 use strict;
@@ -19,11 +19,12 @@ use Kvd::Test;
 
 use constant ROUNDS => 50;
 
+$ENV{KVD_TEST_PATHS} = Kvd::Paths::words($Kvd::Paths::FORCED);
 my $secret = test_dir() . '/secret';
 run_command(kvd_bin('kvd'), '--make-secret', $secret);
 my %settings = (command_memory => '4MB', peer_secret_file => $secret);
 my $cluster = Kvd::Cluster->new(nodes => 2, proxy => 0, steady => 1, election => 3000, settings => \%settings)->start;
-my $other = Kvd::Paths::start($Kvd::Paths::FORCED, Kvd::Test->new('other')->init(port => keep_port(), %settings));
+my $other = Kvd::Test->new('other')->init(port => keep_port(), %settings)->start;
 my $leader = $cluster->leader;
 my $admin = Kvd::Redis->new($leader->port);
 wait_for_channels($cluster->nodes);
@@ -60,8 +61,8 @@ for my $node ($leader, $cluster->followers, $other) {
 		for [qw(MGET a1 a2 a3 z1 z2 z3)], [qw(KEYS *long*)];
 	is(scalar @{ $c->call(qw(MGET a1 a2 a3 z1 z2 absent)) }, 6, '... and the last value does not count');
 
-	is(scalar(grep {/\A-WRONGTYPE/} $c->ask(([qw(BLPOP absent zero zilch z 2)]) x 20)), 20,
-		'BLPOP over both shards finds a wrong type, also after a cold key');
+	is(join('', grep { !/\A-WRONGTYPE/ } $c->ask(([qw(BLPOP absent zero zilch z 2)]) x 100)), '',
+		'BLPOP over both shards finds a wrong type, also after a cold key or a refusal');
 
 	like(($c->ask($as_team, ['MULTI'], [ 'RENAME', @$_ ], ['EXEC']))[-1], qr/\A-NOPERM/,
 		"a forbidden RENAME @$_ in MULTI") for [qw(z:1 m:z)], [qw(a:1 m:z)], [qw(z:1 m:a)], [qw(m:z a:1)];

@@ -76,7 +76,7 @@ sub check_all_shards
 			$c->ask([ "${kind}PUBLISH", 'b', $sent[-3] ], ['MULTI'], [ "${kind}PUBLISH", 'b', $sent[-2] ], ['EXEC'],
 				[ 'EVAL', "redis.call('${kind}PUBLISH', 'b', ARGV[1])", 0, $sent[-1] ]);
 		}
-		in_database($nodes[0], 0)->call("${kind}PUBLISH", qw(b end));
+		in_database($nodes[0], 1)->call("${kind}PUBLISH", qw(b end));
 		for my $subscriber (@subscribers) {
 			my @got;
 			push @got, value_of($subscriber->answer)->[2] until @got && $got[-1] eq 'end';

@@ -8,6 +8,11 @@
 #include "backend/client.h"
 #include "storage/shard_head.h"
 
+typedef struct HandedWrite {
+	Lsn position;
+	uint32_t generation, ops;
+} HandedWrite;
+
 struct NotedWrites {
 	uint32_t generation;
 	uint64_t count; /* of all records in this generation; the newest ones are in the ring */
@@ -57,4 +62,33 @@ own_writes_have(const OwnWrites *w, uint64_t version)
 		if (version - w->record[i].version < w->record[i].ops)
 			return true;
 	return false;
+}
+
+Status
+own_writes_hand_over(Buf *out)
+{
+	struct NotedWrites *noted = my_client->noted_writes;
+
+	if (noted == NULL)
+		return ST_OK;
+	for (uint64_t i = noted->count > OWN_WRITES_MAX ? noted->count - OWN_WRITES_MAX : 0; i < noted->count;
+		 i++) {
+		const HandedWrite w = { noted->ring[i % OWN_WRITES_MAX].position, noted->generation,
+								noted->ring[i % OWN_WRITES_MAX].ops };
+
+		KV_TRY(buf_append(out, &w, sizeof w));
+	}
+	noted->count = 0;
+	return ST_OK;
+}
+
+void
+own_writes_take_over(Slice notes)
+{
+	HandedWrite w;
+
+	for (size_t at = 0; at + sizeof w <= notes.len; at += sizeof w) {
+		memcpy(&w, notes.data + at, sizeof w);
+		own_writes_note(w.generation, w.position, w.ops);
+	}
 }

@@ -25,4 +25,8 @@ void own_writes_note(uint32_t generation, Lsn position, uint32_t ops);
 void own_writes_list(OwnWrites *out);
 bool own_writes_have(const OwnWrites *w, uint64_t version);
 
+/* A borrowed backend appends its notes, and forgets them. The pool backend then adds them to those of its client. */
+KV_CHECK Status own_writes_hand_over(Buf *out);
+void own_writes_take_over(Slice notes);
+
 #endif

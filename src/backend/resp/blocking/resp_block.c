@@ -175,11 +175,16 @@ wait_for_change(RespClient *k)
 	return client_is_interrupted(&k->client) ? ST_BUSY : try_or_park(k, place);
 }
 
+/* A look without a wait decides which key is popped. So only the leader may make it, and it may borrow a backend. */
+static bool
+is_exact(uint64_t wait_ms)
+{
+	return wait_ms <= 1;
+}
+
 /*
- * KVD AWAIT. A real try also reports any failure, so a failure makes it worth while.
- *
- * A look without a wait decides which key is popped, so it has to be exact, and may borrow a backend. A waiting look
- * must not keep a backend. If it is put back, it names the key, and the try finds out more.
+ * KVD AWAIT. A real try also reports any failure, so a failure makes it worth while. So does a waiting look that is
+ * put back, because it must not keep a borrowed backend.
  */
 static Status
 look_for_other_shard(RespClient *k)
@@ -191,7 +196,8 @@ look_for_other_shard(RespClient *k)
 	b->changes = wait_changes();
 	if (b->due && ready == 0)
 		ready = resp_would_answer(k, &b->inner, b->deadline_ns > b->began_ns);
-	if (k->client.put_back && !client_is_parked(&k->client) && b->deadline_ns - b->began_ns <= MS_NS) {
+	if (k->client.put_back && !client_is_parked(&k->client) &&
+		is_exact((b->deadline_ns - b->began_ns) / MS_NS)) {
 		resp_block_end(k);
 		return ST_BUSY;
 	}
@@ -238,6 +244,8 @@ resp_block_look(RespClient *k, const RespRequest *r, int ms)
 {
 	RespKeys keys = resp_keys(r);
 
+	if (is_exact((uint64_t) ms) && k->router.from_node && !wal_generation_open(wal_generation()))
+		return resp_refuse(k, replstate_not_leader());
 	KV_TRY(begin(k, r));
 	k->block->only_looks = k->block->due = true;
 	k->block->wait.keys = keys.span > 0 ? (int) ((keys.span - 1) / keys.step + 1) : 0;

@@ -3,7 +3,10 @@
  *
  *   u8 version, u8 database, u8 flags, u64 RespClient.early_term, u16 Router.asked_shard, u16 n,
  *   and n times u16: the shards written to
+ *
+ * The answer of a borrowed backend continues with the records that it has written, for NOLOOP (backend/own_writes.h).
  */
+#include "backend/own_writes.h"
 #include "backend/shards.h"
 #include "common/coding.h"
 #include "resp_forward.h"
@@ -44,7 +47,8 @@ put_context(const Client *c, Buf *out)
 	put_u16(head + ASKED_AT, k->router.asked_shard);
 	put_u16(head + SHARDS_AT, (uint16_t) (shards->len / 2));
 	KV_TRY(buf_append(out, head, sizeof head));
-	return buf_append_slice(out, slice_buf(shards));
+	KV_TRY(buf_append_slice(out, slice_buf(shards)));
+	return client_is_borrowed(c) ? own_writes_hand_over(out) : ST_OK;
 }
 
 static Status
@@ -64,8 +68,11 @@ resp_take_back_context(Router *router, Slice context, bool local)
 	KV_TRY(check(context));
 	if ((context.data[FLAGS_AT] & FLAG_READ_UNNAMED) != 0)
 		resp_client(router->client)->read_unnamed = true;
-	if (local)
+	if (local) {
 		resp_client(router->client)->early_term = get_u64(context.data + TERM_AT);
+		own_writes_take_over(
+			slice_after(context, HEAD_BYTES + 2 * (size_t) get_u16(context.data + SHARDS_AT)));
+	}
 	for (size_t i = 0; i < get_u16(context.data + SHARDS_AT); i++)
 		KV_TRY(route_note_write(router, get_u16(context.data + HEAD_BYTES + 2 * i)));
 	return ST_OK;
@@ -84,7 +91,7 @@ take_context(Client *c, Slice context, bool from_node)
 	KV_ASSERT(k->reply == REPLY_ON && !k->mutes && k->name.len == 0 && !k->wants_debugger && !k->monitors);
 	KV_ASSERT(k->tracking == NULL && k->subscriptions == NULL && k->block == NULL && k->span == NULL);
 	resp_multi_end(k);
-	c->keeps_writes = c->pooled; /* a borrowed backend has only some of its writes */
+	c->keeps_writes = true;
 	k->router.asked_shard = c->pooled ? 0 : get_u16(context.data + ASKED_AT);
 	k->version = context.data[VERSION_AT];
 	k->database = context.data[DATABASE_AT];
