@@ -25,7 +25,8 @@ typedef enum Level {
 	LEVEL_HISTORY = 3,
 	LEVEL_CACHE = 4,    /* deadlines of hash fields; size limits */
 	LEVEL_CONFINED = 5, /* confined users */
-	LEVEL_NEWEST = LEVEL_CONFINED
+	LEVEL_CHUNKS = 6,   /* large strings in chunks */
+	LEVEL_NEWEST = LEVEL_CHUNKS
 } Level;
 
 /*
