@@ -31,7 +31,7 @@ sub answers_to
 {
 	my ($client, @requests) = @_;
 	my @words;
-	post($client, @requests, ([qw(ECHO end)]) x 2);
+	post($client, @requests, [qw(ECHO end)]);
 	push @words, substr +(value_of($client->answer) // 'nil') =~ s/ .*//sr, 0, 8 until @words && $words[-1] eq 'end';
 	return "@words[ 0 .. $#words - 1 ]";
 }
@@ -39,9 +39,10 @@ sub answers_to
 for my $node ($cluster->leader, ($cluster->followers)[0]) {
 	my $new = sub { Kvd::Redis->new($node->port) };
 	$new->()->call(qw(MSET small s large), LARGE);
-	is(answers_to($new->(), @silent, [qw(CLIENT REPLY SKIP)], [qw(GET small)]), '', 'SKIP after a silent slow command');
+	is(answers_to($new->(), @silent, [qw(CLIENT REPLY SKIP)], [qw(CLIENT ID)]), '', 'SKIP after a silent slow command');
 	is(answers_to($new->(), \@as_reader, [qw(GET large)], [qw(GET small)]), 'OK vvvvvvvv s', '... shifts nobody else');
-	is(answers_to($new->(), @silent, \@as_reader, [qw(SET k v)]), 'OK NOPERM', 'AUTH there takes effect');
+	is(answers_to($new->(), @silent, \@as_reader, [qw(ACL WHOAMI)], [qw(SET k v)]), 'OK reader NOPERM',
+		'AUTH there takes effect');
 	is(answers_to($new->(), @silent, [qw(SELECT 1)], [qw(GET small)]), 'OK nil', '... and SELECT');
 	is(answers_to($new->(), @silent, [qw(CLIENT SETNAME ann)], [qw(CLIENT GETNAME)]), 'OK ann', '... and a name');
 	is(answers_to($new->(), [qw(CLIENT REPLY OFF)], [qw(GET large)], [qw(CLIENT REPLY ON)]), 'OK', '... and REPLY ON');
