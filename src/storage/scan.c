@@ -15,6 +15,7 @@
 #include "port/clock.h"
 #include "storage/twin.h"
 #include "storage/read_time.h"
+#include "storage/scan_credit.h"
 
 /* Versions of one key skipped one by one before seeking past them. */
 #define SKIP_BY_STEPS 8
@@ -41,6 +42,7 @@ struct Scan {
 	uint32_t keys, look_at; /* keys looked at; from how many on spent() looks closer */
 	uint32_t keys_max;
 	uint64_t until_ns;
+	int64_t *credit; /* kvstore_scan_on_credit(); NULL: it has none */
 	DeadWalk dead;
 	Snapshot settled; /* for `dead`, which must not skip a key that may have been renewed */
 };
@@ -171,6 +173,12 @@ kvstore_scan_keys_only(Scan *sc)
 }
 
 void
+kvstore_scan_on_credit(Scan *sc, int64_t *credit)
+{
+	sc->credit = credit;
+}
+
+void
 scan_bound(Scan *sc, uint32_t keys, uint32_t ms)
 {
 	sc->keys_max = keys;
@@ -217,6 +225,8 @@ static void
 skip_versions(Scan *sc, uint64_t version)
 {
 	for (int steps = 0; at_key(sc) && sc->it->entry.version >= version; steps++) {
+		if (sc->credit != NULL)
+			*sc->credit -= steps < SKIP_BY_STEPS ? 1 : SKIP_BY_STEPS;
 		if (steps < SKIP_BY_STEPS) {
 			iter_next(sc->it);
 		} else {
@@ -262,7 +272,7 @@ next_forward(Scan *sc, Entry *out)
 	while (it->valid) {
 		if (!sc->unbounded && key_cmp(it->entry.key, slice_buf(&sc->end)) >= 0)
 			return ST_NOT_FOUND;
-		if (spent(sc))
+		if (spent(sc) || (sc->credit != NULL && *sc->credit < 0))
 			return status_fail(ST_BUSY, "a scan has reached the limit of one read");
 		KV_TRY(key_keep(&sc->key, it->entry.key));
 		if (it->entry.version >= at) {

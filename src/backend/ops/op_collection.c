@@ -7,9 +7,9 @@
 
 #include "backend/work.h"
 #include "common/process_local.h"
-#include "element_scan.h"
 #include "ipc/logclock.h"
 #include "ops_internal.h"
+#include "read_ahead.h"
 #include "slot_walk.h"
 #include "storage/history.h"
 #include "storage/level.h"
@@ -19,7 +19,6 @@
 
 /* op_parts_bytes() reads so many elements. */
 #define SAMPLES 16
-#define WORK_SCAN_ELEMENTS ((size_t) 32 * WORK_LOOK_UP)
 /* A transaction takes so many expired fields along, or as many as it adds. It stops at so many bytes of parts. */
 #define EXPIRED_FIELDS 64
 #define EXPIRED_BYTES ((size_t) 1 << 20)
@@ -37,10 +36,10 @@ typedef struct Open {
 	uint64_t prefixed;   /* the generation that `prefix` is of */
 	Buf prefix, scratch;
 	SlotWalk walk;
-	ElementScan scan; /* only outside of a transaction */
-	bool unsaved;     /* parts that the head names have changed */
-	bool replaces;    /* it is not what the key has */
-	bool drains;      /* op_collection_drains() */
+	ReadAhead ahead; /* of `prefix` */
+	bool unsaved;    /* parts that the head names have changed */
+	bool replaces;   /* it is not what the key has */
+	bool drains;     /* op_collection_drains() */
 } Open;
 
 typedef struct Indexed {
@@ -62,6 +61,18 @@ open_of(const Collection *c)
 
 /* ---- parts */
 
+static Status
+renew_prefix(Open *o)
+{
+	if (o->prefixed == o->parts.generation)
+		return ST_OK;
+	if (o->prefixed != 0)
+		read_ahead_free(&o->ahead);
+	KV_TRY(twin_prefix(o->key, o->parts.generation, &o->prefix));
+	o->prefixed = o->parts.generation;
+	return ST_OK;
+}
+
 /* Kind and name in one piece. Also brings the prefix up to date. */
 static Status
 name_part(Open *o, PartKind kind, Slice name, uint8_t room[1 + PART_NAME_MAX], Slice *out)
@@ -70,10 +81,7 @@ name_part(Open *o, PartKind kind, Slice name, uint8_t room[1 + PART_NAME_MAX], S
 	if (name.len > 0)
 		memcpy(room + 1, name.data, name.len);
 	*out = slice_of(room, 1 + name.len);
-	if (o->prefixed != o->parts.generation)
-		KV_TRY(twin_prefix(o->key, o->parts.generation, &o->prefix));
-	o->prefixed = o->parts.generation;
-	return ST_OK;
+	return renew_prefix(o);
 }
 
 static bool
@@ -83,34 +91,65 @@ is_new(const Open *o)
 }
 
 static Status
-get_part(Parts *p, PartKind kind, Slice name, Slice *value)
+look_up_part(Open *o, PartKind kind, Slice name, Slice *value)
 {
-	Open *o = (Open *) (void *) p;
 	uint8_t room[1 + PART_NAME_MAX];
 	Slice both;
 	Entry e;
 
-	count_part(false);
-	if (p->upcoming > 0 && element_scan_take(&o->scan, part_number_of(name.data), value))
-		return ST_OK;
 	KV_TRY(name_part(o, kind, name, room, &both));
-	KV_TRY(work_hold(WORK_PARTS_READ, p->taken));
+	KV_TRY(work_hold(WORK_PARTS_READ, o->parts.taken));
 	KV_TRY(work_go_on(o->client, WORK_LOOK_UP));
 	slot_walk_note(&o->walk, &o->client->snapshot, slice_buf(&o->prefix), kind, name);
 	if (o->client->txn != NULL)
 		return txn_part_get(o->client->txn, slice_buf(&o->prefix), is_new(o), both, value);
-	if (p->upcoming > 1) {
-		uint64_t number = part_number_of(name.data);
-
-		KV_TRY(element_scan_fill(&o->scan, &o->client->snapshot, slice_buf(&o->prefix), number, p->upcoming));
-		if (element_scan_take(&o->scan, number, value))
-			return work_go_on(o->client, WORK_SCAN_ELEMENTS + o->scan.values.len);
-	}
 	KV_TRY(twin_part_key(slice_buf(&o->prefix), kind, name, &o->scratch));
 	KV_TRY(kvstore_get(&o->client->snapshot, slice_buf(&o->scratch), &e));
 	*value = e.value;
 	work_add(e.value.len);
 	return ST_OK;
+}
+
+/* The disk reads of the point reads that follow a slot still have to overlap. */
+static bool
+needs_slot_walk(const Open *o)
+{
+	return (o->walk.reads_fields && o->ahead.rows.state != ROWS_ALL) || o->walk.reads_values ||
+		   o->walk.reads_deadlines;
+}
+
+static Status
+get_part(Parts *p, PartKind kind, Slice name, Slice *value)
+{
+	Open *o = (Open *) (void *) p;
+	Txn *t = o->client->txn;
+	/* LREM announces the whole list, but often ends at once. */
+	PartRead read = {
+		.client = o->client, .kind = kind, .name = name, .upcoming = t == NULL ? p->upcoming : 0
+	};
+	Status st;
+
+	count_part(false);
+	KV_TRY(renew_prefix(o));
+	if (p->taken >= WORK_MEMORY_STEP)
+		KV_TRY(work_hold(WORK_PARTS_READ, p->taken));
+	read.prefix = slice_buf(&o->prefix);
+	if (!read_ahead_note(&o->ahead, &read) ||
+		(t != NULL && !txn_part_is_as_stored(t, read.prefix, is_new(o), kind, name)))
+		return look_up_part(o, kind, name, value);
+	st = read_ahead_get(&o->ahead, &read);
+	if (!read.is_known)
+		return st == ST_OK ? look_up_part(o, kind, name, value) : t != NULL ? txn_break(t, st) : st;
+	if (kind == PART_SLOT && needs_slot_walk(o))
+		slot_walk_note(&o->walk, &o->client->snapshot, read.prefix, kind, name);
+	*value = read.value;
+	return st;
+}
+
+void
+op_collection_expect(const Collection *c, uint64_t fields)
+{
+	read_ahead_expect(&open_of(c)->ahead, fields, c->count);
 }
 
 void
@@ -351,7 +390,7 @@ op_collections_close(size_t mark)
 		buf_free(&o->collection.body);
 		buf_free(&o->prefix);
 		buf_free(&o->scratch);
-		buf_free(&o->scan.values);
+		read_ahead_free(&o->ahead);
 		free(o);
 	}
 	if (mark == 0 && opened.by_key.n > 0)

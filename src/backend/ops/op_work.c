@@ -51,7 +51,8 @@ static CLIENT_STATE struct Work {
 	uint64_t spared_ns; /* the deadline does not come before this */
 	WorkLimit limit;
 	size_t memory[WORK_MEMORY_KINDS];
-	size_t told; /* Held.bytes */
+	size_t copies; /* they may be freed after work_end() */
+	size_t told;   /* Held.bytes */
 } work;
 
 size_t
@@ -293,8 +294,8 @@ work_keep_queued(WorkQueued **row, size_t bytes)
 }
 
 /* A process tells its own bytes before it adds up, so of two that grow at once, at least one sees the other. */
-static Status
-check_user(uint64_t user)
+static uint64_t
+memory_of_user(uint64_t user)
 {
 	uint64_t sum = 0;
 
@@ -305,7 +306,13 @@ check_user(uint64_t user)
 	for (int i = 0; i < QUEUED_ROWS; i++)
 		if (is_alive(atomic_load(&queued[i].owner)) && atomic_load(&queued[i].held.user) == user)
 			sum += atomic_load(&queued[i].held.bytes);
-	if (sum <= (uint64_t) config.user_memory)
+	return sum;
+}
+
+static Status
+check_user(uint64_t user)
+{
+	if (memory_of_user(user) <= (uint64_t) config.user_memory + work.copies)
 		return ST_OK;
 	return status_fail(ST_BATCH_TOO_LARGE,
 					   "the running commands and unsent answers of this user need more than %lld MB of "
@@ -325,24 +332,53 @@ work_check_queued(const WorkQueued *row)
 	return row != NULL ? check_user(atomic_load(&row->held.user)) : ST_OK;
 }
 
+static size_t
+memory_of_command(void)
+{
+	size_t sum = 0;
+
+	for (int i = 0; i < WORK_MEMORY_KINDS; i++)
+		sum += work.memory[i];
+	return sum;
+}
+
+void
+work_hold_copies(size_t before, size_t bytes)
+{
+	work.copies += bytes - before;
+	if (work.runs && bytes != before)
+		work_keep(identity()->user, memory_of_command() + work.copies);
+}
+
+/* They leave half of user_memory to what the user's other commands really need. */
+bool
+work_has_room_for_copies(size_t more)
+{
+	const char *user = identity()->user;
+
+	if (memory_of_command() - work.memory[WORK_SCRIPT] + work.copies + more > (size_t) config.command_memory)
+		return false;
+	return more == 0 || work.copies + more < WORK_MEMORY_STEP ||
+		   memory_of_user(hash64(user, strlen(user), 0)) + more <= (uint64_t) config.user_memory / 2;
+}
+
 Status
 work_hold(WorkMemory kind, size_t bytes)
 {
-	size_t sum = 0, before = work.told;
+	size_t sum, before = work.told;
 	Status st = ST_OK;
 
 	if (!work.runs)
 		return ST_OK;
 	work.memory[kind] = bytes;
-	for (int i = 0; i < WORK_MEMORY_KINDS; i++)
-		sum += work.memory[i];
+	sum = memory_of_command();
 	if (sum - work.memory[WORK_SCRIPT] > (size_t) config.command_memory) {
 		st = status_fail(
 			ST_BATCH_TOO_LARGE,
 			"the command needs more than %lld MB of memory (command_memory): ask for less at a time",
 			(long long) config.command_memory >> 20);
-	} else if (sum >= before + WORK_MEMORY_STEP) {
-		work_keep(identity()->user, sum);
+	} else if (sum + work.copies >= before + WORK_MEMORY_STEP) {
+		work_keep(identity()->user, sum + work.copies);
 		st = work_check_user();
 	}
 	if (st == ST_OK)

@@ -92,6 +92,23 @@ txn_part_get(Txn *t, Slice prefix, bool is_new, Slice kind_and_name, Slice *valu
 	return ST_OK;
 }
 
+bool
+txn_part_is_as_stored(Txn *t, Slice prefix, bool is_new, PartKind kind, Slice name)
+{
+	const TxnGeneration *g = t->generations.n > 0 ? key_table_find(&t->generations, prefix) : NULL;
+	const Snapshot *s = &t->client->snapshot;
+	bool has_tail = t->view.at > s->at;
+
+	if (g != NULL ? !slice_eq(g->base, prefix) : is_new)
+		return false;
+	if (g == NULL && !has_tail)
+		return true;
+	if (twin_part_key(prefix, kind, name, &t->part_key) != ST_OK ||
+		(g != NULL && key_table_find(&g->parts, slice_after(slice_buf(&t->part_key), prefix.len)) != NULL))
+		return false;
+	return !has_tail || !ahead_names(&t->view, s, slice_buf(&t->part_key));
+}
+
 static Status
 count_memory(Txn *t, size_t bytes)
 {

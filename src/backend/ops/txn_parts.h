@@ -10,6 +10,7 @@
 #include "storage/twin.h"
 #include "txn_ranges.h"
 #include "txn_view.h"
+#include "types/parts.h"
 
 typedef struct TxnPart {
 	Slice key; /* kind and name; comes first: common/key_table.h */
@@ -39,6 +40,8 @@ txn_generation_at(const Txn *t, size_t i)
 /* ---- txn_parts.c: inside of a body. A failure breaks the transaction. */
 /* NOT_FOUND. is_new: the store has no part with this prefix. The value lives until the next call. */
 KV_CHECK Status txn_part_get(Txn *t, Slice prefix, bool is_new, Slice kind_and_name, Slice *value);
+/* Does the transaction see this part as the snapshot has it? Its own writes and copies, and the tail, come first. */
+bool txn_part_is_as_stored(Txn *t, Slice prefix, bool is_new, PartKind kind, Slice name);
 /* value NULL: delete it. */
 KV_CHECK Status txn_part_write(Txn *t, Slice prefix, bool is_new, Slice kind_and_name, const Slice *value);
 /* The same for a generation that the transaction has. */

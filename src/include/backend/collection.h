@@ -19,6 +19,8 @@
  * transaction may go on.
  */
 KV_CHECK Status op_collection_open(Client *c, Slice key, CollectionType type, Collection **out);
+/* The command is about to read so many fields or members. If they are much of the collection, one scan reads all. */
+void op_collection_expect(const Collection *c, uint64_t fields);
 /* Call it before each lookup in a loop over fields or members, with those that are left. Their disk reads overlap. */
 void op_collection_prefetch(const Collection *c, const Slice *field, int n);
 /* The same for fields that lie `stride` bytes apart. */

@@ -78,6 +78,13 @@ typedef enum WorkMemory {
  */
 KV_CHECK Status work_hold(WorkMemory kind, size_t bytes);
 
+/*
+ * Copies only make the command quicker. They count, but the command is never refused for them: it makes none without
+ * room, and frees them when the room is gone. Some that took `before` bytes now take `bytes`.
+ */
+void work_hold_copies(size_t before, size_t bytes);
+bool work_has_room_for_copies(size_t more);
+
 /* Memory counts for a user in steps of this size, so that small requests touch nothing shared. */
 #define WORK_MEMORY_STEP ((size_t) 1 << 20)
 /* Outside of a command: this process now holds so many bytes for the user, such as unsent answers. */

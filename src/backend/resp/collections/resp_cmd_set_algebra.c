@@ -1,7 +1,7 @@
 /*
  * resp_cmd_set_algebra.c - intersections, unions and differences of sets.
  *
- * Each walks one set at a time and asks the others by point reads, so no source has to fit into memory.
+ * Each walks one set at a time and asks the others for its members, so no source has to fit into memory.
  */
 #include <stdlib.h>
 
@@ -93,6 +93,8 @@ compute(Algebra *a)
 		KV_TRY(resp_replace(a->k, *a->destination, TYPE_SET, &a->target));
 	if (a->operation == INTERSECTION)
 		qsort(a->source, a->keys, sizeof *a->source, smaller_first);
+	if (a->operation != UNION && a->keys > 1 && a->limit == 0) /* later sets may be asked for few members */
+		op_collection_expect(a->source[1].set, a->source[0].set->count);
 	for (size_t i = 0; i < (a->operation == UNION ? a->keys : 1); i++) {
 		KV_TRY(resp_walk_elements(a->source[i].set, fields_each_name, consider, a));
 		KV_TRY(work_go_on(&a->k->client, WORK_LOOK_UP));

@@ -182,6 +182,8 @@ static Status
 walk_source(Combination *x, const Source *s, ElementVisit visit)
 {
 	x->walked = s;
+	if (x->operation != UNION && x->n > 1 && x->limit == 0) /* later sources may be asked for few members */
+		op_collection_expect(x->sources[1].c, s->c->count);
 	return resp_walk_elements(s->c, s->c->type == TYPE_SET ? fields_each_name : collection_each, visit, x);
 }
 

@@ -34,6 +34,7 @@ resp_walk_elements(Collection *c, RespEachSlot each, ElementVisit visit, void *a
 {
 	uint64_t step = collection_is_inline(c) ? c->count : WALK_STEP;
 
+	op_collection_expect(c, c->count);
 	for (uint64_t first = 0; first < c->count; first += step) {
 		KV_TRY(each(c, first, c->count - first < step ? c->count - first : step, visit, arg));
 		parts_forget(c->parts);
@@ -172,6 +173,7 @@ fill_page(Page *page, Collection *c, uint64_t looks, Cursor *at)
 	if (live <= type_limits.inline_elements || looks > c->count)
 		looks = c->count;
 	looks <<= LOOKS_GROWTH_BITS * at->restarts;
+	op_collection_expect(c, min_u64(looks, at->left));
 	for (; looks > 0 && at->left > 0 && page->k->client.out.len < full; looks--) {
 		KV_TRY(page->each(c, --at->left, 1, put_if_it_matches, page));
 		parts_forget(c->parts);

@@ -51,6 +51,7 @@ write_value(RespClient *k, Slice key, const Slice *string, RdbWriter *w)
 		w->format = w->has_deadlines ? RDB_FOR_REDIS_7_4 : RDB_FOR_REDIS_7;
 		KV_TRY(fields_count_live(c, &count));
 		KV_TRY(rdb_write_begin(w, c->type, count));
+		op_collection_expect(c, c->count);
 		KV_TRY(items_each(c, 0, write_item, w));
 	}
 	KV_TRY(rdb_write_end(w));

@@ -1,0 +1,384 @@
+/*
+ * read_ahead.c - reads parts by scans where that pays (read_ahead.h). A backend.
+ */
+#include "read_ahead.h"
+
+#include "backend/work.h"
+#include "common/coding.h"
+#include "common/hash.h"
+#include "common/integer.h"
+#include "ipc/shortcut.h"
+#include "storage/scan_credit.h"
+#include "storage/twin.h"
+
+/* A scan seeks in every level, whereas filters spare a point read most of them. So it needs some parts to pay. */
+#define PARTS_MIN 16
+/* A window opens after so many reads, each at most NEAR from the one before, and is AHEAD_FACTOR times as long. */
+#define STEPS_MIN 8
+#define NEAR UINT64_C(4)
+#define AHEAD_FACTOR 4
+#define WINDOW_MAX 256
+#define WINDOW_BYTES_MAX ((size_t) 256 << 10)
+#define PAUSE_READS 1024
+
+#define ROWS_PER_SCAN 1024
+#define ROW_BYTES_PER_SCAN ((size_t) 256 << 10)
+#define ROWS_BLOCK_BYTES 32768
+#define SLOTS_SPARE 1024 /* the snapshot may have more fields than the transaction sees */
+#define PREFETCH_SLOTS 8
+
+/* storage/scan_credit.h: what a scan has at first, and what it earns for each point read that it saves. */
+#define CREDIT_FIRST 64
+#define CREDIT_OF_READ INT64_C(4)
+/* backend/work.h */
+#define WORK_SCANNED (WORK_LOOK_UP / 16)
+#define COPIES_PER_CHECK 64
+
+typedef struct WindowPlace {
+	uint32_t at, len; /* at 0: the window lacks it */
+} WindowPlace;
+
+typedef struct CopiedRow {
+	uint32_t value_len;
+	uint8_t name_len;
+	uint8_t bytes[];
+} CopiedRow;
+
+/* ---- scans and memory */
+
+/* The parts of the read's kind from the name `from` up to `to`. An empty `to` means all further ones. */
+static Status
+open_scan(const PartRead *read, Slice from, Slice to, int64_t *credit, Scan **scan)
+{
+	Buf first = { 0 }, end = { 0 };
+	Status st = twin_part_key(read->prefix, read->kind, from, &first);
+
+	if (st == ST_OK)
+		st = twin_part_key(read->prefix, to.len > 0 ? read->kind : read->kind + 1, to, &end);
+	if (st == ST_OK)
+		st = kvstore_scan_open(&read->client->snapshot, slice_buf(&first), slice_buf(&end), false, false,
+							   true, scan);
+	if (st == ST_OK) {
+		shortcut_count(SHORTCUT_ELEMENT_SCAN);
+		kvstore_scan_keys_only(*scan);
+		kvstore_scan_on_credit(*scan, credit);
+	}
+	buf_free(&first);
+	buf_free(&end);
+	return st;
+}
+
+static Slice
+name_in(const PartRead *read, const Entry *e)
+{
+	return slice_after(e->key, read->prefix.len + 1);
+}
+
+/* Count what the copies take now. Would there be room for so much more? */
+static bool
+has_room(ReadAhead *a, size_t more)
+{
+	size_t before = a->memory;
+
+	a->memory = a->window.bytes.cap + a->rows.bytes + a->rows.by_slot.cap + a->rows.by_name.cap;
+	work_hold_copies(before, a->memory);
+	return work_has_room_for_copies(more);
+}
+
+void
+read_ahead_free(ReadAhead *a)
+{
+	if (a->at != 0) {
+		work_hold_copies(a->memory, 0);
+		buf_free(&a->window.bytes);
+		buf_free(&a->rows.by_slot);
+		buf_free(&a->rows.by_name);
+		arena_free(&a->rows.memory);
+	}
+	*a = (ReadAhead){ 0 };
+}
+
+/* ---- slots and elements */
+
+static WindowPlace *
+place_in(const PartWindow *w, uint64_t number)
+{
+	return (WindowPlace *) (void *) w->bytes.data + (number - w->first);
+}
+
+/* NOT_FOUND: it has all. BUSY: more would not pay. */
+static Status
+copy_numbered(PartWindow *w, const PartRead *read, Scan *scan, int64_t *credit)
+{
+	for (Entry e;; *credit += CREDIT_OF_READ) {
+		KV_TRY(kvstore_scan_next(scan, &e));
+		if (name_in(read, &e).len != PART_NUMBER_SIZE || (e.value.data == NULL && e.value.len > 0) ||
+			w->bytes.len + e.value.len > WINDOW_BYTES_MAX)
+			return ST_BUSY;
+		KV_TRY(buf_append_slice(&w->bytes, e.value));
+		*place_in(w, part_number_of(name_in(read, &e).data)) =
+			(WindowPlace){ (uint32_t) (w->bytes.len - e.value.len), (uint32_t) e.value.len };
+	}
+}
+
+static Status
+fill_window(PartWindow *w, const PartRead *read, uint64_t first, uint64_t span)
+{
+	uint8_t from[PART_NUMBER_SIZE], to[PART_NUMBER_SIZE];
+	int64_t credit = CREDIT_FIRST;
+	Scan *scan = NULL;
+	Status st;
+
+	w->bytes.len = w->span = 0;
+	KV_TRY(buf_reserve(&w->bytes, span * sizeof(WindowPlace)));
+	w->bytes.len = span * sizeof(WindowPlace);
+	memset(w->bytes.data, 0, w->bytes.len);
+	w->first = first;
+	w->span = span;
+	KV_TRY(open_scan(read, part_number(first, from), part_number(first + span, to), &credit, &scan));
+	st = copy_numbered(w, read, scan, &credit);
+	kvstore_scan_close(scan);
+	if (st != ST_NOT_FOUND && st != ST_BUSY)
+		return st;
+	w->pause = st == ST_BUSY ? PAUSE_READS : 0;
+	return work_go_on(read->client, span * WORK_SCANNED + w->bytes.len);
+}
+
+/* The walk has left the window. It moves on in the walk's direction, unless that has not paid lately. */
+static Status
+move_window(ReadAhead *a, const PartRead *read, uint64_t number)
+{
+	PartWindow *w = &a->window;
+	bool is_announced = read->upcoming >= PARTS_MIN;
+	uint64_t span = min_u64(is_announced ? read->upcoming : AHEAD_FACTOR * w->steps, WINDOW_MAX);
+
+	if (w->pause > 0 || (!is_announced && w->steps < STEPS_MIN) || !has_room(a, WINDOW_BYTES_MAX)) {
+		w->pause -= w->pause > 0;
+		return ST_OK;
+	}
+	if (is_announced || w->rises)
+		return fill_window(w, read, number, min_u64(span, UINT64_MAX - number));
+	span = min_u64(span - 1, number) + 1;
+	return fill_window(w, read, number - (span - 1), span);
+}
+
+static Status
+get_numbered(ReadAhead *a, PartRead *read, uint64_t number)
+{
+	const PartWindow *w = &a->window;
+
+	if (number - w->first >= w->span)
+		KV_TRY(move_window(a, read, number));
+	read->is_known = number - w->first < w->span && place_in(w, number)->at != 0;
+	if (read->is_known)
+		read->value = slice_of(w->bytes.data + place_in(w, number)->at, place_in(w, number)->len);
+	return ST_OK;
+}
+
+/* ---- the rows of a table */
+
+static const CopiedRow **
+rows_in(const Buf *index)
+{
+	return (const CopiedRow **) (void *) index->data;
+}
+
+static size_t
+places_in(const Buf *index)
+{
+	return index->len / sizeof(CopiedRow *);
+}
+
+static Slice
+name_of(const CopiedRow *row)
+{
+	return slice_of(row->bytes, row->name_len);
+}
+
+static bool
+make_index(ReadAhead *a, Buf *index, size_t places)
+{
+	size_t bytes = places * sizeof(CopiedRow *);
+
+	if (!has_room(a, bytes) || buf_reserve(index, bytes) != ST_OK)
+		return false;
+	index->len = bytes;
+	memset(index->data, 0, bytes);
+	return true;
+}
+
+/* BUSY: it cannot be kept. If it is damaged, its point read says so. */
+static Status
+keep_row(TableRows *t, Slice name, Slice value)
+{
+	Reader r = reader_of(value.data, value.data != NULL ? value.len : 0);
+	uint64_t slot = read_varint(&r);
+	size_t size = sizeof(CopiedRow) + name.len + value.len;
+	CopiedRow *row;
+
+	if (!reader_ok(&r) || value.data == NULL || slot >= t->slots || name.len > SHORT_NAME_MAX ||
+		size > ROWS_BLOCK_BYTES || rows_in(&t->by_slot)[slot] != NULL ||
+		(row = arena_alloc(&t->memory, size)) == NULL)
+		return ST_BUSY;
+	row->name_len = (uint8_t) name.len;
+	row->value_len = (uint32_t) value.len;
+	memcpy(row->bytes, name.data, name.len);
+	memcpy(row->bytes + name.len, value.data, value.len);
+	t->bytes += size;
+	t->of_last_slot = rows_in(&t->by_slot)[slot] = row;
+	return ST_OK;
+}
+
+/* One scan, from the row after the last one that was kept. NOT_FOUND: it has all. BUSY: more would not pay. */
+static Status
+copy_rows(TableRows *t, const PartRead *read, int64_t *credit)
+{
+	uint8_t after[SHORT_NAME_MAX + 1] = { 0 };
+	size_t len = 0, enough = t->bytes + ROW_BYTES_PER_SCAN;
+	Scan *scan = NULL;
+	Status st = ST_OK;
+	Entry e;
+
+	if (t->of_last_slot != NULL) {
+		memcpy(after, t->of_last_slot->bytes, t->of_last_slot->name_len);
+		len = t->of_last_slot->name_len + 1U;
+	}
+	KV_TRY(open_scan(read, slice_of(after, len), slice_of(NULL, 0), credit, &scan));
+	for (int n = 0; st == ST_OK && n < ROWS_PER_SCAN && t->bytes < enough; n++) {
+		st = kvstore_scan_next(scan, &e);
+		if (st == ST_OK)
+			st = keep_row(t, name_in(read, &e), e.value);
+		*credit += 2 * CREDIT_OF_READ;
+	}
+	kvstore_scan_close(scan);
+	return st;
+}
+
+static Status
+load_rows(ReadAhead *a, const PartRead *read)
+{
+	TableRows *t = &a->rows;
+	int64_t credit = CREDIT_FIRST + (int64_t) t->slots / 2;
+	Status st = ST_OK;
+
+	t->state = ROWS_SOME;
+	t->slots += read->client->txn != NULL ? SLOTS_SPARE : 0;
+	t->memory.block_size = ROWS_BLOCK_BYTES;
+	if (!make_index(a, &t->by_slot, t->slots))
+		return ST_OK;
+	while (has_room(a, ROW_BYTES_PER_SCAN) && (st = copy_rows(t, read, &credit)) == ST_OK)
+		KV_TRY(work_go_on(read->client, ROWS_PER_SCAN * WORK_SCANNED));
+	if (st == ST_NOT_FOUND)
+		t->state = ROWS_ALL;
+	return st == ST_NOT_FOUND || st == ST_BUSY ? ST_OK : st;
+}
+
+/* The address seeds the hash, so that no client can choose names that collide. */
+static const CopiedRow **
+place_of_name(const TableRows *t, Slice name)
+{
+	size_t mask = places_in(&t->by_name) - 1, i = hash64(name.data, name.len, (uintptr_t) t) & mask;
+	const CopiedRow **index = rows_in(&t->by_name);
+
+	while (index[i] != NULL && !slice_eq(name_of(index[i]), name))
+		i = (i + 1) & mask;
+	return &index[i];
+}
+
+/* Only a complete scan can tell that a field is absent. */
+static bool
+knows_all_names(ReadAhead *a)
+{
+	TableRows *t = &a->rows;
+
+	if (t->state != ROWS_ALL || t->by_name.len > 0)
+		return t->state == ROWS_ALL;
+	if (!make_index(a, &t->by_name, (size_t) 4 << (63 - __builtin_clzll(t->slots)))) {
+		t->state = ROWS_SOME;
+		return false;
+	}
+	for (const CopiedRow **row = rows_in(&t->by_slot), **end = row + t->slots; row < end; row++)
+		if (*row != NULL)
+			*place_of_name(t, name_of(*row)) = *row;
+	return true;
+}
+
+/* The first field stays a point read. So a walk, which reads each slot before its field, needs no index of names. */
+static Status
+get_field(ReadAhead *a, PartRead *read)
+{
+	const CopiedRow *row = a->rows.of_last_slot;
+
+	if (a->rows.state == ROWS_WANTED)
+		return load_rows(a, read);
+	if (row == NULL || !slice_eq(name_of(row), read->name)) {
+		if (!knows_all_names(a))
+			return ST_OK;
+		row = *place_of_name(&a->rows, read->name);
+	}
+	read->is_known = true;
+	if (row == NULL)
+		return ST_NOT_FOUND;
+	read->value = slice_of(row->bytes + row->name_len, row->value_len);
+	return ST_OK;
+}
+
+static bool
+get_slot(TableRows *t, PartRead *read, uint64_t slot)
+{
+	const CopiedRow **row = rows_in(&t->by_slot);
+
+	if (slot >= places_in(&t->by_slot) || row[slot] == NULL)
+		return false;
+	if (slot + PREFETCH_SLOTS < t->slots)
+		__builtin_prefetch(row[slot + PREFETCH_SLOTS]);
+	t->of_last_slot = row[slot];
+	read->value = name_of(row[slot]);
+	return read->is_known = true;
+}
+
+/* ---- reads */
+
+void
+read_ahead_expect(ReadAhead *a, uint64_t fields, uint64_t count)
+{
+	if (a->rows.state == ROWS_UNWANTED && min_u64(fields, count) >= PARTS_MIN && fields >= count / 2)
+		a->rows = (TableRows){ .state = ROWS_WANTED, .slots = count };
+}
+
+bool
+read_ahead_note(ReadAhead *a, const PartRead *read)
+{
+	PartWindow *w = &a->window;
+	uint64_t number;
+
+	if (!shortcut_is_on(SHORTCUT_ELEMENT_SCAN))
+		return false;
+	if (read->kind != PART_SLOT && read->kind != PART_ELEMENT)
+		return read->kind == PART_FIELD && a->rows.state != ROWS_UNWANTED;
+	number = part_number_of(read->name.data);
+	if (number != w->last_read) {
+		w->steps = number - w->last_read + NEAR <= 2 * NEAR ? w->steps + 1 : 0;
+		w->rises = number > w->last_read;
+		w->last_read = number;
+	}
+	return a->at != 0 || w->steps >= STEPS_MIN || read->upcoming >= PARTS_MIN;
+}
+
+Status
+read_ahead_get(ReadAhead *a, PartRead *read)
+{
+	bool is_due = ++a->served % COPIES_PER_CHECK == 0;
+
+	if (is_due)
+		KV_TRY(work_go_on(read->client, WORK_LOOK_UP));
+	/* The command may need their memory meanwhile. */
+	if ((is_due && !has_room(a, 0)) || (a->at != 0 && a->at != read->client->snapshot.at)) {
+		read_ahead_free(a);
+		return ST_OK;
+	}
+	a->at = read->client->snapshot.at;
+	if (read->kind == PART_FIELD)
+		return get_field(a, read);
+	return get_slot(&a->rows, read, a->window.last_read) ? ST_OK : get_numbered(a, read, a->window.last_read);
+}
