@@ -43,6 +43,7 @@
 	X(POOLED, "pool.connections")                                                                            \
 	X(BACKENDS, "process.backends")                                                                          \
 	X(LEADER_KNOWN, "replication.leader_known")                                                              \
+	X(LEADER_PORT, CHECKLIST_LEADER_PORT)                                                                    \
 	X(OUT_OF_SERVICE, "shard.out_of_service")                                                                \
 	X(SPACE_FREE, "space.free")                                                                              \
 	X(SPACE_NEEDED, "space.needed")                                                                          \
@@ -266,6 +267,17 @@ leader_is_known(const Checklist *c, ChecklistFinding *f)
 }
 
 static void
+leader_is_reached(const Checklist *c, ChecklistFinding *f)
+{
+	uint64_t port = c->metric[M_LEADER_PORT];
+
+	advise(f, "sudo ufw allow from NODE to any port %" PRIu64 "  # on each node, or in your firewall", port);
+	if (port != 0)
+		report(c, f, "this node cannot forward requests: the leader does not answer it at port %" PRIu64,
+			   port);
+}
+
+static void
 clock_is_right(const Checklist *c, ChecklistFinding *f)
 {
 	const char *way = c->metric[M_CLOCK_AHEAD] != 0 ? "ahead" : "behind";
@@ -432,6 +444,7 @@ static const struct Rule {
 	{ "certificates", certificate_lasts, OF_NODE, SEVERITY_PROBLEM, HAS(TLS_EXPIRES) },
 	{ "memory", metadata_fits, OF_NODE, SEVERITY_PROBLEM, HAS(METADATA_USED) },
 	{ "nodes", leader_is_known, OF_NODE, SEVERITY_PROBLEM, HAS(LEADER_KNOWN) },
+	{ "nodes", leader_is_reached, OF_NODE, SEVERITY_PROBLEM, 0 },
 	{ "nodes", shard_serves, OF_NODE, SEVERITY_PROBLEM, HAS(OUT_OF_SERVICE) },
 	{ "nodes", members_are_up, OF_CLUSTER, SEVERITY_PROBLEM, 0 },
 	{ "voters", voters_are_enough, OF_CLUSTER, SEVERITY_WARNING, 0 },

@@ -384,6 +384,7 @@ replication_emit(StatsEmit emit, void *arg)
 	KV_TRY(emit(arg, "replication.lag_ms_max", lag_ms));
 	KV_TRY(emit(arg, "replication.leader_changes", v.leader_changes));
 	KV_TRY(emit(arg, "replication.leader_known", v.leader != 0));
+	KV_TRY(emit(arg, "replication.leader_port_closed", health_unreachable_port(&v)));
 	KV_TRY(emit(arg, "replication.leaderless_ms", v.leaderless_ms));
 	KV_TRY(emit(arg, "replication.level", v.level));
 	KV_TRY(emit(arg, "replication.learners", (uint64_t) v.n - voters));

@@ -5,10 +5,13 @@
 #include "backend/shards.h"
 #include "ipc/childsig.h"
 #include "ipc/nodestate.h"
+#include "port/clock.h"
 #include "replication/claim.h"
 #include "replication/first_start.h"
 #include "storage/shard.h"
 #include "storage/metadata.h"
+
+#define REACH_KEPT_NS (10000 * MS_NS)
 
 static const char *
 running(const ReplView *v)
@@ -19,6 +22,17 @@ running(const ReplView *v)
 			   : NULL;
 }
 
+/* Without a pool, nobody repeats a check that has failed. So its result expires. */
+uint16_t
+health_unreachable_port(const ReplView *v)
+{
+	const NodeState *n = nodestate();
+	bool applies = v->leader != 0 && atomic_load(&n->reach_term) == v->term &&
+				   clock_mono_ns() < atomic_load(&n->reach_ns) + REACH_KEPT_NS;
+
+	return applies ? (uint16_t) atomic_load(&n->unreachable_port) : 0;
+}
+
 static const char *
 leader(const ReplView *v)
 {
@@ -26,6 +40,10 @@ leader(const ReplView *v)
 		return "no leader is known";
 	if (v->leader == v->self && atomic_load(&nodestate()->gate_open) == 0)
 		return "this node is becoming the leader";
+	if (v->leader != v->self)
+		atomic_store(&nodestate()->reach_wanted, 1);
+	if (health_unreachable_port(v) != 0)
+		return "the leader does not answer at its port for clients: open that port between the nodes";
 	return NULL;
 }
 

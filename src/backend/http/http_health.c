@@ -47,6 +47,8 @@ http_readyz(HttpClient *k, const HttpHead *h, HttpAnswer *a)
 	HealthCheck check[HEALTH_CHECKS];
 
 	resp_outage_note_balancer();
+	if (!excluded(h->query, "leader"))
+		KV_TRY(route_check_reach(&k->client));
 	op_health(check);
 	for (int i = 0; i < HEALTH_CHECKS; i++) {
 		bool left_out = excluded(h->query, check[i].name);
@@ -94,6 +96,8 @@ http_etcd_health(HttpClient *k, const HttpHead *h, HttpAnswer *a)
 	HealthCheck check[HEALTH_CHECKS];
 
 	a->type = "application/json";
+	if (counts_for_etcd(h->query, "leader"))
+		KV_TRY(route_check_reach(&k->client));
 	op_health(check);
 	for (int i = 0; i < HEALTH_CHECKS && reason == NULL; i++)
 		if (counts_for_etcd(h->query, check[i].name))

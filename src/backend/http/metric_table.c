@@ -287,6 +287,8 @@ const Metric metric_table[] = {
 	GAUGE("derived.is_leader", 0, "kvd_is_leader", NULL, "1 if this node leads."),
 	NO_METRIC("replication.role", "see kvd_is_leader"),
 	GAUGE("replication.leader_known", 0, "kvd_leader_known", NULL, "1 if this node knows a leader."),
+	GAUGE("replication.leader_port_closed", 0, "kvd_leader_port_closed", NULL,
+		"The leader's port for clients, if the last health check got no answer there; otherwise 0."),
 	COUNTER("replication.leader_changes", 0, "kvd_leader_changes", NULL,
 		"Leaders that this node has had, its own terms included."),
 	COUNTER("replication.leaderless_ms", 3, "kvd_leaderless_seconds", NULL,

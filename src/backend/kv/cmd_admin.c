@@ -3,6 +3,8 @@
  */
 #include "backend/activity.h"
 #include "backend/shards.h"
+#include "backend/route.h"
+#include "common/checklist.h"
 #include "common/config.h"
 #include "ipc/childsig.h"
 #include "ipc/nodestate.h"
@@ -125,6 +127,8 @@ cmd_stats(Client *c, const Request *r)
 	StatsOut o = { &c->out, slice_of(r->payload, r->header.length) };
 	size_t at;
 
+	if (slice_eq(o.prefix, slice_str(CHECKLIST_LEADER_PORT)))
+		KV_TRY(route_check_reach(c));
 	KV_TRY(answer_begin(c, &at));
 	return answer_done(c, r, at, op_stats(emit_line, &o));
 }

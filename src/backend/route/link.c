@@ -12,8 +12,11 @@
 #include "backend/links.h"
 #include "common/integer.h"
 #include "port/clock.h"
+#include "route_internal.h"
 
 #define NEXT_CLIENT (UINT64_C(1) << 32) /* in an id */
+/* A node that is heard so long after a frame was sent has worked on it, and not just refused it. */
+#define WORKED_NS (1000 * MS_NS)
 
 /* All exchanges of this process, by the lower half of their ids. */
 static struct {
@@ -33,6 +36,7 @@ links_tend(uint64_t now_ns)
 {
 	uint64_t due_ns = places_tend(now_ns);
 
+	due_ns = min_u64(due_ns, reach_tend(now_ns));
 	return min_u64(due_ns, borrow_tend(now_ns));
 }
 
@@ -88,6 +92,10 @@ detach(Exchange *x, ExchangeState how)
 		x->answers.len = x->whole;
 		x->id += NEXT_CLIENT; /* a late answer finds nobody */
 	}
+	if (x->link != NULL && x->link->heard_ns >= x->sent_ns + WORKED_NS)
+		x->alive_ns = x->link->heard_ns;
+	if (x->client->arriving == x)
+		x->client->arriving = NULL;
 	link_remove(&x->waits);
 	x->link = NULL;
 	x->state = how;
@@ -119,6 +127,23 @@ exchange_want_more(Exchange *x)
 {
 	if (x->state == EXCHANGE_SENT && !x->link->local)
 		node_link_put(x->link, FRAME_TAKEN, x->id, slice_of(NULL, 0));
+}
+
+size_t
+links_untaken_bytes(const Client *c)
+{
+	return c->arriving != NULL ? c->arriving->answers.len : 0;
+}
+
+void
+links_note_reading(const Client *c, uint64_t at_ns)
+{
+	Exchange *x = c->arriving;
+
+	if (x == NULL || x->link->local || at_ns < x->read_ns + LINK_SIGN_NS)
+		return;
+	x->read_ns = at_ns;
+	node_link_put(x->link, FRAME_READS, x->id, slice_of(NULL, 0));
 }
 
 void
@@ -166,10 +191,13 @@ take_answer(NodeLink *l, const Frame *f)
 	x->moved = a.end == ANSWER_WRONG_SHARD;
 	l->refused |= x->not_leader;
 	l->used_ns = l->heard_ns;
-	if (a.end == ANSWER_CONTINUES)
-		exchanges.wake(x->client, 0);
-	else
+	if (a.end != ANSWER_CONTINUES) {
 		exchange_end(x, ends[a.end]);
+		return true;
+	}
+	l->piece_ns = l->heard_ns;
+	x->client->arriving = x;
+	exchanges.wake(x->client, 0);
 	return true;
 }
 
@@ -292,6 +320,14 @@ node_link_carry(NodeLink *l, Exchange *x, uint64_t now_ns)
 	x->sent_ns = l->used_ns = now_ns;
 }
 
+uint64_t
+node_link_silent_since(const NodeLink *l, uint64_t now_ns)
+{
+	if (l->stage == LINK_LOOKS_UP || (l->stage == LINK_READY && l->asked_ns == 0))
+		return now_ns;
+	return later_of(l->asked_ns, l->heard_ns);
+}
+
 /* The socket of a borrowed backend is its flow control. */
 static bool
 is_ahead_of_client(const NodeLink *l)
@@ -329,6 +365,7 @@ node_link_free(NodeLink *l)
 	for (Exchange *x; (x = first_exchange(&l->sent)) != NULL;)
 		exchange_end(x, x->offset >= left ? EXCHANGE_REFUSED : EXCHANGE_LOST);
 	dialer_end(&l->dialer);
+	silence_end(&l->silence);
 	events_forget(&l->source);
 	conn_close(&l->conn);
 	link_remove(&l->all);

@@ -13,6 +13,7 @@
 #include "common/link.h"
 #include "dialer.h"
 #include "port/node_proof.h"
+#include "silence.h"
 
 typedef enum ExchangeState {
 	EXCHANGE_IDLE,
@@ -34,6 +35,7 @@ typedef struct Exchange {
 	bool borrows;      /* it goes to a borrowed backend, whatever the place */
 	PoolReason reason; /* for that */
 	bool once, slow;   /* as in RouteRequest, of any of the requests */
+	bool keeps_link;   /* the other node may keep state for the client, so its size chooses no other link */
 	int timeout_ms;
 	uint64_t user; /* a hash of the name; 0: it has none */
 	uint64_t began_ns, deadline_ns, cutoff_ns;
@@ -45,9 +47,11 @@ typedef struct Exchange {
 	Link waits; /* in a queue, or in NodeLink.sent */
 	struct NodeLink *link;
 	uint64_t sent_ns;
-	uint64_t offset; /* of its frame among all bytes of the link */
-	Buf answers;     /* that the client has not taken. The last piece also replaces `context` */
-	size_t whole;    /* so many bytes of them answer the requests before `done` */
+	uint64_t alive_ns; /* when its first try began, or a node that worked on a try was last heard */
+	uint64_t read_ns;  /* of its last FRAME_READS */
+	uint64_t offset;   /* of its frame among all bytes of the link */
+	Buf answers;       /* that the client has not taken. The last piece also replaces `context` */
+	size_t whole;      /* so many bytes of them answer the requests before `done` */
 	size_t done;
 	bool cut;                                 /* the client has got a part of the answers after `done` */
 	bool not_leader;                          /* it was refused for this reason */
@@ -82,6 +86,13 @@ typedef struct NodeLink {
 	uint64_t used_ns, heard_ns;  /* when it was made or last had an exchange; when a frame last came */
 	uint64_t asked_ns;           /* since then a FRAME_CLOCK is due; 0: none is */
 	uint64_t clock_ns, clock_ms; /* at this time, the other node's clock showed at least so much */
+	uint64_t piece_ns;           /* when a piece of a long answer last came */
+
+	/* link_places.c */
+	Silence silence;
+	bool set_aside;     /* it was replaced for its silence, and may be used again if it is heard first */
+	int turn;           /* of its place, when it was opened */
+	uint64_t shared_ns; /* the last heard_ns that other processes were told of */
 
 	/* link_dial.c */
 	RoutePlace place;
@@ -116,6 +127,8 @@ void node_link_use(NodeLink *l, int fd);
 /* A failure breaks the link. */
 void node_link_put(NodeLink *l, FrameKind kind, uint64_t id, Slice payload);
 void node_link_carry(NodeLink *l, Exchange *x, uint64_t now_ns);
+/* Since when the other node owes a sign of life; now_ns if it owes none. */
+uint64_t node_link_silent_since(const NodeLink *l, uint64_t now_ns);
 void node_link_send(NodeLink *l);
 /* It ends the link's exchanges. */
 void node_link_free(NodeLink *l);

@@ -20,7 +20,8 @@ static void
 enter(NodeLink *l, LinkStage stage)
 {
 	l->stage = stage;
-	l->step_ends_ns = clock_mono_ns() + (stage == LINK_CONNECTS ? CONNECT_NS : STEP_NS);
+	l->asked_ns = clock_mono_ns();
+	l->step_ends_ns = l->asked_ns + (stage == LINK_CONNECTS ? CONNECT_NS : STEP_NS);
 }
 
 static void

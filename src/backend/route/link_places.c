@@ -2,7 +2,7 @@
  * link_places.c - keeps one link to the leader, and one to each other shard that is needed (link.h). A pool backend.
  *
  * Nobody here knows who leads another shard, so its nodes are tried in turn. A link that is replaced stays until its
- * exchanges have ended.
+ * exchanges have ended. Large requests have a second link to each place, so that small ones do not wait for them.
  */
 #include "link.h"
 
@@ -10,6 +10,7 @@
 
 #include "backend/links.h"
 #include "backend/ops.h"
+#include "common/elog.h"
 #include "common/integer.h"
 #include "replication/leaderless.h"
 #include "route_internal.h"
@@ -18,12 +19,6 @@
 #define PAUSE_NS (20 * MS_NS)      /* before the next node is tried */
 #define DECLINED_NS (2000 * MS_NS) /* a node that takes no link is asked again after this time */
 #define LOOK_NS (100 * MS_NS)
-/* A link with exchanges is asked for a sign of life after this time of silence. */
-#define PROBE_NS (250 * MS_NS)
-/* A node that gives none for so long is left: a failed leader; a node of another shard that has more nodes. */
-#define DEPOSED_NS (250 * MS_NS)
-#define SILENT_NS (2000 * MS_NS)
-#define DEAD_NS (40000 * MS_NS) /* any node */
 /* Clocks drift apart, so the other node's is read again after the first time, and not used after the second. */
 #define CLOCK_READ_NS (10000 * MS_NS)
 #define CLOCK_TRUSTED_NS (60000 * MS_NS)
@@ -31,6 +26,7 @@
 typedef struct Place {
 	struct Place *next;
 	RoutePlace id;
+	bool large; /* it is for the large requests */
 	Link queue; /* exchanges */
 	Link links;
 	NodeLink *current; /* among them; NULL: there is none */
@@ -44,15 +40,16 @@ static Place *places;
 Status
 places_enqueue(Exchange *x)
 {
+	bool large = x->requests.len > LINK_SMALL_BYTES && !x->keeps_link;
 	Place *p = places;
 
-	while (p != NULL && p->id != x->place)
+	while (p != NULL && (p->id != x->place || p->large != large))
 		p = p->next;
 	if (p == NULL) {
 		p = malloc(sizeof *p);
 		if (p == NULL)
 			return status_fail(ST_OUT_OF_MEMORY, "no memory to forward a request");
-		*p = (Place){ .next = places, .id = x->place };
+		*p = (Place){ .next = places, .id = x->place, .large = large };
 		link_init(&p->queue);
 		link_init(&p->links);
 		places = p;
@@ -67,6 +64,8 @@ links_renew(void)
 	for (Place *p = places; p != NULL; p = p->next) {
 		p->current = NULL;
 		p->declined_until_ns = 0;
+		for (Link *at = p->links.next; at != &p->links; at = at->next)
+			OWNER_OF(at, NodeLink, all)->set_aside = false;
 	}
 }
 
@@ -80,13 +79,13 @@ address_of(const Place *p, int turn, char out[MEMBERSHIP_ADDRESS_MAX + 1])
 		route_address_in_turn(op_shard_addresses((uint16_t) p->id), turn, out);
 }
 
-/* Is there a node for this turn, and is it another one than the link's? */
+/* Is there a node for the present turn, and is it another one than the link's? */
 static bool
-has_other(const Place *p, int turn, const NodeLink *l)
+has_other(const Place *p, const NodeLink *l)
 {
 	char address[MEMBERSHIP_ADDRESS_MAX + 1];
 
-	address_of(p, turn, address);
+	address_of(p, p->turn, address);
 	return address[0] != '\0' && strcmp(address, l->address) != 0;
 }
 
@@ -97,7 +96,7 @@ try_next_node(Place *p, uint64_t now_ns)
 	p->next_try_ns = now_ns + PAUSE_NS;
 }
 
-/* What does no harm when it is done twice need not wait for a silent node. */
+/* What does no harm when it is done twice need not wait for a silent node, unless its answer has begun. */
 static void
 take_back_reads(NodeLink *l)
 {
@@ -105,39 +104,73 @@ take_back_reads(NodeLink *l)
 		Exchange *x = OWNER_OF(at, Exchange, waits);
 
 		next = at->next;
-		if (x->once)
+		if (x->once || x->cut)
 			continue;
 		node_link_put(l, FRAME_CANCEL, x->id, slice_of(NULL, 0));
 		exchange_end(x, EXCHANGE_LOST);
 	}
 }
 
+static bool
+has_open_link(const Place *p)
+{
+	return p->current != NULL && p->current->stage == LINK_READY;
+}
+
+static void
+set_aside(Place *p, NodeLink *l, uint64_t now_ns)
+{
+	if (l->stage == LINK_READY)
+		elog(LOG_LEVEL_LOG, "the link to %s is silent, so further requests take a new one", l->address);
+	if (!has_other(p, l))
+		try_next_node(p, now_ns);
+	l->set_aside = true;
+	p->current = NULL;
+}
+
+/* A busy node is no quicker on a new link. So the first link on which it is heard is used. */
 static void
 check_silence(Place *p, NodeLink *l, uint64_t now_ns)
 {
-	uint64_t since_ns = l->asked_ns > l->heard_ns ? l->asked_ns : l->heard_ns;
-	bool deposed;
+	uint64_t since_ns = node_link_silent_since(l, now_ns);
+	Slice nodes = slice_of(NULL, 0);
+	SilenceVerdict verdict;
 
-	if ((l->stage == LINK_READY && l->asked_ns == 0) || now_ns < since_ns + DEPOSED_NS)
-		return;
-	deposed = p->id == ROUTE_LEADER && has_other(p, 0, l) && has_other(p, 1, l);
-	if (deposed && route_awaits_former_leader(l->address, now_ns - since_ns)) {
-		take_back_reads(l);
-	} else if (deposed || now_ns >= since_ns + DEAD_NS) {
-		l->stage = LINK_BROKEN;
-	} else if (p->id != ROUTE_LEADER && l == p->current && l->stage != LINK_LOOKS_UP &&
-			   now_ns >= since_ns + SILENT_NS && has_other(p, p->turn + 1, l)) {
-		take_back_reads(l);
-		l->refused = true;
+	if (p->id != ROUTE_LEADER && since_ns < now_ns) {
+		nodes = op_shard_addresses((uint16_t) p->id);
+		nodes = nodes.len > 0 ? nodes : slice_str(l->address); /* the shard has left the map */
 	}
+	verdict = silence_check(&l->silence, l->address, nodes, since_ns, now_ns);
+	if (verdict == SILENCE_HARMLESS) {
+		if (l->set_aside && l->stage == LINK_READY && !has_open_link(p)) {
+			p->current = l;
+			p->turn = l->turn;
+			l->set_aside = false;
+		}
+		return;
+	}
+	if (l == p->current)
+		set_aside(p, l, now_ns);
+	if (verdict == SILENCE_GIVE_UP)
+		l->stage = LINK_BROKEN;
+	else if (verdict == SILENCE_MOVE_READS || has_open_link(p))
+		take_back_reads(l);
+}
+
+static bool
+is_needed(const Place *p, const NodeLink *l)
+{
+	return l == p->current || !link_is_alone(&l->sent) ||
+		   (l->set_aside && l->stage < LINK_READY && !link_is_alone(&p->queue));
 }
 
 /* A refusal may come from a cutoff that was too early, because the clock was read late. */
 static void
-probe(NodeLink *l, uint64_t now_ns)
+ask_for_clock(NodeLink *l, uint64_t now_ns)
 {
 	const Exchange *oldest = first_exchange(&l->sent);
-	bool silent = oldest != NULL && now_ns >= oldest->sent_ns + PROBE_NS && now_ns >= l->heard_ns + PROBE_NS;
+	bool silent =
+		oldest != NULL && now_ns >= oldest->sent_ns + LINK_SIGN_NS && now_ns >= l->heard_ns + LINK_SIGN_NS;
 
 	if (l->asked_ns != 0 || (!silent && !l->refused && now_ns < l->clock_ns + CLOCK_READ_NS))
 		return;
@@ -152,20 +185,27 @@ review_link(Place *p, NodeLink *l, uint64_t now_ns)
 	if (l->stage < LINK_READY)
 		dial_tend(l, now_ns);
 	else if (l->stage == LINK_READY)
-		probe(l, now_ns);
+		ask_for_clock(l, now_ns);
+	if (l->stage == LINK_READY && l->heard_ns >= l->shared_ns + LINK_SIGN_NS) {
+		l->shared_ns = l->heard_ns;
+		probe_note_heard(l->address, l->heard_ns);
+	}
 	if (l->stage <= LINK_READY)
 		check_silence(p, l, now_ns);
-	if (l == p->current && l->stage == LINK_DECLINED) {
+	if ((l == p->current || l->set_aside) && l->stage == LINK_DECLINED) {
 		memcpy(p->declined, l->address, sizeof p->declined);
 		p->declined_until_ns = now_ns + DECLINED_NS;
-	} else if (l == p->current && (l->refused || l->stage == LINK_BROKEN) && !has_other(p, p->turn, l)) {
+	} else if (l == p->current && (l->refused || l->stage == LINK_BROKEN) && !has_other(p, l)) {
 		try_next_node(p, now_ns); /* only once for each node, or the next one would be skipped */
 	}
 	l->refused = false;
 	if (l == p->current && l->stage > LINK_READY)
 		p->current = NULL;
-	if (l->stage > LINK_READY || (l != p->current && link_is_alone(&l->sent)))
-		node_link_free(l);
+	if (l->stage <= LINK_READY && is_needed(p, l))
+		return;
+	node_link_send(
+		l); /* a proxy that still delivers its requests then also delivers that they were cancelled */
+	node_link_free(l);
 }
 
 static void
@@ -175,6 +215,7 @@ open_link(Place *p, const char address[MEMBERSHIP_ADDRESS_MAX + 1], uint64_t now
 	if (p->current == NULL)
 		return;
 	p->current->place = p->id;
+	p->current->turn = p->turn;
 	memcpy(p->current->address, address, sizeof p->current->address);
 	dial_begin(p->current, now_ns);
 }
@@ -204,7 +245,7 @@ carry_queue(Place *p, uint64_t now_ns)
 static void
 expire_queue(Place *p, uint64_t now_ns)
 {
-	if (now_ns < p->next_try_ns + PROBE_NS)
+	if (now_ns < p->next_try_ns + LINK_SIGN_NS)
 		carry_queue(p, now_ns);
 	p->next_try_ns = 0;
 	for (Link *at = p->queue.next; at != &p->queue; at = at->next)
@@ -234,6 +275,16 @@ serve_queue(Place *p, uint64_t now_ns)
 		carry_queue(p, now_ns);
 }
 
+/* The reads on a silent link need a new one, even if no further request comes. */
+static bool
+lacks_replacement(const Place *p)
+{
+	for (const Link *at = p->links.next; p->current == NULL && at != &p->links; at = at->next)
+		if (OWNER_OF(at, NodeLink, all)->set_aside)
+			return true;
+	return false;
+}
+
 /* Returns how long the place can be left alone. */
 static uint64_t
 tend(Place *p, uint64_t now_ns)
@@ -244,7 +295,7 @@ tend(Place *p, uint64_t now_ns)
 		next = at->next;
 		review_link(p, OWNER_OF(at, NodeLink, all), now_ns);
 	}
-	if (!link_is_alone(&p->queue) && now_ns >= p->next_try_ns)
+	if ((!link_is_alone(&p->queue) || lacks_replacement(p)) && now_ns >= p->next_try_ns)
 		serve_queue(p, now_ns);
 	for (Link *at = p->links.next; at != &p->links; at = at->next) {
 		NodeLink *l = OWNER_OF(at, NodeLink, all);

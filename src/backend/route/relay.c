@@ -40,6 +40,7 @@
 #define GIVEN_UP 1     /* as a deadline: it has long passed */
 #define RECEIVE_BYTES 65536
 #define LOOK_MS 500 /* who waits looks so often whether the other node still leads */
+#define PROBE_LOOK_MS 50
 #define PATIENCE_MS                                                                                          \
 	2000 /* with a node of another shard that says nothing while others of it could; then twice that */
 
@@ -51,6 +52,7 @@ relay_close(Relay *r)
 	if (r->open)
 		conn_close(&r->conn);
 	r->open = false;
+	relay_end_silence(r);
 	r->cutoff = (RelayCutoff){ 0 };
 	buf_clear(&r->in);
 	r->in_at = 0;
@@ -68,7 +70,7 @@ link_wait(const Relay *r, int want, uint64_t *deadline_ns)
 		*deadline_ns = now + UINT64_C(1000000) * STOP_MS;
 	if (now >= *deadline_ns)
 		return false;
-	now += UINT64_C(1000000) * LOOK_MS;
+	now += MS_NS * (relay_is_probing(r) ? PROBE_LOOK_MS : LOOK_MS);
 	procslot_note_sleep();
 	before = activity_wait(WAITS_FOR_NODE);
 	stopwatch_wait();
@@ -92,8 +94,10 @@ relay_receive(Relay *r)
 	if (buf_reserve(&r->in, RECEIVE_BYTES) != ST_OK)
 		return false;
 	n = conn_recv(&r->conn, r->in.data + r->in.len, RECEIVE_BYTES);
-	if (n > 0)
+	if (n > 0) {
 		r->in.len += (size_t) n;
+		relay_end_silence(r);
+	}
 	return n > 0 || n == CONN_AGAIN || n == CONN_SIGNAL;
 }
 
@@ -393,12 +397,27 @@ is_abandoned(Relay *r, int item, uint64_t since_ns)
 	return true;
 }
 
+static bool
+has_time_for_slow_work(const Relay *r)
+{
+	return r->silence_ms != 0 && r->timeout_ms > r->silence_ms;
+}
+
+/* That time is granted only while a node has the requests, and shows signs of life (rule O9). */
+static uint64_t
+deadline_in_silence(const Relay *r)
+{
+	if (!has_time_for_slow_work(r))
+		return r->deadline_ns;
+	return min_u64(r->deadline_ns, r->alive_ns + MS_NS * ((uint64_t) r->silence_ms + GRACE_MS));
+}
+
 /* The grace is for a leader's answer. Without a leader, the client is told so before its own time is over. */
 static bool
 is_too_late(const Relay *r, uint64_t now)
 {
-	return now >= r->deadline_ns ||
-		   (r->nodes.len == 0 && now + UINT64_C(1000000) * GRACE_MS >= r->deadline_ns &&
+	return now >= deadline_in_silence(r) ||
+		   (r->nodes.len == 0 && now + UINT64_C(1000000) * GRACE_MS >= deadline_in_silence(r) &&
 			leaderless_reason() != NULL);
 }
 
@@ -414,6 +433,7 @@ begin_exchange(Relay *r, const RelayKind *kind)
 	if (!again) {
 		r->deadline_ns = now + patience(r) - min_u64(r->late_ns, patience(r));
 		r->patience_ns = UINT64_C(1000000) * PATIENCE_MS;
+		r->alive_ns = now;
 	}
 	if (!next_range(r, &first, &end) || is_too_late(r, now) || (child_stop && again) ||
 		(again && is_abandoned(r, first, r->deadline_ns - min_u64(patience(r), r->deadline_ns))) ||
@@ -440,26 +460,29 @@ begin_exchange(Relay *r, const RelayKind *kind)
 	return true;
 }
 
-/*
- * Nothing has come for a while. Is another node to be asked? The one that led may stand still, and never answer. In
- * another shard nobody here knows who leads, so only what may be asked twice leaves a node that is silent.
- */
+/* A probe shows that the node lives, but not that this connection works. So a quick read tries another node. */
 static bool
-asks_another(Relay *r)
+is_overdue(const Relay *r, uint64_t now)
 {
-	uint64_t now = clock_mono_ns();
+	return !has_time_for_slow_work(r) && now - r->heard_ns >= r->patience_ns && r->nodes.len > 0 &&
+		   memchr(r->nodes.data, ',', r->nodes.len) != NULL;
+}
 
-	if (now - r->heard_ns <
-		UINT64_C(1000000) * LOOK_MS) /* it was woken to send: what was answered is on its way */
+/* Nothing has come. Is the connection to be closed? */
+static bool
+stops_waiting(Relay *r)
+{
+	uint64_t now = clock_mono_ns(), silent_ns;
+	SilenceVerdict verdict;
+
+	if (now - r->heard_ns < MS_NS * LOOK_MS) /* it was woken to send: what was answered is on its way */
 		return false;
-	if (r->nodes.len == 0)
-		return relay_leader(r) == RELAY_OTHER_LEADER &&
-			   !(has_once(r, r->next, r->end) && route_awaits_former_leader(r->address, now - r->heard_ns));
-	if (now - r->heard_ns < r->patience_ns || memchr(r->nodes.data, ',', r->nodes.len) == NULL ||
-		has_once(r, r->next, r->end))
+	verdict = relay_check_silence(r, now, &silent_ns);
+	if (verdict != SILENCE_GIVE_UP && (silent_ns < MS_NS * GRACE_MS || now < deadline_in_silence(r)) &&
+		(has_once(r, r->next, r->end) || (verdict != SILENCE_MOVE_READS && !is_overdue(r, now))))
 		return false;
 	r->patience_ns *= 2;
-	r->kept = false;
+	r->kept &= r->nodes.len == 0; /* in another shard, the next node has its turn */
 	return true;
 }
 
@@ -477,13 +500,14 @@ go_on(Relay *r, const RelayKind *kind)
 		size_t had = r->in.len - r->in_at;
 		bool lives = relay_receive(r);
 
-		ok = r->in.len - r->in_at > had ? take_answers(r, kind) && lives
-										: lives && !is_abandoned(r, r->next, r->heard_ns) && !asks_another(r);
+		ok = r->in.len - r->in_at > had
+				 ? take_answers(r, kind) && lives
+				 : lives && !is_abandoned(r, r->next, r->heard_ns) && !stops_waiting(r);
 	}
 	if (!ok || r->next == r->end) {
 		end_exchange(r, kind);
 	} else if (r->next > was) { /* the time is for each request: many large answers may take longer */
-		r->heard_ns = clock_mono_ns();
+		r->heard_ns = r->alive_ns = clock_mono_ns();
 		r->deadline_ns = r->heard_ns + patience(r);
 	}
 }

@@ -6,6 +6,7 @@
 
 #include "backend/relay.h"
 #include "port/node_proof.h"
+#include "silence.h"
 
 /* ---- relay.c */
 
@@ -43,6 +44,15 @@ void speech_take(Relay *r, Speech *s, Slice answer);
 Slice relay_who_question(void);
 /* Nobody has named a direct address, so a server of another cluster may listen there. */
 bool relay_is_own_cluster(Slice who);
+
+/* ---- relay_silence.c */
+
+/* No byte has come since the last call. It raises Relay.alive_ns. *silent_ns: how long a sign of life is overdue. */
+SilenceVerdict relay_check_silence(Relay *r, uint64_t now_ns, uint64_t *silent_ns);
+/* Is a probe under way? Then the next check has to come soon. */
+bool relay_is_probing(const Relay *r);
+/* Bytes have come, or nobody waits for them any more. */
+void relay_end_silence(Relay *r);
 
 /* ---- relay_cutoff.c */
 

@@ -3,12 +3,9 @@
  */
 #include "backend/ops.h"
 #include "backend/shards.h"
-#include "port/clock.h"
 #include "replication/leaderless.h"
 #include "replication/replstate.h"
 #include "route_internal.h"
-
-#define STALLED_TIMEOUTS 3 /* After so many election timeouts, a disk counts as stalled (rule G6). */
 
 bool
 route_leader_address(bool direct, char out[MEMBERSHIP_ADDRESS_MAX + 1])
@@ -24,20 +21,6 @@ route_leader_address(bool direct, char out[MEMBERSHIP_ADDRESS_MAX + 1])
 	direct = direct && leader->direct_address[0] != '\0';
 	memcpy(out, direct ? leader->direct_address : leader->client_address, MEMBERSHIP_ADDRESS_MAX + 1);
 	return direct;
-}
-
-bool
-route_awaits_former_leader(const char *address, uint64_t silent_ns)
-{
-	ReplView v;
-
-	replstate_view(&v);
-	if (silent_ns >= MS_NS * STALLED_TIMEOUTS * v.election_ms)
-		return false;
-	for (const ReplPeer *p = v.peer; p < v.peer + v.n; p++)
-		if (strcmp(address, p->client_address) == 0 || strcmp(address, p->direct_address) == 0)
-			return clock_mono_ms() < p->heard_ms + v.election_ms;
-	return false;
 }
 
 void

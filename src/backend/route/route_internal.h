@@ -6,15 +6,16 @@
 
 #include "backend/route.h"
 
+static inline uint64_t
+later_of(uint64_t a_ns, uint64_t b_ns)
+{
+	return a_ns > b_ns ? a_ns : b_ns;
+}
+
 /* ---- route_address.c */
 
 /* "": no leader is known. direct: prefer the address at which nodes reach it. Returns whether it is that one. */
 bool route_leader_address(bool direct, char out[MEMBERSHIP_ADDRESS_MAX + 1]);
-/*
- * Should a write still wait for this former leader, whose connection has been silent for so long? A node that was heard
- * within an election timeout has handed over rather than failed, and only it can tell the outcome.
- */
-bool route_awaits_former_leader(const char *address, uint64_t silent_ns);
 /* One of the addresses that commas separate; after the last one the first follows. "": there is none. */
 void route_address_in_turn(Slice nodes, int turn, char out[MEMBERSHIP_ADDRESS_MAX + 1]);
 /* OUTCOME_UNKNOWN and TIMEOUT, with their texts. */
@@ -39,6 +40,10 @@ KV_CHECK Status link_add(RouteLink *l, const RouteRequest *q);
 bool link_left_it_here(const RouteLink *l, const RelayItem *i);
 /* Why is the item neither RELAY_DONE nor RELAY_REFUSED? */
 KV_CHECK Status link_failure(const RouteLink *l, const RelayItem *i);
+
+/* ---- route_reach.c: like links_tend() */
+
+uint64_t reach_tend(uint64_t now_ns);
 
 /* ---- route_questions.c */
 

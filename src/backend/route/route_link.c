@@ -61,6 +61,7 @@ new_link(Router *r, RoutePlace place)
 	l->kind = r->kind;
 	l->router = r;
 	l->place = place;
+	l->relay.silence_ms = r->kind->silence_ms;
 	l->next = r->links;
 	r->links = l;
 	return l;

@@ -49,7 +49,7 @@ prepare(Router *r, RoutePlace place)
 	x->place = place;
 	x->borrows = place == ROUTE_BORROWED;
 	x->reason = r->borrows ? POOL_FOR_BUDGET : POOL_FOR_REQUEST;
-	x->once = x->slow = x->cut = x->not_leader = x->moved = false;
+	x->once = x->slow = x->keeps_link = x->cut = x->not_leader = x->moved = false;
 	x->timeout_ms = 0;
 	x->whole = x->done = x->requests.len = x->answers.len = 0;
 	return ST_OK;
@@ -62,6 +62,7 @@ add_request(Router *r, const RouteRequest *q)
 
 	x->once |= q->once;
 	x->slow |= q->slow;
+	x->keeps_link |= q->needs_link;
 	x->timeout_ms = q->timeout_ms > x->timeout_ms ? q->timeout_ms : x->timeout_ms;
 	if (q->write)
 		KV_TRY(route_note_write(r, x->place));
@@ -99,6 +100,7 @@ start(Router *r, Exchange *x)
 	if (r->tries.since_ns == 0)
 		r->tries.since_ns = x->began_ns;
 	x->deadline_ns = r->tries.since_ns + MS_NS * (uint64_t) x->timeout_ms;
+	x->alive_ns = later_of(r->tries.since_ns, r->tries.alive_ns);
 	x->cutoff_ns = cutoff_at_ns(); /* the client may be a node, which gives up earlier */
 	if (!x->borrows && (x->cutoff_ns == 0 || x->cutoff_ns > x->deadline_ns + GRACE_NS))
 		x->cutoff_ns = x->deadline_ns + GRACE_NS;
@@ -113,15 +115,33 @@ start(Router *r, Exchange *x)
 	return ST_OK;
 }
 
+/* The time for slow work is granted only while a node has the requests, and shows signs of life (rule O9). */
+static uint64_t
+deadline_of(const Router *r, uint64_t now)
+{
+	const Exchange *x = r->exchange;
+	uint64_t deadline_ns = x->deadline_ns, alive_ns = x->alive_ns;
+
+	if (x->state == EXCHANGE_SENT)
+		alive_ns = later_of(alive_ns, node_link_silent_since(x->link, now));
+	if (x->state == EXCHANGE_SENT && x->cut) /* the rest of its answer takes turns with other large ones */
+		deadline_ns = later_of(deadline_ns, x->link->piece_ns + MS_NS * (uint64_t) x->timeout_ms);
+	if (x->borrows || r->kind->silence_ms == 0)
+		return deadline_ns;
+	return min_u64(deadline_ns, alive_ns + MS_NS * (uint64_t) r->kind->silence_ms);
+}
+
 /* A borrowed backend keeps its requests' deadlines itself, and learns from its socket that the input has ended. */
 static uint64_t
-given_up_at(const Exchange *x)
+given_up_at(const Router *r, uint64_t now)
 {
+	const Exchange *x = r->exchange;
+
 	if (x->borrows)
 		return x->state == EXCHANGE_QUEUED ? x->began_ns + BACKEND_WAIT_NS : UINT64_MAX;
 	if (x->slow && x->client->input_ended)
 		return min_u64(x->began_ns + INPUT_ENDED_NS, x->deadline_ns);
-	return x->deadline_ns + (x->state == EXCHANGE_SENT ? GRACE_NS : 0);
+	return deadline_of(r, now) + (x->state == EXCHANGE_SENT ? GRACE_NS : 0);
 }
 
 /* Start the exchange, or look what has become of it. OK: it has ended. BUSY: the client is parked. */
@@ -142,14 +162,14 @@ advance(Router *r)
 	} else {
 		now = clock_mono_ns();
 	}
-	if (now >= given_up_at(x)) {
+	if (now >= given_up_at(r, now)) {
 		x->deadline_ns = min_u64(x->deadline_ns, now);
 		exchange_cancel(x);
 		x->state = x->borrows ? EXCHANGE_NO_BACKEND : x->state;
 		return ST_OK;
 	}
 	park.on = x->borrows ? PARK_BACKEND : PARK_LINK;
-	park.until_ns = given_up_at(x);
+	park.until_ns = given_up_at(r, now);
 	return client_park(r->client, park);
 }
 
@@ -160,7 +180,7 @@ note_progress(Router *r)
 	Exchange *x = r->exchange;
 
 	r->tries = (RouteTries){ 0 };
-	x->began_ns = clock_mono_ns();
+	x->began_ns = x->alive_ns = clock_mono_ns();
 	x->deadline_ns = x->began_ns + MS_NS * (uint64_t) x->timeout_ms;
 	exchange_want_more(x);
 }
@@ -180,6 +200,7 @@ static Status
 conclude(Router *r, size_t until, ExchangeState *how)
 {
 	Exchange *x = r->exchange;
+	uint64_t now;
 
 	*how = x->state;
 	x->state = EXCHANGE_IDLE;
@@ -196,7 +217,9 @@ conclude(Router *r, size_t until, ExchangeState *how)
 		return ST_OK;
 	if (*how == EXCHANGE_NO_BACKEND && (child_stop || child_retire))
 		return status_fail(ST_CLOSED, "the server is shutting down");
-	if (*how == EXCHANGE_NO_BACKEND || clock_mono_ns() >= x->deadline_ns) {
+	now = clock_mono_ns();
+	r->tries.alive_ns = x->borrows ? now : x->alive_ns;
+	if (*how == EXCHANGE_NO_BACKEND || now >= deadline_of(r, now)) {
 		r->late = (RouteLate){ until, x->place, *how == EXCHANGE_NO_BACKEND };
 		r->tries = (RouteTries){ 0 };
 	}

@@ -14,8 +14,6 @@
 #include "link.h"
 #include "route_internal.h"
 
-/* A slow question has more time, but only once a node has taken it. */
-#define REACH_NS (10000 * MS_NS)
 /* A relay waits so long beyond a deadline. A question that has less time than that does without. */
 #define BRIEF_MS 1000
 
@@ -76,7 +74,6 @@ advance(Router *r, RouteQuestion *q, RouteRequest request, RouteAnswer *a)
 {
 	Router *way = &q->way;
 	RoutePlace place = way->asks ? way->exchange->place : ROUTE_HERE;
-	uint64_t reach_ns;
 	Status st;
 
 	if (!way->asks)
@@ -87,15 +84,7 @@ advance(Router *r, RouteQuestion *q, RouteRequest request, RouteAnswer *a)
 	r->asked_shard = (uint16_t) place; /* the context is made of the client's own Router */
 	st = pooled_ask(way, place, &request, a);
 	r->asked_shard = 0;
-	if (!client_is_parked(r->client) || way->exchange->state == EXCHANGE_SENT || way->exchange->borrows)
-		return st;
-	reach_ns = way->tries.since_ns + REACH_NS;
-	r->client->park.until_ns = min_u64(r->client->park.until_ns, reach_ns);
-	if (clock_mono_ns() < reach_ns)
-		return st;
-	client_unpark(r->client);
-	route_cancel(way);
-	return route_timed_out(place);
+	return st;
 }
 
 static Status

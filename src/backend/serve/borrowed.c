@@ -18,7 +18,6 @@
 #include "port/proc.h"
 
 #define LOOK_MS 500
-#define STALLS_MAX 2 /* of that length, for a user who exceeds user_memory */
 #define RECEIVE_BYTES 65536
 #define KEEP_BYTES 262144
 
@@ -29,12 +28,11 @@ static struct {
 	uint64_t id; /* of the frame that runs */
 } lender;
 
-/* The pool backend takes the answers as fast as its client does, and closes the link if that is too slow. */
+/* Only the pool backend sees whether the client reads. It closes the link if the client does not. */
 static Status
 send_frames(void)
 {
 	Status st = ST_OK;
-	int stalls = 0;
 
 	work_keep(identity()->user, lender.out.len);
 	stopwatch_wait();
@@ -43,11 +41,8 @@ send_frames(void)
 
 		child_end_if_orphaned();
 		at += n > 0 ? (size_t) n : 0;
-		stalls = n > 0 ? 0 : stalls + 1;
 		if (n == CONN_BROKEN)
 			st = status_fail(ST_CLOSED, "the client has gone");
-		else if (stalls >= STALLS_MAX && work_check_user() != ST_OK)
-			st = client_close_for_memory();
 	}
 	stopwatch_waited(SPENT_ON_PURPOSE);
 	work_keep(identity()->user, 0);

@@ -191,6 +191,7 @@ send_answers(Connection *n)
 	}
 	count_sent((uint64_t) sent);
 	n->full_bytes += (uint64_t) sent;
+	n->tried_ns = loop_now_ns;
 	n->active_ns = sent > 0 ? loop_now_ns : n->active_ns;
 	n->rests = false;
 	if ((n->full_ns != 0) != (n->unsent.bytes.len > 0)) {

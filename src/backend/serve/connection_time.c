@@ -2,6 +2,7 @@
  * connection_time.c - the timeouts of a pooled connection. They are those of a connection with its own backend.
  */
 #include "backend/activity.h"
+#include "backend/links.h"
 #include "backend/login.h"
 #include "backend/park.h"
 #include "backend/pool.h"
@@ -68,13 +69,17 @@ check_handshake(Connection *n)
 	return ST_OK;
 }
 
+/* Only a try to send shows that the client has not read: this process may have been delayed since. */
 static Status
 check_reader(Connection *n)
 {
+	uint64_t stalled_ns = n->tried_ns > n->active_ns ? n->tried_ns - n->active_ns : 0;
+
 	(void) is_past(n, loop_now_ns, SEND_AGAIN_MS);
 	(void) activity_wait(WAITS_FOR_CLIENT);
-	return client_check_reader(n->member.client, n->memory, loop_now_ns - n->active_ns,
-							   loop_now_ns - n->full_ns, n->full_bytes);
+	links_note_reading(n->member.client, n->active_ns);
+	return client_check_reader(n->member.client, n->memory, stalled_ns, loop_now_ns - n->full_ns,
+							   n->full_bytes);
 }
 
 static Status
@@ -108,7 +113,8 @@ connection_check_time(Connection *n)
 {
 	const Client *c = n->member.client;
 
-	work_keep_queued(&n->memory, n->is_link ? 0 : n->unsent.bytes.len + c->ahead.len);
+	work_keep_queued(&n->memory,
+					 n->is_link ? 0 : n->unsent.bytes.len + c->ahead.len + links_untaken_bytes(c));
 	if (n->stage == STAGE_LINGERING)
 		return is_past(n, n->active_ns, child_stop || child_retire ? STOP_LINGER_MS : LINGER_MS) ? ST_CLOSED
 																								 : ST_OK;

@@ -7,24 +7,33 @@
  */
 #include <stdlib.h>
 
+#include "backend/links.h"
 #include "backend/login.h"
 #include "backend/ops.h"
 #include "backend/pool_shared.h"
 #include "backend/relay.h"
 #include "backend/seat.h"
+#include "backend/work.h"
+#include "backend_internal.h"
 #include "client_life.h"
 #include "common/config.h"
+#include "common/integer.h"
 #include "connection.h"
 #include "first_bytes.h"
 #include "ipc/childsig.h"
 #include "ipc/cutoff.h"
 #include "ipc/rare_way.h"
+#include "link_backlog.h"
 #include "linked.h"
 #include "port/net.h"
 #include "replication/replstate.h"
 #include "storage/shard.h"
 
 #define IDLE_NS (5000 * MS_NS) /* then a linked client is freed, unless it is subscribed */
+/* A client beyond user_memory may read nothing for a second, and the news of its reading takes time, too. */
+#define STALL_NS (2000 * MS_NS)
+/* A small answer waits for about so many unsent bytes in the socket, and for one piece. */
+#define SOCKET_BYTES 131072
 #define KEEP_BYTES 16384
 /* A node is greeted after four frames. Anybody can send more, and leave their answers unread. */
 #define OPENING_FRAMES_MAX 8
@@ -36,6 +45,10 @@ typedef struct LinkClient {
 	int opening_frames;
 	Buf visitors; /* Visitor *[], by the lower half of their ids */
 	int busy;     /* so many of them have a frame */
+	Backlogs backlogs;
+	size_t portion;     /* so much of them is sent at a time. It grows while the socket takes all */
+	size_t passed;      /* bytes of the answers that have passed them since the last portion */
+	uint64_t signed_ns; /* of the last FRAME_CLOCK */
 } LinkClient;
 
 /* The member of a linked client. */
@@ -45,8 +58,10 @@ typedef struct Visitor {
 	uint64_t id;
 	bool busy;
 	sig_atomic_t continues;
-	size_t untaken; /* bytes of its pieces since the last FRAME_TAKEN */
-	uint64_t used_ns;
+	size_t untaken; /* bytes of its pieces that had not left at the last FRAME_TAKEN */
+	Backlog *backlog;
+	WorkQueued *memory; /* how its waiting answers count for user_memory */
+	uint64_t used_ns, checked_ns;
 	size_t sender_len;
 	uint8_t sender[RELAY_SPOKEN_MAX];
 } Visitor;
@@ -88,8 +103,8 @@ set_busy(Visitor *v, bool busy)
 	v->link->busy += busy - v->busy;
 	v->busy = busy;
 	v->used_ns = loop_now_ns;
-	v->untaken = 0;
-	v->member.client->congested = false;
+	v->untaken = busy ? backlog_bytes(v->backlog) : 0;
+	v->member.client->congested = v->untaken >= LINK_WINDOW_BYTES;
 	if (is_stopping())
 		member_wake(&v->link->client, 0);
 }
@@ -98,9 +113,48 @@ static void
 dismiss(Visitor *v)
 {
 	set_busy(v, false);
+	backlog_disown(v->backlog);
 	*entry_of(v->link, v->id) = NULL;
 	v->link = NULL;
 	member_wake(v->member.client, 0);
+}
+
+static bool
+is_socket_full(const LinkClient *l)
+{
+	return OWNER_OF(l->client.member, Connection, member)->full_ns != 0;
+}
+
+/* May its answers leave without waiting for a turn? */
+static bool
+goes_at_once(const Visitor *v)
+{
+	const LinkClient *l = v->link;
+	size_t len = v->member.client->out.len;
+
+	if (len <= LINK_SMALL_BYTES)
+		return v->backlog == NULL;
+	return l->backlogs.count == 0 && !is_socket_full(l) && l->client.out.len + len <= LINK_PIECE_BYTES;
+}
+
+/* end: how its frame has ended; NULL: more answers follow. */
+static Status
+send_answers(Visitor *v, const Status *end)
+{
+	Client *c = v->member.client, *link = &v->link->client;
+	Buf waiting = { 0 }, *frames = goes_at_once(v) ? &link->out : &waiting;
+	size_t before = link->out.len;
+	Status st = end != NULL ? linked_put_end(c, *end, v->id, frames) : linked_put_piece(c, v->id, frames);
+
+	connection_send_soon(link);
+	v->link->passed += v->link->backlogs.count > 0 ? link->out.len - before : 0;
+	if (frames != &waiting)
+		return st;
+	if (st == ST_OK)
+		st = backlog_add(&v->link->backlogs, &v->backlog, &waiting);
+	buf_free(&waiting);
+	member_wake(link, 0);
+	return st;
 }
 
 /* Client.send() */
@@ -111,8 +165,8 @@ send_piece(Client *c)
 
 	v->untaken += c->out.len;
 	c->congested = v->untaken >= LINK_WINDOW_BYTES;
-	connection_send_soon(&v->link->client);
-	return linked_put_piece(c, v->id, &v->link->client.out);
+	v->used_ns = loop_now_ns;
+	return send_answers(v, NULL);
 }
 
 /* A stop ends a wait for a change, which has done nothing. So the other node may ask elsewhere. */
@@ -137,8 +191,7 @@ finish_frame(Visitor *v, Status st)
 {
 	Client *c = v->member.client, *link = &v->link->client;
 
-	connection_send_soon(link);
-	if (linked_put_end(c, st, v->id, &link->out) != ST_OK) {
+	if (send_answers(v, &st) != ST_OK) {
 		link->closing = true;
 		member_wake(link, 0);
 	}
@@ -146,6 +199,23 @@ finish_frame(Visitor *v, Status st)
 	client_shrink(c, KEEP_BYTES);
 	if (st != ST_OK || c->closing)
 		dismiss(v);
+}
+
+/* The time in which its answers wait for the link, or in which this process is delayed, is not the client's. */
+static void
+check_reader(Visitor *v)
+{
+	const Client *c = v->member.client;
+
+	if (v->backlog != NULL || is_socket_full(v->link) || loop_now_ns >= v->checked_ns + STALL_NS / 2)
+		v->used_ns = loop_now_ns;
+	v->checked_ns = loop_now_ns;
+	links_note_reading(c, v->used_ns);
+	work_keep_queued(&v->memory, backlog_bytes(v->backlog) + links_untaken_bytes(c));
+	if (c->congested && loop_now_ns >= v->used_ns + STALL_NS && work_check_queued(v->memory) != ST_OK)
+		finish_frame(v, client_close_for_memory());
+	else
+		member_wake_at(&v->member, loop_now_ns + LINK_SIGN_NS);
 }
 
 /* MemberKind.run() */
@@ -156,6 +226,7 @@ run_visitor(PoolMember *m)
 	const Client *c = m->client;
 
 	if (v->link == NULL) {
+		work_keep_queued(&v->memory, 0);
 		member_remove(m);
 		free(v);
 		return;
@@ -166,6 +237,8 @@ run_visitor(PoolMember *m)
 		if (st != ST_OK || !client_is_parked(c))
 			finish_frame(v, st);
 	}
+	if (v->link != NULL && (c->congested || v->backlog != NULL || v->memory != NULL))
+		check_reader(v);
 	if (v->link == NULL || v->busy || c->subscribed)
 		return;
 	if (loop_now_ns >= v->used_ns + IDLE_NS)
@@ -293,9 +366,17 @@ greet(LinkClient *l, uint64_t shard)
 	l->client.never_early = shard != 0; /* its clients do not know this shard's terms (rule Z4) */
 	if (l->greeted) {
 		activity_set_node();
+		net_tune(l->client.conn.fd, SOCKET_BYTES, 0);
 		pool_count(&my_pool->links, 1);
 	}
 	return l->greeted;
+}
+
+static Status
+tell_clock(LinkClient *l)
+{
+	l->signed_ns = clock_mono_ns();
+	return frame_put(&l->client.out, FRAME_CLOCK, l->signed_ns / MS_NS, slice_of(NULL, 0));
 }
 
 static Status
@@ -311,12 +392,15 @@ take_frame(LinkClient *l, const Frame *f)
 	if (!l->greeted && (f->kind != FRAME_HELLO || !greet(l, f->id)))
 		return frame_put(&l->client.out, FRAME_DECLINE, 0, slice_of(NULL, 0));
 	if (f->kind == FRAME_HELLO || f->kind == FRAME_CLOCK) {
-		st = frame_put(&l->client.out, FRAME_CLOCK, clock_mono_ns() / MS_NS, slice_of(NULL, 0));
+		st = tell_clock(l);
 	} else if (f->kind == FRAME_REQUEST) {
 		st = take_request(l, f);
 		client_switch(&l->client);
 	} else if (f->kind == FRAME_CANCEL && v != NULL) {
+		backlog_drop(&l->backlogs, v->backlog);
 		dismiss(v);
+	} else if (f->kind == FRAME_READS && v != NULL) {
+		v->used_ns = loop_now_ns;
 	} else if (f->kind == FRAME_TAKEN && v != NULL && v->busy) {
 		set_busy(v, true);
 		member_wake(v->member.client, 0);
@@ -325,6 +409,23 @@ take_frame(LinkClient *l, const Frame *f)
 }
 
 /* ---- Protocol */
+
+/* The next portion follows when the last one has left, even if small answers keep the socket full. */
+static Status
+send_backlogs(LinkClient *l)
+{
+	const Connection *n = OWNER_OF(l->client.member, Connection, member);
+	size_t unsent = queue_bytes(&n->unsent).len;
+
+	if (is_socket_full(l))
+		l->portion = 0;
+	if (l->backlogs.count == 0 || (is_socket_full(l) && unsent > l->passed))
+		return ST_OK;
+	l->passed = 0;
+	l->portion = min_u64(2 * l->portion + LINK_SMALL_BYTES, 2 * LINK_PIECE_BYTES);
+	member_wake(&l->client, 0);
+	return backlogs_take(&l->backlogs, &l->client.out, l->client.out.len + l->portion);
+}
 
 static Status
 handle(Client *c)
@@ -335,6 +436,7 @@ handle(Client *c)
 
 	if (leaves && l->busy == 0) {
 		c->closing = c->lingers = true;
+		KV_TRY(backlogs_take(&l->backlogs, &c->out, SIZE_MAX));
 		return frame_put(&c->out, FRAME_GOODBYE, 0, slice_of(NULL, 0));
 	}
 	while (c->in_at < c->in.len) {
@@ -349,7 +451,10 @@ handle(Client *c)
 		c->in_at += f.size;
 		KV_TRY(take_frame(l, &f));
 	}
-	return ST_OK;
+	/* On a thin link, the question for a sign of life waits after the requests that are still arriving. */
+	if (l->greeted && c->in_at < c->in.len && c->activity->heard_ns >= l->signed_ns + LINK_SIGN_NS)
+		KV_TRY(tell_clock(l));
+	return send_backlogs(l);
 }
 
 static Client *
@@ -357,7 +462,10 @@ begin(void)
 {
 	LinkClient *l = calloc(1, sizeof *l);
 
-	return l != NULL ? &l->client : NULL;
+	if (l == NULL)
+		return NULL;
+	link_init(&l->backlogs.by_turn);
+	return &l->client;
 }
 
 static bool
@@ -391,6 +499,7 @@ end(Client *c)
 	for (uint64_t i = 0; (entry = entry_of(l, i)) != NULL; i++)
 		if (*entry != NULL)
 			dismiss(*entry);
+	backlogs_free(&l->backlogs);
 	buf_free(&l->visitors);
 }
 

@@ -122,10 +122,10 @@ take_finding(void *arg, const ChecklistFinding *f)
 }
 
 static Status
-read_metrics(kv_client *client, Checklist *c)
+read_metrics(kv_client *client, const char *prefix, Checklist *c)
 {
 	kv_value text = { 0 };
-	Status st = (Status) kv_stats(client, NULL, &text);
+	Status st = (Status) kv_stats(client, prefix, &text);
 	char *rest = NULL, *line = st == ST_OK ? strtok_r(text.data, "\n", &rest) : NULL;
 
 	for (; line != NULL; line = strtok_r(NULL, "\n", &rest)) {
@@ -171,7 +171,8 @@ check_node(Visit *v, kv_client *client, bool with_cluster)
 
 	if (node == NULL)
 		return status_fail(ST_OUT_OF_MEMORY, "out of memory");
-	KV_TRY(read_metrics(client, &c));
+	KV_TRY(read_metrics(client, NULL, &c));
+	KV_TRY(read_metrics(client, CHECKLIST_LEADER_PORT, &c));
 	KV_TRY((Status) kv_config_list(client, NULL, &node->text));
 	KV_TRY(doctor_read_settings(node, &settings));
 	c.address = node->address;

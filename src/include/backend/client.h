@@ -231,7 +231,8 @@ struct Client {
 	bool never_early; /* op_never_answer_early() */
 
 	/* How it is served: src/backend/serve/README.md */
-	bool pooled;    /* it shares a pool backend, so its requests neither sleep nor take long */
+	struct Exchange *arriving; /* a link brings it a long answer in pieces; else NULL */
+	bool pooled;               /* it shares a pool backend, so its requests neither sleep nor take long */
 	bool linked;    /* it has no socket, and stands for the client of another process at the end of a link */
 	bool resumes;   /* it was parked, so Protocol.handle() continues a batch */
 	bool put_back;  /* the present request has done nothing, and needs a borrowed backend */

@@ -16,6 +16,10 @@
 #define LINK_PIECE_BYTES ((size_t) 262144)
 /* So many bytes of one client's answers may be under way. */
 #define LINK_WINDOW_BYTES (4 * LINK_PIECE_BYTES)
+/* Larger frames must not delay the others. */
+#define LINK_SMALL_BYTES ((size_t) 32768)
+/* Signs of life and of progress are asked for, or given, at this interval. */
+#define LINK_SIGN_NS UINT64_C(250000000)
 /* The lower half of an id is an index below this. A new upper half means a new client. */
 #define LINK_INDEXES (UINT32_C(1) << 22)
 
@@ -27,9 +31,10 @@ typedef enum FrameKind {
 	FRAME_DECLINE = 4, /* the answer to a FRAME_AUTH or FRAME_HELLO that is refused */
 	FRAME_REQUEST = 5,
 	FRAME_ANSWER = 6,
-	FRAME_TAKEN = 7,  /* the client has taken the pieces so far, so more may come */
-	FRAME_CANCEL = 8, /* nobody waits for the answers any more */
-	FRAME_GOODBYE = 9 /* requests without an answer were not begun, and none will be */
+	FRAME_TAKEN = 7,   /* the client has taken the pieces so far, so more may come */
+	FRAME_CANCEL = 8,  /* nobody waits for the answers any more */
+	FRAME_GOODBYE = 9, /* requests without an answer were not begun, and none will be */
+	FRAME_READS = 10   /* the client still reads earlier pieces */
 } FrameKind;
 
 typedef struct Frame {

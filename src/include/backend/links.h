@@ -15,4 +15,9 @@ uint64_t links_tend(uint64_t now_ns);
 /* Certificates or the secret may have changed, so further requests take new links. */
 void links_renew(void);
 
+/* The bytes of answers that a link has brought, and that the client has not taken yet. */
+size_t links_untaken_bytes(const Client *c);
+/* The client has read at this time. A node that holds the rest of its answer is told. */
+void links_note_reading(const Client *c, uint64_t at_ns);
+
 #endif

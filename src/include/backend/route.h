@@ -49,8 +49,8 @@ typedef struct RouteRequest {
 		needs_link; /* a pooled route_ask() fails with UNKNOWN_COMMAND where it would borrow a backend to relay it */
 	bool many_keys; /* it may have more keys than `key` */
 	uint64_t tag;   /* the protocol's: RelayItem.tag */
-	int timeout_ms;
-	bool slow; /* as in RelayItem */
+	int timeout_ms; /* RouteKind.silence_ms may end it earlier */
+	bool slow;      /* as in RelayItem */
 
 	/* For a pooled client, whose request ends at Client.in_at. */
 	size_t from;    /* where it begins in the input */
@@ -72,6 +72,8 @@ typedef struct RouteKind {
 	bool sends_on;
 	/* For so long the protocol reads a refused pipeline again, from the last route_mark() on. 0: it never does. */
 	int rereads_ms;
+	/* A request waits so long without a sign of life of a node that has taken it. 0: for all of its timeout_ms. */
+	int silence_ms;
 	/* The other node has answered: i is RELAY_DONE or RELAY_REFUSED. */
 	Status (*answer)(RouteLink *l, const RouteRequest *q, const RelayItem *i);
 	/* Run it on this node. doubt: a copy of it got no answer from l; else NULL. */
@@ -90,6 +92,7 @@ typedef struct RouteKind {
 /* The tries of a request, or of a pipeline that makes no progress. All zero: there was none yet. */
 typedef struct RouteTries {
 	uint64_t since_ns;
+	uint64_t alive_ns; /* when a node that worked on an earlier try was last heard; 0: none did */
 	int n;
 } RouteTries;
 
@@ -281,6 +284,11 @@ typedef Status (*RouteThere)(void *arg, RoutePlace place, bool *elected);
  */
 KV_CHECK Status route_at_leader(Router *r, Slice key, int database, RouteHere here, RouteThere there,
 								void *arg);
+
+/* ---- route_reach.c */
+
+/* Find out whether the leader's port for clients answers, for op_health(). BUSY: the pooled client has parked. */
+KV_CHECK Status route_check_reach(Client *c);
 
 /* ---- route_link.c: connections */
 

@@ -14,6 +14,8 @@
 	"secret settings"
 #define CHECKLIST_METRICS_MAX 32
 #define CHECKLIST_MEMBERS_MAX 16
+/* A node measures this metric again when STATS asks for exactly its name. */
+#define CHECKLIST_LEADER_PORT "replication.leader_port_closed"
 #define FINDING_TEXT 320
 /* Fixes that several rules give. The first is followed by what to change. */
 #define CHECKLIST_EDIT_CONF "sudo editor /var/lib/kvd/kvd.conf && sudo systemctl reload kvd  # "

@@ -18,6 +18,7 @@ typedef enum NodePhase { NODE_STARTING, NODE_RUNNING, NODE_STOPPING } NodePhase;
 typedef enum NodeRole { NODE_FOLLOWER, NODE_CANDIDATE, NODE_LEADER } NodeRole;
 
 #define NODESTATE_TLS_REFUSALS 8
+#define NODESTATE_HEARD 256
 
 typedef struct NodeState {
 	/* written by the postmaster, before it forks the first child of this run */
@@ -54,6 +55,13 @@ typedef struct NodeState {
 	/* written by the postmaster at the start, then by the mapper */
 	_Atomic uint32_t claim;          /* ClaimState (replication/claim.h) */
 	_Atomic uint32_t claim_generation; /* of the gate when the claim was checked last */
+	/* written by any backend: when other nodes last answered at their ports for clients (backend/route/probe.c) */
+	_Alignas(64) _Atomic uint64_t heard[NODESTATE_HEARD];
+	/* written by any backend: what the last check of the leader's port has found (backend/route/route_reach.c) */
+	_Atomic uint64_t reach_ns, reach_term;
+	_Atomic uint32_t unreachable_port; /* 0: it has answered */
+	/* set by any backend that cannot wait for such a check; cleared by the pool backend that makes it */
+	_Atomic uint32_t reach_wanted;
 } NodeState;
 
 size_t nodestate_shmem_size(void);

@@ -24,16 +24,12 @@ is_write(const RespCommand *c)
 
 /*
  * A node that works on a request has the whole deadline for it, and the script that has begun by then may still end.
- * Nobody waits that long for an election, or for a command that is always quick.
+ * RouteKind.silence_ms ends the wait earlier if no node works on it.
  */
 static int
 patience_ms(bool slow)
 {
-	char leader[MEMBERSHIP_ADDRESS_MAX + 1] = "";
-
-	if (slow)
-		replstate_leader_address(leader);
-	return leader[0] != '\0' ? RESP_DEADLINE_MS + (int) config.script_timeout : RESP_PATIENCE_MS;
+	return slow ? RESP_DEADLINE_MS + (int) config.script_timeout : RESP_PATIENCE_MS;
 }
 
 bool
@@ -287,6 +283,7 @@ const RouteKind resp_route_kind = {
 	.link_size = sizeof(RespLink),
 	.sends_on = true,
 	.rereads_ms = RESP_PATIENCE_MS,
+	.silence_ms = RESP_PATIENCE_MS,
 	.answer = put_answer,
 	.run = run_here,
 	.refuse = refuse,

@@ -217,7 +217,7 @@ run_round(RespClient *k, const RespRequest *r, const RouteQuestion **failed)
 							   .once = writes(r),
 							   .slow = slow && !writes(r),
 							   .tag = 1,
-							   .timeout_ms = slow && k->client.pooled ? RESP_DEADLINE_MS : RESP_PATIENCE_MS };
+							   .timeout_ms = slow ? RESP_DEADLINE_MS : RESP_PATIENCE_MS };
 
 	if (!s->asks) {
 		shards_look();

@@ -88,6 +88,7 @@ metrics_at_their_bounds(void **state)
 		{ "pool.connections", 13000, 13200, "warning connections" },
 		{ "process.backends", 820, 821, "warning connections" },
 		{ "replication.leader_known", 1, 0, "problem nodes" },
+		{ "replication.leader_port_closed", 0, 7400, "problem nodes" },
 		{ "space.needed", 500, 501, "warning space" },
 		{ "system.files_max", 17408, 17407, "warning system" },
 		{ "system.processes_max", 1088, 1087, "warning system" },

@@ -1,0 +1,114 @@
+/*
+ * route_reach.c - checks that this follower reaches the leader's port for clients, where it forwards to. A backend.
+ *
+ * Raft uses another port, so it cannot tell. The check is made when somebody asks, and NodeState keeps the result.
+ * After a failure, the pool repeats it until the leader answers.
+ */
+#include "common/elog.h"
+#include "backend/park.h"
+#include "ipc/nodestate.h"
+#include "ipc/procslot.h"
+#include "probe.h"
+#include "replication/address.h"
+#include "replication/replstate.h"
+#include "route_internal.h"
+#include "storage/wait.h"
+
+#define FRESH_NS (1000 * MS_NS)  /* a result or a sign of life saves the next check for so long */
+#define ANSWER_NS (1500 * MS_NS) /* for the leader's answer */
+#define AGAIN_NS (250 * MS_NS)   /* between two probes of one check */
+#define LOOK_MS 5
+#define ADDRESSES 2 /* the advertised one, and the direct one */
+
+/* The check that this process makes. */
+static struct {
+	uint64_t began_ns, term; /* began_ns 0: there is none */
+	Probe probe[ADDRESSES];
+} reach;
+
+static bool
+has_result(uint64_t age_ns, uint64_t now_ns)
+{
+	const NodeState *n = nodestate();
+
+	return atomic_load(&n->reach_term) == atomic_load(&n->term) &&
+		   now_ns < atomic_load(&n->reach_ns) + age_ns;
+}
+
+/* unreachable: the leader's address, or NULL. */
+static void
+finish(const char *unreachable, uint64_t now_ns)
+{
+	char host[MEMBERSHIP_ADDRESS_MAX + 1];
+	uint16_t port = 0;
+
+	if (unreachable != NULL && address_split(unreachable, 0, host, &port) == ST_OK &&
+		atomic_load(&nodestate()->unreachable_port) == 0)
+		elog(LOG_LEVEL_WARNING,
+			 "requests cannot be forwarded, because the leader does not answer at %s: open that port between "
+			 "the nodes",
+			 unreachable);
+	atomic_store(&nodestate()->unreachable_port, port);
+	atomic_store(&nodestate()->reach_term, reach.term);
+	atomic_store(&nodestate()->reach_ns, now_ns);
+	for (int i = 0; i < ADDRESSES; i++)
+		probe_end(&reach.probe[i]);
+	reach.began_ns = 0;
+}
+
+static bool
+has_answered(Probe *p, const char *address, uint64_t now_ns)
+{
+	if (now_ns < probe_heard_ns(address) + FRESH_NS)
+		return true;
+	if (p->state == PROBE_IDLE || strcmp(address, p->address) != 0 ||
+		(p->state == PROBE_UNANSWERED && now_ns >= p->began_ns + AGAIN_NS))
+		probe_begin(p, address, now_ns);
+	return probe_step(p, now_ns) >= PROBE_LIVES;
+}
+
+/* Begin a check, or continue it. True: it has ended. */
+static bool
+advance(uint64_t now_ns)
+{
+	char advertised[MEMBERSHIP_ADDRESS_MAX + 1], direct[MEMBERSHIP_ADDRESS_MAX + 1];
+	uint64_t term = atomic_load(&nodestate()->term);
+
+	if (reach.began_ns == 0 || reach.term != term) {
+		reach.began_ns = now_ns;
+		reach.term = term;
+	}
+	(void) route_leader_address(false, advertised);
+	if (advertised[0] == '\0' || atomic_load(&nodestate()->role) == NODE_LEADER ||
+		!route_forwards(&(Router){ 0 }, false) || has_answered(&reach.probe[0], advertised, now_ns) ||
+		(route_leader_address(true, direct) && has_answered(&reach.probe[1], direct, now_ns)))
+		finish(NULL, now_ns);
+	else if (now_ns >= reach.began_ns + ANSWER_NS)
+		finish(advertised, now_ns);
+	return reach.began_ns == 0;
+}
+
+Status
+route_check_reach(Client *c)
+{
+	bool pool_repeats = c->pooled && atomic_load(&nodestate()->unreachable_port) != 0;
+
+	if (has_result(FRESH_NS + (pool_repeats ? 2 * ANSWER_NS : 0), clock_mono_ns()))
+		return ST_OK;
+	while (!advance(clock_mono_ns())) {
+		if (c->pooled)
+			return client_park_for_ms(c, LOOK_MS);
+		procslot_sleep(procslot_prepare_sleep(), LOOK_MS * UINT64_C(1000));
+	}
+	return ST_OK;
+}
+
+uint64_t
+reach_tend(uint64_t now_ns)
+{
+	NodeState *n = nodestate();
+	bool wanted = atomic_load(&n->reach_wanted) != 0 && atomic_exchange(&n->reach_wanted, 0) != 0;
+	bool due = (wanted || atomic_load(&n->unreachable_port) != 0) && !has_result(FRESH_NS, now_ns);
+
+	return (due || reach.began_ns != 0) && !advance(now_ns) ? now_ns + LOOK_MS * MS_NS : WAIT_FOREVER;
+}

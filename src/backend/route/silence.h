@@ -1,0 +1,35 @@
+/*
+ * silence.h - the rule for a node that was asked for a sign of life, and has given none (rule O9).
+ *
+ * Links and relays both follow it. Each step costs more than the one before if the node is only busy, and so needs
+ * more evidence.
+ */
+#ifndef BACKEND_ROUTE_SILENCE_H
+#define BACKEND_ROUTE_SILENCE_H
+
+#include "common/bytes.h"
+#include "probe.h"
+
+typedef enum SilenceVerdict {
+	SILENCE_HARMLESS,
+	SILENCE_ADD_NOTHING, /* further requests take a new connection */
+	SILENCE_MOVE_READS,  /* what may be done twice is also sent to another node */
+	SILENCE_GIVE_UP      /* the connection is closed, and the outcome of its writes is unknown */
+} SilenceVerdict;
+
+/* The search for the leader among the other nodes of a shard. It begins as all zero. */
+typedef struct Silence {
+	Probe other;
+	int turn;
+} Silence;
+
+/*
+ * Call this several times a second while the node at `address` is silent. nodes: all of its shard, separated by
+ * commas; none: it has led this node's shard.
+ */
+SilenceVerdict silence_check(Silence *s, const char *address, Slice nodes, uint64_t since_ns,
+							 uint64_t now_ns);
+/* The node was heard, or nobody waits for it any more. */
+void silence_end(Silence *s);
+
+#endif

@@ -1,0 +1,112 @@
+/*
+ * link_backlog.c - the order in which large answers leave on a link (link_backlog.h). A pool backend.
+ */
+#include "link_backlog.h"
+
+#include <stdlib.h>
+
+#include "backend/events.h"
+#include "backend/link_frames.h"
+#include "common/kv_assert.h"
+
+struct Backlog {
+	Link turn;
+	uint64_t due; /* Backlogs.share at which it has earned its first frame */
+	ByteQueue frames;
+	Backlog **owner; /* NULL: it has gone */
+};
+
+static Slice
+first_frame(const Backlog *b)
+{
+	Frame f;
+
+	(void) frame_take(queue_bytes(&b->frames), SIZE_MAX, &f);
+	KV_ASSERT(f.size > 0);
+	return slice_of(queue_bytes(&b->frames).data, f.size);
+}
+
+static void
+schedule(Backlogs *all, Backlog *b)
+{
+	Link *later = &all->by_turn;
+
+	link_remove(&b->turn);
+	b->due = all->share + first_frame(b).len;
+	while (later->previous != &all->by_turn && OWNER_OF(later->previous, Backlog, turn)->due > b->due)
+		later = later->previous;
+	link_append(later, &b->turn);
+}
+
+Status
+backlog_add(Backlogs *all, Backlog **owner, Buf *frames)
+{
+	Backlog *b = *owner;
+
+	if (b != NULL)
+		return queue_take_all(&b->frames, frames);
+	b = *owner = malloc(sizeof *b);
+	if (b == NULL)
+		return status_fail(ST_OUT_OF_MEMORY, "no memory for the answer to a forwarded request");
+	*b = (Backlog){ .frames.bytes = *frames, .owner = owner };
+	*frames = (Buf){ 0 };
+	link_init(&b->turn);
+	all->count++;
+	schedule(all, b);
+	return ST_OK;
+}
+
+size_t
+backlog_bytes(const Backlog *b)
+{
+	return b != NULL ? queue_bytes(&b->frames).len : 0;
+}
+
+void
+backlog_disown(Backlog *b)
+{
+	if (b == NULL || b->owner == NULL)
+		return;
+	*b->owner = NULL;
+	b->owner = NULL;
+}
+
+void
+backlog_drop(Backlogs *all, Backlog *b)
+{
+	if (b == NULL)
+		return;
+	backlog_disown(b);
+	link_remove(&b->turn);
+	all->count--;
+	buf_free(&b->frames.bytes);
+	free(b);
+}
+
+Status
+backlogs_take(Backlogs *all, Buf *out, size_t bytes)
+{
+	while (all->count > 0 && out->len < bytes) {
+		Backlog *b = OWNER_OF(all->by_turn.next, Backlog, turn);
+		/* NOLINTNEXTLINE(clang-analyzer-unix.Malloc): a backlog that was freed has left the list */
+		Slice frame = first_frame(b);
+
+		KV_TRY(buf_append_slice(out, frame));
+		all->share += frame.len / all->count + 1;
+		queue_drop(&b->frames, frame.len);
+		if (backlog_bytes(b) > 0)
+			schedule(all, b);
+		else
+			backlog_drop(all, b);
+	}
+	return ST_OK;
+}
+
+void
+backlogs_free(Backlogs *all)
+{
+	for (Link *at = all->by_turn.next, *next; at != &all->by_turn; at = next) {
+		next = at->next;
+		backlog_drop(all, OWNER_OF(at, Backlog, turn));
+	}
+}
