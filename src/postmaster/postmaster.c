@@ -17,6 +17,7 @@
 #include "backend/activity.h"
 #include "backend/audit_file.h"
 #include "backend/audit_keys.h"
+#include "backend/key_count.h"
 #include "backend/pool.h"
 #include "backend/shards.h"
 #include "common/config.h"
@@ -704,7 +705,8 @@ turn(void)
 		step((PmEvent){ .event = PM_EV_SHARDS });
 	if (state.alive[PROC_NOTIFIER] == 0 && procslot_is_free(PROC_NOTIFIER))
 		step((PmEvent){ .event = PM_EV_NOTIFIER });
-	if (state.alive[PROC_REAPER] == 0 && procslot_is_free(PROC_REAPER) && reaper_is_needed())
+	if (state.alive[PROC_REAPER] == 0 && procslot_is_free(PROC_REAPER) &&
+	    (reaper_is_needed() || key_count_is_wanted()))
 		step((PmEvent){ .event = PM_EV_REAPER });
 	step((PmEvent){ .event = PM_EV_TICK });
 	if (clock_mono_ms() - looked_ms >= (uint64_t) look_ms) {

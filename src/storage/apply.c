@@ -139,8 +139,19 @@ batch_flush(void)
 }
 
 static inline void
+count_write(uint8_t space, uint64_t version)
+{
+	_Atomic uint64_t *count = &kvs->space_writes[space].count;
+
+	atomic_store_explicit(count, atomic_load_explicit(count, memory_order_relaxed) + 1, memory_order_relaxed);
+	atomic_store_explicit(&kvs->space_writes[space].last, version, memory_order_relaxed);
+}
+
+static inline void
 batch_add(const Entry *e)
 {
+	if (e->key.data[0] <= KEYSPACE_LAST)
+		count_write(e->key.data[0], e->version);
 	entry_copy_fresh(&batch.entry[batch.n++], e);
 	batch.cost += memtable_cost(e->key.len, memtable_value_size(e));
 	if (batch.n == MEMTABLE_BATCH)
@@ -218,6 +229,8 @@ apply_range(const RangeDelete *r)
 {
 	if (memtable_add_range(active_memtable(), r) != ST_OK) /* there was room for all that a record may hold */
 		return status_fail(ST_CORRUPT, "a log record has more than %d range deletions", OP_RANGES_MAX);
+	if (r->start.data[0] <= KEYSPACE_LAST)
+		atomic_store(&kvs->space_writes[r->start.data[0]].last_range, r->version);
 	atomic_fetch_add_explicit(&kvs->range_deletes, 1, memory_order_relaxed);
 	return ST_OK;
 }

@@ -247,6 +247,10 @@ typedef struct KvShared {
 	_Atomic bool twin_used;          /* holder of APPLY, and the start: twin_is_used() */
 	/* The reaper, as the sweeper. sweeper_behind_ns: when its last pass began; 0: it has nothing to do. */
 	_Atomic uint64_t parts_swept, sweeper_passes, sweeper_behind_ns;
+	/* -- holder of APPLY: kvstore_space_writes() */
+	_Alignas(64) struct {
+		_Atomic uint64_t count, last, last_range;
+	} space_writes[KEYSPACE_LAST + 1];
 	_Alignas(64) DeadRuns dead_runs;
 	/* -- under SUPERVERSION */
 	int nmem;

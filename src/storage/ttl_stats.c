@@ -1,10 +1,11 @@
 /*
- * ttl_stats.c - how many keys have a TTL, and how many have expired. Any backend, within a read.
+ * ttl_stats.c - how many keys have expired. Any backend, within a read.
  *
  * Nothing happens when a key expires (rule F3), so there is no place to count it. Instead, a backend that wants the
  * number looks for the deadlines that have passed since the last look. Compaction counts the keys that it removes
  * before anybody has looked.
  */
+#include "common/process_local.h"
 #include "ipc/logclock.h"
 #include "ipc/nodestate.h"
 #include "ipc/scaled_bound.h"
@@ -12,8 +13,16 @@
 #include "storage/usage.h"
 
 #define WALKED_MAX scaled_bound(20000) /* so many keys take a few ms; more are estimated */
-#define FOREVER (UINT64_MAX - 1)
-#define FIRST_STEP_MS 250
+/* After a look at more than FEW_ENTRIES, the next one waits for this time, or for so many bytes of log. */
+#define FEW_ENTRIES 1024
+#define LOOK_MS 100
+#define LOOK_BYTES 262144
+
+/* Of this process. */
+static PROCESS_LOCAL struct {
+	Lsn at;            /* 0: it has found few entries */
+	uint64_t too_many; /* entry_sum_keys() when a walk has last given up; 0: none has */
+} last_look;
 
 /* The keyspaces [first, last] as they will be at this log time. */
 static Status
@@ -29,31 +38,6 @@ static uint64_t
 less(uint64_t a, uint64_t b)
 {
 	return a > b ? a - b : 0;
-}
-
-Status
-kvstore_estimate_ttls(uint8_t space, TtlEstimate *out)
-{
-	uint64_t now = kvstore_clock(), live, expiring, gone, from = 0;
-	EntrySum present, last, then;
-	double total = 0;
-
-	*out = (TtlEstimate){ 0 };
-	KV_TRY(estimate_at(space, space, now, &present));
-	KV_TRY(estimate_at(space, space, FOREVER, &last));
-	live = less(last.entries, last.tombstones + present.expired);
-	expiring = less(last.expired, present.expired);
-	if (expiring == 0)
-		return ST_OK;
-	gone = present.expired;
-	for (uint64_t to = FIRST_STEP_MS; gone < last.expired && to < FOREVER / 4; from = to, to *= 2) {
-		KV_TRY(estimate_at(space, space, now + to, &then));
-		total += (double) less(then.expired, gone) * (double) (from + to) / 2;
-		gone = then.expired > gone ? then.expired : gone;
-	}
-	out->share = expiring < live ? (double) expiring / (double) live : 1;
-	out->mean_ms = (uint64_t) (total / (double) (gone > last.expired ? gone - present.expired : expiring));
-	return ST_OK;
 }
 
 /* Walks the keys as they were at the log time `since`. BUSY: they are too many. */
@@ -85,11 +69,15 @@ kvstore_count_expired(const Snapshot *s)
 	EntrySum before, after;
 	Status st = ST_BUSY;
 
-	if (now <= since)
+	if (now <= since || (last_look.at != 0 && now < since + LOOK_MS && s->at < last_look.at + LOOK_BYTES))
 		return ST_OK;
 	KV_TRY(estimate_at(KEYSPACE_USER, KEYSPACE_LAST, since, &before));
-	if (before.entries <= SCAN_KEYS_MAX)
+	last_look.at = before.entries > FEW_ENTRIES ? s->at : 0;
+	if (before.entries <= SCAN_KEYS_MAX &&
+		(last_look.too_many == 0 || entry_sum_keys(&before) < last_look.too_many / 2)) {
 		st = walk_expired(*s, since, now, &n);
+		last_look.too_many = st == ST_BUSY ? entry_sum_keys(&before) : 0;
+	}
 	if (st == ST_BUSY) {
 		st = estimate_at(KEYSPACE_USER, KEYSPACE_LAST, now, &after);
 		n = less(after.expired, before.expired);

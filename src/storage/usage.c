@@ -63,3 +63,11 @@ kvstore_usage(StoreUsage *out)
 		epoch_leave();
 	out->disk_limit = out->disk + (out->disk_free > out->disk_needed ? out->disk_free - out->disk_needed : 0);
 }
+
+SpaceWrites
+kvstore_space_writes(uint8_t space)
+{
+	return (SpaceWrites){ .count = atomic_load(&kvs->space_writes[space].count),
+						  .last = atomic_load(&kvs->space_writes[space].last),
+						  .last_range = atomic_load(&kvs->space_writes[space].last_range) };
+}

@@ -251,7 +251,7 @@ KV_CHECK Status http_scripts(HttpClient *k, const HttpHead *h);
 KV_CHECK Status http_me(HttpClient *k, const HttpHead *h, HttpAnswer *a);
 /* ---- http_shards.c: /v1/shards */
 KV_CHECK Status http_shards(HttpClient *k, const HttpHead *h);
-/* REQUIRES a read. About how much is in the ranges that this shard has. DENIED. */
+/* REQUIRES a read. About how much is in the ranges that this shard has. DENIED. It ends the read. */
 KV_CHECK Status http_estimate_own(Client *c, uint64_t *keys, uint64_t *bytes);
 /* With hashed keys: the slot of a place; 0 for the empty one. */
 uint16_t http_slot_at(Slice place);

@@ -5,6 +5,7 @@
  * leader for /v1/shards?own, in the client's name. A server without shards lists itself as the only one.
  */
 #include "backend/findings.h"
+#include "backend/key_count.h"
 #include "backend/shards.h"
 #include "common/escape.h"
 #include "common/json.h"
@@ -39,6 +40,7 @@ http_estimate_own(Client *c, uint64_t *keys, uint64_t *bytes)
 {
 	Buf first = { 0 }, last = { 0 };
 	EntrySum all = { 0 };
+	KeyCount count;
 	bool found = true;
 	Status st = ST_OK;
 
@@ -49,9 +51,13 @@ http_estimate_own(Client *c, uint64_t *keys, uint64_t *bytes)
 	}
 	buf_free(&first);
 	buf_free(&last);
-	*keys = all.entries;
+	op_end_read(c);
+	KV_TRY(st);
+	st = key_count_of(KEYSPACE_USER, KEY_COUNT_WAIT_MS, &count);
+	*keys =
+		st == ST_OK ? count.keys : all.entries; /* the summaries of a damaged table still give an estimate */
 	*bytes = all.bytes;
-	return st;
+	return st == ST_CORRUPT ? ST_OK : st;
 }
 
 /* REQUIRES a read. A user who may not read all keys does not learn how many there are. */
@@ -66,7 +72,7 @@ put_keys(Client *c, Buf *b)
 	if (known) {
 		Status st = op_count_now(c, &all, COUNTED_MAX, &counted, &end);
 
-		if (st == ST_OK)
+		if (st == ST_OK && end != SCAN_DONE)
 			st = http_estimate_own(c, &keys, &bytes);
 		if (st != ST_OK && st != ST_CORRUPT) /* the warning tells of damage */
 			return st;

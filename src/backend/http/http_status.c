@@ -152,19 +152,22 @@ begin_estimate(Client *c)
 	return rights_on_all(RIGHT_READ) ? ST_OK : ST_DENIED;
 }
 
-/* About how much is stored. Files and memory say so of themselves; no key is looked at. */
+/* About how much is stored. */
 static Status
 put_estimate(Client *c, Buf *b)
 {
 	KeyRange all = { .unbounded = true };
 	uint32_t cuts = 0;
 	EntrySum sum = { 0 };
+	uint64_t keys = 0;
 	Status st = begin_estimate(c);
 
 	if (st == ST_OK)
 		st = op_estimate(c, &all, &sum, &cuts);
+	if (st == ST_OK)
+		st = http_estimate_own(c, &keys, &sum.bytes);
 	op_end_read(c);
-	KV_TRY(http_json_number(b, "keys", st == ST_OK, entry_sum_keys(&sum)));
+	KV_TRY(http_json_number(b, "keys", st == ST_OK, keys));
 	return http_json_number(b, "bytes", st == ST_OK, sum.bytes);
 }
 

@@ -6,6 +6,7 @@
  */
 #include "backend/activity.h"
 #include "backend/elements.h"
+#include "backend/key_count.h"
 #include "kv_client.h"
 #include "storage/read_time.h"
 
@@ -253,7 +254,7 @@ cmd_count(Client *c, const Request *r)
 #define ESTIMATE_SIZE 48 /* keys, entries, tombstones, bytes, bytes on disk, cuts, zero */
 
 static Status
-estimate(Client *c, const Request *r, EntrySum *sum, uint32_t *cuts)
+estimate(Client *c, const Request *r, EntrySum *sum, uint64_t *keys, uint32_t *cuts)
 {
 	RangeRequest q;
 
@@ -264,7 +265,8 @@ estimate(Client *c, const Request *r, EntrySum *sum, uint32_t *cuts)
 	if (r->payload[1] != 0)
 		return status_fail(ST_BAD_REQUEST, "ESTIMATE uses the current data: its read prefix has no flags");
 	KV_TRY(begin_range_read(c, r, &q));
-	return op_estimate(c, &q.range, sum, cuts);
+	KV_TRY(op_estimate(c, &q.range, sum, cuts));
+	return key_count_of_range(c, &q.range, sum, keys);
 }
 
 Status
@@ -274,11 +276,12 @@ cmd_estimate(Client *c, const Request *r)
 	EntrySum sum = { 0 };
 	uint32_t cuts = 0;
 	size_t at;
-	Status st = estimate(c, r, &sum, &cuts);
+	uint64_t keys = 0;
+	Status st = estimate(c, r, &sum, &keys, &cuts);
 
 	if (st != ST_OK)
 		return answer_error(c, r, st, 0);
-	put_u64(answer, entry_sum_keys(&sum));
+	put_u64(answer, keys);
 	put_u64(answer + 8, sum.entries);
 	put_u64(answer + 16, sum.tombstones);
 	put_u64(answer + 24, sum.bytes);

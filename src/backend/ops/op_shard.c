@@ -320,10 +320,16 @@ is_read(const Ownership *o, uint32_t i)
 Status
 op_next_own(Client *c, uint8_t space, uint32_t *i, Buf *first, Buf *last, bool *found)
 {
+	return op_next_own_at(&c->snapshot, space, i, first, last, found);
+}
+
+Status
+op_next_own_at(Snapshot *s, uint8_t space, uint32_t *i, Buf *first, Buf *last, bool *found)
+{
 	const Ownership *o;
 
 	KV_TRY(shard_founded());
-	KV_TRY(shard_table_at(&c->snapshot, &o));
+	KV_TRY(shard_table_at(s, &o));
 	if (o == NULL || space != KEYSPACE_USER) {
 		*found = *i == 0 && (o == NULL || !shards_take_databases() || is_read(o, o->n - 1));
 		*i = 1;

@@ -199,4 +199,7 @@ own_version_in_log(const Client *c)
 	return c->own_version != 0 && c->own_version < wal_reserved() ? c->own_version : 0;
 }
 
+/* ---- op_shard.c: op_next_own() for a read that is no client's */
+KV_CHECK Status op_next_own_at(Snapshot *s, uint8_t space, uint32_t *i, Buf *first, Buf *last, bool *found);
+
 #endif

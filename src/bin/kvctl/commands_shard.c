@@ -196,10 +196,10 @@ show(Ctl *ctl, kv_client *client, const kv_shard_map *m)
 	}
 	output_end(&ctl->out, false);
 	if (output_is_table(&ctl->out))
-		fprintf(
-			ctl->out.file,
-			"bytes, and keys above %d, are estimates that include old versions. Both count only database 0\n",
-			KV_RAW_FEW);
+		fprintf(ctl->out.file,
+				"bytes, and keys above %d, are estimates, and bytes include old versions. Both count only "
+				"database 0\n",
+				KV_RAW_FEW);
 }
 
 int

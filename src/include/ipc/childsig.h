@@ -51,6 +51,7 @@ void child_ask_reload(void);
 #define REPORT_FEW_WAIT 'b'      /* backend, mover: few backends wait for the next clients */
 #define REPORT_END_CLIENT 'k'    /* backend: others are to get CHILDSIG_END_CLIENT */
 #define REPORT_POOL_WISHED 'p'   /* backend: a connection waits for a pool backend that is not running */
+#define REPORT_REAPER_WISHED 'c' /* backend: keys are to be counted. It only wakes the postmaster */
 void child_report(char what);
 
 #endif

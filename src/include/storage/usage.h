@@ -1,5 +1,5 @@
 /*
- * usage.h - what the engine uses of memory and disk, and how many keys have a TTL. Any backend; for statistics only.
+ * usage.h - what the engine uses of memory and disk, and how many keys have changed. Any backend; for statistics only.
  */
 #ifndef STORAGE_USAGE_H
 #define STORAGE_USAGE_H
@@ -21,13 +21,13 @@ typedef struct StoreUsage {
 /* Inside or outside of a read. archived_ms stays when the archive has ended, until the node restarts. */
 void kvstore_usage(StoreUsage *out);
 
-typedef struct TtlEstimate {
-	double share;     /* of the live keys, those with a TTL */
-	uint64_t mean_ms; /* of their TTLs; within a third */
-} TtlEstimate;
+/* What this node has applied to a keyspace since its start. */
+typedef struct SpaceWrites {
+	uint64_t count;            /* of puts and deletions of single keys */
+	uint64_t last, last_range; /* the versions of the last one, and of the last range deletion; 0: none */
+} SpaceWrites;
 
-/* REQUIRES a read. An estimate for a keyspace, from the summaries of tables and a sample of the memtables. */
-KV_CHECK Status kvstore_estimate_ttls(uint8_t space, TtlEstimate *out);
+SpaceWrites kvstore_space_writes(uint8_t space);
 /* REQUIRES the read `s`. Adds the keys of users that have expired since the last call to kvstore_expired_keys(). */
 KV_CHECK Status kvstore_count_expired(const Snapshot *s);
 /* An estimate, since the node started. It never falls. */

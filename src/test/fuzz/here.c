@@ -11,6 +11,7 @@
 
 #include "../../storage/kvstore_internal.h"
 #include "backend/backend.h"
+#include "backend/key_count.h"
 #include "backend/key_use.h"
 #include "backend/login.h"
 #include "backend/refusals.h"
@@ -90,6 +91,7 @@ here_start(void)
 	FUZZ_MUST(resp_digests_shmem_init(memory(resp_digests_shmem_size())));
 	FUZZ_MUST(refusals_shmem_init(memory(refusals_shmem_size())));
 	FUZZ_MUST(resp_pause_shmem_init(memory(resp_pause_shmem_size())));
+	FUZZ_MUST(key_count_shmem_init(memory(key_count_shmem_size())));
 	FUZZ_MUST(key_use_shmem_init(memory(key_use_shmem_size())));
 	resp_roster_shmem_init(memory(resp_roster_shmem_size(slots)), slots);
 	resp_pubsub_shmem_init(memory(resp_pubsub_shmem_size(slots)), slots);

@@ -13,8 +13,10 @@
 #include "resp_shards.h"
 
 #define QUESTION "*3\r\n$4\r\nINFO\r\n$8\r\nkeyspace\r\n$5\r\nlocal\r\n"
+/* An older release ignores the last word, as it does any unknown section. */
+#define QUESTION_RECENT "*4\r\n$4\r\nINFO\r\n$8\r\nkeyspace\r\n$5\r\nlocal\r\n$6\r\nrecent\r\n"
 #define PATIENCE_MS 3000 /* exporters have to get the rest of INFO in time */
-#define BRIEF_MS 250
+#define EXACT_MS 6000    /* for a count that goes up to its bound, and then waits for the reaper */
 
 bool
 resp_totals_may_span(const RespClient *k)
@@ -37,7 +39,7 @@ take_field(Slice *text, const char *label, uint64_t *n)
 }
 
 static Status
-add_answer(const RouteQuestion *q, RespTotal *total)
+add_answer(const RouteQuestion *q, KeyCount *total)
 {
 	Slice answer = slice_buf(&q->answer), shard = resp_shard_name(q->shard);
 
@@ -61,22 +63,25 @@ add_answer(const RouteQuestion *q, RespTotal *total)
 }
 
 static Status
-ask(RespClient *k, bool briefly)
+ask(RespClient *k, bool briefly, bool exact)
 {
+	Slice question = slice_str(exact ? QUESTION : QUESTION_RECENT);
 	bool all;
 
 	if (!briefly) {
-		KV_TRY(resp_question_other_shards(k, slice_str(QUESTION)));
-		return route_ask_all(&k->router, &(RouteRequest){ .tag = 1, .timeout_ms = PATIENCE_MS });
+		KV_TRY(resp_question_other_shards(k, question));
+		return route_ask_all(&k->router,
+							 &(RouteRequest){ .tag = 1, .timeout_ms = exact ? EXACT_MS : PATIENCE_MS });
 	}
-	KV_TRY(resp_question_live_shards(k, slice_str(QUESTION), &all));
-	return all ? resp_ask_briefly(k, BRIEF_MS) : status_fail(ST_TIMEOUT, "a shard has not answered lately");
+	KV_TRY(resp_question_live_shards(k, question, &all));
+	return all ? resp_ask_briefly(k, RESP_TOTALS_BRIEF_MS)
+			   : status_fail(ST_TIMEOUT, "a shard has not answered lately");
 }
 
 Status
-resp_totals_add_others(RespClient *k, bool briefly, RespTotal total[RESP_DATABASES])
+resp_totals_add_others(RespClient *k, bool briefly, bool exact, KeyCount total[RESP_DATABASES])
 {
-	Status st = ask(k, briefly);
+	Status st = ask(k, briefly, exact);
 
 	for (const RouteQuestion *q = NULL; st == ST_OK && (q = route_next_question(&k->router, q)) != NULL;)
 		st = add_answer(q, total);

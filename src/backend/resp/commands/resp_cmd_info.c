@@ -283,30 +283,41 @@ put_errorstats(Buf *b, const Figures *f)
 	return resp_stats_put_errors(b);
 }
 
-/* Of the databases that have keys, if the client may read them all. No other node is asked. */
 static Status
-count_here(RespClient *k, RespTotal *total)
+count_exactly(RespClient *k, int database, KeyCount *out)
 {
-	const ReadOptions here = { .freshness = READ_LOCAL };
+	Status st;
 
-	if (k->txn == NULL)
-		KV_TRY(op_begin_read(&k->client, &here));
+	if (k->txn != NULL)
+		return resp_count_keys(k, database, true, out);
+	KV_TRY(op_begin_read(&k->client, &(ReadOptions){ .freshness = READ_LOCAL }));
+	st = resp_count_keys(k, database, true, out);
+	op_end_read(&k->client);
+	return st;
+}
+
+/* Of the databases that the client may read. No other node is asked. wait_ms: as in key_count_of(); 0: be exact. */
+static Status
+count_here(RespClient *k, int wait_ms, KeyCount *total)
+{
+	if (k->txn == NULL) { /* this checks whether the node serves keys, and reads the permissions */
+		KV_TRY(op_begin_read(&k->client, &(ReadOptions){ .freshness = READ_LOCAL }));
+		op_end_read(&k->client);
+	}
 	for (int i = 0; i < RESP_DATABASES; i++) {
 		KeyRange all = resp_all_of(i);
-		RespTtls ttls;
-		uint64_t n;
+		KeyCount count;
 		Status st;
 
 		if (rights_range(&all, RIGHT_READ) != ST_OK)
 			continue;
-		st = resp_count_keys(k, i, &n, &ttls);
+		st = wait_ms == 0 || k->txn != NULL ? count_exactly(k, i, &count)
+											: key_count_of(all.space, wait_ms, &count);
 		if (is_damage(k, st))
 			continue;
 		KV_TRY(st);
-		total[i] = (RespTotal){ n, ttls.keys, (double) ttls.keys * (double) ttls.mean_ms };
+		total[i] = count;
 	}
-	if (k->txn == NULL)
-		op_end_read(&k->client);
 	return ST_OK;
 }
 
@@ -340,25 +351,31 @@ named(const RespRequest *r, const char *section)
 
 /*
  * Libraries send a bare INFO when they connect, so that hardly waits for another shard. INFO all is for monitoring.
- * Both have to go on while a shard is down: they then have no numbers of keys.
+ * Both have to go on while a shard is down: they then have no numbers of keys. Only INFO keyspace walks the keys of a
+ * large database.
  */
 static Status
 put_keyspace(RespClient *k, const RespRequest *r, bool all, Buf *b)
 {
-	RespTotal total[RESP_DATABASES] = { 0 };
+	KeyCount total[RESP_DATABASES] = { 0 };
 	const KeyRange keys = resp_all_of(0);
+	bool exact = named(r, "keyspace") && !named(r, "recent");
 
 	if (nodestate_check_refilled() != ST_OK) /* the rest of INFO is still of use */
 		return ST_OK;
-	KV_TRY(count_here(k, total));
+	KV_TRY(count_here(k,
+					  exact               ? 0
+					  : named(r, "local") ? RESP_TOTALS_BRIEF_MS / 2
+										  : KEY_COUNT_WAIT_MS,
+					  total));
 	if (!named(r, "local") && resp_totals_may_span(k) && rights_range(&keys, RIGHT_READ) == ST_OK) {
 		bool bare = !all && !named(r, "keyspace");
-		Status st = resp_totals_add_others(k, bare, total);
+		Status st = resp_totals_add_others(k, bare, exact, total);
 
 		if (st != ST_OK)
 			return (all || bare) && st == ST_TIMEOUT ? ST_OK : st;
 	}
-	for (const RespTotal *t = total; t < total + RESP_DATABASES; t++)
+	for (const KeyCount *t = total; t < total + RESP_DATABASES; t++)
 		if (t->keys > 0)
 			KV_TRY(buf_printf(b, "db%d:keys=%llu,expires=%llu,avg_ttl=%.0f\r\n", (int) (t - total),
 							  (unsigned long long) t->keys, (unsigned long long) t->expiring,

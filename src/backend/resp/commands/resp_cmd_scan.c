@@ -319,15 +319,15 @@ static Status
 cmd_dbsize(RespClient *k, const RespRequest *r)
 {
 	size_t mark = k->client.out.len;
-	uint64_t n = 0;
+	KeyCount count = { 0 };
 	Status st = resp_begin_read(k);
 
 	if (st == ST_OK)
 		st = resp_check_all_here(k);
 	if (st == ST_OK)
-		st = resp_count_keys(k, k->database, &n, NULL);
+		st = resp_count_keys(k, k->database, false, &count);
 	if (st == ST_OK)
-		st = resp_int(k, (int64_t) n);
+		st = resp_int(k, (int64_t) count.keys);
 	if (st == ST_OK)
 		st = resp_part_add_coverage(k, r, mark);
 	return st == ST_OK ? ST_OK : resp_refuse(k, st);

@@ -1,18 +1,20 @@
 /*
- * resp_key_count.c - counts the keys of a database, or estimates them if they are many. A backend.
+ * resp_key_count.c - counts the keys of a database, unless they are too many. A backend.
  */
 #include "resp_key_count.h"
 
-#include "storage/usage.h"
+#include "backend/work.h"
+#include "ipc/scaled_bound.h"
 
-/* Where few keys are live, an estimate says little. Then so many more walks may count them. */
-#define COUNT_WALKS 32
+/* An exact count ends after so many walks, or keys. It then waits for the reaper's count. */
+#define COUNT_WALKS 33
+#define COUNT_KEYS scaled_bound(UINT64_C(32) * SCAN_KEYS_MAX)
+#define COUNT_WAIT_MS 2500
 
 typedef struct Count {
 	bool with_ttls;
 	uint64_t now_ms;
-	uint64_t keys, expiring;
-	double ttls_ms; /* their sum */
+	KeyCount found;
 } Count;
 
 /* ScanVisit */
@@ -22,13 +24,13 @@ count_key(Client *c, void *arg, const Entry *e, bool *stop)
 	Count *n = arg;
 
 	(void) c;
-	*stop = false;
+	*stop = n->found.keys >= COUNT_KEYS;
 	if (e->expire_ms != 0 && e->expire_ms <= n->now_ms) /* a local read does not advance log time */
 		return ST_OK;
-	n->keys++;
+	n->found.keys++;
 	if (e->expire_ms != 0) {
-		n->expiring++;
-		n->ttls_ms += (double) (e->expire_ms - n->now_ms);
+		n->found.expiring++;
+		n->found.ttls_ms += (double) (e->expire_ms - n->now_ms);
 	}
 	return ST_OK;
 }
@@ -41,26 +43,27 @@ count_some(Client *c, const KeyRange *range, Count *n, ScanEnd *end)
 
 	if (n->with_ttls)
 		return op_scan(c, range, false, true, count_key, n, end);
-	KV_TRY((c->snapshot.now == 0 ? op_count_now : op_count)(c, range, UINT32_MAX, &more, end));
-	n->keys += more;
+	KV_TRY((c->snapshot.now == 0 ? op_count_now : op_count)(c, range, (uint32_t) COUNT_KEYS, &more, end));
+	n->found.keys += more;
 	return ST_OK;
 }
 
-/* Go on where the last walk has paused, until `enough` keys are found. */
+/* A read that is behind the time runs again anyway. */
 static Status
-count_rest(Client *c, KeyRange range, uint64_t enough, Count *n, ScanEnd *end)
+count_exactly(Client *c, KeyRange range, Count *n, ScanEnd *end)
 {
 	Buf from = { 0 };
-	Status st = ST_OK;
+	Status st = count_some(c, &range, n, end);
 
 	range.after_from = true;
 	range.noted = true;
-	for (int i = 0;
-		 i < COUNT_WALKS && st == ST_OK && *end != SCAN_DONE && n->keys < enough && !c->snapshot.time_behind;
+	for (int i = 1; i < COUNT_WALKS && st == ST_OK && *end != SCAN_DONE && n->found.keys < COUNT_KEYS &&
+					!c->snapshot.time_behind;
 		 i++) {
 		st = buf_set(&from, slice_buf(&c->key));
 		range.from = slice_buf(&from);
-		op_renew_read(c);
+		if (st == ST_OK)
+			st = work_go_on(c, WORK_STEP);
 		if (st == ST_OK)
 			st = count_some(c, &range, n, end);
 	}
@@ -68,46 +71,27 @@ count_rest(Client *c, KeyRange range, uint64_t enough, Count *n, ScanEnd *end)
 	return st;
 }
 
-/* Exactly, unless many keys are live or very many are dead. Then *end says no. */
-static Status
-count_or_estimate(Client *c, const KeyRange *range, Count *n, ScanEnd *end)
-{
-	EntrySum sum;
-	uint64_t keys;
-	uint32_t cuts;
-
-	KV_TRY(count_some(c, range, n, end));
-	if (*end == SCAN_DONE)
-		return ST_OK;
-	KV_TRY(op_estimate(c, range, &sum, &cuts));
-	keys = entry_sum_keys(&sum);
-	KV_TRY(count_rest(c, *range, keys <= SCAN_KEYS_MAX ? SCAN_KEYS_MAX : SCAN_KEYS_SURE, n, end));
-	if (*end != SCAN_DONE && keys > n->keys)
-		n->keys = keys;
-	return ST_OK;
-}
-
 Status
-resp_count_keys(RespClient *k, int database, uint64_t *n, RespTtls *ttls)
+resp_count_keys(RespClient *k, int database, bool with_ttls, KeyCount *out)
 {
-	Count count = { .with_ttls = ttls != NULL, .now_ms = ttls != NULL ? kvstore_clock() : 0 };
-	KeyRange range = resp_all_of(database);
-	TtlEstimate estimate;
-	uint64_t expiring;
+	Client *c = &k->client;
+	const ReadOptions again = { .freshness = c->read_freshness, .timeout_ms = RESP_DEADLINE_MS };
+	Count count = { .with_ttls = with_ttls, .now_ms = with_ttls ? kvstore_clock() : 0 };
 	ScanEnd end;
 
-	KV_TRY(count_or_estimate(&k->client, &range, &count, &end));
-	*n = count.keys;
-	if (ttls == NULL)
+	KV_TRY(work_check_long(c));
+	KV_TRY(count_exactly(c, resp_all_of(database), &count, &end));
+	*out = count.found;
+	if (end == SCAN_DONE || c->snapshot.time_behind)
 		return ST_OK;
-	*ttls = (RespTtls){ count.expiring, 0 };
-	if (count.expiring > 0)
-		ttls->mean_ms = (uint64_t) (count.ttls_ms / (double) count.expiring);
-	if (end == SCAN_DONE)
-		return ST_OK;
-	KV_TRY(kvstore_estimate_ttls(resp_space(database), &estimate));
-	expiring = (uint64_t) ((double) count.keys * estimate.share);
-	if (expiring > count.expiring)
-		*ttls = (RespTtls){ expiring, estimate.mean_ms };
+	if (k->txn != NULL) {
+		KV_TRY(key_count_last(&c->snapshot, resp_space(database), out));
+	} else {
+		op_end_read(c);
+		KV_TRY(key_count_of(resp_space(database), COUNT_WAIT_MS, out));
+		KV_TRY(op_begin_read(c, &again));
+	}
+	if (out->keys < count.found.keys)
+		*out = count.found;
 	return ST_OK;
 }

@@ -4,14 +4,13 @@
 #ifndef BACKEND_RESP_KEY_COUNT_H
 #define BACKEND_RESP_KEY_COUNT_H
 
+#include "backend/key_count.h"
 #include "resp_client.h"
 
-typedef struct RespTtls {
-	uint64_t keys;    /* that have a TTL */
-	uint64_t mean_ms; /* of their TTLs */
-} RespTtls;
-
-/* REQUIRES a read that is open. The numbers are estimates if counting takes long. ttls may be NULL. */
-KV_CHECK Status resp_count_keys(RespClient *k, int database, uint64_t *n, RespTtls *ttls);
+/*
+ * Count exactly, in the read that is open. Beyond some millions of keys, the result is that of backend/key_count.h,
+ * and another read may be open afterwards. Only with_ttls fills in the other numbers.
+ */
+KV_CHECK Status resp_count_keys(RespClient *k, int database, bool with_ttls, KeyCount *out);
 
 #endif

@@ -1,0 +1,385 @@
+/*
+ * key_count.c - walks the keys of a database, and keeps the last count (backend/key_count.h). Backends and the reaper.
+ */
+#include "backend/key_count.h"
+
+#include "common/hash.h"
+#include "common/integer.h"
+#include "common/process_local.h"
+#include "ipc/childsig.h"
+#include "ipc/procslot.h"
+#include "ipc/scaled_bound.h"
+#include "ops_internal.h"
+#include "storage/scan_credit.h"
+#include "storage/usage.h"
+
+#define SPACES (KEYSPACE_LAST - KEYSPACE_USER + 1)
+/* A reader walks so many entries by itself, and the reaper so many between its other duties. */
+#define READER_ENTRIES ((int64_t) scaled_bound(8192))
+#define STEP_ENTRIES 16384
+/* The reaper rests so many times as long as it has counted. For a count that is far off, it may work ahead. */
+#define REST_FACTOR 100
+#define AHEAD_NS (REST_FACTOR * (3 * SECOND_NS))
+/* A count is far off if this part of its keys may have changed. A long count is repeated only after the second part. */
+#define FAR_OFF_PART 12
+#define WORTH_PART 100
+#define LONG_NS (200 * MS_NS)
+#define LOOK_US 1000
+#define TTL_BUCKETS 40
+
+typedef struct Row {
+	uint64_t checksum; /* of the rest. If it is wrong, there is no count, or somebody is just storing one */
+	/* When the walk began. */
+	Lsn at;
+	uint64_t writes, shard_table, clock_ms;
+	uint64_t took_ns;
+	int64_t failure; /* a Status */
+	uint64_t is_large;
+	KeyCount count;
+	/* i: the keys that had 2^i - 1 ms left at least, and twice that at most. */
+	uint64_t ends_after[TTL_BUCKETS];
+} Row;
+
+typedef struct Shared {
+	/* The reaper writes this. Up to then it has used its share of the time. */
+	_Alignas(64) _Atomic uint64_t rests_until_ns;
+	/* A reader sets the time at which it asks, if there is none. The reaper clears it after it has stored the row. */
+	_Atomic uint64_t wanted_ns[SPACES];
+	Row row[SPACES]; /* whoever has finished a walk */
+} Shared;
+
+typedef struct Walk {
+	uint8_t space; /* 0: none is under way */
+	Buf next;      /* it continues at this key */
+	Row row;
+} Walk;
+
+static Shared *shared;
+static PROCESS_LOCAL Walk reapers_walk;
+
+size_t
+key_count_shmem_size(void)
+{
+	return sizeof(Shared);
+}
+
+Status
+key_count_shmem_init(void *mem)
+{
+	shared = memset(mem, 0, sizeof(Shared));
+	return ST_OK;
+}
+
+/* ---- rows */
+
+static uint64_t
+checksum_of(const Row *r)
+{
+	return hash64((const uint8_t *) r + sizeof r->checksum, sizeof *r - sizeof r->checksum, 0) | 1;
+}
+
+static void
+store_row(uint8_t space, Row *r)
+{
+	r->checksum = checksum_of(r);
+	shared->row[space - KEYSPACE_USER] = *r;
+}
+
+/* False: there is none, or a range deletion or a move has made it useless. */
+static bool
+load_row(uint8_t space, Row *r)
+{
+	atomic_thread_fence(memory_order_acquire);
+	*r = shared->row[space - KEYSPACE_USER];
+	return r->checksum == checksum_of(r) && r->shard_table == shard_number() &&
+		   kvstore_space_writes(space).last_range < r->at;
+}
+
+static uint64_t
+age_ms(const Row *r)
+{
+	uint64_t now = kvstore_clock();
+
+	return now > r->clock_ms ? now - r->clock_ms : 0;
+}
+
+/* By how many keys the count may be off now. */
+static uint64_t
+doubt_of(uint8_t space, const Row *r)
+{
+	SpaceWrites now = kvstore_space_writes(space);
+	uint64_t keys = now.count - r->writes + (now.last >= r->at), age = age_ms(r);
+
+	for (int i = 0; i < TTL_BUCKETS && (UINT64_C(1) << i) - 1 <= age; i++)
+		keys += r->ends_after[i];
+	return r->failure != ST_OK ? UINT64_MAX : keys;
+}
+
+static Status
+tell(const Row *r, KeyCount *out)
+{
+	double passed_ms = (double) age_ms(r) * (double) r->count.expiring;
+
+	*out = r->count;
+	out->ttls_ms = out->ttls_ms > passed_ms ? out->ttls_ms - passed_ms : 0;
+	if (r->failure == ST_OK)
+		return ST_OK;
+	return status_fail((Status) r->failure, "the keys could not be counted: see the server's log");
+}
+
+/* ---- walks */
+
+static void
+note_end(Row *r, uint64_t at_ms)
+{
+	uint64_t ms = at_ms > r->clock_ms ? at_ms - r->clock_ms : 0;
+
+	r->ends_after[min_u64((uint64_t) (63 - __builtin_clzll(ms + 1)), TTL_BUCKETS - 1)]++;
+}
+
+/* A hash also ends with its last field. */
+static void
+add_key(Row *r, Snapshot *s, const Entry *e)
+{
+	r->count.keys++;
+	if (e->expire_ms > r->clock_ms) {
+		r->count.expiring++;
+		r->count.ttls_ms += (double) (e->expire_ms - r->clock_ms);
+		note_end(r, e->expire_ms);
+	}
+	if (s->fields_until != 0)
+		note_end(r, s->fields_until);
+	s->fields_until = 0;
+}
+
+/* BUSY: the credit is used up, and Walk.next says where to continue. */
+static Status
+walk_range(Walk *w, Snapshot *s, Slice first, Slice end, int64_t *credit)
+{
+	Scan *scan = NULL;
+	Status st;
+	Entry e;
+
+	if (slice_cmp(first, slice_buf(&w->next)) < 0)
+		first = slice_buf(&w->next);
+	if (slice_cmp(first, end) >= 0)
+		return ST_OK;
+	KV_TRY(kvstore_scan_open(s, first, end, false, false, false, &scan));
+	kvstore_scan_keys_only(scan);
+	*credit = *credit > 0 ? *credit : 0; /* so each scan looks at a key */
+	kvstore_scan_on_credit(scan, credit);
+	for (; (st = kvstore_scan_next(scan, &e)) == ST_OK; --*credit)
+		add_key(&w->row, s, &e);
+	if (st == ST_BUSY &&
+		(buf_set(&w->next, kvstore_scan_last(scan)) != ST_OK || buf_append(&w->next, "", 1) != ST_OK))
+		st = ST_OUT_OF_MEMORY;
+	kvstore_scan_close(scan);
+	return st == ST_NOT_FOUND ? ST_OK : st;
+}
+
+/* One read, which passes about so many entries. OK: the count is complete. BUSY: it is not. */
+static Status
+walk_some(Walk *w, int64_t entries)
+{
+	uint64_t writes = kvstore_space_writes(w->space).count, table = shard_number();
+	Buf first = { 0 }, end = { 0 };
+	bool found = true;
+	Status st = ST_OK;
+	Snapshot s;
+
+	kvstore_begin_read(&s, 0);
+	s.log_time = kvstore_clock();
+	s.hides_hashes = true;
+	if (w->row.at == 0)
+		w->row = (Row){ .at = s.at, .writes = writes, .shard_table = table, .clock_ms = s.log_time };
+	for (uint32_t i = 0; st == ST_OK && found;) {
+		st = op_next_own_at(&s, w->space, &i, &first, &end, &found);
+		if (st == ST_OK && found)
+			st = walk_range(w, &s, slice_buf(&first), slice_buf(&end), &entries);
+	}
+	kvstore_end_read();
+	buf_free(&first);
+	buf_free(&end);
+	return st;
+}
+
+/* ---- the reaper */
+
+/* The database that was asked for first; 0: none. */
+static uint8_t
+next_wanted(void)
+{
+	uint64_t first_ns = UINT64_MAX;
+	uint8_t space = 0;
+
+	for (int i = 0; i < SPACES; i++) {
+		uint64_t ns = atomic_load(&shared->wanted_ns[i]);
+
+		if (ns != 0 && ns < first_ns) {
+			first_ns = ns;
+			space = (uint8_t) (KEYSPACE_USER + i);
+		}
+	}
+	return space;
+}
+
+bool
+key_count_is_wanted(void)
+{
+	return next_wanted() != 0;
+}
+
+Status
+key_count_step(uint64_t *nap_us)
+{
+	uint64_t began_ns = clock_mono_ns(), rested_ns = atomic_load(&shared->rests_until_ns);
+	Walk *w = &reapers_walk;
+	Status st;
+
+	if (w->space == 0 && (w->space = next_wanted()) == 0)
+		return ST_OK;
+	*nap_us = 0;
+	st = walk_some(w, STEP_ENTRIES);
+	w->row.took_ns += clock_mono_ns() - began_ns;
+	if (st == ST_BUSY)
+		return ST_OK;
+	w->row.failure = st;
+	w->row.is_large = w->next.len > 0 || (int64_t) w->row.count.keys >= READER_ENTRIES;
+	/* Each reader meets any other failure by itself. */
+	if (st == ST_OK || st == ST_CORRUPT || st == ST_IO_ERROR)
+		store_row(w->space, &w->row);
+	atomic_store(&shared->rests_until_ns,
+				 (rested_ns > began_ns ? rested_ns : began_ns) + REST_FACTOR * w->row.took_ns);
+	atomic_store(&shared->wanted_ns[w->space - KEYSPACE_USER], 0);
+	buf_free(&w->next);
+	*w = (Walk){ 0 };
+	return st == ST_CORRUPT || st == ST_IO_ERROR ? ST_CORRUPT : ST_OK;
+}
+
+/* ---- readers */
+
+/* *all: the sum of the shard's own ranges. *has_range: one of them has the bounds of `range`, which may be NULL. */
+static Status
+estimate_own(Snapshot *s, uint8_t space, const KeyRange *range, EntrySum *all, bool *has_range)
+{
+	Buf first = { 0 }, end = { 0 };
+	bool found = true;
+	Status st = ST_OK;
+
+	*all = (EntrySum){ 0 };
+	for (uint32_t i = 0, cuts; (st = op_next_own_at(s, space, &i, &first, &end, &found)) == ST_OK && found;) {
+		EntrySum sum;
+
+		if ((st = kvstore_estimate(slice_buf(&first), slice_buf(&end), false, &sum, &cuts)) != ST_OK)
+			break;
+		all->entries += sum.entries;
+		all->tombstones += sum.tombstones;
+		all->expired += sum.expired;
+		if (range != NULL && slice_eq(range->start, op_key_place(slice_buf(&first))))
+			*has_range |=
+				range->unbounded ? end.len == 1 : slice_eq(range->end, op_key_place(slice_buf(&end)));
+	}
+	buf_free(&first);
+	buf_free(&end);
+	return st;
+}
+
+Status
+key_count_last(Snapshot *s, uint8_t space, KeyCount *out)
+{
+	EntrySum all;
+	Row row;
+
+	if (load_row(space, &row))
+		return tell(&row, out);
+	KV_TRY(estimate_own(s, space, NULL, &all, NULL));
+	*out = (KeyCount){ .keys = entry_sum_keys(&all) };
+	return ST_OK;
+}
+
+/* Have the reaper count, if it has rested enough. Returns when the count that is under way was asked for, or 0. */
+static uint64_t
+ask_reaper(uint8_t space, uint64_t ahead_ns)
+{
+	_Atomic uint64_t *wanted = &shared->wanted_ns[space - KEYSPACE_USER];
+	uint64_t now_ns = clock_mono_ns(), since_ns = atomic_load(wanted);
+
+	if (since_ns != 0 || atomic_load(&shared->rests_until_ns) > now_ns + ahead_ns ||
+		!atomic_compare_exchange_strong(wanted, &since_ns, now_ns))
+		return since_ns;
+	procslot_wake(PROC_REAPER);
+	child_report(REPORT_REAPER_WISHED);
+	return now_ns;
+}
+
+static void
+await_count(uint8_t space, uint64_t wait_ns)
+{
+	uint64_t since_ns = ask_reaper(space, AHEAD_NS);
+
+	while (since_ns != 0 && atomic_load(&shared->wanted_ns[space - KEYSPACE_USER]) == since_ns &&
+		   clock_mono_ns() < since_ns + wait_ns && !my_client->pooled && !child_stop) {
+		procslot_sleep(procslot_prepare_sleep(), LOOK_US);
+		child_end_if_orphaned();
+	}
+}
+
+/* BUSY: it is too large. */
+static Status
+count_if_small(uint8_t space, KeyCount *out)
+{
+	Walk w = { .space = space };
+	Status st = walk_some(&w, READER_ENTRIES);
+
+	buf_free(&w.next);
+	KV_TRY(st);
+	store_row(space, &w.row);
+	return tell(&w.row, out);
+}
+
+Status
+key_count_of(uint8_t space, int wait_ms, KeyCount *out)
+{
+	uint64_t wait_ns = MS_NS * (uint64_t) wait_ms, doubt;
+	Row row;
+	Snapshot s;
+	Status st;
+
+	if (!load_row(space, &row))
+		row = (Row){ .failure = ST_NOT_FOUND };
+	doubt = doubt_of(space, &row);
+	if (doubt > 0 && !row.is_large && (st = count_if_small(space, out)) != ST_BUSY)
+		return st;
+	if (doubt <= row.count.keys / FAR_OFF_PART) {
+		if (doubt > (row.took_ns > LONG_NS ? row.count.keys / WORTH_PART : 0))
+			(void) ask_reaper(space, 0);
+		return tell(&row, out);
+	}
+	await_count(space, row.took_ns < 2 * wait_ns ? wait_ns : 0);
+	kvstore_begin_read(&s, 0);
+	st = key_count_last(&s, space, out);
+	kvstore_end_read();
+	return st;
+}
+
+Status
+key_count_of_range(Client *c, const KeyRange *range, const EntrySum *sum, uint64_t *keys)
+{
+	uint8_t space = range->space != 0 ? range->space : KEYSPACE_USER;
+	bool is_whole = range->start.len == 0 && range->unbounded;
+	EntrySum all = *sum;
+	KeyCount count;
+	Status st;
+
+	*keys = entry_sum_keys(sum);
+	st = shard_number() != 0
+			 ? estimate_own(&c->snapshot, space, shard_is_hashed() ? NULL : range, &all, &is_whole)
+			 : ST_OK;
+	op_end_read(c);
+	if (st != ST_OK || !is_whole || (int64_t) all.entries <= READER_ENTRIES || !rights_on_all(RIGHT_READ))
+		return st;
+	st = key_count_of(space, KEY_COUNT_WAIT_MS, &count);
+	if (st == ST_OK)
+		*keys = (uint64_t) ((double) count.keys * (double) sum->entries / (double) all.entries + 0.5);
+	return st == ST_CORRUPT ? ST_OK : st; /* the summaries of a damaged table still give an estimate */
+}

@@ -1,0 +1,44 @@
+/*
+ * key_count.h - how many keys this shard has in each database, for statistics.
+ *
+ * No counter follows the writes, because each SET would need a read, and expiry writes nothing. So the keys are walked,
+ * and all backends share the last count. A small database is walked by the reader, after each change. The reaper
+ * walks a large one when a reader asks for that, with 1 % of its time in the long run.
+ */
+#ifndef BACKEND_KEY_COUNT_H
+#define BACKEND_KEY_COUNT_H
+
+#include "backend/ops.h"
+
+/* Most readers wait so long for the reaper. That is enough for some millions of keys in memory. */
+#define KEY_COUNT_WAIT_MS 500
+
+typedef struct KeyCount {
+	uint64_t keys, expiring;
+	double ttls_ms; /* their sum */
+} KeyCount;
+
+size_t key_count_shmem_size(void);
+KV_CHECK Status key_count_shmem_init(void *mem);
+
+/*
+ * REQUIRES no read, and that the caller has checked the permission. If the last count may be off by nearly a tenth, a
+ * client that may sleep waits for the next one, until that has taken wait_ms. Without any count, the result is an
+ * estimate that includes old versions. CORRUPT, IO_ERROR: the last walk has failed.
+ */
+KV_CHECK Status key_count_of(uint8_t space, int wait_ms, KeyCount *out);
+/* REQUIRES the read `s`. The last count, however old, or else that estimate. */
+KV_CHECK Status key_count_last(Snapshot *s, uint8_t space, KeyCount *out);
+/*
+ * The keys of a range for which op_estimate() has given `sum`. The shard's own ranges add up to its count, whereas any
+ * other range has only entry_sum_keys(). It ends the client's read.
+ */
+KV_CHECK Status key_count_of_range(Client *c, const KeyRange *range, const EntrySum *sum, uint64_t *keys);
+
+/* ---- for the postmaster and the reaper */
+
+bool key_count_is_wanted(void);
+/* Count for a few milliseconds. It lowers *nap_us to 0 if more is to be done. */
+KV_CHECK Status key_count_step(uint64_t *nap_us);
+
+#endif
