@@ -17,8 +17,8 @@ C<pool_node> starts a node with one pool backend. C<member>
 connects, sends the given requests, and waits until the pool answers the connection. C<wait_pooled> only waits.
 Other Redis clients must be silent meanwhile.
 
-C<together> sends requests while the pool backends are stopped, so that each finds its own all at once. C<post> just sends.
-Neither reads an answer; C<has_answer> tells whether one has come. C<figure> is a number of STATS.
+C<together> sends requests while the pool backends are stopped, so that each finds its own all at once. C<post> just
+sends. Neither reads an answer; C<has_answer> tells whether one has come. C<figure> is a number of STATS.
 
 =cut
 

@@ -17,7 +17,7 @@ enum { OUTAGE_AUTO, OUTAGE_ERROR, OUTAGE_CLOSE }; /* of the setting */
 
 typedef enum Sign { SIGN_OF_PROGRAM, SIGN_OF_WORKER } Sign;
 
-/* Shared memory: a bit for each hash of a sign, a user and an address. Any backend sets them, and nobody clears them. */
+/* Shared memory: a bit for each hash of a sign, a user and an address. Any backend sets them; none clears them. */
 static _Atomic uint64_t *workers;
 
 size_t
