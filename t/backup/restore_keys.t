@@ -85,7 +85,8 @@ say_why('after FLUSHALL, while clients have written some keys anew');
 	$c->ask([qw(SET p:timed old EX 3600)], [ qw(RPUSH p:list), 1 .. 5000 ], [qw(SELECT 0)], [qw(SET p:zero old)]);
 	$other->kvctl('backup', $backups, '-D', $other->dir);
 	$c->ask(['FLUSHALL'], [qw(SET p:zero new)], [qw(SELECT 3)], [qw(HSET p:new f v)]);
-	$other->kvctl(@restore, '--missing');
+	is(join(' ', $other->kvctl(@restore, '--missing')->{err} =~ /keys of database (\d+), too/g), 3,
+		'--missing names each other database that it writes to');
 	my $keys = sub { join ' ', sort @{ $c->call(qw(KEYS *)) } };
 	is($keys->(), 'elsewhere p:list p:new p:timed', '--missing covers all databases');
 	my @some = ('restore', $backups, qw(--prefix p:));

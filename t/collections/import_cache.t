@@ -47,9 +47,18 @@ spew($commands, commands('HSET c:h a 1', 'HSET c:h b 2'));
 is($node->kvctl('import', $commands)->{err}, '', 'commands are replayed without a warning');
 set_limit($r, 'c:', cache => CACHE_BYTES);
 must($r, ['FLUSHALL']);
-my $refused = $node->kvctl('import', $commands);
-like("$refused->{code} $refused->{err}", qr/\A2 .*database 0 has a cache/, 'a key that may be evicted is refused');
-is($r->call('DBSIZE'), 0, '... before anything is stored');
+is($node->kvctl('import', $commands)->{code}, 0, '... also into a cache that has room');
+is($r->call(qw(HLEN c:h)), 2, '... whole');
+spew("$commands.large", commands(map { "HSET c:h$_ a " . 'v' x 1000 } 1 .. ELEMENTS));
+my $failed = $node->kvctl('import', "$commands.large");
+like("$failed->{code} $failed->{err}", qr/\A2 .*a cache has evicted/, 'an eviction makes the import fail');
+must($r, ['FLUSHALL']);
+{
+	local @ENV{qw(KVD_USER KVD_PASSWORD)} = ('app', $node->kvctl(qw(user add app =rw))->{out} =~ s/\n//r);
+	my $refused = $node->kvctl('import', $commands);
+	like("$refused->{code} $refused->{err}", qr/\A2 .*database 0 has a cache/, 'who cannot see evictions is refused');
+	is($r->call('DBSIZE'), 0, '... before anything is stored');
+}
 spew("$commands.2", commands('SET c:page text', 'RPUSH jobs a', 'RPUSH jobs b'));
 $node->kvctl('import', "$commands.2");
 is_deeply($r->call(qw(LRANGE jobs 0 -1)), [qw(a b)], 'keys beside the cache are imported');

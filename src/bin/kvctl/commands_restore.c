@@ -29,10 +29,11 @@ typedef struct Restoring {
 	kv_batch *batch;
 	RedisBatch pieces; /* of collections */
 	Buf key;
-	bool alone;   /* keys may be on several shards: each is written by itself */
-	bool replace; /* what is there goes when the first copy has something to bring */
-	bool warns;   /* of keys in other databases */
-	bool others;  /* the backup has keys in other databases */
+	bool alone;     /* keys may be on several shards: each is written by itself */
+	bool replace;   /* what is there goes when the first copy has something to bring */
+	bool warns;     /* of keys in other databases */
+	bool others;    /* the backup has keys in other databases */
+	uint32_t named; /* a bit for each database that name_database() has told */
 	uint64_t keys, collections, leased;
 } Restoring;
 
@@ -156,6 +157,20 @@ make_room(Restoring *r)
 	return code == KV_NOT_FOUND ? KV_OK : code;
 }
 
+/* Before the first write to a database that the user has not asked for by its number. */
+static void
+name_database(Restoring *r)
+{
+	char text[128];
+
+	if (r->database == r->first || (r->named >> r->database & 1) != 0)
+		return;
+	r->named |= UINT32_C(1) << r->database;
+	snprintf(text, sizeof text, "restoring missing keys of database %d, too; --database 0 leaves it alone",
+			 r->database);
+	ctl_warn(r->ctl, text);
+}
+
 /* A wrong prefix or moment must not delete what is there, so room is made only when there is a key to copy. */
 static int
 copy_all(Restoring *r, kv_client *from)
@@ -172,6 +187,7 @@ copy_all(Restoring *r, kv_client *from)
 			r->leased++;
 			continue;
 		}
+		name_database(r);
 		if (r->keys == 0 && !ctl_interrupted)
 			code = make_room(r);
 		if (code == KV_OK)

@@ -109,6 +109,8 @@ typedef struct Import {
 	Caches caches; /* before the first key was stored */
 	Status caches_status; /* not OK: kvd did not tell them */
 	kv_answer *limits;    /* NULL: there is no cache, or the user may not list them */
+	uint64_t term;        /* of the leader that has counted their evictions; 0: kvctl cannot follow those */
+	uint64_t used_caches; /* a bit for each of `limits` that must not evict */
 	uint32_t built_on;    /* a bit for each database that import_check_no_new_cache() has to check */
 	uint64_t looked_ms;   /* by import_look_around() */
 	size_t value_max;
@@ -132,9 +134,9 @@ typedef struct Import {
 KV_CHECK Status import_database(const Import *m, int database, int *here);
 /* Call this before the first key is stored. A failure matters only to the next function. */
 void import_note_caches(Import *m);
-/* USAGE: kvd may evict this key, on which a command of Redis builds. NULL stands for any key of the database. */
+/* USAGE: kvd may evict this key unnoticed, and a command of Redis builds on it. NULL: any key of the database. */
 KV_CHECK Status import_check_no_cache(Import *m, int here, const Slice *key);
-/* After the last such command. USAGE: one of their databases has got a cache since the import began. */
+/* After the last such command. USAGE: their cache has evicted, or their database has got a new one. */
 KV_CHECK Status import_check_no_new_cache(Import *m);
 /* Between commands. Every few seconds it makes that check early, and fetches the map. */
 KV_CHECK Status import_look_around(Import *m);

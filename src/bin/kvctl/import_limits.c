@@ -2,6 +2,7 @@
  * import_limits.c - kvctl import: what kvd can take. The keys of a snapshot and the commands pass the same checks.
  */
 #include <inttypes.h>
+#include <stdlib.h>
 
 #include "cluster_releases.h"
 #include "commands_clients.h"
@@ -133,6 +134,28 @@ ask_for_caches(const Import *m, Caches *c)
 	return st == ST_BAD_REQUEST ? ask_older_server(m, c) : st;
 }
 
+static Status
+ask_for_limits(const Import *m, kv_answer **limits)
+{
+	return (Status) kv_call(m->batch.client, (kv_bytes[]){ kv_str("KVD"), kv_str("LIMITS") }, 2, NULL,
+							limits);
+}
+
+/* Only the leader counts evictions, and only since its start. Within one term, the counts miss nothing. */
+static Status
+ask_for_term(const Import *m, uint64_t *term)
+{
+	static const char metric[] = "node.term";
+	kv_value text = { 0 };
+	Status st = (Status) kv_stats(m->batch.client, metric, &text);
+
+	*term = st == ST_OK && text.len > sizeof metric && !has_shards(m->batch.client)
+				? strtoull((const char *) text.data + sizeof metric, NULL, 10)
+				: 0;
+	kv_value_free(&text);
+	return st;
+}
+
 /* The second question makes sure that no shard has a cache that the list no longer shows. */
 static Status
 note_caches(Import *m)
@@ -146,8 +169,9 @@ note_caches(Import *m)
 		return ST_OK;
 	kv_answer_free(m->limits);
 	m->limits = NULL;
-	st = (Status) kv_call(m->batch.client, (kv_bytes[]){ kv_str("KVD"), kv_str("LIMITS") }, 2, NULL,
-						  &m->limits);
+	st = ask_for_term(m, &m->term);
+	if (st == ST_OK)
+		st = ask_for_limits(m, &m->limits);
 	return st == ST_OK || st == ST_DENIED ? ask_for_caches(m, &c) : st;
 }
 
@@ -162,23 +186,25 @@ import_note_caches(Import *m)
 	m->looked_ms = clock_mono_ms();
 }
 
-/* The limit with the longest prefix decides. */
-static bool
-is_in_cache(const kv_answer *limits, int database, Slice key)
+/* A bit for each of the limits that may evict the key, or any key for NULL. The longest prefix decides. */
+static uint64_t
+caches_of(const kv_answer *limits, int database, const Slice *key)
 {
 	size_t longest = 0;
-	bool cached = false;
+	uint64_t caches = 0;
 
-	for (const kv_answer *l = limits->elements; l < limits->elements + limits->count; l++) {
+	for (size_t i = 0; i < limits->count; i++) {
+		const kv_answer *l = &limits->elements[i];
 		Slice prefix = member_text(l, "prefix");
 
-		if (member_number(l, "db") != (uint64_t) database || prefix.len < longest ||
-			!slice_has_prefix(key, prefix))
+		if (member_number(l, "db") != (uint64_t) database ||
+			(key != NULL && (prefix.len < longest || !slice_has_prefix(*key, prefix))))
 			continue;
 		longest = prefix.len;
-		cached = slice_eq(member_text(l, "kind"), slice_str("cache"));
+		caches = (key != NULL ? 0 : caches) | (uint64_t) slice_eq(member_text(l, "kind"), slice_str("cache"))
+												  << i % 64;
 	}
-	return cached;
+	return caches;
 }
 
 Status
@@ -195,13 +221,52 @@ import_check_no_cache(Import *m, int here, const Slice *key)
 		m->caches.uncounted = false; /* one warning is enough */
 	}
 	m->built_on |= (uint32_t) !m->checks << here;
-	if (!m->caches.exist[here] || (key != NULL && m->limits != NULL && !is_in_cache(m->limits, here, *key)))
+	if (!m->caches.exist[here])
+		return ST_OK;
+	if (m->limits != NULL)
+		m->used_caches |= caches_of(m->limits, here, key);
+	if (m->limits != NULL && (m->term != 0 || caches_of(m->limits, here, key) == 0))
+		return ST_OK;
+	return status_fail(ST_USAGE,
+					   "database %d has a cache, which may evict a key between two of Redis' commands, and "
+					   "kvctl cannot see that %s: "
+					   "set its limit after the import, or import only a snapshot",
+					   here, m->limits == NULL ? "without --monitor" : "in shards");
+}
+
+static bool
+has_same_evictions(const kv_answer *before, const kv_answer *limits)
+{
+	for (const kv_answer *l = limits->elements; l < limits->elements + limits->count; l++)
+		if (member_number(l, "db") == member_number(before, "db") &&
+			slice_eq(member_text(l, "prefix"), member_text(before, "prefix")))
+			return slice_eq(member_text(l, "kind"), slice_str("cache")) &&
+				   member_number(l, "evicted") == member_number(before, "evicted");
+	return false;
+}
+
+static Status
+compare_evictions(const Import *m)
+{
+	kv_answer *now = NULL;
+	uint64_t term;
+	bool same = true;
+
+	if (m->used_caches == 0 || m->term == 0)
+		return ST_OK;
+	KV_TRY(ask_for_limits(m, &now));
+	for (size_t i = 0; i < m->limits->count; i++)
+		same &= (m->used_caches >> i % 64 & 1) == 0 || has_same_evictions(&m->limits->elements[i], now);
+	kv_answer_free(now);
+	KV_TRY(ask_for_term(m, &term));
+	if (same && term == m->term)
 		return ST_OK;
 	return status_fail(
 		ST_USAGE,
-		"database %d has a cache, which may evict a key between two of Redis' commands: "
-		"set its limit after the import, or import only a snapshot%s",
-		here, m->limits == NULL ? ". A user with --monitor can import keys outside of the cache" : "");
+		"%s during the import, so keys in a cache may be incomplete: delete them, import again, "
+		"and set the limit afterwards",
+		term != m->term ? "kvd's leader or its shards have changed"
+						: "a cache has evicted keys or was removed");
 }
 
 static Status
@@ -211,6 +276,7 @@ compare_caches(Import *m)
 
 	if (m->built_on == 0)
 		return ST_OK;
+	KV_TRY(compare_evictions(m));
 	KV_TRY(ask_for_caches(m, &now));
 	if (now.coordinator != m->caches.coordinator)
 		return status_fail(ST_USAGE,
