@@ -44,6 +44,8 @@
 	X(BACKENDS, "process.backends")                                                                          \
 	X(LEADER_KNOWN, "replication.leader_known")                                                              \
 	X(LEADER_PORT, CHECKLIST_LEADER_PORT)                                                                    \
+	X(SHARDS, "shard.count")                                                                                 \
+	X(HASHED, "shard.hashed")                                                                                \
 	X(OUT_OF_SERVICE, "shard.out_of_service")                                                                \
 	X(SPACE_FREE, "space.free")                                                                              \
 	X(SPACE_NEEDED, "space.needed")                                                                          \
@@ -425,6 +427,19 @@ peers_are_trusted(const Checklist *c, ChecklistFinding *f)
 	}
 }
 
+static void
+kind_of_clients_is_named(const Checklist *c, ChecklistFinding *f)
+{
+	enum { AUTO }; /* of the setting */
+
+	advise(f, "kvctl -h %s config set redis_clients plain  # or cluster, for clients of Redis Cluster",
+		   c->address);
+	if (c->metric[M_HASHED] != 0 && c->metric[M_SHARDS] > 1 && c->settings->redis_clients == AUTO)
+		report(
+			c, f,
+			"redis_clients is auto, so kvd guesses whether DBSIZE, SCAN and FLUSHALL mean one shard or all");
+}
+
 typedef enum Scope { OF_NODE, OF_CLUSTER } Scope;
 
 /* The console's headline is the first problem, in this order. */
@@ -452,6 +467,7 @@ static const struct Rule {
 	{ "logins", logins_are_required, OF_CLUSTER, SEVERITY_WARNING, HAS(AUTH_MODE) },
 	{ "tls", tls_is_required, OF_NODE, SEVERITY_WARNING, 0 },
 	{ "secret", peers_are_trusted, OF_NODE, SEVERITY_WARNING, 0 },
+	{ "clients", kind_of_clients_is_named, OF_NODE, SEVERITY_WARNING, 0 },
 	{ "space", space_is_left, OF_NODE, SEVERITY_WARNING, HAS(SPACE_FREE) },
 	{ "disks", syncs_are_fast, OF_NODE, SEVERITY_WARNING, HAS(SYNCS) },
 	{ "memory", memory_fits, OF_NODE, SEVERITY_WARNING, HAS(MEMORY_LIMIT) },

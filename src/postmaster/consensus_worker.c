@@ -4,14 +4,20 @@
  * Work is replication/consensus.h's. Here are its signals and its end. It tells the postmaster when the node takes
  * part: alone, that is when clients can be served; among others, they are told where the leader is.
  */
+#include "common/config.h"
 #include "common/elog.h"
+#include "common/integer.h"
 #include "ipc/childsig.h"
+#include "ipc/nodestate.h"
 #include "ipc/stop_point.h"
 #include "port/child.h"
+#include "port/clock.h"
 #include "port/proc.h"
 #include "postmaster_internal.h"
 #include "replication/consensus.h"
 #include "storage/replay_cost.h"
+
+#define REST_MS 500
 
 static void
 on_retire(int signo)
@@ -20,6 +26,16 @@ on_retire(int signo)
 	child_retire = 1;
 	if (my_slot_no >= 0)
 		procslot_wake(my_slot_no);
+}
+
+/* Near the end of stop_notice, the workers of queues get no further job. So they are closed between two jobs. */
+static void
+plan_rest(void)
+{
+	uint64_t notice_ms = (uint64_t) config.stop_notice;
+
+	if (notice_ms > 0 && nodestate_is_polled())
+		atomic_store(&nodestate()->rest_from_ms, clock_mono_ms() + notice_ms - min_u64(notice_ms / 2, REST_MS));
 }
 
 void
@@ -42,6 +58,7 @@ consensus_main(void)
 		child_end_if_orphaned();
 		if (child_retire && !stops) {
 			stops = true;
+			plan_rest();
 			consensus_begin_stop();
 			child_report(REPORT_HANDED_OVER);
 		} else {

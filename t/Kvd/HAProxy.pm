@@ -14,7 +14,8 @@ Kvd::HAProxy - HAProxy with the recipe of doc/redis.md
 
 =head1 DESCRIPTION
 
-C<check> replaces the recipe's health check with other lines. C<wait_up> waits until HAProxy uses exactly these servers.
+C<check> replaces the recipe's health check with other lines, and C<balance> its way to choose a server.
+C<wait_up> waits until HAProxy uses exactly these servers.
 
 =cut
 
@@ -43,6 +44,7 @@ sub start
 	$recipe =~ s/bind \S+/bind 127.0.0.1:$self->{port}/;
 	$recipe =~ s/^ *server .*\n//mg;
 	$recipe =~ s/option httpchk.*/$o{check}/ if $o{check};
+	$recipe =~ s/balance \w+/balance $o{balance}/ if $o{balance};
 	my $path = test_dir() . "/haproxy.$self->{port}";
 	spew("$path.cfg", join '', "global\n    stats socket 127.0.0.1:$self->{stats}\n", $recipe,
 		map {"    server at$_ 127.0.0.1:$_ source 127.0.1.1\n"} @{ $o{ports} });

@@ -99,7 +99,7 @@ sub mend
 	stop_all();
 }
 
-my $shards = Kvd::Shards->new(2)->start;
+my $shards = Kvd::Shards->new(2, redis_clients => 'plain')->start;
 my ($here, $there) = $shards->nodes;
 my @at = ('-p', $here->port, map { ('--skip', $_) } qw(voters backups logins tls secret settings));
 my $name = $there->kvctl(qw(config get node_name))->{out} =~ s/\n//r;

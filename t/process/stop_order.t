@@ -54,6 +54,23 @@ for my $case ([ INT => 2 ], [ INT => 1 ], [ TERM => 0 ]) {
 unlike($_->log, qr/cannot accept/, 'no process complains of the closed port') for $cluster->nodes;
 $cluster->stop_node($_) for $cluster->running;
 
+say_why('only the consensus worker gets the notice, so its end does not come');
+for my $pools (3, 0) {
+	my $node = Kvd::Test->new("rests$pools")->init(pool_backends => $pools, stop_notice => '1ms')->start;
+	my ($worker, $producer) = map { Kvd::Redis->new($node->port) } 1, 2;
+	page($node, '/readyz') for 1, 2;
+	kill 'URG', @{ $node->wait_titles->children->{consensus} };
+	poll_until(sub { page($node, '/readyz') == 503 }, 60, 'the notice');
+	select undef, undef, undef, 0.002; # longer than stop_notice
+	is($producer->call(qw(RPUSH jobs a)), 1, 'at the end of the notice, a job is taken');
+	$worker->send_bytes("PING\r\nBRPOP jobs 0\r\n");
+	$worker->line;
+	$node->stop($pools ? 'fast' : 'smart');
+	like(eval { $worker->line } // $@, qr/has ended/, '... but not handed out');
+	is(Kvd::Redis->new($node->start->port)->call(qw(LLEN jobs)), 1, '... so it stays');
+	$node->stop;
+}
+
 for my $pools (tls_missing() ? () : (3, 0)) {
 	Kvd::Tls->new('ca')->issue('node');
 	my $port = keep_port();

@@ -40,7 +40,7 @@ my $CLOSED = qr/connect|No master found|ECONNRESET|EPIPE|socket|\bEOF\b|IndexErr
 
 my $cluster = Kvd::Production->new(proxy => 0, spare => 1)->start;
 my @ports = map { $cluster->node("n$_")->port } 1 .. 4;
-my $balancer = Kvd::HAProxy->start(ports => \@ports);
+my $balancer = Kvd::HAProxy->start(ports => \@ports, balance => 'roundrobin'); # all nodes get clients
 my $front = $balancer->port;
 my @running;
 

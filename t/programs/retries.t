@@ -2,8 +2,8 @@
 #
 # retries.t - no retry fails when a node restarts behind the manual's HAProxy, with TLS and logins.
 #
-# Why so: HAProxy knows two nodes, so 40 of the 80 clients lose their connection. Without stop_notice, only the closed
-# port keeps their retries from the node that stops.
+# Why so: HAProxy takes turns between two nodes, so 40 of the 80 clients lose their connection. Without stop_notice,
+# only the closed port keeps their retries from the node that stops.
 #
 use strict;
 use warnings;
@@ -24,7 +24,7 @@ for my $case ([qw(leader fast 2s)], [qw(follower smart 2s)], [qw(follower fast 0
 	my $node = $role eq 'leader' ? $cluster->wait_leader : $follower;
 	my $out = test_dir() . "/$role-$mode";
 	$node->append_conf(stop_notice => $notice)->signal('HUP');
-	my $balancer = Kvd::HAProxy->start(ports => [ $node->port, $other->port ]);
+	my $balancer = Kvd::HAProxy->start(ports => [ $node->port, $other->port ], balance => 'roundrobin');
 	spew($out, '');
 	my $clients = start_command({ out => $out, err => $out }, $cluster->under, @app, $balancer->port,
 		$cluster->password('app'), 80, "$out.end");

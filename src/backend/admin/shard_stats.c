@@ -8,6 +8,7 @@
 #include "ipc/move_progress.h"
 #include "replication/claim.h"
 #include "replication/mapper.h"
+#include "replication/slots_read.h"
 #include "storage/shard.h"
 
 /* Ranges that this shard has. */
@@ -54,6 +55,8 @@ shard_figures_emit(StatsEmit emit, void *arg)
 	move_progress(&p);
 	KV_TRY(emit(arg, "shard.count", shards));
 	KV_TRY(emit(arg, "shard.id", o != NULL ? o->self : 0));
+	KV_TRY(emit(arg, "shard.hashed", o != NULL && o->placement == PLACEMENT_HASHED));
+	KV_TRY(emit(arg, "shard.slots_unread", slots_are_unread()));
 	KV_TRY(emit(arg, "shard.ranges", o != NULL ? own_ranges(o) : 1));
 	KV_TRY(emit(arg, "shard.out_of_service",
 				o != NULL && (shards_check_directory() != ST_OK || claim_serves() != ST_OK)));

@@ -269,6 +269,8 @@ const Metric metric_table[] = {
 		"tables on a full disk."),
 	/* shards */
 	GAUGE("shard.count", 0, "kvd_shards", NULL, "Shards that share one set of keys; 1 if this server has all keys."),
+	NO_METRIC("shard.hashed", "it never changes"),
+	NO_METRIC("shard.slots_unread", "other nodes ask for it"),
 	NO_METRIC("shard.id", "a number within the map of shards"),
 	GAUGE("shard.map_version", 0, "kvd_shard_map_version", NULL,
 		"Version of the map of shards that this node has; the same on all nodes after a moment."),

@@ -58,6 +58,8 @@ typedef struct SlotGuess {
 	uint64_t shards;      /* those that the client may know, a bit for each */
 	uint64_t table;       /* shard_number() when they were noted; 0: not yet */
 	uint8_t *used;        /* a bit for each slot; NULL: it has used none */
+	uint64_t question;    /* of slots_ask_nodes(), while a request waits for that; else 0 */
+	uint64_t asked_ms;
 } SlotGuess;
 
 /* What is known of requests that may run again. Each field is an offset into the input, and 0 in a new batch. */

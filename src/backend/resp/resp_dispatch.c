@@ -12,6 +12,7 @@
 #include "backend/users.h"
 #include "backend/work.h"
 #include "cluster/resp_databases.h"
+#include "cluster/resp_kind.h"
 #include "cluster/resp_part.h"
 #include "cluster/resp_span.h"
 #include "commands/resp_key_specs.h"
@@ -198,6 +199,8 @@ route(RespClient *k, const RespRequest *r, bool *taken)
 		return ST_OK;
 	if (shards)
 		resp_slot_guess_request(k, r);
+	if (shards && resp_kind_is_in_doubt(k, r))
+		return resp_kind_await_or_refuse(k);
 	if (shards && resp_slot_guess_is_stale(k, r))
 		return refuse_old_map(k);
 	if ((r->command->flags & RESP_QUEUES) != 0 &&
@@ -290,7 +293,7 @@ attempt(RespClient *k, RespRequest *r, RespHandler refusal)
 		return refusal(k, r);
 	if (!resp_script_admit(k, r))
 		return refuse_debugging(k);
-	if (resp_may_be_paused())
+	if (resp_may_be_paused() || (r->command->flags & RESP_BLOCKS) != 0)
 		KV_TRY(resp_pause_wait(k, r));
 	if (k->tracking != NULL)
 		KV_TRY(resp_tracking_request(k, r));

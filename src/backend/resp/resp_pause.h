@@ -27,7 +27,7 @@ resp_may_be_paused(void)
 
 /* Does this command have to wait now? EXEC is not looked into. */
 bool resp_pause_holds(const RespCommand *c);
-/* Answer the requests before this one, and park if it has to wait. */
+/* Answer the requests before this one, and park if it has to wait. A blocking pop also waits just before a stop. */
 KV_CHECK Status resp_pause_wait(RespClient *k, const RespRequest *r);
 
 #endif

@@ -39,6 +39,7 @@ typedef struct NodeState {
 	_Alignas(64) _Atomic uint32_t phase; /* NodePhase */
 	_Atomic uint32_t role;           /* NodeRole */
 	_Atomic uint64_t term;
+	_Atomic uint64_t rest_from_ms;   /* monotonic: from then on a stopping node holds blocking pops; 0: never */
 	_Atomic uint32_t gate_open;      /* 1 after the gate opened in this term, 0 before it closes */
 	/* written by any backend, by compare and swap: which failed handshakes were logged when (backend/encrypt.c) */
 	_Alignas(64) _Atomic uint64_t tls_refusals[NODESTATE_TLS_REFUSALS];
@@ -62,6 +63,10 @@ typedef struct NodeState {
 	_Atomic uint32_t unreachable_port; /* 0: it has answered */
 	/* set by any backend that cannot wait for such a check; cleared by the pool backend that makes it */
 	_Atomic uint32_t reach_wanted;
+	/* replication/slots_read.h: any backend counts its question; the mapper writes how many it has answered */
+	_Atomic uint64_t slots_asked, slots_answered;
+	/* set by the backend that logs the advice to set redis_clients */
+	_Atomic uint32_t kind_advised;
 } NodeState;
 
 size_t nodestate_shmem_size(void);

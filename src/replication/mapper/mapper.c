@@ -13,6 +13,7 @@
 #include "common/elog.h"
 #include "ipc/procslot.h"
 #include "port/proc.h"
+#include "replication/slots_read.h"
 #include "shard/clean_up.h"
 #include "storage/shard.h"
 #include "storage/joined.h"
@@ -283,6 +284,7 @@ mapper_step(uint64_t *nap_us)
 	const Ownership *o;
 	Status st;
 
+	slots_answer_backends();
 	*nap_us = PAUSE_US;
 	if (now - last_ns < UINT64_C(1000) * HURRY_US) {
 		*nap_us = HURRY_US;

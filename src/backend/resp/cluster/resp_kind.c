@@ -5,6 +5,16 @@
 
 #include "backend/shards.h"
 #include "common/config.h"
+#include "common/elog.h"
+#include "ipc/nodestate.h"
+#include "replication/slots_read.h"
+#include "resp_answer.h"
+#include "resp_forward.h"
+#include "resp_multi.h"
+#include "resp_shards.h"
+#include "resp_span.h"
+
+#define LOOK_MS 5
 
 /* A client of Redis Cluster never asks for a key that this shard has never had. */
 static bool
@@ -29,4 +39,53 @@ bool
 resp_is_plain(const RespClient *k)
 {
 	return !k->router.from_node && resp_is_for_plain(k);
+}
+
+void
+resp_kind_note_map_read(const RespClient *k)
+{
+	if (k->in_script || k->called)
+		return;
+	slots_note_read();
+	if (config.redis_clients == CLIENTS_AUTO && shards_grew_from_plain() &&
+		!atomic_exchange(&nodestate()->kind_advised, 1))
+		elog(LOG_LEVEL_WARNING,
+			 "a client of Redis Cluster has read the slots, but its other connections are taken for plain "
+			 "ones: "
+			 "DBSIZE and SCAN show each key at each shard, and FLUSHALL empties all shards. "
+			 "For such clients, set redis_clients = cluster on all nodes");
+}
+
+bool
+resp_kind_is_in_doubt(const RespClient *k, const RespRequest *r)
+{
+	if ((r->command->flags & RESP_ALL_KEYS) == 0 || config.redis_clients != CLIENTS_AUTO || k->guess.settled)
+		return false;
+	if (k->router.from_node || k->client.linked || k->called || !route_crosses_shards(&k->router))
+		return false;
+	return resp_has_slots() && resp_has_other_shards() && !resp_is_plain(k) && !resp_may_span(k, r) &&
+		   slots_are_unread();
+}
+
+/* CLUSTERDOWN makes a client of Redis Cluster read the slots again. */
+Status
+resp_kind_await_or_refuse(RespClient *k)
+{
+	SlotGuess *g = &k->guess;
+
+	KV_TRY(resp_commit(k));
+	if (g->question == 0) {
+		g->question = slots_ask_nodes();
+		g->asked_ms = clock_mono_ms();
+	}
+	/* The file is looked at again, since the mapper may have removed it just before it answered. */
+	if ((!slots_nodes_were_asked(g->question) && clock_mono_ms() - g->asked_ms < RESP_PATIENCE_MS) ||
+		!slots_are_unread())
+		return client_park_for_ms(&k->client, LOOK_MS);
+	g->question = 0;
+	resp_queue_spoil(k);
+	return resp_error(
+		k,
+		"CLUSTERDOWN nothing was done, because this command could mean one shard or all: set redis_clients "
+		"on all nodes, to plain for all shards, or to cluster for the one that is asked");
 }

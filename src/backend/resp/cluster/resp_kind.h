@@ -16,5 +16,11 @@ enum { CLIENTS_AUTO, CLIENTS_PLAIN, CLIENTS_CLUSTER };
 bool resp_is_plain(const RespClient *k);
 /* The same of the client whose request this is, also if another node has forwarded it. */
 bool resp_is_for_plain(const RespClient *k);
+/* The client reads which node has which slots. */
+void resp_kind_note_map_read(const RespClient *k);
+/* Would this request about all keys cover only one shard, although no client of Redis Cluster is known to exist? */
+bool resp_kind_is_in_doubt(const RespClient *k, const RespRequest *r);
+/* Then it parks while the other nodes are asked. If the doubt remains, it is refused. */
+KV_CHECK Status resp_kind_await_or_refuse(RespClient *k);
 
 #endif

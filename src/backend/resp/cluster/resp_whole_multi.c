@@ -56,7 +56,7 @@ find_exec(const RespClient *k, RespParser *parser, size_t *end)
 			(c->flags & (RESP_NO_MULTI | RESP_PARENT)) != 0 ||
 			!(resp_touches_keys(c) || (c->flags & RESP_ECHOES) != 0))
 			return ROUTE_HERE;
-		if (++n > QUEUED_MAX || ((c->flags & RESP_PATTERN) != 0 && shard_number() != 0))
+		if (++n > QUEUED_MAX || ((c->flags & (RESP_PATTERN | RESP_ALL_KEYS)) != 0 && shard_number() != 0))
 			return ROUTE_HERE;
 		place = own;
 	}

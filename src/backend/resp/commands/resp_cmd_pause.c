@@ -5,6 +5,7 @@
 
 #include "backend/resp.h"
 #include "backend/sleep.h"
+#include "ipc/nodestate.h"
 #include "port/clock.h"
 #include "resp_answer.h"
 #include "resp_argument.h"
@@ -85,11 +86,21 @@ has_to_wait(RespClient *k, const RespRequest *r)
 	return queue_is_held || resp_pause_holds(r->command);
 }
 
+/* A worker drops the job that it is just getting if any of its connections closes (rule P9). */
+static bool
+waits_for_stop(const RespClient *k, const RespCommand *c)
+{
+	uint64_t from_ms = atomic_load(&nodestate()->rest_from_ms);
+
+	return from_ms != 0 && (c->flags & RESP_BLOCKS) != 0 && writes(c) && !resp_queueing(k) &&
+		   !k->client.linked && !k->router.from_node && clock_mono_ms() >= from_ms;
+}
+
 /* A CALL is a request of another protocol. */
 Status
 resp_pause_wait(RespClient *k, const RespRequest *r)
 {
-	if (k->called || !has_to_wait(k, r))
+	if (k->called || !(waits_for_stop(k, r->command) || (resp_may_be_paused() && has_to_wait(k, r))))
 		return ST_OK;
 	KV_TRY(resp_commit(k));
 	KV_TRY(client_check_wait(false));

@@ -1,0 +1,81 @@
+/*
+ * slots_read.c - notes that a client has read the slots, and asks the other nodes (replication/slots_read.h).
+ */
+#include "replication/slots_read.h"
+
+#include "common/elog.h"
+#include "ipc/nodestate.h"
+#include "ipc/procslot.h"
+#include "mapper_internal.h"
+#include "port/fs.h"
+#include "shard/names.h"
+
+#define METRIC "shard.slots_unread"
+#define ANSWER_MS 2000
+
+bool
+slots_are_unread(void)
+{
+	return fs_is_file(SLOTS_UNREAD_FILE);
+}
+
+void
+slots_note_read(void)
+{
+	Status st = slots_are_unread() ? fs_unlink(SLOTS_UNREAD_FILE) : ST_NOT_FOUND;
+
+	if (st != ST_NOT_FOUND && (st != ST_OK || fs_sync_dir(".") != ST_OK))
+		elog(LOG_LEVEL_WARNING, "cannot note a client of Redis Cluster, so set redis_clients = cluster: %s",
+			 status_detail());
+}
+
+uint64_t
+slots_ask_nodes(void)
+{
+	uint64_t question = atomic_fetch_add(&nodestate()->slots_asked, 1) + 1;
+
+	procslot_wake(PROC_MAPPER);
+	return question;
+}
+
+bool
+slots_nodes_were_asked(uint64_t question)
+{
+	return atomic_load(&nodestate()->slots_answered) >= question;
+}
+
+/* A client that has read the slots at a node that is down reads them again at another one. */
+static void
+ask_node(Slice address)
+{
+	ShardLink link = SHARD_LINK_CLOSED;
+	Slice answer;
+
+	link.client.answer_ms = ANSWER_MS;
+	if (link_request(&link, address, PROTO_STATS, slice_str(METRIC), &answer) != ST_OK)
+		elog(LOG_LEVEL_INFO, "cannot ask a node for clients of Redis Cluster: %s", status_detail());
+	else if (!slice_has_prefix(answer, slice_str(METRIC " 1")))
+		slots_note_read();
+	link_close(&link);
+}
+
+void
+slots_answer_backends(void)
+{
+	uint64_t question = atomic_load(&nodestate()->slots_asked), version;
+	const ShardInfo *shard = NULL;
+	Home h = { 0 };
+	size_t n = 0;
+
+	if (slots_nodes_were_asked(question))
+		return;
+	if (map_load(&h, &version) == ST_OK)
+		shard = shard_map_shards(&h.map, &n);
+	else
+		elog(LOG_LEVEL_WARNING, "cannot ask the nodes for clients of Redis Cluster: %s", status_detail());
+	for (size_t i = 0; i < n; i++)
+		for (Slice rest = shard[i].addresses, one; slots_are_unread() && shard_next_address(&rest, &one);)
+			ask_node(one);
+	home_free(&h);
+	atomic_store(&nodestate()->slots_answered, question);
+}
