@@ -7,6 +7,7 @@ use warnings;
 use Kvd::Cluster;
 use Kvd::Locks;
 use Kvd::Paths;
+use Kvd::Shards;
 use Kvd::Test;
 use Kvd::Tls;
 use Kvd::Crossing::Data;
@@ -127,6 +128,7 @@ sub start_sites
 		'ordered and forced' => ordered($settings, $Kvd::Paths::FORCED),
 	);
 	$_->wait_ready for map { $_->nodes } values %sites;
+	Kvd::Shards::know_slots($sites{hashed}->nodes);
 	grant_lease($_->settle) for values %sites;
 	set_limits(\%sites);
 	stop_follower($sites{'cluster without a follower'});
