@@ -18,7 +18,5 @@ void slots_note_read(void);
 /* A backend has the mapper ask all nodes. Returns a number, never 0, for the next function. */
 uint64_t slots_ask_nodes(void);
 bool slots_nodes_were_asked(uint64_t question);
-/* The mapper does that, if a backend waits for it. */
-void slots_answer_backends(void);
 
 #endif

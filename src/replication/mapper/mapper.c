@@ -13,7 +13,6 @@
 #include "common/elog.h"
 #include "ipc/procslot.h"
 #include "port/proc.h"
-#include "replication/slots_read.h"
 #include "shard/clean_up.h"
 #include "storage/shard.h"
 #include "storage/joined.h"

@@ -14,6 +14,10 @@
 
 #define MAPPER_TIMEOUT_MS 5000
 
+/* ---- slots_survey.c: ask all nodes, if a backend waits for that */
+
+void slots_answer_backends(void);
+
 /* ---- map_call.c: SHARD_MAP with this action, as link_request() */
 #define MAP_CALL_HEAD 8 /* action, flags, two times 0, u32 deadline */
 KV_CHECK Status map_call(ShardLink *l, Slice addresses, ProtoMapAction action, Slice payload, Slice *answer);
