@@ -9,14 +9,16 @@ uint64_t
 page_go_to(TreePage *p, uint32_t index)
 {
 	uint64_t weight = 0;
+	size_t offset = 0;
 
-	p->offset = 0;
-	for (p->index = 0; p->index < index; p->index++) {
+	for (uint32_t i = 0; i < index; i++) {
 		TreeItem item;
 
-		p->offset = page_item(p, p->offset, &item);
+		offset = page_item(p, offset, &item);
 		weight += item.weight;
 	}
+	p->index = index;
+	p->offset = offset;
 	return weight;
 }
 
@@ -125,31 +127,51 @@ page_is_too_small(const TreePage *p, int height)
 
 /* ---- the encoded form */
 
+/* Like get_varint(), but quicker for one byte. `at` may be NULL. */
+static inline const uint8_t *
+take_number(const uint8_t *at, const uint8_t *end, uint64_t *n)
+{
+	if (at == NULL)
+		return NULL;
+	if (__builtin_expect(at == end || *at >= 0x80, 0))
+		return get_varint(at, end, n);
+	*n = *at;
+	return at + 1;
+}
+
+/* NULL: the string does not end before `end`. */
+static inline const uint8_t *
+pass_string(const uint8_t *at, const uint8_t *end)
+{
+	uint64_t len = 0;
+
+	at = take_number(at, end, &len);
+	return at != NULL && len <= (uint64_t) (end - at) ? at + len : NULL;
+}
+
 Status
 page_decode(Reader *r, TreePage *p, int *height, uint64_t *weight)
 {
-	uint64_t items;
-	const uint8_t *first;
+	const uint8_t *at, *end = r->end;
+	uint64_t items, sum = 0;
 
 	*height = read_u8(r);
 	*weight = 0;
 	items = read_varint(r);
-	first = r->p;
-	if (*height >= TREE_LEVELS_MAX - 1 || items > reader_left(r) || (*height > 0 && items < 2))
+	at = r->p;
+	if (!reader_ok(r) || *height >= TREE_LEVELS_MAX - 1 || items > reader_left(r) ||
+		(*height > 0 && items < 2))
 		return parts_damaged("a page");
 	for (uint64_t i = 0; i < items; i++) {
-		uint64_t one;
+		uint64_t one = 0;
 
-		reader_take(r, (size_t) read_varint(r));
-		reader_take(r, (size_t) read_varint(r));
-		one = read_varint(r);
-		if (one >= UINT64_MAX - *weight)
+		at = take_number(pass_string(pass_string(at, end), end), end, &one);
+		if (at == NULL || one >= UINT64_MAX - sum)
 			return parts_damaged("a page");
-		*weight += one;
+		sum += one;
 	}
-	if (!reader_ok(r))
-		return parts_damaged("a page");
-	return set_items(p, slice_of(first, (size_t) (r->p - first)), (uint32_t) items);
+	*weight = sum;
+	return set_items(p, read_bytes(r, (size_t) (at - r->p)), (uint32_t) items);
 }
 
 Status

@@ -11,9 +11,16 @@
 static inline const uint8_t *
 page_varint(const uint8_t *at, uint64_t *n)
 {
-	*n = *at & 0x7f;
+	uint64_t value = *at;
+
+	if (__builtin_expect(value < 0x80, 1)) {
+		*n = value;
+		return at + 1;
+	}
+	value &= 0x7f;
 	for (int shift = 7; *at++ >= 0x80; shift += 7)
-		*n |= (uint64_t) (*at & 0x7f) << shift;
+		value |= (uint64_t) (*at & 0x7f) << shift;
+	*n = value;
 	return at;
 }
 

@@ -228,12 +228,15 @@ Status
 tree_next(TreeCursor *c)
 {
 	TreePage *leaf = &c->path[0];
+	uint64_t weight;
 
 	KV_ASSERT(c->valid);
-	leaf->offset = page_item(leaf, leaf->offset, &c->item);
-	leaf->index++;
-	c->position += c->item.weight;
-	return arrive(c);
+	leaf->offset = (size_t) (page_varint(c->item.value.data + c->item.value.len, &weight) - leaf->bytes.data);
+	c->position += weight;
+	if (++leaf->index == leaf->items)
+		return arrive(c);
+	page_item(leaf, leaf->offset, &c->item);
+	return ST_OK;
 }
 
 Status

@@ -110,12 +110,12 @@ suits_parent(const TreePage *page, const TreePage *parent)
 
 /* Write the pages of the path, from the changed leaf up. */
 static Status
-write_path(TreeCursor *c, TreePage *spare, bool shrunk)
+write_path(TreeCursor *c, TreePage *spare, bool shrunk, bool keeps_weight)
 {
 	Tree *t = c->tree;
 
 	for (int h = 0; h < t->height; h++) {
-		if (!shrunk && suits_parent(&c->path[h], &c->path[h + 1]))
+		if (keeps_weight && !shrunk && suits_parent(&c->path[h], &c->path[h + 1]))
 			return page_write(t, &c->path[h], h);
 		KV_TRY(write_level(c, h, spare, &shrunk));
 	}
@@ -129,6 +129,7 @@ change(TreeCursor *c, uint32_t old, const TreeItem *items, int n)
 	Tree *t = c->tree;
 	TreePage *leaf = &c->path[0], spare = { 0 };
 	size_t offset = leaf->offset;
+	uint64_t weight_before = t->weight;
 	Status st;
 
 	for (uint32_t i = 0; i < old; i++) {
@@ -142,7 +143,7 @@ change(TreeCursor *c, uint32_t old, const TreeItem *items, int n)
 	c->valid = false;
 	st = page_splice(leaf, old, items, n);
 	if (st == ST_OK)
-		st = write_path(c, &spare, (uint32_t) n < old);
+		st = write_path(c, &spare, (uint32_t) n < old, t->weight == weight_before);
 	buf_free(&spare.bytes);
 	return st;
 }

@@ -26,7 +26,7 @@ item_of(ZsetEntry e, uint8_t room[KEY_MAX])
 					   .weight = 1 };
 }
 
-static Status
+static inline Status
 split_key(Slice key, double *score, Slice *name)
 {
 	uint64_t bits = key.len > SCORE_SIZE ? part_number_of(key.data) : 0;

@@ -21,13 +21,19 @@
 #define NUMBER_MAX 24 /* a type, a number of 64 bits, CR LF */
 
 /* Write `type`, n and CR LF at p. Returns the number of bytes. */
-static size_t
+static inline size_t
 put_number(uint8_t *p, char type, int64_t n)
 {
 	size_t at = 0;
 
 	p[at++] = (uint8_t) type;
-	at += integer_format(n, (char *) p + at);
+	if (n < 0 || n > 99) {
+		at += integer_format(n, (char *) p + at);
+	} else { /* as most lengths are */
+		p[at] = (uint8_t) ('0' + n / 10);
+		at += n > 9;
+		p[at++] = (uint8_t) ('0' + n % 10);
+	}
 	p[at++] = '\r';
 	p[at++] = '\n';
 	return at;
@@ -72,7 +78,7 @@ check_large(RespClient *k, size_t more)
 					   TXN_ANSWERS_MAX);
 }
 
-static Status
+static inline Status
 string(RespClient *k, char type, Slice prefix, Slice s)
 {
 	Buf *out = &k->client.out;

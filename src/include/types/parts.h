@@ -12,6 +12,7 @@
 
 #include "common/arena.h"
 #include "common/bytes.h"
+#include "common/coding.h"
 #include "common/prng.h"
 
 /* The byte before a part's name. On disk: never renumber. */
@@ -98,19 +99,14 @@ KV_CHECK Status parts_damaged(const char *what);
 static inline Slice
 part_number(uint64_t n, uint8_t room[PART_NUMBER_SIZE])
 {
-	for (int i = 0; i < PART_NUMBER_SIZE; i++)
-		room[i] = (uint8_t) (n >> (56 - 8 * i));
+	put_u64(room, __builtin_bswap64(n));
 	return slice_of(room, PART_NUMBER_SIZE);
 }
 
 static inline uint64_t
 part_number_of(const uint8_t *name)
 {
-	uint64_t n = 0;
-
-	for (int i = 0; i < PART_NUMBER_SIZE; i++)
-		n = n << 8 | name[i];
-	return n;
+	return __builtin_bswap64(get_u64(name));
 }
 
 /* A short name is 00 and a field of up to 64 bytes. Of a longer field it is 01, its first 32 bytes and its SHA-256. */
