@@ -125,6 +125,7 @@ typedef struct RespClient {
 		script_shard; /* a script that names no key has begun with a key of this other shard; 0: not so */
 	bool mutes;       /* the answer that is due is not wanted: CLIENT REPLY */
 	bool cut_off;     /* it gets no further answer: resp_outage.h */
+	bool has_written; /* it has sent a write that is no mere message: resp_outage.h */
 	bool needs_proof; /* of `node`, before any other command: the port is closed to Redis clients */
 	NodeLogin node;   /* which proves itself, and says for whom they are */
 	Buf for_shards;   /* requests that the other shards get after the commit: resp_shards.h */

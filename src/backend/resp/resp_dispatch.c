@@ -333,6 +333,8 @@ dispatch(RespClient *k)
 	}
 	k->may_be_slow = (r.command->flags & (RESP_FAST | RESP_WRITE)) == 0;
 	k->client.is_quick &= !k->may_be_slow;
+	k->has_written |= (r.command->flags & (RESP_WRITE | RESP_ATOMIC | RESP_ADMIN)) != 0 &&
+					  (r.command->flags & RESP_PUBSUB) == 0;
 	refusal = resp_admit(k, &r);
 	resp_attempt_begin(&a);
 	st = attempt(k, &r, refusal);

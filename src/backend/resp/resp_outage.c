@@ -96,12 +96,17 @@ is_program(void)
 		   is_noted(SIGN_OF_PROGRAM, identity()->user) || is_noted(SIGN_OF_PROGRAM, ANY_USER);
 }
 
-/* May this request, or a later one of its pipeline, have taken effect? A library would send it a second time. */
+/*
+ * May this request, or a later one of its pipeline, have changed data? A library would send it a second time. A
+ * message may be repeated, because publishers such as socket.io exit after an error.
+ */
 static bool
 may_have_written(const RespClient *k, Status st)
 {
 	const Router *r = &k->router;
 
+	if (!k->has_written)
+		return false;
 	if (st == ST_OUTCOME_UNKNOWN || k->request_at < r->lost_until || k->client.held.items.len > 0)
 		return true;
 	return st != ST_NOT_LEADER && route_gathers(r) && r->writes;
