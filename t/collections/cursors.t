@@ -30,7 +30,7 @@ sub scan
 	my ($cursor, $pages, %seen) = (0, 0);
 	do {
 		($cursor, my $page) = @{ $r->call($scan, 'live', $cursor, 'COUNT', $count) };
-		die "the cursor $cursor does not fit into a double\n" if $cursor >= 2**53;
+		die "the cursor $cursor does not fit into an int\n" if $cursor >= 2**31;
 		$seen{$_} = 1 for grep {/\Am/} @$page;
 		$between->(++$pages);
 	} until $cursor == 0 || $pages == 100;

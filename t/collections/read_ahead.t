@@ -27,7 +27,7 @@ my ($ahead, $plain) = my @clients = map { Kvd::Redis->new($_->port) } @nodes;
 sub agree
 {
 	my ($what, @requests) = @_;
-	my ($got, $wanted) = map { [ map {s/\$16\r\n\d{16}\r\n/cursor/gr} $_->ask(@requests) ] } @clients;
+	my ($got, $wanted) = map { [ map {s/\*2\r\n\$\d+\r\n[1-9]\d*\r\n(?=\*)/cursor/gr} $_->ask(@requests) ] } @clients;
 	my ($wrong) = grep { $got->[$_] ne $wanted->[$_] || $got->[$_] =~ /^-/m } 0 .. $#requests;
 	return ok(!defined $wrong, $what) || diag shown(substr "@{ $requests[$wrong] }[0, -1]: $got->[$wrong]", 0, 300);
 }

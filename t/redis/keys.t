@@ -33,7 +33,7 @@ sub scan
 		my $page = value_of(($others[ $pages++ % 3 ]->ask([ 'SCAN', $cursor, @options ]))[0]);
 		$cursor = $page->[0];
 		$count{$_}++ for @{ $page->[1] };
-		die "cursor $cursor is no number below 2^53\n" if $cursor !~ /\A\d+\z/ || $cursor >= 2**53;
+		die "cursor $cursor is no number below 2^31\n" if $cursor !~ /\A\d+\z/ || $cursor >= 2**31;
 		die "SCAN does not end\n" if $pages > 5000;
 		$next->($pages) if $next;
 	} while ($cursor ne '0');

@@ -70,6 +70,7 @@ sub scan
 		my $answer = $clients->[ $page % @$clients ]->call('SCAN', $cursor, @options);
 		return [$answer] if !ref $answer;
 		push @keys, @{ $answer->[1] };
+		die "the cursor $answer->[0] does not fit into an int\n" if $answer->[0] >= 2**31;
 		return [ sort @keys ] if ($cursor = $answer->[0]) == 0;
 	}
 	return ['the scan does not end'];

@@ -19,7 +19,7 @@
 #define WORDS (RESP_CURSOR_KEY_MAX / 8)
 #define WAYS 16 /* slots in a set */
 #define SETS (RESP_CURSORS / WAYS)
-#define NUMBER_MASK ((UINT64_C(1) << RESP_CURSOR_BITS) - 1)
+#define SHORT_MASK ((UINT64_C(1) << RESP_CURSOR_SHORT_BITS) - 1)
 
 /* The backend that ends a page writes all fields. One that reads the position clears `awaited`. */
 typedef struct CursorSlot {
@@ -92,7 +92,7 @@ slot_to_take(uint64_t number, uint64_t owner_hash)
 			return s;
 		for (int i = 0; i < WAYS && awaited != 0; i++)
 			weight += load(&set[i].awaited) == awaited;
-		rank = weight << RESP_CURSOR_BITS | ((number - load(&s->number)) & NUMBER_MASK);
+		rank = weight << RESP_CURSOR_SHORT_BITS | ((number - load(&s->number)) & SHORT_MASK);
 		if (rank > best_rank) {
 			best_rank = rank;
 			best = s;
@@ -101,8 +101,33 @@ slot_to_take(uint64_t number, uint64_t owner_hash)
 	return best;
 }
 
+/* NULL: no slot has this number. */
+static CursorSlot *
+slot_of(uint64_t number)
+{
+	CursorSlot *set = shared->set[number % SETS];
+
+	for (CursorSlot *s = set; s < set + WAYS; s++)
+		if (load(&s->number) == number)
+			return s;
+	return NULL;
+}
+
+/* The numbers wrap around, and a slow scan may still have one of the last round. */
+static uint64_t
+unused_number(bool is_short)
+{
+	for (;;) {
+		uint64_t next = atomic_fetch_add(&shared->next, 1);
+		uint64_t number = is_short ? next & SHORT_MASK : RESP_CURSOR_LEAST + next % RESP_CURSOR_LEAST;
+
+		if (number != 0 && slot_of(number) == NULL)
+			return number;
+	}
+}
+
 uint64_t
-resp_cursor_put(const char *owner, Slice key)
+resp_cursor_put(const char *owner, Slice key, bool is_short)
 {
 	uint64_t words[1 + WORDS] = { key.len }, owner_hash = hash64(owner, strlen(owner), 0) | 1, number;
 	CursorSlot *slot;
@@ -110,9 +135,7 @@ resp_cursor_put(const char *owner, Slice key)
 	KV_ASSERT(key.len <= RESP_CURSOR_KEY_MAX);
 	if (key.len > 0)
 		memcpy(words + 1, key.data, key.len);
-	do
-		number = atomic_fetch_add(&shared->next, 1) & NUMBER_MASK;
-	while (number == 0);
+	number = unused_number(is_short);
 	slot = slot_to_take(number, owner_hash);
 	store(&slot->awaited, owner_hash);
 	store(&slot->number, number);
@@ -126,11 +149,12 @@ resp_cursor_put(const char *owner, Slice key)
 Status
 resp_cursor_get(const char *owner, uint64_t number, Buf *key, bool *known)
 {
-	CursorSlot *slot = shared->set[number % SETS];
+	CursorSlot *slot = slot_of(number);
 	uint64_t words[1 + WORDS];
 
-	for (int i = 1; i < WAYS && load(&slot->number) != number; i++)
-		slot++;
+	*known = false;
+	if (slot == NULL)
+		return ST_OK;
 	words[0] = load(&slot->len);
 	for (size_t i = 0; i < WORDS; i++)
 		words[1 + i] = load(&slot->key[i]);

@@ -14,11 +14,15 @@
 #define RESP_CURSORS 16384
 /* Longest position. */
 #define RESP_CURSOR_KEY_MAX 112
-/* Some clients read cursors as floating point, which leaves 53 bits. The id of a shard takes the other 13. */
-#define RESP_CURSOR_BITS 40
+/*
+ * Programs read cursors into an int, so numbers stay below 2^31. They begin at RESP_CURSOR_LEAST. A short one has
+ * RESP_CURSOR_SHORT_BITS instead, which leaves room for the id of its shard below RESP_CURSOR_LEAST.
+ */
+#define RESP_CURSOR_LEAST (UINT64_C(1) << 30)
+#define RESP_CURSOR_SHORT_BITS 24
 
 /* Keep a position, at most RESP_CURSOR_KEY_MAX bytes. Returns its number, never 0. */
-uint64_t resp_cursor_put(const char *owner, Slice key);
+uint64_t resp_cursor_put(const char *owner, Slice key, bool is_short);
 /* Replace *key by the position with this number. *known false: this owner has none. OUT_OF_MEMORY. */
 KV_CHECK Status resp_cursor_get(const char *owner, uint64_t number, Buf *key, bool *known);
 

@@ -18,7 +18,27 @@
 #include "resp_options.h"
 #include "resp_span_state.h"
 
-#define POSITIONS (UINT64_C(1) << RESP_CURSOR_BITS)
+/*
+ * A cursor is short if shard and position fit, and else wide. Nodes below feature level 6 know only the wide form, so a
+ * scan that has met one of them keeps it. RespSpan.cursor is always wide.
+ */
+#define POSITIONS (UINT64_C(1) << 40)
+#define SHORT_POSITIONS (UINT64_C(1) << RESP_CURSOR_SHORT_BITS)
+
+static uint64_t
+widened(uint64_t cursor)
+{
+	return cursor < RESP_CURSOR_LEAST ? cursor / SHORT_POSITIONS * POSITIONS + cursor % SHORT_POSITIONS
+									  : cursor;
+}
+
+static uint64_t
+shortened(uint64_t wide)
+{
+	uint64_t cursor = wide / POSITIONS * SHORT_POSITIONS + wide % POSITIONS;
+
+	return widened(cursor) == wide ? cursor : wide;
+}
 
 bool
 span_continues_scan(const RespRequest *r)
@@ -26,8 +46,8 @@ span_continues_scan(const RespRequest *r)
 	uint64_t cursor;
 
 	return (r->command->flags & RESP_PAGES) != 0 && resp_scan_cursor(r->arg[1], &cursor) == ST_OK &&
-		   cursor / POSITIONS <= SHARD_ID_MAX &&
-		   shard_map_shard(shards_map(), (uint16_t) (cursor / POSITIONS)) != NULL;
+		   widened(cursor) / POSITIONS <= SHARD_ID_MAX &&
+		   shard_map_shard(shards_map(), (uint16_t) (widened(cursor) / POSITIONS)) != NULL;
 }
 
 static Status
@@ -36,6 +56,7 @@ begin(RespClient *k, const RespRequest *r)
 	RespSpan *s = k->span;
 
 	KV_TRY(resp_scan_cursor(r->arg[1], &s->cursor));
+	s->cursor = widened(s->cursor);
 	KV_TRY(resp_part_bounds(r, &s->bounds));
 	return buf_set(&s->place, slice_buf(&s->bounds.start));
 }
@@ -111,11 +132,12 @@ static Status
 answer(RespClient *k, const RespRequest *r)
 {
 	const RespSpan *s = k->span;
+	uint64_t given;
 
-	(void) r;
+	KV_TRY(resp_scan_cursor(r->arg[1], &given));
 	KV_TRY(span_check_memory(s->elements.len));
 	KV_TRY(resp_array(k, 2));
-	KV_TRY(put_number(&k->client.out, s->cursor));
+	KV_TRY(put_number(&k->client.out, given >= POSITIONS ? s->cursor : shortened(s->cursor)));
 	KV_TRY(resp_array(k, (size_t) s->count));
 	return buf_append_slice(&k->client.out, slice_buf(&s->elements));
 }

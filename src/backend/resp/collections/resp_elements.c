@@ -78,11 +78,22 @@ resp_remove_fields(RespClient *k, const RespRequest *r, CollectionType type, Cau
 typedef struct Cursor {
 	uint64_t left; /* slots */
 	uint64_t restarts;
+	bool wide; /* the form of its number */
 } Cursor;
 
 /*
- * Its number has 53 bits, since some clients read it as floating point. From the top: a 1, the restarts, the width of
- * `left`, as much of the generation as has room, and `left`. An older release takes that for a scan from the start.
+ * Programs read cursors into an int, so the number has 31 bits: the restarts, and the sum of `left` and the generation
+ * modulo SHORT_MODULUS. In another generation, that sum almost always gives a slot that does not exist.
+ */
+#define SHORT_BITS 28
+#define SHORT_MODULUS ((UINT64_C(1) << SHORT_BITS) - 1)
+#define SHORT_LEFT_MAX (UINT64_C(1) << 20)
+/* A cursor that is at most so far beyond twice the count is taken for one of a collection that has shrunk. */
+#define SHRUNK_SLOTS 1024
+/*
+ * A scan of more slots has wide numbers, and so has one that has met a node below feature level 6. They have 53 bits,
+ * since some clients read them as floating point. From the top: a 1, the restarts, the width of `left`, as much of the
+ * generation as has room, and `left`.
  */
 #define CURSOR_MARK (UINT64_C(1) << 52)
 #define RESTARTS_SHIFT 49
@@ -105,20 +116,36 @@ cursor_number(const Collection *c, Cursor at)
 
 	if (at.left == 0)
 		return 0;
+	if (!at.wide && at.left <= SHORT_LEFT_MAX)
+		return at.restarts << SHORT_BITS |
+			   (1 + (c->parts->generation % SHORT_MODULUS + at.left) % SHORT_MODULUS);
 	while (width < WIDTH_MAX && at.left > left_mask(width))
 		width++;
 	return CURSOR_MARK | at.restarts << RESTARTS_SHIFT | width << WIDTH_SHIFT | (tag & ~left_mask(width)) |
 		   at.left;
 }
 
+/* False: the number is not of this generation. */
+static bool
+decode_cursor(const Collection *c, uint64_t number, Cursor *at)
+{
+	at->wide = number >= CURSOR_MARK;
+	at->restarts = number >> (at->wide ? RESTARTS_SHIFT : SHORT_BITS) & RESTARTS_MAX;
+	if (at->wide)
+		at->left = number & left_mask(number >> WIDTH_SHIFT & WIDTH_MAX);
+	else
+		at->left = ((number & SHORT_MODULUS) + SHORT_MODULUS - 1 - c->parts->generation % SHORT_MODULUS) %
+				   SHORT_MODULUS;
+	return cursor_number(c, *at) == number && (at->wide || at->left <= 2 * c->count + SHRUNK_SLOTS);
+}
+
 static Cursor
 cursor_of(const Collection *c, uint64_t number)
 {
-	Cursor at = { number & left_mask(number >> WIDTH_SHIFT & WIDTH_MAX),
-				  number >> RESTARTS_SHIFT & RESTARTS_MAX };
+	Cursor at = { 0 };
 
-	if (cursor_number(c, at) != number)
-		return (Cursor){ c->count, at.restarts < RESTARTS_MAX ? at.restarts + 1 : RESTARTS_MAX };
+	if (number != 0 && !decode_cursor(c, number, &at))
+		return (Cursor){ c->count, min_u64(at.restarts + 1, RESTARTS_MAX), at.wide };
 	if (at.left == 0 || at.left > c->count)
 		at.left = c->count;
 	return at;

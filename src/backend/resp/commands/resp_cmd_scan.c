@@ -243,11 +243,11 @@ static Status
 answer_page(RespClient *k, const Walk *w, size_t at)
 {
 	size_t head = k->client.out.len;
+	uint64_t number =
+		w->next.len > 0 ? resp_cursor_put(identity()->user, slice_buf(&w->next), k->is_part) : 0;
 	char cursor[24];
 
-	snprintf(
-		cursor, sizeof cursor, "%llu",
-		(unsigned long long) (w->next.len > 0 ? resp_cursor_put(identity()->user, slice_buf(&w->next)) : 0));
+	snprintf(cursor, sizeof cursor, "%llu", (unsigned long long) number);
 	KV_TRY(resp_array(k, k->is_part ? 3 : 2));
 	KV_TRY(resp_text(k, cursor));
 	KV_TRY(resp_array(k, (size_t) w->found));

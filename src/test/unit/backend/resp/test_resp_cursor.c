@@ -51,8 +51,8 @@ the_last_ones_are_known(void **state)
 	start();
 	for (size_t i = 0; i < n; i++) {
 		snprintf(key, sizeof key, "%0*zu", (int) (i % sizeof key), i);
-		number[i] = resp_cursor_put("app", slice_str(key));
-		assert_in_range(number[i], 1, (UINT64_C(1) << 53) - 1);
+		number[i] = resp_cursor_put("app", slice_str(key), false);
+		assert_in_range(number[i], 1, (UINT64_C(1) << 31) - 1);
 		assert_true(is_known(number[i], slice_str(key)));
 	}
 	for (size_t i = 0; i < n; i++) {
@@ -69,13 +69,13 @@ an_awaited_position_stays(void **state)
 
 	(void) state;
 	start();
-	slow = resp_cursor_put("app", slice_str("slow"));
+	slow = resp_cursor_put("app", slice_str("slow"), false);
 	for (int i = 0; i < 3 * RESP_CURSORS; i++)
-		assert_true(is_known(resp_cursor_put("app", slice_str("fast")), slice_str("fast")));
+		assert_true(is_known(resp_cursor_put("app", slice_str("fast"), false), slice_str("fast")));
 	for (int i = 0; i < 3 * RESP_CURSORS; i++)
-		(void) resp_cursor_put("other", slice_str("abandoned"));
+		(void) resp_cursor_put("other", slice_str("abandoned"), false);
 	for (int i = 0; i < 3 * RESP_CURSORS; i++)
-		assert_true(is_known(resp_cursor_put("app", slice_str("fast")), slice_str("fast")));
+		assert_true(is_known(resp_cursor_put("app", slice_str("fast"), false), slice_str("fast")));
 	assert_true(is_known(slow, slice_str("slow")));
 }
 
@@ -88,9 +88,9 @@ any_bytes(void **state)
 
 	(void) state;
 	start();
-	empty = resp_cursor_put("app", slice_of(NULL, 0));
-	some = resp_cursor_put("app", slice_of(key, 2));
-	all = resp_cursor_put("app", slice_of(key, sizeof key));
+	empty = resp_cursor_put("app", slice_of(NULL, 0), false);
+	some = resp_cursor_put("app", slice_of(key, 2), false);
+	all = resp_cursor_put("app", slice_of(key, sizeof key), false);
 	assert_true(is_known(empty, slice_of(NULL, 0)));
 	assert_true(is_known(some, slice_of(key, 2)));
 	assert_true(is_known(all, slice_of(key, sizeof key)));
@@ -103,9 +103,9 @@ after_a_restart_none_is_known(void **state)
 
 	(void) state;
 	start();
-	old = resp_cursor_put("app", slice_str("a"));
+	old = resp_cursor_put("app", slice_str("a"), false);
 	start();
-	assert_true(resp_cursor_put("app", slice_str("b")) != old);
+	assert_true(resp_cursor_put("app", slice_str("b"), false) != old);
 	assert_false(is_known(old, slice_str("a")));
 	for (uint64_t n = 0; n < 3 * RESP_CURSORS; n++)
 		if (is_known(n, slice_str("b")))
