@@ -27,3 +27,14 @@ stop_point_wait(const char *name)
 	while (fs_is_file(held))
 		child_poll(NULL, NULL, 0, LOOK_MS);
 }
+
+bool
+stop_point_skips(const char *name)
+{
+	char path[PATH_BYTES];
+
+	if (stop_point_dir == NULL)
+		return false;
+	(void) snprintf(path, sizeof path, "%s/%s.any", stop_point_dir, name);
+	return fs_is_file(path);
+}

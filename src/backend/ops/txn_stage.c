@@ -13,6 +13,7 @@
 #include "backend/work.h"
 #include "common/config.h"
 #include "port/clock.h"
+#include "storage/trash.h"
 #include "txn_parts.h"
 #include "types/collection.h"
 
@@ -41,9 +42,8 @@ typedef struct Stage {
 	Buf left;  /* the first one of the record after that */
 	uint32_t batched;
 	bool has_lease;
-	uint64_t added,
-		replaced; /* bytes of the parts that are staged, and of those in the base that they replace */
-	bool was_in_place;
+	uint64_t added; /* what the staged parts count in a size limit */
+	Trash trash;    /* of the staged generations. It is left out of them */
 } Stage;
 
 /* What a part counts in a size limit. */
@@ -178,8 +178,6 @@ walk_base(Stage *s, BaseVisit visit, bool *stop)
 
 		if (key_table_find(&s->generation->parts, name) == NULL)
 			st = visit(s, name, e.value, stop);
-		else if (s->was_in_place)
-			s->replaced += counted(s, name.len, e.value.len);
 	}
 	if (scan != NULL && (st == ST_OK || st == ST_BUSY))
 		st = buf_set_next(&s->from, kvstore_scan_last(scan));
@@ -263,7 +261,7 @@ try_record(Stage *s, bool *fits)
 
 /*
  * Each record renews the lease, on condition that it is still there. That operation also carries the shard's check.
- * Size limits do not count these records, so the lease tells them how much the transaction's record will add.
+ * Size limits do not count these records, so the lease tells them how large the generation is.
  */
 static Status
 write_batch(Stage *s)
@@ -275,7 +273,7 @@ write_batch(Stage *s)
 	Op op;
 
 	KV_TRY(make_lease_op(s->generation, OP_PUT, &s->key, &op));
-	put_u64(growth, s->added > s->replaced ? s->added - s->replaced : 0);
+	put_u64(growth, s->added);
 	if (size_limits_exist())
 		op.value = slice_of(growth, sizeof growth);
 	op.condition = s->has_lease ? COND_PRESENT : COND_NONE;
@@ -309,10 +307,19 @@ has_room_for(const Stage *s, size_t bytes)
 
 /* TxnOpVisit */
 static Status
+note_own_trash(void *trash, Op *op)
+{
+	return trash_note(trash, op->key, op->value);
+}
+
+/* TxnOpVisit */
+static Status
 stage_own(void *arg, Op *op)
 {
 	Stage *s = arg;
 
+	if (trash_has(&s->trash, op->key))
+		return ST_OK;
 	if (!has_room_for(s, op_encoded_size(op)))
 		KV_TRY(write_batch(s));
 	s->batched++;
@@ -327,9 +334,12 @@ stage_from_base(Stage *s, Slice kind_and_name, Slice value, bool *stop)
 	Op op;
 
 	KV_TRY(make_op(s->generation->prefix, kind_and_name, &value, &s->key, &op));
+	KV_TRY(trash_note(&s->trash, op.key, value));
+	if (trash_has(&s->trash, op.key))
+		return ST_OK;
 	*stop = !has_room_for(s, op_encoded_size(&op));
 	s->batched += !*stop;
-	s->added += s->was_in_place ? 0 : counted(s, kind_and_name.len, value.len);
+	s->added += counted(s, kind_and_name.len, value.len);
 	return op_encode(*stop ? &s->left : &s->batch, &op);
 }
 
@@ -374,12 +384,12 @@ stage_generation(Stage *s)
 	const TxnKey *head = txn_key_at(s->txn, g->head);
 
 	KV_TRY(rights_key(head->key, RIGHTS_OF_KEYS));
-	s->was_in_place = is_in_place(g);
-	s->added = s->replaced = 0;
-	if (s->was_in_place)
+	s->added = 0;
+	if (is_in_place(g))
 		KV_TRY(leave_place(s, head));
 	s->has_lease = false;
 	count_staged_build();
+	KV_TRY(each_own_part(g, &s->txn->part_key, note_own_trash, &s->trash));
 	KV_TRY(each_own_part(g, &s->txn->part_key, stage_own, s));
 	if (g->base.len > 0)
 		KV_TRY(stage_base(s));
@@ -545,6 +555,7 @@ free_stage(Stage *s)
 	buf_free(&s->end);
 	buf_free(&s->batch);
 	buf_free(&s->left);
+	trash_free(&s->trash);
 }
 
 Status

@@ -7,12 +7,15 @@
 #ifndef IPC_STOP_POINT_H
 #define IPC_STOP_POINT_H
 
+#include <stdbool.h>
 #include <stddef.h>
 
 /* The postmaster sets it before it forks. NULL: no process stops. */
 extern const char *stop_point_dir;
 
 void stop_point_wait(const char *name);
+/* For work that is left out while its process continues: does the file NAME.any exist? */
+bool stop_point_skips(const char *name);
 
 static inline void
 stop_point(const char *name)

@@ -10,7 +10,6 @@
 #include "limit_internal.h"
 #include "port/clock.h"
 #include "storage/op_effect.h"
-#include "storage/prefetch.h"
 
 /* While its size is unknown or estimated, a limit takes this part of its share more. See room_of(). */
 #define UNMEASURED_PART 32
@@ -23,18 +22,15 @@
 #define TIGHT_BYTES (UINT64_C(4) << 20)
 #define NAP_US 200
 #define NAP_MAX_US 10000
-#define RENEW_OPS 1024
 
 /* What a record does to one limit. */
 typedef struct Demand {
 	const Submission *record;
 	const SizeLimits *table;
 	const SizeLimit *limit;
-	uint64_t bytes;  /* it adds at most so many */
-	int64_t growth;  /* it adds so many to what is applied */
-	uint64_t gross;  /* ... and so many if nothing that it removes makes room */
-	bool alone;      /* it is one group, and changes one key or collection */
-	bool creates;    /* it writes a key that is absent */
+	uint64_t bytes; /* it adds at most so many */
+	Growth growth;
+	bool has_growth; /* it has been found in this try */
 	uint64_t ticket; /* `admitted` when the writer came */
 } Demand;
 
@@ -122,48 +118,6 @@ size_at_most(const Room *r)
 
 /* ---- what a record adds */
 
-static uint64_t
-size_after(const Op *op)
-{
-	if (op->kind == OP_INCR)
-		return limit_size_of(op->key, INTEGER_TEXT_MAX);
-	return op->kind == OP_PUT ? limit_size_of(op->key, op->value.len) : 0;
-}
-
-/* The guard of a staged build (backend/ops/txn_stage.c). Each staged record puts it, and the last record deletes it. */
-static bool
-is_guard(const Op *op, OpKind kind)
-{
-	TwinKey part;
-
-	return op->kind == kind && is_twin_space(op->key.data[0]) && twin_parse(op->key, &part) &&
-		   part.kind == PART_LEASE;
-}
-
-/* Within a read. The value of a guard says how much its build adds. */
-static Status
-add_staged(Snapshot *s, Slice guard, uint64_t *bytes)
-{
-	Entry e;
-	Status st = kvstore_get(s, guard, &e);
-
-	if (st == ST_OK && e.value.len == sizeof *bytes)
-		*bytes += get_u64(e.value.data);
-	return st == ST_NOT_FOUND ? ST_OK : st;
-}
-
-static Status
-read_staged(Slice guard, uint64_t *bytes)
-{
-	Snapshot s;
-	Status st;
-
-	kvstore_begin_read(&s, 0);
-	st = add_staged(&s, guard, bytes);
-	kvstore_end_read();
-	return st;
-}
-
 static Status
 note_use(const SizeLimit *l, const Op *op)
 {
@@ -198,7 +152,7 @@ sum_record(const SizeLimits *t, Slice body, uint64_t *bytes, uint64_t *met)
 		const SizeLimit *l = NULL;
 		Slice head;
 
-		if (is_guard(&op, OP_PUT))
+		if (limit_is_guard(&op, OP_PUT))
 			break;
 		if (op.kind == OP_DELETE_RANGE)
 			*met = UINT64_MAX;
@@ -207,101 +161,10 @@ sum_record(const SizeLimits *t, Slice body, uint64_t *bytes, uint64_t *met)
 		if (st != ST_OK || l == NULL)
 			continue;
 		*met |= UINT64_C(1) << (l->place);
-		bytes[l->place] += size_after(&op);
-		st = is_guard(&op, OP_DELETE) ? read_staged(op.key, &bytes[l->place]) : note_use(l, &op);
+		st = limit_add_at_most(&op, &bytes[l->place]);
+		if (st == ST_OK)
+			st = note_use(l, &op);
 	}
-	buf_free(&scratch);
-	return st;
-}
-
-typedef struct Written {
-	Slice key; /* comes first: common/key_table.h */
-	uint64_t size;
-} Written;
-
-/* A counter that exists may always count. */
-static Status
-add_growth(Demand *d, Snapshot *s, const Op *op, KeyTable *written)
-{
-	size_t known = written->n;
-	Written *w = key_table_entry(written, op->key);
-	Status st = ST_NOT_FOUND;
-	Entry old;
-
-	if (w == NULL)
-		return ST_OUT_OF_MEMORY;
-	if (is_guard(op, OP_DELETE)) {
-		uint64_t staged = 0;
-
-		st = add_staged(s, op->key, &staged);
-		d->growth += (int64_t) staged;
-		d->gross += staged;
-		return st;
-	}
-	if (written->n > known)
-		st = kvstore_peek(s, op->key, &old);
-	if (st != ST_OK && st != ST_NOT_FOUND)
-		return st;
-	if (st == ST_OK)
-		w->size = limit_size_of(op->key, old.value.len);
-	d->creates |= w->size == 0 && op->kind != OP_DELETE && !is_twin_space(op->key.data[0]);
-	if (op->kind == OP_INCR && w->size > 0)
-		return ST_OK;
-	d->growth += (int64_t) size_after(op) - (int64_t) w->size;
-	d->gross += size_after(op) > w->size ? size_after(op) - w->size : 0;
-	w->size = size_after(op);
-	return ST_OK;
-}
-
-/* Starts the disk reads for the keys of the operations that are left. */
-static void
-prefetch_rest(Reader rest, Lsn at)
-{
-	Prefetch p = { 0 };
-	Op op;
-
-	while (reader_left(&rest) > 0 && op_decode(&rest, &op) == ST_OK && prefetch_add(&p, op.key, false))
-		continue;
-	kvstore_prefetch(&p, at);
-}
-
-static Status
-find_growth(Demand *d)
-{
-	Reader r = reader_of(d->record->body.data, d->record->body.len);
-	KeyTable written = { .entry_size = sizeof(Written) };
-	Status st = ST_OK;
-	Buf scratch = { 0 }, first = { 0 };
-	Snapshot s;
-	Op op;
-
-	d->growth = 0;
-	d->gross = 0;
-	d->alone = true;
-	d->creates = false;
-	kvstore_begin_read(&s, 0);
-	s.log_time = kvstore_clock();
-	for (uint32_t n = 1; st == ST_OK && reader_left(&r) > 0 && (st = op_decode(&r, &op)) == ST_OK; n++) {
-		const SizeLimit *l = NULL;
-		Slice head = op.key;
-
-		if (op.kind == OP_PUT || op.kind == OP_DELETE || op.kind == OP_INCR)
-			st = limit_of_key(d->table, op.key, &scratch, &head, &l);
-		if (st == ST_OK && l == d->limit && first.len == 0)
-			st = buf_set(&first, head);
-		if (st == ST_OK && l == d->limit) {
-			d->alone &= slice_eq(head, slice_buf(&first));
-			st = add_growth(d, &s, &op, &written);
-		}
-		d->alone &= n == 1 || (op.flags & OP_GROUPED) != 0;
-		if (st == ST_OK && prefetch_is_due())
-			prefetch_rest(r, s.at);
-		if (n % RENEW_OPS == 0)
-			kvstore_renew_read(&s);
-	}
-	kvstore_end_read();
-	key_table_free(&written);
-	buf_free(&first);
 	buf_free(&scratch);
 	return st;
 }
@@ -325,7 +188,7 @@ refuse(const Demand *d, const Room *r)
 		"adds %lld. Delete keys, or raise the limit with kvctl limit set%s",
 		l->kind == LIMIT_QUOTA ? "quota" : "cache", prefix, l->space - KEYSPACE_USER, why,
 		(unsigned long long) r->used, (unsigned long long) r->share,
-		r->share != l->bytes ? " on this shard" : "", (long long) d->growth,
+		r->share != l->bytes ? " on this shard" : "", (long long) d->growth.net,
 		r->estimated ? ". This size is an estimate while kvd scans the keys, so a later try may succeed"
 					 : "");
 }
@@ -348,7 +211,15 @@ may_use_allowance(const Demand *d)
 {
 	WhenFull rule = d->record->when_full;
 
-	return d->growth <= 0 || rule == FULL_ALLOWS || (rule == FULL_UPDATES && !d->creates);
+	return d->growth.net <= 0 || rule == FULL_ALLOWS || (rule == FULL_UPDATES && !d->growth.creates);
+}
+
+/* Then its growth may be too high to evict by. A writer that keeps no ticket between its tries cannot wait for that. */
+static bool
+may_replace_unapplied(const Demand *d, const Room *r)
+{
+	return r->settled < d->ticket && d->growth.net <= (int64_t) r->share &&
+		   (d->record->ticket != NULL || !d->record->no_sleep);
 }
 
 /* For a record that may not fit. BUSY: ask again. */
@@ -358,11 +229,12 @@ judge_growth(Demand *d, const Room *r, bool divisible)
 	LimitFigures *f = limit_figures(d->limit);
 	uint64_t growth, ceiling = r->ceiling;
 
-	KV_TRY(find_growth(d));
-	if (divisible)
-		d->growth = (int64_t) d->gross;
-	growth = d->growth > 0 ? (uint64_t) d->growth : 0;
-	if (d->gross == 0 || (growth == 0 && d->alone) || fits(d, r, growth) || is_fenced_out(d->record))
+	if (!d->has_growth)
+		KV_TRY(limit_find_growth(d->table, d->limit, d->record->body, divisible, &d->growth));
+	d->has_growth = true;
+	growth = d->growth.net > 0 ? (uint64_t) d->growth.net : 0;
+	if (d->growth.gross == 0 || (growth == 0 && d->growth.alone) || fits(d, r, growth) ||
+		is_fenced_out(d->record))
 		return ST_OK;
 	if (!divisible && may_use_allowance(d)) {
 		ceiling = r->with_allowance;
@@ -370,7 +242,7 @@ judge_growth(Demand *d, const Room *r, bool divisible)
 			return ST_OK;
 	}
 	atomic_store(&f->needed_ms, clock_mono_ms());
-	if (!r->current)
+	if (!r->current || may_replace_unapplied(d, r))
 		return ST_BUSY;
 	if (r->evicts && growth > r->share)
 		return refuse(d, r);
@@ -391,6 +263,7 @@ try_admit(Demand *d, bool divisible)
 	uint64_t bytes = d->bytes > 0 ? d->bytes : 1, step;
 	Room r;
 
+	d->has_growth = false;
 	do {
 		r = room_of(d->limit, d->record->generation);
 		if (d->bytes == 0 || d->record->when_full == FULL_IGNORES)
@@ -471,15 +344,16 @@ admit_staged(const Submission *s, const SizeLimits *t)
 	Room r;
 	Op op;
 
-	if (op_decode(&reader, &op) != ST_OK || !is_guard(&op, OP_PUT) || op.value.len != sizeof d.growth)
+	if (op_decode(&reader, &op) != ST_OK || !limit_is_guard(&op, OP_PUT) ||
+		op.value.len != sizeof d.growth.net)
 		return ST_OK;
 	st = limit_of_key(t, op.key, &scratch, &head, &d.limit);
 	buf_free(&scratch);
 	if (st != ST_OK || d.limit == NULL)
 		return st;
 	r = room_of(d.limit, s->generation);
-	d.growth = (int64_t) get_u64(op.value.data);
-	if ((uint64_t) d.growth <= r.with_allowance + size_at_most(&r) || is_fenced_out(s) || !r.current)
+	d.growth.net = (int64_t) get_u64(op.value.data);
+	if ((uint64_t) d.growth.net <= r.with_allowance + size_at_most(&r) || is_fenced_out(s) || !r.current)
 		return ST_OK;
 	return refuse(&d, &r);
 }

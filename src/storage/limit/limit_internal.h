@@ -8,7 +8,7 @@
 #include "kvstore_internal.h"
 #include "limit_saved.h"
 #include "storage/size_limit.h"
-#include "storage/twin.h"
+#include "storage/trash.h"
 
 #define LIMIT_HEADER_SIZE 12
 #define LIMITS_BYTES_MAX (1 + SIZE_LIMITS_MAX * (LIMIT_HEADER_SIZE + SIZE_LIMIT_PREFIX_MAX))
@@ -90,6 +90,59 @@ KV_CHECK Status limit_of_key(const SizeLimits *t, Slice key, Buf *scratch, Slice
 							 const SizeLimit **out);
 /* What a key or part with such a value counts. */
 uint64_t limit_size_of(Slice key, size_t value_len);
+
+/* ---- limit_parts.c. Within a read. */
+
+/* Parts with a deadline belong to a build that is under way. */
+static inline uint64_t
+limit_size_of_part(const Entry *e)
+{
+	return e->expire_ms == 0 ? limit_size_of(e->key, e->value.len) : 0;
+}
+
+/* The generation that an entry names. 0: it has no parts, or is damaged. */
+KV_CHECK Status limit_generation_of(Entry *e, uint64_t *generation);
+
+/* Set `snapshot`, and any of the next three fields. End with part_sum_free(). */
+typedef struct PartSum {
+	Snapshot *snapshot;
+	/* The sum stops at so many bytes, and renews the read on its way. 0: it fails with BUSY if it takes long. */
+	uint64_t enough;
+	const KeyTable *except; /* these parts do not count */
+	Slice below;            /* nor do those from this key on */
+	uint64_t bytes;
+	Trash trash;
+	Buf from, end;
+} PartSum;
+
+static inline bool
+part_sum_has_enough(const PartSum *sum)
+{
+	return sum->enough != 0 && sum->bytes >= sum->enough;
+}
+
+/* Adds the parts of a key's generation, without its trash. */
+KV_CHECK Status part_sum_add_generation(PartSum *sum, Slice key, uint64_t generation);
+KV_CHECK Status part_sum_add_run(PartSum *sum, Slice prefix, TrashRun run);
+void part_sum_free(PartSum *sum);
+
+/* ---- limit_growth.c. Outside of a read. */
+
+/* What a record adds to one limit, compared with what is applied. */
+typedef struct Growth {
+	int64_t net;    /* it is exact only above 0 */
+	uint64_t gross; /* if nothing that the record removes makes room */
+	bool alone;     /* it is one group, and changes one key or collection */
+	bool creates;   /* it writes a key that is absent */
+} Growth;
+
+/* The guard of a staged build (backend/ops/txn_stage.c). Each staged record puts it, and the last record deletes it. */
+bool limit_is_guard(const Op *op, OpKind kind);
+/* Adds the most that an operation can add to a size. */
+KV_CHECK Status limit_add_at_most(const Op *op, uint64_t *bytes);
+/* divisible: the record has several requests, which make no room for each other (rule Z6). */
+KV_CHECK Status limit_find_growth(const SizeLimits *table, const SizeLimit *l, Slice body, bool divisible,
+								  Growth *out);
 
 /* ---- limit_scope.c */
 
@@ -175,6 +228,7 @@ typedef struct MeterView {
 	const SizeLimits *table;
 	const Ownership *owned; /* NULL: the shard has all keys */
 	Snapshot before, now;
+	Trash trash_before, trash_now; /* as far as the step has needed them */
 	Buf head, scratch;
 } MeterView;
 
@@ -210,7 +264,7 @@ typedef struct Meter {
 	SizeSource source;
 	uint64_t joined;      /* bytes of the limits within this one that have just been removed */
 	int64_t carried;      /* the size, with SIZE_CARRIED */
-	KeyTable generations; /* the bytes of the parts of each */
+	KeyTable generations; /* the bytes of the live parts of each */
 	/* By deadline: the buckets above `passed` count, and those from `horizon` on have no place in `expiring`. */
 	Amount *expiring;
 	uint64_t bucket_ms, passed, horizon, keys_beyond;

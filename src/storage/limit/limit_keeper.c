@@ -165,11 +165,14 @@ static Status
 walk_if_needed(Keeper *k, Meter *m, uint64_t admitted)
 {
 	uint64_t written = admitted - m->settled, since_ms = m->paused_ms;
+	uint64_t missed = atomic_load(&limit_figures(m->limit)->followed) - m->settled;
 	bool hurries = written > m->sum.bytes / 4 || is_urgent(m, since_ms);
 
 	if (!hurries && (written == 0 || !is_near(m, admitted, 3)))
 		return ST_OK;
-	KV_TRY(walk_carrying(k, m, m->sum.bytes + written));
+	/* The log tells what the writes of this step have added. Of earlier ones there is only the upper bound. */
+	KV_TRY(walk_carrying(k, m, m->sum.bytes + (k->at != 0 ? missed : written)));
+	m->fresh = k->at == 0;
 	m->paced_ms = hurries ? 0 : since_ms;
 	m->credit = (int64_t) written * WALK_PACE;
 	return ST_OK;
@@ -341,7 +344,8 @@ keep_cache(Keeper *k, Meter *m)
 	LimitFigures *f = limit_figures(m->limit);
 	uint64_t target = target_of(f, m->scope.share);
 	uint64_t spare = m->paced_ms == 0 ? m->scope.share / SPARE_PART : 0;
-	bool too_large = meter_bytes(m) > target && m->paused_ms == 0 && m->phase != METER_PARTS;
+	bool soon_exact = m->source == SIZE_CARRIED && m->paced_ms == 0 && !m->long_walk;
+	bool too_large = meter_bytes(m) > target && !soon_exact && m->paused_ms == 0 && m->phase != METER_PARTS;
 
 	advance_clock(m);
 	if (too_large)
@@ -570,6 +574,8 @@ take_step(Keeper *k, uint32_t generation)
 	kvstore_begin_read(&k->view.now, 0);
 	st = measure(k);
 	kvstore_end_read();
+	trash_free(&k->view.trash_before);
+	trash_free(&k->view.trash_now);
 	if (st == ST_OK)
 		st = share_memory(k);
 	if (st != ST_OK) {

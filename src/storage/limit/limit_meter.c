@@ -2,7 +2,8 @@
  * limit_meter.c - the size of one limit: a walk over its keys, and the changes since. The reaper runs it.
  *
  * The walk first sums the parts of each generation, and then the keys. A head counts with the parts of the generation
- * that it names. So parts stop counting with their head, long before the sweeper deletes them.
+ * that it names. So parts stop counting with their head, long before the sweeper deletes them. Trimmed elements
+ * stop counting with the trash part that names them (rule Z9).
  * What lies in a damaged block does not count, and is never evicted: applying that deletion would stop the node.
  */
 #include <stdlib.h>
@@ -24,11 +25,14 @@
 typedef struct Changed {
 	Slice key; /* comes first: common/key_table.h */
 	int64_t growth;
+	uint64_t kept;   /* the generation that a head names in both snapshots: carry_new_key() */
+	bool trash_gone; /* it is a trash part that has been deleted */
 } Changed;
 
 typedef struct Generation {
 	Slice prefix; /* comes first: common/key_table.h */
 	uint64_t bytes;
+	int64_t trash_parts;
 } Generation;
 
 void
@@ -103,18 +107,15 @@ Status
 meter_size_of(Meter *m, MeterView *v, Entry *e, uint64_t *bytes)
 {
 	const Generation *g;
-	Head head;
-	Status st;
+	uint64_t generation;
 
 	*bytes = limit_size_of(e->key, e->value.len);
 	if (!e->typed || m->generations.n == 0)
 		return ST_OK;
-	st = kvstore_complete_head(e);
-	if (st != ST_OK)
-		return st == ST_CORRUPT ? ST_OK : st;
-	if (head_decode(e->value, &head) != ST_OK || head.generation == 0)
+	KV_TRY(limit_generation_of(e, &generation));
+	if (generation == 0)
 		return ST_OK;
-	KV_TRY(twin_prefix(e->key, head.generation, &v->scratch));
+	KV_TRY(twin_prefix(e->key, generation, &v->scratch));
 	g = key_table_find(&m->generations, slice_buf(&v->scratch));
 	*bytes += g != NULL ? g->bytes : 0;
 	return ST_OK;
@@ -148,29 +149,50 @@ add_entry(Meter *m, MeterView *v, Entry *e)
 	return count_entry(m, v, e, 1);
 }
 
-/* bytes: may be negative, modulo 2^64. */
+/* What a part adds to its generation. */
+typedef struct PartChange {
+	int64_t bytes;
+	int trash_parts;
+} PartChange;
+
 static Status
-count_part(Meter *m, Slice key, uint64_t bytes)
+count_part(Meter *m, Slice prefix, PartChange change)
 {
 	Generation *g;
-	TwinKey part;
 
-	if (bytes == 0 || !twin_parse(key, &part))
+	if (change.bytes == 0 && change.trash_parts == 0)
 		return ST_OK;
-	g = key_table_entry(&m->generations, part.prefix);
+	g = key_table_entry(&m->generations, prefix);
 	if (g == NULL)
 		return ST_OUT_OF_MEMORY;
-	g->bytes += bytes;
-	if (g->bytes == 0)
+	g->bytes += (uint64_t) change.bytes;
+	g->trash_parts += change.trash_parts;
+	if (g->bytes == 0 && g->trash_parts == 0)
 		key_table_remove(&m->generations, g);
 	return ST_OK;
 }
 
-/* Parts with a deadline belong to a build that is under way. */
-static uint64_t
-part_size(const Entry *e)
+/* Most generations have no trash, and need no search for it. */
+static bool
+may_be_trash(const Meter *m, const TwinKey *part)
 {
-	return e->expire_ms == 0 ? limit_size_of(e->key, e->value.len) : 0;
+	const Generation *g = part->kind == PART_ELEMENT ? key_table_find(&m->generations, part->prefix) : NULL;
+
+	return g != NULL && g->trash_parts > 0;
+}
+
+static Status
+add_part(Meter *m, MeterView *v, const Entry *e)
+{
+	int64_t bytes = (int64_t) limit_size_of_part(e);
+	TwinKey part;
+
+	if (!twin_parse(e->key, &part))
+		return ST_OK;
+	if (may_be_trash(m, &part))
+		KV_TRY(trash_load(&v->trash_now, &v->now, part.prefix));
+	return count_part(m, part.prefix,
+					  (PartChange){ trash_has(&v->trash_now, e->key) ? 0 : bytes, part.kind == PART_TRASH });
 }
 
 /* ---- changes */
@@ -237,20 +259,89 @@ part_size_at(Snapshot *s, Slice part, uint64_t *bytes)
 	Entry e;
 	Status st = look_up(s, part, &e);
 
-	*bytes = st == ST_OK ? part_size(&e) : 0;
+	*bytes = st == ST_OK ? limit_size_of_part(&e) : 0;
 	return st == ST_NOT_FOUND ? ST_OK : st;
 }
 
+/*
+ * A new trash part takes its elements out of the size, as far as they lie below `below`. A deleted one gives back those
+ * that are left, which happens in a dead generation. BUSY: they are too many.
+ */
 static Status
-change_part(Meter *m, MeterView *v, Slice part)
+find_trash_change(MeterView *v, Slice key, Slice prefix, Slice below, PartChange *out)
+{
+	TrashRun run = { 0 };
+	Status before = trash_read(&v->before, key, &run), now = trash_read(&v->now, key, &run), st;
+	PartSum sum = { now == ST_OK ? &v->before : &v->now, .below = below };
+
+	KV_TRY(before == ST_NOT_FOUND || before == ST_CORRUPT ? ST_OK : before);
+	KV_TRY(now == ST_NOT_FOUND || now == ST_CORRUPT ? ST_OK : now);
+	out->trash_parts = (now == ST_OK) - (before == ST_OK);
+	st = out->trash_parts != 0 ? part_sum_add_run(&sum, prefix, run) : ST_OK;
+	out->bytes = -out->trash_parts * (int64_t) sum.bytes;
+	part_sum_free(&sum);
+	return st;
+}
+
+/* An element that is trash in either snapshot changes with its trash part, and not on its own. */
+static Status
+find_part_change(MeterView *v, Slice key, Slice prefix, bool seeks_trash, PartChange *out)
 {
 	uint64_t before, now;
 
-	if (!has_passed(m, METER_PARTS, part))
+	if (seeks_trash) {
+		KV_TRY(trash_load(&v->trash_before, &v->before, prefix));
+		KV_TRY(trash_load(&v->trash_now, &v->now, prefix));
+		if (trash_has(&v->trash_before, key) || trash_has(&v->trash_now, key))
+			return ST_OK;
+	}
+	KV_TRY(part_size_at(&v->before, key, &before));
+	KV_TRY(part_size_at(&v->now, key, &now));
+	out->bytes = (int64_t) now - (int64_t) before;
+	return ST_OK;
+}
+
+static Status
+change_part(Meter *m, MeterView *v, Slice key)
+{
+	PartChange change = { 0 };
+	TwinKey part;
+
+	if (!has_passed(m, METER_PARTS, key) || !twin_parse(key, &part) || part.kind == PART_TRASH)
 		return ST_OK;
-	KV_TRY(part_size_at(&v->before, part, &before));
-	KV_TRY(part_size_at(&v->now, part, &now));
-	return count_part(m, part, now - before);
+	KV_TRY(find_part_change(v, key, part.prefix, may_be_trash(m, &part), &change));
+	return count_part(m, part.prefix, change);
+}
+
+/* A deleted trash part stays in the count of its generation until forget_trash(), because change_part() asks for it. */
+static Status
+change_trash(Meter *m, MeterView *v)
+{
+	Slice below = m->phase == METER_PARTS ? slice_buf(&m->next) : slice_of(NULL, 0);
+
+	for (size_t i = 0; i < m->changed.n; i++) {
+		Changed *c = key_table_at(&m->changed, i);
+		PartChange change = { 0 };
+		TwinKey part;
+
+		if (!is_twin_space(c->key.data[0]) || !twin_parse(c->key, &part) || part.kind != PART_TRASH ||
+			!has_passed(m, METER_PARTS, c->key))
+			continue;
+		KV_TRY(find_trash_change(v, c->key, part.prefix, below, &change));
+		c->trash_gone = change.trash_parts < 0;
+		KV_TRY(count_part(m, part.prefix, (PartChange){ change.bytes, change.trash_parts > 0 }));
+		kvstore_renew_read(&v->now);
+	}
+	return ST_OK;
+}
+
+static Status
+forget_trash(Meter *m, const Changed *c)
+{
+	TwinKey part;
+
+	return c->trash_gone && twin_parse(c->key, &part) ? count_part(m, part.prefix, (PartChange){ 0, -1 })
+													  : ST_OK;
 }
 
 Status
@@ -294,46 +385,112 @@ each_changed(Meter *m, MeterView *v, bool parts, Status (*visit)(Meter *m, Meter
 	return ST_OK;
 }
 
-/* Until the walk has summed the generations, parts count on their own. Afterwards they count with their head. */
-static Status
-carry_changed(Meter *m, MeterView *v, Snapshot *s, int sign)
-{
-	for (size_t i = 0; m->source == SIZE_CARRIED && i < m->changed.n; i++) {
-		Slice key = ((const Changed *) key_table_at(&m->changed, i))->key;
-		bool is_part = is_twin_space(key.data[0]);
-		uint64_t bytes = 0;
-		Status st;
-		Entry e;
+/* ---- a carried size */
 
-		if (prefetch_is_due())
-			prefetch_changed(m, s->at, i, is_part);
-		st = look_up(s, key, &e);
-		if (st == ST_OK && m->phase == METER_PARTS)
-			bytes = is_part ? part_size(&e) : limit_size_of(key, e.value.len);
-		else if (st == ST_OK && !is_part)
-			st = meter_size_of(m, v, &e, &bytes);
-		if (st != ST_OK && st != ST_NOT_FOUND)
-			return st;
-		m->carried += sign * (int64_t) bytes;
-		if (i % RENEW_KEYS == RENEW_KEYS - 1)
-			kvstore_renew_read(&v->now);
-	}
+/* Adds or subtracts a key. It counts with its parts once the walk has summed the generations. */
+static Status
+carry_entry(Meter *m, MeterView *v, Slice key, int sign, uint64_t *generation)
+{
+	Entry e;
+	Status st = look_up(sign < 0 ? &v->before : &v->now, key, &e);
+	uint64_t bytes;
+
+	*generation = 0;
+	if (st != ST_OK)
+		return st == ST_NOT_FOUND ? ST_OK : st;
+	bytes = limit_size_of(key, e.value.len);
+	KV_TRY(m->phase == METER_PARTS ? limit_generation_of(&e, generation) : meter_size_of(m, v, &e, &bytes));
+	m->carried += sign * (int64_t) bytes;
 	return ST_OK;
 }
 
-/* A head counts with its parts, so these change while it is subtracted. */
+static Status
+carry_generation(Meter *m, MeterView *v, Slice key, int sign, uint64_t generation)
+{
+	PartSum sum = { .snapshot = sign < 0 ? &v->before : &v->now };
+	Status st = part_sum_add_generation(&sum, key, generation);
+
+	m->carried += sign * (int64_t) sum.bytes;
+	part_sum_free(&sum);
+	return st;
+}
+
+static Status
+carry_old_key(Meter *m, MeterView *v, Slice key)
+{
+	Changed *c = key_table_find(&m->changed, key);
+
+	return carry_entry(m, v, key, -1, &c->kept);
+}
+
+/* Until the walk has summed the generations, one that comes or goes is read. BUSY: it is too large. */
+static Status
+carry_new_key(Meter *m, MeterView *v, Slice key)
+{
+	Changed *c = key_table_find(&m->changed, key);
+	uint64_t before = c->kept, now;
+
+	KV_TRY(carry_entry(m, v, key, 1, &now));
+	if (now == before)
+		return ST_OK;
+	c->kept = 0;
+	KV_TRY(carry_generation(m, v, key, -1, before));
+	return carry_generation(m, v, key, 1, now);
+}
+
+/* Until then, the parts of a generation that stays count on their own. */
+static Status
+carry_part(Meter *m, MeterView *v, Slice key)
+{
+	PartChange change = { 0 };
+	const Changed *head;
+	TwinKey part;
+
+	if (!twin_parse(key, &part))
+		return ST_OK;
+	KV_TRY(twin_head_key(key, &v->head));
+	head = key_table_find(&m->changed, slice_buf(&v->head));
+	if (head == NULL || head->kept != part.generation)
+		return ST_OK;
+	if (part.kind == PART_TRASH)
+		KV_TRY(find_trash_change(v, key, part.prefix, slice_of(NULL, 0), &change));
+	else
+		KV_TRY(find_part_change(v, key, part.prefix, part.kind == PART_ELEMENT, &change));
+	m->carried += change.bytes;
+	return ST_OK;
+}
+
+/* ---- all changes of a step */
+
+/* A head counts with its parts, so these change while it is subtracted. BUSY: a new walk has to find the size. */
+static Status
+count_changes(Meter *m, MeterView *v)
+{
+	bool carries = m->source == SIZE_CARRIED;
+
+	if (carries)
+		KV_TRY(each_changed(m, v, false, carry_old_key));
+	KV_TRY(each_changed(m, v, false, subtract_key));
+	KV_TRY(change_trash(m, v));
+	KV_TRY(each_changed(m, v, true, change_part));
+	KV_TRY(each_changed(m, v, false, add_key));
+	if (carries)
+		KV_TRY(each_changed(m, v, false, carry_new_key));
+	return carries && m->phase == METER_PARTS ? each_changed(m, v, true, carry_part) : ST_OK;
+}
+
 Status
 meter_take_changes(Meter *m, MeterView *v)
 {
-	KV_TRY(carry_changed(m, v, &v->before, -1));
-	KV_TRY(each_changed(m, v, false, subtract_key));
-	KV_TRY(each_changed(m, v, true, change_part));
-	KV_TRY(each_changed(m, v, false, add_key));
-	KV_TRY(carry_changed(m, v, &v->now, 1));
+	Status st = count_changes(m, v);
+
+	if (st != ST_OK)
+		return st == ST_BUSY ? meter_restart(m, v->now.log_time) : st;
 	for (size_t i = 0; i < m->changed.n; i++) {
 		const Changed *c = key_table_at(&m->changed, i);
 
 		m->added += c->growth > 0 ? (uint64_t) c->growth : 0;
+		KV_TRY(forget_trash(m, c));
 	}
 	key_table_free(&m->changed);
 	key_table_free(&m->victims.keys);
@@ -454,7 +611,7 @@ count_stored(void *arg, Entry *e)
 
 	w->meter->credit -= (int64_t) (e->key.len + e->value.len);
 	w->meter->walked += limit_size_of(e->key, e->value.len);
-	KV_TRY(w->parts ? count_part(w->meter, e->key, part_size(e)) : add_entry(w->meter, w->view, e));
+	KV_TRY(w->parts ? add_part(w->meter, w->view, e) : add_entry(w->meter, w->view, e));
 	return meter_may_walk(w->meter) ? ST_OK : ST_BUSY;
 }
 

@@ -15,11 +15,12 @@
  */
 #include "common/process_local.h"
 #include "ipc/nodestate.h"
+#include "ipc/stop_point.h"
 #include "kvstore_internal.h"
 #include "port/clock.h"
 #include "port/proc.h"
 #include "storage/databases.h"
-#include "storage/twin.h"
+#include "storage/trash.h"
 #include "sweep_plan.h"
 #include "types/collection.h"
 #include "sweep_saved.h"
@@ -225,21 +226,15 @@ find_fate(Sweeper *w, const TwinKey *part, Fate *fate)
 static Status
 empty_trash(Sweeper *w, const TwinKey *trash)
 {
-	uint8_t number[PART_NUMBER_SIZE];
-	uint64_t first, count;
+	TrashRun run;
 	bool done;
-	Entry e;
-	Status st = kvstore_get(&w->snapshot, slice_buf(&w->found), &e);
+	Status st = trash_read(&w->snapshot, slice_buf(&w->found), &run);
 
-	if (st != ST_OK && st != ST_NOT_FOUND)
-		return st;
-	if (st == ST_NOT_FOUND || trash->name.len != PART_NUMBER_SIZE || e.value.len == 0 ||
-		get_varint(e.value.data, e.value.data + e.value.len, &count) == NULL)
-		return buf_set_next(&w->pass->next, slice_buf(&w->found));
-	first = part_number_of(trash->name.data);
-	KV_TRY(twin_part_key(trash->prefix, PART_ELEMENT, part_number(first + count, number), &w->end));
+	if (st != ST_OK)
+		return st == ST_NOT_FOUND ? buf_set_next(&w->pass->next, slice_buf(&w->found)) : st;
+	KV_TRY(trash_bounds(trash->prefix, run, &w->scratch, &w->end));
 	if (w->pass->in_trash.len == 0 || !slice_eq(slice_buf(&w->pass->next), slice_buf(&w->found)))
-		KV_TRY(twin_part_key(trash->prefix, PART_ELEMENT, part_number(first, number), &w->pass->in_trash));
+		KV_TRY(buf_set(&w->pass->in_trash, slice_buf(&w->scratch)));
 	KV_TRY(delete_parts(w, &w->pass->in_trash, &done));
 	if (!done)
 		return buf_set(&w->pass->next, slice_buf(&w->found));
@@ -539,6 +534,8 @@ sweeper_step(uint64_t *nap_us)
 	w->resumed &= generation == w->generation;
 	w->generation = generation;
 	if (!twin_is_used() || !wal_generation_open(generation) || kvstore_applied() < wal_gate_from())
+		return ST_OK;
+	if (stop_point_skips("sweep"))
 		return ST_OK;
 	if (!w->resumed)
 		KV_TRY(resume(w));
