@@ -36,8 +36,8 @@ masked(Slice s, uint64_t i, uint64_t from, uint64_t to)
 	return byte;
 }
 
-uint64_t
-bits_count(Slice s, uint64_t from, uint64_t to)
+static inline __attribute__((always_inline)) uint64_t
+count_ones(Slice s, uint64_t from, uint64_t to)
 {
 	uint64_t i = from / 8 + 1, last = to / 8, count;
 
@@ -49,12 +49,32 @@ bits_count(Slice s, uint64_t from, uint64_t to)
 	return count;
 }
 
+#ifdef __x86_64__
+static __attribute__((target("popcnt"))) uint64_t
+count_by_instruction(Slice s, uint64_t from, uint64_t to)
+{
+	return count_ones(s, from, to);
+}
+#endif
+
+uint64_t
+bits_count(Slice s, uint64_t from, uint64_t to)
+{
+#ifdef __x86_64__
+	if (__builtin_cpu_supports("popcnt"))
+		return count_by_instruction(s, from, to);
+#endif
+	return count_ones(s, from, to);
+}
+
 int64_t
 bits_find(Slice s, bool bit, uint64_t from, uint64_t to)
 {
 	uint8_t nothing = bit ? 0 : 0xff;
 
 	while (from <= to) {
+		while (from % 64 == 0 && from + 64 <= to && get_u64(s.data + from / 8) == (bit ? 0 : UINT64_MAX))
+			from += 64;
 		if (from % 8 == 0 && s.data[from / 8] == nothing)
 			from += 8;
 		else if (bits_get(s, from) == bit)
@@ -68,9 +88,14 @@ bits_find(Slice s, bool bit, uint64_t from, uint64_t to)
 void
 bits_combine(BitsOp op, uint8_t *into, size_t len, Slice s)
 {
-	size_t n = s.len < len ? s.len : len;
+	size_t n = s.len < len ? s.len : len, i = 0;
 
-	for (size_t i = 0; i < n; i++)
+	for (; i + 8 <= n; i += 8) {
+		uint64_t a = get_u64(into + i), b = get_u64(s.data + i);
+
+		put_u64(into + i, op == BITS_AND ? a & b : op == BITS_OR ? a | b : op == BITS_XOR ? a ^ b : ~b);
+	}
+	for (; i < n; i++)
 		into[i] = op == BITS_AND   ? into[i] & s.data[i]
 				  : op == BITS_OR  ? into[i] | s.data[i]
 				  : op == BITS_XOR ? into[i] ^ s.data[i]
