@@ -31,6 +31,8 @@ static const struct {
 	[SHORTCUT_FAR_LIMIT] = { "no-far-limit", "path.far_limit" },
 	[SHORTCUT_COLD_RETRY] = { "no-cold-retry", "path.cold_retry" },
 	[SHORTCUT_CONFLICT_QUEUE] = { "no-conflict-queue", "path.conflict_queue" },
+	[SHORTCUT_CHUNKS] = { "no-chunks", "path.chunks" },
+	[SHORTCUT_VALUE_PAGES] = { "no-value-pages", "path.value_pages" },
 };
 
 #ifdef KV_DEBUG

@@ -20,6 +20,7 @@
 #include "kvstore_internal.h"
 #include "move/shard_internal.h"
 #include "lease/lease_internal.h"
+#include "storage/chunks.h"
 #include "storage/op_effect.h"
 #include "storage/disk_ahead.h"
 #include "storage/session.h"
@@ -66,6 +67,28 @@ state_get(const Op *op, Lsn below, Entry *out)
 	return ST_OK;
 }
 
+static void batch_flush(void);
+
+/* op_effect() for an operation that needs the bytes of a string in chunks. */
+static __attribute__((noinline)) Status
+effect_on_chunks(const Op *op, const Entry *head, Lsn below, OpContext at, OpEffect *effect)
+{
+	Buf memory = { 0 };
+	Slice joined;
+	Status st;
+
+	batch_flush(); /* it may still have chunks, although the head is in the memtable */
+	st = chunks_read_all(atomic_load_explicit(&kvs->current, memory_order_acquire), below, op->key, head->value,
+						 &memory);
+	joined = slice_buf(&memory);
+	at.joined = &joined;
+	effect->number = 0;
+	if (st == ST_OK)
+		st = op_effect(op, head, &at, effect);
+	buf_free(&memory);
+	return st;
+}
+
 /* The operation against the state below `below`. `effect` is set if the verdict is OK. */
 static void
 evaluate(const Op *op, Lsn below, const OpContext *at, OpVerdict *out, OpEffect *effect)
@@ -88,7 +111,10 @@ evaluate(const Op *op, Lsn below, const OpContext *at, OpVerdict *out, OpEffect 
 		out->version = e.version;
 		e.version = shard_version(e.version);
 	}
-	out->status = op_effect(op, present ? &e : NULL, at, effect);
+	if (present && entry_is_chunked(&e) && op_needs_value(op))
+		out->status = effect_on_chunks(op, &e, below, *at, effect);
+	else
+		out->status = op_effect(op, present ? &e : NULL, at, effect);
 	out->number = effect->number;
 	out->touched = out->status == ST_OK && op->kind == OP_TOUCH ? e.value.len : 0;
 }

@@ -442,6 +442,8 @@ bool read_entry_live(Snapshot *s, const Entry *e);
 KV_CHECK Status read_if_live(Snapshot *s, Status found, Entry *e);
 
 /* ---- scan.c */
+/* Upwards over [start, end) in the given superversion. It never says BUSY, so the range has to be small. */
+KV_CHECK Status scan_open_whole(const Superversion *sv, Snapshot *s, Slice start, Slice end, Scan **out);
 /* For who applies: upwards from `start` without an end, in the given superversion. Else as kvstore_scan_open(). */
 KV_CHECK Status scan_open_in(const Superversion *sv, Snapshot *s, Slice start, Scan **out);
 /*

@@ -5,8 +5,15 @@
 
 #include <stdio.h>
 
+/* NULL: the entry is a collection. */
+static const Slice *
+string_of(const Entry *before, const OpContext *at)
+{
+	return before->typed ? at->joined : &before->value;
+}
+
 static Status
-check_condition(const Op *op, const Entry *before)
+check_condition(const Op *op, const Entry *before, const OpContext *at)
 {
 	if (op->condition == COND_ABSENT)
 		return before == NULL ? ST_OK : ST_CONDITION_FAILED;
@@ -19,20 +26,20 @@ check_condition(const Op *op, const Entry *before)
 
 		return found == get_u64(op->expected.data) ? ST_OK : ST_CONDITION_FAILED;
 	}
-	if (before->typed)
+	if (string_of(before, at) == NULL)
 		return ST_WRONG_TYPE;
-	return slice_eq(before->value, op->expected) ? ST_OK : ST_CONDITION_FAILED;
+	return slice_eq(*string_of(before, at), op->expected) ? ST_OK : ST_CONDITION_FAILED;
 }
 
 static Status
-increment(const Op *op, const Entry *before, OpEffect *out)
+increment(const Op *op, const Entry *before, const OpContext *at, OpEffect *out)
 {
 	int64_t old = 0;
 	int len;
 
-	if (before != NULL && before->typed)
+	if (before != NULL && string_of(before, at) == NULL)
 		return ST_WRONG_TYPE;
-	if (before != NULL && !integer_parse(before->value, &old))
+	if (before != NULL && !integer_parse(*string_of(before, at), &old))
 		return ST_NOT_INTEGER;
 	if (__builtin_add_overflow(old, (int64_t) get_u64(op->value.data), &out->number))
 		return ST_OUT_OF_RANGE;
@@ -84,14 +91,14 @@ op_effect(const Op *op, const Entry *before, const OpContext *at, OpEffect *out)
 	out->writes = false;
 	out->number = 0;
 	if (op->condition != COND_NONE)
-		KV_TRY(check_condition(op, before));
+		KV_TRY(check_condition(op, before, at));
 	if (op->kind == OP_CHECK ||
 		(op->kind == OP_RELEASE && (before != NULL ? entry_lease(before) : 0) != get_u64(op->value.data)))
 		return ST_OK;
 	e->value = op->kind == OP_PUT ? op->value : slice_of(NULL, 0);
 	e->typed = (op->flags & OP_TYPED) != 0;
 	if (op->kind == OP_INCR)
-		KV_TRY(increment(op, before, out));
+		KV_TRY(increment(op, before, at, out));
 	if (op->kind == OP_TOUCH) {
 		if (before == NULL)
 			return ST_NOT_FOUND;

@@ -9,9 +9,11 @@
 #include "ipc/epoch.h"
 #include "ipc/logclock.h"
 #include "ipc/rare_way.h"
+#include "ipc/shortcut.h"
 #include "kvstore_internal.h"
 #include "lease/lease_internal.h"
 #include "paged_scan.h"
+#include "storage/chunks.h"
 #include "storage/disk_ahead.h"
 #include "storage/disk_wait.h"
 #include "storage/history.h"
@@ -20,6 +22,9 @@
 #include "storage/size_limit.h"
 #include "storage/twin.h"
 
+/* A range is read page by page if it has at most a page, or the value is so many times as long. */
+#define RANGE_SHARE 4
+
 /* This process's read: NULL outside of one. */
 static CLIENT_STATE PROCESS_LOCAL const Superversion *reading;
 static CLIENT_STATE PROCESS_LOCAL uint64_t files_of; /* number of the Version whose files may be open here */
@@ -27,6 +32,8 @@ static CLIENT_STATE PROCESS_LOCAL uint64_t held_time; /* log time when this proc
 static CLIENT_STATE PROCESS_LOCAL uint64_t page_time; /* paged_scan_time() of this read; 0: it is no later page */
 static CLIENT_STATE PROCESS_LOCAL uint64_t page_time_max; /* above page_time if that is only a lower bound */
 static CLIENT_STATE PROCESS_LOCAL Lsn present; /* what was applied when `reading` was taken */
+/* Values that were put together in this read: by a single lookup, and by a batch. */
+static CLIENT_STATE PROCESS_LOCAL Buf joined_one, joined_of_batch;
 
 const Superversion *
 read_superversion(void)
@@ -64,7 +71,7 @@ enter_read(Snapshot *s, Lsn at, uint64_t now)
 	if (at != 0)
 		s->at = at;
 	s->now = now;
-	s->time_behind = s->past = s->hides_hashes = false;
+	s->time_behind = s->past = s->hides_hashes = s->joins_chunks = false;
 	s->hidden_hash = s->fields_until = 0;
 	reading = atomic_load_explicit(&kvs->current, memory_order_acquire);
 	release_files(reading->version);
@@ -179,6 +186,10 @@ kvstore_end_read(void)
 	reading = NULL;
 	page_time = 0;
 	disk_refusal = NULL;
+	if ((joined_one.cap | joined_of_batch.cap) != 0) {
+		buf_free(&joined_one);
+		buf_free(&joined_of_batch);
+	}
 	lsm_batch_end();
 	epoch_unpin();
 }
@@ -390,12 +401,18 @@ get_for_page(Snapshot *s, Slice key, Status (*find)(const Superversion *, Slice,
 	return ST_OK;
 }
 
+/* memory: as for chunks_join(). */
 static __attribute__((noinline)) Status
-head_if_live(Snapshot *s, Slice key, Entry *e)
+head_if_live(Snapshot *s, Slice key, Buf *memory, Entry *e)
 {
-	Entry head = *e;
+	Entry head;
 	Status st;
 
+	if (s->joins_chunks || s->hides_hashes) /* a client's read */
+		KV_TRY(chunks_complete_head(key, e));
+	if (entry_is_chunked(e))
+		return s->joins_chunks ? chunks_join(s->at, key, memory, e) : ST_OK;
+	head = *e;
 	head.key = key;
 	st = hash_check_live(s, &head);
 	if (st == ST_NOT_FOUND)
@@ -419,7 +436,7 @@ kvstore_get(Snapshot *s, Slice key, Entry *out)
 	follow_forecasts(s, key);
 	found = page_time != 0 ? get_for_page(s, key, superversion_get, out) : superversion_get(reading, key, s->at, out);
 	KV_TRY(read_if_live(s, found, out));
-	return out->typed ? head_if_live(s, key, out) : ST_OK;
+	return out->typed ? head_if_live(s, key, &joined_one, out) : ST_OK;
 }
 
 Status
@@ -430,7 +447,50 @@ kvstore_peek(Snapshot *s, Slice key, Entry *out)
 	follow_forecasts(s, key);
 	found = page_time != 0 ? get_for_page(s, key, superversion_peek, out) : superversion_peek(reading, key, s->at, out);
 	KV_TRY(read_if_live(s, found, out));
-	return out->typed ? head_if_live(s, key, out) : ST_OK;
+	return out->typed ? head_if_live(s, key, NULL, out) : ST_OK;
+}
+
+Buf *
+kvstore_value_memory(void)
+{
+	return &joined_one;
+}
+
+/* As superversion_get(), but a value in a file is given as its reference. */
+static Status
+find_reference(Slice key, Lsn at, Entry *out)
+{
+	Entry older;
+
+	if (!memtables_get(reading, key, at, out))
+		return lsm_peek(reading->version, key, at, out);
+	if (out->kind != ENTRY_SAME_VALUE || same_value_in_memory(reading, out))
+		return ST_OK;
+	return lsm_take_value(out, lsm_peek(reading->version, key, at, &older), &older);
+}
+
+Status
+kvstore_get_range(const Snapshot *s, Slice key, size_t from, size_t len, Slice *out, Slice *whole)
+{
+	ValueRef ref;
+	Entry e;
+
+	KV_TRY(find_reference(key, s->at, &e));
+	if (e.kind == ENTRY_VALUE_REF && value_ref_decode(e.value, &ref) && ref.length > CACHE_BLOCK_MAX &&
+		(len <= CACHE_BLOCK_MAX || len <= ref.length / RANGE_SHARE) && shortcut_is_on(SHORTCUT_VALUE_PAGES)) {
+		KV_ASSERT(from + len <= ref.length);
+		shortcut_count(SHORTCUT_VALUE_PAGES);
+		buf_clear(&joined_one);
+		KV_TRY(value_read_range(&ref, from, len, &joined_one));
+		*out = slice_buf(&joined_one);
+		return ST_OK;
+	}
+	if (e.kind == ENTRY_VALUE_REF)
+		KV_TRY(superversion_get(reading, key, s->at, &e));
+	KV_ASSERT(from + len <= e.value.len);
+	*whole = e.value;
+	*out = slice_of(e.value.data + from, len);
+	return ST_OK;
 }
 
 /* Memtables drop nothing, and tables nothing from the snapshot floor on, which only rises. */
@@ -560,7 +620,10 @@ kvstore_get_many(Snapshot *s, const Slice *keys, int n, Entry *out, Status *st)
 	for (int i = 0; i < n; i++)
 		if (st[i] == ST_OK && !read_entry_live(s, &out[i]))
 			st[i] = ST_NOT_FOUND;
-		else if (st[i] == ST_OK && out[i].typed)
-			st[i] = head_if_live(s, keys[i], &out[i]);
+		else if (st[i] == ST_OK && out[i].typed) {
+			if (entry_is_chunked(&out[i]))
+				n = i + 1; /* there is memory for one such value */
+			st[i] = head_if_live(s, keys[i], &joined_of_batch, &out[i]);
+		}
 	return n;
 }

@@ -13,6 +13,7 @@
 #include "kvstore_internal.h"
 #include "paged_scan.h"
 #include "port/clock.h"
+#include "storage/chunks.h"
 #include "storage/twin.h"
 #include "storage/read_time.h"
 #include "storage/scan_credit.h"
@@ -34,6 +35,7 @@ struct Scan {
 	bool answered; /* forward: the iterator stands on the entry that was answered last */
 	/* forward: key whose further versions are to be skipped; reverse: the entry being answered */
 	Buf key, value;
+	Buf joined;             /* the value of the entry being answered, if it is stored in chunks */
 	ValueReader large;      /* the value of the entry being answered, if it lies in a value file */
 	/* What range deletions hide; has_ranges false: nothing. */
 	bool has_ranges;
@@ -153,6 +155,14 @@ scan_open_in(const Superversion *sv, Snapshot *s, Slice start, Scan **out)
 	return open_scan(sv, s, start, slice_of(NULL, 0), true, false, (TableIterOptions){ 0 }, out);
 }
 
+Status
+scan_open_whole(const Superversion *sv, Snapshot *s, Slice start, Slice end, Scan **out)
+{
+	KV_TRY(open_scan(sv, s, start, end, false, false, (TableIterOptions){ .fill_cache = true }, out));
+	(*out)->look_at = UINT32_MAX;
+	return ST_OK;
+}
+
 void
 kvstore_scan_close(Scan *sc)
 {
@@ -162,6 +172,7 @@ kvstore_scan_close(Scan *sc)
 	buf_free(&sc->end);
 	buf_free(&sc->key);
 	buf_free(&sc->value);
+	buf_free(&sc->joined);
 	buf_free(&sc->large.own);
 	free(sc);
 }
@@ -385,6 +396,8 @@ kvstore_scan_next(Scan *sc, Entry *out)
 		st = ST_OK;
 		if (out->expire_ms != 0 && read_may_be_renewed(sc->snapshot, out))
 			st = read_present_deadline(sc->snapshot, out->key, &out->expire_ms);
+		if (st == ST_OK && out->typed && sc->snapshot->joins_chunks)
+			st = chunks_join(sc->snapshot->at, out->key, sc->keys_only ? NULL : &sc->joined, out);
 		if (st == ST_OK && out->typed && sc->opt.since == 0)
 			st = hash_check_live(sc->snapshot, out);
 	} while (st == ST_NOT_FOUND);

@@ -47,7 +47,7 @@ head_decode(Slice value, Head *head)
 		head->generation = read_u64(&r);
 		head->next_page = read_varint(&r);
 	}
-	if (!reader_ok(&r) || type == TYPE_NONE || type > TYPE_LAST || form > FORM_ACTIVE_TIMES ||
+	if (!reader_ok(&r) || type == TYPE_NONE || type > TYPE_CHUNKS || form > FORM_ACTIVE_TIMES ||
 		(form != FORM_INLINE && head->generation == 0) ||
 		(form == FORM_ACTIVE_TIMES && type != TYPE_STREAM) ||
 		(form == FORM_DEADLINES ? type != TYPE_HASH || reader_left(&r) <= FIELDS_ROOT_AT
@@ -111,7 +111,7 @@ head_refuse(Slice value)
 {
 	Head head;
 
-	if (head_decode(value, &head) != ST_OK)
+	if (head_decode(value, &head) != ST_OK || head.type > TYPE_LAST)
 		return status_fail(ST_WRONG_TYPE, "this key is a collection, not a string");
 	return status_fail(ST_WRONG_TYPE, "this key is a %s of %llu element%s", names[head.type].noun,
 					   (unsigned long long) head.count, head.count == 1 ? "" : "s");

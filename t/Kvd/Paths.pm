@@ -18,7 +18,8 @@ A path has the C<words> for KVD_TEST_PATHS, the shortcuts that it C<lacks>, and 
 C<weight> for Redis and HTTP, and C<own_weight> for the protocols whose connections have their own backends.
 C<share(PATH, N)> is its part of N rounds of Redis or HTTP. If it C<pools>, a suite gives its clients
 L<Kvd::Neighbours>. C<$REFERENCE> has no shortcut, and C<$FORCED> takes the rare ways now and then, by the suite's seed.
-C<words(PATH)> includes that seed. doc/testing.md explains the words.
+C<words(PATH)> includes that seed. doc/testing.md explains the words. C<$FORCED> and C<$BUSY> store even tiny strings
+in chunks.
 
 C<was_taken> is one test. The counters of the shortcuts that the path lacks must be 0. All other counters of the server
 must have risen, so a new shortcut fails until the suites reach it. Further arguments name the shortcuts that the
@@ -54,10 +55,20 @@ our @SHORT = (
 sub share { my ($path, $n) = @_; return ceil($n * $path->{weight} / sum map { $_->{weight} } @SHORT) }
 sub words { my ($path) = @_; return $path->{words} . ($path == $FORCED ? ' seed=' . Kvd::Test::seed() : '') }
 
+# For KVD_TEST_TYPE_LIMITS: a string of two bytes is divided into chunks of this size. Other limits stay as they are.
+sub tiny_strings
+{
+	my ($chunk_bytes) = @_;
+	my @limits = (128, 1000, 512, 8, 256, 60_000, 1, $chunk_bytes // 3);
+	my @given = split /,/, $ENV{KVD_TEST_TYPE_LIMITS} // '';
+	return join ',', @given, @limits[ @given .. $#limits ];
+}
+
 sub start
 {
 	my ($path, $node, @options) = @_;
 	local $ENV{KVD_TEST_PATHS} = words($path);
+	local $ENV{KVD_TEST_TYPE_LIMITS} = tiny_strings() if $path == $FORCED || $path == $BUSY;
 	return $node->start(@options);
 }
 
@@ -68,6 +79,7 @@ sub counters
 	delete @$stats{qw(path.prefetch path.cold_retry)}; # they need cold data: t/130_cold_reads.t
 	delete $stats->{'path.element_scan'}; # it needs long lists: t/collections/long_ranges.t
 	delete $stats->{'path.conflict_queue'}; # it needs a hot key: t/pool/hot_keys.t
+	delete @$stats{qw(path.chunks path.value_pages)}; # they need large strings: t/redis/large_strings.t
 	delete $stats->{'path.far_limit'}; # it needs a size limit: t/redis/limit_costs.t
 	return { map { (s/\Apath\.//r => $stats->{$_}) } keys %$stats };
 }

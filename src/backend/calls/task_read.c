@@ -140,7 +140,7 @@ void
 begin_own_read(Client *c, uint64_t now)
 {
 	kvstore_begin_read(&c->snapshot, now);
-	c->reading = c->snapshot.hides_hashes = true;
+	c->reading = c->snapshot.hides_hashes = c->snapshot.joins_chunks = true;
 	c->shared_read = false;
 }
 

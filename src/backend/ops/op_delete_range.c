@@ -77,7 +77,7 @@ make_step(Client *c, Step *step)
 	range.noted = true;
 	KV_TRY(buf_append(&step->answer, head, sizeof head));
 	kvstore_begin_read(&c->snapshot, 0);
-	c->snapshot.hides_hashes = true;
+	c->snapshot.hides_hashes = c->snapshot.joins_chunks = true;
 	st = op_scan(c, &range, false, true, add_delete, step, &end);
 	kvstore_end_read();
 	KV_TRY(st);

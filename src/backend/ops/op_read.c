@@ -106,7 +106,7 @@ start_read(Client *c, const ReadOptions *o)
 		kvstore_begin_read(&c->snapshot, now);
 	else
 		KV_TRY(read_begin_page(&c->snapshot, now, snapshot_position(c, o->snapshot)));
-	c->reading = c->snapshot.hides_hashes = true;
+	c->reading = c->snapshot.hides_hashes = c->snapshot.joins_chunks = true;
 	/*
 	 * If this node was deposed between the barrier and the snapshot, it may have applied what the new leader has not
 	 * yet: a later read there could return older data than this one.
@@ -130,7 +130,7 @@ op_begin_read_at_once(Client *c)
 	if ((c->told_version | c->own_version) != 0 || !replstate_reads_at_once(generation))
 		return false;
 	kvstore_begin_read(&c->snapshot, KVSTORE_ASK_CLOCK);
-	c->reading = c->snapshot.hides_hashes = true;
+	c->reading = c->snapshot.hides_hashes = c->snapshot.joins_chunks = true;
 	c->shared_read = false;
 	c->read_freshness = READ_LINEARIZABLE;
 	/* Behind the snapshot, which holds no change that these do not tell of. The first one: as in start_read(). */

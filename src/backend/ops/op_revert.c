@@ -273,7 +273,7 @@ read_past(Client *c, void *arg)
 	Step *s = arg;
 
 	KV_TRY(revert_span_check(c, s->asked, &s->span));
-	s->then = (Snapshot){ .at = c->snapshot.at, .log_time = c->snapshot.log_time };
+	s->then = (Snapshot){ .at = c->snapshot.at, .log_time = c->snapshot.log_time, .joins_chunks = true };
 	return looks_at_keys(s) ? list_keys(c, s, &s->old) : ST_OK;
 }
 

@@ -45,6 +45,7 @@ warm_up_op(Snapshot *snapshot, const Op *op, size_t *value, Hashes *hashes)
 	*value = 0;
 	if (op->kind != OP_STAMP && !op_is_conditional(op) && (op->flags & (OP_COUNTED | OP_KEEP_TTL)) == 0)
 		return ST_OK;
+	snapshot->joins_chunks = op_needs_value(op);
 	st = (op->kind == OP_STAMP || op_needs_value(op) ? kvstore_get : kvstore_peek)(snapshot, op->key, &e);
 	if (st == ST_OK)
 		*value = e.value.len;

@@ -28,6 +28,8 @@ typedef enum Shortcut {
 	SHORTCUT_FAR_LIMIT,    /* the meter of a size limit that is far away pauses */
 	SHORTCUT_COLD_RETRY,   /* a pooled read waits some iterations for its block before it borrows a backend */
 	SHORTCUT_CONFLICT_QUEUE, /* pool backends run conflicting transactions one after the other */
+	SHORTCUT_CHUNKS,         /* a large string is divided into chunks when a part of it changes */
+	SHORTCUT_VALUE_PAGES,    /* a part of a large value is read without the rest */
 	SHORTCUTS
 } Shortcut;
 

@@ -164,6 +164,7 @@ typedef struct Snapshot {
 	bool time_behind;   /* set by reads: met an entry with log_time < expire_ms <= now. Then end the read,
 	                       kvstore_advance_time(now), begin again */
 	bool past;          /* log_time is that of an earlier moment, and stays when the read is renewed */
+	bool joins_chunks;  /* a string in chunks is read as a plain entry (storage/chunks.h). A client's read sets it */
 	/* Rule K10. A client's read sets the first after it has begun, and reads set the other two. */
 	bool hides_hashes;  /* a hash whose fields have all expired is absent */
 	Lsn hidden_hash;    /* the version of the last such hash that was met; 0: none */

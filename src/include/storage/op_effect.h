@@ -17,6 +17,8 @@ typedef struct OpContext {
 	uint64_t revision;  /* of the group, as clients see it */
 	uint64_t now_ms;    /* log time */
 	bool keeps_expired; /* a deadline that is over leaves the entry, not a deletion (rule F7) */
+	/* If op_needs_value() and the old entry is the head of a string in chunks: that string. Otherwise NULL. */
+	const Slice *joined;
 } OpContext;
 
 typedef struct OpEffect {

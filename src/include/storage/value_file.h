@@ -118,6 +118,8 @@ typedef struct ValueReader {
 } ValueReader;
 /* *out stays valid until the next call, and no longer than the pin. opt.read_ahead: past the cache. */
 KV_CHECK Status value_read(ValueReader *r, Slice ref, TableIterOptions opt, Slice *out);
+/* value_pages.c. Appends `len` bytes from `from` on. REQUIRES that the value has them, and a block of its own. */
+KV_CHECK Status value_read_range(const ValueRef *ref, size_t from, size_t len, Buf *out);
 
 /* ---- files */
 /* Of the file, in the directory below; out: FS_PATH_MAX bytes are enough. */

@@ -26,7 +26,8 @@ typedef enum CollectionType {
 	TYPE_SET = 3,
 	TYPE_ZSET = 4,
 	TYPE_STREAM = 5,
-	TYPE_LAST = TYPE_STREAM
+	TYPE_LAST = TYPE_STREAM,
+	TYPE_CHUNKS = 6 /* only on disk: clients see a string (types/chunk_head.h) */
 } CollectionType;
 
 /* The time at which the fields of a hash are seen, and what the answers so far depend on. All times are log time. */

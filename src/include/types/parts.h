@@ -19,6 +19,7 @@
 typedef enum PartKind {
 	PART_LEASE = 0, /* of a staged build; the backend's own */
 	PART_TRASH = 1, /* parts_drop_elements() */
+	PART_CHUNK = 'c',
 	PART_DEADLINE = 'd',
 	PART_ELEMENT = 'e',
 	PART_FIELD = 'f',
@@ -143,6 +144,8 @@ typedef struct TypeLimits {
 	size_t page_items;      /* 8: if it has so many items; at least 4 */
 	size_t drop_parts;      /* 256: parts_drop_elements() */
 	size_t record_parts;    /* 60,000: a transaction that writes more parts is staged */
+	size_t whole_bytes;     /* 16,384: a longer string is divided into chunks when a part of it changes */
+	size_t chunk_bytes;     /* 1,000: the size of those chunks */
 } TypeLimits;
 
 /* Unit tests assign it. Suites give a server KVD_TEST_TYPE_LIMITS="4,64,64,4,8,500", or fewer numbers. */

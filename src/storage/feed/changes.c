@@ -202,6 +202,7 @@ read_operations(Feed *f, const WalRecord *rec)
 	while (reader_left(&r) > 0) {
 		KV_TRY(changes_step(f));
 		KV_TRY(op_decode(&r, &op));
+		p->record_end = rec->end;
 		KV_TRY(changes_of_op(f, &op, p->record + p->op));
 		p->op++;
 		p->put_sent = false;

@@ -3,6 +3,7 @@
  * (rule F1).
  */
 #include "changes_internal.h"
+#include "storage/chunks.h"
 #include "storage/message.h"
 
 /* What an event counts in a page besides its bytes. */
@@ -30,6 +31,14 @@ translate(const Feed *f, Entry *e, bool keeps_value)
 	e->version = shard_version(e->version);
 	if (e->typed ? (f->flags & FEED_HEADS) == 0 : (f->flags & FEED_KEYS_ONLY) != 0 && !keeps_value)
 		e->value = slice_of(NULL, 0);
+}
+
+/* For an entry that the current record has written. A record that writes chunks has only one group. */
+static Status
+join_written(const Feed *f, Entry *e)
+{
+	return chunks_join(f->pass.record_end, e->key,
+					   (f->flags & FEED_KEYS_ONLY) != 0 ? NULL : kvstore_value_memory(), e);
 }
 
 Status
@@ -72,7 +81,7 @@ wants_previous_values(const Feed *f)
 Status
 changes_previous(Feed *f, Slice key, Lsn at, uint64_t time, Entry *out)
 {
-	Snapshot then = { .at = at, .log_time = time };
+	Snapshot then = { .at = at, .log_time = time, .joins_chunks = true };
 
 	if (!wants_previous_values(f))
 		return kvstore_peek(&then, key, out);
@@ -136,6 +145,8 @@ deliver_write(Feed *f, const Op *op, Lsn version, Entry *left)
 	} else if (op->kind != OP_PUT && (f->flags & FEED_KEYS_ONLY) == 0) {
 		KV_TRY(look_up(f, op, version, true, &e.entry));
 	}
+	if (e.entry.typed)
+		KV_TRY(join_written(f, &e.entry));
 	return changes_deliver(f, &e, st == ST_OK ? &previous : NULL);
 }
 
@@ -145,9 +156,12 @@ deliver_write(Feed *f, const Op *op, Lsn version, Entry *left)
 static Status
 deliver_expired_put(Feed *f, const Op *op, Lsn version)
 {
-	const Entry put = {
-		.key = op->key, .value = op->value, .version = version, .expire_ms = op->ttl_ms, .kind = ENTRY_PUT
-	};
+	const Entry put = { .key = op->key,
+						.value = op->value,
+						.version = version,
+						.expire_ms = op->ttl_ms,
+						.kind = ENTRY_PUT,
+						.typed = (op->flags & OP_TYPED) != 0 };
 	Event e = { .kind = EVENT_PUT,
 				.cause = (uint8_t) cause_of(op->kind, op->flags, op->cause),
 				.entry = put };
@@ -159,6 +173,7 @@ deliver_expired_put(Feed *f, const Op *op, Lsn version)
 			st = changes_previous(f, op->key, version, f->pass.time, &previous);
 		if (st != ST_OK && st != ST_NOT_FOUND)
 			return st;
+		KV_TRY(join_written(f, &e.entry));
 		KV_TRY(changes_deliver(f, &e, st == ST_OK ? &previous : NULL));
 		f->pass.put_sent = true;
 	}
@@ -167,6 +182,7 @@ deliver_expired_put(Feed *f, const Op *op, Lsn version)
 	e = (Event){ .kind = EVENT_EXPIRE,
 				 .entry = { .key = op->key, .version = version, .expire_ms = op->ttl_ms } };
 	previous = put;
+	KV_TRY(join_written(f, &previous));
 	return changes_deliver(f, &e, &previous);
 }
 
@@ -188,7 +204,8 @@ events_of_write(Feed *f, const Op *op, Lsn version)
 		wanted = cursor_reached(f, op->key);
 	else
 		KV_TRY(changes_wanted(f, op->key, &wanted));
-	if (wanted && op->kind == OP_PUT && left.kind == ENTRY_DELETE && (op->flags & OP_TYPED) == 0)
+	if (wanted && op->kind == OP_PUT && left.kind == ENTRY_DELETE &&
+		((op->flags & OP_TYPED) == 0 || head_is_of_chunks(op->value)))
 		KV_TRY(deliver_expired_put(f, op, version));
 	else if (wanted)
 		KV_TRY(deliver_write(f, op, version, &left));

@@ -174,8 +174,9 @@ typedef struct Pass {
 	bool located;         /* else `record` may be any cursor, and the time is not known */
 	bool entered;         /* the rest is valid */
 	uint64_t time;        /* of the record */
-	bool expired;         /* the record's expiry is reported */
-	uint32_t op;          /* the next operation, and where it begins in the body */
+	Lsn record_end;
+	bool expired; /* the record's expiry is reported */
+	uint32_t op;  /* the next operation, and where it begins in the body */
 	size_t offset;
 	Lsn write, revision; /* where the current write begins, and its revision */
 	bool took_effect;    /* it is known that the write did */

@@ -85,7 +85,7 @@ visit_entries(Feed *f, const KeyWalk *w, Scan *sc, Buf *next)
 static Status
 walk_span(Feed *f, const KeyWalk *w, Slice end, Buf *next)
 {
-	Snapshot then = { .at = w->at, .log_time = w->time };
+	Snapshot then = { .at = w->at, .log_time = w->time, .joins_chunks = true };
 	Scan *sc;
 	Status st;
 

@@ -6,6 +6,7 @@
  */
 #include "history_internal.h"
 #include "port/clock.h"
+#include "storage/chunks.h"
 
 /* So many versions are read however slow the machine is, so that each call gets further. */
 #define STEPS_SURE 16
@@ -61,6 +62,25 @@ visit_end(const KeyWalk *w, const Entry *put)
 	return w->asked->visit(w->asked->arg, &event);
 }
 
+/* The chunks of a string are complete at the end of the write that has put its head. */
+static Status
+join_chunks(const KeyWalk *w, Entry *e)
+{
+	HistoryPlace end = { 0 };
+	uint8_t head[CHUNK_HEAD_SIZE];
+	Entry copy = *e;
+	ChunkHead h;
+
+	if (!w->asked->values || !entry_is_chunked(e))
+		return chunks_join(0, w->asked->key, NULL, e);
+	KV_TRY(chunk_head_decode(e->value, &h));
+	copy.value = chunk_head_encode(&h, head); /* the next lookup may reuse its memory */
+	KV_TRY(history_locate(w->s, e->version < w->floor ? w->floor : e->version + 1, &end));
+	KV_TRY(chunks_join(end.cursor, w->asked->key, kvstore_value_memory(), &copy));
+	*e = copy;
+	return ST_OK;
+}
+
 /* A put below the floor belongs to history if it was still live there. Its time is not known. */
 static Status
 visit_put(const KeyWalk *w, Lsn version, uint64_t expire_ms)
@@ -79,6 +99,7 @@ visit_put(const KeyWalk *w, Lsn version, uint64_t expire_ms)
 	/* Last, because the look-ups above may reuse the memory of a value. */
 	KV_TRY((w->asked->values ? superversion_get : superversion_peek)(read_superversion(), w->asked->key,
 																	 version + 1, &event.entry));
+	KV_TRY(join_chunks(w, &event.entry));
 	return w->asked->visit(w->asked->arg, &event);
 }
 

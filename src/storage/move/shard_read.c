@@ -9,6 +9,7 @@
 #include "port/clock.h"
 #include "port/proc.h"
 #include "shard/pace.h"
+#include "storage/chunks.h"
 #include "storage/lease_place.h"
 #include "storage/range.h"
 #include "storage/shard_copy.h"
@@ -242,6 +243,26 @@ add_noted_leases(Page *p, Buf *last)
 	return st;
 }
 
+static bool
+is_chunk(Slice key)
+{
+	TwinKey part;
+
+	return is_twin_space(key.data[0]) && twin_parse(key, &part) && part.kind == PART_CHUNK;
+}
+
+/* A string travels whole, and its chunks stay behind. So the target may have any feature level (rule K11). */
+static Status
+make_whole(const Page *p, Op *op)
+{
+	Buf *memory = kvstore_value_memory();
+
+	KV_TRY(chunks_read_all(read_superversion(), p->snapshot.at, op->key, op->value, memory));
+	op->value = slice_buf(memory);
+	op->flags &= (uint8_t) ~OP_TYPED;
+	return ST_OK;
+}
+
 /* The entry gets a new version at the target, which is its revision there. It keeps its other attributes. */
 static Status
 add_entry(Page *p, const Entry *e, bool *full)
@@ -250,6 +271,11 @@ add_entry(Page *p, const Entry *e, bool *full)
 	uint8_t given[OP_GIVEN_SIZE];
 	Op op = op_of(p, e);
 
+	*full = false;
+	if (is_chunk(e->key))
+		return ST_OK;
+	if (op.kind == OP_PUT && entry_is_chunked(e))
+		KV_TRY(make_whole(p, &op));
 	if (op.kind == OP_PUT && e->has_attributes)
 		op_give_attributes(&op, &(Attributes){ 0, entry_created(e), entry_counter(e), entry_lease(e) },
 						   given);

@@ -9,6 +9,7 @@
 #include "ipc/logclock.h"
 #include "ipc/shortcut.h"
 #include "kvstore_internal.h"
+#include "storage/chunks.h"
 #include "storage/op_effect.h"
 #include "storage/twin.h"
 #include "tail_index.h"
@@ -124,6 +125,8 @@ follow_op(Ahead *a, Snapshot *s, const TailOp *found, bool with_value, Entry *e)
 	KV_TRY(fetch_op(a, found, with_value, &op));
 	if (!slice_eq(op.key, e->key)) /* another key with the same hash */
 		return not_known();
+	if (e->kind != ENTRY_DELETE && entry_is_chunked(e) && op_needs_value(&op))
+		return not_known();
 	before = *e;
 	before.version = shard_version(e->version);
 	if (op_effect(&op, e->kind != ENTRY_DELETE ? &before : NULL, &at, &effect) != ST_OK || !effect.writes)
@@ -194,14 +197,19 @@ Status
 ahead_get(Ahead *a, Snapshot *s, Slice key, bool with_value, Entry *out)
 {
 	TailOp found[DERIVED_MAX];
+	bool joins = s->joins_chunks;
 	int n = 0;
+	Status st;
 
 	if (a->at > s->at)
 		KV_TRY(find_ops(a, s, key, found, &n));
+	s->joins_chunks = false; /* the transaction joins them, because it may have newer ones */
 	if (n > 0)
-		KV_TRY(get_from_tail(a, s, key, found, n, with_value, out));
+		st = get_from_tail(a, s, key, found, n, with_value, out);
 	else
-		KV_TRY(with_value ? kvstore_get(s, key, out) : kvstore_peek(s, key, out));
+		st = with_value ? kvstore_get(s, key, out) : kvstore_peek(s, key, out);
+	s->joins_chunks = joins;
+	KV_TRY(st);
 	ahead_rely_on(a, out);
 	return ST_OK;
 }

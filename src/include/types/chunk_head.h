@@ -1,0 +1,48 @@
+/*
+ * chunk_head.h - the head of a string that is stored in chunks (doc/dev/formats-collections.md). Pure.
+ *
+ * Chunk i is the PART_CHUNK with that number. All chunks exist, and only the last one may be shorter than the others.
+ */
+#ifndef TYPES_CHUNK_HEAD_H
+#define TYPES_CHUNK_HEAD_H
+
+#include "types/collection.h"
+
+#define CHUNK_HEAD_SIZE 20
+
+typedef struct ChunkHead {
+	uint64_t generation;
+	size_t length; /* of the string */
+	size_t chunk_bytes;
+} ChunkHead;
+
+/* For the value of a typed entry. False if its bytes were left out. */
+static inline bool
+head_is_of_chunks(Slice value)
+{
+	return value.data != NULL && head_type(value) == TYPE_CHUNKS;
+}
+
+/* 0: the string ends before this chunk. */
+static inline size_t
+chunk_length(const ChunkHead *h, size_t number)
+{
+	size_t start = number * h->chunk_bytes, left = start < h->length ? h->length - start : 0;
+
+	return left < h->chunk_bytes ? left : h->chunk_bytes;
+}
+
+/* CORRUPT. */
+KV_CHECK Status chunk_head_decode(Slice value, ChunkHead *out);
+Slice chunk_head_encode(const ChunkHead *h, uint8_t room[CHUNK_HEAD_SIZE]);
+
+/* NOT_FOUND. *chunk lives until the next call. */
+typedef Status (*ChunkSource)(void *arg, size_t number, Slice *chunk);
+/*
+ * Replaces `out` by `len` bytes of the string, from `from` on. It asks for their chunks in ascending order. REQUIRES
+ * that the string has these bytes. CORRUPT: a chunk is missing, or has the wrong size.
+ */
+KV_CHECK Status chunks_copy(const ChunkHead *h, ChunkSource source, void *arg, size_t from, size_t len,
+							Buf *out);
+
+#endif

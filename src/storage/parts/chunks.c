@@ -1,0 +1,117 @@
+/*
+ * chunks.c - reads the chunks of a string from the store (storage/chunks.h). Any process runs it, under a pin.
+ */
+#include "storage/chunks.h"
+
+#include "kvstore_internal.h"
+#include "storage/disk_wait.h"
+#include "storage/twin.h"
+
+/* A scan is cheaper than point reads for more chunks. */
+#define POINT_CHUNKS 8
+#define QUICK_BYTES ((size_t) 512 << 10)
+
+typedef struct StoredChunks {
+	const Superversion *sv;
+	Snapshot snapshot;
+	bool scans;
+	Scan *scan;
+	Buf prefix, key, end;
+} StoredChunks;
+
+static Status
+chunk_key(const StoredChunks *c, size_t number, Buf *out)
+{
+	uint8_t name[PART_NUMBER_SIZE];
+
+	return twin_part_key(slice_buf(&c->prefix), PART_CHUNK, part_number(number, name), out);
+}
+
+/* ChunkSource */
+static Status
+next_chunk(void *arg, size_t number, Slice *chunk)
+{
+	StoredChunks *c = arg;
+	Entry e;
+
+	KV_TRY(chunk_key(c, number, &c->key));
+	if (c->scans && c->scan == NULL) {
+		KV_TRY(chunk_key(c, SIZE_MAX, &c->end));
+		KV_TRY(scan_open_whole(c->sv, &c->snapshot, slice_buf(&c->key), slice_buf(&c->end), &c->scan));
+	}
+	KV_TRY(c->scans ? kvstore_scan_next(c->scan, &e)
+					: superversion_get(c->sv, slice_buf(&c->key), c->snapshot.at, &e));
+	*chunk = e.value;
+	return e.kind == ENTRY_PUT && (!c->scans || slice_eq(e.key, slice_buf(&c->key))) ? ST_OK : ST_NOT_FOUND;
+}
+
+static Status
+copy_stored(StoredChunks *c, Slice key, const ChunkHead *h, size_t from, size_t len, Buf *out)
+{
+	Status st = twin_prefix(key, h->generation, &c->prefix);
+
+	if (st == ST_OK)
+		st = chunks_copy(h, next_chunk, c, from, len, out);
+	if (c->scan != NULL)
+		kvstore_scan_close(c->scan);
+	buf_free(&c->prefix);
+	buf_free(&c->key);
+	buf_free(&c->end);
+	return st;
+}
+
+Status
+chunks_read(Lsn at, Slice key, const ChunkHead *h, size_t from, size_t len, Buf *out)
+{
+	StoredChunks c = { .sv = read_superversion(),
+					   .snapshot.at = at,
+					   .scans = len > POINT_CHUNKS * h->chunk_bytes };
+
+	return copy_stored(&c, key, h, from, len, out);
+}
+
+Status
+chunks_read_all(const Superversion *sv, Lsn at, Slice key, Slice head, Buf *out)
+{
+	StoredChunks c = { .sv = sv, .snapshot.at = at, .scans = true };
+	ChunkHead h;
+
+	KV_TRY(chunk_head_decode(head, &h));
+	return copy_stored(&c, key, &h, 0, h.length, out);
+}
+
+Status
+chunks_check_quick(size_t len)
+{
+	if (len <= QUICK_BYTES || disk_refusal == NULL)
+		return ST_OK;
+	disk_refusal();
+	return status_fail(ST_TIMEOUT, "the read would delay other clients");
+}
+
+Status
+chunks_complete_head(Slice key, Entry *e)
+{
+	if (!e->typed || e->value.data != NULL || e->value.len != CHUNK_HEAD_SIZE)
+		return ST_OK;
+	e->key = key;
+	return kvstore_complete_head(e);
+}
+
+Status
+chunks_join(Lsn at, Slice key, Buf *memory, Entry *e)
+{
+	ChunkHead h;
+
+	KV_TRY(chunks_complete_head(key, e));
+	if (!entry_is_chunked(e))
+		return ST_OK;
+	KV_TRY(chunk_head_decode(e->value, &h));
+	if (memory != NULL) {
+		KV_TRY(chunks_check_quick(h.length));
+		KV_TRY(chunks_read_all(read_superversion(), at, key, e->value, memory));
+	}
+	e->value = slice_of(memory != NULL ? memory->data : NULL, h.length);
+	e->typed = false;
+	return ST_OK;
+}
