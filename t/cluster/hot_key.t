@@ -16,6 +16,7 @@ use POSIX ();
 use Time::HiRes qw(sleep);
 use Kvd::Test;
 use Kvd::Cluster;
+use Kvd::Paths;
 use Kvd::Redis;
 use Kvd::Shards;
 
@@ -159,6 +160,7 @@ with_clients('single', [$node], sub {
 $single->stop_node($node, 'fast');
 
 say_why('a leader is cut off with a tail that others never get, and another one is killed');
+$ENV{KVD_TEST_TYPE_LIMITS} = Kvd::Paths::tiny_strings(100);
 my $three = Kvd::Cluster->new(nodes => 3, election => 500, letter => 'c',
 	settings => { follower_requests => 'forward' })->start;
 $three->wait_leader;

@@ -12,6 +12,7 @@ use Test::More;
 use FindBin;
 use lib "$FindBin::Bin/..";
 use Kvd::Test;
+use Kvd::Paths;
 use Kvd::Redis;
 
 my @lists = glob "$FindBin::Bin/../data/redis_*.txt";
@@ -21,13 +22,16 @@ if ($ENV{KVD_RECORD}) {
 }
 
 # On a busy machine any request may be slow.
-my $node = Kvd::Test->new('main')->init(slow_request_us => -1, latency_event_time => 0, answering_as('redis7'))
-	->start;
+my %nodes = map {
+	local $ENV{KVD_TEST_TYPE_LIMITS} = Kvd::Paths::tiny_strings(1000) if $_ == 3;
+	($_ => Kvd::Test->new("resp$_")->init(slow_request_us => -1, latency_event_time => 0, answering_as('redis7'))
+		->start);
+} 2, 3;
 
 for my $path (@lists) {
 	my ($list) = $path =~ /redis_(\w+)/;
 	for my $version (2, 3) {
-		my $c = Kvd::Redis->new($node->port);
+		my $c = Kvd::Redis->new($nodes{$version}->port);
 		$c->ask([ 'HELLO', $version ], ['FLUSHALL']);
 		my (@wrong, %of);
 		for my $case (read_answers($path)) {
@@ -40,5 +44,5 @@ for my $path (@lists) {
 	}
 }
 
-$node->stop;
+$_->stop for values %nodes;
 done_testing;

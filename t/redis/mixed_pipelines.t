@@ -11,6 +11,7 @@ use Test::More;
 use FindBin;
 use lib "$FindBin::Bin/..";
 use Kvd::Cluster;
+use Kvd::Paths;
 use Kvd::Redis;
 use Kvd::Test;
 
@@ -79,6 +80,7 @@ sub check
 	return;
 }
 
+$ENV{KVD_TEST_TYPE_LIMITS} = Kvd::Paths::tiny_strings();
 $ENV{KVD_TEST_PATHS} = 'strict';
 my $alone = Kvd::Test->new('alone')->init(pool_backends => 0)->start;
 check('without the pool', $alone, $alone, 0);

@@ -17,6 +17,7 @@ use FindBin;
 use lib "$FindBin::Bin/..";
 use Kvd::Test;
 use Kvd::Cluster;
+use Kvd::Paths;
 use Kvd::Redis;
 
 $ENV{KVD_TEST_NO_PERIODIC_LOOK} = 1;
@@ -119,6 +120,7 @@ for my $path (@lists) {
 }
 is($node->stop, 0, 'stop');
 
+$ENV{KVD_TEST_TYPE_LIMITS} = Kvd::Paths::tiny_strings();
 my $cluster = Kvd::Cluster->new(nodes => 2, proxy => 0)->start;
 my ($follower) = $cluster->followers;
 my $leader = $cluster->leader;

@@ -406,6 +406,8 @@ walk(Client *c, Walk *w, ScanVisit visit, void *arg, Rest *rest, ScanEnd *end)
 	Status st;
 
 	while ((st = next_entry(c, w, &e)) == ST_OK) {
+		if (e.typed && c->txn != NULL) /* the scan has joined all but the transaction's own strings */
+			KV_TRY(txn_join_chunks(c->txn, e.key, !w->keys_only, &e));
 		if (e.typed) {
 			KV_TRY(visit_collection(c, w, &e, visit, arg, &stop));
 		} else {

@@ -8,6 +8,7 @@
 #include "ops_internal.h"
 #include "backend/lease.h"
 #include "backend/work.h"
+#include "storage/chunks.h"
 #include "storage/op_effect.h"
 #include "storage/twin.h"
 #include "types/collection.h"
@@ -295,7 +296,7 @@ txn_get_any(Txn *t, Slice key, Entry *e)
 	KV_TRY(entry_of(t, key, &k));
 	KV_TRY(find(t, k, NEED_VERSION, true, e));
 	e->key = k->key;
-	return ST_OK;
+	return e->typed ? txn_join_chunks(t, k->key, true, e) : ST_OK;
 }
 
 Status
@@ -306,12 +307,20 @@ txn_get(Txn *t, Slice key, Entry *e)
 }
 
 Status
-txn_peek(Txn *t, Slice key, Entry *e)
+txn_peek_stored(Txn *t, Slice key, Entry *e, Slice *own_key)
 {
 	TxnKey *k;
 
 	KV_TRY(entry_of(t, key, &k));
+	*own_key = k->key;
 	return find(t, k, NEED_VERSION, false, e);
+}
+
+Status
+txn_peek(Txn *t, Slice key, Entry *e)
+{
+	KV_TRY(txn_peek_stored(t, key, e, &key));
+	return txn_join_chunks(t, key, false, e);
 }
 
 Status
@@ -419,21 +428,18 @@ txn_put(Txn *t, Slice key, Slice value, uint64_t expire_ms)
 }
 
 Status
-txn_patch(Txn *t, Slice key, const Entry *old, size_t at, Slice part)
+txn_edit(Txn *t, Slice key, const Entry *old, size_t len, uint8_t **bytes)
 {
 	size_t had = old->value.len;
 	TxnKey *k;
 
-	if (is_over(t, old->expire_ms))
-		return txn_delete(t, key);
 	KV_TRY(entry_of(t, key, &k));
 	KV_TRY(note_write(t, k, CAUSE_SETRANGE));
 	keep_the_rest(k, old);
-	KV_TRY(keep_value(t, k, old->value, at + part.len > had ? at + part.len : had));
-	if (at > had)
-		memset(k->value + had, 0, at - had);
-	if (part.len > 0)
-		memcpy(k->value + at, part.data, part.len);
+	KV_TRY(keep_value(t, k, old->value, len));
+	if (len > had)
+		memset(k->value + had, 0, len - had);
+	*bytes = k->value;
 	return ST_OK;
 }
 
@@ -613,6 +619,20 @@ entry_before(Txn *t, TxnKey *k, const Op *op, Entry *e)
 	return op->kind == OP_TOUCH && op->condition == COND_NONE ? ST_OK : spoil(t);
 }
 
+/* For an operation that needs the bytes of a string in chunks. The head is copied, to outlive their lookups. */
+static Status
+join_for_op(Txn *t, Slice key, Entry *head, Slice *joined)
+{
+	Entry whole = *head;
+
+	head->value.data = copy_bytes(t, head->value, head->value.len);
+	if (head->value.data == NULL)
+		return t->broken;
+	KV_TRY(txn_join_chunks(t, key, true, &whole));
+	*joined = whole.value;
+	return ST_OK;
+}
+
 static Status
 store_effect(Txn *t, TxnKey *k, const Op *op, const Entry *e)
 {
@@ -632,6 +652,8 @@ store_effect(Txn *t, TxnKey *k, const Op *op, const Entry *e)
 Status
 txn_do(Txn *t, const Op *op, WriteOutcome *out)
 {
+	OpContext at = { 0 };
+	Slice joined;
 	OpEffect effect;
 	LeaseInfo unused;
 	TxnKey *k;
@@ -650,9 +672,14 @@ txn_do(Txn *t, const Op *op, WriteOutcome *out)
 		return out->status == ST_LEASE_GONE ? ST_OK : out->status;
 	k = any_entry_of(t, op->key);
 	st = k != NULL ? entry_before(t, k, op, &before) : t->broken;
+	if (k != NULL && st == ST_OK && op_needs_value(op) && entry_is_chunked(&before)) {
+		st = join_for_op(t, k->key, &before, &joined);
+		at.joined = &joined;
+	}
 	if (k == NULL || (st != ST_OK && st != ST_NOT_FOUND))
 		return out->status = st;
-	out->status = op_effect(op, st == ST_OK ? &before : NULL, &(OpContext){ .now_ms = txn_now(t) }, &effect);
+	at.now_ms = txn_now(t);
+	out->status = op_effect(op, st == ST_OK ? &before : NULL, &at, &effect);
 	if (op->kind == OP_INCR && st == ST_OK)
 		work_add(before.value.len);
 	if (out->status == ST_WRONG_TYPE && st == ST_OK)

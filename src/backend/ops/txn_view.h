@@ -84,6 +84,10 @@ struct Txn {
 	bool fields_early;     /* it has seen one as expired before the log's time has reached the deadline */
 	size_t fields_removed; /* expired ones that its writes take along */
 
+	/* op_string.c */
+	bool has_divided; /* it has divided a string into chunks */
+	bool keeps_whole; /* it must not, because there was no room for that */
+
 	/* txn_parts.h */
 	KeyTable generations; /* TxnGeneration[] */
 	size_t parts_taken;   /* bytes of memory for their parts */
@@ -117,6 +121,15 @@ txn_key_at(const Txn *t, size_t i)
 
 /* Read a key that is neither checked nor watched. NOT_FOUND; any other failure breaks the transaction. */
 KV_CHECK Status txn_read_unchecked(Txn *t, Slice key, Entry *e);
+/* As txn_peek(), but a string in chunks is given as its head. *own_key lives as long as the transaction. */
+KV_CHECK Status txn_peek_stored(Txn *t, Slice key, Entry *e, Slice *own_key);
+/*
+ * Put `old`, the key's string (all zero if it is absent), with zeros after it up to `len` bytes. The caller may change
+ * *bytes. Only the first change of a key copies its value. REQUIRES that the deadline is not over.
+ */
+KV_CHECK Status txn_edit(Txn *t, Slice key, const Entry *old, size_t len, uint8_t **bytes);
+/* op_string.c: chunks_join() in the transaction's view. A failure breaks the transaction. */
+KV_CHECK Status txn_join_chunks(Txn *t, Slice key, bool with_value, Entry *e);
 /* work_hold() for its keys, values, ranges and messages. A failure breaks the transaction. */
 KV_CHECK Status txn_hold_memory(Txn *t);
 /* Is the key in a range that the transaction has deleted? What it wrote there since is not. */

@@ -4,6 +4,7 @@
  */
 #include "backend/attempt.h"
 #include "backend/joining.h"
+#include "backend/string_range.h"
 #include "common/config.h"
 #include "backend/work.h"
 #include "ipc/logclock.h"
@@ -96,6 +97,13 @@ resp_peek(RespClient *k, Slice key, Entry *e)
 	KV_TRY(resp_before_look_up(k, key));
 	key = resp_internal(k, key);
 	return counted(k->txn != NULL ? txn_peek(k->txn, key, e) : op_peek_internal(&k->client, key, e));
+}
+
+Status
+resp_open_string(RespClient *k, Slice key, OpenString *s)
+{
+	KV_TRY(resp_before_look_up(k, key));
+	return counted(op_string_open(&k->client, resp_internal(k, key), s));
 }
 
 Status

@@ -264,6 +264,9 @@ KV_CHECK Status resp_get(RespClient *k, Slice key, Entry *e);
 KV_CHECK Status resp_get_any(RespClient *k, Slice key, Entry *e);
 /* The same for a command that needs no bytes of the value, only its length or its deadline. */
 KV_CHECK Status resp_peek(RespClient *k, Slice key, Entry *e);
+/* op_string_open() (backend/string_range.h) for a client's key. */
+struct OpenString;
+KV_CHECK Status resp_open_string(RespClient *k, Slice key, struct OpenString *s);
 /*
  * REQUIRES resp_begin_read(), and no transaction. Append the values of the first *done of n internal keys, null for an
  * absent one: at least one, and no more once `out` has `enough` bytes. n is at most KVSTORE_BATCH_MAX. Not OK: the key

@@ -230,10 +230,5 @@ KV_CHECK Status resp_too_long(RespClient *k);
 #define RESP_BITS_MAX (INT64_C(1) << 32)
 /* A place in an argument, times `factor`. */
 bool resp_bit_offset(Slice arg, int64_t factor, uint64_t *at);
-/*
- * RESP_ATOMIC: replace *value by that of the key, with zeros behind it so that the bit `last` is in it (-1: as it is).
- * *old is for txn_replace(). Not OK: give it back.
- */
-KV_CHECK Status resp_take_bits(RespClient *k, Slice key, int64_t last, Buf *value, Entry *old);
 
 #endif

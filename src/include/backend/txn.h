@@ -92,11 +92,6 @@ KV_CHECK Status txn_put(Txn *t, Slice key, Slice value, uint64_t expire_ms);
 KV_CHECK Status txn_replace(Txn *t, Slice key, const Entry *old, Slice value);
 /* The same for the head of a collection. Only backend/collection.h needs it. */
 KV_CHECK Status txn_put_head(Txn *t, Slice key, const Entry *old, Slice head);
-/*
- * Put `old`, which txn_get() has just given for this key (all zero if it is absent), with `part` at offset `at` and
- * zeros in between. Only the first change of a key copies its value.
- */
-KV_CHECK Status txn_patch(Txn *t, Slice key, const Entry *old, size_t at, Slice part);
 KV_CHECK Status txn_delete(Txn *t, Slice key);
 /* Delete the keys with this prefix that the transaction has put itself. */
 KV_CHECK Status txn_delete_own(Txn *t, Slice prefix, Cause cause);

@@ -53,6 +53,7 @@ sub pooled_cluster
 {
 	my ($settings) = @_;
 	local $ENV{KVD_TEST_PATHS} = Kvd::Paths::words($Kvd::Paths::FORCED);
+	local $ENV{KVD_TEST_TYPE_LIMITS} = Kvd::Paths::tiny_strings();
 	my $site = clusters($settings, p => [qw(forward forward)]);
 	$site->{path} = { %$Kvd::Paths::FORCED, name => 'cluster that pools' };
 	return $site;

@@ -1,6 +1,9 @@
 /*
  * resp_cmd_bitfield.c - BITFIELD: numbers of any width in a string.
  */
+#include <stdlib.h>
+
+#include "backend/string_range.h"
 #include "common/config.h"
 #include "common/integer.h"
 #include "resp_answer.h"
@@ -17,6 +20,19 @@ typedef struct Step {
 	BitField field;
 	int64_t n;
 } Step;
+
+/* The bytes of the string that one step uses. */
+typedef struct Place {
+	size_t at, end;
+	Step *step;
+} Place;
+
+/* The steps run on a copy of only the bytes that they use. */
+typedef struct Excerpt {
+	Buf places; /* Place[], ascending. After read_excerpt(), each begins where its bytes are not in an earlier one */
+	Buf old, new; /* the bytes of the places, one after the other */
+	Buf patches;  /* StringPatch[] */
+} Excerpt;
 
 /* "u8", "i64" */
 static Status
@@ -124,34 +140,98 @@ run_step(RespClient *k, const Step *s, Buf *value)
 	return resp_int(k, incrby ? result : old);
 }
 
-static Status
-run_steps(RespClient *k, const RespRequest *r, const Buf *steps, int64_t last)
+static int
+by_offset(const void *a, const void *b)
 {
-	const Step *step = (const Step *) (const void *) steps->data;
-	size_t n = steps->len / sizeof *step;
-	Entry before;
-	Buf value = { 0 };
-	Status st = resp_take_bits(k, r->arg[1], last, &value, &before);
+	const Place *x = a, *y = b;
 
-	if (st != ST_OK && k->txn == NULL) { /* BITFIELD_RO: a read answers its own failures */
-		buf_free(&value);
-		return resp_refuse(k, st);
+	return (x->at > y->at) - (x->at < y->at);
+}
+
+static Status
+list_places(Step *step, size_t n, Buf *places)
+{
+	for (size_t i = 0; i < n; i++) {
+		BitField f = step[i].field;
+		Place p = { f.at / 8, (f.at + (uint64_t) f.bits + 7) / 8, &step[i] };
+
+		KV_TRY(buf_append(places, &p, sizeof p));
 	}
+	if (n > 1)
+		qsort(places->data, n, sizeof(Place), by_offset);
+	return ST_OK;
+}
+
+/* Afterwards the steps name their bits in the excerpt. */
+static Status
+read_excerpt(OpenString *s, Excerpt *x)
+{
+	static const uint8_t zeros[sizeof(int64_t) + 1];
+	Place *p = (Place *) (void *) x->places.data;
+	size_t read_until = 0;
+
+	for (size_t n = x->places.len / sizeof *p; n > 0; n--, p++) {
+		size_t shared = read_until > p->at ? read_until - p->at : 0;
+		Slice bytes;
+
+		p->step->field.at = (uint64_t) (x->old.len - shared) * 8 + p->step->field.at % 8;
+		p->at += shared;
+		read_until = p->end = p->end > p->at ? p->end : p->at;
+		KV_TRY(op_string_read(s, p->at, p->end - p->at, &bytes));
+		KV_TRY(buf_append_slice(&x->old, bytes));
+		KV_TRY(buf_append(&x->old, zeros, p->end - p->at - bytes.len));
+	}
+	return buf_set(&x->new, slice_buf(&x->old));
+}
+
+/* Nothing is written if the string stays as it is. */
+static Status
+write_excerpt(OpenString *s, Excerpt *x, size_t length)
+{
+	const Place *p = (const Place *) (const void *) x->places.data;
+	size_t offset = 0;
+
+	for (size_t n = x->places.len / sizeof *p; n > 0 && p->at < length; n--, p++) {
+		StringPatch patch = { p->at,
+							  slice_of(x->new.data + offset, (p->end < length ? p->end : length) - p->at) };
+
+		if (!slice_eq(patch.bytes, slice_of(x->old.data + offset, patch.bytes.len)))
+			KV_TRY(buf_append(&x->patches, &patch, sizeof patch));
+		offset += p->end - p->at;
+	}
+	if (x->patches.len == 0 && length == s->length)
+		return ST_OK;
+	return op_string_patch(s, CAUSE_SETBIT, length, (const StringPatch *) (const void *) x->patches.data,
+						   x->patches.len / sizeof(StringPatch));
+}
+
+static Status
+run_steps(RespClient *k, Slice key, Buf *steps, int64_t last, Excerpt *x)
+{
+	Step *step = (Step *) (void *) steps->data;
+	size_t n = steps->len / sizeof *step, needed = (size_t) (last + 8) / 8;
+	OpenString s;
+	Status st = resp_open_string(k, key, &s);
+
+	if (st == ST_OK || st == ST_NOT_FOUND)
+		st = list_places(step, n, &x->places);
 	if (st == ST_OK)
-		st = resp_array(k, n);
-	for (size_t i = 0; i < n && st == ST_OK; i++)
-		st = run_step(k, &step[i], &value);
-	if (st == ST_OK && last >= 0 && !slice_eq(before.value, slice_buf(&value)))
-		st = txn_replace(txn_with_cause(k->txn, CAUSE_SETBIT), resp_internal(k, r->arg[1]), &before,
-						 slice_buf(&value));
-	buf_free(&value);
-	return st;
+		st = read_excerpt(&s, x);
+	if (st != ST_OK) /* BITFIELD_RO: a read answers its own failures */
+		return k->txn == NULL ? resp_refuse(k, st) : st;
+	if (last >= 0) /* also if nothing is written */
+		KV_TRY(rights_key(resp_internal(k, key), RIGHTS_OF_KEYS));
+	KV_TRY(resp_array(k, n));
+	for (size_t i = 0; i < n; i++)
+		KV_TRY(run_step(k, &step[i], &x->new));
+	return last >= 0 ? write_excerpt(&s, x, needed > s.length ? needed : s.length) : ST_OK;
 }
 
 static Status
 bitfield(RespClient *k, const RespRequest *r, bool only_read)
 {
 	Buf steps = { 0 };
+	Excerpt x = { 0 };
 	int64_t last;
 	Status st = take_steps(r, &steps, &last);
 
@@ -162,7 +242,11 @@ bitfield(RespClient *k, const RespRequest *r, bool only_read)
 	else if (last / 8 >= config.max_value_size)
 		st = resp_too_long(k);
 	else
-		st = run_steps(k, r, &steps, last);
+		st = run_steps(k, r->arg[1], &steps, last, &x);
+	buf_free(&x.places);
+	buf_free(&x.old);
+	buf_free(&x.new);
+	buf_free(&x.patches);
 	buf_free(&steps);
 	return st;
 }

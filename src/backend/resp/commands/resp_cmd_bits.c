@@ -1,6 +1,7 @@
 /*
  * resp_cmd_bits.c - strings as rows of bits.
  */
+#include "backend/string_range.h"
 #include "common/config.h"
 #include "common/integer.h"
 #include "resp_answer.h"
@@ -8,6 +9,10 @@
 #include "resp_commands.h"
 #include "resp_version.h"
 #include "resp_word.h"
+
+/* BITPOS reads so many bytes first, and then so many times as much in each step. */
+#define FIND_BYTES 512
+#define FIND_GROWTH 8
 
 bool
 resp_bit_offset(Slice arg, int64_t factor, uint64_t *at)
@@ -26,68 +31,58 @@ resp_bad_offset(RespClient *k)
 	return resp_error(k, "ERR bit offset is not an integer or out of range");
 }
 
-Status
-resp_take_bits(RespClient *k, Slice key, int64_t last, Buf *value, Entry *old)
+/* Opens the string, and gives the byte that has this bit: 0 if there is none. */
+static Status
+read_byte(RespClient *k, Slice key, uint64_t bit, OpenString *s, uint8_t *byte)
 {
-	Entry e = { 0 };
-	size_t len = (size_t) (last + 8) / 8;
-	Status st = resp_get(k, key, &e);
+	Status st = resp_open_string(k, key, s);
+	Slice found;
 
 	if (st != ST_OK && st != ST_NOT_FOUND)
 		return st;
-	if (last >= 0) /* also if the bits stay as they are, so that nothing is written */
-		KV_TRY(rights_key(resp_internal(k, key), RIGHTS_OF_KEYS));
-	len = len > e.value.len ? len : e.value.len;
-	KV_TRY(buf_reserve(value, len + 1));
-	memset(value->data, 0, len);
-	if (e.value.len > 0)
-		memcpy(value->data, e.value.data, e.value.len);
-	value->len = len;
-	*old = e;
+	KV_TRY(op_string_read(s, bit / 8, 1, &found));
+	*byte = found.len > 0 ? found.data[0] : 0;
 	return ST_OK;
 }
 
 static Status
 cmd_setbit(RespClient *k, const RespRequest *r)
 {
-	BitField f = { .bits = 1 };
-	Entry before;
-	Buf value = { 0 };
+	OpenString s;
+	uint64_t at;
 	int64_t bit;
-	bool old = false;
-	Status st;
+	uint8_t byte;
+	bool old, grows;
 
-	if (!resp_bit_offset(r->arg[2], 1, &f.at))
+	if (!resp_bit_offset(r->arg[2], 1, &at))
 		return resp_bad_offset(k);
 	if (!integer_parse(r->arg[3], &bit) || (bit != 0 && bit != 1))
 		return resp_error(k, "ERR bit is not an integer or out of range");
-	if (f.at / 8 >= (uint64_t) config.max_value_size)
+	if (at / 8 >= (uint64_t) config.max_value_size)
 		return resp_too_long(k);
-	st = resp_take_bits(k, r->arg[1], (int64_t) f.at, &value, &before);
-	if (st == ST_OK) {
-		old = bits_get(slice_buf(&value), f.at);
-		field_set(value.data, f, bit);
-	}
-	if (st == ST_OK && !slice_eq(before.value, slice_buf(&value)))
-		st = txn_replace(txn_with_cause(k->txn, CAUSE_SETBIT), resp_internal(k, r->arg[1]), &before,
-						 slice_buf(&value));
-	buf_free(&value);
-	return st == ST_OK ? resp_int(k, old) : st;
+	KV_TRY(read_byte(k, r->arg[1], at, &s, &byte));
+	KV_TRY(rights_key(resp_internal(k, r->arg[1]), RIGHTS_OF_KEYS)); /* also if nothing is written */
+	old = bits_get(slice_of(&byte, 1), at % 8);
+	grows = at / 8 >= s.length;
+	field_set(&byte, (BitField){ .at = at % 8, .bits = 1 }, bit);
+	if (grows || old != (bit != 0))
+		KV_TRY(op_string_patch(&s, CAUSE_SETBIT, grows ? at / 8 + 1 : s.length,
+							   &(StringPatch){ at / 8, slice_of(&byte, 1) }, 1));
+	return resp_int(k, old);
 }
 
 static Status
 cmd_getbit(RespClient *k, const RespRequest *r)
 {
-	Entry e = { 0 };
+	OpenString s;
+	uint8_t byte;
 	uint64_t at;
 	Status st;
 
 	if (!resp_bit_offset(r->arg[2], 1, &at))
 		return resp_bad_offset(k);
-	st = resp_get(k, r->arg[1], &e);
-	if (st != ST_OK && st != ST_NOT_FOUND)
-		return resp_refuse(k, st);
-	return resp_int(k, bits_get(e.value, at));
+	st = read_byte(k, r->arg[1], at, &s, &byte);
+	return st == ST_OK ? resp_int(k, bits_get(slice_of(&byte, 1), at % 8)) : resp_refuse(k, st);
 }
 
 /* ---- BITCOUNT, BITPOS ----------------------------------------------------- */
@@ -119,11 +114,11 @@ take_unit(RespClient *k, const RespRequest *r, int i, bool *bits, Status *answer
 	return false;
 }
 
-/* The range in bits, cut to what s has. False: nothing is in it. */
+/* The range in bits, cut to a string of `len` bytes. False: nothing is in it. */
 static bool
-to_bits(BitRange *range, Slice s)
+to_bits(BitRange *range, size_t len)
 {
-	if (!resp_range(&range->from, &range->to, range->bits ? (uint64_t) s.len * 8 : s.len))
+	if (!resp_range(&range->from, &range->to, range->bits ? (uint64_t) len * 8 : len))
 		return false;
 	if (!range->bits) {
 		range->from *= 8;
@@ -146,9 +141,10 @@ cmd_bitcount(RespClient *k, const RespRequest *r)
 	BitRange range = { .to = -1 };
 	Status st, answered;
 	bool reversed = false;
-	Entry e;
+	OpenString s;
+	Slice bytes;
 
-	st = resp_get(k, r->arg[1], &e);
+	st = resp_open_string(k, r->arg[1], &s);
 	if (st != ST_OK && resp_as_7_0())
 		return answer_without_value(k, st, 0);
 	if (r->n == 3 || r->n > 5)
@@ -163,9 +159,32 @@ cmd_bitcount(RespClient *k, const RespRequest *r)
 	}
 	if (st != ST_OK)
 		return answer_without_value(k, st, 0);
-	if (reversed || !to_bits(&range, e.value))
+	if (reversed || !to_bits(&range, s.length))
 		return resp_int(k, 0);
-	return resp_int(k, (int64_t) bits_count(e.value, (uint64_t) range.from, (uint64_t) range.to));
+	st = op_string_read(&s, (size_t) range.from / 8, (size_t) (range.to / 8 - range.from / 8) + 1, &bytes);
+	k->read_bytes += bytes.len;
+	if (st != ST_OK)
+		return resp_refuse(k, st);
+	return resp_int(k, (int64_t) bits_count(bytes, (uint64_t) range.from % 8,
+											(uint64_t) (range.to - range.from / 8 * 8)));
+}
+
+/* As bits_find(), at a cost that grows with the distance to the bit. */
+static Status
+find_bit(OpenString *s, bool bit, uint64_t from, uint64_t to, int64_t *found)
+{
+	*found = -1;
+	for (uint64_t step = FIND_BYTES; from <= to && *found < 0; step *= FIND_GROWTH) {
+		uint64_t base = from / 8 * 8, last = to - base < step * 8 ? to - base : step * 8 - 1;
+		Slice bytes;
+
+		KV_TRY(op_string_read(s, base / 8, last / 8 + 1, &bytes));
+		*found = bits_find(bytes, bit, from - base, last);
+		if (*found >= 0)
+			*found += (int64_t) base;
+		from = base + last + 1;
+	}
+	return ST_OK;
 }
 
 /* Without an end zeros follow the string: the first 0 of ones only is behind them. */
@@ -175,13 +194,13 @@ cmd_bitpos(RespClient *k, const RespRequest *r)
 	BitRange range = { .to = -1 };
 	int64_t bit, found;
 	Status st, answered;
-	Entry e;
+	OpenString s;
 
 	if (!take_place(k, r->arg[2], &bit, &answered))
 		return answered;
 	if (bit != 0 && bit != 1)
 		return resp_error(k, "ERR The bit argument must be 1 or 0.");
-	st = resp_get(k, r->arg[1], &e);
+	st = resp_open_string(k, r->arg[1], &s);
 	if (st != ST_OK && resp_as_7_0())
 		return answer_without_value(k, st, -bit);
 	if (r->n > 6)
@@ -192,10 +211,13 @@ cmd_bitpos(RespClient *k, const RespRequest *r)
 		return answered;
 	if (st != ST_OK)
 		return answer_without_value(k, st, -bit);
-	if (!to_bits(&range, e.value))
+	if (!to_bits(&range, s.length))
 		return resp_int(k, -1);
-	found = bits_find(e.value, bit != 0, (uint64_t) range.from, (uint64_t) range.to);
-	return resp_int(k, found < 0 && bit == 0 && r->n <= 4 ? (int64_t) e.value.len * 8 : found);
+	st = find_bit(&s, bit != 0, (uint64_t) range.from, (uint64_t) range.to, &found);
+	k->read_bytes += (size_t) ((found < 0 ? range.to : found) - range.from) / 8;
+	if (st != ST_OK)
+		return resp_refuse(k, st);
+	return resp_int(k, found < 0 && bit == 0 && r->n <= 4 ? (int64_t) s.length * 8 : found);
 }
 
 /* ---- BITOP ---------------------------------------------------------------- */

@@ -1,6 +1,7 @@
 /*
  * resp_cmd_range.c - parts of strings, and what two strings have in common.
  */
+#include "backend/string_range.h"
 #include "backend/work.h"
 #include "common/config.h"
 #include "common/integer.h"
@@ -21,31 +22,31 @@ resp_too_long(RespClient *k)
 
 /* Put `part` at a place of the value, with zeros in between, and answer the new length. */
 static Status
-change(RespClient *k, Cause cause, Slice key, const Entry *e, size_t at, Slice part)
+change(RespClient *k, Cause cause, OpenString *s, size_t at, Slice part)
 {
-	size_t len = at + part.len > e->value.len ? at + part.len : e->value.len;
+	size_t len = at + part.len > s->length ? at + part.len : s->length;
 
-	KV_TRY(txn_patch(txn_with_cause(k->txn, cause), resp_internal(k, key), e, at, part));
+	KV_TRY(op_string_patch(s, cause, len, &(StringPatch){ at, part }, 1));
 	return resp_int(k, (int64_t) len);
 }
 
 static Status
 cmd_append(RespClient *k, const RespRequest *r)
 {
-	Entry e = { 0 };
-	Status st = resp_get(k, r->arg[1], &e);
+	OpenString s;
+	Status st = resp_open_string(k, r->arg[1], &s);
 
 	if (st != ST_OK && st != ST_NOT_FOUND)
 		return st;
-	if (e.value.len + r->arg[2].len > (size_t) config.max_value_size)
+	if (s.length + r->arg[2].len > (size_t) config.max_value_size)
 		return resp_too_long(k);
-	return change(k, CAUSE_APPEND, r->arg[1], &e, e.value.len, r->arg[2]);
+	return change(k, CAUSE_APPEND, &s, s.length, r->arg[2]);
 }
 
 static Status
 cmd_setrange(RespClient *k, const RespRequest *r)
 {
-	Entry e = { 0 };
+	OpenString s;
 	int64_t at;
 	Status st;
 
@@ -53,31 +54,34 @@ cmd_setrange(RespClient *k, const RespRequest *r)
 		return resp_error(k, "ERR value is not an integer or out of range");
 	if (at < 0)
 		return resp_error(k, "ERR offset is out of range");
-	st = resp_get(k, r->arg[1], &e);
+	st = resp_open_string(k, r->arg[1], &s);
 	if (st != ST_OK && st != ST_NOT_FOUND)
 		return st;
 	if (r->arg[3].len == 0)
-		return resp_int(k, (int64_t) e.value.len);
+		return resp_int(k, (int64_t) s.length);
 	if (at > config.max_value_size || (size_t) at + r->arg[3].len > (size_t) config.max_value_size)
 		return resp_too_long(k);
-	return change(k, CAUSE_SETRANGE, r->arg[1], &e, (size_t) at, r->arg[3]);
+	return change(k, CAUSE_SETRANGE, &s, (size_t) at, r->arg[3]);
 }
 
 static Status
 cmd_getrange(RespClient *k, const RespRequest *r)
 {
 	int64_t from, to;
-	Entry e = { 0 };
+	Slice bytes;
+	OpenString s;
 	Status st;
 
 	if (!integer_parse(r->arg[2], &from) || !integer_parse(r->arg[3], &to))
 		return resp_error(k, "ERR value is not an integer or out of range");
-	st = resp_get(k, r->arg[1], &e);
+	st = resp_open_string(k, r->arg[1], &s);
 	if (st != ST_OK && st != ST_NOT_FOUND)
 		return resp_refuse(k, st);
-	if ((from < 0 && to < 0 && from > to) || !resp_range(&from, &to, e.value.len))
+	if ((from < 0 && to < 0 && from > to) || !resp_range(&from, &to, s.length))
 		return resp_bulk(k, slice_of(NULL, 0));
-	return resp_bulk(k, slice_of(e.value.data + from, (size_t) (to - from) + 1));
+	st = op_string_read(&s, (size_t) from, (size_t) (to - from) + 1, &bytes);
+	k->read_bytes += bytes.len;
+	return st == ST_OK ? resp_bulk(k, bytes) : resp_refuse(k, st);
 }
 
 /* ---- LCS ------------------------------------------------------------------ */

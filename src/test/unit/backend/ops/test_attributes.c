@@ -4,6 +4,7 @@
 #include "lease_test.h"
 
 #include "../../../lib/seed.h"
+#include "backend/string_range.h"
 #include "port/fs.h"
 #include "storage/sstable.h"
 
@@ -219,10 +220,10 @@ apply_and_transactions_leave_the_same_entry(void)
 static Status
 append_and_look(Txn *t, void *arg)
 {
-	Entry e;
+	OpenString s;
 
-	KV_TRY(txn_get(t, key('a'), &e));
-	KV_TRY(txn_patch(t, key('a'), &e, e.value.len, slice_str("0")));
+	KV_TRY(op_string_open(txn_client(t), key('a'), &s));
+	KV_TRY(op_string_patch(&s, CAUSE_APPEND, s.length + 1, &(StringPatch){ s.length, slice_str("0") }, 1));
 	return txn_get(t, key('a'), arg);
 }
 
