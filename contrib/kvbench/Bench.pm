@@ -23,6 +23,7 @@ our @EXPORT = qw($root $bin $tmp $keep in_path spawn_process output_of wait_unti
 
 our $root = abs_path(dirname(__FILE__) . '/../..');
 our $bin = $ENV{KVD_BIN} || "$root/build/bin";
+our $kvd = "$bin/kvd";
 our $keep = 0;
 our $tmp = tempdir('kvd-bench-XXXXXX', TMPDIR => 1, CLEANUP => 0);
 
@@ -200,7 +201,7 @@ sub start_kvd
 {
 	my ($dir, $settings, $program) = @_;
 	$dir ||= "$tmp/kvd" . ++$serial;
-	my $pid = spawn_process("$dir.log", $program || "$bin/kvd", '-D', $dir, '-p', '0',
+	my $pid = spawn_process("$dir.log", $program || $kvd, '-D', $dir, '-p', '0',
 		map { ('-c', $_) } @{ $settings || [] });
 	my $port;
 	wait_until('kvd', 60, sub { $port = ready_port($pid, $dir) });
@@ -237,7 +238,7 @@ sub stop_kvd
 sub start_node
 {
 	my ($node) = @_;
-	$node->{pid} = spawn_process("$node->{dir}.log", "$bin/kvd", '-D', $node->{dir}, '-p', $node->{port},
+	$node->{pid} = spawn_process("$node->{dir}.log", $kvd, '-D', $node->{dir}, '-p', $node->{port},
 		map { ('-c', $_) } @{ $node->{settings} });
 	return;
 }
