@@ -306,10 +306,12 @@ lint-sources: $(TIDY_RUNS)
 	@$(if $(LINT_FILES),$(CLANG_FORMAT) --dry-run -Werror $(LINT_FILES))
 	@echo "lint: $(words $(LINT_FILES)) files passed"
 $(TIDY_RUNS): tidy-%:
-	@$(CLANG_TIDY) --quiet $$(git cat-file blob $(ANALYZE_SINCE):$* 2>/dev/null | cmp -s - $* && echo '--checks=-clang-analyzer-*') \
+	@$(CLANG_TIDY) --quiet $$({ test -n '$(NO_ANALYSIS)' || git cat-file blob $(ANALYZE_SINCE):$* 2>/dev/null | cmp -s - $*; } && \
+		echo '--checks=-clang-analyzer-*') \
 		$* -- $(filter-out -Wno-tsan,$(CFLAGS_KVD)) $(CFLAGS) $(CPPFLAGS_KVD) $(CPPFLAGS) $(call extra_of,$*) 2>/dev/null
 
 # The checks that most often refuse a change. They read the files that differ from the commit SINCE.
+# For more than 20 files of C, the analysis of paths would take minutes, so it is left to `make lint`.
 SINCE ?= $(shell git merge-base HEAD '@{upstream}' 2>/dev/null || git merge-base HEAD main 2>/dev/null || echo HEAD)
 CHANGED = $(call files_of_diff,--diff-filter=d $(SINCE))
 # These compare the documents, and the suites' lists of commands, with the programs.
@@ -322,7 +324,8 @@ precommit:
 		{ echo "precommit: this needs a clone with the commits $(SINCE) and $(LINT_SINCE)" >&2; exit 1; }
 	@src/tools/test_deps lint
 	@$(MAKE) --no-print-directory -j$(JOBS) --output-sync --keep-going precommit-layers precommit-suites lint-sources \
-		$(if $(filter $(PAGE)/%,$(CHANGED)),lint-page) LINT_FILES='$(filter $(CHANGED),$(ADDED_SOURCES))'
+		$(if $(filter $(PAGE)/%,$(CHANGED)),lint-page) LINT_FILES='$(filter $(CHANGED),$(ADDED_SOURCES))' \
+		NO_ANALYSIS=$(if $(word 21,$(filter %.c,$(CHANGED))),yes)
 	@echo "precommit: passed"
 precommit-layers:
 	@src/tools/check_layers . --changed $(CHANGED)
@@ -367,7 +370,7 @@ LONG_TESTS = $(patsubst %,t/%.t, \
 	redis/live_sizes \
 	scripts/bounds scripts/neighbours security/least_rights security/quotas etcd/import_snapshot \
 	watch/redis_failover pool/follower_down pool/many_clients pool/hot_keys pool/spread \
-	pool/silence pool/large cluster/closed_port)
+	redis/key_counts pool/silence pool/large cluster/closed_port)
 TESTS ?= $(LONG_TESTS) $(filter-out $(LONG_TESTS) t/deploy/%,$(sort $(wildcard t/*.t t/*/*.t contrib/*/t/*.t)))
 # A suite that hangs fails, so that the others are still reported. It ends its own servers, so only it gets the signal.
 suite_limit = $(if $(TIMEOUT),$(if $(KVD_SOAK),,$(TIMEOUT) --foreground -k 30 $(shell expr 1800 \* $(or $(KVD_PATIENCE),1))))
