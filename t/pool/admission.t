@@ -61,6 +61,11 @@ for my $node ($cluster->leader, ($cluster->followers)[0]) {
 		[qw(SET own 1)], ['EXEC']);
 	$new->()->call(qw(SET owner 1));
 	is_deeply(value_of($c->answer)->[1], ['owner'], 'NOLOOP applies to a write that is put back');
+	$c = $new->();
+	$c->call('AUTH', 'boss', $cluster->password('boss'));
+	like(($c->ask(['MULTI'], [qw(CLIENT PAUSE 3600000)], [qw(INFO replication)], ['EXEC']))[-1], qr/role:/,
+		'an EXEC does not wait for its own pause');
+	$c->call(qw(CLIENT UNPAUSE));
 }
 $cluster->stop_node($_) for $cluster->nodes;
 
@@ -83,6 +88,10 @@ sub observe
 	$monitor->call('MONITOR');
 	$c->ask((@work) x 10, [qw(ECHO end)]);
 	$seen{ ($monitor->answer =~ /\] (.*)\r/)[0] }++ until $seen{'"ECHO" "end"'};
+	post($c, ([qw(INCR left)], [qw(GET large)]) x 20);
+	close $c->socket;
+	ok(poll_until(sub { (Kvd::Redis->new($node->port)->call(qw(GET left)) // 0) == 20 }, 60, 'the writes'),
+		"the writes of a client that has left are done on a $path->{name}");
 	$node->stop;
 	return \%seen;
 }

@@ -35,7 +35,7 @@ sub draw
 		[ [ 'SET', "name$i", $value, 'NX' ], 'null' ],
 		[ [ 'LPUSH', "name$i", $value ], 'WRONGTYPE Operation against a key holding the wrong kind of value' ],
 	);
-	return map { @{ rand() < 0.03 ? [ [qw(WAIT 0 1)], 0, [qw(CLIENT GETNAME)], "c$i" ] : $all[ rand @all ] } }
+	return map { @{ rand() < 0.03 ? [ [qw(KVD LIMITS)], '', [qw(CLIENT GETNAME)], "c$i" ] : $all[ rand @all ] } }
 		0 .. rand 3;
 }
 

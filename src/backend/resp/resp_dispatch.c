@@ -19,6 +19,7 @@
 #include "common/config.h"
 #include "ipc/shortcut.h"
 #include "port/clock.h"
+#include "port/net_state.h"
 #include "resp_admit.h"
 #include "resp_answer.h"
 #include "blocking/resp_block.h"
@@ -640,6 +641,19 @@ next_request(RespClient *k, Status *st)
 	return true;
 }
 
+/* Rule P7: the quick requests of a client that has gone still run. In the pool, the loop sees to that. */
+static Status
+send_or_drop(Client *c)
+{
+	Status st = client_send(c);
+
+	if (st != ST_CLOSED || c->send != NULL || !c->is_quick || c->door.stranger ||
+		net_state(c->conn.fd) != NET_ENDED)
+		return st;
+	c->out.len = 0;
+	return ST_OK;
+}
+
 /*
  * Send what has gathered although requests are left. Nothing may be pinned while a client takes its time. A CALL holds
  * its answers, so it ends when they no longer fit.
@@ -656,7 +670,7 @@ flush(RespClient *k)
 	KV_TRY(resp_commit(k));
 	op_end_read(&k->client);
 	k->client.answered_in = k->client.in_at;
-	KV_TRY(client_send(&k->client));
+	KV_TRY(send_or_drop(&k->client));
 	k->answered = k->router.safe_out = k->client.answered_in = 0;
 	return ST_OK;
 }

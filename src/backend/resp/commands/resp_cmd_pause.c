@@ -78,6 +78,9 @@ has_to_wait(RespClient *k, const RespRequest *r)
 	bool tries = r->n > TRIED_AT && resp_command_is(r->command, "kvd|try");
 	const RespCommand *tried = tries ? resp_find(r->arg[TRIED_AT]) : NULL;
 
+	/* Its pool backend has let it pass. It may belong to the EXEC that has begun the pause. */
+	if (client_is_borrowed(&k->client) && !writes(r->command) && !resp_queueing(k))
+		return false;
 	if (tried != NULL) /* a follower forwards XREAD in this way, too */
 		return resp_pause_holds(tried);
 	queue_is_held = false;
