@@ -103,8 +103,8 @@ SKIP: {
 	skip 'the clocks need Linux', 2 if $^O ne 'linux';
 	my $clocks = Kvd::Clocks->new;
 	$node->start(under => [ $clocks->under ], args => [qw(-c login_timeout=10min)]);
-	@pool = map { Kvd::Redis->new($node->port) } 1 .. 30;
-	says($_, 'PING') for @pool;
+	# The first eight are no burst yet. Several pool backends admit clients in order only if each waits for an answer.
+	@pool = map { my $c = Kvd::Redis->new($node->port); says($c, 'PING'); $c } 1 .. 30;
 	@answers = map { $clocks->jump(400); says($pool[$_], 'PING'); says($pool[$_], @login) } 10 .. 26;
 	is("@answers", join(' ', ('+OK') x 17), 'a burst that makes progress gets more than login_timeout');
 	$clocks->jump(450);
