@@ -63,6 +63,8 @@ add_request(Router *r, const RouteRequest *q)
 	x->once |= q->once;
 	x->slow |= q->slow;
 	x->keeps_link |= q->needs_link;
+	/* Only the linked client that has made a write knows of it (backend/own_writes.h). */
+	x->keeps_link |= x->place == ROUTE_LEADER && r->client->keeps_writes;
 	x->timeout_ms = q->timeout_ms > x->timeout_ms ? q->timeout_ms : x->timeout_ms;
 	if (q->write)
 		KV_TRY(route_note_write(r, x->place));

@@ -12,6 +12,7 @@
 #include "cluster/resp_span.h"
 #include "common/integer.h"
 #include "port/net_state.h"
+#include "pubsub/resp_tracking.h"
 #include "resp_answer.h"
 #include "resp_block_state.h"
 #include "resp_outage.h"
@@ -273,6 +274,7 @@ resp_block(RespClient *k, const RespRequest *r)
 {
 	KV_TRY(resp_commit(k));
 	op_end_read(&k->client);
+	KV_TRY(resp_tracking_before_block(k, r));
 	resp_outage_note_worker();
 	if (route_all_here() && !k->router.borrows)
 		return begin_at_leader(k, r);

@@ -83,7 +83,7 @@ resp_tracking_begin(RespClient *k, const TrackingOptions *o)
 	}
 	KV_TRY(resp_feed_open(k, false));
 	t->o = *o;
-	k->client.keeps_writes = true;
+	k->client.keeps_writes = o->noloop || k->router.from_node;
 	t->broken = false;
 	return ST_OK;
 }
@@ -241,16 +241,32 @@ resp_tracking_admit(RespClient *k, const RespRequest *r)
 	k->batch.caching_end = k->client.in_at;
 }
 
+static void
+note_write(RespClient *k, const RespCommand *c)
+{
+	if ((c->flags & (RESP_EXECUTES | RESP_WRITE | RESP_ATOMIC)) != 0)
+		k->tracking->wrote_at_leader |= route_to_leader(&k->router, false);
+}
+
+Status
+resp_tracking_before_block(RespClient *k, const RespRequest *r)
+{
+	if (k->tracking == NULL)
+		return ST_OK;
+	KV_TRY(resp_tracking_learn_writes(k));
+	note_write(k, r->command);
+	return ST_OK;
+}
+
 Status
 resp_tracking_request(RespClient *k, const RespRequest *r)
 {
-	struct RespTracking *t = k->tracking;
 	bool exec = (r->command->flags & RESP_EXECUTES) != 0;
 
 	if (resp_queueing(k) && !exec)
 		return ST_OK;
-	if (exec || (r->command->flags & (RESP_WRITE | RESP_ATOMIC)) != 0)
-		t->wrote_at_leader |= route_to_leader(&k->router, false);
+	if ((r->command->flags & RESP_BLOCKS) == 0)
+		note_write(k, r->command);
 	/* A read waits for these anyway, and the watch need not report them. */
 	if ((exec || is_tracked(r->command)) && op_writes_wait(&k->client))
 		KV_TRY(resp_commit(k));

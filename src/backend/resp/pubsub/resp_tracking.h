@@ -52,6 +52,8 @@ void resp_tracking_admit(RespClient *k, const RespRequest *r);
 KV_CHECK Status resp_tracking_request(RespClient *k, const RespRequest *r);
 /* NOLOOP at a follower: ask the leader for the versions of forwarded writes. REQUIRES resp_commit(). It may park. */
 KV_CHECK Status resp_tracking_learn_writes(RespClient *k);
+/* Invalidations are sent while a command blocks, so NOLOOP has to know the earlier writes first. It may park. */
+KV_CHECK Status resp_tracking_before_block(RespClient *k, const RespRequest *r);
 
 /* ---- for resp_feed.c. All but resp_tracking_event() may be called while tracking is off. */
 /* Add all keys and prefixes to a new watch. */
