@@ -329,8 +329,8 @@ node_link_silent_since(const NodeLink *l, uint64_t now_ns)
 }
 
 /* The socket of a borrowed backend is its flow control. */
-static bool
-is_ahead_of_client(const NodeLink *l)
+bool
+node_link_is_ahead_of_client(const NodeLink *l)
 {
 	const Exchange *x = l->local ? first_exchange(&l->sent) : NULL;
 
@@ -348,7 +348,7 @@ node_link_send(NodeLink *l)
 	l->bytes_sent += queue_bytes(&l->out).len;
 	sent = queue_send(&l->out, &l->conn);
 	l->bytes_sent -= queue_bytes(&l->out).len;
-	want = (is_ahead_of_client(l) ? 0 : CONN_READ) | (l->out.bytes.len > 0 ? CONN_WRITE : 0);
+	want = (node_link_is_ahead_of_client(l) ? 0 : CONN_READ) | (l->out.bytes.len > 0 ? CONN_WRITE : 0);
 	if (sent >= 0 && events_want(&l->source, conn_needs(&l->conn, want)) == ST_OK)
 		return;
 	receive(l); /* answers or a goodbye may have come before the end */

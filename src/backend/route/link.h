@@ -129,6 +129,8 @@ void node_link_put(NodeLink *l, FrameKind kind, uint64_t id, Slice payload);
 void node_link_carry(NodeLink *l, Exchange *x, uint64_t now_ns);
 /* Since when the other node owes a sign of life; now_ns if it owes none. */
 uint64_t node_link_silent_since(const NodeLink *l, uint64_t now_ns);
+/* Does its borrowed backend have to wait until the client reads? */
+bool node_link_is_ahead_of_client(const NodeLink *l);
 void node_link_send(NodeLink *l);
 /* It ends the link's exchanges. */
 void node_link_free(NodeLink *l);

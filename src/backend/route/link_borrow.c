@@ -80,7 +80,7 @@ review_links(uint64_t now_ns)
 		}
 		n.all++;
 		n.starting += l->stage != LINK_READY;
-		n.quick += x == NULL || now_ns < x->sent_ns + LONG_NS;
+		n.quick += x == NULL || (now_ns < x->sent_ns + LONG_NS && !node_link_is_ahead_of_client(l));
 	}
 	return n;
 }

@@ -71,6 +71,13 @@ add_request(Router *r, const RouteRequest *q)
 	return q->parsed != NULL ? q->put(q->parsed, &x->requests) : buf_append_slice(&x->requests, q->bytes);
 }
 
+/* May a borrowed backend end the frame between two requests? The others are then read again from the input. */
+static bool
+takes_part(const Router *r)
+{
+	return r->exchange->place == ROUTE_BORROWED && r->queue.len > sizeof(Gathered);
+}
+
 static Status
 describe_sender(const Router *r, Exchange *x)
 {
@@ -90,6 +97,7 @@ describe_sender(const Router *r, Exchange *x)
 	local.own_port = c->own_port;
 	local.guest = c->guest;
 	local.never_early = c->never_early;
+	local.takes_part = takes_part(r);
 	memcpy(local.address, c->activity->address, sizeof local.address);
 	x->user = who->user[0] != '\0' ? hash64(who->user, strlen(who->user), 0) | 1 : 0;
 	return buf_set(&x->sender, slice_of(&local, sizeof local));
@@ -352,7 +360,7 @@ pooled_finish(Router *r)
 
 	KV_TRY(take_answers(r, all));
 	KV_TRY(advance(r));
-	answered = r->exchange->state == EXCHANGE_ANSWERED ? n : count_answered(r, all);
+	answered = r->exchange->state == EXCHANGE_ANSWERED && !takes_part(r) ? n : count_answered(r, all);
 	for (; answered > 0 && answered < n && all[answered].continues; answered--)
 		drop_last_line(&r->client->out);
 	if (answered > 0 && answered < n && r->exchange->state == EXCHANGE_REFUSED)
@@ -363,6 +371,10 @@ pooled_finish(Router *r)
 		return status_fail(ST_CLOSED, "the request has ended the connection");
 	if (answered == n)
 		return ST_OK;
+	if (how == EXCHANGE_ANSWERED && !r->holds_answers && r->client->out.len > 0) {
+		r->client->answered_in = all[answered].from;
+		KV_TRY(client_send(r->client)); /* so a client that does not read is congested before it borrows again */
+	}
 	for (size_t i = answered; i < n && how == EXCHANGE_LOST; i++)
 		r->lost_until = all[i].once ? all[i].to : r->lost_until;
 	route_mark(r, all[answered].from, r->client->out.len);

@@ -20,12 +20,16 @@
 #define LOOK_MS 500
 #define RECEIVE_BYTES 65536
 #define KEEP_BYTES 262144
+/* A frame ends after so many bytes of answers. With its last answer, they should fit the pool backend's window. */
+#define FRAME_ANSWER_BYTES (LINK_WINDOW_BYTES / 2)
 
 /* The link of this process. */
 static struct {
 	Conn conn;
 	Buf in, out;
 	uint64_t id; /* of the frame that runs */
+	bool takes_part; /* as in its LocalSender */
+	size_t answer_bytes; /* of its pieces so far */
 } lender;
 
 /* Only the pool backend sees whether the client reads. It closes the link if the client does not. */
@@ -59,10 +63,16 @@ send_plain(FrameKind kind, uint64_t id)
 	return send_frames();
 }
 
-/* Client.send() */
+/* Client.send(). The rest of a pipeline with large answers waits in the pool, where a slow reader needs no process. */
 static Status
 send_piece(Client *c)
 {
+	lender.answer_bytes += c->out.len;
+	if (lender.takes_part && lender.answer_bytes >= FRAME_ANSWER_BYTES && c->answered_in > 0) {
+		KV_ASSERT(c->answered_in == c->in_at);
+		secret_wipe(c->in.data + c->in_at, c->in.len - c->in_at);
+		c->in.len = c->in_at;
+	}
 	KV_TRY(linked_put_piece(c, lender.id, &lender.out));
 	return send_frames();
 }
@@ -150,6 +160,8 @@ serve_frame(void)
 		return ST_CLOSED;
 	memcpy(&sender, q.sender.data, sizeof sender);
 	lender.id = f.id;
+	lender.takes_part = sender.takes_part;
+	lender.answer_bytes = 0;
 	(void) reload_if_asked();
 	KV_TRY(stand_in(protocol_by_setting(q.protocol), &sender));
 	KV_TRY(linked_begin(&q, sender.from_node));

@@ -63,6 +63,7 @@ typedef struct LocalSender {
 	uint64_t number;
 	int seat;
 	bool from_node, own_port, guest, never_early;
+	bool takes_part; /* ANSWER_COMPLETE may leave the requests from `done` on undone */
 	char address[ACTIVITY_TEXT_BYTES];
 	Stopwatch spent; /* request_time_hand_over() */
 } LocalSender;
