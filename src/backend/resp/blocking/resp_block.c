@@ -20,6 +20,8 @@
 #include "resp_roster.h"
 
 #define MPOP_SECONDS "10" /* for which a pop that does not block tries to reach its shards */
+/* For so long, KVD AWAIT leaves an element to the waiter that has claimed it. */
+#define CLAIM_NS (100 * MS_NS)
 
 /* ---- the state */
 
@@ -184,6 +186,25 @@ is_exact(uint64_t wait_ms)
 }
 
 /*
+ * Rule B3. Waiters of other shards stand in no line, because those of a silent node would hold it up. So all of them
+ * look, and those without a claim answer only if the element stays. ready: of resp_would_answer().
+ */
+static bool
+leaves_it_to_others(RespClient *k, int ready)
+{
+	RespBlock *b = k->block;
+	uint64_t now = clock_mono_ns();
+
+	if (ready == 0 || !b->has_parked || client_check_wait(false) != ST_OK) {
+		b->not_before_ns = 0;
+		return false;
+	}
+	if (b->not_before_ns == 0)
+		b->not_before_ns = min_u64(now + CLAIM_NS, b->deadline_ns);
+	return now < b->not_before_ns && !block_claim_element(k, ready - 1);
+}
+
+/*
  * KVD AWAIT. A real try also reports any failure, so a failure makes it worth while. So does a waiting look that is
  * put back, because it must not keep a borrowed backend.
  */
@@ -205,7 +226,9 @@ look_for_other_shard(RespClient *k)
 	(void) client_take_put_back(&k->client);
 	if (client_is_parked(&k->client))
 		return ST_BUSY;
-	b->due = false;
+	b->due = leaves_it_to_others(k, ready);
+	if (b->due)
+		return park_until(k, b->not_before_ns);
 	if (ready == 0 && clock_mono_ns() < b->deadline_ns && !k->called)
 		return park_until(k, WAIT_FOREVER);
 	b->step = BLOCK_ANSWERED;

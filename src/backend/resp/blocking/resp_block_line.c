@@ -76,33 +76,82 @@ block_renew_interests(RespClient *k)
 	return true;
 }
 
-/* True: the key has more elements than claims. A wrong answer costs only a try, or a sync. */
-static bool
-claim_leaves_more(Slice key, const Entry *e)
+/* Returns how many claims this version of the key has now. A wrong number costs only a try, or a short wait. */
+static uint64_t
+claim(Slice key, const Entry *e)
 {
 	uint64_t hash = hash64(key.data, key.len, 0), tag = hash_mix(hash + e->version) & ~CLAIMS_MASK, before,
 			 now;
 	_Atomic uint64_t *cell = &claims[hash % CLAIM_CELLS];
-	Head head;
 
-	if (!e->typed || e->value.data == NULL || head_decode(e->value, &head) != ST_OK ||
-		head.count <= ONE_BY_ONE_MAX)
-		return false;
 	before = atomic_load(cell);
 	do
 		now = ((before & ~CLAIMS_MASK) == tag ? before : tag) + 1;
 	while (!atomic_compare_exchange_weak(cell, &before, now));
-	return (now & CLAIMS_MASK) < head.count;
+	return now & CLAIMS_MASK;
+}
+
+/* How many elements can be popped from it? */
+static uint64_t
+elements_of(const Entry *e)
+{
+	Head head;
+
+	if (!e->typed || e->value.data == NULL || head_decode(e->value, &head) != ST_OK)
+		return 0;
+	return head.type == TYPE_LIST || head.type == TYPE_ZSET ? head.count : 0;
+}
+
+static bool
+claim_leaves_more(Slice key, const Entry *e)
+{
+	uint64_t elements = elements_of(e);
+
+	return elements > ONE_BY_ONE_MAX && claim(key, e) < elements;
+}
+
+static bool
+begin_look(Client *c)
+{
+	static const ReadOptions local = { .freshness = READ_LOCAL, .timeout_ms = RESP_DEADLINE_MS };
+
+	return op_begin_read(c, &local) == ST_OK;
+}
+
+/* A look is not worth a wait. */
+static void
+end_look(Client *c)
+{
+	op_end_read(c);
+	(void) client_take_put_back(c);
+	client_unpark(c);
+}
+
+bool
+block_claim_element(RespClient *k, int first)
+{
+	bool may_try = !begin_look(&k->client), found = false;
+
+	for (int i = first; !may_try && i < k->block->interests; i++) {
+		Slice key = key_at(k, i);
+		Entry e;
+		Status st = op_peek_internal(&k->client, key, &e);
+		uint64_t elements = st == ST_OK ? elements_of(&e) : 0;
+
+		found |= st == ST_OK;
+		may_try = st != ST_NOT_FOUND && (elements == 0 || claim(key, &e) <= elements);
+	}
+	end_look(&k->client);
+	return may_try || !found;
 }
 
 /* A try that is left out saves a round trip, whose outcome a failover could leave unknown. */
 bool
 block_look_at_copy(RespClient *k)
 {
-	static const ReadOptions local = { .freshness = READ_LOCAL, .timeout_ms = RESP_DEADLINE_MS };
 	RespBlock *b = k->block;
 	Client *c = &k->client;
-	bool empty = b->in_line && client_check_leader() == ST_OK && op_begin_read(c, &local) == ST_OK,
+	bool empty = b->in_line && client_check_leader() == ST_OK && begin_look(c),
 		 more = false;
 
 	for (int i = 0; empty && i < b->interests; i++) {
@@ -113,9 +162,7 @@ block_look_at_copy(RespClient *k)
 		empty = st == ST_NOT_FOUND && rights_key(key, RIGHTS_OF_KEYS) == ST_OK;
 		more = st == ST_OK && !b->passed_turn && claim_leaves_more(key, &e);
 	}
-	op_end_read(c);
-	(void) client_take_put_back(c); /* the look is not worth a wait */
-	client_unpark(c);
+	end_look(c);
 	if (more)
 		block_remove_interests(k);
 	b->passed_turn |= more;

@@ -96,6 +96,8 @@ void block_remove_interests(RespClient *k);
  * the next one is woken now.
  */
 bool block_look_at_copy(RespClient *k);
+/* Claim an element of the key with this index, or of a later one. False: other waiters have claimed them all. */
+bool block_claim_element(RespClient *k, int first);
 
 /* ---- resp_block_try.c. Each function does the step of its name, and chooses the next one. */
 
