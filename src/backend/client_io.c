@@ -394,6 +394,8 @@ send_rest(Client *c, size_t done, Status st)
 {
 	WaitsFor before = activity_wait(WAITS_FOR_CLIENT);
 
+	if (c->protocol->stall != NULL)
+		c->protocol->stall(c);
 	stopwatch_wait();
 	if (st == ST_OK)
 		st = send_slowly(c, &done);

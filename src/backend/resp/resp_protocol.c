@@ -137,6 +137,7 @@ const Protocol resp_protocol = {
 	.from_node = from_node,
 	.handle = resp_handle,
 	.put_due = resp_feed_put_due,
+	.stall = resp_block_stall,
 	.answers_early = true,
 	.answer_write = resp_answer_write,
 	.write_answer_max = RESP_WRITE_ANSWER_MAX,

@@ -250,6 +250,8 @@ run_requests(Connection *n, bool fresh)
 {
 	Client *c = n->member.client;
 
+	if (c->congested && c->protocol->stall != NULL)
+		c->protocol->stall(c);
 	if (c->congested || has_left_its_wait(c))
 		return ST_OK;
 	if (!client_is_parked(c) && client_has_ahead(c)) {

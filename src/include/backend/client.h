@@ -68,6 +68,8 @@ typedef struct Protocol {
 	 * after each wake-up (backend/sleep.h). Not OK closes the connection. NULL: the protocol has no subscriptions.
 	 */
 	Status (*put_due)(Client *c);
+	/* The client does not run until it has read its answers. Give up what others wait for. NULL: there is nothing. */
+	void (*stall)(Client *c);
 	/* Append the answer to one request of a run of writes. Not OK closes the connection. */
 	Status (*answer_write)(Client *c, const WriteOutcome *outcome);
 	size_t write_answer_max; /* bytes that an answer to a write without conditions takes at most */

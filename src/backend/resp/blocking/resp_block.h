@@ -69,6 +69,8 @@ void resp_block_end(RespClient *k);
 
 /* ---- resp_block_line.c */
 
+/* Protocol.stall(). A waiter leaves its lines, and returns to its old places when it runs again. */
+void resp_block_stall(Client *c);
 size_t resp_block_shmem_size(void);
 void resp_block_shmem_init(void *mem);
 

@@ -59,6 +59,18 @@ block_remove_interests(RespClient *k)
 	k->block->interests = 0;
 }
 
+void
+resp_block_stall(Client *c)
+{
+	RespClient *k = resp_client(c);
+
+	if (k->block == NULL || k->block->interests == 0 || k->block->step == BLOCK_AWAITS)
+		return;
+	block_remove_interests(k);
+	if (c->park.on == PARK_CHANGE) /* no change would wake it */
+		c->park.until_ns = 1;
+}
+
 /* A waiter that ignores a key of another type leaves the lines, or it would hold up those who want that type. */
 bool
 block_renew_interests(RespClient *k)
