@@ -30,8 +30,8 @@ use Socket qw(IPPROTO_TCP TCP_MAXSEG SOL_SOCKET SO_RCVBUF inet_aton pack_sockadd
 use Kvd::Redis;
 use Kvd::Test;
 
-our @EXPORT = qw(pool_node member narrow_member wait_pooled pool_pid together post has_answer is_closed figure
-	add_user);
+our @EXPORT = qw(pool_node member narrow_client narrow_member wait_pooled pool_pid together post has_answer is_closed
+	figure add_user);
 
 $SIG{PIPE} = 'IGNORE';
 
@@ -64,14 +64,21 @@ sub member
 	return $client;
 }
 
-# A member whose connection takes less than 200 kB that it does not read.
-sub narrow_member
+# A client whose connection takes less than 200 kB that it does not read.
+sub narrow_client
 {
 	my ($node) = @_;
 	my $client = Kvd::Redis->new($node->port);
 	my $socket = $client->{socket} = IO::Socket::INET->new(Proto => 'tcp') or die "no socket: $!\n";
 	setsockopt $socket, IPPROTO_TCP, TCP_MAXSEG, 600 and setsockopt $socket, SOL_SOCKET, SO_RCVBUF, 4096
 		and connect $socket, pack_sockaddr_in($node->port, inet_aton('127.0.0.1')) or die "cannot connect: $!\n";
+	return $client;
+}
+
+sub narrow_member
+{
+	my ($node) = @_;
+	my $client = narrow_client($node);
 	$client->call('PING');
 	wait_pooled($node, $client);
 	return $client;

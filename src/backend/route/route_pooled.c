@@ -373,7 +373,8 @@ pooled_finish(Router *r)
 		return ST_OK;
 	if (how == EXCHANGE_ANSWERED && !r->holds_answers && r->client->out.len > 0) {
 		r->client->answered_in = all[answered].from;
-		KV_TRY(client_send(r->client)); /* so a client that does not read is congested before it borrows again */
+		/* So a client that does not read is congested before it borrows again. */
+		KV_TRY(client_send(r->client));
 	}
 	for (size_t i = answered; i < n && how == EXCHANGE_LOST; i++)
 		r->lost_until = all[i].once ? all[i].to : r->lost_until;

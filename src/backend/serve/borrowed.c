@@ -27,8 +27,8 @@
 static struct {
 	Conn conn;
 	Buf in, out;
-	uint64_t id; /* of the frame that runs */
-	bool takes_part; /* as in its LocalSender */
+	uint64_t id;         /* of the frame that runs */
+	bool takes_part;     /* as in its LocalSender */
 	size_t answer_bytes; /* of its pieces so far */
 } lender;
 

@@ -163,8 +163,7 @@ block_look_at_copy(RespClient *k)
 {
 	RespBlock *b = k->block;
 	Client *c = &k->client;
-	bool empty = b->in_line && client_check_leader() == ST_OK && begin_look(c),
-		 more = false;
+	bool empty = b->in_line && client_check_leader() == ST_OK && begin_look(c), more = false;
 
 	for (int i = 0; empty && i < b->interests; i++) {
 		Slice key = key_at(k, i);
