@@ -41,6 +41,19 @@ subtest 'a proxy keeps forwarded writes' => sub {
 	is($binary->put('binary', 'old')->{status}, 'OK', '... for the binary protocol');
 	cmp_ok($http->ask(PUT => '/v1/kv/http', body => 'old')->{code}, '<', 300, '... for HTTP');
 	is($etcd->ask($etcd_put->('old'))->{code}, 200, "... and for etcd's API");
+	my $slow = Kvd::Redis->new($follower->port);
+	$slow->call(qw(SET slow old));
+	$links->set($leader->name, state => 'blocked');
+	$etcd->send_request($etcd_put->('old'));
+	like(($slow->ask(['MULTI'], [qw(SET slow given-up)], ['EXEC']))[-1], qr/\A-ERR outcome unknown/,
+		'silence ends a slow write early');
+	cmp_ok($etcd->answer->{code}, '>=', 500, '... and a call that has no deadline');
+	$direct->call(qw(SET slow newer));
+	$links->heal;
+	$slow->call(qw(GET slow));
+	$redis->call(qw(GET redis));
+	$http->ask(GET => '/v1/kv/http');
+	$etcd->ask($etcd_put->('old'));
 	$links->set($leader->name, state => 'blocked');
 	$etcd->send_request($etcd_put->('given up'));
 	is($binary->put('binary', 'given up', deadline => 500)->{status}, 'OUTCOME_UNKNOWN', 'the follower gives up');
@@ -53,7 +66,7 @@ subtest 'a proxy keeps forwarded writes' => sub {
 	$direct->call(SET => $_, 'newer') for @keys;
 	$links->heal;
 	wait_idle($leader, clients => 2, only => 'backends');
-	is($direct->call(GET => $_), 'newer', "$_: the newer write stays") for @keys;
+	is($direct->call(GET => $_), 'newer', "$_: the newer write stays") for @keys, 'slow';
 	is($redis->call(qw(SET redis newest)), 'OK', 'forwarding goes on');
 };
 

@@ -141,6 +141,8 @@ subtest 'the own shard' => sub {
 		[ 'a command with its own timeout', qr/\A-MASTERDOWN/, [qw(WAIT 3 50000)] ],
 		[ 'a script', UNKNOWN, [ 'EVAL', SCRIPT, 1, 'n' ] ],
 		[ 'MULTI', UNKNOWN, ['MULTI'], [qw(INCR n)], ['EXEC'] ]);
+	push @cases, prepare({ link => $linked }, ['k'],
+		[ 'a pipeline of several frames', qr/\A-MASTERDOWN/, ([qw(SELECT 0)], [qw(GET k)]) x 4 ]);
 	$cluster->stop($_) for $other, $leader;
 	send_all(@cases);
 	my $marker = http_put($linked, 'k', '28s');

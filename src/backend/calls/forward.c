@@ -45,6 +45,7 @@ static CLIENT_STATE struct {
 	bool local;       /* the client counted as one of this machine then */
 	bool wants_position, asks_position;
 	uint64_t used_ns, retry_ns;
+	uint64_t asked_ns; /* since then the answer to a cutoff is due, and nothing has come; 0: none is */
 	uint64_t drain_ns; /* the connection takes no more calls, and is closed by then; 0: it takes them */
 } leader;
 
@@ -83,7 +84,7 @@ disconnect(void)
 	buf_clear(&leader.relay.requests);
 	relay_shrink(&leader.relay, KEEP_BYTES);
 	leader.relay.sent = leader.first_free = leader.unanswered = 0;
-	leader.drain_ns = 0;
+	leader.drain_ns = leader.asked_ns = 0;
 	leader.wants_position |= leader.asks_position;
 	leader.asks_position = false;
 }
@@ -131,6 +132,9 @@ check_connection(void)
 								 leader.local != loop.identity.loopback ||
 								 (who == RELAY_NO_LEADER && client_check_leader() != ST_OK)))
 		leader.drain_ns = loop.now_ns + DRAIN_NS;
+	/* Rule O9. The leader has not read a cutoff for so long that it would log none of the writes. */
+	if (leader.asked_ns != 0 && loop.now_ns >= leader.asked_ns + CUTOFF_NS)
+		leader.drain_ns = loop.now_ns;
 	if (leader.drain_ns != 0 ? leader.unanswered == 0 || loop.now_ns >= leader.drain_ns
 							 : leader.unanswered == 0 && loop.now_ns >= leader.used_ns + IDLE_NS)
 		disconnect();
@@ -186,8 +190,11 @@ put_cutoff(void)
 {
 	ForwardRequest q = { .id = CUTOFF_ID, .kind = FORWARD_CUTOFF };
 
-	if (relay_next_cutoff(&leader.relay, loop.now_ns + CUTOFF_NS, &q.member) &&
-		forward_put_request(&leader.relay.requests, &q) != ST_OK)
+	if (!relay_next_cutoff(&leader.relay, loop.now_ns + CUTOFF_NS, &q.member))
+		return;
+	if (leader.asked_ns == 0)
+		leader.asked_ns = loop.now_ns;
+	if (forward_put_request(&leader.relay.requests, &q) != ST_OK)
 		leader.drain_ns = loop.now_ns;
 }
 
@@ -403,6 +410,7 @@ forward_receive(void)
 		bool lives = relay_receive(r);
 
 		more = relay_heard(r).len > had;
+		leader.asked_ns = more ? 0 : leader.asked_ns;
 		if (!take_answers() || !lives) {
 			disconnect();
 			return;

@@ -407,7 +407,7 @@ has_time_for_slow_work(const Relay *r)
 static uint64_t
 deadline_in_silence(const Relay *r)
 {
-	if (!has_time_for_slow_work(r))
+	if (!has_time_for_slow_work(r) || r->is_patient)
 		return r->deadline_ns;
 	return min_u64(r->deadline_ns, r->alive_ns + MS_NS * ((uint64_t) r->silence_ms + GRACE_MS));
 }
@@ -419,6 +419,14 @@ is_too_late(const Relay *r, uint64_t now)
 	return now >= deadline_in_silence(r) ||
 		   (r->nodes.len == 0 && now + UINT64_C(1000000) * GRACE_MS >= deadline_in_silence(r) &&
 			leaderless_reason() != NULL);
+}
+
+/* Rule G8: silence may end the wait early, so a write's first try must not enter the log later than that. */
+static bool
+has_missed_early_cutoff(const Relay *r, uint64_t now)
+{
+	return has_time_for_slow_work(r) && !r->is_patient && r->cutoff.refused && r->deadline_ns != GIVEN_UP &&
+		   r->cutoff.told_ns != 0 && now + MS_NS * GRACE_MS / 2 >= r->cutoff.told_ns;
 }
 
 /* Send what goes at once. False: there is nothing to send, or it is no use to try. */
@@ -434,6 +442,10 @@ begin_exchange(Relay *r, const RelayKind *kind)
 		r->deadline_ns = now + patience(r) - min_u64(r->late_ns, patience(r));
 		r->patience_ns = UINT64_C(1000000) * PATIENCE_MS;
 		r->alive_ns = now;
+		r->is_patient = false;
+	} else if (has_missed_early_cutoff(r, now)) {
+		r->deadline_ns = now + patience(r);
+		r->is_patient = true;
 	}
 	if (!next_range(r, &first, &end) || is_too_late(r, now) || (child_stop && again) ||
 		(again && is_abandoned(r, first, r->deadline_ns - min_u64(patience(r), r->deadline_ns))) ||
@@ -445,7 +457,7 @@ begin_exchange(Relay *r, const RelayKind *kind)
 			pause_relay(r);
 		return true;
 	}
-	if (!relay_tell_cutoff(r, kind, r->deadline_ns)) {
+	if (!relay_tell_cutoff(r, kind, deadline_in_silence(r))) {
 		relay_close(r);
 		pause_relay(r);
 		return true;

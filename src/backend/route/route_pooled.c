@@ -103,6 +103,17 @@ describe_sender(const Router *r, Exchange *x)
 	return buf_set(&x->sender, slice_of(&local, sizeof local));
 }
 
+/* Rule G8: silence may end the wait early, so a write's first try must not enter the log later than that. */
+static uint64_t
+cutoff_of(const Router *r, const Exchange *x)
+{
+	uint64_t early_ns = x->alive_ns + MS_NS * (uint64_t) r->kind->silence_ms;
+
+	if (r->kind->silence_ms == 0 || !x->once || r->tries.is_patient)
+		return x->deadline_ns + GRACE_NS;
+	return min_u64(x->deadline_ns, early_ns) + GRACE_NS;
+}
+
 static Status
 start(Router *r, Exchange *x)
 {
@@ -112,8 +123,8 @@ start(Router *r, Exchange *x)
 	x->deadline_ns = r->tries.since_ns + MS_NS * (uint64_t) x->timeout_ms;
 	x->alive_ns = later_of(r->tries.since_ns, r->tries.alive_ns);
 	x->cutoff_ns = cutoff_at_ns(); /* the client may be a node, which gives up earlier */
-	if (!x->borrows && (x->cutoff_ns == 0 || x->cutoff_ns > x->deadline_ns + GRACE_NS))
-		x->cutoff_ns = x->deadline_ns + GRACE_NS;
+	if (!x->borrows && (x->cutoff_ns == 0 || x->cutoff_ns > cutoff_of(r, x)))
+		x->cutoff_ns = cutoff_of(r, x);
 	buf_clear(&x->context);
 	KV_TRY(describe_sender(r, x));
 	KV_TRY(r->client->protocol->pool->put_context(r->client, &x->context));
@@ -138,7 +149,10 @@ deadline_of(const Router *r, uint64_t now)
 		deadline_ns = later_of(deadline_ns, x->link->piece_ns + MS_NS * (uint64_t) x->timeout_ms);
 	if (x->borrows || r->kind->silence_ms == 0)
 		return deadline_ns;
-	return min_u64(deadline_ns, alive_ns + MS_NS * (uint64_t) r->kind->silence_ms);
+	alive_ns += MS_NS * (uint64_t) r->kind->silence_ms;
+	if (x->state == EXCHANGE_SENT && x->once && x->cutoff_ns > alive_ns + GRACE_NS)
+		alive_ns = x->cutoff_ns - GRACE_NS;
+	return min_u64(deadline_ns, alive_ns);
 }
 
 /* A borrowed backend keeps its requests' deadlines itself, and learns from its socket that the input has ended. */
@@ -229,8 +243,11 @@ conclude(Router *r, size_t until, ExchangeState *how)
 		return status_fail(ST_CLOSED, "the server is shutting down");
 	now = clock_mono_ns();
 	r->tries.alive_ns = x->borrows ? now : x->alive_ns;
-	if (*how == EXCHANGE_NO_BACKEND || now >= deadline_of(r, now)) {
-		r->late = (RouteLate){ until, x->place, *how == EXCHANGE_NO_BACKEND };
+	if (*how == EXCHANGE_REFUSED && !x->borrows && !r->tries.is_patient && x->cutoff_ns < x->deadline_ns &&
+		now + GRACE_NS / 2 >= x->cutoff_ns) {
+		r->tries = (RouteTries){ .is_patient = true };
+	} else if (*how == EXCHANGE_NO_BACKEND || now >= deadline_of(r, now)) {
+		r->late = (RouteLate){ until, x->place, *how == EXCHANGE_NO_BACKEND, now + GRACE_NS };
 		r->tries = (RouteTries){ 0 };
 	}
 	return ST_OK;
@@ -254,9 +271,10 @@ refuse_late(const RouteLate *late)
 Status
 route_check_time(const Router *r, RoutePlace place)
 {
-	return r->client->in_at <= r->late.until && r->late.until > 0 && place == r->late.place
-			   ? refuse_late(&r->late)
-			   : ST_OK;
+	if (r->late.until == 0 || place != r->late.place ||
+		(r->client->in_at > r->late.until && clock_mono_ns() >= r->late.rest_until_ns))
+		return ST_OK;
+	return refuse_late(&r->late);
 }
 
 /* A read that ran again might show a later write of its pipeline. */

@@ -94,6 +94,7 @@ typedef struct RouteTries {
 	uint64_t since_ns;
 	uint64_t alive_ns; /* when a node that worked on an earlier try was last heard; 0: none did */
 	int n;
+	bool is_patient; /* a write has missed the early cutoff, so the next try has all of its time */
 } RouteTries;
 
 /* Requests of a pooled client whose time is over. */
@@ -101,6 +102,7 @@ typedef struct RouteLate {
 	size_t until; /* they end here in the input */
 	RoutePlace place;
 	bool lacks_backend;
+	uint64_t rest_until_ns; /* up to then, the later requests of the batch are late, too */
 } RouteLate;
 
 /* One for each client. The protocol sets the first five members, and the rest begins as zero. */
