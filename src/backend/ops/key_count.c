@@ -17,9 +17,15 @@
 /* A reader walks so many entries by itself, and the reaper so many between its other duties. */
 #define READER_ENTRIES ((int64_t) scaled_bound(8192))
 #define STEP_ENTRIES 16384
-/* The reaper rests so many times as long as it has counted. For a count that is far off, it may work ahead. */
+/*
+ * The reaper rests so many times as long as it has counted a database; time without the CPU counts in part. For a count
+ * that is far off, it may work ahead, and further if many keys are in doubt.
+ */
 #define REST_FACTOR 100
-#define AHEAD_NS (REST_FACTOR * (3 * SECOND_NS))
+#define WAITED_PART 8
+#define AHEAD_NS (REST_FACTOR * SECOND_NS)
+#define FAR_AHEAD_NS (4 * AHEAD_NS)
+#define MANY_KEYS 500
 /* A count is far off if this part of its keys may have changed. A long count is repeated only after the second part. */
 #define FAR_OFF_PART 12
 #define WORTH_PART 100
@@ -32,6 +38,7 @@ typedef struct Row {
 	/* When the walk began. */
 	Lsn at;
 	uint64_t writes, shard_table, clock_ms;
+	uint64_t entries; /* an estimate, only of the reaper's walks */
 	uint64_t took_ns;
 	int64_t failure; /* a Status */
 	uint64_t is_large;
@@ -41,8 +48,8 @@ typedef struct Row {
 } Row;
 
 typedef struct Shared {
-	/* The reaper writes this. Up to then it has used its share of the time. */
-	_Alignas(64) _Atomic uint64_t rests_until_ns;
+	/* The reaper writes these. Up to then it has used its share of the time. */
+	_Alignas(64) _Atomic uint64_t rests_until_ns[SPACES];
 	/* A reader sets the time at which it asks, if there is none. The reaper clears it after it has stored the row. */
 	_Atomic uint64_t wanted_ns[SPACES];
 	Row row[SPACES]; /* whoever has finished a walk */
@@ -70,6 +77,32 @@ key_count_shmem_init(void *mem)
 	return ST_OK;
 }
 
+/* *all: the sum of the shard's own ranges. *has_range: one of them has the bounds of `range`, which may be NULL. */
+static Status
+estimate_own(Snapshot *s, uint8_t space, const KeyRange *range, EntrySum *all, bool *has_range)
+{
+	Buf first = { 0 }, end = { 0 };
+	bool found = true;
+	Status st = ST_OK;
+
+	*all = (EntrySum){ 0 };
+	for (uint32_t i = 0, cuts; (st = op_next_own_at(s, space, &i, &first, &end, &found)) == ST_OK && found;) {
+		EntrySum sum;
+
+		if ((st = kvstore_estimate(slice_buf(&first), slice_buf(&end), false, &sum, &cuts)) != ST_OK)
+			break;
+		all->entries += sum.entries;
+		all->tombstones += sum.tombstones;
+		all->expired += sum.expired;
+		if (range != NULL && slice_eq(range->start, op_key_place(slice_buf(&first))))
+			*has_range |=
+				range->unbounded ? end.len == 1 : slice_eq(range->end, op_key_place(slice_buf(&end)));
+	}
+	buf_free(&first);
+	buf_free(&end);
+	return st;
+}
+
 /* ---- rows */
 
 static uint64_t
@@ -85,14 +118,19 @@ store_row(uint8_t space, Row *r)
 	shared->row[space - KEYSPACE_USER] = *r;
 }
 
-/* False: there is none, or a range deletion or a move has made it useless. */
+/* False: there is none, or a move has made it useless. */
 static bool
 load_row(uint8_t space, Row *r)
 {
 	atomic_thread_fence(memory_order_acquire);
 	*r = shared->row[space - KEYSPACE_USER];
-	return r->checksum == checksum_of(r) && r->shard_table == shard_number() &&
-		   kvstore_space_writes(space).last_range < r->at;
+	return r->checksum == checksum_of(r) && r->shard_table == shard_number();
+}
+
+static bool
+has_lost_range(uint8_t space, const Row *r)
+{
+	return kvstore_space_writes(space).last_range >= r->at;
 }
 
 static uint64_t
@@ -185,6 +223,7 @@ walk_some(Walk *w, int64_t entries)
 	Buf first = { 0 }, end = { 0 };
 	bool found = true;
 	Status st = ST_OK;
+	EntrySum all;
 	Snapshot s;
 
 	kvstore_begin_read(&s, 0);
@@ -192,6 +231,9 @@ walk_some(Walk *w, int64_t entries)
 	s.hides_hashes = true;
 	if (w->row.at == 0)
 		w->row = (Row){ .at = s.at, .writes = writes, .shard_table = table, .clock_ms = s.log_time };
+	if (w == &reapers_walk && w->next.len == 0 &&
+		(st = estimate_own(&s, w->space, NULL, &all, NULL)) == ST_OK)
+		w->row.entries = all.entries;
 	for (uint32_t i = 0; st == ST_OK && found;) {
 		st = op_next_own_at(&s, w->space, &i, &first, &end, &found);
 		if (st == ST_OK && found)
@@ -232,15 +274,17 @@ key_count_is_wanted(void)
 Status
 key_count_step(uint64_t *nap_us)
 {
-	uint64_t began_ns = clock_mono_ns(), rested_ns = atomic_load(&shared->rests_until_ns);
+	uint64_t began_ns = clock_mono_ns(), cpu_ns;
+	_Atomic uint64_t *rests;
 	Walk *w = &reapers_walk;
 	Status st;
 
 	if (w->space == 0 && (w->space = next_wanted()) == 0)
 		return ST_OK;
 	*nap_us = 0;
+	cpu_ns = clock_cpu_ns(0);
 	st = walk_some(w, STEP_ENTRIES);
-	w->row.took_ns += clock_mono_ns() - began_ns;
+	w->row.took_ns += clock_cpu_ns(0) - cpu_ns + (clock_mono_ns() - began_ns) / WAITED_PART;
 	if (st == ST_BUSY)
 		return ST_OK;
 	w->row.failure = st;
@@ -248,8 +292,8 @@ key_count_step(uint64_t *nap_us)
 	/* Each reader meets any other failure by itself. */
 	if (st == ST_OK || st == ST_CORRUPT || st == ST_IO_ERROR)
 		store_row(w->space, &w->row);
-	atomic_store(&shared->rests_until_ns,
-				 (rested_ns > began_ns ? rested_ns : began_ns) + REST_FACTOR * w->row.took_ns);
+	rests = &shared->rests_until_ns[w->space - KEYSPACE_USER];
+	atomic_store(rests, (*rests > began_ns ? *rests : began_ns) + REST_FACTOR * w->row.took_ns);
 	atomic_store(&shared->wanted_ns[w->space - KEYSPACE_USER], 0);
 	buf_free(&w->next);
 	*w = (Walk){ 0 };
@@ -258,41 +302,18 @@ key_count_step(uint64_t *nap_us)
 
 /* ---- readers */
 
-/* *all: the sum of the shard's own ranges. *has_range: one of them has the bounds of `range`, which may be NULL. */
-static Status
-estimate_own(Snapshot *s, uint8_t space, const KeyRange *range, EntrySum *all, bool *has_range)
-{
-	Buf first = { 0 }, end = { 0 };
-	bool found = true;
-	Status st = ST_OK;
-
-	*all = (EntrySum){ 0 };
-	for (uint32_t i = 0, cuts; (st = op_next_own_at(s, space, &i, &first, &end, &found)) == ST_OK && found;) {
-		EntrySum sum;
-
-		if ((st = kvstore_estimate(slice_buf(&first), slice_buf(&end), false, &sum, &cuts)) != ST_OK)
-			break;
-		all->entries += sum.entries;
-		all->tombstones += sum.tombstones;
-		all->expired += sum.expired;
-		if (range != NULL && slice_eq(range->start, op_key_place(slice_buf(&first))))
-			*has_range |=
-				range->unbounded ? end.len == 1 : slice_eq(range->end, op_key_place(slice_buf(&end)));
-	}
-	buf_free(&first);
-	buf_free(&end);
-	return st;
-}
-
 Status
 key_count_last(Snapshot *s, uint8_t space, KeyCount *out)
 {
-	EntrySum all;
 	Row row;
+	bool has_row = load_row(space, &row);
+	EntrySum all;
 
-	if (load_row(space, &row))
+	if (has_row && !has_lost_range(space, &row))
 		return tell(&row, out);
 	KV_TRY(estimate_own(s, space, NULL, &all, NULL));
+	if (has_row && row.is_large && row.count.keys <= entry_sum_keys(&all))
+		return tell(&row, out);
 	*out = (KeyCount){ .keys = entry_sum_keys(&all) };
 	return ST_OK;
 }
@@ -304,7 +325,7 @@ ask_reaper(uint8_t space, uint64_t ahead_ns)
 	_Atomic uint64_t *wanted = &shared->wanted_ns[space - KEYSPACE_USER];
 	uint64_t now_ns = clock_mono_ns(), since_ns = atomic_load(wanted);
 
-	if (since_ns != 0 || atomic_load(&shared->rests_until_ns) > now_ns + ahead_ns ||
+	if (since_ns != 0 || atomic_load(&shared->rests_until_ns[space - KEYSPACE_USER]) > now_ns + ahead_ns ||
 		!atomic_compare_exchange_strong(wanted, &since_ns, now_ns))
 		return since_ns;
 	procslot_wake(PROC_REAPER);
@@ -313,9 +334,9 @@ ask_reaper(uint8_t space, uint64_t ahead_ns)
 }
 
 static void
-await_count(uint8_t space, uint64_t wait_ns)
+await_count(uint8_t space, uint64_t doubt, uint64_t wait_ns)
 {
-	uint64_t since_ns = ask_reaper(space, AHEAD_NS);
+	uint64_t since_ns = ask_reaper(space, doubt >= MANY_KEYS ? FAR_AHEAD_NS : AHEAD_NS);
 
 	while (since_ns != 0 && atomic_load(&shared->wanted_ns[space - KEYSPACE_USER]) == since_ns &&
 		   clock_mono_ns() < since_ns + wait_ns && !my_client->pooled && !child_stop) {
@@ -337,6 +358,24 @@ count_if_small(uint8_t space, KeyCount *out)
 	return tell(&w.row, out);
 }
 
+/* Range deletions have removed no more keys than entries. They may have left a small database. */
+static uint64_t
+add_lost_ranges(uint8_t space, Row *r, uint64_t doubt)
+{
+	uint64_t expected = r->entries + kvstore_space_writes(space).count - r->writes;
+	EntrySum all;
+	Snapshot s;
+	Status st;
+
+	kvstore_begin_read(&s, 0);
+	st = estimate_own(&s, space, NULL, &all, NULL);
+	kvstore_end_read();
+	r->is_large &= st != ST_OK || (int64_t) all.entries > READER_ENTRIES;
+	if (st != ST_OK || !r->is_large) /* the next count tells of a failure */
+		return UINT64_MAX;
+	return doubt + 1 + r->count.keys / WORTH_PART + expected - min_u64(expected, all.entries);
+}
+
 Status
 key_count_of(uint8_t space, int wait_ms, KeyCount *out)
 {
@@ -348,6 +387,8 @@ key_count_of(uint8_t space, int wait_ms, KeyCount *out)
 	if (!load_row(space, &row))
 		row = (Row){ .failure = ST_NOT_FOUND };
 	doubt = doubt_of(space, &row);
+	if (row.failure == ST_OK && has_lost_range(space, &row))
+		doubt = add_lost_ranges(space, &row, doubt);
 	if (doubt > 0 && !row.is_large && (st = count_if_small(space, out)) != ST_BUSY)
 		return st;
 	if (doubt <= row.count.keys / FAR_OFF_PART) {
@@ -355,7 +396,7 @@ key_count_of(uint8_t space, int wait_ms, KeyCount *out)
 			(void) ask_reaper(space, 0);
 		return tell(&row, out);
 	}
-	await_count(space, row.took_ns < 2 * wait_ns ? wait_ns : 0);
+	await_count(space, doubt, row.took_ns < 2 * wait_ns ? wait_ns : 0);
 	kvstore_begin_read(&s, 0);
 	st = key_count_last(&s, space, out);
 	kvstore_end_read();
@@ -370,16 +411,20 @@ key_count_of_range(Client *c, const KeyRange *range, const EntrySum *sum, uint64
 	EntrySum all = *sum;
 	KeyCount count;
 	Status st;
+	Row row;
 
 	*keys = entry_sum_keys(sum);
 	st = shard_number() != 0
 			 ? estimate_own(&c->snapshot, space, shard_is_hashed() ? NULL : range, &all, &is_whole)
 			 : ST_OK;
 	op_end_read(c);
-	if (st != ST_OK || !is_whole || (int64_t) all.entries <= READER_ENTRIES || !rights_on_all(RIGHT_READ))
+	if (st != ST_OK || (int64_t) (is_whole ? all.entries : *keys) <= READER_ENTRIES ||
+		!rights_on_all(RIGHT_READ))
 		return st;
 	st = key_count_of(space, KEY_COUNT_WAIT_MS, &count);
-	if (st == ST_OK)
+	if (st == ST_OK && is_whole)
 		*keys = (uint64_t) ((double) count.keys * (double) sum->entries / (double) all.entries + 0.5);
+	else if (st == ST_OK && load_row(space, &row) && row.failure == ST_OK)
+		*keys = min_u64(*keys, row.count.keys + doubt_of(space, &row));
 	return st == ST_CORRUPT ? ST_OK : st; /* the summaries of a damaged table still give an estimate */
 }

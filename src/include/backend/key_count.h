@@ -31,7 +31,7 @@ KV_CHECK Status key_count_of(uint8_t space, int wait_ms, KeyCount *out);
 KV_CHECK Status key_count_last(Snapshot *s, uint8_t space, KeyCount *out);
 /*
  * The keys of a range for which op_estimate() has given `sum`. The shard's own ranges add up to its count, whereas any
- * other range has only entry_sum_keys(). It ends the client's read.
+ * other range has entry_sum_keys(), but no more than the whole. It ends the client's read.
  */
 KV_CHECK Status key_count_of_range(Client *c, const KeyRange *range, const EntrySum *sum, uint64_t *keys);
 

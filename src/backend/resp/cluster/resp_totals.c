@@ -13,8 +13,9 @@
 #include "resp_shards.h"
 
 #define QUESTION "*3\r\n$4\r\nINFO\r\n$8\r\nkeyspace\r\n$5\r\nlocal\r\n"
-/* An older release ignores the last word, as it does any unknown section. */
+/* An older release ignores the last word of these, as it does any unknown section. */
 #define QUESTION_RECENT "*4\r\n$4\r\nINFO\r\n$8\r\nkeyspace\r\n$5\r\nlocal\r\n$6\r\nrecent\r\n"
+#define QUESTION_BRIEF "*4\r\n$4\r\nINFO\r\n$8\r\nkeyspace\r\n$5\r\nlocal\r\n$7\r\nbriefly\r\n"
 #define PATIENCE_MS 3000 /* exporters have to get the rest of INFO in time */
 #define EXACT_MS 6000    /* for a count that goes up to its bound, and then waits for the reaper */
 
@@ -65,7 +66,7 @@ add_answer(const RouteQuestion *q, KeyCount *total)
 static Status
 ask(RespClient *k, bool briefly, bool exact)
 {
-	Slice question = slice_str(exact ? QUESTION : QUESTION_RECENT);
+	Slice question = slice_str(exact ? QUESTION : briefly ? QUESTION_BRIEF : QUESTION_RECENT);
 	bool all;
 
 	if (!briefly) {

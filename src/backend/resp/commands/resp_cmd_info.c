@@ -10,6 +10,7 @@
 
 #include "backend/pool.h"
 #include "common/config.h"
+#include "common/integer.h"
 #include "ipc/nodestate.h"
 #include "ipc/procslot.h"
 #include "ipc/resources.h"
@@ -300,11 +301,14 @@ count_exactly(RespClient *k, int database, KeyCount *out)
 static Status
 count_here(RespClient *k, int wait_ms, KeyCount *total)
 {
+	uint64_t until_ms = clock_mono_ms() + (uint64_t) wait_ms;
+
 	if (k->txn == NULL) { /* this checks whether the node serves keys, and reads the permissions */
 		KV_TRY(op_begin_read(&k->client, &(ReadOptions){ .freshness = READ_LOCAL }));
 		op_end_read(&k->client);
 	}
 	for (int i = 0; i < RESP_DATABASES; i++) {
+		int left_ms = (int) (until_ms - min_u64(until_ms, clock_mono_ms()));
 		KeyRange all = resp_all_of(i);
 		KeyCount count;
 		Status st;
@@ -312,7 +316,7 @@ count_here(RespClient *k, int wait_ms, KeyCount *total)
 		if (rights_range(&all, RIGHT_READ) != ST_OK)
 			continue;
 		st = wait_ms == 0 || k->txn != NULL ? count_exactly(k, i, &count)
-											: key_count_of(all.space, wait_ms, &count);
+											: key_count_of(all.space, left_ms, &count);
 		if (is_damage(k, st))
 			continue;
 		KV_TRY(st);
@@ -359,14 +363,14 @@ put_keyspace(RespClient *k, const RespRequest *r, bool all, Buf *b)
 {
 	KeyCount total[RESP_DATABASES] = { 0 };
 	const KeyRange keys = resp_all_of(0);
-	bool exact = named(r, "keyspace") && !named(r, "recent");
+	bool exact = named(r, "keyspace") && !named(r, "recent") && !named(r, "briefly");
 
 	if (nodestate_check_refilled() != ST_OK) /* the rest of INFO is still of use */
 		return ST_OK;
 	KV_TRY(count_here(k,
-					  exact               ? 0
-					  : named(r, "local") ? RESP_TOTALS_BRIEF_MS / 2
-										  : KEY_COUNT_WAIT_MS,
+					  exact                 ? 0
+					  : named(r, "briefly") ? RESP_TOTALS_BRIEF_MS / 2
+											: KEY_COUNT_WAIT_MS,
 					  total));
 	if (!named(r, "local") && resp_totals_may_span(k) && rights_range(&keys, RIGHT_READ) == ST_OK) {
 		bool bare = !all && !named(r, "keyspace");
