@@ -223,7 +223,6 @@ write_chunks(TxnChunks *c, OpenString *s, size_t length, const StringPatch *patc
 	if (c->is_new) {
 		KV_TRY(load_whole(s));
 		KV_TRY(write_bytes(c, 0, s->stored.value.data, s->length));
-		c->txn->has_divided = true;
 		shortcut_count(SHORTCUT_CHUNKS);
 	}
 	for (size_t i = 0; i < n; i++) {
@@ -270,8 +269,8 @@ should_divide(const OpenString *s, size_t length)
 
 	e.key = s->key;
 	return length > type_limits.whole_bytes && !flush_spares(&e) &&
-		   op_key_given(s->key).len <= CHUNKED_KEY_MAX && !s->client->txn->keeps_whole &&
-		   kvstore_level_allows(LEVEL_CHUNKS) && history_begun() && shortcut_is_on(SHORTCUT_CHUNKS);
+		   op_key_given(s->key).len <= CHUNKED_KEY_MAX && kvstore_level_allows(LEVEL_CHUNKS) &&
+		   history_begun() && shortcut_is_on(SHORTCUT_CHUNKS);
 }
 
 Status

@@ -47,14 +47,13 @@ typedef struct Run {
 	bool holds;   /* its answer can be held, so it need not wait for the log */
 	bool is_read; /* op_read_held() */
 	uint64_t deadline_ns;
-	uint32_t turn;    /* that it has, TURN_NONE: none (txn_turn.h) */
-	uint32_t wanted;  /* it has to run again, with this one */
-	bool exact;       /* it has to know what its increments make (txn_add()) */
-	bool blind;       /* it had better not read them */
-	bool no_tail;     /* the next run reads only what is applied */
-	bool keeps_whole; /* Txn.keeps_whole */
-	int conflicts;    /* that were found before the log */
-	int late;         /* runs that were repeated because of any conflict */
+	uint32_t turn;   /* that it has, TURN_NONE: none (txn_turn.h) */
+	uint32_t wanted; /* it has to run again, with this one */
+	bool exact;      /* it has to know what its increments make (txn_add()) */
+	bool blind;      /* it had better not read them */
+	bool no_tail;    /* the next run reads only what is applied */
+	int conflicts;   /* that were found before the log */
+	int late;        /* runs that were repeated because of any conflict */
 	RangeRuns ranges;
 	bool field_expired; /* that was its last conflict */
 	uint64_t asked_ms;  /* the log time that it has asked for, after which fields ignore the clock; 0: none */
@@ -401,17 +400,6 @@ run_body(Txn *t, const Run *r)
 	return st;
 }
 
-/* Chunks take a little more room than their string, and that is no reason to refuse a write. */
-static Status
-retry_without_chunks(const Txn *t, Run *r, Status st, bool *again)
-{
-	if (!t->has_divided || st != ST_NO_SPACE)
-		return st;
-	write_run_reset(&t->client->run);
-	r->keeps_whole = *again = true;
-	return ST_OK;
-}
-
 /* One run, from a new snapshot to the log. */
 static Status
 run_once(Client *c, Run *r, bool *again)
@@ -421,7 +409,6 @@ run_once(Client *c, Run *r, bool *again)
 	Status st = begin_view(&t, r);
 
 	t.is_read = r->is_read;
-	t.keeps_whole = r->keeps_whole;
 	t.generations.entry_size = sizeof(TxnGeneration);
 	r->wanted = TURN_NONE;
 	r->version = r->inserted = 0;
@@ -460,7 +447,6 @@ run_once(Client *c, Run *r, bool *again)
 		r->met_conflict |= *again;
 		if (*again)
 			protect_next_run(&t, r);
-		st = retry_without_chunks(&t, r, st, again);
 	}
 	txn_free(&t);
 	return st;

@@ -48,9 +48,11 @@ typedef struct Stage {
 
 /* What a part counts in a size limit. */
 static uint64_t
-counted(const Stage *s, size_t name_len, size_t value_len)
+counted(const Stage *s, Slice kind_and_name, size_t value_len)
 {
-	return size_limit_of_prefix(s->generation->prefix) + name_len + value_len;
+	if (kind_and_name.data[0] == PART_CHUNK)
+		return value_len;
+	return size_limit_of_prefix(s->generation->prefix) + kind_and_name.len + value_len;
 }
 
 static bool
@@ -317,13 +319,14 @@ static Status
 stage_own(void *arg, Op *op)
 {
 	Stage *s = arg;
+	size_t prefix = s->generation->prefix.len;
 
 	if (trash_has(&s->trash, op->key))
 		return ST_OK;
 	if (!has_room_for(s, op_encoded_size(op)))
 		KV_TRY(write_batch(s));
 	s->batched++;
-	s->added += counted(s, op->key.len - s->generation->prefix.len, op->value.len);
+	s->added += counted(s, slice_of(op->key.data + prefix, op->key.len - prefix), op->value.len);
 	return op_encode(&s->batch, op);
 }
 
@@ -339,7 +342,7 @@ stage_from_base(Stage *s, Slice kind_and_name, Slice value, bool *stop)
 		return ST_OK;
 	*stop = !has_room_for(s, op_encoded_size(&op));
 	s->batched += !*stop;
-	s->added += counted(s, kind_and_name.len, value.len);
+	s->added += counted(s, kind_and_name, value.len);
 	return op_encode(*stop ? &s->left : &s->batch, &op);
 }
 

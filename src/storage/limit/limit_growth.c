@@ -36,7 +36,7 @@ size_after(const Op *op)
 {
 	if (op->kind == OP_INCR)
 		return limit_size_of(op->key, INTEGER_TEXT_MAX);
-	return op->kind == OP_PUT ? limit_size_of(op->key, op->value.len) : 0;
+	return op->kind == OP_PUT ? limit_size_of_value(op->key, op->value, (op->flags & OP_TYPED) != 0) : 0;
 }
 
 bool
@@ -121,7 +121,7 @@ read_old(Tally *t, Written *w)
 	if (st != ST_OK)
 		return st == ST_NOT_FOUND ? ST_OK : st;
 	old.key = w->key;
-	w->size = limit_size_of(w->key, old.value.len);
+	KV_TRY(limit_size_of_entry(&old, &w->size));
 	KV_TRY(limit_generation_of(&old, &w->old_generation));
 	w->new_generation = w->old_generation;
 	return ST_OK;

@@ -100,6 +100,10 @@ limit_size_of_part(const Entry *e)
 	return e->expire_ms == 0 ? limit_size_of(e->key, e->value.len) : 0;
 }
 
+/* A string counts the same in both forms: its chunks count only their bytes, and its head only the key. */
+uint64_t limit_size_of_value(Slice key, Slice value, bool typed);
+/* What an entry counts without its parts. */
+KV_CHECK Status limit_size_of_entry(Entry *e, uint64_t *bytes);
 /* The generation that an entry names. 0: it has no parts, or is damaged. */
 KV_CHECK Status limit_generation_of(Entry *e, uint64_t *generation);
 

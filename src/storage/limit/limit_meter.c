@@ -109,7 +109,7 @@ meter_size_of(Meter *m, MeterView *v, Entry *e, uint64_t *bytes)
 	const Generation *g;
 	uint64_t generation;
 
-	*bytes = limit_size_of(e->key, e->value.len);
+	KV_TRY(limit_size_of_entry(e, bytes));
 	if (!e->typed || m->generations.n == 0)
 		return ST_OK;
 	KV_TRY(limit_generation_of(e, &generation));
@@ -398,7 +398,7 @@ carry_entry(Meter *m, MeterView *v, Slice key, int sign, uint64_t *generation)
 	*generation = 0;
 	if (st != ST_OK)
 		return st == ST_NOT_FOUND ? ST_OK : st;
-	bytes = limit_size_of(key, e.value.len);
+	KV_TRY(limit_size_of_entry(&e, &bytes));
 	KV_TRY(m->phase == METER_PARTS ? limit_generation_of(&e, generation) : meter_size_of(m, v, &e, &bytes));
 	m->carried += sign * (int64_t) bytes;
 	return ST_OK;

@@ -3,10 +3,26 @@
  */
 #include "ipc/scaled_bound.h"
 #include "limit_internal.h"
+#include "storage/chunks.h"
 #include "types/collection.h"
 
 /* One scan looks at so many parts. */
 #define SUM_PARTS_MAX 262144
+
+uint64_t
+limit_size_of_value(Slice key, Slice value, bool typed)
+{
+	return limit_size_of(key, typed && head_is_of_chunks(value) ? 0 : value.len);
+}
+
+Status
+limit_size_of_entry(Entry *e, uint64_t *bytes)
+{
+	Status st = chunks_complete_head(e->key, e);
+
+	*bytes = limit_size_of_value(e->key, e->value, e->typed);
+	return st == ST_CORRUPT ? ST_OK : st;
+}
 
 Status
 limit_generation_of(Entry *e, uint64_t *generation)

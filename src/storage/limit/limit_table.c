@@ -324,6 +324,7 @@ limit_size_of(Slice key, size_t value_len)
 	TwinKey part;
 
 	if (is_twin_space(key.data[0]) && twin_parse(key, &part))
-		return key.len - part.prefix.len + size_limit_of_prefix(part.prefix) + value_len;
+		return value_len +
+			   (part.kind == PART_CHUNK ? 0 : key.len - part.prefix.len + size_limit_of_prefix(part.prefix));
 	return key.len - limit_key_before() + value_len;
 }
