@@ -12,6 +12,7 @@ use FindBin;
 use lib "$FindBin::Bin/..";
 use List::Util qw(sum);
 use Kvd::StopPoint;
+use Kvd::Etcd;
 use Kvd::Limits;
 use Kvd::Parts;
 use Kvd::Redis;
@@ -96,6 +97,22 @@ for my $key (qw(bits whole)) {
 	}
 	is($r->call('BITCOUNT', $key), unpack('%32b*', $model{$key}), "$key: all bits");
 }
+my %answers = ('OBJECT ENCODING bits' => 'raw', 'HGET bits f' => 'WRONGTYPE', 'LPUSH bits x' => 'WRONGTYPE',
+	'RENAMENX bits log' => 0, 'COPY bits log' => 0);
+for my $command (sort keys %answers) {
+	my $got;
+	cmp_ok(mean_cost(\&blocks, sub { $got = $r->call(split ' ', $command) }), '<', 40, "blocks for $command");
+	like($got, qr/\A-?$answers{$command}\b/, '... and its answer');
+}
+{
+	my $watch = Kvd::Etcd->new($node->port)->watch(key => 'b', range_end => 'c', filters => ['NOPUT'], prev_kv => \1);
+	my $before = blocks();
+	$writes{SETBIT}->();
+	$r->call(@$_) for [qw(SET b last)], [qw(DEL b)];
+	is($watch->next->{events}[0]{prev_kv}{value}, 'last', 'a watch without puts');
+	cmp_ok(blocks() - $before, '<', 200, '... does not read their values');
+	$watch->cancel;
+}
 ok($r->call('GET', $_) eq $model{$_}, "the value of $_") for sort keys %model;
 
 subtest 'a kill during a conversion' => sub {
@@ -125,18 +142,31 @@ subtest 'a quota' => sub {
 	set_limit($r, 'q:', quota => 100_500);
 	$r->call('SET', 'q:full', 'a' x 100_000);
 	settled_limit($r, 'q:');
-	is($r->call(qw(SETRANGE q:full 5 b)), 100_000, 'a string changes although there is no room for chunks');
+	is($r->call(qw(SETRANGE q:full 5 b)), 100_000, 'a string changes in a full quota');
+	is(limit_of($r, 'q:')->{refused}, 0, '... and nothing is refused');
 	$r->call('SET', 'q:full', 'a' x 80_000);
 	$r->call(qw(APPEND q:full b));
-	ok(poll_until(sub { abs(limit_of($r, 'q:')->{size} - 85_000) < 4500 }, 60), 'chunks count');
+	ok(poll_until(sub { limit_of($r, 'q:')->{size} == 80_007 }, 60), 'it counts as a whole string does');
 	like($r->call('APPEND', 'q:full', 'c' x 30_000), qr/quota/, 'it cannot outgrow the quota');
 	is($r->call(qw(RENAME q:full q:new)), 'OK', 'RENAME needs no room');
 	$r->call(qw(APPEND q:new b));
 	is($r->call('SET', 'q:new', 'd' x 80_000), 'OK', 'nor does a SET of the same size');
 };
 
+subtest 'a cache' => sub {
+	my $key = 'c:' . 'k' x 198;
+	set_limit($r, 'c:', cache => 100_000);
+	$r->call('SET', $key, 'a' x 90_000);
+	settled_limit($r, 'c:');
+	$r->call('APPEND', $key, 'b');
+	ok(poll_until(sub { limit_of($r, 'c:')->{size} == 90_201 }, 60), 'a long key counts once');
+	is($r->call('STRLEN', $key), 90_001, 'the string is not evicted');
+};
+
 subtest 'the largest string' => sub {
 	restart();
+	set_limit($r, 'largest', quota => 16 * MB + length 'largest');
+	settled_limit($r, 'largest');
 	is($r->call('SETBIT', 'largest', 128 * MB - 1, 1), 0, 'its chunks take more than a record');
 	is($r->call(qw(BITPOS largest 1)), 128 * MB - 1, 'its bit');
 	like($r->call(qw(APPEND largest x)), qr/exceeds maximum/, 'it cannot grow');

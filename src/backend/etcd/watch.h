@@ -33,7 +33,7 @@ typedef struct Watcher {
 struct Pass {
 	Pass *after; /* in the stream */
 	Watch *watch;
-	bool prev_kv;
+	unsigned flags;  /* of its feed */
 	bool behind;     /* it has more to read without waiting */
 	uint64_t sent;   /* all its watchers have the changes below this cursor */
 	uint64_t cursor; /* `events` has the whole changes below this one; a part of the next may follow */

@@ -50,6 +50,12 @@ range_of(const Watcher *w)
 						.from = earliest_write(w->next) };
 }
 
+static unsigned
+flags_of(const Watcher *w)
+{
+	return FEED_EXPAND | (w->prev_kv ? FEED_PREVIOUS : 0U) | (w->no_put ? FEED_BARE_PUTS : 0U);
+}
+
 static void
 link_watcher(Pass *p, Watcher *w)
 {
@@ -64,14 +70,14 @@ link_watcher(Pass *p, Watcher *w)
 static Status
 open_pass(WatchState *s, const Watcher *w, Lsn applied, Pass *p)
 {
-	WatchOptions o = { .flags = FEED_EXPAND | (w->prev_kv ? FEED_PREVIOUS : 0),
+	WatchOptions o = { .flags = flags_of(w),
 					   .cursor = w->next < applied ? earliest_write(w->next) : applied,
 					   .shards = WATCH_WHOLE,
 					   .future = true,
 					   .needed = w->next < applied ? w->next : 0 };
 	Pass **end = &s->passes;
 
-	p->prev_kv = w->prev_kv;
+	p->flags = o.flags;
 	p->behind = true;
 	p->sent = p->cursor = o.cursor;
 	p->passed = w->next < applied ? w->next : applied;
@@ -88,7 +94,7 @@ open_pass(WatchState *s, const Watcher *w, Lsn applied, Pass *p)
 static bool
 may_join(const Pass *p, const Watcher *w, Lsn applied)
 {
-	return p->first != NULL && p->prev_kv == w->prev_kv && w->next >= p->passed && w->next >= watch_floor() &&
+	return p->first != NULL && p->flags == flags_of(w) && w->next >= p->passed && w->next >= watch_floor() &&
 		   (!p->behind || w->next < applied || p->passed >= applied);
 }
 
@@ -161,7 +167,7 @@ static Status
 merge_into_earlier(const WatchState *s, Pass *p)
 {
 	for (Pass *to = s->passes; to != p && has_caught_up(p); to = to->after)
-		if (has_caught_up(to) && to->prev_kv == p->prev_kv && p->sent >= to->passed) {
+		if (has_caught_up(to) && to->flags == p->flags && p->sent >= to->passed) {
 			Status st = move_watchers(p, to);
 
 			return st == ST_DENIED ? ST_OK : st; /* the next page finds that, too, and cancels the watcher */

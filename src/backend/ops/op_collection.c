@@ -11,6 +11,7 @@
 #include "ops_internal.h"
 #include "read_ahead.h"
 #include "slot_walk.h"
+#include "storage/chunks.h"
 #include "storage/history.h"
 #include "storage/level.h"
 #include "storage/prefetch.h"
@@ -283,12 +284,28 @@ open_again(Open *o, CollectionType type, Collection **out)
 	return ST_OK;
 }
 
+/* A string in chunks is given as a plain entry with a meaningless value. */
+static Status
+get_head(Client *c, Slice key, Entry *e)
+{
+	bool joins = c->snapshot.joins_chunks;
+	Status st;
+
+	c->snapshot.joins_chunks = false;
+	st = c->txn != NULL ? txn_get_stored(c->txn, key, e) : op_get_any(c, key, e);
+	c->snapshot.joins_chunks = joins;
+	if (st == ST_OK && entry_is_chunked(e))
+		e->typed = false;
+	return st;
+}
+
 static Status
 open_first(Client *c, Slice key, CollectionType type, Collection **out)
 {
 	Entry e;
 	Open *o;
-	Status st = c->txn != NULL ? txn_get_any(c->txn, key, &e) : op_get_any(c, key, &e);
+	Status st = get_head(c, key, &e);
+
 	if (st != ST_OK && st != ST_NOT_FOUND)
 		return st;
 	if (st == ST_OK && (!e.typed || (type != TYPE_NONE && head_type(e.value) != type)))

@@ -289,14 +289,21 @@ find(Txn *t, TxnKey *k, TxnNeed need, bool with_value, Entry *e)
 }
 
 Status
-txn_get_any(Txn *t, Slice key, Entry *e)
+txn_get_stored(Txn *t, Slice key, Entry *e)
 {
 	TxnKey *k;
 
 	KV_TRY(entry_of(t, key, &k));
 	KV_TRY(find(t, k, NEED_VERSION, true, e));
 	e->key = k->key;
-	return e->typed ? txn_join_chunks(t, k->key, true, e) : ST_OK;
+	return ST_OK;
+}
+
+Status
+txn_get_any(Txn *t, Slice key, Entry *e)
+{
+	KV_TRY(txn_get_stored(t, key, e));
+	return e->typed ? txn_join_chunks(t, e->key, true, e) : ST_OK;
 }
 
 Status

@@ -84,10 +84,6 @@ struct Txn {
 	bool fields_early;     /* it has seen one as expired before the log's time has reached the deadline */
 	size_t fields_removed; /* expired ones that its writes take along */
 
-	/* op_string.c */
-	bool has_divided; /* it has divided a string into chunks */
-	bool keeps_whole; /* it must not, because there was no room for that */
-
 	/* txn_parts.h */
 	KeyTable generations; /* TxnGeneration[] */
 	size_t parts_taken;   /* bytes of memory for their parts */
@@ -121,6 +117,8 @@ txn_key_at(const Txn *t, size_t i)
 
 /* Read a key that is neither checked nor watched. NOT_FOUND; any other failure breaks the transaction. */
 KV_CHECK Status txn_read_unchecked(Txn *t, Slice key, Entry *e);
+/* As txn_get_any(), but a string in chunks is given as its head. */
+KV_CHECK Status txn_get_stored(Txn *t, Slice key, Entry *e);
 /* As txn_peek(), but a string in chunks is given as its head. *own_key lives as long as the transaction. */
 KV_CHECK Status txn_peek_stored(Txn *t, Slice key, Entry *e, Slice *own_key);
 /*

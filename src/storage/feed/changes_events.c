@@ -132,6 +132,11 @@ deliver_write(Feed *f, const Op *op, Lsn version, Entry *left)
 	Status st = ST_NOT_FOUND;
 	Entry previous;
 
+	if (live && (f->flags & FEED_BARE_PUTS) != 0) {
+		e.entry.value = slice_of(NULL, 0);
+		e.entry.typed = false;
+		return changes_deliver(f, &e, NULL);
+	}
 	if (!live || (f->flags & FEED_PREVIOUS) != 0)
 		st = changes_previous(f, op->key, version, f->pass.time, &previous);
 	if (st != ST_OK && st != ST_NOT_FOUND)

@@ -2,6 +2,7 @@
  * resp_cmd_key.c - commands on keys, whatever their value is.
  */
 #include "cluster/resp_databases.h"
+#include "backend/string_range.h"
 #include "common/integer.h"
 #include "resp_answer.h"
 #include "resp_collection.h"
@@ -58,21 +59,26 @@ collection_encoding_of(RespClient *k, Slice key)
 	return resp_text(k, name);
 }
 
+#define EMBSTR_MAX 44
+
 /* As Redis would store it if it came by SET. */
 static Status
 cmd_object_encoding(RespClient *k, const RespRequest *r)
 {
 	int64_t n;
-	Entry e;
-	Status st = resp_get(k, r->arg[2], &e);
+	OpenString s;
+	Slice start; /* one byte more than an "embstr" has */
+	Status st = resp_open_string(k, r->arg[2], &s);
 
+	if (st == ST_OK)
+		st = op_string_read(&s, 0, EMBSTR_MAX + 1, &start);
 	if (st == ST_NOT_FOUND)
 		return resp_null(k);
 	if (st == ST_WRONG_TYPE)
 		return collection_encoding_of(k, r->arg[2]);
 	if (st != ST_OK)
 		return resp_refuse(k, st);
-	return resp_text(k, integer_parse(e.value, &n) ? "int" : e.value.len <= 44 ? "embstr" : "raw");
+	return resp_text(k, integer_parse(start, &n) ? "int" : start.len <= EMBSTR_MAX ? "embstr" : "raw");
 }
 
 /* KVD VERIFY key: answers how many parts the collection has. */
@@ -99,13 +105,14 @@ rename_key(RespClient *k, const RespRequest *r, bool only_new)
 	Status st = resp_check_key(r->arg[2]);
 
 	KV_TRY(st);
-	st = resp_get_any(k, r->arg[1], &e);
+	st = (only_new || same ? resp_peek : resp_get_any)(k, r->arg[1], &e);
 	if (st == ST_NOT_FOUND)
 		return resp_error(k, "ERR no such key");
 	KV_TRY(st);
 	if (only_new && !same) {
 		KV_TRY(txn_exists(k->txn, resp_internal(k, r->arg[2]), &there));
-		KV_TRY(resp_get_any(k, r->arg[1], &e));
+		if (!there)
+			KV_TRY(resp_get_any(k, r->arg[1], &e));
 	}
 	if (!same && !there) {
 		KV_TRY(op_put_copy(k->txn, &e, resp_internal(k, r->arg[2]), CAUSE_RENAME_TO));
@@ -132,7 +139,7 @@ copy_key(RespClient *k, Cause cause, Slice from, Slice to, int database, bool re
 {
 	bool there = false;
 	Entry e;
-	Status st = resp_get_any(k, from, &e);
+	Status st = (replace ? resp_get_any : resp_peek)(k, from, &e);
 
 	*done = false;
 	if (st == ST_NOT_FOUND)
