@@ -4,9 +4,10 @@
  *   ask       u64 move, attempt, since, ranges, least, u32 most (top bit: in parts), wait_ms, cut start, cut end, last
  *   page      u64 at, ranges, version, u32 flags (1 more, 2 in parts), u32 operations, u32 length of last, rest, last,
  *             operations
- *   progress  u64 since, ranges, begun, u8 flags (1 copied, 2 in parts), last
+ *   progress  u64 since, ranges, begun, u8 flags (1 copied, 2 in parts, 64 chunks), last
  *
- * The database of `last` is in bits 27 to 30 of `most`, and in bits 2 to 5 of the flags.
+ * The database of `last` is in bits 27 to 30 of `most`, and in bits 2 to 5 of the flags. An odd wait_ms asks for
+ * chunks: older targets send 1000, and older sources have no chunks.
  */
 #include "shard/copy.h"
 
@@ -17,6 +18,8 @@
 #define PROGRESS_HEAD 25
 #define PAGE_MORE 1
 #define PROGRESS_COPIED 1
+#define PROGRESS_CHUNKS 64
+#define ASK_CHUNKS 1u
 #define IN_PARTS 2
 #define ASK_IN_PARTS 0x80000000u
 #define DATABASE_MAX 15u
@@ -58,6 +61,7 @@ copy_ask(const CopyProgress *p, CopyAsk *ask)
 	ask->last = slice_buf(&p->last);
 	ask->in_parts = p->in_parts;
 	ask->database = p->database;
+	ask->chunks = p->chunks;
 }
 
 Status
@@ -101,7 +105,7 @@ copy_ask_encode(const CopyAsk *a, Buf *out)
 	put_u64(head + 32, a->least);
 	put_u32(head + 40, (a->most < ASK_MOST ? a->most : ASK_MOST) |
 						   (uint32_t) a->database << ASK_DATABASE_SHIFT | (a->in_parts ? ASK_IN_PARTS : 0));
-	put_u32(head + 44, a->wait_ms);
+	put_u32(head + 44, a->chunks ? a->wait_ms | ASK_CHUNKS : a->wait_ms & ~ASK_CHUNKS);
 	KV_TRY(buf_append(out, head, sizeof head));
 	KV_TRY(cut_encode(&a->start, out));
 	KV_TRY(cut_encode(&a->end, out));
@@ -124,6 +128,7 @@ copy_ask_decode(CopyAsk *a, Slice bytes)
 					.most = get_u32(head + 40) & ASK_MOST,
 					.database = get_u32(head + 40) >> ASK_DATABASE_SHIFT & DATABASE_MAX,
 					.in_parts = (get_u32(head + 40) & ASK_IN_PARTS) != 0,
+					.chunks = (get_u32(head + 44) & ASK_CHUNKS) != 0,
 					.wait_ms = get_u32(head + 44) };
 	cut_decode(&r, &a->start);
 	cut_decode(&r, &a->end);
@@ -178,7 +183,7 @@ copy_progress_encode(const CopyProgress *p, Buf *out)
 	put_u64(head + 8, p->ranges);
 	put_u64(head + 16, p->begun);
 	head[24] = (uint8_t) (p->database << DATABASE_SHIFT | (p->copied ? PROGRESS_COPIED : 0) |
-						  (p->in_parts ? IN_PARTS : 0));
+						  (p->chunks ? PROGRESS_CHUNKS : 0) | (p->in_parts ? IN_PARTS : 0));
 	KV_TRY(buf_append(out, head, sizeof head));
 	return buf_append_slice(out, slice_buf(&p->last));
 }
@@ -188,14 +193,16 @@ copy_progress_decode(CopyProgress *p, Slice bytes)
 {
 	const uint8_t *head = bytes.data;
 
-	if (bytes.len < PROGRESS_HEAD || head[24] > (PROGRESS_COPIED | IN_PARTS | DATABASE_BITS))
+	if (bytes.len < PROGRESS_HEAD ||
+		head[24] > (PROGRESS_COPIED | PROGRESS_CHUNKS | IN_PARTS | DATABASE_BITS))
 		return status_fail(ST_CORRUPT, "the progress of a copy is invalid");
 	p->since = get_u64(head);
 	p->ranges = get_u64(head + 8);
 	p->begun = get_u64(head + 16);
 	p->copied = (head[24] & PROGRESS_COPIED) != 0;
 	p->in_parts = (head[24] & IN_PARTS) != 0;
-	p->database = head[24] >> DATABASE_SHIFT;
+	p->database = head[24] >> DATABASE_SHIFT & DATABASE_MAX;
+	p->chunks = (head[24] & PROGRESS_CHUNKS) != 0;
 	p->least = 0;
 	p->fresh = false;
 	return buf_set(&p->last, slice_of(head + PROGRESS_HEAD, bytes.len - PROGRESS_HEAD));

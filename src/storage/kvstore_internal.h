@@ -225,6 +225,7 @@ typedef struct KvShared {
 	_Atomic uint32_t shard_thaws;   /* apply: BACK steps since the newest OUT, up to SHARD_FREEZE_DOUBLINGS */
 	Ownership *shard_table;         /* in this memory too */
 	_Atomic uint64_t shard_pace, shard_paced_move; /* bytes a second, of the range of a move; holder of APPLY */
+	_Atomic bool shard_paced_whole;                /* that move sends strings whole; holder of APPLY */
 	_Atomic uint64_t shard_paid_ns; /* what was written to it is paid for up to this moment; writers */
 	_Atomic uint64_t access;        /* version of the newest change of users: access.c */
 	/* -- recovery result; replay process writes once, before the consensus worker starts */

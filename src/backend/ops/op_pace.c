@@ -6,6 +6,7 @@
 #include "ops_internal.h"
 #include "storage/databases.h"
 #include "storage/shard.h"
+#include "storage/shard_copy.h"
 #include "storage/twin.h"
 
 uint64_t
@@ -27,7 +28,7 @@ shard_paced_bytes(Slice body)
 			continue;
 		r = range_of_key(o, key);
 		if (r->move == move && r->keep != 0)
-			bytes += op_encoded_size(&op);
+			bytes += shard_copied_bytes(&op);
 	}
 	buf_free(&head);
 	return bytes;

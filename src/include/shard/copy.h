@@ -27,6 +27,7 @@ typedef struct CopyProgress {
 	uint64_t begun;   /* once the pass under way has ended, `since` is this; 0: none is under way */
 	uint64_t least;   /* each page of the pass has to show at least this; not stored */
 	bool copied;      /* the first pass has ended */
+	bool chunks;      /* strings may come in chunks. It is decided before the first page (rule K11) */
 	bool fresh;       /* a pass is wanted that has no page yet; not stored */
 	bool in_parts;    /* `last` is of a part */
 	uint8_t database; /* of `last` */
@@ -41,6 +42,7 @@ typedef struct CopyAsk {
 	uint64_t least;   /* the node has to have applied all below; it waits for that */
 	uint32_t most;    /* bytes of operations, about; one entry in any case */
 	uint32_t wait_ms; /* TIMEOUT */
+	bool chunks;      /* the target takes strings in chunks */
 	Cut start, end;
 	Slice last;       /* go on behind this place; empty: at the start */
 	bool in_parts;    /* it is of a part */
@@ -74,7 +76,7 @@ copy_goes_on(const CopyProgress *p)
 {
 	return p->fresh || p->begun != 0;
 }
-/* REQUIRES copy_goes_on(). Fills in since, ranges, least and last, which points into p. */
+/* REQUIRES copy_goes_on(). Fills in since, ranges, least, chunks and last, which points into p. */
 void copy_ask(const CopyProgress *p, CopyAsk *ask);
 /* How far it is once this page is in the log. OUT_OF_MEMORY. */
 KV_CHECK Status copy_got(CopyProgress *p, const CopyPage *page);

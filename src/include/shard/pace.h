@@ -12,6 +12,9 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+/* As `version` of STEP_PACE: the target takes strings in chunks. */
+#define PACE_TAKES_CHUNKS UINT64_MAX
+
 typedef struct MovePace { /* zero-initialise */
 	uint64_t rate;        /* bytes a second that clients may write; 0: as fast as they can */
 	uint64_t shortest_ns; /* of the rounds since the rate was changed; 0: none */

@@ -9,6 +9,7 @@
 #define STORAGE_SHARD_COPY_H
 
 #include "shard/copy.h"
+#include "storage/op.h"
 #include "storage/kvstore.h"
 #include "storage/submit.h"
 
@@ -19,6 +20,8 @@
  * node has not applied so much, or not heard of the attempt yet. What is in `out` after a failure is scratch.
  */
 KV_CHECK Status shard_read_page(const CopyAsk *ask, Buf *out);
+/* How much the move of shard_paced_move() has to copy because of this write. */
+uint64_t shard_copied_bytes(const Op *op);
 
 /* Pages that are in the log, and nobody has waited for, oldest first. Zero: there is none. */
 #define COPY_BEHIND_MAX 4

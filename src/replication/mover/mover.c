@@ -20,6 +20,7 @@
 #include "replication/mapper.h"
 #include "replication/replstate.h"
 #include "shard/pace.h"
+#include "storage/level.h"
 #include "storage/shard.h"
 #include "storage/shard_copy.h"
 
@@ -215,8 +216,10 @@ log_step(void)
 		move_progress_phase(MOVE_NONE);
 		job.waited_ms = (clock_mono_ns() - job.frozen_ns) / 1000000;
 	}
-	if (s->kind == STEP_WIPE && told.held)
+	if (s->kind == STEP_WIPE && told.held) {
 		copy_begin(&job.copy, s->move, job.mover.progress.since);
+		job.copy.chunks = kvstore_level_allows(LEVEL_CHUNKS);
+	}
 	tell(&told);
 	return ST_OK;
 }
@@ -353,6 +356,8 @@ tell_source(StepKind kind, uint64_t what)
 
 	s.kind = kind;
 	s.position = what;
+	if (kind == STEP_PACE && job.copy.chunks)
+		s.version = PACE_TAKES_CHUNKS;
 	(void) !source_step(&s, &view); /* it is told again; what is wrong, the next page shows */
 }
 

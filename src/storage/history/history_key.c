@@ -62,7 +62,23 @@ visit_end(const KeyWalk *w, const Entry *put)
 	return w->asked->visit(w->asked->arg, &event);
 }
 
-/* The chunks of a string are complete at the end of the write that has put its head. */
+/* Moves *at on to the first position at which the shard served the key. */
+static Status
+skip_move(const KeyWalk *w, Lsn *at)
+{
+	for (Lsn high = w->below, tried = *at; *at < high; tried = *at + (high - *at) / 2) {
+		bool served = true;
+
+		KV_TRY(w->asked->served(w->asked->arg, tried, &served));
+		if (served)
+			high = tried;
+		else
+			*at = tried + 1;
+	}
+	return ST_OK;
+}
+
+/* The chunks of a string are complete at the end of the write, or of the move, that has put its head. */
 static Status
 join_chunks(const KeyWalk *w, Entry *e)
 {
@@ -76,6 +92,7 @@ join_chunks(const KeyWalk *w, Entry *e)
 	KV_TRY(chunk_head_decode(e->value, &h));
 	copy.value = chunk_head_encode(&h, head); /* the next lookup may reuse its memory */
 	KV_TRY(history_locate(w->s, e->version < w->floor ? w->floor : e->version + 1, &end));
+	KV_TRY(skip_move(w, &end.cursor));
 	KV_TRY(chunks_join(end.cursor, w->asked->key, kvstore_value_memory(), &copy));
 	*e = copy;
 	return ST_OK;

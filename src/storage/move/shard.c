@@ -369,7 +369,7 @@ carry_out(const MoveStep *s, Slice rest, uint64_t version, ShardEffect *out)
 			atomic_fetch_add(&kvs->shard_thaws, 1);
 		return ST_OK;
 	case STEP_PACE:
-		shard_pace_set(s->move, s->position);
+		shard_pace_set(s);
 		return ST_OK;
 	case STEP_OWN:
 		shard_drop_progress(s->move, version);

@@ -184,6 +184,8 @@ kvstore_shard_copy(uint32_t generation, MoveStep *step, const CopyProgress *prog
 	if (sum.level >= LEVEL_CACHE && !kvstore_level_allows(LEVEL_CACHE))
 		return kvstore_level_refuse(ST_BUSY, "TTLs of hash fields and active times of consumers need",
 									LEVEL_CACHE);
+	if ((sum.level >= LEVEL_CHUNKS || progress->chunks) && !kvstore_level_allows(LEVEL_CHUNKS))
+		return kvstore_level_refuse(ST_BUSY, "strings in chunks need", LEVEL_CHUNKS);
 	if (sum.ranges > 0)
 		KV_TRY(kvstore_admit_ranges(sum.ranges, sum.range_bytes));
 	step->kind = STEP_COPY;

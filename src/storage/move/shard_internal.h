@@ -37,8 +37,8 @@ void shard_map_apply(Slice key, uint64_t version);
  * the oldest snapshot: what changes later concerns only versions that are kept in any case.
  */
 LsmKept shard_kept(void);
-/* Holder of APPLY: for some seconds, writes to the range that this move takes away have so many bytes a second. */
-void shard_pace_set(uint64_t move, uint64_t rate);
+/* Holder of APPLY: for some seconds, writes to the range of this STEP_PACE are as slow as it asks. */
+void shard_pace_set(const MoveStep *s);
 /* A cut as an internal key, which lies in buf; end: an empty one is behind all of users' keys. */
 Slice shard_cut_key(const Cut *c, bool end, uint8_t buf[1 + CUT_MAX]);
 /* Is this applied record a step of a move? It need not have held. */

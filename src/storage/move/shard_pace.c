@@ -8,16 +8,20 @@
 #include "kvstore_internal.h"
 #include "shard_internal.h"
 #include "port/clock.h"
+#include "shard/pace.h"
 #include "storage/shard.h"
+#include "storage/shard_copy.h"
+#include "types/chunk_head.h"
 
 #define LASTS_NS UINT64_C(3000000000)
 
 /* Holder of APPLY. */
 void
-shard_pace_set(uint64_t move, uint64_t rate)
+shard_pace_set(const MoveStep *s)
 {
-	atomic_store(&kvs->shard_pace, rate);
-	atomic_store(&kvs->shard_paced_move, move);
+	atomic_store(&kvs->shard_pace, s->position);
+	atomic_store(&kvs->shard_paced_whole, s->version != PACE_TAKES_CHUNKS);
+	atomic_store(&kvs->shard_paced_move, s->move);
 	atomic_store(&kvs->shard.paced_until_ns, clock_mono_ns() + LASTS_NS);
 }
 
@@ -26,6 +30,16 @@ shard_paced_move(void)
 {
 	return clock_mono_ns() < atomic_load(&kvs->shard.paced_until_ns) ? atomic_load(&kvs->shard_paced_move)
 																	 : 0;
+}
+
+uint64_t
+shard_copied_bytes(const Op *op)
+{
+	ChunkHead h;
+	bool whole = (op->flags & OP_TYPED) != 0 && head_is_of_chunks(op->value) &&
+				 atomic_load(&kvs->shard_paced_whole) && chunk_head_decode(op->value, &h) == ST_OK;
+
+	return op_encoded_size(op) + (whole ? h.length : 0);
 }
 
 void

@@ -251,7 +251,7 @@ is_chunk(Slice key)
 	return is_twin_space(key.data[0]) && twin_parse(key, &part) && part.kind == PART_CHUNK;
 }
 
-/* A string travels whole, and its chunks stay behind. So the target may have any feature level (rule K11). */
+/* For a target below feature level 6, a string travels whole, and its chunks stay behind (rule K11). */
 static Status
 make_whole(const Page *p, Op *op)
 {
@@ -272,9 +272,9 @@ add_entry(Page *p, const Entry *e, bool *full)
 	Op op = op_of(p, e);
 
 	*full = false;
-	if (is_chunk(e->key))
+	if (!p->ask->chunks && is_chunk(e->key))
 		return ST_OK;
-	if (op.kind == OP_PUT && entry_is_chunked(e))
+	if (!p->ask->chunks && op.kind == OP_PUT && entry_is_chunked(e))
 		KV_TRY(make_whole(p, &op));
 	if (op.kind == OP_PUT && e->has_attributes)
 		op_give_attributes(&op, &(Attributes){ 0, entry_created(e), entry_counter(e), entry_lease(e) },

@@ -4,7 +4,9 @@
 #include "storage/chunks.h"
 
 #include "kvstore_internal.h"
+#include "storage/databases.h"
 #include "storage/disk_wait.h"
+#include "storage/shard.h"
 #include "storage/twin.h"
 
 /* A scan is cheaper than point reads for more chunks. */
@@ -98,6 +100,23 @@ chunks_complete_head(Slice key, Entry *e)
 	return kvstore_complete_head(e);
 }
 
+/*
+ * A move brings heads before their chunks. A scan meets such a string before its caller skips the range, which the
+ * shard does not serve yet. So it counts as empty.
+ */
+static Status
+read_unless_coming(Lsn at, Slice key, Slice head, Buf *out)
+{
+	Status st = chunks_read_all(read_superversion(), at, key, head, out);
+	const Ownership *o;
+
+	if (st != ST_CORRUPT || !is_database_space(key.data[0]))
+		return st;
+	KV_TRY(shard_table_at(&(Snapshot){ .at = at }, &o));
+	buf_clear(out);
+	return o != NULL && range_of_key(o, key)->state == RANGE_COMING ? ST_OK : st;
+}
+
 Status
 chunks_join(Lsn at, Slice key, Buf *memory, Entry *e)
 {
@@ -109,9 +128,9 @@ chunks_join(Lsn at, Slice key, Buf *memory, Entry *e)
 	KV_TRY(chunk_head_decode(e->value, &h));
 	if (memory != NULL) {
 		KV_TRY(chunks_check_quick(h.length));
-		KV_TRY(chunks_read_all(read_superversion(), at, key, e->value, memory));
+		KV_TRY(read_unless_coming(at, key, e->value, memory));
 	}
-	e->value = slice_of(memory != NULL ? memory->data : NULL, h.length);
+	e->value = memory != NULL ? slice_buf(memory) : slice_of(NULL, h.length);
 	e->typed = false;
 	return ST_OK;
 }
