@@ -1,6 +1,6 @@
 #!/usr/bin/perl
 #
-# bloom_filter.t - a library's Bloom filter for a million names gives the same answers on kvd and on Valkey.
+# bloom_filter.t - a library's Bloom filter for a million names gives kvd's answers also on Valkey or Redis.
 #
 # Why so: it changes single bits all over a large string, in pipelines. The suite adds few names, at a follower.
 # KVD_BLOOM_NAMES=1000000 fills the filter, on a single node.
@@ -16,7 +16,7 @@ use Kvd::Test;
 
 my @app = app(qw(bloom_filter.js bloomfilter-redis ioredis))
 	or plan skip_all => 'bloomfilter-redis is not installed: src/tools/test_deps world';
-my $valkey = start_redis('valkey9') // plan skip_all => 'Valkey is not installed';
+my $valkey = start_redis('valkey9') // start_redis() // plan skip_all => 'neither Valkey nor Redis is installed';
 my $names = $ENV{KVD_BLOOM_NAMES} // 500;
 
 sub output_at
@@ -26,7 +26,7 @@ sub output_at
 }
 
 my $wanted = output_at($valkey);
-like($wanted, qr/\A0 lost, /, 'Valkey finds each name');
+like($wanted, qr/\A0 lost, /, 'the other server finds each name');
 note $wanted;
 if ($ENV{KVD_BLOOM_NAMES}) {
 	my $node = Kvd::Test->new('single')->start(args => [ '-c', 'port=' . keep_port() ]);

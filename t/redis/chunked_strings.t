@@ -150,7 +150,7 @@ for my $way ([ pooled => 'strict' ], [ busy => 'busy no-pool' ],
 }
 
 SKIP: {
-	my $port = start_redis('valkey9') // skip 'Valkey is not installed', 1;
+	my $port = start_redis('valkey9') // start_redis() // skip 'neither Valkey nor Redis is installed', 1;
 	my $step = sub {
 		my @field = ((qw(u i))[ rand 2 ] . (1 + int rand 63), int rand 300);
 		return rand 3 < 1 ? ('GET', @field) : ((qw(SET INCRBY))[ rand 2 ], @field, int rand 2**rand 40);

@@ -41,8 +41,9 @@ sub agree
 	my ($x_refused, $y_refused) = map { $_->{kind} =~ /login|denied/ ? $_->{kind} : '' } $x, $y;
 	return $x_refused eq $y_refused if $x_refused || $y_refused || ($request->{compare} // '') eq 'access';
 	return 1 if $x->{text} eq $y->{text};
-	my @numbers = map { $_->{text} =~ /\A:(\d+)/ } $x, $y;
-	return $request->{tolerance} && @numbers == 2 && abs($numbers[0] - $numbers[1]) <= $request->{tolerance};
+	return 0 if !$request->{tolerance} || $x->{text} =~ s/^:\d+/:/mgr ne $y->{text} =~ s/^:\d+/:/mgr;
+	my ($ours, $theirs) = map { [ $_->{text} =~ /^:(\d+)/mg ] } $x, $y;
+	return !grep { abs($ours->[$_] - $theirs->[$_]) > $request->{tolerance} } 0 .. $#$ours;
 }
 
 # Returns the other server's visit, and the first difference as a finding.
