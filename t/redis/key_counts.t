@@ -41,7 +41,7 @@ subtest 'more keys than one scan takes' => sub {
 	is(keys_in($c->call('INFO')), 270_000, '... and does not count by itself');
 	is($node->kvctl(qw(del --prefix one --yes))->{code}, 0, 'a small range is deleted');
 	is(keys_in($c->call('INFO')), 270_000, '... and the count stays');
-	cmp_ok(0 + $node->kvctl(qw(count --estimate --prefix k))->{out}, '<', 271_000, 'a prefix has no more keys than all');
+	cmp_ok(0 + $node->kvctl(qw(count --estimate --prefix k))->{out}, '<', 271_000, '... and bounds that of a prefix');
 	$c->ask([qw(SELECT 1)], [qw(MSET a 1 b 2)]);
 	is(keys_in($c->call('INFO'), 1), 2, 'INFO counts a database with few keys by itself');
 	$c->ask([qw(PEXPIRE a 300)], [qw(HSETEX h PX 300 FIELDS 1 f v)], ['INFO']);

@@ -23,6 +23,7 @@
 #include "backend/backend.h"
 #include "common/config.h"
 #include "common/outcome.h"
+#include "ipc/nodestate.h"
 #include "ipc/procslot.h"
 #include "port/child.h"
 #include "port/clock.h"
@@ -57,6 +58,7 @@ setup(void **state)
 	(void) state;
 	procslot_shmem_init(shared_new(procslot_shmem_size(SLOTS)), SLOTS);
 	replstate_shmem_init(shared_new(replstate_shmem_size(SLOTS)), SLOTS);
+	nodestate_shmem_init(shared_new(nodestate_shmem_size()));
 	wal_sh = shared_new(sizeof *wal_sh);
 	kvs = shared_new(sizeof *kvs + SLOTS * 8);
 	backend_shmem_init(shared_new(backend_shmem_size(SLOTS)), SLOTS);
