@@ -340,8 +340,22 @@ $(UNIT_RUNS): run-unit-%: $(BUILD)/unit/%
 UNIT_SEEDS = storage/test_changes_random.2000001
 $(UNIT_SEEDS:%=seed-%): seed-%: $(addprefix $(BUILD)/unit/,$(basename $(UNIT_SEEDS)))
 	@echo "== $*"; KVD_SEED=$(subst .,,$(suffix $*)) $(call limit,600) $(BUILD)/unit/$(basename $*) 2>&1
-unit: deps-for-tests
-	@$(MAKE) --no-print-directory -j$(JOBS) --output-sync --keep-going $(UNIT_RUNS) $(UNIT_SEEDS:%=seed-%)
+# The programs that take seconds. `make check` leaves them out.
+SLOW_UNIT_RUNS = $(addprefix run-unit-, \
+	backend/ops/test_op_txn backend/ops/test_txn_ranges libkv/test_faults libkv/test_sessions lin/test_lin_random \
+	replication/catchup/test_fetch_install replication/members/test_membership replication/members/test_votefile \
+	replication/peer/test_peers storage/lsm/test_growth storage/lsm/test_lsm storage/lsm/test_manifest \
+	storage/lsm/test_ranges storage/sstable/test_damage storage/sstable/test_limits storage/sstable/test_table \
+	storage/sstable/test_values storage/test_backlog storage/test_dead_runs storage/test_estimate \
+	storage/test_kvstore storage/test_ranges storage/test_replica storage/test_sessions storage/test_tidy \
+	storage/test_touch storage/test_wait storage/wal/test_append storage/wal/test_direct storage/wal/test_gate \
+	storage/wal/test_recover types/test_list)
+.PHONY: unit-quick unit-slow
+unit: CHOSEN = $(UNIT_RUNS) $(UNIT_SEEDS:%=seed-%)
+unit-quick: CHOSEN = $(filter-out $(SLOW_UNIT_RUNS),$(UNIT_RUNS))
+unit-slow: CHOSEN = $(filter $(SLOW_UNIT_RUNS),$(UNIT_RUNS)) $(UNIT_SEEDS:%=seed-%)
+unit unit-quick unit-slow: deps-for-tests
+	@$(MAKE) --no-print-directory -j$(JOBS) --output-sync --keep-going $(CHOSEN)
 
 # Unit tests that make random choices (src/test/lib/seed.h), with other seeds. A test may go through many from its own on.
 SOAK_UNIT_SEEDS ?= 100
@@ -431,6 +445,12 @@ posix: | $(BUILD)/logs
 SLOW_TESTS = $(LONG_TESTS) $(wildcard t/1*.t t/2*.t t/3*.t t/cluster/*.t t/install/*.t \
 	t/monitoring/*.t t/process/*.t t/programs/*.t t/shards/*.t t/soak/*.t contrib/*/t/*.t)
 SLOW_TESTS += $(patsubst %,t/etcd/%.t,clients followers kubernetes linearizable)
+SLOW_TESTS += $(patsubst %,t/%.t, \
+	402_kvctl_control collections/import_failover collections/staged etcd/recipe kvctl/arguments kvctl/setup \
+	locks/damaged locks/shards pool/waits redis/cache_no_sync redis/eviction redis/mixed_pipelines security/access \
+	security/admission security/hidden_names security/node_certificates security/session_owner security/users \
+	undo/kept undo/log_share undo/restore watch/history watch/history_nodes watch/http watch/limits watch/long_poll \
+	watch/many_waiters watch/moves watch/redis_pubsub)
 SLOW_TESTS += $(shell grep -l Kvd::Release t/*/*.t) # they build an earlier release
 # Further stages that only compute, for check-world.
 BESIDE ?=
@@ -444,10 +464,10 @@ suites-slow: CHOSEN = $(filter $(SLOW_TESTS),$(TESTS))
 suites suites-quick suites-slow:
 	@$(MAKE) --no-print-directory tap TESTS='$(CHOSEN)' PROVE_FLAGS='$(PROVE_FLAGS) --directives --timer'
 check: deps-for-tests
-	@$(stages) test-programs unit suites-quick --beside layers sim
+	@$(stages) test-programs unit-quick suites-quick --beside layers
 check-slow: deps-for-tests
 	@src/tools/test_deps world
-	@$(stages) test-programs suites-slow posix tsan model --beside fuzz
+	@$(stages) test-programs unit-slow suites-slow posix tsan model --beside sim fuzz
 check-world: deps-for-tests
 	@src/tools/test_deps world
 	@$(stages) test-programs unit suites posix tsan model --beside layers sim fuzz $(BESIDE)
