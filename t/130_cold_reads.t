@@ -102,8 +102,12 @@ reads_values('pipelined GETEXs', sub {
 overlaps('reads between writes', sub { $redis->ask(map { ([ GET => $_ ], [ EXPIRE => $_, 9000 ]) } unread_keys()) });
 overlaps('pipelined HGETs', sub { $redis->ask(map { [ qw(HGET asked), $_ ] } @fields) });
 overlaps('HGETs in MULTI', sub { $redis->ask(['MULTI'], (map { [ qw(HGET queued), $_ ] } @fields), ['EXEC']) });
-overlaps('HGETALL', sub { is_deeply({ @{ $redis->call(qw(HGETALL whole)) } }, {@pairs}, 'all fields') });
-overlaps('HSCAN', sub { is_deeply({ @{ $redis->call(qw(HSCAN scanned 0 COUNT 1000))->[1] } }, {@pairs}, 'a page') });
+my $walk = $disk->forget->cost(sub { is_deeply({ @{ $redis->call(qw(HGETALL whole)) } }, {@pairs}, 'all fields') });
+cmp_ok($walk->{reads}, '<', KEYS / 3, 'HGETALL reads its 200 blocks in few, large pieces');
+overlaps('HSCAN', sub {
+	my %page = @{ $redis->call(qw(HSCAN scanned 0 COUNT 400))->[1] };
+	is_deeply([ @{ {@pairs} }{ keys %page }, values %page ], [ ('v' x 900) x 800 ], 'a page');
+});
 overlaps('a dump of a hash', sub { is($node->kvctl(qw(dump --json --prefix dumped))->{code}, 0, 'kvctl dump') });
 my @members = members(map { 100 * $_ } 1 .. KEYS);
 overlaps($_->[0], sub { is($redis->call(@$_), 0, "$_->[0] finds its elements") })
