@@ -78,7 +78,7 @@ lose_client(Connection *n, const char *what)
 	Client *c = n->member.client;
 
 	if (n->is_link || n->stage != STAGE_OPEN || c->door.stranger)
-		return conn_failed(&c->conn, ST_CLOSED, what);
+		return conn_failed(&c->conn, ST_CLOSED, "%s", what);
 	n->gone_ns = n->gone_ns != 0 ? n->gone_ns : loop_now_ns;
 	member_wake(c, 0);
 	return ST_OK;
