@@ -265,7 +265,7 @@ include src/test/test.mk
 ## make cluster       build, then run three nodes on loopback to try; Ctrl-C stops them. SECURE=1: TLS and logins
 ## make shards        the same with three shards, of one node each
 ## make precommit     formatter, linter and layers on changed files; the documents; the suites' lists of commands
-## make check         build and run the quick tests: layers, most unit tests, half of the suites
+## make check         build and run the quick tests: layers, most unit tests, a third of the suites
 ## make check-world   all tests: also sim, model, fuzz, tsan, and the slow unit tests and suites
 ## make check-released  the last release's suites against today's programs;  TESTS=t/redis/keys.t for some
 ## make check-deploy  the recipes for systemd, Docker and Kubernetes, and power cuts, in a guest; needs root

@@ -444,13 +444,7 @@ posix: | $(BUILD)/logs
 # `make check` runs what is quick, and `make check-world` everything. check-slow is the difference.
 SLOW_TESTS = $(LONG_TESTS) $(wildcard t/1*.t t/2*.t t/3*.t t/cluster/*.t t/install/*.t \
 	t/monitoring/*.t t/process/*.t t/programs/*.t t/shards/*.t t/soak/*.t contrib/*/t/*.t)
-SLOW_TESTS += $(patsubst %,t/etcd/%.t,clients followers kubernetes linearizable)
-SLOW_TESTS += $(patsubst %,t/%.t, \
-	402_kvctl_control collections/import_failover collections/staged etcd/recipe kvctl/arguments kvctl/setup \
-	locks/damaged locks/shards pool/waits redis/cache_no_sync redis/eviction redis/mixed_pipelines security/access \
-	security/admission security/hidden_names security/node_certificates security/session_owner security/users \
-	undo/kept undo/log_share undo/restore watch/history watch/history_nodes watch/http watch/limits watch/long_poll \
-	watch/many_waiters watch/moves watch/redis_pubsub)
+SLOW_TESTS += $(shell grep '^t/' t/slow_suites)
 SLOW_TESTS += $(shell grep -l Kvd::Release t/*/*.t) # they build an earlier release
 # Further stages that only compute, for check-world.
 BESIDE ?=
