@@ -111,6 +111,7 @@ tick(void)
 	loop.stale_incoming = atomic_load(&my_pool->incoming);
 	if (access_number() != loop.users_seen && !users_are_changing()) { /* a login may have become necessary */
 		loop.users_seen = access_number();
+		serve_changes_look(); /* rule W7: subscribers first learn which log they have slept through */
 		members_wake_all(WOKEN_SIGNAL);
 	}
 }
