@@ -4,6 +4,7 @@
 #include "resp_commands.h"
 
 #include "common/integer.h"
+#include "resp_options.h"
 
 #define TABLE(name) resp_##name##_commands,
 static const RespCommand *const tables[] = { RESP_COMMAND_FILES(TABLE) NULL };
@@ -41,6 +42,16 @@ resp_keys(const RespRequest *r)
 	if (at->first == 0 || last < at->first || last >= r->n)
 		return (RespKeys){ 0 };
 	return (RespKeys){ r->arg + at->first, (size_t) (last - at->first) + 1, (size_t) at->step };
+}
+
+bool
+resp_is_simple(const RespRequest *r)
+{
+	RespSetOptions o;
+
+	if ((r->command->flags & RESP_SET_OPTIONS) == 0 || r->n == 3)
+		return (r->command->flags & RESP_SIMPLE) != 0;
+	return resp_set_options(false, r->arg + 3, r->n - 3, &o) == ST_OK && o.flags == 0;
 }
 
 int

@@ -55,6 +55,10 @@
 #define RESP_OF_CONNECTION (INT64_C(1) << 32)
 /* It waits for at most the milliseconds of its last argument: resp_wait_ms(). The client's node keeps that time. */
 #define RESP_TIMEOUT_LAST (INT64_C(1) << 33)
+/* What it does with one key depends on no other key, so independent keys may run per shard: resp_is_simple(). */
+#define RESP_SIMPLE (INT64_C(1) << 40)
+/* The options of SET follow its value. With a condition or GET among them, it is not simple. */
+#define RESP_SET_OPTIONS (INT64_C(1) << 41)
 
 /* At a full quota (WhenFull in storage/submit.h). Without one of these flags, a command may not add a byte. */
 #define RESP_UPDATES (1 << 20) /* it counts, or keeps track of data that exists */
@@ -186,6 +190,8 @@ resp_touches_keys(const RespCommand *c)
 bool resp_is_for_scripts(const RespCommand *c);
 /* REQUIRES that the arity has been checked. */
 RespKeys resp_keys(const RespRequest *r);
+/* Is the row RESP_SIMPLE, and no option of this request against that? REQUIRES that the arity has been checked. */
+bool resp_is_simple(const RespRequest *r);
 /* For RespKeyPlaces.find(): the keys that follow their number, which is arg[at]. None if that number is wrong. */
 RespKeys resp_counted_keys(const RespRequest *r, int at);
 /* For how long the request may wait by its own timeout; 0: it has none, or a wrong one. */
