@@ -25,6 +25,7 @@
 #include "storage/disk_ahead.h"
 #include "storage/session.h"
 #include "storage/clock_offset.h"
+#include "storage/spread.h"
 
 /* A record may have 65,536 operations that read a cold disk: that takes its time, and nobody is stuck meanwhile. */
 #define PROGRESS_READS 64
@@ -417,6 +418,7 @@ run_group(Reader *r, uint64_t version, uint64_t now_ms, bool wanted, uint32_t *n
 			shard_map_apply(e->key, e->version);
 			clock_offset_apply(e);
 			size_limits_apply(e);
+			spread_apply(e);
 		} else if (e->key.data[0] > KEYSPACE_LAST && !atomic_load_explicit(&kvs->twin_used, memory_order_relaxed))
 			atomic_store(&kvs->twin_used, true);
 		if (op.kind == OP_INCR || op.kind == OP_TOUCH)

@@ -19,6 +19,7 @@
 #include "storage/growing.h"
 #include "tail/tail_index.h"
 #include "notify/wait_shared.h"
+#include "storage/spread.h"
 
 /* Applied between two looks at whether somebody else wants the lock: records, and bytes of log (to a record's end). */
 #define REPLAY_BATCH 4096
@@ -48,7 +49,7 @@ kvstore_shmem_size(int slots)
 		   round_line(cache_shmem_size((size_t) config.block_cache_size)) + round_line(lsm_shmem_size()) +
 		   round_line((size_t) config.metadata_size) + round_line(sizeof(Ownership)) +
 		   round_line(tail_index_shmem_size()) + round_line(wait_shmem_size(slots)) +
-		   round_line(size_limits_shmem_size()) +
+		   round_line(size_limits_shmem_size()) + round_line(spread_shmem_size()) +
 		   (size_t) config.memtable_count * round_line((size_t) config.memtable_size);
 }
 
@@ -85,6 +86,8 @@ kvstore_shmem_init(void *mem, const Control *control)
 	p += round_line(wait_shmem_size(procslot_count()));
 	size_limits_shmem_init(p);
 	p += round_line(size_limits_shmem_size());
+	spread_shmem_init(p);
+	p += round_line(spread_shmem_size());
 	kvs->control = *control;
 	atomic_store(&kvs->control_format, control->format);
 	kvs->nmem = (int) config.memtable_count;
@@ -130,6 +133,7 @@ kvstore_open(void)
 	KV_TRY(history_open());
 	KV_TRY(lease_open());
 	KV_TRY(size_limits_open());
+	KV_TRY(spread_open());
 	twin_open();
 	return shard_open();
 }

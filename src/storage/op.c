@@ -13,6 +13,7 @@
 #include "storage/new_caches.h"
 #include "storage/size_limit.h"
 #include "types/chunk_head.h"
+#include "storage/spread.h"
 
 enum { AT_KIND = 0, AT_CONDITION = 1, AT_FLAGS = 2, AT_CAUSE = 3, AT_KEY = 4, AT_VALUE = 8, AT_EXPECTED = 12 };
 
@@ -193,7 +194,7 @@ op_level(const Op *op)
 {
 	bool later = op->kind >= OP_CHECK || (op->flags & (OP_AT | OP_REFUSED)) != 0 || op->key.data[0] > KEYSPACE_USER;
 
-	if ((op->flags & OP_TYPED) != 0 && head_is_of_chunks(op->value))
+	if (((op->flags & OP_TYPED) != 0 && head_is_of_chunks(op->value)) || slice_eq(op->key, spread_key()))
 		return LEVEL_CHUNKS;
 	if ((op->flags & OP_TYPED) != 0 && op->value.len > 1 && op->value.data[1] > 1) /* the form of the head */
 		return LEVEL_CACHE;

@@ -22,9 +22,12 @@ note_change(const MapRequest *q, Status st)
 										 [PROTO_MAP_RESUME] = "shard resume",
 										 [PROTO_MAP_CANCEL] = "shard cancel",
 										 [PROTO_MAP_PIN] = "shard pin",
-										 [PROTO_MAP_UNPIN] = "shard unpin" };
+										 [PROTO_MAP_UNPIN] = "shard unpin",
+										 [PROTO_MAP_SPREAD] = "shard spread",
+										 [PROTO_MAP_GATHER] = "shard gather",
+										 [PROTO_MAP_PLACE] = "shard move" };
 
-	if (!q->dry_run && q->action <= PROTO_MAP_UNPIN && st != ST_NOT_LEADER)
+	if (!q->dry_run && q->action <= PROTO_MAP_PLACE && words[q->action] != NULL && st != ST_NOT_LEADER)
 		audit(words[q->action], q->name, st);
 }
 
@@ -59,7 +62,7 @@ static Status
 ask_shard(const Client *c, uint8_t action, Slice payload, int timeout_ms, Buf *out)
 {
 	KV_TRY(check_proved(c));
-	if (action < PROTO_MAP_REPORT || action > PROTO_MAP_GIVE)
+	if (action < PROTO_MAP_REPORT || action > PROTO_MAP_LAST)
 		return status_fail(ST_BAD_REQUEST, "SHARD_MAP knows no action %u", action);
 	if (action == PROTO_MAP_DATABASE_CLIENTS)
 		return put_database_clients(out);
@@ -80,6 +83,8 @@ ask_shard(const Client *c, uint8_t action, Slice payload, int timeout_ms, Buf *o
 		return map_sessions(out);
 	if (action == PROTO_MAP_LIMITS)
 		return map_limits(out);
+	if (action == PROTO_MAP_RULES)
+		return map_rules(payload.len > 0, out);
 	if (action == PROTO_MAP_USERS)
 		return map_users(payload, ((const KvClient *) (const void *) c)->node.proved, out);
 	if (action == PROTO_MAP_JOINS)

@@ -433,7 +433,8 @@ const Command command_table[] = {
 	  "  cancel [NUMBER]         cancel all moves, or the one with this number, as far as that is still possible\n"
 	  "  --weight N              of a shard that is added: 200 gets twice as much data as 100, the usual weight\n"
 	  "  --dry-run               print what the command would do, or why it would be refused, and change nothing\n",
-	  run_shard, 0, -1, { FLAG("--dry-run"), VALUE("--weight") } },
+	  run_shard, 0, -1, { FLAG("--dry-run"), VALUE("--weight"), FLAG("--independent"), FLAG("--force"),
+	                      VALUE("--database") } },
 	{ "start", "-D DIR [--wait TIME] [-c NAME=VALUE]...", "start a server in the background",
 	  "start creates DIR if it does not exist, and waits until the server is ready. If the server ends instead, start\n"
 	  "prints the last lines of its log, DIR/kvd.log.\n"

@@ -11,6 +11,7 @@
 #include "cluster_releases.h"
 #include "kvctl.h"
 #include "commands_shard_pin.h"
+#include "commands_shard_spread.h"
 
 #define EMPTY_DUMP 10 /* bytes of FUNCTION DUMP without libraries: a version and a checksum */
 #define LIBRARIES_MS 30000
@@ -36,6 +37,7 @@ static const struct {
 	{ "pin", KV_SHARD_PIN, 1, INT_MAX, false, "the PREFIXes of keys that have to stay in one shard" },
 	{ "unpin", KV_SHARD_UNPIN, 1, 1, false, "a PREFIX" },
 	{ "pins", KV_SHARD_PINS, 0, 0, false, "nothing" },
+	{ "spread", KV_SHARD_SPREAD, 1, 1, true, "a PREFIX" },
 	{ "pause", KV_SHARD_PAUSE, 0, 0, false, "nothing" },
 	{ "resume", KV_SHARD_RESUME, 0, 0, false, "nothing" },
 	{ "cancel", KV_SHARD_CANCEL, 0, 2, false,
@@ -509,6 +511,8 @@ run_shard(Ctl *ctl, const Args *a)
 		return ctl_usage(ctl, "only shard add takes --weight");
 	if (actions[i].action == KV_SHARD_STATUS)
 		return status(ctl, strcmp(word, "moves") == 0);
+	if (actions[i].action >= KV_SHARD_SPREAD)
+		return run_shard_spread(ctl, actions[i].action, a);
 	if (actions[i].action >= KV_SHARD_PIN)
 		return run_shard_pin(ctl, actions[i].action, a);
 	return change(ctl, actions[i].action, a, dry_run);

@@ -162,7 +162,11 @@ typedef enum ProtoMapAction {
 	PROTO_MAP_UNPIN,     /* a prefix */
 	PROTO_MAP_PINS,
 	PROTO_MAP_WARNINGS,  /* "add", "rebalance" or "move", and the range of a move */
-	PROTO_MAP_LAST_CHANGE = PROTO_MAP_WARNINGS,
+	PROTO_MAP_SPREAD,    /* a prefix, options, a separator */
+	PROTO_MAP_GATHER,    /* a prefix, options */
+	PROTO_MAP_PLACE,     /* a prefix, options, name of the target */
+	PROTO_MAP_SHOW,      /* "rules", "advice", "refusals" or "rest", options */
+	PROTO_MAP_LAST_CHANGE = PROTO_MAP_SHOW,
 	PROTO_MAP_REPORT = 16, /* a shard tells the home about itself, and gets a newer map */
 	PROTO_MAP_JOIN = 17,   /* the home has an empty cluster become a shard */
 	PROTO_MAP_PIECES = 18, /* what a shard has, cut into pieces that can move */
@@ -173,7 +177,14 @@ typedef enum ProtoMapAction {
 	PROTO_MAP_LIMITS = 23,   /* the home's size limits */
 	PROTO_MAP_DATABASE_CLIENTS = 24, /* how many clients of this node use a Redis database other than 0 */
 	PROTO_MAP_JOINS = 25,    /* which keys belong together */
-	PROTO_MAP_GIVE = 26      /* the home gives a new shard its users or scripts */
+	PROTO_MAP_GIVE = 26,     /* the home gives a new shard its users or scripts */
+	PROTO_MAP_RULES = 27,    /* a shard's spread rules */
+	PROTO_MAP_ALL_JOINS = 28, /* as JOINS, with the kinds of feature level 6 */
+	PROTO_MAP_RULED_PIECES = 29, /* as PIECES, cut by spread rules */
+	PROTO_MAP_SAMPLE = 30,   /* a sample of a shard's keys */
+	PROTO_MAP_REFUSALS = 31, /* the keys of the requests that this node has lately refused as CROSS_SHARD */
+	PROTO_MAP_ROOM = 32,     /* how many more bytes this node's disk takes */
+	PROTO_MAP_LAST = PROTO_MAP_ROOM
 } ProtoMapAction;
 
 #define PROTO_CLUSTER_DRY_RUN 1 /* flag of CLUSTER, SHARD_MAP */

@@ -67,6 +67,9 @@ KV_CHECK Status map_limits(Buf *out);
 /* May several shards have users? Not without a secret: they would not tell each other, and no range could move. */
 KV_CHECK Status map_may_have_users(void);
 
+/* ---- rules_copy.c: leader. Appends the spread rules. hurry: the home has newer ones. BAD_REQUEST: below level 6. */
+KV_CHECK Status map_rules(bool hurry, Buf *out);
+
 /* ---- sessions.c */
 /* Leader: how many sessions of clients are open here (u64), and in how many ms the last one ends (u64). */
 KV_CHECK Status map_sessions(Buf *out);

@@ -585,7 +585,8 @@ typedef enum kv_shard_action {
 	KV_SHARD_PIN,              /* name, what: two prefixes of ordered keys that a rebalance keeps in one shard */
 	KV_SHARD_UNPIN,            /* name: a prefix, whose pins are removed */
 	KV_SHARD_PINS,             /* a table of the prefixes that are pinned or used together */
-	KV_SHARD_WARNINGS          /* name: "add", "rebalance" or "move" with its places. A line for each loss to clients */
+	KV_SHARD_WARNINGS,         /* name: "add", "rebalance" or "move" with its places. A line for each loss to clients */
+	KV_SHARD_SPREAD, KV_SHARD_GATHER, KV_SHARD_PLACE, KV_SHARD_SHOW /* of prefixes: SHARD_MAP in doc/dev/protocol.md */
 } kv_shard_action;
 /*
  * Which shards there are and what moves between them. what, more: as said above, else NULL. out: for STATUS three

@@ -513,13 +513,15 @@ change_and_say(const MapRequest *q, int timeout_ms, Buf *text)
 
 /* These requests are also for a server that is no shard yet. */
 static Status
-pins_or_warnings(const MapRequest *q, Buf *text)
+about_prefixes(const MapRequest *q, Buf *text)
 {
 	uint64_t version;
 	Home h = { 0 };
 	Status st = shard_number() != 0 ? map_load(&h, &version) : ST_OK;
 
-	if (st == ST_OK)
+	if (st == ST_OK && q->action >= PROTO_MAP_SPREAD)
+		st = rules_request(&h, q, text);
+	else if (st == ST_OK)
 		st = q->action == PROTO_MAP_WARNINGS ? warnings_request(&h, q, text) : pins_request(&h, q, text);
 	home_free(&h);
 	return st;
@@ -537,7 +539,7 @@ map_request(const MapRequest *q, int timeout_ms, Buf *text)
 	if (q->action == PROTO_MAP_ADD)
 		st = add(q, timeout_ms, text);
 	else if (q->action >= PROTO_MAP_PIN)
-		st = pins_or_warnings(q, text);
+		st = about_prefixes(q, text);
 	else if (shard_number() == 0)
 		st = none_yet();
 	else if (q->action == PROTO_MAP_REBALANCE)

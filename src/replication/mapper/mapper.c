@@ -112,6 +112,7 @@ report_to_home(uint32_t generation, const Home *h, uint64_t version, uint16_t se
 	if (to->id != home)
 		return ST_OK;
 	KV_TRY(users_copy(&home_link, to->addresses, generation, MAPPER_TIMEOUT_MS, users));
+	KV_TRY(rules_copy(&home_link, to->addresses));
 	return limits_copy(&home_link, to->addresses, generation);
 }
 

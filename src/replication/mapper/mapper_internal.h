@@ -112,6 +112,18 @@ KV_CHECK Status sessions_left(Slice addresses, uint64_t *open, uint64_t *left_ms
 /* The leader of another shard takes over the home's size limits. `home`: its addresses. */
 KV_CHECK Status limits_copy(ShardLink *l, Slice home, uint32_t generation);
 
+/* ---- rules_copy.c */
+/* BAD_REQUEST: this shard cannot store spread rules yet. */
+KV_CHECK Status rules_check_level(void);
+/* The leader of another shard takes over the home's spread rules. `home`: its addresses. */
+KV_CHECK Status rules_copy(ShardLink *l, Slice home);
+/* The home waits some seconds until one shard, or each, has its rules. BAD_REQUEST: a shard is below level 6. */
+KV_CHECK Status rules_await_at(const ShardInfo *s);
+KV_CHECK Status rules_await(const Home *h);
+
+/* ---- rules_change.c: the home. h is empty on a server that is no shard yet. */
+KV_CHECK Status rules_request(const Home *h, const MapRequest *q, Buf *text);
+
 /* ---- users.c */
 /* The home sends a new shard its users, and the texts of its scripts. */
 KV_CHECK Status users_give(Slice addresses);

@@ -1,0 +1,22 @@
+/*
+ * commands_shard_spread.h - the actions of shard that are about prefixes: advise, spread, gather, move --prefix.
+ */
+#ifndef KVCTL_COMMANDS_SHARD_SPREAD_H
+#define KVCTL_COMMANDS_SHARD_SPREAD_H
+
+#include "kvctl.h"
+
+/* The options of shard, in the order of its row in commands.c. */
+typedef enum ShardOption {
+	SHARD_DRY_RUN,
+	SHARD_WEIGHT,
+	SHARD_INDEPENDENT,
+	SHARD_FORCE,
+	SHARD_DATABASE,
+	SHARD_OPTIONS
+} ShardOption;
+
+/* action: KV_SHARD_SPREAD or a later one. Returns the exit code. */
+int run_shard_spread(Ctl *ctl, int action, const Args *a);
+
+#endif

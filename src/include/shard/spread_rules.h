@@ -1,0 +1,56 @@
+/*
+ * spread_rules.h - which prefixes a rebalance may divide among the shards. Pure.
+ *
+ * The rule with the longest prefix applies to a key. The keys without a rule, and those that were gathered, are the
+ * *rest*, which stays in one shard.
+ */
+#ifndef SHARD_SPREAD_RULES_H
+#define SHARD_SPREAD_RULES_H
+
+#include "shard/ownership.h"
+
+#define SPREAD_RULES_MAX 256
+#define SPREAD_DATABASES 16
+#define SPREAD_BYTES_MAX (1 + SPREAD_RULES_MAX * (5 + CUT_MAX))
+
+/* Stored: never renumber. */
+typedef enum SpreadState {
+	SPREAD_DECLARED = 0,  /* by an operator */
+	SPREAD_ASSUMED = 1,   /* by a rebalance, from the advice */
+	SPREAD_GATHERING = 2, /* its keys are returning to the rest */
+	SPREAD_GATHERED = 3,  /* its keys stay, and it is never assumed again */
+	SPREAD_PLACED = 4     /* an operator has moved it whole, and it stays there */
+} SpreadState;
+
+typedef struct SpreadRule {
+	uint8_t database;
+	uint8_t state;    /* SpreadState */
+	bool independent; /* simple commands may run per shard */
+	uint8_t by;       /* keys that are equal up to this byte after the prefix stay together; 0: none */
+	Cut prefix;
+} SpreadRule;
+
+typedef struct SpreadRules {
+	size_t n;
+	SpreadRule rule[SPREAD_RULES_MAX]; /* ascending by database, then by prefix */
+} SpreadRules;
+
+/* May a rebalance divide its keys? r may be NULL. */
+static inline bool
+rule_spreads(const SpreadRule *r)
+{
+	return r != NULL && r->state <= SPREAD_ASSUMED;
+}
+
+/* The rule that applies to a key, or NULL. */
+const SpreadRule *rules_find(const SpreadRules *t, unsigned database, Slice key);
+bool rules_have(const SpreadRules *t, SpreadState state);
+/* Add a rule, or replace the one with its prefix. BAD_REQUEST: the table is full. */
+KV_CHECK Status rules_set(SpreadRules *t, const SpreadRule *r);
+void rules_remove(SpreadRules *t, size_t i);
+
+KV_CHECK Status rules_encode(const SpreadRules *t, Buf *out);
+/* No bytes are an empty table. BAD_REQUEST: the table is empty then. */
+KV_CHECK Status rules_decode(Slice bytes, SpreadRules *out);
+
+#endif
