@@ -48,9 +48,9 @@ cut_of(Slice bound)
 Status
 holdings_add(Holdings *h, uint16_t shard, Slice start, Slice end)
 {
-	if (start.len > CUT_MAX || end.len > CUT_MAX)
+	if (start.len > CUT_BYTES_MAX || end.len > CUT_BYTES_MAX)
 		return status_fail(ST_CORRUPT, "a range of shard %u has a bound of more than %d bytes", shard,
-						   CUT_MAX);
+						   CUT_BYTES_MAX);
 	return insert(h, &(HeldRange){ cut_of(start), cut_of(end), shard });
 }
 

@@ -127,6 +127,46 @@ shard_map_find(const ShardMap *m, Slice prefix, Slice key)
 	return low;
 }
 
+Cut
+shard_place_cut(Placement placement, int database, Slice key)
+{
+	uint8_t slot[SHARD_PLACE_PREFIX];
+
+	if (database == 0 && placement == PLACEMENT_HASHED) /* no range divides a slot */
+		key = slice_of(slot, shard_place_prefix(placement, key, slot));
+	return cut_in(database, key);
+}
+
+bool
+shard_map_cuts_databases(const ShardMap *m)
+{
+	size_t n;
+	const ShardRange *r = shard_map_ranges(m, &n);
+
+	return n > 0 && bound_database(r[n - 1].start) != 0;
+}
+
+Status
+shard_map_of_database(const ShardMap *m, int database, ShardMap *out)
+{
+	Slice none = slice_of(NULL, 0);
+	Cut start = cut_in(database, none);
+	size_t n;
+	const ShardRange *r = shard_map_ranges(m, &n);
+	size_t first = n > 0 ? shard_map_find(m, none, cut_slice(&start)) : 0;
+
+	out->version = m->version;
+	out->placement = m->placement;
+	buf_clear(&out->ranges);
+	KV_TRY(buf_set(&out->shards, slice_buf(&m->shards)));
+	for (size_t i = first; i < n && bound_database(r[i].start) <= database; i++) {
+		ShardRange range = { i > first ? bound_key(r[i].start) : slice_str(""), r[i].shard, r[i].move };
+
+		KV_TRY(buf_append(&out->ranges, &range, sizeof range));
+	}
+	return ST_OK;
+}
+
 const ShardInfo *
 shard_map_shard(const ShardMap *m, uint16_t id)
 {

@@ -75,7 +75,7 @@ take_cut(Reader *r, uint8_t len, Cut *out)
 	const uint8_t *p = reader_take(r, len);
 
 	*out = (Cut){ .len = len };
-	if (p != NULL && len > 0 && len <= CUT_MAX)
+	if (p != NULL && len > 0 && len <= CUT_BYTES_MAX)
 		memcpy(out->bytes, p, len);
 }
 
@@ -85,7 +85,7 @@ decode_move(Home *h, Reader *r)
 	const uint8_t *p = reader_take(r, MOVE_HEAD);
 	HomeMove m;
 
-	if (p == NULL || p[20] > HOME_ENDS || p[21] > CUT_MAX || p[22] > CUT_MAX)
+	if (p == NULL || p[20] > HOME_ENDS || p[21] > CUT_BYTES_MAX || p[22] > CUT_BYTES_MAX)
 		return status_fail(ST_CORRUPT, "a move of the map of shards is invalid");
 	m = (HomeMove){
 		.move = get_u64(p), .bytes = get_u64(p + 8), .from = get_u16(p + 16), .to = get_u16(p + 18)

@@ -78,9 +78,8 @@ raise_base(Ownership *o, uint64_t version, uint64_t position)
 
 /* ---- ranges */
 
-/* Index of the last range that starts at or before the cut. */
-static uint32_t
-at_cut(const Ownership *o, const Cut *c)
+uint32_t
+ownership_at(const Ownership *o, const Cut *c)
 {
 	return ownership_find(o, slice_of(NULL, 0), cut_slice(c));
 }
@@ -105,7 +104,7 @@ ownership_find(const Ownership *o, Slice prefix, Slice key)
 static uint32_t
 split(Ownership *o, const Cut *c)
 {
-	uint32_t i = at_cut(o, c);
+	uint32_t i = ownership_at(o, c);
 
 	if (cut_eq(&o->range[i].start, c))
 		return i;
@@ -151,7 +150,7 @@ join(Ownership *o)
 static bool
 is_new(const Ownership *o, const Cut *c)
 {
-	return c->len > 0 && !cut_eq(&o->range[at_cut(o, c)].start, c);
+	return c->len > 0 && !cut_eq(&o->range[ownership_at(o, c)].start, c);
 }
 
 /*
@@ -364,7 +363,7 @@ ownership_step(Ownership *o, const MoveStep *s, uint64_t position)
 void
 ownership_note_gone(Ownership *o, const MoveStep *s, uint64_t position, uint64_t time)
 {
-	OwnedRange *r = &o->range[at_cut(o, &s->start)];
+	OwnedRange *r = &o->range[ownership_at(o, &s->start)];
 
 	r->gone_version = ownership_version(o, position) + 1;
 	r->gone_time = time;

@@ -32,19 +32,8 @@ cut_encode(const Cut *c, Buf *out)
 void
 cut_decode(Reader *r, Cut *c)
 {
-	const uint8_t *len = reader_take(r, 1), *bytes;
-
-	*c = (Cut){ 0 };
-	if (len == NULL || *len > CUT_MAX) {
+	if (!cut_from_bytes(read_bytes(r, read_u8(r)), c))
 		r->failed = true;
-		return;
-	}
-	bytes = reader_take(r, *len);
-	if (bytes == NULL)
-		return;
-	c->len = *len;
-	if (c->len > 0)
-		memcpy(c->bytes, bytes, c->len);
 }
 
 static Status

@@ -158,7 +158,7 @@ static bool
 cut_of(Slice start, Cut *out)
 {
 	*out = (Cut){ .len = (uint8_t) start.len };
-	if (start.len > CUT_MAX)
+	if (start.len > CUT_BYTES_MAX)
 		return false;
 	if (start.len > 0)
 		memcpy(out->bytes, start.data, start.len);

@@ -7,27 +7,16 @@
 
 #include "backend/rights.h"
 #include "grants.h"
-#include "common/databases_key.h"
 
 typedef struct Gap {
 	Cut start, end;
 } Gap;
 
-static Cut
-cut_at_or_before(Slice key)
-{
-	Cut c = { .len = (uint8_t) (key.len < CUT_MAX ? key.len : CUT_MAX) };
-
-	if (c.len > 0)
-		memcpy(c.bytes, key.data, c.len);
-	return c;
-}
-
 /* REQUIRES that there is such a cut. */
 static Cut
 cut_at_or_after(Slice key)
 {
-	Cut c = cut_at_or_before(key);
+	Cut c = cut_in(0, key);
 
 	if (key.len <= CUT_MAX)
 		return c;
@@ -55,7 +44,7 @@ seen_key_is_hidden(Slice key)
 		(void) rights_look();
 	if (r->number == RIGHTS_UNKNOWN && r->refused != ST_OK) /* this node cannot read the users yet */
 		return false;
-	return !is_seen(key) && !slice_eq(key, databases_key());
+	return !is_seen(key);
 }
 
 Slice
@@ -108,7 +97,7 @@ find_gap(Slice bound, Gap *gap)
 	if (first > all)
 		gap->start = cut_at_or_after(grants_start(&r->grants, first));
 	if (end < all + n)
-		gap->end = cut_at_or_before(grants_start(&r->grants, end));
+		gap->end = cut_in(0, grants_start(&r->grants, end));
 	return !slice_eq(cut_slice(&gap->start), bound);
 }
 

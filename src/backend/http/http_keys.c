@@ -222,11 +222,11 @@ static Status
 skip_shard(Listing *l)
 {
 	size_t n, at, next;
-	const ShardRange *range = shard_map_ranges(shards_map(), &n);
+	const ShardRange *range = shard_map_ranges(shards_map_of(0), &n);
 
 	if (n == 0)
 		return end_span(l);
-	at = shard_map_find(shards_map(), slice_of(NULL, 0), slice_buf(&l->place));
+	at = shard_map_find(shards_map_of(0), slice_of(NULL, 0), slice_buf(&l->place));
 	for (next = at + 1; next < n && range[next].shard == range[at].shard;)
 		next++;
 	return move_to_border(l, next < n ? range[next].start : slice_of(NULL, 0));

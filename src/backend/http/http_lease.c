@@ -89,7 +89,7 @@ check_shard(LeaseRequest *q, Buf *decoded)
 		KV_TRY(buf_set(decoded, lock_key_prefix(&lock)));
 	}
 	q->named = slice_buf(decoded);
-	return op_judge_keys(&q->named, 1, 1);
+	return op_judge_keys(&q->named, 1, 1, 0);
 }
 
 Status

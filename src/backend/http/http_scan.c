@@ -176,7 +176,7 @@ http_is_on_one_shard(Slice start, Slice end, bool unbounded)
 	if (shard_is_hashed())
 		return shard_range_slot(start, end, unbounded, &slot);
 	shards_look();
-	range = shard_map_ranges(shards_map(), &n);
+	range = shard_map_ranges(shards_map_of(0), &n);
 	if (n == 0)
 		return false;
 	for (size_t i = 0; i < n; i++) {

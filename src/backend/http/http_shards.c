@@ -199,7 +199,7 @@ static Status
 put_ranges(Buf *b, uint16_t shard)
 {
 	size_t n, next;
-	const ShardRange *range = shard_map_ranges(shards_map(), &n);
+	const ShardRange *range = shard_map_ranges(shards_map_of(0), &n);
 
 	KV_TRY(http_json_open(b, "ranges", '['));
 	for (size_t i = 0; i < n; i = next) {

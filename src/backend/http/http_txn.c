@@ -201,7 +201,7 @@ refusal_of_keys(const Run *r)
 	if (st == ST_OK && r->decided)
 		st = append_keys(r->txn, r->done ? STEPS_THEN : STEPS_ELSE, &keys);
 	if (st == ST_OK)
-		st = op_judge_keys((const Slice *) (const void *) keys.data, keys.len / sizeof(Slice), 1);
+		st = op_judge_keys((const Slice *) (const void *) keys.data, keys.len / sizeof(Slice), 1, 0);
 	buf_free(&keys);
 	return st == ST_OK ? ST_WRONG_SHARD : st;
 }

@@ -9,10 +9,11 @@ Status
 cmd_shards(Client *c, const Request *r)
 {
 	uint8_t head[PROTO_SHARDS_HEAD] = { 0 };
+	int database = r->header.length > 0 ? r->payload[0] : 0;
 	size_t at;
 
-	if (r->header.length != 0)
-		return answer_error(c, r, status_fail(ST_BAD_REQUEST, "SHARDS has no payload"), 0);
+	if (r->header.length > 1 || database >= CUT_DATABASES)
+		return answer_error(c, r, status_fail(ST_BAD_REQUEST, "SHARDS has no payload but a database"), 0);
 	/* This map would send clients to the original. To ask a copy again does not help. */
 	if (shards_serves() != ST_OK)
 		return answer_error(c, r, shards_is_copy() ? ST_BAD_REQUEST : ST_STARTING, 0);
@@ -20,7 +21,8 @@ cmd_shards(Client *c, const Request *r)
 	op_end_read(c);
 	(void) rights_look();
 	put_u16(head, shards_self());
+	head[PROTO_SHARDS_FLAGS_AT] = shard_map_cuts_databases(shards_map()) ? PROTO_SHARDS_BY_DATABASE : 0;
 	KV_TRY(answer_begin(c, &at));
 	KV_TRY(buf_append(&c->out, head, sizeof head));
-	return answer_done(c, r, at, seen_map_encode(shards_map(), &c->out));
+	return answer_done(c, r, at, seen_map_encode(shards_map_of(database), &c->out));
 }

@@ -6,7 +6,6 @@
  */
 #include "backend/seen_bounds.h"
 #include "backend/shards.h"
-#include "common/databases_key.h"
 #include "common/lock_key.h"
 #include "kv_client.h"
 #include "shard/home.h"
@@ -50,8 +49,6 @@ routing_key(const Request *r, Slice *key)
 	case PROTO_ELEMENTS:
 		(void) reader_take(&reader, proto_key_offset(r->header.type));
 		*key = slice_of(reader.p, reader_left(&reader));
-		if (reader_ok(&reader) && r->payload[2] != 0) /* its database */
-			*key = databases_key();
 		return reader_ok(&reader) && key->len > 0;
 	case PROTO_MGET:
 		(void) reader_take(&reader, PROTO_READ_PREFIX + 8);
@@ -77,6 +74,14 @@ routing_key(const Request *r, Slice *key)
 	default:
 		return false;
 	}
+}
+
+static int
+database_of(const Request *r)
+{
+	return r->header.type == PROTO_ELEMENTS && r->header.length > 2 && r->payload[2] < CUT_DATABASES
+			   ? r->payload[2]
+			   : 0;
 }
 
 static bool
@@ -164,7 +169,7 @@ routing_stays(const KvClient *k, const Request *r, RoutePlace *place)
 
 	if (r->header.flags != 0 || r->header.status != 0)
 		return true; /* it is refused here */
-	q = (RouteRequest){ .write = is_write(r) };
+	q = (RouteRequest){ .write = is_write(r), .database = database_of(r) };
 	if (!routing_key(r, &q.key)) {
 		q.key = slice_of(NULL, 0);
 		q.shard = named_shard(r);
@@ -179,8 +184,8 @@ routing_stays(const KvClient *k, const Request *r, RoutePlace *place)
 	if (r->header.type == PROTO_LOCK &&
 		q.key.data != NULL) /* it may wait until after a move that is yet to begin */
 		return false;
-	return *place == ROUTE_HERE &&
-		   (q.key.data == NULL || !shards_move() || !route_may_follow(&k->router, q.key, q.write));
+	return *place == ROUTE_HERE && (q.key.data == NULL || !shards_move() ||
+									!route_may_follow(&k->router, q.key, q.database, q.write));
 }
 
 RouteRequest
@@ -189,6 +194,7 @@ routing_request(const Request *r)
 	uint8_t type = r->header.type;
 	RouteRequest q = {
 		.write = is_write(r),
+		.database = database_of(r),
 		.once = !is_repeatable(r),
 		.many_keys = type == PROTO_MGET || type == PROTO_BATCH || type == PROTO_LEASE || type == PROTO_LOCK,
 		.timeout_ms = PROTO_DEADLINE_MS,

@@ -4,6 +4,7 @@
 #include "backend/lease.h"
 
 #include "backend/seen_bounds.h"
+#include "backend/shards.h"
 #include "ops_internal.h"
 #include "port/clock.h"
 #include "storage/lease_place.h"
@@ -11,16 +12,17 @@
 
 /* The last pass of a move has the notes from before its FREEZE. A later note has to wait for the outcome. */
 static Status
-await_owned(uint32_t generation, Slice key, Slice place, int timeout_ms)
+await_owned(uint32_t generation, Slice key, int timeout_ms)
 {
+	Cut place = shards_place(key, 0);
 	uint64_t deadline_ns = clock_mono_ns() + (uint64_t) timeout_ms * 1000000;
 
 	for (;;) {
 		uint64_t number;
 		const Ownership *o = shard_table(&number);
 
-		if (o->range[ownership_find(o, slice_of(NULL, 0), place)].state != RANGE_LEAVING)
-			return op_judge_keys(&key, 1, 1);
+		if (o->range[ownership_at(o, &place)].state != RANGE_LEAVING)
+			return op_judge_keys(&key, 1, 1, 0);
 		KV_TRY(shard_wait(generation, number, deadline_ns));
 	}
 }
@@ -40,7 +42,7 @@ op_lease_follow(const LeaseRenewal *lease, Slice key, int timeout_ms)
 	if (st == ST_OK)
 		st = lease_place_note(generation, op_key_place(internal), lease->id, lease->ttl_ms, timeout_ms);
 	if (st == ST_OK)
-		st = await_owned(generation, key, op_key_place(internal), timeout_ms);
+		st = await_owned(generation, key, timeout_ms);
 	buf_free(&memory);
 	return st == ST_NOT_LEADER ? replstate_not_leader() : st;
 }

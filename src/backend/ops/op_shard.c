@@ -84,7 +84,9 @@ op_wrong_range(Buf *out)
 {
 	Cut start = wrong_start, end = wrong_end;
 
-	if (!seen_bounds_shrink(&start, &end))
+	if (cut_database(&end) != 0) /* clients correct their map of database 0 */
+		end.len = 0;
+	if (cut_database(&start) != 0 || !seen_bounds_shrink(&start, &end))
 		return ST_OK;
 	KV_TRY(buf_append(out, "", 1));
 	KV_TRY(buf_append(out, &start.len, 1));
@@ -130,29 +132,30 @@ shard_arrives(uint64_t move)
 		   clock_mono_ns() < p.phase_ns + UINT64_C(1000000) * SWITCH_MS;
 }
 
+/* The last range with keys before `end`, an internal key that may be the end of a keyspace. */
+static uint32_t
+range_before(const Ownership *o, Slice end)
+{
+	Cut place = cut_of_internal(end);
+	uint32_t i = ownership_at(o, &place);
+
+	return i > 0 && end.len <= 1 + CUT_MAX && slice_eq(cut_slice(&o->range[i].start), cut_slice(&place))
+			   ? i - 1
+			   : i;
+}
+
 /* The ranges that [first, end) touches, internal keys; no end: only `first`. */
 static OwnershipVerdict
 judge(const Ownership *o, Slice first, Slice end, bool write)
 {
-	Slice none = slice_of(NULL, 0);
-	bool further = first.data[0] != KEYSPACE_USER;
-	uint32_t from = (uint32_t) (range_of_key(o, first) - o->range), to = from, at;
-	OwnershipVerdict v;
+	Cut place = cut_of_internal(first);
+	uint32_t from = ownership_at(o, &place), to = end.len > 0 ? range_before(o, end) : from, at;
+	OwnershipVerdict v = ownership_judge(o, from, to > from ? to : from, write, &at);
 
-	if (end.len == 1 || further) { /* the end of the keyspace */
-		to = o->n - 1;
-	} else if (end.len > 1) {
-		Slice place = slice_of(end.data + 1, end.len - 1);
-
-		to = ownership_find(o, none, place);
-		if (to > from && slice_eq(slice_of(o->range[to].start.bytes, o->range[to].start.len), place))
-			to--; /* the end is not part of it */
-	}
-	v = ownership_judge(o, from, to, write, &at);
 	awaited = 0;
 	if (v != OWNERSHIP_ELSEWHERE)
 		return v;
-	note_wrong(o, at, further ? databases_key() : op_key_place(first));
+	note_wrong(o, at, cut_slice(&place));
 	if (o->range[at].state != RANGE_COMING || !shard_arrives(o->range[at].move))
 		return v;
 	awaited = o->range[at].move;
@@ -297,16 +300,16 @@ op_get_many_judged(Client *c, const Slice *keys, int n, Entry *e, Status *found)
 	return n;
 }
 
-/* A bound of a range as an internal key; the last range's end is the keyspace's. */
+/* The start of a range as an internal key, or the nearer edge of the keyspace if it lies outside. */
 static Status
-bound(const Ownership *o, uint32_t i, Buf *out)
+bound(const Ownership *o, uint32_t i, uint8_t space, Buf *out)
 {
-	static const uint8_t user = KEYSPACE_USER;
+	uint8_t room[1 + CUT_MAX];
+	Slice key = i < o->n ? shard_cut_key(&o->range[i].start, false, room) : range_space_end(space);
 
-	if (i >= o->n)
-		return buf_set(out, range_user_end());
-	KV_TRY(buf_set(out, slice_of(&user, 1)));
-	return buf_append(out, o->range[i].start.bytes, o->range[i].start.len);
+	if (key.data[0] != space)
+		key = key.data[0] < space ? slice_of(&space, 1) : range_space_end(space);
+	return buf_set(out, key);
 }
 
 static bool
@@ -327,24 +330,28 @@ Status
 op_next_own_at(Snapshot *s, uint8_t space, uint32_t *i, Buf *first, Buf *last, bool *found)
 {
 	const Ownership *o;
+	uint32_t end;
 
 	KV_TRY(shard_founded());
 	KV_TRY(shard_table_at(s, &o));
-	if (o == NULL || space != KEYSPACE_USER) {
-		*found = *i == 0 && (o == NULL || !shards_take_databases() || is_read(o, o->n - 1));
+	if (o == NULL || !has_place(slice_of(&space, 1))) {
+		*found = *i == 0;
 		*i = 1;
 		KV_TRY(buf_set(first, slice_of(&space, 1)));
 		return buf_set(last, range_space_end(space));
 	}
-	while (*i < o->n && !is_read(o, *i))
+	if (*i == 0)
+		*i = (uint32_t) (range_of_key(o, slice_of(&space, 1)) - o->range);
+	end = range_before(o, range_space_end(space)) + 1;
+	while (*i < end && !is_read(o, *i))
 		++*i;
-	*found = *i < o->n;
+	*found = *i < end;
 	if (!*found)
 		return ST_OK;
-	KV_TRY(bound(o, *i, first));
-	while (*i < o->n && is_read(o, *i))
+	KV_TRY(bound(o, *i, space, first));
+	while (*i < end && is_read(o, *i))
 		++*i;
-	return bound(o, *i, last);
+	return bound(o, *i, space, last);
 }
 
 Status
@@ -359,9 +366,7 @@ shard_pass(Client *c, Slice key, bool reverse, Buf *next, bool *passes)
 		return ST_OK;
 	i = (uint32_t) (range_of_key(o, key) - o->range);
 	*passes = is_read(o, i);
-	if (!*passes && key.data[0] != KEYSPACE_USER)
-		return buf_set(next, reverse ? slice_of(key.data, 1) : range_space_end(key.data[0]));
-	return *passes ? ST_OK : bound(o, reverse ? i : i + 1, next);
+	return *passes ? ST_OK : bound(o, reverse ? i : i + 1, key.data[0], next);
 }
 
 /* A connection may have selected its database before the second shard was added. */
@@ -449,28 +454,28 @@ shard_was_wrong(void)
 }
 
 Status
-op_judge_keys(const Slice *keys, size_t n, size_t step)
+op_judge_keys(const Slice *keys, size_t n, size_t step, int database)
 {
 	uint64_t number;
 	const Ownership *o = shard_table(&number);
 	WriteRequest all = { 0 };
+	bool by_slot = shard_is_hashed() && (database == 0 || !shards_grew_from_plain());
 
 	KV_TRY(shard_founded());
 	for (size_t i = 0; o != NULL && i < n; i += step) {
-		uint8_t prefix[SHARD_PLACE_PREFIX];
-		size_t len = shard_place_prefix(o->placement, keys[i], prefix);
+		Cut place = shards_place(keys[i], database);
 		uint32_t at, wrong_at;
 		bool here;
 
 		if (seen_key_is_hidden(keys[i]))
 			continue;
-		at = ownership_find(o, slice_of(prefix, len), keys[i]);
+		at = ownership_at(o, &place);
 		here = ownership_judge(o, at, at, false, &wrong_at) == OWNERSHIP_HERE;
 		/* Also if this shard has both slots: the next move may part them. */
-		if (i > 0 && o->placement == PLACEMENT_HASHED && shard_slot(keys[i]) != shard_slot(keys[0]))
+		if (i > 0 && by_slot && shard_slot(keys[i]) != shard_slot(keys[0]))
 			return op_refuse_apart(keys[0], keys[i]);
 		if (!here) {
-			note_wrong(o, at, slice_of(prefix, len));
+			note_wrong(o, at, cut_slice(&place));
 			my_client->op_wait.move = o->range[at].state == RANGE_COMING ? o->range[at].move : 0;
 		}
 		all.here |= here;
@@ -509,15 +514,14 @@ shard_wait(uint32_t generation, uint64_t number, uint64_t deadline_ns)
 }
 
 void
-op_await_switch(Slice key)
+op_await_switch(Slice key, int database)
 {
 	uint64_t number, until = op_deadline(my_client, ARRIVAL_MS);
 	const Ownership *o = seen_key_is_hidden(key) ? NULL : shard_table(&number);
-	uint8_t prefix[SHARD_PLACE_PREFIX];
-	size_t len = o != NULL ? shard_place_prefix(o->placement, key, prefix) : 0;
+	Cut place = shards_place(key, database);
 
 	awaited = 0;
-	while (o != NULL && o->range[ownership_find(o, slice_of(prefix, len), key)].state == RANGE_LEAVING &&
+	while (o != NULL && o->range[ownership_at(o, &place)].state == RANGE_LEAVING &&
 		   shard_wait(wal_generation(), number, until) == ST_OK)
 		o = shard_table(&number);
 }

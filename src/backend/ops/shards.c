@@ -47,7 +47,9 @@
 
 enum { SETTING_AUTO, SETTING_ORDERED, SETTING_HASHED }; /* of `placement` */
 
-static ShardMap map; /* points into map_bytes */
+static ShardMap map;                         /* points into map_bytes */
+static ShardMap database_map[CUT_DATABASES]; /* so do these */
+static uint32_t divided; /* a bit for each database that the map gives to several shards */
 static Buf map_bytes;
 static uint64_t map_of;                /* the table's number when it was read */
 static uint64_t map_version;           /* of the key */
@@ -403,6 +405,22 @@ read_origin(uint16_t id)
 }
 
 static Status
+map_databases(void)
+{
+	divided = 0;
+	for (int database = 0; database < CUT_DATABASES; database++) {
+		const ShardRange *r;
+		size_t n;
+
+		KV_TRY(shard_map_of_database(&map, database, &database_map[database]));
+		r = shard_map_ranges(&database_map[database], &n);
+		for (size_t i = 1; i < n; i++)
+			divided |= (uint32_t) (r[i].shard != r[0].shard) << database;
+	}
+	return ST_OK;
+}
+
+static Status
 read_map(uint16_t id)
 {
 	uint64_t version = map_version;
@@ -425,6 +443,7 @@ read_map(uint16_t id)
 	KV_TRY(read_origin(id));
 	if (apart)
 		KV_TRY(leave_self(id));
+	KV_TRY(map_databases());
 	map_version = version;
 	return ST_OK;
 }
@@ -462,10 +481,52 @@ shards_grew_from_plain(void)
 	return grew;
 }
 
-Slice
-shards_key_in(Slice key, int database)
+const ShardMap *
+shards_map_of(int database)
 {
-	return database != 0 && grew ? databases_key() : key;
+	return &database_map[database];
+}
+
+Cut
+shards_place(Slice key, int database)
+{
+	return shard_place_cut(shard_is_hashed() ? PLACEMENT_HASHED : PLACEMENT_ORDERED, grew ? database : 0,
+						   key);
+}
+
+bool
+shards_cut_databases(void)
+{
+	uint64_t number;
+	const Ownership *o = shard_table(&number);
+
+	return shard_map_cuts_databases(&map) || (o != NULL && cut_database(&o->range[o->n - 1].start) != 0);
+}
+
+static bool
+is_served(const OwnedRange *r)
+{
+	return r->state == RANGE_OWNED || r->state == RANGE_LEAVING;
+}
+
+/* The table knows of a move before the map does. */
+bool
+shards_database_is_whole(int database)
+{
+	uint64_t number;
+	const Ownership *o;
+
+	if (database == 0 || (divided >> database & 1) != 0)
+		return false;
+	o = shard_table(&number);
+	for (uint32_t i = o != NULL ? o->n - 1 : 0; i > 0 && cut_database(&o->range[i].start) >= database; i--) {
+		const OwnedRange *r = &o->range[i];
+
+		if (cut_database(&r->start) == database && cut_key(&r->start).len > 0 &&
+			is_served(r) != is_served(r - 1))
+			return false;
+	}
+	return true;
 }
 
 /* A request may have begun before the first shard was added, and so without a map. */
@@ -489,11 +550,11 @@ shards_self(void)
 
 /* What this shard has given away or got since the map was made, its own table knows. 0: the map tells. */
 static uint16_t
-owner_by_table(Slice place, Slice key, uint64_t move)
+owner_by_table(const Cut *place, uint64_t move)
 {
 	uint64_t number;
 	const Ownership *o = shard_table(&number);
-	const OwnedRange *r = o != NULL ? &o->range[ownership_find(o, place, key)] : NULL;
+	const OwnedRange *r = o != NULL ? &o->range[ownership_at(o, place)] : NULL;
 
 	if (r == NULL || r->move <= move)
 		return 0;
@@ -511,31 +572,31 @@ owner_by_table(Slice place, Slice key, uint64_t move)
 }
 
 static const ShardInfo *
-true_owner(Slice key)
+true_owner(Slice key, int database)
 {
-	uint8_t prefix[SHARD_PLACE_PREFIX];
-	size_t n = shard_place_prefix(map.placement, key, prefix), ranges;
+	Cut place = shards_place(key, database);
+	size_t ranges;
 	const ShardRange *r = shard_map_ranges(&map, &ranges);
 	const ShardInfo *newer;
 
 	/* A copy refuses the request itself: what is meant for it must not reach the running shards. */
 	if (shards_check_directory() != ST_OK && shard_map_shard(&map, self) != NULL)
 		return shard_map_shard(&map, self);
-	r += shard_map_find(&map, slice_of(prefix, n), key);
-	newer = shard_map_shard(&map, owner_by_table(slice_of(prefix, n), key, r->move));
+	r += shard_map_find(&map, slice_of(NULL, 0), cut_slice(&place));
+	newer = shard_map_shard(&map, owner_by_table(&place, r->move));
 	return newer != NULL ? newer : shard_map_shard(&map, r->shard);
 }
 
 /* A hidden key counts as this shard's, unless this shard was removed. */
 const ShardInfo *
-shards_owner(Slice key)
+shards_owner(Slice key, int database)
 {
 	const ShardInfo *owner;
 
 	if (!seen_key_is_hidden(key))
-		return true_owner(key);
+		return true_owner(key, database);
 	owner = shard_map_shard(&map, self);
-	return owner != NULL ? owner : true_owner(databases_key());
+	return owner != NULL ? owner : true_owner(slice_str(""), CUT_DATABASES - 1);
 }
 
 bool
@@ -551,12 +612,11 @@ shards_node_is_down(const ShardInfo *s, unsigned place)
 }
 
 bool
-shards_gave(Slice key, uint16_t *shard)
+shards_gave(Slice key, int database, uint16_t *shard)
 {
-	uint8_t prefix[SHARD_PLACE_PREFIX];
-	size_t n = shard_place_prefix(map.placement, key, prefix);
+	Cut place = shards_place(key, database);
 
-	*shard = seen_key_is_hidden(key) ? 0 : owner_by_table(slice_of(prefix, n), key, 0);
+	*shard = seen_key_is_hidden(key) ? 0 : owner_by_table(&place, 0);
 	return *shard != 0 && *shard != self && shard_map_shard(&map, *shard) != NULL;
 }
 
@@ -584,16 +644,17 @@ shards_move(void)
 }
 
 KeyMove
-shards_move_of(Slice key)
+shards_move_of(Slice key, int database)
 {
-	uint8_t prefix[SHARD_PLACE_PREFIX];
+	Cut place;
 	uint64_t number;
 	const Ownership *o = shards_move() && !seen_key_is_hidden(key) ? shard_table(&number) : NULL;
 	const OwnedRange *r;
 
 	if (o == NULL)
 		return KEY_STAYS;
-	r = &o->range[ownership_find(o, slice_of(prefix, shard_place_prefix(o->placement, key, prefix)), key)];
+	place = shards_place(key, database);
+	r = &o->range[ownership_at(o, &place)];
 	if (r->state == RANGE_COMING)
 		return KEY_COMES;
 	return leaves(r) ? KEY_LEAVES : KEY_STAYS;

@@ -145,8 +145,9 @@ stays_here(const RespClient *k, const RespRequest *r)
 static Status
 check_shard(RespClient *k, const RespRequest *r, RoutePlace *place, bool *refused)
 {
-	RespKeys keys = resp_placing_keys(k, r);
-	Status st = keys.span > 0 ? op_judge_keys(keys.first, keys.span, keys.step) : ST_OK;
+	RespKeys keys = resp_keys(r);
+	Status st =
+		keys.span > 0 ? op_judge_keys(keys.first, keys.span, keys.step, resp_placing_database(k, r)) : ST_OK;
 
 	*refused = false;
 	if (st == ST_OK)
@@ -155,7 +156,7 @@ check_shard(RespClient *k, const RespRequest *r, RoutePlace *place, bool *refuse
 	op_await_range(&k->client);
 	if (client_is_interrupted(&k->client))
 		return ST_BUSY;
-	st = op_judge_keys(keys.first, keys.span, keys.step);
+	st = op_judge_keys(keys.first, keys.span, keys.step, resp_placing_database(k, r));
 	if (st == ST_OK ||
 		(st == ST_STARTING && route_to_leader(&k->router, false))) /* the leader may have started */
 		return ST_OK;
@@ -179,10 +180,11 @@ refuse_old_map(RespClient *k)
 static bool
 may_follow(const RespClient *k, const RespRequest *r)
 {
-	RespKeys keys = resp_placing_keys(k, r);
+	RespKeys keys = resp_keys(r);
 
 	return keys.span > 0 && !stays_here(k, r) &&
-		   route_may_follow(&k->router, *keys.first, (r->command->flags & RESP_READ) == 0);
+		   route_may_follow(&k->router, *keys.first, resp_placing_database(k, r),
+							(r->command->flags & RESP_READ) == 0);
 }
 
 /* On a follower, with shards, or for a borrowed backend. *taken: the request is forwarded or answered. */
@@ -509,7 +511,7 @@ get_stays(RespClient *k, Slice key)
 {
 	resp_slot_guess_key(k, key);
 	return route_place_of_key(&k->router, key, k->database) == ROUTE_HERE &&
-		   !route_may_follow(&k->router, shards_key_in(key, k->database), false);
+		   !route_may_follow(&k->router, key, k->database, false);
 }
 
 /* The GETs at the front of the input, if there are several. */

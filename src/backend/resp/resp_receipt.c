@@ -219,16 +219,13 @@ Status
 receipt_recall(RespClient *k, Slice ticket, RespKeys keys)
 {
 	Slice answer;
-	Slice placing = shards_key_in(*keys.first, k->database);
 	int order;
 
-	if (k->database != 0)
-		keys = (RespKeys){ .first = &placing, .span = 1, .step = 1 };
 	KV_TRY(get_receipt(k->txn, ticket, &order, &answer));
 	if (order == 0 && answer.len > 0)
 		return buf_append_slice(&k->client.out, answer);
 	/* A try whose keys have moved may have followed them to another shard. */
-	if (order >= 0 || op_judge_keys(keys.first, keys.span, keys.step) != ST_OK)
+	if (order >= 0 || op_judge_keys(keys.first, keys.span, keys.step, k->database) != ST_OK)
 		return status_fail(ST_BAD_REQUEST, "the answer of this try is not stored here");
 	KV_TRY(put_receipt(k->txn, ticket, slice_str(RECEIPT_NOT_DONE)));
 	return buf_append_slice(&k->client.out, slice_str(RECEIPT_NOT_DONE));

@@ -32,33 +32,36 @@ route_crosses_shards(const Router *r)
 	return !r->knows_shards && (!r->from_node || r->kind->sends_on) && setting_allows(false);
 }
 
+static bool
+decides_shard(Slice key, int database)
+{
+	return key.data != NULL || (shards_grew_from_plain() && shards_database_is_whole(database));
+}
+
 RoutePlace
 route_place_of_key(const Router *r, Slice key, int database)
 {
 	uint16_t shard;
 
-	key = shards_key_in(key, database);
-	if (shards_self() == 0 || !route_crosses_shards(r) || key.data == NULL)
+	if (shards_self() == 0 || !route_crosses_shards(r) || !decides_shard(key, database))
 		return ROUTE_HERE;
 	if (r->from_node)
-		return shards_gave(key, &shard) ? shard : ROUTE_HERE;
-	shard = shards_owner(key)->id;
+		return shards_gave(key, database, &shard) ? shard : ROUTE_HERE;
+	shard = shards_owner(key, database)->id;
 	return shard != shards_self() ? shard : ROUTE_HERE;
 }
 
 static RoutePlace
 shard_of(const Router *r, const RouteRequest *q)
 {
-	Slice key = shards_key_in(q->key, q->database);
-
 	if (q->shard != 0)
 		return !r->from_node && q->shard != shards_self() && op_shard_addresses(q->shard).len > 0
 				   ? q->shard
 				   : ROUTE_HERE;
-	if (key.data == NULL)
+	if (!decides_shard(q->key, q->database))
 		return ROUTE_HERE;
 	if (q->write && route_crosses_shards(r))
-		op_await_switch(key);
+		op_await_switch(q->key, q->database);
 	return route_place_of_key(r, q->key, q->database);
 }
 
@@ -87,7 +90,7 @@ route_note_write(Router *r, RoutePlace place)
 }
 
 bool
-route_may_follow(const Router *r, Slice key, bool write)
+route_may_follow(const Router *r, Slice key, int database, bool write)
 {
 	KeyMove move;
 
@@ -96,7 +99,7 @@ route_may_follow(const Router *r, Slice key, bool write)
 	/* A write waits for others in its run, and the next move may begin meanwhile. */
 	if (write && r->kind->rereads_ms == 0)
 		return true;
-	move = shards_move_of(key);
+	move = shards_move_of(key, database);
 	/* A borrowed backend reads its pipeline again, as the pool does. Alone, each write would need its own sync. */
 	if (move == KEY_LEAVES)
 		return !r->client->linked || r->kind->rereads_ms == 0;

@@ -46,7 +46,7 @@ Slice op_shard_addresses(uint16_t shard);
  * Before a command that has keys at certain places among its arguments: are they this shard's now, all of them? `step`
  * apart. WRONG_SHARD, CROSS_SHARD (also keys of two slots that this shard has), STARTING. What it does is judged again.
  */
-KV_CHECK Status op_judge_keys(const Slice *keys, size_t n, size_t step);
+KV_CHECK Status op_judge_keys(const Slice *keys, size_t n, size_t step, int database);
 /*
  * Within a read: the next range that this shard has, [first, last) of internal keys, from range number *i on, which
  * moves behind it. Without a table it is all of the keyspace. *found false: there is none.
@@ -133,7 +133,7 @@ void op_await_range(Client *c);
 /* CROSS_SHARD, with a text that names these keys of a client, and how to bring them together. */
 KV_CHECK Status op_refuse_apart(Slice one, Slice other);
 /* Before it is decided where a write of this key goes: if its range leaves just now, wait until it has. */
-void op_await_switch(Slice key);
+void op_await_switch(Slice key, int database);
 /*
  * After each answer made of reads. True: it met an entry that the leader's clock, but not yet the log's, holds for
  * expired (rule T3). The answer, from `mark` on in `out`, is taken back and the read has ended: begin it again and make

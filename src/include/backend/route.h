@@ -182,7 +182,7 @@ RoutePlace route_place(const Router *r, const RouteRequest *q);
  * A request that route_place() has kept here may have to follow all the same: its key may leave, or fail to arrive. Is
  * that so? Then use route_run().
  */
-bool route_may_follow(const Router *r, Slice key, bool write);
+bool route_may_follow(const Router *r, Slice key, int database, bool write);
 
 /* ---- route_queue.c: requests for other nodes */
 

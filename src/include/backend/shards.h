@@ -59,22 +59,28 @@ const ShardMap *shards_map(void);
 uint16_t shards_self(void);
 /* Was this set made out of one server or cluster, at feature level 5? Its Redis clients then count as plain. */
 bool shards_grew_from_plain(void);
-/* The key of database 0 that decides where this key of a Redis database is. */
-Slice shards_key_in(Slice key, int database);
+/* The map of one Redis database: its bounds are keys of that database, while those of shards_map() are cuts. */
+const ShardMap *shards_map_of(int database);
+/* What decides the shard of this key. */
+Cut shards_place(Slice key, int database);
+/* Does any range begin in the databases 1 to 15? Then all shards are at feature level 6. */
+bool shards_cut_databases(void);
+/* Is this one of the databases 1 to 15, and in one shard? Then even its requests without keys go to that shard. */
+bool shards_database_is_whole(int database);
 /* May keys be stored in Redis databases other than 0? In a set that has not grown so, only while it has one shard. */
 bool shards_take_databases(void);
 /* Were such keys here when the table last changed? An older release took them; they can be read and deleted. */
 bool shards_have_database_keys(void);
 /* Which shard has this key by the map. REQUIRES a map. */
-const ShardInfo *shards_owner(Slice key);
+const ShardInfo *shards_owner(Slice key, int database);
 /* Does the map say that the node at this place of s->addresses is down? */
 bool shards_node_is_down(const ShardInfo *s, unsigned place);
 /* Has this shard given the key away itself? *shard: to which one. */
-bool shards_gave(Slice key, uint16_t *shard);
+bool shards_gave(Slice key, int database, uint16_t *shard);
 /* Is a range being copied from this shard or to it? */
 bool shards_move(void);
 typedef enum KeyMove { KEY_STAYS, KEY_LEAVES, KEY_COMES } KeyMove;
-KeyMove shards_move_of(Slice key);
+KeyMove shards_move_of(Slice key, int database);
 
 /* After shards_look(), before a new batch. True: a pooled client has parked, because the shard is being founded. */
 struct Client;

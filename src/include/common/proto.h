@@ -99,6 +99,7 @@ typedef enum ProtoCommand {
 #define PROTO_HELLO_FORWARDED 2 /* a follower passes its clients' requests on: they go no further */
 #define PROTO_HELLO_SHARDS 4    /* the client knows the map of shards: WRONG_SHARD tells it where to go */
 #define PROTO_HELLO_LIBKV 8     /* the list of connections names this library */
+#define PROTO_HELLO_DATABASES 16 /* the client knows PROTO_SHARDS_BY_DATABASE */
 #define PROTO_CHECKPOINT_COMPACT 1
 typedef enum ProtoConfigAction {
 	PROTO_CONFIG_LIST,
@@ -109,6 +110,8 @@ typedef enum ProtoConfigAction {
 
 /* In front of the map in an answer to SHARDS: this node's shard, zeros. */
 #define PROTO_SHARDS_HEAD 8
+#define PROTO_SHARDS_FLAGS_AT 2
+#define PROTO_SHARDS_BY_DATABASE 1 /* each database has its own map; else 1 to 15 are in the last range of 0 */
 
 /* AUTH: two steps, whatever the mechanism. */
 #define PROTO_AUTH_HEAD 4 /* step, mechanism, 0 */

@@ -18,7 +18,7 @@
 #ifndef COMMON_SHARD_MAP_H
 #define COMMON_SHARD_MAP_H
 
-#include "common/bytes.h"
+#include "common/cut.h"
 
 #define FIRST_SHARD 1 /* the number of the cluster that had all keys before there were shards */
 #define SHARD_SLOTS 16384
@@ -84,6 +84,12 @@ bool shard_place_from(Slice start, Slice prefix, Slice key);
 
 /* Index of the range that has this place: prefix and key as above. REQUIRES at least one range. */
 size_t shard_map_find(const ShardMap *m, Slice prefix, Slice key);
+/* The cut that stands for a client's key when it is compared with bounds. */
+Cut shard_place_cut(Placement placement, int database, Slice key);
+/* Does a range begin in one of the databases 1 to 15? */
+bool shard_map_cuts_databases(const ShardMap *m);
+/* The map of one database, whose bounds are that database's keys. `out` points to what `m` points to. OUT_OF_MEMORY. */
+KV_CHECK Status shard_map_of_database(const ShardMap *m, int database, ShardMap *out);
 /* NULL: no such shard. */
 const ShardInfo *shard_map_shard(const ShardMap *m, uint16_t id);
 

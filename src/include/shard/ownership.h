@@ -20,8 +20,6 @@
 
 #include "common/shard_map.h"
 
-/* Longest bound of a range: whoever cuts a range chooses a short key. */
-#define CUT_MAX 64
 /* Most ranges of one shard. 32 shards have 370 together when slots move in runs. */
 #define OWNERSHIP_RANGES_MAX 1024
 /* Most times that versions were raised: once a move at most, and only if the source was ahead. */
@@ -37,17 +35,6 @@ typedef enum RangeState {
 	RANGE_GONE = 3,    /* `other` has it */
 	RANGE_COMING = 4   /* copied from `other`, seen by nobody */
 } RangeState;
-
-typedef struct Cut {
-	uint8_t len; /* 0: as a start, the first place; as an end, behind the last one */
-	uint8_t bytes[CUT_MAX];
-} Cut;
-
-static inline Slice
-cut_slice(const Cut *c)
-{
-	return slice_of(c->bytes, c->len);
-}
 
 typedef struct OwnedRange {
 	Cut start; /* up to the next range's start */
@@ -137,6 +124,9 @@ uint64_t position_of_version(const VersionBase *base, uint32_t n, uint64_t versi
 
 /* Index of the range with this place (common/shard_map.h). */
 uint32_t ownership_find(const Ownership *o, Slice prefix, Slice key);
+
+/* Index of the last range that starts at or before the cut. */
+uint32_t ownership_at(const Ownership *o, const Cut *c);
 
 typedef enum OwnershipVerdict { OWNERSHIP_HERE, OWNERSHIP_WAIT, OWNERSHIP_ELSEWHERE } OwnershipVerdict;
 /*

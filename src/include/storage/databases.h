@@ -1,7 +1,7 @@
 /*
  * databases.h - where Redis' databases 1 to 15 are among shards.
  *
- * Their keyspaces follow that of database 0. So they are a part of the last range of places, and move with it.
+ * Their keyspaces follow that of database 0. So any range between two cuts (common/cut.h) is one of internal keys.
  */
 #ifndef STORAGE_DATABASES_H
 #define STORAGE_DATABASES_H
@@ -16,13 +16,19 @@ is_database_space(uint8_t space)
 	return space >= KEYSPACE_USER && space <= KEYSPACE_LAST;
 }
 
-/* The range of the table that has this internal key of any database. */
+/* These take an internal key of any database. */
+static inline Cut
+cut_of_internal(Slice key)
+{
+	return cut_in(key.data[0] - KEYSPACE_USER, slice_of(key.data + 1, key.len - 1));
+}
+
 static inline const OwnedRange *
 range_of_key(const Ownership *o, Slice key)
 {
-	if (key.data[0] != KEYSPACE_USER)
-		return &o->range[o->n - 1];
-	return &o->range[ownership_find(o, slice_of(NULL, 0), slice_of(key.data + 1, key.len - 1))];
+	Cut place = cut_of_internal(key);
+
+	return &o->range[ownership_at(o, &place)];
 }
 
 #endif

@@ -40,6 +40,9 @@ shard_cut_of_slot(uint32_t slot)
 	return c;
 }
 
+/* A cut as an internal key, which lies in buf; end: an empty one is behind all of users' keys. */
+Slice shard_cut_key(const Cut *c, bool end, uint8_t buf[1 + CUT_MAX]);
+
 /*
  * The newest table, and its number; NULL: there is none (0 or SHARD_AWAITED). It is this process's own copy, valid
  * until the next call.

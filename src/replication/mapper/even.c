@@ -31,8 +31,8 @@ take_piece(const Home *h, Reader *r, uint16_t shard, Pieces *p)
 	const uint8_t *head = reader_take(r, PIECE_HEAD), *start, *end;
 	PlacedPiece place = { .plan.shard = shard };
 
-	start = head != NULL && head[8] <= CUT_MAX ? reader_take(r, head[8]) : NULL;
-	end = start != NULL && head[9] <= CUT_MAX ? reader_take(r, head[9]) : NULL;
+	start = head != NULL && head[8] <= CUT_BYTES_MAX ? reader_take(r, head[8]) : NULL;
+	end = start != NULL && head[9] <= CUT_BYTES_MAX ? reader_take(r, head[9]) : NULL;
 	if (end == NULL)
 		return status_fail(ST_CLOSED, "its pieces are cut off");
 	place.plan.bytes = get_u64(head) + (h->map.placement == PLACEMENT_HASHED ? SLOT_COST : 0);

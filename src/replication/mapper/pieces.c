@@ -47,13 +47,10 @@ stored_bytes(Snapshot *s, Slice start, Slice end, uint64_t *bytes)
 static Status
 measure(Measure how, Snapshot *s, const Cut *start, const Cut *end, uint64_t *bytes)
 {
-	uint8_t first[1 + CUT_MAX] = { KEYSPACE_USER }, last[1 + CUT_MAX] = { KEYSPACE_USER };
+	uint8_t first[1 + CUT_MAX], last[1 + CUT_MAX];
 	uint8_t twin_room[2][TWIN_BOUND_ROOM(1 + CUT_MAX)];
-	Slice from = slice_of(first, (size_t) start->len + 1);
-	Slice to = end->len > 0 ? slice_of(last, (size_t) end->len + 1) : range_space_end(KEYSPACE_LAST);
+	Slice from = shard_cut_key(start, false, first), to = shard_cut_key(end, true, last);
 
-	memcpy(first + 1, start->bytes, start->len);
-	memcpy(last + 1, end->bytes, end->len);
 	*bytes = 0;
 	KV_TRY(how(s, from, to, bytes));
 	return twin_is_used() ? how(s, twin_bound_in(from, twin_room[0]), twin_bound_in(to, twin_room[1]), bytes)

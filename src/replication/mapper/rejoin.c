@@ -26,7 +26,7 @@ rejoin_as_home(Home *h, bool restored)
 static Cut
 cut_of(Slice bound)
 {
-	Cut c = { .len = (uint8_t) (bound.len < CUT_MAX ? bound.len : CUT_MAX) };
+	Cut c = { .len = (uint8_t) (bound.len < CUT_BYTES_MAX ? bound.len : CUT_BYTES_MAX) };
 
 	if (c.len > 0)
 		memcpy(c.bytes, bound.data, c.len);

@@ -171,7 +171,7 @@ take_cut(Reader *r, size_t len, Cut *out)
 	const uint8_t *p = reader_take(r, len);
 
 	*out = (Cut){ 0 };
-	if (p == NULL || len > CUT_MAX) {
+	if (p == NULL || len > CUT_BYTES_MAX) {
 		r->failed = true;
 		return;
 	}

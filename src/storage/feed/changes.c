@@ -325,7 +325,7 @@ send_initial(Feed *f, const Snapshot *s)
 	f->pass.time = f->pass.time_before;
 	f->initial_revision = initial_cursor(f) - 1;
 	for (Piece *piece = list; piece < list + n; piece++) {
-		if (!is_delivered(piece) || !piece->initial)
+		if (!is_delivered(piece) || !piece->initial || cut_database(&piece->start) != 0)
 			continue;
 		KV_TRY(send_piece(f, s, w, piece));
 		piece->initial = false;

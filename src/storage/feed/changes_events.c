@@ -13,9 +13,11 @@
 static bool
 cursor_reached(const Feed *f, Slice key)
 {
-	if (key.data[0] != KEYSPACE_USER)
+	const Piece *piece = piece_of(&f->pieces, key);
+
+	if (piece == NULL)
 		return shard_version(f->pass.revision) >= f->cursor;
-	return piece_delivers(piece_of(&f->pieces, key), f->pass.revision);
+	return piece_delivers(piece, f->pass.revision);
 }
 
 Status

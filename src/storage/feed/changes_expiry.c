@@ -252,7 +252,7 @@ confirm(Feed *f, const Deadline *d, bool *holds)
 static uint64_t
 reported_until(const Feed *f, Slice key)
 {
-	const Piece *piece = key.data[0] == KEYSPACE_USER ? piece_of(&f->pieces, key) : NULL;
+	const Piece *piece = piece_of(&f->pieces, key);
 
 	return piece != NULL && piece->own == f->pass.record ? piece->own_time : f->pass.time_before;
 }

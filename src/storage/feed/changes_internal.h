@@ -80,6 +80,7 @@ typedef struct Pieces {
 	Lsn stop;     /* the pass does not read a record from here on: a piece has not arrived yet */
 	Buf reported; /* FeedPiece[] */
 	bool (*disguise)(Cut *start, Cut *end); /* of FeedOptions */
+	bool all_databases;                     /* else the pieces are of database 0, as those of a cursor are */
 } Pieces;
 
 KV_CHECK Status pieces_open(Pieces *p, const FeedOptions *o);
@@ -91,6 +92,7 @@ pieces_list(const Pieces *p, size_t *n)
 	return (Piece *) (void *) p->list.data;
 }
 /* The piece with this internal key, which is of KEYSPACE_USER. */
+/* NULL: the key is outside of database 0, and no piece begins there. */
 const Piece *piece_of(const Pieces *p, Slice key);
 /* The end of a piece as an internal key. */
 Slice piece_end(const Pieces *p, const Piece *piece, uint8_t buf[1 + CUT_MAX]);

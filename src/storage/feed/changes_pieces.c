@@ -7,6 +7,7 @@
  */
 #include "changes_internal.h"
 #include "move/shard_internal.h"
+#include "storage/databases.h"
 #include "storage/range.h"
 
 /* An OWN or a GONE that held. */
@@ -29,6 +30,7 @@ pieces_open(Pieces *p, const FeedOptions *o)
 
 	p->stop = NO_POSITION;
 	p->disguise = o->disguise;
+	p->all_databases = o->shards == FEED_OWN;
 	if (o->npieces > FEED_PIECES_MAX)
 		return status_fail(ST_BATCH_TOO_LARGE, "a cursor has at most %d pieces", FEED_PIECES_MAX);
 	for (uint32_t i = 0; i == 0 || i < o->npieces; i++) {
@@ -73,8 +75,16 @@ const Piece *
 piece_of(const Pieces *p, Slice key)
 {
 	size_t n;
+	const Piece *list = pieces_list(p, &n);
+	Cut place;
 
-	return pieces_list(p, &n) + find(p, slice_of(key.data + 1, key.len - 1));
+	if (key.data[0] != KEYSPACE_USER &&
+		(!is_database_space(key.data[0]) || cut_database(&list[n - 1].start) == 0))
+		return NULL;
+	if (n == 1)
+		return list;
+	place = cut_of_internal(key);
+	return list + find(p, cut_slice(&place));
 }
 
 static Cut
@@ -91,7 +101,7 @@ piece_end(const Pieces *p, const Piece *piece, uint8_t buf[1 + CUT_MAX])
 {
 	Cut end = end_cut(p, piece);
 
-	return end.len > 0 ? shard_cut_key(&end, true, buf) : range_user_end();
+	return end.len > 0 && cut_database(&end) == 0 ? shard_cut_key(&end, true, buf) : range_user_end();
 }
 
 /* Have a piece begin at the cut. */
@@ -101,7 +111,7 @@ split(Pieces *p, const Cut *c)
 	size_t n, i = find(p, cut_slice(c));
 	Piece *list = pieces_list(p, &n);
 
-	if (slice_eq(cut_slice(&list[i].start), cut_slice(c)))
+	if (slice_eq(cut_slice(&list[i].start), cut_slice(c)) || (cut_database(c) != 0 && !p->all_databases))
 		return ST_OK;
 	KV_TRY(buf_reserve(&p->list, sizeof *list));
 	list = pieces_list(p, &n);

@@ -89,11 +89,13 @@ lease_place_each(Snapshot *s, const Cut *start, const Cut *end, LeasePlaceWalk *
 	static const uint8_t after_all[] = { KEYSPACE_SYSTEM, PLACE_TAG + 1 };
 	uint8_t first[LEASE_PLACE_KEY_SIZE], last[LEASE_PLACE_KEY_SIZE];
 	Slice from = note_key(slice_of(start->bytes, start->len), 0, first);
-	Slice to = end->len > 0 ? note_key(slice_of(end->bytes, end->len), 0, last)
-							: slice_of(after_all, sizeof after_all);
+	Slice to = end->len > 0 && cut_database(end) == 0 ? note_key(slice_of(end->bytes, end->len), 0, last)
+													  : slice_of(after_all, sizeof after_all);
 	Scan *scan;
 	Status st;
 
+	if (cut_database(start) != 0) /* leases are granted for keys of database 0 */
+		return ST_OK;
 	KV_TRY(scan_open_changes(s, slice_cmp(w->from, from) > 0 ? w->from : from, to, w->since, &scan));
 	st = visit_notes(s, scan, w);
 	kvstore_scan_close(scan);

@@ -38,14 +38,17 @@ static uint64_t
 hash_of_ranges(const SizeLimit *l, const Ownership *o)
 {
 	Slice prefix = shard_is_hashed() ? slice_of(l->prefix, 0) : size_limit_prefix(l);
+	Cut place = cut_in(l->space - KEYSPACE_USER, prefix);
 	uint32_t i;
 	uint64_t hash;
 
 	if (o == NULL)
 		return 1;
-	i = l->space == KEYSPACE_USER ? ownership_find(o, slice_of(NULL, 0), prefix) : o->n - 1;
+	i = ownership_at(o, &place);
 	hash = is_served(&o->range[i]) ? 2 : 4;
-	for (i++; i < o->n && slice_has_prefix(cut_slice(&o->range[i].start), prefix); i++)
+	for (i++; i < o->n && cut_database(&o->range[i].start) == cut_database(&place) &&
+			  slice_has_prefix(cut_key(&o->range[i].start), prefix);
+		 i++)
 		if (is_served(&o->range[i]) != is_served(&o->range[i - 1]))
 			hash = hash64(o->range[i].start.bytes, o->range[i].start.len, hash);
 	return hash | 1;

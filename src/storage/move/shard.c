@@ -175,11 +175,13 @@ shard_open(void)
 Slice
 shard_cut_key(const Cut *c, bool end, uint8_t buf[1 + CUT_MAX])
 {
+	Slice key = cut_key(c);
+
 	if (end && c->len == 0)
 		return range_space_end(KEYSPACE_LAST); /* storage/databases.h */
-	buf[0] = KEYSPACE_USER;
-	memcpy(buf + 1, c->bytes, c->len);
-	return slice_of(buf, (size_t) c->len + 1);
+	buf[0] = (uint8_t) (KEYSPACE_USER + cut_database(c));
+	memcpy(buf + 1, key.data, key.len);
+	return slice_of(buf, key.len + 1);
 }
 
 /* One range at a time is copied as a rule; of several, all that lies between them counts. */
@@ -310,14 +312,17 @@ delete_with_parts(Slice start, Slice end, uint64_t version)
 static Status
 delete_range(const MoveStep *s, uint64_t version)
 {
-	uint8_t start[1 + CUT_MAX], end[1 + CUT_MAX];
+	uint8_t room[2][1 + CUT_MAX];
+	Slice start = shard_cut_key(&s->start, false, room[0]), end = shard_cut_key(&s->end, true, room[1]);
 
-	KV_TRY(delete_with_parts(shard_cut_key(&s->start, false, start),
-							 s->end.len > 0 ? shard_cut_key(&s->end, true, end) : range_user_end(), version));
-	for (uint8_t space = KEYSPACE_USER + 1; s->end.len == 0 && space <= KEYSPACE_LAST; space++)
-		if (may_have_entries(space, version) || may_have_entries(space + KEYSPACE_TWIN, version))
-			KV_TRY(delete_with_parts(slice_of(&space, 1), range_space_end(space),
+	for (uint8_t space = start.data[0]; slice_cmp(slice_of(&space, 1), end) < 0; space++) {
+		bool is_first = space == start.data[0];
+
+		if (is_first || may_have_entries(space, version) || may_have_entries(space + KEYSPACE_TWIN, version))
+			KV_TRY(delete_with_parts(is_first ? start : slice_of(&space, 1),
+									 space == end.data[0] ? end : range_space_end(space),
 									 version + 2 * (uint64_t) (space - KEYSPACE_USER)));
+	}
 	return ST_OK;
 }
 
@@ -479,8 +484,11 @@ Status
 kvstore_shard_step(uint32_t generation, const MoveStep *s, int timeout_ms, uint64_t *position)
 {
 	Buf value = { 0 };
-	Status st = move_step_encode(s, &value);
+	Status st;
 
+	if (cut_database(&s->start) + cut_database(&s->end) > 0 && !kvstore_level_allows(LEVEL_CHUNKS))
+		return kvstore_level_refuse(ST_BUSY, "ranges in the databases 1 to 15 need", LEVEL_CHUNKS);
+	st = move_step_encode(s, &value);
 	if (st == ST_OK)
 		st = write_value(generation, &value, timeout_ms, position);
 	buf_free(&value);

@@ -12,7 +12,7 @@
 
 /* ---- shard.c */
 /* Most bytes of the table as it is stored. */
-#define SHARD_VALUE_MAX (20 + OWNERSHIP_RANGES_MAX * (61 + CUT_MAX) + OWNERSHIP_BASES_MAX * 16)
+#define SHARD_VALUE_MAX (20 + OWNERSHIP_RANGES_MAX * (61 + CUT_BYTES_MAX) + OWNERSHIP_BASES_MAX * 16)
 /* mem: for sizeof(Ownership), of any contents. */
 void shard_shmem_init(void *mem);
 /* Start: publish the table that memtables and tables have. */
@@ -39,8 +39,6 @@ void shard_map_apply(Slice key, uint64_t version);
 LsmKept shard_kept(void);
 /* Holder of APPLY: for some seconds, writes to the range of this STEP_PACE are as slow as it asks. */
 void shard_pace_set(const MoveStep *s);
-/* A cut as an internal key, which lies in buf; end: an empty one is behind all of users' keys. */
-Slice shard_cut_key(const Cut *c, bool end, uint8_t buf[1 + CUT_MAX]);
 /* Is this applied record a step of a move? It need not have held. */
 bool shard_step_of(const WalRecord *rec, MoveStep *out);
 /* Append the operation OP_SHARD with this value. BUSY: some members do not know it; OUT_OF_MEMORY. */

@@ -380,7 +380,7 @@ place_page(Page *p, Buf *from)
 	if (at == parts)
 		keys->from = keys->end;
 	if (p->ask->last.len > 0) {
-		uint8_t space = (uint8_t) (at->start.data[0] + p->ask->database);
+		uint8_t space = (uint8_t) ((at == parts ? KEYSPACE_TWIN : 0) + KEYSPACE_USER + p->ask->database);
 
 		KV_TRY(buf_set(from, slice_of(&space, 1)));
 		KV_TRY(buf_append_slice(from, p->ask->last));

@@ -126,7 +126,7 @@ open_questions(RespClient *k)
 
 	shards_look();
 	for (size_t i = 0; i < keys.span; i++) {
-		shards_of_keys(b)[i] = shards_owner(keys.first[i])->id;
+		shards_of_keys(b)[i] = shards_owner(keys.first[i], k->database)->id;
 		KV_TRY(route_question(&k->router, shards_of_keys(b)[i], &q));
 	}
 	b->arg[1] = slice_str("AWAIT");

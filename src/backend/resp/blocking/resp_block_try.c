@@ -7,7 +7,6 @@
 
 #include "backend/shards.h"
 #include "backend/sleep.h"
-#include "cluster/resp_databases.h"
 #include "cluster/resp_forward.h"
 #include "cluster/resp_older.h"
 #include "cluster/resp_span.h"
@@ -238,9 +237,10 @@ begin_forward(RespBlock *b, RoutePlace place)
 static bool
 keys_may_leave(const RespClient *k)
 {
-	RespKeys keys = resp_placing_keys(k, &k->block->inner);
+	RespKeys keys = resp_keys(&k->block->inner);
 
-	return shard_number() != 0 && keys.span > 0 && route_may_follow(&k->router, *keys.first, takes(k->block));
+	return shard_number() != 0 && keys.span > 0 &&
+		   route_may_follow(&k->router, *keys.first, k->database, takes(k->block));
 }
 
 Status

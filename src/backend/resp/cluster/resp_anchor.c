@@ -6,14 +6,14 @@
 #include "backend/joining.h"
 #include "backend/seen_bounds.h"
 #include "backend/shards.h"
+#include "resp_databases.h"
 #include "resp_kind.h"
 #include "resp_multi.h"
 
 static uint16_t
 shard_of(Slice key, int database)
 {
-	return database == 0 || shards_grew_from_plain() ? shards_owner(shards_key_in(key, database))->id
-													 : shards_self();
+	return database == 0 || shards_grew_from_plain() ? shards_owner(key, database)->id : shards_self();
 }
 
 uint16_t
@@ -26,24 +26,24 @@ resp_anchor_shard(const RespAnchor *a)
 Status
 resp_anchor_add_key(const RespClient *k, RespAnchor *a, Slice key, int database)
 {
-	if (shards_self() == 0 || shards_apart() || (key.len == 0 && database == 0))
+	if (shards_self() == 0 || shards_apart() || (key.len == 0 && !shards_database_is_whole(database)))
 		return ST_OK;
-	if (!resp_anchor_is_set(a) || (a->database == 0 && seen_key_is_hidden(slice_buf(&a->key)))) {
+	if (!resp_anchor_is_set(a) || seen_key_is_hidden(slice_buf(&a->key))) {
 		a->database = database;
 		return buf_set(&a->key, key);
 	}
-	if (database == 0 && seen_key_is_hidden(key))
+	if (seen_key_is_hidden(key))
 		return ST_OK;
-	if (database != 0 || a->database != 0)
+	if (database != a->database)
 		return shard_of(key, database) == resp_anchor_shard(a)
 				   ? ST_OK
 				   : status_fail(
 						 ST_CROSS_SHARD,
 						 "these keys of the databases %d and %d are in different shards, so nothing was done",
 						 a->database, database);
-	if (shard_is_hashed() && resp_is_for_plain(k) && !a->any_slot
+	if (shard_is_hashed() && database == 0 && resp_is_for_plain(k) && !a->any_slot
 			? shard_slot(key) != shard_slot(slice_buf(&a->key))
-			: shard_of(key, 0) != resp_anchor_shard(a))
+			: shard_of(key, database) != resp_anchor_shard(a))
 		return op_refuse_apart(slice_buf(&a->key), key);
 	return ST_OK;
 }
@@ -71,7 +71,7 @@ resp_anchor_add(const RespClient *k, RespAnchor *a, const RespRequest *r, int da
 	for (size_t i = 0; i < keys.span; i += keys.step)
 		KV_TRY(resp_anchor_add_key(k, a, keys.first[i], database));
 	if ((r->command->flags & (RESP_ALL_DATABASES | RESP_SPANS)) == RESP_ALL_DATABASES)
-		return resp_anchor_add_key(k, a, slice_str(""), 1);
+		return resp_anchor_add_key(k, a, slice_str(""), resp_swapped_database(r));
 	if (keys.span > 0 || (r->command->flags & RESP_SPANS) == 0)
 		return ST_OK;
 	if ((r->command->flags & RESP_PATTERN) != 0)

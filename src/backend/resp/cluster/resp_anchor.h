@@ -9,7 +9,7 @@
 /* All zero: there is none yet. Free the key. */
 typedef struct RespAnchor {
 	Buf key;
-	int database;  /* any other than 0 decides the shard without a key */
+	int database;  /* one that is whole decides the shard without a key */
 	bool any_slot; /* the keys need only be in one shard */
 } RespAnchor;
 

@@ -64,19 +64,22 @@ coverage_of(int database, Slice start, Slice end)
 		   (end.len > 0 ? hash64(end.data, end.len, seed) : 0);
 }
 
-static int
-databases_of(const RespRequest *r)
+static bool
+concerns(const RespClient *k, const RespRequest *r, int database)
 {
-	return (r->command->flags & RESP_ALL_DATABASES) != 0 && shards_grew_from_plain() ? RESP_DATABASES : 1;
+	if ((r->command->flags & RESP_ALL_DATABASES) == 0)
+		return database == k->database;
+	return database == 0 || shards_grew_from_plain();
 }
 
 uint64_t
-resp_part_whole_coverage(const RespRequest *r, const PartBounds *b)
+resp_part_whole_coverage(const RespClient *k, const RespRequest *r, const PartBounds *b)
 {
 	uint64_t sum = 0;
 
-	for (int i = 0; i < databases_of(r); i++)
-		sum += coverage_of(i, slice_buf(&b->start), slice_buf(&b->end));
+	for (int i = 0; i < RESP_DATABASES; i++)
+		if (concerns(k, r, i))
+			sum += coverage_of(i, slice_buf(&b->start), slice_buf(&b->end));
 	return sum;
 }
 
@@ -125,8 +128,9 @@ resp_part_add_coverage(RespClient *k, const RespRequest *r, size_t mark)
 	if (!k->is_part)
 		return ST_OK;
 	st = resp_part_bounds(r, &b);
-	for (int i = 0; i < databases_of(r) && st == ST_OK; i++)
-		st = add_database(k, i, &b, &sum);
+	for (int i = 0; i < RESP_DATABASES && st == ST_OK; i++)
+		if (concerns(k, r, i))
+			st = add_database(k, i, &b, &sum);
 	resp_part_bounds_free(&b);
 	if (st != ST_OK) {
 		k->client.out.len = mark;
@@ -143,7 +147,7 @@ resp_part_find_range(RespClient *k, Slice place, bool *has, Buf *end)
 	Status st;
 
 	do
-		st = next_own(k, 0, &own);
+		st = next_own(k, k->database, &own);
 	while (st == ST_OK && own.end.len > 0 && slice_cmp(own.end, place) <= 0);
 	*has = st == ST_OK && slice_cmp(own.start, place) <= 0;
 	if (*has)

@@ -3,50 +3,88 @@
  */
 #include "resp_databases.h"
 
+#include <stdio.h>
+
 #include "backend/shards.h"
-#include "common/process_local.h"
+#include "common/integer.h"
 #include "resp_multi.h"
-#include "storage/databases.h"
 #include "storage/range.h"
 
-RespKeys
-resp_placing_keys(const RespClient *k, const RespRequest *r)
+int
+resp_placing_database(const RespClient *k, const RespRequest *r)
 {
-	static PROCESS_LOCAL Slice of_databases;
-	RespKeys keys = resp_keys(r);
+	return resp_touches_keys(r->command) ? resp_database_after(k, r) : 0;
+}
 
-	if (keys.span == 0 || resp_database_after(k, r) == 0 || !shards_grew_from_plain() ||
-		!resp_touches_keys(r->command))
-		return keys;
-	of_databases = databases_key();
-	return (RespKeys){ .first = &of_databases, .span = 1, .step = 1 };
+/* Keys may be apart before this node knows that their database is divided. */
+bool
+resp_is_for_one_shard(const RespClient *k, const RespRequest *r)
+{
+	return (r->command->flags & RESP_ALL_DATABASES) == 0 && shards_database_is_whole(k->database) &&
+		   (resp_keys(r).span == 0 || !shards_cut_databases());
+}
+
+int
+resp_swapped_database(const RespRequest *r)
+{
+	int64_t highest = 1, n;
+
+	for (int i = 1; i < r->n; i++)
+		if (integer_parse(r->arg[i], &n) && n > highest && n < RESP_DATABASES)
+			highest = n;
+	return (int) highest;
 }
 
 Status
 resp_check_databases(const RespClient *k, Slice key, Slice target, int database)
 {
 	if (!shards_grew_from_plain() || database == k->database ||
-		shards_owner(shards_key_in(key, k->database)) == shards_owner(shards_key_in(target, database)))
+		shards_owner(key, k->database) == shards_owner(target, database))
 		return ST_OK;
-	return resp_refuse_whole(k, "this key of database 0 and the other databases are in different shards, so "
+	return resp_refuse_whole(k, "the key and its place in the other database are in different shards, so "
 								"nothing was done: use DUMP and RESTORE");
+}
+
+static Status
+judge_database(RespClient *k, int database)
+{
+	uint8_t space = resp_space(database);
+
+	if (database == 0 && shard_is_hashed())
+		return ST_WRONG_SHARD;
+	return op_shard_read(&k->client, slice_of(&space, 1), range_space_end(space));
+}
+
+/* The request was routed by the database `placing`, and follows that one while it is whole. */
+static Status
+check_with(RespClient *k, int placing, int database)
+{
+	Status st = judge_database(k, database);
+	char why[96];
+
+	if (st != ST_WRONG_SHARD || (database == placing && shards_database_is_whole(database)))
+		return st;
+	(void) snprintf(why, sizeof why, "database %d is %s, so nothing was done", database,
+					shards_database_is_whole(database) ? "in another shard"
+													   : "divided among slots or shards");
+	return resp_refuse_whole(k, why);
 }
 
 Status
 resp_check_whole_databases(RespClient *k, int one, int other)
 {
-	uint8_t space = KEYSPACE_LAST;
-	Status st;
+	int placing = one > other ? one : other;
 
 	if (shard_number() == 0)
 		return ST_OK;
-	KV_TRY(op_shard_read(&k->client, slice_of(&space, 1), range_space_end(space)));
-	if (one != 0 && other != 0)
-		return ST_OK;
-	space = KEYSPACE_USER;
-	st =
-		shard_is_hashed() ? ST_WRONG_SHARD : op_shard_read(&k->client, slice_of(&space, 1), range_user_end());
-	if (st != ST_WRONG_SHARD)
-		return st;
-	return resp_refuse_whole(k, "database 0 is divided among slots or shards, so nothing was done");
+	KV_TRY(check_with(k, placing, placing));
+	return check_with(k, placing, one + other - placing);
+}
+
+Status
+resp_check_all_databases(RespClient *k)
+{
+	for (int i = 0; i < RESP_DATABASES; i++)
+		KV_TRY(check_with(k, k->database, (k->database + i) % RESP_DATABASES));
+	return ST_OK;
 }

@@ -11,6 +11,7 @@
 #include "common/redis_wire.h"
 #include "resp_answer.h"
 #include "resp_commands.h"
+#include "resp_databases.h"
 #include "resp_length.h"
 #include "resp_link.h"
 #include "resp_multi.h"
@@ -69,7 +70,7 @@ place_of(const RespClient *k, const RespRequest *r)
 		!k->client.pooled) /* watches travel with their EXEC, which may go elsewhere */
 		return resp_command_is(c, "kvd|watched") ? ROUTE_HERE : k->router.asked_shard;
 	if ((c->flags & (RESP_ALL_DATABASES | RESP_SPANS)) == RESP_ALL_DATABASES)
-		q.database = 1;
+		q.database = resp_swapped_database(r);
 	if ((c->flags & RESP_PATTERN) != 0 && shard_number() != 0 && !shard_is_hashed())
 		return place_of_pattern(k, r, &q);
 	keys = resp_keys(r);

@@ -27,7 +27,7 @@ void resp_part_bounds_free(PartBounds *b);
 /* Narrow [*start, *end) to the bounds. False: nothing is left. */
 bool resp_part_clip(const PartBounds *b, Slice *start, Slice *end);
 /* What the coverages of all parts add up to. */
-uint64_t resp_part_whole_coverage(const RespRequest *r, const PartBounds *b);
+uint64_t resp_part_whole_coverage(const RespClient *k, const RespRequest *r, const PartBounds *b);
 
 /* ---- at the shard that is asked */
 
@@ -37,7 +37,7 @@ void resp_part_unwrap(RespClient *k, RespRequest *r);
 KV_CHECK Status resp_part_route(RespClient *k, const RespRequest *r, bool *taken);
 /* REQUIRES the read that has made the answer at `mark`. A part answers with both that and its coverage. */
 KV_CHECK Status resp_part_add_coverage(RespClient *k, const RespRequest *r, size_t mark);
-/* REQUIRES a read. *has: the shard has this place of database 0, and all others up to *end. */
+/* REQUIRES a read. *has: the shard has this place of the client's database, and all others up to *end. */
 KV_CHECK Status resp_part_find_range(RespClient *k, Slice place, bool *has, Buf *end);
 
 #endif

@@ -9,6 +9,7 @@
 #include "common/integer.h"
 #include "common/redis_wire.h"
 #include "resp_answer.h"
+#include "resp_databases.h"
 #include "resp_forward.h"
 #include "resp_kind.h"
 #include "resp_multi.h"
@@ -31,7 +32,7 @@ resp_may_span(const RespClient *k, const RespRequest *r)
 	int64_t flags = r->command->flags;
 
 	if ((flags & RESP_SPANS) == 0 || resp_queueing(k) || shards_self() == 0 || shards_apart() ||
-		!route_crosses_shards(&k->router) || (k->database != 0 && (flags & RESP_ALL_DATABASES) == 0) ||
+		!route_crosses_shards(&k->router) || resp_is_for_one_shard(k, r) ||
 		k->request_at < k->batch.unspanned_until || shards_serves() != ST_OK)
 		return false;
 	if (!names_keys(r->command))
@@ -52,15 +53,16 @@ resp_has_to_span(const RespClient *k, const RespRequest *r)
 
 	if (!names_keys(r->command))
 		return resp_has_other_shards();
-	shard = shards_owner(seen_first_key(keys.first, keys.span, keys.step))->id;
+	shard = shards_owner(seen_first_key(keys.first, keys.span, keys.step), k->database)->id;
 	by_slot =
 		shard_is_hashed() &&
 		(blocks || (!k->client.pooled && (shard != shards_self() || route_to_leader(&k->router, false))));
 	for (size_t i = 0; i < keys.span; i++) {
-		if (by_slot ? shard_slot(keys.first[i]) != shard_slot(*keys.first)
-					: shards_owner(keys.first[i])->id != shard && !seen_key_is_hidden(keys.first[i]))
+		if (by_slot
+				? shard_slot(keys.first[i]) != shard_slot(*keys.first)
+				: shards_owner(keys.first[i], k->database)->id != shard && !seen_key_is_hidden(keys.first[i]))
 			return true;
-		if (!k->client.pooled && !blocks && shards_move_of(keys.first[i]) != KEY_STAYS)
+		if (!k->client.pooled && !blocks && shards_move_of(keys.first[i], k->database) != KEY_STAYS)
 			return true;
 	}
 	return false;

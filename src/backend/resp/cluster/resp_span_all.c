@@ -19,13 +19,13 @@ begin(RespClient *k, const RespRequest *r)
 
 /* By the map, which may be behind. */
 static bool
-has_some(uint16_t shard, const PartBounds *b)
+has_some(uint16_t shard, int database, const PartBounds *b)
 {
 	size_t n;
-	const ShardRange *range = shard_map_ranges(shards_map(), &n);
+	const ShardRange *range = shard_map_ranges(shards_map_of(database), &n);
 
 	if (seen_key_is_hidden(slice_buf(&b->start)))
-		return shard == shards_owner(slice_buf(&b->start))->id;
+		return shard == shards_owner(slice_buf(&b->start), database)->id;
 	for (size_t i = 0; i < n; i++) {
 		Slice start = range[i].start, end = i + 1 < n ? range[i + 1].start : slice_str("");
 
@@ -43,13 +43,13 @@ ask(RespClient *k, const RespRequest *r)
 	size_t n;
 	const ShardInfo *shard = shard_map_shards(shards_map(), &n);
 
-	s->coverage = resp_part_whole_coverage(r, &s->bounds);
+	s->coverage = resp_part_whole_coverage(k, r, &s->bounds);
 	s->count = 0;
 	buf_clear(&s->elements);
 	for (size_t i = 0; i < n; i++) {
 		RouteQuestion *q;
 
-		if (!asks_all && !has_some(shard[i].id, &s->bounds))
+		if (!asks_all && !has_some(shard[i].id, k->database, &s->bounds))
 			continue;
 		KV_TRY(route_question(&k->router, shard[i].id, &q));
 		KV_TRY(span_put_head(&q->request, slice_str(""), (size_t) r->n));

@@ -44,7 +44,7 @@ ask(RespClient *k, const RespRequest *r)
 	for (size_t i = 0; i < keys.span; i++) {
 		if (key[i].is_done)
 			continue;
-		key[i].shard = shards_owner(keys.first[i])->id;
+		key[i].shard = shards_owner(keys.first[i], k->database)->id;
 		KV_TRY(route_question(&k->router, key[i].shard, &q));
 		q->at++;
 	}

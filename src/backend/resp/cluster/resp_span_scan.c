@@ -63,17 +63,17 @@ begin(RespClient *k, const RespRequest *r)
 
 /* A scan starts again if the shard that kept its position was removed. A cursor without a shard is of the first one. */
 static uint16_t
-next_shard(RespSpan *s)
+next_shard(RespSpan *s, int database)
 {
 	uint16_t keeper = s->cursor >= POSITIONS ? (uint16_t) (s->cursor / POSITIONS) : FIRST_SHARD;
-	const ShardMap *map = shards_map();
+	const ShardMap *map = shards_map_of(database);
 	size_t n;
 
 	if (s->cursor != 0 && shard_map_shard(map, keeper) != NULL)
 		return keeper;
 	s->cursor = 0;
 	if (seen_key_is_hidden(slice_buf(&s->place)))
-		return shards_owner(slice_buf(&s->place))->id;
+		return shards_owner(slice_buf(&s->place), database)->id;
 	return shard_map_ranges(map, &n)[shard_map_find(map, slice_str(""), slice_buf(&s->place))].shard;
 }
 
@@ -94,7 +94,7 @@ ask(RespClient *k, const RespRequest *r)
 	RouteQuestion *q;
 
 	KV_TRY(resp_scan_options(r->arg + 2, r->n - 2, "type", &o));
-	KV_TRY(route_question(&k->router, next_shard(s), &q));
+	KV_TRY(route_question(&k->router, next_shard(s, k->database), &q));
 	KV_TRY(span_put_head(&q->request, slice_buf(&s->place), (size_t) r->n + 2));
 	KV_TRY(redis_put_word(&q->request, r->arg[0]));
 	KV_TRY(put_number(&q->request, s->cursor % POSITIONS));

@@ -8,6 +8,7 @@
 #include <math.h>
 #include <stdlib.h>
 
+#include "backend/shards.h"
 #include "backend/joining.h"
 #include "backend/work.h"
 #include "common/integer.h"
@@ -153,7 +154,8 @@ static Status
 check_same_shard(const Sort *s, Slice key)
 {
 	const Slice both[] = { s->r->arg[1], key };
-	Status st = s->k->database == 0 ? op_judge_keys(both, 2, 1) : ST_OK;
+	Status st =
+		s->k->database == 0 || shards_cut_databases() ? op_judge_keys(both, 2, 1, s->k->database) : ST_OK;
 
 	if (st != ST_CROSS_SHARD)
 		return st;

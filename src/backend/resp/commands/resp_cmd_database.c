@@ -3,6 +3,7 @@
  */
 #include "backend/deletion.h"
 #include "backend/flush.h"
+#include "backend/shards.h"
 #include "cluster/resp_databases.h"
 #include "cluster/resp_shards.h"
 #include "cluster/resp_part.h"
@@ -125,8 +126,8 @@ flush(RespClient *k, const RespRequest *r, Status (*one)(RespClient *k, int data
 	Status st = rights_flush();
 
 	if (st == ST_OK)
-		st = all && k->database != 0 && !k->is_part && resp_has_other_shards()
-				 ? resp_check_whole_databases(k, 0, k->database)
+		st = all && (k->database != 0 || shards_cut_databases()) && !k->is_part && resp_has_other_shards()
+				 ? resp_check_all_databases(k)
 				 : resp_check_all_here(k);
 	if (st == ST_BAD_REQUEST)
 		return resp_refuse(k, st);

@@ -34,11 +34,13 @@ wants_own_keys(const RespClient *k)
 						  (!resp_is_for_plain(k) || (!resp_multi_executes(k) && !k->in_script)));
 }
 
-/* A database other than 0 moves as a whole, and the request follows it. */
+/* A request follows a whole database. It is also routed again if it was sent here just before that was divided. */
 static Status
 whole_or_refused(const RespClient *k, Status st)
 {
-	if ((st != ST_WRONG_SHARD && st != ST_CROSS_SHARD) || k->database != 0)
+	if ((st != ST_WRONG_SHARD && st != ST_CROSS_SHARD) || shards_database_is_whole(k->database))
+		return st;
+	if (k->database != 0 && !resp_multi_executes(k) && !k->in_script && route_crosses_shards(&k->router))
 		return st;
 	if (k->txn != NULL)
 		return resp_refuse_whole(k, DIVIDED "send the command outside of MULTI and scripts");

@@ -181,13 +181,13 @@ static void
 track_key(RespClient *k, int database, Slice key)
 {
 	struct RespTracking *t = k->tracking;
-	Slice entry = make_entry(t, resp_space(database), key), placing = shards_key_in(key, database);
+	Slice entry = make_entry(t, resp_space(database), key);
 
 	if (t->all_changed || resp_check_key(key) != ST_OK)
 		return;
 	/* Another shard's events may not come here, and a refused read must not reveal when its key changes. */
 	if (!may_read(key) ||
-		(shard_number() != 0 && !remote_covers(&t->remote) && op_judge_keys(&placing, 1, 1) != ST_OK))
+		(shard_number() != 0 && !remote_covers(&t->remote) && op_judge_keys(&key, 1, 1, database) != ST_OK))
 		note_change(t, entry);
 	else if (!t->o.bcast && !watch_key(k, entry))
 		t->all_changed = true;

@@ -219,14 +219,15 @@ check_shard(Host *h, const RespRequest *r)
 
 	if (!resp_anchor_is_set(&h->anchor))
 		KV_TRY(find_named_anchor(h));
-	is_first = !resp_anchor_is_set(&h->anchor) ||
-			   (h->anchor.database == 0 && seen_key_is_hidden(slice_buf(&h->anchor.key)));
+	is_first = !resp_anchor_is_set(&h->anchor) || seen_key_is_hidden(slice_buf(&h->anchor.key));
 	KV_TRY(resp_anchor_add(h->k, &h->anchor, r, h->k->database));
 	for (size_t i = 0; i < keys.span; i += keys.step)
 		KV_TRY(use_slot(h->k, keys.first[i]));
 	if (is_first && resp_anchor_is_set(&h->anchor))
 		KV_TRY(follow_first_key(h));
-	return keys.span > 0 && h->k->database == 0 ? op_judge_keys(keys.first, keys.span, keys.step) : ST_OK;
+	return keys.span > 0 && !shards_database_is_whole(h->k->database)
+			   ? op_judge_keys(keys.first, keys.span, keys.step, h->k->database)
+			   : ST_OK;
 }
 
 static bool

@@ -1,0 +1,92 @@
+/*
+ * cut.h - the bounds of the shards' ranges, in all Redis databases.
+ *
+ * A cut of database 0 is a place (common/shard_map.h) of at most CUT_MAX bytes. A cut of another database is CUT_MAX
+ * bytes 0xff, the number of the database, and then at most CUT_MAX bytes of a key. So its length tells which of the two
+ * a cut is, and all cuts compare as bytes, in the order of the internal keys. Only ordered shards at feature level 6
+ * have cuts in the databases 1 to 15. Without any, these databases lie in the last range.
+ *
+ * Never compare a whole key with such a cut: compare cut_in() of the key.
+ */
+#ifndef COMMON_CUT_H
+#define COMMON_CUT_H
+
+#include <string.h>
+
+#include "common/bytes.h"
+
+/* So much of a key is in a bound: whoever cuts a range chooses a short key. */
+#define CUT_MAX 64
+#define CUT_DATABASES 16
+#define CUT_KEY_AT (CUT_MAX + 1) /* in the databases 1 to 15 */
+#define CUT_BYTES_MAX (CUT_KEY_AT + CUT_MAX)
+
+typedef struct Cut {
+	uint8_t len; /* 0: as a start, the first place; as an end, behind the last one */
+	uint8_t bytes[CUT_BYTES_MAX];
+} Cut;
+
+static inline Slice
+cut_slice(const Cut *c)
+{
+	return slice_of(c->bytes, c->len);
+}
+
+/* `bound` is the bytes of a cut, here and below. */
+static inline int
+bound_database(Slice bound)
+{
+	return bound.len >= CUT_KEY_AT ? bound.data[CUT_MAX] : 0;
+}
+
+/* Without the database. */
+static inline Slice
+bound_key(Slice bound)
+{
+	return bound.len >= CUT_KEY_AT ? slice_of(bound.data + CUT_KEY_AT, bound.len - CUT_KEY_AT) : bound;
+}
+
+static inline int
+cut_database(const Cut *c)
+{
+	return bound_database(cut_slice(c));
+}
+
+static inline Slice
+cut_key(const Cut *c)
+{
+	return bound_key(cut_slice(c));
+}
+
+/* The last cut at or before this key. It is in the same range as the key. */
+static inline Cut
+cut_in(int database, Slice key)
+{
+	size_t at = database != 0 ? CUT_KEY_AT : 0, len = key.len < CUT_MAX ? key.len : CUT_MAX;
+	Cut c = { .len = (uint8_t) (at + len) };
+
+	if (database != 0) {
+		memset(c.bytes, UINT8_MAX, CUT_MAX);
+		c.bytes[CUT_MAX] = (uint8_t) database;
+	}
+	if (len > 0)
+		memcpy(c.bytes + at, key.data, len);
+	return c;
+}
+
+/* The end of a range that has the last key of this database, and none of the next. */
+static inline Cut
+cut_after_database(int database)
+{
+	return cut_in((database + 1) % CUT_DATABASES, slice_of(NULL, 0));
+}
+
+/* False: these bytes are no cut. */
+static inline bool
+cut_from_bytes(Slice bound, Cut *out)
+{
+	*out = cut_in(bound_database(bound) % CUT_DATABASES, bound_key(bound));
+	return slice_eq(cut_slice(out), bound);
+}
+
+#endif
