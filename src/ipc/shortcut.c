@@ -25,6 +25,7 @@ static const struct {
 	[SHORTCUT_JOIN] = { "no-join", "path.join" },
 	[SHORTCUT_GET_RUN] = { "no-get-run", "path.get_run" },
 	[SHORTCUT_MIX] = { "no-mix", "path.mix" },
+	[SHORTCUT_SHARD_BATCH] = { "no-shard-batch", "path.shard_batch" },
 	[SHORTCUT_POOL] = { "no-pool", "path.pool" },
 	[SHORTCUT_PREFETCH] = { "no-prefetch", "path.prefetch" },
 	[SHORTCUT_ELEMENT_SCAN] = { "no-element-scan", "path.element_scan" },

@@ -79,6 +79,7 @@ sub counters
 	delete @$stats{qw(path.prefetch path.cold_retry)}; # they need cold data: t/130_cold_reads.t
 	delete $stats->{'path.element_scan'}; # it needs long lists: t/collections/long_ranges.t
 	delete $stats->{'path.conflict_queue'}; # it needs a hot key: t/pool/hot_keys.t
+	delete $stats->{'path.shard_batch'}; # it needs shards: t/shards/split.t
 	delete @$stats{qw(path.chunks path.value_pages)}; # they need large strings: t/redis/large_strings.t
 	delete $stats->{'path.far_limit'}; # it needs a size limit: t/redis/limit_costs.t
 	return { map { (s/\Apath\.//r => $stats->{$_}) } keys %$stats };

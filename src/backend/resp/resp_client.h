@@ -71,6 +71,7 @@ typedef struct RespBatch {
 	size_t forecast_until;  /* requests up to here have been in a forecast: resp_forecast.c */
 	size_t forwards_until;  /* a MULTI that ends here is being forwarded whole */
 	size_t unspanned_until; /* the request that ends here has met a shard that takes no parts */
+	size_t unsplit_until;   /* requests up to here are for one shard, and form no batch: resp_split.h */
 } RespBatch;
 
 /* The WAIT or WAITAOF that is under way: commands/resp_cmd_wait.c */
@@ -101,6 +102,7 @@ typedef struct RespClient {
 	struct RespMulti *multi;
 	struct RespBlock *block;                 /* the blocking command that is under way; NULL: none */
 	struct RespSpan *span;                   /* the command that spans the shards now; NULL: none */
+	struct RespSplit *split;                 /* the commands that run per shard now; NULL: none */
 	struct RespSubscriptions *subscriptions; /* resp_subscribe.h; NULL: none */
 	struct RespTracking *tracking;           /* resp_tracking.h; NULL: it is off */
 	struct RespChanges *changes;             /* resp_cmd_changes.c */
@@ -119,7 +121,7 @@ typedef struct RespClient {
 	Buf held;              /* an answer that waits for those of earlier writes */
 	size_t request_at;     /* the present request begins here in the input */
 	RespBatch batch;
-	bool is_part;         /* the present request came in KVD PART: resp_part.h */
+	bool is_part;         /* the present request came in KVD PART, or is KVD BATCH: resp_part.h */
 	bool sender_is_plain; /* of a linked client: resp_kind.h */
 	uint16_t
 		script_shard; /* a script that names no key has begun with a key of this other shard; 0: not so */

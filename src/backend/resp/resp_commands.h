@@ -59,6 +59,10 @@
 #define RESP_SIMPLE (INT64_C(1) << 40)
 /* The options of SET follow its value. With a condition or GET among them, it is not simple. */
 #define RESP_SET_OPTIONS (INT64_C(1) << 41)
+/* It changes the TTL of its key, and not the value. */
+#define RESP_SETS_TTL (INT64_C(1) << 42)
+/* LMPOP and ZMPOP. With shards they take the way of their blocking forms: resp_block_span_mpop(). */
+#define RESP_POPS_FIRST (INT64_C(1) << 43)
 
 /* At a full quota (WhenFull in storage/submit.h). Without one of these flags, a command may not add a byte. */
 #define RESP_UPDATES (1 << 20) /* it counts, or keeps track of data that exists */
@@ -104,6 +108,7 @@ typedef struct RespCommand {
 	X(activity) \
 	X(acl) \
 	X(auth) \
+	X(batch) \
 	X(bitfield) \
 	X(bits) \
 	X(changes) \

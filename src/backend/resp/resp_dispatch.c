@@ -15,7 +15,7 @@
 #include "cluster/resp_kind.h"
 #include "cluster/resp_part.h"
 #include "cluster/resp_span.h"
-#include "commands/resp_key_specs.h"
+#include "cluster/resp_split.h"
 #include "common/config.h"
 #include "ipc/shortcut.h"
 #include "port/clock.h"
@@ -107,7 +107,7 @@ find_command(RespClient *k, RespRequest *r)
 		return resp_error(k, "ERR wrong number of arguments for '%s' command", c->name);
 	}
 	r->command = c;
-	if (c == resp_part_commands)
+	if (c == resp_part_commands || c == resp_batch_commands)
 		resp_part_unwrap(k, r);
 	return ST_OK;
 }
@@ -218,14 +218,15 @@ route(RespClient *k, const RespRequest *r, bool *taken)
 		*taken = false;
 		return ST_OK;
 	}
-	if (shards && r->command->keys.find != NULL && !k->client.linked && !k->router.from_node &&
-		resp_command_is_among(r->command, "lmpop zmpop")) {
-		KV_TRY(resp_block_span_mpop(k, r, taken));
+	if (shards && !k->client.linked && !k->router.from_node && !resp_queueing(k)) {
+		KV_TRY((r->command->flags & RESP_POPS_FIRST) != 0 ? resp_block_span_mpop(k, r, taken)
+														  : resp_split_request(k, r, taken));
 		if (*taken)
 			return ST_OK;
 	}
 	may_span = shards && resp_may_span(k, r);
-	if (may_span && (r->command->flags & RESP_BLOCKS) == 0 && resp_has_to_span(k, r))
+	*taken = may_span && (r->command->flags & RESP_BLOCKS) == 0 && resp_has_to_span(k, r);
+	if (*taken)
 		return resp_span(k, r);
 	place = resp_place(k, r);
 	if (client_is_interrupted(&k->client))
@@ -526,7 +527,7 @@ get_run(RespClient *k, bool *taken)
 	Slice last;
 	Status st;
 
-	if (c->in_at < k->batch.alone_until)
+	if (c->in_at < k->batch.alone_until || k->split != NULL)
 		return ST_OK;
 	run.n = run.answered = 0;
 	while (run.n < KVSTORE_BATCH_MAX &&

@@ -6,6 +6,7 @@
 #include "backend/activity.h"
 #include "backend/resp.h"
 #include "backend/users.h"
+#include "cluster/resp_split.h"
 #include "common/config.h"
 #include "common/hash.h"
 #include "replication/leaderless.h"
@@ -105,6 +106,8 @@ may_have_written(const RespClient *k, Status st)
 {
 	const Router *r = &k->router;
 
+	if (resp_split_has_written(k))
+		return true;
 	if (!k->has_written)
 		return false;
 	if (st == ST_OUTCOME_UNKNOWN || k->request_at < r->lost_until || k->client.held.items.len > 0)

@@ -6,6 +6,7 @@
 #include "backend/link_frames.h"
 #include "blocking/resp_block.h"
 #include "cluster/resp_span.h"
+#include "cluster/resp_split.h"
 #include "common/process_local.h"
 #include "common/config.h"
 #include "resp_answer.h"
@@ -114,6 +115,7 @@ end(Client *c)
 
 	resp_block_end(k);
 	resp_span_end(k);
+	resp_split_end(k);
 	resp_multi_end(k);
 	resp_feed_end(k);
 	resp_script_end();

@@ -22,8 +22,9 @@ typedef enum Shortcut {
 	SHORTCUT_JOIN,      /* pipelined commands on collections share a transaction */
 	SHORTCUT_GET_RUN,   /* pipelined GETs are looked up together */
 	SHORTCUT_MIX,       /* a pipeline continues while the records of its earlier requests are not committed */
-	SHORTCUT_POOL,      /* many connections share a process */
-	SHORTCUT_PREFETCH,  /* the disk reads for many keys overlap */
+	SHORTCUT_SHARD_BATCH,  /* pipelined messages, or commands on independent keys, run per shard */
+	SHORTCUT_POOL,         /* many connections share a process */
+	SHORTCUT_PREFETCH,     /* the disk reads for many keys overlap */
 	SHORTCUT_ELEMENT_SCAN, /* neighbouring elements of a list are read by one scan */
 	SHORTCUT_FAR_LIMIT,    /* the meter of a size limit that is far away pauses */
 	SHORTCUT_COLD_RETRY,   /* a pooled read waits some iterations for its block before it borrows a backend */

@@ -83,7 +83,7 @@ my @VALUES = (
 	[ qr/\A(?:script|kvd\|scripts arg)\z/, sub { pick($SCRIPT, @LUA) } ],
 	[ 'function', sub { 'f' . below(@LUA + 1) } ],
 	[ qr/\A(?:function-code|library-name|serialized-libraries)\z/, \&library ],
-	[ qr/\Akvd\|part (?:place|arg)\z/, sub { $_[0]{key}->() } ],
+	[ qr/\Akvd\|(?:part|batch) (?:place|arg)\z/, sub { $_[0]{key}->() } ],
 	[ 'kvd|changes scope', sub { $_[0]{key}->() } ],
 	[ 'kvd|scripts command', sub {'SCRIPT'} ],
 	[ 'kvd|scripts subcommand', sub {'LOAD'} ],

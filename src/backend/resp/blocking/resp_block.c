@@ -9,7 +9,9 @@
 #include "backend/route_questions.h"
 #include "backend/sleep.h"
 #include "cluster/resp_forward.h"
+#include "cluster/resp_shards.h"
 #include "cluster/resp_span.h"
+#include "cluster/resp_split.h"
 #include "common/integer.h"
 #include "port/net_state.h"
 #include "pubsub/resp_tracking.h"
@@ -316,10 +318,10 @@ span_as(RespClient *k, const RespRequest *r, const RespRequest *blocking)
 	op_end_read(&k->client);
 	KV_TRY(begin(k, blocking));
 	k->block->span.at_once = true;
-	KV_TRY(block_begin_span(k));
 	return resp_continue_with(k, r, run_steps);
 }
 
+/* Also keys that the map has in one shard take this way, because a move may have just parted them. */
 Status
 resp_block_span_mpop(RespClient *k, const RespRequest *r, bool *taken)
 {
@@ -332,7 +334,8 @@ resp_block_span_mpop(RespClient *k, const RespRequest *r, bool *taken)
 	if (st == ST_OK)
 		st = buf_append(&words, r->arg + 1, (size_t) (r->n - 1) * sizeof(Slice));
 	blocking = (RespRequest){ resp_find(head[0]), r->n + 1, (Slice *) (void *) words.data };
-	*taken = st == ST_OK && resp_may_span(k, &blocking) && resp_has_to_span(k, &blocking);
+	*taken = st == ST_OK && resp_may_span(k, &blocking) && (shard_is_hashed() || resp_has_other_shards()) &&
+			 !resp_keys_stay_with(r, r->arg[2]);
 	if (*taken)
 		st = span_as(k, r, &blocking);
 	buf_free(&words);

@@ -62,7 +62,7 @@ bool resp_read_option(const RespRequest *r, const char *name, Slice *value);
 KV_CHECK Status resp_block(RespClient *k, const RespRequest *r);
 /* Answer resp_would_answer() as soon as it is not 0, or after `ms`. REQUIRES that the keys are valid. */
 KV_CHECK Status resp_block_look(RespClient *k, const RespRequest *r, int ms);
-/* *taken: the keys of this LMPOP or ZMPOP are apart, so it takes the steps of its blocking sibling. */
+/* *taken: the keys of this LMPOP or ZMPOP may be apart, so it takes the steps of its blocking sibling. */
 KV_CHECK Status resp_block_span_mpop(RespClient *k, const RespRequest *r, bool *taken);
 /* The client leaves. */
 void resp_block_end(RespClient *k);

@@ -160,6 +160,7 @@ typedef struct Round {
 	size_t ready;    /* the first key that is worth a try; SIZE_MAX: none */
 	bool has_failed; /* a question has */
 	uint16_t down;   /* a shard that was not reached in time; 0: none */
+	int shards;      /* that were asked */
 } Round;
 
 static Round
@@ -169,6 +170,7 @@ look_at_answers(const RespClient *k)
 
 	for (const RouteQuestion *q = NULL; (q = route_next_question(&k->router, q)) != NULL;) {
 		round.ready = min_u64(round.ready, key_named_by(k->block, q));
+		round.shards++;
 		round.has_failed |= q->ended && q->outcome != ST_OK;
 		if (q->ended && q->outcome == ST_TIMEOUT)
 			round.down = q->shard;
@@ -191,6 +193,15 @@ is_decided(const RespClient *k, const Round *round)
 	return true;
 }
 
+/* A pop waits for a shard that is down. At its timeout, it does not call several shards empty if one was not seen. */
+static bool
+reports_outage(const RespClient *k, const Round *round, uint64_t now)
+{
+	const RespBlock *b = k->block;
+
+	return round->down != 0 && (b->span.at_once || k->called || (now >= b->deadline_ns && round->shards > 1));
+}
+
 static Status
 end_round(RespClient *k, const Round *round)
 {
@@ -204,14 +215,16 @@ end_round(RespClient *k, const Round *round)
 		b->step = BLOCK_ANSWERED;
 		return resp_null_array(k);
 	}
-	b->span.waits = !b->span.at_once && round->ready == SIZE_MAX && !(b->span.waits && round->has_failed);
+	b->span.met_outage = round->down != 0;
+	b->span.waits = !b->span.at_once && round->ready == SIZE_MAX &&
+					(b->span.met_outage || !(b->span.waits && round->has_failed));
 	if (round->ready != SIZE_MAX && (now < b->deadline_ns || b->span.tries < PROMPT_TRIES)) {
 		b->not_before_ns = ++b->span.tries > PROMPT_TRIES ? now + PAUSE_NS : 0;
 		narrow(b, 0, round->ready);
 		b->step = BLOCK_TRIES;
 		return b->again ? block_begin_try(k) : ST_OK;
 	}
-	if (round->down != 0) {
+	if (reports_outage(k, round, now)) {
 		b->step = BLOCK_ANSWERED;
 		return resp_error(k, "CLUSTERDOWN nothing was done, because shard %.*s could not be reached in time",
 						  RESP_SHOWN(resp_shard_name(round->down)));
@@ -233,7 +246,9 @@ await_ms(const RespClient *k)
 
 	if (!b->span.waits)
 		return b->again;
-	return k->client.pooled ? block_await_ms(k) : (int) min_u64(SLEEPER_MS, (uint64_t) block_await_ms(k));
+	/* A shard that returns during the round begins its wait only then. */
+	return k->client.pooled && !b->span.met_outage ? block_await_ms(k)
+												   : (int) min_u64(SLEEPER_MS, (uint64_t) block_await_ms(k));
 }
 
 /* Earlier answers leave before a wait, and a client that has closed is noticed. */

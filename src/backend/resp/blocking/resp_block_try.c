@@ -127,6 +127,20 @@ wait_as_told(RespBlock *b)
 	return fix_arguments(b);
 }
 
+/* Was it that of LMPOP or ZMPOP, with all keys? */
+static bool
+is_last_try(const RespBlock *b)
+{
+	return b->span.at_once && b->span.whole.n == 0;
+}
+
+static Status
+answer_empty(RespClient *k)
+{
+	k->block->step = BLOCK_ANSWERED;
+	return resp_null_array(k);
+}
+
 /* The try is over. */
 static Status
 use_answer(RespClient *k)
@@ -136,11 +150,11 @@ use_answer(RespClient *k)
 
 	ticket_end(&b->ticket);
 	if (resp_try_waits(answer, &b->wait))
-		return wait_as_told(b);
+		return is_last_try(b) ? answer_empty(k) : wait_as_told(b);
 	if (begins(answer, "-CROSSSLOT ") && resp_may_span(k, &b->inner)) /* the map of this node is behind */
 		return block_begin_span(k);
 	if ((lacks_leader(k, answer) || (b->found_nothing && begins(answer, "-ERR outcome unknown"))) &&
-		block_postpone(k))
+		!is_last_try(b) && block_postpone(k))
 		return ST_OK;
 	b->step = BLOCK_ANSWERED;
 	if (begins(answer, "-ERR unknown subcommand"))

@@ -164,8 +164,10 @@ resp_part_unwrap(RespClient *k, RespRequest *r)
 	const RespCommand *c = resp_find(r->arg[RESP_PART_WORDS]);
 	int n = r->n - RESP_PART_WORDS;
 
-	k->is_part = (k->router.from_node || k->client.linked) && k->multi == NULL && shard_number() != 0 &&
-				 c != NULL && (c->flags & (RESP_SPANS | RESP_BLOCKS)) == RESP_SPANS && resp_has_arity(c, n);
+	k->is_part = (k->router.from_node || k->client.linked) && k->multi == NULL && shard_number() != 0;
+	if (r->command == resp_batch_commands)
+		return;
+	k->is_part &= c != NULL && (c->flags & (RESP_SPANS | RESP_BLOCKS)) == RESP_SPANS && resp_has_arity(c, n);
 	if (k->is_part)
 		*r = (RespRequest){ c, n, r->arg + RESP_PART_WORDS };
 }
@@ -174,7 +176,8 @@ resp_part_unwrap(RespClient *k, RespRequest *r)
 Status
 resp_part_route(RespClient *k, const RespRequest *r, bool *taken)
 {
-	const RespRequest whole = { r->command, r->n + RESP_PART_WORDS, r->arg - RESP_PART_WORDS };
+	int unwrapped = r->command == resp_batch_commands ? 0 : RESP_PART_WORDS;
+	const RespRequest whole = { r->command, r->n + unwrapped, r->arg - unwrapped };
 	RoutePlace place = route_place(&k->router, &(RouteRequest){ .needs_leader = true });
 
 	if (k->router.asked_shard != 0 && !k->client.pooled)

@@ -36,6 +36,8 @@ KV_CHECK Status resp_ask_at(RespClient *k, RoutePlace place, Slice requests, int
 							bool *elected);
 
 /* ---- resp_whole_multi.c */
+/* Parse the later request at *at in the input, and advance *at. NULL: no whole and valid request begins there. */
+const struct RespCommand *resp_take_ahead(const Client *c, RespParser *parser, size_t *at, RespRequest *r);
 /* The present request is MULTI. *end: of its EXEC in the input. ROUTE_HERE: it is queued here. */
 RoutePlace resp_place_of_whole_multi(const RespClient *k, size_t *end);
 

@@ -31,7 +31,7 @@ uint64_t resp_part_whole_coverage(const RespClient *k, const RespRequest *r, con
 
 /* ---- at the shard that is asked */
 
-/* r is KVD PART. If a node has sent it, r becomes the command inside, and RespClient.is_part is set. */
+/* r is KVD PART or BATCH. If a node has sent it, RespClient.is_part is set, and PART becomes the command inside. */
 void resp_part_unwrap(RespClient *k, RespRequest *r);
 /* REQUIRES RespClient.is_part. *taken: the request has to run in another process, or is refused. */
 KV_CHECK Status resp_part_route(RespClient *k, const RespRequest *r, bool *taken);

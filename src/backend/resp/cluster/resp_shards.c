@@ -18,8 +18,6 @@
 #include "resp_link.h"
 #include "resp_older.h"
 
-/* For each other shard. A follower that has forwarded the command waits for 10 seconds. */
-#define PATIENCE_MS 3000
 #define SILENT_S 5
 /* KVD KEEP may fail: that shard then answers NOSCRIPT, and clients send the text again. */
 #define KEEP_REQUEST "*3\r\n$3\r\nKVD\r\n$4\r\nKEEP\r\n"
@@ -63,7 +61,7 @@ resp_for_other_shards(RespClient *k, const char *name, const Slice *arg, int n)
 	return st;
 }
 
-static const RouteRequest telling = { .write = true, .once = true, .tag = 1, .timeout_ms = PATIENCE_MS };
+static const RouteRequest telling = { .write = true, .once = true, .tag = 1, .timeout_ms = RESP_TELL_MS };
 
 Status
 resp_question_other_shards(RespClient *k, Slice request)

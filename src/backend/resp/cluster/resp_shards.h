@@ -9,6 +9,9 @@
 
 #include "resp_commands.h"
 
+/* For each other shard. A follower that has forwarded the command waits for 10 seconds. */
+#define RESP_TELL_MS 3000
+
 bool resp_has_other_shards(void);
 /* BAD_REQUEST: this shard was removed, so the others no longer send it what is published. */
 KV_CHECK Status resp_check_gets_messages(void);

@@ -144,8 +144,8 @@ answer_failure(RespClient *k, const RespRequest *r, const char *code, const char
 	return resp_error(k, "ERR outcome unknown: the other shards have deleted their keys, but %s", why);
 }
 
-static bool
-has_moved(const RouteQuestion *q)
+bool
+span_has_moved(const RouteQuestion *q)
 {
 	return q->outcome == ST_WRONG_SHARD ||
 		   (q->outcome == ST_OK && slice_eq(slice_buf(&q->answer), slice_str(RESP_PART_ELSEWHERE)));
@@ -154,11 +154,11 @@ has_moved(const RouteQuestion *q)
 static bool
 has_failed(const RouteQuestion *q)
 {
-	return !has_moved(q) && (q->outcome != ST_OK || q->answer.data[0] == '-');
+	return !span_has_moved(q) && (q->outcome != ST_OK || q->answer.data[0] == '-');
 }
 
-static bool
-answers_with(const RouteQuestion *q, const char *text)
+bool
+span_answers_with(const RouteQuestion *q, const char *text)
 {
 	return q->outcome == ST_OK && slice_has_prefix(slice_buf(&q->answer), slice_str(text));
 }
@@ -173,7 +173,7 @@ answer_failed_shards(RespClient *k, const RespRequest *r, const RouteQuestion *f
 	Status st = ST_OK;
 
 	for (const RouteQuestion *q = first; q != NULL && st == ST_OK; q = route_next_question(&k->router, q)) {
-		is_certain &= q->outcome != ST_OUTCOME_UNKNOWN && !answers_with(q, "-ERR outcome unknown");
+		is_certain &= q->outcome != ST_OUTCOME_UNKNOWN && !span_answers_with(q, "-ERR outcome unknown");
 		if (has_failed(q))
 			st = buf_printf(&why, "%sshard %.*s", q != first ? " and " : "",
 							RESP_SHOWN(resp_shard_name(q->shard)));
@@ -183,7 +183,7 @@ answer_failed_shards(RespClient *k, const RespRequest *r, const RouteQuestion *f
 	if (st == ST_OK)
 		st = buf_printf(&why, " failed: %.*s%c", (int) reason.len, (const char *) reason.data, 0);
 	if (st == ST_OK && first->outcome == ST_OK && is_certain && (!writes(r) || k->span->parts_done == 0) &&
-		!answers_with(first, "-MASTERDOWN "))
+		!span_answers_with(first, "-MASTERDOWN "))
 		st = resp_put_forwarded(&k->client.out, first->shard, slice_buf(&first->answer));
 	else if (st == ST_OK)
 		st = answer_failure(k, r, is_certain ? "CLUSTERDOWN" : NULL, (const char *) why.data);
@@ -231,7 +231,7 @@ run_round(RespClient *k, const RespRequest *r, const RouteQuestion **failed)
 	for (const RouteQuestion *q = NULL; (q = route_next_question(&k->router, q)) != NULL;) {
 		if (has_failed(q)) {
 			*failed = *failed != NULL ? *failed : q;
-		} else if (!has_moved(q)) {
+		} else if (!span_has_moved(q)) {
 			s->parts_done++;
 			KV_TRY(s->kind->take(k, r, q->shard, slice_buf(&q->answer)));
 		}

@@ -59,9 +59,24 @@ ask(RespClient *k, const RespRequest *r)
 	return ST_OK;
 }
 
-/* Numbers are added, and arrays are joined. Of other answers that are not null, each has the same chance. */
+/* Does this answer replace the one chosen so far? Unless all shards tell their weights, each has the same chance. */
+static bool
+is_chosen(RespSpan *s, Slice told)
+{
+	int64_t weight = 1;
+
+	if (!s->lacks_weights && (told.len == 0 || !resp_take_number(&told, &weight) || weight < 1)) {
+		s->lacks_weights = true;
+		s->count = s->count > 0;
+		weight = 1;
+	}
+	s->count += weight;
+	return hash_mix(clock_mono_ns()) % (uint64_t) s->count < (uint64_t) weight;
+}
+
+/* Numbers are added, and arrays are joined. Of other answers that are not null, one is chosen. */
 static Status
-merge(RespSpan *s, Slice answer)
+merge(RespSpan *s, Slice answer, Slice weight)
 {
 	Slice rest = answer;
 	RedisValue v;
@@ -73,7 +88,7 @@ merge(RespSpan *s, Slice answer)
 		s->count += v.kind == REDIS_INTEGER ? v.integer : (int64_t) v.count;
 		return span_keep(s, rest);
 	}
-	if (v.kind == REDIS_NULL || hash_mix(clock_mono_ns()) % (uint64_t) ++s->count != 0)
+	if (v.kind == REDIS_NULL || !is_chosen(s, weight))
 		return ST_OK;
 	return buf_set(&s->elements, answer);
 }
@@ -92,7 +107,7 @@ take(RespClient *k, const RespRequest *r, uint16_t shard, Slice answer)
 		return span_bad_answer();
 	s->coverage -= (uint64_t) coverage;
 	s->is_complete = s->coverage == 0;
-	return merge(s, inner);
+	return merge(s, inner, answer);
 }
 
 static Status

@@ -20,6 +20,7 @@ typedef struct RespSpan {
 	uint8_t type; /* the first byte of the parts' answers */
 	int64_t count;
 	Buf elements;
+	bool lacks_weights; /* a shard has not told of how many keys it has chosen one */
 
 	Buf keys;          /* resp_span_keys.c */
 	PartBounds bounds; /* of a command about all keys */
@@ -49,6 +50,10 @@ KV_CHECK Status span_put_head(Buf *out, Slice place, size_t words);
 KV_CHECK Status span_check_memory(size_t bytes);
 /* Add to RespSpan.elements. BATCH_TOO_LARGE */
 KV_CHECK Status span_keep(RespSpan *s, Slice elements);
+/* Has the question done nothing, because keys or the lead have moved? */
+bool span_has_moved(const RouteQuestion *q);
+/* Does the shard's answer begin with this text? */
+bool span_answers_with(const RouteQuestion *q, const char *text);
 /* PROTOCOL: a shard's answer has not the form that its part has. */
 KV_CHECK Status span_bad_answer(void);
 

@@ -7,6 +7,7 @@
 #include "resp_commands.h"
 #include "resp_forward.h"
 #include "resp_pause.h"
+#include "resp_split.h"
 
 /* A refusal takes back the answers to them, so those have to be in the last piece of their frame. */
 #define QUEUED_MAX 512
@@ -20,9 +21,8 @@ must_answer_locally(const RespClient *k)
 		   k->request_at < k->router.lost_until || k->router.late.until > 0;
 }
 
-/* NULL: no whole and sound request begins at *at. */
-static const RespCommand *
-take_request(const Client *c, RespParser *parser, size_t *at, RespRequest *r)
+const RespCommand *
+resp_take_ahead(const Client *c, RespParser *parser, size_t *at, RespRequest *r)
 {
 	size_t used;
 
@@ -36,16 +36,18 @@ take_request(const Client *c, RespParser *parser, size_t *at, RespRequest *r)
 	return r->command != NULL && resp_has_arity(r->command, r->n) ? r->command : NULL;
 }
 
-/* *end: of the EXEC. ROUTE_HERE: the requests have no one place, or there is no EXEC. */
+/* *end: of the EXEC. ROUTE_HERE: the requests have no one place, they are split, or there is no EXEC. */
 static RoutePlace
 find_exec(const RespClient *k, RespParser *parser, size_t *end)
 {
 	RoutePlace place = ROUTE_HERE;
 	const RespCommand *c;
 	RespRequest r;
+	Slice first_key = { 0 };
+	bool may_split = true, may_part = false;
 	int n = 0;
 
-	while ((c = take_request(&k->client, parser, end, &r)) != NULL && (c->flags & RESP_EXECUTES) == 0) {
+	while ((c = resp_take_ahead(&k->client, parser, end, &r)) != NULL && (c->flags & RESP_EXECUTES) == 0) {
 		RespKeys keys = resp_keys(&r);
 		RouteRequest q = { .key = keys.span > 0 ? *keys.first : slice_of(NULL, 0),
 						   .database = k->database,
@@ -59,8 +61,11 @@ find_exec(const RespClient *k, RespParser *parser, size_t *end)
 		if (++n > QUEUED_MAX || ((c->flags & (RESP_PATTERN | RESP_ALL_KEYS)) != 0 && shard_number() != 0))
 			return ROUTE_HERE;
 		place = own;
+		first_key = n == 1 ? q.key : first_key;
+		may_split = may_split && resp_may_split(k, &r);
+		may_part = may_split && (may_part || !resp_keys_stay_with(&r, first_key));
 	}
-	return c != NULL ? place : ROUTE_HERE;
+	return c != NULL && !may_part ? place : ROUTE_HERE;
 }
 
 RoutePlace

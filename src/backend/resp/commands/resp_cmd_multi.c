@@ -30,6 +30,7 @@
 #include "resp_forecast.h"
 #include "resp_multi_state.h"
 #include "cluster/resp_shards.h"
+#include "cluster/resp_split.h"
 #include "resp_receipt.h"
 #include "resp_roster.h"
 
@@ -232,6 +233,25 @@ fail_watch(RespClient *k)
 	return ST_OK;
 }
 
+/* EXEC checks the keys if it does not split them after all. */
+static bool
+may_stay_apart(const RespClient *k, const RespRequest *r)
+{
+	return !k->multi->is_atomic && k->multi->watches.n == 0 && resp_may_split(k, r);
+}
+
+static Status
+add_atomic_keys(const RespClient *k, const RespRequest *r, int database)
+{
+	struct RespMulti *m = k->multi;
+	bool has_unchecked = !m->is_atomic && m->queue.len > 0;
+
+	m->is_atomic |= m->open;
+	if (has_unchecked)
+		KV_TRY(resp_multi_find_anchor(k, &m->anchor));
+	return resp_anchor_add(k, &m->anchor, r, database);
+}
+
 Status
 resp_multi_check_keys(RespClient *k, const RespRequest *r, bool *refused)
 {
@@ -243,7 +263,12 @@ resp_multi_check_keys(RespClient *k, const RespRequest *r, bool *refused)
 		!resp_queueing(k)) /* earlier requests may be dispatched again until then */
 		KV_TRY(resp_commit(k));
 	KV_TRY(multi_make(k));
-	st = resp_anchor_add(k, &k->multi->anchor, r, database);
+	*refused = false;
+	if (may_stay_apart(k, r))
+		return resp_anchor_is_set(&k->multi->anchor)
+				   ? ST_OK
+				   : resp_anchor_add_key(k, &k->multi->anchor, r->arg[1], database);
+	st = add_atomic_keys(k, r, database);
 	for (size_t i = keys.step; i < keys.span && st == ST_OK && shard_is_hashed() && database == 0;
 		 i += keys.step)
 		if (shard_slot(keys.first[i]) != shard_slot(*keys.first))
@@ -717,14 +742,26 @@ run_exec(RespClient *k, struct RespMulti *m)
 	return st == ST_CLOSED && !k->client.closing ? st : resp_refuse(k, st);
 }
 
+static bool
+is_split(const RespClient *k, SplitQueue *queue)
+{
+	const struct RespMulti *m = k->multi;
+
+	queue->request = queue_of(m, &queue->n);
+	queue->args = (Slice *) (void *) m->args.data;
+	return !m->spoiled && !m->changed && !m->executes && m->watches.n == 0 && resp_splits_multi(k, queue);
+}
+
 static Status
 cmd_exec(RespClient *k, const RespRequest *r)
 {
+	SplitQueue queue;
 	Status st;
 
-	(void) r;
 	if (!resp_queueing(k))
 		return resp_error(k, "ERR EXEC without MULTI");
+	if (is_split(k, &queue))
+		return resp_split_multi(k, r, &queue);
 	if (has_others(k->multi) || goes_to_all_shards(k->multi) ||
 		route_place(&k->router, &(RouteRequest){ .key = resp_anchor_key(&k->multi->anchor),
 												 .database = k->multi->anchor.database,

@@ -160,14 +160,16 @@ random_place(RespClient *k, Buf *place)
 	return ST_OK;
 }
 
+/* *counted: the keys, or FEW if there may be more. */
 static Status
-choose(RespClient *k, Buf *place, Buf *key)
+choose(RespClient *k, Buf *place, Buf *key, uint64_t *counted)
 {
 	KeyRange range = database_of(k);
 	uint64_t n, skip;
 	ScanEnd end;
 
 	KV_TRY(op_count(&k->client, &range, FEW, &n, &end));
+	*counted = end == SCAN_DONE ? n : FEW;
 	if (n == 0 && end == SCAN_DONE)
 		return ST_OK;
 	if (end != SCAN_DONE) {
@@ -183,20 +185,39 @@ choose(RespClient *k, Buf *place, Buf *key)
 }
 
 static Status
+estimate_keys(RespClient *k, uint64_t *n)
+{
+	KeyRange range = database_of(k);
+	EntrySum sum;
+	uint32_t cuts;
+
+	KV_TRY(op_estimate(&k->client, &range, &sum, &cuts));
+	*n = entry_sum_keys(&sum) > FEW ? entry_sum_keys(&sum) : FEW;
+	return ST_OK;
+}
+
+static Status
 cmd_randomkey(RespClient *k, const RespRequest *r)
 {
 	Buf place = { 0 }, key = { 0 };
 	size_t mark = k->client.out.len;
+	uint64_t counted = 0;
 	Status st = resp_begin_read(k);
 
 	if (st == ST_OK)
-		st = choose(k, &place, &key);
+		st = choose(k, &place, &key, &counted);
+	if (st == ST_OK && k->is_part && counted >= FEW)
+		st = estimate_keys(k, &counted);
 	if (st == ST_OK && key.len == 0) /* null says that no shard has a key */
 		st = resp_check_all_here(k);
 	if (st == ST_OK)
 		st = key.len > 0 ? resp_bulk(k, op_key_at_place(slice_buf(&key))) : resp_null(k);
 	if (st == ST_OK)
 		st = resp_part_add_coverage(k, r, mark);
+	if (st == ST_OK && k->is_part) {
+		k->client.out.data[mark + 1] = '3'; /* the array gets a third element, the weight of this shard */
+		st = resp_int(k, (int64_t) counted);
+	}
 	buf_free(&place);
 	buf_free(&key);
 	return st == ST_OK ? ST_OK : resp_refuse(k, st);

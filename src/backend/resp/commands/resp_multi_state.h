@@ -18,11 +18,12 @@ typedef struct Watch {
 #define ABSENT_AT (UINT64_C(1) << 62)
 
 struct RespMulti {
-	Slice ticket;  /* of KVD ONCE, in this attempt; empty: none */
-	bool open;     /* MULTI was said */
-	bool spoiled;  /* a request was refused: EXEC does nothing */
-	bool changed;  /* a watched key is not as it was */
-	bool executes; /* EXEC has come */
+	Slice ticket;   /* of KVD ONCE, in this attempt; empty: none */
+	bool open;      /* MULTI was said */
+	bool spoiled;   /* a request was refused: EXEC does nothing */
+	bool changed;   /* a watched key is not as it was */
+	bool executes;  /* EXEC has come */
+	bool is_atomic; /* a request with keys has come that may not be split (resp_split.h) */
 	int first_database;
 	int database; /* that is selected after the requests that wait */
 	KeyTable watches;

@@ -1,0 +1,393 @@
+/*
+ * resp_split.c - finds the requests that are split, checks them, and divides them into pieces. A backend.
+ */
+#include <stdlib.h>
+
+#include "backend/route_questions.h"
+#include "backend/seen_bounds.h"
+#include "backend/shards.h"
+#include "common/redis_wire.h"
+#include "ipc/shortcut.h"
+#include "resp_answer.h"
+#include "resp_forward.h"
+#include "resp_kind.h"
+#include "resp_pause.h"
+#include "resp_rights.h"
+#include "resp_shards.h"
+#include "resp_split_state.h"
+#include "storage/spread.h"
+
+#define BATCH_REQUESTS_MAX 512
+#define BATCH_PIECES_MAX 8192
+#define BATCH_BYTES_MAX ((size_t) 1 << 20) /* of the requests after the first one */
+
+/* ---- which requests */
+
+static bool
+may_ask_shards(const RespClient *k)
+{
+	return !k->router.from_node && !k->client.linked && shards_self() != 0 && !shards_apart() &&
+		   shards_serves() == ST_OK;
+}
+
+bool
+resp_may_split(const RespClient *k, const RespRequest *r)
+{
+	RespKeys keys;
+
+	if (shard_number() == 0 || !spread_has_independent() || !resp_is_simple(r))
+		return false;
+	keys = resp_keys(r);
+	for (size_t i = 0; i < keys.span; i += keys.step)
+		if (!spread_is_independent((unsigned) k->database, keys.first[i]))
+			return false;
+	return may_ask_shards(k) && route_crosses_shards(&k->router) &&
+		   (k->database == 0 || shards_grew_from_plain()) &&
+		   (shard_is_hashed() ? resp_is_plain(k) : resp_has_other_shards());
+}
+
+/* Rules M10 and M14: a slot is never divided, nor are ordered keys that begin with the same tag. */
+static bool
+stay_together(Slice one, Slice other)
+{
+	const uint8_t *close = one.len > 0 && one.data[0] == '{' ? memchr(one.data, '}', one.len) : NULL;
+
+	if (shard_is_hashed())
+		return shard_slot(one) == shard_slot(other);
+	if (close == NULL || close == one.data + 1)
+		return slice_eq(one, other);
+	return slice_has_prefix(other, slice_of(one.data, (size_t) (close - one.data) + 1));
+}
+
+bool
+resp_keys_stay_with(const RespRequest *r, Slice key)
+{
+	RespKeys keys = resp_keys(r);
+
+	for (size_t i = 0; i < keys.span; i += keys.step)
+		if (!stay_together(key, keys.first[i]))
+			return false;
+	return true;
+}
+
+/* MSET is split even if the map has its keys in one shard, which would refuse them if a move has just parted them. */
+static bool
+has_to_split(const RespRequest *r)
+{
+	return r->command->keys.last < 0 && (r->command->flags & RESP_SPANS) == 0 &&
+		   !resp_keys_stay_with(r, r->arg[1]);
+}
+
+static bool
+is_message(const RespCommand *c)
+{
+	return (c->flags & (RESP_PUBSUB | RESP_ALL_SHARDS | RESP_WRITE)) ==
+		   (RESP_PUBSUB | RESP_ALL_SHARDS | RESP_WRITE);
+}
+
+static bool
+may_batch_messages(const RespClient *k)
+{
+	return may_ask_shards(k) && resp_has_other_shards() && resp_check_gets_messages() == ST_OK &&
+		   (route_forwards(&k->router, false) || wal_generation_open(wal_generation()));
+}
+
+/* Tracking, CLIENT REPLY and CLIENT PAUSE have to see each request before it runs. A CALL needs their versions. */
+static bool
+may_look_ahead(const RespClient *k)
+{
+	const Client *c = &k->client;
+
+	return c->in_at < c->in.len && k->request_at >= k->batch.unsplit_until && k->tracking == NULL &&
+		   k->reply == REPLY_ON && !c->subscribed && !k->called && !resp_may_be_paused() &&
+		   shortcut_is_on(SHORTCUT_SHARD_BATCH);
+}
+
+/* ---- pieces */
+
+/* An entry of RespSplit.keys. */
+typedef struct KeyStage {
+	Slice key;
+	uint32_t stage; /* of its last command */
+	bool is_written;
+} KeyStage;
+
+static Status
+begin(RespClient *k, SplitKind kind)
+{
+	KV_TRY(resp_commit(k));
+	op_end_read(&k->client);
+	(void) rights_look();
+	k->split = malloc(sizeof *k->split);
+	if (k->split == NULL) {
+		(void) status_fail(ST_OUT_OF_MEMORY, "no memory to split a request among the shards");
+		return ST_OUT_OF_MEMORY;
+	}
+	*k->split = (RespSplit){ .kind = kind, .keys.entry_size = sizeof(KeyStage) };
+	return ST_OK;
+}
+
+void
+resp_split_end(RespClient *k)
+{
+	RespSplit *s = k->split;
+
+	if (s == NULL)
+		return;
+	route_questions_close(&k->router);
+	buf_free(&s->commands);
+	key_table_free(&s->keys);
+	arena_free(&s->memory);
+	arena_free(&s->single_answers);
+	free(s);
+	k->split = NULL;
+	k->continues = NULL;
+}
+
+/* All for which one shard would refuse its pieces, while the others run theirs. */
+static Status
+check_request(const RespRequest *r)
+{
+	RespKeys keys = resp_keys(r);
+	bool has_pairs = keys.step == 2;
+
+	if (has_pairs && keys.span % 2 != 0)
+		return status_fail(ST_BAD_REQUEST, "wrong number of arguments for '%s' command", r->command->name);
+	for (size_t i = 0; i < keys.span; i += keys.step) {
+		KV_TRY(resp_check_key(keys.first[i]));
+		if (has_pairs)
+			KV_TRY(resp_check_value(keys.first[i + 1]));
+	}
+	if (has_pairs && keys.span / 2 > KV_BATCH_OPS_MAX)
+		return status_fail(ST_BATCH_TOO_LARGE, "at most %d keys are set together", KV_BATCH_OPS_MAX);
+	return rights_on_all(RIGHTS_OF_KEYS) ? ST_OK : resp_check_rights(r);
+}
+
+static Status
+make_pieces(RespSplit *s, SplitCommand *c, size_t n)
+{
+	c->piece = arena_alloc(&s->memory, n * sizeof *c->piece);
+	if (c->piece == NULL) {
+		(void) status_fail(ST_OUT_OF_MEMORY, "no memory to split a command of %zu keys", n);
+		return ST_OUT_OF_MEMORY;
+	}
+	memset(c->piece, 0, n * sizeof *c->piece);
+	c->end = c->piece + n;
+	c->left = n;
+	s->pieces += n;
+	return ST_OK;
+}
+
+/* The input does not outlast a wait. RespClient.held is free after resp_commit(). */
+static Status
+keep_words(RespClient *k, SplitPiece *p, const Slice *word, size_t n)
+{
+	size_t key_at;
+
+	buf_clear(&k->held);
+	KV_TRY(redis_put_word(&k->held, word[0]));
+	key_at = k->held.len - 2 - word[0].len;
+	for (size_t i = 1; i < n; i++)
+		KV_TRY(redis_put_word(&k->held, word[i]));
+	p->words = slice_buf(&k->held);
+	KV_TRY(split_keep(&k->split->memory, &p->words));
+	p->key = slice_of(p->words.data + key_at, word[0].len);
+	return ST_OK;
+}
+
+/* A watcher gets each value that a pipeline writes, but only the last one of a transaction. */
+static Status
+choose_stage(RespSplit *s, const SplitCommand *c)
+{
+	bool replaces = split_writes(c) && (c->row->flags & RESP_SETS_TTL) == 0;
+	uint32_t stage = 0;
+
+	for (const SplitPiece *p = c->piece; p < c->end; p++) {
+		const KeyStage *before = key_table_find(&s->keys, p->key);
+
+		if (before != NULL && before->stage >= stage)
+			stage = before->stage + (replaces && before->is_written);
+	}
+	for (SplitPiece *p = c->piece; p < c->end; p++) {
+		KeyStage *key = key_table_entry(&s->keys, p->key);
+
+		if (key == NULL)
+			return ST_OUT_OF_MEMORY;
+		key->is_written |= split_writes(c);
+		key->stage = p->stage = stage;
+	}
+	return ST_OK;
+}
+
+static Status
+divide_keys(RespClient *k, SplitCommand *c, const RespRequest *r)
+{
+	const Slice *word = r->arg + 1;
+
+	if (r->command->keys.last < 0)
+		c->words_of_piece = (size_t) r->command->keys.step;
+	KV_TRY(make_pieces(k->split, c, (size_t) (r->n - 1) / c->words_of_piece));
+	for (SplitPiece *p = c->piece; p < c->end; p++, word += c->words_of_piece)
+		KV_TRY(keep_words(k, p, word, c->words_of_piece));
+	return k->split->kind == SPLIT_PIPELINE ? choose_stage(k->split, c) : ST_OK;
+}
+
+/* As for a single PUBLISH, the other shards get only what this one has committed. */
+static Status
+copy_message(RespClient *k, SplitCommand *c, const RespRequest *r)
+{
+	size_t n;
+	const ShardInfo *shard = shard_map_shards(shards_map(), &n);
+
+	KV_TRY(make_pieces(k->split, c, n));
+	KV_TRY(keep_words(k, c->piece, r->arg + 1, c->words_of_piece));
+	for (size_t i = 0; i < n; i++)
+		c->piece[i] = (SplitPiece){ .words = c->piece->words,
+									.shard = shard[i].id,
+									.stage = shard[i].id != shards_self() };
+	return ST_OK;
+}
+
+static Status
+add_command(RespClient *k, const RespRequest *r, size_t input_bytes)
+{
+	RespSplit *s = k->split;
+	SplitCommand c = { .row = r->command, .input_bytes = input_bytes, .words_of_piece = (size_t) r->n - 1 };
+
+	c.failure.outcome = check_request(r);
+	if (c.failure.outcome == ST_OK) {
+		KV_TRY(s->kind == SPLIT_MESSAGES ? copy_message(k, &c, r) : divide_keys(k, &c, r));
+	} else {
+		c.failure.text = slice_str(status_detail());
+		KV_TRY(split_keep(&s->memory, &c.failure.text));
+	}
+	return buf_append(&s->commands, &c, sizeof c);
+}
+
+/* ---- a pipeline */
+
+/* The requests after the present one. */
+typedef struct LookAhead {
+	RespParser parser;
+	SplitKind kind;
+	int n;
+	RespRequest request; /* the last one that was taken, which lies in the input at [from, end) */
+	size_t from, end;
+} LookAhead;
+
+static void
+start_ahead(const RespClient *k, LookAhead *a)
+{
+	resp_parse_restart(&a->parser);
+	a->end = k->client.in_at;
+	a->n = may_look_ahead(k) ? 1 : BATCH_REQUESTS_MAX;
+}
+
+/* False: the batch ends before the next request. */
+static bool
+take_next(const RespClient *k, LookAhead *a)
+{
+	size_t end = a->end;
+
+	if (a->n++ >= BATCH_REQUESTS_MAX || resp_take_ahead(&k->client, &a->parser, &end, &a->request) == NULL ||
+		end - k->client.in_at > BATCH_BYTES_MAX)
+		return false;
+	if (a->kind == SPLIT_MESSAGES ? !is_message(a->request.command) : !resp_may_split(k, &a->request))
+		return false;
+	a->from = a->end;
+	a->end = end;
+	return true;
+}
+
+/* *shard: that of the keys so far, or 0. */
+static bool
+needs_other_shard(const RespClient *k, const RespRequest *r, uint16_t *shard)
+{
+	RespKeys keys = resp_keys(r);
+
+	for (size_t i = 0; i < keys.span; i += keys.step) {
+		uint16_t own = seen_key_is_hidden(keys.first[i]) ? *shard : split_shard_of(k, keys.first[i]);
+
+		if (*shard != 0 && own != *shard)
+			return true;
+		*shard = own;
+	}
+	return false;
+}
+
+/* Requests for one shard share their sync in the usual way. */
+static bool
+is_worth_a_batch(RespClient *k, const RespRequest *first, LookAhead *a)
+{
+	uint16_t shard = 0;
+	bool spans = a->kind == SPLIT_MESSAGES || needs_other_shard(k, first, &shard);
+
+	for (start_ahead(k, a); take_next(k, a);)
+		if (spans || has_to_split(&a->request) || needs_other_shard(k, &a->request, &shard))
+			return true;
+	k->batch.unsplit_until = a->end;
+	return false;
+}
+
+static Status
+gather(RespClient *k, const RespRequest *first, LookAhead *a)
+{
+	KV_TRY(begin(k, a->kind));
+	KV_TRY(add_command(k, first, 0));
+	for (start_ahead(k, a); k->split->pieces < BATCH_PIECES_MAX && take_next(k, a);)
+		KV_TRY(add_command(k, &a->request, a->end - a->from));
+	if (a->end > k->client.in_at)
+		shortcut_count(SHORTCUT_SHARD_BATCH);
+	return ST_OK;
+}
+
+Status
+resp_split_request(RespClient *k, const RespRequest *r, bool *taken)
+{
+	SplitKind kind = is_message(r->command) ? SPLIT_MESSAGES : SPLIT_PIPELINE;
+	Status st;
+	LookAhead a;
+
+	*taken = kind == SPLIT_MESSAGES ? may_batch_messages(k) : resp_may_split(k, r);
+	if (!*taken)
+		return ST_OK;
+	a = (LookAhead){
+		.parser = { .max_value = k->parser.max_value, .max_request = BATCH_BYTES_MAX, .room = 1 },
+		.kind = kind
+	};
+	*taken = has_to_split(r) || (may_look_ahead(k) && is_worth_a_batch(k, r, &a));
+	st = *taken ? gather(k, r, &a) : ST_OK;
+	buf_free(&a.parser.args);
+	buf_free(&a.parser.copies);
+	return *taken && st == ST_OK ? resp_continue_with(k, r, split_answer_next) : st;
+}
+
+/* ---- MULTI */
+
+bool
+resp_splits_multi(const RespClient *k, const SplitQueue *queue)
+{
+	Slice *args = queue->args;
+	bool may_part = false;
+
+	for (size_t i = 0; i < queue->n; args += queue->request[i++].n) {
+		const RespRequest r = { queue->request[i].command, queue->request[i].n, args };
+
+		if (!resp_may_split(k, &r))
+			return false;
+		may_part = may_part || !resp_keys_stay_with(&r, queue->args[1]);
+	}
+	return may_part;
+}
+
+Status
+resp_split_multi(RespClient *k, const RespRequest *exec, const SplitQueue *queue)
+{
+	Slice *args = queue->args;
+
+	KV_TRY(begin(k, SPLIT_MULTI));
+	for (size_t i = 0; i < queue->n; args += queue->request[i++].n)
+		KV_TRY(add_command(k, &(RespRequest){ queue->request[i].command, queue->request[i].n, args }, 0));
+	resp_multi_end(k);
+	return resp_continue_with(k, exec, split_answer_exec);
+}

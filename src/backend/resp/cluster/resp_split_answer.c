@@ -1,0 +1,132 @@
+/*
+ * resp_split_answer.c - makes the client's answers out of those to the pieces of split commands. A backend.
+ *
+ * Clients repeat a request after most errors. So one that may be done in part is answered with "outcome unknown".
+ */
+#include "backend/shards.h"
+#include "resp_answer.h"
+#include "resp_forward.h"
+#include "resp_older.h"
+#include "resp_span_state.h"
+#include "resp_split_state.h"
+
+bool
+resp_split_has_written(const RespClient *k)
+{
+	const RespSplit *s = k->split;
+
+	if (s == NULL || s->kind == SPLIT_MESSAGES)
+		return false;
+	for (const SplitCommand *c = split_next(s); c < split_end(s); c++)
+		if (c->may_have_written)
+			return true;
+	return false;
+}
+
+/* Nothing of the request is done. */
+static Status
+refuse(RespClient *k, const SplitFailure *f)
+{
+	if (f->outcome == ST_OK)
+		return resp_put_forwarded(&k->client.out, f->shard, f->text);
+	return resp_refuse_at(k, f->shard == shards_self() ? ROUTE_LEADER : f->shard,
+						  status_fail(f->outcome, "%.*s", (int) f->text.len, (const char *) f->text.data));
+}
+
+static Status
+answer_unknown(RespClient *k, const SplitFailure *f)
+{
+	Slice why = f->outcome == ST_OK ? slice_of(f->text.data + 1, f->text.len - 3) : f->text;
+
+	return resp_refuse(
+		k, status_fail(ST_OUTCOME_UNKNOWN, "the request may be done in part, because shard %.*s failed: %.*s",
+					   RESP_SHOWN(resp_shard_name(f->shard)), (int) why.len, (const char *) why.data));
+}
+
+/* As on one node, the last value does not count for command_memory. */
+static Status
+answer_elements(RespClient *k, const SplitCommand *c)
+{
+	size_t bytes = 0, before_last_value = 0;
+	Status st;
+
+	for (const SplitPiece *p = c->piece; p < c->end; bytes += p++->answer.len)
+		if (p->answer.len > sizeof "$-1\r\n")
+			before_last_value = bytes;
+	st = span_check_memory(before_last_value);
+	if (st != ST_OK)
+		return resp_refuse_at(k, ROUTE_HERE, st);
+	KV_TRY(resp_array(k, (size_t) (c->end - c->piece)));
+	for (const SplitPiece *p = c->piece; p < c->end; p++)
+		KV_TRY(buf_append_slice(&k->client.out, p->answer));
+	return ST_OK;
+}
+
+static Status
+answer_command(RespClient *k, const SplitCommand *c)
+{
+	if (c->failure.text.data != NULL)
+		return c->may_have_written ? answer_unknown(k, &c->failure) : refuse(k, &c->failure);
+	if (c->type == '*')
+		return answer_elements(k, c);
+	return c->type == ':' ? resp_int(k, c->sum) : buf_append_slice(&k->client.out, c->piece->answer);
+}
+
+Status
+split_answer_next(RespClient *k, const RespRequest *r)
+{
+	RespSplit *s = k->split;
+	const SplitCommand *c = split_next(s);
+
+	(void) r;
+	if (s->next > 0 && c->input_bytes != k->client.in_at - k->request_at)
+		return status_fail(ST_CLOSED, "a request of a pipeline was refused after it had run");
+	KV_TRY(split_run(k, c));
+	KV_TRY(answer_command(k, c));
+	arena_free(&s->single_answers);
+	s->next++;
+	if (split_next(s) == split_end(s)) {
+		resp_split_end(k);
+	} else {
+		k->continues = split_answer_next;
+		k->continued = split_next(s)->row;
+	}
+	return ST_OK;
+}
+
+/* As in an atomic MULTI, a mistake is the answer to its command, but these two refuse all commands. */
+static bool
+refuses_multi(const SplitFailure *f)
+{
+	return f->shard == 0 && (f->outcome == ST_DENIED || f->outcome == ST_BATCH_TOO_LARGE);
+}
+
+static Status
+run_exec(RespClient *k)
+{
+	const SplitCommand *first = split_next(k->split), *end = split_end(k->split), *c;
+
+	for (c = first; c < end; c++)
+		if (refuses_multi(&c->failure))
+			return refuse(k, &c->failure);
+	for (c = first; c < end; c++)
+		KV_TRY(split_run(k, c));
+	for (c = first; c < end; c++)
+		if (c->failure.shard != 0)
+			return resp_split_has_written(k) ? answer_unknown(k, &c->failure) : refuse(k, &c->failure);
+	KV_TRY(resp_array(k, (size_t) (end - first)));
+	for (c = first; c < end; c++)
+		KV_TRY(answer_command(k, c));
+	return ST_OK;
+}
+
+Status
+split_answer_exec(RespClient *k, const RespRequest *r)
+{
+	Status st = run_exec(k);
+
+	(void) r;
+	if (!client_is_parked(&k->client))
+		resp_split_end(k);
+	return st;
+}

@@ -1,0 +1,377 @@
+/*
+ * resp_split_rounds.c - sends the pieces of split commands to their shards, and takes the answers. A backend.
+ *
+ * In a round, each shard gets one subrequest, with its pieces of the earliest unfinished stage. A piece is sent again
+ * only if it has done nothing. The pieces of one key share their subrequest, so they keep their order.
+ */
+#include "backend/shards.h"
+#include "common/integer.h"
+#include "common/redis_wire.h"
+#include "resp_forward.h"
+#include "resp_kind.h"
+#include "resp_length.h"
+#include "resp_shards.h"
+#include "resp_span_state.h"
+#include "resp_split_state.h"
+
+/* With more answers than this, a batch continues command by command, as fast as the client reads. */
+#define ANSWER_BYTES_MAX ((size_t) 4 << 20)
+
+Status
+split_keep(Arena *memory, Slice *bytes)
+{
+	uint8_t *copy = arena_alloc(memory, bytes->len + 1);
+
+	if (copy == NULL)
+		return status_fail(ST_OUT_OF_MEMORY, "no memory for %zu bytes of a split request", bytes->len);
+	if (bytes->len > 0)
+		memcpy(copy, bytes->data, bytes->len);
+	bytes->data = copy;
+	return ST_OK;
+}
+
+uint16_t
+split_shard_of(const RespClient *k, Slice key)
+{
+	return shards_owner(key, k->database)->id;
+}
+
+static SplitCommand *
+end_of_round(const RespSplit *s)
+{
+	return s->goes_singly ? split_next(s) + 1 : split_end(s);
+}
+
+static bool
+is_asked_of(const SplitPiece *p, uint16_t shard)
+{
+	return p->is_asked && p->shard == shard;
+}
+
+static size_t
+pieces_asked_of(const SplitCommand *c, uint16_t shard)
+{
+	size_t n = 0;
+
+	for (const SplitPiece *p = c->piece; p != c->end; p++)
+		n += is_asked_of(p, shard);
+	return n;
+}
+
+/* A single message goes as KVD PUBLISH, which shards without KVD BATCH know, too. */
+static bool
+sends_bare_command(const RespSplit *s)
+{
+	return s->kind == SPLIT_MESSAGES && s->goes_singly;
+}
+
+/* ---- questions */
+
+static uint32_t
+earliest_stage(const RespSplit *s)
+{
+	uint32_t stage = UINT32_MAX;
+
+	for (const SplitCommand *c = split_next(s); c < end_of_round(s); c++)
+		for (const SplitPiece *p = c->piece; p != c->end; p++)
+			stage = !p->has_ended && p->stage < stage ? p->stage : stage;
+	return stage;
+}
+
+static Status
+choose_pieces(RespClient *k, const SplitCommand *c, uint32_t stage)
+{
+	RouteQuestion *q;
+
+	for (SplitPiece *p = c->piece; p != c->end; p++) {
+		p->is_asked = !p->has_ended && p->stage == stage;
+		if (!p->is_asked)
+			continue;
+		if (k->split->kind != SPLIT_MESSAGES)
+			p->shard = split_shard_of(k, p->key);
+		k->split->round_writes |= split_writes(c);
+		KV_TRY(route_question(&k->router, p->shard, &q));
+	}
+	return ST_OK;
+}
+
+/* Of the command as this shard gets it; 0: it gets none. */
+static size_t
+words_for(const RespSplit *s, const SplitCommand *c, uint16_t shard)
+{
+	size_t n = pieces_asked_of(c, shard);
+
+	return n > 0 ? n * c->words_of_piece + 1 + (s->kind == SPLIT_MESSAGES) : 0;
+}
+
+static Status
+put_command(const RespSplit *s, const SplitCommand *c, RouteQuestion *q)
+{
+	size_t words = words_for(s, c, q->shard);
+	char count[24];
+
+	if (words == 0)
+		return ST_OK;
+	if (sends_bare_command(s))
+		KV_TRY(buf_printf(&q->request, "*%zu\r\n", words));
+	else
+		KV_TRY(redis_put_word(&q->request, slice_of(count, integer_format((int64_t) words, count))));
+	if (s->kind == SPLIT_MESSAGES)
+		KV_TRY(redis_put_word(&q->request, slice_str("KVD")));
+	KV_TRY(redis_put_word(&q->request, slice_str(c->row->name)));
+	for (const SplitPiece *p = c->piece; p != c->end; p++)
+		if (is_asked_of(p, q->shard))
+			KV_TRY(buf_append_slice(&q->request, p->words));
+	return ST_OK;
+}
+
+/* RouteQuestion.at counts the commands that write. */
+static Status
+put_subrequest(const RespSplit *s, RouteQuestion *q)
+{
+	size_t all = RESP_PART_WORDS;
+
+	for (const SplitCommand *c = split_next(s); c < end_of_round(s); c++) {
+		size_t words = words_for(s, c, q->shard);
+
+		all += words + (words > 0);
+		q->at += words > 0 && split_writes(c);
+	}
+	if (!sends_bare_command(s)) {
+		KV_TRY(buf_printf(&q->request, "*%zu\r\n$3\r\nKVD\r\n$5\r\nBATCH\r\n", all));
+		KV_TRY(redis_put_word(&q->request, slice_str(s->kind == SPLIT_MULTI ? "ALL" : "SOME")));
+	}
+	for (const SplitCommand *c = split_next(s); c < end_of_round(s); c++)
+		KV_TRY(put_command(s, c, q));
+	return ST_OK;
+}
+
+static Status
+open_questions(RespClient *k)
+{
+	RespSplit *s = k->split;
+	uint32_t stage = earliest_stage(s);
+
+	shards_look();
+	s->round_writes = false;
+	s->round_ms = s->kind == SPLIT_MESSAGES && stage > 0 ? RESP_TELL_MS : RESP_PATIENCE_MS;
+	for (const SplitCommand *c = split_next(s); c < end_of_round(s); c++)
+		KV_TRY(choose_pieces(k, c, stage));
+	for (RouteQuestion *q = NULL; (q = route_next_question(&k->router, q)) != NULL;)
+		KV_TRY(put_subrequest(s, q));
+	s->asks = true;
+	return ST_OK;
+}
+
+/* ---- failures */
+
+static void
+end_piece(SplitCommand *c, SplitPiece *p)
+{
+	c->left -= !p->has_ended;
+	p->has_ended = true;
+	p->is_asked = false;
+}
+
+static void
+fail_piece(const RespSplit *s, SplitCommand *c, SplitPiece *p, const SplitFailure *f)
+{
+	if (c->failure.text.data == NULL)
+		c->failure = *f;
+	end_piece(c, p);
+	if (s->kind == SPLIT_MESSAGES && p->stage == 0)
+		for (p = c->piece; p != c->end; p++)
+			end_piece(c, p);
+}
+
+static bool
+is_unknown(const RouteQuestion *q)
+{
+	return q->outcome == ST_OUTCOME_UNKNOWN || span_answers_with(q, "-ERR outcome unknown");
+}
+
+/* Has the shard refused these commands, and may take others? */
+static bool
+is_refusal(const RouteQuestion *q)
+{
+	return span_answers_with(q, "-") && !is_unknown(q) && !span_answers_with(q, "-MASTERDOWN ");
+}
+
+static bool
+is_due_at(const RespClient *k, const SplitPiece *p, uint16_t shard)
+{
+	if (p->has_ended || p->is_asked)
+		return is_asked_of(p, shard);
+	return (k->split->kind == SPLIT_MESSAGES ? p->shard : split_shard_of(k, p->key)) == shard;
+}
+
+/* If the shard has not answered, its later pieces fail, too. Each would wait again, or overtake a write in doubt. */
+static Status
+take_failure(RespClient *k, const RouteQuestion *q)
+{
+	RespSplit *s = k->split;
+	const SplitCommand *end = is_refusal(q) ? end_of_round(s) : split_end(s);
+	SplitFailure f = { slice_buf(&q->answer), q->outcome, q->shard };
+	const SplitFailure not_done = {
+		slice_str("the shard has not answered, and this command has changed nothing"), ST_BUSY, q->shard
+	};
+
+	KV_TRY(split_keep(&s->memory, &f.text));
+	for (SplitCommand *c = split_next(s); c < end; c++)
+		for (SplitPiece *p = c->piece; p != c->end; p++) {
+			bool is_in_doubt = is_unknown(q) && p->is_asked && split_writes(c);
+
+			if (!is_due_at(k, p, q->shard))
+				continue;
+			c->may_have_written |= is_in_doubt;
+			fail_piece(s, c, p, is_unknown(q) && !is_in_doubt && s->kind != SPLIT_MULTI ? &not_done : &f);
+		}
+	return ST_OK;
+}
+
+static void
+give_up_moving_keys(const RespSplit *s)
+{
+	SplitFailure f = { slice_str("a move between shards takes too long: see kvctl shard moves"), ST_BUSY, 0 };
+
+	for (SplitCommand *c = split_next(s); c < split_end(s); c++)
+		for (SplitPiece *p = c->piece; p != c->end; p++) {
+			f.shard = p->shard != 0 ? p->shard : shards_self();
+			if (!p->has_ended)
+				fail_piece(s, c, p, &f);
+		}
+}
+
+/* ---- answers */
+
+static Status
+take_answer(const RespClient *k, SplitCommand *c, uint16_t shard, Slice answer)
+{
+	const RespSplit *s = k->split;
+	uint8_t type = answer.data[0];
+	bool fails = type == '-' && c->end - c->piece > 1;
+	Slice elements = answer;
+	int64_t n = 0;
+
+	if ((type == ':' || type == '*') && !resp_take_number(&elements, &n))
+		return span_bad_answer();
+	if (s->kind != SPLIT_MESSAGES || shard == shards_self() || resp_is_plain(k))
+		c->sum += n;
+	c->type = type;
+	c->may_have_written |= type != '-' && split_writes(c);
+	for (SplitPiece *p = c->piece; p != c->end; p++) {
+		if (!is_asked_of(p, shard))
+			continue;
+		p->answer = answer;
+		if (type == '*' && redis_take_whole(&elements, &p->answer) != ST_OK)
+			return span_bad_answer();
+		if (fails)
+			fail_piece(s, c, p, &(SplitFailure){ answer, ST_OK, shard });
+		else
+			end_piece(c, p);
+	}
+	return ST_OK;
+}
+
+/* The shard may have run only the first commands of a pipeline. */
+static Status
+take_answers(RespClient *k, const RouteQuestion *q)
+{
+	RespSplit *s = k->split;
+	Slice answers = slice_buf(&q->answer), answer;
+	int64_t n = 1;
+
+	KV_TRY(split_keep(s->goes_singly ? &s->single_answers : &s->memory, &answers));
+	s->answer_bytes += answers.len;
+	if (!sends_bare_command(s) && (!resp_take_number(&answers, &n) || n < 1))
+		return span_bad_answer();
+	for (SplitCommand *c = split_next(s); c < end_of_round(s) && answers.len > 0; c++) {
+		if (pieces_asked_of(c, q->shard) == 0)
+			continue;
+		if (redis_take_whole(&answers, &answer) != ST_OK)
+			return span_bad_answer();
+		KV_TRY(take_answer(k, c, q->shard, answer));
+	}
+	return ST_OK;
+}
+
+/* A removed shard has no subscribers. */
+static Status
+skip_removed_shard(const RespClient *k, uint16_t shard)
+{
+	for (SplitCommand *c = split_next(k->split); c < end_of_round(k->split); c++)
+		if (pieces_asked_of(c, shard) > 0)
+			KV_TRY(take_answer(k, c, shard, slice_str(":0\r\n")));
+	return ST_OK;
+}
+
+/* ---- rounds */
+
+typedef struct Round {
+	bool has_advanced;
+	bool was_refused; /* a batch as a whole. That must not change an answer, so each command is tried alone */
+} Round;
+
+static Status
+take_question(RespClient *k, const RouteQuestion *q, Round *round)
+{
+	const RespSplit *s = k->split;
+	bool is_gone = s->kind == SPLIT_MESSAGES && shard_map_shard(shards_map(), q->shard) == NULL;
+
+	if (!is_gone && (span_has_moved(q) || (is_unknown(q) && q->at == 0)))
+		return ST_OK;
+	round->has_advanced = true;
+	if (q->outcome == ST_OK && !span_answers_with(q, "-"))
+		return take_answers(k, q);
+	if (is_gone)
+		return skip_removed_shard(k, q->shard);
+	if (!is_refusal(q) || s->kind == SPLIT_MULTI || s->goes_singly)
+		return take_failure(k, q);
+	round->was_refused = true;
+	return ST_OK;
+}
+
+static void
+close_round(RespClient *k, const Round *round)
+{
+	RespSplit *s = k->split;
+
+	route_questions_close(&k->router);
+	for (const SplitCommand *c = split_next(s); c < end_of_round(s); c++)
+		for (SplitPiece *p = c->piece; p != c->end; p++)
+			p->is_asked = false;
+	s->asks = false;
+	s->goes_singly |= round->was_refused || (s->kind != SPLIT_MULTI && s->answer_bytes > ANSWER_BYTES_MAX);
+}
+
+static Status
+run_round(RespClient *k)
+{
+	RespSplit *s = k->split;
+	RouteRequest how = { .tag = 1 };
+	Round round = { 0 };
+
+	if (!s->asks)
+		KV_TRY(open_questions(k));
+	how.timeout_ms = s->round_ms;
+	how.write = how.once = s->round_writes;
+	KV_TRY(route_ask_all(&k->router, &how));
+	for (const RouteQuestion *q = NULL; (q = route_next_question(&k->router, q)) != NULL;)
+		KV_TRY(take_question(k, q, &round));
+	close_round(k, &round);
+	if (round.has_advanced)
+		s->tries = (RouteTries){ 0 };
+	else if (route_has_time(&s->tries, RESP_PATIENCE_MS))
+		return route_pause(&k->router, &s->tries);
+	else
+		give_up_moving_keys(s);
+	return ST_OK;
+}
+
+Status
+split_run(RespClient *k, const SplitCommand *c)
+{
+	while (c->left > 0)
+		KV_TRY(run_round(k));
+	return ST_OK;
+}

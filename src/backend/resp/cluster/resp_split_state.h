@@ -1,0 +1,86 @@
+/*
+ * resp_split_state.h - commands that are being split (resp_split.h): what their files share.
+ */
+#ifndef BACKEND_RESP_SPLIT_STATE_H
+#define BACKEND_RESP_SPLIT_STATE_H
+
+#include "common/key_table.h"
+#include "resp_split.h"
+
+typedef enum SplitKind { SPLIT_PIPELINE, SPLIT_MULTI, SPLIT_MESSAGES } SplitKind;
+
+/* One key of a command, or the copy of a message for one shard. */
+typedef struct SplitPiece {
+	Slice words;    /* its arguments, as they are sent */
+	Slice key;      /* in `words` */
+	uint32_t stage; /* it is sent when all pieces of earlier stages have ended */
+	uint16_t shard; /* that was last asked for it */
+	bool is_asked;  /* in the present round */
+	bool has_ended;
+	Slice answer; /* the element for this key, or else the shard's answer to the command */
+} SplitPiece;
+
+typedef struct SplitFailure {
+	Slice text;     /* data NULL: there is no failure */
+	Status outcome; /* OK: the text is an error that the shard has answered */
+	uint16_t shard; /* 0: this node has refused the command */
+} SplitFailure;
+
+typedef struct SplitCommand {
+	const RespCommand *row;
+	size_t input_bytes;
+	SplitPiece *piece, *end;
+	size_t words_of_piece;
+	size_t left; /* pieces that have not ended */
+	bool may_have_written;
+	uint8_t type;         /* the first byte of the shards' answers */
+	int64_t sum;          /* of their numbers */
+	SplitFailure failure; /* the first one */
+} SplitCommand;
+
+typedef struct RespSplit {
+	SplitKind kind;
+	Buf commands;     /* SplitCommand[] */
+	size_t next;      /* the first command whose answer the client lacks */
+	size_t pieces;    /* of all commands */
+	KeyTable keys;    /* resp_split.c */
+	bool goes_singly; /* a round has only the next command */
+	bool asks;        /* the questions of a round are open */
+	bool round_writes;
+	int round_ms;
+	RouteTries tries;
+	Arena memory;
+	Arena single_answers; /* of the next command, while it goes singly */
+	size_t answer_bytes;
+} RespSplit;
+
+static inline SplitCommand *
+split_next(const RespSplit *s)
+{
+	return (SplitCommand *) (void *) s->commands.data + s->next;
+}
+
+static inline SplitCommand *
+split_end(const RespSplit *s)
+{
+	return (SplitCommand *) (void *) (s->commands.data + s->commands.len);
+}
+
+static inline bool
+split_writes(const SplitCommand *c)
+{
+	return (c->row->flags & RESP_READ) == 0;
+}
+
+/* ---- resp_split_rounds.c */
+/* Have *bytes point to a copy in `memory`. */
+KV_CHECK Status split_keep(Arena *memory, Slice *bytes);
+uint16_t split_shard_of(const RespClient *k, Slice key);
+/* Ask the shards until all pieces of `c` have ended. BUSY: the client has parked. Others close the connection. */
+KV_CHECK Status split_run(RespClient *k, const SplitCommand *c);
+
+/* ---- resp_split_answer.c. These are RespHandlers for resp_continue_with(). */
+KV_CHECK Status split_answer_next(RespClient *k, const RespRequest *r);
+KV_CHECK Status split_answer_exec(RespClient *k, const RespRequest *r);
+
+#endif
