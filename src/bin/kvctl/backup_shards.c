@@ -83,7 +83,7 @@ ask_shard(kv_client *client, Survey *s, SetMember *member)
 	member->from = member->to = state.position;
 	s->older = s->older || state.older;
 	if (code == KV_OK)
-		code = kv_shards(client, 0, &m);
+		code = kv_raw_shards(client, &m);
 	if (code == KV_OK && m.self != member->shard)
 		code = status_fail(ST_BUSY, "the server at its address is not this shard; try again in a moment");
 	if (code == KV_OK) /* only a server that serves as this shard may displace the shard's backups */

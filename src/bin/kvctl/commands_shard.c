@@ -57,12 +57,15 @@ slots_text(const kv_shard_map *m, int id, uint64_t *slots, char *out, size_t siz
 static void
 bound_text(kv_bytes key, char *out, size_t size)
 {
+	int database = bound_database(slice_kv(key));
 	Buf text = { 0 };
 
-	if (escape_text(&text, slice_kv(key)) != ST_OK)
+	if (escape_text(&text, bound_key(slice_kv(key))) != ST_OK)
 		buf_clear(&text);
 	snprintf(out, size, "\"%.*s%s\"", text.len > BOUND_SHOWN ? BOUND_SHOWN : (int) text.len,
 			 (const char *) text.data, text.len > BOUND_SHOWN ? "..." : "");
+	if (database != 0)
+		snprintf(out + strlen(out), size - strlen(out), " in database %d", database);
 	buf_free(&text);
 }
 
@@ -70,7 +73,7 @@ bound_text(kv_bytes key, char *out, size_t size)
 static void
 keys_text(const kv_shard_map *m, int id, char *out, size_t size)
 {
-	char first[BOUND_SHOWN + 8], end[BOUND_SHOWN + 8];
+	char first[BOUND_SHOWN + 24], end[BOUND_SHOWN + 24];
 	int ranges = 0;
 
 	out[0] = '\0';
@@ -177,7 +180,7 @@ show(Ctl *ctl, kv_client *client, const kv_shard_map *m)
 
 	output_begin(&ctl->out, (int) (sizeof columns / sizeof *columns), columns);
 	for (size_t i = 0; i < m->shard_count; i++) {
-		char ranges[128];
+		char ranges[160];
 		uint64_t slots = 0;
 		Shard s;
 
@@ -211,7 +214,7 @@ show_shards(Ctl *ctl)
 
 	if (client == NULL)
 		return code;
-	code = kv_shards(client, 0, &m);
+	code = kv_raw_shards(client, &m);
 	if (code == KV_OK && m.self == 0)
 		output_fact(&ctl->out, "shards", CELL_OF_U64(1), "there is one shard, which has all keys");
 	else if (code == KV_OK)

@@ -12,6 +12,7 @@
 #include "kvctl.h"
 #include "commands_shard_pin.h"
 #include "commands_shard_spread.h"
+#include "common/cut.h"
 
 #define EMPTY_DUMP 10 /* bytes of FUNCTION DUMP without libraries: a version and a checksum */
 #define LIBRARIES_MS 30000
@@ -488,6 +489,35 @@ change(Ctl *ctl, int action, const Args *a, bool dry_run)
 	return code == KV_OK ? EXIT_DONE : ctl_fail(ctl, code);
 }
 
+/* The last two arguments are keys of the database that --database names. The server takes them as cuts. */
+static int
+change_in_database(Ctl *ctl, int action, const Args *a, bool dry_run)
+{
+	const char *number = a->option[SHARD_DATABASE]->data;
+	long database = is_number(number) ? strtol(number, NULL, 10) : CUT_DATABASES;
+	char bound[2][CUT_BYTES_MAX + 1] = { "", "" };
+	kv_bytes words[4];
+	Args with_cuts = *a;
+	int code;
+
+	if (!(action == KV_SHARD_MOVE && a->n == 4) && !(action == KV_SHARD_CANCEL && a->n == 3))
+		return ctl_usage(ctl, "--database belongs to a prefix, or to the first key and the end of a range");
+	if (database >= CUT_DATABASES)
+		return ctl_usage(ctl, "kvd has the databases 0 to %d", CUT_DATABASES - 1);
+	with_cuts.positional = memcpy(words, a->positional, (size_t) a->n * sizeof *words);
+	for (int i = 0; i < 2; i++) {
+		kv_bytes *key = &words[a->n - 2 + i];
+		Cut cut = i == 1 && key->len == 0 ? cut_after_database((int) database)
+										  : cut_in((int) database, slice_kv(*key));
+
+		if (key->len > CUT_MAX)
+			return ctl_usage(ctl, "a range begins and ends with at most %d bytes", CUT_MAX);
+		*key = (kv_bytes){ memcpy(bound[i], cut.bytes, cut.len), cut.len };
+	}
+	code = action == KV_SHARD_MOVE ? confirm_empty(ctl, action, a) : EXIT_DONE;
+	return code == EXIT_DONE ? change(ctl, action, &with_cuts, dry_run) : code;
+}
+
 int
 run_shard(Ctl *ctl, const Args *a)
 {
@@ -515,5 +545,7 @@ run_shard(Ctl *ctl, const Args *a)
 		return run_shard_spread(ctl, actions[i].action, a);
 	if (actions[i].action >= KV_SHARD_PIN)
 		return run_shard_pin(ctl, actions[i].action, a);
+	if (a->option[SHARD_DATABASE] != NULL)
+		return change_in_database(ctl, actions[i].action, a, dry_run);
 	return change(ctl, actions[i].action, a, dry_run);
 }

@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "cluster_releases.h"
+#include "kv_raw.h"
 
 #define DEFERRED_HINT                                                                                        \
 	"no imported key expires yet. Empty kvd and import again, or keep what it has with: kvctl import "       \
@@ -62,7 +63,7 @@ end_replay(Import *m)
 static int
 import(Import *m, const char *from, bool names_database)
 {
-	Status st = m->sharded ? (Status) kv_shards(m->batch.client, 0, &m->map) : ST_OK;
+	Status st = m->sharded ? (Status) kv_raw_shards(m->batch.client, &m->map) : ST_OK;
 
 	if (st == ST_OK && (m->follows || !source_is_url(from)))
 		import_note_caches(m);

@@ -7,6 +7,7 @@
  * its deletion, and deletes what kvd had under that name. The FLUSHALL of a file deletes only keys that it owns.
  */
 #include "import_replay.h"
+#include "common/cut.h"
 
 /* Where a command has its keys. One that is not listed has only the first argument. */
 typedef struct KeyPlaces {
@@ -280,7 +281,7 @@ static Status
 check_place(Replay *r, const Touched *t, void *checked)
 {
 	Checked *c = checked;
-	int place = import_place(r->import, t->key);
+	int place = import_place(r->import, t->database, t->key);
 
 	if (t->written && t->key.len > COLLECTION_KEY_MAX)
 		KV_TRY(import_check_name(t->key, may_make_collection(c->word)));
@@ -303,7 +304,8 @@ replay_shard(Replay *r, const Slice *word, size_t n)
 {
 	Checked c = { word, -1 };
 
-	if (r->here != 0 || each_key(r, word, n, check_place, &c) != ST_OK || c.place < 0)
+	if ((r->here != 0 && r->import->map.hashed) || each_key(r, word, n, check_place, &c) != ST_OK ||
+		c.place < 0)
 		return 0;
 	return import_shard_of_place(r->import, c.place);
 }
@@ -408,16 +410,26 @@ flush_owned(Replay *r, int database)
 	return ST_OK;
 }
 
-/* Database 0 is divided among the shards, and each other database is in one shard. */
+/* A database that may be divided among the shards cannot be flushed in a transaction. */
 static Status
 flush_in_shards(Replay *r, int database)
 {
 	const Slice name = slice_str("FLUSHDB");
+	const kv_shard_map *map = &r->import->map;
+	kv_client *client = r->import->batch.client;
+	kv_answer *answer = NULL;
+	int code;
 
-	if (database != 0)
-		return replay_write_alone(r, database, &name, 1);
 	KV_TRY(replay_send(r));
-	return (Status) kv_drop_range(r->import->batch.client, &(kv_range){ 0 }, NULL, NULL);
+	if (database == 0)
+		return (Status) kv_drop_range(client, &(kv_range){ 0 }, NULL, NULL);
+	KV_TRY(import_refresh_map(r->import));
+	if (map->range_count == 0 || bound_database(slice_kv(map->ranges[map->range_count - 1].start)) < database)
+		return replay_write_alone(r, database, &name, 1);
+	code = kv_call(client, &(kv_bytes){ name.data, name.len }, 1, &(kv_call_options){ .database = database },
+				   &answer);
+	kv_answer_free(answer);
+	return (Status) code;
 }
 
 static Status

@@ -13,6 +13,7 @@
 #include "import.h"
 #include "port/clock.h"
 #include "types/stream.h"
+#include "kv_raw.h"
 
 #define LOOK_EVERY_MS 5000
 #define WORD_FRAMING 16    /* bytes that the Redis protocol adds to an argument, at most */
@@ -398,9 +399,11 @@ shard_at(const kv_shard_map *map, Slice place)
 }
 
 int
-import_place(const Import *m, Slice key)
+import_place(const Import *m, int database, Slice key)
 {
-	return m->map.hashed ? shard_slot(key) : shard_at(&m->map, key);
+	Cut place = cut_in(database, key);
+
+	return m->map.hashed ? shard_slot(key) : shard_at(&m->map, cut_slice(&place));
 }
 
 int
@@ -427,7 +430,7 @@ import_refresh_map(Import *m)
 
 	if (!m->sharded)
 		return ST_OK;
-	KV_TRY((Status) kv_shards(m->batch.client, 0, &map));
+	KV_TRY((Status) kv_raw_shards(m->batch.client, &map));
 	for (size_t i = 0; m->batch.repeated && i < m->map.shard_count; i++)
 		if (!has_shard(&map, m->map.shards[i].id)) {
 			kv_shards_free(&map);

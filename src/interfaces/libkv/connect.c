@@ -64,7 +64,8 @@ put_hello(const kv_client *c, Buf *out)
 
 	memcpy(head, PROTO_MAGIC, 4);
 	put_u16(head + 4, PROTO_VERSION);
-	put_u16(head + 6, (uint16_t) (PROTO_HELLO_SHARDS | PROTO_HELLO_LIBKV | (c->options.admin ? PROTO_HELLO_ADMIN : 0)));
+	put_u16(head + 6, (uint16_t) (PROTO_HELLO_SHARDS | PROTO_HELLO_LIBKV | PROTO_HELLO_DATABASES |
+								  (c->options.admin ? PROTO_HELLO_ADMIN : 0)));
 	put_u16(head + 8, (uint16_t) n);
 	KV_TRY(proto_begin(out, &at));
 	KV_TRY(buf_append(out, head, sizeof head));

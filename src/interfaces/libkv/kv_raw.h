@@ -32,6 +32,8 @@ int kv_raw_commands(kv_client *c, kv_bytes commands, const kv_call_options *o, k
 int kv_raw_count_few(kv_client *c, const kv_range *r, const kv_read_options *o, int shard, uint64_t *count);
 /* Scans and the elements of their items read this Redis database from now on. Other reads fail unless it is 0. */
 void kv_raw_set_database(kv_client *c, int database);
+/* As kv_shards(), with the ranges of all Redis databases. Their starts are cuts (common/cut.h). */
+int kv_raw_shards(kv_client *c, kv_shard_map *out);
 /* When the item that a scan has just given expires, in ms since 1970 by this machine's clock; 0: never. */
 uint64_t kv_raw_deadline(const kv_iter *it, const kv_item *item);
 /* As kv_iter_elements(). KV_NOT_FOUND: the key has expired since its page of the scan was read. */

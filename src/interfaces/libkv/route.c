@@ -135,6 +135,8 @@ route_free(kv_client *c)
 	buf_free(&c->router->members);
 	shard_map_free(&c->router->map);
 	buf_free(&c->router->bytes);
+	shard_map_free(&c->router->database_map);
+	buf_free(&c->router->database_bytes);
 	free(c->router);
 	c->router = NULL;
 }
@@ -178,9 +180,21 @@ take_map(Router *r, Buf *bytes, ShardMap *map)
 	}
 }
 
+static void
+take_database_map(Router *r, uint8_t database, Buf *bytes, ShardMap *map)
+{
+	shard_map_free(&r->database_map);
+	buf_free(&r->database_bytes);
+	r->database = database;
+	r->database_map = *map;
+	r->database_bytes = *bytes;
+	*map = (ShardMap){ 0 };
+	*bytes = (Buf){ 0 };
+}
+
 /* An answer to SHARDS. A node's copy may be older than what is known here. */
 static Status
-read_map(kv_client *c, Slice answer)
+read_map(kv_client *c, uint8_t database, Slice answer)
 {
 	Router *r = c->router;
 	ShardMap map = { 0 };
@@ -199,17 +213,23 @@ read_map(kv_client *c, Slice answer)
 		c->router = r;
 		st = r != NULL ? ST_OK : status_fail(ST_OUT_OF_MEMORY, "out of memory for the map of shards");
 	}
-	if (st == ST_OK && r != NULL && map.version >= r->map.version)
+	if (st == ST_OK && r != NULL && database != 0) {
+		take_database_map(r, database, &bytes, &map);
+	} else if (st == ST_OK && r != NULL && map.version >= r->map.version) {
+		r->by_database = (answer.data[PROTO_SHARDS_FLAGS_AT] & PROTO_SHARDS_BY_DATABASE) != 0;
+		r->database = 0;
 		take_map(r, &bytes, &map);
+	}
 	shard_map_free(&map);
 	buf_free(&bytes);
 	return st;
 }
 
 static Status
-ask_map(kv_client *c, kv_client *via, uint64_t deadline_ns)
+ask_map_of(kv_client *c, kv_client *via, uint8_t database, uint64_t deadline_ns)
 {
-	uint8_t frame[PROTO_HEADER_SIZE];
+	uint8_t frame[PROTO_HEADER_SIZE + 1] = { [PROTO_HEADER_SIZE] = database };
+	uint32_t length = database != 0;
 	ProtoHeader h;
 	Slice answer;
 	Status st;
@@ -217,18 +237,32 @@ ask_map(kv_client *c, kv_client *via, uint64_t deadline_ns)
 	if (via->fd >= 0 && io_is_stale(via))
 		io_close(via);
 	KV_TRY(connect_ensure(via, deadline_ns));
-	proto_put_header(frame, 0, call_next_id(via), PROTO_SHARDS, 0);
-	st = io_ask(via, frame, sizeof frame, deadline_ns, &h, &answer);
+	proto_put_header(frame, length, call_next_id(via), PROTO_SHARDS, 0);
+	st = io_ask(via, frame, PROTO_HEADER_SIZE + length, deadline_ns, &h, &answer);
 	if (st == ST_OK && h.status != ST_OK)
 		st = call_error(h.status, answer, NULL, NULL);
 	else if (st == ST_OK && (h.id != via->last_id || h.type != (PROTO_SHARDS | PROTO_ANSWER)))
 		st = status_fail(ST_PROTOCOL, "%s:%u gave an answer that belongs to no request", via->at.name,
 						 via->at.port);
 	else if (st == ST_OK)
-		st = read_map(c, answer);
+		st = read_map(c, database, answer);
 	if (st != ST_OK)
 		io_close(via);
 	return st;
+}
+
+static bool
+lacks_database_map(const kv_client *c)
+{
+	return c->router != NULL && c->router->by_database && c->database < CUT_DATABASES &&
+		   route_scanned_map(c->router, c->database) == NULL;
+}
+
+static Status
+ask_map(kv_client *c, kv_client *via, uint64_t deadline_ns)
+{
+	KV_TRY(ask_map_of(c, via, 0, deadline_ns));
+	return lacks_database_map(c) ? ask_map_of(c, via, c->database, deadline_ns) : ST_OK;
 }
 
 static bool
@@ -291,7 +325,7 @@ route_ready(kv_client *c, uint64_t deadline_ns)
 		return ST_OK;
 	if (c->router != NULL) {
 		refresh_if_due(c, deadline_ns);
-		return ST_OK;
+		return lacks_database_map(c) ? route_learn(c, deadline_ns) : ST_OK;
 	}
 	if (c->fd < 0 || c->eof) {
 		uint64_t connect_ns = deadline_in(c->options.timeout_ms);
@@ -536,7 +570,7 @@ find_target(kv_client *c, Call *call, RouteTarget *to)
 	Slice payload = slice_of(c->out.data + PROTO_HEADER_SIZE, c->out.len - PROTO_HEADER_SIZE);
 	RouteTarget found;
 
-	KV_TRY(route_place(&c->router->map, call->command, payload, &found, &call->detail));
+	KV_TRY(route_place(c->router, call->command, payload, &found, &call->detail));
 	if (to->shard == 0 || found.move >= to->move)
 		*to = found;
 	return ST_OK;

@@ -23,8 +23,12 @@ typedef struct RouteMember {
 } RouteMember;
 
 typedef struct Router {
-	Buf bytes; /* the map points into it */
-	ShardMap map;
+	Buf bytes;        /* the map points into it */
+	ShardMap map;     /* of database 0 */
+	bool by_database; /* the other databases have maps of their own */
+	uint8_t database; /* whose map the next two fields have; 0: none */
+	Buf database_bytes;
+	ShardMap database_map;
 	Buf members;         /* RouteMember[] */
 	uint64_t refresh_ns; /* when the map is to be read again; 0: it need not be */
 	bool learnt;         /* the last refusal told what the map did not know */
@@ -42,8 +46,11 @@ bool route_has_key(int command);
 /* Are these the data of shards? Other requests are about the node that is connected. */
 bool route_has_data(int command);
 /* The keys of such a request. CROSS_SHARD: *failed is the operation that does not belong to the first one. */
-KV_CHECK Status route_place(const ShardMap *m, int command, Slice payload, RouteTarget *out,
+KV_CHECK Status route_place(const Router *router, int command, Slice payload, RouteTarget *out,
 							uint64_t *failed);
+/* The map that scans follow. NULL: their database is with route_last_owner(). */
+const ShardMap *route_scanned_map(const Router *r, int database);
+RouteTarget route_last_owner(const ShardMap *m);
 /* Places of keys have to be hashed: the first slot of a range of the map. */
 uint32_t route_first_slot(const ShardRange *r);
 

@@ -4,7 +4,6 @@
  * Pure functions. What one request does at once has to be in one shard. With hashed keys it even has to be in one
  * slot: keys of two slots may share a shard today and be parted by the next move.
  */
-#include "common/databases_key.h"
 #include "common/lock_key.h"
 #include "common/proto_lease.h"
 #include "route.h"
@@ -48,6 +47,23 @@ route_owner(const ShardMap *m, Slice key)
 	const ShardRange *r = shard_map_ranges(m, &n) + range_of_key(m, key);
 
 	return (RouteTarget){ .shard = r->shard, .move = r->move };
+}
+
+RouteTarget
+route_last_owner(const ShardMap *m)
+{
+	size_t n;
+	const ShardRange *r = shard_map_ranges(m, &n);
+
+	return (RouteTarget){ .shard = r[n - 1].shard, .move = r[n - 1].move };
+}
+
+const ShardMap *
+route_scanned_map(const Router *r, int database)
+{
+	if (database == 0)
+		return &r->map;
+	return r->by_database && r->database == database ? &r->database_map : NULL;
 }
 
 typedef struct PlacedOp {
@@ -173,14 +189,15 @@ place_lock(const ShardMap *m, Slice payload, RouteTarget *out)
 }
 
 Status
-route_place(const ShardMap *m, int command, Slice payload, RouteTarget *out, uint64_t *failed)
+route_place(const Router *router, int command, Slice payload, RouteTarget *out, uint64_t *failed)
 {
+	const ShardMap *m = &router->map;
 	Reader r = reader_of(payload.data, payload.len);
 
 	if (command == PROTO_LEASE || command == PROTO_LOCK)
 		return (command == PROTO_LEASE ? place_lease : place_lock)(m, payload, out);
-	if (command == PROTO_ELEMENTS && payload.data[2] != 0) { /* its database */
-		*out = route_owner(m, databases_key());
+	if (command == PROTO_ELEMENTS && (m = route_scanned_map(router, payload.data[2])) == NULL) {
+		*out = route_last_owner(&router->map);
 		return ST_OK;
 	}
 	if (command == PROTO_GET || command == PROTO_HISTORY || command == PROTO_ELEMENTS) {

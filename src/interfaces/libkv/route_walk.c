@@ -8,7 +8,6 @@
  * `low` to `high`, of the first one (in reverse the last) only what is behind `from`.
  */
 #include "route.h"
-#include "common/databases_key.h"
 
 #define PAUSE_FIRST_MS 2
 #define PAUSE_MAX_MS 100
@@ -135,18 +134,29 @@ check_whole(const RouteWalk *w)
 	return ST_OK;
 }
 
+static Status
+choose_part(const Router *r, int database, RouteWalk *w)
+{
+	const ShardMap *m = route_scanned_map(r, database);
+
+	w->cut = false;
+	if (r->map.placement == PLACEMENT_HASHED)
+		part_hashed(&r->map, w);
+	else if (m != NULL)
+		KV_TRY(part_ordered(m, w));
+	if (m == NULL)
+		w->shard = route_last_owner(&r->map).shard;
+	return ST_OK;
+}
+
 Status
 walk_part(kv_client *c, RouteWalk *w)
 {
 	if (w->chosen)
 		return ST_OK;
 	w->shard = 0;
-	if (c->router != NULL && c->router->map.placement == PLACEMENT_HASHED)
-		part_hashed(&c->router->map, w);
-	else if (c->router != NULL)
-		KV_TRY(part_ordered(&c->router->map, w));
-	if (c->router != NULL && c->database != 0)
-		w->shard = route_owner(&c->router->map, databases_key()).shard;
+	if (c->router != NULL)
+		KV_TRY(choose_part(c->router, c->database, w));
 	if (w->whole)
 		KV_TRY(check_whole(w));
 	if (w->fixed && w->shard != 0 && w->fixed_shard == 0)

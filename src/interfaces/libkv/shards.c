@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "common/shard_map.h"
+#include "kv_raw.h"
 #include "libkv_internal.h"
 
 /* What comes out is one piece of memory: shards, ranges, then texts and starts. */
@@ -69,27 +70,92 @@ give(const ShardMap *m, kv_shard_map *out)
 	return ST_OK;
 }
 
-int
-kv_shards(kv_client *c, int timeout_ms, kv_shard_map *out)
+/* `m` and *head point into the answer, until the next call. */
+static Status
+ask(kv_client *c, uint8_t database, int timeout_ms, ShardMap *m, const uint8_t **head)
 {
 	Call call = { .command = PROTO_SHARDS, .deadline_at = -1, .timeout_ms = timeout_ms };
+
+	KV_TRY(call_again(c));
+	KV_TRY(buf_append(&c->out, &database, database != 0));
+	KV_TRY(call_run(c, &call));
+	*head = call.answer.data;
+	if (call.answer.len < PROTO_SHARDS_HEAD)
+		return call_short_answer(c, PROTO_SHARDS);
+	return shard_map_decode(
+		m, slice_of(call.answer.data + PROTO_SHARDS_HEAD, call.answer.len - PROTO_SHARDS_HEAD));
+}
+
+typedef struct KeptRange {
+	Cut start;
+	ShardRange range;
+} KeptRange;
+
+/* Replace the ranges of `m`, the map of database 0, by those of all databases. They point into `kept`. */
+static Status
+add_databases(kv_client *c, int timeout_ms, ShardMap *m, Buf *kept)
+{
+	KeptRange last = { 0 };
+	const uint8_t *head;
+
+	for (uint8_t database = 0; database < CUT_DATABASES; database++) {
+		const ShardRange *r;
+		size_t n;
+
+		if (database != 0)
+			KV_TRY(ask(c, database, timeout_ms, m, &head));
+		r = shard_map_ranges(m, &n);
+		for (size_t i = 0; i < n; i++) {
+			if (i == 0 && r->shard == last.range.shard && r->move == last.range.move)
+				continue;
+			last = (KeptRange){ cut_in(database, r[i].start), r[i] };
+			KV_TRY(buf_append(kept, &last, sizeof last));
+		}
+	}
+	buf_clear(&m->ranges);
+	for (size_t at = 0; at < kept->len; at += sizeof last) {
+		KeptRange *k = (KeptRange *) (void *) (kept->data + at);
+
+		k->range.start = cut_slice(&k->start);
+		KV_TRY(buf_append(&m->ranges, &k->range, sizeof k->range));
+	}
+	return ST_OK;
+}
+
+static Status
+fetch(kv_client *c, bool all_databases, int timeout_ms, kv_shard_map *out)
+{
+	const uint8_t *head = NULL;
 	ShardMap m = { 0 };
+	Buf kept = { 0 };
+	uint16_t self;
 	Status st;
 
 	*out = (kv_shard_map){ 0 };
 	KV_TRY(call_begin(c));
-	st = call_run(c, &call);
-	if (st == ST_OK && call.answer.len < PROTO_SHARDS_HEAD)
-		st = call_short_answer(c, PROTO_SHARDS);
-	if (st == ST_OK)
-		st = shard_map_decode(
-			&m, slice_of(call.answer.data + PROTO_SHARDS_HEAD, call.answer.len - PROTO_SHARDS_HEAD));
+	st = ask(c, 0, timeout_ms, &m, &head);
+	self = st == ST_OK ? get_u16(head) : 0;
+	if (st == ST_OK && all_databases && (head[PROTO_SHARDS_FLAGS_AT] & PROTO_SHARDS_BY_DATABASE) != 0)
+		st = add_databases(c, timeout_ms, &m, &kept);
 	if (st == ST_OK)
 		st = give(&m, out);
 	if (st == ST_OK)
-		out->self = get_u16(call.answer.data);
+		out->self = self;
 	shard_map_free(&m);
+	buf_free(&kept);
 	return call_end(c, st);
+}
+
+int
+kv_shards(kv_client *c, int timeout_ms, kv_shard_map *out)
+{
+	return fetch(c, false, timeout_ms, out);
+}
+
+int
+kv_raw_shards(kv_client *c, kv_shard_map *out)
+{
+	return fetch(c, true, 0, out);
 }
 
 void

@@ -82,6 +82,7 @@ check_release(Home *h, Addition *a, const MapRequest *q)
 	if (st != ST_OK && st != ST_BAD_REQUEST)
 		return status_prefix(ST_BAD_REQUEST, "the new shard cannot be reached");
 	a->is_current = st == ST_OK;
+	KV_TRY(databases_check_new_shard(h, a->name, a->addresses));
 	if (shard_number() == 0)
 		h->grew = a->is_current && kvstore_level_allows(LEVEL_CONFINED);
 	if (h->grew)
@@ -211,14 +212,11 @@ take_slots(Slice text, Cut *start, Cut *end)
 static Status
 take_key(Slice key, Cut *out)
 {
-	if (key.len > CUT_MAX)
+	if (!cut_from_bytes(key, out))
 		return status_fail(ST_BAD_REQUEST,
 						   "a range begins and ends with at most %d bytes: use a shorter beginning of "
 						   "the key",
 						   CUT_MAX);
-	*out = (Cut){ .len = (uint8_t) key.len };
-	if (key.len > 0)
-		memcpy(out->bytes, key.data, key.len);
 	return ST_OK;
 }
 
@@ -228,7 +226,10 @@ take_places(const Home *h, const MapRequest *q, Cut *start, Cut *end)
 	if (h->map.placement == PLACEMENT_HASHED)
 		return take_slots(q->what, start, end);
 	KV_TRY(take_key(q->what, start));
-	return take_key(q->more, end);
+	KV_TRY(take_key(q->more, end));
+	if (end->len == 0 && shard_map_cuts_databases(&h->map))
+		*end = cut_after_database(cut_database(start));
+	return ST_OK;
 }
 
 static bool
@@ -247,12 +248,12 @@ move_range(Home *h, const MapRequest *q)
 		return status_fail(ST_BAD_REQUEST, "there is no shard %.*s", (int) q->name.len,
 						   (const char *) q->name.data);
 	KV_TRY(take_places(h, q, &start, &end));
-	if (h->map.placement == PLACEMENT_ORDERED &&
-		lock_key_cut_inside(q->what) + lock_key_cut_inside(q->more) > 0)
+	if (h->map.placement == PLACEMENT_ORDERED && cut_database(&start) == 0 &&
+		lock_key_cut_inside(cut_key(&start)) + lock_key_cut_inside(cut_key(&end)) > 0)
 		return status_fail(ST_BAD_REQUEST,
 						   "the keys of a lock stay in one shard: let the range begin or end with "
 						   "lock:{NAME}/, or with lock:{NAME}0, which is after them");
-	if (h->map.placement == PLACEMENT_ORDERED && (divides_tag(q->what) || divides_tag(q->more)))
+	if (h->map.placement == PLACEMENT_ORDERED && (divides_tag(cut_key(&start)) || divides_tag(cut_key(&end))))
 		return status_fail(
 			ST_BAD_REQUEST,
 			"keys that begin with the same {tag} stay in one shard: let the range begin or end "
@@ -497,6 +498,8 @@ change_and_say(const MapRequest *q, int timeout_ms, Buf *text)
 
 	if (st == ST_OK)
 		st = check_heir(&before, q);
+	if (st == ST_OK && q->action == PROTO_MAP_MOVE)
+		st = databases_check_move(&before, q);
 	if (st == ST_OK && q->dry_run) {
 		st = map_load(&h, &version);
 		if (st == ST_OK)

@@ -105,6 +105,11 @@ KV_CHECK Status report_make(const Home *h, Buf *out);
 /* Get the map of another shard. */
 KV_CHECK Status report_ask_for_map(const ShardInfo *other, uint16_t self, Home *out);
 
+/* ---- databases.c: the home. BAD_REQUEST: these shards cannot divide the databases 1 to 15. */
+KV_CHECK Status databases_check_division(const Home *h);
+KV_CHECK Status databases_check_move(const Home *h, const MapRequest *q);
+KV_CHECK Status databases_check_new_shard(const Home *h, Slice name, Slice addresses);
+
 /* ---- sessions.c: what map_sessions() says at another shard */
 KV_CHECK Status sessions_left(Slice addresses, uint64_t *open, uint64_t *left_ms);
 

@@ -31,8 +31,9 @@ put_bound(const Cut *bound, Buf *text)
 	if (is_of_databases(bound))
 		return buf_printf(text, "(databases 1 to 15)");
 	KV_TRY(buf_append(text, "\"", 1));
-	KV_TRY(escape_text(text, cut_slice(bound)));
-	return buf_append(text, "\"", 1);
+	KV_TRY(escape_text(text, cut_key(bound)));
+	KV_TRY(buf_append(text, "\"", 1));
+	return cut_database(bound) != 0 ? buf_printf(text, " in database %d", cut_database(bound)) : ST_OK;
 }
 
 Status
@@ -41,9 +42,11 @@ put_range(const Home *h, const Cut *start, const Cut *end, Buf *text)
 	if (h->map.placement == PLACEMENT_HASHED)
 		return buf_printf(text, "%u-%u", slot_of(start, false), slot_of(end, true) - 1);
 	KV_TRY(put_bound(start, text));
-	if (is_of_databases(start))
+	if (is_of_databases(start) && end->len == 0)
 		return ST_OK;
 	KV_TRY(buf_printf(text, " to "));
+	if (cut_database(end) != 0 && cut_key(end).len == 0)
+		return buf_printf(text, "the end of database %d", cut_database(end) - 1);
 	return end->len == 0 ? buf_printf(text, "the end") : put_bound(end, text);
 }
 

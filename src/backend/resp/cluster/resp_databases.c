@@ -16,12 +16,23 @@ resp_placing_database(const RespClient *k, const RespRequest *r)
 	return resp_touches_keys(r->command) ? resp_database_after(k, r) : 0;
 }
 
-/* Keys may be apart before this node knows that their database is divided. */
+static bool
+is_in_further_database(const RespClient *k, const RespRequest *r)
+{
+	return k->database != 0 && (r->command->flags & RESP_ALL_DATABASES) == 0;
+}
+
+/* A database that is whole now may be divided when the request arrives. */
 bool
 resp_is_for_one_shard(const RespClient *k, const RespRequest *r)
 {
-	return (r->command->flags & RESP_ALL_DATABASES) == 0 && shards_database_is_whole(k->database) &&
-		   (resp_keys(r).span == 0 || !shards_cut_databases());
+	return is_in_further_database(k, r) && !shards_cut_databases();
+}
+
+bool
+resp_sender_would_span(const RespClient *k, const RespRequest *r)
+{
+	return k->router.from_node && !is_in_further_database(k, r);
 }
 
 int

@@ -10,6 +10,8 @@
 int resp_placing_database(const RespClient *k, const RespRequest *r);
 /* Is the client's database in one shard, so that this request need not span the shards? */
 bool resp_is_for_one_shard(const RespClient *k, const RespRequest *r);
+/* Is it from a node that would have divided it? That node may not know yet that a database is divided. */
+bool resp_sender_would_span(const RespClient *k, const RespRequest *r);
 /* The database whose shard runs this SWAPDB. */
 int resp_swapped_database(const RespRequest *r);
 /* A command reads `key` in the client's database, and writes `target` in another one. BAD_REQUEST: they are apart. */

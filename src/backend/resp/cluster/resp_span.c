@@ -36,7 +36,8 @@ resp_may_span(const RespClient *k, const RespRequest *r)
 		k->request_at < k->batch.unspanned_until || shards_serves() != ST_OK)
 		return false;
 	if (!names_keys(r->command))
-		return !k->router.from_node && (!shard_is_hashed() || resp_is_plain(k) || span_continues_scan(r));
+		return !resp_sender_would_span(k, r) &&
+			   (!shard_is_hashed() || resp_is_plain(k) || span_continues_scan(r));
 	return resp_keys(r).span > 1 && (!shard_is_hashed() || resp_is_for_plain(k));
 }
 
