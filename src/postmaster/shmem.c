@@ -35,6 +35,7 @@
 #include "replication/fetch.h"
 #include "replication/replstate.h"
 #include "storage/kvstore.h"
+#include "storage/apart.h"
 #include "storage/joined.h"
 
 static void *mapping;
@@ -197,6 +198,13 @@ check_make(void *mem)
 }
 
 static Status
+apart_make(void *mem)
+{
+	apart_shmem_init(mem);
+	return ST_OK;
+}
+
+static Status
 joined_make(void *mem)
 {
 	joined_shmem_init(mem);
@@ -292,6 +300,7 @@ static const struct {
 	{ fetch_shmem_size, fetch_make },
 	{ check_shmem_size, check_make },
 	{ move_progress_shmem_size, move_progress_make },
+	{ apart_shmem_size, apart_make },
 	{ joined_shmem_size, joined_make },
 	{ kvstore_size, kvstore_make },
 };

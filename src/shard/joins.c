@@ -11,26 +11,11 @@
 #include "cut_bytes.h"
 
 #define JOIN_HEAD 9
+#define SIMPLE_BIT 4 /* in the stored kind */
 
 _Static_assert((JOINS_MAX & (JOINS_MAX - 1)) == 0, "keep_fairly() finds a share bit by bit");
 
 /* ---- families */
-
-Cut
-cut_of_key(Slice key)
-{
-	Cut c = { .len = (uint8_t) (key.len < CUT_MAX ? key.len : CUT_MAX) };
-
-	if (c.len > 0)
-		memcpy(c.bytes, key.data, c.len);
-	return c;
-}
-
-static bool
-is_separator(uint8_t c)
-{
-	return c == ':' || c == '/';
-}
 
 static size_t
 first_digit(Slice key)
@@ -48,7 +33,7 @@ family_of(Slice key)
 	size_t digit = first_digit(key), n = digit;
 	bool numbered = digit < key.len;
 
-	while (n > 0 && !is_separator(key.data[n - 1]))
+	while (n > 0 && !join_is_separator(key.data[n - 1]))
 		n--;
 	if (n <= 1 && numbered)
 		for (n = digit; n > 0 && isalpha(key.data[n - 1]);)
@@ -56,12 +41,11 @@ family_of(Slice key)
 	return slice_of(key.data, n > 1 ? n : digit + numbered);
 }
 
-/* The length of "user:7:" in user:7:name. 0: no separator follows a digit. */
-static size_t
-entity_length(Slice key)
+size_t
+join_entity_length(Slice key)
 {
 	for (size_t i = first_digit(key); i < key.len; i++)
-		if (is_separator(key.data[i]))
+		if (join_is_separator(key.data[i]))
 			return i + 1;
 	return 0;
 }
@@ -72,105 +56,56 @@ begin_alike(Slice one, Slice other, size_t n)
 	return n > 0 && slice_has_prefix(other, slice_of(one.data, n));
 }
 
-Join
-join_of_prefixes(JoinKind kind, Slice one, Slice other)
+/* Is `one` a key such as user:7:name, and `other` another key of that user, or user:7? */
+static bool
+is_of_entity(Slice one, Slice other)
 {
-	bool ascend = slice_cmp(one, other) <= 0;
+	size_t n = join_entity_length(one);
 
-	return (
-		Join){ 0, (uint8_t) kind, { cut_of_key(ascend ? one : other), cut_of_key(ascend ? other : one) } };
+	return begin_alike(one, other, n > 0 && other.len == n - 1 ? n - 1 : n);
+}
+
+Join
+join_of_prefixes(JoinKind kind, Cut one, Cut other)
+{
+	bool ascend = cut_compare(&one, &other) <= 0;
+
+	return (Join){ .kind = (uint8_t) kind, .family = { ascend ? one : other, ascend ? other : one } };
 }
 
 bool
-join_of_keys(Slice one, Slice other, Join *out)
+join_of_keys(const Cut *one, const Cut *other, Join *out)
 {
-	one.len = one.len < CUT_MAX ? one.len : CUT_MAX;
-	other.len = other.len < CUT_MAX ? other.len : CUT_MAX;
-	if (slice_eq(one, other) || begin_alike(one, other, shard_cut_inside_tag(one)))
+	Slice a = cut_key(one), b = cut_key(other);
+	Slice longer = a.len > b.len ? a : b, shorter = a.len > b.len ? b : a;
+	bool same_database = cut_database(one) == cut_database(other);
+
+	if (same_database && (slice_eq(a, b) || begin_alike(longer, shorter, shard_cut_inside_tag(longer))))
 		return false;
-	*out = join_of_prefixes(begin_alike(one, other, entity_length(one)) ? JOIN_ENTITY : JOIN_USED,
-							family_of(one), family_of(other));
+	*out = join_of_prefixes(same_database && is_of_entity(longer, shorter) ? JOIN_ENTITY : JOIN_USED,
+							prefix_of(one, family_of(a).len), prefix_of(other, family_of(b).len));
 	return true;
 }
 
-/* ---- cuts */
-
-static Cut
-after_prefix(Slice prefix)
-{
-	Cut c;
-
-	while (prefix.len > 0 && prefix.data[prefix.len - 1] == UINT8_MAX)
-		prefix.len--;
-	c = cut_of_key(prefix);
-	if (c.len > 0)
-		c.bytes[c.len - 1]++;
-	return c;
-}
-
+/* Does the cut lie among keys that the join keeps together? */
 static bool
-is_before_end(const Cut *place, const Cut *end)
-{
-	return end->len == 0 || slice_cmp(cut_slice(place), cut_slice(end)) < 0;
-}
-
-bool
-family_overlaps(const Cut *family, const Cut *start, const Cut *end)
-{
-	return is_before_end(family, end) && (slice_cmp(cut_slice(start), cut_slice(family)) <= 0 ||
-										  slice_has_prefix(cut_slice(start), cut_slice(family)));
-}
-
-/* If the cut lies among keys that the join keeps together: the length of their prefix. Else 0. */
-static size_t
-prefix_around(const Join *j, const Cut *cut)
+is_cut_by(const Join *j, const Cut *cut)
 {
 	for (int i = 0; i < 2 && j->kind != JOIN_UNPINNED; i++) {
-		size_t n = j->kind == JOIN_ENTITY ? entity_length(cut_slice(cut)) : j->family[i].len;
+		size_t n = j->kind == JOIN_ENTITY ? join_entity_length(cut_key(cut)) : cut_key(&j->family[i]).len;
 
-		if (n < cut->len && slice_has_prefix(cut_slice(cut), cut_slice(&j->family[i])))
-			return n;
+		if (n > 0 && n < cut_key(cut).len && prefix_contains(&j->family[i], cut))
+			return true;
 	}
-	return 0;
+	return false;
 }
 
 bool
 join_is_divided(const Join *j, const Cut *start, const Cut *end)
 {
-	return prefix_around(j, start) > 0 || prefix_around(j, end) > 0 ||
+	return is_cut_by(j, start) || is_cut_by(j, end) ||
 		   (join_binds(j) &&
-			family_overlaps(&j->family[0], start, end) != family_overlaps(&j->family[1], start, end));
-}
-
-static void
-stop_at(const Cut *bound, const Cut *start, Cut *cut)
-{
-	if (slice_cmp(cut_slice(bound), cut_slice(start)) > 0 && is_before_end(bound, cut))
-		*cut = *bound;
-}
-
-Cut
-joins_next_cut(const Buf *list, const Cut *start, const Cut *wanted)
-{
-	size_t n, around;
-	const Join *j = joins_of(list, &n);
-	Cut cut = *wanted;
-
-	for (size_t i = 0; i < n; i++)
-		for (int side = 0; side < 2 && join_binds(&j[i]); side++) {
-			Cut after = after_prefix(cut_slice(&j[i].family[side]));
-
-			stop_at(&j[i].family[side], start, &cut);
-			stop_at(&after, start, &cut);
-		}
-	do { /* each round makes the cut shorter */
-		around = shard_cut_inside_tag(cut_slice(&cut));
-		for (size_t i = 0; i < n && around == 0; i++)
-			around = prefix_around(&j[i], &cut);
-		if (around > 0)
-			cut = after_prefix(slice_of(cut.bytes, around));
-	} while (around > 0);
-	return cut;
+			prefix_overlaps(&j->family[0], start, end) != prefix_overlaps(&j->family[1], start, end));
 }
 
 /* ---- lists */
@@ -182,6 +117,8 @@ compare_subjects(const Join *x, const Join *y)
 
 	if (order == 0)
 		order = slice_cmp(cut_slice(&x->family[1]), cut_slice(&y->family[1]));
+	if (order == 0)
+		order = x->simple - y->simple;
 	return order != 0 || (x->kind >= JOIN_PINNED && y->kind >= JOIN_PINNED) ? order : x->kind - y->kind;
 }
 
@@ -249,9 +186,9 @@ keep_fairly(Join *j, size_t n, size_t depth, size_t room)
 
 	if (room == n || room == 0)
 		return;
-	while (depth < CUT_MAX && j->family[0].bytes[depth] == j[n - 1].family[0].bytes[depth])
+	while (depth < CUT_BYTES_MAX && j->family[0].bytes[depth] == j[n - 1].family[0].bytes[depth])
 		depth++;
-	if (depth == CUT_MAX) {
+	if (depth == CUT_BYTES_MAX) {
 		qsort(j, n, sizeof *j, by_age);
 		return;
 	}
@@ -304,6 +241,34 @@ joins_tidy(Buf *list, uint64_t now_ms)
 	list->len = kept * sizeof *j;
 }
 
+bool
+joins_have_import(const Buf *list, uint64_t now_ms)
+{
+	size_t n;
+	const Join *j = joins_of(list, &n);
+
+	for (size_t i = 0; i < n; i++)
+		if (j[i].kind == JOIN_UNPINNED && j[i].family[1].len == 0 && j[i].time_ms + JOIN_KEPT_MS > now_ms)
+			return true;
+	return false;
+}
+
+void
+joins_make_old(Buf *list)
+{
+	size_t n, kept = 0;
+	Join *j = joins_of(list, &n);
+
+	for (size_t i = 0; i < n; i++) {
+		j[i].simple = false;
+		if (cut_database(&j[i].family[1]) != 0)
+			j[i].family[1] = prefix_of_databases();
+		if (cut_database(&j[i].family[0]) == 0)
+			j[kept++] = j[i];
+	}
+	list->len = kept * sizeof *j;
+}
+
 Status
 joins_encode(const Buf *list, Buf *out)
 {
@@ -314,7 +279,7 @@ joins_encode(const Buf *list, Buf *out)
 		uint8_t head[JOIN_HEAD];
 
 		put_u64(head, j[i].time_ms);
-		head[JOIN_HEAD - 1] = j[i].kind;
+		head[JOIN_HEAD - 1] = (uint8_t) (j[i].kind | (j[i].simple ? SIMPLE_BIT : 0));
 		KV_TRY(buf_append(out, head, sizeof head));
 		KV_TRY(cut_encode(&j[i].family[0], out));
 		KV_TRY(cut_encode(&j[i].family[1], out));
@@ -333,10 +298,11 @@ joins_decode(Buf *list, Slice bytes)
 
 		cut_decode(&r, &j.family[0]);
 		cut_decode(&r, &j.family[1]);
-		if (head == NULL || !reader_ok(&r) || head[JOIN_HEAD - 1] > JOIN_UNPINNED)
+		if (head == NULL || !reader_ok(&r) || head[JOIN_HEAD - 1] > (SIMPLE_BIT | JOIN_ENTITY))
 			return status_fail(ST_BAD_REQUEST, "the list of keys that belong together is invalid");
 		j.time_ms = get_u64(head);
-		j.kind = head[JOIN_HEAD - 1];
+		j.kind = head[JOIN_HEAD - 1] % SIMPLE_BIT;
+		j.simple = head[JOIN_HEAD - 1] >= SIMPLE_BIT;
 		KV_TRY(buf_append(list, &j, sizeof j));
 	}
 	return ST_OK;

@@ -13,17 +13,53 @@
 static int
 compare(const SpreadRule *a, const SpreadRule *b)
 {
-	return a->database != b->database ? a->database - b->database
-									  : slice_cmp(cut_slice(&a->prefix), cut_slice(&b->prefix));
+	return cut_compare(&a->prefix, &b->prefix);
 }
 
 const SpreadRule *
-rules_find(const SpreadRules *t, unsigned database, Slice key)
+rules_at(const SpreadRules *t, const Cut *place)
 {
 	for (size_t i = t->n; i-- > 0;)
-		if (t->rule[i].database == database && slice_has_prefix(key, cut_slice(&t->rule[i].prefix)))
+		if (prefix_contains(&t->rule[i].prefix, place))
 			return &t->rule[i];
 	return NULL;
+}
+
+size_t
+rule_entity_length(const SpreadRule *r, const Cut *place)
+{
+	Slice key = cut_key(place);
+
+	if (r == NULL || r->by == 0)
+		return 0;
+	for (size_t i = cut_key(&r->prefix).len; i < key.len; i++)
+		if (key.data[i] == r->by)
+			return i + 1;
+	return 0;
+}
+
+Status
+rules_put_cure(const SpreadRules *t, const Cut place[2], Buf *text)
+{
+	const SpreadRule *r[2];
+
+	for (int i = 0; i < 2; i++) {
+		r[i] = rules_at(t, &place[i]);
+		if (r[i] != NULL && r[i]->state == SPREAD_GATHERED)
+			r[i] = NULL;
+	}
+	for (int i = 0; i < 2; i++)
+		if (r[0] != NULL && r[1] != NULL && prefix_contains(&r[i]->prefix, &r[1 - i]->prefix))
+			r[1 - i] = NULL;
+	if (r[0] == NULL && r[1] == NULL)
+		return buf_printf(text, "kvctl shard gather --rest");
+	for (int i = 0; i < 2; i++) {
+		if (r[i] == NULL)
+			continue;
+		KV_TRY(buf_printf(text, "%skvctl shard gather ", i > 0 && r[0] != NULL ? " && " : ""));
+		KV_TRY(prefix_put_arguments(&r[i]->prefix, text));
+	}
+	return ST_OK;
 }
 
 bool
@@ -65,10 +101,11 @@ rules_encode(const SpreadRules *t, Buf *out)
 {
 	KV_TRY(buf_append(out, &(uint8_t){ FORMAT }, 1));
 	for (const SpreadRule *r = t->rule; r < t->rule + t->n; r++) {
-		uint8_t head[RULE_HEAD] = { r->database, r->state, r->independent, r->by, r->prefix.len };
+		uint8_t head[RULE_HEAD] = { (uint8_t) cut_database(&r->prefix), r->state, r->independent, r->by,
+									(uint8_t) cut_key(&r->prefix).len };
 
 		KV_TRY(buf_append(out, head, sizeof head));
-		KV_TRY(buf_append_slice(out, cut_slice(&r->prefix)));
+		KV_TRY(buf_append_slice(out, cut_key(&r->prefix)));
 	}
 	return ST_OK;
 }
@@ -79,10 +116,9 @@ decode_rule(Reader *in, SpreadRule *r)
 	const uint8_t *head = reader_take(in, RULE_HEAD);
 	const uint8_t *prefix = head != NULL && head[4] <= CUT_MAX ? reader_take(in, head[4]) : NULL;
 
-	if (prefix == NULL || head[0] >= SPREAD_DATABASES || head[1] > SPREAD_PLACED || head[2] > 1)
+	if (prefix == NULL || head[0] >= CUT_DATABASES || head[1] > SPREAD_PLACED || head[2] > 1)
 		return false;
-	*r = (SpreadRule){ head[0], head[1], head[2] != 0, head[3], { .len = head[4] } };
-	memcpy(r->prefix.bytes, prefix, head[4]);
+	*r = (SpreadRule){ head[1], head[2] != 0, head[3], cut_in(head[0], slice_of(prefix, head[4])) };
 	return true;
 }
 

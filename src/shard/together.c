@@ -1,118 +1,143 @@
 /*
- * together.c - finds the groups of pieces, decides what becomes of each, and lets plan.c balance the rest.
+ * together.c - finds the groups of pieces, decides what becomes of each, and lets shares.c balance what may move.
  */
 #include "shard/together.h"
 
+#include <stdlib.h>
+
+#include "shares.h"
+
 #define NO_PIECE SIZE_MAX
-/* A group with less than this part of all data stays: programs may join it with others later, and it evens nothing. */
-#define SMALL_PART 64
-/* A shard is well above its share with this part of it more. */
-#define UNEVEN_PART 8
 
 /* ---- groups */
 
 static size_t
 group_of(const Together *t, size_t i)
 {
-	while (t->piece[i].group != i)
-		i = t->piece[i].group = t->piece[t->piece[i].group].group;
+	PlacedPiece *piece = t->all.piece;
+
+	while (piece[i].group != i)
+		i = piece[i].group = piece[piece[i].group].group;
 	return i;
 }
 
-/* Returns the united group. */
+/* Unites the groups of two pieces. Returns the first piece of the result. */
 static size_t
-unite(const Together *t, size_t group, size_t piece)
+unite(const Together *t, size_t one, size_t other)
 {
-	size_t own = group_of(t, piece), first = own < group ? own : group;
+	size_t b = group_of(t, other), a = one != NO_PIECE ? group_of(t, one) : b;
 
-	t->piece[own].group = first;
-	if (group != NO_PIECE)
-		t->piece[group].group = first;
-	return first;
+	return t->all.piece[a].group = t->all.piece[b].group = a < b ? a : b;
 }
 
 static void
-apply_join(const Together *t, const Join *j)
+apply_pin(const Together *t, const Join *j)
 {
 	size_t group = NO_PIECE;
 
-	for (size_t i = 0; i < t->n; i++) {
-		PlacedPiece *p = &t->piece[i];
+	for (int side = 0; side < 2; side++) {
+		Pieces under = pieces_under(t->all, &j->family[side]);
 
-		if (!family_overlaps(&j->family[0], &p->start, &p->end) &&
-			!family_overlaps(&j->family[1], &p->start, &p->end))
-			continue;
-		p->joined = true;
-		p->pinned |= j->kind == JOIN_PINNED;
-		group = unite(t, group, i);
+		for (PlacedPiece *p = under.piece; p < under.piece + under.n; p++) {
+			p->pinned = true;
+			if (p->kind == PIECE_SPREAD)
+				p->kind = PIECE_WHOLE;
+			group = unite(t, group, (size_t) (p - t->all.piece));
+		}
 	}
 }
 
-static void
-find_groups(const Together *t, const Buf *joins)
+/* If the other databases are next to the rest, they leave with it. */
+static bool
+are_databases_of_rest(const PlacedPiece *p)
 {
-	size_t n;
-	const Join *j = joins_of(joins, &n);
+	return p->rule == NULL && cut_is_in_databases(&p->start) && p[-1].kind == PIECE_REST &&
+		   p[-1].plan.shard == p->plan.shard;
+}
 
-	for (size_t i = 0; i < t->n; i++) {
-		t->piece[i].group = i;
-		t->piece[i].plan.to = t->piece[i].plan.shard;
-	}
-	for (size_t i = 0; i < n; i++)
-		if (join_binds(&j[i]))
-			apply_join(t, &j[i]);
-	for (size_t i = 0; i < t->n; i++) {
-		PlacedPiece *first = &t->piece[t->piece[i].group = group_of(t, i)];
+static void
+unite_staying(const Together *t)
+{
+	size_t rest = NO_PIECE, placed[SPREAD_RULES_MAX];
 
-		first->last = i;
-		first->pinned |= t->piece[i].pinned;
+	memset(placed, UINT8_MAX, sizeof placed); /* NO_PIECE */
+	for (size_t i = 0; i < t->all.n; i++) {
+		const PlacedPiece *p = &t->all.piece[i];
+		size_t *group = p->kind == PIECE_PLACED ? &placed[p->rule - t->rules->rule] : &rest;
+
+		if (p->kind >= PIECE_PLACED || (i > 0 && are_databases_of_rest(p)))
+			*group = unite(t, *group, i);
 	}
+}
+
+static int
+by_group(const void *a, const void *b)
+{
+	const PlacedPiece *x = *(PlacedPiece *const *) a, *y = *(PlacedPiece *const *) b;
+
+	if (x->group != y->group)
+		return x->group < y->group ? -1 : 1;
+	return x->plan.shard != y->plan.shard ? x->plan.shard - y->plan.shard : (x > y) - (x < y);
+}
+
+/* `order` ends with NULL. */
+static void
+sort_by_group(const Together *t, PlacedPiece **order)
+{
+	for (size_t i = 0; i < t->all.n; i++) {
+		order[i] = &t->all.piece[i];
+		order[i]->group = group_of(t, i);
+	}
+	qsort((void *) order, t->all.n, sizeof *order, by_group);
 }
 
 /* ---- what becomes of a group */
 
 /* What one shard has of a group. */
 typedef struct Holding {
-	size_t pieces, first, last;
+	PlacedPiece **first, **end; /* in the order of sort_by_group() */
+	uint16_t shard;
 	uint64_t bytes;
-	bool all;
+	PieceKind kind; /* the highest */
+	bool scattered;
 } Holding;
 
 static Holding
-holding_of(const Together *t, size_t group, uint16_t shard)
+holding_at(PlacedPiece **first)
 {
-	Holding h = { .all = true };
+	Holding h = { .first = first, .end = first, .shard = (*first)->plan.shard };
 
-	for (size_t i = group; i <= t->piece[group].last; i++) {
-		if (t->piece[i].group != group)
-			continue;
-		h.all &= t->piece[i].plan.shard == shard;
-		if (t->piece[i].plan.shard != shard)
-			continue;
-		h.first = h.pieces++ == 0 ? i : h.first;
-		h.last = i;
-		h.bytes += t->piece[i].plan.bytes;
+	for (; *h.end != NULL && (*h.end)->group == (*first)->group && (*h.end)->plan.shard == h.shard; h.end++) {
+		h.bytes += (*h.end)->plan.bytes;
+		h.scattered |= h.end > first && *h.end != h.end[-1] + 1;
+		if ((*h.end)->kind > h.kind)
+			h.kind = (*h.end)->kind;
 	}
 	return h;
 }
 
-/* Of the shards that stay, the one with most pieces of the group. */
-static uint16_t
-best_shard(const Together *t, size_t group)
+static bool
+is_leaving(const Together *t, uint16_t shard)
 {
-	uint16_t best = 0;
-	Holding most = { 0 };
+	for (size_t i = 0; i < t->n_shards; i++)
+		if (t->shards[i].id == shard)
+			return t->shards[i].weight == 0;
+	return false;
+}
 
-	for (size_t i = 0; i < t->n_shards; i++) {
-		Holding h = holding_of(t, group, t->shards[i].id);
+/* Of the shards that remain, the one whose part of the group is hardest to move. 0: none has a part. */
+static uint16_t
+best_shard(const Together *t, PlacedPiece **group)
+{
+	Holding best = { 0 };
 
-		if (t->shards[i].weight > 0 &&
-			(best == 0 || h.pieces > most.pieces || (h.pieces == most.pieces && h.bytes > most.bytes))) {
-			best = t->shards[i].id;
-			most = h;
-		}
+	for (Holding h = { .end = group }; *h.end != NULL && (*h.end)->group == (*group)->group;) {
+		h = holding_at(h.end);
+		if (!is_leaving(t, h.shard) &&
+			(best.shard == 0 || h.kind > best.kind || (h.kind == best.kind && h.bytes > best.bytes)))
+			best = h;
 	}
-	return best;
+	return best.shard;
 }
 
 static void
@@ -125,145 +150,107 @@ assign(PlacedPiece *p, uint16_t to)
 static void
 assign_holding(Together *t, const Holding *h, uint16_t to)
 {
-	const PlacedPiece *first = &t->piece[h->first];
-
-	for (size_t i = h->first; i <= h->last; i++)
-		if (t->piece[i].group == first->group && t->piece[i].plan.shard == first->plan.shard)
-			assign(&t->piece[i], to);
-	if (to != first->plan.shard && h->pieces <= h->last - h->first)
-		t->parted = first;
+	for (PlacedPiece **p = h->first; p < h->end; p++)
+		assign(*p, to);
+	if (to != h->shard && h->scattered)
+		t->parted = *h->first;
 }
 
-/* Let the holding move as one range, now or in the next plan. False: that would tear another group apart. */
+/* Let the holding move as one range, now or in the next plan. to 0: anywhere. False: that would divide another one. */
 static bool
-make_one_range(const Together *t, const Holding *h)
+make_one_range(Together *t, const Holding *h, uint16_t to)
 {
-	uint16_t shard = t->piece[h->first].plan.shard;
-	bool whole = true;
-
-	for (size_t i = h->first; i <= h->last; i++) {
-		const PlacedPiece *p = &t->piece[i];
-
-		if (p->plan.shard != shard && t->piece[p->group].last != p->group)
+	for (const PlacedPiece *p = *h->first; p <= h->end[-1]; p++) {
+		if (p->plan.shard != h->shard && p->scattered)
 			return false;
-		whole &= p->plan.shard == shard;
+		if (p->plan.shard != h->shard)
+			to = h->shard;
 	}
-	for (size_t i = h->first; i <= h->last; i++) {
-		t->piece[i].glued |= i > h->first;
-		if (!whole)
-			assign(&t->piece[i], shard);
+	for (PlacedPiece *p = *h->first; p <= h->end[-1]; p++) {
+		p->glued |= p > *h->first;
+		t->returning += p->plan.shard != h->shard ? p->plan.bytes : 0;
+		if (to != 0)
+			assign(p, to);
 	}
 	return true;
 }
 
+/* No shard leaves: a pin comes together, and a group may move only if it is one range. */
 static void
-settle_group(Together *t, size_t group, uint64_t total)
+settle_pin(Together *t, const Holding *h, uint16_t best, bool is_all)
 {
-	for (const PlanShard *s = t->shards; s < t->shards + t->n_shards; s++) {
-		Holding h = holding_of(t, group, s->id);
-		bool gathers = t->piece[group].pinned && !h.all;
-		bool may_move = h.all && h.pieces > h.last - h.first && h.bytes > total / SMALL_PART;
-
-		if (h.pieces == 0 || t->piece[h.first].plan.to != s->id)
-			continue;
-		if (!gathers && s->weight > 0 && !may_move)
-			assign_holding(t, &h, s->id);
-		else if (gathers || !make_one_range(t, &h))
-			assign_holding(t, &h, best_shard(t, group));
-	}
+	if (!is_all || h->scattered || h->kind >= PIECE_PLACED)
+		assign_holding(t, h, best);
+	else
+		(void) make_one_range(t, h, 0);
 }
 
-/* ---- the rest */
-
-/* plan.c sees pieces that are glued as one, and those that were assigned at their new shard. */
-static Status
-make_units(const Together *t, Buf *units)
-{
-	for (size_t i = 0; i < t->n;) {
-		PlanPiece unit = { .shard = t->piece[i].plan.to };
-
-		do {
-			unit.bytes += t->piece[i].plan.bytes;
-			unit.stays |= t->piece[i].plan.stays;
-		} while (++i < t->n && t->piece[i].glued);
-		KV_TRY(buf_append(units, &unit, sizeof unit));
-	}
-	return ST_OK;
-}
-
-static Status
-balance(const Together *t)
-{
-	Buf units = { 0 }, moves = { 0 };
-	Status st = make_units(t, &units);
-	PlanPiece *unit = (PlanPiece *) (void *) units.data;
-
-	if (st == ST_OK)
-		st = plan_balance(t->shards, t->n_shards, unit, units.len / sizeof *unit, &moves);
-	for (size_t i = 0; i < t->n && st == ST_OK && unit != NULL; i++) {
-		unit += i > 0 && !t->piece[i].glued;
-		t->piece[i].plan.to = unit->to;
-	}
-	buf_free(&units);
-	buf_free(&moves);
-	return st;
-}
-
-/* An empty gap between joined keys evens nothing, but would cost a move and two ranges of the map. */
+/* A group without keys is not worth a copy of all that lies between its pieces, unless programs join keys. */
 static void
-keep_empty_gaps(const Together *t, uint16_t shard)
+settle_leaving(Together *t, const Holding *h, uint16_t best, bool has_joins)
 {
-	for (PlacedPiece *p = t->piece, *end; p < t->piece + t->n; p = end) {
-		bool is_gap = p->plan.shard == shard;
+	bool matters = h->bytes > 0 || has_joins;
+	const PlacedPiece *parted = t->parted;
 
-		for (end = p; end < t->piece + t->n && end->plan.shard == p->plan.shard && end->plan.to == p->plan.to;
-			 end++)
-			is_gap &= end->plan.bytes == 0 && !end->plan.stays && !end->glued && !end->joined;
-		for (; is_gap && p < end; p++)
-			p->plan.to = shard;
-	}
+	if (!is_leaving(t, h->shard) || (*h->first)->plan.stays)
+		return;
+	if ((matters || !h->scattered) && make_one_range(t, h, (*h->first)->glued ? 0 : best))
+		return;
+	for (size_t i = 0; i < t->n_shards && best == 0; i++)
+		best = t->shards[i].weight > 0 ? t->shards[i].id : 0;
+	assign_holding(t, h, best != 0 ? best : h->shard);
+	if (!matters)
+		t->parted = parted;
 }
 
 static void
-find_obstacle(Together *t, uint64_t total)
+settle_groups(Together *t, PlacedPiece **order, bool has_joins)
 {
-	uint64_t weights = 0;
+	uint16_t best = 0;
 
-	for (size_t i = 0; i < t->n_shards; i++)
-		weights += t->shards[i].weight;
-	for (const PlanShard *s = t->shards; s < t->shards + t->n_shards && weights > 0; s++) {
-		uint64_t has = 0, share = total / weights * s->weight;
-		const PlacedPiece *largest = NULL;
+	for (Holding h = { .end = order }; *h.end != NULL;) {
+		h = holding_at(h.end);
+		for (PlacedPiece **p = h.first; p < h.end; p++)
+			(*p)->scattered = h.scattered;
+	}
+	for (Holding h = { .end = order }; *h.end != NULL;) {
+		bool is_first = h.end == order || h.end[-1]->group != (*h.end)->group;
 
-		for (const PlacedPiece *p = t->piece; p < t->piece + t->n; p++) {
-			if (p->plan.to != s->id)
-				continue;
-			has += p->plan.bytes;
-			if (largest == NULL || p->plan.bytes > largest->plan.bytes)
-				largest = p;
-		}
-		if (s->weight > 0 && has > share + share / UNEVEN_PART)
-			t->obstacle = largest;
+		h = holding_at(h.end);
+		if (is_first)
+			best = best_shard(t, h.first);
+		if (t->empties)
+			settle_leaving(t, &h, best, has_joins);
+		else
+			settle_pin(t, &h, best, is_first && (*h.end == NULL || (*h.end)->group != (*h.first)->group));
 	}
 }
 
 Status
 plan_together(Together *t, const Buf *joins)
 {
-	uint64_t total = 0;
+	PlacedPiece **order = (PlacedPiece **) calloc(t->all.n + 1, sizeof *order);
+	size_t n;
+	const Join *j = joins_of(joins, &n);
 
-	find_groups(t, joins);
-	for (size_t i = 0; i < t->n; i++)
-		total += t->piece[i].plan.bytes;
-	for (size_t i = 0; i < t->n; i++)
-		if (t->piece[i].joined && t->piece[i].group == i)
-			settle_group(t, i, total);
-	KV_TRY(balance(t));
-	for (size_t i = 0; i < t->n_shards; i++)
-		if (t->shards[i].weight > 0)
-			keep_empty_gaps(t, t->shards[i].id);
-	find_obstacle(t, total);
-	return ST_OK;
+	if (order == NULL)
+		return status_fail(ST_OUT_OF_MEMORY, "no memory to plan for %zu pieces", t->all.n);
+	for (size_t i = 0; i < t->all.n; i++) {
+		PlacedPiece *p = &t->all.piece[i];
+
+		p->group = p->glued ? i - 1 : i;
+		p->plan.to = p->plan.shard;
+		t->empties |= is_leaving(t, p->plan.shard);
+	}
+	for (size_t i = 0; i < n; i++)
+		if (j[i].kind == JOIN_PINNED)
+			apply_pin(t, &j[i]);
+	if (t->empties)
+		unite_staying(t);
+	sort_by_group(t, order);
+	settle_groups(t, order, n > 0);
+	free((void *) order);
+	return shares_balance(t);
 }
 
 static bool
@@ -276,14 +263,14 @@ continues(const PlacedPiece *p, const PlacedPiece *next)
 Status
 together_add_moves(const Together *t, uint64_t cost, Home *h)
 {
-	const PlacedPiece *p = t->piece;
+	const PlacedPiece *p = t->all.piece;
 	uint64_t bytes = 0;
 	size_t from = 0;
 	Status st = ST_OK;
 
-	for (size_t i = 0; i < t->n && st == ST_OK; i++) {
+	for (size_t i = 0; i < t->all.n && st == ST_OK; i++) {
 		bytes += p[i].plan.bytes - cost;
-		if (i + 1 < t->n && continues(&p[i], &p[i + 1]))
+		if (i + 1 < t->all.n && continues(&p[i], &p[i + 1]))
 			continue;
 		if (p[i].plan.to != p[i].plan.shard)
 			st = home_move(h, &p[from].start, &p[i].end, p[i].plan.to, bytes);

@@ -50,7 +50,7 @@ for my $prefix ('{b}:', 'bull:{b}:') {
 like($one->kvctl(qw(shard move s1), @$_)->{err}, qr/same \{tag\} stay in one shard/,
 	"a move from $_->[0] to $_->[1] is refused")
 	for [ '{b}:5', '~' ], [ 'z', '{b}:5' ];
-is($one->kvctl(qw(shard move s1), '{b}', '{b~')->{code}, 0, 'a whole tag can move');
+is($one->kvctl(qw(shard move s2), '{b}', '{b~')->{code}, 0, 'a whole tag can move');
 
 for my $placement (qw(hashed ordered)) {
 	start($placement);

@@ -113,7 +113,7 @@ sub check_keys
 sub check_refusals
 {
 	my ($c) = @_;
-	my $advice = $hashed ? 'the same {tag}' : "kvctl shard pin '${B}x' '${C}x'";
+	my $advice = $hashed ? 'the same {tag}' : 'kvctl shard gather --rest';
 	my $apart = qr/\A-CROSSSLOT the keys '\Q$B\Ex' and '\Q$C\Ex' .*\Q$advice/;
 	like(bytes($c, 'MSET', "${B}x", 1, "${C}x", 1), $apart, 'MSET over two shards names its keys');
 	like(($c->ask(['MULTI'], [ 'SET', "${B}x", 1 ], [ 'SET', "${C}x", 1 ], ['EXEC']))[2], $apart, '... as MULTI does');

@@ -90,12 +90,12 @@ is(failures_while_moving(), 0, 'no transaction fails');
 my ($keys) = Kvd::Redis->new($second->port)->call(qw(INFO keyspace local)) =~ /db0:keys=(\d+)/;
 cmp_ok(abs($keys - 800), '<', 200, 'the data between its keys is spread');
 
-like($c->call(qw(MSET item:1 a view:1 b)), qr/kvctl shard pin/, 'keys that are apart');
+like($c->call(qw(MSET item:1 a view:9 b)), qr/kvctl shard gather/, 'keys that are apart');
 shard(qw(pin item: page: view:));
 like(shard(qw(rebalance --dry-run))->{err}, qr/stay uneven, because .* pinned together/, '... says why');
 shard('rebalance');
 is(failures_while_moving(), 0, 'no transaction fails');
-is($c->call(qw(MSET item:1 a view:1 b)), 'OK', 'the pin has brought them together');
+is($c->call(qw(MSET item:1 a view:9 b)), 'OK', 'the pin has brought them together');
 
 shard(qw(remove s1));
 is(failures_while_moving(), 0, 'no transaction fails while its keys leave');
@@ -105,7 +105,7 @@ unlike(shard('pins')->{out}, qr/pinned/, '... and an old copy does not bring the
 is($c->call(qw(GET unacked)), $jobs, 'each transaction was done once');
 
 $c->call(qw(MOVE unacked 1));
-like(shard('pins')->{out}, qr/^unacked\t\(databases 1 to 15\)\tused$/m, '... names the other databases');
+like(shard('pins')->{out}, qr/^unacked\tunacked \(database 1\)\tused$/m, '... names the other databases');
 Kvd::Shards::stop($first, $second);
 
 ($first, $second) = map { Kvd::Test->new($_)->init(port => keep_port())->start } qw(third fourth);

@@ -23,6 +23,7 @@
 #include "common/json.h"
 #include "common/user.h"
 #include "port/clock.h"
+#include "storage/apart.h"
 
 static Status
 put_who(Buf *out, const Identity *who)
@@ -143,5 +144,5 @@ audit_error(Status code)
 		audit("refused", slice_of(NULL, 0), code);
 	if (code == ST_LOGIN_NEEDED)
 		login_audit_missing();
-	count_error(code);
+	count_error(apart_note_answer(code) ? ST_CROSS_SHARD : code);
 }

@@ -4,10 +4,12 @@
  */
 #include "backend/audit.h"
 #include "backend/resp.h"
+#include "backend/rights.h"
 #include "backend/shards.h"
 #include "cmd_cluster_data.h"
 #include "replication/claim.h"
 #include "replication/mapper.h"
+#include "storage/apart.h"
 
 #define HEAD 8 /* action, flags, zero, deadline */
 
@@ -44,6 +46,7 @@ ask_home(const Request *r, MapRequest *q, int timeout_ms, Buf *out)
 		return status_fail(ST_BAD_REQUEST, "three texts must follow the head of SHARD_MAP");
 	KV_TRY(shards_serves());
 	q->database_clients = resp_database_clients();
+	q->is_admin = (my_client->rights.cluster & RIGHT_ADMIN) != 0;
 	st = map_request(q, timeout_ms, out);
 	note_change(q, st);
 	return st;
@@ -59,20 +62,8 @@ put_database_clients(Buf *out)
 }
 
 static Status
-ask_shard(const Client *c, uint8_t action, Slice payload, int timeout_ms, Buf *out)
+ask_leader(const Client *c, uint8_t action, Slice payload, int timeout_ms, Buf *out)
 {
-	KV_TRY(check_proved(c));
-	if (action < PROTO_MAP_REPORT || action > PROTO_MAP_LAST)
-		return status_fail(ST_BAD_REQUEST, "SHARD_MAP knows no action %u", action);
-	if (action == PROTO_MAP_DATABASE_CLIENTS)
-		return put_database_clients(out);
-	if (action == PROTO_MAP_RUN)
-		return claim_put_run(out);
-	/* This does not wait for the check, because the shard that asks may be in its own. */
-	if (shard_number() != 0 && !(action == PROTO_MAP_REPORT && map_is_asked_at_first_start(payload)))
-		KV_TRY(claim_serves());
-	if (!replstate_may_lead())
-		return replstate_not_leader();
 	if (action == PROTO_MAP_ANNOUNCE)
 		return map_take_announcement(payload, timeout_ms);
 	if (action == PROTO_MAP_JOIN)
@@ -87,11 +78,35 @@ ask_shard(const Client *c, uint8_t action, Slice payload, int timeout_ms, Buf *o
 		return map_rules(payload.len > 0, out);
 	if (action == PROTO_MAP_USERS)
 		return map_users(payload, ((const KvClient *) (const void *) c)->node.proved, out);
-	if (action == PROTO_MAP_JOINS)
-		return map_joins(payload, timeout_ms, out);
+	if (action == PROTO_MAP_JOINS || action == PROTO_MAP_ALL_JOINS)
+		return map_joins(payload, action == PROTO_MAP_ALL_JOINS, timeout_ms, out);
 	if (action == PROTO_MAP_GIVE)
 		return map_take_given(payload, timeout_ms);
-	return map_pieces(payload, out);
+	if (action == PROTO_MAP_SAMPLE)
+		return map_sample(payload, out);
+	return map_pieces(payload, action == PROTO_MAP_RULED_PIECES, out);
+}
+
+static Status
+ask_shard(const Client *c, uint8_t action, Slice payload, int timeout_ms, Buf *out)
+{
+	KV_TRY(check_proved(c));
+	if (action < PROTO_MAP_REPORT || action > PROTO_MAP_LAST)
+		return status_fail(ST_BAD_REQUEST, "SHARD_MAP knows no action %u", action);
+	if (action == PROTO_MAP_DATABASE_CLIENTS)
+		return put_database_clients(out);
+	if (action == PROTO_MAP_REFUSALS)
+		return apart_encode(out);
+	if (action == PROTO_MAP_ROOM)
+		return map_room(out);
+	if (action == PROTO_MAP_RUN)
+		return claim_put_run(out);
+	/* This does not wait for the check, because the shard that asks may be in its own. */
+	if (shard_number() != 0 && !(action == PROTO_MAP_REPORT && map_is_asked_at_first_start(payload)))
+		KV_TRY(claim_serves());
+	if (!replstate_may_lead())
+		return replstate_not_leader();
+	return ask_leader(c, action, payload, timeout_ms, out);
 }
 
 static Status

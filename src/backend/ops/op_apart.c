@@ -4,7 +4,11 @@
 #include <ctype.h>
 
 #include "backend/ops.h"
+#include "backend/joining.h"
+#include "backend/rights.h"
 #include "common/escape.h"
+#include "storage/apart.h"
+#include "storage/spread.h"
 
 /* Of a key, so many bytes are shown. */
 #define SHOWN_MAX 40
@@ -13,7 +17,7 @@ typedef struct ShownKey {
 	char text[SHOWN_MAX + sizeof "''"];
 } ShownKey;
 
-/* A beginning of the key that a shell takes as one word. Pins are for prefixes, so the advice also works with that. */
+/* A beginning of the key, in quotes. */
 static ShownKey
 shown(Slice key)
 {
@@ -31,18 +35,30 @@ shown(Slice key)
 }
 
 Status
-op_refuse_apart(Slice one, Slice other)
+op_note_apart(Status st, Cut one, Cut other)
 {
-	ShownKey a = shown(one), b = shown(other);
+	if (rights_grant_any(cut_key(&one)) && rights_grant_any(cut_key(&other)))
+		apart_expect(st, (Cut[]){ one, other });
+	return st;
+}
 
-	if (shard_is_hashed())
-		return status_fail(
+Status
+op_refuse_apart(Slice one, Slice other, int database)
+{
+	const Cut place[] = { cut_in(database, one), cut_in(database, other) };
+	ShownKey a = shown(one), b = shown(other);
+	Buf cure = { 0 };
+	Status st = shard_is_hashed() ? ST_OK : rules_put_cure(spread_rules(), place, &cure);
+
+	if (st == ST_OK && shard_is_hashed())
+		st = status_fail(
 			ST_CROSS_SHARD,
 			"the keys %s and %s are in different slots, so nothing was done: give them the same {tag}",
 			a.text, b.text);
-	return status_fail(ST_CROSS_SHARD,
-					   "the keys %s and %s are in different shards, so nothing was done: run kvctl shard pin "
-					   "%s %s (or their "
-					   "prefixes), and then kvctl shard rebalance",
-					   a.text, b.text, a.text, b.text);
+	else if (st == ST_OK)
+		st = status_fail(ST_CROSS_SHARD,
+						 "the keys %s and %s are in different shards, so nothing was done: run %.*s", a.text,
+						 b.text, (int) cure.len, (const char *) cure.data);
+	buf_free(&cure);
+	return op_note_apart(st, place[0], place[1]);
 }

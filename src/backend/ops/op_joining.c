@@ -1,5 +1,5 @@
 /*
- * op_joining.c - finds the keys of transactions and batches, and leaves out bulk loads. A backend.
+ * op_joining.c - finds the keys of transactions and batches, and leaves out native bulk loads. A backend.
  */
 #include "backend/joining.h"
 
@@ -14,10 +14,10 @@
 
 /* A request may name a key that is never judged. Its user has no say in where the keys of others are kept. */
 static void
-note_key(Cut *first, uint8_t space, Slice key)
+note_key(Cut *first, uint8_t space, Slice key, bool simple)
 {
 	if (!shard_is_hashed() && rights_grant_any(key))
-		joined_note(first, space, key, my_client->rights.account);
+		joined_note(first, space, key, simple, my_client->rights.account);
 }
 
 void
@@ -27,9 +27,16 @@ txn_join_nothing(Txn *t)
 }
 
 void
+txn_join_command(Txn *t, bool simple)
+{
+	t->joins_other |= !simple;
+	t->joins_simple = !t->joins_other;
+}
+
+void
 txn_join_named(Txn *t, uint8_t space, Slice key)
 {
-	note_key(&t->first_joined, space, key);
+	note_key(&t->first_joined, space, key, t->joins_simple);
 }
 
 void
@@ -40,7 +47,7 @@ txn_join_used(Txn *t)
 	for (size_t i = 0; i < t->keys.n; i++) {
 		Slice key = txn_key_at(t, i)->key;
 
-		note_key(&t->first_joined, key.data[0], op_key_place(key));
+		note_key(&t->first_joined, key.data[0], op_key_place(key), t->joins_simple);
 	}
 }
 
@@ -49,12 +56,12 @@ op_join_pair(uint8_t space, Slice one, Slice other)
 {
 	Cut first = { 0 };
 
-	note_key(&first, space, one);
-	note_key(&first, space, other);
+	note_key(&first, space, one, false);
+	note_key(&first, space, other, false);
 }
 
-void
-op_join_batch(const Client *c)
+static void
+join_write(const Client *c, bool is_mset)
 {
 	const WriteRequest *w =
 		(const WriteRequest *) (const void *) (c->run.requests.data + c->run.requests.len);
@@ -65,10 +72,22 @@ op_join_batch(const Client *c)
 	if (w->count < 2 || w->elsewhere || shard_is_hashed())
 		return;
 	r = reader_of(c->run.body.data + w->body_at, c->run.body.len - w->body_at);
-	if (!w->conditional &&
+	if (!is_mset && !w->conditional &&
 		joined_session_loads(w->session, w->count >= BULK_OPS || reader_left(&r) >= BULK_BYTES))
 		return;
 	first.len = 0;
 	while (reader_left(&r) > 0 && op_decode(&r, &op) == ST_OK)
-		note_key(&first, op.key.data[0], op_key_place(op.key));
+		note_key(&first, op.key.data[0], op_key_place(op.key), is_mset && !w->conditional);
+}
+
+void
+op_join_batch(const Client *c)
+{
+	join_write(c, false);
+}
+
+void
+op_join_mset(const Client *c)
+{
+	join_write(c, true);
 }

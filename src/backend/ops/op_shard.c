@@ -473,7 +473,7 @@ op_judge_keys(const Slice *keys, size_t n, size_t step, int database)
 		here = ownership_judge(o, at, at, false, &wrong_at) == OWNERSHIP_HERE;
 		/* Also if this shard has both slots: the next move may part them. */
 		if (i > 0 && by_slot && shard_slot(keys[i]) != shard_slot(keys[0]))
-			return op_refuse_apart(keys[0], keys[i]);
+			return op_refuse_apart(keys[0], keys[i], database);
 		if (!here) {
 			note_wrong(o, at, cut_slice(&place));
 			my_client->op_wait.move = o->range[at].state == RANGE_COMING ? o->range[at].move : 0;
@@ -481,7 +481,7 @@ op_judge_keys(const Slice *keys, size_t n, size_t step, int database)
 		all.here |= here;
 		all.elsewhere |= !here;
 		if (all.here && all.elsewhere)
-			return op_refuse_apart(seen_first_key(keys, n, step), keys[i]);
+			return op_refuse_apart(seen_first_key(keys, n, step), keys[i], database);
 	}
 	return shard_judge_request(&all);
 }

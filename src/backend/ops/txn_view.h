@@ -72,10 +72,11 @@ struct Txn {
 	uint16_t slot;     /* of its keys, if they have slots */
 	bool slotted;      /* `slot` is known */
 	bool any_slot;     /* txn_allow_any_slot() */
-	bool joins_nothing; /* txn_join_nothing() */
-	Cut first_joined;   /* storage/joined.h */
-	bool numbered;      /* each key has its place, and nothing was asked or done since */
-	Status broken;      /* a read or a copy failed: whatever the body makes of it, nothing is written */
+	bool joins_nothing;             /* txn_join_nothing() */
+	bool joins_simple, joins_other; /* txn_join_command() */
+	Cut first_joined;               /* storage/joined.h */
+	bool numbered;                  /* each key has its place, and nothing was asked or done since */
+	Status broken; /* a read or a copy failed: whatever the body makes of it, nothing is written */
 	char why[STATUS_DETAIL_MAX];
 
 	/* The fields of hashes (rule K10) */

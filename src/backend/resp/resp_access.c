@@ -348,7 +348,7 @@ resp_write_pairs(RespClient *k, const Slice *pair, int n, OpCondition condition,
 		op.key = resp_internal(k, pair[2 * i]);
 		KV_TRY(op_write_add(&k->client, &op));
 	}
-	op_join_batch(&k->client);
+	op_join_mset(&k->client);
 	return op_write_end(&k->client, &write_durably, tag_of(k, says));
 }
 

@@ -338,8 +338,10 @@ resp_refuse(RespClient *k, Status st)
 		k->client.closing = k->cut_off = true;
 		return ST_CLOSED;
 	}
-	if (st == ST_CROSS_SHARD && (!shard_is_hashed() || resp_is_for_plain(k)))
-		return resp_error(k, "CROSSSLOT %s", status_detail());
+	if (st == ST_CROSS_SHARD && (!shard_is_hashed() || resp_is_for_plain(k))) {
+		audit_error(st);
+		return put_line(&k->client.out, "CROSSSLOT", status_detail());
+	}
 	if (st == ST_WRONG_SHARD && resp_is_plain(k) && k->router.tries.n > 0) /* it has followed for too long */
 		st = route_time_is_over(FIRST_SHARD);
 	if (st == ST_WRONG_SHARD && say_moved(k, &said))

@@ -33,6 +33,8 @@ typedef struct Queued {
 	bool answered; /* by the transaction, here or at the leader */
 	size_t answer; /* if so: where its answer ends, counted from the beginning of the first one */
 } Queued;
+/* Is EXEC running after WATCH? */
+bool resp_multi_executes_watched(const RespClient *k);
 /* Is EXEC running? */
 bool resp_multi_executes(const RespClient *k);
 /* REQUIRES that. resp_anchor_add() for all keys that are watched or queued. */

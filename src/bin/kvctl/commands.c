@@ -418,23 +418,34 @@ const Command command_table[] = {
 	  "  local              clients on other machines\n"
 	  "  required           everybody; refused as long as no administrator could log in\n",
 	  run_auth, 0, 1, NO_OPTIONS },
-	{ "shard", "[ACTION [ARGUMENT]...] [--weight N] [--dry-run]", "show or change the shards of the data",
+	{ "shard", "[ACTION [ARGUMENT]...] [OPTION]...", "show or change the shards of the data",
 	  "Without an action, shard prints a row for each shard: how many nodes it has and how many of them are up, the\n"
 	  "address of its leader, the slots that it has, and an estimate of its keys and of their bytes. You can send a\n"
 	  "change to any node of any shard. doc/shards.md explains shards.\n"
 	  "  add NAME HOST:PORT      make an empty server or cluster a shard; PORT is for clients. It gets no data yet\n"
 	  "  remove NAME             move a shard's data to the others; when it has none left, remove the shard\n"
-	  "  rebalance               move data until each shard has its share\n"
+	  "  advise                  list the large prefixes, how clients use them, and whether they can be spread\n"
+	  "  spread [PREFIX]         let a rebalance divide the keys with PREFIX ('' for all); alone: list the rules\n"
+	  "  rebalance               move slots, or the keys of spread prefixes, until each shard has its share\n"
+	  "  refusals                list recent requests whose keys were apart, and the command that cures each\n"
+	  "  gather PREFIX           end the spreading of PREFIX, and return its keys to their neighbours' shard\n"
+	  "  gather --rest           unite all keys that are not spread\n"
+	  "  move NAME --prefix P    move all keys with the prefix P to the shard NAME, where they stay\n"
 	  "  move NAME SLOTS         move slots, like 0-99, to the shard NAME. If keys are ordered: move NAME FIRST END\n"
 	  "  pin PREFIX...           keep the ordered keys with these prefixes in one shard; unpin PREFIX ends that\n"
 	  "  pins                    list the prefixes that are pinned, or that clients have lately used together\n"
 	  "  moves                   list the running and the waiting moves\n"
 	  "  pause, resume           pause all moves, including running ones; continue them\n"
 	  "  cancel [NUMBER]         cancel all moves, or the one with this number, as far as that is still possible\n"
+	  "  --independent           spread: MSET, and MULTI with simple commands, are atomic only per shard\n"
+	  "  --by CHAR               spread: keys that are equal up to the first CHAR after the prefix stay together\n"
+	  "  --force                 spread against the advice; gather or move although disk space seems to be lacking\n"
+	  "  --database N            advise, spread, gather, move and cancel: in this Redis database\n"
+	  "  --no-wait               gather and move --prefix: return before the keys have moved\n"
 	  "  --weight N              of a shard that is added: 200 gets twice as much data as 100, the usual weight\n"
 	  "  --dry-run               print what the command would do, or why it would be refused, and change nothing\n",
 	  run_shard, 0, -1, { FLAG("--dry-run"), VALUE("--weight"), FLAG("--independent"), FLAG("--force"),
-	                      VALUE("--database") } },
+	                      VALUE("--database"), VALUE("--by"), FLAG("--rest"), VALUE("--prefix"), FLAG("--no-wait") } },
 	{ "start", "-D DIR [--wait TIME] [-c NAME=VALUE]...", "start a server in the background",
 	  "start creates DIR if it does not exist, and waits until the server is ready. If the server ends instead, start\n"
 	  "prints the last lines of its log, DIR/kvd.log.\n"

@@ -19,29 +19,39 @@
 #define LIBRARIES_TRIES 20
 #define LIBRARIES_PAUSE_NS 250000000
 
+#define DRY (1 << SHARD_DRY_RUN)
+#define OF_PREFIX (DRY | 1 << SHARD_DATABASE | 1 << SHARD_FORCE)
+
 static const struct {
 	const char *name;
 	int action, least, most; /* arguments behind it */
-	bool dry;                /* takes --dry-run */
+	unsigned options;        /* a bit for each ShardOption that it takes */
 	const char *takes;
 } actions[] = {
-	{ "status", KV_SHARD_STATUS, 0, 0, false, "nothing" },
-	{ "moves", KV_SHARD_STATUS, 0, 0, false, "nothing" },
-	{ "add", KV_SHARD_ADD, 2, 2, true,
+	{ "status", KV_SHARD_STATUS, 0, 0, 0, "nothing" },
+	{ "moves", KV_SHARD_STATUS, 0, 0, 0, "nothing" },
+	{ "add", KV_SHARD_ADD, 2, 2, DRY | 1 << SHARD_WEIGHT,
 	  "a NAME for the shard and HOST:PORT of an empty server, or of a node of an empty cluster; PORT is for "
 	  "clients" },
-	{ "remove", KV_SHARD_REMOVE, 1, 1, true, "the NAME of a shard" },
-	{ "rebalance", KV_SHARD_REBALANCE, 0, 0, true, "nothing" },
-	{ "move", KV_SHARD_MOVE, 2, 3, true,
+	{ "remove", KV_SHARD_REMOVE, 1, 1, DRY, "the NAME of a shard" },
+	{ "rebalance", KV_SHARD_REBALANCE, 0, 0, DRY, "nothing" },
+	{ "move", KV_SHARD_MOVE, 2, 3, DRY | 1 << SHARD_DATABASE,
 	  "the NAME of the shard that gets them and slots, like 0-99; where keys are ordered, the first key and "
 	  "the one after the last" },
-	{ "pin", KV_SHARD_PIN, 1, INT_MAX, false, "the PREFIXes of keys that have to stay in one shard" },
-	{ "unpin", KV_SHARD_UNPIN, 1, 1, false, "a PREFIX" },
-	{ "pins", KV_SHARD_PINS, 0, 0, false, "nothing" },
-	{ "spread", KV_SHARD_SPREAD, 1, 1, true, "a PREFIX" },
-	{ "pause", KV_SHARD_PAUSE, 0, 0, false, "nothing" },
-	{ "resume", KV_SHARD_RESUME, 0, 0, false, "nothing" },
-	{ "cancel", KV_SHARD_CANCEL, 0, 2, false,
+	{ "move", KV_SHARD_PLACE, 1, 1, OF_PREFIX | 1 << SHARD_PREFIX | 1 << SHARD_NO_WAIT,
+	  "only the NAME of a shard with --prefix" },
+	{ "pin", KV_SHARD_PIN, 1, INT_MAX, 0, "the PREFIXes of keys that have to stay in one shard" },
+	{ "unpin", KV_SHARD_UNPIN, 1, 1, 0, "a PREFIX" },
+	{ "pins", KV_SHARD_PINS, 0, 0, 0, "nothing" },
+	{ "spread", KV_SHARD_SPREAD, 0, 1, OF_PREFIX | 1 << SHARD_INDEPENDENT | 1 << SHARD_BY,
+	  "one PREFIX, or nothing" },
+	{ "gather", KV_SHARD_GATHER, 0, 1, OF_PREFIX | 1 << SHARD_REST | 1 << SHARD_NO_WAIT,
+	  "one PREFIX, or --rest" },
+	{ "advise", KV_SHARD_SHOW, 0, 0, 1 << SHARD_DATABASE, "nothing" },
+	{ "refusals", KV_SHARD_SHOW, 0, 0, 0, "nothing" },
+	{ "pause", KV_SHARD_PAUSE, 0, 0, 0, "nothing" },
+	{ "resume", KV_SHARD_RESUME, 0, 0, 0, "nothing" },
+	{ "cancel", KV_SHARD_CANCEL, 0, 2, 1 << SHARD_DATABASE,
 	  "nothing, the number of a move, or what moves: slots, like 0-99; where keys are ordered, the first key "
 	  "and "
 	  "the one after the last" },
@@ -321,6 +331,49 @@ status(Ctl *ctl, bool moves_only)
 	return code == KV_OK ? EXIT_DONE : ctl_fail(ctl, code);
 }
 
+int
+shard_moves_left(kv_client *client, MovesLeft *out)
+{
+	kv_shard_map map = { 0 };
+	kv_value text = { 0 };
+	int code = kv_shards(client, 0, &map);
+	char *moves;
+	Table t;
+
+	*out = (MovesLeft){ 0 };
+	if (code == KV_OK)
+		code = ask_home(client, &map, &text);
+	moves = code == KV_OK ? table_behind(table_behind(text.data)) : NULL;
+	if (moves != NULL) {
+		table_open(&t, text.data);
+		out->paused = table_next(&t) && strcmp(cell(&t, "paused"), "1") == 0;
+		table_open(&t, moves);
+	}
+	for (; moves != NULL && table_next(&t); out->moves++) {
+		MoveDone d = { .bytes = strtoull(cell(&t, "bytes"), NULL, 10) };
+		uint64_t done;
+
+		if (cell(&t, "move")[0] != '\0')
+			ask_about_move(client, &map, &t, &d);
+		done = strtoull(d.done, NULL, 10);
+		out->bytes += d.bytes > done ? d.bytes - done : 0;
+		if (d.trouble[0] != '\0')
+			memcpy(out->trouble, d.trouble, sizeof out->trouble);
+	}
+	kv_shards_free(&map);
+	kv_value_free(&text);
+	return code;
+}
+
+void
+shard_show_planned(Ctl *ctl, char *text)
+{
+	Table moves;
+
+	table_open(&moves, text);
+	show_moves(ctl, NULL, NULL, &moves);
+}
+
 /* ---- changes */
 
 static bool
@@ -474,8 +527,8 @@ change(Ctl *ctl, int action, const Args *a, bool dry_run)
 		return code;
 	for (int i = 0; i < 3 && i + 1 < a->n; i++)
 		argument[i + places_only] = a->positional[i + 1].data;
-	if (a->option[1] != NULL)
-		argument[2] = a->option[1]->data;
+	if (a->option[SHARD_WEIGHT] != NULL)
+		argument[2] = a->option[SHARD_WEIGHT]->data;
 	code = kv_shard_change(client, action, argument[0], argument[1], argument[2], dry_run,
 						   (int) ctl->timeout_ms, &text);
 	if (code == KV_OK && text.data != NULL && dry_run && action == KV_SHARD_REBALANCE)
@@ -523,22 +576,26 @@ run_shard(Ctl *ctl, const Args *a)
 {
 	const char *word = a->n > 0 ? a->positional[0].data : "status";
 	int i = 0, given = a->n > 0 ? a->n - 1 : 0;
-	bool dry_run = a->option[0] != NULL;
+	bool dry_run = a->option[SHARD_DRY_RUN] != NULL;
 
 	while (i < ACTIONS && strcmp(actions[i].name, word) != 0)
 		i++;
 	if (i == ACTIONS)
 		return ctl_usage(
 			ctl,
-			"unknown action \"%s\"; use status, moves, add, remove, rebalance, move, pin, unpin, pins, "
+			"unknown action \"%s\"; use status, moves, add, remove, advise, spread, rebalance, move, "
+			"gather, refusals, pin, unpin, pins, "
 			"pause, resume or cancel",
 			word);
+	if (actions[i].action == KV_SHARD_MOVE && a->option[SHARD_PREFIX] != NULL)
+		i++;
 	if (given < actions[i].least || given > actions[i].most)
 		return ctl_usage(ctl, "shard %s takes %s", word, actions[i].takes);
-	if (dry_run && !actions[i].dry)
-		return ctl_usage(ctl, "shard %s has no --dry-run", word);
-	if (a->option[1] != NULL && actions[i].action != KV_SHARD_ADD)
+	if (a->option[SHARD_WEIGHT] != NULL && actions[i].action != KV_SHARD_ADD)
 		return ctl_usage(ctl, "only shard add takes --weight");
+	for (int o = 0; o < SHARD_OPTIONS; o++)
+		if (a->option[o] != NULL && (actions[i].options >> o & 1) == 0)
+			return ctl_usage(ctl, "shard %s has no %s", word, command_find("shard")->option[o].name);
 	if (actions[i].action == KV_SHARD_STATUS)
 		return status(ctl, strcmp(word, "moves") == 0);
 	if (actions[i].action >= KV_SHARD_SPREAD)

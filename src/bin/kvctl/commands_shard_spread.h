@@ -13,10 +13,25 @@ typedef enum ShardOption {
 	SHARD_INDEPENDENT,
 	SHARD_FORCE,
 	SHARD_DATABASE,
+	SHARD_BY,
+	SHARD_REST,
+	SHARD_PREFIX,
+	SHARD_NO_WAIT,
 	SHARD_OPTIONS
 } ShardOption;
 
 /* action: KV_SHARD_SPREAD or a later one. Returns the exit code. */
 int run_shard_spread(Ctl *ctl, int action, const Args *a);
+
+/* ---- commands_shard_change.c */
+typedef struct MovesLeft {
+	uint64_t moves, bytes;
+	bool paused;
+	char trouble[128];
+} MovesLeft;
+/* Returns a code of libkv. */
+int shard_moves_left(kv_client *client, MovesLeft *out);
+/* Prints a server's table of moves that have not begun. */
+void shard_show_planned(Ctl *ctl, char *text);
 
 #endif

@@ -86,7 +86,11 @@ static const Expected arguments[] = {
 	{ "config get", SETTINGS, NULL },
 	{ "config set", SETTINGS, NULL },
 	{ "config reset", SETTINGS, NULL },
-	{ "shard", LIST, "status moves add remove rebalance move pause resume cancel" },
+	{ "shard", LIST,
+	  "status moves add remove advise spread rebalance refusals gather move pin unpin pins pause "
+	  "resume cancel" },
+	{ "shard spread", KEYS, NULL },
+	{ "shard gather", KEYS, NULL },
 	{ "setup", LIST, "new install add replace renew" },
 	{ "cluster", CLUSTER, NULL },
 	{ "cluster remove", MEMBERS, NULL },

@@ -276,6 +276,8 @@ check_shards(Doctor *d)
 	else
 		for (size_t i = 0; i < map.shard_count && !ctl_interrupted; i++)
 			check_shard(d, map.shards[i].name, map.shards[i].id == map.self ? "" : map.shards[i].addresses);
+	if (code == KV_OK && map.self != 0 && !ctl_interrupted)
+		doctor_check_spread(d);
 	kv_shards_free(&map);
 }
 

@@ -60,11 +60,24 @@ end_replay(Import *m)
 	return import_count_owned(m);
 }
 
+/* A server of an earlier release refuses this. Any other failure is one that the import itself meets and reports. */
+static void
+announce_import(const Import *m)
+{
+	const kv_bytes words[] = { kv_str("KVD"), kv_str("CACHES"), kv_str("IMPORT") };
+	kv_answer *answer = NULL;
+
+	(void) kv_call(m->batch.client, words, 3, NULL, &answer);
+	kv_answer_free(answer);
+}
+
 static int
 import(Import *m, const char *from, bool names_database)
 {
 	Status st = m->sharded ? (Status) kv_raw_shards(m->batch.client, &m->map) : ST_OK;
 
+	if (st == ST_OK)
+		announce_import(m);
 	if (st == ST_OK && (m->follows || !source_is_url(from)))
 		import_note_caches(m);
 	if (st == ST_OK)

@@ -131,7 +131,7 @@ KV_CHECK Status op_advance_time(Client *c);
  */
 void op_await_range(Client *c);
 /* CROSS_SHARD, with a text that names these keys of a client, and how to bring them together. */
-KV_CHECK Status op_refuse_apart(Slice one, Slice other);
+KV_CHECK Status op_refuse_apart(Slice one, Slice other, int database);
 /* Before it is decided where a write of this key goes: if its range leaves just now, wait until it has. */
 void op_await_switch(Slice key, int database);
 /*

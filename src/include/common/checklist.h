@@ -11,7 +11,7 @@
 
 #define CHECKLIST_NAMES                                                                                      \
 	"nodes data voters clocks backups certificates audit space disks memory connections system logins tls "  \
-	"secret clients settings"
+	"secret clients settings shards"
 #define CHECKLIST_METRICS_MAX 32
 #define CHECKLIST_MEMBERS_MAX 16
 /* A node measures this metric again when STATS asks for exactly its name. */

@@ -75,10 +75,15 @@ KV_CHECK Status map_rules(bool hurry, Buf *out);
 KV_CHECK Status map_sessions(Buf *out);
 
 /* ---- pieces.c: what this shard has, cut into pieces that can move. BAD_REQUEST: it is not one of several. */
-KV_CHECK Status map_pieces(Slice joins, Buf *out);
+KV_CHECK Status map_pieces(Slice request, bool has_rules, Buf *out);
+/* A sample of this shard's ordered keys in one database. It also works on a server without shards. */
+KV_CHECK Status map_sample(Slice request, Buf *out);
+
+/* ---- survey.c: appends how many more bytes this node's disk takes, as u64. */
+KV_CHECK Status map_room(Buf *out);
 
 /* ---- pins.c: leader. Store the given joins (shard/joins.h), and append all. BAD_REQUEST: not at feature level 5. */
-KV_CHECK Status map_joins(Slice given, int timeout_ms, Buf *out);
+KV_CHECK Status map_joins(Slice given, bool is_current, int timeout_ms, Buf *out);
 
 /* ---- join.c: the leader of an empty cluster founds it as a shard */
 /*
@@ -97,11 +102,15 @@ KV_CHECK Status map_has_database_keys(bool *any);
 typedef struct MapRequest {
 	uint8_t action; /* ProtoMapAction */
 	bool dry_run;
+	bool is_admin;             /* others see no keys */
 	uint32_t database_clients; /* of this node: they have selected a Redis database other than 0 */
 	Slice name, what, more;    /* as the action has them (doc/dev/protocol.md) */
 } MapRequest;
 /* Leader of the home. Appends a sentence, or a table, about what was done. BAD_REQUEST: refused, with the reason. */
 KV_CHECK Status map_request(const MapRequest *q, int timeout_ms, Buf *text);
+/* Any node: the tables "rules" and "refusals" of SHOW. The second asks all nodes. REQUIRES no read under way. */
+KV_CHECK Status map_show_rules(Buf *text);
+KV_CHECK Status map_show_refusals(bool with_keys, Buf *text);
 /* Any node: tables of shards and moves, as it knows them (doc/dev/protocol.md). */
 KV_CHECK Status map_status(Buf *text);
 

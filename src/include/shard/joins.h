@@ -4,11 +4,13 @@
  * Programs make ever new names, so a *join* is not about two keys, but about their *families*: all keys with a prefix.
  * A family ends with the last colon or slash before the first digit, if the key has one. So rq:job:7f3a is of the
  * family rq:job:, and bull:mail:wait of bull:mail:. A list of joins is a Buf of Join[].
+ *
+ * Recorded joins only advise (shard/advice.h) and warn. A plan obeys the pins.
  */
 #ifndef SHARD_JOINS_H
 #define SHARD_JOINS_H
 
-#include "shard/ownership.h"
+#include "shard/prefix.h"
 
 #define JOINS_MAX 4096 /* of a longer list, the prefixes that have the most lose some */
 #define JOIN_PINS_MAX 1024
@@ -25,6 +27,7 @@ typedef enum JoinKind {
 typedef struct Join {
 	uint64_t time_ms; /* by the wall clock */
 	uint8_t kind;     /* JoinKind */
+	bool simple;      /* by simple commands, which independent keys allow over several shards */
 	Cut family[2];    /* ascending; unused bytes are zero */
 } Join;
 
@@ -42,23 +45,29 @@ join_binds(const Join *j)
 	return j->kind == JOIN_USED || j->kind == JOIN_PINNED;
 }
 
-/* The first CUT_MAX bytes. */
-Cut cut_of_key(Slice key);
-Join join_of_prefixes(JoinKind kind, Slice one, Slice other);
+static inline bool
+join_is_separator(uint8_t c)
+{
+	return c == ':' || c == '/';
+}
+
+/* The length of "user:7:" in user:7:name. 0: no separator follows a digit. */
+size_t join_entity_length(Slice key);
+Join join_of_prefixes(JoinKind kind, Cut one, Cut other);
 /* False: no rebalance would separate the two keys anyway. */
-bool join_of_keys(Slice one, Slice other, Join *out);
-/* Has [start, end) keys of the family? */
-bool family_overlaps(const Cut *family, const Cut *start, const Cut *end);
-/* Has it some keys of the join, but not all? */
+bool join_of_keys(const Cut *one, const Cut *other, Join *out);
+/* Has [start, end) some keys of the join, but not all? */
 bool join_is_divided(const Join *j, const Cut *start, const Cut *end);
-/*
- * Where a piece that begins at `start` ends, if its size asks for `wanted`: at the next bound of a family, and never
- * inside one. An empty cut is the end of all keys.
- */
-Cut joins_next_cut(const Buf *list, const Cut *start, const Cut *wanted);
+
+/* Notes that keys were imported, whose programs kvd has not seen. All releases keep it, and find no pin in it. */
+#define JOIN_OF_IMPORT ((Join){ .kind = JOIN_UNPINNED })
+/* Was that less than JOIN_KEPT_MS ago? */
+bool joins_have_import(const Buf *list, uint64_t now_ms);
 
 /* Keep the newest copy of each join, and drop the expired ones. */
 void joins_tidy(Buf *list, uint64_t now_ms);
+/* For a reader below feature level 6, which knows neither `simple` nor families in the databases 1 to 15. */
+void joins_make_old(Buf *list);
 KV_CHECK Status joins_encode(const Buf *list, Buf *out);
 /* Appends to the list. BAD_REQUEST. */
 KV_CHECK Status joins_decode(Buf *list, Slice bytes);

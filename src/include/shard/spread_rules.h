@@ -7,10 +7,9 @@
 #ifndef SHARD_SPREAD_RULES_H
 #define SHARD_SPREAD_RULES_H
 
-#include "shard/ownership.h"
+#include "shard/prefix.h"
 
 #define SPREAD_RULES_MAX 256
-#define SPREAD_DATABASES 16
 #define SPREAD_BYTES_MAX (1 + SPREAD_RULES_MAX * (5 + CUT_MAX))
 
 /* Stored: never renumber. */
@@ -23,16 +22,15 @@ typedef enum SpreadState {
 } SpreadState;
 
 typedef struct SpreadRule {
-	uint8_t database;
 	uint8_t state;    /* SpreadState */
 	bool independent; /* simple commands may run per shard */
 	uint8_t by;       /* keys that are equal up to this byte after the prefix stay together; 0: none */
-	Cut prefix;
+	Cut prefix;       /* with its database */
 } SpreadRule;
 
 typedef struct SpreadRules {
 	size_t n;
-	SpreadRule rule[SPREAD_RULES_MAX]; /* ascending by database, then by prefix */
+	SpreadRule rule[SPREAD_RULES_MAX]; /* ascending */
 } SpreadRules;
 
 /* May a rebalance divide its keys? r may be NULL. */
@@ -42,8 +40,12 @@ rule_spreads(const SpreadRule *r)
 	return r != NULL && r->state <= SPREAD_ASSUMED;
 }
 
-/* The rule that applies to a key, or NULL. */
-const SpreadRule *rules_find(const SpreadRules *t, unsigned database, Slice key);
+/* The rule that applies to a place, or NULL. */
+const SpreadRule *rules_at(const SpreadRules *t, const Cut *place);
+/* The length of the place's key up to and with the rule's separator. 0: it has none, or r is NULL. */
+size_t rule_entity_length(const SpreadRule *r, const Cut *place);
+/* Appends the command of kvctl that brings the keys at two places into one shard. */
+KV_CHECK Status rules_put_cure(const SpreadRules *t, const Cut place[2], Buf *text);
 bool rules_have(const SpreadRules *t, SpreadState state);
 /* Add a rule, or replace the one with its prefix. BAD_REQUEST: the table is full. */
 KV_CHECK Status rules_set(SpreadRules *t, const SpreadRule *r);

@@ -1,38 +1,29 @@
 /*
- * together.h - a plan of moves that keeps joined keys (shard/joins.h) in one shard at all times. Pure.
+ * together.h - a plan of moves that divides only what is spread. Pure.
  *
- * Pieces that joins connect are a *group*. A move hands over one range, so a group can move only with all that lies
- * between its pieces. Therefore a scattered group stays where it is, and the data between its pieces moves. If its
- * shard is to be emptied, that data comes back first, and the next plan moves all of it as one range.
+ * The rest is a *group*, and so are a placed prefix and the pieces that pins connect. A move hands over one range, so a
+ * group can move only with all that lies between its pieces. If its shard is to be emptied, that data comes back first,
+ * and the next plan moves all of it as one range.
  */
 #ifndef SHARD_TOGETHER_H
 #define SHARD_TOGETHER_H
 
 #include "shard/home.h"
-#include "shard/joins.h"
-#include "shard/plan.h"
-
-typedef struct PlacedPiece {
-	Cut start, end;
-	PlanPiece plan;
-	/* For plan_together() alone */
-	size_t group; /* the first piece of its group */
-	size_t last;  /* in the first piece of a group: its last one */
-	bool joined, pinned;
-	bool glued; /* it moves with the piece before it */
-} PlacedPiece;
+#include "shard/pieces.h"
 
 typedef struct Together {
 	const PlanShard *shards;
 	size_t n_shards;
-	PlacedPiece *piece; /* in the order of their places */
-	size_t n;
+	Pieces all;               /* after pieces_classify(), if keys are ordered */
+	const SpreadRules *rules; /* NULL: keys are hashed */
 	/* The result, besides plan.to of each piece */
+	bool empties;       /* a shard is being emptied; other ordered keys then move only for its sake */
+	uint64_t returning; /* bytes that first return to such a shard */
 	const PlacedPiece *obstacle; /* the largest piece that keeps its shard well above its share; NULL: none */
 	const PlacedPiece *parted;   /* a piece of a group that needs several moves; NULL: none */
 } Together;
 
-/* Fails as plan_balance() does. */
+/* Of the joins, it obeys the pins. Fails as plan_balance() does. */
 KV_CHECK Status plan_together(Together *t, const Buf *joins);
 /*
  * Have the planned moves wait. Neighbours that go the same way are one move. When the list or a shard's table is full,

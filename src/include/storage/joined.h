@@ -14,9 +14,9 @@ void joined_shmem_init(void *mem);
 
 /*
  * One atomic operation uses this client's key of this keyspace. *first: its first key, empty at the beginning.
- * account: that of its user (rule P7).
+ * simple: see Join. account: that of its user (rule P7).
  */
-void joined_note(Cut *first, uint8_t space, Slice key, uint16_t account);
+void joined_note(Cut *first, uint8_t space, Slice key, bool simple, uint16_t account);
 /* Has this session sent a batch of a bulk load? is_bulk: it does so now. */
 bool joined_session_loads(uint64_t session, bool is_bulk);
 
@@ -27,6 +27,8 @@ bool joined_is_due(uint64_t after_ms);
 
 /* The functions below REQUIRE no read under way. */
 
+/* An import begins. */
+void joined_note_import(uint16_t account);
 /* Add all joins that this node knows to the list, and tidy it. */
 KV_CHECK Status joined_load(Buf *list);
 /* Leader: the same, and store the list. Fails as kvstore_write() does. */

@@ -15,6 +15,7 @@
 #include "storage/access.h"
 #include "storage/shard.h"
 #include "storage/level.h"
+#include "storage/spread.h"
 
 #define SPREAD_MS 5000 /* a new map is everywhere after a second, if all are up */
 #define SPREAD_NAP_US 100000
@@ -77,7 +78,7 @@ try_shard(const Home *h, const Addition *a, Buf *addresses)
 static Status
 check_release(Home *h, Addition *a, const MapRequest *q)
 {
-	Status st = joins_ask(a->addresses, slice_of(NULL, 0), NULL);
+	Status st = joins_ask(a->addresses, NULL);
 
 	if (st != ST_OK && st != ST_BAD_REQUEST)
 		return status_prefix(ST_BAD_REQUEST, "the new shard cannot be reached");
@@ -274,6 +275,8 @@ cancel(Home *h, const MapRequest *q, bool *changed)
 	which.move = (uint64_t) move;
 	if (which.places)
 		KV_TRY(take_places(h, q, &which.start, &which.end));
+	if (!q->dry_run)
+		KV_TRY(gather_cancel(h, &which));
 	*changed = home_cancel(h, &which) > 0;
 	if (*changed || (move == 0 && !which.places))
 		return ST_OK;
@@ -298,13 +301,22 @@ add_planned(Home *h, void *arg, bool *changed)
 }
 
 Status
+store_moves(Buf *planned, int timeout_ms)
+{
+	Home now = { 0 };
+	Status st = map_change(&now, add_planned, planned, timeout_ms);
+
+	home_free(&now);
+	return st;
+}
+
+Status
 plan_moves(bool dry_run, int timeout_ms, Buf *text, size_t *planned)
 {
-	uint64_t version, bytes = 0;
-	Home h = { 0 }, now = { 0 };
+	uint64_t version;
+	Home h = { 0 };
 	Buf notes = { 0 };
 	size_t n = 0;
-	const HomeMove *m;
 	Status st = map_load(&h, &version);
 
 	if (st == ST_OK && home_moves(&h, &n) != NULL && n > 0)
@@ -312,27 +324,22 @@ plan_moves(bool dry_run, int timeout_ms, Buf *text, size_t *planned)
 			status_fail(ST_BAD_REQUEST,
 						"%zu moves are not done yet: wait for them, or stop them with kvctl shard cancel", n);
 	if (st == ST_OK)
-		st = even_plan(&h, &notes);
-	m = home_moves(&h, &n);
+		st = even_plan(&h, dry_run, &notes);
+	(void) home_moves(&h, &n);
 	*planned = n;
-	for (size_t i = 0; i < n; i++)
-		bytes += m[i].bytes;
 	if (st == ST_OK && !dry_run && n > 0)
-		st = map_change(&now, add_planned, &h.moves, timeout_ms);
+		st = store_moves(&h.moves, timeout_ms);
 	if (st == ST_OK && dry_run)
 		st = put_moves_table(&h, text);
 	else if (st == ST_OK && n == 0)
 		st = buf_printf(text,
 						notes.len > 0 ? "nothing can move" : "each shard has its share: nothing has to move");
 	else if (st == ST_OK)
-		st = buf_printf(text, "%zu %s with about %llu %s", n, n == 1 ? "move" : "moves",
-						(unsigned long long) (bytes < 1048576 ? bytes / 1024 : bytes / 1048576),
-						bytes < 1048576 ? "kB" : "MB");
+		st = put_moves_sum(&h, text);
 	if (st == ST_OK && notes.len > 0)
 		st = buf_printf(text, "%s%.*s", dry_run ? "\n" : ". ", (int) notes.len, (const char *) notes.data);
 	buf_free(&notes);
 	home_free(&h);
-	home_free(&now);
 	return st;
 }
 
@@ -458,11 +465,32 @@ check_heir(const Home *h, const MapRequest *q)
 	if (q->action != PROTO_MAP_REMOVE || s == NULL || s->id != home_id(&h->map) || heir == NULL)
 		return ST_OK;
 	st = users_are_there(heir->addresses);
+	if (st == ST_OK && spread_rules()->n > 0)
+		st = rules_await_at(heir);
 	if (st == ST_OK && !q->dry_run)
 		st = joins_hand_over(heir->addresses);
 	return st == ST_OK ? ST_OK
 					   : status_prefix(ST_BAD_REQUEST, "%.*s is to keep the map of the shards then",
 									   (int) heir->name.len, (const char *) heir->name.data);
+}
+
+/* Plans the removal of a shard with ordered keys, to refuse it for lack of space and to tell what it takes. */
+static Status
+try_removal(const MapRequest *q, Buf *notes)
+{
+	uint64_t version;
+	Home h = { 0 };
+	bool left = false;
+	Status st = map_load(&h, &version);
+
+	if (st == ST_OK && h.map.placement == PLACEMENT_ORDERED && h.moves.len == 0) {
+		st = home_remove(&h, q->name, &left);
+		/* The mapper plans again, and logs a shard that cannot be asked. */
+		if (st == ST_OK && !left && even_plan(&h, true, notes) == ST_NO_SPACE)
+			st = status_prefix(ST_BAD_REQUEST, "the shard cannot be emptied");
+	}
+	home_free(&h);
+	return st;
 }
 
 static Status
@@ -493,6 +521,7 @@ change_and_say(const MapRequest *q, int timeout_ms, Buf *text)
 	uint64_t version;
 	size_t moves;
 	Home h = { 0 }, before = { 0 };
+	Buf notes = { 0 };
 	bool changed;
 	Status st = map_load(&before, &version);
 
@@ -500,6 +529,10 @@ change_and_say(const MapRequest *q, int timeout_ms, Buf *text)
 		st = check_heir(&before, q);
 	if (st == ST_OK && q->action == PROTO_MAP_MOVE)
 		st = databases_check_move(&before, q);
+	if (st == ST_OK && q->action == PROTO_MAP_REMOVE)
+		st = try_removal(q, &notes);
+	if (st == ST_OK && q->action == PROTO_MAP_MOVE && rules_concern_serving())
+		st = rules_await(&before);
 	if (st == ST_OK && q->dry_run) {
 		st = map_load(&h, &version);
 		if (st == ST_OK)
@@ -509,6 +542,9 @@ change_and_say(const MapRequest *q, int timeout_ms, Buf *text)
 	(void) home_moves(&h, &moves);
 	if (st == ST_OK)
 		st = say_changed(&h, &before, q, moves, text);
+	if (st == ST_OK && notes.len > 0)
+		st = buf_printf(text, ". %.*s", (int) notes.len, (const char *) notes.data);
+	buf_free(&notes);
 	home_free(&h);
 	home_free(&before);
 	return st;

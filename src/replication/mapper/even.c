@@ -1,223 +1,200 @@
 /*
- * even.c - what has to move so that each shard has its share: asks all shards what they have, and plans.
+ * even.c - what has to move so that each shard has its share: assumes rules, plans, and explains what stays.
  *
  * A backend or the mapper, at the home.
  */
-#include <stdlib.h>
+#include "survey.h"
 
-#include "mapper_internal.h"
+#include "storage/level.h"
+#include "storage/spread.h"
 
-#include "shard/together.h"
-#include "storage/size_limit.h"
-
-/*
- * Each slot counts for so much more than it has: a set that is nearly empty is divided by slots, for the data that will
- * come. Beside real data it does not matter.
- */
-#define SLOT_COST 4096
-#define NOTED_BYTES 131072 /* smaller pieces are never divided, which needs no explanation */
-#define PIECE_HEAD 10
-
-typedef struct Pieces {
-	Buf placed; /* PlacedPiece[] */
-	Buf joins;  /* Join[] */
-	Buf quotas; /* Join[]: the prefixes that have to be one piece */
-	Buf asked;  /* both lists as bytes */
-} Pieces;
+#define NOTED_BYTES 131072 /* a smaller piece that cannot be divided needs no explanation */
+#define NOTED_COMMANDS 8
 
 static Status
-take_piece(const Home *h, Reader *r, uint16_t shard, Pieces *p)
+begin_note(Buf *notes, const char *words)
 {
-	const uint8_t *head = reader_take(r, PIECE_HEAD), *start, *end;
-	PlacedPiece place = { .plan.shard = shard };
-
-	start = head != NULL && head[8] <= CUT_BYTES_MAX ? reader_take(r, head[8]) : NULL;
-	end = start != NULL && head[9] <= CUT_BYTES_MAX ? reader_take(r, head[9]) : NULL;
-	if (end == NULL)
-		return status_fail(ST_CLOSED, "its pieces are cut off");
-	place.plan.bytes = get_u64(head) + (h->map.placement == PLACEMENT_HASHED ? SLOT_COST : 0);
-	place.start.len = head[8];
-	memcpy(place.start.bytes, start, head[8]);
-	place.end.len = head[9];
-	memcpy(place.end.bytes, end, head[9]);
-	return buf_append(&p->placed, &place, sizeof place);
+	return buf_printf(notes, "%s%s", notes->len > 0 ? " " : "", words);
 }
 
+/* ---- rules */
+
+/* The stored rule remains, since its keys may be apart. But no more of them move. */
 static Status
-pieces_of(const Home *h, const ShardInfo *s, Pieces *p)
+drop_vetoed(Survey *s, Buf *notes)
 {
-	ShardLink link = SHARD_LINK_CLOSED;
-	Buf own = { 0 };
-	Slice answer;
-	Status st;
-	Reader r;
+	for (size_t i = s->rules.n; i-- > 0;) {
+		const SpreadRule *r = &s->rules.rule[i];
 
-	if (s->id == home_id(&h->map)) {
-		st = map_pieces(slice_buf(&p->asked), &own);
-		answer = slice_buf(&own);
-	} else
-		st = map_call(&link, s->addresses, PROTO_MAP_PIECES, slice_buf(&p->asked), &answer);
-	r = st == ST_OK ? reader_of(answer.data, answer.len) : reader_of(NULL, 0);
-	while (st == ST_OK && reader_left(&r) > 0)
-		st = take_piece(h, &r, s->id, p);
-	link_close(&link);
-	buf_free(&own);
-	return st == ST_OK ? ST_OK
-					   : status_prefix(st, "shard %.*s", (int) s->name.len, (const char *) s->name.data);
-}
-
-static int
-by_start(const void *a, const void *b)
-{
-	const PlacedPiece *x = a, *y = b;
-
-	return slice_cmp(cut_slice(&x->start), cut_slice(&y->start));
-}
-
-static bool
-is_in_one_shard(const ShardMap *map, Slice prefix)
-{
-	size_t n;
-	const ShardRange *r = shard_map_ranges(map, &n);
-
-	for (size_t i = 1; i < n; i++)
-		if (r[i].shard != r[i - 1].shard && r[i].start.len > prefix.len &&
-			slice_has_prefix(r[i].start, prefix))
-			return false;
-	return true;
-}
-
-/*
- * With ordered keys, each shard allows a whole quota. A quota that is divided already is not gathered, because its keys
- * may exceed its limit or one shard's disk.
- */
-static Status
-collect_quotas(const ShardMap *map, Buf *quotas)
-{
-	const SizeLimits *t = size_limits();
-
-	for (const SizeLimit *l = t->limit; l < t->limit + t->n && map->placement == PLACEMENT_ORDERED; l++) {
-		Join j = join_of_prefixes(JOIN_USED, size_limit_prefix(l), size_limit_prefix(l));
-
-		if (l->kind == LIMIT_QUOTA && l->space == KEYSPACE_USER && l->len > 0 &&
-			is_in_one_shard(map, size_limit_prefix(l)))
-			KV_TRY(buf_append(quotas, &j, sizeof j));
+		if (r->state != SPREAD_ASSUMED || advice_veto(r, &s->rules, &s->joins) == NULL)
+			continue;
+		KV_TRY(begin_note(notes, "Clients now use keys of an assumed prefix together, so it is not spread "
+								 "further: kvctl shard gather "));
+		KV_TRY(prefix_put_arguments(&r->prefix, notes));
+		KV_TRY(buf_printf(notes, " unites it."));
+		rules_remove(&s->rules, i);
 	}
 	return ST_OK;
 }
 
-/* Has a quota keys both from `start` on and before `end`? */
 static bool
-meets_quota(const Buf *quotas, const Cut *start, const Cut *end)
+moves_any(const Survey *s, const SpreadRule *r)
 {
-	size_t n;
-	const Join *j = joins_of(quotas, &n);
+	Pieces under = pieces_under(s->plan.all, &r->prefix);
 
-	for (size_t i = 0; i < n; i++)
-		if (family_overlaps(&j[i].family[0], start, end))
+	for (size_t i = 0; i < under.n; i++)
+		if (under.piece[i].plan.to != under.piece->plan.shard)
 			return true;
 	return false;
 }
 
-/* A shard also cuts at the bounds of its ranges, and one of an earlier release cuts anywhere. */
-static void
-unite_quotas(Pieces *p)
+/* An assumption is told and stored once its keys move, or if they are apart already. */
+static Status
+keep_assumed(const Survey *s, bool dry_run, Buf *notes)
 {
-	PlacedPiece *piece = (PlacedPiece *) (void *) p->placed.data, *last = piece;
+	SpreadRules rules = s->stored;
+	size_t told = 0;
 
-	for (size_t i = 1; i < p->placed.len / sizeof *piece; i++) {
-		if (last->plan.shard == piece[i].plan.shard &&
-			slice_eq(cut_slice(&last->end), cut_slice(&piece[i].start)) &&
-			meets_quota(&p->quotas, &piece[i].start, &last->end)) {
-			last->end = piece[i].end;
-			last->plan.bytes += piece[i].plan.bytes;
-		} else {
-			*++last = piece[i];
-		}
+	for (const SpreadRule *r = s->rules.rule; r < s->rules.rule + s->rules.n; r++) {
+		const SpreadRule *stored = rules_at(&s->stored, &r->prefix);
+
+		if ((stored != NULL && memcmp(stored, r, sizeof *r) == 0) || !moves_any(s, r))
+			continue;
+		KV_TRY(rules_set(&rules, r));
+		KV_TRY(told++ == 0 ? begin_note(notes, "These rules are assumed: spread ")
+						   : buf_printf(notes, ", spread "));
+		KV_TRY(prefix_put_arguments(&r->prefix, notes));
+		KV_TRY(put_rule_options(r, notes));
 	}
-	p->placed.len = (size_t) (last + 1 - piece) * sizeof *piece;
+	if (told > 0)
+		KV_TRY(buf_printf(notes,
+						  ". If a program needs such keys together, kvctl shard gather PREFIX unites them."));
+	return dry_run || !kvstore_level_allows(LEVEL_CHUNKS)
+			   ? ST_OK
+			   : spread_store(&s->stored, &rules, MAPPER_TIMEOUT_MS);
 }
 
+/* ---- notes */
+
+/* The commands for the advised prefixes that are not spread. leave: for those to leave, and those gathered. */
 static Status
-ask_all(const Home *h, Pieces *p, Buf *shards)
+put_commands(const Survey *s, bool leave, Buf *notes, size_t *count)
 {
 	size_t n;
-	const ShardInfo *s = shard_map_shards(&h->map, &n);
+	const Advice *a = advice_of(&s->advice, &n);
+	const Cut *last = NULL;
 
-	KV_TRY(joins_collect(h, &p->joins));
-	KV_TRY(joins_encode(&p->joins, &p->asked));
-	KV_TRY(collect_quotas(&h->map, &p->quotas));
-	KV_TRY(joins_encode(&p->quotas, &p->asked));
-	for (size_t i = 0; i < n; i++) {
-		PlanShard one = { s[i].id, home_shards(h)[i].weight };
+	for (size_t i = 0; i < n && *count < NOTED_COMMANDS; i++) {
+		const SpreadRule *r = rules_at(&s->rules, &a[i].rule.prefix);
 
-		if (!home_shards(h)[i].founded)
+		if ((a[i].leave || r != NULL) != leave || rule_spreads(r) ||
+			(last != NULL && prefix_contains(last, &a[i].rule.prefix)))
 			continue;
-		KV_TRY(buf_append(shards, &one, sizeof one));
-		if (home_ranges_of(h, s[i].id) > 0)
-			KV_TRY(pieces_of(h, &s[i], p));
-	}
-	if (p->placed.len > 0) { /* one shard may have ranges between another's */
-		qsort(p->placed.data, p->placed.len / sizeof(PlacedPiece), sizeof(PlacedPiece), by_start);
-		unite_quotas(p);
+		last = &a[i].rule.prefix;
+		if ((*count)++ == 0 && !leave)
+			KV_TRY(begin_note(notes, "To move more, run:"));
+		KV_TRY(begin_note(notes, "kvctl shard spread "));
+		KV_TRY(prefix_put_arguments(last, notes));
+		KV_TRY(leave ? buf_printf(notes, " --force") : put_rule_options(&a[i].rule, notes));
+		KV_TRY(buf_printf(notes, " &&"));
 	}
 	return ST_OK;
 }
 
-static const char *
-why_undivided(const PlacedPiece *p, const Buf *quotas)
-{
-	if (p->joined)
-		return "has keys that are used or pinned together: see kvctl shard pins";
-	if (meets_quota(quotas, &p->start, &p->end))
-		return "has a quota: kvctl shard move can divide it, but each shard then allows the whole limit";
-	return "cannot be divided: it has a large key, one {tag}, or the databases 1 to 15";
-}
-
 static Status
-put_notes(const Home *h, const Together *t, const Buf *quotas, Buf *notes)
+explain_rest(const Home *h, Survey *s, Buf *notes)
 {
-	const PlacedPiece *p = t->obstacle;
+	size_t count = 0;
 
-	if (p != NULL && p->plan.bytes >= NOTED_BYTES) {
-		KV_TRY(buf_printf(notes, "The shards stay uneven, because "));
-		KV_TRY(put_range(h, &p->start, &p->end, notes));
-		KV_TRY(buf_printf(notes, " (%llu kB) %s.%s", (unsigned long long) p->plan.bytes / 1024,
-						  why_undivided(p, quotas), t->parted != NULL ? " " : ""));
+	KV_TRY(begin_note(
+		notes,
+		"The shards stay uneven, because only the keys under a spread prefix move: see kvctl shard advise."));
+	if (joins_have_import(&s->joins, clock_wall_ms()))
+		KV_TRY(
+			begin_note(notes, "Nothing is assumed after an import, because kvd has not seen the programs."));
+	for (int database = s->advice.len > 0; database < (h->grew ? CUT_DATABASES : 1); database++)
+		KV_TRY(survey_advice(h, s, database));
+	if (s->has_older || !kvstore_level_allows(LEVEL_CHUNKS))
+		KV_TRY(
+			begin_note(notes, "Rules need feature level 6 in all shards; until then, use kvctl shard move."));
+	KV_TRY(put_commands(s, false, notes, &count));
+	if (count == 0) {
+		KV_TRY(begin_note(notes, "To move more, although programs may then be refused, run:"));
+		KV_TRY(put_commands(s, true, notes, &count));
 	}
-	if (t->parted == NULL)
-		return ST_OK;
-	KV_TRY(buf_printf(notes, "The keys that belong with "));
-	KV_TRY(put_range(h, &t->parted->start, &t->parted->end, notes));
-	return buf_printf(notes, " need several moves, and their transactions are refused in between.");
+	return begin_note(notes, count > 0 ? "kvctl shard rebalance"
+									   : "kvctl shard spread '' --force && kvctl shard rebalance");
 }
 
 static Status
-plan_pieces(Home *h, const Pieces *p, const Buf *shards, Buf *notes)
+explain_obstacle(const Home *h, Survey *s, Buf *notes)
 {
-	Together t = { .shards = (const PlanShard *) (const void *) shards->data,
-				   .n_shards = shards->len / sizeof(PlanShard),
-				   .piece = (PlacedPiece *) (void *) p->placed.data,
-				   .n = p->placed.len / sizeof(PlacedPiece) };
+	const PlacedPiece *p = s->plan.obstacle;
+	const char *why = "cannot be divided: it has a large key, one {tag}, or the databases 1 to 15";
 
-	KV_TRY(plan_together(&t, &p->joins));
-	KV_TRY(put_notes(h, &t, &p->quotas, notes));
-	return together_add_moves(&t, h->map.placement == PLACEMENT_HASHED ? SLOT_COST : 0, h);
+	if (p->pinned)
+		why = "has keys that are pinned together: see kvctl shard pins";
+	else if (p->has_quota)
+		why = "has a quota: kvctl shard move can divide it, but each shard then allows the whole limit";
+	else if (p->kind != PIECE_SPREAD)
+		return explain_rest(h, s, notes);
+	if (p->plan.bytes < NOTED_BYTES)
+		return ST_OK;
+	KV_TRY(begin_note(notes, "The shards stay uneven, because "));
+	KV_TRY(put_range(h, &p->start, &p->end, notes));
+	return buf_printf(notes, " (%llu kB) %s.", (unsigned long long) p->plan.bytes / 1024, why);
+}
+
+static Status
+explain(const Home *h, Survey *s, Buf *notes)
+{
+	const Together *t = &s->plan;
+
+	if (t->returning > 0) {
+		KV_TRY(begin_note(notes, "The keys that are not spread have to leave in one move, so about "));
+		KV_TRY(put_bytes(t->returning, notes));
+		KV_TRY(buf_printf(notes,
+						  " that lie between them return first, and one shard gets it all. Rebalance "
+						  "afterwards. To change machines, it is cheaper to replace the shard's nodes."));
+	}
+	if (t->parted != NULL) {
+		KV_TRY(begin_note(notes, "The keys that belong with "));
+		KV_TRY(put_range(h, &t->parted->start, &t->parted->end, notes));
+		KV_TRY(buf_printf(notes, " need several moves, and their transactions are refused in between."));
+	}
+	return t->obstacle != NULL ? explain_obstacle(h, s, notes) : ST_OK;
+}
+
+static Status
+plan(Home *h, Survey *s, bool dry_run, Buf *notes)
+{
+	bool is_ordered = h->map.placement == PLACEMENT_ORDERED;
+
+	KV_TRY(drop_vetoed(s, notes));
+	if (is_ordered && !rules_have(&s->rules, SPREAD_DECLARED) &&
+		!joins_have_import(&s->joins, clock_wall_ms())) {
+		KV_TRY(survey_advice(h, s, 0));
+		KV_TRY(advice_assume(&s->advice, &s->rules));
+	}
+	KV_TRY(survey_pieces(h, s, true));
+	KV_TRY(plan_together(&s->plan, &s->joins));
+	if (s->plan.returning > 0)
+		KV_TRY(survey_check_room(h, s));
+	KV_TRY(together_add_moves(&s->plan, is_ordered ? 0 : SLOT_COST, h));
+	if (!dry_run && h->moves.len > 0 && rules_concern_serving())
+		KV_TRY(rules_await(h));
+	KV_TRY(keep_assumed(s, dry_run, notes));
+	return explain(h, s, notes);
 }
 
 Status
-even_plan(Home *h, Buf *notes)
+even_plan(Home *h, bool dry_run, Buf *notes)
 {
-	Pieces p = { 0 };
-	Buf shards = { 0 };
-	Status st = ask_all(h, &p, &shards);
+	Survey s;
+	Status st = survey_begin(h, &s);
 
-	if (st == ST_OK && p.placed.len > 0)
-		st = plan_pieces(h, &p, &shards, notes);
-	buf_free(&p.placed);
-	buf_free(&p.joins);
-	buf_free(&p.quotas);
-	buf_free(&p.asked);
-	buf_free(&shards);
+	if (st == ST_OK)
+		st = plan(h, &s, dry_run, notes);
+	survey_free(&s);
 	return st;
 }

@@ -16,6 +16,7 @@
 #include "shard/clean_up.h"
 #include "storage/shard.h"
 #include "storage/joined.h"
+#include "storage/spread.h"
 
 #define PAUSE_US 1000000 /* between two reports, ... */
 #define PAUSE_SHARD_US                                                                                       \
@@ -190,7 +191,10 @@ report_to_self(const Home *h)
 	if (st == ST_OK)
 		st = tell_others(h);
 	found_shards(h);
-	plan(h);
+	if (h->moves.len > 0 || !rules_have(spread_rules(), SPREAD_GATHERING))
+		plan(h);
+	else if (gather_continue() != ST_OK)
+		complain("a prefix cannot be gathered yet");
 	return st;
 }
 

@@ -125,6 +125,8 @@ KV_CHECK Status rules_copy(ShardLink *l, Slice home);
 /* The home waits some seconds until one shard, or each, has its rules. BAD_REQUEST: a shard is below level 6. */
 KV_CHECK Status rules_await_at(const ShardInfo *s);
 KV_CHECK Status rules_await(const Home *h);
+/* Does serving depend on a rule, so that all shards need it before a move? */
+bool rules_concern_serving(void);
 
 /* ---- rules_change.c: the home. h is empty on a server that is no shard yet. */
 KV_CHECK Status rules_request(const Home *h, const MapRequest *q, Buf *text);
@@ -143,11 +145,17 @@ uint64_t range_size_here(const Cut *start, const Cut *end);
 
 /* ---- even.c: the home. Plan moves after which each shard has its share. What asking the shards fails with. */
 /* notes: gets sentences on why the shards stay uneven, and on what clients may notice. */
-KV_CHECK Status even_plan(Home *h, Buf *notes);
+KV_CHECK Status even_plan(Home *h, bool dry_run, Buf *notes);
+
+/* ---- gather.c: the home */
+/* The mapper, while nothing moves: continue with the prefixes that are being gathered, or finish them. */
+KV_CHECK Status gather_continue(void);
+/* These moves of h are about to be cancelled, so the mapper must not plan them again. */
+KV_CHECK Status gather_cancel(const Home *h, const HomeMoves *which);
 
 /* ---- pins.c: the home. h is empty on a server that is no shard yet. */
 /* map_joins() at another shard. list may be NULL. */
-KV_CHECK Status joins_ask(Slice addresses, Slice given, Buf *list);
+KV_CHECK Status joins_ask(Slice addresses, Buf *list);
 KV_CHECK Status joins_collect(const Home *h, Buf *list);
 /* Append a prefix of a join as operators read it. */
 KV_CHECK Status joins_put_family(Buf *text, const Cut *family);
@@ -156,16 +164,23 @@ KV_CHECK Status joins_hand_over(Slice addresses);
 KV_CHECK Status pins_request(const Home *h, const MapRequest *q, Buf *text);
 
 /* ---- warnings.c: the same */
+/* A line for each of the first joins that a move of this range would divide. */
+KV_CHECK Status warn_of_joins(const Buf *list, const Cut *start, const Cut *end, Buf *text);
 KV_CHECK Status warnings_request(const Home *h, const MapRequest *q, Buf *text);
 
 /* ---- change.c: the home's leader. Plan, and have the moves wait for their turn. BAD_REQUEST: others are not done. */
 KV_CHECK Status plan_moves(bool dry_run, int timeout_ms, Buf *text, size_t *planned);
+/* Have the moves of `planned`, HomeMove[], wait. Those that no longer fit the map are left out. */
+KV_CHECK Status store_moves(Buf *planned, int timeout_ms);
 /* The range that a request names. BAD_REQUEST. */
 KV_CHECK Status take_places(const Home *h, const MapRequest *q, Cut *start, Cut *end);
 
 /* ---- status.c */
 /* "0-99", or keys in quotes. */
 KV_CHECK Status put_range(const Home *h, const Cut *start, const Cut *end, Buf *text);
+/* "3 moves with about 12 MB" */
+KV_CHECK Status put_moves_sum(const Home *h, Buf *text);
+KV_CHECK Status put_bytes(uint64_t bytes, Buf *text);
 KV_CHECK Status put_moves_table(const Home *h, Buf *text);
 
 /* ---- join.c: the home's side */

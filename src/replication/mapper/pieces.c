@@ -7,13 +7,15 @@
  * Estimates count old versions and deleted keys, and a busy queue has little else. So the size of a piece comes from a
  * walk over its last keys, and only the rest is estimated. A key that outweighs a piece is the last one in it.
  *
- * Little-endian: each piece u64 bytes, u8 length of the start, u8 of the end, start, end.
+ * Little-endian: each piece u64 bytes, u8 length of the start, u8 of the end, start, end. Each sampled key u64 bytes,
+ * u64 keys, u8 length of its cut, the cut.
  */
 #include "mapper_internal.h"
 
 #include "common/shard_map.h"
 #include "ipc/scaled_bound.h"
-#include "shard/joins.h"
+#include "shard/cutter.h"
+#include "storage/databases.h"
 #include "storage/live_bytes.h"
 #include "storage/range.h"
 #include "storage/shard.h"
@@ -21,6 +23,11 @@
 
 #define PIECES_WANTED 256 /* of ordered keys in a shard: so evenly can it give away */
 #define PIECE_BYTES_MIN scaled_bound(65536)
+#define SPREAD_PIECES 64       /* at least, of each spread prefix, ... */
+#define SPREAD_PIECES_ALL 2048 /* ... but about so many of all */
+#define SPREAD_BYTES_MIN 256
+#define SAMPLE_PIECES 512
+#define SAMPLE_KEYS 32    /* of each piece */
 #define WALKED_SLOTS 1024 /* at most */
 #define HEAD 10
 #define RENEW 64 /* estimates in one read: a pin does not last long */
@@ -122,14 +129,14 @@ static Status
 next_cut(const Cut *start, const Cut *end, uint64_t wanted, Cut *out, bool *found)
 {
 	Slice from = slice_of(start->bytes, start->len), to = slice_of(end->bytes, end->len);
-	Cut at = { 0 };
+	Cut at = prefix_of(start, 0);
 	uint64_t bytes;
 
 	*found = false;
 	KV_TRY(size_between(start, end, &bytes));
 	if (bytes < 2 * wanted)
 		return ST_OK;
-	for (int i = 0; i < CUT_MAX / 2; i++) {
+	for (int i = at.len, limit = i + CUT_MAX; i < limit; i++) {
 		int low = -1, high = 256; /* the byte: with low there is too little in front, with high too much */
 
 		at.len = (uint8_t) (i + 1);
@@ -162,25 +169,69 @@ next_cut(const Cut *start, const Cut *end, uint64_t wanted, Cut *out, bool *foun
 	return ST_OK;
 }
 
-/* Keys with one {tag} stay together, and so do those of a lock (rule M14) and of a joined family. */
+/*
+ * In the order of bytes, user:73 lies between user:7 and user:7:cart. So if a key is a beginning of the cut, the cut
+ * moves after the keys that continue it with the separator.
+ */
 static Status
-cut_keys(const Cut *start, const Cut *end, uint64_t wanted, const Buf *joins, Snapshot *s, Buf *out)
+keep_bare_key(const SpreadRule *r, Snapshot *s, Cut *cut)
 {
-	Cut from = *start, to;
-	uint64_t bytes;
-	bool found = true;
+	for (size_t n = cut_key(&r->prefix).len + 1; r->by != 0 && n < cut_key(cut).len; n++) {
+		Cut bare = prefix_of(cut, n);
+		uint8_t key[1 + CUT_MAX];
+		Entry e;
+		Status st = cut_key(cut).data[n] <= r->by ? kvstore_get(s, shard_cut_key(&bare, false, key), &e)
+												  : ST_NOT_FOUND;
 
-	while (found) {
+		if (st == ST_NOT_FOUND)
+			continue;
+		bare.bytes[bare.len++] = r->by;
+		*cut = prefix_end(&bare);
+		return st;
+	}
+	return ST_OK;
+}
+
+/* Between two bounds of the cutter. Keys that stay are cut, too, because short pieces are measured better. */
+static Status
+cut_by_size(const Cutter *c, const Cut bound[2], uint64_t usual, Snapshot *s, Buf *out)
+{
+	const SpreadRule *r = rules_at(c->rules, &bound[0]);
+	uint64_t wanted = usual < PIECE_BYTES_MIN ? PIECE_BYTES_MIN : usual, bytes;
+	Cut from = bound[0], to;
+
+	if (rule_spreads(r)) {
+		KV_TRY(size_between(&bound[0], &bound[1], &bytes));
+		bytes /=
+			c->rules->n * SPREAD_PIECES < SPREAD_PIECES_ALL ? SPREAD_PIECES : SPREAD_PIECES_ALL / c->rules->n;
+		wanted = SPREAD_BYTES_MIN + (bytes < wanted ? bytes : wanted);
+	}
+	do {
+		bool found = false;
+
 		kvstore_renew_read(s);
-		KV_TRY(next_cut(&from, end, wanted, &to, &found));
-		to = joins_next_cut(joins, &from, found ? &to : end);
-		found = to.len > 0 && (end->len == 0 || slice_cmp(cut_slice(&to), cut_slice(end)) < 0);
-		if (!found)
-			to = *end;
+		if (rule_spreads(r) || !cut_is_in_databases(&from))
+			KV_TRY(next_cut(&from, &bound[1], wanted, &to, &found));
+		if (found && r != NULL)
+			KV_TRY(keep_bare_key(r, s, &to));
+		to = found ? cutter_allow(c, &to, &bound[1]) : bound[1];
 		KV_TRY(measure(kvstore_live_bytes, s, &from, &to, &bytes));
 		KV_TRY(put_piece(&from, &to, bytes, out));
 		from = to;
-	}
+	} while (cut_compare(&to, &bound[1]) != 0);
+	return ST_OK;
+}
+
+static Status
+cut_keys(const Cut *start, const Cut *end, uint64_t usual, const Cutter *c, Snapshot *s, Buf *out)
+{
+	Cut bound[2] = { [1] = *start };
+
+	do {
+		bound[0] = bound[1];
+		bound[1] = cutter_bound(c, &bound[0], end);
+		KV_TRY(cut_by_size(c, bound, usual, s, out));
+	} while (cut_compare(&bound[1], end) != 0);
 	return ST_OK;
 }
 
@@ -199,10 +250,9 @@ own_bytes(const Ownership *o, uint64_t *bytes)
 	return ST_OK;
 }
 
-Status
-map_pieces(Slice joins, Buf *out)
+static Status
+cut_ranges(const Cutter *c, Buf *out)
 {
-	Buf list = { 0 };
 	uint64_t number, bytes;
 	const Ownership *o = shard_table(&number);
 	Snapshot s;
@@ -212,19 +262,149 @@ map_pieces(Slice joins, Buf *out)
 		return status_fail(ST_BAD_REQUEST, "this server is not one of several shards");
 	kvstore_begin_read(&s, 0);
 	st = own_bytes(o, &bytes);
-	if (st == ST_OK)
-		st = joins_decode(&list, joins);
 	for (uint32_t i = 0; i < o->n && st == ST_OK; i++) {
 		Cut end = i + 1 < o->n ? o->range[i + 1].start : (Cut){ 0 };
-		uint64_t wanted = bytes / PIECES_WANTED < PIECE_BYTES_MIN ? PIECE_BYTES_MIN : bytes / PIECES_WANTED;
 
 		if (o->range[i].state != RANGE_OWNED)
 			continue;
 		st = o->placement == PLACEMENT_HASHED
 				 ? cut_slots(&o->range[i].start, &end, bytes / WALKED_SLOTS, &s, out)
-				 : cut_keys(&o->range[i].start, &end, wanted, &list, &s, out);
+				 : cut_keys(&o->range[i].start, &end, bytes / PIECES_WANTED, c, &s, out);
 	}
 	kvstore_end_read();
-	buf_free(&list);
+	return st;
+}
+
+/* A home below feature level 6 sends no rules, and expects that no cut divides the keys with one number. */
+static Status
+rules_of_entities(const Buf *list, SpreadRules *rules)
+{
+	size_t n;
+	const Join *j = joins_of(list, &n);
+
+	for (size_t i = 0; i < n && rules->n < SPREAD_RULES_MAX; i++)
+		if (j[i].kind == JOIN_ENTITY && j[i].family->len > 0)
+			KV_TRY(rules_set(
+				rules, &(SpreadRule){ .prefix = j[i].family[0],
+									  .by = j[i].family->bytes[j[i].family->len - 1] == '/' ? '/' : ':' }));
+	return ST_OK;
+}
+
+Status
+map_pieces(Slice request, bool has_rules, Buf *out)
+{
+	Reader r = reader_of(request.data, request.len);
+	SpreadRules rules;
+	Buf whole = { 0 };
+	Cutter c = { 0 };
+	Status st;
+
+	KV_TRY(rules_decode(has_rules ? read_bytes(&r, read_u32(&r)) : slice_of(NULL, 0), &rules));
+	if (!reader_ok(&r))
+		return status_fail(ST_BAD_REQUEST, "the request for pieces is cut off");
+	st = joins_decode(&whole, slice_of(r.p, reader_left(&r)));
+	if (st == ST_OK)
+		st = rules_of_entities(&whole, &rules);
+	if (st == ST_OK)
+		st = cutter_make(&c, &rules, &whole);
+	if (st == ST_OK)
+		st = cut_ranges(&c, out);
+	cutter_free(&c);
+	buf_free(&whole);
+	return st;
+}
+
+/* ---- samples */
+
+/* The last keys of a piece, descending. *keys: about how many the piece has. */
+static Status
+read_last_keys(const Cut bound[2], Snapshot *s, Cut key[SAMPLE_KEYS], size_t *n, uint64_t *keys)
+{
+	uint8_t first[1 + CUT_MAX], last[1 + CUT_MAX];
+	Slice from = shard_cut_key(&bound[0], false, first);
+	EntrySum rest = { 0 };
+	Status st = ST_OK;
+	uint32_t cuts;
+	Scan *scan;
+	Entry e;
+
+	KV_TRY(kvstore_scan_open(s, from, shard_cut_key(&bound[1], true, last), false, true, false, &scan));
+	kvstore_scan_keys_only(scan);
+	while (*n < SAMPLE_KEYS && (st = kvstore_scan_next(scan, &e)) == ST_OK)
+		key[(*n)++] = cut_of_internal(e.key);
+	if (st == ST_OK)
+		st = kvstore_estimate(from, kvstore_scan_last(scan), false, &rest, &cuts);
+	kvstore_scan_close(scan);
+	*keys = *n + entry_sum_keys(&rest);
+	return st == ST_NOT_FOUND || st == ST_BUSY ? ST_OK : st;
+}
+
+/* The last key may outweigh all others, so it stands only for itself. */
+static Status
+sample_piece(const Cut bound[2], Snapshot *s, Buf *out)
+{
+	uint64_t keys, of_last = 0, of_others = 0;
+	Cut key[SAMPLE_KEYS];
+	size_t n = 0;
+
+	KV_TRY(read_last_keys(bound, s, key, &n, &keys));
+	if (n > 0)
+		KV_TRY(measure(kvstore_live_bytes, s, &key[0], &bound[1], &of_last));
+	if (n > 1 && cut_compare(&bound[0], &key[0]) < 0)
+		KV_TRY(measure(kvstore_live_bytes, s, &bound[0], &key[0], &of_others));
+	for (size_t i = 0; i < n; i++) {
+		uint8_t head[2 * sizeof keys + 1];
+
+		put_u64(head, i == 0 ? of_last : of_others / (n - 1));
+		put_u64(head + sizeof keys, i == 0 ? 1 : (keys - 2 + i) / (n - 1));
+		head[2 * sizeof keys] = key[i].len;
+		KV_TRY(buf_append(out, head, sizeof head));
+		KV_TRY(buf_append_slice(out, cut_slice(&key[i])));
+	}
+	return ST_OK;
+}
+
+/* The part of [start, end) that lies in the database. */
+static Status
+sample_range(const Cut *database, const Cut *start, const Cut *end, Snapshot *s, Buf *out)
+{
+	Cut last = prefix_end(database),
+		bound[2] = { [1] = cut_compare(start, database) > 0 ? *start : *database };
+	bool found = prefix_overlaps(database, start, end);
+	uint64_t bytes;
+
+	KV_TRY(size_between(database, &last, &bytes));
+	if (end->len > 0 && cut_is_before_end(end, &last))
+		last = *end;
+	while (found) {
+		bound[0] = bound[1];
+		bound[1] = last;
+		kvstore_renew_read(s);
+		KV_TRY(next_cut(&bound[0], &last, SPREAD_BYTES_MIN + bytes / SAMPLE_PIECES, &bound[1], &found));
+		KV_TRY(sample_piece(bound, s, out));
+	}
+	return ST_OK;
+}
+
+Status
+map_sample(Slice request, Buf *out)
+{
+	static const Cut none;
+	uint64_t number;
+	const Ownership *o = shard_table(&number);
+	Cut database;
+	Snapshot s;
+	Status st;
+
+	if (request.len != 1 || request.data[0] >= CUT_DATABASES)
+		return status_fail(ST_BAD_REQUEST, "the request for a sample has the number of a database");
+	database = cut_in(request.data[0], slice_of(NULL, 0));
+	kvstore_begin_read(&s, 0);
+	st = o == NULL ? sample_range(&database, &none, &none, &s, out) : ST_OK;
+	for (uint32_t i = 0; o != NULL && i < o->n && st == ST_OK; i++)
+		if (o->range[i].state == RANGE_OWNED)
+			st = sample_range(&database, &o->range[i].start, i + 1 < o->n ? &o->range[i + 1].start : &none,
+							  &s, out);
+	kvstore_end_read();
 	return st;
 }

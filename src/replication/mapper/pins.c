@@ -11,7 +11,7 @@
 #include "storage/level.h"
 
 Status
-map_joins(Slice given, int timeout_ms, Buf *out)
+map_joins(Slice given, bool is_current, int timeout_ms, Buf *out)
 {
 	Buf list = { 0 };
 	Status st;
@@ -22,23 +22,34 @@ map_joins(Slice given, int timeout_ms, Buf *out)
 	st = joins_decode(&list, given);
 	if (st == ST_OK)
 		st = given.len > 0 ? joined_store(&list, timeout_ms) : joined_load(&list);
+	if (!is_current)
+		joins_make_old(&list);
 	if (st == ST_OK)
 		st = joins_encode(&list, out);
 	buf_free(&list);
 	return st;
 }
 
-Status
-joins_ask(Slice addresses, Slice given, Buf *list)
+static Status
+ask(Slice addresses, bool is_current, Slice given, Buf *list)
 {
 	ShardLink link = SHARD_LINK_CLOSED;
 	Slice answer;
-	Status st = map_call(&link, addresses, PROTO_MAP_JOINS, given, &answer);
+	Status st =
+		map_call(&link, addresses, is_current ? PROTO_MAP_ALL_JOINS : PROTO_MAP_JOINS, given, &answer);
 
 	if (st == ST_OK && list != NULL)
 		st = joins_decode(list, answer);
 	link_close(&link);
 	return st;
+}
+
+Status
+joins_ask(Slice addresses, Buf *list)
+{
+	Status st = ask(addresses, true, slice_of(NULL, 0), list);
+
+	return st == ST_BAD_REQUEST ? ask(addresses, false, slice_of(NULL, 0), list) : st;
 }
 
 Status
@@ -50,7 +61,7 @@ joins_collect(const Home *h, Buf *list)
 	if (h->map.placement == PLACEMENT_HASHED)
 		return ST_OK;
 	for (size_t i = 1; i < n; i++) {
-		Status st = home_shards(h)[i].founded ? joins_ask(s[i].addresses, slice_of(NULL, 0), list) : ST_OK;
+		Status st = home_shards(h)[i].founded ? joins_ask(s[i].addresses, list) : ST_OK;
 
 		/* An older release knows no joins, and an empty shard may be down for good. */
 		if (st != ST_OK && st != ST_BAD_REQUEST && home_ranges_of(h, s[i].id) > 0)
@@ -60,15 +71,25 @@ joins_collect(const Home *h, Buf *list)
 																	   : joined_load(list);
 }
 
+static Status
+hand_over(Slice addresses, bool is_current)
+{
+	Buf bytes = { 0 };
+	Status st = map_joins(slice_of(NULL, 0), is_current, MAPPER_TIMEOUT_MS, &bytes);
+
+	if (st == ST_OK && bytes.len > 0)
+		st = ask(addresses, is_current, slice_buf(&bytes), NULL);
+	buf_free(&bytes);
+	return st;
+}
+
 Status
 joins_hand_over(Slice addresses)
 {
-	Buf bytes = { 0 };
-	Status st = map_joins(slice_of(NULL, 0), MAPPER_TIMEOUT_MS, &bytes);
+	Status st = hand_over(addresses, true);
 
-	if (st == ST_OK && bytes.len > 0)
-		st = joins_ask(addresses, slice_buf(&bytes), NULL);
-	buf_free(&bytes);
+	if (st == ST_BAD_REQUEST)
+		st = hand_over(addresses, false);
 	return st == ST_BAD_REQUEST ? ST_OK : st; /* an older release */
 }
 
@@ -77,7 +98,8 @@ joins_put_family(Buf *text, const Cut *family)
 {
 	if (family->len == CUT_MAX && slice_has_prefix(databases_key(), cut_slice(family)))
 		return buf_printf(text, "(databases 1 to 15)");
-	return escape_text(text, cut_slice(family));
+	KV_TRY(escape_text(text, cut_key(family)));
+	return cut_database(family) != 0 ? buf_printf(text, " (database %d)", cut_database(family)) : ST_OK;
 }
 
 static Status
@@ -91,7 +113,8 @@ put_pins(const Buf *list, Buf *text)
 
 	KV_TRY(buf_printf(text, "prefix\twith\treason\n"));
 	for (size_t i = 0; i < n; i++) {
-		if (j[i].kind == JOIN_UNPINNED)
+		if (j[i].kind == JOIN_UNPINNED || (i > 0 && j[i].kind == j[i - 1].kind &&
+										   memcmp(j[i].family, j[i - 1].family, sizeof j->family) == 0))
 			continue;
 		for (int side = 0; side < 2; side++) {
 			KV_TRY(joins_put_family(text, &j[i].family[side]));
@@ -119,7 +142,7 @@ next_time(const Buf *list)
 static Status
 pin(Buf *list, Slice one, Slice other)
 {
-	Join added = join_of_prefixes(JOIN_PINNED, one, other);
+	Join added = join_of_prefixes(JOIN_PINNED, cut_in(0, one), cut_in(0, other));
 	size_t n, pins = 0;
 	const Join *j = joins_of(list, &n);
 

@@ -81,3 +81,11 @@ rules_await(const Home *h)
 			KV_TRY(rules_await_at(&s[i]));
 	return ST_OK;
 }
+
+bool
+rules_concern_serving(void)
+{
+	const SpreadRules *t = spread_rules();
+
+	return spread_has_independent() || (t->n > 0 && cut_database(&t->rule[t->n - 1].prefix) != 0);
+}

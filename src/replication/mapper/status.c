@@ -50,6 +50,28 @@ put_range(const Home *h, const Cut *start, const Cut *end, Buf *text)
 	return end->len == 0 ? buf_printf(text, "the end") : put_bound(end, text);
 }
 
+Status
+put_bytes(uint64_t bytes, Buf *text)
+{
+	bool is_small = bytes >> 20 == 0;
+
+	return buf_printf(text, "%llu %s", (unsigned long long) (bytes >> (is_small ? 10 : 20)),
+					  is_small ? "kB" : "MB");
+}
+
+Status
+put_moves_sum(const Home *h, Buf *text)
+{
+	uint64_t bytes = 0;
+	size_t n;
+	const HomeMove *m = home_moves(h, &n);
+
+	for (size_t i = 0; i < n; i++)
+		bytes += m[i].bytes;
+	KV_TRY(buf_printf(text, "%zu %s with about ", n, n == 1 ? "move" : "moves"));
+	return put_bytes(bytes, text);
+}
+
 static Status
 put_name(const Home *h, uint16_t id, Buf *text)
 {

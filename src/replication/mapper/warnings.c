@@ -20,8 +20,8 @@ warn_of_first_shard(Buf *text)
 			text, "the server is empty, so its keys become hashed, permanently: a transaction, script or "
 				  "MSET in database 0 then needs the same {tag} in all its keys\n");
 	return buf_printf(text, "keys stay ordered, permanently, so clients of Redis Cluster cannot be used. A "
-							"transaction or script needs all its keys in one shard: kvctl shard pins lists "
-							"the keys that a rebalance keeps together\n");
+							"transaction or script needs all its keys in one shard: kvctl shard advise lists "
+							"the prefixes that can be spread\n");
 }
 
 static Status
@@ -33,6 +33,20 @@ warn_of_join(const Join *j, Buf *text)
 	KV_TRY(joins_put_family(text, &j->family[1]));
 	return buf_printf(text, "\", which are %s together: transactions over two shards are refused\n",
 					  j->kind == JOIN_PINNED ? "pinned" : "used");
+}
+
+Status
+warn_of_joins(const Buf *list, const Cut *start, const Cut *end, Buf *text)
+{
+	size_t n, shown = 0;
+	const Join *j = joins_of(list, &n);
+
+	for (size_t i = 0; i < n && shown < SHOWN_JOINS; i++)
+		if (join_is_divided(&j[i], start, end)) {
+			KV_TRY(warn_of_join(&j[i], text));
+			shown++;
+		}
+	return ST_OK;
 }
 
 /* With hashed keys the shards divide a limit instead. */
@@ -49,9 +63,7 @@ warn_of_limits(const Home *h, Buf *text)
 static Status
 warn_of_move(const Home *h, const MapRequest *q, Buf *text)
 {
-	size_t n, shown = 0;
 	Buf list = { 0 };
-	const Join *j;
 	Cut start, end;
 	Status st;
 
@@ -60,12 +72,8 @@ warn_of_move(const Home *h, const MapRequest *q, Buf *text)
 		KV_TRY(buf_printf(text, "Redis' databases 1 to 15 move with this range\n"));
 	KV_TRY(warn_of_limits(h, text));
 	st = joins_collect(h, &list);
-	j = joins_of(&list, &n);
-	for (size_t i = 0; i < n && shown < SHOWN_JOINS && st == ST_OK; i++)
-		if (join_is_divided(&j[i], &start, &end)) {
-			st = warn_of_join(&j[i], text);
-			shown++;
-		}
+	if (st == ST_OK)
+		st = warn_of_joins(&list, &start, &end, text);
 	buf_free(&list);
 	return st;
 }
@@ -80,7 +88,5 @@ warnings_request(const Home *h, const MapRequest *q, Buf *text)
 	if (!slice_eq(q->name, slice_str("rebalance")) || h->moves.len > 0 ||
 		h->map.placement == PLACEMENT_HASHED)
 		return ST_OK;
-	KV_TRY(warn_of_limits(h, text));
-	return buf_printf(text, "keys that kvctl shard pins does not list may be separated, and a transaction or "
-							"script over two shards is refused\n");
+	return warn_of_limits(h, text);
 }

@@ -18,12 +18,21 @@
 #define RENEW_MS 3600000 /* a join that is still in use gets a new time so often */
 #define SAVE_TIMEOUT_MS 1000
 #define STORE_TRIES 8
-#define WORDS ((sizeof(Cut[2]) + 1 + 7) / 8)
 
-/* A join without its time: the families, then the kind. */
+/* A Cut has twice the size, which each write of several keys would have to hash. */
+typedef struct Family {
+	uint8_t database, len, key[CUT_MAX];
+} Family;
+
+#define WORDS ((sizeof(Family[2]) + 2 + 7) / 8)
+
+/* A join without its time. */
 typedef union Packed {
 	uint64_t word[WORDS];
-	uint8_t byte[WORDS * 8];
+	struct {
+		Family family[2];
+		uint8_t kind, simple;
+	};
 } Packed;
 
 /* Writer: the backend that has exchanged `hash`. Readers skip a slot whose words do not have that hash. */
@@ -56,7 +65,7 @@ joined_shmem_init(void *mem)
 static uint64_t
 hash_of(const Packed *p)
 {
-	return hash64(p->byte, sizeof p->byte, 0);
+	return hash64(p->word, sizeof p->word, 0);
 }
 
 static void
@@ -116,8 +125,13 @@ note(const Join *j, uint16_t account)
 	Packed p = { 0 };
 	Slot *s;
 
-	memcpy(p.byte, j->family, sizeof j->family);
-	p.byte[sizeof j->family] = j->kind;
+	for (int i = 0; i < 2; i++) {
+		p.family[i].database = (uint8_t) cut_database(&j->family[i]);
+		p.family[i].len = (uint8_t) cut_key(&j->family[i]).len;
+		memcpy(p.family[i].key, cut_key(&j->family[i]).data, CUT_MAX);
+	}
+	p.kind = j->kind;
+	p.simple = j->simple;
 	hash = hash_of(&p);
 	s = slot_for(hash, account, now);
 	was = atomic_load(&s->hash);
@@ -132,18 +146,29 @@ note(const Join *j, uint16_t account)
 }
 
 void
-joined_note(Cut *first, uint8_t space, Slice key, uint16_t account)
+joined_note(Cut *first, uint8_t space, Slice key, bool simple, uint16_t account)
 {
+	Cut place;
 	Join j;
 
 	if (sh == NULL || shard_is_hashed() || !is_database_space(space) || key.len == 0)
 		return;
-	if (space != KEYSPACE_USER)
-		key = databases_key();
-	if (first->len == 0)
-		*first = cut_of_key(key);
-	else if (join_of_keys(cut_slice(first), key, &j))
+	place = cut_in(space - KEYSPACE_USER, key);
+	if (first->len == 0) {
+		*first = place;
+	} else if (join_of_keys(first, &place, &j)) {
+		j.simple = simple;
 		note(&j, account);
+	}
+}
+
+void
+joined_note_import(uint16_t account)
+{
+	if (shard_is_hashed())
+		return;
+	note(&JOIN_OF_IMPORT, account);
+	joined_save(0);
 }
 
 bool
@@ -170,8 +195,10 @@ add_noted(Buf *list)
 			p.word[i] = atomic_load(&s->word[i]);
 		if (j.time_ms == 0 || hash_of(&p) != atomic_load(&s->hash))
 			continue;
-		memcpy(j.family, p.byte, sizeof j.family);
-		j.kind = p.byte[sizeof j.family];
+		for (int i = 0; i < 2; i++)
+			j.family[i] = cut_in(p.family[i].database, slice_of(p.family[i].key, p.family[i].len));
+		j.kind = p.kind;
+		j.simple = p.simple != 0;
 		KV_TRY(buf_append(list, &j, sizeof j));
 	}
 	return ST_OK;
@@ -204,6 +231,8 @@ add_stored(Buf *list, Stored *stored)
 	kvstore_end_read();
 	if (st == ST_OK)
 		st = joins_decode(list, slice_buf(&stored->value));
+	if (!kvstore_level_allows(LEVEL_CHUNKS))
+		joins_make_old(list);
 	joins_tidy(list, clock_wall_ms());
 	return st == ST_NOT_FOUND ? ST_OK : st;
 }

@@ -101,8 +101,13 @@ spread_has_independent(void)
 bool
 spread_is_independent(unsigned database, Slice key)
 {
-	const SpreadRule *r = spread_has_independent() ? rules_find(&copy, database, key) : NULL;
+	const SpreadRule *r;
+	Cut place;
 
+	if (!spread_has_independent())
+		return false;
+	place = cut_in((int) database, key);
+	r = rules_at(&copy, &place);
 	return r != NULL && r->independent;
 }
 

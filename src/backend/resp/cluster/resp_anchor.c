@@ -37,14 +37,15 @@ resp_anchor_add_key(const RespClient *k, RespAnchor *a, Slice key, int database)
 	if (database != a->database)
 		return shard_of(key, database) == resp_anchor_shard(a)
 				   ? ST_OK
-				   : status_fail(
-						 ST_CROSS_SHARD,
-						 "these keys of the databases %d and %d are in different shards, so nothing was done",
-						 a->database, database);
+				   : op_note_apart(status_fail(ST_CROSS_SHARD,
+											   "these keys of the databases %d and %d are in different "
+											   "shards, so nothing was done",
+											   a->database, database),
+								   cut_in(a->database, slice_buf(&a->key)), cut_in(database, key));
 	if (shard_is_hashed() && database == 0 && resp_is_for_plain(k) && !a->any_slot
 			? shard_slot(key) != shard_slot(slice_buf(&a->key))
 			: shard_of(key, database) != resp_anchor_shard(a))
-		return op_refuse_apart(slice_buf(&a->key), key);
+		return op_refuse_apart(slice_buf(&a->key), key, database);
 	return ST_OK;
 }
 
@@ -118,6 +119,8 @@ resp_keep_together(const RespClient *k, const RespRequest *r)
 	int64_t flags = r->command->flags;
 	RespKeys keys;
 
+	if (k->txn != NULL)
+		txn_join_command(k->txn, !k->in_script && resp_is_simple(r) && !resp_multi_executes_watched(k));
 	if ((flags & RESP_PATTERN) != 0)
 		return is_one_of_several(k) ? keep_with_pattern(k, r) : ST_OK;
 	if (r->command->keys.find != NULL && strcmp(r->command->group, "scripting") == 0)

@@ -5,6 +5,7 @@
 
 #include <stdio.h>
 
+#include "backend/joining.h"
 #include "backend/shards.h"
 #include "common/integer.h"
 #include "resp_multi.h"
@@ -52,8 +53,10 @@ resp_check_databases(const RespClient *k, Slice key, Slice target, int database)
 	if (!shards_grew_from_plain() || database == k->database ||
 		shards_owner(key, k->database) == shards_owner(target, database))
 		return ST_OK;
-	return resp_refuse_whole(k, "the key and its place in the other database are in different shards, so "
-								"nothing was done: use DUMP and RESTORE");
+	return op_note_apart(
+		resp_refuse_whole(k, "the key and its place in the other database are in different shards, so "
+							 "nothing was done: use DUMP and RESTORE"),
+		cut_in(k->database, key), cut_in(database, target));
 }
 
 static Status

@@ -11,6 +11,7 @@
 #include "resp_answer.h"
 #include "resp_receipt.h"
 #include "resp_word.h"
+#include "storage/joined.h"
 #include "storage/level.h"
 #include "storage/new_caches.h"
 
@@ -159,17 +160,24 @@ tell_caches(Txn *t, void *question)
 	return ST_OK;
 }
 
+/* With IMPORT, kvctl says that an import begins, after which a rebalance assumes no rules. */
 static Status
 cmd_kvd_caches(RespClient *k, const RespRequest *r)
 {
-	return ask(k, r, tell_caches);
+	if (r->n != 3 || !resp_is_word(r->arg[2], "import"))
+		return ask(k, r, tell_caches);
+	(void) rights_look();
+	op_end_read(&k->client);
+	if (rights_each_grant(look_for_writes, NULL) == ST_NOT_FOUND)
+		joined_note_import(k->client.rights.account);
+	return resp_ok(k);
 }
 
 #define AT_LEADER (RESP_ALONE | RESP_LEADER | RESP_NO_MULTI | RESP_BORROWS)
 
 const RespCommand resp_import_commands[] = {
-	{ "kvd|caches", cmd_kvd_caches, -2, AT_LEADER, ACCESS_KEYS, RESP_NO_KEYS, PROTO_PING, "server", "[HERE]",
-	  "Tells kvctl whether a cache was set during an import." },
+	{ "kvd|caches", cmd_kvd_caches, -2, AT_LEADER, ACCESS_KEYS, RESP_NO_KEYS, PROTO_PING, "server",
+	  "[HERE|IMPORT]", "Tells kvctl whether a cache was set during an import." },
 	{ "kvd|settle", cmd_kvd_settle, -3, AT_LEADER, ACCESS_KEYS, RESP_NO_KEYS, PROTO_BATCH, "server",
 	  "ticket [HERE]", "Tells kvctl whether a transaction has run whose answer was lost." },
 	{ 0 },

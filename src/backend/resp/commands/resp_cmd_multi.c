@@ -272,7 +272,7 @@ resp_multi_check_keys(RespClient *k, const RespRequest *r, bool *refused)
 	for (size_t i = keys.step; i < keys.span && st == ST_OK && shard_is_hashed() && database == 0;
 		 i += keys.step)
 		if (shard_slot(keys.first[i]) != shard_slot(*keys.first))
-			st = op_refuse_apart(*keys.first, keys.first[i]);
+			st = op_refuse_apart(*keys.first, keys.first[i], database);
 	*refused = st != ST_OK;
 	if (!*refused)
 		return ST_OK;
@@ -357,6 +357,12 @@ Status
 resp_multi_set_anchor(RespClient *k, const RespAnchor *a)
 {
 	return resp_anchor_add_key(k, &k->multi->anchor, slice_buf(&a->key), a->database);
+}
+
+bool
+resp_multi_executes_watched(const RespClient *k)
+{
+	return resp_multi_executes(k) && k->multi->watches.n > 0;
 }
 
 bool

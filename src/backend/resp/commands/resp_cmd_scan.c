@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "backend/joining.h"
 #include "backend/seen_bounds.h"
 #include "backend/shards.h"
 #include "backend/work.h"
@@ -36,14 +37,15 @@ wants_own_keys(const RespClient *k)
 
 /* A request follows a whole database. It is also routed again if it was sent here just before that was divided. */
 static Status
-whole_or_refused(const RespClient *k, Status st)
+whole_or_refused(const RespClient *k, Slice prefix, Status st)
 {
 	if ((st != ST_WRONG_SHARD && st != ST_CROSS_SHARD) || shards_database_is_whole(k->database))
 		return st;
 	if (k->database != 0 && !resp_multi_executes(k) && !k->in_script && route_crosses_shards(&k->router))
 		return st;
 	if (k->txn != NULL)
-		return resp_refuse_whole(k, DIVIDED "send the command outside of MULTI and scripts");
+		return op_note_apart(resp_refuse_whole(k, DIVIDED "send the command outside of MULTI and scripts"),
+							 cut_in(k->database, prefix), cut_in(k->database, prefix));
 	return resp_refuse_whole(k, DIVIDED "use kvctl (scan, count, del --prefix), which asks all shards");
 }
 
@@ -54,7 +56,8 @@ resp_check_all_here(RespClient *k)
 
 	if (shard_number() == 0 || wants_own_keys(k) || shards_apart())
 		return ST_OK;
-	return whole_or_refused(k, op_shard_read(&k->client, slice_of(&space, 1), range_space_end(space)));
+	return whole_or_refused(k, slice_str(""),
+							op_shard_read(&k->client, slice_of(&space, 1), range_space_end(space)));
 }
 
 /* ---- keys that match ------------------------------------------------------ */
@@ -75,6 +78,16 @@ typedef struct Walk {
 	Buf next;     /* where the next page begins; empty: there is none */
 	Buf border;   /* a part of SCAN ends at this place, where its shard's range ends; empty: nowhere */
 } Walk;
+
+static Slice
+literal_start(Slice pattern)
+{
+	size_t n = 0;
+
+	while (n < pattern.len && strchr("*?[\\", pattern.data[n]) == NULL)
+		n++;
+	return slice_of(pattern.data, n);
+}
 
 static void
 walk_free(Walk *w)
@@ -192,7 +205,8 @@ walk(Walk *w)
 	ScanEnd end;
 
 	for (;;) {
-		KV_TRY(whole_or_refused(w->k, op_scan(c, &w->range, false, true, visit, w, &end)));
+		KV_TRY(whole_or_refused(w->k, literal_start(w->pattern),
+								op_scan(c, &w->range, false, true, visit, w, &end)));
 		if (end != SCAN_PAUSED || is_beyond_border(w, slice_buf(&c->key)))
 			return ST_OK;
 		/* The read has lasted long enough: go on in another one, behind the last key. */

@@ -8,48 +8,113 @@
 
 #include <cmocka.h>
 
+#include "shard/advice.h"
+#include "shard/cutter.h"
 #include "shard/together.h"
 
 #define PIECES_MAX 8
 
+static SpreadRules rules;
+
+static Cut
+cut(const char *key)
+{
+	return cut_in(0, slice_str(key));
+}
+
 static void
 use(Buf *list, const char *one, const char *other)
 {
+	const Cut key[] = { cut(one), cut(other) };
 	Join j;
 
-	assert_true(join_of_keys(slice_str(one), slice_str(other), &j));
+	assert_true(join_of_keys(&key[0], &key[1], &j));
 	assert_int_equal(buf_append(list, &j, sizeof j), ST_OK);
 }
 
 static void
-cut_is(const Buf *list, const char *start, const char *wanted, const char *expected)
+add_pin(Buf *list, const char *one, const char *other)
 {
-	Cut from = cut_of_key(slice_str(start)), to = cut_of_key(slice_str(wanted));
+	Join j = join_of_prefixes(JOIN_PINNED, cut(one), cut(other));
 
-	to = joins_next_cut(list, &from, &to);
+	assert_int_equal(buf_append(list, &j, sizeof j), ST_OK);
+}
+
+static void
+set_rule(const char *prefix, SpreadState state, char by)
+{
+	assert_int_equal(
+		rules_set(&rules,
+				  &(SpreadRule){ .state = (uint8_t) state, .by = (uint8_t) by, .prefix = cut(prefix) }),
+		ST_OK);
+}
+
+static void
+cut_is(const Cutter *c, const char *start, const char *wanted, const char *expected)
+{
+	Cut from = cut(start), to = cut(wanted), bound = cutter_bound(c, &from, &(Cut){ 0 });
+
+	to = cutter_allow(c, &to, &bound);
 	assert_string_equal((const char *) to.bytes, expected);
 }
 
 static void
-cuts_go_around_families(void **state)
+cuts_obey_rules_and_pins(void **state)
 {
 	Buf list = { 0 };
+	Cutter c;
 
 	(void) state;
-	use(&list, "rq:job:f3a", "celery");
-	use(&list, "user:7:name", "user:7:mail");
-	cut_is(&list, "", "page:5", "celery");
-	cut_is(&list, "d", "page:5", "page:5");
-	cut_is(&list, "rq:job:", "rq:job:5", "rq:job;");
-	cut_is(&list, "s", "user:12:n", "user:12;");
-	cut_is(&list, "s", "", "");
+	rules.n = 0;
+	add_pin(&list, "rq:job:", "celery");
+	set_rule("user:", SPREAD_DECLARED, ':');
+	assert_int_equal(cutter_make(&c, &rules, &list), ST_OK);
+	cut_is(&c, "", "page:5", "celery");
+	cut_is(&c, "d", "page:5", "page:5");
+	cut_is(&c, "d", "page:{a}5", "page:{a~");
+	cut_is(&c, "rq:job:", "rq:job:5", "rq:job;");
+	cut_is(&c, "s", "z", "user:");
+	cut_is(&c, "user:", "user:ann:n", "user:ann;");
+	cutter_free(&c);
 	buf_free(&list);
+}
+
+/* The work of a plan depends on its pieces, and only the bounds of the cutter add to those that sizes make. */
+static void
+recorded_joins_make_no_pieces(void **state)
+{
+	Buf joins = { 0 }, sample = { 0 }, advice = { 0 };
+	char user[32], feed[32];
+	Cutter c;
+
+	(void) state;
+	rules.n = 0;
+	for (int i = 0; i < 4000; i++) {
+		SampledKey k[2] = { { 125000, 1250, cut("log:1") }, { .bytes = 125000, .keys = 1250 } };
+
+		(void) snprintf(user, sizeof user, "user:%c%c%c:x", 'a' + i / 256, 'a' + i / 16 % 16, 'a' + i % 16);
+		(void) snprintf(feed, sizeof feed, "feed%s", user + 4);
+		use(&joins, user, feed);
+		k[1].key = cut(user);
+		assert_int_equal(buf_append(&sample, k, sizeof k), ST_OK);
+	}
+	assert_int_equal(advice_make(&sample, &rules, &joins, &advice), ST_OK);
+	assert_int_equal(advice.len, 2 * sizeof(Advice));
+	assert_int_equal(advice_assume(&advice, &rules), ST_OK);
+	assert_int_equal(rules.n, 1);
+	assert_string_equal((const char *) rules.rule[0].prefix.bytes, "log:");
+	assert_int_equal(cutter_make(&c, &rules, &(Buf){ 0 }), ST_OK);
+	assert_int_equal(c.bounds.len, 4 * sizeof(Cut));
+	cutter_free(&c);
+	buf_free(&joins);
+	buf_free(&sample);
+	buf_free(&advice);
 }
 
 static void
 only_pins_last(void **state)
 {
-	Join pin = join_of_prefixes(JOIN_PINNED, slice_str("a"), slice_str("b"));
+	Join pin = join_of_prefixes(JOIN_PINNED, cut("a"), cut("b"));
 	Buf list = { 0 };
 
 	(void) state;
@@ -78,7 +143,7 @@ a_crowded_prefix_displaces_only_itself(void **state)
 		Join newer;
 
 		(void) snprintf(name, sizeof name, "team:b:%d:", i);
-		newer = join_of_prefixes(JOIN_USED, slice_str(i % 2 != 0 ? name : "team:b:"), slice_str(name));
+		newer = join_of_prefixes(JOIN_USED, cut(i % 2 != 0 ? name : "team:b:"), cut(name));
 		newer.time_ms = 1;
 		assert_int_equal(buf_append(&list, &newer, sizeof newer), ST_OK);
 	}
@@ -100,15 +165,16 @@ plan_is(const Buf *list, uint32_t first_weight, const char *before, const char *
 {
 	const PlanShard shards[] = { { 1, first_weight }, { 2, 100 } };
 	PlacedPiece piece[PIECES_MAX];
-	Together t = { .shards = shards, .n_shards = 2, .piece = piece, .n = strlen(before) };
+	Together t = { .shards = shards, .n_shards = 2, .all = { piece, strlen(before) }, .rules = &rules };
 
-	for (size_t i = 0; i < t.n; i++)
+	for (size_t i = 0; i < t.all.n; i++)
 		piece[i] = (PlacedPiece){ .start = { 1, { (uint8_t) ('a' + i) } },
 								  .end = { 1, { (uint8_t) ('b' + i) } },
 								  .plan = { .bytes = 'a' + i == 'f' ? 0 : 1000,
 											.shard = (uint16_t) (before[i] - '0') } };
+	pieces_classify(t.all, &rules, &(Buf){ 0 }, list);
 	assert_int_equal(plan_together(&t, list), ST_OK);
-	for (size_t i = 0; i < t.n; i++)
+	for (size_t i = 0; i < t.all.n; i++)
 		assert_int_equal(piece[i].plan.to, after[i] - '0');
 	return t.parted != NULL;
 }
@@ -119,38 +185,47 @@ a_group_stays_or_moves_as_one_range(void **state)
 	Buf list = { 0 };
 
 	(void) state;
+	rules.n = 0;
+	set_rule("", SPREAD_ASSUMED, 0);
 	assert_false(plan_is(&list, 100, "1111", "1122"));
-	use(&list, "b", "d");
+	add_pin(&list, "b", "d");
 	assert_false(plan_is(&list, 100, "1111", "2121"));
 	assert_false(plan_is(&list, 0, "2121", "2111"));
 	assert_false(plan_is(&list, 0, "2111", "2222"));
-	use(&list, "a", "c");
+	add_pin(&list, "a", "c");
 	assert_true(plan_is(&list, 0, "2121", "2222"));
 	buf_free(&list);
 }
 
 static void
-an_empty_gap_moves_only_to_empty_a_shard(void **state)
+the_rest_stays_and_leaves_whole(void **state)
 {
-	Buf list = { 0 };
+	const Buf none = { 0 };
 
 	(void) state;
-	use(&list, "e", "g");
-	assert_false(plan_is(&list, 100, "1111111", "1222111"));
-	assert_false(plan_is(&list, 0, "2222212", "2222222"));
-	assert_false(plan_is(&list, 0, "2222121", "2222111"));
-	buf_free(&list);
+	rules.n = 0;
+	assert_false(plan_is(&none, 100, "1111111", "1111111"));
+	assert_false(plan_is(&none, 100, "1121111", "1121111"));
+	set_rule("b", SPREAD_ASSUMED, 0);
+	assert_false(plan_is(&none, 100, "1111", "1211"));
+	assert_false(plan_is(&none, 0, "1211", "1111"));
+	assert_false(plan_is(&none, 0, "1111", "2222"));
+	set_rule("", SPREAD_ASSUMED, 0);
+	set_rule("c", SPREAD_PLACED, 0);
+	set_rule("d", SPREAD_GATHERED, 0);
+	assert_false(plan_is(&none, 100, "1111", "2211"));
 }
 
 int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(cuts_go_around_families),
+		cmocka_unit_test(cuts_obey_rules_and_pins),
+		cmocka_unit_test(recorded_joins_make_no_pieces),
 		cmocka_unit_test(only_pins_last),
 		cmocka_unit_test(a_crowded_prefix_displaces_only_itself),
 		cmocka_unit_test(a_group_stays_or_moves_as_one_range),
-		cmocka_unit_test(an_empty_gap_moves_only_to_empty_a_shard),
+		cmocka_unit_test(the_rest_stays_and_leaves_whole),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,0 +1,42 @@
+/*
+ * advice.h - which prefixes can be spread, according to a sample of the keys and the recorded joins. Pure.
+ *
+ * A *candidate* ends at punctuation or before the first digit, and has 64 keys and 1/64 of the data. It is lengthened
+ * to what its keys share. If a join vetoes it, longer prefixes are tried.
+ */
+#ifndef SHARD_ADVICE_H
+#define SHARD_ADVICE_H
+
+#include "shard/joins.h"
+#include "shard/spread_rules.h"
+
+/* A key that stands for some of its neighbours. */
+typedef struct SampledKey {
+	uint64_t bytes, keys;
+	Cut key;
+} SampledKey;
+
+typedef struct Advice {
+	SpreadRule rule;
+	bool leave;       /* no rule is safe */
+	const Join *seen; /* the reason for `leave`, or for the options of the rule; NULL: single keys */
+	uint64_t bytes, keys;
+} Advice;
+
+static inline const Advice *
+advice_of(const Buf *list, size_t *n)
+{
+	*n = list->len / sizeof(Advice);
+	return (const Advice *) (const void *) list->data;
+}
+
+/* A join whose requests might be refused under the rule r, or NULL. Longer rules of `rules` take precedence over r. */
+const Join *advice_veto(const SpreadRule *r, const SpreadRules *rules, const Buf *joins);
+/* by: the separator to advise if one is needed. */
+Advice advice_for(const Cut *prefix, uint8_t by, const SpreadRules *rules, const Buf *joins);
+/* Sorts the sample, SampledKey[] of one database, and appends Advice[] in the order of the prefixes. */
+KV_CHECK Status advice_make(Buf *sample, const SpreadRules *rules, const Buf *joins, Buf *out);
+/* Add what a rebalance may assume of it to the rules. */
+KV_CHECK Status advice_assume(const Buf *advice, SpreadRules *rules);
+
+#endif

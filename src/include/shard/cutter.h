@@ -1,0 +1,27 @@
+/*
+ * cutter.h - where the pieces of ordered keys have to end, and where they may not. Pure.
+ *
+ * A piece ends at each bound of a rule, a pin or a quota. It never ends inside a pin, a quota, a {tag} or a lock (rule
+ * M14), or between keys that a rule's separator keeps together.
+ */
+#ifndef SHARD_CUTTER_H
+#define SHARD_CUTTER_H
+
+#include "shard/joins.h"
+#include "shard/spread_rules.h"
+
+typedef struct Cutter {
+	const SpreadRules *rules;
+	Buf bounds; /* Cut[], ascending */
+	Buf whole;  /* Cut[]: prefixes, ascending, and none inside another */
+} Cutter;
+
+/* whole: joins whose families are never cut. Call cutter_free() also after a failure. */
+KV_CHECK Status cutter_make(Cutter *c, const SpreadRules *rules, const Buf *whole);
+void cutter_free(Cutter *c);
+/* The first place at or after `wanted` where a piece may end, but at most `end`. */
+Cut cutter_allow(const Cutter *c, const Cut *wanted, const Cut *end);
+/* Where a piece that begins at `start` ends at the latest. */
+Cut cutter_bound(const Cutter *c, const Cut *start, const Cut *end);
+
+#endif

@@ -1,0 +1,35 @@
+/*
+ * prefix.h - the ordered keys with one prefix in one database, as a range. The prefix is the cut where it starts. Pure.
+ */
+#ifndef SHARD_PREFIX_H
+#define SHARD_PREFIX_H
+
+#include "common/shard_map.h"
+
+static inline int
+cut_compare(const Cut *a, const Cut *b)
+{
+	return slice_cmp(cut_slice(a), cut_slice(b));
+}
+
+static inline bool
+cut_is_before_end(const Cut *place, const Cut *end)
+{
+	return end->len == 0 || cut_compare(place, end) < 0;
+}
+
+/* The last cut of database 0. As a prefix, it stands for all of the databases 1 to 15. */
+Cut prefix_of_databases(void);
+bool cut_is_in_databases(const Cut *c);
+/* The first n bytes of the cut's key. */
+Cut prefix_of(const Cut *c, size_t n);
+Cut prefix_end(const Cut *prefix);
+bool prefix_contains(const Cut *prefix, const Cut *place);
+bool prefix_overlaps(const Cut *prefix, const Cut *start, const Cut *end);
+bool prefix_is_in_one_shard(const ShardMap *map, const Cut *prefix);
+/* The shard that has this place. */
+uint16_t shard_at(const ShardMap *map, const Cut *place);
+/* Appends it as arguments of kvctl in a shell: 'app:' --database 1. */
+KV_CHECK Status prefix_put_arguments(const Cut *prefix, Buf *text);
+
+#endif

@@ -1,0 +1,31 @@
+/*
+ * apart.h - the keys of the latest requests that this node has refused because they were in different shards.
+ *
+ * Many such failures never reach a client, because the request is then divided or routed again. So a backend first
+ * names the keys, and they are kept only if that same failure becomes an answer.
+ */
+#ifndef STORAGE_APART_H
+#define STORAGE_APART_H
+
+#include "common/cut.h"
+
+typedef struct ApartKeys {
+	uint64_t time_ms; /* by the wall clock */
+	bool independent; /* both were */
+	Cut key[2];       /* twice the same: all keys with that prefix */
+} ApartKeys;
+
+size_t apart_shmem_size(void);
+void apart_shmem_init(void *mem);
+
+/* The failure in status_detail() is about these keys. */
+void apart_expect(Status code, const Cut key[2]);
+/* A client gets an error. Returns whether it is the expected one. */
+bool apart_note_answer(Status code);
+
+bool apart_are_independent(const Cut key[2]);
+KV_CHECK Status apart_encode(Buf *out);
+/* Appends ApartKeys[]. BAD_REQUEST. */
+KV_CHECK Status apart_decode(Slice bytes, Buf *list);
+
+#endif

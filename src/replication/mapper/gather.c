@@ -1,0 +1,276 @@
+/*
+ * gather.c - brings the keys of a prefix, or all that are not spread, into one shard. A backend or the mapper, at the
+ * home.
+ *
+ * A rule is GATHERING until the mapper finds nothing left to move. Only then does its independence end.
+ */
+#include "survey.h"
+
+#include "storage/level.h"
+#include "storage/shard.h"
+#include "storage/spread.h"
+
+/* ---- plans */
+
+static uint16_t
+main_shard(const Together *t, Pieces among, PieceKind least)
+{
+	return pieces_main_shard(among, least, t->shards, t->n_shards);
+}
+
+/* The shard of a neighbour that stays. Without one, that of the rest, or else the one that has most of the keys. */
+static uint16_t
+neighbours_shard(const Together *t, Pieces under)
+{
+	const PlacedPiece *before = under.piece > t->all.piece ? under.piece - 1 : NULL;
+	const PlacedPiece *after = under.piece + under.n < t->all.piece + t->all.n ? under.piece + under.n : NULL;
+	uint16_t one = before != NULL && before->kind >= PIECE_PLACED ? before->plan.shard : 0;
+	uint16_t other = after != NULL && after->kind >= PIECE_PLACED ? after->plan.shard : 0, of_rest;
+
+	for (size_t i = 0; i < under.n; i++)
+		under.piece[i].kind = PIECE_SPREAD;
+	of_rest = main_shard(t, t->all, PIECE_REST);
+	if (one != 0 || other != 0)
+		return one == 0 || (other != 0 && other == of_rest) ? other : one;
+	return of_rest != 0 ? of_rest : main_shard(t, under, PIECE_SPREAD);
+}
+
+/* to 0: to the neighbours. A piece of an older shard may reach over the prefix. */
+static void
+plan_prefix(Together *t, const Cut *prefix, uint16_t to)
+{
+	Pieces under = pieces_under(t->all, prefix);
+	Cut end = prefix_end(prefix);
+
+	if (to == 0)
+		to = neighbours_shard(t, under);
+	for (PlacedPiece *p = under.piece; p < under.piece + under.n && to != 0; p++) {
+		p->plan.to = to;
+		if (cut_compare(&p->start, prefix) < 0)
+			p->start = *prefix;
+		if (end.len > 0 && cut_is_before_end(&end, &p->end))
+			p->end = end;
+	}
+}
+
+/* database -1: in all. */
+static void
+plan_rest(Together *t, int database)
+{
+	Cut prefix = cut_in(database < 0 ? 0 : database, slice_of(NULL, 0));
+	Pieces all = database < 0 ? t->all : pieces_under(t->all, &prefix);
+	uint16_t to = main_shard(t, all, PIECE_REST);
+
+	for (size_t i = 0; i < all.n && to != 0; i++)
+		if (!rule_spreads(all.piece[i].rule))
+			all.piece[i].plan.to = to;
+}
+
+/* ---- rules */
+
+/* The new rule replaces those under it. But keys stay independent for as long as they may be apart. */
+static Status
+set_rule(SpreadRules *rules, const Cut *prefix, SpreadState state)
+{
+	const SpreadRule *now = rules_at(rules, prefix);
+	SpreadRule r = { .state = (uint8_t) state,
+					 .independent = now != NULL && now->independent,
+					 .prefix = *prefix };
+
+	for (size_t i = rules->n; i-- > 0;) {
+		SpreadRule *inner = &rules->rule[i];
+
+		if (!prefix_contains(prefix, &inner->prefix))
+			continue;
+		inner->state = state == SPREAD_GATHERING ? SPREAD_GATHERING : SPREAD_GATHERED;
+		inner->by = 0;
+		if (!inner->independent && !r.independent)
+			rules_remove(rules, i);
+	}
+	return rules_set(rules, &r);
+}
+
+static Status
+finish_rule(SpreadRules *rules, Cut prefix)
+{
+	for (size_t i = rules->n; i-- > 0;)
+		if (rules->rule[i].state == SPREAD_GATHERING && prefix_contains(&prefix, &rules->rule[i].prefix))
+			rules_remove(rules, i);
+	return rules_set(rules, &(SpreadRule){ .state = SPREAD_GATHERED, .prefix = prefix });
+}
+
+static HomeMoves
+moves_under(const Cut *prefix)
+{
+	return (HomeMoves){ .places = true, .start = *prefix, .end = prefix_end(prefix) };
+}
+
+/* ---- requests */
+
+/* MapChange: arg is HomeMoves. */
+static Status
+cancel_moves(Home *h, void *which, bool *changed)
+{
+	*changed = home_cancel(h, which) > 0;
+	return ST_OK;
+}
+
+/* With hashed keys, or without shards, only the rule changes. */
+static Status
+end_rule(Survey *s, const RuleRequest *r, Buf *text)
+{
+	KV_TRY(rules_check_level());
+	KV_TRY(set_rule(&s->rules, &r->rule.prefix, SPREAD_GATHERING));
+	KV_TRY(finish_rule(&s->rules, r->rule.prefix));
+	if (!r->dry_run)
+		KV_TRY(survey_store_rules(s));
+	KV_TRY(prefix_put_arguments(&r->rule.prefix, text));
+	return buf_printf(text, " %s %s, and nothing has to move", r->dry_run ? "would not be" : "is not",
+					  shard_is_hashed() ? "independent" : "spread");
+}
+
+static Status
+plan_request(Home *h, Survey *s, const RuleRequest *r, uint16_t to)
+{
+	if (!r->rest)
+		KV_TRY(set_rule(&s->rules, &r->rule.prefix, to != 0 ? SPREAD_PLACED : SPREAD_GATHERING));
+	KV_TRY(survey_pieces(h, s, r->rest));
+	if (r->rest)
+		plan_rest(&s->plan, r->database);
+	else
+		plan_prefix(&s->plan, &r->rule.prefix, to);
+	for (SpreadRule *rule = s->rules.rule; rule < s->rules.rule + s->rules.n && r->rest; rule++)
+		if (rule->state == SPREAD_PLACED && (r->database < 0 || r->database == cut_database(&rule->prefix)))
+			rule->state = SPREAD_GATHERED;
+	if (!r->force && survey_check_room(h, s) != ST_OK)
+		return status_prefix(ST_BAD_REQUEST, "nothing moves without --force");
+	buf_clear(&h->moves);
+	return together_add_moves(&s->plan, 0, h);
+}
+
+/* Moves that still spread the prefix are cancelled, and the mapper plans once they have ended. */
+static Status
+move_keys(Home *h, Survey *s, const RuleRequest *r, uint16_t to, Buf *text)
+{
+	HomeMoves under = r->rest ? (HomeMoves){ 0 } : moves_under(&r->rule.prefix);
+	const SpreadRule *now = rules_at(&s->stored, &r->rule.prefix);
+	bool is_moving = home_cancel(h, &under) > 0;
+
+	if (is_moving && (r->rest || to != 0 || !kvstore_level_allows(LEVEL_CHUNKS)))
+		return status_fail(ST_BAD_REQUEST,
+						   "moves are not done yet: wait for them, or stop them with kvctl shard cancel");
+	if (is_moving && !r->dry_run && now != NULL && now->state == SPREAD_GATHERING)
+		return buf_printf(text, "these keys are being gathered already");
+	KV_TRY(plan_request(h, s, r, to));
+	if (r->dry_run)
+		return put_moves_table(h, text);
+	KV_TRY(survey_store_rules(s));
+	if (is_moving) {
+		KV_TRY(map_change(h, cancel_moves, &under, MAPPER_TIMEOUT_MS));
+		return buf_printf(text,
+						  "the moves of these keys are cancelled, and the keys return after the other moves");
+	}
+	KV_TRY(store_moves(&h->moves, MAPPER_TIMEOUT_MS));
+	return h->moves.len > 0 ? put_moves_sum(h, text)
+							: buf_printf(text, "the keys are there already: nothing has to move");
+}
+
+static Status
+place(Home *h, Survey *s, const RuleRequest *r, Buf *text)
+{
+	const ShardInfo *to = home_find(h, r->more);
+	Cut end = prefix_end(&r->rule.prefix);
+
+	if (to == NULL || home_shard(h, to->id)->weight == 0)
+		return status_fail(ST_BAD_REQUEST,
+						   to == NULL ? "there is no shard %.*s" : "shard %.*s is being removed",
+						   (int) r->more.len, (const char *) r->more.data);
+	KV_TRY(move_keys(h, s, r, to->id, text));
+	KV_TRY(buf_printf(text, r->dry_run ? "\n" : "\n\n"));
+	return warn_of_joins(&s->joins, &r->rule.prefix, &end, text);
+}
+
+Status
+gather_request(Survey *s, RuleRequest *r, bool places, Buf *text)
+{
+	size_t tag = shard_cut_inside_tag(cut_key(&r->rule.prefix));
+	uint64_t version;
+	Home h = { 0 };
+	Status st;
+
+	if (tag > 0)
+		r->rule.prefix = prefix_of(&r->rule.prefix, tag);
+	if (shard_number() == 0 || shard_is_hashed()) {
+		if (!places && !r->rest)
+			return end_rule(s, r, text);
+		return status_fail(ST_BAD_REQUEST, shard_is_hashed() ? "keys are hashed here, so only slots can move"
+															 : "there is one shard, which has everything");
+	}
+	st = map_load(&h, &version);
+	if (st == ST_OK && r->database > 0)
+		st = rules_check_level();
+	if (st == ST_OK && (r->database > 0 || (places && rules_concern_serving())))
+		st = rules_await(&h);
+	if (st == ST_OK)
+		st = places ? place(&h, s, r, text) : move_keys(&h, s, r, 0, text);
+	home_free(&h);
+	return st;
+}
+
+/* ---- the mapper */
+
+static Status
+continue_first(Home *h, Survey *s)
+{
+	const SpreadRule *r = s->rules.rule;
+
+	while (r < s->rules.rule + s->rules.n && r->state != SPREAD_GATHERING)
+		r++;
+	if (r == s->rules.rule + s->rules.n)
+		return ST_OK;
+	KV_TRY(survey_pieces(h, s, false));
+	plan_prefix(&s->plan, &r->prefix, 0);
+	KV_TRY(together_add_moves(&s->plan, 0, h));
+	if (h->moves.len > 0)
+		return store_moves(&h->moves, MAPPER_TIMEOUT_MS);
+	KV_TRY(finish_rule(&s->rules, r->prefix));
+	return survey_store_rules(s);
+}
+
+Status
+gather_continue(void)
+{
+	uint64_t version;
+	Home h = { 0 };
+	Status st = map_load(&h, &version);
+
+	if (st == ST_OK && h.moves.len == 0 && map_is_home(&h)) {
+		Survey s;
+
+		st = survey_begin(&h, &s);
+		if (st == ST_OK)
+			st = continue_first(&h, &s);
+		survey_free(&s);
+	}
+	home_free(&h);
+	return st;
+}
+
+Status
+gather_cancel(const Home *h, const HomeMoves *which)
+{
+	SpreadRules before = *spread_rules(), rules = before;
+	size_t n;
+	const HomeMove *m = home_moves(h, &n);
+
+	for (SpreadRule *r = rules.rule; r < rules.rule + rules.n; r++) {
+		bool is_hit =
+			which->move == 0 && (!which->places || prefix_overlaps(&r->prefix, &which->start, &which->end));
+
+		for (size_t i = 0; i < n && which->move != 0; i++)
+			is_hit |= m[i].move == which->move && prefix_overlaps(&r->prefix, &m[i].start, &m[i].end);
+		if (is_hit && r->state == SPREAD_GATHERING)
+			r->state = SPREAD_GATHERED;
+	}
+	return spread_store(&before, &rules, MAPPER_TIMEOUT_MS);
+}

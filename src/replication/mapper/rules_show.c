@@ -1,0 +1,292 @@
+/*
+ * rules_show.c - the tables of SHOW: the rules, the advice, recent refusals, and the shards that have the rest.
+ *
+ * A backend. Only the advice needs the home.
+ */
+#include "survey.h"
+
+#include <stdlib.h>
+
+#include "common/escape.h"
+#include "shard/cutter.h"
+#include "shard/names.h"
+#include "storage/apart.h"
+#include "storage/level.h"
+#include "storage/shard.h"
+#include "storage/spread.h"
+
+#define REFUSAL_KEPT_MS 86400000
+#define REFUSALS_SHOWN 32
+#define ANSWER_MS 2000
+
+/* Two fields: the key, and its database. */
+static Status
+put_prefix(const Cut *prefix, Buf *text)
+{
+	KV_TRY(escape_text(text, cut_key(prefix)));
+	return buf_printf(text, "\t%d\t", cut_database(prefix));
+}
+
+Status
+put_rule_options(const SpreadRule *r, Buf *text)
+{
+	if (r->independent)
+		KV_TRY(buf_printf(text, " --independent"));
+	return r->by != 0 ? buf_printf(text, " --by %c", r->by) : ST_OK;
+}
+
+static const char *
+state_name(const SpreadRule *r)
+{
+	static const char *const names[] = { "declared", "assumed", "gathering", "gathered", "placed" };
+
+	return r != NULL ? names[r->state] : "";
+}
+
+Status
+map_show_rules(Buf *text)
+{
+	const SpreadRules *t = spread_rules();
+
+	KV_TRY(buf_printf(text, "prefix\tdatabase\tstate\tindependent\tby\n"));
+	for (const SpreadRule *r = t->rule; r < t->rule + t->n; r++) {
+		KV_TRY(put_prefix(&r->prefix, text));
+		KV_TRY(buf_printf(text, "%s\t%s\t", state_name(r), r->independent ? "yes" : "no"));
+		KV_TRY(escape_text(text, slice_of(&r->by, r->by != 0)));
+		KV_TRY(buf_append(text, "\n", 1));
+	}
+	return ST_OK;
+}
+
+/* ---- advice */
+
+static Status
+put_seen(const Advice *a, bool imported, Buf *text)
+{
+	if (a->seen == NULL)
+		return buf_printf(text, imported ? "single keys, since the import" : "single keys");
+	if (!a->leave)
+		return buf_printf(text, a->rule.independent ? "MSET or simple MULTI" : "keys with one number");
+	KV_TRY(buf_printf(text, "with "));
+	return joins_put_family(text, &a->seen->family[prefix_contains(&a->rule.prefix, &a->seen->family[0])]);
+}
+
+static Status
+put_advice(const Survey *s, Buf *text)
+{
+	bool imported = joins_have_import(&s->joins, clock_wall_ms());
+	size_t n;
+	const Advice *a = advice_of(&s->advice, &n);
+
+	KV_TRY(buf_printf(text, "prefix\tdatabase\tbytes\tkeys\tseen\tadvice\trule\n"));
+	for (size_t i = 0; i < n; i++) {
+		KV_TRY(put_prefix(&a[i].rule.prefix, text));
+		KV_TRY(buf_printf(text, "%llu\t%llu\t", (unsigned long long) a[i].bytes,
+						  (unsigned long long) a[i].keys));
+		KV_TRY(put_seen(&a[i], imported, text));
+		KV_TRY(buf_printf(text, "\t%s", a[i].leave ? "leave" : "spread"));
+		if (!a[i].leave)
+			KV_TRY(put_rule_options(&a[i].rule, text));
+		KV_TRY(buf_printf(text, "\t%s\n", state_name(rules_at(&s->rules, &a[i].rule.prefix))));
+	}
+	return buf_printf(
+		text, "\n%s%s",
+		imported ? "keys were imported, so the advice knows only the programs that have run since\n" : "",
+		s->has_older ? "a shard of an earlier release cannot sample its keys\n" : "");
+}
+
+static Status
+show_advice(const Home *h, int database, Buf *text)
+{
+	Survey s;
+	Status st;
+
+	if (shard_is_hashed())
+		return status_fail(ST_BAD_REQUEST,
+						   "keys are hashed here, so all are spread: kvctl shard refusals lists those that "
+						   "need a {tag}, or kvctl shard spread PREFIX --independent");
+	st = survey_begin(h, &s);
+	if (st == ST_OK)
+		st = survey_advice(h, &s, database);
+	if (st == ST_OK)
+		st = put_advice(&s, text);
+	survey_free(&s);
+	return st;
+}
+
+/* ---- refusals */
+
+/* A node of an earlier release keeps none. *silent: so many nodes have not answered. */
+static void
+ask_for_refusals(const Home *h, const ShardInfo *shard, Buf *list, unsigned *silent)
+{
+	unsigned place = 0;
+
+	for (Slice rest = shard->addresses, node, answer; shard_next_address(&rest, &node);) {
+		ShardLink link = SHARD_LINK_CLOSED;
+		Status st = ST_CANNOT_CONNECT;
+
+		link.client.answer_ms = ANSWER_MS;
+		if (!home_node_is_down(h, shard, place++))
+			st = map_call(&link, node, PROTO_MAP_REFUSALS, slice_of(NULL, 0), &answer);
+		if (st == ST_OK)
+			st = apart_decode(answer, list);
+		*silent += st != ST_OK && st != ST_BAD_REQUEST;
+		link_close(&link);
+	}
+}
+
+static bool
+is_of_prefix(const ApartKeys *a)
+{
+	return cut_compare(&a->key[0], &a->key[1]) == 0;
+}
+
+/* Nothing if the request would work now. */
+static Status
+put_cure(const Home *h, const ApartKeys *a, Buf *text)
+{
+	if (!is_of_prefix(a) && !a->independent && apart_are_independent(a->key))
+		return ST_OK;
+	if (h->map.placement == PLACEMENT_HASHED)
+		return buf_printf(
+			text, "kvctl shard spread PREFIX --independent  # for a cache; other keys need the same {tag}");
+	if (!is_of_prefix(a))
+		return shard_at(&h->map, &a->key[0]) == shard_at(&h->map, &a->key[1])
+				   ? ST_OK
+				   : rules_put_cure(spread_rules(), a->key, text);
+	if (prefix_is_in_one_shard(&h->map, a->key))
+		return ST_OK;
+	KV_TRY(buf_printf(text, "kvctl shard gather "));
+	return prefix_put_arguments(a->key, text);
+}
+
+static int
+newest_first(const void *a, const void *b)
+{
+	const ApartKeys *x = a, *y = b;
+
+	return (x->time_ms < y->time_ms) - (x->time_ms > y->time_ms);
+}
+
+static Status
+put_refusals(const Home *h, Buf *list, bool with_keys, Buf *text)
+{
+	ApartKeys *a = (ApartKeys *) (void *) list->data;
+	size_t n = list->len / sizeof *a;
+	uint64_t now = clock_wall_ms();
+
+	if (n > 0)
+		qsort(a, n, sizeof *a, newest_first);
+	KV_TRY(buf_printf(text, "seconds_ago\tkey\twith\tcure\n"));
+	for (size_t i = 0; i < n && i < REFUSALS_SHOWN && a[i].time_ms + REFUSAL_KEPT_MS > now; i++) {
+		KV_TRY(buf_printf(text, "%llu\t",
+						  now > a[i].time_ms ? (unsigned long long) (now - a[i].time_ms) / 1000 : 0));
+		for (int side = 0; side < 2; side++) {
+			if (with_keys)
+				KV_TRY(side > 0 && is_of_prefix(&a[i]) ? buf_printf(text, "(all keys with this prefix)")
+													   : joins_put_family(text, &a[i].key[side]));
+			KV_TRY(buf_append(text, "\t", 1));
+		}
+		KV_TRY(put_cure(h, &a[i], text));
+		KV_TRY(buf_append(text, "\n", 1));
+	}
+	return ST_OK;
+}
+
+Status
+map_show_refusals(bool with_keys, Buf *text)
+{
+	unsigned silent = 0;
+	uint64_t version;
+	Buf list = { 0 };
+	Home h = { 0 };
+	Status st = shard_number() != 0 ? map_load(&h, &version) : ST_OK;
+	size_t n;
+	const ShardInfo *shard = shard_map_shards(&h.map, &n);
+
+	for (size_t i = 0; i < n; i++)
+		ask_for_refusals(&h, &shard[i], &list, &silent);
+	if (st == ST_OK)
+		st = put_refusals(&h, &list, with_keys, text);
+	if (st == ST_OK && silent > 0)
+		st = buf_printf(text, "\nthe list may be incomplete: %u of the nodes did not answer\n", silent);
+	buf_free(&list);
+	home_free(&h);
+	return st;
+}
+
+/* ---- the rest */
+
+/* The map alone tells this, so the pieces have no sizes. */
+static Status
+cut_map(const ShardMap *map, const Cutter *c, Buf *placed)
+{
+	size_t n;
+	const ShardRange *r = shard_map_ranges(map, &n);
+	PlacedPiece p = { 0 };
+
+	for (size_t i = 0; i < n; i++) {
+		Cut end;
+
+		(void) cut_from_bytes(i + 1 < n ? r[i + 1].start : slice_of(NULL, 0), &end);
+		p.plan.shard = r[i].shard;
+		do {
+			p.start = p.end;
+			p.end = cutter_bound(c, &p.start, &end);
+			KV_TRY(buf_append(placed, &p, sizeof p));
+		} while (cut_compare(&p.end, &end) != 0);
+	}
+	return ST_OK;
+}
+
+static Status
+put_rest(const Home *h, Survey *s, Cutter *c, Buf *text)
+{
+	static const Cut first_database;
+	size_t n;
+	const ShardInfo *shard = shard_map_shards(&h->map, &n);
+	Pieces all;
+
+	KV_TRY(survey_quotas(&h->map, &s->quotas));
+	KV_TRY(cutter_make(c, &s->rules, &s->quotas));
+	KV_TRY(cut_map(&h->map, c, &s->placed));
+	all = (Pieces){ (PlacedPiece *) (void *) s->placed.data, s->placed.len / sizeof(PlacedPiece) };
+	pieces_classify(all, &s->rules, &s->quotas, &s->joins);
+	for (size_t i = 0; i < n; i++)
+		if (pieces_main_shard(pieces_under(all, &first_database), PIECE_REST, &(PlanShard){ shard[i].id, 1 },
+							  1) != 0)
+			KV_TRY(buf_printf(text, "%.*s\n", (int) shard[i].name.len, (const char *) shard[i].name.data));
+	return ST_OK;
+}
+
+/* The table is empty during moves, and below feature level 6, where assumed rules are not stored. */
+static Status
+show_rest(const Home *h, Buf *text)
+{
+	Survey s = { .rules = *spread_rules() };
+	Cutter c = { 0 };
+	Status st = buf_printf(text, "shard\n");
+
+	if (st == ST_OK && home_id(&h->map) != 0 && !shard_is_hashed() && h->moves.len == 0 &&
+		kvstore_level_allows(LEVEL_CHUNKS))
+		st = put_rest(h, &s, &c, text);
+	cutter_free(&c);
+	survey_free(&s);
+	return st;
+}
+
+Status
+show_request(const Home *h, const MapRequest *q, int database, Buf *text)
+{
+	if (slice_eq(q->name, slice_str("rules")))
+		return map_show_rules(text);
+	if (slice_eq(q->name, slice_str("refusals")))
+		return map_show_refusals(q->is_admin, text);
+	if (slice_eq(q->name, slice_str("rest")))
+		return show_rest(h, text);
+	if (!slice_eq(q->name, slice_str("advice")))
+		return status_fail(ST_BAD_REQUEST, "the tables are rules, advice, refusals and rest");
+	return q->is_admin ? show_advice(h, database, text)
+					   : status_fail(ST_DENIED, "the advice reads keys, and needs the permission admin");
+}

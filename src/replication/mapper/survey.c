@@ -1,0 +1,298 @@
+/*
+ * survey.c - asks all shards for their joins, samples, pieces and free space. A backend or the mapper, at the home.
+ */
+#include "survey.h"
+
+#include <stdlib.h>
+
+#include "common/config.h"
+#include "common/elog.h"
+#include "port/fs.h"
+#include "shard/names.h"
+#include "storage/level.h"
+#include "storage/size_limit.h"
+#include "storage/spread.h"
+
+#define ROOM_ANSWER_MS 2000
+
+static Status
+at_shard(const ShardInfo *s, Status st)
+{
+	return st == ST_OK ? ST_OK
+					   : status_prefix(st, "shard %.*s", (int) s->name.len, (const char *) s->name.data);
+}
+
+static Status
+ask(const ShardInfo *s, ProtoMapAction action, Slice request, Buf *out)
+{
+	ShardLink link = SHARD_LINK_CLOSED;
+	Slice answer;
+	Status st = map_call(&link, s->addresses, action, request, &answer);
+
+	if (st == ST_OK)
+		st = buf_append_slice(out, answer);
+	link_close(&link);
+	return st;
+}
+
+/*
+ * With ordered keys, each shard allows a whole quota. A quota that is divided already is not gathered, because its keys
+ * may exceed its limit or one shard's disk.
+ */
+Status
+survey_quotas(const ShardMap *map, Buf *quotas)
+{
+	const SizeLimits *t = size_limits();
+
+	for (const SizeLimit *l = t->limit; l < t->limit + t->n && map->placement == PLACEMENT_ORDERED; l++) {
+		Cut prefix = cut_in(l->space - KEYSPACE_USER, size_limit_prefix(l));
+		Join j = join_of_prefixes(JOIN_USED, prefix, prefix);
+
+		if (l->kind == LIMIT_QUOTA && l->len > 0 && prefix_is_in_one_shard(map, &prefix))
+			KV_TRY(buf_append(quotas, &j, sizeof j));
+	}
+	return ST_OK;
+}
+
+Status
+survey_begin(const Home *h, Survey *s)
+{
+	memset(s, 0, sizeof *s);
+	s->rules = s->stored = *spread_rules();
+	KV_TRY(joins_collect(h, &s->joins));
+	return home_id(&h->map) != 0 ? survey_quotas(&h->map, &s->quotas) : ST_OK;
+}
+
+Status
+survey_store_rules(Survey *s)
+{
+	if (!kvstore_level_allows(LEVEL_CHUNKS))
+		return ST_OK;
+	KV_TRY(spread_store(&s->stored, &s->rules, MAPPER_TIMEOUT_MS));
+	s->stored = s->rules;
+	return ST_OK;
+}
+
+void
+survey_free(Survey *s)
+{
+	buf_free(&s->joins);
+	buf_free(&s->quotas);
+	buf_free(&s->advice);
+	buf_free(&s->placed);
+	buf_free(&s->shards);
+}
+
+/* ---- samples */
+
+static Status
+sample_all(const Home *h, Survey *s, uint8_t database, Buf *bytes, Buf *sample)
+{
+	size_t n;
+	const ShardInfo *shard = shard_map_shards(&h->map, &n);
+	Cut all = cut_in(database, slice_of(NULL, 0));
+	uint16_t only = 0;
+
+	if (n > 0 && prefix_is_in_one_shard(&h->map, &all))
+		only = shard_at(&h->map, &all);
+	for (size_t i = 0; i < n; i++) {
+		Status st = ST_OK;
+
+		if (shard[i].id != map_self() &&
+			(only != 0 ? shard[i].id == only : home_ranges_of(h, shard[i].id) > 0))
+			st = ask(&shard[i], PROTO_MAP_SAMPLE, slice_of(&database, 1), bytes);
+		s->has_older |= st == ST_BAD_REQUEST;
+		if (st != ST_BAD_REQUEST)
+			KV_TRY(at_shard(&shard[i], st));
+	}
+	KV_TRY(map_sample(slice_of(&database, 1), bytes));
+	for (Reader r = reader_of(bytes->data, bytes->len); reader_left(&r) > 0;) {
+		SampledKey k = { .bytes = read_u64(&r) };
+
+		k.keys = read_u64(&r);
+		if (!cut_from_bytes(read_bytes(&r, read_u8(&r)), &k.key) || !reader_ok(&r))
+			return status_fail(ST_CLOSED, "a shard's sample of keys is cut off");
+		KV_TRY(buf_append(sample, &k, sizeof k));
+	}
+	return ST_OK;
+}
+
+Status
+survey_advice(const Home *h, Survey *s, int database)
+{
+	Status st = ST_OK;
+
+	for (int i = 0; i < CUT_DATABASES && st == ST_OK; i++) {
+		Buf bytes = { 0 }, sample = { 0 };
+
+		if (database < 0 || i == database)
+			st = sample_all(h, s, (uint8_t) i, &bytes, &sample);
+		if (st == ST_OK)
+			st = advice_make(&sample, &s->rules, &s->joins, &s->advice);
+		buf_free(&bytes);
+		buf_free(&sample);
+	}
+	return st;
+}
+
+/* ---- pieces */
+
+static Status
+take_pieces(const Home *h, Slice answer, uint16_t shard, Buf *placed)
+{
+	for (Reader r = reader_of(answer.data, answer.len); reader_left(&r) > 0;) {
+		PlacedPiece p = { .plan = { .bytes = read_u64(&r), .shard = shard, .to = shard } };
+		size_t start = read_u8(&r), end = read_u8(&r);
+
+		if (!cut_from_bytes(read_bytes(&r, start), &p.start) ||
+			!cut_from_bytes(read_bytes(&r, end), &p.end) || !reader_ok(&r))
+			return status_fail(ST_CLOSED, "its pieces are cut off");
+		p.plan.bytes += h->map.placement == PLACEMENT_HASHED ? SLOT_COST : 0;
+		KV_TRY(buf_append(placed, &p, sizeof p));
+	}
+	return ST_OK;
+}
+
+/* A shard of an earlier release knows no rules, and cuts by the joins. */
+static Status
+ask_older(const ShardInfo *shard, const Survey *s, Buf *answer)
+{
+	Buf joins = { 0 }, request = { 0 };
+	Status st = buf_set(&joins, slice_buf(&s->joins));
+
+	if (st == ST_OK)
+		st = buf_append_slice(&joins, slice_buf(&s->quotas));
+	joins_make_old(&joins);
+	if (st == ST_OK)
+		st = joins_encode(&joins, &request);
+	if (st == ST_OK)
+		st = ask(shard, PROTO_MAP_PIECES, slice_buf(&request), answer);
+	buf_free(&joins);
+	buf_free(&request);
+	return st;
+}
+
+static Status
+pieces_of(const Home *h, const ShardInfo *shard, Slice request, Survey *s)
+{
+	Buf answer = { 0 };
+	Status st = shard->id == map_self() ? map_pieces(request, true, &answer)
+										: ask(shard, PROTO_MAP_RULED_PIECES, request, &answer);
+
+	if (st == ST_BAD_REQUEST)
+		st = ask_older(shard, s, &answer);
+	if (st == ST_OK)
+		st = take_pieces(h, slice_buf(&answer), shard->id, &s->placed);
+	buf_free(&answer);
+	return at_shard(shard, st);
+}
+
+/* u32 length of the rules, the rules, and the joins whose families stay whole. */
+static Status
+make_request(const Survey *s, bool obeys_pins, Buf *request)
+{
+	size_t n;
+	const Join *j = joins_of(&s->joins, &n);
+
+	KV_TRY(buf_append(request, &(uint32_t){ 0 }, sizeof(uint32_t)));
+	KV_TRY(rules_encode(&s->rules, request));
+	put_u32(request->data, (uint32_t) (request->len - sizeof(uint32_t)));
+	if (!obeys_pins)
+		return ST_OK;
+	for (size_t i = 0; i < n; i++)
+		if (j[i].kind == JOIN_PINNED)
+			KV_TRY(joins_encode(&(Buf){ .data = s->joins.data + i * sizeof *j, .len = sizeof *j }, request));
+	return joins_encode(&s->quotas, request);
+}
+
+static int
+by_start(const void *a, const void *b)
+{
+	return cut_compare(&((const PlacedPiece *) a)->start, &((const PlacedPiece *) b)->start);
+}
+
+Status
+survey_pieces(const Home *h, Survey *s, bool obeys_pins)
+{
+	Buf request = { 0 };
+	size_t n;
+	const ShardInfo *shard = shard_map_shards(&h->map, &n);
+	Status st = make_request(s, obeys_pins, &request);
+
+	for (size_t i = 0; i < n && st == ST_OK; i++) {
+		if (!home_shards(h)[i].founded)
+			continue;
+		st = buf_append(&s->shards, &(PlanShard){ shard[i].id, home_shards(h)[i].weight }, sizeof(PlanShard));
+		if (st == ST_OK && home_ranges_of(h, shard[i].id) > 0)
+			st = pieces_of(h, &shard[i], slice_buf(&request), s);
+	}
+	buf_free(&request);
+	KV_TRY(st);
+	if (s->placed.len == 0)
+		return status_fail(ST_BUSY, "all keys are being handed over: try again");
+	s->plan =
+		(Together){ .shards = (const PlanShard *) (const void *) s->shards.data,
+					.n_shards = s->shards.len / sizeof(PlanShard),
+					.all = { (PlacedPiece *) (void *) s->placed.data, s->placed.len / sizeof(PlacedPiece) } };
+	qsort(s->placed.data, s->plan.all.n, sizeof(PlacedPiece), by_start);
+	if (h->map.placement == PLACEMENT_ORDERED) {
+		s->plan.rules = &s->rules;
+		pieces_classify(s->plan.all, &s->rules, &s->quotas, &s->joins);
+	}
+	return ST_OK;
+}
+
+/* ---- space */
+
+Status
+map_room(Buf *out)
+{
+	uint64_t left, reserve = (uint64_t) config.disk_reserve;
+	uint8_t bytes[sizeof left];
+
+	KV_TRY(fs_free_space(".", &left));
+	put_u64(bytes, left > reserve ? left - reserve : 0);
+	return buf_append(out, bytes, sizeof bytes);
+}
+
+/* A node that is down or older cannot tell. A move waits if its target's disk becomes full. */
+static uint64_t
+room_of(const ShardInfo *shard)
+{
+	uint64_t least = UINT64_MAX;
+
+	for (Slice rest = shard->addresses, node, answer; shard_next_address(&rest, &node);) {
+		ShardLink link = SHARD_LINK_CLOSED;
+
+		link.client.answer_ms = ROOM_ANSWER_MS;
+		if (map_call(&link, node, PROTO_MAP_ROOM, slice_of(NULL, 0), &answer) != ST_OK)
+			elog(LOG_LEVEL_INFO, "cannot ask a node for its free space: %s", status_detail());
+		else if (answer.len == sizeof least && get_u64(answer.data) < least)
+			least = get_u64(answer.data);
+		link_close(&link);
+	}
+	return least;
+}
+
+Status
+survey_check_room(const Home *h, const Survey *s)
+{
+	size_t n;
+	const ShardInfo *shard = shard_map_shards(&h->map, &n);
+
+	for (size_t i = 0; i < n; i++) {
+		uint64_t needed = 0, room;
+
+		for (const PlacedPiece *p = s->plan.all.piece; p < s->plan.all.piece + s->plan.all.n; p++)
+			if (p->plan.to == shard[i].id && p->plan.shard != shard[i].id)
+				needed += p->plan.bytes;
+		room = needed > 0 ? room_of(&shard[i]) : 0;
+		if (room < needed)
+			return status_fail(ST_NO_SPACE,
+							   "shard %.*s has to take about %llu kB, but has disk space for only %llu kB: "
+							   "free some, or replace its nodes with larger ones",
+							   (int) shard[i].name.len, (const char *) shard[i].name.data,
+							   (unsigned long long) needed / 1024, (unsigned long long) room / 1024);
+	}
+	return ST_OK;
+}

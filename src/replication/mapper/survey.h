@@ -1,0 +1,57 @@
+/*
+ * survey.h - what the home collects from all shards in order to advise or to plan, and the files that use it.
+ */
+#ifndef REPLICATION_SURVEY_H
+#define REPLICATION_SURVEY_H
+
+#include "mapper_internal.h"
+#include "shard/advice.h"
+#include "shard/together.h"
+
+/*
+ * Each slot counts for so much more than it has: a set that is nearly empty is divided by slots, for the data that will
+ * come. Beside real data it does not matter.
+ */
+#define SLOT_COST 4096
+
+typedef struct Survey {
+	SpreadRules stored;
+	SpreadRules rules; /* a copy to change */
+	Buf joins;         /* Join[] */
+	Buf quotas;        /* Join[]: the prefixes of the quotas that are whole */
+	Buf advice;        /* Advice[] */
+	bool has_older;    /* a shard of an earlier release has given no sample */
+	Buf placed, shards;
+	Together plan; /* points into these two */
+} Survey;
+
+/* ---- survey.c. Call survey_free() also after a failure. h is empty on a server that is no shard yet. */
+/* The rules, joins and quotas. */
+KV_CHECK Status survey_begin(const Home *h, Survey *s);
+KV_CHECK Status survey_quotas(const ShardMap *map, Buf *quotas);
+/* Appends to s->advice. database -1: for each. */
+KV_CHECK Status survey_advice(const Home *h, Survey *s, int database);
+/* Fills s->plan with pieces that are cut and classified by s->rules. obeys_pins false: pins and quotas may be cut. */
+KV_CHECK Status survey_pieces(const Home *h, Survey *s, bool obeys_pins);
+/* NO_SPACE: the disk of a node cannot take what s->plan brings to its shard. */
+KV_CHECK Status survey_check_room(const Home *h, const Survey *s);
+/* Below feature level 6 it stores nothing. */
+KV_CHECK Status survey_store_rules(Survey *s);
+void survey_free(Survey *s);
+
+/* ---- gather.c */
+typedef struct RuleRequest {
+	SpreadRule rule;
+	int database; /* -1: none was named */
+	bool force, rest, dry_run;
+	Slice more;
+} RuleRequest;
+/* places: the prefix goes to the shard r->more. */
+KV_CHECK Status gather_request(Survey *s, RuleRequest *r, bool places, Buf *text);
+
+/* ---- rules_show.c */
+KV_CHECK Status show_request(const Home *h, const MapRequest *q, int database, Buf *text);
+/* " --independent --by :" */
+KV_CHECK Status put_rule_options(const SpreadRule *r, Buf *text);
+
+#endif

@@ -1,0 +1,264 @@
+/*
+ * advice.c - finds the candidates in a sample, and checks each against the joins.
+ *
+ * There are at most 64 candidates of each length, so the work is linear in the number of joins.
+ */
+#include "shard/advice.h"
+
+#include <ctype.h>
+#include <stdlib.h>
+
+#define CANDIDATE_KEYS 64
+#define CANDIDATE_PART 64
+#define BULK_PART 8 /* a prefix to leave is named by a longer one that lacks less than this part of it */
+#define ASSUMED_MAX (SPREAD_RULES_MAX / 2) /* the operator keeps room */
+
+/* ---- vetoes */
+
+/* A family that ends in a letter is one key, such as the queue celery. It says nothing about celery-task-meta-. */
+static bool
+concerns(const Cut *family, const SpreadRule *r, const SpreadRules *rules)
+{
+	const SpreadRule *longer;
+
+	if (!prefix_contains(&r->prefix, family))
+		return prefix_contains(family, &r->prefix) && family->len > 0 &&
+			   !isalpha(family->bytes[family->len - 1]);
+	longer = rules_at(rules, family);
+	return longer == NULL || longer->prefix.len <= r->prefix.len || longer->state == SPREAD_ASSUMED;
+}
+
+static bool
+is_independent(const Cut *family, const SpreadRule *r, const SpreadRules *rules)
+{
+	const SpreadRule *other;
+
+	if (concerns(family, r, rules))
+		return r->independent;
+	other = rules_at(rules, family);
+	return other != NULL && other->independent;
+}
+
+static bool
+separator_keeps(const SpreadRule *r, const Join *j)
+{
+	Cut entity = prefix_of(&j->family[0], rule_entity_length(r, &j->family[0]));
+
+	if (j->kind == JOIN_ENTITY)
+		return join_is_separator(r->by) && join_entity_length(cut_key(&r->prefix)) == 0;
+	return prefix_contains(&r->prefix, &entity) && entity.len > r->prefix.len &&
+		   prefix_contains(&entity, &j->family[1]);
+}
+
+const Join *
+advice_veto(const SpreadRule *r, const SpreadRules *rules, const Buf *joins)
+{
+	size_t n;
+	const Join *all = joins_of(joins, &n);
+
+	for (size_t i = 0; i < n; i++) {
+		const Join *j = &all[i];
+
+		if (j->kind >= JOIN_PINNED ||
+			(!concerns(&j->family[0], r, rules) && !concerns(&j->family[1], r, rules)))
+			continue;
+		if (j->simple && is_independent(&j->family[0], r, rules) && is_independent(&j->family[1], r, rules))
+			continue;
+		if (!separator_keeps(r, j))
+			return j;
+	}
+	return NULL;
+}
+
+Advice
+advice_for(const Cut *prefix, uint8_t by, const SpreadRules *rules, const Buf *joins)
+{
+	Advice a = { .rule = { .state = SPREAD_ASSUMED, .prefix = *prefix } };
+	const Join *veto;
+
+	while (!a.leave && (veto = advice_veto(&a.rule, rules, joins)) != NULL) {
+		a.seen = veto;
+		if (veto->kind == JOIN_ENTITY && a.rule.by == 0 && prefix_contains(&veto->family[0], prefix) &&
+			join_entity_length(cut_key(prefix)) == 0)
+			a.rule.by = by;
+		else if (veto->simple && !a.rule.independent)
+			a.rule.independent = true;
+		else
+			a.leave = true;
+	}
+	return a;
+}
+
+/* ---- candidates */
+
+typedef struct Search {
+	const SpreadRules *rules;
+	const Buf *joins;
+	bool has_joins;
+	uint64_t total;
+	Buf *out;
+} Search;
+
+/* The sampled keys with one prefix of `len` bytes. */
+typedef struct Branch {
+	const SampledKey *first, *end;
+	size_t len;
+	uint64_t bytes, keys;
+} Branch;
+
+static bool
+is_safe(const Advice *a)
+{
+	return !a->leave && !a->rule.independent;
+}
+
+static Branch
+branch_at(const SampledKey *first, const SampledKey *end, size_t len)
+{
+	Branch b = { first, first, len, 0, 0 };
+	Cut prefix = prefix_of(&first->key, len);
+
+	for (; b.end < end && slice_has_prefix(cut_slice(&b.end->key), cut_slice(&prefix)); b.end++) {
+		b.bytes += b.end->bytes;
+		b.keys += b.end->keys;
+	}
+	return b;
+}
+
+/* The next length above `len` at which a candidate ends, or 0. The e of e5d20c is no prefix, but a part of a number. */
+static size_t
+next_length(const Search *s, Slice key, size_t len)
+{
+	bool numbered = false, is_hex = s->has_joins;
+
+	for (size_t n = 1; n < key.len && !iscntrl(key.data[n - 1]) && key.data[n - 1] != '}'; n++) {
+		numbered |= isdigit(key.data[n - 1]) != 0;
+		is_hex &= isxdigit(key.data[n - 1]) != 0;
+		if (n > len && (ispunct(key.data[n - 1]) || (!numbered && !is_hex && isdigit(key.data[n]))))
+			return n;
+	}
+	return 0;
+}
+
+static Advice
+advise_branch(const Search *s, const Branch *b)
+{
+	Cut prefix = prefix_of(&b->first->key, b->len);
+	uint8_t by = 0;
+	Advice a;
+
+	for (const SampledKey *k = b->first; k < b->end && by == 0; k++) {
+		size_t n = join_entity_length(cut_key(&k->key));
+
+		by = n > 0 ? cut_key(&k->key).data[n - 1] : 0;
+	}
+	a = advice_for(&prefix, by != 0 ? by : ':', s->rules, s->joins);
+	a.bytes = b->bytes;
+	a.keys = b->keys;
+	return a;
+}
+
+/* A longer prefix is not taken if it would leave out keys that are written together with its own. */
+static Advice
+lengthen(const Search *s, Branch *b)
+{
+	Advice best = advise_branch(s, b);
+	size_t len;
+
+	while ((len = next_length(s, cut_key(&b->first->key), b->len)) > 0 &&
+		   branch_at(b->first, b->end, len).end == b->end) {
+		Advice longer;
+
+		b->len = len;
+		longer = advise_branch(s, b);
+		if (!longer.leave || !best.rule.independent || best.leave)
+			best = longer;
+	}
+	return best;
+}
+
+/* Only the last advice can be withdrawn. */
+static bool
+withdraw(const Search *s, const Advice *a)
+{
+	size_t n;
+	const Advice *all = advice_of(s->out, &n);
+
+	if (cut_compare(&all[n - 1].rule.prefix, &a->rule.prefix) != 0)
+		return false;
+	s->out->len -= sizeof *a;
+	return true;
+}
+
+/* above: the advice for the branch itself. Only better advice is listed below it. */
+static Status
+search_below(const Search *s, const Branch *parent, const Advice *above)
+{
+	for (const SampledKey *k = parent->first; k < parent->end;) {
+		size_t len = next_length(s, cut_key(&k->key), parent->len);
+		Branch b = len > 0 ? branch_at(k, parent->end, len) : (Branch){ .end = k + 1 };
+		Advice a;
+		bool is_better;
+
+		k = b.end;
+		if (b.keys < CANDIDATE_KEYS || b.bytes == 0 || b.bytes < s->total / CANDIDATE_PART)
+			continue;
+		a = lengthen(s, &b);
+		is_better = above == NULL || is_safe(&a) || (above->leave && !a.leave);
+		if (!is_better && above->leave && b.bytes > above->bytes - above->bytes / BULK_PART)
+			is_better = withdraw(s, above);
+		if (is_better)
+			KV_TRY(buf_append(s->out, &a, sizeof a));
+		if (!is_safe(&a))
+			KV_TRY(search_below(s, &b, is_better ? &a : above));
+	}
+	return ST_OK;
+}
+
+static int
+by_key(const void *a, const void *b)
+{
+	return cut_compare(&((const SampledKey *) a)->key, &((const SampledKey *) b)->key);
+}
+
+Status
+advice_make(Buf *sample, const SpreadRules *rules, const Buf *joins, Buf *out)
+{
+	SampledKey *k = (SampledKey *) (void *) sample->data;
+	size_t n = sample->len / sizeof *k, mark = out->len;
+	Search s = { .rules = rules, .joins = joins, .out = out };
+	uint64_t covered = 0;
+	const Advice *found;
+	Advice for_all;
+	Branch all;
+
+	if (n == 0)
+		return ST_OK;
+	qsort(k, n, sizeof *k, by_key);
+	all = branch_at(k, k + n, 0);
+	for_all = advise_branch(&s, &all);
+	s.total = all.bytes;
+	s.has_joins =
+		advice_veto(&(SpreadRule){ .prefix = for_all.rule.prefix }, &(SpreadRules){ 0 }, joins) != NULL;
+	KV_TRY(search_below(&s, &all, NULL));
+	found = advice_of(out, &n);
+	for (size_t i = mark / sizeof *found; i < n; i++)
+		covered += found[i].bytes;
+	if (s.has_joins || covered >= s.total - covered)
+		return ST_OK;
+	out->len = mark;
+	return buf_append(out, &for_all, sizeof for_all);
+}
+
+Status
+advice_assume(const Buf *advice, SpreadRules *rules)
+{
+	size_t n;
+	const Advice *a = advice_of(advice, &n);
+
+	for (size_t i = 0; i < n && rules->n < ASSUMED_MAX; i++)
+		if (is_safe(&a[i]) && cut_database(&a[i].rule.prefix) == 0 &&
+			rules_at(rules, &a[i].rule.prefix) == NULL)
+			KV_TRY(rules_set(rules, &a[i].rule));
+	return ST_OK;
+}

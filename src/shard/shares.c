@@ -1,0 +1,190 @@
+/*
+ * shares.c - lets plan.c balance what may move: first whole groups, then each spread prefix, then the remainder.
+ *
+ * Each prefix is divided by itself, so that its program gets the throughput of all shards. Assumed prefixes are divided
+ * so only when a shard is new. Otherwise an even map of an earlier release would be rearranged.
+ */
+#include "shares.h"
+
+#include <stdlib.h>
+
+#define UNEVEN_PART 8 /* a shard is well above its share with this part of it more */
+#define WEIGHT_SCALE 1000000
+/* However much else a shard has, it gets about this part of what its weight says of each declared prefix. */
+#define DECLARED_LEAST 0.85
+
+/* The pieces that one call of plan_balance() sees. */
+typedef struct Round {
+	enum { OF_ALL, OF_UNSPREAD, OF_RULE } of;
+	const SpreadRule *rule;
+} Round;
+
+static bool
+takes_part(const PlacedPiece *p, Round r)
+{
+	return r.of == OF_ALL ||
+		   (r.of == OF_UNSPREAD ? p->kind != PIECE_SPREAD : p->kind == PIECE_SPREAD && p->rule == r.rule);
+}
+
+/* shard 0: any. */
+static uint64_t
+bytes_at(const Together *t, uint16_t shard, Round r)
+{
+	uint64_t bytes = 0;
+
+	for (const PlacedPiece *p = t->all.piece; p < t->all.piece + t->all.n; p++)
+		if ((shard == 0 || p->plan.to == shard) && takes_part(p, r))
+			bytes += p->plan.bytes;
+	return bytes;
+}
+
+static double
+part_of(const Together *t, const PlanShard *s)
+{
+	double weights = 0;
+
+	for (size_t i = 0; i < t->n_shards; i++)
+		weights += t->shards[i].weight;
+	return weights > 0 ? s->weight / weights : 0;
+}
+
+static uint64_t
+share_of(const Together *t, const PlanShard *s)
+{
+	return (uint64_t) (part_of(t, s) * (double) bytes_at(t, 0, (Round){ .of = OF_ALL }));
+}
+
+/* plan.c sees pieces that are glued as one, and each at the shard that it is to have so far. */
+static Status
+make_units(const Together *t, Round r, Buf *units)
+{
+	for (const PlacedPiece *p = t->all.piece, *end = p + t->all.n; p < end;) {
+		PlanPiece unit = { .shard = p->plan.to };
+		bool counts = takes_part(p, r);
+
+		do {
+			unit.bytes += p->plan.bytes;
+			unit.stays |= p->plan.stays;
+		} while (++p < end && p->glued);
+		unit.stays |= r.of == OF_UNSPREAD && unit.bytes == 0 && !t->empties;
+		if (counts)
+			KV_TRY(buf_append(units, &unit, sizeof unit));
+	}
+	return ST_OK;
+}
+
+/* Its pieces stay in later rounds. */
+static Status
+balance(const Together *t, const PlanShard *shards, Round r)
+{
+	Buf units = { 0 }, moves = { 0 };
+	Status st = make_units(t, r, &units);
+	PlanPiece *unit = (PlanPiece *) (void *) units.data;
+	size_t next = 0;
+	bool counts = false;
+
+	if (st == ST_OK)
+		st = plan_balance(shards, t->n_shards, unit, units.len / sizeof *unit, &moves);
+	for (PlacedPiece *p = t->all.piece; p < t->all.piece + t->all.n && st == ST_OK && unit != NULL; p++) {
+		if (!p->glued) {
+			counts = takes_part(p, r);
+			next += counts;
+		}
+		if (counts) {
+			p->plan.to = unit[next - 1].to;
+			p->plan.stays = true;
+		}
+	}
+	buf_free(&units);
+	buf_free(&moves);
+	return st;
+}
+
+/* Whole groups leave a shard only if giving away all its spread keys would not be enough. */
+static void
+hold_back(const Together *t, const PlanShard *s)
+{
+	bool fits = bytes_at(t, s->id, (Round){ .of = OF_UNSPREAD }) <= share_of(t, s);
+
+	for (PlacedPiece *p = t->all.piece; p < t->all.piece + t->all.n && s->weight > 0; p++)
+		if (p->plan.shard == s->id && ((t->empties && t->rules != NULL) || (fits && p->kind != PIECE_SPREAD)))
+			p->plan.stays = true;
+}
+
+/* The weights by which the spread keys fill what the others leave of each shard's share. */
+static void
+weigh_room(const Together *t, double least, PlanShard *out)
+{
+	uint64_t spread = bytes_at(t, 0, (Round){ .of = OF_ALL }) - bytes_at(t, 0, (Round){ .of = OF_UNSPREAD });
+	double room = (double) spread + 1;
+
+	for (const PlanShard *s = t->shards; s < t->shards + t->n_shards; s++) {
+		uint64_t share = share_of(t, s), has = bytes_at(t, s->id, (Round){ .of = OF_UNSPREAD });
+
+		room += has > share ? (double) (has - share) : 0;
+	}
+	for (const PlanShard *s = t->shards; s < t->shards + t->n_shards; s++) {
+		double part =
+			((double) share_of(t, s) - (double) bytes_at(t, s->id, (Round){ .of = OF_UNSPREAD })) / room;
+
+		if (part < least * part_of(t, s))
+			part = least * part_of(t, s);
+		*out++ = (PlanShard){ s->id, s->weight > 0 ? 1 + (uint32_t) (part * WEIGHT_SCALE) : 0 };
+	}
+}
+
+static Status
+balance_rules(const Together *t, SpreadState state)
+{
+	PlanShard *shards = calloc(t->n_shards + 1, sizeof *shards);
+	Status st = ST_OK;
+
+	if (shards == NULL)
+		return status_fail(ST_OUT_OF_MEMORY, "no memory to plan for %zu shards", t->n_shards);
+	weigh_room(t, state == SPREAD_DECLARED ? DECLARED_LEAST : 0, shards);
+	for (size_t i = 0; i < t->rules->n && st == ST_OK; i++)
+		if (t->rules->rule[i].state == state)
+			st = balance(t, shards, (Round){ OF_RULE, &t->rules->rule[i] });
+	free(shards);
+	return st;
+}
+
+/* Spread pieces are small, so what is not spread is the better explanation if the shard has much of it. */
+static void
+find_obstacle(Together *t, const PlanShard *s)
+{
+	uint64_t share = share_of(t, s), has = bytes_at(t, s->id, (Round){ .of = OF_ALL });
+	Round among = { .of = OF_UNSPREAD };
+	const PlacedPiece *largest = NULL;
+
+	if (s->weight == 0 || has <= share + share / UNEVEN_PART)
+		return;
+	if (bytes_at(t, s->id, among) < has - share)
+		among.of = OF_ALL;
+	for (const PlacedPiece *p = t->all.piece; p < t->all.piece + t->all.n; p++)
+		if (p->plan.to == s->id && takes_part(p, among) &&
+			(largest == NULL || p->plan.bytes > largest->plan.bytes))
+			largest = p;
+	t->obstacle = largest;
+}
+
+Status
+shares_balance(Together *t)
+{
+	bool has_new_shard = false;
+
+	for (const PlanShard *s = t->shards; s < t->shards + t->n_shards; s++) {
+		has_new_shard |= s->weight > 0 && bytes_at(t, s->id, (Round){ .of = OF_ALL }) == 0;
+		hold_back(t, s);
+	}
+	if (t->rules != NULL) {
+		KV_TRY(balance(t, t->shards, (Round){ .of = OF_UNSPREAD }));
+		KV_TRY(balance_rules(t, SPREAD_DECLARED));
+		if (has_new_shard)
+			KV_TRY(balance_rules(t, SPREAD_ASSUMED));
+	}
+	KV_TRY(balance(t, t->shards, (Round){ .of = OF_ALL }));
+	for (size_t i = 0; i < t->n_shards && !t->empties; i++)
+		find_obstacle(t, &t->shards[i]);
+	return ST_OK;
+}
