@@ -21,7 +21,11 @@ C<sentinels>, which are ports. It appends these lines to the file C<report>:
   error TEXT      a call has failed
   paused NUMBER   a call was left out, because the file `pause` exists
 
-C<log> is what the libraries print. In Python, C<every> sets another pause between two calls, in seconds.
+C<log> is what the libraries print. In Python, C<every> sets another pause between two calls, in seconds. Celery
+stores C<results> if that is set, and its worker keeps each job for C<countdown> seconds before it runs it.
+
+A I<store> first writes C<items> values of C<item_bytes> each. Each call then reads and writes every C<stride>th item
+together, so any cut among its keys lies between keys of one call.
 
 =cut
 
@@ -34,16 +38,16 @@ use Kvd::Production;
 use Kvd::Programs;
 use Kvd::Test;
 
-our @EXPORT = qw(wait_for_each wait_for_calls drain check_running);
+our @EXPORT = qw(wait_for_each wait_for_calls drain check_running replace_workers);
 
-use constant PATIENCE_S => 180;
+use constant { PATIENCE_S => 180, ITEMS => 1000 };
 
 # `worker` is a second process.
 my %PROGRAMS = (
 	celery => { needs => [qw(py celery redis)], queue => 1, worker => 1 },
 	rq => { needs => [qw(py rq)], queue => 1, worker => 1 },
 	sidekiq => { needs => [qw(rb sidekiq)], queue => 1, worker => 1 },
-	bullmq => { needs => [qw(js bullmq ioredis)], queue => 1 },
+	bullmq => { needs => [qw(js bullmq ioredis)], queue => 1, worker => 1 },
 	socketio => { needs => [qw(js socket.io @socket.io/redis-adapter ioredis)], listens => 1 },
 	django => { needs => [qw(py django_redis)] },
 	channels => { needs => [qw(py channels_redis)] },
@@ -54,13 +58,21 @@ my %PROGRAMS = (
 	redlock => { needs => [qw(js redlock ioredis)] },
 );
 
+my %STORES = (
+	celery_results => { needs => [qw(py celery redis)], results => 1 },
+	django_cache => { needs => [qw(py django_redis)] },
+	keyv_cache => { needs => [qw(js keyv @keyv/redis)] },
+	rails_cache => { needs => [qw(rb active_support redis)] },
+	session_store => { needs => [qw(js connect-redis express-session redis)] },
+);
+
 sub kinds { my @kinds = sort keys %PROGRAMS; return @kinds }
 
 # Starts one of the kinds, with a user of its own in this Kvd::Production. Returns nothing if it is not installed.
 sub of_kind
 {
 	my ($class, $kind, $cluster, %o) = @_;
-	my $row = $PROGRAMS{$kind};
+	my $row = $PROGRAMS{$kind} // $STORES{$kind};
 	my ($language, @modules) = @{ $row->{needs} };
 	SKIP: {
 		my @command = app("../steady/steady.$language", @modules) or skip "$kind is not installed", 1;
@@ -76,7 +88,8 @@ sub start
 	my ($class, %o) = @_;
 	my $self = bless { %o, map { ($_ => test_dir() . "/$o{name}.$_") } qw(report pause log) }, $class;
 	my $password = $o{password} =~ s/([^\w-])/sprintf '%%%02X', ord $1/ger;
-	$self->{json} = encode_json({ %$self{qw(name password report pause every)},
+	$self->{json} = encode_json({ %$self{qw(name password report pause every results countdown)},
+		items => ITEMS, item_bytes => 1500, stride => 200,
 		sentinels => [ map { 0 + $_ } @{ $o{sentinels} } ], url => "rediss://$o{name}:$password\@127.0.0.1:$o{port}" });
 	spew($_, '') for @$self{qw(report log)};
 	$self->start_function($_) for @{ $o{functions} };
@@ -90,6 +103,23 @@ sub start_function
 	local @ENV{qw(SSL_CERT_FILE NODE_EXTRA_CA_CERTS)} = (Kvd::Production::ca_file()) x 2;
 	$self->{pids}{$function} =
 		start_command({ out => $self->{log}, err => $self->{log} }, @{ $self->{command} }, $function);
+	return;
+}
+
+# As in a deployment: each worker is asked to exit, and a new one starts under another host name.
+sub replace_workers
+{
+	my ($host, @queues) = @_;
+	my %before = map { ($_ => scalar $_->said('paused')) } @queues;
+	$_->pause for @queues;
+	wait_for_each('the producers pause', sub { $_[0]->said('paused') > $before{ $_[0] } }, @queues);
+	wait_for_each('the workers rest', sub { $_[0]{countdown} || !$_[0]->jobs_not_done }, @queues);
+	kill 'TERM', map { $_->{pids}{ $_->{functions}[1] } // () } @queues;
+	wait_for_each('the workers exit', sub {0}, @queues);
+	local $ENV{STEADY_HOST} = $host;
+	for my $queue (@queues) {
+		$queue->start_function($_) for $queue->exited;
+	}
 	return;
 }
 

@@ -1,5 +1,6 @@
 // The programs of Node.js that keep running: FUNCTION. t/Kvd/Steady.pm describes what they read and print.
 const assert = require('assert'), fs = require('fs'), { setTimeout: sleep } = require('timers/promises');
+const { createHash, randomBytes } = require('crypto');
 const app = JSON.parse(process.env.STEADY), { name, password, url } = app;
 const sentinels = app.sentinels.map(port => ({ host: '127.0.0.1', port }));
 const say = text => fs.appendFileSync(app.report, `${text}\n`);
@@ -32,10 +33,41 @@ function nodeRedis() {
 	return client.on('error', log).connect();
 }
 
+async function useItems(write, read) {
+	const itemsOf = number =>
+		Array.from({ length: app.items / app.stride }, (_, i) => i * app.stride + number % app.stride);
+	const store = items => write(items.map(item => ({ item, text: randomBytes(app.item_bytes / 2).toString('hex') })));
+	for (let number = 0; number < app.stride; number++)
+		await store(itemsOf(number));
+	repeat(async number => {
+		assert.deepEqual((await read(itemsOf(number))).map(value => value.item), itemsOf(number));
+		await store(itemsOf(number));
+	});
+}
+
 const programs = {
+	keyv_cache() {
+		const { Keyv } = require('keyv'), KeyvRedis = require('@keyv/redis').default;
+		const keyv = new Keyv(new KeyvRedis(url, { throwOnErrors: true })).on('error', error => say(`error ${error}`));
+		useItems(values => keyv.setMany(values.map(value => ({ key: `user:${value.item}`, value, ttl: 9e6 }))),
+			items => keyv.getMany(items.map(item => `user:${item}`)));
+	},
+
+	async session_store() {
+		const { RedisStore } = require('connect-redis'), store = new RedisStore({ client: await nodeRedis() });
+		const idOf = item => createHash('sha1').update(String(item)).digest('base64url');
+		useItems(values => Promise.all(values.map(value => store.set(idOf(value.item), value))),
+			items => Promise.all(items.map(item => store.get(idOf(item)))));
+	},
+
+	bullmq_worker() {
+		const { Worker } = require('bullmq'), options = { connection: ioredis(patient), name: process.env.STEADY_HOST };
+		const worker = new Worker(name, async job => say(`done ${job.data}`), options).on('error', log);
+		process.on('SIGTERM', () => worker.close().then(() => process.exit()));
+	},
+
 	bullmq() {
-		const { Queue, Worker } = require('bullmq');
-		new Worker(name, async job => say(`done ${job.data}`), { connection: ioredis(patient) }).on('error', log);
+		const { Queue } = require('bullmq');
 		const queue = new Queue(name, { connection: ioredis() }).on('error', log);
 		repeat(number => queue.add('job', number));
 	},

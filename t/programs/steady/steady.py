@@ -4,9 +4,11 @@ import os
 import ssl
 import sys
 import time
+import uuid
 
 APP = json.loads(os.environ['STEADY'])
 NAME, URL = APP['name'], APP['url']
+HOST = os.environ.get('STEADY_HOST', NAME)
 SENTINELS = [('127.0.0.1', port) for port in APP['sentinels']]
 LOGIN = {'username': NAME, 'password': APP['password'], 'ssl': True}
 
@@ -33,17 +35,42 @@ def repeat(call):
         time.sleep(APP['every'] or 0.3)
 
 
+def use_items(write, read):
+    def store(items):
+        write({item: f'{item} {os.urandom(APP["item_bytes"] // 2).hex()}' for item in items})
+
+    def call(number):
+        items = list(range(number % APP['stride'], APP['items'], APP['stride']))
+        assert [int(value.split()[0]) for value in read(items)] == items
+        store(items)
+    for first in range(APP['stride']):
+        store(range(first, APP['items'], APP['stride']))
+    repeat(call)
+
+
 def celery_task():
     from celery import Celery
     nodes = [URL.replace('rediss:', 'sentinel:').rsplit(':', 1)[0] + f':{port}' for _, port in SENTINELS]
     app = Celery(NAME, broker=';'.join(nodes) or URL)
     app.conf.update(task_default_queue=NAME, broker_use_ssl={'ssl_cert_reqs': ssl.CERT_REQUIRED},
                     broker_transport_options={'master_name': 'mymaster', 'sentinel_kwargs': LOGIN})
+    if APP['results']:
+        app.conf.update(result_backend=URL + '?ssl_cert_reqs=required')
     return app.task(job, name='job')
 
 
 def celery():
-    repeat(celery_task().delay)
+    task = celery_task()
+    repeat(lambda number: task.apply_async([number], countdown=APP['countdown']))
+
+
+def celery_results():
+    app = celery_task().app
+
+    def id_of(item):
+        return str(uuid.uuid5(uuid.NAMESPACE_OID, str(item)))
+    use_items(lambda values: [app.backend.store_result(id_of(item), values[item], 'STARTED') for item in values],
+              lambda items: [app.AsyncResult(id_of(item)).info for item in items])
 
 
 class TickCallbacks(set):
@@ -70,7 +97,7 @@ def celery_worker():
 
 
 def celery_stock_worker():
-    celery_task().app.worker_main(['--quiet', 'worker', '--concurrency=1', '--without-mingle', '-n', NAME])
+    celery_task().app.worker_main(['--quiet', 'worker', '--concurrency=1', '--without-mingle', '-n', HOST])
 
 
 def rq_queue():
@@ -89,7 +116,7 @@ def rq():
 def rq_worker():
     from rq import SimpleWorker  # a process for each job would cost most of the suite's time
     queue = rq_queue()
-    worker = SimpleWorker([queue], name=NAME, connection=queue.connection)
+    worker = SimpleWorker([queue], name=HOST, connection=queue.connection)
     worker.max_connection_wait_time = 2
     worker.work(logging_level='WARNING')
 
@@ -117,6 +144,15 @@ def django():
         cache.set(NAME, number)
         assert cache.get(NAME) == number
     repeat(call)
+
+
+def django_cache():
+    from django.conf import settings
+    from django.core.cache import cache
+    settings.configure(CACHES={'default': {'BACKEND': 'django_redis.cache.RedisCache', 'LOCATION': URL + '/1',
+                                           'TIMEOUT': 9000}})
+    use_items(lambda values: cache.set_many({f'page:{item}': values[item] for item in values}),
+              lambda items: cache.get_many([f'page:{item}' for item in items]).values())
 
 
 def channels():

@@ -22,13 +22,31 @@ def repeat
   end
 end
 
-def rails
+def rails_store(**options)
   require 'active_support'
   require 'active_support/cache'
   require 'active_support/cache/redis_cache_store'
+  ActiveSupport::Cache::RedisCacheStore.new(**SERVER, connect_timeout: 60, read_timeout: 60, write_timeout: 60,
+                                            **options)
+end
+
+def rails_cache
+  cache = rails_store(namespace: 'app', error_handler: ->(exception:, **) { raise exception })
+  items = ->(number) { (number % APP['stride']...APP['items']).step(APP['stride']).to_a }
+  store = lambda do |number|
+    cache.write_multi(items[number].to_h { |item| ["views/#{item}", [item, Random.bytes(APP['item_bytes'])]] })
+  end
+  APP['stride'].times(&store)
+  repeat do |number|
+    found = cache.read_multi(*items[number].map { |item| "views/#{item}" })
+    raise 'wrong values' if found.values.map(&:first) != items[number]
+    store[number]
+  end
+end
+
+def rails
   failure = nil # Rails hides it, and reports a miss
-  cache = ActiveSupport::Cache::RedisCacheStore.new(**SERVER, connect_timeout: 60, read_timeout: 60, write_timeout: 60,
-                                                    error_handler: ->(exception:, **) { failure = exception })
+  cache = rails_store(error_handler: ->(exception:, **) { failure = exception })
   repeat do |number|
     failure = nil
     cache.write(NAME, number)
@@ -37,7 +55,11 @@ def rails
 end
 
 def sidekiq = repeat { |number| Job.perform_async(number) }
-def sidekiq_worker = exec('sidekiq', '-c', '2', '-q', NAME, '-r', File.expand_path(__FILE__))
+
+def sidekiq_worker
+  ENV['DYNO'] = ENV['STEADY_HOST'] # Sidekiq prefers this to the machine's name
+  exec('sidekiq', '-c', '2', '-q', NAME, '-r', File.expand_path(__FILE__))
+end
 
 if defined?(Sidekiq::CLI) || ARGV == ['sidekiq']
   require 'sidekiq'

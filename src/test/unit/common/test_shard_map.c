@@ -123,6 +123,47 @@ a_map_travels(void **state)
 	shard_map_free(&m);
 }
 
+static void
+each_database_has_its_own_map(void **state)
+{
+	const Cut start = cut_in(2, slice_str("m")), end = cut_after_database(2);
+	const Cut lookalike = cut_in(0, cut_slice(&start));
+	static const uint16_t first_shard[] = { 1, 2, 2, 4, 4 };
+	ShardMap m = { 0 }, one = { 0 };
+	size_t n;
+
+	(void) state;
+	add_range(&m, slice_str(""), 1, 0);
+	add_range(&m, cut_slice(&lookalike), 2, 1);
+	assert_false(shard_map_cuts_databases(&m));
+	add_range(&m, cut_slice(&start), 3, 2);
+	add_range(&m, cut_slice(&end), 4, 3);
+	assert_true(shard_map_cuts_databases(&m));
+	for (int database = 0; database < 5; database++) {
+		assert_int_equal(shard_map_of_database(&m, database, &one), ST_OK);
+		assert_int_equal(shard_map_ranges(&one, &n)->shard, first_shard[database]);
+		assert_int_equal(n, database == 0 || database == 2 ? 2 : 1);
+		assert_int_equal(shard_map_find(&one, slice_str(""), slice_str("m")), database == 2);
+	}
+	shard_map_free(&one);
+	shard_map_free(&m);
+}
+
+static void
+a_long_cut_names_a_database(void **state)
+{
+	Cut cut = cut_in(1, slice_str("m")), back;
+
+	(void) state;
+	for (int database = 0; database <= UINT8_MAX; database++) {
+		cut.bytes[CUT_MAX] = (uint8_t) database;
+		assert_int_equal(cut_from_bytes(cut_slice(&cut), &back), database >= 1 && database < CUT_DATABASES);
+	}
+	cut.bytes[0] = cut.bytes[CUT_MAX] = 1;
+	assert_false(cut_from_bytes(cut_slice(&cut), &back));
+	assert_int_equal(cut_after_database(CUT_DATABASES - 1).len, 0);
+}
+
 int
 main(void)
 {
@@ -130,6 +171,8 @@ main(void)
 		cmocka_unit_test(slots_are_those_of_redis),
 		cmocka_unit_test(a_key_has_one_owner),
 		cmocka_unit_test(a_map_travels),
+		cmocka_unit_test(each_database_has_its_own_map),
+		cmocka_unit_test(a_long_cut_names_a_database),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
