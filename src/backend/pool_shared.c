@@ -244,15 +244,15 @@ pool_emit(Status (*emit)(void *arg, const char *name, uint64_t value), void *arg
 	static const struct {
 		const char *name;
 		size_t offset;
-	} sums[] = {
-		{ "pool.requests", offsetof(PoolFigures, requests) },
-		{ "pool.arrived", offsetof(PoolFigures, arrived) },
-		{ "pool.refused", offsetof(PoolFigures, refused) },
-		{ "pool.sleeps", offsetof(PoolFigures, sleeps) },
-		{ "pool.links", offsetof(PoolFigures, links) },
-		{ "pool.left.request", offsetof(PoolFigures, left[POOL_FOR_REQUEST]) },
-		{ "pool.left.budget", offsetof(PoolFigures, left[POOL_FOR_BUDGET]) },
-	};
+	} sums[] = { { "pool.requests", offsetof(PoolFigures, requests) },
+				 { "pool.arrived", offsetof(PoolFigures, arrived) },
+				 { "pool.refused", offsetof(PoolFigures, refused) },
+				 { "pool.sleeps", offsetof(PoolFigures, sleeps) },
+				 { "pool.links", offsetof(PoolFigures, links) },
+				 { "pool.left.request", offsetof(PoolFigures, left[POOL_FOR_REQUEST]) },
+				 { "pool.left.budget", offsetof(PoolFigures, left[POOL_FOR_BUDGET]) },
+#define SUM_OF_READS(way, counter) { counter, offsetof(PoolFigures, reads[way]) },
+				 READ_WAY_LIST(SUM_OF_READS) };
 	uint64_t backends = 0, links_most = 0;
 
 	for (int i = 0; pool_shared != NULL && i < pool_backends_most(); i++) {

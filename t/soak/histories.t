@@ -56,6 +56,21 @@ sub round
 	return;
 }
 
+# The same readers have to notice it if followers do not ask their leader.
+sub control
+{
+	my $site = Kvd::Histories::Faults->start(settings => { stale_reads => 'all' });
+	my $clients = Kvd::Histories::Clients->start('control', cluster => $site->cluster, ports => [ $site->ports ],
+		only => 'riser');
+	ok(poll_until(sub {
+		$site->inflict('a follower is cut off from the log', $clients);
+		return scalar findings($clients->history_so_far, 'no node serves a stale read');
+	}, 120, 'a stale read'), 'without the confirmation, the history has stale reads');
+	$clients->end;
+	return $site->end;
+}
+
+control();
 my $until = time + ($ENV{KVD_SOAK} ? $ENV{KVD_SOAK_SECONDS} // 7200 : 0);
 do {
 	round('plain', 0);

@@ -46,6 +46,7 @@ typedef struct HttpRequest {
 typedef struct HttpTrip {
 	bool under_way;
 	bool lacks_backend;
+	ReadWay way;   /* of a read that would go to the leader */
 	RoutePlace to; /* afterwards: the place that has answered */
 	int hops;
 	uint64_t since_ns;
@@ -192,9 +193,10 @@ typedef struct HttpJob {
 	const HttpHead *head, *sent; /* the client's, and what another process gets */
 	HttpServe serve;
 	int timeout_ms;
-	bool forwards; /* it follows where the client would else be redirected */
-	bool borrows;  /* `serve` may sleep or take long */
-	bool is_vital; /* but it runs in the pool if all backends are in use */
+	bool forwards;  /* it follows where the client would else be redirected */
+	bool borrows;   /* `serve` may sleep or take long */
+	bool is_vital;  /* but it runs in the pool if all backends are in use */
+	bool reads_key; /* a follower may serve it (backend/follower_read.h) */
 } HttpJob;
 /* Append the answer for a pooled client. BUSY: it has parked, and has to make the same call again. */
 KV_CHECK Status http_pool_serve(HttpClient *k, const HttpJob *job);

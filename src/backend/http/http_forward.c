@@ -83,6 +83,7 @@ http_serve_or_forward(HttpClient *k, const HttpHead *h, HttpServe serve, bool bo
 	Status st;
 
 	job.borrows = borrows;
+	job.reads_key = !borrows && (h->method == HTTP_GET || h->method == HTTP_HEAD);
 	if (!client_is_borrowed(&k->client) || k->relays)
 		return run_job(k, &job);
 	k->router.following = job.forwards; /* it only finds the place, and the pool backend has a link there */

@@ -4,6 +4,7 @@
  * It is first tried on this node: in the pool backend, or in a borrowed backend. Each place answers, or names the next
  * one (Router.pending). After a refusal or a lost link, the request begins again on this node.
  */
+#include "backend/follower_read.h"
 #include "backend/shards.h"
 #include "http_client.h"
 
@@ -44,6 +45,8 @@ follow(HttpClient *k, const HttpJob *job)
 	}
 	r->pending = false;
 	t->to = r->to == shards_self() ? ROUTE_LEADER : r->to;
+	if (t->to != ROUTE_LEADER)
+		t->way = k->client.follower.way = WAY_NONE;
 	if (t->to != ROUTE_LEADER && op_shard_addresses((uint16_t) t->to).len == 0)
 		return give_up(
 			k, job,
@@ -75,7 +78,8 @@ try_here(HttpClient *k, const HttpJob *job)
 		return ST_BUSY;
 	if (k->trip.lacks_backend)
 		return give_up(k, job, login_no_slot());
-	k->trip.to = ROUTE_BORROWED;
+	k->trip.to =
+		follower_serves(&c->follower) && c->follower.batch.has_failed ? ROUTE_LEADER : ROUTE_BORROWED;
 	return ST_OK;
 }
 
@@ -117,11 +121,28 @@ begin_again(HttpClient *k, const HttpJob *job)
 	return client_yield(&k->client);
 }
 
+/* The read would go to the leader. If this follower has tried it already, it does go there. */
+static Status
+choose_way(HttpClient *k)
+{
+	FollowerReads *f = &k->client.follower;
+
+	if (follower_serves(f))
+		follower_give_up(f, WAY_EXPIRY);
+	KV_TRY(follower_read_begin(&k->router, &(FollowerRequest){ 0 }));
+	k->trip.way = f->way;
+	if (follower_serves(f))
+		k->trip.to = ROUTE_HERE;
+	return ST_OK;
+}
+
 static Status
 step(HttpClient *k, const HttpJob *job)
 {
 	HttpTrip *t = &k->trip;
 
+	if (t->to == ROUTE_LEADER && job->reads_key && !route_gathers(&k->router))
+		KV_TRY(choose_way(k));
 	if (t->to == ROUTE_HERE && (!job->borrows || t->lacks_backend))
 		return try_here(k, job);
 	if (t->to == ROUTE_HERE)
@@ -135,11 +156,15 @@ step(HttpClient *k, const HttpJob *job)
 Status
 http_pool_serve(HttpClient *k, const HttpJob *job)
 {
+	Status st = ST_OK;
+
 	if (!k->trip.under_way) {
 		k->trip = (HttpTrip){ .under_way = true, .to = ROUTE_HERE, .since_ns = clock_mono_ns() };
 		route_begin_batch(&k->router);
 	}
-	while (k->trip.under_way)
-		KV_TRY(step(k, job));
-	return ST_OK;
+	k->client.follower.way = k->trip.way;
+	while (k->trip.under_way && st == ST_OK)
+		st = step(k, job);
+	follower_read_end(&k->client, !k->trip.under_way);
+	return st;
 }

@@ -7,6 +7,7 @@
 #include "common/hash.h"
 #include "common/process_local.h"
 #include "port/clock.h"
+#include "storage/use_report.h"
 #include "storage/wal.h"
 #include "storage/use_table.h"
 
@@ -22,13 +23,14 @@ static PROCESS_LOCAL bool ignoring;
 size_t
 key_use_shmem_size(void)
 {
-	return sizeof *table + use_table_shmem_size();
+	return sizeof *table + use_table_shmem_size() + use_report_shmem_size();
 }
 
 Status
 key_use_shmem_init(void *mem)
 {
 	table = memset(mem, 0, sizeof *table);
+	use_report_shmem_init((uint8_t *) (table + 1) + use_table_shmem_size());
 	return use_table_shmem_init(table + 1);
 }
 
@@ -56,7 +58,7 @@ void
 key_use_note_many(const Slice *keys, int n)
 {
 	if (table != NULL && !ignoring)
-		use_table_touch(keys, n, now_in_era());
+		use_table_touch(keys, n, now_in_era(), follower_serves(&my_client->follower));
 }
 
 void
@@ -64,6 +66,15 @@ key_use_note(Slice key)
 {
 	if (key.len > 0 && !is_twin_space(key.data[0]))
 		key_use_note_many(&key, 1);
+}
+
+void
+key_use_take_report(Slice uses)
+{
+	uint32_t now = now_in_era();
+
+	if (!use_report_apply(uses, now))
+		atomic_store(&table->since, now);
 }
 
 bool

@@ -79,6 +79,37 @@ check_freshness(Client *c, const ReadOptions *o)
 }
 
 static Status
+give_up(Client *c, ReadWay reason)
+{
+	op_end_read(c);
+	follower_give_up(&c->follower, reason);
+	return replstate_not_leader();
+}
+
+/* A follower reads in place of the leader. Log time may stand still here, so a stale read uses the clock (rule R8). */
+static Status
+start_granted_read(Client *c, const ReadOptions *o)
+{
+	const ReadGrant *g = &c->follower.batch.grant;
+
+	if ((o->snapshot | o->at) != 0 ||
+		(o->at_least != 0 && shard_position(o->at_least) >= kvstore_applied()) ||
+		(c->told_version != 0 && shard_position(c->told_version) >= kvstore_applied()))
+		return give_up(c, WAY_COMMAND);
+	rights_look(); /* after the wait: what was revoked before this read is known now */
+	kvstore_begin_read(&c->snapshot, g->time_ms);
+	if (g->way == WAY_STALE)
+		c->snapshot.log_time = kvstore_read_time(&c->snapshot);
+	c->reading = c->snapshot.hides_hashes = c->snapshot.joins_chunks = true;
+	if (wal_generation() != g->generation)
+		return give_up(c, WAY_UNCONFIRMED);
+	c->shared_read = true;
+	c->read_freshness = o->freshness;
+	op_avoid_disk(c, o->avoids_disk);
+	return ST_OK;
+}
+
+static Status
 start_read(Client *c, const ReadOptions *o)
 {
 	uint32_t generation = wal_generation();
@@ -87,6 +118,9 @@ start_read(Client *c, const ReadOptions *o)
 	op_end_read(c);
 	if (client_is_interrupted(c))
 		return ST_BUSY;
+	c->granted_read = follower_serves(&c->follower);
+	if (c->granted_read && o->freshness == READ_LINEARIZABLE)
+		return start_granted_read(c, o);
 	if (c->pooled && o->at != 0)
 		return client_put_back(c);
 	/* A request that has parked for a TIME record keeps its time. Otherwise it might meet the next expiry for ever. */
@@ -149,7 +183,8 @@ Status
 op_begin_read(Client *c, const ReadOptions *o)
 {
 	if ((o->snapshot | o->at) == 0 && c->reading && c->shared_read && c->read_freshness == o->freshness &&
-		o->at_least < c->snapshot.at && c->own_version < c->snapshot.at)
+		o->at_least < c->snapshot.at && c->own_version < c->snapshot.at &&
+		c->granted_read == follower_serves(&c->follower))
 		return ST_OK;
 	return start_read(c, o);
 }
@@ -159,6 +194,8 @@ op_advance_time(Client *c)
 {
 	Status st;
 
+	if (follower_serves(&c->follower)) /* only the leader can advance the log time */
+		return client_is_interrupted(c) ? ST_BUSY : give_up(c, WAY_EXPIRY);
 	op_await_range(c);
 	if (client_is_interrupted(c))
 		return ST_BUSY;

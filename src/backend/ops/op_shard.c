@@ -245,7 +245,11 @@ op_await_range(Client *c)
 static void
 note_read(Slice key, Status found)
 {
-	if (keys_are_noted && !my_client->put_back && (found == ST_OK || found == ST_NOT_FOUND))
+	if (!keys_are_noted || my_client->put_back || (found != ST_OK && found != ST_NOT_FOUND))
+		return;
+	if (follower_serves(&my_client->follower))
+		size_limits_report_read(key, found == ST_OK);
+	else
 		size_limits_note_read(key, found == ST_OK ? LIMIT_HIT : LIMIT_MISS);
 }
 

@@ -321,6 +321,8 @@ begin_view(Txn *t, Run *r)
 	bool no_tail = r->no_tail || audit_keys_on();
 
 	op_end_read(c);
+	if (follower_serves(&c->follower))
+		return replstate_not_leader();
 	if (own->end != 0 && (no_tail || own->generation != generation))
 		KV_TRY(held_await(c, r->deadline_ns));
 	read.skips_early = keys_are_noted && !no_tail;

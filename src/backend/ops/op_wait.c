@@ -76,6 +76,11 @@ put_back_for_disk(void)
 	Status st = client_put_back(my_client);
 
 	op_wait_of(my_client)->cold = true;
+	/* The leader probably has the block in memory. The disk fetches it meanwhile, for the next read. */
+	if (my_client->follower.way == WAY_CONFIRMED) {
+		follower_give_up(&my_client->follower, WAY_COLD);
+		op_wait_of(my_client)->cold = false;
+	}
 	if (my_client->txn != NULL)
 		(void) txn_break(my_client->txn, st);
 }

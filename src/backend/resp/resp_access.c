@@ -7,6 +7,7 @@
 #include "backend/string_range.h"
 #include "common/config.h"
 #include "backend/work.h"
+#include "common/integer.h"
 #include "ipc/logclock.h"
 #include "resp_answer.h"
 #include "resp_roster.h"
@@ -137,6 +138,9 @@ resp_values(RespClient *k, const Slice *keys, int n, size_t enough, bool any_typ
 int64_t
 resp_now(const RespClient *k)
 {
+	if (follower_serves(&k->client.follower)) /* a follower has no log clock */
+		return (int64_t) max_u64(k->client.follower.batch.grant.time_ms,
+								 k->client.reading ? k->client.snapshot.log_time : kvstore_applied_time());
 	return (int64_t) (k->txn != NULL ? txn_now(k->txn) : logclock_now());
 }
 

@@ -96,6 +96,7 @@ typedef struct RespClient {
 	bool lacks_database; /* its last SELECT was refused: resp_select.h */
 	bool wants_debugger; /* it has sent SCRIPT DEBUG YES or SYNC */
 	bool no_touch;       /* CLIENT NO-TOUCH */
+	bool readonly;       /* READONLY */
 	bool entered;        /* its card says what is true now: resp_roster.h */
 	bool called;         /* it has no connection, and runs the commands of a CALL: resp_guest.c */
 	bool may_be_slow;    /* the last command */

@@ -22,8 +22,8 @@
  */
 #define RESP_PURE 256
 #define RESP_AT_ONCE 512 /* MULTI does not put it off */
-#define RESP_LEADER                                                                                          \
-	1024 /* with RESP_ALONE: only the leader can do it. READ, WRITE and ATOMIC ones always need it */
+/* With RESP_ALONE or RESP_READ: only the leader can do it. WRITE and ATOMIC ones always need it. */
+#define RESP_LEADER 1024
 #define RESP_BEFORE_LOGIN                                                                                    \
 	2048 /* a client that has to log in may send it before it has; all others are refused */
 #define RESP_SUBSCRIBED 4096  /* a client of RESP2 may send it while it has subscriptions */

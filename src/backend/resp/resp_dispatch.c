@@ -12,6 +12,7 @@
 #include "backend/users.h"
 #include "backend/work.h"
 #include "cluster/resp_databases.h"
+#include "cluster/resp_follower.h"
 #include "cluster/resp_kind.h"
 #include "cluster/resp_part.h"
 #include "cluster/resp_span.h"
@@ -231,6 +232,8 @@ route(RespClient *k, const RespRequest *r, bool *taken)
 	place = resp_place(k, r);
 	if (client_is_interrupted(&k->client))
 		return ST_BUSY;
+	if (place == ROUTE_LEADER)
+		KV_TRY(resp_follower_place(k, r, &place));
 	if (shards && !may_span && (place == ROUTE_HERE || (place == ROUTE_LEADER && stays_here(k, r)))) {
 		KV_TRY(check_shard(k, r, &place, taken));
 		if (*taken)
@@ -343,6 +346,8 @@ dispatch(RespClient *k)
 	resp_attempt_begin(&a);
 	st = attempt(k, &r, refusal);
 	resp_attempt_end(&a, !is_abandoned(k));
+	if (k->client.follower.way != WAY_NONE)
+		follower_read_end(&k->client, !is_abandoned(k));
 	return st;
 }
 
@@ -559,6 +564,7 @@ get_run(RespClient *k, bool *taken)
 		admitted += resp_admit_through(k, run.key[i]);
 	resp_timing_gets(k, op_key_given(run.key[0]), (uint32_t) run.answered, admitted);
 	activity_requests("get", k->called ? 0 : admitted);
+	follower_read_end(c, k->router.rewinds ? 0 : (uint32_t) run.answered);
 	last = run.key[run.answered - 1];
 	c->in_at = (size_t) (last.data + last.len + 2 - c->in.data);
 	if (shard_is_hashed())
@@ -601,6 +607,7 @@ begin_request(RespClient *k)
 	k->answered = k->client.out.len;
 	k->router.borrows &= k->request_at == k->batch.put_back_at;
 	k->is_part = false;
+	k->client.follower.way = WAY_NONE;
 }
 
 /* The next request. False: wait for more. */
@@ -618,10 +625,12 @@ next_request(RespClient *k, Status *st)
 	if (c->run.ops == 0 && !route_gathers(&k->router))
 		route_mark(&k->router, c->in_at, c->out.len);
 	if (!resp_coming(&k->parser) && !resp_queueing(k) && k->reply == REPLY_ON && !c->subscribed &&
-		!k->lacks_database && (!k->needs_proof || k->node.proved) && !route_to_leader(&k->router, false) &&
-		!resp_may_be_paused() && !k->router.borrows && route_gathers_for(&k->router) == ROUTE_HERE &&
-		c->in_at >= k->router.lost_until) {
+		!k->lacks_database && (!k->needs_proof || k->node.proved) && !resp_may_be_paused() &&
+		!k->router.borrows && route_gathers_for(&k->router) == ROUTE_HERE &&
+		c->in_at >= k->router.lost_until &&
+		(!route_to_leader(&k->router, false) || resp_follower_takes_gets(k))) {
 		*st = get_run(k, &taken);
+		c->follower.way = WAY_NONE;
 		if (taken || *st != ST_OK)
 			return true;
 	}

@@ -9,8 +9,10 @@
 
 #include <stdlib.h>
 
+#include "backend/follower_read.h"
 #include "backend/links.h"
 #include "common/integer.h"
+#include "link_position.h"
 #include "port/clock.h"
 #include "route_internal.h"
 
@@ -31,11 +33,18 @@ links_open(void (*wake)(Client *c, unsigned woken))
 	exchanges.wake = wake;
 }
 
+void
+links_wake(Client *c)
+{
+	exchanges.wake(c, 0);
+}
+
 uint64_t
 links_tend(uint64_t now_ns)
 {
 	uint64_t due_ns = places_tend(now_ns);
 
+	due_ns = min_u64(due_ns, position_tend(now_ns));
 	due_ns = min_u64(due_ns, reach_tend(now_ns));
 	return min_u64(due_ns, borrow_tend(now_ns));
 }
@@ -162,6 +171,21 @@ exchange_free(Exchange *x)
 
 /* ---- receiving */
 
+/* What an answer means for the client's later reads at this follower. */
+static void
+note_for_reads(const NodeLink *l, const Exchange *x)
+{
+	FollowerReads *f = &x->client->follower;
+
+	if (x->grant.way != WAY_NONE && x->not_leader) /* the usual reason of a borrowed backend */
+		follower_give_up(f, WAY_EXPIRY);
+	if (!x->once || x->done == 0 || x->place > ROUTE_LEADER)
+		return;
+	if (l->local && x->place == ROUTE_BORROWED && wal_generation_open(wal_generation()))
+		return;
+	f->own_position = l->written != 0 ? l->written : OWN_POSITION_UNKNOWN;
+}
+
 /* False: the link is of no more use. */
 static bool
 take_answer(NodeLink *l, const Frame *f)
@@ -190,6 +214,7 @@ take_answer(NodeLink *l, const Frame *f)
 	x->not_leader = a.end == ANSWER_NOT_LEADER;
 	x->moved = a.end == ANSWER_WRONG_SHARD;
 	l->refused |= x->not_leader;
+	note_for_reads(l, x);
 	l->used_ns = l->heard_ns;
 	if (a.end != ANSWER_CONTINUES) {
 		exchange_end(x, ends[a.end]);
@@ -208,13 +233,21 @@ take_frame(NodeLink *l, const Frame *f)
 		l->clock_ms = f->id;
 		l->clock_ns = l->heard_ns;
 		l->asked_ns = 0;
+		l->answers_questions = f->payload.len > 0 && (f->payload.data[0] & LINK_HAS_POSITIONS) != 0;
 		l->stage = LINK_READY;
+		if (l->answers_questions && l->place == ROUTE_LEADER && l->written == 0 &&
+			follower_allows_stale(true))
+			node_link_put(l, FRAME_WRITTEN, 0, slice_of(NULL, 0));
 	} else if (f->kind == FRAME_GOODBYE) {
 		while (!link_is_alone(&l->sent))
 			exchange_end(first_exchange(&l->sent), EXCHANGE_REFUSED);
 		l->stage = LINK_BROKEN;
 	} else if (l->stage != LINK_READY) {
 		dial_take_frame(l, f);
+	} else if (f->kind == FRAME_POSITION) {
+		position_take_answer(l, f);
+	} else if (f->kind == FRAME_WRITTEN) {
+		l->written = f->id;
 	} else if (f->kind != FRAME_ANSWER || !take_answer(l, f)) {
 		l->stage = LINK_BROKEN;
 	}
@@ -325,7 +358,7 @@ node_link_silent_since(const NodeLink *l, uint64_t now_ns)
 {
 	if (l->stage == LINK_LOOKS_UP || (l->stage == LINK_READY && l->asked_ns == 0))
 		return now_ns;
-	return later_of(l->asked_ns, l->heard_ns);
+	return max_u64(l->asked_ns, l->heard_ns);
 }
 
 /* The socket of a borrowed backend is its flow control. */
@@ -364,6 +397,7 @@ node_link_free(NodeLink *l)
 
 	for (Exchange *x; (x = first_exchange(&l->sent)) != NULL;)
 		exchange_end(x, x->offset >= left ? EXCHANGE_REFUSED : EXCHANGE_LOST);
+	position_forget_link(l);
 	dialer_end(&l->dialer);
 	silence_end(&l->silence);
 	events_forget(&l->source);

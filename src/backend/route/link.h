@@ -36,6 +36,7 @@ typedef struct Exchange {
 	PoolReason reason; /* for that */
 	bool once, slow;   /* as in RouteRequest, of any of the requests */
 	bool keeps_link;   /* the other node may keep state for the client, so its size chooses no other link */
+	ReadGrant grant;   /* for the reads among them, in a borrowed backend */
 	int timeout_ms;
 	uint64_t user; /* a hash of the name; 0: it has none */
 	uint64_t began_ns, deadline_ns, cutoff_ns;
@@ -87,6 +88,8 @@ typedef struct NodeLink {
 	uint64_t asked_ns;           /* since then a FRAME_CLOCK is due; 0: none is */
 	uint64_t clock_ns, clock_ms; /* at this time, the other node's clock showed at least so much */
 	uint64_t piece_ns;           /* when a piece of a long answer last came */
+	bool answers_questions;      /* LINK_HAS_POSITIONS */
+	Lsn written;                 /* of the last FRAME_WRITTEN; 0: none has come */
 
 	/* link_places.c */
 	Silence silence;
@@ -110,6 +113,7 @@ first_exchange(const Link *list)
 
 /* ---- link.c */
 
+void links_wake(Client *c);
 /* NULL: there is no memory. */
 Exchange *exchange_new(Client *c);
 void exchange_free(Exchange *x);
@@ -147,6 +151,8 @@ void dial_take_frame(NodeLink *l, const Frame *f);
 /* ---- link_places.c and link_borrow.c. The functions that tend them are like links_tend(). */
 
 KV_CHECK Status places_enqueue(Exchange *x);
+/* From now on, a link to the leader is opened whenever position_wants_link(). */
+KV_CHECK Status places_add_leader(void);
 uint64_t places_tend(uint64_t now_ns);
 void borrow_enqueue(Exchange *x);
 uint64_t borrow_tend(uint64_t now_ns);

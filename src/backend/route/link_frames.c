@@ -4,12 +4,14 @@
  *   frame    u32 length of the payload, u8 kind, u64 id, payload
  *   request  u64 cutoff, u64 version, u8 protocol, u16 length of the sender, u32 of the context, these two, requests
  *   answer   u8 end, u32 done, u64 version, u32 length of the context, the context, answers
+ *   question u64 node, u64 commit
+ *   position u64 position, u64 log time, u64 term, u64 digest
  */
 #include "backend/link_frames.h"
 
 #include "common/coding.h"
 
-enum { FRAME_HEAD = 13, REQUEST_HEAD = 23, ANSWER_HEAD = 17 };
+enum { FRAME_HEAD = 13, REQUEST_HEAD = 23, ANSWER_HEAD = 17, QUESTION_BYTES = 16, POSITION_BYTES = 32 };
 
 bool
 frame_take(Slice in, size_t most, Frame *out)
@@ -122,4 +124,46 @@ frame_read_answer(Slice payload, AnswerFrame *out)
 	*out = (AnswerFrame){ (AnswerEnd) head[0], get_u32(head + 1), get_u64(head + 5),
 						  .answers = slice_after(payload, ANSWER_HEAD) };
 	return take_part(&out->answers, get_u32(head + 13), &out->context);
+}
+
+Status
+frame_put_question(Buf *out, uint64_t id, const QuestionFrame *q)
+{
+	uint8_t payload[QUESTION_BYTES];
+
+	put_u64(payload, q->node);
+	put_u64(payload + 8, q->commit);
+	return frame_put(out, FRAME_POSITION, id, slice_of(payload, sizeof payload));
+}
+
+bool
+frame_read_question(Slice payload, QuestionFrame *out)
+{
+	if (payload.len < QUESTION_BYTES)
+		return false;
+	*out = (QuestionFrame){ get_u64(payload.data), get_u64(payload.data + 8) };
+	return true;
+}
+
+Status
+frame_put_position(Buf *out, uint64_t id, const LeaderPosition *p)
+{
+	uint8_t payload[POSITION_BYTES];
+
+	put_u64(payload, p->position);
+	put_u64(payload + 8, p->time_ms);
+	put_u64(payload + 16, p->term);
+	put_u64(payload + 24, p->early_digest);
+	return frame_put(out, FRAME_POSITION, id, slice_of(payload, sizeof payload));
+}
+
+bool
+frame_read_position(Slice payload, LeaderPosition *out)
+{
+	const uint8_t *at = payload.data;
+
+	if (payload.len < POSITION_BYTES)
+		return false;
+	*out = (LeaderPosition){ get_u64(at), get_u64(at + 8), get_u64(at + 16), get_u64(at + 24) };
+	return true;
 }

@@ -12,6 +12,7 @@
 #include "backend/ops.h"
 #include "common/elog.h"
 #include "common/integer.h"
+#include "link_position.h"
 #include "replication/leaderless.h"
 #include "route_internal.h"
 #include "storage/wait.h"
@@ -37,25 +38,43 @@ typedef struct Place {
 
 static Place *places;
 
+/* NULL: there is no memory. */
+static Place *
+place_of(RoutePlace id, bool large)
+{
+	Place *p = places;
+
+	while (p != NULL && (p->id != id || p->large != large))
+		p = p->next;
+	if (p != NULL || (p = malloc(sizeof *p)) == NULL)
+		return p;
+	*p = (Place){ .next = places, .id = id, .large = large };
+	link_init(&p->queue);
+	link_init(&p->links);
+	return places = p;
+}
+
 Status
 places_enqueue(Exchange *x)
 {
-	bool large = x->requests.len > LINK_SMALL_BYTES && !x->keeps_link;
-	Place *p = places;
+	Place *p = place_of(x->place, x->requests.len > LINK_SMALL_BYTES && !x->keeps_link);
 
-	while (p != NULL && (p->id != x->place || p->large != large))
-		p = p->next;
-	if (p == NULL) {
-		p = malloc(sizeof *p);
-		if (p == NULL)
-			return status_fail(ST_OUT_OF_MEMORY, "no memory to forward a request");
-		*p = (Place){ .next = places, .id = x->place, .large = large };
-		link_init(&p->queue);
-		link_init(&p->links);
-		places = p;
-	}
+	if (p == NULL)
+		return status_fail(ST_OUT_OF_MEMORY, "no memory to forward a request");
 	link_append(&p->queue, &x->waits);
 	return ST_OK;
+}
+
+Status
+places_add_leader(void)
+{
+	return place_of(ROUTE_LEADER, false) != NULL ? ST_OK : ST_OUT_OF_MEMORY;
+}
+
+static bool
+carries_questions(const Place *p)
+{
+	return p->id == ROUTE_LEADER && !p->large;
 }
 
 void
@@ -234,6 +253,8 @@ carry_queue(Place *p, uint64_t now_ns)
 
 	if (l == NULL || l->stage != LINK_READY || now_ns >= l->clock_ns + CLOCK_TRUSTED_NS)
 		return;
+	if (carries_questions(p))
+		position_send(l, now_ns);
 	while (!link_is_alone(&p->queue) && queue_bytes(&l->out).len < LINK_WINDOW_BYTES)
 		node_link_carry(l, first_exchange(&p->queue), now_ns);
 }
@@ -273,6 +294,9 @@ serve_queue(Place *p, uint64_t now_ns)
 		open_link(p, address, now_ns);
 	else
 		carry_queue(p, now_ns);
+	if (carries_questions(p) &&
+		(p->current == NULL || address[0] == '\0' || wal_generation_open(wal_generation())))
+		position_lacks_link();
 }
 
 /* The reads on a silent link need a new one, even if no further request comes. */
@@ -295,7 +319,9 @@ tend(Place *p, uint64_t now_ns)
 		next = at->next;
 		review_link(p, OWNER_OF(at, NodeLink, all), now_ns);
 	}
-	if ((!link_is_alone(&p->queue) || lacks_replacement(p)) && now_ns >= p->next_try_ns)
+	if ((!link_is_alone(&p->queue) || lacks_replacement(p) ||
+		 (carries_questions(p) && position_wants_link(now_ns))) &&
+		now_ns >= p->next_try_ns)
 		serve_queue(p, now_ns);
 	for (Link *at = p->links.next; at != &p->links; at = at->next) {
 		NodeLink *l = OWNER_OF(at, NodeLink, all);

@@ -5,6 +5,7 @@
  */
 #include <stdlib.h>
 
+#include "common/integer.h"
 #include "port/clock.h"
 #include "relay_internal.h"
 #include "route_internal.h"
@@ -31,7 +32,7 @@ ask_for_sign(Relay *r, RelaySilence *s, uint64_t now_ns)
 		s->asked_ns = 0;
 		probe_end(&s->probe);
 	}
-	if (probe_is_under_way(&s->probe) || now_ns < later_of(s->heard_ns, s->probe.began_ns) + QUIET_NS)
+	if (probe_is_under_way(&s->probe) || now_ns < max_u64(s->heard_ns, s->probe.began_ns) + QUIET_NS)
 		return;
 	probe_begin(&s->probe, r->address, now_ns);
 	s->asked_ns = s->asked_ns != 0 ? s->asked_ns : now_ns;

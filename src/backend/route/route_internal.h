@@ -6,12 +6,6 @@
 
 #include "backend/route.h"
 
-static inline uint64_t
-later_of(uint64_t a_ns, uint64_t b_ns)
-{
-	return a_ns > b_ns ? a_ns : b_ns;
-}
-
 /* ---- route_address.c */
 
 /* "": no leader is known. direct: prefer the address at which nodes reach it. Returns whether it is that one. */

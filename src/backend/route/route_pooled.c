@@ -51,6 +51,7 @@ prepare(Router *r, RoutePlace place)
 	x->reason = r->borrows ? POOL_FOR_BUDGET : POOL_FOR_REQUEST;
 	x->once = x->slow = x->keeps_link = x->cut = x->not_leader = x->moved = false;
 	x->timeout_ms = 0;
+	x->grant = (ReadGrant){ 0 };
 	x->whole = x->done = x->requests.len = x->answers.len = 0;
 	return ST_OK;
 }
@@ -66,6 +67,10 @@ add_request(Router *r, const RouteRequest *q)
 	/* Only the linked client that has made a write knows of it (backend/own_writes.h). */
 	x->keeps_link |= x->place == ROUTE_LEADER && r->client->keeps_writes;
 	x->timeout_ms = q->timeout_ms > x->timeout_ms ? q->timeout_ms : x->timeout_ms;
+	if (follower_serves(&r->client->follower) && x->place == ROUTE_BORROWED)
+		x->grant = r->client->follower.batch.grant;
+	else /* later reads have to see all that this request sees or does */
+		follower_forward_rest(&r->client->follower.batch, WAY_PIPELINE);
 	if (q->write)
 		KV_TRY(route_note_write(r, x->place));
 	return q->parsed != NULL ? q->put(q->parsed, &x->requests) : buf_append_slice(&x->requests, q->bytes);
@@ -97,6 +102,7 @@ describe_sender(const Router *r, Exchange *x)
 	local.own_port = c->own_port;
 	local.guest = c->guest;
 	local.never_early = c->never_early;
+	local.grant = x->grant;
 	local.takes_part = takes_part(r);
 	memcpy(local.address, c->activity->address, sizeof local.address);
 	x->user = who->user[0] != '\0' ? hash64(who->user, strlen(who->user), 0) | 1 : 0;
@@ -121,7 +127,7 @@ start(Router *r, Exchange *x)
 	if (r->tries.since_ns == 0)
 		r->tries.since_ns = x->began_ns;
 	x->deadline_ns = r->tries.since_ns + MS_NS * (uint64_t) x->timeout_ms;
-	x->alive_ns = later_of(r->tries.since_ns, r->tries.alive_ns);
+	x->alive_ns = max_u64(r->tries.since_ns, r->tries.alive_ns);
 	x->cutoff_ns = cutoff_at_ns(); /* the client may be a node, which gives up earlier */
 	if (!x->borrows && (x->cutoff_ns == 0 || x->cutoff_ns > cutoff_of(r, x)))
 		x->cutoff_ns = cutoff_of(r, x);
@@ -144,9 +150,9 @@ deadline_of(const Router *r, uint64_t now)
 	uint64_t deadline_ns = x->deadline_ns, alive_ns = x->alive_ns;
 
 	if (x->state == EXCHANGE_SENT)
-		alive_ns = later_of(alive_ns, node_link_silent_since(x->link, now));
+		alive_ns = max_u64(alive_ns, node_link_silent_since(x->link, now));
 	if (x->state == EXCHANGE_SENT && x->cut) /* the rest of its answer takes turns with other large ones */
-		deadline_ns = later_of(deadline_ns, x->link->piece_ns + MS_NS * (uint64_t) x->timeout_ms);
+		deadline_ns = max_u64(deadline_ns, x->link->piece_ns + MS_NS * (uint64_t) x->timeout_ms);
 	if (x->borrows || r->kind->silence_ms == 0)
 		return deadline_ns;
 	alive_ns += MS_NS * (uint64_t) r->kind->silence_ms;

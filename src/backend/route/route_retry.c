@@ -68,18 +68,36 @@ route_redirect(Router *r, RoutePlace shard, Slice nodes)
 	return r->pending;
 }
 
-/* The node at the other end of the link tries again. */
+/* The process at the other end of the link tries again. */
 static bool
 reports_refusals(const Router *r)
 {
-	return r->from_node && r->client->linked;
+	return r->client->linked && (r->from_node || (follower_serves(&r->client->follower) && !r->following));
+}
+
+/* The leader may be able to do what has failed in the follower's store. */
+static Status
+leave_to_leader(FollowerReads *f, Status st)
+{
+	if (st == ST_CORRUPT || st == ST_IO_ERROR)
+		follower_give_up(f, WAY_REPAIR);
+	else if (st == ST_WRONG_SHARD || st == ST_STARTING)
+		follower_give_up(f, WAY_MOVE);
+	else if (st == ST_NOT_LEADER)
+		follower_give_up(f, WAY_COMMAND);
+	else
+		return st;
+	return ST_NOT_LEADER;
 }
 
 bool
 route_takes(Router *r, Status st)
 {
-	bool to_leader = st == ST_NOT_LEADER;
+	bool to_leader;
 
+	if (follower_serves(&r->client->follower) && !(r->following && st == ST_WRONG_SHARD))
+		st = leave_to_leader(&r->client->follower, st);
+	to_leader = st == ST_NOT_LEADER;
 	if (reports_refusals(r) && (to_leader || (st == ST_WRONG_SHARD && !r->knows_shards && !r->following))) {
 		if (r->final || r->client->txn != NULL)
 			return false;

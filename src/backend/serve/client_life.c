@@ -99,6 +99,8 @@ client_run(Client *c)
 	client_unpark(c);
 	c->op_wait.parked &= resumes; /* rule R4: after a park that was cancelled, the input may be new */
 	op_wait_resume(c);
+	if (!resumes && !c->linked)
+		follower_end_batch(&c->follower);
 	shards_look();
 	c->awaits_users = !resumes && (shards_park(c) || op_park_for_history(c));
 	if (c->awaits_users)
@@ -145,6 +147,7 @@ client_free(Client *c)
 	client_switch(c);
 	op_end_read(c);
 	op_held_abandon(c);
+	follower_end_batch(&c->follower);
 	audit_keys_send();
 	c->protocol->end(c);
 	write_run_free(&c->run);

@@ -7,6 +7,7 @@
  */
 #include <stdlib.h>
 
+#include "backend/key_use.h"
 #include "backend/links.h"
 #include "backend/login.h"
 #include "backend/ops.h"
@@ -24,6 +25,7 @@
 #include "ipc/cutoff.h"
 #include "ipc/rare_way.h"
 #include "link_backlog.h"
+#include "link_confirm.h"
 #include "linked.h"
 #include "port/net.h"
 #include "replication/replstate.h"
@@ -45,6 +47,7 @@ typedef struct LinkClient {
 	int opening_frames;
 	Buf visitors; /* Visitor *[], by the lower half of their ids */
 	int busy;     /* so many of them have a frame */
+	Confirmations confirmations;
 	Backlogs backlogs;
 	size_t portion;     /* so much of them is sent at a time. It grows while the socket takes all */
 	size_t passed;      /* bytes of the answers that have passed them since the last portion */
@@ -144,8 +147,10 @@ send_answers(Visitor *v, const Status *end)
 	Client *c = v->member.client, *link = &v->link->client;
 	Buf waiting = { 0 }, *frames = goes_at_once(v) ? &link->out : &waiting;
 	size_t before = link->out.len;
-	Status st = end != NULL ? linked_put_end(c, *end, v->id, frames) : linked_put_piece(c, v->id, frames);
+	Status st;
 
+	KV_TRY(confirmations_tell_writes(&v->link->confirmations));
+	st = end != NULL ? linked_put_end(c, *end, v->id, frames) : linked_put_piece(c, v->id, frames);
 	connection_send_soon(link);
 	v->link->passed += v->link->backlogs.count > 0 ? link->out.len - before : 0;
 	if (frames != &waiting)
@@ -375,8 +380,10 @@ greet(LinkClient *l, uint64_t shard)
 static Status
 tell_clock(LinkClient *l)
 {
+	static const uint8_t features = LINK_HAS_POSITIONS;
+
 	l->signed_ns = clock_mono_ns();
-	return frame_put(&l->client.out, FRAME_CLOCK, l->signed_ns / MS_NS, slice_of(NULL, 0));
+	return frame_put(&l->client.out, FRAME_CLOCK, l->signed_ns / MS_NS, slice_of(&features, 1));
 }
 
 static Status
@@ -396,6 +403,12 @@ take_frame(LinkClient *l, const Frame *f)
 	} else if (f->kind == FRAME_REQUEST) {
 		st = take_request(l, f);
 		client_switch(&l->client);
+	} else if (f->kind == FRAME_POSITION) {
+		st = confirmations_take(&l->confirmations, f);
+	} else if (f->kind == FRAME_USES) {
+		key_use_take_report(f->payload);
+	} else if (f->kind == FRAME_WRITTEN) {
+		l->confirmations.tells_writes = true;
 	} else if (f->kind == FRAME_CANCEL && v != NULL) {
 		backlog_drop(&l->backlogs, v->backlog);
 		dismiss(v);
@@ -465,6 +478,7 @@ begin(void)
 	if (l == NULL)
 		return NULL;
 	link_init(&l->backlogs.by_turn);
+	confirmations_begin(&l->confirmations, &l->client);
 	return &l->client;
 }
 
@@ -499,6 +513,7 @@ end(Client *c)
 	for (uint64_t i = 0; (entry = entry_of(l, i)) != NULL; i++)
 		if (*entry != NULL)
 			dismiss(*entry);
+	confirmations_end(&l->confirmations);
 	backlogs_free(&l->backlogs);
 	buf_free(&l->visitors);
 }

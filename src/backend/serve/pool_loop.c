@@ -18,6 +18,7 @@
 #include "connection.h"
 #include "ipc/childsig.h"
 #include "ipc/procslot.h"
+#include "link_confirm.h"
 #include "port/child.h"
 #include "port/proc.h"
 #include "replication/leaderless.h"
@@ -156,6 +157,7 @@ work(void)
 	kvstore_gather();
 	do {
 		wrote = members_run();
+		confirmations_tend();
 		due_ns = links_tend(loop_now_ns);
 		connections_send();
 	} while (wrote && rounds++ < GATHER_ROUNDS && loop_now_ns < until_ns && events_wait(0) > 0);

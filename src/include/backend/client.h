@@ -13,6 +13,7 @@
 
 #include "backend/awake.h"
 #include "backend/client_login.h"
+#include "backend/follower_state.h"
 #include "backend/request_time.h"
 #include "common/bytes.h"
 #include "ipc/cutoff.h"
@@ -230,6 +231,7 @@ struct Client {
 	HeldAnswers held; /* they come after `out`, and before those of `run` */
 	WriteRun run;
 	OpWait op_wait;
+	FollowerReads follower;
 	bool never_early; /* op_never_answer_early() */
 
 	/* How it is served: src/backend/serve/README.md */
@@ -282,8 +284,9 @@ struct Client {
 		*walked; /* walks note their ranges here, for the write that follows; NULL: they do not */
 
 	/* The read that is open: op_read.c */
-	bool reading;     /* inside kvstore_begin_read() */
-	bool shared_read; /* its snapshot is of now: following reads may use it */
+	bool reading;      /* inside kvstore_begin_read() */
+	bool shared_read;  /* its snapshot is of now: following reads may use it */
+	bool granted_read; /* it rests on a ReadGrant, so only reads with one may use it */
 	ReadFreshness read_freshness;
 	uint32_t read_lag_ms; /* READ_LOCAL_TOLD */
 	Snapshot snapshot;

@@ -14,6 +14,8 @@ KV_CHECK Status key_use_shmem_init(void *mem);
 void key_use_note(Slice key);
 /* The same for several keys, none of which is a part of a collection. */
 void key_use_note_many(const Slice *keys, int n);
+/* A follower has served these reads (storage/use_report.h). */
+void key_use_take_report(Slice uses);
 /* The accesses of this process do not count from now on, or count again. Returns the earlier choice. */
 bool key_use_ignore(bool ignore);
 /*

@@ -5,6 +5,7 @@
 #define BACKEND_LINK_FRAMES_H
 
 #include "backend/activity.h"
+#include "backend/follower_state.h"
 #include "common/bytes.h"
 
 /* These two come before TLS. A node without links takes the first for a Redis command, and answers with an error. */
@@ -34,8 +35,15 @@ typedef enum FrameKind {
 	FRAME_TAKEN = 7,   /* the client has taken the pieces so far, so more may come */
 	FRAME_CANCEL = 8,  /* nobody waits for the answers any more */
 	FRAME_GOODBYE = 9, /* requests without an answer were not begun, and none will be */
-	FRAME_READS = 10   /* the client still reads earlier pieces */
+	FRAME_READS = 10,  /* the client still reads earlier pieces */
+	/* These three need LINK_HAS_POSITIONS. */
+	FRAME_POSITION = 11, /* a follower's question, with its number as the id, and the leader's answer */
+	FRAME_USES = 12,     /* storage/use_report.h */
+	FRAME_WRITTEN = 13   /* the writes of later answers end at the id. The follower asks for this once */
 } FrameKind;
+
+/* What the receiving end can do: bits in the first byte of its FRAME_CLOCK, which may be empty. */
+#define LINK_HAS_POSITIONS 1
 
 typedef struct Frame {
 	uint8_t kind;
@@ -66,6 +74,7 @@ typedef struct LocalSender {
 	bool takes_part; /* ANSWER_COMPLETE may leave the requests from `done` on undone */
 	char address[ACTIVITY_TEXT_BYTES];
 	Stopwatch spent; /* request_time_hand_over() */
+	ReadGrant grant;
 } LocalSender;
 
 /* Nodes send these numbers: never renumber. */
@@ -87,11 +96,20 @@ typedef struct AnswerFrame {
 	Slice answers;
 } AnswerFrame;
 
+typedef struct QuestionFrame {
+	uint64_t node;
+	Lsn commit; /* as far as that node knows */
+} QuestionFrame;
+
+KV_CHECK Status frame_put_question(Buf *out, uint64_t id, const QuestionFrame *q);
+KV_CHECK Status frame_put_position(Buf *out, uint64_t id, const LeaderPosition *p);
 KV_CHECK Status frame_put_request(Buf *out, uint64_t id, const RequestFrame *q);
 /* Long answers become several frames. */
 KV_CHECK Status frame_put_answer(Buf *out, uint64_t id, const AnswerFrame *a);
 /* False: the payload is malformed. */
 bool frame_read_request(Slice payload, RequestFrame *out);
 bool frame_read_answer(Slice payload, AnswerFrame *out);
+bool frame_read_question(Slice payload, QuestionFrame *out);
+bool frame_read_position(Slice payload, LeaderPosition *out);
 
 #endif

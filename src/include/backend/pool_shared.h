@@ -6,6 +6,7 @@
 
 #include <stdatomic.h>
 
+#include "backend/follower_state.h"
 #include "backend/identity.h"
 #include "backend/pool.h"
 #include "port/tunnel.h"
@@ -29,6 +30,7 @@ typedef struct PoolFigures {
 	_Atomic uint64_t lent_ns; /* when one of its requests last got a borrowed backend */
 	_Atomic int incoming; /* a process adds before it passes a socket on, and the pool backend subtracts */
 	_Alignas(64) _Atomic uint64_t requests, arrived, refused, sleeps, links, left[POOL_REASONS];
+	_Atomic uint64_t reads[READ_WAYS];
 } PoolFigures;
 
 /* Of this process; NULL: it is no pool backend. */

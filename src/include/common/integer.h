@@ -22,6 +22,12 @@ size_t integer_format_u64(uint64_t n, char *out);
 size_t integer_format(int64_t n, char *out);
 
 static inline uint64_t
+max_u64(uint64_t a, uint64_t b)
+{
+	return a > b ? a : b;
+}
+
+static inline uint64_t
 min_u64(uint64_t a, uint64_t b)
 {
 	return a < b ? a : b;

@@ -121,6 +121,7 @@ typedef enum RaftEventKind {
 	RAFT_EV_TRANSFER,      /* leader: hand over to id (0: whoever is furthest; self: to nobody, step down, G6);
 	                          answer in out.proposal */
 	RAFT_EV_READ,          /* leader: confirm leadership for reads that arrived until now */
+	RAFT_EV_HURRY,         /* leader: reads wait at id, so it gets the log and the commit position without delay */
 	RAFT_EV_LOG_START      /* leader: positions from `pos` on can be streamed (ring), from `end` on fetched (files).
 	                          pos <= commit: only committed log can be fetched, the rest must be streamable */
 } RaftEventKind;

@@ -139,6 +139,11 @@ uint32_t replstate_lag_ms(void);
 bool replstate_reads_wanted(uint64_t *ticket);
 /* Readers up to this ticket may read once `index` is applied; wakes them. index 0: not the leader any more. */
 void replstate_reads_confirmed(uint64_t ticket, Lsn index);
+/* Backend of the leader: reads at this follower wait for what is committed. */
+void replstate_hurry(uint64_t node);
+/* Consensus worker: takes the bits of those followers. Two that share a bit are both hurried. */
+uint64_t replstate_take_hurried(void);
+#define REPL_HURRY_BIT(node) (UINT64_C(1) << (node) % 64)
 /* Since the start: linearizable reads by lease and by asking the others, rounds that answered the latter. */
 typedef struct ReplReads {
 	uint64_t by_lease, by_round, rounds;

@@ -99,6 +99,8 @@ KV_CHECK Status size_limits_cover(Slice key, bool *out);
 /* A client has looked up this internal key. A look-up in a transaction is neither a hit nor a miss. */
 typedef enum LimitRead { LIMIT_MISS, LIMIT_HIT, LIMIT_IN_TRANSACTION } LimitRead;
 void size_limits_note_read(Slice key, LimitRead how);
+/* The same on a follower, for a read that counts at the leader (storage/use_report.h). */
+void size_limits_report_read(Slice key, bool hit);
 
 /* ---- limit_admit.c: backends on the leader, outside of a read */
 
@@ -131,6 +133,9 @@ Lsn size_limits_early_end(void);
 Lsn size_limits_early_end_of(Slice key);
 /* The same for those from before the gate opened. size_limits_early_end_of() leaves them out. */
 Lsn size_limits_early_before_gate(void);
+/* Two nodes with the same digest agree on which keys are in caches with no_sync. It is above the next value. */
+uint64_t size_limits_no_sync_digest(void);
+#define SIZE_LIMITS_NO_DIGEST 1
 /* Waits until that is applied. REQUIRES no read. NOT_LEADER, TIMEOUT. */
 KV_CHECK Status size_limits_await_early(Lsn end, int timeout_ms);
 

@@ -13,8 +13,8 @@
 size_t use_table_shmem_size(void);
 KV_CHECK Status use_table_shmem_init(void *mem);
 
-/* Keys are internal keys, and `now` is in seconds of the monotonic clock. */
-void use_table_touch(const Slice *keys, int n, uint32_t now);
+/* Keys are internal keys, and `now` is in seconds of the monotonic clock. reports: storage/use_report.h. */
+void use_table_touch(const Slice *keys, int n, uint32_t now, bool reports);
 /* Seconds since the last use_table_touch(). The answer may be too low, but is never too high. */
 uint32_t use_table_idle(Slice key, uint32_t now);
 

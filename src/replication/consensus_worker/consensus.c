@@ -469,6 +469,7 @@ consensus_turn(void)
 	look_at_peers();
 	assemble_feed();
 	look_at_log();
+	read_rounds_hurry_followers();
 	if (read_rounds_begin())
 		consensus_tell(RAFT_EV_READ, 0, 0, 0);
 	(void) consensus_retry_term(); /* tried again each turn */

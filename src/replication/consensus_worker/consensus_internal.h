@@ -114,6 +114,8 @@ void history_begin_turn(void);
 /* ---- read_rounds.c */
 /* Do readers wait for a round that raft has to begin (RAFT_EV_READ)? Refuses them if this node does not lead. */
 bool read_rounds_begin(void);
+/* Followers whose readers wait get the log and the commit position in this turn. */
+void read_rounds_hurry_followers(void);
 /* A majority confirmed that this node led at until_us; reads may be answered when `index` is applied. */
 void read_rounds_confirm(uint64_t until_us, uint64_t index);
 

@@ -60,3 +60,13 @@ read_rounds_begin(void)
 	nrounds++;
 	return true;
 }
+
+void
+read_rounds_hurry_followers(void)
+{
+	uint64_t hurried = replstate_take_hurried();
+
+	for (int i = 0; hurried != 0 && i < cons.raft.npeers; i++)
+		if ((hurried & REPL_HURRY_BIT(cons.raft.peer[i].id)) != 0)
+			consensus_tell(RAFT_EV_HURRY, cons.raft.peer[i].id, 0, 0);
+}

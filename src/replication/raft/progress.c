@@ -152,6 +152,19 @@ raft_stop_gathering(Raft *r)
 		r->peer[i].gather_us = 0;
 }
 
+void
+raft_hurry(Step *s, uint64_t id)
+{
+	RaftPeer *p = raft_find_peer(s->r, id);
+
+	if (s->r->role != RAFT_LEADER || p == NULL || p->mode != RAFT_STREAM)
+		return;
+	if (p->next < s->r->commit) /* the bytes carry the commit position */
+		p->gather_us = 0;
+	else if (p->told_commit < s->r->commit)
+		p->poke = true;
+}
+
 static void
 gather_if_spare(const Raft *r, RaftPeer *p)
 {

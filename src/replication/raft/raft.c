@@ -255,6 +255,9 @@ dispatch(Step *s, const RaftEvent *e)
 	case RAFT_EV_READ:
 		raft_on_read(s);
 		break;
+	case RAFT_EV_HURRY:
+		raft_hurry(s, e->id);
+		break;
 	case RAFT_EV_LOG_START:
 		raft_log_start(s, e->pos, e->end);
 		break;

@@ -71,6 +71,7 @@ void raft_keep_alive(Step *s);
 uint64_t raft_peer_due(const Raft *r, const RaftPeer *p);
 /* Spare followers get at once what was held back, and the next bytes. */
 void raft_stop_gathering(Raft *r);
+void raft_hurry(Step *s, uint64_t id);
 void raft_log_start(Step *s, uint64_t stream, uint64_t fetch);
 
 /* ---- commit.c */

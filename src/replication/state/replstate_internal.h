@@ -32,6 +32,7 @@ typedef struct ReplShared {
 	_Atomic uint64_t confirmed;            /* all up to this one may go on ... ; worker */
 	_Atomic uint64_t confirmed_index;      /* ... when this is applied; 0: not the leader */
 	_Atomic uint64_t rounds;
+	_Atomic uint64_t hurried;              /* backends set REPL_HURRY_BIT(), and the worker clears all */
 	/* -- the mailbox: replstate_mail.c */
 	_Alignas(64) _Atomic uint64_t mail; /* state, slot and generation of who asks */
 	ReplRequest request;

@@ -282,6 +282,19 @@ replstate_reads_confirmed(uint64_t ticket, Lsn index)
 }
 
 void
+replstate_hurry(uint64_t node)
+{
+	if (atomic_fetch_or(&repl_sh->hurried, REPL_HURRY_BIT(node)) == 0)
+		procslot_wake(PROC_CONSENSUS);
+}
+
+uint64_t
+replstate_take_hurried(void)
+{
+	return atomic_load(&repl_sh->hurried) != 0 ? atomic_exchange(&repl_sh->hurried, 0) : 0;
+}
+
+void
 replstate_reads(ReplReads *out)
 {
 	*out = (ReplReads){ .rounds = atomic_load_explicit(&repl_sh->rounds, memory_order_relaxed) };

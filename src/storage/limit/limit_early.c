@@ -106,6 +106,17 @@ size_limits_early_end_of(Slice key)
 	return size_limits_early_end() != 0 ? end_of(word_of(key)) : 0;
 }
 
+uint64_t
+size_limits_no_sync_digest(void)
+{
+	const SizeLimits *t = size_limits();
+	uint64_t digest = 0;
+
+	for (const SizeLimit *l = t->limit; l < t->limit + t->n; l++)
+		digest = hash64(l->prefix, l->len, digest + 2 * (uint64_t) l->space + l->no_sync);
+	return digest | 2;
+}
+
 Status
 size_limits_await_early(Lsn end, int timeout_ms)
 {

@@ -164,6 +164,14 @@ LimitScope limit_scope_now(const SizeLimit *l, uint32_t generation);
 /* Does each key that belongs to the i-th limit of `a` belong to the j-th of `b`, and the other way round? */
 bool limit_has_same_keys(const SizeLimits *a, int i, const SizeLimits *b, int j);
 
+/* ---- use_report.c */
+
+/* Nodes send these numbers: never renumber. */
+typedef enum UseKind { USE_TOUCH = 0, USE_HIT = 1, USE_MISS = 2 } UseKind;
+void use_report_add(UseKind kind, uint8_t place, uint64_t hash);
+/* limit_table.c: count a read that a follower has served. */
+void limit_count_reported(uint8_t place, bool hit, uint64_t hash);
+
 /* ---- use_table.c */
 #define USE_RANK_BITS 17
 
@@ -172,6 +180,8 @@ uint64_t use_hash(Slice key);
 void use_prefetch(uint64_t hash);
 /* A client has read or written a key of the cache with this place. */
 void use_count(uint64_t hash, uint8_t place);
+/* Ends the key's idle time. False: that has happened in this second already. */
+bool use_touch(uint64_t hash, uint32_t now);
 /* The key with the lowest rank should go first. 0: no use of it is known. */
 uint32_t use_rank(uint64_t hash, uint8_t place);
 /* The reaper: all caches together have so many keys. Returns the bytes of the table. */

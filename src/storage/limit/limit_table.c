@@ -246,6 +246,7 @@ typedef struct NotedRead {
 	LimitRead how;
 	uint8_t place;
 	bool is_use;
+	bool reports;
 } NotedRead;
 
 /* Further reads of a request count at once. */
@@ -258,11 +259,22 @@ static PROCESS_LOCAL bool holds_reads;
 static void
 count_read(const NotedRead *r)
 {
+	if (r->reports) {
+		use_report_add(r->how == LIMIT_HIT ? USE_HIT : USE_MISS, r->place, r->hash);
+		return;
+	}
 	if (r->how != LIMIT_IN_TRANSACTION)
 		atomic_fetch_add_explicit(r->how == LIMIT_HIT ? &r->figures->hits : &r->figures->misses, 1,
 								  memory_order_relaxed);
 	if (r->is_use)
 		use_count(r->hash, r->place);
+}
+
+void
+limit_count_reported(uint8_t place, bool hit, uint64_t hash)
+{
+	count_read(&(NotedRead){ limit_figures(&(SizeLimit){ .place = place }), hash,
+							 hit ? LIMIT_HIT : LIMIT_MISS, place, hash != 0, false });
 }
 
 void
@@ -281,21 +293,35 @@ limit_reads_release(bool count)
 }
 
 /* A miss is no use. The write that follows it is one. */
-void
-size_limits_note_read(Slice key, LimitRead how)
+static void
+note_read(Slice key, LimitRead how, bool reports)
 {
 	const SizeLimit *l = limit_of_head(size_limits(), key);
 	NotedRead r;
 
 	if (l == NULL)
 		return;
-	r = (NotedRead){ limit_figures(l), 0, how, l->place, l->kind == LIMIT_CACHE && how != LIMIT_MISS };
+	r = (NotedRead){
+		limit_figures(l), 0, how, l->place, l->kind == LIMIT_CACHE && how != LIMIT_MISS, reports
+	};
 	if (r.is_use)
 		r.hash = use_hash(key);
 	if (holds_reads && reads_held < HELD_READS_MAX)
 		held_reads[reads_held++] = r;
 	else
 		count_read(&r);
+}
+
+void
+size_limits_note_read(Slice key, LimitRead how)
+{
+	note_read(key, how, false);
+}
+
+void
+size_limits_report_read(Slice key, bool hit)
+{
+	note_read(key, hit ? LIMIT_HIT : LIMIT_MISS, true);
 }
 
 size_t

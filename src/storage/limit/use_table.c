@@ -220,8 +220,8 @@ find_least(const UseSet *set, uint64_t *word)
 	return found;
 }
 
-static void
-touch(uint64_t hash, uint32_t now)
+bool
+use_touch(uint64_t hash, uint32_t now)
 {
 	uint64_t word = 0;
 	UseSet *set = set_of(hash);
@@ -232,22 +232,23 @@ touch(uint64_t hash, uint32_t now)
 		way = find(set, hash, &word);
 		u = way < WAYS ? unpack(word) : (Use){ .tag = tag_of(hash) };
 		if (way < WAYS && seconds_since(u.second, now) == 0)
-			return;
+			return false;
 		if (way == WAYS) {
 			way = find_least(set, &word);
 			if (worth_of(unpack(word)) > UNCOUNTED_WORTH) {
 				forget(set, now, now);
-				return;
+				return true;
 			}
 			forget(set, unpack(word).second, now);
 		}
 		u.second = now;
 	} while (!atomic_compare_exchange_weak(&set->word[way], &word, pack(u)));
+	return true;
 }
 
 /* The cache misses of several keys overlap. */
 void
-use_table_touch(const Slice *keys, int n, uint32_t now)
+use_table_touch(const Slice *keys, int n, uint32_t now, bool reports)
 {
 	uint64_t hash[TOUCH_AHEAD];
 
@@ -259,7 +260,8 @@ use_table_touch(const Slice *keys, int n, uint32_t now)
 			use_prefetch(hash[i]);
 		}
 		for (int i = 0; i < count; i++)
-			touch(hash[i], now);
+			if (use_touch(hash[i], now) && reports)
+				use_report_add(USE_TOUCH, 0, hash[i]);
 	}
 }
 

@@ -69,6 +69,21 @@ sub reads_after_events
 		all($_[0], 'reread');
 }
 
+# No request gets a lower number than one that was answered before it began.
+sub rising
+{
+	my @ended = by(end => all($_[0], 'rising'));
+	my ($highest, @findings) = ({ value => 0 });
+	for my $r (by(start => @ended)) {
+		while (@ended && $ended[0]{end} < $r->{start}) {
+			my $earlier = shift @ended;
+			$highest = $earlier if $earlier->{value} > $highest->{value};
+		}
+		push @findings, 'a stale read: ' . shown($r) . ', after ' . shown($highest) if $r->{value} < $highest->{value};
+	}
+	return @findings;
+}
+
 # The counter rises by one with each write, so the events of a watcher count from 1 to its last value.
 sub events
 {
@@ -260,10 +275,11 @@ sub revoked_but_allowed
 my @RULES = (
 	[ 'transactions are strictly serializable', \&appends, \&stale_read ],
 	[ 'a read sees what an event has told', \&reads_after_events, sub { $_[0]{reread}[0]{read} = 0 } ],
+	[ 'no node serves a stale read', \&rising, sub { $_[0]{rising}[-1]{value} = 0 } ],
 	[ 'watchers get each event once and in order', \&events, sub { splice @{ $_[0]{event} }, 1, 1 } ],
 	[ 'a transaction sees one moment', \&one_moment, sub { @{ $_[0]{expiring}[0] }{qw(read sum)} = (100, 1) } ],
 	[ 'no TTL ends early', \&ttls, \&early_expiry ],
-	[ 'an expired field never comes back', \&expired_fields, \&returned_field ],
+	[ 'an expired key or field never comes back', \&expired_fields, \&returned_field ],
 	[ 'a cache keeps its limit and its deletions', \&cache,
 		sub { @{ $_[0]{cached}[0] }{qw(got was_deleted)} = (1, 1) } ],
 	[ 'what WAIT has confirmed stays', \&confirmed_writes,

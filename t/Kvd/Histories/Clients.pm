@@ -169,6 +169,41 @@ sub append_and_read
 
 sub count_up { my ($c) = @_; return call(redis($c), 'INCR', TAG . 'counter') }
 
+# A number that only rises is written at any node, and read at the client's own node in several ways.
+sub read_rising
+{
+	my ($c) = @_;
+	my $key = TAG . 'rising';
+	my %ways = (
+		incr => sub { call(elsewhere($c), 'INCR', $key) },
+		get => sub { call(redis($c), 'GET', $key) },
+		gets => sub { checked(ask(redis($c), ([ 'GET', $key ]) x 3)) },
+		borrowed => sub { checked(ask(redis($c), [ 'STRLEN', $key ], [ 'GET', TAG . 'large' ], [ 'GET', $key ])) },
+		http => sub { http_ok($c->{port}, GET => '/v1/kv/%7Bh%7Drising?forward') },
+	);
+	for my $way (rand() < 0.5 ? 'incr' : (), pick(qw(get get get gets gets http http borrowed))) {
+		my $start = now();
+		record($c, 'rising', client => $c->{name}, way => $way, value => $ways{$way}->() // 0, start => $start,
+			end => now());
+	}
+	return;
+}
+
+# Two nodes are asked for a key around its deadline.
+sub read_expiring
+{
+	my ($c) = @_;
+	my ($key, $ttl) = (TAG . "brief$c->{number}." . ++$c->{count}, 1 + int rand FIELD_TTL_MS);
+	call(elsewhere($c), 'SET', $key, 1, 'PX', $ttl);
+	sleep $ttl / 1000 * (0.8 + rand 0.3);
+	for my $redis ((elsewhere($c), redis($c)) x 2) {
+		my $start = now();
+		record($c, 'field', name => $key, by => 'EXISTS', there => call($redis, 'EXISTS', $key), start => $start,
+			end => now());
+	}
+	return;
+}
+
 sub read_after_event
 {
 	my ($c, $key, $told) = @_;
@@ -462,6 +497,8 @@ sub change_permission
 my @CLIENTS = (
 	{ name => 'appender', step => \&append_and_read, copies => 4, pause => 0.03 },
 	{ name => 'counter', step => \&count_up, copies => 1, pause => 0.1 },
+	{ name => 'riser', step => \&read_rising, copies => 'each', pause => 0.05 },
+	{ name => 'outliver', step => \&read_expiring, copies => 'each', pause => 0.2 },
 	{ name => 'watcher', step => \&watch_by_http, copies => 'each', pause => 0.5, watches => 1 },
 	{ name => 'etcd-watcher', step => \&watch_by_etcd, copies => 1, pause => 0.01, watches => 1, plain => 1 },
 	{ name => 'publisher', step => \&publish, copies => 1, pause => 0.1, plain => 1 },
@@ -539,6 +576,7 @@ sub prepare
 {
 	my ($self) = @_;
 	$self->insist('RPUSH', TAG . 'long', 1 .. LONG_LIST);
+	$self->insist('MSET', TAG . 'rising', 0, TAG . 'large', 'v' x 300_000);
 	$self->insist('MSET', map { (TAG . "old$_", old_value($_)) } 0 .. OLD_KEYS - 1);
 	my @put = json({ then => [ { put => TAG . 'ready', value => 1 } ] });
 	my $version = poll_until(sub { eval { http_ok(any_port($self), POST => '/v1/txn', @put)->{version} } }, PATIENCE_S,
@@ -552,7 +590,7 @@ sub start
 	my $self = bless { %o{qw(cluster ports)}, began => now(), lua => scalar has_lua() }, $class;
 	$self->insist(qw(KVD LIMIT 0 roomy: CACHE 1000000000 NOSYNC)) if !$o{sharded};
 	my %common = (%$self, $self->prepare);
-	for my $row (grep { !($_->{plain} && $o{sharded}) } @CLIENTS) {
+	for my $row (grep { !($_->{plain} && $o{sharded}) && $_->{name} eq ($o{only} // $_->{name}) } @CLIENTS) {
 		for my $port ($row->{copies} eq 'each' ? @{ $o{ports} } : (undef) x $row->{copies}) {
 			my $number = ++$self->{made};
 			push @{ $self->{clients} }, fork_client({ %common, %$row, port => $port, number => $number, count => 0,
@@ -607,6 +645,9 @@ sub end_clients
 	return;
 }
 
+sub history_so_far { my ($self) = @_; return read_history(map {"$_->{path}.history"} @{ $self->{clients} }) }
+sub end { my ($self) = @_; return end_clients(@{ $self->{clients} }) }
+
 sub last_event { my ($c) = @_; return slurp("$c->{path}.history") =~ /.*^event \S+ value=(\d+)$/ms ? $1 : 0 }
 
 # Ends the clients, and adds the final state to their history. Subscribers end first, while messages still wake them.
@@ -624,7 +665,7 @@ sub finish
 		kill 'KILL', $c->{pid};
 		waitpid $c->{pid}, 0;
 	}
-	my $history = read_history(map {"$_->{path}.history"} @all);
+	my $history = $self->history_so_far;
 	my %lists = map { $_ => 1 } map { $_->{ops} =~ /:(list\d+):/g } @{ $history->{txn} };
 	for my $list (sort keys %lists) {
 		my $start = now();

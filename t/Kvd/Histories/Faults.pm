@@ -46,7 +46,8 @@ sub start
 	my $letter = chr(ord('a') + $sites % 26) x (1 + $sites++ / 26);
 	# Values stay in the tables, uncompressed, so that a block can be found by its contents.
 	my $cluster = Kvd::Production->new(spare => $o{sharded} ? 0 : 1, letter => $letter, election => ELECTION_MS,
-		settings => { blob_threshold => 0, compression => 'none', stuck_timeout => '600s', @POOL });
+		settings => { blob_threshold => 0, compression => 'none', stuck_timeout => '600s', @POOL,
+			%{ $o{settings} // {} } });
 	my $self = bless { cluster => $cluster, preload => [ preload('full_disk') ] }, $class;
 	if ($o{sharded}) {
 		my %port = map { ($_ => keep_port()) } qw(front one);
@@ -115,8 +116,8 @@ sub last_a_while { sleep ELECTION_MS / 1000 * (0.5 + rand 3); return }
 
 sub cut_links
 {
-	my ($self) = @_;
-	$self->{cluster}->isolate($self->leader);
+	my ($self, undef, $node) = @_;
+	$self->{cluster}->isolate($node // $self->leader);
 	last_a_while();
 	return $self->{cluster}->heal;
 }
@@ -167,8 +168,7 @@ sub kill_pool
 
 sub pause_node
 {
-	my ($self) = @_;
-	my $node = $self->any_node;
+	my ($self, $node) = @_;
 	$self->{cluster}->stop($node);
 	last_a_while();
 	return $self->{cluster}->cont($node);
@@ -302,7 +302,9 @@ my @FAULTS = (
 	{ name => 'the leader waits for its clients to leave', run => \&smart_stop },
 	{ name => 'a process is killed', run => \&kill_process },
 	{ name => 'a pool backend is killed', run => \&kill_pool },
-	{ name => 'a node is paused', run => \&pause_node },
+	{ name => 'the leader is paused', run => sub { pause_node($_[0], $_[0]->leader) } },
+	{ name => 'a follower is paused', run => sub { pause_node($_[0], $_[0]->follower) } },
+	{ name => 'a follower is cut off from the log', run => sub { cut_links(@_, $_[0]->follower) } },
 	{ name => "the leader's disk is slow", run => \&slow_disk },
 	{ name => 'a clock is an hour behind', run => sub { wrong_clock($_[0], -(HOUR_MS)) } },
 	{ name => 'a clock is an hour ahead', run => sub { wrong_clock($_[0], HOUR_MS) } },
@@ -323,7 +325,8 @@ sub faults { my ($self) = @_; return shuffle map { $_->{name} } grep { !$_->{sha
 sub inflict
 {
 	my ($self, $name, $clients) = @_;
-	$self->{pooled} ||= grep { ($self->{cluster}->stats($_) // {})->{'pool.requests'} } $self->{cluster}->nodes;
+	$self->{confirmed} ||= grep { ($self->{cluster}->stats($_) // {})->{'follower_reads.served.confirmed'} }
+		$self->{cluster}->nodes;
 	$_->{run}->($self, $clients) for grep { $_->{name} eq $name } @FAULTS;
 	return;
 }
@@ -340,10 +343,16 @@ sub stop
 		return $r->{out} =~ / 3 of 3 / || $r->{err} =~ /differ/;
 	}, $cluster->patience, 'a comparison of all nodes');
 	Test::More::is($r->{code}, 0, 'all replicas hold the same') or Test::More::diag($r->{err});
-	Test::More::ok($self->{pooled}, 'the pool has served requests') if !$self->{single};
-	$cluster->no_crashes;
+	Test::More::ok($self->{confirmed}, 'the pools of followers have served reads');
+	return $self->end;
+}
+
+sub end
+{
+	my ($self) = @_;
+	$self->{cluster}->no_crashes;
 	$_->stop for $self->nodes;
-	return $cluster->proxy->stop;
+	return $self->{cluster}->proxy->stop;
 }
 
 1;

@@ -483,7 +483,29 @@ cmd_cluster_countkeysinslot(RespClient *k, const RespRequest *r)
 	return st == ST_OK ? resp_int(k, (int64_t) count) : resp_refuse(k, st);
 }
 
-/* READONLY, READWRITE, ASKING: followers always answer reads as the leader would, and slots move at once. */
+static Status
+set_readonly(RespClient *k, bool readonly)
+{
+	(void) has_slots(k); /* with slots, the command marks a client of Redis Cluster */
+	k->readonly = readonly;
+	return resp_ok(k);
+}
+
+static Status
+cmd_readonly(RespClient *k, const RespRequest *r)
+{
+	(void) r;
+	return set_readonly(k, true);
+}
+
+static Status
+cmd_readwrite(RespClient *k, const RespRequest *r)
+{
+	(void) r;
+	return set_readonly(k, false);
+}
+
+/* ASKING: slots move at once. */
 static Status
 cmd_cluster_mode(RespClient *k, const RespRequest *r)
 {
@@ -512,9 +534,10 @@ const RespCommand resp_cluster_commands[] = {
 	  RESP_NO_KEYS, PROTO_CLUSTER, "cluster", "", "Returns the shards, their slots and nodes." },
 	{ "cluster|slots", cmd_cluster_slots, 2, RESP_ALONE | RESP_IN_SCRIPT | RESP_BEFORE_LOGIN, ACCESS_FREE,
 	  RESP_NO_KEYS, PROTO_CLUSTER, "cluster", "", "Returns which nodes have which slots." },
-	{ "readonly", cmd_cluster_mode, 1, RESP_ALONE | RESP_PURE | RESP_FAST, ACCESS_FREE, RESP_NO_KEYS,
-	  PROTO_CLUSTER, "cluster", "", "Does nothing: followers answer reads as the leader would." },
-	{ "readwrite", cmd_cluster_mode, 1, RESP_ALONE | RESP_PURE | RESP_FAST, ACCESS_FREE, RESP_NO_KEYS,
-	  PROTO_CLUSTER, "cluster", "", "Does nothing: followers answer reads as the leader would." },
+	{ "readonly", cmd_readonly, 1, RESP_ALONE | RESP_OF_CONNECTION | RESP_FAST, ACCESS_FREE, RESP_NO_KEYS,
+	  PROTO_CLUSTER, "cluster", "",
+	  "Allows stale reads at a follower, if the setting stale_reads is readonly." },
+	{ "readwrite", cmd_readwrite, 1, RESP_ALONE | RESP_OF_CONNECTION | RESP_FAST, ACCESS_FREE, RESP_NO_KEYS,
+	  PROTO_CLUSTER, "cluster", "", "Undoes READONLY." },
 	{ 0 },
 };

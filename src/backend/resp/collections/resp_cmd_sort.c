@@ -428,7 +428,7 @@ const RespCommand resp_sort_commands[] = {
 	  "generic",
 	  "key [BY by-pattern] [LIMIT offset count] [GET get-pattern ...] [ASC|DESC] [ALPHA] [STORE destination]",
 	  "Sorts a list, a set or a sorted set, and returns or stores the result." },
-	{ "sort_ro", cmd_sort, -2, RESP_READ, ACCESS_KEYS, RESP_KEY(1), PROTO_GET, "generic",
+	{ "sort_ro", cmd_sort, -2, RESP_READ | RESP_LEADER, ACCESS_KEYS, RESP_KEY(1), PROTO_GET, "generic",
 	  "key [BY by-pattern] [LIMIT offset count] [GET get-pattern ...] [ASC|DESC] [ALPHA]",
 	  "Sorts a list, a set or a sorted set, and returns the result." },
 	{ 0 },

@@ -111,7 +111,7 @@ const RespCommand resp_activity_commands[] = {
 	  PROTO_PING, "connection", "", "Lists the connections of this node, of all protocols." },
 	{ "kvd|hotkeys", cmd_kvd_hotkeys, -2, RESP_ALONE | RESP_ADMIN, ACCESS_OWN, RESP_NO_KEYS, PROTO_PING,
 	  "server", "[count]", "Lists the keys that this node has read and written most in the last minute." },
-	{ "object|freq", cmd_object_freq, 3, RESP_READ | RESP_INSPECTS, ACCESS_KEYS, RESP_KEY(2), PROTO_GET,
-	  "generic", "key", "Estimates how often a key was read and written in the last minute." },
+	{ "object|freq", cmd_object_freq, 3, RESP_READ | RESP_LEADER | RESP_INSPECTS, ACCESS_KEYS, RESP_KEY(2),
+	  PROTO_GET, "generic", "key", "Estimates how often a key was read and written in the last minute." },
 	{ 0 },
 };

@@ -150,7 +150,7 @@ say_hello(RespClient *k, const RespRequest *r)
 		KV_TRY(buf_set(&k->name, *o.name));
 	k->version = (int) version;
 	k->entered = false;
-	KV_TRY(resp_map(k, 7));
+	KV_TRY(resp_map(k, 7 + (config.availability_zone[0] != '\0')));
 	KV_TRY(resp_text(k, "server"));
 	KV_TRY(resp_text(k, "redis"));
 	KV_TRY(resp_text(k, "version"));
@@ -164,7 +164,11 @@ say_hello(RespClient *k, const RespRequest *r)
 	KV_TRY(resp_text(k, "role"));
 	KV_TRY(resp_text(k, resp_says_master(k, replstate_may_lead()) ? "master" : "replica"));
 	KV_TRY(resp_text(k, "modules"));
-	return resp_array(k, 0);
+	KV_TRY(resp_array(k, 0));
+	if (config.availability_zone[0] == '\0')
+		return ST_OK;
+	KV_TRY(resp_text(k, "availability_zone"));
+	return resp_text(k, config.availability_zone);
 }
 
 static Status
@@ -190,7 +194,7 @@ cmd_reset(RespClient *k, const RespRequest *r)
 	k->lacks_database = false;
 	k->reply = REPLY_ON;
 	k->wants_debugger = false;
-	k->no_touch = false;
+	k->no_touch = k->readonly = false;
 	key_use_ignore(false);
 	k->entered = false;
 	return resp_simple(k, "RESET");

@@ -99,6 +99,8 @@ put_server(Buf *b, const Figures *f)
 					  resp_version(), resp_has_slots() ? "cluster" : "standalone", (int) sizeof(void *) * 8,
 					  nodestate()->postmaster_pid));
 	KV_TRY(put_run_id(b, "run_id"));
+	if (config.availability_zone[0] != '\0')
+		KV_TRY(buf_printf(b, "availability_zone:%s\r\n", config.availability_zone));
 	return buf_printf(
 		b, "tcp_port:%u\r\nserver_time_usec:%llu\r\nuptime_in_seconds:%llu\r\nuptime_in_days:%llu\r\n",
 		nodestate()->port, (unsigned long long) resp_time_us(), (unsigned long long) up,

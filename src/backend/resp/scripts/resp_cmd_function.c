@@ -497,7 +497,7 @@ cmd_function_kill(RespClient *k, const RespRequest *r)
 const RespCommand resp_function_commands[] = {
 	{ "fcall", cmd_function, -3, SHARED, ACCESS_SCRIPT, RESP_SCRIPT_KEYS, PROTO_PUT, "scripting",
 	  "function numkeys [key ...] [arg ...]", "Runs a function of a library atomically." },
-	{ "fcall_ro", cmd_function, -3, RESP_READ, ACCESS_SCRIPT, RESP_SCRIPT_KEYS, PROTO_GET, "scripting",
+	{ "fcall_ro", cmd_function, -3, RESP_READ | RESP_LEADER, ACCESS_SCRIPT, RESP_SCRIPT_KEYS, PROTO_GET, "scripting",
 	  "function numkeys [key ...] [arg ...]", "Runs a function that does not write." },
 	{ "function", resp_cmd_nothing_to_do, -2, RESP_ALONE | RESP_PARENT, ACCESS_FREE, RESP_NO_KEYS, PROTO_PING,
 	  "scripting", "", "Commands about libraries of functions." },

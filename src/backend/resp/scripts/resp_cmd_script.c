@@ -289,11 +289,11 @@ cmd_script_debug(RespClient *k, const RespRequest *r)
 const RespCommand resp_script_commands[] = {
 	{ "eval", cmd_eval, -3, SHARED, ACCESS_KEYS, RESP_SCRIPT_KEYS, PROTO_PUT, "scripting",
 	  "script numkeys [key ...] [arg ...]", "Runs a Lua script atomically." },
-	{ "eval_ro", cmd_eval, -3, RESP_READ, ACCESS_KEYS, RESP_SCRIPT_KEYS, PROTO_GET, "scripting",
+	{ "eval_ro", cmd_eval, -3, RESP_READ | RESP_LEADER, ACCESS_KEYS, RESP_SCRIPT_KEYS, PROTO_GET, "scripting",
 	  "script numkeys [key ...] [arg ...]", "Runs a Lua script that does not write." },
 	{ "evalsha", cmd_eval, -3, SHARED, ACCESS_KEYS, RESP_SCRIPT_KEYS, PROTO_PUT, "scripting",
 	  "sha1 numkeys [key ...] [arg ...]", "Runs a stored script by its digest." },
-	{ "evalsha_ro", cmd_eval, -3, RESP_READ, ACCESS_KEYS, RESP_SCRIPT_KEYS, PROTO_GET, "scripting",
+	{ "evalsha_ro", cmd_eval, -3, RESP_READ | RESP_LEADER, ACCESS_KEYS, RESP_SCRIPT_KEYS, PROTO_GET, "scripting",
 	  "sha1 numkeys [key ...] [arg ...]", "Runs a stored script that does not write." },
 	{ "kvd|keep", cmd_kvd_keep, 3, RESP_ATOMIC | RESP_NO_MULTI | RESP_ADDRESSED, ACCESS_SCRIPT, RESP_NO_KEYS,
 	  PROTO_PUT, "scripting", "script", "Stores a script on this shard, for as long as EVAL does." },

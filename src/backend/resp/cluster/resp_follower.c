@@ -1,0 +1,85 @@
+/*
+ * resp_follower.c - describes Redis reads to backend/follower_read.h (resp_follower.h). A backend.
+ */
+#include "resp_follower.h"
+
+#include "replication/leaderless.h"
+#include "resp_commands.h"
+
+/* So many later requests of a batch are searched for one that needs the leader. */
+#define LOOK_AHEAD 64
+
+/* WATCH and tracking rely on the order of the leader's answers. */
+static bool
+is_bound_to_leader(const RespClient *k)
+{
+	return k->multi != NULL || k->tracking != NULL || k->reply != REPLY_ON || k->called;
+}
+
+/* FollowerRequest.visits_leader(). A batch that has to go there anyway goes whole, in one round trip. */
+static bool
+visits_leader(const Client *c)
+{
+	const RespClient *k = (const RespClient *) (const void *) c;
+	RespParser p = { .max_value = k->parser.max_value, .max_request = k->parser.max_request, .room = 1 };
+	Slice rest = slice_after(slice_buf(&c->in), c->in_at);
+	bool found = false;
+
+	for (int i = 0; i < LOOK_AHEAD && !found && rest.len > 0 && rest.data[0] == '*'; i++) {
+		const RespCommand *later;
+		size_t used;
+		int n;
+
+		if (resp_parse(&p, rest, &used) != RESP_REQUEST)
+			break;
+		later = resp_find(resp_args(&p, &n)[0]);
+		found = later != NULL && (later->flags & (RESP_WRITE | RESP_ATOMIC | RESP_QUEUES | RESP_LEADER)) != 0;
+		rest = slice_after(rest, used);
+	}
+	buf_free(&p.args);
+	buf_free(&p.copies);
+	return found;
+}
+
+/* The positions of SCAN and the counts of keys are the leader's. But old data can still be listed in an outage. */
+static bool
+lists_without_leader(const RespClient *k, const RespCommand *c, bool may_be_stale)
+{
+	if ((c->flags & RESP_SPANS) == 0 || shard_number() != 0)
+		return false;
+	return k->client.linked || (may_be_stale && leaderless_lacks_majority());
+}
+
+Status
+resp_follower_place(RespClient *k, const RespRequest *r, RoutePlace *place)
+{
+	const RespCommand *c = r->command;
+	FollowerRequest q;
+	RespKeys keys;
+
+	if ((c->flags & (RESP_READ | RESP_BLOCKS)) != RESP_READ)
+		return ST_OK;
+	keys = resp_keys(r);
+	q = (FollowerRequest){ .may_be_stale = follower_allows_stale(k->readonly),
+						   .keys = keys.first,
+						   .span = keys.span,
+						   .step = keys.step,
+						   .space = resp_space(k->database),
+						   .visits_leader = visits_leader };
+	q.needs_leader = (c->flags & RESP_LEADER) != 0 || is_bound_to_leader(k) ||
+					 (keys.span == 0 && !lists_without_leader(k, c, q.may_be_stale));
+	KV_TRY(follower_read_begin(&k->router, &q));
+	if (!follower_serves(&k->client.follower))
+		return ST_OK;
+	*place = k->client.pooled && (k->router.borrows || (c->flags & RESP_BORROWS) != 0 ||
+								  route_gathers_for(&k->router) == ROUTE_BORROWED)
+				 ? ROUTE_BORROWED
+				 : ROUTE_HERE;
+	return ST_OK;
+}
+
+bool
+resp_follower_takes_gets(RespClient *k)
+{
+	return !is_bound_to_leader(k) && follower_read_continue(&k->router, follower_allows_stale(k->readonly));
+}

@@ -1,0 +1,15 @@
+/*
+ * resp_follower.h - which Redis reads a follower may answer itself (backend/follower_read.h).
+ */
+#ifndef BACKEND_RESP_FOLLOWER_H
+#define BACKEND_RESP_FOLLOWER_H
+
+#include "backend/follower_read.h"
+#include "resp_client.h"
+
+/* The request would go to the leader. *place changes if this node serves it. BUSY: the client has parked. */
+KV_CHECK Status resp_follower_place(RespClient *k, const RespRequest *r, RoutePlace *place);
+/* May consecutive GETs be looked up together here? */
+bool resp_follower_takes_gets(RespClient *k);
+
+#endif

@@ -1,0 +1,202 @@
+/*
+ * link_position.c - asks the leader for its position on behalf of all reads of a pool backend (link_position.h).
+ *
+ * A batch joins only a question that has not left yet (rule R4). Questions are numbered, and an answer also confirms
+ * the batches of all earlier ones. Whatever goes wrong, the batches are forwarded.
+ */
+#include "link_position.h"
+
+#include "backend/park.h"
+#include "common/integer.h"
+#include "ipc/nodestate.h"
+#include "replication/replstate.h"
+#include "storage/use_report.h"
+#include "storage/wait.h"
+
+/* While a question is under way, the next one gathers batches for so long. */
+#define GATHER_NS MS_NS
+#define ANSWER_NS (250 * MS_NS)
+/* Nothing is asked for so long after silence, and after a refusal, unless a new term begins. */
+#define SILENCE_PAUSE_NS (2000 * MS_NS)
+#define REFUSAL_PAUSE_NS (100 * MS_NS)
+/* Uses travel with questions and requests. Without those, they wait for this time or for this number. */
+#define REPORT_NS (100 * MS_NS)
+#define REPORT_USES 4096
+/* A borrowed backend may still be reading for so long after the pool has counted the read. */
+#define REPORTING_NS (2000 * MS_NS)
+
+static struct {
+	Link unasked, asked;  /* clients, oldest first */
+	const NodeLink *link; /* of the last question */
+	uint64_t number, sent_ns;
+	uint64_t paused_until_ns, paused_term;
+	uint64_t self; /* this node's id */
+	bool has_read;
+	uint64_t reports_until_ns, reported_ns;
+} questions = { .unasked = { &questions.unasked, &questions.unasked },
+				.asked = { &questions.asked, &questions.asked } };
+
+static Client *
+first_of(const Link *queue)
+{
+	return link_is_alone(queue) ? NULL : OWNER_OF(queue->next, Client, follower.batch.waits);
+}
+
+static void
+forward_all(Link *queue)
+{
+	for (Client *c; (c = first_of(queue)) != NULL;) {
+		follower_forward_rest(&c->follower.batch, WAY_UNCONFIRMED);
+		links_wake(c);
+	}
+}
+
+static void
+pause_until(uint64_t until_ns)
+{
+	questions.paused_until_ns = until_ns;
+	questions.paused_term = atomic_load(&nodestate()->term);
+	forward_all(&questions.asked);
+	forward_all(&questions.unasked);
+}
+
+void
+position_ask(Client *c)
+{
+	FollowerBatch *b = &c->follower.batch;
+
+	b->asked_ns = clock_mono_ns();
+	if ((b->asked_ns < questions.paused_until_ns &&
+		 questions.paused_term == atomic_load(&nodestate()->term)) ||
+		places_add_leader() != ST_OK) {
+		follower_forward_rest(b, WAY_UNCONFIRMED);
+		return;
+	}
+	b->stage = CONFIRM_ASKS;
+	link_append(&questions.unasked, &b->waits);
+}
+
+void
+position_note_read(void)
+{
+	questions.has_read = places_add_leader() == ST_OK;
+}
+
+/* ---- sending */
+
+static bool
+is_question_due(uint64_t now_ns)
+{
+	return !link_is_alone(&questions.unasked) &&
+		   (link_is_alone(&questions.asked) || now_ns >= questions.sent_ns + GATHER_NS);
+}
+
+bool
+position_wants_link(uint64_t now_ns)
+{
+	size_t uses = now_ns < questions.reports_until_ns ? use_report_waiting() : 0;
+
+	return is_question_due(now_ns) || uses >= REPORT_USES ||
+		   (uses > 0 && now_ns >= questions.reported_ns + REPORT_NS);
+}
+
+static void
+send_uses(NodeLink *l, uint64_t now_ns)
+{
+	uint8_t uses[REPORT_USES * USE_REPORT_BYTES];
+	size_t len;
+
+	questions.reported_ns = now_ns;
+	while (queue_bytes(&l->out).len < LINK_WINDOW_BYTES && (len = use_report_take(uses, sizeof uses)) > 0)
+		node_link_put(l, FRAME_USES, 0, slice_of(uses, len));
+}
+
+static void
+send_question(NodeLink *l, uint64_t now_ns)
+{
+	if (questions.self == 0) {
+		ReplView v;
+
+		replstate_view(&v);
+		questions.self = v.self;
+	}
+	if (frame_put_question(&l->out.bytes, ++questions.number,
+						   &(QuestionFrame){ questions.self, wal_commit() }) != ST_OK)
+		l->stage = LINK_BROKEN;
+	questions.link = l;
+	questions.sent_ns = now_ns;
+	for (Client *c; (c = first_of(&questions.unasked)) != NULL;) {
+		c->follower.batch.question = questions.number;
+		link_remove(&c->follower.batch.waits);
+		link_append(&questions.asked, &c->follower.batch.waits);
+	}
+}
+
+void
+position_send(NodeLink *l, uint64_t now_ns)
+{
+	if (!l->answers_questions) {
+		position_lacks_link();
+		pause_until(now_ns + SILENCE_PAUSE_NS);
+		return;
+	}
+	if (!link_is_alone(&questions.unasked))
+		send_question(l, now_ns);
+	send_uses(l, now_ns);
+}
+
+void
+position_lacks_link(void)
+{
+	questions.reports_until_ns = 0;
+	forward_all(&questions.unasked);
+}
+
+/* ---- answers */
+
+/* In another term than this node's, the position may belong to another log. */
+void
+position_take_answer(NodeLink *l, const Frame *f)
+{
+	LeaderPosition answer;
+
+	if (!frame_read_position(f->payload, &answer) || answer.position == 0 ||
+		answer.term != atomic_load(&nodestate()->term)) {
+		pause_until(l->heard_ns + REFUSAL_PAUSE_NS);
+		return;
+	}
+	for (Client *c; (c = first_of(&questions.asked)) != NULL && c->follower.batch.question <= f->id;) {
+		FollowerBatch *b = &c->follower.batch;
+
+		link_remove(&b->waits);
+		b->stage = kvstore_applied() >= answer.position ? CONFIRM_DONE : CONFIRM_APPLIES;
+		b->answer = answer;
+		b->answered_ns = l->heard_ns;
+		links_wake(c);
+	}
+}
+
+void
+position_forget_link(const NodeLink *l)
+{
+	if (l != questions.link)
+		return;
+	questions.link = NULL;
+	forward_all(&questions.asked);
+}
+
+uint64_t
+position_tend(uint64_t now_ns)
+{
+	const Client *oldest = first_of(link_is_alone(&questions.asked) ? &questions.unasked : &questions.asked);
+
+	if (questions.has_read)
+		questions.reports_until_ns = now_ns + REPORTING_NS;
+	questions.has_read = false;
+	if (oldest == NULL)
+		return now_ns < questions.reports_until_ns ? now_ns + REPORT_NS : WAIT_FOREVER;
+	if (now_ns >= oldest->follower.batch.asked_ns + ANSWER_NS)
+		pause_until(now_ns + SILENCE_PAUSE_NS);
+	return link_is_alone(&questions.unasked) ? oldest->follower.batch.asked_ns + ANSWER_NS
+											 : now_ns + GATHER_NS;
+}

@@ -1,0 +1,144 @@
+/*
+ * link_confirm.c - answers a follower's questions for the leader's position (link_confirm.h). A pool backend.
+ *
+ * A question reads no key and has no user, so it needs no linked client. The leader does not wait until it has applied
+ * the position: the follower waits for that in its own store.
+ */
+#include "link_confirm.h"
+
+#include "backend/rights.h"
+#include "common/integer.h"
+#include "connection.h"
+#include "ipc/logclock.h"
+#include "replication/replstate.h"
+#include "storage/size_limit.h"
+
+#define ALARM_LOOK_NS (100 * MS_NS)
+
+static struct {
+	Link waiting; /* Confirmations with a pending question */
+	uint64_t looked_ns;
+	bool replicas_differ;
+	/* Writes that an earlier table of limits has admitted end before this position. */
+	uint64_t limits_number;
+	Lsn limits_from;
+} confirming = { .waiting = { &confirming.waiting, &confirming.waiting } };
+
+void
+confirmations_begin(Confirmations *s, Client *link)
+{
+	s->link = link;
+	link_init(&s->waits);
+}
+
+void
+confirmations_end(Confirmations *s)
+{
+	link_remove(&s->waits);
+}
+
+/* Rule C7: until the operator has repaired a node, all clients get the leader's contents. */
+static bool
+replicas_differ(void)
+{
+	if (loop_now_ns >= confirming.looked_ns + ALARM_LOOK_NS) {
+		ReplView v;
+
+		replstate_view(&v);
+		confirming.replicas_differ = v.alarm == REPL_ALARM_DIFFERS;
+		confirming.looked_ns = loop_now_ns;
+	}
+	return confirming.replicas_differ;
+}
+
+static uint64_t
+early_digest(Lsn position)
+{
+	uint64_t digest;
+
+	if (!size_limits_had_no_sync())
+		return 0;
+	digest = size_limits_no_sync_digest();
+	if (confirming.limits_number != judged_number()) {
+		confirming.limits_number = judged_number();
+		confirming.limits_from = wal_reserved();
+	}
+	if (size_limits_early_end() <= position)
+		return 0;
+	return position >= confirming.limits_from ? digest : SIZE_LIMITS_NO_DIGEST;
+}
+
+/* index: what a read at this node would wait for; 0: the question is refused. */
+static Status
+answer(Confirmations *s, const PendingQuestion *q, Lsn index)
+{
+	LeaderPosition a = { 0 };
+
+	if (index != 0) {
+		a = (LeaderPosition){ max_u64(index, kvstore_applied()), logclock_now(), wal_term(), 0 };
+		a.early_digest = early_digest(a.position);
+	}
+	if (wal_generation() != q->generation || replicas_differ())
+		a.position = 0;
+	if (q->question.commit < a.position)
+		replstate_hurry(q->question.node);
+	connection_send_soon(s->link);
+	return frame_put_position(&s->link->out, q->id, &a);
+}
+
+Status
+confirmations_take(Confirmations *s, const Frame *f)
+{
+	PendingQuestion q = { .id = f->id, .generation = wal_generation() };
+	Lsn index;
+
+	if (!frame_read_question(f->payload, &q.question))
+		return status_fail(ST_BAD_REQUEST, "a frame of a link is malformed");
+	if (replstate_reads_by_lease(q.generation, &index))
+		return answer(s, &q, max_u64(index, 1));
+	if (!replstate_may_lead())
+		return answer(s, &q, 0);
+	q.ticket = replstate_read_ask();
+	*(s->oldest.ticket == 0 ? &s->oldest : &s->newest) = q;
+	if (link_is_alone(&s->waits))
+		link_append(&confirming.waiting, &s->waits);
+	return ST_OK;
+}
+
+Status
+confirmations_tell_writes(Confirmations *s)
+{
+	Lsn end = s->tells_writes ? max_u64(kvstore_applied(), size_limits_early_end()) : 0;
+
+	if (end == s->told_writes)
+		return ST_OK;
+	s->told_writes = end;
+	return frame_put(&s->link->out, FRAME_WRITTEN, end, slice_of(NULL, 0));
+}
+
+static void
+answer_ended(Confirmations *s)
+{
+	while (s->oldest.ticket != 0) {
+		Lsn index;
+
+		if (replstate_read_poll(s->oldest.ticket, s->oldest.generation, &index) == ST_OK && index == 0)
+			return;
+		if (answer(s, &s->oldest, index) != ST_OK) {
+			s->link->closing = true;
+			member_wake(s->link, 0);
+		}
+		s->oldest = s->newest;
+		s->newest.ticket = 0;
+	}
+	link_remove(&s->waits);
+}
+
+void
+confirmations_tend(void)
+{
+	for (Link *at = confirming.waiting.next, *next; at != &confirming.waiting; at = next) {
+		next = at->next;
+		answer_ended(OWNER_OF(at, Confirmations, waits));
+	}
+}

@@ -1,0 +1,36 @@
+/*
+ * link_confirm.h - a leader tells a follower's link what its reads have to see (rule R7).
+ */
+#ifndef BACKEND_SERVE_LINK_CONFIRM_H
+#define BACKEND_SERVE_LINK_CONFIRM_H
+
+#include "backend/client.h"
+#include "backend/link_frames.h"
+
+typedef struct PendingQuestion {
+	uint64_t id;
+	QuestionFrame question;
+	uint32_t generation;
+	uint64_t ticket; /* of the round that it waits for; 0: there is no question */
+} PendingQuestion;
+
+/* One for each link. */
+typedef struct Confirmations {
+	Client *link;
+	Link waits;
+	/* Without a read lease. The answer to the newest question also covers those between the two. */
+	PendingQuestion oldest, newest;
+	bool tells_writes; /* the follower has sent FRAME_WRITTEN */
+	Lsn told_writes;
+} Confirmations;
+
+void confirmations_begin(Confirmations *s, Client *link);
+void confirmations_end(Confirmations *s);
+/* Answer a FRAME_POSITION, now or when a majority has confirmed this leader. BAD_REQUEST. */
+KV_CHECK Status confirmations_take(Confirmations *s, const Frame *f);
+/* Before answers leave on the link: say where the writes end that they may acknowledge. */
+KV_CHECK Status confirmations_tell_writes(Confirmations *s);
+/* For the loop: answer the questions whose rounds have ended. The end of a round wakes this process. */
+void confirmations_tend(void);
+
+#endif

@@ -1,0 +1,33 @@
+/*
+ * follower_read.h - a follower answers a read from its own store instead of forwarding it (rules R7 to R9).
+ *
+ * A protocol calls follower_read_begin() for a read that would go to the leader. If follower_serves() is true then, it
+ * runs the request here or in a borrowed backend, just as on a leader. A read that cannot be finished fails with
+ * NOT_LEADER, and is forwarded when it runs again.
+ */
+#ifndef BACKEND_FOLLOWER_READ_H
+#define BACKEND_FOLLOWER_READ_H
+
+#include "backend/route.h"
+
+typedef struct FollowerRequest {
+	bool needs_leader; /* only the leader can answer it */
+	bool may_be_stale;
+	/* Every `step`-th one of `span` keys, as the client gave them. span 0: it may read any key. */
+	const Slice *keys;
+	size_t span, step;
+	uint8_t space;
+	/* Does a later request of the batch go to the leader anyway? It is asked once for a batch. May be NULL. */
+	bool (*visits_leader)(const Client *c);
+} FollowerRequest;
+
+/* Does the setting stale_reads apply to a connection? readonly: the connection has asked for reads at replicas. */
+bool follower_allows_stale(bool readonly);
+/* Chooses FollowerReads.way. BUSY: the client has parked. */
+KV_CHECK Status follower_read_begin(Router *r, const FollowerRequest *q);
+/* The same for further reads of any keys, if an earlier read of the batch has done all the waiting. */
+bool follower_read_continue(Router *r, bool may_be_stale);
+/* After either of them, `done` requests are answered or on their way. 0: the request runs again. */
+void follower_read_end(Client *c, uint32_t done);
+
+#endif
