@@ -238,8 +238,8 @@ sub stop_kvd
 sub start_node
 {
 	my ($node) = @_;
-	$node->{pid} = spawn_process("$node->{dir}.log", $kvd, '-D', $node->{dir}, '-p', $node->{port},
-		map { ('-c', $_) } @{ $node->{settings} });
+	$node->{pid} = spawn_process("$node->{dir}.log", @{ $node->{under} // [] }, $kvd, '-D', $node->{dir},
+		'-p', $node->{port}, map { ('-c', $_) } @{ $node->{settings} });
 	return;
 }
 

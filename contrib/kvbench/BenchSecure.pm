@@ -44,7 +44,7 @@ sub require_login
 
 sub start_kvd_replicas
 {
-	my @nodes = start_cluster(NODES, secure_settings());
+	my @nodes = start_cluster(NODES, secure_settings(), @_);
 	my $leader = find_leader(@nodes);
 	return require_login($leader, grep { $_ != $leader } @nodes);
 }
