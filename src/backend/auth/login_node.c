@@ -123,11 +123,14 @@ speak(const NodeLogin *n, Slice rest)
 static Status
 set_cutoff(Slice rest, Buf *out)
 {
-	uint8_t clock[sizeof(uint64_t)];
+	uint64_t at_ms = rest.len > 0 ? get_u64(rest.data) : 0;
+	uint8_t clock[sizeof at_ms + 1] = { [sizeof at_ms] = 1 };
 
 	put_u64(clock, cutoff_clock_ms());
-	cutoff_set(rest.len > 0 ? get_u64(rest.data) : 0);
-	return buf_append(out, clock, sizeof clock);
+	cutoff_set(at_ms);
+	if (rest.len > sizeof at_ms)
+		trace_take(&my_client->trace, slice_after(rest, sizeof at_ms));
+	return buf_append(out, clock, sizeof at_ms + (at_ms == CUTOFF_ASKS_FOR_TRACES));
 }
 
 Status
@@ -141,7 +144,8 @@ login_node(Client *c, NodeLogin *n, Slice request, Buf *out)
 		return tell_who(out);
 	if (step == 3)
 		return speak(n, rest);
-	if (step == CUTOFF_AUTH_STEP && (rest.len == 0 || rest.len == sizeof(uint64_t)))
+	if (step == CUTOFF_AUTH_STEP &&
+		(rest.len == 0 || rest.len == sizeof(uint64_t) || rest.len == sizeof(uint64_t) + TRACE_BYTES))
 		return set_cutoff(rest, out);
 	n->asked = n->proved = false;
 	if (!tls_node_suffices(&c->conn))

@@ -83,6 +83,7 @@ typedef struct Task {
 
 	/* task_time.c */
 	Lap lap;
+	Trace trace;
 	uint64_t state_since; /* ticks_now() */
 	uint32_t lap_rounds;  /* Call.rounds, as far as `lap` knows */
 	bool shown;           /* to monitors */

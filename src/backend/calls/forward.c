@@ -168,7 +168,11 @@ put_call(Task *t)
 						 .path = slice_str(t->call.method->path),
 						 .token = slice_buf(&t->token),
 						 .message = slice_buf(&t->in) };
+	uint8_t trace[TRACE_BYTES];
 
+	trace_forward(&t->trace, leader.relay.address, trace);
+	if (leader.relay.cutoff.takes_trace)
+		q.trace = slice_of(trace, sizeof trace);
 	if (t->deadline_ns > loop.now_ns && (t->deadline_ns - loop.now_ns) / MS_NS < UINT32_MAX)
 		q.timeout_ms = (uint32_t) ((t->deadline_ns - loop.now_ns) / MS_NS) + 1;
 	KV_TRY(take_place(t));

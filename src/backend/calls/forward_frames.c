@@ -3,10 +3,12 @@
  */
 #include "forward_frames.h"
 
+#include "backend/trace.h"
 #include "common/coding.h"
 #include "common/proto.h"
 
 #define REQUEST_HEAD 18
+#define FLAG_TRACE 2
 #define ANSWER_HEAD 21
 #define TEXTS_MAX 8192 /* of a frame: path and token, or text and detail, and the fixed fields */
 
@@ -26,14 +28,18 @@ put_frame(Buf *out, uint32_t id, uint8_t type, Status status, const Slice parts[
 Status
 forward_put_request(Buf *out, const ForwardRequest *q)
 {
-	uint8_t head[REQUEST_HEAD] = { (uint8_t) q->kind, q->gateway };
+	uint8_t head[REQUEST_HEAD + TRACE_BYTES] = { (uint8_t) q->kind, q->gateway };
 
 	put_u16(head + 2, (uint16_t) q->path.len);
 	put_u16(head + 4, (uint16_t) q->token.len);
 	put_u32(head + 6, q->timeout_ms);
 	put_u64(head + 10, q->member);
+	if (q->trace.len > 0) {
+		head[1] |= FLAG_TRACE;
+		memcpy(head + REQUEST_HEAD, q->trace.data, TRACE_BYTES);
+	}
 	return put_frame(out, q->id, PROTO_ETCD, ST_OK,
-					 (Slice[]){ { head, sizeof head }, q->path, q->token, q->message });
+					 (Slice[]){ { head, REQUEST_HEAD + q->trace.len }, q->path, q->token, q->message });
 }
 
 static Slice
@@ -83,7 +89,7 @@ forward_get_request(Slice in, size_t max, ForwardRequest *q, size_t *len)
 {
 	size_t path_len, token_len;
 	ProtoHeader h;
-	uint8_t kind;
+	uint8_t kind, flags;
 	Reader r;
 
 	KV_TRY(get_frame(in, PROTO_ETCD, max, &h, len));
@@ -91,13 +97,15 @@ forward_get_request(Slice in, size_t max, ForwardRequest *q, size_t *len)
 		return ST_OK;
 	r = reader_of(in.data + PROTO_HEADER_SIZE, h.length);
 	kind = read_u8(&r);
+	flags = read_u8(&r);
 	if (kind < FORWARD_CALL || kind > FORWARD_CUTOFF)
 		return malformed();
-	*q = (ForwardRequest){ .id = h.id, .kind = (ForwardKind) kind, .gateway = (read_u8(&r) & 1) != 0 };
+	*q = (ForwardRequest){ .id = h.id, .kind = (ForwardKind) kind, .gateway = (flags & 1) != 0 };
 	path_len = read_u16(&r);
 	token_len = read_u16(&r);
 	q->timeout_ms = read_u32(&r);
 	q->member = read_u64(&r);
+	q->trace = read_bytes(&r, (flags & FLAG_TRACE) != 0 ? TRACE_BYTES : 0);
 	q->path = read_bytes(&r, path_len);
 	q->token = read_bytes(&r, token_len);
 	q->message = read_bytes(&r, reader_left(&r));

@@ -22,6 +22,7 @@ typedef struct ForwardRequest {
 	uint32_t timeout_ms; /* 0: none */
 	uint64_t
 		member; /* FORWARD_CUTOFF has the cutoff here (ipc/cutoff.h), and its answer the clock in `applied` */
+	Slice trace; /* backend/trace.h; empty: there is none */
 	Slice path, token;
 	Slice message; /* with its prefix */
 } ForwardRequest;

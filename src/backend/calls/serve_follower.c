@@ -81,6 +81,7 @@ open_call(Client *c, const ForwardRequest *q, Call **slot)
 						   "the leader does not serve this method for other nodes");
 	if (loop.stop_ns != 0 || (*slot = call_open(&start)) == NULL)
 		return forward_put_answer(&c->out, &(ForwardAnswer){ .id = q->id, .refused = true });
+	trace_take(&task_of(*slot)->trace, q->trace);
 	call_receive(*slot, q->kind == FORWARD_CALL ? q->message : slice_of(empty, sizeof empty));
 	call_end_requests(*slot);
 	return ST_OK;

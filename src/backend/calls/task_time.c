@@ -56,10 +56,10 @@ judge(Task *t)
 	if (t->call.method->waits)
 		lap_move(&t->lap, SPENT_OTHER, SPENT_ON_PURPOSE);
 	if (t->answered_ahead && describe(t, &note))
-		slow_answer_ahead(&note, &t->lap, who);
+		slow_answer_ahead(&note, &t->lap, who, &t->trace);
 	else if (lap_total(&t->lap) >= atomic_load_explicit(slow_limit, memory_order_relaxed) &&
 			 describe(t, &note))
-		slow_judge_lap(&note, &t->lap, who);
+		slow_judge_lap(&note, &t->lap, who, &t->trace);
 }
 
 void

@@ -327,6 +327,27 @@ take_none_match(HttpHead *out, Seen *seen, Slice value)
 	return take_once(&out->if_none_match, value);
 }
 
+/* W3C Trace Context: VERSION-TRACE-PARENT-FLAGS, with 2, 32, 16 and 2 digits. A malformed one is to be ignored. */
+static Status
+take_trace(HttpHead *out, Seen *seen, Slice value)
+{
+	static const char digits[] = "0123456789abcdef";
+	uint64_t id = 0;
+
+	(void) seen;
+	if (value.len < 55 || value.data[2] != '-' || value.data[35] != '-')
+		return ST_OK;
+	for (size_t i = 3; i < 35; i++) {
+		const char *digit = memchr(digits, value.data[i], sizeof digits - 1);
+
+		if (digit == NULL)
+			return ST_OK;
+		id = id << 4 | (uint64_t) (digit - digits);
+	}
+	out->trace = id;
+	return ST_OK;
+}
+
 static Status
 take_event_id(HttpHead *out, Seen *seen, Slice value)
 {
@@ -405,6 +426,7 @@ parse_field(Slice line, HttpHead *out, Seen *seen)
 		{ "If-Match", take_match },
 		{ "If-None-Match", take_none_match },
 		{ "Last-Event-ID", take_event_id },
+		{ "traceparent", take_trace },
 	};
 	const uint8_t *colon = memchr(line.data, ':', line.len);
 	Slice name;

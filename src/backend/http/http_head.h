@@ -23,8 +23,9 @@ typedef struct HttpHead {
 	HttpMethod method;
 	Slice path, query; /* as they were sent: the target up to its first '?', and what is behind it */
 	Slice host, origin, authorization, accept, content_type, if_match, if_none_match, last_event_id;
-	uint64_t body; /* Content-Length; 0 without one */
-	bool chunked;  /* a body comes, and only its end tells how long it is */
+	uint64_t trace; /* the second half of the trace id in traceparent; 0: there is none */
+	uint64_t body;  /* Content-Length; 0 without one */
+	bool chunked;   /* a body comes, and only its end tells how long it is */
 	bool expects_continue;
 	bool partial;   /* Content-Range: the body is only a part of something */
 	bool encoded;   /* Content-Encoding: the body is compressed */

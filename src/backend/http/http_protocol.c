@@ -194,6 +194,10 @@ begin_request(HttpClient *k, const HttpHead *h, size_t used)
 	k->request = (HttpRequest){ .head = *h, .at = c->in_at, .end = c->in_at + used, .runs = true };
 	c->request_since_ns = 0;
 	k->looked = 0;
+	if (!c->linked)
+		trace_begin(&c->trace);
+	if (h->trace != 0 && c->trace.hop == 0)
+		c->trace = (Trace){ .id = h->trace, .is_used = true };
 	if (monitor_wants() && !client_is_borrowed(c))
 		http_show(k, h);
 	return run_request(k);

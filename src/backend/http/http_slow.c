@@ -108,6 +108,9 @@ put_entry(Buf *b, const SlowEntry *e)
 	KV_TRY(http_json_text(b, "script", e->note.script));
 	KV_TRY(http_json_number(b, "database", true, e->note.database));
 	KV_TRY(put_key(b, &e->note));
+	KV_TRY(http_json_text(b, "trace", trace_text(e->trace, name)));
+	KV_TRY(http_json_number(b, "hop", true, e->hop));
+	KV_TRY(http_json_text(b, "next_node", e->next_node));
 	return http_json_close(b, '}');
 }
 

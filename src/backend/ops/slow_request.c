@@ -10,6 +10,7 @@
 #include "backend/slow_log.h"
 #include "common/config.h"
 #include "ipc/delegate.h"
+#include "replication/replstate.h"
 #include "storage/kvstore.h"
 
 CLIENT_STATE bool slow_answers_left;
@@ -22,6 +23,7 @@ static CLIENT_STATE struct {
 	Lap lap;
 	RequestNote note;
 	Identity who;
+	Trace trace;
 } left;
 
 /* ---- notes */
@@ -115,9 +117,28 @@ is_for_events(uint64_t us)
 	return config.latency_event_time > 0 && us >= (uint64_t) config.latency_event_time * 1000;
 }
 
+static void
+add_trace(SlowEntry *e, Trace *t)
+{
+	const char *node = t->to;
+	ReplView v;
+
+	trace_use(t);
+	e->trace = t->id;
+	e->hop = t->hop;
+	if (node[0] == '\0' || e->us[SPENT_OTHER] == 0)
+		return;
+	replstate_view(&v);
+	for (const ReplPeer *p = v.peer; p < v.peer + v.n; p++)
+		if (strcmp(p->client_address, t->to) == 0 || strcmp(p->direct_address, t->to) == 0)
+			node = p->name;
+	copy_text(e->next_node, sizeof e->next_node, slice_str(node));
+}
+
 /* ago: so many ticks have passed since the lap ended. */
 static void
-record(const RequestNote *note, const Lap *lap, uint32_t requests, const Identity *who, uint64_t ago)
+record(const RequestNote *note, const Lap *lap, uint32_t requests, const Identity *who, Trace *trace,
+	   uint64_t ago)
 {
 	uint64_t us = ticks_to_us(lap_total(lap));
 	SlowEntry e;
@@ -143,13 +164,14 @@ record(const RequestNote *note, const Lap *lap, uint32_t requests, const Identit
 	copy_text(e.user, sizeof e.user, slice_str(who->user));
 	copy_text(e.client, sizeof e.client, slice_str(my_client->activity->text[ACTIVITY_NAME]));
 	slow_sender_address(who, e.address);
+	add_trace(&e, trace);
 	slow_log_add(&e);
 }
 
 void
-slow_judge_lap(const RequestNote *note, const Lap *lap, const Identity *who)
+slow_judge_lap(const RequestNote *note, const Lap *lap, const Identity *who, Trace *trace)
 {
-	record(note, lap, 1, who, 0);
+	record(note, lap, 1, who, trace, 0);
 }
 
 /* Take the waits that belong to earlier requests out of the lap. */
@@ -170,8 +192,10 @@ take_earlier(Lap *lap, const RequestNote *note)
 }
 
 static void
-keep_for_later(const RequestNote *note, const Lap *lap, uint32_t requests, const Identity *who)
+keep_for_later(const RequestNote *note, const Lap *lap, uint32_t requests, const Identity *who,
+			   const Trace *trace)
 {
+	left.trace = *trace;
 	left.who = *who;
 	left.note = *note;
 	left.lap = *lap;
@@ -197,13 +221,13 @@ slow_judge(const SlowBatch *batch, const RequestNote *note, uint32_t requests)
 	if (shared)
 		earlier = take_earlier(&lap, note);
 	if (shared && leaves)
-		keep_for_later(&batch->first, &earlier, batch->waiting, identity());
+		keep_for_later(&batch->first, &earlier, batch->waiting, identity(), &my_client->trace);
 	else if (shared)
-		record(&batch->first, &earlier, batch->waiting, identity(), 0);
+		record(&batch->first, &earlier, batch->waiting, identity(), &my_client->trace, 0);
 	if (note != NULL && leaves && !shared)
-		keep_for_later(note, &lap, requests, identity());
+		keep_for_later(note, &lap, requests, identity(), &my_client->trace);
 	else if (note != NULL)
-		record(note, &lap, requests, identity(), 0);
+		record(note, &lap, requests, identity(), &my_client->trace, 0);
 	shares.own = lap_total(&lap);
 	shares.earlier = lap_total(&earlier);
 	return shares;
@@ -223,9 +247,9 @@ slow_leave_answers(void)
 }
 
 void
-slow_answer_ahead(const RequestNote *note, const Lap *lap, const Identity *who)
+slow_answer_ahead(const RequestNote *note, const Lap *lap, const Identity *who, Trace *trace)
 {
-	keep_for_later(note, lap, 1, who);
+	keep_for_later(note, lap, 1, who, trace);
 }
 
 bool
@@ -248,7 +272,7 @@ slow_answers_sent(void)
 		return;
 	left.lap.ticks[SPENT_SYNC] += ticks_between(left.since, sent);
 	if (lap_total(&left.lap) >= atomic_load(slow_limit))
-		record(&left.note, &left.lap, left.requests, &left.who,
+		record(&left.note, &left.lap, left.requests, &left.who, &left.trace,
 			   ticks_between(sent > left.since ? sent : left.since, ticks_now()));
 	left.requests = 0;
 }

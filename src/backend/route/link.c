@@ -341,6 +341,12 @@ node_link_carry(NodeLink *l, Exchange *x, uint64_t now_ns)
 							 .context = slice_buf(&x->context),
 							 .requests = slice_buf(&x->requests) };
 
+	if (!l->local) {
+		uint8_t trace[TRACE_BYTES];
+
+		trace_forward(&x->client->trace, l->address, trace);
+		node_link_put(l, FRAME_TRACE, 0, slice_of(trace, sizeof trace));
+	}
 	x->offset = l->bytes_sent + queue_bytes(&l->out).len;
 	if (frame_put_request(&l->out.bytes, x->id, &q) != ST_OK) {
 		exchange_end(x, EXCHANGE_REFUSED);

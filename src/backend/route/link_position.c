@@ -126,6 +126,7 @@ send_question(NodeLink *l, uint64_t now_ns)
 	questions.link = l;
 	questions.sent_ns = now_ns;
 	for (Client *c; (c = first_of(&questions.unasked)) != NULL;) {
+		trace_note_node(&c->trace, l->address);
 		c->follower.batch.question = questions.number;
 		link_remove(&c->follower.batch.waits);
 		link_append(&questions.asked, &c->follower.batch.waits);

@@ -5,6 +5,7 @@
  * later than it did. A cutoff may therefore be too early, and never too late. The refusal that follows has done
  * nothing, and the request is sent again.
  */
+#include "backend/client.h"
 #include "backend/relay.h"
 #include "common/coding.h"
 #include "ipc/cutoff.h"
@@ -28,7 +29,10 @@ relay_note_clock(Relay *r, uint64_t clock_ms)
 Slice
 relay_clock_question(void)
 {
-	static const uint8_t ask[PROTO_AUTH_HEAD] = { CUTOFF_AUTH_STEP, PROTO_AUTH_NODE };
+	/* CUTOFF_ASKS_FOR_TRACES */
+	static const uint8_t ask[] = {
+		CUTOFF_AUTH_STEP, PROTO_AUTH_NODE, [PROTO_AUTH_HEAD] = 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff
+	};
 
 	return slice_of(ask, sizeof ask);
 }
@@ -37,7 +41,8 @@ relay_clock_question(void)
 bool
 relay_take_clock(Relay *r, Slice answer)
 {
-	r->cutoff = (RelayCutoff){ .support = answer.len == sizeof(uint64_t) ? CUTOFF_KEPT : CUTOFF_NOT_KEPT };
+	r->cutoff = (RelayCutoff){ .support = answer.len >= sizeof(uint64_t) ? CUTOFF_KEPT : CUTOFF_NOT_KEPT,
+							   .takes_trace = answer.len > sizeof(uint64_t) };
 	if (r->cutoff.support == CUTOFF_KEPT)
 		relay_note_clock(r, get_u64(answer.data));
 	return r->cutoff.support == CUTOFF_KEPT || !r->proved;
@@ -78,17 +83,22 @@ relay_next_cutoff(Relay *r, uint64_t at_ns, uint64_t *clock_ms)
 bool
 relay_tell_cutoff(Relay *r, const RelayKind *kind, uint64_t deadline_ns)
 {
-	uint8_t tell[PROTO_AUTH_HEAD + sizeof(uint64_t)] = { CUTOFF_AUTH_STEP, PROTO_AUTH_NODE };
+	uint8_t tell[PROTO_AUTH_HEAD + sizeof(uint64_t) + TRACE_BYTES] = { CUTOFF_AUTH_STEP, PROTO_AUTH_NODE };
 	uint64_t at_ns = deadline_ns, clock_ms;
 	Buf request = { 0 };
 	bool ok;
 
 	if (cutoff_at_ns() != 0 && cutoff_at_ns() < at_ns) /* the client is a node, and gives up earlier */
 		at_ns = cutoff_at_ns();
+	trace_forward(&my_client->trace, r->address, tell + sizeof tell - TRACE_BYTES);
+	if (r->cutoff.takes_trace && r->cutoff.told_trace != my_client->trace.id)
+		r->cutoff.told_ns = 0;
+	r->cutoff.told_trace = my_client->trace.id;
 	if (!relay_next_cutoff(r, at_ns, &clock_ms))
 		return true;
 	put_u64(tell + PROTO_AUTH_HEAD, clock_ms);
-	ok = kind->put_ask(&request, slice_of(tell, sizeof tell)) == ST_OK &&
+	ok = kind->put_ask(&request, slice_of(tell, sizeof tell - (r->cutoff.takes_trace ? 0 : TRACE_BYTES))) ==
+			 ST_OK &&
 		 relay_say(r, slice_buf(&request), deadline_ns);
 	buf_free(&request);
 	r->cutoff.answer_comes = ok;

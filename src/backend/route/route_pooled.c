@@ -102,6 +102,7 @@ describe_sender(const Router *r, Exchange *x)
 	local.own_port = c->own_port;
 	local.guest = c->guest;
 	local.never_early = c->never_early;
+	local.trace = c->trace;
 	local.grant = x->grant;
 	local.takes_part = takes_part(r);
 	memcpy(local.address, c->activity->address, sizeof local.address);
@@ -131,6 +132,7 @@ start(Router *r, Exchange *x)
 	x->cutoff_ns = cutoff_at_ns(); /* the client may be a node, which gives up earlier */
 	if (!x->borrows && (x->cutoff_ns == 0 || x->cutoff_ns > cutoff_of(r, x)))
 		x->cutoff_ns = cutoff_of(r, x);
+	trace_use(&r->client->trace);
 	buf_clear(&x->context);
 	KV_TRY(describe_sender(r, x));
 	KV_TRY(r->client->protocol->pool->put_context(r->client, &x->context));

@@ -124,6 +124,7 @@ stand_in(const Protocol *protocol, const LocalSender *sender)
 	c->own_port = sender->own_port;
 	c->guest = sender->guest;
 	c->never_early = sender->never_early;
+	c->trace = sender->trace;
 	c->follower = (FollowerReads){ .way = sender->grant.way, .batch.grant = sender->grant };
 	client_stand_in(sender->seat, sender->number, sender->address);
 	if (sender->seat < 0) /* so that SCRIPT KILL finds it */

@@ -99,8 +99,10 @@ client_run(Client *c)
 	client_unpark(c);
 	c->op_wait.parked &= resumes; /* rule R4: after a park that was cancelled, the input may be new */
 	op_wait_resume(c);
-	if (!resumes && !c->linked)
+	if (!resumes && !c->linked) {
 		follower_end_batch(&c->follower);
+		trace_begin(&c->trace);
+	}
 	shards_look();
 	c->awaits_users = !resumes && (shards_park(c) || op_park_for_history(c));
 	if (c->awaits_users)

@@ -48,6 +48,7 @@ typedef struct LinkClient {
 	Buf visitors; /* Visitor *[], by the lower half of their ids */
 	int busy;     /* so many of them have a frame */
 	Confirmations confirmations;
+	Trace trace; /* of the next request */
 	Backlogs backlogs;
 	size_t portion;     /* so much of them is sent at a time. It grows while the socket takes all */
 	size_t passed;      /* bytes of the answers that have passed them since the last portion */
@@ -327,6 +328,7 @@ take_request(LinkClient *l, const Frame *f)
 	client_switch(v->member.client);
 	KV_TRY(take_sender(v, of_link, q.sender));
 	my_client->never_early = l->client.never_early; /* the context may set it for this frame */
+	my_client->trace = l->trace;
 	KV_TRY(linked_begin(&q, true));
 	v->continues = loop_continues;
 	set_busy(v, true);
@@ -403,6 +405,8 @@ take_frame(LinkClient *l, const Frame *f)
 	} else if (f->kind == FRAME_REQUEST) {
 		st = take_request(l, f);
 		client_switch(&l->client);
+	} else if (f->kind == FRAME_TRACE) {
+		trace_take(&l->trace, f->payload);
 	} else if (f->kind == FRAME_POSITION) {
 		st = confirmations_take(&l->confirmations, f);
 	} else if (f->kind == FRAME_USES) {

@@ -324,7 +324,7 @@ const Command command_table[] = {
 	  "  --skip CHECK       leave out a check whose findings you accept, such as voters\n"
 	  "The exit code is 0 if all is well, 1 with findings, and 4 if there are none but something was not checked.\n",
 	  run_doctor, 0, 0, { { "--skip", ARG_TEXT, true } } },
-	{ "slow", "[--count N | --reset]", "show the slow requests of a node, and where their time went",
+	{ "slow", "[--count N | --reset | --trace ID]", "show the slow requests of a node, and where their time went",
 	  "The newest come first. A request is slow from slow_request_us on (10 ms). Its time goes to:\n"
 	  "  cpu                computing, or waiting for a free processor\n"
 	  "  disk               reading files, or waiting for compaction\n"
@@ -333,8 +333,9 @@ const Command command_table[] = {
 	  "  other              other waits, mostly for the leader or another shard\n"
 	  "\"+3\" after a command: so many further requests shared that time. --format json gives all times.\n"
 	  "  --count N          show at most N requests (default 20)\n"
-	  "  --reset            forget all of them\n",
-	  run_slow, 0, 0, { VALUE("--count"), FLAG("--reset") } },
+	  "  --reset            forget all of them\n"
+	  "  --trace ID         ask all nodes for one request. ID is its trace, or the trace id of its traceparent\n",
+	  run_slow, 0, 0, { VALUE("--count"), FLAG("--reset"), VALUE("--trace") } },
 	{ "limit", "[list | set PREFIX --cache SIZE | remove PREFIX]", "make a prefix a cache, or give it a quota",
 	  "A key belongs to the limit with the longest prefix. Sizes count keys and values. See doc/caches.md.\n"
 	  "  list               all limits, with their sizes, hits and evictions\n"

@@ -4,6 +4,7 @@
 #include <time.h>
 
 #include "commands_clients.h"
+#include "commands_slow.h"
 #include "common/escape.h"
 #include "common/integer.h"
 #include "kvctl.h"
@@ -12,7 +13,12 @@
 /* The table has so many digits of a script's digest, so that it fits 80 columns. */
 #define DIGEST_SHOWN 8
 
-enum { OPT_COUNT, OPT_RESET };
+enum { OPT_COUNT, OPT_RESET, OPT_TRACE };
+
+const char *const slow_columns[] = { "id",         "time_ms",      "total_us", "cpu_us",    "disk_us",
+									 "sync_us",    "conflicts_us", "other_us", "requests",  "protocol",
+									 "user",       "address",      "command",  "script",    "key",
+									 "key_hidden", "trace",        "hop",      "next_node", "node" };
 
 /* Of a map. NULL: the server does not tell it. */
 static const kv_answer *
@@ -24,8 +30,8 @@ field(const kv_answer *entry, const char *name)
 	return NULL;
 }
 
-static Cell
-cell_of(const kv_answer *entry, const char *name)
+Cell
+slow_cell(const kv_answer *entry, const char *name)
 {
 	const kv_answer *a = field(entry, name);
 
@@ -34,21 +40,21 @@ cell_of(const kv_answer *entry, const char *name)
 	return a->kind == KV_ANSWER_INTEGER ? CELL_OF_I64(a->integer) : CELL_OF_BYTES(a->text);
 }
 
-static int64_t
-number_of(const kv_answer *entry, const char *name)
+int64_t
+slow_number(const kv_answer *entry, const char *name)
 {
-	return cell_of(entry, name).i;
+	return slow_cell(entry, name).i;
 }
 
 /* With "(hidden)" or "..." for people. The cell lives as long as `room`. */
 static Cell
 key_for_people(const kv_answer *entry, Buf *room)
 {
-	Cell key = cell_of(entry, "key");
+	Cell key = slow_cell(entry, "key");
 
-	if (number_of(entry, "key_hidden") != 0)
+	if (slow_number(entry, "key_hidden") != 0)
 		return CELL_OF_STR("(hidden)");
-	if (number_of(entry, "key_cut") != 0 && buf_set(room, key.bytes) == ST_OK &&
+	if (slow_number(entry, "key_cut") != 0 && buf_set(room, key.bytes) == ST_OK &&
 		buf_append(room, "...", 3) == ST_OK)
 		return CELL_OF_BYTES(*room);
 	return key;
@@ -59,14 +65,14 @@ static void
 tell_cause(const kv_answer *entry, char *out, size_t size)
 {
 	static const char *const kinds[] = { "cpu", "disk", "sync", "conflicts", "other" };
-	int64_t total = number_of(entry, "total_us"), most = -1;
+	int64_t total = slow_number(entry, "total_us"), most = -1;
 	char name[32];
 
 	for (size_t i = 0; i < sizeof kinds / sizeof *kinds; i++) {
 		snprintf(name, sizeof name, "%s_us", kinds[i]);
-		if (number_of(entry, name) <= most)
+		if (slow_number(entry, name) <= most)
 			continue;
-		most = number_of(entry, name);
+		most = slow_number(entry, name);
 		snprintf(out, size, "%s %d%%", kinds[i], total > 0 ? (int) ((most * 100 + total / 2) / total) : 100);
 	}
 }
@@ -74,61 +80,67 @@ tell_cause(const kv_answer *entry, char *out, size_t size)
 static void
 row_for_people(Ctl *ctl, const kv_answer *entry)
 {
-	time_t seconds = (time_t) (number_of(entry, "time_ms") / 1000);
-	Slice command = cell_of(entry, "command").bytes, script = cell_of(entry, "script").bytes;
-	Slice user = cell_of(entry, "user").bytes, address = cell_of(entry, "address").bytes;
+	time_t seconds = (time_t) (slow_number(entry, "time_ms") / 1000);
+	Slice command = slow_cell(entry, "command").bytes, script = slow_cell(entry, "script").bytes;
+	Slice user = slow_cell(entry, "user").bytes, address = slow_cell(entry, "address").bytes;
 	char when[32], took[32], cause[32], what[192], who[192], more[32] = "";
-	double ms = (double) number_of(entry, "total_us") / 1000;
+	double ms = (double) slow_number(entry, "total_us") / 1000;
 	struct tm tm = { 0 };
+	Cell trace = slow_cell(entry, "trace");
 	Buf room = { 0 };
 
+	trace.bytes.len = min_u64(trace.bytes.len, SLOW_TRACE_SHOWN);
 	(void) localtime_r(&seconds, &tm);
 	(void) strftime(when, sizeof when, time(NULL) - seconds < 20L * 3600 ? "%H:%M:%S" : "%b %d %H:%M", &tm);
 	snprintf(took, sizeof took, "%.*f ms", ms < 1 ? 3 : ms < 100, ms);
 	if (slice_has_prefix(command, slice_str("EVAL")) && script.len > DIGEST_SHOWN)
 		script.len = DIGEST_SHOWN;
 	tell_cause(entry, cause, sizeof cause);
-	if (number_of(entry, "requests") > 1)
-		snprintf(more, sizeof more, " +%lld", (long long) number_of(entry, "requests") - 1);
+	if (slow_number(entry, "requests") > 1)
+		snprintf(more, sizeof more, " +%lld", (long long) slow_number(entry, "requests") - 1);
 	snprintf(what, sizeof what, "%.*s%s%.*s%s", (int) command.len,
 			 command.len > 0 ? (const char *) command.data : "", script.len > 0 ? " " : "", (int) script.len,
 			 script.len > 0 ? (const char *) script.data : "", more);
 	snprintf(who, sizeof who, "%.*s%s%.*s", (int) user.len, user.len > 0 ? (const char *) user.data : "",
 			 user.len > 0 ? "@" : "", (int) address.len, address.len > 0 ? (const char *) address.data : "");
-	output_row(&ctl->out, (Cell[]){ CELL_OF_STR(when), CELL_OF_STR(took), CELL_OF_STR(cause),
-									CELL_OF_STR(who), CELL_OF_STR(what), key_for_people(entry, &room) });
+	output_row(&ctl->out,
+			   (Cell[]){ CELL_OF_STR(when), CELL_OF_STR(took), CELL_OF_STR(cause), CELL_OF_STR(who),
+						 CELL_OF_STR(what), key_for_people(entry, &room), trace });
 	buf_free(&room);
 }
 
 static void
 show_for_people(Ctl *ctl, const kv_answer *entries)
 {
-	static const char *const columns[] = { "time", "took", "mostly", "client", "command", "key" };
+	static const char *const columns[] = { "time", "took", "mostly", "client", "command", "key", "trace" };
+	bool crosses = false;
 
 	if (entries->count == 0) {
 		fprintf(ctl->out.file,
 				"This node has logged no slow request. The limit is the setting slow_request_us.\n");
 		return;
 	}
-	output_begin(&ctl->out, (int) (sizeof columns / sizeof *columns), columns);
+	for (const kv_answer *e = entries->elements; e < entries->elements + entries->count; e++)
+		crosses |= slow_number(e, "hop") > 0 || slow_cell(e, "next_node").bytes.len > 0;
+	output_begin(&ctl->out, (int) (sizeof columns / sizeof *columns) - !crosses, columns);
 	for (size_t i = 0; i < entries->count; i++)
 		row_for_people(ctl, &entries->elements[i]);
 	output_end(&ctl->out, false);
+	if (crosses)
+		fprintf(ctl->out.file, "To follow a request across the nodes: kvctl slow --trace TRACE\n");
 }
 
 static void
 show_for_programs(Ctl *ctl, const kv_answer *entries)
 {
-	static const char *const columns[] = { "id",       "time_ms",  "total_us",     "cpu_us",
-										   "disk_us",  "sync_us",  "conflicts_us", "other_us",
-										   "requests", "protocol", "user",         "address",
-										   "command",  "script",   "key",          "key_hidden" };
-	Cell cells[sizeof columns / sizeof *columns];
+	/* Programs may count the columns of the other formats. */
+	int n = ctl->out.format == FORMAT_JSON || output_is_table(&ctl->out) ? SLOW_COLUMNS : SLOW_FIRST_COLUMNS;
+	Cell cells[SLOW_COLUMNS];
 
-	output_begin(&ctl->out, (int) (sizeof columns / sizeof *columns), columns);
+	output_begin(&ctl->out, n, slow_columns);
 	for (size_t i = 0; i < entries->count; i++) {
-		for (size_t j = 0; j < sizeof columns / sizeof *columns; j++)
-			cells[j] = cell_of(&entries->elements[i], columns[j]);
+		for (int j = 0; j < n; j++)
+			cells[j] = slow_cell(&entries->elements[i], slow_columns[j]);
 		output_row(&ctl->out, cells);
 	}
 	output_end(&ctl->out, false);
@@ -145,6 +157,10 @@ run_slow(Ctl *ctl, const Args *a)
 	kv_client *client;
 	uint64_t n;
 
+	if (a->option[OPT_TRACE] != NULL && (resets || a->option[OPT_COUNT] != NULL))
+		return ctl_usage(ctl, "--trace shows one request, so it takes neither --count nor --reset");
+	if (a->option[OPT_TRACE] != NULL)
+		return slow_trace(ctl, a->option[OPT_TRACE]->data);
 	if (a->option[OPT_COUNT] != NULL) {
 		if (resets)
 			return ctl_usage(ctl, "--reset shows nothing, so it takes no --count");

@@ -9,79 +9,21 @@
 #include <stdlib.h>
 #include <time.h>
 
-#include "answer_table.h"
 #include "kv_raw.h"
+#include "member_view.h"
 #include "port/clock.h"
 #include "port/net_unix.h"
 
 #define LOOK_NS 500000000L
 
-/* A node's answer to CLUSTER. The strings point into the text. */
-typedef struct View {
-	kv_value text;
-	const char *cluster, *node, *leader, *alarm;
-	ChecklistMember member[CHECKLIST_MEMBERS_MAX];
-	const char *address[CHECKLIST_MEMBERS_MAX];
-	int members;
-} View;
-
 typedef struct Visit {
 	Doctor *doctor;
 	const char *shard; /* "" without shards */
 	kv_client *entry;  /* the first node that has answered */
-	View of_entry, of_leader;
-	const View *view;        /* the better of the two */
+	MemberView of_entry, of_leader;
+	const MemberView *view;  /* the better of the two */
 	char where[DOCTOR_NAME]; /* the node that is being checked */
 } Visit;
-
-static Status
-read_view(kv_client *node, View *v)
-{
-	char *members;
-	Table t;
-
-	KV_TRY((Status) kv_cluster(node, KV_CLUSTER_STATUS, NULL, NULL, 0, 0, &v->text));
-	members = table_behind(v->text.data);
-	if (members != NULL)
-		table_open(&t, v->text.data);
-	if (members == NULL || !table_next(&t)) {
-		(void) status_fail(ST_PROTOCOL, "its answer has no list of members");
-		return ST_PROTOCOL;
-	}
-	v->cluster = cell(&t, "cluster");
-	v->node = cell(&t, "node");
-	v->leader = cell(&t, "leader");
-	v->alarm = cell(&t, "alarm");
-	table_open(&t, members);
-	for (v->members = 0; v->members < CHECKLIST_MEMBERS_MAX && table_next(&t); v->members++) {
-		const char *trouble = cell(&t, "trouble");
-		bool node_tells_it = strncmp(trouble, "its clock", 9) == 0;
-
-		v->address[v->members] = cell(&t, "client_address");
-		v->member[v->members] = (ChecklistMember){ .name = cell(&t, "name"),
-												   .peer_address = cell(&t, "peer_address"),
-												   .trouble = node_tells_it ? "" : trouble,
-												   .voter = strcmp(cell(&t, "voter"), "1") == 0,
-												   .down = strcmp(cell(&t, "state"), "down") == 0 };
-	}
-	return v->members > 0 ? ST_OK : status_fail(ST_FOREIGN, "it belongs to no cluster yet");
-}
-
-/* Connects to the i-th member, and makes sure that no other server has answered. Close *node in any case. */
-static Status
-open_member(const Visit *v, int i, kv_client **node, View *own)
-{
-	if (v->view->address[i][0] == '\0')
-		return status_fail(ST_CANNOT_CONNECT, "its address is not known");
-	KV_TRY((Status) kv_raw_open(node, v->doctor->ctl->client, v->view->address[i]));
-	KV_TRY(read_view(*node, own));
-	if (strcmp(own->cluster, v->view->cluster) == 0 && own->node[0] == '\0')
-		return status_fail(ST_STARTING, "it is still joining, and copies the data");
-	if (strcmp(own->cluster, v->view->cluster) != 0 || strcmp(own->node, v->view->member[i].name) != 0)
-		return status_fail(ST_FOREIGN, "another server answers at its advertise_address, %s",
-						   v->view->address[i]);
-	return ST_OK;
-}
 
 static void
 add_unchecked(const Visit *v, Status st, const char *address)
@@ -190,8 +132,10 @@ check_member(Visit *v, int i)
 {
 	const char *name = v->view->member[i].name;
 	kv_client *node = NULL;
-	View own = { 0 };
-	Status st = strcmp(name, v->of_entry.node) == 0 ? ST_OK : open_member(v, i, &node, &own);
+	MemberView own = { 0 };
+	Status st = strcmp(name, v->of_entry.node) == 0
+					? ST_OK
+					: member_view_open(v->doctor->ctl, v->view, i, &node, &own);
 
 	snprintf(v->where, sizeof v->where, "%s%s%s", v->shard, v->shard[0] != '\0' ? "/" : "", name);
 	if (st == ST_OK)
@@ -206,18 +150,18 @@ check_member(Visit *v, int i)
 static void
 choose_view(Visit *v)
 {
-	const View *first = v->view = &v->of_entry;
+	const MemberView *first = v->view = &v->of_entry;
 	kv_client *leader = NULL;
 
 	for (int i = 0; i < first->members && leader == NULL && strcmp(first->node, first->leader) != 0; i++)
 		if (strcmp(first->member[i].name, first->leader) == 0 &&
-			open_member(v, i, &leader, &v->of_leader) == ST_OK)
+			member_view_open(v->doctor->ctl, v->view, i, &leader, &v->of_leader) == ST_OK)
 			v->view = &v->of_leader;
 	kv_close(leader);
 }
 
 static bool
-lacks_learner(const View *v)
+lacks_learner(const MemberView *v)
 {
 	for (int i = 0; i < v->members; i++)
 		if (v->member[i].down && !v->member[i].voter)
@@ -233,7 +177,7 @@ read_settled_view(Visit *v)
 	uint64_t deadline_ns = clock_mono_ns() + wait_ms * 1000000;
 
 	for (;;) {
-		KV_TRY(read_view(v->entry, &v->of_entry));
+		KV_TRY(member_view_read(v->entry, &v->of_entry));
 		choose_view(v);
 		if (!lacks_learner(v->view) || ctl_interrupted || clock_mono_ns() >= deadline_ns)
 			return ST_OK;

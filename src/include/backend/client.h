@@ -15,6 +15,7 @@
 #include "backend/client_login.h"
 #include "backend/follower_state.h"
 #include "backend/request_time.h"
+#include "backend/trace.h"
 #include "common/bytes.h"
 #include "ipc/cutoff.h"
 #include "port/conn.h"
@@ -271,6 +272,7 @@ struct Client {
 	Cutoff cutoff;
 	HotPace hot_pace;
 	RequestTime time;
+	Trace trace;
 	Client *embedded; /* runs its CALLs (backend/resp.h); NULL: it has sent none */
 
 	bool keeps_writes; /* backend/own_writes.h */

@@ -6,6 +6,7 @@
 
 #include "backend/activity.h"
 #include "backend/follower_state.h"
+#include "backend/trace.h"
 #include "common/bytes.h"
 
 /* These two come before TLS. A node without links takes the first for a Redis command, and answers with an error. */
@@ -36,6 +37,7 @@ typedef enum FrameKind {
 	FRAME_CANCEL = 8,  /* nobody waits for the answers any more */
 	FRAME_GOODBYE = 9, /* requests without an answer were not begun, and none will be */
 	FRAME_READS = 10,  /* the client still reads earlier pieces */
+	FRAME_TRACE = 14,  /* backend/trace.h, for the next FRAME_REQUEST */
 	/* These three need LINK_HAS_POSITIONS. */
 	FRAME_POSITION = 11, /* a follower's question, with its number as the id, and the leader's answer */
 	FRAME_USES = 12,     /* storage/use_report.h */
@@ -75,6 +77,7 @@ typedef struct LocalSender {
 	char address[ACTIVITY_TEXT_BYTES];
 	Stopwatch spent; /* request_time_hand_over() */
 	ReadGrant grant;
+	Trace trace;
 } LocalSender;
 
 /* Nodes send these numbers: never renumber. */

@@ -47,6 +47,8 @@ typedef struct RelayCutoff {
 	uint64_t told_ns;           /* the last cutoff; 0: none */
 	bool refused;               /* a request was refused since then, perhaps because it was too early */
 	bool answer_comes;          /* the answer to it comes before those of the items */
+	bool takes_trace;           /* the other node does */
+	uint64_t told_trace;
 } RelayCutoff;
 
 typedef struct Relay {

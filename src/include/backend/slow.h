@@ -13,6 +13,7 @@
 #include <stdatomic.h>
 
 #include "backend/identity.h"
+#include "backend/trace.h"
 #include "common/bytes.h"
 #include "ipc/stopwatch.h"
 
@@ -87,7 +88,7 @@ typedef struct SlowShares {
 /* End the lap. note: its request, NULL if there is none. requests: how many were served together, at least 1. */
 SlowShares slow_judge(const SlowBatch *batch, const RequestNote *note, uint32_t requests);
 /* The same for a request that has its own lap. */
-void slow_judge_lap(const RequestNote *note, const Lap *lap, const Identity *who);
+void slow_judge_lap(const RequestNote *note, const Lap *lap, const Identity *who, Trace *trace);
 
 /* ---- answers that the WAL writer sends (ipc/delegate.h) */
 
@@ -96,7 +97,7 @@ extern bool slow_answers_left;
 /* They are being left. The protocol's next question is answered with true. */
 void slow_leave_answers(void);
 /* slow_judge_lap() for an answer that was made before its sync. The entry comes with slow_answers_sent(). */
-void slow_answer_ahead(const RequestNote *note, const Lap *lap, const Identity *who);
+void slow_answer_ahead(const RequestNote *note, const Lap *lap, const Identity *who, Trace *trace);
 /* Is the disk so slow that they will probably need an entry? */
 bool slow_expects_entry(void);
 /* REQUIRES that they are sent or given up. If they were not left after all, their sync has ended just now. */

@@ -26,6 +26,9 @@ typedef struct SlowEntry {
 	char user[USER_NAME_MAX + 1];
 	char address[SLOW_TEXT];
 	char client[SLOW_TEXT]; /* its name */
+	uint64_t trace;         /* backend/trace.h */
+	uint8_t hop;
+	char next_node[SLOW_TEXT]; /* that it has waited for: the name of a member, another address, or "" */
 } SlowEntry;
 
 /* "cpu", "disk", "sync", "conflicts", "other". */

@@ -28,7 +28,7 @@ typedef struct Cell {
 #define CELL_OF_U64(n) ((Cell){ .kind = CELL_UNSIGNED, .u = (n) })
 #define CELL_OF_I64(n) ((Cell){ .kind = CELL_SIGNED, .i = (n) })
 
-#define OUTPUT_COLUMNS_MAX 17
+#define OUTPUT_COLUMNS_MAX 20
 #define OUTPUT_TABLE_ROWS 1000 /* rows whose widths make the columns of a table; later ones may stick out */
 
 /*

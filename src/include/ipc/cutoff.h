@@ -15,6 +15,8 @@
 
 /* The step of AUTH, mechanism 4, that sets the cutoff (doc/dev/protocol-nodes.md). */
 #define CUTOFF_AUTH_STEP 4
+/* This cutoff means "never". It also asks whether later steps may carry a trace (backend/trace.h). */
+#define CUTOFF_ASKS_FOR_TRACES UINT64_MAX
 
 typedef struct Cutoff {
 	/* Monotonic; 0: there is none. A signal handler may write it. */

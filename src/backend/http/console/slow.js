@@ -16,7 +16,7 @@ const CAUSES = {
 	disk: 'Most of their time went to files: reads miss the cache, or compaction is behind.',
 	sync: 'Most of their time went to syncs of the log: a disk is slow, or the network between the nodes.',
 	conflicts: 'Most of their time went to conflicts: many clients change the same hot keys.',
-	other: 'Most of their time went to other waits, usually for another node: look at the leader, too.',
+	other: 'Most of their time went to other waits, usually for another node: kvctl slow --trace shows its part.',
 };
 
 /** @param {SlowRequest} request */
@@ -37,7 +37,7 @@ function slowRow(request) {
 		['number', time(request.total_us)],
 		...Object.keys(CAUSES).map((cause) => ['number', time(request[`${cause}_us`])]),
 		['key', request.address], ['', escapeBytes(new TextEncoder().encode(request.user || ''))],
-		['', request.protocol],
+		['', request.protocol], ['key', request.trace.slice(0, 8)],
 	];
 	return make('tr', {}, ...cells.map(([kind, text]) => make('td', { class: kind, title: text }, text)));
 }

@@ -11,7 +11,7 @@
 #include "resp_word.h"
 
 #define DEFAULT_ENTRIES 10
-#define DETAILS 19
+#define DETAILS 22
 
 /* ---- SLOWLOG */
 
@@ -96,7 +96,10 @@ put_details(RespClient *k, const SlowEntry *e)
 	KV_TRY(resp_named_int(k, "database", e->note.database));
 	KV_TRY(put_bytes(k, "key", visible ? note_shown_key(&e->note) : slice_of(NULL, 0)));
 	KV_TRY(resp_named_int(k, "key_cut", visible && e->note.key_len > SLOW_KEY_BYTES));
-	return resp_named_int(k, "key_hidden", !visible);
+	KV_TRY(resp_named_int(k, "key_hidden", !visible));
+	KV_TRY(put_bytes(k, "trace", slice_str(trace_text(e->trace, name))));
+	KV_TRY(resp_named_int(k, "hop", e->hop));
+	return put_bytes(k, "next_node", slice_str(e->next_node));
 }
 
 static Status

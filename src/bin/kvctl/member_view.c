@@ -1,0 +1,54 @@
+/*
+ * member_view.c - reads the members of a cluster, and connects to them (member_view.h).
+ */
+#include "member_view.h"
+
+#include "answer_table.h"
+#include "kv_raw.h"
+
+Status
+member_view_read(kv_client *node, MemberView *v)
+{
+	char *members;
+	Table t;
+
+	KV_TRY((Status) kv_cluster(node, KV_CLUSTER_STATUS, NULL, NULL, 0, 0, &v->text));
+	members = table_behind(v->text.data);
+	if (members != NULL)
+		table_open(&t, v->text.data);
+	if (members == NULL || !table_next(&t)) {
+		(void) status_fail(ST_PROTOCOL, "its answer has no list of members");
+		return ST_PROTOCOL;
+	}
+	v->cluster = cell(&t, "cluster");
+	v->node = cell(&t, "node");
+	v->leader = cell(&t, "leader");
+	v->alarm = cell(&t, "alarm");
+	table_open(&t, members);
+	for (v->members = 0; v->members < CHECKLIST_MEMBERS_MAX && table_next(&t); v->members++) {
+		const char *trouble = cell(&t, "trouble");
+		bool node_tells_it = strncmp(trouble, "its clock", 9) == 0;
+
+		v->address[v->members] = cell(&t, "client_address");
+		v->member[v->members] = (ChecklistMember){ .name = cell(&t, "name"),
+												   .peer_address = cell(&t, "peer_address"),
+												   .trouble = node_tells_it ? "" : trouble,
+												   .voter = strcmp(cell(&t, "voter"), "1") == 0,
+												   .down = strcmp(cell(&t, "state"), "down") == 0 };
+	}
+	return v->members > 0 ? ST_OK : status_fail(ST_FOREIGN, "it belongs to no cluster yet");
+}
+
+Status
+member_view_open(Ctl *ctl, const MemberView *v, int i, kv_client **node, MemberView *own)
+{
+	if (v->address[i][0] == '\0')
+		return status_fail(ST_CANNOT_CONNECT, "its address is not known");
+	KV_TRY((Status) kv_raw_open(node, ctl->client, v->address[i]));
+	KV_TRY(member_view_read(*node, own));
+	if (strcmp(own->cluster, v->cluster) == 0 && own->node[0] == '\0')
+		return status_fail(ST_STARTING, "it is still joining, and copies the data");
+	if (strcmp(own->cluster, v->cluster) != 0 || strcmp(own->node, v->member[i].name) != 0)
+		return status_fail(ST_FOREIGN, "another server answers at its advertise_address, %s", v->address[i]);
+	return ST_OK;
+}

@@ -1,0 +1,23 @@
+/*
+ * member_view.h - the members of a cluster as one node sees them, for commands that ask each member.
+ */
+#ifndef MEMBER_VIEW_H
+#define MEMBER_VIEW_H
+
+#include "common/checklist.h"
+#include "kvctl.h"
+
+/* A node's answer to CLUSTER. The strings point into the text. */
+typedef struct MemberView {
+	kv_value text;
+	const char *cluster, *node, *leader, *alarm;
+	ChecklistMember member[CHECKLIST_MEMBERS_MAX];
+	const char *address[CHECKLIST_MEMBERS_MAX];
+	int members;
+} MemberView;
+
+KV_CHECK Status member_view_read(kv_client *node, MemberView *v);
+/* Connects to the i-th member, and makes sure that no other server has answered. Close *node in any case. */
+KV_CHECK Status member_view_open(Ctl *ctl, const MemberView *v, int i, kv_client **node, MemberView *own);
+
+#endif
