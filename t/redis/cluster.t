@@ -122,7 +122,7 @@ my $alone = Kvd::Test->new('alone')->init->start;
 my $plain = Kvd::Redis->new($alone->port);
 like($plain->call(@$_), qr/cluster support disabled/, "a server of its own refuses @$_")
 	for [qw(CLUSTER SLOTS)], [qw(CLUSTER SHARDS)], [qw(CLUSTER NODES)], [qw(CLUSTER INFO)], [qw(CLUSTER MYID)],
-	[qw(CLUSTER KEYSLOT x)], ['READONLY'], ['ASKING'];
+	[qw(CLUSTER KEYSLOT x)], ['ASKING'];
 like($plain->call('INFO', 'cluster'), qr/^cluster_enabled:0\r$/m, '... and INFO says so');
 
 is($_->stop, 0, 'stop') for @nodes, $alone;

@@ -50,11 +50,12 @@ $near->ask((map { [ 'SET', $_, 1 ] } grep { $_ ne 'hash' } keys %USES, keys %NO_
 $near->call(qw(SET last 1));
 is_deeply([ map { $far->call('OBJECT', @$_) } [qw(REFCOUNT hash)], [qw(REFCOUNT none)], [qw(IDLETIME none)] ],
 	[ 1, undef, undef ], 'REFCOUNT, and absent keys');
-poll_until(sub { idle('last') >= IDLE_S }, 60, 'an idle key');
+poll_until(sub { idle('last') > IDLE_S }, 60, 'an idle key');
 for my $key (sort keys %USES) {
 	my $began = Kvd::Test::now();
 	$USES{$key}->($key);
-	ok(was_used($key, $began), "$key is a use");
+	my $is_reported = $key =~ /hash|again/; # the follower serves these, and tells the leader afterwards
+	ok($is_reported ? poll_until(sub { was_used($key, $began) }, 60, $key) : was_used($key, $began), "$key is a use");
 }
 for my $key (sort keys %NO_USES) {
 	$NO_USES{$key}->($key);

@@ -19,9 +19,9 @@
 /* Nothing is asked for so long after silence, and after a refusal, unless a new term begins. */
 #define SILENCE_PAUSE_NS (2000 * MS_NS)
 #define REFUSAL_PAUSE_NS (100 * MS_NS)
-/* Uses travel with questions and requests. Without those, they wait for this time or for this number. */
-#define REPORT_NS (100 * MS_NS)
-#define REPORT_USES 4096
+/* Uses travel with questions and requests. Without those, they leave at most once in this time. */
+#define REPORT_NS (5 * MS_NS)
+#define REPORT_USES 4096 /* of one frame */
 /* A borrowed backend may still be reading for so long after the pool has counted the read. */
 #define REPORTING_NS (2000 * MS_NS)
 
@@ -91,13 +91,16 @@ is_question_due(uint64_t now_ns)
 		   (link_is_alone(&questions.asked) || now_ns >= questions.sent_ns + GATHER_NS);
 }
 
+static bool
+has_uses(uint64_t now_ns)
+{
+	return (questions.has_read || now_ns < questions.reports_until_ns) && use_report_waiting() > 0;
+}
+
 bool
 position_wants_link(uint64_t now_ns)
 {
-	size_t uses = now_ns < questions.reports_until_ns ? use_report_waiting() : 0;
-
-	return is_question_due(now_ns) || uses >= REPORT_USES ||
-		   (uses > 0 && now_ns >= questions.reported_ns + REPORT_NS);
+	return is_question_due(now_ns) || (now_ns >= questions.reported_ns + REPORT_NS && has_uses(now_ns));
 }
 
 static void
@@ -106,9 +109,10 @@ send_uses(NodeLink *l, uint64_t now_ns)
 	uint8_t uses[REPORT_USES * USE_REPORT_BYTES];
 	size_t len;
 
-	questions.reported_ns = now_ns;
-	while (queue_bytes(&l->out).len < LINK_WINDOW_BYTES && (len = use_report_take(uses, sizeof uses)) > 0)
+	while (queue_bytes(&l->out).len < LINK_WINDOW_BYTES && (len = use_report_take(uses, sizeof uses)) > 0) {
 		node_link_put(l, FRAME_USES, 0, slice_of(uses, len));
+		questions.reported_ns = now_ns;
+	}
 }
 
 static void
@@ -149,6 +153,7 @@ position_send(NodeLink *l, uint64_t now_ns)
 void
 position_lacks_link(void)
 {
+	questions.has_read = false;
 	questions.reports_until_ns = 0;
 	forward_all(&questions.unasked);
 }
@@ -195,7 +200,7 @@ position_tend(uint64_t now_ns)
 		questions.reports_until_ns = now_ns + REPORTING_NS;
 	questions.has_read = false;
 	if (oldest == NULL)
-		return now_ns < questions.reports_until_ns ? now_ns + REPORT_NS : WAIT_FOREVER;
+		return has_uses(now_ns) ? now_ns + REPORT_NS : WAIT_FOREVER;
 	if (now_ns >= oldest->follower.batch.asked_ns + ANSWER_NS)
 		pause_until(now_ns + SILENCE_PAUSE_NS);
 	return link_is_alone(&questions.unasked) ? oldest->follower.batch.asked_ns + ANSWER_NS
