@@ -22,7 +22,7 @@ my $cluster = Kvd::Production->new(settings => { pool_backends => 7, stuck_timeo
 my ($leader, $follower) = ($cluster->leader, $cluster->followers);
 my ($writer, $c) = map { Kvd::Redis->new($_->port) } $leader, $follower;
 my $large = join '', 1 .. 70_000;
-sub read_by { my ($way, @requests) = @_; return by_way($follower, $way, sub { map { value_of($_) } $c->ask(@requests) }) }
+sub read_by { my ($way, @all) = @_; return by_way($follower, $way, sub { map { value_of($_) } $c->ask(@all) }) }
 
 $_->call(qw(SELECT 1)) for $writer, $c;
 $writer->ask([qw(SET k v EX 1000)], [ 'SET', 'large', $large ], [ 'HSET', 'h', 1 .. 2000 ], [qw(RPUSH l a b)],
@@ -66,14 +66,14 @@ for my $before ([], [ [qw(GET n)], [qw(GET n)] ], [ [qw(GET large)] ]) {
 		($ways, @answers) = ways($follower, sub { $c->ask(@$before, [qw(GET short)], [qw(GET n)]) });
 		return $ways =~ /expiry/ || defined value_of($answers[-2]);
 	}, 60, sub {"an expiry, not $ways"});
-	is("@answers[-2, -1]", "\$-1\r\n \$1\r\n2\r\n", 'a key that has expired by the clock, after ' . @$before . ' reads');
+	is("@answers[-2, -1]", "\$-1\r\n \$1\r\n2\r\n", 'a key that has just expired, after ' . @$before . ' reads');
 }
 kill 'CONT', $reaper;
 
 say_why('HTTP uses the same confirmation.');
 my $http = Kvd::Http->new($follower->port);
-is(by_way($follower, 'confirmed 1', sub { $http->ask(GET => "/v1/kv/$_->[0]?forward")->{body} }), $_->[1], "GET $_->[0]")
-	for [ n => 2 ], [ large => $large ];
+is(by_way($follower, 'confirmed 1', sub { $http->ask(GET => "/v1/kv/$_->[0]?forward")->{body} }), $_->[1],
+	"GET $_->[0]") for [ n => 2 ], [ large => $large ];
 is(by_way($follower, '', sub { $http->ask(GET => '/v1/kv/n')->{code} }), 307, 'a redirection stays one');
 
 say_why('The reads count at the leader.');

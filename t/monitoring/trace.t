@@ -38,7 +38,7 @@ sub way_of
 	my ($trace) = @_;
 	my @entries;
 	poll_until(sub { (@entries = grep { $_->{key} } entries($pooled, '--trace', $trace)) > 1 }, 60, 'two entries');
-	return join ', ', map { join ' ', @$_{qw(hop node key)}, $_->{next_node} || ($_->{sync_us} > 0 && 'sync') } @entries;
+	return join ', ', map { join ' ', @$_{qw(hop node key)}, $_->{next_node} || ($_->{sync_us} && 'sync') } @entries;
 }
 
 sub wanted { my ($node, $key) = @_; return sprintf '0 %s %s %s, 1 %3$s %2$s sync', $node->name, $key, $leader->name }

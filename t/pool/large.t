@@ -18,7 +18,8 @@ use Kvd::Redis;
 use Kvd::Test;
 
 my $cluster = Kvd::Cluster->new(nodes => 2, all_links => 1,
-	settings => { follower_reads => 'forward', pool_backends => 1, follower_requests => 'forward', user_memory => '12MB' })->start;
+	settings => { follower_reads => 'forward',
+		pool_backends => 1, follower_requests => 'forward', user_memory => '12MB' })->start;
 my ($leader, $follower) = ($cluster->leader, $cluster->followers);
 my ($proxy, $link) = ($cluster->proxy, $follower->name . '>>' . $leader->name);
 my ($small, @large) = map { Kvd::Redis->new($follower->port) } 0 .. 14;

@@ -7,7 +7,7 @@
 
 #include "link.h"
 
-/* The client's batch joins the next question, or becomes CONFIRM_FORWARDS. The client is woken when its stage changes. */
+/* The client's batch joins the next question, or becomes CONFIRM_FORWARDS. Its next stage wakes the client. */
 void position_ask(Client *c);
 /* This process has served a read, so it has to see that the uses are reported. */
 void position_note_read(void);
