@@ -158,8 +158,9 @@ for my $step (1 .. STEPS) {
 	if ($step % 3 != 2) {
 		my $cluster = $clusters[ $step % 2 ];
 		my $leader = $cluster->wait_leader;
+		$cluster->stop($leader); # so that it dies with requests that it has not run
+		$cluster->wait_leader(not => [$leader]);
 		$cluster->kill9($leader);
-		$cluster->wait_leader;
 		$cluster->start_node($leader);
 	}
 	wait_moves();
