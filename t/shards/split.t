@@ -23,9 +23,9 @@ use constant { COMMANDS => 200, SYNCS_MAX => 12 };
 my @in = my ($A, $B, $C) = qw(app:{b} app:{c} app:{d});
 my $reference = Kvd::Test->new('reference')->init->start;
 my $secret = test_dir() . '/secret';
-my (@leaders, $follower, $hashed);
+my (@leaders, $follower, $hashed, $database);
 
-sub client { return Kvd::Redis->new($_[0]->port) }
+sub client { my $c = Kvd::Redis->new($_[0]->port); $c->call('SELECT', $database) if $database; return $c }
 sub pick { return $_[ rand @_ ] }
 sub exec_of { my ($c, @requests) = @_; return ($c->ask(['MULTI'], @requests, ['EXEC']))[-1] }
 sub metric { my ($node, $name) = @_; return $node->client->stats($name)->{$name} }
@@ -50,14 +50,21 @@ sub start_set
 	local $ENV{KVD_TEST_PATHS} = 'no-shard-batch';
 	$leaders[1]->init(port => keep_port(), %plain)->start;
 	client($leaders[0])->call(qw(SET first 1)) if !$hashed;
+	kvctl(qw(shard add), "s$_", '127.0.0.1:' . $leaders[ $_ - 1 ]->port) for 2, 3;
+	return divide_database(0);
+}
+
+sub divide_database
+{
+	($database) = @_;
+	my @option = $database ? ('--database', $database) : ();
 	for my $i (1, 2) {
 		my @range = $hashed ? Kvd::Shards::slot($in[$i]) : ($in[$i], $in[$i] =~ s/}/~/r);
-		kvctl(qw(shard add), 's' . ($i + 1), '127.0.0.1:' . $leaders[$i]->port);
-		kvctl(qw(shard move), 's' . ($i + 1), @range);
+		kvctl(qw(shard move), 's' . ($i + 1), @range, @option);
 		Kvd::Shards::wait_moves($leaders[0]);
 	}
 	like(client($follower)->call('MSET', $A, 1, $B, 1), qr/CROSSSLOT/, 'without a declaration, MSET is refused');
-	kvctl(qw(shard spread app: --independent --force));
+	kvctl(qw(shard spread app: --independent --force), @option);
 	for my $node (@leaders, $follower) {
 		poll_until(sub { client($node)->call('MSET', map { ($_, 1) } @in) eq 'OK' }, 60, 'the rule to arrive');
 	}
@@ -229,7 +236,10 @@ for my $placement (qw(ordered hashed)) {
 				'a client of Redis Cluster gets nothing split');
 		} else {
 			check_shard_that_refuses();
+			divide_database(1);
+			check_answers($_), check_refusals($_), check_syncs($_) for $follower, $leaders[2];
 			check_shard_that_is_down();
+			$database = 0;
 		}
 		$_->stop for grep { $_->pid } $follower, @leaders;
 	};

@@ -26,6 +26,7 @@ my @keys = map { $shards->key_of($_) } qw(a b);
 my @lists = map { $shards->key_of('b') } 1, 2;
 my @subscribers = map { Kvd::Redis->new($_->port) } $shards->nodes;
 $_->call(qw(SUBSCRIBE news)) for @subscribers;
+isnt($newer->kvctl(qw(shard spread key --independent --force))->{code}, 0, 'no prefix becomes independent yet');
 
 for my $node ($shards->nodes) {
 	my $c = Kvd::Redis->new($node->port);
