@@ -82,6 +82,15 @@ is_exactly(Pieces under, const Cut *prefix)
 		   cut_compare(&under.piece[under.n - 1].end, &end) == 0;
 }
 
+static bool
+is_in_one_shard(Pieces under)
+{
+	for (size_t i = 1; i < under.n; i++)
+		if (under.piece[i].plan.shard != under.piece->plan.shard)
+			return false;
+	return true;
+}
+
 void
 pieces_classify(Pieces all, const SpreadRules *rules, const Buf *quotas, const Buf *joins)
 {
@@ -94,7 +103,7 @@ pieces_classify(Pieces all, const SpreadRules *rules, const Buf *quotas, const B
 		all.piece[i].kind = PIECE_REST;
 	for (size_t i = 0; i < rules->n; i++) /* longer prefixes come later */
 		apply_rule(all, &rules->rule[i]);
-	if (is_exactly(under, &databases) && may_leave_rest(&databases, rules, joins))
+	if (is_exactly(under, &databases) && is_in_one_shard(under) && may_leave_rest(&databases, rules, joins))
 		make_whole(under, true);
 	for (size_t i = 0; i < n; i++) {
 		const Cut *prefix = quota[i].family;

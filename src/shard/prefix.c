@@ -3,19 +3,25 @@
  */
 #include "shard/prefix.h"
 
-#include "common/databases_key.h"
 #include "common/escape.h"
 
 Cut
 prefix_of_databases(void)
 {
-	return cut_in(0, databases_key());
+	Cut highest = { .len = CUT_MAX };
+
+	memset(highest.bytes, UINT8_MAX, CUT_MAX);
+	return highest;
 }
 
 bool
 cut_is_in_databases(const Cut *c)
 {
-	return c->len >= CUT_MAX && memcmp(c->bytes, databases_key().data, CUT_MAX) == 0;
+	size_t n = 0;
+
+	while (n < c->len && c->bytes[n] == UINT8_MAX)
+		n++;
+	return n >= CUT_MAX;
 }
 
 Cut

@@ -377,7 +377,7 @@ LONG_TESTS = $(patsubst %,t/%.t, \
 	soak/rolling_upgrade soak/month backup/archive backup/moves 215_linearizable 218_sessions_failover backup/slow_remote \
 	backup/long_archive etcd/loop soak/histories locks/kvctl backup/cluster backup/restore_keys backup/backup \
 	backup/archive_boundaries backup/full_disk backup/least_right backup/restore_some 212_catch_up 218_full_ring \
-	redis/large_strings redis/chunked_strings programs/bloom_filter shards/divided_databases \
+	redis/large_strings redis/chunked_strings programs/bloom_filter shards/divided_databases shards/spread_databases \
 	102_full_disk 100_log_damage 002_crash crossing/default_version crossing/value_size collections/random \
 	401_kvctl_load shards/links etcd/compare etcd/failover 003_limits backup/stories backup/remote \
 	backup/remote_shards backup/remote_replace http/console_page http/console_shards http/console collections/import \

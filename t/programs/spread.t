@@ -120,7 +120,6 @@ wait_for_channels($cluster->nodes);
 check_running('the start', @queues, @stores);
 
 add_shard($_) for qw(s2 s3);
-shard('advise', '--database', $_) for 0, 1;
 shard('rebalance');
 deploy('rebalanced without a declaration');
 

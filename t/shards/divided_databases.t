@@ -164,6 +164,14 @@ is_deeply([ $tracker->lines(1) ], ['invalidate m:2'], 'a key stays tracked when 
 is_deeply(value_of($waiter->answer), [qw(x:jobs job)], 'a waiter follows its keys to two shards');
 is($c->call(qw(DEL a:2 m:2 x:2)), 2, 'DEL');
 
+for my $kind ('', 'S') {
+	my @subscribers = map { on($_, 1) } @nodes;
+	$_->call("${kind}SUBSCRIBE", 'm') for @subscribers;
+	answers(on($_, 1), "${kind}PUBLISH m alone", 'MULTI', "${kind}PUBLISH m multi", 'EXEC') for @nodes;
+	is_deeply([ sort map {s/.* //r} $_->lines(6), $_->pending ], [ ('alone') x 3, ('multi') x 3 ], "${kind}PUBLISH")
+		for @subscribers;
+}
+
 my $expiries = on($first, 0);
 $expiries->call('PSUBSCRIBE', '__keyspace@5__:*');
 on($first, 5)->call(qw(SET m v PX 3000));

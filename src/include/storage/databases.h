@@ -6,7 +6,6 @@
 #ifndef STORAGE_DATABASES_H
 #define STORAGE_DATABASES_H
 
-#include "common/databases_key.h"
 #include "shard/ownership.h"
 #include "storage/entry.h"
 

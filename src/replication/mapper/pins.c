@@ -5,7 +5,6 @@
  */
 #include "mapper_internal.h"
 
-#include "common/databases_key.h"
 #include "common/escape.h"
 #include "storage/joined.h"
 #include "storage/level.h"
@@ -96,7 +95,7 @@ joins_hand_over(Slice addresses)
 Status
 joins_put_family(Buf *text, const Cut *family)
 {
-	if (family->len == CUT_MAX && slice_has_prefix(databases_key(), cut_slice(family)))
+	if (family->len == CUT_MAX && cut_is_in_databases(family))
 		return buf_printf(text, "(databases 1 to 15)");
 	KV_TRY(escape_text(text, cut_key(family)));
 	return cut_database(family) != 0 ? buf_printf(text, " (database %d)", cut_database(family)) : ST_OK;

@@ -5,9 +5,9 @@
  */
 #include "mapper_internal.h"
 
-#include "common/databases_key.h"
 #include "common/escape.h"
 #include "ipc/move_progress.h"
+#include "shard/prefix.h"
 #include "storage/shard.h"
 
 /* Where a slot begins; an end without bytes is behind the last one. */
@@ -22,7 +22,7 @@ slot_of(const Cut *c, bool end)
 static bool
 is_of_databases(const Cut *bound)
 {
-	return bound->len == CUT_MAX && slice_has_prefix(databases_key(), cut_slice(bound));
+	return bound->len == CUT_MAX && cut_is_in_databases(bound);
 }
 
 static Status
