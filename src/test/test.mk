@@ -371,7 +371,8 @@ unit-soak: deps-for-tests
 # Suites that take long by $(BUILD)/logs/times. They come first, or else the last one would run alone, and those that
 # compute stand between those that wait. `make check` leaves them out.
 LONG_TESTS = $(patsubst %,t/%.t, \
-	crossing/crossing programs/planned_work programs/retries programs/spread cluster/false_alarms cluster/deadlines etcd/check_perf backup/sets failed_seeds \
+	crossing/crossing programs/planned_work programs/retries programs/spread \
+	cluster/false_alarms cluster/deadlines etcd/check_perf backup/sets failed_seeds \
 	shards/split_history shards/spread \
 	shards/events cluster/given_up security/login backup/changing_shards cluster/leader_gone security/login_recheck etcd/patroni \
 	soak/rolling_upgrade soak/month backup/archive backup/moves 215_linearizable 218_sessions_failover backup/slow_remote \

@@ -196,7 +196,8 @@ route_place(const Router *router, int command, Slice payload, RouteTarget *out, 
 
 	if (command == PROTO_LEASE || command == PROTO_LOCK)
 		return (command == PROTO_LEASE ? place_lease : place_lock)(m, payload, out);
-	if (command == PROTO_ELEMENTS && (m = route_scanned_map(router, payload.data[2])) == NULL) {
+	if (command == PROTO_ELEMENTS && payload.data[2] != 0 &&
+		(m = route_scanned_map(router, payload.data[2])) == NULL) {
 		*out = route_last_owner(&router->map);
 		return ST_OK;
 	}
