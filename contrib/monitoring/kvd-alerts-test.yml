@@ -346,6 +346,21 @@ tests:
               summary: db1 has a damaged table
               description: Reads of the keys in it fail on this node until it is repaired.
 
+  - name: one request is refused because its keys are apart
+    interval: 1m
+    input_series:
+      - { series: 'kvd_errors_total{job="kvd", cluster="main", instance="db1", code="CROSS_SHARD"}', values: '0x4 1x30' }
+    alert_rule_test:
+      - { alertname: KvdKeysApart, eval_time: 3m }
+      - alertname: KvdKeysApart
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: kvd, cluster: main, instance: db1, code: CROSS_SHARD }
+            exp_annotations:
+              summary: db1 refuses requests whose keys are in different shards
+              description: kvctl shard refusals names the keys, and the command that unites them.
+      - { alertname: KvdKeysApart, eval_time: 30m }
+
   - name: a shard serves no keys
     interval: 1m
     input_series:

@@ -119,6 +119,13 @@ groups:
           summary: '{{ $labels.instance }} serves no keys'
           description: Its shard has lost its data, is a copy, or waits for other shards.
 
+      - alert: KvdKeysApart
+        expr: increase(kvd_errors_total{code="CROSS_SHARD"}[15m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.instance }} refuses requests whose keys are in different shards'
+          description: kvctl shard refusals names the keys, and the command that unites them.
+
       - alert: KvdLogLost
         expr: kvd_recovers_log == 1
         for: 10m

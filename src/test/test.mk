@@ -373,7 +373,7 @@ unit-soak: deps-for-tests
 LONG_TESTS = $(patsubst %,t/%.t, \
 	crossing/crossing programs/planned_work programs/retries programs/spread \
 	cluster/false_alarms cluster/deadlines etcd/check_perf backup/sets failed_seeds \
-	shards/split_history shards/spread \
+	shards/split_history shards/spread shards/spread_upgrade \
 	shards/events cluster/given_up security/login backup/changing_shards cluster/leader_gone security/login_recheck etcd/patroni \
 	soak/rolling_upgrade soak/month backup/archive backup/moves 215_linearizable 218_sessions_failover backup/slow_remote \
 	backup/long_archive etcd/loop soak/histories locks/kvctl backup/cluster backup/restore_keys backup/backup \

@@ -94,6 +94,12 @@ poll_until(sub { Kvd::Http->new($first->port)->ask(GET => '/v1/shards')->{body} 
 open_page($first, '');
 is_deeply(shard_rows(), [ 's1 this shard 1 of 1 first before c, from e 4', 's2 1 of 1 second from c before e 2' ],
 	'the table has the ranges of ordered keys');
+$first->kvctl(qw(shard spread c --independent));
+$second->kvctl(qw(redis RENAME c a));
+open_page($first, '');
+$page->wait_for('document.querySelector("#refusal-list tr") !== null', 'the table of refusals');
+like($page->text('#rule-list'), qr/^c\s*0\s*spread; independent$/, 'the page shows what is spread');
+like($page->text('#refusal-list'), qr/ago\s*c and a\s*kvctl shard gather 'c'/, "... and another node's refusal");
 open_page($second, 'keys');
 wait_keys(6);
 is_deeply([ $page->texts('#key-list .key') ], [ 'a' .. 'f' ], 'the list is in order');

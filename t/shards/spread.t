@@ -10,6 +10,8 @@ use warnings;
 use Test::More;
 use FindBin;
 use lib "$FindBin::Bin/..";
+use Kvd::Http;
+use Kvd::Production;
 use Kvd::Redis;
 use Kvd::Shards;
 use Kvd::Test;
@@ -83,11 +85,12 @@ subtest 'a wrong rule, and its cure' => sub {
 	like(refused(qw(spread app:)), qr/spread --independent/, '... also without its option');
 	shard(qw(spread rq:job: --force));
 	moved('rebalance');
-	my ($job) = grep { multi("rq:job:$_", 'rq:queues') =~ /run kvctl shard gather 'rq:job:'/ } 99;
-	ok($job, 'the error names the cure');
+	like(multi(qw(rq:job:99 rq:queues)), qr/run kvctl shard gather 'rq:job:'/, 'the error names the cure');
 	like(findings(), qr/rq:job:99 and rq:queues.*kvctl shard gather 'rq:job:'/, '... and so does the doctor');
 	like(join('', $c->ask(['MULTI'], [qw(KEYS rq:job:*)], ['EXEC'])), qr/several shards/, 'KEYS is refused');
-	like($node[0]->kvctl(qw(stats error.CROSS_SHARD))->{out}, qr/\s2$/, 'both count');
+	$c->call('EVAL', $_, 0) for 'redis.call("KEYS", "rq:job:*")', 'redis.call("RENAME", "rq:job:99", "rq:queues")';
+	$c->call('NO-SUCH-COMMAND');
+	is((split ' ', $node[0]->kvctl(qw(stats error.CROSS_SHARD))->{out})[1], has_lua() ? 4 : 2, 'each counts once');
 	like(shard('refusals'), qr/\trq:job:\t\(all keys with this prefix\)\tkvctl shard gather/, '... and are listed');
 	shard(qw(gather rq:job:));
 	unlike(multi('rq:job:99', 'rq:queues'), qr/CROSSSLOT/, 'it is cured');
@@ -138,6 +141,31 @@ subtest 'declarations, after an import' => sub {
 	is(scalar(grep {$_} counts(1)), 1, '... in one shard');
 	$node[1]->kvctl(qw(config set disk_reserve 1000000GB));
 	poll_until(sub { refused(qw(move s2 --prefix key --dry-run)) =~ /disk space for only 0 kB/ }, 60, 'lack of space');
+};
+
+subtest 'at a follower, with TLS and users' => sub {
+	Kvd::Production->or_skip;
+	my $cluster = Kvd::Production->new(proxy => 0)->start;
+	my ($follower) = $cluster->followers;
+	my $new = Kvd::Test->new('added');
+	my $port = keep_port();
+	$new->init(port => $port, $cluster->admit($port))->start;
+	$c = Kvd::Redis->new($follower->port);
+	fill('job:%d', 100);
+	is($cluster->kvctl('shard', @$_)->{code}, 0, "shard @$_")
+		for [ qw(add s2), "127.0.0.1:$port" ], [qw(move s2 --prefix job:)];
+	poll_until(sub { multi(qw(job:1 queue)) =~ /CROSSSLOT/ }, 60, 'a refusal');
+	like($cluster->kvctl('doctor')->{out}, qr/job:1 and queue.*gather 'job:'/s, 'the doctor finds the refusal');
+	$cluster->kvctl(qw(user add watcher --monitor --no-password));
+	my $http = Kvd::Http->new($follower->port);
+	($http->{token}) = $cluster->kvctl(qw(token add watcher))->{out} =~ /(\S+)/;
+	poll_until(sub { $http->ask(GET => '/v1/shards?spread')->{code} == 200 }, 60, 'the token');
+	like($http->ask(GET => '/v1/shards?spread')->{body}, qr/"key":"","with":"","cure":"kvctl shard gather 'job:'"/,
+		'a monitor sees the cure, but no keys');
+	is($cluster->kvctl(qw(shard gather job:))->{code}, 0, 'the cure');
+	unlike(multi(qw(job:1 queue)), qr/CROSSSLOT/, '... has worked when it returns');
+	Kvd::Shards::stop($new);
+	$cluster->stop_node($_) for $cluster->running;
 };
 
 subtest 'hashed keys' => sub {

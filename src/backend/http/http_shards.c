@@ -6,11 +6,13 @@
  */
 #include "backend/findings.h"
 #include "backend/key_count.h"
+#include "backend/rights.h"
 #include "backend/shards.h"
 #include "common/escape.h"
 #include "common/json.h"
 #include "http_json.h"
 #include "port/clock.h"
+#include "replication/mapper.h"
 
 #define COUNTED_MAX 20000 /* so many keys are counted, which takes a few ms; more are estimated */
 #define LEADER_MS 500     /* for the answer of one leader; the relay adds a second */
@@ -242,6 +244,56 @@ put_shards(HttpClient *k, Buf *b)
 	}
 }
 
+/* ---- what is spread, and recent refusals */
+
+static Slice
+take_until(Slice *text, uint8_t separator)
+{
+	const uint8_t *end = text->len > 0 ? memchr(text->data, separator, text->len) : NULL;
+	Slice taken = slice_of(text->data, end != NULL ? (size_t) (end - text->data) : text->len);
+
+	*text = end != NULL ? slice_of(end + 1, text->len - taken.len - 1) : slice_of(NULL, 0);
+	return taken;
+}
+
+/* A table of SHARD_MAP as an array of objects, and the remark that may follow it. */
+static Status
+put_table(const char *before, Slice text, Buf *b)
+{
+	Slice head = take_until(&text, '\n'), row;
+
+	KV_TRY(buf_printf(b, "%s[", before));
+	for (const char *opening = "{"; (row = take_until(&text, '\n')).len > 0; opening = ",{") {
+		KV_TRY(buf_printf(b, "%s", opening));
+		for (Slice names = head; names.len > 0;) {
+			KV_TRY(escape_json(b, take_until(&names, '\t')));
+			KV_TRY(buf_append(b, ":", 1));
+			KV_TRY(escape_json(b, take_until(&row, '\t')));
+			KV_TRY(buf_append(b, names.len > 0 ? "," : "}", 1));
+		}
+	}
+	KV_TRY(buf_printf(b, text.len > 0 ? "],\"remark\":" : "]"));
+	return text.len > 0 ? escape_json(b, take_until(&text, '\n')) : ST_OK;
+}
+
+static Status
+put_spread(Client *c, Buf *b)
+{
+	Buf rules = { 0 }, refusals = { 0 };
+	Status st = map_show_rules(&rules);
+
+	op_end_read(c);
+	if (st == ST_OK)
+		st = map_show_refusals((c->rights.cluster & RIGHT_ADMIN) != 0, &refusals);
+	if (st == ST_OK)
+		st = put_table("{\"rules\":", slice_buf(&rules), b);
+	if (st == ST_OK)
+		st = put_table(",\"refusals\":", slice_buf(&refusals), b);
+	buf_free(&rules);
+	buf_free(&refusals);
+	return st == ST_OK ? buf_append(b, "}", 1) : st;
+}
+
 Status
 http_shards(HttpClient *k, const HttpHead *h)
 {
@@ -251,8 +303,11 @@ http_shards(HttpClient *k, const HttpHead *h)
 	buf_clear(&k->body);
 	if (slice_eq(h->query, slice_str("own")))
 		st = put_own_state(&k->client, &k->body);
+	else if (slice_eq(h->query, slice_str("spread")))
+		st = put_spread(&k->client, &k->body);
 	else if (h->query.len > 0 || k->router.from_node)
-		st = status_fail(ST_BAD_REQUEST, "the only option of /v1/shards is own, and a node has to send it");
+		st = status_fail(ST_BAD_REQUEST,
+						 "the options of /v1/shards are own and spread, and a node has to send one");
 	else
 		st = put_shards(k, &k->body);
 	if (st == ST_OK)

@@ -17,7 +17,7 @@ typedef struct ShownKey {
 	char text[SHOWN_MAX + sizeof "''"];
 } ShownKey;
 
-/* A beginning of the key, in quotes. */
+/* A beginning of the key that a shell takes as one word. Pins are for prefixes, so the advice also works with that. */
 static ShownKey
 shown(Slice key)
 {
@@ -50,6 +50,9 @@ op_refuse_apart(Slice one, Slice other, int database)
 	Buf cure = { 0 };
 	Status st = shard_is_hashed() ? ST_OK : rules_put_cure(spread_rules(), place, &cure);
 
+	if (st == ST_OK && !shard_is_hashed() && database == 0)
+		st = buf_printf(&cure, " (or, for only these keys, kvctl shard pin %s %s and a rebalance)", a.text,
+						b.text);
 	if (st == ST_OK && shard_is_hashed())
 		st = status_fail(
 			ST_CROSS_SHARD,

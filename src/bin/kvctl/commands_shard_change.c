@@ -331,12 +331,31 @@ status(Ctl *ctl, bool moves_only)
 	return code == KV_OK ? EXIT_DONE : ctl_fail(ctl, code);
 }
 
+static bool
+all_have_map(kv_client *client, const kv_shard_map *map, uint64_t version)
+{
+	bool have = true;
+
+	for (size_t i = 1; i < map->shard_count && have; i++) {
+		kv_value text = { 0 };
+		Table t;
+
+		if (shard_ask_nodes(client, map->shards[i].addresses, ask_for_status, &text)) {
+			table_open(&t, text.data);
+			have = !table_next(&t) || strtoull(cell(&t, "version"), NULL, 10) >= version;
+		}
+		kv_value_free(&text);
+	}
+	return have;
+}
+
 int
 shard_moves_left(kv_client *client, MovesLeft *out)
 {
 	kv_shard_map map = { 0 };
 	kv_value text = { 0 };
 	int code = kv_shards(client, 0, &map);
+	uint64_t version = 0;
 	char *moves;
 	Table t;
 
@@ -347,6 +366,7 @@ shard_moves_left(kv_client *client, MovesLeft *out)
 	if (moves != NULL) {
 		table_open(&t, text.data);
 		out->paused = table_next(&t) && strcmp(cell(&t, "paused"), "1") == 0;
+		version = strtoull(cell(&t, "version"), NULL, 10);
 		table_open(&t, moves);
 	}
 	for (; moves != NULL && table_next(&t); out->moves++) {
@@ -360,6 +380,7 @@ shard_moves_left(kv_client *client, MovesLeft *out)
 		if (d.trouble[0] != '\0')
 			memcpy(out->trouble, d.trouble, sizeof out->trouble);
 	}
+	out->is_known = out->moves == 0 && all_have_map(client, &map, version);
 	kv_shards_free(&map);
 	kv_value_free(&text);
 	return code;

@@ -8,8 +8,10 @@
 #include <unistd.h>
 
 #include "answer_table.h"
+#include "common/cut.h"
 
 #define LOOK_NS 200000000L
+#define MAP_LOOKS 50 /* a shard with an old map still refuses keys that are together */
 
 typedef struct Question {
 	int action;
@@ -103,7 +105,7 @@ await_moves(Ctl *ctl)
 	MovesLeft left = { 0 };
 	uint64_t moves = 0;
 	bool gathers = false;
-	int code;
+	int code, looks = 0;
 	Progress p;
 
 	(void) fflush(ctl->out.file);
@@ -111,7 +113,7 @@ await_moves(Ctl *ctl)
 	p.unit = "range";
 	while ((code = look_for_gathering(ctl, &gathers)) == KV_OK &&
 		   (code = shard_moves_left(ctl->client, &left)) == KV_OK && !left.paused && !ctl_interrupted &&
-		   (gathers || left.moves > 0)) {
+		   (gathers || left.moves > 0 || (!left.is_known && looks++ < MAP_LOOKS))) {
 		moves = left.moves > moves ? left.moves : moves;
 		p.total = left.bytes > p.total ? left.bytes : p.total;
 		progress_update(&p, moves - left.moves, p.total - left.bytes);
@@ -201,6 +203,8 @@ run_shard_spread(Ctl *ctl, int action, const Args *a)
 
 	if (code == EXIT_DONE && !database_option(ctl, a->option[SHARD_DATABASE], &database))
 		return EXIT_USAGE;
+	if (database >= CUT_DATABASES)
+		return ctl_usage(ctl, "kvd has the databases 0 to %d", CUT_DATABASES - 1);
 	if (code != EXIT_DONE || ctl_client(ctl, &code) == NULL)
 		return code;
 	q = make_question(action, a, prefix, database);

@@ -27,6 +27,7 @@ int run_shard_spread(Ctl *ctl, int action, const Args *a);
 typedef struct MovesLeft {
 	uint64_t moves, bytes;
 	bool paused;
+	bool is_known; /* nothing moves, and each shard that answers has the newest map */
 	char trouble[128];
 } MovesLeft;
 /* Returns a code of libkv. */

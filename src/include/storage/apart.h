@@ -20,8 +20,8 @@ void apart_shmem_init(void *mem);
 
 /* The failure in status_detail() is about these keys. */
 void apart_expect(Status code, const Cut key[2]);
-/* A client gets an error. Returns whether it is the expected one. */
-bool apart_note_answer(Status code);
+/* A client gets an error. Returns whether it is the expected one. is_final false: a transaction repeats it. */
+bool apart_note_answer(Status code, bool is_final);
 
 bool apart_are_independent(const Cut key[2]);
 KV_CHECK Status apart_encode(Buf *out);

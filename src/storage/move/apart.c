@@ -106,11 +106,12 @@ apart_are_independent(const Cut key[2])
 }
 
 bool
-apart_note_answer(Status code)
+apart_note_answer(Status code, bool is_final)
 {
 	if (sh == NULL || code != expected_code || expected_failure == 0 || expected_failure != this_failure())
 		return false;
-	expected_failure = 0;
+	if (is_final)
+		expected_failure = 0;
 	keep(&expected);
 	return true;
 }

@@ -14,6 +14,7 @@ import { showScripts } from './scripts.js';
 import { getMe, getShards, getStatus, Refusal } from './server.js';
 import { showSettings } from './settings.js';
 import { showSlow } from './slow.js';
+import { showSpread } from './spread.js';
 import { showUsers } from './users.js';
 
 /** @typedef {import('./server.js').Me} Me */
@@ -106,6 +107,8 @@ async function refreshShards() {
 		throw error;
 	});
 	askedAt.shards = performance.now();
+	if (knownShards.length > 1)
+		void showSpread();
 }
 
 async function refresh() {

@@ -190,6 +190,9 @@ export async function getMe() {
 /** @returns {Promise<Shard[]>} */
 export const getShards = () => getJson('v1/shards');
 
+/** @returns {Promise<{rules: Record<string, string>[], refusals: Record<string, string>[], remark?: string}>} */
+export const getSpread = () => getJson('v1/shards?spread');
+
 /* ---- keys */
 
 /**

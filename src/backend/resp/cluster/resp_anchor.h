@@ -35,7 +35,7 @@ uint16_t resp_anchor_shard(const RespAnchor *a);
 
 /* The command lacks keys of another shard. Returns BAD_REQUEST, and its MULTI or script writes nothing. */
 KV_CHECK Status resp_refuse_whole(const RespClient *k, const char *why);
-/* The command has run. Have a rebalance keep together the keys that it needs in one shard, also unused ones. */
+/* The command has run. Record the keys that it needs in one shard, also unused ones. */
 KV_CHECK Status resp_keep_together(const RespClient *k, const RespRequest *r);
 
 #endif
