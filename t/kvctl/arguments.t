@@ -88,6 +88,7 @@ my %USES = (
 	(map { ("$_ --prefix" => ['--prefix %']) } qw(del delete scan count size dump)),
 	(map { ("$_ PREFIX" => ['%']) } qw(scan count size stats)),
 	'watch --prefix' => ['--prefix % --count x'],
+	'shard --prefix' => ['move s2 --prefix %'],
 	'export --prefix' => ['- --prefix %'],
 	'restore --prefix' => ["--dry-run --at \@$then --prefix %"],
 	'restore --as' => ['missing --prefix app: --as %'],

@@ -144,5 +144,7 @@ audit_error(Status code)
 		audit("refused", slice_of(NULL, 0), code);
 	if (code == ST_LOGIN_NEEDED)
 		login_audit_missing();
-	count_error(apart_note_answer(code, my_client == NULL || my_client->txn == NULL) ? ST_CROSS_SHARD : code);
+	code = apart_note_answer(code, my_client != NULL && my_client->txn != NULL);
+	if (code != ST_OK)
+		count_error(code);
 }

@@ -5,14 +5,13 @@
  * leader for /v1/shards?own, in the client's name. A server without shards lists itself as the only one.
  */
 #include "backend/findings.h"
+#include "backend/joining.h"
 #include "backend/key_count.h"
-#include "backend/rights.h"
 #include "backend/shards.h"
 #include "common/escape.h"
 #include "common/json.h"
 #include "http_json.h"
 #include "port/clock.h"
-#include "replication/mapper.h"
 
 #define COUNTED_MAX 20000 /* so many keys are counted, which takes a few ms; more are estimated */
 #define LEADER_MS 500     /* for the answer of one leader; the relay adds a second */
@@ -280,11 +279,8 @@ static Status
 put_spread(Client *c, Buf *b)
 {
 	Buf rules = { 0 }, refusals = { 0 };
-	Status st = map_show_rules(&rules);
+	Status st = op_show_apart(c, &rules, &refusals);
 
-	op_end_read(c);
-	if (st == ST_OK)
-		st = map_show_refusals((c->rights.cluster & RIGHT_ADMIN) != 0, &refusals);
 	if (st == ST_OK)
 		st = put_table("{\"rules\":", slice_buf(&rules), b);
 	if (st == ST_OK)

@@ -1,5 +1,5 @@
 /*
- * op_apart.c - words the refusal of an atomic operation whose keys are not together. A backend.
+ * op_apart.c - words, notes and lists the refusals of atomic operations whose keys are not together. A backend.
  */
 #include <ctype.h>
 
@@ -7,8 +7,10 @@
 #include "backend/joining.h"
 #include "backend/rights.h"
 #include "common/escape.h"
+#include "replication/mapper.h"
 #include "storage/apart.h"
 #include "storage/spread.h"
+#include "txn_view.h"
 
 /* Of a key, so many bytes are shown. */
 #define SHOWN_MAX 40
@@ -38,7 +40,7 @@ Status
 op_note_apart(Status st, Cut one, Cut other)
 {
 	if (rights_grant_any(cut_key(&one)) && rights_grant_any(cut_key(&other)))
-		apart_expect(st, (Cut[]){ one, other });
+		apart_expect(st, (Cut[]){ one, other }, my_client->txn != NULL && my_client->txn->broken == st);
 	return st;
 }
 
@@ -64,4 +66,12 @@ op_refuse_apart(Slice one, Slice other, int database)
 						 b.text, (int) cure.len, (const char *) cure.data);
 	buf_free(&cure);
 	return op_note_apart(st, place[0], place[1]);
+}
+
+Status
+op_show_apart(Client *c, Buf *rules, Buf *refusals)
+{
+	op_end_read(c);
+	KV_TRY(map_show_rules(rules));
+	return map_show_refusals((c->rights.cluster & RIGHT_ADMIN) != 0, refusals);
 }

@@ -148,7 +148,7 @@ check_arguments(Ctl *ctl, int action, const Args *a, const kv_bytes *prefix)
 	if (strlen(prefix->data) != prefix->len)
 		return ctl_usage(ctl, "the prefix of a rule cannot contain a zero byte");
 	if (prefix->len == 0 && action == KV_SHARD_PLACE && a->option[SHARD_DATABASE] == NULL)
-		return confirm_doubt(ctl, "the prefix is empty, so all keys are moved");
+		return confirm_doubt(ctl, "the prefix is empty, so it matches all keys");
 	return prefix->len > 0 ? arg_stored_prefix(ctl, *prefix, "") : EXIT_DONE;
 }
 

@@ -26,5 +26,7 @@ void op_join_mset(const Client *c);
  * reaches the client, it counts as CROSS_SHARD, and the keys are kept (storage/apart.h). Returns st.
  */
 KV_CHECK Status op_note_apart(Status st, Cut one, Cut other);
+/* Appends the tables "rules" and "refusals" of SHARD_MAP. It ends the read, and asks all nodes. */
+KV_CHECK Status op_show_apart(Client *c, Buf *rules, Buf *refusals);
 
 #endif

@@ -18,10 +18,10 @@ typedef struct ApartKeys {
 size_t apart_shmem_size(void);
 void apart_shmem_init(void *mem);
 
-/* The failure in status_detail() is about these keys. */
-void apart_expect(Status code, const Cut key[2]);
-/* A client gets an error. Returns whether it is the expected one. is_final false: a transaction repeats it. */
-bool apart_note_answer(Status code, bool is_final);
+/* The failure in status_detail() is about these keys. breaks: it has broken a transaction, whose end repeats it. */
+void apart_expect(Status code, const Cut key[2], bool breaks);
+/* An error is answered. Returns the code under which it counts, or OK if it counts later. */
+Status apart_note_answer(Status code, bool in_transaction);
 
 bool apart_are_independent(const Cut key[2]);
 KV_CHECK Status apart_encode(Buf *out);

@@ -38,6 +38,7 @@ typedef struct Shared {
 static Shared *sh; /* NULL in programs that serve no clients */
 static PROCESS_LOCAL Packed expected;
 static PROCESS_LOCAL Status expected_code;
+static PROCESS_LOCAL bool is_repeated;
 static PROCESS_LOCAL uint64_t expected_failure; /* 0: none */
 
 size_t
@@ -59,8 +60,9 @@ this_failure(void)
 }
 
 void
-apart_expect(Status code, const Cut key[2])
+apart_expect(Status code, const Cut key[2], bool breaks)
 {
+	is_repeated = breaks;
 	memcpy(expected.keys.key, key, sizeof expected.keys.key);
 	expected_failure = this_failure();
 	expected_code = code;
@@ -105,15 +107,16 @@ apart_are_independent(const Cut key[2])
 		   spread_is_independent((unsigned) cut_database(&key[1]), cut_key(&key[1]));
 }
 
-bool
-apart_note_answer(Status code, bool is_final)
+Status
+apart_note_answer(Status code, bool in_transaction)
 {
 	if (sh == NULL || code != expected_code || expected_failure == 0 || expected_failure != this_failure())
-		return false;
-	if (is_final)
-		expected_failure = 0;
+		return code;
+	if (in_transaction && is_repeated)
+		return ST_OK;
+	expected_failure = 0;
 	keep(&expected);
-	return true;
+	return ST_CROSS_SHARD;
 }
 
 Status

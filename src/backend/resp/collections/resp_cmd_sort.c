@@ -161,8 +161,9 @@ check_same_shard(const Sort *s, Slice key)
 		return st;
 	st = status_fail(ST_BAD_REQUEST, "the keys that BY and GET name must be in the shard of the sorted key: "
 									 "with hashed keys, give the key and the patterns the same {tag}");
-	st = op_note_apart(st, cut_in(s->k->database, both[0]), cut_in(s->k->database, key));
-	return s->k->txn != NULL ? txn_break(s->k->txn, st) : st;
+	if (s->k->txn != NULL)
+		st = txn_break(s->k->txn, st);
+	return op_note_apart(st, cut_in(s->k->database, both[0]), cut_in(s->k->database, key));
 }
 
 static Status
