@@ -88,7 +88,7 @@ sort_by_group(const Together *t, PlacedPiece **order)
 		order[i] = &t->all.piece[i];
 		order[i]->group = group_of(t, i);
 	}
-	qsort((void *) order, t->all.n, sizeof *order, by_group);
+	qsort((void *) order, t->all.n, sizeof(PlacedPiece *), by_group);
 }
 
 /* ---- what becomes of a group */
@@ -229,7 +229,7 @@ settle_groups(Together *t, PlacedPiece **order, bool has_joins)
 Status
 plan_together(Together *t, const Buf *joins)
 {
-	PlacedPiece **order = (PlacedPiece **) calloc(t->all.n + 1, sizeof *order);
+	PlacedPiece **order = (PlacedPiece **) calloc(t->all.n + 1, sizeof(PlacedPiece *));
 	size_t n;
 	const Join *j = joins_of(joins, &n);
 
