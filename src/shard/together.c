@@ -107,12 +107,13 @@ holding_at(PlacedPiece **first)
 {
 	Holding h = { .first = first, .end = first, .shard = (*first)->plan.shard };
 
-	for (; *h.end != NULL && (*h.end)->group == (*first)->group && (*h.end)->plan.shard == h.shard; h.end++) {
+	do {
 		h.bytes += (*h.end)->plan.bytes;
 		h.scattered |= h.end > first && *h.end != h.end[-1] + 1;
 		if ((*h.end)->kind > h.kind)
 			h.kind = (*h.end)->kind;
-	}
+		h.end++;
+	} while (*h.end != NULL && (*h.end)->group == (*first)->group && (*h.end)->plan.shard == h.shard);
 	return h;
 }
 

@@ -195,8 +195,9 @@ show_answer(Ctl *ctl, const Question *q, int database, char *text)
 int
 run_shard_spread(Ctl *ctl, int action, const Args *a)
 {
-	const kv_bytes *prefix =
-		action != KV_SHARD_PLACE && a->n > 1 ? &a->positional[1] : a->option[SHARD_PREFIX];
+	const kv_bytes *prefix = (action == KV_SHARD_SPREAD || action == KV_SHARD_GATHER) && a->n > 1
+								 ? &a->positional[1]
+								 : a->option[SHARD_PREFIX];
 	int code = check_arguments(ctl, action, a, prefix), database = -1;
 	kv_value text = { 0 };
 	Question q;

@@ -22,11 +22,12 @@ main_shard(const Together *t, Pieces among, PieceKind least)
 static uint16_t
 neighbours_shard(const Together *t, Pieces under)
 {
-	const PlacedPiece *before = under.piece > t->all.piece ? under.piece - 1 : NULL;
-	const PlacedPiece *after = under.piece + under.n < t->all.piece + t->all.n ? under.piece + under.n : NULL;
-	uint16_t one = before != NULL && before->kind >= PIECE_PLACED ? before->plan.shard : 0;
-	uint16_t other = after != NULL && after->kind >= PIECE_PLACED ? after->plan.shard : 0, of_rest;
+	uint16_t one = 0, other = 0, of_rest;
 
+	if (under.piece > t->all.piece && under.piece[-1].kind >= PIECE_PLACED)
+		one = under.piece[-1].plan.shard;
+	if (under.piece + under.n < t->all.piece + t->all.n && under.piece[under.n].kind >= PIECE_PLACED)
+		other = under.piece[under.n].plan.shard;
 	for (size_t i = 0; i < under.n; i++)
 		under.piece[i].kind = PIECE_SPREAD;
 	of_rest = main_shard(t, t->all, PIECE_REST);
