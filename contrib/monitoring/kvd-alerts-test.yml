@@ -92,6 +92,28 @@ tests:
               summary: Node n2 is 1m 30s behind the leader
               description: Until it has caught up, the newest writes are on fewer nodes than they should be.
 
+  - name: a standby and one voter are down
+    interval: 1m
+    input_series:
+      - { series: 'up{job="kvd", cluster="main", instance="db1"}', values: '1x20' }
+      - { series: 'up{job="kvd", cluster="main", instance="db2"}', values: '1x20' }
+      - { series: 'up{job="kvd", cluster="main", instance="db3"}', values: '0x20' }
+      - { series: 'up{job="kvd", cluster="main", instance="db4"}', values: '1x2 0x18' }
+      - { series: 'kvd_standby{job="kvd", cluster="main", instance="db4"}', values: '1x2' }
+      - { series: 'kvd_peer_up{job="kvd", cluster="main", instance="db1", peer="n3"}', values: '0x20' }
+      - { series: 'kvd_peer_up{job="kvd", cluster="main", instance="db1", peer="n4"}', values: '1x2 0x18' }
+      - { series: 'kvd_peer_standby{job="kvd", cluster="main", instance="db1", peer="n4"}', values: '1x20' }
+    alert_rule_test:
+      - { alertname: KvdNoMajority, eval_time: 15m }
+      - { alertname: KvdStandbyBehind, eval_time: 7m }
+      - alertname: KvdStandbyBehind
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: kvd, cluster: main, peer: n4 }
+            exp_annotations:
+              summary: The standby n4 is cut off, or more than 10 s behind
+              description: If the voters' region were lost now, the writes that it lacks would be lost, too.
+
   - name: starts and crashes
     interval: 1m
     input_series:

@@ -5,7 +5,9 @@ groups:
   - name: kvd-nodes
     rules:
       - alert: KvdNoMajority
-        expr: sum by (job, cluster) (up{job="kvd"}) <= count by (job, cluster) (up{job="kvd"}) / 2
+        expr: >-
+          sum by (job, cluster) (up{job="kvd"} unless on (job, instance) last_over_time(kvd_standby[7d]) == 1)
+          <= count by (job, cluster) (up{job="kvd"} unless on (job, instance) last_over_time(kvd_standby[7d]) == 1) / 2
         for: 3m
         labels: { severity: critical }
         annotations:
@@ -21,7 +23,7 @@ groups:
           description: The other nodes go on without it. In a cluster of three, the next failure stops all writes.
 
       - alert: KvdNoLeader
-        expr: kvd_leader_known == 0
+        expr: kvd_leader_known == 0 unless on (job, instance) kvd_standby == 1
         for: 1m
         labels: { severity: critical }
         annotations:
@@ -49,6 +51,15 @@ groups:
         annotations:
           summary: 'Node {{ $labels.peer }} is {{ $value | humanizeDuration }} behind the leader'
           description: Until it has caught up, the newest writes are on fewer nodes than they should be.
+
+      - alert: KvdStandbyBehind
+        expr: >-
+          count by (job, cluster, peer) ((kvd_replication_lag_seconds > 10 or kvd_peer_up == 0) and kvd_peer_standby == 1)
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: 'The standby {{ $labels.peer }} is cut off, or more than 10 s behind'
+          description: If the voters' region were lost now, the writes that it lacks would be lost, too.
 
       - alert: KvdMoveStuck
         expr: kvd_shard_move_stuck == 1

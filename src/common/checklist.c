@@ -11,6 +11,7 @@
 
 #include "common/user.h"
 
+#define STANDBY_LAG_MS 10000
 #define MINUTE_MS UINT64_C(60000)
 #define DAY_MS (MINUTE_MS * 60 * 24)
 #define BACKUP_OLD_MS (2 * DAY_MS)
@@ -164,8 +165,20 @@ members_are_up(const Checklist *c, ChecklistFinding *f)
 				   "cluster.md",
 				   m->name);
 		if (m->down)
-			report(c, f, "node %s is down%s%s", m->name, m->trouble[0] != '\0' ? ": " : "", m->trouble);
+			report(c, f, "%s %s is down%s%s", m->standby ? "standby" : "node", m->name,
+				   m->trouble[0] != '\0' ? ": " : "", m->trouble);
 	}
+}
+
+static void
+standbys_keep_up(const Checklist *c, ChecklistFinding *f)
+{
+	advise(f, "kvctl -h %s cluster  # shows whether it catches up; its link or its disk may be too slow",
+		   c->address);
+	for (const ChecklistMember *m = c->member; m < c->member + c->members; m++)
+		if (m->standby && m->lag_ms >= (m->down ? 1000 : STANDBY_LAG_MS))
+			report(c, f, "standby %s is %llu s behind, so a promotion would lose the writes of that time",
+				   m->name, (unsigned long long) m->lag_ms / 1000);
 }
 
 static void
@@ -452,6 +465,7 @@ static const struct Rule {
 } rules[] = {
 	{ "data", replicas_agree, OF_CLUSTER, SEVERITY_PROBLEM, 0 },
 	{ "nodes", members_are_healthy, OF_CLUSTER, SEVERITY_PROBLEM, 0 },
+	{ "nodes", standbys_keep_up, OF_CLUSTER, SEVERITY_PROBLEM, 0 },
 	{ "clocks", clock_is_right, OF_NODE, SEVERITY_PROBLEM, HAS(CLOCK_ERROR) },
 	{ "backups", archive_runs, OF_CLUSTER, SEVERITY_PROBLEM, HAS(ARCHIVED) },
 	{ "backups", backup_is_recent, OF_CLUSTER, SEVERITY_PROBLEM, HAS(BACKED_UP) },

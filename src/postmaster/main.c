@@ -36,7 +36,7 @@ typedef struct Arguments {
 	bool init_only, check, show_config, recover_alone; /* modes that end */
 	bool cluster_init, join;                           /* ways to start the first time */
 	bool check_config;
-	bool yes;
+	bool yes, fence;
 	const char *restore; /* folder; NULL: nothing is restored */
 	Wish wish;
 	bool snapshot;       /* `restore` names the file of etcdctl snapshot save */
@@ -65,6 +65,7 @@ static const char help_text[] =
 	"  --check-config  check the settings, and the certificates, secret and logs that they name, then end\n"
 	"  --recover-alone turn a stopped node into a cluster of one, after the majority of its cluster is lost\n"
 	"                  for good. kvd prints what may be lost; it changes something only with --yes\n"
+	"  --fence         with --recover-alone: former members that reach this node stop (kvctl setup promote)\n"
 	"  --restore FOLDER  make the data directory DIR from a backup (kvctl backup FOLDER), then end\n"
 	"  --restore FILE  the same from the file that etcdctl snapshot save has got from a kvd\n"
 	"  --time TIME     with --restore: the data as it was then, such as '2026-12-18 14:59:07'; local time, or\n"
@@ -135,7 +136,7 @@ flag_of(Arguments *a, const char *s)
 	} flags[] = { { "--init-only", &a->init_only }, { "--check", &a->check }, { "--config", &a->show_config },
 		{ "--cluster-init", &a->cluster_init }, { "--join", &a->join }, { "--recover-alone", &a->recover_alone },
 		{ "--yes", &a->yes }, { "--hash", &a->hash }, { "--anyway", &a->wish.anyway },
-		{ "--apart", &a->wish.apart }, { "--check-config", &a->check_config } };
+		{ "--apart", &a->wish.apart }, { "--check-config", &a->check_config }, { "--fence", &a->fence } };
 
 	for (size_t i = 0; i < sizeof flags / sizeof *flags; i++)
 		if (strcmp(flags[i].name, s) == 0)
@@ -199,6 +200,8 @@ check_modes(const Arguments *a)
 		usage("--import-etcd works only with -D and -c", "");
 	if ((a->hash || a->wish.anyway || a->wish.apart) && a->restore == NULL)
 		usage("--hash, --apart and --anyway work with --restore only", "");
+	if (a->fence && !a->recover_alone)
+		usage("--fence works with --recover-alone only", "");
 	if (a->yes && !a->recover_alone)
 		usage("--yes works with --recover-alone only", "");
 	if ((a->wish.backup != NULL) + (a->wish.time_ms != 0) + (a->wish.lsn != 0) > 1)
@@ -432,9 +435,9 @@ check_arguments(const Arguments *a, const Control *control)
 }
 
 static int
-recover(const Control *control, bool yes)
+recover(const Control *control, const Arguments *a)
 {
-	Status st = recover_alone(control, yes);
+	Status st = recover_alone(control, a->yes, a->fence);
 
 	if (st != ST_OK)
 		fprintf(stderr, "kvd: %s\n", status_detail());
@@ -645,7 +648,7 @@ main(int argc, char **argv)
 		return 0;
 	}
 	if (a.recover_alone)
-		return recover(&control, a.yes);
+		return recover(&control, &a);
 	if (a.cluster_init)
 		print_next_steps();
 	must(level_hold_apply(&control));

@@ -88,7 +88,7 @@ KV_CHECK Status jump_tables(const Control *control, Lsn to);
 /* BUSY: one was begun and cut off. */
 KV_CHECK Status recover_alone_pending(void);
 /* Says on standard output what it does and what may be lost. USAGE: nothing done without `yes`. */
-KV_CHECK Status recover_alone(const Control *control, bool yes);
+KV_CHECK Status recover_alone(const Control *control, bool yes, bool fences);
 /*
  * TERM and CONFIG {this node} at the end of the log, kvd.members: the node is a cluster of one. Offline, attached,
  * after kvstore_recover(). before: the configuration so far.

@@ -24,6 +24,7 @@
 #include "port/proc.h"
 #include "postmaster_internal.h"
 #include "replication/claim.h"
+#include "replication/fence.h"
 #include "replication/fetch.h"
 #include "replication/membership.h"
 #include "replication/votefile.h"
@@ -109,6 +110,7 @@ alone_begin(const Control *self, const WalRecovery *log, Vote *vote, const Membe
 				 config.node_name);
 	alone.node[0].incarnation = self->node_incarnation;
 	alone.node[0].voter = true;
+	alone.node[0].standby = false;
 	KV_TRY(write_log(log, vote, &alone));
 	return membership_file_write(&alone, wal_inserted());
 }
@@ -148,7 +150,7 @@ open_log(const Control *control, bool jumped, WalRecovery *log)
 
 typedef struct Asked {
 	const Control *control;
-	bool yes;
+	bool yes, fences;
 } Asked;
 
 /* Say what may be lost, and leave the cluster if that is wanted. Without a marker afterwards there is nothing to do. */
@@ -177,6 +179,8 @@ decide(void *arg)
 	if (!asked->yes)
 		printf("Nothing was changed. If the majority is lost for good and you choose this node, add --yes\n");
 	fflush(stdout);
+	if (asked->yes && asked->fences)
+		KV_TRY(fence_note_promotion(asked->control->cluster_id, config.node_name));
 	return asked->yes ? leave_cluster(asked->control, &now.members) : status_fail(ST_USAGE, "not done without --yes");
 }
 
@@ -211,9 +215,9 @@ raise_versions(const Control *control)
 }
 
 Status
-recover_alone(const Control *control, bool yes)
+recover_alone(const Control *control, bool yes, bool fences)
 {
-	Asked asked = { control, yes };
+	Asked asked = { control, yes, fences };
 	Control next;
 	bool left;
 
@@ -224,6 +228,8 @@ recover_alone(const Control *control, bool yes)
 	KV_TRY(control_read(&next));
 	KV_TRY(raise_versions(&next));
 	KV_TRY(jump_stage("beginning a new log", begin_alone, &next));
+	if (fs_is_file(FENCE_FILE)) /* it was about the former cluster */
+		KV_TRY(fs_rename(FENCE_FILE, FENCE_LIFTED_FILE));
 	KV_TRY(fs_unlink(MARKER));
 	KV_TRY(fs_sync_dir("."));
 	printf("Done: this node is a cluster of one, with a new identity. Start it, then add others: kvctl "

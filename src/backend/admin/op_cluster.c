@@ -9,6 +9,7 @@
 
 #include "backend/audit.h"
 #include "common/config.h"
+#include "ipc/logclock.h"
 #include "ipc/nodestate.h"
 #include "ipc/procslot.h"
 #include "port/clock.h"
@@ -27,7 +28,7 @@ role_word(const ReplView *v, const ReplPeer *p)
 		return "leader";
 	if (p->id == v->self && v->role == NODE_CANDIDATE)
 		return "candidate";
-	return p->voter ? "follower" : "learner";
+	return p->voter ? "follower" : p->standby ? "standby" : "learner";
 }
 
 static const char *
@@ -74,11 +75,12 @@ put_cluster(Buf *b, const ReplView *v)
 	const uint8_t *id = kvstore_control()->cluster_id;
 	const ReplPeer *leader = v->leader != 0 ? replview_peer(v, v->leader) : NULL;
 	const ReplPeer *self = replview_peer(v, v->self);
+	uint64_t time_ms = atomic_load(&nodestate()->has_joined) ? kvstore_applied_time() : 0;
 	uint32_t lag = replstate_lag_ms();
 
 	KV_TRY(buf_printf(
 		b, "cluster\tnode\trole\tterm\tleader\tleader_address\tapplied\tcommit\tdurable\tend\tlag_ms\t"
-		   "election_ms\ttransferring\thash_lsn\thash_ms\thash_agree\thash_asked\talarm\tlevel\n"));
+		   "election_ms\ttransferring\thash_lsn\thash_ms\thash_agree\thash_asked\talarm\tlevel\tapplied_time_ms\n"));
 	for (int i = 0; i < 16; i++)
 		KV_TRY(buf_printf(b, "%02x", id[i]));
 	KV_TRY(buf_printf(b, "\t%s\t", self != NULL ? self->name : ""));
@@ -98,7 +100,7 @@ put_cluster(Buf *b, const ReplView *v)
 	KV_TRY(put_number(b, v->hash_asked != 0, (uint64_t) v->hash_agree));
 	KV_TRY(put_number(b, v->hash_asked != 0, (uint64_t) v->hash_asked));
 	KV_TRY(put_text(b, v->alarm != REPL_NO_ALARM ? v->alarm_text : ""));
-	return buf_printf(b, "\t%u\n\n", (unsigned) v->level);
+	return buf_printf(b, "\t%u\t%llu\n\n", (unsigned) v->level, (unsigned long long) logclock_to_wall(time_ms));
 }
 
 /* How far it is behind, as far as this node can know: the leader of all, others of themselves. */
@@ -183,9 +185,9 @@ op_cluster_status(Buf *b)
 static Status
 check_arguments(const ReplRequest *q)
 {
-	bool name = q->action == REPL_ADD || q->action == REPL_REMOVE || q->action == REPL_PROMOTE ||
-				q->action == REPL_REPLACE || q->action == REPL_REPAIR;
-	bool address = q->action == REPL_ADD || q->action == REPL_REPLACE;
+	bool address = q->action == REPL_ADD || q->action == REPL_ADD_STANDBY || q->action == REPL_REPLACE;
+	bool name = address || q->action == REPL_REMOVE || q->action == REPL_PROMOTE || q->action == REPL_DEMOTE ||
+				q->action == REPL_REPAIR;
 
 	if (name && q->name[0] == '\0')
 		return status_fail(ST_BAD_REQUEST, "the name of a node is missing");
@@ -287,6 +289,8 @@ change(const ReplRequest *q, int timeout_ms, Buf *out)
 	KV_TRY(check_arguments(q));
 	if (!replstate_may_lead())
 		return replstate_not_leader();
+	if ((q->action == REPL_ADD_STANDBY || q->action == REPL_DEMOTE) && !kvstore_level_allows(LEVEL_STANDBY))
+		return kvstore_level_refuse(ST_BAD_REQUEST, "a standby needs", LEVEL_STANDBY);
 	if (q->action == REPL_CHECK && config.peer_port == 0 && !q->dry_run)
 		return hash_alone(timeout_ms, out);
 	if (q->action == REPL_CHECK && !q->dry_run)
@@ -304,7 +308,8 @@ op_cluster_change(const ReplRequest *q, int timeout_ms, Buf *out)
 		[REPL_ADD] = "cluster add",         [REPL_REMOVE] = "cluster remove",
 		[REPL_PROMOTE] = "cluster promote", [REPL_TRANSFER] = "cluster transfer",
 		[REPL_REPLACE] = "cluster replace", [REPL_CHECK] = "cluster check",
-		[REPL_REPAIR] = "cluster repair",   [REPL_UPGRADE] = "cluster upgrade"
+		[REPL_REPAIR] = "cluster repair",   [REPL_UPGRADE] = "cluster upgrade",
+		[REPL_DEMOTE] = "cluster demote",   [REPL_ADD_STANDBY] = "cluster add --standby"
 	};
 	Status st = change(q, timeout_ms, out);
 
@@ -329,6 +334,7 @@ emit_peer(const ReplView *v, const ReplPeer *p, StatsEmit emit, void *arg)
 		{ "heard_ms", p->heard_ms != 0, now_ms > p->heard_ms ? now_ms - p->heard_ms : 0 },
 		{ "lag_bytes", false, 0 },
 		{ "lag_ms", false, 0 },
+		{ "standby", true, p->standby },
 		{ "up", true, p->state != REPL_DOWN },
 	};
 
@@ -361,7 +367,7 @@ largest_lag(const ReplView *v, uint64_t *bytes, uint64_t *ms)
 Status
 replication_emit(StatsEmit emit, void *arg)
 {
-	uint64_t lag_bytes, lag_ms, voters = 0, ailing = 0;
+	uint64_t lag_bytes, lag_ms, voters = 0, standbys = 0, ailing = 0;
 	ReplReads reads;
 	ReplView v;
 
@@ -370,6 +376,7 @@ replication_emit(StatsEmit emit, void *arg)
 	largest_lag(&v, &lag_bytes, &lag_ms);
 	for (int i = 0; i < v.n; i++) {
 		voters += v.peer[i].voter;
+		standbys += v.peer[i].standby;
 		ailing += v.peer[i].ailments != 0;
 	}
 	KV_TRY(emit(arg, "replication.ailing", ailing));
@@ -387,7 +394,7 @@ replication_emit(StatsEmit emit, void *arg)
 	KV_TRY(emit(arg, "replication.leader_port_closed", health_unreachable_port(&v)));
 	KV_TRY(emit(arg, "replication.leaderless_ms", v.leaderless_ms));
 	KV_TRY(emit(arg, "replication.level", v.level));
-	KV_TRY(emit(arg, "replication.learners", (uint64_t) v.n - voters));
+	KV_TRY(emit(arg, "replication.learners", (uint64_t) v.n - voters - standbys));
 	for (int i = 0; i < v.n; i++)
 		if (v.peer[i].id != v.self)
 			KV_TRY(emit_peer(&v, &v.peer[i], emit, arg));
@@ -396,6 +403,8 @@ replication_emit(StatsEmit emit, void *arg)
 	KV_TRY(emit(arg, "replication.recovering", v.recovering));
 	KV_TRY(emit(arg, "replication.role", v.role));
 	KV_TRY(emit(arg, "replication.rounds", reads.rounds));
+	KV_TRY(emit(arg, "replication.standby", atomic_load(&nodestate()->is_standby)));
+	KV_TRY(emit(arg, "replication.standbys", standbys));
 	KV_TRY(emit(arg, "replication.terms_led", v.terms_led));
 	return emit(arg, "replication.voters", voters);
 }

@@ -48,6 +48,8 @@ member_of(const OpMember *m, char ailment[AILMENT_TEXT])
 							  .peer_address = p->peer_address,
 							  .trouble = p->ailments != 0 ? ailment : trouble,
 							  .voter = p->voter,
+							  .standby = p->standby,
+							  .lag_ms = m->lag_known ? m->lag_ms : 0,
 							  .down = strcmp(m->state, "down") == 0 };
 }
 

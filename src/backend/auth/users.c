@@ -10,6 +10,7 @@
 #include "backend/login.h"
 #include "backend/park.h"
 #include "common/config.h"
+#include "ipc/nodestate.h"
 #include "login_check.h"
 #include "port/secret.h"
 #include "replication/first_start.h"
@@ -156,7 +157,7 @@ users_known(void)
 	if (!secret_known() || replstate_lag_ms() != UINT32_MAX)
 		return ST_OK;
 	replstate_view(&v);
-	if (v.voter && !v.recovering)
+	if ((v.voter && !v.recovering) || atomic_load(&nodestate()->has_joined))
 		return ST_OK;
 	return status_fail(ST_STARTING,
 					   "this node is still copying the cluster's data, and does not know all users yet: "

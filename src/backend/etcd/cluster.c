@@ -36,8 +36,11 @@ step_members(Call *call)
 	KV_TRY(reply_begin(call, known ? history_now().revision : 0, &w));
 	for (const ReplPeer *p = v.peer; p < v.peer + v.n; p++) {
 		char address[MEMBERSHIP_ADDRESS_MAX + 1];
-		size_t begun = pb_begin(&w, MEMBERS_MEMBERS, 0);
+		size_t begun;
 
+		if (!replview_is_listed(&v, p))
+			continue;
+		begun = pb_begin(&w, MEMBERS_MEMBERS, 0);
 		op_address_for(call->client, p->id == v.self ? NULL : p, address);
 		pb_put_number(&w, MEMBER_ID, p->id);
 		pb_put_bytes(&w, MEMBER_NAME, slice_str(p->name));

@@ -5,7 +5,7 @@
 
 #define CLUSTER_HEAD 8 /* action, flags, zero, deadline */
 
-_Static_assert((int) PROTO_CLUSTER_ADD == (int) REPL_ADD && (int) PROTO_CLUSTER_UPGRADE == (int) REPL_UPGRADE,
+_Static_assert((int) PROTO_CLUSTER_ADD == (int) REPL_ADD && (int) PROTO_CLUSTER_DEMOTE == (int) REPL_DEMOTE,
 			   "actions have the same numbers everywhere");
 
 static Status
@@ -29,7 +29,7 @@ decode_cluster(const Request *r, ReplRequest *q, int *timeout_ms)
 	const uint8_t *p = reader_take(&reader, CLUSTER_HEAD);
 
 	*q = (ReplRequest){ 0 };
-	if (p == NULL || p[0] > PROTO_CLUSTER_UPGRADE || (p[1] & ~PROTO_CLUSTER_DRY_RUN) != 0 || p[2] != 0 ||
+	if (p == NULL || p[0] > PROTO_CLUSTER_DEMOTE || (p[1] & ~PROTO_CLUSTER_DRY_RUN) != 0 || p[2] != 0 ||
 		p[3] != 0)
 		return status_fail(ST_BAD_REQUEST,
 						   "CLUSTER begins with a known action, flags, two zero bytes and a deadline");

@@ -13,8 +13,8 @@
 #include "link_position.h"
 #include "storage/size_limit.h"
 
-enum { READS_CONFIRM, READS_FORWARD };         /* of the setting follower_reads */
-enum { STALE_OFF, STALE_READONLY, STALE_ALL }; /* of stale_reads */
+enum { READS_CONFIRM, READS_FORWARD };                        /* of the setting follower_reads */
+enum { STALE_OFF, STALE_READONLY, STALE_ALL, STALE_STANDBY }; /* of stale_reads */
 
 /* A read waits at most so long until its position is applied. */
 #define APPLY_NS (20 * MS_NS)
@@ -35,7 +35,8 @@ static struct {
 bool
 follower_allows_stale(bool readonly)
 {
-	return config.stale_reads == STALE_ALL || (config.stale_reads == STALE_READONLY && readonly);
+	return config.stale_reads == STALE_ALL || (config.stale_reads == STALE_READONLY && readonly) ||
+		   (config.stale_reads == STALE_STANDBY && atomic_load(&nodestate()->is_standby));
 }
 
 static ReadWay
@@ -138,7 +139,8 @@ confirm(Router *r, const FollowerRequest *q)
 static bool
 is_fresh_enough(void)
 {
-	return config.stale_reads_max_lag == 0 || replstate_lag_ms() <= config.stale_reads_max_lag;
+	return atomic_load(&nodestate()->has_joined) &&
+		   (config.stale_reads_max_lag == 0 || replstate_lag_ms() <= config.stale_reads_max_lag);
 }
 
 static ReadWay

@@ -10,6 +10,7 @@
 #include "common/config.h"
 #include "common/proto.h"
 #include "kv_raw.h"
+#include "member_view.h"
 #include "port/config_files.h"
 #include "port/secret.h"
 
@@ -206,6 +207,17 @@ ask_older(kv_client *client, SourceState *s)
 	return code;
 }
 
+static bool
+is_standby(kv_client *client)
+{
+	MemberView v = { 0 };
+	const ChecklistMember *self = member_view_read(client, &v) == ST_OK ? member_view_self(&v) : NULL;
+	bool standby = self != NULL && self->standby;
+
+	kv_value_free(&v.text);
+	return standby;
+}
+
 int
 source_ask(kv_client *client, SourceState *out)
 {
@@ -220,7 +232,8 @@ source_ask(kv_client *client, SourceState *out)
 	address_in(&info, out->asked);
 	if (code != KV_OK)
 		return code;
-	out->asked_follows = info.role == KV_ROLE_FOLLOWER;
+	out->asked_follows =
+		info.role == KV_ROLE_FOLLOWER || (info.role == KV_ROLE_LEARNER && is_standby(client));
 	out->asked_id = info.incarnation;
 	memcpy(out->cluster_id, info.cluster_id, sizeof out->cluster_id);
 	memcpy(question, info.cluster_id, sizeof info.cluster_id);

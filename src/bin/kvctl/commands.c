@@ -365,15 +365,17 @@ const Command command_table[] = {
 	  "  status                  the leader and the state of each node, as seen by the node that answers\n"
 	  "  add NAME@HOST:PORT      add an empty node; PORT is its peer_port. It copies the data first, then it votes\n"
 	  "  remove NAME             remove a node for good\n"
-	  "  promote NAME            let a learner that has caught up vote now\n"
+	  "  promote NAME            let a learner or a standby that has caught up vote now\n"
+	  "  demote NAME             make a member a standby, which does not vote (doc/standby.md)\n"
 	  "  transfer [NAME]         make another node the leader: NAME, or the one with the newest data\n"
 	  "  replace NAME HOST:PORT  put an empty node in the place of a lost one\n"
 	  "  check                   compare the data of all nodes; status shows the result. A node that runs alone\n"
 	  "                          prints the hash of its data\n"
 	  "  repair NAME             replace a node's data, if it differs, by that of the majority\n"
 	  "  upgrade                 raise the feature level that the setting feature_level holds. There is no way back\n"
-	  "  --dry-run               print what the command would do, or why it would be refused, and change nothing\n",
-	  run_cluster, 0, 3, { FLAG("--dry-run") } },
+	  "  --dry-run               print what the command would do, or why it would be refused, and change nothing\n"
+	  "  --standby               add: the node becomes a standby\n",
+	  run_cluster, 0, 3, { FLAG("--dry-run"), FLAG("--standby") } },
 	{ "user", "[ACTION [NAME] [PREFIX=RIGHTS...]] [OPTIONS]", "show or change users and their permissions",
 	  "RIGHTS are r (read), w (write), rw, or nothing: the longest prefix that fits a key decides. So app:=rw with\n"
 	  "app:secret:= allows all keys that begin with app:, but not those that begin with app:secret:.\n"
@@ -466,12 +468,13 @@ const Command command_table[] = {
 	{ "reload", "-D DIR", "make the server read its settings files again", "", run_reload, 0, 0, NO_OPTIONS },
 	{ "status", "-D DIR", "show whether a server is running",
 	  "The exit code is 0 if it is running and 3 if it is not.\n", run_status, 0, 0, NO_OPTIONS },
-	{ "setup", "new | install | add | replace | renew ...", "set up a cluster with TLS and logins",
+	{ "setup", "new | install | add | replace | renew | promote ...", "set up a cluster with TLS and logins",
 	  "  setup new FOLDER HOST...          write a bundle for each machine, and a folder for clients\n"
 	  "  setup install BUNDLE [-D DIR]     on that machine: install and start the node; without -D, as the service\n"
 	  "  setup add FOLDER HOST...          write the bundle of a further node\n"
 	  "  setup replace FOLDER NODE [HOST]  write a new bundle for a node whose data is lost\n"
 	  "  setup renew FOLDER                write bundles with new certificates\n"
+	  "  setup promote [-D DIR]            on a standby, after the voters are lost: continue alone (doc/standby.md)\n"
 	  "HOST is a name or an address, perhaps with :PORT (default: 7400) or :PORT/PEER_PORT. See doc/setup.md.\n"
 	  "  --name NAME        put this name, such as a load balancer's, into the certificates; may be repeated\n"
 	  "  -c NAME=VALUE      give new nodes this setting; may be repeated\n"
@@ -484,10 +487,12 @@ const Command command_table[] = {
 	  "  --lsn N            with --restore: as the writes with versions below N had left it\n"
 	  "  --backup ID        with --restore: as of the end of this backup\n"
 	  "  --no-start         install: only make the data directory\n"
-	  "  --any-host         install: do not check that this machine has the node's address\n",
+	  "  --any-host         install: do not check that this machine has the node's address\n"
+	  "  --standby          add: the node is a standby, such as in another region\n"
+	  "  --yes              promote: do not ask. Clients must be unable to reach the old voters\n",
 	  run_setup, 1, -1, { LIST("--name"), LIST("-c"), AGE("--valid"), VALUE("--ca"), VALUE("--ca-key"),
 	    VALUE("--shard-of"), VALUE("--restore"), MOMENT("--time"), VALUE("--lsn"), VALUE("--backup"),
-	    FLAG("--no-start"), FLAG("--any-host") } },
+	    FLAG("--no-start"), FLAG("--any-host"), FLAG("--standby"), FLAG("--yes") } },
 	{ "help", "[COMMAND]", "list the commands, or explain one", "", run_help, 0, 1, NO_OPTIONS },
 };
 const int command_count = (int) (sizeof command_table / sizeof command_table[0]);

@@ -233,6 +233,7 @@ static const struct {
 	{ "add", KV_CLUSTER_ADD, 1, 1, "NAME@HOST:PORT, where PORT is the new node's peer_port" },
 	{ "remove", KV_CLUSTER_REMOVE, 1, 1, "the NAME of a node" },
 	{ "promote", KV_CLUSTER_PROMOTE, 1, 1, "the NAME of a node" },
+	{ "demote", KV_CLUSTER_DEMOTE, 1, 1, "the NAME of a node" },
 	{ "transfer", KV_CLUSTER_TRANSFER, 0, 1, "the NAME of a node, or nothing" },
 	{ "replace", KV_CLUSTER_REPLACE, 2, 2,
 	  "the NAME of the lost node and the HOST:PORT of an empty one, where PORT is its peer_port" },
@@ -307,6 +308,8 @@ copy_worth(const Table *m, const char *wanted)
 {
 	if (wanted != NULL)
 		return strcmp(cell(m, "name"), wanted) == 0;
+	if (strcmp(cell(m, "role"), "standby") == 0)
+		return strcmp(cell(m, "self"), "1") == 0 ? 3 : 0;
 	if (strcmp(cell(m, "role"), "follower") != 0)
 		return 0;
 	return strcmp(cell(m, "self"), "1") == 0 ? 3 : strcmp(cell(m, "state"), "streaming") == 0 ? 2 : 0;
@@ -376,7 +379,7 @@ run_cluster(Ctl *ctl, const Args *a)
 	const char *name = a->n > 1 ? a->positional[1].data : NULL,
 			   *address = a->n > 2 ? a->positional[2].data : NULL;
 	int i = 0, given = a->n > 0 ? a->n - 1 : 0, code;
-	bool dry_run = a->option[0] != NULL;
+	bool dry_run = a->option[0] != NULL, standby = a->option[1] != NULL;
 	char *copy = NULL;
 
 	while (i < ACTIONS && strcmp(actions[i].name, word) != 0)
@@ -384,10 +387,13 @@ run_cluster(Ctl *ctl, const Args *a)
 	if (i == ACTIONS)
 		return ctl_usage(
 			ctl,
-			"unknown action \"%s\"; use status, add, remove, promote, transfer, replace, check, repair or upgrade",
+			"unknown action \"%s\"; use status, add, remove, promote, demote, transfer, replace, check, repair "
+			"or upgrade",
 			word);
 	if (given < actions[i].least || given > actions[i].most)
 		return ctl_usage(ctl, "cluster %s takes %s", word, actions[i].takes);
+	if (standby && actions[i].action != KV_CLUSTER_ADD)
+		return ctl_usage(ctl, "--standby is an option of cluster add. A member becomes one with cluster demote");
 	if (actions[i].action == KV_CLUSTER_STATUS)
 		return dry_run ? ctl_usage(ctl, "cluster status changes nothing: leave out --dry-run") : status(ctl);
 	if (actions[i].action == KV_CLUSTER_TRANSFER && name != NULL && name[0] == '\0') {
@@ -402,7 +408,7 @@ run_cluster(Ctl *ctl, const Args *a)
 			return ctl_usage(ctl, "cluster %s takes %s", word, actions[i].takes);
 		}
 	}
-	code = change(ctl, actions[i].action, name, address, dry_run);
+	code = change(ctl, standby ? KV_CLUSTER_ADD_STANDBY : actions[i].action, name, address, dry_run);
 	free(copy);
 	return code;
 }

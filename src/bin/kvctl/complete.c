@@ -91,7 +91,7 @@ static const Expected arguments[] = {
 	  "resume cancel" },
 	{ "shard spread", KEYS, NULL },
 	{ "shard gather", KEYS, NULL },
-	{ "setup", LIST, "new install add replace renew" },
+	{ "setup", LIST, "new install add replace renew promote" },
 	{ "cluster", CLUSTER, NULL },
 	{ "cluster remove", MEMBERS, NULL },
 	{ "cluster promote", MEMBERS, NULL },

@@ -164,7 +164,7 @@ static bool
 lacks_learner(const MemberView *v)
 {
 	for (int i = 0; i < v->members; i++)
-		if (v->member[i].down && !v->member[i].voter)
+		if (v->member[i].down && !v->member[i].voter && !v->member[i].standby)
 			return true;
 	return false;
 }

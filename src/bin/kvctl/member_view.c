@@ -3,6 +3,8 @@
  */
 #include "member_view.h"
 
+#include <stdlib.h>
+
 #include "answer_table.h"
 #include "kv_raw.h"
 
@@ -24,6 +26,8 @@ member_view_read(kv_client *node, MemberView *v)
 	v->node = cell(&t, "node");
 	v->leader = cell(&t, "leader");
 	v->alarm = cell(&t, "alarm");
+	v->election_ms = strtoull(cell(&t, "election_ms"), NULL, 10);
+	v->applied_time_ms = strtoull(cell(&t, "applied_time_ms"), NULL, 10);
 	table_open(&t, members);
 	for (v->members = 0; v->members < CHECKLIST_MEMBERS_MAX && table_next(&t); v->members++) {
 		const char *trouble = cell(&t, "trouble");
@@ -34,6 +38,8 @@ member_view_read(kv_client *node, MemberView *v)
 												   .peer_address = cell(&t, "peer_address"),
 												   .trouble = node_tells_it ? "" : trouble,
 												   .voter = strcmp(cell(&t, "voter"), "1") == 0,
+												   .standby = strcmp(cell(&t, "role"), "standby") == 0,
+												   .lag_ms = strtoull(cell(&t, "lag_ms"), NULL, 10),
 												   .down = strcmp(cell(&t, "state"), "down") == 0 };
 	}
 	return v->members > 0 ? ST_OK : status_fail(ST_FOREIGN, "it belongs to no cluster yet");
@@ -51,4 +57,13 @@ member_view_open(Ctl *ctl, const MemberView *v, int i, kv_client **node, MemberV
 	if (strcmp(own->cluster, v->cluster) != 0 || strcmp(own->node, v->member[i].name) != 0)
 		return status_fail(ST_FOREIGN, "another server answers at its advertise_address, %s", v->address[i]);
 	return ST_OK;
+}
+
+const ChecklistMember *
+member_view_self(const MemberView *v)
+{
+	for (int i = 0; i < v->members; i++)
+		if (strcmp(v->member[i].name, v->node) == 0)
+			return &v->member[i];
+	return NULL;
 }

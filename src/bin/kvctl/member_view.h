@@ -14,10 +14,14 @@ typedef struct MemberView {
 	ChecklistMember member[CHECKLIST_MEMBERS_MAX];
 	const char *address[CHECKLIST_MEMBERS_MAX];
 	int members;
+	uint64_t election_ms;
+	uint64_t applied_time_ms; /* of its newest write, since 1970; 0: it is still copying the data */
 } MemberView;
 
 KV_CHECK Status member_view_read(kv_client *node, MemberView *v);
 /* Connects to the i-th member, and makes sure that no other server has answered. Close *node in any case. */
 KV_CHECK Status member_view_open(Ctl *ctl, const MemberView *v, int i, kv_client **node, MemberView *own);
+/* The node that has answered. NULL: it is still joining. */
+const ChecklistMember *member_view_self(const MemberView *v);
 
 #endif

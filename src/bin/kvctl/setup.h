@@ -4,6 +4,8 @@
  * setup_folder.c       the operator's folder: new, add, replace, renew
  * setup_bundle.c       the file that is copied to a node, and the addresses and files that both sides use
  * setup_install.c      install, on the node's machine
+ * setup_promote.c      promote, on a standby's machine
+ * setup_node.c         what those two share
  * setup_certificate.c  keys and certificates
  */
 #ifndef KVCTL_SETUP_H
@@ -28,7 +30,10 @@ enum {
 	SETUP_LSN,
 	SETUP_BACKUP,
 	SETUP_NO_START,
-	SETUP_ANY_HOST
+	SETUP_ANY_HOST,
+	SETUP_STANDBY,
+	SETUP_YES,
+	SETUP_OPTIONS
 };
 
 typedef struct SetupAddress {
@@ -40,7 +45,7 @@ typedef struct SetupAddress {
 typedef enum BundlePart {
 	BUNDLE_NAME,
 	BUNDLE_ADDRESS,
-	BUNDLE_JOINS,  /* how it becomes a member: "found", or the word after kvctl cluster */
+	BUNDLE_JOINS,  /* how it becomes a member: "found", or the words after kvctl cluster */
 	BUNDLE_OTHERS, /* HOST:PORT of the other nodes */
 	BUNDLE_PASSWORD,
 	/* These become files of their names. */
@@ -69,6 +74,9 @@ extern const char *const bundle_part_names[BUNDLE_PARTS];
 KV_CHECK Status bundle_read(const char *path, Bundle *b);
 KV_CHECK Status bundle_write(const char *path, const Bundle *b);
 void bundle_free(Bundle *b);
+/* Does BUNDLE_JOINS end with this? */
+#define BUNDLE_STANDBY " --standby"
+bool bundle_is_for_standby(const Bundle *b);
 
 /* HOST, HOST:PORT or HOST:PORT/PEER_PORT. */
 KV_CHECK Status setup_parse_address(const char *text, SetupAddress *out);
@@ -77,9 +85,10 @@ SetupPath setup_path(const char *dir, const char *name);
 KV_CHECK Status setup_read_file(const char *path, Buf *out);
 KV_CHECK Status setup_write_file(const char *dir, const char *name, Slice text);
 
-/* ---- setup_folder.c and setup_install.c */
+/* ---- the commands */
 
 int run_setup(Ctl *ctl, const Args *a);
 int setup_install(Ctl *ctl, const Args *a);
+int setup_promote(Ctl *ctl, const Args *a);
 
 #endif

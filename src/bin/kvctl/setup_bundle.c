@@ -186,3 +186,11 @@ bundle_free(Bundle *b)
 	for (int i = 0; i < BUNDLE_PARTS; i++)
 		buf_free(&b->part[i]);
 }
+
+bool
+bundle_is_for_standby(const Bundle *b)
+{
+	Slice joins = slice_buf(&b->part[BUNDLE_JOINS]), option = slice_str(BUNDLE_STANDBY);
+
+	return joins.len > option.len && slice_eq(slice_after(joins, joins.len - option.len), option);
+}

@@ -209,7 +209,7 @@ read_folder(Folder *f)
 	return take_options(f);
 }
 
-/* All nodes but one, with commas: for clients, or as cluster_members has them. */
+/* With commas: for clients, or as cluster_members has them. but: all but this node; 0: all but the standbys. */
 static Status
 list_nodes(const Folder *f, int but, bool as_members, Buf *out)
 {
@@ -218,7 +218,7 @@ list_nodes(const Folder *f, int but, bool as_members, Buf *out)
 	for (int i = 1; i <= f->last; i++) {
 		const SetupAddress *at = &f->node[i].at;
 
-		if (!f->node[i].exists || i == but)
+		if (!f->node[i].exists || (but != 0 ? i == but : bundle_is_for_standby(&f->node[i].bundle)))
 			continue;
 		KV_TRY(as_members ? buf_printf(out, "%sn%d@%s:%u", comma, i, at->shown, at->peer_port)
 						  : buf_printf(out, "%s%s:%u", comma, at->shown, at->port));
@@ -234,12 +234,14 @@ put_settings(const Folder *f, int number, Buf *out)
 	bool is_loopback = strncmp(at->host, "127.", 4) == 0 || strcmp(at->host, "::1") == 0 ||
 					   strcmp(at->host, "localhost") == 0;
 	const char *listens = is_loopback ? at->host : "*";
+	bool is_standby = bundle_is_for_standby(&f->node[number].bundle);
 
 	KV_TRY(buf_printf(out,
 					  "# kvctl setup has written this file, and never changes it again. See man "
 					  "kvd.conf.\n\nnode_name = n%d\ncluster_members = '",
 					  number));
-	KV_TRY(list_nodes(f, 0, true, out));
+	if (!is_standby)
+		KV_TRY(list_nodes(f, 0, true, out));
 	KV_TRY(buf_printf(out,
 					  "'\nlisten_addresses = '%s'\nport = %u\nadvertise_address = "
 					  "'%s:%u'\npeer_listen_addresses = '%s'\n"
@@ -254,6 +256,8 @@ put_settings(const Folder *f, int number, Buf *out)
 						   "first_auth = required\n"
 						   "first_user = " SETUP_ADMINISTRATOR "\n"
 						   "first_password_file = '" CONFIG_SETUP_DIR "/admin.password'\n\n"));
+	if (is_standby)
+		KV_TRY(buf_printf(out, "stale_reads = standby\n\n"));
 	KV_TRY(buf_append_slice(out, slice_buf(&f->settings)));
 	config_init();
 	return config_apply(slice_buf(out), slice_str(""), false, NULL);
@@ -401,6 +405,9 @@ describe_steps(Folder *f, bool is_new)
 		KV_TRY(buf_printf(out, " %s: && ssh -t %s 'sudo kvctl setup install n%d.bundle && rm n%d.bundle'\n",
 						  f->node[i].at.shown, f->node[i].at.host, i, i));
 	}
+	if (option(f, SETUP_STANDBY) != NULL)
+		KV_TRY(buf_printf(out, "\nA standby answers Redis reads without asking the leader, so they may be "
+							   "stale (doc/standby.md).\n"));
 	if (!is_new)
 		return ST_OK;
 	if (option(f, SETUP_SHARD_OF) != NULL)
@@ -457,7 +464,7 @@ add_nodes(Folder *f)
 	KV_TRY(read_folder(f));
 	for (int i = 2; i < f->args->n; i++) {
 		KV_TRY(place_node(f, f->last + 1, word(f, i)));
-		KV_TRY(make_bundle(f, f->last, "add"));
+		KV_TRY(make_bundle(f, f->last, option(f, SETUP_STANDBY) != NULL ? "add" BUNDLE_STANDBY : "add"));
 	}
 	return fill_bundles(f);
 }
@@ -480,7 +487,8 @@ replace_node(Folder *f)
 		return status_fail(ST_USAGE, "%s is the only node, so no other has its data: restore a backup", name);
 	if (f->args->n > 3)
 		KV_TRY(place_node(f, number, word(f, 3)));
-	KV_TRY(make_bundle(f, number, "replace"));
+	KV_TRY(make_bundle(
+		f, number, bundle_is_for_standby(&f->node[number].bundle) ? "replace" BUNDLE_STANDBY : "replace"));
 	KV_TRY(fill_bundles(f));
 	(void) snprintf(old, sizeof old, "n%d.replaced.%llu", number, (unsigned long long) clock_wall_ms());
 	return fs_rename(bundle_path(f, number).text, setup_path(f->dir, old).text);
@@ -504,20 +512,32 @@ typedef struct Step {
 	const char *name, *arguments;
 	int min, max; /* words, with its name */
 	unsigned options;
-	Status (*prepare)(Folder *f); /* NULL: install */
+	Status (*prepare)(Folder *f); /* NULL: it runs on a node's machine */
 } Step;
 
 static const Step steps[] = {
 	{ "new", "FOLDER HOST...", 3, INT32_MAX,
 	  FOR_CERTIFICATES | OF(SETUP_SETTING) | OF(SETUP_CA) | OF(SETUP_SHARD_OF), found_cluster },
-	{ "add", "FOLDER HOST...", 3, INT32_MAX, FOR_CERTIFICATES | OF(SETUP_SETTING), add_nodes },
+	{ "add", "FOLDER HOST...", 3, INT32_MAX, FOR_CERTIFICATES | OF(SETUP_SETTING) | OF(SETUP_STANDBY),
+	  add_nodes },
 	{ "replace", "FOLDER NODE [HOST]", 3, 4, FOR_CERTIFICATES | OF(SETUP_SETTING), replace_node },
 	{ "renew", "FOLDER", 2, 2, FOR_CERTIFICATES, renew_certificates },
 	{ "install", "BUNDLE [-D DIR]", 2, 2,
 	  OF(SETUP_RESTORE) | OF(SETUP_TIME) | OF(SETUP_LSN) | OF(SETUP_BACKUP) | OF(SETUP_NO_START) |
 		  OF(SETUP_ANY_HOST),
 	  NULL },
+	{ "promote", "[-D DIR] [--yes]", 1, 1, OF(SETUP_YES), NULL },
 };
+
+static int
+count_voters(const Folder *f)
+{
+	int voters = 0;
+
+	for (int i = 1; i <= f->last; i++)
+		voters += f->node[i].exists && !bundle_is_for_standby(&f->node[i].bundle);
+	return voters;
+}
 
 static int
 change_folder(Ctl *ctl, const Args *a, const Step *step)
@@ -534,7 +554,7 @@ change_folder(Ctl *ctl, const Args *a, const Step *step)
 		(void) fwrite(f.text.data, 1, f.text.len, ctl->out.file);
 	if (st == ST_OK && f.only_hosts)
 		ctl_warn(ctl, "this CA may not sign for localhost, so give a proxy a name of its own with --name");
-	if (st == ST_OK && f.count % 2 == 0)
+	if (st == ST_OK && count_voters(&f) % 2 == 0)
 		ctl_warn(ctl,
 				 "an even number of nodes survives no more failures than one node fewer: use three or five");
 	for (size_t i = 0; i < sizeof all / sizeof(Buf *); i++)
@@ -552,11 +572,13 @@ run_setup(Ctl *ctl, const Args *a)
 			continue;
 		if (a->n < step->min || a->n > step->max)
 			return ctl_usage(ctl, "usage: setup %s %s", step->name, step->arguments);
-		for (int i = 0; i <= SETUP_ANY_HOST; i++)
+		for (int i = 0; i < SETUP_OPTIONS; i++)
 			if (a->option[i] != NULL && (step->options & OF(i)) == 0)
 				return ctl_usage(ctl, "%s is not an option of %s", command_find("setup")->option[i].name,
 								 step->name);
-		return step->prepare != NULL ? change_folder(ctl, a, step) : setup_install(ctl, a);
+		if (step->prepare != NULL)
+			return change_folder(ctl, a, step);
+		return strcmp(step->name, "promote") == 0 ? setup_promote(ctl, a) : setup_install(ctl, a);
 	}
-	return ctl_usage(ctl, "expected new, install, add, replace or renew; see kvctl help setup");
+	return ctl_usage(ctl, "expected new, install, add, replace, renew or promote; see kvctl help setup");
 }

@@ -5,166 +5,32 @@
  * repeated: it then replaces only the certificates, and does the steps that are left.
  */
 #include <poll.h>
-#include <pwd.h>
 #include <stdlib.h>
-#include <sys/stat.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 #include "answer_table.h"
+#include "common/config.h"
 #include "port/clock.h"
 #include "port/config_files.h"
-#include "port/data_owner.h"
 #include "port/fs.h"
 #include "port/net.h"
-#include "setup.h"
+#include "setup_node.h"
 
-#define SERVICE "kvd"
-#define SERVICE_DIR "/var/lib/kvd"
 #define PREVIOUS_DIR CONFIG_SETUP_DIR "/previous"
 #define ASK_MS 3000 /* whether the other nodes are a cluster */
 #define PAUSE_MS 300
 #define JOIN_MS 60000
-#define WORDS_MAX 8
-#define WORDS(...) ((const char *const[WORDS_MAX]){ __VA_ARGS__ })
-
-typedef struct Install {
-	Ctl *ctl;
-	Bundle bundle;
-	SetupAddress at;
-	const char *dir;
-	const char *backups; /* to restore from, or NULL */
-	SetupPath keys;      /* the folder for them */
-	bool is_service;
-	const char *point_option, *point; /* such as --time and its value; NULL: the newest data */
-	uid_t user;                       /* of the node */
-	gid_t group;
-	bool is_installed; /* the directory is this node's already */
-	bool has_unused;   /* it is that of a server that nobody has used, such as a package has started */
-	int days;          /* that the certificate has left */
-	Buf text;
-} Install;
 
 static const char *
-part(const Install *in, BundlePart which)
+part(const SetupNode *in, BundlePart which)
 {
 	return (const char *) in->bundle.part[which].data;
-}
-
-/* ---- other programs, and other commands of kvctl */
-
-static Status
-await_child(pid_t child, const char *what)
-{
-	int status = 0;
-
-	if (child < 0 || waitpid(child, &status, 0) < 0)
-		return status_fail_errno(ST_USAGE, "cannot run %s", what);
-	return WIFEXITED(status) && WEXITSTATUS(status) == 0 ? ST_OK
-														 : status_fail(ST_USAGE, "%s has failed", what);
-}
-
-static _Noreturn void
-become(const char *const *words)
-{
-	execvp(words[0], (char *const *) (uintptr_t) words);
-	perror(words[0]);
-	_exit(EXIT_USAGE);
-}
-
-static Status
-run_program(const char *const *words)
-{
-	pid_t child = fflush(NULL) == 0 ? fork() : -1;
-
-	if (child == 0)
-		become(words);
-	return await_child(child, words[0]);
-}
-
-/*
- * `as` names the server. What the command prints becomes Install.text, with a NUL after it.
- * A mute command has not told its failure, so that is returned as it is.
- */
-static Status
-run_kvctl(Install *in, Ctl as, const char *const *words)
-{
-	kv_bytes all[WORDS_MAX];
-	char *printed = NULL;
-	size_t len = 0;
-	int n = 0, code;
-	Status st;
-
-	as.exe = in->ctl->exe;
-	as.out = (Output){ .file = open_memstream(&printed, &len), .format = FORMAT_TSV };
-	if (as.out.file == NULL)
-		return status_fail_errno(ST_USAGE, "cannot run kvctl %s", words[0]);
-	for (; words[n] != NULL; n++)
-		all[n] = kv_str(words[n]);
-	code = command_run(&as, all, n);
-	kv_close(as.client);
-	output_free(&as.out);
-	if (fclose(as.out.file) == 0 && code == EXIT_DONE)
-		st = buf_set(&in->text, slice_of(printed, len + 1));
-	else if (as.muted_failure != ST_OK)
-		st = as.muted_failure;
-	else
-		st = status_fail(ST_USAGE, "kvctl %s has failed", words[0]);
-	free(printed);
-	return st;
-}
-
-static Status
-ask_here(Install *in, const char *const *words)
-{
-	return run_kvctl(in, (Ctl){ .dir = in->dir }, words);
-}
-
-/* A child does the step as the node's user, so that root follows no link of that user, and leaves no file. */
-static Status
-run_as_owner(Install *in, Status (*step)(Install *in), const char *what)
-{
-	pid_t child = fflush(NULL) == 0 ? fork() : -1;
-
-	if (child != 0)
-		return await_child(child, what);
-	if (data_owner_become(in->user, in->group) != ST_OK || step(in) != ST_OK)
-		_exit(ctl_fail_hint(in->ctl, ST_USAGE, ""));
-	_exit(EXIT_DONE);
 }
 
 /* ---- checks */
 
 static Status
-find_owner(Install *in)
-{
-	const struct passwd *user = in->is_service ? getpwnam(SERVICE) : NULL;
-	struct stat dir;
-
-	in->user = geteuid();
-	in->group = getegid();
-	if (in->user == 0 && stat(in->dir, &dir) == 0) {
-		in->user = dir.st_uid;
-		in->group = dir.st_gid;
-	}
-	if (!in->is_service)
-		return ST_OK;
-	if (access("/run/systemd/system", F_OK) != 0)
-		return status_fail(ST_USAGE, "this machine does not run systemd: name a data directory with -D DIR");
-	if (geteuid() != 0)
-		return status_fail(
-			ST_USAGE, "only root may set up the service: use sudo, or name a data directory with -D DIR");
-	if (user == NULL)
-		return status_fail(
-			ST_USAGE,
-			"there is no user kvd: install the package, or run systemd-sysusers after make install");
-	in->user = user->pw_uid;
-	in->group = user->pw_gid;
-	return ST_OK;
-}
-
-static Status
-refuse_data(const Install *in, const char *what)
+refuse_data(const SetupNode *in, const char *what)
 {
 	return status_fail(ST_USAGE,
 					   "%s has %s, which setup does not overwrite: stop its server and move the directory "
@@ -173,19 +39,19 @@ refuse_data(const Install *in, const char *what)
 }
 
 static Status
-check_unused(Install *in)
+check_unused(SetupNode *in)
 {
 	PidFile p;
 
 	if (pidfile_read(in->dir, &p) != ST_OK)
 		return refuse_data(in, "the data of a server");
-	KV_TRY(ask_here(in, WORDS("redis", "INFO", "keyspace")));
+	KV_TRY(node_ask(in, WORDS("redis", "INFO", "keyspace")));
 	if (strstr((const char *) in->text.data, "keys=") != NULL)
 		return refuse_data(in, "a server with keys");
-	KV_TRY(ask_here(in, WORDS("user", "list")));
+	KV_TRY(node_ask(in, WORDS("user", "list")));
 	if (in->text.len > 1)
 		return refuse_data(in, "a server with users");
-	KV_TRY(ask_here(in, WORDS("config", "get", "peer_port")));
+	KV_TRY(node_ask(in, WORDS("config", "get", "peer_port")));
 	if (strcmp((const char *) in->text.data, "0\n") != 0)
 		return refuse_data(in, "a node of a cluster");
 	in->has_unused = true;
@@ -206,7 +72,7 @@ refuse_file(void *install, const char *name)
 }
 
 static Status
-check_directory(Install *in)
+check_directory(SetupNode *in)
 {
 	SetupPath key = setup_path(in->keys.text, bundle_part_names[BUNDLE_KEY]);
 	bool has_data = fs_is_file(setup_path(in->dir, "kvd.control").text);
@@ -237,7 +103,7 @@ is_this_machine(const char *host)
 }
 
 static Status
-choose_point(Install *in, const Args *a)
+choose_point(SetupNode *in, const Args *a)
 {
 	for (int i = SETUP_TIME; i <= SETUP_BACKUP; i++) {
 		if (a->option[i] == NULL)
@@ -253,13 +119,13 @@ choose_point(Install *in, const Args *a)
 }
 
 static Status
-check_all(Install *in, const Args *a)
+check_all(SetupNode *in, const Args *a)
 {
 	KV_TRY(choose_point(in, a));
 	KV_TRY(bundle_read(a->positional[1].data, &in->bundle));
 	KV_TRY(setup_parse_address(part(in, BUNDLE_ADDRESS), &in->at));
 	KV_TRY(certificate_check_time(slice_buf(&in->bundle.part[BUNDLE_CERTIFICATE]), &in->days));
-	KV_TRY(find_owner(in));
+	KV_TRY(node_find_owner(in));
 	KV_TRY(check_directory(in));
 	if (in->is_installed && in->backups != NULL)
 		return refuse_data(in, "the data of a node");
@@ -277,7 +143,7 @@ check_all(Install *in, const Args *a)
 static Status
 move_aside(void *install, const char *name)
 {
-	const char *dir = ((const Install *) install)->dir;
+	const char *dir = ((const SetupNode *) install)->dir;
 
 	return stays(name) ? ST_OK
 					   : fs_rename(setup_path(dir, name).text,
@@ -286,7 +152,7 @@ move_aside(void *install, const char *name)
 
 /* Only the certificates are ever replaced. */
 static Status
-write_part(const Install *in, BundlePart which)
+write_part(const SetupNode *in, BundlePart which)
 {
 	const char *dir = which == BUNDLE_SETTINGS ? in->dir : in->keys.text, *name = bundle_part_names[which];
 
@@ -298,7 +164,7 @@ write_part(const Install *in, BundlePart which)
 
 /* The server reads the password only when it makes the directory. */
 static Status
-write_files(Install *in)
+write_files(SetupNode *in)
 {
 	char kvd[CTL_PATH_MAX];
 
@@ -316,37 +182,37 @@ write_files(Install *in)
 	(void) unsetenv("KVD_FIRST_AUTH"); /* it would override kvd.conf */
 	if (freopen("/dev/null", "w", stdout) == NULL)
 		return status_fail_errno(ST_USAGE, "cannot open /dev/null");
-	KV_TRY(run_program(WORDS(kvd, "-D", in->dir, "--init-only")));
+	KV_TRY(node_run_program(
+		WORDS(kvd, "-D", in->dir, "--init-only", bundle_is_for_standby(&in->bundle) ? "--join" : NULL)));
 	return fs_unlink(setup_path(in->keys.text, bundle_part_names[BUNDLE_PASSWORD]).text);
 }
 
 static Status
-make_directory(Install *in)
+make_directory(SetupNode *in)
 {
 	if (in->has_unused)
-		KV_TRY(in->is_service ? run_program(WORDS("systemctl", "stop", SERVICE))
-							  : ask_here(in, WORDS("stop")));
+		KV_TRY(node_stop(in));
 	KV_TRY(fs_mkdir(in->dir));
 	KV_TRY(fs_sync_dir(setup_path(in->dir, "..").text));
 	if (in->is_service && chown(in->dir, in->user, in->group) != 0)
 		return status_fail_errno(ST_USAGE, "cannot give %s to the user kvd", in->dir);
-	return run_as_owner(in, write_files, "the installation");
+	return node_run_as_owner(in, write_files, "the installation");
 }
 
 /* It runs as the caller, who can read the backups. kvd gives the files to the directory's owner. */
 static Status
-restore_data(const Install *in)
+restore_data(const SetupNode *in)
 {
 	char kvd[CTL_PATH_MAX];
 
 	kvd_path(in->ctl, kvd, sizeof kvd);
-	return run_program(WORDS(kvd, "-D", in->dir, "--restore", in->backups, in->point_option, in->point));
+	return node_run_program(WORDS(kvd, "-D", in->dir, "--restore", in->backups, in->point_option, in->point));
 }
 
 /* ---- the start */
 
 static bool
-waits_for_cluster(const Install *in)
+waits_for_cluster(const SetupNode *in)
 {
 	PidFile p;
 
@@ -355,7 +221,7 @@ waits_for_cluster(const Install *in)
 
 /* The login is taken back, so that no server inherits it. */
 static Status
-ask_others(Install *in, Ctl as, const char *const *words)
+ask_others(SetupNode *in, Ctl as, const char *const *words)
 {
 	Status st;
 
@@ -363,7 +229,7 @@ ask_others(Install *in, Ctl as, const char *const *words)
 		setenv("KVD_USER", SETUP_ADMINISTRATOR, 1) != 0 ||
 		setenv("KVD_PASSWORD", part(in, BUNDLE_PASSWORD), 1) != 0 || unsetenv("KVD_PASSWORD_FILE") != 0)
 		return status_fail_errno(ST_USAGE, "cannot set the environment");
-	st = run_kvctl(in, as, words);
+	st = node_run_kvctl(in, as, words);
 	(void) unsetenv("KVD_SSLROOTCERT");
 	(void) unsetenv("KVD_USER");
 	(void) unsetenv("KVD_PASSWORD");
@@ -377,7 +243,7 @@ typedef struct Standing {
 } Standing;
 
 static Status
-ask_standing(Install *in, Standing *s)
+ask_standing(SetupNode *in, Standing *s)
 {
 	enum { NAME, ROLE, ADDRESS = 9, TROUBLE = 11, FIELDS };
 	const char *host = s->leader[0] != '\0' ? s->leader : part(in, BUNDLE_OTHERS);
@@ -404,7 +270,7 @@ may_be_unformed(Status st)
 }
 
 static Status
-explain_refusal(const Install *in, Status st)
+explain_refusal(const SetupNode *in, Status st)
 {
 	return status_fail(ST_USAGE, "%s runs, but cannot join, because it cannot ask the other nodes: %s. %s",
 					   part(in, BUNDLE_NAME), status_detail(),
@@ -419,7 +285,7 @@ explain_refusal(const Install *in, Status st)
  * Unless the bundle says so, a member is replaced only when the leader has found an empty node at its address.
  */
 static Status
-correct_way(Install *in, const char **way)
+correct_way(SetupNode *in, const char **way)
 {
 	uint64_t end_ns = clock_mono_ns() + JOIN_MS * UINT64_C(1000000);
 	Standing s = { 0 };
@@ -444,40 +310,58 @@ correct_way(Install *in, const char **way)
 }
 
 static Status
-join_cluster(Install *in, const char *way)
+join_cluster(SetupNode *in, const char *way)
 {
 	const char *name = part(in, BUNDLE_NAME);
 	bool adds = strcmp(way, "add") == 0;
+	bool as_standby = adds && bundle_is_for_standby(&in->bundle);
 	char member[256];
 
 	(void) snprintf(member, sizeof member, "%s%c%s:%u", name, adds ? '@' : ' ', in->at.shown,
 					in->at.peer_port);
 	if (ask_others(in, (Ctl){ .host = part(in, BUNDLE_OTHERS), .timeout_ms = JOIN_MS },
-				   adds ? WORDS("cluster", "add", member)
+				   adds ? WORDS("cluster", "add", member, as_standby ? "--standby" : NULL)
 						: WORDS("cluster", "replace", name, strchr(member, ' ') + 1)) == ST_OK)
 		return ST_OK;
-	return status_fail(
-		ST_USAGE,
-		"%s runs, but is no member yet: repeat this command, or run as an administrator: kvctl cluster %s %s",
-		name, way, member);
+	return status_fail(ST_USAGE,
+					   "%s runs, but is no member yet: repeat this command, or run as an administrator: "
+					   "kvctl cluster %s %s%s",
+					   name, way, member, as_standby ? BUNDLE_STANDBY : "");
 }
 
-static Status
-start_server(Install *in)
+/* cluster_members has only the voters, whereas the list of the others has the standbys, too. */
+static bool
+has_standby(const SetupNode *in)
 {
-	return ask_here(in, WORDS("start"));
+	const char *members = strstr(part(in, BUNDLE_SETTINGS), "\ncluster_members");
+	int standbys = part(in, BUNDLE_OTHERS)[0] != '\0' ? 2 : 1;
+
+	for (const char *at = part(in, BUNDLE_OTHERS); *at != '\0'; at++)
+		standbys += *at == ',';
+	while (members != NULL && *++members != '\n' && *members != '\0')
+		standbys -= *members == '@';
+	return standbys > 0;
+}
+
+/* After a promotion, all voters are installed again. If they start together, they must not found an empty cluster. */
+static Status
+forbid_founding(SetupNode *in)
+{
+	buf_clear(&in->text);
+	KV_TRY(config_conf_text(slice_buf(&in->bundle.part[BUNDLE_SETTINGS]), "cluster_members", "", &in->text));
+	return setup_write_file(in->dir, CONFIG_FILE, slice_buf(&in->text));
 }
 
 /* *state: what became of the node. */
 static Status
-start_node(Install *in, const char **state)
+start_node(SetupNode *in, const char **state)
 {
+	bool is_standby = bundle_is_for_standby(&in->bundle);
 	const char *way = part(in, BUNDLE_JOINS);
-	PidFile p;
 
-	if (pidfile_read(in->dir, &p) != ST_OK)
-		KV_TRY(in->is_service ? run_program(WORDS("systemctl", "--quiet", "enable", "--now", SERVICE))
-							  : run_as_owner(in, start_server, "the start"));
+	if (is_standby)
+		way = slice_has_prefix(slice_str(way), slice_str("add")) ? "add" : "replace";
+	KV_TRY(node_start(in));
 	KV_TRY(correct_way(in, &way));
 	*state = "runs";
 	if (!waits_for_cluster(in))
@@ -485,12 +369,13 @@ start_node(Install *in, const char **state)
 	*state = "runs, and the cluster forms as soon as all its nodes do";
 	if (strcmp(way, "found") == 0)
 		return ST_OK;
-	*state = "has joined the cluster, and votes when it has copied the data";
+	*state = is_standby ? "has joined the cluster as a standby, and copies the data"
+						: "has joined the cluster, and votes when it has copied the data";
 	return join_cluster(in, way);
 }
 
 static Status
-install(Install *in, const Args *a)
+install(SetupNode *in, const Args *a)
 {
 	const char *state = "is installed";
 	FILE *out = in->ctl->out.file;
@@ -499,6 +384,8 @@ install(Install *in, const Args *a)
 	KV_TRY(make_directory(in));
 	if (in->backups != NULL)
 		KV_TRY(restore_data(in));
+	else if (!in->is_installed && has_standby(in) && ask_standing(in, &(Standing){ 0 }) == ST_OK)
+		KV_TRY(node_run_as_owner(in, forbid_founding, "the installation"));
 	if (a->option[SETUP_NO_START] == NULL)
 		KV_TRY(start_node(in, &state));
 	if (in->ctl->quiet)
@@ -519,12 +406,9 @@ install(Install *in, const Args *a)
 int
 setup_install(Ctl *ctl, const Args *a)
 {
-	Install in = { .ctl = ctl, .dir = ctl->dir != NULL ? ctl->dir : SERVICE_DIR };
-	PidFile p;
+	SetupNode in = node_of(ctl);
 	Status st;
 
-	in.is_service = ctl->dir == NULL ||
-					(strcmp(in.dir, SERVICE_DIR) == 0 && pidfile_read(in.dir, &p) == ST_OK && p.service);
 	in.backups = a->option[SETUP_RESTORE] != NULL ? a->option[SETUP_RESTORE]->data : NULL;
 	in.keys = setup_path(in.dir, CONFIG_SETUP_DIR);
 	st = install(&in, a);

@@ -38,7 +38,8 @@ typedef struct ChecklistFinding {
 typedef struct ChecklistMember {
 	const char *name, *peer_address;
 	const char *trouble; /* as in the answer to CLUSTER; "" if there is none */
-	bool voter, down;
+	bool voter, standby, down;
+	uint64_t lag_ms; /* the age of the oldest write that it lacks; 0: none, or not known */
 } ChecklistMember;
 
 /* What is known of one node. Begin with zeros. The strings and the settings belong to the caller. */

@@ -200,7 +200,9 @@ typedef enum ProtoClusterAction {
 	PROTO_CLUSTER_REPLACE,
 	PROTO_CLUSTER_CHECK,
 	PROTO_CLUSTER_REPAIR,
-	PROTO_CLUSTER_UPGRADE
+	PROTO_CLUSTER_UPGRADE,
+	PROTO_CLUSTER_ADD_STANDBY,
+	PROTO_CLUSTER_DEMOTE
 } ProtoClusterAction;
 
 /* WATCH (doc/dev/protocol-watch.md). In the flags of an answer's frame: more frames answer the same request. */

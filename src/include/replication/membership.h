@@ -28,6 +28,7 @@ typedef struct Member {
 	bool voter;           /* else a learner */
 	char peer_address[MEMBERSHIP_ADDRESS_MAX + 1];   /* where other nodes reach it; "": it never had any */
 	char client_address[MEMBERSHIP_ADDRESS_MAX + 1]; /* what clients are redirected to */
+	bool standby; /* a learner that stays one, and that clients are not told of */
 } Member;
 
 /* What a node says of its program when it is reached. The configuration does not have it. */

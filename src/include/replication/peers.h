@@ -103,4 +103,9 @@ KV_CHECK Status peers_identify(const char *address, uint64_t *incarnation, uint3
                                char name[MEMBERSHIP_NAME_MAX + 1],
                                char client_address[MEMBERSHIP_ADDRESS_MAX + 1]);
 
+/* The notice with which a member has last refused this node (replication/fence.h); "": none has. */
+const char *peers_fence_notice(void);
+/* Close all connections, and refuse the members with this notice from now on. */
+void peers_refuse_members(const char *notice);
+
 #endif

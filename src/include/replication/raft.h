@@ -33,6 +33,7 @@ typedef struct RaftTerm {
 typedef struct RaftMember {
 	uint64_t id;  /* incarnation of the node; never 0 */
 	bool voter;   /* else a learner: gets the log, does not count */
+	bool standby; /* a learner that only a proposal makes a voter */
 } RaftMember;
 
 typedef struct RaftConfig {

@@ -45,7 +45,7 @@ typedef struct ReplPeer {
 	char direct_address[MEMBERSHIP_ADDRESS_MAX + 1]; /* peers_direct_address() */
 	uint16_t own_port[MEMBER_OWN_PORTS]; /* there: for clients of one protocol alone; 0 none, or not known */
 	uint8_t closed;          /* what clients can't speak at client_address: bits of the setting protocols */
-	bool voter;
+	bool voter, standby;
 	Ailments ailments;
 	uint8_t priority;        /* its leader_priority */
 	ReplCopy copy;
@@ -91,6 +91,12 @@ void replstate_view(ReplView *out);
 void replstate_leader_address(char out[MEMBERSHIP_ADDRESS_MAX + 1]);
 /* Of a view: the member with this id, NULL if there is none. */
 const ReplPeer *replview_peer(const ReplView *v, uint64_t id);
+/* Are the clients of this node told of the member? They would get distant and stale answers from a standby. */
+static inline bool
+replview_is_listed(const ReplView *v, const ReplPeer *p)
+{
+	return !p->standby || p->id == v->self;
+}
 /* Does this node lack what was committed several election timeouts ago, although it has a leader? */
 bool replview_is_behind(const ReplView *v);
 /* Is there no connection to this member, or does this node lead and get no answers from it? */
@@ -159,7 +165,9 @@ typedef enum ReplAction {
 	REPL_REPLACE,    /* name; address of the blank node that takes its place */
 	REPL_CHECK,      /* begin to compare contents; the text is the position as of which, verdict_lsn of the view */
 	REPL_REPAIR,     /* name: re-install it from the majority */
-	REPL_UPGRADE     /* raise the feature level, although a node holds it */
+	REPL_UPGRADE,    /* raise the feature level, although a node holds it */
+	REPL_ADD_STANDBY, /* as REPL_ADD */
+	REPL_DEMOTE      /* name: it becomes a standby */
 } ReplAction;
 
 typedef struct ReplRequest {

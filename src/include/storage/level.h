@@ -26,6 +26,7 @@ typedef enum Level {
 	LEVEL_CACHE = 4,    /* deadlines of hash fields; size limits */
 	LEVEL_CONFINED = 5, /* confined users */
 	LEVEL_CHUNKS = 6,   /* large strings in chunks */
+	LEVEL_STANDBY = 6,  /* standby members */
 	LEVEL_NEWEST = LEVEL_CHUNKS
 } Level;
 

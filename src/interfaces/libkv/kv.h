@@ -596,8 +596,7 @@ typedef enum kv_shard_action {
 KV_API int kv_shard_change(kv_client *c, int action, const char *name, const char *what, const char *more, int dry_run,
                            int timeout_ms, kv_value *out);
 
-/* What kv_cluster() shall do. The names are those of nodes. */
-typedef enum kv_cluster_action {
+typedef enum kv_cluster_action { /* what kv_cluster() shall do. The names are those of nodes */
 	KV_CLUSTER_STATUS,         /* of the node this is connected to */
 	KV_CLUSTER_ADD,            /* name, address of its peer_port: a blank node joins as learner, votes later */
 	KV_CLUSTER_REMOVE,         /* name */
@@ -606,7 +605,9 @@ typedef enum kv_cluster_action {
 	KV_CLUSTER_REPLACE,        /* name of a node that is lost, address of a blank one that takes its place */
 	KV_CLUSTER_CHECK,          /* the replicas compare their contents */
 	KV_CLUSTER_REPAIR,         /* name: install it anew from the majority */
-	KV_CLUSTER_UPGRADE         /* raise the feature level, although a node holds it */
+	KV_CLUSTER_UPGRADE,        /* raise the feature level, although a node holds it */
+	KV_CLUSTER_ADD_STANDBY,    /* as KV_CLUSTER_ADD, but the node does not vote until it is promoted */
+	KV_CLUSTER_DEMOTE          /* name: a member becomes a standby */
 } kv_cluster_action;
 /*
  * out: for STATUS two tables, an empty line between: lines of fields separated by tabs, names of fields first
@@ -616,8 +617,7 @@ typedef enum kv_cluster_action {
 KV_API int kv_cluster(kv_client *c, int action, const char *name, const char *address, int dry_run, int timeout_ms,
                       kv_value *out);
 
-/* What kv_user() shall do. */
-typedef enum kv_user_action {
+typedef enum kv_user_action { /* what kv_user() shall do */
 	KV_USER_LIST,              /* all users */
 	KV_USER_SHOW,              /* name */
 	KV_USER_ADD,               /* name; changes say what it is to be */

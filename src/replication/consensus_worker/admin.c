@@ -131,7 +131,7 @@ start_identify(void)
 	char text[TEXT_MAX];
 	const Member *known = r->name[0] != '\0' ? named(r->name) : NULL;
 
-	if (r->action == REPL_ADD && known != NULL) {
+	if (r->action != REPL_REPLACE && known != NULL) {
 		snprintf(text, sizeof text,
 				 "%s is a member already. If it lost its disk: kvctl cluster replace %s HOST:PORT", r->name,
 				 r->name);
@@ -141,7 +141,7 @@ start_identify(void)
 		refuse(text);
 	} else if (r->action == REPL_REPLACE && known->incarnation == cons.raft.self) {
 		refuse("the leader cannot replace itself: run kvctl cluster transfer first");
-	} else if (r->action == REPL_ADD && cons.current.members.n == MEMBERSHIP_NODES_MAX) {
+	} else if (r->action != REPL_REPLACE && cons.current.members.n == MEMBERSHIP_NODES_MAX) {
 		snprintf(text, sizeof text, "a cluster has at most %d members", MEMBERSHIP_NODES_MAX);
 		refuse(text);
 	} else {
@@ -172,6 +172,11 @@ add_newcomer(void)
 	snprintf(done, sizeof done,
 			 "added %s at %s as a learner; it becomes a voter by itself when it has caught up",
 			 now.newcomer.name, now.newcomer.peer_address);
+	if (now.newcomer.standby) {
+		snprintf(would, sizeof would, "would add %s at %s as a standby", now.newcomer.name, now.newcomer.peer_address);
+		snprintf(done, sizeof done, "added %s at %s as a standby; it copies the data, and does not vote",
+				 now.newcomer.name, now.newcomer.peer_address);
+	}
 	change(&m, "adding a node", would, done);
 }
 
@@ -192,6 +197,7 @@ remove_old(void)
 static void
 identify(void)
 {
+	const Member *old = named(now.request.name);
 	uint64_t incarnation;
 	uint32_t level;
 	char name[MEMBERSHIP_NAME_MAX + 1], client[MEMBERSHIP_ADDRESS_MAX + 1], text[TEXT_MAX];
@@ -214,7 +220,8 @@ identify(void)
 		refuse(text);
 		return;
 	}
-	now.newcomer = (Member){ .incarnation = incarnation };
+	now.newcomer = (Member){ .incarnation = incarnation,
+							 .standby = now.request.action == REPL_ADD_STANDBY || (old != NULL && old->standby) };
 	memcpy(now.newcomer.name, name, sizeof name);
 	memcpy(now.newcomer.client_address, client, sizeof client);
 	snprintf(now.newcomer.peer_address, sizeof now.newcomer.peer_address, "%s", now.request.address);
@@ -254,6 +261,40 @@ start_remove(void)
 	change(&m, "removing a node", would, done);
 }
 
+/* The member of the request becomes a voter, or a standby. */
+static void
+set_votes(Membership *m, bool votes)
+{
+	for (int i = 0; i < m->n; i++)
+		if (strcmp(m->node[i].name, now.request.name) == 0) {
+			m->node[i].voter = votes;
+			m->node[i].standby = !votes;
+		}
+}
+
+static void
+start_demote(void)
+{
+	Membership m = cons.current.members;
+	const Member *member = named(now.request.name);
+	char text[TEXT_MAX], done[TEXT_MAX];
+
+	if (member == NULL || member->standby) {
+		snprintf(text, sizeof text, member == NULL ? "no member has the name \"%s\"" : "%s is a standby already",
+				 now.request.name);
+		refuse(text);
+		return;
+	}
+	if (member->incarnation == cons.raft.self) {
+		refuse("the leader cannot become a standby: run kvctl cluster transfer first");
+		return;
+	}
+	set_votes(&m, false);
+	snprintf(text, sizeof text, "would make %s a standby; %d voters stay", now.request.name, membership_voters(&m));
+	snprintf(done, sizeof done, "%s is a standby; %d voters stay", now.request.name, membership_voters(&m));
+	change(&m, "making a standby", text, done);
+}
+
 static void
 start_promote(void)
 {
@@ -268,9 +309,7 @@ start_promote(void)
 		refuse(text);
 		return;
 	}
-	for (int i = 0; i < m.n; i++)
-		if (strcmp(m.node[i].name, now.request.name) == 0)
-			m.node[i].voter = true;
+	set_votes(&m, true);
 	snprintf(text, sizeof text, "would make %s a voter", now.request.name);
 	snprintf(done, sizeof done, "%s is a voter", now.request.name);
 	change(&m, "promoting a node", text, done);
@@ -402,6 +441,7 @@ start(void)
 	}
 	switch (now.request.action) {
 	case REPL_ADD:
+	case REPL_ADD_STANDBY:
 	case REPL_REPLACE:
 		start_identify();
 		break;
@@ -410,6 +450,9 @@ start(void)
 		break;
 	case REPL_PROMOTE:
 		start_promote();
+		break;
+	case REPL_DEMOTE:
+		start_demote();
 		break;
 	case REPL_UPGRADE:
 		start_upgrade();

@@ -21,7 +21,8 @@ raft_config_of(const MembershipAt *m)
 	RaftConfig c = { .start = m->start, .end = m->end, .n = m->members.n };
 
 	for (int i = 0; i < c.n; i++)
-		c.member[i] = (RaftMember){ m->members.node[i].incarnation, m->members.node[i].voter };
+		c.member[i] = (RaftMember){ m->members.node[i].incarnation, m->members.node[i].voter,
+									m->members.node[i].standby };
 	return c;
 }
 
@@ -42,6 +43,7 @@ configuration_members(const RaftConfig *c)
 		KV_ASSERT(known != NULL); /* only kvctl or raft itself proposes */
 		m.node[i] = *known;
 		m.node[i].voter = c->member[i].voter;
+		m.node[i].standby = c->member[i].standby;
 	}
 	return m;
 }
@@ -56,7 +58,9 @@ log_members(void)
 
 	for (int i = 0; i < m->n && len < sizeof text; i++)
 		len += (size_t) snprintf(text + len, sizeof text - len, "%s%s%s", i > 0 ? ", " : "", m->node[i].name,
-								 m->node[i].voter ? "" : " (learner)");
+								 m->node[i].voter     ? ""
+								 : m->node[i].standby ? " (standby)"
+													  : " (learner)");
 	elog(LOG_LEVEL_LOG, "members: %s", text);
 }
 

@@ -172,9 +172,10 @@ consensus_start(const Control *control)
 	cons.durable_told = wal_durable();
 	cons.end_told = found.end;
 	KV_TRY(find_configuration());
-	KV_TRY(start_raft(&found));
 	KV_TRY(peers_open(control));
 	peers_set_members(&cons.current.members, cons.current.start);
+	KV_TRY(fencing_start());
+	KV_TRY(start_raft(&found));
 	moves_start();
 	configuration_publish_level();
 	if (membership_alone(&cons.current.members, cons.raft.self) && raft_voters(&cons.raft.config) == 1) {
@@ -461,6 +462,7 @@ consensus_turn(void)
 	if (wanted_us < most / 1000)
 		most = wanted_us * 1000;
 	peers_wait(deadline_ns < most ? deadline_ns : most);
+	fencing_turn();
 	cons.sent_after_ns = sent_after_ns(clock_mono_ns());
 	history_begin_turn();
 	clocks_log_offset();

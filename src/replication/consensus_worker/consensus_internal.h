@@ -223,4 +223,9 @@ void report_heard(uint64_t id);
 uint64_t report_heard_us(uint64_t id);
 void report_turn(uint64_t us);
 
+/* ---- fencing.c */
+/* Before this node votes or serves: ask its standbys whether one was promoted. FOREIGN: this node is fenced. */
+KV_CHECK Status fencing_start(void);
+void fencing_turn(void);
+
 #endif

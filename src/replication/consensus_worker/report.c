@@ -9,6 +9,7 @@
 #include "consensus_internal.h"
 #include "ipc/nodestate.h"
 #include "lag.h"
+#include "storage/kvstore.h"
 #include "storage/level.h"
 #include "storage/notifier.h"
 
@@ -67,7 +68,7 @@ show_peer(const Member *m, uint64_t us, ReplPeer *out)
 	bool leading = cons.raft.role == RAFT_LEADER;
 	Member at = *m;
 
-	*out = (ReplPeer){ .id = m->incarnation, .voter = m->voter, .state = state_of(p) };
+	*out = (ReplPeer){ .id = m->incarnation, .voter = m->voter, .standby = m->standby, .state = state_of(p) };
 	memcpy(out->name, m->name, sizeof out->name);
 	memcpy(out->peer_address, m->peer_address, sizeof out->peer_address);
 	memcpy(out->client_address, m->client_address, sizeof out->client_address);
@@ -142,6 +143,25 @@ follow_leaders(ReplView *v, uint64_t us)
 	v->leaderless_ms = (missed_us + (us > seen_us + patience_us ? us - seen_us : 0)) / 1000;
 }
 
+/* That is still true after a restart, when no leader may be there to tell how far behind this node is. */
+static bool
+is_applied_with_self(const MembershipAt *m)
+{
+	return m->end != 0 && kvstore_applied() >= m->end && membership_find(&m->members, cons.raft.self) != NULL;
+}
+
+static void
+publish_standing(const ReplView *v)
+{
+	const ReplPeer *self = replview_peer(v, v->self);
+
+	atomic_store(&nodestate()->is_standby, self != NULL && self->standby);
+	atomic_store(&nodestate()->has_joined,
+				 !v->recovering && self != NULL &&
+					 (v->voter || (self->standby && (is_applied_with_self(&cons.current) ||
+													 is_applied_with_self(&cons.previous)))));
+}
+
 static void
 publish(uint64_t us)
 {
@@ -168,6 +188,7 @@ publish(uint64_t us)
 	for (int i = 0; i < v.n; i++)
 		show_peer(&cons.current.members.node[i], us, &v.peer[i]);
 	compare_show(&v);
+	publish_standing(&v);
 	replstate_publish(&v);
 }
 

@@ -147,7 +147,7 @@ own_nodes(Slice known, Buf *out)
 		return buf_append_slice(out, known);
 	KV_TRY(append(out, known_as(known, slice_str(self)))); /* it leads */
 	for (int i = 0; i < v.n; i++) {
-		if (v.peer[i].id == v.self)
+		if (v.peer[i].id == v.self || v.peer[i].standby)
 			continue;
 		if (!is_usable(v.peer[i].client_address, others)) {
 			buf_clear(out);

@@ -9,6 +9,7 @@
 #include "common/coding.h"
 
 #define FLAG_VOTER 1u
+#define FLAG_STANDBY 2u
 
 static size_t
 text_len(const char *text, size_t size)
@@ -89,7 +90,7 @@ membership_encode(const Membership *m, Buf *out)
 		const Member *node = &m->node[i];
 
 		put_u64(head, node->incarnation);
-		head[8] = node->voter ? FLAG_VOTER : 0;
+		head[8] = node->voter ? FLAG_VOTER : node->standby ? FLAG_STANDBY : 0;
 		KV_TRY(buf_append(out, head, 9));
 		KV_TRY(append_text(out, node->name));
 		KV_TRY(append_text(out, node->peer_address));
@@ -120,7 +121,7 @@ read_text(Reader *r, char *out, size_t min, size_t max)
 }
 
 static void
-read_node(Reader *r, unsigned format, Member *node)
+read_node(Reader *r, unsigned format, uint32_t level, Member *node)
 {
 	unsigned flags = FLAG_VOTER;
 
@@ -132,9 +133,10 @@ read_node(Reader *r, unsigned format, Member *node)
 		read_text(r, node->peer_address, 0, MEMBERSHIP_ADDRESS_MAX);
 		read_text(r, node->client_address, 0, MEMBERSHIP_ADDRESS_MAX);
 	}
-	if (flags > FLAG_VOTER)
+	if (flags > (level >= LEVEL_STANDBY ? FLAG_STANDBY : FLAG_VOTER))
 		fail_reader(r);
 	node->voter = flags == FLAG_VOTER;
+	node->standby = flags == FLAG_STANDBY;
 }
 
 Status
@@ -158,7 +160,7 @@ membership_decode(Slice body, Membership *out)
 		out->election_ms == 0)
 		fail_reader(&r);
 	while (reader_ok(&r) && out->n < (int) n)
-		read_node(&r, format, &out->node[out->n++]);
+		read_node(&r, format, out->level, &out->node[out->n++]);
 	if (!reader_ok(&r) || reader_left(&r) != 0)
 		return status_fail(ST_CORRUPT, "the configuration record is malformed");
 	return ST_OK;

@@ -68,11 +68,17 @@ lose(PeerIn *in)
 }
 
 void
-peer_in_close_all(void)
+peer_in_close_accepted(void)
 {
 	for (int i = 0; i < high; i++)
 		if (ins[i].used)
 			release(&ins[i]);
+}
+
+void
+peer_in_close_all(void)
+{
+	peer_in_close_accepted();
 	while (nlisten > 0)
 		net_close(listen_fds[--nlisten]);
 }

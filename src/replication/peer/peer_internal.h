@@ -14,6 +14,7 @@
 #include "port/conn.h"
 #include "port/net.h"
 #include "port/tls.h"
+#include "replication/fence.h"
 #include "storage/control.h"
 
 #define PEERS_OUT_MAX 48   /* members; nodes that left or are not known yet; nodes that are asked */
@@ -50,6 +51,7 @@ typedef struct PeerSelf {
 	Lsn at; /* of `members` */
 	uint32_t stall_ms, greet_ms;
 	Prng prng;
+	char heard_notice[FENCE_NOTICE_SIZE], told_notice[FENCE_NOTICE_SIZE]; /* replication/fence.h */
 } PeerSelf;
 extern PeerSelf peer_self;
 
@@ -172,6 +174,7 @@ bool peer_in_event_waits(void);
 bool peer_in_ahead(uint64_t id);
 /* Blank: somebody has given us a cluster. Once. */
 bool peer_in_form(PeerForm *out);
+void peer_in_close_accepted(void);
 void peer_in_close_all(void);
 
 #endif

@@ -19,6 +19,20 @@ refuse_unknown(const PeerHello *h)
 					   h->name);
 }
 
+/* Rule C16 */
+static Status
+refuse_other_cluster(const PeerHello *h)
+{
+	char notice[FENCE_NOTICE_SIZE];
+	Status st = fence_find_promotion(h->cluster_id, notice);
+
+	if (st == ST_OK)
+		return status_fail(ST_DENIED, "%s", notice);
+	if (st != ST_NOT_FOUND)
+		return status_prefix(ST_FOREIGN, "it cannot tell whether the other node has to be fenced");
+	return status_fail(ST_FOREIGN, "node %s belongs to another cluster", peer_self.name);
+}
+
 /* Rule C1 */
 Status
 peer_judge_hello(const PeerHello *h)
@@ -37,7 +51,9 @@ peer_judge_hello(const PeerHello *h)
 	if (h->self == self)
 		return status_fail(ST_FOREIGN, "two nodes have the same identity: was a data directory copied?");
 	if (!peer_self.blank && memcmp(h->cluster_id, peer_self.control.cluster_id, sizeof h->cluster_id) != 0)
-		return status_fail(ST_FOREIGN, "node %s belongs to another cluster", peer_self.name);
+		return refuse_other_cluster(h);
+	if (peer_self.told_notice[0] != '\0')
+		return status_fail(ST_DENIED, "%s", peer_self.told_notice);
 	meant = membership_find(&peer_self.members, h->expected);
 	if (h->expected != self && !peer_self.blank && meant != NULL)
 		return status_fail(ST_FOREIGN, "node %s has this address now; node %s has moved to another one",

@@ -517,6 +517,9 @@ answered(PeerOut *o, const PeerAnswer *a, Slice bytes)
 		return;
 	}
 	learn(a);
+	if (a->code == ST_DENIED && a->self == o->id && (o->proved || !secret_known()))
+		snprintf(peer_self.heard_notice, sizeof peer_self.heard_notice, "%.*s", FENCE_NOTICE_SIZE - 1,
+				 a->text);
 	if (a->code != ST_OK) {
 		char why[PEER_TEXT_MAX + 1];
 

@@ -41,7 +41,7 @@ typedef struct PeerHello {
 
 typedef struct PeerAnswer {
 	uint16_t version; /* both speak this one from here on; 0: refused */
-	Status code;      /* OK, BAD_VERSION, FOREIGN, NOT_FOUND, BUSY */
+	Status code;      /* OK, BAD_VERSION, FOREIGN, NOT_FOUND, BUSY; DENIED: the text is a fence's notice */
 	bool blank;       /* belongs to no cluster yet */
 	unsigned closed;  /* what clients cannot speak at client_address: bits of the setting protocols */
 	uint64_t self;

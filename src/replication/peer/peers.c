@@ -86,6 +86,20 @@ peers_close(void)
 	peer_in_close_all();
 }
 
+const char *
+peers_fence_notice(void)
+{
+	return peer_self.heard_notice;
+}
+
+void
+peers_refuse_members(const char *notice)
+{
+	snprintf(peer_self.told_notice, sizeof peer_self.told_notice, "%s", notice);
+	peer_out_close_all();
+	peer_in_close_accepted();
+}
+
 void
 peers_set_members(const Membership *m, Lsn at)
 {

@@ -4,7 +4,8 @@
  *
  * A configuration counts from the moment it is in the log, and is undone when it is truncated; as the next
  * is begun only when the last is committed, one step back is enough. Changes: one member added as learner,
- * one learner made voter, one member removed; only after a commit in the own term (the erratum: else two
+ * one learner made voter, one voter made standby (which counts as a removal), one member removed;
+ * only after a commit in the own term (the erratum: else two
  * leaders may have changed the same configuration to ones whose majorities do not meet).
  *
  * A removed peer gets appends until the configuration without it is committed, so that it learns of it.
@@ -159,9 +160,9 @@ judge_difference(const Raft *r, const RaftConfig *c, uint64_t now)
 		if (was != NULL && was->voter == c->member[i].voter)
 			continue;
 		changes++;
-		if (was == NULL ? c->member[i].voter : was->voter)
+		if (was == NULL ? c->member[i].voter : was->voter && !c->member[i].standby)
 			return RAFT_TOO_MUCH; /* not as learner first; or a voter made learner */
-		if (was != NULL)
+		if (was != NULL && c->member[i].voter)
 			promoted = was->id;
 	}
 	for (int i = 0; i < r->config.n; i++)
@@ -236,8 +237,8 @@ raft_promote_learners(Step *s)
 	for (int i = 0; i < r->config.n; i++) {
 		RaftConfig c;
 
-		if (r->config.member[i].voter || !caught_up(r, r->config.member[i].id, s->now) ||
-			!answers(r, r->config.member[i].id, s->now))
+		if (r->config.member[i].voter || r->config.member[i].standby ||
+			!caught_up(r, r->config.member[i].id, s->now) || !answers(r, r->config.member[i].id, s->now))
 			continue;
 		c = r->config;
 		c.member[i].voter = true;

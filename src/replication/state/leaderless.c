@@ -4,6 +4,7 @@
 #include "replication/leaderless.h"
 
 #include "common/no_leader.h"
+#include "ipc/nodestate.h"
 #include "replication/replstate.h"
 #include "port/clock.h"
 
@@ -49,6 +50,7 @@ leaderless_lacks_majority(void)
 		voters += p->voter;
 		connected += p->voter && (p->id == v.self || p->release.level != 0);
 	}
-	return voters > 1 && (2 * connected <= voters ||
-						  (v.leader == 0 && clock_mono_ms() >= v.leader_heard_ms + v.election_ms * 3 / 4));
+	return (voters > 1 || atomic_load(&nodestate()->is_standby)) &&
+		   (2 * connected <= voters ||
+			(v.leader == 0 && clock_mono_ms() >= v.leader_heard_ms + v.election_ms * 3 / 4));
 }

@@ -182,7 +182,8 @@ function memberRow(member, connections) {
 	const [state, text] = stateOf(member);
 	const name = member.self || !member.address ? make('b', {}, member.name)
 		: make('a', { href: `//${member.address}/` }, member.name);
-	const what = [member.version && `kvd ${member.version}`, member.role === 'learner' && 'learner',
+	const what = [member.version && `kvd ${member.version}`,
+		['learner', 'standby'].includes(member.role) && member.role,
 		member.self && `this node, ${count(connections, 'connection')}`];
 	return make('li', { 'data-state': state },
 		name, make('span', { class: 'what' }, what.filter(Boolean).join(', ')),

@@ -8,7 +8,7 @@ import { bytesOf, bytesOfBase64, percentBytes } from './bytes.js';
  * @typedef {object} Member
  * @property {boolean} self
  * @property {string} name
- * @property {string} role      leader, candidate, follower or learner
+ * @property {string} role      leader, candidate, follower, learner or standby
  * @property {string} state     up, down, catching_up ...
  * @property {string | null} address
  * @property {number | null} lag_bytes

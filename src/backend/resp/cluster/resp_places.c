@@ -54,10 +54,12 @@ resp_places(const Client *c, RespPlaces *out)
 	out->election_ms = v.election_ms;
 	for (int i = 0; i < v.n; i++) {
 		bool self = v.peer[i].id == v.self, leader = out->leads ? self : v.peer[i].id == v.leader;
-		RespPlace *p = leader ? &out->leader : &out->follower[out->followers++];
+		RespPlace *p;
 
+		if (!replview_is_listed(&v, &v.peer[i]))
+			continue;
+		p = leader ? &out->leader : &out->follower[out->followers++];
 		take(c, &v, &v.peer[i], p);
-		out->voters += v.peer[i].voter;
 		if (self)
 			take_self(c, p);
 		else

@@ -24,7 +24,6 @@ typedef struct RespPlaces {
 	RespPlace leader;    /* port 0: none is known */
 	uint64_t term, self; /* self: the id of this node */
 	uint32_t election_ms;
-	int voters;
 	int followers;
 	RespPlace follower[MEMBERSHIP_NODES_MAX];
 	int others; /* all nodes but this one */

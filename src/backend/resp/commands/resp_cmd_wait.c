@@ -7,7 +7,6 @@
 #include "backend/work.h"
 #include "cluster/resp_forward.h"
 #include "cluster/resp_length.h"
-#include "cluster/resp_places.h"
 #include "common/coding.h"
 #include "common/integer.h"
 #include "common/redis_wire.h"
@@ -38,17 +37,19 @@ typedef struct Question {
 
 /* How many other nodes have all up to `at`? *more: others may still get there. */
 static int
-count_replicas(const Client *c, Lsn at, bool *more)
+count_replicas(Lsn at, bool *more)
 {
-	RespPlaces p;
-	int n = 0;
+	int n = 0, voters = 0;
+	ReplView v;
 
-	resp_places(c, &p);
-	for (int i = 0; i < p.others; i++)
-		n += p.other[i].acked >= at;
-	if (n < p.voters / 2) /* positions are published with a delay, but what is applied is on a majority */
-		n = p.voters / 2;
-	*more = n < p.others;
+	replstate_view(&v);
+	for (const ReplPeer *p = v.peer; p < v.peer + v.n; p++) {
+		n += p->id != v.self && p->acked >= at;
+		voters += p->voter;
+	}
+	if (n < voters / 2) /* positions are published with a delay, but what is applied is on a majority */
+		n = voters / 2;
+	*more = n < v.n - 1;
 	return n;
 }
 
@@ -98,7 +99,7 @@ wait_here(void *question)
 	for (;;) {
 		uint64_t now_ns = clock_mono_ns();
 		bool more, local = wal_durable() >= w->position;
-		int followers = count_replicas(&k->client, w->position, &more);
+		int followers = count_replicas(w->position, &more);
 
 		if (((followers >= w->wanted || !more) && (local || !w->wants_local)) || now_ns >= w->until_ns ||
 			child_stop) {
