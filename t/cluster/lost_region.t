@@ -46,9 +46,14 @@ sub wait_for_roles
 	return poll_until(sub { $look->() eq $wanted }, 120, sub {"$wanted, not $roles"});
 }
 
+sub members_of_etcd
+{
+	return Kvd::Http->new($port[ $_[0] ])->ask(POST => '/v3/cluster/member/list', body => '{}')->{body};
+}
+
 sub freeze
 {
-	my ($postmaster) = slurp("$dir/d$_[0]/kvd.pid") =~ /\A(\d+)/;
+	my ($postmaster) = slurp("$dir/d$_[0]/postmaster.pid") =~ /\A(\d+)/;
 	kill 'STOP', $postmaster;
 	my @children = run_command(qw(ps -A -o pid= -o ppid=))->{out} =~ /^\s*(\d+)\s+$postmaster$/mg;
 	kill 'STOP', @children;
@@ -93,11 +98,12 @@ my $c = poll_until(sub { eval { redis(4) } }, 120, 'a login');
 is(join(' ', map { $c->call(split) } 'SET k v', 'GET k', 'WAIT 3 60000'), 'OK v 3', 'it serves, and WAIT counts it');
 insist(1, qw(cluster transfer n1));
 my $listed = join ' ', redis(1)->ask(['ROLE'], [qw(INFO replication)], [qw(SENTINEL REPLICAS mymaster)]),
-	Kvd::Http->new($port[1])->ask(POST => '/v3/cluster/member/list', body => '{}')->{body};
+	members_of_etcd(1);
 is(join(' ', map { scalar(() = $listed =~ /\b$port[$_]\b/g) > 3 ? $_ : $listed =~ /\b$port[$_]\b/ ? '?' : () } 2 .. 4),
 	'2 3', 'the clients of a voter are not told of it');
 must(at(4, 'backup', "$dir/backups"));
-like(must(kvctl(qw(backup list), "$dir/backups")), qr/\bn4\b/, 'a backup on its machine is copied from it');
+my ($id) = slurp(glob "$dir/backups/backups/*/BACKUP") =~ /^node\t(\d+)/m;
+like(members_of_etcd(4), qr/"$id","name":"n4"/, 'a backup on its machine is copied from it');
 my $r = at(4, qw(setup promote --yes));
 like("$r->{code} $r->{err}", qr/\A4 .*still leads/, 'a promotion is refused while a leader answers');
 like(at(2, qw(setup promote --yes))->{err}, qr/no standby/, '... and on a voter');
@@ -120,13 +126,14 @@ is(redis(4)->call(qw(SET k new)), 'OK', 'it takes writes');
 
 say_why('The old voters come back.');
 kill 'CONT', splice @frozen;
-ok(poll_until(sub { -e "$dir/d3/kvd.fenced" && !-e "$dir/d3/kvd.pid" }, 120, 'n3 to stop'), 'one that runs stops');
+ok(poll_until(sub { -e "$dir/d3/kvd.fenced" && !-e "$dir/d3/postmaster.pid" }, 120, 'n3 to stop'),
+	'one that runs stops');
 like(at(1, 'start')->{err}, qr/fenced, because the standby n4 was promoted/, 'one that starts does not serve');
 must(at(4, 'stop'));
 must(at(2, 'start'));
 ok(poll_until(sub { at(1, 'start')->{err} =~ /fenced/ && -e "$dir/d2/kvd.fenced" }, 120, 'the notice at n2'),
 	'a fenced node tells one that cannot reach the standby');
-poll_until(sub { !-e "$dir/d2/kvd.pid" }, 120, 'n2 to stop');
+poll_until(sub { !-e "$dir/d2/postmaster.pid" }, 120, 'n2 to stop');
 must(at(4, 'start'));
 rename "$dir/d$_/kvd.fenced", "$dir/d$_/kvd.unfenced" and must(at($_, 'start')) for 1, 2;
 like(insist(1, qw(get k))->{out}, qr/\Aw$/, 'without the fence, they have their data');

@@ -178,7 +178,9 @@ promote(SetupNode *in, const Args *a)
 	KV_TRY(node_start(in));
 	terminal_printf(
 		in->ctl->out.file,
-		"This node now leads a cluster of its own. Its former members stop when they reach it.\n"
+		"This node now leads a cluster of its own. Its former members stop when they reach it.\n");
+	terminal_printf(
+		in->ctl->out.file,
 		"Next, point the clients here, and name a new folder in backup jobs and archive services.\n");
 	return ST_OK;
 }

@@ -46,6 +46,25 @@ one_that_is_behind_is_not_promoted(void)
 }
 
 static void
+a_standby_votes_only_when_it_is_promoted(void)
+{
+	RaftConfig c;
+
+	nodes(4, 0);
+	elect(1);
+	pass(HEARTBEAT);
+	c = node(1)->config;
+	c.member[3] = (RaftMember){ .id = 4, .standby = true };
+	CHECK(propose(1, &c) == RAFT_ACCEPTED);
+	pass(3 * ELECTION);
+	CHECK(same_log(1, 4) && raft_voters(&node(1)->config) == 3);
+	c.member[3] = (RaftMember){ .id = 4, .voter = true };
+	CHECK(propose(1, &c) == RAFT_ACCEPTED);
+	pass(HEARTBEAT);
+	CHECK(raft_voters(&node(4)->config) == 4);
+}
+
+static void
 refused_with_the_reason(void)
 {
 	RaftConfig c;
@@ -280,6 +299,7 @@ alone_becomes_two(void)
 static const Story stories[] = {
 	{ "a learner comes and is promoted", a_learner_comes_and_is_promoted, { BUG_NONE } },
 	{ "one that is behind is not promoted", one_that_is_behind_is_not_promoted, { BUG_NONE } },
+	{ "refused with the reason", a_standby_votes_only_when_it_is_promoted, { BUG_NONE } },
 	{ "refused with the reason", refused_with_the_reason, { BUG_NONE } },
 	{ "a change that leaves no majority is refused",
 	  a_change_that_leaves_no_majority_is_refused,
