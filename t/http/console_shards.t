@@ -100,6 +100,7 @@ open_page($first, '');
 $page->wait_for('document.querySelector("#refusal-list tr") !== null', 'the table of refusals');
 like($page->text('#rule-list'), qr/^c\s*0\s*spread; independent$/, 'the page shows what is spread');
 like($page->text('#refusal-list'), qr/ago\s*c and a\s*kvctl shard gather 'c'/, "... and another node's refusal");
+$page->wait_for('document.getElementById("headline").textContent.includes("refused")', 'the headline to tell of it');
 open_page($second, 'keys');
 wait_keys(6);
 is_deeply([ $page->texts('#key-list .key') ], [ 'a' .. 'f' ], 'the list is in order');

@@ -8,6 +8,7 @@ import { count, formatCount, formatEstimate, formatSize, formatSpan, formatTime,
 import { grantFor, reachesLeader } from './permissions.js';
 import { sentence } from './server.js';
 import { keysOfAll, showShards } from './shards.js';
+import { hasUncuredRefusals } from './spread.js';
 
 /** @typedef {import('./server.js').Status} Status */
 /** @typedef {import('./server.js').Member} Member */
@@ -80,6 +81,8 @@ function healthOf(status, shards) {
 		return ['fair', `${away.join(' and ')} cannot be reached.`, 'The others go on. '];
 	if (weak)
 		return ['fair', `Not all nodes of shard ${weak.name} are up.`, 'The others go on. '];
+	if (shards.length > 1 && hasUncuredRefusals())
+		return ['fair', 'Requests were refused because their keys are apart.', 'The cure is listed below. '];
 	if (status.warning)
 		return ['fair', sentence(status.warning), ''];
 	if (warned)

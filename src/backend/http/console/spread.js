@@ -12,6 +12,10 @@ const RULE_STATES = {
 };
 
 let isAskingForSpread = false;
+let hasUncured = false;
+
+/** Would one of the listed requests still be refused? */
+export const hasUncuredRefusals = () => hasUncured;
 
 /** @param {Record<string, string>} rule */
 function ruleRow(rule) {
@@ -36,6 +40,7 @@ export async function showSpread() {
 	isAskingForSpread = true;
 	try {
 		const { rules, refusals, remark } = await getSpread();
+		hasUncured = refusals.some((row) => row.cure);
 		mendList(byId('rule-list'), ...rules.map(ruleRow));
 		mendList(byId('refusal-list'), ...refusals.map(refusalRow));
 		byId('rule-table').hidden = rules.length === 0;
