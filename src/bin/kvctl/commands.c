@@ -606,7 +606,8 @@ command_run(Ctl *ctl, kv_bytes *words, int n)
 	ctl->command = c->name;
 	ctl->told_of_elements = false;
 	ctl->administers = group_of(c)->administers;
-	if (n == 2 && strcmp(words[1].data, "--help") == 0) {
+	if ((n == 2 || (n == 3 && ctl->administers && *(const char *) words[1].data != '-')) &&
+		strcmp(words[n - 1].data, "--help") == 0) {
 		command_help(ctl->out.file, c);
 		return EXIT_DONE;
 	}
