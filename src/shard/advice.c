@@ -10,7 +10,8 @@
 
 #define CANDIDATE_KEYS 64
 #define CANDIDATE_PART 64
-#define BULK_PART 8 /* a prefix to leave is named by a longer one that lacks less than this part of it */
+#define BULK_PART 8     /* a prefix to leave is named by a longer one that lacks less than this part of it */
+#define ENTITIES_MIN 16 /* fewer are rather queues or versions than users */
 #define ASSUMED_MAX (SPREAD_RULES_MAX / 2) /* the operator keeps room */
 
 /* ---- vetoes */
@@ -39,13 +40,25 @@ is_independent(const Cut *family, const SpreadRule *r, const SpreadRules *rules)
 	return other != NULL && other->independent;
 }
 
+/* Does the prefix include the number of a JOIN_ENTITY? Earlier releases took the 1 of api:v1: for one, too. */
+static bool
+is_inside_entity(const Cut *prefix, const Join *j)
+{
+	Slice key = cut_key(prefix);
+
+	for (size_t i = cut_key(&j->family[0]).len; i < key.len; i++)
+		if (i > 0 && isdigit(key.data[i - 1]) && join_is_separator(key.data[i]))
+			return true;
+	return join_entity_length(key) > 0;
+}
+
 static bool
 separator_keeps(const SpreadRule *r, const Join *j)
 {
 	Cut entity = prefix_of(&j->family[0], rule_entity_length(r, &j->family[0]));
 
 	if (j->kind == JOIN_ENTITY)
-		return join_is_separator(r->by) && join_entity_length(cut_key(&r->prefix)) == 0;
+		return join_is_separator(r->by) && !is_inside_entity(&r->prefix, j);
 	return prefix_contains(&r->prefix, &entity) && entity.len > r->prefix.len &&
 		   prefix_contains(&entity, &j->family[1]);
 }
@@ -78,8 +91,8 @@ advice_for(const Cut *prefix, uint8_t by, const SpreadRules *rules, const Buf *j
 
 	while (!a.leave && (veto = advice_veto(&a.rule, rules, joins)) != NULL) {
 		a.seen = veto;
-		if (veto->kind == JOIN_ENTITY && a.rule.by == 0 && prefix_contains(&veto->family[0], prefix) &&
-			join_entity_length(cut_key(prefix)) == 0)
+		if (veto->kind == JOIN_ENTITY && a.rule.by != by && prefix_contains(&veto->family[0], prefix) &&
+			!is_inside_entity(prefix, veto))
 			a.rule.by = by;
 		else if (veto->simple && !a.rule.independent)
 			a.rule.independent = true;
@@ -140,6 +153,42 @@ next_length(const Search *s, Slice key, size_t len)
 	return 0;
 }
 
+/* Does the rule's separator divide the branch into many entities? */
+static bool
+has_entities(const Branch *b, const SpreadRule *r)
+{
+	size_t count = 0;
+
+	for (const SampledKey *k = b->first; k < b->end && count < ENTITIES_MIN;) {
+		size_t len = rule_entity_length(r, &k->key);
+
+		count += len > 0;
+		k = len > 0 ? branch_at(k, b->end, len).end : k + 1;
+	}
+	return count == ENTITIES_MIN;
+}
+
+/* Joins take shop:1: for an entity, although it is a whole cache, and do not know that user:ann: is one. */
+static Advice
+correct_separator(const Search *s, const Branch *b, const Advice *a)
+{
+	Slice prefix = cut_key(&a->rule.prefix);
+	Advice other = { .rule = { .state = SPREAD_ASSUMED, .prefix = a->rule.prefix }, .seen = a->seen };
+
+	if (!a->leave && a->rule.by != 0 && !has_entities(b, &a->rule)) {
+		other = advice_for(&a->rule.prefix, 0, s->rules, s->joins);
+		return other.leave ? *a : other;
+	}
+	if (!a->leave || prefix.len == 0 || !join_is_separator(prefix.data[prefix.len - 1]))
+		return *a;
+	other.rule.by = prefix.data[prefix.len - 1];
+	other.by_name = true;
+	return a->seen->kind == JOIN_USED && has_entities(b, &other.rule) &&
+				   advice_veto(&other.rule, s->rules, s->joins) == NULL
+			   ? other
+			   : *a;
+}
+
 static Advice
 advise_branch(const Search *s, const Branch *b)
 {
@@ -153,9 +202,23 @@ advise_branch(const Search *s, const Branch *b)
 		by = n > 0 ? cut_key(&k->key).data[n - 1] : 0;
 	}
 	a = advice_for(&prefix, by != 0 ? by : ':', s->rules, s->joins);
+	a = correct_separator(s, b, &a);
 	a.bytes = b->bytes;
 	a.keys = b->keys;
 	return a;
+}
+
+/* May the requests that were seen also have keys outside the prefix, which are rare or do not exist yet? */
+static bool
+is_too_narrow(const Advice *a)
+{
+	const Cut *prefix = &a->rule.prefix;
+
+	if (a->leave || !a->rule.independent)
+		return a->leave;
+	if (a->seen->kind == JOIN_ENTITY && join_entity_length(cut_key(prefix)) == cut_key(prefix).len)
+		return false;
+	return !prefix_contains(prefix, &a->seen->family[0]);
 }
 
 /* A longer prefix is not taken if it would leave out keys that are written together with its own. */
@@ -171,7 +234,7 @@ lengthen(const Search *s, Branch *b)
 
 		b->len = len;
 		longer = advise_branch(s, b);
-		if (!longer.leave || !best.rule.independent || best.leave)
+		if (!is_too_narrow(&longer) || !best.rule.independent || best.leave)
 			best = longer;
 	}
 	return best;
@@ -221,6 +284,24 @@ by_key(const void *a, const void *b)
 	return cut_compare(&((const SampledKey *) a)->key, &((const SampledKey *) b)->key);
 }
 
+/* The advice for all keys replaces that from `mark` on. keep_safe: except what a rebalance may assume. */
+static Status
+advise_all(const Advice *for_all, bool keep_safe, size_t mark, Buf *out)
+{
+	size_t n = (out->len - mark) / sizeof *for_all, kept = 0;
+	Advice *a;
+
+	KV_TRY(buf_append(out, for_all, sizeof *for_all));
+	a = (Advice *) (void *) (out->data + mark);
+	for (size_t i = 0; i < n && keep_safe; i++)
+		if (is_safe(&a[i]))
+			a[kept++] = a[i];
+	memmove(a + 1, a, kept * sizeof *a);
+	*a = *for_all;
+	out->len = mark + (kept + 1) * sizeof *a;
+	return ST_OK;
+}
+
 Status
 advice_make(Buf *sample, const SpreadRules *rules, const Buf *joins, Buf *out)
 {
@@ -243,11 +324,10 @@ advice_make(Buf *sample, const SpreadRules *rules, const Buf *joins, Buf *out)
 	KV_TRY(search_below(&s, &all, NULL));
 	found = advice_of(out, &n);
 	for (size_t i = mark / sizeof *found; i < n; i++)
-		covered += found[i].bytes;
-	if (s.has_joins || covered >= s.total - covered)
+		covered += found[i].leave ? 0 : found[i].bytes;
+	if (for_all.leave || (s.has_joins && !for_all.rule.independent) || 2 * covered >= s.total)
 		return ST_OK;
-	out->len = mark;
-	return buf_append(out, &for_all, sizeof for_all);
+	return advise_all(&for_all, s.has_joins, mark, out);
 }
 
 Status
@@ -257,7 +337,7 @@ advice_assume(const Buf *advice, SpreadRules *rules)
 	const Advice *a = advice_of(advice, &n);
 
 	for (size_t i = 0; i < n && rules->n < ASSUMED_MAX; i++)
-		if (is_safe(&a[i]) && cut_database(&a[i].rule.prefix) == 0 &&
+		if (is_safe(&a[i]) && !a[i].by_name && cut_database(&a[i].rule.prefix) == 0 &&
 			rules_at(rules, &a[i].rule.prefix) == NULL)
 			KV_TRY(rules_set(rules, &a[i].rule));
 	return ST_OK;

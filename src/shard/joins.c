@@ -17,12 +17,20 @@ _Static_assert((JOINS_MAX & (JOINS_MAX - 1)) == 0, "keep_fairly() finds a share 
 
 /* ---- families */
 
+/* Is the digit at i that of a version, as in api:v1:? It numbers nothing. */
+static bool
+is_version(Slice key, size_t i)
+{
+	return i > 0 && key.data[i - 1] == 'v' && (i == 1 || join_is_separator(key.data[i - 2])) &&
+		   i + 1 < key.len && join_is_separator(key.data[i + 1]);
+}
+
 static size_t
 first_digit(Slice key)
 {
 	size_t i = 0;
 
-	while (i < key.len && !isdigit(key.data[i]))
+	while (i < key.len && (!isdigit(key.data[i]) || is_version(key, i)))
 		i++;
 	return i;
 }

@@ -124,10 +124,11 @@ subtest 'declarations, after an import' => sub {
 	fill('key%d', 900);
 	add();
 	like(moved('rebalance'), qr/nothing can move.*import.*shard spread 'key' &&/, '... only advises');
+	like(shard(@$_), qr/breaks a job queue/, '... warns') for ['advise'], ['rebalance'], [qw(spread key --dry-run)];
 	$c->call(qw(SELECT 1));
 	fill(':1:page.%d', 300);
 	$c->call(qw(MSET :1:page.1 a :1:page.2 b));
-	like(shard(qw(advise --database 1)), qr/\A:1:page\.\t1\t.*spread --independent/, '... knows other databases');
+	like(shard(qw(advise --database 1)), qr/\A:1:\t1\t.*spread --independent/, '... knows other databases');
 	shard('spread', '', @$_) for [], [qw(--database 1 --independent)];
 	moved('rebalance');
 	cmp_ok($_, '>', 900 / 5, 'a shard has its part of one prefix') for counts(0);

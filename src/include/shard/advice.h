@@ -19,6 +19,7 @@ typedef struct SampledKey {
 typedef struct Advice {
 	SpreadRule rule;
 	bool leave;       /* no rule is safe */
+	bool by_name;     /* each entity has its own joins, so a full list may have lost a veto: never assumed */
 	const Join *seen; /* the reason for `leave`, or for the options of the rule; NULL: single keys */
 	uint64_t bytes, keys;
 } Advice;
@@ -32,7 +33,7 @@ advice_of(const Buf *list, size_t *n)
 
 /* A join whose requests might be refused under the rule r, or NULL. Longer rules of `rules` take precedence over r. */
 const Join *advice_veto(const SpreadRule *r, const SpreadRules *rules, const Buf *joins);
-/* by: the separator to advise if one is needed. */
+/* by: the separator to advise if one is needed; 0: none. */
 Advice advice_for(const Cut *prefix, uint8_t by, const SpreadRules *rules, const Buf *joins);
 /* Sorts the sample, SampledKey[] of one database, and appends Advice[] in the order of the prefixes. */
 KV_CHECK Status advice_make(Buf *sample, const SpreadRules *rules, const Buf *joins, Buf *out);

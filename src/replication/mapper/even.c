@@ -110,8 +110,7 @@ explain_rest(const Home *h, Survey *s, Buf *notes)
 		notes,
 		"The shards stay uneven, because only the keys under a spread prefix move: see kvctl shard advise."));
 	if (joins_have_import(&s->joins, clock_wall_ms()))
-		KV_TRY(
-			begin_note(notes, "Nothing is assumed after an import, because kvd has not seen the programs."));
+		KV_TRY(begin_note(notes, "Nothing is assumed, because " IMPORT_WARNING "."));
 	for (int database = s->advice.len > 0; database < (h->grew ? CUT_DATABASES : 1); database++)
 		KV_TRY(survey_advice(h, s, database));
 	if (s->has_older || !kvstore_level_allows(LEVEL_CHUNKS))

@@ -29,6 +29,7 @@
 #define SAMPLE_PIECES 512
 #define SAMPLE_KEYS 32    /* of each piece */
 #define WALKED_SLOTS 1024 /* at most */
+#define PROBED_KEYS 1024  /* in the search for a bare key */
 #define HEAD 10
 #define RENEW 64 /* estimates in one read: a pin does not last long */
 
@@ -169,25 +170,64 @@ next_cut(const Cut *start, const Cut *end, uint64_t wanted, Cut *out, bool *foun
 	return ST_OK;
 }
 
+/* Of the first keys in [start, end): is there any, or with a rule, any without its separator? */
+static Status
+find_key(const Cut *start, const Cut *end, const SpreadRule *bare_of, Snapshot *s, bool *found)
+{
+	uint8_t first[1 + CUT_MAX], last[1 + CUT_MAX];
+	Status st = ST_OK;
+	Scan *scan;
+	Entry e;
+
+	KV_TRY(kvstore_scan_open(s, shard_cut_key(start, false, first), shard_cut_key(end, true, last), false,
+							 false, false, &scan));
+	kvstore_scan_keys_only(scan);
+	*found = false;
+	for (int i = 0; i < PROBED_KEYS && !*found && (st = kvstore_scan_next(scan, &e)) == ST_OK; i++) {
+		Cut key = cut_of_internal(e.key);
+
+		*found = rule_entity_length(bare_of, &key) == 0;
+	}
+	kvstore_scan_close(scan);
+	return st == ST_NOT_FOUND || st == ST_BUSY ? ST_OK : st;
+}
+
 /*
- * In the order of bytes, user:73 lies between user:7 and user:7:cart. So if a key is a beginning of the cut, the cut
- * moves after the keys that continue it with the separator.
+ * Does the bare key exist, or is it to be expected, because its entity has other keys and a neighbour has a bare one?
+ * To expect it always would leave only nine pieces of any prefix whose numbers begin at 1.
+ */
+static Status
+expects_bare_key(const SpreadRule *r, const Cut *entity, Snapshot *s, bool *expected)
+{
+	Cut bare = prefix_of(entity, cut_key(entity).len - 1), end = prefix_end(entity);
+	uint8_t key[1 + CUT_MAX];
+	Entry e;
+	Status st = kvstore_get(s, shard_cut_key(&bare, false, key), &e);
+
+	*expected = st == ST_OK;
+	if (st != ST_NOT_FOUND)
+		return st;
+	KV_TRY(find_key(entity, &end, NULL, s, expected));
+	return *expected ? find_key(&bare, &end, r, s, expected) : ST_OK;
+}
+
+/*
+ * In the order of bytes, user:73 lies between user:7 and user:7:cart. So if such a bare key is a beginning of the cut,
+ * the cut moves after the keys that continue it with the separator.
  */
 static Status
 keep_bare_key(const SpreadRule *r, Snapshot *s, Cut *cut)
 {
-	for (size_t n = cut_key(&r->prefix).len + 1; r->by != 0 && n < cut_key(cut).len; n++) {
-		Cut bare = prefix_of(cut, n);
-		uint8_t key[1 + CUT_MAX];
-		Entry e;
-		Status st = cut_key(cut).data[n] <= r->by ? kvstore_get(s, shard_cut_key(&bare, false, key), &e)
-												  : ST_NOT_FOUND;
+	bool expected = false;
 
-		if (st == ST_NOT_FOUND)
-			continue;
-		bare.bytes[bare.len++] = r->by;
-		*cut = prefix_end(&bare);
-		return st;
+	for (size_t n = cut_key(&r->prefix).len + 1; r->by != 0 && !expected && n < cut_key(cut).len; n++) {
+		Cut entity = prefix_of(cut, n);
+
+		entity.bytes[entity.len++] = r->by;
+		if (cut_key(cut).data[n] <= r->by)
+			KV_TRY(expects_bare_key(r, &entity, s, &expected));
+		if (expected)
+			*cut = prefix_end(&entity);
 	}
 	return ST_OK;
 }

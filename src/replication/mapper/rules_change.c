@@ -106,6 +106,8 @@ spread(const Home *h, Survey *s, RuleRequest *r, Buf *text)
 	if (r->rule.independent)
 		KV_TRY(buf_printf(
 			text, " and independent: MSET and MULTI with simple commands are atomic only within each shard"));
+	if (!r->force && joins_have_import(&s->joins, clock_wall_ms()))
+		KV_TRY(buf_printf(text, ". Note that " IMPORT_WARNING));
 	if (!r->dry_run && rules_await(h) != ST_OK)
 		return buf_printf(text, ". Not all shards know that yet (%s)", status_detail());
 	return h->map.placement == PLACEMENT_HASHED ? ST_OK

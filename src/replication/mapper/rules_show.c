@@ -64,9 +64,14 @@ static Status
 put_seen(const Advice *a, bool imported, Buf *text)
 {
 	if (a->seen == NULL)
-		return buf_printf(text, imported ? "single keys, since the import" : "single keys");
+		return buf_printf(text, imported ? "unknown: imported" : "single keys");
+	if (a->by_name)
+		return buf_printf(text, "keys with one name");
 	if (!a->leave)
 		return buf_printf(text, a->rule.independent ? "MSET or simple MULTI" : "keys with one number");
+	if (prefix_contains(&a->rule.prefix, &a->seen->family[0]) &&
+		prefix_contains(&a->rule.prefix, &a->seen->family[1]))
+		return buf_printf(text, "with each other");
 	KV_TRY(buf_printf(text, "with "));
 	return joins_put_family(text, &a->seen->family[prefix_contains(&a->rule.prefix, &a->seen->family[0])]);
 }
@@ -89,10 +94,8 @@ put_advice(const Survey *s, Buf *text)
 			KV_TRY(put_rule_options(&a[i].rule, text));
 		KV_TRY(buf_printf(text, "\t%s\n", state_name(rules_at(&s->rules, &a[i].rule.prefix))));
 	}
-	return buf_printf(
-		text, "\n%s%s",
-		imported ? "keys were imported, so the advice knows only the programs that have run since\n" : "",
-		s->has_older ? "a shard of an earlier release cannot sample its keys\n" : "");
+	return buf_printf(text, "\n%s%s", imported ? IMPORT_WARNING "\n" : "",
+					  s->has_older ? "a shard of an earlier release cannot sample its keys\n" : "");
 }
 
 static Status

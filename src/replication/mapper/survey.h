@@ -8,6 +8,10 @@
 #include "shard/advice.h"
 #include "shard/together.h"
 
+#define IMPORT_WARNING                                                                                       \
+	"keys were imported, and the advice knows only the programs that have run since. Run them all first: "   \
+	"spreading breaks a job queue, and most caches need --independent"
+
 /*
  * Each slot counts for so much more than it has: a set that is nearly empty is divided by slots, for the data that will
  * come. Beside real data it does not matter.
