@@ -97,6 +97,7 @@ SET new# VALUE => DELIFEQ new# VALUE
 GETEX key@ EX 1000000
 (INCR DECR) counter
 (INCRBY DECRBY INCRBYFLOAT) counter 2
+INCREX counter BYINT 2 LBOUND 0 SATURATE
 (EXPIRE PEXPIRE) hash 100000#
 (EXPIREAT PEXPIREAT) hash 400000000#
 EXPIRE key@ 100000 => PERSIST key@
@@ -155,6 +156,8 @@ XCLAIM stream group worker 0 @
 XAUTOCLAIM stream group worker 0 @ COUNT 1
 XCLAIM stream group worker 0 @ FORCE => XACK stream group @
 XADD stream 1000000-# field VALUE => XDEL stream 1000000-#
+XADD stream 1000001-# field VALUE => XDELEX stream DELREF IDS 1 1000001-#
+XACKDEL stream group ACKED IDS 1 0-1
 XSETID stream 2000000-#
 XADD stream * field VALUE => XREADGROUP GROUP group worker COUNT 1 STREAMS stream >
 XADD stream * field VALUE

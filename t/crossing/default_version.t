@@ -18,7 +18,7 @@ use Kvd::Crossing::World;
 use constant STEPS => 250;
 
 my @NEWER = qw(delex delifeq msetex hgetdel hgetex hsetex hexpire hexpireat hpexpire hpexpireat hpersist httl hpttl
-	hexpiretime hpexpiretime);
+	hexpiretime hpexpiretime increx xackdel xdelex);
 
 $ENV{HOME} = test_dir(); # kvctl must not find a ~/.kvpass
 $SIG{PIPE} = 'IGNORE';

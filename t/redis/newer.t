@@ -68,10 +68,39 @@ XADD x 2-0 f 2 => 2-0
 XREAD COUNT 5 STREAMS x + => [[x [[2-0 [f 2]]]]]
 XDEL x 2-0 => 1
 XREAD STREAMS x + => [[x [[1-1 [f 1]]]]]
+INCREX n UBOUND 0 => [0 0]
+INCREX n BYINT 5 PXAT @{[LATER]} ENX => [5 5]
+INCREX n BYINT 5 UBOUND 7 SATURATE PXAT 1 ENX => [7 2]
+INCREX n BYINT 9223372036854775807 PERSIST => [7 0]
+PEXPIRETIME n => @{[LATER]}
+INCREX n BYFLOAT -0.5 PERSIST => [6.5 -0.5]
+INCREX n => ERR value is not an integer or out of range
+INCREX n ENX => ERR ENX flag requires an expiration
+INCREX n LBOUND 2 UBOUND 1 => ERR LBOUND can't be greater than UBOUND
+INCREX n BYFLOAT 1 PXAT 1 => [7.5 1]
+INCREX n => [1 1]
+XDELEX s IDS 2 1 2 => [-1 -1]
+@{[ join "\n", map {"XADD s $_ f v => $_-0"} 1 .. 8 ]}
+XGROUP CREATE s g 7 => OK
+XGROUP CREATE s other 8 => OK
+XCLAIM s g c 0 1 2 3 FORCE JUSTID => [1-0 2-0 3-0]
+XCLAIM s other c 0 1 2 5 FORCE JUSTID => [1-0 2-0 5-0]
+XACKDEL s g IDS 2 1 x => ERR Invalid stream ID specified as stream command argument
+XACKDEL s g IDS 2 1 => ERR The `numids` parameter must match the number of arguments
+XACKDEL s g ACKED IDS 3 2 3 4 => [2 1 -1]
+XTRIM s MAXLEN 5 ACKED => 2
+XADD s ACKED MAXLEN 0 9 f v => 9-0
+XDELEX s ACKED IDS 3 5 7 8 => [2 -1 2]
+XDELEX s KEEPREF IDS 1 2 => [1]
+XTRIM s MINID 6 DELREF => 2
+XPENDING s other => [1 2-0 2-0 [[c 1]]]
+XRANGE s - + => [[8-0 [f v]] [9-0 [f v]]]
 END
 my @REQUESTS = map { [ split / /, $_->[0] ] } @CASES;
 my %EVENTS = (a => 'set set expire set del set expire', b => 'set expire set del', c => 'set',
-	h => 'hset hdel hdel del', z => 'zadd del', x => 'xadd xadd xdel');
+	h => 'hset hdel hdel del', z => 'zadd del', x => 'xadd xadd xdel',
+	n => 'incrby expire incrby incrbyfloat persist del incrby',
+	s => 'xadd ' x 8 . 'xgroup-create ' x 2 . 'xgroup-createconsumer ' x 2 . 'xdel xtrim xadd xtrim xdel xtrim');
 
 sub text_of
 {
@@ -134,7 +163,8 @@ SKIP: {
 		poll_until(sub { $kvd->call(qw(EXISTS end)) }, 60, sub { 'the last key: ' . slurp($said) });
 		kill 'TERM', $pid;
 		is(Kvd::Test::wait_for($pid, 60), 0, "kvctl import follows these commands at $peer") or diag slurp($said);
-		my @reads = ([qw(MGET a b c)], [qw(PEXPIRETIME a)], [qw(PEXPIRETIME b)], [qw(HGETALL h)], ['DBSIZE']);
+		my @reads = ([qw(MGET a b c n)], [qw(PEXPIRETIME a)], [qw(PEXPIRETIME b)], [qw(HGETALL h)], ['DBSIZE'],
+			[qw(XRANGE s - +)], [qw(XPENDING s other)]);
 		is_deeply([ $kvd->ask(@reads) ], [ $redis->ask(@reads) ], '... and has the same keys');
 	}
 }

@@ -36,6 +36,7 @@ void releases_show_level(FILE *f, const Releases *all);
 
 #define LEVEL_OF_TYPES 3 /* the feature level of collections, leases and history */
 #define LEVEL_OF_FIELD_TTLS 4
+#define LEVEL_OF_STREAM_POLICIES 6 /* from here on each node has XDELEX, XACKDEL, DELREF and ACKED */
 
 /*
  * "upgrade the other shard, b", if there are shards and one lacks the feature level. only: NULL, or the name of

@@ -23,7 +23,8 @@ typedef struct Replay {
 	DeferredCommand deferred;
 	Buf waiting, waiting_bytes, waiting_words; /* the commands of the next transaction */
 	RedisBatch asking;
-	KeyTable names; /* of commands: does kvd have it? */
+	KeyTable names;                    /* of commands: does kvd have it? */
+	bool asked_policies, has_policies; /* does each node of kvd know DELREF and ACKED? */
 	/* The streams for which Redis has sent XCLAIM. Each key follows a byte with its database here. */
 	KeyTable claims;
 } Replay;
@@ -55,6 +56,8 @@ int replay_shard(Replay *r, const Slice *word, size_t n);
 /* ---- import_translate.c */
 /* Write a command, or others that have the same effect. With Import.checks it fails if kvd cannot hold the result. */
 KV_CHECK Status translate_command(Replay *r, Slice *word, size_t n);
+/* BAD_VERSION: kvd lacks this command. */
+KV_CHECK Status translate_check_known(Replay *r, Slice name);
 /* Returns PROTOCOL. */
 KV_CHECK Status translate_malformed(Replay *r, Slice name);
 

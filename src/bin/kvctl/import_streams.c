@@ -2,8 +2,10 @@
  * import_streams.c - kvctl import: the commands of streams, and the counters of their consumer groups.
  *
  * Since Redis 8.2 a deletion says what becomes of the groups' references to an entry: KEEPREF leaves them, as Redis 7.0
- * does; DELREF removes them; ACKED deletes only entries that no group needs any more.
+ * does; DELREF removes them; ACKED deletes only entries that no group needs any more. A kvd below feature level 6
+ * may lack these policies. It gets XACK and XDEL in place of XDELEX and XACKDEL, and cannot follow such a trim.
  */
+#include "cluster_releases.h"
 #include "import_replay.h"
 #include "types/stream.h"
 
@@ -13,6 +15,22 @@ static bool
 is_policy(Slice word)
 {
 	return word_is(word, "keepref") || word_is(word, "delref") || word_is(word, "acked");
+}
+
+/* Sets Replay.has_policies. Not every user may ask for the level. */
+static Status
+ask_policies(Replay *r)
+{
+	Status st;
+
+	if (r->asked_policies)
+		return ST_OK;
+	st = translate_check_known(r, slice_str("XDELEX"));
+	if (st != ST_OK && st != ST_BAD_VERSION)
+		return st;
+	r->has_policies = st == ST_OK && !releases_lack_level(r->import->batch.client, LEVEL_OF_STREAM_POLICIES);
+	r->asked_policies = true;
+	return ST_OK;
 }
 
 /* ---- XADD and XTRIM */
@@ -35,7 +53,8 @@ option_words(const Slice *word, size_t left, bool *kept)
 Status
 translate_xadd(Replay *r, Slice *word, size_t n)
 {
-	bool trims = false, other_policy = false, kept;
+	const Slice *policy = NULL;
+	bool trims = false, kept;
 	size_t at = 2, len;
 	uint64_t entry;
 
@@ -44,12 +63,20 @@ translate_xadd(Replay *r, Slice *word, size_t n)
 		if (len > n - at)
 			return translate_malformed(r, word[0]);
 		trims |= kept && len > 1;
-		other_policy |= is_policy(word[at]) && !word_is(word[at], "keepref");
+		if (is_policy(word[at]) && !word_is(word[at], "keepref"))
+			policy = &word[at];
 		if (kept)
 			KV_TRY(buf_append(&r->made, word + at, len * sizeof *word));
 	}
-	if (trims && other_policy)
-		return status_fail(ST_BAD_VERSION, "Redis has trimmed it with DELREF or ACKED, which kvd lacks");
+	if (trims && policy != NULL) {
+		KV_TRY(ask_policies(r));
+		if (!r->has_policies)
+			return status_fail(ST_BAD_VERSION,
+							   "Redis has trimmed it with DELREF or ACKED, which this kvd lacks: upgrade it "
+							   "to feature level %d",
+							   LEVEL_OF_STREAM_POLICIES);
+		KV_TRY(buf_append(&r->made, policy, sizeof *policy));
+	}
 	entry = varint_len((n - at) / 2);
 	for (size_t i = at + 1; i < n; i++)
 		entry += varint_len(word[i].len) + word[i].len;
@@ -188,6 +215,9 @@ translate_xdelex(Replay *r, Slice *word, size_t n)
 		ids = &word[at + 1];
 		at += (size_t) count;
 	}
+	KV_TRY(ask_policies(r));
+	if (r->has_policies && import_check_request(word, n) == ST_OK)
+		return replay_write(r, word, n);
 	if (r->import->checks)
 		return ST_OK;
 	if (!word_is(policy, "keepref"))

@@ -392,8 +392,8 @@ typedef struct KnownName {
 } KnownName;
 
 /* COMMAND INFO answers null for a command that kvd lacks. */
-static Status
-check_known(Replay *r, Slice name)
+Status
+translate_check_known(Replay *r, Slice name)
 {
 	KnownName *k;
 	Slice elements;
@@ -428,6 +428,6 @@ translate_command(Replay *r, Slice *word, size_t n)
 			return translate_malformed(r, word[0]);
 		return translations[i].translate != NULL ? translations[i].translate(r, word, n) : ST_OK;
 	}
-	KV_TRY(check_known(r, word[0]));
+	KV_TRY(translate_check_known(r, word[0]));
 	return write_elements(r, word, n);
 }

@@ -159,6 +159,17 @@ KV_CHECK Status stream_pending_delete(Stream *s, const StreamGroup *g, StreamId 
 /* For stream.c: check the groups, and add the number of their parts to *parts. */
 KV_CHECK Status stream_groups_verify(Stream *s, uint64_t *parts);
 
+/* ---- stream_references.c: a group needs an entry until it has read and acknowledged it */
+
+/* The stream need not have this entry. */
+KV_CHECK Status stream_is_needed(Stream *s, StreamId id, bool *needed);
+/* The id is then pending in no group. Sets *changed if it was. */
+KV_CHECK Status stream_acknowledge_everywhere(Stream *s, StreamId id, bool *changed);
+/* The same for the first n entries. REQUIRES 0 < n <= count. */
+KV_CHECK Status stream_acknowledge_first(Stream *s, uint64_t n);
+/* Of the first `among` entries, remove the oldest that no group needs. *n: at most so many; then how many. */
+KV_CHECK Status stream_trim_unneeded(Stream *s, uint64_t among, uint64_t *n);
+
 /* ---- stream_lag.c: how far a group has come, as Redis counts it. first_id: stream_first_id(). */
 
 /* The entry `id`, which is above g->last_id, is delivered. The caller puts the group. */

@@ -49,7 +49,7 @@ my @TRAITS = (
 	[ qr/\Akvd\|(?:fill|keep)\z/, ends_redis => 1 ],
 	[ qr/\Akvd\|revert\z/, ends_redis => 1, no_mistakes => 1 ],
 	[ qr/\Arestore-asking\z/, compare => 'exact', not_redis => 0 ],
-	[ qr/\A(?:delex|delifeq|hgetdel|msetex)\z/, ends_redis => 1 ], # Redis 7.0 lacks them
+	[ qr/\A(?:delex|delifeq|hgetdel|increx|msetex|xackdel|xdelex)\z/, ends_redis => 1 ], # Redis 7.0 lacks them
 	[ qr/\A(?:hp?expire(?:at)?|hpersist|hgetex|hsetex|kvd\|shift)\z/, ends_redis => 1 ],
 	[ qr/\Ah(?:ttl|expiretime)\z/, not_redis => 1, tolerance => 1000 ],
 	[ qr/\Ahp(?:ttl|expiretime)\z/, not_redis => 1, tolerance => 1_000_000 ],
@@ -66,7 +66,8 @@ my @TRAITS = (
 
 my $CHANGES_CONNECTION = qr/\A(?:auth|hello|select|client\|reply|kvd\|auth)\z/;
 
-my $AFTER_REDIS_7 = qr/\ASET .* IFD?(?:EQ|NE)\b|\AZ(?:REV)?RANK \S+ .* |\A[HZ]SCAN .* NO(?:VALUES|SCORES)/s;
+my $POLICY = qr/\AX(?:ADD|TRIM) .* (?:KEEPREF|DELREF|ACKED)\b/s;
+my $AFTER_REDIS_7 = qr/\ASET .* IFD?(?:EQ|NE)\b|\AZ(?:REV)?RANK \S+ .* |\A[HZ]SCAN .* NO(?:VALUES|SCORES)|$POLICY/s;
 
 my %KINDS = (NOAUTH => 'login', WRONGPASS => 'login', NOPERM => 'denied', MOVED => 'elsewhere', READONLY => 'elsewhere',
 	map { ($_ => 'later') } qw(TRYAGAIN MASTERDOWN CLUSTERDOWN LOADING));

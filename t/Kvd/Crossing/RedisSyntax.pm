@@ -71,7 +71,7 @@ my @VALUES = (
 	[ qr/\A(?:cursor|numreplicas|id)\z/, sub {0} ],
 	[ 'timeout', sub {1} ],
 	[ 'numkeys', sub {$NUMBER_OF_KEYS} ],
-	[ 'numfields', sub {$NUMBER_OF_FIELDS} ],
+	[ qr/\Anum(?:fields|ids)\z/, sub {$NUMBER_OF_FIELDS} ],
 	[ 'bits', sub { pick(8, 5000) } ],
 	[ 'numlocal', sub { pick(0, 1) } ],
 	[ 'digest', sub { pick(qw(65cd25028f98f158 short)) } ],

@@ -8,6 +8,19 @@
 #define LIMIT_ENTRIES_MAX 1000000
 #define LIMIT_WITHOUT_NODES 10000
 
+/* What a removal does about groups that still need an entry. Without an option it is KEEPREF. */
+typedef enum Policy { NO_POLICY, KEEPREF, DELREF, ACKED } Policy;
+
+static Policy
+policy_of(Slice word)
+{
+	if (resp_is_word(word, "keepref"))
+		return KEEPREF;
+	if (resp_is_word(word, "delref"))
+		return DELREF;
+	return resp_is_word(word, "acked") ? ACKED : NO_POLICY;
+}
+
 /* ---- XADD, XTRIM */
 
 typedef struct Addition {
@@ -17,6 +30,7 @@ typedef struct Addition {
 	bool about; /* "~" */
 	bool has_limit;
 	int64_t limit; /* 0: none */
+	Policy policy;
 	/* The rest is for XADD. */
 	bool no_new_stream;
 	enum { ID_AUTO, ID_AUTO_SEQ, ID_GIVEN } id_kind;
@@ -59,6 +73,8 @@ parse_options(const RespRequest *r, bool adds, Addition *a, int *at)
 			KV_TRY(parse_threshold(r, at, a));
 		else if (more && resp_is_word(word, "limit"))
 			KV_TRY(parse_limit(r->arg[++*at], a));
+		else if (a->policy == NO_POLICY && policy_of(word) != NO_POLICY)
+			a->policy = policy_of(word);
 		else if (adds && resp_is_word(word, "nomkstream"))
 			a->no_new_stream = true;
 		else
@@ -91,39 +107,49 @@ limit_of(const Addition *a, const EncodingLimits *nodes)
 	return entries < LIMIT_ENTRIES_MAX / LIMIT_NODES ? (uint64_t) entries * LIMIT_NODES : LIMIT_ENTRIES_MAX;
 }
 
-/* With "~", Redis removes whole nodes only. Here a node is as many entries as one would hold. */
+/*
+ * With "~", Redis removes whole nodes only. Here a node is as many entries as one would hold. With DELREF and ACKED,
+ * only the limit counts in nodes.
+ */
 static Status
 round_to_nodes(RespStream *x, const Addition *a, uint64_t *n)
 {
 	const EncodingLimits nodes = resp_encoding_limits();
 	uint64_t limit = limit_of(a, &nodes);
 	uint64_t step = nodes.stream_node_max_entries > 0 ? (uint64_t) nodes.stream_node_max_entries : UINT64_MAX;
+	bool splits_nodes = a->policy == DELREF || a->policy == ACKED;
 	StreamEntry first;
 
-	if (*n == 0 || (*n == x->c->count && *n <= limit))
+	if (*n == 0 || ((splits_nodes || *n == x->c->count) && x->c->count <= limit))
 		return ST_OK;
 	KV_TRY(stream_at(&x->s, 0, &first));
 	if (nodes.stream_node_max_bytes > 0 && (uint64_t) nodes.stream_node_max_bytes / first.pairs.len < step)
 		step = (uint64_t) nodes.stream_node_max_bytes / first.pairs.len;
-	*n = *n < limit ? *n : limit;
-	*n -= step > 0 ? *n % step : 0;
+	if (!splits_nodes)
+		limit = min_u64(*n, limit);
+	*n = min_u64(*n, limit - (step > 0 ? limit % step : 0));
 	return ST_OK;
 }
 
 static Status
 trim(RespStream *x, const Addition *a, uint64_t *n)
 {
+	uint64_t among;
+
 	*n = 0;
 	if (a->trim == TRIM_MINID)
 		KV_TRY(stream_rank(&x->s, a->min_id, n));
 	else if (a->trim == TRIM_MAXLEN && x->c->count > (uint64_t) a->max_length)
 		*n = x->c->count - (uint64_t) a->max_length;
+	among = a->trim == TRIM_MINID ? *n : x->c->count;
 	if (a->about)
 		KV_TRY(round_to_nodes(x, a, n));
 	if (*n == 0)
 		return ST_OK;
-	KV_TRY(stream_trim(&x->s, *n));
-	return resp_stream_save(x, CAUSE_XTRIM);
+	if (a->policy == DELREF)
+		KV_TRY(stream_acknowledge_first(&x->s, *n));
+	KV_TRY(a->policy == ACKED ? stream_trim_unneeded(&x->s, among, n) : stream_trim(&x->s, *n));
+	return *n > 0 ? resp_stream_save(x, CAUSE_XTRIM) : ST_OK;
 }
 
 static Status
@@ -220,7 +246,7 @@ cmd_xadd(RespClient *k, const RespRequest *r)
 	return st;
 }
 
-/* ---- XDEL, XSETID */
+/* ---- XDEL, XDELEX, XACKDEL */
 
 static Status
 run_xdel(RespStream *x, void *unused)
@@ -251,6 +277,101 @@ cmd_xdel(RespClient *k, const RespRequest *r)
 {
 	return resp_stream_run(k, r, r->arg[1], run_xdel, NULL);
 }
+
+/* What XDELEX and XACKDEL answer for an id. */
+enum { ID_UNKNOWN = -1, ID_DELETED = 1, ID_NEEDED = 2 };
+
+typedef struct Deletion {
+	bool has_group; /* XACKDEL */
+	StreamGroup group;
+	Policy policy;
+	const Slice *ids;
+	int64_t count;
+	bool has_deleted, has_acknowledged;
+} Deletion;
+
+static Status
+parse_deletion(const RespRequest *r, Deletion *d)
+{
+	for (int at = d->has_group ? 3 : 2; at < r->n; at++) {
+		if (d->policy == NO_POLICY && policy_of(r->arg[at]) != NO_POLICY) {
+			d->policy = policy_of(r->arg[at]);
+			continue;
+		}
+		if (!resp_is_word(r->arg[at], "ids") || ++at == r->n)
+			return resp_syntax_error();
+		if (!integer_parse(r->arg[at], &d->count) || d->count < 1)
+			return resp_mistake("Number of IDs must be a positive integer");
+		if (d->count >= r->n - at)
+			return resp_mistake("The `numids` parameter must match the number of arguments");
+		d->ids = r->arg + at + 1;
+		at += (int) d->count;
+	}
+	return ST_OK;
+}
+
+static Status
+delete_entry(RespStream *x, Deletion *d, Slice text)
+{
+	bool needed = false;
+	StreamId id;
+	Status st;
+
+	KV_TRY(resp_parse_id(text, &id));
+	st = d->has_group ? stream_pending_delete(&x->s, &d->group, id) : ST_OK;
+	if (st != ST_OK)
+		return st == ST_NOT_FOUND ? resp_int(x->k, ID_UNKNOWN) : st;
+	d->has_acknowledged |= d->has_group;
+	if (d->policy == DELREF)
+		KV_TRY(stream_acknowledge_everywhere(&x->s, id, &d->has_acknowledged));
+	if (d->policy == ACKED)
+		KV_TRY(stream_is_needed(&x->s, id, &needed));
+	if (needed)
+		return resp_int(x->k, ID_NEEDED);
+	st = stream_delete(&x->s, id);
+	if (st != ST_OK && st != ST_NOT_FOUND)
+		return st;
+	d->has_deleted |= st == ST_OK;
+	return resp_int(x->k, st == ST_OK || d->has_group ? ID_DELETED : ID_UNKNOWN);
+}
+
+static Status
+run_deletion(RespStream *x, void *deletion)
+{
+	Deletion *d = deletion;
+	Status found = x->c->exists ? ST_OK : ST_NOT_FOUND;
+	StreamId id;
+
+	KV_TRY(parse_deletion(x->r, d));
+	if (d->has_group)
+		found = stream_group_find(&x->s, x->r->arg[2], &d->group);
+	if (found != ST_OK && found != ST_NOT_FOUND)
+		return found;
+	for (int i = 0; i < d->count && found == ST_OK; i++)
+		KV_TRY(resp_parse_id(d->ids[i], &id));
+	KV_TRY(resp_array(x->k, (size_t) d->count));
+	for (int i = 0; i < d->count; i++)
+		KV_TRY(found == ST_OK ? delete_entry(x, d, d->ids[i]) : resp_int(x->k, ID_UNKNOWN));
+	if (d->has_acknowledged)
+		op_collection_drains(x->c);
+	else if (!d->has_deleted)
+		return ST_OK;
+	return resp_stream_save(x, d->has_deleted ? CAUSE_XDEL : CAUSE_SILENT);
+}
+
+static Status
+cmd_xdelex(RespClient *k, const RespRequest *r)
+{
+	return resp_stream_run(k, r, r->arg[1], run_deletion, &(Deletion){ 0 });
+}
+
+static Status
+cmd_xackdel(RespClient *k, const RespRequest *r)
+{
+	return resp_stream_run(k, r, r->arg[1], run_deletion, &(Deletion){ .has_group = true });
+}
+
+/* ---- XSETID */
 
 typedef struct NewCounters {
 	StreamId last_id;
@@ -357,12 +478,18 @@ cmd_xrange(RespClient *k, const RespRequest *r)
 }
 
 const RespCommand resp_stream_commands[] = {
+	{ "xackdel", cmd_xackdel, -6, RESP_REMOVES | RESP_ATOMIC | RESP_FAST, ACCESS_KEYS, RESP_KEY(1),
+	  PROTO_DELETE, "stream", "key group [KEEPREF|DELREF|ACKED] IDS numids id [id ...]",
+	  "Acknowledges entries, and removes them." },
 	{ "xadd", cmd_xadd, -5, RESP_ATOMIC | RESP_FAST, ACCESS_KEYS, RESP_KEY(1), PROTO_PUT, "stream",
 	  "key [NOMKSTREAM] [MAXLEN [operator] threshold|MINID [operator] threshold] [LIMIT count] "
-	  "id field value [field value ...]",
+	  "[KEEPREF|DELREF|ACKED] id field value [field value ...]",
 	  "Appends an entry. The id * is the present time; the operator is = or ~." },
 	{ "xdel", cmd_xdel, -3, RESP_REMOVES | RESP_ATOMIC | RESP_FAST, ACCESS_KEYS, RESP_KEY(1), PROTO_DELETE,
 	  "stream", "key id [id ...]", "Removes entries." },
+	{ "xdelex", cmd_xdelex, -5, RESP_REMOVES | RESP_ATOMIC | RESP_FAST, ACCESS_KEYS, RESP_KEY(1),
+	  PROTO_DELETE, "stream", "key [KEEPREF|DELREF|ACKED] IDS numids id [id ...]",
+	  "Removes entries, with regard to the groups that need them." },
 	{ "xlen", cmd_xlen, 2, RESP_READ | RESP_FAST, ACCESS_KEYS, RESP_KEY(1), PROTO_GET, "stream", "key",
 	  "Returns the number of entries." },
 	{ "xrange", cmd_xrange, -4, RESP_READ, ACCESS_KEYS, RESP_KEY(1), PROTO_GET, "stream",
@@ -373,7 +500,7 @@ const RespCommand resp_stream_commands[] = {
 	  "stream", "key last-id [ENTRIESADDED entries-added] [MAXDELETEDID max-deleted-id]",
 	  "Sets the counters of a stream." },
 	{ "xtrim", cmd_xtrim, -4, RESP_REMOVES | RESP_ATOMIC, ACCESS_KEYS, RESP_KEY(1), PROTO_DELETE, "stream",
-	  "key MAXLEN|MINID [operator] threshold [LIMIT count]",
+	  "key MAXLEN|MINID [operator] threshold [LIMIT count] [KEEPREF|DELREF|ACKED]",
 	  "Removes the oldest entries. The operator is = or ~." },
 	{ 0 },
 };

@@ -37,7 +37,7 @@ static const struct {
 	  "hexpire hexpireat hpersist hpexpire hpexpireat hsetex xgroup|setid xsetid zadd",
 	  { AS_IN_ROW("RW update") } },
 	{ "hdel lrem ltrim srem xautoclaim xdel xgroup|delconsumer xgroup|destroy xtrim zrem zremrangebylex "
-	  "zremrangebyrank zremrangebyscore",
+	  "zremrangebyrank zremrangebyscore xdelex",
 	  { AS_IN_ROW("RW delete") } },
 	{ "blpop brpop bzpopmax bzpopmin getdel hgetdel lpop rpop spop zpopmax zpopmin", { AS_IN_ROW(TAKES) } },
 	{ "mset psetex restore restore-asking setex", { AS_IN_ROW(REPLACES) } },
@@ -45,6 +45,7 @@ static const struct {
 	{ "del delifeq unlink", { AS_IN_ROW("RM delete") } },
 	{ "delex", { AS_IN_ROW("RW delete variable_flags") } },
 	{ "bitfield set", { AS_IN_ROW(UPDATES " variable_flags") } },
+	{ "xackdel", { AS_IN_ROW("RW update delete") } },
 	{ "pfcount", { AS_IN_ROW("RW access") } },
 	{ "spublish", { AT("not_key", 1) } },
 	{ "ssubscribe sunsubscribe", { FROM("not_key", 1) } },

@@ -52,6 +52,23 @@ sub set_several
 	return ('MSETEX', @pairs / 2, @pairs, maybe(one(qw(NX XX))), peer_is('redis8') ? maybe('KEEPTTL') : deadline());
 }
 
+sub policy { return maybe(one(qw(KEEPREF DELREF ACKED ACKED))) }
+
+sub remove_entries
+{
+	my @ids = Kvd::Compare::Types::Stream::ids();
+	my @which = (policy(), 'IDS', mostly(scalar @ids, 0, 1, 9), @ids);
+	my @trim = (Kvd::Compare::Types::Stream::trim(), policy());
+	return @{ one([ 'XDELEX', key('stream'), @which ], [ 'XTRIM', key('stream'), @trim ],
+		[ 'XACKDEL', key('stream'), Kvd::Compare::Types::Stream::group(), @which ]) };
+}
+
+sub increment
+{
+	return ('INCREX', string(), (map { maybe($_, mostly(value() - 1, 0.5, 'x')) } one(qw(BYINT BYFLOAT)), 'LBOUND'),
+		maybe('UBOUND', value()), maybe('SATURATE'), @{ one([], ['PERSIST'], [ 'PXAT', later(), maybe('ENX') ]) });
+}
+
 my @AFTER_7_4 = (
 	(sub { ('SET', string(), value(), comparison(), maybe('GET'), deadline()) }) x 2,
 	sub { peer_is('redis8') ? ('DELEX', string(), maybe(comparison())) : ('DELIFEQ', string(), value()) },
@@ -64,6 +81,7 @@ our @COMMANDS = (
 	(sub { ('SET', key('string'), value()) }) x 2,
 	(sub { peer_is('redis74') ? field_ttls() : one(@AFTER_7_4)->() }) x @AFTER_7_4,
 	(\&field_ttls) x 6,
+	(sub { peer_is('redis8') ? one(\&remove_entries, \&increment)->() : field_ttls() }) x 4,
 	sub { (one(qw(ZRANK ZREVRANK)), key('zset'), element(), mostly('WITHSCORE', 'x')) },
 	sub { ('HSCAN', key('hash'), 0, maybe('MATCH', pattern()), qw(NOVALUES COUNT 100000)) },
 	sub { peer_is('valkey9') ? ('ZSCAN', key('zset'), qw(0 COUNT 100000 NOSCORES)) : ('ZCARD', key('zset')) },
