@@ -156,9 +156,9 @@ gather_scattered(void)
 {
 	static PlacedPiece piece[SCATTERED];
 	PlanShard shards[2 * LEAVING];
-	Together t = {
-		.shards = shards, .n_shards = sizeof shards / sizeof *shards, .piece = piece, .n = SCATTERED
-	};
+	Together t = { .shards = shards,
+				   .n_shards = sizeof shards / sizeof *shards,
+				   .all = { .piece = piece, .n = SCATTERED } };
 	size_t n, planned;
 	const ShardRange *r = shard_map_ranges(&h.map, &n);
 
