@@ -127,7 +127,7 @@ take_to = $(if $(2),$(firstword $(2)) $(if $(filter $(1),$(firstword $(2))),,$(c
 reverse = $(if $(1),$(call reverse,$(wordlist 2,99,$(1))) $(firstword $(1)))
 archives_to = $(foreach r,$(call reverse,$(strip $(call rooms_to,$(1)))),$(if $(wildcard src/$(r)/*.c),$(call archive_of,$(r))))
 
-PROGRAMS = $(bin)/kvd $(bin)/kvctl $(bin)/kvbench $(bin)/kv_waldump $(bin)/kv_sstdump
+PROGRAMS = $(bin)/kvd $(bin)/kvctl $(bin)/kvd-redis-server $(bin)/kvbench $(bin)/kv_waldump $(bin)/kv_sstdump
 LIBKV = $(lib)/libkv.a $(lib)/libkv.so
 
 .PHONY: all check unit tap start cluster shards bench clean install install-documents install-pages uninstall help layers deps-for-tests
@@ -243,6 +243,13 @@ $(bin)/kvctl: $(call objs_of,src/bin/kvctl) $(FE_UTILS) $(KVCTL_LIBKV)
 	@$(step) LD $@
 	$(CC) $(LDFLAGS_KVD) $(LDFLAGS) -o $@ $^ $(EDIT_LIBS) $(CODEC_LIBS) $(LDLIBS_KVD) $(LIBS)
 
+EXTRA_dir_src_bin_kvd-redis-server = -Isrc/interfaces/libkv
+$(bin)/kvd-redis-server: $(call objs_of,src/bin/kvd-redis-server) $(patsubst %.c,$(pic)/%.o,$(LIBKV_SRC)) \
+		$(call archives_to,port)
+	@mkdir -p $(@D)
+	@$(step) LD $@
+	$(CC) $(LDFLAGS_KVD) $(LDFLAGS) -o $@ $^ $(LDLIBS_KVD) $(LIBS)
+
 $(bin)/kvbench: $(call objs_of,contrib/kvbench) $(call archives_to,port)
 	@mkdir -p $(@D)
 	@$(step) LD $@
@@ -260,7 +267,7 @@ $(foreach t,kv_waldump kv_sstdump,$(eval $(call offline_rule,$(t))))
 # --- tests and what else only developers need --------------------------------
 include src/test/test.mk
 
-## make               build build/bin/{kvd,kvctl,kvbench,kv_waldump,kv_sstdump} and the client library
+## make               build build/bin/{kvd,kvctl,kvd-redis-server,kvbench,kv_waldump,kv_sstdump} and the client library
 ## make start         build, then run kvd -D data in the foreground
 ## make cluster       build, then run three nodes on loopback to try; Ctrl-C stops them. SECURE=1: TLS and logins
 ## make shards        the same with three shards, of one node each

@@ -89,10 +89,12 @@ fi
 %{_bindir}/kv_sstdump
 %{_bindir}/kv_waldump
 %{_bindir}/kvd
+%{_bindir}/kvd-redis-server
 %dir %{_sysconfdir}/kvd
 %{_unitdir}/kvd.service
 %{_sysusersdir}/kvd.conf
 %{_mandir}/man1/kv_*.1*
+%{_mandir}/man1/kvd-redis-server.1*
 %{_mandir}/man5/kvd.conf.5*
 %{_mandir}/man8/kvd.8*
 

@@ -273,6 +273,7 @@ serve_client(Arrival *came, bool reserved)
 		return;
 	}
 	c->own_port = own != NULL;
+	c->tls_port = own_port_needs_tls(client_fd);
 	c->reserved_slot = reserved;
 	if (tell)
 		net_peer_name(client_fd, peer, sizeof peer);

@@ -131,6 +131,10 @@ client_encrypt(Client *c)
 Status
 client_check_tls(const Client *c)
 {
+	if (c->tls_port && conn_is_plain(&c->conn))
+		return status_fail(ST_TLS_NEEDED, "this port accepts only encrypted connections: use rediss://");
+	if (c->tls_port && config.tls_redis_certificate && !tls_has_certificate(&c->conn))
+		return status_fail(ST_TLS_NEEDED, "this port serves only clients that show a certificate of its CA");
 	if (config.tls == TLS_CERTIFICATE &&
 		(conn_is_plain(&c->conn) || (!c->tls_from_node && identity()->certified[0] == '\0')))
 		return status_fail(ST_TLS_NEEDED, "this server serves only clients that use TLS and show a "

@@ -4,6 +4,7 @@
 #include "backend/own_port.h"
 #include "common/config.h"
 #include "port/net.h"
+#include "port/net_unix.h"
 #include "replication/address.h"
 
 /* The place of a bit of the setting protocols. */
@@ -11,6 +12,25 @@ static int
 place_of(int64_t setting)
 {
 	return __builtin_ctzll((unsigned long long) setting);
+}
+
+bool
+own_port_needs_tls(int fd)
+{
+	return config.tls_redis_port != 0 && net_local_port(fd) == config.tls_redis_port;
+}
+
+/* The listeners for Redis alone, other than redis_port. */
+static bool
+is_for_redis(int fd)
+{
+	char path[sizeof config.unix_socket_redis];
+
+	if (!config.redis_only && config.unix_socket_redis[0] == '\0')
+		return false;
+	if (net_unix_accepted(fd, path, sizeof path))
+		return strcmp(path, config.unix_socket_redis) == 0;
+	return config.redis_only && (net_local_port(fd) == address_own_port() || own_port_needs_tls(fd));
 }
 
 const Protocol *
@@ -21,6 +41,8 @@ own_port_protocol(const Protocol *const *protocols, int fd)
 	for (int i = 0; protocols[i] != NULL; i++) {
 		uint16_t own = protocols[i]->setting != 0 ? config_own_port(place_of(protocols[i]->setting)) : 0;
 
+		if (protocols[i]->setting == PROTOCOLS_REDIS && is_for_redis(fd))
+			return protocols[i];
 		if (own == 0)
 			continue;
 		if (port == 0)

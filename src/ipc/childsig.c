@@ -86,12 +86,24 @@ child_end_if_orphaned(void)
 		child_exit(EXIT_QUIT);
 }
 
-void
-child_ask_reload(void)
+static void
+signal_postmaster(int signo)
 {
 	/* An orphan has another parent: process 1 of the machine. In a container the postmaster itself may be process 1. */
 	if (postmaster > 0 && child_parent() == postmaster)
-		child_signal(postmaster, SIGHUP);
+		child_signal(postmaster, signo);
+}
+
+void
+child_ask_reload(void)
+{
+	signal_postmaster(SIGHUP);
+}
+
+void
+child_ask_stop(void)
+{
+	signal_postmaster(SIGINT);
 }
 
 void

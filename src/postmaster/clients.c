@@ -114,11 +114,12 @@ clients_listen(int *port)
 {
 	static const char *const names[] = { "http_port", "redis_port", "etcd_port" };
 
+	int tls_port = (int) config.tls_redis_port;
 	Status st;
 
 	nlisteners = 0;
-	if (config.unix_socket[0] != '\0')
-		KV_TRY(unix_socket_listen(LISTEN_BACKLOG, &listeners[nlisteners++]));
+	if (config.unix_socket[0] != '\0' || config.unix_socket_redis[0] != '\0')
+		KV_TRY(unix_socket_listen(LISTEN_BACKLOG, listeners, &nlisteners));
 	st = listen_on(port);
 	if (st != ST_OK)
 		return config_blame(config_blame(st, "port"), "listen_addresses");
@@ -128,6 +129,8 @@ clients_listen(int *port)
 		if (own != 0 && listen_on(&own) != ST_OK)
 			return status_prefix(config_blame(ST_BAD_SETTING, names[i]), "%s", names[i]);
 	}
+	if (tls_port != 0 && tls_port != *port && listen_on(&tls_port) != ST_OK)
+		return status_prefix(ST_BAD_SETTING, "tls_redis_port");
 	backend_listeners(client_protocols, listeners, nlisteners);
 	return ST_OK;
 }

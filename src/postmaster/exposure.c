@@ -95,7 +95,6 @@ exposure_warn_open(void)
 	if (is_open(config.listen_addresses) && users_mode() == USER_MODE_OPEN)
 		elog(LOG_LEVEL_WARNING,
 			 "other machines can reach this node (listen_addresses = %s), and nobody has to log in: whoever "
-			 "reaches it can read and change everything. To prevent that: kvctl -D DIR auth local "
-			 "(doc/security.md)",
-			 config.listen_addresses);
+			 "reaches it can read and change everything. To prevent that: %s (doc/security.md)",
+			 config.listen_addresses, config.redis_only ? "set requirepass" : "kvctl -D DIR auth local");
 }

@@ -141,7 +141,7 @@ announce_ready(void)
 		printf("Redis protocol also on port %d\n", (int) config.redis_port);
 	if (config.etcd_port != 0)
 		printf("etcd's API also on port %d\n", (int) config.etcd_port);
-	if (config.first_auth == USER_MODE_REQUIRED || real_port == 0)
+	if (config.first_auth == USER_MODE_REQUIRED || real_port == 0 || config.redis_only)
 		printf("try: kvctl -D '%s' put hello world\n", data_dir);
 	else if (strcmp(host, "*") == 0 || strcmp(host, "127.0.0.1") == 0 || strcmp(host, "0.0.0.0") == 0)
 		printf("try: kvctl -p %d put hello world\n", real_port);

@@ -248,7 +248,7 @@ _Noreturn void reaper_main(void);
 /* ---- unix_socket.c */
 /* BAD_SETTING: listen_addresses is empty, and this server cannot do with its socket alone. */
 KV_CHECK Status unix_socket_check_alone(void);
-KV_CHECK Status unix_socket_listen(int backlog, int *fd);
+KV_CHECK Status unix_socket_listen(int backlog, int *fds, int *n);
 void unix_socket_remove(void);
 
 /* ---- clients.c: listening sockets, accepting, refusing */

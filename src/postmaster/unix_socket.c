@@ -1,5 +1,5 @@
 /*
- * unix_socket.c - the socket of the setting unix_socket, with its mode and group. The postmaster.
+ * unix_socket.c - the sockets of unix_socket and unix_socket_redis, with their mode and group. The postmaster.
  */
 #include <grp.h>
 #include <stdlib.h>
@@ -11,7 +11,11 @@
 #include "postmaster_internal.h"
 #include "replication/address.h"
 
-static bool is_made;
+static struct {
+	const char *setting, *path;
+	bool is_made;
+} sockets[] = { { "unix_socket", config.unix_socket, false },
+				{ "unix_socket_redis", config.unix_socket_redis, false } };
 
 static bool
 is_made_of(const char *text, const char *digits)
@@ -35,6 +39,22 @@ find_group(gid_t *id)
 	return ST_OK;
 }
 
+static Status
+check_redis_only(void)
+{
+	if (config.tls_redis_port != 0 && (!config.redis_only || config.tls == TLS_OFF))
+		return status_fail(ST_BAD_SETTING, "tls_redis_port needs the settings redis_only and tls");
+	if (!config.redis_only)
+		return ST_OK;
+	if (config.peer_port != 0 || config.shards[0] != '\0')
+		return status_fail(ST_BAD_SETTING,
+						   "other nodes cannot reach a server with redis_only, which kvd-redis-server sets: "
+						   "start a node of a cluster with kvd -D DIR, and without that setting");
+	if (config.unix_socket[0] == '\0')
+		return status_fail(ST_BAD_SETTING, "with redis_only, kvctl needs a socket: set unix_socket");
+	return ST_OK;
+}
+
 Status
 unix_socket_check_alone(void)
 {
@@ -47,6 +67,7 @@ unix_socket_check_alone(void)
 					  { "redis_port", config.redis_port != 0 },
 					  { "etcd_port", config.etcd_port != 0 } };
 
+	KV_TRY(check_redis_only());
 	if (address_has_tcp())
 		return ST_OK;
 	if (config.unix_socket[0] == '\0')
@@ -63,7 +84,7 @@ unix_socket_check_alone(void)
 }
 
 Status
-unix_socket_listen(int backlog, int *fd)
+unix_socket_listen(int backlog, int *fds, int *n)
 {
 	unsigned long mode = strtoul(config.unix_socket_mode, NULL, 8);
 	gid_t group;
@@ -72,14 +93,26 @@ unix_socket_listen(int backlog, int *fd)
 		return status_fail(ST_BAD_SETTING, "unix_socket_mode: \"%s\" is not an octal mode such as 0660",
 						   config.unix_socket_mode);
 	KV_TRY(find_group(&group));
-	is_made = net_unix_listen(config.unix_socket, (mode_t) mode, group, backlog, fd) == ST_OK;
-	return is_made ? ST_OK : status_prefix(config_blame(ST_BAD_SETTING, "unix_socket"), "unix_socket");
+	for (size_t i = 0; i < sizeof sockets / sizeof *sockets; i++) {
+		bool is_private = config.redis_only && sockets[i].path == config.unix_socket;
+
+		if (sockets[i].path[0] == '\0')
+			continue;
+		if (net_unix_listen(sockets[i].path, is_private ? 0600 : (mode_t) mode, group, backlog, &fds[*n]) !=
+			ST_OK)
+			return status_prefix(config_blame(ST_BAD_SETTING, sockets[i].setting), "%s", sockets[i].setting);
+		sockets[i].is_made = true;
+		++*n;
+	}
+	return ST_OK;
 }
 
 void
 unix_socket_remove(void)
 {
-	if (is_made && fs_unlink(config.unix_socket) == ST_IO_ERROR)
-		elog(LOG_LEVEL_WARNING, "%s", status_detail());
-	is_made = false;
+	for (size_t i = 0; i < sizeof sockets / sizeof *sockets; i++) {
+		if (sockets[i].is_made && fs_unlink(sockets[i].path) == ST_IO_ERROR)
+			elog(LOG_LEVEL_WARNING, "%s", status_detail());
+		sockets[i].is_made = false;
+	}
 }

@@ -27,7 +27,7 @@ sub has { return run_command('sh', '-c', "command -v $_[0]")->{code} == 0 }
 my $r = run_command('make', '-C', $tree, '-o', 'all', 'install', "BUILD=$build", "DESTDIR=$root", 'PREFIX=/usr',
 	'SANITIZE=', 'LIBDIR=/usr/lib/here');
 is($r->{code}, 0, 'make install') or BAIL_OUT($r->{err});
-ok(-x "$root/usr/bin/$_", "$_ is installed") for qw(kvd kvctl kvbench kv_waldump kv_sstdump);
+ok(-x "$root/usr/bin/$_", "$_ is installed") for qw(kvd kvctl kvd-redis-server kvbench kv_waldump kv_sstdump);
 ok(-s "$root/usr/$_", "$_, too") for qw(include/kv.h lib/here/libkv.so.0 lib/here/libkv.so lib/here/libkv.a
 	share/bash-completion/completions/kvctl share/zsh/site-functions/_kvctl lib/systemd/system/kvd.service);
 like(slurp("$root/usr/lib/systemd/system/kvd.service"), qr{^ExecStart=/usr/bin/kvd }m, 'the unit names the program');

@@ -5,6 +5,7 @@
 
 #include "backend/activity.h"
 #include "backend/users.h"
+#include "common/config.h"
 #include "pubsub/resp_subscribe.h"
 #include "pubsub/resp_tracking.h"
 #include "resp_answer.h"
@@ -73,6 +74,15 @@ needs_own_connection(const RespClient *k, const RespCommand *c)
 	return (c->flags & RESP_OF_CONNECTION) != 0 && !((c->flags & RESP_SELECTS) != 0 && resp_queueing(k));
 }
 
+/* With redis_only there is no leader to discover, so even PING needs a login, as in Redis. */
+static bool
+needs_login(const RespCommand *c)
+{
+	if ((c->flags & RESP_BEFORE_LOGIN) == 0)
+		return true;
+	return config.redis_only && ((c->flags & RESP_OF_CONNECTION) == 0 || (c->flags & RESP_PUBSUB) != 0);
+}
+
 static RespHandler
 refusal_of(RespClient *k, const RespRequest *r)
 {
@@ -83,9 +93,9 @@ refusal_of(RespClient *k, const RespRequest *r)
 		return refuse_without_proof;
 	if (k->client.linked && needs_own_connection(k, c))
 		return refuse_on_link;
-	if ((c->flags & RESP_BEFORE_LOGIN) == 0 && resp_lacks_login(k))
+	if (needs_login(c) && resp_lacks_login(k))
 		return refuse_without_login;
-	if ((c->flags & RESP_BEFORE_LOGIN) == 0 && resp_login_has_ended(k))
+	if (needs_login(c) && resp_login_has_ended(k))
 		return refuse_ended_login;
 	if (resp_only_listens(k) && !resp_listener_may(r))
 		return resp_refuse_listener;

@@ -387,6 +387,7 @@ connection_open(int fd)
 	link_init(&n->sends);
 	link_init(&n->handshake);
 	c->own_port = own != NULL;
+	c->tls_port = own_port_needs_tls(fd);
 	c->send = queue_answers;
 	count_connections(1);
 	client_connect(fd);

@@ -475,6 +475,7 @@ typedef struct Progress {
 	uint64_t total;         /* bytes, 0 = unknown */
 	const char *verb;       /* "loaded" */
 	const char *unit;       /* NULL: "record" */
+	bool logged; /* no terminal, but KVCTL_LOG_PROGRESS asks for a line now and then */
 } Progress;
 void progress_start(Progress *p, bool shown, uint64_t total, const char *verb);
 /* At most ten times a second. */

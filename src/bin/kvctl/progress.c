@@ -2,16 +2,20 @@
  * progress.c - one line on a terminal that says how far load or dump is.
  */
 #include <inttypes.h>
+#include <stdlib.h>
 
 #include "kvctl.h"
 #include "port/clock.h"
 
 #define UPDATE_NS 100000000
+#define LOG_NS (2 * SECOND_NS)
 
 void
 progress_start(Progress *p, bool shown, uint64_t total, const char *verb)
 {
 	*p = (Progress){ .shown = shown, .start_ns = clock_mono_ns(), .total = total, .verb = verb };
+	p->logged = !shown && getenv("KVCTL_LOG_PROGRESS") != NULL;
+	p->last_ns = p->logged ? p->start_ns : 0;
 }
 
 /* 1234567 -> 1,234,567 */
@@ -57,14 +61,14 @@ progress_update(Progress *p, uint64_t records, uint64_t bytes)
 	char text[160];
 	uint64_t now;
 
-	if (!p->shown)
+	if (!p->shown && !p->logged)
 		return;
 	now = clock_mono_ns();
-	if (now - p->last_ns < UPDATE_NS)
+	if (now - p->last_ns < (p->logged ? LOG_NS : UPDATE_NS))
 		return;
 	p->last_ns = now;
 	progress_text(p, now, records, bytes, text, sizeof text);
-	fprintf(stderr, "\r%s: %s\033[K", p->verb, text);
+	fprintf(stderr, p->logged ? "%s: %s\n" : "\r%s: %s\033[K", p->verb, text);
 }
 
 void

@@ -215,6 +215,7 @@ struct Client {
 	Conn conn;
 	bool known;         /* its port or its first bytes have told the protocol */
 	bool own_port;      /* it came by the port that only its protocol has */
+	bool tls_port;      /* that port is tls_redis_port */
 	bool guest;         /* that port is another protocol's: Protocol.guest_of */
 	bool closing;       /* after the answers that are in `out` */
 	bool subscribed;    /* it waits for Protocol.put_due(), and so is never idle */

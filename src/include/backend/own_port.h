@@ -17,5 +17,7 @@ void op_address_for(const Client *c, const ReplPeer *node, char out[MEMBERSHIP_A
 void op_leader_address(const Client *c, char out[MEMBERSHIP_ADDRESS_MAX + 1]);
 /* The protocol whose own port this client has come by; NULL: the one where its first bytes tell. */
 const Protocol *own_port_protocol(const Protocol *const *protocols, int fd);
+/* Has this client come by tls_redis_port? */
+bool own_port_needs_tls(int fd);
 
 #endif

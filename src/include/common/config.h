@@ -58,16 +58,20 @@ typedef enum ConfigSource {
 	X(STRING, http_hosts, "", 0, 255, "", RELOAD, "More names by which HTTP clients may call this node, such as that of a proxy: NAME or NAME:PORT, separated by commas.") \
 	X(ENUM, http_query_plus, "plus", 0, 0, "plus,space", RELOAD, "What a + in the query of an HTTP request stands for: plus is the character itself, space is what HTML forms and most libraries mean.") \
 	X(INT, redis_port, 0, 0, 65535, "", RESTART, "Another TCP port on which clients speak the Redis protocol and nothing else; 0: none.") \
+	X(BOOL, redis_only, 0, 0, 1, "", RESTART, "Stand in for one Redis: port speaks only its protocol, SHUTDOWN works, and kvctl uses unix_socket.") \
 	X(INT, etcd_port, 0, 0, 65535, "", RESTART, "Another TCP port on which clients speak etcd's API and nothing else; 0: none.") \
 	X(STRING, unix_socket, "", 0, 103, "", RESTART, "Path of a Unix socket that serves clients as port does, relative to the data directory; empty: none.") \
-	X(STRING, unix_socket_mode, "0660", 3, 4, "", RESTART, "Permissions of that socket, in octal; a client needs the one to write.") \
-	X(STRING, unix_socket_group, "", 0, 63, "", RESTART, "Group of that socket, by name or number; empty: that of kvd's user.") \
+	X(STRING, unix_socket_redis, "", 0, 103, "", RESTART, "Path of another Unix socket on which clients speak the Redis protocol and nothing else; empty: none.") \
+	X(STRING, unix_socket_mode, "0660", 3, 4, "", RESTART, "Permissions of these sockets, in octal; a client needs the one to write.") \
+	X(STRING, unix_socket_group, "", 0, 63, "", RESTART, "Group of these sockets, by name or number; empty: that of kvd's user.") \
 	X(STRING, etcd_version, "3.6.5", 0, 31, "", RELOAD, "Version of etcd that this node reports to etcd's clients: three numbers with dots between them.") \
 	X(ENUM, tls, "off", 0, 0, "off,on,require,certificate", RELOAD, "Encrypted connections of clients: on accepts them on the same ports as plain ones, require accepts plain ones from this machine only; with certificate, all holders of a certificate of tls_ca_file are administrators, and nobody else gets in.") \
 	X(STRING, tls_cert_file, "", 0, 255, "", RELOAD, "Certificate that clients see, followed by its chain, as PEM; relative to the data directory. A new file is loaded automatically.") \
 	X(STRING, tls_key_file, "", 0, 255, "", RELOAD, "Key of that certificate, which only kvd's user may read.") \
 	X(STRING, tls_ca_file, "", 0, 255, "", RELOAD, "Certificates of the CAs that sign those of users who log in by certificate, as PEM; empty: nobody does.") \
 	X(ENUM, tls_min_version, "1.3", 0, 0, "1.2,1.3", RELOAD, "Oldest version of TLS that clients may use.") \
+	X(INT, tls_redis_port, 0, 0, 65535, "", RESTART, "With redis_only: a TCP port that accepts only TLS, also from this machine; it may equal port. 0: none.") \
+	X(BOOL, tls_redis_certificate, 0, 0, 1, "", RESTART, "Clients of tls_redis_port need a certificate of tls_ca_file, in addition to any password.") \
 	X(INT, max_connections, 16384, 1, 65536, "", RESTART, "Largest number of client connections; reserved_connections come on top.") \
 	X(INT, max_backends, 1024, 1, 65536, "", RESTART, "Largest number of processes that each serve one connection; if only max_connections is set, it is the same as that.") \
 	X(INT, pool_backends, -1, -1, 16, "", RESTART, "Processes that each serve many Redis and HTTP connections; -1: one less than there are CPUs, from 1 to 8; 0: each connection keeps a process of its own.") \

@@ -42,6 +42,8 @@ void child_end_if_orphaned(void);
 bool child_watches_postmaster(void);
 /* All processes shall read the settings again, as if an operator had asked the postmaster. */
 void child_ask_reload(void);
+/* Has the postmaster disconnect the clients and stop. */
+void child_ask_stop(void);
 
 /* Tell the postmaster how far the start or the stop is. Dropped in processes that have no report pipe. */
 #define REPORT_MANIFEST_OPEN 'm' /* replay process: the compaction worker may start */

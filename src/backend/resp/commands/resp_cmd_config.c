@@ -67,6 +67,25 @@ tell_port(char room[VALUE_MAX])
 }
 
 static const char *
+tell_socket(char room[VALUE_MAX])
+{
+	snprintf(room, VALUE_MAX, "%s", config.redis_only ? config.unix_socket_redis : config.unix_socket);
+	return room;
+}
+
+/* kvd-redis-server makes each database a cache of the same size. */
+static const char *
+tell_maxmemory(char room[VALUE_MAX])
+{
+	const SizeLimit *l =
+		config.redis_only ? size_limits_find(size_limits(), KEYSPACE_USER, slice_str("")) : NULL;
+
+	snprintf(room, VALUE_MAX, "%llu",
+			 l != NULL && l->kind == LIMIT_CACHE ? (unsigned long long) l->bytes : 0);
+	return room;
+}
+
+static const char *
 tell_read_only(const RespClient *k)
 {
 	return route_forwards(&k->router, false) ? "no" : "yes";
@@ -93,7 +112,7 @@ static const Parameter parameters[] = {
 	  .setting = "latency_event_time" },
 	{ .name = "logfile", .text = config.log_file },
 	{ .name = "maxclients", .number = &config.max_connections, .unit = 1 },
-	{ .name = "maxmemory", .text = "0", .instead = MAKE_A_CACHE },
+	{ .name = "maxmemory", .tell = tell_maxmemory, .instead = MAKE_A_CACHE },
 	{ .name = "maxmemory-clients", .text = "0" },
 	{ .name = "maxmemory-policy", .tell_client = resp_eviction_policy, .instead = MAKE_A_CACHE },
 	{ .name = "notify-keyspace-events",
@@ -115,7 +134,7 @@ static const Parameter parameters[] = {
 	{ .name = "slowlog-max-len", .number = &config.slow_log_length, .unit = 1, .setting = "slow_log_length" },
 	{ .name = "tcp-keepalive", .number = &config.tcp_keepalive, .unit = 1000, .setting = "tcp_keepalive" },
 	{ .name = "timeout", .number = &config.idle_timeout, .unit = 1000, .setting = "idle_timeout" },
-	{ .name = "unixsocket", .text = config.unix_socket },
+	{ .name = "unixsocket", .tell = tell_socket },
 };
 #define PARAMETERS (sizeof parameters / sizeof *parameters)
 

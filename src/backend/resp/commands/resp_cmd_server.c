@@ -4,7 +4,10 @@
 #include <stdio.h>
 
 #include "backend/collection.h"
+#include "common/config.h"
+#include "common/elog.h"
 #include "common/integer.h"
+#include "ipc/childsig.h"
 #include "port/clock.h"
 #include "resp_answer.h"
 #include "resp_argument.h"
@@ -107,6 +110,24 @@ cmd_role(RespClient *k, const RespRequest *r)
 	return ST_OK;
 }
 
+/* All writes are durable, so the options change nothing. As in Redis, the only answer is the closed connection. */
+static Status
+cmd_shutdown(RespClient *k, const RespRequest *r)
+{
+	if (r->n == 2 && resp_is_word(r->arg[1], "abort"))
+		return resp_error(k, "ERR No shutdown in progress.");
+	for (int i = 1; i < r->n; i++)
+		if (!resp_is_word(r->arg[i], "nosave") && !resp_is_word(r->arg[i], "save") &&
+			!resp_is_word(r->arg[i], "now") && !resp_is_word(r->arg[i], "force"))
+			return resp_error(k, "ERR syntax error");
+	if (!config.redis_only)
+		return resp_error(k, "ERR SHUTDOWN needs the setting redis_only: stop this node with kvctl stop");
+	elog(LOG_LEVEL_LOG, "a client has sent SHUTDOWN");
+	child_ask_stop();
+	k->client.closing = true;
+	return ST_OK;
+}
+
 /* ---- what Redis has and kvd has no need of --------------------------------- */
 
 /* For tools that clean up: there is nothing. */
@@ -160,6 +181,9 @@ const RespCommand resp_server_commands[] = {
 	  PROTO_CLUSTER, "server", "", "Tells whether this node leads, and where the others are." },
 	{ "save", cmd_save, 1, RESP_ALONE | RESP_ADMIN | RESP_NO_MULTI | RESP_BORROWS, ACCESS_ADMIN, RESP_NO_KEYS,
 	  PROTO_CHECKPOINT, "server", "", "Writes what is in memory to tables." },
+	{ "shutdown", cmd_shutdown, -1, RESP_ALONE | RESP_ADMIN | RESP_NO_MULTI, ACCESS_ADMIN, RESP_NO_KEYS,
+	  PROTO_CONFIG, "server", "[NOSAVE|SAVE] [NOW] [FORCE] [ABORT]",
+	  "Stops a server that stands in for one Redis." },
 	{ "time", cmd_time, 1, RESP_ALONE | RESP_PURE | RESP_FAST, ACCESS_FREE, RESP_NO_KEYS, PROTO_PING,
 	  "server", "", "Returns the time of the server." },
 	{ 0 },

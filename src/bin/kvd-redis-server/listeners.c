@@ -1,0 +1,150 @@
+/*
+ * listeners.c - turns ports, addresses, protected mode and TLS into kvd's settings. It writes nothing.
+ */
+#include <libgen.h>
+#include <netdb.h>
+#include <sys/socket.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "launcher.h"
+#include "port/tls.h"
+
+bool
+listeners_are_protected(void)
+{
+	return options.protected_mode.number && options.password.text[0] == '\0';
+}
+
+static Status
+set_checked(Words *settings, const char *setting, const char *text, const Value *from)
+{
+	if (config_assign(setting, text, &config) != ST_OK)
+		return status_prefix(ST_USAGE, "%s", from->origin);
+	words_set(settings, setting, text);
+	return ST_OK;
+}
+
+/* The address in digits; NULL: this machine does not have it. As in Redis, a name stands for one IPv4 address. */
+static const char *
+find_address(const char *host)
+{
+	struct addrinfo hints = { .ai_family = strchr(host, ':') != NULL ? AF_INET6 : AF_INET,
+							  .ai_socktype = SOCK_STREAM,
+							  .ai_flags = AI_PASSIVE };
+	struct addrinfo *a;
+	char digits[128];
+	bool is_here;
+	int fd;
+
+	if (getaddrinfo(strcmp(host, "*") == 0 || strcmp(host, "::*") == 0 ? NULL : host, "0", &hints, &a) != 0)
+		return NULL;
+	fd = socket(a->ai_family, SOCK_STREAM, 0);
+	is_here = fd >= 0 && bind(fd, a->ai_addr, a->ai_addrlen) == 0 &&
+			  getnameinfo(a->ai_addr, a->ai_addrlen, digits, sizeof digits, NULL, 0, NI_NUMERICHOST) == 0;
+	if (fd >= 0)
+		(void) close(fd);
+	freeaddrinfo(a);
+	return is_here ? text_of("%s", digits) : NULL;
+}
+
+/* What protected mode leaves of an address; NULL: nothing. */
+static const char *
+loopback_part(const char *address)
+{
+	if (strcmp(address, "0.0.0.0") == 0)
+		return "127.0.0.1";
+	if (strcmp(address, "::") == 0 || strcmp(address, "::1") == 0)
+		return find_address("::1");
+	return strncmp(address, "127.", 4) == 0 ? address : NULL;
+}
+
+static Status
+list_addresses(const char **list)
+{
+	const char *origin = options.bind.origin != NULL ? options.bind.origin : "bind";
+	Words hosts = { 0 };
+
+	if (conf_split(options.bind.text, &hosts) != ST_OK)
+		return status_prefix(ST_USAGE, "%s", origin);
+	for (int i = 0; i < hosts.n; i++) {
+		bool is_optional = hosts.word[i][0] == '-';
+		const char *address = find_address(hosts.word[i] + is_optional);
+
+		if (address == NULL && !is_optional)
+			return status_fail(ST_USAGE, "%s: this machine has no address \"%s\"", origin, hosts.word[i]);
+		if (address != NULL && listeners_are_protected())
+			address = loopback_part(address);
+		if (address != NULL)
+			*list = text_of("%s%s%s", *list, **list != '\0' ? "," : "", address);
+	}
+	if (**list == '\0' && hosts.n > 0 && listeners_are_protected())
+		return status_fail(
+			ST_USAGE, "%s: protected mode allows only loopback addresses: add 127.0.0.1, or set requirepass",
+			origin);
+	return ST_OK;
+}
+
+static Status
+set_tls_file(Words *settings, const char *setting, const Value *file, const char *needed)
+{
+	if (file->text[0] == '\0')
+		return status_fail(ST_USAGE, "%s: TLS needs %s", options.tls_port.origin, needed);
+	if (access(file->text, R_OK) != 0)
+		return status_fail_errno(ST_USAGE, "%s: cannot read \"%s\"", file->origin, file->text);
+	return set_checked(settings, setting, absolute_path(file->text), file);
+}
+
+static Status
+translate_tls(Words *settings)
+{
+	enum { NO, YES, OPTIONAL };
+
+	if (options.tls_port.number == options.port.number)
+		return status_fail(ST_USAGE, "%s: it equals port: set port 0, or another number",
+						   options.tls_port.origin);
+	KV_TRY(set_checked(settings, "tls", "on", &options.tls_port));
+	words_set(settings, "tls_redis_port", options.tls_port.text);
+	words_set(settings, "tls_redis_certificate", options.tls_auth_clients.number == YES ? "on" : "off");
+	words_set(settings, "tls_min_version", options.tls_min_version.text);
+	KV_TRY(set_tls_file(settings, "tls_cert_file", &options.tls_cert, "tls-cert-file"));
+	KV_TRY(set_tls_file(settings, "tls_key_file", &options.tls_key, "tls-key-file"));
+	if (options.tls_auth_clients.number != NO)
+		KV_TRY(set_tls_file(settings, "tls_ca_file", &options.tls_ca,
+							"tls-ca-cert-file, or tls-auth-clients no"));
+	return tls_own_load() == ST_OK ? ST_OK : status_prefix(ST_USAGE, "%s", options.tls_port.origin);
+}
+
+/* A relative path stays relative, because that of a socket has to be short. */
+static Status
+translate_socket(Words *settings)
+{
+	const char *path = options.socket.text;
+	mode_t mask = umask(0);
+	unsigned mode = options.socket_mode.number != 0 ? (unsigned) options.socket_mode.number : 0777 & ~mask;
+
+	(void) umask(mask);
+	if (access(dirname(text_of("%s", path)), W_OK) != 0)
+		return status_fail_errno(ST_USAGE, "%s: cannot make \"%s\"", options.socket.origin, path);
+	words_set(settings, "unix_socket_mode", text_of("%04o", mode));
+	KV_TRY(set_checked(settings, "unix_socket_group", options.socket_group.text, &options.socket_group));
+	return set_checked(settings, "unix_socket_redis", path[0] == '/' ? path : text_of("../%s", path),
+					   &options.socket);
+}
+
+Status
+listeners_translate(Words *settings)
+{
+	const Value *port = options.port.number != 0 ? &options.port : &options.tls_port;
+	const char *addresses = "";
+
+	if (port->number != 0)
+		KV_TRY(list_addresses(&addresses));
+	if (options.socket.text[0] != '\0')
+		KV_TRY(translate_socket(settings));
+	else if (addresses[0] == '\0')
+		return status_fail(ST_USAGE, "the server would listen nowhere: set port and bind, or unixsocket");
+	words_set(settings, "port", port->text);
+	KV_TRY(set_checked(settings, "listen_addresses", addresses, &options.bind));
+	return options.tls_port.number != 0 ? translate_tls(settings) : ST_OK;
+}

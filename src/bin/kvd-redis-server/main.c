@@ -1,0 +1,228 @@
+/*
+ * main.c - kvd-redis-server: the order of a start, the log, the pid file and daemonize.
+ *
+ * Exit codes, as Redis': 0 stopped as asked, 1 failed.
+ */
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "common/integer.h"
+#include "launcher.h"
+#include "port/child.h"
+#include "port/fs.h"
+#include "port/proc.h"
+#include "port/supervisor.h"
+
+#define CONNECTIONS_MOST 65536
+#define BACKENDS_MOST 128 /* Redis clients only borrow them, and so many fit into a small container */
+
+static const char help_text[] =
+	PROGRAM " " KVD_VERSION " - runs kvd in place of redis-server\n"
+			"\n"
+			"usage: " PROGRAM " [redis.conf] [--NAME VALUE...]... [-]\n"
+			"\n"
+			"  --NAME VALUE   a directive of redis.conf, such as --port 6380\n"
+			"  -              read directives from standard input, too\n"
+			"  --directives   list the directives, and what kvd does with each\n"
+			"  --help         print this text\n"
+			"  --version      print the version\n"
+			"\n"
+			"The data is in kvd-data, below Redis' dir. The first start imports the files that Redis\n"
+			"has left. Each write waits for the disk. See doc/coming-from-redis.md.\n";
+
+static int ready_fd = -1;         /* of a daemon, whose parent waits for a byte */
+static const char *log_path = ""; /* empty: standard output */
+
+static bool
+answer_question(const char *option)
+{
+	if (strcmp(option, "--version") == 0 || strcmp(option, "-v") == 0)
+		printf("Redis server v=7.4.7 sha=00000000:0 malloc=libc bits=%zu build=0 kvd=" KVD_VERSION "\n",
+			   8 * sizeof(void *));
+	else if (strcmp(option, "--help") == 0 || strcmp(option, "-h") == 0)
+		printf("%s", help_text);
+	else if (strcmp(option, "--directives") == 0)
+		directives_print();
+	else
+		return false;
+	return true;
+}
+
+static bool
+is_daemon(void)
+{
+	return options.daemonize.number && !(options.supervised.number && supervisor_is_there());
+}
+
+static Status
+translate(Words *settings)
+{
+	uint64_t clients = (uint64_t) options.maxclients.number;
+
+	if (options.maxclients.origin != NULL) {
+		words_set(settings, "max_connections", text_of("%" PRIu64, min_u64(clients, CONNECTIONS_MOST)));
+		words_set(settings, "max_backends", text_of("%" PRIu64, min_u64(clients, BACKENDS_MOST)));
+	}
+	if (options.loglevel.origin != NULL)
+		words_set(settings, "log_level", options.loglevel.text);
+	return listeners_translate(settings);
+}
+
+/* kvd gets the name of a plain file, so that it can open it again after a rotation. */
+static Status
+open_log(Words *settings)
+{
+	const char *path = options.logfile.text;
+	struct stat file;
+	int fd;
+
+	if (path[0] == '\0' && !is_daemon())
+		return ST_OK;
+	path = absolute_path(path[0] != '\0' ? path : "kvd-data.log");
+	fd = open(path, O_WRONLY | O_APPEND | O_CREAT, 0644);
+	if (fd < 0 || dup2(fd, STDOUT_FILENO) < 0)
+		return status_fail_errno(
+			ST_USAGE, "%s: cannot open \"%s\"",
+			options.logfile.origin != NULL ? options.logfile.origin : options.daemonize.origin, path);
+	log_path = path;
+	if (lstat(path, &file) == 0 && S_ISREG(file.st_mode) && config_check("log_file", path) == ST_OK)
+		words_set(settings, "log_file", path);
+	return fs_close(fd);
+}
+
+/* Only the child returns. It keeps standard error until it is ready, so that the caller sees a failure. */
+static Status
+daemonize(void)
+{
+	int ends[2], got = 0;
+	pid_t child;
+	bool readable;
+	char byte;
+
+	KV_TRY(child_pipe(ends));
+	KV_TRY(child_fork(&child));
+	if (child != 0) {
+		KV_TRY(fs_close(ends[1]));
+		while ((got = child_pipe_get(ends[0], &byte, 1)) == 0)
+			child_poll(ends, &readable, 1, 1000);
+		exit(got > 0 ? EXIT_SUCCESS : EXIT_FAILURE);
+	}
+	child_unblock_signals();
+	ready_fd = ends[1];
+	if (setsid() < 0 || freopen("/dev/null", "r", stdin) == NULL)
+		return status_fail_errno(ST_IO_ERROR, "cannot continue in the background");
+	return fs_close(ends[0]);
+}
+
+/* As in Redis, the server also runs without it. True: there is a plain file to remove later. */
+static bool
+write_pidfile(void)
+{
+	struct stat file;
+	FILE *out;
+
+	if (options.pidfile.text[0] == '\0')
+		return false;
+	out = fopen(options.pidfile.text, "w");
+	if (out != NULL) {
+		(void) fprintf(out, "%ld\n", (long) child_self());
+		if (fclose(out) == 0)
+			return lstat(options.pidfile.text, &file) == 0 && S_ISREG(file.st_mode);
+	}
+	log_line("cannot write the pidfile %s: %s", options.pidfile.text, strerror(errno));
+	return false;
+}
+
+static void
+announce_start(const char *store)
+{
+	log_line("kvd " KVD_VERSION " stands in for Redis. Each write waits for the disk. The data is in %s",
+			 absolute_path(store));
+	if (options.not_needed[0] != '\0')
+		log_line("not needed by kvd, and ignored:%s", options.not_needed);
+	if (listeners_are_protected())
+		log_line("protected mode: only this machine can connect. To change that, set requirepass");
+	apply_explain_maxmemory();
+}
+
+static void
+announce_ready(void)
+{
+	log_line("Ready to accept connections %s", options.port.number != 0       ? "tcp"
+											   : options.tls_port.number != 0 ? "tls"
+																			  : "unix");
+	if (supervisor_tell("STATUS=Ready to accept connections\nREADY=1\n") != ST_OK)
+		log_line("%s", status_detail());
+	if (ready_fd >= 0) {
+		(void) dup2(STDOUT_FILENO, STDERR_FILENO); /* both are open */
+		log_path = "";
+		child_pipe_put(ready_fd, 1);
+	}
+}
+
+static Status
+serve(const char *store, const Words *settings)
+{
+	Status st = store_prepare(store);
+
+	if (st == ST_OK)
+		st = server_start(store, settings);
+	if (st != ST_OK)
+		return children_were_stopped() ? ST_OK : st;
+	announce_ready();
+	return server_wait();
+}
+
+static Status
+run(void)
+{
+	Words settings = { 0 };
+	const char *store;
+	bool has_pidfile;
+	Status st;
+
+	KV_TRY(translate(&settings));
+	KV_TRY(store_become_owner());
+	KV_TRY(open_log(&settings));
+	if (is_daemon())
+		KV_TRY(daemonize());
+	KV_TRY(children_catch_signals());
+	KV_TRY(store_lock(&store));
+	has_pidfile = write_pidfile();
+	announce_start(store);
+	st = serve(store, &settings);
+	if (has_pidfile && unlink(options.pidfile.text) != 0)
+		log_line("cannot remove the pidfile %s: %s", options.pidfile.text, strerror(errno));
+	return st;
+}
+
+int
+main(int argc, char **argv)
+{
+	Status st;
+
+	proc_begin();
+	if (argc > 1 && answer_question(argv[1]))
+		return proc_output_end(PROGRAM, EXIT_SUCCESS, EXIT_FAILURE);
+	argv = proc_title_begin(argc, argv);
+	proc_title("redis-server");
+	children_find_programs(argv[0]);
+	config_init();
+	st = directives_set_defaults();
+	if (st == ST_OK)
+		st = conf_read_arguments(argc, argv);
+	for (int i = 1; i < argc; i++) /* for systems without titles: one of them may be the password */
+		memset(argv[i], 0, strlen(argv[i]));
+	if (st == ST_OK && run() == ST_OK)
+		return EXIT_SUCCESS;
+	(void) fprintf(stderr, PROGRAM ": %s\n", status_detail());
+	if (log_path[0] != '\0') {
+		log_line("%s", status_detail());
+		(void) fprintf(stderr, PROGRAM ": the log is %s\n", log_path);
+	}
+	return EXIT_FAILURE;
+}
