@@ -30,6 +30,7 @@ use Digest::MD5 qw(md5_hex);
 use Exporter 'import';
 use File::Basename qw(dirname);
 use File::Path qw(make_path remove_tree);
+use List::Util qw(uniq);
 use Test::More ();
 use Kvd::Test;
 
@@ -61,8 +62,8 @@ sub on_host
 sub make_image
 {
 	my ($class) = @_;
-	my ($packages) = slurp("$TREE/contrib/container/Containerfile") =~ /.*--no-install-recommends (.*?) &&/s;
-	my @packages = sort $packages =~ /([\w.-]+)/g;
+	my @lists = slurp("$TREE/contrib/container/Containerfile") =~ /--no-install-recommends \\\n(.*?) &&/g;
+	my @packages = uniq sort 'python3-rq', map {split} @lists;
 	my $stamp = "$IMAGE/" . md5_hex(slurp("$TREE/t/deploy/make_guest"), @packages);
 	return if -e "$stamp.ready";
 	if (!-e "$stamp.made") {
@@ -84,7 +85,7 @@ sub make_input
 	my (@files) = @_;
 	my $input = test_dir() . '/input';
 	make_path("$input/bin");
-	on_host(qw(install -s), (map { kvd_bin($_) } qw(kvd kvctl)), "$input/bin");
+	on_host(qw(install -s), (map { kvd_bin($_) } qw(kvd kvctl kvd-redis-server)), "$input/bin");
 	on_host(qw(cp -rL), "$TREE/contrib", @files, $input);
 	on_host(qw(mkfs.ext4 -q -F -d), $input, "$input.disk", '2G');
 	remove_tree($input);

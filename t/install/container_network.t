@@ -247,7 +247,7 @@ subtest 'a server that is started as before' => sub {
 };
 
 subtest 'one container' => sub {
-	my ($image) = slurp("$FindBin::Bin/../../contrib/container/Containerfile") =~ /^ENV (.*)/m;
+	my ($image) = slurp("$FindBin::Bin/../../contrib/container/Containerfile") =~ /.*^ENV (\N*)/ms;
 	$services = { a => { $image =~ /(KVD_\w+)=(\S+)/g }, b => {} };
 	$dir{a} = test_dir() . '/one';
 	my $log = test_dir() . '/a.log';
