@@ -15,6 +15,7 @@ use Kvd::Test;
 my @real = grep {defined} map { Kvd::Redis::redis_program($_) } 'redis7', @Kvd::Redis::FROM_7_4;
 plan skip_all => 'redis-server is not installed' if !@real;
 my @AOF = qw(--appendonly yes);
+@ENV{qw(KVD_USER KVD_PASSWORD_FILE)} = ('other', test_dir() . '/none'); # a client's login does not matter
 
 # The dump lacks the last write.
 sub left_by

@@ -1,5 +1,5 @@
 /*
- * children.c - runs kvd and kvctl, and forwards signals to them. They end with this process, where the system can do that.
+ * children.c - runs kvd and kvctl, and forwards signals to them. On Linux they end with this process.
  */
 #include <signal.h>
 #include <stdlib.h>

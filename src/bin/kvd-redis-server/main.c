@@ -164,6 +164,16 @@ announce_ready(void)
 	}
 }
 
+/* The launcher and its kvctl log in with admin.key. Other logins, such as root's ~/.kvpass, may be unreadable. */
+static void
+forget_client_logins(void)
+{
+	static const char *const names[] = { "HOME", "KVD_USER", "KVD_PASSWORD", "KVD_PASSWORD_FILE" };
+
+	for (size_t i = 0; i < sizeof names / sizeof *names; i++)
+		(void) unsetenv(names[i]); /* it fails only for a malformed name */
+}
+
 static Status
 serve(const char *store, const Words *settings)
 {
@@ -185,6 +195,7 @@ run(void)
 	bool has_pidfile;
 	Status st;
 
+	forget_client_logins();
 	KV_TRY(translate(&settings));
 	KV_TRY(store_become_owner());
 	KV_TRY(open_log(&settings));

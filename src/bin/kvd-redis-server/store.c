@@ -1,7 +1,7 @@
 /*
  * store.c - chooses, locks and makes the data directory, and imports Redis' files into it.
  *
- * An import fills NAME.importing, which is renamed when it is complete. So a directory NAME never has a part of the data.
+ * An import fills NAME.importing, which is renamed when it is complete. So NAME never has a part of the data.
  */
 #include <inttypes.h>
 #include <stdlib.h>
