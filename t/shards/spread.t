@@ -95,6 +95,9 @@ subtest 'a wrong rule, and its cure' => sub {
 	shard(qw(gather rq:job:));
 	unlike(multi('rq:job:99', 'rq:queues'), qr/CROSSSLOT/, 'it is cured');
 	is(findings(), '', '... as the doctor sees');
+	like(refused('gather', @$_), qr/nothing to gather/, "gather @$_ is refused") for ['lgo:'], [qw(log: --database 1)];
+	unlike(shard('spread'), qr/lgo:/, '... and stores no rule');
+	shard(qw(gather future: --force));
 	shard(qw(gather log:));
 	unlike(shard(qw(rebalance --dry-run)), qr/"log:/, 'a gathered prefix is not assumed again');
 };
@@ -109,6 +112,13 @@ subtest 'moving whole, and removing the shard of the rest' => sub {
 	like(findings(), qr/in 2 shards.*gather --rest/, 'the doctor finds a scattered rest');
 	shard(qw(gather --rest));
 	is(elsewhere(), $before, '... which is united');
+	$_->kvctl(qw(config set disk_reserve 1000000GB)) for @node[ 1, 2 ];
+	poll_until(sub { refused('move', $_, qw(--prefix rq: --dry-run)) =~ /disk space/ }, 60, 'a full disk')
+		for qw(s2 s3);
+	like(refused(qw(remove s1 --dry-run)), qr/shard s[23] has to take/, 'the final target of the rest needs space');
+	$_->kvctl(qw(config reset disk_reserve)) for @node[ 1, 2 ];
+	poll_until(sub { refused('move', $_, qw(--prefix rq: --dry-run)) eq 'done' }, 60, 'space') for qw(s2 s3);
+	poll_until(sub { Kvd::Redis->new($node[1]->port)->call(qw(INFO persistence)) =~ /bgsave_status:ok/ }, 60, 'writes');
 	like(moved(qw(remove s1)), qr/return first.*replace the shard's nodes/, '... says what it takes');
 	is(scalar(grep {$_} counts(0)), 1, 'one shard has all');
 	like(shard('spread'), qr/^log:\t0\tgathered/m, 'the next coordinator shard has the rules');
@@ -178,6 +188,7 @@ subtest 'hashed keys' => sub {
 	like(findings(), qr/--independent/, '... which the doctor reports');
 	shard(qw(spread a: --independent));
 	is($c->call(qw(MSET a:1 x a:2 y)) . findings(), 'OK', '... and that cures it');
+	like(refused(qw(gather b:)), qr/nothing to gather/, 'a mistyped prefix');
 	shard(qw(gather a:));
 	like($c->call(qw(MSET a:1 x a:2 y)), qr/CROSSSLOT/, '... ends the independence');
 };

@@ -164,6 +164,39 @@ explain(const Home *h, Survey *s, Buf *notes)
 	return t->obstacle != NULL ? explain_obstacle(h, s, notes) : ST_OK;
 }
 
+/* next: s->plan before it was made. Data that returns to a leaving shard gets its final one only in the next plan. */
+static Status
+check_final_room(const Home *h, const Survey *s, Together *next)
+{
+	const PlacedPiece *now = s->plan.all.piece;
+
+	for (size_t i = 0; i < next->all.n; i++)
+		next->all.piece[i].plan.shard = now[i].plan.to;
+	KV_TRY(plan_together(next, &s->joins));
+	for (size_t i = 0; i < next->all.n; i++)
+		next->all.piece[i].plan.shard = now[i].plan.shard;
+	return survey_check_room(h, next);
+}
+
+/* A removal is checked by a dry run. Once it has begun, a move waits for space at its target, and says so. */
+static Status
+plan_within_room(const Home *h, Survey *s, bool dry_run)
+{
+	Together next = s->plan;
+	Buf pieces = { 0 };
+	Status st;
+
+	KV_TRY(buf_append_slice(&pieces, slice_buf(&s->placed)));
+	next.all.piece = (PlacedPiece *) (void *) pieces.data;
+	st = plan_together(&s->plan, &s->joins);
+	if (st == ST_OK && (s->plan.returning > 0 || (dry_run && s->plan.empties && s->plan.rules != NULL)))
+		st = survey_check_room(h, &s->plan);
+	if (st == ST_OK && s->plan.returning > 0 && dry_run)
+		st = check_final_room(h, s, &next);
+	buf_free(&pieces);
+	return st;
+}
+
 static Status
 plan(Home *h, Survey *s, bool dry_run, Buf *notes)
 {
@@ -176,9 +209,7 @@ plan(Home *h, Survey *s, bool dry_run, Buf *notes)
 		KV_TRY(advice_assume(&s->advice, &s->rules));
 	}
 	KV_TRY(survey_pieces(h, s, true));
-	KV_TRY(plan_together(&s->plan, &s->joins));
-	if (s->plan.returning > 0)
-		KV_TRY(survey_check_room(h, s));
+	KV_TRY(plan_within_room(h, s, dry_run));
 	KV_TRY(together_add_moves(&s->plan, is_ordered ? 0 : SLOT_COST, h));
 	if (!dry_run && h->moves.len > 0 && rules_concern_serving())
 		KV_TRY(rules_await(h));

@@ -116,11 +116,40 @@ cancel_moves(Home *h, void *which, bool *changed)
 	return ST_OK;
 }
 
+/* For a prefix without keys. It is probably mistyped, unless it has a rule. */
+static Status
+check_has_rule(const Survey *s, const RuleRequest *r)
+{
+	for (size_t i = 0; i < s->stored.n; i++)
+		if (prefix_contains(&r->rule.prefix, &s->stored.rule[i].prefix))
+			return ST_OK;
+	if (r->force)
+		return ST_OK;
+	return status_fail(ST_BAD_REQUEST,
+					   "there is nothing to gather under this prefix in database %d. kvctl shard "
+					   "spread lists the rules, and --force stores one for future keys",
+					   cut_database(&r->rule.prefix));
+}
+
+static bool
+has_keys_or_moves(Pieces under)
+{
+	for (const PlacedPiece *p = under.piece; p < under.piece + under.n; p++)
+		if (p->plan.bytes > 0 || p->plan.to != p->plan.shard)
+			return true;
+	return false;
+}
+
 /* With hashed keys, or without shards, only the rule changes. */
 static Status
 end_rule(Survey *s, const RuleRequest *r, Buf *text)
 {
+	Cut end = prefix_end(&r->rule.prefix);
+
 	KV_TRY(rules_check_level());
+	if (shard_is_hashed() ? rules_at(&s->stored, &r->rule.prefix) == NULL
+						  : range_size_here(&r->rule.prefix, &end) == 0)
+		KV_TRY(check_has_rule(s, r));
 	KV_TRY(set_rule(&s->rules, &r->rule.prefix, SPREAD_GATHERING));
 	KV_TRY(finish_rule(&s->rules, r->rule.prefix));
 	if (!r->dry_run)
@@ -143,7 +172,7 @@ plan_request(Home *h, Survey *s, const RuleRequest *r, uint16_t to)
 	for (SpreadRule *rule = s->rules.rule; rule < s->rules.rule + s->rules.n && r->rest; rule++)
 		if (rule->state == SPREAD_PLACED && (r->database < 0 || r->database == cut_database(&rule->prefix)))
 			rule->state = SPREAD_GATHERED;
-	if (!r->force && survey_check_room(h, s) != ST_OK)
+	if (!r->force && survey_check_room(h, &s->plan) != ST_OK)
 		return status_prefix(ST_BAD_REQUEST, "nothing moves without --force");
 	buf_clear(&h->moves);
 	return together_add_moves(&s->plan, 0, h);
@@ -163,6 +192,8 @@ move_keys(Home *h, Survey *s, const RuleRequest *r, uint16_t to, Buf *text)
 	if (is_moving && !r->dry_run && now != NULL && now->state == SPREAD_GATHERING)
 		return buf_printf(text, "these keys are being gathered already");
 	KV_TRY(plan_request(h, s, r, to));
+	if (!r->rest && to == 0 && !is_moving && !has_keys_or_moves(pieces_under(s->plan.all, &r->rule.prefix)))
+		KV_TRY(check_has_rule(s, r));
 	if (r->dry_run)
 		return put_moves_table(h, text);
 	KV_TRY(survey_store_rules(s));

@@ -275,7 +275,7 @@ room_of(const ShardInfo *shard)
 }
 
 Status
-survey_check_room(const Home *h, const Survey *s)
+survey_check_room(const Home *h, const Together *plan)
 {
 	size_t n;
 	const ShardInfo *shard = shard_map_shards(&h->map, &n);
@@ -283,7 +283,7 @@ survey_check_room(const Home *h, const Survey *s)
 	for (size_t i = 0; i < n; i++) {
 		uint64_t needed = 0, room;
 
-		for (const PlacedPiece *p = s->plan.all.piece; p < s->plan.all.piece + s->plan.all.n; p++)
+		for (const PlacedPiece *p = plan->all.piece; p < plan->all.piece + plan->all.n; p++)
 			if (p->plan.to == shard[i].id && p->plan.shard != shard[i].id)
 				needed += p->plan.bytes;
 		room = needed > 0 ? room_of(&shard[i]) : 0;

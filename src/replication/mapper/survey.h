@@ -37,8 +37,8 @@ KV_CHECK Status survey_quotas(const ShardMap *map, Buf *quotas);
 KV_CHECK Status survey_advice(const Home *h, Survey *s, int database);
 /* Fills s->plan with pieces that are cut and classified by s->rules. obeys_pins false: pins and quotas may be cut. */
 KV_CHECK Status survey_pieces(const Home *h, Survey *s, bool obeys_pins);
-/* NO_SPACE: the disk of a node cannot take what s->plan brings to its shard. */
-KV_CHECK Status survey_check_room(const Home *h, const Survey *s);
+/* NO_SPACE: the disk of a node cannot take what the plan brings to its shard. */
+KV_CHECK Status survey_check_room(const Home *h, const Together *plan);
 /* Below feature level 6 it stores nothing. */
 KV_CHECK Status survey_store_rules(Survey *s);
 void survey_free(Survey *s);
