@@ -28,6 +28,7 @@ my (@leaders, $follower, $hashed, $database);
 sub client { my $c = Kvd::Redis->new($_[0]->port); $c->call('SELECT', $database) if $database; return $c }
 sub pick { return $_[ rand @_ ] }
 sub exec_of { my ($c, @requests) = @_; return ($c->ask(['MULTI'], @requests, ['EXEC']))[-1] }
+sub multi_of_sets { return ['MULTI'], (map { [ 'SET', $_, 1 ] } @_), ['EXEC'] }
 sub metric { my ($node, $name) = @_; return $node->client->stats($name)->{$name} }
 
 sub kvctl
@@ -40,7 +41,7 @@ sub kvctl
 sub start_set
 {
 	my ($placement) = @_;
-	my %plain = (redis_clients => 'plain', peer_secret_file => $secret);
+	my %plain = (redis_clients => 'plain', peer_secret_file => $secret, stale_reads => 'readonly');
 	local $ENV{KVD_TEST_PATHS} = $ENV{KVD_TEST_PATHS} // 'strict';
 	$hashed = $placement eq 'hashed';
 	my $first = Kvd::Cluster->new(nodes => 2, proxy => 0, letter => substr($placement, 0, 1), settings => \%plain);
@@ -84,6 +85,8 @@ sub random_command
 sub random_requests
 {
 	return random_command() if rand() < 0.9;
+	return map { (['MULTI'], (grep { $_->[0] !~ /GET/ } map { random_command() } 0 .. 2), ['EXEC']) } 1 .. 5
+		if rand() < 0.3;
 	return ['MULTI'], (map { random_command() } 0 .. rand 8), ['EXEC'] if rand() < 0.5;
 	return pick([ 'RPUSH', pick(@in) . 'list', 1 ], [ 'INCR', pick(@in) . 1 ], [ 'SET', "${B}2", 1, 'NX' ], ['GET']);
 }
@@ -136,6 +139,7 @@ sub check_syncs
 {
 	my ($node) = @_;
 	my %pipelines = (SET => [ map { [ 'SET', pick(@in) . $_, 1 ] } 1 .. COMMANDS ],
+		MULTI => [ map { multi_of_sets("$A$_", pick(@in) . "m$_") } 1 .. COMMANDS / 4 ],
 		PUBLISH => [ map { [ qw(PUBLISH c), $_ ] } 1 .. COMMANDS ]);
 	for my $name (sort keys %pipelines) {
 		my $before = metric($node, 'path.shard_batch');
@@ -173,6 +177,16 @@ sub check_each_request_counts
 	return like($c->call(qw(INFO commandstats)), qr/^cmdstat_psetex:calls=3,/m, '... and each request counts once');
 }
 
+sub check_stale_reads
+{
+	my $c = client($follower);
+	$c->call('READONLY');
+	is(($c->ask([ 'MSET', $A, 'own', $B, 1 ], [ 'STRLEN', $A ]))[1], ":3\r\n", 'a stale read sees its own split write');
+	my $before = metric($follower, 'path.shard_batch');
+	$c->ask(map { [ 'GET', $_ ] } @in);
+	return is(metric($follower, 'path.shard_batch'), $before, '... and begins no batch, which needs the leader');
+}
+
 sub check_permissions
 {
 	kvctl(qw(user add narrow), "$A=rw", "$B=w");
@@ -184,6 +198,7 @@ sub check_permissions
 	$c->call('AUTH', 'narrow', $password);
 	like($c->call('MSET', "${A}p", 1, "${C}p", 1), qr/NOPERM/, 'an MSET with a forbidden key');
 	like(exec_of($c, [ 'SET', "${A}p", 1 ], [ 'GET', "${B}p" ]), qr/\A-NOPERM/, 'a MULTI with a forbidden read');
+	like(($c->ask(multi_of_sets($A, $B), multi_of_sets("${A}p", $C)))[-1], qr/\A-NOPERM/, '... or after another one');
 	is($c->call('EXISTS', "${A}p"), 0, '... write nothing');
 	is($c->call('MSET', "${A}p", 1, "${B}p", 1), 'OK', 'MSET needs no permission to read');
 	return like(join('', $c->ask(map { [ 'SET', "${_}p", 1 ] } $A, $C, $B)), qr/\A\+OK\r\n-NOPERM.*\n\+OK/,
@@ -199,6 +214,9 @@ sub check_shard_that_refuses
 	my @full = ("${B}full", 'x' x 200_000);
 	like(join('', $c->ask([ 'SET', $A, 1 ], [ 'SET', $B, 1 ], [ 'SET', @full ], [ 'EXISTS', $B ])),
 		qr/\A\+OK\r\n\+OK\r\n-OOM.*\n:1\r\n\z/, 'a full quota refuses only its own command of a pipeline');
+	my @sound = multi_of_sets($A, $B);
+	like(join('', ($c->ask(@sound, ['MULTI'], [ 'SET', "${B}q", 1 ], [ 'SET', @full ], ['EXEC'], @sound,
+		[ 'EXISTS', "${B}q" ]))[ 3, 7, 11, 12 ]), qr/\A(\*2[\s+OK]+)-OOM.*\n\1:0/, '... or only its own MULTI');
 	return like($c->call('MSET', $A, 1, @full), qr/ERR outcome unknown.* shard s2 failed: OOM/, '... and half an MSET');
 }
 
@@ -209,6 +227,8 @@ sub check_shard_that_is_down
 		[ qr/QUEUED\r\n$unknown/, 'MULTI', "SET $A 1", "SET $B 1", 'EXEC' ],
 		[ qr/QUEUED\r\n-CLUSTERDOWN/, 'MULTI', "GET $A", "SET $B 1", 'EXEC' ],
 		[ qr/\A(?:-CLUSTERDOWN.* s2 .*\n\+OK\r\n){2}\z/, map {"SET $_ 1"} $B, $A, $B, $C ],
+		[ qr/QUEUED\r\n$unknown[^-]*\*2[^-]*-CLUSTERDOWN/,
+			map { ('MULTI', (map {"SET $_ 1"} @$_), 'EXEC') } [ $A, $B ], [ $A, $C ], [ $B, "${B}1" ] ],
 		[ qr/\A$unknown$unknown/, ('PUBLISH c m') x 2 ]);
 	$leaders[1]->stop;
 	my @sent = map { ([ client($follower), @$_ ], [ client($leaders[2]), @$_ ]) } @cases;
@@ -235,6 +255,7 @@ for my $placement (qw(ordered hashed)) {
 			like((client($leaders[0])->ask([qw(CLUSTER SLOTS)], [ 'MSET', $A, 1, $B, 1 ]))[1], qr/\A-CROSSSLOT/,
 				'a client of Redis Cluster gets nothing split');
 		} else {
+			check_stale_reads();
 			check_shard_that_refuses();
 			divide_database(1);
 			check_answers($_), check_refusals($_), check_syncs($_) for $follower, $leaders[2];

@@ -3,6 +3,7 @@
  */
 #include <stdlib.h>
 
+#include "backend/follower_read.h"
 #include "backend/route_questions.h"
 #include "backend/seen_bounds.h"
 #include "backend/shards.h"
@@ -196,26 +197,37 @@ keep_words(RespClient *k, SplitPiece *p, const Slice *word, size_t n)
 }
 
 /* A watcher gets each value that a pipeline writes, but only the last one of a transaction. */
-static Status
-choose_stage(RespSplit *s, const SplitCommand *c)
+static uint32_t
+raise_stage(RespSplit *s, const SplitCommand *c, uint32_t stage)
 {
 	bool replaces = split_writes(c) && (c->row->flags & RESP_SETS_TTL) == 0;
-	uint32_t stage = 0;
 
-	for (const SplitPiece *p = c->piece; p < c->end; p++) {
+	for (const SplitPiece *p = c->piece; p != c->end; p++) {
 		const KeyStage *before = key_table_find(&s->keys, p->key);
 
 		if (before != NULL && before->stage >= stage)
 			stage = before->stage + (replaces && before->is_written);
 	}
-	for (SplitPiece *p = c->piece; p < c->end; p++) {
-		KeyStage *key = key_table_entry(&s->keys, p->key);
+	return stage;
+}
 
-		if (key == NULL)
-			return ST_OUT_OF_MEMORY;
-		key->is_written |= split_writes(c);
-		key->stage = p->stage = stage;
-	}
+/* For one command, or all of a MULTI. */
+static Status
+choose_stage(RespSplit *s, const SplitCommand *first, const SplitCommand *end)
+{
+	uint32_t stage = 0;
+
+	for (const SplitCommand *c = first; c < end; c++)
+		stage = raise_stage(s, c, stage);
+	for (const SplitCommand *c = first; c < end; c++)
+		for (SplitPiece *p = c->piece; p != c->end; p++) {
+			KeyStage *key = key_table_entry(&s->keys, p->key);
+
+			if (key == NULL)
+				return ST_OUT_OF_MEMORY;
+			key->is_written |= split_writes(c);
+			key->stage = p->stage = stage;
+		}
 	return ST_OK;
 }
 
@@ -229,7 +241,7 @@ divide_keys(RespClient *k, SplitCommand *c, const RespRequest *r)
 	KV_TRY(make_pieces(k->split, c, (size_t) (r->n - 1) / c->words_of_piece));
 	for (SplitPiece *p = c->piece; p < c->end; p++, word += c->words_of_piece)
 		KV_TRY(keep_words(k, p, word, c->words_of_piece));
-	return k->split->kind == SPLIT_PIPELINE ? choose_stage(k->split, c) : ST_OK;
+	return k->split->kind == SPLIT_PIPELINE ? choose_stage(k->split, c, c + 1) : ST_OK;
 }
 
 /* As for a single PUBLISH, the other shards get only what this one has committed. */
@@ -275,12 +287,36 @@ typedef struct LookAhead {
 	size_t from, end;
 } LookAhead;
 
+static LookAhead
+make_ahead(const RespClient *k, SplitKind kind)
+{
+	return (
+		LookAhead){ .parser = { .max_value = k->parser.max_value, .max_request = BATCH_BYTES_MAX, .room = 1 },
+					.kind = kind };
+}
+
+static void
+free_ahead(LookAhead *a)
+{
+	buf_free(&a->parser.args);
+	buf_free(&a->parser.copies);
+}
+
 static void
 start_ahead(const RespClient *k, LookAhead *a)
 {
 	resp_parse_restart(&a->parser);
 	a->end = k->client.in_at;
 	a->n = may_look_ahead(k) ? 1 : BATCH_REQUESTS_MAX;
+}
+
+static bool
+fits_batch(const RespClient *k, SplitKind kind, const RespRequest *r)
+{
+	if (kind == SPLIT_MESSAGES)
+		return is_message(r->command);
+	return (kind == SPLIT_MULTI && (r->command->flags & (RESP_QUEUES | RESP_EXECUTES)) != 0) ||
+		   resp_may_split(k, r);
 }
 
 /* False: the batch ends before the next request. */
@@ -292,7 +328,7 @@ take_next(const RespClient *k, LookAhead *a)
 	if (a->n++ >= BATCH_REQUESTS_MAX || resp_take_ahead(&k->client, &a->parser, &end, &a->request) == NULL ||
 		end - k->client.in_at > BATCH_BYTES_MAX)
 		return false;
-	if (a->kind == SPLIT_MESSAGES ? !is_message(a->request.command) : !resp_may_split(k, &a->request))
+	if (!fits_batch(k, a->kind, &a->request))
 		return false;
 	a->from = a->end;
 	a->end = end;
@@ -313,6 +349,14 @@ needs_other_shard(const RespClient *k, const RespRequest *r, uint16_t *shard)
 		*shard = own;
 	}
 	return false;
+}
+
+/* A batch would take it to the leader, which may be far away or lacking. */
+static bool
+may_read_stale(const RespClient *k, const RespRequest *r)
+{
+	return (r->command->flags & RESP_READ) != 0 && follower_allows_stale(k->readonly) &&
+		   route_to_leader(&k->router, false);
 }
 
 /* Requests for one shard share their sync in the usual way. */
@@ -351,14 +395,10 @@ resp_split_request(RespClient *k, const RespRequest *r, bool *taken)
 	*taken = kind == SPLIT_MESSAGES ? may_batch_messages(k) : resp_may_split(k, r);
 	if (!*taken)
 		return ST_OK;
-	a = (LookAhead){
-		.parser = { .max_value = k->parser.max_value, .max_request = BATCH_BYTES_MAX, .room = 1 },
-		.kind = kind
-	};
-	*taken = has_to_split(r) || (may_look_ahead(k) && is_worth_a_batch(k, r, &a));
+	a = make_ahead(k, kind);
+	*taken = has_to_split(r) || (may_look_ahead(k) && !may_read_stale(k, r) && is_worth_a_batch(k, r, &a));
 	st = *taken ? gather(k, r, &a) : ST_OK;
-	buf_free(&a.parser.args);
-	buf_free(&a.parser.copies);
+	free_ahead(&a);
 	return *taken && st == ST_OK ? resp_continue_with(k, r, split_answer_next) : st;
 }
 
@@ -380,6 +420,70 @@ resp_splits_multi(const RespClient *k, const SplitQueue *queue)
 	return may_part;
 }
 
+/* The last n commands are one MULTI. */
+static Status
+close_multi(RespSplit *s, size_t n)
+{
+	SplitCommand *end = split_end(s);
+
+	for (SplitCommand *c = end - n + 1; c < end; c++)
+		c->joins_previous = true;
+	return choose_stage(s, end - n, end);
+}
+
+/* The answers of reads could take any amount of memory, and a refusal concerns the whole MULTI. */
+static bool
+is_sound_write(const SplitCommand *c)
+{
+	return split_writes(c) && c->failure.outcome == ST_OK;
+}
+
+/* *added false: the input does not continue with a whole MULTI of sound writes. */
+static Status
+add_next_multi(RespClient *k, LookAhead *a, bool *added)
+{
+	RespSplit *s = k->split;
+	size_t mark = s->commands.len, n = 0;
+
+	*added = false;
+	if (!take_next(k, a) || (a->request.command->flags & RESP_QUEUES) == 0)
+		return ST_OK;
+	s->multi_row = a->request.command;
+	for (; take_next(k, a); n++) {
+		if ((a->request.command->flags & (RESP_QUEUES | RESP_EXECUTES)) != 0) {
+			*added = n > 0 && a->request.command != s->multi_row;
+			break;
+		}
+		KV_TRY(add_command(k, &a->request, a->end - a->from));
+		if (!is_sound_write(split_end(s) - 1))
+			break;
+	}
+	if (*added)
+		return close_multi(s, n);
+	s->commands.len = mark;
+	return ST_OK;
+}
+
+static Status
+add_later_multis(RespClient *k)
+{
+	RespSplit *s = k->split;
+	LookAhead a = make_ahead(k, SPLIT_MULTI);
+	size_t mark = s->commands.len;
+	bool continues = true;
+	Status st = ST_OK;
+
+	for (const SplitCommand *c = split_next(s); c < split_end(s); c++)
+		continues &= is_sound_write(c);
+	for (start_ahead(k, &a); st == ST_OK && continues && s->pieces < BATCH_PIECES_MAX;)
+		st = add_next_multi(k, &a, &continues);
+	free_ahead(&a);
+	s->goes_singly = s->commands.len == mark;
+	if (!s->goes_singly)
+		shortcut_count(SHORTCUT_SHARD_BATCH);
+	return st;
+}
+
 Status
 resp_split_multi(RespClient *k, const RespRequest *exec, const SplitQueue *queue)
 {
@@ -388,6 +492,8 @@ resp_split_multi(RespClient *k, const RespRequest *exec, const SplitQueue *queue
 	KV_TRY(begin(k, SPLIT_MULTI));
 	for (size_t i = 0; i < queue->n; args += queue->request[i++].n)
 		KV_TRY(add_command(k, &(RespRequest){ queue->request[i].command, queue->request[i].n, args }, 0));
+	KV_TRY(close_multi(k->split, queue->n));
 	resp_multi_end(k);
+	KV_TRY(add_later_multis(k));
 	return resp_continue_with(k, exec, split_answer_exec);
 }

@@ -1,7 +1,7 @@
 /*
  * resp_split.h - simple commands on independent keys run per shard: an MSET, a MULTI, or a batch of a pipeline.
  *
- * A *batch* is consecutive such commands, or consecutive PUBLISHes. The client's node commits all earlier requests, and
+ * A *batch* is consecutive such commands, MULTIs or PUBLISHes. The client's node commits all earlier requests, and
  * sends each shard its share as one transaction (KVD BATCH). The dispatcher then still reads each request of the batch,
  * which only takes its answer. So no later request starts before all of them have ended (rules M17 and M18).
  */

@@ -10,17 +10,21 @@
 #include "resp_span_state.h"
 #include "resp_split_state.h"
 
+static bool
+has_written(const SplitCommand *first, const SplitCommand *end)
+{
+	for (const SplitCommand *c = first; c < end; c++)
+		if (c->may_have_written)
+			return true;
+	return false;
+}
+
 bool
 resp_split_has_written(const RespClient *k)
 {
 	const RespSplit *s = k->split;
 
-	if (s == NULL || s->kind == SPLIT_MESSAGES)
-		return false;
-	for (const SplitCommand *c = split_next(s); c < split_end(s); c++)
-		if (c->may_have_written)
-			return true;
-	return false;
+	return s != NULL && s->kind != SPLIT_MESSAGES && has_written(split_next(s), split_end(s));
 }
 
 /* Nothing of the request is done. */
@@ -72,6 +76,14 @@ answer_command(RespClient *k, const SplitCommand *c)
 	return c->type == ':' ? resp_int(k, c->sum) : buf_append_slice(&k->client.out, c->piece->answer);
 }
 
+static Status
+check_is_present(const RespClient *k, const SplitCommand *c)
+{
+	if (c->input_bytes != 0 && c->input_bytes != k->client.in_at - k->request_at)
+		return status_fail(ST_CLOSED, "a request of a pipeline was refused after it had run");
+	return ST_OK;
+}
+
 Status
 split_answer_next(RespClient *k, const RespRequest *r)
 {
@@ -79,8 +91,7 @@ split_answer_next(RespClient *k, const RespRequest *r)
 	const SplitCommand *c = split_next(s);
 
 	(void) r;
-	if (s->next > 0 && c->input_bytes != k->client.in_at - k->request_at)
-		return status_fail(ST_CLOSED, "a request of a pipeline was refused after it had run");
+	KV_TRY(check_is_present(k, c));
 	KV_TRY(split_run(k, c));
 	KV_TRY(answer_command(k, c));
 	arena_free(&s->single_answers);
@@ -102,9 +113,9 @@ refuses_multi(const SplitFailure *f)
 }
 
 static Status
-run_exec(RespClient *k)
+run_exec(RespClient *k, const SplitCommand *first, const SplitCommand *end)
 {
-	const SplitCommand *first = split_next(k->split), *end = split_end(k->split), *c;
+	const SplitCommand *c;
 
 	for (c = first; c < end; c++)
 		if (refuses_multi(&c->failure))
@@ -113,20 +124,54 @@ run_exec(RespClient *k)
 		KV_TRY(split_run(k, c));
 	for (c = first; c < end; c++)
 		if (c->failure.shard != 0)
-			return resp_split_has_written(k) ? answer_unknown(k, &c->failure) : refuse(k, &c->failure);
+			return has_written(first, end) ? answer_unknown(k, &c->failure) : refuse(k, &c->failure);
 	KV_TRY(resp_array(k, (size_t) (end - first)));
 	for (c = first; c < end; c++)
 		KV_TRY(answer_command(k, c));
 	return ST_OK;
 }
 
+static Status
+answer_queued(RespClient *k, const RespRequest *r)
+{
+	RespSplit *s = k->split;
+	const SplitCommand *c = split_next(s) + s->queued++;
+	bool is_last = c + 1 == split_end(s) || !c[1].joins_previous;
+
+	(void) r;
+	KV_TRY(check_is_present(k, c));
+	k->continues = is_last ? split_answer_exec : answer_queued;
+	k->continued = is_last ? s->exec_row : c[1].row;
+	return resp_simple(k, "QUEUED");
+}
+
+/* A further MULTI of the batch. */
+static Status
+answer_multi(RespClient *k, const RespRequest *r)
+{
+	(void) r;
+	k->split->queued = 0;
+	k->continues = answer_queued;
+	k->continued = split_next(k->split)->row;
+	return resp_ok(k);
+}
+
 Status
 split_answer_exec(RespClient *k, const RespRequest *r)
 {
-	Status st = run_exec(k);
+	RespSplit *s = k->split;
+	const SplitCommand *end = split_after(s, split_next(s));
+	Status st = run_exec(k, split_next(s), end);
 
-	(void) r;
-	if (!client_is_parked(&k->client))
+	if (client_is_parked(&k->client))
+		return st;
+	if (st != ST_OK || end == split_end(s)) {
 		resp_split_end(k);
-	return st;
+		return st;
+	}
+	s->next += (size_t) (end - split_next(s));
+	s->exec_row = r->command;
+	k->continues = answer_multi;
+	k->continued = s->multi_row;
+	return ST_OK;
 }

@@ -39,7 +39,7 @@ split_shard_of(const RespClient *k, Slice key)
 static SplitCommand *
 end_of_round(const RespSplit *s)
 {
-	return s->goes_singly ? split_next(s) + 1 : split_end(s);
+	return s->goes_singly ? split_after(s, split_next(s)) : split_end(s);
 }
 
 static bool
@@ -224,7 +224,9 @@ take_failure(RespClient *k, const RouteQuestion *q)
 			if (!is_due_at(k, p, q->shard))
 				continue;
 			c->may_have_written |= is_in_doubt;
-			fail_piece(s, c, p, is_unknown(q) && !is_in_doubt && s->kind != SPLIT_MULTI ? &not_done : &f);
+			fail_piece(s, c, p,
+					   is_unknown(q) && !is_in_doubt && !(s->kind == SPLIT_MULTI && p->is_asked) ? &not_done
+																								 : &f);
 		}
 	return ST_OK;
 }
@@ -325,7 +327,7 @@ take_question(RespClient *k, const RouteQuestion *q, Round *round)
 		return take_answers(k, q);
 	if (is_gone)
 		return skip_removed_shard(k, q->shard);
-	if (!is_refusal(q) || s->kind == SPLIT_MULTI || s->goes_singly)
+	if (!is_refusal(q) || s->goes_singly)
 		return take_failure(k, q);
 	round->was_refused = true;
 	return ST_OK;

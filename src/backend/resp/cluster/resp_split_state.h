@@ -29,6 +29,7 @@ typedef struct SplitFailure {
 typedef struct SplitCommand {
 	const RespCommand *row;
 	size_t input_bytes;
+	bool joins_previous; /* in one MULTI */
 	SplitPiece *piece, *end;
 	size_t words_of_piece;
 	size_t left; /* pieces that have not ended */
@@ -44,8 +45,10 @@ typedef struct RespSplit {
 	size_t next;      /* the first command whose answer the client lacks */
 	size_t pieces;    /* of all commands */
 	KeyTable keys;    /* resp_split.c */
-	bool goes_singly; /* a round has only the next command */
+	bool goes_singly; /* a round has only the next command, or its MULTI */
 	bool asks;        /* the questions of a round are open */
+	size_t queued;    /* commands of the next MULTI that have got their QUEUED */
+	const RespCommand *multi_row, *exec_row;
 	bool round_writes;
 	int round_ms;
 	RouteTries tries;
@@ -64,6 +67,16 @@ static inline SplitCommand *
 split_end(const RespSplit *s)
 {
 	return (SplitCommand *) (void *) (s->commands.data + s->commands.len);
+}
+
+/* The command after `c`, or after its MULTI. */
+static inline SplitCommand *
+split_after(const RespSplit *s, SplitCommand *c)
+{
+	do
+		c++;
+	while (c < split_end(s) && c->joins_previous);
+	return c;
 }
 
 static inline bool
