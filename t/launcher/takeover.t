@@ -66,6 +66,22 @@ like($s->refusal, qr/document.*--kvd-skip-unsupported/s, "a module's type, attem
 is_deeply($s->start(qw(--kvd-skip-unsupported yes))->client->call(qw(KEYS *)), ['plain'], '... can be left out');
 $s->stop;
 
+say_why('The imported tables know the first node without an address, so a new node has to ask it for its present one.');
+($s) = left_by($real[0]);
+$s->start->stop;
+my ($second, $peer_port) = (Kvd::Launcher->new($LAUNCHER), keep_port());
+for ([ $s, '-cpeer_port=' . keep_port() ], [ $second, "-cpeer_port=$peer_port", qw(--join -cnode_name=n2) ]) {
+	my ($node, @args) = @$_;
+	spew($node->{log}, '');
+	$node->{pid} = start_command({ out => $node->{log}, err => $node->{log} }, kvd_bin('kvd'), '-D',
+		"$node->{dir}/kvd-data", '-p', $node->{port}, @args);
+	poll_until(sub { $node->log =~ /is ready|cluster add/ });
+}
+delete @ENV{qw(KVD_USER KVD_PASSWORD_FILE)};
+change_members(sub { $s->kvctl(@_) }, qr/already/, 'add', "n2\@127.0.0.1:$peer_port");
+ok(poll_until(sub { $s->log =~ /members: node1, n2$/m }, 60, sub { $second->log }), 'the directory becomes a cluster');
+$_->stop('INT') for $second, $s;
+
 my $keys = $ENV{KVD_SOAK} ? 1_000_000 : 50_000;
 ($s) = left_by($real[0], "DEBUG POPULATE $keys");
 my $files = $s->redis_files;

@@ -137,7 +137,8 @@ order_fetch(const RaftOut *o)
 	Member newer;
 
 	cons.fetch_ordered = true;
-	if (from == NULL && peers_describe(o->fetch_id, &newer)) /* it joined in the log that this node lacks */
+	/* It may have joined or moved in the log that this node lacks. */
+	if (peers_describe(o->fetch_id, &newer) && newer.client_address[0] != '\0')
 		from = &newer;
 	if (from == NULL)
 		return; /* over at once; the leader's next heartbeat asks again */
