@@ -54,6 +54,8 @@ for my $line (@lines) {
 	is(lc $said->{range}, lc $range, "$name: range");
 	is($said->{context}, $restart ? 'restart' : 'reload', "$name: takes effect");
 }
+is_deeply([ sort split ' ', slurp("$FindBin::Bin/../contrib/helm/settings.txt") ],
+	[ sort 'core_dumps', map {/\A(\w+)/} @lines ], 'contrib/helm/settings.txt names each setting');
 is_deeply([ sort keys %row ], [], 'doc/configuration.md names no setting that does not exist');
 is_deeply([ sort keys %in_man ], [], '... nor does the manual page');
 

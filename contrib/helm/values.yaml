@@ -3,6 +3,11 @@ image: kvd
 imagePullPolicy: IfNotPresent
 imagePullSecrets: []
 
+# The Service and the StatefulSet are called RELEASE, or RELEASE-kvd in a dependency. nameOverride makes that RELEASE-NAME,
+# and fullnameOverride replaces all of it. Set them only at the installation, since another name means other volumes.
+nameOverride: ""
+fullnameOverride: ""
+
 nodes: 3
 
 # Settings of kvd for all nodes, such as {history_retention: 1h}. A change restarts one node after the other.
@@ -42,7 +47,7 @@ backup:
   rcloneSecret: ""
 
 restore:
-  # `helm install` fills the new cluster from this folder of backups. An upgrade ignores it.
+  # A cluster whose nodes are all empty is filled from this folder of backups.
   from: ""
   # Further options of kvd --restore, such as [--time, "2026-12-18 14:59Z"].
   options: []

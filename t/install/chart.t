@@ -7,6 +7,7 @@ use warnings;
 use Test::More;
 use FindBin;
 use lib "$FindBin::Bin/..";
+use IO::Socket::INET;
 use MIME::Base64 qw(decode_base64);
 use Kvd::Guest qw($CACHE $TREE);
 use Kvd::Test;
@@ -27,8 +28,9 @@ for my $values ([], \@ALL) {
 }
 is(kinds(render()), 'ConfigMap PodDisruptionBudget Secret Secret Service Service StatefulSet', 'the defaults');
 my $all = render(@ALL);
-is(kinds($all), 'ConfigMap CronJob Job NetworkPolicy PersistentVolumeClaim PodDisruptionBudget PodMonitor Service '
-	. 'Service StatefulSet', 'all options');
+is(kinds($all), 'ConfigMap CronJob NetworkPolicy PodDisruptionBudget PodMonitor Service Service StatefulSet',
+	'all options');
+unlike($all->{out}, qr{helm\.sh/hook}, '... without a hook, which a tool might delete');
 like($all->{out}, qr/,db-4\@db-4\.db-nodes:8400"/, '... with five members');
 like($all->{out}, qr/KVD_LEASE_READS, value: "off"/, '... and a setting');
 like($all->{out}, qr{readinessProbe:\s.*/readyz\?exclude=space}, 'nodes with full disks stay in the Service');
@@ -42,4 +44,41 @@ like(render('backup.to=/backups')->{err}, qr/is written rclone:/, 'backups insid
 like(render(qw(backup.to=rclone:s3:a restore.from=rclone:s3:a))->{err}, qr/another folder/, '... or to the source');
 like(slurp("$TREE/contrib/helm/Chart.yaml"), qr/^appVersion: \Q$_\E$/m, 'the chart has the version of kvd')
 	for run_command(kvd_bin('kvd'), '--version')->{out} =~ /\Akvd (\S+)/;
+like(render("$_=1")->{err}, qr/\Q$_\E: .* no such/, "$_ is refused") for qw(settings.history_retenton backup.too node);
+
+say_why('names');
+sub services { my ($r) = @_; return join(' ', sort $r->{out} =~ /^kind: Service\n.*\n  name: (.*)/mg) || $r->{err} }
+is(services(render()), 'db db-nodes', 'those of the release');
+is(services(render('nameOverride=kv')), 'db-kv db-kv-nodes', 'nameOverride');
+unlike(render(@ALL, 'fullnameOverride=kv')->{out} || 'db', qr/\bdb\b/, 'fullnameOverride replaces each one');
+my $dir = test_dir();
+run_command($helm, 'create', "$dir/shop");
+run_command('cp', '-R', "$TREE/contrib/helm", "$dir/shop/charts/kvd");
+sub parent { return services(run_command($helm, qw(template shop), "$dir/shop", map {"--set=kvd.$_"} @_)) }
+is(parent(), 'shop shop-kvd shop-kvd-nodes', 'a dependency does not collide with its parent');
+like(parent('existingSecret=ours'), qr/set fullnameOverride/, '... and is not renamed by a tool that only renders');
+
+say_why('restore.sh. Its ninth pause fails, so that it never waits for ever.');
+mkdir "$dir/bin";
+spew("$dir/bin/kvd", "#!/bin/sh\necho restored\n");
+spew("$dir/bin/sleep", "#!/bin/sh\necho >>$dir/pauses\n[ \$(wc -l <$dir/pauses) -lt 9 ]\n");
+chmod 0755, glob "$dir/bin/*";
+my $listener = IO::Socket::INET->new(LocalAddr => '127.0.0.1', Listen => 50) or die "cannot listen: $!\n";
+my ($open, $closed) = ($listener->sockport, keep_port());
+
+sub restores
+{
+	my ($node, $port, $peer_port) = @_;
+	spew("$dir/pauses", '');
+	spew("$dir/members", "db-0\@127.0.0.1:$closed,db-1\@127.0.0.1:$peer_port");
+	local @ENV{qw(PATH KVD_NODE_NAME KVD_PORT)} = ("$dir/bin:$ENV{PATH}", $node, $port);
+	my $r = run_command('bash', "$TREE/contrib/helm/restore.sh", $dir, "$dir/members");
+	return $r->{out} =~ /^restored/m ? 'restores' : $r->{code} == 0 ? 'starts' : 'waits';
+}
+is(restores('db-0', $closed, $open), 'restores', 'the first node restores while the others wait');
+is(restores('db-1', $closed, $open), 'starts', '... but no other node');
+is(restores('db-0', $open, $open), 'starts', '... nor beside a cluster');
+is(restores('db-0', $closed, $closed), 'waits', '... nor while a node is down');
+spew("$dir/kvd.control", '');
+is(restores('db-0', $closed, $open), 'starts', '... nor over data');
 done_testing;

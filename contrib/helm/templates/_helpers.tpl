@@ -1,6 +1,33 @@
+{{/* The name of the Service, which all other names begin with. Another name would mean other volumes. */}}
+{{- define "kvd.chooseName" -}}
+{{- $release := .Release.Name }}
+{{- $isDependency := contains "/charts/" .Template.BasePath }}
+{{- $suffix := .Values.nameOverride | default (ternary (lower .Chart.Name) "" $isDependency) }}
+{{- $name := .Values.fullnameOverride | default (list $release $suffix | compact | join "-") }}
+{{- if and (ne $name $release) (not (and $isDependency .Values.fullnameOverride)) }}
+{{- range $kind, $object := dict "Service" (print $release "-nodes") "PersistentVolumeClaim" (print "data-" $release "-0") }}
+{{- $labels := dig "metadata" "labels" dict (lookup "v1" $kind $.Release.Namespace $object) }}
+{{- if eq (get $labels "app.kubernetes.io/name") "kvd" }}{{ $name = $release }}{{ end }}
+{{- end }}
+{{- /* A tool that only renders needs existingSecret, and sees nothing of the cluster. */}}
+{{- if and $isDependency .Values.existingSecret (not .Values.nameOverride) (ne $name $release) }}
+{{- if not (lookup "v1" "Secret" .Release.Namespace .Values.existingSecret) }}
+{{- fail (printf "the chart cannot see whether kvd has volumes already: set fullnameOverride to the name of its StatefulSet, such as %s, or to %s for a new one" $release $name) }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- $name }}
+{{- end }}
+
+{{/* It is chosen once, since that may ask the cluster. */}}
+{{- define "kvd.name" -}}
+{{- if not (hasKey . "kvdName") }}{{ $_ := set . "kvdName" (include "kvd.chooseName" .) }}{{ end }}
+{{- .kvdName }}
+{{- end }}
+
 {{- define "kvd.labels" -}}
 app.kubernetes.io/name: kvd
-app.kubernetes.io/instance: {{ .Release.Name | quote }}
+app.kubernetes.io/instance: {{ include "kvd.name" . | quote }}
 {{- end }}
 
 {{- define "kvd.nodeLabels" -}}
@@ -9,7 +36,7 @@ app.kubernetes.io/component: node
 {{- end }}
 
 {{- define "kvd.secret" -}}
-{{ .Values.existingSecret | default .Release.Name }}
+{{ .Values.existingSecret | default (include "kvd.name" .) }}
 {{- end }}
 
 {{/* What all pods share. It keeps the restricted Pod Security Standard. */}}
@@ -40,6 +67,9 @@ securityContext: { allowPrivilegeEscalation: false, capabilities: { drop: [ALL] 
 {{- if kindIs "bool" $value }}{{ $value = ternary "on" "off" $value }}{{ end }}
 {{- if kindIs "float64" $value }}{{ $value = toJson $value }}{{ end }}
 {{- if not (kindIs "invalid" $value) }}
+{{- if not (has (lower $name) ($.Files.Get "settings.txt" | replace "\r" "" | splitList "\n")) }}
+{{- fail (printf "settings.%[1]s: kvd has no such setting; see doc/configuration.md, and remove it with --set settings.%[1]s=null" $name) }}
+{{- end }}
 - { name: KVD_{{ upper $name }}, value: {{ quote $value }} }
 {{- end }}
 {{- end }}

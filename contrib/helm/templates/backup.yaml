@@ -2,7 +2,7 @@
 apiVersion: batch/v1
 kind: CronJob
 metadata:
-  name: {{ .Release.Name }}-backup
+  name: {{ include "kvd.name" . }}-backup
   labels: {{- include "kvd.labels" . | nindent 4 }}
 spec:
   schedule: {{ quote .Values.backup.schedule }}
@@ -23,7 +23,7 @@ spec:
                 - { name: TO, value: {{ include "kvd.folder" .Values.backup.to }} }
                 - { name: KEEP, value: {{ quote .Values.backup.keep }} }
                 - { name: RCLONE_CONFIG, value: /rclone/rclone.conf }
-                - { name: KVD_HOST, value: {{ quote .Release.Name }} }
+                - { name: KVD_HOST, value: {{ include "kvd.name" . | quote }} }
                 - { name: KVD_SSLROOTCERT, value: /secret/ca.crt }
                 - { name: KVD_USER, value: backup }
                 - name: KVD_PASSWORD

@@ -2,7 +2,7 @@
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ include "kvd.name" . }}
   labels: {{ include "kvd.labels" . | fromYaml | merge .Values.monitoring.labels | toJson }}
 spec:
   selector:
@@ -11,7 +11,7 @@ spec:
     - port: clients
       scheme: https
       tlsConfig:
-        serverName: {{ .Release.Name }}.{{ .Release.Namespace }}.svc
+        serverName: {{ include "kvd.name" . }}.{{ .Release.Namespace }}.svc
         ca: { secret: { name: {{ include "kvd.secret" . }}, key: ca.crt } }
       basicAuth:
         username: { name: {{ include "kvd.secret" . }}, key: monitor-user }
@@ -19,5 +19,5 @@ spec:
       # The shipped alerts and the dashboard go by these two labels.
       relabelings:
         - { targetLabel: job, replacement: kvd }
-        - { targetLabel: cluster, replacement: {{ .Release.Namespace }}/{{ .Release.Name }} }
+        - { targetLabel: cluster, replacement: {{ .Release.Namespace }}/{{ include "kvd.name" . }} }
 {{- end }}

@@ -1,4 +1,4 @@
-{{- $name := .Release.Name }}
+{{- $name := include "kvd.name" . }}
 {{- if or (lt (int .Values.nodes) 1) (gt (int .Values.nodes) 7) }}{{ fail "nodes is 1 to 7, and usually 3 or 5" }}{{ end }}
 {{- if gt (len (printf "%s-0.%s-nodes.%s.svc:7400" $name $name .Release.Namespace)) 127 }}
 {{- fail "a node's address would have more than 127 bytes: choose a shorter name for the release" }}
@@ -24,6 +24,7 @@ metadata:
 data:
   members: {{ join "," $members | quote }}
   start.sh: {{ .Files.Get "start.sh" | toJson }}
+  restore.sh: {{ .Files.Get "restore.sh" | toJson }}
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
@@ -63,6 +64,24 @@ spec:
                 labelSelector:
                   matchLabels: {{- include "kvd.nodeLabels" $ | nindent 20 }}
             {{- end }}
+      {{- if .Values.restore.from }}
+      initContainers:
+        - name: restore
+          {{- include "kvd.container" . | nindent 10 }}
+          command:
+            [bash, /chart/restore.sh, /var/lib/kvd/data, /chart/members, --restore, {{ include "kvd.folder" .Values.restore.from }}]
+          args: {{ toStrings .Values.restore.options | toJson }}
+          env:
+            - { name: KVD_NODE_NAME, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
+            - { name: RCLONE_CONFIG, value: /rclone/rclone.conf }
+            - { name: TMPDIR, value: /var/lib/kvd }
+            {{- include "kvd.settings" . | indent 12 }}
+          resources: {{ toJson .Values.resources }}
+          volumeMounts:
+            - { name: data, mountPath: /var/lib/kvd }
+            - { name: chart, mountPath: /chart }
+            - { name: rclone, mountPath: /rclone }
+      {{- end }}
       containers:
         - name: kvd
           {{- include "kvd.container" . | nindent 10 }}
@@ -113,6 +132,10 @@ spec:
         - { name: chart, configMap: { name: {{ $name }} } }
         - { name: secret, secret: { secretName: {{ include "kvd.secret" . }}, defaultMode: 0440 } }
         - { name: run, emptyDir: { medium: Memory } }
+        {{- if .Values.restore.from }}
+        # The nodes have to start after this Secret was deleted, too.
+        - {{ include "kvd.rcloneVolume" . | replace "secretName:" "optional: true, secretName:" }}
+        {{- end }}
   volumeClaimTemplates:
     - metadata: { name: data }
       spec: {{- include "kvd.claim" . | nindent 8 }}

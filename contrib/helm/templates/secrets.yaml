@@ -1,6 +1,6 @@
 {{- /* Both outlive the release, as its volumes do. No pod mounts the CA's key. */}}
 {{- if not .Values.existingSecret }}
-{{- $name := .Release.Name }}
+{{- $name := include "kvd.name" . }}
 {{- $old := (lookup "v1" "Secret" .Release.Namespace $name).data | default dict }}
 {{- $oldCA := (lookup "v1" "Secret" .Release.Namespace (printf "%s-ca" $name)).data }}
 {{- if and $old (not $oldCA) }}
@@ -15,7 +15,7 @@
 {{- $hosts := list "localhost" $name (printf "%s.%s" $name .Release.Namespace) }}
 {{- $addresses := list "127.0.0.1" }}
 {{- range .Values.tls.names }}
-{{- if regexMatch "^[0-9.]+$|:" . }}{{ $addresses = append $addresses . }}{{ else }}{{ $hosts = append $hosts . }}{{ end }}
+{{- if regexMatch "^[0-9.]+$|:" . }}{{ $addresses = append $addresses . }}{{ else }}{{ $hosts = append $hosts (trimSuffix "." .) }}{{ end }}
 {{- end }}
 {{- range $host := list $name (printf "*.%s-nodes" $name) }}
 {{- $full := printf "%s.%s.svc" $host $.Release.Namespace }}
