@@ -48,6 +48,9 @@ KV_CHECK Status access_check(const char *shown);
 /* Says in the log that the directory is another user's, who will be kept out by the files that we make. */
 void access_warn(const char *shown);
 
+/* ---- variables.c: warns of variables in the environment that nearly name a setting */
+void variables_warn(void);
+
 /* ---- exposure.c: warns of what other machines could have from this node without a proof. After secret_load(). */
 void exposure_warn(void);
 /* Replay process, once it knows the cluster's mode: may everybody who reaches the client port do everything? */

@@ -121,7 +121,7 @@ my $client = start_command({ out => "$dir/loop", err => "$dir/loop.err" }, 'sh',
 poll_until(sub { -s "$dir/loop" }, 60, 'the client');
 my $key = slurp("$dir/d1/setup/node.key");
 setup('renew', $folder, qw(--name *.example.org));
-like(setup('install', bundle($_), '-D', "$dir/d$_"), qr/valid for 7(?:29|30) days/, '... for two years') for 1 .. 3;
+like(setup('install', bundle($_), '-D', "$dir/d$_"), qr/valid for (?:29|30) days/, '... as before') for 1 .. 3;
 my $seen = run_command('sh', '-c', 'openssl s_client -connect "$0" -CAfile "$1" -x509_strict -verify_return_error '
 	. '-verify_hostname kvd.example.org </dev/null', "127.0.0.1:$port[1]", "$folder/client/ca.pem");
 is($seen->{code}, 0, 'the node shows the new one') or diag $seen->{err};

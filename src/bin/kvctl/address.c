@@ -177,7 +177,7 @@ address_hint(const Ctl *ctl)
 	} states[] = {
 		{ "starting", "it is starting: try again in a moment, or with a longer --timeout" },
 		{ "stopping", "it is stopping" },
-		{ "waiting", "the node waits until it belongs to a cluster: its log says what is missing" },
+		{ "waiting", "the node waits until it belongs to a cluster: kvctl doctor says what is missing" },
 		{ "ready", "its process is running; if it is in a container, name its address with -h HOST" },
 	};
 	PidFile p;

@@ -153,6 +153,9 @@ args_parse(Ctl *ctl, const Command *c, kv_bytes *words, int n, Args *a)
 			options = false;
 			continue;
 		}
+		a->wants_help = slice_eq(slice_kv(words[i]), slice_str("--help"));
+		if (a->wants_help)
+			return true;
 		k = find_option(c, words[i], &inline_value);
 		taken = k < 0 && !ctl->shell ? options_take(ctl, words, n, &i) : 0;
 		if (taken < 0 || (k >= 0 && !take_option(ctl, c, words, n, &i, k, inline_value, a)))

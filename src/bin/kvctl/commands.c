@@ -478,7 +478,7 @@ const Command command_table[] = {
 	  "HOST is a name or an address, perhaps with :PORT (default: 7400) or :PORT/PEER_PORT. See doc/setup.md.\n"
 	  "  --name NAME        put this name, such as a load balancer's, into the certificates; may be repeated\n"
 	  "  -c NAME=VALUE      give new nodes this setting; may be repeated\n"
-	  "  --valid TIME       how long the nodes' certificates are valid (default: 730d)\n"
+	  "  --valid TIME       how long the nodes' certificates are valid (default: as before, or 730d)\n"
 	  "  --ca FILE          new: use this CA instead of making one\n"
 	  "  --ca-key FILE      the key of that CA, which is not copied\n"
 	  "  --shard-of FOLDER  new: use the CA, secret and administrator of that cluster, to become its shard\n"
@@ -493,7 +493,7 @@ const Command command_table[] = {
 	  run_setup, 1, -1, { LIST("--name"), LIST("-c"), AGE("--valid"), VALUE("--ca"), VALUE("--ca-key"),
 	    VALUE("--shard-of"), VALUE("--restore"), MOMENT("--time"), VALUE("--lsn"), VALUE("--backup"),
 	    FLAG("--no-start"), FLAG("--any-host"), FLAG("--standby"), FLAG("--yes") } },
-	{ "help", "[COMMAND]", "list the commands, or explain one", "", run_help, 0, 1, NO_OPTIONS },
+	{ "help", "[COMMAND]", "list the commands, or explain one", "", run_help, 0, 2, NO_OPTIONS },
 };
 const int command_count = (int) (sizeof command_table / sizeof command_table[0]);
 
@@ -591,11 +591,36 @@ end_result(Ctl *ctl, const Command *c, int code)
 	return code > EXIT_USAGE ? code : EXIT_USAGE;
 }
 
+static int
+parse_and_run(Ctl *ctl, const Command *c, kv_bytes *words, int n)
+{
+	const Ctl before = *ctl;
+	Args a;
+	int code;
+
+	if (!args_parse(ctl, c, words, n, &a))
+		return EXIT_USAGE;
+	if (a.wants_help) {
+		command_help(ctl->out.file, c);
+		/* A script that runs put KEY "$value" must not take the help for a write. */
+		if (n > 1 && is_write(c) && group_of(c)->first == run_put)
+			return ctl_usage(ctl, "nothing was written; if --help is a key or a value, write -- before it");
+		return EXIT_DONE;
+	}
+	code = txn_allows(ctl, c) ? args_read_typed(ctl, c, &a) : EXIT_USAGE;
+	if (code != EXIT_DONE)
+		return code;
+	args_warn_unused(ctl, c, &a);
+	code = c->run(ctl, &a);
+	if (code != EXIT_USAGE && !ctl->shell)
+		options_warn_unused(ctl, &before, c, &a);
+	return code;
+}
+
 int
 command_run(Ctl *ctl, kv_bytes *words, int n)
 {
 	const Command *c = command_find(words[0].data);
-	Args a;
 	int code;
 
 	ctl->command = NULL;
@@ -606,19 +631,10 @@ command_run(Ctl *ctl, kv_bytes *words, int n)
 	ctl->command = c->name;
 	ctl->told_of_elements = false;
 	ctl->administers = group_of(c)->administers;
-	if ((n == 2 || (n == 3 && ctl->administers && *(const char *) words[1].data != '-')) &&
-		strcmp(words[n - 1].data, "--help") == 0) {
-		command_help(ctl->out.file, c);
-		return EXIT_DONE;
-	}
 	/* Who reads a scan may leave before its end (| head): that ends it quietly. */
 	signal(SIGPIPE, is_write(c) ? SIG_IGN : SIG_DFL);
 	window_size(&ctl->out);
-	code = EXIT_USAGE;
-	if (args_parse(ctl, c, words + 1, n - 1, &a) && txn_allows(ctl, c))
-		code = args_read_typed(ctl, c, &a);
-	if (code == EXIT_DONE)
-		code = c->run(ctl, &a);
+	code = parse_and_run(ctl, c, words + 1, n - 1);
 	txn_command_ended(ctl, code);
 	code = end_result(ctl, c, code);
 	store_end(); /* the next command of a shell must not see what this one has read from a remote */

@@ -195,6 +195,8 @@ fail_to_connect(Ctl *ctl, int code)
 		return ctl_fail(ctl, code);
 	snprintf(why, sizeof why, "%s", kv_error());
 	hint = address_hint(ctl); /* changes the text of the failure */
+	if (hint == NULL && ctl->dir == NULL)
+		hint = ctl->connect_hint;
 	(void) status_fail(ST_CANNOT_CONNECT, "%s", why);
 	return hint != NULL ? ctl_fail_hint(ctl, code, hint) : ctl_fail(ctl, code);
 }

@@ -243,7 +243,17 @@ run_doctor(Ctl *ctl, const Args *a)
 	for (int i = 0; i < a->listed; i++)
 		if (!is_check(a->list[i]))
 			return ctl_usage(ctl, "--skip %s: expected one of " CHECKLIST_NAMES, a->list[i]);
-	if (ctl_client(ctl, &code) == NULL)
+	if (doctor_check_unformed(&d)) {
+		(void) doctor_report(&d);
+		buf_free(&d.findings);
+		return EXIT_CONNECT;
+	}
+	ctl->connect_hint =
+		"is kvd running? A node that waits for its cluster accepts no clients: on its machine, "
+		"run kvctl doctor -D DIR";
+	(void) ctl_client(ctl, &code);
+	ctl->connect_hint = NULL;
+	if (ctl->client == NULL)
 		return code;
 	check_shards(&d);
 	doctor_compare_nodes(&d);

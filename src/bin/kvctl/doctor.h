@@ -48,6 +48,8 @@ int run_doctor(Ctl *ctl, const Args *a);
 /* Fills node->settings from node->text, and `out` with those that this release knows. */
 KV_CHECK Status doctor_read_settings(DoctorNode *node, Config *out);
 void doctor_compare_nodes(Doctor *d);
+/* doctor_unformed.c. True: no node accepts clients, as before the cluster has formed. The findings say why. */
+bool doctor_check_unformed(Doctor *d);
 /* doctor_shards.c */
 void doctor_check_spread(Doctor *d);
 

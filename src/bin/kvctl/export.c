@@ -252,6 +252,8 @@ parse_arguments(Export *e, const Args *a, int *only)
 	if (a->option[FOR] != NULL && !parse_server(a->option[FOR]->data, e))
 		return ctl_usage(e->ctl,
 						 "--for takes a server from redis-5 or valkey-7 on, such as redis-7.4 or valkey-9");
+	if (url && a->option[FOR] != NULL)
+		ctl_warn(e->ctl, "an export to a server ignores --for, and asks the server for its version");
 	if (!url && address_may_have_secret(name))
 		ctl_warn(e->ctl, "this writes a file: for a server, write redis://USER:PASSWORD@HOST");
 	if (!url)

@@ -34,6 +34,7 @@
 
 #include "common/bytes.h"
 #include "common/escape.h"
+#include "common/nearest.h"
 #include "fe_utils/output.h"
 #include "files.h"
 #include "kv.h"
@@ -102,6 +103,7 @@ typedef struct Ctl {
 	bool shell;                    /* one of many commands: no exits, messages as they fit a session */
 	const char *exe;               /* argv[0] */
 	const char *attached;          /* "-hello" behind a command, which was taken as -h ello; NULL: none */
+	const char *connect_hint;      /* the command's own advice if no server answers; NULL: none */
 	bool output_lost;              /* and told */
 	bool told_of_elements;         /* this command has warned that it leaves out the elements of a collection */
 	kv_txn *txn;                   /* open; NULL: none */
@@ -139,12 +141,6 @@ int exit_code_of(int code);
 
 /* --- nearest.c: what a mistyped name was meant to be ------------------------------------------- */
 
-typedef struct Nearest {
-	const char *name;       /* NULL: none is near */
-	size_t changes;
-} Nearest;
-/* Begin with {0}, show it every name. */
-void nearest_consider(Nearest *n, const char *typed, const char *name);
 /* The command that does what this one does elsewhere, or NULL. */
 const char *command_synonym(const char *typed);
 
@@ -214,6 +210,7 @@ typedef struct Args {
 	int listed;
 	uint64_t number[ARGS_OPTIONS_MAX];        /* bytes of a size, ms of a duration; 0 if it is not given */
 	kv_at at;                                 /* of the ARG_MOMENT; all zero: now */
+	bool wants_help;                          /* --help is among the options, so nothing else is set */
 } Args;
 
 /* --- commands.c ------------------------------------------------------------------------------ */
@@ -252,6 +249,13 @@ int options_take(Ctl *ctl, const kv_bytes *words, int n, int *i);
 void options_help(FILE *f);
 /* The i-th long option, NULL after the last. */
 const char *options_name(int i);
+
+/* --- args_unused.c: warnings about options that have no effect ---------------------------------- */
+
+/* The command's own options. */
+void args_warn_unused(Ctl *ctl, const Command *c, const Args *a);
+/* The options of the whole program. before: as they were before the command's words were read. */
+void options_warn_unused(Ctl *ctl, const Ctl *before, const Command *c, const Args *a);
 
 /* --- args_typed.c: each function returns EXIT_DONE, or the exit code after a message ---------- */
 

@@ -57,6 +57,7 @@ typedef struct Load {
 	uint64_t skip, skipped;        /* records to be left out from the start, and how many were */
 	uint64_t stored, whole, unknown;
 	uint64_t expired;              /* records that were left out, because their time was over */
+	uint64_t expired_fields;       /* of the present hash's first records, which were left out */
 	unsigned long summary_line;    /* of the first value that was taken although is_summary(); 0: none */
 	int code;                      /* the first failure of a batch */
 	char text[STATUS_DETAIL_MAX + 128];
@@ -150,8 +151,9 @@ finish_calls(Load *l, Status st)
 static Status
 call_collection(Load *l, const Record *r, Expiry expiry)
 {
-	Filling f = { .batch = &l->calls, .key = slice_kv(r->key), .type = r->type, .begun = r->continued,
-		.sent = r->from, .database = l->database, .more = r->more };
+	Filling f = { .batch = &l->calls, .key = slice_kv(r->key), .type = r->type,
+		.begun = r->continued && (l->expired_fields == 0 || r->from != l->expired_fields),
+		.sent = r->from - l->expired_fields, .database = l->database, .more = r->more };
 	Reader items = reader_of(r->items.len > 0 ? r->items.data : (const uint8_t *) "", r->items.len);
 	Status st = ST_OK;
 	Item item;
@@ -164,6 +166,32 @@ call_collection(Load *l, const Record *r, Expiry expiry)
 	return st;
 }
 
+/* How many fields the record has, if all of them have expired; otherwise 0. */
+static uint64_t
+count_if_all_expired(const Record *r)
+{
+	uint64_t now = clock_wall_ms(), n = 0;
+	Item item;
+
+	if (r->type != KV_TYPE_HASH || r->items.len == 0)
+		return 0;
+	for (Reader items = reader_of(r->items.data, r->items.len); reader_left(&items) > 0; n++)
+		if (item_decode(&items, &item) != ST_OK || item.kind != ITEM_TIMED_FIELD || item.time_ms > now)
+			return 0;
+	return n;
+}
+
+/* A hash replaces its key only with its first record that has a live field. */
+static bool
+skip_expired_fields(Load *l, const Record *r)
+{
+	uint64_t n = r->from == l->expired_fields ? count_if_all_expired(r) : 0;
+
+	l->expired_fields += n;
+	l->expired += n > 0;
+	return n > 0;
+}
+
 /* As add_record(), by a Redis command. */
 static Status
 call_record(Load *l, const Record *r, Expiry expiry)
@@ -172,9 +200,13 @@ call_record(Load *l, const Record *r, Expiry expiry)
 
 	if (l->unfinished && !r->continued)
 		return status_fail(ST_USAGE, "the record before has \"more\", but this one lacks \"from\"");
+	if (!l->unfinished)
+		l->expired_fields = 0;
 	l->unfinished = r->more;
-	finish_batches(l);
 	l->calls.client = l->client;
+	if (skip_expired_fields(l, r))
+		return ST_OK;
+	finish_batches(l);
 	if (l->code != KV_OK)
 		return ST_CLOSED;
 	if (batch_is_full(&l->calls, r->key.len + r->value.len + r->items.len))

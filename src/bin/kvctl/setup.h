@@ -7,6 +7,7 @@
  * setup_promote.c      promote, on a standby's machine
  * setup_node.c         what those two share
  * setup_certificate.c  keys and certificates
+ * setup_strict.c       what strict clients refuse in a certificate
  */
 #ifndef KVCTL_SETUP_H
 #define KVCTL_SETUP_H
@@ -15,6 +16,8 @@
 #include "setup_certificate.h"
 
 #define SETUP_ADMINISTRATOR "admin"
+/* In the clients' folder: a line NAME@HOST:PORT/PEER_PORT for each voter. */
+#define SETUP_NODES_FILE "nodes"
 #define SETUP_HOST_MAX 119 /* with brackets and a port, it fits advertise_address */
 
 /* The options of the command, in the order of its row. */
@@ -78,8 +81,11 @@ void bundle_free(Bundle *b);
 #define BUNDLE_STANDBY " --standby"
 bool bundle_is_for_standby(const Bundle *b);
 
-/* HOST, HOST:PORT or HOST:PORT/PEER_PORT. */
+/* HOST, HOST:PORT or HOST:PORT/PEER_PORT. A final dot of HOST is dropped, as TLS clients do. */
 KV_CHECK Status setup_parse_address(const char *text, SetupAddress *out);
+bool setup_is_loopback(const SetupAddress *at);
+/* Remove the blanks at the ends of lines. If it removes any, a NUL follows the text. */
+void setup_trim_lines(Buf *text);
 SetupPath setup_path(const char *dir, const char *name);
 /* Replace *out by a text file, without carriage returns and a byte order mark. A NUL follows it. */
 KV_CHECK Status setup_read_file(const char *path, Buf *out);

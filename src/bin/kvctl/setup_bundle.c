@@ -2,6 +2,7 @@
  * setup_bundle.c - reads and writes the bundle of a node (setup.h; doc/dev/formats.md has its format). kvctl.
  */
 #include <stdlib.h>
+#include <strings.h>
 
 #include "common/sha256.h"
 #include "port/fs.h"
@@ -43,6 +44,7 @@ setup_parse_address(const char *text, SetupAddress *out)
 	rest = take_port(host + len + (has_brackets && host[len] == ']'), ':', &out->port);
 	out->peer_port = out->port + PEER_PORT_OFFSET;
 	rest = take_port(rest, '/', &out->peer_port);
+	len -= len > 0 && host[len - 1] == '.';
 	if (len == 0 || len > SETUP_HOST_MAX || strspn(host, HOST_CHARACTERS) < len || *rest != '\0' ||
 		out->port == 0 || out->port > UINT16_MAX || out->peer_port == 0 || out->peer_port > UINT16_MAX ||
 		out->port == out->peer_port)
@@ -52,6 +54,31 @@ setup_parse_address(const char *text, SetupAddress *out)
 	(void) snprintf(out->host, sizeof out->host, "%.*s", (int) len, host);
 	(void) snprintf(out->shown, sizeof out->shown, is_ipv6 ? "[%.*s]" : "%.*s", (int) len, host);
 	return ST_OK;
+}
+
+bool
+setup_is_loopback(const SetupAddress *at)
+{
+	return strncmp(at->host, "127.", 4) == 0 || strcmp(at->host, "::1") == 0 ||
+		   strcasecmp(at->host, "localhost") == 0;
+}
+
+void
+setup_trim_lines(Buf *text)
+{
+	size_t len = 0;
+
+	for (size_t i = 0; i <= text->len; i++) {
+		bool ends_line = i == text->len || text->data[i] == '\n';
+
+		while (ends_line && len > 0 && (text->data[len - 1] == ' ' || text->data[len - 1] == '\t'))
+			len--;
+		if (i < text->len)
+			text->data[len++] = text->data[i];
+	}
+	if (len < text->len)
+		text->data[len] = '\0';
+	text->len = len;
 }
 
 /* A path that is too long becomes empty, and so names no file. */
@@ -144,11 +171,12 @@ decode(const char *path, const char *text, Bundle *b)
 	const char *end = strstr(text, LAST_HEADING);
 	char digits[2 * SHA256_SIZE + 1], heading[32];
 
+	text += strspn(text, " \t\n");
 	if (strncmp(text, FIRST_WORDS, strlen(FIRST_WORDS)) != 0)
 		return status_fail(
 			ST_USAGE, "%s is not a bundle: name a file such as n1.bundle, which kvctl setup new has written",
 			path);
-	if (strncmp(text, FIRST_LINE, strlen(FIRST_LINE)) != 0)
+	if (strtoul(text + strlen(FIRST_WORDS), NULL, 10) > 1)
 		return status_fail(ST_USAGE, "%s is of a newer release of kvd: install that release here", path);
 	if (end == NULL)
 		return status_fail(ST_USAGE, "%s is cut short: copy it again", path);
@@ -174,8 +202,10 @@ bundle_read(const char *path, Bundle *b)
 	Buf text = { 0 };
 	Status st = setup_read_file(path, &text);
 
-	if (st == ST_OK && text.data != NULL)
+	if (st == ST_OK && text.data != NULL && decode(path, (const char *) text.data, b) != ST_OK) {
+		setup_trim_lines(&text); /* a copy from a terminal has such blanks */
 		st = decode(path, (const char *) text.data, b);
+	}
 	buf_free(&text);
 	return st;
 }

@@ -10,6 +10,9 @@
 #include <openssl/pem.h>
 #include <openssl/x509v3.h>
 
+#include "setup_strict.h"
+
+#define SUBJECT_SIZE 256
 #define DAY_S 86400
 #define SERIAL_BITS 127
 
@@ -50,7 +53,6 @@ read_certificate(Slice pem)
 	return x;
 }
 
-/* OpenSSL asks at the terminal for the passphrase of an encrypted key. */
 static EVP_PKEY *
 read_key(Slice pem)
 {
@@ -79,6 +81,134 @@ certificate_make_key(Buf *out)
 	return st;
 }
 
+Status
+certificate_unlock_key(Slice pem, Buf *out)
+{
+	EVP_PKEY *key = read_key(pem);
+	BIO *text = BIO_new(BIO_s_mem());
+	bool is_read =
+		key != NULL && text != NULL && PEM_write_bio_PrivateKey(text, key, NULL, NULL, 0, NULL, NULL) > 0;
+	Status st = is_read ? append_text(text, out) : failed("cannot read the CA's key, which has to be PEM");
+
+	EVP_PKEY_free(key);
+	BIO_free(text);
+	return st;
+}
+
+/* ---- chains */
+
+/* From a node's certificate up to the root. Free it in any case. */
+typedef struct Chain {
+	Buf *warnings; /* not NULL: apply OpenSSL's strict rules, and only warn */
+	X509_STORE *store;
+	X509_STORE_CTX *check;
+	STACK_OF(X509) * all;
+} Chain;
+
+static bool
+trust_all(X509_STORE *store, Slice pem)
+{
+	BIO *in = BIO_new_mem_buf(pem.data, (int) pem.len);
+	bool added = in != NULL;
+
+	for (X509 *x; added && (x = PEM_read_bio_X509(in, NULL, NULL, NULL)) != NULL; X509_free(x))
+		added = X509_STORE_add_cert(store, x) == 1;
+	BIO_free(in);
+	return added;
+}
+
+static const char *
+advice_for(int error)
+{
+	if (error == X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT)
+		return "; append the rest of the chain to its file, up to the root";
+	if (error == X509_V_ERR_CERT_HAS_EXPIRED)
+		return "; put a renewed one into its file";
+	return error == X509_V_ERR_CERT_NOT_YET_VALID ? "; check the clock of this machine" : "";
+}
+
+/* OpenSSL's callback. 0 ends the check, with a status detail. */
+static int
+take_error(int is_ok, X509_STORE_CTX *check)
+{
+	const Chain *chain = X509_STORE_CTX_get_app_data(check);
+	const X509 *x = X509_STORE_CTX_get_current_cert(check);
+	int error = X509_STORE_CTX_get_error(check);
+	char name[SUBJECT_SIZE] = "the chain";
+
+	if (is_ok || (error == X509_V_ERR_CERT_HAS_EXPIRED && X509_STORE_CTX_get_error_depth(check) == 0))
+		return 1;
+	if (x != NULL)
+		(void) X509_NAME_oneline(X509_get_subject_name(x), name, sizeof name);
+	if (chain->warnings != NULL)
+		return strict_warn(chain->warnings,
+						   "strict clients such as Python 3.13 refuse %s: %s; "
+						   "have the CA issued again, or let setup make one",
+						   name, X509_verify_cert_error_string(error)) == ST_OK;
+	(void) status_fail(ST_USAGE, "clients would refuse what this CA signs: %s (%s)%s",
+					   X509_verify_cert_error_string(error), name, advice_for(error));
+	return 0;
+}
+
+static Status
+build_chain(Chain *c, X509 *x, Slice ca)
+{
+	c->store = X509_STORE_new();
+	c->check = X509_STORE_CTX_new();
+	if (x == NULL || c->store == NULL || c->check == NULL || !trust_all(c->store, ca) ||
+		X509_STORE_CTX_init(c->check, c->store, x, NULL) != 1 ||
+		X509_STORE_CTX_set_app_data(c->check, c) != 1 ||
+		X509_STORE_CTX_set_purpose(c->check, X509_PURPOSE_SSL_SERVER) != 1)
+		return failed("cannot check the certificate");
+	if (c->warnings != NULL)
+		X509_STORE_CTX_set_flags(c->check, X509_V_FLAG_X509_STRICT | X509_V_FLAG_POLICY_CHECK);
+	X509_STORE_CTX_set_verify_cb(c->check, take_error);
+	(void) status_fail(ST_USAGE, "OpenSSL cannot check the certificate"); /* unless the callback knows more */
+	if (X509_verify_cert(c->check) != 1)
+		return ST_USAGE;
+	c->all = X509_STORE_CTX_get0_chain(c->check);
+	return ST_OK;
+}
+
+static void
+free_chain(Chain *c)
+{
+	ERR_clear_error();
+	X509_STORE_CTX_free(c->check);
+	X509_STORE_free(c->store);
+}
+
+/* Of equals, the one that is nearest to the root. */
+static const X509 *
+first_to_expire(const Chain *c)
+{
+	const X509 *first = sk_X509_value(c->all, 0);
+
+	for (int i = 1; i < sk_X509_num(c->all); i++)
+		if (ASN1_TIME_compare(X509_get0_notAfter(sk_X509_value(c->all, i)), X509_get0_notAfter(first)) <= 0)
+			first = sk_X509_value(c->all, i);
+	return first;
+}
+
+static Status
+review_chain(const Chain *c, Buf *warnings)
+{
+	const X509 *node = sk_X509_value(c->all, 0), *first = first_to_expire(c);
+	int n = sk_X509_num(c->all), days = 0, seconds = 0;
+	char name[SUBJECT_SIZE];
+
+	KV_TRY(strict_check_node(warnings, node));
+	for (int i = 1; i < n; i++)
+		KV_TRY(strict_check_authority(warnings, sk_X509_value(c->all, i), i == n - 1));
+	if (first == node || ASN1_TIME_diff(&days, &seconds, NULL, X509_get0_notAfter(first)) != 1)
+		return ST_OK;
+	return strict_warn(warnings,
+					   "the CA %s expires in %d days, and the nodes' certificates with it: renew it in time",
+					   X509_NAME_oneline(X509_get_subject_name(first), name, sizeof name), days);
+}
+
+/* ---- new certificates */
+
 static Status
 read_authority(const CertificateOrder *order, Parts *p)
 {
@@ -105,8 +235,8 @@ list_names(const CertificateOrder *order, Buf *out)
 		size_t len = strcspn(at, "\n");
 		bool is_address = strspn(at, "0123456789.") == len || memchr(at, ':', len) != NULL;
 
-		KV_TRY(
-			buf_printf(out, "%s%s:%.*s", out->len > 0 ? "," : "", is_address ? "IP" : "DNS", (int) len, at));
+		KV_TRY(buf_printf(out, "%s%s:%.*s", out->len > 0 ? "," : "", is_address ? "IP" : "DNS",
+						  (int) len - (len > 0 && at[len - 1] == '.'), at));
 		at += len;
 	}
 	return buf_append(out, "", 1);
@@ -142,25 +272,39 @@ add_extensions(const Parts *p)
 		   extend(p, NID_subject_alt_name, (const char *) p->names.data);
 }
 
-/* It is valid from yesterday on, since the machines' clocks may differ, and no longer than its CA. */
+/* It is valid from yesterday on, since the machines' clocks may differ. */
 static bool
 set_validity(const Parts *p, uint64_t valid_s)
 {
-	X509 *x = p->made;
+	return X509_gmtime_adj(X509_getm_notBefore(p->made), -DAY_S) != NULL &&
+		   X509_time_adj_ex(X509_getm_notAfter(p->made), (int) (valid_s / DAY_S), (long) (valid_s % DAY_S),
+							NULL) != NULL;
+}
 
-	if (X509_gmtime_adj(X509_getm_notBefore(x), -DAY_S) == NULL ||
-		X509_time_adj_ex(X509_getm_notAfter(x), (int) (valid_s / DAY_S), (long) (valid_s % DAY_S), NULL) ==
-			NULL)
-		return false;
-	return p->ca == NULL || ASN1_TIME_compare(X509_get0_notAfter(x), X509_get0_notAfter(p->ca)) <= 0 ||
-		   X509_set1_notAfter(x, X509_get0_notAfter(p->ca)) == 1;
+static bool
+sign(const Parts *p)
+{
+	EVP_PKEY *signer = p->ca != NULL ? p->ca_key : p->key;
+	bool has_own_digest = EVP_PKEY_id(signer) == EVP_PKEY_ED25519 || EVP_PKEY_id(signer) == EVP_PKEY_ED448;
+
+	return X509_sign(p->made, signer, has_own_digest ? NULL : EVP_sha256()) > 0;
+}
+
+/* So the node's own date tells when clients begin to refuse it. certificate_check_chain() reports a broken chain. */
+static bool
+expire_with_chain(const Parts *p, Slice ca)
+{
+	Chain c = { 0 };
+	const X509 *first = build_chain(&c, p->made, ca) == ST_OK ? first_to_expire(&c) : p->made;
+	bool done = first == p->made || (X509_set1_notAfter(p->made, X509_get0_notAfter(first)) == 1 && sign(p));
+
+	free_chain(&c);
+	return done;
 }
 
 static bool
 fill_and_sign(const CertificateOrder *order, const Parts *p)
 {
-	EVP_PKEY *signer = p->ca != NULL ? p->ca_key : p->key;
-	bool has_own_digest = EVP_PKEY_id(signer) == EVP_PKEY_ED25519 || EVP_PKEY_id(signer) == EVP_PKEY_ED448;
 	X509 *x = p->made;
 
 	return X509_set_version(x, 2) == 1 &&
@@ -170,7 +314,7 @@ fill_and_sign(const CertificateOrder *order, const Parts *p)
 									  (const uint8_t *) order->name, -1, -1, 0) == 1 &&
 		   X509_set_issuer_name(x, X509_get_subject_name(p->ca != NULL ? p->ca : x)) == 1 &&
 		   X509_set_pubkey(x, p->key) == 1 && set_validity(p, order->valid_ms / 1000) && add_extensions(p) &&
-		   X509_sign(x, signer, has_own_digest ? NULL : EVP_sha256()) > 0;
+		   sign(p) && (p->ca == NULL || expire_with_chain(p, order->ca));
 }
 
 static Status
@@ -223,47 +367,19 @@ certificate_check_time(Slice pem, int *days)
 	return st;
 }
 
-static bool
-trust_all(X509_STORE *store, Slice pem)
-{
-	BIO *in = BIO_new_mem_buf(pem.data, (int) pem.len);
-	bool added = in != NULL;
-
-	for (X509 *x; added && (x = PEM_read_bio_X509(in, NULL, NULL, NULL)) != NULL; X509_free(x))
-		added = X509_STORE_add_cert(store, x) == 1;
-	BIO_free(in);
-	return added;
-}
-
-static Status
-refuse_chain(int error)
-{
-	const char *hint = error == X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT
-						   ? "; append the rest of the chain to its file, up to the root"
-						   : "";
-
-	return status_fail(ST_USAGE, "clients would refuse what this CA signs: %s%s",
-					   X509_verify_cert_error_string(error), hint);
-}
-
 Status
-certificate_check_chain(Slice pem, Slice ca)
+certificate_check_chain(Slice pem, Slice ca, Buf *warnings)
 {
 	X509 *x = read_certificate(pem);
-	X509_STORE *store = X509_STORE_new();
-	X509_STORE_CTX *check = X509_STORE_CTX_new();
-	Status st = ST_OK;
+	Chain plain = { 0 }, strict = { .warnings = warnings };
+	Status st = build_chain(&plain, x, ca);
 
-	if (x == NULL || store == NULL || check == NULL || !trust_all(store, ca) ||
-		X509_STORE_set_flags(store, X509_V_FLAG_NO_CHECK_TIME) != 1 ||
-		X509_STORE_CTX_init(check, store, x, NULL) != 1 ||
-		X509_STORE_CTX_set_purpose(check, X509_PURPOSE_SSL_SERVER) != 1)
-		st = failed("cannot check the certificate");
-	else if (X509_verify_cert(check) != 1)
-		st = refuse_chain(X509_STORE_CTX_get_error(check));
-	ERR_clear_error();
-	X509_STORE_CTX_free(check);
-	X509_STORE_free(store);
+	if (st == ST_OK)
+		st = build_chain(&strict, x, ca);
+	if (st == ST_OK)
+		st = review_chain(&plain, warnings);
+	free_chain(&plain);
+	free_chain(&strict);
 	X509_free(x);
 	return st;
 }
@@ -293,8 +409,16 @@ certificate_check_time(Slice pem, int *days)
 }
 
 Status
-certificate_check_chain(Slice pem, Slice ca)
+certificate_unlock_key(Slice pem, Buf *out)
 {
+	(void) pem;
+	return certificate_make_key(out);
+}
+
+Status
+certificate_check_chain(Slice pem, Slice ca, Buf *warnings)
+{
+	(void) warnings;
 	(void) pem;
 	(void) ca;
 	return certificate_make_key(NULL);

@@ -4,15 +4,18 @@
  * The bundles in the folder are its list of nodes. Each command makes all that it needs in memory before it writes.
  * Of an old bundle it keeps only what is the node's own. All other parts are made from the folder each time.
  */
+#include <strings.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "common/config.h"
+#include "common/duration.h"
 #include "port/clock.h"
 #include "port/config_files.h"
 #include "port/fs.h"
 #include "port/proc.h"
 #include "setup.h"
+#include "setup_strict.h"
 
 #define DAY_MS UINT64_C(86400000)
 #define CA_VALID_MS (7300 * DAY_MS)
@@ -33,10 +36,12 @@ typedef struct Folder {
 	const char *dir;
 	const Args *args;
 	bool has_own_ca; /* its key is in the folder */
-	bool only_hosts; /* the CA may not sign for localhost */
+	uint64_t valid_ms;
 	Buf ca, ca_key, secret, password;
-	Buf names;    /* that all certificates have, a line each */
-	Buf settings; /* that all nodes get */
+	Buf names;       /* that all certificates have, a line each */
+	Buf settings;    /* that all nodes get */
+	Buf signing_key; /* ca_key without its encryption */
+	Buf warnings;    /* a line each */
 	Buf text;
 	int last, count;          /* the highest number of a node; how many there are */
 	Node node[NODES_MAX + 1]; /* by their numbers */
@@ -92,6 +97,29 @@ read_authority(Folder *f, const char *path, const char *key_path)
 	return setup_read_file(f->has_own_ca ? key_path : option(f, SETUP_CA_KEY), &f->ca_key);
 }
 
+/* The folder of an older release lacks this file. */
+static Status
+read_validity(Folder *f, const char *path)
+{
+	if (!fs_is_file(path))
+		return ST_OK;
+	KV_TRY(setup_read_file(path, &f->text));
+	f->text.len = strcspn((const char *) f->text.data, "\n");
+	if (duration_parse(slice_buf(&f->text), DURATION_LONG | DURATION_NEEDS_UNIT, &f->valid_ms) != ST_OK)
+		return status_prefix(ST_USAGE, "%s", path);
+	return ST_OK;
+}
+
+/* They are checked alone, so that a message has the line of the folder's file. */
+static Status
+check_settings(Folder *f)
+{
+	config_init();
+	KV_TRY(config_apply(f->settings.len > 0 ? slice_buf(&f->settings) : slice_str(""), slice_str(""), false,
+						NULL));
+	return config_warning()[0] != '\0' ? strict_warn(&f->warnings, "%s", config_warning()) : ST_OK;
+}
+
 static Status
 read_shared(Folder *f, const char *dir)
 {
@@ -101,6 +129,9 @@ read_shared(Folder *f, const char *dir)
 	KV_TRY(setup_read_file(setup_path(dir, "cluster.secret").text, &f->secret));
 	KV_TRY(setup_read_file(setup_path(dir, "client/admin.password").text, &f->password));
 	KV_TRY(setup_read_file(setup_path(dir, "names").text, &f->names));
+	if (f->names.len > 0 && f->names.data[f->names.len - 1] != '\n')
+		KV_TRY(buf_append(&f->names, "\n", 1));
+	KV_TRY(read_validity(f, setup_path(dir, "valid").text));
 	return setup_read_file(setup_path(dir, CONFIG_FILE).text, &f->settings);
 }
 
@@ -157,10 +188,13 @@ static Status
 add_name(Folder *f, const char *name)
 {
 	const char *wildcard = strncmp(name, "*.", 2) == 0 ? "*." : "";
+	char whole[SETUP_HOST_MAX + 3];
 	SetupAddress at;
 
 	KV_TRY(setup_parse_address(name + strlen(wildcard), &at));
-	return buf_printf(&f->names, "%s%s\n", wildcard, at.host);
+	(void) snprintf(whole, sizeof whole, "%s%s", wildcard, at.host);
+	KV_TRY(strict_check_name(&f->warnings, whole));
+	return buf_printf(&f->names, "%s\n", whole);
 }
 
 static Status
@@ -170,7 +204,10 @@ take_options(Folder *f)
 
 	for (int i = 0; i < a->listed; i++)
 		KV_TRY(a->list_of[i] == SETUP_NAME ? add_name(f, a->list[i]) : add_setting(f, a->list[i]));
-	return ST_OK;
+	if (option(f, SETUP_VALID) != NULL)
+		f->valid_ms = a->number[SETUP_VALID];
+	KV_TRY(check_settings(f));
+	return certificate_unlock_key(slice_buf(&f->ca_key), &f->signing_key);
 }
 
 /* ---- nodes */
@@ -231,9 +268,7 @@ static Status
 put_settings(const Folder *f, int number, Buf *out)
 {
 	const SetupAddress *at = &f->node[number].at;
-	bool is_loopback = strncmp(at->host, "127.", 4) == 0 || strcmp(at->host, "::1") == 0 ||
-					   strcmp(at->host, "localhost") == 0;
-	const char *listens = is_loopback ? at->host : "*";
+	const char *listens = setup_is_loopback(at) ? at->host : "*";
 	bool is_standby = bundle_is_for_standby(&f->node[number].bundle);
 
 	KV_TRY(buf_printf(out,
@@ -272,9 +307,8 @@ certify(Folder *f, int number)
 	CertificateOrder order = { .name = name,
 							   .key = slice_buf(&part[BUNDLE_KEY]),
 							   .ca = slice_buf(&f->ca),
-							   .ca_key = slice_buf(&f->ca_key),
-							   .valid_ms = option(f, SETUP_VALID) != NULL ? f->args->number[SETUP_VALID]
-																		  : NODE_VALID_MS };
+							   .ca_key = slice_buf(&f->signing_key),
+							   .valid_ms = f->valid_ms };
 
 	(void) snprintf(name, sizeof name, "n%d", number);
 	buf_clear(&f->text);
@@ -285,12 +319,14 @@ certify(Folder *f, int number)
 	f->node[number].is_changed = true;
 	buf_clear(&part[BUNDLE_CERTIFICATE]);
 	KV_TRY(certificate_issue(&order, &part[BUNDLE_CERTIFICATE]));
-	if (certificate_check_chain(slice_buf(&part[BUNDLE_CERTIFICATE]), order.ca) == ST_OK)
+	if (certificate_check_chain(slice_buf(&part[BUNDLE_CERTIFICATE]), order.ca, &f->warnings) == ST_OK)
 		return ST_OK;
-	f->only_hosts = order.only_hosts = true;
+	order.only_hosts = true;
+	KV_TRY(strict_warn(&f->warnings,
+					   "this CA may not sign for localhost, so give a proxy a name of its own with --name"));
 	buf_clear(&part[BUNDLE_CERTIFICATE]);
 	KV_TRY(certificate_issue(&order, &part[BUNDLE_CERTIFICATE]));
-	return certificate_check_chain(slice_buf(&part[BUNDLE_CERTIFICATE]), order.ca);
+	return certificate_check_chain(slice_buf(&part[BUNDLE_CERTIFICATE]), order.ca, &f->warnings);
 }
 
 /* The parts that are the node's own. */
@@ -328,6 +364,10 @@ fill_bundles(Folder *f)
 		KV_TRY(buf_set(&part[BUNDLE_PASSWORD], password));
 		KV_TRY(buf_set(&part[BUNDLE_SECRET], slice_buf(&f->secret)));
 		KV_TRY(buf_set(&part[BUNDLE_CA], slice_buf(&f->ca)));
+		/* So bundle_read() can repair a copy with further blanks. */
+		setup_trim_lines(&part[BUNDLE_CERTIFICATE]);
+		setup_trim_lines(&part[BUNDLE_CA]);
+		setup_trim_lines(&part[BUNDLE_SETTINGS]);
 	}
 	return ST_OK;
 }
@@ -372,8 +412,28 @@ put_client_lines(const Folder *f, Buf *out)
 }
 
 static Status
+write_nodes(Folder *f)
+{
+	buf_clear(&f->text);
+	for (int i = 1; i <= f->last; i++) {
+		const Node *n = &f->node[i];
+
+		if (n->exists && !bundle_is_for_standby(&n->bundle))
+			KV_TRY(buf_printf(&f->text, "n%d@%s:%u/%u\n", i, n->at.shown, n->at.port, n->at.peer_port));
+	}
+	return setup_write_file(f->dir, "client/" SETUP_NODES_FILE, slice_buf(&f->text));
+}
+
+static Status
 write_changes(Folder *f)
 {
+	bool is_days = f->valid_ms % DAY_MS == 0;
+
+	buf_clear(&f->text);
+	KV_TRY(buf_printf(&f->text, "%llu%s\n", (unsigned long long) (f->valid_ms / (is_days ? DAY_MS : 1)),
+					  is_days ? "d" : "ms"));
+	KV_TRY(setup_write_file(f->dir, "valid", slice_buf(&f->text)));
+	KV_TRY(write_nodes(f));
 	KV_TRY(setup_write_file(f->dir, "names", slice_buf(&f->names)));
 	KV_TRY(setup_write_file(f->dir, CONFIG_FILE, slice_buf(&f->settings)));
 	for (int i = 1; i <= f->last; i++)
@@ -539,24 +599,77 @@ count_voters(const Folder *f)
 	return voters;
 }
 
+static bool
+share_port(const SetupAddress *a, const SetupAddress *b)
+{
+	return strcasecmp(a->host, b->host) == 0 && (a->port == b->port || a->port == b->peer_port ||
+												 a->peer_port == b->port || a->peer_port == b->peer_port);
+}
+
+static Status
+review_node(Folder *f, int number)
+{
+	const SetupAddress *at = &f->node[number].at;
+
+	for (int i = 1; i <= f->last; i++) {
+		if (!f->node[i].exists)
+			continue;
+		if (setup_is_loopback(at) && !setup_is_loopback(&f->node[i].at))
+			KV_TRY(strict_warn(
+				&f->warnings,
+				"nodes on other machines cannot reach n%d at %s: name its machine as they know it", number,
+				at->host));
+		if (i > number && share_port(at, &f->node[i].at))
+			KV_TRY(strict_warn(&f->warnings,
+							   "n%d and n%d need the same port of %s: write each as HOST:PORT/PEER_PORT",
+							   number, i, at->host));
+	}
+	return strict_check_name(&f->warnings, at->host);
+}
+
+static Status
+review_nodes(Folder *f)
+{
+	for (int i = 1; i <= f->last; i++)
+		if (f->node[i].exists)
+			KV_TRY(review_node(f, i));
+	if (count_voters(f) % 2 != 0)
+		return ST_OK;
+	return strict_warn(
+		&f->warnings,
+		"an even number of nodes survives no more failures than one node fewer: use three or five");
+}
+
+static void
+print_warnings(Ctl *ctl, Buf *lines)
+{
+	for (size_t i = 0, start = 0; i < lines->len; i++) {
+		if (lines->data[i] != '\n')
+			continue;
+		lines->data[i] = '\0';
+		ctl_warn(ctl, (const char *) lines->data + start);
+		start = i + 1;
+	}
+}
+
 static int
 change_folder(Ctl *ctl, const Args *a, const Step *step)
 {
-	Folder f = { .dir = a->positional[1].data, .args = a };
-	Buf *all[] = { &f.ca, &f.ca_key, &f.secret, &f.password, &f.names, &f.settings, &f.text };
+	Folder f = { .dir = a->positional[1].data, .args = a, .valid_ms = NODE_VALID_MS };
+	Buf *all[] = { &f.ca,       &f.ca_key, &f.secret,      &f.password, &f.names,
+				   &f.settings, &f.text,   &f.signing_key, &f.warnings };
 	Status st = step->prepare(&f);
 
+	if (st == ST_OK)
+		st = review_nodes(&f);
 	if (st == ST_OK)
 		st = write_changes(&f);
 	if (st == ST_OK)
 		st = describe_steps(&f, step->prepare == found_cluster);
 	if (st == ST_OK && !ctl->quiet)
 		(void) fwrite(f.text.data, 1, f.text.len, ctl->out.file);
-	if (st == ST_OK && f.only_hosts)
-		ctl_warn(ctl, "this CA may not sign for localhost, so give a proxy a name of its own with --name");
-	if (st == ST_OK && count_voters(&f) % 2 == 0)
-		ctl_warn(ctl,
-				 "an even number of nodes survives no more failures than one node fewer: use three or five");
+	if (st == ST_OK)
+		print_warnings(ctl, &f.warnings);
 	for (size_t i = 0; i < sizeof all / sizeof(Buf *); i++)
 		buf_free(all[i]);
 	for (int i = 1; i <= NODES_MAX; i++)

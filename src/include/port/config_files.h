@@ -9,6 +9,7 @@
 #define CONFIG_FILE "kvd.conf"           /* people write it */
 #define CONFIG_AUTO_FILE "kvd.auto.conf" /* the server writes it */
 #define CONFIG_SETUP_DIR "setup"         /* kvctl setup keeps certificates and the secret there */
+#define CONFIG_WAITING_FILE "kvd.waiting" /* one line: what a node that has no cluster yet waits for */
 #define CONFIG_FILE_MAX (1024 * 1024)    /* larger is no settings file; it is read whole into memory */
 
 /*

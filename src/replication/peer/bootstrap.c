@@ -21,6 +21,7 @@
 #include "peer_internal.h"
 #include "port/clock.h"
 #include "port/config_files.h"
+#include "port/fs.h"
 #include "replication/address.h"
 
 #define STEP_MS 100 /* how often it looks whether it shall stop */
@@ -185,6 +186,8 @@ say(char last[PROGRESS_MAX], const char *line)
 		return;
 	snprintf(last, PROGRESS_MAX, "%s", line);
 	printf("%s\n", line);
+	if (fs_replace_file(CONFIG_WAITING_FILE, line, strlen(line)) != ST_OK)
+		printf("kvctl doctor cannot show that: %s\n", status_detail());
 	fflush(stdout);
 }
 
@@ -371,5 +374,7 @@ bootstrap_wait(const Control *blank, const volatile sig_atomic_t *stop, Bootstra
 	KV_TRY(peers_open_blank(blank));
 	st = wait_loop(blank, &l, stop, out);
 	peers_close();
+	if (fs_is_file(CONFIG_WAITING_FILE) && fs_unlink(CONFIG_WAITING_FILE) != ST_OK)
+		printf("%s\n", status_detail());
 	return st;
 }

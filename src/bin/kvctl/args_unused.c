@@ -1,0 +1,139 @@
+/*
+ * args_unused.c - warns of options that a command accepts but does not use. kvctl.
+ *
+ * Scripts may have them, so they are no errors. A new option that does not fit its action is refused by its handler.
+ */
+#include "kvctl.h"
+
+#define WORD_SIZE 32
+#define SERVER "--host --port --uri --timeout"
+#define WITHOUT_SERVER "--list --verify --expire --tar"
+
+/* Spaces separate the words of a list. */
+typedef struct Unused {
+	const char *commands;
+	const char *when;    /* one of these actions or options is given; NULL: always */
+	const char *options; /* NULL: all */
+	const char *advice;
+} Unused;
+
+static const Unused of_commands[] = {
+	{ "archive", "--once", "--every", "" },
+	{ "backup", WITHOUT_SERVER, "--node --rate --secret-file --drill", "" },
+	{ "dump load", "--json", "--tsv --csv", "" },
+	{ "dump load", "--tsv", "--csv", "" },
+	{ "history", "--compact", "--revisions", "" },
+	{ "import", "--finish", "--skip-unsupported", "" },
+	{ "limit", "list", "--yes", "" },
+	{ "token", "list del", "--valid", "" },
+	{ "user", "list show del delete remove", NULL, "" },
+	{ "user", "grant revoke set --no-password --drop-old", "--password-file --add",
+	  "; user passwd sets a password" },
+	{ "user", "--enable", "--disable", "" },
+};
+
+static const Unused of_program[] = {
+	{ "setup", "new add replace", "--host --port --uri", "; write each machine as HOST:PORT" },
+	{ "setup", "new add replace renew", "--dir", "; give it to setup install" },
+	{ "setup", NULL, SERVER " --format --expanded", "" },
+	{ "start restart", NULL, "--host --uri", "; the setting listen_addresses says where the server listens" },
+	{ "start stop restart", NULL, "--timeout", "; use --wait" },
+	{ "stop reload status", NULL, SERVER, "; it acts on the server in the directory of -D" },
+};
+
+/* These count only after the command, since an alias may name the server before every command. */
+static const Unused after_command[] = {
+	{ "backup", WITHOUT_SERVER, SERVER " --dir", "; it asks no server" },
+};
+
+/* Take the first word off a list. */
+static bool
+next_word(const char **list, char word[WORD_SIZE])
+{
+	size_t len = strcspn(*list, " ");
+
+	(void) snprintf(word, WORD_SIZE, "%.*s", (int) len, *list);
+	*list += len + ((*list)[len] == ' ');
+	return len > 0;
+}
+
+static bool
+has_word(const char *list, const char *wanted)
+{
+	char word[WORD_SIZE];
+
+	while (next_word(&list, word))
+		if (strcmp(word, wanted) == 0)
+			return true;
+	return false;
+}
+
+/* cause: the action or option that makes the row apply, or "". */
+static bool
+applies(const Unused *row, const Command *c, const Args *a, char cause[WORD_SIZE])
+{
+	const char *action = a->n > 0 ? a->positional[0].data : "list", *when = row->when;
+
+	cause[0] = '\0';
+	if (!has_word(row->commands, c->name))
+		return false;
+	while (when != NULL && next_word(&when, cause))
+		if (cause[0] == '-' ? args_option(c, a, cause) != NULL : strcmp(cause, action) == 0)
+			return true;
+	return when == NULL;
+}
+
+/* The first row that has the option counts. */
+static void
+check_option(Ctl *ctl, const Command *c, const Args *a, const char *option, const Unused *rows, size_t n)
+{
+	char cause[WORD_SIZE], text[256];
+
+	for (const Unused *row = rows; row < rows + n; row++) {
+		if (!applies(row, c, a, cause) || (row->options != NULL && !has_word(row->options, option)))
+			continue;
+		(void) snprintf(text, sizeof text, "%s%s%s ignores %s%s", c->name, cause[0] != '\0' ? " " : "", cause,
+						option, row->advice);
+		ctl_warn(ctl, text);
+		return;
+	}
+}
+
+void
+args_warn_unused(Ctl *ctl, const Command *c, const Args *a)
+{
+	for (int i = 0; i < ARGS_OPTIONS_MAX; i++)
+		if (a->option[i] != NULL)
+			check_option(ctl, c, a, c->option[i].name, of_commands, sizeof of_commands / sizeof *of_commands);
+}
+
+/* Those options in which `ctl` differs from `base`. */
+static void
+check_program(Ctl *ctl, const Ctl *base, const Command *c, const Args *a, const Unused *rows, size_t n)
+{
+	const struct {
+		const char *name;
+		bool is_given;
+	} options[] = {
+		{ "--host", ctl->host != base->host },
+		{ "--port", ctl->port != base->port },
+		{ "--uri", ctl->uri != base->uri },
+		{ "--dir", ctl->dir != base->dir },
+		{ "--timeout", ctl->timeout_ms != base->timeout_ms },
+		{ "--format", ctl->out.format != base->out.format },
+		{ "--expanded", ctl->out.expanded != base->out.expanded },
+	};
+
+	for (size_t i = 0; i < sizeof options / sizeof *options; i++)
+		if (options[i].is_given)
+			check_option(ctl, c, a, options[i].name, rows, n);
+}
+
+void
+options_warn_unused(Ctl *ctl, const Ctl *before, const Command *c, const Args *a)
+{
+	check_program(ctl, &(Ctl){ 0 }, c, a, of_program, sizeof of_program / sizeof *of_program);
+	check_program(ctl, before, c, a, after_command, sizeof after_command / sizeof *after_command);
+	if (ctl->keep_going)
+		ctl_warn(ctl, "a single command ignores --keep-going, which is for a script on standard input");
+}

@@ -1,0 +1,22 @@
+/*
+ * setup_strict.h - what OpenSSL accepts in a certificate, but stricter clients refuse.
+ *
+ * Each function adds its warnings to a text that has one on each line, and none twice.
+ */
+#ifndef KVCTL_SETUP_STRICT_H
+#define KVCTL_SETUP_STRICT_H
+
+#include <stdbool.h>
+
+#include "common/bytes.h"
+
+struct x509_st;
+
+KV_CHECK Status strict_warn(Buf *warnings, const char *fmt, ...) KV_PRINTF(2, 3);
+/* A name or an address that a certificate is for. */
+KV_CHECK Status strict_check_name(Buf *warnings, const char *name);
+/* These two exist only with OpenSSL. */
+KV_CHECK Status strict_check_authority(Buf *warnings, struct x509_st *ca, bool is_root);
+KV_CHECK Status strict_check_node(Buf *warnings, const struct x509_st *node);
+
+#endif

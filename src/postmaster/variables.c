@@ -1,0 +1,49 @@
+/*
+ * variables.c - warns of variables in the environment that nearly name a setting. kvd, at its start.
+ */
+#include <ctype.h>
+#include <string.h>
+
+#include "common/config.h"
+#include "common/elog.h"
+#include "common/nearest.h"
+#include "postmaster_internal.h"
+
+#define PREFIX "KVD_"
+#define NAME_SIZE 64
+/* Clients have variables with this prefix, too, and KVD_HOST is two changes away from KVD_PORT. */
+#define LETTERS_PER_CHANGE 4
+
+extern char **environ; /* NOLINT(readability-redundant-declaration): POSIX has it in no header */
+
+/* typed: what follows the prefix. */
+static void
+check_variable(const char *typed, size_t len)
+{
+	char name[NAME_SIZE] = "", meant[NAME_SIZE] = "";
+	Nearest n = { 0 };
+
+	for (size_t i = 0; i < len && i + 1 < sizeof name; i++)
+		name[i] = (char) tolower((unsigned char) typed[i]);
+	for (int i = 0; i < config_count(); i++) {
+		ConfigItem item;
+
+		config_item(i, &item);
+		nearest_consider(&n, name, item.name);
+	}
+	for (size_t i = 0; n.name != NULL && n.name[i] != '\0' && i + 1 < sizeof meant; i++)
+		meant[i] = (char) toupper((unsigned char) n.name[i]);
+	if (n.name != NULL && n.changes * LETTERS_PER_CHANGE <= len &&
+		!slice_eq(slice_str(meant), slice_of(typed, len)))
+		elog(LOG_LEVEL_WARNING,
+			 "the variable " PREFIX "%.*s names no setting, and is ignored; did you mean " PREFIX "%s?",
+			 (int) len, typed, meant);
+}
+
+void
+variables_warn(void)
+{
+	for (char **v = environ; *v != NULL; v++)
+		if (strncmp(*v, PREFIX, strlen(PREFIX)) == 0)
+			check_variable(*v + strlen(PREFIX), strcspn(*v, "=") - strlen(PREFIX));
+}

@@ -1,0 +1,58 @@
+#!/usr/bin/perl
+#
+# slips.t - --help works everywhere, and nothing that a person gives is ignored or destroys data without a word.
+#
+use strict;
+use warnings;
+use Test::More;
+use FindBin;
+use lib "$FindBin::Bin/..";
+use Kvd::Test;
+
+my $dir = $ENV{HOME} = test_dir();
+chdir $dir or die "cannot change into $dir: $!\n";
+my $node = Kvd::Test->new('main')->init->start;
+sub kvctl { return $node->kvctl(split ' ', $_[0]) }
+
+my @commands = (kvctl('help')->{out} =~ /^commands:(.*)^options:/ms)[0] =~ /^  (\w+) /mg;
+is(join(' ', grep { my $r = kvctl("$_ add --help"); "$r->{code} $r->{out}" !~ /\A0 $_ - / } @commands),
+	'put del delete incr cas', 'each command takes --help after a word; writes of keys then fail');
+like(kvctl('put a --help')->{out}, qr/\Aput - /, '... but print their help, too');
+like(kvctl('help user add')->{out}, qr/\Auser - /, 'help takes an action');
+kvctl($_) for 'put a -- --help', 'redis APPEND a --help';
+is(kvctl('get a')->{out}, '--help--help', '--help can still be a value');
+
+kvctl($_) for 'user add app', 'backup backups';
+like(kvctl($_)->{err}, qr/warning: .* ignores ${\ (m{.* (--\S+)})[0]}/, $_)
+	for 'user --admin', 'user set app --script --password-file none', 'token list --valid 1d', 'dump --json --csv',
+	'backup backups --list --rate 1GB', 'backup backups --list --timeout 9s', 'ping --keep-going',
+	'status -D missing --timeout 9s';
+is(kvctl($_)->{err}, '', "no warning: $_") for 'user set app --admin', 'backup backups --list';
+
+sub warning_of
+{
+	local $ENV{ $_[0] } = 1;
+	return run_command(kvd_bin('kvd'), '-D', $node->dir, $_[1] // '--config')->{err};
+}
+like(warning_of(KVD_HISTORY_RETENTON => $_), qr/did you mean KVD_HISTORY_RETENTION/, "kvd $_ warns of a variable")
+	for qw(--config --check-config);
+like(warning_of('KVD_port'), qr/did you mean KVD_PORT/, '... also in small letters');
+is(warning_of("KVD_$_"), '', "... but not of KVD_$_") for qw(PORT HOST USER PASSWORD_FILE);
+
+# Loads a hash with a record for each field, over a live one. Fields called old have expired.
+sub loaded
+{
+	my @fields = map { qq({"field":"$_","value":"v") . (/old/ ? ',"expires_ms":5000}' : '}') } @_;
+	kvctl($_) for 'del h', 'redis HSET h token live';
+	spew('h.json', join '', map { qq({"key":"h","type":"hash","elements":[$fields[$_]]) . ($_ ? qq(,"from":$_) : '')
+		. ($_ < $#fields ? ',"more":true' : '') . "}\n" } 0 .. $#fields);
+	my $r = kvctl('load h.json');
+	return join ' ', $r->{code}, $r->{err} =~ /(\d+) records? ha\w+ expired/, split ' ', kvctl('redis HKEYS h')->{out};
+}
+is(loaded('old'), '0 1 token', 'load skips a hash whose fields have expired');
+is(loaded(qw(old old2)), '0 2 token', '... also in several records');
+is(loaded(qw(old a b)), '0 1 a b', 'a later record with a live field replaces the key');
+is(loaded(qw(a old b)), '0 a b', '... as a first one does');
+is($node->stop, 0, 'the node stops');
+chdir '/' or die "cannot leave $dir: $!\n";
+done_testing;
