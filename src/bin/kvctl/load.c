@@ -57,6 +57,7 @@ typedef struct Load {
 	uint64_t skip, skipped;        /* records to be left out from the start, and how many were */
 	uint64_t stored, whole, unknown;
 	uint64_t expired;              /* records that were left out, because their time was over */
+	uint64_t empty;                /* the same for collections without elements */
 	uint64_t expired_fields;       /* of the present hash's first records, which were left out */
 	unsigned long summary_line;    /* of the first value that was taken although is_summary(); 0: none */
 	int code;                      /* the first failure of a batch */
@@ -204,6 +205,10 @@ call_record(Load *l, const Record *r, Expiry expiry)
 		l->expired_fields = 0;
 	l->unfinished = r->more;
 	l->calls.client = l->client;
+	if (r->type != KV_TYPE_STRING && r->type != KV_TYPE_STREAM && r->items.len == 0 && !r->continued && !r->more) {
+		l->empty++; /* it would only delete the key */
+		return ST_OK;
+	}
 	if (skip_expired_fields(l, r))
 		return ST_OK;
 	finish_batches(l);
@@ -339,6 +344,11 @@ warn_of_missing(const Load *l)
 		ctl_warn(l->ctl, "this answer of /v1/scan is one page, and more keys follow; scan without limit=");
 	if (l->records.json.scan == SCAN_RECORD)
 		ctl_warn(l->ctl, "this answer of /v1/scan lacks its last line {\"end\":true}, so it may be incomplete");
+	if (l->empty > 0) {
+		snprintf(text, sizeof text, "%" PRIu64 " %s left out", l->empty,
+			l->empty == 1 ? "collection has no elements and is" : "collections have no elements and are");
+		ctl_warn(l->ctl, text);
+	}
 	if (l->expired > 0) {
 		snprintf(text, sizeof text, "%" PRIu64 " record%s expired and %s left out", l->expired,
 			l->expired == 1 ? " has" : "s have", l->expired == 1 ? "is" : "are");
