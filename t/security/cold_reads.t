@@ -12,7 +12,7 @@ use Kvd::Production;
 use Kvd::Redis;
 
 Kvd::Production->or_skip;
-my $cluster = Kvd::Production->new(proxy => 0, settings => { hash_check_interval => 0 });
+my $cluster = Kvd::Production->new(proxy => 0, settings => { hash_check_interval => 0, follower_reads => 'forward' });
 $_->{disk} = Kvd::Disk->new for $cluster->nodes;
 my $leader = $cluster->start->add_user(qw(reader own:=r))->wait_leader;
 my $redis = Kvd::Redis->new(($cluster->followers)[0]->port);

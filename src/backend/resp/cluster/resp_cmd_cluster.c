@@ -487,7 +487,8 @@ static Status
 set_readonly(RespClient *k, bool readonly)
 {
 	(void) has_slots(k); /* with slots, the command marks a client of Redis Cluster */
-	k->readonly = readonly;
+	if (!k->in_script)
+		k->readonly = readonly;
 	return resp_ok(k);
 }
 
@@ -534,10 +535,10 @@ const RespCommand resp_cluster_commands[] = {
 	  RESP_NO_KEYS, PROTO_CLUSTER, "cluster", "", "Returns the shards, their slots and nodes." },
 	{ "cluster|slots", cmd_cluster_slots, 2, RESP_ALONE | RESP_IN_SCRIPT | RESP_BEFORE_LOGIN, ACCESS_FREE,
 	  RESP_NO_KEYS, PROTO_CLUSTER, "cluster", "", "Returns which nodes have which slots." },
-	{ "readonly", cmd_readonly, 1, RESP_ALONE | RESP_OF_CONNECTION | RESP_FAST, ACCESS_FREE, RESP_NO_KEYS,
-	  PROTO_CLUSTER, "cluster", "",
+	{ "readonly", cmd_readonly, 1, RESP_ALONE | RESP_IN_SCRIPT | RESP_OF_CONNECTION | RESP_FAST, ACCESS_FREE,
+	  RESP_NO_KEYS, PROTO_CLUSTER, "cluster", "",
 	  "Allows stale reads at a follower, if the setting stale_reads is readonly." },
-	{ "readwrite", cmd_readwrite, 1, RESP_ALONE | RESP_OF_CONNECTION | RESP_FAST, ACCESS_FREE, RESP_NO_KEYS,
-	  PROTO_CLUSTER, "cluster", "", "Undoes READONLY." },
+	{ "readwrite", cmd_readwrite, 1, RESP_ALONE | RESP_IN_SCRIPT | RESP_OF_CONNECTION | RESP_FAST,
+	  ACCESS_FREE, RESP_NO_KEYS, PROTO_CLUSTER, "cluster", "", "Undoes READONLY." },
 	{ 0 },
 };
