@@ -97,9 +97,11 @@ for my $node ($leader, $follower) {
 
 say_why('answers that nobody reads');
 for my $node ($leader, $follower) {
-	my $from = length $leader->log; # the leader holds the answer, also for a follower
+	# A follower holds the answer itself, unless it has forwarded the read.
+	my $drops = sub { scalar(() = ($leader->log . $follower->log) =~ /closing a .* reads no answer.*user_memory/g) };
+	my $before = $drops->();
 	my $idle = Kvd::Http->new($node->port, receive_buffer => 4096)->send_bytes(Kvd::Redis::encoded(qw(GET huge)));
-	ok(poll_until(sub { substr($leader->log, $from) =~ /closing a connection .* reads no answer.*user_memory/ }),
+	ok(poll_until(sub { $drops->() > $before }),
 		'at ' . $node->name . ', the answer is dropped if its user is beyond user_memory');
 }
 {
