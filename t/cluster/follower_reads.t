@@ -8,6 +8,7 @@ use strict;
 use warnings;
 use Test::More;
 use FindBin;
+use List::Util ();
 use lib "$FindBin::Bin/..";
 use Kvd::FollowerReads;
 use Kvd::Http;
@@ -82,6 +83,13 @@ read_by('confirmed 1', [qw(GET n)]);
 ok(poll_until(sub { read_by('confirmed 1', [qw(GET n)]); $writer->call(qw(OBJECT IDLETIME n)) < 2 }, 60, 'a report'),
 	'they end the idle time');
 my $boss = do { local $Kvd::Access::USER = Kvd::Access::ADMINISTRATOR; Kvd::Redis->new($leader->port) };
+$writer->call(qw(SET popular v));
+poll_until(sub { # forwarded reads count at the leader anyway, so this key has to exceed them
+	$c->ask([qw(GET popular)]) for 1 .. 50;
+	my $forwarded = List::Util::sum(values %{ $follower->client->stats('follower_reads.forwarded.') });
+	return $c->call(qw(OBJECT FREQ popular)) > 100 + $forwarded;
+}, 60, 'a report of hot keys');
+like(($boss->ask([qw(KVD HOTKEYS)]))[0], qr/popular/, 'they count for OBJECT FREQ and as hot keys');
 sub cache { return +{ @{ $boss->call(qw(KVD LIMITS))->[0] } } }
 $boss->call(qw(KVD LIMIT 0 cache: CACHE 1000000));
 my @hot = map {"cache:hot$_"} 1 .. 100;

@@ -13,7 +13,9 @@
 
 #include "backend/key.h"
 #include "backend/rights.h"
+#include "common/coding.h"
 #include "common/hash.h"
+#include "common/integer.h"
 #include "port/clock.h"
 
 #define WAYS 4
@@ -25,11 +27,23 @@
 #define SAMPLES_PER_SECOND 32
 /* A tally is a period in the upper bits, and a count in these. */
 #define COUNT_BITS 36
+/* A follower reports a key after so many reads, and at most once in this time. So rare keys cause no traffic. */
+#define REPORT_READS 16
+#define REPORT_NS SECOND_NS
+#define REPORT_HEAD 17
+
+typedef struct SampledKey {
+	uint64_t hash;
+	uint32_t whole_len;
+	uint8_t keyspace;
+	Slice kept;
+} SampledKey;
 
 typedef struct HotEntry {
 	_Atomic uint64_t hash;              /* of the key and its keyspace; 0: free */
 	_Atomic uint64_t heat;              /* a tally of all accesses, which is halved with each period */
 	_Atomic uint64_t tally[2][PERIODS]; /* of reads, and of writes */
+	_Atomic uint64_t unreported;        /* reads that this node has served as a follower */
 } HotEntry;
 
 typedef struct HotName {
@@ -42,6 +56,7 @@ typedef struct HotName {
 typedef struct HotTable {
 	_Alignas(64) HotEntry entry[HOT_KEYS_MAX];
 	HotName name[HOT_KEYS_MAX];
+	_Atomic uint64_t report_ns; /* when reports are due; 0: none waits */
 } HotTable;
 
 static HotTable *table; /* NULL in programs that only test operations */
@@ -132,21 +147,32 @@ kept_len(size_t whole_len)
 }
 
 static uint64_t
-name_checksum(Slice kept, uint32_t whole_len, uint8_t keyspace, uint64_t hash)
+name_checksum(const SampledKey *k)
 {
-	return hash64(kept.data, kept.len, hash ^ ((uint64_t) whole_len << 8 | keyspace));
+	return hash64(k->kept.data, k->kept.len, k->hash ^ ((uint64_t) k->whole_len << 8 | k->keyspace));
 }
 
 static void
-write_name(const HotEntry *e, Slice key, uint64_t hash)
+write_name(const HotEntry *e, const SampledKey *k)
 {
 	HotName *name = &table->name[e - table->entry];
-	Slice given = op_key_given(key), kept = slice_of(given.data, kept_len(given.len));
 
-	name->keyspace = key.data[0];
-	name->whole_len = (uint32_t) given.len;
-	memcpy(name->bytes, kept.data, kept.len);
-	name->checksum = name_checksum(kept, (uint32_t) given.len, key.data[0], hash);
+	name->keyspace = k->keyspace;
+	name->whole_len = k->whole_len;
+	memcpy(name->bytes, k->kept.data, k->kept.len);
+	name->checksum = name_checksum(k);
+}
+
+/* Copies the name to `bytes`. False: it is torn. */
+static bool
+read_name(const HotEntry *e, uint64_t hash, uint8_t bytes[HOT_KEY_BYTES], SampledKey *k)
+{
+	const HotName *name = &table->name[e - table->entry];
+
+	*k = (SampledKey){ .hash = hash, .whole_len = name->whole_len, .keyspace = name->keyspace };
+	memcpy(bytes, name->bytes, kept_len(k->whole_len));
+	k->kept = slice_of(bytes, kept_len(k->whole_len));
+	return name->checksum == name_checksum(k) && atomic_load(&e->hash) == hash;
 }
 
 static HotEntry *
@@ -164,6 +190,7 @@ replace_coldest(uint64_t hash, uint64_t period)
 		}
 	}
 	atomic_store(&coldest->hash, hash);
+	atomic_store_explicit(&coldest->unreported, 0, memory_order_relaxed);
 	atomic_store_explicit(&coldest->heat, 0, memory_order_relaxed);
 	for (int i = 0; i < PERIODS; i++) {
 		atomic_store_explicit(&coldest->tally[0][i], 0, memory_order_relaxed);
@@ -172,25 +199,92 @@ replace_coldest(uint64_t hash, uint64_t period)
 	return coldest;
 }
 
-/* A sample stands for n accesses, but the first one of a key proves only one. Otherwise rare keys would look hot. */
-static void
-add(Slice key, bool written, uint64_t n, uint64_t period)
+static HotEntry *
+add_heat(HotEntry *found, uint64_t hash, uint64_t n, uint64_t period)
 {
-	uint64_t hash = hash_of(key);
-	HotEntry *e = find(hash);
-	uint64_t counted = e != NULL && heat_of(e, period) > 0 ? n : 1;
-	_Atomic uint64_t *tally;
+	HotEntry *e = found != NULL ? found : replace_coldest(hash, period);
 
-	if (e == NULL)
-		e = replace_coldest(hash, period);
-	tally = &e->tally[written][period % PERIODS];
+	atomic_store_explicit(&e->heat, period << COUNT_BITS | (heat_of(e, period) + n), memory_order_relaxed);
+	return e;
+}
+
+static void
+add_to_tally(HotEntry *e, const SampledKey *k, bool written, uint64_t counted, uint64_t period)
+{
+	_Atomic uint64_t *tally = &e->tally[written][period % PERIODS];
+
 	if (age_of(atomic_load(tally), period) == 0) {
 		atomic_fetch_add(tally, counted);
 	} else {
 		atomic_store(tally, period << COUNT_BITS | counted);
-		write_name(e, key, hash); /* in each period, so that a name does not stay torn */
+		write_name(e, k); /* in each period, so that a name does not stay torn */
 	}
-	atomic_store_explicit(&e->heat, period << COUNT_BITS | (heat_of(e, period) + n), memory_order_relaxed);
+}
+
+/* A sample stands for n accesses, but the first one of a key proves only one. Otherwise rare keys would look hot. */
+static void
+add(Slice key, bool written, uint64_t n, uint64_t now_ns)
+{
+	Slice given = op_key_given(key);
+	const SampledKey k = { hash_of(key), (uint32_t) given.len, key.data[0],
+						   slice_of(given.data, kept_len(given.len)) };
+	HotEntry *e = find(k.hash);
+	uint64_t period = period_at(now_ns), counted = e != NULL && heat_of(e, period) > 0 ? n : 1;
+
+	e = add_heat(e, k.hash, n, period);
+	add_to_tally(e, &k, written, counted, period);
+	if (follower_serves(&my_client->follower) &&
+		atomic_fetch_add(&e->unreported, counted) + counted >= REPORT_READS &&
+		atomic_load(&table->report_ns) == 0)
+		atomic_store(&table->report_ns, now_ns + REPORT_NS);
+}
+
+/* ---- reports to the leader */
+
+uint64_t
+hot_report_due_ns(void)
+{
+	uint64_t due_ns = table != NULL ? atomic_load(&table->report_ns) : 0;
+
+	return due_ns != 0 ? due_ns : UINT64_MAX;
+}
+
+void
+hot_report_take(void (*put)(void *arg, Slice report), void *arg)
+{
+	uint64_t period = period_at(clock_mono_ns());
+
+	atomic_store(&table->report_ns, 0);
+	for (HotEntry *e = table->entry; e < table->entry + HOT_KEYS_MAX; e++) {
+		uint8_t report[REPORT_HEAD + HOT_KEY_BYTES];
+		SampledKey k;
+
+		if (atomic_load(&e->unreported) < REPORT_READS ||
+			!read_name(e, atomic_load(&e->hash), report + REPORT_HEAD, &k))
+			continue;
+		put_u64(report, k.hash);
+		put_u32(report + 8,
+				(uint32_t) min_u64(atomic_exchange(&e->unreported, 0), last_minute(e, false, period)));
+		put_u32(report + 12, k.whole_len);
+		report[16] = k.keyspace;
+		put(arg, slice_of(report, REPORT_HEAD + k.kept.len));
+	}
+}
+
+Status
+hot_report_apply(Slice report)
+{
+	uint64_t period = period_at(clock_mono_ns()), reads;
+	SampledKey k;
+
+	if (report.len < REPORT_HEAD || report.len - REPORT_HEAD != kept_len(get_u32(report.data + 12)))
+		return status_fail(ST_BAD_REQUEST, "a follower's report of a hot key is malformed");
+	k = (SampledKey){ get_u64(report.data), get_u32(report.data + 12), report.data[16],
+					  slice_after(report, REPORT_HEAD) };
+	reads = get_u32(report.data + 8);
+	if (table != NULL)
+		add_to_tally(add_heat(find(k.hash), k.hash, reads, period), &k, false, reads, period);
+	return ST_OK;
 }
 
 /* ---- sampling */
@@ -216,7 +310,7 @@ sample(Slice key, bool written)
 
 	if (table != NULL && key.len > op_key_before() && key.data[0] >= KEYSPACE_USER &&
 		key.data[0] <= KEYSPACE_LAST)
-		add(key, written, accesses, period_at(now));
+		add(key, written, accesses, now);
 	my_client->hot_pace.skipped = draw_skipped(accesses, now);
 	my_client->hot_pace.left += (int) my_client->hot_pace.skipped + 1;
 }
@@ -274,22 +368,16 @@ static bool
 read_entry(size_t i, uint64_t period, HotKey *out)
 {
 	const HotEntry *e = &table->entry[i];
-	const HotName *name = &table->name[i];
 	uint64_t hash = atomic_load(&e->hash);
-	uint32_t whole_len;
-	uint8_t keyspace;
+	SampledKey k;
 
 	out->reads = last_minute(e, false, period);
 	out->writes = last_minute(e, true, period);
-	if (out->reads + out->writes == 0)
+	if (out->reads + out->writes == 0 || !read_name(e, hash, out->key, &k))
 		return false;
-	whole_len = name->whole_len;
-	keyspace = name->keyspace;
-	out->database = keyspace - KEYSPACE_USER;
-	out->len = kept_len(whole_len);
-	memcpy(out->key, name->bytes, out->len);
-	return name->checksum == name_checksum(slice_of(out->key, out->len), whole_len, keyspace, hash) &&
-		   atomic_load(&e->hash) == hash;
+	out->database = k.keyspace - KEYSPACE_USER;
+	out->len = k.kept.len;
+	return true;
 }
 
 static int

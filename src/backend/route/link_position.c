@@ -6,6 +6,7 @@
  */
 #include "link_position.h"
 
+#include "backend/hot_keys.h"
 #include "backend/park.h"
 #include "common/integer.h"
 #include "ipc/nodestate.h"
@@ -97,10 +98,26 @@ has_uses(uint64_t now_ns)
 	return (questions.has_read || now_ns < questions.reports_until_ns) && use_report_waiting() > 0;
 }
 
+static uint64_t
+hot_keys_due_ns(uint64_t now_ns)
+{
+	return now_ns < questions.reports_until_ns ? hot_report_due_ns() : WAIT_FOREVER;
+}
+
 bool
 position_wants_link(uint64_t now_ns)
 {
-	return is_question_due(now_ns) || (now_ns >= questions.reported_ns + REPORT_NS && has_uses(now_ns));
+	return is_question_due(now_ns) || now_ns >= hot_keys_due_ns(now_ns) ||
+		   (now_ns >= questions.reported_ns + REPORT_NS && has_uses(now_ns));
+}
+
+static void
+send_hot_key(void *link, Slice report)
+{
+	NodeLink *l = link;
+
+	if (queue_bytes(&l->out).len < LINK_WINDOW_BYTES)
+		node_link_put(l, FRAME_HOT_KEY, 0, report);
 }
 
 static void
@@ -148,6 +165,8 @@ position_send(NodeLink *l, uint64_t now_ns)
 	if (!link_is_alone(&questions.unasked))
 		send_question(l, now_ns);
 	send_uses(l, now_ns);
+	if (now_ns >= hot_keys_due_ns(now_ns))
+		hot_report_take(send_hot_key, l);
 }
 
 void
@@ -200,7 +219,7 @@ position_tend(uint64_t now_ns)
 		questions.reports_until_ns = now_ns + REPORTING_NS;
 	questions.has_read = false;
 	if (oldest == NULL)
-		return has_uses(now_ns) ? now_ns + REPORT_NS : WAIT_FOREVER;
+		return has_uses(now_ns) ? now_ns + REPORT_NS : max_u64(now_ns + REPORT_NS, hot_keys_due_ns(now_ns));
 	if (now_ns >= oldest->follower.batch.asked_ns + ANSWER_NS)
 		pause_until(now_ns + SILENCE_PAUSE_NS);
 	return link_is_alone(&questions.unasked) ? oldest->follower.batch.asked_ns + ANSWER_NS

@@ -7,6 +7,7 @@
  */
 #include <stdlib.h>
 
+#include "backend/hot_keys.h"
 #include "backend/key_use.h"
 #include "backend/links.h"
 #include "backend/login.h"
@@ -411,6 +412,8 @@ take_frame(LinkClient *l, const Frame *f)
 		st = confirmations_take(&l->confirmations, f);
 	} else if (f->kind == FRAME_USES) {
 		key_use_take_report(f->payload);
+	} else if (f->kind == FRAME_HOT_KEY) {
+		st = hot_report_apply(f->payload);
 	} else if (f->kind == FRAME_WRITTEN) {
 		l->confirmations.tells_writes = true;
 	} else if (f->kind == FRAME_CANCEL && v != NULL) {

@@ -286,6 +286,6 @@ run_hotkeys(Ctl *ctl, const Args *a)
 	show_members(&ctl->out, keys, columns, COUNT(columns));
 	kv_answer_free(keys);
 	if (output_is_table(&ctl->out))
-		point_to_leader(ctl, "a follower counts only its local reads", "hotkeys");
+		point_to_leader(ctl, "a follower counts only the reads that it answers itself", "hotkeys");
 	return EXIT_DONE;
 }

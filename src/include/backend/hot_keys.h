@@ -61,6 +61,15 @@ hot_keys_written(const Op *op)
 int hot_keys_pause(void);
 void hot_keys_resume(int left);
 
+/* ---- keys that are hot at a follower also count in its leader's sample (rule R9) */
+
+/* When reports are due, by clock_mono_ns(). UINT64_MAX: none waits. */
+uint64_t hot_report_due_ns(void);
+/* Calls put() with the report of each key (doc/dev/protocol-nodes.md). */
+void hot_report_take(void (*put)(void *arg, Slice report), void *arg);
+/* On the leader. */
+KV_CHECK Status hot_report_apply(Slice report);
+
 /* ---- the last minute */
 
 typedef struct HotKey {

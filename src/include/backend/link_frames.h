@@ -38,9 +38,10 @@ typedef enum FrameKind {
 	FRAME_GOODBYE = 9, /* requests without an answer were not begun, and none will be */
 	FRAME_READS = 10,  /* the client still reads earlier pieces */
 	FRAME_TRACE = 14,  /* backend/trace.h, for the next FRAME_REQUEST */
-	/* These three need LINK_HAS_POSITIONS. */
+	/* These four need LINK_HAS_POSITIONS. */
 	FRAME_POSITION = 11, /* a follower's question, with its number as the id, and the leader's answer */
 	FRAME_USES = 12,     /* storage/use_report.h */
+	FRAME_HOT_KEY = 15,  /* backend/hot_keys.h */
 	FRAME_WRITTEN = 13   /* the writes of later answers end at the id. The follower asks for this once */
 } FrameKind;
 
