@@ -289,6 +289,7 @@ include src/test/test.mk
 ## make stress        repeat suites beside busy loops:  make stress TESTS=t/001_start.t N=30
 ## make bench         compare one node with redis-server; doc/benchmarks.md has the other benchmarks
 ## make enginebench   the storage engine alone; ARGS="--num=10000000 ..." (build/test/enginebench --help)
+## make reference     update doc/reference from the tables of commands
 ## make install       PREFIX=/usr/local LIBDIR=PREFIX/lib DESTDIR=
 ## make uninstall     remove what make install has put there, given the same variables; data stays
 ## make V=1           print whole commands
@@ -347,10 +348,11 @@ install-pages: $(MAN_PAGES)
 # In the folders that their links expect.
 DOCS = $(DESTDIR)$(PREFIX)/share/doc/kvd
 install-documents:
-	install -d $(DOCS)/doc/dev $(DOCS)/contrib/monitoring $(DOCS)/contrib/container
+	install -d $(DOCS)/doc/dev $(DOCS)/doc/reference $(DOCS)/contrib/monitoring $(DOCS)/contrib/container
 	install -m 644 README.md CONTRIBUTING.md LICENSE $(DOCS)/
 	install -m 644 doc/*.md doc/*.png $(DOCS)/doc/
 	install -m 644 doc/dev/*.md $(DOCS)/doc/dev/
+	install -m 644 doc/reference/*.md $(DOCS)/doc/reference/
 	install -m 644 contrib/monitoring/* $(DOCS)/contrib/monitoring/
 	install -m 755 contrib/etcd-export $(DOCS)/contrib/
 	install -m 644 contrib/container/* $(DOCS)/contrib/container/

@@ -119,7 +119,7 @@ sub has_heading
 }
 
 # 4. Every path and link leads somewhere; every page is in the index.
-my @documents = ('README.md', 'CONTRIBUTING.md', map { s{^\Q$tree\E/}{}r } glob "$tree/doc/{,dev/}*.md");
+my @documents = ('README.md', 'CONTRIBUTING.md', map { s{^\Q$tree\E/}{}r } glob "$tree/doc/{,*/}*.md");
 find({ no_chdir => 1, wanted => sub { push @documents, s{^\Q$tree\E/}{}r if m{/README(?:\.md)?$} } }, "$tree/src",
 	"$tree/contrib");
 for my $document (@documents) {
@@ -171,7 +171,7 @@ for my $line (@said) {
 $r = run_command('make', '-C', $tree, 'install-documents', "DESTDIR=$dir/root", 'PREFIX=/usr');
 is($r->{code}, 0, 'they are installed') or diag $r->{err};
 my $installed = "$dir/root/usr/share/doc/kvd";
-my @pages = map { s{^\Q$installed\E/}{}r } glob "$installed/{,doc/,doc/dev/,contrib/*/}*.md";
+my @pages = map { s{^\Q$installed\E/}{}r } glob "$installed/{,doc/,doc/*/,contrib/*/}*.md";
 cmp_ok(scalar @pages, '>', 10, 'there are installed documents');
 for my $page (@pages) {
 	my @dead = grep { !-e "$installed/" . dirname($page) . "/$_" } map { s/#.*//r }

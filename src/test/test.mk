@@ -76,6 +76,15 @@ $(BUILD)/unit/kvctl/%: $(obj)/src/test/unit/kvctl/%.o $(filter-out %/main.o,$(ca
 TEST_PROGRAMS = $(BUILD)/test/kvlin $(BUILD)/test/kvrecord $(BUILD)/test/enginebench $(BUILD)/test/kvtunnel
 TEST_PROGRAMS += $(BUILD)/test/kvlocker
 TEST_PROGRAMS += $(BUILD)/test/kvcaller
+# The table of Redis commands, from which `make reference` updates doc/reference.
+TEST_PROGRAMS += $(BUILD)/test/kvcommands
+EXTRA_dir_src_test_commands = -Isrc/backend/resp
+$(BUILD)/test/kvcommands: $(call objs_of,src/test/commands) $(call archives_to,backend/resp)
+	@mkdir -p $(@D)
+	$(CC) $(LDFLAGS_KVD) $(LDFLAGS) -o $@ $^ $(CODEC_LIBS) $(LIBS_LUA) $(LDLIBS_KVD) $(LIBS)
+.PHONY: reference
+reference: $(bin)/kvctl $(BUILD)/test/kvcommands
+	@src/tools/reference $^
 # TLS for clients that do not speak it.
 $(BUILD)/test/kvtunnel: $(call objs_of,src/test/tunnel) $(call archives_to,port)
 	@mkdir -p $(@D)
@@ -315,7 +324,7 @@ $(TIDY_RUNS): tidy-%:
 SINCE ?= $(shell git merge-base HEAD '@{upstream}' 2>/dev/null || git merge-base HEAD main 2>/dev/null || echo HEAD)
 CHANGED = $(call files_of_diff,--diff-filter=d $(SINCE))
 # These compare the documents, and the suites' lists of commands, with the programs.
-PRECOMMIT_TESTS = t/091_documents.t t/092_lists.t t/security/access.t t/redis/missing.t t/redis/protocol.t \
+PRECOMMIT_TESTS = t/091_documents.t t/092_lists.t t/093_reference.t t/security/access.t t/redis/missing.t \
 	$(if $(filter src/bin/kvctl/%,$(CHANGED)),t/kvctl/arguments.t t/install/completion.t) \
 	$(if $(filter src/tools/%,$(CHANGED)),t/090_tools.t)
 .PHONY: precommit precommit-layers precommit-suites
@@ -329,7 +338,7 @@ precommit:
 	@echo "precommit: passed"
 precommit-layers:
 	@src/tools/check_layers . --changed $(CHANGED)
-precommit-suites: all
+precommit-suites: all $(BUILD)/test/kvcommands
 	@KVD_BIN=$(abspath $(bin)) KVD_BUILD=$(abspath $(BUILD)) $(PROVE) $(PROVE_FLAGS) -It $(PRECOMMIT_TESTS)
 
 UNIT_RUNS = $(UNIT_BIN:$(BUILD)/unit/%=run-unit-%)

@@ -46,14 +46,14 @@ sub names_in
 
 sub is_missing { my ($name) = @_; return !$kvd->{$name} && ($name !~ /\A(.*)\|/ || $kvd->{$1}) }
 
-my $manual = slurp("$FindBin::Bin/../../doc/redis.md");
-my ($table) = $manual =~ /^### Missing commands\n(.*?)^#/ms;
+my $manual = slurp("$FindBin::Bin/../../doc/reference/redis.md");
+my ($table) = $manual =~ /^## Missing commands\n(.*?)^#/ms;
 my @listed = map { names_in($_) } map { split /; / } $table =~ /^\| [^|]+ \| (.+) \|$/mg;
 my %is_listed = map { ($_ => 1) } @listed;
 is(join(' ', grep { is_missing($_) && !$is_listed{$_} } @names), '', 'the table has each command that kvd lacks');
 is(join(' ', grep { !$is_named{$_} || !is_missing($_) } @listed), '', '... and no other');
-my ($present) = $manual =~ /^## Commands\n(.*?)^- /ms;
-is(join(' ', grep { !/\||\Akvd\z/ && $present !~ / \Q\U$_\E\E / } sort keys %$kvd), '',
+my ($present) = $manual =~ /^## All commands\n(.*)/ms;
+is(join(' ', grep { !/\||\Akvd\z/ && $present !~ /\[\Q\U$_\E\E[] ]/ } sort keys %$kvd), '',
 	'the other table has each command of kvd');
 
 sub text_of { my ($value) = @_; return ref $value ? '[' . join(' ', map { text_of($_) } @$value) . ']' : $value }

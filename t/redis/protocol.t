@@ -142,13 +142,7 @@ is(said($c, "CLIENT KILL ID $id"), ":1\r\n", 'CLIENT KILL');
 is(eval { said($second, 'SET x 2') }, undef, '... ends the connection');
 is(said($c, 'SELECT 4', 'GET x', 'SELECT 0'), "+OK\r\n\$1\r\n1\r\n+OK\r\n", '... and its next request is not done');
 
-# 6. Every command is documented, and the page names no other.
-my %known = map { (uc $_ => 1) } grep { !/\|/ && $_ ne 'kvd' } @{ value_of(($c->ask([qw(COMMAND LIST)]))[0]) };
-my ($table) = slurp("$FindBin::Bin/../../doc/redis.md") =~ /^## Commands\n(.*?)^- /ms;
-my %named = map { ($_ => 1) } map { /\b([A-Z][A-Z_-]{2,})\b/g } grep {/^\|/} split /\n/, $table;
-is(join(' ', sort keys %named), join(' ', sort keys %known), 'doc/redis.md lists the commands');
-
-# 7. No room, and no entry.
+# 6. No room, and no entry.
 my @others = map { dial() } 1 .. 8;
 like(all_of("PING\r\n", 1), qr/\A-ERR max number of clients reached\r\n\z/, 'all connections are taken');
 undef @others;

@@ -62,7 +62,7 @@ sub integer
 }
 sub fraction { return one(integer(), qw(0.1 0.25 -1.5 1e3 3.0 .5 -0 inf -inf +inf nan 1e400 1x)) }
 sub small { return mostly(int(rand 40) - 12, integer()) }
-# Never several stars alone: in Redis they do not match an empty member (doc/redis.md).
+# Never several stars alone: in Redis they do not match an empty member (doc/reference/redis.md).
 sub pattern { return join('', map { one(qw(* * ? e 1 x [0-4] [^e] \\e), '') } 1 .. 1 + rand 3) =~ s/\A\*+\z/*/r }
 
 sub scan_options

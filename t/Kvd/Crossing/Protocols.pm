@@ -37,8 +37,8 @@ A protocol is an object with a C<name> and a C<family>. A new one needs a module
   acts_as_node          from here on, the node need not pass requests on
   not_with_shards       shards may refuse it
   stays_in_shard, asks_for_redirects    from here on, requests for another shard or node may be redirected
-  own_error             a pattern for the refusals that doc/redis.md names and Redis does not have
-  not_redis, ends_redis       Redis answers otherwise, by doc/redis.md; the rest of the step would differ, too
+  own_error             a pattern for the refusals that doc/reference names and Redis does not have
+  not_redis, ends_redis       Redis answers otherwise, by doc/reference; the rest of the step would differ, too
 
 =head1 AN ANSWER
 
