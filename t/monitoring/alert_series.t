@@ -169,8 +169,12 @@ subtest 'a cluster' => sub {
 		'kvd_replication_lag_seconds{peer="' . $first->name . '"}');
 	moves($second, 'another leader', sub { $leader->kvctl(qw(cluster transfer), $second->name) },
 		'kvd_leader_changes_total');
+	$cluster->cont($first);
+	my $demote = sub { $second->kvctl(qw(cluster demote), $first->name) };
+	moves($second, 'a standby', sub { moves($first, 'a demotion', $demote, 'kvd_standby') },
+		'kvd_peer_standby{peer="' . $first->name . '"}');
 	moves($second, 'no majority', sub { $cluster->kill9($_) for $first, $leader },
-		qw(-kvd_leader_known kvd_leaderless_seconds_total));
+		qw(-kvd_peer_up -kvd_leader_known kvd_leaderless_seconds_total));
 	moves($second, 'a damaged log', sub {
 		$cluster->kill9($second);
 		spew($_, slurp($_) =~ s/marked one/spoilt one/r) for grep {-f} glob $second->dir . '/wal/*';
