@@ -289,6 +289,7 @@ include src/test/test.mk
 ## make stress        repeat suites beside busy loops:  make stress TESTS=t/001_start.t N=30
 ## make bench         compare one node with redis-server; doc/benchmarks.md has the other benchmarks
 ## make enginebench   the storage engine alone; ARGS="--num=10000000 ..." (build/test/enginebench --help)
+## make html          the manual as a site with search, in build/html; needs MkDocs
 ## make reference     update doc/reference from the tables of commands
 ## make install       PREFIX=/usr/local LIBDIR=PREFIX/lib DESTDIR=
 ## make uninstall     remove what make install has put there, given the same variables; data stays
@@ -359,6 +360,17 @@ install-documents:
 	install -d $(DOCS)/contrib/helm/templates
 	install -m 644 contrib/helm/*.* $(DOCS)/contrib/helm/
 	install -m 644 contrib/helm/templates/* $(DOCS)/contrib/helm/templates/
+
+# MkDocs takes no title after the language of a block, so those of the protocol's examples become headings.
+.PHONY: html
+html:
+	rm -rf $(BUILD)/site
+	$(MAKE) --no-print-directory install-documents DOCS=$(BUILD)/site/pages
+	perl -pi -e 's/^```hex (.*)/## $$1\n\n```/' $(BUILD)/site/pages/doc/dev/protocol-examples.md
+	src/tools/site_config $(abspath $(BUILD))/site/pages $(abspath $(BUILD))/html > $(BUILD)/site/mkdocs.yml
+	mkdocs build --strict -f $(BUILD)/site/mkdocs.yml || \
+		{ echo "make html needs MkDocs and its theme Material. On Debian: sudo apt install mkdocs-material" >&2; exit 1; }
+	@$(tell) "Open $(BUILD)/html/index.html. The search needs a server: python3 -m http.server -b localhost -d $(BUILD)/html"
 
 # Folders that other programs share are left in place.
 uninstall:
