@@ -250,13 +250,14 @@ for my $what (sort keys %constants) {
 		[ map { value_in(split ' ', $_, 2) } @{ $constants{$what} } ], "limit: $what");
 }
 
-# 8. README's rates are those of doc/benchmarks.md. They include the row in which kvd is furthest behind Redis' family.
+# 8. README's ratios are those of doc/benchmarks.md. They include the command that costs most, compared with Valkey.
 my $benchmarks = slurp("$tree/doc/benchmarks.md");
-is_deeply([ grep { index($benchmarks, "| $_ |") < 0 } $readme =~ m{([\d,]+)/s\b}g ], [],
-	"README's rates were measured");
-my %rate_of_ratio = reverse $benchmarks =~ /^\|(?:[^|\n]+\|){2,3} ([\d,]+) \| (\d\.\d\d) \|(?:[^|\n]+\|){2}$/mg;
-my ($worst) = sort { $a <=> $b } keys %rate_of_ratio;
-like($readme, qr{worst row.* \Q$rate_of_ratio{$worst}\E/s}, "README shows the worst row, with the ratio $worst");
+my @ratios = $readme =~ /\| ([\d.]+) \|$/mg;
+cmp_ok(scalar @ratios, '>=', 5, 'README has ratios');
+is_deeply([ grep { index($benchmarks, "| $_ |") < 0 } @ratios ], [], '... that were measured');
+my ($costs) = $benchmarks =~ /^## The cost of one command(.*?)^## /ms;
+my ($worst) = sort { $b <=> $a } $costs =~ /^\|[^|]+\| ([\d.]+) \| ([\d.]+) \|/mg;
+like($readme, qr{worst row.* \Q$worst\E }, "README shows the worst row, with the ratio $worst");
 
 # 9. Bounds: rows "| `NAME`, `NAME` | `file` | ...". A name is a constant or a setting.
 my @bounds = grep {/^\| (?!bound )/} split /\n/, slurp("$tree/doc/bounds.md");
