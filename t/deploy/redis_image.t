@@ -18,10 +18,8 @@ my $guest = Kvd::Guest->start;
 $guest->prepare_docker;
 $guest->ok('the image is built', recipe($PAGE, '--target redis'));
 $guest->must(q{printf 'FROM kvd-redis\nRUN ln -sf /usr/bin/redis-check-rdb /usr/local/bin/redis-server' |}
-		. ' docker build -t redis:7 -',
-	"sed -i 's/^x-settings.*/&\\n  KVD_ELECTION_TIMEOUT: $Kvd::Guest::SETTINGS{election_timeout}/' "
-		. 'contrib/container/redis-to-cluster.yaml');
-$guest->write_file('compose.yaml', <<'END');
+		. ' docker build -t redis:7 -');
+$guest->write_file('compose.yaml', <<'END' =~ s/TIME$/$Kvd::Guest::SETTINGS{election_timeout}/mr);
 name: shop
 services:
   redis:
@@ -29,6 +27,8 @@ services:
     command: redis-server --requirepass pw --appendonly yes --save 60 1 --loglevel warning
     volumes: ["data:/data"]
     read_only: true
+    environment:
+      KVD_ELECTION_TIMEOUT: TIME
     mem_limit: 256m
     memswap_limit: 256m
     healthcheck: { test: "redis-cli -a pw ping | grep PONG", interval: 15s, timeout: 60s, retries: 80 }
@@ -69,6 +69,7 @@ runs('from-redis');
 
 enqueue('from-one-node');
 $guest->ok('three nodes', recipe($PAGE, 'redis-to-cluster'));
+$guest->must('until docker logs shop-redis-1 2>&1 | grep "members: node1, node2, node3$"; do sleep 10; done');
 $guest->until('docker exec shop-redis-1 kvctl -D kvd-data cluster transfer node2');
 $guest->must('docker restart shop-node3-1');
 ok($guest->until('docker exec shop-node3-1 redis-cli get k | grep NOAUTH'), '... which restart, and have the password');
