@@ -152,6 +152,15 @@ majority_is_up(const Checklist *c)
 	return lead > 0;
 }
 
+static bool
+standby_is_up(const Checklist *c)
+{
+	for (const ChecklistMember *m = c->member; m < c->member + c->members; m++)
+		if (m->standby && !m->down)
+			return true;
+	return false;
+}
+
 static void
 members_are_up(const Checklist *c, ChecklistFinding *f)
 {
@@ -159,6 +168,9 @@ members_are_up(const Checklist *c, ChecklistFinding *f)
 		if (majority_is_up(c))
 			advise(f, "sudo systemctl start kvd  # on %s; if its disk is lost: kvctl setup replace FOLDER %s",
 				   m->name, m->name);
+		else if (standby_is_up(c))
+			advise(f, "sudo systemctl start kvd  # on %s; or see \"When the region is lost\" in standby.md",
+				   m->name);
 		else
 			advise(f,
 				   "sudo systemctl start kvd  # on %s; if most disks are lost: \"A lost majority\" in "

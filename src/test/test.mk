@@ -395,7 +395,7 @@ LONG_TESTS = $(patsubst %,t/%.t, \
 	redis/live_sizes \
 	scripts/bounds scripts/neighbours security/least_rights security/quotas etcd/import_snapshot \
 	watch/redis_failover pool/follower_down pool/many_clients pool/hot_keys pool/spread \
-	cluster/follower_reads cluster/stale_reads cluster/lost_region \
+	cluster/follower_reads cluster/stale_reads cluster/lost_region cluster/lost_shards \
 	redis/key_counts redis/costs pool/silence pool/large cluster/closed_port)
 TESTS ?= $(LONG_TESTS) $(filter-out $(LONG_TESTS) t/deploy/%,$(sort $(wildcard t/*.t t/*/*.t contrib/*/t/*.t)))
 # A suite that hangs fails, so that the others are still reported. It ends its own servers, so only it gets the signal.

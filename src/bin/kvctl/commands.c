@@ -475,6 +475,7 @@ const Command command_table[] = {
 	  "  setup replace FOLDER NODE [HOST]  write a new bundle for a node whose data is lost\n"
 	  "  setup renew FOLDER                write bundles with new certificates\n"
 	  "  setup promote [-D DIR]            on a standby, after the voters are lost: continue alone (doc/standby.md)\n"
+	  "  setup promote SHARD=HOST...       the same with shards: name the standby of each shard that is lost\n"
 	  "HOST is a name or an address, perhaps with :PORT (default: 7400) or :PORT/PEER_PORT. See doc/setup.md.\n"
 	  "  --name NAME        put this name, such as a load balancer's, into the certificates; may be repeated\n"
 	  "  -c NAME=VALUE      give new nodes this setting; may be repeated\n"

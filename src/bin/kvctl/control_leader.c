@@ -17,7 +17,7 @@
 #define LOOK_MS 50
 #define LINE_SIZE 512
 
-/* The members as the node sees them. */
+/* The voters as the node sees them. */
 typedef struct Members {
 	int n, up;
 	bool leader;
@@ -38,8 +38,12 @@ look(kv_client *client, Members *m)
 		table_open(&t, text.data);
 		m->leader = table_next(&t) && cell(&t, "leader")[0] != '\0';
 		table_open(&t, second);
-		for (; table_next(&t); m->n++)
+		while (table_next(&t)) {
+			if (strcmp(cell(&t, "role"), "standby") == 0 || strcmp(cell(&t, "role"), "learner") == 0)
+				continue;
+			m->n++;
 			m->up += strcmp(cell(&t, "state"), "down") != 0;
+		}
 	}
 	kv_value_free(&text);
 	return second != NULL;

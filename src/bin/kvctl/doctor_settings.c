@@ -68,12 +68,19 @@ is_from(const DoctorSetting *s, ConfigSource source)
 	return strcmp(s->source, config_source_name(source)) == 0;
 }
 
+/* A standby's bundle has this value. On a voter it means the same as off. */
+static const char *
+value_on_voter(const DoctorSetting *s)
+{
+	return strcmp(s->name, "stale_reads") == 0 && strcmp(s->value, "standby") == 0 ? "off" : s->value;
+}
+
 /* Two releases may have different defaults. */
 static bool
 agree(const DoctorSetting *a, const DoctorSetting *b)
 {
-	return b != NULL &&
-		   (strcmp(a->value, b->value) == 0 || (is_from(a, SOURCE_DEFAULT) && is_from(b, SOURCE_DEFAULT)));
+	return b != NULL && (strcmp(value_on_voter(a), value_on_voter(b)) == 0 ||
+						 (is_from(a, SOURCE_DEFAULT) && is_from(b, SOURCE_DEFAULT)));
 }
 
 /* The value that most nodes have, and the first node that has it. NULL if no node has the setting. */

@@ -586,7 +586,7 @@ static const Step steps[] = {
 	  OF(SETUP_RESTORE) | OF(SETUP_TIME) | OF(SETUP_LSN) | OF(SETUP_BACKUP) | OF(SETUP_NO_START) |
 		  OF(SETUP_ANY_HOST),
 	  NULL },
-	{ "promote", "[-D DIR] [--yes]", 1, 1, OF(SETUP_YES), NULL },
+	{ "promote", "[SHARD=HOST]... [-D DIR] [--yes]", 1, INT32_MAX, OF(SETUP_YES), NULL },
 };
 
 static int

@@ -14,6 +14,7 @@
 #include "setup_node.h"
 
 #define UNFINISHED_FILE "kvd.recover-alone"
+#define USED_ADDRESSES_FILE "kvd.addresses"
 #define PROBE_MS 2000
 /* A node takes so many election timeouts to find its leader after a start, or to miss it. */
 #define SETTLE_TIMEOUTS 3
@@ -71,6 +72,7 @@ check_loss(kv_client *client, MemberView *v)
 	for (int i = 0; i < v->members; i++)
 		if (v->member[i].voter && leads(v->address[i]))
 			return refuse_living(v, v->member[i].name, "still leads the cluster");
+	KV_TRY(member_view_read(client, v)); /* silent machines have taken PROBE_MS each */
 	while (clock_mono_ms() < end_ms && reaches_majority(v) && !ctl_interrupted) {
 		(void) poll(NULL, 0, PAUSE_MS);
 		KV_TRY(member_view_read(client, v));
@@ -96,6 +98,10 @@ tell_age(const Ctl *ctl, const MemberView *v)
 						(double) self->lag_ms / 1000);
 	terminal_printf(ctl->out.file,
 					"Writes that have not reached it are lost, even if they were acknowledged.\n");
+	for (const ChecklistMember *m = v->member; m < v->member + v->members; m++)
+		if (m->standby && m != self)
+			terminal_printf(ctl->out.file,
+							"%s is a standby, too, and may have newer data. Promote only one.\n", m->name);
 }
 
 static Status
@@ -118,8 +124,72 @@ check_standby(Ctl *ctl, kv_client *client, MemberView *v)
 	return ST_OK;
 }
 
+/* Appends the shard's argument to the value for shard_addresses. NOT_FOUND: it has none. */
 static Status
-check_node(SetupNode *in)
+add_address(const Args *a, const char *shard, Buf *addresses)
+{
+	size_t len = strlen(shard);
+	SetupAddress at;
+
+	for (int i = 1; i < a->n; i++) {
+		const char *word = a->positional[i].data;
+
+		if (strncmp(word, shard, len) != 0 || word[len] != '=')
+			continue;
+		KV_TRY(setup_parse_address(word + len + 1, &at));
+		return buf_printf(addresses, "%s%s=%s:%u", addresses->len > 0 ? " " : "", shard, at.shown, at.port);
+	}
+	return ST_NOT_FOUND;
+}
+
+/* The map has only the voters. By it, promoted shards would not find each other, and would wait for silent machines. */
+static Status
+check_addresses(const Ctl *ctl, const Args *a, const kv_shard_map *map, Buf *addresses)
+{
+	const char *own = NULL;
+	int used = 0;
+
+	for (size_t i = 0; map->self != 0 && i < map->shard_count; i++) {
+		const kv_shard *s = &map->shards[i];
+		Status st = add_address(a, s->name, addresses);
+
+		if (st == ST_OK)
+			used++;
+		else if (st != ST_NOT_FOUND)
+			return st;
+		else if (s->id == map->self)
+			own = s->name;
+		else
+			terminal_printf(
+				ctl->out.file,
+				"The shard %s is expected at %s. If it is lost, too, add %s=HOST:PORT of its standby.\n",
+				s->name, s->addresses, s->name);
+	}
+	if (used != a->n - 1)
+		return status_fail(ST_USAGE, "nothing was changed. Each argument has to be SHARD=HOST:PORT, "
+									 "for a different shard of those that kvctl shard lists");
+	if (own != NULL)
+		return status_fail(ST_USAGE,
+						   "nothing was changed. Name the standby of each lost shard, also this one: "
+						   "kvctl setup promote %s=HOST:PORT ...",
+						   own);
+	return ST_OK;
+}
+
+static Status
+check_shards(const Ctl *ctl, const Args *a, kv_client *client, Buf *addresses)
+{
+	kv_shard_map map;
+	Status st = (Status) kv_shards(client, 0, &map);
+
+	st = st == ST_OK ? check_addresses(ctl, a, &map, addresses)
+					 : status_prefix(st, "cannot read the map of shards");
+	kv_shards_free(&map);
+	return st;
+}
+
+static Status
+check_node(SetupNode *in, const Args *a, Buf *addresses)
 {
 	Ctl here = { .dir = in->dir, .exe = in->ctl->exe, .out.file = in->ctl->out.file };
 	MemberView v = { 0 };
@@ -130,6 +200,8 @@ check_node(SetupNode *in)
 	if (ctl_client(&here, &code) == NULL)
 		return status_fail(ST_USAGE, "the standby cannot be asked, so nothing was changed");
 	st = check_standby(in->ctl, here.client, &v);
+	if (st == ST_OK)
+		st = check_shards(in->ctl, a, here.client, addresses);
 	kv_value_free(&v.text);
 	kv_close(here.client);
 	return st;
@@ -163,16 +235,30 @@ recover_alone(SetupNode *in)
 	return node_run_program(WORDS(kvd, "-D", in->dir, "--recover-alone", "--fence", "--yes"));
 }
 
+/* A value counts only once, and an earlier promotion may have had the same. */
 static Status
-promote(SetupNode *in, const Args *a)
+set_addresses(SetupNode *in, Buf *addresses)
+{
+	Status st;
+
+	KV_TRY(buf_append(addresses, "", 1));
+	KV_TRY(node_ask(in, WORDS("config", "set", "shard_addresses", (const char *) addresses->data)));
+	st = fs_unlink(setup_path(in->dir, USED_ADDRESSES_FILE).text);
+	return st == ST_NOT_FOUND ? ST_OK : st;
+}
+
+static Status
+promote(SetupNode *in, const Args *a, Buf *addresses)
 {
 	KV_TRY(node_find_owner(in));
 	if (!fs_is_file(setup_path(in->dir, "kvd.control").text))
 		return status_fail(ST_USAGE, "%s is no data directory: run this on the standby, or name it with -D",
 						   in->dir);
 	if (!fs_is_file(setup_path(in->dir, UNFINISHED_FILE).text))
-		KV_TRY(check_node(in));
+		KV_TRY(check_node(in, a, addresses));
 	KV_TRY(check_consent(in->ctl, a));
+	if (addresses->len > 0)
+		KV_TRY(set_addresses(in, addresses));
 	KV_TRY(node_stop(in));
 	KV_TRY(node_run_as_owner(in, recover_alone, "the promotion"));
 	KV_TRY(node_start(in));
@@ -189,8 +275,10 @@ int
 setup_promote(Ctl *ctl, const Args *a)
 {
 	SetupNode in = node_of(ctl);
-	Status st = promote(&in, a);
+	Buf addresses = { 0 };
+	Status st = promote(&in, a, &addresses);
 
+	buf_free(&addresses);
 	buf_free(&in.text);
 	return st == ST_OK ? EXIT_DONE : ctl_fail_hint(ctl, st == ST_BAD_REQUEST ? st : ST_USAGE, "");
 }

@@ -375,6 +375,11 @@ start_transfer(void)
 		finish(ST_OK, "it leads already");
 		return;
 	}
+	if (to != NULL && to->standby) {
+		snprintf(text, sizeof text, "a standby cannot lead: run kvctl cluster promote %s first", to->name);
+		refuse(text);
+		return;
+	}
 	if (id == 0)
 		id = ailments_successor();
 	if (ailments_of(id) <= ailments_of(cons.raft.self)) {
