@@ -149,6 +149,18 @@ is(import_bytes(commands([ qw(RESTORE h), LATER, $timed, 'ABSTTL' ], 'HPERSIST h
 answers({ 'HPEXPIRETIME h FIELDS 3 a b c' => '-1 ' . LATER . ' -2', 'HMGET h a b' => 'a b', 'PEXPIRETIME h' => LATER },
 	'... with these fields, and with its own deadline');
 
+say_why('What has expired in a snapshot replaces nothing.');
+
+sub timed_hash
+{
+	my ($key, @at) = @_;
+	return "\x16\1$key" . chr(@at) . join '', map { "\1$_\1v" . pack 'Q<', $at[$_] } keys @at;
+}
+must($kvd, [qw(MSET s live h live m live)]);
+like(import_bytes({ keep => 1 }, rdb_file('VALKEY080', deadline(1000), string(s => 1), timed_hash(h => 1000),
+	timed_hash(m => 1000, LATER))), qr/\A0 1\n.*2 keys have expired/, 'kvctl says so');
+answers({ 'EXISTS s h' => 2, 'HGETALL m' => '1 v' }, '... and the live keys stay');
+
 say_why('Commands as Redis 8.8 and Valkey 9.1 forward them. The answers are those of Redis 8.8.');
 is(import_bytes(commands('SET a 1', 'SET b 1', 'DELEX a', 'DELEX b IFEQ 1')) . keys_here(), "0 0\n", 'DELEX is DEL');
 my @entries = map {"XADD s 1-$_ a b"} 1 .. 8;

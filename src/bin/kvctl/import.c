@@ -90,7 +90,10 @@ import(Import *m, const char *from, bool names_database)
 		(void) fputs("\r\033[K", stderr);
 	if (st != ST_OK)
 		return fail(m, st, hint_after_failure(m));
-	if (m->only >= 0 && !names_database && m->keys + m->refusals == 0)
+	if (m->expired > 0)
+		import_tell(m, "%" PRIu64 " %s left out", m->expired,
+					m->expired == 1 ? "key has expired and is" : "keys have expired and are");
+	if (m->only >= 0 && !names_database && m->keys + m->refusals + m->expired == 0)
 		import_tell(m, "the source has no keys in database %d", m->only);
 	if (!m->ctl->quiet && !m->progress.shown)
 		output_fact(&m->ctl->out, "keys", CELL_OF_U64(m->keys), NULL);

@@ -116,6 +116,7 @@ typedef struct Import {
 	size_t value_max;
 	kv_shard_map map; /* empty unless `sharded` */
 	uint64_t keys, commands, bytes;
+	uint64_t expired;  /* keys that were left out, because their time was over */
 	uint64_t refusals; /* keys that kvd cannot take */
 	Status refusal;    /* of the first one */
 	Arena causes;      /* of LeftOut.why */

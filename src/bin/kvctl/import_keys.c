@@ -5,6 +5,7 @@
 #include <stdarg.h>
 
 #include "import.h"
+#include "port/clock.h"
 
 /* ---- keys that are left out */
 
@@ -117,9 +118,17 @@ typedef struct ImportedKey {
 	CollectionType type;
 	Expiry expiry;
 	bool stores;
-	Status refusal; /* the first thing about it that kvd cannot take; status_detail() has the text */
-	bool failed;    /* the failure is kvd's, and names its key */
+	bool has_expired; /* the key, or one of its fields */
+	Status refusal;   /* the first thing about it that kvd cannot take; status_detail() has the text */
+	bool failed;      /* the failure is kvd's, and names its key */
 } ImportedKey;
+
+/* A command that follows may still renew it. */
+static bool
+is_over(const Import *m, uint64_t deadline_ms)
+{
+	return !m->defers && deadline_ms <= clock_wall_ms();
+}
 
 static Status
 take_item(void *arg, const Item *item)
@@ -136,6 +145,10 @@ take_item(void *arg, const Item *item)
 		k->refusal = import_check_item(m, k->key, k->type, item);
 	if (!k->stores || k->refusal != ST_OK)
 		return ST_OK;
+	if (item->kind == ITEM_TIMED_FIELD && is_over(m, item->time_ms)) {
+		k->has_expired = true;
+		return ST_OK;
+	}
 	if (m->defers && item->kind == ITEM_TIMED_FIELD)
 		deferred.time_ms = deadline_deferred((int64_t) item->time_ms);
 	st = f->type == KV_TYPE_STRING ? batch_put_string(f->batch, f->database, f->key, item->member, k->expiry)
@@ -167,6 +180,22 @@ abandon_key(Import *m, Status cause)
 	return batch_send(&m->batch);
 }
 
+/* A key of which nothing is left must not replace a live one. */
+static Status
+end_key(Import *m, const ImportedKey *k)
+{
+	Filling *f = &m->filling;
+	bool is_gone = k->has_expired && !f->begun && f->count == 0;
+
+	m->expired += is_gone;
+	if (!k->stores || is_gone)
+		return ST_OK;
+	m->keys++;
+	if (m->defers && key_table_entry(&m->owned[f->database], f->key) == NULL)
+		return ST_OUT_OF_MEMORY;
+	return k->type != TYPE_NONE ? filling_end(f, k->expiry) : ST_OK;
+}
+
 /* Read the value of a key, and store it. */
 static Status
 take_key(Import *m, RdbReader *r, const RdbRecord *record)
@@ -185,6 +214,8 @@ take_key(Import *m, RdbReader *r, const RdbRecord *record)
 	if (record->expire_ms >= 0)
 		k.expiry.ms = m->defers ? deadline_deferred(record->expire_ms)
 								: (uint64_t) record->expire_ms + (record->expire_ms == 0);
+	k.has_expired = k.stores && record->expire_ms >= 0 && is_over(m, k.expiry.ms);
+	k.stores &= !k.has_expired;
 	r->passed_over = st != ST_OK && r->source == NULL; /* a payload has only this value */
 	if (st == ST_OK)
 		st = rdb_read_value(r, record->encoding, take_item, &k);
@@ -194,12 +225,7 @@ take_key(Import *m, RdbReader *r, const RdbRecord *record)
 		return ST_OK;
 	if (st != ST_OK || k.refusal != ST_OK)
 		return abandon_key(m, st != ST_OK ? st : k.refusal);
-	if (!k.stores)
-		return ST_OK;
-	m->keys++;
-	if (m->defers && key_table_entry(&m->owned[f->database], f->key) == NULL)
-		return ST_OUT_OF_MEMORY;
-	return k.type != TYPE_NONE ? filling_end(f, k.expiry) : ST_OK;
+	return end_key(m, &k);
 }
 
 static Status
