@@ -26,7 +26,9 @@ my $SMALL = '-c memory=256MB -c wal_segment_size=4MB -c wal_spare_segments=1';
 like(new($_->[0]), qr/\A0 .*warning: .*$_->[1]/, $_->[0])
 	for [ 'db1 -p 6379', 'ignores --port' ], [ 'localhost db2 db3', 'cannot reach n1' ], [ 'db1 --valid 3650d', 825 ],
 	[ 'db1 db1:8400 db3', 'same port' ], [ 'db_1', 'underscore' ], [ '0.0.0.0', 'no machine' ],
-	[ 'db1 --name *.internal', 'wildcard' ], [ 'db..example', 'each part' ], [ 'db.1', 'a number' ];
+	[ 'db1 --name *.internal', 'wildcard' ], [ 'db..example', 'each part' ], [ 'db.1', 'a number' ],
+	[ 'db1:443', 'below 1024' ], [ '[fe80::1]', 'link-local' ], [ 'db1 -c tls=off', 'need TLS' ],
+	[ 'db1 -c listen_addresses=localhost', 'only on loopback' ];
 is(new('db1.example.test. 192.0.2.1 [2001:db8::1] --name kvd.example.test. --valid 823d'), '0 ', 'good names');
 unlike(openssl("x509 -noout -text -in f$n/n1.bundle") . slurp("f$n/client/README"), qr/test\./, '... lose a final dot');
 
@@ -66,7 +68,13 @@ my @strict = openssl('version') =~ /\AOpenSSL [3-9]/ ? (
 	[ middle_ext => { authorityKeyIdentifier => 'none' }, 'Key Identifier' ]) : ();
 like(chain(@$_[ 0, 1 ]), qr/\A0 .*warning: .*$_->[2].*\n\z/, "one warning: $_->[2]")
 	for @strict, [ root_key => 'rsa:1024', 'key is weak' ], [ middle_key => 'ed25519', 'or rare' ],
+	[ middle_ext => { nameConstraints => 'critical,permitted;otherName:msUPN;UTF8:@example.test' }, 'constraints' ],
+	[ middle_ext => { nameConstraints => 'excluded;DNS:example.test.' }, 'final dot' ],
+	[ middle_ext => { extendedKeyUsage => 'msSGC' }, 'serverAuth' ],
 	[ middle => '-sha1', 'SHA-1' ], [ root => '-set_serial -5', 'negative' ];
+openssl('ec -in root.key -conv_form compressed -out short.key');
+openssl('req -x509 -key short.key -subj /CN=short -out short.pem');
+like(new('db1 --ca short.pem --ca-key short.key'), qr/\A0 .*compressed point/s, 'a compressed key');
 
 SKIP: {
 	skip 'setsid is not installed', 1 if run_command(qw(sh -c), 'command -v setsid')->{code} != 0;

@@ -17,6 +17,7 @@
 #include "setup.h"
 #include "setup_strict.h"
 
+#define FIRST_USER_PORT 1024
 #define DAY_MS UINT64_C(86400000)
 #define CA_VALID_MS (7300 * DAY_MS)
 #define NODE_VALID_MS (730 * DAY_MS) /* Apple's systems refuse more than 825 days */
@@ -38,10 +39,11 @@ typedef struct Folder {
 	bool has_own_ca; /* its key is in the folder */
 	uint64_t valid_ms;
 	Buf ca, ca_key, secret, password;
-	Buf names;       /* that all certificates have, a line each */
-	Buf settings;    /* that all nodes get */
-	Buf signing_key; /* ca_key without its encryption */
-	Buf warnings;    /* a line each */
+	Buf names;                /* that all certificates have, a line each */
+	Buf settings;             /* that all nodes get */
+	Buf signing_key;          /* ca_key without its encryption */
+	Buf warnings;             /* a line each */
+	bool listens_on_loopback; /* only there, by an option -c */
 	Buf text;
 	int last, count;          /* the highest number of a node; how many there are */
 	Node node[NODES_MAX + 1]; /* by their numbers */
@@ -167,6 +169,18 @@ follows_from_hosts(const char *setting)
 }
 
 static Status
+review_setting(Folder *f, const char *name, const char *value)
+{
+	SetupAddress at;
+
+	if (strcmp(name, "listen_addresses") == 0 || strcmp(name, "peer_listen_addresses") == 0)
+		f->listens_on_loopback |= setup_parse_address(value, &at) == ST_OK && setup_is_loopback(&at);
+	if (strcmp(name, "tls") == 0 && strcasecmp(value, "off") == 0)
+		return strict_warn(&f->warnings, "the printed lines for clients need TLS: leave out -c tls=off");
+	return ST_OK;
+}
+
+static Status
 add_setting(Folder *f, const char *assignment)
 {
 	const char *equals = strchr(assignment, '=');
@@ -179,6 +193,7 @@ add_setting(Folder *f, const char *assignment)
 		return status_fail(ST_USAGE,
 						   "%s follows from the list of machines: write each as HOST:PORT/PEER_PORT", name);
 	KV_TRY(config_check(name, equals + 1));
+	KV_TRY(review_setting(f, name, equals + 1));
 	buf_clear(&f->text);
 	KV_TRY(config_conf_text(slice_buf(&f->settings), name, equals + 1, &f->text));
 	return buf_set(&f->settings, slice_buf(&f->text));
@@ -624,6 +639,12 @@ review_node(Folder *f, int number)
 							   "n%d and n%d need the same port of %s: write each as HOST:PORT/PEER_PORT",
 							   number, i, at->host));
 	}
+	if (f->listens_on_loopback && !setup_is_loopback(at))
+		KV_TRY(strict_warn(&f->warnings, "other machines cannot reach a node that listens only on loopback: "
+										 "leave out that option -c"));
+	if (at->port < FIRST_USER_PORT || at->peer_port < FIRST_USER_PORT)
+		KV_TRY(strict_warn(&f->warnings, "the service may not open a port below %d: use a higher one",
+						   FIRST_USER_PORT));
 	return strict_check_name(&f->warnings, at->host);
 }
 

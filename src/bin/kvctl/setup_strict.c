@@ -5,6 +5,7 @@
 
 #include <stdarg.h>
 #include <stdio.h>
+#include <strings.h>
 
 #define WARNING_SIZE 1024
 #define LABEL_MAX 63
@@ -34,6 +35,8 @@ fault_of_name(const char *name)
 
 	if (strcmp(name, "0.0.0.0") == 0 || strcmp(name, "::") == 0)
 		return "it is the address of no machine";
+	if (strncasecmp(name, "fe80:", 5) == 0)
+		return "a link-local address needs the name of an interface";
 	if (strchr(name, ':') != NULL)
 		return NULL;
 	if (strchr(name, '_') != NULL)
@@ -67,6 +70,7 @@ strict_check_name(Buf *warnings, const char *name)
 
 #ifdef WITH_OPENSSL
 
+#include <openssl/ec.h>
 #include <openssl/x509v3.h>
 
 #define RSA_BITS_LEAST 2048
@@ -111,6 +115,54 @@ has_rare_critical_extension(const X509 *x)
 	return false;
 }
 
+static bool
+has_compressed_key(const X509 *x)
+{
+	const ASN1_BIT_STRING *point = X509_get0_pubkey_bitstr(x);
+	const EVP_PKEY *key = X509_get0_pubkey(x);
+
+	return key != NULL && EVP_PKEY_id(key) == EVP_PKEY_EC && ASN1_STRING_length(point) > 0 &&
+		   ASN1_STRING_get0_data(point)[0] != POINT_CONVERSION_UNCOMPRESSED;
+}
+
+/* A dot may come first, and stands for any subdomain. */
+static bool
+is_plain_domain(const ASN1_STRING *domain)
+{
+	const uint8_t *text = ASN1_STRING_get0_data(domain);
+	int len = ASN1_STRING_length(domain);
+
+	for (int i = 0; i < len; i++)
+		if (text[i] <= ' ' || text[i] > '~' || (text[i] == '.' && (i == len - 1 || text[i + 1] == '.')))
+			return false;
+	return true;
+}
+
+static bool
+go_reads_subtrees(const STACK_OF(GENERAL_SUBTREE) * subtrees, bool is_critical)
+{
+	for (int i = 0; i < sk_GENERAL_SUBTREE_num(subtrees); i++) {
+		const GENERAL_NAME *name = sk_GENERAL_SUBTREE_value(subtrees, i)->base;
+		bool is_text = name->type == GEN_DNS || name->type == GEN_URI || name->type == GEN_EMAIL;
+
+		if (is_text ? !is_plain_domain(name->d.ia5) : is_critical && name->type != GEN_IPADD)
+			return false;
+	}
+	return true;
+}
+
+static bool
+go_reads_name_constraints(const X509 *x)
+{
+	int critical = 0;
+	NAME_CONSTRAINTS *names = X509_get_ext_d2i(x, NID_name_constraints, &critical, NULL);
+	bool reads = names == NULL || (go_reads_subtrees(names->permittedSubtrees, critical == 1) &&
+								   go_reads_subtrees(names->excludedSubtrees, critical == 1));
+
+	NAME_CONSTRAINTS_free(names);
+	return reads;
+}
+
 /* Clients trust a root as it is, so its own signature does not count. */
 Status
 strict_check_authority(Buf *warnings, X509 *ca, bool is_root)
@@ -128,6 +180,13 @@ strict_check_authority(Buf *warnings, X509 *ca, bool is_root)
 		  "it lacks basicConstraints: add CA:TRUE" },
 		{ ASN1_STRING_type(X509_get0_serialNumber(ca)) == V_ASN1_NEG_INTEGER, "programs in Go",
 		  "its serial number is negative: issue it again" },
+		{ has_compressed_key(ca), "Go and Java",
+		  "its key is a compressed point: issue it with an uncompressed one" },
+		{ !go_reads_name_constraints(ca), "programs in Go",
+		  "of its name constraints: write domains without a final dot, and mark none as critical that has "
+		  "a directory name or a user's principal name" },
+		{ (X509_get_extended_key_usage(ca) & (XKU_SSL_SERVER | XKU_ANYEKU)) == 0, "programs in Go",
+		  "its extended key usage lacks serverAuth: add that" },
 		{ has_rare_critical_extension(ca), "Go or rustls may",
 		  "it marks an unusual extension as critical: remove that mark" },
 	};
