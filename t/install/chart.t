@@ -57,6 +57,10 @@ run_command('cp', '-R', "$TREE/contrib/helm", "$dir/shop/charts/kvd");
 sub parent { return services(run_command($helm, qw(template shop), "$dir/shop", map {"--set=kvd.$_"} @_)) }
 is(parent(), 'shop shop-kvd shop-kvd-nodes', 'a dependency does not collide with its parent');
 like(parent('existingSecret=ours'), qr/set fullnameOverride/, '... and is not renamed by a tool that only renders');
+my @ARGO = qw(template shop --api-versions apps/v1/StatefulSet);
+like(services(run_command($helm, @ARGO, "$dir/shop")), qr/set fullnameOverride/, "... even with the chart's secrets");
+like(services(helm(\@ARGO, 'nameOverride=kv')), qr/set fullnameOverride/, '... nor by a nameOverride that was ignored');
+is(services(helm(\@ARGO, 'fullnameOverride=kv')), 'kv kv-nodes', 'fullnameOverride says what is meant');
 
 say_why('restore.sh. Its ninth pause fails, so that it never waits for ever.');
 mkdir "$dir/bin";

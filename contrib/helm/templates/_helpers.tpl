@@ -4,14 +4,16 @@
 {{- $isDependency := contains "/charts/" .Template.BasePath }}
 {{- $suffix := .Values.nameOverride | default (ternary (lower .Chart.Name) "" $isDependency) }}
 {{- $name := .Values.fullnameOverride | default (list $release $suffix | compact | join "-") }}
-{{- if and (ne $name $release) (not (and $isDependency .Values.fullnameOverride)) }}
+{{- /* An alias with a name of its own may be a second kvd, beside the one that has the name of the release. */}}
+{{- if and (ne $name $release) (not (and (ne .Chart.Name "kvd") .Values.fullnameOverride)) }}
 {{- range $kind, $object := dict "Service" (print $release "-nodes") "PersistentVolumeClaim" (print "data-" $release "-0") }}
 {{- $labels := dig "metadata" "labels" dict (lookup "v1" $kind $.Release.Namespace $object) }}
 {{- if eq (get $labels "app.kubernetes.io/name") "kvd" }}{{ $name = $release }}{{ end }}
 {{- end }}
-{{- /* A tool that only renders needs existingSecret, and sees nothing of the cluster. */}}
-{{- if and $isDependency .Values.existingSecret (not .Values.nameOverride) (ne $name $release) }}
-{{- if not (lookup "v1" "Secret" .Release.Namespace .Values.existingSecret) }}
+{{- /* Argo CD passes the kinds of its cluster, which a plain `helm template` lacks. Neither gets even an empty list. */}}
+{{- $isForCluster := or .Values.existingSecret .Release.IsUpgrade (.Capabilities.APIVersions.Has "apps/v1/StatefulSet") }}
+{{- if and $isForCluster (not .Values.fullnameOverride) (ne $name $release) }}
+{{- if not (lookup "v1" "Service" .Release.Namespace "") }}
 {{- fail (printf "the chart cannot see whether kvd has volumes already: set fullnameOverride to the name of its StatefulSet, such as %s, or to %s for a new one" $release $name) }}
 {{- end }}
 {{- end }}
