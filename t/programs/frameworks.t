@@ -2,7 +2,7 @@
 #
 # frameworks.t - the settings of doc/frameworks.md work as they are printed, also after their node has died.
 #
-# Only the port is replaced. Each application notes the words that its jobs have got, or that it has read from its cache.
+# Only the port is replaced. Each application notes the words that its jobs have got, or that its cache returns.
 #
 use strict;
 use warnings;
