@@ -17,7 +17,7 @@ BuildRequires:  pkgconfig(libzstd)
 BuildRequires:  pkgconfig(lua-5.1)
 BuildRequires:  pkgconfig(openssl)
 BuildRequires:  systemd-rpm-macros
-Recommends:     kvd-client%{?_isa} = %{version}-%{release}
+Requires:       kvd-client%{?_isa} = %{version}-%{release}
 %{?systemd_requires}
 Requires(pre):  shadow-utils
 # The unit reloads with kill.

@@ -70,6 +70,8 @@ while (my $file = shift @checked) {
 is_deeply([ grep { !/^(?:Kvd::|strict|warnings)/ && $spec !~ /^BuildRequires:.* perl\($_\)/m } sort keys %used ], [],
 	"the RPM asks for its tests' modules, which Fedora packs one by one");
 like(slurp("$tree/debian/control"), qr/^Package: kvd\n(?:.+\n)*Depends: .*\bprocps\b/m, 'a reload has its /bin/kill');
+like(slurp("$tree/debian/control"), qr/^Package: kvd\n(?:.+\n)*Depends: .*kvd-client/m, 'an import has its kvctl');
+like($spec, qr/^Requires: +kvd-client/m, '... also from the RPM');
 like(slurp($_), qr/^  restart: unless-stopped$/m, 'nodes come back after a reboot')
 	for glob "$tree/contrib/container/compose*.yaml";
 unlike(slurp("$tree/doc/install.md"), qr/-v kvd.backups:/, "Podman takes no volume for compose's kvd_backups");
