@@ -10,6 +10,7 @@
 #include "port/net_unix.h"
 #include "postmaster_internal.h"
 #include "replication/address.h"
+#include "replication/membership.h"
 
 static struct {
 	const char *setting, *path;
@@ -39,6 +40,16 @@ find_group(gid_t *id)
 	return ST_OK;
 }
 
+/* A file that cannot be read fails the start later. */
+static bool
+has_other_members(void)
+{
+	Membership members;
+	Lsn at;
+
+	return membership_file_read(&members, &at) == ST_OK && members.n > 1;
+}
+
 static Status
 check_redis_only(void)
 {
@@ -46,7 +57,7 @@ check_redis_only(void)
 		return status_fail(ST_BAD_SETTING, "tls_redis_port needs the settings redis_only and tls");
 	if (!config.redis_only)
 		return ST_OK;
-	if (config.peer_port != 0 || config.shards[0] != '\0')
+	if (config.peer_port != 0 || config.shards[0] != '\0' || has_other_members())
 		return status_fail(ST_BAD_SETTING,
 						   "other nodes cannot reach a server with redis_only, which kvd-redis-server sets: "
 						   "start a node of a cluster with kvd -D DIR, and without that setting");

@@ -31,6 +31,21 @@ for my $program (@real) {
 	is_deeply([ grep { !$class_of{$_} } keys %values ], [], '... are all in the table') if $program eq $real[0];
 }
 
+for my $program (@real) {
+	for my $password ('', 'secret') {
+		spew($conf, qq{requirepass "$password"\n});
+		my $redis = Kvd::Launcher->new($program, conf => $conf)->start('--save', '');
+		my @requests = ('PING', $password ? "AUTH $password" : (), 'DBSIZE');
+		my $answers = $redis->ask(@requests);
+		$redis->ask(@requests, 'CONFIG REWRITE');
+		$redis->stop;
+		my $s = Kvd::Launcher->new($LAUNCHER, conf => $conf);
+		is($s->start->ask(@requests), $answers, "a file that $program has rewritten, with the password '$password'");
+		$s->stop;
+		like($s->refusal('--requirepass', $password ? '' : 'x'), qr/:\d+: user: it disagrees/, '... and no other');
+	}
+}
+
 for my $program ($LAUNCHER, $real[0] // ()) {
 	note $program;
 	my $s = Kvd::Launcher->new($program, conf => $conf);
@@ -44,6 +59,8 @@ for my $program ($LAUNCHER, $real[0] // ()) {
 		[ 'unixsocket none/s', qr/cannot make/ ],
 		$program ne $LAUNCHER ? () : ([ "include $conf", qr/include each other/ ], [ 'databases 17', qr/to 16/ ],
 			map { [ $_, qr/not supported\. \w+/ ] } "replicaof 127.0.0.1 $s->{port}", 'cluster-enabled yes',
+			'user default off nopass ~* &* +@all', 'user default on nopass ~* &* +@all -keys',
+			'user default on ~* &* +@all', 'user other on nopass ~* &* +@all',
 			'loadmodule x.so', 'aclfile x', 'user default on >secret', 'rename-command FLUSHALL ""', 'tls-ciphers X')
 	) {
 		my ($line, $cause) = @$_;

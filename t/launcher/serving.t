@@ -28,7 +28,8 @@ sub passwords
 {
 	my ($s) = @_;
 	$s->start(qw(--requirepass first-secret));
-	like($s->ask('PING', 'GET k', 'ROLE', 'SHUTDOWN'), qr/\A(?:-NOAUTH.*\n){4}\z/, 'nothing without the password');
+	is($s->ask('PING', 'GET k', 'ROLE', 'SHUTDOWN'), "-NOAUTH Authentication required.\r\n" x 4,
+		'nothing without the password');
 	is($s->ask('AUTH first-secret', 'FLUSHALL', 'SET k v'), "+OK\r\n" x 3, 'everything with it');
 	is($s->ask('AUTH first-secret', [ 'EVAL', 'return 7', 0 ]), "+OK\r\n:7\r\n", '... also scripts') if has_lua();
 	unlike($s->log . run_command(qw(ps -ww -o args -p), $s->{pid}, '--ppid', $s->{pid})->{out}, qr/first-secret/,
@@ -140,6 +141,17 @@ like($s->restart(qw(--requirepass x))->ask('GET k', 'AUTH x'), qr/\A-NOAUTH.*\+O
 	is($s->ask('AUTH x', 'DBSIZE'), "+OK\r\n:0\r\n", 'a start on a full disk');
 }
 $s->stop;
+
+SKIP: {
+	skip 'the filter is written for Linux on x86-64', 1 if run_command(qw(uname -sm))->{out} ne "Linux x86_64\n";
+	# As in Debian's unit for Redis, sched_setscheduler (144) kills the process. 157 is prctl.
+	my $filtered = q{
+		my $rules = pack '(SCCL)*', 0x20, 0, 0, 0, 0x15, 0, 1, 144, 6, 0, 0, 0x80000000, 6, 0, 0, 0x7fff0000;
+		my $filter = pack 'S x6 P', 4, $rules;
+		syscall(157, 38, 1, 0, 0, 0) == 0 && syscall(157, 22, 2, $filter) == 0 && exec @ARGV;
+		die "cannot run under a filter: $!" };
+	like(run_command($^X, '-e', $filtered, $s->command)->{err}, qr/Add SystemCallFilter/, 'a filter of system calls');
+}
 
 my $node = Kvd::Test->new('ordinary')->init->start;
 like(join('', Kvd::Redis->new($node->port)->ask(['SHUTDOWN'])), qr/\A-ERR.*kvctl stop/, 'other nodes refuse SHUTDOWN');

@@ -81,6 +81,8 @@ delete @ENV{qw(KVD_USER KVD_PASSWORD_FILE)};
 change_members(sub { $s->kvctl(@_) }, qr/already/, 'add', "n2\@127.0.0.1:$peer_port");
 ok(poll_until(sub { $s->log =~ /members: node1, n2$/m }, 60, sub { $second->log }), 'the directory becomes a cluster');
 $_->stop('INT') for $second, $s;
+like($s->refusal(@$_), qr/node of a cluster with kvd -D/, "... which needs kvd itself @$_")
+	for [], [qw(--requirepass x)];
 
 my $keys = $ENV{KVD_SOAK} ? 1_000_000 : 50_000;
 ($s) = left_by($real[0], "DEBUG POPULATE $keys");

@@ -274,6 +274,8 @@ resp_put_error(Buf *out, Status st, const char *text)
 	/* Clients compare Redis' words for max_connections exactly. Any other limit is named after them. */
 	if (st == ST_TOO_MANY_CONNECTIONS && strstr(text, MAX_CONNECTIONS_NAMED) == NULL)
 		return put_line(out, "ERR max number of clients reached:", text);
+	if (st == ST_LOGIN_NEEDED && config.redis_only)
+		return put_line(out, "NOAUTH", "Authentication required.");
 	for (size_t i = 0; i < sizeof errors / sizeof *errors; i++)
 		if (errors[i].st == st)
 			return put_line(out, errors[i].code, errors[i].text != NULL ? errors[i].text : text);

@@ -92,16 +92,6 @@ derive_keys(Verifier *v)
 	scram_keys(salted, &v->keys);
 }
 
-static const char *
-hex_of(const void *bytes, size_t len)
-{
-	const char *text = "";
-
-	for (size_t i = 0; i < len; i++)
-		text = text_of("%s%02x", text, ((const uint8_t *) bytes)[i]);
-	return text;
-}
-
 /* The mark has the last verifier that was stored. A password that kvctl has set since has another salt. */
 static bool
 has_password(kv_client *c, const char *mark)

@@ -152,6 +152,22 @@ await_end(const Process *p)
 }
 
 Status
+children_check_system_calls(void)
+{
+	tool = (Process){ .name = "the check of system calls" };
+	KV_TRY(child_fork(&tool.pid));
+	if (tool.pid == 0) {
+		proc_sched_batch();
+		child_exit(0);
+	}
+	if (await_end(&tool) == ST_OK || tool.end.signal != SIGSYS)
+		return ST_OK;
+	return status_fail(ST_USAGE,
+					   "a filter kills processes that call sched_setscheduler, as kvd does under load. "
+					   "Add SystemCallFilter=sched_setscheduler to the systemd unit");
+}
+
+Status
 children_run(const Words *command)
 {
 	KV_TRY(start(&tool, command));

@@ -9,7 +9,10 @@
 #include <unistd.h>
 
 #include "common/integer.h"
+#include "common/sha256.h"
 #include "launcher.h"
+
+#define USERS_HELP "Use requirepass, and add other users with kvctl user add (doc/users.md)."
 
 typedef enum Class { TRANSLATED, NOT_NEEDED, REFUSED } Class;
 
@@ -175,6 +178,27 @@ parse_policy(const Directive *d, Value *v)
 	return ST_OK;
 }
 
+/* Accepts only the line of CONFIG REWRITE that restricts nothing, and keeps its "nopass" or "#HASH". */
+static Status
+parse_user(const Directive *d, Value *v)
+{
+	const char *rules = "";
+	Words w = { 0 };
+
+	(void) d;
+	KV_TRY(conf_split(v->text, &w));
+	v->text = NULL;
+	for (int i = 0; i < w.n; i++) {
+		if (i > 0 && v->text == NULL && (w.word[i][0] == '#' || strcmp(w.word[i], "nopass") == 0))
+			v->text = w.word[i];
+		else if (i == 0 || place_in("sanitize-payload alldbs", w.word[i]) < 0)
+			rules = text_of("%s %s", rules, w.word[i]);
+	}
+	if (v->text == NULL || strcmp(rules, " default on ~* &* +@all") != 0)
+		return status_fail(ST_USAGE, "not supported. " USERS_HELP);
+	return ST_OK;
+}
+
 /* At once, as Redis does: later relative paths start there. */
 static Status
 enter_dir(const Directive *d, Value *v)
@@ -209,6 +233,8 @@ static const Directive directives[] = {
 	  .help = "Without a password, kvd listens only on the loopback addresses." },
 	{ "requirepass", INTO(password, ""),
 	  .help = "The password of the administrator named default; empty means none." },
+	{ "user", INTO(default_user, NULL), .is_list = true, .parse = parse_user,
+	  .help = "Only as CONFIG REWRITE writes it: default, with all rights and the password of requirepass." },
 	{ "unixsocket", INTO(socket, ""), .help = "A socket for the Redis protocol." },
 	{ "unixsocketperm", INTO(socket_mode, "0"), .parse = parse_mode, .help = "The mode of that socket." },
 	{ "unixsocketgroup", INTO(socket_group, ""), .help = "The group of that socket." },
@@ -336,8 +362,7 @@ static const Directive directives[] = {
 	  .help = "Set up shards with hashed keys (doc/shards.md)." },
 	{ "loadmodule", REFUSED,
 	  .help = "kvd has no modules. Remove the directive if no program uses this one." },
-	{ "aclfile user", REFUSED, .harmless = "",
-	  .help = "Use requirepass, and add other users with kvctl user add (doc/users.md)." },
+	{ "aclfile", REFUSED, .harmless = "", .help = USERS_HELP },
 	{ "rename-command", REFUSED,
 	  .help = "Give programs a user of their own, such as with kvctl user add --no-flush (doc/users.md)." },
 	{ "tls-auth-clients-user", REFUSED, .harmless = "off",
@@ -421,6 +446,28 @@ directive_take(const Words *w, const char *place)
 	return st == ST_OK || (st == ST_BAD_SETTING && d->parse == include)
 			   ? st
 			   : status_prefix(ST_BAD_SETTING, "%s", origin);
+}
+
+Status
+directives_check(void)
+{
+	const char *password = options.password.text, *rule = "nopass";
+	const Value *user = &options.default_user;
+	uint8_t hash[SHA256_SIZE];
+	Sha256 h;
+
+	if (password[0] != '\0') {
+		sha256_begin(&h);
+		sha256_add(&h, password, strlen(password));
+		sha256_end(&h, hash);
+		rule = text_of("#%s", hex_of(hash, sizeof hash));
+	}
+	if (user->origin == NULL || strcmp(user->text, rule) == 0)
+		return ST_OK;
+	return status_fail(
+		ST_BAD_SETTING,
+		"%s: it disagrees with requirepass. Set the password with requirepass, and remove this line",
+		user->origin);
 }
 
 Status

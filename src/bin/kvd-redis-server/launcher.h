@@ -31,7 +31,7 @@ typedef struct Value {
 } Value;
 
 typedef struct Options {
-	Value port, bind, protected_mode, socket, socket_mode, socket_group, password;
+	Value port, bind, protected_mode, socket, socket_mode, socket_group, password, default_user;
 	Value tls_port, tls_cert, tls_key, tls_ca, tls_auth_clients, tls_min_version;
 	Value maxmemory, policy, maxclients, databases; /* policy.number: it evicts any key */
 	Value events, timeout, keepalive, slow_us, slow_length, latency, bulk_length, zone;
@@ -43,6 +43,7 @@ extern Options options;
 
 /* ---- text.c; these exit if there is no memory */
 char *text_of(const char *format, ...) KV_PRINTF(1, 2);
+const char *hex_of(const void *bytes, size_t len);
 const char *absolute_path(const char *path);
 /* REQUIRES room. */
 void words_add(Words *w, const char *word);
@@ -60,6 +61,8 @@ KV_CHECK Status conf_split(const char *line, Words *w);
 KV_CHECK Status directives_set_defaults(void);
 /* No failure quotes a value that could be a password. */
 KV_CHECK Status directive_take(const Words *w, const char *place);
+/* After the last directive: do they agree with each other? */
+KV_CHECK Status directives_check(void);
 /* Replaces the settings that CONFIG SET can change in the text of a kvd.auto.conf. */
 KV_CHECK Status directives_update_settings(Buf *auto_conf);
 void directives_print(void);
@@ -93,6 +96,8 @@ void apply_explain_maxmemory(void);
 /* Before the working directory changes. */
 void children_find_programs(const char *argv0);
 KV_CHECK Status children_catch_signals(void);
+/* Fails under a filter that would kill a busy server, as that of Debian's unit for Redis does. */
+KV_CHECK Status children_check_system_calls(void);
 /* Has a signal asked for a stop? Then the step that was under way has failed. */
 bool children_were_stopped(void);
 /* Runs kvd or kvctl to its end. Only its standard error goes to the log. */

@@ -196,12 +196,14 @@ run(void)
 	Status st;
 
 	forget_client_logins();
+	KV_TRY(directives_check());
 	KV_TRY(translate(&settings));
 	KV_TRY(store_become_owner());
 	KV_TRY(open_log(&settings));
 	if (is_daemon())
 		KV_TRY(daemonize());
 	KV_TRY(children_catch_signals());
+	KV_TRY(children_check_system_calls());
 	KV_TRY(store_lock(&store));
 	has_pidfile = write_pidfile();
 	announce_start(store);

@@ -39,6 +39,16 @@ text_of(const char *format, ...)
 }
 
 const char *
+hex_of(const void *bytes, size_t len)
+{
+	const char *text = "";
+
+	for (size_t i = 0; i < len; i++)
+		text = text_of("%s%02x", text, ((const uint8_t *) bytes)[i]);
+	return text;
+}
+
+const char *
 absolute_path(const char *path)
 {
 	char here[PATH_BYTES];
