@@ -148,13 +148,13 @@ ok(matches("$tree/$_/README*"), "$_ has a README, as CONTRIBUTING.md says") for 
 my ($log) = $page{troubleshooting} =~ /^## What the log says\n(.*?)^## /ms;
 my $sources = '';
 find({ no_chdir => 1, wanted => sub { $sources .= slurp($_) if /\.[ch]$/ && !m{/src/test/} } }, "$tree/src");
-# Rules that the sources cite by number are explained in doc/rules.md.
+# Rules that the sources cite by number are explained in doc/dev/rules.md.
 my %rule;
-$rule{$_}++ for slurp("$tree/doc/rules.md") =~ /^\| ([A-Z]\d+) \|/mg;
+$rule{$_}++ for slurp("$tree/doc/dev/rules.md") =~ /^\| ([A-Z]\d+) \|/mg;
 is_deeply([ grep { $rule{$_} > 1 } sort keys %rule ], [], 'no two rules have the same number');
 my %cited = map { $_ => 1 } map { /\b([LGAXTHRCP]\d+)\b/g } $sources =~ /\brules? ((?:[LGAXTHRCP]\d+(?:, | and )?)+)/g;
 cmp_ok(scalar keys %cited, '>', 20, 'the sources cite rules');
-is_deeply([ grep { !$rule{$_} } sort keys %cited ], [], 'doc/rules.md explains each');
+is_deeply([ grep { !$rule{$_} } sort keys %cited ], [], 'doc/dev/rules.md explains each');
 $sources =~ s/"\s*PRI\w+\s*"/0/g;
 $sources =~ s/(?<!\\)"\s*"//g;    # one text in several lines
 $sources =~ s/\\"/"/g;
@@ -260,10 +260,10 @@ my ($worst) = sort { $b <=> $a } $costs =~ /^\|[^|]+\| ([\d.]+) \| ([\d.]+) \|/m
 like($readme, qr{worst row.* \Q$worst\E }, "README shows the worst row, with the ratio $worst");
 
 # 9. Bounds: rows "| `NAME`, `NAME` | `file` | ...". A name is a constant or a setting.
-my @bounds = grep {/^\| (?!bound )/} split /\n/, slurp("$tree/doc/bounds.md");
+my @bounds = grep {/^\| (?!bound )/} split /\n/, slurp("$tree/doc/dev/bounds.md");
 cmp_ok(scalar @bounds, '>', 30, 'there are bounds');
 for my $row (@bounds) {
-	my ($names, $file) = $row =~ /^\| (`[^|]+`) \| `(\S+)` \|/ or die "doc/bounds.md has the row $row\n";
+	my ($names, $file) = $row =~ /^\| (`[^|]+`) \| `(\S+)` \|/ or die "doc/dev/bounds.md has the row $row\n";
 	my $source = slurp("$tree/$file");
 	ok(scalar($source =~ /^(?:#define $_ |\tX\(\w+, $_,)/m), "the bound $_ is in $file") for $names =~ /`(\w+)`/g;
 }

@@ -1,6 +1,6 @@
 #!/usr/bin/perl
 #
-# 132_bounds.t - results stay right beyond the constants that bound work (doc/bounds.md).
+# 132_bounds.t - results stay right beyond the constants that bound work (doc/dev/bounds.md).
 #
 # Why so: the bounds are 4,096 times smaller here, and clocks jump. A held reaper meets all changes in one step.
 

@@ -18,7 +18,8 @@ A path has the C<words> for KVD_TEST_PATHS, the shortcuts that it C<lacks>, and 
 C<weight> for Redis and HTTP, and C<own_weight> for the protocols whose connections have their own backends.
 C<share(PATH, N)> is its part of N rounds of Redis or HTTP. If it C<pools>, a suite gives its clients
 L<Kvd::Neighbours>. C<$REFERENCE> has no shortcut, and C<$FORCED> takes the rare ways now and then, by the suite's seed.
-C<words(PATH)> includes that seed. doc/testing.md explains the words. C<$FORCED> and C<$BUSY> store even tiny strings
+C<words(PATH)> includes that seed. doc/dev/testing.md explains the words.
+C<$FORCED> and C<$BUSY> store even tiny strings
 in chunks.
 
 C<was_taken> is one test. The counters of the shortcuts that the path lacks must be 0. All other counters of the server

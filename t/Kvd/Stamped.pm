@@ -18,7 +18,7 @@ Kvd::Stamped - clients that go by doc/dev/protocol.md alone, and write down what
 libkv has its own idea of an answer, and waits for none beyond its deadline. These count with INCR in a session, with a
 short deadline, wait for the answer however late it comes, and never send a copy: so the code alone tells what became of
 the write, by the last column of the document's table of status codes. Client I asks node I of the cluster, in turn. The
-history is F<kvlin>'s (doc/testing.md).
+history is F<kvlin>'s (doc/dev/testing.md).
 
 =cut
 

@@ -3,7 +3,7 @@
 # crossing.t - every command keeps its promises in every combination of protocol, way, identity and wrapping.
 #
 # Why so: each of these has suites of its own, but faults lie where they meet, and there are too many combinations to
-# write them down. So the steps are drawn, and general rules judge them. doc/testing.md describes both.
+# write them down. So the steps are drawn, and general rules judge them. doc/dev/testing.md describes both.
 #
 use strict;
 use warnings;

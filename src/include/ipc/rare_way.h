@@ -1,7 +1,7 @@
 /*
  * rare_way.h - ways of a pooled request that only load or timing choose, each with a switch for tests and a counter.
  *
- * A word of KVD_TEST_PATHS forces its way now and then (doc/testing.md). No such way may change an answer.
+ * A word of KVD_TEST_PATHS forces its way now and then (doc/dev/testing.md). No such way may change an answer.
  */
 #ifndef IPC_RARE_WAY_H
 #define IPC_RARE_WAY_H

@@ -1,5 +1,5 @@
 /*
- * scaled_bound.h - bounds that a test can lower, so that little data goes beyond them (doc/bounds.md).
+ * scaled_bound.h - bounds that a test can lower, so that little data goes beyond them (doc/dev/bounds.md).
  *
  * KVD_TEST_BOUNDS_SHIFT=N halves each of them N times.
  */

@@ -2,7 +2,7 @@
  * shortcut.h - the quicker ways of a write or a read, each with a switch for tests and a counter.
  *
  * Load decides which way a request takes, so a quiet test would never take some. KVD_TEST_PATHS lets the test decide
- * (doc/testing.md). No shortcut may change an answer: a node without any is the reference.
+ * (doc/dev/testing.md). No shortcut may change an answer: a node without any is the reference.
  */
 #ifndef IPC_SHORTCUT_H
 #define IPC_SHORTCUT_H

@@ -6,7 +6,7 @@
  * the key need not wait for a sync, so all writers of one key share it.
  *
  * The tail may still be lost. So nothing that depends on it may reach a client before kvstore_await() has succeeded.
- * Rules X1 to X6 (doc/rules.md).
+ * Rules X1 to X6 (doc/dev/rules.md).
  */
 #ifndef STORAGE_AHEAD_H
 #define STORAGE_AHEAD_H

@@ -2,7 +2,7 @@
  * range_check.h - a record that enters the log only if nothing has changed in some ranges since a snapshot.
  *
  * The leader's backend checks this before it inserts. Apply cannot: replicas differ in which tombstones they still
- * have (rule A4), and a walk there would stall all writers. Rules X7 and X8 (doc/rules.md).
+ * have (rule A4), and a walk there would stall all writers. Rules X7 and X8 (doc/dev/rules.md).
  *
  *     range_check_begin(&check, &snapshot);
  *     ... walk; range_check_add() for each range, range_check_deadline() for each entry; end the read ...

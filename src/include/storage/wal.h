@@ -14,7 +14,7 @@
  *   released  the ring may overwrite below it           writer: holder of the APPLY lock (= applied)
  * Reading any of them late only makes a reader wait a little longer.
  *
- * Rules: L1 to L11, G1 to G4 (doc/rules.md). The process that finds an I/O error on write or sync
+ * Rules: L1 to L11, G1 to G4 (doc/dev/rules.md). The process that finds an I/O error on write or sync
  * panics: the node stops.
  */
 #ifndef STORAGE_WAL_H
