@@ -118,6 +118,8 @@ sub replace_workers
 	wait_for_each('the workers exit', sub {0}, @queues);
 	local $ENV{STEADY_HOST} = $host;
 	for my $queue (@queues) {
+		# Celery acknowledges a job after its start, so a busy worker may give its last jobs back although they ran.
+		$queue->{given_back}{$_}++ for $queue->{countdown} ? grep {defined} ($queue->said('done'))[ -2, -1 ] : ();
 		$queue->start_function($_) for $queue->exited;
 	}
 	return;
@@ -148,7 +150,7 @@ sub jobs_done_twice
 {
 	my ($self) = @_;
 	my %runs;
-	return grep { $runs{$_}++ } $self->said('done');
+	return grep { $runs{$_}++ > ($self->{given_back}{$_} // 0) } $self->said('done');
 }
 
 # The functions whose process has exited.
