@@ -97,7 +97,7 @@ is_deeply(shard_rows(), [ 's1 this shard 1 of 1 first before c, from e 4', 's2 1
 $first->kvctl(qw(shard spread c --independent));
 $second->kvctl(qw(redis RENAME c a));
 open_page($first, '');
-$page->wait_for('document.querySelector("#refusal-list tr") !== null', 'the table of refusals');
+$page->wait_for('document.querySelector("#refusal-list tr")?.checkVisibility()', 'the table of refusals');
 like($page->text('#rule-list'), qr/^c\s*0\s*spread; independent$/, 'the page shows what is spread');
 like($page->text('#refusal-list'), qr/ago\s*c and a\s*kvctl shard gather 'c'/, "... and another node's refusal");
 $page->wait_for('document.getElementById("headline").textContent.includes("refused")', 'the headline to tell of it');
