@@ -43,10 +43,10 @@ make_healthy(void **state)
 						.alarm = "",
 						.report = note,
 						.members = 3,
-						.member = { { "n1", "db10:1", "", true, false },
-									{ "n2", "db1:1", "", true, false },
-									{ "n3", "db3:1", "", true, false },
-									{ "n4", "db4:1", "", true, false } } };
+						.member = { { "n1", "db10:1", "", .voter = true },
+									{ "n2", "db1:1", "", .voter = true },
+									{ "n3", "db3:1", "", .voter = true },
+									{ "n4", "db4:1", "", .voter = true } } };
 	checklist_take_metric(&node, "auth.mode", 2);
 	checklist_take_metric(&node, "backup.last_ms", NOW_MS);
 	checklist_take_metric(&node, "latency.log_sync_count", 100);
