@@ -27,6 +27,7 @@
 #include "ipc/procslot.h"
 #include "model.h"
 #include "replication/replstate.h"
+#include "storage/apart.h"
 #include "storage/level.h"
 
 #define IDLE_EVERY 64 /* inputs, then the background workers have a turn */
@@ -86,6 +87,7 @@ here_start(void)
 	replstate_shmem_init(memory(replstate_shmem_size(slots)), slots);
 	backend_shmem_init(memory(backend_shmem_size(slots)), slots);
 	move_progress_shmem_init(memory(move_progress_shmem_size()));
+	apart_shmem_init(memory(apart_shmem_size()));
 	FUZZ_MUST(login_shmem_init(memory(login_shmem_size(slots)), slots));
 	FUZZ_MUST(resp_shmem_init(memory(resp_shmem_size())));
 	FUZZ_MUST(resp_digests_shmem_init(memory(resp_digests_shmem_size())));
