@@ -183,7 +183,7 @@ const RespCommand resp_server_commands[] = {
 	  PROTO_CHECKPOINT, "server", "", "Writes what is in memory to tables." },
 	{ "shutdown", cmd_shutdown, -1, RESP_ALONE | RESP_ADMIN | RESP_NO_MULTI, ACCESS_ADMIN, RESP_NO_KEYS,
 	  PROTO_CONFIG, "server", "[NOSAVE|SAVE] [NOW] [FORCE] [ABORT]",
-	  "Stops a server that stands in for one Redis." },
+	  "Stops a server that replaces one Redis." },
 	{ "time", cmd_time, 1, RESP_ALONE | RESP_PURE | RESP_FAST, ACCESS_FREE, RESP_NO_KEYS, PROTO_PING,
 	  "server", "", "Returns the time of the server." },
 	{ 0 },
