@@ -6,7 +6,7 @@
 # ```console blocks that begins with $ is run, in order, and the lines below it are compared. Numbers may differ only in
 # the lines that VARIES names, and so may the versions and times of events. Ports are replaced, so that the suite runs
 # beside others. A version that a command names is replaced by the one that this run printed in its place. A line ending
-# in `&` starts a node. The C program is compiled and run, too.
+# in `&` starts a node. The programs of doc/libkv.md are compiled and run, too.
 #
 use strict;
 use warnings;
@@ -32,7 +32,7 @@ my $screen = IO::Select->new($tty);
 
 my $tree = abs_path("$FindBin::Bin/../..");
 my $dir = test_dir();
-my $tutorial = slurp("$tree/doc/tutorial.md");
+my $tutorial = slurp("$tree/doc/tutorial.md") . slurp("$tree/doc/libkv.md");
 
 # Ports of the document and those used instead. A node's port for other nodes is its client port + 1000 there.
 my %port = map { $_ => keep_port() } 7400 .. 7403, 8401 .. 8403;
