@@ -49,18 +49,37 @@ like(render("$_=1")->{err}, qr/\Q$_\E: .* no such/, "$_ is refused") for qw(sett
 say_why('names');
 sub services { my ($r) = @_; return join(' ', sort $r->{out} =~ /^kind: Service\n.*\n  name: (.*)/mg) || $r->{err} }
 is(services(render()), 'db db-nodes', 'those of the release');
-is(services(render('nameOverride=kv')), 'db-kv db-kv-nodes', 'nameOverride');
-unlike(render(@ALL, 'fullnameOverride=kv')->{out} || 'db', qr/\bdb\b/, 'fullnameOverride replaces each one');
+is(services(render(qw(nameOverride=kv confirmName=db-kv))), 'db-kv db-kv-nodes', 'nameOverride');
+unlike(render(@ALL, qw(fullnameOverride=kv confirmName=kv))->{out} || 'db', qr/\bdb\b/,
+	'fullnameOverride replaces each one');
+like(services(render("$_=kv")), qr/set fullnameOverride=db\b/, "rendering alone does not rename by $_")
+	for qw(nameOverride fullnameOverride);
+like(services(render('confirmName=kv')), qr/confirmName is kv, but/, '... nor by an override that was removed');
 my $dir = test_dir();
 run_command($helm, 'create', "$dir/shop");
 run_command('cp', '-R', "$TREE/contrib/helm", "$dir/shop/charts/kvd");
-sub parent { return services(run_command($helm, qw(template shop), "$dir/shop", map {"--set=kvd.$_"} @_)) }
-is(parent(), 'shop shop-kvd shop-kvd-nodes', 'a dependency does not collide with its parent');
-like(parent('existingSecret=ours'), qr/set fullnameOverride/, '... and is not renamed by a tool that only renders');
-my @ARGO = qw(template shop --api-versions apps/v1/StatefulSet);
-like(services(run_command($helm, @ARGO, "$dir/shop")), qr/set fullnameOverride/, "... even with the chart's secrets");
-like(services(helm(\@ARGO, 'nameOverride=kv')), qr/set fullnameOverride/, '... nor by a nameOverride that was ignored');
-is(services(helm(\@ARGO, 'fullnameOverride=kv')), 'kv kv-nodes', 'fullnameOverride says what is meant');
+sub parent { return services(run_command($helm, qw(template shop -n data), "$dir/shop", map {"--set=$_"} @_)) }
+my $QUESTION = qr/set fullnameOverride=shop\b.* confirmName=/;
+like(parent(), $QUESTION, '... nor a dependency');
+is(parent('kvd.confirmName=shop-kvd'), 'shop shop-kvd shop-kvd-nodes', 'a dependency does not collide with its parent');
+unlink "$dir/shop/templates/service.yaml";
+is(parent('kvd.fullnameOverride=shop'), 'shop shop-nodes', 'the name of the release needs no confirmation');
+
+say_why('names where Helm sees a cluster. In this copy of the chart, global values stand in for its objects.');
+my $helpers = "$dir/shop/charts/kvd/templates/_helpers.tpl";
+spew($helpers, slurp($helpers) =~ s/\(lookup [^()]* ""\)/true/gr
+	=~ s/\(lookup "v1" (.*?)\)/(dig $1 dict \$.Values.global)/gr);
+my ($old, $new) = map {"global.PersistentVolumeClaim.data.data-$_-0.metadata.labels.app\\.kubernetes\\.io/name=kvd"}
+	qw(shop shop-kvd);
+is(parent(), 'shop-kvd shop-kvd-nodes', 'a new installation needs no confirmation');
+is(parent($new), 'shop-kvd shop-kvd-nodes', '... nor does its upgrade');
+is(parent($old, 'kvd.fullnameOverride=kv'), 'shop shop-nodes', 'volumes with the name of the release are kept');
+like(parent($old, $new), $QUESTION, 'volumes of both names need a choice');
+spew("$dir/shop/Chart.yaml",
+	slurp("$dir/shop/Chart.yaml") . "dependencies: [{ name: kvd, version: '*', alias: cache }]\n");
+is(parent($old), 'shop shop-nodes', 'an alias keeps its volumes');
+like(parent($old, 'cache.fullnameOverride=kv'), $QUESTION, '... but with a name of its own it may be a second kvd');
+is(parent($old, 'cache.fullnameOverride=kv,cache.confirmName=kv'), 'kv kv-nodes', '... which confirmName says');
 
 say_why('restore.sh. Its ninth pause fails, so that it never waits for ever.');
 mkdir "$dir/bin";

@@ -1,22 +1,32 @@
-{{/* The name of the Service, which all other names begin with. Another name would mean other volumes. */}}
+{{/*
+The name of the Service, which all other names begin with. Another name would mean other volumes, and chart 0.3 gave each
+installation the name of its release. So any other name needs a look at the cluster, or confirmName.
+*/}}
 {{- define "kvd.chooseName" -}}
 {{- $release := .Release.Name }}
 {{- $isDependency := contains "/charts/" .Template.BasePath }}
 {{- $suffix := .Values.nameOverride | default (ternary (lower .Chart.Name) "" $isDependency) }}
 {{- $name := .Values.fullnameOverride | default (list $release $suffix | compact | join "-") }}
-{{- /* An alias with a name of its own may be a second kvd, beside the one that has the name of the release. */}}
-{{- if and (ne $name $release) (not (and (ne .Chart.Name "kvd") .Values.fullnameOverride)) }}
-{{- range $kind, $object := dict "Service" (print $release "-nodes") "PersistentVolumeClaim" (print "data-" $release "-0") }}
+{{- if .Values.confirmName }}
+{{- if ne .Values.confirmName $name }}
+{{- fail (printf "confirmName is %[1]s, but kvd would be called %[2]s, which has other volumes: set fullnameOverride=%[1]s, or correct confirmName" .Values.confirmName $name) }}
+{{- end }}
+{{- else if ne $name $release }}
+{{- $exists := dict }}
+{{- range $candidate := list $release $name }}
+{{- range $kind, $object := dict "Service" (print $candidate "-nodes") "PersistentVolumeClaim" (print "data-" $candidate "-0") }}
 {{- $labels := dig "metadata" "labels" dict (lookup "v1" $kind $.Release.Namespace $object) }}
-{{- if eq (get $labels "app.kubernetes.io/name") "kvd" }}{{ $name = $release }}{{ end }}
-{{- end }}
-{{- /* Argo CD passes the kinds of its cluster, which a plain `helm template` lacks. Neither gets even an empty list. */}}
-{{- $isForCluster := or .Values.existingSecret .Release.IsUpgrade (.Capabilities.APIVersions.Has "apps/v1/StatefulSet") }}
-{{- if and $isForCluster (not .Values.fullnameOverride) (ne $name $release) }}
-{{- if not (lookup "v1" "Service" .Release.Namespace "") }}
-{{- fail (printf "the chart cannot see whether kvd has volumes already: set fullnameOverride to the name of its StatefulSet, such as %s, or to %s for a new one" $release $name) }}
+{{- if eq (get $labels "app.kubernetes.io/name") "kvd" }}{{ $_ := set $exists $candidate true }}{{ end }}
 {{- end }}
 {{- end }}
+{{- /* A tool that only renders does not get even an empty list. */}}
+{{- $onlyRenders := not (lookup "v1" "Service" .Release.Namespace "") }}
+{{- /* An alias with a name of its own may be a second kvd, beside the one that has the name of the release. */}}
+{{- $mayBeSecond := or (hasKey $exists $name) (and (ne .Chart.Name "kvd") .Values.fullnameOverride) }}
+{{- if or $onlyRenders (and (hasKey $exists $release) $mayBeSecond) }}
+{{- fail (printf "the chart cannot tell which volumes belong to this kvd. If its pods are %[1]s-0 and so on, as always with chart 0.3, set fullnameOverride=%[1]s in the values of %[3]s. If it is new, or is called %[2]s already, set confirmName=%[2]s there" $release $name .Chart.Name) }}
+{{- end }}
+{{- if hasKey $exists $release }}{{ $name = $release }}{{ end }}
 {{- end }}
 {{- $name }}
 {{- end }}

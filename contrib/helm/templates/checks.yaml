@@ -2,7 +2,7 @@
 {{- $groups := dict "storage" "size className" "service" "type annotations" "tls" "clusterDomain names generation days"
   "backup" "to schedule keep rcloneSecret" "restore" "from options" "monitoring" "enabled labels" "networkPolicy" "enabled clients" }}
 {{- $others := list "image" "imagePullPolicy" "imagePullSecrets" "nameOverride" "fullnameOverride" "nodes" "settings"
-  "resources" "nodeSelector" "tolerations" "existingSecret" }}
+  "resources" "nodeSelector" "tolerations" "existingSecret" "confirmName" }}
 {{- /* These are for a parent chart. A name with x- is free, such as for an anchor of YAML. */}}
 {{- $others = concat $others (list "global" "enabled" "install" "deploy" "create" "tags" "exports") }}
 {{- $refusal := "%[1]s: the chart has no such value; see values.yaml, and remove it with --set %[1]s=null" }}
