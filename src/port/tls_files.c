@@ -27,11 +27,11 @@ static const struct {
 	const char *mark;
 	const char *words[2]; /* by Content */
 } pem_kinds[] = {
-	{ "BEGIN CERTIFICATE-----", { "", NULL } },
+	{ " CERTIFICATE-----", { "", NULL } },
 	{ "ENCRYPTED", { NULL, "the key has a passphrase. Remove it: openssl pkey -in FILE -out NEW.key" } },
 	{ "BEGIN OPENSSH", { "it is a key for SSH", "it is a key for SSH" } },
 	{ "PRIVATE KEY-----", { "it holds a private key. Are certificate and key swapped?", "" } },
-	{ "BEGIN CERTIFICATE-----", { NULL, only_certificate } },
+	{ " CERTIFICATE-----", { NULL, only_certificate } },
 	{ "CERTIFICATE REQUEST-----",
 	  { "it is a request for a certificate, which a CA has to sign", "it is a request for a certificate" } },
 	{ "PUBLIC KEY-----", { "it holds only a public key", "it holds only a public key" } },

@@ -58,6 +58,11 @@ sub chain
 	return new("db1 db2 db3 --ca chain.pem --ca-key middle.key $SMALL");
 }
 is(chain(), '0 ', 'a good chain');
+for my $trusted (qw(middle root)) {
+	spew('trusted.pem', join '', map { openssl("x509 -in $_.pem", $_ eq $trusted ? '-trustout' : ()) } qw(middle root));
+	like(new('db1 --ca trusted.pem --ca-key middle.key'), qr/\A2 .*trusted\.pem has a TRUSTED CERT.*openssl x509/,
+		"the $trusted certificate in OpenSSL's own form");
+}
 like(chain(root => '-days 0'), qr{\A2 .*expired \(/CN=root}, 'an expired root');
 like(chain(root => '-days 30'), qr{\A0 .*/CN=root expires in (?:29|30) days}, 'a root that expires soon');
 like(days("f$n/n1.bundle"), qr/\A(?:29|30)\z/, "... ends the nodes' certificates");

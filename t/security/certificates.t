@@ -163,6 +163,7 @@ openssl(qw(pkcs12 -export -in @leaf.pem -inkey @leaf.key -passout pass: -out @bo
 openssl(qw(pkey -in @leaf.key -aes128 -passout pass:word -out @locked.key));
 openssl(qw(genpkey -algorithm RSA -out @rsa.key));
 spew("$dir/empty", '');
+spew("$dir/trusted.pem", slurp("$dir/leaf.pem") =~ s/CERTIFICATE/TRUSTED CERTIFICATE/gr);
 spew("$dir/cut.pem", substr slurp("$dir/leaf.pem"), 0, 200);
 for my $case (
 	[ 'cert.der', 'leaf.key', qr/cert\.der" .* binary form DER.*openssl x509 -inform DER/ ],
@@ -170,6 +171,7 @@ for my $case (
 	[ 'both.p12', 'both.p12', qr/it is a PKCS#12 file.*openssl pkcs12/ ],
 	[ 'leaf.key', 'leaf.pem', qr/it holds a private key\. Are certificate and key swapped/ ],
 	[ 'leaf.pem', 'leaf.pem', qr/holds no key .*: it holds a certificate/ ],
+	[ 'leaf.pem', 'trusted.pem', qr/holds no key .*: it holds a certificate/ ],
 	[ 'leaf.pem', 'locked.key', qr/the key has a passphrase/ ],
 	[ 'leaf.pem', 'rsa.key', qr/rsa\.key" \(RSA\) does not belong to the certificate .* \(EC\)/ ],
 	[ 'leaf.csr', 'leaf.key', qr/it is a request for a certificate/ ],

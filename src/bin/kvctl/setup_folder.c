@@ -93,6 +93,11 @@ read_authority(Folder *f, const char *path, const char *key_path)
 			ST_USAGE,
 			"%s has a key in it, which the nodes must not get: put the certificates in a file of their own",
 			path);
+	if (strstr((const char *) f->ca.data, "BEGIN TRUSTED CERTIFICATE") != NULL)
+		return status_fail(ST_USAGE,
+						   "%s has a TRUSTED CERTIFICATE, a form that many clients cannot read: convert each "
+						   "such certificate by itself with openssl x509 -in FILE -out NEW.pem",
+						   path);
 	if (option(f, SETUP_CA_KEY) == NULL && (key_path == NULL || !fs_is_file(key_path)))
 		return status_fail(ST_USAGE, "name the key of the CA: --ca-key FILE");
 	f->has_own_ca = option(f, SETUP_CA_KEY) == NULL;
