@@ -7,7 +7,7 @@ imagePullSecrets: []
 # and fullnameOverride replaces all of it. Set them only at the installation, since another name means other volumes.
 nameOverride: ""
 fullnameOverride: ""
-# Tools that only render the chart cannot see the volumes. With them, repeat the whole name here unless it is RELEASE.
+# Tools such as Argo CD cannot see the volumes. With them, repeat the whole name here unless it is RELEASE.
 confirmName: ""
 
 nodes: 3

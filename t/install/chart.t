@@ -49,10 +49,11 @@ like(render("$_=1")->{err}, qr/\Q$_\E: .* no such/, "$_ is refused") for qw(sett
 say_why('names');
 sub services { my ($r) = @_; return join(' ', sort $r->{out} =~ /^kind: Service\n.*\n  name: (.*)/mg) || $r->{err} }
 is(services(render()), 'db db-nodes', 'those of the release');
-is(services(render(qw(nameOverride=kv confirmName=db-kv))), 'db-kv db-kv-nodes', 'nameOverride');
-unlike(render(@ALL, qw(fullnameOverride=kv confirmName=kv))->{out} || 'db', qr/\bdb\b/,
-	'fullnameOverride replaces each one');
-like(services(render("$_=kv")), qr/set fullnameOverride=db\b/, "rendering alone does not rename by $_")
+is(services(render('nameOverride=kv')), 'db-kv db-kv-nodes', 'nameOverride');
+unlike(render(@ALL, 'fullnameOverride=kv')->{out} || 'db', qr/\bdb\b/, 'fullnameOverride replaces each one');
+my @ARGO = qw(template db --api-versions apps/v1/StatefulSet);
+is(services(helm(\@ARGO, qw(fullnameOverride=kv confirmName=kv))), 'kv kv-nodes', 'confirmName says what is meant');
+like(services(helm(\@ARGO, "$_=kv")), qr/set fullnameOverride=db\b/, "Argo CD does not rename by $_")
 	for qw(nameOverride fullnameOverride);
 like(services(render('confirmName=kv')), qr/confirmName is kv, but/, '... nor by an override that was removed');
 my $dir = test_dir();
@@ -60,10 +61,11 @@ run_command($helm, 'create', "$dir/shop");
 run_command('cp', '-R', "$TREE/contrib/helm", "$dir/shop/charts/kvd");
 sub parent { return services(run_command($helm, qw(template shop -n data), "$dir/shop", map {"--set=$_"} @_)) }
 my $QUESTION = qr/set fullnameOverride=shop\b.* confirmName=/;
-like(parent(), $QUESTION, '... nor a dependency');
-is(parent('kvd.confirmName=shop-kvd'), 'shop shop-kvd shop-kvd-nodes', 'a dependency does not collide with its parent');
+like(parent('kvd.existingSecret=ours'), $QUESTION, '... nor does a tool that renders a dependency');
+is(parent(), 'shop shop-kvd shop-kvd-nodes', 'a dependency does not collide with its parent');
 unlink "$dir/shop/templates/service.yaml";
-is(parent('kvd.fullnameOverride=shop'), 'shop shop-nodes', 'the name of the release needs no confirmation');
+is(parent('kvd.fullnameOverride=shop,kvd.existingSecret=ours'), 'shop shop-nodes',
+	'the name of the release needs no confirmation');
 
 say_why('names where Helm sees a cluster. In this copy of the chart, global values stand in for its objects.');
 my $helpers = "$dir/shop/charts/kvd/templates/_helpers.tpl";

@@ -19,11 +19,13 @@ installation the name of its release. So any other name needs a look at the clus
 {{- if eq (get $labels "app.kubernetes.io/name") "kvd" }}{{ $_ := set $exists $candidate true }}{{ end }}
 {{- end }}
 {{- end }}
+{{- /* A plain `helm template` makes new secrets each time, so it upgrades nothing. Argo CD passes the kinds of its cluster. */}}
+{{- $mayUpgrade := or .Values.existingSecret .Release.IsUpgrade (.Capabilities.APIVersions.Has "apps/v1/StatefulSet") }}
 {{- /* A tool that only renders does not get even an empty list. */}}
 {{- $onlyRenders := not (lookup "v1" "Service" .Release.Namespace "") }}
 {{- /* An alias with a name of its own may be a second kvd, beside the one that has the name of the release. */}}
 {{- $mayBeSecond := or (hasKey $exists $name) (and (ne .Chart.Name "kvd") .Values.fullnameOverride) }}
-{{- if or $onlyRenders (and (hasKey $exists $release) $mayBeSecond) }}
+{{- if or (and $onlyRenders $mayUpgrade) (and (hasKey $exists $release) $mayBeSecond) }}
 {{- fail (printf "the chart cannot tell which volumes belong to this kvd. If its pods are %[1]s-0 and so on, as always with chart 0.3, set fullnameOverride=%[1]s in the values of %[3]s. If it is new, or is called %[2]s already, set confirmName=%[2]s there" $release $name .Chart.Name) }}
 {{- end }}
 {{- if hasKey $exists $release }}{{ $name = $release }}{{ end }}
