@@ -159,8 +159,8 @@ push @{ $redis{''} }, 'WAITAOF 0 0 1', 'ACL CAT', 'ACL GENPASS', 'CLIENT NO-TOUC
 push @{ $redis{r} }, 'OBJECT IDLETIME k', 'OBJECT REFCOUNT k';
 push @{ $redis{a} }, 'CLIENT PAUSE 0', 'CLIENT UNPAUSE', map {"ACL $_"} qw(USERS LIST LOG), 'GETUSER boss',
 	'DRYRUN boss PING';
-push @{ $redis{rw} }, 'INCREX n', 'XDELEX x IDS 1 1', 'XACKDEL x g IDS 1 1';
-push @{ $redis{w} }, 'MSETEX 1 k v EX 100';
+push @{ $redis{rw} }, 'MSETEX 1 k v KEEPTTL', 'INCREX n', 'XDELEX x IDS 1 1', 'XACKDEL x g IDS 1 1';
+push @{ $redis{w} }, 'MSETEX 1 k v EX 100', 'SET k v KEEPTTL';
 push @{ $redis{rw} }, 'SET k v IFEQ other', 'DELEX k IFEQ other', 'DELIFEQ k other', 'MSETEX 1 none v XX',
 	'HGETDEL h FIELDS 1 none', 'HSETEX h FXX FIELDS 1 none v', 'KVD SHIFT h 9000000000000 1',
 	(map {"$_ h 100 FIELDS 1 none"} qw(HEXPIRE HPEXPIRE HEXPIREAT HPEXPIREAT)),

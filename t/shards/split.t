@@ -119,6 +119,7 @@ sub check_refusals
 		like(join('', $c->ask(['MULTI'], @$_, ['EXEC'])), qr/CROSSSLOT/, "a MULTI with @$other")
 			for [ $other, @sets ], [ @sets, $other ];
 	}
+	like($c->call(qw(KVD BATCH ALL 3 SET {b}x 1)), qr/only the nodes .* KVD BATCH/, "a client's own subrequest");
 	$c->call('WATCH', "${B}x");
 	like(exec_of($c, @sets), qr/\A-EXECABORT/, 'a MULTI after WATCH');
 	like($c->call('MSET', "${B}x", 1, $C x 20_000, 1), qr/ERR (?!outcome)/, 'an MSET with a key that is too long');
@@ -199,8 +200,11 @@ sub check_permissions
 	like($c->call('MSET', "${A}p", 1, "${C}p", 1), qr/NOPERM/, 'an MSET with a forbidden key');
 	like(exec_of($c, [ 'SET', "${A}p", 1 ], [ 'GET', "${B}p" ]), qr/\A-NOPERM/, 'a MULTI with a forbidden read');
 	like(($c->ask(multi_of_sets($A, $B), multi_of_sets("${A}p", $C)))[-1], qr/\A-NOPERM/, '... or after another one');
+	my @keep = ('SET', "${B}p", 1, 'KEEPTTL');
+	like(exec_of($c, [ 'SET', "${A}p", 1 ], \@keep), qr/\A-NOPERM/, '... or with a TTL that it may not read');
 	is($c->call('EXISTS', "${A}p"), 0, '... write nothing');
 	is($c->call('MSET', "${A}p", 1, "${B}p", 1), 'OK', 'MSET needs no permission to read');
+	is(join('', $c->ask(\@keep, [ 'SET', $A, 1 ], \@keep)), "+OK\r\n" x 3, '... nor does KEEPTTL in a pipeline');
 	return like(join('', $c->ask(map { [ 'SET', "${_}p", 1 ] } $A, $C, $B)), qr/\A\+OK\r\n-NOPERM.*\n\+OK/,
 		'in a pipeline, only the forbidden command fails');
 }

@@ -8,26 +8,34 @@
 #include "resp_options.h"
 #include "scripts/resp_builtin.h"
 
-/* Does it write its keys, and tell nothing of what they had? */
+/* Does it write its keys, and tell nothing of what they had? A transaction reads the TTL that it keeps. */
 static bool
-writes_blindly(const RespRequest *r, RespKeys keys)
+writes_blindly(const RespRequest *r, RespKeys keys, bool in_txn)
 {
 	int options = resp_command_is(r->command, "set") ? 3 : 2 + (int) keys.span;
 	RespSetOptions o;
 
 	if (!resp_command_is_among(r->command, "set msetex"))
 		return resp_command_is_among(r->command, "mset psetex setex");
-	return resp_set_options(false, r->arg + options, r->n - options, &o) == ST_OK && o.flags == 0;
+	return resp_set_options(false, r->arg + options, r->n - options, &o) == ST_OK && o.flags == 0 &&
+		   (o.deadline != DEADLINE_KEEP || !(in_txn || (r->command->flags & RESP_ATOMIC) != 0));
+}
+
+bool
+resp_needs_more_in_txn(const RespRequest *r)
+{
+	return (r->command->flags & RESP_SET_OPTIONS) != 0 && r->n > 3 &&
+		   !writes_blindly(r, resp_keys(r), true) && writes_blindly(r, resp_keys(r), false);
 }
 
 /* A command with several key specifications has the first one for its first key, and the last one for the others. */
 static Status
-check_keys(const RespRequest *r)
+check_keys(const RespRequest *r, bool in_txn)
 {
 	RespKeys keys = resp_keys(r);
 	KeySpec spec[KEY_SPECS_MAX];
 	size_t specs = resp_key_specs(r->command, spec);
-	unsigned of_written = writes_blindly(r, keys) ? RIGHT_WRITE : RIGHTS_OF_KEYS;
+	unsigned of_written = writes_blindly(r, keys, in_txn) ? RIGHT_WRITE : RIGHTS_OF_KEYS;
 
 	for (size_t i = 0; i < keys.span && specs > 0; i += keys.step) {
 		bool reads = (r->command->flags & (RESP_WRITE | RESP_ATOMIC)) == 0 ||
@@ -102,7 +110,7 @@ resp_check_command(const RespCommand *c)
 }
 
 Status
-resp_check_rights(const RespRequest *r)
+resp_check_rights(const RespRequest *r, bool in_txn)
 {
 	const RespCommand *c = r->command;
 
@@ -113,5 +121,5 @@ resp_check_rights(const RespRequest *r)
 		return check_pattern(r, NULL);
 	if ((c->flags & RESP_ALL_KEYS) != 0 || resp_command_is_among(c, "randomkey swapdb"))
 		return check_prefix(slice_str(""), (c->flags & RESP_READ) != 0 ? RIGHT_READ : RIGHTS_OF_KEYS);
-	return check_keys(r);
+	return check_keys(r, in_txn);
 }

@@ -12,6 +12,8 @@ KV_CHECK Status resp_check_command(const RespCommand *c);
  * Check the command, and the keys, channels and patterns that the request names. DENIED says what is missing. REQUIRES
  * that the arity has been checked.
  */
-KV_CHECK Status resp_check_rights(const RespRequest *r);
+KV_CHECK Status resp_check_rights(const RespRequest *r, bool in_txn);
+/* Does it need the permission to read in a transaction, but not alone? */
+bool resp_needs_more_in_txn(const RespRequest *r);
 
 #endif

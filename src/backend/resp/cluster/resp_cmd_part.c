@@ -7,6 +7,7 @@
 #include "common/hash.h"
 #include "resp_answer.h"
 #include "resp_forward.h"
+#include "resp_word.h"
 
 /* ---- bounds and coverage */
 
@@ -164,7 +165,11 @@ resp_part_unwrap(RespClient *k, RespRequest *r)
 	const RespCommand *c = resp_find(r->arg[RESP_PART_WORDS]);
 	int n = r->n - RESP_PART_WORDS;
 
-	k->is_part = (k->router.from_node || k->client.linked) && k->multi == NULL && shard_number() != 0;
+	if (!k->router.from_node && !k->client.linked) {
+		r->command = resp_part_commands; /* refused here: the leader would take it for this node's own */
+		return;
+	}
+	k->is_part = k->multi == NULL && shard_number() != 0;
 	if (r->command == resp_batch_commands)
 		return;
 	k->is_part &= c != NULL && (c->flags & (RESP_SPANS | RESP_BLOCKS)) == RESP_SPANS && resp_has_arity(c, n);
@@ -195,8 +200,8 @@ resp_part_route(RespClient *k, const RespRequest *r, bool *taken)
 static Status
 cmd_kvd_part(RespClient *k, const RespRequest *r)
 {
-	(void) r;
-	return resp_error(k, "ERR only the nodes of shards send KVD PART");
+	return resp_error(k, "ERR only the nodes of shards send KVD %s",
+					  resp_is_word(r->arg[1], "batch") ? "BATCH" : "PART");
 }
 
 const RespCommand resp_part_commands[] = {

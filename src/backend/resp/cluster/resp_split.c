@@ -161,7 +161,7 @@ check_request(const RespRequest *r)
 	}
 	if (has_pairs && keys.span / 2 > KV_BATCH_OPS_MAX)
 		return status_fail(ST_BATCH_TOO_LARGE, "at most %d keys are set together", KV_BATCH_OPS_MAX);
-	return rights_on_all(RIGHTS_OF_KEYS) ? ST_OK : resp_check_rights(r);
+	return rights_on_all(RIGHTS_OF_KEYS) ? ST_OK : resp_check_rights(r, true);
 }
 
 static Status
@@ -315,6 +315,8 @@ fits_batch(const RespClient *k, SplitKind kind, const RespRequest *r)
 {
 	if (kind == SPLIT_MESSAGES)
 		return is_message(r->command);
+	if (kind == SPLIT_PIPELINE && !rights_on_all(RIGHT_READ) && resp_needs_more_in_txn(r))
+		return false;
 	return (kind == SPLIT_MULTI && (r->command->flags & (RESP_QUEUES | RESP_EXECUTES)) != 0) ||
 		   resp_may_split(k, r);
 }
@@ -392,7 +394,7 @@ resp_split_request(RespClient *k, const RespRequest *r, bool *taken)
 	Status st;
 	LookAhead a;
 
-	*taken = kind == SPLIT_MESSAGES ? may_batch_messages(k) : resp_may_split(k, r);
+	*taken = kind == SPLIT_MESSAGES ? may_batch_messages(k) : fits_batch(k, kind, r);
 	if (!*taken)
 		return ST_OK;
 	a = make_ahead(k, kind);

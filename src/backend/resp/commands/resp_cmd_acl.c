@@ -214,7 +214,7 @@ put_verdict(void *arg, Slice name)
 		return resp_error(d->k, "ERR wrong number of arguments for '%s' command", r->command->name);
 	st = rights_login_valid();
 	if (st == ST_OK)
-		st = resp_check_rights(r);
+		st = resp_check_rights(r, false);
 	if (st == ST_DENIED)
 		return resp_text(d->k, status_detail());
 	return st == ST_OK ? resp_ok(d->k) : st;

@@ -312,7 +312,7 @@ may_call(void *arg, const Slice *word, int n, bool *allowed)
 	if (r.command == NULL || !resp_has_arity(r.command, n))
 		return ST_NOT_FOUND;
 	KV_TRY(copy_words(arg, word, &r));
-	st = resp_check_rights(&r);
+	st = resp_check_rights(&r, true);
 	*allowed = st == ST_OK;
 	return st == ST_OUT_OF_MEMORY ? st : ST_OK;
 }
