@@ -173,6 +173,9 @@ subtest 'at a follower, with TLS and users' => sub {
 	poll_until(sub { $http->ask(GET => '/v1/shards?spread')->{code} == 200 }, 60, 'the token');
 	like($http->ask(GET => '/v1/shards?spread')->{body}, qr/"key":"","with":"","cure":"kvctl shard gather 'job:'"/,
 		'a monitor sees the cure, but no keys');
+	$c->ask(['MULTI'], [qw(KEYS jo*)], ['EXEC']);
+	like($cluster->kvctl(qw(shard refusals))->{out}, qr/gather 'jo'/, "an administrator sees a client's pattern");
+	unlike($http->ask(GET => '/v1/shards?spread')->{body}, qr/'jo'/, '... and a monitor does not');
 	is($cluster->kvctl(qw(shard gather job:))->{code}, 0, 'the cure');
 	unlike(multi(qw(job:1 queue)), qr/CROSSSLOT/, '... has worked when it returns');
 	Kvd::Shards::stop($new);

@@ -147,7 +147,7 @@ is_of_prefix(const ApartKeys *a)
 
 /* Nothing if the request would work now. */
 static Status
-put_cure(const Home *h, const ApartKeys *a, Buf *text)
+put_cure(const Home *h, const ApartKeys *a, bool with_keys, Buf *text)
 {
 	if (!is_of_prefix(a) && !a->independent && apart_are_independent(a->key))
 		return ST_OK;
@@ -160,6 +160,8 @@ put_cure(const Home *h, const ApartKeys *a, Buf *text)
 				   : rules_put_cure(spread_rules(), a->key, text);
 	if (prefix_is_in_one_shard(&h->map, a->key))
 		return ST_OK;
+	if (!with_keys) /* this prefix comes from a client's pattern, and not from a rule */
+		return buf_printf(text, "kvctl shard refusals  # as an administrator, for the prefix to gather");
 	KV_TRY(buf_printf(text, "kvctl shard gather "));
 	return prefix_put_arguments(a->key, text);
 }
@@ -191,7 +193,7 @@ put_refusals(const Home *h, Buf *list, bool with_keys, Buf *text)
 													   : joins_put_family(text, &a[i].key[side]));
 			KV_TRY(buf_append(text, "\t", 1));
 		}
-		KV_TRY(put_cure(h, &a[i], text));
+		KV_TRY(put_cure(h, &a[i], with_keys, text));
 		KV_TRY(buf_append(text, "\n", 1));
 	}
 	return ST_OK;
