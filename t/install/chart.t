@@ -50,7 +50,8 @@ say_why('names');
 sub services { my ($r) = @_; return join(' ', sort $r->{out} =~ /^kind: Service\n.*\n  name: (.*)/mg) || $r->{err} }
 is(services(render()), 'db db-nodes', 'those of the release');
 is(services(render('nameOverride=kv')), 'db-kv db-kv-nodes', 'nameOverride');
-unlike(render(@ALL, 'fullnameOverride=kv')->{out} || 'db', qr/\bdb\b/, 'fullnameOverride replaces each one');
+unlike(render(@ALL, qw(fullnameOverride=kv confirmName=kv))->{out} || 'db', qr/\bdb\b/,
+	'fullnameOverride replaces each one');
 my @ARGO = qw(template db --api-versions apps/v1/StatefulSet);
 is(services(helm(\@ARGO, qw(fullnameOverride=kv confirmName=kv))), 'kv kv-nodes', 'confirmName says what is meant');
 like(services(helm(\@ARGO, "$_=kv")), qr/set fullnameOverride=db\b/, "Argo CD does not rename by $_")
