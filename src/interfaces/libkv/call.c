@@ -104,6 +104,13 @@ call_short_answer(kv_client *c, ProtoCommand command)
 		proto_command_name(command));
 }
 
+Status
+call_short_write_answer(kv_client *c, ProtoCommand command)
+{
+	(void) call_short_answer(c, command);
+	return status_prefix(ST_OUTCOME_UNKNOWN, "the write may or may not have happened");
+}
+
 uint32_t
 call_next_id(kv_client *c)
 {

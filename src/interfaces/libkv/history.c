@@ -193,7 +193,7 @@ compact_shard(kv_client *c, uint16_t shard, uint64_t revision, uint64_t *floor)
 	KV_TRY(encode_u64(&c->out, revision));
 	KV_TRY(call_run(c, &call));
 	if (call.answer.len < 8)
-		return call_short_answer(c, PROTO_COMPACT);
+		return call_short_write_answer(c, PROTO_COMPACT);
 	if (get_u64(call.answer.data) > *floor)
 		*floor = get_u64(call.answer.data);
 	return ST_OK;

@@ -134,7 +134,7 @@ put_once(kv_client *c, kv_bytes key, kv_bytes value, uint64_t lease, const Write
 	KV_TRY(encode_leased_put(&c->out, key, value, lease, o));
 	st = call_run(c, &call);
 	if (st == ST_OK && call.answer.len < 8)
-		return call_short_answer(c, PROTO_PUT);
+		return call_short_write_answer(c, PROTO_PUT);
 	if (version != NULL)
 		*version = st == ST_OK ? get_u64(call.answer.data) : call.detail;
 	return st;

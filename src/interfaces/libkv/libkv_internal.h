@@ -278,6 +278,8 @@ KV_CHECK Status call_here(kv_client *c, Call *call, uint64_t deadline_ns);
 int call_end(kv_client *c, Status st);
 /* The answer was shorter than it must be: give the connection up. */
 Status call_short_answer(kv_client *c, ProtoCommand command);
+/* The same for a write, whose outcome is then unknown. */
+Status call_short_write_answer(kv_client *c, ProtoCommand command);
 /* Split an error payload into detail and text; the text becomes status_detail(). Returns the code. */
 Status call_error(uint16_t status, Slice payload, uint64_t *detail, Slice *text);
 

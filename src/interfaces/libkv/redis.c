@@ -77,7 +77,7 @@ decode_answer(kv_client *c, Slice bytes, kv_answer **out)
 	size_t n = 0;
 
 	if (redis_take_whole(&rest, &whole) != ST_OK || rest.len > 0)
-		return call_short_answer(c, PROTO_CALL);
+		return call_short_write_answer(c, PROTO_CALL);
 	for (rest = whole; redis_take(&rest, &v) == ST_OK; n++)
 		if (n == 0)
 			first = v;

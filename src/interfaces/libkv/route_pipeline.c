@@ -107,8 +107,8 @@ ask_again(kv_client *c, const Pending *p, kv_reply *r)
 	Status st = call_run(c, &call);
 
 	*r = (kv_reply){ .command = p->command };
-	if (st == ST_OK)
-		st = pipeline_decode(&done, call.answer, r);
+	if (st == ST_OK && pipeline_decode(&done, call.answer, r) != ST_OK)
+		st = p->write ? call_short_write_answer(c, call.command) : call_short_answer(c, call.command);
 	if (st == ST_OK)
 		return;
 	r->code = (int) st;

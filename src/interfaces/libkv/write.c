@@ -38,7 +38,7 @@ one_op(kv_client *c, ProtoCommand command, int kind, kv_bytes key, kv_bytes valu
 	if (kind == KIND_INCR)
 		*result = (int64_t) read_u64(&r);
 	if (!reader_ok(&r))
-		return call_short_answer(c, command);
+		return call_short_write_answer(c, command);
 	if (version != NULL)
 		*version = v;
 	return ST_OK;
@@ -95,7 +95,7 @@ delete_step(kv_client *c, RouteWalk *w, const WriteOptions *o, uint64_t *deleted
 	more = read_u8(&r) == 1;
 	(void) read_bytes(&r, 7);
 	if (!reader_ok(&r))
-		return call_short_answer(c, PROTO_DELETE_RANGE);
+		return call_short_write_answer(c, PROTO_DELETE_RANGE);
 	*deleted += n;
 	if (!more)
 		return walk_next(w);
@@ -134,7 +134,7 @@ drop_part(kv_client *c, RouteWalk *w, const WriteOptions *o, uint64_t *version)
 	if (again)
 		return ST_OK;
 	if (call.answer.len < 8)
-		return call_short_answer(c, PROTO_DELETE);
+		return call_short_write_answer(c, PROTO_DELETE);
 	*version = get_u64(call.answer.data);
 	return walk_next(w);
 }
@@ -317,7 +317,7 @@ batch_write(kv_client *c, const kv_batch *b, const WriteOptions *o, uint64_t *ve
 		*failed = call.detail;
 	KV_TRY(st);
 	if (call.answer.len < 8)
-		return call_short_answer(c, PROTO_BATCH);
+		return call_short_write_answer(c, PROTO_BATCH);
 	if (version != NULL)
 		*version = get_u64(call.answer.data);
 	return ST_OK;

@@ -273,7 +273,7 @@ static const Case cases[] = {
 	{ "half_answer_first", half_answer_first, KV_OK, KV_OK, KV_OUTCOME_UNKNOWN, 1 },
 	{ "wrong_crc", wrong_crc, KV_OK, KV_PROTOCOL, KV_OUTCOME_UNKNOWN, 1 },
 	{ "wrong_id", wrong_id, KV_OK, KV_PROTOCOL, KV_OUTCOME_UNKNOWN, 1 },
-	{ "short_answer", short_answer, KV_OK, KV_PROTOCOL, KV_PROTOCOL, 1 },
+	{ "short_answer", short_answer, KV_OK, KV_PROTOCOL, KV_OUTCOME_UNKNOWN, 1 },
 	{ "starting", starting, KV_OK, KV_OK, KV_OK, 1 },
 	{ "goodbye", goodbye, KV_OK, KV_OK, KV_OUTCOME_UNKNOWN, 1 },
 	{ "busy_first", busy_first, KV_OK, KV_OK, KV_OK, 2 },
