@@ -149,8 +149,19 @@ subtest 'without it' => sub {
 			qr/restore a backup.*remove kvd\.copy.*leader$/, 'it gives advice');
 		accept_loss($lost);
 		ok(poll_until(sub { $other->kvctl('put', $key, 'v')->{code} == 0 }, 60), '... which lets it continue');
-		ok(has_user($lost), '... and it has the users by then') if $lost->name eq 'b';
+		ok(has_user($lost), '... and it has the users by then');
 	}
+
+	my $coordinator = $shards->node('a');
+	is(as_owner($coordinator, split)->{code}, 0, $_)
+		for 'limit set t: --quota 1GB', 'user add boss --admin', 'auth required';
+	poll_until(sub { as_owner($shards->node('b'), 'limit')->{out} =~ /t:/ }, 60, 'the limit');
+	$coordinator->stop;
+	accept_loss(lose_directory($coordinator)->start);
+	poll_until(sub { as_owner($coordinator, 'put', $shards->key_of('a'), 'v')->{code} == 0 }, 60, 'it to serve');
+	like((Kvd::Redis->new($coordinator->port)->ask([ 'GET', $shards->key_of('a') ]))[0],
+		qr/\A-NOAUTH/, 'an empty coordinator requires logins, as the others do');
+	like(as_owner($coordinator, 'limit')->{out}, qr/t:/, '... and has their limits');
 	remove_all($shards->nodes);
 };
 

@@ -137,10 +137,10 @@ check_first_start(uint32_t generation, uint16_t id, Home *h)
 
 /*
  * The original may have got other addresses since this node's map was stored, so other shards are asked for theirs.
- * *newest: the newest of their maps. A shard that does not answer has no say.
+ * *newest: the newest of their maps, which shard *from of h has. A shard that does not answer has no say.
  */
 static void
-search_by_others(const Home *h, OriginalSearch *search, Home *newest)
+search_by_others(const Home *h, OriginalSearch *search, Home *newest, const ShardInfo **from)
 {
 	size_t n;
 	const ShardInfo *s = shard_map_shards(&h->map, &n);
@@ -157,6 +157,7 @@ search_by_others(const Home *h, OriginalSearch *search, Home *newest)
 		if (self != NULL && other.map.version > newest->map.version) {
 			home_free(newest);
 			*newest = other;
+			*from = &s[i];
 		} else
 			home_free(&other);
 		if (!search->restored)
@@ -174,31 +175,38 @@ remove_marker(const char *name)
 	return st == ST_OK ? fs_sync_dir(".") : st;
 }
 
-/* An empty directory knows neither which ranges its shard has by now, nor who has to log in. */
+/*
+ * An empty directory knows neither which ranges its shard has by now, nor who has to log in. A coordinator takes the
+ * users, rules and limits of shard `from`, which has the newest map, since all shards will copy them from it.
+ */
 static Status
-prepare_after_loss(uint32_t generation, const Home *newest)
+prepare_after_loss(uint32_t generation, const Home *newest, const ShardInfo *from)
 {
 	ShardLink link = SHARD_LINK_CLOSED;
 	bool same = false;
 	Status st = ST_OK;
 
-	if (newest->map.version == 0)
+	if (from == NULL)
 		return status_fail(ST_BUSY,
 						   "to continue without its data, it needs another shard whose map lists it");
-	if (map_is_home(newest))
-		return ST_OK;
+	if (!map_is_home(newest))
+		from = shard_map_shard(&newest->map, home_id(&newest->map));
 	for (int looks = 0; looks < 2 && st == ST_OK && !same; looks++) /* a list is taken at the second look */
-		st = users_copy(&link, shard_map_shard(&newest->map, home_id(&newest->map))->addresses, generation,
-						MAPPER_TIMEOUT_MS, &same);
+		st = users_copy(&link, from->addresses, generation, MAPPER_TIMEOUT_MS, &same);
+	if (st == ST_OK)
+		st = rules_copy(&link, from->addresses);
+	if (st == ST_OK)
+		st = limits_copy(&link, from->addresses, generation);
 	link_close(&link);
 	if (st != ST_OK)
-		return status_prefix(ST_BUSY, "it needs the users of the coordinator shard");
-	return same ? ST_OK : status_fail(ST_BUSY, "the users of the coordinator shard are changing");
+		return status_prefix(ST_BUSY, "it needs the users, rules and limits of shard %.*s",
+							 (int) from->name.len, (const char *) from->name.data);
+	return same ? ST_OK : status_fail(ST_BUSY, "the users of the other shards are changing");
 }
 
 /* The original is not running: this shard takes its place. Each step may be done again. */
 static Status
-take_place(uint32_t generation, uint16_t id, Home *h, uint64_t version, Home *newest)
+take_place(uint32_t generation, uint16_t id, Home *h, uint64_t version, Home *newest, const ShardInfo *from)
 {
 	Home *map = newest->map.version > h->map.version || first_start_shows_loss(h, id, newest) ? newest : h;
 	bool restored;
@@ -209,7 +217,7 @@ take_place(uint32_t generation, uint16_t id, Home *h, uint64_t version, Home *ne
 	if (map == newest)
 		KV_TRY(readdress_map(map));
 	if (first_start_of(h, id) == FIRST_START_LOST)
-		KV_TRY(prepare_after_loss(generation, newest));
+		KV_TRY(prepare_after_loss(generation, newest, from));
 	if (map_is_home(map))
 		rejoin_as_home(map, restored);
 	if (restored)
@@ -226,6 +234,7 @@ check(uint32_t generation, Home *h, uint64_t version, const ShardInfo *self)
 {
 	OriginalSearch search = { .shard = self, .restored = claim_state() == CLAIM_WAITS };
 	Home newest = { 0 };
+	const ShardInfo *from = NULL;
 	bool readdress;
 	Status st;
 
@@ -233,7 +242,7 @@ check(uint32_t generation, Home *h, uint64_t version, const ShardInfo *self)
 	KV_TRY(readdress_map(h));
 	original_search(&search, self->addresses);
 	if (!claim_is_checked(generation))
-		search_by_others(h, &search, &newest);
+		search_by_others(h, &search, &newest, &from);
 	if (search.found)
 		st = become_copy(self, search.address);
 	else if (search.unsure && !readdress)
@@ -242,7 +251,7 @@ check(uint32_t generation, Home *h, uint64_t version, const ShardInfo *self)
 						 "program has that address",
 						 (int) self->name.len, (const char *) self->name.data, search.address, search.why);
 	else if (search.restored)
-		st = take_place(generation, self->id, h, version, &newest);
+		st = take_place(generation, self->id, h, version, &newest, from);
 	else
 		st = ST_OK;
 	home_free(&newest);
