@@ -14,6 +14,7 @@
 #include "common/crc32c.h"
 #include "common/integer.h"
 #include "common/slice_take.h"
+#include "ipc/nodestate.h"
 #include "replication/address.h"
 #include "resp_answer.h"
 #include "resp_commands.h"
@@ -26,7 +27,6 @@
 #define NODES_MAX 64 /* of a shard; addresses behind these are not told */
 
 typedef struct ClusterNode {
-	Slice address; /* in the map */
 	char host[MEMBERSHIP_ADDRESS_MAX + 1];
 	char id[ID_SIZE];
 	uint16_t port;
@@ -62,7 +62,7 @@ take_node(Slice address, ClusterNode *out)
 {
 	char text[MEMBERSHIP_ADDRESS_MAX + 1];
 
-	*out = (ClusterNode){ .address = address };
+	*out = (ClusterNode){ 0 };
 	if (address.len > MEMBERSHIP_ADDRESS_MAX)
 		return false;
 	memcpy(text, address.data, address.len);
@@ -88,6 +88,18 @@ find_place(const ClusterNodes *c, const RespPlace *p)
 	return same == 1 ? found : -1;
 }
 
+/* The map has no standby, except one that was a voter a moment ago. Returns its place; -1: it has none. */
+static int
+add_standby(ClusterNodes *c, const char *address)
+{
+	if (c->n == NODES_MAX || !take_node(slice_str(address), &c->node[c->n]))
+		return -1;
+	for (int i = 0; i < c->n; i++)
+		if (strcmp(c->node[i].id, c->node[c->n].id) == 0)
+			return i;
+	return c->n++;
+}
+
 static void
 own_nodes(const RespClient *k, ClusterNodes *out)
 {
@@ -100,7 +112,10 @@ own_nodes(const RespClient *k, ClusterNodes *out)
 	op_address_for(&k->client, NULL, address);
 	if (address_split(address, 0, me.host, &me.port) != ST_OK)
 		me.port = 0;
-	self = out->n == 1 ? 0 : find_place(out, &me);
+	if (nodestate()->is_standby)
+		self = add_standby(out, address);
+	else
+		self = out->n == 1 ? 0 : find_place(out, &me);
 	leader = p.leads ? self : find_place(out, &p.leader);
 	for (int i = 0; i < p.others; i++) {
 		int at = find_place(out, &p.other[i]);
@@ -375,7 +390,8 @@ own_slots(void)
 static Status
 cmd_cluster_info(RespClient *k, const RespRequest *r)
 {
-	size_t shards, nodes = 0;
+	static ClusterNodes nodes;
+	size_t shards, known = 0;
 	const ShardInfo *s;
 	unsigned failed;
 	RespPlaces places;
@@ -387,9 +403,8 @@ cmd_cluster_info(RespClient *k, const RespRequest *r)
 		return refuse(k);
 	s = shard_map_shards(shards_map(), &shards);
 	for (size_t i = 0; i < shards; i++) {
-		nodes++;
-		for (size_t j = 0; j < s[i].addresses.len; j++)
-			nodes += s[i].addresses.data[j] == ',';
+		nodes_of(k, &s[i], &nodes);
+		known += (size_t) nodes.n;
 	}
 	resp_places(&k->client, &places);
 	failed = (places.leads || places.leader.port != 0) && shards_check_directory() == ST_OK ? 0 : own_slots();
@@ -398,7 +413,7 @@ cmd_cluster_info(RespClient *k, const RespRequest *r)
 		"cluster_enabled:1\r\ncluster_state:%s\r\ncluster_slots_assigned:%d\r\ncluster_slots_ok:%u\r\n"
 		"cluster_slots_pfail:0\r\ncluster_slots_fail:%u\r\ncluster_known_nodes:%zu\r\n"
 		"cluster_size:%zu\r\ncluster_current_epoch:%llu\r\ncluster_my_epoch:%llu\r\n",
-		failed > 0 ? "fail" : "ok", SHARD_SLOTS, SHARD_SLOTS - failed, failed, nodes, shards,
+		failed > 0 ? "fail" : "ok", SHARD_SLOTS, SHARD_SLOTS - failed, failed, known, shards,
 		(unsigned long long) shards_map()->version, (unsigned long long) shards_map()->version);
 	return resp_verbatim(k, slice_of(text, (size_t) len));
 }
