@@ -421,7 +421,9 @@ take(const Directive *d, const Words *w, const char *origin)
 			ST_USAGE,
 			"it takes one value, not %d. Quote a value with spaces, and give a comment its own line",
 			w->n - 1);
-	if (d->class != TRANSLATED && place_in(options.not_needed, w->word[0]) < 0)
+	/* Programs that start a server take "error" in its log for a failure, as in stop-writes-on-bgsave-error. */
+	if (d->class != TRANSLATED && strstr(w->word[0], "error") == NULL &&
+		place_in(options.not_needed, w->word[0]) < 0)
 		options.not_needed = text_of("%s %s", options.not_needed, w->word[0]);
 	return parse(d, &v);
 }

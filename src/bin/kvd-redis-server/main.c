@@ -140,7 +140,7 @@ write_pidfile(void)
 static void
 announce_start(const char *store)
 {
-	log_line("kvd " KVD_VERSION " stands in for Redis. Each write waits for the disk. The data is in %s",
+	log_line("kvd " KVD_VERSION " replaces Redis. Each write waits for the disk. The data is in %s",
 			 absolute_path(store));
 	if (options.not_needed[0] != '\0')
 		log_line("not needed by kvd, and ignored:%s", options.not_needed);

@@ -6,6 +6,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "backend/users.h"
 #include "common/address_secret.h"
 #include "common/config.h"
 #include "common/duration.h"
@@ -23,6 +24,7 @@
 
 #define VALUE_MAX 4096
 #define MAKE_A_CACHE "; to evict keys, make a prefix or a database a cache with kvctl limit set"
+#define CHANGE_THE_DIRECTIVE "; under kvd-redis-server, change the directive, and restart"
 
 /* A parameter of Redis. Its value is `text`, or what a function gives, or a setting of kvd in units of `unit`. */
 typedef struct Parameter {
@@ -34,6 +36,8 @@ typedef struct Parameter {
 	int64_t unit;
 	const char *setting; /* NULL: it can't be changed here */
 	const char *instead; /* what to do then; NULL: nothing */
+	bool is_directive;   /* kvd-redis-server sets it at each start, which would undo `instead` */
+	bool is_not_needed;  /* with redis_only, any value is accepted and ignored, as its directive is */
 } Parameter;
 
 static const char *
@@ -94,8 +98,8 @@ tell_read_only(const RespClient *k)
 static const Parameter parameters[] = {
 	{ .name = "aclfile", .text = "" },
 	{ .name = "activedefrag", .text = "no" },
-	{ .name = "appendfsync", .text = "always" },
-	{ .name = "appendonly", .text = "yes" },
+	{ .name = "appendfsync", .text = "always", .is_not_needed = true },
+	{ .name = "appendonly", .text = "yes", .is_not_needed = true },
 	{ .name = "availability-zone",
 	  .text = config.availability_zone,
 	  .instead = "; use kvctl config set availability_zone" },
@@ -112,9 +116,12 @@ static const Parameter parameters[] = {
 	  .setting = "latency_event_time" },
 	{ .name = "logfile", .text = config.log_file },
 	{ .name = "maxclients", .number = &config.max_connections, .unit = 1 },
-	{ .name = "maxmemory", .tell = tell_maxmemory, .instead = MAKE_A_CACHE },
+	{ .name = "maxmemory", .tell = tell_maxmemory, .instead = MAKE_A_CACHE, .is_directive = true },
 	{ .name = "maxmemory-clients", .text = "0" },
-	{ .name = "maxmemory-policy", .tell_client = resp_eviction_policy, .instead = MAKE_A_CACHE },
+	{ .name = "maxmemory-policy",
+	  .tell_client = resp_eviction_policy,
+	  .instead = MAKE_A_CACHE,
+	  .is_directive = true },
 	{ .name = "notify-keyspace-events",
 	  .number = &config.notify_keyspace_events,
 	  .setting = "notify_keyspace_events" },
@@ -124,8 +131,8 @@ static const Parameter parameters[] = {
 	  .unit = 1,
 	  .setting = "max_value_size" },
 	{ .name = "replica-read-only", .tell_client = tell_read_only },
-	{ .name = "requirepass", .text = "" },
-	{ .name = "save", .text = "" },
+	{ .name = "requirepass", .text = "", .instead = "; use kvctl user and kvctl auth", .is_directive = true },
+	{ .name = "save", .text = "", .is_not_needed = true },
 	{ .name = "slave-read-only", .tell_client = tell_read_only },
 	{ .name = "slowlog-log-slower-than",
 	  .number = &config.slow_request_us,
@@ -234,9 +241,26 @@ check_no_eviction(const RespClient *k)
 	all = size_limits_find(size_limits(), resp_space(k->database), slice_str(""));
 	if (all == NULL || all->kind != LIMIT_CACHE)
 		return ST_OK;
+	if (config.redis_only)
+		return status_fail(ST_BAD_REQUEST, "this whole database is a cache" CHANGE_THE_DIRECTIVE);
 	return status_fail(ST_BAD_REQUEST,
 					   "this whole database is a cache; kvctl limit remove --database %d changes that",
 					   k->database);
+}
+
+static bool
+has_value(const RespClient *k, const Parameter *p, Slice value)
+{
+	char room[VALUE_MAX];
+	Slice present = slice_str(value_of(k, p, room));
+	int64_t wanted, bytes;
+
+	if (strcmp(p->name, "requirepass") == 0) /* it is shown as empty even if there is a password */
+		return value.len == 0 && !k->client.reading && users_mode() == USER_MODE_OPEN;
+	if (p->tell == tell_maxmemory)
+		return resp_parameter_bytes(value, &wanted) == ST_OK && integer_parse(present, &bytes) &&
+			   wanted == bytes;
+	return slice_eq(value, present) && (p->number == NULL || *p->number % p->unit == 0);
 }
 
 /* BAD_REQUEST: why it can't have this value. A value that it has already is always good. */
@@ -244,20 +268,20 @@ static Status
 set_parameter(const RespClient *k, const Parameter *p, Slice value, bool only_check)
 {
 	Status (*set)(const char *name, const char *value) = only_check ? config_check : op_config_set;
-	char room[VALUE_MAX], text[VALUE_MAX + 4];
+	const char *instead = config.redis_only && p->is_directive ? CHANGE_THE_DIRECTIVE : p->instead;
+	char text[VALUE_MAX + 4];
 	int64_t n = 0;
 
 	if (is_about_notifications(p)) {
 		KV_TRY(resp_keyspace_words(value, &n, text));
 		return n == *p->number ? ST_OK : set(p->setting, text);
 	}
-	if (slice_eq(value, slice_str(value_of(k, p, room))) && (p->number == NULL || *p->number % p->unit == 0))
+	if (has_value(k, p, value) || (config.redis_only && p->is_not_needed))
 		return ST_OK;
 	if (p->tell_client == resp_eviction_policy && resp_is_word(value, "noeviction"))
 		return check_no_eviction(k);
 	if (p->setting == NULL)
-		return status_fail(ST_BAD_REQUEST, "can't set immutable config%s",
-						   p->instead != NULL ? p->instead : "");
+		return status_fail(ST_BAD_REQUEST, "can't set immutable config%s", instead != NULL ? instead : "");
 	if (p->number == &config.slow_request_us && integer_parse(value, &n) && n < 0)
 		return set(p->setting, "-1");
 	KV_TRY(read_number(p, value, &n));
