@@ -67,7 +67,8 @@ sub mend
 	my ($long) = finds('1; warning settings n1', 'a long value differs at its end');
 	like($long->{text}, qr/'m{62}1', but 'm{62}2'/, '... and is shown whole');
 	mend($long);
-	finds('0', 'all are mended');
+	kvctl('-h', $host[0], qw(config set feature_level hold));
+	finds('0', 'all are mended, and one node may hold the feature level');
 	is(kvctl(qw(doctor --skip votes))->{code}, 2, 'an unknown check is refused');
 
 	spew("$dir/app", kvctl(qw(user add app =rw))->{out});

@@ -46,15 +46,15 @@ find_setting(const DoctorNode *node, const char *name)
 	return NULL;
 }
 
-/* These describe one node, or count only when a data directory or a cluster is made. */
+/* These describe one node, are needed on only one, or count only when a data directory or a cluster is made. */
 static bool
 may_differ(const char *name)
 {
-	static const char *const patterns[] = { "*port",           "*address*",       "*_file",
-											"first_*",         "shard*",          "unix_*",
-											"node_name",       "http_hosts",      "cluster_members",
-											"placement",       "leader_priority", "wal_segment_size",
-											"election_timeout" };
+	static const char *const patterns[] = {
+		"*port",           "*address*",        "*_file",           "first_*",         "shard*",
+		"unix_*",          "node_name",        "http_hosts",       "cluster_members", "placement",
+		"leader_priority", "wal_segment_size", "election_timeout", "feature_level"
+	};
 
 	for (size_t i = 0; i < sizeof patterns / sizeof *patterns; i++)
 		if (fnmatch(patterns[i], name, 0) == 0)
