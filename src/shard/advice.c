@@ -203,6 +203,8 @@ advise_branch(const Search *s, const Branch *b)
 	}
 	a = advice_for(&prefix, by != 0 ? by : ':', s->rules, s->joins);
 	a = correct_separator(s, b, &a);
+	for (const SampledKey *k = b->first; k < b->end && a.seen == NULL; k++)
+		a.leave |= k->may_be_queue;
 	a.bytes = b->bytes;
 	a.keys = b->keys;
 	return a;
@@ -328,6 +330,25 @@ advice_make(Buf *sample, const SpreadRules *rules, const Buf *joins, Buf *out)
 	if (for_all.leave || (s.has_joins && !for_all.rule.independent) || 2 * covered >= s.total)
 		return ST_OK;
 	return advise_all(&for_all, s.has_joins, mark, out);
+}
+
+uint8_t
+advice_other_separator(const Buf *sample, const SpreadRule *r)
+{
+	const SampledKey *k = (const SampledKey *) (const void *) sample->data;
+	uint8_t other = 0;
+
+	for (size_t i = 0; i < sample->len / sizeof *k; i++) {
+		Slice key = cut_key(&k[i].key);
+
+		if (!prefix_contains(&r->prefix, &k[i].key))
+			continue;
+		if (rule_entity_length(r, &k[i].key) > 0)
+			return 0;
+		for (size_t at = cut_key(&r->prefix).len; at < key.len && other == 0; at++)
+			other = join_is_separator(key.data[at]) ? key.data[at] : 0;
+	}
+	return other;
 }
 
 Status

@@ -53,6 +53,9 @@ shard(qw(add s2), '127.0.0.1:' . $node[1]->port);
 unlike(shard(qw(rebalance --dry-run)), qr/assumed/, 'the advice for names is not assumed');
 
 $c->ask(['FLUSHALL'], (map { mset("acct:$_:log") } 1 .. 999), map { mset("acct:${_}5") } 10 .. 99);
+like(shard(qw(spread acct: --by /)), qr/try --by ':'/, 'a separator that the keys lack is refused');
+like(shard('spread', @$_, qw(--by / --dry-run)), qr/would be spread/, "... but not for @$_")
+	for [qw(acct: --force)], ['future:'];
 shard(qw(spread acct: --by :));
 shard('rebalance');
 Kvd::Shards::wait_moves($node[0]);
@@ -60,6 +63,20 @@ like(Kvd::Redis->new($node[1]->port)->call(qw(INFO keyspace local)), qr/db0:keys
 unlike(join('', $c->ask(map { multi("acct:$_", "acct:$_:log") } 1 .. 99)), qr/CROSSSLOT/,
 	'a bare key that is made later is with its account');
 like(shard(qw(spread --help)), qr/--independent/, 'an action has --help');
+
+$c->ask(multi('sf:item1', '{sf:tag}1'));
+like(shard(qw(move s2 --prefix sf:)), qr/only some of the keys/, 'a move that separates two prefixes warns');
+like(shard(qw(move s2 --prefix {sf:)), qr/\A(?!.*only some).*move/s, '... and the one that unites them does not');
+
+my $file = $node[0]->dir . '.aof';
+spew($file, "*3\r\n\$3\r\nSET\r\n\$1\r\na\r\n\$1\r\nb\r\n");
+is($node[0]->kvctl('import', $file)->{code}, 0, 'an import');
+my @unseen = map { ([ 'HSET', "my:job:$_", data => $value x 9 ], [ 'SET', "my:page:$_", $value x 9 ]) } 1 .. 200;
+$c->ask(@unseen, [qw(SETRANGE my:page:99 200000 x)], [qw(APPEND my:page:99 x)]);
+like(shard('advise'), qr/^my:.*imported queue\tleave\t\nmy:page:\t.*no joins since the import\tspread\t/m,
+	'collections may then be a queue, but strings in chunks are none');
+like(shard(qw(rebalance --dry-run)), qr/run: kvctl shard spread 'my:page:' && kvctl shard rebalance/,
+	'... and the printed command leaves them');
 
 Kvd::Shards::stop(@node);
 done_testing;

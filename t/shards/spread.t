@@ -194,6 +194,11 @@ subtest 'hashed keys' => sub {
 	like(refused(qw(gather b:)), qr/nothing to gather/, 'a mistyped prefix');
 	shard(qw(gather a:));
 	like($c->call(qw(MSET a:1 x a:2 y)), qr/CROSSSLOT/, '... ends the independence');
+	$node[1]->kvctl(qw(config set disk_reserve 1000000GB));
+	poll_until(sub { Kvd::Redis->new($node[1]->port)->call(qw(INFO persistence)) =~ /bgsave_status:err/ }, 60,
+		'a full disk');
+	fill('key%d', 100);
+	like(refused(qw(remove s1 --dry-run)), qr/s2 has to take about \d\d kB/, 'a removal needs space for the data');
 };
 
 Kvd::Shards::stop(@node);

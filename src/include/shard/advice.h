@@ -14,13 +14,14 @@
 typedef struct SampledKey {
 	uint64_t bytes, keys;
 	Cut key;
+	bool may_be_queue; /* a collection after an import, whose program may not have run yet */
 } SampledKey;
 
 typedef struct Advice {
 	SpreadRule rule;
 	bool leave;       /* no rule is safe */
 	bool by_name;     /* each entity has its own joins, so a full list may have lost a veto: never assumed */
-	const Join *seen; /* the reason for `leave`, or for the options of the rule; NULL: single keys */
+	const Join *seen; /* the reason for `leave`, or for the options of the rule; NULL: no join */
 	uint64_t bytes, keys;
 } Advice;
 
@@ -37,6 +38,8 @@ const Join *advice_veto(const SpreadRule *r, const SpreadRules *rules, const Buf
 Advice advice_for(const Cut *prefix, uint8_t by, const SpreadRules *rules, const Buf *joins);
 /* Sorts the sample, SampledKey[] of one database, and appends Advice[] in the order of the prefixes. */
 KV_CHECK Status advice_make(Buf *sample, const SpreadRules *rules, const Buf *joins, Buf *out);
+/* If no sampled key under the rule has its separator: one that they do have. Otherwise 0. */
+uint8_t advice_other_separator(const Buf *sample, const SpreadRule *r);
 /* Add what a rebalance may assume of it to the rules. */
 KV_CHECK Status advice_assume(const Buf *advice, SpreadRules *rules);
 

@@ -474,7 +474,7 @@ check_heir(const Home *h, const MapRequest *q)
 									   (int) heir->name.len, (const char *) heir->name.data);
 }
 
-/* Plans the removal of a shard with ordered keys, to refuse it for lack of space and to tell what it takes. */
+/* Plans the removal of a shard, to refuse it for lack of space and to tell what it takes. */
 static Status
 try_removal(const MapRequest *q, Buf *notes)
 {
@@ -483,11 +483,13 @@ try_removal(const MapRequest *q, Buf *notes)
 	bool left = false;
 	Status st = map_load(&h, &version);
 
-	if (st == ST_OK && h.map.placement == PLACEMENT_ORDERED && h.moves.len == 0) {
+	if (st == ST_OK && h.moves.len == 0) {
 		st = home_remove(&h, q->name, &left);
 		/* The mapper plans again, and logs a shard that cannot be asked. */
 		if (st == ST_OK && !left && even_plan(&h, true, notes) == ST_NO_SPACE)
 			st = status_prefix(ST_BAD_REQUEST, "the shard cannot be emptied");
+		if (h.map.placement == PLACEMENT_HASHED)
+			buf_clear(notes);
 	}
 	home_free(&h);
 	return st;

@@ -189,7 +189,7 @@ plan_within_room(const Home *h, Survey *s, bool dry_run)
 	KV_TRY(buf_append_slice(&pieces, slice_buf(&s->placed)));
 	next.all.piece = (PlacedPiece *) (void *) pieces.data;
 	st = plan_together(&s->plan, &s->joins);
-	if (st == ST_OK && (s->plan.returning > 0 || (dry_run && s->plan.empties && s->plan.rules != NULL)))
+	if (st == ST_OK && (s->plan.returning > 0 || (dry_run && s->plan.empties)))
 		st = survey_check_room(h, &s->plan);
 	if (st == ST_OK && s->plan.returning > 0 && dry_run)
 		st = check_final_room(h, s, &next);

@@ -207,6 +207,26 @@ move_keys(Home *h, Survey *s, const RuleRequest *r, uint16_t to, Buf *text)
 							: buf_printf(text, "the keys are there already: nothing has to move");
 }
 
+/* Will the shard have all keys of the family once it has the prefix? */
+static bool
+ends_up_at(const Home *h, const Cut *family, const Cut *prefix, uint16_t to)
+{
+	return prefix_contains(prefix, family) ||
+		   (prefix_is_in_one_shard(&h->map, family) && shard_at(&h->map, family) == to);
+}
+
+static void
+drop_united_joins(const Home *h, const Cut *prefix, uint16_t to, Buf *joins)
+{
+	Join *j = (Join *) (void *) joins->data;
+	size_t kept = 0;
+
+	for (size_t i = 0; i < joins->len / sizeof *j; i++)
+		if (!ends_up_at(h, &j[i].family[0], prefix, to) || !ends_up_at(h, &j[i].family[1], prefix, to))
+			j[kept++] = j[i];
+	joins->len = kept * sizeof *j;
+}
+
 static Status
 place(Home *h, Survey *s, const RuleRequest *r, Buf *text)
 {
@@ -219,6 +239,7 @@ place(Home *h, Survey *s, const RuleRequest *r, Buf *text)
 						   (int) r->more.len, (const char *) r->more.data);
 	KV_TRY(move_keys(h, s, r, to->id, text));
 	KV_TRY(buf_printf(text, r->dry_run ? "\n" : "\n\n"));
+	drop_united_joins(h, &r->rule.prefix, to->id, &s->joins);
 	return warn_of_joins(&s->joins, &r->rule.prefix, &end, text);
 }
 

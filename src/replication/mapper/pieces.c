@@ -8,13 +8,14 @@
  * walk over its last keys, and only the rest is estimated. A key that outweighs a piece is the last one in it.
  *
  * Little-endian: each piece u64 bytes, u8 length of the start, u8 of the end, start, end. Each sampled key u64 bytes,
- * u64 keys, u8 length of its cut, the cut.
+ * u64 keys, u8 whether it is a collection, u8 length of its cut, the cut.
  */
 #include "mapper_internal.h"
 
 #include "common/shard_map.h"
 #include "ipc/scaled_bound.h"
 #include "shard/cutter.h"
+#include "storage/chunks.h"
 #include "storage/databases.h"
 #include "storage/live_bytes.h"
 #include "storage/range.h"
@@ -356,9 +357,14 @@ map_pieces(Slice request, bool has_rules, Buf *out)
 
 /* ---- samples */
 
+typedef struct LastKey {
+	Cut cut;
+	bool is_collection;
+} LastKey;
+
 /* The last keys of a piece, descending. *keys: about how many the piece has. */
 static Status
-read_last_keys(const Cut bound[2], Snapshot *s, Cut key[SAMPLE_KEYS], size_t *n, uint64_t *keys)
+read_last_keys(const Cut bound[2], Snapshot *s, LastKey key[SAMPLE_KEYS], size_t *n, uint64_t *keys)
 {
 	uint8_t first[1 + CUT_MAX], last[1 + CUT_MAX];
 	Slice from = shard_cut_key(&bound[0], false, first);
@@ -371,7 +377,7 @@ read_last_keys(const Cut bound[2], Snapshot *s, Cut key[SAMPLE_KEYS], size_t *n,
 	KV_TRY(kvstore_scan_open(s, from, shard_cut_key(&bound[1], true, last), false, true, false, &scan));
 	kvstore_scan_keys_only(scan);
 	while (*n < SAMPLE_KEYS && (st = kvstore_scan_next(scan, &e)) == ST_OK)
-		key[(*n)++] = cut_of_internal(e.key);
+		key[(*n)++] = (LastKey){ cut_of_internal(e.key), e.typed && !entry_is_chunked(&e) };
 	if (st == ST_OK)
 		st = kvstore_estimate(from, kvstore_scan_last(scan), false, &rest, &cuts);
 	kvstore_scan_close(scan);
@@ -384,22 +390,23 @@ static Status
 sample_piece(const Cut bound[2], Snapshot *s, Buf *out)
 {
 	uint64_t keys, of_last = 0, of_others = 0;
-	Cut key[SAMPLE_KEYS];
+	LastKey key[SAMPLE_KEYS];
 	size_t n = 0;
 
 	KV_TRY(read_last_keys(bound, s, key, &n, &keys));
 	if (n > 0)
-		KV_TRY(measure(kvstore_live_bytes, s, &key[0], &bound[1], &of_last));
-	if (n > 1 && cut_compare(&bound[0], &key[0]) < 0)
-		KV_TRY(measure(kvstore_live_bytes, s, &bound[0], &key[0], &of_others));
+		KV_TRY(measure(kvstore_live_bytes, s, &key[0].cut, &bound[1], &of_last));
+	if (n > 1 && cut_compare(&bound[0], &key[0].cut) < 0)
+		KV_TRY(measure(kvstore_live_bytes, s, &bound[0], &key[0].cut, &of_others));
 	for (size_t i = 0; i < n; i++) {
-		uint8_t head[2 * sizeof keys + 1];
+		uint8_t head[2 * sizeof keys + 2];
 
 		put_u64(head, i == 0 ? of_last : of_others / (n - 1));
 		put_u64(head + sizeof keys, i == 0 ? 1 : (keys - 2 + i) / (n - 1));
-		head[2 * sizeof keys] = key[i].len;
+		head[2 * sizeof keys] = key[i].is_collection;
+		head[2 * sizeof keys + 1] = key[i].cut.len;
 		KV_TRY(buf_append(out, head, sizeof head));
-		KV_TRY(buf_append_slice(out, cut_slice(&key[i])));
+		KV_TRY(buf_append_slice(out, cut_slice(&key[i].cut)));
 	}
 	return ST_OK;
 }

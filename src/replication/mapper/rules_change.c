@@ -5,6 +5,7 @@
 
 #include "common/integer.h"
 #include "storage/level.h"
+#include "storage/shard.h"
 #include "storage/spread.h"
 
 static Status
@@ -92,6 +93,8 @@ spread(const Home *h, Survey *s, RuleRequest *r, Buf *text)
 		return status_fail(ST_BAD_REQUEST, "a separator is one byte, such as :");
 	r->rule.by = r->more.len > 0 ? r->more.data[0] : 0;
 	KV_TRY(rules_check_level());
+	if (r->rule.by != 0 && !r->force && !shard_is_hashed())
+		KV_TRY(survey_check_separator(h, s, &r->rule));
 	KV_TRY(check_spread(h, s, r));
 	KV_TRY(rules_await(h));
 	for (size_t i = s->rules.n; i-- > 0;)

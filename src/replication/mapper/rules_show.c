@@ -63,8 +63,10 @@ map_show_rules(Buf *text)
 static Status
 put_seen(const Advice *a, bool imported, Buf *text)
 {
+	if (a->seen == NULL && a->leave)
+		return buf_printf(text, "collections, perhaps an imported queue");
 	if (a->seen == NULL)
-		return buf_printf(text, imported ? "unknown: imported" : "single keys");
+		return buf_printf(text, imported ? "no joins since the import" : "single keys");
 	if (a->by_name)
 		return buf_printf(text, "keys with one name");
 	if (!a->leave)

@@ -91,6 +91,7 @@ sample_all(const Home *h, Survey *s, uint8_t database, Buf *bytes, Buf *sample)
 	size_t n;
 	const ShardInfo *shard = shard_map_shards(&h->map, &n);
 	Cut all = cut_in(database, slice_of(NULL, 0));
+	bool imported = joins_have_import(&s->joins, clock_wall_ms());
 	uint16_t only = 0;
 
 	if (n > 0 && prefix_is_in_one_shard(&h->map, &all))
@@ -110,6 +111,7 @@ sample_all(const Home *h, Survey *s, uint8_t database, Buf *bytes, Buf *sample)
 		SampledKey k = { .bytes = read_u64(&r) };
 
 		k.keys = read_u64(&r);
+		k.may_be_queue = read_u8(&r) != 0 && imported;
 		if (!cut_from_bytes(read_bytes(&r, read_u8(&r)), &k.key) || !reader_ok(&r))
 			return status_fail(ST_CLOSED, "a shard's sample of keys is cut off");
 		KV_TRY(buf_append(sample, &k, sizeof k));
@@ -133,6 +135,23 @@ survey_advice(const Home *h, Survey *s, int database)
 		buf_free(&sample);
 	}
 	return st;
+}
+
+Status
+survey_check_separator(const Home *h, Survey *s, const SpreadRule *r)
+{
+	Buf bytes = { 0 }, sample = { 0 };
+	Status st = sample_all(h, s, (uint8_t) cut_database(&r->prefix), &bytes, &sample);
+	uint8_t other = st == ST_OK ? advice_other_separator(&sample, r) : 0;
+
+	buf_free(&bytes);
+	buf_free(&sample);
+	if (other == 0)
+		return st;
+	return status_fail(ST_BAD_REQUEST,
+					   "no sampled key has that character after the prefix, so --by would keep nothing "
+					   "together: try --by '%c'. --force overrides this",
+					   other);
 }
 
 /* ---- pieces */
@@ -285,7 +304,7 @@ survey_check_room(const Home *h, const Together *plan)
 
 		for (const PlacedPiece *p = plan->all.piece; p < plan->all.piece + plan->all.n; p++)
 			if (p->plan.to == shard[i].id && p->plan.shard != shard[i].id)
-				needed += p->plan.bytes;
+				needed += p->plan.bytes - (h->map.placement == PLACEMENT_HASHED ? SLOT_COST : 0);
 		room = needed > 0 ? room_of(&shard[i]) : 0;
 		if (room < needed)
 			return status_fail(ST_NO_SPACE,

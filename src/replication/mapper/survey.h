@@ -35,6 +35,8 @@ KV_CHECK Status survey_begin(const Home *h, Survey *s);
 KV_CHECK Status survey_quotas(const ShardMap *map, Buf *quotas);
 /* Appends to s->advice. database -1: for each. */
 KV_CHECK Status survey_advice(const Home *h, Survey *s, int database);
+/* BAD_REQUEST: the keys use another separator than the rule. */
+KV_CHECK Status survey_check_separator(const Home *h, Survey *s, const SpreadRule *r);
 /* Fills s->plan with pieces that are cut and classified by s->rules. obeys_pins false: pins and quotas may be cut. */
 KV_CHECK Status survey_pieces(const Home *h, Survey *s, bool obeys_pins);
 /* NO_SPACE: the disk of a node cannot take what the plan brings to its shard. */

@@ -90,7 +90,7 @@ recorded_joins_make_no_pieces(void **state)
 	(void) state;
 	rules.n = 0;
 	for (int i = 0; i < 4000; i++) {
-		SampledKey k[2] = { { 125000, 1250, cut("log:1") }, { .bytes = 125000, .keys = 1250 } };
+		SampledKey k[2] = { { 125000, 1250, cut("log:1"), false }, { .bytes = 125000, .keys = 1250 } };
 
 		(void) snprintf(user, sizeof user, "user:%c%c%c:x", 'a' + i / 256, 'a' + i / 16 % 16, 'a' + i % 16);
 		(void) snprintf(feed, sizeof feed, "feed%s", user + 4);
