@@ -160,7 +160,10 @@ pending($broadcast);
 $third->stop;
 like(on($home)->call(qw(SSUBSCRIBE x:news)), qr/\ACLUSTERDOWN .* shard s3/, 'with a shard down, nobody subscribes');
 like($notified->answer, qr/\A-CLUSTERDOWN .* shard s3/, '... a subscriber is told');
-is_deeply([ $broadcast->lines(1) ], ['invalidate null'], '... and caches are emptied');
+# Trackers share a stream of events, so the new one may still be told of the flush.
+my ($told) = $broadcast->lines(1);
+($told) = $broadcast->lines(1) if $told eq 'invalidate x:1';
+is($told, 'invalidate null', '... and caches are emptied');
 is($c->call(qw(SPUBLISH a:quiet 1)), 0, 'SPUBLISH goes on');
 $_->stop for $second, $cluster->nodes;
 done_testing;
