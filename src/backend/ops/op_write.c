@@ -196,7 +196,9 @@ check_next(const WriteRun *run, bool conditional, Ack ack)
 	if (conditional && ack != ACK_QUORUM)
 		return status_fail(ST_BAD_REQUEST, "conditions and increments need ack 0 (quorum)");
 	if (run->body.len > RUN_BODY_MAX)
-		return status_fail(ST_BATCH_TOO_LARGE, "the operations take %zu bytes of log, more than %d",
+		return status_fail(ST_BATCH_TOO_LARGE,
+						   "the operations take %zu bytes of log, more than %d: nothing was changed. "
+						   "Use smaller transactions or batches",
 						   run->body.len, (int) RUN_BODY_MAX);
 	if (next->ranges == 0)
 		return ST_OK;

@@ -59,8 +59,7 @@ write_reason(Status st)
 		return "a value whose deadline was to change has grown meanwhile: nothing was changed, try again";
 	case ST_BATCH_TOO_LARGE:
 		return "the values whose deadlines were to change, or the keys that were to be put on leases, are "
-			   "too "
-			   "large together: nothing was changed";
+			   "too large together: nothing was changed. Use smaller transactions or batches";
 	case ST_LEASE_GONE:
 		return "the lease has ended, or never was: nothing was changed";
 	default:
