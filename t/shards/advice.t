@@ -68,6 +68,17 @@ $c->ask(multi('sf:item1', '{sf:tag}1'));
 like(shard(qw(move s2 --prefix sf:)), qr/only some of the keys/, 'a move that separates two prefixes warns');
 like(shard(qw(move s2 --prefix {sf:)), qr/\A(?!.*only some).*move/s, '... and the one that unites them does not');
 
+sub warnings_of { my (@range) = @_; return join '|', shard(qw(move s2 --dry-run), @range) =~ /that begin with (.*?),/g }
+
+Kvd::Shards::wait_moves($node[0]);
+$c->ask(mset(qw(app:a app:z)), mset(qw(app:c1:a app:c1:b)));
+is(warnings_of(qw(app:c1:b app:d)), '"app:"', 'a move inside a prefix names it once');
+shard(qw(spread app: --independent));
+is(warnings_of(@$_), '', "... and not for simple commands on independent keys: @$_")
+	for [qw(app:c app:d)], [qw(--prefix app:c)];
+$c->ask(multi(qw(app:a app:z)));
+is(warnings_of(qw(app:c app:d)), '"app:"', '... but for other commands');
+
 my $file = $node[0]->dir . '.aof';
 spew($file, "*3\r\n\$3\r\nSET\r\n\$1\r\na\r\n\$1\r\nb\r\n");
 is($node[0]->kvctl('import', $file)->{code}, 0, 'an import');

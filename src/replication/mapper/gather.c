@@ -240,7 +240,7 @@ place(Home *h, Survey *s, const RuleRequest *r, Buf *text)
 	KV_TRY(move_keys(h, s, r, to->id, text));
 	KV_TRY(buf_printf(text, r->dry_run ? "\n" : "\n\n"));
 	drop_united_joins(h, &r->rule.prefix, to->id, &s->joins);
-	return warn_of_joins(&s->joins, &r->rule.prefix, &end, text);
+	return warn_of_joins(&s->joins, &s->rules, &r->rule.prefix, &end, text);
 }
 
 Status

@@ -11,6 +11,8 @@
 #include "replication/mapper.h"
 #include "replication/replstate.h"
 #include "replication/shard_link.h"
+#include "shard/joins.h"
+#include "shard/spread_rules.h"
 
 #define MAPPER_TIMEOUT_MS 5000
 
@@ -159,13 +161,16 @@ KV_CHECK Status joins_ask(Slice addresses, Buf *list);
 KV_CHECK Status joins_collect(const Home *h, Buf *list);
 /* Append a prefix of a join as operators read it. */
 KV_CHECK Status joins_put_family(Buf *text, const Cut *family);
+/* Append both prefixes in quotes, or one if they are equal. */
+KV_CHECK Status joins_put_families(Buf *text, const Join *j);
 /* Give the next home all that this one knows. */
 KV_CHECK Status joins_hand_over(Slice addresses);
 KV_CHECK Status pins_request(const Home *h, const MapRequest *q, Buf *text);
 
 /* ---- warnings.c: the same */
-/* A line for each of the first joins that a move of this range would divide. */
-KV_CHECK Status warn_of_joins(const Buf *list, const Cut *start, const Cut *end, Buf *text);
+/* A line for each of the first joins that a move of this range would divide. rules: those after the move. */
+KV_CHECK Status warn_of_joins(const Buf *list, const SpreadRules *rules, const Cut *start, const Cut *end,
+							  Buf *text);
 KV_CHECK Status warnings_request(const Home *h, const MapRequest *q, Buf *text);
 
 /* ---- change.c: the home's leader. Plan, and have the moves wait for their turn. BAD_REQUEST: others are not done. */

@@ -101,6 +101,18 @@ joins_put_family(Buf *text, const Cut *family)
 	return cut_database(family) != 0 ? buf_printf(text, " (database %d)", cut_database(family)) : ST_OK;
 }
 
+Status
+joins_put_families(Buf *text, const Join *j)
+{
+	KV_TRY(buf_printf(text, "\""));
+	KV_TRY(joins_put_family(text, &j->family[0]));
+	if (cut_compare(&j->family[0], &j->family[1]) != 0) {
+		KV_TRY(buf_printf(text, "\" and \""));
+		KV_TRY(joins_put_family(text, &j->family[1]));
+	}
+	return buf_printf(text, "\"");
+}
+
 static Status
 put_pins(const Buf *list, Buf *text)
 {

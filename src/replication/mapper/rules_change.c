@@ -49,12 +49,9 @@ put_objection(const Survey *s, const SpreadRule *r, const Join *veto, Buf *text)
 {
 	Advice a = advice_for(&r->prefix, ':', &s->rules, &s->joins);
 
-	KV_TRY(buf_printf(text, "clients have used keys of \""));
-	KV_TRY(joins_put_family(text, &veto->family[0]));
-	KV_TRY(buf_printf(text, "\" and \""));
-	KV_TRY(joins_put_family(text, &veto->family[1]));
-	KV_TRY(
-		buf_printf(text, "\" together, and such requests are refused over several shards. The advice is: "));
+	KV_TRY(buf_printf(text, "clients have used keys of "));
+	KV_TRY(joins_put_families(text, veto));
+	KV_TRY(buf_printf(text, " together, and such requests are refused over several shards. The advice is: "));
 	KV_TRY(buf_printf(text, a.leave ? "leave" : "spread"));
 	return a.leave ? ST_OK : put_rule_options(&a.rule, text);
 }

@@ -5,6 +5,7 @@
 
 #include "shard/joins.h"
 #include "storage/size_limit.h"
+#include "storage/spread.h"
 
 #define SHOWN_JOINS 5
 
@@ -27,25 +28,46 @@ warn_of_first_shard(Buf *text)
 static Status
 warn_of_join(const Join *j, Buf *text)
 {
-	KV_TRY(buf_printf(text, "this range has only some of the keys that begin with \""));
-	KV_TRY(joins_put_family(text, &j->family[0]));
-	KV_TRY(buf_printf(text, "\" and \""));
-	KV_TRY(joins_put_family(text, &j->family[1]));
-	return buf_printf(text, "\", which are %s together: transactions over two shards are refused\n",
+	KV_TRY(buf_printf(text, "this range has only some of the keys that begin with "));
+	KV_TRY(joins_put_families(text, j));
+	return buf_printf(text, ", which are %s together: transactions over two shards are refused\n",
 					  j->kind == JOIN_PINNED ? "pinned" : "used");
 }
 
+static bool
+is_all_independent(const SpreadRules *rules, const Cut *family)
+{
+	const SpreadRule *outer = rules_at(rules, family);
+
+	for (const SpreadRule *r = rules->rule; r < rules->rule + rules->n; r++)
+		if (!r->independent && prefix_contains(family, &r->prefix))
+			return false;
+	return outer != NULL && outer->independent;
+}
+
+static bool
+works_across_shards(const SpreadRules *rules, const Join *j)
+{
+	return j->simple && is_all_independent(rules, &j->family[0]) && is_all_independent(rules, &j->family[1]);
+}
+
 Status
-warn_of_joins(const Buf *list, const Cut *start, const Cut *end, Buf *text)
+warn_of_joins(const Buf *list, const SpreadRules *rules, const Cut *start, const Cut *end, Buf *text)
 {
 	size_t n, shown = 0;
-	const Join *j = joins_of(list, &n);
+	const Join *j = joins_of(list, &n), *last = NULL;
 
-	for (size_t i = 0; i < n && shown < SHOWN_JOINS; i++)
-		if (join_is_divided(&j[i], start, end)) {
-			KV_TRY(warn_of_join(&j[i], text));
-			shown++;
-		}
+	for (size_t i = 0; i < n && shown < SHOWN_JOINS; i++) {
+		if (!join_is_divided(&j[i], start, end) || works_across_shards(rules, &j[i]))
+			continue;
+		/* The list is sorted by families, and has a join for each kind of use. */
+		if (j[i].kind != JOIN_PINNED && last != NULL &&
+			memcmp(last->family, j[i].family, sizeof j->family) == 0)
+			continue;
+		last = &j[i];
+		KV_TRY(warn_of_join(last, text));
+		shown++;
+	}
 	return ST_OK;
 }
 
@@ -73,7 +95,7 @@ warn_of_move(const Home *h, const MapRequest *q, Buf *text)
 	KV_TRY(warn_of_limits(h, text));
 	st = joins_collect(h, &list);
 	if (st == ST_OK)
-		st = warn_of_joins(&list, &start, &end, text);
+		st = warn_of_joins(&list, spread_rules(), &start, &end, text);
 	buf_free(&list);
 	return st;
 }
