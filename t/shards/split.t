@@ -155,6 +155,19 @@ sub check_syncs
 	return is(metric($node, 'path.shard_batch'), $before, 'no batch is for one shard, or passes another command');
 }
 
+# One shard has most of the answers, so those of the others come early.
+sub check_large_answers
+{
+	my $c = client($follower);
+	$c->call('MSET', map { ($_, $_ x 14_000) } @in);
+	my @keys = ($A, $B, $A, $C, $A) x 30;
+	my $syncs = syncs_of($c, map { ([ 'GET', $keys[$_] ], [ 'SET', "$keys[$_]seen$_", 1 ]) } 0 .. $#keys);
+	cmp_ok($syncs, '<=', 4 * SYNCS_MAX, "150 SETs among 15 MB of answers take $syncs syncs");
+	my @answers = $c->ask((map { [ 'SET', "${A}n", $_ ] } 1, 2), map { [ 'GET', $_ ] } @keys, "${A}n");
+	return ok(join('', map { Kvd::Redis::value_of($_) } @answers) eq join('', 'OKOK', (map { $_ x 14_000 } @keys), 2),
+		'such answers also wait for a key that is overwritten before them');
+}
+
 sub check_messages
 {
 	my ($node) = @_;
@@ -253,6 +266,7 @@ for my $placement (qw(ordered hashed)) {
 			note 'at ', $node->name;
 			$_->($node) for \&check_answers, \&check_refusals, \&check_syncs, \&check_messages;
 		}
+		check_large_answers();
 		check_each_request_counts();
 		check_permissions();
 		if ($hashed) {

@@ -136,10 +136,11 @@ resp_split_end(RespClient *k)
 	if (s == NULL)
 		return;
 	route_questions_close(&k->router);
+	for (s->next = 0; s->answer_bytes > 0; s->next++)
+		split_free_answers(s, split_next(s));
 	buf_free(&s->commands);
 	key_table_free(&s->keys);
 	arena_free(&s->memory);
-	arena_free(&s->single_answers);
 	free(s);
 	k->split = NULL;
 	k->continues = NULL;
@@ -480,8 +481,8 @@ add_later_multis(RespClient *k)
 	for (start_ahead(k, &a); st == ST_OK && continues && s->pieces < BATCH_PIECES_MAX;)
 		st = add_next_multi(k, &a, &continues);
 	free_ahead(&a);
-	s->goes_singly = s->commands.len == mark;
-	if (!s->goes_singly)
+	s->stays_single = s->commands.len == mark;
+	if (!s->stays_single)
 		shortcut_count(SHORTCUT_SHARD_BATCH);
 	return st;
 }

@@ -94,7 +94,7 @@ split_answer_next(RespClient *k, const RespRequest *r)
 	KV_TRY(check_is_present(k, c));
 	KV_TRY(split_run(k, c));
 	KV_TRY(answer_command(k, c));
-	arena_free(&s->single_answers);
+	split_free_answers(s, split_next(s));
 	s->next++;
 	if (split_next(s) == split_end(s)) {
 		resp_split_end(k);

@@ -4,6 +4,8 @@
  * In a round, each shard gets one subrequest, with its pieces of the earliest unfinished stage. A piece is sent again
  * only if it has done nothing. The pieces of one key share their subrequest, so they keep their order.
  */
+#include <stdlib.h>
+
 #include "backend/shards.h"
 #include "common/integer.h"
 #include "common/redis_wire.h"
@@ -14,8 +16,10 @@
 #include "resp_span_state.h"
 #include "resp_split_state.h"
 
-/* With more answers than this, a batch continues command by command, as fast as the client reads. */
-#define ANSWER_BYTES_MAX ((size_t) 4 << 20)
+/* While more answers than this wait for earlier ones, only the shards of the next command are asked. */
+#define EARLY_BYTES ((size_t) 1 << 20)
+/* While more than this for each shard do, a batch continues command by command. */
+#define EARLY_BYTES_MAX ((size_t) 2 << 20)
 
 Status
 split_keep(Arena *memory, Slice *bytes)
@@ -28,6 +32,30 @@ split_keep(Arena *memory, Slice *bytes)
 		memcpy(copy, bytes->data, bytes->len);
 	bytes->data = copy;
 	return ST_OK;
+}
+
+static Status
+keep_answer(RespSplit *s, SplitCommand *c, Slice *answer)
+{
+	SplitAnswer *copy = malloc(sizeof *copy + answer->len);
+
+	if (copy == NULL)
+		return status_fail(ST_OUT_OF_MEMORY, "no memory for %zu bytes of a shard's answer", answer->len);
+	copy->next = c->answers;
+	copy->len = answer->len;
+	answer->data = memcpy(copy->bytes, answer->data, answer->len);
+	c->answers = copy;
+	s->answer_bytes += answer->len;
+	return ST_OK;
+}
+
+void
+split_free_answers(RespSplit *s, SplitCommand *c)
+{
+	for (SplitAnswer *a; (a = c->answers) != NULL; free(a)) {
+		c->answers = a->next;
+		s->answer_bytes -= a->len;
+	}
 }
 
 uint16_t
@@ -78,8 +106,17 @@ earliest_stage(const RespSplit *s)
 	return stage;
 }
 
+static bool
+has_question(RespClient *k, uint16_t shard)
+{
+	for (const RouteQuestion *q = NULL; (q = route_next_question(&k->router, q)) != NULL;)
+		if (q->shard == shard)
+			return true;
+	return false;
+}
+
 static Status
-choose_pieces(RespClient *k, const SplitCommand *c, uint32_t stage)
+choose_pieces(RespClient *k, const SplitCommand *c, uint32_t stage, bool adds_shards)
 {
 	RouteQuestion *q;
 
@@ -89,6 +126,9 @@ choose_pieces(RespClient *k, const SplitCommand *c, uint32_t stage)
 			continue;
 		if (k->split->kind != SPLIT_MESSAGES)
 			p->shard = split_shard_of(k, p->key);
+		p->is_asked = adds_shards || has_question(k, p->shard);
+		if (!p->is_asked)
+			continue;
 		k->split->round_writes |= split_writes(c);
 		KV_TRY(route_question(&k->router, p->shard, &q));
 	}
@@ -150,13 +190,18 @@ static Status
 open_questions(RespClient *k)
 {
 	RespSplit *s = k->split;
-	uint32_t stage = earliest_stage(s);
+	size_t shards, early_bytes = s->kind == SPLIT_PIPELINE ? s->answer_bytes : 0;
+	uint32_t stage;
 
 	shards_look();
+	(void) shard_map_shards(shards_map(), &shards);
+	s->goes_singly = s->stays_single || early_bytes > shards * EARLY_BYTES_MAX;
+	stage = earliest_stage(s);
 	s->round_writes = false;
 	s->round_ms = s->kind == SPLIT_MESSAGES && stage > 0 ? RESP_TELL_MS : RESP_PATIENCE_MS;
 	for (const SplitCommand *c = split_next(s); c < end_of_round(s); c++)
-		KV_TRY(choose_pieces(k, c, stage));
+		KV_TRY(choose_pieces(k, c, stage,
+							 early_bytes <= EARLY_BYTES || route_next_question(&k->router, NULL) == NULL));
 	for (RouteQuestion *q = NULL; (q = route_next_question(&k->router, q)) != NULL;)
 		KV_TRY(put_subrequest(s, q));
 	s->asks = true;
@@ -283,8 +328,6 @@ take_answers(RespClient *k, const RouteQuestion *q)
 	Slice answers = slice_buf(&q->answer), answer;
 	int64_t n = 1;
 
-	KV_TRY(split_keep(s->goes_singly ? &s->single_answers : &s->memory, &answers));
-	s->answer_bytes += answers.len;
 	if (!sends_bare_command(s) && (!resp_take_number(&answers, &n) || n < 1))
 		return span_bad_answer();
 	for (SplitCommand *c = split_next(s); c < end_of_round(s) && answers.len > 0; c++) {
@@ -292,6 +335,7 @@ take_answers(RespClient *k, const RouteQuestion *q)
 			continue;
 		if (redis_take_whole(&answers, &answer) != ST_OK)
 			return span_bad_answer();
+		KV_TRY(keep_answer(s, c, &answer));
 		KV_TRY(take_answer(k, c, q->shard, answer));
 	}
 	return ST_OK;
@@ -343,7 +387,7 @@ close_round(RespClient *k, const Round *round)
 		for (SplitPiece *p = c->piece; p != c->end; p++)
 			p->is_asked = false;
 	s->asks = false;
-	s->goes_singly |= round->was_refused || (s->kind != SPLIT_MULTI && s->answer_bytes > ANSWER_BYTES_MAX);
+	s->stays_single |= round->was_refused;
 }
 
 static Status

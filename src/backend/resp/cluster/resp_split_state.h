@@ -26,6 +26,13 @@ typedef struct SplitFailure {
 	uint16_t shard; /* 0: this node has refused the command */
 } SplitFailure;
 
+/* What one shard has answered to one command. */
+typedef struct SplitAnswer {
+	struct SplitAnswer *next;
+	size_t len;
+	uint8_t bytes[];
+} SplitAnswer;
+
 typedef struct SplitCommand {
 	const RespCommand *row;
 	size_t input_bytes;
@@ -37,24 +44,25 @@ typedef struct SplitCommand {
 	uint8_t type;         /* the first byte of the shards' answers */
 	int64_t sum;          /* of their numbers */
 	SplitFailure failure; /* the first one */
+	SplitAnswer *answers;
 } SplitCommand;
 
 typedef struct RespSplit {
 	SplitKind kind;
-	Buf commands;     /* SplitCommand[] */
-	size_t next;      /* the first command whose answer the client lacks */
-	size_t pieces;    /* of all commands */
-	KeyTable keys;    /* resp_split.c */
-	bool goes_singly; /* a round has only the next command, or its MULTI */
-	bool asks;        /* the questions of a round are open */
-	size_t queued;    /* commands of the next MULTI that have got their QUEUED */
+	Buf commands;      /* SplitCommand[] */
+	size_t next;       /* the first command whose answer the client lacks */
+	size_t pieces;     /* of all commands */
+	KeyTable keys;     /* resp_split.c */
+	bool goes_singly;  /* the round has only the next command, or its MULTI */
+	bool stays_single; /* so has each further one */
+	bool asks;         /* the questions of a round are open */
+	size_t queued;     /* commands of the next MULTI that have got their QUEUED */
 	const RespCommand *multi_row, *exec_row;
 	bool round_writes;
 	int round_ms;
 	RouteTries tries;
 	Arena memory;
-	Arena single_answers; /* of the next command, while it goes singly */
-	size_t answer_bytes;
+	size_t answer_bytes; /* in SplitCommand.answers of all commands */
 } RespSplit;
 
 static inline SplitCommand *
@@ -88,6 +96,7 @@ split_writes(const SplitCommand *c)
 /* ---- resp_split_rounds.c */
 /* Have *bytes point to a copy in `memory`. */
 KV_CHECK Status split_keep(Arena *memory, Slice *bytes);
+void split_free_answers(RespSplit *s, SplitCommand *c);
 uint16_t split_shard_of(const RespClient *k, Slice key);
 /* Ask the shards until all pieces of `c` have ended. BUSY: the client has parked. Others close the connection. */
 KV_CHECK Status split_run(RespClient *k, const SplitCommand *c);
