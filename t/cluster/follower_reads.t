@@ -77,6 +77,14 @@ is(by_way($follower, 'confirmed 1', sub { $http->ask(GET => "/v1/kv/$_->[0]?forw
 	"GET $_->[0]") for [ n => 2 ], [ large => $large ];
 is(by_way($follower, '', sub { $http->ask(GET => '/v1/kv/n')->{code} }), 307, 'a redirection stays one');
 
+say_why('A large string in chunks is not cold.');
+$writer->call(qw(SETRANGE chunked 600000 x));
+my $chunked = "\0" x 600_000 . 'x';
+is(read_by('confirmed 1', [qw(BITCOUNT chunked)]), 4, 'BITCOUNT');
+ok(join('', read_by(qr/^confirmed \d$/, map { [ 'GET', $_ ] } qw(n chunked n))) eq "2${chunked}2",
+	'GET in a pipeline');
+ok(by_way($follower, 'confirmed 1', sub { $http->ask(GET => '/v1/kv/chunked?forward')->{body} }) eq $chunked, 'HTTP');
+
 say_why('The reads count at the leader.');
 poll_until(sub { $writer->call(qw(OBJECT IDLETIME n)) >= 2 }, 60, 'an idle key');
 read_by('confirmed 1', [qw(GET n)]);

@@ -71,18 +71,24 @@ op_pause(Client *c, int timeout_ms)
 
 /* The request is put back even if its command ignores the failure. */
 static void
-put_back_for_disk(void)
+put_back_read(void)
 {
 	Status st = client_put_back(my_client);
 
+	if (my_client->txn != NULL)
+		(void) txn_break(my_client->txn, st);
+}
+
+static void
+put_back_for_disk(void)
+{
+	put_back_read();
 	op_wait_of(my_client)->cold = true;
 	/* The leader probably has the block in memory. The disk fetches it meanwhile, for the next read. */
 	if (my_client->follower.way == WAY_CONFIRMED) {
 		follower_give_up(&my_client->follower, WAY_COLD);
 		op_wait_of(my_client)->cold = false;
 	}
-	if (my_client->txn != NULL)
-		(void) txn_break(my_client->txn, st);
 }
 
 bool
@@ -103,8 +109,10 @@ op_retry_cold(Client *c)
 void
 op_avoid_disk(const Client *c, bool avoids)
 {
-	if (c->pooled && avoids)
+	if (c->pooled && avoids) {
 		kvstore_refuse_disk(put_back_for_disk);
+		kvstore_refuse_large(put_back_read);
+	}
 }
 
 /* TIMEOUT has no text. */

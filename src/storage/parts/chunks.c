@@ -21,6 +21,8 @@ typedef struct StoredChunks {
 	Buf prefix, key, end;
 } StoredChunks;
 
+static PROCESS_LOCAL void (*large_refusal)(void);
+
 static Status
 chunk_key(const StoredChunks *c, size_t number, Buf *out)
 {
@@ -82,12 +84,18 @@ chunks_read_all(const Superversion *sv, Lsn at, Slice key, Slice head, Buf *out)
 	return copy_stored(&c, key, &h, 0, h.length, out);
 }
 
+void
+kvstore_refuse_large(void (*refusal)(void))
+{
+	large_refusal = refusal;
+}
+
 Status
 chunks_check_quick(size_t len)
 {
 	if (len <= QUICK_BYTES || disk_refusal == NULL)
 		return ST_OK;
-	disk_refusal();
+	large_refusal();
 	return status_fail(ST_TIMEOUT, "the read would delay other clients");
 }
 
