@@ -53,7 +53,7 @@ the_bytes_are_these(void **state)
 	Membership m = { .n = 1,
 					 .election_ms = 1000,
 					 .level = LEVEL_FIRST,
-					 .node = { { "node1", UINT64_C(0x0102030405060708), true, "h:1", "h:2" } } };
+					 .node = { { "node1", UINT64_C(0x0102030405060708), true, "h:1", "h:2", false } } };
 	Buf b = { 0 };
 
 	(void) state;
@@ -79,7 +79,7 @@ format_1_is_still_read(void **state)
 	Membership want = { .n = 1,
 						.election_ms = MEMBERSHIP_ELECTION_MS,
 						.level = LEVEL_FIRST,
-						.node = { { "node1", UINT64_C(0x0102030405060708), true, "", "" } } },
+						.node = { { "node1", UINT64_C(0x0102030405060708), true, "", "", false } } },
 			   m;
 
 	(void) state;

@@ -200,7 +200,9 @@ forms_come_back(void **state)
 	assert_int_equal(peer_frame_decode(slice_buf(&b), &frame, &used), ST_OK);
 	assert_int_equal(frame.type, PEER_FRAME_FORM);
 	assert_int_equal(peer_form_decode(frame.head, &back), ST_OK);
-	assert_memory_equal(&f, &back, sizeof f);
+	assert_memory_equal(f.cluster_id, back.cluster_id, sizeof f.cluster_id);
+	assert_true(back.crc_seed == 1 && back.wal_segment_size == 2 && back.at == 3);
+	assert_memory_equal(&f.members, &back.members, sizeof f.members);
 	for (size_t i = 0; i < frame.head.len; i++)
 		assert_int_equal(peer_form_decode(slice_of(frame.head.data, i), &back), ST_PROTOCOL);
 	buf_free(&b);
