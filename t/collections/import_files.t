@@ -161,6 +161,23 @@ like(import_bytes({ keep => 1 }, rdb_file('VALKEY080', deadline(1000), string(s 
 	timed_hash(m => 1000, LATER))), qr/\A0 1\n.*2 keys have expired/, 'kvctl says so');
 answers({ 'EXISTS s h' => 2, 'HGETALL m' => '1 v' }, '... and the live keys stay');
 
+say_why('Commands may need an expired copy. So the import is refused if that would cost a live key.');
+my $expiring = rdb_file('VALKEY080', property('aof-preamble', 1), deadline(1000), string(a => 1), timed_hash(b => 1000),
+	deadline(1000), string(renewed => 1))
+	. commands('INCR a', 'SET c 1 PXAT 1000', 'DEL c', 'RPUSH d 1', 'PEXPIREAT d 1000', 'SET x 1 PXAT 1000',
+	'RENAME x e', 'PERSIST renewed', 'RPUSH refilled 1', 'PEXPIREAT refilled 1000', 'LPOP refilled', 'RPUSH refilled 2',
+	'SELECT 1', 'SET flushed 1 PXAT 1000', 'FLUSHDB', 'INCR flushed', 'SET f 1 PXAT 1000');
+for my $pipe (0, 1) {
+	must($kvd, ['FLUSHALL'], [qw(SELECT 1)], [qw(SADD f live)], [qw(SELECT 0)], map { [ SET => $_, 1 ] } 'a' .. 'e');
+	my $said = import_bytes({ keep => 1, pipe => $pipe }, $expiring);
+	like($said, qr/\A2 .*would delete 6 live keys/s, $pipe ? 'a pipe' : 'a file');
+	is(join(' ', sort split / /, listed($said)) . ', ' . keys_here(), 'a b c d e f, a b c d e', '... changes nothing');
+	is(import_bytes({ keep => $_, pipe => $pipe }, $expiring), "0 3\n", '... and works twice without them') for 0, 1;
+}
+must($kvd, [qw(SET a 1 PXAT 5123456789001000)]);
+is(import_bytes({ keep => 1 }, $expiring), "0 3\n", 'what an unfinished import has left is replaced');
+is(import_bytes({ keep => 1, pipe => 1 }, $stock), "0 1\n", 'a pipe without commands is read as it comes');
+
 say_why('Commands as Redis 8.8 and Valkey 9.1 forward them. The answers are those of Redis 8.8.');
 is(import_bytes(commands('SET a 1', 'SET b 1', 'DELEX a', 'DELEX b IFEQ 1')) . keys_here(), "0 0\n", 'DELEX is DEL');
 my @entries = map {"XADD s 1-$_ a b"} 1 .. 8;

@@ -22,6 +22,16 @@ my ($port) = start_source(qw(--replicaof 127.0.0.1), $master_port);
 my $node = Kvd::Test->new('main')->init->start;
 my ($master, $replica, $kvd) = map { Kvd::Redis->new($_) } $master_port, $port, $node->port;
 
+{
+	my ($lazy_port) = start_source(qw(--enable-debug-command yes));
+	my $lazy = Kvd::Redis->new($lazy_port);
+	must($lazy, [qw(DEBUG SET-ACTIVE-EXPIRE 0)], [qw(SET k old PX 1)], [qw(DEBUG SLEEP 0.01)]);
+	must($kvd, [qw(SET k live)]);
+	like($node->kvctl('import', "redis://127.0.0.1:$lazy_port", '--follow')->{err}, qr/key "k".*would delete 1 live/s,
+		'an expired copy of a live key stops the import');
+	is($kvd->call(qw(GETDEL k)), 'live', '... and the key stays');
+}
+
 # Writes to Redis, and waits until kvd has that in some database.
 my $marks = 0;
 

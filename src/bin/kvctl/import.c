@@ -45,6 +45,8 @@ hint_after_failure(const Import *m)
 {
 	if (m->keys == 0 && m->commands == 0)
 		return "";
+	if (m->met_live_key)
+		return "some keys may be stored, and do not expire yet: import again, or run kvctl import --finish";
 	return m->defers ? DEFERRED_HINT : "some keys are stored; a new import replaces them";
 }
 
@@ -78,8 +80,10 @@ import(Import *m, const char *from, bool names_database)
 
 	if (st == ST_OK)
 		announce_import(m);
-	if (st == ST_OK && (m->follows || !source_is_url(from)))
+	if (st == ST_OK && (m->follows || !source_is_url(from))) {
 		import_note_caches(m);
+		expired_begin(m);
+	}
 	if (st == ST_OK)
 		st = source_is_url(from) ? import_server(m, names_database) : import_file(m, from);
 	if (st == ST_OK && m->spares)

@@ -10,6 +10,7 @@
  * import_follow.c    the stream that Redis sends to its replicas, and its lag
  * import_replay.h    the commands of that stream, or of an append-only file
  * import_deadlines.c deadlines while commands are replayed, and the last pass
+ * import_expired.c   live keys of kvd whose copies have expired
  */
 #ifndef KVCTL_IMPORT_H
 #define KVCTL_IMPORT_H
@@ -80,6 +81,11 @@ typedef struct LeftOut {
 	const char *why; /* NULL: the user has been told */
 } LeftOut;
 
+typedef struct ExpiredCopy {
+	Slice key;
+	bool may_be_gone; /* so a command that adds to it may make a key without a deadline */
+} ExpiredCopy;
+
 typedef struct Caches {
 	bool exist[DATABASES];
 	uint64_t made[DATABASES]; /* changes whenever further keys become part of a cache */
@@ -122,6 +128,10 @@ typedef struct Import {
 	Arena causes;      /* of LeftOut.why */
 	/* Tables of bare keys and of LeftOut, by kvd's database. Those that kvd lacks share the last one. */
 	KeyTable owned[DATABASES], left_out[DATABASES + 1];
+	KeyTable expired_copies[DATABASES];
+	uint32_t had_keys;  /* a bit for each database that was not seen empty before the import */
+	bool met_live_key;  /* expired_check() has refused */
+	bool notes_expired; /* this is a first pass, and it fills `expired_copies` */
 	Progress progress;
 	SourceAddress address;
 	Source source;
@@ -193,9 +203,21 @@ KV_CHECK Status import_server(Import *m, bool names_database);
 /* Apply Redis' commands until a signal comes and all before it are stored. */
 KV_CHECK Status import_follow(Import *m);
 
+/* ---- import_expired.c */
+/* Sets Import.had_keys. */
+void expired_begin(Import *m);
+KV_CHECK Status expired_note(Import *m, int here, Slice key, bool may_be_gone);
+/* A translated command, whose deadline is deferred, writes this key. `key` is one of its words. */
+KV_CHECK Status expired_note_write(Import *m, int selected, const Slice *word, size_t n, int here, Slice key);
+void expired_note_flush(Import *m, int here);
+void expired_forget(Import *m, int here, Slice key);
+/* Forgets the noted keys. USAGE: some are live in kvd, and this has listed them. */
+KV_CHECK Status expired_check(Import *m);
+
 /* ---- import_deadlines.c */
 /* The deadline that a key has while commands are replayed, in ms since 1970. */
 uint64_t deadline_deferred(int64_t at_ms);
+bool deadline_is_deferred(int64_t at_ms);
 /* A command whose deadline is deferred. Its words point into the original and into this struct. */
 typedef struct DeferredCommand {
 	Buf words;

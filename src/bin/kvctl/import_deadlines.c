@@ -30,6 +30,12 @@ deadline_deferred(int64_t at_ms)
 	return at < WINDOW_MS ? at + DEFERRAL_MS : at;
 }
 
+bool
+deadline_is_deferred(int64_t at_ms)
+{
+	return at_ms >= (int64_t) DEFERRAL_MS && at_ms < (int64_t) (DEFERRAL_MS + WINDOW_MS);
+}
+
 /* ---- commands. Redis 7 sends only PEXPIREAT, SET with PXAT, and RESTORE with ABSTTL; older ones send all of these. */
 
 typedef struct TimeForm {
@@ -211,7 +217,7 @@ restore_gathered(Pass *p)
 		if (v.kind != REDIS_INTEGER) /* the answer to SELECT */
 			continue;
 		word[1] = item_take_string(&keys);
-		if (v.integer < (int64_t) DEFERRAL_MS || v.integer >= (int64_t) (DEFERRAL_MS + WINDOW_MS))
+		if (!deadline_is_deferred(v.integer))
 			continue;
 		word[2] = slice_of(digits, integer_format_u64((uint64_t) v.integer - DEFERRAL_MS, digits));
 		KV_TRY(batch_write(p->batch, p->database, word, 3, true));

@@ -292,10 +292,25 @@ check_place(Replay *r, const Touched *t, void *checked)
 	return ST_OK;
 }
 
+typedef struct Written {
+	const Slice *word;
+	size_t n;
+} Written;
+
+static Status
+note_write(Replay *r, const Touched *t, void *written)
+{
+	const Written *w = written;
+
+	return t->written ? expired_note_write(r->import, r->here, w->word, w->n, t->database, t->key) : ST_OK;
+}
+
 Status
 replay_check(Replay *r, const Slice *word, size_t n)
 {
 	KV_TRY(each_key(r, word, n, check_place, &(Checked){ word, -1 }));
+	if (r->import->notes_expired)
+		KV_TRY(each_key(r, word, n, note_write, &(Written){ word, n }));
 	return import_check_request(word, n);
 }
 
@@ -438,6 +453,9 @@ apply_flush(Replay *r, bool all)
 	Import *m = r->import;
 	const Slice name = slice_str(all ? "FLUSHALL" : "FLUSHDB");
 
+	for (int i = 0; i < DATABASES; i++)
+		if (all || i == r->here)
+			expired_note_flush(m, i);
 	for (int i = 0; i < DATABASES && !m->checks; i++)
 		if (all || i == r->here) {
 			key_table_free(&m->left_out[i]);

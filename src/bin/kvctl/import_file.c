@@ -2,7 +2,8 @@
  * import_file.c - kvctl import: an RDB file, an append-only file, or the folder that holds the parts of one.
  *
  * Each file is a snapshot, or commands, or a snapshot and the commands after it. Files are read twice. The first pass
- * stores nothing, so a source that kvd cannot take leaves it unchanged. A pipe has no first pass.
+ * stores nothing, so a source that kvd cannot take leaves it unchanged. A pipe has no first pass,
+ * unless it has commands and kvd has keys: then it is copied to a file.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -18,6 +19,7 @@
 
 #define READ_BYTES ((size_t) 256 << 10)
 #define MAGIC_BYTES 6
+#define HEADER_BYTES 512 /* the properties of a snapshot end before that */
 #define MANIFEST_BYTES_MAX ((size_t) 1 << 20)
 #define FRESH_S 10 /* a script is not warned of a snapshot that it has just made */
 
@@ -383,6 +385,60 @@ read_commands(Files *f, bool last)
 	}
 }
 
+/* ---- a pipe */
+
+static bool
+announces_commands(Slice start)
+{
+	RdbReader r = { .bytes = start, .string_max = HEADER_BYTES };
+	RdbRecord record;
+
+	(void) !rdb_read_record(&r, &record); /* the pass reports any damage */
+	rdb_reader_free(&r);
+	return r.begins_commands || begins_command(start);
+}
+
+static Status
+copy_rest(Files *f, int to)
+{
+	while (unread(f).len > 0) {
+		KV_TRY(fs_pwrite(to, unread(f).data, unread(f).len, f->size));
+		f->size += unread(f).len;
+		f->at = f->in.len;
+		KV_TRY(read_ahead(f, 1));
+	}
+	return ST_OK;
+}
+
+/* Only a first pass can tell which of kvd's keys the commands would replace by expired copies. */
+static Status
+copy_pipe_with_commands(Files *f, Part *part)
+{
+	const char *folder = getenv("TMPDIR");
+	char path[CTL_PATH_MAX];
+	int fd;
+	Status st;
+
+	f->fd = part->fd;
+	KV_TRY(read_ahead(f, HEADER_BYTES));
+	if (!announces_commands(unread(f)))
+		return ST_OK;
+	(void) snprintf(path, sizeof path, "%.3000s/kvctl-import.XXXXXX",
+					folder != NULL && folder[0] != '\0' ? folder : "/tmp");
+	fd = mkstemp(path);
+	if (fd < 0)
+		return status_fail_errno(ST_USAGE, "name a file instead, or set TMPDIR: cannot make %s", path);
+	part->fd = fd;
+	f->size = 0;
+	st = fs_unlink(path);
+	if (st == ST_OK)
+		st = copy_rest(f, fd);
+	(void) close(f->fd);
+	f->rereadable = true;
+	f->import->bytes = 0;
+	return st == ST_OK ? st : status_prefix(ST_USAGE, "cannot copy it to %s", path);
+}
+
 /* ---- the passes */
 
 static Status
@@ -393,8 +449,10 @@ read_part(Files *f, const Part *part, bool first, bool last)
 	if (f->rereadable && lseek(part->fd, 0, SEEK_SET) != 0)
 		return status_fail_errno(ST_USAGE, "cannot read it again");
 	f->fd = part->fd;
-	f->in.len = f->at = f->bytes = 0;
-	f->ended = false;
+	if (f->rereadable || !first) { /* the start of a pipe may have been read */
+		f->in.len = f->at = f->bytes = 0;
+		f->ended = false;
+	}
 	KV_TRY(read_ahead(f, MAGIC_BYTES));
 	if (first && !begins_command(unread(f)) && (alone || unread(f).len > 0))
 		KV_TRY(read_snapshot(f, alone));
@@ -427,10 +485,15 @@ import_parts(Files *f)
 	Import *m = f->import;
 
 	KV_TRY(open_parts(f));
+	if (!f->rereadable && m->had_keys != 0 && f->parts.len == sizeof(Part))
+		KV_TRY(copy_pipe_with_commands(f, (Part *) (void *) f->parts.data));
 	if (f->rereadable) {
 		m->checks = true;
+		m->notes_expired = m->had_keys != 0;
 		KV_TRY(pass_over_parts(f, "checked"));
-		m->checks = false;
+		if (f->has_commands)
+			KV_TRY(expired_check(m));
+		m->checks = m->notes_expired = false;
 		m->checked = true;
 		m->defers = m->spares = f->has_commands;
 		m->bytes = m->refusals = 0;

@@ -55,6 +55,7 @@ import_leave_out(Import *m, int here, Slice key, Status cause)
 	(void) !name_key(key, cause);
 	if (here > 0 && cause != ST_USAGE)
 		(void) status_prefix(cause, "database %d", here);
+	expired_forget(m, here, key);
 	m->refusals++;
 	if (!m->skips)
 		report_refusal(m, cause);
@@ -106,6 +107,7 @@ void
 import_forget_keys(Import *m)
 {
 	empty_tables(m->owned, DATABASES, sizeof(Slice));
+	empty_tables(m->expired_copies, DATABASES, sizeof(ExpiredCopy));
 	empty_tables(m->left_out, DATABASES + 1, sizeof(LeftOut));
 	arena_free(&m->causes);
 }
@@ -118,6 +120,7 @@ typedef struct ImportedKey {
 	CollectionType type;
 	Expiry expiry;
 	bool stores;
+	bool has_live_item;
 	bool has_expired; /* the key, or one of its fields */
 	Status refusal;   /* the first thing about it that kvd cannot take; status_detail() has the text */
 	bool failed;      /* the failure is kvd's, and names its key */
@@ -143,6 +146,7 @@ take_item(void *arg, const Item *item)
 		return status_fail(ST_CLOSED, "interrupted");
 	if (k->refusal == ST_OK)
 		k->refusal = import_check_item(m, k->key, k->type, item);
+	k->has_live_item |= item->kind != ITEM_TIMED_FIELD || item->time_ms > clock_wall_ms();
 	if (!k->stores || k->refusal != ST_OK)
 		return ST_OK;
 	if (item->kind == ITEM_TIMED_FIELD && is_over(m, item->time_ms)) {
@@ -180,6 +184,18 @@ abandon_key(Import *m, Status cause)
 	return batch_send(&m->batch);
 }
 
+/* Call this before the copy is stored. With --follow there is no first pass, so kvd is asked at once. */
+static Status
+note_expired(Import *m, bool by_fields)
+{
+	const Filling *f = &m->filling;
+
+	if (f->database < 0 || f->begun || !(m->notes_expired || m->follows))
+		return ST_OK;
+	KV_TRY(expired_note(m, f->database, f->key, by_fields));
+	return m->follows ? expired_check(m) : ST_OK;
+}
+
 /* A key of which nothing is left must not replace a live one. */
 static Status
 end_key(Import *m, const ImportedKey *k)
@@ -187,6 +203,8 @@ end_key(Import *m, const ImportedKey *k)
 	Filling *f = &m->filling;
 	bool is_gone = k->has_expired && !f->begun && f->count == 0;
 
+	if (k->type == TYPE_HASH && !k->has_live_item)
+		KV_TRY(note_expired(m, true));
 	m->expired += is_gone;
 	if (!k->stores || is_gone)
 		return ST_OK;
@@ -216,6 +234,9 @@ take_key(Import *m, RdbReader *r, const RdbRecord *record)
 								: (uint64_t) record->expire_ms + (record->expire_ms == 0);
 	k.has_expired = k.stores && record->expire_ms >= 0 && is_over(m, k.expiry.ms);
 	k.stores &= !k.has_expired;
+	if (st == ST_OK && k.refusal == ST_OK && record->expire_ms >= 0 &&
+		(uint64_t) record->expire_ms <= clock_wall_ms())
+		KV_TRY(note_expired(m, false));
 	r->passed_over = st != ST_OK && r->source == NULL; /* a payload has only this value */
 	if (st == ST_OK)
 		st = rdb_read_value(r, record->encoding, take_item, &k);

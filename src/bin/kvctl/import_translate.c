@@ -264,6 +264,7 @@ translate_bitop(Replay *r, Slice *word, size_t n)
 	if (!(word_is(word[1], "diff") || word_is(word[1], "diff1") || word_is(word[1], "andor") ||
 		  word_is(word[1], "one")))
 		return replay_write(r, word, n);
+	expired_forget(r->import, r->here, word[2]);
 	if (r->import->checks)
 		return ST_OK;
 	st = compute_bits(r, word, n, &planes);
@@ -339,6 +340,7 @@ translate_aggregate(Replay *r, Slice *word, size_t n)
 	}
 	if (!counts)
 		return replay_write(r, word, n);
+	expired_forget(r->import, r->here, word[1]);
 	if (r->import->checks)
 		return import_check_name(word[1], true);
 	st = store_counts(r, word, (size_t) sets, weights, &members);
