@@ -165,7 +165,8 @@ say_why('Commands may need an expired copy. So the import is refused if that wou
 my $expiring = rdb_file('VALKEY080', property('aof-preamble', 1), deadline(1000), string(a => 1), timed_hash(b => 1000),
 	deadline(1000), string(renewed => 1))
 	. commands('INCR a', 'SET c 1 PXAT 1000', 'DEL c', 'RPUSH d 1', 'PEXPIREAT d 1000', 'SET x 1 PXAT 1000',
-	'RENAME x e', 'PERSIST renewed', 'RPUSH refilled 1', 'PEXPIREAT refilled 1000', 'LPOP refilled', 'RPUSH refilled 2',
+	'RENAME x e', 'INCR e',
+	'PERSIST renewed', 'RPUSH refilled 1', 'PEXPIREAT refilled 1000', 'LPOP refilled', 'RPUSH refilled 2',
 	'SELECT 1', 'SET flushed 1 PXAT 1000', 'FLUSHDB', 'INCR flushed', 'SET f 1 PXAT 1000');
 for my $pipe (0, 1) {
 	must($kvd, ['FLUSHALL'], [qw(SELECT 1)], [qw(SADD f live)], [qw(SELECT 0)], map { [ SET => $_, 1 ] } 'a' .. 'e');

@@ -91,10 +91,8 @@ sets_past_deadline(const Slice *word, size_t n)
 Status
 expired_note_write(Import *m, int selected, const Slice *word, size_t n, int here, Slice key)
 {
-	static const char removing[] =
-		"del getdel hdel hgetdel lpop rpop lrem ltrim srem zrem zpopmin zpopmax "
-		"zremrangebyscore zremrangebyrank zremrangebylex rename renamenx move lmove "
-		"rpoplpush smove ";
+	static const char removing[] = "del getdel hdel hgetdel lpop rpop lrem ltrim srem zrem zpopmin zpopmax "
+								   "zremrangebyscore zremrangebyrank zremrangebylex lmove rpoplpush smove ";
 	static const char keeping_ttl[] = "incr incrby decr decrby append setrange setbit bitfield pfadd pfcount "
 									  "pfmerge hset hmset hsetnx hsetex "
 									  "hincrby hpexpireat hpersist lpush rpush lpushx rpushx linsert lset "
@@ -106,7 +104,13 @@ expired_note_write(Import *m, int selected, const Slice *word, size_t n, int her
 
 	if (sets_past_deadline(word, n))
 		return expired_note(m, here, key, false);
-	if (first != NULL && is_among(word[0], is_first ? removing : "rename renamenx move copy "))
+	if (first != NULL && is_among(word[0], "rename renamenx move copy ")) {
+		if (is_first) /* the target comes next, and needs the state of the source */
+			return ST_OK;
+		KV_TRY(expired_note(m, here, key, first->may_be_gone));
+		return word_is(word[0], "copy") ? ST_OK : expired_note(m, selected, word[1], true);
+	}
+	if (first != NULL && is_first && is_among(word[0], removing))
 		return expired_note(m, here, key, true);
 	if (copy != NULL &&
 		(copy->may_be_gone || !(is_among(word[0], keeping_ttl) || (word_is(word[0], "set") && n == 4))))
