@@ -346,7 +346,7 @@ UNIT_RUNS = $(UNIT_BIN:$(BUILD)/unit/%=run-unit-%)
 $(UNIT_RUNS): run-unit-%: $(BUILD)/unit/%
 	@echo "== $<"; $(call limit,600) $< 2>&1
 # Seeds that have failed, as PROGRAM.SEED.
-UNIT_SEEDS = storage/test_changes_random.2000001
+UNIT_SEEDS = storage/test_changes_random.2000001 lin/test_lin_random.1798771856
 $(UNIT_SEEDS:%=seed-%): seed-%: $(addprefix $(BUILD)/unit/,$(basename $(UNIT_SEEDS)))
 	@echo "== $*"; KVD_SEED=$(subst .,,$(suffix $*)) $(call limit,600) $(BUILD)/unit/$(basename $*) 2>&1
 # The programs that take seconds. `make check` leaves them out.

@@ -88,6 +88,8 @@ cas_version(LinState *s, const LinOp *op)
 			return false;
 		return observe(s, op->expect_version) && write_value(s, op->value, op->version);
 	}
+	if (op->has_seen && op->seen != 0 && op->seen == op->expect_version)
+		return false;
 	if (!s->any && s->value != LIN_ABSENT && s->exact && s->version == op->expect_version &&
 		!(lin_moves && op->has_seen && op->seen > s->version))
 		return false;

@@ -122,6 +122,12 @@ small_histories_match_the_oracle(void **state)
 			values[i] = lin_number_word(&h.words, i);
 		for (int i = 0; i < TINY_OPS; i++)
 			random_op(&h, lin_word(&h.words, "k"), values);
+		/*
+		 * From a known start, the search learns a write's version from later reads, and the oracle does not.
+		 * They would differ on a failed CASV between the two, unless it tells the version that it saw.
+		 */
+		for (int i = 0; i < TINY_OPS && round % 2 != 0; i++)
+			h.ops[i].has_seen |= h.ops[i].kind == LIN_CASV && !h.ops[i].held;
 		lin_start(&start, round % 2 == 0);
 		o = (Oracle){ .words = &h.words, .op = h.ops, .n = TINY_OPS };
 		expected = possible(&o, (1u << TINY_OPS) - 1, start);
