@@ -37,6 +37,10 @@ sub try_clients
 			is(output_of($cluster->under, @app, $kind, map { $cluster->redis_url($_->port) } $leader, @followers),
 				"200\n", "$name reads as $kind");
 			my @reads = map { $_ - shift @before } $served->();
+			if (($ENV{KVD_TEST_PATHS} // '') =~ /no-pool/) {
+				is("@reads", '0 0', '... at the leader, since a follower answers only in its pool');
+				next;
+			}
 			is("@reads", '0 200', '... at the follower of its zone') if $kind =~ /zone/;
 			cmp_ok(sum(@reads), '>=', 130, '... at the followers') if $kind !~ /zone/; # redis-py takes all in turn
 		}
