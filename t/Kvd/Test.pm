@@ -178,12 +178,13 @@ sub poll_until
 	my ($code, $seconds, $what) = @_;
 	my $began = now();
 	my $nap = 0.001;
+	$what //= sprintf 'the condition at %s line %d', (caller)[ 1, 2 ];
 	while (1) {
 		my $asked = now();
 		my $result = $code->();
 		return $result if $result;
 		# There is a look after the time, however long this process was held up.
-		die 'waited in vain for ' . (ref $what ? $what->() : $what // 'a condition') . "\n"
+		die 'waited in vain for ' . (ref $what ? $what->() : $what) . "\n"
 			if $asked > $began + scaled_timeout($seconds // 30);
 		sleep max($nap, min(3 * (now() - $asked), ($asked - $began) / 10, 0.1));
 		$nap = min($nap * 1.5, 0.01);
