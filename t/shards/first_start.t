@@ -165,6 +165,37 @@ subtest 'without it' => sub {
 	remove_all($shards->nodes);
 };
 
+subtest 'a stop while the loss is being recorded' => sub {
+	my $shards = Kvd::Shards->new(2, peer_secret_file => $secret, wait_for_shards => 'on')->start;
+	my ($lost, $key) = ($shards->node('b'), $shards->key_of('b'));
+	local $ENV{KVD_TEST_SYNC_DELAY} = test_dir() . '/sync_delay';
+	my $stop_at = sub {
+		my ($file) = @_;
+		$_->stop for $shards->nodes;
+		lose_directory($lost)->start;
+		spew($ENV{KVD_TEST_SYNC_DELAY}, "200\n");
+		{
+			delete local $ENV{KVD_TEST_SYNC_DELAY};
+			$shards->node('a')->start;
+		}
+		poll_until(sub { answer($lost, $key) =~ $LOST }, 60, 'the refusal');
+		poll_until(sub { -e $lost->dir . "/$file" }, 60, $file);
+		$lost->stop;
+		unlink $ENV{KVD_TEST_SYNC_DELAY};
+	};
+	$stop_at->('kvd.copy');
+	accept_loss($lost);
+	comes_to_answer($lost->start, $key, qr/\ANOT_FOUND/, 'once kvd.copy is there, its removal counts');
+
+	$stop_at->('kvd.restored');
+	$lost->start;
+	poll_until(sub { -e $lost->dir . '/kvd.copy' || answer($lost, $key) =~ /\ANOT_FOUND/ }, 60, 'a decision');
+	like(answer($lost, $key), $LOST, 'before that, its absence does not');
+	accept_loss($lost);
+	comes_to_answer($lost, $key, qr/\ANOT_FOUND/, '... until it has been written and removed');
+	remove_all($shards->nodes);
+};
+
 subtest 'a coordinator of three nodes' => sub {
 	my $cluster = Kvd::Cluster->new(nodes => 3, proxy => 0, steady => 1);
 	my ($port, $key) = (keep_port(), 'b');    # the key is in shard a

@@ -20,6 +20,8 @@
 	" in its directory to kvd.apart, and start it. To let it "                                               \
 	"replace the original, stop the original and remove " CLAIM_COPY_FILE
 
+#define NEW_COPY_FILE CLAIM_COPY_FILE ".new"
+
 static Buf checked_addresses; /* what the map said of this shard at the last check */
 
 static void
@@ -108,13 +110,18 @@ become_copy(const ShardInfo *self, const char *original)
 	return ST_OK;
 }
 
+/*
+ * If the operator accepts the loss, the shard rejoins as if it had been restored from an empty backup. A stop may come
+ * between any two steps. So the file to remove appears last, and until then its other name holds the shard back.
+ */
 static Status
 become_lost(void)
 {
-	KV_TRY(fs_replace_file(CLAIM_COPY_FILE, LOST_TEXT, strlen(LOST_TEXT)));
-	set_state(CLAIM_COPY);
-	/* If the operator accepts the loss, the shard rejoins as if it had been restored from an empty backup. */
+	KV_TRY(fs_replace_file(NEW_COPY_FILE, LOST_TEXT, strlen(LOST_TEXT)));
 	KV_TRY(fs_replace_file(CLAIM_RESTORED_FILE, "", 0));
+	KV_TRY(fs_rename(NEW_COPY_FILE, CLAIM_COPY_FILE));
+	set_state(CLAIM_COPY);
+	KV_TRY(fs_sync_dir("."));
 	elog(LOG_LEVEL_WARNING, "this node serves nothing: %s", copy_reason());
 	return claim_serves();
 }
@@ -122,12 +129,14 @@ become_lost(void)
 static Status
 check_first_start(uint32_t generation, uint16_t id, Home *h)
 {
-	bool restored;
+	bool restored, unfinished, copy;
 
 	if (first_start_of(h, id) == FIRST_START_CONFIRMED)
 		return ST_OK;
 	KV_TRY(fs_exists(CLAIM_RESTORED_FILE, &restored));
-	if (restored)
+	KV_TRY(fs_exists(NEW_COPY_FILE, &unfinished));
+	KV_TRY(fs_exists(CLAIM_COPY_FILE, &copy));
+	if (restored && !unfinished && !copy)
 		return ST_OK;
 	if (first_start_of(h, id) == FIRST_START_LOST)
 		return become_lost();
@@ -303,6 +312,21 @@ claim_check(uint32_t generation, uint16_t id)
 	return ST_OK;
 }
 
+/* The steps of become_lost() in reverse. */
+static Status
+remove_all_markers(void)
+{
+	bool copy;
+
+	KV_TRY(fs_exists(CLAIM_COPY_FILE, &copy));
+	if (copy) {
+		KV_TRY(fs_rename(CLAIM_COPY_FILE, NEW_COPY_FILE));
+		KV_TRY(fs_sync_dir("."));
+	}
+	KV_TRY(remove_marker(CLAIM_RESTORED_FILE));
+	return remove_marker(NEW_COPY_FILE);
+}
+
 Status
 claim_follow(void)
 {
@@ -316,8 +340,7 @@ claim_follow(void)
 	if (v.leader == 0 || v.leader == v.self)
 		return ST_OK;
 	KV_TRY(readdress_done());
-	KV_TRY(remove_marker(CLAIM_RESTORED_FILE));
-	KV_TRY(remove_marker(CLAIM_COPY_FILE));
+	KV_TRY(remove_all_markers());
 	set_state(CLAIM_HOLDS);
 	return ST_OK;
 }
