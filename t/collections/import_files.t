@@ -166,7 +166,7 @@ my $expiring = rdb_file('VALKEY080', property('aof-preamble', 1), deadline(1000)
 	deadline(1000), string(renewed => 1))
 	. commands('INCR a', 'SET c 1 PXAT 1000', 'DEL c', 'RPUSH d 1', 'PEXPIREAT d 1000', 'SET x 1 PXAT 1000',
 	'RENAME x e', 'INCR e',
-	'PERSIST renewed', 'RPUSH refilled 1', 'PEXPIREAT refilled 1000', 'LPOP refilled', 'RPUSH refilled 2',
+	'PERSIST renewed', 'RPUSH refilled 1', 'PEXPIREAT refilled 1000', 'DEL refilled', 'RPUSH refilled 2',
 	'SELECT 1', 'SET flushed 1 PXAT 1000', 'FLUSHDB', 'INCR flushed', 'SET f 1 PXAT 1000');
 for my $pipe (0, 1) {
 	must($kvd, ['FLUSHALL'], [qw(SELECT 1)], [qw(SADD f live)], [qw(SELECT 0)], map { [ SET => $_, 1 ] } 'a' .. 'e');
@@ -178,6 +178,40 @@ for my $pipe (0, 1) {
 must($kvd, [qw(SET a 1 PXAT 5123456789001000)]);
 is(import_bytes({ keep => 1 }, $expiring), "0 3\n", 'what an unfinished import has left is replaced');
 is(import_bytes({ keep => 1, pipe => 1 }, $stock), "0 1\n", 'a pipe without commands is read as it comes');
+
+my @two = 'HSET k a 1 b 2';
+my @first_expired = (@two, 'HPEXPIREAT k 1000 FIELDS 1 a');
+my @shrunk = ('RPUSH k 1 2', 'PEXPIREAT k 1000', 'LPOP k', 'RPUSH k 3');
+
+# Imports over a live key. Returns the exit code, and the type that the key has then.
+sub over_live_key
+{
+	my ($bytes) = @_;
+	must($kvd, ['FLUSHALL'], [qw(SET k live)]);
+	return substr(import_bytes({ keep => 1 }, $bytes), 0, 2) . $kvd->call(qw(TYPE k));
+}
+for my $case (
+	[ '2 string', @shrunk ],
+	[ '0 list', @shrunk, 'PERSIST k' ],
+	[ '0 list', @shrunk, 'DEL k', 'RPUSH k 4' ],
+	[ '2 string', 'SELECT 1', 'SET k 1 PXAT 1000', 'MOVE k 0' ],
+	[ '0 hash', @first_expired ],
+	[ '2 string', @first_expired, 'HDEL k a', 'HPEXPIREAT k 1000 FIELDS 1 b' ],
+	[ '2 string', @first_expired, 'HDEL k b', 'HINCRBY k a 1', 'PEXPIREAT k ' . LATER ],
+	[ '2 string', @first_expired, 'HGETDEL k FIELDS 1 b', 'HSETEX k KEEPTTL FIELDS 1 a 2' ],
+	[ '0 hash', @first_expired, 'HDEL k b', 'HPERSIST k FIELDS 1 a' ],
+	[ '0 hash', @first_expired, 'HDEL k b', 'HPEXPIREAT k ' . LATER . ' FIELDS 1 a' ],
+	[ '0 list', @first_expired, 'HDEL k a b', 'RPUSH k 1' ],
+	[ '2 string', @two, 'HSETEX k FIELDS 2 a 1 b 2 PXAT 1000' ],
+	[ '2 string', 'HSETEX x PXAT 1000 FIELDS 1 a 1', 'RENAME x k' ],
+	[ '0 hash', @two, map { ("HSET k $_ 1", "HPEXPIREAT k 1000 FIELDS 1 $_") } 1 .. 20 ])
+{
+	my ($wanted, @commands) = @$case;
+	is(over_live_key(commands(@commands)), $wanted, substr join(', ', @commands), 0, 120);
+}
+my $hash = rdb_file('VALKEY080', property('aof-preamble', 1), timed_hash(k => LATER, LATER));
+is(over_live_key($hash . commands('HPEXPIREAT k 1000 FIELDS 1 0')), '0 hash', 'a field of the snapshot is left');
+is(over_live_key($hash . commands('HPEXPIREAT k 1000 FIELDS 2 0 1')), '2 string', '... or none');
 
 say_why('Commands as Redis 8.8 and Valkey 9.1 forward them. The answers are those of Redis 8.8.');
 is(import_bytes(commands('SET a 1', 'SET b 1', 'DELEX a', 'DELEX b IFEQ 1')) . keys_here(), "0 0\n", 'DELEX is DEL');

@@ -30,6 +30,17 @@ my ($master, $replica, $kvd) = map { Kvd::Redis->new($_) } $master_port, $port, 
 	like($node->kvctl('import', "redis://127.0.0.1:$lazy_port", '--follow')->{err}, qr/key "k".*would delete 1 live/s,
 		'an expired copy of a live key stops the import');
 	is($kvd->call(qw(GETDEL k)), 'live', '... and the key stays');
+
+	SKIP: {
+		my @fields = ('FIELDS', 3000, 1 .. 3000);
+		must($lazy, [qw(DEL k)], [ qw(HSET k), map { ($_, 1) } 1 .. 3000 ]);
+		skip 'this redis-server has no TTLs of fields', 2 if !ref $lazy->call(qw(HPEXPIRE k 1), @fields);
+		must($lazy, [qw(DEBUG SLEEP 0.01)]);
+		must($kvd, [qw(SET k live)]);
+		like($node->kvctl('import', "redis://127.0.0.1:$lazy_port", '--follow')->{err}, qr/would delete 1 live/,
+			'so does a hash of several pieces whose fields have all expired');
+		is($kvd->call(qw(GETDEL k)), 'live', '... and the key stays');
+	}
 }
 
 # Writes to Redis, and waits until kvd has that in some database.

@@ -81,10 +81,25 @@ typedef struct LeftOut {
 	const char *why; /* NULL: the user has been told */
 } LeftOut;
 
-typedef struct ExpiredCopy {
+#define LIVE_FIELDS 8
+
+/* A few fields that have not expired prove that their hash has not. */
+typedef struct FieldSample {
+	uint32_t live[LIVE_FIELDS]; /* checksums of their names; 0: the place is free */
+	bool some_expired;
+} FieldSample;
+
+typedef struct CopyState {
+	FieldSample fields;
+	bool past_deadline;
+	bool has_shrunk; /* since it got that deadline, so it may have become empty, and then a new key */
+	bool is_deleted;
+} CopyState;
+
+typedef struct NotedCopy {
 	Slice key;
-	bool may_be_gone; /* so a command that adds to it may make a key without a deadline */
-} ExpiredCopy;
+	CopyState state;
+} NotedCopy;
 
 typedef struct Caches {
 	bool exist[DATABASES];
@@ -128,10 +143,10 @@ typedef struct Import {
 	Arena causes;      /* of LeftOut.why */
 	/* Tables of bare keys and of LeftOut, by kvd's database. Those that kvd lacks share the last one. */
 	KeyTable owned[DATABASES], left_out[DATABASES + 1];
-	KeyTable expired_copies[DATABASES];
+	KeyTable noted_copies[DATABASES];
 	uint32_t had_keys;  /* a bit for each database that was not seen empty before the import */
 	bool met_live_key;  /* expired_check() has refused */
-	bool notes_expired; /* this is a first pass, and it fills `expired_copies` */
+	bool notes_expired; /* this is a first pass, and it fills `noted_copies` */
 	Progress progress;
 	SourceAddress address;
 	Source source;
@@ -206,7 +221,9 @@ KV_CHECK Status import_follow(Import *m);
 /* ---- import_expired.c */
 /* Sets Import.had_keys. */
 void expired_begin(Import *m);
-KV_CHECK Status expired_note(Import *m, int here, Slice key, bool may_be_gone);
+void expired_sample_item(FieldSample *fields, const Item *item);
+bool expired_is_possible(const CopyState *state);
+KV_CHECK Status expired_note(Import *m, int here, Slice key, CopyState state);
 /* A translated command, whose deadline is deferred, writes this key. `key` is one of its words. */
 KV_CHECK Status expired_note_write(Import *m, int selected, const Slice *word, size_t n, int here, Slice key);
 void expired_note_flush(Import *m, int here);

@@ -2,12 +2,13 @@
  * import_expired.c - kvctl import: refuses to replace a live key of kvd by a copy that has expired.
  *
  * If commands follow, such a copy has to be stored, because one of them may renew or read it. So the first pass over a
- * file notes which keys are still expired at its end. It does not know their elements. In doubt a key counts as live,
- * or the result of an import would stand in the way of repeating it.
+ * file notes which keys are still expired at its end. Of their elements it knows only a few fields of each hash. In
+ * doubt a copy counts as expired, since a needless refusal loses nothing.
  */
 #include <inttypes.h>
 #include <strings.h>
 
+#include "common/crc32c.h"
 #include "import.h"
 #include "kv_raw.h"
 #include "port/clock.h"
@@ -36,38 +37,6 @@ expired_begin(Import *m)
 	kv_set_allowed(client, 0);
 }
 
-/* ---- which copies have expired */
-
-void
-expired_forget(Import *m, int here, Slice key)
-{
-	ExpiredCopy *copy = here < DATABASES ? key_table_find(&m->expired_copies[here], key) : NULL;
-
-	if (copy != NULL)
-		key_table_remove(&m->expired_copies[here], copy);
-}
-
-Status
-expired_note(Import *m, int here, Slice key, bool may_be_gone)
-{
-	ExpiredCopy *copy;
-
-	if ((m->had_keys >> here & 1) == 0)
-		return ST_OK;
-	copy = key_table_entry(&m->expired_copies[here], key);
-	if (copy == NULL)
-		return ST_OUT_OF_MEMORY;
-	copy->may_be_gone = may_be_gone;
-	return ST_OK;
-}
-
-void
-expired_note_flush(Import *m, int here)
-{
-	for (size_t i = 0; i < m->expired_copies[here].n; i++)
-		((ExpiredCopy *) key_table_at(&m->expired_copies[here], i))->may_be_gone = true;
-}
-
 /* A space follows each name. */
 static bool
 is_among(Slice word, const char *names)
@@ -79,43 +48,212 @@ is_among(Slice word, const char *names)
 }
 
 static bool
-sets_past_deadline(const Slice *word, size_t n)
+is_past(Slice deferred_deadline)
 {
-	size_t at = word_is(word[0], "set") ? 4 : is_among(word[0], "pexpireat restore ") ? 2 : n;
 	uint64_t ms;
 
-	return at < n && integer_parse_u64(word[at], &ms) && ms >= deadline_deferred(0) &&
+	return integer_parse_u64(deferred_deadline, &ms) && ms >= deadline_deferred(0) &&
 		   ms <= deadline_deferred((int64_t) clock_wall_ms());
+}
+
+/* ---- the fields of a hash */
+
+typedef enum FieldChange { FIELD_LIVES, FIELD_KEEPS_TTL, FIELD_EXPIRED, FIELD_DELETED } FieldChange;
+
+static uint32_t *
+find_place(FieldSample *fields, uint32_t checksum)
+{
+	for (size_t i = 0; i < LIVE_FIELDS; i++)
+		if (fields->live[i] == checksum)
+			return &fields->live[i];
+	return NULL;
+}
+
+static bool
+has_live_field(const FieldSample *fields)
+{
+	for (size_t i = 0; i < LIVE_FIELDS; i++)
+		if (fields->live[i] != 0)
+			return true;
+	return false;
+}
+
+static void
+sample_field(FieldSample *fields, Slice name, FieldChange change)
+{
+	uint32_t checksum = crc32c(0, name.data, name.len) | 1;
+	uint32_t *place = find_place(fields, checksum);
+	bool lives = change == FIELD_LIVES || change == FIELD_KEEPS_TTL;
+
+	if (change == FIELD_KEEPS_TTL && fields->some_expired)
+		return;
+	fields->some_expired |= change == FIELD_EXPIRED;
+	if (place == NULL && lives)
+		place = find_place(fields, 0);
+	if (place != NULL)
+		*place = lives ? checksum : 0;
+}
+
+void
+expired_sample_item(FieldSample *fields, const Item *item)
+{
+	if (item->kind == ITEM_TIMED_FIELD && item->time_ms <= clock_wall_ms())
+		sample_field(fields, item->member, FIELD_EXPIRED);
+	else if (item->kind == ITEM_TIMED_FIELD || item->kind == ITEM_FIELD)
+		sample_field(fields, item->member, FIELD_LIVES);
+}
+
+static Status
+sample_restored(void *fields, const Item *item)
+{
+	expired_sample_item(fields, item);
+	return ST_OK;
+}
+
+static void
+sample_words(FieldSample *fields, const Slice *word, size_t n, size_t step, FieldChange change)
+{
+	for (size_t i = 0; i < n; i += step)
+		sample_field(fields, word[i], change);
+}
+
+/* A command with FIELDS n field ..., before or after its options. */
+static void
+sample_listed(FieldSample *fields, const Slice *word, size_t n)
+{
+	size_t at = 2, step = word_is(word[0], "hsetex") ? 2 : 1, end;
+	FieldChange change = word_is(word[0], "hgetdel") ? FIELD_DELETED : FIELD_LIVES;
+	uint64_t count;
+
+	while (at < n && !word_is(word[at], "fields"))
+		at++;
+	if (at + 1 >= n || !integer_parse_u64(word[at + 1], &count) || count > (n - at - 2) / step)
+		return; /* kvd will refuse it */
+	end = at + 2 + step * (size_t) count;
+	for (size_t i = 2; i < n; i = i == at ? end : i + 1)
+		if (is_past(word[i]))
+			change = FIELD_EXPIRED;
+		else if (word_is(word[i], "keepttl"))
+			change = FIELD_KEEPS_TTL;
+	sample_words(fields, word + at + 2, end - at - 2, step, change);
+}
+
+/* False: the command is not about the fields of a hash. */
+static bool
+sample_command(FieldSample *fields, const Slice *word, size_t n)
+{
+	if (is_among(word[0], "hset hmset hsetnx "))
+		sample_words(fields, word + 2, n - 2, 2, FIELD_LIVES);
+	else if (is_among(word[0], "hincrby hincrbyfloat "))
+		sample_words(fields, word + 2, n - 2, 2, FIELD_KEEPS_TTL);
+	else if (word_is(word[0], "hdel"))
+		sample_words(fields, word + 2, n - 2, 1, FIELD_DELETED);
+	else if (is_among(word[0], "hsetex hpexpireat hpersist hgetdel "))
+		sample_listed(fields, word, n);
+	else
+		return false;
+	return true;
+}
+
+/* ---- which copies have expired */
+
+bool
+expired_is_possible(const CopyState *state)
+{
+	return state->past_deadline || (state->fields.some_expired && !has_live_field(&state->fields));
+}
+
+void
+expired_forget(Import *m, int here, Slice key)
+{
+	NotedCopy *copy = here < DATABASES ? key_table_find(&m->noted_copies[here], key) : NULL;
+
+	if (copy != NULL)
+		key_table_remove(&m->noted_copies[here], copy);
+}
+
+Status
+expired_note(Import *m, int here, Slice key, CopyState state)
+{
+	NotedCopy *copy;
+
+	if (here >= DATABASES || m->had_keys == 0)
+		return ST_OK;
+	if (!expired_is_possible(&state) && (state.is_deleted || !has_live_field(&state.fields))) {
+		expired_forget(m, here, key);
+		return ST_OK;
+	}
+	copy = key_table_entry(&m->noted_copies[here], key);
+	if (copy == NULL)
+		return ST_OUT_OF_MEMORY;
+	copy->state = state;
+	return ST_OK;
+}
+
+void
+expired_note_flush(Import *m, int here)
+{
+	for (size_t i = 0; i < m->noted_copies[here].n; i++)
+		((NotedCopy *) key_table_at(&m->noted_copies[here], i))->state.is_deleted = true;
+}
+
+static CopyState
+state_of(const Import *m, int here, Slice key)
+{
+	const NotedCopy *copy = key_table_find(&m->noted_copies[here], key);
+
+	return copy != NULL ? copy->state : (CopyState){ 0 };
+}
+
+/* is_first: the state is that of the command's first key. */
+static Status
+change_state(CopyState *s, const Slice *word, size_t n, bool is_first)
+{
+	static const char removing[] = "hdel hgetdel lpop rpop lrem ltrim srem zrem zpopmin zpopmax "
+								   "zremrangebyscore zremrangebyrank zremrangebylex lmove rpoplpush smove ";
+	static const char keeping_ttl[] = "incr incrby decr decrby append setrange setbit bitfield pfadd pfcount "
+									  "pfmerge lpush rpush lpushx rpushx linsert lset sadd zadd zincrby "
+									  "geoadd xadd xdel xdelex xtrim xack xackdel xclaim xgroup xsetid ";
+	bool removes = is_among(word[0], removing), sets = word_is(word[0], "set");
+
+	if (is_among(word[0], "del getdel ")) {
+		s->is_deleted = true;
+		return ST_OK;
+	}
+	if (s->is_deleted)
+		*s = (CopyState){ 0 };
+	s->has_shrunk |= removes && is_first;
+	if (sample_command(&s->fields, word, n))
+		return ST_OK;
+	if (is_among(word[0], "pexpireat persist "))
+		*s = (CopyState){ .fields = s->fields, .past_deadline = n > 2 && is_past(word[2]) };
+	else if (removes || is_among(word[0], keeping_ttl) || (sets && n == 4))
+		s->fields = (FieldSample){ 0 };
+	else if (word_is(word[0], "restore")) {
+		*s = (CopyState){ .past_deadline = is_past(word[2]) };
+		return import_visit_fields(word[3], sample_restored, &s->fields);
+	} else
+		*s = (CopyState){ .past_deadline = sets && n > 4 && is_past(word[4]) };
+	return ST_OK;
 }
 
 Status
 expired_note_write(Import *m, int selected, const Slice *word, size_t n, int here, Slice key)
 {
-	static const char removing[] = "del getdel hdel hgetdel lpop rpop lrem ltrim srem zrem zpopmin zpopmax "
-								   "zremrangebyscore zremrangebyrank zremrangebylex lmove rpoplpush smove ";
-	static const char keeping_ttl[] = "incr incrby decr decrby append setrange setbit bitfield pfadd pfcount "
-									  "pfmerge hset hmset hsetnx hsetex "
-									  "hincrby hpexpireat hpersist lpush rpush lpushx rpushx linsert lset "
-									  "lmove rpoplpush sadd smove zadd zincrby "
-									  "geoadd xadd xdel xdelex xtrim xack xackdel xclaim xgroup xsetid ";
-	const ExpiredCopy *first = key_table_find(&m->expired_copies[selected], word[1]);
-	const ExpiredCopy *copy = key_table_find(&m->expired_copies[here], key);
 	bool is_first = here == selected && key.data == word[1].data;
+	CopyState state;
 
-	if (sets_past_deadline(word, n))
-		return expired_note(m, here, key, false);
-	if (first != NULL && is_among(word[0], "rename renamenx move copy ")) {
-		if (is_first) /* the target comes next, and needs the state of the source */
-			return ST_OK;
-		KV_TRY(expired_note(m, here, key, first->may_be_gone));
-		return word_is(word[0], "copy") ? ST_OK : expired_note(m, selected, word[1], true);
+	if (!is_among(word[0], "rename renamenx move copy ")) {
+		state = state_of(m, here, key);
+		KV_TRY(change_state(&state, word, n, is_first));
+		return expired_note(m, here, key, state);
 	}
-	if (first != NULL && is_first && is_among(word[0], removing))
-		return expired_note(m, here, key, true);
-	if (copy != NULL &&
-		(copy->may_be_gone || !(is_among(word[0], keeping_ttl) || (word_is(word[0], "set") && n == 4))))
-		expired_forget(m, here, key);
-	return ST_OK;
+	if (is_first) /* the target comes next, and needs the state of the source */
+		return ST_OK;
+	state = state_of(m, selected, word[1]);
+	KV_TRY(expired_note(m, here, key, state));
+	state.is_deleted = !word_is(word[0], "copy");
+	return expired_note(m, selected, word[1], state);
 }
 
 /* ---- which of them kvd has */
@@ -128,29 +266,42 @@ is_live(int64_t deadline_ms)
 		   (deadline_ms > (int64_t) clock_wall_ms() && !deadline_is_deferred(deadline_ms));
 }
 
+static void
+drop_unexpired(KeyTable *copies)
+{
+	for (size_t i = copies->n; i > 0; i--) {
+		NotedCopy *copy = key_table_at(copies, i - 1);
+
+		if (!expired_is_possible(&copy->state))
+			key_table_remove(copies, copy);
+	}
+}
+
 static Status
 list_live(Import *m, RedisBatch *asking, int here, uint64_t *live)
 {
-	const KeyTable *copies = &m->expired_copies[here];
+	const KeyTable *copies = &m->noted_copies[here];
 
 	for (size_t asked = 0, answered = 0; asked < copies->n;) {
 		Slice answers;
 		RedisValue v;
 
 		while (asked < copies->n && !batch_is_full(asking, 0)) {
-			const ExpiredCopy *copy = key_table_at(copies, asked++);
+			const NotedCopy *copy = key_table_at(copies, asked++);
 
 			KV_TRY(batch_add(asking, here, (Slice[]){ slice_str("PEXPIRETIME"), copy->key }, 2, true));
 		}
 		KV_TRY(batch_send(asking));
 		answers = slice_of(asking->answers.data, asking->answers.len);
 		for (; answered < asked && redis_take(&answers, &v) == ST_OK; answered += v.kind == REDIS_INTEGER) {
-			const ExpiredCopy *copy = key_table_at(copies, answered);
+			const NotedCopy *copy = key_table_at(copies, answered);
 
 			if (v.kind != REDIS_INTEGER || !is_live(v.integer))
 				continue;
-			(void) !name_key(copy->key,
-							 status_fail(ST_USAGE, "it is live in kvd, but Redis' copy has expired"));
+			(void) !name_key(
+				copy->key,
+				status_fail(ST_USAGE, "it is live in kvd, but Redis' copy %s expired",
+							copy->state.past_deadline && !copy->state.has_shrunk ? "has" : "may have"));
 			import_tell(m, "database %d: %s", here, status_detail());
 			++*live;
 		}
@@ -166,8 +317,10 @@ expired_check(Import *m)
 	Status st = ST_OK;
 
 	for (int here = 0; here < DATABASES && st == ST_OK; here++) {
-		st = list_live(m, &asking, here, &live);
-		key_table_free(&m->expired_copies[here]);
+		drop_unexpired(&m->noted_copies[here]);
+		if ((m->had_keys >> here & 1) != 0)
+			st = list_live(m, &asking, here, &live);
+		key_table_free(&m->noted_copies[here]);
 	}
 	batch_free(&asking);
 	if (st != ST_OK || live == 0)

@@ -107,7 +107,7 @@ void
 import_forget_keys(Import *m)
 {
 	empty_tables(m->owned, DATABASES, sizeof(Slice));
-	empty_tables(m->expired_copies, DATABASES, sizeof(ExpiredCopy));
+	empty_tables(m->noted_copies, DATABASES, sizeof(NotedCopy));
 	empty_tables(m->left_out, DATABASES + 1, sizeof(LeftOut));
 	arena_free(&m->causes);
 }
@@ -120,7 +120,7 @@ typedef struct ImportedKey {
 	CollectionType type;
 	Expiry expiry;
 	bool stores;
-	bool has_live_item;
+	CopyState copy;
 	bool has_expired; /* the key, or one of its fields */
 	Status refusal;   /* the first thing about it that kvd cannot take; status_detail() has the text */
 	bool failed;      /* the failure is kvd's, and names its key */
@@ -131,6 +131,21 @@ static bool
 is_over(const Import *m, uint64_t deadline_ms)
 {
 	return !m->defers && deadline_ms <= clock_wall_ms();
+}
+
+/* Call this before any part of the copy is stored. With --follow there is no first pass, so kvd is asked at once. */
+static Status
+note_copy(const ImportedKey *k)
+{
+	Import *m = k->import;
+	const Filling *f = &m->filling;
+	bool matters =
+		expired_is_possible(&k->copy) ? m->notes_expired || m->follows : m->notes_expired && m->defers;
+
+	if (f->database < 0 || f->begun || !matters)
+		return ST_OK;
+	KV_TRY(expired_note(m, f->database, f->key, k->copy));
+	return m->follows ? expired_check(m) : ST_OK;
 }
 
 static Status
@@ -146,7 +161,8 @@ take_item(void *arg, const Item *item)
 		return status_fail(ST_CLOSED, "interrupted");
 	if (k->refusal == ST_OK)
 		k->refusal = import_check_item(m, k->key, k->type, item);
-	k->has_live_item |= item->kind != ITEM_TIMED_FIELD || item->time_ms > clock_wall_ms();
+	if (m->had_keys != 0)
+		expired_sample_item(&k->copy.fields, item);
 	if (!k->stores || k->refusal != ST_OK)
 		return ST_OK;
 	if (item->kind == ITEM_TIMED_FIELD && is_over(m, item->time_ms)) {
@@ -155,8 +171,11 @@ take_item(void *arg, const Item *item)
 	}
 	if (m->defers && item->kind == ITEM_TIMED_FIELD)
 		deferred.time_ms = deadline_deferred((int64_t) item->time_ms);
-	st = f->type == KV_TYPE_STRING ? batch_put_string(f->batch, f->database, f->key, item->member, k->expiry)
-								   : filling_add(f, &deferred);
+	st = k->type == TYPE_HASH && filling_is_full(f, item) ? note_copy(k) : ST_OK;
+	if (st == ST_OK)
+		st = f->type == KV_TYPE_STRING
+				 ? batch_put_string(f->batch, f->database, f->key, item->member, k->expiry)
+				 : filling_add(f, &deferred);
 	k->failed = st != ST_OK;
 	progress_update(&m->progress, m->keys, m->bytes);
 	return st;
@@ -184,18 +203,6 @@ abandon_key(Import *m, Status cause)
 	return batch_send(&m->batch);
 }
 
-/* Call this before the copy is stored. With --follow there is no first pass, so kvd is asked at once. */
-static Status
-note_expired(Import *m, bool by_fields)
-{
-	const Filling *f = &m->filling;
-
-	if (f->database < 0 || f->begun || !(m->notes_expired || m->follows))
-		return ST_OK;
-	KV_TRY(expired_note(m, f->database, f->key, by_fields));
-	return m->follows ? expired_check(m) : ST_OK;
-}
-
 /* A key of which nothing is left must not replace a live one. */
 static Status
 end_key(Import *m, const ImportedKey *k)
@@ -203,8 +210,8 @@ end_key(Import *m, const ImportedKey *k)
 	Filling *f = &m->filling;
 	bool is_gone = k->has_expired && !f->begun && f->count == 0;
 
-	if (k->type == TYPE_HASH && !k->has_live_item)
-		KV_TRY(note_expired(m, true));
+	if (k->type == TYPE_HASH)
+		KV_TRY(note_copy(k));
 	m->expired += is_gone;
 	if (!k->stores || is_gone)
 		return ST_OK;
@@ -234,9 +241,9 @@ take_key(Import *m, RdbReader *r, const RdbRecord *record)
 								: (uint64_t) record->expire_ms + (record->expire_ms == 0);
 	k.has_expired = k.stores && record->expire_ms >= 0 && is_over(m, k.expiry.ms);
 	k.stores &= !k.has_expired;
-	if (st == ST_OK && k.refusal == ST_OK && record->expire_ms >= 0 &&
-		(uint64_t) record->expire_ms <= clock_wall_ms())
-		KV_TRY(note_expired(m, false));
+	k.copy.past_deadline = record->expire_ms >= 0 && (uint64_t) record->expire_ms <= clock_wall_ms();
+	if (st == ST_OK && k.refusal == ST_OK && k.copy.past_deadline)
+		KV_TRY(note_copy(&k));
 	r->passed_over = st != ST_OK && r->source == NULL; /* a payload has only this value */
 	if (st == ST_OK)
 		st = rdb_read_value(r, record->encoding, take_item, &k);

@@ -361,13 +361,19 @@ end_piece(Filling *f)
 	return ST_OK;
 }
 
+bool
+filling_is_full(const Filling *f, const Item *next)
+{
+	return f->count >= PIECE_ITEMS ||
+		   (f->count > 0 && f->items.len + next->member.len + next->value.len > BATCH_BYTES);
+}
+
 Status
 filling_add(void *filling, const Item *item)
 {
 	Filling *f = filling;
 
-	if (f->count >= PIECE_ITEMS ||
-		(f->count > 0 && f->items.len + item->member.len + item->value.len > BATCH_BYTES))
+	if (filling_is_full(f, item))
 		KV_TRY(end_piece(f));
 	if (!f->begun && f->count == 0)
 		f->batch->timed_fields = false;

@@ -68,6 +68,8 @@ typedef struct Filling {
 } Filling;
 /* An ItemVisit. */
 KV_CHECK Status filling_add(void *filling, const Item *item);
+/* Would adding this item first store those before it? */
+bool filling_is_full(const Filling *f, const Item *next);
 KV_CHECK Status filling_end(Filling *f, Expiry expiry);
 /* Copy the collection that a typed scan has just given as `item`, perhaps from another server, to `key`. */
 KV_CHECK Status batch_copy_collection(RedisBatch *b, kv_iter *it, const kv_item *item, int database,
