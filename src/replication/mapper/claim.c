@@ -213,6 +213,20 @@ prepare_after_loss(uint32_t generation, const Home *newest, const ShardInfo *fro
 	return same ? ST_OK : status_fail(ST_BUSY, "the users of the other shards are changing");
 }
 
+/* The rules of a backup do not fit a later map, in which further prefixes may be divided. */
+static Status
+take_rules(const ShardInfo *from)
+{
+	ShardLink link = SHARD_LINK_CLOSED;
+	Status st = rules_copy(&link, from->addresses);
+
+	link_close(&link);
+	if (st != ST_OK)
+		return status_prefix(ST_BUSY, "it needs the rules for prefixes of shard %.*s", (int) from->name.len,
+							 (const char *) from->name.data);
+	return ST_OK;
+}
+
 /* The original is not running: this shard takes its place. Each step may be done again. */
 static Status
 take_place(uint32_t generation, uint16_t id, Home *h, uint64_t version, Home *newest, const ShardInfo *from)
@@ -227,6 +241,8 @@ take_place(uint32_t generation, uint16_t id, Home *h, uint64_t version, Home *ne
 		KV_TRY(readdress_map(map));
 	if (first_start_of(h, id) == FIRST_START_LOST)
 		KV_TRY(prepare_after_loss(generation, newest, from));
+	else if (restored && from != NULL && map == newest && map_is_home(map))
+		KV_TRY(take_rules(from));
 	if (map_is_home(map))
 		rejoin_as_home(map, restored);
 	if (restored)
