@@ -171,7 +171,7 @@ my $expiring = rdb_file('VALKEY080', property('aof-preamble', 1), deadline(1000)
 for my $pipe (0, 1) {
 	must($kvd, ['FLUSHALL'], [qw(SELECT 1)], [qw(SADD f live)], [qw(SELECT 0)], map { [ SET => $_, 1 ] } 'a' .. 'e');
 	my $said = import_bytes({ keep => 1, pipe => $pipe }, $expiring);
-	like($said, qr/\A2 .*would delete 6 live keys/s, $pipe ? 'a pipe' : 'a file');
+	like($said, qr/\A2 .*could delete 6 live keys/s, $pipe ? 'a pipe' : 'a file');
 	is(join(' ', sort split / /, listed($said)) . ', ' . keys_here(), 'a b c d e f, a b c d e', '... changes nothing');
 	is(import_bytes({ keep => $_, pipe => $pipe }, $expiring), "0 3\n", '... and works twice without them') for 0, 1;
 }
@@ -195,7 +195,12 @@ for my $case (
 	[ '0 list', @shrunk, 'PERSIST k' ],
 	[ '0 list', @shrunk, 'DEL k', 'RPUSH k 4' ],
 	[ '2 string', 'SELECT 1', 'SET k 1 PXAT 1000', 'MOVE k 0' ],
+	[ '2 string', 'SELECT 1', 'SET k 1 PXAT 1000', 'SWAPDB 1 2', 'SELECT 2', 'MOVE k 0' ],
 	[ '0 hash', @first_expired ],
+	[ '2 string', 'HSET k a 1', 'HPERSIST k FIELDS 2 a missing', 'HPEXPIREAT k 1000 FIELDS 1 a' ],
+	[ '0 hash', @two, map {"HPEXPIREAT k $_ FIELDS 2 a b"} 1000, LATER ],
+	[ '0 hash', 'HINCRBY k a 1', 'HPEXPIREAT k 1000 FIELDS 1 a', 'HINCRBY k total 1' ],
+	[ '2 string', (map {"HSETEX k PXAT 1000 FIELDS 1 $_ 1"} 1 .. 20), 'HINCRBY k 20 1' ],
 	[ '2 string', @first_expired, 'HDEL k a', 'HPEXPIREAT k 1000 FIELDS 1 b' ],
 	[ '2 string', @first_expired, 'HDEL k b', 'HINCRBY k a 1', 'PEXPIREAT k ' . LATER ],
 	[ '2 string', @first_expired, 'HGETDEL k FIELDS 1 b', 'HSETEX k KEEPTTL FIELDS 1 a 2' ],

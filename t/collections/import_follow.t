@@ -27,7 +27,7 @@ my ($master, $replica, $kvd) = map { Kvd::Redis->new($_) } $master_port, $port, 
 	my $lazy = Kvd::Redis->new($lazy_port);
 	must($lazy, [qw(DEBUG SET-ACTIVE-EXPIRE 0)], [qw(SET k old PX 1)], [qw(DEBUG SLEEP 0.01)]);
 	must($kvd, [qw(SET k live)]);
-	like($node->kvctl('import', "redis://127.0.0.1:$lazy_port", '--follow')->{err}, qr/key "k".*would delete 1 live/s,
+	like($node->kvctl('import', "redis://127.0.0.1:$lazy_port", '--follow')->{err}, qr/key "k".*could delete 1 live/s,
 		'an expired copy of a live key stops the import');
 	is($kvd->call(qw(GETDEL k)), 'live', '... and the key stays');
 
@@ -37,7 +37,7 @@ my ($master, $replica, $kvd) = map { Kvd::Redis->new($_) } $master_port, $port, 
 		skip 'this redis-server has no TTLs of fields', 2 if !ref $lazy->call(qw(HPEXPIRE k 1), @fields);
 		must($lazy, [qw(DEBUG SLEEP 0.01)]);
 		must($kvd, [qw(SET k live)]);
-		like($node->kvctl('import', "redis://127.0.0.1:$lazy_port", '--follow')->{err}, qr/would delete 1 live/,
+		like($node->kvctl('import', "redis://127.0.0.1:$lazy_port", '--follow')->{err}, qr/could delete 1 live/,
 			'so does a hash of several pieces whose fields have all expired');
 		is($kvd->call(qw(GETDEL k)), 'live', '... and the key stays');
 	}

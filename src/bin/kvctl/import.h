@@ -81,12 +81,14 @@ typedef struct LeftOut {
 	const char *why; /* NULL: the user has been told */
 } LeftOut;
 
-#define LIVE_FIELDS 8
+#define SAMPLED_FIELDS 8
 
 /* A few fields that have not expired prove that their hash has not. */
 typedef struct FieldSample {
-	uint32_t live[LIVE_FIELDS]; /* checksums of their names; 0: the place is free */
-	bool some_expired;
+	/* Checksums of their names; 0: the place is free. */
+	uint32_t live[SAMPLED_FIELDS], expired[SAMPLED_FIELDS];
+	bool some_expired; /* even if they have been deleted since */
+	bool more_expired; /* there may be some that `expired` lacks */
 } FieldSample;
 
 typedef struct CopyState {

@@ -513,6 +513,7 @@ apply_swap(Replay *r, const Slice *word, size_t n)
 	}
 	swap_tables(r->import->owned, database);
 	swap_tables(r->import->left_out, database);
+	swap_tables(r->import->noted_copies, database);
 	return replay_write_alone(r, r->here, word, n);
 }
 

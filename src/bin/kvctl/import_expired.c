@@ -60,47 +60,53 @@ is_past(Slice deferred_deadline)
 
 typedef enum FieldChange { FIELD_LIVES, FIELD_KEEPS_TTL, FIELD_EXPIRED, FIELD_DELETED } FieldChange;
 
-static uint32_t *
-find_place(FieldSample *fields, uint32_t checksum)
+/* False: the sample does not have `old`. */
+static bool
+replace_checksum(uint32_t sample[SAMPLED_FIELDS], uint32_t old, uint32_t checksum)
 {
-	for (size_t i = 0; i < LIVE_FIELDS; i++)
-		if (fields->live[i] == checksum)
-			return &fields->live[i];
-	return NULL;
+	for (size_t i = 0; i < SAMPLED_FIELDS; i++)
+		if (sample[i] == old) {
+			sample[i] = checksum;
+			return true;
+		}
+	return false;
 }
 
 static bool
 has_live_field(const FieldSample *fields)
 {
-	for (size_t i = 0; i < LIVE_FIELDS; i++)
+	for (size_t i = 0; i < SAMPLED_FIELDS; i++)
 		if (fields->live[i] != 0)
 			return true;
 	return false;
 }
 
+/* Redis also logs the missing fields of a command that changes the TTLs of several. Then `exists` is false. */
 static void
-sample_field(FieldSample *fields, Slice name, FieldChange change)
+sample_field(FieldSample *fields, Slice name, FieldChange change, bool exists)
 {
 	uint32_t checksum = crc32c(0, name.data, name.len) | 1;
-	uint32_t *place = find_place(fields, checksum);
-	bool lives = change == FIELD_LIVES || change == FIELD_KEEPS_TTL;
+	bool was_live = replace_checksum(fields->live, checksum, 0);
+	bool was_expired = replace_checksum(fields->expired, checksum, 0);
 
-	if (change == FIELD_KEEPS_TTL && fields->some_expired)
-		return;
-	fields->some_expired |= change == FIELD_EXPIRED;
-	if (place == NULL && lives)
-		place = find_place(fields, 0);
-	if (place != NULL)
-		*place = lives ? checksum : 0;
+	exists |= was_live || was_expired;
+	if (change == FIELD_KEEPS_TTL)
+		change = was_live || !(was_expired || fields->more_expired) ? FIELD_LIVES : FIELD_EXPIRED;
+	if (change == FIELD_LIVES && exists)
+		(void) replace_checksum(fields->live, 0, checksum);
+	if (change == FIELD_EXPIRED) {
+		fields->some_expired = true;
+		fields->more_expired |= !exists || !replace_checksum(fields->expired, 0, checksum);
+	}
 }
 
 void
 expired_sample_item(FieldSample *fields, const Item *item)
 {
 	if (item->kind == ITEM_TIMED_FIELD && item->time_ms <= clock_wall_ms())
-		sample_field(fields, item->member, FIELD_EXPIRED);
+		sample_field(fields, item->member, FIELD_EXPIRED, true);
 	else if (item->kind == ITEM_TIMED_FIELD || item->kind == ITEM_FIELD)
-		sample_field(fields, item->member, FIELD_LIVES);
+		sample_field(fields, item->member, FIELD_LIVES, true);
 }
 
 static Status
@@ -114,7 +120,7 @@ static void
 sample_words(FieldSample *fields, const Slice *word, size_t n, size_t step, FieldChange change)
 {
 	for (size_t i = 0; i < n; i += step)
-		sample_field(fields, word[i], change);
+		sample_field(fields, word[i], change, true);
 }
 
 /* A command with FIELDS n field ..., before or after its options. */
@@ -135,7 +141,8 @@ sample_listed(FieldSample *fields, const Slice *word, size_t n)
 			change = FIELD_EXPIRED;
 		else if (word_is(word[i], "keepttl"))
 			change = FIELD_KEEPS_TTL;
-	sample_words(fields, word + at + 2, end - at - 2, step, change);
+	for (size_t i = at + 2; i < end; i += step)
+		sample_field(fields, word[i], change, step == 2 || count == 1);
 }
 
 /* False: the command is not about the fields of a hash. */
@@ -327,7 +334,7 @@ expired_check(Import *m)
 		return st;
 	m->met_live_key = true;
 	return status_fail(ST_USAGE,
-					   "the import would delete %" PRIu64 " live key%s of kvd. Delete or rename %s first, or "
+					   "the import could delete %" PRIu64 " live key%s of kvd. Delete or rename %s first, or "
 					   "import %s, which leaves expired copies out",
 					   live, live == 1 ? "" : "s", live == 1 ? "it" : "them",
 					   m->follows ? "without --follow" : "a snapshot");
