@@ -161,6 +161,8 @@ is(scalar keys %got, scalar keys %want, 'as many keys as there were');
 is_deeply([ grep { !defined $got{$_} || $got{$_} ne $want{$_} } sort keys %want ], [], '... each with its last value');
 cmp_ok($target->get($keys[4])->{ttl}, '>', 3_000_000, 'deadlines stay');
 is($c->get($keys[5])->{status}, 'WRONG_SHARD', 'the old shard has none of them');
+my $dropped = $source->stats->{'log.applied'};
+poll_until(sub { $source->stats->{'snapshot.floor'} >= $dropped }, 60, 'the snapshots with the range to end');
 forget();
 my $stats = $source->stats;
 my $bytes = 0;

@@ -155,15 +155,22 @@ is(on($home, login('boss'))->call('FLUSHDB'), 'OK', 'a flush');
 like(($broadcast->lines(1))[0], qr/\Ainvalidate/, '... invalidates');
 is_deeply(pending($notified), [], '... and makes no notifications');
 
-$broadcast = on($home, 'HELLO 3', 'CLIENT TRACKING ON BCAST PREFIX x:');
-pending($broadcast);
+# Each shard tells of the flush in its own time, but before its later writes.
+$broadcast->send_bytes(Kvd::Redis::encoded(qw(CLIENT TRACKING ON BCAST PREFIX a:)));
+1 until ($broadcast->lines(1))[0] eq 'OK';
+for my $prefix (qw(a: x:)) {
+	for my $key (map {"${prefix}last$_"} 1 .. 9) {
+		my $told;
+		$c->call('SET', $key, 1);
+		$notified->lines(1);
+		do { ($told) = $broadcast->lines(1) } until $told =~ /$key|null/;
+		last if $told ne 'invalidate null'; # which may stand for this key, too
+	}
+}
 $third->stop;
 like(on($home)->call(qw(SSUBSCRIBE x:news)), qr/\ACLUSTERDOWN .* shard s3/, 'with a shard down, nobody subscribes');
 like($notified->answer, qr/\A-CLUSTERDOWN .* shard s3/, '... a subscriber is told');
-# Trackers share a stream of events, so the new one may still be told of the flush.
-my ($told) = $broadcast->lines(1);
-($told) = $broadcast->lines(1) if $told eq 'invalidate x:1';
-is($told, 'invalidate null', '... and caches are emptied');
+is_deeply([ $broadcast->lines(1) ], ['invalidate null'], '... and caches are emptied');
 is($c->call(qw(SPUBLISH a:quiet 1)), 0, 'SPUBLISH goes on');
 $_->stop for $second, $cluster->nodes;
 done_testing;
