@@ -273,9 +273,16 @@ was_sent(const RespClient *k, const RespCommand *c)
 		   (!resp_queueing(k) && (c->flags & (RESP_QUEUES | RESP_ECHOES)) == 0);
 }
 
+/* Rule O11: no request of such a frame is routed again. A refusal would say that its MULTI has done nothing. */
 static Status
-refuse_lost(RespClient *k, const RespCommand *c)
+answer_lost(RespClient *k, const RespRequest *r, RespHandler refusal)
 {
+	const RespCommand *c = r->command;
+
+	if (!was_sent(k, c) && resp_queueing(k))
+		return resp_simple(k, "QUEUED");
+	if (!was_sent(k, c))
+		return refusal != NULL ? refusal(k, r) : resp_run(k, r);
 	KV_TRY(resp_commit(k));
 	if ((c->flags & RESP_EXECUTES) != 0)
 		resp_multi_end(k);
@@ -292,8 +299,8 @@ attempt(RespClient *k, RespRequest *r, RespHandler refusal)
 		return resp_continue_with(k, r, k->continues);
 	if (k->request_at < k->batch.forwards_until)
 		return forward_queued(k, r);
-	if (k->request_at < k->router.lost_until && was_sent(k, r->command))
-		return refuse_lost(k, r->command);
+	if (k->request_at < k->router.lost_until)
+		return answer_lost(k, r, refusal);
 	if (route_is_asking(&k->router))
 		return resp_run(k, r);
 	if (refusal != NULL)
