@@ -15,6 +15,7 @@ use Kvd::Release;
 use Kvd::Shards;
 
 my ($LOST, $WAITS) = (qr/has run before/, qr/wait_for_shards is on/);
+$Kvd::Test::KVCTL_OPTIONS = '?timeout=50s';
 my $secret = test_dir() . '/secret';
 run_command(kvd_bin('kvd'), '--make-secret', $secret);
 
@@ -36,10 +37,10 @@ sub comes_to_answer
 # kvctl repeats a refused request until its timeout. On a busy machine, that may come before the first answer.
 sub tells_of_loss
 {
-	my ($run, $name) = @_;
+	my ($run, $name, $like) = @_;
 	my $r;
 	eval { poll_until(sub { ($r = $run->())->{err} =~ $LOST }, 60) };
-	return like($r->{err}, $LOST, $name);
+	return like($r->{err}, $like // $LOST, $name);
 }
 
 sub as_owner
@@ -145,8 +146,9 @@ subtest 'without it' => sub {
 			ok(has_user($other), '... which keeps its users');
 		}
 		$lost->stop;
-		like($lost->start->kvctl('put', $key, 'v')->{err},
-			qr/restore a backup.*remove kvd\.copy.*leader$/, 'it gives advice');
+		$lost->start;
+		tells_of_loss(sub { $lost->kvctl(qw(--timeout 1s put), $key, 'v') },
+			'it gives advice', qr/restore a backup.*remove kvd\.copy.*leader$/);
 		accept_loss($lost);
 		ok(poll_until(sub { $other->kvctl('put', $key, 'v')->{code} == 0 }, 60), '... which lets it continue');
 		ok(has_user($lost), '... and it has the users by then');
@@ -193,6 +195,22 @@ subtest 'a stop while the loss is being recorded' => sub {
 	like(answer($lost, $key), $LOST, 'before that, its absence does not');
 	accept_loss($lost);
 	comes_to_answer($lost, $key, qr/\ANOT_FOUND/, '... until it has been written and removed');
+
+	my ($other, $arrived) = ($shards->node('a'), $shards->key_of('a'));
+	is($other->kvctl(qw(shard move), $_->[0], Kvd::Shards::slot($_->[1]))->{code}, 0, 'a move')
+		for [ a => $key ], [ b => $arrived ];
+	Kvd::Shards::wait_moves($other);
+	is($other->kvctl('put', $key, 'v')->{code}, 0, 'a key in the range that has left');
+	$stop_at->('kvd.copy');
+	accept_loss($lost);
+	spew($ENV{KVD_TEST_SYNC_DELAY}, "200\n");
+	$lost->start;
+	poll_until(sub { $lost->log =~ /the range .* moved/ }, 60, 'the first range');
+	Kvd::Cluster->kill9($lost);
+	unlink $ENV{KVD_TEST_SYNC_DELAY}, $lost->dir . '/kvd.restored'; # another leader would not have that file
+	$lost->start;
+	poll_until(sub { unlink($lost->dir . '/kvd.copy') || answer($lost, $arrived) =~ /\ANOT_FOUND/ }, 60, 'a decision');
+	comes_to_answer($lost, $key, qr/\AOK v/, 'the next leader settles the other ranges');
 	remove_all($shards->nodes);
 };
 

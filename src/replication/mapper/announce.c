@@ -5,6 +5,8 @@
  */
 #include "mapper_internal.h"
 
+#include "port/fs.h"
+
 #define ANSWER_MS 2000
 
 static bool is_due;
@@ -39,7 +41,7 @@ announce_map(const Home *h)
 	Buf map = { 0 };
 	Status st;
 
-	if (!is_due)
+	if (!is_due || fs_is_file(CLAIM_RESTORED_FILE)) /* another shard may still have a later map */
 		return ST_OK;
 	st = home_encode(h, &map);
 	is_due = st != ST_OK;

@@ -147,21 +147,22 @@ check_first_start(uint32_t generation, uint16_t id, Home *h)
 /*
  * The original may have got other addresses since this node's map was stored, so other shards are asked for theirs.
  * *newest: the newest of their maps, which shard *from of h has. A shard that does not answer has no say.
+ * `search` may be NULL.
  */
 static void
-search_by_others(const Home *h, OriginalSearch *search, Home *newest, const ShardInfo **from)
+ask_others(const Home *h, uint16_t id, OriginalSearch *search, Home *newest, const ShardInfo **from)
 {
 	size_t n;
 	const ShardInfo *s = shard_map_shards(&h->map, &n);
 
-	for (size_t i = 0; i < n && !search->found; i++) {
+	for (size_t i = 0; i < n && (search == NULL || !search->found); i++) {
 		const ShardInfo *self;
 		Home other = { 0 };
 
-		if (s[i].id == search->shard->id || report_ask_for_map(&s[i], search->shard->id, &other) != ST_OK)
+		if (s[i].id == id || report_ask_for_map(&s[i], id, &other) != ST_OK)
 			continue;
-		self = shard_map_shard(&other.map, search->shard->id);
-		if (self != NULL && (search->restored || other.map.version > h->map.version))
+		self = shard_map_shard(&other.map, id);
+		if (self != NULL && search != NULL && (search->restored || other.map.version > h->map.version))
 			original_search(search, self->addresses);
 		if (self != NULL && other.map.version > newest->map.version) {
 			home_free(newest);
@@ -169,7 +170,7 @@ search_by_others(const Home *h, OriginalSearch *search, Home *newest, const Shar
 			*from = &s[i];
 		} else
 			home_free(&other);
-		if (!search->restored)
+		if (search != NULL && !search->restored)
 			return;
 	}
 }
@@ -184,27 +185,20 @@ remove_marker(const char *name)
 	return st == ST_OK ? fs_sync_dir(".") : st;
 }
 
-/*
- * An empty directory knows neither which ranges its shard has by now, nor who has to log in. A coordinator takes the
- * users, rules and limits of shard `from`, which has the newest map, since all shards will copy them from it.
- */
+enum { TAKE_USERS = 1, TAKE_RULES = 2, TAKE_LIMITS = 4 };
+
 static Status
-prepare_after_loss(uint32_t generation, const Home *newest, const ShardInfo *from)
+take_from(uint32_t generation, const ShardInfo *from, int what)
 {
 	ShardLink link = SHARD_LINK_CLOSED;
-	bool same = false;
+	bool same = (what & TAKE_USERS) == 0;
 	Status st = ST_OK;
 
-	if (from == NULL)
-		return status_fail(ST_BUSY,
-						   "to continue without its data, it needs another shard whose map lists it");
-	if (!map_is_home(newest))
-		from = shard_map_shard(&newest->map, home_id(&newest->map));
 	for (int looks = 0; looks < 2 && st == ST_OK && !same; looks++) /* a list is taken at the second look */
 		st = users_copy(&link, from->addresses, generation, MAPPER_TIMEOUT_MS, &same);
-	if (st == ST_OK)
+	if (st == ST_OK && (what & TAKE_RULES) != 0)
 		st = rules_copy(&link, from->addresses);
-	if (st == ST_OK)
+	if (st == ST_OK && (what & TAKE_LIMITS) != 0)
 		st = limits_copy(&link, from->addresses, generation);
 	link_close(&link);
 	if (st != ST_OK)
@@ -213,27 +207,46 @@ prepare_after_loss(uint32_t generation, const Home *newest, const ShardInfo *fro
 	return same ? ST_OK : status_fail(ST_BUSY, "the users of the other shards are changing");
 }
 
-/* The rules of a backup do not fit a later map, in which further prefixes may be divided. */
+/*
+ * An empty directory knows neither which ranges its shard has by now, nor who has to log in. A coordinator takes the
+ * users, rules and limits of shard `from`, which has the newest map, since all shards will copy them from it.
+ */
 static Status
-take_rules(const ShardInfo *from)
+prepare_after_loss(uint32_t generation, const Home *newest, const ShardInfo *from)
 {
-	ShardLink link = SHARD_LINK_CLOSED;
-	Status st = rules_copy(&link, from->addresses);
-
-	link_close(&link);
-	if (st != ST_OK)
-		return status_prefix(ST_BUSY, "it needs the rules for prefixes of shard %.*s", (int) from->name.len,
-							 (const char *) from->name.data);
-	return ST_OK;
+	if (from == NULL)
+		return status_fail(ST_BUSY,
+						   "to continue without its data, it needs another shard whose map lists it");
+	if (!map_is_home(newest))
+		from = shard_map_shard(&newest->map, home_id(&newest->map));
+	return take_from(generation, from, TAKE_USERS | TAKE_RULES | TAKE_LIMITS);
 }
 
-/* The original is not running: this shard takes its place. Each step may be done again. */
+/*
+ * The rules of a backup do not fit a later map, in which further prefixes may be divided. And without users, anybody
+ * could add the first one, which would replace those of all shards.
+ */
+static Status
+prepare_restored_home(uint32_t generation, const ShardInfo *from, bool has_later_map)
+{
+	bool has_users;
+
+	KV_TRY(users_are_here(&has_users));
+	return take_from(generation, from, (has_users ? 0 : TAKE_USERS) | (has_later_map ? TAKE_RULES : 0));
+}
+
+/*
+ * The original is not running: this shard takes its place. Each step may be done again. The map is stored after the
+ * ranges, because another leader knows only by the map that a loss is not settled yet.
+ */
 static Status
 take_place(uint32_t generation, uint16_t id, Home *h, uint64_t version, Home *newest, const ShardInfo *from)
 {
-	Home *map = newest->map.version > h->map.version || first_start_shows_loss(h, id, newest) ? newest : h;
-	bool restored;
+	bool restored, later;
+	Home *map;
 
+	KV_TRY(rejoin_is_later(h, newest->map.version, &later));
+	map = later || first_start_shows_loss(h, id, newest) ? newest : h;
 	KV_TRY(fs_exists(CLAIM_RESTORED_FILE, &restored));
 	if (!restored)
 		KV_TRY(first_start_compare(generation, id, newest));
@@ -241,16 +254,42 @@ take_place(uint32_t generation, uint16_t id, Home *h, uint64_t version, Home *ne
 		KV_TRY(readdress_map(map));
 	if (first_start_of(h, id) == FIRST_START_LOST)
 		KV_TRY(prepare_after_loss(generation, newest, from));
-	else if (restored && from != NULL && map == newest && map_is_home(map))
-		KV_TRY(take_rules(from));
+	else if (restored && from != NULL && map_is_home(map))
+		KV_TRY(prepare_restored_home(generation, from, map == newest));
+	if (restored)
+		KV_TRY(rejoin_ranges(generation, map));
 	if (map_is_home(map))
-		rejoin_as_home(map, restored);
+		KV_TRY(rejoin_as_home(map, restored));
 	if (restored)
 		first_start_accept(map, id);
 	KV_TRY(map_store(generation, map, version, MAPPER_TIMEOUT_MS));
-	if (restored)
-		KV_TRY(rejoin_ranges(generation, map));
 	KV_TRY(readdress_done());
+	if (!restored || from != NULL || map->map.shards.len == sizeof(ShardInfo))
+		return remove_marker(CLAIM_RESTORED_FILE);
+	elog(LOG_LEVEL_LOG, "no other shard answers, so this one serves the ranges of its backup until one does");
+	return ST_OK;
+}
+
+/* This shard has taken its place while no other one answered. If one knows more now, it does so again. */
+static Status
+confirm_place(uint32_t generation, const Home *h, const ShardInfo *self)
+{
+	Home newest = { 0 };
+	const ShardInfo *from = NULL;
+	bool later;
+	Status st;
+
+	ask_others(h, self->id, NULL, &newest, &from);
+	if (from == NULL)
+		return ST_OK;
+	st = rejoin_is_later(h, newest.map.version, &later);
+	if (st == ST_OK && (map_is_home(h) ? later : !rejoin_ranges_agree(later ? &newest : h)))
+		set_state(CLAIM_WAITS);
+	home_free(&newest);
+	if (st != ST_OK || claim_state() == CLAIM_WAITS)
+		return st;
+	if (map_is_home(h))
+		KV_TRY(prepare_restored_home(generation, from, false));
 	return remove_marker(CLAIM_RESTORED_FILE);
 }
 
@@ -267,7 +306,7 @@ check(uint32_t generation, Home *h, uint64_t version, const ShardInfo *self)
 	KV_TRY(readdress_map(h));
 	original_search(&search, self->addresses);
 	if (!claim_is_checked(generation))
-		search_by_others(h, &search, &newest, &from);
+		ask_others(h, self->id, &search, &newest, &from);
 	if (search.found)
 		st = become_copy(self, search.address);
 	else if (search.unsure && !readdress)
@@ -313,6 +352,8 @@ claim_check(uint32_t generation, uint16_t id)
 	st = self != NULL ? buf_set(&addresses, self->addresses) : ST_OK;
 	if (st == ST_OK)
 		st = check_first_start(generation, id, &h);
+	if (st == ST_OK && self != NULL && claim_is_checked(generation) && fs_is_file(CLAIM_RESTORED_FILE))
+		st = confirm_place(generation, &h, self);
 	if (st == ST_OK && self != NULL &&
 		!(claim_is_checked(generation) && slice_eq(self->addresses, slice_buf(&checked_addresses))))
 		st = check(generation, &h, version, self);

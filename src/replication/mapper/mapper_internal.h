@@ -89,9 +89,17 @@ KV_CHECK Status readdress_is_due(bool *due);
 KV_CHECK Status readdress_map(Home *h);
 KV_CHECK Status readdress_done(void);
 
-/* ---- rejoin.c */
+/* ---- rejoin_home.c */
 /* Make h newer than every map that other shards may have. */
-void rejoin_as_home(Home *h, bool restored);
+KV_CHECK Status rejoin_as_home(Home *h, bool restored);
+/* Does a map of this version know more than `own`? */
+KV_CHECK Status rejoin_is_later(const Home *own, uint64_t version, bool *later);
+/* BUSY: the reporter must keep its map and its rules, until this shard has taken them. */
+KV_CHECK Status rejoin_check_report(const Home *own, const Reporter *from);
+
+/* ---- rejoin.c */
+/* False: only the map knows of some move from or to this shard. */
+bool rejoin_ranges_agree(const Home *h);
 /* Make moves out of this shard begin anew, and make its table agree with moves that only the map knows of. */
 KV_CHECK Status rejoin_ranges(uint32_t generation, const Home *h);
 
@@ -139,6 +147,8 @@ KV_CHECK Status users_give(Slice addresses);
 KV_CHECK Status scripts_give(Slice addresses);
 /* Does another shard have the same users as this one? BUSY: not yet. */
 KV_CHECK Status users_are_there(Slice addresses);
+/* Does this shard have any user, or a login mode? */
+KV_CHECK Status users_are_here(bool *some);
 /* The leader of another shard takes over the home's users. `home`: its addresses. *same: this shard has them now. */
 KV_CHECK Status users_copy(ShardLink *l, Slice home, uint32_t generation, int timeout_ms, bool *same);
 

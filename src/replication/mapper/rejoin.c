@@ -1,27 +1,12 @@
 /*
- * rejoin.c - a restored shard takes its place among shards that may know a later state than its own.
+ * rejoin.c - a restored shard makes its ranges agree with a later map.
  *
- * The mapper, before the shard serves.
+ * The mapper, while the shard does not serve. After a stop between any two steps, it can begin again.
  */
 #include "mapper_internal.h"
 
 #include "common/elog.h"
 #include "storage/shard.h"
-
-/* Moves that began after the backup have numbers that the restored home does not know. */
-#define MOVES_SKIPPED 1000
-
-void
-rejoin_as_home(Home *h, bool restored)
-{
-	uint64_t now = clock_wall_ms();
-
-	/* Other shards take only a map with a higher version, and may have any that the original gave. */
-	h->map.version = now > h->map.version ? now : h->map.version + 1;
-	if (restored)
-		h->last_move += MOVES_SKIPPED;
-	announce_begin();
-}
 
 static Cut
 cut_of(Slice bound)
@@ -40,12 +25,25 @@ log_step(uint32_t generation, MoveStep *s, StepKind kind, uint64_t *position)
 	return kvstore_shard_step(generation, s, MAPPER_TIMEOUT_MS, position);
 }
 
+static OwnedRange
+range_of(const MoveStep *s)
+{
+	uint64_t number;
+	const Ownership *o = shard_table(&number);
+
+	return o->range[ownership_at(o, &s->start)];
+}
+
+/* A step that does not hold is no error, so the result is checked. */
 static Status
-warn(const Home *h, const MoveStep *s, const char *what)
+conclude(const Home *h, const MoveStep *s, RangeState wanted, const char *what)
 {
 	Buf range = { 0 };
 	Status st = put_range(h, &s->start, &s->end, &range);
 
+	if (st == ST_OK && range_of(s).state != wanted)
+		st = status_fail(ST_BUSY, "its range %.*s does not agree with the map yet", (int) range.len,
+						 (const char *) range.data);
 	if (st == ST_OK)
 		elog(LOG_LEVEL_WARNING, "the range %.*s %s", (int) range.len, (const char *) range.data, what);
 	buf_free(&range);
@@ -60,23 +58,28 @@ give_up(uint32_t generation, const Home *h, MoveStep *s)
 	s->attempt = ATTEMPT_OVER - 1;
 	KV_TRY(log_step(generation, s, STEP_OUT, &position));
 	KV_TRY(log_step(generation, s, STEP_FREEZE, &position));
-	s->position = position;
+	s->position = range_of(s).freeze; /* an earlier try may have frozen it */
 	KV_TRY(log_step(generation, s, STEP_GONE, &position));
-	return warn(h, s, "moved to another shard after the backup was made: that shard keeps it");
+	return conclude(h, s, RANGE_GONE,
+					"moved to another shard after the backup was made: that shard keeps it");
 }
 
 static Status
 take_empty(uint32_t generation, const Home *h, MoveStep *s)
 {
+	MoveStep earlier = { .move = range_of(s).move, .start = s->start, .end = s->end };
 	uint64_t position;
 
+	if (range_of(s).state == RANGE_COMING && earlier.move != s->move)
+		KV_TRY(log_step(generation, &earlier, STEP_FORGET, &position));
 	KV_TRY(log_step(generation, s, STEP_COMING, &position));
 	s->attempt = position;
 	KV_TRY(log_step(generation, s, STEP_WIPE, &position));
 	KV_TRY(log_step(generation, s, STEP_OWN, &position));
-	return warn(h, s,
-				"moved to this shard after the backup was made, so it is empty now: kvctl restore brings its "
-				"keys back from the backups");
+	return conclude(
+		h, s, RANGE_OWNED,
+		"moved to this shard after the backup was made, so it is empty now: kvctl restore brings its "
+		"keys back from the backups");
 }
 
 /*
@@ -84,25 +87,29 @@ take_empty(uint32_t generation, const Home *h, MoveStep *s)
  * deletions only from now on. The target's next attempt then cannot go on with its copy, and begins with WIPE.
  */
 static Status
-outdate_copy(uint32_t generation, const OwnedRange *r, MoveStep *s)
+outdate_copy(uint32_t generation, const Home *h, MoveStep *s)
 {
+	const OwnedRange r = range_of(s);
 	uint64_t position;
 
-	s->move = r->move;
-	s->other = r->other;
-	s->attempt = r->attempt + 1;
+	(void) h;
+	s->move = r.move;
+	s->other = r.other;
+	s->attempt = r.attempt + 1;
 	KV_TRY(log_step(generation, s, STEP_OUT, &position));
 	s->position = position;
 	return log_step(generation, s, STEP_KEEP, &position);
 }
 
-/* The places from s->start on that lie in one range of the table and in one of the map: sets s->end. */
-static Status
-rejoin_piece(uint32_t generation, const Home *h, MoveStep *s)
+typedef enum Piece { PIECE_AGREES, PIECE_MOVES_OUT, PIECE_HAS_LEFT, PIECE_HAS_ARRIVED } Piece;
+
+/* The places from s->start on that lie in one range of the table and in one of the map: sets the rest of s. */
+static Piece
+compare_piece(const Home *h, MoveStep *s)
 {
 	uint64_t number;
 	const Ownership *o = shard_table(&number);
-	uint32_t i = ownership_find(o, slice_of(NULL, 0), cut_slice(&s->start));
+	uint32_t i = ownership_at(o, &s->start);
 	size_t n, j = shard_map_find(&h->map, slice_of(NULL, 0), cut_slice(&s->start));
 	const ShardRange *mapped = shard_map_ranges(&h->map, &n) + j;
 	const OwnedRange *r = &o->range[i];
@@ -111,26 +118,49 @@ rejoin_piece(uint32_t generation, const Home *h, MoveStep *s)
 
 	s->end = i + 1 < o->n ? r[1].start : (Cut){ 0 };
 	if (here && r->attempt != ATTEMPT_OVER && !map_is_newer)
-		return outdate_copy(generation, r, s);
+		return PIECE_MOVES_OUT;
 	if (j + 1 < n && (s->end.len == 0 || slice_cmp(mapped[1].start, cut_slice(&s->end)) < 0))
 		s->end = cut_of(mapped[1].start);
 	if (!map_is_newer || here == (mapped->shard == o->self))
-		return ST_OK;
+		return PIECE_AGREES;
 	s->move = mapped->move;
 	s->other = mapped->shard;
-	return here ? give_up(generation, h, s) : take_empty(generation, h, s);
+	return here ? PIECE_HAS_LEFT : PIECE_HAS_ARRIVED;
 }
 
+typedef Status (*PieceVisit)(uint32_t generation, const Home *h, MoveStep *s);
+
+static Status
+each_piece(uint32_t generation, const Home *h, Piece kind, PieceVisit visit)
+{
+	MoveStep s = { 0 };
+
+	do {
+		s = (MoveStep){ .start = s.end };
+		if (compare_piece(h, &s) == kind)
+			KV_TRY(visit(generation, h, &s));
+	} while (s.end.len > 0);
+	return ST_OK;
+}
+
+bool
+rejoin_ranges_agree(const Home *h)
+{
+	MoveStep s = { 0 };
+
+	do {
+		s = (MoveStep){ .start = s.end };
+		if (compare_piece(h, &s) >= PIECE_HAS_LEFT)
+			return false;
+	} while (s.end.len > 0);
+	return true;
+}
+
+/* A range that is taken passes the number of its move to its neighbours. So those that have left go first. */
 Status
 rejoin_ranges(uint32_t generation, const Home *h)
 {
-	Cut start = { 0 };
-
-	do {
-		MoveStep s = { .start = start };
-
-		KV_TRY(rejoin_piece(generation, h, &s));
-		start = s.end;
-	} while (start.len > 0);
-	return ST_OK;
+	KV_TRY(each_piece(generation, h, PIECE_MOVES_OUT, outdate_copy));
+	KV_TRY(each_piece(generation, h, PIECE_HAS_LEFT, give_up));
+	return each_piece(generation, h, PIECE_HAS_ARRIVED, take_empty);
 }

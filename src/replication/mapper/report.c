@@ -252,13 +252,14 @@ is_of_removed_shard(const Home *h, Slice report)
 }
 
 static Status
-check_first_start(Home *h, uint64_t version, Slice report)
+check_reporter(Home *h, uint64_t version, Slice report)
 {
 	uint64_t last_move = get_u32(report.data + 8) > 0 ? get_u64(report.data + report.len - 8) : 0;
 	const Reporter from = { get_u16(report.data), get_u64(report.data + 12),
 							(last_move & STATE) != 0 && (last_move & IS_NOTED) != 0 };
 
-	return first_start_check_report(h, version, &from);
+	KV_TRY(first_start_check_report(h, version, &from));
+	return rejoin_check_report(h, &from);
 }
 
 bool
@@ -278,7 +279,7 @@ map_take_report(Slice report, int timeout_ms, Buf *news)
 	if (report.len < REPORT_HEAD)
 		st = status_fail(ST_BAD_REQUEST, "a report of a shard is cut off");
 	if (st == ST_OK)
-		st = check_first_start(&h, version, report);
+		st = check_reporter(&h, version, report);
 	/* At another shard, whoever asks hears which one is the home. */
 	if (st == ST_OK && map_is_home(&h) && !is_of_removed_shard(&h, report))
 		st = map_change(&h, report_take, &report, timeout_ms);

@@ -258,6 +258,17 @@ has_some(ShardLink *l, Slice addresses, bool *some)
 }
 
 Status
+users_are_here(bool *some)
+{
+	Buf own = { 0 };
+	Status st = list_users(&own);
+
+	*some = own.len > 0;
+	buf_free(&own);
+	return st;
+}
+
+Status
 users_are_there(Slice addresses)
 {
 	ShardLink link = SHARD_LINK_CLOSED;
