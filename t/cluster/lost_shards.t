@@ -35,10 +35,15 @@ sub ask
 	return kvctl('-h', $address{$node}, @words);
 }
 
+# Only the leader knows the state of a standby, and any voter may have been elected.
 sub await_standby
 {
-	my ($voter, $name) = @_;
-	return poll_until(sub { ask($voter, 'cluster')->{out} =~ /^$name\tstandby\t\d+\tstreaming\t0\t0\t/m }, 120, $name);
+	my ($shard, $name) = @_;
+	my $views;
+	return poll_until(sub {
+		$views = join '', map { ask("$shard/$_", 'cluster')->{out} } $shard eq 'a' ? qw(n1 n2 n3) : 'n1';
+		return $views =~ /^$name\tstandby\t\d+\tstreaming\t0\t0\t/m;
+	}, 120, sub {"the standby $name: $views"});
 }
 
 must(kvctl(qw(setup new), "$dir/a", @host{qw(a/n1 a/n2 a/n3)}, @small));
@@ -46,13 +51,14 @@ must(kvctl(qw(setup new), "$dir/b", $host{'b/n1'}, '--shard-of', "$dir/a", @smal
 must(kvctl(qw(setup add --standby), "$dir/a", $host{'a/n4'}));
 must(kvctl(qw(setup add --standby), "$dir/b", @host{qw(b/n2 b/n3)}));
 must(on($_, qw(setup install), "$dir/$_.bundle")) for @nodes;
-await_standby(@$_) for [qw(a/n1 n4)], [qw(b/n1 n2)], [qw(b/n1 n3)];
+await_standby(@$_) for [qw(a n4)], [qw(b n2)], [qw(b n3)];
 unlike(ask('b/n1', 'doctor')->{out}, qr/stale_reads/, 'the doctor accepts the settings of a standby');
 like(ask(qw(b/n1 cluster transfer n2))->{err}, qr/cluster promote n2 first/, 'a standby cannot lead');
 insist(qw(a/n1 put), $_, "old $_") for qw(k z);
 insist(qw(a/n1 shard add s2), $address{'b/n1'});
 insist(qw(a/n1 shard move s2 --prefix z));
-await_standby(@$_) for [qw(a/n1 n4)], [qw(b/n1 n2)];
+poll_until(sub { insist(qw(a/n1 shard moves))->{out} eq '' }, 120, 'the move');
+await_standby(@$_) for [qw(a n4)], [qw(b n2)];
 
 say_why('The region is lost.');
 for my $node (qw(a/n1 a/n2 a/n3 b/n1)) {

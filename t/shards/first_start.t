@@ -200,7 +200,6 @@ subtest 'a stop while the loss is being recorded' => sub {
 	is($other->kvctl(qw(shard move), $_->[0], Kvd::Shards::slot($_->[1]))->{code}, 0, 'a move')
 		for [ a => $key ], [ b => $arrived ];
 	Kvd::Shards::wait_moves($other);
-	is($other->kvctl('put', $key, 'v')->{code}, 0, 'a key in the range that has left');
 	$stop_at->('kvd.copy');
 	accept_loss($lost);
 	spew($ENV{KVD_TEST_SYNC_DELAY}, "200\n");
@@ -210,7 +209,8 @@ subtest 'a stop while the loss is being recorded' => sub {
 	unlink $ENV{KVD_TEST_SYNC_DELAY}, $lost->dir . '/kvd.restored'; # another leader would not have that file
 	$lost->start;
 	poll_until(sub { unlink($lost->dir . '/kvd.copy') || answer($lost, $arrived) =~ /\ANOT_FOUND/ }, 60, 'a decision');
-	comes_to_answer($lost, $key, qr/\AOK v/, 'the next leader settles the other ranges');
+	comes_to_answer($lost, $arrived, qr/\ANOT_FOUND/, 'the next leader settles the range that has arrived');
+	is($lost->client(forwarded => 1)->get($key)->{status}, 'WRONG_SHARD', '... and the one that has left');
 	remove_all($shards->nodes);
 };
 
