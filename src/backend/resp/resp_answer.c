@@ -336,6 +336,7 @@ resp_refuse(RespClient *k, Status st)
 	if (route_takes(&k->router, st))
 		return ST_OK;
 	resp_count_failure(k, rejects(st));
+	k->router.has_lost_write |= st == ST_OUTCOME_UNKNOWN;
 	if (resp_outage_closes(k, st)) {
 		k->client.closing = k->cut_off = true;
 		return ST_CLOSED;

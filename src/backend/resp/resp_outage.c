@@ -98,7 +98,7 @@ is_program(void)
 }
 
 /*
- * May this request, or a later one of its pipeline, have changed data? A library would send it a second time. A
+ * May this request, or another one of its pipeline, have changed data? A library would send it a second time. A
  * message may be repeated, because publishers such as socket.io exit after an error.
  */
 static bool
@@ -110,7 +110,7 @@ may_have_written(const RespClient *k, Status st)
 		return true;
 	if (!k->has_written)
 		return false;
-	if (st == ST_OUTCOME_UNKNOWN || k->request_at < r->lost_until || k->client.held.items.len > 0)
+	if (st == ST_OUTCOME_UNKNOWN || r->has_lost_write || r->lost_until > 0 || k->client.held.items.len > 0)
 		return true;
 	return st != ST_NOT_LEADER && route_gathers(r) && r->writes;
 }

@@ -114,6 +114,7 @@ link_failure(const RouteLink *l, const RelayItem *i)
 {
 	const Relay *relay = &l->relay;
 
+	l->router->has_lost_write |= i->state == RELAY_LOST; /* a read is lost only with a later write */
 	if (i->state == RELAY_LOST && !i->once)
 		return status_fail(ST_BUSY, "the request was sent to %s and no answer came", relay->silent);
 	if (i->state == RELAY_LOST)

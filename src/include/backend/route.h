@@ -120,6 +120,8 @@ struct Router {
 	RouteLink *links;                /* route_link.c */
 	Buf written_shards;              /* the other shards that have got a write of the client, as u16 */
 
+	bool has_lost_write; /* the outcome of a write of this batch is unknown */
+
 	/* route_pooled.c */
 	struct Exchange *exchange;
 	bool borrows; /* the protocol sets it while a request that was put back runs again */
@@ -151,6 +153,7 @@ route_begin_batch(Router *r)
 {
 	r->tries = (RouteTries){ 0 };
 	r->lost_until = r->late.until = 0;
+	r->has_lost_write = false;
 }
 
 /* ---- route.c: where a request runs */
