@@ -15,7 +15,8 @@ use Kvd::Test;
 
 my (@clusters, @cases);
 for my $pool (0, 1) {
-	my $cluster = Kvd::Cluster->new(letter => $pool ? 'p' : 'n', all_links => 1, settings => { pool_backends => $pool });
+	my $cluster =
+		Kvd::Cluster->new(letter => $pool ? 'p' : 'n', all_links => 1, settings => { pool_backends => $pool });
 	my $leader = $cluster->start->wait_leader;
 	my ($follower, $third) = $cluster->followers;
 	my %clients = map { $_ => Kvd::Redis->new($follower->port) } 'INCR GET', $pool ? () : 'GET INCR';

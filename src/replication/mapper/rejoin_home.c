@@ -2,7 +2,7 @@
  * rejoin_home.c - a restored home gives its map a new version, and still recognises a later map of its original.
  *
  * The home may start while no other shard answers. Until one does, CLAIM_RESTORED_FILE holds the version of the backup
- * and the new one, as two u64. Any map between them is the original's. The mapper writes the file; backends read it, too.
+ * and the new one, as two u64. Any map between them is the original's. Only the mapper writes the file.
  */
 #include <stdlib.h>
 
