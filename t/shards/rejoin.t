@@ -104,5 +104,27 @@ for my $pair ([ $second, $coordinator ], \@nodes) {
 	$other->start;
 	agrees($node, $other, 'before the other shard starts');
 }
-$_->stop for @nodes;
+
+say_why('Two restored shards do not confirm each other while a third one is down. One has a new address.');
+my $third = Kvd::Test->new('s3')->init(port => keep_port(), peer_secret_file => $secret)->start;
+run(qw(shard add s3), '127.0.0.1:' . $third->port);
+run(qw(shard move s3 k:v k:z));
+$folder .= '.later';
+run('backup', $folder, '--secret-file', $secret);
+run(qw(shard move s1 k:v k:w));
+run(qw(shard move s2 k:w k:x));
+poll_until(sub { map_version($third) == map_version($coordinator) }, 60, 'the map');
+$third->stop;
+restore($_) for @nodes;
+my $port = keep_port();
+$third->append_conf(port => $port);
+for my $node (@nodes) {
+	$node->append_conf(shard_addresses => "s3=127.0.0.1:$port")->start;
+	is($node->kvctl('get', $kept{$node})->{out}, 'old', $node->name . ' serves');
+}
+wait_same_map();
+$third->start;
+poll_until(sub { !grep { -e $_->dir . '/kvd.restored' } @nodes }, 60, 'both to rejoin');
+is($coordinator->kvctl('put', $_, 'v')->{err}, '', "some shard takes $_") for qw(k:v k:w k:x);
+$_->stop for @nodes, $third;
 done_testing;

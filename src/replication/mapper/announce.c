@@ -33,6 +33,14 @@ tell(const ShardInfo *s, Slice map)
 	return st == ST_BAD_REQUEST ? ST_OK : st;
 }
 
+static bool
+may_replace_map(const Home *h, const ShardInfo *s)
+{
+	bool answers;
+
+	return !fs_is_file(CLAIM_RESTORED_FILE) || (rejoin_check_shard(h, s, &answers) == ST_OK && answers);
+}
+
 Status
 announce_map(const Home *h)
 {
@@ -41,12 +49,12 @@ announce_map(const Home *h)
 	Buf map = { 0 };
 	Status st;
 
-	if (!is_due || fs_is_file(CLAIM_RESTORED_FILE)) /* another shard may still have a later map */
+	if (!is_due)
 		return ST_OK;
 	st = home_encode(h, &map);
 	is_due = st != ST_OK;
 	for (size_t i = 1; i < n && st == ST_OK; i++) {
-		if (!has_heard[s[i].id])
+		if (!has_heard[s[i].id] && may_replace_map(h, &s[i]))
 			has_heard[s[i].id] = tell(&s[i], slice_buf(&map)) == ST_OK;
 		is_due |= !has_heard[s[i].id];
 	}

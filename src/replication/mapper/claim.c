@@ -144,13 +144,18 @@ check_first_start(uint32_t generation, uint16_t id, Home *h)
 	return first_start_ask(generation, id, h);
 }
 
+typedef struct OtherMaps {
+	Home newest;           /* of those that list this shard */
+	const ShardInfo *from; /* the shard that has it, in this node's map; NULL: there is none */
+	bool some_silent;
+} OtherMaps;
+
 /*
  * The original may have got other addresses since this node's map was stored, so other shards are asked for theirs.
- * *newest: the newest of their maps, which shard *from of h has. A shard that does not answer has no say.
- * `search` may be NULL.
+ * `search` may be NULL. Free others->newest, also after a failure.
  */
-static void
-ask_others(const Home *h, uint16_t id, OriginalSearch *search, Home *newest, const ShardInfo **from)
+static Status
+ask_others(const Home *h, uint16_t id, OriginalSearch *search, OtherMaps *others)
 {
 	size_t n;
 	const ShardInfo *s = shard_map_shards(&h->map, &n);
@@ -158,21 +163,27 @@ ask_others(const Home *h, uint16_t id, OriginalSearch *search, Home *newest, con
 	for (size_t i = 0; i < n && (search == NULL || !search->found); i++) {
 		const ShardInfo *self;
 		Home other = { 0 };
+		bool later;
+		Status st;
 
-		if (s[i].id == id || report_ask_for_map(&s[i], id, &other) != ST_OK)
+		if (s[i].id == id || report_ask_for_map(&s[i], id, &other) != ST_OK) {
+			others->some_silent |= s[i].id != id;
 			continue;
+		}
 		self = shard_map_shard(&other.map, id);
 		if (self != NULL && search != NULL && (search->restored || other.map.version > h->map.version))
 			original_search(search, self->addresses);
-		if (self != NULL && other.map.version > newest->map.version) {
-			home_free(newest);
-			*newest = other;
-			*from = &s[i];
+		st = rejoin_is_later(&other.map, &others->newest.map, &later);
+		if (self != NULL && later) {
+			home_free(&others->newest);
+			others->newest = other;
+			others->from = &s[i];
 		} else
 			home_free(&other);
-		if (search != NULL && !search->restored)
-			return;
+		if (st != ST_OK || (search != NULL && !search->restored))
+			return st;
 	}
+	return ST_OK;
 }
 
 static Status
@@ -235,17 +246,26 @@ prepare_restored_home(uint32_t generation, const ShardInfo *from, bool has_later
 	return take_from(generation, from, (has_users ? 0 : TAKE_USERS) | (has_later_map ? TAKE_RULES : 0));
 }
 
+/* Until now, shard_addresses has also applied to each later map. */
+static Status
+end_rejoin(void)
+{
+	KV_TRY(readdress_done());
+	return remove_marker(CLAIM_RESTORED_FILE);
+}
+
 /*
  * The original is not running: this shard takes its place. Each step may be done again. The map is stored after the
  * ranges, because another leader knows only by the map that a loss is not settled yet.
  */
 static Status
-take_place(uint32_t generation, uint16_t id, Home *h, uint64_t version, Home *newest, const ShardInfo *from)
+take_place(uint32_t generation, uint16_t id, Home *h, uint64_t version, OtherMaps *others)
 {
+	const ShardInfo *from = others->from;
 	bool restored, later;
-	Home *map;
+	Home *newest = &others->newest, *map;
 
-	KV_TRY(rejoin_is_later(h, newest->map.version, &later));
+	KV_TRY(rejoin_is_later(&newest->map, &h->map, &later));
 	map = later || first_start_shows_loss(h, id, newest) ? newest : h;
 	KV_TRY(fs_exists(CLAIM_RESTORED_FILE, &restored));
 	if (!restored)
@@ -258,55 +278,53 @@ take_place(uint32_t generation, uint16_t id, Home *h, uint64_t version, Home *ne
 		KV_TRY(prepare_restored_home(generation, from, map == newest));
 	if (restored)
 		KV_TRY(rejoin_ranges(generation, map));
+	if (map_is_home(map) && map->last_move < h->last_move)
+		map->last_move = h->last_move;
 	if (map_is_home(map))
 		KV_TRY(rejoin_as_home(map, restored));
 	if (restored)
 		first_start_accept(map, id);
 	KV_TRY(map_store(generation, map, version, MAPPER_TIMEOUT_MS));
-	KV_TRY(readdress_done());
-	if (!restored || from != NULL || map->map.shards.len == sizeof(ShardInfo))
-		return remove_marker(CLAIM_RESTORED_FILE);
-	elog(LOG_LEVEL_LOG, "no other shard answers, so this one serves the ranges of its backup until one does");
+	if (!restored || !others->some_silent)
+		return end_rejoin();
+	elog(LOG_LEVEL_LOG, "some shards do not answer, so this one compares its ranges with their maps later");
 	return ST_OK;
 }
 
-/* This shard has taken its place while no other one answered. If one knows more now, it does so again. */
+/* This shard has taken its place while others were silent. If one knows more now, it does so again. */
 static Status
 confirm_place(uint32_t generation, const Home *h, const ShardInfo *self)
 {
-	Home newest = { 0 };
-	const ShardInfo *from = NULL;
-	bool later;
-	Status st;
+	OtherMaps others = { 0 };
+	bool later = false;
+	Status st = ask_others(h, self->id, NULL, &others);
 
-	ask_others(h, self->id, NULL, &newest, &from);
-	if (from == NULL)
-		return ST_OK;
-	st = rejoin_is_later(h, newest.map.version, &later);
-	if (st == ST_OK && (map_is_home(h) ? later : !rejoin_ranges_agree(later ? &newest : h)))
+	if (st == ST_OK)
+		st = rejoin_is_later(&others.newest.map, &h->map, &later);
+	if (map_is_home(h) && others.newest.map.version > h->map.version) /* it has just made that one itself */
+		later = false;
+	if (st == ST_OK && (map_is_home(h) ? later : !rejoin_ranges_agree(later ? &others.newest : h)))
 		set_state(CLAIM_WAITS);
-	home_free(&newest);
+	home_free(&others.newest);
 	if (st != ST_OK || claim_state() == CLAIM_WAITS)
 		return st;
-	if (map_is_home(h))
-		KV_TRY(prepare_restored_home(generation, from, false));
-	return remove_marker(CLAIM_RESTORED_FILE);
+	if (map_is_home(h) && others.from != NULL)
+		KV_TRY(prepare_restored_home(generation, others.from, false));
+	return others.some_silent ? ST_OK : end_rejoin();
 }
 
 static Status
 check(uint32_t generation, Home *h, uint64_t version, const ShardInfo *self)
 {
 	OriginalSearch search = { .shard = self, .restored = claim_state() == CLAIM_WAITS };
-	Home newest = { 0 };
-	const ShardInfo *from = NULL;
+	OtherMaps others = { 0 };
 	bool readdress;
 	Status st;
 
 	KV_TRY(readdress_is_due(&readdress));
 	KV_TRY(readdress_map(h));
 	original_search(&search, self->addresses);
-	if (!claim_is_checked(generation))
-		ask_others(h, self->id, &search, &newest, &from);
+	st = claim_is_checked(generation) ? ST_OK : ask_others(h, self->id, &search, &others);
 	if (search.found)
 		st = become_copy(self, search.address);
 	else if (search.unsure && !readdress)
@@ -314,11 +332,9 @@ check(uint32_t generation, Home *h, uint64_t version, const ShardInfo *self)
 						 "shard %.*s may still run at %s (%s): stop it, or set shard_addresses if another "
 						 "program has that address",
 						 (int) self->name.len, (const char *) self->name.data, search.address, search.why);
-	else if (search.restored)
-		st = take_place(generation, self->id, h, version, &newest, from);
-	else
-		st = ST_OK;
-	home_free(&newest);
+	else if (search.restored && st == ST_OK)
+		st = take_place(generation, self->id, h, version, &others);
+	home_free(&others.newest);
 	return st;
 }
 

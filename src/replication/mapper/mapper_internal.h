@@ -92,9 +92,10 @@ KV_CHECK Status readdress_done(void);
 /* ---- rejoin_home.c */
 /* Make h newer than every map that other shards may have. */
 KV_CHECK Status rejoin_as_home(Home *h, bool restored);
-/* Does a map of this version know more than `own`? */
-KV_CHECK Status rejoin_is_later(const Home *own, uint64_t version, bool *later);
-/* BUSY: the reporter must keep its map and its rules, until this shard has taken them. */
+/* Does `a` know more than `b`? Each may be empty. */
+KV_CHECK Status rejoin_is_later(const ShardMap *a, const ShardMap *b, bool *later);
+/* BUSY: the other shard must keep its map and its rules, until the home has taken them. */
+KV_CHECK Status rejoin_check_shard(const Home *own, const ShardInfo *s, bool *answers);
 KV_CHECK Status rejoin_check_report(const Home *own, const Reporter *from);
 
 /* ---- rejoin.c */

@@ -1,8 +1,8 @@
 /*
  * rejoin_home.c - a restored home gives its map a new version, and still recognises a later map of its original.
  *
- * The home may start while no other shard answers. Until one does, CLAIM_RESTORED_FILE holds the version of the backup
- * and the new one, as two u64. Any map between them is the original's. Only the mapper writes the file.
+ * The home may start while other shards are down. Until all answer, CLAIM_RESTORED_FILE holds two u64: the last known
+ * version of the original, and the first new one. Any map between them is a later one. Only the mapper writes the file.
  */
 #include <stdlib.h>
 
@@ -33,33 +33,90 @@ read_skipped(SkippedVersions *out)
 	return ST_OK;
 }
 
+static bool
+is_skipped(SkippedVersions skipped, uint64_t version)
+{
+	return version > skipped.after && version < skipped.before;
+}
+
 Status
 rejoin_as_home(Home *h, bool restored)
 {
-	uint64_t now = clock_wall_ms();
+	uint64_t now = clock_wall_ms(), old = h->map.version;
 	SkippedVersions skipped;
 	uint8_t bytes[sizeof skipped];
 
 	/* Other shards take only a map with a higher version, and may have any that the original gave. */
-	put_u64(bytes, h->map.version);
-	h->map.version = now > h->map.version ? now : h->map.version + 1;
-	put_u64(bytes + 8, h->map.version);
+	h->map.version = now > old ? now : old + 1;
 	announce_begin();
 	if (!restored)
 		return ST_OK;
 	h->last_move += MOVES_SKIPPED;
 	KV_TRY(read_skipped(&skipped));
-	return skipped.before == 0 ? fs_replace_file(CLAIM_RESTORED_FILE, bytes, sizeof bytes) : ST_OK;
+	if (skipped.before != 0 && !is_skipped(skipped, old))
+		return ST_OK;
+	put_u64(bytes, old);
+	put_u64(bytes + 8, skipped.before != 0 ? skipped.before : h->map.version);
+	return fs_replace_file(CLAIM_RESTORED_FILE, bytes, sizeof bytes);
 }
 
+static uint64_t
+move_at(const ShardMap *m, Slice place)
+{
+	size_t n;
+
+	return shard_map_ranges(m, &n)[shard_map_find(m, slice_of(NULL, 0), place)].move;
+}
+
+/* Does `a` know a later move of some place than `b`? */
+static bool
+knows_move(const ShardMap *a, const ShardMap *b)
+{
+	for (int side = 0; side < 2; side++) {
+		size_t n;
+		const ShardRange *r = shard_map_ranges(side == 0 ? a : b, &n);
+
+		for (size_t i = 0; i < n; i++)
+			if (move_at(a, r[i].start) > move_at(b, r[i].start))
+				return true;
+	}
+	return false;
+}
+
+/* A restore raises the version of an old map, so the moves decide first. */
 Status
-rejoin_is_later(const Home *own, uint64_t version, bool *later)
+rejoin_is_later(const ShardMap *a, const ShardMap *b, bool *later)
 {
 	SkippedVersions skipped;
 
+	*later = a->version > b->version;
+	if (a->version == 0 || b->version == 0)
+		return ST_OK;
 	KV_TRY(read_skipped(&skipped));
-	*later = version > own->map.version || (version > skipped.after && version < skipped.before);
+	if (knows_move(a, b) != knows_move(b, a))
+		*later = knows_move(a, b);
+	else if (is_skipped(skipped, a->version) != is_skipped(skipped, b->version))
+		*later = is_skipped(skipped, a->version);
 	return ST_OK;
+}
+
+Status
+rejoin_check_shard(const Home *own, const ShardInfo *s, bool *answers)
+{
+	Home theirs = { 0 };
+	bool later = false;
+	Status st;
+
+	*answers = report_ask_for_map(s, map_self(), &theirs) == ST_OK;
+	if (!*answers)
+		return ST_OK;
+	st = rejoin_is_later(&theirs.map, &own->map, &later);
+	later = later && shard_map_shard(&theirs.map, map_self()) != NULL;
+	home_free(&theirs);
+	if (!later)
+		return st;
+	mapper_hurry();
+	return status_fail(ST_BUSY, "it was restored, and has not taken this shard's later map yet");
 }
 
 /* A shard that cannot be asked has to get the new map all the same, because only then does it tell its address. */
@@ -67,15 +124,10 @@ Status
 rejoin_check_report(const Home *own, const Reporter *from)
 {
 	const ShardInfo *s = shard_map_shard(&own->map, from->id);
-	Home theirs = { 0 };
-	bool later;
+	bool answers;
 
-	if (s == NULL || from->id == map_self() || from->version >= own->map.version)
+	if (s == NULL || from->id == map_self() || from->version == 0 || from->version >= own->map.version ||
+		!fs_is_file(CLAIM_RESTORED_FILE))
 		return ST_OK;
-	KV_TRY(rejoin_is_later(own, from->version, &later));
-	if (!later || report_ask_for_map(s, map_self(), &theirs) != ST_OK)
-		return ST_OK;
-	home_free(&theirs);
-	mapper_hurry();
-	return status_fail(ST_BUSY, "the coordinator shard was restored, and takes this shard's later map first");
+	return rejoin_check_shard(own, s, &answers);
 }
