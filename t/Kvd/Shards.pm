@@ -88,6 +88,14 @@ sub wait_founded
 	return;
 }
 
+sub map_version { my ($node) = @_; return unpack 'x8 Q<', $node->client->call($CMD{SHARDS}, '')->{payload} }
+
+sub wait_same_map
+{
+	my ($one, $other) = @_;
+	return poll_until(sub { map_version($one) == map_version($other) }, 60, 'the same map');
+}
+
 sub of
 {
 	my ($class, @nodes) = @_;

@@ -234,7 +234,7 @@ subtest 'a coordinator of three nodes' => sub {
 
 	Kvd::Shards::wait_founded($cluster->start->wait_leader);
 	my $leader = $elect_another->();
-	poll_until(sub { unpack('x8 Q<', $leader->client->call($CMD{SHARDS}, '')->{payload}) > 1 }, 60, 'a second map');
+	poll_until(sub { Kvd::Shards::map_version($leader) > 1 }, 60, 'a second map');
 	$other->start;
 	comes_to_answer($_, $key, $LOST, $_->name . ' refuses, although the map has changed') for $cluster->nodes;
 	poll_until(sub { -e $leader->dir . '/kvd.copy' }, 60, 'kvd.copy');

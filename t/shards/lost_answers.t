@@ -47,8 +47,6 @@ sub run
 	return Kvd::Shards::wait_moves($new);
 }
 
-sub map_at { my ($node) = @_; return $node->client->call($Kvd::Proto::CMD{SHARDS}, '')->{payload} }
-sub map_version { return unpack 'x8 Q<', map_at(@_) }
 sub inserted { return $new->client->stats->{'log.inserted'} }
 
 start_new();
@@ -57,7 +55,7 @@ run(qw(put first key)); # so the shards keep keys in order
 run(qw(shard add), $_->name, '127.0.0.1:' . $_->port) for @others;
 run(qw(shard move), $_->name, '--prefix', $_->name) for @olds;
 for my $front (@fronts) {
-	poll_until(sub { map_version($front) == map_version($new) }, 60, 'the map');
+	Kvd::Shards::wait_same_map($front, $new);
 }
 my @mappers = map { Kvd::Shards::hold($_, 'mapper') } @fronts;
 run(qw(shard move s1 --prefix), $_->name) for @olds;

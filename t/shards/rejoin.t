@@ -38,9 +38,6 @@ sub ask
 	return ref $answer ? "@$answer" : $answer // 'null';
 }
 
-sub map_version { return unpack 'x8 Q<', $_[0]->client->call($Kvd::Proto::CMD{SHARDS}, '')->{payload} }
-sub wait_same_map { return poll_until(sub { map_version($coordinator) == map_version($second) }, 60, 'one map') }
-
 sub restore
 {
 	my ($node) = @_;
@@ -69,7 +66,7 @@ sub agrees
 	my ($node, $other, $how) = @_;
 	poll_until(sub { !-e $node->dir . '/kvd.restored' && ask($node, 'GET', $kept{$node}) eq 'old' }, 60, 'the rejoin');
 	poll_until(sub { ask($node, qw(ACL USERS)) =~ /late/ }, 60, 'the users, of which the backup has none');
-	wait_same_map();
+	Kvd::Shards::wait_same_map(@nodes);
 	is_deeply([ map { ask($node, 'GET', $gained{$_}) } $node, $other ], [qw(null new)], $node->name . ", $how");
 	is(ask($other, 'DBSIZE'), 3, '... no range is frozen or counted twice');
 	is(ask($node, qw(MSET k:h new k:u new)), 'OK', '... and the keys are still independent');
@@ -85,7 +82,7 @@ run(qw(shard spread k: --independent --force));
 run(qw(shard move s1 k:t k:z));
 run(qw(shard move s2 k:g k:m));
 is(ask($second, qw(MSET k:h new k:u new)), 'OK', 'two have moved, and are written together');
-wait_same_map();
+Kvd::Shards::wait_same_map(@nodes);
 
 for my $pair ([ $second, $coordinator ], \@nodes) {
 	my ($node, $other) = @$pair;
@@ -113,7 +110,7 @@ $folder .= '.later';
 run('backup', $folder, '--secret-file', $secret);
 run(qw(shard move s1 k:v k:w));
 run(qw(shard move s2 k:w k:x));
-poll_until(sub { map_version($third) == map_version($coordinator) }, 60, 'the map');
+Kvd::Shards::wait_same_map($third, $coordinator);
 $third->stop;
 restore($_) for @nodes;
 my $port = keep_port();
@@ -122,7 +119,7 @@ for my $node (@nodes) {
 	$node->append_conf(shard_addresses => "s3=127.0.0.1:$port")->start;
 	is($node->kvctl('get', $kept{$node})->{out}, 'old', $node->name . ' serves');
 }
-wait_same_map();
+Kvd::Shards::wait_same_map(@nodes);
 $third->start;
 poll_until(sub { !grep { -e $_->dir . '/kvd.restored' } @nodes }, 60, 'both to rejoin');
 is($coordinator->kvctl('put', $_, 'v')->{err}, '', "some shard takes $_") for qw(k:v k:w k:x);

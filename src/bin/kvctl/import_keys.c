@@ -161,7 +161,7 @@ take_item(void *arg, const Item *item)
 		return status_fail(ST_CLOSED, "interrupted");
 	if (k->refusal == ST_OK)
 		k->refusal = import_check_item(m, k->key, k->type, item);
-	if (m->had_keys != 0)
+	if (m->had_keys != 0 && (m->notes_expired || m->follows))
 		expired_sample_item(&k->copy.fields, item);
 	if (!k->stores || k->refusal != ST_OK)
 		return ST_OK;
