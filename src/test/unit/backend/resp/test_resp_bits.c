@@ -39,7 +39,7 @@ ranges(void **state)
 static void
 counting_and_finding(void **state)
 {
-	uint8_t bytes[40];
+	uint8_t bytes[40] = { 0 };
 	Slice s = slice_of(bytes, sizeof bytes);
 	Prng g;
 
