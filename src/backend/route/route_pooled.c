@@ -153,7 +153,8 @@ deadline_of(const Router *r, uint64_t now)
 
 	if (x->state == EXCHANGE_SENT)
 		alive_ns = max_u64(alive_ns, node_link_silent_since(x->link, now));
-	if (x->state == EXCHANGE_SENT && x->cut) /* the rest of its answer takes turns with other large ones */
+	/* The rest of its answer takes turns with other large ones. */
+	if (x->state == EXCHANGE_SENT && (x->cut || x->answers.len > 0))
 		deadline_ns = max_u64(deadline_ns, x->link->piece_ns + MS_NS * (uint64_t) x->timeout_ms);
 	if (x->borrows || r->kind->silence_ms == 0)
 		return deadline_ns;
@@ -214,7 +215,6 @@ note_progress(Router *r)
 	r->tries = (RouteTries){ 0 };
 	x->began_ns = x->alive_ns = clock_mono_ns();
 	x->deadline_ns = x->began_ns + MS_NS * (uint64_t) x->timeout_ms;
-	exchange_want_more(x);
 }
 
 /* No backend of this node will run the requests of a linked client, so the node that has sent them tries elsewhere. */
@@ -343,29 +343,53 @@ count_answered(const Router *r, const Gathered *all)
 	return n;
 }
 
+/* The client gets the first `len` bytes of the answers that have come. */
 static Status
-take_answers(Router *r, Gathered *all)
+pass_answers(Router *r, Gathered *all, size_t len)
 {
 	Exchange *x = r->exchange;
 	Client *c = r->client;
 	size_t answered;
 
-	if (x->answers.len == 0)
-		return ST_OK;
-	if (x->place > ROUTE_LEADER && r->kind->put_from_shard != NULL && !all->has_answers &&
-		x->answers.len == x->whole)
-		KV_TRY(r->kind->put_from_shard(&c->out, x->place, slice_buf(&x->answers)));
+	if (x->place > ROUTE_LEADER && r->kind->put_from_shard != NULL && !all->has_answers && len == x->whole)
+		KV_TRY(r->kind->put_from_shard(&c->out, x->place, slice_of(x->answers.data, len)));
 	else
-		KV_TRY(buf_append_slice(&c->out, slice_buf(&x->answers)));
+		KV_TRY(buf_append(&c->out, x->answers.data, len));
 	all->has_answers = true;
-	x->cut |= x->answers.len > x->whole;
-	x->answers.len = x->whole = 0;
+	x->cut |= len > x->whole;
+	x->whole = 0;
+	x->answers.len -= len;
+	memmove(x->answers.data, x->answers.data + len, x->answers.len);
 	if (x->state != EXCHANGE_SENT)
 		return ST_OK;
 	note_progress(r);
 	answered = count_answered(r, all);
 	c->answered_in = x->cut || answered == 0 ? 0 : all[answered - 1].to;
 	return r->holds_answers ? ST_OK : client_send(c);
+}
+
+/* Rule O12. Only the node with the client's socket waits, and a borrowed backend fails together with this node. */
+static bool
+waits_for_rest(const Router *r)
+{
+	const Exchange *x = r->exchange;
+
+	return x->state == EXCHANGE_SENT && !x->cut && !x->borrows && !r->client->linked &&
+		   x->answers.len <= r->kind->whole_answer_max;
+}
+
+/* Whole answers go by themselves, so that the node of a linked client learns where they end. */
+static Status
+take_answers(Router *r, Gathered *all)
+{
+	Exchange *x = r->exchange;
+
+	if (x->answers.len == 0)
+		return ST_OK;
+	exchange_want_more(x);
+	if (x->whole > 0)
+		KV_TRY(pass_answers(r, all, x->whole));
+	return x->answers.len == 0 || waits_for_rest(r) ? ST_OK : pass_answers(r, all, x->answers.len);
 }
 
 static void

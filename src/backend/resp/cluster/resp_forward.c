@@ -285,6 +285,7 @@ const RouteKind resp_route_kind = {
 	.sends_on = true,
 	.rereads_ms = RESP_PATIENCE_MS,
 	.silence_ms = RESP_PATIENCE_MS,
+	.whole_answer_max = TXN_ANSWERS_MAX + OUT_FLUSH_BYTES,
 	.answer = put_answer,
 	.run = run_here,
 	.refuse = refuse,
