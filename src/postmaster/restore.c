@@ -365,6 +365,7 @@ tell_about_shard(void)
 	}
 	printf("This is one of several shards. It serves nothing while its original runs, and replaces an "
 		   "original that has stopped.\n"
+		   "It takes writes once the other shards have answered.\n"
 		   "  only to look at it:        restore it with --apart\n"
 		   "  all shards on other hosts: set shard_addresses on each (doc/backup.md)\n");
 }

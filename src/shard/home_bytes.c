@@ -5,8 +5,8 @@
  *
  *   u8 format 1, u8 1 if paused, u16 last id given, u32 moves, u64 last number given
  *   each shard of the map: u16 weight, u8 1 if founded (plus 2 if the set grew from one server, plus 4 if the shard
- *              has run, plus 8 if it is lost, plus 16 for checks_loss; older releases read all that as 1, and write
- *              1), u8 which nodes are down (older releases ignore it)
+ *              has run, plus 8 if it is lost, plus 16 for checks_loss, plus 32 if it is unconfirmed; older releases
+ *              read all that as 1, and write 1), u8 which nodes are down (older releases ignore it)
  *   each move: u64 number, u64 bytes, u16 from, u16 to, u8 state, u8 length of the start, u8 of the end, u8 0,
  *              start, end
  */
@@ -19,6 +19,7 @@
 #define HAS_RUN 4
 #define LOST 8
 #define CHECKS_LOSS 16
+#define UNCONFIRMED 32
 #define HEAD 16
 #define SHARD_SIZE 4
 #define MOVE_HEAD 24
@@ -61,6 +62,8 @@ home_encode(const Home *h, Buf *out)
 			shard[2] |= CHECKS_LOSS;
 		if (home_shards(h)[i].lost)
 			shard[2] |= LOST;
+		if (home_shards(h)[i].founded && home_shards(h)[i].unconfirmed)
+			shard[2] |= UNCONFIRMED;
 		shard[3] = home_shards(h)[i].down;
 		KV_TRY(buf_append(out, shard, sizeof shard));
 	}
@@ -115,7 +118,9 @@ decode_rest(Home *h, Reader *r)
 		p = reader_take(r, SHARD_SIZE);
 		if (p == NULL)
 			break;
-		s = (HomeShard){ get_u16(p), p[2] != 0, p[3], (p[2] & HAS_RUN) != 0, (p[2] & LOST) != 0 };
+		s = (HomeShard){
+			get_u16(p), p[2] != 0, p[3], (p[2] & HAS_RUN) != 0, (p[2] & LOST) != 0, (p[2] & UNCONFIRMED) != 0
+		};
 		h->grew |= (p[2] & GREW) != 0;
 		h->checks_loss |= (p[2] & CHECKS_LOSS) != 0;
 		KV_TRY(buf_append(&h->shards, &s, sizeof s));

@@ -79,6 +79,7 @@ change(const Client *c, const Request *r, uint32_t generation, MoveStep *s, uint
 		return status_fail(ST_BAD_REQUEST, "SHARD_STEP begins with an action and a deadline");
 	if (!replstate_may_lead())
 		return replstate_not_leader();
+	KV_TRY(shards_take_writes(0));
 	timeout_ms = deadline_of(get_u32(p + 4));
 	what = slice_of(p + HEAD, r->header.length - HEAD);
 	KV_TRY(kvstore_wait_gate(generation, timeout_ms));

@@ -33,6 +33,15 @@ note_change(const MapRequest *q, Status st)
 		audit(words[q->action], q->name, st);
 }
 
+/* A restored coordinator would plan these by an outdated map. Removing an empty shard that is lost ends its wait. */
+static bool
+needs_current_map(const MapRequest *q)
+{
+	return !q->dry_run &&
+		   (q->action == PROTO_MAP_ADD || q->action == PROTO_MAP_REBALANCE || q->action == PROTO_MAP_MOVE ||
+			q->action == PROTO_MAP_PLACE || q->action == PROTO_MAP_GATHER);
+}
+
 static Status
 ask_home(const Request *r, MapRequest *q, int timeout_ms, Buf *out)
 {
@@ -45,6 +54,8 @@ ask_home(const Request *r, MapRequest *q, int timeout_ms, Buf *out)
 	if (!reader_ok(&reader) || reader_left(&reader) != 0)
 		return status_fail(ST_BAD_REQUEST, "three texts must follow the head of SHARD_MAP");
 	KV_TRY(shards_serves());
+	if (needs_current_map(q) && replstate_may_lead())
+		KV_TRY(shards_take_writes(0));
 	q->database_clients = resp_database_clients();
 	q->is_admin = (my_client->rights.cluster & RIGHT_ADMIN) != 0;
 	st = map_request(q, timeout_ms, out);

@@ -44,6 +44,9 @@
 #define FOUND_MS 500
 #define WAIT_MS 500
 #define PAUSE_US 10000 /* between two looks */
+/* Writes wait so long for a rejoin. Then they are refused at once for a while, so that a pipeline ends. */
+#define REJOIN_WAIT_MS 1000
+#define REJOIN_REFUSE_MS 3000
 
 enum { SETTING_AUTO, SETTING_ORDERED, SETTING_HASHED }; /* of `placement` */
 
@@ -357,6 +360,32 @@ shards_serves(void)
 	return ST_OK;
 }
 
+Status
+shards_take_writes(int timeout_ms)
+{
+	static uint64_t until;
+	const ShardInfo *own = shard_map_shard(&map, self);
+	Slice name = own != NULL ? own->name : slice_str("");
+
+	while (claim_refuses_writes(wal_generation())) {
+		uint64_t now = clock_mono_ns();
+
+		if (until == 0 || now >= until + REJOIN_REFUSE_MS * MS_NS)
+			until = now + REJOIN_WAIT_MS * MS_NS;
+		mapper_hurry();
+		if (timeout_ms < 2 * REJOIN_WAIT_MS || now >= until || child_stop)
+			return status_fail(
+				ST_STARTING,
+				"shard %.*s was restored, and takes no writes until the other shards have answered: "
+				"start them, or see its log. If one is lost for good, set write_before_rejoin",
+				(int) name.len, (const char *) name.data);
+		if (my_client->pooled)
+			return op_pause(my_client, INT32_MAX);
+		procslot_sleep(procslot_prepare_sleep(), PAUSE_US);
+	}
+	return ST_OK;
+}
+
 /* ---- the map */
 
 Status
@@ -398,8 +427,10 @@ read_origin(uint16_t id)
 	Status st = home_decode(&h, slice_buf(&map_bytes));
 
 	grew = h.grew;
-	if (st == ST_OK && !apart)
+	if (st == ST_OK && !apart) {
 		first_start_look(&h, id);
+		claim_look(&h, id);
+	}
 	home_free(&h);
 	return st;
 }

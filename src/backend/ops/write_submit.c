@@ -17,6 +17,7 @@
 #include "op_wait.h"
 #include "ops_internal.h"
 #include "port/clock.h"
+#include "replication/claim.h"
 #include "txn_turn.h"
 
 Status
@@ -134,6 +135,24 @@ insert_or_park(Client *c, ClientWrite *w, RecordId *out)
 	return ST_BUSY;
 }
 
+/* Messages, checks and system keys belong to no range that could have left this shard (rule M19). */
+static __attribute__((noinline)) Status
+check_rejoin(const Submission *s)
+{
+	Reader reader = reader_of(s->body.data, s->body.len);
+	Op op;
+
+	KV_TRY(write_admit(s->generation, s->timeout_ms));
+	while (reader_left(&reader) > 0 && op_decode(&reader, &op) == ST_OK) {
+		bool changes_key = op.kind == OP_PUT || op.kind == OP_DELETE || op.kind == OP_INCR ||
+						   op.kind == OP_DELETE_RANGE || op.kind == OP_TOUCH;
+
+		if (changes_key && op.key.data[0] != KEYSPACE_SYSTEM)
+			return shards_take_writes(my_client->pooled || !s->no_sleep ? s->timeout_ms : 0);
+	}
+	return ST_OK;
+}
+
 Status
 write_submit(ClientWrite *w, RecordId *out)
 {
@@ -141,6 +160,8 @@ write_submit(ClientWrite *w, RecordId *out)
 
 	KV_ASSERT(!kvstore_is_reading());
 	KV_ASSERT(!s->no_sleep || w->yields_until_ns != NULL);
+	if (shard_number() != 0 && claim_refuses_writes(s->generation))
+		KV_TRY(check_rejoin(s));
 	if (my_client->pooled) {
 		KV_TRY(write_admit(s->generation, s->timeout_ms));
 		return insert_or_park(my_client, w, out);

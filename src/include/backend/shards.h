@@ -35,6 +35,11 @@ bool shards_apart(void);
 /* ---- backends */
 /* STARTING, with the reason: this node may be a copy of a shard that runs elsewhere (replication/claim.h). */
 KV_CHECK Status shards_serves(void);
+/*
+ * STARTING: this shard was restored, and does not know its ranges yet, so no key may change or move. A caller with
+ * enough time first sleeps or parks for a moment, because the other shards may just have started.
+ */
+KV_CHECK Status shards_take_writes(int timeout_ms);
 /* Does this node refuse to serve until an operator acts? A shard that has lost its data counts as a copy. */
 bool shards_is_copy(void);
 /*

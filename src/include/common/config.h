@@ -133,6 +133,7 @@ typedef enum ConfigSource {
 	X(TEXT, shards, "", 0, 2047, "", RESTART, "All shards that share one set of keys: name=host:port,host:port of each, separated by spaces. Only read when the data directory is made.") \
 	X(STRING, shard, "", 0, 32, "", RESTART, "Which of the shards this node belongs to. Only read when the data directory is made.") \
 	X(BOOL, wait_for_shards, 0, 0, 1, "", RELOAD, "A shard of the list shards with a new data directory serves only once all shards have answered, so that it never takes a lost disk for its first start.") \
+	X(BOOL, write_before_rejoin, 0, 0, 1, "", RELOAD, "A restored shard takes writes although other shards have not answered. It drops those to ranges that have left it since its backup.") \
 	X(TEXT, shard_addresses, "", 0, 2047, "", RESTART, "New addresses of shards that cannot find each other any more, written like shards. Each value counts once, at the first start with it.") \
 	X(ENUM, placement, "auto", 0, 0, "auto,ordered,hashed", RESTART, "How keys are divided among shards: auto is hashed where shards names any. Only read when the data directory is made.") \
 	X(BOOL, rebalance, 0, 0, 1, "", RELOAD, "Move data between shards automatically when one has more than its share. The value on the leader of the coordinator shard counts.") \

@@ -58,6 +58,7 @@ typedef struct NodeState {
 	/* written by the postmaster at the start, then by the mapper */
 	_Atomic uint32_t claim;          /* ClaimState (replication/claim.h) */
 	_Atomic uint32_t claim_generation; /* of the gate when the claim was checked last */
+	_Atomic bool claim_unconfirmed;    /* this leader was restored, and waits for the maps of other shards */
 	/* written by any backend: when other nodes last answered at their ports for clients (backend/route/probe.c) */
 	_Alignas(64) _Atomic uint64_t heard[NODESTATE_HEARD];
 	/* written by any backend: what the last check of the leader's port has found (backend/route/route_reach.c) */

@@ -12,6 +12,7 @@
 #include <stdint.h>
 
 #include "common/bytes.h"
+#include "shard/home.h"
 
 /* The data was restored or recovered, and the shard has not taken its place among the others since. */
 #define CLAIM_RESTORED_FILE "kvd.restored"
@@ -34,6 +35,10 @@ ClaimState claim_state(void);
 KV_CHECK Status claim_serves(void);
 /* Has the claim been checked since this node became the leader? Ranges move here only then. */
 bool claim_is_checked(uint32_t generation);
+/* A backend has read the map of its shard `id`. */
+void claim_look(const Home *own, uint16_t id);
+/* Was this shard restored, and may a shard that has not answered yet have one of its ranges? */
+bool claim_refuses_writes(uint32_t generation);
 /* Append what tells this running server from every other one, also from a copy of its directory. */
 KV_CHECK Status claim_put_run(Buf *out);
 

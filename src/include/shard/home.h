@@ -45,7 +45,8 @@ typedef struct HomeShard {
 	uint8_t down; /* bit i: its leader does not reach the node at address i + 1; address 0 is the leader's */
 	/* It has stored a later map than the first. A directory of this shard with only the first map is not the same. */
 	bool has_run;
-	bool lost; /* set only by the shard itself, in its own copy (replication/first_start.h) */
+	bool lost;        /* set only by the shard itself, in its own copy (replication/first_start.h) */
+	bool unconfirmed; /* it counts only in the shard's own copy, too (replication/mapper/unconfirmed.c) */
 } HomeShard;
 
 #define HOME_DOWN_BITS 8 /* later nodes are taken to be up */

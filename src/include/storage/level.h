@@ -27,6 +27,7 @@ typedef enum Level {
 	LEVEL_CONFINED = 5, /* confined users */
 	LEVEL_CHUNKS = 6,   /* large strings in chunks */
 	LEVEL_STANDBY = 6,  /* standby members */
+	LEVEL_REJOIN = 6,   /* a restored shard notes in its map that others have not confirmed its ranges */
 	LEVEL_NEWEST = LEVEL_CHUNKS
 } Level;
 

@@ -88,6 +88,7 @@ map_take_announcement(Slice map, int timeout_ms)
 		st = status_fail(ST_BUSY, "this map comes from a coordinator that has lost its data");
 	if (st == ST_OK)
 		st = first_start_compare(generation, map_self(), &news);
+	unconfirmed_note(&news, map_self(), unconfirmed_is_noted(&own, map_self()));
 	if (st == ST_OK && news.map.version > own.map.version)
 		st = map_store(generation, &news, version, timeout_ms);
 	home_free(&own);

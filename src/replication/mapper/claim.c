@@ -10,6 +10,7 @@
 
 #include "mapper_internal.h"
 
+#include "common/config.h"
 #include "common/elog.h"
 #include "ipc/nodestate.h"
 #include "ipc/procslot.h"
@@ -145,10 +146,18 @@ check_first_start(uint32_t generation, uint16_t id, Home *h)
 }
 
 typedef struct OtherMaps {
-	Home newest;           /* of those that list this shard */
-	const ShardInfo *from; /* the shard that has it, in this node's map; NULL: there is none */
-	bool some_silent;
+	Home newest;             /* of those that list this shard */
+	const ShardInfo *from;   /* the shard that has it, in this node's map; NULL: there is none */
+	const ShardInfo *silent; /* one that has not answered, in this node's map; NULL: all have */
+	bool home_knows_all;
 } OtherMaps;
+
+/* Can no further answer change this shard's ranges? The newest map may list shards that were not asked. */
+static bool
+are_complete(const OtherMaps *others, const Home *h)
+{
+	return others->home_knows_all || (others->silent == NULL && others->newest.last_shard <= h->last_shard);
+}
 
 /*
  * The original may have got other addresses since this node's map was stored, so other shards are asked for theirs.
@@ -166,10 +175,13 @@ ask_others(const Home *h, uint16_t id, OriginalSearch *search, OtherMaps *others
 		bool later;
 		Status st;
 
-		if (s[i].id == id || report_ask_for_map(&s[i], id, &other) != ST_OK) {
-			others->some_silent |= s[i].id != id;
+		if (s[i].id == id)
+			continue;
+		if (report_ask_for_map(&s[i], id, &other) != ST_OK) {
+			others->silent = &s[i];
 			continue;
 		}
+		others->home_knows_all |= unconfirmed_may_rely_on(&other, s[i].id, h, id);
 		self = shard_map_shard(&other.map, id);
 		if (self != NULL && search != NULL && (search->restored || other.map.version > h->map.version))
 			original_search(search, self->addresses);
@@ -251,7 +263,26 @@ static Status
 end_rejoin(void)
 {
 	KV_TRY(readdress_done());
-	return remove_marker(CLAIM_RESTORED_FILE);
+	KV_TRY(remove_marker(CLAIM_RESTORED_FILE));
+	unconfirmed_set(false);
+	return ST_OK;
+}
+
+static void
+log_silence(const ShardInfo *silent)
+{
+	static uint16_t logged;
+
+	if (silent == NULL || silent->id == logged)
+		return;
+	logged = silent->id;
+	elog(
+		LOG_LEVEL_WARNING,
+		"this shard was restored, and shard %.*s does not answer at %.*s. Ranges may have moved there, so %s",
+		(int) silent->name.len, (const char *) silent->name.data, (int) silent->addresses.len,
+		(const char *) silent->addresses.data,
+		config.write_before_rejoin ? "writes to them may be dropped later (write_before_rejoin)"
+								   : "writes are refused until it does");
 }
 
 /*
@@ -262,7 +293,7 @@ static Status
 take_place(uint32_t generation, uint16_t id, Home *h, uint64_t version, OtherMaps *others)
 {
 	const ShardInfo *from = others->from;
-	bool restored, later;
+	bool restored, later, complete = are_complete(others, h);
 	Home *newest = &others->newest, *map;
 
 	KV_TRY(rejoin_is_later(&newest->map, &h->map, &later));
@@ -284,20 +315,19 @@ take_place(uint32_t generation, uint16_t id, Home *h, uint64_t version, OtherMap
 		KV_TRY(rejoin_as_home(map, restored));
 	if (restored)
 		first_start_accept(map, id);
+	unconfirmed_note(map, id, restored && !complete);
 	KV_TRY(map_store(generation, map, version, MAPPER_TIMEOUT_MS));
-	if (!restored || !others->some_silent)
-		return end_rejoin();
-	elog(LOG_LEVEL_LOG, "some shards do not answer, so this one compares its ranges with their maps later");
-	return ST_OK;
+	return !restored || complete ? end_rejoin() : ST_OK;
 }
 
 /* This shard has taken its place while others were silent. If one knows more now, it does so again. */
 static Status
-confirm_place(uint32_t generation, const Home *h, const ShardInfo *self)
+confirm_place(uint32_t generation, Home *h, uint64_t version, const ShardInfo *self)
 {
 	OtherMaps others = { 0 };
 	bool later = false;
 	Status st = ask_others(h, self->id, NULL, &others);
+	bool complete = are_complete(&others, h), was_noted = unconfirmed_is_noted(h, self->id);
 
 	if (st == ST_OK)
 		st = rejoin_is_later(&others.newest.map, &h->map, &later);
@@ -310,7 +340,15 @@ confirm_place(uint32_t generation, const Home *h, const ShardInfo *self)
 		return st;
 	if (map_is_home(h) && others.from != NULL)
 		KV_TRY(prepare_restored_home(generation, others.from, false));
-	return others.some_silent ? ST_OK : end_rejoin();
+	unconfirmed_note(h, self->id, !complete);
+	if (unconfirmed_is_noted(h, self->id) != was_noted)
+		KV_TRY(map_store(generation, h, version, MAPPER_TIMEOUT_MS));
+	if (!complete) {
+		log_silence(others.silent);
+		return ST_OK;
+	}
+	elog(LOG_LEVEL_LOG, "the other shards have confirmed the ranges of this one");
+	return end_rejoin();
 }
 
 static Status
@@ -368,8 +406,10 @@ claim_check(uint32_t generation, uint16_t id)
 	st = self != NULL ? buf_set(&addresses, self->addresses) : ST_OK;
 	if (st == ST_OK)
 		st = check_first_start(generation, id, &h);
+	if (st == ST_OK)
+		st = unconfirmed_load(&h, id);
 	if (st == ST_OK && self != NULL && claim_is_checked(generation) && fs_is_file(CLAIM_RESTORED_FILE))
-		st = confirm_place(generation, &h, self);
+		st = confirm_place(generation, &h, version, self);
 	if (st == ST_OK && self != NULL &&
 		!(claim_is_checked(generation) && slice_eq(self->addresses, slice_buf(&checked_addresses))))
 		st = check(generation, &h, version, self);
@@ -406,14 +446,16 @@ claim_follow(void)
 	ReplView v;
 
 	/* A follower knows of a loss by the map, and so also learns that it was accepted. */
-	if (claim_state() == CLAIM_HOLDS ||
-		(claim_state() == CLAIM_COPY && fs_is_file(CLAIM_COPY_FILE) && !copy_file_says_lost()))
+	if (claim_state() == CLAIM_COPY && fs_is_file(CLAIM_COPY_FILE) && !copy_file_says_lost())
+		return ST_OK;
+	if (claim_state() == CLAIM_HOLDS && !(unconfirmed_can_be_noted() && fs_is_file(CLAIM_RESTORED_FILE)))
 		return ST_OK;
 	replstate_view(&v);
 	if (v.leader == 0 || v.leader == v.self)
 		return ST_OK;
 	KV_TRY(readdress_done());
 	KV_TRY(remove_all_markers());
+	unconfirmed_set(false);
 	set_state(CLAIM_HOLDS);
 	return ST_OK;
 }

@@ -63,13 +63,14 @@ with_jitter(uint64_t us)
 
 /* Put a newer map into this shard's log. *home: who keeps it. */
 static Status
-learn(uint32_t generation, uint16_t self, Slice news, uint64_t version, uint16_t *home)
+learn(uint32_t generation, const Home *own, uint16_t self, Slice news, uint64_t version, uint16_t *home)
 {
 	Home h = { 0 };
 	Status st = home_decode(&h, news);
 
 	if (st == ST_OK)
 		st = first_start_compare(generation, self, &h);
+	unconfirmed_note(&h, self, unconfirmed_is_noted(own, self));
 	if (st == ST_OK)
 		st = map_store(generation, &h, version, MAPPER_TIMEOUT_MS);
 	if (st == ST_OK && first_start_of(&h, self) == FIRST_START_UNCONFIRMED)
@@ -108,7 +109,7 @@ report_to_home(uint32_t generation, const Home *h, uint64_t version, uint16_t se
 	in_vain = true;
 	KV_TRY(map_call(&home_link, to->addresses, PROTO_MAP_REPORT, slice_buf(&report), &news));
 	if (news.len > 0)
-		KV_TRY(learn(generation, self, news, version, &home));
+		KV_TRY(learn(generation, h, self, news, version, &home));
 	in_vain = news.len == 0 && to->id != home;
 	if (to->id != home)
 		return ST_OK;

@@ -89,6 +89,17 @@ KV_CHECK Status readdress_is_due(bool *due);
 KV_CHECK Status readdress_map(Home *h);
 KV_CHECK Status readdress_done(void);
 
+/* ---- unconfirmed.c */
+bool unconfirmed_can_be_noted(void);
+bool unconfirmed_is_noted(const Home *h, uint16_t id);
+/* Call it also for each map of another shard before storing it, so that this shard keeps its own note. */
+void unconfirmed_note(Home *h, uint16_t id, bool unconfirmed);
+/* Does the map of shard `other` show every move of shard `id`, so that no further shard has to answer? */
+bool unconfirmed_may_rely_on(const Home *theirs, uint16_t other, const Home *own, uint16_t id);
+/* The mapper tells the backends. unconfirmed_load() does so by the note and the file, and restores the file. */
+void unconfirmed_set(bool unconfirmed);
+KV_CHECK Status unconfirmed_load(const Home *own, uint16_t id);
+
 /* ---- rejoin_home.c */
 /* Make h newer than every map that other shards may have. */
 KV_CHECK Status rejoin_as_home(Home *h, bool restored);

@@ -126,8 +126,10 @@ rejoin_check_report(const Home *own, const Reporter *from)
 	const ShardInfo *s = shard_map_shard(&own->map, from->id);
 	bool answers;
 
-	if (s == NULL || from->id == map_self() || from->version == 0 || from->version >= own->map.version ||
+	if (from->id == map_self() || from->version == 0 || from->version >= own->map.version ||
 		!fs_is_file(CLAIM_RESTORED_FILE))
 		return ST_OK;
-	return rejoin_check_shard(own, s, &answers);
+	if (from->id > own->last_shard) /* by the map of the backup, it would take itself for removed */
+		return status_fail(ST_BUSY, "it was restored from a backup that is older than this shard");
+	return s != NULL ? rejoin_check_shard(own, s, &answers) : ST_OK;
 }

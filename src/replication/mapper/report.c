@@ -269,6 +269,24 @@ map_is_asked_at_first_start(Slice report)
 		   report.len == REPORT_HEAD && get_u64(report.data + 12) == 0;
 }
 
+/* A range may have arrived here that the home has not heard of. Its source may be the shard that asks. */
+static Status
+add_own_ranges(Home *h)
+{
+	uint64_t number;
+	const Ownership *o = shard_table(&number);
+	Buf ranges = { 0 };
+	uint32_t n = 0;
+	bool changed = false;
+	Status st = o != NULL && home_shard(h, o->self) != NULL ? put_ranges(&h->map, o, &ranges, &n) : ST_OK;
+	Reader r = reader_of(ranges.data, ranges.len);
+
+	if (st == ST_OK && n > 0)
+		st = take_ranges(h, o->self, &r, n, &changed);
+	buf_free(&ranges);
+	return st;
+}
+
 Status
 map_take_report(Slice report, int timeout_ms, Buf *news)
 {
@@ -283,6 +301,8 @@ map_take_report(Slice report, int timeout_ms, Buf *news)
 	/* At another shard, whoever asks hears which one is the home. */
 	if (st == ST_OK && map_is_home(&h) && !is_of_removed_shard(&h, report))
 		st = map_change(&h, report_take, &report, timeout_ms);
+	if (st == ST_OK && get_u64(report.data + 12) == 0) /* report_ask_for_map() */
+		st = add_own_ranges(&h);
 	if (st == ST_OK && h.map.version > get_u64(report.data + 12))
 		st = home_encode(&h, news);
 	home_free(&h);

@@ -568,7 +568,7 @@ may_move(uint32_t generation)
 	if (!wal_generation_open(generation))
 		return false;
 	if (claim_is_checked(generation))
-		return true;
+		return !claim_refuses_writes(generation);
 	if (claim_state() != CLAIM_COPY)
 		mapper_hurry();
 	return false;
