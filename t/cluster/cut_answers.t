@@ -52,6 +52,14 @@ for my $pool (0, 2) {
 			"$pipeline, with $pool pool backends");
 		like(eval { $redis->call(qw(GET n)) } // $@, qr/^[01]$/, '... the connection lives, and nothing ran twice');
 	}
+	if ($pool) {
+		$proxy->set($link, rate => 2e6);
+		$redis->call(qw(SET n 0));
+		$redis->send_bytes(join '', map { Kvd::Redis::encoded(split / /) } 'INCR n', ('GET large') x 5, 'INCR n');
+		sleep 15;    # The pause itself is the subject: it outlasts the time for a forwarded request.
+		$proxy->set($link, rate => 0);
+		is(join(' ', map { text_of($redis->answer) } 1 .. 7), '1 ' . 'LARGE ' x 5 . 2, 'a client may pause');
+	}
 	$cluster->kill9($_) for $cluster->nodes;
 }
 done_testing;

@@ -332,6 +332,16 @@ work_check_queued(const WorkQueued *row)
 	return row != NULL ? check_user(atomic_load(&row->held.user)) : ST_OK;
 }
 
+/* The rest of those answers may arrive all the same, and beyond user_memory slow readers are closed. */
+bool
+work_has_room_to_queue(size_t bytes)
+{
+	const char *user = identity()->user;
+
+	return bytes < WORK_MEMORY_STEP ||
+		   memory_of_user(hash64(user, strlen(user), 0)) <= (uint64_t) config.user_memory / 4;
+}
+
 static size_t
 memory_of_command(void)
 {

@@ -41,6 +41,7 @@ typedef struct Exchange {
 	uint64_t user; /* a hash of the name; 0: it has none */
 	uint64_t began_ns, deadline_ns, cutoff_ns;
 	Buf sender, context, requests;
+	size_t kept; /* so many bytes of `answers` were seen, and wait for the rest of their answer */
 
 	/* The link sets these. */
 	uint64_t id;

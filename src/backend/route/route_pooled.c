@@ -10,6 +10,7 @@
 #include "backend/login.h"
 #include "backend/ops.h"
 #include "backend/seat.h"
+#include "backend/work.h"
 #include "common/config.h"
 #include "common/hash.h"
 #include "common/integer.h"
@@ -52,7 +53,7 @@ prepare(Router *r, RoutePlace place)
 	x->once = x->slow = x->keeps_link = x->cut = x->not_leader = x->moved = false;
 	x->timeout_ms = 0;
 	x->grant = (ReadGrant){ 0 };
-	x->whole = x->done = x->requests.len = x->answers.len = 0;
+	x->whole = x->kept = x->done = x->requests.len = x->answers.len = 0;
 	return ST_OK;
 }
 
@@ -154,7 +155,7 @@ deadline_of(const Router *r, uint64_t now)
 	if (x->state == EXCHANGE_SENT)
 		alive_ns = max_u64(alive_ns, node_link_silent_since(x->link, now));
 	/* The rest of its answer takes turns with other large ones. */
-	if (x->state == EXCHANGE_SENT && (x->cut || x->answers.len > 0))
+	if (x->state == EXCHANGE_SENT && (x->cut || x->kept > 0))
 		deadline_ns = max_u64(deadline_ns, x->link->piece_ns + MS_NS * (uint64_t) x->timeout_ms);
 	if (x->borrows || r->kind->silence_ms == 0)
 		return deadline_ns;
@@ -374,8 +375,8 @@ waits_for_rest(const Router *r)
 {
 	const Exchange *x = r->exchange;
 
-	return x->state == EXCHANGE_SENT && !x->cut && !x->borrows && !r->client->linked &&
-		   x->answers.len <= r->kind->whole_answer_max;
+	return x->state == EXCHANGE_SENT && x->once && !x->cut && !x->borrows && !r->client->linked &&
+		   x->answers.len <= r->kind->whole_answer_max && work_has_room_to_queue(x->answers.len);
 }
 
 /* Whole answers go by themselves, so that the node of a linked client learns where they end. */
@@ -384,12 +385,17 @@ take_answers(Router *r, Gathered *all)
 {
 	Exchange *x = r->exchange;
 
-	if (x->answers.len == 0)
+	if (x->state == EXCHANGE_SENT && x->whole == 0 && x->answers.len == x->kept)
 		return ST_OK;
 	exchange_want_more(x);
 	if (x->whole > 0)
 		KV_TRY(pass_answers(r, all, x->whole));
-	return x->answers.len == 0 || waits_for_rest(r) ? ST_OK : pass_answers(r, all, x->answers.len);
+	if (x->answers.len > 0 && waits_for_rest(r))
+		note_progress(r);
+	else if (x->answers.len > 0)
+		KV_TRY(pass_answers(r, all, x->answers.len));
+	x->kept = x->answers.len;
+	return ST_OK;
 }
 
 static void

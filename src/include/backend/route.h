@@ -74,7 +74,7 @@ typedef struct RouteKind {
 	int rereads_ms;
 	/* A request waits so long without a sign of life of a node that has taken it. 0: for all of its timeout_ms. */
 	int silence_ms;
-	/* An answer of up to so many bytes reaches a pooled client only once all of it has come (rule O12). */
+	/* Beside a write, an answer of up to so many bytes reaches a pooled client only when it is whole (rule O12). */
 	size_t whole_answer_max;
 	/* The other node has answered: i is RELAY_DONE or RELAY_REFUSED. */
 	Status (*answer)(RouteLink *l, const RouteRequest *q, const RelayItem *i);

@@ -95,5 +95,7 @@ KV_CHECK Status work_check_user(void);
 typedef struct WorkQueued WorkQueued;
 void work_keep_queued(WorkQueued **row, size_t bytes);
 KV_CHECK Status work_check_queued(const WorkQueued *row);
+/* May that client keep so many bytes, which it could send instead? */
+bool work_has_room_to_queue(size_t bytes);
 
 #endif
