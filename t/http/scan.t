@@ -16,6 +16,7 @@ use MIME::Base64;
 use Kvd::Test;
 use Kvd::Cluster;
 use Kvd::Http;
+use Kvd::Redis;
 
 my $node = Kvd::Test->new('main')->init(snapshot_retention => '1h')->start;
 my $client = $node->client;
@@ -146,6 +147,14 @@ $slow->body($answer);
 ok(!$answer->{whole}, 'an answer that can not go on has no last chunk');
 unlike($answer->{body}, qr/"(?:end|next)":/, '... and no last line');
 is(scan('prefix=k&limit=1')->{code}, 200, 'a new scan');
+
+# A collection that comes after the first chunk is too late for the code 409.
+my $redis = Kvd::Redis->new($node->port);
+$redis->ask((map { [ 'SET', "mixed1$_", 'x' x 1000 ] } 1 .. 500), [qw(RPUSH mixed2 x)]);
+$r = Kvd::Http->new($node->port)->ask(GET => '/v1/scan?prefix=mixed');
+like((split /\n/, $r->{body} // '')[-1], qr/^\{"error":"WRONG_TYPE"/, 'a scan that breaks off says why');
+ok(!$r->{whole}, '... and is no whole answer');
+undef $redis;
 
 # 5. Deleting a range.
 is($http->ask(DELETE => "/v1/scan$_->[0]", fields => $_->[1])->{code}, 400, "DELETE /v1/scan$_->[0]")

@@ -144,5 +144,6 @@ Status
 http_break_off(Status st)
 {
 	http_note_failure(st);
+	my_client->closing = true; /* so a link still delivers what was sent */
 	return status_prefix(ST_CLOSED, "an answer is incomplete");
 }

@@ -272,6 +272,25 @@ http_scan_check_plus(Client *c, const HttpScan *q)
 	return st;
 }
 
+/* The last line says why. The last chunk is left out, so that every client notices the failure. */
+static Status
+break_off(Client *c, const Lines *l, Status why)
+{
+	Buf line = { 0 };
+	Status st = http_put_failure(&line, false, why, status_detail());
+
+	buf_clear(&c->out);
+	if (st == ST_OK)
+		st = l->chunked
+				 ? buf_printf(&c->out, "%zx\r\n%.*s\r\n", line.len, (int) line.len, (const char *) line.data)
+				 : buf_append_slice(&c->out, slice_buf(&line));
+	buf_free(&line);
+	why = http_break_off(why);
+	KV_TRY(st);
+	KV_TRY(client_send(c));
+	return why;
+}
+
 static Status
 answer_lines(HttpClient *k, const HttpHead *h, Lines *l)
 {
@@ -303,10 +322,8 @@ answer_lines(HttpClient *k, const HttpHead *h, Lines *l)
 		KV_TRY(work_next_walk(c, &since_ns));
 		st = child_stop ? status_fail(ST_SHUTTING_DOWN, "the server is shutting down")
 						: put_chunk(c, l, &more);
-		if (st != ST_OK) {
-			buf_clear(&c->out);
-			return http_break_off(st);
-		}
+		if (st != ST_OK)
+			return break_off(c, l, st);
 	}
 	return ST_OK;
 }
