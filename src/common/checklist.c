@@ -48,6 +48,7 @@
 	X(SHARDS, "shard.count")                                                                                 \
 	X(HASHED, "shard.hashed")                                                                                \
 	X(OUT_OF_SERVICE, "shard.out_of_service")                                                                \
+	X(REFUSES_WRITES, "shard.refuses_writes")                                                                \
 	X(SPACE_FREE, "space.free")                                                                              \
 	X(SPACE_NEEDED, "space.needed")                                                                          \
 	X(FILES_MAX, "system.files_max")                                                                         \
@@ -283,6 +284,10 @@ shard_serves(const Checklist *c, ChecklistFinding *f)
 	if (c->metric[M_OUT_OF_SERVICE] != 0)
 		report(c, f,
 			   "this node serves no keys: its shard has lost its data, is a copy, or waits for other shards");
+	else if (c->metric[M_REFUSES_WRITES] != 0) {
+		advise(f, "kvctl -h %s shard  # start those that are down, or see write_before_rejoin", c->address);
+		report(c, f, "this shard was restored, and takes no writes until the other shards have answered");
+	}
 }
 
 static void

@@ -361,6 +361,8 @@ tell_about_shard(void)
 		if (todo.from.backup.shard > FIRST_SHARD)
 			printf("warning: this server was no shard at that moment, so it has none of the shards' keys. "
 				   "Start the others without it.\n");
+		else
+			printf("If it got shards after that moment, stop them, too: this server has all keys again.\n");
 		return;
 	}
 	printf("This is one of several shards. It serves nothing while its original runs, and replaces an "

@@ -13,7 +13,7 @@ use Kvd::Cluster;
 use Kvd::Redis;
 use Kvd::Test;
 
-my $LARGE = 'x' x 3_000_000;
+my $LARGE = 'x' x 10_000_000;
 my $UNKNOWN = qr/-ERR outcome unknown/;
 my @CASES = (
 	[ 'GET large; INCR n', qr/^(-TRYAGAIN.*|LARGE)\n$UNKNOWN/ ],
@@ -53,12 +53,10 @@ for my $pool (0, 2) {
 		like(eval { $redis->call(qw(GET n)) } // $@, qr/^[01]$/, '... the connection lives, and nothing ran twice');
 	}
 	if ($pool) {
-		$proxy->set($link, rate => 2e6);
 		$redis->call(qw(SET n 0));
-		$redis->send_bytes(join '', map { Kvd::Redis::encoded(split / /) } 'INCR n', ('GET large') x 5, 'INCR n');
+		$redis->send_bytes(join '', map { Kvd::Redis::encoded(split / /) } 'INCR n', ('GET large') x 3, 'INCR n');
 		sleep 15;    # The pause itself is the subject: it outlasts the time for a forwarded request.
-		$proxy->set($link, rate => 0);
-		is(join(' ', map { text_of($redis->answer) } 1 .. 7), '1 ' . 'LARGE ' x 5 . 2, 'a client may pause');
+		is(join(' ', map { text_of($redis->answer) } 1 .. 5), '1 ' . 'LARGE ' x 3 . 2, 'a client may pause');
 	}
 	$cluster->kill9($_) for $cluster->nodes;
 }

@@ -68,11 +68,12 @@ $_->stop for $s1, $s3;
 for my $pool (0, 2) {
 	is(restore($s2, pool_backends => $pool), 1, "alone, a restored shard serves reads; $pool pool backends");
 	like(ask($s2, split /; /), $REFUSED, "... and refuses $_")
-		for 'SET b2 2', 'INCR b2', 'DEL b2', 'EXPIRE b2 9', 'HSET b2hash f v', 'LPOP b2list', 'MULTI; INCR b2; EXEC';
+		for 'SET b2 2', 'INCR b2', 'DEL b2', 'EXPIRE b2 9', 'HSET b2hash f v', 'LPOP b2list', 'MULTI; INCR b2; EXEC',
+		'SREM b2set absent', 'MULTI; SREM b2set absent; EXEC';
 	like(refusal($s2, split / /), $REFUSED, "... and $_") for 'put b2 2', 'del --prefix b2 --yes';
 	is(ask($s2, 'GET b2', 'TTL b2', 'LLEN b2list'), "\$1\r\n1\r\n:-1\r\n:1\r\n", '... so nothing has changed');
 }
-like(must($s2->kvctl('stats')), qr/^shard\.out_of_service\t1$/m, 'a metric shows it');
+like($s2->kvctl(qw(--timeout 5s doctor))->{out}, qr/was restored, and takes no writes/, 'the doctor says so');
 must($s2->kvctl(qw(config set write_before_rejoin on)));
 is(put($s2, b1 => 2), '', 'the operator can allow writes');
 must($s2->kvctl(qw(config set write_before_rejoin off)));
@@ -119,5 +120,32 @@ restore($s2);
 await_rejoin($s2);
 is(ask($s2, 'INCR b3'), ":8\r\n", 'the restored source does not take the range back');
 kill 'CONT', @mapper;
+Kvd::Shards::wait_moves($_) for @nodes;
+
+say_why("The coordinator's backup has no address that is still right, and lacks a shard.");
+for my $node ($s2, $s3) {
+	my $port = keep_port();
+	$node->append_conf(port => $port)->restart;
+	poll_until(sub { $s1->kvctl(qw(--timeout 2s shard))->{out} =~ /:$port\b/ }, 60, 'the new address');
+}
+my $s4 = Kvd::Test->new('s4')->init(port => keep_port(), peer_secret_file => $secret)->start;
+push @nodes, $s4;
+change(qw(shard add s4), '127.0.0.1:' . $s4->port);
+change(qw(shard move s4 d e));
+change(qw(shard move s1 b5 b6));
+is(put($s4, d => 1), '', 'a key in the new shard');
+Kvd::Shards::wait_same_map(@nodes);
+restore($s1);
+await_rejoin($s1);
+is(ask($s1, 'INCR d', 'INCR b5'), ":2\r\n:1\r\n", 'it learns which ranges have left and arrived');
+
+say_why('All older shards return to a time without the new one.');
+my $addresses = join ' ', map { $_->name . '=127.0.0.1:' . $_->port } $s2, $s3;
+$_->stop for @nodes;
+restore($_, shard_addresses => $addresses) for $s1, $s2, $s3;
+await_rejoin($_) for $s1, $s2, $s3;
+$s4->append_conf(follower_requests => 'redirect')->start;    # as for a client that routes by the earlier map
+poll_until(sub { $s4->log =~ /serves nothing/ }, 60, 'the new shard to notice');
+like($s4->client->put(d => 5)->{payload}, qr/the map does not list this shard/, 'it is no second owner of its range');
 $_->stop for @nodes;
 done_testing;

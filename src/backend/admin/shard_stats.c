@@ -59,8 +59,8 @@ shard_figures_emit(StatsEmit emit, void *arg)
 	KV_TRY(emit(arg, "shard.slots_unread", slots_are_unread()));
 	KV_TRY(emit(arg, "shard.ranges", o != NULL ? own_ranges(o) : 1));
 	KV_TRY(emit(arg, "shard.out_of_service",
-				o != NULL && (shards_check_directory() != ST_OK || claim_serves() != ST_OK ||
-							  claim_refuses_writes(wal_generation()))));
+				o != NULL && (shards_check_directory() != ST_OK || claim_serves() != ST_OK)));
+	KV_TRY(emit(arg, "shard.refuses_writes", o != NULL && claim_refuses_writes(wal_generation())));
 	KV_TRY(emit(arg, "shard.map_version", version));
 	KV_TRY(emit(arg, "shard.moves_running", running));
 	KV_TRY(emit(arg, "shard.moves_waiting", waiting));

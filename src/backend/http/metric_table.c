@@ -280,6 +280,8 @@ const Metric metric_table[] = {
 		"Version of the map of shards that this node has; the same on all nodes after a moment."),
 	GAUGE("shard.out_of_service", 0, "kvd_shard_out_of_service", NULL,
 		  "1 if this node serves no keys: its shard has lost its data, is a copy, or waits for other shards."),
+	GAUGE("shard.refuses_writes", 0, "kvd_shard_refuses_writes", NULL,
+		  "1 while this shard was restored, and takes no writes before other shards have answered."),
 	GAUGE("shard.ranges", 0, "kvd_shard_ranges", NULL, "Ranges of keys or slots that this shard has."),
 	GAUGE("shard.moves_running", 0, "kvd_shard_moves", "state=\"running\"", "Moves between shards that are not done."),
 	GAUGE("shard.moves_waiting", 0, "kvd_shard_moves", "state=\"waiting\"", "Moves between shards that are not done."),

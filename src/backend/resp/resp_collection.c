@@ -4,6 +4,7 @@
 #include "resp_collection.h"
 
 #include "backend/joining.h"
+#include "backend/shards.h"
 #include "backend/work.h"
 #include "commands/resp_key_specs.h"
 #include "resp_answer.h"
@@ -52,6 +53,19 @@ run_and_note_use(RespClient *k, const RespRequest *r, RespHandler run)
 	return st;
 }
 
+/* Rule M19 also holds for a write that finds nothing to change, and so never reaches the log. */
+static Status
+check_empty_write(Txn *t, const RespRequest *r)
+{
+	Status st;
+
+	if (txn_writes(t) > 0 || (r->command->flags & (RESP_WRITE | RESP_ATOMIC)) == 0 ||
+		(r->command->flags & RESP_PUBSUB) != 0)
+		return ST_OK;
+	st = shards_take_writes(0);
+	return st == ST_OK || resp_keys(r).span == 0 ? ST_OK : txn_break(t, st);
+}
+
 Status
 resp_call(RespClient *k, const RespRequest *r, RespHandler run)
 {
@@ -74,8 +88,10 @@ resp_call(RespClient *k, const RespRequest *r, RespHandler run)
 	k->uses_collections = outer;
 	if (st == ST_OK && (k->client.out.len <= mark || k->client.out.data[mark] != '-'))
 		st = resp_keep_together(k, r);
-	if (st == ST_OK)
-		return uses ? op_collections_close(opened) : ST_OK;
+	if (st == ST_OK) {
+		KV_TRY(uses ? op_collections_close(opened) : ST_OK);
+		return k->txn != NULL && shard_number() != 0 ? check_empty_write(k->txn, r) : ST_OK;
+	}
 	if (uses || st == ST_WRONG_TYPE || st == ST_BAD_REQUEST || work_is_stopped())
 		return answer_failure(k, st, mark, opened, writes);
 	return st;

@@ -175,7 +175,7 @@ typedef enum ProtoMapAction {
 	PROTO_MAP_PIECES = 18, /* what a shard has, cut into pieces that can move */
 	PROTO_MAP_USERS = 19,  /* the home's users, if they are not those that the shard has */
 	PROTO_MAP_SESSIONS = 20, /* how long clients may need the answers of a shard that was removed */
-	PROTO_MAP_ANNOUNCE = 21, /* a home with new addresses sends its map */
+	PROTO_MAP_ANNOUNCE = 21, /* a home with new addresses sends its map, or a restored home gets a later one */
 	PROTO_MAP_RUN = 22,      /* what tells this running server from a copy of it */
 	PROTO_MAP_LIMITS = 23,   /* the home's size limits */
 	PROTO_MAP_DATABASE_CLIENTS = 24, /* how many clients of this node use a Redis database other than 0 */

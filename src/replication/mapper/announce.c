@@ -19,8 +19,8 @@ announce_begin(void)
 	memset(has_heard, 0, sizeof has_heard);
 }
 
-static Status
-tell(const ShardInfo *s, Slice map)
+Status
+announce_to(const ShardInfo *s, Slice map)
 {
 	ShardLink link = SHARD_LINK_CLOSED;
 	Slice answer;
@@ -55,7 +55,7 @@ announce_map(const Home *h)
 	is_due = st != ST_OK;
 	for (size_t i = 1; i < n && st == ST_OK; i++) {
 		if (!has_heard[s[i].id] && may_replace_map(h, &s[i]))
-			has_heard[s[i].id] = tell(&s[i], slice_buf(&map)) == ST_OK;
+			has_heard[s[i].id] = announce_to(&s[i], slice_buf(&map)) == ST_OK;
 		is_due |= !has_heard[s[i].id];
 	}
 	buf_free(&map);
@@ -72,6 +72,16 @@ is_from_home(const Home *own, const Home *news)
 		   slice_eq(home->name, shard_map_shard(&news->map, home->id)->name);
 }
 
+static Status
+take_from_home(uint32_t generation, const Home *own, uint64_t version, Home *news, int timeout_ms)
+{
+	if (first_start_shows_loss(news, home_id(&news->map), own))
+		return status_fail(ST_BUSY, "this map comes from a coordinator that has lost its data");
+	KV_TRY(first_start_compare(generation, map_self(), news));
+	unconfirmed_note(news, map_self(), unconfirmed_is_noted(own, map_self()));
+	return news->map.version > own->map.version ? map_store(generation, news, version, timeout_ms) : ST_OK;
+}
+
 Status
 map_take_announcement(Slice map, int timeout_ms)
 {
@@ -82,15 +92,12 @@ map_take_announcement(Slice map, int timeout_ms)
 
 	if (st == ST_OK)
 		st = map_load(&own, &version);
-	if (st == ST_CORRUPT || st == ST_NOT_FOUND || (st == ST_OK && !is_from_home(&own, &news)))
+	if (st == ST_OK && map_is_home(&own) && fs_is_file(CLAIM_RESTORED_FILE))
+		st = rejoin_take_offer(generation, &own, version, &news, timeout_ms);
+	else if (st == ST_OK && is_from_home(&own, &news))
+		st = take_from_home(generation, &own, version, &news, timeout_ms);
+	else if (st == ST_OK || st == ST_CORRUPT || st == ST_NOT_FOUND)
 		st = status_fail(ST_BAD_REQUEST, "this map does not come from this shard's coordinator");
-	if (st == ST_OK && first_start_shows_loss(&news, home_id(&news.map), &own))
-		st = status_fail(ST_BUSY, "this map comes from a coordinator that has lost its data");
-	if (st == ST_OK)
-		st = first_start_compare(generation, map_self(), &news);
-	unconfirmed_note(&news, map_self(), unconfirmed_is_noted(&own, map_self()));
-	if (st == ST_OK && news.map.version > own.map.version)
-		st = map_store(generation, &news, version, timeout_ms);
 	home_free(&own);
 	home_free(&news);
 	mapper_hurry();

@@ -15,11 +15,13 @@
 #include "ipc/nodestate.h"
 #include "ipc/procslot.h"
 #include "port/fs.h"
+#include "storage/shard.h"
 
+#define LOOK_ADVICE                                                                                          \
+	"To look at its data, stop it, rename " CLAIM_COPY_FILE " in its directory to kvd.apart, and start it"
 #define COPY_ADVICE                                                                                          \
-	"To look at its data, stop it, rename " CLAIM_COPY_FILE                                                  \
-	" in its directory to kvd.apart, and start it. To let it "                                               \
-	"replace the original, stop the original and remove " CLAIM_COPY_FILE
+	LOOK_ADVICE ". To let it replace the original, stop the original and remove " CLAIM_COPY_FILE
+#define UNLISTED_TEXT "since a restore, the map does not list this shard, and other shards have its ranges"
 
 #define NEW_COPY_FILE CLAIM_COPY_FILE ".new"
 
@@ -32,24 +34,26 @@ set_state(ClaimState state)
 }
 
 static bool
-copy_file_says_lost(void)
+copy_file_says(const char *reason)
 {
-	bool lost = false;
+	bool says = false;
 	char *text;
 	size_t len;
 
 	if (fs_read_file(CLAIM_COPY_FILE, STATUS_DETAIL_MAX, &text, &len) == ST_OK) {
-		lost = slice_eq(slice_of(text, len), slice_str(LOST_TEXT));
+		says = slice_eq(slice_of(text, len), slice_str(reason));
 		free(text);
 	}
-	return lost;
+	return says;
 }
 
 /* Why a node with CLAIM_COPY_FILE serves nothing, and what to do. */
 static const char *
 copy_reason(void)
 {
-	return copy_file_says_lost()
+	if (copy_file_says(UNLISTED_TEXT))
+		return UNLISTED_TEXT ". " LOOK_ADVICE;
+	return copy_file_says(LOST_TEXT)
 			   ? LOST_TEXT ". " LOST_ADVICE
 			   : "this node is a copy of a shard that was found running elsewhere. " COPY_ADVICE;
 }
@@ -111,6 +115,23 @@ become_copy(const ShardInfo *self, const char *original)
 	return ST_OK;
 }
 
+Status
+claim_check_unlisted(void)
+{
+	uint64_t number;
+	const Ownership *o = shard_table(&number);
+
+	for (uint32_t i = 0; i < o->n; i++) {
+		if (o->range[i].state != RANGE_OWNED && o->range[i].state != RANGE_LEAVING)
+			continue;
+		KV_TRY(fs_replace_file(CLAIM_COPY_FILE, UNLISTED_TEXT, strlen(UNLISTED_TEXT)));
+		set_state(CLAIM_COPY);
+		elog(LOG_LEVEL_WARNING, "this node serves nothing: %s", copy_reason());
+		return claim_serves();
+	}
+	return ST_OK;
+}
+
 /*
  * If the operator accepts the loss, the shard rejoins as if it had been restored from an empty backup. A stop may come
  * between any two steps. So the file to remove appears last, and until then its other name holds the shard back.
@@ -150,13 +171,15 @@ typedef struct OtherMaps {
 	const ShardInfo *from;   /* the shard that has it, in this node's map; NULL: there is none */
 	const ShardInfo *silent; /* one that has not answered, in this node's map; NULL: all have */
 	bool home_knows_all;
+	bool is_unlisted; /* a later map lacks this shard */
 } OtherMaps;
 
 /* Can no further answer change this shard's ranges? The newest map may list shards that were not asked. */
 static bool
 are_complete(const OtherMaps *others, const Home *h)
 {
-	return others->home_knows_all || (others->silent == NULL && others->newest.last_shard <= h->last_shard);
+	return others->home_knows_all ||
+		   (others->silent == NULL && !others->is_unlisted && others->newest.last_shard <= h->last_shard);
 }
 
 /*
@@ -181,8 +204,9 @@ ask_others(const Home *h, uint16_t id, OriginalSearch *search, OtherMaps *others
 			others->silent = &s[i];
 			continue;
 		}
-		others->home_knows_all |= unconfirmed_may_rely_on(&other, s[i].id, h, id);
 		self = shard_map_shard(&other.map, id);
+		others->is_unlisted |= self == NULL && other.map.version > h->map.version;
+		others->home_knows_all |= self != NULL && unconfirmed_may_rely_on(&other, s[i].id, h, id);
 		if (self != NULL && search != NULL && (search->restored || other.map.version > h->map.version))
 			original_search(search, self->addresses);
 		st = rejoin_is_later(&other.map, &others->newest.map, &later);
@@ -333,7 +357,7 @@ confirm_place(uint32_t generation, Home *h, uint64_t version, const ShardInfo *s
 		st = rejoin_is_later(&others.newest.map, &h->map, &later);
 	if (map_is_home(h) && others.newest.map.version > h->map.version) /* it has just made that one itself */
 		later = false;
-	if (st == ST_OK && (map_is_home(h) ? later : !rejoin_ranges_agree(later ? &others.newest : h)))
+	if (st == ST_OK && ((map_is_home(h) && later) || !rejoin_ranges_agree(later ? &others.newest : h)))
 		set_state(CLAIM_WAITS);
 	home_free(&others.newest);
 	if (st != ST_OK || claim_state() == CLAIM_WAITS)
@@ -446,7 +470,7 @@ claim_follow(void)
 	ReplView v;
 
 	/* A follower knows of a loss by the map, and so also learns that it was accepted. */
-	if (claim_state() == CLAIM_COPY && fs_is_file(CLAIM_COPY_FILE) && !copy_file_says_lost())
+	if (claim_state() == CLAIM_COPY && fs_is_file(CLAIM_COPY_FILE) && !copy_file_says(LOST_TEXT))
 		return ST_OK;
 	if (claim_state() == CLAIM_HOLDS && !(unconfirmed_can_be_noted() && fs_is_file(CLAIM_RESTORED_FILE)))
 		return ST_OK;

@@ -70,6 +70,8 @@ learn(uint32_t generation, const Home *own, uint16_t self, Slice news, uint64_t 
 
 	if (st == ST_OK)
 		st = first_start_compare(generation, self, &h);
+	if (st == ST_OK)
+		st = rejoin_offer_map(own, &h);
 	unconfirmed_note(&h, self, unconfirmed_is_noted(own, self));
 	if (st == ST_OK)
 		st = map_store(generation, &h, version, MAPPER_TIMEOUT_MS);
@@ -269,6 +271,8 @@ keep_up(uint32_t generation, uint64_t *nap_us)
 	}
 	if (st == ST_OK && o != NULL)
 		st = map_load(&h, &version);
+	if (st == ST_OK && o != NULL && shard_map_shard(&h.map, o->self) == NULL)
+		st = claim_check_unlisted();
 	is_member = st == ST_OK && o != NULL && !notice_removal(&h, o->self);
 	if (is_member && first_start_waits(first_start_of(&h, o->self)))
 		*nap_us = HURRY_US;
@@ -311,7 +315,7 @@ mapper_step(uint64_t *nap_us)
 	}
 	if (claim_state() == CLAIM_COPY)
 		return ST_OK;
-	if (keep_up(generation, nap_us) != ST_OK &&
+	if (keep_up(generation, nap_us) != ST_OK && claim_state() != CLAIM_COPY &&
 		wal_generation_open(generation)) /* else another node sees to it */
 		complain("the map of shards cannot be brought up to date");
 	joined_save(0);

@@ -43,6 +43,8 @@ bool own_nodes_are_among(Slice addresses);
 KV_CHECK Status claim_check(uint32_t generation, uint16_t id);
 /* A node that does not lead leaves the check to its leader. */
 KV_CHECK Status claim_follow(void);
+/* The map does not list this shard. STARTING: it has ranges all the same, and so serves nothing from now on. */
+KV_CHECK Status claim_check_unlisted(void);
 
 /* ---- first_start.c: any process of a leader. `own` is the map of shard `id`. STARTING: that shard is lost. */
 #define LOST_REASON "has run before, but its data directory is new"
@@ -108,6 +110,11 @@ KV_CHECK Status rejoin_is_later(const ShardMap *a, const ShardMap *b, bool *late
 /* BUSY: the other shard must keep its map and its rules, until the home has taken them. */
 KV_CHECK Status rejoin_check_shard(const Home *own, const ShardInfo *s, bool *answers);
 KV_CHECK Status rejoin_check_report(const Home *own, const Reporter *from);
+/* Before `news` replaces this shard's map: if it lacks moves or shards, the home gets `own`. Not OK: keep `own`. */
+KV_CHECK Status rejoin_offer_map(const Home *own, const Home *news);
+/* A backend of the home. BUSY: the offer was taken. */
+KV_CHECK Status rejoin_take_offer(uint32_t generation, const Home *own, uint64_t version, Home *offer,
+								  int timeout_ms);
 
 /* ---- rejoin.c */
 /* False: only the map knows of some move from or to this shard. */
@@ -117,6 +124,7 @@ KV_CHECK Status rejoin_ranges(uint32_t generation, const Home *h);
 
 /* ---- announce.c: the home's mapper */
 void announce_begin(void);
+KV_CHECK Status announce_to(const ShardInfo *s, Slice map);
 /* After announce_begin(): send h to the shards that have not got it yet. */
 KV_CHECK Status announce_map(const Home *h);
 

@@ -8,6 +8,7 @@
 
 #include "mapper_internal.h"
 
+#include "common/integer.h"
 #include "port/fs.h"
 
 /* Moves that began after the backup have numbers that the restored home does not know. */
@@ -126,10 +127,49 @@ rejoin_check_report(const Home *own, const Reporter *from)
 	const ShardInfo *s = shard_map_shard(&own->map, from->id);
 	bool answers;
 
-	if (from->id == map_self() || from->version == 0 || from->version >= own->map.version ||
+	if (s == NULL || from->id == map_self() || from->version == 0 || from->version >= own->map.version ||
 		!fs_is_file(CLAIM_RESTORED_FILE))
 		return ST_OK;
-	if (from->id > own->last_shard) /* by the map of the backup, it would take itself for removed */
-		return status_fail(ST_BUSY, "it was restored from a backup that is older than this shard");
-	return s != NULL ? rejoin_check_shard(own, s, &answers) : ST_OK;
+	return rejoin_check_shard(own, s, &answers);
+}
+
+/* ---- a shard that the backup's map does not lead to, because it is newer or has other addresses */
+
+static bool
+knows_more(const Home *a, const Home *b)
+{
+	return home_id(&a->map) == home_id(&b->map) && !knows_move(&b->map, &a->map) &&
+		   (knows_move(&a->map, &b->map) || a->last_shard > b->last_shard);
+}
+
+Status
+rejoin_offer_map(const Home *own, const Home *news)
+{
+	Buf bytes = { 0 };
+	Status st;
+
+	if (map_is_home(news) || !knows_more(own, news))
+		return ST_OK;
+	st = home_encode(own, &bytes);
+	if (st == ST_OK)
+		st = announce_to(shard_map_shard(&news->map, home_id(&news->map)), slice_buf(&bytes));
+	buf_free(&bytes);
+	return st;
+}
+
+/* With that map, the home's mapper can ask those shards, and compares its ranges again. */
+Status
+rejoin_take_offer(uint32_t generation, const Home *own, uint64_t version, Home *offer, int timeout_ms)
+{
+	const ShardInfo *self = shard_map_shard(&own->map, map_self());
+
+	if (!knows_more(offer, own) || !slice_eq(shard_map_shard(&offer->map, self->id)->name, self->name))
+		return ST_OK;
+	KV_TRY(readdress_map(offer));
+	KV_TRY(home_replace_addresses(offer, self->id, self->addresses));
+	offer->map.version = max_u64(own->map.version, offer->map.version) + 1;
+	offer->last_move = max_u64(own->last_move, offer->last_move + MOVES_SKIPPED);
+	unconfirmed_note(offer, self->id, true);
+	KV_TRY(map_store(generation, offer, version, timeout_ms));
+	return status_fail(ST_BUSY, "it was restored, and has just taken this shard's later map");
 }

@@ -13,6 +13,8 @@
  */
 #include "mapper_internal.h"
 
+#include "common/elog.h"
+
 #include "storage/shard.h"
 
 #define REMOVED "this shard was removed: its nodes can be stopped"
@@ -287,6 +289,21 @@ add_own_ranges(Home *h)
 	return st;
 }
 
+static Status
+refuse_as_no_shard(Slice report)
+{
+	static bool logged;
+
+	(void) status_fail(
+		ST_NOT_FOUND,
+		"a shard reports to this server, which is no shard and serves all keys itself. If it was restored "
+		"from before there were shards, stop the other shards, or restore a later backup");
+	if (!logged && report.len >= REPORT_HEAD && get_u64(report.data + 12) != 0)
+		elog(LOG_LEVEL_WARNING, "%s", status_detail());
+	logged = true;
+	return ST_NOT_FOUND;
+}
+
 Status
 map_take_report(Slice report, int timeout_ms, Buf *news)
 {
@@ -294,6 +311,8 @@ map_take_report(Slice report, int timeout_ms, Buf *news)
 	Home h = { 0 };
 	Status st = map_load(&h, &version);
 
+	if (st == ST_NOT_FOUND && shard_number() == 0)
+		st = refuse_as_no_shard(report);
 	if (report.len < REPORT_HEAD)
 		st = status_fail(ST_BAD_REQUEST, "a report of a shard is cut off");
 	if (st == ST_OK)
