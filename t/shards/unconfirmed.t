@@ -139,12 +139,26 @@ restore($s1);
 await_rejoin($s1);
 is(ask($s1, 'INCR d', 'INCR b5'), ":2\r\n:1\r\n", 'it learns which ranges have left and arrived');
 
+say_why('Only the source knows of a move, and the coordinator finds it by shard_addresses.');
+Kvd::Shards::wait_same_map(@nodes);
+@mapper = map { Kvd::Shards::hold($_, 'mapper') } $s2, $s3, $s4;
+must($s1->kvctl(qw(shard move s1 d5 d6)));
+Kvd::Shards::wait_moves($s1);
+restore($s1, shard_addresses => 's4=127.0.0.1:' . $s4->port);
+await_rejoin($s1);
+kill 'CONT', @mapper;
+is(ask($s1, 'INCR d', 'INCR d5'), ":3\r\n:1\r\n", 'each range has an owner');
+
 say_why('All older shards return to a time without the new one.');
 my $addresses = join ' ', map { $_->name . '=127.0.0.1:' . $_->port } $s2, $s3;
 $_->stop for @nodes;
-restore($_, shard_addresses => $addresses) for $s1, $s2, $s3;
-await_rejoin($_) for $s1, $s2, $s3;
+restore($s1, shard_addresses => $addresses);
+my $logged = $s4->log_size;
 $s4->append_conf(follower_requests => 'redirect')->start;    # as for a client that routes by the earlier map
+poll_until(sub { $s4->log($logged) =~ /older than this shard/ }, 90, 'the new shard to report');
+restore($_, shard_addresses => $addresses) for $s2, $s3;
+await_rejoin($_) for $s1, $s2, $s3;
+is(ask($s1, 'INCR b2'), ":2\r\n", 'its later map takes no keys from them');
 poll_until(sub { $s4->log =~ /serves nothing/ }, 60, 'the new shard to notice');
 like($s4->client->put(d => 5)->{payload}, qr/the map does not list this shard/, 'it is no second owner of its range');
 $_->stop for @nodes;

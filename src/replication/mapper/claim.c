@@ -182,6 +182,44 @@ are_complete(const OtherMaps *others, const Home *h)
 		   (others->silent == NULL && !others->is_unlisted && others->newest.last_shard <= h->last_shard);
 }
 
+/* It takes over `other`, the map of shard `from`. */
+static Status
+compare_map(const Home *h, uint16_t id, const ShardInfo *from, Home *other, OriginalSearch *search,
+			OtherMaps *others)
+{
+	const ShardInfo *self = shard_map_shard(&other->map, id);
+	bool later;
+	Status st = rejoin_is_later(&other->map, &others->newest.map, &later);
+
+	others->is_unlisted |= self == NULL && other->map.version > h->map.version;
+	if (self != NULL && search != NULL && (search->restored || other->map.version > h->map.version))
+		original_search(search, self->addresses);
+	if (self != NULL && later) {
+		home_free(&others->newest);
+		others->newest = *other;
+		others->from = from;
+	} else
+		home_free(other);
+	return st;
+}
+
+/* shard_addresses may name shards that were added after the backup. */
+static Status
+ask_newer_shards(const Home *h, uint16_t id, OriginalSearch *search, OtherMaps *others)
+{
+	const ShardInfo *s;
+	size_t n;
+
+	KV_TRY(readdress_list(&s, &n));
+	for (size_t i = 0; i < n && (search == NULL || !search->found); i++) {
+		Home other = { 0 };
+
+		if (home_find(h, s[i].name) == NULL && report_ask_for_map(&s[i], id, &other) == ST_OK)
+			KV_TRY(compare_map(h, id, &s[i], &other, search, others));
+	}
+	return ST_OK;
+}
+
 /*
  * The original may have got other addresses since this node's map was stored, so other shards are asked for theirs.
  * `search` may be NULL. Free others->newest, also after a failure.
@@ -193,10 +231,7 @@ ask_others(const Home *h, uint16_t id, OriginalSearch *search, OtherMaps *others
 	const ShardInfo *s = shard_map_shards(&h->map, &n);
 
 	for (size_t i = 0; i < n && (search == NULL || !search->found); i++) {
-		const ShardInfo *self;
 		Home other = { 0 };
-		bool later;
-		Status st;
 
 		if (s[i].id == id)
 			continue;
@@ -204,22 +239,13 @@ ask_others(const Home *h, uint16_t id, OriginalSearch *search, OtherMaps *others
 			others->silent = &s[i];
 			continue;
 		}
-		self = shard_map_shard(&other.map, id);
-		others->is_unlisted |= self == NULL && other.map.version > h->map.version;
-		others->home_knows_all |= self != NULL && unconfirmed_may_rely_on(&other, s[i].id, h, id);
-		if (self != NULL && search != NULL && (search->restored || other.map.version > h->map.version))
-			original_search(search, self->addresses);
-		st = rejoin_is_later(&other.map, &others->newest.map, &later);
-		if (self != NULL && later) {
-			home_free(&others->newest);
-			others->newest = other;
-			others->from = &s[i];
-		} else
-			home_free(&other);
-		if (st != ST_OK || (search != NULL && !search->restored))
-			return st;
+		others->home_knows_all |=
+			home_shard(&other, id) != NULL && unconfirmed_may_rely_on(&other, s[i].id, h, id);
+		KV_TRY(compare_map(h, id, &s[i], &other, search, others));
+		if (search != NULL && !search->restored)
+			return ST_OK;
 	}
-	return ST_OK;
+	return ask_newer_shards(h, id, search, others);
 }
 
 static Status
@@ -300,13 +326,14 @@ log_silence(const ShardInfo *silent)
 	if (silent == NULL || silent->id == logged)
 		return;
 	logged = silent->id;
-	elog(
-		LOG_LEVEL_WARNING,
-		"this shard was restored, and shard %.*s does not answer at %.*s. Ranges may have moved there, so %s",
-		(int) silent->name.len, (const char *) silent->name.data, (int) silent->addresses.len,
-		(const char *) silent->addresses.data,
-		config.write_before_rejoin ? "writes to them may be dropped later (write_before_rejoin)"
-								   : "writes are refused until it does");
+	elog(LOG_LEVEL_WARNING,
+		 "this shard was restored, and shard %.*s does not answer at %.*s. Ranges may have moved there, so "
+		 "%s. "
+		 "If it has moved or was removed, name the present shards in shard_addresses, and restart this node",
+		 (int) silent->name.len, (const char *) silent->name.data, (int) silent->addresses.len,
+		 (const char *) silent->addresses.data,
+		 config.write_before_rejoin ? "writes to them may be dropped later (write_before_rejoin)"
+									: "writes are refused until it does");
 }
 
 /*
@@ -349,7 +376,7 @@ static Status
 confirm_place(uint32_t generation, Home *h, uint64_t version, const ShardInfo *self)
 {
 	OtherMaps others = { 0 };
-	bool later = false;
+	bool later = false, takes_map;
 	Status st = ask_others(h, self->id, NULL, &others);
 	bool complete = are_complete(&others, h), was_noted = unconfirmed_is_noted(h, self->id);
 
@@ -357,7 +384,8 @@ confirm_place(uint32_t generation, Home *h, uint64_t version, const ShardInfo *s
 		st = rejoin_is_later(&others.newest.map, &h->map, &later);
 	if (map_is_home(h) && others.newest.map.version > h->map.version) /* it has just made that one itself */
 		later = false;
-	if (st == ST_OK && ((map_is_home(h) && later) || !rejoin_ranges_agree(later ? &others.newest : h)))
+	takes_map = later && (map_is_home(h) || others.newest.last_shard > h->last_shard);
+	if (st == ST_OK && (takes_map || !rejoin_ranges_agree(later ? &others.newest : h)))
 		set_state(CLAIM_WAITS);
 	home_free(&others.newest);
 	if (st != ST_OK || claim_state() == CLAIM_WAITS)

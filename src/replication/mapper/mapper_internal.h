@@ -90,6 +90,8 @@ KV_CHECK Status readdress_is_due(bool *due);
 /* If so, put its addresses into h. */
 KV_CHECK Status readdress_map(Home *h);
 KV_CHECK Status readdress_done(void);
+/* The shards that the setting names, while it is due. They last until the next call, and their ids mean nothing. */
+KV_CHECK Status readdress_list(const ShardInfo **shards, size_t *n);
 
 /* ---- unconfirmed.c */
 bool unconfirmed_can_be_noted(void);
@@ -119,6 +121,8 @@ KV_CHECK Status rejoin_take_offer(uint32_t generation, const Home *own, uint64_t
 /* ---- rejoin.c */
 /* False: only the map knows of some move from or to this shard. */
 bool rejoin_ranges_agree(const Home *h);
+/* A backend, for a home that asks: `h` gets the ranges that this shard has given to it by moves that `h` lacks. */
+KV_CHECK Status rejoin_add_given_ranges(Home *h);
 /* Make moves out of this shard begin anew, and make its table agree with moves that only the map knows of. */
 KV_CHECK Status rejoin_ranges(uint32_t generation, const Home *h);
 

@@ -93,6 +93,25 @@ readdress_map(Home *h)
 }
 
 Status
+readdress_list(const ShardInfo **shards, size_t *n)
+{
+	static ShardMap list;
+	static Buf bytes;
+	bool due;
+
+	*shards = NULL;
+	*n = 0;
+	KV_TRY(readdress_is_due(&due));
+	if (!due)
+		return ST_OK;
+	shard_map_free(&list);
+	buf_clear(&bytes);
+	KV_TRY(parse(&bytes, &list));
+	*shards = shard_map_shards(&list, n);
+	return ST_OK;
+}
+
+Status
 readdress_done(void)
 {
 	bool due;

@@ -156,6 +156,38 @@ rejoin_ranges_agree(const Home *h)
 	return true;
 }
 
+static bool
+has_move(const Home *h, uint64_t move)
+{
+	size_t n;
+	const HomeMove *m = home_moves(h, &n);
+
+	for (size_t i = 0; i < n; i++)
+		if (m[i].move == move)
+			return true;
+	return false;
+}
+
+/* A home may be lost before anybody has its map with a move to it. Then only the source knows of that move. */
+Status
+rejoin_add_given_ranges(Home *h)
+{
+	MoveStep s = { 0 };
+
+	do {
+		size_t n, at = shard_map_find(&h->map, slice_of(NULL, 0), cut_slice(&s.end));
+		bool is_mapped_here = shard_map_ranges(&h->map, &n)[at].shard == map_self(), changed;
+		OwnedRange r;
+
+		s = (MoveStep){ .start = s.end };
+		r = range_of(&s);
+		if (compare_piece(h, &s) == PIECE_AGREES && is_mapped_here && r.state == RANGE_GONE &&
+			r.other == home_id(&h->map) && !has_move(h, r.move))
+			KV_TRY(home_has(h, r.other, &s.start, &s.end, r.move, &changed));
+	} while (s.end.len > 0);
+	return ST_OK;
+}
+
 /* A range that is taken passes the number of its move to its neighbours. So those that have left go first. */
 Status
 rejoin_ranges(uint32_t generation, const Home *h)

@@ -120,6 +120,15 @@ rejoin_check_shard(const Home *own, const ShardInfo *s, bool *answers)
 	return status_fail(ST_BUSY, "it was restored, and has not taken this shard's later map yet");
 }
 
+/* Only the older shards, or the operator, can tell whether the whole set is meant to return to a time without it. */
+static Status
+refuse_newer_shard(void)
+{
+	return status_fail(
+		ST_BUSY,
+		"the coordinator was restored from a backup that is older than this shard, and waits for the others");
+}
+
 /* A shard that cannot be asked has to get the new map all the same, because only then does it tell its address. */
 Status
 rejoin_check_report(const Home *own, const Reporter *from)
@@ -127,13 +136,15 @@ rejoin_check_report(const Home *own, const Reporter *from)
 	const ShardInfo *s = shard_map_shard(&own->map, from->id);
 	bool answers;
 
-	if (s == NULL || from->id == map_self() || from->version == 0 || from->version >= own->map.version ||
+	if (from->id == map_self() || from->version == 0 || from->version >= own->map.version ||
 		!fs_is_file(CLAIM_RESTORED_FILE))
 		return ST_OK;
-	return rejoin_check_shard(own, s, &answers);
+	if (from->id > own->last_shard)
+		return refuse_newer_shard();
+	return s != NULL ? rejoin_check_shard(own, s, &answers) : ST_OK;
 }
 
-/* ---- a shard that the backup's map does not lead to, because it is newer or has other addresses */
+/* ---- a shard that the backup's map does not lead to, because it has other addresses */
 
 static bool
 knows_more(const Home *a, const Home *b)
@@ -148,6 +159,8 @@ rejoin_offer_map(const Home *own, const Home *news)
 	Buf bytes = { 0 };
 	Status st;
 
+	if (map_self() > news->last_shard)
+		return unconfirmed_is_noted(news, home_id(&news->map)) ? refuse_newer_shard() : ST_OK;
 	if (map_is_home(news) || !knows_more(own, news))
 		return ST_OK;
 	st = home_encode(own, &bytes);

@@ -322,6 +322,9 @@ map_take_report(Slice report, int timeout_ms, Buf *news)
 		st = map_change(&h, report_take, &report, timeout_ms);
 	if (st == ST_OK && get_u64(report.data + 12) == 0) /* report_ask_for_map() */
 		st = add_own_ranges(&h);
+	if (st == ST_OK && get_u64(report.data + 12) == 0 && map_self() != 0 &&
+		get_u16(report.data) == home_id(&h.map))
+		st = rejoin_add_given_ranges(&h);
 	if (st == ST_OK && h.map.version > get_u64(report.data + 12))
 		st = home_encode(&h, news);
 	home_free(&h);
