@@ -92,8 +92,8 @@ sub map_version { my ($node) = @_; return unpack 'x8 Q<', $node->client->call($C
 
 sub wait_same_map
 {
-	my ($one, $other) = @_;
-	return poll_until(sub { map_version($one) == map_version($other) }, 60, 'the same map');
+	my ($one, @others) = @_;
+	return poll_until(sub { !grep { map_version($_) != map_version($one) } @others }, 60, 'the same map');
 }
 
 sub of
