@@ -79,6 +79,16 @@ raise_base(Ownership *o, uint64_t version, uint64_t position)
 /* ---- ranges */
 
 uint32_t
+ownership_count_own(const Ownership *o)
+{
+	uint32_t n = 0;
+
+	for (uint32_t i = 0; i < o->n; i++)
+		n += o->range[i].state == RANGE_OWNED || o->range[i].state == RANGE_LEAVING;
+	return n;
+}
+
+uint32_t
 ownership_at(const Ownership *o, const Cut *c)
 {
 	return ownership_find(o, slice_of(NULL, 0), cut_slice(c));

@@ -12,16 +12,6 @@
 #include "storage/shard.h"
 
 /* Ranges that this shard has. */
-static uint64_t
-own_ranges(const Ownership *o)
-{
-	uint64_t n = 0;
-
-	for (uint32_t i = 0; i < o->n; i++)
-		n += o->range[i].state == RANGE_OWNED || o->range[i].state == RANGE_LEAVING;
-	return n;
-}
-
 /* *version: of the map. A server that is alone has none. */
 static Status
 read_map(uint64_t *shards, uint64_t *version, uint64_t *running, uint64_t *waiting)
@@ -57,7 +47,7 @@ shard_figures_emit(StatsEmit emit, void *arg)
 	KV_TRY(emit(arg, "shard.id", o != NULL ? o->self : 0));
 	KV_TRY(emit(arg, "shard.hashed", o != NULL && o->placement == PLACEMENT_HASHED));
 	KV_TRY(emit(arg, "shard.slots_unread", slots_are_unread()));
-	KV_TRY(emit(arg, "shard.ranges", o != NULL ? own_ranges(o) : 1));
+	KV_TRY(emit(arg, "shard.ranges", o != NULL ? ownership_count_own(o) : 1));
 	KV_TRY(emit(arg, "shard.out_of_service",
 				o != NULL && (shards_check_directory() != ST_OK || claim_serves() != ST_OK)));
 	KV_TRY(emit(arg, "shard.refuses_writes", o != NULL && claim_refuses_writes(wal_generation())));

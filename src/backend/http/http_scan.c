@@ -274,16 +274,14 @@ http_scan_check_plus(Client *c, const HttpScan *q)
 
 /* The last line says why. The last chunk is left out, so that every client notices the failure. */
 static Status
-break_off(Client *c, const Lines *l, Status why)
+break_off(Client *c, const HttpHead *h, Status why)
 {
 	Buf line = { 0 };
 	Status st = http_put_failure(&line, false, why, status_detail());
 
 	buf_clear(&c->out);
 	if (st == ST_OK)
-		st = l->chunked
-				 ? buf_printf(&c->out, "%zx\r\n%.*s\r\n", line.len, (int) line.len, (const char *) line.data)
-				 : buf_append_slice(&c->out, slice_buf(&line));
+		st = http_put_chunk(&c->out, h, slice_buf(&line));
 	buf_free(&line);
 	why = http_break_off(why);
 	KV_TRY(st);
@@ -323,7 +321,7 @@ answer_lines(HttpClient *k, const HttpHead *h, Lines *l)
 		st = child_stop ? status_fail(ST_SHUTTING_DOWN, "the server is shutting down")
 						: put_chunk(c, l, &more);
 		if (st != ST_OK)
-			return break_off(c, l, st);
+			return break_off(c, h, st);
 	}
 	return ST_OK;
 }

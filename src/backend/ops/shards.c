@@ -360,12 +360,22 @@ shards_serves(void)
 	return ST_OK;
 }
 
+static Status
+refuse_as_restored(void)
+{
+	const ShardInfo *own = shard_map_shard(&map, self);
+	Slice name = own != NULL ? own->name : slice_str("");
+
+	return status_fail(ST_STARTING,
+					   "shard %.*s was restored, and takes no writes until the other shards have answered: "
+					   "start them, or see its log. If one is lost for good, set write_before_rejoin",
+					   (int) name.len, (const char *) name.data);
+}
+
 Status
 shards_take_writes(int timeout_ms)
 {
 	static uint64_t until;
-	const ShardInfo *own = shard_map_shard(&map, self);
-	Slice name = own != NULL ? own->name : slice_str("");
 
 	while (claim_refuses_writes(wal_generation())) {
 		uint64_t now = clock_mono_ns();
@@ -374,11 +384,7 @@ shards_take_writes(int timeout_ms)
 			until = now + REJOIN_WAIT_MS * MS_NS;
 		mapper_hurry();
 		if (timeout_ms < 2 * REJOIN_WAIT_MS || now >= until || child_stop)
-			return status_fail(
-				ST_STARTING,
-				"shard %.*s was restored, and takes no writes until the other shards have answered: "
-				"start them, or see its log. If one is lost for good, set write_before_rejoin",
-				(int) name.len, (const char *) name.data);
+			return refuse_as_restored();
 		if (my_client->pooled)
 			return op_pause(my_client, INT32_MAX);
 		procslot_sleep(procslot_prepare_sleep(), PAUSE_US);

@@ -127,6 +127,8 @@ uint32_t ownership_find(const Ownership *o, Slice prefix, Slice key);
 
 /* Index of the last range that starts at or before the cut. */
 uint32_t ownership_at(const Ownership *o, const Cut *c);
+/* How many ranges this shard has, including one that is leaving. */
+uint32_t ownership_count_own(const Ownership *o);
 
 typedef enum OwnershipVerdict { OWNERSHIP_HERE, OWNERSHIP_WAIT, OWNERSHIP_ELSEWHERE } OwnershipVerdict;
 /*

@@ -119,17 +119,13 @@ Status
 claim_check_unlisted(void)
 {
 	uint64_t number;
-	const Ownership *o = shard_table(&number);
 
-	for (uint32_t i = 0; i < o->n; i++) {
-		if (o->range[i].state != RANGE_OWNED && o->range[i].state != RANGE_LEAVING)
-			continue;
-		KV_TRY(fs_replace_file(CLAIM_COPY_FILE, UNLISTED_TEXT, strlen(UNLISTED_TEXT)));
-		set_state(CLAIM_COPY);
-		elog(LOG_LEVEL_WARNING, "this node serves nothing: %s", copy_reason());
-		return claim_serves();
-	}
-	return ST_OK;
+	if (ownership_count_own(shard_table(&number)) == 0)
+		return ST_OK;
+	KV_TRY(fs_replace_file(CLAIM_COPY_FILE, UNLISTED_TEXT, strlen(UNLISTED_TEXT)));
+	set_state(CLAIM_COPY);
+	elog(LOG_LEVEL_WARNING, "this node serves nothing: %s", copy_reason());
+	return claim_serves();
 }
 
 /*
@@ -168,7 +164,7 @@ check_first_start(uint32_t generation, uint16_t id, Home *h)
 
 typedef struct OtherMaps {
 	Home newest;             /* of those that list this shard */
-	const ShardInfo *from;   /* the shard that has it, in this node's map; NULL: there is none */
+	const ShardInfo *from;   /* the shard that has it; NULL: there is none */
 	const ShardInfo *silent; /* one that has not answered, in this node's map; NULL: all have */
 	bool home_knows_all;
 	bool is_unlisted; /* a later map lacks this shard */

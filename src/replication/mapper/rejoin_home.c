@@ -89,13 +89,15 @@ Status
 rejoin_is_later(const ShardMap *a, const ShardMap *b, bool *later)
 {
 	SkippedVersions skipped;
+	bool a_knows_move;
 
 	*later = a->version > b->version;
 	if (a->version == 0 || b->version == 0)
 		return ST_OK;
 	KV_TRY(read_skipped(&skipped));
-	if (knows_move(a, b) != knows_move(b, a))
-		*later = knows_move(a, b);
+	a_knows_move = knows_move(a, b);
+	if (a_knows_move != knows_move(b, a))
+		*later = a_knows_move;
 	else if (is_skipped(skipped, a->version) != is_skipped(skipped, b->version))
 		*later = is_skipped(skipped, a->version);
 	return ST_OK;

@@ -14,7 +14,6 @@
 #include "mapper_internal.h"
 
 #include "common/elog.h"
-
 #include "storage/shard.h"
 
 #define REMOVED "this shard was removed: its nodes can be stopped"
