@@ -67,7 +67,9 @@ read_checksum(RdbReader *r)
 
 	if (r->version >= VERSION_WITH_CHECKSUM)
 		KV_TRY(rdb_read_u64(r, &stored));
-	return stored == 0 || stored == computed ? ST_OK : status_fail(ST_CORRUPT, "the checksum is wrong");
+	if (stored == 0 || stored == computed || r->ignores_checksum)
+		return ST_OK;
+	return status_fail(ST_CORRUPT, "the checksum is wrong");
 }
 
 Status

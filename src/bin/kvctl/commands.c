@@ -228,9 +228,14 @@ const Command command_table[] = {
 	  "  --database N       import only this database\n"
 	  "  --into M           and store its keys in database M\n"
 	  "  --source-ca FILE   trust this CA for rediss:// instead of the system's\n"
-	  "  --source-cert FILE, --source-key FILE    the client certificate for rediss://, and its private key\n",
+	  "  --source-cert FILE, --source-key FILE    the client certificate for rediss://, and its private key\n"
+	  "  --ignore-checksum  take a snapshot whose checksum is wrong, as Redis does with rdbchecksum no\n"
+	  "  --refuse-truncated    fail if an append-only file ends inside a command, as with aof-load-truncated no\n"
+	  "  --corrupt-tail BYTES  leave out the damaged end of an append-only file if it is shorter than this size,\n"
+	  "                     as with aof-load-corrupt-tail-max-size\n",
 	  run_import, 0, 1, { FLAG("--follow"), VALUE("--database"), VALUE("--into"), VALUE("--source-ca"),
-	    VALUE("--source-cert"), VALUE("--source-key"), FLAG("--finish"), FLAG("--skip-unsupported") } },
+	    VALUE("--source-cert"), VALUE("--source-key"), FLAG("--finish"), FLAG("--skip-unsupported"),
+	    FLAG("--ignore-checksum"), FLAG("--refuse-truncated"), VALUE("--corrupt-tail") } },
 	{ "export", "FILE | redis://HOST [--prefix P]", "copy the data to a Redis or Valkey",
 	  "export writes the keys, TTLs and functions of all databases to an RDB file (-: standard output), or into a\n"
 	  "running server, where it replaces keys of the same names. A server is named as for import. With /N at its end,\n"

@@ -7,13 +7,26 @@
 #include <unistd.h>
 
 #include "cluster_releases.h"
+#include "common/size.h"
 #include "kv_raw.h"
 
 #define DEFERRED_HINT                                                                                        \
 	"no imported key expires yet. Empty kvd and import again, or keep what it has with: kvctl import "       \
 	"--finish"
 
-enum { FOLLOW, DATABASE, INTO, SOURCE_CA, SOURCE_CERT, SOURCE_KEY, FINISH, SKIP_UNSUPPORTED };
+enum {
+	FOLLOW,
+	DATABASE,
+	INTO,
+	SOURCE_CA,
+	SOURCE_CERT,
+	SOURCE_KEY,
+	FINISH,
+	SKIP_UNSUPPORTED,
+	IGNORE_CHECKSUM,
+	REFUSE_TRUNCATED,
+	CORRUPT_TAIL
+};
 
 static int
 fail(Import *m, Status st, const char *hint)
@@ -111,6 +124,23 @@ import(Import *m, const char *from, bool names_database)
 	return st == ST_OK ? finish(m, false) : fail(m, st, DEFERRED_HINT);
 }
 
+/* --corrupt-tail is no ARG_SIZE: as in Redis, 0 turns it off, and a small number of bytes is no mistake. */
+static int
+parse_tolerance(Import *m, const Args *a, bool is_file)
+{
+	const kv_bytes *tail = a->option[CORRUPT_TAIL];
+	Tolerance *t = &m->tolerance;
+
+	t->ignores_checksum = a->option[IGNORE_CHECKSUM] != NULL;
+	t->refuses_truncated = a->option[REFUSE_TRUNCATED] != NULL;
+	if (!is_file && (t->ignores_checksum || t->refuses_truncated || tail != NULL))
+		return ctl_usage(m->ctl,
+						 "--ignore-checksum, --refuse-truncated and --corrupt-tail need a file of Redis");
+	if (tail != NULL && size_parse(slice_kv(*tail), &t->corrupt_tail) != ST_OK)
+		return ctl_usage(m->ctl, "--corrupt-tail: %s", status_detail());
+	return EXIT_DONE;
+}
+
 static int
 parse_arguments(Import *m, const Args *a)
 {
@@ -124,6 +154,8 @@ parse_arguments(Import *m, const Args *a)
 						 a->n > 0 ? "--finish takes no source" : "name a file of Redis, or redis://HOST");
 	if (!url && (m->follows || a->option[SOURCE_CA] != NULL))
 		return ctl_usage(ctl, "--follow and --source-ca need a running Redis: redis://HOST");
+	if (parse_tolerance(m, a, a->n > 0 && !url) != EXIT_DONE)
+		return EXIT_USAGE;
 	if (url && source_address_parse(a->positional[0].data, &m->address) != ST_OK)
 		return ctl_usage(ctl, "%s", status_detail());
 	if (source_address_set_tls(&m->address, "source", &a->option[SOURCE_CA]) != ST_OK)

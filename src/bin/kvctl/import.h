@@ -113,10 +113,18 @@ typedef struct Caches {
 	uint64_t evicted; /* by that node since its start */
 } Caches;
 
+/* Which damage a file may have. Each member stands for a setting of Redis. */
+typedef struct Tolerance {
+	bool ignores_checksum;  /* rdbchecksum no */
+	bool refuses_truncated; /* aof-load-truncated no */
+	uint64_t corrupt_tail;  /* aof-load-corrupt-tail-max-size */
+} Tolerance;
+
 typedef struct Import {
 	Ctl *ctl;
 	RedisBatch batch;
 	Filling filling;
+	Tolerance tolerance;
 	bool follows;
 	bool skips; /* keys that kvd cannot take are left out */
 	bool

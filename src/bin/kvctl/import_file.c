@@ -224,6 +224,17 @@ give_bytes(void *files, Slice *bytes)
 	return ST_OK;
 }
 
+/* Reads to the end of the part, so that the writer of a pipe does not fail. */
+static Status
+drop_rest(Files *f)
+{
+	while (unread(f).len > 0) {
+		f->at = f->in.len;
+		KV_TRY(read_ahead(f, 1));
+	}
+	return ST_OK;
+}
+
 static bool
 begins_command(Slice s)
 {
@@ -288,11 +299,42 @@ is_eof_mark(Slice s)
 	return s.len == EOF_MARK_BYTES;
 }
 
+/* True if the bytes begin with the count of a command's words, and with the length of its first word. */
+static bool
+has_command_header(Slice s)
+{
+	RedisValue v;
+
+	return slice_has_prefix(s, slice_str("*")) && redis_take(&s, &v) == ST_OK &&
+		   slice_has_prefix(s, slice_str("$"));
+}
+
+/* Redis does not read what follows a dump. But an append-only file may have any name, so commands still count. */
+static Status
+drop_bytes_after_dump(Files *f)
+{
+	uint64_t end = f->bytes - unread(f).len;
+	Slice rest = unread(f);
+
+	replay_skip_notes(&rest);
+	if (unread(f).len == 0 || has_command_header(rest) ||
+		(!f->ended && rest.len < HEADER_BYTES && begins_command(unread(f))))
+		return ST_OK;
+	KV_TRY(drop_rest(f));
+	import_warn(f->import,
+				"%s has %" PRIu64 " bytes after the end of its snapshot; they are ignored, as in Redis",
+				f->path, f->bytes - end);
+	return ST_OK;
+}
+
 static Status
 read_snapshot(Files *f, bool alone)
 {
 	Import *m = f->import;
-	RdbReader r = { .source = give_bytes, .arg = f, .string_max = IMPORT_STRING_MAX };
+	RdbReader r = { .source = give_bytes,
+					.arg = f,
+					.string_max = IMPORT_STRING_MAX,
+					.ignores_checksum = m->tolerance.ignores_checksum };
 	Status st = refuse_compressed(unread(f));
 
 	if (st == ST_OK)
@@ -300,13 +342,15 @@ read_snapshot(Files *f, bool alone)
 	f->at -= r.bytes.len;
 	rdb_reader_free(&r);
 	KV_TRY(st);
-	KV_TRY(read_ahead(f, EOF_MARK_BYTES + 1));
+	KV_TRY(read_ahead(f, READ_BYTES));
 	if (is_eof_mark(unread(f)))
 		f->at += EOF_MARK_BYTES;
 	if (r.has_slots)
 		import_warn(m, "this file is of one node of a Redis Cluster and has only its slots: import the file "
 					   "of each master");
-	if (unread(f).len > 0 && !begins_command(unread(f)))
+	if (alone && (ends_with(f->path, ".rdb") || (!r.begins_commands && !ends_with(f->path, ".aof"))))
+		KV_TRY(drop_bytes_after_dump(f));
+	if (unread(f).len > 0 && !begins_command(unread(f)) && m->tolerance.corrupt_tail == 0)
 		return status_fail(
 			ST_CORRUPT, "at byte %" PRIu64 ": the snapshot ends, and what follows is no command", r.offset);
 	if (unread(f).len > 0 && !f->rereadable && !m->spares)
@@ -327,35 +371,82 @@ hides_commands(Slice cut)
 {
 	for (size_t i = 0; i < cut.len; i++) {
 		Slice rest = slice_of(cut.data + i, cut.len - i);
-		RedisValue v;
 
-		if (!slice_has_prefix(rest, slice_str("\r\n*")))
-			continue;
-		rest = slice_of(rest.data + 2, rest.len - 2);
-		if (redis_take(&rest, &v) == ST_OK && slice_has_prefix(rest, slice_str("$")))
+		if (slice_has_prefix(rest, slice_str("\r\n")) &&
+			has_command_header(slice_of(rest.data + 2, rest.len - 2)))
 			return true;
 	}
 	return false;
+}
+
+/* The unread bytes begin with a command or a MULTI that is not whole. Returns what follows its last whole command. */
+static Slice
+after_whole_commands(const Files *f)
+{
+	Slice tail = unread(f), rest = tail, whole;
+
+	for (replay_skip_notes(&rest); has_command_header(rest) && redis_take_whole(&rest, &whole) == ST_OK;
+		 replay_skip_notes(&rest))
+		tail = rest;
+	return tail;
+}
+
+/*
+ * A power failure may leave zeros or old blocks at the end of the last file. As in Redis, the size counts from the last
+ * whole command, and an open MULTI is left out too.
+ */
+static Status
+drop_corrupt_tail(Files *f, bool last)
+{
+	uint64_t limit = last ? f->import->tolerance.corrupt_tail : 0;
+	uint64_t at = f->bytes - unread(f).len, tail_at = f->bytes - after_whole_commands(f).len;
+
+	if (limit > 0)
+		KV_TRY(drop_rest(f));
+	if (f->bytes - tail_at >= limit)
+		return status_fail(
+			ST_CORRUPT, "at byte %" PRIu64 ": a command is damaged; redis-check-aof examines the file", at);
+	import_warn(f->import, "%s is damaged at byte %" PRIu64 ", so its last %" PRIu64 " bytes are left out",
+				f->path, at, f->bytes - at);
+	return replay_send(&f->replay);
+}
+
+/* Zeros in the line of a length never end that line, so the command only seems to be cut. */
+static bool
+has_zeros_in_length(Slice cut)
+{
+	RedisValue v;
+
+	while (redis_take(&cut, &v) == ST_OK)
+		continue;
+	return cut.len > 0 && memchr(cut.data, '\n', cut.len) == NULL && cut.data[cut.len - 1] == '\0';
 }
 
 /* A crash of Redis may cut its last write, which it has not confirmed. Redis drops that, too. */
 static Status
 check_end(Files *f, bool last)
 {
-	Slice cut = unread(f), whole;
-	uint64_t at = f->bytes - cut.len;
-	bool in_multi = false;
+	const Tolerance *tolerance = &f->import->tolerance;
+	Slice cut = after_whole_commands(f);
+	uint64_t at = f->bytes - unread(f).len;
+	bool in_multi = cut.len < unread(f).len, is_short = cut.len < tolerance->corrupt_tail;
 
-	for (replay_skip_notes(&cut); redis_take_whole(&cut, &whole) == ST_OK; replay_skip_notes(&cut))
-		in_multi = true;
+	replay_skip_notes(&cut);
 	if (!in_multi && cut.len == 0)
 		return ST_OK;
-	if (!last || hides_commands(cut))
+	if (is_short && has_zeros_in_length(cut))
+		return drop_corrupt_tail(f, last);
+	if (!last || (!is_short && hides_commands(cut)))
 		return status_fail(
 			ST_CORRUPT,
 			"at byte %" PRIu64
 			": a command is incomplete, and others follow it; redis-check-aof examines the file",
 			at);
+	if (tolerance->refuses_truncated && (in_multi || cut.data[0] != '#'))
+		return status_fail(ST_CORRUPT,
+						   "at byte %" PRIu64 ": it ends inside %s, and a truncated file is not allowed; "
+						   "redis-check-aof --fix removes that end",
+						   at, in_multi ? "a MULTI" : "a command");
 	import_warn(f->import, "%s ends inside %s, so its last %zu bytes are left out, as in Redis after a crash",
 				f->path, in_multi ? "a MULTI" : "a command", unread(f).len);
 	return ST_OK;
@@ -372,12 +463,10 @@ read_commands(Files *f, bool last)
 		Slice rest = unread(f);
 		Status st = replay_commands(&f->replay, &rest);
 
-		if (st == ST_PROTOCOL && f->replay.malformed)
-			return status_fail(ST_CORRUPT,
-							   "at byte %" PRIu64 ": a command is damaged; redis-check-aof examines the file",
-							   f->bytes - rest.len);
-		KV_TRY(st);
 		f->at = f->in.len - rest.len;
+		if (st == ST_PROTOCOL && f->replay.malformed)
+			return drop_corrupt_tail(f, last);
+		KV_TRY(st);
 		progress_update(&m->progress, m->keys, m->bytes);
 		if (f->ended)
 			return check_end(f, last);

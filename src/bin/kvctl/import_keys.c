@@ -3,6 +3,7 @@
  */
 #include <inttypes.h>
 #include <stdarg.h>
+#include <stdlib.h>
 
 #include "import.h"
 #include "port/clock.h"
@@ -82,6 +83,15 @@ import_list_left_out(Import *m)
 	arena_free(&m->causes);
 }
 
+/* A program that runs kvctl may have its own name for the option. */
+static const char *
+skip_option(void)
+{
+	const char *name = getenv("KVCTL_SKIP_OPTION");
+
+	return name != NULL && name[0] != '\0' ? name : "--skip-unsupported";
+}
+
 Status
 import_verdict(Import *m)
 {
@@ -89,9 +99,9 @@ import_verdict(Import *m)
 	if (m->refusal == ST_OK)
 		return ST_OK;
 	if (m->refusals == 0)
-		return status_fail(m->refusal, "kvd cannot take the functions; --skip-unsupported leaves them out");
-	return status_fail(m->refusal, "kvd cannot take %" PRIu64 " key%s; --skip-unsupported leaves %s out",
-					   m->refusals, m->refusals == 1 ? "" : "s", m->refusals == 1 ? "it" : "them");
+		return status_fail(m->refusal, "kvd cannot take the functions; %s leaves them out", skip_option());
+	return status_fail(m->refusal, "kvd cannot take %" PRIu64 " key%s; %s leaves %s out", m->refusals,
+					   m->refusals == 1 ? "" : "s", skip_option(), m->refusals == 1 ? "it" : "them");
 }
 
 static void

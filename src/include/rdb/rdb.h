@@ -24,12 +24,13 @@ uint64_t rdb_crc64(uint64_t crc, Slice bytes);
 /* Gives the next bytes, which live until the next call. It gives none at the end. */
 typedef Status (*RdbSource)(void *arg, Slice *bytes);
 
-/* Set the first four members, and leave the others zero. Free it with rdb_reader_free(). */
+/* Set the first five members, and leave the others zero. Free it with rdb_reader_free(). */
 typedef struct RdbReader {
 	Slice bytes;      /* at hand, and not read yet */
 	RdbSource source; /* NULL: `bytes` is all */
 	void *arg;
-	size_t string_max; /* a longer string, or a larger block of elements, is VALUE_TOO_LARGE */
+	size_t string_max;     /* a longer string, or a larger block of elements, is VALUE_TOO_LARGE */
+	bool ignores_checksum; /* at the end of a file */
 
 	uint64_t offset, crc; /* of the bytes that were read */
 	int version;
