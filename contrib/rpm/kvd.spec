@@ -1,6 +1,6 @@
-# git archive --prefix=kvd-0.4.0/ -o kvd-0.4.0.tar.gz HEAD && rpmbuild -ta kvd-0.4.0.tar.gz
+# git archive --prefix=kvd-0.5.0/ -o kvd-0.5.0.tar.gz HEAD && rpmbuild -ta kvd-0.5.0.tar.gz
 Name:           kvd
-Version:        0.4.0
+Version:        0.5.0
 Release:        1%{?dist}
 Summary:        Replicated key-value server
 License:        PostgreSQL
@@ -120,6 +120,9 @@ fi
 %{_mandir}/man3/libkv.3*
 
 %changelog
+* Fri Jan 01 2027 kvd developers <kvd@packages.invalid> - 0.5.0-1
+- New version
+
 * Thu Dec 31 2026 kvd developers <kvd@packages.invalid> - 0.4.0-1
 - New version
 

@@ -10,7 +10,7 @@ Kvd::Release - the programs of an earlier release, for tests of upgrades
 
 =head1 DESCRIPTION
 
-kvd and kvctl are built from the history of this repository, and kept in F<~/.cache/kvd-test>, so that all clones
+The programs are built from the history of this repository, and kept in F<~/.cache/kvd-test>, so that all clones
 and builds with the same libraries share them.
 
 =cut
@@ -26,7 +26,7 @@ use Kvd::Test;
 our @EXPORT = qw(release_programs);
 
 # The last release. `make check-released` reads this, too.
-use constant LAST => '2575051d';
+use constant LAST => '851ecb87';
 
 # Both are read now, because suites change HOME and KVD_BIN.
 my $cache = ($ENV{XDG_CACHE_HOME} || ($ENV{HOME} // test_dir()) . '/.cache') . '/kvd-test';
@@ -50,7 +50,7 @@ sub release_programs
 	die "cannot unpack release $commit: $r->{err}" if $r->{code} != 0;
 	delete local @ENV{qw(MAKEFLAGS MFLAGS MAKELEVEL SANITIZE)};
 	$r = run_command({ timeout => 900 }, 'make', '-C', $source, '-j2', 'CFLAGS=-O0 -g0 -Wno-error', 'build/bin/kvd',
-		'build/bin/kvctl');
+		'build/bin/kvctl', -d "$source/src/bin/kvd-redis-server" ? 'build/bin/kvd-redis-server' : ());
 	die "cannot build release $commit: $r->{out}$r->{err}" if $r->{code} != 0;
 	rename "$source/build/bin", $kept or die "cannot keep the programs of release $commit: $!\n";
 	remove_tree($source);

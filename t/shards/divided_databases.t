@@ -31,7 +31,7 @@ my @STRINGS = ('a:1', 'm:1', 'x:1', HIGHEST);
 my @KEYS = sort @STRINGS, qw(m:list x:hash);
 my $cluster = Kvd::Production->new(election => 3000, proxy => 0)->start;
 my ($first) = $cluster->followers;
-my ($released) = release_programs(Kvd::Release::LAST);
+my ($released) = release_programs('2575051d');
 my @nodes = ($first);
 
 sub on

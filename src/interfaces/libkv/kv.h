@@ -52,8 +52,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#define KV_VERSION "0.4.0"
-#define KV_VERSION_NUMBER 400 /* major * 10000 + minor * 100 + patch */
+#define KV_VERSION "0.5.0"
+#define KV_VERSION_NUMBER 500 /* major * 10000 + minor * 100 + patch */
 
 #if defined(__GNUC__)
 #define KV_API __attribute__((visibility("default")))
