@@ -224,6 +224,8 @@ serve(Client *c)
 			c = meet(c, &st);
 		if (st == ST_OK && (c->known || c->in.len < PROTOCOL_FIRST_BYTES))
 			st = client_run(c);
+		if (st != ST_OK || child_stop)
+			c->withholds = 0;
 		if (c->out.len > 0) {
 			Status sent = client_send(c);
 

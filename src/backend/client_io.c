@@ -430,7 +430,7 @@ client_send(Client *c)
 	Status st;
 
 	audit_keys_send();
-	if (c->out.len == 0)
+	if (c->out.len <= c->withholds)
 		return ST_OK;
 	if (c->send != NULL)
 		return c->send(c);

@@ -297,6 +297,8 @@ attempt(RespClient *k, RespRequest *r, RespHandler refusal)
 
 	if (k->continues != NULL)
 		return resp_continue_with(k, r, k->continues);
+	if (k->tracking != NULL && !route_is_asking(&k->router))
+		KV_TRY(resp_barrier_before(k, r));
 	if (k->request_at < k->batch.forwards_until)
 		return forward_queued(k, r);
 	if (k->request_at < k->router.lost_until)
@@ -687,6 +689,8 @@ flush(RespClient *k)
 		return ST_OK;
 	k->request_at = k->client.in_at;
 	KV_TRY(resp_commit(k));
+	if (k->tracking != NULL)
+		KV_TRY(resp_barrier_pass(k));
 	op_end_read(&k->client);
 	k->client.answered_in = k->client.in_at;
 	KV_TRY(send_or_drop(&k->client));
@@ -722,7 +726,10 @@ finish(RespClient *k)
 	k->request_at = k->client.in_at;
 	k->router.borrows = false;
 	KV_TRY(resp_commit(k));
-	return k->tracking != NULL ? resp_tracking_learn_writes(k) : ST_OK;
+	if (k->tracking == NULL)
+		return ST_OK;
+	KV_TRY(resp_barrier_pass(k));
+	return resp_tracking_learn_writes(k);
 }
 
 /* The input continues with the request that was interrupted, and what that has answered is dropped. */
@@ -813,6 +820,8 @@ run_requests(RespClient *k)
 
 	if (c->resumes && (route_is_away(&k->router) || k->mutes))
 		KV_TRY(finish_earlier(k));
+	if (c->resumes && k->tracking != NULL)
+		KV_TRY(resp_barrier_resume(k));
 	while (!c->closing && c->in_at < c->in.len && next_request(k, &st)) {
 		if (st != ST_OK || k->router.rewinds || client_is_interrupted(c))
 			return st;
@@ -851,6 +860,8 @@ resp_handle(Client *c)
 		return_to_request(k);
 		st = ST_OK;
 	}
+	if (k->tracking != NULL)
+		resp_barrier_leave(k);
 	if (k->no_touch)
 		key_use_ignore(false);
 	op_end_read(c);

@@ -279,6 +279,7 @@ begin_closing(Connection *n)
 	Client *c = n->member.client;
 
 	n->stage = STAGE_CLOSING;
+	c->withholds = 0;
 	c->lingers |= c->in_at < c->in.len || client_has_ahead(c) || child_stop || child_retire;
 	wait_clear();
 }

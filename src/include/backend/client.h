@@ -230,6 +230,8 @@ struct Client {
 	Awake awake;
 	uint64_t request_since_ns; /* when the first byte of an incomplete request came; 0 none */
 	Buf out;
+	/* client_send() leaves up to so many bytes in `out`, because something has to leave together with them. */
+	size_t withholds;
 	HeldAnswers held; /* they come after `out`, and before those of `run` */
 	WriteRun run;
 	OpWait op_wait;

@@ -223,15 +223,33 @@ resp_ask_leader(RespClient *k, Slice requests, int n, Slice *answer, bool *elect
 }
 
 /* A single request only asks, so a link may send it twice. */
+static RouteRequest
+question_of(const RespClient *k, Slice requests, int n, int timeout_ms)
+{
+	return (RouteRequest){ .write = true,
+						   .once = n > 1 || !k->client.pooled,
+						   .tag = (uint64_t) n | RESP_TAG_TAKES_MOVED,
+						   .slow = n > 1,
+						   .timeout_ms = timeout_ms,
+						   .bytes = requests };
+}
+
+bool
+resp_ask_leader_within(RespClient *k, Slice request, int timeout_ms, Slice *answer)
+{
+	const RouteRequest q = question_of(k, request, 1, timeout_ms);
+	RouteAnswer a;
+
+	if (route_ask(&k->router, ROUTE_LEADER, &q, &a) != ST_OK || a.elected)
+		return false;
+	*answer = a.bytes;
+	return true;
+}
+
 Status
 resp_ask_at(RespClient *k, RoutePlace place, Slice requests, int n, Slice *answer, bool *elected)
 {
-	const RouteRequest q = { .write = true,
-							 .once = n > 1 || !k->client.pooled,
-							 .tag = (uint64_t) n | RESP_TAG_TAKES_MOVED,
-							 .slow = n > 1,
-							 .timeout_ms = patience_ms(n > 1),
-							 .bytes = requests };
+	const RouteRequest q = question_of(k, requests, n, patience_ms(n > 1));
 	RouteAnswer a;
 	size_t from, len;
 	Status st = route_ask(&k->router, place, &q, &a);

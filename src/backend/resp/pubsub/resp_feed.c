@@ -260,7 +260,7 @@ await_position(RespClient *k, Lsn position)
 
 /* The messages stay in the output when the command yields. */
 static Status
-catch_up(RespClient *k)
+read_pages(RespClient *k)
 {
 	struct RespFeed *f = k->feed;
 	bool more = true;
@@ -276,6 +276,13 @@ catch_up(RespClient *k)
 		if (more && (k->answered >= OUT_FLUSH_BYTES || client_should_yield(&k->client)))
 			return client_yield(&k->client);
 	}
+	return ST_OK;
+}
+
+static Status
+catch_up(RespClient *k)
+{
+	KV_TRY(read_pages(k));
 	if (k->subscriptions == NULL)
 		return ST_OK;
 	KV_TRY(remote_await(&k->subscriptions->remote));
@@ -298,6 +305,24 @@ resp_feed_catch_up(RespClient *k, Lsn position)
 		return ST_BUSY;
 	k->feed->gives_up_ns = k->feed->catches_up_to = 0;
 	return st == ST_OK ? resp_tracking_put_mail(k) : ST_OK;
+}
+
+Status
+resp_feed_put_invalidations(RespClient *k, Lsn position)
+{
+	Status st = await_position(k, position);
+
+	if (st == ST_OK)
+		st = read_pages(k);
+	if (client_is_parked(&k->client))
+		return ST_BUSY;
+	k->feed->gives_up_ns = k->feed->catches_up_to = 0;
+	if (st != ST_OK) {
+		resp_feed_hurry(k); /* resp_feed_put_due() meets a failure of the watch again, and deals with it */
+		resp_tracking_lose(k);
+		KV_TRY(resp_tracking_flush(k));
+	}
+	return resp_tracking_put_mail(k);
 }
 
 /* Send the backlog of this moment. The socket is the flow control. *more: a pooled client has to continue later. */

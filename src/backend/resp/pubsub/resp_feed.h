@@ -41,6 +41,11 @@ KV_CHECK Status resp_feed_put_due(Client *c);
  * applied, and append all that is due by then. A failure of the watch is reported after the command. It may park.
  */
 KV_CHECK Status resp_feed_catch_up(RespClient *k, Lsn position);
+/*
+ * Between two requests of a client that tracks: the same wait, and then append the invalidations up to there. If that
+ * fails, everything is invalidated. It may park.
+ */
+KV_CHECK Status resp_feed_put_invalidations(RespClient *k, Lsn position);
 /* End all subscriptions and tracking, without an answer. */
 void resp_feed_end(RespClient *k);
 

@@ -483,6 +483,12 @@ awaited_shard(const Remote *m)
 Status
 remote_await(Remote *m)
 {
+	return remote_await_within(m, PATIENCE_NS);
+}
+
+Status
+remote_await_within(Remote *m, uint64_t patience_ns)
+{
 	Client *c = &m->client->client;
 	uint16_t shard;
 
@@ -491,7 +497,7 @@ remote_await(Remote *m)
 		return ST_OK;
 	if (m->barrier == 0) {
 		m->barrier = ++m->audience->barrier;
-		m->until_ns = clock_mono_ns() + PATIENCE_NS;
+		m->until_ns = clock_mono_ns() + patience_ns;
 		wake_agents(m->audience);
 	}
 	if (remote_polls(m))

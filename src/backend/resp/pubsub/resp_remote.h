@@ -37,6 +37,8 @@ void remote_add(Remote *m, const FeedRange *range);
  * subscriber has a gap then.
  */
 KV_CHECK Status remote_await(Remote *m);
+/* The same with a shorter wait. */
+KV_CHECK Status remote_await_within(Remote *m, uint64_t patience_ns);
 /* Between requests: keep up with the map and the login. TIMEOUT: events are missing since the last call. */
 KV_CHECK Status remote_look(Remote *m);
 /* Empty the inbox. */

@@ -136,6 +136,7 @@ resp_tracking_end(RespClient *k)
 	remote_leave(&t->remote);
 	free(t);
 	k->tracking = NULL;
+	k->client.withholds = 0;
 	k->tracks_script = k->read_unnamed = false;
 	resp_feed_outdate(k);
 }
@@ -170,6 +171,7 @@ watch_key(RespClient *k, Slice entry)
 		return true;
 	if (t->keys.n == KEYS_MAX || t->keys.n >= resp_tracked_keys_max() || t->keys.key_bytes > KEY_BYTES_MAX)
 		return false;
+	t->databases |= UINT32_C(1) << (range.space - KEYSPACE_USER);
 	added = key_table_entry(&t->keys, entry);
 	if (added == NULL || watch_range(k, &range) == ST_OK)
 		return added != NULL;
@@ -193,8 +195,8 @@ track_key(RespClient *k, int database, Slice key)
 		t->all_changed = true;
 }
 
-static bool
-runs_script(const RespCommand *c)
+bool
+resp_runs_script(const RespCommand *c)
 {
 	return c->keys.find != NULL && strcmp(c->group, "scripting") == 0;
 }
@@ -203,7 +205,7 @@ runs_script(const RespCommand *c)
 static bool
 is_tracked(const RespCommand *c)
 {
-	return (c->flags & RESP_READ) != 0 || runs_script(c);
+	return (c->flags & RESP_READ) != 0 || resp_runs_script(c);
 }
 
 /* QueuedVisit */
@@ -218,7 +220,7 @@ track_request(RespClient *k, const RespRequest *r, int database)
 		return;
 	for (size_t i = 0; i < keys.span; i += keys.step)
 		track_key(k, database, keys.first[i]);
-	k->tracks_script |= !t->o.bcast && runs_script(r->command);
+	k->tracks_script |= !t->o.bcast && resp_runs_script(r->command);
 	if (t->all_changed || t->changed.n > 0 || k->tracks_script)
 		resp_feed_hurry(k);
 }
@@ -235,6 +237,7 @@ uses_up_caching(const RespClient *k, const RespCommand *c)
 void
 resp_tracking_admit(RespClient *k, const RespRequest *r)
 {
+	k->tracking->barrier.requests++;
 	if (!k->tracking->caching || !uses_up_caching(k, r->command))
 		return;
 	k->tracking->caching = false;
@@ -275,22 +278,22 @@ resp_tracking_request(RespClient *k, const RespRequest *r)
 		resp_queue_visit(k, track_request);
 	else
 		track_request(k, r, k->database);
+	resp_barrier_note(k, r);
 	return ST_OK;
 }
 
 /* ---- changes */
 
 bool
-resp_ask_own_writes(RespClient *k, OwnWrites *own, uint64_t *newest)
+resp_ask_own_writes_within(RespClient *k, int timeout_ms, OwnWrites *own, uint64_t *newest)
 {
+	const Slice request = slice_str("*2\r\n$3\r\nKVD\r\n$7\r\nWRITTEN\r\n");
 	Slice answer;
 	int64_t n, version, ops;
-	bool elected;
 
 	own->n = 0;
-	if (resp_ask_leader(k, slice_str("*2\r\n$3\r\nKVD\r\n$7\r\nWRITTEN\r\n"), 1, &answer, &elected) !=
-			ST_OK ||
-		elected || answer.data[0] != '*' || !resp_take_number(&answer, &n))
+	if (!resp_ask_leader_within(k, request, timeout_ms, &answer) || answer.data[0] != '*' ||
+		!resp_take_number(&answer, &n))
 		return false;
 	while (resp_take_number(&answer, &version) && resp_take_number(&answer, &ops)) {
 		if (newest != NULL && (uint64_t) version > *newest)
@@ -301,6 +304,12 @@ resp_ask_own_writes(RespClient *k, OwnWrites *own, uint64_t *newest)
 		own->record[own->n++].ops = (uint32_t) ops;
 	}
 	return true;
+}
+
+bool
+resp_ask_own_writes(RespClient *k, OwnWrites *own, uint64_t *newest)
+{
+	return resp_ask_own_writes_within(k, RESP_PATIENCE_MS, own, newest);
 }
 
 Status
@@ -344,6 +353,37 @@ prefix_of(const struct RespTracking *t, Slice key)
 	while (i < t->prefixes.n && !slice_has_prefix(key, slice_at(&t->prefixes, i)))
 		i++;
 	return i;
+}
+
+/* The client still has the keys whose invalidations are yet to be sent. */
+static bool
+has_unsent(const struct RespTracking *t)
+{
+	return t->all_changed || t->changed.n > 0;
+}
+
+bool
+resp_tracking_tells_own_writes(const RespClient *k)
+{
+	const struct RespTracking *t = k->tracking;
+
+	return !t->o.noloop && (k->version == 3 || t->o.redirect != 0) &&
+		   (t->keys.n > 0 || t->prefixes.n > 0 || has_unsent(t) || k->tracks_script);
+}
+
+/* COPY and MOVE write into another database than the selected one. */
+bool
+resp_tracking_has_name(RespClient *k, Slice key)
+{
+	struct RespTracking *t = k->tracking;
+
+	for (int database = 0; t->databases >> database != 0; database++) {
+		Slice entry = make_entry(t, resp_space(database), key);
+
+		if (t->all_changed || key_table_find(&t->keys, entry) != NULL)
+			return true;
+	}
+	return has_unsent(t) || k->tracks_script || prefix_of(t, key) < t->prefixes.n;
 }
 
 void

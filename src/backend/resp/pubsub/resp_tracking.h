@@ -9,6 +9,7 @@
 
 #include "backend/own_writes.h"
 #include "common/key_table.h"
+#include "resp_barrier.h"
 #include "resp_client.h"
 #include "storage/changes.h"
 #include "resp_remote.h"
@@ -29,6 +30,8 @@ struct RespTracking {
 	KeyTable keys;    /* that are watched */
 	KeyTable changed; /* whose invalidations are still to be sent */
 	bool all_changed;
+	uint32_t databases; /* a bit for each one in which a key has been watched */
+	Barrier barrier;
 	Buf scratch;
 	Remote remote;
 
@@ -55,6 +58,13 @@ KV_CHECK Status resp_tracking_learn_writes(RespClient *k);
 /* Invalidations are sent while a command blocks, so NOLOOP has to know the earlier writes first. It may park. */
 KV_CHECK Status resp_tracking_before_block(RespClient *k, const RespRequest *r);
 
+/* ---- for resp_barrier.c */
+/* May the client have cached anything, and does it get the invalidations of its own writes? */
+bool resp_tracking_tells_own_writes(const RespClient *k);
+/* May the client have cached a key of this name, in any database? */
+bool resp_tracking_has_name(RespClient *k, Slice key);
+bool resp_runs_script(const struct RespCommand *c);
+
 /* ---- for resp_feed.c. All but resp_tracking_event() may be called while tracking is off. */
 /* Add all keys and prefixes to a new watch. */
 KV_CHECK Status resp_tracking_watch(RespClient *k);
@@ -73,5 +83,7 @@ KV_CHECK Status resp_tracking_put_mail(RespClient *k);
  * that no write exceeds it. False: the leader has not told them.
  */
 bool resp_ask_own_writes(RespClient *k, OwnWrites *own, uint64_t *newest);
+/* The same with a shorter wait for the leader. */
+bool resp_ask_own_writes_within(RespClient *k, int timeout_ms, OwnWrites *own, uint64_t *newest);
 
 #endif

@@ -1,0 +1,183 @@
+/*
+ * resp_barrier.c - withholds the answer to a write until its invalidations are known (resp_barrier.h). A backend.
+ *
+ * A write has taken effect when the barrier begins, so a failure here is no error of the request. Whatever cannot be
+ * learned within a second ends with the invalidation of everything (rule S3).
+ */
+#include "resp_barrier.h"
+
+#include "backend/shards.h"
+#include "resp_commands.h"
+#include "resp_feed.h"
+#include "resp_multi.h"
+#include "resp_tracking.h"
+#include "storage/size_limit.h"
+
+#define PATIENCE_MS 1000
+/* So many short answers and the first invalidation still fit into one packet. */
+#define REQUESTS_MAX 256
+/* Longer answers leave without their invalidations, so that a pipeline cannot fill the memory. */
+#define WITHHELD_BYTES_MAX ((size_t) 32 << 20)
+
+static bool
+writes_keys(const RespCommand *c)
+{
+	return (c->flags & (RESP_WRITE | RESP_ATOMIC)) != 0 && (c->flags & RESP_PUBSUB) == 0;
+}
+
+/* With CLIENT REPLY OFF there is no answer to withhold. */
+static void
+withhold(RespClient *k, bool wanted)
+{
+	k->client.withholds = wanted && k->reply == REPLY_ON ? WITHHELD_BYTES_MAX : 0;
+}
+
+/* ---- which writes need it */
+
+static void
+make_due(RespClient *k, bool own_shard, bool other_shards)
+{
+	Barrier *b = &k->tracking->barrier;
+
+	if (b->step == BARRIER_NONE)
+		*b = (Barrier){ .step = BARRIER_DUE, .shard_table = shard_number() };
+	b->write_end = k->client.in_at;
+	b->own_shard |= own_shard;
+	b->other_shards |= other_shards;
+	b->at_follower |= route_to_leader(&k->router, false);
+	withhold(k, true);
+}
+
+/* QueuedVisit. A script, or a command without keys such as FLUSHDB, may change any key. */
+static void
+note_request(RespClient *k, const RespRequest *r, int database)
+{
+	bool has_shards = shard_number() != 0;
+	RespKeys keys;
+
+	if (!writes_keys(r->command))
+		return;
+	keys = resp_keys(r);
+	if (keys.span == 0 || resp_runs_script(r->command)) {
+		make_due(k, true, has_shards);
+		return;
+	}
+	for (size_t i = 0; i < keys.span; i += keys.step) {
+		bool is_here;
+
+		if (!resp_tracking_has_name(k, keys.first[i]))
+			continue;
+		is_here = !has_shards || op_judge_keys(&keys.first[i], 1, 1, database) == ST_OK;
+		if (has_shards && shards_move()) /* the write may follow its key */
+			make_due(k, true, true);
+		else
+			make_due(k, is_here, !is_here);
+	}
+}
+
+void
+resp_barrier_note(RespClient *k, const RespRequest *r)
+{
+	if (!resp_tracking_tells_own_writes(k))
+		return;
+	if (!resp_queueing(k))
+		note_request(k, r, k->database);
+	else if ((r->command->flags & RESP_EXECUTES) != 0)
+		resp_queue_visit(k, note_request);
+}
+
+/* ---- passing it */
+
+static Status
+find_position(RespClient *k, Barrier *b)
+{
+	uint64_t newest = 0;
+	OwnWrites unused;
+
+	if (!b->own_shard)
+		return ST_OK;
+	if (!b->at_follower && !route_is_asking(&k->router) && !route_to_leader(&k->router, false))
+		b->position = size_limits_early_end(); /* all other writes are applied before their answer */
+	else if (resp_ask_own_writes_within(k, PATIENCE_MS, &unused, &newest))
+		b->position = shard_position(newest) + 1;
+	else if (client_is_parked(&k->client))
+		return ST_BUSY;
+	else
+		resp_tracking_lose(k);
+	return ST_OK;
+}
+
+/* The appended invalidations must survive a later request that is read again. */
+static Status
+read_log(RespClient *k, Lsn position)
+{
+	Status st = resp_feed_put_invalidations(k, position);
+
+	k->answered = k->client.out.len;
+	route_mark(&k->router, k->request_at, k->answered);
+	return st;
+}
+
+Status
+resp_barrier_pass(RespClient *k)
+{
+	Barrier *b = &k->tracking->barrier;
+
+	if (b->step == BARRIER_NONE)
+		return ST_OK;
+	withhold(k, true);
+	if (b->step == BARRIER_DUE) {
+		KV_TRY(resp_commit(k));
+		op_end_read(&k->client);
+		if (b->shard_table != shard_number())
+			b->own_shard = b->other_shards = true;
+		b->step = BARRIER_ASKS_LEADER;
+	}
+	if (b->step == BARRIER_ASKS_LEADER) {
+		KV_TRY(find_position(k, b));
+		b->step = BARRIER_AWAITS_SHARDS;
+	}
+	if (b->step == BARRIER_AWAITS_SHARDS) {
+		/* After a failure the client has a gap, which read_log() turns into an invalidation. */
+		if (b->other_shards && remote_await_within(&k->tracking->remote, PATIENCE_MS * MS_NS) == ST_BUSY)
+			return ST_BUSY;
+		b->step = BARRIER_READS_LOG;
+	}
+	KV_TRY(read_log(k, b->position));
+	*b = (Barrier){ 0 };
+	withhold(k, false);
+	return ST_OK;
+}
+
+static bool
+may_share_barrier(const RespCommand *c)
+{
+	return (c->flags & (RESP_WRITE | RESP_ATOMIC)) != 0 && (c->flags & RESP_BLOCKS) == 0 &&
+		   !resp_runs_script(c);
+}
+
+Status
+resp_barrier_before(RespClient *k, const RespRequest *r)
+{
+	const Barrier *b = &k->tracking->barrier;
+
+	/* The write itself may run again. With CLIENT REPLY OFF, the invalidations would be dropped with the answer. */
+	if (b->step == BARRIER_NONE || k->request_at < b->write_end || k->reply != REPLY_ON ||
+		(may_share_barrier(r->command) && b->requests < REQUESTS_MAX))
+		return ST_OK;
+	return resp_barrier_pass(k);
+}
+
+Status
+resp_barrier_resume(RespClient *k)
+{
+	return k->tracking->barrier.step > BARRIER_DUE ? resp_barrier_pass(k) : ST_OK;
+}
+
+/* While a command blocks, earlier answers and the invalidations of others' writes have to leave. */
+void
+resp_barrier_leave(RespClient *k)
+{
+	withhold(k,
+			 k->tracking->barrier.step != BARRIER_NONE && client_is_parked(&k->client) && k->block == NULL);
+}
