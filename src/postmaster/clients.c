@@ -8,8 +8,9 @@
  *    refused socket is kept for at most LINGER_MS, so that the client can read the reason before the connection is
  *    reset under it.
  * 2. Out of descriptors or slots that are being cleared: accepting pauses, the loop never spins.
- * 3. A TLS client cannot be told that the node starts, and would fail at a reset. So it is held until the node is
- *    ready, for at most HOLD_MS.
+ * 3. Some clients are held until the node is ready. A TLS client cannot be told that the node starts, a Redis library
+ *    gives up after any error to its AUTH, and a silent client may be either. A node of a cluster closes them after
+ *    HOLD_MS, so that they try another node. A single node keeps them for as long as its start takes.
  */
 #include <stdio.h>
 #include <string.h>
@@ -32,6 +33,7 @@
 #define LINGER_MS 1000
 #define HOLD_MAX 512             /* held sockets; the oldest goes */
 #define HOLD_MS 5000
+#define HOLD_ENOUGH 128          /* a single node that holds so many leaves further clients in the kernel's queue */
 #define PAUSE_DESCRIPTORS_MS 100 /* out of descriptors: wait for clients to leave */
 #define PAUSE_SLOTS_MS 2         /* the WAL writer is clearing dead slots right now */
 #define PAUSE_LEAVING_MS 10      /* a connection that has not logged in is about to be closed */
@@ -165,12 +167,18 @@ clients_queued(void)
 	return queued;
 }
 
+static bool
+holds_until_ready(void)
+{
+	return config.peer_port == 0;
+}
+
 int
 clients_poll_fds(int *fds, int max, bool accepting)
 {
 	int n = 0;
 
-	if (accepting && clock_mono_ms() >= paused_until_ms)
+	if (accepting && clock_mono_ms() >= paused_until_ms && !(holds_until_ready() && nheld >= HOLD_ENOUGH))
 		for (int i = 0; i < nlisteners && n < max; i++)
 			fds[n++] = listeners[i];
 	if (accepting && clock_mono_ms() >= back_paused_until_ms && pool_back_fd() >= 0 && n < max)
@@ -223,9 +231,25 @@ take_held(void)
 static void
 hold(int fd)
 {
+	uint8_t first;
+
+	if (net_peek(fd, &first, 1) == 0) { /* it has only checked that the port is open */
+		close_quietly(fd);
+		return;
+	}
 	if (nheld == HOLD_MAX)
 		close_quietly(take_held());
-	held[nheld++] = (Held){ .fd = fd, .until_ms = clock_mono_ms() + HOLD_MS };
+	held[nheld++] = (Held){ .fd = fd, .until_ms = holds_until_ready() ? UINT64_MAX : clock_mono_ms() + HOLD_MS };
+}
+
+/* A client that has been silent since it met a starting node is held. Any other is closed. */
+static void
+end_oldest_refusal(void)
+{
+	if (refused[0].code == ST_STARTING)
+		hold(take_refused(0));
+	else
+		forget_refused(0);
 }
 
 /* False: this client cannot be told, so it has been closed, or is held. */
@@ -248,7 +272,7 @@ void
 clients_tick(void)
 {
 	while (nrefused > 0 && refused[0].until_ms <= clock_mono_ms())
-		forget_refused(0);
+		end_oldest_refusal();
 	while (nheld > 0 && held[0].until_ms <= clock_mono_ms())
 		close_quietly(take_held());
 }
@@ -259,7 +283,7 @@ refuse(int fd, Status code, const char *text)
 	Refused *r;
 
 	if (nrefused == LINGER_MAX)
-		forget_refused(0);
+		end_oldest_refusal();
 	r = &refused[nrefused++];
 	*r = (Refused){ .fd = fd, .until_ms = clock_mono_ms() + LINGER_MS, .code = code };
 	snprintf(r->text, sizeof r->text, "%s", text);

@@ -83,9 +83,8 @@ for my $pools (tls_missing() ? () : (3, 0)) {
 	$_->send_bytes("PING\r\n") for @clients;
 	my $unread = sprintf ':%04X \S+ 01 \w+:0*[1-9A-F]', $port;
 	poll_until(sub { 3 == (() = slurp('/proc/net/tcp') =~ /$unread/g) }, 60, 'the handshakes to begin');
-	like(Kvd::Redis->new($port)->call('PING'), qr/\ALOADING/, 'a node that starts tells a plain client so');
 	$point->release;
-	is($_->line, '+PONG', "... and serves a TLS client later, with $pools pool backends") for @clients;
+	is($_->line, '+PONG', "a node that starts serves a TLS client later, with $pools pool backends") for @clients;
 	$node->stop;
 }
 done_testing;

@@ -81,13 +81,16 @@ from_node(Slice came)
 	return slice_has_prefix(came, slice_str("*2\r\n$3\r\nKVD\r\n$6\r\nPASSED\r\n"));
 }
 
-/* A Redis that stops gives no answer either. Other nodes decide by the answer whether they try again. */
+/*
+ * A Redis that stops gives no answer either. One that starts accepts AUTH, so libraries take an error to it for final:
+ * the postmaster holds a client that gets no answer. Other nodes decide by the answer whether they try again.
+ */
 static Status
 refuse(Buf *out, Slice came, Status code, const char *text)
 {
 	bool is_node = from_node(came) || slice_has_prefix(came, slice_str(LINK_GREETING));
 
-	if (code == ST_SHUTTING_DOWN && !is_node && resp_outage_may_close())
+	if ((code == ST_STARTING || code == ST_SHUTTING_DOWN) && !is_node && resp_outage_may_close())
 		return ST_OK;
 	return resp_put_error(out, code, text);
 }

@@ -44,7 +44,7 @@ KV_CHECK Status backend_pass_to_pool(int fd);
 typedef enum RefusalStep {
 	REFUSAL_WAITS, /* the client has sent nothing yet, so nothing was sent */
 	REFUSAL_SENT,
-	REFUSAL_RESETS /* nothing is to be sent: close the socket unread */
+	REFUSAL_RESETS /* nothing is to be sent: close the socket unread, or hold it while the node starts */
 } RefusalStep;
 
 /* Tell a client without blocking why it is not served, in its own protocol. Called by the postmaster. */
