@@ -73,8 +73,9 @@ is(scalar(grep { eval { $_->answer . $_->answer eq "+OK\r\n" x 2 } } @pool), 50,
 wait_idle($node, only => 'backends');
 
 # Each of these answers is delayed, and only eight passwords are checked at a time.
+my $guesses = 0;
 @pool = map { Kvd::Redis->new($node->port) } 1 .. 9;
-$_->send_bytes("AUTH app wrong\r\n") for @pool;
+$_->send_bytes('AUTH app wrong' . ++$guesses . "\r\n") for @pool;
 is(scalar(grep { $_->answer =~ /\A-WRONGPASS / } @pool), 9, 'a ninth password waits for its turn, and is not refused');
 @pool = ();
 
@@ -82,7 +83,7 @@ is(scalar(grep { $_->answer =~ /\A-WRONGPASS / } @pool), 9, 'a ninth password wa
 sub failures { return scalar(() = slurp($node->dir . '/audit.log') =~ /LOGIN_FAILED/g) }
 my ($failures, $guessed) = (failures(), Time::HiRes::time());
 @pool = map { Kvd::Redis->new($node->port) } 1 .. 8;
-$_->send_bytes("AUTH app wrong\r\n") for @pool;
+$_->send_bytes('AUTH app wrong' . ++$guesses . "\r\n") for @pool;
 poll_until(sub { failures() == $failures + 8 }, 60, 'eight failures');
 setsockopt $_->socket, SOL_SOCKET, SO_LINGER, pack 'ii', 1, 0 for @pool;
 @pool = ();

@@ -81,24 +81,10 @@ answer_failure(void)
 	return status_fail(ST_LOGIN_FAILED, "wrong user or password, or this user may not log in from here");
 }
 
-/* Whatever it returns, end_attempt() follows. */
-static Status
-begin_attempt(void)
-{
-	const Login *l = &my_client->login;
-
-	if (l->is_parked && l->delayed_until_ns != 0)
-		return answer_failure();
-	if (!l->is_sleepless)
-		return login_take_turn();
-	if (login_delayed_until() == 0 && login_try_turn())
-		return ST_OK;
-	return status_fail(ST_BUSY, "other logins are being checked");
-}
-
 static void
 end_attempt(void)
 {
+	my_client->login.scram_user = 0;
 	my_client->login.is_parked = client_is_parked(my_client);
 	if (my_client->login.is_parked)
 		return;
@@ -120,7 +106,7 @@ login_abandon(void)
 
 /*
  * The answer comes later with each failure, unless there is nobody whose password could be found out. The delay counts
- * from the beginning of the check, so that what it cost does not show.
+ * from the beginning of the check, so that what it cost does not show. Only a new guess keeps its turn meanwhile.
  */
 static Status
 fail(const char *user)
@@ -129,9 +115,26 @@ fail(const char *user)
 
 	l->delayed_until_ns = l->began_ns + MS_NS * (uint64_t) login_penalty_ms(user);
 	login_hash_end();
-	login_end_turn(login_delayed_until());
+	login_end_turn(login_note_failure(l->credentials) ? login_delayed_until() : 0);
 	audit_login(user, ST_LOGIN_FAILED);
 	return answer_failure();
+}
+
+/* credentials: login_name_credentials(), or 0. Whatever it returns, end_attempt() follows. */
+static Status
+begin_attempt(const char *user, uint64_t credentials)
+{
+	Login *l = &my_client->login;
+	Status st;
+
+	if (l->is_parked && l->delayed_until_ns != 0)
+		return answer_failure();
+	l->credentials = credentials;
+	if (!l->is_sleepless)
+		st = login_take_turn();
+	else if (login_delayed_until() != 0 || (st = login_try_turn()) == ST_BUSY)
+		return status_fail(ST_BUSY, "other logins are being checked");
+	return st == ST_LOGIN_FAILED ? fail(user) : st;
 }
 
 /* The proof was right. */
@@ -223,7 +226,8 @@ login_finish(Slice text, Buf *out)
 
 	if (scram == NULL || scram->server.user[0] == '\0')
 		return status_fail(ST_BAD_REQUEST, "a login begins with its first step");
-	st = begin_attempt();
+	my_client->login.scram_user = login_user_hash(scram->server.user);
+	st = begin_attempt(scram->server.user, 0);
 	if (st == ST_OK)
 		st = check_proof(scram, text, out);
 	end_attempt();
@@ -311,7 +315,7 @@ login_password(Slice user, Slice password)
 	if (user.len > 0 && user.len < sizeof name && memchr(user.data, '\0', user.len) == NULL)
 		memcpy(name, user.data, user.len);
 	stopwatch_wait(); /* anybody can fail to log in, and that must not empty the log of slow requests */
-	st = begin_attempt();
+	st = begin_attempt(name, login_name_credentials('p', name, password));
 	if (st == ST_OK)
 		st = check_password(name, password);
 	stopwatch_waited(st == ST_OK ? SPENT_CPU : SPENT_ON_PURPOSE);
@@ -408,7 +412,7 @@ login_token(Slice token)
 	Status st;
 
 	identity_reset();
-	st = begin_attempt();
+	st = begin_attempt("", login_name_credentials('t', "", token));
 	if (st == ST_OK)
 		st = check_token(token);
 	end_attempt();
@@ -516,7 +520,7 @@ login_ticket(Slice ticket)
 	if (login_stands(ticket))
 		return ST_OK;
 	identity_reset();
-	st = begin_attempt();
+	st = begin_attempt(name, login_name_credentials('e', name, ticket));
 	if (st == ST_OK)
 		st = check_ticket(name, ticket);
 	end_attempt();

@@ -20,6 +20,19 @@ void login_remember(Slice password, const UserLogin *u, int which);
 void login_digest(Slice credentials, uint8_t out[SHA256_SIZE]);
 /* The same for the client's address; never 0. */
 uint64_t login_address_hash(void);
+/* The same for a user at the client's address. */
+uint64_t login_user_hash(const char *user);
+
+/*
+ * A number for an attempt of this client to log in. Attempts with the same number have the same outcome: it changes
+ * with the address, with the users, and each minute. 0: the users are changing, so that cannot be said.
+ * kind tells passwords, tokens and tickets apart.
+ */
+uint64_t login_name_credentials(char kind, const char *user, Slice secret);
+/* Has an attempt with this number failed? */
+bool login_has_failed(uint64_t credentials);
+/* It has. True for the first such attempt. */
+bool login_note_failure(uint64_t credentials);
 
 /* ---- admission.c */
 size_t admission_shmem_size(int slots);
@@ -37,11 +50,12 @@ size_t login_turns_shmem_size(void);
 void login_turns_shmem_init(void *mem);
 /*
  * Wait until the client's password or token may be checked, or extend the turn that it has. A pooled client parks
- * (BUSY). TOO_MANY_CONNECTIONS: it has waited too long.
+ * (BUSY). TOO_MANY_CONNECTIONS: it has waited too long. LOGIN_FAILED: its credentials are known to be wrong, so they
+ * need neither a turn nor a check.
  */
 KV_CHECK Status login_take_turn(void);
-/* The same without waiting. False: not now. */
-bool login_try_turn(void);
+/* The same without waiting. BUSY: not now. */
+KV_CHECK Status login_try_turn(void);
 /* The client no longer waits for a turn. The one that it has becomes free at this time; 0: now. */
 void login_end_turn(uint64_t at_ns);
 

@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "backend/seat.h"
+#include "backend/users.h"
 #include "common/coding.h"
 #include "common/config.h"
 #include "common/elog.h"
@@ -17,12 +18,14 @@
 #include "port/clock.h"
 #include "port/net.h"
 #include "port/proc.h"
+#include "storage/access.h"
 
 #define PENALTY_MS 500 /* for each failure of the last minute */
 #define REMEMBER_S 60
 #define FAILURES                                                                                             \
 	4096 /* places; who shares one is taken for the other, if the rest of the hash is the same, too */
 #define WARN_NS UINT64_C(86400000000000)
+#define WRONG 4096
 #define PROVED 4096
 #define PROVED_WORDS (SHA256_SIZE / 8)
 
@@ -32,6 +35,8 @@ typedef struct DoorShared {
 	uint8_t key[SHA256_SIZE]; /* random; written once, before the first fork */
 	/* Of a user or an address: 24 bits of its hash, 8 bits of how many, the second of the newest. Any backend. */
 	_Atomic uint64_t failures[FAILURES];
+	/* login_name_credentials() of attempts that have failed. Any backend. */
+	_Atomic uint64_t wrong[WRONG];
 	/* HMACs of passwords and the keys that they belong to. Any backend. */
 	_Atomic uint64_t proved[PROVED][PROVED_WORDS];
 } DoorShared;
@@ -74,6 +79,12 @@ uint64_t
 login_address_hash(void)
 {
 	return hash_of('a', slice_of(identity()->address, sizeof identity()->address));
+}
+
+uint64_t
+login_user_hash(const char *user)
+{
+	return hash64(user, strlen(user), login_address_hash()) | 1;
 }
 
 /* ---- connections of a user */
@@ -145,6 +156,34 @@ login_penalty_ms(const char *user)
 	int n = by_user > by_place ? by_user : by_place;
 
 	return n < PENALTY_MAX_MS / PENALTY_MS ? n * PENALTY_MS : PENALTY_MAX_MS;
+}
+
+/* ---- credentials that were wrong */
+
+uint64_t
+login_name_credentials(char kind, const char *user, Slice secret)
+{
+	const uint64_t setting[] = { (uint64_t) kind, access_number(), login_address_hash(), identity()->tls,
+								 clock_mono_ns() / 1000000000 / REMEMBER_S };
+	Slice pieces[] = { slice_of(setting, sizeof setting), slice_of(user, strlen(user) + 1), secret };
+	uint8_t hash[SHA256_SIZE];
+
+	if (users_are_changing())
+		return 0;
+	hmac_sha256(slice_of(door->key, sizeof door->key), pieces, 3, hash);
+	return get_u64(hash);
+}
+
+bool
+login_has_failed(uint64_t credentials)
+{
+	return credentials != 0 && atomic_load(&door->wrong[credentials % WRONG]) == credentials;
+}
+
+bool
+login_note_failure(uint64_t credentials)
+{
+	return credentials == 0 || atomic_exchange(&door->wrong[credentials % WRONG], credentials) != credentials;
 }
 
 /* ---- passwords that were right */

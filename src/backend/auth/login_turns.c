@@ -4,6 +4,11 @@
  * A failed login keeps its turn while its answer is delayed, which bounds how fast anybody can guess. A turn has no
  * owner, and expires by itself. So a client cannot shorten the delay by leaving, and a killed process loses no turn.
  *
+ * A program with an outdated password must not keep the other programs of its machine out. Credentials that have just
+ * failed from that address are no new guess, so they fail again without a turn. SCRAM never shows that two wrong
+ * passwords are the same. So one user's logins by SCRAM leave a quarter of the address' turns to the others, and wait in
+ * a queue of their own.
+ *
  * Shared memory without locks. Any backend writes every word.
  */
 #include <stdatomic.h>
@@ -28,9 +33,14 @@ typedef struct Queue {
 	_Atomic uint64_t seen_ms;
 } Queue;
 
+typedef struct Turn {
+	_Atomic uint64_t word;       /* with the time at which it expires */
+	_Atomic uint64_t scram_user; /* Login.scram_user of the login that has taken it last */
+} Turn;
+
 typedef struct Turns {
 	Queue queue[QUEUES];
-	_Atomic uint64_t turn[]; /* a word with the time at which it expires */
+	Turn turn[];
 } Turns;
 
 static Turns *shared;
@@ -97,34 +107,49 @@ stop_waiting(Login *l)
 }
 
 static bool
-must_let_others_first(const Login *l, uint64_t address, uint64_t now_ns)
+has_older_waiter(const Login *l, uint64_t queue, uint64_t now_ns)
 {
-	uint64_t oldest = oldest_waiter(address, now_ns);
-	int same = 0, turns = admission_share();
+	uint64_t oldest = oldest_waiter(queue, now_ns);
 
-	if (oldest != 0 &&
-		oldest + OVERTAKE_MS < word_of(address, l->waits_since_ns != 0 ? l->waits_since_ns : now_ns))
-		return true;
-	for (int i = 0; i < turns; i++) {
-		uint64_t word = atomic_load(&shared->turn[i]);
+	return oldest != 0 &&
+		   oldest + OVERTAKE_MS < word_of(queue, l->waits_since_ns != 0 ? l->waits_since_ns : now_ns);
+}
 
-		same += is_from(word, address) && word > word_of(address, now_ns);
+/* The turns that this address has now. With scram_user, only those of that user's logins by SCRAM. */
+static int
+count_turns(uint64_t address, uint64_t scram_user, uint64_t now_ns)
+{
+	int n = 0;
+
+	for (int i = 0, turns = admission_share(); i < turns; i++) {
+		uint64_t word = atomic_load(&shared->turn[i].word);
+
+		n += is_from(word, address) && word > word_of(address, now_ns) &&
+			 (scram_user == 0 || atomic_load(&shared->turn[i].scram_user) == scram_user);
 	}
-	return same >= turns / 2;
+	return n;
 }
 
 static bool
-try_turn(Login *l, uint64_t address, uint64_t now_ns)
+waits_for_own_user(const Login *l, uint64_t address, uint64_t now_ns)
+{
+	return l->scram_user != 0 && (has_older_waiter(l, l->scram_user, now_ns) ||
+								  count_turns(address, l->scram_user, now_ns) >= admission_share() * 3 / 8);
+}
+
+static bool
+take_free_turn(Login *l, uint64_t address, uint64_t now_ns)
 {
 	uint64_t mine = word_of(address, now_ns + PENALTY_MAX_MS * MS_NS);
 
-	if (must_let_others_first(l, address, now_ns))
+	if (has_older_waiter(l, address, now_ns) || count_turns(address, 0, now_ns) >= admission_share() / 2)
 		return false;
 	for (int i = 0, turns = admission_share(); i < turns; i++) {
-		uint64_t word = atomic_load(&shared->turn[i]);
+		uint64_t word = atomic_load(&shared->turn[i].word);
 
 		if ((word & TIME_MASK) <= now_ns / MS_NS &&
-			atomic_compare_exchange_strong(&shared->turn[i], &word, mine)) {
+			atomic_compare_exchange_strong(&shared->turn[i].word, &word, mine)) {
+			atomic_store(&shared->turn[i].scram_user, l->scram_user);
 			l->turn = i;
 			l->turn_word = mine;
 			l->began_ns = now_ns;
@@ -135,20 +160,37 @@ try_turn(Login *l, uint64_t address, uint64_t now_ns)
 	return false;
 }
 
+/* OK, LOGIN_FAILED, or BUSY with the queue in which the login has to wait. */
+static Status
+try_turn(Login *l, uint64_t address, uint64_t now_ns, uint64_t *queue)
+{
+	if (login_has_failed(l->credentials)) {
+		l->began_ns = now_ns;
+		return ST_LOGIN_FAILED;
+	}
+	*queue = l->scram_user;
+	if (waits_for_own_user(l, address, now_ns))
+		return ST_BUSY;
+	*queue = address;
+	return take_free_turn(l, address, now_ns) ? ST_OK : ST_BUSY;
+}
+
 /* A turn that has expired may be another login's by now. */
 static void
 set_expiry(Login *l, uint64_t at_ns)
 {
 	uint64_t before = l->turn_word, word = word_of(before, at_ns);
 
-	if (atomic_compare_exchange_strong(&shared->turn[l->turn], &before, word))
+	if (atomic_compare_exchange_strong(&shared->turn[l->turn].word, &before, word))
 		l->turn_word = word;
 }
 
-bool
+Status
 login_try_turn(void)
 {
-	return try_turn(&my_client->login, login_address_hash(), clock_mono_ns());
+	uint64_t queue;
+
+	return try_turn(&my_client->login, login_address_hash(), clock_mono_ns(), &queue);
 }
 
 static Status
@@ -167,14 +209,16 @@ Status
 login_take_turn(void)
 {
 	Login *l = &my_client->login;
-	uint64_t address, now = clock_mono_ns();
+	uint64_t address, queue, now = clock_mono_ns();
+	Status st;
 
 	if (l->turn_word != 0) {
 		set_expiry(l, now + PENALTY_MAX_MS * MS_NS);
-		return ST_OK;
+		return login_has_failed(l->credentials) ? ST_LOGIN_FAILED : ST_OK;
 	}
-	for (address = login_address_hash(); !try_turn(l, address, now); now = clock_mono_ns()) {
-		queue_up(l, address, now);
+	for (address = login_address_hash(); (st = try_turn(l, address, now, &queue)) == ST_BUSY;
+		 now = clock_mono_ns()) {
+		queue_up(l, queue, now);
 		if (child_stop)
 			return status_fail(ST_SHUTTING_DOWN, "the server is shutting down");
 		if (admission_ends_wait(l->waits_since_ns, now))
@@ -183,7 +227,7 @@ login_take_turn(void)
 			return client_park_for_ms(my_client, NAP_MS + waiters / WAITERS_PER_MS);
 		procslot_sleep_until(procslot_prepare_sleep(), now + MS_NS * 3 * NAP_MS);
 	}
-	return ST_OK;
+	return st;
 }
 
 void

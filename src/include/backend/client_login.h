@@ -29,6 +29,8 @@ typedef struct Login {
 	struct LoginHashing *hashing;    /* a password that is hashed in slices; else NULL */
 	int turn;                        /* its place among the logins that are being checked, ... */
 	uint64_t turn_word;              /* ... and what it has written there. 0: it has no turn */
+	uint64_t credentials;            /* login_name_credentials() of this attempt; 0: they have no name */
+	uint64_t scram_user;             /* login_user_hash() of an attempt by SCRAM; else 0 */
 	uint64_t waits_since_ns;         /* for a turn; 0: it does not wait */
 	uint64_t began_ns;               /* when it got its turn */
 	uint64_t delayed_until_ns;       /* the answer to a failed login is due then; 0: none is */
