@@ -30,6 +30,19 @@ PoolFigures *my_pool;
 static PoolShared *pool_shared;
 static int queues[QUEUE_BACK + 1][2];
 
+/*
+ * Redis serves nearly as many clients as a process may have open files. A pool backend needs more files for itself, so
+ * it may take a second one to match that.
+ */
+static int
+backends_for_files(void)
+{
+	int files = config.redis_only ? proc_most_fds() : 0, each = files - POOL_OTHER_FDS;
+	int64_t clients = config.max_connections < files ? config.max_connections : files;
+
+	return each > 0 ? (int) ((clients + each - 1) / each) : 1;
+}
+
 int
 pool_backends_most(void)
 {
@@ -39,6 +52,8 @@ pool_backends_most(void)
 		const char *for_test = getenv("KVD_TEST_POOL_BACKENDS");
 
 		by_cpus = for_test != NULL ? (int) strtol(for_test, NULL, 10) : proc_cpu_count() - 1;
+		if (by_cpus < backends_for_files())
+			by_cpus = backends_for_files();
 		by_cpus = by_cpus < 1 ? 1 : by_cpus > AUTO_POOL_BACKENDS_MAX ? AUTO_POOL_BACKENDS_MAX : by_cpus;
 	}
 	return config.pool_backends >= 0 ? (int) config.pool_backends : by_cpus;

@@ -186,8 +186,8 @@ limit_commands(Config *c, MemoryNamed named, int64_t total)
 		c->user_memory = smaller(c->user_memory, larger(2 * for_command, c->command_memory));
 }
 
-void
-config_memory_fit(Config *c, MemoryNamed named, MemoryLimits limits)
+static void
+fit(Config *c, MemoryNamed named, MemoryLimits limits)
 {
 	int64_t budget = c->memory, memtable_before = c->memtable_size;
 
@@ -210,4 +210,37 @@ config_memory_fit(Config *c, MemoryNamed named, MemoryLimits limits)
 		limit_backends(c, limits.total);
 	if (limits.total > 0)
 		limit_commands(c, named, limits.total);
+}
+
+/*
+ * With redis_only, max_connections is Redis' maxclients: an upper bound, which Redis lowers to what the system allows.
+ * The node has as many backends as without it, and no more connections than leave room for its processes.
+ */
+static void
+take_maxclients(Config *c, MemoryNamed *named, MemoryLimits limits)
+{
+	Config without = *c;
+	MemoryNamed others = *named;
+	int64_t left;
+
+	others.max_connections = false;
+	without.max_connections = larger(c->max_connections, c->max_backends);
+	fit(&without, others, limits);
+	c->max_backends = without.max_backends;
+	named->max_backends = true;
+	if (limits.total == 0)
+		return;
+	share(&without, others, 0);
+	left = limits.total - larger(limits.total / 8, WORKERS_BYTES) - config_memory_parts(&without) -
+		   rest(&without);
+	c->max_connections =
+		smaller(c->max_connections, without.max_connections + larger(left, 0) / 2 / REST_CONNECTION_BYTES);
+}
+
+void
+config_memory_fit(Config *c, MemoryNamed named, MemoryLimits limits)
+{
+	if (c->redis_only && named.max_connections && !named.max_backends)
+		take_maxclients(c, &named, limits);
+	fit(c, named, limits);
 }

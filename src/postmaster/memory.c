@@ -121,15 +121,36 @@ what_to_lower(void)
 	return config.memory > 0 ? "memory, " PARTS : PARTS;
 }
 
+/* No part is set by name, so each is as small as it can be. */
+static bool
+is_smallest(void)
+{
+	static const char *const parts[] = { "memory", "memtable_size", "memtable_count", "block_cache_size", "wal_buffers",
+		"metadata_size" };
+	ConfigItem item;
+
+	for (size_t i = 0; i < sizeof parts / sizeof *parts; i++) {
+		config_item(config_find(parts[i]), &item);
+		if (item.source != SOURCE_MEMORY && item.source != SOURCE_DEFAULT)
+			return false;
+	}
+	return true;
+}
+
 Status
 memory_check(uint64_t bytes)
 {
 	char sum[256], how[192];
 	const char *what;
 	uint64_t limit = memory_limit(&what);
+	uint64_t needed_mb = ((bytes >> 20) / SHARE + 1) * SHARE_OF;
 
 	if (bytes <= limit)
 		return ST_OK;
+	if (config.redis_only && is_smallest() && machine().bytes >> 20 < needed_mb)
+		return status_fail(ST_BAD_SETTING, "%s has %" PRIu64 " MB of memory, and the server needs %" PRIu64 " MB: "
+		                   "give the container or the machine at least that much. The server takes %s", machine().what,
+		                   machine().bytes >> 20, needed_mb, sum_text(bytes, sum, sizeof sum));
 	return status_fail(ST_BAD_SETTING, "the settings ask for %s, but %s gives at most %" PRIu64 " MB: lower %s%s",
 	                   sum_text(bytes, sum, sizeof sum), what, limit >> 20, what_to_lower(), way_out(how, sizeof how));
 }
@@ -169,6 +190,9 @@ memory_explain(uint64_t bytes)
 	if (config.memory == 0 && !config_cache_follows_machine() &&
 	    (is_fitted("block_cache_size") || is_fitted("memtable_size") || is_fitted("memtable_count")))
 		elog(LOG_LEVEL_LOG, "the default sizes are too large for %s, so the server takes %s", what, sum);
+	if (config.redis_only && is_fitted("max_connections"))
+		elog(LOG_LEVEL_LOG, "the server takes %" PRId64 " clients (maxclients), because %s has too little memory for more",
+		     config.max_connections, what);
 	if (is_fitted("max_backends") && config.max_backends < config.max_connections)
 		elog(LOG_LEVEL_LOG, "max_backends is %" PRId64 ", because %s has too little memory for more; set it by name "
 		     "to change that", config.max_backends, machine().what);

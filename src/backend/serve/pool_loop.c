@@ -35,8 +35,6 @@
 #define GATHER_ROUNDS 4
 #define GATHER_NS (2 * MS_NS)
 #define ARRIVALS_AT_ONCE 16
-/* Descriptors that are kept for tables, links, the queues and other files. */
-#define OTHER_FDS 384
 
 static struct {
 	EventSource wakes, arrivals;
@@ -69,7 +67,7 @@ publish_room(void)
 		 "this pool backend is full with %d connections, because a process may have only %d open files. "
 		 "Further clients "
 		 "each need a process. Raise the hard limit to %d (ulimit -Hn; LimitNOFILE of systemd)",
-		 atomic_load(&my_pool->connections), proc_most_fds(), (int) config.max_connections + OTHER_FDS);
+		 atomic_load(&my_pool->connections), proc_most_fds(), (int) config.max_connections + POOL_OTHER_FDS);
 }
 
 static void
@@ -244,7 +242,7 @@ start(int number)
 {
 	loop_now_ns = clock_mono_ns();
 	loop.stop_ends_ns = WAIT_FOREVER;
-	loop.capacity = proc_most_fds() - OTHER_FDS;
+	loop.capacity = proc_most_fds() - POOL_OTHER_FDS;
 	pool_attach(number, loop.capacity);
 	loop.wakes = (EventSource){ on_wake, procslot_use_pipe(PROC_PIPE_POOL + number), 0 };
 	loop.arrivals = (EventSource){ on_arrival, pool_queue_fd(), 0 };

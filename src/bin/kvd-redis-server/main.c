@@ -18,7 +18,6 @@
 #include "port/supervisor.h"
 
 #define CONNECTIONS_MOST 65536
-#define BACKENDS_MOST 128 /* Redis clients only borrow them, and so many fit into a small container */
 
 static const char help_text[] =
 	PROGRAM " " KVD_VERSION " - runs kvd in place of redis-server\n"
@@ -63,10 +62,8 @@ translate(Words *settings)
 {
 	uint64_t clients = (uint64_t) options.maxclients.number;
 
-	if (options.maxclients.origin != NULL) {
+	if (options.maxclients.origin != NULL)
 		words_set(settings, "max_connections", text_of("%" PRIu64, min_u64(clients, CONNECTIONS_MOST)));
-		words_set(settings, "max_backends", text_of("%" PRIu64, min_u64(clients, BACKENDS_MOST)));
-	}
 	if (options.loglevel.origin != NULL)
 		words_set(settings, "log_level", options.loglevel.text);
 	return listeners_translate(settings);

@@ -11,6 +11,9 @@
 #include "backend/pool.h"
 #include "port/tunnel.h"
 
+/* Descriptors that a pool backend keeps for tables, links, the queues and other files. */
+#define POOL_OTHER_FDS 384
+
 /* Why a backend is borrowed. */
 typedef enum PoolReason {
 	POOL_FOR_REQUEST, /* such a request always needs one */
