@@ -543,9 +543,15 @@ kvstore_outcome(Slice key, uint64_t version, Entry *out)
 Status
 kvstore_complete_head(Entry *e)
 {
+	return e->typed ? kvstore_complete_value(e) : ST_OK;
+}
+
+Status
+kvstore_complete_value(Entry *e)
+{
 	Entry whole;
 
-	if (!e->typed || e->value.data != NULL)
+	if (e->value.data != NULL || e->value.len == 0)
 		return ST_OK;
 	KV_TRY(superversion_get(reading, e->key, e->version + 1, &whole));
 	e->value = whole.value;

@@ -37,7 +37,7 @@ typedef struct Stage {
 	size_t counted; /* bytes of the generation's base */
 	RangeRuns *runs;
 	WriteOptions options;
-	Buf key, from, end;
+	Buf key, from, end, head;
 	Buf batch; /* the operations of the next staged record */
 	Buf left;  /* the first one of the record after that */
 	uint32_t batched;
@@ -45,15 +45,6 @@ typedef struct Stage {
 	uint64_t added; /* what the staged parts count in a size limit */
 	Trash trash;    /* of the staged generations. It is left out of them */
 } Stage;
-
-/* What a part counts in a size limit. */
-static uint64_t
-counted(const Stage *s, Slice kind_and_name, size_t value_len)
-{
-	if (kind_and_name.data[0] == PART_CHUNK)
-		return value_len;
-	return size_limit_of_prefix(s->generation->prefix) + kind_and_name.len + value_len;
-}
 
 static bool
 is_in_place(const TxnGeneration *g)
@@ -319,14 +310,13 @@ static Status
 stage_own(void *arg, Op *op)
 {
 	Stage *s = arg;
-	size_t prefix = s->generation->prefix.len;
 
 	if (trash_has(&s->trash, op->key))
 		return ST_OK;
 	if (!has_room_for(s, op_encoded_size(op)))
 		KV_TRY(write_batch(s));
 	s->batched++;
-	s->added += counted(s, slice_of(op->key.data + prefix, op->key.len - prefix), op->value.len);
+	KV_TRY(size_limit_add_part(op->key, op->value, &s->head, &s->added));
 	return op_encode(&s->batch, op);
 }
 
@@ -342,7 +332,7 @@ stage_from_base(Stage *s, Slice kind_and_name, Slice value, bool *stop)
 		return ST_OK;
 	*stop = !has_room_for(s, op_encoded_size(&op));
 	s->batched += !*stop;
-	s->added += counted(s, kind_and_name, value.len);
+	KV_TRY(size_limit_add_part(op.key, value, &s->head, &s->added));
 	return op_encode(*stop ? &s->left : &s->batch, &op);
 }
 
@@ -555,6 +545,7 @@ free_stage(Stage *s)
 {
 	buf_free(&s->key);
 	buf_free(&s->from);
+	buf_free(&s->head);
 	buf_free(&s->end);
 	buf_free(&s->batch);
 	buf_free(&s->left);

@@ -245,7 +245,8 @@ write_settings(const char *store)
 	Status st;
 
 	KV_TRY(read_text(path, &before));
-	KV_TRY(buf_set(&text, slice_str(before)));
+	KV_TRY(config_auto_text(slice_str(before), "cache_counts_as_redis",
+							options.maxmemory.number > 0 && options.policy.number ? "on" : NULL, &text));
 	st = directives_update_settings(&text);
 	if (st == ST_OK && !slice_eq(slice_buf(&text), slice_str(before)))
 		st = fs_replace_file(path, text.data, text.len);

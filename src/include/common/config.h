@@ -87,6 +87,7 @@ typedef enum ConfigSource {
 	X(INT, memtable_count, 3, 2, 16, "", RESTART, "Number of memtables: one takes new writes, the others wait to be written to tables.") \
 	X(SIZE, block_cache_size, 128 * MB, 1 * MB, 1024 * 1024 * MB, "", RESTART, "Shared memory for the cache of table blocks.") \
 	X(SIZE, metadata_size, 32 * MB, 1 * MB, 65536 * MB, "", RESTART, "Shared memory for the list of tables and their key ranges.") \
+	X(BOOL, cache_counts_as_redis, 0, 0, 1, "", RESTART, "A key of a cache counts at most what Redis needs for it, and not its stored size; redis_only implies it.") \
 	X(SIZE, eviction_memory, 0, 0, 1024 * MB, "", RESTART, "Most memory with which all caches together choose what to evict. 0: 1/32 of the memory.") \
 	X(ENUM, huge_pages, "try", 0, 0, "try,on,off", RESTART, "Large memory pages: try uses those that the system has, on refuses to start without them, off uses none.") \
 	X(SIZE, table_size, 64 * MB, 1 * MB, 4096 * MB, "", RELOAD, "Size at which a compaction begins its next table file.") \

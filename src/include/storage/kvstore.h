@@ -237,6 +237,8 @@ int kvstore_get_many(Snapshot *s, const Slice *keys, int n, Entry *out, Status *
 KV_CHECK Status kvstore_outcome(Slice key, uint64_t version, Entry *out);
 /* If *e is a head whose bytes were left out, read them. Its version is a position. */
 KV_CHECK Status kvstore_complete_head(Entry *e);
+/* The same for any entry. */
+KV_CHECK Status kvstore_complete_value(Entry *e);
 /* As kvstore_outcome() for who does not need the entry: no value is read. */
 KV_CHECK Status kvstore_took_effect(Slice key, uint64_t version);
 /*

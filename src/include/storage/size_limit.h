@@ -50,12 +50,10 @@ size_limit_prefix(const SizeLimit *l)
 	return slice_of(l->prefix, l->len);
 }
 
-/* Each part is stored with this prefix, which has its collection's key (twin.h). It counts only if it is long. */
-static inline size_t
-size_limit_of_prefix(Slice prefix)
-{
-	return prefix.len > SIZE_LIMIT_FREE_PREFIX ? prefix.len - SIZE_LIMIT_FREE_PREFIX : 0;
-}
+/* ---- limit_parts.c */
+
+/* Adds what a part of a collection counts in the limit that it belongs to now. OUT_OF_MEMORY. */
+KV_CHECK Status size_limit_add_part(Slice key, Slice value, Buf *scratch, uint64_t *bytes);
 
 /* ---- limit_format.c: pure */
 

@@ -32,11 +32,11 @@ typedef struct Tally {
 } Tally;
 
 static uint64_t
-size_after(const Op *op)
+size_after(const SizeLimit *l, const Op *op)
 {
 	if (op->kind == OP_INCR)
 		return limit_size_of(op->key, INTEGER_TEXT_MAX);
-	return op->kind == OP_PUT ? limit_size_of_value(op->key, op->value, (op->flags & OP_TYPED) != 0) : 0;
+	return op->kind == OP_PUT ? limit_size_of_value(l, op->key, op->value, (op->flags & OP_TYPED) != 0) : 0;
 }
 
 bool
@@ -66,7 +66,7 @@ limit_add_at_most(const Op *op, uint64_t *bytes)
 	Snapshot s;
 	Status st;
 
-	*bytes += size_after(op);
+	*bytes += size_after(NULL, op);
 	if (!limit_is_guard(op, OP_DELETE))
 		return ST_OK;
 	kvstore_begin_read(&s, 0);
@@ -121,7 +121,7 @@ read_old(Tally *t, Written *w)
 	if (st != ST_OK)
 		return st == ST_NOT_FOUND ? ST_OK : st;
 	old.key = w->key;
-	KV_TRY(limit_size_of_entry(&old, &w->size));
+	KV_TRY(limit_size_of_entry(t->limit, &old, &w->size));
 	KV_TRY(limit_generation_of(&old, &w->old_generation));
 	w->new_generation = w->old_generation;
 	return ST_OK;
@@ -131,7 +131,7 @@ read_old(Tally *t, Written *w)
 static Status
 add_write(Tally *t, const Op *op)
 {
-	uint64_t size = trash_has(&t->trash, op->key) ? 0 : size_after(op);
+	uint64_t size = trash_has(&t->trash, op->key) ? 0 : size_after(t->limit, op);
 	size_t known = t->written.n;
 	Written *w = key_table_entry(&t->written, op->key);
 	Head head;
@@ -227,7 +227,7 @@ free_by_op(Tally *t, const Op *op)
 static Status
 subtract_freed(Tally *t)
 {
-	t->freed = (PartSum){ &t->snapshot, (uint64_t) t->growth.net, .except = &t->written };
+	t->freed = (PartSum){ t->limit, &t->snapshot, (uint64_t) t->growth.net, .except = &t->written };
 	KV_TRY(each_op(t, free_by_op));
 	for (size_t i = 0; i < t->written.n && !part_sum_has_enough(&t->freed); i++) {
 		const Written *w = key_table_at(&t->written, i);

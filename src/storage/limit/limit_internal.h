@@ -93,22 +93,21 @@ uint64_t limit_size_of(Slice key, size_t value_len);
 
 /* ---- limit_parts.c. Within a read. */
 
-/* Parts with a deadline belong to a build that is under way. */
-static inline uint64_t
-limit_size_of_part(const Entry *e)
-{
-	return e->expire_ms == 0 ? limit_size_of(e->key, e->value.len) : 0;
-}
-
-/* A string counts the same in both forms: its chunks count only their bytes, and its head only the key. */
-uint64_t limit_size_of_value(Slice key, Slice value, bool typed);
+/*
+ * What a key or part counts in this limit. Without a limit it is the stored size, which no limit exceeds.
+ * A string counts the same in both forms: its chunks count only their bytes, and its head only the key.
+ */
+uint64_t limit_size_of_value(const SizeLimit *l, Slice key, Slice value, bool typed);
 /* What an entry counts without its parts. */
-KV_CHECK Status limit_size_of_entry(Entry *e, uint64_t *bytes);
+KV_CHECK Status limit_size_of_entry(const SizeLimit *l, Entry *e, uint64_t *bytes);
+/* Parts with a deadline belong to a build that is under way, and count nothing. */
+KV_CHECK Status limit_size_of_part(const SizeLimit *l, Entry *e, uint64_t *bytes);
 /* The generation that an entry names. 0: it has no parts, or is damaged. */
 KV_CHECK Status limit_generation_of(Entry *e, uint64_t *generation);
 
-/* Set `snapshot`, and any of the next three fields. End with part_sum_free(). */
+/* Set `limit` and `snapshot`, and any of the next three fields. End with part_sum_free(). */
 typedef struct PartSum {
+	const SizeLimit *limit;
 	Snapshot *snapshot;
 	/* The sum stops at so many bytes, and renews the read on its way. 0: it fails with BUSY if it takes long. */
 	uint64_t enough;

@@ -109,7 +109,7 @@ meter_size_of(Meter *m, MeterView *v, Entry *e, uint64_t *bytes)
 	const Generation *g;
 	uint64_t generation;
 
-	KV_TRY(limit_size_of_entry(e, bytes));
+	KV_TRY(limit_size_of_entry(m->limit, e, bytes));
 	if (!e->typed || m->generations.n == 0)
 		return ST_OK;
 	KV_TRY(limit_generation_of(e, &generation));
@@ -182,17 +182,19 @@ may_be_trash(const Meter *m, const TwinKey *part)
 }
 
 static Status
-add_part(Meter *m, MeterView *v, const Entry *e)
+add_part(Meter *m, MeterView *v, Entry *e)
 {
-	int64_t bytes = (int64_t) limit_size_of_part(e);
+	uint64_t bytes;
 	TwinKey part;
 
 	if (!twin_parse(e->key, &part))
 		return ST_OK;
+	KV_TRY(limit_size_of_part(m->limit, e, &bytes));
 	if (may_be_trash(m, &part))
 		KV_TRY(trash_load(&v->trash_now, &v->now, part.prefix));
-	return count_part(m, part.prefix,
-					  (PartChange){ trash_has(&v->trash_now, e->key) ? 0 : bytes, part.kind == PART_TRASH });
+	return count_part(
+		m, part.prefix,
+		(PartChange){ trash_has(&v->trash_now, e->key) ? 0 : (int64_t) bytes, part.kind == PART_TRASH });
 }
 
 /* ---- changes */
@@ -254,12 +256,14 @@ add_key(Meter *m, MeterView *v, Slice key)
 }
 
 static Status
-part_size_at(Snapshot *s, Slice part, uint64_t *bytes)
+part_size_at(const Meter *m, Snapshot *s, Slice part, uint64_t *bytes)
 {
 	Entry e;
 	Status st = look_up(s, part, &e);
 
-	*bytes = st == ST_OK ? limit_size_of_part(&e) : 0;
+	*bytes = 0;
+	if (st == ST_OK)
+		return limit_size_of_part(m->limit, &e, bytes);
 	return st == ST_NOT_FOUND ? ST_OK : st;
 }
 
@@ -268,11 +272,11 @@ part_size_at(Snapshot *s, Slice part, uint64_t *bytes)
  * that are left, which happens in a dead generation. BUSY: they are too many.
  */
 static Status
-find_trash_change(MeterView *v, Slice key, Slice prefix, Slice below, PartChange *out)
+find_trash_change(const Meter *m, MeterView *v, Slice key, Slice prefix, Slice below, PartChange *out)
 {
 	TrashRun run = { 0 };
 	Status before = trash_read(&v->before, key, &run), now = trash_read(&v->now, key, &run), st;
-	PartSum sum = { now == ST_OK ? &v->before : &v->now, .below = below };
+	PartSum sum = { m->limit, now == ST_OK ? &v->before : &v->now, .below = below };
 
 	KV_TRY(before == ST_NOT_FOUND || before == ST_CORRUPT ? ST_OK : before);
 	KV_TRY(now == ST_NOT_FOUND || now == ST_CORRUPT ? ST_OK : now);
@@ -285,7 +289,7 @@ find_trash_change(MeterView *v, Slice key, Slice prefix, Slice below, PartChange
 
 /* An element that is trash in either snapshot changes with its trash part, and not on its own. */
 static Status
-find_part_change(MeterView *v, Slice key, Slice prefix, bool seeks_trash, PartChange *out)
+find_part_change(const Meter *m, MeterView *v, Slice key, Slice prefix, bool seeks_trash, PartChange *out)
 {
 	uint64_t before, now;
 
@@ -295,8 +299,8 @@ find_part_change(MeterView *v, Slice key, Slice prefix, bool seeks_trash, PartCh
 		if (trash_has(&v->trash_before, key) || trash_has(&v->trash_now, key))
 			return ST_OK;
 	}
-	KV_TRY(part_size_at(&v->before, key, &before));
-	KV_TRY(part_size_at(&v->now, key, &now));
+	KV_TRY(part_size_at(m, &v->before, key, &before));
+	KV_TRY(part_size_at(m, &v->now, key, &now));
 	out->bytes = (int64_t) now - (int64_t) before;
 	return ST_OK;
 }
@@ -309,7 +313,7 @@ change_part(Meter *m, MeterView *v, Slice key)
 
 	if (!has_passed(m, METER_PARTS, key) || !twin_parse(key, &part) || part.kind == PART_TRASH)
 		return ST_OK;
-	KV_TRY(find_part_change(v, key, part.prefix, may_be_trash(m, &part), &change));
+	KV_TRY(find_part_change(m, v, key, part.prefix, may_be_trash(m, &part), &change));
 	return count_part(m, part.prefix, change);
 }
 
@@ -327,7 +331,7 @@ change_trash(Meter *m, MeterView *v)
 		if (!is_twin_space(c->key.data[0]) || !twin_parse(c->key, &part) || part.kind != PART_TRASH ||
 			!has_passed(m, METER_PARTS, c->key))
 			continue;
-		KV_TRY(find_trash_change(v, c->key, part.prefix, below, &change));
+		KV_TRY(find_trash_change(m, v, c->key, part.prefix, below, &change));
 		c->trash_gone = change.trash_parts < 0;
 		KV_TRY(count_part(m, part.prefix, (PartChange){ change.bytes, change.trash_parts > 0 }));
 		kvstore_renew_read(&v->now);
@@ -398,7 +402,7 @@ carry_entry(Meter *m, MeterView *v, Slice key, int sign, uint64_t *generation)
 	*generation = 0;
 	if (st != ST_OK)
 		return st == ST_NOT_FOUND ? ST_OK : st;
-	KV_TRY(limit_size_of_entry(&e, &bytes));
+	KV_TRY(limit_size_of_entry(m->limit, &e, &bytes));
 	KV_TRY(m->phase == METER_PARTS ? limit_generation_of(&e, generation) : meter_size_of(m, v, &e, &bytes));
 	m->carried += sign * (int64_t) bytes;
 	return ST_OK;
@@ -407,7 +411,7 @@ carry_entry(Meter *m, MeterView *v, Slice key, int sign, uint64_t *generation)
 static Status
 carry_generation(Meter *m, MeterView *v, Slice key, int sign, uint64_t generation)
 {
-	PartSum sum = { .snapshot = sign < 0 ? &v->before : &v->now };
+	PartSum sum = { m->limit, .snapshot = sign < 0 ? &v->before : &v->now };
 	Status st = part_sum_add_generation(&sum, key, generation);
 
 	m->carried += sign * (int64_t) sum.bytes;
@@ -453,9 +457,9 @@ carry_part(Meter *m, MeterView *v, Slice key)
 	if (head == NULL || head->kept != part.generation)
 		return ST_OK;
 	if (part.kind == PART_TRASH)
-		KV_TRY(find_trash_change(v, key, part.prefix, slice_of(NULL, 0), &change));
+		KV_TRY(find_trash_change(m, v, key, part.prefix, slice_of(NULL, 0), &change));
 	else
-		KV_TRY(find_part_change(v, key, part.prefix, part.kind == PART_ELEMENT, &change));
+		KV_TRY(find_part_change(m, v, key, part.prefix, part.kind == PART_ELEMENT, &change));
 	m->carried += change.bytes;
 	return ST_OK;
 }

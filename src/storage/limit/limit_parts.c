@@ -1,27 +1,81 @@
 /*
- * limit_parts.c - sums the live parts of a collection, or the elements that a trim removes. Backends and the reaper.
+ * limit_parts.c - what an entry counts; sums the live parts of a collection, or the elements that a trim removes.
+ * Backends and the reaper.
  */
+#include "common/config.h"
 #include "ipc/scaled_bound.h"
 #include "limit_internal.h"
 #include "storage/chunks.h"
 #include "types/collection.h"
+#include "types/redis_size.h"
 
 /* One scan looks at so many parts. */
 #define SUM_PARTS_MAX 262144
 
-uint64_t
-limit_size_of_value(Slice key, Slice value, bool typed)
+/* A quota protects the disk, so it always counts what is stored. */
+static bool
+counts_as_redis(const SizeLimit *l)
 {
+	return (config.cache_counts_as_redis || config.redis_only) && l != NULL && l->kind == LIMIT_CACHE;
+}
+
+static bool
+is_part(Slice key, TwinKey *part)
+{
+	return is_twin_space(key.data[0]) && twin_parse(key, part);
+}
+
+uint64_t
+limit_size_of_value(const SizeLimit *l, Slice key, Slice value, bool typed)
+{
+	TwinKey part;
+
+	if (counts_as_redis(l) && is_part(key, &part))
+		return redis_size_of_part(part.kind, part.name, value);
+	if (counts_as_redis(l) && typed)
+		return limit_size_of(key, redis_size_of_head(value));
 	return limit_size_of(key, typed && head_is_of_chunks(value) ? 0 : value.len);
 }
 
 Status
-limit_size_of_entry(Entry *e, uint64_t *bytes)
+size_limit_add_part(Slice key, Slice value, Buf *scratch, uint64_t *bytes)
 {
-	Status st = chunks_complete_head(e->key, e);
+	const SizeLimit *l = NULL;
+	Slice head;
 
-	*bytes = limit_size_of_value(e->key, e->value, e->typed);
+	if (size_limits_have_cache())
+		KV_TRY(limit_of_key(size_limits(), key, scratch, &head, &l));
+	*bytes += limit_size_of_value(l, key, value, false);
+	return ST_OK;
+}
+
+/* Reads the value if it is in a file and the size depends on it. An entry has to count the same wherever it lies. */
+static Status
+complete(const SizeLimit *l, Entry *e)
+{
+	TwinKey part;
+
+	if (!counts_as_redis(l))
+		return chunks_complete_head(e->key, e);
+	if (e->typed || (is_part(e->key, &part) && redis_size_needs_value(part.kind)))
+		return kvstore_complete_value(e);
+	return ST_OK;
+}
+
+Status
+limit_size_of_entry(const SizeLimit *l, Entry *e, uint64_t *bytes)
+{
+	Status st = complete(l, e);
+
+	*bytes = limit_size_of_value(st == ST_OK ? l : NULL, e->key, e->value, e->typed);
 	return st == ST_CORRUPT ? ST_OK : st;
+}
+
+Status
+limit_size_of_part(const SizeLimit *l, Entry *e, uint64_t *bytes)
+{
+	*bytes = 0;
+	return e->expire_ms == 0 ? limit_size_of_entry(l, e, bytes) : ST_OK;
 }
 
 Status
@@ -34,6 +88,18 @@ limit_generation_of(Entry *e, uint64_t *generation)
 	return st == ST_CORRUPT ? ST_OK : st;
 }
 
+static Status
+add_part(PartSum *sum, Entry *e)
+{
+	uint64_t bytes = 0;
+
+	if (!trash_has(&sum->trash, e->key) &&
+		(sum->except == NULL || key_table_find(sum->except, e->key) == NULL))
+		KV_TRY(limit_size_of_part(sum->limit, e, &bytes));
+	sum->bytes += bytes;
+	return ST_OK;
+}
+
 /* Moves sum->from on. BUSY: parts are left. */
 static Status
 add_some(PartSum *sum)
@@ -44,10 +110,8 @@ add_some(PartSum *sum)
 
 	KV_TRY(scan_open_readable(sum->snapshot, slice_buf(&sum->from), slice_buf(&sum->end), false, &scan));
 	scan_bound(scan, (uint32_t) scaled_bound(SUM_PARTS_MAX), UINT32_MAX);
-	while (!part_sum_has_enough(sum) && (st = kvstore_scan_next(scan, &e)) == ST_OK)
-		if (!trash_has(&sum->trash, e.key) &&
-			(sum->except == NULL || key_table_find(sum->except, e.key) == NULL))
-			sum->bytes += limit_size_of_part(&e);
+	while (st == ST_OK && !part_sum_has_enough(sum) && (st = kvstore_scan_next(scan, &e)) == ST_OK)
+		st = add_part(sum, &e);
 	if (st == ST_BUSY && buf_set_next(&sum->from, kvstore_scan_last(scan)) != ST_OK)
 		st = ST_OUT_OF_MEMORY;
 	kvstore_scan_close(scan);

@@ -344,6 +344,13 @@ limit_of_key(const SizeLimits *t, Slice key, Buf *scratch, Slice *head, const Si
 	return ST_OK;
 }
 
+/* Each part is stored with this prefix, which has its collection's key (twin.h). It counts only if it is long. */
+static size_t
+size_of_prefix(Slice prefix)
+{
+	return prefix.len > SIZE_LIMIT_FREE_PREFIX ? prefix.len - SIZE_LIMIT_FREE_PREFIX : 0;
+}
+
 uint64_t
 limit_size_of(Slice key, size_t value_len)
 {
@@ -351,6 +358,6 @@ limit_size_of(Slice key, size_t value_len)
 
 	if (is_twin_space(key.data[0]) && twin_parse(key, &part))
 		return value_len +
-			   (part.kind == PART_CHUNK ? 0 : key.len - part.prefix.len + size_limit_of_prefix(part.prefix));
+			   (part.kind == PART_CHUNK ? 0 : key.len - part.prefix.len + size_of_prefix(part.prefix));
 	return key.len - limit_key_before() + value_len;
 }

@@ -1,0 +1,17 @@
+/*
+ * redis_size.h - a lower bound of the memory that Redis needs for the elements of a collection. Pure.
+ *
+ * The bound of a collection is that of its head plus those of its parts. None exceeds the stored bytes.
+ */
+#ifndef TYPES_REDIS_SIZE_H
+#define TYPES_REDIS_SIZE_H
+
+#include "types/parts.h"
+
+/* The elements of an inline collection. A head with parts counts nothing. */
+size_t redis_size_of_head(Slice head);
+/* False: redis_size_of_part() looks only at the length of the value. */
+bool redis_size_needs_value(PartKind kind);
+size_t redis_size_of_part(PartKind kind, Slice name, Slice value);
+
+#endif

@@ -1,0 +1,127 @@
+/*
+ * redis_size.c - what Redis needs at least for the elements of a collection (types/redis_size.h). Any process.
+ *
+ * Redis' smallest encodings are the listpack and the intset. Both store integers as numbers, and neither has an index.
+ * A stream stores the names of its fields once for many entries, and its ids as differences. The limits up to which
+ * Redis uses these encodings can be set, so the bound assumes them for collections of any size.
+ *
+ * A part does not say which type it belongs to. Where its bytes fit two types, the smaller bound counts.
+ * Damaged bytes count as far as they can be read.
+ */
+#include "types/redis_size.h"
+
+#include "common/coding.h"
+#include "common/integer.h"
+#include "types/collection.h"
+#include "types/stream.h"
+
+#define SCORE_SIZE 8
+#define SMALLEST_ELEMENT ((size_t) 2)
+/* Besides its values, an entry of a stream has four elements: flags, two for the id, and a count. */
+#define ENTRY_OVERHEAD (4 * SMALLEST_ELEMENT)
+/*
+ * Pages are an index, except that they hold a stream's pending entries. So they count a little: less than a byte or
+ * two for each score or deadline, which count nowhere else.
+ */
+#define PAGE_PART 48
+
+static size_t
+size_of_string(Slice s)
+{
+	int64_t n;
+
+	if (!integer_parse(s, &n))
+		return s.len + 1;
+	if (n >= INT16_MIN && n <= INT16_MAX)
+		return sizeof(int16_t);
+	return n >= INT32_MIN && n <= INT32_MAX ? sizeof(int32_t) : sizeof(int64_t);
+}
+
+static Slice
+read_string(Reader *r)
+{
+	uint64_t len = read_varint(r);
+
+	return read_bytes(r, (size_t) min_u64(len, SIZE_MAX));
+}
+
+/* An element of a list, or an entry of a stream. */
+static size_t
+size_of_element(Slice element)
+{
+	Reader r = reader_of(element.data, element.len);
+	size_t size = ENTRY_OVERHEAD;
+	uint64_t pairs;
+
+	(void) read_bytes(&r, STREAM_ID_SIZE);
+	pairs = read_varint(&r);
+	for (uint64_t i = 0; i < pairs && reader_ok(&r); i++) {
+		(void) read_string(&r);
+		size += size_of_string(read_string(&r));
+	}
+	return pairs > 0 && reader_ok(&r) && reader_left(&r) == 0 ? size : size_of_string(element);
+}
+
+size_t
+redis_size_of_head(Slice head)
+{
+	size_t size = 0;
+	Reader r;
+	Head h;
+
+	if (head_decode(head, &h) != ST_OK || h.generation != 0)
+		return 0;
+	r = reader_of(h.body.data, h.body.len);
+	if (h.type == TYPE_STREAM) { /* its counters */
+		(void) read_bytes(&r, (size_t) 2 * STREAM_ID_SIZE);
+		(void) read_varint(&r);
+	}
+	while (reader_ok(&r) && reader_left(&r) > 0) {
+		if (h.type == TYPE_ZSET) {
+			(void) read_bytes(&r, SCORE_SIZE);
+			size += SMALLEST_ELEMENT;
+		}
+		size += h.type == TYPE_STREAM ? size_of_element(read_string(&r)) : size_of_string(read_string(&r));
+	}
+	return (size_t) min_u64(size, head.len);
+}
+
+/* A field of a hash with its value, or a member. A set's values are empty, and a sorted set's are scores. */
+static size_t
+size_of_field(Slice name, Slice row)
+{
+	Reader r = reader_of(row.data, row.len);
+	Slice field, value;
+
+	if (name.len == 0)
+		return 0;
+	(void) read_varint(&r); /* the slot */
+	field = name.data[0] == 0 ? slice_of(name.data + 1, name.len - 1) : read_string(&r);
+	(void) read_u8(&r); /* whether the value has a part of its own */
+	value = read_bytes(&r, reader_left(&r));
+	return size_of_string(field) + (value.len == 0 || value.len == SCORE_SIZE ? 0 : size_of_string(value));
+}
+
+bool
+redis_size_needs_value(PartKind kind)
+{
+	return kind == PART_ELEMENT || kind == PART_FIELD;
+}
+
+size_t
+redis_size_of_part(PartKind kind, Slice name, Slice value)
+{
+	switch (kind) {
+	case PART_ELEMENT:
+		return size_of_element(value);
+	case PART_FIELD:
+		return size_of_field(name, value);
+	case PART_CHUNK:
+	case PART_VALUE:
+		return value.len;
+	case PART_PAGE:
+		return value.len / PAGE_PART;
+	default:
+		return 0;
+	}
+}
