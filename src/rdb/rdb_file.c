@@ -6,20 +6,11 @@
 #define HEADER_SIZE 9
 #define PAYLOAD_TRAILER 10 /* version and checksum */
 #define VERSION_WITH_CHECKSUM 5
-#define VERSION_NEWEST 14
-#define VERSION_VALKEY 80
+#define VERSION_REDIS_8_8 14
 
 enum { MODULE_END, MODULE_SIGNED, MODULE_UNSIGNED, MODULE_FLOAT, MODULE_DOUBLE, MODULE_STRING };
 
-static Status
-check_version(uint64_t version)
-{
-	if ((version >= 1 && version <= VERSION_NEWEST) || version == VERSION_VALKEY)
-		return ST_OK;
-	return status_fail(ST_BAD_VERSION,
-					   "its format has version %u; kvd reads Redis' versions up to %d, and Valkey's %d",
-					   (unsigned) version, VERSION_NEWEST, VERSION_VALKEY);
-}
+/* ---- payloads */
 
 int
 rdb_payload_version(Slice body)
@@ -27,16 +18,78 @@ rdb_payload_version(Slice body)
 	return get_u16(body.data + body.len);
 }
 
-Status
-rdb_open_payload(Slice payload, Slice *body)
+static uint64_t
+payload_checksum(Slice payload)
+{
+	return get_u64(payload.data + payload.len - 8);
+}
+
+static Status
+open_payload(Slice payload, bool needs_checksum, Slice *body)
 {
 	if (payload.len < PAYLOAD_TRAILER)
 		return rdb_damaged("the payload");
 	*body = slice_of(payload.data, payload.len - PAYLOAD_TRAILER);
-	if (rdb_crc64(0, slice_of(payload.data, payload.len - 8)) != get_u64(payload.data + payload.len - 8))
+	if ((needs_checksum || payload_checksum(payload) != 0) &&
+		rdb_crc64(0, slice_of(payload.data, payload.len - 8)) != payload_checksum(payload))
 		return status_fail(ST_CORRUPT, "the checksum of the payload is wrong");
-	return check_version(get_u16(payload.data + body->len));
+	return rdb_payload_version(*body) > 0 ? ST_OK : status_fail(ST_BAD_VERSION, "its format has version 0");
 }
+
+Status
+rdb_open_any_payload(Slice payload, Slice *body)
+{
+	return open_payload(payload, false, body);
+}
+
+Status
+rdb_open_payload(Slice payload, Slice *body)
+{
+	int version;
+
+	KV_TRY(open_payload(payload, true, body));
+	version = rdb_payload_version(*body);
+	if (version <= rdb_newest_version(version))
+		return ST_OK;
+	return status_fail(ST_BAD_VERSION, "its format has version %d, and kvd knows none after %d", version,
+					   rdb_newest_version(version));
+}
+
+/* The nearest version that every release of kvd takes. */
+static int
+portable_version(int version)
+{
+	if (rdb_is_valkey(version))
+		return RDB_VERSION_VALKEY;
+	return version < VERSION_REDIS_8_8 ? version : VERSION_REDIS_8_8;
+}
+
+const char *
+rdb_payload_lacks(Slice payload)
+{
+	int version;
+
+	if (payload.len <= PAYLOAD_TRAILER)
+		return NULL;
+	version = rdb_payload_version(slice_of(payload.data, payload.len - PAYLOAD_TRAILER));
+	return version > portable_version(version) ? rdb_encoding_refusal(version, payload.data[0]) : NULL;
+}
+
+Status
+rdb_reseal_payload(Slice *payload, Buf *memory)
+{
+	Slice body = slice_of(payload->data, payload->len - PAYLOAD_TRAILER);
+	int version = rdb_payload_version(body);
+
+	if (version == portable_version(version) && payload_checksum(*payload) != 0)
+		return ST_OK;
+	KV_TRY(buf_set(memory, body));
+	KV_TRY(rdb_seal(memory, (uint16_t) portable_version(version)));
+	*payload = slice_buf(memory);
+	return ST_OK;
+}
+
+/* ---- files */
 
 static Status
 read_header(RdbReader *r)
@@ -52,8 +105,11 @@ read_header(RdbReader *r)
 	if (st != ST_OK && st != ST_CORRUPT)
 		return st;
 	if (name == 0 || !integer_parse_u64(slice_of(bytes + name, sizeof bytes - name), &version))
-		return status_fail(ST_CORRUPT, "it is not an RDB file, which begins with REDIS or VALKEY");
-	KV_TRY(check_version(version));
+		return status_fail(ST_CORRUPT,
+						   "it is not an RDB file, which begins with REDIS or VALKEY. If Valkey has written "
+						   "it with rdbcompression lz4, set rdbcompression yes there and run SAVE");
+	if (version == 0)
+		return status_fail(ST_BAD_VERSION, "its format has version 0");
 	r->version = (int) version;
 	r->crc = rdb_crc64(0, header);
 	return ST_OK;
@@ -142,7 +198,8 @@ read_property(RdbReader *r)
 static Status
 fail_unknown(uint8_t first)
 {
-	return status_fail(ST_BAD_VERSION, "it has a record of kind %u, which kvd does not know", first);
+	return status_fail(ST_BAD_VERSION, "it has a record of kind %u, which kvd does not know; try a newer kvd",
+					   first);
 }
 
 /* Another server's opcode looks like the type of a key. That no name follows it is no damage. */
@@ -150,9 +207,39 @@ static Status
 read_name(RdbReader *r, uint8_t first)
 {
 	Status st = rdb_read_string(r, &r->key);
-	bool known = first < RDB_ENCODINGS || first == RDB_FUNCTION;
+	bool known = rdb_knows_encoding(r->version, first) || first == RDB_FUNCTION;
 
 	return !known && (st == ST_CORRUPT || st == ST_VALUE_TOO_LARGE) ? fail_unknown(first) : st;
+}
+
+/* An opcode below OPCODE_SLOT_INFO, which only one of the two servers has. */
+static Status
+read_own_opcode(RdbReader *r, uint8_t opcode)
+{
+	if (rdb_is_valkey(r->version))
+		return opcode != OPCODE_SLOT_IMPORT_VALKEY
+				   ? fail_unknown(opcode)
+				   : status_fail(
+						 ST_BAD_VERSION,
+						 "Valkey has saved it while it imported a slot; save it again after that migration");
+	switch (opcode) {
+	case OPCODE_ENTERPRISE_IDLE:
+		return rdb_skip_lengths(r, 1);
+	case OPCODE_TEMPLATE:
+		return rdb_read_template(r);
+	case OPCODE_KEY_METADATA:
+		return status_fail(
+			ST_BAD_VERSION,
+			"a module has given metadata to a key, and kvd has no modules; remove that metadata in Redis");
+	default:
+		return fail_unknown(opcode);
+	}
+}
+
+static bool
+is_opcode(const RdbReader *r, uint8_t first)
+{
+	return first >= OPCODE_FIRST || (first == OPCODE_ENTERPRISE_IDLE && !rdb_is_valkey(r->version));
 }
 
 /* An opcode that is no record of its own. */
@@ -166,7 +253,6 @@ read_opcode(RdbReader *r, uint8_t opcode, RdbRecord *record)
 	case OPCODE_SIZES:
 		return rdb_skip_lengths(r, 2);
 	case OPCODE_IDLE:
-	case OPCODE_ENTERPRISE_IDLE:
 		return rdb_skip_lengths(r, 1);
 	case OPCODE_FREQUENCY:
 		return rdb_read_byte(r, &opcode);
@@ -181,7 +267,7 @@ read_opcode(RdbReader *r, uint8_t opcode, RdbRecord *record)
 	case OPCODE_DATABASE:
 		return read_database(r);
 	default:
-		return fail_unknown(opcode);
+		return read_own_opcode(r, opcode);
 	}
 }
 
@@ -197,7 +283,7 @@ rdb_read_record(RdbReader *r, RdbRecord *record)
 		KV_TRY(rdb_read_byte(r, &first));
 		if (first == OPCODE_END)
 			return read_checksum(r);
-		if ((first < OPCODE_FIRST && first != OPCODE_ENTERPRISE_IDLE) || first == RDB_FUNCTION)
+		if (!is_opcode(r, first) || first == RDB_FUNCTION)
 			break;
 		KV_TRY(read_opcode(r, first, record));
 	}

@@ -10,7 +10,7 @@
 
 #define RDB_VERSION_7_4 12
 
-/* The first byte of a value. */
+/* The first byte of a value. Up to RDB_STREAM_3, Redis and Valkey agree. */
 enum {
 	RDB_STRING = 0,
 	RDB_LIST = 1,
@@ -32,21 +32,33 @@ enum {
 	RDB_LIST_LISTPACKS = 18,
 	RDB_STREAM_2 = 19, /* with counters */
 	RDB_SET_LISTPACK = 20,
-	RDB_STREAM_3 = 21,              /* with the time at which each consumer was active */
-	RDB_HASH_DEADLINES_VALKEY = 22, /* in RDB_VERSION_7_4 it is that of the release candidates of Redis 7.4 */
+	RDB_STREAM_3 = 21, /* with the time at which each consumer was active */
+	/* Valkey: */
+	RDB_HASH_DEADLINES_VALKEY = 22,
+	RDB_PATH_HASH_VALKEY = 23,
+	RDB_SET_DEADLINES_VALKEY = 24,
+	/* Redis: */
+	RDB_HASH_DEADLINES_RC = 22, /* of the release candidates of 7.4 */
 	RDB_HASH_LISTPACK_DEADLINES_RC = 23,
 	RDB_HASH_DEADLINES = 24,
 	RDB_HASH_LISTPACK_DEADLINES = 25, /* a hash keeps this form after its last deadline is removed */
 	RDB_STREAM_4 = 26,                /* with the ids of idempotent producers */
 	RDB_STREAM_5 = 27,                /* with pending entries that have no consumer */
 	RDB_ARRAY = 28,
+	RDB_HASH_LISTPACK_OWN_TEMPLATE = 29, /* in a payload, with the names of its fields */
+	RDB_HASH_LISTPACK_TEMPLATE = 30,
+	RDB_HASH_OWN_TEMPLATE = 31,
+	RDB_HASH_TEMPLATE = 32,
 	RDB_ENCODINGS
 };
 
-/* The first byte of a record of a file. */
+/* The first byte of a record of a file. From OPCODE_SLOT_INFO on, Redis and Valkey agree. */
 enum {
-	OPCODE_ENTERPRISE_IDLE = 107,
-	OPCODE_FIRST = 240, /* other lower bytes begin a key */
+	OPCODE_ENTERPRISE_IDLE = 107, /* Redis */
+	OPCODE_FIRST = 240,           /* other lower bytes begin a key */
+	OPCODE_TEMPLATE = 242,        /* Redis */
+	OPCODE_KEY_METADATA = 243,    /* Redis */
+	OPCODE_SLOT_IMPORT_VALKEY = 243,
 	OPCODE_SLOT_INFO = 244,
 	OPCODE_MODULE_DATA = 247,
 	OPCODE_IDLE = 248,
@@ -130,6 +142,22 @@ KV_CHECK Status packed_next_integer(Packed *p, int64_t *n);
 /* Append one element of a listpack. */
 KV_CHECK Status listpack_put_string(Buf *out, Slice s);
 KV_CHECK Status listpack_put_integer(Buf *out, int64_t n);
+
+/* ---- rdb_value.c */
+/* True if the byte begins a kind of value that kvd can read, or at least name. */
+bool rdb_knows_encoding(int version, uint8_t encoding);
+/* Why kvd refuses a kind of value that it cannot pass over. NULL: it can, or it has no name for the kind. */
+const char *rdb_encoding_refusal(int version, uint8_t encoding);
+
+/* ---- rdb_write.c */
+/* Append the version and the checksum of a payload. */
+KV_CHECK Status rdb_seal(Buf *out, uint16_t number);
+
+/* ---- rdb_template.c */
+/* The record after OPCODE_TEMPLATE. */
+KV_CHECK Status rdb_read_template(RdbReader *r);
+KV_CHECK Status rdb_read_packed_template_hash(RdbReader *r, ItemVisit visit, void *arg);
+KV_CHECK Status rdb_read_template_hash(RdbReader *r, ItemVisit visit, void *arg);
 
 /* ---- rdb_stream.c */
 KV_CHECK Status rdb_read_stream(RdbReader *r, uint8_t encoding, ItemVisit visit, void *arg);

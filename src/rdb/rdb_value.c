@@ -21,7 +21,7 @@ typedef struct Encoding {
 	Status (*read)(const Value *v);
 	CollectionType type;
 	PackedKind packed;
-	const char *lacks; /* why kvd stores no such value: `read` only passes over it */
+	const char *lacks; /* why kvd stores no such value: `read` only passes over it, if there is one */
 } Encoding;
 
 struct Value {
@@ -174,10 +174,10 @@ read_packed_with_deadlines(const Value *v)
  * deadline after each value, and the release candidates of Redis 7.4 one before each field.
  */
 static Status
-read_hash_with_deadlines(const Value *v)
+read_hash_with_deadlines(const Value *v, bool valkey)
 {
 	RdbReader *r = v->reader;
-	bool relative = v->byte == RDB_HASH_DEADLINES, valkey = !relative && r->version != RDB_VERSION_7_4;
+	bool relative = v->byte == RDB_HASH_DEADLINES;
 	uint64_t n, earliest = 0, deadline = 0;
 
 	if (relative)
@@ -198,6 +198,30 @@ read_hash_with_deadlines(const Value *v)
 		KV_TRY(v->visit(v->arg, &item));
 	}
 	return ST_OK;
+}
+
+static Status
+read_redis_hash(const Value *v)
+{
+	return read_hash_with_deadlines(v, false);
+}
+
+static Status
+read_valkey_hash(const Value *v)
+{
+	return read_hash_with_deadlines(v, true);
+}
+
+static Status
+read_packed_template_hash(const Value *v)
+{
+	return rdb_read_packed_template_hash(v->reader, v->visit, v->arg);
+}
+
+static Status
+read_template_hash(const Value *v)
+{
+	return rdb_read_template_hash(v->reader, v->visit, v->arg);
 }
 
 /* ---- values that kvd cannot store */
@@ -229,6 +253,10 @@ skip_array(const Value *v)
 
 /* ---- all encodings */
 
+#define OWN_TEMPLATE                                                                                         \
+	"it is a hash with a template, which kvd reads only from a snapshot; import a dump instead"
+
+/* Those that both servers have, and those of Redis. */
 static const Encoding encodings[RDB_ENCODINGS] = {
 	[RDB_STRING] = { .read = read_element, .type = TYPE_NONE },
 	[RDB_LIST] = { .read = read_series, .type = TYPE_LIST },
@@ -253,31 +281,87 @@ static const Encoding encodings[RDB_ENCODINGS] = {
 	[RDB_STREAM_5] = { .read = read_stream, .type = TYPE_STREAM },
 	[RDB_HASH_LISTPACK_DEADLINES] = { read_packed_with_deadlines, TYPE_HASH, PACKED_LISTPACK, NULL },
 	[RDB_HASH_LISTPACK_DEADLINES_RC] = { read_packed, TYPE_HASH, PACKED_LISTPACK, NULL },
-	[RDB_HASH_DEADLINES] = { .read = read_hash_with_deadlines, .type = TYPE_HASH },
-	[RDB_HASH_DEADLINES_VALKEY] = { .read = read_hash_with_deadlines, .type = TYPE_HASH },
+	[RDB_HASH_DEADLINES] = { .read = read_redis_hash, .type = TYPE_HASH },
+	[RDB_HASH_LISTPACK_TEMPLATE] = { .read = read_packed_template_hash, .type = TYPE_HASH },
+	[RDB_HASH_TEMPLATE] = { .read = read_template_hash, .type = TYPE_HASH },
+	[RDB_HASH_LISTPACK_OWN_TEMPLATE] = { .lacks = OWN_TEMPLATE },
+	[RDB_HASH_OWN_TEMPLATE] = { .lacks = OWN_TEMPLATE },
+	[RDB_HASH_DEADLINES_RC] = { .read = read_redis_hash, .type = TYPE_HASH },
 	[RDB_MODULE] = { .read = skip_module, .lacks = "its value belongs to a module, and kvd has no modules" },
 	[RDB_ARRAY] = { .read = skip_array, .lacks = "it is an array of Redis 8, which kvd lacks" },
 };
 
-Status
-rdb_type_of(uint8_t encoding, CollectionType *type)
+static const Encoding valkey_encodings[] = {
+	[RDB_HASH_DEADLINES_VALKEY] = { .read = read_valkey_hash, .type = TYPE_HASH },
+	[RDB_PATH_HASH_VALKEY] = { .lacks =
+								   "it is a path hash of Valkey, which kvd lacks; delete the key there" },
+	[RDB_SET_DEADLINES_VALKEY] = { .read = NULL },
+};
+
+/*
+ * Two cases that no server writes are still read, because kvd has always read them: Valkey's hash in a version from
+ * before Redis had a type 22, and Redis' types from 25 to 28 in version 80, where Valkey gives them no meaning.
+ */
+static const Encoding *
+encoding_of(int version, uint8_t byte)
 {
-	*type = encoding < RDB_ENCODINGS ? encodings[encoding].type : TYPE_NONE;
-	if (encoding < RDB_ENCODINGS && encodings[encoding].read != NULL)
+	static const Encoding unknown = { .read = NULL };
+
+	if (byte <= RDB_STREAM_3)
+		return &encodings[byte];
+	if (byte == RDB_HASH_DEADLINES_VALKEY && version < RDB_VERSION_7_4)
+		return &valkey_encodings[byte];
+	if (!rdb_is_valkey(version))
+		return byte < RDB_ENCODINGS ? &encodings[byte] : &unknown;
+	if (byte < sizeof valkey_encodings / sizeof *valkey_encodings)
+		return &valkey_encodings[byte];
+	return version == RDB_VERSION_VALKEY && byte <= RDB_ARRAY ? &encodings[byte] : &unknown;
+}
+
+bool
+rdb_knows_encoding(int version, uint8_t encoding)
+{
+	const Encoding *e = encoding_of(version, encoding);
+
+	return e->read != NULL || e->lacks != NULL;
+}
+
+const char *
+rdb_encoding_refusal(int version, uint8_t encoding)
+{
+	const Encoding *e = encoding_of(version, encoding);
+
+	return e->read == NULL ? e->lacks : NULL;
+}
+
+Status
+rdb_type_of(const RdbReader *r, uint8_t encoding, CollectionType *type)
+{
+	const Encoding *e = encoding_of(r->version, encoding);
+
+	*type = e->type;
+	if (e->read != NULL)
 		return ST_OK;
-	return status_fail(ST_BAD_VERSION, "its value has the type %u, which kvd does not know", encoding);
+	if (e->lacks != NULL)
+		return status_fail(ST_BAD_VERSION, "%s", e->lacks);
+	return status_fail(
+		ST_BAD_VERSION,
+		"its value has the type %u, which kvd does not know; delete the key in %s, or try a newer kvd",
+		encoding, rdb_is_valkey(r->version) ? "Valkey" : "Redis");
 }
 
 Status
 rdb_read_value(RdbReader *r, uint8_t encoding, ItemVisit visit, void *arg)
 {
+	const Encoding *e = encoding_of(r->version, encoding);
 	CollectionType type;
 	Status st;
 
 	r->passed_over = false;
-	KV_TRY(rdb_type_of(encoding, &type));
-	r->lacks = encodings[encoding].lacks;
-	st = encodings[encoding].read(&(Value){ r, encoding, &encodings[encoding], visit, arg });
+	if (e->read == NULL)
+		return rdb_type_of(r, encoding, &type);
+	r->lacks = e->lacks;
+	st = e->read(&(Value){ r, encoding, e, visit, arg });
 	if (r->lacks == NULL)
 		return st;
 	r->passed_over = st == ST_OK;

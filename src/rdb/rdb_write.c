@@ -55,8 +55,8 @@ put_byte(Buf *out, uint8_t byte)
 	return buf_append(out, &byte, 1);
 }
 
-static Status
-seal(Buf *out, uint16_t number)
+Status
+rdb_seal(Buf *out, uint16_t number)
 {
 	uint8_t version[2];
 
@@ -68,7 +68,7 @@ seal(Buf *out, uint16_t number)
 Status
 rdb_seal_payload(Buf *out)
 {
-	return seal(out, RDB_WRITTEN_VERSION);
+	return rdb_seal(out, RDB_WRITTEN_VERSION);
 }
 
 static uint16_t
@@ -77,7 +77,7 @@ version_of(const RdbWriter *w)
 	static const uint16_t versions[] = { [RDB_FOR_REDIS_7] = RDB_WRITTEN_VERSION,
 										 [RDB_FOR_REDIS_5] = 9,
 										 [RDB_FOR_REDIS_7_4] = 12,
-										 [RDB_FOR_VALKEY_9] = 80 };
+										 [RDB_FOR_VALKEY_9] = RDB_VERSION_VALKEY };
 
 	return versions[w->format];
 }
@@ -319,7 +319,7 @@ Status
 rdb_write_end(RdbWriter *w)
 {
 	KV_TRY(end_group(w));
-	return seal(&w->out, version_of(w));
+	return rdb_seal(&w->out, version_of(w));
 }
 
 /* ---- a file */

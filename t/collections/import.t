@@ -33,7 +33,7 @@ for my $case (
 	[ rdb_file('REDIS0010', $good, "\x10" . rdb_string('h') . rdb_string('garbage')),
 		qr/key "h": a listpack is damaged/ ],
 	[ rdb_file('REDIS0010', $good, "\xfe\x10", $good), qr/key "good": it is in database 16.*--into/ ],
-	[ rdb_file('REDIS0015', $good), qr/version 15/ ],
+	[ rdb_file('REDIS0000', $good), qr/version 0/ ],
 	[ $whole =~ s/value/valve/r, qr/checksum is wrong/ ],
 	[ substr($whole, 0, -11), qr/key "good": the data ends too early/ ],
 	[ "key\tvalue\n", qr/not an RDB file/ ],

@@ -154,7 +154,8 @@ typedef struct Import {
 	/* Tables of bare keys and of LeftOut, by kvd's database. Those that kvd lacks share the last one. */
 	KeyTable owned[DATABASES], left_out[DATABASES + 1];
 	KeyTable noted_copies[DATABASES];
-	uint32_t had_keys;  /* a bit for each database that was not seen empty before the import */
+	uint32_t had_keys; /* a bit for each database that was not seen empty before the import */
+	bool told_newer_version;
 	bool met_live_key;  /* expired_check() has refused */
 	bool notes_expired; /* this is a first pass, and it fills `noted_copies` */
 	Progress progress;
@@ -193,6 +194,8 @@ KV_CHECK Status import_refresh_map(Import *m);
 /* A warning. The second form is for what a first pass has said already. */
 void import_tell(const Import *m, const char *fmt, ...) KV_PRINTF(2, 3);
 #define import_warn(m, ...) ((m)->checked ? (void) 0 : import_tell(m, __VA_ARGS__))
+/* Warns once if this version of the format is newer than those that kvd knows. */
+void import_note_version(Import *m, int version);
 KV_CHECK Status import_check_payload(Import *m, Slice key, Slice payload);
 /* Visits the fields of a DUMP payload, if it has a hash. */
 KV_CHECK Status import_visit_fields(Slice payload, ItemVisit visit, void *arg);

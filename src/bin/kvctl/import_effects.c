@@ -529,15 +529,21 @@ apply_script(Replay *r, const Slice *word, size_t n)
 }
 
 static Status
-apply_function(Replay *r, const Slice *word, size_t n)
+apply_function(Replay *r, Slice *word, size_t n)
 {
 	const Slice list[] = { word[0], slice_str("LIST") };
+	Slice body;
 
 	if (n < 2)
 		return translate_malformed(r, word[0]);
 	KV_TRY(replay_send(r));
 	if (n > 2 && word_is(word[1], "load"))
 		return import_library(r->import, word[n - 1]);
+	/* kvd reports a payload that is damaged. */
+	if (n > 2 && word_is(word[1], "restore") && rdb_open_any_payload(word[2], &body) == ST_OK) {
+		import_note_version(r->import, rdb_payload_version(body));
+		KV_TRY(rdb_reseal_payload(&word[2], &r->payload));
+	}
 	if (word_is(word[1], "restore") && (n == 3 || (n == 4 && word_is(word[3], "append"))))
 		return import_function(r->import, (Slice[]){ word[0], word[1], word[2], slice_str("REPLACE") }, 4);
 	if (word_is(word[1], "flush") || word_is(word[n - 1], "flush"))

@@ -30,6 +30,18 @@ import_tell(const Import *m, const char *fmt, ...)
 	ctl_warn(m->ctl, text);
 }
 
+void
+import_note_version(Import *m, int version)
+{
+	if (version <= rdb_newest_version(version) || m->told_newer_version)
+		return;
+	m->told_newer_version = true;
+	import_tell(m,
+				"the source has version %d of %s format, and the newest that kvd knows is %d; a new kind of "
+				"value or record would stop the import",
+				version, rdb_is_valkey(version) ? "Valkey's" : "Redis'", rdb_newest_version(version));
+}
+
 KeyTable *
 import_left_out(Import *m, int here)
 {
@@ -241,7 +253,7 @@ take_key(Import *m, RdbReader *r, const RdbRecord *record)
 
 	*f = (Filling){ .batch = &m->batch, .key = record->name, .items = f->items };
 	k.refusal = import_database(m, record->database, &f->database);
-	st = rdb_type_of(record->encoding, &k.type);
+	st = rdb_type_of(r, record->encoding, &k.type);
 	if (st == ST_OK && k.refusal == ST_OK)
 		k.refusal = import_check_name(k.key, k.type != TYPE_NONE);
 	k.stores = f->database >= 0 && !m->checks;
@@ -270,7 +282,7 @@ static Status
 open_payload(RdbReader *r, Slice payload, uint8_t *encoding)
 {
 	*r = (RdbReader){ .string_max = IMPORT_STRING_MAX };
-	KV_TRY(rdb_open_payload(payload, &r->bytes));
+	KV_TRY(rdb_open_any_payload(payload, &r->bytes));
 	r->version = rdb_payload_version(r->bytes);
 	return rdb_read_byte(r, encoding);
 }
@@ -281,6 +293,7 @@ import_payload(Import *m, Slice payload, RdbRecord *record)
 	RdbReader r;
 	Status st = open_payload(&r, payload, &record->encoding);
 
+	import_note_version(m, r.version);
 	m->bytes += payload.len;
 	st = st == ST_OK ? take_key(m, &r, record) : name_key(record->name, st);
 	rdb_reader_free(&r);
@@ -295,7 +308,8 @@ import_check_payload(Import *m, Slice key, Slice payload)
 	RdbReader r;
 	Status st = open_payload(&r, payload, &encoding);
 
-	if (st == ST_OK && (st = rdb_type_of(encoding, &k.type)) == ST_OK)
+	import_note_version(m, r.version);
+	if (st == ST_OK && (st = rdb_type_of(&r, encoding, &k.type)) == ST_OK)
 		k.refusal = import_check_name(key, k.type != TYPE_NONE);
 	if (st == ST_OK)
 		st = rdb_read_value(&r, encoding, take_item, &k);
@@ -312,7 +326,7 @@ import_visit_fields(Slice payload, ItemVisit visit, void *arg)
 	Status st = open_payload(&r, payload, &encoding);
 
 	if (st == ST_OK)
-		st = rdb_type_of(encoding, &type);
+		st = rdb_type_of(&r, encoding, &type);
 	if (st == ST_OK && type == TYPE_HASH)
 		st = rdb_read_value(&r, encoding, visit, arg);
 	rdb_reader_free(&r);
@@ -369,6 +383,7 @@ import_records(Import *m, RdbReader *r)
 		RdbRecord record;
 		Status st = damage_if_too_large(rdb_read_record(r, &record));
 
+		import_note_version(m, r->version);
 		if (st != ST_OK)
 			return r->version == 0 ? st : status_prefix(st, "at byte %" PRIu64, r->offset);
 		if (r->begins_commands && !m->follows && !m->checked)

@@ -311,9 +311,8 @@ replay_commands(Replay *r, Slice *in)
 void
 replay_free(Replay *r)
 {
-	Buf *all[] = {
-		&r->words, &r->made, &r->deferred.words, &r->waiting, &r->waiting_bytes, &r->waiting_words
-	};
+	Buf *all[] = { &r->words,   &r->made,          &r->payload,      &r->deferred.words,
+				   &r->waiting, &r->waiting_bytes, &r->waiting_words };
 
 	for (size_t i = 0; i < sizeof all / sizeof all[0]; i++)
 		buf_free(all[i]);

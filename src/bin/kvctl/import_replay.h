@@ -20,6 +20,7 @@ typedef struct Replay {
 	bool malformed; /* the last failure is that bytes are no command */
 	Buf words;      /* Slice[]: of that command */
 	Buf made;       /* Slice[]: of a translation */
+	Buf payload;    /* of a RESTORE, if kvd would not take its version or its checksum */
 	DeferredCommand deferred;
 	Buf waiting, waiting_bytes, waiting_words; /* the commands of the next transaction */
 	RedisBatch asking;

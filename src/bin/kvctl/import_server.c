@@ -131,7 +131,7 @@ dump_libraries(Import *m)
 	RdbReader r = { .string_max = IMPORT_STRING_MAX };
 	RedisValue v;
 	uint8_t opcode;
-	Status st;
+	Status st = ST_OK;
 
 	KV_TRY(source_say(&m->source, "FUNCTION DUMP"));
 	KV_TRY(source_answer(&m->source, &v, NULL));
@@ -139,8 +139,14 @@ dump_libraries(Import *m)
 		ctl_warn(m->ctl, "Redis refuses FUNCTION DUMP, so its libraries of functions are left out");
 	if (v.kind == REDIS_ERROR)
 		return ST_OK;
-	for (st = rdb_open_payload(v.text, &r.bytes); st == ST_OK && r.bytes.len > 0;) {
+	KV_TRY(rdb_open_any_payload(v.text, &r.bytes));
+	import_note_version(m, rdb_payload_version(r.bytes));
+	while (st == ST_OK && r.bytes.len > 0) {
 		st = rdb_read_byte(&r, &opcode);
+		if (st == ST_OK && opcode != RDB_FUNCTION)
+			st = status_fail(
+				ST_BAD_VERSION,
+				"FUNCTION DUMP has a record of kind %u, which kvd does not know; try a newer kvd", opcode);
 		if (st == ST_OK)
 			st = rdb_read_string(&r, &r.key);
 		if (st == ST_OK)

@@ -1,8 +1,8 @@
 /*
  * rdb.h - Redis' format of values (DUMP and RESTORE) and of whole files (RDB). Pure.
  *
- * The reader takes versions 1 to 14 of Redis and 80 of Valkey, and gives each collection as a series of items. It
- * trusts no length: memory grows only with the bytes that are there. The writer has RdbFormat.
+ * The reader takes files of any version, as long as it knows each record, and gives each collection as a series of
+ * items. It trusts no length: memory grows only with the bytes that are there. The writer has RdbFormat.
  *
  * The reader fails with CORRUPT if the bytes are damaged, and with BAD_VERSION if they have something that kvd cannot
  * store. It also passes on what its source or its visitor returns.
@@ -11,13 +11,34 @@
 #define RDB_RDB_H
 
 #include "common/item.h"
+#include "common/key_table.h"
 #include "types/collection.h"
 
 #define RDB_WRITTEN_VERSION 10
 /* The opcode before the text of a library of functions. */
 #define RDB_FUNCTION 245
 
+/* The memory for all templates of hashes that one file has. */
+#define RDB_TEMPLATES_MAX ((size_t) 256 << 20)
+
 uint64_t rdb_crc64(uint64_t crc, Slice bytes);
+
+/* ---- versions. Redis and Valkey count separately, and give some bytes different meanings. */
+
+#define RDB_VERSION_VALKEY 80 /* its first own one */
+
+static inline bool
+rdb_is_valkey(int version)
+{
+	return version >= RDB_VERSION_VALKEY;
+}
+
+/* The newest version that kvd knows of the server that writes this one. */
+static inline int
+rdb_newest_version(int version)
+{
+	return rdb_is_valkey(version) ? 81 : 15;
+}
 
 /* ---- reading */
 
@@ -46,6 +67,9 @@ typedef struct RdbReader {
 	const char *lacks; /* why kvd cannot store it; NULL: no reason is known */
 	bool passed_over;  /* it was refused for that reason and read to its end, so the next record follows */
 	Buf key, block, packed, first, second, pairs, pending;
+	/* Of rdb_template.c: */
+	KeyTable templates;
+	Buf template_names;
 } RdbReader;
 void rdb_reader_free(RdbReader *r);
 
@@ -54,7 +78,7 @@ KV_CHECK Status rdb_read_byte(RdbReader *r, uint8_t *byte);
 KV_CHECK Status rdb_read_string(RdbReader *r, Buf *out);
 
 /* What the first byte of a value stands for; TYPE_NONE is a string. BAD_VERSION: its format is unknown. */
-KV_CHECK Status rdb_type_of(uint8_t encoding, CollectionType *type);
+KV_CHECK Status rdb_type_of(const RdbReader *r, uint8_t encoding, CollectionType *type);
 /*
  * The value after that byte. A string is one ITEM_MEMBER. Duplicate members are not detected. BAD_VERSION names what
  * kvd does not have, perhaps after some items.
@@ -63,8 +87,17 @@ KV_CHECK Status rdb_read_value(RdbReader *r, uint8_t encoding, ItemVisit visit, 
 
 /* Check the version and the checksum at the end of a DUMP payload. *body is what comes before them. */
 KV_CHECK Status rdb_open_payload(Slice payload, Slice *body);
-/* RdbReader.version for such a body. One type of hash depends on it. */
+/* The same for an import: it also takes newer versions, and a checksum of 0, which Redis sends to its replicas. */
+KV_CHECK Status rdb_open_any_payload(Slice payload, Slice *body);
+/* RdbReader.version for such a body. */
 int rdb_payload_version(Slice body);
+/* Why kvd refuses this payload, if it has one of the kinds of values that came with versions 15 and 81. Else NULL. */
+const char *rdb_payload_lacks(Slice payload);
+/*
+ * Give a payload that rdb_open_any_payload() takes a version and a checksum that every release of kvd takes. It may lie
+ * in `memory` afterwards. The caller has to know that the older version has this kind of value.
+ */
+KV_CHECK Status rdb_reseal_payload(Slice *payload, Buf *memory);
 
 typedef struct RdbRecord {
 	enum { RDB_KEY, RDB_LIBRARY, RDB_END } kind;

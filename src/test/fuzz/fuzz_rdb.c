@@ -56,7 +56,7 @@ read_value(Slice bytes, size_t string_max, CollectionType *type, Items *items)
 	Status st = rdb_read_byte(&r, &encoding);
 
 	if (st == ST_OK)
-		st = rdb_type_of(encoding, type);
+		st = rdb_type_of(&r, encoding, type);
 	if (st == ST_OK)
 		st = rdb_read_value(&r, encoding, collect, items);
 	rdb_reader_free(&r);
@@ -155,13 +155,28 @@ try_others(Slice bytes)
 	buf_free(&items.bytes);
 }
 
+/* RESTORE takes each payload that an import has sealed again. */
+static void
+try_payload(Slice payload)
+{
+	Slice body, again;
+	Buf memory = { 0 };
+
+	(void) rdb_payload_lacks(payload);
+	if (rdb_open_any_payload(payload, &body) != ST_OK)
+		return;
+	FUZZ_MUST(rdb_reseal_payload(&payload, &memory));
+	FUZZ_MUST(rdb_open_payload(payload, &again));
+	FUZZ_CHECK(slice_eq(body, again));
+	buf_free(&memory);
+}
+
 int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-	Slice bytes = size > 0 ? slice_of(data, size) : slice_str(""), body;
+	Slice bytes = size > 0 ? slice_of(data, size) : slice_str("");
 
-	if (rdb_open_payload(bytes, &body) == ST_OK)
-		fuzz_touch(body);
+	try_payload(bytes);
 	try_value(bytes);
 	try_file(bytes);
 	try_others(bytes);
@@ -214,6 +229,29 @@ add_stream(FuzzAdd add)
 
 #define BYTES(text) slice_of(text, sizeof(text) - 1)
 
+#define NO_CHECKSUM "\0\0\0\0\0\0\0\0"
+
+/* Two templates with a hash each, Valkey's hash with deadlines in a newer version, and a payload for a replica. */
+static void
+add_newer(FuzzAdd add)
+{
+	const Slice files[] = {
+		BYTES("REDIS0015\xf2\0\2\1a\xc0\7\xf2\5\1\1b\36\1h\16\16\0\0\0\3\0\0\1\x81v\2\11\1\xff\40\1i\5\1w"
+			  "\xff" NO_CHECKSUM),
+		BYTES("VALKEY090\26\1h\1\1f\1v\1\2\3\4\5\0\0\0\xff" NO_CHECKSUM),
+	};
+	const Slice payload = BYTES("\0\1v\23\0" NO_CHECKSUM);
+
+	for (size_t i = 0; i < sizeof files / sizeof *files; i++) {
+		Items items = { 0 };
+
+		FUZZ_MUST(read_file(&(RdbReader){ .bytes = files[i], .string_max = STRING_MAX }, &items));
+		buf_free(&items.bytes);
+		add(files[i].data, files[i].len);
+	}
+	add(payload.data, payload.len);
+}
+
 /* kvd has no encoder for most of Redis' encodings. */
 void
 fuzz_seeds(FuzzAdd add)
@@ -243,5 +281,6 @@ fuzz_seeds(FuzzAdd add)
 		add_value(add, values[i]);
 	}
 	add_stream(add);
+	add_newer(add);
 	add(answer.data, answer.len);
 }

@@ -155,7 +155,7 @@ read_payload(Restore *q, ItemVisit visit, void *arg)
 	Status st = rdb_read_byte(&reader, &encoding);
 
 	if (st == ST_OK)
-		st = rdb_type_of(encoding, &q->type);
+		st = rdb_type_of(&reader, encoding, &q->type);
 	if (st == ST_OK)
 		st = rdb_read_value(&reader, encoding, visit, arg);
 	if (st == ST_OK && reader.bytes.len > 0)
@@ -230,6 +230,9 @@ cmd_restore(RespClient *k, const RespRequest *r)
 				  : parse_deadline(k, r->arg[2], q.absolute, &q.expire_ms);
 	if (error != NULL)
 		return resp_error(k, "%s", error);
+	error = rdb_payload_lacks(r->arg[3]);
+	if (error != NULL)
+		return resp_error(k, "ERR Bad data format: %s", error);
 	if (rdb_open_payload(r->arg[3], &q.body) != ST_OK)
 		return resp_error(k, "ERR DUMP payload version or checksum are wrong");
 	st = read_payload(&q, check_item, &q);
