@@ -8,21 +8,37 @@
 #define LZF_LITERALS 32 /* a lower control byte begins a run of plain bytes */
 #define LZF_LONG_MATCH 7
 
-/* The table is constant, so threads may share it: the compiler works it out, for four bits at a time. */
-#define CRC_BIT(x) ((x) >> 1 ^ ((x) &1 ? CRC64_POLYNOMIAL : 0))
-#define CRC_NIBBLE(x) CRC_BIT(CRC_BIT(CRC_BIT(CRC_BIT((uint64_t) (x)))))
-#define CRC_FOUR(x) CRC_NIBBLE(x), CRC_NIBBLE((x) + 1), CRC_NIBBLE((x) + 2), CRC_NIBBLE((x) + 3)
+/* crc_table[k][b] is the checksum of the byte b and k zeros. It is filled before main(), so threads may share it. */
+static uint64_t crc_table[8][256];
+
+__attribute__((constructor)) static void
+fill_crc_table(void)
+{
+	for (unsigned b = 0; b < 256; b++) {
+		uint64_t crc = b;
+
+		for (int bit = 0; bit < 8; bit++)
+			crc = crc >> 1 ^ (crc & 1 ? CRC64_POLYNOMIAL : 0);
+		crc_table[0][b] = crc;
+	}
+	for (int k = 1; k < 8; k++)
+		for (unsigned b = 0; b < 256; b++)
+			crc_table[k][b] = crc_table[k - 1][b] >> 8 ^ crc_table[0][crc_table[k - 1][b] & 0xff];
+}
 
 uint64_t
 rdb_crc64(uint64_t crc, Slice bytes)
 {
-	static const uint64_t table[16] = { CRC_FOUR(0), CRC_FOUR(4), CRC_FOUR(8), CRC_FOUR(12) };
+	size_t i = 0;
 
-	for (size_t i = 0; i < bytes.len; i++) {
-		crc ^= bytes.data[i];
-		crc = crc >> 4 ^ table[crc & 15];
-		crc = crc >> 4 ^ table[crc & 15];
+	for (; bytes.len - i >= 8; i += 8) {
+		crc ^= get_u64(bytes.data + i);
+		crc = crc_table[7][crc & 0xff] ^ crc_table[6][crc >> 8 & 0xff] ^ crc_table[5][crc >> 16 & 0xff] ^
+			  crc_table[4][crc >> 24 & 0xff] ^ crc_table[3][crc >> 32 & 0xff] ^
+			  crc_table[2][crc >> 40 & 0xff] ^ crc_table[1][crc >> 48 & 0xff] ^ crc_table[0][crc >> 56];
 	}
+	for (; i < bytes.len; i++)
+		crc = crc >> 8 ^ crc_table[0][(crc ^ bytes.data[i]) & 0xff];
 	return crc;
 }
 

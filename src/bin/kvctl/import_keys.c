@@ -199,7 +199,8 @@ take_item(void *arg, const Item *item)
 				 ? batch_put_string(f->batch, f->database, f->key, item->member, k->expiry)
 				 : filling_add(f, &deferred);
 	k->failed = st != ST_OK;
-	progress_update(&m->progress, m->keys, m->bytes);
+	if (f->count <= 1) /* once for each piece, because it reads the clock */
+		progress_update(&m->progress, m->keys, m->bytes);
 	return st;
 }
 

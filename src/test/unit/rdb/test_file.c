@@ -128,6 +128,25 @@ templates_have_a_bound(void **state)
 	rdb_reader_free(&r);
 }
 
+/* The value is the one that catalogues give for CRC-64/REDIS. */
+static void
+the_checksum_is_the_same_in_any_pieces(void **state)
+{
+	uint8_t bytes[4096];
+	uint64_t whole, bytewise = 0;
+
+	(void) state;
+	assert_true(rdb_crc64(0, slice_str("123456789")) == UINT64_C(0xe9c6d914c4b8d9ca));
+	for (size_t i = 0; i < sizeof bytes; i++) {
+		bytes[i] = (uint8_t) (i * i / 7);
+		bytewise = rdb_crc64(bytewise, slice_of(bytes + i, 1));
+	}
+	for (size_t cut = 0; cut <= 16; cut++) {
+		whole = rdb_crc64(rdb_crc64(0, slice_of(bytes, cut)), slice_of(bytes + cut, sizeof bytes - cut));
+		assert_true(whole == bytewise);
+	}
+}
+
 int
 main(void)
 {
@@ -136,6 +155,7 @@ main(void)
 		cmocka_unit_test(hashes_take_their_names_from_templates),
 		cmocka_unit_test(wrong_templates_are_damage),
 		cmocka_unit_test(templates_have_a_bound),
+		cmocka_unit_test(the_checksum_is_the_same_in_any_pieces),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
