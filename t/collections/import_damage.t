@@ -58,7 +58,8 @@ sub loads
 	my @directives = ((map { @{ $DIRECTIVES{$_} // [$_] } } @options), ref $files ? qw(--appendonly yes) : ());
 	if ($wanted eq 'refused') {
 		$redis->spawn(@directives)->exit_code;
-		like($redis->log, qr/Bad file format|Unexpected end|not the last|Short read|Wrong RDB checksum/, '... as by Redis');
+		like($redis->log, qr/Bad file format|Unexpected end|not the last|Short read|Wrong RDB checksum/,
+			'... as by Redis');
 	} else {
 		is(keys_of($redis->start(@directives)->client), $wanted, '... as in Redis');
 		$redis->stop('KILL');
