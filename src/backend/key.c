@@ -5,10 +5,16 @@
 #include "storage/range.h"
 
 Status
+op_refuse_empty_key(void)
+{
+	return status_fail(ST_BAD_REQUEST, "a key must have at least 1 byte");
+}
+
+Status
 op_check_key(Slice key)
 {
 	if (key.len == 0)
-		return status_fail(ST_BAD_REQUEST, "a key must have at least 1 byte");
+		return op_refuse_empty_key();
 	if (key.len > op_key_max())
 		return status_fail(ST_KEY_TOO_LARGE, "a key has at most %zu bytes, this one %zu", op_key_max(),
 						   key.len);

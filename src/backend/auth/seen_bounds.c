@@ -52,7 +52,7 @@ seen_first_key(const Slice *keys, size_t span, size_t step)
 {
 	size_t i = 0;
 
-	while (i + step < span && seen_key_is_hidden(keys[i]))
+	while (i + step < span && (keys[i].len == 0 || seen_key_is_hidden(keys[i])))
 		i += step;
 	return keys[i];
 }

@@ -195,6 +195,8 @@ write_part(Parts *p, PartKind kind, Slice name, const Slice *value)
 	Slice both;
 
 	KV_TRY(check_txn(o));
+	if (op_key_is_empty(o->key))
+		return op_refuse_empty_key();
 	KV_TRY(name_part(o, kind, name, room, &both));
 	count_part(true);
 	o->unsaved |= !is_new(o);
@@ -439,6 +441,8 @@ check_key(Slice key)
 {
 	size_t len = op_key_given(key).len;
 
+	if (len == 0)
+		return op_refuse_empty_key();
 	if (len > COLLECTION_KEY_MAX)
 		return status_fail(ST_KEY_TOO_LARGE, "the key of a collection has at most %d bytes, this one %zu",
 						   COLLECTION_KEY_MAX, len);

@@ -36,7 +36,8 @@ txn_join_command(Txn *t, bool simple)
 void
 txn_join_named(Txn *t, uint8_t space, Slice key)
 {
-	note_key(&t->first_joined, space, key, t->joins_simple);
+	if (key.len > 0)
+		note_key(&t->first_joined, space, key, t->joins_simple);
 }
 
 void
@@ -56,6 +57,8 @@ op_join_pair(uint8_t space, Slice one, Slice other)
 {
 	Cut first = { 0 };
 
+	if (one.len == 0 || other.len == 0) /* the empty key is absent in every shard */
+		return;
 	note_key(&first, space, one, false);
 	note_key(&first, space, other, false);
 }

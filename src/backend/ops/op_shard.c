@@ -457,9 +457,10 @@ shard_was_wrong(void)
 					   "send it as a new write");
 }
 
-Status
-op_judge_keys(const Slice *keys, size_t n, size_t step, int database)
+static Status
+judge_keys(const Slice *keys, size_t n, size_t step, int database, bool skips_empty)
 {
+	const Slice *first = NULL;
 	uint64_t number;
 	const Ownership *o = shard_table(&number);
 	WriteRequest all = { 0 };
@@ -471,13 +472,14 @@ op_judge_keys(const Slice *keys, size_t n, size_t step, int database)
 		uint32_t at, wrong_at;
 		bool here;
 
-		if (seen_key_is_hidden(keys[i]))
+		if (seen_key_is_hidden(keys[i]) || (skips_empty && keys[i].len == 0))
 			continue;
+		first = first != NULL ? first : &keys[i];
 		at = ownership_at(o, &place);
 		here = ownership_judge(o, at, at, false, &wrong_at) == OWNERSHIP_HERE;
 		/* Also if this shard has both slots: the next move may part them. */
-		if (i > 0 && by_slot && shard_slot(keys[i]) != shard_slot(keys[0]))
-			return op_refuse_apart(keys[0], keys[i], database);
+		if (first != &keys[i] && by_slot && shard_slot(keys[i]) != shard_slot(*first))
+			return op_refuse_apart(*first, keys[i], database);
 		if (!here) {
 			note_wrong(o, at, cut_slice(&place));
 			my_client->op_wait.move = o->range[at].state == RANGE_COMING ? o->range[at].move : 0;
@@ -488,6 +490,18 @@ op_judge_keys(const Slice *keys, size_t n, size_t step, int database)
 			return op_refuse_apart(seen_first_key(keys, n, step), keys[i], database);
 	}
 	return shard_judge_request(&all);
+}
+
+Status
+op_judge_keys(const Slice *keys, size_t n, size_t step, int database)
+{
+	return judge_keys(keys, n, step, database, false);
+}
+
+Status
+op_judge_nonempty_keys(const Slice *keys, size_t n, size_t step, int database)
+{
+	return judge_keys(keys, n, step, database, true);
 }
 
 bool

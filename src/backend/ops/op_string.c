@@ -279,6 +279,8 @@ op_string_patch(OpenString *s, Cause cause, size_t length, const StringPatch *pa
 	Txn *t = s->client->txn;
 
 	KV_ASSERT(t != NULL && length >= s->length);
+	if (op_key_is_empty(s->key))
+		return op_refuse_empty_key();
 	if (s->stored.expire_ms != 0 && s->stored.expire_ms <= txn_now(t))
 		return txn_delete(txn_with_cause(t, cause), s->key);
 	if (s->chunks.generation != 0 || should_divide(s, length))

@@ -80,12 +80,29 @@ txn_hold_memory(Txn *t)
 	return st == ST_OK ? ST_OK : txn_break(t, st);
 }
 
+/* To a body, the empty key looks as if the transaction had deleted it. NULL: the transaction is broken. */
+static __attribute__((noinline)) TxnKey *
+empty_entry_of(Txn *t, Slice key)
+{
+	Status st = rights_key(key, RIGHT_READ);
+
+	if (st != ST_OK) {
+		(void) txn_break(t, st);
+		return NULL;
+	}
+	t->empty =
+		(TxnKey){ .key = slice_of(memmove(t->empty_key, key.data, key.len), key.len), .write = WRITE_DELETE };
+	return &t->empty;
+}
+
 /* What the transaction knows of a key. It lives until it is asked for another. NULL: the transaction is broken. */
 static TxnKey *
 any_entry_of(Txn *t, Slice key)
 {
 	TxnKey *k;
 
+	if (op_key_is_empty(key))
+		return empty_entry_of(t, key);
 	if (txn_use_slot(t, key) != ST_OK || txn_hold_memory(t) != ST_OK)
 		return NULL;
 	k = key_table_entry(&t->keys, key);
@@ -363,6 +380,10 @@ note_expired_hash(Txn *t, TxnKey *k)
 static Status
 note_write(Txn *t, TxnKey *k, Cause usual)
 {
+	if (k == &t->empty) {
+		t->next_cause = CAUSE_KIND;
+		return usual == CAUSE_DEL ? ST_OK : op_refuse_empty_key();
+	}
 	if (k->expired_hash != 0 && k->cause == CAUSE_KIND && usual != CAUSE_DEL)
 		KV_TRY(note_expired_hash(t, k));
 	if (k->key.data[0] == KEYSPACE_SYSTEM)

@@ -59,7 +59,7 @@ renew_if_due(RespClient *k)
 Status
 resp_before_look_up(RespClient *k, Slice key)
 {
-	KV_TRY(resp_check_key(key));
+	KV_TRY(resp_check_key_size(key));
 	KV_TRY(resp_begin_read(k));
 	KV_TRY(renew_if_due(k));
 	k->read_bytes += LOOK_UP_BYTES;
@@ -273,9 +273,30 @@ resp_check_value(Slice value)
 	return status_fail(ST_VALUE_TOO_LARGE, RESP_TOO_LONG);
 }
 
+static Status answer_outcome(RespClient *k, const WriteOutcome *o, RespSays says);
+
+/* What an operation that needs its key to be there has to be allowed. It finds the empty key absent without the log. */
+static Status
+check_rights_on_empty(RespClient *k, Slice key)
+{
+	(void) rights_look();
+	return rights_key(resp_internal(k, key), RIGHTS_OF_KEYS);
+}
+
+static __attribute__((noinline)) Status
+write_empty(RespClient *k, const Op *op, RespSays says)
+{
+	if (op->condition != COND_PRESENT && op->kind != OP_TOUCH)
+		return op_refuse_empty_key();
+	KV_TRY(check_rights_on_empty(k, op->key));
+	return answer_outcome(k, &(WriteOutcome){ .status = ST_NOT_FOUND }, says);
+}
+
 Status
 resp_write(RespClient *k, Op *op, RespSays says)
 {
+	if (op->key.len == 0)
+		return write_empty(k, op, says);
 	KV_TRY(resp_check_key(op->key));
 	if (op->kind == OP_PUT)
 		KV_TRY(resp_check_value(op->value));
@@ -439,19 +460,47 @@ delete_in_records(RespClient *k, const Slice *keys, int n)
 	return resp_int(k, (int64_t) deleted);
 }
 
-Status
-resp_delete(RespClient *k, const Slice *keys, int n)
+static Status
+delete_in_run(RespClient *k, const Slice *keys, int n)
 {
 	size_t bytes;
 
-	for (int i = 0; i < n; i++)
-		KV_TRY(resp_check_key(keys[i]));
-	if (k->txn != NULL)
-		return delete_in_txn(k, keys, n);
 	if (keys_of_a_record(keys, n, &bytes) < n)
 		return delete_in_records(k, keys, n);
 	KV_TRY(resp_room(k, (uint32_t) n, bytes));
 	return add_deletions(k, keys, n);
+}
+
+/* The empty key does not enter the log. */
+static Status
+delete_nonempty(RespClient *k, const Slice *keys, int n)
+{
+	Buf others = { 0 };
+	Status st = ST_OK;
+
+	for (int i = 0; i < n && st == ST_OK; i++)
+		st = keys[i].len == 0 ? check_rights_on_empty(k, keys[i])
+							  : buf_append(&others, &keys[i], sizeof *keys);
+	if (st == ST_OK)
+		st = others.len == 0 ? resp_int(k, 0)
+							 : delete_in_run(k, (const Slice *) (const void *) others.data,
+											 (int) (others.len / sizeof *keys));
+	buf_free(&others);
+	return st;
+}
+
+Status
+resp_delete(RespClient *k, const Slice *keys, int n)
+{
+	bool has_empty = false;
+
+	for (int i = 0; i < n; i++) {
+		KV_TRY(resp_check_key_size(keys[i]));
+		has_empty |= keys[i].len == 0;
+	}
+	if (k->txn != NULL)
+		return delete_in_txn(k, keys, n);
+	return has_empty ? delete_nonempty(k, keys, n) : delete_in_run(k, keys, n);
 }
 
 /* ---- answers */

@@ -237,7 +237,7 @@ resp_all_of(int database)
 {
 	return (KeyRange){ .space = resp_space(database), .unbounded = true, .places = true, .own = true };
 }
-/* The internal key of a client's key, which resp_check_key() allows. Bytes before it are overwritten: op_key_in(). */
+/* The internal key of a client's key, which resp_check_key_size() allows. Bytes before it are overwritten: op_key_in(). */
 static inline Slice
 resp_internal_in(Slice key, int database)
 {
@@ -321,8 +321,14 @@ KV_CHECK Status resp_refuse_each(RespClient *k, Status st, int n);
 KV_CHECK Status resp_hold_answer(RespClient *k);
 /* VALUE_TOO_LARGE: may a client store this value? */
 KV_CHECK Status resp_check_value(Slice value);
-/* BAD_REQUEST, KEY_TOO_LARGE: may this be a key? */
+/* BAD_REQUEST, KEY_TOO_LARGE: may this key be created? */
 #define resp_check_key(key) op_check_key(key)
+/* KEY_TOO_LARGE: may this key be read or removed? The empty one may, and is absent (backend/key.h). */
+static inline Status
+resp_check_key_size(Slice key)
+{
+	return key.len <= op_key_max() ? ST_OK : op_check_key(key);
+}
 /* Protocol.answer_write(), and the most that it appends for a plain write. */
 KV_CHECK Status resp_answer_write(Client *c, const WriteOutcome *o);
 #define RESP_WRITE_ANSWER_MAX 24

@@ -63,6 +63,8 @@
 #define RESP_SETS_TTL (INT64_C(1) << 42)
 /* LMPOP and ZMPOP. With shards they take the way of their blocking forms: resp_block_span_mpop(). */
 #define RESP_POPS_FIRST (INT64_C(1) << 43)
+/* Its key is a cursor, so an empty one stands for the first place of the database. */
+#define RESP_KEY_IS_CURSOR (INT64_C(1) << 50)
 
 /* At a full quota (WhenFull in storage/submit.h). Without one of these flags, a command may not add a byte. */
 #define RESP_UPDATES (1 << 20) /* it counts, or keeps track of data that exists */
@@ -210,6 +212,9 @@ const RespCommand *resp_find_sub(const RespCommand *parent, Slice name);
 /* The command or subcommand that a request of n words names, n > 0. NULL: there is none. */
 const RespCommand *resp_find_in_words(const Slice *word, size_t n);
 
+/* ---- resp_anchor.c */
+/* The key that decides where a request runs. REQUIRES that it has keys. */
+Slice resp_placing_key(RespKeys keys);
 /* ---- resp_cmd_connection.c */
 /* Answer that this port is closed to Redis clients, and close the connection. */
 KV_CHECK Status resp_refuse_closed(RespClient *k);

@@ -139,6 +139,19 @@ stays_here(const RespClient *k, const RespRequest *r)
 	return k->router.knows_shards || resp_queueing(k) || !resp_touches_keys(r->command);
 }
 
+/* Unlike the empty key, an empty channel or cursor belongs to a shard. */
+static Status
+judge_keys(const RespClient *k, const RespRequest *r)
+{
+	RespKeys keys = resp_keys(r);
+
+	if (keys.span == 0)
+		return ST_OK;
+	return ((r->command->flags & (RESP_PUBSUB | RESP_KEY_IS_CURSOR)) != 0
+				? op_judge_keys
+				: op_judge_nonempty_keys)(keys.first, keys.span, keys.step, resp_placing_database(k, r));
+}
+
 /*
  * Are all keys of the command this shard's? Else nothing of it is done. *place: where it runs, which may change.
  * *refused: it is answered.
@@ -146,9 +159,7 @@ stays_here(const RespClient *k, const RespRequest *r)
 static Status
 check_shard(RespClient *k, const RespRequest *r, RoutePlace *place, bool *refused)
 {
-	RespKeys keys = resp_keys(r);
-	Status st =
-		keys.span > 0 ? op_judge_keys(keys.first, keys.span, keys.step, resp_placing_database(k, r)) : ST_OK;
+	Status st = judge_keys(k, r);
 
 	*refused = false;
 	if (st == ST_OK)
@@ -157,7 +168,7 @@ check_shard(RespClient *k, const RespRequest *r, RoutePlace *place, bool *refuse
 	op_await_range(&k->client);
 	if (client_is_interrupted(&k->client))
 		return ST_BUSY;
-	st = op_judge_keys(keys.first, keys.span, keys.step, resp_placing_database(k, r));
+	st = judge_keys(k, r);
 	if (st == ST_OK ||
 		(st == ST_STARTING && route_to_leader(&k->router, false))) /* the leader may have started */
 		return ST_OK;
@@ -184,7 +195,7 @@ may_follow(const RespClient *k, const RespRequest *r)
 	RespKeys keys = resp_keys(r);
 
 	return keys.span > 0 && !stays_here(k, r) &&
-		   route_may_follow(&k->router, *keys.first, resp_placing_database(k, r),
+		   route_may_follow(&k->router, resp_placing_key(keys), resp_placing_database(k, r),
 							(r->command->flags & RESP_READ) == 0);
 }
 

@@ -225,7 +225,7 @@ receipt_recall(RespClient *k, Slice ticket, RespKeys keys)
 	if (order == 0 && answer.len > 0)
 		return buf_append_slice(&k->client.out, answer);
 	/* A try whose keys have moved may have followed them to another shard. */
-	if (order >= 0 || op_judge_keys(keys.first, keys.span, keys.step, k->database) != ST_OK)
+	if (order >= 0 || op_judge_nonempty_keys(keys.first, keys.span, keys.step, k->database) != ST_OK)
 		return status_fail(ST_BAD_REQUEST, "the answer of this try is not stored here");
 	KV_TRY(put_receipt(k->txn, ticket, slice_str(RECEIPT_NOT_DONE)));
 	return buf_append_slice(&k->client.out, slice_str(RECEIPT_NOT_DONE));

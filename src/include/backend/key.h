@@ -26,6 +26,17 @@ op_key_max(void)
 }
 /* Key given by a client: BAD_REQUEST when empty, KEY_TOO_LARGE. */
 KV_CHECK Status op_check_key(Slice key);
+/*
+ * Is this the internal form of the empty key? Redis clients may name it. It is absent in every shard, and nothing creates
+ * it: op_refuse_empty_key() returns BAD_REQUEST.
+ */
+static inline bool
+op_key_is_empty(Slice internal)
+{
+	return internal.len <= OP_KEY_ROOM && internal.len == op_key_before() &&
+		   internal.data[0] != KEYSPACE_SYSTEM;
+}
+KV_CHECK Status op_refuse_empty_key(void);
 /* op_key_in() by placement. */
 static inline Slice
 op_key_plain(Slice key, uint8_t keyspace)

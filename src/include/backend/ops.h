@@ -47,6 +47,8 @@ Slice op_shard_addresses(uint16_t shard);
  * apart. WRONG_SHARD, CROSS_SHARD (also keys of two slots that this shard has), STARTING. What it does is judged again.
  */
 KV_CHECK Status op_judge_keys(const Slice *keys, size_t n, size_t step, int database);
+/* The same without the empty key, which is absent in every shard. */
+KV_CHECK Status op_judge_nonempty_keys(const Slice *keys, size_t n, size_t step, int database);
 /*
  * Within a read: the next range that this shard has, [first, last) of internal keys, from range number *i on, which
  * moves behind it. Without a table it is all of the keyspace. *found false: there is none.
@@ -66,7 +68,7 @@ static inline Status
 op_judge_read(Client *c, Slice key)
 {
 	KV_TRY(rights_key(key, RIGHT_READ));
-	return shard_number() == 0 ? ST_OK : op_shard_read(c, key, slice_of(NULL, 0));
+	return shard_number() == 0 || op_key_is_empty(key) ? ST_OK : op_shard_read(c, key, slice_of(NULL, 0));
 }
 
 /* ---- waits: op_wait.c. A pooled client parks in them (BUSY), and any other client sleeps. */

@@ -19,7 +19,7 @@
  * you compare the key with any bound, so that the time of the request does not depend on one either.
  */
 bool seen_key_is_hidden(Slice key);
-/* The first key that is not hidden, or else the last one. REQUIRES span > 0. */
+/* The first key that is neither hidden nor empty, or else the last one. REQUIRES span > 0. */
 Slice seen_first_key(const Slice *keys, size_t span, size_t step);
 /* Has the range a key that is not hidden? */
 bool seen_range_has_key(Slice start, Slice end, bool unbounded);

@@ -65,7 +65,7 @@ block_begin_span(RespClient *k)
 	return buf_reserve(&b->span.shards, (size_t) b->inner.n * sizeof(uint16_t));
 }
 
-/* Only a client with an interest can be woken in a pool. No client's key is empty, so this one matches none. */
+/* Only a client with an interest can be woken in a pool. No write has the empty key, so this one matches none. */
 static Interest
 idle_interest(void)
 {

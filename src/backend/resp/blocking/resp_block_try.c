@@ -254,7 +254,7 @@ keys_may_leave(const RespClient *k)
 	RespKeys keys = resp_keys(&k->block->inner);
 
 	return shard_number() != 0 && keys.span > 0 &&
-		   route_may_follow(&k->router, *keys.first, k->database, takes(k->block));
+		   route_may_follow(&k->router, resp_placing_key(keys), k->database, takes(k->block));
 }
 
 Status

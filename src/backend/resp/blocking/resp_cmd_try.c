@@ -210,7 +210,7 @@ cmd_kvd_recall(RespClient *k, const RespRequest *r)
 {
 	RespKeys keys = inner_keys(r);
 
-	if (keys.span == 0 || r->arg[2].len != TICKET_SIZE || resp_check_key(*keys.first) != ST_OK)
+	if (keys.span == 0 || r->arg[2].len != TICKET_SIZE || resp_check_key_size(*keys.first) != ST_OK)
 		return resp_error(k, "ERR syntax error");
 	KV_TRY(rights_key(resp_internal(k, *keys.first), RIGHTS_OF_KEYS));
 	return receipt_recall(k, r->arg[2], keys);
@@ -251,7 +251,7 @@ cmd_kvd_await(RespClient *k, const RespRequest *r)
 		return resp_error(k, "ERR syntax error");
 	keys = resp_keys(&inner);
 	for (size_t i = 0; i < keys.span; i += keys.step)
-		if (resp_check_key(keys.first[i]) != ST_OK)
+		if (resp_check_key_size(keys.first[i]) != ST_OK)
 			return resp_int(k, 1);
 	return resp_block_look(k, &inner, (int) ms);
 }

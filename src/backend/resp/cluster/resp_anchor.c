@@ -16,6 +16,12 @@ shard_of(Slice key, int database)
 	return database == 0 || shards_grew_from_plain() ? shards_owner(key, database)->id : shards_self();
 }
 
+Slice
+resp_placing_key(RespKeys keys)
+{
+	return seen_first_key(keys.first, keys.span, keys.step);
+}
+
 uint16_t
 resp_anchor_shard(const RespAnchor *a)
 {
@@ -133,6 +139,7 @@ resp_keep_together(const RespClient *k, const RespRequest *r)
 			txn_join_named(k->txn, resp_space(k->database), keys.first[i]);
 	else if ((flags & (RESP_SPANS | RESP_WRITE)) == 0)
 		for (size_t i = keys.step; i < keys.span; i += keys.step)
-			op_join_pair(resp_space(k->database), *keys.first, keys.first[i]);
+			op_join_pair(resp_space(k->database), keys.first->len > 0 ? *keys.first : resp_placing_key(keys),
+						 keys.first[i]);
 	return ST_OK;
 }

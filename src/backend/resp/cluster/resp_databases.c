@@ -50,7 +50,7 @@ resp_swapped_database(const RespRequest *r)
 Status
 resp_check_databases(const RespClient *k, Slice key, Slice target, int database)
 {
-	if (!shards_grew_from_plain() || database == k->database ||
+	if (!shards_grew_from_plain() || database == k->database || key.len == 0 ||
 		shards_owner(key, k->database) == shards_owner(target, database))
 		return ST_OK;
 	return op_note_apart(

@@ -83,7 +83,7 @@ resp_span_check_keys(RespClient *k, const RespRequest *r)
 	op_end_read(&k->client);
 	(void) rights_look();
 	for (size_t i = 0; i < keys.span; i++) {
-		KV_TRY(resp_check_key(keys.first[i]));
+		KV_TRY(resp_check_key_size(keys.first[i]));
 		if (writes(r))
 			KV_TRY(rights_key(resp_internal(k, keys.first[i]), RIGHTS_OF_KEYS));
 	}

@@ -156,7 +156,7 @@ check_request(const RespRequest *r)
 	if (has_pairs && keys.span % 2 != 0)
 		return status_fail(ST_BAD_REQUEST, "wrong number of arguments for '%s' command", r->command->name);
 	for (size_t i = 0; i < keys.span; i += keys.step) {
-		KV_TRY(resp_check_key(keys.first[i]));
+		KV_TRY(has_pairs ? resp_check_key(keys.first[i]) : resp_check_key_size(keys.first[i]));
 		if (has_pairs)
 			KV_TRY(resp_check_value(keys.first[i + 1]));
 	}

@@ -151,6 +151,7 @@ cmd_move(RespClient *k, const RespRequest *r)
 	KV_TRY(open_first(k, &pop, resp_null, &key, &from));
 	if (from == NULL)
 		return ST_OK;
+	KV_TRY(resp_check_key(r->arg[2])); /* a refusal after the pop would end the whole MULTI */
 	KV_TRY(resp_open_to_write(k, r->arg[2], TYPE_LIST, &to));
 	if (to != from)
 		op_collection_drains(to);

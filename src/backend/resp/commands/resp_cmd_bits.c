@@ -255,7 +255,7 @@ cmd_bitop(RespClient *k, const RespRequest *r)
 	Slice to = r->arg[2];
 	Buf value = { 0 };
 	int op = 0;
-	Status st = resp_check_key(to);
+	Status st = resp_check_key_size(to);
 
 	while (op <= BITS_NOT && !resp_is_word(r->arg[1], names[op]))
 		op++;

@@ -38,7 +38,7 @@ resp_comparison_holds(const RespComparison *c, Slice value, bool *holds)
 Status
 resp_get_to_compare(RespClient *k, Slice key, Entry *e)
 {
-	KV_TRY(resp_check_key(key));
+	KV_TRY(resp_check_key_size(key));
 	KV_TRY(rights_key(resp_internal(k, key), RIGHTS_OF_KEYS));
 	return resp_get(k, key, e);
 }

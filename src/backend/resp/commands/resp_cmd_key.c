@@ -102,7 +102,7 @@ rename_key(RespClient *k, const RespRequest *r, bool only_new)
 {
 	bool same = slice_eq(r->arg[1], r->arg[2]), there = false;
 	Entry e;
-	Status st = resp_check_key(r->arg[2]);
+	Status st = resp_check_key_size(r->arg[2]);
 
 	KV_TRY(st);
 	st = (only_new || same ? resp_peek : resp_get_any)(k, r->arg[1], &e);

@@ -271,8 +271,8 @@ resp_multi_check_keys(RespClient *k, const RespRequest *r, bool *refused)
 	st = add_atomic_keys(k, r, database);
 	for (size_t i = keys.step; i < keys.span && st == ST_OK && shard_is_hashed() && database == 0;
 		 i += keys.step)
-		if (shard_slot(keys.first[i]) != shard_slot(*keys.first))
-			st = op_refuse_apart(*keys.first, keys.first[i], database);
+		if (keys.first[i].len > 0 && shard_slot(keys.first[i]) != shard_slot(resp_placing_key(keys)))
+			st = op_refuse_apart(resp_placing_key(keys), keys.first[i], database);
 	*refused = st != ST_OK;
 	if (!*refused)
 		return ST_OK;

@@ -121,8 +121,8 @@ cmd_kvd_revert(RespClient *k, const RespRequest *r)
 }
 
 const RespCommand resp_revert_commands[] = {
-	{ "kvd|revert", cmd_kvd_revert, WORDS, RESP_WRITE | RESP_NO_MULTI | RESP_BORROWS, ACCESS_KEYS,
-	  RESP_KEY(CURSOR), PROTO_BATCH, "generic",
+	{ "kvd|revert", cmd_kvd_revert, WORDS, RESP_WRITE | RESP_NO_MULTI | RESP_BORROWS | RESP_KEY_IS_CURSOR,
+	  ACCESS_KEYS, RESP_KEY(CURSOR), PROTO_BATCH, "generic",
 	  "cursor PLAN|WRITE|KEEP|RELEASE MISSING|CHANGED|ADDED moment start end shard",
 	  "Takes one step of kvctl restore --at." },
 	{ 0 },

@@ -68,7 +68,7 @@ cmd_mget(RespClient *k, const RespRequest *r)
 	Status st = ST_OK;
 
 	for (int i = 1; i < r->n && st == ST_OK; i++)
-		st = resp_check_key(r->arg[i]);
+		st = resp_check_key_size(r->arg[i]);
 	if (st == ST_OK)
 		st = resp_begin_read(k);
 	if (st == ST_OK)
@@ -277,7 +277,8 @@ check_msetex(RespClient *k, const RespRequest *r, RespKeys pairs, RespSetOptions
 		return resp_syntax_error();
 	KV_TRY(set_deadline(k, r, o, op));
 	for (size_t i = 0; i < pairs.span; i += 2) {
-		KV_TRY(resp_check_key(pairs.first[i]));
+		KV_TRY((o->flags & RESP_XX) != 0 ? resp_check_key_size(pairs.first[i])
+										 : resp_check_key(pairs.first[i]));
 		KV_TRY(resp_check_value(pairs.first[i + 1]));
 	}
 	return ST_OK;

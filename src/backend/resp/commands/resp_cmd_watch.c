@@ -191,6 +191,14 @@ cmd_kvd_watched(RespClient *k, const RespRequest *r)
 	return st == ST_OK ? resp_ok(k) : resp_refuse(k, st);
 }
 
+/* The empty key never changes, so it needs no watch. */
+static Status
+check_empty_key(RespClient *k, Slice key)
+{
+	(void) rights_look();
+	return rights_key(resp_internal(k, key), RIGHT_READ);
+}
+
 static Status
 cmd_watch(RespClient *k, const RespRequest *r)
 {
@@ -201,7 +209,7 @@ cmd_watch(RespClient *k, const RespRequest *r)
 	if (resp_queueing(k))
 		return resp_error(k, "ERR WATCH inside MULTI is not allowed");
 	for (int i = 1; i < r->n && st == ST_OK; i++)
-		st = resp_check_key(r->arg[i]);
+		st = r->arg[i].len > 0 ? resp_check_key(r->arg[i]) : check_empty_key(k, r->arg[i]);
 	if (st == ST_OK)
 		st = multi_make(k);
 	if (st == ST_OK &&
@@ -211,7 +219,8 @@ cmd_watch(RespClient *k, const RespRequest *r)
 		k->multi->settled = 0;
 	}
 	for (int i = 1; i < r->n && st == ST_OK; i++)
-		st = add_watch(k->multi, resp_internal(k, r->arg[i]), 0);
+		if (r->arg[i].len > 0)
+			st = add_watch(k->multi, resp_internal(k, r->arg[i]), 0);
 	if (st == ST_OK && k->multi->settled == 0 && !route_is_asking(&k->router))
 		k->multi->watched_shard = shard_of(k);
 	if (st == ST_OK && k->multi->settled < k->multi->watches.n)

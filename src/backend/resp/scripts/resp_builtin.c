@@ -152,7 +152,7 @@ increment_existing(RespClient *k, const Locks *l)
 {
 	bool exists;
 
-	KV_TRY(resp_check_key(l->key[0]));
+	KV_TRY(resp_check_key_size(l->key[0]));
 	KV_TRY(txn_exists(k->txn, resp_internal(k, l->key[0]), &exists));
 	return exists ? increment(k, l) : resp_null(k);
 }

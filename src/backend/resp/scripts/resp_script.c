@@ -186,11 +186,18 @@ use_slot(RespClient *k, Slice key)
 	return resp_check_key(key) == ST_OK ? txn_use_slot(k->txn, resp_internal(k, key)) : ST_OK;
 }
 
+/* REQUIRES that the request names keys. */
+static Slice
+first_named(const ScriptCall *call)
+{
+	return resp_placing_key((RespKeys){ call->key, (size_t) call->keys, 1 });
+}
+
 static Status
 find_named_anchor(Host *h)
 {
 	if (h->call->keys > 0)
-		return resp_anchor_add_key(h->k, &h->anchor, h->call->key[0], h->database);
+		return resp_anchor_add_key(h->k, &h->anchor, first_named(h->call), h->database);
 	return resp_multi_executes(h->k) ? resp_multi_find_anchor(h->k, &h->anchor) : ST_OK;
 }
 
@@ -226,7 +233,7 @@ check_shard(Host *h, const RespRequest *r)
 	if (is_first && resp_anchor_is_set(&h->anchor))
 		KV_TRY(follow_first_key(h));
 	return keys.span > 0 && !shards_database_is_whole(h->k->database)
-			   ? op_judge_keys(keys.first, keys.span, keys.step, h->k->database)
+			   ? op_judge_nonempty_keys(keys.first, keys.span, keys.step, h->k->database)
 			   : ST_OK;
 }
 
@@ -480,7 +487,7 @@ resp_script_run(RespClient *k, ScriptCall *call, unsigned flags, bool read_only)
 	if (read_only && (flags & (SCRIPT_HAS_FLAGS | SCRIPT_NO_WRITES)) == SCRIPT_HAS_FLAGS)
 		return resp_error(k, "ERR Can not execute a script with write flag using *_ro command.");
 	if (call->keys > 0 && shard_number() != 0)
-		KV_TRY(use_slot(k, call->key[0]));
+		KV_TRY(use_slot(k, first_named(call)));
 	KV_TRY(begin(&h, k, call->function.data != NULL ? RUNS_FUNCTION : RUNS_SCRIPT));
 	for (size_t i = 0; i < (size_t) call->keys; i++)
 		txn_join_named(k->txn, resp_space(database), call->key[i]);
