@@ -75,7 +75,12 @@ checklist_take_metric(Checklist *c, const char *name, uint64_t value)
 const char *
 severity_name(Severity s)
 {
-	return s == SEVERITY_PROBLEM ? "problem" : s == SEVERITY_WARNING ? "warning" : "unchecked";
+	static const char *const names[] = { [SEVERITY_PROBLEM] = "problem",
+										 [SEVERITY_WARNING] = "warning",
+										 [SEVERITY_UNCHECKED] = "unchecked",
+										 [SEVERITY_ADVICE] = "advice" };
+
+	return names[s];
 }
 
 /* A rule first writes the fix into its finding, and then reports the finding with its text. */
@@ -498,7 +503,7 @@ static const struct Rule {
 	{ "logins", logins_are_required, OF_CLUSTER, SEVERITY_WARNING, HAS(AUTH_MODE) },
 	{ "tls", tls_is_required, OF_NODE, SEVERITY_WARNING, 0 },
 	{ "secret", peers_are_trusted, OF_NODE, SEVERITY_WARNING, 0 },
-	{ "clients", kind_of_clients_is_named, OF_NODE, SEVERITY_WARNING, 0 },
+	{ "clients", kind_of_clients_is_named, OF_NODE, SEVERITY_ADVICE, 0 },
 	{ "space", space_is_left, OF_NODE, SEVERITY_WARNING, HAS(SPACE_FREE) },
 	{ "disks", syncs_are_fast, OF_NODE, SEVERITY_WARNING, HAS(SYNCS) },
 	{ "memory", memory_fits, OF_NODE, SEVERITY_WARNING, HAS(MEMORY_LIMIT) },

@@ -122,6 +122,7 @@ doctor_report(const Doctor *d)
 	problems = print_findings(d, SEVERITY_PROBLEM);
 	warnings = print_findings(d, SEVERITY_WARNING);
 	unchecked = print_findings(d, SEVERITY_UNCHECKED);
+	(void) print_findings(d, SEVERITY_ADVICE);
 	if (output_is_table(o))
 		fprintf(o->file,
 				"%d node%s checked: %d problem%s, %d warning%s, %d unchecked.\n"

@@ -22,9 +22,10 @@
 #define CHECKLIST_UPGRADE "sudo apt install ./kvd_*.deb ./kvd-client_*.deb  # upgrade, one node at a time"
 
 typedef enum Severity {
-	SEVERITY_PROBLEM,  /* something has failed, or will fail soon */
-	SEVERITY_WARNING,  /* the set-up is not fit for production */
-	SEVERITY_UNCHECKED /* the facts are missing */
+	SEVERITY_PROBLEM,   /* something has failed, or will fail soon */
+	SEVERITY_WARNING,   /* the set-up is not fit for production */
+	SEVERITY_UNCHECKED, /* the facts are missing */
+	SEVERITY_ADVICE     /* the set-up works, and may be better. The doctor's exit code stays as it is */
 } Severity;
 
 typedef struct ChecklistFinding {
