@@ -54,6 +54,25 @@ subtest 'more keys than one scan takes' => sub {
 	$node->stop;
 };
 
+subtest 'a plain INFO is exact, until a stream of them has used up its share of the time' => sub {
+	my $node = Kvd::Test->new('medium')->init->start;
+	my $redis = start_redis();
+	my $c;
+	for my $port ($redis // (), $node->port) {
+		$c = Kvd::Redis->new($port);
+		in_batches($c, 'MSET', [ 0 .. 49 ], '');
+		is(keys_in($c->call('INFO')), 50_000, $port == $node->port ? 'kvd' : 'Redis');
+		in_batches($c, 'DEL', [ 0 .. 2 ]);
+		is(keys_in($c->call('INFO')), 47_000, '... after deletions');
+		$c->call(qw(SET one more));
+		is(keys_in($c->call(qw(INFO all))), 47_001, '... and after one more key');
+	}
+	my $keys = 47_001;
+	ok(poll_until(sub { grep { $c->call('SET', 'new' . ++$keys, ''); keys_in($c->call('INFO')) < $keys } 1 .. 20 }, 60,
+		'an INFO that does not count'), 'a stream of INFOs gets the last count');
+	$node->stop;
+};
+
 $ENV{KVD_TEST_BOUNDS_SHIFT} = 9;
 my $cluster = Kvd::Cluster->new(nodes => 2, proxy => 0, steady => 1, election => 3000)->start;
 my ($leader, $follower) = ($cluster->leader, $cluster->followers);

@@ -26,6 +26,10 @@
 #define AHEAD_NS (REST_FACTOR * SECOND_NS)
 #define FAR_AHEAD_NS (4 * AHEAD_NS)
 #define MANY_KEYS 500
+/* key_count_renew() may work ahead by a quarter of a second. It gives up after so many keys, or steps. */
+#define RENEW_AHEAD_NS (AHEAD_NS / 4)
+#define RENEW_KEYS scaled_bound(SCAN_KEYS_MAX)
+#define RENEW_STEPS 512
 /* A count is far off if this part of its keys may have changed. A long count is repeated only after the second part. */
 #define FAR_OFF_PART 12
 #define WORTH_PART 100
@@ -38,7 +42,7 @@ typedef struct Row {
 	/* When the walk began. */
 	Lsn at;
 	uint64_t writes, shard_table, clock_ms;
-	uint64_t entries; /* an estimate, only of the reaper's walks */
+	uint64_t entries; /* an estimate; 0 after count_if_small() */
 	uint64_t took_ns;
 	int64_t failure; /* a Status */
 	uint64_t is_large;
@@ -48,7 +52,7 @@ typedef struct Row {
 } Row;
 
 typedef struct Shared {
-	/* The reaper writes these. Up to then it has used its share of the time. */
+	/* Up to then, the reaper and key_count_renew() have used their share of the time. */
 	_Alignas(64) _Atomic uint64_t rests_until_ns[SPACES];
 	/* A reader sets the time at which it asks, if there is none. The reaper clears it after it has stored the row. */
 	_Atomic uint64_t wanted_ns[SPACES];
@@ -58,6 +62,7 @@ typedef struct Shared {
 typedef struct Walk {
 	uint8_t space; /* 0: none is under way */
 	Buf next;      /* it continues at this key */
+	bool is_long;  /* it may take several steps */
 	Row row;
 } Walk;
 
@@ -231,8 +236,7 @@ walk_some(Walk *w, int64_t entries)
 	s.hides_hashes = true;
 	if (w->row.at == 0)
 		w->row = (Row){ .at = s.at, .writes = writes, .shard_table = table, .clock_ms = s.log_time };
-	if (w == &reapers_walk && w->next.len == 0 &&
-		(st = estimate_own(&s, w->space, NULL, &all, NULL)) == ST_OK)
+	if (w->is_long && w->next.len == 0 && (st = estimate_own(&s, w->space, NULL, &all, NULL)) == ST_OK)
 		w->row.entries = all.entries;
 	for (uint32_t i = 0; st == ST_OK && found;) {
 		st = op_next_own_at(&s, w->space, &i, &first, &end, &found);
@@ -243,6 +247,29 @@ walk_some(Walk *w, int64_t entries)
 	buf_free(&first);
 	buf_free(&end);
 	return st;
+}
+
+static void
+charge(uint8_t space, uint64_t began_ns, uint64_t took_ns)
+{
+	_Atomic uint64_t *rests = &shared->rests_until_ns[space - KEYSPACE_USER];
+	uint64_t until_ns = atomic_load(rests);
+
+	while (
+		!atomic_compare_exchange_weak(rests, &until_ns, max_u64(until_ns, began_ns) + REST_FACTOR * took_ns))
+		;
+}
+
+static bool
+has_rested(uint8_t space, uint64_t ahead_ns)
+{
+	return atomic_load(&shared->rests_until_ns[space - KEYSPACE_USER]) <= clock_mono_ns() + ahead_ns;
+}
+
+static bool
+is_large(const Walk *w)
+{
+	return w->next.len > 0 || (int64_t) w->row.count.keys >= READER_ENTRIES;
 }
 
 /* ---- the reaper */
@@ -275,25 +302,24 @@ Status
 key_count_step(uint64_t *nap_us)
 {
 	uint64_t began_ns = clock_mono_ns(), cpu_ns;
-	_Atomic uint64_t *rests;
 	Walk *w = &reapers_walk;
 	Status st;
 
 	if (w->space == 0 && (w->space = next_wanted()) == 0)
 		return ST_OK;
 	*nap_us = 0;
+	w->is_long = true;
 	cpu_ns = clock_cpu_ns(0);
 	st = walk_some(w, STEP_ENTRIES);
 	w->row.took_ns += clock_cpu_ns(0) - cpu_ns + (clock_mono_ns() - began_ns) / WAITED_PART;
 	if (st == ST_BUSY)
 		return ST_OK;
 	w->row.failure = st;
-	w->row.is_large = w->next.len > 0 || (int64_t) w->row.count.keys >= READER_ENTRIES;
+	w->row.is_large = is_large(w);
 	/* Each reader meets any other failure by itself. */
 	if (st == ST_OK || st == ST_CORRUPT || st == ST_IO_ERROR)
 		store_row(w->space, &w->row);
-	rests = &shared->rests_until_ns[w->space - KEYSPACE_USER];
-	atomic_store(rests, (*rests > began_ns ? *rests : began_ns) + REST_FACTOR * w->row.took_ns);
+	charge(w->space, began_ns, w->row.took_ns);
 	atomic_store(&shared->wanted_ns[w->space - KEYSPACE_USER], 0);
 	buf_free(&w->next);
 	*w = (Walk){ 0 };
@@ -325,7 +351,7 @@ ask_reaper(uint8_t space, uint64_t ahead_ns)
 	_Atomic uint64_t *wanted = &shared->wanted_ns[space - KEYSPACE_USER];
 	uint64_t now_ns = clock_mono_ns(), since_ns = atomic_load(wanted);
 
-	if (since_ns != 0 || atomic_load(&shared->rests_until_ns[space - KEYSPACE_USER]) > now_ns + ahead_ns ||
+	if (since_ns != 0 || !has_rested(space, ahead_ns) ||
 		!atomic_compare_exchange_strong(wanted, &since_ns, now_ns))
 		return since_ns;
 	procslot_wake(PROC_REAPER);
@@ -376,19 +402,81 @@ add_lost_ranges(uint8_t space, Row *r, uint64_t doubt)
 	return doubt + 1 + r->count.keys / WORTH_PART + expected - min_u64(expected, all.entries);
 }
 
-Status
-key_count_of(uint8_t space, int wait_ms, KeyCount *out)
+/* Returns by how many keys the row may be off. UINT64_MAX: it is of no use. */
+static uint64_t
+load_with_doubt(uint8_t space, Row *r)
 {
-	uint64_t wait_ns = MS_NS * (uint64_t) wait_ms, doubt;
-	Row row;
+	uint64_t doubt;
+
+	if (!load_row(space, r))
+		*r = (Row){ .failure = ST_NOT_FOUND };
+	doubt = doubt_of(space, r);
+	return r->failure == ST_OK && has_lost_range(space, r) ? add_lost_ranges(space, r, doubt) : doubt;
+}
+
+static Status
+count_last_now(uint8_t space, KeyCount *out)
+{
 	Snapshot s;
 	Status st;
 
-	if (!load_row(space, &row))
-		row = (Row){ .failure = ST_NOT_FOUND };
-	doubt = doubt_of(space, &row);
-	if (row.failure == ST_OK && has_lost_range(space, &row))
-		doubt = add_lost_ranges(space, &row, doubt);
+	kvstore_begin_read(&s, 0);
+	st = key_count_last(&s, space, out);
+	kvstore_end_read();
+	return st;
+}
+
+/* Each step is charged at once, so that readers who come meanwhile do not all walk, too. BUSY: it is too large. */
+static Status
+count_in_steps(Walk *w)
+{
+	Status st = ST_BUSY;
+
+	for (int i = 0; i < RENEW_STEPS && st == ST_BUSY && w->row.count.keys < 2 * RENEW_KEYS && !child_stop;
+		 i++) {
+		uint64_t began_ns = clock_mono_ns(), cpu_ns = clock_cpu_ns(0);
+
+		st = walk_some(w, (int64_t) scaled_bound(STEP_ENTRIES));
+		cpu_ns = clock_cpu_ns(0) - cpu_ns;
+		w->row.took_ns += cpu_ns;
+		charge(w->space, began_ns, cpu_ns);
+	}
+	return st;
+}
+
+Status
+key_count_renew(uint8_t space, int wait_ms)
+{
+	Walk w = { .space = space, .is_long = true };
+	Row row;
+	uint64_t doubt = load_with_doubt(space, &row);
+	Status st;
+
+	/* key_count_of() counts a small database in any case, and reports a failure of the last walk. */
+	if (doubt == 0 || (row.failure == ST_OK ? !row.is_large : row.failure != ST_NOT_FOUND) ||
+		row.count.keys - min_u64(doubt, row.count.keys) > RENEW_KEYS ||
+		row.took_ns >= MS_NS * (uint64_t) wait_ms || my_client->pooled || !has_rested(space, RENEW_AHEAD_NS))
+		return ST_OK;
+	if (row.failure == ST_NOT_FOUND) {
+		KV_TRY(count_last_now(space, &row.count));
+		if (row.count.keys > RENEW_KEYS)
+			return ST_OK;
+	}
+	st = count_in_steps(&w);
+	w.row.is_large = is_large(&w);
+	if (st == ST_OK)
+		store_row(space, &w.row);
+	buf_free(&w.next);
+	return st == ST_BUSY ? ST_OK : st;
+}
+
+Status
+key_count_of(uint8_t space, int wait_ms, KeyCount *out)
+{
+	Row row;
+	uint64_t wait_ns = MS_NS * (uint64_t) wait_ms, doubt = load_with_doubt(space, &row);
+	Status st;
+
 	if (doubt > 0 && !row.is_large && (st = count_if_small(space, out)) != ST_BUSY)
 		return st;
 	if (doubt <= row.count.keys / FAR_OFF_PART) {
@@ -397,10 +485,7 @@ key_count_of(uint8_t space, int wait_ms, KeyCount *out)
 		return tell(&row, out);
 	}
 	await_count(space, doubt, row.took_ns < 2 * wait_ns ? wait_ns : 0);
-	kvstore_begin_read(&s, 0);
-	st = key_count_last(&s, space, out);
-	kvstore_end_read();
-	return st;
+	return count_last_now(space, out);
 }
 
 Status

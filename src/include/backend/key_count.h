@@ -3,7 +3,8 @@
  *
  * No counter follows the writes, because each SET would need a read, and expiry writes nothing. So the keys are walked,
  * and all backends share the last count. A small database is walked by the reader, after each change. The reaper
- * walks a large one when a reader asks for that, with 1 % of its time in the long run.
+ * walks a large one when a reader asks for that, with 1 % of its time in the long run. INFO walks one of medium size by
+ * itself, and uses up the same share of the time.
  */
 #ifndef BACKEND_KEY_COUNT_H
 #define BACKEND_KEY_COUNT_H
@@ -27,6 +28,11 @@ KV_CHECK Status key_count_shmem_init(void *mem);
  * estimate that includes old versions. CORRUPT, IO_ERROR: the last walk has failed.
  */
 KV_CHECK Status key_count_of(uint8_t space, int wait_ms, KeyCount *out);
+/*
+ * Before key_count_of(), with the same requirements, for a reader that wants the exact number. If keys may have changed,
+ * it counts a database of up to SCAN_KEYS_MAX keys again, unless that takes wait_ms, or the share of the time is used up.
+ */
+KV_CHECK Status key_count_renew(uint8_t space, int wait_ms);
 /* REQUIRES the read `s`. The last count, however old, or else that estimate. */
 KV_CHECK Status key_count_last(Snapshot *s, uint8_t space, KeyCount *out);
 /*

@@ -299,6 +299,13 @@ count_exactly(RespClient *k, int database, KeyCount *out)
 	return st;
 }
 
+static Status
+count_cheaply(uint8_t space, int wait_ms, KeyCount *out)
+{
+	KV_TRY(key_count_renew(space, wait_ms));
+	return key_count_of(space, wait_ms, out);
+}
+
 /* Of the databases that the client may read. No other node is asked. wait_ms: as in key_count_of(); 0: be exact. */
 static Status
 count_here(RespClient *k, int wait_ms, KeyCount *total)
@@ -318,7 +325,7 @@ count_here(RespClient *k, int wait_ms, KeyCount *total)
 		if (rights_range(&all, RIGHT_READ) != ST_OK)
 			continue;
 		st = wait_ms == 0 || k->txn != NULL ? count_exactly(k, i, &count)
-											: key_count_of(all.space, left_ms, &count);
+											: count_cheaply(all.space, left_ms, &count);
 		if (is_damage(k, st))
 			continue;
 		KV_TRY(st);
