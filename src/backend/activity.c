@@ -97,7 +97,7 @@ static Activity
 fresh_activity(const char *address)
 {
 	uint64_t now = clock_mono_ns();
-	Activity fresh = { .id = client_number(), .connected_ns = now, .heard_ns = now };
+	Activity fresh = { .id = client_number(), .connected_ns = now, .fd = -1, .heard_ns = now };
 
 	snprintf(fresh.address, sizeof fresh.address, "%s", address);
 	return fresh;
@@ -111,6 +111,7 @@ activity_begin(int fd)
 	activity_leave();
 	if (!seat_take())
 		return;
+	fresh.fd = fd;
 	if (fd >= 0) {
 		net_peer_name(fd, fresh.address, sizeof fresh.address);
 		net_local_name(fd, fresh.local_address, sizeof fresh.local_address);

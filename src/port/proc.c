@@ -13,6 +13,7 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/resource.h>
+#include <sys/utsname.h>
 #include <unistd.h>
 #ifdef __GLIBC__
 #include <malloc.h>
@@ -132,6 +133,17 @@ proc_queued_ns(void)
 		sscanf(text, "%llu %llu", &ran, &queued) != 2)
 		return 0;
 	return queued;
+}
+
+void
+proc_system_name(char *out, size_t size)
+{
+	struct utsname u;
+
+	if (uname(&u) < 0)
+		snprintf(out, size, "unknown");
+	else
+		snprintf(out, size, "%s %s %s", u.sysname, u.release, u.machine);
 }
 
 uint64_t

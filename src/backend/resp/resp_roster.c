@@ -4,10 +4,14 @@
 #include "resp_roster.h"
 
 #include <stdatomic.h>
+#include <stdlib.h>
 
 #include "backend/attempt.h"
 #include "backend/seat.h"
+#include "common/hash.h"
+#include "common/integer.h"
 #include "ipc/procslot.h"
+#include "resp_commands.h"
 #include "resp_encodings.h"
 #include "resp_stats.h"
 #include "pubsub/resp_subscribe.h"
@@ -20,6 +24,9 @@ _Static_assert(CARD_SUBSCRIPTIONS == SUBSCRIPTION_KINDS, "a card counts each kin
 /* One for each slot. */
 typedef struct SlotState {
 	_Alignas(64) _Atomic uint64_t lookups[2]; /* misses, hits: of all clients that the slot has had */
+	/* The slot's process writes these. A reader takes `function` only if the checksum fits. */
+	uint64_t function_checksum;
+	RunningFunction function;
 } SlotState;
 
 static SlotState *by_slot;
@@ -108,11 +115,81 @@ resp_roster_read(int seat, RespCard *out)
 }
 
 void
-resp_roster_set_blocked(bool blocked)
+resp_roster_begin_blocking(const RespClient *k, const RespRequest *r)
+{
+	RespKeys keys = resp_keys(r);
+	BlockingKeys *b;
+
+	if (!my_client->owns_seat || resp_roster_blocked() != NOT_BLOCKED)
+		return;
+	b = &seat_row(my_client->seat)->blocking;
+	seat_begin_change();
+	b->n = b->hash[BLOCKING_HASHES - 1] = 0;
+	for (size_t i = 0; i < keys.span; i += keys.step, b->n++) {
+		uint32_t hash = (uint32_t) hash64(keys.first[i].data, keys.first[i].len, (uint64_t) k->database);
+
+		if (b->n < BLOCKING_HASHES - 1)
+			b->hash[b->n] = hash;
+		else
+			b->hash[BLOCKING_HASHES - 1] += hash;
+	}
+	seat_end_change();
+	atomic_store(&seat_row(my_client->seat)->blocked, blocked_word(client_number(), BLOCKED));
+}
+
+void
+resp_roster_end_blocking(void)
 {
 	if (my_client->owns_seat)
-		atomic_store(&seat_row(my_client->seat)->blocked,
-					 blocked_word(client_number(), blocked ? BLOCKED : NOT_BLOCKED));
+		atomic_store(&seat_row(my_client->seat)->blocked, blocked_word(client_number(), NOT_BLOCKED));
+}
+
+static bool
+is_blocked(int seat)
+{
+	return atomic_load(&seat_row(seat)->blocked) == blocked_word(seat_client(seat), BLOCKED);
+}
+
+/* Append a u64 for each hash: the hash, and below it the number of keys that it stands for. */
+static Status
+gather_blocking_keys(Buf *all)
+{
+	BlockingKeys b;
+
+	for (int seat = 0, seats = seats_high_water(); seat < seats; seat++) {
+		if (!is_blocked(seat) || !seat_copy(seat, &seat_row(seat)->blocking, &b, sizeof b))
+			continue;
+		for (uint32_t i = 0; i < b.n && i < BLOCKING_HASHES; i++) {
+			uint64_t word = (uint64_t) b.hash[i] << 32 | (i < BLOCKING_HASHES - 1 ? 1 : b.n - i);
+
+			KV_TRY(buf_append(all, &word, sizeof word));
+		}
+	}
+	return ST_OK;
+}
+
+static int
+word_order(const void *a, const void *b)
+{
+	return memcmp(a, b, sizeof(uint64_t));
+}
+
+Status
+resp_roster_blocking_keys(uint64_t *n)
+{
+	Buf all = { 0 };
+	Status st = gather_blocking_keys(&all);
+	uint64_t *word = (uint64_t *) (void *) all.data;
+	size_t words = all.len / sizeof *word;
+
+	*n = 0;
+	if (words > 0)
+		qsort(word, words, sizeof *word, word_order);
+	for (size_t i = 0; i < words; i++)
+		if (i == 0 || word[i] != word[i - 1])
+			*n += word[i] & UINT32_MAX;
+	buf_free(&all);
+	return st;
 }
 
 RespBlocked
@@ -144,7 +221,7 @@ resp_roster_census(void)
 	RespCard c;
 
 	for (int i = 0, seats = seats_high_water(); i < seats; i++) {
-		n.blocked += atomic_load(&seat_row(i)->blocked) == blocked_word(seat_client(i), BLOCKED);
+		n.blocked += is_blocked(i);
 		if (!resp_roster_read(i, &c))
 			continue;
 		n.tracking += c.tracks;
@@ -176,6 +253,58 @@ resp_roster_set_running(RespRunning what)
 {
 	if (my_client->seat >= 0 && seat_client(my_client->seat) == client_number())
 		atomic_store(&seat_row(my_client->seat)->running, running_word(client_number(), what));
+}
+
+void
+resp_roster_show_function(const Slice *word, int n, uint64_t began_ns)
+{
+	SlotState *s = &by_slot[my_slot_no];
+	RunningFunction *f = memset(&s->function, 0, sizeof s->function);
+	size_t used = 0;
+
+	f->client = client_number();
+	f->seat = my_client->seat;
+	f->began_ns = began_ns;
+	for (; f->words < n && f->words < (int) (sizeof f->len / sizeof *f->len) && used < sizeof f->bytes;
+		 f->words++) {
+		size_t len = (size_t) min_u64(word[f->words].len, sizeof f->bytes - used);
+
+		if (len > 0)
+			memcpy(f->bytes + used, word[f->words].data, len);
+		f->len[f->words] = (uint16_t) len;
+		used += len;
+	}
+	s->function_checksum = hash64(f, sizeof *f, 0);
+}
+
+/* Its arguments may be any keys and values of that user. */
+static bool
+may_see_function(const RunningFunction *f)
+{
+	ConnectionView v;
+
+	return f->seat >= 0 &&
+		   atomic_load(&seat_row(f->seat)->running) == running_word(f->client, RUNS_FUNCTION) &&
+		   activity_read(f->seat, &v) &&
+		   (connection_is_mine(&v) ||
+			((my_client->rights.cluster & RIGHT_ADMIN) != 0 && rights_on_all(RIGHT_READ)));
+}
+
+bool
+resp_roster_find_function(RunningFunction *out)
+{
+	RunningFunction f;
+	bool found = false;
+
+	for (int i = 0, slots = procslot_high_water(); i < slots; i++) {
+		memcpy(&f, &by_slot[i].function, sizeof f);
+		if (f.words < 2 || hash64(&f, sizeof f, 0) != by_slot[i].function_checksum ||
+			(found && f.began_ns >= out->began_ns) || !may_see_function(&f))
+			continue;
+		*out = f;
+		found = true;
+	}
+	return found;
 }
 
 bool

@@ -20,8 +20,11 @@ void resp_roster_set_multi(int queued, int watched);
 bool resp_roster_read(int seat, RespCard *out);
 /* Has another client ended the connection that is served? */
 bool resp_roster_asked(void);
-/* The client that is served begins or ends waiting in a blocking command. */
-void resp_roster_set_blocked(bool blocked);
+/* The client that is served begins to wait in this blocking command, unless it does already. */
+void resp_roster_begin_blocking(const RespClient *k, const RespRequest *r);
+void resp_roster_end_blocking(void);
+/* For INFO: for how many different keys this node's clients wait. OUT_OF_MEMORY. */
+KV_CHECK Status resp_roster_blocking_keys(uint64_t *n);
 typedef enum RespBlocked { NOT_BLOCKED, BLOCKED, UNBLOCKED_TIMEOUT, UNBLOCKED_ERROR } RespBlocked;
 RespBlocked resp_roster_blocked(void);
 /* CLIENT UNBLOCK. False: this connection is not blocked. */
@@ -35,6 +38,19 @@ RespCensus resp_roster_census(void);
 typedef enum RespRunning { RUNS_NOTHING, RUNS_SCRIPT, RUNS_FUNCTION, RUN_IS_KILLED } RespRunning;
 void resp_roster_set_running(RespRunning what);
 bool resp_roster_run_is_killed(void);
+/* A request of FCALL that has run for a while. */
+typedef struct RunningFunction {
+	uint64_t client, began_ns;
+	int seat;
+	/* Its first words, as many as fit. The last one may be cut. */
+	int words;
+	uint16_t len[32];
+	uint8_t bytes[512];
+} RunningFunction;
+/* The request that this process runs, for as long as it is RUNS_FUNCTION. n 0: there is none any more. */
+void resp_roster_show_function(const Slice *word, int n, uint64_t began_ns);
+/* The one that has run longest, of those that the client may see. False: there is none. */
+bool resp_roster_find_function(RunningFunction *out);
 /* SCRIPT KILL, FUNCTION KILL. False: this connection does not run such a thing. */
 bool resp_roster_kill_run(const ConnectionView *v, RespRunning what);
 /* Is it the card of a subscriber? */

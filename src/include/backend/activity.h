@@ -45,6 +45,7 @@ typedef struct Activity {
 
 	uint64_t id; /* client_number() */
 	uint64_t connected_ns;
+	int fd;               /* of its socket, in the process that has taken it; -1: it has none */
 	const char *protocol; /* protocol_word(); NULL: the client has not spoken yet */
 	char address[ACTIVITY_TEXT_BYTES], local_address[ACTIVITY_TEXT_BYTES];
 	char text[ACTIVITY_TEXTS][ACTIVITY_TEXT_BYTES + 1]; /* printable ASCII */

@@ -12,6 +12,7 @@
 
 #define CARD_SUBSCRIPTIONS 3 /* channels, patterns and shard channels */
 #define WATCHER_KEY_MAX 64
+#define BLOCKING_HASHES 32
 
 /* resp/resp_roster.h */
 typedef struct RespCard {
@@ -27,6 +28,12 @@ typedef struct RespCard {
 	bool blocked;   /* it waits in a blocking command */
 } RespCard;
 
+/* The keys of a blocking command. If there are more than hashes, the last hash stands for all the rest. */
+typedef struct BlockingKeys {
+	uint32_t n;
+	uint32_t hash[BLOCKING_HASHES];
+} BlockingKeys;
+
 /* backend/watchers.h */
 typedef struct WatchNote {
 	char user[USER_NAME_MAX + 1];
@@ -41,6 +48,7 @@ typedef struct SeatRow {
 	_Alignas(64) _Atomic uint64_t changes; /* odd between seat_begin_change() and seat_end_change() */
 	Activity activity;
 	RespCard card;
+	BlockingKeys blocking;
 	WatchNote watch;
 	_Atomic uint64_t watch_cursor;
 	/* Any backend changes these two, so they contain the client's number: resp/resp_roster.c. */

@@ -65,6 +65,8 @@ KV_CHECK Status proc_random(void *out, size_t len);
  * can't be read.
  */
 bool proc_read_text(const char *path, char *out, size_t size);
+/* The system's name, release and machine, such as "Linux 6.1.0 x86_64"; "unknown" if it does not tell. */
+void proc_system_name(char *out, size_t size);
 /* Physical memory in bytes; 0 when unknown. */
 uint64_t proc_memory_bytes(void);
 /* Memory that a process alone has (pid 0: this one), in bytes; 0 when unknown. */

@@ -63,7 +63,7 @@ resp_block_end(RespClient *k)
 		return;
 	block_remove_interests(k);
 	if (k->client.owns_seat)
-		resp_roster_set_blocked(false);
+		resp_roster_end_blocking();
 	ticket_end(&b->ticket);
 	buf_free(&b->answer);
 	buf_free(&b->last_words);
@@ -150,8 +150,7 @@ try_or_park(RespClient *k, RoutePlace place)
 	}
 	if (now >= b->deadline_ns)
 		return block_give_up(k, UNBLOCKED_TIMEOUT);
-	if (resp_roster_blocked() == NOT_BLOCKED)
-		resp_roster_set_blocked(true);
+	resp_roster_begin_blocking(k, &b->inner);
 	if (is_local || b->due)
 		return park_until(k, try_ns);
 	block_begin_await(k, place);

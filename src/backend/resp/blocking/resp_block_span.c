@@ -76,13 +76,14 @@ idle_interest(void)
 
 /* A CLIENT UNBLOCK that has come during the round stays in force. */
 static void
-mark_blocked(RespBlock *b)
+mark_blocked(const RespClient *k)
 {
+	RespBlock *b = k->block;
+
 	if (!b->span.can_wake)
 		wait_add(idle_interest());
 	b->span.can_wake = true;
-	if (resp_roster_blocked() == NOT_BLOCKED)
-		resp_roster_set_blocked(true);
+	resp_roster_begin_blocking(k, &b->span.whole);
 }
 
 void
@@ -235,7 +236,7 @@ end_round(RespClient *k, const Round *round)
 	b->span.tries = 0;
 	b->not_before_ns = round->has_failed ? now + BLOCK_POLL_NS : 0;
 	b->has_parked = false;
-	mark_blocked(b);
+	mark_blocked(k);
 	return ST_OK;
 }
 

@@ -432,13 +432,21 @@ cmd_command_list(RespClient *k, const RespRequest *r)
 {
 	static const char *const filters[] = { "pattern", "aclcat", "module" };
 	const char *by = NULL;
+	Buf what = { 0 };
+	Status st;
 
 	for (size_t i = 0; i < 3 && r->n == 5 && resp_is_word(r->arg[2], "filterby"); i++)
 		if (resp_is_word(r->arg[3], filters[i]))
 			by = filters[i];
 	if (r->n != 2 && by == NULL)
 		return resp_error(k, "ERR syntax error");
-	return put_listed(k, by, r->arg[r->n - 1]);
+	KV_TRY(buf_set(&what, r->arg[r->n - 1]));
+	for (size_t i = 0; i < what.len; i++) /* the names are in lower case */
+		if (what.data[i] >= 'A' && what.data[i] <= 'Z')
+			what.data[i] |= 0x20;
+	st = put_listed(k, by, slice_buf(&what));
+	buf_free(&what);
+	return st;
 }
 
 static Status

@@ -91,13 +91,15 @@ static Status
 put_server(Buf *b, const Figures *f)
 {
 	uint64_t now = clock_wall_ms(), up = (now - nodestate()->started_ms) / 1000;
+	char os[256];
 
 	(void) f;
+	proc_system_name(os, sizeof os);
 	KV_TRY(buf_printf(b,
 					  "redis_version:%s\r\nredis_mode:%s\r\nkvd_version:" KVD_VERSION
-					  "\r\narch_bits:%d\r\nprocess_id:%u\r\n",
-					  resp_version(), resp_has_slots() ? "cluster" : "standalone", (int) sizeof(void *) * 8,
-					  nodestate()->postmaster_pid));
+					  "\r\nos:%s\r\narch_bits:%d\r\nprocess_id:%u\r\n",
+					  resp_version(), resp_has_slots() ? "cluster" : "standalone", os,
+					  (int) sizeof(void *) * 8, nodestate()->postmaster_pid));
 	KV_TRY(put_run_id(b, "run_id"));
 	if (config.availability_zone[0] != '\0')
 		KV_TRY(buf_printf(b, "availability_zone:%s\r\n", config.availability_zone));
@@ -111,13 +113,17 @@ static Status
 put_clients(Buf *b, const Figures *f)
 {
 	RespCensus n = resp_roster_census();
+	uint64_t keys;
 
 	(void) f;
+	KV_TRY(resp_roster_blocking_keys(&keys));
 	return buf_printf(b,
 					  "connected_clients:%d\r\nmaxclients:%lld\r\nblocked_clients:%d\r\n"
-					  "tracking_clients:%d\r\npubsub_clients:%d\r\nwatching_clients:%d\r\n",
+					  "tracking_clients:%d\r\npubsub_clients:%d\r\nwatching_clients:%d\r\n"
+					  "total_blocking_keys:%llu\r\n",
 					  procslot_count_duty(DUTY_SERVING) - pool_borrowed() + pool_connections(),
-					  (long long) config.max_connections, n.blocked, n.tracking, n.subscribed, n.watching);
+					  (long long) config.max_connections, n.blocked, n.tracking, n.subscribed, n.watching,
+					  (unsigned long long) keys);
 }
 
 static Status

@@ -428,7 +428,25 @@ list_libraries(RespClient *k, const RespRequest *r, Work *w)
 	return ST_OK;
 }
 
-/* Several functions may run at a time, so it names none. */
+/* Several functions may run at a time, and Redis' answer has room for one. */
+static Status
+put_running(RespClient *k)
+{
+	RunningFunction f;
+
+	if (!resp_roster_find_function(&f))
+		return resp_null(k);
+	KV_TRY(resp_map(k, 3));
+	KV_TRY(resp_text(k, "name"));
+	KV_TRY(resp_bulk(k, slice_of(f.bytes + f.len[0], f.len[1])));
+	KV_TRY(resp_text(k, "command"));
+	KV_TRY(resp_array(k, (size_t) f.words));
+	for (int i = 0, at = 0; i < f.words; at += f.len[i++])
+		KV_TRY(resp_bulk(k, slice_of(f.bytes + at, f.len[i])));
+	KV_TRY(resp_text(k, "duration_ms"));
+	return resp_int(k, (int64_t) ((clock_mono_ns() - f.began_ns) / MS_NS));
+}
+
 static Status
 put_stats(RespClient *k, const RespRequest *r, Work *w)
 {
@@ -440,7 +458,7 @@ put_stats(RespClient *k, const RespRequest *r, Work *w)
 		functions += n;
 	KV_TRY(resp_map(k, 2));
 	KV_TRY(resp_text(k, "running_script"));
-	KV_TRY(resp_null(k));
+	KV_TRY(put_running(k));
 	KV_TRY(resp_text(k, "engines"));
 	KV_TRY(resp_map(k, 1));
 	KV_TRY(resp_text(k, "LUA"));
@@ -516,7 +534,7 @@ const RespCommand resp_function_commands[] = {
 	{ "function|restore", cmd_function, -3, SHARED, ACCESS_ADMIN, RESP_NO_KEYS, PROTO_PING, "scripting",
 	  "serialized-libraries [FLUSH|APPEND|REPLACE]", "Stores the libraries of FUNCTION DUMP." },
 	{ "function|stats", cmd_function, 2, RESP_READ, ACCESS_SCRIPT, RESP_NO_KEYS, PROTO_PING, "scripting", "",
-	  "Counts the libraries and functions." },
+	  "Counts the libraries and functions, and names the one that runs." },
 	{ 0 },
 };
 /* clang-format on */

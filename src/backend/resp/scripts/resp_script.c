@@ -52,7 +52,7 @@ typedef struct Host {
 	bool read_only;
 	RespRunning kind;
 	bool slow; /* SCRIPT KILL may end it now */
-	uint64_t look_ns, until_ns;
+	uint64_t began_ns, look_ns, until_ns;
 	Buf words;                 /* the present command's Slice[], then their bytes */
 	uint8_t error[ERROR_KEPT]; /* how the last error of a command begins */
 	size_t error_len;
@@ -75,6 +75,17 @@ resp_script_allowed(void)
 
 /* ---- time */
 
+/* The keys and arguments of a call lie in its request: resp_script_arguments(). */
+static void
+show_as_running(const Host *h)
+{
+	const ScriptCall *call = h->call;
+
+	if (h->kind == RUNS_FUNCTION && call != NULL)
+		resp_roster_show_function(call->key - FIRST_KEY, FIRST_KEY + call->keys + call->args, h->began_ns);
+	resp_roster_set_running(h->kind);
+}
+
 /* WorkLimit.check(). It is also asked within a command of the script. */
 static Status
 check_limits(void *arg, uint64_t now)
@@ -92,7 +103,7 @@ check_limits(void *arg, uint64_t now)
 	if (now < h->look_ns)
 		return ST_OK;
 	if (!h->slow)
-		resp_roster_set_running(h->kind);
+		show_as_running(h);
 	h->slow = true;
 	h->look_ns = now + SLOW_NS;
 	work_add(WORK_STEP);
@@ -386,7 +397,7 @@ begin(Host *h, RespClient *k, RespRunning kind)
 		KV_TRY(proc_random(&state.seed, sizeof state.seed));
 	state.seed = state.seed * UINT64_C(6364136223846793005) + 2; /* another one for each interpreter */
 	state.seed |= 1;
-	*h = (Host){ .k = k, .kind = kind, .look_ns = now + SLOW_NS };
+	*h = (Host){ .k = k, .kind = kind, .began_ns = now, .look_ns = now + SLOW_NS };
 	h->until_ns = now + MS_NS * (uint64_t) config.script_timeout;
 	work_set_limit((WorkLimit){ h->until_ns, check_limits, h });
 	h->script = (ScriptHost){ .call = call_command,
@@ -407,8 +418,10 @@ static Status
 end(Host *h, Status st)
 {
 	work_set_limit((WorkLimit){ 0 });
-	if (h->slow)
+	if (h->slow) {
 		resp_roster_set_running(RUNS_NOTHING);
+		resp_roster_show_function(NULL, 0, 0);
+	}
 	buf_free(&h->words);
 	buf_free(&h->anchor.key);
 	return st == ST_OK || (st == ST_BAD_REQUEST && h->call == NULL) ? st : txn_break(h->k->txn, st);
