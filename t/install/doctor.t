@@ -115,8 +115,8 @@ ok(poll_until(sub { $there->log =~ /ERROR: +audit_log: cannot write/ }), '... an
 mkdir "$dir/logs";
 finds('0', 'now it can', @at);
 $_->kvctl(qw(config set redis_clients auto)) for $here, $there;
-finds('0' . join('', map { "; advice clients $_" } 'a/' . $here->kvctl(qw(config get node_name))->{out} =~ s/\n//r, "b/$name"),
-	'advice does not change the exit code', @at);
+my $own_name = $here->kvctl(qw(config get node_name))->{out} =~ s/\n//r;
+finds("0; advice clients a/$own_name; advice clients b/$name", 'advice does not change the exit code', @at);
 like(kvctl(qw(--format table doctor), @skip, @at)->{out}, qr/^advice: clients .* 0 problems, 0 warnings, 0 unchecked/ms,
 	'... and people see it');
 $_->kvctl(qw(config set redis_clients plain)) for $here, $there;

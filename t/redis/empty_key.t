@@ -2,8 +2,8 @@
 #
 # empty_key.t - to each command of Redis the empty key is absent, and only a command that would create it is refused.
 #
-# Why so: each line of t/data/empty_key.txt first runs on one server with an ordinary absent key in the place of the empty
-# one. That tells its answer, its effect, and whether it creates the key. Redis has to agree with the empty key itself.
+# Why so: each line of t/data/empty_key.txt first runs on one server with an ordinary absent key in the place of the
+# empty one. That tells its answer, its effect, and whether it creates the key. Redis has to agree with the empty key.
 # Then kvd gets the empty key: alone, in MULTI and in a script, at a follower, and with shards. There the other keys are
 # in another shard than the one in which the empty key would be.
 #
@@ -20,7 +20,8 @@ use Kvd::Test;
 use constant { ABSENT => '{y}absent', REFUSAL => "-ERR a key must have at least 1 byte\r\n" };
 
 my %KEY = map { ($_ => "{y}$_") } qw(S H L T Z X P G N);
-my @LINES = grep { /\A\w/ && (has_lua() || !/\A(?:EVAL|FCALL)/) } split /\n/, slurp("$FindBin::Bin/../data/empty_key.txt");
+my @LINES = grep { /\A\w/ && (has_lua() || !/\A(?:EVAL|FCALL)/) }
+	split /\n/, slurp("$FindBin::Bin/../data/empty_key.txt");
 my $dumped;
 
 sub request
@@ -30,8 +31,8 @@ sub request
 	return [ map { $word{$_} // $_ } Kvd::Redis::words($line) ];
 }
 
-my @PREPARE = map { request($_) } 'DEL S H L T Z X P G N', 'SET S v', 'HSET H f v', 'RPUSH L a', 'SADD T a', 'ZADD Z 1 a',
-	'XADD X 1-1 f v', 'PFADD P a', 'GEOADD G 1 1 a';
+my @PREPARE = map { request($_) } 'DEL S H L T Z X P G N', 'SET S v', 'HSET H f v', 'RPUSH L a', 'SADD T a',
+	'ZADD Z 1 a', 'XADD X 1-1 f v', 'PFADD P a', 'GEOADD G 1 1 a';
 my @LOOK = map { request("TYPE $_") } sort keys %KEY;
 
 # Each returns the answer of the command. A write before and after it shows that a refusal spoils nothing else.
@@ -74,7 +75,8 @@ SKIP: {
 	my $redis = Kvd::Redis->new($port);
 	my %got = map { ($_ => outcome($redis, 'alone', $_, '')) } @LINES;
 	delete @got{ grep { $got{$_}{text} =~ /unknown command/ } @LINES };
-	is_deeply(\%got, { %{ $absent{alone} }{ keys %got } }, 'Redis does with the empty key what kvd does with an absent one');
+	is_deeply(\%got, { %{ $absent{alone} }{ keys %got } },
+		'Redis does with the empty key what kvd does with an absent one');
 }
 
 sub check
@@ -86,7 +88,8 @@ sub check
 		for my $line (@lines) {
 			my ($got, $like) = (outcome($client, $way, $line, ''), $absent{$way}{$line});
 			my $wanted = $like->{created} ? "$untouched: " . shown(REFUSAL) : $like->{text};
-			push @wrong, "$line\n  wanted $wanted\n  got    $got->{text}\n" if $got->{created} || $got->{text} ne $wanted;
+			push @wrong, "$line\n  wanted $wanted\n  got    $got->{text}\n"
+				if $got->{created} || $got->{text} ne $wanted;
 		}
 		ok(!@wrong, "$where, $way") or diag @wrong;
 	}
@@ -107,7 +110,8 @@ is_deeply([ sort grep { !/\A\{y\}/ } @{ $c->call(qw(KEYS *)) } ], [], 'no other 
 is($node->client->get('')->{status}, 'BAD_REQUEST', 'the binary protocol refuses the empty key');
 
 subtest 'a user with a prefix has no permission for the empty key, as in Redis' => sub {
-	my @lines = ('GET E', 'MGET S E', 'DEL S E', 'DEL E', 'EXPIRE E 1', 'LPOP E', 'HGET E f', 'WATCH E', 'BLPOP E 0.01');
+	my @lines = ('GET E', 'MGET S E', 'DEL S E', 'DEL E', 'EXPIRE E 1', 'LPOP E', 'HGET E f', 'WATCH E',
+		'BLPOP E 0.01');
 	my $refusals = sub {
 		my ($client) = @_;
 		return [ map { $client->call(@{ request($_, '') }) =~ s/ .*//r } @lines ], $client->call('GET', $KEY{S});

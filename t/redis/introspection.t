@@ -2,7 +2,7 @@
 #
 # introspection.t - what tools for Redis ask about the server and its clients has Redis' form and the right value.
 #
-# Why so: each check runs against Redis, against one server, and against a follower of another shard than that of the keys.
+# Why so: each check runs against Redis, one server, and a follower that has to ask another shard for some keys.
 #
 use strict;
 use warnings;
@@ -34,8 +34,8 @@ sub check_clients
 	cmp_ok($fd, '>', 2, 'CLIENT INFO has the descriptor');
 	like($c->call(qw(CLIENT LIST)), qr/^id=$id .* fd=$fd /m, '... and CLIENT LIST the same');
 	is(field($c, 'os'), join(' ', (POSIX::uname())[ 0, 2, 4 ]), 'INFO names the system');
-	is_deeply([ sort @{ $c->call(qw(COMMAND LIST FILTERBY PATTERN), $_) } ], [qw(getrange setrange)], "COMMAND LIST finds $_")
-		for qw(?ETRANGE [GS]etRange);
+	is_deeply([ sort @{ $c->call(qw(COMMAND LIST FILTERBY PATTERN), $_) } ], [qw(getrange setrange)],
+		"COMMAND LIST finds $_") for qw(?ETRANGE [GS]etRange);
 	return;
 }
 
@@ -64,7 +64,8 @@ sub check_function
 	my ($port, $stranger) = @_;
 	return if !has_lua();
 	my $c = Kvd::Redis->new($port);
-	$c->call(qw(FUNCTION LOAD REPLACE), "#!lua name=library\nredis.register_function('spin', function() while true do end end)");
+	$c->call(qw(FUNCTION LOAD REPLACE),
+		"#!lua name=library\nredis.register_function('spin', function() while true do end end)");
 	is(running($c), undef, 'FUNCTION STATS names no function while none runs');
 	my $caller = sending($port, [ qw(FCALL spin 1 key), '', 'last' ]);
 	my %running = @{ poll_until(sub { running($c) }, 60, 'the function') };
@@ -101,9 +102,12 @@ subtest 'a follower, with shards' => sub {
 	my $cluster = Kvd::Cluster->new(nodes => 2, proxy => 0, settings => { script_timeout => '60s' })->start;
 	my ($follower) = $cluster->followers;
 	wait_for_channels($follower);
+	Kvd::Redis->new($follower->port)->call(qw(SET ordered 1));    # an empty cluster would hash its keys
 	my $second = Kvd::Test->new('second')->init(port => keep_port())->start;
-	is($cluster->kvctl('shard', @$_)->{code}, 0, "shard $_->[0]")
-		for [ qw(add s2), '127.0.0.1:' . $second->port ], [qw(move s2 --prefix z)];
+	for ([ qw(add s2), '127.0.0.1:' . $second->port ], [qw(move s2 --prefix z)]) {
+		my $r = $cluster->kvctl('shard', @$_);
+		is($r->{code}, 0, "shard $_->[0]") or diag $r->{err};
+	}
 	Kvd::Shards::wait_moves($cluster->leader);
 	Kvd::Shards::wait_same_map($cluster->leader, $follower);
 	$_->($follower->port) for \&check_clients, \&check_blocking_keys, \&check_function;

@@ -88,8 +88,8 @@ sub check_cases
 				exchange($c, "${caching}EXISTS K K2 ; $_", $key) for 'DEL K K2', $prepare;
 				exchange($c, "$caching$read", $key);
 				my @pushes = exchange($c, $write, $key);
-				push @late, "$write: (@pushes)"
-					if !grep { $_ eq "invalidate $key:k" || ($_ eq 'invalidate null' && $write =~ /FLUSH|EVAL/) } @pushes;
+				my $of_all = $write =~ /FLUSH|EVAL/ ? 'invalidate null' : '';
+				push @late, "$write: (@pushes)" if !grep { $_ eq "invalidate $key:k" || $_ eq $of_all } @pushes;
 			}
 		}
 		is_deeply(\@late, [], "$where, $mode: the invalidation comes with the answer");
@@ -136,7 +136,7 @@ my @node = node_with('redis');
 my $PROGRAM = <<'END';
 const [url, key] = process.argv.slice(1);
 (async () => {
-	const c = await require('redis').createClient({ url, RESP: 3, clientSideCache: { ttl: 0, maxEntries: 0 } }).connect();
+	const c = await require('redis').createClient({ url, RESP: 3, clientSideCache: { ttl: 0 } }).connect();
 	let stale = 0;
 	await c.get(key);
 	for (let i = 0; i < 60; i++) {
@@ -186,6 +186,14 @@ for my $pool (1, 0) {
 	is($node->kvctl(qw(limit set c: --cache 10MB --no-sync))->{code}, 0, 'a cache whose SETs are answered early');
 	check_cases('... in that cache', $node->port, 'c');
 	is($node->stop, 0, 'stop');
+}
+
+{
+	local $ENV{KVD_TEST_PATHS} = 'strict yield wake refuse budget seed=1';
+	my $shards = Kvd::Shards->new(2, redis_clients => 'plain')->start;
+	wait_for_channels($shards->nodes);
+	check("hashed shard $_, on rare ways", $shards->node($_)->port, '{y}', other_shard => 1) for $shards->names;
+	$_->stop for $shards->nodes;
 }
 
 my $cluster = Kvd::Cluster->new(nodes => 2, letter => 'u', proxy => 0, settings => { pool_backends => 0 })->start;

@@ -237,7 +237,7 @@ resp_all_of(int database)
 {
 	return (KeyRange){ .space = resp_space(database), .unbounded = true, .places = true, .own = true };
 }
-/* The internal key of a client's key, which resp_check_key_size() allows. Bytes before it are overwritten: op_key_in(). */
+/* The internal key of a key that resp_check_key_size() allows. Bytes before it are overwritten: op_key_in(). */
 static inline Slice
 resp_internal_in(Slice key, int database)
 {

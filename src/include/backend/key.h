@@ -27,8 +27,8 @@ op_key_max(void)
 /* Key given by a client: BAD_REQUEST when empty, KEY_TOO_LARGE. */
 KV_CHECK Status op_check_key(Slice key);
 /*
- * Is this the internal form of the empty key? Redis clients may name it. It is absent in every shard, and nothing creates
- * it: op_refuse_empty_key() returns BAD_REQUEST.
+ * Is this the internal form of the empty key? Redis clients may name it. It is absent in every shard, and nothing
+ * creates it: op_refuse_empty_key() returns BAD_REQUEST.
  */
 static inline bool
 op_key_is_empty(Slice internal)

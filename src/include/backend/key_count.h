@@ -29,8 +29,9 @@ KV_CHECK Status key_count_shmem_init(void *mem);
  */
 KV_CHECK Status key_count_of(uint8_t space, int wait_ms, KeyCount *out);
 /*
- * Before key_count_of(), with the same requirements, for a reader that wants the exact number. If keys may have changed,
- * it counts a database of up to SCAN_KEYS_MAX keys again, unless that takes wait_ms, or the share of the time is used up.
+ * Before key_count_of(), with the same requirements, for a reader that wants the exact number. If keys may have
+ * changed, it counts a database of up to SCAN_KEYS_MAX keys again. It does nothing if that takes wait_ms, or if the
+ * share of the time is used up.
  */
 KV_CHECK Status key_count_renew(uint8_t space, int wait_ms);
 /* REQUIRES the read `s`. The last count, however old, or else that estimate. */

@@ -34,7 +34,7 @@ KV_CHECK Status resp_ask_leader(RespClient *k, Slice requests, int n, Slice *ans
 /* The same at any place. WRONG_SHARD: the keys have moved, and the client must not be told so. */
 KV_CHECK Status resp_ask_at(RespClient *k, RoutePlace place, Slice requests, int n, Slice *answer,
 							bool *elected);
-/* One request that only asks the leader. False: no answer came in this time, this node leads, or the client has parked. */
+/* One request that only asks. False: no answer came in this time, this node leads, or the client has parked. */
 bool resp_ask_leader_within(RespClient *k, Slice request, int timeout_ms, Slice *answer);
 
 /* ---- resp_whole_multi.c */

@@ -1,12 +1,12 @@
 /*
  * resp_barrier.h - the invalidations that a client's own write causes leave together with its answer (rule S5).
  *
- * Libraries do not drop a cached key when they write it. They rely on the invalidation being there as soon as the answer
- * is. So after a write that may change a tracked key, the client's answers are withheld. At the *barrier* the backend
- * waits until the watch and the streams of the other shards have that write, and appends the invalidations.
+ * Libraries do not drop a cached key when they write it. They rely on the invalidation being there as soon as the
+ * answer is. So after a write that may change a tracked key, the client's answers are withheld. At the *barrier* the
+ * backend waits until the watch and the streams of the other shards have that write, and appends the invalidations.
  *
- * The barrier comes before the next request, or at the end of the batch. Only further plain writes pass it, so that they
- * share the sync. Example: in the pipeline SET a, SET b, GET a, the barrier stands before the GET.
+ * The barrier comes before the next request, or at the end of the batch. Only further plain writes pass it, so that
+ * they share the sync. Example: in the pipeline SET a, SET b, GET a, the barrier stands before the GET.
  */
 #ifndef BACKEND_RESP_BARRIER_H
 #define BACKEND_RESP_BARRIER_H
