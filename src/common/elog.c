@@ -32,6 +32,7 @@ static const char *const level_priority[] = { "<7>", "<6>", "<6>", "<4>", "<3>",
 static int log_fd = 2;
 static LogLevel log_min = LOG_LEVEL_LOG;
 static bool log_json, log_journal;
+static void (*before_line)(void);
 static CLIENT_STATE const char *process_name = "kvd";
 
 typedef struct Line {
@@ -74,6 +75,12 @@ void
 elog_settings(LogLevel min, bool json)
 {
 	elog_setup(log_fd, min, json);
+}
+
+void
+elog_before_lines(void (*prepare)(void))
+{
+	before_line = prepare;
 }
 
 void
@@ -216,6 +223,8 @@ elog_text(LogLevel level, const char *message)
 
 	if (level < log_min)
 		return;
+	if (before_line != NULL)
+		before_line();
 	line_build(&line, level, message);
 	while (done < line.len) {
 		ssize_t n = write(log_fd, line.text + done, line.len - done);

@@ -2,7 +2,8 @@
  * log_file.c - opening the log again, in every process for itself.
  *
  * The postmaster names the file before it forks. Descriptors are replaced in one step (dup2), so a line goes into the
- * old file or the new one, whenever the signal comes.
+ * old file or the new one, whenever the signal comes. Rules for logrotate that were written for Redis send no signal,
+ * so a process also checks before each line that the name still leads to its file.
  */
 #define _GNU_SOURCE
 #include "port/log_file.h"
@@ -14,6 +15,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "common/elog.h"
 #include "port/child.h"
 #include "port/fs.h"
 
@@ -22,6 +24,8 @@
 static char name[NAME_MAX_BYTES]; /* empty: none */
 static int log_fd = STDERR_FILENO;
 static bool printed_too; /* standard output goes there as well */
+static bool errors_too;  /* so does standard error */
+static struct stat seen; /* by log_file_was_replaced() */
 
 static bool
 same_file(int fd, const struct stat *as)
@@ -29,6 +33,30 @@ same_file(int fd, const struct stat *as)
 	struct stat s;
 
 	return fstat(fd, &s) == 0 && s.st_dev == as->st_dev && s.st_ino == as->st_ino;
+}
+
+/* A new file gets the permissions of the old one, so that whoever has read that can read it, too. */
+static void
+follow_name(void)
+{
+	struct stat s;
+	bool exists = stat(name, &s) == 0;
+
+	if (exists ? same_file(log_fd, &s) : errno != ENOENT || fstat(log_fd, &s) != 0)
+		return;
+	if (log_file_reopen() == 0 && !exists)
+		(void) fchmod(log_fd, s.st_mode & 0666); /* at worst it stays 0600 */
+}
+
+bool
+log_file_was_replaced(void)
+{
+	struct stat before = seen, now;
+
+	if (name[0] == '\0' || stat(name, &now) != 0 || !S_ISREG(now.st_mode))
+		return false;
+	seen = now;
+	return now.st_dev != before.st_dev || now.st_ino != before.st_ino;
 }
 
 Status
@@ -45,6 +73,10 @@ log_file_open(const char *path, int *fd)
 		printed_too = same_file(STDOUT_FILENO, &s);
 	}
 	log_fd = *fd;
+	if (name[0] != '\0' && fstat(log_fd, &seen) == 0 && S_ISREG(seen.st_mode)) {
+		errors_too = same_file(STDERR_FILENO, &seen);
+		elog_before_lines(follow_name);
+	}
 	return ST_OK;
 }
 
@@ -56,7 +88,8 @@ log_file_reopen(void)
 	if (name[0] == '\0')
 		return 0;
 	fd = open(name, O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC, 0600);
-	if (fd < 0 || dup2(fd, log_fd) < 0 || (printed_too && dup2(fd, STDOUT_FILENO) < 0))
+	if (fd < 0 || dup2(fd, log_fd) < 0 || (printed_too && dup2(fd, STDOUT_FILENO) < 0) ||
+		(errors_too && dup2(fd, STDERR_FILENO) < 0))
 		err = errno;
 	if (fd >= 0)
 		(void) close(fd); /* nothing was written through it */

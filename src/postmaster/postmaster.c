@@ -713,6 +713,8 @@ turn(void)
 		looked_ms = clock_mono_ms();
 		kill_stuck();
 		look_at_queue();
+		if (log_file_was_replaced())
+			reopen_log();
 	}
 }
 

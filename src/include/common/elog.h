@@ -26,6 +26,8 @@ typedef enum LogLevel {
 void elog_setup(int fd, LogLevel min, bool json);
 /* The same, where lines go now. */
 void elog_settings(LogLevel min, bool json);
+/* `prepare` is called before each line is written. It has to be async-signal-safe. */
+void elog_before_lines(void (*prepare)(void));
 /* The name shown for this process ("postmaster", "walwriter", ...). Static storage expected. */
 void elog_process(const char *name);
 void elog(LogLevel level, const char *fmt, ...) KV_PRINTF(2, 3);

@@ -20,6 +20,11 @@ KV_CHECK Status log_file_open(const char *path, int *fd);
  * would keep the old file, and its space, for as long.
  */
 int log_file_reopen(void);
+/*
+ * Has another file taken the log's name since the last call? Each process notices that by itself before its next line,
+ * but an idle one has to be told to close the old file.
+ */
+bool log_file_was_replaced(void);
 /* Append a line to any file, made if missing: one write, so that lines of several processes do not mix. */
 KV_CHECK Status log_file_append(const char *path, Slice line, bool durable);
 /* Could this process open or make the file? It makes nothing. An empty path is OK. */
