@@ -12,6 +12,7 @@
 #include <poll.h>
 #include <signal.h>
 #include <stdio.h>
+#include <sys/file.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -235,10 +236,53 @@ child_fifo_has_reader(const char *path, bool *has)
 Status
 child_fifo_open_reader(const char *path, int *fd)
 {
-	if (mkfifo(path, 0600) != 0 && errno != EEXIST)
+	struct stat st;
+
+	if (lstat(path, &st) != 0 && (mkfifo(path, 0600) != 0 || lstat(path, &st) != 0 || !S_ISFIFO(st.st_mode))) {
+		int err = errno;
+
+		(void) unlink(path); /* exfat-fuse makes a plain file instead; mostly there is none */
+		errno = err;
 		return status_fail_errno(ST_IO_ERROR, "cannot make the FIFO %s", path);
+	}
 	*fd = open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
 	return *fd >= 0 ? ST_OK : status_fail_errno(ST_IO_ERROR, "cannot open the FIFO %s", path);
+}
+
+/* NFS and SMB give a shared lock only to a reader, and an exclusive one only to a writer. */
+static Status
+open_locked(const char *path, int flags, int how, int *fd)
+{
+	int err;
+
+	*fd = open(path, O_RDWR | O_CLOEXEC | flags, 0600);
+	if (*fd < 0)
+		return status_fail_errno(errno == ENOENT ? ST_NOT_FOUND : ST_IO_ERROR, "cannot open lock file %s", path);
+	if (flock(*fd, how | LOCK_NB) == 0)
+		return ST_OK;
+	err = errno;
+	close(*fd);
+	*fd = -1;
+	errno = err;
+	return status_fail_errno(err == EWOULDBLOCK ? ST_BUSY : ST_IO_ERROR, "cannot lock %s", path);
+}
+
+Status
+child_share_has_holder(const char *path, bool *has)
+{
+	int fd;
+	Status st = open_locked(path, 0, LOCK_EX, &fd);
+
+	if (st == ST_OK)
+		close(fd); /* nothing was written through it */
+	*has = st == ST_BUSY;
+	return st == ST_BUSY || st == ST_NOT_FOUND ? ST_OK : st;
+}
+
+Status
+child_share_open(const char *path, int *fd)
+{
+	return open_locked(path, O_CREAT, LOCK_SH, fd);
 }
 
 Status

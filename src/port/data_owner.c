@@ -24,7 +24,7 @@ data_owner_check(const char *dir)
 	snprintf(path, sizeof path, "%s/admin.key", dir);
 	if (!fs_is_file(path))
 		snprintf(path, sizeof path, "%s/kvd.control", dir);
-	if (fs_my_user() != 0 || !fs_owned_by_another(path, &owner))
+	if (fs_my_user() != 0 || !fs_owned_by_another(path, &owner) || fs_new_files_belong_to(dir, owner))
 		return ST_OK;
 	return status_fail(
 		ST_FOREIGN,

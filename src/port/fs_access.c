@@ -7,7 +7,11 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <string.h>
+#include <limits.h>
+#include <stdio.h>
+#include <stdlib.h>
 #include <sys/stat.h>
+#include <sys/statvfs.h>
 #include <unistd.h>
 
 #include "port/fs.h"
@@ -38,6 +42,40 @@ fs_owned_by_another(const char *path, long *owner)
 		return false;
 	*owner = (long) st.st_uid;
 	return true;
+}
+
+bool
+fs_new_files_belong_to(const char *dir, long user)
+{
+	char path[PATH_MAX];
+	struct stat st;
+	bool belongs;
+	int fd;
+
+	if ((size_t) snprintf(path, sizeof path, "%s/owner.XXXXXX", dir) >= sizeof path ||
+		(fd = mkstemp(path)) < 0)
+		return false;
+	belongs = fstat(fd, &st) == 0 && (long) st.st_uid == user;
+	close(fd); /* nothing was written through it */
+	return unlink(path) == 0 && belongs;
+}
+
+/* Root may give a key to a group, as Debian does with ssl-cert. */
+bool
+fs_key_is_open(const char *path)
+{
+	struct stat st;
+
+	return stat(path, &st) == 0 &&
+		   (st.st_mode & (st.st_uid == 0 ? S_IWGRP | S_IXGRP | S_IRWXO : S_IRWXG | S_IRWXO)) != 0;
+}
+
+bool
+fs_is_read_only(const char *path)
+{
+	struct statvfs v;
+
+	return statvfs(path, &v) == 0 && (v.f_flag & ST_RDONLY) != 0;
 }
 
 bool
@@ -75,7 +113,8 @@ give_all(int fd, const struct stat *owner, bool below)
 			fstatat(fd, e->d_name, &st, AT_SYMLINK_NOFOLLOW) != 0 ||
 			(!S_ISDIR(st.st_mode) && st.st_nlink != 1))
 			continue;
-		if (fchownat(fd, e->d_name, owner->st_uid, owner->st_gid, AT_SYMLINK_NOFOLLOW) != 0)
+		if ((st.st_uid != owner->st_uid || st.st_gid != owner->st_gid) && /* some mounts refuse any chown */
+			fchownat(fd, e->d_name, owner->st_uid, owner->st_gid, AT_SYMLINK_NOFOLLOW) != 0)
 			s = status_fail_errno(ST_IO_ERROR, "cannot give \"%s\" to user %lu", e->d_name,
 								  (unsigned long) owner->st_uid);
 		else if (below && S_ISDIR(st.st_mode)) {

@@ -4,6 +4,7 @@
  * Runs in every process; no locks. fs_replace_file's order is its promise: the new content is on disk before
  * the name points to it, and the name is on disk before the call returns.
  */
+#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -98,6 +99,47 @@ fs_replace_file(const char *path, const void *data, size_t len)
 	KV_TRY(write_synced(tmp, data, len));
 	KV_TRY(fs_rename(tmp, path));
 	return fs_sync_dir(dir);
+}
+
+static Status
+copy_bytes(int in, int out)
+{
+	static uint8_t piece[256 * 1024];
+	size_t got = sizeof piece;
+
+	for (uint64_t at = 0; got == sizeof piece; at += got) {
+		KV_TRY(fs_pread(in, piece, sizeof piece, at, &got));
+		KV_TRY(fs_pwrite(out, piece, got, at));
+	}
+	return fs_sync(out);
+}
+
+static Status
+copy_to(int in, const char *to)
+{
+	Status st, closed;
+	int out;
+
+	KV_TRY(fs_open(to, FS_CREATE_NEW, &out));
+	st = copy_bytes(in, out);
+	closed = fs_close(out);
+	return st != ST_OK ? st : closed;
+}
+
+Status
+fs_link_or_copy(const char *from, const char *to)
+{
+	Status st, closed;
+	int in;
+
+	errno = 0;
+	st = fs_link(from, to);
+	if (st == ST_OK || (errno != EPERM && errno != ENOTSUP && errno != ENOSYS))
+		return st;
+	KV_TRY(fs_open(from, FS_READ, &in));
+	st = copy_to(in, to);
+	closed = fs_close(in);
+	return st != ST_OK ? st : closed;
 }
 
 /* Names of a directory, NUL-terminated, one after another. */

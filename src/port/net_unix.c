@@ -78,8 +78,14 @@ net_unix_listen(const char *path, mode_t mode, gid_t group, int backlog, int *fd
 
 	KV_TRY(remove_abandoned(path));
 	*fd = open_at(path, true);
-	if (*fd < 0)
-		return status_fail_errno(ST_BAD_SETTING, "cannot make the socket \"%s\"", path);
+	if (*fd < 0) {
+		bool is_taken = errno == EADDRINUSE;
+
+		st = status_fail_errno(ST_BAD_SETTING, "cannot make the socket \"%s\"", path);
+		if (!is_taken)
+			(void) unlink(path); /* exfat-fuse makes a plain file instead; mostly there is none */
+		return st;
+	}
 	if (group != (gid_t) -1 && chown(path, (uid_t) -1, group) != 0)
 		st = status_fail_errno(
 			ST_BAD_SETTING, "cannot give \"%s\" to its group, of which kvd's user has to be a member", path);

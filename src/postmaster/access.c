@@ -64,7 +64,7 @@ access_warn(const char *shown)
 {
 	long owner;
 
-	if (fs_owned_by_another(".", &owner))
+	if (fs_owned_by_another(".", &owner) && !fs_new_files_belong_to(".", owner))
 		elog(LOG_LEVEL_WARNING,
 			 "the data directory belongs to user %ld, this server runs as user %ld: user %ld cannot start "
 			 "a server here later, until you give the new files back: chown -R %ld \"%s\"",

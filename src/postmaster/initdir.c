@@ -37,7 +37,8 @@ typedef struct Found {
 static bool
 is_harmless(const char *name)
 {
-	static const char *const names[] = { CONFIG_FILE, CONFIG_SETUP_DIR, "kvd.lock", "kvd.alive", "lost+found" };
+	static const char *const names[] = { CONFIG_FILE, CONFIG_SETUP_DIR, "kvd.lock", "kvd.alive", "kvd.attached",
+		"lost+found" };
 
 	for (size_t i = 0; i < sizeof names / sizeof *names; i++)
 		if (strcmp(name, names[i]) == 0)

@@ -84,7 +84,7 @@ pidfile_write(const char *dir, uint64_t started_ms, int port, const char *state)
 {
 	Buf text = { 0 };
 	bool by_tcp = address_has_tcp() && !config.redis_only;
-	const char *listens = by_tcp ? config.listen_addresses : config.unix_socket;
+	const char *listens = by_tcp ? config.listen_addresses : unix_socket_path();
 	const char *dot = by_tcp || net_unix_is_path(listens) ? "" : "./";
 	Status st = buf_printf(&text, "%ld\n%d\n%" PRIu64 "\n%s\n%s\n%s%s\n%s", (long) child_self(), port, started_ms, dir,
 	                       state, dot, listens, environment_holds_level() ? "hold\n" : "");

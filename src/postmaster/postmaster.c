@@ -132,7 +132,7 @@ announce_ready(void)
 	snprintf(host, sizeof host, "%s", config.listen_addresses);
 	host[strcspn(host, ", ")] = '\0';
 	if (real_port == 0)
-		printf("kvd %s is ready, listening on the socket %s, data in %s\n", KVD_VERSION, config.unix_socket, data_dir);
+		printf("kvd %s is ready, listening on the socket %s, data in %s\n", KVD_VERSION, unix_socket_path(), data_dir);
 	else
 		printf("kvd %s is ready, listening on %s:%d, data in %s\n", KVD_VERSION, host, real_port, data_dir);
 	if (config.http_port != 0)

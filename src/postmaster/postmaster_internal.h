@@ -252,6 +252,8 @@ _Noreturn void reaper_main(void);
 /* BAD_SETTING: listen_addresses is empty, and this server cannot do with its socket alone. */
 KV_CHECK Status unix_socket_check_alone(void);
 KV_CHECK Status unix_socket_listen(int backlog, int *fds, int *n);
+/* Where kvctl finds the server: unix_socket, or its substitute in a temporary folder. */
+const char *unix_socket_path(void);
 void unix_socket_remove(void);
 
 /* ---- clients.c: listening sockets, accepting, refusing */

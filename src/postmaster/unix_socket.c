@@ -1,10 +1,16 @@
 /*
  * unix_socket.c - the sockets of unix_socket and unix_socket_redis, with their mode and group. The postmaster.
  */
+#include <errno.h>
 #include <grp.h>
+#include <limits.h>
+#include <stdio.h>
 #include <stdlib.h>
+#include <sys/stat.h>
+#include <unistd.h>
 
 #include "common/config.h"
+#include "common/crc32c.h"
 #include "common/elog.h"
 #include "port/fs.h"
 #include "port/net_unix.h"
@@ -17,6 +23,9 @@ static struct {
 	bool is_made;
 } sockets[] = { { "unix_socket", config.unix_socket, false },
 				{ "unix_socket_redis", config.unix_socket_redis, false } };
+
+/* The private socket and its folder, if the data directory cannot contain a socket. */
+static char substitute[sizeof config.unix_socket], substitute_dir[sizeof substitute - sizeof "/kvctl.sock"];
 
 static bool
 is_made_of(const char *text, const char *digits)
@@ -94,6 +103,64 @@ unix_socket_check_alone(void)
 	return ST_OK;
 }
 
+/* Anybody may have made something with this name, so only a private folder of this user will do. */
+static bool
+make_private_dir(const char *path)
+{
+	struct stat dir;
+
+	return (mkdir(path, 0700) == 0 || errno == EEXIST) && lstat(path, &dir) == 0 && S_ISDIR(dir.st_mode) &&
+		   dir.st_uid == geteuid() && (dir.st_mode & (S_IRWXG | S_IRWXO)) == 0;
+}
+
+/* The name follows from the data directory, so that the next start clears up after a server that was killed. */
+static bool
+listen_elsewhere(int backlog, int *fd)
+{
+	const char *const places[] = { getenv("TMPDIR"), "/tmp", "/dev/shm" };
+	char here[PATH_MAX];
+
+	if (getcwd(here, sizeof here) == NULL)
+		return false;
+	for (size_t i = 0; i < sizeof places / sizeof *places; i++) {
+		if (places[i] == NULL || places[i][0] != '/' ||
+			(size_t) snprintf(substitute_dir, sizeof substitute_dir, "%s/kvd-%ld-%08x", places[i],
+							  fs_my_user(),
+							  (unsigned) crc32c(0, here, strlen(here))) >= sizeof substitute_dir ||
+			!make_private_dir(substitute_dir))
+			continue;
+		(void) snprintf(substitute, sizeof substitute, "%s/kvctl.sock", substitute_dir);
+		if (net_unix_listen(substitute, 0600, (gid_t) -1, backlog, fd) == ST_OK) {
+			sockets[0].path = substitute;
+			return true;
+		}
+	}
+	return false;
+}
+
+/* Only kvctl and the launcher use it, and postmaster.pid tells them where it is. */
+static Status
+listen_privately(gid_t group, int backlog, int *fd)
+{
+	char why[STATUS_DETAIL_MAX];
+	Status st = net_unix_listen(config.unix_socket, 0600, group, backlog, fd);
+
+	if (st == ST_OK || net_unix_is_path(config.unix_socket) || access(config.unix_socket, F_OK) == 0)
+		return st;
+	(void) snprintf(why, sizeof why, "%s", status_detail());
+	if (!listen_elsewhere(backlog, fd))
+		return status_fail(st, "%s, nor one in /tmp or /dev/shm: set TMPDIR to a folder that allows sockets",
+						   why);
+	elog(LOG_LEVEL_LOG, "%s. So kvctl's socket is %s", why, substitute);
+	return ST_OK;
+}
+
+const char *
+unix_socket_path(void)
+{
+	return sockets[0].path;
+}
+
 Status
 unix_socket_listen(int backlog, int *fds, int *n)
 {
@@ -109,8 +176,8 @@ unix_socket_listen(int backlog, int *fds, int *n)
 
 		if (sockets[i].path[0] == '\0')
 			continue;
-		if (net_unix_listen(sockets[i].path, is_private ? 0600 : (mode_t) mode, group, backlog, &fds[*n]) !=
-			ST_OK)
+		if ((is_private ? listen_privately(group, backlog, &fds[*n])
+						: net_unix_listen(sockets[i].path, (mode_t) mode, group, backlog, &fds[*n])) != ST_OK)
 			return status_prefix(config_blame(ST_BAD_SETTING, sockets[i].setting), "%s", sockets[i].setting);
 		sockets[i].is_made = true;
 		++*n;
@@ -123,6 +190,8 @@ unix_socket_remove(void)
 {
 	for (size_t i = 0; i < sizeof sockets / sizeof *sockets; i++) {
 		if (sockets[i].is_made && fs_unlink(sockets[i].path) == ST_IO_ERROR)
+			elog(LOG_LEVEL_WARNING, "%s", status_detail());
+		if (sockets[i].is_made && sockets[i].path == substitute && fs_rmdir(substitute_dir) == ST_IO_ERROR)
 			elog(LOG_LEVEL_WARNING, "%s", status_detail());
 		sockets[i].is_made = false;
 	}

@@ -13,6 +13,7 @@
 #include "kv_raw.h"
 #include "launcher.h"
 #include "port/fs.h"
+#include "port/net_unix.h"
 #include "port/proc.h"
 
 #define PASSWORD_MARK "redis-server.requirepass"
@@ -197,6 +198,23 @@ update_marked(kv_client *c, const char *mark, bool is_wanted, Status (*update)(k
 	return is_wanted ? ST_OK : fs_unlink(mark);
 }
 
+/* In a folder that cannot contain a socket, line 6 of postmaster.pid says where it is. */
+static const char *
+socket_path(const char *store)
+{
+	const char *path = text_of("./%s/" PRIVATE_SOCKET, store);
+	char *text, line[256];
+	size_t len;
+
+	if (net_unix_is_socket(path) ||
+		fs_read_file(text_of("%s/postmaster.pid", store), (size_t) 2 * PATH_BYTES, &text, &len) != ST_OK)
+		return path;
+	if (sscanf(text, "%*s %*s %*s %*[^\n] %*s %255[^\n]", line) == 1 && line[0] == '/')
+		path = text_of("%s", line);
+	free(text);
+	return path;
+}
+
 static Status
 open_client(const char *store, kv_client **c)
 {
@@ -205,7 +223,7 @@ open_client(const char *store, kv_client **c)
 	size_t len;
 	int code;
 
-	for (const char *p = text_of("./%s/" PRIVATE_SOCKET, store); *p != '\0'; p++)
+	for (const char *p = socket_path(store); *p != '\0'; p++)
 		uri = text_of("%s%%%02X", uri, (unsigned char) *p);
 	KV_TRY((Status) kv_open(c, text_of("%s/?sslmode=disable", uri), PROGRAM));
 	kv_set_timeout(*c, TIMEOUT_MS);

@@ -222,6 +222,7 @@ main(int argc, char **argv)
 	proc_title("redis-server");
 	children_find_programs(argv[0]);
 	config_init();
+	fs_allow_unsynced_dirs(); /* kvd warns of such a file system */
 	st = directives_set_defaults();
 	if (st == ST_OK)
 		st = conf_read_arguments(argc, argv);

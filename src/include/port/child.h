@@ -57,6 +57,12 @@ KV_CHECK Status child_lock_file_to_read(const char *path, int *fd, pid_t *holder
 KV_CHECK Status child_fifo_has_reader(const char *path, bool *has);
 /* Open the read end: children inherit it. The FIFO is made if missing. */
 KV_CHECK Status child_fifo_open_reader(const char *path, int *fd);
+/*
+ * The same with a plain file, for file systems without FIFOs. Its lock belongs to the open file, so children inherit it.
+ * A missing file has no holder.
+ */
+KV_CHECK Status child_share_has_holder(const char *path, bool *has);
+KV_CHECK Status child_share_open(const char *path, int *fd);
 /* For log files: made if missing, every write at the end. */
 KV_CHECK Status child_open_append(const char *path, int *fd);
 

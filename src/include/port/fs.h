@@ -196,13 +196,20 @@ KV_CHECK Status fs_exists(const char *path, bool *exists);
 bool fs_is_file(const char *path);
 /* May others than its owner read or write this file? False also when it is not there. */
 bool fs_open_to_others(const char *path);
+/* Does a file that this process makes in the directory belong to that user? So it is on mounts without owners. */
+bool fs_new_files_belong_to(const char *dir, long user);
+/* Can others than its owner access this private key? */
+bool fs_key_is_open(const char *path);
+bool fs_is_read_only(const char *path);
+/* fs_link(), or a synced copy on a file system without hard links. For files that do not change. */
+KV_CHECK Status fs_link_or_copy(const char *from, const char *to);
 /* Remove a directory and the files in it (no directories below it). One that is not there is no failure. */
 KV_CHECK Status fs_remove_dir(const char *path);
 /* Remove a file, or a directory with everything below it. Links are not followed. A missing one is no failure. */
 KV_CHECK Status fs_remove_tree(const char *path);
 /*
  * From now on fs_sync_dir() succeeds on file systems that cannot sync a directory (EINVAL), as some network mounts.
- * For folders of backups; a server never calls it.
+ * For folders of backups, and for a server that has warned of it.
  */
 void fs_allow_unsynced_dirs(void);
 /* Write path.tmp, sync it, rename it over path, sync the directory: old content or new, never a mix. */

@@ -3,7 +3,7 @@
  *
  * Any process, under the pin that keeps the Version's files where they are. No locks. The links keep the
  * content when the worker removes the files, so the pin ends as soon as the directory is made. The list is a
- * manifest: same format, same checksums, another name.
+ * manifest: same format, same checksums, another name. Without hard links the files are copied, still under the pin.
  */
 #include <stdio.h>
 
@@ -25,7 +25,7 @@ link_file(const char *from, uint64_t number, uint64_t bytes, const char *dir, Ls
 	lsm_exported_path(dir, number, to, sizeof to);
 	sum->files++;
 	sum->file_bytes += bytes;
-	return fs_link(from, to);
+	return fs_link_or_copy(from, to);
 }
 
 static Status
