@@ -11,6 +11,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "port/fs.h"
 #include "port/secret.h"
 #include "tls_internal.h"
 
@@ -126,13 +127,10 @@ look_at(const char *what, const char *path, struct stat *st)
 
 /* ---- loading */
 
-/* Root may give a key to a group, as Debian does with ssl-cert. */
 static Status
 check_key_mode(const char *path, const struct stat *st)
 {
-	mode_t others = st->st_uid == 0 ? S_IWGRP | S_IXGRP | S_IRWXO : S_IRWXG | S_IRWXO;
-
-	if ((st->st_mode & others) == 0)
+	if (!fs_key_is_open(path))
 		return ST_OK;
 	return status_fail(ST_BAD_SETTING,
 					   "users other than its owner can access the key \"%s\" (mode %04o): chmod 600 it", path,
@@ -155,7 +153,7 @@ key_type(const EVP_PKEY *key)
 }
 
 static Status
-use_key(TlsContext *t, const char *key, const char *cert)
+use_key(TlsContext *t, const char *key, const char *cert, bool may_be_open)
 {
 	const X509 *leaf = SSL_CTX_get0_certificate(t->ctx);
 	struct stat st = { 0 };
@@ -165,7 +163,7 @@ use_key(TlsContext *t, const char *key, const char *cert)
 	loaded = SSL_CTX_use_PrivateKey_file(t->ctx, key, SSL_FILETYPE_PEM) == 1;
 	if (!loaded && ERR_GET_LIB(ERR_peek_last_error()) != ERR_LIB_X509)
 		return unusable(key, "key", WANT_KEY);
-	KV_TRY(check_key_mode(key, &st));
+	KV_TRY(may_be_open ? ST_OK : check_key_mode(key, &st));
 	if (!loaded)
 		return status_fail(ST_BAD_SETTING, "the key \"%s\" does not belong to the certificate \"%s\"", key,
 						   cert);
@@ -188,11 +186,11 @@ tls_use_certificate(TlsContext *t, const TlsOptions *f)
 	if (SSL_CTX_use_certificate_chain_file(t->ctx, f->cert) != 1)
 		return unusable(f->cert, "certificate", WANT_CERTIFICATE);
 	if (f->key[0] != '\0')
-		return use_key(t, f->key, f->cert);
+		return use_key(t, f->key, f->cert, f->key_may_be_open);
 	if (describe(f->cert, WANT_KEY) == only_certificate)
 		return status_fail(ST_BAD_SETTING, "\"%s\" holds a certificate without its key: name both files",
 						   f->cert);
-	return use_key(t, f->cert, f->cert);
+	return use_key(t, f->cert, f->cert, f->key_may_be_open);
 }
 
 Status

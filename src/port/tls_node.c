@@ -222,7 +222,8 @@ make(bool client, TlsContext **out)
 	bool certificates = config.peer_ca_file[0] != '\0';
 	TlsOptions o = { .cert = certificates ? config.tls_cert_file : "",
 					 .key = certificates ? config.tls_key_file : "",
-					 .ca = config.peer_ca_file };
+					 .ca = config.peer_ca_file,
+					 .key_may_be_open = tls_own_key_may_be_open() };
 
 	if (certificates && o.cert[0] == '\0' && o.key[0] == '\0')
 		return status_fail(ST_BAD_SETTING, "peer_ca_file needs a certificate: set tls_cert_file and "

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "common/config.h"
+#include "port/fs.h"
 #include "file_sign.h"
 #include "port/secret.h"
 #include "port/tls.h"
@@ -37,12 +38,25 @@ signs(void)
 	return s;
 }
 
+const char *
+tls_own_key_file(void)
+{
+	return config.tls_key_file[0] != '\0' ? config.tls_key_file : config.tls_cert_file;
+}
+
+bool
+tls_own_key_may_be_open(void)
+{
+	return config.redis_only || fs_is_read_only(tls_own_key_file());
+}
+
 static Status
 make(TlsContext **out)
 {
 	TlsOptions f = { .cert = config.tls_cert_file,
 					 .key = config.tls_key_file,
 					 .ca = config.tls_ca_file,
+					 .key_may_be_open = tls_own_key_may_be_open(),
 					 .tls12 = config.tls_min_version == 0 };
 	bool files = f.cert[0] != '\0' || f.key[0] != '\0';
 

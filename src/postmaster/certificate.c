@@ -7,6 +7,7 @@
 #include "common/config.h"
 #include "common/elog.h"
 #include "port/clock.h"
+#include "port/fs.h"
 #include "port/tls.h"
 #include "postmaster_internal.h"
 
@@ -81,6 +82,17 @@ warn(void)
 		warned_ns = looked_ns;
 }
 
+static void
+warn_of_open_key(void)
+{
+	const char *key = tls_own_key_file();
+
+	if (tls_own_key_may_be_open() && fs_key_is_open(key))
+		elog(LOG_LEVEL_WARNING, "users other than its owner can access the key \"%s\": %s", key,
+			 fs_is_read_only(key) ? "mount it with a stricter mode (in Kubernetes: defaultMode)"
+								  : "chmod 600 it");
+}
+
 /* True: there is another one now. */
 static bool
 follow(void)
@@ -93,6 +105,7 @@ follow(void)
 	if (tls_own() == before)
 		return false;
 	warned_ns = 0;
+	warn_of_open_key();
 	return tls_own() != NULL;
 }
 
@@ -102,6 +115,7 @@ certificate_begin(void)
 	KV_TRY(tls_check_nodes());
 	KV_TRY(tls_own_load());
 	looked_ns = clock_mono_ns();
+	warn_of_open_key();
 	warn();
 	return ST_OK;
 }

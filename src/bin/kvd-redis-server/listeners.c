@@ -112,6 +112,7 @@ translate_tls(Words *settings)
 	if (options.tls_auth_clients.number != NO)
 		KV_TRY(set_tls_file(settings, "tls_ca_file", &options.tls_ca,
 							"tls-ca-cert-file, or tls-auth-clients no"));
+	config.redis_only = true; /* as for kvd, which then only warns of the key's mode */
 	return tls_own_load() == ST_OK ? ST_OK : status_prefix(ST_USAGE, "%s", options.tls_port.origin);
 }
 

@@ -26,6 +26,7 @@ typedef struct TlsContext TlsContext;
 typedef struct TlsOptions {
 	const char *cert, *key; /* this side's; the chain follows the certificate. No key: `cert` holds it, too */
 	const char *ca;         /* whose certificates are believed. A server then asks its clients for theirs */
+	bool key_may_be_open;   /* to other users than its owner */
 	bool tls12;             /* version 1.2 will do; else only 1.3 */
 	const char
 		*protocol; /* of a client: TLS_ALPN_..., which the server has to agree to; NULL: it is not told */
@@ -170,6 +171,9 @@ bool tls_from_node(Slice came);
  * the other do no harm.
  */
 KV_CHECK Status tls_own_load(void);
+const char *tls_own_key_file(void);
+/* Redis takes a key that others can read, and nobody can change the mode of one on a read-only mount. */
+bool tls_own_key_may_be_open(void);
 /* NULL: clients have to do without. */
 const TlsContext *tls_own(void);
 /* Of the contexts for clients and for nodes together. All zero: neither clients nor nodes are shown a certificate. */
