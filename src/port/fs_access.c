@@ -71,6 +71,15 @@ fs_key_is_open(const char *path)
 }
 
 bool
+fs_make_private_dir(const char *path)
+{
+	struct stat dir;
+
+	return (mkdir(path, 0700) == 0 || errno == EEXIST) && lstat(path, &dir) == 0 && S_ISDIR(dir.st_mode) &&
+		   dir.st_uid == geteuid() && (dir.st_mode & (S_IRWXG | S_IRWXO)) == 0;
+}
+
+bool
 fs_is_read_only(const char *path)
 {
 	struct statvfs v;

@@ -191,8 +191,8 @@ memory_explain(uint64_t bytes)
 	    (is_fitted("block_cache_size") || is_fitted("memtable_size") || is_fitted("memtable_count")))
 		elog(LOG_LEVEL_LOG, "the default sizes are too large for %s, so the server takes %s", what, sum);
 	if (config.redis_only && is_fitted("max_connections"))
-		elog(LOG_LEVEL_LOG, "the server takes %" PRId64 " clients (maxclients), because %s has too little memory for more",
-		     config.max_connections, what);
+		elog(LOG_LEVEL_LOG, "the server takes %" PRId64 " clients (maxclients), because %s has too little memory "
+		     "for more", config.max_connections, what);
 	if (is_fitted("max_backends") && config.max_backends < config.max_connections)
 		elog(LOG_LEVEL_LOG, "max_backends is %" PRId64 ", because %s has too little memory for more; set it by name "
 		     "to change that", config.max_backends, machine().what);

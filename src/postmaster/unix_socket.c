@@ -1,12 +1,10 @@
 /*
  * unix_socket.c - the sockets of unix_socket and unix_socket_redis, with their mode and group. The postmaster.
  */
-#include <errno.h>
 #include <grp.h>
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
 #include "common/config.h"
@@ -103,16 +101,6 @@ unix_socket_check_alone(void)
 	return ST_OK;
 }
 
-/* Anybody may have made something with this name, so only a private folder of this user will do. */
-static bool
-make_private_dir(const char *path)
-{
-	struct stat dir;
-
-	return (mkdir(path, 0700) == 0 || errno == EEXIST) && lstat(path, &dir) == 0 && S_ISDIR(dir.st_mode) &&
-		   dir.st_uid == geteuid() && (dir.st_mode & (S_IRWXG | S_IRWXO)) == 0;
-}
-
 /* The name follows from the data directory, so that the next start clears up after a server that was killed. */
 static bool
 listen_elsewhere(int backlog, int *fd)
@@ -127,7 +115,7 @@ listen_elsewhere(int backlog, int *fd)
 			(size_t) snprintf(substitute_dir, sizeof substitute_dir, "%s/kvd-%ld-%08x", places[i],
 							  fs_my_user(),
 							  (unsigned) crc32c(0, here, strlen(here))) >= sizeof substitute_dir ||
-			!make_private_dir(substitute_dir))
+			!fs_make_private_dir(substitute_dir))
 			continue;
 		(void) snprintf(substitute, sizeof substitute, "%s/kvctl.sock", substitute_dir);
 		if (net_unix_listen(substitute, 0600, (gid_t) -1, backlog, fd) == ST_OK) {
@@ -145,7 +133,8 @@ listen_privately(gid_t group, int backlog, int *fd)
 	char why[STATUS_DETAIL_MAX];
 	Status st = net_unix_listen(config.unix_socket, 0600, group, backlog, fd);
 
-	if (st == ST_OK || net_unix_is_path(config.unix_socket) || access(config.unix_socket, F_OK) == 0)
+	if (st == ST_OK || net_unix_is_path(config.unix_socket) || net_unix_is_socket(config.unix_socket) ||
+		fs_is_file(config.unix_socket))
 		return st;
 	(void) snprintf(why, sizeof why, "%s", status_detail());
 	if (!listen_elsewhere(backlog, fd))

@@ -85,7 +85,8 @@ for my $control ('redis7', @Kvd::Redis::FROM_7_4) {
 	my $imported = sizes($s->{port});
 	for (@databases) {
 		note "$control, $KINDS[$_][0]: Redis $needs{$_}, written $counted->{$_}, imported $imported->{$_}";
-		ok($counted->{$_} <= $needs{$_} && $imported->{$_} <= $needs{$_}, "$KINDS[$_][0] count no more than in $control");
+		ok($counted->{$_} <= $needs{$_} && $imported->{$_} <= $needs{$_},
+			"$KINDS[$_][0] count no more than in $control");
 	}
 	$s->stop;
 }

@@ -28,7 +28,7 @@ for my $mb (256, 512, 4096) {
 	my $without = settings($mb);
 	my $with = settings($mb, qw(--maxclients 10000));
 	is($with->{max_connections}, 10000, "in $mb MB, maxclients 10000 applies");
-	cmp_ok($with->{max_backends}, '>=', $without->{max_backends}, '... and leaves as many backends as there are without it');
+	cmp_ok($with->{max_backends}, '>=', $without->{max_backends}, '... and takes no backends away');
 }
 is(settings(4096, qw(--maxclients 65000))->{max_connections}, 65000, 'maxclients 65000 applies where it fits');
 my $lowered = settings(256, qw(--maxclients 65000));
@@ -46,7 +46,8 @@ for my $program (Kvd::Redis::redis_program('redis7') // (), $LAUNCHER) {
 	local $ENV{KVD_TEST_MEMORY} = 256 << 20;
 	my $s = Kvd::Launcher->new('sh');
 	my @command = Kvd::Launcher::command({ %$s, program => $program }, qw(--maxclients 10000));
-	$s->{pid} = start_command({ out => $s->{log}, err => $s->{log} }, 'sh', '-c', 'ulimit -n 1024 && exec "$@"', 'sh', @command);
+	$s->{pid} = start_command({ out => $s->{log}, err => $s->{log} },
+		'sh', '-c', 'ulimit -n 1024 && exec "$@"', 'sh', @command);
 	poll_until(sub { -e $s->{log} && $s->log =~ /ready to accept/i }, 120, 'the start');
 	my @clients = grep { (eval { $_->call('PING') } // '') eq 'PONG' } map { $s->client } 1 .. 992;
 	is(scalar @clients, 992, ($program =~ s{.*/}{}r) . ' serves 992 clients with 1,024 open files');

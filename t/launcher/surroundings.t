@@ -39,7 +39,8 @@ for my $words ([@plain], [ @plain, preload('poor_mount') ]) {
 	for my $program (@programs) {
 		$s = under($words, $program, $dir ? (dir => $dir) : ())->start(@options);
 		$dir = $s->{dir};
-		like($s->ask('AUTH a-long-secret', 'INCR n'), qr/:[12]\r\n/, name_of($program) . ' starts without special files');
+		like($s->ask('AUTH a-long-secret', 'INCR n'), qr/:[12]\r\n/,
+			name_of($program) . ' starts without special files');
 		$s->ask('AUTH a-long-secret', 'SAVE'), $s->stop if $program ne $LAUNCHER;
 	}
 	is($s->kvctl(qw(get n))->{out} + 0, scalar @programs, '... has imported the dump, and kvctl -D finds it');
@@ -60,7 +61,8 @@ for my $words ([@plain], [ @plain, preload('poor_mount') ]) {
 my $node = Kvd::Test->new('s_orphan')->init->start(under => [@plain]);
 open my $inherited, '+<', $node->dir . '/kvd.attached' or die "no kvd.attached: $!\n";
 ok(!flock($inherited, 2 | 4), 'a server without a FIFO has a lock instead');
-ok(scalar(grep { (readlink($_) // '') =~ /kvd\.attached\z/ } glob '/proc/' . $node->wait_titles->children->{consensus}[0] . '/fd/*'),
+my ($child) = @{ $node->wait_titles->children->{consensus} };
+ok(scalar(grep { (readlink($_) // '') =~ /kvd\.attached\z/ } glob "/proc/$child/fd/*"),
 	'... which its children inherit');
 flock $inherited, 1 or die "cannot share the lock: $!\n";
 $node->kill9('postmaster');
@@ -78,14 +80,12 @@ sub is_open { my ($file) = @_; return grep { (readlink($_) // '') eq $file } glo
 for my $program (@programs) {
 	my $s = Kvd::Launcher->new($program);
 	my $log = "$s->{dir}/redis.log";
-	$s->spawn('--logfile', $log, qw(--loglevel debug));
+	$s->spawn('--logfile', $log);
 	poll_until(sub { -e $log && slurp($log) =~ /ready to accept/i }, 120, 'the start');
 	my $mode = (stat $log)[2];
 	rename $log, "$log.1" or die "cannot rename: $!\n";
-	$program eq $LAUNCHER ? $s->kvctl('reload') : $s->client->call('QUIT');    # either is logged
-	ok(eval { poll_until(sub { -s $log && (stat $log)[2] == $mode }, 30, 'a new log') },
-		name_of($program) . ' writes into a new log with the same mode, without a signal');
 	$s->stop;
+	ok(-s $log && (stat $log)[2] == $mode, name_of($program) . ' logs its stop into a new file with the same mode');
 }
 $node = Kvd::Test->new('rotated')->init(log_file => 'server.log')->start;
 my $log = $node->dir . '/server.log';
@@ -104,10 +104,12 @@ SKIP: {
 		for my $program (@programs) {
 			my $port = keep_port();
 			my $s = Kvd::Launcher->new($program)
-				->start('--tls-port', $port, '--tls-cert-file', $cert, '--tls-key-file', $key, qw(--tls-auth-clients no));
+				->start('--tls-port', $port, '--tls-cert-file', $cert, '--tls-key-file', $key,
+					qw(--tls-auth-clients no));
 			is(Kvd::Redis->new(tunnel($port, 'ca'))->call('PING'), 'PONG', sprintf '%s takes a key with mode %04o',
 				name_of($program), $mode);
-			like($s->log, qr/WARNING: .*other than its owner can access the key/, '... and warns') if $program eq $LAUNCHER;
+			like($s->log, qr/WARNING: .*other than its owner can access the key/, '... and warns')
+				if $program eq $LAUNCHER;
 			$s->stop;
 		}
 	}

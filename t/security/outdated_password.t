@@ -73,7 +73,8 @@ is(log_in('other', $password{other}), 'OK', '... and logs in as soon as it is en
 my $before = failures();
 my @programs = map {
 	local @ENV{qw(KVD_USER KVD_PASSWORD)} = qw(app old);
-	start_command({ out => '/dev/null', err => '/dev/null' }, kvd_bin('kvctl'), '-p', $node->port, qw(--timeout 10min get app:1));
+	start_command({ out => '/dev/null', err => '/dev/null' }, kvd_bin('kvctl'), '-p', $node->port,
+		qw(--timeout 10min get app:1));
 } 1 .. 10 * TURNS;
 poll_until(sub { failures() > $before + TURNS }, 120, 'the second round of logins by SCRAM');
 is(log_in('app', $password{app}), 'OK', 'a Redis client logs in behind many wrong logins by SCRAM');

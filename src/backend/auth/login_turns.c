@@ -6,8 +6,8 @@
  *
  * A program with an outdated password must not keep the other programs of its machine out. Credentials that have just
  * failed from that address are no new guess, so they fail again without a turn. SCRAM never shows that two wrong
- * passwords are the same. So one user's logins by SCRAM leave a quarter of the address' turns to the others, and wait in
- * a queue of their own.
+ * passwords are the same. So one user's logins by SCRAM leave a quarter of the address' turns to the others, and wait
+ * in a queue of their own.
  *
  * Shared memory without locks. Any backend writes every word.
  */

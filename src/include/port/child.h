@@ -58,8 +58,8 @@ KV_CHECK Status child_fifo_has_reader(const char *path, bool *has);
 /* Open the read end: children inherit it. The FIFO is made if missing. */
 KV_CHECK Status child_fifo_open_reader(const char *path, int *fd);
 /*
- * The same with a plain file, for file systems without FIFOs. Its lock belongs to the open file, so children inherit it.
- * A missing file has no holder.
+ * The same with a plain file, for file systems without FIFOs. Its lock belongs to the open file, so children inherit
+ * it. A missing file has no holder.
  */
 KV_CHECK Status child_share_has_holder(const char *path, bool *has);
 KV_CHECK Status child_share_open(const char *path, int *fd);

@@ -198,6 +198,8 @@ bool fs_is_file(const char *path);
 bool fs_open_to_others(const char *path);
 /* Does a file that this process makes in the directory belong to that user? So it is on mounts without owners. */
 bool fs_new_files_belong_to(const char *dir, long user);
+/* Makes the directory if it is missing. False also if it is not this user's alone: anybody may have made it. */
+bool fs_make_private_dir(const char *path);
 /* Can others than its owner access this private key? */
 bool fs_key_is_open(const char *path);
 bool fs_is_read_only(const char *path);
