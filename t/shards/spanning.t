@@ -99,7 +99,7 @@ sub check_keys
 	is(scalar uniq(map { substr $_, 1 + index($_, "\n"), 3 } $c->ask((['RANDOMKEY']) x 80)), 3, 'RANDOMKEY');
 	is(join('', $c->ask([ 'SET', "${B}new", 1 ], [ 'DEL', @some, "${B}new" ], [ 'EXISTS', @some ],
 		[ 'UNLINK', "${A}k2", "${C}k2" ])), "+OK\r\n:4\r\n:0\r\n:2\r\n", 'DEL and UNLINK in a pipeline');
-	like(bytes($c, 'DEL', "${A}k3", '', "${B}k3"), qr/\A-ERR/, 'a DEL with a wrong key is refused');
+	like(bytes($c, 'DEL', "${A}k3", 'k' x 70_000, "${B}k3"), qr/\A-ERR/, 'a DEL with a wrong key is refused');
 	is($c->call('EXISTS', "${A}k3", "${B}k3"), 2, '... by all shards');
 	for my $flush (qw(FLUSHDB FLUSHALL)) {
 		fill();
