@@ -16,6 +16,7 @@
 #include "port/clock.h"
 #include "replication/snapshot.h"
 #include "storage/kvstore.h"
+#include "storage/wal_defer.h"
 
 #define PIECE 262144
 #define NAME_MAX_TAR 100
@@ -218,8 +219,10 @@ read_log(SnapshotWriter *w, Slice *content)
 		*content = slice_after(w->ready, w->ready.len - sizeof head);
 		return ST_OK;
 	}
-	if (w->log == NULL)
+	if (w->log == NULL) {
+		wal_sync_below(w->backup.end); /* rule L12 */
 		KV_TRY(wal_reader_open(w->log_end.at, w->backup.end, &w->log));
+	}
 	st = wal_reader_next_raw(w->log, &record, &w->ready);
 	if (st != ST_OK && !kvstore_lend_log(w->log_end.at))
 		return status_fail(ST_NOT_FOUND, "the log from position %" PRIu64 " on is gone", w->log_end.at);

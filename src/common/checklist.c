@@ -37,6 +37,7 @@
 	X(SYNCS, "latency.log_sync_count")                                                                       \
 	X(SYNC_P50, "latency.log_sync_ns_p50")                                                                   \
 	X(SYNC_P99, "latency.log_sync_ns_p99")                                                                   \
+	X(DEFERS_SYNCS, "log.defers")                                                                            \
 	X(MEMORY_LIMIT, "memory.limit")                                                                          \
 	X(MEMORY_MAPPED, "memory.mapped")                                                                        \
 	X(METADATA_TOTAL, "metadata.bytes_total")                                                                \
@@ -371,6 +372,16 @@ syncs_are_fast(const Checklist *c, ChecklistFinding *f)
 		report(c, f, "%d %% of the syncs since the start took %" PRIu64 " ms or more", enough ? 1 : 50, ms);
 }
 
+static void
+writes_are_synced(const Checklist *c, ChecklistFinding *f)
+{
+	advise(f,
+		   "redis-cli config set appendfsync always  # if no write may be lost; put it into redis.conf, too");
+	if (c->metric[M_DEFERS_SYNCS] != 0)
+		report(c, f,
+			   "writes are answered before their sync, so a power cut can lose the last second of them");
+}
+
 static bool
 is_nearly_full(uint64_t used, uint64_t most)
 {
@@ -506,6 +517,7 @@ static const struct Rule {
 	{ "clients", kind_of_clients_is_named, OF_NODE, SEVERITY_ADVICE, 0 },
 	{ "space", space_is_left, OF_NODE, SEVERITY_WARNING, HAS(SPACE_FREE) },
 	{ "disks", syncs_are_fast, OF_NODE, SEVERITY_WARNING, HAS(SYNCS) },
+	{ "disks", writes_are_synced, OF_NODE, SEVERITY_ADVICE, 0 },
 	{ "memory", memory_fits, OF_NODE, SEVERITY_WARNING, HAS(MEMORY_LIMIT) },
 	{ "connections", connections_are_left, OF_NODE, SEVERITY_WARNING, HAS(BACKENDS) },
 	{ "system", system_allows_enough, OF_NODE, SEVERITY_WARNING, HAS(FILES_MAX) },

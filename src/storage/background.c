@@ -24,6 +24,7 @@
 #include "storage/read_time.h"
 #include "storage/replay_cost.h"
 #include "storage/size_limit.h"
+#include "storage/wal_defer.h"
 
 #define RETRY_US 1000          /* a publication waits for readers to let go: pins last a request */
 #define PUBLISH_TRIES 60000    /* a minute of them, then something holds a pin for ever: stop */
@@ -156,6 +157,7 @@ flush_oldest(bool *did)
 		if (!*did)
 			return ST_OK;
 	}
+	wal_sync_below(m.end); /* durable is not enough where syncs are deferred (rule L12) */
 	began = clock_mono_ns();
 	st = write_out(&m, &v);
 	metadata_after_flush(st == ST_OK || shheap_refusals() == refusals);
@@ -720,7 +722,7 @@ kvstore_walwriter_step(uint32_t *sleep_ms)
 		atomic_store(&kvs->walwriter_idle, 1);
 		*sleep_ms = idle_nap(durable_before);
 	}
-	*sleep_ms = commit_nap_for_left(*sleep_ms);
+	*sleep_ms = commit_nap_for_left(wal_defer_nap(*sleep_ms));
 	return ST_OK;
 }
 

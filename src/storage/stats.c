@@ -13,6 +13,7 @@
 #include "port/clock.h"
 #include "storage/notifier.h"
 #include "storage/metadata.h"
+#include "storage/wal_defer.h"
 
 typedef struct Out {
 	Status (*emit)(void *arg, const char *name, uint64_t value);
@@ -151,6 +152,10 @@ emit_log(const Out *o)
 	EMIT(o, "log.applied_ms", kvstore_applied_time());
 	EMIT(o, "log.bytes", w.bytes);
 	EMIT(o, "log.commit", wal_commit());
+	EMIT(o, "log.deferred_flushes", w.deferred_flushes);
+	EMIT(o, "log.deferred_syncs", w.deferred_syncs);
+	EMIT(o, "log.deferred_waits", w.deferred_waits);
+	EMIT(o, "log.defers", wal_defers());
 	EMIT(o, "log.durable", wal_durable());
 	EMIT(o, "log.flush_bytes", w.flush_bytes);
 	EMIT(o, "log.flush_ns", w.flush_ns);
@@ -163,6 +168,7 @@ emit_log(const Out *o)
 	EMIT(o, "log.segments_created", w.segments_created);
 	EMIT(o, "log.segments_inline", w.segments_inline);
 	EMIT(o, "log.segments_recycled", w.segments_recycled);
+	EMIT(o, "log.synced", wal_synced());
 	EMIT(o, "log.written", wal_written());
 	return ST_OK;
 }

@@ -5,6 +5,7 @@
  * then tells that all that was inserted earlier is decided: change_settle(). Only after that may it be answered.
  */
 #include "user_store.h"
+#include "storage/wal_defer.h"
 
 /* ---- reading ---------------------------------------------------------------- */
 
@@ -100,6 +101,7 @@ change_end(Change *ch)
 
 	KV_TRY(op_write_end(ch->c, &ch->options, 0));
 	KV_TRY(op_write_one(ch->c, &out, NULL, NULL));
+	wal_sync_below(kvstore_applied()); /* a power cut must not bring an old password back (rule L12) */
 	return out.status == ST_NOT_FOUND ? ST_CONDITION_FAILED : out.status;
 }
 

@@ -11,6 +11,7 @@
 #include "replication/snapshot.h"
 #include "storage/shard.h"
 #include "storage/copies.h"
+#include "storage/wal_defer.h"
 
 #define ASK_SIZE (MEMBER_ID_SIZE + 24) /* from, term before it, most bytes, 0 */
 #define ANSWER_HEAD 16                 /* commit, end */
@@ -129,6 +130,7 @@ read_log(Client *c, const LogRequest *l, size_t head_at)
 						   (unsigned long long) wal_files_floor());
 	if (l->from > commit)
 		return status_fail(ST_CONDITION_FAILED, "only %llu is committed here", (unsigned long long) commit);
+	wal_sync_below(until); /* a power cut must not give these positions to other records (rule L12) */
 	if (l->from < until)
 		KV_TRY(append_records(c, l, until, &end));
 	head = c->out.data + head_at;
@@ -170,6 +172,7 @@ tell_position(Client *c, const Request *r)
 	KV_TRY(op_begin_read(c, &o));
 	st = put_position(c);
 	op_end_read(c);
+	wal_sync_below(kvstore_applied());
 	return st == ST_OK ? op_cluster_status(&c->out) : st;
 }
 

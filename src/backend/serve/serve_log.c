@@ -5,11 +5,14 @@
 
 #include "ipc/procslot.h"
 #include "storage/submit.h"
+#include "storage/wal_defer.h"
 
 /* Rule O4: a request that arrives during this process's own sync waits for it, so that sync has to be quick. */
 void
 serve_log_want(Lsn first, Lsn last, bool may_sync)
 {
-	if (kvstore_drive(first, last, may_sync && kvstore_sync_ms() == 0))
+	bool flushes = wal_defers() ? wal_defer_has_time() : may_sync && kvstore_sync_ms() == 0;
+
+	if (kvstore_drive(first, last, flushes))
 		procslot_wake(my_slot_no);
 }

@@ -14,7 +14,9 @@
  *   released  the ring may overwrite below it           writer: holder of the APPLY lock (= applied)
  * Reading any of them late only makes a reader wait a little longer.
  *
- * Rules: L1 to L11, G1 to G4 (doc/dev/rules.md). The process that finds an I/O error on write or sync
+ * A single node may defer its syncs: see wal_defer.h for what `durable` means then.
+ *
+ * Rules: L1 to L12, G1 to G4 (doc/dev/rules.md). The process that finds an I/O error on write or sync
  * panics: the node stops.
  */
 #ifndef STORAGE_WAL_H
@@ -364,6 +366,9 @@ typedef struct WalStats {
 	uint64_t ring_full;             /* BUSY answers */
 	uint64_t segments_created, segments_recycled;
 	uint64_t segments_inline; /* made by a flusher: the WAL writer was late */
+	uint64_t deferred_flushes; /* those of `flushes` that did not sync */
+	uint64_t deferred_syncs;   /* the syncs that made up for them */
+	uint64_t deferred_waits;   /* flushes that waited for such a sync, because it was overdue */
 } WalStats;
 /* Anyone, without locks: each figure is right, together they may be a moment apart. */
 void wal_stats(WalStats *out);

@@ -9,6 +9,7 @@
  * 2. durable is published after fdatasync() of every segment that holds bytes below it. Any failure there is
  *    a panic: after a failed sync nobody knows what is on disk, and a second one would lie.
  * 3. Only making a segment may fail for lack of space; it is tried before anything is written.
+ * 4. The one exception to 2 is a deferred flush, which publishes durable after the write (wal_defer.c).
  */
 #include "common/elog.h"
 #include "common/kv_assert.h"
@@ -131,7 +132,7 @@ wal_usual_flush_ns(void)
 }
 
 static void
-count_flush(uint64_t began, uint64_t bytes)
+count_flush(uint64_t began, uint64_t bytes, bool synced)
 {
 	uint64_t now = clock_mono_ns(), took = now - began;
 	WalShared *s = wal_sh;
@@ -144,7 +145,8 @@ count_flush(uint64_t began, uint64_t bytes)
 	store_release(&s->flush_ns, atomic_load_explicit(&s->flush_ns, memory_order_relaxed) + took);
 	if (took > atomic_load_explicit(&s->flush_ns_max, memory_order_relaxed))
 		store_release(&s->flush_ns_max, took);
-	latency_add(LATENCY_LOG_SYNC, took);
+	if (synced)
+		latency_add(LATENCY_LOG_SYNC, took);
 }
 
 static void
@@ -167,12 +169,47 @@ flush_piece(Lsn from, Lsn to)
 	return end > from ? end : record_end(from);
 }
 
+static void
+write_and_sync(Lsn from, Lsn to)
+{
+	Lsn at = from, part = from;
+
+	wal_sync_below(from); /* what earlier flushes have deferred */
+	while (at < to) {
+		if (part < at)
+			sync_part(part, at); /* leaving a segment */
+		part = at;
+		at = write_part(at, to);
+	}
+	store_release(&wal_sh->written, to);
+	sync_part(part, to);
+}
+
+static void
+write_and_defer(Lsn from, Lsn to)
+{
+	for (Lsn at = from; at < to;)
+		at = write_part(at, to);
+	store_release(&wal_sh->written, to);
+	wal_defer_flush(from, to);
+}
+
+/* A start has moved the mark before it answers a write. The launcher learns from that whether its dump is current. */
+static void
+mark_undeferred(void)
+{
+	wal_mark_lock();
+	wal_mark_raise();
+	lwlock_release(LWLOCK_WAL_SEGMENT, 0);
+}
+
 /* REQUIRES WAL_FLUSH. False: nothing was written. */
 static bool
 flush_locked(void)
 {
-	Lsn from = wal_durable(), to = flush_piece(from, flush_target(from)), at = from, part = from;
+	Lsn from = wal_durable(), to = flush_piece(from, flush_target(from));
 	uint64_t began;
+	bool defers;
 
 	KV_ASSERT(wal_written() == from);
 	if (to == from)
@@ -182,17 +219,16 @@ flush_locked(void)
 		return false;
 	wal_mark_keep_near(to);
 	began = clock_mono_ns();
-	while (at < to) {
-		if (part < at)
-			sync_part(part, at); /* leaving a segment */
-		part = at;
-		at = write_part(at, to);
-	}
-	store_release(&wal_sh->written, to);
-	sync_part(part, to);
+	defers = wal_defer_allows(from);
+	if (defers)
+		write_and_defer(from, to);
+	else
+		write_and_sync(from, to);
 	store_release(&wal_sh->durable, to);
+	if (!defers && wal_defers())
+		mark_undeferred();
 	commit_alone();
-	count_flush(began, to - from);
+	count_flush(began, to - from, !defers);
 	return true;
 }
 

@@ -2,8 +2,8 @@
  * wal_internal.h - what the files of storage/wal share: the shared memory, and the doors between them.
  *
  * Reading order: wal_format.c, wal_ring.c, wal_gate.c, wal_append.c, wal_segment.c, wal_flush.c, wal_direct.c,
- * wal_mark.c, wal_terms.c, wal_scan.c, wal_recover.c, wal_restart.c, wal_offline.c. The rules are in README.md
- * beside this file.
+ * wal_mark.c, wal_defer.c, wal_terms.c, wal_scan.c, wal_recover.c, wal_restart.c, wal_offline.c. The rules are in
+ * README.md beside this file.
  */
 #ifndef STORAGE_WAL_INTERNAL_H
 #define STORAGE_WAL_INTERNAL_H
@@ -16,6 +16,7 @@
 #include "common/status.h"
 #include "port/fs.h"
 #include "storage/wal.h"
+#include "storage/wal_defer.h"
 
 #define WAL_DIR "wal"
 #define WAL_MARK_FILE "wal/mark"
@@ -53,6 +54,21 @@ typedef struct WalTerms {
 	_Atomic uint64_t term[WAL_TERMS_MAX];
 	_Atomic uint64_t start[WAL_TERMS_MAX];
 } WalTerms;
+
+/* wal_defer.c. The backlog is the log from the higher of `start` and `synced` up to `end`: written, but not synced. */
+typedef struct WalDefer {
+	/* -- flush owner. It sets the first two when there is no backlog, before it raises `end` */
+	_Atomic uint64_t start, start_ns;
+	_Atomic uint64_t end;
+	_Atomic uint64_t flushes, waits;
+	/* -- holder of WAL_SEGMENT, after a sync */
+	_Atomic uint64_t synced, sync_began_ns;
+	_Atomic uint64_t syncs;
+	/* -- who inserts a TERM or CONFIG record, before a flusher can see it: the end of that record */
+	_Atomic uint64_t not_below;
+	/* -- anybody raises it; see wal_request_sync() */
+	_Atomic uint64_t requested;
+} WalDefer;
 
 typedef struct WalShared {
 	/* -- set by wal_shmem_init() before any fork, then only read */
@@ -122,7 +138,9 @@ typedef struct WalShared {
 	uint64_t mark_ns; /* when it was written, monotonic */
 	int mark_slot;    /* which of the two holds it */
 
-	WalTerms terms; /* writer, one at a time: who begins a term, appends or truncates; recovery */
+	_Alignas(64) WalDefer defer;
+
+	_Alignas(64) WalTerms terms; /* writer, one at a time: who begins a term, appends or truncates; recovery */
 } WalShared;
 
 extern WalShared *wal_sh;
@@ -211,7 +229,7 @@ KV_CHECK Status wal_segment_fd(uint64_t segment, FsOpen how, int *fd);
 static inline FsOpen
 wal_flush_how(void)
 {
-	return atomic_load_explicit(&wal_sh->direct, memory_order_relaxed) != 0 ? FS_DIRECT : FS_WRITE;
+	return atomic_load_explicit(&wal_sh->direct, memory_order_relaxed) != 0 && !wal_defers() ? FS_DIRECT : FS_WRITE;
 }
 /* Make every segment up to `segment` that is missing. NO_SPACE is recorded for wal_out_of_space(). */
 KV_CHECK Status wal_segment_ensure(uint64_t segment);
@@ -239,7 +257,22 @@ void wal_mark_set(const WalMark *mark);
 /* REQUIRES WAL_FLUSH; before the log is written up to `to`: a restart must find room in the ring for what follows the
    mark's commit (wal_recover.c). Panics like a flush. */
 void wal_mark_keep_near(Lsn to);
+/* Takes WAL_SEGMENT. Its holder may be in a long sync, so the look for stuck processes counts the wait as one. */
+void wal_mark_lock(void);
+/* REQUIRES WAL_SEGMENT. Writes the mark if it is behind, which syncs the backlog. Panics like a flush. */
+void wal_mark_raise(void);
 void wal_mark_close(void);
+
+/* ---- wal_defer.c */
+bool wal_has_backlog(void);
+/* May the flush that begins at `from` be deferred? Ask after the flush has chosen its end. */
+bool wal_defer_allows(Lsn from);
+/* REQUIRES WAL_FLUSH. Adds [from, to), which is written, to the backlog. If that is overdue, it is synced first. */
+void wal_defer_flush(Lsn from, Lsn to);
+/* REQUIRES WAL_SEGMENT if there is a backlog. Panics like a flush. */
+void wal_sync_backlog(void);
+/* How long the WAL writer may still leave the backlog as it is. */
+uint64_t wal_backlog_due_in_ns(void);
 
 /* Remove all files of the log. Start only. */
 KV_CHECK Status wal_segment_forget(void);

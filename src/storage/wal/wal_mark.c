@@ -6,6 +6,8 @@
  * at most MARK_INTERVAL_NS behind, by truncation and by recovery. So the exposure is: damage to bytes synced
  * within the last 50 ms, together with a crash in these 50 ms, is taken for a torn tail.
  *
+ * Where flushes are deferred, the log is synced only here, just before the mark is written (wal_defer.c).
+ *
  * Lock: WAL_SEGMENT guards the file and its copy in shared memory; truncation holds WAL_FLUSH as well.
  *
  * Format of wal/mark, two slots 4096 bytes apart, each (little-endian):
@@ -27,6 +29,7 @@
 #include "common/kv_assert.h"
 #include "common/process_local.h"
 #include "ipc/lwlock.h"
+#include "ipc/procslot.h"
 #include "port/clock.h"
 #include "port/fs.h"
 #include "wal_internal.h"
@@ -154,6 +157,7 @@ wal_mark_write(const WalMark *mark)
 	int slot = 1 - wal_sh->mark_slot;
 
 	KV_ASSERT(mark_newer(mark, &wal_sh->mark));
+	wal_sync_backlog();
 	mark_encode(mark, raw);
 	if (mark_fd < 0)
 		KV_TRY(fs_open(WAL_MARK_FILE, FS_WRITE, &mark_fd));
@@ -179,7 +183,29 @@ mark_due(void)
 {
 	uint64_t flushed = atomic_load(&wal_sh->last_flush_ns), now = clock_mono_ns();
 
+	if (wal_has_backlog())
+		return wal_backlog_due_in_ns() == 0;
 	return now >= wal_sh->mark_ns + MARK_INTERVAL_NS || now >= flushed + MARK_IDLE_NS;
+}
+
+void
+wal_mark_lock(void)
+{
+	critical_sync_begin();
+	lwlock_acquire(LWLOCK_WAL_SEGMENT, 0);
+	critical_sync_end();
+}
+
+void
+wal_mark_raise(void)
+{
+	WalMark m = { wal_sh->mark.epoch, wal_durable(), wal_commit(), wal_sh->mark.start };
+	Status st = ST_OK;
+
+	if (mark_newer(&m, &wal_sh->mark))
+		st = wal_mark_write(&m);
+	if (st != ST_OK)
+		elog_stop(st, "cannot write the durable mark: %s", status_detail());
 }
 
 /*
@@ -194,7 +220,7 @@ wal_mark_keep_near(Lsn to)
 
 	if (to - atomic_load_explicit(&wal_sh->mark_commit, memory_order_relaxed) <= wal_sh->ring_bytes / 2)
 		return;
-	lwlock_acquire(LWLOCK_WAL_SEGMENT, 0);
+	wal_mark_lock();
 	m = (WalMark){ wal_sh->mark.epoch, wal_durable(), wal_commit(), wal_sh->mark.start };
 	st = m.commit > wal_sh->mark.commit ? wal_mark_write(&m) : ST_OK;
 	if (st != ST_OK)

@@ -415,6 +415,8 @@ wal_put(int slot, uint32_t generation, WalHeader *h, uint32_t body_crc, const Sl
 		copy_round(h->lsn, header, parts, nparts, *end);
 	if (h->kind == WAL_TERM)
 		wal_terms_add(h->term, h->lsn);
+	if (h->kind == WAL_TERM || h->kind == WAL_CONFIG) /* files beside the log depend on these (rule L12) */
+		atomic_store(&wal_sh->defer.not_below, *end);
 	atomic_store_explicit(&wal_sh->insert_from[slot], 0, memory_order_release);
 	wal_count_records(slot, 1);
 	return ST_OK;
@@ -545,4 +547,7 @@ wal_stats(WalStats *out)
 	out->segments_created = atomic_load_explicit(&s->segments_created, memory_order_relaxed);
 	out->segments_recycled = atomic_load_explicit(&s->segments_recycled, memory_order_relaxed);
 	out->segments_inline = atomic_load_explicit(&s->segments_inline, memory_order_relaxed);
+	out->deferred_flushes = atomic_load_explicit(&s->defer.flushes, memory_order_relaxed);
+	out->deferred_syncs = atomic_load_explicit(&s->defer.syncs, memory_order_relaxed);
+	out->deferred_waits = atomic_load_explicit(&s->defer.waits, memory_order_relaxed);
 }

@@ -130,6 +130,20 @@ wal_segment_sync(Lsn from, Lsn to)
 
 /* ---- making */
 
+/*
+ * After one large write, Linux keeps the bytes in large pages. Each sync of a deferred log then counts and handles a
+ * whole such page, though only some kilobytes have changed. So that log gets its zeros a block at a time.
+ */
+static Status
+write_zeros(int fd, struct iovec *iov, int n, uint64_t from, uint64_t to)
+{
+	if (!wal_defers())
+		return fs_pwritev(fd, iov, n, from);
+	for (; from < to; from += FS_BLOCK)
+		KV_TRY(fs_pwrite(fd, zeros, (size_t) (to - from < FS_BLOCK ? to - from : FS_BLOCK), from));
+	return ST_OK;
+}
+
 /* Zeros over [from, to) of an open file. */
 static Status
 fill_zero(int fd, uint64_t from, uint64_t to)
@@ -148,7 +162,7 @@ fill_zero(int fd, uint64_t from, uint64_t to)
 		}
 		/* In pieces, so that the log's syncs do not wait behind all of it. */
 		critical_sync_begin(); /* it waits for this piece, or for the one before */
-		st = fs_pwritev(fd, iov, n, from);
+		st = write_zeros(fd, iov, n, from, at);
 		if (st == ST_OK)
 			st = fs_writeback(fd, from, at - from);
 		critical_sync_end();

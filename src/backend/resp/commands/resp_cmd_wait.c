@@ -18,6 +18,7 @@
 #include "resp_early.h"
 #include "resp_multi.h"
 #include "storage/size_limit.h"
+#include "storage/wal_defer.h"
 
 #define WAITAOF_WORDS 4
 /* The followers are looked at again after this part of the time so far, within these bounds. */
@@ -98,9 +99,11 @@ wait_here(void *question)
 		KV_TRY(find_position(k));
 	for (;;) {
 		uint64_t now_ns = clock_mono_ns();
-		bool more, local = wal_durable() >= w->position;
+		bool more, local = wal_synced() >= w->position;
 		int followers = count_replicas(w->position, &more);
 
+		if (!local && w->wants_local && wal_synced() < wal_durable())
+			wal_request_sync(w->position);
 		if (((followers >= w->wanted || !more) && (local || !w->wants_local)) || now_ns >= w->until_ns ||
 			child_stop) {
 			w->local = local;

@@ -1,0 +1,35 @@
+/*
+ * wal_defer.h - a single node that answers a write before it syncs the log, as Redis does with appendfsync everysec.
+ *
+ * A deferred flush only writes to the page cache. wal_durable() then means that the kernel has the bytes, so they
+ * outlast any process. wal_synced() is what the disk has. Rule L12 says what a power cut may lose.
+ */
+#ifndef STORAGE_WAL_DEFER_H
+#define STORAGE_WAL_DEFER_H
+
+#include "storage/wal.h"
+
+/*
+ * From now on, flushes are deferred while *is_wanted is true. Anybody may change that word at any time, and calls
+ * wal_defer_settle() after clearing it. For a node that has no peers; the postmaster, before any fork.
+ */
+void wal_defer_follow(const _Atomic bool *is_wanted);
+bool wal_defers(void);
+/* Would a flush that begins now return without waiting for the disk? A hint. */
+bool wal_defer_has_time(void);
+
+/* The end of the log that a power cut cannot take. Without deferred flushes it is wal_durable(). */
+Lsn wal_synced(void);
+/*
+ * Returns when the disk has the log below `end`, which is at most wal_durable(). A failure stops the node. REQUIRES
+ * that the caller has neither WAL_SEGMENT nor a later lock.
+ */
+void wal_sync_below(Lsn end);
+/* The same without waiting: the WAL writer does it. */
+void wal_request_sync(Lsn end);
+/* Syncs all that was deferred, and also a flush that is under way and has still seen the word as true. */
+void wal_defer_settle(void);
+/* WAL writer: how long it may sleep before the next sync is due, and at most most_ms. */
+uint32_t wal_defer_nap(uint32_t most_ms);
+
+#endif
