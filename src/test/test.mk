@@ -131,7 +131,8 @@ $(BUILD)/unit/lin/%: $(obj)/src/test/unit/lin/%.o $(filter-out %/kvlin.o,$(call 
 # The engine on a simulated disk, beside a model. Time, sleep, chance and memory are the test's: they are replaced at
 # link time, and so is what a known mistake is made in.
 MODEL_WRAP = malloc calloc realloc wal_segment_write clock_mono_ns clock_wall_ms procslot_sleep proc_random pick_config wal_retire_segments wal_segment_sync \
-	wal_record_check manifest_crc lsm_flush_ranges lsm_compact lsm_compact_down keep_rule lsm_get epoch_min epoch_safe memtable_get
+	wal_record_check manifest_crc lsm_flush_ranges lsm_compact lsm_compact_down keep_rule lsm_get epoch_min epoch_safe memtable_get \
+	wal_sync_backlog wal_sync_below wal_defer_allows wal_defer_nap
 EXTRA_dir_src_test_model = -Isrc/test/lib
 $(BUILD)/test/kvmodel: $(call objs_of,src/test/model) $(TEST_LIB) $(call archives_to,storage)
 	@mkdir -p $(@D)
@@ -241,9 +242,10 @@ SOAK_SECONDS ?= 3600
 SOAK_PERCENT ?= 100
 soak_share = $$((($(1) * $(SOAK_PERCENT) + 99) / 100))
 kvmodel = $(BUILD)/test/kvmodel
-MODEL_PARTS = model power install io malloc damage mistakes
+MODEL_PARTS = model power deferred install io malloc damage mistakes
 ARGS_model = --seeds $(MODEL_SEEDS)
 ARGS_power = --cuts $(MODEL_CUTS)
+ARGS_deferred = --cuts $(MODEL_CUTS)
 ARGS_install = --seeds 150
 .PHONY: $(MODEL_PARTS:%=kvmodel-%)
 $(MODEL_PARTS:%=kvmodel-%): kvmodel-%: $(kvmodel)
@@ -257,6 +259,7 @@ soak: $(sim)/kvsim $(sim)/kvmoves $(kvmodel)
 	@$(MAKE) --no-print-directory unit-soak
 	@$(kvmodel) model --first $(SOAK_FIRST) --seconds $(SOAK_SECONDS)
 	@$(kvmodel) power --first $(SOAK_FIRST) --cuts $(SOAK_CUTS)
+	@$(kvmodel) deferred --first $(SOAK_FIRST) --cuts $(call soak_share,20000)
 	@$(kvmodel) install --first $(SOAK_FIRST) --seeds $(call soak_share,20000)
 	@$(kvmodel) io --first $(SOAK_FIRST) --seeds $(call soak_share,100)
 	@$(kvmodel) malloc --first $(SOAK_FIRST) --seeds $(call soak_share,100)

@@ -172,6 +172,7 @@ engine_prepare(void)
 	KV_TRY(control_read(&c));
 	KV_TRY(kvstore_shmem_init(memory(kvstore_shmem_size(procslot_count())), &c));
 	settings_small();
+	deferred_begin();
 	prepared = true;
 	return ST_OK;
 }
@@ -205,6 +206,7 @@ engine_start(void)
 	CHECK(kvstore_applied_time() >= model.time);
 	model.time = kvstore_applied_time();
 	journal_acked();
+	deferred_all_safe();
 	return hold_look(); /* no archives: log may go */
 }
 

@@ -131,7 +131,7 @@ run_case(uint64_t seed, const FaultPlan *plan, unsigned kept, uint64_t *counted)
 		if (world->end != END_DONE)
 			return false;
 	}
-	disk_power_loss(kept);
+	power_fails(kept);
 	run_child(history, &c);
 	return world->end == END_DONE;
 }

@@ -23,6 +23,7 @@ journal_add(const ModelOp *ops, int n, Lsn at)
 		first[i].version = at + (Lsn) i;
 		first[i].time_before = model.time;
 		first[i].time = 0;
+		first[i].acked_ns = 0;
 	}
 	world->nops += n;
 	return first;
@@ -37,7 +38,8 @@ journal_undo(int n)
 void
 journal_acked(void)
 {
-	world->nacked = world->nops;
+	for (; world->nacked < world->nops; world->nacked++)
+		world->op[world->nacked].acked_ns = world->mono_ns;
 }
 
 static int
@@ -79,7 +81,8 @@ journal_recover(Lsn end)
 			   (unsigned long long) world->op[kept].version, (unsigned long long) end, world->nacked,
 			   world->nops);
 	CHECK(kept == world->nops || world->op[kept].starts_record);
-	world->lost_unacked += (uint64_t) (world->nops - kept);
+	for (int i = kept; i < world->nops; i++)
+		*(world->op[i].acked_ns != 0 ? &world->lost_acked : &world->lost_unacked) += 1;
 	world->nops = kept;
 	memset(&model, 0, sizeof model);
 	for (int at = 0; at < kept;) {

@@ -13,10 +13,11 @@ usage(FILE *to)
 {
 	fprintf(
 		to,
-		"usage: kvmodel model|power|install|io|malloc|damage|mistakes [--first SEED] [--seeds N] [--cuts N] "
-		"[--seconds N] [-v]\n"
+		"usage: kvmodel model|power|deferred|install|io|malloc|damage|mistakes [--first SEED] [--seeds N] "
+		"[--cuts N] [--seconds N] [-v]\n"
 		"  model     random operations beside a model, killed and started again at random\n"
 		"  power     the same, but power fails, until --cuts failures\n"
+		"  deferred  power and io, with a log that answers before it syncs\n"
 		"  install   tables take the place of all there are, power fails meanwhile\n"
 		"  io        the Nth call of the file system fails, for all N\n"
 		"  malloc    the Nth allocation fails, for all N\n"
@@ -46,7 +47,7 @@ run(const char *what, const RunOptions *o)
 	} programs[] = {
 		{ "model", run_model },      { "power", run_power }, { "io", io_faults },
 		{ "malloc", malloc_faults }, { "damage", damage },   { "install", installs },
-		{ "mistakes", mistakes },
+		{ "mistakes", mistakes },    { "deferred", run_deferred },
 	};
 
 	for (size_t i = 0; i < sizeof programs / sizeof programs[0]; i++)

@@ -31,6 +31,10 @@ typedef enum Mistake {
 	SNAPSHOT_IGNORED,
 	READ_ERROR_IS_ABSENT,
 	SYNC_ERROR_IGNORED,
+	BACKLOG_NOT_SYNCED, /* from here to NAP_TOO_LONG, the log defers its syncs */
+	SYNC_REQUEST_IGNORED,
+	START_DEFERRED,
+	NAP_TOO_LONG,
 	IN_FS
 } Mistake;
 
@@ -65,6 +69,10 @@ static const struct {
 	{ "SNAPSHOT_IGNORED", "memtables answer with the newest version", SNAPSHOT_IGNORED, 0, NULL },
 	{ "READ_ERROR_IS_ABSENT", "a failed read is taken for an absent key", READ_ERROR_IS_ABSENT, 0, NULL },
 	{ "SYNC_ERROR_IGNORED", "a failed sync of the log is ignored", SYNC_ERROR_IGNORED, 0, NULL },
+	{ "BACKLOG_NOT_SYNCED", "the mark names log whose sync is deferred", BACKLOG_NOT_SYNCED, 0, NULL },
+	{ "SYNC_REQUEST_IGNORED", "tables and callers get log whose sync is deferred", SYNC_REQUEST_IGNORED, 0, NULL },
+	{ "START_DEFERRED", "the syncs of TERM and CONFIG records are deferred", START_DEFERRED, 0, NULL },
+	{ "NAP_TOO_LONG", "the WAL writer sleeps while a sync becomes overdue", NAP_TOO_LONG, 0, NULL },
 };
 #define MISTAKES ((int) (sizeof list / sizeof list[0]))
 
@@ -103,6 +111,36 @@ __typeof__(lsm_get) __wrap_lsm_get, __real_lsm_get;
 __typeof__(epoch_min) __wrap_epoch_min, __real_epoch_min;
 __typeof__(epoch_safe) __wrap_epoch_safe, __real_epoch_safe;
 __typeof__(memtable_get) __wrap_memtable_get, __real_memtable_get;
+__typeof__(wal_sync_backlog) __wrap_wal_sync_backlog, __real_wal_sync_backlog;
+__typeof__(wal_sync_below) __wrap_wal_sync_below, __real_wal_sync_below;
+__typeof__(wal_defer_allows) __wrap_wal_defer_allows, __real_wal_defer_allows;
+__typeof__(wal_defer_nap) __wrap_wal_defer_nap, __real_wal_defer_nap;
+
+void
+__wrap_wal_sync_backlog(void)
+{
+	if (on(BACKLOG_NOT_SYNCED))
+		atomic_store(&wal_sh->defer.synced, atomic_load(&wal_sh->defer.end));
+	__real_wal_sync_backlog();
+}
+
+void
+__wrap_wal_sync_below(Lsn end)
+{
+	__real_wal_sync_below(on(SYNC_REQUEST_IGNORED) ? 0 : end);
+}
+
+bool
+__wrap_wal_defer_allows(Lsn from)
+{
+	return __real_wal_defer_allows(on(START_DEFERRED) ? UINT64_MAX : from);
+}
+
+uint32_t
+__wrap_wal_defer_nap(uint32_t most_ms)
+{
+	return on(NAP_TOO_LONG) ? most_ms : __real_wal_defer_nap(most_ms);
+}
 
 Status
 __wrap_wal_retire_segments(Lsn below, int spare)
@@ -231,6 +269,7 @@ static bool
 noticed(int i, const RunOptions *o)
 {
 	mistake_set(i);
+	world->may_defer = list[i].mistake >= BACKLOG_NOT_SYNCED && list[i].mistake <= NAP_TOO_LONG;
 	for (uint64_t k = 0; k < o->seeds; k++) {
 		bool power = k % 2 == 0;
 

@@ -14,6 +14,7 @@
  *   run.c       a seed: incarnations, ends, verdict
  *   io_faults.c the Nth call fails, for all N;  malloc_faults.c  the Nth malloc
  *   damage.c    each byte of a small store;  installs.c  tables that take the place of all there are
+ *   deferred.c  what a power failure may take from a log that defers its syncs
  *   mistakes.c  known mistakes, which have to be noticed
  */
 #ifndef TEST_MODEL_H
@@ -67,6 +68,7 @@ typedef struct ModelOp {
 	Lsn version;
 	uint64_t time_before; /* log time reached before its record */
 	uint64_t time;        /* and at it; 0: not known */
+	uint64_t acked_ns;    /* no earlier than its acknowledgement */
 } ModelOp;
 
 /* ---- the model */
@@ -135,6 +137,11 @@ typedef struct World {
 	uint64_t time_seen; /* log time that a start has shown */
 	Lsn config;         /* newest CONFIG record known to be durable, 0 none; its body has config_len bytes */
 	uint32_t config_len;
+	/* -- deferred.c */
+	bool may_defer;      /* in this run */
+	_Atomic bool defers; /* the word that the log follows */
+	int nsafe;           /* of the acknowledged operations, so many have to outlast a power failure */
+	uint64_t lost_acked; /* in all runs, and rightly */
 	/* -- installs.c */
 	TransferPlan plan;
 	bool planned, installed;
@@ -186,6 +193,19 @@ void journal_acked(void);
  * model.
  */
 void journal_recover(Lsn end);
+
+/* ---- deferred.c; without world->may_defer these do nothing */
+void deferred_begin(void);
+/* All that is acknowledged has to outlast a power failure. */
+void deferred_all_safe(void);
+/* After a write was acknowledged, or after a step of the WAL writer, either of which began at this time. */
+void deferred_check_age(uint64_t began_ns);
+/* The WAL writer wants to sleep for so long. */
+void deferred_check_nap(uint32_t ms);
+/* What the server does besides: it syncs, asks for a sync, or changes the mode. */
+void deferred_step(Prng *g);
+/* The disk loses power, and the journal what it may lose with it. This one works in any run. */
+void power_fails(unsigned kept);
 
 /* ---- engine.c */
 /* A new data directory on an empty disk. */
@@ -242,6 +262,7 @@ void run_settings(uint64_t seed, Settings *s);
 bool run_seed(uint64_t seed, bool power);
 int run_model(const RunOptions *o);
 int run_power(const RunOptions *o);
+int run_deferred(const RunOptions *o);
 /* A child that runs fn; what came of it is in world->end. Gives the exit status as waitpid() has it. */
 int run_child(void (*fn)(void *arg), void *arg);
 

@@ -242,7 +242,8 @@ run_begin(uint64_t seed, Prng *g)
 	world->seed = seed;
 	world->incarnation = 0;
 	world->faulty = false;
-	world->nops = world->nacked = 0;
+	world->nops = world->nacked = world->nsafe = 0;
+	world->defers = world->may_defer;
 	world->time_seen = 0;
 	world->config = 0;
 	world->mono_ns = UINT64_C(1000000000);
@@ -276,7 +277,7 @@ lose_power(Prng *g)
 {
 	static const unsigned kept[] = { 0, 64, 128, 192, 250, 256 };
 
-	disk_power_loss(kept[prng_below(g, sizeof kept / sizeof kept[0])]);
+	power_fails(kept[prng_below(g, sizeof kept / sizeof kept[0])]);
 	world->cuts++;
 }
 
@@ -371,4 +372,18 @@ int
 run_power(const RunOptions *o)
 {
 	return run_many(o, true, "power");
+}
+
+int
+run_deferred(const RunOptions *o)
+{
+	world->may_defer = true;
+	if (run_many(o, true, "deferred") != 0)
+		return 1;
+	printf("  %llu acknowledged operations lost, each within the last second\n",
+		   (unsigned long long) world->lost_acked);
+	if (io_faults_seed(o->first))
+		return 0;
+	printf("kvmodel deferred: seed %llu with failing calls: %s\n", (unsigned long long) o->first, world->why);
+	return 1;
 }

@@ -213,7 +213,7 @@ step_write(Prng *g)
 	Ack ack = prng_below(g, 4) == 0 ? (Ack) prng_below(g, 3) : ACK_QUORUM;
 	int n = draw_record(g, ops);
 	Buf body = { 0 };
-	uint64_t version;
+	uint64_t version, began_ns = world->mono_ns;
 	Lsn at = wal_inserted();
 	Status st;
 
@@ -237,8 +237,10 @@ step_write(Prng *g)
 	CHECK(version == at);
 	learn_time(op, n);
 	(void) model_apply(&model, op, n);
-	if (ack != ACK_NONE)
+	if (ack != ACK_NONE) {
 		journal_acked();
+		deferred_check_age(began_ns);
+	}
 	if (ack == ACK_QUORUM)
 		check_outcomes(op, n);
 	kvstore_release();
@@ -309,6 +311,7 @@ write_for_system(Prng *g)
 	journal_acked();
 	if (session)
 		return;
+	deferred_all_safe();
 	world->config = start;
 	world->config_len = len;
 	check_config(false);
@@ -355,7 +358,12 @@ background(int kind)
 		note_levels();
 	}
 	if (kind == STEP_WALWRITER) {
-		(void) worked(kvstore_walwriter_step(&ms), "the WAL writer");
+		uint64_t began_ns = world->mono_ns;
+
+		if (worked(kvstore_walwriter_step(&ms), "the WAL writer")) {
+			deferred_check_age(began_ns);
+			deferred_check_nap(ms);
+		}
 		if (kvstore_applied() >= wal_inserted() && wal_durable() >= wal_inserted())
 			journal_acked();
 	}
@@ -419,7 +427,9 @@ draw_step(Prng *g)
 void
 steps_run(Prng *g, int n)
 {
-	for (int i = 0; i < n; i++)
+	for (int i = 0; i < n; i++) {
 		step(g, draw_step(g));
+		deferred_step(g);
+	}
 	note_levels();
 }
