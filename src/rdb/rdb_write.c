@@ -331,6 +331,9 @@ rdb_write_header(RdbWriter *w, uint64_t made_s)
 
 	KV_TRY(buf_printf(&w->out, w->format == RDB_FOR_VALKEY_9 ? "VALKEY%03u%c" : "REDIS%04u%c",
 					  (unsigned) version_of(w), OPCODE_PROPERTY));
+	KV_TRY(rdb_put_string(&w->out, slice_str("kvd-ver"))); /* kvd-redis-server knows its own dumps by this */
+	KV_TRY(rdb_put_string(&w->out, slice_str(KVD_VERSION)));
+	KV_TRY(put_byte(&w->out, OPCODE_PROPERTY));
 	KV_TRY(rdb_put_string(&w->out, slice_str("ctime")));
 	return rdb_put_string(&w->out, slice_of(text, integer_format((int64_t) made_s, text)));
 }

@@ -90,6 +90,7 @@ my %USES = (
 	'watch --prefix' => ['--prefix % --count x'],
 	'shard --prefix' => ['move s2 --prefix %'],
 	'export --prefix' => ['- --prefix %'],
+	'export --keep-free' => ['exported.rdb --keep-free %'],
 	'restore --prefix' => ["--dry-run --at \@$then --prefix %"],
 	'restore --as' => ['missing --prefix app: --as %'],
 	'lock PREFIX' => ['--list %'],

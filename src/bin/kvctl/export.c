@@ -1,5 +1,5 @@
 /*
- * export.c - kvctl export: the command. It reads each database at one snapshot, and gives the keys to a target.
+ * export.c - kvctl export: the command. It reads all databases at one snapshot, and gives the keys to a target.
  */
 #include "export.h"
 
@@ -16,7 +16,7 @@
 /* Redis refuses or drops a key that expires after INT64_MAX. A day is left for the way there, and for its clock. */
 #define DEADLINE_MAX ((uint64_t) INT64_MAX - 86400000)
 
-enum { PREFIX, DATABASE, FOR, TARGET_CA, TARGET_CERT, TARGET_KEY };
+enum { PREFIX, DATABASE, FOR, TARGET_CA, TARGET_CERT, TARGET_KEY, SNAPSHOT, KEEP_FREE };
 
 static Status
 export_item(Export *e, const Item *item)
@@ -92,6 +92,7 @@ export_database(Export *e, const kv_scan_options *o, int database)
 
 	KV_TRY((Status) kv_scan_attributes(e->ctl->client, o, &it));
 	kv_iter_set_typed(it);
+	kv_raw_set_snapshot(it, e->snapshot);
 	kv_raw_set_database(e->ctl->client, database);
 	for (bool first = true; st == ST_OK && (read = (Status) kv_iter_next(it, &item)) != ST_NOT_FOUND;
 		 first = false) {
@@ -101,6 +102,7 @@ export_database(Export *e, const kv_scan_options *o, int database)
 		else if (st == ST_OK)
 			st = export_key(e, it, &item);
 	}
+	e->snapshot = kv_raw_common_snapshot(it);
 	kv_iter_free(it);
 	kv_raw_set_database(e->ctl->client, 0);
 	if (database > 0 && read == ST_BAD_REQUEST)
@@ -166,7 +168,10 @@ export_libraries(Export *e)
 		ctl_warn(e->ctl, "functions are left out, because this user may not list them");
 	if (st != ST_OK)
 		return st == ST_DENIED || st == ST_BAD_REQUEST ? ST_OK : st;
-	if (list->count > 0 && e->writer.format == RDB_FOR_REDIS_5)
+	e->needs_next_server = list->count > 0 && e->writer.format == RDB_FOR_REDIS_5 && e->next_servers != NULL;
+	if (e->needs_next_server)
+		st = ST_BAD_VERSION;
+	else if (list->count > 0 && e->writer.format == RDB_FOR_REDIS_5)
 		ctl_warn(e->ctl, "functions are left out, because Redis 5 and 6 have none");
 	for (size_t i = 0; i < list->count && st == ST_OK && e->writer.format != RDB_FOR_REDIS_5; i++)
 		st = export_library(e, &list->elements[i]);
@@ -201,7 +206,7 @@ is_host_and_port(const char *name)
 		   port >= 1024 && port <= UINT16_MAX;
 }
 
-/* "redis-8" or "valkey-8.1.3" gets the newest format that this server reads. */
+/* "redis-8" or "valkey-8.1.3" gets the newest format that this server reads. Others may follow after a comma. */
 static bool
 parse_server(const char *name, Export *e)
 {
@@ -219,8 +224,10 @@ parse_server(const char *name, Export *e)
 	char *end;
 	unsigned long major = strtoul(name + len, &end, 10), minor = *end == '.' ? strtoul(end + 1, NULL, 10) : 0;
 
-	if (end[strspn(end, "0123456789.")] != '\0')
+	end += strspn(end, "0123456789.");
+	if (*end != '\0' && *end != ',')
 		return false;
+	e->next_servers = *end == ',' ? end + 1 : NULL;
 	for (size_t i = 0; i < sizeof servers / sizeof *servers; i++) {
 		if (len != strlen(servers[i].product) || strncasecmp(name, servers[i].product, len) != 0 ||
 			major < servers[i].major || (major == servers[i].major && minor < servers[i].minor))
@@ -230,6 +237,15 @@ parse_server(const char *name, Export *e)
 		return true;
 	}
 	return false;
+}
+
+static bool
+parse_servers(const char *list, Export *e)
+{
+	for (const char *name = list; name != NULL; name = e->next_servers)
+		if (!parse_server(name, e))
+			return false;
+	return parse_server(list, e);
 }
 
 static int
@@ -249,11 +265,18 @@ parse_arguments(Export *e, const Args *a, int *only)
 	if (source_address_set_tls(&e->address, "target", &a->option[TARGET_CA]) != ST_OK)
 		return ctl_usage(e->ctl, "%s", status_detail());
 	e->target = url ? &export_to_server : &export_to_file;
-	if (a->option[FOR] != NULL && !parse_server(a->option[FOR]->data, e))
+	if (a->option[FOR] != NULL && !parse_servers(a->option[FOR]->data, e))
 		return ctl_usage(e->ctl,
 						 "--for takes a server from redis-5 or valkey-7 on, such as redis-7.4 or valkey-9");
-	if (url && a->option[FOR] != NULL)
+	if (url && a->option[FOR] != NULL) {
 		ctl_warn(e->ctl, "an export to a server ignores --for, and asks the server for its version");
+		e->next_servers = NULL;
+	}
+	if ((url || strcmp(name, "-") == 0) && (a->option[KEEP_FREE] != NULL || e->next_servers != NULL))
+		return ctl_usage(e->ctl, "--keep-free and a list in --for need the name of a file");
+	if (a->option[SNAPSHOT] != NULL && !integer_parse_u64(slice_kv(*a->option[SNAPSHOT]), &e->snapshot))
+		return ctl_usage(e->ctl, "--snapshot takes a version, which is a whole number");
+	e->keep_free = a->number[KEEP_FREE];
 	if (!url && address_may_have_secret(name))
 		ctl_warn(e->ctl, "this writes a file: for a server, write redis://USER:PASSWORD@HOST");
 	if (!url)
@@ -264,6 +287,25 @@ parse_arguments(Export *e, const Args *a, int *only)
 	return *only < DATABASES ? EXIT_DONE : ctl_usage(e->ctl, "kvd has the databases 0 to %d", DATABASES - 1);
 }
 
+/* Only the keys tell which format they need, so a file may have to begin again. A pipe cannot. */
+static Status
+export_for_first_that_fits(Export *e, const Args *a, int only)
+{
+	Status st = e->target->close(e, export_all(e, a, only));
+
+	while (e->needs_next_server && e->next_servers != NULL && e->out.replaces) {
+		rdb_writer_free(&e->writer);
+		e->writer = (RdbWriter){ 0 };
+		e->out = (OutFile){ 0 };
+		e->keys = e->bytes = e->leased = 0;
+		e->needs_next_server = false;
+		if (!parse_server(e->next_servers, e))
+			return status_fail(ST_INTERNAL, "the list of --for has changed");
+		st = e->target->close(e, export_all(e, a, only));
+	}
+	return st;
+}
+
 static int export(Export *e, const Args *a, int only)
 {
 	Ctl *ctl = e->ctl;
@@ -272,7 +314,7 @@ static int export(Export *e, const Args *a, int only)
 	be_patient(ctl);
 	progress_start(&e->progress, isatty(STDERR_FILENO) && !ctl->quiet, 0, "exported");
 	e->progress.unit = "key";
-	st = e->target->close(e, export_all(e, a, only));
+	st = export_for_first_that_fits(e, a, only);
 	if (st != ST_OK && e->progress.shown)
 		(void) fputs("\r\033[K", stderr);
 	if (st != ST_OK)

@@ -42,8 +42,12 @@ struct Export {
 	uint64_t keys, bytes, leased;
 	Progress progress;
 	bool for_valkey;
+	uint64_t snapshot; /* of all databases; 0: none is fixed yet, or there are shards */
 	/* A file: */
 	OutFile out;
+	uint64_t keep_free;       /* bytes of its file system */
+	const char *next_servers; /* the rest of the list of --for; NULL: there is none */
+	bool needs_next_server;   /* the data does not fit the format, so the file begins again */
 	/* A server: */
 	SourceAddress address;
 	Source server;

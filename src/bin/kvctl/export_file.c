@@ -1,10 +1,33 @@
 /*
  * export_file.c - kvctl export into an RDB file. A named file appears when it is complete.
  */
+#include <inttypes.h>
+#include <sys/statvfs.h>
+
 #include "export.h"
 #include "port/clock.h"
 
 #define WRITE_BYTES (256u << 10)
+
+/* Others write to the disk meanwhile, so this is asked before each piece. A size of 0 means that it has no bound. */
+static Status
+check_space(const Export *e, size_t wanted)
+{
+	struct statvfs disk;
+	uint64_t left;
+
+	if (e->keep_free == 0)
+		return ST_OK;
+	if (fstatvfs(fileno(e->out.file), &disk) != 0)
+		return status_fail_errno(ST_USAGE, "cannot find out how much of the disk is free");
+	left = (uint64_t) disk.f_bavail * disk.f_frsize;
+	if (disk.f_blocks == 0 || (left >= e->keep_free && left - e->keep_free >= wanted))
+		return ST_OK;
+	return status_fail(ST_USAGE,
+					   "the disk has too little space for the file: after %" PRIu64 " MB of it, %" PRIu64
+					   " MB are left, and %" PRIu64 " MB have to stay free",
+					   e->bytes >> 20, left >> 20, e->keep_free >> 20);
+}
 
 static Status
 write_out(Export *e, size_t at_least)
@@ -14,6 +37,7 @@ write_out(Export *e, size_t at_least)
 	if (e->writer.out.len < at_least)
 		return ST_OK;
 	bytes = rdb_take_output(&e->writer);
+	KV_TRY(check_space(e, bytes.len));
 	e->bytes += bytes.len;
 	return bytes.len == 0 || fwrite(bytes.data, 1, bytes.len, e->out.file) == bytes.len
 			   ? ST_OK
@@ -50,7 +74,8 @@ static Status
 begin_key(Export *e)
 {
 	e->writer.has_deadlines = e->key.has_deadlines;
-	if (e->key.has_deadlines && e->writer.format < RDB_FOR_REDIS_7_4)
+	e->needs_next_server = e->key.has_deadlines && e->writer.format < RDB_FOR_REDIS_7_4;
+	if (e->needs_next_server)
 		return name_key(e->key.name,
 						status_fail(ST_USAGE, "its fields have TTLs, which Redis and Valkey store "
 											  "differently: add --for redis-7.4 or --for valkey-9"));

@@ -34,6 +34,10 @@ int kv_raw_count_few(kv_client *c, const kv_range *r, const kv_read_options *o, 
 void kv_raw_set_database(kv_client *c, int database);
 /* As kv_shards(), with the ranges of all Redis databases. Their starts are cuts (common/cut.h). */
 int kv_raw_shards(kv_client *c, kv_shard_map *out);
+/* The snapshot that a scan reads, if other scans can share it; 0 before its first page, and with shards. */
+uint64_t kv_raw_common_snapshot(const kv_iter *it);
+/* Before its first page: have a scan read such a snapshot; 0: the present. TTLs still count from now. */
+void kv_raw_set_snapshot(kv_iter *it, uint64_t snapshot);
 /* When the item that a scan has just given expires, in ms since 1970 by this machine's clock; 0: never. */
 uint64_t kv_raw_deadline(const kv_iter *it, const kv_item *item);
 /* As kv_iter_elements(). KV_NOT_FOUND: the key has expired since its page of the scan was read. */

@@ -331,6 +331,18 @@ scan_one(kv_client *c, kv_bytes key, Moment *at, kv_value *out)
 }
 
 uint64_t
+kv_raw_common_snapshot(const kv_iter *it)
+{
+	return it->snapshot_shard == 0 ? it->snapshot : 0;
+}
+
+void
+kv_raw_set_snapshot(kv_iter *it, uint64_t snapshot)
+{
+	walk_at(&it->walk, &(Moment){ .snapshot = snapshot });
+}
+
+uint64_t
 kv_raw_deadline(const kv_iter *it, const kv_item *item)
 {
 	return item->ttl_ms != 0 ? it->page_ms + item->ttl_ms : 0;
