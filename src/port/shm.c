@@ -20,30 +20,18 @@
 #include <unistd.h>
 
 #define SMALL_PAGE_LEAST 4096
-
-#ifdef MAP_ANONYMOUS
-/*
- * MAP_FAILED with errno. ENOMEM: more than the system gives (vm.overcommit_memory, address space). Without
- * MAP_NORESERVE all of it is accounted for now, so a later touch is never a SIGBUS.
- */
-static void *
-map_fresh(size_t bytes)
-{
-	return mmap(NULL, bytes, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
-}
-
-static Status
-fail_full(unsigned long long mb)
-{
-	return status_fail(ST_NO_SPACE, "no room for %llu MB of shared memory", mb);
-}
-#else
 #define NAME_TRIES 8 /* a random name of 64 bits that is taken so often means something else is wrong */
 
 /* A new shared memory object whose name is gone again already; -1 with errno. */
 static int
 open_object(void)
 {
+#ifdef MFD_CLOEXEC
+	int nameless = memfd_create("kvd", MFD_CLOEXEC); /* it needs no /dev/shm */
+
+	if (nameless >= 0)
+		return nameless;
+#endif
 	for (int i = 0; i < NAME_TRIES; i++) {
 		uint64_t random;
 		char name[32];
@@ -77,20 +65,45 @@ reserve(int fd, size_t bytes)
 	return rc;
 }
 
+int
+shm_open_nameless(size_t bytes)
+{
+	int fd = open_object(), err = fd >= 0 ? reserve(fd, bytes) : errno;
+
+	if (err != 0 && fd >= 0)
+		close(fd);
+	errno = err;
+	return err == 0 ? fd : -1;
+}
+
+#ifdef MAP_ANONYMOUS
+/*
+ * MAP_FAILED with errno. ENOMEM: more than the system gives (vm.overcommit_memory, address space). Without
+ * MAP_NORESERVE all of it is accounted for now, so a later touch is never a SIGBUS.
+ */
+static void *
+map_fresh(size_t bytes)
+{
+	return mmap(NULL, bytes, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+}
+
+static Status
+fail_full(unsigned long long mb)
+{
+	return status_fail(ST_NO_SPACE, "no room for %llu MB of shared memory", mb);
+}
+#else
 /* MAP_FAILED with errno. ENOSPC: the file system behind shm_open is full. */
 static void *
 map_fresh(size_t bytes)
 {
-	int fd = open_object(), err;
-	void *p = MAP_FAILED;
+	int fd = shm_open_nameless(bytes), err;
+	void *p;
 
 	if (fd < 0)
-		return p;
-	err = reserve(fd, bytes);
-	if (err == 0) {
-		p = mmap(NULL, bytes, PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
-		err = errno;
-	}
+		return MAP_FAILED;
+	p = mmap(NULL, bytes, PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
+	err = errno;
 	close(fd); /* the mapping keeps the memory */
 	errno = err;
 	return p;

@@ -1,5 +1,5 @@
 /*
- * shm_internal.h - what the two files about shared memory have in common.
+ * shm_internal.h - what the files about shared memory have in common.
  */
 #ifndef PORT_SHM_INTERNAL_H
 #define PORT_SHM_INTERNAL_H
@@ -8,6 +8,8 @@
 
 #include "common/status.h"
 
+/* Zeroed memory that has only this descriptor, which closes at an exec; -1 with errno. */
+int shm_open_nameless(size_t bytes);
 /* proc_shm_touch(), with 0 or errno. */
 int shm_touch(void *p, size_t bytes);
 /* The failure of mapping them. */

@@ -467,6 +467,13 @@ const ConnKind conn_tls = { .recv = tls_recv,
 							.close = tls_close };
 
 void
+tls_omit_goodbye(Conn *c)
+{
+	if (c->kind == &conn_tls)
+		SSL_set_quiet_shutdown(((Tls *) c->own)->ssl, 1);
+}
+
+void
 tls_rest(Conn *c)
 {
 	Tls *t = c->own;
@@ -482,6 +489,12 @@ tls_rest(Conn *c)
 }
 
 #else
+
+void
+tls_omit_goodbye(Conn *c)
+{
+	(void) c;
+}
 
 void
 tls_rest(Conn *c)

@@ -11,6 +11,7 @@
 
 #include "backend/audit_file.h"
 #include "backend/first_auth.h"
+#include "backend/resp.h"
 #include "backend/shards.h"
 #include "backup/moment.h"
 #include "common/address_secret.h"
@@ -22,6 +23,7 @@
 #include "port/config_files.h"
 #include "port/data_owner.h"
 #include "port/fs.h"
+#include "port/launcher_link.h"
 #include "port/log_file.h"
 #include "port/proc.h"
 #include "port/secret.h"
@@ -451,6 +453,8 @@ static int
 serve(Control *control, const char *dir)
 {
 	open_log();
+	must(launcher_link_attach());
+	must(resp_renames_load());
 	check_addresses();
 	warn_addresses();
 	exposure_warn();

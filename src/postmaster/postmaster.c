@@ -31,6 +31,7 @@
 #include "port/clock.h"
 #include "port/config_files.h"
 #include "port/fs.h"
+#include "port/launcher_link.h"
 #include "port/log_file.h"
 #include "port/proc.h"
 #include "port/secret.h"
@@ -129,6 +130,8 @@ announce_ready(void)
 		return;
 	}
 	announced = true;
+	if (launcher != NULL)
+		atomic_store(&launcher->counts_changes, true);
 	snprintf(host, sizeof host, "%s", config.listen_addresses);
 	host[strcspn(host, ", ")] = '\0';
 	if (real_port == 0)

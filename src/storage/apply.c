@@ -20,7 +20,9 @@
 #include "kvstore_internal.h"
 #include "move/shard_internal.h"
 #include "lease/lease_internal.h"
+#include "port/launcher_link.h"
 #include "storage/chunks.h"
+#include "storage/libraries.h"
 #include "storage/op_effect.h"
 #include "storage/disk_ahead.h"
 #include "storage/session.h"
@@ -144,6 +146,7 @@ static struct {
 	bool wants_mark; /* the record has begun history */
 	uint32_t count;  /* operations of the record */
 	uint64_t records, ops;
+	uint64_t changes; /* of users' keys and of libraries, for the launcher's dump */
 	int prefetches;  /* since apply_begin() */
 	Lsn record_end;  /* of the record that is being applied */
 	bool keeps_expired; /* a COPY is applied: an entry stays even if its deadline is over here (rule F7) */
@@ -172,6 +175,7 @@ count_write(uint8_t space, uint64_t version)
 
 	atomic_store_explicit(count, atomic_load_explicit(count, memory_order_relaxed) + 1, memory_order_relaxed);
 	atomic_store_explicit(&kvs->space_writes[space].last, version, memory_order_relaxed);
+	batch.changes += space != KEYSPACE_SYSTEM;
 }
 
 static inline void
@@ -244,6 +248,8 @@ apply_publish(void)
 	table_reads = 0;
 	batch.records = batch.ops = 0;
 	apply_set_moment(batch.at, batch.time, batch.revision);
+	launcher_count_changes(batch.changes);
+	batch.changes = 0;
 	apply_note_progress();
 }
 
@@ -256,8 +262,10 @@ apply_range(const RangeDelete *r)
 {
 	if (memtable_add_range(active_memtable(), r) != ST_OK) /* there was room for all that a record may hold */
 		return status_fail(ST_CORRUPT, "a log record has more than %d range deletions", OP_RANGES_MAX);
-	if (r->start.data[0] <= KEYSPACE_LAST)
+	if (r->start.data[0] <= KEYSPACE_LAST) {
 		atomic_store(&kvs->space_writes[r->start.data[0]].last_range, r->version);
+		batch.changes += r->start.data[0] != KEYSPACE_SYSTEM;
+	}
 	atomic_fetch_add_explicit(&kvs->range_deletes, 1, memory_order_relaxed);
 	return ST_OK;
 }
@@ -419,6 +427,7 @@ run_group(Reader *r, uint64_t version, uint64_t now_ms, bool wanted, uint32_t *n
 			clock_offset_apply(e);
 			size_limits_apply(e);
 			spread_apply(e);
+			batch.changes += key_is_library(e->key);
 		} else if (e->key.data[0] > KEYSPACE_LAST && !atomic_load_explicit(&kvs->twin_used, memory_order_relaxed))
 			atomic_store(&kvs->twin_used, true);
 		if (op.kind == OP_INCR || op.kind == OP_TOUCH)

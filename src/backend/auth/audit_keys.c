@@ -10,6 +10,7 @@
 #include "backend/audit.h"
 #include "backend/key.h"
 #include "deleted_names.h"
+#include "storage/libraries.h"
 #include "storage/op.h"
 #include "common/elog.h"
 #include "common/escape.h"
@@ -221,16 +222,10 @@ audit_range(const char *action, const KeyRange *range, Status st)
 }
 
 /* A library (doc/dev/formats-ops.md) runs with each caller's permissions, so its changes are always audited. */
-static bool
-is_library(Slice internal)
-{
-	return internal.len >= 2 && internal.data[0] == KEYSPACE_SYSTEM && internal.data[1] == 'y';
-}
-
 void
 audit_expect_system_write(Slice internal)
 {
-	if (is_library(internal) && config.audit_log[0] != '\0')
+	if (key_is_library(internal) && config.audit_log[0] != '\0')
 		my_client->audits_libraries = true;
 }
 
@@ -258,7 +253,7 @@ audit_op(const Op *op, Status st)
 
 	if (is_twin_space(op->key.data[0])) /* its head has the line */
 		return;
-	if (is_library(op->key))
+	if (key_is_library(op->key))
 		note_library(op, st);
 	else if (op->kind == OP_DELETE_RANGE && op->key.data[0] != KEYSPACE_SYSTEM)
 		note_range("delete range", names.start, names.end, names.end.len == 0, st);

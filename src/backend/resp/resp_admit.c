@@ -6,6 +6,7 @@
 #include "backend/activity.h"
 #include "backend/users.h"
 #include "common/config.h"
+#include "port/launcher_link.h"
 #include "pubsub/resp_subscribe.h"
 #include "pubsub/resp_tracking.h"
 #include "resp_answer.h"
@@ -59,6 +60,15 @@ refuse_ended_login(RespClient *k, const RespRequest *r)
 }
 
 static Status
+refuse_while_loading(RespClient *k, const RespRequest *r)
+{
+	(void) r;
+	KV_TRY(resp_commit(k));
+	resp_queue_spoil(k);
+	return resp_error(k, "LOADING Redis is loading the dataset in memory");
+}
+
+static Status
 refuse_on_link(RespClient *k, const RespRequest *r)
 {
 	KV_TRY(resp_commit(k));
@@ -97,6 +107,8 @@ refusal_of(RespClient *k, const RespRequest *r)
 		return refuse_without_login;
 	if (needs_login(c) && resp_login_has_ended(k))
 		return refuse_ended_login;
+	if (launcher_is_loading() && !k->called && (resp_touches_keys(c) || (c->flags & RESP_AFTER_LOADING) != 0))
+		return refuse_while_loading;
 	if (resp_only_listens(k) && !resp_listener_may(r))
 		return resp_refuse_listener;
 	return resp_select_forbids(k, c) ? refuse_without_database : NULL;

@@ -160,9 +160,13 @@ resp_find_sub(const RespCommand *parent, Slice name)
 }
 
 const RespCommand *
+resp_descend(const RespCommand *c, const Slice *word, size_t n)
+{
+	return c != NULL && (c->flags & RESP_PARENT) != 0 && n > 1 ? resp_find_sub(c, word[1]) : c;
+}
+
+const RespCommand *
 resp_find_in_words(const Slice *word, size_t n)
 {
-	const RespCommand *c = resp_find(word[0]);
-
-	return c != NULL && (c->flags & RESP_PARENT) != 0 && n > 1 ? resp_find_sub(c, word[1]) : c;
+	return resp_descend(resp_find(word[0]), word, n);
 }

@@ -66,6 +66,9 @@
 /* Its key is a cursor, so an empty one stands for the first place of the database. */
 #define RESP_KEY_IS_CURSOR (INT64_C(1) << 50)
 
+/* It touches no key, and yet gets LOADING while the launcher imports Redis' files. */
+#define RESP_AFTER_LOADING (INT64_C(1) << 51)
+
 /* At a full quota (WhenFull in storage/submit.h). Without one of these flags, a command may not add a byte. */
 #define RESP_UPDATES (1 << 20) /* it counts, or keeps track of data that exists */
 #define RESP_MOVES (2 << 20)   /* it adds what it removes elsewhere */
@@ -205,10 +208,12 @@ RespKeys resp_counted_keys(const RespRequest *r, int at);
 int resp_wait_ms(const RespRequest *r);
 /* The command after `c` in the tables, or the first one for NULL. NULL: that was the last one. */
 const RespCommand *resp_next(const RespCommand *c);
-/* NULL: there is none. The name is of any case. */
+/* By its own name, in any letter case; for a client's word, see resp_renames.h. NULL: there is none. */
 const RespCommand *resp_find(Slice name);
 /* "get" for "client" and "get": of a parent. */
 const RespCommand *resp_find_sub(const RespCommand *parent, Slice name);
+/* c is what the first of n words names, or NULL. Returns the subcommand instead, if c has such. */
+const RespCommand *resp_descend(const RespCommand *c, const Slice *word, size_t n);
 /* The command or subcommand that a request of n words names, n > 0. NULL: there is none. */
 const RespCommand *resp_find_in_words(const Slice *word, size_t n);
 

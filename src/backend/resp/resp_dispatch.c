@@ -20,6 +20,7 @@
 #include "common/config.h"
 #include "ipc/shortcut.h"
 #include "port/clock.h"
+#include "port/launcher_link.h"
 #include "port/net_state.h"
 #include "resp_admit.h"
 #include "resp_answer.h"
@@ -31,6 +32,7 @@
 #include "resp_join.h"
 #include "resp_multi.h"
 #include "resp_pause.h"
+#include "resp_renames.h"
 #include "resp_roster.h"
 #include "resp_select.h"
 #include "cluster/resp_slot_guess.h"
@@ -78,10 +80,10 @@ refuse_subcommand(RespClient *k, const RespRequest *r)
 static Status
 find_command(RespClient *k, RespRequest *r)
 {
-	const RespCommand *c = resp_find(r->arg[0]), *parent = c;
+	const RespCommand *c = resp_find_sent(k, r->arg[0]), *parent = c;
 
 	r->command = NULL;
-	if (c == NULL || memchr(r->arg[0].data, '|', r->arg[0].len) != NULL) { /* "config|get" is no first word */
+	if (c == NULL) {
 		/* A browser was made to speak to this port: what stands behind is no request of its user. */
 		if (resp_is_word(r->arg[0], "post") || resp_is_word(r->arg[0], "host:"))
 			return status_fail(ST_CLOSED, "an HTTP request came as a Redis command");
@@ -377,7 +379,7 @@ is_confirmed_by_pushes(RespClient *k)
 {
 	const int flags = RESP_PUBSUB | RESP_SUBSCRIBED;
 	int n;
-	const RespCommand *c = resp_find(resp_args(&k->parser, &n)[0]);
+	const RespCommand *c = resp_find_sent(k, resp_args(&k->parser, &n)[0]);
 
 	return c != NULL && (c->flags & flags) == flags;
 }
@@ -552,7 +554,7 @@ get_run(RespClient *k, bool *taken)
 	Slice last;
 	Status st;
 
-	if (c->in_at < k->batch.alone_until || k->split != NULL)
+	if (c->in_at < k->batch.alone_until || k->split != NULL || resp_get_is_renamed || launcher_is_loading())
 		return ST_OK;
 	run.n = run.answered = 0;
 	while (run.n < KVSTORE_BATCH_MAX &&

@@ -10,6 +10,8 @@
 
 #include "common/integer.h"
 #include "common/size.h"
+#include "common/elog.h"
+#include "port/launcher_link.h"
 #include "resp_collection.h"
 #include "resp_version.h"
 #include "resp_word.h"
@@ -90,12 +92,27 @@ resp_encodings_shmem_size(void)
 	return (VALUES * sizeof *current + 63) / 64 * 64;
 }
 
+static void
+take_directives(void)
+{
+	LauncherPairs directives;
+
+	launcher_directives(&directives);
+	for (size_t i = 0; resp_encoding_name(i) != NULL; i++) {
+		const char *value = launcher_pairs_find(&directives, slice_str(names[i].name));
+
+		if (value != NULL && resp_encoding_set(i, slice_str(value), false) != ST_OK)
+			elog(LOG_LEVEL_WARNING, "%s keeps its default: %s", names[i].name, status_detail());
+	}
+}
+
 void
 resp_encodings_shmem_init(void *mem)
 {
 	current = mem;
 	for (int i = 0; i < VALUES; i++)
 		atomic_init(&current[i], values[i].initial);
+	take_directives();
 }
 
 EncodingLimits

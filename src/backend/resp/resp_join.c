@@ -4,6 +4,7 @@
  * Joining must not change an answer. So if the transaction is refused as a whole, for its size or for one key's
  * permissions, each of its requests runs alone.
  */
+#include "resp_renames.h"
 #include "resp_join.h"
 
 #include "backend/audit_keys.h"
@@ -59,8 +60,9 @@ has_other_rule(const Join *j, const RespCommand *c)
 
 /* Add the next request of the input, if all of it has come and it joins. Its arguments stay in the input. */
 static bool
-add_next(const Client *c, RespParser *parser, Join *j)
+add_next(const RespClient *k, RespParser *parser, Join *j)
 {
+	const Client *c = &k->client;
 	size_t left = c->in.len - j->end, room = JOIN_BYTES_MAX - (j->end - c->in_at), used;
 	Slice in = slice_of(c->in.data + j->end, left < room ? left : room);
 	RespRequest *r = &j->request[j->n];
@@ -68,7 +70,7 @@ add_next(const Client *c, RespParser *parser, Join *j)
 	if (in.len == 0 || in.data[0] != '*' || resp_parse(parser, in, &used) != RESP_REQUEST)
 		return false;
 	r->arg = resp_args(parser, &r->n);
-	r->command = resp_find(r->arg[0]);
+	r->command = resp_find_sent(k, r->arg[0]);
 	if (r->command == NULL || !joins(r->command) || !resp_has_arity(r->command, r->n) ||
 		has_other_rule(j, r->command) || buf_append_slice(&j->args, slice_buf(&parser->args)) != ST_OK)
 		return false;
@@ -83,7 +85,7 @@ gather(const RespClient *k, Join *j)
 	RespParser parser = { .max_value = k->parser.max_value, .max_request = k->parser.max_request, .room = 1 };
 	Slice *arg;
 
-	while (j->n < JOIN_REQUESTS_MAX && add_next(&k->client, &parser, j))
+	while (j->n < JOIN_REQUESTS_MAX && add_next(k, &parser, j))
 		continue;
 	buf_free(&parser.args);
 	buf_free(&parser.copies);

@@ -23,6 +23,9 @@ uint32_t resp_database_clients(void);
 /* The client asks whether this node is ready. So it may be a load balancer, and bring workers from other nodes. */
 void resp_outage_note_balancer(void);
 
+/* Postmaster, before fork: take the launcher's rename-command lines. BAD_SETTING. */
+KV_CHECK Status resp_renames_load(void);
+
 /* What its backends share: postmaster, before fork. */
 size_t resp_shmem_size(void);
 KV_CHECK Status resp_shmem_init(void *mem);

@@ -90,6 +90,8 @@ bool tls_offers(Slice hello, const char *protocol);
 
 /* Give back the empty buffers of a connection that is idle. It need not be encrypted. */
 void tls_rest(Conn *c);
+/* Closing it will send nothing, so the other end waits for the last copy of the socket. It need not be encrypted. */
+void tls_omit_goodbye(Conn *c);
 
 /*
  * From now on the connection is encrypted; the first calls do the handshake. A server passes on what it has received

@@ -6,6 +6,7 @@
 #include "common/integer.h"
 #include "common/process_local.h"
 #include "port/clock.h"
+#include "resp_renames.h"
 #include "resp_answer.h"
 #include "resp_block.h"
 #include "resp_collection.h"
@@ -172,7 +173,7 @@ resp_try(RespClient *k, const RespRequest *r, bool again, bool *waits)
 static bool
 find_inner(const RespRequest *r, RespRequest *inner)
 {
-	const RespCommand *c = resp_find(r->arg[RESP_TRY_WORDS]);
+	const RespCommand *c = resp_find_offered(r->arg[RESP_TRY_WORDS]);
 
 	*inner = (RespRequest){ c, r->n - RESP_TRY_WORDS, r->arg + RESP_TRY_WORDS };
 	return c != NULL && (c->flags & RESP_BLOCKS) != 0 && resp_has_arity(c, inner->n);

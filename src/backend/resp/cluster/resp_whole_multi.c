@@ -5,6 +5,7 @@
  */
 #include "ipc/shortcut.h"
 #include "resp_commands.h"
+#include "resp_renames.h"
 #include "resp_forward.h"
 #include "resp_pause.h"
 #include "resp_split.h"
@@ -31,8 +32,7 @@ resp_take_ahead(const Client *c, RespParser *parser, size_t *at, RespRequest *r)
 		return NULL;
 	*at += used;
 	r->arg = resp_args(parser, &r->n);
-	r->command =
-		memchr(r->arg[0].data, '|', r->arg[0].len) == NULL ? resp_find_in_words(r->arg, (size_t) r->n) : NULL;
+	r->command = resp_descend(resp_find_offered(r->arg[0]), r->arg, (size_t) r->n);
 	return r->command != NULL && resp_has_arity(r->command, r->n) ? r->command : NULL;
 }
 

@@ -3,6 +3,7 @@
  */
 #include <ctype.h>
 
+#include "resp_renames.h"
 #include "resp_answer.h"
 #include "resp_argument.h"
 #include "resp_key_specs.h"
@@ -31,13 +32,30 @@ is_child_of(const RespCommand *c, const RespCommand *parent)
 		   memcmp(c->name, parent->name, parent_length(c->name)) == 0;
 }
 
+static bool
+is_listed_first_word(const RespCommand *c)
+{
+	return !is_child(c) && resp_is_offered(c);
+}
+
+/* COMMAND also takes names such as "config|get". NULL: clients cannot reach one by this name. */
+static const RespCommand *
+find_offered(Slice name)
+{
+	const RespCommand *c = resp_find(name);
+
+	if (c == NULL || !is_child(c))
+		return resp_find_offered(name);
+	return resp_is_offered(c) ? c : NULL;
+}
+
 static size_t
 count_children(const RespCommand *parent)
 {
 	size_t n = 0;
 
 	for (const RespCommand *c = resp_next(NULL); c != NULL; c = resp_next(c))
-		n += parent == NULL ? !is_child(c) : is_child_of(c, parent);
+		n += parent == NULL ? is_listed_first_word(c) : is_child_of(c, parent);
 	return n;
 }
 
@@ -241,7 +259,7 @@ cmd_command(RespClient *k, const RespRequest *r)
 	(void) r;
 	KV_TRY(resp_array(k, count_children(NULL)));
 	for (const RespCommand *c = resp_next(NULL); c != NULL; c = resp_next(c))
-		if (!is_child(c))
+		if (is_listed_first_word(c))
 			KV_TRY(put_info(k, c));
 	return ST_OK;
 }
@@ -253,7 +271,7 @@ cmd_command_info(RespClient *k, const RespRequest *r)
 		return cmd_command(k, r);
 	KV_TRY(resp_array(k, (size_t) r->n - 2));
 	for (int i = 2; i < r->n; i++) {
-		const RespCommand *c = resp_find(r->arg[i]);
+		const RespCommand *c = find_offered(r->arg[i]);
 
 		KV_TRY(c != NULL ? put_info(k, c) : resp_null(k));
 	}
@@ -361,14 +379,14 @@ cmd_command_docs(RespClient *k, const RespRequest *r)
 	size_t n = 0;
 
 	for (int i = 2; i < r->n; i++)
-		n += resp_find(r->arg[i]) != NULL;
+		n += find_offered(r->arg[i]) != NULL;
 	KV_TRY(resp_map(k, r->n == 2 ? count_children(NULL) : n));
 	for (const RespCommand *c = resp_next(NULL); r->n == 2 && c != NULL; c = resp_next(c))
-		if (!is_child(c))
+		if (is_listed_first_word(c))
 			KV_TRY(put_docs(k, c));
 	for (int i = 2; i < r->n; i++)
-		if (resp_find(r->arg[i]) != NULL)
-			KV_TRY(put_docs(k, resp_find(r->arg[i])));
+		if (find_offered(r->arg[i]) != NULL)
+			KV_TRY(put_docs(k, find_offered(r->arg[i])));
 	return ST_OK;
 }
 
@@ -380,8 +398,8 @@ listed(const RespCommand *c, const char *by, Slice what)
 {
 	Words categories = words_of(c, true);
 
-	if (by == NULL)
-		return true;
+	if (by == NULL || !resp_is_offered(c))
+		return resp_is_offered(c);
 	if (strcmp(by, "pattern") == 0)
 		return resp_match(what, slice_str(c->name));
 	for (size_t i = 0; i < categories.n && strcmp(by, "aclcat") == 0; i++)

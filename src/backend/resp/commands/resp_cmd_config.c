@@ -1,7 +1,8 @@
 /*
  * resp_cmd_config.c - CONFIG: what clients ask Redis for, as far as kvd has an answer.
  *
- * kvd's own settings are changed with kvctl; those that mean the same can be changed here too.
+ * kvd's own settings are changed with kvctl; those that mean the same can be changed here too. Under kvd-redis-server,
+ * all other directives are the launcher's: it publishes their values, and CONFIG SET asks it.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -17,6 +18,7 @@
 #include "resp_commands.h"
 #include "resp_encodings.h"
 #include "pubsub/resp_keyspace.h"
+#include "resp_launcher.h"
 #include "resp_match.h"
 #include "resp_stats.h"
 #include "resp_word.h"
@@ -24,7 +26,6 @@
 
 #define VALUE_MAX 4096
 #define MAKE_A_CACHE "; to evict keys, make a prefix or a database a cache with kvctl limit set"
-#define CHANGE_THE_DIRECTIVE "; under kvd-redis-server, change the directive, and restart"
 
 /* A parameter of Redis. Its value is `text`, or what a function gives, or a setting of kvd in units of `unit`. */
 typedef struct Parameter {
@@ -36,8 +37,7 @@ typedef struct Parameter {
 	int64_t unit;
 	const char *setting; /* NULL: it can't be changed here */
 	const char *instead; /* what to do then; NULL: nothing */
-	bool is_directive;   /* kvd-redis-server sets it at each start, which would undo `instead` */
-	bool is_not_needed;  /* with redis_only, any value is accepted and ignored, as its directive is */
+	bool is_not_needed;  /* with redis_only, any value is accepted and ignored */
 } Parameter;
 
 static const char *
@@ -77,7 +77,7 @@ tell_socket(char room[VALUE_MAX])
 	return room;
 }
 
-/* kvd-redis-server makes each database a cache of the same size. */
+/* A data directory of kvd-redis-server has a cache of the same size in each database. */
 static const char *
 tell_maxmemory(char room[VALUE_MAX])
 {
@@ -116,12 +116,9 @@ static const Parameter parameters[] = {
 	  .setting = "latency_event_time" },
 	{ .name = "logfile", .text = config.log_file },
 	{ .name = "maxclients", .number = &config.max_connections, .unit = 1 },
-	{ .name = "maxmemory", .tell = tell_maxmemory, .instead = MAKE_A_CACHE, .is_directive = true },
+	{ .name = "maxmemory", .tell = tell_maxmemory, .instead = MAKE_A_CACHE },
 	{ .name = "maxmemory-clients", .text = "0" },
-	{ .name = "maxmemory-policy",
-	  .tell_client = resp_eviction_policy,
-	  .instead = MAKE_A_CACHE,
-	  .is_directive = true },
+	{ .name = "maxmemory-policy", .tell_client = resp_eviction_policy, .instead = MAKE_A_CACHE },
 	{ .name = "notify-keyspace-events",
 	  .number = &config.notify_keyspace_events,
 	  .setting = "notify_keyspace_events" },
@@ -131,7 +128,7 @@ static const Parameter parameters[] = {
 	  .unit = 1,
 	  .setting = "max_value_size" },
 	{ .name = "replica-read-only", .tell_client = tell_read_only },
-	{ .name = "requirepass", .text = "", .instead = "; use kvctl user and kvctl auth", .is_directive = true },
+	{ .name = "requirepass", .text = "", .instead = "; use kvctl user and kvctl auth" },
 	{ .name = "save", .text = "", .is_not_needed = true },
 	{ .name = "slave-read-only", .tell_client = tell_read_only },
 	{ .name = "slowlog-log-slower-than",
@@ -175,6 +172,28 @@ name_at(size_t i)
 	return i < PARAMETERS ? parameters[i].name : resp_encoding_name(i - PARAMETERS);
 }
 
+/* The place of a name among those; after the last one: it is not there. */
+static size_t
+place_of(Slice name)
+{
+	size_t i = 0;
+
+	while (name_at(i) != NULL && !resp_is_word(name, name_at(i)))
+		i++;
+	return i;
+}
+
+/* The launcher publishes the first values of encodings, too, but the server changes them. */
+static bool
+is_launchers(const LauncherPairs *directives, Slice name)
+{
+	size_t at = place_of(name);
+
+	if (name_at(at) == NULL)
+		return launcher != NULL;
+	return at < PARAMETERS && launcher_pairs_find(directives, name) != NULL;
+}
+
 /* The name by which it is asked for: as it was written, or its own if that was a pattern. False: it is not. */
 static bool
 asked_for(const char *own, const RespRequest *r, Slice *name)
@@ -190,23 +209,34 @@ asked_for(const char *own, const RespRequest *r, Slice *name)
 }
 
 static Status
+put_pair(RespClient *k, Slice name, const char *value, size_t *n)
+{
+	++*n;
+	KV_TRY(resp_bulk(k, name));
+	return resp_text(k, value);
+}
+
+static Status
 cmd_config_get(RespClient *k, const RespRequest *r)
 {
+	size_t mark = k->client.out.len, n = 0;
+	const char *own, *value;
+	LauncherPairs directives;
 	char room[VALUE_MAX];
-	size_t n = 0;
 	Slice name;
 
-	for (size_t i = 0; name_at(i) != NULL; i++)
-		n += asked_for(name_at(i), r, &name);
-	KV_TRY(resp_map(k, n));
+	launcher_directives(&directives);
 	for (size_t i = 0; name_at(i) != NULL; i++) {
-		if (!asked_for(name_at(i), r, &name))
+		if (!asked_for(name_at(i), r, &name) || is_launchers(&directives, name))
 			continue;
-		KV_TRY(resp_bulk(k, name));
-		KV_TRY(resp_text(k, i < PARAMETERS ? value_of(k, &parameters[i], room)
-										   : resp_encoding_value(i - PARAMETERS, room)));
+		value =
+			i < PARAMETERS ? value_of(k, &parameters[i], room) : resp_encoding_value(i - PARAMETERS, room);
+		KV_TRY(put_pair(k, name, value, &n));
 	}
-	return ST_OK;
+	for (size_t at = 0; launcher_pairs_next(&directives, &at, &own, &value);)
+		if (asked_for(own, r, &name) && is_launchers(&directives, name))
+			KV_TRY(put_pair(k, name, value, &n));
+	return resp_begin_before(k, mark, resp_map, n);
 }
 
 /* *n is in the unit of the setting. A bare number has the unit that it has in Redis. */
@@ -241,8 +271,6 @@ check_no_eviction(const RespClient *k)
 	all = size_limits_find(size_limits(), resp_space(k->database), slice_str(""));
 	if (all == NULL || all->kind != LIMIT_CACHE)
 		return ST_OK;
-	if (config.redis_only)
-		return status_fail(ST_BAD_REQUEST, "this whole database is a cache" CHANGE_THE_DIRECTIVE);
 	return status_fail(ST_BAD_REQUEST,
 					   "this whole database is a cache; kvctl limit remove --database %d changes that",
 					   k->database);
@@ -268,7 +296,6 @@ static Status
 set_parameter(const RespClient *k, const Parameter *p, Slice value, bool only_check)
 {
 	Status (*set)(const char *name, const char *value) = only_check ? config_check : op_config_set;
-	const char *instead = config.redis_only && p->is_directive ? CHANGE_THE_DIRECTIVE : p->instead;
 	char text[VALUE_MAX + 4];
 	int64_t n = 0;
 
@@ -281,7 +308,8 @@ set_parameter(const RespClient *k, const Parameter *p, Slice value, bool only_ch
 	if (p->tell_client == resp_eviction_policy && resp_is_word(value, "noeviction"))
 		return check_no_eviction(k);
 	if (p->setting == NULL)
-		return status_fail(ST_BAD_REQUEST, "can't set immutable config%s", instead != NULL ? instead : "");
+		return status_fail(ST_BAD_REQUEST, "can't set immutable config%s",
+						   p->instead != NULL ? p->instead : "");
 	if (p->number == &config.slow_request_us && integer_parse(value, &n) && n < 0)
 		return set(p->setting, "-1");
 	KV_TRY(read_number(p, value, &n));
@@ -299,28 +327,66 @@ set_pair(const RespClient *k, const RespRequest *r, int i, size_t at, bool only_
 						   : resp_encoding_set(at - PARAMETERS, r->arg[i + 1], only_check);
 }
 
+/* Of the pairs that are the server's. *refused: the client has an error. */
+static Status
+set_own_pairs(RespClient *k, const RespRequest *r, const LauncherPairs *directives, bool only_check,
+			  bool *refused)
+{
+	*refused = true;
+	for (int i = 2; i < r->n; i += 2) {
+		size_t at = place_of(r->arg[i]);
+
+		if (is_launchers(directives, r->arg[i]))
+			continue;
+		if (name_at(at) == NULL) {
+			(void) address_hide_in_status(status_fail(ST_BAD_SETTING, "%.*s", RESP_SHOWN(r->arg[i])));
+			return resp_error(k, "ERR Unknown option or number of arguments for CONFIG SET - '%s'",
+							  status_detail());
+		}
+		if (address_hide_in_status(set_pair(k, r, i, at, only_check)) != ST_OK)
+			return resp_error(k, "ERR CONFIG SET failed (possibly related to argument '%s') - %s",
+							  name_at(at), status_detail());
+	}
+	*refused = false;
+	return ST_OK;
+}
+
+/* They go in one request, so that maxmemory is never applied without the policy beside it. */
+static Status
+set_launchers_pairs(const RespRequest *r, const LauncherPairs *directives, char answer[LAUNCHER_ANSWER_MAX])
+{
+	Buf words = { 0 };
+	Status st = buf_append(&words, (Slice[]){ slice_str("CONFIG") }, sizeof(Slice));
+
+	for (int i = 2; i < r->n && st == ST_OK; i += 2)
+		if (is_launchers(directives, r->arg[i]))
+			st = buf_append(&words, r->arg + i, 2 * sizeof(Slice));
+	if (st == ST_OK && words.len > sizeof(Slice))
+		st = resp_launcher_ask((const Slice *) (void *) words.data, words.len / sizeof(Slice), answer);
+	buf_free(&words);
+	return st;
+}
+
 /* The first pass only checks, so that a wrong pair leaves all settings as they are. */
 static Status
 cmd_config_set(RespClient *k, const RespRequest *r)
 {
+	char answer[LAUNCHER_ANSWER_MAX] = "";
+	LauncherPairs directives;
+	bool refused;
+	Status st;
+
 	if (r->n % 2 != 0)
 		return resp_error(k, "ERR syntax error");
-	for (int pass = 0; pass < 2; pass++)
-		for (int i = 2; i < r->n; i += 2) {
-			size_t j = 0;
-
-			while (name_at(j) != NULL && !resp_is_word(r->arg[i], name_at(j)))
-				j++;
-			if (name_at(j) == NULL) {
-				(void) address_hide_in_status(status_fail(ST_BAD_SETTING, "%.*s", RESP_SHOWN(r->arg[i])));
-				return resp_error(k, "ERR Unknown option or number of arguments for CONFIG SET - '%s'",
-								  status_detail());
-			}
-			if (address_hide_in_status(set_pair(k, r, i, j, pass == 0)) != ST_OK)
-				return resp_error(k, "ERR CONFIG SET failed (possibly related to argument '%s') - %s",
-								  name_at(j), status_detail());
-		}
-	return resp_ok(k);
+	launcher_directives(&directives);
+	KV_TRY(set_own_pairs(k, r, &directives, true, &refused));
+	if (refused)
+		return ST_OK;
+	st = set_launchers_pairs(r, &directives, answer);
+	if (st != ST_OK)
+		return answer[0] != '\0' ? resp_error(k, "%s", answer) : resp_refuse(k, st);
+	KV_TRY(set_own_pairs(k, r, &directives, false, &refused));
+	return refused ? ST_OK : resp_ok(k);
 }
 
 static Status
@@ -338,8 +404,8 @@ const RespCommand resp_config_commands[] = {
 	  "server", "parameter [parameter ...]", "Returns settings under the names that Redis has." },
 	{ "config|resetstat", cmd_config_resetstat, 2, RESP_ALONE | RESP_ADMIN, ACCESS_ADMIN, RESP_NO_KEYS,
 	  PROTO_CONFIG, "server", "", "Resets the sections commandstats, latencystats and errorstats of INFO." },
-	{ "config|set", cmd_config_set, -4, RESP_ALONE | RESP_ADMIN | RESP_BORROWS, ACCESS_ADMIN, RESP_NO_KEYS,
-	  PROTO_CONFIG, "server", "parameter value [parameter value ...]",
+	{ "config|set", cmd_config_set, -4, RESP_ALONE | RESP_ADMIN | RESP_BORROWS | RESP_AFTER_LOADING,
+	  ACCESS_ADMIN, RESP_NO_KEYS, PROTO_CONFIG, "server", "parameter value [parameter value ...]",
 	  "Changes settings under the names that Redis has." },
 	{ 0 },
 };

@@ -277,8 +277,9 @@ const RespCommand resp_connection_commands[] = {
 	  ACCESS_FREE, RESP_NO_KEYS, PROTO_PING, "connection",
 	  "[protover [AUTH username password] [SETNAME clientname]]", "Chooses the version of the protocol." },
 	{ "ping", cmd_ping, -1,
-	  RESP_ALONE | RESP_PURE | RESP_FAST | RESP_BEFORE_LOGIN | RESP_SUBSCRIBED | RESP_ECHOES, ACCESS_FREE,
-	  RESP_NO_KEYS, PROTO_PING, "connection", "[message]", "Returns PONG, or the message." },
+	  RESP_ALONE | RESP_PURE | RESP_FAST | RESP_BEFORE_LOGIN | RESP_SUBSCRIBED | RESP_ECHOES |
+		  RESP_AFTER_LOADING,
+	  ACCESS_FREE, RESP_NO_KEYS, PROTO_PING, "connection", "[message]", "Returns PONG, or the message." },
 	{ "quit", cmd_quit, -1,
 	  RESP_ALONE | RESP_FAST | RESP_AT_ONCE | RESP_BEFORE_LOGIN | RESP_SUBSCRIBED | RESP_OF_CONNECTION,
 	  ACCESS_FREE, RESP_NO_KEYS, PROTO_PING, "connection", "", "Closes the connection." },

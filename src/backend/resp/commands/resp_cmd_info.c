@@ -15,6 +15,7 @@
 #include "ipc/procslot.h"
 #include "ipc/resources.h"
 #include "port/clock.h"
+#include "port/launcher_link.h"
 #include "port/proc.h"
 #include "resp_answer.h"
 #include "resp_commands.h"
@@ -127,6 +128,19 @@ put_clients(Buf *b, const Figures *f)
 }
 
 static Status
+put_maxmemory(Buf *b, const Figures *f)
+{
+	const char *bytes, *policy;
+	LauncherPairs directives;
+
+	launcher_directives(&directives);
+	bytes = launcher_pairs_find(&directives, slice_str("maxmemory"));
+	policy = launcher_pairs_find(&directives, slice_str("maxmemory-policy"));
+	KV_TRY(put_size(b, "maxmemory", bytes != NULL ? strtoull(bytes, NULL, 10) : 0));
+	return buf_printf(b, "maxmemory_policy:%s\r\n", policy != NULL ? policy : resp_eviction_policy(f->asks));
+}
+
+static Status
 put_memory(Buf *b, const Figures *f)
 {
 	if (f->monitors) {
@@ -140,24 +154,63 @@ put_memory(Buf *b, const Figures *f)
 		if (total > 0)
 			KV_TRY(put_size(b, "total_system_memory", total));
 	}
-	KV_TRY(put_size(b, "maxmemory", 0));
-	return buf_printf(b, "maxmemory_policy:%s\r\n", resp_eviction_policy(f->asks));
+	return put_maxmemory(b, f);
 }
 
 /* Alerts read rdb_last_save_time to find a missing backup. Redis has its start there until the first one, too. */
 static Status
+put_backups(Buf *b, const StoreUsage *u)
+{
+	uint64_t saved_ms = u->archived_ms > u->backup_ms ? u->archived_ms : u->backup_ms;
+
+	return buf_printf(
+		b,
+		"rdb_changes_since_last_save:0\r\nrdb_bgsave_in_progress:%d\r\nrdb_last_save_time:%llu\r\n"
+		"rdb_last_bgsave_status:%s\r\n",
+		u->flushing, (unsigned long long) (saved_ms != 0 ? saved_ms : nodestate()->started_ms) / 1000,
+		kvstore_no_space() ? "err" : "ok");
+}
+
+/* The launcher clears save_began_ms last. So whoever sees that a dump has ended also sees its result. */
+static Status
+put_dumps(Buf *b)
+{
+	int64_t began_ms = atomic_load(&launcher->save_began_ms);
+
+	return buf_printf(
+		b,
+		"rdb_changes_since_last_save:%llu\r\nrdb_bgsave_in_progress:%d\r\nrdb_last_save_time:%lld\r\n"
+		"rdb_last_bgsave_status:%s\r\nrdb_last_bgsave_time_sec:%lld\r\n"
+		"rdb_current_bgsave_time_sec:%lld\r\nrdb_saves:%llu\r\n",
+		(unsigned long long) launcher_unsaved_changes(), began_ms != 0,
+		(long long) atomic_load(&launcher->last_save_s),
+		atomic_load(&launcher->save_has_failed) ? "err" : "ok",
+		(long long) atomic_load(&launcher->save_took_s),
+		began_ms != 0 ? ((long long) clock_mono_ms() - began_ms) / 1000 : -1,
+		(unsigned long long) atomic_load(&launcher->saves));
+}
+
+/* kvd always has a log. Scripts that choose what to back up by this field have to find what Redis had. */
+static bool
+shows_append_only(void)
+{
+	LauncherPairs directives;
+	const char *value;
+
+	launcher_directives(&directives);
+	value = launcher_pairs_find(&directives, slice_str("appendonly"));
+	return value == NULL || strcmp(value, "no") != 0;
+}
+
+static Status
 put_persistence(Buf *b, const Figures *f)
 {
 	const StoreUsage *u = &f->store;
-	const char *status = kvstore_no_space() ? "err" : "ok";
-	uint64_t saved_ms = u->archived_ms > u->backup_ms ? u->archived_ms : u->backup_ms;
 
-	KV_TRY(buf_printf(b,
-					  "loading:0\r\nrdb_bgsave_in_progress:%d\r\nrdb_last_save_time:%llu\r\n"
-					  "rdb_last_bgsave_status:%s\r\naof_enabled:1\r\naof_last_write_status:%s\r\n",
-					  u->flushing,
-					  (unsigned long long) (saved_ms != 0 ? saved_ms : nodestate()->started_ms) / 1000,
-					  status, status));
+	KV_TRY(buf_printf(b, "loading:%d\r\n", launcher_is_loading()));
+	KV_TRY(launcher != NULL ? put_dumps(b) : put_backups(b, u));
+	KV_TRY(buf_printf(b, "aof_enabled:%d\r\naof_last_write_status:%s\r\n", shows_append_only(),
+					  kvstore_no_space() ? "err" : "ok"));
 	if (!f->monitors)
 		return ST_OK;
 	KV_TRY(put_size(b, "kvd_disk_used", u->disk));

@@ -2,6 +2,7 @@
  * resp_cmd_server.c - questions about the server, and what tools send to clean up.
  */
 #include <stdio.h>
+#include <unistd.h>
 
 #include "backend/collection.h"
 #include "common/config.h"
@@ -9,10 +10,12 @@
 #include "common/integer.h"
 #include "ipc/childsig.h"
 #include "port/clock.h"
+#include "port/tls.h"
 #include "resp_answer.h"
 #include "resp_argument.h"
 #include "resp_collection.h"
 #include "resp_commands.h"
+#include "resp_launcher.h"
 #include "cluster/resp_places.h"
 #include "resp_time.h"
 #include "resp_word.h"
@@ -34,15 +37,31 @@ cmd_time(RespClient *k, const RespRequest *r)
 	return resp_text(k, text);
 }
 
-/* ---- saving: each write is on the disk when it is answered ---------------- */
+/* ---- saving: each write is on the disk when it is answered, and the launcher writes dumps ---- */
+
+/* The dump has the data of this point in time, whatever the client writes next. */
+static Status
+ask_for_dump(RespClient *k, const char *how)
+{
+	char changes[INTEGER_TEXT_MAX], snapshot[INTEGER_TEXT_MAX];
+	size_t changes_len = integer_format((int64_t) atomic_load(&launcher->changes), changes);
+	size_t snapshot_len = integer_format((int64_t) shard_version(kvstore_applied()), snapshot);
+	const Slice words[] = { slice_str(how), slice_of(changes, changes_len),
+							slice_of(snapshot, snapshot_len) };
+
+	return resp_launcher_forward(k, words, sizeof words / sizeof *words);
+}
 
 static Status
 cmd_save(RespClient *k, const RespRequest *r)
 {
 	Lsn at;
-	Status st = op_checkpoint(false, SAVE_MS, &at);
+	Status st;
 
 	(void) r;
+	if (launcher != NULL)
+		return ask_for_dump(k, "SAVE");
+	st = op_checkpoint(false, SAVE_MS, &at);
 	return st == ST_OK ? resp_ok(k) : resp_refuse(k, st);
 }
 
@@ -54,6 +73,8 @@ cmd_bgsave(RespClient *k, const RespRequest *r)
 
 	if (r->n > 2 || (r->n == 2 && !resp_is_word(r->arg[1], "schedule")))
 		return resp_error(k, "ERR syntax error");
+	if (launcher != NULL)
+		return ask_for_dump(k, "BGSAVE");
 	st = op_checkpoint(false, 1, &at); /* it goes on by itself */
 	return st == ST_OK || st == ST_TIMEOUT ? resp_simple(k, "Background saving started") : resp_refuse(k, st);
 }
@@ -62,7 +83,8 @@ static Status
 cmd_lastsave(RespClient *k, const RespRequest *r)
 {
 	(void) r;
-	return resp_int(k, (int64_t) (clock_wall_ms() / 1000));
+	return resp_int(k, launcher != NULL ? atomic_load(&launcher->last_save_s)
+										: (int64_t) (clock_wall_ms() / 1000));
 }
 
 /* ---- replicas ------------------------------------------------------------- */
@@ -110,22 +132,52 @@ cmd_role(RespClient *k, const RespRequest *r)
 	return ST_OK;
 }
 
-/* All writes are durable, so the options change nothing. As in Redis, the only answer is the closed connection. */
+/*
+ * Scripts take the closed connection for the end of the server. So the launcher gets a copy of the socket, and keeps it
+ * until it has written the last dump and exits.
+ */
+static Status
+ask_launcher_to_stop(RespClient *k, const char *dump)
+{
+	Client *c = &k->client;
+	bool is_plain = !k->called && conn_is_plain(&c->conn);
+	const Slice words[] = { slice_str("SHUTDOWN"), slice_str(dump),
+							slice_str(is_plain ? "answer" : "silent") };
+
+	KV_TRY(launcher_send(words, sizeof words / sizeof *words, k->called ? STDIN_FILENO : c->conn.fd));
+	if (k->called)
+		return ST_OK;
+	c->input_ended = true; /* else the backend might shut the socket down, which ends the copy, too */
+	tls_omit_goodbye(&c->conn);
+	return ST_OK;
+}
+
+/* All writes are durable, so the options concern only the dump. As in Redis, the answer is the closed connection. */
 static Status
 cmd_shutdown(RespClient *k, const RespRequest *r)
 {
+	const char *dump = "default";
+	Status st = ST_OK;
+
 	if (r->n == 2 && resp_is_word(r->arg[1], "abort"))
 		return resp_error(k, "ERR No shutdown in progress.");
-	for (int i = 1; i < r->n; i++)
-		if (!resp_is_word(r->arg[i], "nosave") && !resp_is_word(r->arg[i], "save") &&
-			!resp_is_word(r->arg[i], "now") && !resp_is_word(r->arg[i], "force"))
+	for (int i = 1; i < r->n; i++) {
+		if (resp_is_word(r->arg[i], "nosave"))
+			dump = "nosave";
+		else if (resp_is_word(r->arg[i], "save"))
+			dump = "save";
+		else if (!resp_is_word(r->arg[i], "now") && !resp_is_word(r->arg[i], "force"))
 			return resp_error(k, "ERR syntax error");
+	}
 	if (!config.redis_only)
 		return resp_error(k, "ERR SHUTDOWN needs the setting redis_only: stop this node with kvctl stop");
 	elog(LOG_LEVEL_LOG, "a client has sent SHUTDOWN");
-	child_ask_stop();
-	k->client.closing = true;
-	return ST_OK;
+	if (launcher != NULL)
+		st = ask_launcher_to_stop(k, dump);
+	else
+		child_ask_stop();
+	k->client.closing = st == ST_OK;
+	return st == ST_OK ? ST_OK : resp_refuse(k, st);
 }
 
 /* ---- what Redis has and kvd has no need of --------------------------------- */
@@ -165,10 +217,10 @@ cmd_memory_usage(RespClient *k, const RespRequest *r)
 }
 
 const RespCommand resp_server_commands[] = {
-	{ "bgsave", cmd_bgsave, -1, RESP_ALONE | RESP_ADMIN | RESP_BORROWS, ACCESS_ADMIN, RESP_NO_KEYS,
-	  PROTO_CHECKPOINT, "server", "[SCHEDULE]", "Begins to write what is in memory to tables." },
+	{ "bgsave", cmd_bgsave, -1, RESP_ALONE | RESP_ADMIN | RESP_BORROWS | RESP_AFTER_LOADING, ACCESS_ADMIN,
+	  RESP_NO_KEYS, PROTO_CHECKPOINT, "server", "[SCHEDULE]", "Begins to save the data." },
 	{ "lastsave", cmd_lastsave, 1, RESP_ALONE | RESP_IN_SCRIPT | RESP_FAST, ACCESS_MONITOR, RESP_NO_KEYS,
-	  PROTO_PING, "server", "", "Returns the present time: all that is written is saved." },
+	  PROTO_PING, "server", "", "Returns the time of the last save." },
 	{ "memory", cmd_memory_usage, -2, RESP_READ | RESP_PARENT, ACCESS_KEYS, RESP_NO_KEYS, PROTO_GET, "server",
 	  "", "Commands about memory." },
 	{ "memory|usage", cmd_memory_usage, -3, RESP_READ | RESP_INSPECTS, ACCESS_KEYS, RESP_KEY(2), PROTO_GET,
@@ -179,10 +231,10 @@ const RespCommand resp_server_commands[] = {
 	  "", "Returns an empty list: there are no modules." },
 	{ "role", cmd_role, 1, RESP_ALONE | RESP_FAST | RESP_BEFORE_LOGIN, ACCESS_FREE, RESP_NO_KEYS,
 	  PROTO_CLUSTER, "server", "", "Tells whether this node leads, and where the others are." },
-	{ "save", cmd_save, 1, RESP_ALONE | RESP_ADMIN | RESP_NO_MULTI | RESP_BORROWS, ACCESS_ADMIN, RESP_NO_KEYS,
-	  PROTO_CHECKPOINT, "server", "", "Writes what is in memory to tables." },
-	{ "shutdown", cmd_shutdown, -1, RESP_ALONE | RESP_ADMIN | RESP_NO_MULTI, ACCESS_ADMIN, RESP_NO_KEYS,
-	  PROTO_CONFIG, "server", "[NOSAVE|SAVE] [NOW] [FORCE] [ABORT]",
+	{ "save", cmd_save, 1, RESP_ALONE | RESP_ADMIN | RESP_NO_MULTI | RESP_BORROWS | RESP_AFTER_LOADING,
+	  ACCESS_ADMIN, RESP_NO_KEYS, PROTO_CHECKPOINT, "server", "", "Saves the data." },
+	{ "shutdown", cmd_shutdown, -1, RESP_ALONE | RESP_ADMIN | RESP_NO_MULTI | RESP_AFTER_LOADING,
+	  ACCESS_ADMIN, RESP_NO_KEYS, PROTO_CONFIG, "server", "[NOSAVE|SAVE] [NOW] [FORCE] [ABORT]",
 	  "Stops a server that replaces one Redis." },
 	{ "time", cmd_time, 1, RESP_ALONE | RESP_PURE | RESP_FAST, ACCESS_FREE, RESP_NO_KEYS, PROTO_PING,
 	  "server", "", "Returns the time of the server." },

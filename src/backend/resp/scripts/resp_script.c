@@ -4,6 +4,7 @@
  * A command appends its answer to the client's output as always. It is taken back from there, and becomes a Lua value.
  * Whatever makes the transaction fail stops the script, because none of its writes would count.
  */
+#include "resp_renames.h"
 #include "resp_script.h"
 
 #include "backend/joining.h"
@@ -145,11 +146,11 @@ resp_script_kill(RespClient *k, RespRunning what)
 
 /* ---- commands */
 
-/* NULL: there is none. A name such as "config|get" is no first word. */
+/* NULL: there is none. */
 static const RespCommand *
 command_of(const Slice *word, int n)
 {
-	return memchr(word[0].data, '|', word[0].len) == NULL ? resp_find_in_words(word, (size_t) n) : NULL;
+	return resp_descend(resp_find_offered(word[0]), word, (size_t) n);
 }
 
 /* NULL: the script may run it. */

@@ -11,8 +11,9 @@
 #include "common/coding.h"
 #include "resp_script_room.h"
 #include "storage/level.h"
+#include "storage/libraries.h"
 
-enum { TAG_SCRIPT = SCRIPT_TEXTS_TAG, TAG_LIBRARY = 'y', CATALOG_FORMAT = 1 };
+enum { TAG_SCRIPT = SCRIPT_TEXTS_TAG, TAG_LIBRARY = LIBRARY_TAG, CATALOG_FORMAT = 1 };
 
 #define DAY_MS UINT64_C(86400000)
 #define EVAL_KEEP_MS (30 * DAY_MS)

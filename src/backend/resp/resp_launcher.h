@@ -1,0 +1,20 @@
+/*
+ * resp_launcher.h - requests that kvd-redis-server carries out for its server (port/launcher_link.h).
+ */
+#ifndef BACKEND_RESP_LAUNCHER_H
+#define BACKEND_RESP_LAUNCHER_H
+
+#include "port/launcher_link.h"
+#include "resp_client.h"
+
+#define LAUNCHER_ANSWER_MAX 1024
+
+/*
+ * Sleeps until the launcher has answered. OK: `answer` is the text of a simple string. BAD_REQUEST: it is that of an
+ * error. After any other failure the request may still take effect. REQUIRES a launcher, and RESP_BORROWS.
+ */
+KV_CHECK Status resp_launcher_ask(const Slice *word, size_t n, char answer[LAUNCHER_ANSWER_MAX]);
+/* The same, and the client gets the answer. */
+KV_CHECK Status resp_launcher_forward(RespClient *k, const Slice *word, size_t n);
+
+#endif

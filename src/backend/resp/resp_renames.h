@@ -1,0 +1,21 @@
+/*
+ * resp_renames.h - the names under which clients reach commands, after the launcher's rename-command.
+ *
+ * A command keeps its own name in its row, so the server's own requests and kvctl still find it by resp_find().
+ */
+#ifndef BACKEND_RESP_RENAMES_H
+#define BACKEND_RESP_RENAMES_H
+
+#include "resp_commands.h"
+
+/* The word GET does not mean that command, so the dispatcher's own parser for GETs must not run. */
+extern bool resp_get_is_renamed;
+
+/* The command that the first word of a script's or a connection's request names. NULL: there is none. */
+const RespCommand *resp_find_offered(Slice name);
+/* The same for any kind of client. */
+const RespCommand *resp_find_sent(const RespClient *k, Slice name);
+/* Can clients reach it, or its parent, under any name? */
+bool resp_is_offered(const RespCommand *c);
+
+#endif

@@ -1,0 +1,93 @@
+/*
+ * launcher_link.h - what kvd-redis-server, the launcher, shares with the kvd that it has started.
+ *
+ * The server inherits a piece of memory and a socket. The memory has what backends read often: the directives, and the
+ * state of the dump. The socket takes requests to the launcher. Both outlast a restart of the server after a crash.
+ */
+#ifndef PORT_LAUNCHER_LINK_H
+#define PORT_LAUNCHER_LINK_H
+
+#include <stdatomic.h>
+
+#include "common/bytes.h"
+
+#define LAUNCHER_PAIRS_MAX 32768
+#define LAUNCHER_REQUEST_MAX 65536
+
+/* Names and values in turn, each with its NUL. */
+typedef struct LauncherPairs {
+	size_t len;
+	char text[LAUNCHER_PAIRS_MAX];
+} LauncherPairs;
+
+/* Anybody reads any field without a lock. Only reports for people combine several of them. */
+typedef struct LauncherShared {
+	/* -- the postmaster sets it when the log is replayed, and the launcher clears it before it starts a server */
+	_Atomic bool counts_changes;
+	/* -- the server adds to it after a change has become visible. So a later snapshot has all that were counted */
+	_Alignas(64) _Atomic uint64_t changes;
+
+	/* -- the launcher, at any time */
+	_Alignas(64) _Atomic uint64_t saved_changes; /* so many of the changes are in the dump */
+	_Atomic uint64_t saves;
+	_Atomic int64_t last_save_s;   /* since 1970 */
+	_Atomic int64_t save_began_ms; /* monotonic; 0: no dump is being written */
+	_Atomic int64_t save_took_s;   /* the last attempt; -1: there was none */
+	_Atomic bool save_has_failed;
+	_Atomic uint32_t edits; /* odd while `directives` changes */
+	LauncherPairs directives;
+
+	/* -- the launcher, while no server runs */
+	bool is_loading;       /* this server only takes the import, and tells Redis clients so */
+	LauncherPairs renames; /* rename-command: each old name and its new one, in the order of the lines */
+} LauncherShared;
+
+/* NULL: no launcher has started this server. */
+extern LauncherShared *launcher;
+
+/* Take the pair at *at, which is 0 at first. False: there is no more. */
+bool launcher_pairs_next(const LauncherPairs *p, size_t *at, const char **name, const char **value);
+/* The value of a name, in any letter case; NULL: there is none. */
+const char *launcher_pairs_find(const LauncherPairs *p, Slice name);
+KV_CHECK Status launcher_pairs_add(LauncherPairs *p, const char *name, const char *value);
+
+/* ---- in the launcher */
+/* *requests becomes readable when the server has one. */
+KV_CHECK Status launcher_link_make(int *requests);
+/* In the child, before it becomes the server. */
+KV_CHECK Status launcher_link_hand_over(void);
+void launcher_publish(const LauncherPairs *directives);
+/* The length of the next request, a Redis command; 0: none. The caller answers at *answer_fd, and closes it. */
+size_t launcher_take_request(char request[LAUNCHER_REQUEST_MAX], int *answer_fd);
+
+/* ---- in the server */
+/* Once, before any fork. Without a launcher it does nothing. */
+KV_CHECK Status launcher_link_attach(void);
+/* They are empty without a launcher. */
+void launcher_directives(LauncherPairs *out);
+/* The launcher gets its own copy of answer_fd. It never waits. */
+KV_CHECK Status launcher_send(const Slice *word, size_t n, int answer_fd);
+
+static inline void
+launcher_count_changes(uint64_t n)
+{
+	if (launcher != NULL && n > 0 && atomic_load_explicit(&launcher->counts_changes, memory_order_relaxed))
+		atomic_fetch_add(&launcher->changes, n);
+}
+
+static inline bool
+launcher_is_loading(void)
+{
+	return launcher != NULL && launcher->is_loading;
+}
+
+/* The changes that the dump lacks. REQUIRES a launcher. */
+static inline uint64_t
+launcher_unsaved_changes(void)
+{
+	uint64_t saved = atomic_load(&launcher->saved_changes); /* first, since both only rise */
+
+	return atomic_load(&launcher->changes) - saved;
+}
+
+#endif
