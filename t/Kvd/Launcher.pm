@@ -5,6 +5,7 @@ package Kvd::Launcher;
 use strict;
 use warnings;
 use Exporter 'import';
+use File::Copy;
 use File::Find;
 use Kvd::Redis;
 use Kvd::Test;
@@ -73,6 +74,20 @@ sub inside
 }
 
 sub kvctl { my ($self, @args) = @_; return $self->inside(kvd_bin('kvctl'), qw(-D kvd-data), @args) }
+
+sub info { my ($self, $field) = @_; return ($self->client->call('INFO') =~ /^$field:(.*)\r$/m)[0] }
+
+# A launcher whose kvctl runs these lines of the shell first. There, $kvctl is the real one.
+sub with_own_kvctl
+{
+	my ($class, $lines) = @_;
+	my $bin = test_dir() . '/bin' . ++$servers;
+	mkdir $bin;
+	copy($LAUNCHER, "$bin/kvd-redis-server") && symlink(kvd_bin('kvd'), "$bin/kvd") or die "cannot fill $bin: $!\n";
+	spew("$bin/kvctl", "#!/bin/sh\nkvctl='" . kvd_bin('kvctl') . "'\n$lines\nexec \"\$kvctl\" \"\$@\"\n");
+	chmod 0755, "$bin/kvd-redis-server", "$bin/kvctl";
+	return $class->new("$bin/kvd-redis-server");
+}
 
 sub redis_files
 {

@@ -28,7 +28,7 @@ for my $program (@real) {
 	delete @values{qw(replicaof slaveof)};
 	spew($conf, join '', (map {qq{$_ "$values{$_}"\n}} grep { $class_of{$_} } sort keys %values), "the-end 1\n");
 	like(Kvd::Launcher->new($LAUNCHER, conf => $conf)->refusal, qr/the-end: unknown/, "the defaults of $program");
-	is_deeply([ grep { !$class_of{$_} } keys %values ], [], '... are all in the table') if $program eq $real[0];
+	is_deeply([ grep { !$class_of{$_} } keys %values ], [], '... are all in the table');
 }
 
 for my $program (@real) {
@@ -57,11 +57,10 @@ for my $program ($LAUNCHER, $real[0] // ()) {
 		[ 'notify-keyspace-events Q', qr/letters/ ], [ "dir $conf.none", qr/cannot enter/ ],
 		[ "include $conf.none", qr/cannot open/ ], [ 'dbfilename a/b', qr/without a path/ ],
 		[ 'unixsocket none/s', qr/cannot make/ ],
-		$program ne $LAUNCHER ? () : ([ "include $conf", qr/include each other/ ], [ 'databases 17', qr/to 16/ ],
+		$program ne $LAUNCHER ? () : ([ "include $conf", qr/include each other/ ], [ 'databases 0', qr/from 1/ ],
+			[ 'rename-command FLUSHALL', qr/its new name/ ],
 			map { [ $_, qr/not supported\. \w+/ ] } "replicaof 127.0.0.1 $s->{port}", 'cluster-enabled yes',
-			'user default off nopass ~* &* +@all', 'user default on nopass ~* &* +@all -keys',
-			'user default on ~* &* +@all', 'user other on nopass ~* &* +@all',
-			'loadmodule x.so', 'aclfile x', 'user default on >secret', 'rename-command FLUSHALL ""', 'tls-ciphers X')
+			'loadmodule x.so', 'aclfile x', 'user default on >secret', 'tls-ciphers X')
 	) {
 		my ($line, $cause) = @$_;
 		spew($conf, "# first\n$line\n");
@@ -75,14 +74,14 @@ for my $program ($LAUNCHER, $real[0] // ()) {
 	spew($conf, join "\r\n", "  # it's a comment", '', 'timeout 1', "INCLUDE '$conf.*.part'", 'save ""',
 		"\tRequirePass  \"a\\x41 \\\"#\\n\xc3\xa4\"", 'MaxMemory 3M', 'maxmemory-policy ALLKEYS-lru',
 		'notify-keyspace-events ""', '');
-	my $c = $s->start('--save', '60 1', '--save', '--tcp-keepalive 77', qw(--maxclients 50))->client;
+	my $c = $s->start('--save', '60 1', '--save', '--tcp-keepalive 77', qw(--maxclients 50 --hz 20))->client;
 	is($c->call('AUTH', "aA \"#\n\xc3\xa4"), 'OK', 'quotes, escapes, letter case and line ends');
 	my %expected = (timeout => 500, 'slowlog-max-len' => 7, maxmemory => 3e6, 'tcp-keepalive' => 77, maxclients => 50,
 		port => $s->{port});
 	is_deeply({ @{ $c->call(qw(CONFIG GET), keys %expected) } }, \%expected, 'units, include and arguments');
 	$c->call(qw(CONFIG SET notify-keyspace-events Ex));
 	is($c->call(qw(CONFIG GET notify-keyspace-events))->[1], 'xE', 'CONFIG SET overrides a directive');
-	like($s->log, qr/not needed.*: save$/m, 'one line lists what is not needed') if $program eq $LAUNCHER;
+	like($s->log, qr/not needed.*: hz$/m, 'one line lists what is not needed') if $program eq $LAUNCHER;
 	$s->{conf} = -r '/etc/redis/redis.conf' ? '/etc/redis/redis.conf' : undef;
 	$c = $s->restart(qw(--daemonize no --pidfile pid --logfile), '')->client;
 	is($c->call(qw(CONFIG GET notify-keyspace-events))->[1], '', "... until the next start, with the system's file");

@@ -20,7 +20,7 @@ is($c->call(qw(CONFIG SET), @$_), 'OK', "CONFIG SET @$_")
 	for [qw(appendonly no)], [qw(appendfsync everysec)], [ 'save', '900 1' ], [qw(maxmemory 20mb)];
 is($c->call(qw(CONFIG GET appendfsync))->[1], 'always', 'each write still waits for the disk');
 like($c->call(qw(CONFIG SET), @$_), qr/change the directive, and restart/, "the refusal of @$_ says what to do")
-	for [ 'requirepass', '' ], [qw(requirepass y)], [qw(maxmemory 1gb)], [qw(maxmemory-policy noeviction)];
+	for [qw(bind 127.0.0.2)], [qw(dbfilename other.rdb)], [qw(dir /)];
 is($s->restart->ask([ qw(CONFIG SET requirepass), '' ]), "+OK\r\n", 'without a password, none may be asked for');
 like($s->ask('MULTI', 'GET k', [ qw(CONFIG SET requirepass), '' ], 'EXEC'), qr/\+OK\r\n\z/, '... also in MULTI');
 $s->stop;

@@ -1,6 +1,6 @@
 #!/usr/bin/perl
 #
-# takeover.t - kvd-redis-server imports Redis' files once and whole, and leaves them unchanged.
+# takeover.t - kvd-redis-server imports Redis' files once and whole, and the import leaves them unchanged.
 #
 use strict;
 use warnings;
@@ -32,14 +32,15 @@ sub jobs { my ($s) = @_; return join '', $s->ask('SELECT 3', 'LRANGE jobs 0 -1')
 for my $program (@real) {
 	for ([ 'abc', @AOF ], ['ab']) {
 		my ($jobs, @args) = @$_;
+		my @kvd_args = (@args, '--save', '');
 		my ($s, $redis) = left_by($program);
 		is(jobs($redis->start(@args)), $jobs, "what $program @args loads");
 		$redis->stop('KILL');
 		my $files = $s->redis_files;
-		is(jobs($s->start(@args)), $jobs, '... is imported');
+		is(jobs($s->start(@kvd_args)), $jobs, '... is imported');
 		$s->ask('SELECT 3', 'RPUSH jobs d');
 		utime 1, 1, keys %$files;
-		is(jobs($s->restart(@args)), "${jobs}d", '... once');
+		is(jobs($s->restart(@kvd_args)), "${jobs}d", '... once');
 		$s->stop;
 		is_deeply($s->redis_files, $files, '... and the files are unchanged');
 		$redis->start(@args)->ask('SET newer 1');
@@ -53,7 +54,7 @@ for my $program (@real) {
 
 my ($s) = left_by($real[0]);
 truncate "$s->{dir}/dump.rdb", 95;
-like($s->refusal, qr/cannot import dump.rdb/, 'a damaged dump');
+like($s->refusal, qr/\A(?!.*skip-unsupported).*cannot import dump.rdb/s, 'a damaged dump, which no option cures');
 unlink "$s->{dir}/dump.rdb";
 like($s->refusal, qr/add --appendonly yes/, 'no empty server beside append-only files');
 unlink glob "$s->{dir}/appendonlydir/*.manifest";
@@ -65,6 +66,22 @@ spew("$s->{dir}/dump.rdb", rdb_file('REDIS0010', "\0" . rdb_string('plain') . rd
 like($s->refusal, qr/document.*--kvd-skip-unsupported/s, "a module's type, attempt $_") for 1, 2;
 is_deeply($s->start(qw(--kvd-skip-unsupported yes))->client->call(qw(KEYS *)), ['plain'], '... can be left out');
 $s->stop;
+
+$s = Kvd::Launcher->new($LAUNCHER);
+spew("$s->{dir}/dump.rdb", "REDIS0010\0" . rdb_string('k') . rdb_string('v') . "\xff" . 'wrongsum');
+like($s->refusal, qr/checksum/, 'a wrong checksum');
+is($s->start(qw(--rdbchecksum no))->ask('GET k'), "\$1\r\nv\r\n", '... counts only with rdbchecksum yes');
+$s->stop;
+for ([ "*3\r\n\$3\r\nSET", [qw(--aof-load-truncated no)], [] ],
+	[ "\0" x 100, [], [qw(--aof-load-corrupt-tail-max-size 4096)] ])
+{
+	my ($end, $refuses, $takes) = @$_;
+	$s = Kvd::Launcher->new($LAUNCHER);
+	spew("$s->{dir}/appendonly.aof", commands('SET k v') . $end);
+	like($s->refusal(@AOF, @$refuses), qr/cannot import/, "a damaged end of the log is refused @$refuses");
+	is($s->start(@AOF, @$takes)->ask('GET k'), "\$1\r\nv\r\n", "... and left out @$takes");
+	$s->stop;
+}
 
 say_why('The imported tables know the first node without an address, so a new node has to ask it for its present one.');
 ($s) = left_by($real[0]);
@@ -93,7 +110,7 @@ for my $signal (qw(TERM KILL)) {
 	is($s->stop($signal), $signal eq 'TERM' ? 0 : -9, "$signal during the import");
 }
 $s->spawn(qw(--requirepass x));
-my $first = poll_until(sub { (eval { $s->ask('DBSIZE', 'AUTH x', 'DBSIZE') } // '') =~ s/\A-LOADING.*//sr }, 300);
+my $first = poll_until(sub { (eval { $s->ask('DBSIZE', 'AUTH x', 'DBSIZE') } // '') =~ s/.*-LOADING.*//sr }, 300);
 like($first, qr/\A-NOAUTH.*:$keys\r\n\z/s, 'the first client needs the password, and sees all keys');
 $s->stop;
 is_deeply($s->redis_files, $files, 'the files are unchanged');

@@ -1,32 +1,23 @@
 /*
- * apply.c - stores the password and the caches, through the private socket of a running server.
+ * apply.c - stores the users, the caches and changed settings, through the private socket of a running server.
  *
- * A mark, a file in the data directory, says that the launcher may have set one of them. Only then does a start without
- * the directive undo it, so that what an operator has set with kvctl stays.
+ * A mark says that the launcher may have set the caches. Only then does a start without the directive undo that, so
+ * that what an operator has set with kvctl stays.
  */
 #include <inttypes.h>
 #include <stdlib.h>
 
 #include "common/integer.h"
 #include "common/redis_wire.h"
-#include "common/scram.h"
 #include "kv_raw.h"
 #include "launcher.h"
 #include "port/fs.h"
 #include "port/net_unix.h"
-#include "port/proc.h"
 
-#define PASSWORD_MARK "redis-server.requirepass"
-#define CACHES_MARK "redis-server.maxmemory"
+#define MARK_CACHES "maxmemory"
 #define CACHE_LEAST 65536
 #define CACHE_MOST (UINT64_C(1) << 56)
 #define TIMEOUT_MS 120000
-
-static bool
-wants_password(void)
-{
-	return options.password.text[0] != '\0';
-}
 
 static bool
 wants_caches(void)
@@ -37,8 +28,7 @@ wants_caches(void)
 bool
 apply_is_needed(const char *store)
 {
-	return wants_password() || wants_caches() || fs_is_file(text_of("%s/" PASSWORD_MARK, store)) ||
-		   fs_is_file(text_of("%s/" CACHES_MARK, store));
+	return accounts_need_applying(store) || wants_caches() || mark_exists(store, MARK_CACHES);
 }
 
 void
@@ -52,97 +42,6 @@ apply_explain_maxmemory(void)
 		log_line(
 			"maxmemory has no effect with the policy %s: the data is on the disk, and kvd evicts nothing",
 			options.policy.text);
-}
-
-static Status
-change_user(kv_client *c, int action, const char *change)
-{
-	const kv_bytes changes[] = { kv_str(change), kv_str("admin=yes") };
-	size_t n = action == KV_USER_DELETE ? 0 : action == KV_USER_MODE ? 1 : 2;
-	kv_value answer = { 0 };
-	int code = kv_user(c, action, action == KV_USER_MODE ? NULL : "default", changes, n, TIMEOUT_MS, &answer);
-
-	kv_value_free(&answer);
-	return (Status) code;
-}
-
-/* Does the server's answer about the user, or about the mode, contain this text? */
-static bool
-shows(kv_client *c, int action, const char *text)
-{
-	kv_value answer = { 0 };
-	int code = kv_user(c, action, action == KV_USER_MODE ? NULL : "default", NULL, 0, TIMEOUT_MS, &answer);
-	bool is_shown = code == KV_OK && strstr(answer.data, text) != NULL;
-
-	kv_value_free(&answer);
-	return is_shown;
-}
-
-/* The server gets only this, so the password may have any length and characters. */
-typedef struct Verifier {
-	uint8_t salt[SCRAM_SALT];
-	ScramKeys keys;
-} Verifier;
-
-static void
-derive_keys(Verifier *v)
-{
-	uint8_t salted[SHA256_SIZE];
-
-	scram_salt(slice_str(options.password.text), slice_of(v->salt, SCRAM_SALT), SCRAM_ROUNDS_TYPED, salted);
-	scram_keys(salted, &v->keys);
-}
-
-/* The mark has the last verifier that was stored. A password that kvctl has set since has another salt. */
-static bool
-has_password(kv_client *c, const char *mark)
-{
-	Verifier v;
-	bool is_same = false;
-	char *stored;
-	size_t len;
-
-	if (fs_read_file(mark, sizeof v, &stored, &len) != ST_OK)
-		return false;
-	if (len == sizeof v) {
-		memcpy(&v, stored, len);
-		derive_keys(&v);
-		is_same = secret_equal(&v, stored, len);
-	}
-	free(stored);
-	return is_same && shows(c, KV_USER_SHOW, hex_of(v.salt, sizeof v.salt));
-}
-
-/* An unchanged password writes nothing, so that the server also starts on a full disk. */
-static Status
-set_password(kv_client *c, const char *mark)
-{
-	if (!has_password(c, mark)) {
-		const char *change;
-		Verifier v;
-		Status st;
-
-		KV_TRY(proc_random(v.salt, sizeof v.salt));
-		derive_keys(&v);
-		change = text_of("password=%d,%s", SCRAM_ROUNDS_TYPED, hex_of(&v, sizeof v));
-		st = change_user(c, KV_USER_CHANGE, change);
-		KV_TRY(st == ST_NOT_FOUND ? change_user(c, KV_USER_ADD, change) : st);
-		KV_TRY(fs_replace_file(mark, &v, sizeof v));
-	}
-	return shows(c, KV_USER_MODE, "required") ? ST_OK : change_user(c, KV_USER_MODE, "mode=required");
-}
-
-static Status
-update_password(kv_client *c, const char *mark)
-{
-	Status st;
-
-	if (wants_password())
-		return set_password(c, mark);
-	log_line("requirepass was removed, so nobody has to log in any more");
-	KV_TRY(change_user(c, KV_USER_MODE, "mode=open"));
-	st = change_user(c, KV_USER_DELETE, "");
-	return st == ST_NOT_FOUND ? ST_OK : st;
 }
 
 static Status
@@ -168,11 +67,13 @@ call(kv_client *c, const Slice *words, size_t n)
 }
 
 static Status
-update_caches(kv_client *c, const char *mark)
+update_caches(const char *store, kv_client *c)
 {
 	uint64_t bytes = min_u64(max_u64((uint64_t) options.maxmemory.number, CACHE_LEAST), CACHE_MOST);
 
-	(void) mark;
+	if (!wants_caches() && !mark_exists(store, MARK_CACHES))
+		return ST_OK;
+	KV_TRY(mark_write(store, MARK_CACHES, ""));
 	for (int database = 0; database < DATABASES; database++) {
 		const Slice words[] = { slice_str("KVD"),
 								slice_str(wants_caches() ? "LIMIT" : "UNLIMIT"),
@@ -183,26 +84,14 @@ update_caches(kv_client *c, const char *mark)
 
 		KV_TRY(call(c, words, wants_caches() ? 6 : 4));
 	}
-	return ST_OK;
-}
-
-static Status
-update_marked(kv_client *c, const char *mark, bool is_wanted, Status (*update)(kv_client *, const char *))
-{
-	if (!fs_is_file(mark)) {
-		if (!is_wanted)
-			return ST_OK;
-		KV_TRY(fs_replace_file(mark, "", 0));
-	}
-	KV_TRY(update(c, mark));
-	return is_wanted ? ST_OK : fs_unlink(mark);
+	return wants_caches() ? ST_OK : mark_remove(store, MARK_CACHES);
 }
 
 /* In a folder that cannot contain a socket, line 6 of postmaster.pid says where it is. */
 static const char *
 socket_path(const char *store)
 {
-	const char *path = text_of("./%s/" PRIVATE_SOCKET, store);
+	const char *path = text_of("%s%s/" PRIVATE_SOCKET, store[0] == '/' ? "" : "./", store);
 	char *text, line[256];
 	size_t len;
 
@@ -215,8 +104,8 @@ socket_path(const char *store)
 	return path;
 }
 
-static Status
-open_client(const char *store, kv_client **c)
+Status
+apply_connect(const char *store, kv_client **c)
 {
 	const char *uri = "kv://";
 	char *key;
@@ -238,12 +127,50 @@ Status
 apply_options(const char *store)
 {
 	kv_client *c = NULL;
-	Status st = open_client(store, &c);
+	Status st = apply_connect(store, &c);
 
 	if (st == ST_OK)
-		st = update_marked(c, text_of("%s/" PASSWORD_MARK, store), wants_password(), update_password);
+		st = accounts_apply(store, c);
 	if (st == ST_OK)
-		st = update_marked(c, text_of("%s/" CACHES_MARK, store), wants_caches(), update_caches);
+		st = update_caches(store, c);
 	kv_close(c);
-	return st == ST_OK ? st : status_prefix(st, "cannot apply requirepass and maxmemory");
+	return st == ST_OK ? st : status_prefix(st, "cannot apply the users and maxmemory");
+}
+
+Status
+apply_only_accounts(const char *store)
+{
+	kv_client *c = NULL;
+	Status st = apply_connect(store, &c);
+
+	if (st == ST_OK)
+		st = accounts_apply(store, c);
+	kv_close(c);
+	return st == ST_OK ? st : status_prefix(st, "cannot apply the users");
+}
+
+/* Each change makes a new text, so the pointers tell. */
+static Status
+send_changes(const char *store, kv_client *c, const Options *before)
+{
+	KV_TRY(directives_send_settings(store, c, before));
+	if (options.password.text != before->password.text)
+		KV_TRY(accounts_apply(store, c));
+	if (options.maxmemory.text == before->maxmemory.text && options.policy.text == before->policy.text)
+		return ST_OK;
+	KV_TRY(update_caches(store, c));
+	apply_explain_maxmemory();
+	return ST_OK;
+}
+
+Status
+apply_changes(const char *store, const Options *before)
+{
+	kv_client *c = NULL;
+	Status st = apply_connect(store, &c);
+
+	if (st == ST_OK)
+		st = send_changes(store, c, before);
+	kv_close(c);
+	return st;
 }

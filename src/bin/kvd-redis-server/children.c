@@ -5,8 +5,11 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "common/integer.h"
 #include "launcher.h"
 #include "port/child.h"
+#include "port/clock.h"
+#include "port/net.h"
 #include "port/proc.h"
 
 #define POLL_MS 60000
@@ -14,7 +17,8 @@
 
 typedef struct Process {
 	const char *name;
-	pid_t pid; /* 0: it is not running */
+	pid_t pid;  /* 0: it is not running */
+	int cancel; /* the signal that makes it give up */
 	ChildEnd end;
 } Process;
 
@@ -22,7 +26,9 @@ static const int caught[] = { SIGTERM, SIGINT, SIGQUIT, SIGHUP, SIGUSR1, SIGCHLD
 static const char *program_dir = ""; /* with its last slash */
 static int signal_pipe[2], server_output[2];
 static Process server, tool;
-static bool is_ready, is_stopping;
+static bool is_ready;
+static int stop_signal;
+static uint64_t deadline_ms;
 
 void
 children_find_programs(const char *argv0)
@@ -51,15 +57,27 @@ children_catch_signals(void)
 	return ST_OK;
 }
 
-bool
-children_were_stopped(void)
+int
+children_stop_signal(void)
 {
-	return is_stopping;
+	return stop_signal;
+}
+
+void
+children_forget_stop(void)
+{
+	stop_signal = 0;
+}
+
+void
+children_set_deadline(uint64_t at_ms)
+{
+	deadline_ms = at_ms;
 }
 
 /* In the child. Like Redis, it logs to standard output. A service manager hears only from the launcher. */
 static _Noreturn void
-become(const Words *command)
+become(const Words *command, bool is_server)
 {
 	char *const *argv = (char *const *) (uintptr_t) command->word;
 
@@ -67,7 +85,9 @@ become(const Words *command)
 		proc_signal(caught[i], SIG_DFL);
 	child_unblock_signals();
 	if (dup2(STDOUT_FILENO, STDERR_FILENO) >= 0 && dup2(server_output[1], STDOUT_FILENO) >= 0 &&
-		unsetenv("NOTIFY_SOCKET") == 0 && setenv("KVCTL_LOG_PROGRESS", "1", 1) == 0) {
+		unsetenv("NOTIFY_SOCKET") == 0 && setenv("KVCTL_LOG_PROGRESS", "1", 1) == 0 &&
+		setenv("KVCTL_SKIP_OPTION", "--kvd-skip-unsupported yes", 1) == 0 &&
+		(!is_server || launcher_link_hand_over() == ST_OK)) {
 		execvp(text_of("%s%s", program_dir, argv[0]), argv);
 		execvp(argv[0], argv);
 	}
@@ -75,19 +95,27 @@ become(const Words *command)
 	child_exit(127);
 }
 
+/* Also returns in the child, where p->pid is 0. */
 static Status
-start(Process *p, const Words *command)
+fork_child(Process *p, const char *name, int cancel)
 {
 	pid_t parent = child_self();
 
-	if (is_stopping)
-		return ST_SHUTTING_DOWN;
-	*p = (Process){ .name = command->word[0] };
+	if (stop_signal != 0)
+		return status_fail(ST_SHUTTING_DOWN, "the server is stopping");
+	*p = (Process){ .name = name, .cancel = cancel };
 	KV_TRY(child_fork(&p->pid));
-	if (p->pid == 0) {
+	if (p->pid == 0)
 		proc_never_outlive(parent);
-		become(command);
-	}
+	return ST_OK;
+}
+
+static Status
+start(Process *p, const char *name, const Words *command)
+{
+	KV_TRY(fork_child(p, name, SIGKILL));
+	if (p->pid == 0)
+		become(command, p == &server);
 	return ST_OK;
 }
 
@@ -98,30 +126,49 @@ send_signal(const Process *p, int signo)
 		child_signal(p->pid, signo);
 }
 
+void
+children_cancel_tool(void)
+{
+	send_signal(&tool, tool.cancel);
+}
+
 /* Redis does not wait for its clients, and neither does kvd after INT. */
+void
+children_stop(int signo)
+{
+	stop_signal = signo;
+	store_note_stop();
+	children_cancel_tool();
+	send_signal(&server, signo == SIGQUIT ? SIGQUIT : SIGINT);
+}
+
 static void
 forward(int signo)
 {
-	if (signo == SIGTERM || signo == SIGINT || signo == SIGQUIT) {
-		is_stopping = true;
-		send_signal(&tool, SIGKILL);
-		send_signal(&server, signo == SIGQUIT ? SIGQUIT : SIGINT);
-	} else if (signo != SIGCHLD && is_ready) {
+	if (signo == SIGTERM || signo == SIGINT || signo == SIGQUIT)
+		children_stop(signo);
+	else if (signo != SIGCHLD && is_ready)
 		send_signal(&server, signo);
-	}
 }
 
 /* Process 1 of a container also reaps the orphans of others. */
-static void
-await_event(void)
+void
+children_await(int fd, int timeout_ms)
 {
-	const int fds[] = { signal_pipe[0], server_output[0] };
-	bool readable[2];
+	const int fds[] = { signal_pipe[0], server_output[0], fd };
+	bool readable[3];
 	char got[2 * PATH_BYTES];
 	ChildEnd end;
 	int n;
 
-	child_poll(fds, readable, 2, POLL_MS);
+	if (deadline_ms != 0)
+		timeout_ms =
+			(int) min_u64((uint64_t) timeout_ms, deadline_ms - min_u64(deadline_ms, clock_mono_ms()));
+	child_poll(fds, readable, fd >= 0 ? 3 : 2, timeout_ms);
+	if (deadline_ms != 0 && clock_mono_ms() >= deadline_ms) {
+		deadline_ms = 0;
+		children_stop(SIGALRM);
+	}
 	while (child_pipe_get(signal_pipe[0], got, 1) > 0)
 		forward(got[0]);
 	while ((n = child_pipe_get(server_output[0], got, sizeof got - 1)) > 0) {
@@ -133,7 +180,7 @@ await_event(void)
 			tool = (Process){ .name = tool.name, .end = end };
 		} else if (end.pid == server.pid) {
 			server = (Process){ .name = server.name, .end = end };
-			send_signal(&tool, SIGKILL); /* it would wait for the server */
+			children_cancel_tool(); /* it would wait for the server */
 		}
 	}
 }
@@ -142,7 +189,7 @@ static Status
 await_end(const Process *p)
 {
 	while (p->pid != 0)
-		await_event();
+		children_await(-1, POLL_MS);
 	if (p->end.signal != 0)
 		return status_fail(ST_INTERNAL, "%s was ended by signal %d", p->name, p->end.signal);
 	if (p->end.code != 0)
@@ -154,7 +201,7 @@ await_end(const Process *p)
 Status
 children_check_system_calls(void)
 {
-	tool = (Process){ .name = "the check of system calls" };
+	tool = (Process){ .name = "the check of system calls", .cancel = SIGKILL };
 	KV_TRY(child_fork(&tool.pid));
 	if (tool.pid == 0) {
 		proc_sched_batch();
@@ -170,7 +217,42 @@ children_check_system_calls(void)
 Status
 children_run(const Words *command)
 {
-	KV_TRY(start(&tool, command));
+	KV_TRY(start(&tool, command->word[0], command));
+	return await_end(&tool);
+}
+
+/* In the child, whose signals are still blocked. The parent's children and pipes are not its own. */
+static Status
+begin_anew(void)
+{
+	server = tool = (Process){ 0 };
+	deadline_ms = 0;
+	net_close_pair(signal_pipe);
+	net_close_pair(server_output);
+	store_forget_lock();
+	KV_TRY(children_catch_signals());
+	child_unblock_signals();
+	return ST_OK;
+}
+
+Status
+children_fork(Status (*body)(void *arg), void *arg)
+{
+	KV_TRY(fork_child(&tool, "a helper of " PROGRAM, SIGTERM));
+	if (tool.pid == 0)
+		child_exit(begin_anew() == ST_OK && body(arg) == ST_OK ? EXIT_SUCCESS : EXIT_FAILURE);
+	return ST_OK;
+}
+
+bool
+children_tool_runs(void)
+{
+	return tool.pid != 0;
+}
+
+Status
+children_tool_result(void)
+{
 	return await_end(&tool);
 }
 
@@ -184,13 +266,20 @@ server_start(const char *store, const Words *settings)
 	for (int i = 0; i < settings->n; i++)
 		words_add(&command, settings->word[i]);
 	is_ready = false;
-	KV_TRY(start(&server, &command));
-	while (server.pid != 0 && (!is_ready || is_stopping))
-		await_event();
-	if (is_ready && !is_stopping)
+	atomic_store(&launcher->counts_changes, false);
+	KV_TRY(start(&server, "kvd", &command));
+	while (server.pid != 0 && (!is_ready || stop_signal != 0))
+		children_await(-1, POLL_MS);
+	if (is_ready && stop_signal == 0)
 		return ST_OK;
 	KV_TRY(await_end(&server));
 	return status_fail(ST_SHUTTING_DOWN, "kvd was stopped before it was ready");
+}
+
+bool
+server_runs(void)
+{
+	return server.pid != 0;
 }
 
 Status

@@ -1,7 +1,7 @@
 /*
  * launcher.h - what the files of kvd-redis-server share.
  *
- * Strings live until the process exits. The working directory is Redis' `dir`.
+ * Strings live until the process exits, or until text_release(). The working directory is Redis' `dir`.
  */
 #ifndef LAUNCHER_H
 #define LAUNCHER_H
@@ -10,12 +10,15 @@
 
 #include "common/bytes.h"
 #include "common/config.h"
+#include "kv.h"
+#include "port/launcher_link.h"
 
 #define PROGRAM "kvd-redis-server"
 #define PRIVATE_SOCKET "kvctl.sock" /* in the data directory */
 #define DATABASES 16
 #define WORDS_MAX 128
 #define PATH_BYTES 4096
+#define BY_CONFIG_SET "CONFIG SET" /* the origin of a value that a client has set */
 
 /* A directive, or the arguments of a program. A NULL follows the last word. */
 typedef struct Words {
@@ -25,31 +28,65 @@ typedef struct Words {
 
 /* The last value that a directive was given. */
 typedef struct Value {
-	const char *text;
+	const char *text;   /* for the launcher, or for kvd's setting */
+	const char *shown;  /* by CONFIG GET */
 	int64_t number;     /* of a number, a size, yes or no, or a choice */
 	const char *origin; /* file, line and directive; NULL: it is the default */
 } Value;
 
+/* The words of a directive that may come many times. */
+typedef struct Line {
+	const struct Line *next; /* an earlier one */
+	const char *origin;
+	Words words;
+} Line;
+
+/* A copy of it is a whole earlier state, since nothing that it points to changes. */
 typedef struct Options {
-	Value port, bind, protected_mode, socket, socket_mode, socket_group, password, default_user;
+	Value port, bind, protected_mode, socket, socket_mode, socket_group, password, default_channels;
 	Value tls_port, tls_cert, tls_key, tls_ca, tls_auth_clients, tls_min_version;
 	Value maxmemory, policy, maxclients, databases; /* policy.number: it evicts any key */
-	Value events, timeout, keepalive, slow_us, slow_length, latency, bulk_length, zone;
-	Value daemonize, supervised, pidfile, logfile, loglevel;
-	Value dump_name, appendonly, append_name, append_dir, skip_unsupported;
-	const char *not_needed; /* their names, each after a space */
+	Value events, timeout, keepalive, slow_us, slow_length, latency, bulk_length, zone, script_time,
+		output_limits;
+	Value daemonize, supervised, pidfile, logfile, loglevel, log_format, syslog, syslog_name, syslog_facility;
+	Value dir, dump_name, appendonly, append_name, append_dir, skip_unsupported;
+	Value checks_sum, takes_truncated, corrupt_tail;
+	Value save, follows_save, at_sigint, at_sigterm;
+	const Line *users, *renames;
+	const struct Kept *kept; /* values that only CONFIG GET needs */
+	const char *not_needed;  /* their names, each after a space */
+	const char *not_applied; /* a line for the log about each */
 } Options;
 extern Options options;
 
 /* ---- text.c; these exit if there is no memory */
+void *room_of(size_t bytes);
 char *text_of(const char *format, ...) KV_PRINTF(1, 2);
+/* What runs again and again gives back all that was made since its mark. */
+const void *text_mark(void);
+void text_release(const void *mark);
 const char *hex_of(const void *bytes, size_t len);
+const char *lower_case(const char *text);
 const char *absolute_path(const char *path);
+/* The place of a word in a list with spaces, in any letter case; -1: it is not there. */
+int place_in(const char *list, const char *word);
+/* A missing file is empty. */
+KV_CHECK Status read_text(const char *path, const char **text);
 /* REQUIRES room. */
 void words_add(Words *w, const char *word);
 /* Adds kvd's argument for a setting. */
 void words_set(Words *w, const char *setting, const char *value);
+
+/* ---- log.c */
+/* Standard output becomes the log. in_background: it needs a file. */
+KV_CHECK Status log_open(bool in_background, Words *settings);
+/* In the process that stays. */
+KV_CHECK Status log_begin_syslog(void);
 void log_line(const char *format, ...) KV_PRINTF(1, 2);
+/* NULL: the log is standard output. */
+const char *log_path(void);
+/* Returns when all lines are written. No later one arrives. */
+void log_end(void);
 
 /* ---- conf.c */
 KV_CHECK Status conf_read_arguments(int argc, char **argv);
@@ -61,36 +98,172 @@ KV_CHECK Status conf_split(const char *line, Words *w);
 KV_CHECK Status directives_set_defaults(void);
 /* No failure quotes a value that could be a password. */
 KV_CHECK Status directive_take(const Words *w, const char *place);
-/* After the last directive: do they agree with each other? */
-KV_CHECK Status directives_check(void);
+/* For CONFIG SET. NOT_FOUND: there is no such directive. *has_changed is only ever set. */
+KV_CHECK Status directive_change(const char *name, const char *value, bool *has_changed);
 /* Replaces the settings that CONFIG SET can change in the text of a kvd.auto.conf. */
-KV_CHECK Status directives_update_settings(Buf *auto_conf);
+KV_CHECK Status directives_update_settings(const char *store, Buf *auto_conf);
+/* Gives a running server the settings that differ from those of `before`. */
+KV_CHECK Status directives_send_settings(const char *store, kv_client *c, const Options *before);
+/* Tells the server what CONFIG GET and INFO are to show. */
+KV_CHECK Status directives_publish(void);
 void directives_print(void);
+
+/* ---- acl.c */
+typedef struct Grant {
+	const char *prefix;
+	bool reads, writes;
+} Grant;
+
+/* A user as kvd is to have it. */
+typedef struct Account {
+	const char *name;
+	const char *password[WORDS_MAX];
+	int passwords; /* At most 2. 0: nobody is to log in by this name */
+	bool is_admin, monitors, runs_scripts, may_not_flush;
+	Grant grant[WORDS_MAX];
+	int grants;
+} Account;
+
+typedef struct Accounts {
+	Account *account;
+	int n;
+	bool is_open; /* clients need not log in */
+} Accounts;
+
+/* What requirepass and the user lines say together. It fails for a line that kvd's permissions cannot express. */
+KV_CHECK Status acl_accounts(Accounts *out);
+/* REQUIRES that acl_accounts() has succeeded. */
+bool acl_is_open(void);
+/* Logs where kvd allows a user less than Redis would. */
+void acl_explain(void);
+
+/* ---- accounts.c */
+bool accounts_need_applying(const char *store);
+KV_CHECK Status accounts_apply(const char *store, kv_client *c);
 
 /* ---- listeners.c */
 KV_CHECK Status listeners_translate(Words *settings);
+/* Does protected mode keep other machines out, by the present options? */
 bool listeners_are_protected(void);
+/* Did it when the addresses were chosen? */
+bool listeners_were_protected(void);
+/* Is one of them no loopback address? */
+bool listeners_reach_others(void);
 
-/* ---- redis_files.c */
-/* Appends a line for each file: checksum, size and name. */
-KV_CHECK Status redis_files_list(Buf *list);
+/* ---- marks.c: small files redis-server.NAME in the data directory */
+const char *mark_path(const char *store, const char *name);
+bool mark_exists(const char *store, const char *name);
+/* A missing one is empty. */
+KV_CHECK Status mark_read(const char *store, const char *name, const char **text);
+/* An unchanged one is not written, because the disk may be full. */
+KV_CHECK Status mark_write(const char *store, const char *name, const char *text);
+KV_CHECK Status mark_remove(const char *store, const char *name);
+
+/* ---- redis_files.c. A list has a line for each file: its sum, which is "CRC32C,SIZE", and its name */
+#define MARK_KNOWN_FILES "imported" /* the list of those whose data the store has */
+/* NULL: there is no such file. */
+KV_CHECK Status file_sum(const char *path, const char **sum);
+KV_CHECK Status redis_files_list(const char **list);
 /* REQUIRES that there are files. What to import; NULL: nothing. */
 KV_CHECK Status redis_files_choose(const char **path);
 /* The name of a file in `now` that `before` lacks or has with other contents; NULL: none. */
-const char *redis_files_changed(const char *before, Slice now);
+const char *redis_files_changed(const char *before, const char *now);
+/* NULL: the list has no such file. */
+const char *redis_files_sum(const char *list, const char *name);
+const char *redis_files_name(const char *list, const char *sum);
+const char *redis_files_without(const char *list, const char *name);
+/* Does the list have append-only files by the names of the present directives? */
+bool redis_files_have_log(const char *list);
+uint64_t redis_files_bytes(const char *list);
+/* The value of --for with which kvctl writes dumps for the server that has left these files. */
+const char *redis_files_servers(const char *list);
+/* Without such files, that depends on the name by which the launcher was called. */
+void redis_files_note_program(const char *argv0);
 
-/* ---- store.c */
-const char *store_usual_name(void);
+/* ---- store_choice.c */
+/* Do the directives ask for a server that keeps nothing? */
+bool store_is_unwanted(void);
+/* Then, if dir cannot be written, the data lives in a temporary directory. */
+bool store_is_temporary(void);
 /* Root becomes the user who owns an existing data directory. */
 KV_CHECK Status store_become_owner(void);
 KV_CHECK Status store_lock(const char **store);
-/* After this, a server in the directory may listen. */
-KV_CHECK Status store_prepare(const char *store);
+/* Is it the store of a server that found the usual one in use? Then it needs a dump of its own, by this name. */
+const char *store_own_dump_name(void);
+/* From now on, a later start waits for the lock. */
+void store_note_stop(void);
+/* In a child, which has not inherited it. */
+void store_forget_lock(void);
+/* Has the next start find this store by its append-only files, too. */
+KV_CHECK Status store_note_append_name(const char *store);
+void store_remove_if_temporary(void);
+
+/* ---- store.c */
+#define MARK_MADE                                                                                            \
+	"made" /* the version that has made the store, and redis_files_servers(); it never changes */
+/* No client can reach it. */
+KV_CHECK Status store_start_private_server(const char *store);
+/* After this, a server in the directory may listen. settings: of that server. */
+KV_CHECK Status store_prepare(const char *store, const Words *settings);
 
 /* ---- apply.c */
+/* A client of the running server, through its private socket. Close it also after a failure. */
+KV_CHECK Status apply_connect(const char *store, kv_client **c);
 bool apply_is_needed(const char *store);
 KV_CHECK Status apply_options(const char *store);
+/* Before an import, which must not meet a cache. */
+KV_CHECK Status apply_only_accounts(const char *store);
+/* What differs from `before`, after CONFIG SET. */
+KV_CHECK Status apply_changes(const char *store, const Options *before);
 void apply_explain_maxmemory(void);
+
+/* ---- dump_file.c */
+/*
+ * Before the first server of a start runs. It fails if somebody has put a dump back. list: of redis_files_list().
+ * is_fresh: the store has just been made of that dump, or of nothing.
+ */
+KV_CHECK Status dump_file_check(const char *store, const char *list, bool is_fresh);
+/* Did that dump have all the data? */
+bool dump_file_was_current(void);
+/* When it was written, in seconds since 1970; 0: there is none. */
+int64_t dump_file_time(void);
+/* Renames a complete file to the dump. Only on request does it replace a file that somebody has put there. */
+KV_CHECK Status dump_file_replace(const char *store, const char *path, bool is_requested);
+KV_CHECK Status dump_file_check_replaceable(const char *store, bool is_requested);
+/* After the last server has stopped, if the dump lacks no change. */
+KV_CHECK Status dump_file_note_current(const char *store);
+
+/* ---- dump_job.c */
+typedef struct DumpJob {
+	const char *store;
+	uint64_t changes;  /* the dump will have at least so many of LauncherShared.changes */
+	uint64_t snapshot; /* 0: whenever the job begins */
+	bool is_requested; /* by a client */
+	bool is_polled;    /* a client may wait until LASTSAVE changes */
+} DumpJob;
+/* In a process of its own: children_fork(). */
+KV_CHECK Status dump_job_run(void *job);
+/* Removes what a killed job has left. */
+KV_CHECK Status dump_job_tidy(const char *store);
+
+/* ---- saving.c */
+typedef enum LastDump { LAST_DUMP_BY_RULES, LAST_DUMP_ALWAYS, LAST_DUMP_NEVER } LastDump;
+/* After store_prepare(), before the server starts. */
+KV_CHECK Status saving_begin(const char *store);
+/* SAVE gets its answer when the dump is complete, and BGSAVE at once. */
+void saving_request(uint64_t changes, uint64_t snapshot, bool in_background, int answer_fd);
+/* Starts and ends dumps. Returns the milliseconds until it is to be called again, if nothing else happens. */
+int saving_step(void);
+/* Gives up the dump that is being written. */
+void saving_cancel(void);
+/* After the server has stopped. False: the dump has failed. */
+bool saving_end(LastDump how);
+
+/* ---- serving.c */
+/* One line of the Redis protocol, which begins with + or -. It closes the descriptor. */
+void serving_answer(int answer_fd, const char *line);
+/* Answers the server's requests until it has stopped, and writes the last dump. */
+KV_CHECK Status serving_run(const char *store, int requests_fd);
 
 /* ---- children.c */
 /* Before the working directory changes. */
@@ -98,12 +271,28 @@ void children_find_programs(const char *argv0);
 KV_CHECK Status children_catch_signals(void);
 /* Fails under a filter that would kill a busy server, as that of Debian's unit for Redis does. */
 KV_CHECK Status children_check_system_calls(void);
-/* Has a signal asked for a stop? Then the step that was under way has failed. */
-bool children_were_stopped(void);
+/* The signal that has asked for a stop; 0: none has. Then the step that was under way has failed. */
+int children_stop_signal(void);
+/* As if that signal had come. */
+void children_stop(int signo);
+/* Programs may be started again, until the next signal. */
+void children_forget_stop(void);
+/* Sleeps until a signal comes, a child ends or writes, `fd` is readable (-1: none), or the time is over. */
+void children_await(int fd, int timeout_ms);
 /* Runs kvd or kvctl to its end. Only its standard error goes to the log. */
 KV_CHECK Status children_run(const Words *command);
+/* Starts `body` in a process of its own, which may use children_run(). It logs its own failure. */
+KV_CHECK Status children_fork(Status (*body)(void *arg), void *arg);
+bool children_tool_runs(void);
+/* Asks that process to give up. */
+void children_cancel_tool(void);
+/* Waits for its end. */
+KV_CHECK Status children_tool_result(void);
+/* Until it is called with 0: at this time of clock_mono_ms(), all children are stopped. */
+void children_set_deadline(uint64_t at_ms);
 /* Returns when the server is ready. */
 KV_CHECK Status server_start(const char *store, const Words *settings);
+bool server_runs(void);
 KV_CHECK Status server_wait(void);
 /* Stops the server if one runs. Returns `so_far` with its detail, unless that is OK. */
 KV_CHECK Status server_stop(Status so_far);

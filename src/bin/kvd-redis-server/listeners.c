@@ -1,6 +1,7 @@
 /*
  * listeners.c - turns ports, addresses, protected mode and TLS into kvd's settings. It writes nothing.
  */
+#include <errno.h>
 #include <libgen.h>
 #include <netdb.h>
 #include <sys/socket.h>
@@ -10,10 +11,24 @@
 #include "launcher.h"
 #include "port/tls.h"
 
+static bool were_protected, reach_others;
+
 bool
 listeners_are_protected(void)
 {
-	return options.protected_mode.number && options.password.text[0] == '\0';
+	return options.protected_mode.number && acl_is_open();
+}
+
+bool
+listeners_were_protected(void)
+{
+	return were_protected;
+}
+
+bool
+listeners_reach_others(void)
+{
+	return reach_others;
 }
 
 static Status
@@ -48,6 +63,18 @@ find_address(const char *host)
 	return is_here ? text_of("%s", digits) : NULL;
 }
 
+/* As Redis does, skip an IPv6 address if the kernel has no IPv6 at all. */
+static bool
+lacks_family_of(const char *host)
+{
+	int fd = socket(strchr(host, ':') != NULL ? AF_INET6 : AF_INET, SOCK_STREAM, 0);
+
+	if (fd < 0)
+		return errno == EAFNOSUPPORT || errno == EPROTONOSUPPORT;
+	(void) close(fd);
+	return false;
+}
+
 /* What protected mode leaves of an address; NULL: nothing. */
 static const char *
 loopback_part(const char *address)
@@ -71,12 +98,14 @@ list_addresses(const char **list)
 		bool is_optional = hosts.word[i][0] == '-';
 		const char *address = find_address(hosts.word[i] + is_optional);
 
-		if (address == NULL && !is_optional)
+		if (address == NULL && !is_optional && !lacks_family_of(hosts.word[i]))
 			return status_fail(ST_USAGE, "%s: this machine has no address \"%s\"", origin, hosts.word[i]);
 		if (address != NULL && listeners_are_protected())
 			address = loopback_part(address);
-		if (address != NULL)
-			*list = text_of("%s%s%s", *list, **list != '\0' ? "," : "", address);
+		if (address == NULL)
+			continue;
+		*list = text_of("%s%s%s", *list, **list != '\0' ? "," : "", address);
+		reach_others |= strncmp(address, "127.", 4) != 0 && strcmp(address, "::1") != 0;
 	}
 	if (**list == '\0' && hosts.n > 0 && listeners_are_protected())
 		return status_fail(
@@ -129,8 +158,9 @@ translate_socket(Words *settings)
 		return status_fail_errno(ST_USAGE, "%s: cannot make \"%s\"", options.socket.origin, path);
 	words_set(settings, "unix_socket_mode", text_of("%04o", mode));
 	KV_TRY(set_checked(settings, "unix_socket_group", options.socket_group.text, &options.socket_group));
-	return set_checked(settings, "unix_socket_redis", path[0] == '/' ? path : text_of("../%s", path),
-					   &options.socket);
+	if (path[0] != '/')
+		path = store_is_temporary() ? absolute_path(path) : text_of("../%s", path);
+	return set_checked(settings, "unix_socket_redis", path, &options.socket);
 }
 
 Status
@@ -139,6 +169,7 @@ listeners_translate(Words *settings)
 	const Value *port = options.port.number != 0 ? &options.port : &options.tls_port;
 	const char *addresses = "";
 
+	were_protected = listeners_are_protected();
 	if (port->number != 0)
 		KV_TRY(list_addresses(&addresses));
 	if (options.socket.text[0] != '\0')

@@ -1,11 +1,11 @@
 /*
- * main.c - kvd-redis-server: the order of a start, the log, the pid file and daemonize.
+ * main.c - kvd-redis-server: the order of a start, the pid file and daemonize.
  *
  * Exit codes, as Redis': 0 stopped as asked, 1 failed.
  */
 #include <errno.h>
-#include <fcntl.h>
 #include <inttypes.h>
+#include <signal.h>
 #include <stdlib.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -33,8 +33,8 @@ static const char help_text[] =
 			"The data is in kvd-data, below Redis' dir. The first start imports the files that Redis\n"
 			"has left. Each write waits for the disk. See doc/coming-from-redis.md.\n";
 
-static int ready_fd = -1;         /* of a daemon, whose parent waits for a byte */
-static const char *log_path = ""; /* empty: standard output */
+static int ready_fd = -1; /* of a daemon, whose parent waits for a byte */
+static bool errors_reach_log;
 
 static bool
 answer_question(const char *option)
@@ -52,9 +52,16 @@ answer_question(const char *option)
 }
 
 static bool
+is_under_upstart(void)
+{
+	return place_in("auto upstart", options.supervised.text) >= 0 && getenv("UPSTART_JOB") != NULL;
+}
+
+static bool
 is_daemon(void)
 {
-	return options.daemonize.number && !(options.supervised.number && supervisor_is_there());
+	return options.daemonize.number && !(options.supervised.number && supervisor_is_there()) &&
+		   !is_under_upstart();
 }
 
 static Status
@@ -64,31 +71,17 @@ translate(Words *settings)
 
 	if (options.maxclients.origin != NULL)
 		words_set(settings, "max_connections", text_of("%" PRIu64, min_u64(clients, CONNECTIONS_MOST)));
-	if (options.loglevel.origin != NULL)
-		words_set(settings, "log_level", options.loglevel.text);
 	return listeners_translate(settings);
 }
 
-/* kvd gets the name of a plain file, so that it can open it again after a rotation. */
+/* The server renames its commands in the order of the lines. */
 static Status
-open_log(Words *settings)
+hand_over_renames(const Line *line)
 {
-	const char *path = options.logfile.text;
-	struct stat file;
-	int fd;
-
-	if (path[0] == '\0' && !is_daemon())
+	if (line == NULL)
 		return ST_OK;
-	path = absolute_path(path[0] != '\0' ? path : "kvd-data.log");
-	fd = open(path, O_WRONLY | O_APPEND | O_CREAT, 0644);
-	if (fd < 0 || dup2(fd, STDOUT_FILENO) < 0)
-		return status_fail_errno(
-			ST_USAGE, "%s: cannot open \"%s\"",
-			options.logfile.origin != NULL ? options.logfile.origin : options.daemonize.origin, path);
-	log_path = path;
-	if (lstat(path, &file) == 0 && S_ISREG(file.st_mode) && config_check("log_file", path) == ST_OK)
-		words_set(settings, "log_file", path);
-	return fs_close(fd);
+	KV_TRY(hand_over_renames(line->next));
+	return launcher_pairs_add(&launcher->renames, line->words.word[1], line->words.word[2]);
 }
 
 /* Only the child returns. It keeps standard error until it is ready, so that the caller sees a failure. */
@@ -141,8 +134,21 @@ announce_start(const char *store)
 			 absolute_path(store));
 	if (options.not_needed[0] != '\0')
 		log_line("not needed by kvd, and ignored:%s", options.not_needed);
+	for (const char *line = options.not_applied; *line != '\0'; line += strcspn(line, "\n") + 1)
+		log_line("warning: %.*s", (int) strcspn(line, "\n"), line);
+	if (store_is_temporary())
+		log_line("dir cannot be written and no persistence is wanted, so that data is removed when the "
+				 "server ends");
+	else if (store_is_unwanted())
+		log_line("save is empty and appendonly is no, but kvd keeps the data over a restart all the same. To "
+				 "start "
+				 "empty, remove %s",
+				 store);
+	if (options.databases.number > DATABASES)
+		log_line("databases: kvd has only the first %d, and SELECT refuses the others", DATABASES);
 	if (listeners_are_protected())
 		log_line("protected mode: only this machine can connect. To change that, set requirepass");
+	acl_explain();
 	apply_explain_maxmemory();
 }
 
@@ -156,9 +162,11 @@ announce_ready(void)
 		log_line("%s", status_detail());
 	if (ready_fd >= 0) {
 		(void) dup2(STDOUT_FILENO, STDERR_FILENO); /* both are open */
-		log_path = "";
+		errors_reach_log = true;
 		child_pipe_put(ready_fd, 1);
 	}
+	if (is_under_upstart())
+		(void) raise(SIGSTOP); /* upstart takes that for the message, and lets the process continue */
 }
 
 /* The launcher and its kvctl log in with admin.key. Other logins, such as root's ~/.kvpass, may be unreadable. */
@@ -172,42 +180,63 @@ forget_client_logins(void)
 }
 
 static Status
-serve(const char *store, const Words *settings)
+serve(const char *store, const Words *settings, int requests_fd)
 {
-	Status st = store_prepare(store);
+	Status st = store_prepare(store, settings);
 
+	if (st == ST_OK)
+		st = saving_begin(store);
+	if (st == ST_OK)
+		st = directives_publish();
 	if (st == ST_OK)
 		st = server_start(store, settings);
 	if (st != ST_OK)
-		return children_were_stopped() ? ST_OK : st;
+		return children_stop_signal() != 0 ? ST_OK : st;
 	announce_ready();
-	return server_wait();
+	return serving_run(store, requests_fd);
 }
 
 static Status
 run(void)
 {
 	Words settings = { 0 };
+	Accounts accounts;
 	const char *store;
 	bool has_pidfile;
+	int requests_fd;
 	Status st;
 
 	forget_client_logins();
-	KV_TRY(directives_check());
+	KV_TRY(acl_accounts(&accounts));
 	KV_TRY(translate(&settings));
 	KV_TRY(store_become_owner());
-	KV_TRY(open_log(&settings));
+	KV_TRY(log_open(is_daemon(), &settings));
 	if (is_daemon())
 		KV_TRY(daemonize());
+	KV_TRY(log_begin_syslog());
+	KV_TRY(launcher_link_make(&requests_fd));
+	KV_TRY(hand_over_renames(options.renames));
 	KV_TRY(children_catch_signals());
 	KV_TRY(children_check_system_calls());
-	KV_TRY(store_lock(&store));
+	st = store_lock(&store);
+	if (st != ST_OK)
+		return children_stop_signal() != 0 ? ST_OK : st;
 	has_pidfile = write_pidfile();
 	announce_start(store);
-	st = serve(store, &settings);
+	st = serve(store, &settings, requests_fd);
 	if (has_pidfile && unlink(options.pidfile.text) != 0)
 		log_line("cannot remove the pidfile %s: %s", options.pidfile.text, strerror(errno));
 	return st;
+}
+
+static void
+report_failure(void)
+{
+	(void) fprintf(stderr, PROGRAM ": %s\n", status_detail());
+	if (log_path() == NULL || errors_reach_log)
+		return;
+	log_line("%s", status_detail());
+	(void) fprintf(stderr, PROGRAM ": the log is %s\n", log_path());
 }
 
 int
@@ -221,6 +250,7 @@ main(int argc, char **argv)
 	argv = proc_title_begin(argc, argv);
 	proc_title("redis-server");
 	children_find_programs(argv[0]);
+	redis_files_note_program(argv[0]);
 	config_init();
 	fs_allow_unsynced_dirs(); /* kvd warns of such a file system */
 	st = directives_set_defaults();
@@ -228,12 +258,11 @@ main(int argc, char **argv)
 		st = conf_read_arguments(argc, argv);
 	for (int i = 1; i < argc; i++) /* for systems without titles: one of them may be the password */
 		memset(argv[i], 0, strlen(argv[i]));
-	if (st == ST_OK && run() == ST_OK)
-		return EXIT_SUCCESS;
-	(void) fprintf(stderr, PROGRAM ": %s\n", status_detail());
-	if (log_path[0] != '\0') {
-		log_line("%s", status_detail());
-		(void) fprintf(stderr, PROGRAM ": the log is %s\n", log_path);
-	}
-	return EXIT_FAILURE;
+	if (st == ST_OK)
+		st = run();
+	if (st != ST_OK)
+		report_failure();
+	store_remove_if_temporary();
+	log_end();
+	return st == ST_OK ? EXIT_SUCCESS : EXIT_FAILURE;
 }

@@ -4,14 +4,19 @@
  * Contents are compared instead of times, because a copy of the volume has other times.
  */
 #include <inttypes.h>
+#include <stdlib.h>
 #include <sys/stat.h>
 
 #include "common/crc32c.h"
 #include "launcher.h"
 #include "port/fs.h"
 
-static Status
-list_file(Buf *list, const char *path)
+#define HEAD_BYTES 256 /* of a dump: its magic word, and the properties that name its server */
+
+static bool is_called_valkey;
+
+Status
+file_sum(const char *path, const char **sum)
 {
 	uint8_t piece[65536];
 	size_t got = sizeof piece;
@@ -20,6 +25,7 @@ list_file(Buf *list, const char *path)
 	int fd;
 	Status st = fs_open(path, FS_READ, &fd);
 
+	*sum = NULL;
 	if (st != ST_OK)
 		return st == ST_NOT_FOUND ? ST_OK : st;
 	while (got == sizeof piece && (st = fs_pread(fd, piece, sizeof piece, size, &got)) == ST_OK) {
@@ -29,7 +35,49 @@ list_file(Buf *list, const char *path)
 	KV_TRY(fs_close(fd));
 	if (st != ST_OK)
 		return status_prefix(st, "%s", path);
-	return buf_printf(list, "%08" PRIx32 ",%" PRIu64 " %s\n", crc, size, path);
+	*sum = text_of("%08" PRIx32 ",%" PRIu64, crc, size);
+	return ST_OK;
+}
+
+static Status
+list_file(const char **list, const char *path)
+{
+	const char *sum;
+
+	KV_TRY(file_sum(path, &sum));
+	if (sum != NULL)
+		*list = text_of("%s%s %s\n", *list, sum, path);
+	return ST_OK;
+}
+
+/* Takes the first line of a list. False: it is empty. */
+static bool
+next_file(const char **list, const char **sum, const char **name)
+{
+	int len = (int) strcspn(*list, "\n"), sum_len = (int) strcspn(*list, " \n");
+
+	if (**list == '\0')
+		return false;
+	*sum = text_of("%.*s", sum_len, *list);
+	*name = sum_len < len ? text_of("%.*s", len - sum_len - 1, *list + sum_len + 1) : "";
+	*list += len + ((*list)[len] == '\n');
+	return true;
+}
+
+/* The beginning of a file, with a space for each zero byte. It is empty if it cannot be read: the import says why. */
+static const char *
+head_of(const char *path)
+{
+	char *head = room_of(HEAD_BYTES + 1);
+	FILE *in = fopen(path, "r");
+
+	if (in == NULL)
+		return head;
+	for (size_t i = fread(head, 1, HEAD_BYTES, in); i-- > 0;)
+		if (head[i] == '\0')
+			head[i] = ' ';
+	(void) fclose(in);
+	return head;
 }
 
 /* Other servers may have their files in the same folder. The file of Redis 6 keeps its name when it is moved there. */
@@ -55,16 +103,17 @@ refuse_part(void *unused, const char *name)
 }
 
 static Status
-list_parts(Buf *list)
+list_parts(const char **list)
 {
-	Status st = fs_list(options.append_dir.text, list_part, list);
+	Status st = fs_list(options.append_dir.text, list_part, (void *) list);
 
 	return st == ST_NOT_FOUND ? ST_OK : st;
 }
 
 Status
-redis_files_list(Buf *list)
+redis_files_list(const char **list)
 {
+	*list = "";
 	if (list_file(list, options.dump_name.text) == ST_OK &&
 		list_file(list, options.append_name.text) == ST_OK && list_parts(list) == ST_OK)
 		return ST_OK;
@@ -79,6 +128,12 @@ redis_files_choose(const char **path)
 	struct stat file;
 	bool has_log = stat(log, &file) == 0;
 
+	if (options.appendonly.number && has_log && strstr(head_of(options.dump_name.text), "kvd-ver") != NULL)
+		return status_fail(
+			ST_USAGE,
+			"kvd has written %s, so it may be newer than Redis' append-only files, which "
+			"appendonly yes would import. Move those away to import the dump, or move the dump away",
+			absolute_path(options.dump_name.text));
 	if (options.appendonly.number && has_log) {
 		*path = file.st_size > 0 || log == manifest ? log : NULL;
 		return ST_OK;
@@ -99,15 +154,92 @@ redis_files_choose(const char **path)
 }
 
 const char *
-redis_files_changed(const char *before, Slice now)
+redis_files_sum(const char *list, const char *name)
 {
-	char *rest = NULL, *lines;
-
-	if (now.len == 0)
-		return NULL;
-	lines = text_of("%.*s", (int) now.len, (const char *) now.data);
-	for (char *line = strtok_r(lines, "\n", &rest); line != NULL; line = strtok_r(NULL, "\n", &rest))
-		if (strstr(before, text_of("%s\n", line)) == NULL)
-			return strchr(line, ' ') != NULL ? strchr(line, ' ') + 1 : line;
+	for (const char *sum, *own; next_file(&list, &sum, &own);)
+		if (strcmp(own, name) == 0)
+			return sum;
 	return NULL;
+}
+
+const char *
+redis_files_name(const char *list, const char *sum)
+{
+	for (const char *own, *name; next_file(&list, &own, &name);)
+		if (strcmp(own, sum) == 0)
+			return name;
+	return NULL;
+}
+
+const char *
+redis_files_without(const char *list, const char *name)
+{
+	const char *rest = "";
+
+	for (const char *sum, *own; next_file(&list, &sum, &own);)
+		if (strcmp(own, name) != 0)
+			rest = text_of("%s%s %s\n", rest, sum, own);
+	return rest;
+}
+
+/* A dump that was renamed together with dbfilename is still the same. */
+const char *
+redis_files_changed(const char *before, const char *now)
+{
+	for (const char *sum, *name; next_file(&now, &sum, &name);)
+		if (strcmp(name, options.dump_name.text) == 0 ? redis_files_name(before, sum) == NULL
+													  : strstr(before, text_of("%s %s\n", sum, name)) == NULL)
+			return name;
+	return NULL;
+}
+
+bool
+redis_files_have_log(const char *list)
+{
+	const char *folder = text_of("%s/", options.append_dir.text);
+
+	for (const char *sum, *name; next_file(&list, &sum, &name);)
+		if (strcmp(name, options.append_name.text) == 0 ||
+			(strncmp(name, folder, strlen(folder)) == 0 && is_own_part(name + strlen(folder))))
+			return true;
+	return false;
+}
+
+uint64_t
+redis_files_bytes(const char *list)
+{
+	uint64_t bytes = 0;
+
+	for (const char *sum, *name; next_file(&list, &sum, &name);)
+		bytes += strtoull(sum + strcspn(sum, ",") + 1, NULL, 10);
+	return bytes;
+}
+
+void
+redis_files_note_program(const char *argv0)
+{
+	const char *slash = strrchr(argv0, '/');
+
+	is_called_valkey = strstr(slash != NULL ? slash : argv0, "valkey") != NULL;
+}
+
+/*
+ * The oldest format comes first, since most servers read it. kvctl takes a later one only for data that needs it, such
+ * as the TTLs of fields, which Redis and Valkey store differently.
+ */
+const char *
+redis_files_servers(const char *list)
+{
+	const char *oldest = "redis-7";
+	bool is_valkey = is_called_valkey;
+
+	for (const char *sum, *name; next_file(&list, &sum, &name);) {
+		const char *head = head_of(name);
+
+		if (strncmp(head, "REDIS000", strlen("REDIS000")) == 0)
+			oldest = "redis-5,redis-7";
+		if (strncmp(head, "VALKEY", strlen("VALKEY")) == 0 || strstr(head, "valkey-ver") != NULL)
+			is_valkey = true;
+	}
+	return text_of("%s,%s", oldest, is_valkey ? "valkey-9" : "redis-7.4");
 }

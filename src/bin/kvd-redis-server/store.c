@@ -1,131 +1,26 @@
 /*
- * store.c - chooses, locks and makes the data directory, and imports Redis' files into it.
+ * store.c - makes the data directory, imports Redis' files into it, and prepares it for each start.
  *
  * An import fills NAME.importing, which is renamed when it is complete. So NAME never has a part of the data.
  */
 #include <inttypes.h>
+#include <libgen.h>
 #include <stdlib.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
-#include "common/crc32c.h"
 #include "launcher.h"
-#include "port/child.h"
-#include "port/clock.h"
 #include "port/config_files.h"
-#include "port/data_owner.h"
 #include "port/fs.h"
 
-#define IMPORTED_FILE "redis-server.imported" /* redis_files_list() at the import */
-#define OWNER_WAIT_MS 1000
+/* A shorter import is over before a probe gives up, and a client that waits for the port would only get LOADING. */
+#define LONG_IMPORT_BYTES (4 * MB)
 
-/* As in Redis, servers with different dumps have different data. */
-const char *
-store_usual_name(void)
-{
-	const char *dump = options.dump_name.text;
-
-	return strcmp(dump, "dump.rdb") == 0 || dump[0] == '\0' ? "kvd-data" : text_of("kvd-data-%s", dump);
-}
-
-Status
-store_become_owner(void)
-{
-	struct stat dir;
-
-	return geteuid() == 0 && stat(store_usual_name(), &dir) == 0 ? data_owner_become(dir.st_uid, dir.st_gid)
-																 : ST_OK;
-}
-
-/* A missing file is empty. */
+/* Whatever the environment and kvd.conf say. */
 static Status
-read_text(const char *path, const char **text)
-{
-	char *bytes;
-	size_t len;
-	Status st = fs_read_file(path, (size_t) CONFIG_FILE_MAX, &bytes, &len);
-
-	*text = "";
-	if (st != ST_OK)
-		return st == ST_NOT_FOUND ? ST_OK : st;
-	*text = text_of("%s", bytes);
-	free(bytes);
-	return ST_OK;
-}
-
-/* ---- several servers in one folder */
-
-/* Its port, or a checksum of its socket's path. */
-static const char *
-server_id(void)
-{
-	const char *socket = options.socket.text;
-
-	if (options.port.number == 0 && options.tls_port.number == 0)
-		return text_of("%08" PRIx32, crc32c(0, socket, strlen(socket)));
-	return options.port.number != 0 ? options.port.text : options.tls_port.text;
-}
-
-static const char *
-owner_line(void)
-{
-	return text_of(" %-8s\n", server_id());
-}
-
-/* NAME.lock stays open. Its two lines name the first server that has used the directory, and the latest. */
-static Status
-lock(const char *store)
-{
-	const char *line = owner_line();
-	uint64_t size;
-	pid_t holder;
-	int fd;
-	Status st = child_lock_file(text_of("%s.lock", store), &fd, &holder);
-
-	if (st == ST_BUSY)
-		return status_fail(st, "process %ld uses %s already: stop it, or give this server another dir",
-						   (long) holder, absolute_path(store));
-	if (st != ST_OK)
-		return status_prefix(
-			st, "kvd keeps all data on the disk, so user %ld has to be able to write to dir (%s)",
-			fs_my_user(), absolute_path("."));
-	KV_TRY(fs_size(fd, &size));
-	return fs_pwrite(fd, line, strlen(line), size == 0 ? 0 : strlen(line));
-}
-
-/* A server that finds the usual directory in use gets one of its own, unless its data may be in the usual one. */
-Status
-store_lock(const char **store)
-{
-	const char *own = text_of("%s-%s", store_usual_name(), server_id()), *owners = "";
-	Status st;
-
-	*store = access(own, F_OK) == 0 ? own : store_usual_name();
-	st = lock(*store);
-	if (st != ST_BUSY || *store == own)
-		return st;
-	for (int ms = 0; owners[0] == '\0' && ms < OWNER_WAIT_MS; ms++) {
-		clock_nap_us(1000);
-		KV_TRY(read_text(text_of("%s.lock", *store), &owners));
-	}
-	if (owners[0] == '\0' || strstr(owners, owner_line()) != NULL)
-		return st;
-	log_line("another server uses %s, so this one keeps its data in %s", *store, own);
-	*store = own;
-	return lock(own);
-}
-
-/* ---- a start */
-
-/* No client can reach it, whatever the environment and kvd.conf say. */
-static Status
-start_private_server(const char *store)
+start_without_other_protocols(const char *store, Words settings)
 {
 	static const char *const closed[] = { "http_port", "redis_port", "etcd_port" };
-	Words settings = { 0 };
 
-	words_set(&settings, "listen_addresses", "");
-	words_set(&settings, "unix_socket_redis", "");
 	for (size_t i = 0; i < sizeof closed / sizeof *closed; i++)
 		words_set(&settings, closed[i], "0");
 	words_set(&settings, "spare_backends", "0");
@@ -133,18 +28,26 @@ start_private_server(const char *store)
 	return server_start(store, &settings);
 }
 
-static Status
-find_change(const char *store, const char **changed)
+Status
+store_start_private_server(const char *store)
 {
-	const char *before;
-	Buf now = { 0 };
-	Status st;
+	Words settings = { 0 };
 
-	KV_TRY(read_text(text_of("%s/" IMPORTED_FILE, store), &before));
-	st = redis_files_list(&now);
-	*changed = redis_files_changed(before, slice_buf(&now));
-	buf_free(&now);
-	return st;
+	words_set(&settings, "listen_addresses", "");
+	words_set(&settings, "unix_socket_redis", "");
+	return start_without_other_protocols(store, settings);
+}
+
+/* Like a Redis that loads, it takes logins and INFO. So the passwords have to be there first. */
+static Status
+start_loading_server(const char *store, const Words *settings)
+{
+	if (accounts_need_applying(store)) {
+		KV_TRY(store_start_private_server(store));
+		KV_TRY(server_stop(apply_only_accounts(store)));
+	}
+	launcher->is_loading = true;
+	return start_without_other_protocols(store, *settings);
 }
 
 static Status
@@ -153,29 +56,43 @@ run_import(const char *store, const char *source)
 	Words command = { { "kvctl", "-D", store, "--timeout", "10min", "import", absolute_path(source) }, 7 };
 	Status st;
 
-	log_line("importing %s; the port opens after that", absolute_path(source));
+	log_line("importing %s; %s", absolute_path(source),
+			 launcher->is_loading ? "clients get LOADING meanwhile" : "the port opens after that");
 	if (options.skip_unsupported.number)
 		words_add(&command, "--skip-unsupported");
+	if (!options.checks_sum.number)
+		words_add(&command, "--ignore-checksum");
+	if (options.appendonly.number && !options.takes_truncated.number)
+		words_add(&command, "--refuse-truncated");
+	if (options.appendonly.number && options.corrupt_tail.number > 0)
+		words_add(&command, text_of("--corrupt-tail=%" PRId64 "B", options.corrupt_tail.number));
 	st = children_run(&command);
 	if (st == ST_OK) /* so that the next server need not replay the import */
 		return children_run(&(Words){ { "kvctl", "-D", store, "--timeout", "10min", "checkpoint" }, 6 });
-	return status_prefix(
-		st,
-		"cannot import %s. Redis' files are unchanged, and the next start tries again. If the log lists keys "
-		"that kvd cannot take, --kvd-skip-unsupported yes leaves them out",
-		source);
+	return status_prefix(st, "cannot import %s. Redis' files are unchanged, and the next start tries again",
+						 source);
 }
 
 static Status
-fill(const char *store, const char *source, Slice files)
+note_origin(const char *store, const char *version, const char *files)
 {
-	const char *changed;
+	return mark_write(store, MARK_MADE, text_of("%s %s\n", version, redis_files_servers(files)));
+}
 
-	KV_TRY(start_private_server(store));
+static Status
+fill(const char *store, const char *source, const char *files, const Words *settings)
+{
+	const char *now, *changed;
+
+	KV_TRY(source != NULL && redis_files_bytes(files) >= LONG_IMPORT_BYTES
+			   ? start_loading_server(store, settings)
+			   : store_start_private_server(store));
 	if (source != NULL)
 		KV_TRY(run_import(store, source));
-	KV_TRY(fs_replace_file(text_of("%s/" IMPORTED_FILE, store), files.data, files.len));
-	KV_TRY(find_change(store, &changed));
+	KV_TRY(mark_write(store, MARK_KNOWN_FILES, files));
+	KV_TRY(note_origin(store, KVD_VERSION, files));
+	KV_TRY(redis_files_list(&now));
+	changed = redis_files_changed(files, now);
 	if (changed != NULL)
 		return status_fail(ST_BUSY, "%s has changed during the import: stop Redis, and start again",
 						   absolute_path(changed));
@@ -183,15 +100,15 @@ fill(const char *store, const char *source, Slice files)
 }
 
 static Status
-import(const char *store, const char *unfinished, Slice files)
+import(const char *store, const char *source, const char *files, const Words *settings)
 {
-	const char *source = NULL, *cause;
+	const char *unfinished = text_of("%s.importing", store), *cause;
 	Status st;
 
-	KV_TRY(redis_files_choose(&source));
 	if (access(store, F_OK) == 0 && fs_rmdir(store) != ST_OK)
 		return status_prefix(ST_USAGE, "the import makes %s itself, so move it away", absolute_path(store));
-	st = server_stop(fill(unfinished, source, files));
+	st = server_stop(fill(unfinished, source, files, settings));
+	launcher->is_loading = false;
 	if (st != ST_OK) {
 		cause = text_of("%s", status_detail());
 		if (fs_remove_tree(unfinished) != ST_OK)
@@ -199,40 +116,45 @@ import(const char *store, const char *unfinished, Slice files)
 		return status_fail(st, "%s", cause);
 	}
 	KV_TRY(fs_rename(unfinished, store));
-	KV_TRY(fs_sync_dir("."));
-	log_line("the import is complete. Redis' files are unchanged, and will not get any new write");
+	KV_TRY(fs_sync_dir(dirname(text_of("%s", store))));
+	log_line("the import is complete, and Redis' files are unchanged%s",
+			 redis_files_have_log(files)
+				 ? ". Its append-only files get no further writes, so back up the dump"
+				 : "");
 	return ST_OK;
 }
 
+/* *has_dump: the store has the data of the dump, or there is none of either. */
 static Status
-create(const char *store)
+create(const char *store, const Words *settings, bool *has_dump)
 {
-	const char *unfinished = text_of("%s.importing", store);
-	Buf files = { 0 };
-	Status st;
+	const char *files, *source = NULL;
 
-	KV_TRY(fs_remove_tree(unfinished));
-	st = redis_files_list(&files);
-	if (st == ST_OK && files.len > 0)
-		st = import(store, unfinished, slice_buf(&files));
-	else if (st == ST_OK)
-		st = children_run(&(Words){ { "kvd", "-D", store, "--init-only" }, 4 });
-	buf_free(&files);
-	return st;
+	KV_TRY(fs_remove_tree(text_of("%s.importing", store)));
+	KV_TRY(redis_files_list(&files));
+	if (files[0] != '\0')
+		KV_TRY(redis_files_choose(&source));
+	*has_dump = files[0] == '\0' || source == options.dump_name.text;
+	if (files[0] != '\0')
+		return import(store, source, files, settings);
+	KV_TRY(children_run(&(Words){ { "kvd", "-D", store, "--init-only" }, 4 }));
+	return note_origin(store, KVD_VERSION, files);
 }
 
 static Status
-check_redis_files(const char *store)
+check_redis_files(const char *store, const char *files)
 {
-	const char *changed;
+	const char *known, *changed;
 
-	KV_TRY(find_change(store, &changed));
+	KV_TRY(mark_read(store, MARK_KNOWN_FILES, &known));
+	changed = redis_files_changed(known, files);
 	if (changed == NULL)
 		return ST_OK;
 	return status_fail(
 		ST_USAGE,
-		"%s is new or has changed since kvd made %s, so each may have writes that the other lacks. To keep "
-		"kvd's data, move Redis' files away. To import Redis' data instead, move %s away",
+		"%s is new or has changed since kvd last saw it, so it and %s may each have writes that the "
+		"other lacks. To keep kvd's data, move Redis' files away. To import Redis' data instead, or "
+		"a dump that you have put back, move %s away",
 		changed, absolute_path(store), store);
 }
 
@@ -247,22 +169,55 @@ write_settings(const char *store)
 	KV_TRY(read_text(path, &before));
 	KV_TRY(config_auto_text(slice_str(before), "cache_counts_as_redis",
 							options.maxmemory.number > 0 && options.policy.number ? "on" : NULL, &text));
-	st = directives_update_settings(&text);
+	st = directives_update_settings(store, &text);
 	if (st == ST_OK && !slice_eq(slice_buf(&text), slice_str(before)))
 		st = fs_replace_file(path, text.data, text.len);
 	buf_free(&text);
 	return st;
 }
 
-Status
-store_prepare(const char *store)
+/*
+ * Two servers would replace each other's dumps. The second one imports the common dump if it has none, as Redis does.
+ */
+static void
+take_own_dump_name(void)
 {
-	bool exists;
+	const char *name = store_own_dump_name();
+
+	if (name == NULL || options.dump_name.text == name)
+		return;
+	log_line("another server has the name %s, so the dump of this one is %s", options.dump_name.text, name);
+	options.dump_name.text = options.dump_name.shown = name;
+}
+
+/* These only serve later starts, so a full disk does not stop this one. */
+static void
+update_marks(const char *store, const char *files)
+{
+	if ((!mark_exists(store, MARK_MADE) && note_origin(store, "0.4", files) != ST_OK) ||
+		store_note_append_name(store) != ST_OK || dump_job_tidy(store) != ST_OK)
+		log_line("%s", status_detail());
+}
+
+Status
+store_prepare(const char *store, const Words *settings)
+{
+	const char *files;
+	bool exists, is_fresh = false;
 
 	KV_TRY(fs_exists(text_of("%s/kvd.control", store), &exists));
-	KV_TRY(exists ? check_redis_files(store) : create(store));
+	if (store_own_dump_name() != NULL && (exists || fs_is_file(store_own_dump_name())))
+		take_own_dump_name();
+	KV_TRY(directives_publish());
+	if (!exists)
+		KV_TRY(create(store, settings, &is_fresh));
+	take_own_dump_name();
+	KV_TRY(redis_files_list(&files));
+	KV_TRY(check_redis_files(store, files));
+	update_marks(store, files);
+	KV_TRY(dump_file_check(store, files, is_fresh));
 	if (apply_is_needed(store)) {
-		KV_TRY(start_private_server(store));
+		KV_TRY(store_start_private_server(store));
 		KV_TRY(server_stop(apply_options(store)));
 	}
 	return write_settings(store);

@@ -1,51 +1,118 @@
 /*
- * text.c - strings, lists of words and log lines.
+ * text.c - strings and lists of words.
  */
+#include <ctype.h>
 #include <stdarg.h>
 #include <stdlib.h>
+#include <strings.h>
 #include <unistd.h>
 
 #include "common/kv_assert.h"
 #include "launcher.h"
+#include "port/config_files.h"
+#include "port/fs.h"
 
 /* All strings stay reachable from here. */
 typedef struct Text {
 	struct Text *older;
-	char bytes[];
+	max_align_t bytes[];
 } Text;
 static Text *newest;
+
+void *
+room_of(size_t bytes)
+{
+	Text *t = calloc(1, sizeof *t + bytes);
+
+	if (t == NULL) {
+		perror(PROGRAM);
+		exit(EXIT_FAILURE);
+	}
+	t->older = newest;
+	newest = t;
+	return t->bytes;
+}
 
 char *
 text_of(const char *format, ...)
 {
 	va_list args;
 	size_t size;
-	Text *t;
+	char *text;
 
 	va_start(args, format);
 	size = (size_t) vsnprintf(NULL, 0, format, args) + 1;
 	va_end(args);
-	t = malloc(sizeof *t + size);
-	if (t == NULL) {
-		perror(PROGRAM);
-		exit(EXIT_FAILURE);
-	}
+	text = room_of(size);
 	va_start(args, format);
-	(void) vsnprintf(t->bytes, size, format, args);
+	(void) vsnprintf(text, size, format, args);
 	va_end(args);
-	t->older = newest;
-	newest = t;
-	return t->bytes;
+	return text;
+}
+
+const void *
+text_mark(void)
+{
+	return newest;
+}
+
+void
+text_release(const void *mark)
+{
+	while (newest != mark) {
+		Text *t = newest;
+
+		newest = t->older;
+		free(t);
+	}
 }
 
 const char *
 hex_of(const void *bytes, size_t len)
 {
-	const char *text = "";
+	char *text = room_of(2 * len + 1);
 
 	for (size_t i = 0; i < len; i++)
-		text = text_of("%s%02x", text, ((const uint8_t *) bytes)[i]);
+		(void) snprintf(text + 2 * i, 3, "%02x", ((const uint8_t *) bytes)[i]);
 	return text;
+}
+
+const char *
+lower_case(const char *text)
+{
+	char *lower = text_of("%s", text);
+
+	for (char *p = lower; *p != '\0'; p++)
+		*p = (char) tolower((unsigned char) *p);
+	return lower;
+}
+
+int
+place_in(const char *list, const char *word)
+{
+	for (int i = 0; *list != '\0'; i++) {
+		size_t len = strcspn(list, " ");
+
+		if (len == strlen(word) && strncasecmp(list, word, len) == 0)
+			return i;
+		list += len + (list[len] == ' ');
+	}
+	return -1;
+}
+
+Status
+read_text(const char *path, const char **text)
+{
+	char *bytes;
+	size_t len;
+	Status st = fs_read_file(path, (size_t) CONFIG_FILE_MAX, &bytes, &len);
+
+	*text = "";
+	if (st != ST_OK)
+		return st == ST_NOT_FOUND ? ST_OK : st;
+	*text = text_of("%s", bytes);
+	free(bytes);
+	return ST_OK;
 }
 
 const char *
@@ -74,18 +141,4 @@ void
 words_set(Words *w, const char *setting, const char *value)
 {
 	words_add(w, text_of("-c%s=%s", setting, value));
-}
-
-/* A log that cannot be written does not stop the server. */
-void
-log_line(const char *format, ...)
-{
-	va_list args;
-
-	(void) fputs(PROGRAM ": ", stdout);
-	va_start(args, format);
-	(void) vprintf(format, args);
-	va_end(args);
-	(void) putchar('\n');
-	(void) fflush(stdout);
 }

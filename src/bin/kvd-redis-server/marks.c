@@ -1,0 +1,43 @@
+/*
+ * marks.c - what the launcher remembers from one start to the next, as small files in the data directory.
+ *
+ * Each fact has a file of its own, so that two processes never rewrite the same one. doc/dev/data-directory.md lists
+ * them.
+ */
+#include "launcher.h"
+#include "port/fs.h"
+
+const char *
+mark_path(const char *store, const char *name)
+{
+	return text_of("%s/redis-server.%s", store, name);
+}
+
+bool
+mark_exists(const char *store, const char *name)
+{
+	return fs_is_file(mark_path(store, name));
+}
+
+Status
+mark_read(const char *store, const char *name, const char **text)
+{
+	return read_text(mark_path(store, name), text);
+}
+
+Status
+mark_write(const char *store, const char *name, const char *text)
+{
+	const char *before;
+
+	KV_TRY(mark_read(store, name, &before));
+	if (mark_exists(store, name) && strcmp(before, text) == 0)
+		return ST_OK;
+	return fs_replace_file(mark_path(store, name), text, strlen(text));
+}
+
+Status
+mark_remove(const char *store, const char *name)
+{
+	return mark_exists(store, name) ? fs_unlink(mark_path(store, name)) : ST_OK;
+}

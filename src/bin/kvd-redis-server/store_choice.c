@@ -1,0 +1,340 @@
+/*
+ * store_choice.c - chooses the data directory, and locks it.
+ *
+ * Redis' data is wherever its files are. A new directory is named after the dump, but an existing one is found again by
+ * whichever files would hold Redis' data. So a new dbfilename never imports the files of the first day once more.
+ */
+#include <inttypes.h>
+#include <signal.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "common/crc32c.h"
+#include "launcher.h"
+#include "port/child.h"
+#include "port/clock.h"
+#include "port/data_owner.h"
+#include "port/fs.h"
+#include "port/proc.h"
+
+#define STORE_PREFIX "kvd-data"
+#define MARK_APPEND_NAME "appendonly" /* append_name() at the last start with appendonly yes */
+#define STOPPING "stopping\n"
+#define OWNER_WAIT_MS 1000 /* a holder needs a moment to write its line, or to notice its signal */
+#define STOP_WAIT_MS 60000
+#define LOOK_MS 5
+#define REMOVE_TRIES 50
+
+static const char *chosen;        /* by choose() */
+static const char *own_dump_name; /* NULL: the store is the chosen one */
+static const char *temporary;     /* the folder around such a store */
+static int lock_fd = -1;
+
+/* As in Redis, servers with different dumps have different data. */
+static const char *
+usual_name(void)
+{
+	const char *dump = options.dump_name.text;
+
+	return strcmp(dump, "dump.rdb") == 0 || dump[0] == '\0' ? STORE_PREFIX
+															: text_of(STORE_PREFIX "-%s", dump);
+}
+
+/* Its port, or a checksum of its socket's path. */
+static const char *
+server_id(void)
+{
+	const char *socket = options.socket.text;
+
+	if (options.port.number == 0 && options.tls_port.number == 0)
+		return text_of("%08" PRIx32, crc32c(0, socket, strlen(socket)));
+	return options.port.number != 0 ? options.port.text : options.tls_port.text;
+}
+
+static const char *
+owner_line(void)
+{
+	return text_of(" %-8s\n", server_id());
+}
+
+/* REQUIRES that this process has no lock on it, since closing the file would end that. */
+static Status
+read_owners(const char *store, const char **owners)
+{
+	return read_text(text_of("%s.lock", store), owners);
+}
+
+/* ---- a store that was made under another dbfilename */
+
+static const char *
+append_name(void)
+{
+	return text_of("%s/%s\n", options.append_dir.text, options.append_name.text);
+}
+
+Status
+store_note_append_name(const char *store)
+{
+	return options.appendonly.number ? mark_write(store, MARK_APPEND_NAME, append_name()) : ST_OK;
+}
+
+typedef struct Search {
+	const char *dump_sum; /* NULL: there is no dump */
+	const char *own;      /* a store with the data that this server has used */
+	const char *other;    /* one that it has not */
+	int others;
+} Search;
+
+/* Version 0.4 noted no names. Its stores tell by the files that they have imported, or else by their owner. */
+static Status
+has_the_log(const char *store, const char *known, bool is_own, bool *has)
+{
+	const char *noted;
+
+	KV_TRY(mark_read(store, MARK_APPEND_NAME, &noted));
+	if (noted[0] != '\0')
+		*has = strcmp(noted, append_name()) == 0;
+	else
+		*has = redis_files_have_log(known) ||
+			   (is_own && !mark_exists(store, MARK_MADE) && options.append_name.origin == NULL);
+	*has &= options.appendonly.number != 0;
+	return ST_OK;
+}
+
+/* FsListFn. A copy of the dump for another server leaves the original in its place. */
+static Status
+look_at_store(void *search, const char *store)
+{
+	const char *known, *owners, *earlier_name, *ending = strrchr(store, '.');
+	Search *s = search;
+	bool is_own, has_data;
+
+	if (strncmp(store, STORE_PREFIX, strlen(STORE_PREFIX)) != 0 ||
+		(ending != NULL && strcmp(ending, ".importing") == 0) ||
+		!fs_is_file(text_of("%s/kvd.control", store)))
+		return ST_OK;
+	KV_TRY(mark_read(store, MARK_KNOWN_FILES, &known));
+	KV_TRY(read_owners(store, &owners));
+	is_own = strstr(owners, owner_line()) != NULL;
+	KV_TRY(has_the_log(store, known, is_own, &has_data));
+	earlier_name = s->dump_sum != NULL ? redis_files_name(known, s->dump_sum) : NULL;
+	has_data |= earlier_name != NULL && (is_own || !fs_is_file(earlier_name));
+	if (has_data && is_own) {
+		s->own = text_of("%s", store);
+	} else if (has_data) {
+		s->other = text_of("%s", store);
+		s->others++;
+	}
+	return ST_OK;
+}
+
+static Status
+choose(void)
+{
+	Search s = { 0 };
+
+	chosen = usual_name();
+	if (access(chosen, F_OK) == 0 || access(text_of("%s-%s", chosen, server_id()), F_OK) == 0 ||
+		access(".", R_OK) != 0)
+		return ST_OK;
+	if (access(options.dump_name.text, R_OK) == 0 && fs_is_file(options.dump_name.text))
+		KV_TRY(file_sum(options.dump_name.text, &s.dump_sum));
+	KV_TRY(fs_list(".", look_at_store, &s));
+	if (s.own == NULL && s.others > 1)
+		return status_fail(ST_USAGE,
+						   "several directories in %s have taken over these files of Redis, among them %s. "
+						   "Rename the one of this server to %s",
+						   absolute_path("."), s.other, chosen);
+	chosen = s.own != NULL ? s.own : s.other != NULL ? s.other : chosen;
+	return ST_OK;
+}
+
+Status
+store_become_owner(void)
+{
+	struct stat dir;
+
+	KV_TRY(choose());
+	return geteuid() == 0 && stat(chosen, &dir) == 0 ? data_owner_become(dir.st_uid, dir.st_gid) : ST_OK;
+}
+
+/* ---- a server that is to keep nothing */
+
+bool
+store_is_unwanted(void)
+{
+	return options.save.origin != NULL && options.save.text[0] == '\0' && !options.appendonly.number;
+}
+
+bool
+store_is_temporary(void)
+{
+	return store_is_unwanted() && access(".", W_OK) != 0 && access(usual_name(), F_OK) != 0;
+}
+
+/* Processes that were killed with the launcher may still make a file. */
+void
+store_remove_if_temporary(void)
+{
+	for (int tries = 1; temporary != NULL && fs_remove_tree(temporary) != ST_OK; tries++) {
+		if (tries == REMOVE_TRIES) {
+			log_line("%s", status_detail());
+			return;
+		}
+		clock_nap_us(100000);
+	}
+}
+
+/*
+ * Fixtures end their server with SIGKILL. So one more process waits for the end of a pipe that only the launcher has.
+ */
+static Status
+start_remover(void)
+{
+	static const int ignored[] = { SIGTERM, SIGINT, SIGQUIT, SIGHUP, SIGUSR1 };
+	bool is_readable;
+	int ends[2];
+	pid_t child;
+	char byte;
+
+	KV_TRY(child_pipe(ends));
+	KV_TRY(child_fork(&child));
+	KV_TRY(fs_close(ends[child == 0]));
+	if (child != 0)
+		return ST_OK;
+	for (size_t i = 0; i < sizeof ignored / sizeof *ignored; i++)
+		proc_signal(ignored[i], SIG_IGN);
+	proc_title("remover of temporary data");
+	(void) close(STDOUT_FILENO); /* their readers wait until all writers have gone */
+	(void) close(STDERR_FILENO);
+	while (child_pipe_get(ends[0], &byte, 1) >= 0)
+		child_poll(ends, &is_readable, 1, STOP_WAIT_MS);
+	store_remove_if_temporary();
+	child_exit(EXIT_SUCCESS);
+}
+
+/* A container with a read-only root often has only /dev/shm. */
+static Status
+make_temporary(const char **store)
+{
+	const char *const places[] = { getenv("TMPDIR"), "/tmp", "/dev/shm" };
+
+	for (size_t i = 0; i < sizeof places / sizeof *places && temporary == NULL; i++)
+		if (places[i] != NULL && places[i][0] == '/')
+			temporary = mkdtemp(text_of("%s/kvd.XXXXXX", places[i]));
+	if (temporary == NULL)
+		return status_fail_errno(
+			ST_IO_ERROR,
+			"kvd keeps its data in files, but user %ld can write neither to dir (%s) nor to a "
+			"temporary directory. Set TMPDIR",
+			fs_my_user(), absolute_path("."));
+	*store = text_of("%s/" STORE_PREFIX, temporary);
+	return start_remover();
+}
+
+/* ---- the lock. NAME.lock names the first server that has used the directory and the latest, and may say STOPPING */
+
+static Status
+try_lock(const char *store)
+{
+	const char *line = owner_line();
+	uint64_t size;
+	pid_t holder;
+	Status st = child_lock_file(text_of("%s.lock", store), &lock_fd, &holder);
+
+	if (st == ST_BUSY)
+		return status_fail(st, "process %ld uses %s already: stop it, or give this server another dir",
+						   (long) holder, absolute_path(store));
+	if (st != ST_OK)
+		return status_prefix(
+			st, "kvd keeps all data on the disk, so user %ld has to be able to write to dir (%s)",
+			fs_my_user(), absolute_path("."));
+	KV_TRY(fs_size(lock_fd, &size));
+	if (size == 0)
+		KV_TRY(fs_pwrite(lock_fd, line, strlen(line), 0));
+	KV_TRY(fs_pwrite(lock_fd, line, strlen(line), strlen(line)));
+	return size > 2 * strlen(line) ? fs_truncate(lock_fd, 2 * strlen(line)) : ST_OK;
+}
+
+void
+store_note_stop(void)
+{
+	if (lock_fd >= 0 && fs_pwrite(lock_fd, STOPPING, strlen(STOPPING), 2 * strlen(owner_line())) != ST_OK)
+		log_line("%s", status_detail());
+}
+
+void
+store_forget_lock(void)
+{
+	lock_fd = -1;
+}
+
+/*
+ * A script may start the next server as soon as it has asked the last one to stop. *is_others: BUSY, by another server.
+ */
+static Status
+lock(const char *store, bool *is_others)
+{
+	uint64_t began_ms = clock_mono_ms();
+	const void *mark = text_mark();
+	const char *owners;
+	Status st;
+
+	*is_others = false;
+	while ((st = try_lock(store)) == ST_BUSY && children_stop_signal() == 0) {
+		bool is_stopping;
+
+		KV_TRY(read_owners(store, &owners));
+		is_stopping = strstr(owners, STOPPING) != NULL;
+		*is_others = !is_stopping && owners[0] != '\0' && strstr(owners, owner_line()) == NULL;
+		if (*is_others || clock_mono_ms() - began_ms >= (is_stopping ? STOP_WAIT_MS : OWNER_WAIT_MS))
+			break;
+		text_release(mark);
+		children_await(-1, LOOK_MS);
+	}
+	return st;
+}
+
+const char *
+store_own_dump_name(void)
+{
+	return own_dump_name;
+}
+
+static const char *
+name_with_id(const char *name)
+{
+	const char *ending = strrchr(name, '.');
+	int stem = (int) (ending != NULL ? (size_t) (ending - name) : strlen(name));
+
+	return text_of("%.*s-%s%s", stem, name, server_id(), name + stem);
+}
+
+/* A server that finds the usual directory in use gets one of its own, unless its data may be in the usual one. */
+Status
+store_lock(const char **store)
+{
+	const char *usual = usual_name(), *own = text_of("%s-%s", usual, server_id());
+	bool is_others;
+	Status st;
+
+	if (strcmp(chosen, usual) != 0) {
+		*store = chosen;
+		st = lock(chosen, &is_others);
+		if (!is_others)
+			return st;
+	}
+	if (store_is_temporary())
+		return make_temporary(store);
+	if (access(own, F_OK) != 0) {
+		*store = usual;
+		st = lock(usual, &is_others);
+		if (!is_others)
+			return st;
+		log_line("another server uses %s, so this one keeps its data in %s", usual, own);
+	}
+	*store = own;
+	own_dump_name = name_with_id(options.dump_name.text);
+	return lock(own, &is_others);
+}

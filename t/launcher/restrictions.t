@@ -1,0 +1,148 @@
+#!/usr/bin/perl
+#
+# restrictions.t - rename-command, user lines and the variables of images keep clients out, as with redis-server.
+#
+use strict;
+use warnings;
+use Test::More;
+use FindBin;
+use lib "$FindBin::Bin/..";
+use Kvd::Launcher;
+use Kvd::Redis;
+use Kvd::Test;
+
+my $real = Kvd::Redis::redis_program('redis7') // plan skip_all => 'redis-server 7.0 is not installed';
+my $conf = test_dir() . '/redis.conf';
+my ($kvd, $redis) = map { Kvd::Launcher->new($_, conf => $conf) } $LAUNCHER, $real;
+
+# Of an error, only its first words, since the others differ.
+sub answers
+{
+	my ($s, @requests) = @_;
+	return [ map { s/\A(-ERR unknown command|-\w+).*/$1/sr } $s->client->ask(map { ref ? $_ : [split] } @requests) ];
+}
+
+# Each dialog has a connection of its own. The stores stay, so that a line must also undo those before it.
+sub compare
+{
+	my ($lines, @dialogs) = @_;
+	spew($conf, "$lines\n");
+	$_->start('--save', '', '--appendonly', 'yes') for $kvd, $redis;
+	for my $dialog (@dialogs) {
+		is_deeply(answers($kvd, @$dialog), answers($redis, @$dialog),
+			($lines =~ s/\n.*//sr) . ': ' . join ', ', map { ref ? "@$_" : $_ } @$dialog);
+	}
+	$_->stop for $kvd, $redis;
+	return;
+}
+
+sub script { my (@words) = @_; return has_lua() ? [ 'EVAL', 'return redis.call(unpack(ARGV))', 0, @words ] : () }
+
+my $RENAMES = <<'END';
+rename-command FLUSHALL ""
+rename-command keys ""
+rename-command CONFIG secret-config
+rename-command GET fetch
+rename-command RPOP ""
+rename-command BLPOP wait-for
+rename-command DEBUG ""
+rename-command STRLEN a
+rename-command a b
+END
+for my $pool (1, 0) {
+	local $ENV{KVD_POOL_BACKENDS} = $pool;
+	compare(
+		$RENAMES,
+		[ 'SET k v', 'FLUSHALL', 'flushall ASYNC', 'KEYS *', [''], 'EXISTS k' ],
+		[ 'GET k', 'GET k', 'GET k', 'FETCH k', 'fetch k', 'STRLEN k', 'a k', 'b k' ],
+		[ 'CONFIG GET hz', 'secret-config GET hz', 'SECRET-CONFIG SET hz 10' ],
+		[ 'DEL l', 'RPUSH l a b', 'RPOP l', 'RPUSH l c', 'BLPOP l 1', 'wait-for l 1', 'wait-for none 0.01' ],
+		[ 'MULTI', 'SET k w', 'FLUSHALL', 'EXEC', 'MULTI', 'fetch k', 'secret-config SET hz 10', 'EXEC' ],
+		[ script('FLUSHALL'), script(qw(GET k)), script(qw(fetch k)), 'EXISTS k', 'COMMAND INFO flushall' ]);
+}
+$kvd->start;
+is($kvd->ask('SAVE'), "+OK\r\n", 'a dump does not need the renamed commands');
+is($kvd->kvctl(qw(redis GET k))->{out} =~ s/\s+\z//r, 'v', '... and kvctl has their own names');
+ok(!grep({ $_ eq 'flushall' } @{ $kvd->client->call(qw(COMMAND LIST)) }), 'COMMAND LIST lacks a removed one');
+$kvd->stop;
+spew($conf, "rename-command GET SET\n");
+like($kvd->refusal, qr/has the new name already/, 'a name that is taken');
+ok($redis->refusal, '... stops Redis, too');
+($kvd, $redis) = map { Kvd::Launcher->new($_, conf => $conf) } $LAUNCHER, $real;
+
+my @PROBES = (
+	(map { ("SET $_ 1", "GET $_", "PUBLISH $_ m") } qw(app:1 app:x:1 other:1)),
+	script(qw(GET app:1)), 'DEL app:1');
+my $ALL = '~* &* +@all';
+compare("user default on >one $ALL", [ 'GET k', 'AUTH one', @PROBES, 'CONFIG GET hz' ]);
+compare("user default on >one >two >three <three $ALL\nrequirepass other", map { [ "AUTH $_", 'GET k' ] }
+	qw(one two other));
+compare("user default off\nuser boss on \">a b\" allkeys allchannels allcommands",
+	[ 'GET k', 'AUTH one' ], [ [ qw(AUTH boss), 'a b' ], @PROBES, 'FLUSHALL' ]);
+compare("user app on >pw ~app:* &app:* +\@all\nuser default off", [ 'AUTH app pw', @PROBES ], [ [ qw(AUTH boss),
+	'a b' ] ]);
+compare("user app on >pw ~app:x:* ~other:* &other:* &app:x:* +\@all -\@scripting\nrequirepass x",
+	[ 'AUTH app pw', @PROBES ], [ 'AUTH x', @PROBES ]);
+compare("user app on >pw $ALL -\@admin -flushall -flushdb -swapdb",
+	[ 'AUTH app pw', @PROBES, 'FLUSHALL', 'CONFIG GET hz', 'SAVE' ], [ @PROBES, 'FLUSHALL' ]);
+compare("user app on >pw %R~app:* ~app:x:* &app:* +\@all -\@admin",
+	[ 'AUTH app pw', grep { ref || !/PUBLISH app:1/ } @PROBES ]);
+compare("user app off >pw ~one-key +get\nuser default on nopass $ALL", [ 'AUTH app pw', 'GET k' ]);
+is($kvd->start->kvctl(qw(user list --format json))->{out} =~ tr/{//, 0, 'no user is left over');
+$kvd->stop;
+
+spew($conf, "user default on nopass ~* +\@all\n");
+is($kvd->start->ask('PUBLISH c m'), ":0\r\n", 'the line of Redis 6.0');
+$kvd->stop;
+for (
+	[ 'app on >secret ~* &* +@read', qr/no rule like \+\@read/ ],
+	[ "app on >secret $ALL -\@dangerous", qr/no rule like/ ],
+	[ "app on >secret $ALL -flushall", qr/all three/ ],
+	[ "app on >secret $ALL -\@scripting", qr/add -\@admin/ ],
+	[ 'app on >secret ~a*b &* +@all', qr/only prefixes/ ],
+	[ 'app on >secret ~app:* +@all', qr/same prefixes/ ],
+	[ 'app on >secret ~app:* &* +@all', qr/same prefixes/ ],
+	[ 'app on >secret %W~app:* &app:* +@all', qr/permission to read/ ],
+	[ "app on >a >b secret $ALL", qr/no rule/ ],
+	[ "app on nopass $ALL", qr/without a password/ ],
+	[ 'app on #' . 'a' x 64 . " $ALL", qr/hash/ ],
+	[ "default on nopass $ALL -\@admin", qr/may do everything/ ],
+	[ "default on $ALL", qr/no password/ ])
+{
+	spew($conf, "user $_->[0]\n");
+	like($kvd->refusal, qr/\A(?!.*secret).*redis.conf:1: user: not supported.*$_->[1]/, "refused: $_->[0]");
+}
+
+note "the image's entry point";
+my $bin = test_dir() . '/image';
+mkdir $bin;
+symlink $LAUNCHER, "$bin/$_" for qw(redis-server valkey-server);
+spew("$bin/setpriv", "#!/bin/sh\nexit 1\n");    # or it would give the working directory to the user redis
+chmod 0755, "$bin/setpriv";
+spew("$bin/password", "a-long-secret\n");
+
+sub in_image
+{
+	my ($variables, $name, @args) = @_;
+	my $s = Kvd::Launcher->new($name);
+	local %ENV = (%ENV, PATH => "$bin:$ENV{PATH}", %$variables);
+	$s->{pid} = start_command({ out => $s->{log}, err => $s->{log} }, 'sh',
+		"$FindBin::Bin/../../contrib/container/redis-entrypoint", $s->command('--save', '', @args));
+	poll_until(sub { -e $s->{log} && $s->log =~ /Ready to accept|cannot be read|not supported/ }, 120, sub { $s->log });
+	my $answers = $s->log =~ /Ready/ ? $s->ask('GET k', 'AUTH a-long-secret') : 'refused';
+	$s->stop;
+	return $answers;
+}
+for (
+	(map { [ $_, '--loglevel notice  --requirepass a-long-secret' ] }
+		qw(VALKEY_EXTRA_FLAGS REDIS_ARGS REDIS_EXTRA_FLAGS)),
+	map { ([ $_, 'a-long-secret' ], [ "${_}_FILE", "$bin/password" ]) } qw(REDIS_PASSWORD VALKEY_PASSWORD))
+{
+	like(in_image({@$_}, 'valkey-server'), qr/\A-NOAUTH.*\n\+OK/, "$_->[0] sets the password");
+}
+like(in_image({ REDIS_PASSWORD => 'unused' }, qw(redis-server --requirepass a-long-secret)), qr/\+OK/,
+	'the command wins');
+like(in_image({ REDIS_PASSWORD => 'unused' }, qw(redis-server --requirepass), ''), qr/\A\$-1/, '... also with none');
+is(in_image({ $_ => "$bin/none" }, 'redis-server'), 'refused', "$_ is not dropped")
+	for qw(REDIS_PASSWORD_FILE REDIS_ACLFILE);
+done_testing;
