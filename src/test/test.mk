@@ -492,7 +492,7 @@ RELEASED_TESTS = $(patsubst %,t/%.t,001_start 004_malformed 005_examples 006_com
 	$(addprefix etcd/,calls guards http2 ports probes users watch_messages) \
 	$(addprefix watch/,events history kvctl long_poll notifications redis_dialogs redis_pubsub) \
 	scripts/answers scripts/commands locks/binary locks/http locks/libkv security/access security/user_commands \
-	monitoring/metrics shards/redis_refusals shards/spanning pool/answers) t/kvctl
+	monitoring/metrics shards/redis_refusals shards/spanning pool/answers) t/kvctl t/launcher
 LAST_RELEASE = $(shell perl -It -MKvd::Release -e 'print Kvd::Release::LAST')
 .PHONY: check-released
 check-released: deps-for-tests

@@ -47,7 +47,8 @@ sub all_agree
 }
 all_agree('CONFIG GET has each directive of Redis, with its value');
 is(get($kvd, 'dir')->{dir}, $kvd->{dir}, "dir is that of Redis");
-is($kvd->info($_), $redis->info($_), "INFO has $_") for qw(maxmemory maxmemory_human maxmemory_policy aof_enabled);
+is($kvd->info($_), $redis->info($_), "INFO has $_")
+	for qw(maxmemory maxmemory_human maxmemory_policy aof_enabled config_file);
 my @ENCODED = ('ZADD z 1 a 2 b 3 c', 'OBJECT ENCODING z', (map {"XADD s $_ f v"} 1 .. 20), 'XTRIM s MAXLEN ~ 5');
 is($kvd->ask(@ENCODED), $redis->ask(@ENCODED), 'the directives of encodings apply');
 like($kvd->kvctl(qw(config get script_timeout))->{out}, qr/\b(?:1min|60s|60000)/,
@@ -57,7 +58,8 @@ for (
 	[qw(maxmemory-policy volatile-lru)], [qw(maxmemory 1gb maxmemory-policy noeviction)], [ 'save', '5 1 6 2' ],
 	[qw(stop-writes-on-bgsave-error no)], [qw(HZ 50 timeout 9 replica-priority 3)], [qw(loglevel warning)],
 	[qw(busy-reply-threshold 7000)], [ 'client-output-buffer-limit', 'pubsub 0 0 0' ], [ 'save', '' ],
-	[qw(min-replicas-to-write 0)], [qw(hz 60 maxmemory lots)], [qw(hz 70 timeout soon)], [qw(hz 1 hz 2)],
+	[qw(protected-mode no)], [qw(min-replicas-to-write 0)],
+	[qw(hz 60 maxmemory lots)], [qw(hz 70 timeout soon)], [qw(hz 1 hz 2)],
 	[qw(hz 80 no-such 1)], [qw(maxmemory-policy sometimes)], [qw(databases 3)], [qw(include x)], [ 'save', '1' ])
 {
 	is(set($kvd, @$_) =~ s/ - .*//sr, set($redis, @$_) =~ s/ - .*//sr, "CONFIG SET @$_");

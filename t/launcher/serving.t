@@ -127,6 +127,7 @@ for my $program ($real, $LAUNCHER) {
 my $s = Kvd::Launcher->new($LAUNCHER, bind => [])->start;
 like(join(' ', listeners(process_id($s))), qr/\A0100007F:\w+(?: 0{25}10{6}:\w+)?\z/, 'protected mode')
 	if $^O eq 'linux';
+like($s->ask('CONFIG SET protected-mode no'), qr/\A-ERR.*restart/, '... which CONFIG SET does not pretend to end');
 $s->ask('SET k v');
 $s->stop('KILL');
 is($s->start->ask('EXISTS k'), ":1\r\n", 'a start right after a kill');

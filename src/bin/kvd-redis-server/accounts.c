@@ -261,14 +261,14 @@ update_mode(const char *store, kv_client *c, const Accounts *all)
 {
 	bool stays_protected = admits_only_locals(all);
 
-	if (all->is_open && !mark_exists(store, MARK_DEFAULT))
+	if (all->is_open && !stays_protected && !mark_exists(store, MARK_DEFAULT))
 		return ST_OK;
 	if (!mark_exists(store, MARK_DEFAULT))
 		KV_TRY(mark_write(store, MARK_DEFAULT, ""));
 	if (all->is_open)
-		log_line("requirepass was removed, so %s has to log in any more",
-				 stays_protected ? "no local client" : "nobody");
-	else if (listeners_were_protected())
+		log_line("there is no password now, so %s",
+				 stays_protected ? "protected mode admits only local clients" : "nobody has to log in");
+	else if (listeners_were_narrowed())
 		log_line(
 			"protected mode has chosen the addresses, so other machines can connect only after a restart");
 	KV_TRY(set_mode(c, !all->is_open ? "required" : stays_protected ? "local" : "open"));

@@ -153,8 +153,13 @@ apply_only_accounts(const char *store)
 static Status
 send_changes(const char *store, kv_client *c, const Options *before)
 {
+	bool changes_protection = options.protected_mode.text != before->protected_mode.text;
+
+	if (changes_protection && !options.protected_mode.number && listeners_were_narrowed())
+		return status_fail(ST_USAGE,
+						   "kvd cannot listen on further addresses now; change the directive, and restart");
 	KV_TRY(directives_send_settings(store, c, before));
-	if (options.password.text != before->password.text)
+	if (changes_protection || options.password.text != before->password.text)
 		KV_TRY(accounts_apply(store, c));
 	if (options.maxmemory.text == before->maxmemory.text && options.policy.text == before->policy.text)
 		return ST_OK;

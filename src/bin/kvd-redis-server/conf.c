@@ -14,6 +14,14 @@
 #define BYTE_ORDER_MARK "\xef\xbb\xbf"
 #define INCLUDE_DEPTH_MAX 16
 
+static char first_file[PATH_BYTES];
+
+const char *
+conf_first_file(void)
+{
+	return first_file;
+}
+
 /* One character within quotes, which may be written as an escape. */
 static char
 take_quoted(const char **at, char quote)
@@ -185,8 +193,10 @@ conf_read_arguments(int argc, char **argv)
 {
 	int i = 1;
 
-	if (argc > 1 && argv[1][0] != '-')
+	if (argc > 1 && argv[1][0] != '-') {
+		(void) snprintf(first_file, sizeof first_file, "%s", absolute_path(argv[1]));
 		KV_TRY(conf_include(argv[i++]));
+	}
 	if (i < argc && strcmp(argv[i], "-") == 0) {
 		i++;
 		KV_TRY(read_stream(stdin, "standard input"));

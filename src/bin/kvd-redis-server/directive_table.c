@@ -29,7 +29,7 @@ const Directive directives[] = {
 	{ "bind", INTO(bind, "* -::*"), .is_list = true,
 	  .help =
 		  "The addresses to listen on. One with a leading dash may be missing, and so may IPv6 as a whole." },
-	{ "protected-mode", INTO(protected_mode, "yes"), YES_NO,
+	{ "protected-mode", INTO(protected_mode, "yes"), CHANGES, YES_NO,
 	  .help = "Without a password, kvd listens only on the loopback addresses." },
 	{ "requirepass", INTO(password, ""), CHANGES, .is_secret = true,
 	  .help = "The password of the administrator named default; empty means none." },
@@ -89,7 +89,8 @@ const Directive directives[] = {
 	  .help = "Continues in the background, once the server is ready." },
 	{ "supervised", INTO(supervised, "no"), CHOICE("no auto systemd upstart"),
 	  .help = "Under systemd or upstart, any value but no overrides daemonize." },
-	{ "pidfile", INTO(pidfile, ""), .help = "A file for the process id." },
+	{ "pidfile", INTO(pidfile, ""),
+	  .help = "A file for the process id. In the background, the default is /var/run/redis.pid." },
 	{ "logfile", INTO(logfile, ""),
 	  .help = "The log; empty means standard output, or kvd-data.log in the background." },
 	{ "loglevel", INTO(loglevel, "notice"), CHANGES, .parse = parse_log_level,

@@ -90,6 +90,8 @@ void log_end(void);
 
 /* ---- conf.c */
 KV_CHECK Status conf_read_arguments(int argc, char **argv);
+/* The path of the file on the command line; empty: there is none. */
+const char *conf_first_file(void);
 KV_CHECK Status conf_include(const char *pattern);
 /* Appends the words of a line. */
 KV_CHECK Status conf_split(const char *line, Words *w);
@@ -145,9 +147,9 @@ KV_CHECK Status accounts_apply(const char *store, kv_client *c);
 KV_CHECK Status listeners_translate(Words *settings);
 /* Does protected mode keep other machines out, by the present options? */
 bool listeners_are_protected(void);
-/* Did it when the addresses were chosen? */
-bool listeners_were_protected(void);
-/* Is one of them no loopback address? */
+/* Has it left out addresses at the start? */
+bool listeners_were_narrowed(void);
+/* Is one of the others no loopback address? */
 bool listeners_reach_others(void);
 
 /* ---- marks.c: small files redis-server.NAME in the data directory */

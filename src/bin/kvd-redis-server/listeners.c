@@ -11,7 +11,7 @@
 #include "launcher.h"
 #include "port/tls.h"
 
-static bool were_protected, reach_others;
+static bool were_narrowed, reach_others;
 
 bool
 listeners_are_protected(void)
@@ -20,9 +20,9 @@ listeners_are_protected(void)
 }
 
 bool
-listeners_were_protected(void)
+listeners_were_narrowed(void)
 {
-	return were_protected;
+	return were_narrowed;
 }
 
 bool
@@ -75,15 +75,19 @@ lacks_family_of(const char *host)
 	return false;
 }
 
-/* What protected mode leaves of an address; NULL: nothing. */
+static bool
+is_loopback(const char *address)
+{
+	return strncmp(address, "127.", 4) == 0 || strcmp(address, "::1") == 0;
+}
+
+/* What protected mode leaves of another address; NULL: nothing. */
 static const char *
 loopback_part(const char *address)
 {
 	if (strcmp(address, "0.0.0.0") == 0)
 		return "127.0.0.1";
-	if (strcmp(address, "::") == 0 || strcmp(address, "::1") == 0)
-		return find_address("::1");
-	return strncmp(address, "127.", 4) == 0 ? address : NULL;
+	return strcmp(address, "::") == 0 ? find_address("::1") : NULL;
 }
 
 static Status
@@ -100,12 +104,14 @@ list_addresses(const char **list)
 
 		if (address == NULL && !is_optional && !lacks_family_of(hosts.word[i]))
 			return status_fail(ST_USAGE, "%s: this machine has no address \"%s\"", origin, hosts.word[i]);
-		if (address != NULL && listeners_are_protected())
+		if (address != NULL && !is_loopback(address) && listeners_are_protected()) {
 			address = loopback_part(address);
+			were_narrowed = true;
+		}
 		if (address == NULL)
 			continue;
 		*list = text_of("%s%s%s", *list, **list != '\0' ? "," : "", address);
-		reach_others |= strncmp(address, "127.", 4) != 0 && strcmp(address, "::1") != 0;
+		reach_others |= !is_loopback(address);
 	}
 	if (**list == '\0' && hosts.n > 0 && listeners_are_protected())
 		return status_fail(
@@ -169,7 +175,6 @@ listeners_translate(Words *settings)
 	const Value *port = options.port.number != 0 ? &options.port : &options.tls_port;
 	const char *addresses = "";
 
-	were_protected = listeners_are_protected();
 	if (port->number != 0)
 		KV_TRY(list_addresses(&addresses));
 	if (options.socket.text[0] != '\0')

@@ -18,6 +18,7 @@
 #include "port/supervisor.h"
 
 #define CONNECTIONS_MOST 65536
+#define DAEMON_PIDFILE "/var/run/redis.pid"
 
 static const char help_text[] =
 	PROGRAM " " KVD_VERSION " - runs kvd in place of redis-server\n"
@@ -211,11 +212,14 @@ run(void)
 	KV_TRY(translate(&settings));
 	KV_TRY(store_become_owner());
 	KV_TRY(log_open(is_daemon(), &settings));
+	if (is_daemon() && options.pidfile.origin == NULL)
+		options.pidfile.text = options.pidfile.shown = DAEMON_PIDFILE;
 	if (is_daemon())
 		KV_TRY(daemonize());
 	KV_TRY(log_begin_syslog());
 	KV_TRY(launcher_link_make(&requests_fd));
 	KV_TRY(hand_over_renames(options.renames));
+	(void) snprintf(launcher->config_file, sizeof launcher->config_file, "%s", conf_first_file());
 	KV_TRY(children_catch_signals());
 	KV_TRY(children_check_system_calls());
 	st = store_lock(&store);

@@ -12,6 +12,7 @@
 #include "common/bytes.h"
 
 #define LAUNCHER_PAIRS_MAX 32768
+#define LAUNCHER_PATH_MAX 4096
 #define LAUNCHER_REQUEST_MAX 65536
 
 /* Names and values in turn, each with its NUL. */
@@ -38,7 +39,8 @@ typedef struct LauncherShared {
 	LauncherPairs directives;
 
 	/* -- the launcher, while no server runs */
-	bool is_loading;       /* this server only takes the import, and tells Redis clients so */
+	bool is_loading;                     /* this server only takes the import, and tells Redis clients so */
+	char config_file[LAUNCHER_PATH_MAX]; /* empty: there is none */
 	LauncherPairs renames; /* rename-command: each old name and its new one, in the order of the lines */
 } LauncherShared;
 

@@ -94,7 +94,6 @@ put_server(Buf *b, const Figures *f)
 	uint64_t now = clock_wall_ms(), up = (now - nodestate()->started_ms) / 1000;
 	char os[256];
 
-	(void) f;
 	proc_system_name(os, sizeof os);
 	KV_TRY(buf_printf(b,
 					  "redis_version:%s\r\nredis_mode:%s\r\nkvd_version:" KVD_VERSION
@@ -102,6 +101,8 @@ put_server(Buf *b, const Figures *f)
 					  resp_version(), resp_has_slots() ? "cluster" : "standalone", os,
 					  (int) sizeof(void *) * 8, nodestate()->postmaster_pid));
 	KV_TRY(put_run_id(b, "run_id"));
+	if (launcher != NULL && f->monitors)
+		KV_TRY(buf_printf(b, "config_file:%s\r\n", launcher->config_file));
 	if (config.availability_zone[0] != '\0')
 		KV_TRY(buf_printf(b, "availability_zone:%s\r\n", config.availability_zone));
 	return buf_printf(
