@@ -30,6 +30,7 @@
 #include "postmaster_internal.h"
 #include "storage/kvstore.h"
 #include "replication/address.h"
+#include "storage/wal_defer.h"
 
 #define PATH_MAX_SHOWN 4096 /* as long as Linux allows a path to be */
 
@@ -454,6 +455,8 @@ serve(Control *control, const char *dir)
 {
 	open_log();
 	must(launcher_link_attach());
+	if (launcher != NULL && config.redis_only) /* with that setting, a node with peers does not start */
+		wal_defer_follow(&launcher->defers_syncs);
 	must(resp_renames_load());
 	check_addresses();
 	warn_addresses();

@@ -16,7 +16,7 @@ my $servers = 0;
 
 $ENV{KVD_WAL_SEGMENT_SIZE} = '1MB';
 
-# Options: dir and port; conf, a file; bind, a list of arguments.
+# Options: dir and port; conf, a file; bind, a list of arguments; under, the start of the command.
 sub new
 {
 	my ($class, $program, %o) = @_;
@@ -37,7 +37,8 @@ sub spawn
 {
 	my ($self, @args) = @_;
 	spew($self->{log}, '');
-	$self->{pid} = start_command({ out => $self->{log}, err => $self->{log} }, $self->command(@args));
+	$self->{pid} = start_command({ out => $self->{log}, err => $self->{log} }, @{ $self->{under} // [] },
+		$self->command(@args));
 	return $self;
 }
 

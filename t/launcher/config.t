@@ -37,7 +37,7 @@ END
 my ($kvd, $redis) = map { Kvd::Launcher->new($_, conf => $conf)->start(qw(--save 60 5)) } $LAUNCHER, $real;
 
 # kvd tells its own values here. Redis 7.0 has no listpacks of sets.
-my @OWN = qw(appendfsync maxclients proto-max-bulk-len latency-monitor-threshold port dir);
+my @OWN = qw(maxclients proto-max-bulk-len latency-monitor-threshold port dir);
 sub all_agree
 {
 	my ($name) = @_;

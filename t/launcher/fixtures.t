@@ -18,7 +18,7 @@ my $c = $s->client;
 $c->call(qw(AUTH x));
 is($c->call(qw(CONFIG SET), @$_), 'OK', "CONFIG SET @$_")
 	for [qw(appendonly no)], [qw(appendfsync everysec)], [ 'save', '900 1' ], [qw(maxmemory 20mb)];
-is($c->call(qw(CONFIG GET appendfsync))->[1], 'always', 'each write still waits for the disk');
+is($c->call(qw(CONFIG GET appendfsync))->[1], 'everysec', 'appendfsync is as it was set');
 like($c->call(qw(CONFIG SET), @$_), qr/change the directive, and restart/, "the refusal of @$_ says what to do")
 	for [qw(bind 127.0.0.2)], [qw(dbfilename other.rdb)], [qw(dir /)];
 is($s->restart->ask([ qw(CONFIG SET requirepass), '' ]), "+OK\r\n", 'without a password, none may be asked for');

@@ -159,6 +159,8 @@ send_changes(const char *store, kv_client *c, const Options *before)
 		return status_fail(ST_USAGE,
 						   "kvd cannot listen on further addresses now; change the directive, and restart");
 	KV_TRY(directives_send_settings(store, c, before));
+	if (options.appendfsync.text != before->appendfsync.text)
+		syncing_apply();
 	if (changes_protection || options.password.text != before->password.text)
 		KV_TRY(accounts_apply(store, c));
 	if (options.maxmemory.text == before->maxmemory.text && options.policy.text == before->policy.text)

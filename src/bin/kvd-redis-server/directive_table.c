@@ -130,9 +130,14 @@ const Directive directives[] = {
 	  .help =
 		  "Whether the save lines count. The default is no for a data directory that version 0.4 has made. "
 		  "Redis has no such directive." },
+	{ "appendfsync", INTO(appendfsync, "everysec"), CHANGES, CHOICE("always everysec no"),
+	  .help = "With always, each write waits for the disk. Otherwise a power cut can lose the last second of "
+			  "writes, but a killed process loses none." },
+	{ "kvd-follow-appendfsync", INTO(follows_appendfsync, "yes"), YES_NO,
+	  .help =
+		  "With no, each write waits for the disk, whatever appendfsync says. That is the default for a data "
+		  "directory that version 0.4 has made. Redis has no such directive." },
 
-	{ "appendfsync", NOT_NEEDED, SERVERS, CHOICE("always everysec no"),
-	  .help = "Each write waits for the disk." },
 	{ "stop-writes-on-bgsave-error=yes", NOT_NEEDED, YES_NO,
 	  .help = "Writes continue after a failed dump, because kvd's own files have them. They stop if those "
 			  "fail." },

@@ -14,7 +14,6 @@
 #include "port/fs.h"
 #include "port/proc.h"
 
-#define NEEDED_STATISTIC "space.needed"
 #define LOOK_MS 20
 
 static const char *
@@ -29,13 +28,27 @@ dump_job_tidy(const char *store)
 	return fs_remove_tree(folder_of(store));
 }
 
+/* One that the server does not report is 0. */
+static Status
+read_metric(kv_client *c, const char *name, uint64_t *value)
+{
+	kv_value answer = { 0 };
+	Status st = (Status) kv_stats(c, name, &answer);
+
+	*value = st == ST_OK && answer.len > strlen(name)
+				 ? strtoull((const char *) answer.data + strlen(name), NULL, 10)
+				 : 0;
+	kv_value_free(&answer);
+	return st;
+}
+
 /* The server refuses writes below some free space. The margin is for what it writes meanwhile. */
 static Status
 find_space_to_keep(const char *store, uint64_t *bytes)
 {
-	kv_value answer = { 0 };
 	struct stat here, data;
 	kv_client *c = NULL;
+	uint64_t needed = 0;
 	Status st;
 
 	*bytes = MB;
@@ -43,13 +56,36 @@ find_space_to_keep(const char *store, uint64_t *bytes)
 		return ST_OK;
 	st = apply_connect(store, &c);
 	if (st == ST_OK)
-		st = (Status) kv_stats(c, NEEDED_STATISTIC, &answer);
-	if (st == ST_OK && answer.len > strlen(NEEDED_STATISTIC)) {
-		uint64_t needed = strtoull((const char *) answer.data + strlen(NEEDED_STATISTIC), NULL, 10);
+		st = read_metric(c, "space.needed", &needed);
+	*bytes += needed + needed / 8;
+	kv_close(c);
+	return st;
+}
 
-		*bytes += needed + needed / 8;
+static Status
+poll_for_sync(kv_client *c)
+{
+	uint64_t answered, synced;
+
+	KV_TRY(read_metric(c, "log.durable", &answered));
+	while (children_stop_signal() == 0) {
+		KV_TRY(read_metric(c, "log.synced", &synced));
+		if (synced >= answered)
+			return ST_OK;
+		children_await(-1, LOOK_MS);
 	}
-	kv_value_free(&answer);
+	return status_fail(ST_SHUTTING_DOWN, "it was cancelled");
+}
+
+/* Otherwise a power cut could leave the dump with writes that the store has lost. The server syncs within a second. */
+static Status
+await_sync(const char *store)
+{
+	kv_client *c = NULL;
+	Status st = apply_connect(store, &c);
+
+	if (st == ST_OK)
+		st = poll_for_sync(c);
 	kv_close(c);
 	return st;
 }
@@ -90,6 +126,7 @@ write_dump(const DumpJob *job)
 	KV_TRY(dump_job_tidy(job->store));
 	KV_TRY(fs_mkdir(folder));
 	KV_TRY(export_to(job, path));
+	KV_TRY(await_sync(job->store));
 	give_mode_of_redis(path);
 	return dump_file_replace(job->store, path, job->is_requested);
 }

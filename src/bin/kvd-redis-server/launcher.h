@@ -52,6 +52,7 @@ typedef struct Options {
 	Value dir, dump_name, appendonly, append_name, append_dir, skip_unsupported;
 	Value checks_sum, takes_truncated, corrupt_tail;
 	Value save, follows_save, at_sigint, at_sigterm;
+	Value appendfsync, follows_appendfsync;
 	const Line *users, *renames;
 	const struct Kept *kept; /* values that only CONFIG GET needs */
 	const char *not_needed;  /* their names, each after a space */
@@ -203,6 +204,8 @@ void store_remove_if_temporary(void);
 /* ---- store.c */
 #define MARK_MADE                                                                                            \
 	"made" /* the version that has made the store, and redis_files_servers(); it never changes */
+/* Has version 0.4 made it? One without that mark counts as such. */
+KV_CHECK Status store_is_old(const char *store, bool *is_old);
 /* No client can reach it. */
 KV_CHECK Status store_start_private_server(const char *store);
 /* After this, a server in the directory may listen. settings: of that server. */
@@ -260,6 +263,13 @@ int saving_step(void);
 void saving_cancel(void);
 /* After the server has stopped. False: the dump has failed. */
 bool saving_end(LastDump how);
+
+/* ---- syncing.c */
+enum { APPENDFSYNC_ALWAYS }; /* the first choice of that directive */
+/* After store_prepare(), before the server starts. Both tell the server and the log which promise applies. */
+KV_CHECK Status syncing_begin(const char *store);
+/* After CONFIG SET. The backend that has asked for it then syncs what was deferred. */
+void syncing_apply(void);
 
 /* ---- serving.c */
 /* One line of the Redis protocol, which begins with + or -. It closes the descriptor. */

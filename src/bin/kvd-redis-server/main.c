@@ -32,7 +32,7 @@ static const char help_text[] =
 			"  --version      print the version\n"
 			"\n"
 			"The data is in kvd-data, below Redis' dir. The first start imports the files that Redis\n"
-			"has left. Each write waits for the disk. See doc/coming-from-redis.md.\n";
+			"has left. appendfsync says whether a write waits for the disk. See doc/coming-from-redis.md.\n";
 
 static int ready_fd = -1; /* of a daemon, whose parent waits for a byte */
 static bool errors_reach_log;
@@ -131,8 +131,7 @@ write_pidfile(void)
 static void
 announce_start(const char *store)
 {
-	log_line("kvd " KVD_VERSION " replaces Redis. Each write waits for the disk. The data is in %s",
-			 absolute_path(store));
+	log_line("kvd " KVD_VERSION " replaces Redis. The data is in %s", absolute_path(store));
 	if (options.not_needed[0] != '\0')
 		log_line("not needed by kvd, and ignored:%s", options.not_needed);
 	for (const char *line = options.not_applied; *line != '\0'; line += strcspn(line, "\n") + 1)
@@ -187,6 +186,8 @@ serve(const char *store, const Words *settings, int requests_fd)
 
 	if (st == ST_OK)
 		st = saving_begin(store);
+	if (st == ST_OK)
+		st = syncing_begin(store);
 	if (st == ST_OK)
 		st = directives_publish();
 	if (st == ST_OK)

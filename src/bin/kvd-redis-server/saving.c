@@ -40,11 +40,9 @@ static uint64_t rules_at_ms; /* the rules wait until then */
 static Status
 keep_ways_of_old_store(void)
 {
-	const char *made;
 	bool is_old;
 
-	KV_TRY(mark_read(store, MARK_MADE, &made));
-	is_old = made[0] == '\0' || strncmp(made, "0.4 ", strlen("0.4 ")) == 0;
+	KV_TRY(store_is_old(store, &is_old));
 	if (is_old && options.appendonly.origin == NULL)
 		options.appendonly.shown = "yes";
 	if (options.follows_save.origin != NULL ? options.follows_save.number : !is_old)

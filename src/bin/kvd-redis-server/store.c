@@ -73,6 +73,16 @@ run_import(const char *store, const char *source)
 						 source);
 }
 
+Status
+store_is_old(const char *store, bool *is_old)
+{
+	const char *made;
+
+	KV_TRY(mark_read(store, MARK_MADE, &made));
+	*is_old = made[0] == '\0' || strncmp(made, "0.4 ", strlen("0.4 ")) == 0;
+	return ST_OK;
+}
+
 static Status
 note_origin(const char *store, const char *version, const char *files)
 {

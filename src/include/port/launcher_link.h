@@ -35,7 +35,8 @@ typedef struct LauncherShared {
 	_Atomic int64_t save_began_ms; /* monotonic; 0: no dump is being written */
 	_Atomic int64_t save_took_s;   /* the last attempt; -1: there was none */
 	_Atomic bool save_has_failed;
-	_Atomic uint32_t edits; /* odd while `directives` changes */
+	_Atomic bool defers_syncs; /* the word that the log follows (storage/wal_defer.h) */
+	_Atomic uint32_t edits;    /* odd while `directives` changes */
 	LauncherPairs directives;
 
 	/* -- the launcher, while no server runs */

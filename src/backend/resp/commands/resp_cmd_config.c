@@ -23,6 +23,7 @@
 #include "resp_stats.h"
 #include "resp_word.h"
 #include "storage/size_limit.h"
+#include "storage/wal_defer.h"
 
 #define VALUE_MAX 4096
 #define MAKE_A_CACHE "; to evict keys, make a prefix or a database a cache with kvctl limit set"
@@ -385,6 +386,8 @@ cmd_config_set(RespClient *k, const RespRequest *r)
 	st = set_launchers_pairs(r, &directives, answer);
 	if (st != ST_OK)
 		return answer[0] != '\0' ? resp_error(k, "%s", answer) : resp_refuse(k, st);
+	if (launcher != NULL && !wal_defers()) /* appendfsync may just have become always */
+		wal_defer_settle();
 	KV_TRY(set_own_pairs(k, r, &directives, false, &refused));
 	return refused ? ST_OK : resp_ok(k);
 }

@@ -29,6 +29,7 @@
 #include "resp_word.h"
 #include "storage/size_limit.h"
 #include "storage/usage.h"
+#include "storage/wal_defer.h"
 
 /* Of STATS, what INFO tells. */
 typedef struct Figures {
@@ -212,6 +213,7 @@ put_persistence(Buf *b, const Figures *f)
 	KV_TRY(launcher != NULL ? put_dumps(b) : put_backups(b, u));
 	KV_TRY(buf_printf(b, "aof_enabled:%d\r\naof_last_write_status:%s\r\n", shows_append_only(),
 					  kvstore_no_space() ? "err" : "ok"));
+	KV_TRY(buf_printf(b, "kvd_appendfsync:%s\r\n", wal_defers() ? "everysec" : "always"));
 	if (!f->monitors)
 		return ST_OK;
 	KV_TRY(put_size(b, "kvd_disk_used", u->disk));

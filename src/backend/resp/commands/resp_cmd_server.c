@@ -19,6 +19,7 @@
 #include "cluster/resp_places.h"
 #include "resp_time.h"
 #include "resp_word.h"
+#include "storage/wal_defer.h"
 
 #define SAVE_MS 600000    /* a checkpoint writes out at most all memtables */
 #define ENTRY_OVERHEAD 32 /* MEMORY USAGE: version, deadline, lengths and links in memory */
@@ -37,7 +38,7 @@ cmd_time(RespClient *k, const RespRequest *r)
 	return resp_text(k, text);
 }
 
-/* ---- saving: each write is on the disk when it is answered, and the launcher writes dumps ---- */
+/* ---- saving: the log has each write, and the launcher writes dumps ---- */
 
 /* The dump has the data of this point in time, whatever the client writes next. */
 static Status
@@ -49,6 +50,7 @@ ask_for_dump(RespClient *k, const char *how)
 	const Slice words[] = { slice_str(how), slice_of(changes, changes_len),
 							slice_of(snapshot, snapshot_len) };
 
+	wal_sync_below(kvstore_applied()); /* the dump would wait for that */
 	return resp_launcher_forward(k, words, sizeof words / sizeof *words);
 }
 
@@ -152,7 +154,7 @@ ask_launcher_to_stop(RespClient *k, const char *dump)
 	return ST_OK;
 }
 
-/* All writes are durable, so the options concern only the dump. As in Redis, the answer is the closed connection. */
+/* A stop syncs the log, so the options concern only the dump. As in Redis, the answer is the closed connection. */
 static Status
 cmd_shutdown(RespClient *k, const RespRequest *r)
 {

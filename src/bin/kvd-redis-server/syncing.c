@@ -1,0 +1,41 @@
+/*
+ * syncing.c - appendfsync: whether the server may answer a write before it has synced its log.
+ *
+ * The choice is only in the memory that the launcher shares with its server. So neither kvd -D nor another release
+ * finds it in the data directory.
+ */
+#include "launcher.h"
+
+static bool is_followed; /* else each write is synced, whatever appendfsync says */
+
+void
+syncing_apply(void)
+{
+	bool defers = is_followed && options.appendfsync.number != APPENDFSYNC_ALWAYS;
+
+	if (!is_followed)
+		options.appendfsync.shown = "always";
+	atomic_store(&launcher->defers_syncs, defers);
+	if (defers)
+		log_line("appendfsync %s: writes are answered before their sync. A killed process loses none, but a "
+				 "power cut can lose the last second of them",
+				 options.appendfsync.shown);
+	else
+		log_line("Each write waits for the disk");
+}
+
+Status
+syncing_begin(const char *store)
+{
+	bool is_old, is_chosen = options.follows_appendfsync.origin != NULL;
+
+	KV_TRY(store_is_old(store, &is_old));
+	is_followed = is_chosen ? options.follows_appendfsync.number != 0 : !is_old;
+	if (!is_followed)
+		options.follows_appendfsync.shown = "no";
+	syncing_apply();
+	if (is_old && !is_chosen && options.appendfsync.number != APPENDFSYNC_ALWAYS)
+		log_line("kvd 0.4 has made this data directory, so appendfsync does not count. For faster writes, of "
+				 "which a power cut can lose one second, add the directive kvd-follow-appendfsync yes");
+	return ST_OK;
+}
