@@ -3,6 +3,7 @@
 # power_cuts.t - no acknowledged write is lost when the disks under one node, or under all three, lose their caches.
 #
 # Why so: here the real kernel and ext4 are between kvd and the disk. Each second cut is with wal_direct = off.
+# kvd-redis-server may lose its last writes, but keeps a prefix with all that WAITAOF has confirmed.
 # The control runs kvd under eatmydata, which leaves its syncs out: if that loses nothing, the cuts prove nothing.
 #
 use strict;
@@ -22,6 +23,15 @@ my @devices = qw(/dev/vdc /dev/vdd /dev/vde);
 my $guest = Kvd::Guest->start(drives => [ map { $_->drive } @disks ]);
 $guest->must('cp /input/bin/* /usr/bin/', map { ("mkdir /d$_", "mkfs.ext4 -q -J size=16 $devices[$_]") } 0 .. 2);
 
+sub start_launcher
+{
+	my ($site) = @_;
+	$guest->must("mount -o noinit_itable $devices[0] /d0", "mkdir -p /d0/$site->{name}",
+		'systemd-run -q -G -u node0 -p KillSignal=KILL -E KVD_MEMORY=256MB -E KVD_WAL_SEGMENT_SIZE=4MB '
+			. "kvd-redis-server --dir /d0/$site->{name} --port 7400 --appendonly yes");
+	return $guest->until('systemctl -q is-active node0 || exit 0', 'redis-cli -p 7400 PING | grep PONG') ne '';
+}
+
 # Returns whether the first node gets ready.
 sub start_nodes
 {
@@ -30,6 +40,7 @@ sub start_nodes
 	my %settings = (%Kvd::Guest::SETTINGS, wal_direct => $cut % 2 ? 'on' : 'off', election_timeout => '2s',
 		@nodes > 1 ? (cluster_members => join ',', map {"n$_\@127.0.0.1:840$_"} @nodes) : ());
 	my $settings = join ' ', map {"-c $_=$settings{$_}"} sort keys %settings;
+	return start_launcher($site) if $site->{is_launcher};
 	$guest->must(map {
 		("mount -o noinit_itable $devices[$_] /d$_", "systemd-run -q -G -u node$_ -p KillSignal=KILL $site->{under} "
 			. "kvd -D /d$_/$site->{name} -p 740$_ -c node_name=n$_ $settings")
@@ -54,6 +65,7 @@ sub write_until_cut
 		"(seq -f 'RPUSH $_ %g' 3000 | redis-cli -p 7400 2>&1 | sed -u '/^[0-9]/!Q') >$_ 2>/dev/null &"
 	} @lists);
 	$guest->until("grep -qx 50 $lists[0]");
+	$guest->must('redis-cli -p 7400 WAITAOF 1 0 0') if $site->{is_launcher};
 	$guest->must('kvctl checkpoint >/dev/null 2>&1 &', 'sleep ' . rand 0.5);
 	$_->cut for @cut;
 	poll_until(sub { (grep { $_->is_dead } @cut) > @cut / 2 }, 120, 'the disks to fail');
@@ -83,11 +95,29 @@ sub try_cuts
 	return ($all, $lost);
 }
 
+# The first list of each cut had 50 elements before WAITAOF. That only the last second is lost, kvmodel checks.
+sub try_launcher
+{
+	my %site = (name => 'launcher', nodes => [0], is_launcher => 1);
+	start_nodes(\%site, 0) or die "the first start has failed\n";
+	for my $cut (1 .. CUTS) {
+		my %acknowledged = write_until_cut(\%site, $cut);
+		ok(start_nodes(\%site, $cut), "kvd-redis-server starts after cut $cut") or last;
+		for my $list (sort keys %acknowledged) {
+			my @stored = grep {length} split /\n/, $guest->must("redis-cli -p 7400 LRANGE $list 0 -1");
+			is("@stored", join(' ', 1 .. @stored), '... with the first ' . @stored . " of $acknowledged{$list} writes");
+			cmp_ok(0 + @stored, '>=', 50, '... and all that WAITAOF has confirmed') if $list =~ /\.1\z/;
+		}
+	}
+	return stop_nodes(\%site);
+}
+
 for my $nodes ([0], [ 0 .. 2 ]) {
 	my ($all, $lost) = try_cuts(name => 'of' . @$nodes, nodes => $nodes, cuts => CUTS, under => '');
 	is($lost, 0, sprintf '%d node(s), %d cuts: none of %d writes is lost', 0 + @$nodes, CUTS, $all)
 		or diag $guest->must('journalctl -n 30 -u node0');
 }
+try_launcher();
 my ($all, $lost) = try_cuts(name => 'control', nodes => [0], cuts => 1, under => 'eatmydata');
 cmp_ok($lost, '>', 0, "the control loses $lost of $all");
 $guest->stop;
