@@ -11,15 +11,16 @@ typedef struct Needed {
 	bool exists;
 	bool is_unread; /* so all later ids are needed, too */
 	StreamId id;
+	StreamGroup group; /* that needs it */
 } Needed;
 
 static void
-note_needed(Needed *first, StreamId id, bool is_unread)
+note_needed(Needed *first, const StreamGroup *g, StreamId id, bool is_unread)
 {
 	int order = first->exists ? stream_id_cmp(id, first->id) : -1;
 
 	if (order < 0 || (order == 0 && is_unread))
-		*first = (Needed){ true, is_unread, id };
+		*first = (Needed){ true, is_unread, id, *g };
 }
 
 /* The lowest id that a group needs and that is not below `from`. */
@@ -38,11 +39,11 @@ first_needed(Stream *s, StreamId from, Needed *first)
 		KV_TRY(stream_group_at(s, i, &g));
 		st = stream_pending_from(s, &g, STREAM_ANY_CONSUMER, from, &p);
 		if (st == ST_OK)
-			note_needed(first, p.id, false);
+			note_needed(first, &g, p.id, false);
 		else if (st != ST_NOT_FOUND)
 			return st;
 		if (stream_id_next(&g.last_id))
-			note_needed(first, stream_id_cmp(g.last_id, from) > 0 ? g.last_id : from, true);
+			note_needed(first, &g, stream_id_cmp(g.last_id, from) > 0 ? g.last_id : from, true);
 	}
 	return ST_OK;
 }
@@ -54,6 +55,28 @@ stream_is_needed(Stream *s, StreamId id, bool *needed)
 
 	KV_TRY(first_needed(s, id, &first));
 	*needed = first.exists && stream_id_cmp(first.id, id) == 0;
+	return ST_OK;
+}
+
+/*
+ * The group has the entry at *rank pending. Passes that and the following ones that it has pending, up to `end`. A
+ * stuck consumer has thousands in a row, and this walk seeks neither the groups nor the next id.
+ */
+static Status
+pass_pending(Stream *s, const Needed *from, uint64_t end, uint64_t *rank)
+{
+	StreamPending p = { .id = from->id };
+
+	for (++*rank; *rank < end && stream_id_next(&p.id); ++*rank) {
+		Status st = stream_pending_from(s, &from->group, STREAM_ANY_CONSUMER, p.id, &p);
+		StreamEntry e = { 0 };
+
+		if (st != ST_OK)
+			return st == ST_NOT_FOUND ? ST_OK : st;
+		KV_TRY(stream_at(s, *rank, &e));
+		if (stream_id_cmp(p.id, e.id) != 0)
+			break;
+	}
 	return ST_OK;
 }
 
@@ -70,7 +93,8 @@ stream_trim_unneeded(Stream *s, uint64_t among, uint64_t *n)
 		KV_TRY(stream_at(s, kept, &e));
 		KV_TRY(first_needed(s, e.id, &next));
 		if (next.exists && stream_id_cmp(next.id, e.id) == 0) {
-			kept++;
+			if (!next.is_unread)
+				KV_TRY(pass_pending(s, &next, among - *n, &kept));
 			continue;
 		}
 		if (next.exists)
