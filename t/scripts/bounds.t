@@ -78,7 +78,7 @@ is_deeply([ map { length } @{ $c->call(qw(SSCAN paused 0 MATCH *aaaab))->[1] } ]
 
 say_why('script_timeout holds inside of commands and library functions');
 set(script_timeout => '300ms');
-my $timeout = qr/\AERR the script (?:and its copies )?takes? more than 300 ms \(script_timeout\)/;
+my $timeout = qr/\AERR the script takes more than 300 ms \(script_timeout\)/;
 my $filled = 'local t = {} for i = 1, 200000 do t[i] = (i * 7919) % 1000003 end ';
 like($c->call('EVAL', "local t = {} for i = 1, 7000 do t[i] = 'big' end return redis.pcall('sunion', unpack(t))", 0),
 	$timeout, 'SUNION');
@@ -99,12 +99,10 @@ like($c->call('EVAL', "return redis.call('sscan', 'long', 0, 'match', ARGV[1])",
 $c->call('SET', 'a' x 60_000 . $_, 1) for 1 .. 9;
 like($c->call('EVAL', "return redis.call($_, ARGV[1])", 0, 'a*' . 'a' x 1000 . 'b'), qr/\(script_timeout\)/,
 	"... and of $_") for "'keys'", "'scan', 0, 'match'";
-set(script_timeout => '300ms');
 
-say_why('copies count, although they are made after the body');
+say_why('copies are made after the body, so their size bounds them');
 $c->call('RPUSH', 'src', ('x' x 100_000) x 100);
 my $copies = "for i = 1, ARGV[1] do redis.call('copy', 'src', 'copy' .. i) end return 1";
-like($c->call('EVAL', $copies, 0, 100), $timeout, '1,000 MB take longer than the script may');
 set(script_timeout => '1min');
 my $staged = figure('collection.staged');
 like($c->call('EVAL', $copies, 0, 120), qr/\AERR one command or transaction copies or renames at most 1024 MB/,

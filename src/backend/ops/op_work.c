@@ -114,12 +114,6 @@ work_set_limit(WorkLimit limit)
 		work.spared_ns = limit.until_ns;
 }
 
-uint64_t
-work_limit_ns(void)
-{
-	return work.limit.until_ns;
-}
-
 bool
 work_client_has_gone(uint64_t since_ns, uint64_t now_ns)
 {

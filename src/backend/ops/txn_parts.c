@@ -176,7 +176,6 @@ copy_generation(Txn *t, size_t original)
 	KV_TRY(generation_of(t, slice_buf(&t->part_key), true, &to));
 	from = txn_generation_at(t, original);
 	to->base = from->base;
-	to->until_ns = work_limit_ns();
 	for (size_t i = 0; i < from->parts.n; i++) {
 		const TxnPart *p = key_table_at(&from->parts, i);
 		Slice value = slice_of(p->value, p->len);

@@ -24,8 +24,7 @@ typedef struct TxnGeneration {
 	Slice prefix; /* of its parts; comes first: common/key_table.h */
 	Slice base;   /* the prefix under which the store has what is not in `parts`; empty: it has nothing */
 	uint64_t number;
-	KeyTable parts;    /* TxnPart[] */
-	uint64_t until_ns; /* a script has made this copy, and its time ends then; else 0 */
+	KeyTable parts; /* TxnPart[] */
 	/* Set when the transaction ends */
 	size_t head; /* the number of its key in Txn.keys */
 	enum { GENERATION_DROPPED, GENERATION_DELETES, GENERATION_IN_RECORD, GENERATION_STAGED } goes;

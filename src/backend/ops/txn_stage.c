@@ -119,18 +119,11 @@ txn_each_part(const Txn *t, TxnOpVisit visit, void *arg)
 	return st;
 }
 
-/* Between two steps. The copying that a script has put off counts towards its time. */
+/* Between two steps. A script has ended by now, so its copies have the time of a command, as a plain RENAME has. */
 static Status
 go_on(Stage *s)
 {
-	uint64_t until_ns = s->generation->goes == GENERATION_STAGED ? s->generation->until_ns : 0;
-
 	ranges_keep_turn(s->runs);
-	if (until_ns != 0 && clock_mono_ns() >= until_ns)
-		return status_fail(
-			ST_BATCH_TOO_LARGE,
-			"the script and its copies take more than %lld ms (script_timeout): nothing was written",
-			(long long) config.script_timeout);
 	return work_check(s->txn->client);
 }
 

@@ -60,8 +60,6 @@ typedef struct WorkLimit {
 } WorkLimit;
 /* A limit of all zeros ends that part. */
 void work_set_limit(WorkLimit limit);
-/* WorkLimit.until_ns; 0: there is no such part. */
-uint64_t work_limit_ns(void);
 
 typedef enum WorkMemory {
 	WORK_PARTS_READ,
