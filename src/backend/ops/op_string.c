@@ -261,14 +261,17 @@ patch_whole(OpenString *s, Cause cause, size_t length, const StringPatch *patch,
 	return ST_OK;
 }
 
-/* FLUSHDB deletes all parts, so the keys that it spares stay whole. */
+/*
+ * A dense HyperLogLog is shorter than other strings in chunks, but PFADD changes only a byte or two of its 12 kB.
+ * FLUSHDB deletes all parts, so the keys that it spares stay whole.
+ */
 static bool
-should_divide(const OpenString *s, size_t length)
+should_divide(const OpenString *s, Cause cause, size_t length)
 {
 	Entry e = s->stored;
 
 	e.key = s->key;
-	return length > type_limits.whole_bytes && !flush_spares(&e) &&
+	return (length > type_limits.whole_bytes || cause == CAUSE_PFADD) && !flush_spares(&e) &&
 		   op_key_given(s->key).len <= CHUNKED_KEY_MAX && kvstore_level_allows(LEVEL_CHUNKS) &&
 		   history_begun() && shortcut_is_on(SHORTCUT_CHUNKS);
 }
@@ -283,7 +286,7 @@ op_string_patch(OpenString *s, Cause cause, size_t length, const StringPatch *pa
 		return op_refuse_empty_key();
 	if (s->stored.expire_ms != 0 && s->stored.expire_ms <= txn_now(t))
 		return txn_delete(txn_with_cause(t, cause), s->key);
-	if (s->chunks.generation != 0 || should_divide(s, length))
+	if (s->chunks.generation != 0 || should_divide(s, cause, length))
 		return break_on_failure(t, patch_chunks(s, cause, length, patch, n));
 	return break_on_failure(t, patch_whole(s, cause, length, patch, n));
 }

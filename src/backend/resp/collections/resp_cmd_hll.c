@@ -3,12 +3,15 @@
  *
  * Redis' PFCOUNT stores its estimate in the string. This one only reads: it needs no sync, and no permission 'w'.
  */
+#include "backend/string_range.h"
+#include "common/config.h"
 #include "resp_answer.h"
 #include "resp_collection.h"
 #include "resp_commands.h"
 #include "resp_hll.h"
 
 #define NOT_ONE "WRONGTYPE Key is not a valid HyperLogLog string value."
+#define PATCHED_MAX 12 /* elements. More would touch most of the chunks */
 #define DAMAGED "INVALIDOBJ Corrupted HLL object detected"
 
 /* An absent key gives an empty value. *error: what to answer if the string is no HyperLogLog. */
@@ -118,9 +121,61 @@ add_elements(RespClient *k, const RespRequest *r, const Entry *old, Hll *h, cons
 	return resp_int(k, 1);
 }
 
+/* The registers that a PFADD raises, in the order of its elements. */
+typedef struct Raised {
+	StringPatch patch[PATCHED_MAX];
+	uint8_t bytes[PATCHED_MAX][2];
+	size_t n;
+} Raised;
+
+/* Neighbouring registers share a byte, so each patch includes what the earlier ones have changed. */
+static Status
+raise_for(OpenString *s, Slice element, Raised *raised)
+{
+	HllPlace place = hll_place_of(element);
+	uint8_t *bytes = memset(raised->bytes[raised->n], 0, 2);
+	Slice stored;
+
+	KV_TRY(op_string_read(s, place.at, 2, &stored));
+	memcpy(bytes, stored.data, stored.len);
+	for (const StringPatch *p = raised->patch; p < raised->patch + raised->n; p++)
+		for (size_t at = p->at; at < p->at + p->bytes.len; at++)
+			if (at == place.at || at == place.at + 1)
+				bytes[at - place.at] = p->bytes.data[at - p->at];
+	if (hll_raise_at(&place, bytes))
+		raised->patch[raised->n++] = (StringPatch){ place.at, slice_of(bytes, stored.len) };
+	return ST_OK;
+}
+
+static Status
+add_in_place(RespClient *k, const RespRequest *r, OpenString *s)
+{
+	Raised raised = { .n = 0 };
+
+	KV_TRY(rights_key(resp_internal(k, r->arg[1]), RIGHTS_OF_KEYS)); /* also if nothing changes */
+	for (int i = 2; i < r->n; i++)
+		KV_TRY(raise_for(s, r->arg[i], &raised));
+	if (raised.n > 0)
+		KV_TRY(op_string_patch(s, CAUSE_PFADD, s->length, raised.patch, raised.n));
+	return resp_int(k, raised.n > 0);
+}
+
 static Status
 cmd_pfadd(RespClient *k, const RespRequest *r)
 {
+	Slice header = { 0 };
+	OpenString s;
+	Status st;
+
+	if (r->n - 2 > PATCHED_MAX)
+		return change_first_key(k, r, add_elements, NULL);
+	st = resp_open_string(k, r->arg[1], &s);
+	if (st == ST_OK)
+		st = op_string_read(&s, 0, HLL_HEADER_SIZE, &header);
+	if (st != ST_OK && st != ST_NOT_FOUND)
+		return resp_refuse(k, st);
+	if (hll_is_patchable(header, s.length) && s.length <= (size_t) config.max_value_size)
+		return add_in_place(k, r, &s);
 	return change_first_key(k, r, add_elements, NULL);
 }
 

@@ -16,7 +16,7 @@
 
 #define FORM_AT 4
 #define ESTIMATE_AT 8
-#define HEADER_SIZE 16
+#define HEADER_SIZE HLL_HEADER_SIZE
 #define DENSE_SIZE (HEADER_SIZE + HLL_REGISTERS * REGISTER_BITS / 8)
 #define ESTIMATE_INVALID (UINT64_C(1) << 63)
 
@@ -342,15 +342,49 @@ raise_register(Hll *h, size_t index, uint8_t value)
 	return true;
 }
 
-bool
-hll_add(Hll *h, Slice element)
+static uint8_t
+rank_of(uint64_t hash)
 {
-	uint64_t hash = hash_of(element);
 	uint8_t rank = 1;
 
 	for (uint64_t bits = hash >> INDEX_BITS; rank <= RANK_BITS && (bits & 1) == 0; bits >>= 1)
 		rank++;
-	return raise_register(h, hash % HLL_REGISTERS, rank);
+	return rank;
+}
+
+bool
+hll_add(Hll *h, Slice element)
+{
+	uint64_t hash = hash_of(element);
+
+	return raise_register(h, hash % HLL_REGISTERS, rank_of(hash));
+}
+
+bool
+hll_is_patchable(Slice header, size_t length)
+{
+	return length == DENSE_SIZE && header.len == HEADER_SIZE && memcmp(header.data, "HYLL", 4) == 0 &&
+		   header.data[FORM_AT] == FORM_DENSE && (get_u64(header.data + ESTIMATE_AT) & ESTIMATE_INVALID) != 0;
+}
+
+HllPlace
+hll_place_of(Slice element)
+{
+	uint64_t hash = hash_of(element);
+	size_t bit = hash % HLL_REGISTERS * REGISTER_BITS;
+
+	return (HllPlace){ .at = HEADER_SIZE + bit / 8, .shift = bit % 8, .rank = rank_of(hash) };
+}
+
+bool
+hll_raise_at(const HllPlace *place, uint8_t bytes[2])
+{
+	unsigned both = get_u16(bytes), old = both >> place->shift & REGISTER_MAX;
+
+	if (old >= place->rank)
+		return false;
+	put_u16(bytes, (uint16_t) (both ^ (old ^ place->rank) << place->shift));
+	return true;
 }
 
 bool

@@ -44,4 +44,20 @@ KV_CHECK bool hll_add(Hll *h, Slice element);
 KV_CHECK bool hll_add_registers(Hll *h, const HllRegisters *registers);
 KV_CHECK bool hll_make_dense(Hll *h);
 
+/* ---- a dense one that is changed in place */
+
+#define HLL_HEADER_SIZE 16
+
+/* An element's register begins `shift` bits into the byte `at`, and may continue in the next one. */
+typedef struct HllPlace {
+	size_t at;
+	unsigned shift, rank;
+} HllPlace;
+
+/* Is it dense, with an estimate that is marked as invalid already? Then a new element changes only its register. */
+bool hll_is_patchable(Slice header, size_t length);
+HllPlace hll_place_of(Slice element);
+/* Adds the element to a copy of these two bytes. False: they stay as they are. */
+bool hll_raise_at(const HllPlace *place, uint8_t bytes[2]);
+
 #endif
