@@ -18,6 +18,7 @@
 #include "common/integer.h"
 #include "common/redis_wire.h"
 #include "port/clock.h"
+#include "port/fs.h"
 #include "port/net.h"
 #include "shm_internal.h"
 
@@ -139,6 +140,12 @@ launcher_link_attach(void)
 	KV_TRY(map_memory());
 	(void) close(memory_fd); /* the mapping keeps the memory */
 	return ST_OK;
+}
+
+bool
+launcher_has_left_dump(void)
+{
+	return launcher == NULL && fs_is_file(LAUNCHER_DUMPED_FILE);
 }
 
 /* A server does not outlive its launcher, so an edit always ends. */

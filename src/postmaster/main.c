@@ -457,6 +457,8 @@ serve(Control *control, const char *dir)
 	must(launcher_link_attach());
 	if (launcher != NULL && config.redis_only) /* with that setting, a node with peers does not start */
 		wal_defer_follow(&launcher->defers_syncs);
+	if (launcher_has_left_dump())
+		elog(LOG_LEVEL_WARNING, LAUNCHER_DUMPS_ENDED);
 	must(resp_renames_load());
 	check_addresses();
 	warn_addresses();

@@ -169,7 +169,24 @@ for my $which (qw(first older newest)) {
 	is($s->start->client->call(qw(GET k)), $which, '... and the advice restores it');
 	$s->stop;
 }
+$s = Kvd::Launcher->new($LAUNCHER)->start(@NO_RULES);
+$s->ask('SET k good', 'SAVE', 'FLUSHALL');
+$s->inside(qw(cp -p dump.rdb), $backup);
+$s->inside('sh', '-c', 'ln dump.rdb upload && rm upload');
+$s->stop;
+$s->inside(qw(chmod 600 dump.rdb));
+is($s->start(@NO_RULES)->ask('DBSIZE'), ":0\r\n", 'a link or a new mode is not taken for that');
+$s->stop;
+my $stopped = time;
+poll_until(sub { time > $stopped + 1 });    # some file systems count whole seconds
+$s->inside(qw(cp -p dump.rdb), $backup);
+$s->inside(qw(cp -p), $backup, 'dump.rdb');
+like($s->refusal, qr/put back/, '... but the newest one with its old time is');
+
 $s = Kvd::Launcher->new($LAUNCHER)->start;
+$s->ask('SET k early', 'SAVE', 'SET k late');
+$s->inside('sh', '-c', 'cp dump.rdb moved && mv moved dump.rdb');
+is($s->restart->client->call(qw(GET k)), 'late', 'a script may move the dump of a running server away and back');
 $s->ask('SET k good', 'SAVE');
 copy("$s->{dir}/dump.rdb", $backup);
 $s->ask('SET k bad', 'SAVE', 'SET k worse');
@@ -228,6 +245,22 @@ my @at = split /\n/, slurp($starts);
 cmp_ok($at[1] - $at[0], '>=', 3.8, 'the rules take a twentieth of the time');
 $s->stop('KILL');
 
+$s = Kvd::Launcher->with_own_kvctl('kill -HUP $$')->start(qw(--maxclients 8));
+my @clients = grep { ($_->ask(['PING']))[0] eq "+PONG\r\n" } map { $s->client } 1 .. 8;
+is($clients[0]->call('SAVE'), 'OK', 'a dump while all connections are in use, and a rotation signals all processes');
+$s->stop;
+
+say_why('Only the launcher writes dumps, so the same script must not succeed on a node that has left it.');
+spew($s->{log}, '');
+$s->{pid} = start_command({ out => $s->{log}, err => $s->{log} }, kvd_bin('kvd'), '-D', "$s->{dir}/kvd-data", '-p',
+	$s->{port});
+poll_until(sub { $s->log =~ /is ready/ });
+like($s->ask('SAVE', 'BGSAVE'), qr/\A(?:-ERR .*kvctl backup.*\n){2}\z/, 'SAVE and BGSAVE under kvd -D');
+is($s->info('rdb_last_bgsave_status'), 'err', '... and INFO');
+unlink "$s->{dir}/kvd-data/redis-server.dumped";
+is($s->ask('SAVE'), "+OK\r\n", '... until the operator has followed the advice');
+$s->stop('INT');
+
 note 'kills at any time';
 srand seed();
 $s = taken_over(Kvd::Launcher->new($LAUNCHER));
@@ -265,12 +298,11 @@ for ([ 'SET k v', '0009' ], [ 'HSETEX h EX 9000 FIELDS 1 f v', '0012' ]) {
 SKIP: {
 	my $small = Kvd::Launcher->new($LAUNCHER);
 	my @mount = (qw(unshare -rm sh -c), 'mount -t tmpfs -o size=160m none "$0" && exec "$@"', $small->{dir});
-	skip 'no name space with a mount of its own', 3 if run_command(@mount, 'true')->{code} != 0;
+	skip 'no name space with a mount of its own', 4 if run_command(@mount, 'true')->{code} != 0;
 	local $ENV{KVD_DISK_RESERVE} = '16MB';
 	$small->{pid} = start_command({ out => $small->{log}, err => $small->{log} }, @mount, $small->command(@NO_RULES));
 	poll_until(sub { eval { $small->ask('PING') } });
 	$small->client->call('SET', "k$_", 'x' x 1_000_000) for 1 .. 30;
-	$small->client->call(qw(KVD CHECKPOINT));
 	my $inside = "/proc/$small->{pid}/cwd";
 	run_command(kvd_bin('kvctl'), '-h', "$inside/kvd-data/kvctl.sock", 'checkpoint');
 	my ($free) = run_command(qw(stat -f -c), '%a %S', "$inside/.")->{out} =~ /(\d+) (\d+)/ ? $1 * $2 : 0;
@@ -278,6 +310,8 @@ SKIP: {
 	like($small->ask('SAVE'), qr/\A-ERR/, 'a dump that would take the space of the server fails');
 	like($small->log, qr/too little space/, '... and says why');
 	is($small->ask('SET k v'), "+OK\r\n", '... while writes go on');
+	$small->ask('FLUSHALL');
+	is($small->ask('SAVE'), "+OK\r\n", '... and so do small dumps');
 	$small->stop('KILL');
 }
 

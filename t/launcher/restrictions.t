@@ -129,7 +129,7 @@ sub in_image
 	$s->{pid} = start_command({ out => $s->{log}, err => $s->{log} }, 'sh',
 		"$FindBin::Bin/../../contrib/container/redis-entrypoint", $s->command('--save', '', @args));
 	poll_until(sub { -e $s->{log} && $s->log =~ /Ready to accept|cannot be read|not supported/ }, 120, sub { $s->log });
-	my $answers = $s->log =~ /Ready/ ? $s->ask('GET k', 'AUTH a-long-secret') : 'refused';
+	my $answers = $s->log =~ /Ready/ ? $s->ask('GET k', 'AUTH a-long-secret', 'FLUSHDB') : 'refused';
 	$s->stop;
 	return $answers;
 }
@@ -145,4 +145,6 @@ like(in_image({ REDIS_PASSWORD => 'unused' }, qw(redis-server --requirepass a-lo
 like(in_image({ REDIS_PASSWORD => 'unused' }, qw(redis-server --requirepass), ''), qr/\A\$-1/, '... also with none');
 is(in_image({ $_ => "$bin/none" }, 'redis-server'), 'refused', "$_ is not dropped")
 	for qw(REDIS_PASSWORD_FILE REDIS_ACLFILE);
+like(in_image({ REDIS_DISABLE_COMMANDS => 'FLUSHALL,FLUSHDB' }, 'redis-server'), qr/unknown command 'FLUSHDB'/,
+	'REDIS_DISABLE_COMMANDS');
 done_testing;

@@ -53,7 +53,13 @@ for my $program ($real, $LAUNCHER, $old ? "$old/kvd-redis-server" : ()) {
 	is(orders($s, qw(--dbfilename other.rdb)), undef, 'a name without a dump is another server');
 }
 
-my $s = Kvd::Launcher->new($LAUNCHER)->start;
+my $s = written(undef, $LAUNCHER, @AOF);
+$s->start(@AOF)->ask('SET orders 3', 'SAVE', 'SET orders 4');
+$s->stop('KILL');
+rename "$s->{dir}/kvd-data", "$s->{dir}/kvd-data.old";
+is(orders($s, @AOF), 3, 'a directory that was moved away is not used again');
+
+$s = Kvd::Launcher->new($LAUNCHER)->start;
 my $beside = Kvd::Launcher->new($LAUNCHER, dir => $s->{dir})->start;
 $s->ask('SET orders 1');
 $beside->ask('SET orders 2');

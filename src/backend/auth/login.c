@@ -369,8 +369,9 @@ admit_named_user(const Conn *c, Credential credential, char user[USER_NAME_MAX +
 		return false;
 	if (users_admit(user, credential, identity()) == ST_OK)
 		return true;
-	/* It may have another way, or need none. */
-	elog(LOG_LEVEL_LOG, "user %s may not log in: %s", user, status_detail());
+	/* It may have another way, or need none. Clients that were set up for Redis always have one. */
+	elog(config.redis_only ? LOG_LEVEL_INFO : LOG_LEVEL_LOG, "user %s may not log in: %s", user,
+		 status_detail());
 	return false;
 }
 

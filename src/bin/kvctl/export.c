@@ -336,6 +336,7 @@ run_export(Ctl *ctl, const Args *a)
 	Export e = { .ctl = ctl };
 	int only = -1, code = parse_arguments(&e, a, &only);
 
+	ctl->administers |= ctl->dir != NULL; /* the dumps of a server whose connections are all in use */
 	e.server = (Source){ .address = &e.address, .conn = CONN_NONE };
 	if (code == EXIT_DONE && ctl_client(ctl, &code) != NULL)
 		code = export(&e, a, only);

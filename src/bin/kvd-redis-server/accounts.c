@@ -290,7 +290,7 @@ note_marked(void *first, const char *file)
 	const char *head = "redis-server." MARK_USER;
 	Marked *m;
 
-	if (strncmp(file, head, strlen(head)) != 0)
+	if (!begins_with(file, head))
 		return ST_OK;
 	m = room_of(sizeof *m);
 	*m = (Marked){ *(const Marked **) first, text_of("%s", file + strlen(head)) };

@@ -120,12 +120,6 @@ add_channels(Rules *r, const char *pattern)
 		words_add(&r->channels, prefix);
 }
 
-static bool
-begins_with(const char *text, const char *prefix)
-{
-	return strncmp(text, prefix, strlen(prefix)) == 0;
-}
-
 /*
  * Redis adds up all patterns that match a key. In kvd the longest prefix decides, so it gets what the shorter ones
  * give.

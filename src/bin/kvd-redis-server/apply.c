@@ -114,7 +114,7 @@ apply_connect(const char *store, kv_client **c)
 
 	for (const char *p = socket_path(store); *p != '\0'; p++)
 		uri = text_of("%s%%%02X", uri, (unsigned char) *p);
-	KV_TRY((Status) kv_open(c, text_of("%s/?sslmode=disable", uri), PROGRAM));
+	KV_TRY((Status) kv_open(c, text_of("%s/?sslmode=disable&admin=yes", uri), PROGRAM));
 	kv_set_timeout(*c, TIMEOUT_MS);
 	KV_TRY(fs_read_file(text_of("%s/admin.key", store), PATH_BYTES, &key, &len));
 	key[strcspn(key, "\n")] = '\0';

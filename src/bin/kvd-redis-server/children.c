@@ -83,6 +83,10 @@ become(const Words *command, bool is_server)
 
 	for (size_t i = 0; i < sizeof caught / sizeof *caught; i++)
 		proc_signal(caught[i], SIG_DFL);
+	if (!is_server) { /* log rotation may signal the whole group */
+		proc_signal(SIGHUP, SIG_IGN);
+		proc_signal(SIGUSR1, SIG_IGN);
+	}
 	child_unblock_signals();
 	if (dup2(STDOUT_FILENO, STDERR_FILENO) >= 0 && dup2(server_output[1], STDOUT_FILENO) >= 0 &&
 		unsetenv("NOTIFY_SOCKET") == 0 && setenv("KVCTL_LOG_PROGRESS", "1", 1) == 0 &&

@@ -7,8 +7,9 @@
  * 3. A dump that somebody has put back stops the next start, unless a client has asked for a new one since.
  *
  * Other contents show in the checksum. But the newest dump may be put back, too, to undo the writes since. That shows
- * only in the inode or the time, and both also change when the whole volume is copied. So they count only while those
- * of MARK_MADE, which is never written again, are the same as before.
+ * only in its inode and its times, which also change when the whole volume is copied or gets another owner. So they
+ * count only while those of MARK_MADE, which is never written again, are the same as before. They count only at a
+ * start, because a backup script may compress and restore the file meanwhile.
  */
 #include <inttypes.h>
 #include <stdlib.h>
@@ -19,7 +20,8 @@
 #include "port/fs.h"
 
 #define MARK_STAMP "dump"
-#define MARK_CURRENT "current" /* fingerprint() after a stop at which the dump had all the data */
+#define MARK_STOPPED                                                                                         \
+	"stopped" /* a line each: fingerprint(), whether the dump was current, and metadata_of() */
 #define SUM_MAX 31
 #define NO_DUMP "none"
 
@@ -99,6 +101,20 @@ fingerprint(const char *store, const char *dump_sum, const char **text)
 	return ST_OK;
 }
 
+/* All that `cp -p` keeps when it writes over the dump, and apart from that the one time that it cannot keep. */
+static const char *
+metadata_of(const char *store, const char **changed)
+{
+	struct stat dump = { 0 }, witness = { 0 };
+
+	(void) stat(options.dump_name.text, &dump); /* a missing file has zeros */
+	(void) stat(mark_path(store, MARK_MADE), &witness);
+	*changed = text_of("%lld.%ld\n", (long long) dump.st_ctim.tv_sec, dump.st_ctim.tv_nsec);
+	return text_of("%lld.%ld %o %ld %ld %ld %lld.%ld ", (long long) dump.st_mtim.tv_sec, dump.st_mtim.tv_nsec,
+				   (unsigned) dump.st_mode, (long) dump.st_uid, (long) dump.st_gid, (long) dump.st_nlink,
+				   (long long) witness.st_ctim.tv_sec, witness.st_ctim.tv_nsec);
+}
+
 /* Any earlier dump by this name is unknown from now on, so it is noticed when it comes back. */
 static Status
 remember_only(const char *store, const char *sum, bool is_kvds)
@@ -116,18 +132,21 @@ remember_only(const char *store, const char *sum, bool is_kvds)
 Status
 dump_file_check(const char *store, const char *list, bool is_fresh)
 {
-	const char *name = options.dump_name.text, *sum = redis_files_sum(list, name), *noted, *now;
-	bool is_stamped;
+	const char *name = options.dump_name.text, *sum = redis_files_sum(list, name), *noted, *now, *changed;
+	const char *metadata = metadata_of(store, &changed);
+	bool is_stamped, was_copied_over;
 	Stamp stamp;
 
-	KV_TRY(mark_read(store, MARK_CURRENT, &noted));
+	KV_TRY(mark_read(store, MARK_STOPPED, &noted));
 	KV_TRY(fingerprint(store, sum, &now));
-	was_current = is_fresh || strcmp(noted, now) == 0;
+	was_current = is_fresh || begins_with(noted, text_of("%scurrent\n", now));
 	if (sum == NULL)
 		return ST_OK;
 	KV_TRY(read_stamp(store, &stamp));
 	is_stamped = strcmp(stamp.sum, sum) == 0;
-	if (!was_current && is_stamped && was_written_again(store, &stamp))
+	now = text_of("%sold\n%s", now, metadata);
+	was_copied_over = begins_with(noted, now) && strcmp(noted + strlen(now), changed) != 0;
+	if (!was_current && is_stamped && (was_copied_over || was_written_again(store, &stamp)))
 		return status_fail(
 			ST_USAGE,
 			"%s has been put back, but %s has later writes. To go back to the dump, move %s away. To "
@@ -154,26 +173,28 @@ dump_file_time(void)
 }
 
 Status
-dump_file_note_current(const char *store)
+dump_file_note_stop(const char *store, bool is_current)
 {
 	bool exists = fs_is_file(options.dump_name.text);
-	const char *text;
+	const char *text, *changed, *metadata = metadata_of(store, &changed);
 	Stamp stamp;
 
 	KV_TRY(read_stamp(store, &stamp));
 	KV_TRY(fingerprint(store, exists ? stamp.sum : NULL, &text));
-	return mark_write(store, MARK_CURRENT, text);
+	return mark_write(store, MARK_STOPPED,
+					  text_of("%s%s\n%s%s", text, is_current ? "current" : "old", metadata, changed));
 }
 
 /* ---- a new dump */
 
 typedef enum Occupant { NOBODY, OWN_DUMP, IMPORTED_DUMP, PUT_BACK } Occupant;
 
-/* The checksum is only read if the time has changed, as after a copy with its old time. */
+/* A large file is only read if it may have changed. */
 static Status
 find_occupant(const char *store, Occupant *who)
 {
 	const char *name = options.dump_name.text, *sum;
+	Identity now;
 	Stamp stamp;
 
 	*who = NOBODY;
@@ -181,9 +202,8 @@ find_occupant(const char *store, Occupant *who)
 		return ST_OK;
 	*who = PUT_BACK;
 	KV_TRY(read_stamp(store, &stamp));
-	if (stamp.sum[0] == '\0' || was_written_again(store, &stamp))
-		return ST_OK;
-	if (identity_of(name).written_ns != stamp.dump.written_ns) {
+	now = identity_of(name);
+	if (now.inode != stamp.dump.inode || now.written_ns != stamp.dump.written_ns) {
 		KV_TRY(file_sum(name, &sum));
 		if (sum == NULL || strcmp(sum, stamp.sum) != 0)
 			return ST_OK;
@@ -244,6 +264,7 @@ dump_file_replace(const char *store, const char *path, bool is_requested)
 	KV_TRY(mark_read(store, MARK_KNOWN_FILES, &known));
 	KV_TRY(mark_write(store, MARK_KNOWN_FILES, text_of("%s%s %s\n", known, sum, name)));
 	KV_TRY(check_occupant(store, is_requested, &who));
+	KV_TRY(mark_write(store, LAUNCHER_MARK_DUMPED, ""));
 	if (who == IMPORTED_DUMP || who == PUT_BACK)
 		KV_TRY(keep_under_another_name());
 	KV_TRY(fs_rename(path, name));

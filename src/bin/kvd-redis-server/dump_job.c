@@ -9,6 +9,7 @@
 #include <stdlib.h>
 #include <sys/stat.h>
 
+#include "common/integer.h"
 #include "launcher.h"
 #include "port/clock.h"
 #include "port/fs.h"
@@ -42,22 +43,26 @@ read_metric(kv_client *c, const char *name, uint64_t *value)
 	return st;
 }
 
-/* The server refuses writes below some free space. The margin is for what it writes meanwhile. */
+/*
+ * The server refuses writes below some free space, and the margin is for what it writes meanwhile. If it refuses them
+ * already, a dump may be the way out, and gets half of what is left.
+ */
 static Status
 find_space_to_keep(const char *store, uint64_t *bytes)
 {
 	struct stat here, data;
 	kv_client *c = NULL;
-	uint64_t needed = 0;
+	uint64_t needed = 0, left;
 	Status st;
 
 	*bytes = MB;
 	if (stat(".", &here) == 0 && stat(store, &data) == 0 && here.st_dev != data.st_dev)
 		return ST_OK;
+	KV_TRY(fs_free_space(".", &left));
 	st = apply_connect(store, &c);
 	if (st == ST_OK)
 		st = read_metric(c, "space.needed", &needed);
-	*bytes += needed + needed / 8;
+	*bytes = max_u64(MB, left > needed ? needed + min_u64(needed / 8, (left - needed) / 2) : left / 2);
 	kv_close(c);
 	return st;
 }

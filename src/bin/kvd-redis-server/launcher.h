@@ -67,6 +67,7 @@ char *text_of(const char *format, ...) KV_PRINTF(1, 2);
 const void *text_mark(void);
 void text_release(const void *mark);
 const char *hex_of(const void *bytes, size_t len);
+bool begins_with(const char *text, const char *prefix);
 const char *lower_case(const char *text);
 const char *absolute_path(const char *path);
 /* The place of a word in a list with spaces, in any letter case; -1: it is not there. */
@@ -235,8 +236,8 @@ int64_t dump_file_time(void);
 /* Renames a complete file to the dump. Only on request does it replace a file that somebody has put there. */
 KV_CHECK Status dump_file_replace(const char *store, const char *path, bool is_requested);
 KV_CHECK Status dump_file_check_replaceable(const char *store, bool is_requested);
-/* After the last server has stopped, if the dump lacks no change. */
-KV_CHECK Status dump_file_note_current(const char *store);
+/* After the last server has stopped. is_current: the dump lacks no change. */
+KV_CHECK Status dump_file_note_stop(const char *store, bool is_current);
 
 /* ---- dump_job.c */
 typedef struct DumpJob {

@@ -200,7 +200,7 @@ redis_files_have_log(const char *list)
 
 	for (const char *sum, *name; next_file(&list, &sum, &name);)
 		if (strcmp(name, options.append_name.text) == 0 ||
-			(strncmp(name, folder, strlen(folder)) == 0 && is_own_part(name + strlen(folder))))
+			(begins_with(name, folder) && is_own_part(name + strlen(folder))))
 			return true;
 	return false;
 }
@@ -236,9 +236,9 @@ redis_files_servers(const char *list)
 	for (const char *sum, *name; next_file(&list, &sum, &name);) {
 		const char *head = head_of(name);
 
-		if (strncmp(head, "REDIS000", strlen("REDIS000")) == 0)
+		if (begins_with(head, "REDIS000"))
 			oldest = "redis-5,redis-7";
-		if (strncmp(head, "VALKEY", strlen("VALKEY")) == 0 || strstr(head, "valkey-ver") != NULL)
+		if (begins_with(head, "VALKEY") || strstr(head, "valkey-ver") != NULL)
 			is_valkey = true;
 	}
 	return text_of("%s,%s", oldest, is_valkey ? "valkey-9" : "redis-7.4");

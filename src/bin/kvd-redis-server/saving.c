@@ -271,7 +271,7 @@ saving_end(LastDump how)
 	if (is_wanted && (launcher_unsaved_changes() > 0 || !fs_is_file(options.dump_name.text) ||
 					  (how == LAST_DUMP_ALWAYS && dump_file_check_replaceable(store, false) != ST_OK)))
 		has_succeeded = save_at_stop(how == LAST_DUMP_ALWAYS);
-	if (launcher_unsaved_changes() == 0 && dump_file_note_current(store) != ST_OK)
+	if (dump_file_note_stop(store, launcher_unsaved_changes() == 0) != ST_OK)
 		log_line("%s", status_detail());
 	return has_succeeded;
 }

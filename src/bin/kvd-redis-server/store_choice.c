@@ -102,20 +102,23 @@ has_the_log(const char *store, const char *known, bool is_own, bool *has)
 	return ST_OK;
 }
 
-/* FsListFn. A copy of the dump for another server leaves the original in its place. */
+/*
+ * FsListFn. A directory without owners is one that an operator has moved away or copied, such as kvd-data.old. A copy
+ * of the dump for another server leaves the original in its place.
+ */
 static Status
 look_at_store(void *search, const char *store)
 {
-	const char *known, *owners, *earlier_name, *ending = strrchr(store, '.');
+	const char *known, *owners, *earlier_name;
 	Search *s = search;
 	bool is_own, has_data;
 
-	if (strncmp(store, STORE_PREFIX, strlen(STORE_PREFIX)) != 0 ||
-		(ending != NULL && strcmp(ending, ".importing") == 0) ||
-		!fs_is_file(text_of("%s/kvd.control", store)))
+	if (!begins_with(store, STORE_PREFIX) || !fs_is_file(text_of("%s/kvd.control", store)))
 		return ST_OK;
 	KV_TRY(mark_read(store, MARK_KNOWN_FILES, &known));
 	KV_TRY(read_owners(store, &owners));
+	if (owners[0] == '\0')
+		return ST_OK;
 	is_own = strstr(owners, owner_line()) != NULL;
 	KV_TRY(has_the_log(store, known, is_own, &has_data));
 	earlier_name = s->dump_sum != NULL ? redis_files_name(known, s->dump_sum) : NULL;

@@ -87,6 +87,12 @@ lower_case(const char *text)
 	return lower;
 }
 
+bool
+begins_with(const char *text, const char *prefix)
+{
+	return strncmp(text, prefix, strlen(prefix)) == 0;
+}
+
 int
 place_in(const char *list, const char *word)
 {

@@ -15,6 +15,13 @@
 #define LAUNCHER_PATH_MAX 4096
 #define LAUNCHER_REQUEST_MAX 65536
 
+/* The launcher has written a dump of this data directory. Without the launcher, scripts would copy that for ever. */
+#define LAUNCHER_MARK_DUMPED "dumped"
+#define LAUNCHER_DUMPED_FILE "redis-server." LAUNCHER_MARK_DUMPED
+#define LAUNCHER_DUMPS_ENDED                                                                                 \
+	"only kvd-redis-server writes dumps, so the last one gets no further writes. Use kvctl backup, and "     \
+	"then remove " LAUNCHER_DUMPED_FILE " from the data directory"
+
 /* Names and values in turn, each with its NUL. */
 typedef struct LauncherPairs {
 	size_t len;
@@ -66,6 +73,8 @@ size_t launcher_take_request(char request[LAUNCHER_REQUEST_MAX], int *answer_fd)
 /* ---- in the server */
 /* Once, before any fork. Without a launcher it does nothing. */
 KV_CHECK Status launcher_link_attach(void);
+/* Has a launcher written dumps of this data directory, although none runs now? */
+bool launcher_has_left_dump(void);
 /* They are empty without a launcher. */
 void launcher_directives(LauncherPairs *out);
 /* The launcher gets its own copy of answer_fd. It never waits. */

@@ -170,7 +170,7 @@ put_backups(Buf *b, const StoreUsage *u)
 		"rdb_changes_since_last_save:0\r\nrdb_bgsave_in_progress:%d\r\nrdb_last_save_time:%llu\r\n"
 		"rdb_last_bgsave_status:%s\r\n",
 		u->flushing, (unsigned long long) (saved_ms != 0 ? saved_ms : nodestate()->started_ms) / 1000,
-		kvstore_no_space() ? "err" : "ok");
+		kvstore_no_space() || launcher_has_left_dump() ? "err" : "ok");
 }
 
 /* The launcher clears save_began_ms last. So whoever sees that a dump has ended also sees its result. */
@@ -213,6 +213,8 @@ put_persistence(Buf *b, const Figures *f)
 	KV_TRY(launcher != NULL ? put_dumps(b) : put_backups(b, u));
 	KV_TRY(buf_printf(b, "aof_enabled:%d\r\naof_last_write_status:%s\r\n", shows_append_only(),
 					  kvstore_no_space() ? "err" : "ok"));
+	if (launcher != NULL) /* scripts wait for these before they copy files */
+		KV_TRY(buf_printf(b, "aof_rewrite_in_progress:0\r\naof_rewrite_scheduled:0\r\n"));
 	KV_TRY(buf_printf(b, "kvd_appendfsync:%s\r\n", wal_defers() ? "everysec" : "always"));
 	if (!f->monitors)
 		return ST_OK;

@@ -9,6 +9,7 @@
 #include "common/elog.h"
 #include "common/integer.h"
 #include "ipc/childsig.h"
+#include "ipc/nodestate.h"
 #include "port/clock.h"
 #include "port/tls.h"
 #include "resp_answer.h"
@@ -63,6 +64,8 @@ cmd_save(RespClient *k, const RespRequest *r)
 	(void) r;
 	if (launcher != NULL)
 		return ask_for_dump(k, "SAVE");
+	if (launcher_has_left_dump())
+		return resp_error(k, "ERR " LAUNCHER_DUMPS_ENDED);
 	st = op_checkpoint(false, SAVE_MS, &at);
 	return st == ST_OK ? resp_ok(k) : resp_refuse(k, st);
 }
@@ -77,6 +80,8 @@ cmd_bgsave(RespClient *k, const RespRequest *r)
 		return resp_error(k, "ERR syntax error");
 	if (launcher != NULL)
 		return ask_for_dump(k, "BGSAVE");
+	if (launcher_has_left_dump())
+		return resp_error(k, "ERR " LAUNCHER_DUMPS_ENDED);
 	st = op_checkpoint(false, 1, &at); /* it goes on by itself */
 	return st == ST_OK || st == ST_TIMEOUT ? resp_simple(k, "Background saving started") : resp_refuse(k, st);
 }
@@ -85,6 +90,8 @@ static Status
 cmd_lastsave(RespClient *k, const RespRequest *r)
 {
 	(void) r;
+	if (launcher_has_left_dump())
+		return resp_int(k, (int64_t) (nodestate()->started_ms / 1000));
 	return resp_int(k, launcher != NULL ? atomic_load(&launcher->last_save_s)
 										: (int64_t) (clock_wall_ms() / 1000));
 }
