@@ -10,6 +10,7 @@
 #include <string.h>
 
 #include "common/address_secret.h"
+#include "common/config_disk.h"
 #include "common/config_memory.h"
 #include "common/doubt.h"
 #include "common/environment.h"
@@ -37,6 +38,7 @@ static char warnings[WARNINGS_SIZE]; /* of the last config_apply() */
 static char command_line_warnings[WARNINGS_SIZE];
 
 static MemoryLimits memory_limits;
+static int64_t volume_bytes;
 
 static Config command_line;
 static bool on_command_line[SETTINGS_MAX];
@@ -51,6 +53,7 @@ config_init(void)
 	memset(origin, 0, sizeof origin);
 	memset(differs, 0, sizeof differs);
 	memory_limits = (MemoryLimits){ 0 };
+	volume_bytes = 0;
 	memset(on_command_line, 0, sizeof on_command_line);
 	command_line_warnings[0] = '\0';
 }
@@ -251,10 +254,26 @@ config_set_limits(MemoryLimits limits)
 	memory_limits = limits;
 }
 
+void
+config_set_volume(int64_t bytes)
+{
+	volume_bytes = bytes;
+}
+
 static bool
 is_named(const Origin *from, const char *name)
 {
-	return from[config_find(name)].source != SOURCE_DEFAULT;
+	ConfigSource source = from[config_find(name)].source;
+
+	return source != SOURCE_DEFAULT && !config_source_is_derived(source);
+}
+
+static void
+note_derived(const Config *before, const Config *after, ConfigSource source, Origin *from)
+{
+	for (int i = 0; i < config_table_count; i++)
+		if (!config_value_equal(&config_table[i], before, after))
+			from[i].source = source;
 }
 
 /* Give the settings that are still at their defaults the values that follow from `memory` and the limits. */
@@ -275,9 +294,31 @@ fit_memory(Config *c, Origin *from)
 	};
 
 	config_memory_fit(c, named, memory_limits);
-	for (int i = 0; i < config_table_count; i++)
-		if (!config_value_equal(&config_table[i], &before, c))
-			from[i].source = SOURCE_MEMORY;
+	note_derived(&before, c, SOURCE_MEMORY, from);
+}
+
+/* The same for small_defaults and the volume. */
+static void
+fit_disk(Config *c, Origin *from)
+{
+	Config before = *c;
+	DiskNamed named = {
+		.wal_segment_size = is_named(from, "wal_segment_size"),
+		.wal_keep = is_named(from, "wal_keep"),
+		.wal_keep_max = is_named(from, "wal_keep_max"),
+		.history_max_size = is_named(from, "history_max_size"),
+		.memtable_size = is_named(from, "memtable_size"),
+		.memtable_flush_size = is_named(from, "memtable_flush_size"),
+		.table_size = is_named(from, "table_size"),
+		.disk_reserve = is_named(from, "disk_reserve"),
+		.spare_backends = is_named(from, "spare_backends"),
+	};
+
+	config_disk_make_small(c, named);
+	note_derived(&before, c, SOURCE_SMALL, from);
+	before = *c;
+	config_disk_fit(c, named, volume_bytes);
+	note_derived(&before, c, SOURCE_VOLUME, from);
 }
 
 bool
@@ -313,7 +354,7 @@ config_preview(const char *name, const char *value, Config *out)
 	*out = config;
 	memcpy(from, origin, sizeof from);
 	for (int i = 0; i < config_table_count; i++) {
-		if (from[i].source != SOURCE_MEMORY)
+		if (!config_source_is_derived(from[i].source))
 			continue;
 		config_value_default(&config_table[i], out);
 		from[i].source = SOURCE_DEFAULT;
@@ -321,6 +362,7 @@ config_preview(const char *name, const char *value, Config *out)
 	KV_TRY(assign(name, value, out, &changed));
 	from[changed].source = SOURCE_AUTO_FILE;
 	fit_memory(out, from);
+	fit_disk(out, from);
 	return ST_OK;
 }
 
@@ -344,6 +386,7 @@ config_apply(Slice conf, Slice auto_conf, bool reload, int *restart_needed)
 		}
 	}
 	fit_memory(&next, from);
+	fit_disk(&next, from);
 	for (int i = 0; i < config_table_count; i++) {
 		const Setting *s = &config_table[i];
 
@@ -388,7 +431,7 @@ const char *
 config_source_name(ConfigSource s)
 {
 	static const char *const names[] = { "default", "kvd.conf", "kvd.auto.conf", "environment", "command line",
-		"memory" };
+		"memory", "volume", "small_defaults" };
 
 	KV_ASSERT((unsigned) s < sizeof names / sizeof names[0]);
 	return names[s];

@@ -342,6 +342,17 @@ system_free_space(const char *path, uint64_t *bytes)
 	return ST_OK;
 }
 
+Status
+fs_volume_size(const char *path, uint64_t *bytes)
+{
+	struct statvfs v;
+
+	if (statvfs(path, &v) != 0)
+		return fail_path("ask the size of the file system at", path);
+	*bytes = (uint64_t) v.f_blocks * v.f_frsize;
+	return ST_OK;
+}
+
 #ifdef __linux__
 /*
  * False: errno is the file's. Waiting takes its error along (mm/filemap.c, file_fdatawait_range()), so that the sync

@@ -283,9 +283,9 @@ enter(const char *dir, char *abs, size_t size)
 		must(child_enter_dir(dir, abs, size));
 		if (fs_sync_dir("..") != ST_OK) /* POSIX promises a new name only after this; who may not read there can't */
 			elog(LOG_LEVEL_WARNING, "a power failure may lose the new data directory: %s", status_detail());
-		return;
-	}
-	must(st);
+	} else
+		must(st);
+	must(volume_measure());
 }
 
 /* Enter a directory that something is to be read from. */
@@ -297,6 +297,7 @@ enter_existing(const char *dir, const char *mode, char *abs, size_t size)
 	if (st == ST_NOT_FOUND)
 		st = status_fail(st, "data directory \"%s\" does not exist; %s needs one that does", dir, mode);
 	must(st);
+	must(volume_measure());
 }
 
 /* A worker would find these only later, and its failure looks like one that another start may mend. */
@@ -336,7 +337,8 @@ warn_segment_size(const Control *control)
 	ConfigItem item;
 
 	config_item(config_find("wal_segment_size"), &item);
-	if (item.source == SOURCE_DEFAULT || config.wal_segment_size == (int64_t) control->wal_segment_size)
+	if (item.source == SOURCE_DEFAULT || config_source_is_derived(item.source) ||
+	    config.wal_segment_size == (int64_t) control->wal_segment_size)
 		return;
 	elog(LOG_LEVEL_WARNING, "wal_segment_size = %s (%s) is ignored: this data directory was made with %luMB, which "
 	     "can't be changed", item.value, config_source_name(item.source),
@@ -403,6 +405,7 @@ make_directory(const Arguments *a)
 	if (blank || a->cluster_init)
 		must(bootstrap_settings(a->join));
 	must(unix_socket_check_alone());
+	must(volume_check_new());
 	if (a->init_only && (blank || a->cluster_init))
 		must(initdir_make(blank, KEEP_ALL));
 	else
@@ -478,6 +481,7 @@ serve(Control *control, const char *dir)
 		elog(LOG_LEVEL_LOG, "this node belongs to a cluster already: it uses cluster_members only to find the others");
 	}
 	warn_segment_size(control);
+	volume_explain();
 	must(first_auth_load());
 	must(shards_apart_load());
 	if (shards_apart())

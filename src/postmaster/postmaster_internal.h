@@ -296,4 +296,12 @@ KV_CHECK Status postmaster_serve(int slot, int client_fd);
 /* Runs the server in the current directory until it stops; returns the exit code. */
 int postmaster_run(const Control *control, const char *dir);
 
+/* ---- volume.c; in the data directory */
+/* Tells the settings the size of the file system, before they are loaded. */
+KV_CHECK Status volume_measure(void);
+/* NO_SPACE, with the amount that is needed, if a new data directory could take no write. */
+KV_CHECK Status volume_check_new(void);
+/* Logs which defaults are smaller than usual. */
+void volume_explain(void);
+
 #endif

@@ -752,7 +752,7 @@ freeze_if_wanted(void)
 	Lsn applied = atomic_load_explicit(&kvs->applied, memory_order_relaxed);
 	Superversion *sv = atomic_load_explicit(&kvs->current, memory_order_acquire);
 	uint64_t ahead = applied - atomic_load_explicit(&kvs->flushed, memory_order_relaxed);
-	bool far = sv->nfrozen == 0 && ahead > (uint64_t) config.memtable_size * LOG_AHEAD_MEMTABLES;
+	bool far = sv->nfrozen == 0 && ahead > log_ahead_most();
 
 	if (!far && atomic_load_explicit(&kvs->freeze_wanted, memory_order_relaxed) == 0)
 		return;

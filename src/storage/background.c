@@ -8,6 +8,7 @@
 #include <stdlib.h>
 
 #include "common/elog.h"
+#include "common/integer.h"
 #include "common/kv_assert.h"
 #include "history/history_internal.h"
 #include "ipc/delegate.h"
@@ -189,6 +190,7 @@ between_blocks(void *arg)
 	if (superversion_reclaim())
 		unstall();
 	history_trim();
+	space_note_compaction();
 	throttle_level0(newest);
 	return *failed != ST_OK;
 }
@@ -267,6 +269,8 @@ reclaim(bool *did)
 	return publish(v, false);
 }
 
+static bool compaction_lacks_space;
+
 /*
  * One that finds no space is not tried again at once, and said once a minute at most: what fits goes on in between,
  * and only space helps.
@@ -284,6 +288,7 @@ compact_if_room(bool *did)
 	if (now_ms < next_ms)
 		return ST_OK;
 	st = compact(NULL, did);
+	compaction_lacks_space = st == ST_NO_SPACE;
 	if (st == ST_OK && *did) {
 		if (told)
 			elog(LOG_LEVEL_LOG, "compaction has space again");
@@ -421,6 +426,8 @@ after_flush(bool *did)
 		KV_TRY(compact_on_request(did));
 	if (!*did)
 		KV_TRY(compact_if_room(did));
+	if (!*did && (compaction_lacks_space || atomic_load(&kvs->space_tight)))
+		KV_TRY(reclaim(did));
 	return *did ? ST_OK : tidy_unless_damaged(did);
 }
 
@@ -433,6 +440,7 @@ kvstore_compactor_step(bool *did)
 	if (superversion_reclaim())
 		unstall();
 	KV_TRY(lsm_collect());
+	space_note_compaction();
 	metadata_check();
 	history_trim();
 	flushed = flush_oldest(did);
@@ -473,13 +481,18 @@ oldest_scan(Lsn to, uint64_t keep, uint64_t now_ms)
 	return to;
 }
 
-/* Snapshots keep evicted keys, so with a cache they reach back only so much log. That bounds its space (rule Z5). */
+/*
+ * Snapshots keep evicted keys, so with a cache they reach back only so much log. That bounds its space (rule Z5). When
+ * space is tight they reach back less, with a cache or without.
+ */
 static uint64_t
 snapshot_reach(void)
 {
+	if (atomic_load(&kvs->space_tight))
+		return config_flush_bytes() / 2;
 	if (!size_limits_have_cache())
 		return UINT64_MAX;
-	return (uint64_t) (config.history_max_size > config.memtable_size ? config.history_max_size : config.memtable_size);
+	return max_u64((uint64_t) config.history_max_size, config_flush_bytes());
 }
 
 /* Scans may hold the floor below this sample. One sample is awaited at a time, so they cannot stop expiry. */
@@ -562,7 +575,8 @@ static Lsn
 retire_target(void)
 {
 	Lsn flushed = atomic_load(&kvs->flushed), written = wal_written(), needed = atomic_load(&kvs->keep_log);
-	uint64_t keep = (uint64_t) config.wal_keep, most = (uint64_t) config.wal_keep_max;
+	uint64_t keep = atomic_load(&kvs->space_tight) ? 0 : (uint64_t) config.wal_keep;
+	uint64_t most = (uint64_t) config.wal_keep_max;
 	Lsn below = flushed > keep ? flushed - keep : 0, least = written > most ? written - most : 0;
 	Lsn joiners = atomic_load(&kvs->joiners_log);
 
@@ -579,14 +593,14 @@ retire_target(void)
 
 /*
  * How many files are kept ahead of the log's end when it lets go of old ones: as many as it lets go of with a memtable,
- * besides the spare ones. To make one costs as much as to write it full. On a full disk none is kept from then on.
+ * besides the spare ones. To make one costs as much as to write it full. None is kept while space is tight.
  */
 static int
 files_ahead(void)
 {
-	uint64_t memtable = (uint64_t) config.memtable_size / kvs->control.wal_segment_size;
+	uint64_t memtable = config_flush_bytes() / kvs->control.wal_segment_size;
 
-	return (int) config.wal_spare_segments + (atomic_load(&kvs->no_space) ? 0 : (int) memtable + 1);
+	return (int) config.wal_spare_segments + (atomic_load(&kvs->space_tight) ? 0 : (int) memtable + 1);
 }
 
 /* Of log in one step. A joining node may release hundreds of gigabytes at once, and writes wait during a step. */
@@ -628,7 +642,7 @@ bound_log(void)
 {
 	uint64_t ahead = kvstore_applied() - atomic_load(&kvs->flushed);
 
-	if (ahead > (uint64_t) config.memtable_size * LOG_AHEAD_MEMTABLES || atomic_load(&kvs->freeze_wanted))
+	if (ahead > log_ahead_most() || atomic_load(&kvs->freeze_wanted))
 		try_freeze();
 }
 

@@ -7,6 +7,7 @@
 #include <stdatomic.h>
 
 #include "common/config.h"
+#include "common/config_disk.h"
 #include "dead_runs.h"
 #include "storage/cache.h"
 #include "storage/kvstore.h"
@@ -36,6 +37,14 @@ typedef struct ScanTime {
 
 /* The log may be this many memtables ahead of the tables before a memtable is flushed that is not full. */
 #define LOG_AHEAD_MEMTABLES 4
+
+static inline uint64_t
+log_ahead_most(void)
+{
+	int64_t most = config.memtable_size * LOG_AHEAD_MEMTABLES, early = config.memtable_flush_size;
+
+	return (uint64_t) (early != 0 && early < most ? early : most);
+}
 
 /*
  * Log applied in one go (and to the end of a record): some milliseconds. A backend that only wants room in the ring
@@ -181,6 +190,8 @@ typedef struct KvShared {
 	_Atomic uint32_t metadata;               /* compaction worker: MetadataRoom */
 	_Atomic uint64_t apply_cold_ms;          /* holder of APPLY: when kvstore_apply_cold_ms() began; 0: not */
 	_Atomic uint32_t crowded;                /* the same: there is room for clients' writes alone */
+	_Atomic uint32_t space_tight;            /* WAL writer: writes will soon be refused, unless space is freed */
+	_Atomic uint64_t space_lent;             /* compaction worker: see space_note_compaction() */
 	/* WAL writer: free on the file system, and at least needed, when it last looked; since when writes are refused. */
 	_Atomic uint64_t space_free, space_needed, full_since_ms;
 	_Atomic uint64_t refused;                /* anyone adds 1: writes refused for lack of space */
@@ -314,6 +325,11 @@ void space_check(uint64_t now_ms);
 uint64_t space_room(void);
 /* Compaction worker: the tables had so many bytes, and have now. */
 void space_reclaimed(uint64_t before, uint64_t after);
+/*
+ * Compaction worker, between steps and blocks. A compaction gives back as much as it has written when it ends. So up to
+ * half of disk_reserve is lent to it, and makes the node refuse no write.
+ */
+void space_note_compaction(void);
 
 /* ---- metadata.c */
 typedef enum MetadataRoom { METADATA_FREE, METADATA_IN_RESERVE, METADATA_STOPS_FLUSH } MetadataRoom;

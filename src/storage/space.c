@@ -12,8 +12,12 @@
  *   - tables are written anew without what is hidden in them, one at a time (lsm_reclaim()): that takes little room,
  *     which the reserve has.
  * It ends by itself, with a quarter of a memtable to spare, so that it does not flicker.
+ *
+ * Before that, space is *tight*: less than a quarter of disk_reserve is left until writes are refused. The same is done
+ * then, but nothing is taken from a paged scan, a follower or an archive. So a node whose data fits refuses nothing.
  */
 #include "common/elog.h"
+#include "common/integer.h"
 #include "ipc/epoch.h"
 #include "kvstore_internal.h"
 #include "port/clock.h"
@@ -22,6 +26,8 @@
 #include "storage/metadata.h"
 
 #define CHECK_MS 250   /* how often free space is asked for */
+#define CHECK_PART 16  /* and after log of this part of disk_reserve, so that a fast writer does not pass it */
+#define TIGHT_PART 4   /* of disk_reserve */
 #define HYSTERESIS 4   /* 1/4 of a memtable more than needed ends the state */
 #define QUIET_MS 1000  /* no write for so long: those who delete wait for the space */
 #define FREEZE_SHARE 4 /* or so much of a memtable has come */
@@ -89,28 +95,53 @@ want_table(uint64_t now_ms, bool just_full)
 		quiet_since = now_ms;
 	}
 	due = just_full || now_ms - quiet_since >= QUIET_MS ||
-		unflushed() >= (uint64_t) config.memtable_size / FREEZE_SHARE || (every > 0 && now_ms - last >= 2 * every);
+		unflushed() >= config_flush_bytes() / FREEZE_SHARE || (every > 0 && now_ms - last >= 2 * every);
 	if (unflushed() == 0 || !due || (!just_full && now_ms - last < every))
 		return false;
 	last = now_ms;
 	return true;
 }
 
+/* While space is tight: a flush lets the log go, and shows compaction what was deleted. */
+static bool
+is_table_worth_it(void)
+{
+	bool is_flushing;
+
+	epoch_enter();
+	is_flushing = atomic_load(&kvs->current)->nfrozen > 0;
+	epoch_leave();
+	return !is_flushing && unflushed() >= config_flush_bytes() / FREEZE_SHARE && table_every_ms() == 0;
+}
+
+static bool
+check_is_due(uint64_t now_ms)
+{
+	static uint64_t next_ms;
+	static Lsn next_at;
+
+	if (now_ms < next_ms && wal_written() < next_at)
+		return false;
+	next_ms = now_ms + CHECK_MS;
+	next_at = wal_written() + max_u64((uint64_t) config.disk_reserve / CHECK_PART, MB);
+	return true;
+}
+
 void
 space_check(uint64_t now_ms)
 {
-	static uint64_t next;
-	bool was = atomic_load(&kvs->no_space) != 0, full;
+	bool was = atomic_load(&kvs->no_space) != 0, full, tight;
 	uint64_t left, needed = (uint64_t) config.disk_reserve + unflushed();
 
-	if (now_ms < next)
+	if (!check_is_due(now_ms))
 		return;
-	next = now_ms + CHECK_MS;
 	if (fs_free_space(".", &left) != ST_OK) {
 		elog(LOG_LEVEL_WARNING, "%s", status_detail());
 		return;
 	}
-	full = left < needed + (was ? (uint64_t) config.memtable_size / HYSTERESIS : 0);
+	full = was ? left < needed + config_flush_bytes() / HYSTERESIS : left + atomic_load(&kvs->space_lent) < needed;
+	tight = full || left < needed + (uint64_t) config.disk_reserve / TIGHT_PART;
+	atomic_store(&kvs->space_tight, tight);
 	atomic_store(&kvs->space_free, left);
 	atomic_store(&kvs->crowded, left < needed + (uint64_t) config.disk_reserve / 2);
 	atomic_store(&kvs->space_needed, needed);
@@ -119,7 +150,7 @@ space_check(uint64_t now_ms)
 		tell(full, left, needed);
 		atomic_store(&kvs->full_since_ms, full ? clock_wall_ms() : 0);
 	}
-	if (full && want_table(now_ms, !was))
+	if (full ? want_table(now_ms, !was) : tight && is_table_worth_it())
 		atomic_store(&kvs->freeze_wanted, 1);
 	atomic_store(&kvs->no_space, full);
 }
@@ -147,6 +178,21 @@ space_room(void)
 	if (!full)
 		keep += (uint64_t) config.wal_spare_segments * segment + (uint64_t) config.disk_reserve / 2;
 	return left > keep ? left - keep : 1;
+}
+
+void
+space_note_compaction(void)
+{
+	static uint64_t until_ms; /* its input files are removed a moment after its end */
+	uint64_t now_ms = clock_mono_ms(), lent;
+	LsmRunning running;
+
+	lsm_running(&running);
+	lent = min_u64(running.out, (uint64_t) config.disk_reserve / 2);
+	if (lent < atomic_load(&kvs->space_lent) && now_ms < until_ms)
+		return;
+	atomic_store(&kvs->space_lent, lent);
+	until_ms = now_ms + CHECK_MS;
 }
 
 void

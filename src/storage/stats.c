@@ -198,6 +198,7 @@ emit_memtables(const Out *o)
 	EMIT(o, "space.reclaimed_bytes", atomic_load(&kvs->reclaimed_bytes));
 	EMIT(o, "space.reclaims", atomic_load(&kvs->reclaims));
 	EMIT(o, "space.refused", atomic_load(&kvs->refused));
+	EMIT(o, "space.tight", atomic_load(&kvs->space_tight));
 	EMIT(o, "write.conditions_failed", atomic_load(&kvs->condition_failures));
 	EMIT(o, "write.no_space", atomic_load(&kvs->no_space) || kvstore_metadata_is_full());
 	EMIT(o, "write.operations", atomic_load(&kvs->applied_ops));

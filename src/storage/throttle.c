@@ -218,7 +218,7 @@ throttle_flushed(Lsn from, Lsn to, uint64_t ns)
 	lsm_stats(&lsm);
 	worker.log += to - from;
 	worker.tables = lsm.flush_bytes;
-	if (to - from < (uint64_t) config.memtable_size / SAMPLE_LEAST && before != 0)
+	if (to - from < config_flush_bytes() / SAMPLE_LEAST && before != 0)
 		return; /* mostly the syncs of a table: it says nothing of how fast a full memtable goes */
 	atomic_store_explicit(&t->flush_rate, throttle_sample(before, to - from, ns), memory_order_relaxed);
 }

@@ -228,7 +228,7 @@ flush_expired(const Superversion *sv)
 
 	estimate_memtables(sv, slice_of(users_begin, 1), slice_of(NULL, 0), true,
 					   history_expired_by(kvstore_applied_time()), &sum);
-	if (sum.expired_bytes >= (uint64_t) config.memtable_size / IDLE_FLUSH_PART)
+	if (sum.expired_bytes >= config_flush_bytes() / IDLE_FLUSH_PART)
 		flush_soon();
 }
 

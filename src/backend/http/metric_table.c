@@ -269,6 +269,7 @@ const Metric metric_table[] = {
 	GAUGE("space.free", 0, "kvd_disk_free_bytes", NULL, "Free bytes on the file system of the data directory."),
 	GAUGE("space.needed", 0, "kvd_disk_needed_bytes", NULL, "Free bytes that writes need."),
 	NO_METRIC("space.full", "see kvd_writes_refused"),
+	GAUGE("space.tight", 0, "kvd_disk_tight", NULL, "1 while the node gives up history to free disk space."),
 	GAUGE("space.full_since_ms", 3, "kvd_writes_refused_since_seconds", NULL,
 		"Since when writes are refused, in seconds since 1970; 0 if they are not."),
 	COUNTER("space.refused", 0, "kvd_no_space_refusals", NULL, "Writes refused for lack of disk space."),

@@ -34,7 +34,19 @@ setting_at(const DoctorNode *node, size_t i)
 	return i < node->settings.len / sizeof *all ? &all[i] : NULL;
 }
 
-/* A size that follows from the setting memory counts as absent, so that one difference is one finding. */
+static bool
+is_from(const DoctorSetting *s, ConfigSource source)
+{
+	return strcmp(s->source, config_source_name(source)) == 0;
+}
+
+static bool
+is_derived(const DoctorSetting *s)
+{
+	return is_from(s, SOURCE_MEMORY) || is_from(s, SOURCE_VOLUME) || is_from(s, SOURCE_SMALL);
+}
+
+/* A size that follows from the machine or a setting counts as absent, so that one difference is one finding. */
 static const DoctorSetting *
 find_setting(const DoctorNode *node, const char *name)
 {
@@ -42,7 +54,7 @@ find_setting(const DoctorNode *node, const char *name)
 
 	for (size_t i = 0; (s = setting_at(node, i)) != NULL; i++)
 		if (strcmp(s->name, name) == 0)
-			return strcmp(s->source, config_source_name(SOURCE_MEMORY)) != 0 ? s : NULL;
+			return is_derived(s) ? NULL : s;
 	return NULL;
 }
 
@@ -60,12 +72,6 @@ may_differ(const char *name)
 		if (fnmatch(patterns[i], name, 0) == 0)
 			return true;
 	return false;
-}
-
-static bool
-is_from(const DoctorSetting *s, ConfigSource source)
-{
-	return strcmp(s->source, config_source_name(source)) == 0;
 }
 
 /* A standby's bundle has this value. On a voter it means the same as off. */
@@ -132,7 +138,7 @@ check_setting(Doctor *d, const DoctorNode *node, const DoctorSetting *s)
 	if (s->pending) {
 		snprintf(f.text, sizeof f.text, "changed settings wait for a restart");
 		doctor_add(d, node->name, &f);
-	} else if (usual != NULL && !is_from(s, SOURCE_MEMORY) && !agree(s, usual)) {
+	} else if (usual != NULL && !is_derived(s) && !agree(s, usual)) {
 		snprintf(f.text, sizeof f.text, "%s is '%s', but '%s' on %s", s->name, s->value, usual->value,
 				 owner->name);
 		advise_value(&f, node, s, usual->value);

@@ -39,8 +39,17 @@ typedef enum ConfigSource {
 	SOURCE_AUTO_FILE,
 	SOURCE_ENV,
 	SOURCE_COMMAND_LINE,
-	SOURCE_MEMORY /* not set by name, and not the default: see config_memory.h */
+	/* The rest is not set by name, and not the usual default: see config_memory.h and config_disk.h. */
+	SOURCE_MEMORY,
+	SOURCE_VOLUME,
+	SOURCE_SMALL
 } ConfigSource;
+
+static inline bool
+config_source_is_derived(ConfigSource s)
+{
+	return s >= SOURCE_MEMORY;
+}
 
 /*
  * X(type, name, default, min, max, choices, context, "help")
@@ -77,6 +86,7 @@ typedef enum ConfigSource {
 	X(INT, pool_backends, -1, -1, 16, "", RESTART, "Processes that each serve many Redis and HTTP connections; -1: one less than there are CPUs, from 1 to 8; 0: each connection keeps a process of its own.") \
 	X(INT, reserved_connections, 3, 0, 64, "", RESTART, "Additional connections for administration; kvctl uses them when all others are taken.") \
 	X(INT, spare_backends, 8, 0, 1024, "", RELOAD, "Processes that wait for new clients, so that connecting is fast; 0: each client gets a new process.") \
+	X(BOOL, small_defaults, 0, 0, 1, "", RESTART, "Smaller defaults for spare_backends, wal_segment_size, wal_keep and history_max_size, which suit a server with little data.") \
 	X(SIZE, memory, 0, 0, 1024 * 1024 * MB, "", RESTART, "Shared memory in all, which sizes the parts that are not set by name; 0: their defaults, or less if the machine or the container has too little.") \
 	X(SIZE, wal_buffers, 72 * MB, 66 * MB, 16384 * MB, "", RESTART, "Shared memory for new log records on their way to disk; must hold four of the largest records.") \
 	X(SIZE_POW2, wal_segment_size, 16 * MB, 1 * MB, 1024 * MB, "", RESTART, "Size of a log file; fixed when the data directory is made.") \
@@ -84,6 +94,7 @@ typedef enum ConfigSource {
 	X(BOOL, wal_direct, 1, 0, 1, "", RESTART, "Write the log without the system's page cache, where the file system can (O_DIRECT).") \
 	X(INT, wal_spare_segments, 3, 1, 64, "", RELOAD, "Empty log files to prepare in advance, so that no write waits for one.") \
 	X(SIZE, memtable_size, 64 * MB, 32 * MB, 65536 * MB, "", RESTART, "Amount of new data to keep in memory before the server writes it to a table.") \
+	X(SIZE, memtable_flush_size, 0, 0, 65536 * MB, "", RELOAD, "Write a memtable to a table after this much log, although it is not full, which saves disk space; 0: when it is full.") \
 	X(INT, memtable_count, 3, 2, 16, "", RESTART, "Number of memtables: one takes new writes, the others wait to be written to tables.") \
 	X(SIZE, block_cache_size, 128 * MB, 1 * MB, 1024 * 1024 * MB, "", RESTART, "Shared memory for the cache of table blocks.") \
 	X(SIZE, metadata_size, 32 * MB, 1 * MB, 65536 * MB, "", RESTART, "Shared memory for the list of tables and their key ranges.") \

@@ -153,6 +153,8 @@ fs_free_space(const char *path, uint64_t *bytes)
 {
 	return fs->free_space(path, bytes);
 }
+/* The size of that file system. 0: it does not say. */
+KV_CHECK Status fs_volume_size(const char *path, uint64_t *bytes);
 /*
  * Start writing dirty pages out, once the `len` bytes before them have arrived (sync_file_range; nothing elsewhere).
  * Called for one piece after the other, it keeps a file that is written fast from filling the disk's queue,

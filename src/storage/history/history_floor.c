@@ -223,7 +223,7 @@ compaction_requested(void)
 static const char *
 reason_to_yield(Lsn from, Lsn to)
 {
-	if (atomic_load(&kvs->no_space))
+	if (atomic_load(&kvs->space_tight))
 		return "the disk is nearly full";
 	if (compaction_requested())
 		return "a compaction was requested";

@@ -10,7 +10,7 @@
  * by their bytes against their targets. Tombstones count as what they will free, so space that was deleted
  * comes back somewhat earlier.
  */
-#include "common/config.h"
+#include "common/config_disk.h"
 #include "lsm_internal.h"
 
 /*
@@ -45,7 +45,7 @@ pick_config(void)
 	PickConfig c = {
 		.l0_trigger = (uint64_t) config.l0_trigger,
 		.level_ratio = (uint64_t) config.level_ratio,
-		.level_base = (uint64_t) (config.memtable_size * config.l0_trigger),
+		.level_base = config_flush_bytes() * (uint64_t) config.l0_trigger,
 		.table_size = (uint64_t) config.table_size,
 	};
 

@@ -13,7 +13,7 @@
  * that follow go on with the same files. So are they where one compaction would copy more than VALUE_COPY_BYTES for
  * them: what is left is for the next ones.
  */
-#include "common/config.h"
+#include "common/config_disk.h"
 #include "lsm_internal.h"
 
 /* Smaller files, as a part of what a memtable holds, are put together, up to VALUE_FILE_BYTES / SMALL_PART bytes. */
@@ -26,7 +26,7 @@ uint32_t value_gc_shares_end = VALUE_SHARES_MAX - VALUE_SHARES_OWN / 2;
 static bool
 is_small(const ValueFileInfo *f)
 {
-	uint64_t usual = (uint64_t) config.memtable_size;
+	uint64_t usual = config_flush_bytes();
 
 	return f->bytes < (usual < VALUE_FILE_BYTES ? usual : VALUE_FILE_BYTES) / SMALL_PART;
 }

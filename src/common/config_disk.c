@@ -1,0 +1,89 @@
+/* config_disk.c - smaller defaults for small servers and small volumes; see config_disk.h. Pure. */
+#include "common/config_disk.h"
+
+#define SMALL_SPARE_BACKENDS 2
+#define SMALL_SEGMENT (2 * MB)
+#define SMALL_HISTORY (16 * MB)
+
+#define ORDINARY_VOLUME (1280 * MB)
+/* A smaller volume gets the part of each default that it is of this size, which leaves about half of it for data. */
+#define WHOLE_VOLUME (2048 * MB)
+/* The defaults on an ordinary volume. `memory` may have raised the last two, which a small volume has no room for. */
+#define ORDINARY_SEGMENT (16 * MB)
+#define ORDINARY_KEEP (64 * MB)
+#define ORDINARY_KEEP_MAX (1024 * MB)
+#define ORDINARY_HISTORY (256 * MB)
+#define ORDINARY_TABLE (64 * MB)
+#define ORDINARY_FLUSH (64 * MB)
+#define ORDINARY_RESERVE (384 * MB)
+
+#define FLUSH_LEAST (2 * MB)
+/* The largest record has to fit twice, in the log and in a table. */
+#define RESERVE_LEAST (36 * MB)
+
+static void
+lower(int64_t *setting, bool is_named, int64_t most)
+{
+	if (!is_named && *setting > most)
+		*setting = most;
+}
+
+void
+config_disk_make_small(Config *c, DiskNamed named)
+{
+	if (!c->small_defaults)
+		return;
+	lower(&c->spare_backends, named.spare_backends, SMALL_SPARE_BACKENDS);
+	lower(&c->wal_segment_size, named.wal_segment_size, SMALL_SEGMENT);
+	lower(&c->wal_keep, named.wal_keep, 0);
+	lower(&c->history_max_size, named.history_max_size, SMALL_HISTORY);
+}
+
+/* In whole megabytes. */
+static int64_t
+scaled(int64_t ordinary, int64_t volume, int64_t least)
+{
+	int64_t bytes = ordinary / MB * volume / WHOLE_VOLUME * MB;
+
+	return bytes > least ? bytes : least;
+}
+
+static int64_t
+power_of_two_within(int64_t bytes)
+{
+	int64_t power = 1;
+
+	while (power <= bytes / 2)
+		power *= 2;
+	return power;
+}
+
+void
+config_disk_fit(Config *c, DiskNamed named, int64_t volume)
+{
+	if (volume == 0 || volume >= ORDINARY_VOLUME)
+		return;
+	lower(&c->wal_segment_size, named.wal_segment_size,
+		  power_of_two_within(scaled(ORDINARY_SEGMENT, volume, MB)));
+	lower(&c->wal_keep, named.wal_keep, scaled(ORDINARY_KEEP, volume, 0));
+	lower(&c->wal_keep_max, named.wal_keep_max, scaled(ORDINARY_KEEP_MAX, volume, MB));
+	lower(&c->history_max_size, named.history_max_size, scaled(ORDINARY_HISTORY, volume, MB));
+	lower(&c->table_size, named.table_size, scaled(ORDINARY_TABLE, volume, FLUSH_LEAST));
+	lower(&c->disk_reserve, named.disk_reserve, scaled(ORDINARY_RESERVE, volume, RESERVE_LEAST));
+	if (!named.memtable_flush_size && !named.memtable_size)
+		c->memtable_flush_size = scaled(ORDINARY_FLUSH, volume, FLUSH_LEAST);
+}
+
+int64_t
+config_disk_needed(const Config *c)
+{
+	return c->disk_reserve + (c->wal_spare_segments + 1) * c->wal_segment_size + MB;
+}
+
+uint64_t
+config_flush_bytes(void)
+{
+	bool is_early = config.memtable_flush_size != 0 && config.memtable_flush_size < config.memtable_size;
+
+	return (uint64_t) (is_early ? config.memtable_flush_size : config.memtable_size);
+}

@@ -1,0 +1,69 @@
+/*
+ * volume.c - the size of the data directory's file system, which some defaults follow (common/config_disk.h).
+ *
+ * kvd, in the data directory, before it becomes the postmaster.
+ */
+#include <inttypes.h>
+
+#include "common/config_disk.h"
+#include "common/elog.h"
+#include "port/fs.h"
+#include "postmaster_internal.h"
+
+static uint64_t volume_bytes;
+
+Status
+volume_measure(void)
+{
+	KV_TRY(fs_volume_size(".", &volume_bytes));
+	config_set_volume(volume_bytes <= INT64_MAX ? (int64_t) volume_bytes : 0);
+	return ST_OK;
+}
+
+Status
+volume_check_new(void)
+{
+	int64_t needed = config_disk_needed(&config);
+	uint64_t left;
+
+	KV_TRY(fs_free_space(".", &left));
+	if (left >= (uint64_t) needed)
+		return ST_OK;
+	return status_fail(
+		ST_NO_SPACE,
+		"the data directory's file system has %" PRIu64 " MB free, but a new store needs %" PRId64
+		" MB before it can take a write, of which %" PRId64 " MB stay free (disk_reserve): free some "
+		"space, or use a larger volume",
+		left >> 20, (needed + MB - 1) / MB, config.disk_reserve / MB);
+}
+
+static bool
+any_setting_is_from(ConfigSource source)
+{
+	for (int i = 0; i < config_count(); i++) {
+		ConfigItem item;
+
+		config_item(i, &item);
+		if (item.source == source)
+			return true;
+	}
+	return false;
+}
+
+void
+volume_explain(void)
+{
+	ConfigItem history;
+
+	config_item(config_find("history_max_size"), &history);
+	if (any_setting_is_from(SOURCE_VOLUME))
+		elog(LOG_LEVEL_LOG,
+			 "the data directory's file system has only %" PRIu64 " MB, so some defaults are smaller: "
+			 "history_max_size is %s, and disk_reserve is %" PRId64 "MB",
+			 volume_bytes >> 20, history.value, config.disk_reserve / MB);
+	if (history.source == SOURCE_SMALL)
+		elog(LOG_LEVEL_LOG,
+			 "history, and so undo, reaches back at most %s of log; for more, set history_max_size in "
+			 "kvd.conf",
+			 history.value);
+}
