@@ -86,11 +86,13 @@ poll_for_sync(kv_client *c)
 static Status
 await_sync(const char *store)
 {
+	uint64_t began_ms = clock_mono_ms();
 	kv_client *c = NULL;
 	Status st = apply_connect(store, &c);
 
 	if (st == ST_OK)
 		st = poll_for_sync(c);
+	atomic_fetch_add(&launcher->dump_idle_ms, clock_mono_ms() - began_ms);
 	kv_close(c);
 	return st;
 }

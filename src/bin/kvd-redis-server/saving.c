@@ -105,7 +105,8 @@ publish_success(void)
 static void
 finish(Status st)
 {
-	uint64_t now_ms = clock_mono_ms(), pause_ms = (SHARE_OF_TIME - 1) * (now_ms - began_ms);
+	uint64_t now_ms = clock_mono_ms(), idle_ms = atomic_exchange(&launcher->dump_idle_ms, 0);
+	uint64_t pause_ms = (SHARE_OF_TIME - 1) * (now_ms - began_ms - min_u64(idle_ms, now_ms - began_ms));
 
 	if (st == ST_OK)
 		publish_success();

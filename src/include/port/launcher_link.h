@@ -46,6 +46,9 @@ typedef struct LauncherShared {
 	_Atomic uint32_t edits;    /* odd while `directives` changes */
 	LauncherPairs directives;
 
+	/* -- the process that writes a dump adds to it, and the launcher takes it when that has ended */
+	_Atomic uint64_t dump_idle_ms; /* it only waited for the server's next sync */
+
 	/* -- the launcher, while no server runs */
 	bool is_loading;                     /* this server only takes the import, and tells Redis clients so */
 	char config_file[LAUNCHER_PATH_MAX]; /* empty: there is none */
