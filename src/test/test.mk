@@ -482,7 +482,8 @@ check-world: deps-for-tests
 	@$(stages) test-programs unit suites posix tsan model --beside layers sim fuzz $(BESIDE)
 
 # The last release's own suites for the protocols, kvctl and the settings, against today's programs. Its tree is kept
-# out of the reach of git, so that its suites build no earlier releases.
+# out of the reach of git, so that its suites build no earlier releases. launcher/directives is left out: it waits for
+# the refusal of directives that are taken now.
 RELEASED_TESTS = $(patsubst %,t/%.t,001_start 004_malformed 005_examples 006_commands 203_sessions 400_kvctl_commands \
 	402_kvctl_control 403_kvctl_shell cluster/saved_settings process/reload process/unix_socket install/doctor \
 	$(addprefix redis/,acl advertised_address answers before_login client_states clients cluster connections expired \
@@ -492,7 +493,8 @@ RELEASED_TESTS = $(patsubst %,t/%.t,001_start 004_malformed 005_examples 006_com
 	$(addprefix etcd/,calls guards http2 ports probes users watch_messages) \
 	$(addprefix watch/,events history kvctl long_poll notifications redis_dialogs redis_pubsub) \
 	scripts/answers scripts/commands locks/binary locks/http locks/libkv security/access security/user_commands \
-	monitoring/metrics shards/redis_refusals shards/spanning pool/answers) t/kvctl t/launcher
+	monitoring/metrics shards/redis_refusals shards/spanning pool/answers \
+	$(addprefix launcher/,fixtures serving takeover)) t/kvctl
 LAST_RELEASE = $(shell perl -It -MKvd::Release -e 'print Kvd::Release::LAST')
 .PHONY: check-released
 check-released: deps-for-tests
