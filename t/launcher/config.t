@@ -109,7 +109,8 @@ $kvd->stop;
 
 say_why('These have the kinds of directives with which GitLab and the chart of Bitnami start Redis.');
 for ("port 0\nunixsocket r.sock\nunixsocketperm 777\nmaxclients 10000\ntimeout 60\nrename-command KEYS \"\"\n"
-	. "io-threads 1\nlazyfree-lazy-expire no\nlua-time-limit 5000\nhash-max-ziplist-entries 512\nsave 900 1\n",
+	. "io-threads 1\nlazyfree-lazy-expire no\nlua-time-limit 5000\nhash-max-ziplist-entries 512\nsave 900 1\n"
+	. "tls-ca-cert-file /none/ca.pem\ntls-ca-cert-dir /none\ntls-auth-clients optional\n",
 	"appendonly yes\nsave \"\"\nmasterauth x\nrename-command FLUSHDB \"\"\nrename-command FLUSHALL \"\"\n")
 {
 	spew($conf, $_);

@@ -32,6 +32,7 @@ struct Directive {
 	Reach reach;
 	bool is_list;   /* it takes several values, which are joined by spaces */
 	bool is_secret; /* CONFIG GET shows it as empty */
+	bool is_of_tls; /* it is refused only together with a tls-port, since it does nothing without one */
 	/* Checks v->text, and converts it. NULL: any text is right. */
 	Status (*parse)(const Directive *d, Value *v);
 	Value *value;       /* NULL: only CONFIG GET needs it */

@@ -95,7 +95,7 @@ keep(const Directive *d, const char *entry, const Value *v)
 
 	if (d->value != NULL) {
 		*d->value = *v;
-	} else if (d->class != REFUSED && d->reach != UNSEEN) {
+	} else if ((d->class != REFUSED || d->is_of_tls) && d->reach != UNSEEN) {
 		k = room_of(sizeof *k);
 		*k = (Kept){ options.kept, entry, v->shown };
 		options.kept = k;
@@ -156,8 +156,11 @@ take(const Directive *d, const char *entry, const Words *w, const char *origin)
 
 	for (int i = 2; i < w->n; i++)
 		v.text = text_of("%s %s", v.text, w->word[i]);
-	if (d->class == REFUSED && !is_harmless(d, v.text))
-		return status_fail(ST_USAGE, "not supported. %s", d->help);
+	if (d->class == REFUSED && !is_harmless(d, v.text)) {
+		if (!d->is_of_tls)
+			return status_fail(ST_USAGE, "not supported. %s", d->help);
+		options.tls_refusal = text_of("%s: not supported. %s", origin, d->help);
+	}
 	if (w->n == 1 && d->parse != parse_save)
 		return status_fail(ST_USAGE, "the value is missing; write \"\" for an empty one");
 	if (d->lines != NULL)
@@ -307,9 +310,10 @@ directives_print(void)
 		for (const char *entry = d->names; entry != NULL; entry = next_entry(entry))
 			for (const char *name = entry; name != NULL; name = next_name(name))
 				printf("%c%s", name == d->names ? '\t' : ' ', word_at(name));
-		printf("\t%s%s\n", d->help,
-			   d->class == REFUSED && d->harmless != NULL
-				   ? text_of(" The value \"%s\" is accepted.", d->harmless)
-				   : "");
+		printf("\t%s", d->help);
+		if (d->class == REFUSED && d->harmless != NULL)
+			printf(" The value \"%s\" is accepted%s.", d->harmless,
+				   d->is_of_tls ? ", and without tls-port any value" : "");
+		printf("\n");
 	}
 }

@@ -57,6 +57,7 @@ typedef struct Options {
 	const struct Kept *kept; /* values that only CONFIG GET needs */
 	const char *not_needed;  /* their names, each after a space */
 	const char *not_applied; /* a line for the log about each */
+	const char *tls_refusal; /* why a tls-port cannot be served as the directives say; NULL: it can */
 } Options;
 extern Options options;
 

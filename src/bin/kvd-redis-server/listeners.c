@@ -135,6 +135,8 @@ translate_tls(Words *settings)
 {
 	enum { NO, YES, OPTIONAL };
 
+	if (options.tls_refusal != NULL)
+		return status_fail(ST_BAD_SETTING, "%s", options.tls_refusal);
 	if (options.tls_port.number == options.port.number)
 		return status_fail(ST_USAGE, "%s: it equals port: set port 0, or another number",
 						   options.tls_port.origin);
