@@ -84,6 +84,24 @@ config_conf_text(Slice conf, const char *name, const char *value, Buf *out)
 }
 
 Status
+config_text_find(Slice text, const char *name, char value[CONFIG_TEXT_MAX], bool *has)
+{
+	ConfigLine line = { .number = 0 };
+	bool found;
+
+	*has = false;
+	for (;;) {
+		KV_TRY(config_line_next(&text, &line, &found));
+		if (!found)
+			return ST_OK;
+		if (strcmp(line.name, name) == 0) {
+			memcpy(value, line.value, CONFIG_TEXT_MAX);
+			*has = true;
+		}
+	}
+}
+
+Status
 config_auto_text(Slice auto_conf, const char *name, const char *value, Buf *out)
 {
 	ConfigLine line = { .number = 0 };

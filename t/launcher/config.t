@@ -107,6 +107,22 @@ $kvd->ask('SAVE');
 like(slurp("$kvd->{dir}/log"), qr/DB saved on disk/, "the launcher's lines follow a rotation without a signal");
 $kvd->stop;
 
+{
+	my $s = Kvd::Launcher->new($LAUNCHER);
+	my @STOCK = qw(--lua-time-limit 5000 --log-format legacy --syslog-facility daemon);
+	my $value_of = sub { $s->kvctl(qw(config get), @_)->{out} };
+	$s->start(qw(--lua-time-limit 9000))->restart(@STOCK);
+	like($value_of->('script_timeout'), qr/\b5(?:s|000)/, 'a setting follows its changed directive');
+	$s->kvctl(qw(config set script_timeout 70s));
+	$s->restart;
+	spew("$s->{dir}/kvd-data/kvd.conf", "log_format = json\n");
+	$s->restart(@STOCK);
+	like($value_of->('script_timeout'), qr/\b70(?:s|000)/, '... unless the operator has set it with kvctl');
+	like($value_of->('log_format'), qr/json/, '... or in kvd.conf');
+	like($s->log, qr/lua-time-limit is overridden by script_timeout = 70s/, '... which the log says');
+	$s->stop;
+}
+
 say_why('These have the kinds of directives with which GitLab and the chart of Bitnami start Redis.');
 for ("port 0\nunixsocket r.sock\nunixsocketperm 777\nmaxclients 10000\ntimeout 60\nrename-command KEYS \"\"\n"
 	. "io-threads 1\nlazyfree-lazy-expire no\nlua-time-limit 5000\nhash-max-ziplist-entries 512\nsave 900 1\n"

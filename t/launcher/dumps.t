@@ -317,7 +317,7 @@ SKIP: {
 
 SKIP: {
 	my ($old, $why) = release_programs('851ecb87');
-	skip $why, 6 if !defined $old;
+	skip $why, 7 if !defined $old;
 	my $s = taken_over(Kvd::Launcher->new("$old/kvd-redis-server"));
 	$s->start->stop;
 	$s->{program} = $LAUNCHER;
@@ -326,8 +326,10 @@ SKIP: {
 	is($s->client->call(qw(CONFIG GET save))->[1], '', '... shows none');
 	$s->stop;
 	is(dumped($s), 'first', '... and writes no dump by itself');
+	$s->inside('sh', '-c', 'cp dump.rdb seed && mv seed dump.rdb');
 	$s->start->ask('SAVE', 'SET k third');
-	is(dumped($s), 'second', '... but on request');
+	like($s->log, qr/dump\.rdb may lack writes/, '... starts as before if a script has copied that file, and warns');
+	is(dumped($s), 'second', '... and writes a dump on request');
 	$s->restart(qw(--kvd-follow-save yes))->stop;
 	is(dumped($s), 'third', '... and once its operator has chosen that');
 	$s->{program} = "$old/kvd-redis-server";

@@ -51,6 +51,22 @@ for my $program ($real, $LAUNCHER, $old ? "$old/kvd-redis-server" : ()) {
 	rename "$s->{dir}/dump.rdb", "$s->{dir}/shop.rdb";
 	is(orders($s, @SHOP), 2, 'a dump that is renamed together with dbfilename');
 	is(orders($s, qw(--dbfilename other.rdb)), undef, 'a name without a dump is another server');
+
+	$s = written($real, $real);
+	copy("$s->{dir}/dump.rdb", "$s->{dir}/seed.rdb");
+	$s->{program} = $program;
+	$s->start('--save', '')->ask('SET orders 3');
+	$s->stop;
+	$s->{program} = $LAUNCHER if $program ne $real;
+	is(orders($s, qw(--dbfilename seed.rdb)), 2, 'a copy of the dump is another server, too');
+	like($s->log, qr/seed\.rdb is a copy of the dump of kvd-data/, '... and the log says so') if $program ne $real;
+}
+
+for my $program ($LAUNCHER, $old ? "$old/kvd-redis-server" : ()) {
+	my $s = written(undef, $program, @AOF, @SHOP);
+	is(orders($s, @AOF, @SHOP), 2, "a server that began with $program");
+	$s->{port} = keep_port();
+	is(orders($s, @AOF, qw(--dbfilename other.rdb)), undef, '... does not share its data with a neighbour');
 }
 
 my $s = written(undef, $LAUNCHER, @AOF);

@@ -1,5 +1,5 @@
 /*
- * directive.h - a row of the table of directives, for values.c, directive_table.c and directives.c.
+ * directive.h - a row of the table of directives, for values.c and the files directive*.c.
  */
 #ifndef DIRECTIVE_H
 #define DIRECTIVE_H
@@ -43,8 +43,7 @@ struct Directive {
 	/* A setting that CONFIG SET can change, too. It gets the text; with a unit, the number up to `cap`. */
 	const char *setting, *unit;
 	int64_t cap;
-	bool
-		setting_is_shared; /* version 0.4 left it to kvctl, so it is removed only if the launcher has set it */
+	bool setting_is_shared; /* version 0.4 left it to the operator (directive_settings.c) */
 	const char
 		*harmless; /* the values, with | between them, with which it is neither refused nor a warning */
 	const char *help;
@@ -65,6 +64,7 @@ KV_CHECK Status parse_events(const Directive *d, Value *v);
 KV_CHECK Status parse_tls_versions(const Directive *d, Value *v);
 KV_CHECK Status parse_log_level(const Directive *d, Value *v);
 KV_CHECK Status parse_log_format(const Directive *d, Value *v);
+KV_CHECK Status parse_facility(const Directive *d, Value *v);
 KV_CHECK Status parse_policy(const Directive *d, Value *v);
 KV_CHECK Status parse_databases(const Directive *d, Value *v);
 KV_CHECK Status parse_script_time(const Directive *d, Value *v);

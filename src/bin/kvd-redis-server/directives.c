@@ -1,5 +1,5 @@
 /*
- * directives.c - takes directives into the Options, at the start and from CONFIG SET, and passes them on to the server.
+ * directives.c - takes directives into the Options, at the start and from CONFIG SET, and shows them to the server.
  */
 #include <inttypes.h>
 #include <stdlib.h>
@@ -221,57 +221,6 @@ directive_change(const char *name, const char *value, bool *has_changed)
 }
 
 /* ---- for the server */
-
-/* *is_own: the launcher decides about this setting, be it by removing it. */
-static Status
-claim_setting(const char *store, const Directive *d, bool *is_own)
-{
-	*is_own = !d->setting_is_shared || d->value->origin != NULL || mark_exists(store, d->setting);
-	if (!d->setting_is_shared)
-		return ST_OK;
-	return d->value->origin != NULL ? mark_write(store, d->setting, "") : mark_remove(store, d->setting);
-}
-
-Status
-directives_update_settings(const char *store, Buf *auto_conf)
-{
-	Status st = ST_OK;
-
-	for (const Directive *d = directives; st == ST_OK && d->names != NULL; d++) {
-		Buf updated = { 0 };
-		bool is_own = false;
-
-		if (d->setting != NULL)
-			KV_TRY(claim_setting(store, d, &is_own));
-		if (!is_own)
-			continue;
-		st = config_auto_text(slice_buf(auto_conf), d->setting,
-							  d->value->origin != NULL ? d->value->text : NULL, &updated);
-		buf_free(auto_conf);
-		*auto_conf = updated;
-	}
-	return st;
-}
-
-Status
-directives_send_settings(const char *store, kv_client *c, const Options *before)
-{
-	for (const Directive *d = directives; d->names != NULL; d++) {
-		const Value *earlier;
-		bool is_own;
-
-		if (d->setting == NULL)
-			continue;
-		earlier =
-			(const Value *) (const void *) ((const char *) before + ((char *) d->value - (char *) &options));
-		if (earlier->text == d->value->text)
-			continue;
-		KV_TRY(claim_setting(store, d, &is_own));
-		KV_TRY((Status) (d->value->origin != NULL ? kv_config_set(c, d->setting, d->value->text, NULL)
-												  : kv_config_reset(c, d->setting, NULL)));
-	}
-	return ST_OK;
-}
 
 static Status
 list_values(LauncherPairs *pairs)

@@ -9,7 +9,8 @@
  * Other contents show in the checksum. But the newest dump may be put back, too, to undo the writes since. That shows
  * only in its inode and its times, which also change when the whole volume is copied or gets another owner. So they
  * count only while those of MARK_MADE, which is never written again, are the same as before. They count only at a
- * start, because a backup script may compress and restore the file meanwhile.
+ * start, because a backup script may compress and restore the file meanwhile. Nor do they count for the dump that
+ * version 0.4 has imported: that started whatever a script had done to the file, and the file stays old for good.
  */
 #include <inttypes.h>
 #include <stdlib.h>
@@ -134,7 +135,7 @@ dump_file_check(const char *store, const char *list, bool is_fresh)
 {
 	const char *name = options.dump_name.text, *sum = redis_files_sum(list, name), *noted, *now, *changed;
 	const char *metadata = metadata_of(store, &changed);
-	bool is_stamped, was_copied_over;
+	bool is_stamped, is_old, was_copied_over;
 	Stamp stamp;
 
 	KV_TRY(mark_read(store, MARK_STOPPED, &noted));
@@ -144,9 +145,11 @@ dump_file_check(const char *store, const char *list, bool is_fresh)
 		return ST_OK;
 	KV_TRY(read_stamp(store, &stamp));
 	is_stamped = strcmp(stamp.sum, sum) == 0;
+	KV_TRY(store_is_old(store, &is_old));
 	now = text_of("%sold\n%s", now, metadata);
 	was_copied_over = begins_with(noted, now) && strcmp(noted + strlen(now), changed) != 0;
-	if (!was_current && is_stamped && (was_copied_over || was_written_again(store, &stamp)))
+	if (!was_current && is_stamped && (stamp.is_kvds || !is_old) &&
+		(was_copied_over || was_written_again(store, &stamp)))
 		return status_fail(
 			ST_USAGE,
 			"%s has been put back, but %s has later writes. To go back to the dump, move %s away. To "

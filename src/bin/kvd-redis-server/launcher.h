@@ -105,13 +105,15 @@ KV_CHECK Status directives_set_defaults(void);
 KV_CHECK Status directive_take(const Words *w, const char *place);
 /* For CONFIG SET. NOT_FOUND: there is no such directive. *has_changed is only ever set. */
 KV_CHECK Status directive_change(const char *name, const char *value, bool *has_changed);
+/* Tells the server what CONFIG GET and INFO are to show. */
+KV_CHECK Status directives_publish(void);
+void directives_print(void);
+
+/* ---- directive_settings.c */
 /* Replaces the settings that CONFIG SET can change in the text of a kvd.auto.conf. */
 KV_CHECK Status directives_update_settings(const char *store, Buf *auto_conf);
 /* Gives a running server the settings that differ from those of `before`. */
 KV_CHECK Status directives_send_settings(const char *store, kv_client *c, const Options *before);
-/* Tells the server what CONFIG GET and INFO are to show. */
-KV_CHECK Status directives_publish(void);
-void directives_print(void);
 
 /* ---- acl.c */
 typedef struct Grant {

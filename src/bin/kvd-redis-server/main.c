@@ -142,7 +142,7 @@ announce_start(const char *store)
 	else if (store_is_unwanted())
 		log_line("save is empty and appendonly is no, but kvd keeps the data over a restart all the same. To "
 				 "start "
-				 "empty, remove %s",
+				 "empty, remove %s and any dump",
 				 store);
 	if (options.databases.number > DATABASES)
 		log_line("databases: kvd has only the first %d, and SELECT refuses the others", DATABASES);

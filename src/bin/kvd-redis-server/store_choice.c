@@ -27,6 +27,7 @@
 #define REMOVE_TRIES 50
 
 static const char *chosen;        /* by choose() */
+static const char *copied_from;   /* a store whose dump has the same contents; NULL: there is none */
 static const char *own_dump_name; /* NULL: the store is the chosen one */
 static const char *temporary;     /* the folder around such a store */
 static int lock_fd = -1;
@@ -86,7 +87,10 @@ typedef struct Search {
 	int others;
 } Search;
 
-/* Version 0.4 noted no names. Its stores tell by the files that they have imported, or else by their owner. */
+/*
+ * The store of a server with another port counts only if it has imported that log: servers that began with kvd may
+ * share a folder and the default name. Version 0.4 noted no names.
+ */
 static Status
 has_the_log(const char *store, const char *known, bool is_own, bool *has)
 {
@@ -94,7 +98,7 @@ has_the_log(const char *store, const char *known, bool is_own, bool *has)
 
 	KV_TRY(mark_read(store, MARK_APPEND_NAME, &noted));
 	if (noted[0] != '\0')
-		*has = strcmp(noted, append_name()) == 0;
+		*has = strcmp(noted, append_name()) == 0 && (is_own || redis_files_have_log(known));
 	else
 		*has = redis_files_have_log(known) ||
 			   (is_own && !mark_exists(store, MARK_MADE) && options.append_name.origin == NULL);
@@ -122,7 +126,9 @@ look_at_store(void *search, const char *store)
 	is_own = strstr(owners, owner_line()) != NULL;
 	KV_TRY(has_the_log(store, known, is_own, &has_data));
 	earlier_name = s->dump_sum != NULL ? redis_files_name(known, s->dump_sum) : NULL;
-	has_data |= earlier_name != NULL && (is_own || !fs_is_file(earlier_name));
+	has_data |= earlier_name != NULL && !fs_is_file(earlier_name);
+	if (earlier_name != NULL && !has_data)
+		copied_from = text_of("%s", store);
 	if (has_data && is_own) {
 		s->own = text_of("%s", store);
 	} else if (has_data) {
@@ -330,6 +336,10 @@ store_lock(const char **store)
 	}
 	if (store_is_temporary())
 		return make_temporary(store);
+	if (copied_from != NULL)
+		log_line("%s is a copy of the dump of %s, which may have later writes. To use that directory "
+				 "instead, stop the server, move %s away, and rename %s to it",
+				 options.dump_name.text, copied_from, usual, copied_from);
 	if (access(own, F_OK) != 0) {
 		*store = usual;
 		st = lock(usual, &is_others);

@@ -147,6 +147,15 @@ parse_log_level(const Directive *d, Value *v)
 	return ST_OK;
 }
 
+/* Redis refuses other names, but version 0.4 started with them. */
+Status
+parse_facility(const Directive *d, Value *v)
+{
+	if (place_in(d->choices, v->text) < 0)
+		v->text = "user";
+	return parse_choice(d, v);
+}
+
 Status
 parse_policy(const Directive *d, Value *v)
 {

@@ -266,6 +266,8 @@ void config_write_sample(FILE *out);
  * without name).
  */
 KV_CHECK Status config_auto_text(Slice auto_conf, const char *name, const char *value, Buf *out);
+/* The last value of a setting in the text of such a file, as it is written there. */
+KV_CHECK Status config_text_find(Slice text, const char *name, char value[CONFIG_TEXT_MAX], bool *has);
 /* The new content of kvd.conf, appended to `out`: all of `conf`, and name = value, which wins over lines before it. */
 KV_CHECK Status config_conf_text(Slice conf, const char *name, const char *value, Buf *out);
 

@@ -1,0 +1,92 @@
+/*
+ * directive_settings.c - passes directives on to the settings of kvd that they stand for.
+ *
+ * The operator may have set a *shared* setting with kvctl or in kvd.conf. That value wins over the directive, which is
+ * often only a line of Redis' sample file. A mark has the value that the launcher has set, to tell the two apart.
+ */
+#include "directive.h"
+#include "port/config_files.h"
+
+static Status
+note_value(const char *store, const Directive *d)
+{
+	if (!d->setting_is_shared)
+		return ST_OK;
+	return d->value->origin != NULL ? mark_write(store, d->setting, d->value->text)
+									: mark_remove(store, d->setting);
+}
+
+/* NULL: it has none. A faulty line hides the rest, and the server then names it and does not start. */
+static Status
+value_in(const char *store, const char *file, const char *setting, const char **value)
+{
+	char found[CONFIG_TEXT_MAX];
+	const char *text;
+	bool has;
+
+	KV_TRY(read_text(text_of("%s/%s", store, file), &text));
+	*value =
+		config_text_find(slice_str(text), setting, found, &has) == ST_OK && has ? text_of("%s", found) : NULL;
+	return ST_OK;
+}
+
+/* *is_own: the launcher decides about this setting, be it by removing it. */
+static Status
+claim_at_start(const char *store, const Directive *d, bool *is_own)
+{
+	const char *noted, *saved, *written;
+
+	*is_own = true;
+	if (!d->setting_is_shared)
+		return ST_OK;
+	KV_TRY(mark_read(store, d->setting, &noted));
+	KV_TRY(value_in(store, CONFIG_AUTO_FILE, d->setting, &saved));
+	KV_TRY(value_in(store, CONFIG_FILE, d->setting, &written));
+	*is_own = saved != NULL ? strcmp(saved, noted) == 0 : written == NULL;
+	if (*is_own)
+		return note_value(store, d);
+	if (d->value->origin != NULL)
+		log_line("%s is overridden by %s = %s in %s", d->value->origin, d->setting,
+				 saved != NULL ? saved : written, saved != NULL ? CONFIG_AUTO_FILE : CONFIG_FILE);
+	return mark_remove(store, d->setting);
+}
+
+Status
+directives_update_settings(const char *store, Buf *auto_conf)
+{
+	Status st = ST_OK;
+
+	for (const Directive *d = directives; st == ST_OK && d->names != NULL; d++) {
+		Buf updated = { 0 };
+		bool is_own = false;
+
+		if (d->setting != NULL)
+			KV_TRY(claim_at_start(store, d, &is_own));
+		if (!is_own)
+			continue;
+		st = config_auto_text(slice_buf(auto_conf), d->setting,
+							  d->value->origin != NULL ? d->value->text : NULL, &updated);
+		buf_free(auto_conf);
+		*auto_conf = updated;
+	}
+	return st;
+}
+
+Status
+directives_send_settings(const char *store, kv_client *c, const Options *before)
+{
+	for (const Directive *d = directives; d->names != NULL; d++) {
+		const Value *earlier;
+
+		if (d->setting == NULL)
+			continue;
+		earlier =
+			(const Value *) (const void *) ((const char *) before + ((char *) d->value - (char *) &options));
+		if (earlier->text == d->value->text)
+			continue;
+		KV_TRY(note_value(store, d));
+		KV_TRY((Status) (d->value->origin != NULL ? kv_config_set(c, d->setting, d->value->text, NULL)
+												  : kv_config_reset(c, d->setting, NULL)));
+	}
+	return ST_OK;
+}
