@@ -55,7 +55,7 @@ sub stop_nodes
 		@{ $site->{nodes} });
 }
 
-# Returns the number of acknowledged elements of each list. A writer ends at its first error.
+# Returns the number of acknowledged elements of each list. A writer stops counting at its first error.
 sub write_until_cut
 {
 	my ($site, $cut) = @_;
@@ -70,8 +70,9 @@ sub write_until_cut
 	$_->cut for @cut;
 	poll_until(sub { (grep { $_->is_dead } @cut) > @cut / 2 }, 120, 'the disks to fail');
 	stop_nodes($site);
+	$guest->until('! pidof redis-cli');    # it would send its remaining writes to the next server
 	$_->restore_power for @cut;
-	return map { ($_ => $guest->must("tail -n 1 $_") || 0) } @lists;
+	return map { ($_ => 0 + ($guest->must("tail -n 1 $_") || 0)) } @lists;
 }
 
 # Returns how many writes were acknowledged, and how many of them are lost.
