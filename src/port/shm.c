@@ -174,6 +174,21 @@ proc_shm_touch(void *p, size_t bytes)
 	return err == 0 ? ST_OK : shm_fail(bytes, err);
 }
 
+/* The object behind a mapping that is not anonymous has its space reserved, which must stay so. */
+Status
+proc_shm_give_back(void *p, size_t bytes)
+{
+#if defined MADV_REMOVE && defined MAP_ANONYMOUS
+	if (madvise(p, bytes, MADV_REMOVE) == 0)
+		return ST_OK;
+#else
+	(void) p;
+	(void) bytes;
+	errno = ENOSYS;
+#endif
+	return status_fail_errno(ST_IO_ERROR, "the system takes no shared memory back");
+}
+
 void
 proc_shm_unmap(void *p, size_t bytes)
 {

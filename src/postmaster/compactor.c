@@ -5,8 +5,10 @@
  * disk that the next start would not clean up; so the stop signal ends the process at once, unless it is inside a
  * critical section, where it goes on to the next one.
  */
+#include "backend/counters.h"
 #include "common/config.h"
 #include "common/elog.h"
+#include "common/integer.h"
 #include "ipc/nodestate.h"
 #include "port/child.h"
 #include "port/clock.h"
@@ -63,7 +65,8 @@ step(uint64_t *nap_us)
 {
 	static bool told;
 	bool did = false;
-	uint64_t pages_us = pages_step();
+	uint64_t giving_us = pages_give_back(requests_last_second());
+	uint64_t pages_us = min_u64(pages_step(), giving_us);
 	Status st;
 
 	sweep(); /* first: behind a step that failed it would replace the words that say why */

@@ -3,9 +3,9 @@
  *
  * The postmaster maps all of it, and takes what an empty node uses. Of the parts that grow (storage/growing.h), the
  * compaction worker takes pages well ahead of their use, a little at a time. So no client waits for a first touch. One
- * who is faster than the worker gets small pages from the kernel, which the worker then puts together. Nothing is given
- * back, also not by a restart after a crash. The worker looks at what it has taken again now and then: memory may be
- * free in one piece later, and the kernel takes large pages apart when it swaps.
+ * who is faster than the worker gets small pages from the kernel, which the worker then puts together. A restart after
+ * a crash gives nothing back, but a light load does (storage/give_back.h). The worker looks at its pages again now and
+ * then: memory may be free in one piece later, and the kernel takes large pages apart when it swaps.
  */
 #include "backend/activity.h"
 #include "common/config.h"
@@ -14,6 +14,7 @@
 #include "port/clock.h"
 #include "port/proc.h"
 #include "postmaster_internal.h"
+#include "storage/give_back.h"
 #include "storage/growing.h"
 
 enum { HUGE_TRY, HUGE_ON, HUGE_OFF }; /* huge_pages */
@@ -30,6 +31,7 @@ enum { HUGE_TRY, HUGE_ON, HUGE_OFF }; /* huge_pages */
 /* A part is taken as far again as it is used, which lasts steady writers as long as they have written. Bounds: */
 #define AHEAD_LEAST ((size_t) 2 << 20) /* for the first writes, until the worker wakes */
 #define AHEAD_MOST ((size_t) 128 << 20)
+#define THRIFTY_USED ((size_t) 1 << 20) /* a small server uses a part so far in small pages */
 
 typedef enum PageKind { PAGE_UNTAKEN, PAGE_SMALL, PAGE_LARGE } PageKind;
 
@@ -39,6 +41,7 @@ static ProcLarge large;   /* as it was mapped */
 /* Of each page. Shared, and outlives a restart. The postmaster writes before it forks, then the compaction worker. */
 static _Atomic uint8_t *kinds;
 static bool changed; /* since the figures were set */
+static bool keeps_all; /* the pages are reserved, or the system has refused to take one back */
 
 /* One look at all that is taken, in slices. */
 static struct {
@@ -80,6 +83,7 @@ pages_map(size_t bytes, void **out)
 		return st;
 	}
 	kinds = table;
+	keeps_all = large.bytes == bytes;
 	for (size_t i = 0; i < large.bytes / proc_large_page(); i++)
 		kinds[i] = PAGE_LARGE;
 	*out = memory = p;
@@ -152,7 +156,8 @@ take_ahead(const Growing *g, uint64_t until_ns)
 {
 	const uint8_t *p = g->memory.data;
 	size_t used = smaller(g->used, g->memory.len);
-	size_t wanted = smaller(used + smaller(AHEAD_LEAST + used, AHEAD_MOST), g->memory.len);
+	size_t ahead = g->ahead != 0 ? g->ahead : AHEAD_LEAST + used;
+	size_t wanted = smaller(used + smaller(ahead, AHEAD_MOST), g->memory.len);
 	size_t to_end = smaller(wanted, g->memory.len - g->first);
 
 	return used == 0 || (take_range(p + g->first, p + g->first + to_end, until_ns) &&
@@ -165,14 +170,71 @@ take_needed(bool attached, uint64_t until_ns)
 {
 	Growing parts[1 + GROWING_PARTS] = { activity_memory() }; /* in the order of their addresses */
 	const void *from = memory;
+	/* What lies between the parts is mostly for connections. A small server leaves it to the first touch. */
+	bool is_thrifty = config.small_defaults && !give_back_was_ever_busy();
 
 	growing_parts(attached, parts + 1);
 	for (int i = 0; i < 1 + GROWING_PARTS; i++) {
-		if (!take_range(from, parts[i].memory.data, until_ns) || !take_ahead(&parts[i], until_ns))
+		if (is_thrifty && parts[i].used < THRIFTY_USED)
+			parts[i].used = 0;
+		if ((!is_thrifty && !take_range(from, parts[i].memory.data, until_ns)) ||
+			!take_ahead(&parts[i], until_ns))
 			return false;
 		from = parts[i].memory.data + parts[i].memory.len;
 	}
 	return true;
+}
+
+/* The whole pages within these bytes are [*first, the result). */
+static size_t
+pages_within(Slice part, size_t *first)
+{
+	size_t at = (size_t) ((const char *) part.data - memory);
+
+	*first = pages_round(at) / proc_large_page();
+	return (at + part.len) / proc_large_page();
+}
+
+static size_t
+count_taken(Slice part)
+{
+	size_t first, end = pages_within(part, &first), n = 0;
+
+	for (size_t i = first; i < end; i++)
+		n += kinds[i] != PAGE_UNTAKEN;
+	return n;
+}
+
+static bool
+has_taken(Slice part)
+{
+	return count_taken(part) > 0;
+}
+
+static void
+give(Slice part)
+{
+	size_t first, end = pages_within(part, &first);
+
+	if (first >= end || keeps_all)
+		return;
+	if (proc_shm_give_back(page_at(first), (end - first) * proc_large_page()) != ST_OK) {
+		elog(LOG_LEVEL_LOG, "this node keeps the memory that it has taken: %s", status_detail());
+		keeps_all = true;
+		return;
+	}
+	atomic_fetch_add(&nodestate()->memory_given, count_taken(part) * proc_large_page());
+	for (size_t i = first; i < end; i++)
+		kinds[i] = PAGE_UNTAKEN;
+	changed = true;
+}
+
+uint64_t
+pages_give_back(uint64_t requests)
+{
+	static const PageOwner owner = { has_taken, give };
+
+	return give_back_step(keeps_all ? NULL : &owner, requests) ? PAUSE_US : UINT64_MAX;
 }
 
 void

@@ -180,6 +180,8 @@ void pages_begin(void);
 void pages_visit(void);
 /* Compaction worker: take or put together some more; microseconds until it wants to go on, at most. */
 uint64_t pages_step(void);
+/* The same for giving pages back, before pages_step(). `requests` are those of the last second. */
+uint64_t pages_give_back(uint64_t requests);
 
 /* ---- shmem.c */
 /* Slots: the fixed children, then regular backends, then reserved ones. Some more of each than may be used

@@ -9,10 +9,12 @@
 #include "ipc/nodestate.h"
 #include "ipc/shheap.h"
 #include "kvstore_internal.h"
+#include "storage/give_back.h"
 #include "storage/wal.h"
 
 enum { RING, HEAP, MEMTABLES, CACHE_INDEX, CACHE };
 
+#define FIRST_WRITES_BYTES (2 * MB)
 /* Readers can put so much into the cache before the compaction worker looks again. */
 #define CACHE_BURST_BYTES (128 * MB)
 /*
@@ -23,18 +25,17 @@ enum { RING, HEAP, MEMTABLES, CACHE_INDEX, CACHE };
 #define CACHE_TIMES_FILES 2
 #define CACHE_TIMES_COMPRESSED_FILES 8
 
-/* The index of the first memtable is always in use. */
 static Slice
 memtables(void)
 {
 	size_t each = (size_t) config.memtable_size;
-	const uint8_t *from = (uint8_t *) kvs->mem[0].memory + memtable_used_empty(each);
+	const uint8_t *from = (uint8_t *) kvs->mem[0].memory;
 
 	return (Slice){ from, (size_t) ((uint8_t *) kvs->mem[kvs->nmem - 1].memory + each - from) };
 }
 
-static uint64_t
-file_bytes(const Version *v)
+uint64_t
+growing_file_bytes(const Version *v)
 {
 	LsmValueStats values;
 	uint64_t bytes;
@@ -56,51 +57,80 @@ growing_cache_init(void)
 void
 growing_cache_follow(const Version *v)
 {
-	cache_allow(file_bytes(v) * (config.compression != 0 ? CACHE_TIMES_COMPRESSED_FILES : CACHE_TIMES_FILES));
+	cache_allow(growing_file_bytes(v) *
+				(config.compression != 0 ? CACHE_TIMES_COMPRESSED_FILES : CACHE_TIMES_FILES));
 }
 
-/* What readers could put there in a moment counts as used. */
-static size_t
-cacheable(const Version *v)
+/* Unless the load is light, what readers could put there in a moment counts as used. */
+static void
+measure_cache(const Version *v, Load load, Growing *out)
 {
 	CacheStats cache;
-	uint64_t used, files = file_bytes(v);
+	uint64_t used, files = growing_file_bytes(v);
 
 	cache_stats(&cache);
 	used = cache.frames_total > 0 ? cache_frames().len / cache.frames_total * cache.frames_used : 0;
-	return files < used ? used : min_u64(files, used + CACHE_BURST_BYTES);
+	out->used = files < used ? used : min_u64(files, used + CACHE_BURST_BYTES);
+	if (!load.is_light)
+		return;
+	out->used = used;
+	out->ahead = min_u64(load.cache_ahead, files + 1);
+}
+
+static void
+measure_ring(Load load, Growing *out)
+{
+	Lsn floor = wal_ring_floor(), end = wal_reserved();
+	size_t ring = out->memory.len;
+	WalStats log;
+
+	wal_stats(&log);
+	out->used = min_u64(log.bytes, ring);
+	if (load.is_light) {
+		out->used = min_u64(out->used, end - floor);
+		out->ahead = load.write_ahead;
+	}
+	out->first = (end + ring - out->used) % ring;
+}
+
+/* Under a light load only the active one counts, else also those before it. An index does not grow. */
+static void
+measure_memtables(const Memtable *active, Load load, Growing *out)
+{
+	size_t start = (size_t) ((const uint8_t *) active - out->memory.data);
+
+	if (load.is_light) {
+		out->first = start;
+		out->used = memtable_used(active);
+		out->ahead = min_u64(load.write_ahead, memtable_room(active) + 1);
+	} else {
+		out->used = start + memtable_used(active);
+		out->ahead = out->used - memtable_used_empty((size_t) config.memtable_size) + FIRST_WRITES_BYTES;
+	}
 }
 
 void
 growing_parts(bool attached, Growing out[GROWING_PARTS])
 {
+	Load load = give_back_load();
 	const Superversion *sv;
-	WalStats log;
 
 	out[RING] = (Growing){ .memory = wal_ring_memory() };
 	out[HEAP] = (Growing){ .memory = { shheap_memory(), shheap_total() } };
 	out[MEMTABLES] = (Growing){ .memory = memtables() };
-	out[CACHE_INDEX].first = 0;
+	out[CACHE_INDEX] = (Growing){ 0 };
 	out[CACHE_INDEX].memory = cache_index(&out[CACHE_INDEX].used);
 	out[CACHE] = (Growing){ .memory = cache_frames() };
 	if (!attached)
 		return;
-	if (atomic_load(&nodestate()->replayed)) { /* the log's end is known */
-		size_t ring = out[RING].memory.len;
-
-		wal_stats(&log);
-		out[RING].used = log.bytes < ring ? log.bytes : ring;
-		out[RING].first = (wal_reserved() + ring - out[RING].used) % ring;
-	}
+	if (atomic_load(&nodestate()->replayed)) /* the log's end is known */
+		measure_ring(load, &out[RING]);
 	out[HEAP].used = shheap_used();
 	epoch_enter();
 	sv = atomic_load(&kvs->current);
 	if (sv != NULL) {
-		const uint8_t *end = (const uint8_t *) sv->active + memtable_used(sv->active);
-
-		out[MEMTABLES].used =
-			(size_t) (end - out[MEMTABLES].memory.data) + 1; /* an empty one is in use, too */
-		out[CACHE].used = cacheable(sv->version);
+		measure_memtables(sv->active, load, &out[MEMTABLES]);
+		measure_cache(sv->version, load, &out[CACHE]);
 	}
 	epoch_leave();
 }

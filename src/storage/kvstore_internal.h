@@ -317,6 +317,9 @@ const Version *superversion_version(void);
 bool superversion_oldest_frozen(MemSlot *out);
 /* Empty what no reader can see any more. Returns whether anything became free. Compaction worker or applier. */
 bool superversion_reclaim(void);
+struct PageOwner;
+/* Compaction worker: gives back the pages of the free memtables. */
+void superversion_give_back(const struct PageOwner *owner);
 
 /* ---- space.c */
 /* WAL writer: look at the free space, now and then; begin or end refusing writes. */

@@ -12,6 +12,7 @@
  * the rest in active.
  */
 #include "common/kv_assert.h"
+#include "common/page_owner.h"
 #include "ipc/epoch.h"
 #include "ipc/lwlock.h"
 #include "ipc/procslot.h"
@@ -251,4 +252,19 @@ superversion_reclaim(void)
 	found = reclaim();
 	lwlock_release(LWLOCK_SUPERVERSION, 0);
 	return found;
+}
+
+void
+superversion_give_back(const PageOwner *owner)
+{
+	lwlock_acquire(LWLOCK_SUPERVERSION, 0);
+	for (MemSlot *m = kvs->mem; m < kvs->mem + kvs->nmem; m++) {
+		Slice memory = slice_of(m->memory, (size_t) config.memtable_size);
+
+		if (m->state == MEM_FREE && (m->table != NULL || owner->has_taken(memory))) {
+			m->table = NULL;
+			owner->give(memory);
+		}
+	}
+	lwlock_release(LWLOCK_SUPERVERSION, 0);
 }

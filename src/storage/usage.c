@@ -4,6 +4,7 @@
 #include "storage/usage.h"
 
 #include "common/config.h"
+#include "common/integer.h"
 #include "history/history_internal.h"
 #include "ipc/epoch.h"
 #include "ipc/shheap.h"
@@ -18,14 +19,15 @@ cache_bytes(void)
 	return c.frames_total > 0 ? (uint64_t) config.block_cache_size / c.frames_total * c.frames_used : 0;
 }
 
-/* The log buffers take their memory as the log passes through them for the first time. */
+/* The log buffers take their memory as the log passes through them, and may give it back behind it. */
 static uint64_t
 ring_bytes(void)
 {
+	Lsn floor = wal_ring_floor();
 	WalStats log;
 
 	wal_stats(&log);
-	return log.bytes < (uint64_t) config.wal_buffers ? log.bytes : (uint64_t) config.wal_buffers;
+	return min_u64(min_u64(log.bytes, wal_reserved() - floor), (uint64_t) config.wal_buffers);
 }
 
 static void

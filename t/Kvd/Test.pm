@@ -138,6 +138,8 @@ our %SMALL = (
 
 # What pool_backends = auto means for each server of a suite, whatever the number of CPUs is.
 $ENV{KVD_TEST_POOL_BACKENDS} //= 3;
+# A node gives memory back after so long, and may flush for that. So the duration of a suite changes none of its counts.
+$ENV{KVD_TEST_RELEASE_MS} //= 3_600_000;
 
 my $main_pid = $$;
 my $base;       # directory of this run of this suite

@@ -44,6 +44,7 @@ emit_node(StatsEmit emit, void *arg)
 	KV_TRY(emit(arg, "node.port", n->port));
 	KV_TRY(emit(arg, "node.restarts", n->restarts));
 	KV_TRY(emit(arg, "memory.block_cache", (uint64_t) config.block_cache_size));
+	KV_TRY(emit(arg, "memory.given_back", atomic_load(&n->memory_given)));
 	KV_TRY(emit(arg, "memory.large", atomic_load(&n->memory_large)));
 	KV_TRY(emit(arg, "memory.limit", n->memory_limit));
 	KV_TRY(emit(arg, "memory.mapped", n->memory_mapped));

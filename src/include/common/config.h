@@ -100,6 +100,7 @@ config_source_is_derived(ConfigSource s)
 	X(SIZE, metadata_size, 32 * MB, 1 * MB, 65536 * MB, "", RESTART, "Shared memory for the list of tables and their key ranges.") \
 	X(BOOL, cache_counts_as_redis, 0, 0, 1, "", RESTART, "A key of a cache counts at most what Redis needs for it, and not its stored size; redis_only implies it.") \
 	X(SIZE, eviction_memory, 0, 0, 1024 * MB, "", RESTART, "Most memory with which all caches together choose what to evict. 0: 1/32 of the memory.") \
+	X(BOOL, release_memory, 1, 0, 1, "", RELOAD, "Give shared memory back to the system while the node has little data and a light load.") \
 	X(ENUM, huge_pages, "try", 0, 0, "try,on,off", RESTART, "Large memory pages: try uses those that the system has, on refuses to start without them, off uses none.") \
 	X(SIZE, table_size, 64 * MB, 1 * MB, 4096 * MB, "", RELOAD, "Size at which a compaction begins its next table file.") \
 	X(SIZE, blob_threshold, 1024, 0, 16 * MB, "", RELOAD, "Values of at least this size are stored in files of their own, apart from the keys; 0: none are.") \

@@ -26,7 +26,8 @@
 	X(CHANNELS, 1, "the subscriptions of Redis clients") \
 	X(MAILBOX, 1, "invalidations that Redis clients have redirected to others") \
 	X(HEAP, 1, "the shared heap's free lists") \
-	X(CACHE, LWLOCK_CACHE_SHARDS, "changing one shard of the block cache")
+	X(CACHE, LWLOCK_CACHE_SHARDS, "changing one shard of the block cache") \
+	X(RING_PAGES, 1, "giving pages of the log's ring back to the system")
 
 typedef enum LwLockName {
 #define LWLOCK_ENUM(name, n, what) LWLOCK_##name,

@@ -30,6 +30,7 @@ typedef struct NodeState {
 	uint64_t memory_limit;           /* most that could have been had then */
 	_Atomic uint64_t memory_large;   /* bytes in large pages; later written by the compaction worker */
 	_Atomic uint64_t memory_taken;   /* bytes that are taken from the system; the same */
+	_Atomic uint64_t memory_given;   /* bytes that were given back so far; compaction worker */
 	/* raised by any backend that has changed the settings, before it answers its client */
 	_Atomic uint32_t reloads;
 	/* written by the replay process; never fall back */

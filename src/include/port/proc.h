@@ -18,6 +18,8 @@
 KV_CHECK Status proc_shm_map(size_t bytes, void **out);
 /* Make these pages exist now, so that their first use costs less. They may be in use. */
 KV_CHECK Status proc_shm_touch(void *p, size_t bytes);
+/* Give these whole pages back to the system, for all processes. Afterwards they read as zeros, or are unchanged. */
+KV_CHECK Status proc_shm_give_back(void *p, size_t bytes);
 void proc_shm_unmap(void *p, size_t bytes);
 
 /* Bytes of a large page: 2 MiB on most machines. */

@@ -44,6 +44,20 @@ void cache_begin_with(size_t bytes);
 /* One process at a time. */
 void cache_allow(uint64_t bytes);
 
+/* ---- giving memory back: the compaction worker */
+typedef bool (*CacheFilter)(const void *arg, uint64_t file, CacheUse use);
+/* The blocks that pass the filter. It may stop counting at `enough`. */
+uint64_t cache_count(CacheFilter filter, const void *arg, uint64_t enough);
+/* The bytes at the start of cache_frames() that blocks have used. */
+size_t cache_frames_reached(void);
+/* Every insert is refused until cache_open(). With `empties`, all blocks are dropped. */
+void cache_close(bool empties);
+bool cache_is_closed(void);
+/* REQUIRES a closed cache. The memory that no block uses. False: a reader may still see a dropped block. */
+bool cache_unused(Slice *out);
+/* REQUIRES that cache_unused() has returned true. */
+void cache_open(void);
+
 /* REQUIRES an epoch pin. The bytes stay valid until the pin ends. False: not there. */
 bool cache_lookup(uint64_t file, uint64_t offset, CacheUse use, Slice *out);
 /*

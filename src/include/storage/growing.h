@@ -6,6 +6,7 @@
 
 #include <stdbool.h>
 #include <stddef.h>
+#include <stdint.h>
 
 #include "common/bytes.h"
 
@@ -16,12 +17,15 @@
 typedef struct Growing {
 	Slice memory;
 	size_t first, used;
+	size_t ahead; /* pages are taken so far beyond `used`; 0: as far again as it is used */
 } Growing;
 
 /* In the order of their addresses. Without `attached` (the postmaster, which has just made them) nothing is used. */
 void growing_parts(bool attached, Growing out[GROWING_PARTS]);
 
 struct Version;
+/* Of tables, and of the values that they refer to. */
+uint64_t growing_file_bytes(const struct Version *v);
 /* The default block cache grows with the files: at its start, and under SUPERVERSION for each new Version. */
 void growing_cache_init(void);
 void growing_cache_follow(const struct Version *v);

@@ -247,6 +247,12 @@ void wal_append(Lsn at, Slice records);
 /* ---- sending: bytes of the ring */
 /* Lowest position whose bytes are in the ring now. May rise at any moment. */
 Lsn wal_ring_floor(void);
+struct PageOwner;
+/*
+ * Compaction worker. Gives back the ring's pages, except those of the log from `keep_from` on, of the log that is not
+ * applied or not durable, and of the next `ahead` bytes.
+ */
+void wal_ring_give_back(const struct PageOwner *owner, Lsn keep_from, uint64_t ahead);
 /*
  * Pieces of the ring that hold [from, to), to <= wal_inserted(); 0: not in the ring. After having copied
  * or sent them, and before they count: wal_ring_floor() <= from must still hold (rule C3).

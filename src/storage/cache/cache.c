@@ -17,6 +17,8 @@
  *   evict     (lock) index word removed; header and content stay as they are
  *   retire    (lock) a batch of evicted frames draws one retire epoch, after the last of them left the index
  *   reclaim   (lock) epoch_safe(its retire epoch): the batch is free
+ * To empty the cache evicts all frames under one retire epoch, and makes them fresh. No shard takes a block until that
+ * epoch is safe, so the proof below holds for them, too.
  *
  * Invariants:
  *   1. Outside the lock each indexed frame has exactly one word, and no word names any other frame.
@@ -46,6 +48,7 @@
 #include "common/kv_assert.h"
 #include "ipc/epoch.h"
 #include "ipc/lwlock.h"
+#include "ipc/procslot.h"
 
 #define SHARD_FRAMES_MIN 32 /* a smaller cache has fewer shards */
 #define BATCH_MAX 32        /* evictions that share one retire epoch */
@@ -56,6 +59,9 @@
 #define REFUSED_RECHECK 4   /* with nothing ready, pins are scanned (all slots) at every fourth insert only */
 #define HITS_FLUSH 256      /* hits a process counts for itself before it adds them to the shared count */
 #define MISSES_FLUSH 16     /* the same for misses, if it inserts no block meanwhile */
+/* Readers wake the compaction worker after so many fresh frames of the first shard, so that it takes pages ahead. */
+#define WAKE_EVERY 32
+#define WAKE_UNTIL 1024 /* by then it is far enough ahead */
 #define NO_FRAME UINT32_MAX
 
 /* Header fields are written under the shard's lock as invariant 2 says; read by pinned readers without it. */
@@ -98,6 +104,7 @@ typedef struct Shard {
 	_Atomic uint32_t allowed; /* cache_allow(): the frames that may be used, at most nframes */
 	/* lock */
 	_Alignas(64) uint32_t fresh; /* frames from here on were never used */
+	bool closed;             /* it takes no block */
 	uint32_t hand;           /* clock */
 	uint32_t free_first, nfree;
 	uint32_t limbo_n;        /* frames in limbo */
@@ -112,6 +119,9 @@ typedef struct Shard {
 
 typedef struct Cache {
 	uint32_t nshards;        /* power of two; constant */
+	/* compaction worker, in a critical section, so that its successor can go on */
+	bool closed;
+	uint64_t emptied;        /* retire epoch of the blocks that were dropped at closing; 0: none were */
 	/* any process adds, relaxed; in steps of HITS_FLUSH, so it lags by less than that per process */
 	_Alignas(64) _Atomic uint64_t hits;
 	Shard shards[LWLOCK_CACHE_SHARDS];
@@ -458,6 +468,8 @@ frame_take(Shard *s)
 {
 	uint32_t f;
 
+	if (s->closed)
+		return NO_FRAME;
 	if (frames_ready(s) <= s->batch && (frames_ready(s) > 0 || s->refused % REFUSED_RECHECK == 0))
 		limbo_reclaim(s);
 	evict_batch(s);
@@ -465,6 +477,8 @@ frame_take(Shard *s)
 	if (s->fresh < s->allowed) {
 		if (s->fresh > mask_of(s) / 2)
 			index_double(s);
+		if (s == cache->shards && s->fresh % WAKE_EVERY == WAKE_EVERY - 1 && s->fresh < WAKE_UNTIL)
+			procslot_wake(PROC_COMPACTOR);
 		return s->fresh++;
 	}
 	f = s->free_first;
@@ -473,6 +487,93 @@ frame_take(Shard *s)
 		s->nfree--;
 	}
 	return f;
+}
+
+/* ---- giving memory back */
+
+uint64_t
+cache_count(CacheFilter filter, const void *arg, uint64_t enough)
+{
+	uint64_t n = 0;
+
+	for (uint32_t which = 0; which < cache->nshards && n < enough; which++) {
+		const Shard *s = &cache->shards[which];
+
+		lwlock_acquire(LWLOCK_CACHE, which);
+		for (uint32_t i = 0; i < s->fresh && n < enough; i++)
+			n += INDEXED(s, i) && filter(arg, frame_at(s, i)->file, (CacheUse) atomic_load(USED(s, i)));
+		lwlock_release(LWLOCK_CACHE, which);
+	}
+	return n;
+}
+
+size_t
+cache_frames_reached(void)
+{
+	uint64_t most = 0;
+
+	for (uint32_t which = 0; which < cache->nshards; which++) {
+		lwlock_acquire(LWLOCK_CACHE, which);
+		most = max_u64(most, cache->shards[which].fresh);
+		lwlock_release(LWLOCK_CACHE, which);
+	}
+	return (size_t) most * cache->nshards * sizeof(Frame);
+}
+
+static void
+shard_empty(Shard *s)
+{
+	index_clear(s, mask_of(s) + 1);
+	s->fresh = s->hand = s->nfree = s->limbo_n = s->refused = 0;
+	s->free_first = NO_FRAME;
+	s->limbo_head = s->limbo_tail;
+	atomic_store_explicit(&s->indexed, 0, memory_order_relaxed);
+}
+
+static void
+set_closed(bool closed, bool empties)
+{
+	critical_enter();
+	for (uint32_t which = 0; which < cache->nshards; which++) {
+		lwlock_acquire(LWLOCK_CACHE, which);
+		cache->shards[which].closed = closed;
+		if (empties)
+			shard_empty(&cache->shards[which]);
+		lwlock_release(LWLOCK_CACHE, which);
+	}
+	cache->closed = closed;
+	cache->emptied = empties ? epoch_retire() : 0;
+	critical_leave();
+}
+
+void
+cache_close(bool empties)
+{
+	KV_ASSERT(!cache->closed);
+	set_closed(true, empties);
+}
+
+bool
+cache_is_closed(void)
+{
+	return cache->closed;
+}
+
+bool
+cache_unused(Slice *out)
+{
+	Slice all = cache_frames();
+	size_t reached = cache_frames_reached();
+
+	KV_ASSERT(cache->closed);
+	*out = slice_of(all.data + reached, all.len - reached);
+	return cache->emptied == 0 || epoch_safe(cache->emptied);
+}
+
+void
+cache_open(void)
+{
+	set_closed(false, false);
 }
 
 /* ---- for everybody */

@@ -15,6 +15,7 @@
  */
 #include "common/coding.h"
 #include "common/crc32c.h"
+#include "common/integer.h"
 #include "common/kv_assert.h"
 #include "ipc/lwlock.h"
 #include "ipc/procslot.h"
@@ -120,6 +121,7 @@ wal_append(Lsn at, Slice records)
 	atomic_store(&wal_sh->insert_from[my_slot_no], w);
 	KV_ASSERT(atomic_compare_exchange_strong(&wal_sh->reserve, &w, wal_word(generation, at + records.len)));
 	atomic_thread_fence(memory_order_release); /* as in wal_ring.c */
+	wal_ring_claim(at + records.len);
 	wal_ring_copy_in(at, records.data, records.len);
 	n = note_terms(at, records);
 	atomic_store_explicit(&wal_sh->insert_from[my_slot_no], 0, memory_order_release);
@@ -136,7 +138,7 @@ wal_ring_floor(void)
 
 	atomic_thread_fence(memory_order_acquire); /* what was read of the ring was read before this looks */
 	pos = wal_reserved();
-	base = atomic_load(&wal_sh->ring_base);
+	base = max_u64(atomic_load(&wal_sh->ring_base), atomic_load(&wal_sh->given_below));
 	return pos > wal_sh->ring_bytes && pos - wal_sh->ring_bytes > base ? pos - wal_sh->ring_bytes : base;
 }
 

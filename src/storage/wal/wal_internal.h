@@ -116,6 +116,11 @@ typedef struct WalShared {
 	_Atomic uint64_t released;
 	/* Lowest position that was ever put into this ring: recovery, truncation. */
 	_Atomic uint64_t ring_base;
+	/* The ring no longer has the log below this position. Holder of RING_PAGES. */
+	_Atomic uint64_t given_below;
+
+	/* Not 0: the pages for the log from here on are being given back. Holder of RING_PAGES; each inserter reads it. */
+	_Alignas(64) _Atomic uint64_t giving_from;
 
 	/* -- Seldom written. */
 	_Alignas(64) _Atomic uint64_t ring_full; /* anyone adds */
@@ -220,6 +225,19 @@ int wal_ring_iov(Lsn from, Lsn to, struct iovec iov[2]);
 /* A slot whose insertion is under way, -1: none. */
 int wal_inserting_slot(void);
 void wal_raise_commit(Lsn to);
+
+/* ---- wal_give_back.c */
+void wal_ring_await_pages(void);
+
+/* An inserter has raised the log's end to `end`, and calls this before it copies. */
+static inline void
+wal_ring_claim(Lsn end)
+{
+	Lsn from = atomic_load(&wal_sh->giving_from);
+
+	if (from != 0 && end > from)
+		wal_ring_await_pages();
+}
 
 /* ---- wal_segment.c */
 void wal_segment_name(uint64_t segment, char out[WAL_NAME_SIZE]);

@@ -345,6 +345,7 @@ reserve(int slot, uint32_t generation, WalKind kind, uint64_t size, const WalFen
 			 * (wal_ring_floor()).
 			 */
 			atomic_thread_fence(memory_order_release);
+			wal_ring_claim(pos + size);
 			*start = pos;
 			return ST_OK;
 		}
@@ -511,6 +512,7 @@ wal_ring_read(Lsn lsn, Buf *scratch, WalRecord *out)
 
 	KV_ASSERT(lsn < position);
 	if (lsn < atomic_load_explicit(&wal_sh->ring_base, memory_order_relaxed) ||
+		lsn < atomic_load_explicit(&wal_sh->given_below, memory_order_relaxed) ||
 		position - lsn > wal_sh->ring_bytes)
 		return status_fail(ST_NOT_FOUND, "log position %llu is no longer in wal_buffers",
 						   (unsigned long long) lsn);

@@ -561,6 +561,52 @@ test_it_grows_as_far_as_it_is_allowed(void **state)
 	stop();
 }
 
+static bool
+is_of_file(const void *arg, uint64_t file, CacheUse use)
+{
+	(void) use;
+	return file == *(const uint64_t *) arg;
+}
+
+static void
+test_emptying_waits_for_readers(void **state)
+{
+	Slice seen, out, unused;
+
+	(void) state;
+	start(8 << 20);
+	epoch_enter();
+	for (uint64_t i = 0; i < 300; i++)
+		assert_true(cache_insert(1 + i % 3, i * 4096, slice_str("old"), CACHE_POINT, &seen));
+	assert_int_equal(cache_count(is_of_file, &(uint64_t){ 2 }, UINT64_MAX), 100);
+
+	/* Closing alone keeps the blocks. */
+	cache_close(false);
+	assert_true(cache_unused(&unused));
+	assert_true(unused.len > 0 && unused.data > seen.data);
+	assert_false(cache_insert(4, 0, slice_str("new"), CACHE_POINT, &out));
+	cache_open();
+	assert_true(cache_lookup(1, 0, CACHE_POINT, &out));
+
+	cache_close(true);
+	assert_false(cache_lookup(1, 0, CACHE_POINT, &out));
+	assert_false(cache_insert(4, 0, slice_str("new"), CACHE_POINT, &out));
+	assert_false(cache_unused(&unused));
+	assert_true(slice_eq(seen, slice_str("old")));
+	epoch_leave();
+
+	assert_true(cache_unused(&unused));
+	assert_int_equal(unused.len, cache_frames().len);
+	memset((void *) (uintptr_t) unused.data, 0, unused.len);
+	cache_open();
+	epoch_enter();
+	assert_true(cache_insert(4, 0, slice_str("new"), CACHE_POINT, &out));
+	assert_true(cache_lookup(4, 0, CACHE_POINT, &out) && slice_eq(out, slice_str("new")));
+	assert_false(cache_lookup(1, 0, CACHE_POINT, &out));
+	epoch_leave();
+	stop();
+}
+
 int
 main(void)
 {
@@ -572,6 +618,7 @@ main(void)
 		cmocka_unit_test(test_uses),
 		cmocka_unit_test(test_it_grows_as_far_as_it_is_allowed),
 		cmocka_unit_test(test_pin_protects),
+		cmocka_unit_test(test_emptying_waits_for_readers),
 		cmocka_unit_test(test_random),
 		cmocka_unit_test(test_equal_tags),
 		cmocka_unit_test(test_hit_writes_nothing_shared),
