@@ -34,6 +34,7 @@
 #define TELL_MS 60000          /* it is said so often at most */
 #define FLUSH_WAIT_NS UINT64_C(250000000) /* after a flush without space: purge, reclaim and others come in between */
 #define SURVEY_BYTES (UINT64_C(16) << 20) /* of tables whose deadlines are read between two naps; at least one */
+#define TIGHT_SCAN_MS 2000     /* where space is short, a paged scan that pauses for so long counts as ended */
 #define WALWRITER_LONG_MS 1000 /* sleep when idle; whoever commits wakes us */
 #define WALWRITER_OTHERS_MS 1  /* somebody else is flushing, or still copying what could be flushed */
 #define WALWRITER_SHORT_MS                                                                                   \
@@ -472,6 +473,8 @@ raise_snapshot_floor(Lsn to)
 static Lsn
 oldest_scan(Lsn to, uint64_t keep, uint64_t now_ms)
 {
+	if (config.memtable_flush_size != 0 && size_limits_have_cache())
+		keep = min_u64(keep, TIGHT_SCAN_MS);
 	for (int i = 0; i < SCANS_KEPT; i++) {
 		Lsn at = atomic_load_explicit(&kvs->scans[i].at, memory_order_relaxed);
 
@@ -513,7 +516,8 @@ raise_floor_time(int sample)
 static void
 move_snapshot_floor(uint64_t now_ms)
 {
-	uint64_t keep = (uint64_t) config.snapshot_retention;
+	uint64_t keep = min_u64((uint64_t) config.snapshot_retention,
+	                        atomic_load(&kvs->space_tight) ? TIGHT_SCAN_MS : UINT64_MAX);
 	uint64_t step = keep / (SNAPSHOT_SAMPLES / 2);
 	uint64_t reach = snapshot_reach(), applied, time;
 	int n = kvs->nsamples, old = 0;

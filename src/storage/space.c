@@ -14,7 +14,7 @@
  * It ends by itself, with a quarter of a memtable to spare, so that it does not flicker.
  *
  * Before that, space is *tight*: less than a quarter of disk_reserve is left until writes are refused. The same is done
- * then, but nothing is taken from a paged scan, a follower or an archive. So a node whose data fits refuses nothing.
+ * then, but nothing is taken from a scan that goes on, from a follower or from an archive.
  */
 #include "common/elog.h"
 #include "common/integer.h"
@@ -114,6 +114,13 @@ is_table_worth_it(void)
 	return !is_flushing && unflushed() >= config_flush_bytes() / FREEZE_SHARE && table_every_ms() == 0;
 }
 
+/* A small reserve has no room for the table that a flush writes before its log can go. */
+static uint64_t
+tight_bytes(void)
+{
+	return (uint64_t) config.disk_reserve / TIGHT_PART + (config.memtable_flush_size != 0 ? config_flush_bytes() : 0);
+}
+
 static bool
 check_is_due(uint64_t now_ms)
 {
@@ -140,7 +147,7 @@ space_check(uint64_t now_ms)
 		return;
 	}
 	full = was ? left < needed + config_flush_bytes() / HYSTERESIS : left + atomic_load(&kvs->space_lent) < needed;
-	tight = full || left < needed + (uint64_t) config.disk_reserve / TIGHT_PART;
+	tight = full || left < needed + tight_bytes();
 	atomic_store(&kvs->space_tight, tight);
 	atomic_store(&kvs->space_free, left);
 	atomic_store(&kvs->crowded, left < needed + (uint64_t) config.disk_reserve / 2);

@@ -56,16 +56,17 @@ $tiny->start(under => [ volume(20) ], args => [qw(-p 0)]);
 is($tiny->client->get('k')->{value}, 'v', 'a store that exists starts with less, and can be read');
 is($tiny->stop, 0, 'stop');
 
-# Overwrites 2.5 MB of data with twice the volume. Returns the refusals, and the last statistics.
+# Overwrites 2.5 MB of data with 1.5 times the volume. Returns the refusals, and the last statistics.
 sub overwrite
 {
 	my ($name, @settings) = @_;
 	my $node = Kvd::Test->new($name);
 	$node->start(under => [ volume(96) ], args => [ qw(-p 0), map { ('-c', $_) } @settings ]);
-	my ($redis, $c, $refused, $stats) = (Kvd::Redis->new($node->port), $node->client, 0);
-	for (1 .. 2 * 96 * MB / VALUE / PIECE) {
+	my ($redis, $c, $refused, $stats, $scan) = (Kvd::Redis->new($node->port), $node->client, 0);
+	for (1 .. 1.5 * 96 * MB / VALUE / PIECE) {
 		$refused += $redis->call('MSET', map { ("key$_", 'x' x VALUE) } 1 .. PIECE) ne 'OK';
 		last if $refused;
+		$scan //= $c->scan(Kvd::Client::behind($c->scan(limit => 1), limit => 1)); # it is left after two pages
 		poll_until(sub {
 			$stats = $c->stats;
 			return $stats->{'space.needed'} == 36 * MB + $stats->{'log.applied'} - $stats->{'log.flushed'}
@@ -77,7 +78,7 @@ sub overwrite
 }
 
 is((overwrite('defaults'))[0], 0, 'with the defaults, no write is refused');
-my ($refused, $stats) = overwrite('named', qw(history_max_size=1GB wal_keep=1GB));
-is($refused, 0, 'nor with a history and a log that the volume has no room for');
+my ($refused, $stats) = overwrite('named', qw(history_max_size=1GB wal_keep=1GB snapshot_retention=1h));
+is($refused, 0, 'nor with a history, a log and a scan that the volume has no room for');
 cmp_ok($stats->{'history.yields'}, '>', 0, '... because history yields first');
 done_testing;
