@@ -63,7 +63,7 @@ volume_explain(void)
 			 volume_bytes >> 20, history.value, config.disk_reserve / MB);
 	if (history.source == SOURCE_SMALL)
 		elog(LOG_LEVEL_LOG,
-			 "history, and so undo, reaches back at most %s of log; for more, set history_max_size in "
-			 "kvd.conf",
+			 "history, and so undo, reaches back at most %s of log; for more, set history_max_size with "
+			 "kvctl config set",
 			 history.value);
 }

@@ -210,6 +210,8 @@ void store_remove_if_temporary(void);
 	"made" /* the version that has made the store, and redis_files_servers(); it never changes */
 /* Has version 0.4 made it? One without that mark counts as such. */
 KV_CHECK Status store_is_old(const char *store, bool *is_old);
+/* Adds small_defaults, unless version 0.4 has made the store: its operator relies on the longer history. */
+KV_CHECK Status store_choose_defaults(const char *store, Words *settings);
 /* No client can reach it. */
 KV_CHECK Status store_start_private_server(const char *store);
 /* After this, a server in the directory may listen. settings: of that server. */

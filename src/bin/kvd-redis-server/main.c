@@ -183,6 +183,7 @@ static Status
 serve(const char *store, const Words *settings, int requests_fd)
 {
 	Status st = store_prepare(store, settings);
+	Words all = *settings;
 
 	if (st == ST_OK)
 		st = saving_begin(store);
@@ -191,7 +192,9 @@ serve(const char *store, const Words *settings, int requests_fd)
 	if (st == ST_OK)
 		st = directives_publish();
 	if (st == ST_OK)
-		st = server_start(store, settings);
+		st = store_choose_defaults(store, &all);
+	if (st == ST_OK)
+		st = server_start(store, &all);
 	if (st != ST_OK)
 		return children_stop_signal() != 0 ? ST_OK : st;
 	announce_ready();

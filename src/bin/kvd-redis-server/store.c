@@ -8,12 +8,17 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "common/integer.h"
 #include "launcher.h"
 #include "port/config_files.h"
 #include "port/fs.h"
 
 /* A shorter import is over before a probe gives up, and a client that waits for the port would only get LOADING. */
 #define LONG_IMPORT_BYTES (4 * MB)
+/* An import flushes after this part of its files' size, or after so much log. The log is its only other space. */
+#define IMPORT_FLUSH_PART 4
+#define IMPORT_FLUSH_LEAST (4 * MB)
+#define IMPORT_FLUSH_MOST (256 * MB)
 
 /* Whatever the environment and kvd.conf say. */
 static Status
@@ -28,26 +33,58 @@ start_without_other_protocols(const char *store, Words settings)
 	return server_start(store, &settings);
 }
 
-Status
-store_start_private_server(const char *store)
+static Status
+start_private_server(const char *store, Words settings)
 {
-	Words settings = { 0 };
-
 	words_set(&settings, "listen_addresses", "");
 	words_set(&settings, "unix_socket_redis", "");
 	return start_without_other_protocols(store, settings);
 }
 
+Status
+store_choose_defaults(const char *store, Words *settings)
+{
+	bool is_old;
+
+	KV_TRY(store_is_old(store, &is_old));
+	if (!is_old)
+		words_set(settings, "small_defaults", "on");
+	return ST_OK;
+}
+
+Status
+store_start_private_server(const char *store)
+{
+	Words settings = { 0 };
+
+	KV_TRY(store_choose_defaults(store, &settings));
+	return start_private_server(store, settings);
+}
+
+/* Nobody reads the past of an import, so its server keeps none. */
+static Words
+with_import_settings(Words settings, const char *files)
+{
+	uint64_t flush =
+		min_u64(max_u64(redis_files_bytes(files) / IMPORT_FLUSH_PART, IMPORT_FLUSH_LEAST), IMPORT_FLUSH_MOST);
+
+	words_set(&settings, "small_defaults", "on");
+	words_set(&settings, "history_max_size", "1MB");
+	words_set(&settings, "snapshot_retention", "1s");
+	words_set(&settings, "memtable_flush_size", text_of("%" PRIu64 "B", flush));
+	return settings;
+}
+
 /* Like a Redis that loads, it takes logins and INFO. So the passwords have to be there first. */
 static Status
-start_loading_server(const char *store, const Words *settings)
+start_loading_server(const char *store, const Words *settings, const char *files)
 {
 	if (accounts_need_applying(store)) {
-		KV_TRY(store_start_private_server(store));
+		KV_TRY(start_private_server(store, with_import_settings((Words){ 0 }, files)));
 		KV_TRY(server_stop(apply_only_accounts(store)));
 	}
 	launcher->is_loading = true;
-	return start_without_other_protocols(store, *settings);
+	return start_without_other_protocols(store, with_import_settings(*settings, files));
 }
 
 static Status
@@ -95,8 +132,8 @@ fill(const char *store, const char *source, const char *files, const Words *sett
 	const char *now, *changed;
 
 	KV_TRY(source != NULL && redis_files_bytes(files) >= LONG_IMPORT_BYTES
-			   ? start_loading_server(store, settings)
-			   : store_start_private_server(store));
+			   ? start_loading_server(store, settings, files)
+			   : start_private_server(store, with_import_settings((Words){ 0 }, files)));
 	if (source != NULL)
 		KV_TRY(run_import(store, source));
 	KV_TRY(mark_write(store, MARK_KNOWN_FILES, files));
@@ -147,7 +184,7 @@ create(const char *store, const Words *settings, bool *has_dump)
 	*has_dump = files[0] == '\0' || source == options.dump_name.text;
 	if (files[0] != '\0')
 		return import(store, source, files, settings);
-	KV_TRY(children_run(&(Words){ { "kvd", "-D", store, "--init-only" }, 4 }));
+	KV_TRY(children_run(&(Words){ { "kvd", "-D", store, "--init-only", "-c", "small_defaults=on" }, 6 }));
 	return note_origin(store, KVD_VERSION, files);
 }
 
