@@ -42,6 +42,9 @@ spew("$store/kvd.conf", $conf);
 unlink "$store/redis-server.made" or die "no mark: $!\n";
 is(setting($s->start, 'history_max_size'), '256MB', 'a store of version 0.4 keeps its history');
 is(setting($s->restart, 'history_max_size'), '256MB', '... also at its next start');
+like($s->log, qr/keeps its longer history, unless kvd.conf has small_defaults = on/, '... and says how to change that');
+spew("$store/kvd.conf", "small_defaults = on\n");
+is(setting($s->restart, 'history_max_size'), '16MB', '... which works');
 
 # The last step of an import is a checkpoint, before which the suite notes the settings.
 my $redis = $s->client;

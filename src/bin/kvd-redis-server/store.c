@@ -250,7 +250,7 @@ Status
 store_prepare(const char *store, const Words *settings)
 {
 	const char *files;
-	bool exists, is_fresh = false;
+	bool exists, is_old, is_fresh = false;
 
 	KV_TRY(fs_exists(text_of("%s/kvd.control", store), &exists));
 	if (store_own_dump_name() != NULL && (exists || fs_is_file(store_own_dump_name())))
@@ -263,6 +263,10 @@ store_prepare(const char *store, const Words *settings)
 	KV_TRY(check_redis_files(store, files));
 	update_marks(store, files);
 	KV_TRY(dump_file_check(store, files, is_fresh));
+	KV_TRY(store_is_old(store, &is_old));
+	if (is_old)
+		log_line("kvd 0.4 has made this data directory, so it keeps its longer history, unless kvd.conf has "
+				 "small_defaults = on");
 	if (apply_is_needed(store)) {
 		KV_TRY(store_start_private_server(store));
 		KV_TRY(server_stop(apply_options(store)));
