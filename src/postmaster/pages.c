@@ -40,7 +40,7 @@ static size_t page_count; /* of the size of a large one */
 static ProcLarge large;   /* as it was mapped */
 /* Of each page. Shared, and outlives a restart. The postmaster writes before it forks, then the compaction worker. */
 static _Atomic uint8_t *kinds;
-static bool changed; /* since the figures were set */
+static bool changed;   /* since the figures were set */
 static bool keeps_all; /* the pages are reserved, or the system has refused to take one back */
 
 /* One look at all that is taken, in slices. */
