@@ -34,6 +34,7 @@ static const struct {
 	[SHORTCUT_CONFLICT_QUEUE] = { "no-conflict-queue", "path.conflict_queue" },
 	[SHORTCUT_CHUNKS] = { "no-chunks", "path.chunks" },
 	[SHORTCUT_VALUE_PAGES] = { "no-value-pages", "path.value_pages" },
+	[SHORTCUT_BATCH_COPY] = { "no-batch-copy", "saving.batch_copy" },
 };
 
 #ifdef KV_DEBUG

@@ -31,6 +31,7 @@ typedef enum Shortcut {
 	SHORTCUT_CONFLICT_QUEUE, /* pool backends run conflicting transactions one after the other */
 	SHORTCUT_CHUNKS,         /* a large string is divided into chunks when a part of it changes */
 	SHORTCUT_VALUE_PAGES,    /* a part of a large value is read without the rest */
+	SHORTCUT_BATCH_COPY,     /* the memtable's batch continues after an INCR or an EXPIRE */
 	SHORTCUTS
 } Shortcut;
 
