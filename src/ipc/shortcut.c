@@ -35,6 +35,7 @@ static const struct {
 	[SHORTCUT_CHUNKS] = { "no-chunks", "path.chunks" },
 	[SHORTCUT_VALUE_PAGES] = { "no-value-pages", "path.value_pages" },
 	[SHORTCUT_BATCH_COPY] = { "no-batch-copy", "saving.batch_copy" },
+	[SHORTCUT_QUIET_SYNC] = { "no-quiet-sync", "saving.quiet_sync" },
 };
 
 #ifdef KV_DEBUG

@@ -12,8 +12,8 @@
  * after that, and
  * wakes whoever is satisfied and, if work is left, one of those who are not. Every sleep ends within a second.
  *
- * In a cluster commit is the consensus worker's: it is woken by every insertion (to send) and by every flush (to
- * count, or to acknowledge), and calls kvstore_commit_moved(). Until then a waiter whose bytes are durable has
+ * In a cluster commit is the consensus worker's: it is woken by every insertion (to send) and by a flush that it
+ * can count or acknowledge, and calls kvstore_commit_moved(). Until then a waiter whose bytes are durable has
  * nothing to do and sleeps. What nobody waits for is applied by the replay process there.
  */
 #include "common/process_local.h"
@@ -114,6 +114,24 @@ commit_poke_walwriter(void)
 		procslot_wake(PROC_WALWRITER);
 }
 
+void
+kvstore_quiet_syncs(Lsn until)
+{
+	atomic_store(&kvs->quiet_syncs, until);
+	atomic_thread_fence(memory_order_seq_cst);
+}
+
+/* The worker stores quiet_syncs and then looks at durable. This is the other order, so one of the two notices. */
+static void
+tell_consensus_of_sync(void)
+{
+	atomic_thread_fence(memory_order_seq_cst);
+	if (wal_durable() <= atomic_load_explicit(&kvs->quiet_syncs, memory_order_relaxed))
+		shortcut_count(SHORTCUT_QUIET_SYNC);
+	else
+		procslot_wake(PROC_CONSENSUS);
+}
+
 /* Flush if `end` is not durable yet. True: something was; then commit_wake() has to follow. */
 static bool
 flush_up_to(Lsn end)
@@ -130,7 +148,7 @@ flush_up_to(Lsn end)
 	if (atomic_load_explicit(&kvs->sync_ms, memory_order_relaxed) != ms)
 		atomic_store_explicit(&kvs->sync_ms, ms, memory_order_relaxed);
 	if (!wal_alone())
-		procslot_wake(PROC_CONSENSUS);
+		tell_consensus_of_sync();
 	atomic_thread_fence(memory_order_seq_cst); /* it raises the flag, then looks at durable (rule L9) */
 	if (atomic_load_explicit(&kvs->flush_waits, memory_order_relaxed) != 0 &&
 		atomic_exchange(&kvs->flush_waits, 0) != 0)

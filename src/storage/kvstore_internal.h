@@ -204,6 +204,7 @@ typedef struct KvShared {
 	_Atomic uint64_t pending_time;           /* newest TIME record under way (rule T3) */
 	_Atomic uint64_t pending_time_end;       /* its end and the generation that it was inserted in: commit.c */
 	_Atomic uint32_t flush_waits;            /* compaction worker sets it: a table waits for durable; flusher clears */
+	_Atomic Lsn quiet_syncs;                 /* consensus worker: a sync up to here need not wake it; 0: each does */
 	_Atomic Lsn keep_log;                    /* consensus worker: followers need the log from here; UINT64_MAX: none */
 	_Atomic Lsn joiners_log;                 /* consensus worker: joining nodes need the log from here; 0: none */
 	_Atomic uint32_t copies_refused;         /* WAL writer: see copies_are_refused() */

@@ -32,6 +32,7 @@ typedef enum Shortcut {
 	SHORTCUT_CHUNKS,         /* a large string is divided into chunks when a part of it changes */
 	SHORTCUT_VALUE_PAGES,    /* a part of a large value is read without the rest */
 	SHORTCUT_BATCH_COPY,     /* the memtable's batch continues after an INCR or an EXPIRE */
+	SHORTCUT_QUIET_SYNC,     /* a leader's sync that can commit nothing does not wake the consensus worker */
 	SHORTCUTS
 } Shortcut;
 

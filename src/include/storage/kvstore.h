@@ -64,6 +64,11 @@ KV_CHECK Status kvstore_config(Buf *body, Lsn *start, Lsn *end);
  * have waited in vain. Takes no lock, reads no file.
  */
 void kvstore_commit_moved(void);
+/*
+ * A sync that ends at `until` or before does not wake the consensus worker; 0: each sync does. After it has lowered the
+ * position, the worker has to look at wal_durable() once more before it sleeps.
+ */
+void kvstore_quiet_syncs(Lsn until);
 /* Keep the log from here on for followers; UINT64_MAX: nobody needs any. Bounded by the setting wal_keep_max. */
 void kvstore_keep_log(Lsn from);
 /*

@@ -23,6 +23,7 @@
 #include "apply_pace.h"
 #include "common/config.h"
 #include "common/elog.h"
+#include "common/integer.h"
 #include "consensus_internal.h"
 #include "ipc/logclock.h"
 #include "ipc/nodestate.h"
@@ -34,6 +35,7 @@
 #include "replication/votefile.h"
 #include "storage/kvstore.h"
 #include "storage/level.h"
+#include "wake_ups.h"
 
 #define APPLY_WAIT_MS 60000 /* the replay process may have to wait for a flush to a slow disk first */
 #define TURN_MAX_NS UINT64_C(100000000)            /* look at everything at least this often */
@@ -459,6 +461,7 @@ consensus_turn(void)
 	static uint64_t wanted_us = UINT64_MAX;
 	uint64_t deadline_ns = raft_deadline_us(&cons.raft) * 1000, most = clock_mono_ns() + TURN_MAX_NS, us;
 
+	wanted_us = min_u64(wanted_us, wake_ups_before_sleep());
 	if (wanted_us < most / 1000)
 		most = wanted_us * 1000;
 	peers_wait(deadline_ns < most ? deadline_ns : most);
