@@ -36,6 +36,7 @@ static const struct {
 	[SHORTCUT_VALUE_PAGES] = { "no-value-pages", "path.value_pages" },
 	[SHORTCUT_BATCH_COPY] = { "no-batch-copy", "saving.batch_copy" },
 	[SHORTCUT_QUIET_SYNC] = { "no-quiet-sync", "saving.quiet_sync" },
+	[SHORTCUT_LATE_APPLY] = { "no-late-apply", "saving.late_apply" },
 };
 
 #ifdef KV_DEBUG
@@ -56,6 +57,8 @@ obey(const char *word)
 		known = shortcut_hook.slow_body = true;
 	if (strcmp(word, "unlimited") == 0)
 		known = shortcut_hook.unlimited = true;
+	if (strcmp(word, "endless") == 0)
+		known = shortcut_hook.endless = true;
 	if (strcmp(word, "strict") == 0)
 		known = shortcut_hook.strict = true;
 	for (int s = 0; s < SHORTCUTS; s++)

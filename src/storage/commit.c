@@ -26,6 +26,7 @@
 #include "kvstore_internal.h"
 #include "port/clock.h"
 #include "notify/wait_shared.h"
+#include "storage/readers.h"
 
 #define SLEEP_US UINT64_C(1000000) /* rule P2: every sleep re-checks within a second */
 #define STALL_SLEEP_US                                                                                       \
@@ -70,6 +71,14 @@ work_free(Lsn end)
 	return apply_free();
 }
 
+/* While apply is deferred, the consensus worker has promised to do this soon. */
+static void
+wake_replay(void)
+{
+	if (atomic_load(&kvs->apply_deferred) == 0)
+		procslot_wake(PROC_REPLAY);
+}
+
 void
 commit_wake(void)
 {
@@ -89,7 +98,7 @@ commit_wake(void)
 	if (next >= 0)
 		procslot_wake(next);
 	else if (!wal_alone() && my_slot_no != PROC_REPLAY && apply_free())
-		procslot_wake(PROC_REPLAY); /* it may have found the lock held (rule A2) */
+		wake_replay(); /* it may have found the lock held (rule A2) */
 	wait_wake_notifier();
 }
 
@@ -472,6 +481,8 @@ kvstore_drive(Lsn first, Lsn last, bool syncs)
 
 	first = (first + WANT_FLAGS) & ~WANT_FLAGS;
 	change_want(works || first == 0 ? first : first | WANT_WATCH);
+	if (first != 0)
+		readers_note();
 	if (!works)
 		return first != 0 && want_reached(first);
 	last = last < reserved ? last : reserved;
@@ -569,7 +580,7 @@ kvstore_commit_moved(void)
 	if (kvstore_applied() >= wal_commit())
 		return;
 	if (apply_below_ring() || !wake_applier())
-		procslot_wake(PROC_REPLAY);
+		wake_replay();
 }
 
 /*
@@ -672,6 +683,7 @@ kvstore_wait_applied(Lsn at_least, int timeout_ms)
 			return status_fail(ST_TIMEOUT, "this node does not have version %llu yet, only those below %llu",
 							   (unsigned long long) at_least, (unsigned long long) kvstore_applied());
 		atomic_store(&kvs->want[my_slot_no], ((at_least & ~WANT_FLAGS) + 8) | WANT_WATCH);
+		readers_note();
 		token = procslot_prepare_sleep();
 		if (kvstore_applied() > at_least)
 			procslot_cancel_sleep();

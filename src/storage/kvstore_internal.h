@@ -205,6 +205,7 @@ typedef struct KvShared {
 	_Atomic uint64_t pending_time_end;       /* its end and the generation that it was inserted in: commit.c */
 	_Atomic uint32_t flush_waits;            /* compaction worker sets it: a table waits for durable; flusher clears */
 	_Atomic Lsn quiet_syncs;                 /* consensus worker: a sync up to here need not wake it; 0: each does */
+	_Atomic uint32_t apply_deferred;         /* consensus worker: it will wake the replay process, so others do not */
 	_Atomic Lsn keep_log;                    /* consensus worker: followers need the log from here; UINT64_MAX: none */
 	_Atomic Lsn joiners_log;                 /* consensus worker: joining nodes need the log from here; 0: none */
 	_Atomic uint32_t copies_refused;         /* WAL writer: see copies_are_refused() */
@@ -286,6 +287,8 @@ typedef struct KvShared {
 	 */
 	_Atomic Lsn *reading;
 	SparedHash spared[SPARED_HASHES]; /* backends write, and the reaper reads: field_expiry_put_off() */
+	/* ReadersState. Anyone stores READERS_SEEN; the consensus worker stores the others. Each read loads it. */
+	_Alignas(64) _Atomic uint32_t readers;
 	/*
 	 * want[slot]: position the process waits for (WANT_LOCAL: durable is enough), 0 = none. Writer: the slot's owner.
 	 */

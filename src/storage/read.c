@@ -8,6 +8,7 @@
 #include "common/process_local.h"
 #include "ipc/epoch.h"
 #include "ipc/logclock.h"
+#include "ipc/procslot.h"
 #include "ipc/rare_way.h"
 #include "ipc/shortcut.h"
 #include "kvstore_internal.h"
@@ -19,6 +20,7 @@
 #include "storage/history.h"
 #include "storage/prefetch.h"
 #include "storage/read_time.h"
+#include "storage/readers.h"
 #include "storage/size_limit.h"
 #include "storage/twin.h"
 
@@ -91,6 +93,8 @@ void
 kvstore_begin_read(Snapshot *s, uint64_t now)
 {
 	KV_ASSERT(reading == NULL);
+	if (my_slot_no >= PROC_BACKEND)
+		readers_note();
 	epoch_pin(kvstore_applied());
 	enter_read(s, 0, now);
 }

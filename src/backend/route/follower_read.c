@@ -11,6 +11,7 @@
 #include "ipc/logclock.h"
 #include "ipc/nodestate.h"
 #include "link_position.h"
+#include "storage/readers.h"
 #include "storage/size_limit.h"
 
 enum { READS_CONFIRM, READS_FORWARD };                        /* of the setting follower_reads */
@@ -117,6 +118,7 @@ confirm(Router *r, const FollowerRequest *q)
 		follower_forward_rest(b, reason);
 	if (b->stage == CONFIRM_NEW) {
 		op_end_read(c);
+		readers_note(); /* apply catches up while the question is under way */
 		position_ask(c);
 	}
 	if (b->stage == CONFIRM_ASKS)

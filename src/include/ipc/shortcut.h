@@ -33,6 +33,7 @@ typedef enum Shortcut {
 	SHORTCUT_VALUE_PAGES,    /* a part of a large value is read without the rest */
 	SHORTCUT_BATCH_COPY,     /* the memtable's batch continues after an INCR or an EXPIRE */
 	SHORTCUT_QUIET_SYNC,     /* a leader's sync that can commit nothing does not wake the consensus worker */
+	SHORTCUT_LATE_APPLY,     /* a busy follower without readers applies in larger pieces */
 	SHORTCUTS
 } Shortcut;
 
@@ -43,6 +44,7 @@ typedef struct ShortcutHook {
 	bool strict; /* a pooled request that sleeps ends its process. Builds with a sanitizer always have it */
 	bool slow_body; /* each transaction sleeps after its body, so bodies overlap as on many CPUs */
 	bool unlimited; /* no pooled request is put back for the time that it takes */
+	bool endless;   /* what waits for 20 ms at a follower without readers waits for an hour */
 } ShortcutHook;
 
 extern ShortcutHook shortcut_hook;

@@ -488,6 +488,7 @@ consensus_turn(void)
 	admin_turn();
 	compare_turn(us);
 	wanted_us = wanted_time_turn(us);
+	wanted_us = min_u64(wanted_us, wake_ups_turn(us));
 	ailments_tell_news(us);
 	send_ranges();
 	peers_flush();

@@ -3,12 +3,107 @@
  *
  * A leader's own sync commits nothing while no follower has acknowledged more than is committed. The worker then learns
  * of the sync with the next acknowledgement, which wakes it anyway.
+ *
+ * A follower that votes, is busy and has had no reader for a second applies every 20 ms, or when 256 kB have gathered.
+ * The first reader ends that (storage/readers.h). So does a pause of the writes: on a quiet cluster nothing is late.
  */
 #include "wake_ups.h"
 
+#include "common/config.h"
+#include "common/integer.h"
 #include "consensus_internal.h"
 #include "ipc/shortcut.h"
 #include "storage/kvstore.h"
+#include "storage/readers.h"
+
+#define DELAY_US UINT64_C(20000)
+#define ENDLESS_US UINT64_C(3600000000)
+#define APPLY_BYTES 262144
+#define NO_READER_US UINT64_C(1000000)
+/* While readers come, the shared state changes only so often. */
+#define LOOK_US UINT64_C(100000)
+/* A follower is busy once commit has moved so many times without such a pause. */
+#define BUSY_COMMITS 64
+#define BUSY_PAUSE_US UINT64_C(100000)
+
+uint64_t
+wake_ups_delay_us(uint64_t heartbeat_us)
+{
+	return shortcut_hook.endless ? ENDLESS_US : min_u64(DELAY_US, heartbeat_us);
+}
+
+/* ---- at a follower */
+
+static bool
+is_busy(uint64_t us)
+{
+	static Lsn commit;
+	static uint64_t moved_us, moves;
+
+	if (us - moved_us > BUSY_PAUSE_US)
+		moves = 0;
+	if (cons.raft.commit != commit) {
+		commit = cons.raft.commit;
+		moved_us = us;
+		moves++;
+	}
+	return moves >= BUSY_COMMITS || shortcut_hook.endless;
+}
+
+/* A learner acknowledges only what it has applied. The age of a stale read must not depend on earlier reads. */
+static bool
+may_be_late(void)
+{
+	const Raft *r = &cons.raft;
+
+	return r->role == RAFT_FOLLOWER && r->leader != 0 && raft_is_voter(&r->config, r->self) &&
+		   !r->vote.recovering && !r->fetching && config.stale_reads == 0;
+}
+
+static bool
+is_busy_without_readers(uint64_t us)
+{
+	static uint64_t looking_us;
+	bool wanted = is_busy(us) && may_be_late();
+	ReadersState state = readers_state();
+
+	if (!wanted && state == READERS_ABSENT) {
+		readers_begin_looking();
+	} else if (state == READERS_SEEN && may_be_late() && us - looking_us >= LOOK_US) {
+		readers_begin_looking();
+		looking_us = us;
+	} else if (wanted && state == READERS_LOOKING && us - looking_us >= NO_READER_US) {
+		readers_declare_absent();
+	}
+	return readers_state() == READERS_ABSENT;
+}
+
+/* Returns when the replay process has to be woken; UINT64_MAX: nothing waits for that. */
+static uint64_t
+pace_apply(bool late, uint64_t us)
+{
+	static bool deferred;
+	static uint64_t due_us;
+	static Lsn woken_for;
+	Lsn commit = cons.raft.commit;
+
+	if (deferred && (!late || (commit > woken_for && (us >= due_us || commit - woken_for >= APPLY_BYTES)))) {
+		readers_defer_apply(false);
+		deferred = false;
+	}
+	if (!late)
+		return UINT64_MAX;
+	if (!deferred) {
+		readers_defer_apply(true);
+		shortcut_count(SHORTCUT_LATE_APPLY);
+		deferred = true;
+		woken_for = commit;
+		due_us = us + wake_ups_delay_us(cons.raft.timing.heartbeat_us);
+	}
+	return commit > woken_for ? due_us : UINT64_MAX;
+}
+
+/* ---- at a leader */
 
 static bool
 own_sync_matters(void)
@@ -35,6 +130,16 @@ choose_quiet_syncs(void)
 	if (until != before)
 		kvstore_quiet_syncs(until);
 	return until < before && wal_durable() != cons.durable_told;
+}
+
+/* ---- a turn */
+
+uint64_t
+wake_ups_turn(uint64_t us)
+{
+	bool late = is_busy_without_readers(us);
+
+	return pace_apply(late && shortcut_is_on(SHORTCUT_LATE_APPLY), us);
 }
 
 uint64_t

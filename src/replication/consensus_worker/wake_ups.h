@@ -6,6 +6,10 @@
 
 #include <stdint.h>
 
+/* How long work may wait at a follower without readers. */
+uint64_t wake_ups_delay_us(uint64_t heartbeat_us);
+/* In each turn, after commit has moved. Returns when the next turn is due, in microseconds. */
+uint64_t wake_ups_turn(uint64_t us);
 /* The last call before the worker sleeps. Returns when it has to wake up at the latest, in microseconds. */
 uint64_t wake_ups_before_sleep(void);
 

@@ -15,6 +15,7 @@
 #include "storage/access.h"
 #include "storage/kvstore.h"
 #include "storage/message.h"
+#include "storage/readers.h"
 #include "wait_shared.h"
 
 #define SECOND_NS UINT64_C(1000000000)
@@ -502,10 +503,13 @@ sleep_until(bool moved)
 		my.unmatched_rounds = 0;
 	else if (moved && my.unmatched_rounds < ROUNDS_BEFORE_NAPS)
 		my.unmatched_rounds++;
-	if (has_interests() && moved && my.unmatched_rounds == ROUNDS_BEFORE_NAPS)
+	if (has_interests() && moved && my.unmatched_rounds == ROUNDS_BEFORE_NAPS) {
+		readers_note();
 		return kvstore_applied() - my.seen >= ROUND_BYTES ? 0 : clock_mono_ns() + NAP_NS;
+	}
 	if (has_interests()) {
 		atomic_store(&wait_shared->follows, 1);
+		readers_note();
 		atomic_thread_fence(memory_order_seq_cst);
 		if (kvstore_applied() > my.seen)
 			return 0;

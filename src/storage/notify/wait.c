@@ -10,6 +10,7 @@
 #include "ipc/procslot.h"
 #include "kvstore_internal.h"
 #include "port/net.h"
+#include "storage/readers.h"
 #include "waiters.h"
 
 /* Where sockets cannot raise a signal, they are polled between naps that grow from the first length to the second. */
@@ -302,9 +303,11 @@ wait_sleep(const WaitSleep *how)
 
 	learn_role();
 	atomic_store(&my_slot->awaits_change, 1);
-	if (how->position != 0)
+	if (how->position != 0) {
 		atomic_store(&kvs->want[my_slot_no],
 					 ((min_u64(how->position, WAL_LSN_MAX) + 7) & ~UINT64_C(7)) | WANT_WATCH);
+		readers_note();
+	}
 	for (bool first = true;; first = false) {
 		uint32_t token = procslot_prepare_sleep();
 		uint64_t now = clock_mono_ns();

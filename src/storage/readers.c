@@ -1,0 +1,63 @@
+/*
+ * readers.c - does anybody read at this node, or wait for its apply? See readers.h. Any process; it takes no lock.
+ *
+ * A waiter first stores its want[] or the notifier's flag, and then calls readers_note(). The consensus worker first
+ * stores READERS_LOOKING, then looks for waiters, and then exchanges the state. All of these are sequentially
+ * consistent. So the worker finds the waiter, or its exchange fails, or the waiter finds READERS_ABSENT.
+ */
+#include "storage/readers.h"
+
+#include "ipc/procslot.h"
+#include "kvstore_internal.h"
+#include "notify/wait_shared.h"
+
+void
+readers_note(void)
+{
+	if (atomic_load(&kvs->readers) == READERS_SEEN ||
+		atomic_exchange(&kvs->readers, READERS_SEEN) != READERS_ABSENT)
+		return;
+	procslot_wake(PROC_REPLAY);
+	procslot_wake(PROC_CONSENSUS);
+}
+
+ReadersState
+readers_state(void)
+{
+	return (ReadersState) atomic_load(&kvs->readers);
+}
+
+void
+readers_begin_looking(void)
+{
+	atomic_store(&kvs->readers, READERS_LOOKING);
+}
+
+static bool
+somebody_waits(void)
+{
+	for (int i = 0, high = procslot_high_water(); i < high; i++) {
+		uint64_t want = atomic_load(&kvs->want[i]);
+
+		if (want != 0 && !(want & WANT_LOCAL))
+			return true;
+	}
+	return atomic_load(&wait_shared->follows) != 0;
+}
+
+void
+readers_declare_absent(void)
+{
+	uint32_t expected = READERS_LOOKING;
+
+	(void) atomic_compare_exchange_strong(&kvs->readers, &expected,
+										  somebody_waits() ? READERS_SEEN : READERS_ABSENT);
+}
+
+void
+readers_defer_apply(bool deferred)
+{
+	atomic_store(&kvs->apply_deferred, deferred);
+	if (!deferred)
+		kvstore_commit_moved();
+}
