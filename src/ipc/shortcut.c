@@ -37,6 +37,7 @@ static const struct {
 	[SHORTCUT_BATCH_COPY] = { "no-batch-copy", "saving.batch_copy" },
 	[SHORTCUT_QUIET_SYNC] = { "no-quiet-sync", "saving.quiet_sync" },
 	[SHORTCUT_LATE_APPLY] = { "no-late-apply", "saving.late_apply" },
+	[SHORTCUT_LONG_GATHER] = { "no-long-gather", "saving.long_gather" },
 };
 
 #ifdef KV_DEBUG

@@ -11,12 +11,14 @@
 #include "ipc/lwlock.h"
 #include "ipc/procslot.h"
 #include "ipc/shheap.h"
+#include "ipc/shortcut.h"
 #include "kvstore_internal.h"
 #include "move/shard_internal.h"
 #include "lease/lease_internal.h"
 #include "parts/parts_internal.h"
 #include "storage/clock_offset.h"
 #include "storage/growing.h"
+#include "storage/readers.h"
 #include "tail/tail_index.h"
 #include "notify/wait_shared.h"
 #include "storage/spread.h"
@@ -294,6 +296,8 @@ replay_files(bool *did)
 Status
 kvstore_replay_step(bool *did)
 {
+	if (shortcut_hook.endless && readers_state() == READERS_ABSENT)
+		return ST_OK; /* the end of a nap would hide a reader that has not woken this process */
 	if (apply_below_ring())
 		KV_TRY(replay_files(did));
 	else

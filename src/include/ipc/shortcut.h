@@ -34,6 +34,7 @@ typedef enum Shortcut {
 	SHORTCUT_BATCH_COPY,     /* the memtable's batch continues after an INCR or an EXPIRE */
 	SHORTCUT_QUIET_SYNC,     /* a leader's sync that can commit nothing does not wake the consensus worker */
 	SHORTCUT_LATE_APPLY,     /* a busy follower without readers applies in larger pieces */
+	SHORTCUT_LONG_GATHER,    /* a spare follower without readers gets the log in larger pieces */
 	SHORTCUTS
 } Shortcut;
 

@@ -51,6 +51,7 @@ typedef struct RaftTiming {
 	uint64_t commit_delay_us; /* what no commit waits for is sent at most this late: a new commit position, bytes for
 	                             a spare follower, a follower's word that bytes have come */
 	uint64_t window;       /* bytes sent to a follower and not yet acknowledged; at least the largest record */
+	uint64_t spare_delay_us; /* the delay for a spare follower that says RAFT_NO_READERS; 0: commit_delay_us */
 } RaftTiming;
 
 /* ---- messages ------------------------------------------------------------ */
@@ -81,6 +82,7 @@ typedef enum RaftKind {
 #define RAFT_OWN_TERM 32u  /* APPEND: the leader has committed in its own term: commit is the newest there can be */
 #define RAFT_QUEUED 64u    /* the host's own: the receiver's answers come late, so its link has a queue */
 #define RAFT_SHORT_LEASE 128u /* APPEND, CATCH_UP: the leader's lease rests on promise_us, not on election_us */
+#define RAFT_NO_READERS 256u  /* APPEND_REPLY: nobody waits for the log here. Earlier releases neither say nor read it */
 
 typedef struct RaftMsg {
 	uint8_t kind;          /* RaftKind */
@@ -123,6 +125,8 @@ typedef enum RaftEventKind {
 	                          answer in out.proposal */
 	RAFT_EV_READ,          /* leader: confirm leadership for reads that arrived until now */
 	RAFT_EV_HURRY,         /* leader: reads wait at id, so it gets the log and the commit position without delay */
+	RAFT_EV_NO_READERS,    /* follower: nobody waits for the log at this node, so it may come later */
+	RAFT_EV_READERS,       /* follower: that is over */
 	RAFT_EV_LOG_START      /* leader: positions from `pos` on can be streamed (ring), from `end` on fetched (files).
 	                          pos <= commit: only committed log can be fetched, the rest must be streamable */
 } RaftEventKind;
@@ -216,6 +220,8 @@ typedef struct RaftPeer {
 	uint64_t tell_us;      /* the new commit position is told at the latest then; 0 nothing to tell */
 	bool spare;            /* STREAM: enough others had acknowledged what it acknowledged last */
 	uint64_t gather_us;    /* STREAM, spare: new bytes are held back until then; 0 not */
+	bool no_readers;       /* its newest answer said RAFT_NO_READERS */
+	uint64_t hurried_to;   /* somebody waits until it has the log up to here */
 	bool poke;             /* gets an APPEND or CATCH_UP at the end of this step */
 	uint64_t round_end, round_us; /* learner: thesis 4.2.1 */
 	bool caught_up;
@@ -237,6 +243,7 @@ typedef struct Raft {
 	RaftConfig config;     /* newest in the log (C2) */
 	bool transferring;
 	bool leader_gone;      /* R6: the leader of contact_us had a short lease, and seems to have ended since */
+	bool no_readers;       /* RAFT_EV_NO_READERS */
 	/* -- private */
 	RaftTiming timing;
 	Prng prng;
@@ -300,6 +307,8 @@ uint64_t raft_deadline_us(const Raft *r);
  */
 bool raft_next_send(const Raft *r, uint64_t id, uint64_t now_us, RaftMsg *head, uint64_t *to);
 void raft_sent(Raft *r, uint64_t id, uint64_t now_us, uint64_t to);
+/* Leader: are bytes held back from this peer for spare_delay_us? */
+bool raft_holds_back_long(const Raft *r, const RaftPeer *p);
 /* Until when (own clock) reads may be answered without asking; 0 none, UINT64_MAX for a single voter. */
 uint64_t raft_lease_us(const Raft *r);
 /* What is applied from here on answers reads of this leadership (its TERM record's end); UINT64_MAX: no leader. */

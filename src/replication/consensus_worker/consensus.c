@@ -28,6 +28,7 @@
 #include "ipc/logclock.h"
 #include "ipc/nodestate.h"
 #include "ipc/procslot.h"
+#include "ipc/shortcut.h"
 #include "lag.h"
 #include "port/clock.h"
 #include "port/proc.h"
@@ -35,6 +36,7 @@
 #include "replication/votefile.h"
 #include "storage/kvstore.h"
 #include "storage/level.h"
+#include "storage/readers.h"
 #include "wake_ups.h"
 
 #define APPLY_WAIT_MS 60000 /* the replay process may have to wait for a flush to a slow disk first */
@@ -63,6 +65,7 @@ static RaftTiming
 timing_of(const Membership *m)
 {
 	uint64_t election_us = (uint64_t) m->election_ms * 1000, promise_us = election_us / PROMISES_PER_TIMEOUT;
+	uint64_t spare_us = wake_ups_delay_us(election_us / HEARTBEATS_PER_TIMEOUT);
 
 	if (promise_us < PROMISE_MIN_US)
 		promise_us = election_us < PROMISE_MIN_US ? election_us : PROMISE_MIN_US;
@@ -70,6 +73,7 @@ timing_of(const Membership *m)
 						 .promise_us = promise_us,
 						 .heartbeat_us = election_us / HEARTBEATS_PER_TIMEOUT,
 						 .commit_delay_us = COMMIT_DELAY_US,
+						 .spare_delay_us = shortcut_is_on(SHORTCUT_LONG_GATHER) ? spare_us : 0,
 						 .window = (uint64_t) config.replication_window };
 }
 
@@ -377,6 +381,9 @@ send_ranges(void)
 			raft_sent(&cons.raft, id, now_us(), sent);
 		}
 	}
+	for (int i = 0; i < cons.raft.npeers; i++)
+		if (raft_holds_back_long(&cons.raft, &cons.raft.peer[i]))
+			shortcut_count(SHORTCUT_LONG_GATHER);
 }
 
 /* Disks do not stall at the same moment, so one that stalls may have more of the log than the leader's. */
@@ -534,6 +541,7 @@ consensus_stop(void)
 
 	atomic_store(&node->phase, NODE_STOPPING);
 	hand_over();
+	readers_defer_apply(false);
 	if (cons.gate_open)
 		gate_close();
 	peers_close();

@@ -5,7 +5,8 @@
  * of the sync with the next acknowledgement, which wakes it anyway.
  *
  * A follower that votes, is busy and has had no reader for a second applies every 20 ms, or when 256 kB have gathered.
- * The first reader ends that (storage/readers.h). So does a pause of the writes: on a quiet cluster nothing is late.
+ * It also tells the leader, which may then send the log as late (raft/progress.c). The first reader ends both
+ * (storage/readers.h). So does a pause of the writes: on a quiet cluster nothing is late.
  */
 #include "wake_ups.h"
 
@@ -13,6 +14,7 @@
 #include "common/integer.h"
 #include "consensus_internal.h"
 #include "ipc/shortcut.h"
+#include "ipc/stop_point.h"
 #include "storage/kvstore.h"
 #include "storage/readers.h"
 
@@ -47,7 +49,7 @@ is_busy(uint64_t us)
 		moved_us = us;
 		moves++;
 	}
-	return moves >= BUSY_COMMITS || shortcut_hook.endless;
+	return shortcut_hook.endless ? stop_point_skips("busy-follower") : moves >= BUSY_COMMITS;
 }
 
 /* A learner acknowledges only what it has applied. The age of a stale read must not depend on earlier reads. */
@@ -86,8 +88,9 @@ pace_apply(bool late, uint64_t us)
 	static uint64_t due_us;
 	static Lsn woken_for;
 	Lsn commit = cons.raft.commit;
+	bool has_work = kvstore_applied() < commit;
 
-	if (deferred && (!late || (commit > woken_for && (us >= due_us || commit - woken_for >= APPLY_BYTES)))) {
+	if (deferred && (!late || (has_work && (us >= due_us || commit - woken_for >= APPLY_BYTES)))) {
 		readers_defer_apply(false);
 		deferred = false;
 	}
@@ -100,7 +103,7 @@ pace_apply(bool late, uint64_t us)
 		woken_for = commit;
 		due_us = us + wake_ups_delay_us(cons.raft.timing.heartbeat_us);
 	}
-	return commit > woken_for ? due_us : UINT64_MAX;
+	return has_work ? due_us : UINT64_MAX;
 }
 
 /* ---- at a leader */
@@ -139,6 +142,8 @@ wake_ups_turn(uint64_t us)
 {
 	bool late = is_busy_without_readers(us);
 
+	if (late != cons.raft.no_readers)
+		consensus_tell(late ? RAFT_EV_NO_READERS : RAFT_EV_READERS, 0, 0, 0);
 	return pace_apply(late && shortcut_is_on(SHORTCUT_LATE_APPLY), us);
 }
 

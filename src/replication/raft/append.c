@@ -33,6 +33,8 @@ reply(Step *s, uint64_t stamp_us)
 	m->end = r->end;
 	if (r->vote.recovering)
 		m->flags |= RAFT_RECOVERING;
+	if (r->no_readers)
+		m->flags |= RAFT_NO_READERS;
 	return m;
 }
 

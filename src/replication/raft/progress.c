@@ -13,6 +13,9 @@
  * overlap, it gets their bytes in larger pieces, at most commit_delay_us late. That saves the leader messages and the
  * follower syncs ("thrifty" in Moraru et al., There Is More Consensus in Egalitarian Parliaments, SOSP 2013). It gets
  * them at once again as soon as it is among the first to acknowledge something.
+ *
+ * If a spare follower says that it has no readers, the delay is spare_delay_us, and the commit position waits for the
+ * bytes. The delay ends when the follower takes that back, and when somebody at the leader waits for this follower.
  */
 #include "bug.h"
 #include "raft_internal.h"
@@ -57,6 +60,8 @@ raft_peer_reset(Step *s, RaftPeer *p)
 	p->told_commit = 0;
 	p->tell_us = 0;
 	p->spare = false;
+	p->no_readers = false;
+	p->hurried_to = 0;
 	p->gather_us = 0;
 	p->mode = RAFT_PROBE;
 	p->probe = s->r->end;
@@ -114,11 +119,25 @@ send_alive(Step *s, RaftPeer *p)
 	p->tell_us = 0;
 }
 
+static bool
+gathers_long(const Raft *r, const RaftPeer *p)
+{
+	return r->timing.spare_delay_us != 0 && p->no_readers && p->next >= p->hurried_to && !r->transferring;
+}
+
+bool
+raft_holds_back_long(const Raft *r, const RaftPeer *p)
+{
+	return p->mode == RAFT_STREAM && p->gather_us != 0 && p->next < r->end && gathers_long(r, p);
+}
+
 static uint64_t
 alive_due(const Raft *r, const RaftPeer *p)
 {
 	uint64_t due = p->sent_us + r->timing.heartbeat_us;
 
+	if (raft_holds_back_long(r, p)) /* the bytes will carry the commit position */
+		return due;
 	return p->mode == RAFT_STREAM && p->tell_us != 0 && p->tell_us < due ? p->tell_us : due;
 }
 
@@ -146,10 +165,11 @@ raft_keep_alive(Step *s)
 }
 
 void
-raft_stop_gathering(Raft *r)
+raft_stop_gathering(Raft *r, bool everywhere)
 {
 	for (int i = 0; i < r->npeers; i++)
-		r->peer[i].gather_us = 0;
+		if (everywhere || !gathers_long(r, &r->peer[i]))
+			r->peer[i].gather_us = 0;
 }
 
 void
@@ -159,6 +179,7 @@ raft_hurry(Step *s, uint64_t id)
 
 	if (s->r->role != RAFT_LEADER || p == NULL || p->mode != RAFT_STREAM)
 		return;
+	p->hurried_to = s->r->commit;
 	if (p->next < s->r->commit) /* the bytes carry the commit position */
 		p->gather_us = 0;
 	else if (p->told_commit < s->r->commit)
@@ -168,7 +189,9 @@ raft_hurry(Step *s, uint64_t id)
 static void
 gather_if_spare(const Raft *r, RaftPeer *p)
 {
-	p->gather_us = p->spare ? p->bytes_us + r->timing.commit_delay_us : 0;
+	uint64_t delay_us = gathers_long(r, p) ? r->timing.spare_delay_us : r->timing.commit_delay_us;
+
+	p->gather_us = p->spare ? p->bytes_us + delay_us : 0;
 }
 
 bool
@@ -304,6 +327,9 @@ raft_on_append_reply(Step *s, const RaftMsg *m)
 	if (m->stamp_us < p->up_us && !BUG(HELLO_KEEPS_ACKED) && !BUG(STALE_ACK_OF_OLD_TERM))
 		return; /* of the log it had before it came back */
 	p->end = m->end;
+	if (p->no_readers && !(m->flags & RAFT_NO_READERS))
+		p->gather_us = 0;
+	p->no_readers = (m->flags & RAFT_NO_READERS) != 0;
 	if (m->flags & RAFT_REFUSED) {
 		if (m->stamp_us >= p->since_us)
 			raft_peer_refused(s, p, m);

@@ -129,11 +129,14 @@ on_term_begun(Step *s, uint64_t pos, uint64_t end)
 	s->out->open_gate = true;
 }
 
+/* Fewer bytes than this are taken for the write of one client. More may be a group of many, which follows a commit. */
+#define LONE_BYTES 1024
+
 static void
 on_log_grew(Step *s, uint64_t end)
 {
 	if (s->r->commit >= s->r->end) /* a write that comes alone waits for whichever follower is faster */
-		raft_stop_gathering(s->r);
+		raft_stop_gathering(s->r, end < s->r->end + LONE_BYTES);
 	/* In any role: after a leader has stepped down, what came in before its gate was closed. */
 	if (end > s->r->end && !s->r->truncating)
 		s->r->end = end;
@@ -160,6 +163,17 @@ on_truncated(Step *s)
 		r->durable = r->end;
 	if (r->role == RAFT_FOLLOWER && r->leader != 0)
 		raft_acknowledge(s, r->stamp_us); /* go on at once */
+}
+
+static void
+on_readers(Step *s)
+{
+	Raft *r = s->r;
+	bool news = r->no_readers;
+
+	r->no_readers = false;
+	if (news && r->role == RAFT_FOLLOWER && r->leader != 0 && !r->truncating)
+		raft_acknowledge(s, r->stamp_us);
 }
 
 static void
@@ -251,12 +265,20 @@ dispatch(Step *s, const RaftEvent *e)
 		break;
 	case RAFT_EV_TRANSFER:
 		raft_on_transfer(s, e->id);
+		if (s->r->transferring)
+			raft_stop_gathering(s->r, true);
 		break;
 	case RAFT_EV_READ:
 		raft_on_read(s);
 		break;
 	case RAFT_EV_HURRY:
 		raft_hurry(s, e->id);
+		break;
+	case RAFT_EV_NO_READERS:
+		s->r->no_readers = true;
+		break;
+	case RAFT_EV_READERS:
+		on_readers(s);
 		break;
 	case RAFT_EV_LOG_START:
 		raft_log_start(s, e->pos, e->end);

@@ -69,8 +69,8 @@ uint64_t raft_stamp(const Raft *r, uint64_t now);
 void raft_keep_alive(Step *s);
 /* When something has to be sent to it at the latest. */
 uint64_t raft_peer_due(const Raft *r, const RaftPeer *p);
-/* Spare followers get at once what was held back, and the next bytes. */
-void raft_stop_gathering(Raft *r);
+/* Spare followers get at once what was held back, and the next bytes; those without readers only if `everywhere`. */
+void raft_stop_gathering(Raft *r, bool everywhere);
 void raft_hurry(Step *s, uint64_t id);
 void raft_log_start(Step *s, uint64_t stream, uint64_t fetch);
 

@@ -350,6 +350,18 @@ host_arm(Node *n)
 	}
 }
 
+/* Readers come and go at a follower, and a client of the leader waits for some node. */
+static void
+draw_readers(Node *n)
+{
+	RaftEvent e = { .kind = below(&W.chance, 4) == 0 ? RAFT_EV_READERS : RAFT_EV_NO_READERS };
+
+	if (n->raft.role == RAFT_LEADER && n->raft.npeers > 0)
+		e = (RaftEvent){ .kind = RAFT_EV_HURRY,
+						 .id = n->raft.peer[below(&W.chance, (uint32_t) n->raft.npeers)].id };
+	host_event(n, &e);
+}
+
 void
 host_timer(Node *n)
 {
@@ -358,6 +370,8 @@ host_timer(Node *n)
 	n->timer_at = NEVER;
 	if (local_now(n) >= raft_deadline_us(&n->raft))
 		host_event(n, &e);
+	else if (below(&W.chance, 4) == 0)
+		draw_readers(n);
 	level_turn(n);
 }
 

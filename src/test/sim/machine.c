@@ -126,6 +126,7 @@ node_start(Node *n)
 							 .promise_us = level_promise_us(n),
 							 .heartbeat_us = W.p.heartbeat_us,
 							 .commit_delay_us = W.p.commit_delay_us,
+							 .spare_delay_us = W.p.spare_delay_us,
 							 .window = W.p.window };
 	s.end = log_end(n);
 	s.durable = W.rec[n->log[n->synced]].end;

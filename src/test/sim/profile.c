@@ -78,6 +78,7 @@ profile_draw(Profile *p, Chance *c)
 	p->window = 16384 + spread(c, 0, 1 << 20);
 	p->heartbeat_us = ELECTION_US / 8 + below(c, ELECTION_US / 8);
 	p->commit_delay_us = spread(c, 0, 5000);
+	p->spare_delay_us = below(c, 4) == 0 ? 0 : p->commit_delay_us + below(c, p->heartbeat_us);
 }
 
 const char *

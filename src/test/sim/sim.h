@@ -274,7 +274,7 @@ typedef struct Profile {
 	uint32_t no_space_ppm;
 	uint32_t record_max;
 	uint64_t window;
-	uint32_t heartbeat_us, commit_delay_us;
+	uint32_t heartbeat_us, commit_delay_us, spare_delay_us;
 } Profile;
 
 typedef struct Ballot {

@@ -54,6 +54,18 @@ count_replicas(Lsn at, bool *more)
 	return n;
 }
 
+/* The leader may be holding the log back from a follower that no commit needs. */
+static void
+hurry_replicas(Lsn at)
+{
+	ReplView v;
+
+	replstate_view(&v);
+	for (const ReplPeer *p = v.peer; p < v.peer + v.n; p++)
+		if (p->id != v.self && p->state == REPL_STREAM && p->sent < at)
+			replstate_hurry(p->id);
+}
+
 /* All that the client has written is applied, or was answered early (rule Z4). */
 static Status
 find_position(RespClient *k)
@@ -113,6 +125,8 @@ wait_here(void *question)
 		if (!wal_generation_open(wal_generation()) &&
 			(k->router.from_node || route_forwards(&k->router, false)))
 			return replstate_not_leader();
+		if (followers < w->wanted)
+			hurry_replicas(w->position);
 		KV_TRY(pause_for_followers(&k->client, w, now_ns));
 	}
 }

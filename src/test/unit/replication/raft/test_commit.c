@@ -207,6 +207,60 @@ a_spare_follower_stands_in(void)
 	CHECK(log_end(3) == AT(6)); /* it was the first, so nothing is held back any more */
 }
 
+/* Node 3 is spare and has no readers. It lacks a write that is committed. */
+static void
+a_write_is_held_back(void)
+{
+	nodes(3, 0);
+	elect(1);
+	notify(3, RAFT_EV_NO_READERS, 0);
+	slow_disk(3);
+	write_records(1, 1);
+	sync_disk(3);
+	slow_disk(2);
+	slow_disk(3);
+	write_records(1, 1);
+	CHECK(log_end(3) == AT(3)); /* a small write that comes alone goes to all */
+	write_records(1, 1);
+	sync_disk(2);
+	sync_disk(3);
+	pass(COMMIT_DELAY);
+	CHECK(node(1)->commit == AT(4) && log_end(3) == AT(3) && node(3)->commit < AT(3));
+}
+
+static void
+a_follower_without_readers_waits_longer(void)
+{
+	a_write_is_held_back();
+	pass(SPARE_DELAY - COMMIT_DELAY);
+	CHECK(log_end(3) == AT(4) && node(3)->commit == AT(4));
+}
+
+static void
+a_reader_ends_the_gathering(void)
+{
+	a_write_is_held_back();
+	notify(3, RAFT_EV_READERS, 0);
+	CHECK(log_end(3) == AT(4) && node(3)->commit == AT(4));
+}
+
+static void
+a_waiter_at_the_leader_ends_the_gathering(void)
+{
+	a_write_is_held_back();
+	notify(1, RAFT_EV_HURRY, 3);
+	CHECK(log_end(3) == AT(4) && node(3)->commit == AT(4));
+}
+
+static void
+a_transfer_ends_the_gathering(void)
+{
+	a_write_is_held_back();
+	CHECK(transfer(1, 3) == RAFT_ACCEPTED);
+	settle();
+	CHECK(leads(3));
+}
+
 static void
 a_follower_answers_once_for_a_sync(void)
 {
@@ -253,6 +307,10 @@ static const Story stories[] = {
 	{ "a lost answer does not matter", a_lost_answer_does_not_matter, { BUG_NONE } },
 	{ "a spare follower gets writes together", a_spare_follower_gets_writes_together, { BUG_NONE } },
 	{ "a spare follower stands in", a_spare_follower_stands_in, { BUG_NONE } },
+	{ "a follower without readers waits longer", a_follower_without_readers_waits_longer, { BUG_NONE } },
+	{ "a reader ends the gathering", a_reader_ends_the_gathering, { BUG_NONE } },
+	{ "a waiter at the leader ends the gathering", a_waiter_at_the_leader_ends_the_gathering, { BUG_NONE } },
+	{ "a transfer ends the gathering", a_transfer_ends_the_gathering, { BUG_NONE } },
 	{ "a follower answers once for a sync", a_follower_answers_once_for_a_sync, { BUG_NONE } },
 	{ "followers whose disks hang keep the lease", followers_whose_disks_hang_keep_the_lease, { BUG_NONE } },
 	{ "nobody spins", nobody_spins, { BUG_NONE } },

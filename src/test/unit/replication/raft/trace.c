@@ -368,7 +368,7 @@ start(Node *d, int id, uint64_t end, const RaftConfig *base)
 		.self = (uint64_t) id, .seed = (uint64_t) id, .now_us = w.now, .vote = d->disk, .first = FIRST
 	};
 
-	s.timing = (RaftTiming){ ELECTION, 0, HEARTBEAT, COMMIT_DELAY, WINDOW };
+	s.timing = (RaftTiming){ ELECTION, 0, HEARTBEAT, COMMIT_DELAY, WINDOW, SPARE_DELAY };
 	s.config = *base;
 	d->n = index_of(end);
 	for (int i = 0; i < d->n; i++) {
@@ -712,6 +712,13 @@ void
 ask_to_read(int id)
 {
 	step(&w.node[id], &(RaftEvent){ .kind = RAFT_EV_READ });
+}
+
+void
+notify(int id, RaftEventKind kind, int peer)
+{
+	step(&w.node[id], &(RaftEvent){ .kind = kind, .id = (uint64_t) peer });
+	settle();
 }
 
 void

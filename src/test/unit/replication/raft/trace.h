@@ -24,6 +24,7 @@
 #define PROMISE (250 * MS)
 #define HEARTBEAT (100 * MS)
 #define COMMIT_DELAY (5 * MS)
+#define SPARE_DELAY (20 * MS)
 #define WINDOW (16 * RECORD)
 #define NODES 6
 
@@ -103,6 +104,8 @@ RaftConfig with_learner(int id, int learner);
 RaftConfig with_voter(int id, int voter);
 RaftConfig without(int id, int member);
 void ask_to_read(int id);
+/* An event that has no argument, or only a peer; then all that follows from it happens. */
+void notify(int id, RaftEventKind kind, int peer);
 /* Its ring begins at `stream`, its files at `fetch`. */
 void log_start(int id, uint64_t stream, uint64_t fetch);
 /* What it has been told to fetch arrives from `from`, up to `until` (at most what is committed there). */
