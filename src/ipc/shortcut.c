@@ -38,6 +38,7 @@ static const struct {
 	[SHORTCUT_QUIET_SYNC] = { "no-quiet-sync", "saving.quiet_sync" },
 	[SHORTCUT_LATE_APPLY] = { "no-late-apply", "saving.late_apply" },
 	[SHORTCUT_LONG_GATHER] = { "no-long-gather", "saving.long_gather" },
+	[SHORTCUT_WARM] = { "no-warm", "saving.warm" },
 };
 
 #ifdef KV_DEBUG

@@ -35,6 +35,7 @@ typedef enum Shortcut {
 	SHORTCUT_QUIET_SYNC,     /* a leader's sync that can commit nothing does not wake the consensus worker */
 	SHORTCUT_LATE_APPLY,     /* a busy follower without readers applies in larger pieces */
 	SHORTCUT_LONG_GATHER,    /* a spare follower without readers gets the log in larger pieces */
+	SHORTCUT_WARM,           /* the blocks of a new table go into the block cache */
 	SHORTCUTS
 } Shortcut;
 

@@ -49,6 +49,7 @@ typedef struct TableBuildOptions {
 	uint32_t filter_bits_per_key; /* 0: none */
 	uint64_t expected_entries;    /* a hint; 0 unknown */
 	TableCodec codec;             /* of its data blocks, one that is built in */
+	uint64_t cached_blocks;       /* so many of its data blocks also go into the block cache; needs a process slot */
 } TableBuildOptions;
 
 /* Creates tables/N.kvt.tmp. */

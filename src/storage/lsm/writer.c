@@ -20,10 +20,14 @@
 #include "common/elog.h"
 #include "common/kv_assert.h"
 #include "ipc/epoch.h"
+#include "ipc/procslot.h"
+#include "ipc/shortcut.h"
 #include "ipc/shheap.h"
 #include "lsm_internal.h"
+#include "port/clock.h"
 #include "port/fs.h"
 #include "port/proc.h"
+#include "storage/cache.h"
 
 Writer lsm_writer = { .manifest = { .fd = -1 } };
 
@@ -252,12 +256,39 @@ writer_install(const Edit *e)
 	return ST_OK;
 }
 
+/* Tables count as being read for so long after the block cache has had so many further lookups. */
+#define READ_LOOKUPS 10000
+#define READ_NS UINT64_C(60000000000)
+
+/*
+ * Readers would fetch each block of a new table from the kernel, while compaction shares their CPUs. So new tables may
+ * fill half of the block cache. A node that reads no tables, or that stands in for one Redis, keeps that memory free.
+ */
+static uint64_t
+blocks_to_cache(void)
+{
+	static uint64_t lookups, until_ns;
+	CacheStats cache;
+
+	if (config.redis_only || my_slot_no != PROC_COMPACTOR || !shortcut_is_on(SHORTCUT_WARM))
+		return 0;
+	cache_stats(&cache);
+	if (cache.hits + cache.misses >= lookups + READ_LOOKUPS) {
+		lookups = cache.hits + cache.misses;
+		until_ns = clock_mono_ns() + READ_NS;
+	}
+	if (clock_mono_ns() >= until_ns || cache.frames_used >= cache.frames_total / 2)
+		return 0;
+	shortcut_count(SHORTCUT_WARM);
+	return cache.frames_total / 2 - cache.frames_used;
+}
+
 Status
 writer_builder(uint32_t level, uint64_t expected_entries, TableBuilder **out)
 {
 	/* what level 0 holds is soon written again, and flushing is what writers wait for */
 	TableBuildOptions o = { .number = lsm_writer.next_number, .filter_bits_per_key = LSM_FILTER_BITS,
-		                .expected_entries = expected_entries,
+		                .expected_entries = expected_entries, .cached_blocks = blocks_to_cache(),
 		                .codec = level > 0 ? (TableCodec) config.compression : TABLE_CODEC_NONE };
 
 	KV_TRY(proc_random(&o.file_id, sizeof o.file_id));

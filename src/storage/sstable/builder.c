@@ -11,12 +11,15 @@
 #include <stdlib.h>
 
 #include "common/kv_assert.h"
+#include "ipc/epoch.h"
 #include "port/fs.h"
 #include "sstable_internal.h"
+#include "storage/cache.h"
 
 struct TableBuilder {
 	TableInfo info;
 	uint32_t filter_bits;
+	uint64_t cached_blocks;          /* that may still go into the block cache */
 	uint8_t codec;
 	bool attributes;                 /* an entry has some, or is of a collection */
 	Status failed;                   /* sticky */
@@ -108,6 +111,19 @@ index_finish(TableBuilder *b)
 
 /* ---- data */
 
+/* As the first to be replaced. If the table is abandoned, nobody asks for the block: its number is not used again. */
+static void
+put_in_cache(TableBuilder *b, BlockHandle h, Slice content)
+{
+	Slice copy;
+
+	if (b->cached_blocks == 0 || content.len > CACHE_BLOCK_MAX || epoch_pinned())
+		return;
+	epoch_enter();
+	b->cached_blocks = cache_insert(b->info.number, h.offset, content, CACHE_SCAN, &copy) ? b->cached_blocks - 1 : 0;
+	epoch_leave();
+}
+
 /* Write the data block; `next` is the first entry after it, NULL at the end. */
 static Status
 data_flush(TableBuilder *b, const Entry *next)
@@ -118,6 +134,7 @@ data_flush(TableBuilder *b, const Entry *next)
 
 	KV_TRY(data_builder_finish(&b->data));
 	KV_TRY(block_out_pack(&b->out, slice_buf(&b->data.content), b->codec, &h));
+	put_in_cache(b, h, slice_buf(&b->data.content));
 	b->separator.len = 0;
 	if (next == NULL)
 		KV_TRY(buf_append_slice(&b->separator, last));
@@ -303,6 +320,7 @@ table_builder_open(const TableBuildOptions *opt, TableBuilder **out)
 	b->info.file_id = opt->file_id;
 	b->info.version_min = UINT64_MAX;
 	b->filter_bits = opt->filter_bits_per_key;
+	b->cached_blocks = opt->cached_blocks;
 	b->codec = (uint8_t) opt->codec;
 	table_path(opt->number, path, sizeof(path));
 	st = block_out_open(&b->out, path, opt->file_id);
