@@ -2,8 +2,8 @@
 #
 # wake_ups.t - a busy follower without readers takes and applies the log late, and no reader waits for that (rule C17).
 #
-# Why so: with the word `endless` the delays last an hour, so whoever fails to end them gets no answer. A slow disk makes
-# one follower the spare one. Values of 2 kB are too large to count as a write that comes alone.
+# Why so: with the word `endless` the delays last an hour, so whoever fails to end them gets no answer. A slow disk
+# makes one follower the spare one. Values of 2 kB are too large to count as a write that comes alone.
 #
 use strict;
 use warnings;
@@ -20,6 +20,8 @@ use Kvd::Test;
 use Kvd::Watch;
 
 use constant SLOW_SYNC_MS => 30;
+
+$ENV{KVD_TEST_NO_PERIODIC_LOOK} = 1; # the notifier's look after a second would count as a reader
 
 my ($cluster, $leader, $spare, $other, $writer);
 my $serial = 0;

@@ -41,7 +41,8 @@ sub read_new_table
 		for my $first (map { $_ * 100 } 0 .. KEYS / 100 - 1) {
 			my @numbers = $first .. $first + 99;
 			my @values = map { value_of($_) } $c->ask(map { [ 'GET', "$prefix$_" ] } @numbers);
-			die "wrong values of $prefix$first and the next\n" if "@values" ne join ' ', map { value($prefix, $_) } @numbers;
+			die "wrong values of $prefix$first and the next\n"
+				if "@values" ne join ' ', map { value($prefix, $_) } @numbers;
 		}
 	};
 	$write->('a');

@@ -23,7 +23,7 @@ void readers_note(void);
 ReadersState readers_state(void);
 /* From any state to READERS_LOOKING. */
 void readers_begin_looking(void);
-/* From READERS_LOOKING to READERS_ABSENT. If a process still waits for apply, the state becomes READERS_SEEN instead. */
+/* From READERS_LOOKING to READERS_ABSENT. If a process still waits for apply, to READERS_SEEN instead. */
 void readers_declare_absent(void);
 /* True: a move of commit does not wake the replay process. False: it does again, and this call wakes it if need be. */
 void readers_defer_apply(bool deferred);
