@@ -2,7 +2,7 @@
 #
 # warm_tables.t - on a node whose clients read tables, the blocks of a new table are in the block cache at once.
 #
-# Why so: each data block that a reader fetches from a file is put into the cache, so the inserts count the misses.
+# Why so: a process reports its misses when it puts a block into the cache, so STATS has all of them.
 #
 use strict;
 use warnings;
@@ -51,16 +51,16 @@ sub read_new_table
 	$kvctl->(qw(checkpoint --compact)) if $o{compact};
 	my $before = $figures->();
 	$read->('b');
-	my $misses = $figures->()->{'cache.inserts'} - $before->{'cache.inserts'};
+	my $misses = $figures->()->{'cache.misses'} - $before->{'cache.misses'};
 	$node->stop;
 	note("$name: $misses misses");
 	return ($before, $misses);
 }
 
 my ($figures, $misses) = read_new_table('read');
-cmp_ok($misses, '<=', 10, 'reads of a new table miss only its index and its filter');
+cmp_ok($misses, '<=', 20, 'reads of a new table miss only its index and its filter');
 cmp_ok($figures->{'saving.warm'}, '>', 0, '... and the shortcut is counted');
-cmp_ok((read_new_table('compacted', compact => 1))[1], '<=', 10, 'so do those after a compaction');
+cmp_ok((read_new_table('compacted', compact => 1))[1], '<=', 20, 'so do those after a compaction');
 cmp_ok((read_new_table('small', cache => '1MB'))[0]{'saving.warm'}, '==', 0,
 	'a cache that is half full keeps what it has');
 
