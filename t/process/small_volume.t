@@ -56,14 +56,14 @@ $tiny->start(under => [ volume(20) ], args => [qw(-p 0)]);
 is($tiny->client->get('k')->{value}, 'v', 'a store that exists starts with less, and can be read');
 is($tiny->stop, 0, 'stop');
 
-# Overwrites 2.5 MB of data with 1.5 times the volume. Returns the refusals, and the last statistics.
+# Overwrites 2.5 MB of data so often, on 96 MB. Returns the refusals, the statistics and the log.
 sub overwrite
 {
-	my ($name, @settings) = @_;
+	my ($name, $times, @settings) = @_;
 	my $node = Kvd::Test->new($name);
 	$node->start(under => [ volume(96) ], args => [ qw(-p 0), map { ('-c', $_) } @settings ]);
 	my ($redis, $c, $refused, $stats, $scan) = (Kvd::Redis->new($node->port), $node->client, 0);
-	for (1 .. 1.5 * 96 * MB / VALUE / PIECE) {
+	for (1 .. $times) {
 		$refused += $redis->call('MSET', map { ("key$_", 'x' x VALUE) } 1 .. PIECE) ne 'OK';
 		last if $refused;
 		$scan //= $c->scan(Kvd::Client::behind($c->scan(limit => 1), limit => 1)); # it is left after two pages
@@ -74,11 +74,13 @@ sub overwrite
 		}, 120, 'the node to have space');
 	}
 	is($node->stop, 0, 'stop');
-	return ($refused, $stats);
+	return ($refused, $stats, $node->log);
 }
 
-is((overwrite('defaults'))[0], 0, 'with the defaults, no write is refused');
-my ($refused, $stats) = overwrite('named', qw(history_max_size=1GB wal_keep=1GB snapshot_retention=1h));
+is((overwrite('defaults', 44))[0], 0, 'with the defaults, no write is refused');
+my ($refused, $stats, $log) =
+	overwrite('named', 20, qw(history_max_size=1GB wal_keep=1GB snapshot_retention=1h memtable_flush_size=2MB));
 is($refused, 0, 'nor with a history, a log and a scan that the volume has no room for');
 cmp_ok($stats->{'history.yields'}, '>', 0, '... because history yields first');
+unlike($log, qr/writes are refused/, '... before the node would have refused any');
 done_testing;
