@@ -107,6 +107,13 @@ hold_back();
 $spare->client->get('k', read => 'local');
 ok(catches_up(), 'a local read ends the gathering');
 
+my $times_late = figure($spare, 'saving.late_apply');
+hold_back();
+is($leader->kvctl(qw(user add ada --no-password))->{code}, 0, 'a new user');
+ok(catches_up(), '... ends the gathering');
+hold_back();
+cmp_ok(figure($spare, 'saving.late_apply'), '>=', $times_late + 2, '... and the late apply, which then begins anew');
+
 hold_back();
 my $put = $leader->client->put('k', $value = new_value());
 is($spare->client->get('k', read => 'local', at_least => $put->{version})->{value}, $value,

@@ -5,6 +5,7 @@
  * then tells that all that was inserted earlier is decided: change_settle(). Only after that may it be answered.
  */
 #include "user_store.h"
+#include "replication/replstate.h"
 #include "storage/wal_defer.h"
 
 /* ---- reading ---------------------------------------------------------------- */
@@ -99,8 +100,10 @@ change_end(Change *ch)
 {
 	WriteOutcome out = { 0 };
 
+	replstate_urge(); /* followers judge logins and permissions without asking (rule C17) */
 	KV_TRY(op_write_end(ch->c, &ch->options, 0));
 	KV_TRY(op_write_one(ch->c, &out, NULL, NULL));
+	replstate_urge();
 	wal_sync_below(kvstore_applied()); /* a power cut must not bring an old password back (rule L12) */
 	return out.status == ST_NOT_FOUND ? ST_CONDITION_FAILED : out.status;
 }

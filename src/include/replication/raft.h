@@ -83,6 +83,7 @@ typedef enum RaftKind {
 #define RAFT_QUEUED 64u    /* the host's own: the receiver's answers come late, so its link has a queue */
 #define RAFT_SHORT_LEASE 128u /* APPEND, CATCH_UP: the leader's lease rests on promise_us, not on election_us */
 #define RAFT_NO_READERS 256u  /* APPEND_REPLY: nobody waits for the log here. Earlier releases ignore it */
+#define RAFT_URGENT 512u      /* the host's own, on APPEND: the receiver is to act as if it had readers */
 
 typedef struct RaftMsg {
 	uint8_t kind;          /* RaftKind */

@@ -147,6 +147,9 @@ bool replstate_reads_wanted(uint64_t *ticket);
 void replstate_reads_confirmed(uint64_t ticket, Lsn index);
 /* Backend of the leader: reads at this follower wait for what is committed. */
 void replstate_hurry(uint64_t node);
+/* Backend of the leader, before and after a write: for a second no follower is to be late, as if all had readers. */
+void replstate_urge(void);
+bool replstate_is_urgent(void);
 /* Consensus worker: takes the bits of those followers. Two that share a bit are both hurried. */
 uint64_t replstate_take_hurried(void);
 #define REPL_HURRY_BIT(node) (UINT64_C(1) << (node) % 64)

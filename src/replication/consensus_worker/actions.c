@@ -21,6 +21,7 @@
 #include "replication/votefile.h"
 #include "storage/kvstore.h"
 #include "storage/level.h"
+#include "wake_ups.h"
 
 #define RESULTS 4 /* of one step's actions: TERM_BEGUN, CONFIG_APPENDED, APPENDED, DURABLE */
 
@@ -201,6 +202,7 @@ send_messages(const RaftOut *o)
 		RaftMsg m = o->message[i];
 
 		clocks_tell(&m);
+		wake_ups_tell(&m);
 		peers_send(&m);
 	}
 }

@@ -316,6 +316,7 @@ on_message(const PeerEvent *p)
 	/* "I am healthy" and an alarm come even from a node that hears nobody. */
 	if ((m.kind != AILMENTS_MSG || m.flags != 0) && m.kind != CHECK_MSG_VERDICT)
 		report_heard(p->id);
+	wake_ups_hear(&m);
 	if (m.kind == RAFT_CATCH_UP)
 		standing_leader_said(m.commit);
 	if (m.kind == WANTED_TIME_MSG)
@@ -375,6 +376,7 @@ send_ranges(void)
 		while (id != cons.raft.self && peers_ready(id) &&
 			   raft_next_send(&cons.raft, id, now_us(), &head, &to)) {
 			clocks_tell(&head);
+			wake_ups_tell(&head);
 			sent = peers_send_range(&head, to);
 			if (sent == head.pos)
 				break;

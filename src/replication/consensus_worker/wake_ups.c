@@ -6,7 +6,8 @@
  *
  * A follower that votes, is busy and has had no reader for a second applies every 20 ms, or when 256 kB have gathered.
  * It also tells the leader, which may then send the log as late (raft/progress.c). The first reader ends both
- * (storage/readers.h). So does a pause of the writes: on a quiet cluster nothing is late.
+ * (storage/readers.h). So do a change of users or limits, and a pause of the writes: on a quiet cluster nothing is
+ * late.
  */
 #include "wake_ups.h"
 
@@ -133,6 +134,22 @@ choose_quiet_syncs(void)
 	if (until != before)
 		kvstore_quiet_syncs(until);
 	return until < before && wal_durable() != cons.durable_told;
+}
+
+/* ---- messages */
+
+void
+wake_ups_tell(RaftMsg *m)
+{
+	if (m->kind == RAFT_APPEND && replstate_is_urgent())
+		m->flags |= RAFT_URGENT;
+}
+
+void
+wake_ups_hear(const RaftMsg *m)
+{
+	if (m->kind == RAFT_APPEND && (m->flags & RAFT_URGENT) != 0)
+		readers_note();
 }
 
 /* ---- a turn */

@@ -15,7 +15,7 @@
 typedef struct ReplReader {
 	_Alignas(64) _Atomic uint64_t ticket; /* that it sleeps for; 0 none */
 	_Atomic uint64_t by_lease, by_round;  /* counters; the slot's next process counts on */
-	_Atomic uint64_t polled_ticket; /* as `ticket`, of replstate_read_ask() */
+	_Atomic uint64_t polled_ticket;       /* as `ticket`, of replstate_read_ask() */
 } ReplReader;
 
 typedef struct ReplShared {
@@ -25,14 +25,15 @@ typedef struct ReplShared {
 	_Atomic uint64_t election_ns;
 	/* -- what was committed when, by the leader's word; writer: consensus worker. UINT64_MAX while heard_ns changes */
 	_Atomic uint64_t heard_commit, heard_ns;
-	_Atomic uint64_t fresh_ns;              /* all that was said to be committed by then is applied; 0 never */
+	_Atomic uint64_t fresh_ns; /* all that was said to be committed by then is applied; 0 never */
 	/* -- tickets */
 	_Alignas(64) _Atomic uint64_t tickets; /* drawn; readers add */
 	_Alignas(64) _Atomic uint64_t begun;   /* all up to this one came before the newest round; worker */
 	_Atomic uint64_t confirmed;            /* all up to this one may go on ... ; worker */
 	_Atomic uint64_t confirmed_index;      /* ... when this is applied; 0: not the leader */
 	_Atomic uint64_t rounds;
-	_Atomic uint64_t hurried;              /* backends set REPL_HURRY_BIT(), and the worker clears all */
+	_Atomic uint64_t hurried;         /* backends set REPL_HURRY_BIT(), and the worker clears all */
+	_Atomic uint64_t urgent_until_ms; /* monotonic; any backend */
 	/* -- the mailbox: replstate_mail.c */
 	_Alignas(64) _Atomic uint64_t mail; /* state, slot and generation of who asks */
 	ReplRequest request;

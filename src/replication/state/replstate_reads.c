@@ -288,6 +288,22 @@ replstate_hurry(uint64_t node)
 		procslot_wake(PROC_CONSENSUS);
 }
 
+void
+replstate_urge(void)
+{
+	enum { URGENT_MS = 1000 };
+
+	atomic_store(&repl_sh->urgent_until_ms, clock_mono_ms() + URGENT_MS);
+	if (atomic_exchange(&repl_sh->hurried, UINT64_MAX) == 0)
+		procslot_wake(PROC_CONSENSUS);
+}
+
+bool
+replstate_is_urgent(void)
+{
+	return clock_mono_ms() < atomic_load(&repl_sh->urgent_until_ms);
+}
+
 uint64_t
 replstate_take_hurried(void)
 {
