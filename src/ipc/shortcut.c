@@ -12,7 +12,8 @@
 #include "ipc/rare_way.h"
 
 typedef struct Taken {
-	_Alignas(64) _Atomic uint64_t times[SHORTCUTS]; /* the slot's owner; its next owner counts on */
+	_Alignas(
+		64) _Atomic uint32_t times[SHORTCUTS]; /* the slot's owner; its next owner counts on. For tests */
 } Taken;
 
 static const struct {
@@ -91,7 +92,7 @@ shortcut_shmem_init(void *mem, int slots)
 void
 shortcut_count(Shortcut s)
 {
-	_Atomic uint64_t *n = taken != NULL ? &taken[my_slot_no].times[s] : NULL;
+	_Atomic uint32_t *n = taken != NULL ? &taken[my_slot_no].times[s] : NULL;
 
 	if (n != NULL)
 		atomic_store_explicit(n, atomic_load_explicit(n, memory_order_relaxed) + 1, memory_order_relaxed);

@@ -14,7 +14,8 @@ set_note(const WatchNote *note)
 	if (!my_client->owns_seat)
 		return;
 	seat_begin_change();
-	seat_row(my_client->seat)->watch = *note;
+	seat_row(my_client->seat)->awaited.hashes = 0;
+	seat_row(my_client->seat)->awaited.watch = *note;
 	seat_end_change();
 }
 
@@ -67,7 +68,12 @@ lag_of(const ConnectionView *v)
 static bool
 read_note(int seat, WatchNote *out)
 {
-	return seat_copy(seat, &seat_row(seat)->watch, out, sizeof *out) && out->ranges > 0;
+	Awaited a;
+
+	if (!seat_copy(seat, &seat_row(seat)->awaited, &a, sizeof a) || a.hashes > 0)
+		return false;
+	*out = a.watch;
+	return out->ranges > 0;
 }
 
 bool

@@ -24,12 +24,20 @@ _Static_assert(CARD_SUBSCRIPTIONS == SUBSCRIPTION_KINDS, "a card counts each kin
 /* One for each slot. */
 typedef struct SlotState {
 	_Alignas(64) _Atomic uint64_t lookups[2]; /* misses, hits: of all clients that the slot has had */
-	/* The slot's process writes these. A reader takes `function` only if the checksum fits. */
-	uint64_t function_checksum;
-	RunningFunction function;
 } SlotState;
 
+/*
+ * Long functions are rare, so slots share these places, and the last writer wins. A reader takes `function` only if the
+ * checksum fits.
+ */
+#define FUNCTION_PLACES 64
+typedef struct FunctionPlace {
+	_Alignas(64) uint64_t checksum;
+	RunningFunction function;
+} FunctionPlace;
+
 static SlotState *by_slot;
+static FunctionPlace *function_places;
 
 static uint64_t
 blocked_word(uint64_t id, RespBlocked state)
@@ -40,7 +48,7 @@ blocked_word(uint64_t id, RespBlocked state)
 static size_t
 own_size(int slots)
 {
-	return (size_t) slots * sizeof(SlotState);
+	return (size_t) slots * sizeof(SlotState) + FUNCTION_PLACES * sizeof(FunctionPlace);
 }
 
 size_t
@@ -55,6 +63,7 @@ resp_roster_shmem_init(void *mem, int slots)
 	uint8_t *next = (uint8_t *) mem + own_size(slots);
 
 	by_slot = memset(mem, 0, own_size(slots));
+	function_places = (FunctionPlace *) (void *) (by_slot + slots);
 	resp_time_shmem_init(next);
 	next += resp_time_shmem_size();
 	resp_stats_shmem_init(next);
@@ -118,20 +127,26 @@ void
 resp_roster_begin_blocking(const RespClient *k, const RespRequest *r)
 {
 	RespKeys keys = resp_keys(r);
-	BlockingKeys *b;
+	Awaited *a;
+	unsigned room;
 
 	if (!my_client->owns_seat || resp_roster_blocked() != NOT_BLOCKED)
 		return;
-	b = &seat_row(my_client->seat)->blocking;
+	a = &seat_row(my_client->seat)->awaited;
 	seat_begin_change();
-	b->n = b->hash[BLOCKING_HASHES - 1] = 0;
-	for (size_t i = 0; i < keys.span; i += keys.step, b->n++) {
+	if (a->hashes > 0)
+		*a = (Awaited){ 0 };
+	room = a->watch.ranges == 0 ? BLOCKING_HASHES : 0;
+	a->rest_hash = a->rest = 0;
+	for (size_t i = 0; i < keys.span && a->rest < UINT16_MAX; i += keys.step) {
 		uint32_t hash = (uint32_t) hash64(keys.first[i].data, keys.first[i].len, (uint64_t) k->database);
 
-		if (b->n < BLOCKING_HASHES - 1)
-			b->hash[b->n] = hash;
-		else
-			b->hash[BLOCKING_HASHES - 1] += hash;
+		if (a->hashes < room) {
+			a->hash[a->hashes++] = hash;
+		} else {
+			a->rest_hash += hash;
+			a->rest++;
+		}
 	}
 	seat_end_change();
 	atomic_store(&seat_row(my_client->seat)->blocked, blocked_word(client_number(), BLOCKED));
@@ -150,20 +165,26 @@ is_blocked(int seat)
 	return atomic_load(&seat_row(seat)->blocked) == blocked_word(seat_client(seat), BLOCKED);
 }
 
+static Status
+add_word(Buf *all, uint32_t hash, uint32_t keys)
+{
+	uint64_t word = (uint64_t) hash << 32 | keys;
+
+	return keys > 0 ? buf_append(all, &word, sizeof word) : ST_OK;
+}
+
 /* Append a u64 for each hash: the hash, and below it the number of keys that it stands for. */
 static Status
 gather_blocking_keys(Buf *all)
 {
-	BlockingKeys b;
+	Awaited a;
 
 	for (int seat = 0, seats = seats_high_water(); seat < seats; seat++) {
-		if (!is_blocked(seat) || !seat_copy(seat, &seat_row(seat)->blocking, &b, sizeof b))
+		if (!is_blocked(seat) || !seat_copy(seat, &seat_row(seat)->awaited, &a, sizeof a))
 			continue;
-		for (uint32_t i = 0; i < b.n && i < BLOCKING_HASHES; i++) {
-			uint64_t word = (uint64_t) b.hash[i] << 32 | (i < BLOCKING_HASHES - 1 ? 1 : b.n - i);
-
-			KV_TRY(buf_append(all, &word, sizeof word));
-		}
+		for (unsigned i = 0; i < a.hashes; i++)
+			KV_TRY(add_word(all, a.hash[i], 1));
+		KV_TRY(add_word(all, a.rest_hash, a.rest));
 	}
 	return ST_OK;
 }
@@ -258,10 +279,12 @@ resp_roster_set_running(RespRunning what)
 void
 resp_roster_show_function(const Slice *word, int n, uint64_t began_ns)
 {
-	SlotState *s = &by_slot[my_slot_no];
-	RunningFunction *f = memset(&s->function, 0, sizeof s->function);
+	FunctionPlace *place = &function_places[my_slot_no % FUNCTION_PLACES];
+	RunningFunction made, *f = memset(&made, 0, sizeof made);
 	size_t used = 0;
 
+	if (n == 0 && place->function.client != client_number())
+		return;
 	f->client = client_number();
 	f->seat = my_client->seat;
 	f->began_ns = began_ns;
@@ -274,7 +297,8 @@ resp_roster_show_function(const Slice *word, int n, uint64_t began_ns)
 		f->len[f->words] = (uint16_t) len;
 		used += len;
 	}
-	s->function_checksum = hash64(f, sizeof *f, 0);
+	memcpy(&place->function, f, sizeof *f);
+	place->checksum = hash64(f, sizeof *f, 0);
 }
 
 /* Its arguments may be any keys and values of that user. */
@@ -296,9 +320,9 @@ resp_roster_find_function(RunningFunction *out)
 	RunningFunction f;
 	bool found = false;
 
-	for (int i = 0, slots = procslot_high_water(); i < slots; i++) {
-		memcpy(&f, &by_slot[i].function, sizeof f);
-		if (f.words < 2 || hash64(&f, sizeof f, 0) != by_slot[i].function_checksum ||
+	for (int i = 0; i < FUNCTION_PLACES; i++) {
+		memcpy(&f, &function_places[i].function, sizeof f);
+		if (f.words < 2 || hash64(&f, sizeof f, 0) != function_places[i].checksum ||
 			(found && f.began_ns >= out->began_ns) || !may_see_function(&f))
 			continue;
 		*out = f;

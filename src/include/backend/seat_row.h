@@ -28,12 +28,6 @@ typedef struct RespCard {
 	bool blocked;   /* it waits in a blocking command */
 } RespCard;
 
-/* The keys of a blocking command. If there are more than hashes, the last hash stands for all the rest. */
-typedef struct BlockingKeys {
-	uint32_t n;
-	uint32_t hash[BLOCKING_HASHES];
-} BlockingKeys;
-
 /* backend/watchers.h */
 typedef struct WatchNote {
 	char user[USER_NAME_MAX + 1];
@@ -44,12 +38,25 @@ typedef struct WatchNote {
 	uint8_t first_len, first[WATCHER_KEY_MAX];
 } WatchNote;
 
+/*
+ * What a client watches, and the keys of its blocking command. Few clients have both, so they share their room: the
+ * size of a row decides how many connections fit into `memory`.
+ */
+typedef struct Awaited {
+	uint32_t rest_hash; /* the sum of the hashes of the keys that `hash` has no room for */
+	uint16_t rest;      /* their number */
+	uint8_t hashes;     /* 0: the union has the note */
+	union {
+		WatchNote watch;
+		uint32_t hash[BLOCKING_HASHES];
+	};
+} Awaited;
+
 typedef struct SeatRow {
 	_Alignas(64) _Atomic uint64_t changes; /* odd between seat_begin_change() and seat_end_change() */
 	Activity activity;
 	RespCard card;
-	BlockingKeys blocking;
-	WatchNote watch;
+	Awaited awaited;
 	_Atomic uint64_t watch_cursor;
 	/* Any backend changes these two, so they contain the client's number: resp/resp_roster.c. */
 	_Atomic uint64_t blocked, running;
