@@ -35,9 +35,9 @@ my @sizes = qw(disk_reserve history_max_size wal_keep wal_segment_size table_siz
 like(settings(1280, [], @sizes),
 	qr/^384MB default, 256MB default, 64MB default, 16MB default, 64MB default, 0B? default$/,
 	'a volume of 1.25 GB has the usual defaults');
-is(settings(256, [], @sizes), '48MB volume, 32MB volume, 8MB volume, 2MB volume, 8MB volume, 8MB volume',
-	'one of 256 MB has an eighth');
-is(settings(256, [qw(disk_reserve=100MB history_max_size=1GB)], qw(disk_reserve history_max_size)),
+is(settings(256, [], @sizes), '48MB volume, 256MB default, 8MB volume, 2MB volume, 8MB volume, 8MB volume',
+	'one of 256 MB has an eighth, but the same history');
+is(settings(256, [qw(disk_reserve=100MB wal_keep=1GB)], qw(disk_reserve wal_keep)),
 	'100MB command line, 1GB command line', '... but what is set by name stays');
 is(settings(4096, [qw(small_defaults=on wal_keep=5MB)], qw(history_max_size wal_segment_size spare_backends wal_keep)),
 	'16MB small_defaults, 2MB small_defaults, 2 small_defaults, 5MB command line',
