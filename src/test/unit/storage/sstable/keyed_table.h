@@ -25,7 +25,7 @@ key_of(uint64_t i, uint8_t key[KEY_BYTES])
 static inline void
 make_table(uint64_t n, TableInfo *t)
 {
-	TableBuildOptions opt = { next_number++, 77, 10, n, TABLE_CODEC_NONE };
+	TableBuildOptions opt = { next_number++, 77, 10, n, TABLE_CODEC_NONE, 0 };
 	uint8_t key[KEY_BYTES], value[VALUE_BYTES] = { 0 };
 	Buf small = { 0 }, large = { 0 };
 	TableBuilder *b;

@@ -160,7 +160,7 @@ model_seek(const Model *m, Slice key, uint64_t version)
 static inline void
 build_table_as(const Model *m, uint64_t number, uint32_t bits, TableCodec codec, TableInfo *info)
 {
-	TableBuildOptions opt = { number, number * UINT64_C(0x9e3779b97f4a7c15), bits, m->n, codec };
+	TableBuildOptions opt = { number, number * UINT64_C(0x9e3779b97f4a7c15), bits, m->n, codec, 0 };
 	Buf small = { 0 }, large = { 0 };
 	TableBuilder *b;
 

@@ -182,7 +182,7 @@ static Status
 write_table(int n)
 {
 	static uint8_t value[100000];
-	TableBuildOptions opt = { 9, 99, 0, (uint64_t) n, TABLE_CODEC_NONE };
+	TableBuildOptions opt = { 9, 99, 0, (uint64_t) n, TABLE_CODEC_NONE, 0 };
 	Buf small = { 0 }, large = { 0 };
 	TableBuilder *b;
 	TableInfo info;

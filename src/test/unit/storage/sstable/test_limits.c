@@ -159,7 +159,7 @@ static void
 test_million(void **state)
 {
 	const uint64_t n = 1000000;
-	TableBuildOptions opt = { next_number++, 0xfeed, 10, n, TABLE_CODEC_NONE };
+	TableBuildOptions opt = { next_number++, 0xfeed, 10, n, TABLE_CODEC_NONE, 0 };
 	Buf small = { 0 }, large = { 0 };
 	uint64_t count = 0, passed = 0, offset, last = 0;
 	TableBuilder *b;
@@ -338,7 +338,7 @@ test_failing_disk(void **state)
 	faulty.sync = fail_sync;
 	faulty.rename = fail_rename;
 	for (int n = 1;; n++) {
-		TableBuildOptions opt = { next_number++, 5, 10, 0, TABLE_CODEC_NONE };
+		TableBuildOptions opt = { next_number++, 5, 10, 0, TABLE_CODEC_NONE, 0 };
 		Buf small = { 0 }, large = { 0 };
 		TableBuilder *b;
 		TableInfo t;
@@ -376,7 +376,7 @@ test_failing_disk(void **state)
 static void
 test_empty_refused(void **state)
 {
-	TableBuildOptions opt = { next_number++, 5, 10, 0, TABLE_CODEC_NONE };
+	TableBuildOptions opt = { next_number++, 5, 10, 0, TABLE_CODEC_NONE, 0 };
 	Buf small = { 0 }, large = { 0 };
 	TableBuilder *b;
 	TableInfo t;
@@ -393,7 +393,7 @@ test_no_memory_for_keys(void **state)
 {
 	(void) state;
 	for (int i = 0; i < 2; i++) {
-		TableBuildOptions opt = { next_number++, 5, 10, 0, TABLE_CODEC_NONE };
+		TableBuildOptions opt = { next_number++, 5, 10, 0, TABLE_CODEC_NONE, 0 };
 		Entry e = { slice_str("k"), slice_str("v"), 1, 0, .kind = ENTRY_PUT };
 		Buf keys = { 0 }, full = { .len = SIZE_MAX, .cap = SIZE_MAX }; /* nothing fits behind it */
 		TableBuilder *b;
