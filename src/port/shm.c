@@ -26,12 +26,6 @@
 static int
 open_object(void)
 {
-#ifdef MFD_CLOEXEC
-	int nameless = memfd_create("kvd", MFD_CLOEXEC); /* it needs no /dev/shm */
-
-	if (nameless >= 0)
-		return nameless;
-#endif
 	for (int i = 0; i < NAME_TRIES; i++) {
 		uint64_t random;
 		char name[32];
@@ -65,15 +59,30 @@ reserve(int fd, size_t bytes)
 	return rc;
 }
 
-int
-shm_open_nameless(size_t bytes)
+/* fd is a new object, or -1 with errno. So is the result. */
+static int
+with_size(int fd, size_t bytes)
 {
-	int fd = open_object(), err = fd >= 0 ? reserve(fd, bytes) : errno;
+	int err = fd >= 0 ? reserve(fd, bytes) : errno;
 
 	if (err != 0 && fd >= 0)
 		close(fd);
 	errno = err;
 	return err == 0 ? fd : -1;
+}
+
+/*
+ * A memfd needs no /dev/shm. It suits only small sizes: the kernel refuses none, and takes pages until it has no more.
+ */
+int
+shm_open_nameless(size_t bytes)
+{
+	int fd = -1;
+
+#ifdef MFD_CLOEXEC
+	fd = memfd_create("kvd", MFD_CLOEXEC);
+#endif
+	return with_size(fd >= 0 ? fd : open_object(), bytes);
 }
 
 #ifdef MAP_ANONYMOUS
@@ -97,7 +106,7 @@ fail_full(unsigned long long mb)
 static void *
 map_fresh(size_t bytes)
 {
-	int fd = shm_open_nameless(bytes), err;
+	int fd = with_size(open_object(), bytes), err;
 	void *p;
 
 	if (fd < 0)
