@@ -14,6 +14,7 @@
 
 #include "common/integer.h"
 #include "ipc/epoch.h"
+#include "ipc/logclock.h"
 #include "ipc/lwlock.h"
 #include "ipc/nodestate.h"
 #include "kvstore_internal.h"
@@ -39,6 +40,8 @@
 #define LIVE_PART 4
 #define LIVE_MOST ((uint64_t) 8 * MB)
 #define LIVE_ENTRY_OVERHEAD 40
+#define LIVE_LOOKS                                                                                           \
+	6 /* keys expire without a write, so an unchanged memtable is judged again after so many looks */
 
 /* The same for the block cache, in blocks. The useful ones have to be read again. */
 #define BLOCKS_LEAST (8 * MB / CACHE_BLOCK_MAX)
@@ -56,6 +59,7 @@ static struct {
 	uint64_t look_ms; /* of the next look */
 	Meter log, cached;
 	uint64_t live_freezes, live_used; /* the active memtable was found to be no waste at these figures */
+	int live_looks;                   /* since then */
 } my;
 
 static uint64_t
@@ -143,7 +147,8 @@ static bool
 is_live_within(const Memtable *m, uint64_t most)
 {
 	Iter *it = memtable_iter(m);
-	uint64_t live = 0, now_ms = kvstore_applied_time();
+	uint64_t live = 0, now_ms = max_u64(kvstore_applied_time(), logclock_now());
+	Cover cover = { 0 };
 	Slice key = { 0 };
 
 	if (it == NULL)
@@ -151,7 +156,12 @@ is_live_within(const Memtable *m, uint64_t most)
 	for (iter_seek_first(it); it->valid && live <= most; iter_next(it)) {
 		const Entry *e = &it->entry;
 
-		if (e->kind != ENTRY_DELETE && (e->expire_ms == 0 || e->expire_ms > now_ms) && !slice_eq(e->key, key))
+		if (!cover_holds(&cover, e->key)) {
+			cover = COVER_ALL;
+			memtable_cover(m, e->key, UINT64_MAX, &cover);
+		}
+		if (e->kind != ENTRY_DELETE && (e->expire_ms == 0 || e->expire_ms > now_ms) &&
+			!slice_eq(e->key, key) && e->version > cover.version)
 			live += e->key.len + e->value.len + LIVE_ENTRY_OVERHEAD;
 		key = e->key;
 	}
@@ -167,11 +177,12 @@ flush_if_waste(uint64_t written, uint64_t files)
 	uint64_t used = memtable_used(m) - memtable_used_empty((size_t) config.memtable_size);
 
 	if (used < max_u64(max_u64(FLUSH_LEAST, files / FLUSH_FILES_PART), 2 * written) || kvstore_no_space() ||
-		(freezes == my.live_freezes && used == my.live_used))
+		(freezes == my.live_freezes && used == my.live_used && ++my.live_looks < LIVE_LOOKS))
 		return;
 	if (!is_live_within(m, min_u64(used / LIVE_PART, LIVE_MOST))) {
 		my.live_freezes = freezes;
 		my.live_used = used;
+		my.live_looks = 0;
 	} else if (freezes == atomic_load(&kvs->freezes)) {
 		atomic_store(&kvs->freeze_wanted, 1);
 		commit_poke_walwriter();

@@ -122,6 +122,23 @@ falls_to($node, $small, '... and the cache gives its memory back');
 is(sum0(map { wrong_values($node, "p$_:", 2) } 1 .. 20), 0, '... and works afterwards');
 is($node->stop, 0, 'stop');
 
+# ---- each way in which data dies
+
+my %fields = map { ("f$_" => value($_)) } 1 .. KEYS;
+for (
+	[ 'FLUSHALL', sub { [ 'MSET', map { ("$_[0]$_" => $fields{$_}) } keys %fields ] }, ['FLUSHALL'] ],
+	[ 'DEL of a hash', sub { [ 'HSET', 'h', map { ("$_[0]$_" => $fields{$_}) } keys %fields ] }, [qw(DEL h)] ],
+	[ 'expiry', sub { map { [ 'SET', "$_[0]$_", $fields{$_}, qw(EX 3) ] } keys %fields }, ['PING'] ])
+{
+	my ($death, $writes, $last) = @$_;
+	$node = Kvd::Test->new($death =~ s/ .*//r)->init(%settings)->start;
+	my $redis = Kvd::Redis->new($node->port);
+	$redis->ask($writes->("r$_:")) for 1 .. 12;
+	$redis->ask($last);
+	ok(eval { poll_until(sub { figure($node, 'memtable.freezes') > 0 }, 60) }, "a memtable is flushed after $death");
+	is($node->stop, 0, 'stop');
+}
+
 # ---- a cluster
 
 my $cluster = Kvd::Cluster->new(nodes => 3, proxy => 0, settings => \%settings)->start;
