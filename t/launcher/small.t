@@ -9,6 +9,7 @@ use Test::More;
 use FindBin;
 use lib "$FindBin::Bin/..";
 use Kvd::Launcher;
+use Kvd::Preload;
 use Kvd::Test;
 
 use constant MB => 1 << 20;
@@ -61,4 +62,19 @@ my $settings = slurp("$new->{dir}/../settings." . ($new->{dir} =~ s{.*/}{}r));
 like($settings, qr/^history_max_size\s+1MB\s/m, '... without history');
 ok(eval { poll_until(sub { bytes_in("$new->{dir}/kvd-data/wal") <= 24 * MB }, 60) }, '... and leaves little log');
 $new->stop;
+
+SKIP: {
+	skip 'the model of a small disk needs Linux', 2 if $^O ne 'linux';
+	for ([ '32mb', 1 ], [ '8mb', 0 ]) {
+		my ($limit, $warns) = @$_;
+		my $cache = Kvd::Launcher->new($LAUNCHER);
+		spew($cache->{log}, '');
+		$cache->{pid} = start_command({ out => $cache->{log}, err => $cache->{log} }, preload('small_disk'),
+			'KVD_TEST_DISK_MB=64', $cache->command(qw(--maxmemory-policy allkeys-lru --maxmemory), $limit));
+		poll_until(sub { $cache->log =~ /Ready to accept/ }, 120, sub { $cache->log });
+		is($cache->log =~ /maxmemory is large for a volume of 64 MB/ ? 1 : 0, $warns,
+			"warnings of a cache of $limit on 64 MB");
+		$cache->stop;
+	}
+}
 done_testing;

@@ -14,6 +14,8 @@
 #include "port/fs.h"
 #include "port/net_unix.h"
 
+#define CACHE_TIMES_ON_DISK 4 /* its limit, with the evicted keys that wait for compaction, and a dump */
+
 #define MARK_CACHES "maxmemory"
 #define CACHE_LEAST 65536
 #define CACHE_MOST (UINT64_C(1) << 56)
@@ -34,6 +36,14 @@ apply_is_needed(const char *store)
 void
 apply_explain_maxmemory(void)
 {
+	uint64_t volume;
+
+	if (wants_caches() && fs_volume_size(".", &volume) == ST_OK && volume > 0 &&
+		volume / CACHE_TIMES_ON_DISK <= (uint64_t) options.maxmemory.number)
+		log_line(
+			"warning: maxmemory is large for a volume of %" PRIu64
+			" MB, so writes may be refused before anything is evicted. Lower it to an eighth of the volume",
+			volume / MB);
 	if (wants_caches())
 		log_line(
 			"maxmemory: each database is a cache of %s on the disk, and evicts the keys that are used least",

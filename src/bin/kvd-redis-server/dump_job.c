@@ -62,7 +62,7 @@ find_space_to_keep(const char *store, uint64_t *bytes)
 	st = apply_connect(store, &c);
 	if (st == ST_OK)
 		st = read_metric(c, "space.needed", &needed);
-	*bytes = max_u64(MB, left > needed ? needed + min_u64(needed / 8, (left - needed) / 2) : left / 2);
+	*bytes = max_u64(MB, left > needed ? needed + min_u64(needed / 2, (left - needed) / 2) : left / 2);
 	kv_close(c);
 	return st;
 }
