@@ -14,6 +14,7 @@
 #include "common/figure.h"
 #include "common/process_local.h"
 #include "common/proto.h"
+#include "ipc/fresh_memory.h"
 #include "ipc/procslot.h"
 #include "ipc/shortcut.h"
 #include "port/clock.h"
@@ -65,9 +66,8 @@ counters_shmem_size(int slots)
 void
 counters_shmem_init(void *mem, int slots)
 {
-	all = mem;
+	all = fresh_memory_clear(mem, counters_shmem_size(slots));
 	node = (NodeCounters *) (void *) (all + slots);
-	memset(all, 0, counters_shmem_size(slots));
 }
 
 void

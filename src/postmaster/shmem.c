@@ -20,6 +20,7 @@
 #include "backend/resp.h"
 #include "ipc/delegate.h"
 #include "ipc/epoch.h"
+#include "ipc/fresh_memory.h"
 #include "ipc/latency.h"
 #include "ipc/logclock.h"
 #include "ipc/lwlock.h"
@@ -334,6 +335,7 @@ shmem_create(const Control *control)
 {
 	size_t at = 0;
 
+	fresh_memory_set(mapping == NULL);
 	if (mapping == NULL) /* else it is used again: many times as fast as a new one, and cannot fail */
 		KV_TRY(map_all());
 	init_control = control;
@@ -341,6 +343,7 @@ shmem_create(const Control *control)
 		KV_TRY(pieces[i].make((char *) mapping + at));
 		at += piece_room(i);
 	}
+	fresh_memory_set(false);
 	/* Sizes were asked for before the first piece was made, and are the same now. */
 	KV_ASSERT(pages_round(at) == mapping_bytes);
 	nodestate()->memory_mapped = mapping_bytes;

@@ -6,6 +6,7 @@
 #include "backend/rights.h"
 #include "common/hash.h"
 #include "common/process_local.h"
+#include "ipc/fresh_memory.h"
 #include "port/clock.h"
 #include "storage/use_report.h"
 #include "storage/wal.h"
@@ -29,7 +30,7 @@ key_use_shmem_size(void)
 Status
 key_use_shmem_init(void *mem)
 {
-	table = memset(mem, 0, sizeof *table);
+	table = fresh_memory_clear(mem, sizeof *table);
 	use_report_shmem_init((uint8_t *) (table + 1) + use_table_shmem_size());
 	return use_table_shmem_init(table + 1);
 }

@@ -14,6 +14,7 @@
 #include "backend/resp.h"
 #include "common/hash.h"
 #include "common/kv_assert.h"
+#include "ipc/fresh_memory.h"
 #include "port/proc.h"
 
 #define WORDS (RESP_CURSOR_KEY_MAX / 8)
@@ -50,8 +51,7 @@ resp_shmem_init(void *mem)
 	uint64_t first; /* random, so that no number of before is taken for a new one */
 
 	KV_TRY(proc_random(&first, sizeof first));
-	shared = mem;
-	memset(mem, 0, sizeof *shared);
+	shared = fresh_memory_clear(mem, sizeof *shared);
 	atomic_store(&shared->next, first);
 	return ST_OK;
 }
