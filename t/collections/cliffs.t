@@ -18,25 +18,25 @@ my ($kvd, $redis) = map { Kvd::Redis->new($_) } $node->port, $port;
 
 sub logged { return $node->client->stats->{'log.bytes'} }
 sub agree { my ($name, @requests) = @_; return is_deeply([ $kvd->ask(@requests) ], [ $redis->ask(@requests) ], $name) }
-sub elements { return map { int rand 1e9 } 1 .. $_[0] }
+sub elements_of { return map { int rand 1e9 } 1 .. $_[0] }
 
-agree('a dense HyperLogLog', [ 'PFADD', 'h', elements(3000) ], [qw(PEXPIREAT h 4000000000000)], [ 'PFADD', 'h',
-	elements(12) ]);
+agree('a dense HyperLogLog', [ 'PFADD', 'h', elements_of(3000) ], [qw(PEXPIREAT h 4000000000000)], [ 'PFADD', 'h',
+	elements_of(12) ]);
 my ($before, $changes) = (logged(), 0);
-for my $element (elements(200)) {
+for my $element (elements_of(200)) {
 	$changes += $kvd->call('PFADD', 'h', $element);
 	$redis->call('PFADD', 'h', $element);
 }
 cmp_ok((logged() - $before) / $changes, '<', 2500, 'bytes of log for a PFADD that changes a register');
 say_why('With a dozen elements at a time, some registers share a byte, and the last one ends the string.');
-agree('any number of elements', map { [ 'PFADD', 'h', elements(rand() < 0.02 ? 13 : int rand 13) ] } 1 .. 12_000);
+agree('any number of elements', map { [ 'PFADD', 'h', elements_of(rand() < 0.02 ? 13 : int rand 13) ] } 1 .. 12_000);
 agree('... give the bytes of Redis, and keep the TTL', [qw(GET h)], [qw(PEXPIRETIME h)], [qw(STRLEN h)]);
 $node->restart;
 $kvd = Kvd::Redis->new($node->port);
 agree('... also after a restart', [qw(GET h)], [qw(PFMERGE m h)], [qw(GET m)], [qw(PFCOUNT h m)]);
 $redis->call(qw(PFCOUNT h));
 $kvd->call('SET', 'h', $redis->call(qw(GET h)));
-agree("an estimate that Redis has stored is not kept", (map { [ 'PFADD', 'h', $_ ] } elements(300)), [qw(GET h)]);
+agree("an estimate that Redis has stored is not kept", (map { [ 'PFADD', 'h', $_ ] } elements_of(300)), [qw(GET h)]);
 
 SKIP: {
 	skip 'kvd was built without Lua', 2 if !has_lua();
