@@ -90,3 +90,20 @@ directives_send_settings(const char *store, kv_client *c, const Options *before)
 	}
 	return ST_OK;
 }
+
+void
+directives_withdraw_log_level(const char *store)
+{
+	static const char setting[] = "log_level";
+	const char *noted = "", *saved = NULL;
+	Status st = mark_read(store, setting, &noted);
+
+	if (st == ST_OK)
+		st = value_in(store, CONFIG_AUTO_FILE, setting, &saved);
+	if (st == ST_OK && saved != NULL && strcmp(saved, noted) == 0)
+		st = config_write_auto(store, setting, NULL);
+	if (st == ST_OK)
+		st = mark_remove(store, setting);
+	if (st != ST_OK)
+		log_line("%s", status_detail());
+}

@@ -114,6 +114,8 @@ void directives_print(void);
 KV_CHECK Status directives_update_settings(const char *store, Buf *auto_conf);
 /* Gives a running server the settings that differ from those of `before`. */
 KV_CHECK Status directives_send_settings(const char *store, kv_client *c, const Options *before);
+/* After the stop: loglevel is not to silence a later `kvd -D`. */
+void directives_withdraw_log_level(const char *store);
 
 /* ---- acl.c */
 typedef struct Grant {

@@ -198,7 +198,9 @@ serve(const char *store, const Words *settings, int requests_fd)
 	if (st != ST_OK)
 		return children_stop_signal() != 0 ? ST_OK : st;
 	announce_ready();
-	return serving_run(store, requests_fd);
+	st = serving_run(store, requests_fd);
+	directives_withdraw_log_level(store);
+	return st;
 }
 
 static Status
