@@ -45,7 +45,7 @@ $cluster->stop_node($reader);
 $cluster->start_node($reader);
 $cluster->wait_settled;
 is(sum(map { call($_, 'DBSIZE') } @others, $follower), 60, 'a client of Redis Cluster counts each key once');
-like($cluster->kvctl('doctor')->{out}, qr/^warning\tclients\t.*set redis_clients/m, 'the doctor names the setting');
+like($cluster->kvctl('doctor')->{out}, qr/^advice\tclients\t.*set redis_clients/m, 'the doctor names the setting');
 $_->stop for @others, $cluster->running;
 
 say_why('shards that have grown out of one server');
