@@ -242,9 +242,13 @@ parse_server(const char *name, Export *e)
 static bool
 parse_servers(const char *list, Export *e)
 {
-	for (const char *name = list; name != NULL; name = e->next_servers)
+	const char *name = list;
+
+	do {
 		if (!parse_server(name, e))
 			return false;
+		name = e->next_servers;
+	} while (name != NULL);
 	return parse_server(list, e);
 }
 

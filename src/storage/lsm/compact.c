@@ -115,9 +115,11 @@ newer_above(const Compaction *c, Slice key, uint64_t version, bool *found)
 	const Version *v = c->base;
 	uint64_t hash = table_key_hash(key);
 	uint32_t n = c->pick->out_level == 0 ? c->pick->first[0] : v->ntables[0];
+	bool pins = !epoch_pinned(); /* in the model, one process compacts while it reads */
 	Status st = ST_OK;
 
-	epoch_enter(); /* its blocks come through the cache; no longer than this look */
+	if (pins)
+		epoch_enter(); /* its blocks come through the cache; no longer than this look */
 	for (uint32_t i = 0; i < n && st == ST_OK && !*found; i++)
 		st = newer_in(c, v->tables[0][i], key, hash, version, found);
 	for (uint32_t level = 1; level < c->pick->out_level && st == ST_OK && !*found; level++) {
@@ -126,7 +128,8 @@ newer_above(const Compaction *c, Slice key, uint64_t version, bool *found)
 		if (i < v->ntables[level])
 			st = newer_in(c, v->tables[level][i], key, hash, version, found);
 	}
-	epoch_leave();
+	if (pins)
+		epoch_leave();
 	return st;
 }
 
