@@ -234,11 +234,13 @@ $(bin)/kvd: $(call archives_to,postmaster)
 # What programs for people share; not of the server.
 FE_UTILS = $(call objs_of,src/fe_utils)
 
-EXTRA_dir_src_bin_kvctl = -Isrc/interfaces/libkv $(EDIT_CPPFLAGS)
+KVCTL_FOLDERS = src/bin/kvctl $(patsubst %/,%,$(sort $(dir $(wildcard src/bin/kvctl/*/*.c))))
+KVCTL_OBJS = $(foreach folder,$(KVCTL_FOLDERS),$(call objs_of,$(folder)))
+$(foreach f,$(KVCTL_FOLDERS),$(eval EXTRA_dir_$(subst /,_,$(f)) = -Isrc/interfaces/libkv -Isrc/bin/kvctl $$(EDIT_CPPFLAGS)))
 # The library's objects instead of libkv.a, which has a common and port of its own: the text of the last failure
 # must be one for both.
 KVCTL_LIBKV = $(patsubst %.c,$(pic)/%.o,$(LIBKV_SRC)) $(call archives_to,backup)
-$(bin)/kvctl: $(call objs_of,src/bin/kvctl) $(FE_UTILS) $(KVCTL_LIBKV)
+$(bin)/kvctl: $(KVCTL_OBJS) $(FE_UTILS) $(KVCTL_LIBKV)
 	@mkdir -p $(@D)
 	@$(step) LD $@
 	$(CC) $(LDFLAGS_KVD) $(LDFLAGS) -o $@ $^ $(EDIT_LIBS) $(CODEC_LIBS) $(LDLIBS_KVD) $(LIBS)

@@ -68,7 +68,7 @@ EXTRA_dir_src_test_unit_kvctl = -Isrc/interfaces/libkv -Isrc/bin/kvctl
 $(BUILD)/unit/libkv/%: $(obj)/src/test/unit/libkv/%.o $(patsubst %.c,$(pic)/%.o,$(LIBKV_SRC)) $(TEST_LIB) $(call archives_to,port)
 	@mkdir -p $(@D)
 	$(CC) $(LDFLAGS_KVD) $(LDFLAGS) $(UNIT_WRAP_LD) -Wl,--wrap=conn_open -o $@ $^ $(CMOCKA_LIBS) $(LDLIBS_KVD)
-$(BUILD)/unit/kvctl/%: $(obj)/src/test/unit/kvctl/%.o $(filter-out %/main.o,$(call objs_of,src/bin/kvctl)) $(FE_UTILS) $(KVCTL_LIBKV)
+$(BUILD)/unit/kvctl/%: $(obj)/src/test/unit/kvctl/%.o $(filter-out %/main.o,$(KVCTL_OBJS)) $(FE_UTILS) $(KVCTL_LIBKV)
 	@mkdir -p $(@D)
 	$(CC) $(LDFLAGS_KVD) $(LDFLAGS) -o $@ $^ $(CMOCKA_LIBS) $(EDIT_LIBS) $(CODEC_LIBS) $(LDLIBS_KVD)
 
@@ -152,8 +152,8 @@ EXTRA_dir_src_test_fuzz = -Isrc/test/lib -Isrc/test/lin -Isrc/test/model
 FUZZ_PARTS = $(obj)/src/test/fuzz/common.o $(if $(LIBFUZZER),,$(FUZZ_MAIN)) $(TEST_LIB) $(call archives_to,backend/grpc)
 $(BUILD)/fuzz/fuzz_history: $(obj)/src/test/lin/history.o
 EXTRA_src_test_fuzz_fuzz_files = -Isrc/interfaces/libkv -Isrc/bin/kvctl
-$(BUILD)/fuzz/fuzz_files: $(patsubst %,$(obj)/src/bin/kvctl/%.o,csv csv_look csv_repeats encoding lines records records_csv \
-	records_json records_tsv words) $(obj)/src/interfaces/libkv/type_name.o
+$(BUILD)/fuzz/fuzz_files: $(patsubst %,$(obj)/src/bin/kvctl/%.o,$(addprefix files/,csv csv_look csv_repeats encoding records records_csv) \
+	lines records_json records_tsv words) $(obj)/src/interfaces/libkv/type_name.o
 EXTRA_src_test_fuzz_fuzz_watch_page = -Isrc/interfaces/libkv
 $(BUILD)/fuzz/fuzz_watch_page: $(patsubst %,$(obj)/src/interfaces/libkv/%.o,encode watch_cursor watch_page)
 $(BUILD)/fuzz/fuzz_client $(BUILD)/fuzz/fuzz_redis: $(obj)/src/test/fuzz/here.o $(filter-out %/main.o,$(call objs_of,src/test/model))

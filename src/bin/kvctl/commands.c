@@ -5,11 +5,11 @@
 #include <strings.h>
 
 #include "backup/store.h"
-#include "commands_clients.h"
+#include "activity/commands_clients.h"
 #include "common/address_secret.h"
-#include "doctor.h"
+#include "doctor/doctor.h"
 #include "kvctl.h"
-#include "setup.h"
+#include "setup/setup.h"
 
 #define FLAG(name) { name, ARG_NONE, false }
 #define VALUE(name) { name, ARG_TEXT, false }

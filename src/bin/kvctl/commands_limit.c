@@ -4,7 +4,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
-#include "commands_clients.h"
+#include "activity/commands_clients.h"
 
 #define COUNT(array) ((int) (sizeof(array) / sizeof *(array)))
 

@@ -10,7 +10,7 @@
 #include "kv_raw.h"
 #include "kvctl.h"
 #include "redis_batch.h"
-#include "revert_steps.h"
+#include "backup/revert_steps.h"
 
 #define PAGE_BYTES (1u << 20)
 #define WRITE_BYTES (256u << 10)

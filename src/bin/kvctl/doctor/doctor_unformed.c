@@ -10,7 +10,7 @@
 #include "doctor.h"
 #include "port/config_files.h"
 #include "port/net.h"
-#include "setup_node.h"
+#include "setup/setup_node.h"
 
 #define FOUNDERS_MAX 16
 #define PROBE_MS 2000

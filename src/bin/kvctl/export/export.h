@@ -8,7 +8,7 @@
 #ifndef KVCTL_EXPORT_H
 #define KVCTL_EXPORT_H
 
-#include "import.h"
+#include "import/import.h"
 
 typedef struct ExportKey {
 	Slice name;

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 
 #include "cluster_releases.h"
-#include "commands_clients.h"
+#include "activity/commands_clients.h"
 #include "common/hash.h"
 #include "common/integer.h"
 #include "common/limits.h"

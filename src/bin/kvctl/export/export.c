@@ -8,7 +8,7 @@
 #include <strings.h>
 #include <unistd.h>
 
-#include "commands_clients.h"
+#include "activity/commands_clients.h"
 #include "common/address_secret.h"
 #include "kv_raw.h"
 
