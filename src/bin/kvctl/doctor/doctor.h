@@ -41,6 +41,7 @@ typedef struct Doctor {
 	int node_count;
 	Buf findings;
 	bool out_of_memory;
+	bool has_prose_fixes; /* they are sentences or empty, and no lines for a shell */
 } Doctor;
 
 int run_doctor(Ctl *ctl, const Args *a);
@@ -55,7 +56,9 @@ void doctor_check_spread(Doctor *d);
 
 /* Keeps the finding, unless --skip names its check. where: a node, a shard, or "cluster". */
 void doctor_add(Doctor *d, const char *where, const DoctorFinding *f);
-/* Returns the exit code. */
+/* Prints the findings. People then get "CHECKED checked:", the counts, and the line `rest`. Returns the exit code. */
+int doctor_print(const Doctor *d, const char *checked, const char *rest);
+/* The same for the nodes. */
 int doctor_report(const Doctor *d);
 
 #endif

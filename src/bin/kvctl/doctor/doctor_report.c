@@ -69,15 +69,19 @@ print_group(const Doctor *d, const Entry *first)
 	const Output *o = &d->ctl->out;
 	const Entry *e;
 	Fold fold;
+	FILE *text;
 
 	fprintf(o->file, "%s: %s", severity_name(first->is.severity), first->is.check);
 	for (size_t i = 0; (e = entry_at(d, i)) != NULL; i++)
 		if (are_alike(first, e))
 			terminal_printf(o->file, "%s%s", e == first ? " (" : ", ", e->where);
 	fputs(")\n", o->file);
-	terminal_printf(fold_begin(&fold, o->file), "  %s\n", first->is.text);
+	text = fold_begin(&fold, o->file);
+	terminal_printf(text, "  %s\n", first->is.text);
+	if (d->has_prose_fixes && first->is.fix[0] != '\0')
+		terminal_printf(text, "  %s\n", first->is.fix);
 	fold_end(&fold);
-	for (size_t i = 0; (e = entry_at(d, i)) != NULL; i++)
+	for (size_t i = 0; !d->has_prose_fixes && (e = entry_at(d, i)) != NULL; i++)
 		if (are_alike(first, e) && !repeats_earlier(d, e, true))
 			print_fix(o, e->is.fix);
 	fputc('\n', o->file);
@@ -111,7 +115,7 @@ plural(int n)
 }
 
 int
-doctor_report(const Doctor *d)
+doctor_print(const Doctor *d, const char *checked, const char *rest)
 {
 	static const char *const columns[] = { "severity", "check", "where", "text", "fix" };
 	Output *o = &d->ctl->out;
@@ -124,14 +128,23 @@ doctor_report(const Doctor *d)
 	unchecked = print_findings(d, SEVERITY_UNCHECKED);
 	(void) print_findings(d, SEVERITY_ADVICE);
 	if (output_is_table(o))
-		fprintf(o->file,
-				"%d node%s checked: %d problem%s, %d warning%s, %d unchecked.\n"
-				"Check the rest of production.md yourself: alerts, restores and your programs.\n",
-				d->node_count, plural(d->node_count), problems, plural(problems), warnings, plural(warnings),
-				unchecked);
+		fprintf(o->file, "%s checked: %d problem%s, %d warning%s, %d unchecked.\n%s\n", checked, problems,
+				plural(problems), warnings, plural(warnings), unchecked, rest);
 	else
 		output_end(o, false);
 	if (problems + warnings > 0)
 		return EXIT_ABSENT;
-	return unchecked > 0 || d->node_count == 0 ? EXIT_REFUSED : EXIT_DONE;
+	return unchecked > 0 ? EXIT_REFUSED : EXIT_DONE;
+}
+
+int
+doctor_report(const Doctor *d)
+{
+	char nodes[32];
+	int code;
+
+	(void) snprintf(nodes, sizeof nodes, "%d node%s", d->node_count, plural(d->node_count));
+	code = doctor_print(d, nodes,
+						"Check the rest of production.md yourself: alerts, restores and your programs.");
+	return code == EXIT_DONE && d->node_count == 0 ? EXIT_REFUSED : code;
 }
