@@ -28,7 +28,8 @@ typedef enum Level {
 	LEVEL_CHUNKS = 6,   /* large strings in chunks */
 	LEVEL_STANDBY = 6,  /* standby members */
 	LEVEL_REJOIN = 6,   /* a restored shard notes in its map that others have not confirmed its ranges */
-	LEVEL_NEWEST = LEVEL_CHUNKS
+	LEVEL_RECOVERY = 7, /* the version of what shards share; salvaged and emptied ranges */
+	LEVEL_NEWEST = LEVEL_RECOVERY
 } Level;
 
 /*
