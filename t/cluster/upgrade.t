@@ -17,7 +17,7 @@ use Kvd::Cluster;
 use Kvd::Proto qw(:all);
 use Kvd::Release;
 
-use constant { RELEASE => '333f0fa', LEVEL => 6, ELECTION_MS => 500 };
+use constant { RELEASE => '333f0fa', LEVEL => 7, ELECTION_MS => 500 };
 
 my ($old, $why) = release_programs(RELEASE);
 plan skip_all => $why if !defined $old;
@@ -35,7 +35,7 @@ sub refused_by_old
 {
 	my ($node, $args) = @_;
 	my $r = with_old(sub { $node->start(fails => 1, args => $args) });
-	ok($r->{code} != 0 && $r->{out} =~ /"kvd.control" has format 6, this kvd knows 1: use a newer kvd/,
+	ok($r->{code} != 0 && $r->{out} =~ /"kvd.control" has format 7, this kvd knows 1: use a newer kvd/,
 		'the first release refuses the directory, and says why') or diag "$r->{code}: $r->{out}";
 	return;
 }
@@ -133,7 +133,7 @@ $cluster->by_leader(sub { $_[0]->put('here', 'still') });
 if ($cluster->wait_leader->name ne $leader->name) {
 	asked_too_early('it is of the first one');
 	my $said = $cluster->wait_leader->kvctl('--format', 'table', 'cluster')->{out};
-	like($said, qr/^feature level 1; it becomes 6 .*: @{[$leader->name]}$/m, 'kvctl cluster says who is missing');
+	like($said, qr/^feature level 1; it becomes 7 .*: @{[$leader->name]}$/m, 'kvctl cluster says who is missing');
 }
 upgrade($leader);
 $cluster->wait_for(sub { levels() eq join ' ', (LEVEL) x 3 }, 60, 'the level to rise');
