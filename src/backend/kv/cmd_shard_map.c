@@ -29,7 +29,11 @@ note_change(const MapRequest *q, Status st)
 										 [PROTO_MAP_GATHER] = "shard gather",
 										 [PROTO_MAP_PLACE] = "shard move" };
 
-	if (!q->dry_run && q->action <= PROTO_MAP_PLACE && words[q->action] != NULL && st != ST_NOT_LEADER)
+	if (q->dry_run || st == ST_NOT_LEADER)
+		return;
+	if (q->action == PROTO_MAP_REMOVE && q->name.len == 0)
+		audit("shard remove --force", q->what, st);
+	else if (q->action <= PROTO_MAP_PLACE && words[q->action] != NULL)
 		audit(words[q->action], q->name, st);
 }
 
@@ -81,6 +85,8 @@ ask_leader(const Client *c, uint8_t action, Slice payload, int timeout_ms, Buf *
 		return map_join(payload, timeout_ms, out);
 	if (action == PROTO_MAP_REPORT)
 		return map_take_report(payload, timeout_ms, out);
+	if (action == PROTO_MAP_PART_WITH)
+		return map_part_with(payload, timeout_ms, out);
 	if (action == PROTO_MAP_SESSIONS)
 		return map_sessions(out);
 	if (action == PROTO_MAP_LIMITS)

@@ -436,6 +436,7 @@ const Command command_table[] = {
 	  "change to any node of any shard. doc/shards.md explains shards.\n"
 	  "  add NAME HOST:PORT      make an empty server or cluster a shard; PORT is for clients. It gets no data yet\n"
 	  "  remove NAME             move a shard's data to the others; when it has none left, remove the shard\n"
+	  "  remove NAME... --force  give up lost shards with their keys; the coordinator shard serves their ranges empty\n"
 	  "  advise                  list the large prefixes, how clients use them, and whether they can be spread\n"
 	  "  spread [PREFIX]         let a rebalance divide the keys with PREFIX ('' for all); alone: list the rules\n"
 	  "  rebalance               move slots, or the keys of spread prefixes, until each shard has its share\n"

@@ -155,7 +155,7 @@ typedef enum ProtoUserAction {
 typedef enum ProtoMapAction {
 	PROTO_MAP_STATUS,
 	PROTO_MAP_ADD,       /* name, addresses, weight */
-	PROTO_MAP_REMOVE,    /* name */
+	PROTO_MAP_REMOVE,    /* name; or none, and the names of lost shards to give up */
 	PROTO_MAP_REBALANCE,
 	PROTO_MAP_MOVE,      /* name of the target, range */
 	PROTO_MAP_PAUSE,
@@ -187,7 +187,8 @@ typedef enum ProtoMapAction {
 	PROTO_MAP_SAMPLE = 30,   /* a sample of a shard's keys */
 	PROTO_MAP_REFUSALS = 31, /* the keys of the requests that this node has lately refused as CROSS_SHARD */
 	PROTO_MAP_ROOM = 32,     /* how many more bytes this node's disk takes */
-	PROTO_MAP_LAST = PROTO_MAP_ROOM
+	PROTO_MAP_PART_WITH = 33, /* a shard ends its moves with shards that are given up, and tells its table */
+	PROTO_MAP_LAST = PROTO_MAP_PART_WITH
 } ProtoMapAction;
 
 #define PROTO_CLUSTER_DRY_RUN 1 /* flag of CLUSTER, SHARD_MAP */

@@ -70,6 +70,9 @@ KV_CHECK Status map_may_have_users(void);
 /* ---- rules_copy.c: leader. Appends the spread rules. hurry: the home has newer ones. BAD_REQUEST: below level 6. */
 KV_CHECK Status map_rules(bool hurry, Buf *out);
 
+/* ---- give_up.c: leader. End the moves with shards that the home gives up, and append this shard's table. */
+KV_CHECK Status map_part_with(Slice request, int timeout_ms, Buf *out);
+
 /* ---- sessions.c */
 /* Leader: how many sessions of clients are open here (u64), and in how many ms the last one ends (u64). */
 KV_CHECK Status map_sessions(Buf *out);

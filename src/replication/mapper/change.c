@@ -406,7 +406,7 @@ know(const Home *h, size_t first, size_t end)
 }
 
 /* What is left after that sends nobody to a shard that was removed. */
-static bool
+bool
 all_know(const Home *h)
 {
 	size_t n;
@@ -481,15 +481,21 @@ try_removal(const MapRequest *q, Buf *notes)
 	uint64_t version;
 	Home h = { 0 };
 	bool left = false;
-	Status st = map_load(&h, &version);
+	Status planned, st = map_load(&h, &version);
 
 	if (st == ST_OK && h.moves.len == 0) {
 		st = home_remove(&h, q->name, &left);
-		/* The mapper plans again, and logs a shard that cannot be asked. */
-		if (st == ST_OK && !left && even_plan(&h, true, notes) == ST_NO_SPACE)
+		planned = st == ST_OK && !left ? even_plan(&h, true, notes) : ST_OK;
+		if (planned == ST_NO_SPACE)
 			st = status_prefix(ST_BAD_REQUEST, "the shard cannot be emptied");
-		if (h.map.placement == PLACEMENT_HASHED)
+		if (h.map.placement == PLACEMENT_HASHED || planned != ST_OK)
 			buf_clear(notes);
+		if (st == ST_OK && planned != ST_OK) /* the mapper plans again */
+			st = buf_printf(
+				notes,
+				"Nothing moves yet (%s). If a shard is lost for good, kvctl shard remove NAME --force "
+				"gives it up",
+				status_detail());
 	}
 	home_free(&h);
 	return st;
@@ -583,6 +589,8 @@ map_request(const MapRequest *q, int timeout_ms, Buf *text)
 		st = about_prefixes(q, text);
 	else if (shard_number() == 0)
 		st = none_yet();
+	else if (q->action == PROTO_MAP_REMOVE && q->name.len == 0 && q->what.len > 0)
+		st = give_up_shards(q, timeout_ms, text);
 	else if (q->action == PROTO_MAP_REBALANCE)
 		st = plan_moves(q->dry_run, timeout_ms, text, &planned);
 	else

@@ -213,8 +213,15 @@ KV_CHECK Status plan_moves(bool dry_run, int timeout_ms, Buf *text, size_t *plan
 KV_CHECK Status store_moves(Buf *planned, int timeout_ms);
 /* The range that a request names. BAD_REQUEST. */
 KV_CHECK Status take_places(const Home *h, const MapRequest *q, Cut *start, Cut *end);
+/* Wait some seconds until the other shards have this map. */
+bool all_know(const Home *h);
+
+/* ---- give_up.c: the home's leader. q->what has the names of the lost shards, separated by commas. */
+KV_CHECK Status give_up_shards(const MapRequest *q, int timeout_ms, Buf *text);
 
 /* ---- status.c */
+/* Does the node at this address say that it is the shard `name`, and has lost that shard's data? */
+bool status_says_lost(Slice address, Slice name);
 /* "0-99", or keys in quotes. */
 KV_CHECK Status put_range(const Home *h, const Cut *start, const Cut *end, Buf *text);
 /* "3 moves with about 12 MB" */

@@ -3,12 +3,16 @@
  *
  * Any node, from what it knows.
  */
+#include <stdio.h>
+
 #include "mapper_internal.h"
 
 #include "common/escape.h"
 #include "ipc/move_progress.h"
 #include "shard/prefix.h"
 #include "storage/shard.h"
+
+#define STATE_LOST "lost" /* only a shard's own map says so */
 
 /* Where a slot begins; an end without bytes is behind the last one. */
 static unsigned
@@ -93,7 +97,8 @@ put_shards(const Home *h, Buf *text)
 
 		KV_TRY(buf_append_slice(text, s[i].name));
 		KV_TRY(buf_printf(text, "\t%u\t%s\t%u\t%zu\t", s[i].id,
-						  !more->founded      ? "joining"
+						  more->lost          ? STATE_LOST
+						  : !more->founded    ? "joining"
 						  : more->weight != 0 ? "member"
 						  : ranges > 0        ? "leaving"
 											  : "empty",
@@ -213,4 +218,24 @@ map_status(Buf *text)
 		st = put_unplanned(&h, text);
 	home_free(&h);
 	return st;
+}
+
+bool
+status_says_lost(Slice address, Slice name)
+{
+	ShardLink link = SHARD_LINK_CLOSED;
+	char state[sizeof STATE_LOST] = "", shard[SHARD_NAME_MAX + 1];
+	Buf text = { 0 };
+	Slice answer;
+	bool is_lost = false;
+
+	if (map_call(&link, address, PROTO_MAP_STATUS, slice_of(NULL, 0), &answer) == ST_OK &&
+		buf_set(&text, answer) == ST_OK && buf_append(&text, "", 1) == ST_OK)
+		for (const char *line = (const char *) text.data; line != NULL && !is_lost;
+			 line = strchr(line + 1, '\n'))
+			is_lost = sscanf(line, "%32s %*u %4s", shard, state) == 2 && slice_eq(slice_str(shard), name) &&
+					  strcmp(state, STATE_LOST) == 0;
+	link_close(&link);
+	buf_free(&text);
+	return is_lost;
 }

@@ -508,6 +508,17 @@ turn(uint64_t *nap_us)
 	return ST_OK;
 }
 
+/* The source does not answer, and the move was ended here because that shard is given up. */
+static bool
+was_ended_here(void)
+{
+	uint64_t number;
+	const Ownership *o = shard_table(&number);
+	const OwnedRange *r = &o->range[ownership_at(o, &job.mover.step.start)];
+
+	return job.retry_us != 0 && (r->state != RANGE_COMING || r->move != job.mover.step.move);
+}
+
 /*
  * Somebody may want it to end. Then it begins anew, and hears whether it still can. So it does if it is to rest and was
  * about to have writes wait.
@@ -521,7 +532,7 @@ is_overtaken(uint32_t generation)
 		job.wish = look_at_map(job.mover.step.move);
 	if (job.wish != before && copies())
 		show_copying();
-	return job.generation != generation || (job.wish == MAP_END && before != MAP_END) ||
+	return job.generation != generation || was_ended_here() || (job.wish == MAP_END && before != MAP_END) ||
 		   (job.wish == MAP_REST && job.mover.wants == MOVER_ASK && job.mover.step.kind == STEP_FREEZE);
 }
 

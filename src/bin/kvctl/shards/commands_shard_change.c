@@ -10,6 +10,7 @@
 #include "answer_table.h"
 #include "cluster_releases.h"
 #include "kvctl.h"
+#include "commands_shard_give_up.h"
 #include "commands_shard_pin.h"
 #include "commands_shard_spread.h"
 #include "common/cut.h"
@@ -34,6 +35,7 @@ static const struct {
 	  "a NAME for the shard and HOST:PORT of an empty server, or of a node of an empty cluster; PORT is for "
 	  "clients" },
 	{ "remove", KV_SHARD_REMOVE, 1, 1, DRY, "the NAME of a shard" },
+	{ "remove", KV_SHARD_REMOVE, 1, INT_MAX, DRY | 1 << SHARD_FORCE, "the NAME of each shard that is lost" },
 	{ "rebalance", KV_SHARD_REBALANCE, 0, 0, DRY, "nothing" },
 	{ "move", KV_SHARD_MOVE, 2, 3, DRY | 1 << SHARD_DATABASE,
 	  "the NAME of the shard that gets them and slots, like 0-99; where keys are ordered, the first key and "
@@ -608,7 +610,8 @@ run_shard(Ctl *ctl, const Args *a)
 			"gather, refusals, pin, unpin, pins, "
 			"pause, resume or cancel",
 			word);
-	if (actions[i].action == KV_SHARD_MOVE && a->option[SHARD_PREFIX] != NULL)
+	if ((actions[i].action == KV_SHARD_MOVE && a->option[SHARD_PREFIX] != NULL) ||
+		(actions[i].action == KV_SHARD_REMOVE && a->option[SHARD_FORCE] != NULL))
 		i++;
 	if (given < actions[i].least || given > actions[i].most)
 		return ctl_usage(ctl, "shard %s takes %s", word, actions[i].takes);
@@ -619,6 +622,8 @@ run_shard(Ctl *ctl, const Args *a)
 			return ctl_usage(ctl, "shard %s has no %s", word, command_find("shard")->option[o].name);
 	if (actions[i].action == KV_SHARD_STATUS)
 		return status(ctl, strcmp(word, "moves") == 0);
+	if (actions[i].action == KV_SHARD_REMOVE && a->option[SHARD_FORCE] != NULL)
+		return run_shard_give_up(ctl, a);
 	if (actions[i].action >= KV_SHARD_SPREAD)
 		return run_shard_spread(ctl, actions[i].action, a);
 	if (actions[i].action >= KV_SHARD_PIN)

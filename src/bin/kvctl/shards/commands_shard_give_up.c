@@ -1,0 +1,91 @@
+/*
+ * commands_shard_give_up.c - shard remove --force: shows what is lost with some shards, asks, and gives them up.
+ */
+#include "commands_shard_give_up.h"
+
+#include "commands_shard_spread.h"
+#include "kv_raw.h"
+
+/* NodeAsk: arg is the id of the shard. A server that has lost that shard's data tells no size. */
+static bool
+serves_shard(kv_client *node, kv_bytes address, void *arg)
+{
+	const int *id = arg;
+	kv_shard_map map = { 0 };
+	kv_size size;
+	bool serves = node != NULL && kv_raw_shards(node, &map) == KV_OK && map.self == *id &&
+				  kv_shard_size(node, *id, 0, &size) == KV_OK;
+
+	(void) address;
+	kv_shards_free(&map);
+	return serves;
+}
+
+/* Only the coordinator changes the map, so a request about a lost coordinator would get no answer. */
+static int
+check_coordinator(kv_client *client, const Args *a)
+{
+	kv_shard_map map = { 0 };
+	int code = kv_raw_shards(client, &map);
+
+	for (int i = 1; code == KV_OK && map.self != 0 && i < a->n; i++)
+		if (strcmp(a->positional[i].data, map.shards[0].name) == 0 &&
+			!shard_ask_nodes(client, map.shards[0].addresses, serves_shard, &(int){ map.shards[0].id }))
+			code = status_fail(
+				ST_BAD_REQUEST,
+				"%s is the coordinator shard, which cannot be given up. Promote its standby, or "
+				"restore any backup that it has made as a shard: kvd -D NEW_DIR --restore FOLDER. "
+				"If it was founded by the setting shards, you can also start it with an empty "
+				"directory, and remove kvd.copy there",
+				map.shards[0].name);
+	kv_shards_free(&map);
+	return code;
+}
+
+/* The names are the second text, so an older coordinator refuses, and does not begin an ordinary removal. */
+static int
+ask_coordinator(Ctl *ctl, kv_client *client, const char *names, bool dry_run, kv_value *text)
+{
+	int code =
+		kv_shard_change(client, KV_SHARD_REMOVE, NULL, names, NULL, dry_run, (int) ctl->timeout_ms, text);
+
+	return code == KV_OK ? EXIT_DONE : ctl_fail(ctl, code);
+}
+
+static Status
+join_names(const Args *a, Buf *names)
+{
+	for (int i = 1; i < a->n; i++) {
+		if (a->positional[i].len == 0)
+			return status_fail(ST_USAGE, "the name of a shard is empty");
+		KV_TRY(buf_printf(names, "%s%s", i > 1 ? "," : "", (const char *) a->positional[i].data));
+	}
+	return buf_append(names, "", 1);
+}
+
+int
+run_shard_give_up(Ctl *ctl, const Args *a)
+{
+	bool dry_run = a->option[SHARD_DRY_RUN] != NULL;
+	kv_value text = { 0 };
+	Buf names = { 0 };
+	int code = EXIT_DONE;
+	kv_client *client = ctl_client(ctl, &code);
+
+	if (client == NULL)
+		return code;
+	code = join_names(a, &names);
+	if (code == KV_OK)
+		code = check_coordinator(client, a);
+	code =
+		code == KV_OK ? ask_coordinator(ctl, client, (char *) names.data, true, &text) : ctl_fail(ctl, code);
+	if (code == EXIT_DONE && !dry_run)
+		code = confirm_doubt(ctl, "%s", (const char *) text.data);
+	if (code == EXIT_DONE && !dry_run)
+		code = ask_coordinator(ctl, client, (char *) names.data, false, &text);
+	if (code == EXIT_DONE)
+		output_fact(&ctl->out, dry_run ? "would" : "done", CELL_OF_STR((char *) text.data), NULL);
+	kv_value_free(&text);
+	buf_free(&names);
+	return code;
+}

@@ -1,0 +1,139 @@
+#!/usr/bin/perl
+#
+# give_up.t - kvctl shard remove --force lets the set continue without shards that are lost.
+#
+use strict;
+use warnings;
+use Test::More;
+use FindBin;
+use lib "$FindBin::Bin/..";
+use Kvd::Test;
+use Kvd::Redis;
+use Kvd::Shards;
+use Kvd::StopPoint;
+use Kvd::Terminal;
+
+$Kvd::Test::KVCTL_OPTIONS = '?timeout=50s';
+
+sub new_node { return Kvd::Test->new($_[0])->init(port => $_[1] // keep_port())->start }
+
+sub run
+{
+	my ($node, @arguments) = @_;
+	my $r = $node->kvctl(@arguments);
+	$r->{code} == 0 or die "@arguments: $r->{err}";
+	return $r->{out};
+}
+
+sub refused
+{
+	my ($node, $names, $like, $name) = @_;
+	my $r = $node->kvctl(qw(shard remove --force), @$names);
+	return like($r->{code} != 0 ? $r->{err} : "done: $r->{out}", $like, $name);
+}
+
+sub redis
+{
+	my ($node, $database, @request) = @_;
+	my $c = Kvd::Redis->new($node->port);
+	$c->call('SELECT', $database) if $database;
+	return $c->call(@request);
+}
+
+sub move { my ($node, @arguments) = @_; run($node, qw(shard move), @arguments); return Kvd::Shards::wait_moves($node) }
+sub names { return join ' ', run($_[0], 'shard') =~ /^(\w+)\t/mg }
+
+subtest 'added shards, with a divided database' => sub {
+	my ($one, $two, $three) = map { new_node($_) } qw(s1 s2 s3);
+	my @keys = qw(a m1 m2 p x);
+	redis($one, $_, 'MSET', map { ($_, 'old') } @keys) for 0, 1;
+	run($one, qw(shard add), $_->name, '127.0.0.1:' . $_->port) for $two, $three;
+	move($one, qw(s2 m n));
+	move($one, qw(s2 p q --database 1));
+	move($one, qw(s3 x y));
+	refused($one, ['s2'], qr/s2 runs at .* and has its data/, 'a shard that runs is not given up');
+	refused($one, ['s1'], qr/s1 is the coordinator shard, and it runs/, '... nor is the coordinator');
+
+	Kvd::Shards::wait_same_map($one, $two, $three);
+	my $mover = Kvd::Shards::hold($three, 'mover');
+	run($one, qw(shard move s3 m2 m3));
+	poll_until(sub { run($one, qw(shard moves)) =~ /\tmoving\t/ }, 60, 'a move from s2');
+	$two->stop;
+	kill 'CONT', $mover;
+	run($one, qw(shard move s2 x y));
+	poll_until(sub { $three->log =~ /from shard 2/ }, 60, 's3 to begin the move');
+
+	$three->stop;
+	refused($one, ['s2'], qr/shard s3 has to tell .* name both/, 'the other shards have to answer');
+	my $logged = $three->log_size;
+	$three->start;
+	poll_until(sub { $three->log($logged) =~ /makes no progress/ }, 60, 's3 to wait for s2');
+	my $ranges = qr/are lost: "m" to "n", "p" in database 1 to "q" in database 1\. Shard s1/;
+	like(run($three, qw(shard remove s2 --force --dry-run)), $ranges, 'a dry run names the ranges');
+	if (Kvd::Terminal::has_terminal()) {
+		my $r = Kvd::Terminal::on_terminal({ answer => "n\n" }, kvd_bin('kvctl'), '-p', $one->port,
+			qw(shard remove s2 --force));
+		like($r->{screen}, qr/$ranges.*nothing was done/s, 'a person is asked');
+	}
+	is(names($one), 's1 s2 s3', 'nothing has changed');
+	like(run($three, qw(shard remove s2 --force)), $ranges, 'the shard is given up');
+	is(names($one) . run($one, qw(shard moves)), 's1 s3', '... and its moves have ended');
+	for my $node ($one, $three) {
+		is_deeply([ map { redis($node, $_, 'MGET', @keys) } 0, 1 ],
+			[ [ 'old', undef, undef, 'old', 'old' ], [ ('old') x 3, undef, 'old' ] ], 'only its keys are missing');
+	}
+	is(redis($three, 0, qw(SET m2 new)), 'OK', 'its ranges take writes');
+	move($one, qw(s3 m2 m3));
+	is(redis($one, 0, qw(GET m2)), 'new', '... and move, also to the shard that had waited');
+	is($one->kvctl('backup', test_dir() . '/repo')->{code}, 0, 'a backup succeeds');
+
+	$two->start;
+	poll_until(sub { -e $two->dir . '/kvd.copy' }, 60, 'the old shard to find that it is not listed');
+	unlike(redis($two, 0, 'GET', $_) // '', qr/\Aold\z/, 'the old shard does not serve its keys') for qw(m1 m2);
+	is_deeply(redis($one, 0, qw(MGET m1 m2)), [ undef, 'new' ], '... and changes nothing');
+
+	$_->stop for $one, $two;
+	refused($three, ['s1'], qr/coordinator shard, which cannot be given up.*--restore/, 'a lost coordinator');
+	$three->stop;
+};
+
+subtest 'an empty server in the place of an added shard' => sub {
+	my ($one, $two) = map { new_node($_) } qw(first second);
+	run($one, qw(shard add s2), '127.0.0.1:' . $two->port);
+	move($one, qw(s2 0-16383));
+	my $port = $two->port;
+	$two->stop;
+	my $empty = new_node('empty', $port);
+	like(run($one, qw(shard remove s2)), qr/Nothing moves yet .* --force/, 'a plain removal names the cure');
+	like(run($one, qw(shard remove s2 --force)), qr/slots are lost: 0-16383\./, 'it is given up');
+	is($one->kvctl(qw(shard add s2), "127.0.0.1:$port")->{code}, 0, 'the empty server becomes a new shard');
+	$_->stop for $one, $empty;
+};
+
+subtest 'listed shards with hashed keys, two at once' => sub {
+	my $shards = Kvd::Shards->new(3, wait_for_shards => 'on')->start;
+	my ($one, $two, $three) = $shards->nodes;
+	my ($stays, $leaves, @lost) = map { $shards->key_of($_) } qw(a a b c);
+	my $slot = Kvd::Shards::slot($leaves);
+	run($one, 'put', $_, 'old') for $stays, $leaves, @lost;
+
+	my $point = Kvd::StopPoint->new(handover => $two->children->{mover}[0]);
+	run($one, qw(shard move b), $slot);
+	$point->wait_held;
+	$two->stop('immediate');
+	$three->stop;
+	my $settings = slurp($three->dir . '/kvd.conf');
+	run_command('rm', '-rf', $three->dir);
+	mkdir $three->dir, 0700;
+	spew($three->dir . '/kvd.conf', $settings);
+	$three->start;
+	poll_until(sub { $three->client->get($lost[1], read => 'local') && -e $three->dir . '/kvd.copy' }, 60, 'c to know of its loss');
+
+	like(run($one, qw(shard remove b c --force)), qr/slots are lost: 5461-10921, 10922-16383\./, 'both are given up');
+	is_deeply([ map { $one->kvctl('get', $_)->{out} =~ s/\n//r } $stays, $leaves, @lost ], [ 'old', 'old', '', '' ],
+		'a slot that had not been handed over keeps its keys');
+	is($one->kvctl('put', $_, 'new')->{code}, 0, 'a write') for $leaves, @lost;
+	$_->stop for $one, $three;
+};
+
+done_testing();
