@@ -15,6 +15,8 @@ Kvd::Programs - runs programs that were written for Redis in the production set-
 The applications are in F<t/programs/apps>. C<ports> and C<urls> are those of a L<Kvd::Production> that starts at first
 use: the leader's, then the followers'. Each program uses its own library's TLS, and logs in as a user who is no
 administrator. With C<KVD_ON_REDIS=1> all three are one redis-server. That shows whether a failure is kvd's.
+C<kvctl trial> then watches that server, and C<stop_servers> tests that it finds no problem. In place of 1 the variable
+may name a kind of server of L<Kvd::Redis>.
 
 A queue's application takes a role and a URL. C<work> runs jobs until it is ended; a job appends its number to the file
 F<done>. C<demo> tries the queue's features, and prints what it saw. C<produce> adds numbered jobs until the file
@@ -36,12 +38,33 @@ our @EXPORT = qw(app ports urls output_of try_queue stop_servers);
 
 use constant { PATIENCE_S => 120, JOBS => 40 };
 
-my ($cluster, $redis);
+my ($cluster, $redis, $trial);
 Kvd::Production->or_skip;
+
+sub trial_command { return (kvd_bin('kvctl'), 'trial', "redis://127.0.0.1:$redis", '--work-dir', test_dir(), @_) }
+
+sub start_watched_redis
+{
+	my $kind = $ENV{KVD_ON_REDIS} =~ s/\A1\z/redis7/r;
+	$redis = start_redis($kind, qw(--repl-diskless-sync-delay 0)) // die "$kind is not installed\n";
+	$trial = start_command({ map { ($_ => test_dir() . '/trial.out') } qw(out err) }, trial_command(qw(--watch 1h)));
+	poll_until(sub { Kvd::Redis->new($redis)->call(qw(CLIENT LIST)) =~ /cmd=monitor/ }, PATIENCE_S, 'the trial');
+	return;
+}
+
+sub end_trial
+{
+	end_role($trial, 'INT');
+	undef $trial;
+	my $findings = slurp(test_dir() . '/trial.out') . run_command(trial_command('--snapshot'))->{out};
+	like($findings, qr/ and [\d,]{2,} requests checked.* imported in /s, 'a trial checks the requests and the keys');
+	unlike($findings, qr/^problem/m, '... and finds no problem');
+	return;
+}
 
 sub ports
 {
-	$redis //= start_redis() // die "redis-server 7.0 is not installed\n" if $ENV{KVD_ON_REDIS};
+	start_watched_redis() if $ENV{KVD_ON_REDIS} && !$redis;
 	return ($redis) x 3 if $redis;
 	if (!$cluster) {
 		$cluster = Kvd::Production->new(proxy => 0, steady => 1, election => 3000)->start;
@@ -61,6 +84,7 @@ sub under { return $cluster ? $cluster->under : () }
 
 sub stop_servers
 {
+	end_trial() if $trial;
 	$cluster->stop_node($_) for $cluster ? $cluster->running : ();
 	return;
 }

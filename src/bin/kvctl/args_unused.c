@@ -44,6 +44,7 @@ static const Unused of_program[] = {
 /* These count only after the command, since an alias may name the server before every command. */
 static const Unused after_command[] = {
 	{ "backup", WITHOUT_SERVER, SERVER " --dir", "; it asks no server" },
+	{ "trial", NULL, SERVER " --dir", "; it starts a kvd of its own" },
 };
 
 /* Take the first word off a list. */

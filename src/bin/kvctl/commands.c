@@ -10,6 +10,7 @@
 #include "doctor/doctor.h"
 #include "kvctl.h"
 #include "setup/setup.h"
+#include "trial/trial.h"
 
 #define FLAG(name) { name, ARG_NONE, false }
 #define VALUE(name) { name, ARG_TEXT, false }
@@ -215,6 +216,23 @@ const Command command_table[] = {
 	  LOCAL_HELP AT_HELP DATABASE_HELP,
 	  run_dump, 0, 1, { RANGE_OPTIONS, FLAG("--json"), FLAG("--tsv"), FLAG("--local"), FLAG("--csv"),
 	    VALUE("--delimiter"), FLAG("--strings-only"), MOMENT("--at"), VALUE("--database") } },
+	{ "trial", "redis://HOST [--dump FILE | --snapshot] [--watch TIME]", "say what kvd would not do for a running Redis",
+	  "trial only reads from Redis, and needs no running kvd: it starts a temporary one, and removes it again. Without\n"
+	  "options it checks the settings, and the commands since Redis' start. That costs Redis nothing. It prints no\n"
+	  "value or password. The server is named as for import. See doc/trial.md.\n"
+	  "  --dump FILE        also check the keys, by importing this RDB file, append-only file or appendonlydir\n"
+	  "  --snapshot         the same with a new snapshot. Redis forks for it, which takes time and memory\n"
+	  "  --watch TIME       also check the requests of this time, up to 100,000, and find clients that wait for each\n"
+	  "                     write. It uses MONITOR, which slows Redis down. Ctrl-C ends that early\n"
+	  "  --for TARGET       cluster (default; also for one node), or launcher for kvd-redis-server, which reads\n"
+	  "                     redis.conf and syncs less\n"
+	  "  --work-dir DIR     the folder for the temporary kvd, whose disk is measured (default: TMPDIR or /var/tmp)\n"
+	  "  --source-ca FILE   trust this CA for rediss:// instead of the system's\n"
+	  "  --source-cert FILE, --source-key FILE    the client certificate for rediss://, and its private key\n"
+	  "The exit code is 0 if all is well, 1 with problems or warnings, and 4 if there are none but something was not\n"
+	  "checked.\n",
+	  run_trial, 1, 1, { VALUE("--dump"), FLAG("--snapshot"), TIME("--watch"), VALUE("--for"), VALUE("--work-dir"),
+	    VALUE("--source-ca"), VALUE("--source-cert"), VALUE("--source-key") } },
 	{ "import", "FILE | FOLDER | redis://HOST [--follow] | --finish", "copy the data of a Redis or Valkey",
 	  "import stores the keys, deadlines and functions of a running server, an RDB file, an append-only file (-:\n"
 	  "standard input) or the folder appendonlydir. It replaces keys of the same names. A server is\n"

@@ -34,7 +34,7 @@ typedef struct Expected {
 	const char *list; /* of LIST, separated by blanks */
 } Expected;
 
-/* Values of options. Those of the others can't be known. */
+/* Values of options, perhaps of one command only. Those of the others can't be known. */
 static const Expected values[] = {
 	{ "--prefix", KEYS, NULL },
 	{ "--start", KEYS, NULL },
@@ -46,6 +46,9 @@ static const Expected values[] = {
 	{ "--target-ca", FILES, NULL },
 	{ "--target-cert", FILES, NULL },
 	{ "--target-key", FILES, NULL },
+	{ "--dump", FILES, NULL },
+	{ "--work-dir", FILES, NULL },
+	{ "trial --for", LIST, "cluster launcher" },
 	{ "--cursor-file", FILES, NULL },
 	{ "--dir", FILES, NULL },
 	{ "-D", FILES, NULL },
@@ -302,10 +305,13 @@ offer_kind(Ctl *ctl, const Expected *e, const Offers *to)
 }
 
 static const Expected *
-expected_after(const char *option)
+expected_after(const Command *c, const char *option)
 {
+	char own[64];
+
+	snprintf(own, sizeof own, "%s %s", c != NULL ? c->name : "", option);
 	for (size_t i = 0; i < sizeof values / sizeof values[0]; i++)
-		if (strcmp(values[i].after, option) == 0)
+		if (strcmp(values[i].after, option) == 0 || strcmp(values[i].after, own) == 0)
 			return &values[i];
 	return NULL;
 }
@@ -361,14 +367,14 @@ complete_words(Ctl *ctl, const kv_bytes *words, int n, Offers *to)
 
 		if (options && takes_value(c, word)) {
 			if (i + 1 == n - 1)
-				return offer_kind(ctl, expected_after(word), to);
+				return offer_kind(ctl, expected_after(c, word), to);
 			i += 2;
 			continue;
 		}
 		if (options && word[0] == '-' && strcmp(word, "--") != 0)
 			taken = options_take(ctl, words, n - 1, &i);
 		if (taken < 0) /* its value is the last word, or it is wrong */
-			return offer_kind(ctl, expected_after(word), to);
+			return offer_kind(ctl, expected_after(c, word), to);
 		if (taken > 0)
 			continue;
 		i++;

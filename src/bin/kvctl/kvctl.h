@@ -481,6 +481,8 @@ typedef struct Progress {
 	const char *unit;       /* NULL: "record" */
 	bool logged; /* no terminal, but KVCTL_LOG_PROGRESS asks for a line now and then */
 } Progress;
+/* 1234567 -> 1,234,567 */
+void count_text(uint64_t n, char *out, size_t size);
 void progress_start(Progress *p, bool shown, uint64_t total, const char *verb);
 /* At most ten times a second. */
 void progress_update(Progress *p, uint64_t records, uint64_t bytes);

@@ -18,9 +18,8 @@ progress_start(Progress *p, bool shown, uint64_t total, const char *verb)
 	p->last_ns = p->logged ? p->start_ns : 0;
 }
 
-/* 1234567 -> 1,234,567 */
-static void
-grouped(uint64_t n, char *out, size_t size)
+void
+count_text(uint64_t n, char *out, size_t size)
 {
 	char digits[24];
 	int len = snprintf(digits, sizeof digits, "%" PRIu64, n);
@@ -42,7 +41,7 @@ progress_text(const Progress *p, uint64_t now_ns, uint64_t records, uint64_t byt
 	double per_second = seconds > 0 ? (double) bytes / seconds : 0;
 	int n;
 
-	grouped(records, count, sizeof count);
+	count_text(records, count, sizeof count);
 	size_text((double) bytes, amount, sizeof amount);
 	size_text(per_second, rate, sizeof rate);
 	n = snprintf(out, size, "%s %s%s, %s, %s/s", count, p->unit != NULL ? p->unit : "record",

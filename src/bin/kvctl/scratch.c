@@ -25,9 +25,11 @@ extern char **environ; /* NOLINT(readability-redundant-declaration): POSIX has i
 static bool
 is_hidden(const char *variable, bool with_home)
 {
-	static const char *const kept[] = { "KVD_BLOCK_CACHE_SIZE=", "KVD_MEMTABLE_SIZE=",  "KVD_MEMTABLE_COUNT=",
-										"KVD_WAL_BUFFERS=",      "KVD_METADATA_SIZE=",  "KVD_HUGE_PAGES=",
-										"KVD_DISK_RESERVE=",     "KVD_MAX_CONNECTIONS=" };
+	static const char *const kept[] = {
+		"KVD_BLOCK_CACHE_SIZE=", "KVD_MEMTABLE_SIZE=",   "KVD_MEMTABLE_COUNT=",
+		"KVD_WAL_BUFFERS=",      "KVD_METADATA_SIZE=",   "KVD_HUGE_PAGES=",
+		"KVD_DISK_RESERVE=",     "KVD_MAX_CONNECTIONS=", "KVD_TEST_SYNC_DELAY="
+	};
 	static const char *const hidden[] = { "KVD_", "NOTIFY_SOCKET=" };
 	bool is = !with_home && strncmp(variable, "HOME=", 5) == 0;
 

@@ -1,5 +1,5 @@
 /*
- * scratch.h - a server that is restored for a while, to look at it or to copy from it.
+ * scratch.h - a server that exists for a while: a restored one to look at or to copy from, or that of a trial.
  */
 #ifndef SCRATCH_H
 #define SCRATCH_H

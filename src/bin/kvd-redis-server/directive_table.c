@@ -3,6 +3,7 @@
  *
  * A name that is not in the table is refused, because it might restrict access. The defaults are those of Redis 7.4.
  */
+#include "common/redis_advice.h"
 #include "directive.h"
 
 #define INTO(field, text) TRANSLATED, .value = &options.field, .initial = (text)
@@ -20,7 +21,7 @@ const Directive directives[] = {
 	{ "maxmemory-policy", INTO(policy, "noeviction"), CHANGES, .parse = parse_policy,
 	  .choices = "noeviction allkeys-lru allkeys-lfu allkeys-lrm allkeys-random "
 				 "volatile-lru volatile-lfu volatile-lrm volatile-random volatile-ttl",
-	  .help = "With noeviction or a volatile policy, kvd evicts nothing." },
+	  .help = ADVICE_POLICY },
 	{ "include", TRANSLATED, .reach = UNSEEN, .parse = parse_include,
 	  .help = "Reads a file, or all files that match a pattern." },
 	{ "dir", INTO(dir, "."), .parse = parse_dir,
@@ -219,26 +220,18 @@ const Directive directives[] = {
 	{ "server-cpulist|server_cpulist=", NOT_APPLIED, .is_list = true, .harmless = "",
 	  .help = "Use taskset, or CPUAffinity of systemd." },
 
-	{ "replicaof|slaveof=", REFUSED, .harmless = "no one",
-	  .help = "For replicas, make a cluster (doc/cluster.md). To copy a running Redis, use kvctl import "
-			  "--follow." },
-	{ "min-replicas-to-write|min-slaves-to-write=0", REFUSED, .harmless = "0",
-	  .help = "Make a cluster, in which a majority has each write (doc/cluster.md)." },
+	{ "replicaof|slaveof=", REFUSED, .harmless = "no one", .help = ADVICE_REPLICAOF },
+	{ "min-replicas-to-write|min-slaves-to-write=0", REFUSED, .harmless = "0", .help = ADVICE_MIN_REPLICAS },
 	{ "sentinel", REFUSED, .help = "The nodes of a cluster answer as sentinels themselves (doc/redis.md)." },
-	{ "cluster-enabled=no", REFUSED, .harmless = "no",
-	  .help = "Set up shards with hashed keys (doc/shards.md)." },
-	{ "loadmodule", REFUSED,
-	  .help = "kvd has no modules. Remove the directive if no program uses this one." },
-	{ "aclfile=", REFUSED, .harmless = "",
-	  .help = "Its lines are user directives, so name the file with include instead." },
-	{ "tls-auth-clients-user", REFUSED, .is_of_tls = true, .harmless = "off",
-	  .help = "Use kvctl user add --certificate (doc/users.md)." },
-	{ "tls-ca-cert-dir=", REFUSED, .is_of_tls = true, .harmless = "",
-	  .help = "Put the certificates into one file, and name it with tls-ca-cert-file." },
+	{ "cluster-enabled=no", REFUSED, .harmless = "no", .help = ADVICE_CLUSTER },
+	{ "loadmodule", REFUSED, .help = ADVICE_MODULES },
+	{ "aclfile=", REFUSED, .harmless = "", .help = ADVICE_ACLFILE },
+	{ "tls-auth-clients-user", REFUSED, .is_of_tls = true, .harmless = "off", .help = ADVICE_TLS_USER },
+	{ "tls-ca-cert-dir=", REFUSED, .is_of_tls = true, .harmless = "", .help = ADVICE_TLS_CA_DIR },
 	{ "tls-key-file-pass=", REFUSED, .is_of_tls = true, .is_secret = true, .harmless = "",
-	  .help = "Remove the passphrase from the key, with openssl pkey." },
+	  .help = ADVICE_TLS_PASSPHRASE },
 	{ "tls-ciphers= tls-ciphersuites=", REFUSED, .is_of_tls = true, .harmless = "",
-	  .help = "kvd chooses its ciphers itself. To allow only the newest, set tls-protocols TLSv1.3." },
+	  .help = ADVICE_TLS_CIPHERS },
 	{ "rdma-port socket-mark-id=0", REFUSED, .harmless = "0",
 	  .help = "kvd has only plain TCP and Unix sockets." },
 	{ 0 },

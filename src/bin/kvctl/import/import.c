@@ -86,8 +86,39 @@ announce_import(const Import *m)
 	kv_answer_free(answer);
 }
 
-static int
-import(Import *m, const char *from, bool names_database)
+void
+import_open(Import *m, const SourceAddress *address)
+{
+	import_forget_keys(m);
+	m->source = (Source){ .address = address, .conn = CONN_NONE };
+}
+
+void
+import_choose_server(Import *m, kv_client *client)
+{
+	kv_info info;
+
+	m->batch.client = client;
+	m->sharded = has_shards(client);
+	m->has_databases = has_databases(client);
+	m->lacks_field_ttls = !knows_field_deadlines(client) || releases_lack_level(client, LEVEL_OF_FIELD_TTLS);
+	kv_get_info(client, &info);
+	m->value_max = info.value_max;
+}
+
+void
+import_close(Import *m)
+{
+	import_forget_keys(m);
+	kv_shards_free(&m->map);
+	source_close(&m->source);
+	kv_answer_free(m->limits);
+	batch_free(&m->batch);
+	buf_free(&m->filling.items);
+}
+
+Status
+import_copy(Import *m, const char *from, bool names_database)
 {
 	Status st = m->sharded ? (Status) kv_raw_shards(m->batch.client, &m->map) : ST_OK;
 
@@ -105,6 +136,14 @@ import(Import *m, const char *from, bool names_database)
 		progress_end(&m->progress, m->keys, m->bytes);
 	else if (m->progress.shown)
 		(void) fputs("\r\033[K", stderr);
+	return st;
+}
+
+static int
+import(Import *m, const char *from, bool names_database)
+{
+	Status st = import_copy(m, from, names_database);
+
 	if (st != ST_OK)
 		return fail(m, st, hint_after_failure(m));
 	if (m->expired > 0)
@@ -177,29 +216,14 @@ run_import(Ctl *ctl, const Args *a)
 	Import m = { .ctl = ctl, .progress.shown = isatty(STDERR_FILENO) && !ctl->quiet };
 	int code = parse_arguments(&m, a);
 
-	import_forget_keys(&m);
-	m.source = (Source){ .address = &m.address, .conn = CONN_NONE };
-	if (code == EXIT_DONE)
-		m.batch.client = ctl_client(ctl, &code);
-	if (m.batch.client != NULL) {
-		kv_info info;
-
+	import_open(&m, &m.address);
+	if (code == EXIT_DONE && ctl_client(ctl, &code) != NULL) {
 		be_patient(ctl);
-		m.sharded = has_shards(ctl->client);
-		m.has_databases = has_databases(ctl->client);
-		m.lacks_field_ttls =
-			!knows_field_deadlines(ctl->client) || releases_lack_level(ctl->client, LEVEL_OF_FIELD_TTLS);
-		kv_get_info(ctl->client, &info);
-		m.value_max = info.value_max;
+		import_choose_server(&m, ctl->client);
 		code = a->n > 0 ? import(&m, a->positional[0].data, m.only >= 0 && a->option[DATABASE] == NULL)
 						: finish(&m, true);
 	}
-	import_forget_keys(&m);
-	kv_shards_free(&m.map);
-	source_close(&m.source);
-	kv_answer_free(m.limits);
-	batch_free(&m.batch);
-	buf_free(&m.filling.items);
+	import_close(&m);
 	buf_free(&m.address.user);
 	buf_free(&m.address.password);
 	return code;

@@ -79,6 +79,8 @@ KV_CHECK Status source_expect(Source *s, RedisValue *v, Slice *elements);
 typedef struct LeftOut {
 	Slice key;
 	const char *why; /* NULL: the user has been told */
+	Status cause;
+	size_t cause_len; /* of the end of `why`, which follows the key's name */
 } LeftOut;
 
 #define SAMPLED_FIELDS 8
@@ -150,7 +152,10 @@ typedef struct Import {
 	uint64_t expired;  /* keys that were left out, because their time was over */
 	uint64_t refusals; /* keys that kvd cannot take */
 	Status refusal;    /* of the first one */
-	Arena causes;      /* of LeftOut.why */
+	/* Gets each key or library that is left out, in place of a warning. May be NULL. */
+	void (*take_left_out)(void *arg, const LeftOut *entry);
+	void *take_left_out_arg;
+	Arena causes; /* of LeftOut.why */
 	/* Tables of bare keys and of LeftOut, by kvd's database. Those that kvd lacks share the last one. */
 	KeyTable owned[DATABASES], left_out[DATABASES + 1];
 	KeyTable noted_copies[DATABASES];
@@ -165,6 +170,15 @@ typedef struct Import {
 	int selected;    /* the database of the first commands: a replica sends no SELECT of its own */
 	uint64_t offset; /* in Redis' stream of commands: all before it has been added to the batch */
 } Import;
+
+/* ---- import.c */
+/* `address` is that of a running Redis, if there is one. It must outlive the import. */
+void import_open(Import *m, const SourceAddress *address);
+/* Asks the kvd that gets the keys what it can take. */
+void import_choose_server(Import *m, kv_client *client);
+/* Stores the keys of a file, or of the server if `from` is a URL. */
+KV_CHECK Status import_copy(Import *m, const char *from, bool names_database);
+void import_close(Import *m);
 
 /* ---- import_limits.c */
 /* Where a database of Redis goes; -1: it is not imported. USAGE: kvd cannot have it. */

@@ -65,6 +65,8 @@ import_leave_out(Import *m, int here, Slice key, Status cause)
 
 	if (entry == NULL)
 		return ST_OUT_OF_MEMORY;
+	entry->cause = cause;
+	entry->cause_len = strlen(status_detail());
 	(void) !name_key(key, cause);
 	if (here > 0 && cause != ST_USAGE)
 		(void) status_prefix(cause, "database %d", here);
@@ -88,7 +90,9 @@ import_list_left_out(Import *m)
 		for (size_t i = 0; i < m->left_out[here].n; i++) {
 			LeftOut *entry = key_table_at(&m->left_out[here], i);
 
-			if (entry->why != NULL)
+			if (entry->why != NULL && m->take_left_out != NULL)
+				m->take_left_out(m->take_left_out_arg, entry);
+			else if (entry->why != NULL)
 				import_tell(m, "%s; the key is left out", entry->why);
 			entry->why = NULL;
 		}
@@ -362,7 +366,11 @@ import_function(Import *m, const Slice *word, size_t n)
 		return st;
 	if (m->checks && st == ST_BAD_REQUEST && strstr(status_detail(), "runs no scripts") == NULL)
 		return ST_OK;
-	if (m->skips)
+	if (m->take_left_out != NULL)
+		m->take_left_out(
+			m->take_left_out_arg,
+			&(LeftOut){ .why = status_detail(), .cause = st, .cause_len = strlen(status_detail()) });
+	else if (m->skips)
 		import_tell(m, "%s; these functions are left out", status_detail());
 	else
 		report_refusal(m, st == ST_DENIED ? st : ST_BAD_VERSION);

@@ -1,0 +1,141 @@
+/*
+ * trial_data.c - kvctl trial: imports into the scratch kvd, and reports each kind of key that it cannot take.
+ */
+#include <ctype.h>
+
+#include "common/slice_take.h"
+#include "port/clock.h"
+#include "trial.h"
+
+#define LEFT_OUT_FIX                                                                                         \
+	"Change or delete them in Redis, or import with --skip-unsupported, which lists them all."
+
+typedef struct RefusedKind {
+	Slice key; /* the cause without its numbers */
+	uint64_t count;
+	bool is_of_keys;
+	char example[STATUS_DETAIL_MAX];
+} RefusedKind;
+
+typedef struct DataCheck {
+	Trial *trial;
+	KeyTable kinds;
+} DataCheck;
+
+static void
+note_left_out(void *arg, const LeftOut *entry)
+{
+	DataCheck *d = arg;
+	size_t len = strlen(entry->why), head = len - min_u64(entry->cause_len, len), kept = 0;
+	Slice cause = error_before_quote(slice_of(entry->why + head, len - head));
+	uint8_t name[STATUS_DETAIL_MAX];
+	RefusedKind *kind;
+
+	if (entry->cause == ST_USAGE) { /* of import_database() */
+		d->trial->high_databases = true;
+		return;
+	}
+	for (size_t i = 0; i < cause.len && kept < sizeof name; i++)
+		if (!isdigit(cause.data[i]))
+			name[kept++] = cause.data[i];
+	kind = key_table_entry(&d->kinds, slice_of(name, kept));
+	if (kind == NULL) {
+		d->trial->report.out_of_memory = true;
+	} else if (kind->count++ == 0) {
+		kind->is_of_keys = head > 0;
+		(void) snprintf(kind->example, sizeof kind->example, "%.*s", (int) (head + cause.len), entry->why);
+	}
+}
+
+static void
+report_kind(Trial *t, const RefusedKind *kind)
+{
+	char count[COUNT_TEXT];
+
+	count_text(kind->count, count, sizeof count);
+	if (!kind->is_of_keys)
+		trial_add(t, SEVERITY_PROBLEM, "data", NULL, LEFT_OUT_FIX, "kvd cannot take some functions: %s",
+				  kind->example);
+	else
+		trial_add(t, SEVERITY_PROBLEM, "data", NULL, LEFT_OUT_FIX, "kvd cannot take %s %s %s", count,
+				  kind->count == 1 ? "key, namely" : "keys, such as", kind->example);
+}
+
+/* The size of the tables, and of the files of large values. The log is not counted. */
+static Status
+ask_for_disk_bytes(kv_client *client, uint64_t *bytes)
+{
+	kv_value text = { 0 };
+	uint64_t position, n;
+	Status st;
+
+	KV_TRY((Status) kv_checkpoint(client, 0, 0, &position));
+	st = (Status) kv_stats(client, "", &text);
+	*bytes = 0;
+	for (Slice rest = slice_of(text.data, text.len); st == ST_OK && rest.len > 0;) {
+		Slice line = slice_take_until(&rest, '\n'), name = slice_take_until(&line, ' ');
+
+		if ((slice_has_prefix(name, slice_str("level.")) || slice_has_prefix(name, slice_str("values."))) &&
+			slice_has_suffix(name, slice_str(".bytes")) && integer_parse_u64(line, &n))
+			*bytes += n;
+	}
+	kv_value_free(&text);
+	return st;
+}
+
+static Status
+describe_import(Trial *t, uint64_t keys, uint64_t took_ns)
+{
+	char count[COUNT_TEXT], took[COUNT_TEXT], size[COUNT_TEXT];
+	uint64_t bytes;
+
+	KV_TRY(ask_for_disk_bytes(t->scratch.client, &bytes));
+	count_text(keys, count, sizeof count);
+	duration_text(took_ns, took, sizeof took);
+	size_text((double) bytes, size, sizeof size);
+	(void) snprintf(t->imported, sizeof t->imported, "%s key%s imported in %s, %s on disk. ", count,
+					keys == 1 ? "" : "s", took, size);
+	return ST_OK;
+}
+
+/* What stops this import would stop the real one, if the cause is in the data. */
+static void
+report_failure(Trial *t, Status st)
+{
+	const char *why = status_detail();
+	int len = (int) error_before_quote(slice_str(why)).len;
+
+	if (st == ST_BAD_VERSION)
+		trial_add(t, SEVERITY_PROBLEM, "data", NULL, "", "the import stops: %.*s", len, why);
+	else
+		trial_add(t, SEVERITY_UNCHECKED, "data", NULL, "Remove the cause, and run the trial again.",
+				  "the keys, because the import has failed: %.*s", len, why);
+}
+
+Status
+trial_check_data(Trial *t, const char *from)
+{
+	DataCheck d = { .trial = t, .kinds.entry_size = sizeof(RefusedKind) };
+	Import m = { .ctl = t->ctl,
+				 .skips = true,
+				 .only = -1,
+				 .into = -1,
+				 .progress.shown = t->shows_progress,
+				 .take_left_out = note_left_out,
+				 .take_left_out_arg = &d };
+	uint64_t start_ns = clock_mono_ns();
+	Status st;
+
+	import_open(&m, &t->address);
+	import_choose_server(&m, t->scratch.client);
+	st = import_copy(&m, from, false);
+	if (st != ST_OK)
+		report_failure(t, st);
+	import_list_left_out(&m);
+	for (size_t i = 0; i < d.kinds.n; i++)
+		report_kind(t, key_table_at(&d.kinds, i));
+	st = st == ST_OK ? describe_import(t, m.keys, clock_mono_ns() - start_ns) : ST_OK;
+	import_close(&m);
+	key_table_free(&d.kinds);
+	return ctl_interrupted ? ST_CLOSED : st;
+}

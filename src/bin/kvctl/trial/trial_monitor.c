@@ -1,0 +1,194 @@
+/*
+ * trial_monitor.c - kvctl trial: records the lines of MONITOR, and parses them.
+ *
+ * The recording only copies bytes, so that Redis has to buffer none. A line is
+ *     +1339518083.107412 [0 127.0.0.1:60866] "set" "a\x00" "b"
+ * and has "lua" instead of an address for the commands of a script.
+ */
+#include "common/slice_take.h"
+#include "port/clock.h"
+#include "trial.h"
+
+#define REQUESTS_MAX 100000
+#define BYTES_MAX ((size_t) 256 << 20)
+#define WAIT_MS 100
+
+/* ---- recording */
+
+static volatile sig_atomic_t ends_early;
+
+static void
+end_early(int number)
+{
+	(void) number;
+	ends_early = 1;
+}
+
+/* Counts the whole lines after *end, and moves *end after them. */
+static void
+count_lines(const Buf *recording, size_t from, size_t *end, uint64_t *lines)
+{
+	const uint8_t *newline;
+
+	while (*lines < REQUESTS_MAX && from < recording->len &&
+		   (newline = memchr(recording->data + from, '\n', recording->len - from)) != NULL) {
+		*end = from = (size_t) (newline - recording->data) + 1;
+		++*lines;
+	}
+}
+
+static Status
+receive_lines(Trial *t, uint64_t duration_ms)
+{
+	uint64_t until_ms = clock_mono_ms() + duration_ms, lines = 0;
+	Status st = ST_OK;
+	Progress progress;
+	size_t end = 0;
+
+	progress_start(&progress, t->shows_progress, 0, "watched");
+	progress.unit = "request";
+	while (st == ST_OK || st == ST_TIMEOUT) {
+		Slice more = source_unread(&t->source);
+		size_t from = t->recording.len;
+		uint64_t now_ms = clock_mono_ms();
+
+		t->source.at += more.len;
+		KV_TRY(buf_append(&t->recording, more.data, min_u64(more.len, BYTES_MAX - from)));
+		count_lines(&t->recording, from, &end, &lines);
+		progress_update(&progress, lines, end);
+		if (now_ms >= until_ms || lines == REQUESTS_MAX || t->recording.len == BYTES_MAX || ctl_interrupted)
+			break;
+		if (ends_early && until_ms > now_ms + WAIT_MS) /* lines may be on their way */
+			until_ms = now_ms + WAIT_MS;
+		st = source_receive(&t->source, (int) min_u64(until_ms - now_ms, WAIT_MS));
+	}
+	t->recording.len = end;
+	progress_end(&progress, lines, end);
+	if (ctl_interrupted)
+		return ST_CLOSED;
+	return st == ST_TIMEOUT ? ST_OK : st;
+}
+
+static Status
+watch(Trial *t, uint64_t duration_ms)
+{
+	RedisValue v;
+	Status st;
+
+	KV_TRY(trial_ask(t, "MONITOR", "requests", "the requests", &v, NULL));
+	if (v.kind == REDIS_ERROR)
+		return ST_OK;
+	st = receive_lines(t, duration_ms);
+	source_close(&t->source);
+	if (st == ST_OK && t->recording.len == 0)
+		trial_add(t, SEVERITY_UNCHECKED, "requests", NULL, "Watch for longer, while your programs work.",
+				  "the requests: none came while the trial watched");
+	return st;
+}
+
+/* Meanwhile Ctrl-C ends only the recording. */
+Status
+trial_record(Trial *t, uint64_t duration_ms)
+{
+	struct sigaction action = { .sa_handler = end_early }, before;
+	Status st;
+
+	KV_TRY(trial_connect(t));
+	ends_early = 0;
+	(void) sigaction(SIGINT, &action, &before);
+	st = watch(t, duration_ms);
+	(void) sigaction(SIGINT, &before, NULL);
+	return st;
+}
+
+/* ---- parsing */
+
+/* Takes the first word with its quotes, and appends its bytes. */
+static Status
+take_word(Slice *line, TrialRequest *r)
+{
+	size_t end = 1, before = r->bytes.len;
+	Slice word;
+
+	while (end < line->len && line->data[end] != '"')
+		end += line->data[end] == '\\' ? 2 : 1;
+	if (line->data[0] != '"' || end >= line->len)
+		return ST_PROTOCOL;
+	KV_TRY(unescape(&r->bytes, (const char *) line->data + 1, end - 1));
+	*line = slice_after(*line, min_u64(end + 2, line->len));
+	word = slice_of(NULL, r->bytes.len - before);
+	return buf_append(&r->words, &word, sizeof word);
+}
+
+static Status
+take_words(Slice line, TrialRequest *r)
+{
+	const uint8_t *next;
+	Slice *word;
+
+	buf_clear(&r->words);
+	buf_clear(&r->bytes);
+	KV_TRY(buf_reserve(&r->bytes, 1)); /* so that empty words point somewhere */
+	while (line.len > 0)
+		KV_TRY(take_word(&line, r));
+	r->word = word = (Slice *) (void *) r->words.data;
+	r->n = r->words.len / sizeof *word;
+	next = r->bytes.data;
+	for (size_t i = 0; i < r->n; next += word[i++].len)
+		word[i].data = next;
+	return r->n > 0 ? ST_OK : ST_PROTOCOL;
+}
+
+/* The microseconds have leading zeros. */
+static bool
+take_time(Slice *line, uint64_t *us)
+{
+	Slice text = slice_take_until(line, ' ');
+
+	*us = 0;
+	for (size_t i = 1; i < text.len; i++)
+		if (text.data[i] != '.')
+			*us = *us * 10 + (uint8_t) (text.data[i] - '0');
+	return slice_has_prefix(text, slice_str("+"));
+}
+
+static Status
+parse_line(Slice line, TrialRequest *r)
+{
+	const uint8_t *quote;
+	uint64_t database;
+	Slice client;
+
+	if (!take_time(&line, &r->time_us) || !slice_has_prefix(line, slice_str("[")))
+		return ST_PROTOCOL;
+	line = slice_after(line, 1);
+	if (!integer_parse_u64(slice_take_until(&line, ' '), &database) || database > INT32_MAX)
+		return ST_PROTOCOL;
+	quote = memchr(line.data, '"', line.len);
+	if (quote == NULL || quote < line.data + strlen("] "))
+		return ST_PROTOCOL;
+	client = slice_of(line.data, (size_t) (quote - line.data) - strlen("] "));
+	r->database = (int) database;
+	r->of_script = slice_eq(client, slice_str("lua"));
+	if (!r->of_script || r->client.len == 0)
+		r->client = client;
+	return take_words(slice_after(line, (size_t) (quote - line.data)), r);
+}
+
+Status
+trial_take_request(Slice *lines, TrialRequest *r)
+{
+	Slice line = slice_take_until(lines, '\n');
+	Status st = parse_line(slice_take_until(&line, '\r'), r);
+
+	if (st == ST_OK || st == ST_OUT_OF_MEMORY)
+		return st;
+	return status_fail(ST_PROTOCOL, "a line of MONITOR is malformed; run the trial without --watch");
+}
+
+void
+trial_request_free(TrialRequest *r)
+{
+	buf_free(&r->words);
+	buf_free(&r->bytes);
+}

@@ -1,0 +1,278 @@
+/*
+ * trial_refusals.c - kvctl trial: turns the errors of the scratch kvd into findings that have no values.
+ *
+ * A finding shows only the name of the command, words that COMMAND DOCS has as tokens of its syntax, and the error up to
+ * the place where it begins to repeat the request. An option is missing if Redis' syntax has it, and kvd's does not.
+ */
+#include <ctype.h>
+
+#include "common/slice_take.h"
+#include "trial.h"
+
+#define TOKENS_TEXT 1024
+#define TOKEN_MAX 32
+#define OPTIONS_TEXT 128
+#define ECHO_BYTES 8 /* an error that has so many bytes of an argument repeats that argument */
+
+/* The scratch kvd has other data than Redis, so these errors say nothing. A prefix is enough. */
+static const char *const of_data[] = {
+	"WRONGTYPE",
+	"NOGROUP",
+	"BUSYGROUP",
+	"BUSYKEY",
+	"INVALIDOBJ",
+	"ERR no such key",
+	"ERR index out of range",
+	"ERR The ID specified in",
+	"ERR The entries_added specified in",
+	"ERR The XGROUP subcommand requires the key",
+	"ERR The specified keys must contain",
+	"ERR could not decode requested zset member",
+	"ERR hash value is not",
+	"ERR increment ",
+	"ERR resulting score is not",
+	"ERR One or more scores can't be converted",
+	"ERR Library '",
+};
+/* These may also mean that kvd has taken an option for a number. */
+static const char *const of_data_or_option[] = { "ERR value is not an integer",
+												 "ERR value is not a valid float" };
+
+/* The tokens of a command. A space comes before and after each of them. */
+typedef struct Syntax {
+	Slice key;
+	char of_redis[TOKENS_TEXT], of_kvd[TOKENS_TEXT];
+} Syntax;
+
+typedef struct RefusalGroup {
+	Slice key; /* the text of the finding */
+	uint64_t count;
+	char options[OPTIONS_TEXT], client[TRIAL_CLIENT_MAX]; /* of the first request */
+} RefusalGroup;
+
+/* ---- errors without values */
+
+Slice
+error_before_quote(Slice error)
+{
+	for (size_t i = 1; i < error.len; i++)
+		if ((error.data[i] == '\'' || error.data[i] == '`') && !isalnum(error.data[i - 1]))
+			return slice_of(error.data, i - (error.data[i - 1] == ' '));
+	return error;
+}
+
+/* An error has spaces for control characters, may change the case, and may have only the start of an argument. */
+static bool
+begins_with_argument(Slice text, Slice argument)
+{
+	size_t n = min_u64(argument.len, ECHO_BYTES);
+	const uint8_t *nul = memchr(argument.data, '\0', n);
+
+	n = nul != NULL ? (size_t) (nul - argument.data) : n;
+	if (n == 0 || n > text.len)
+		return false;
+	for (size_t i = 0; i < n; i++)
+		if (tolower(text.data[i]) != tolower(argument.data[i]) && !iscntrl(argument.data[i]))
+			return false;
+	return n == ECHO_BYTES || n == text.len || !isalnum(text.data[n]);
+}
+
+static Slice
+error_without_values(Slice error, const TrialRequest *r)
+{
+	error = error_before_quote(error);
+	for (size_t at = 1; at < error.len; at++)
+		for (size_t i = 1; !isalnum(error.data[at - 1]) && i < r->n; i++)
+			if (begins_with_argument(slice_after(error, at), r->word[i]))
+				return slice_of(error.data, at - 1);
+	return error;
+}
+
+static bool
+begins_with_any(Slice error, const char *const *starts, size_t n)
+{
+	for (size_t i = 0; i < n; i++)
+		if (slice_has_prefix(error, slice_str(starts[i])))
+			return true;
+	return false;
+}
+
+/* ---- options */
+
+/* " WORD ", in upper case. False: it is too long for a token. */
+static bool
+token_text(Slice word, char out[TOKEN_MAX + 3])
+{
+	if (word.len == 0 || word.len > TOKEN_MAX)
+		return false;
+	for (size_t i = 0; i < word.len; i++) {
+		if (!isgraph(word.data[i]))
+			return false;
+		out[i + 1] = (char) toupper(word.data[i]);
+	}
+	out[0] = out[word.len + 1] = ' ';
+	out[word.len + 2] = '\0';
+	return true;
+}
+
+/* Adds the token unless the list has it, or is full. */
+static void
+add_token(char *list, size_t size, const char *token)
+{
+	size_t len = strlen(list);
+
+	if (strstr(list, token) == NULL && len + strlen(token) < size)
+		(void) snprintf(list + len, size - len, "%s", token + (len > 0));
+}
+
+/* A server that refuses COMMAND DOCS has no tokens. */
+static Status
+ask_for_tokens(Source *server, Slice command, char out[TOKENS_TEXT])
+{
+	char token[TOKEN_MAX + 3];
+	bool is_token = false;
+	RedisValue v;
+	Slice rest;
+
+	KV_TRY(redis_put_command(&server->out, (Slice[]){ slice_str("COMMAND"), slice_str("DOCS"), command }, 3));
+	KV_TRY(source_answer(server, &v, &rest));
+	while (redis_take(&rest, &v) == ST_OK) {
+		if (is_token && token_text(v.text, token))
+			add_token(out, TOKENS_TEXT, token);
+		is_token = slice_eq(v.text, slice_str("token"));
+	}
+	return ST_OK;
+}
+
+/* The replay's connection has answers under way, so this makes another one. */
+static Status
+learn_syntax(Trial *t, Syntax *s)
+{
+	Source kvd = { .address = &t->scratch.address, .conn = CONN_NONE };
+	Status st = source_connect(&kvd);
+
+	if (st == ST_OK)
+		st = ask_for_tokens(&kvd, s->key, s->of_kvd);
+	source_close(&kvd);
+	KV_TRY(st);
+	KV_TRY(trial_connect(t));
+	return ask_for_tokens(&t->source, s->key, s->of_redis);
+}
+
+static Status
+find_syntax(Trial *t, Refusals *all, Slice command, Syntax **out)
+{
+	*out = key_table_find(&all->syntaxes, command);
+	if (*out != NULL)
+		return ST_OK;
+	*out = key_table_entry(&all->syntaxes, command);
+	return *out != NULL ? learn_syntax(t, *out) : ST_OUT_OF_MEMORY;
+}
+
+/* ---- findings */
+
+void
+refusals_begin(Refusals *all)
+{
+	*all = (Refusals){ .syntaxes.entry_size = sizeof(Syntax), .groups.entry_size = sizeof(RefusalGroup) };
+}
+
+static Status
+count_refusal(Refusals *all, const TrialRequest *r, const char *text, const char *options)
+{
+	RefusalGroup *g = key_table_entry(&all->groups, slice_str(text));
+
+	if (g == NULL)
+		return ST_OUT_OF_MEMORY;
+	if (g->count++ == 0) {
+		(void) snprintf(g->options, sizeof g->options, "%s", options);
+		trial_host_of(r->client, g->client);
+	}
+	return ST_OK;
+}
+
+/* Each missing option is a finding of its own. */
+static Status
+count_missing(Refusals *all, const TrialRequest *r, const char *name, const char *missing)
+{
+	char text[STATUS_DETAIL_MAX];
+
+	for (Slice rest = slice_str(missing + 1); rest.len > 0;) {
+		Slice option = slice_take_until(&rest, ' ');
+
+		(void) snprintf(text, sizeof text, "kvd's %s has no option %.*s", name, (int) option.len,
+						(const char *) option.data);
+		KV_TRY(count_refusal(all, r, text, ""));
+	}
+	return ST_OK;
+}
+
+/* A size in the error would make a finding of each request. So only the first number of a kind is kept. */
+static const RefusalGroup *
+find_alike(const Refusals *all, const char *text)
+{
+	for (size_t i = 0; i < all->groups.n; i++) {
+		const RefusalGroup *g = key_table_at(&all->groups, i);
+		const char *next = text + strspn(text, "0123456789");
+		size_t at = 0;
+
+		for (; at < g->key.len && (isdigit(g->key.data[at]) || g->key.data[at] == (uint8_t) *next); at++)
+			if (!isdigit(g->key.data[at]))
+				next += 1 + strspn(next + 1, "0123456789");
+		if (at == g->key.len && *next == '\0')
+			return g;
+	}
+	return NULL;
+}
+
+Status
+refusals_note(Trial *t, Refusals *all, const TrialRequest *r, Slice error)
+{
+	char name[TRIAL_NAME_MAX], token[TOKEN_MAX + 3], text[STATUS_DETAIL_MAX];
+	char options[OPTIONS_TEXT] = "", missing[OPTIONS_TEXT] = "";
+	const RefusalGroup *alike;
+	Syntax *syntax;
+
+	if (begins_with_any(error, of_data, sizeof of_data / sizeof *of_data))
+		return ST_OK;
+	KV_TRY(find_syntax(t, all, r->command->key, &syntax));
+	for (size_t i = 1; i < r->n; i++) {
+		if (!token_text(r->word[i], token))
+			continue;
+		if (strstr(syntax->of_kvd, token) != NULL)
+			add_token(options, sizeof options, token);
+		else if (strstr(syntax->of_redis, token) != NULL)
+			add_token(missing, sizeof missing, token);
+	}
+	trial_command_text(r->command->key, name);
+	if (missing[0] != '\0')
+		return count_missing(all, r, name, missing);
+	if (begins_with_any(error, of_data_or_option, sizeof of_data_or_option / sizeof *of_data_or_option))
+		return ST_OK;
+	error = error_without_values(error, r);
+	(void) snprintf(text, sizeof text, "kvd refuses %s: %.*s", name, (int) error.len,
+					(const char *) error.data);
+	alike = find_alike(all, text);
+	if (alike != NULL)
+		(void) snprintf(text, sizeof text, "%.*s", (int) alike->key.len, (const char *) alike->key.data);
+	return count_refusal(all, r, text, options);
+}
+
+void
+refusals_end(Trial *t, Refusals *all)
+{
+	for (size_t i = 0; i < all->groups.n; i++) {
+		const RefusalGroup *g = key_table_at(&all->groups, i);
+		int options = (int) strlen(g->options);
+		char count[COUNT_TEXT];
+
+		count_text(g->count, count, sizeof count);
+		trial_add(
+			t, SEVERITY_PROBLEM, "requests", g->client,
+			"Change the program, unless Redis refuses that, too. doc/reference/redis.md has each command.",
+			"%.*s (%s request%s%s%.*s)", (int) g->key.len, (const char *) g->key.data, count,
+			g->count == 1 ? "" : "s", options > 0 ? ", with" : "", options - (options > 0), g->options);
+	}
+	key_table_free(&all->syntaxes);
+	key_table_free(&all->groups);
+}
