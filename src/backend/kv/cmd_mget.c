@@ -18,6 +18,7 @@ typedef struct Mget {
 	size_t at;   /* where the answer begins */
 	size_t head; /* bytes of an item before its value */
 	bool full;   /* the next item would not fit */
+	uint8_t space;
 	int n;
 	Slice key[KVSTORE_BATCH_MAX]; /* internal: bytes before each, of its length, are borrowed */
 } Mget;
@@ -32,7 +33,7 @@ next_batch(Mget *m)
 		if (!reader_ok(&m->reader))
 			return status_fail(ST_BAD_REQUEST, "request ends inside a key");
 		KV_TRY(op_check_key(key));
-		m->key[m->n++] = op_key_in_place(key);
+		m->key[m->n++] = op_key_in(key, m->space);
 	}
 	return ST_OK;
 }
@@ -128,9 +129,11 @@ answer_keys(Client *c, Mget *m)
 }
 
 static Status
-decode_mget(const Request *r, Mget *m)
+decode_mget(const Request *r, uint8_t space, Mget *m)
 {
-	*m = (Mget){ .reader = reader_of(r->payload, r->header.length), .head = MGET_ITEM + attributes_size(r) };
+	*m = (Mget){ .reader = reader_of(r->payload, r->header.length),
+				 .head = MGET_ITEM + attributes_size(r),
+				 .space = space };
 	(void) reader_take(&m->reader, PROTO_READ_PREFIX);
 	m->left = read_u32(&m->reader);
 	if (read_u32(&m->reader) != 0 || !reader_ok(&m->reader) || m->left == 0)
@@ -148,12 +151,13 @@ cmd_mget(Client *c, const Request *r)
 	uint8_t head[MGET_HEAD] = { 0 };
 	ReadOptions o = { 0 };
 	Mget m;
-	Status st = decode_read_prefix(r, &o);
+	uint8_t space = 0;
+	Status st = decode_read_prefix_with_database(r, &o, &space);
 
 	if (st == ST_OK)
 		st = op_begin_read(c, &o);
 	if (st == ST_OK)
-		st = decode_mget(r, &m);
+		st = decode_mget(r, space, &m);
 	if (st != ST_OK)
 		return answer_error(c, r, st, 0);
 	KV_TRY(answer_begin_read(c, &m.at));

@@ -100,6 +100,7 @@ put_item(Answer *a, const Event *e, bool previous)
 	Buf *out = &a->client->out;
 	Summary summary;
 
+	KV_ASSERT(e->space >= KEYSPACE_USER && e->space <= KEYSPACE_LAST);
 	KV_TRY(entry_summary(entry, &summary));
 	if (entry->typed)
 		value = slice_of(NULL, 0);
@@ -110,7 +111,8 @@ put_item(Answer *a, const Event *e, bool previous)
 	put_u32(out->data + a->change + 16, get_u32(out->data + a->change + 16) + 1);
 	head[1] = previous ? 0 : (uint8_t) e->reason;
 	head[2] = (uint8_t) ((!previous && e->previous != NULL ? PROTO_ITEM_HAS_PREVIOUS : 0) |
-						 (entry->has_attributes ? PROTO_ITEM_HAS_ATTRIBUTES : 0));
+						 (entry->has_attributes ? PROTO_ITEM_HAS_ATTRIBUTES : 0) |
+						 (e->space - KEYSPACE_USER) << PROTO_ITEM_DATABASE_SHIFT);
 	head[3] = (uint8_t) summary.type;
 	put_u32(head + 4, (uint32_t) key.len);
 	put_u32(head + 8, (uint32_t) value.len);
@@ -239,8 +241,12 @@ open_watch(const WatchRequest *q, Watch **w)
 
 	options.flags |= FEED_HEADS;
 	KV_TRY(watch_open(&options, w));
-	for (size_t i = 0; i < q->ranges.len / sizeof *ranges; i++)
+	for (size_t i = 0; i < q->ranges.len / sizeof *ranges; i++) {
+		/* The pieces of a cursor are places of database 0. */
+		if (ranges[i].space != KEYSPACE_USER && shard_number() != 0)
+			return status_fail(ST_BAD_REQUEST, "with shards, WATCH knows only database 0");
 		KV_TRY(watch_add(*w, &ranges[i]));
+	}
 	return ST_OK;
 }
 

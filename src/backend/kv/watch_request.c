@@ -28,8 +28,12 @@ sizes_wrong(void)
 static Status
 decode_range(Reader *r, Buf *ranges)
 {
-	uint32_t flags = read_u32(r), start_len = read_u32(r), end_len = read_u32(r);
-	FeedRange range = { .single = flags == PROTO_WATCH_SINGLE, .unbounded = flags == PROTO_RANGE_UNBOUNDED };
+	uint32_t given = read_u32(r), start_len = read_u32(r), end_len = read_u32(r);
+	uint32_t database = given >> PROTO_WATCH_DATABASE_SHIFT & (KEYSPACE_LAST - KEYSPACE_USER);
+	uint32_t flags = given - (database << PROTO_WATCH_DATABASE_SHIFT);
+	FeedRange range = { .space = (uint8_t) (KEYSPACE_USER + database),
+						.single = flags == PROTO_WATCH_SINGLE,
+						.unbounded = flags == PROTO_RANGE_UNBOUNDED };
 
 	range.from = read_u64(r);
 	range.start = read_bytes(r, start_len);
@@ -37,7 +41,7 @@ decode_range(Reader *r, Buf *ranges)
 	if (!reader_ok(r))
 		return sizes_wrong();
 	if (flags != 0 && (end_len != 0 || (!range.single && !range.unbounded)))
-		return status_fail(ST_BAD_REQUEST, "bad flags %u of a range", flags);
+		return status_fail(ST_BAD_REQUEST, "bad flags %u of a range", given);
 	return buf_append(ranges, &range, sizeof range);
 }
 

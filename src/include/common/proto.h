@@ -232,6 +232,7 @@ typedef enum ProtoClusterAction {
 #define PROTO_WATCH_PIECES 128
 /* Flag of a range, besides PROTO_RANGE_UNBOUNDED; of a piece of the cursor. */
 #define PROTO_WATCH_SINGLE 1
+#define PROTO_WATCH_DATABASE_SHIFT 8 /* four bits of the flags of a range */
 #define PROTO_WATCH_NO_INITIAL 1
 /* Flags of a page. */
 #define PROTO_PAGE_FRAGMENT 1
@@ -241,6 +242,7 @@ typedef enum ProtoClusterAction {
 /* Flags of an item. */
 #define PROTO_ITEM_HAS_PREVIOUS 1
 #define PROTO_ITEM_HAS_ATTRIBUTES 2
+#define PROTO_ITEM_DATABASE_SHIFT 4
 typedef enum ProtoItemKind {
 	PROTO_ITEM_PUT = 1,
 	PROTO_ITEM_DELETE,

@@ -11,6 +11,10 @@
 #include "kv_raw.h"
 #include "libkv_internal.h"
 
+/* Of kv_raw_elements_open_many(). A page has at least one element, so it may be far larger than it was asked for. */
+#define MANY_PAGE_BYTES (32u << 10)
+#define MANY_BYTES_MAX (16u << 20)
+
 struct kv_elements {
 	kv_client *client;
 	Buf key, page, fields;
@@ -23,26 +27,33 @@ struct kv_elements {
 	bool has_deadlines;
 };
 
+/* page_bytes 0: the server's. */
 static Status
-fetch(kv_client *c, kv_elements *e)
+encode_request(const kv_elements *e, uint32_t page_bytes, Buf *out)
 {
-	Call call = { .command = PROTO_ELEMENTS, .deadline_at = 4, .timeout_ms = e->read.timeout_ms };
+	size_t prefix = out->len;
+
+	KV_TRY(encode_read_prefix(e->client, out, &e->read));
+	if (!e->without_deadlines)
+		out->data[prefix + 1] |= PROTO_READ_ATTRIBUTES;
+	KV_TRY(encode_u64(out, e->snapshot));
+	KV_TRY(encode_u64(out, e->about.version));
+	KV_TRY(encode_u64(out, e->next));
+	KV_TRY(encode_u32(out, 0)); /* no limit */
+	KV_TRY(encode_u32(out, page_bytes));
+	return buf_append_slice(out, slice_buf(&e->key));
+}
+
+/* PROTOCOL: the answer is too short. */
+static Status
+take_page(kv_elements *e, Slice answer)
+{
 	uint64_t from = e->next;
-	size_t prefix = c->out.len;
 	Reader r;
 
-	KV_TRY(encode_read_prefix(c, &c->out, &e->read));
-	if (!e->without_deadlines)
-		c->out.data[prefix + 1] |= PROTO_READ_ATTRIBUTES;
-	KV_TRY(encode_u64(&c->out, e->snapshot));
-	KV_TRY(encode_u64(&c->out, e->about.version));
-	KV_TRY(encode_u64(&c->out, from));
-	KV_TRY(encode_u64(&c->out, 0)); /* no limit, and the server's page size */
-	KV_TRY(buf_append_slice(&c->out, slice_buf(&e->key)));
-	KV_TRY(call_run(c, &call));
-	if (call.answer.len < PROTO_ELEMENTS_HEAD)
-		return call_short_answer(c, PROTO_ELEMENTS);
-	KV_TRY(buf_set(&e->page, call.answer));
+	if (answer.len < PROTO_ELEMENTS_HEAD)
+		return ST_PROTOCOL;
+	KV_TRY(buf_set(&e->page, answer));
 	r = reader_of(e->page.data, e->page.len);
 	e->snapshot = read_u64(&r);
 	e->about.version = read_u64(&r);
@@ -57,7 +68,19 @@ fetch(kv_client *c, kv_elements *e)
 	if (e->next == 0 || (e->next > from && reader_left(&r) > 0))
 		return ST_OK;
 	e->next = 0;
-	return call_short_answer(c, PROTO_ELEMENTS);
+	return ST_PROTOCOL;
+}
+
+static Status
+fetch(kv_client *c, kv_elements *e)
+{
+	Call call = { .command = PROTO_ELEMENTS, .deadline_at = 4, .timeout_ms = e->read.timeout_ms };
+	Status st;
+
+	KV_TRY(encode_request(e, 0, &c->out));
+	KV_TRY(call_run(c, &call));
+	st = take_page(e, call.answer);
+	return st == ST_PROTOCOL ? call_short_answer(c, PROTO_ELEMENTS) : st;
 }
 
 static Status
@@ -87,20 +110,28 @@ first_page(kv_elements *e, uint64_t version)
 	return next_page(e);
 }
 
+/* Free it also after a failure. */
+static Status
+make(kv_client *c, kv_bytes key, const ReadOptions *o, uint64_t snapshot, kv_elements **out)
+{
+	*out = calloc(1, sizeof **out);
+	if (*out == NULL) {
+		(void) status_fail(ST_OUT_OF_MEMORY, "out of memory for an iterator");
+		return ST_OUT_OF_MEMORY;
+	}
+	**out = (kv_elements){ .client = c, .read = *o, .snapshot = snapshot };
+	KV_TRY(encode_check_key(key));
+	return buf_append(&(*out)->key, key.data, key.len);
+}
+
 Status
 elements_open(kv_client *c, kv_bytes key, const ReadOptions *o, uint64_t snapshot, uint64_t version,
 			  kv_elements **out)
 {
 	kv_elements *e;
-	Status st;
+	Status st = make(c, key, o, snapshot, &e);
 
 	*out = NULL;
-	KV_TRY(encode_check_key(key));
-	e = calloc(1, sizeof *e);
-	if (e == NULL)
-		return status_fail(ST_OUT_OF_MEMORY, "out of memory for an iterator");
-	*e = (kv_elements){ .client = c, .read = *o, .snapshot = snapshot };
-	st = buf_append(&e->key, key.data, key.len);
 	if (st == ST_OK)
 		st = first_page(e, version);
 	if (st == ST_OK)
@@ -118,6 +149,43 @@ kv_elements_open(kv_client *c, kv_bytes key, kv_at at, const kv_read_options *o,
 	*out = NULL;
 	KV_TRY(past_options(o, at, &read));
 	return elements_open(c, key, &read, 0, 0, out);
+}
+
+static Status
+ask_first_page(kv_client *c, kv_bytes key, const ReadOptions *o, Buf *request, kv_elements **out)
+{
+	buf_clear(request);
+	KV_TRY(make(c, key, o, 0, out));
+	KV_TRY(encode_request(*out, MANY_PAGE_BYTES, request));
+	return pipeline_append(c, PROTO_ELEMENTS, slice_buf(request), false, false);
+}
+
+void
+kv_raw_elements_open_many(kv_client *c, const kv_bytes *keys, size_t n, kv_at at, const kv_read_options *o,
+						  kv_elements **out)
+{
+	size_t asked = 0, bytes = 0;
+	Buf request = { 0 };
+	ReadOptions read;
+
+	for (size_t i = 0; i < n; i++)
+		out[i] = NULL;
+	if (past_options(o, at, &read) != ST_OK)
+		return;
+	while (asked < n && ask_first_page(c, keys[asked], &read, &request, &out[asked]) == ST_OK)
+		asked++;
+	buf_free(&request);
+	for (size_t i = 0; i < n; i++) {
+		kv_reply reply;
+
+		if (i < asked && kv_get_reply(c, &reply) == KV_OK && reply.code == KV_OK && bytes < MANY_BYTES_MAX &&
+			take_page(out[i], slice_of(reply.value.data, reply.value.len)) == ST_OK) {
+			bytes += reply.value.len;
+			continue;
+		}
+		kv_elements_free(out[i]);
+		out[i] = NULL;
+	}
 }
 
 const kv_collection *

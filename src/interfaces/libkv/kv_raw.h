@@ -30,7 +30,7 @@ int kv_raw_commands(kv_client *c, kv_bytes commands, const kv_call_options *o, k
  */
 #define KV_RAW_FEW 20000
 int kv_raw_count_few(kv_client *c, const kv_range *r, const kv_read_options *o, int shard, uint64_t *count);
-/* Scans and the elements of their items read this Redis database from now on. Other reads fail unless it is 0. */
+/* Scans, MGET and elements read this Redis database from now on. Other reads fail unless it is 0. */
 void kv_raw_set_database(kv_client *c, int database);
 /* As kv_shards(), with the ranges of all Redis databases. Their starts are cuts (common/cut.h). */
 int kv_raw_shards(kv_client *c, kv_shard_map *out);
@@ -49,5 +49,29 @@ int kv_raw_has_deadlines(const kv_elements *e);
 /* As kv_elements_next(), but it also gives a stream's counters and groups (common/item.h). */
 struct Item;
 int kv_raw_next_item(kv_elements *e, struct Item *item);
+
+/* Another handle with the same hosts and options. It tries the host of `like` first, and is not connected yet. */
+int kv_raw_open_twin(kv_client **out, kv_client *like);
+/*
+ * As kv_mget_at() with one request, so the values fit into a frame. out->n says how many of the keys it has read,
+ * which is at least one. REQUIRES a server without shards, and n > 0.
+ */
+int kv_raw_mget_some(kv_client *c, const kv_bytes *keys, size_t n, kv_at at, const kv_read_options *o,
+					 kv_items *out);
+/*
+ * As kv_elements_open() for each key, in one round trip. out[i] is NULL if that read has failed, or if the pages before
+ * it are large: kv_elements_open() then reads it, or says why it cannot. REQUIRES a server without shards.
+ */
+void kv_raw_elements_open_many(kv_client *c, const kv_bytes *keys, size_t n, kv_at at,
+							   const kv_read_options *o, kv_elements **out);
+
+/* As kv_watch_open(), for the same keys in each Redis database whose bit is set. Shards have only database 0. */
+int kv_raw_watch_open(kv_client *c, const kv_watch_options *o, uint16_t databases, kv_watch **out);
+/* Each event of a watch is the first member of this struct. */
+typedef struct kv_raw_event {
+	kv_event event;
+	int database;
+	uint64_t lease; /* of a put; 0: none */
+} kv_raw_event;
 
 #endif

@@ -302,7 +302,9 @@ pipeline_decode(const ProtoHeader *h, Slice payload, kv_reply *r)
 		r->value = (kv_bytes){ text.data, text.len };
 		return ST_OK;
 	}
-	if (r->command != PROTO_PING)
+	if (r->command == PROTO_ELEMENTS)
+		r->value = (kv_bytes){ payload.data, payload.len };
+	else if (r->command != PROTO_PING)
 		r->version = read_u64(&in);
 	if (r->command == PROTO_INCR)
 		r->integer = (int64_t) read_u64(&in);

@@ -42,3 +42,14 @@ kv_raw_open(kv_client **out, kv_client *like, const char *addresses)
 	pthread_mutex_unlock(&like->lock);
 	return st;
 }
+
+int
+kv_raw_open_twin(kv_client **out, kv_client *like)
+{
+	Status st;
+
+	pthread_mutex_lock(&like->lock);
+	st = connect_open_twin(like, out);
+	pthread_mutex_unlock(&like->lock);
+	return st;
+}

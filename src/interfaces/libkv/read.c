@@ -258,6 +258,45 @@ kv_mget(kv_client *c, const kv_bytes *keys, size_t n, const kv_read_options *o, 
 	return call_end(c, st);
 }
 
+static Status
+mget_some(kv_client *c, const kv_bytes *keys, size_t n, const ReadOptions *o, kv_items *out, Gathered *g)
+{
+	Call call = { .command = PROTO_MGET, .deadline_at = 4, .timeout_ms = timeout_of(o) };
+	uint64_t snapshot;
+	size_t asked;
+
+	if (out->items == NULL || g->offset == NULL)
+		return status_fail(ST_OUT_OF_MEMORY, "out of memory for %zu items", n);
+	KV_TRY(encode_mget(c, keys, 0, n, o, &asked));
+	KV_TRY(call_run(c, &call));
+	KV_TRY(decode_mget(c, call.answer, asked, out->items, g, g->offset, &snapshot, &out->n));
+	for (size_t i = 0; i < out->n; i++) {
+		out->items[i].key = keys[i];
+		out->items[i].value.data = g->bytes.data != NULL ? g->bytes.data + g->offset[i] : NULL;
+	}
+	return ST_OK;
+}
+
+int
+kv_raw_mget_some(kv_client *c, const kv_bytes *keys, size_t n, kv_at at, const kv_read_options *o, kv_items *out)
+{
+	Gathered g = { 0 };
+	ReadOptions read;
+	Status st;
+
+	*out = (kv_items){ 0 };
+	KV_TRY(past_options(o, at, &read));
+	KV_TRY(call_begin(c));
+	out->items = calloc(n, sizeof *out->items);
+	g.offset = calloc(n, sizeof *g.offset);
+	st = mget_some(c, keys, n, &read, out, &g);
+	out->memory = g.bytes.data;
+	free(g.offset);
+	if (st != ST_OK)
+		kv_items_free(out);
+	return call_end(c, st);
+}
+
 void
 kv_items_free(kv_items *items)
 {

@@ -11,6 +11,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "kv_raw.h"
 #include "port/clock.h"
 #include "route.h"
 #include "watch.h"
@@ -265,6 +266,12 @@ begin(kv_watch *w)
 int
 kv_watch_open(kv_client *c, const kv_watch_options *o, kv_watch **out)
 {
+	return kv_raw_watch_open(c, o, 1, out);
+}
+
+int
+kv_raw_watch_open(kv_client *c, const kv_watch_options *o, uint16_t databases, kv_watch **out)
+{
 	kv_watch *w = calloc(1, sizeof *w);
 	Status st;
 
@@ -272,6 +279,7 @@ kv_watch_open(kv_client *c, const kv_watch_options *o, kv_watch **out)
 	if (w == NULL)
 		return status_fail(ST_OUT_OF_MEMORY, "out of memory for a watch");
 	w->group.fd = -1;
+	w->databases = databases;
 	st = set_options(w, c, o != NULL ? o : &(kv_watch_options){ 0 });
 	if (st == ST_OK)
 		st = begin(w);

@@ -158,6 +158,7 @@ void stream_free(Stream *s);
 struct kv_watch {
 	kv_client *seed; /* has the program's hosts and the map; without a map it carries the only stream */
 	Range keys;
+	uint16_t databases;                      /* a bit for each that has these keys watched */
 	bool single;                             /* keys.start is the only key */
 	uint32_t flags, progress_ms, page_bytes; /* of the request */
 	Cursor cursor;

@@ -1,12 +1,13 @@
 /*
  * watch_page.c - reads the pages that answer WATCH (doc/dev/protocol-watch.md). Pure functions.
  */
+#include "kv_raw.h"
 #include "watch.h"
 
 typedef struct Item {
 	uint8_t kind, reason, flags, type;
 	uint32_t count;
-	uint64_t version, deadline_ms;
+	uint64_t version, deadline_ms, lease;
 	kv_bytes key, value;
 } Item;
 
@@ -33,8 +34,11 @@ take_item(Reader *r)
 	item.count = read_u32(r);
 	item.version = read_u64(r);
 	item.deadline_ms = read_u64(r);
-	if ((item.flags & PROTO_ITEM_HAS_ATTRIBUTES) != 0)
-		(void) read_bytes(r, PROTO_WATCH_ATTRIBUTES);
+	item.lease = 0;
+	if ((item.flags & PROTO_ITEM_HAS_ATTRIBUTES) != 0) {
+		(void) read_bytes(r, PROTO_WATCH_ATTRIBUTES - sizeof item.lease);
+		item.lease = read_u64(r);
+	}
 	item.key = take_bytes(r, key_len);
 	item.value = take_bytes(r, value_len);
 	return item;
@@ -151,14 +155,15 @@ page_decode_events(Slice items, Buf *memory, kv_change *out)
 			e.previous_type = previous.type;
 			e.previous_count = previous.count;
 		}
-		KV_TRY(buf_append(memory, &e, sizeof e));
+		KV_TRY(buf_append(memory, &(kv_raw_event){ e, item.flags >> PROTO_ITEM_DATABASE_SHIFT, item.lease },
+						  sizeof(kv_raw_event)));
 	}
 	if (!reader_ok(&r))
 		return malformed();
 	KV_TRY(buf_reserve(memory, (count + 1) * sizeof(const kv_event *)));
 	pointers = (const kv_event **) (void *) (memory->data + memory->len);
 	for (size_t i = 0; i < count; i++)
-		pointers[i] = (const kv_event *) (const void *) memory->data + i;
+		pointers[i] = &((const kv_raw_event *) (const void *) memory->data)[i].event;
 	out->count = count;
 	out->events = pointers;
 	return ST_OK;

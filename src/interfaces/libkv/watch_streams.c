@@ -87,11 +87,12 @@ begin_with_map(kv_watch *w)
 /* ---- requests */
 
 static Status
-encode_range(const kv_watch *w, Buf *b)
+encode_range(const kv_watch *w, uint32_t database, Buf *b)
 {
 	bool has_end = !w->single && !w->keys.unbounded;
+	uint32_t flags = w->single ? PROTO_WATCH_SINGLE : has_end ? 0 : PROTO_RANGE_UNBOUNDED;
 
-	KV_TRY(encode_u32(b, w->single ? PROTO_WATCH_SINGLE : has_end ? 0 : PROTO_RANGE_UNBOUNDED));
+	KV_TRY(encode_u32(b, flags | database << PROTO_WATCH_DATABASE_SHIFT));
 	KV_TRY(encode_u32(b, (uint32_t) w->keys.start.len));
 	KV_TRY(encode_u32(b, has_end ? (uint32_t) w->keys.end.len : 0));
 	KV_TRY(encode_u64(b, 0));
@@ -105,16 +106,21 @@ encode_request(kv_watch *w)
 	const Piece *first_new = cursor_first_new(&w->cursor);
 	uint8_t head[PROTO_WATCH_HEAD] = { 0 };
 	uint64_t version;
-	uint32_t pieces;
+	uint32_t ranges = 0, pieces;
 
 	KV_TRY(buf_set(&w->request, slice_of(head, sizeof head)));
-	KV_TRY(encode_range(w, &w->request));
+	for (uint32_t database = 0; w->databases >> database != 0; database++) {
+		if ((w->databases >> database & 1) == 0)
+			continue;
+		KV_TRY(encode_range(w, database, &w->request));
+		ranges++;
+	}
 	KV_TRY(cursor_encode(&w->cursor, &w->request, &pieces, &version));
 	put_u32(head, w->flags | (first_new != NULL && first_new->owes_initial ? PROTO_WATCH_INITIAL : 0));
 	put_u32(head + 8, w->progress_ms);
 	put_u32(head + 12, w->page_bytes);
 	put_u64(head + 16, version);
-	put_u32(head + 24, 1);
+	put_u32(head + 24, ranges);
 	put_u32(head + 28, pieces);
 	memcpy(w->request.data, head, sizeof head);
 	return ST_OK;
