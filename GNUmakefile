@@ -346,6 +346,8 @@ install-pages: $(MAN_PAGES)
 	install -m 644 contrib/completion/_kvctl $(SHARE)/zsh/site-functions/
 	install -d $(DESTDIR)$(UNITDIR) $(DESTDIR)$(PREFIX)/lib/sysusers.d
 	sed -e 's|/usr/bin/kvd|$(PREFIX)/bin/kvd|' contrib/systemd/kvd.service > $(DESTDIR)$(UNITDIR)/kvd.service
+	sed -e 's|/usr/bin/kvctl|$(PREFIX)/bin/kvctl|' contrib/systemd/kvd-export.service \
+		> $(DESTDIR)$(UNITDIR)/kvd-export.service
 	install -m 644 contrib/systemd/kvd.sysusers $(DESTDIR)$(PREFIX)/lib/sysusers.d/kvd.conf
 
 # In the folders that their links expect.
@@ -380,7 +382,8 @@ uninstall:
 		lib/sysusers.d/kvd.conf)
 	rm -f $(addprefix $(DESTDIR)$(LIBDIR)/,libkv.a libkv.so.0 libkv.so pkgconfig/libkv.pc)
 	rm -f $(foreach page,$(notdir $(MAN_PAGES)),$(SHARE)/man/man$(subst .,,$(suffix $(page)))/$(page))
-	rm -f $(SHARE)/bash-completion/completions/kvctl $(SHARE)/zsh/site-functions/_kvctl $(DESTDIR)$(UNITDIR)/kvd.service
+	rm -f $(SHARE)/bash-completion/completions/kvctl $(SHARE)/zsh/site-functions/_kvctl
+	rm -f $(DESTDIR)$(UNITDIR)/kvd.service $(DESTDIR)$(UNITDIR)/kvd-export.service
 	rm -rf '$(DOCS)'
 	@$(refresh_linker_cache)
 	@$(tell) "Removed kvd from $(DESTDIR)$(PREFIX). Data directories are untouched."

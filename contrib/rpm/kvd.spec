@@ -75,13 +75,13 @@ if [ "$1" -gt 1 ] && [ -e /var/lib/kvd/kvd.control ]; then
 fi
 
 %post
-%{?systemd_post:%systemd_post kvd.service}
+%{?systemd_post:%systemd_post kvd.service kvd-export.service}
 
 %preun
-%{?systemd_preun:%systemd_preun kvd.service}
+%{?systemd_preun:%systemd_preun kvd.service kvd-export.service}
 
 %postun
-%{?systemd_postun_with_restart:%systemd_postun_with_restart kvd.service}
+%{?systemd_postun_with_restart:%systemd_postun_with_restart kvd.service kvd-export.service}
 
 %files
 %license LICENSE
@@ -91,6 +91,7 @@ fi
 %{_bindir}/kvd
 %{_bindir}/kvd-redis-server
 %dir %{_sysconfdir}/kvd
+%{_unitdir}/kvd-export.service
 %{_unitdir}/kvd.service
 %{_sysusersdir}/kvd.conf
 %{_mandir}/man1/kv_*.1*

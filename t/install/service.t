@@ -79,11 +79,15 @@ for my $address ("$dir/notify", $^O eq 'linux' ? "\@$name" : ()) {
 my ($runtime) = slurp("$FindBin::Bin/../../doc/clients.md") =~ m{unix_socket = '/run/(\w+)/};
 like(slurp($unit_file), qr/^RuntimeDirectory=$runtime$/m, "the unit makes the folder of the manual's Unix socket");
 SKIP: {
-	skip 'systemd-analyze is not installed', 2 if run_command('sh', '-c', 'command -v systemd-analyze')->{code} != 0;
+	skip 'systemd-analyze is not installed', 3 if run_command('sh', '-c', 'command -v systemd-analyze')->{code} != 0;
 	my $program = kvd_bin('kvd');
 	spew("$dir/kvd.service", slurp($unit_file) =~ s{/usr/bin/kvd}{$program}gr);
 	my $r = run_command('systemd-analyze', 'verify', '--man=no', "$dir/kvd.service");
 	unlike($r->{out} . $r->{err}, qr/kvd\.service/, 'systemd understands every line');
+	spew("$dir/kvd-export.service",
+		slurp($unit_file =~ s/kvd(?=\.service)/kvd-export/r) =~ s{/usr/bin/kvctl}{kvd_bin('kvctl')}ger);
+	$r = run_command('systemd-analyze', 'verify', '--man=no', "$dir/kvd-export.service");
+	unlike($r->{out} . $r->{err}, qr/kvd-export\.service/, '... also of the unit for export --follow');
 	$r = run_command('systemd-analyze', 'security', '--offline=yes', '--threshold=20', "$dir/kvd.service");
 	skip 'this systemd-analyze reads no files', 1 if $r->{err} =~ /unrecognized option|Unknown/;
 	is($r->{code}, 0, 'and finds it closed (at most 2.0 of 10)') or diag $r->{out}, $r->{err};

@@ -254,10 +254,13 @@ const Command command_table[] = {
 	  run_import, 0, 1, { FLAG("--follow"), VALUE("--database"), VALUE("--into"), VALUE("--source-ca"),
 	    VALUE("--source-cert"), VALUE("--source-key"), FLAG("--finish"), FLAG("--skip-unsupported"),
 	    FLAG("--ignore-checksum"), FLAG("--refuse-truncated"), VALUE("--corrupt-tail") } },
-	{ "export", "FILE | redis://HOST [--prefix P]", "copy the data to a Redis or Valkey",
+	{ "export", "FILE | redis://HOST [--follow] [--prefix P]", "copy the data to a Redis or Valkey",
 	  "export writes the keys, TTLs and functions of all databases to an RDB file (-: standard output), or into a\n"
 	  "running server, where it replaces keys of the same names. A server is named as for import. With /N at its end,\n"
 	  "the keys of one database go into its database N. See doc/coming-from-redis.md.\n"
+	  "  --follow           keep the server a few seconds behind kvd, until Ctrl-C. After a kill, the same command\n"
+	  "                     continues. It ends with exit code 4 if anybody else writes there. Not with shards\n"
+	  "  --replace          with --follow: if it cannot continue, first delete the chosen keys of that server\n"
 	  "  --prefix P         export only the keys that begin with P, and no functions\n"
 	  "  --database N       export only this database\n"
 	  "  --for SERVER       write the file for this server, such as redis-6, redis-8 or valkey-9 (default: redis-7).\n"
@@ -267,7 +270,8 @@ const Command command_table[] = {
 	  "  --target-ca FILE   trust this CA for rediss:// instead of the system's\n"
 	  "  --target-cert FILE, --target-key FILE    the client certificate for rediss://, and its private key\n",
 	  run_export, 1, 1, { PREFIX("--prefix"), VALUE("--database"), VALUE("--for"), VALUE("--target-ca"),
-	    VALUE("--target-cert"), VALUE("--target-key"), VALUE("--snapshot"), SIZE("--keep-free") } },
+	    VALUE("--target-cert"), VALUE("--target-key"), VALUE("--snapshot"), SIZE("--keep-free"),
+	    FLAG("--follow"), FLAG("--replace") } },
 	{ "backup", "FOLDER [--node NAME] [--rate SIZE] | FOLDER --list | --verify | --expire AGE",
 	  "copy everything to a folder of backups while the server runs",
 	  "backup adds a backup to FOLDER, which it makes if it does not exist. Each backup is a whole one, but only what\n"

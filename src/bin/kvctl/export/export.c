@@ -10,13 +10,12 @@
 
 #include "activity/commands_clients.h"
 #include "common/address_secret.h"
+#include "follow.h"
 #include "kv_raw.h"
 
 #define PAGE_BYTES (1u << 20)
-/* Redis refuses or drops a key that expires after INT64_MAX. A day is left for the way there, and for its clock. */
-#define DEADLINE_MAX ((uint64_t) INT64_MAX - 86400000)
 
-enum { PREFIX, DATABASE, FOR, TARGET_CA, TARGET_CERT, TARGET_KEY, SNAPSHOT, KEEP_FREE };
+enum { PREFIX, DATABASE, FOR, TARGET_CA, TARGET_CERT, TARGET_KEY, SNAPSHOT, KEEP_FREE, FOLLOW, REPLACE };
 
 static Status
 export_item(Export *e, const Item *item)
@@ -24,6 +23,8 @@ export_item(Export *e, const Item *item)
 	if (ctl_interrupted)
 		return status_fail(ST_CLOSED, "interrupted");
 	progress_update(&e->progress, e->keys, e->bytes);
+	if (e->meanwhile != NULL)
+		KV_TRY(e->meanwhile(e));
 	return e->target->item(e, item);
 }
 
@@ -50,11 +51,10 @@ warn_of_size(Export *e)
 		ctl_warn(e->ctl, status_detail());
 }
 
-/* elements NULL: it is a string. */
-static Status
-export_value(Export *e, const kv_item *item, kv_elements *elements)
+Status
+export_value(Export *e, Slice value, kv_elements *elements)
 {
-	const Item string = { .kind = ITEM_MEMBER, .member = slice_kv(item->value) };
+	const Item string = { .kind = ITEM_MEMBER, .member = value };
 
 	KV_TRY(e->target->begin_key(e));
 	KV_TRY(elements != NULL ? export_elements(e, elements) : export_item(e, &string));
@@ -78,9 +78,21 @@ export_key(Export *e, kv_iter *it, const kv_item *item)
 	e->key = (ExportKey){ slice_kv(item->key), (CollectionType) about->type, about->count,
 						  min_u64(kv_raw_deadline(it, item), DEADLINE_MAX),
 						  elements != NULL && kv_raw_has_deadlines(elements) };
-	st = export_value(e, item, elements);
+	st = export_value(e, slice_kv(item->value), elements);
 	kv_elements_free(elements);
 	return st;
+}
+
+bool
+export_skips_marker(Export *e, Slice key, int database)
+{
+	if (e->meanwhile == NULL || database != follow_first_database(e) ||
+		!slice_eq(key, slice_str(EXPORT_MARKER)))
+		return false;
+	if (!e->told_of_marker)
+		ctl_warn(e->ctl, "the key " EXPORT_MARKER " is left out, because --follow needs that name in Redis");
+	e->told_of_marker = true;
+	return true;
 }
 
 static Status
@@ -99,7 +111,7 @@ export_database(Export *e, const kv_scan_options *o, int database)
 		st = read == ST_OK && first ? e->target->database(e, database) : read;
 		if (st == ST_OK && kv_iter_attributes(it)->lease != 0)
 			e->leased++;
-		else if (st == ST_OK)
+		else if (st == ST_OK && !export_skips_marker(e, slice_kv(item.key), database))
 			st = export_key(e, it, &item);
 	}
 	e->snapshot = kv_raw_common_snapshot(it);
@@ -137,7 +149,7 @@ uses_valkey_name(Slice code)
 	return false;
 }
 
-static Status
+Status
 export_library(Export *e, const kv_answer *library)
 {
 	Slice name = member_text(library, "library_name"), code = member_text(library, "library_code");
@@ -157,17 +169,26 @@ export_library(Export *e, const kv_answer *library)
 }
 
 /* A server without Lua refuses the command, and so does one whose user may run no scripts. */
+Status
+export_list_libraries(Export *e, kv_answer **list)
+{
+	const kv_bytes words[] = { kv_str("FUNCTION"), kv_str("LIST"), kv_str("WITHCODE") };
+	Status st = (Status) kv_call(e->ctl->client, words, 3, NULL, list);
+
+	if (st == ST_DENIED && !e->told_of_functions)
+		ctl_warn(e->ctl, "functions are left out, because this user may not list them");
+	e->told_of_functions |= st == ST_DENIED;
+	return st == ST_DENIED || st == ST_BAD_REQUEST ? ST_OK : st;
+}
+
 static Status
 export_libraries(Export *e)
 {
-	const kv_bytes words[] = { kv_str("FUNCTION"), kv_str("LIST"), kv_str("WITHCODE") };
 	kv_answer *list;
-	Status st = (Status) kv_call(e->ctl->client, words, 3, NULL, &list);
+	Status st = export_list_libraries(e, &list);
 
-	if (st == ST_DENIED)
-		ctl_warn(e->ctl, "functions are left out, because this user may not list them");
-	if (st != ST_OK)
-		return st == ST_DENIED || st == ST_BAD_REQUEST ? ST_OK : st;
+	if (list == NULL)
+		return st;
 	e->needs_next_server = list->count > 0 && e->writer.format == RDB_FOR_REDIS_5 && e->next_servers != NULL;
 	if (e->needs_next_server)
 		st = ST_BAD_VERSION;
@@ -179,21 +200,25 @@ export_libraries(Export *e)
 	return st;
 }
 
-/* only -1: all databases. */
-static Status
-export_all(Export *e, const Args *a, int only)
+Status
+export_keys(Export *e)
 {
-	const kv_scan_options o = { .range = range_from(a->option[PREFIX], NULL, NULL),
-								.page_bytes = PAGE_BYTES };
-	int last = only >= 0 ? only : !has_databases(e->ctl->client) ? 0 : DATABASES - 1;
+	const kv_scan_options o = { .range = range_from(e->prefix, NULL, NULL), .page_bytes = PAGE_BYTES };
+	int last = e->only >= 0 ? e->only : !has_databases(e->ctl->client) ? 0 : DATABASES - 1;
 
-	KV_TRY(check_database(e->ctl->client, only));
-	KV_TRY(e->target->open(e, a->positional[0].data));
-	if (o.range.prefix.len == 0)
-		KV_TRY(export_libraries(e));
-	for (int database = only >= 0 ? only : 0; database <= last; database++)
+	for (int database = e->only >= 0 ? e->only : 0; database <= last; database++)
 		KV_TRY(export_database(e, &o, database));
 	return ST_OK;
+}
+
+static Status
+export_all(Export *e, const Args *a)
+{
+	KV_TRY(check_database(e->ctl->client, e->only));
+	KV_TRY(e->target->open(e, a->positional[0].data));
+	if (e->prefix == NULL)
+		KV_TRY(export_libraries(e));
+	return export_keys(e);
 }
 
 static bool
@@ -253,7 +278,7 @@ parse_servers(const char *list, Export *e)
 }
 
 static int
-parse_arguments(Export *e, const Args *a, int *only)
+parse_arguments(Export *e, const Args *a)
 {
 	const char *name = a->positional[0].data;
 	bool url = source_is_url(name);
@@ -280,22 +305,29 @@ parse_arguments(Export *e, const Args *a, int *only)
 		return ctl_usage(e->ctl, "--keep-free and a list in --for need the name of a file");
 	if (a->option[SNAPSHOT] != NULL && !integer_parse_u64(slice_kv(*a->option[SNAPSHOT]), &e->snapshot))
 		return ctl_usage(e->ctl, "--snapshot takes a version, which is a whole number");
+	if (a->option[FOLLOW] != NULL && (!url || a->option[SNAPSHOT] != NULL))
+		return ctl_usage(e->ctl,
+						 "--follow needs a running server, such as redis://HOST, and takes no --snapshot");
+	if (a->option[REPLACE] != NULL && a->option[FOLLOW] == NULL)
+		return ctl_usage(e->ctl, "--replace needs --follow");
+	e->prefix = a->option[PREFIX] != NULL && a->option[PREFIX]->len > 0 ? a->option[PREFIX] : NULL;
 	e->keep_free = a->number[KEEP_FREE];
 	if (!url && address_may_have_secret(name))
 		ctl_warn(e->ctl, "this writes a file: for a server, write redis://USER:PASSWORD@HOST");
 	if (!url)
 		warn_of_ending(e->ctl, name, true);
-	*only = url && e->address.database >= 0 ? 0 : -1;
-	if (!database_option(e->ctl, a->option[DATABASE], only))
+	e->only = url && e->address.database >= 0 ? 0 : -1;
+	if (!database_option(e->ctl, a->option[DATABASE], &e->only))
 		return EXIT_USAGE;
-	return *only < DATABASES ? EXIT_DONE : ctl_usage(e->ctl, "kvd has the databases 0 to %d", DATABASES - 1);
+	return e->only < DATABASES ? EXIT_DONE
+							   : ctl_usage(e->ctl, "kvd has the databases 0 to %d", DATABASES - 1);
 }
 
 /* Only the keys tell which format they need, so a file may have to begin again. A pipe cannot. */
 static Status
-export_for_first_that_fits(Export *e, const Args *a, int only)
+export_for_first_that_fits(Export *e, const Args *a)
 {
-	Status st = e->target->close(e, export_all(e, a, only));
+	Status st = e->target->close(e, export_all(e, a));
 
 	while (e->needs_next_server && e->next_servers != NULL && e->out.replaces) {
 		rdb_writer_free(&e->writer);
@@ -305,12 +337,23 @@ export_for_first_that_fits(Export *e, const Args *a, int only)
 		e->needs_next_server = false;
 		if (!parse_server(e->next_servers, e))
 			return status_fail(ST_INTERNAL, "the list of --for has changed");
-		st = e->target->close(e, export_all(e, a, only));
+		st = e->target->close(e, export_all(e, a));
 	}
 	return st;
 }
 
-static int export(Export *e, const Args *a, int only)
+void
+export_warn_of_rest(Export *e, const Args *a)
+{
+	Ctl *ctl = e->ctl;
+
+	warn_of_leased_keys(ctl, e->leased);
+	if (e->only == 0 && a->option[DATABASE] == NULL && has_other_databases(ctl->client))
+		ctl_warn(ctl,
+				 "other databases than 0 have keys; a URL without a database at its end exports them, too");
+}
+
+static int export(Export *e, const Args *a)
 {
 	Ctl *ctl = e->ctl;
 	Status st;
@@ -318,17 +361,14 @@ static int export(Export *e, const Args *a, int only)
 	be_patient(ctl);
 	progress_start(&e->progress, isatty(STDERR_FILENO) && !ctl->quiet, 0, "exported");
 	e->progress.unit = "key";
-	st = export_for_first_that_fits(e, a, only);
+	st = export_for_first_that_fits(e, a);
 	if (st != ST_OK && e->progress.shown)
 		(void) fputs("\r\033[K", stderr);
 	if (st != ST_OK)
 		return ctl_fail_hint(ctl, st,
 							 e->has_sent ? "Redis may have some keys; a new export replaces them" : "");
 	progress_end(&e->progress, e->keys, e->bytes);
-	warn_of_leased_keys(ctl, e->leased);
-	if (only == 0 && a->option[DATABASE] == NULL && has_other_databases(ctl->client))
-		ctl_warn(ctl,
-				 "other databases than 0 have keys; a URL without a database at its end exports them, too");
+	export_warn_of_rest(e, a);
 	if (!e->out.is_stdout && !e->progress.shown && !ctl->quiet)
 		output_fact(&ctl->out, "keys", CELL_OF_U64(e->keys), NULL);
 	return EXIT_DONE;
@@ -338,12 +378,12 @@ int
 run_export(Ctl *ctl, const Args *a)
 {
 	Export e = { .ctl = ctl };
-	int only = -1, code = parse_arguments(&e, a, &only);
+	int code = parse_arguments(&e, a);
 
 	ctl->administers |= ctl->dir != NULL; /* the dumps of a server whose connections are all in use */
 	e.server = (Source){ .address = &e.address, .conn = CONN_NONE };
 	if (code == EXIT_DONE && ctl_client(ctl, &code) != NULL)
-		code = export(&e, a, only);
+		code = a->option[FOLLOW] != NULL ? export_follow(&e, a, a->option[REPLACE] != NULL) : export(&e, a);
 	rdb_writer_free(&e.writer);
 	buf_free(&e.address.user);
 	buf_free(&e.address.password);

@@ -4,6 +4,7 @@
  * export.c        the command, which reads the keys
  * export_file.c   an RDB file
  * export_server.c a running Redis
+ * follow.h        --follow
  */
 #ifndef KVCTL_EXPORT_H
 #define KVCTL_EXPORT_H
@@ -42,7 +43,13 @@ struct Export {
 	uint64_t keys, bytes, leased;
 	Progress progress;
 	bool for_valkey;
-	uint64_t snapshot; /* of all databases; 0: none is fixed yet, or there are shards */
+	uint64_t snapshot;      /* of all databases; 0: none is fixed yet, or there are shards */
+	int only;               /* the one database that is exported; -1: all */
+	const kv_bytes *prefix; /* NULL: none */
+	/* With --follow: called before each element, and may send commands. */
+	Status (*meanwhile)(Export *e);
+	struct Follow *follow;
+	bool told_of_marker, told_of_functions;
 	/* A file: */
 	OutFile out;
 	uint64_t keep_free;       /* bytes of its file system */
@@ -61,6 +68,48 @@ struct Export {
 	bool has_sent;
 	bool takes_deadlines; /* of fields: it has shown that */
 	uint64_t evicted;     /* by Redis, before the export */
+	uint64_t writes;      /* commands that Redis counts as writes, since the connection was opened */
+	bool target_is_kvd;
+	bool in_transaction;
+	Buf queued; /* as `unanswered`, for all commands of the transaction */
+	size_t n_queued;
+	uint64_t bytes_before_transaction;
 };
+
+/* With --follow, this key of Redis says which state of kvd it has. kvd's key of this name is left out. */
+#define EXPORT_MARKER "kvd:export"
+/* Redis refuses or drops a key that expires after INT64_MAX. A day is left for the way there, and for its clock. */
+#define DEADLINE_MAX ((uint64_t) INT64_MAX - 86400000)
+
+/* ---- export.c */
+/* All chosen keys, at one snapshot. REQUIRES an open target. */
+KV_CHECK Status export_keys(Export *e);
+/* The key in Export.key. elements NULL: it is a string with this value. */
+KV_CHECK Status export_value(Export *e, Slice value, kv_elements *elements);
+/* kvd's answer to FUNCTION LIST. *list is NULL if kvd has no Lua, and after DENIED. */
+KV_CHECK Status export_list_libraries(Export *e, kv_answer **list);
+KV_CHECK Status export_library(Export *e, const kv_answer *library);
+/* True after a warning: the key has the name of the marker. */
+bool export_skips_marker(Export *e, Slice key, int database);
+/* Warnings about the keys that were left out. */
+void export_warn_of_rest(Export *e, const Args *a);
+
+/* ---- export_server.c, for --follow. BAD_REQUEST: Redis refuses. BUSY: it does so only for now. */
+/* What follows "NAME:" in the answer to INFO, up to the end of the line; empty if there is no such field. */
+Slice info_text(Slice info, const char *name);
+/* 0 if the server does not say it. */
+uint64_t info_number(Slice info, const char *name);
+/* As source_expect(). */
+KV_CHECK Status server_expect(Source *s, RedisValue *v, Slice *elements);
+/* Adds a command that writes. `key` is for messages, and may be empty. */
+KV_CHECK Status server_write(Export *e, Slice key, const Slice *word, size_t n);
+/* Takes the answers to all commands that were added. */
+KV_CHECK Status server_settle(Export *e);
+/* Begins a transaction, which fails if somebody changes this key of this database of kvd meanwhile. */
+KV_CHECK Status server_begin(Export *e, int database, Slice watched);
+/* REQUIRES server_settle(). *partly: Redis has run the transaction, and a command of it has failed. */
+KV_CHECK Status server_commit(Export *e, bool *partly);
+/* Closes the connection, so Redis drops an open transaction. */
+void server_forget(Export *e);
 
 #endif

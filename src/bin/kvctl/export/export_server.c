@@ -14,31 +14,52 @@
 /* Redis refuses a field's deadline from 2^46 ms on. A day is left for the way there, and for its clock. */
 #define FIELD_DEADLINE_LAST ((UINT64_C(1) << 46) - 86400000)
 
-static Status
-explain(Slice error, Status st)
+/* Redis gives these errors while it is full, loads its data, runs a long script, or cannot store a write. */
+static bool
+is_temporary(Slice error)
 {
-	if (slice_has_prefix(error, slice_str("NOAUTH")))
+	static const char *const codes[] = { "OOM ", "LOADING ", "BUSY ", "MISCONF ", "NOREPLICAS " };
+
+	for (size_t i = 0; i < sizeof codes / sizeof *codes; i++)
+		if (slice_has_prefix(error, slice_str(codes[i])))
+			return true;
+	return false;
+}
+
+Status
+server_expect(Source *s, RedisValue *v, Slice *elements)
+{
+	Status st = source_expect(s, v, elements);
+
+	if (st != ST_BAD_REQUEST)
+		return st;
+	if (slice_has_prefix(v->text, slice_str("NOAUTH")))
 		return status_fail(st, "Redis wants a password: put it into the URL or into REDISCLI_AUTH");
-	return st;
+	return is_temporary(v->text) ? ST_BUSY : st;
+}
+
+static bool
+is_refusal(Status st)
+{
+	return st == ST_BAD_REQUEST || st == ST_BUSY;
 }
 
 static Status
 take_answer(Export *e, Slice key)
 {
 	RedisValue v;
-	Status st = source_expect(&e->server, &v, NULL);
+	Status st = server_expect(&e->server, &v, NULL);
 
-	if (st != ST_BAD_REQUEST)
-		return st;
-	return key.len > 0 ? name_key(key, st) : explain(v.text, st);
+	return is_refusal(st) && key.len > 0 ? name_key(key, st) : st;
 }
 
 /* It takes them all, and fails with the first refusal: Redis has run the commands after that one, too. */
-static Status
-take_answers(Export *e)
+Status
+server_settle(Export *e)
 {
 	Reader commands = reader_of(e->unanswered.data, e->unanswered.len);
 	char refusal[STATUS_DETAIL_MAX] = "";
+	Status refused = ST_OK;
 
 	e->bytes += e->server.out.len;
 	e->out_of_step = true;
@@ -49,65 +70,90 @@ take_answers(Export *e)
 
 		if (st == ST_OK)
 			continue;
-		if (st != ST_BAD_REQUEST)
-			return refusal[0] != '\0' ? status_prefix(st, "%s", refusal) : st;
-		if (refusal[0] == '\0')
+		if (!is_refusal(st))
+			return refused != ST_OK ? status_prefix(st, "%s", refusal) : st;
+		if (refused == ST_OK) {
+			refused = st;
 			(void) snprintf(refusal, sizeof refusal, "%s", status_detail());
+		}
 		if (is_part && key_table_entry(&e->incomplete, key) == NULL)
 			return ST_OUT_OF_MEMORY;
 	}
 	e->out_of_step = false;
 	buf_clear(&e->unanswered);
-	return refusal[0] == '\0' ? ST_OK : status_fail(ST_BAD_REQUEST, "%s", refusal);
+	return refused == ST_OK ? ST_OK : status_fail(refused, "%s", refusal);
+}
+
+/* In a transaction Redis answers QUEUED, or refuses at once. The real answer is a part of that to EXEC. */
+static Status
+note_queued(Export *e, Slice key)
+{
+	e->n_queued += e->in_transaction;
+	return e->in_transaction ? item_put_string(&e->queued, key) : ST_OK;
 }
 
 /* Call it after each command. The key is empty if the command has none. */
 static Status
 note_command(Export *e, Slice key)
 {
-	e->has_sent |= key.len > 0;
+	KV_TRY(note_queued(e, key));
 	KV_TRY(buf_append(&e->unanswered, &(uint8_t){ e->unfinished.len > 0 }, 1));
 	return item_put_string(&e->unanswered, key);
+}
+
+static Status
+note_write(Export *e, Slice key)
+{
+	e->has_sent |= key.len > 0;
+	e->writes++;
+	return note_command(e, key);
 }
 
 /* The same, and it sends the commands once they are many. */
 static Status
 expect_answer(Export *e, Slice key)
 {
-	KV_TRY(note_command(e, key));
-	return e->server.out.len >= SEND_BYTES ? take_answers(e) : ST_OK;
+	KV_TRY(note_write(e, key));
+	return e->server.out.len >= SEND_BYTES ? server_settle(e) : ST_OK;
 }
 
-static Status
-add_command(Export *e, Slice key, const Slice *word, size_t n)
+Status
+server_write(Export *e, Slice key, const Slice *word, size_t n)
 {
 	KV_TRY(redis_put_command(&e->server.out, word, n));
 	return expect_answer(e, key);
 }
 
-/* What follows "NAME:" in INFO; empty if there is no such field. */
-static Slice
-field_of(Slice info, const char *name)
+Slice
+info_text(Slice info, const char *name)
 {
 	Slice wanted = slice_str(name);
 
-	for (size_t i = 0; i < info.len; i++)
-		if (info.data[i] == '\n' && slice_has_prefix(slice_of(info.data + i + 1, info.len - i - 1), wanted))
-			return slice_of(info.data + i + 1 + wanted.len, info.len - i - 1 - wanted.len);
+	for (size_t i = 0; i < info.len; i++) {
+		Slice line = slice_of(info.data + i + 1, info.len - i - 1);
+		size_t end = wanted.len;
+
+		if (info.data[i] != '\n' || !slice_has_prefix(line, wanted))
+			continue;
+		while (end < line.len && line.data[end] != '\r')
+			end++;
+		return slice_of(line.data + wanted.len, end - wanted.len);
+	}
 	return slice_of(NULL, 0);
 }
 
-/* 0 if the server does not say it. */
-static uint64_t
-evicted_keys(Slice info)
+uint64_t
+info_number(Slice info, const char *name)
 {
-	Slice rest = field_of(info, "evicted_keys:");
 	uint64_t n;
-	size_t len = 0;
 
-	while (len < rest.len && rest.data[len] != '\r')
-		len++;
-	return integer_parse_u64(slice_of(rest.data, len), &n) ? n : 0;
+	return integer_parse_u64(info_text(info, name), &n) ? n : 0;
+}
+
+static bool
+info_has_config_file(Slice info)
+{
+	return info_text(info, "config_file:").data != NULL; /* its value may be empty */
 }
 
 static Status
@@ -115,23 +161,22 @@ open_server(Export *e, const char *name)
 {
 	RedisValue info;
 	Slice version;
-	Status st;
 
 	(void) name; /* e->address has it */
 	e->incomplete.entry_size = sizeof(Slice);
 	KV_TRY(source_connect(&e->server));
 	KV_TRY(source_say(&e->server, "INFO"));
-	st = source_expect(&e->server, &info, NULL);
-	if (st != ST_OK)
-		return explain(info.text, st);
-	if (field_of(info.text, "kvd_version:").len > 0)
+	KV_TRY(server_expect(&e->server, &info, NULL));
+	e->target_is_kvd = info_text(info.text, "kvd_version:").len > 0;
+	/* Only kvd-redis-server has this field. It is a single node, so --follow sees all of its writes. */
+	if (e->target_is_kvd && (e->meanwhile == NULL || !info_has_config_file(info.text)))
 		return status_fail(ST_USAGE, "the target is a kvd: export to a file, and import that there");
-	if (slice_has_prefix(field_of(info.text, "cluster_enabled:"), slice_str("1")))
+	if (slice_has_prefix(info_text(info.text, "cluster_enabled:"), slice_str("1")))
 		return status_fail(ST_USAGE, "the target is a node of a Redis Cluster: export to a single Redis, and "
 									 "move its keys with redis-cli --cluster import");
-	e->for_valkey = field_of(info.text, "valkey_version:").len > 0;
-	e->evicted = evicted_keys(info.text);
-	version = field_of(info.text, "redis_version:");
+	e->for_valkey = info_text(info.text, "valkey_version:").len > 0;
+	e->evicted = info_number(info.text, "evicted_keys:");
+	version = info_text(info.text, "redis_version:");
 	e->writer.format = version.len > 1 && version.data[0] < '7' && version.data[1] == '.' ? RDB_FOR_REDIS_5
 																						  : RDB_FOR_REDIS_7;
 	return ST_OK;
@@ -142,23 +187,30 @@ load_library(Export *e, Slice text)
 {
 	const Slice word[] = { slice_str("FUNCTION"), slice_str("LOAD"), slice_str("REPLACE"), text };
 
-	return add_command(e, slice_of(NULL, 0), word, 4);
+	return server_write(e, slice_of(NULL, 0), word, 4);
 }
 
-/* It waits for the answer: after a refusal, the keys would go into the database before. */
+/*
+ * It waits for the answer: after a refusal, the keys would go into the database before. A transaction cannot wait, so
+ * it REQUIRES that Redis has the database.
+ */
 static Status
 select_database(Export *e, int database)
 {
+	Status st;
+
 	if (e->address.database >= 0)
 		database = e->address.database;
-	KV_TRY(take_answers(e));
 	if (database == e->selected) /* a user of database 0 may lack SELECT */
 		return ST_OK;
+	if (!e->in_transaction)
+		KV_TRY(server_settle(e));
 	e->selected = database;
 	KV_TRY(source_say(&e->server, "SELECT %d", database));
-	return take_answer(e, slice_of(NULL, 0)) == ST_OK
-			   ? ST_OK
-			   : status_prefix(ST_BAD_REQUEST, "database %d", database);
+	if (e->in_transaction)
+		return note_command(e, slice_of(NULL, 0));
+	st = take_answer(e, slice_of(NULL, 0));
+	return st == ST_OK ? ST_OK : status_prefix(st, "database %d", database);
 }
 
 /* At least 1 ms, because 0 would mean "never" or "invalid". */
@@ -179,10 +231,12 @@ try_deadlines(Export *e)
 	RedisValue v;
 	Status st;
 
-	KV_TRY(take_answers(e));
+	KV_TRY(server_settle(e));
 	KV_TRY(redis_put_command(&e->server.out, word, 6));
-	st = source_expect(&e->server, &v, NULL);
+	KV_TRY(note_queued(e, e->key.name));
+	st = server_expect(&e->server, &v, NULL);
 	e->takes_deadlines = st == ST_OK;
+	e->writes++;
 	if (st == ST_BAD_REQUEST && slice_has_prefix(v.text, slice_str("ERR unknown command")))
 		st = status_fail(st, "its fields have TTLs, which need Redis 7.4 or Valkey 9");
 	return st == ST_BAD_REQUEST ? name_key(e->key.name, st) : st;
@@ -199,7 +253,7 @@ begin_key(Export *e)
 	if (e->key.type == TYPE_STREAM)
 		return rdb_write_begin(&e->writer, TYPE_STREAM, e->key.count);
 	KV_TRY(buf_set(&e->unfinished, e->key.name));
-	KV_TRY(add_command(e, e->key.name, word, 2));
+	KV_TRY(server_write(e, e->key.name, word, 2));
 	return e->key.has_deadlines && !e->takes_deadlines ? try_deadlines(e) : ST_OK;
 }
 
@@ -209,7 +263,7 @@ expire_key(Export *e)
 	char room[INTEGER_TEXT_MAX];
 	const Slice word[] = { slice_str("PEXPIRE"), e->key.name, ttl_text(e->key.expire_ms, room) };
 
-	return add_command(e, e->key.name, word, 3);
+	return server_write(e, e->key.name, word, 3);
 }
 
 /* The TTL is sent together with each part, so that a key that a killed export leaves behind still expires. */
@@ -231,7 +285,7 @@ add_elements(Export *e)
 	e->n_words = 0;
 	if (e->key.expire_ms == 0)
 		return expect_answer(e, e->key.name);
-	KV_TRY(note_command(e, e->key.name));
+	KV_TRY(note_write(e, e->key.name));
 	return expire_key(e);
 }
 
@@ -249,7 +303,7 @@ set_string(Export *e, Slice value)
 	const Slice word[] = { slice_str("SET"), e->key.name, value, slice_str("PX"),
 						   ttl_text(e->key.expire_ms, room) };
 
-	return add_command(e, e->key.name, word, e->key.expire_ms != 0 ? 5 : 3);
+	return server_write(e, e->key.name, word, e->key.expire_ms != 0 ? 5 : 3);
 }
 
 static Status
@@ -261,7 +315,7 @@ expire_field(Export *e, const Item *field)
 						   slice_str("FIELDS"),   slice_str("1"), field->member };
 
 	KV_TRY(add_elements(e));
-	return add_command(e, e->key.name, word, 6);
+	return server_write(e, e->key.name, word, 6);
 }
 
 static Status
@@ -295,7 +349,7 @@ restore_stream(Export *e)
 
 	KV_TRY(rdb_write_end(&e->writer));
 	word[3] = slice_buf(&e->writer.out);
-	return add_command(e, e->key.name, word, 5);
+	return server_write(e, e->key.name, word, 5);
 }
 
 static Status
@@ -317,7 +371,7 @@ check_evictions(Export *e)
 
 	KV_TRY(source_say(&e->server, "INFO"));
 	KV_TRY(source_expect(&e->server, &info, NULL));
-	evicted = evicted_keys(info.text);
+	evicted = info_number(info.text, "evicted_keys:");
 	if (evicted <= e->evicted)
 		return ST_OK;
 	return status_fail(ST_BAD_REQUEST, "Redis is full, and has evicted %llu of its keys: raise its maxmemory",
@@ -329,7 +383,7 @@ remove_key(Export *e, Slice key)
 {
 	const Slice word[] = { slice_str("UNLINK"), key };
 
-	if (!e->out_of_step && add_command(e, key, word, 2) == ST_OK && take_answers(e) == ST_OK)
+	if (!e->out_of_step && server_write(e, key, word, 2) == ST_OK && server_settle(e) == ST_OK)
 		return;
 	(void) !name_key(
 		key, status_fail(ST_CLOSED, "Redis may have only a part of it: delete it there, or export again"));
@@ -346,7 +400,7 @@ remove_incomplete(Export *e, Status failure)
 	(void) snprintf(why, sizeof why, "%s", status_detail());
 	buf_clear(&e->unfinished);
 	if (!e->out_of_step)
-		(void) !take_answers(e); /* the first failure is the one to report */
+		(void) !server_settle(e); /* the first failure is the one to report */
 	if (unfinished.len > 0 && key_table_find(&e->incomplete, unfinished) == NULL)
 		remove_key(e, unfinished);
 	for (size_t i = 0; i < e->incomplete.n; i++)
@@ -358,17 +412,86 @@ static Status
 close_server(Export *e, Status st)
 {
 	if (st == ST_OK)
-		st = take_answers(e);
+		st = server_settle(e);
 	if (st == ST_OK)
 		st = check_evictions(e);
 	else if (e->has_sent)
 		st = remove_incomplete(e, st);
+	server_forget(e);
+	return st;
+}
+
+void
+server_forget(Export *e)
+{
 	source_close(&e->server);
 	key_table_free(&e->incomplete);
 	buf_free(&e->unfinished);
 	buf_free(&e->words);
 	buf_free(&e->unanswered);
-	return st;
+	buf_free(&e->queued);
+	e->n_words = e->n_queued = e->writes = 0;
+	e->selected = 0;
+	e->in_transaction = e->out_of_step = e->takes_deadlines = false;
+}
+
+Status
+server_begin(Export *e, int database, Slice watched)
+{
+	const Slice word[] = { slice_str("WATCH"), watched };
+
+	KV_TRY(select_database(e, database));
+	KV_TRY(redis_put_command(&e->server.out, word, 2));
+	KV_TRY(note_command(e, watched));
+	KV_TRY(source_say(&e->server, "MULTI"));
+	KV_TRY(note_command(e, slice_of(NULL, 0)));
+	/* After a refusal of MULTI, Redis would run the next commands at once. */
+	KV_TRY(server_settle(e));
+	e->in_transaction = true;
+	e->bytes_before_transaction = e->bytes;
+	return ST_OK;
+}
+
+/* Only the first line. source_answer() would parse a long array again after each piece that arrives. */
+static Status
+take_head_of_exec(Source *s, RedisValue *v)
+{
+	Slice rest;
+	Status st;
+
+	KV_TRY(source_say(s, "EXEC"));
+	KV_TRY(source_send(s));
+	while (rest = source_unread(s), (st = redis_take(&rest, v)) == ST_NOT_FOUND)
+		KV_TRY(source_await(s));
+	if (st != ST_OK || v->kind != REDIS_ARRAY)
+		return server_expect(s, v, NULL);
+	s->at = s->in.len - rest.len;
+	return ST_OK;
+}
+
+Status
+server_commit(Export *e, bool *partly)
+{
+	Reader keys = reader_of(e->queued.data, e->queued.len);
+	RedisValue v;
+	Status st = take_head_of_exec(&e->server, &v);
+
+	*partly = e->in_transaction = false;
+	/* Redis has refused a transaction whose commands it had accepted, so its state has just changed. */
+	if (st == ST_BAD_REQUEST && slice_has_prefix(v.text, slice_str("EXECABORT ")))
+		return ST_BUSY;
+	KV_TRY(st);
+	if (v.kind == REDIS_NULL)
+		return status_fail(ST_BUSY, "somebody has changed the key " EXPORT_MARKER " in Redis");
+	if (v.kind != REDIS_ARRAY || v.count != e->n_queued)
+		return status_fail(ST_PROTOCOL, "Redis' answer to EXEC does not fit the transaction");
+	for (; e->n_queued > 0; e->n_queued--) {
+		st = take_answer(e, item_take_string(&keys));
+		*partly = is_refusal(st);
+		KV_TRY(st);
+	}
+	buf_free(&e->queued);
+	return ST_OK;
 }
 
 const ExportTarget export_to_server = { open_server, load_library, select_database, begin_key,

@@ -1,0 +1,454 @@
+/*
+ * follow.c - kvctl export --follow: the start, the pace of the rounds, failures, and the end.
+ *
+ * kvctl waits for a kvd or a Redis that is away. It never makes a new first copy by itself, because Redis may then have
+ * the only good copy of the data.
+ */
+#include "follow.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "kv_raw.h"
+#include "port/clock.h"
+
+#define PAUSE_MIN_MS 1000
+#define PAUSE_ROUNDS 3 /* so following takes at most a quarter of the time */
+#define IDLE_MS 4500   /* with its round, the marker's time advances every five seconds */
+#define LOOK_AROUND_MS 10000
+#define CHECK_COPY_MS 1000
+#define NAP_US 20000
+#define TOLD_MAX 16
+#define LAST_TRIES 2 /* the first one may find a connection that was lost long ago */
+#define TRANSACTION_BYTES ((size_t) 256 << 20)
+#define CHANGES_BYTES ((size_t) 1 << 30)
+
+#define AGAIN "to copy kvd again, add --replace, which deletes Redis' data first"
+
+typedef struct Pace {
+	uint64_t next_ms;   /* no round begins before */
+	uint64_t marked_ms; /* when the last one began */
+	uint64_t rounds;
+	uint64_t shown_ms;
+	bool is_announced; /* a line has said that kvctl follows, since the last failure */
+	KeyTable told;     /* the failures since the last round */
+	bool has_listened; /* since the last attempt of a round */
+} Pace;
+
+static volatile sig_atomic_t ending;
+
+static void
+on_signal(int signo)
+{
+	(void) signo;
+	ending = 1;
+}
+
+/* ---- messages */
+
+static bool
+has_terminal(const Follow *f)
+{
+	return isatty(STDERR_FILENO) && !f->ctl->quiet;
+}
+
+static void
+clear_line(const Follow *f)
+{
+	if (has_terminal(f))
+		(void) fputs("\r\033[K", stderr);
+}
+
+void
+follow_warn(Follow *f, const char *text)
+{
+	clear_line(f);
+	ctl_warn(f->ctl, text);
+}
+
+static void
+describe_redis(const Follow *f, char *out, size_t size)
+{
+	const time_t seconds = (time_t) (f->marker.time_ms / 1000);
+	uint64_t now_ms = clock_wall_ms(), ago_ms = now_ms - min_u64(now_ms, f->marker.time_ms);
+	char clock[32] = "";
+	struct tm tm;
+
+	if (localtime_r(&seconds, &tm) != NULL)
+		(void) strftime(clock, sizeof clock,
+						ago_ms < UINT64_C(20) * 3600000 ? "%H:%M:%S" : "%Y-%m-%d %H:%M:%S", &tm);
+	if (f->marker.is_whole)
+		(void) snprintf(out, size, "Redis has the state of %s, %.1f s ago", clock, (double) ago_ms / 1000);
+	else
+		(void) snprintf(out, size, "Redis has only a part of the data");
+}
+
+static void
+show_progress(const Follow *f, Pace *p)
+{
+	char state[128];
+
+	if (f->ctl->quiet ||
+		(has_terminal(f) ? clock_mono_ms() - p->shown_ms < 100 : p->is_announced || p->marked_ms == 0))
+		return;
+	describe_redis(f, state, sizeof state);
+	(void) fprintf(stderr, has_terminal(f) ? "\rfollowing: %s; Ctrl-C ends it\033[K" : "following: %s\n",
+				   state);
+	p->shown_ms = clock_mono_ms();
+	p->is_announced = true;
+}
+
+/* ---- the start */
+
+/* Export.meanwhile. The watch is read during the first copy, too, because kvd's history may be shorter than that. */
+static Status
+meanwhile(Export *e)
+{
+	Follow *f = e->follow;
+	uint64_t now_ms;
+
+	if (f->in_round)
+		return round_meanwhile(f);
+	now_ms = clock_mono_ms();
+	if (now_ms - f->listened_ms >= NAP_US / 1000)
+		KV_TRY(changes_listen(f));
+	if (now_ms - f->checked_ms < CHECK_COPY_MS)
+		return ST_OK;
+	f->checked_ms = now_ms;
+	KV_TRY(server_settle(e));
+	return target_check(f, e->writes);
+}
+
+/* TargetKeyVisit */
+static Status
+count_key(Follow *f, Slice key, void *count)
+{
+	*(uint64_t *) count += key.len > 0;
+	return ctl_interrupted ? status_fail(ST_CLOSED, "interrupted") : changes_listen(f);
+}
+
+/* Notes that the chosen keys of Redis are to be deleted, if the user allows it. why: "" if Redis has no marker. */
+static Status
+plan_deletion(Follow *f, bool replaces, const char *why)
+{
+	const Export *e = f->export;
+	uint64_t keys[DATABASES] = { 0 }, sum = 0, clients;
+	char question[sizeof e->address.shown + 128];
+
+	KV_TRY(target_count_keys(f, keys, &clients));
+	for (int database = 0; database < DATABASES; database++) {
+		if (keys[database] > 0 && e->prefix != NULL) {
+			keys[database] = 0;
+			KV_TRY(target_each_key(f, database, count_key, &keys[database]));
+		}
+		sum += keys[database];
+	}
+	if (!replaces && why[0] != '\0')
+		return status_fail(ST_FOREIGN, "%s; " AGAIN, why);
+	if (!replaces && sum > 0)
+		return status_fail(ST_FOREIGN,
+						   "Redis at %s has %" PRIu64
+						   " key%s already; add --replace, which deletes Redis' data first",
+						   e->address.shown, sum, sum == 1 ? "" : "s");
+	(void) snprintf(question, sizeof question,
+					"This deletes %" PRIu64 " key%s of Redis at %s, which has %" PRIu64
+					" other client%s. Go on?",
+					sum, sum == 1 ? "" : "s", e->address.shown, clients, clients == 1 ? "" : "s");
+	if (sum > 0 && confirm_can_ask(f->ctl) && !input_yes(question))
+		return status_fail(ST_CONDITION_FAILED, "nothing was done");
+	/* The first copy reads kvd later, so it has the changes that came during the question. */
+	KV_TRY(changes_begin(f, 0));
+	for (int database = 0; database < DATABASES; database++)
+		f->changes[database].is_flushed = keys[database] > 0;
+	return ST_OK;
+}
+
+static Status
+make_first_copy(Follow *f, const Args *a)
+{
+	Export *e = f->export;
+	kv_info before;
+	Status st;
+
+	f->marker = (Marker){ .cursor = f->position };
+	buf_clear(&f->loaded);
+	KV_TRY(round_look_around(f));
+	f->libraries_differ = true;
+	KV_TRY(round_run(f, ROUND_BEFORE_COPY, 0));
+	f->has_begun = true;
+	kv_get_info(f->ctl->client, &before);
+	be_patient(f->ctl);
+	progress_start(&e->progress, has_terminal(f), 0, "exported");
+	e->progress.unit = "key";
+	st = export_keys(e);
+	kv_set_timeout(f->ctl->client, before.timeout_ms);
+	KV_TRY(st);
+	/* Otherwise a failure of the first round would make the copy look like the writes of somebody else. */
+	KV_TRY(round_renew_marker(f));
+	progress_end(&e->progress, e->keys, e->bytes);
+	e->progress.shown = e->progress.logged = false;
+	export_warn_of_rest(e, a);
+	return ST_OK;
+}
+
+static Status
+start(Follow *f, const Args *a, bool replaces)
+{
+	char why[STATUS_DETAIL_MAX] = "";
+	uint64_t present;
+	Status st;
+
+	KV_TRY((Status) kv_raw_open_twin(&f->nearby, f->ctl->client));
+	KV_TRY(changes_present(f, &present));
+	KV_TRY(target_connect(f));
+	st = target_read_marker(f);
+	if (st == ST_OK)
+		st = changes_begin(f, f->marker.cursor);
+	f->has_begun = st == ST_OK;
+	if (st != ST_NOT_FOUND && st != ST_FOREIGN && st != ST_NO_SPACE && st != ST_SNAPSHOT_GONE)
+		return st;
+	if (st != ST_NOT_FOUND)
+		(void) snprintf(why, sizeof why, "%s", status_detail());
+	KV_TRY(changes_begin(f, 0));
+	KV_TRY(plan_deletion(f, replaces, why));
+	return make_first_copy(f, a);
+}
+
+/* ---- following */
+
+/* Redis may have restarted from an older file, and then lacks changes that kvctl has forgotten. */
+static Status
+connect_again(Follow *f)
+{
+	Status st;
+
+	KV_TRY(target_connect(f));
+	st = target_read_marker(f);
+	if (st != ST_OK)
+		return st == ST_NOT_FOUND ? ST_FOREIGN : st;
+	return f->marker.cursor < f->base ? changes_begin(f, f->marker.cursor) : ST_OK;
+}
+
+static bool
+round_is_due(const Follow *f, const Pace *p)
+{
+	uint64_t now_ms = clock_mono_ms();
+	bool has_work = p->marked_ms == 0 || now_ms - p->marked_ms >= IDLE_MS;
+
+	for (int database = 0; database < DATABASES; database++)
+		has_work |= changes_exist(&f->changes[database]);
+	return has_work && now_ms >= p->next_ms;
+}
+
+static Status
+run_round(Follow *f, Pace *p, RoundKind kind)
+{
+	uint64_t marked_ms = clock_mono_ms(), time_ms, took_ms;
+
+	p->has_listened = false;
+	if (f->asked.conn.fd < 0)
+		KV_TRY(connect_again(f));
+	if (kind == ROUND_LAST || f->listed_ms == 0 || marked_ms - f->listed_ms >= LOOK_AROUND_MS)
+		KV_TRY(round_look_around(f));
+	time_ms = clock_wall_ms();
+	KV_TRY(changes_catch_up(f));
+	KV_TRY(round_run(f, kind, time_ms));
+	took_ms = clock_mono_ms() - f->began_ms;
+	p->next_ms = clock_mono_ms() + max_u64(f->pause_ms, PAUSE_ROUNDS * took_ms);
+	p->marked_ms = marked_ms;
+	p->rounds++;
+	key_table_free(&p->told);
+	return ST_OK;
+}
+
+static bool
+is_temporary(Follow *f, Status st)
+{
+	if (st == ST_LOGIN_FAILED || st == ST_LOGIN_NEEDED) {
+		char why[STATUS_DETAIL_MAX];
+		bool may_work;
+
+		(void) snprintf(why, sizeof why, "%s", status_detail());
+		may_work = ctl_renew_key(f->ctl) || f->nearby != NULL;
+		(void) status_fail(st, "%s", why);
+		return may_work;
+	}
+	return st == ST_CLOSED || st == ST_CANNOT_CONNECT || st == ST_PROTOCOL || st == ST_TIMEOUT ||
+		   st == ST_NOT_LEADER || st == ST_STARTING || st == ST_SHUTTING_DOWN || st == ST_BUSY ||
+		   st == ST_TOO_MANY_CONNECTIONS || st == ST_OUTCOME_UNKNOWN;
+}
+
+/*
+ * New connections to Redis drop an open transaction. They also show whether programs have gone back to Redis while kvd
+ * is away. The leader reads from now on, because the nearby node may be the one that is cut off.
+ */
+static void
+prepare_retry(Follow *f, Pace *p)
+{
+	char text[STATUS_DETAIL_MAX + 32];
+
+	(void) snprintf(text, sizeof text, "%s; kvctl tries again", status_detail());
+	if (!ending && p->told.n < TOLD_MAX && key_table_find(&p->told, slice_str(text)) == NULL &&
+		key_table_entry(&p->told, slice_str(text)) != NULL)
+		follow_warn(f, text);
+	target_close(f);
+	kv_close(f->nearby);
+	f->nearby = NULL;
+	p->next_ms = clock_mono_ms() + f->pause_ms;
+	p->marked_ms = 0;
+	p->is_announced = false;
+}
+
+/* A watch that has ended is opened once between two attempts of a round, so neither side waits for the other. */
+static Status
+step(Follow *f, Pace *p)
+{
+	if (round_is_due(f, p))
+		return run_round(f, p, ROUND_USUAL);
+	show_progress(f, p);
+	if (!f->has_more)
+		clock_nap_us(NAP_US);
+	if (f->watch == NULL && p->has_listened)
+		return ST_OK;
+	p->has_listened = true;
+	return changes_listen(f);
+}
+
+static Status
+follow(Follow *f, Pace *p)
+{
+	for (int last_tries = 0;;) {
+		bool is_last = ending;
+		Status st = is_last ? run_round(f, p, ROUND_LAST) : step(f, p);
+
+		if (st == ST_OK && !is_last)
+			continue;
+		if (st == ST_OK || !is_temporary(f, st))
+			return st;
+		if (is_last && ++last_tries == LAST_TRIES)
+			return ST_CLOSED;
+		prepare_retry(f, p);
+	}
+}
+
+/* A second signal kills kvctl. */
+static Status
+follow_until_signal(Follow *f, Pace *p)
+{
+	static const int signals[] = { SIGINT, SIGTERM };
+	struct sigaction action = { .sa_handler = on_signal, .sa_flags = SA_RESTART | (int) SA_RESETHAND },
+					 before[2];
+	Status st;
+
+	ending = 0;
+	sigemptyset(&action.sa_mask);
+	for (int i = 0; i < 2; i++)
+		(void) sigaction(signals[i], &action, &before[i]);
+	st = follow(f, p);
+	for (int i = 0; i < 2; i++)
+		(void) sigaction(signals[i], &before[i], NULL);
+	return st;
+}
+
+/* ---- the command */
+
+static Status
+describe_options(const Export *e, Buf *out)
+{
+	KV_TRY(e->only >= 0 ? buf_printf(out, "database %d", e->only) : buf_printf(out, "all databases"));
+	if (e->prefix == NULL)
+		return ST_OK;
+	KV_TRY(buf_printf(out, ", prefix "));
+	return escape_text(out, slice_kv(*e->prefix));
+}
+
+static uint64_t
+test_number(const char *name, uint64_t usual)
+{
+	const char *text = getenv(name);
+	uint64_t n;
+
+	return text != NULL && integer_parse_u64(slice_str(text), &n) ? n : usual;
+}
+
+static int
+report_failure(Follow *f, Status st)
+{
+	char state[128], hint[256] = "";
+	bool cannot_continue =
+		st == ST_FOREIGN || st == ST_SNAPSHOT_GONE || st == ST_NO_SPACE || !f->marker.is_whole;
+
+	describe_redis(f, state, sizeof state);
+	if (f->has_begun && st != ST_CROSS_SHARD)
+		(void) snprintf(hint, sizeof hint, "%s; %s", state,
+						cannot_continue ? AGAIN : "the same command continues");
+	/* After FOREIGN, ctl_fail_hint() would ask kvd for its release, and kvd may be away. */
+	return ctl_fail_hint(f->ctl, st == ST_FOREIGN ? ST_BAD_REQUEST : (int) st, hint);
+}
+
+static void
+report_end(Follow *f, const Pace *p)
+{
+	static const char *const columns[] = { "keys", "rounds", "time_ms" };
+	const Cell cells[] = { CELL_OF_U64(f->export->keys), CELL_OF_U64(p->rounds),
+						   CELL_OF_U64(f->marker.time_ms) };
+	char state[128];
+
+	if (f->ctl->quiet)
+		return;
+	if (output_is_table(&f->ctl->out)) {
+		describe_redis(f, state, sizeof state);
+		output_fact(&f->ctl->out, columns[0], cells[0], state);
+		return;
+	}
+	output_begin(&f->ctl->out, 3, columns);
+	output_row(&f->ctl->out, cells);
+	output_end(&f->ctl->out, false);
+}
+
+static void
+follow_free(Follow *f)
+{
+	target_close(f);
+	kv_watch_close(f->watch);
+	kv_close(f->nearby);
+	changes_free(f->changes);
+	kv_answer_free(f->libraries);
+	buf_free(&f->options);
+	buf_free(&f->loaded);
+	buf_free(&f->largest);
+	buf_free(&f->told_largest);
+}
+
+int
+export_follow(Export *e, const Args *a, bool replaces)
+{
+	Follow f = { .export = e,
+				 .ctl = e->ctl,
+				 .asked = { .address = &e->address, .conn = CONN_NONE },
+				 .pause_ms = test_number("KVD_TEST_EXPORT_PAUSE_MS", PAUSE_MIN_MS),
+				 .changes_max = (size_t) test_number("KVD_TEST_EXPORT_CHANGES_BYTES", CHANGES_BYTES),
+				 .transaction_max =
+					 (size_t) test_number("KVD_TEST_EXPORT_TRANSACTION_BYTES", TRANSACTION_BYTES) };
+	Status st = describe_options(e, &f.options);
+	Pace pace = { .told.entry_size = sizeof(Slice) };
+	int code = EXIT_DONE;
+
+	e->follow = &f;
+	e->meanwhile = meanwhile;
+	if (st == ST_OK)
+		st = start(&f, a, replaces);
+	if (st == ST_OK)
+		st = follow_until_signal(&f, &pace);
+	clear_line(&f);
+	if (st == ST_OK)
+		report_end(&f, &pace);
+	else
+		code = report_failure(&f, st);
+	follow_free(&f);
+	key_table_free(&pace.told);
+	e->follow = NULL;
+	return code;
+}

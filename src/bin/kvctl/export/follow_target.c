@@ -1,0 +1,490 @@
+/*
+ * follow_target.c - kvctl export --follow: the marker in Redis, and whether somebody else writes there.
+ *
+ * If programs have gone back to Redis and kvd then returns, a late round would overwrite their data. So the marker has
+ * the number of writes that Redis has counted, including the round that stores it. Any other number ends kvctl.
+ * A restart of Redis sets its count to 0, and changes its run_id.
+ */
+#include <inttypes.h>
+
+#include "common/json.h"
+#include "follow.h"
+
+#define SCAN_COUNT "1000"
+
+/* What INFO says. */
+typedef struct Counts {
+	char run_id[MARKER_ID_BYTES];
+	uint64_t writes, evicted;
+} Counts;
+
+static void
+set_id(char out[MARKER_ID_BYTES], Slice id)
+{
+	(void) snprintf(out, MARKER_ID_BYTES, "%.*s", (int) min_u64(id.len, MARKER_ID_BYTES),
+					id.len > 0 ? (const char *) id.data : "");
+}
+
+static int
+database_of_redis(const Follow *f, int database)
+{
+	return f->export->address.database >= 0 ? f->export->address.database : database;
+}
+
+static Status
+select_database(Follow *f, int database)
+{
+	int there = database_of_redis(f, database);
+	RedisValue v;
+	Status st;
+
+	if (there == f->asked_database)
+		return ST_OK;
+	KV_TRY(source_say(&f->asked, "SELECT %d", there));
+	st = server_expect(&f->asked, &v, NULL);
+	if (st != ST_OK)
+		return status_prefix(st, "database %d", there);
+	f->asked_database = there;
+	return ST_OK;
+}
+
+Status
+target_try_database(Follow *f, int database)
+{
+	if ((f->tried >> database & 1) == 0)
+		KV_TRY(select_database(f, database));
+	f->tried |= 1U << database;
+	return ST_OK;
+}
+
+/* ---- writes and evictions */
+
+/* Each line is "cmdstat_NAME:calls=N,...". */
+static uint64_t
+sum_of_writes(const Follow *f, Slice stats)
+{
+	const Slice before = slice_str("cmdstat_"), after = slice_str(":calls=");
+	uint64_t sum = 0, calls;
+
+	for (size_t at = 0, end; at < stats.len; at = end + 1) {
+		size_t colon = at, comma;
+
+		for (end = at; end < stats.len && stats.data[end] != '\n';)
+			end++;
+		while (colon < end && stats.data[colon] != ':')
+			colon++;
+		for (comma = colon; comma < end && stats.data[comma] != ',';)
+			comma++;
+		if (slice_has_prefix(slice_of(stats.data + at, colon - at), before) &&
+			slice_has_prefix(slice_of(stats.data + colon, comma - colon), after) &&
+			key_table_find(&f->write_commands,
+						   slice_of(stats.data + at + before.len, colon - at - before.len)) != NULL &&
+			integer_parse_u64(slice_of(stats.data + colon + after.len, comma - colon - after.len), &calls))
+			sum += calls;
+	}
+	return sum;
+}
+
+static Status
+read_counts(Follow *f, Counts *out)
+{
+	RedisValue v;
+
+	KV_TRY(source_say(&f->asked, "INFO server"));
+	KV_TRY(source_say(&f->asked, "INFO stats"));
+	KV_TRY(source_say(&f->asked, "INFO commandstats"));
+	KV_TRY(server_expect(&f->asked, &v, NULL));
+	set_id(out->run_id, info_text(v.text, "run_id:"));
+	KV_TRY(server_expect(&f->asked, &v, NULL));
+	out->evicted = info_number(v.text, "evicted_keys:");
+	KV_TRY(source_answer(&f->asked, &v, NULL));
+	/* The INFO before has a line there, unless Redis hides them. */
+	out->writes = f->write_commands.n > 0 && info_text(v.text, "cmdstat_").len > 0 ? sum_of_writes(f, v.text)
+																				   : UNCOUNTED;
+	return ST_OK;
+}
+
+static Status
+compare_counts(const Counts *found, uint64_t writes, uint64_t evicted)
+{
+	if (found->writes != UNCOUNTED && writes != UNCOUNTED && found->writes != writes)
+		return status_fail(ST_FOREIGN,
+						   found->writes > writes
+							   ? "somebody else has written to Redis"
+							   : "Redis' statistics were reset, so somebody else may have written there");
+	if (found->evicted > evicted)
+		return status_fail(ST_NO_SPACE,
+						   "Redis is full, and has evicted %" PRIu64 " of its keys: raise its maxmemory",
+						   found->evicted - evicted);
+	return ST_OK;
+}
+
+static uint64_t
+expected_writes(const Follow *f, uint64_t own)
+{
+	return f->writes_before == UNCOUNTED ? UNCOUNTED : f->writes_before + own;
+}
+
+Status
+target_check(Follow *f, uint64_t own)
+{
+	Counts found;
+
+	KV_TRY(read_counts(f, &found));
+	if (strcmp(found.run_id, f->run_id) != 0) /* a proxy has kept the connection */
+		return status_fail(ST_CLOSED, "another Redis answers at %s now", f->export->address.shown);
+	return compare_counts(&found, expected_writes(f, own), f->export->evicted);
+}
+
+static Status
+learn_write_commands(Follow *f)
+{
+	RedisValue list, name;
+	Slice names;
+	Status st;
+
+	KV_TRY(source_say(&f->asked, "ACL CAT write"));
+	st = server_expect(&f->asked, &list, &names);
+	if (st != ST_OK)
+		return st == ST_BAD_REQUEST ? ST_OK : st;
+	for (size_t i = 0; i < list.count; i++) {
+		KV_TRY(redis_take(&names, &name));
+		if (key_table_entry(&f->write_commands, name.text) == NULL)
+			return ST_OUT_OF_MEMORY;
+	}
+	return ST_OK;
+}
+
+/* ---- the connections */
+
+static Status
+check_policy(Follow *f)
+{
+	RedisValue v;
+	Slice policy;
+
+	KV_TRY(source_say(&f->asked, "INFO memory"));
+	KV_TRY(server_expect(&f->asked, &v, NULL));
+	policy = info_text(v.text, "maxmemory_policy:");
+	if (info_number(v.text, "maxmemory:") == 0 || !slice_has_prefix(policy, slice_str("allkeys")))
+		return ST_OK;
+	return status_fail(ST_BAD_REQUEST,
+					   "Redis has to keep all keys, but its maxmemory-policy is %.*s: set that to noeviction",
+					   (int) policy.len, (const char *) policy.data);
+}
+
+/* All later counts of this connection are compared with these. */
+static Status
+note_counts(Follow *f, Counts *found)
+{
+	KV_TRY(read_counts(f, found));
+	memcpy(f->run_id, found->run_id, sizeof f->run_id);
+	f->writes_before = found->writes;
+	f->export->evicted = found->evicted;
+	if (found->writes == UNCOUNTED && !f->told_uncounted)
+		ctl_warn(f->ctl,
+				 "Redis refuses ACL CAT or INFO commandstats, so kvctl cannot notice writes of others: end "
+				 "kvctl before any program uses Redis");
+	f->told_uncounted |= found->writes == UNCOUNTED;
+	/* The run_id of a kvd begins with half of its cluster's id. */
+	if (f->export->target_is_kvd && strncmp(found->run_id, f->cluster_id, strlen(f->cluster_id) / 2) == 0)
+		return status_fail(ST_USAGE, "the target is the kvd that kvctl reads: name another server");
+	return ST_OK;
+}
+
+Status
+target_connect(Follow *f)
+{
+	target_close(f);
+	KV_TRY(export_to_server.open(f->export, NULL));
+	KV_TRY(source_connect(&f->asked));
+	KV_TRY(check_policy(f));
+	return learn_write_commands(f);
+}
+
+void
+target_close(Follow *f)
+{
+	server_forget(f->export);
+	source_close(&f->asked);
+	key_table_free(&f->write_commands);
+	f->write_commands.entry_size = sizeof(Slice);
+	f->asked_database = 0;
+	f->tried = 0;
+}
+
+/* ---- the marker */
+
+static Status
+put_text(Buf *out, const char *name, Slice text)
+{
+	KV_TRY(buf_printf(out, ",\"%s\":", name));
+	return escape_json(out, text);
+}
+
+static Status
+format_marker(const Follow *f, const Marker *m, Slice libraries, Buf *out)
+{
+	KV_TRY(buf_printf(out, "{\"whole\":%s,\"time_ms\":%" PRIu64 ",\"cursor\":%" PRIu64,
+					  m->is_whole ? "true" : "false", m->time_ms, m->cursor));
+	KV_TRY(put_text(out, "cluster_id", slice_str(m->cluster_id)));
+	KV_TRY(put_text(out, "options", slice_buf(&f->options)));
+	KV_TRY(put_text(out, "libraries", libraries));
+	KV_TRY(put_text(out, "run_id", slice_str(m->run_id)));
+	if (m->writes != UNCOUNTED)
+		KV_TRY(buf_printf(out, ",\"writes\":%" PRIu64, m->writes));
+	return buf_printf(out, ",\"evicted\":%" PRIu64 "}", m->evicted);
+}
+
+Status
+target_write_marker(Follow *f, Marker *m, Slice libraries)
+{
+	Export *e = f->export;
+	Buf text = { 0 };
+	Status st;
+
+	KV_TRY(export_to_server.database(e, follow_first_database(e)));
+	memcpy(m->cluster_id, f->cluster_id, sizeof m->cluster_id);
+	memcpy(m->run_id, f->run_id, sizeof m->run_id);
+	m->writes = expected_writes(f, e->writes + 1);
+	m->evicted = e->evicted;
+	st = format_marker(f, m, libraries, &text);
+	if (st == ST_OK)
+		st = server_write(e, slice_str(EXPORT_MARKER),
+						  (const Slice[]){ slice_str("SET"), slice_str(EXPORT_MARKER), slice_buf(&text) }, 3);
+	buf_free(&text);
+	return st;
+}
+
+/* A full Redis takes no SET. Without a marker it is not continued either. */
+static Status
+store_spoiled(Follow *f)
+{
+	const Slice word[] = { slice_str("UNLINK"), slice_str(EXPORT_MARKER) };
+	Export *e = f->export;
+
+	server_forget(e);
+	KV_TRY(source_connect(&e->server));
+	KV_TRY(target_write_marker(f, &f->marker, slice_buf(&f->loaded)));
+	if (server_settle(e) == ST_OK)
+		return ST_OK;
+	KV_TRY(server_write(e, word[1], word, 2));
+	return server_settle(e);
+}
+
+void
+target_spoil_marker(Follow *f)
+{
+	char why[STATUS_DETAIL_MAX];
+
+	(void) snprintf(why, sizeof why, "%s", status_detail());
+	f->marker.is_whole = false;
+	if (store_spoiled(f) != ST_OK) {
+		(void) !status_prefix(ST_CLOSED,
+							  "the key " EXPORT_MARKER " does not say that Redis lacks data: delete it");
+		ctl_warn(f->ctl, status_detail());
+	}
+	(void) status_fail(ST_OK, "%s", why);
+}
+
+/* A marker as it is read. */
+typedef struct Parsed {
+	Marker marker;
+	Buf libraries, name, value;
+	bool has_own_options;
+} Parsed;
+
+static Status
+parse_member(const Follow *f, Json *j, Slice name, Parsed *p)
+{
+	Marker *m = &p->marker;
+	const struct {
+		const char *name;
+		uint64_t *value;
+	} numbers[] = { { "cursor", &m->cursor },
+					{ "time_ms", &m->time_ms },
+					{ "writes", &m->writes },
+					{ "evicted", &m->evicted } };
+	Slice text;
+
+	for (size_t i = 0; i < sizeof numbers / sizeof *numbers; i++)
+		if (slice_eq(name, slice_str(numbers[i].name)))
+			return json_u64(j, numbers[i].value);
+	KV_TRY(json_text(j, &p->value, &text));
+	if (slice_eq(name, slice_str("whole")))
+		m->is_whole = slice_eq(text, slice_str("true"));
+	else if (slice_eq(name, slice_str("cluster_id")))
+		set_id(m->cluster_id, text);
+	else if (slice_eq(name, slice_str("run_id")))
+		set_id(m->run_id, text);
+	else if (slice_eq(name, slice_str("options")))
+		p->has_own_options = slice_eq(text, slice_buf(&f->options));
+	else if (slice_eq(name, slice_str("libraries")))
+		return buf_set(&p->libraries, text);
+	return ST_OK;
+}
+
+static bool
+parse_marker(const Follow *f, Slice text, Parsed *p)
+{
+	Json j = json_of(text);
+	bool begun = false, found;
+	Slice name;
+
+	p->marker.writes = UNCOUNTED;
+	while (json_member(&j, &begun, &p->name, &name, &found) == ST_OK) {
+		if (!found)
+			return json_end(&j) == ST_OK && p->marker.cursor != 0;
+		if (parse_member(f, &j, name, p) != ST_OK)
+			break;
+	}
+	return false;
+}
+
+/* This process can finish a round that it has sent in several transactions, unless Redis has lost one of them. */
+static bool
+can_be_completed(const Follow *f, const Marker *m, const Counts *found)
+{
+	return f->base != 0 && m->cursor == f->marker.cursor && strcmp(found->run_id, m->run_id) == 0;
+}
+
+static Status
+read_marker(Follow *f, Parsed *p)
+{
+	const Marker *m = &p->marker;
+	bool is_marker, restarted;
+	Counts found;
+	RedisValue v;
+	Status st;
+
+	KV_TRY(select_database(f, follow_first_database(f->export)));
+	KV_TRY(source_say(&f->asked, "GET " EXPORT_MARKER));
+	st = server_expect(&f->asked, &v, NULL);
+	if (st != ST_OK && (st != ST_BAD_REQUEST || !slice_has_prefix(v.text, slice_str("WRONGTYPE"))))
+		return st;
+	is_marker = v.kind == REDIS_STRING && parse_marker(f, v.text, p);
+	KV_TRY(note_counts(f, &found));
+	if (v.kind == REDIS_NULL)
+		return status_fail(ST_NOT_FOUND, "Redis no longer has the key " EXPORT_MARKER);
+	if (!is_marker)
+		return status_fail(ST_FOREIGN, "Redis has a key " EXPORT_MARKER " that kvctl has not written");
+	if (strcmp(m->cluster_id, f->cluster_id) != 0)
+		return status_fail(ST_FOREIGN,
+						   "Redis has the data of another cluster, or kvd was restored from a backup");
+	if (!p->has_own_options)
+		return status_fail(ST_FOREIGN, "Redis has the data of an export with another prefix or database");
+	if (!m->is_whole && !can_be_completed(f, m, &found))
+		return status_fail(ST_FOREIGN,
+						   "Redis has only a part of the data, because an export has stopped halfway");
+	restarted = strcmp(found.run_id, m->run_id) != 0;
+	return compare_counts(&found, restarted ? 0 : m->writes, restarted ? 0 : m->evicted);
+}
+
+Status
+target_read_marker(Follow *f)
+{
+	Parsed p = { 0 };
+	Status st = read_marker(f, &p);
+
+	if (st == ST_OK) {
+		f->marker = p.marker;
+		f->libraries_differ = true;
+		st = buf_set(&f->loaded, slice_buf(&p.libraries));
+	}
+	buf_free(&p.libraries);
+	buf_free(&p.name);
+	buf_free(&p.value);
+	return st;
+}
+
+/* ---- Redis' keys */
+
+Status
+target_count_keys(Follow *f, uint64_t keys[DATABASES], uint64_t *clients)
+{
+	const Export *e = f->export;
+	RedisValue v;
+
+	KV_TRY(source_say(&f->asked, "INFO clients"));
+	KV_TRY(source_say(&f->asked, "INFO keyspace"));
+	KV_TRY(server_expect(&f->asked, &v, NULL));
+	*clients = info_number(v.text, "connected_clients:");
+	*clients -= min_u64(*clients, 2); /* kvctl's own */
+	KV_TRY(server_expect(&f->asked, &v, NULL));
+	for (int database = follow_first_database(e); database <= follow_last_database(e); database++) {
+		char name[32];
+		Slice line;
+		size_t digits = 0;
+
+		(void) snprintf(name, sizeof name, "db%d:keys=", database_of_redis(f, database));
+		line = info_text(v.text, name);
+		while (digits < line.len && line.data[digits] != ',')
+			digits++;
+		if (line.len > 0 && !integer_parse_u64(slice_of(line.data, digits), &keys[database]))
+			return status_fail(ST_PROTOCOL, "Redis' INFO does not tell its numbers of keys");
+	}
+	return ST_OK;
+}
+
+static Status
+make_pattern(const kv_bytes *prefix, Buf *out)
+{
+	for (size_t i = 0; prefix != NULL && i < prefix->len; i++)
+		KV_TRY(buf_append(out, (const char[]){ '\\', ((const char *) prefix->data)[i] }, 2));
+	return buf_append(out, "*", 1);
+}
+
+/* The keys are copied, because a visitor may use the connection. */
+static Status
+scan_page(Follow *f, Slice pattern, Buf *cursor, Buf *keys)
+{
+	const Slice word[] = { slice_str("SCAN"), slice_buf(cursor),  slice_str("MATCH"),
+						   pattern,           slice_str("COUNT"), slice_str(SCAN_COUNT) };
+	RedisValue v;
+	Slice rest;
+
+	KV_TRY(redis_put_command(&f->asked.out, word, 6));
+	KV_TRY(server_expect(&f->asked, &v, &rest));
+	if (v.count != 2 || redis_take(&rest, &v) != ST_OK || v.kind != REDIS_STRING)
+		return status_fail(ST_PROTOCOL, "Redis' answer to SCAN has no cursor");
+	KV_TRY(buf_set(cursor, v.text));
+	KV_TRY(redis_take(&rest, &v));
+	return buf_set(keys, rest);
+}
+
+static Status
+visit_page(Follow *f, int database, Slice keys, TargetKeyVisit visit, void *arg)
+{
+	bool has_marker = database == follow_first_database(f->export);
+	RedisValue key;
+
+	while (keys.len > 0) {
+		KV_TRY(redis_take(&keys, &key));
+		if (key.text.len > 0 && !(has_marker && slice_eq(key.text, slice_str(EXPORT_MARKER))))
+			KV_TRY(visit(f, key.text, arg));
+	}
+	return visit(f, slice_of(NULL, 0), arg);
+}
+
+Status
+target_each_key(Follow *f, int database, TargetKeyVisit visit, void *arg)
+{
+	Buf pattern = { 0 }, cursor = { 0 }, keys = { 0 };
+	Status st = select_database(f, database);
+
+	if (st == ST_OK)
+		st = make_pattern(f->export->prefix, &pattern);
+	if (st == ST_OK)
+		st = buf_set(&cursor, slice_str("0"));
+	while (st == ST_OK) {
+		st = scan_page(f, slice_buf(&pattern), &cursor, &keys);
+		if (st == ST_OK)
+			st = visit_page(f, database, slice_buf(&keys), visit, arg);
+		if (slice_eq(slice_buf(&cursor), slice_str("0")))
+			break;
+	}
+	buf_free(&pattern);
+	buf_free(&cursor);
+	buf_free(&keys);
+	return st;
+}
