@@ -46,21 +46,6 @@ subtest 'a history' => sub {
 	is(program('kvlin', "$path.none")->{code}, 2, 'no history, no verdict');
 };
 
-subtest 'a journal' => sub {
-	my $path = test_dir() . '/journal';
-	my $r = program('kvrecord', '-j', '-o', $path, '-n', OPERATIONS, '-c', CLIENTS, '-p', 'j', $uri);
-	is($r->{code}, 0, 'written');
-	is(() = slurp($path) =~ /\n/g, OPERATIONS, 'all are listed');
-	is(program('kvrecord', '-v', $path, $uri)->{code}, 0, 'all are there');
-	my ($key) = slurp($path) =~ /^(\S+)/m;
-	$node->client->delete($key);
-	$r = program('kvrecord', '-v', $path, $uri);
-	is($r->{code}, 1, 'a missing one is found');
-	like($r->{out}, qr/^missing \Q$key\E: absent/m, '... and named');
-	$node->client->put($key, 'else');
-	is(program('kvrecord', '-v', $path, $uri)->{code}, 1, 'a changed one too');
-};
-
 subtest 'cuts' => sub {
 	my $to = '127.0.0.1:' . $node->port;
 	my $proxy = Kvd::Proxy->start('a>b' => $to, 'b>a' => $to);

@@ -47,7 +47,7 @@ sub wait_for_reads
 
 subtest 'leader killed under load' => sub {
 	my %patient = (uri => 'timeout=60s');
-	my $journal = $cluster->journal('kills', '-c', 4, '-r', 2000, \%patient);
+	my $journal = $cluster->journal('kills', writers => 4, rate => 2000, %patient);
 	my $history = $cluster->record('killed', '-c', 5, '-k', 4, '-r', 500, \%patient);
 	$_->wait_progress for $journal, $history;
 	my @took;
@@ -111,7 +111,7 @@ subtest 'leader paused' => sub {
 };
 
 subtest 'all nodes killed at once' => sub {
-	my $journal = $cluster->journal('all', '-c', 4, '-r', 2000);
+	my $journal = $cluster->journal('all', writers => 4, rate => 2000);
 	$journal->wait_progress;
 	sleep rand 0.5;
 	$cluster->kill9($_) for $cluster->nodes;

@@ -24,7 +24,7 @@ use constant { ELECTION_MS => 1000, FLAPS => 12, SHORT_MS => 300, TRIES => 10 };
 seed();
 my $cluster = Kvd::Cluster->new(nodes => 3, election => ELECTION_MS)->start;
 $cluster->wait_leader;
-my $journal = $cluster->journal('cuts', '-c', 3, '-r', 600);
+my $journal = $cluster->journal('cuts', writers => 3, rate => 600);
 my $history = $cluster->record('cut', '-c', 6, '-k', 5, '-r', 400, { uri => 'timeout=2s' });
 $_->wait_progress for $journal, $history;
 my @healed;

@@ -22,7 +22,7 @@ use constant { ELECTION_MS => 400 };
 seed();
 my $cluster = Kvd::Cluster->new(nodes => 3, spare => 2, election => ELECTION_MS, proxy => 0)->start;
 $cluster->wait_leader;
-my $journal = $cluster->journal('members', '-c', 3, '-r', 600);
+my $journal = $cluster->journal('members', writers => 3, rate => 600);
 my $history = $cluster->record('changes', '-c', 5, '-k', 4, '-r', 300, { uri => 'timeout=10s' });
 $_->wait_progress for $journal, $history;
 

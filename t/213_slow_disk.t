@@ -23,7 +23,7 @@ use constant { ELECTION_MS => 1000, SLOW_MS => 3000, SECONDS => 8, ROUNDS => 3, 
 seed();
 my $cluster = Kvd::Cluster->new(nodes => 3, election => ELECTION_MS, proxy => 0)->start;
 $cluster->wait_leader;
-my $journal = $cluster->journal('slow', '-c', 4, '-r', 500);
+my $journal = $cluster->journal('slow', writers => 4, rate => 500);
 my $history = $cluster->record('slower', '-c', 4, '-k', 4, '-r', 300, { uri => 'timeout=20s' });
 $_->wait_progress for $journal, $history;
 

@@ -44,7 +44,7 @@ for my $node (grep { $_ != $late } $cluster->nodes) {
 	$cluster->start_node($node);
 }
 $cluster->wait_leader;
-my $journal = $cluster->journal('after', '-c', 2, '-r', 200);
+my $journal = $cluster->journal('after', writers => 2, rate => 200);
 $journal->wait_progress;
 
 # What the late one has, when it is up: undef, or how much of the backlog, and whether the old state is there.

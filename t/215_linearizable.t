@@ -43,7 +43,7 @@ my $seed = seed();
 my $cluster = Kvd::Cluster->new(nodes => 3, election => ELECTION_MS)->start;
 $cluster->wait_leader;
 my %watcher = map { $_ => Kvd::Watcher->start($_, $cluster->uri(PATIENT), '--prefix', $_) } qw(h journal);
-my $journal = $cluster->journal('journal', '-c', 2, '-r', 200);
+my $journal = $cluster->journal('journal', writers => 2, rate => 200);
 $journal->wait_progress;
 
 sub nap { my ($least, $more) = @_; sleep $least + rand($more || 0); return }

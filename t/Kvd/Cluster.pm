@@ -62,7 +62,7 @@ all links of a node a round trip of MS, and each connection a rate in bytes a se
 
 C<record(NAME, @options)> starts a recorder (build/test/kvrecord) on all nodes; its C<finish> ends it, tests
 that no call has outlasted its timeout, and returns its report;
-C<check_history> has kvlin judge; C<journal> and C<verify> do the same with unique keys.
+C<check_history> has kvlin judge; C<journal(NAME, %options)> starts a L<Kvd::Acknowledged>.
 
 =cut
 
@@ -73,6 +73,7 @@ use File::Path qw(remove_tree);
 use Time::HiRes qw(time sleep);
 use Test::More ();
 use Kvd::Access;
+use Kvd::Acknowledged;
 use Kvd::Test;
 use Kvd::Proxy;
 
@@ -571,11 +572,11 @@ sub record
 	my ($timeout_s) = ($o{uri} // '') =~ /timeout=(\d+)s/;
 	my $pid = start_command({ out => "$path.report", err => "$path.report" }, test_program('kvrecord'), '-o', $path,
 		'-n', 0, '-s', 1 + int rand 1e9, '-p', "$name-", @options, $self->uri($o{uri}));
-	return bless { pid => $pid, path => $path, cluster => $self, name => $name, timeout_s => $timeout_s // 5,
-		journal => scalar grep { $_ eq '-j' } @options }, 'Kvd::Cluster::Recorder';
+	return bless { pid => $pid, path => $path, cluster => $self, name => $name, timeout_s => $timeout_s // 5 },
+		'Kvd::Cluster::Recorder';
 }
 
-sub journal { my ($self, $name, @options) = @_; return $self->record($name, '-j', @options) }
+sub journal { return Kvd::Acknowledged->start(@_) }
 
 package Kvd::Cluster::Recorder;
 
@@ -598,7 +599,6 @@ sub acknowledged_since
 	my $half = readline $in;
 	my %asked;
 	while (my $line = <$in>) {
-		return 1 if $self->{journal};
 		my ($process, $event, $op) = $line =~ /\A\d+ (\d+) (\w+) (\w+)/ or next;
 		$asked{$process} = 1 if $event eq 'invoke';
 		return 1 if $event eq 'ok' && $op !~ /get/ && $asked{$process};
@@ -653,18 +653,6 @@ sub check_history
 	Test::More::is($r->{code}, 0, $text || "$self->{name}: linearizable");
 	$r->{code} == 0 ? Test::More::note($r->{out}) : Test::More::diag($r->{out} . $r->{err});
 	return $r->{code} == 0;
-}
-
-# Are all acknowledged writes of a journal there?
-sub verify
-{
-	my ($self, $text) = @_;
-	my $r = Kvd::Test::run_command({ timeout => 120 }, Kvd::Cluster::test_program('kvrecord'), '-v', $self->{path},
-		$self->{cluster}->uri('timeout=60s'));
-	my ($n) = $r->{out} =~ /^verified (\d+)$/m;
-	Test::More::is($r->{code}, 0, ($text || "$self->{name}: no acknowledged write is missing") . ' of ' . ($n || 0));
-	Test::More::diag($r->{out} . $r->{err}) if $r->{code} != 0;
-	return $n;
 }
 
 1;

@@ -35,7 +35,7 @@ with their L<Kvd::Cluster>. Nodes are called a1, a2 ... The clusters are C<stead
 them, such as a shorter C<election> for a suite that waits for a failover.
 
 C<record(NAME, @options)> starts a recorder on all shards, as that of L<Kvd::Cluster>. C<of(NODES)> are shards that the
-test has made itself; they only have C<record>.
+test has made itself; they only have C<record> and C<journal>.
 
 =cut
 
@@ -110,6 +110,7 @@ sub uri
 }
 
 sub record { return Kvd::Cluster::record(@_) }
+sub journal { return Kvd::Cluster::journal(@_) }
 sub patience { return 60 }
 sub wait_for { my (undef, @args) = @_; return poll_until(@args) }
 sub give_up { my (undef, $why) = @_; die $why }

@@ -147,11 +147,11 @@ sub recorded_puts
 {
 	my ($recorder, $done, $refused) = @_;
 	my %asked;
+	if ($recorder->isa('Kvd::Acknowledged')) {
+		$done->{"$_ $_"} = 1 for $recorder->acknowledged_keys;
+		return;
+	}
 	for my $line (split /\n/, slurp($recorder->path)) {
-		if ($recorder->{journal}) {
-			$done->{$line} = 1;
-			next;
-		}
 		my (undef, $process, $outcome, $op, $key, @rest) = split ' ', $line;
 		next if $op !~ /\A(?:put|casv?|incr)\z/;
 		if ($outcome eq 'invoke') {

@@ -17,7 +17,7 @@ use constant { ELECTION_MS => 600, FIT_S => 6 };
 
 my $cluster = Kvd::Cluster->new(election => ELECTION_MS, steady => 1)->start;
 my ($near, $far) = $cluster->followers;
-my $journal = $cluster->journal('writes', '-c', 1, '-r', 20);
+my $journal = $cluster->journal('writes', writers => 1, rate => 20);
 
 sub handovers { return map { $_->log =~ /node (\w+ has a higher leader_priority.*)/g } $cluster->nodes }
 

@@ -80,7 +80,7 @@ my $cluster = Kvd::Cluster->new(nodes => 3, spare => 1, election => ELECTION_MS,
 with_old(sub { $cluster->start });
 my $leader = $cluster->wait_leader;
 my @uri = ('-u', 'kv://' . join(',', map { '127.0.0.1:' . $_->port } $cluster->nodes) . '/', '--timeout', '60s');
-my $journal = $cluster->journal('upgrade', '-c', 2, '-r', 500, { uri => 'timeout=60s' });
+my $journal = $cluster->journal('upgrade', writers => 2, rate => 500, uri => 'timeout=60s');
 my $history = $cluster->record('seen', '-c', 4, '-k', 4, '-r', 300, { uri => 'timeout=60s' });
 $_->wait_progress for $journal, $history;
 

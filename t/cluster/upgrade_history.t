@@ -60,7 +60,7 @@ subtest 'its backup' => sub {
 my $cluster = Kvd::Cluster->new(nodes => 3, election => 500, proxy => 0);
 with_old(sub { $cluster->start });
 my ($first, @rest) = ($cluster->followers, $cluster->wait_leader);
-my $journal = $cluster->journal('upgrade', '-c', 2, '-r', 500, { uri => 'timeout=60s' });
+my $journal = $cluster->journal('upgrade', writers => 2, rate => 500, uri => 'timeout=60s');
 
 sub replace
 {

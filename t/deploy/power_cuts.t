@@ -5,6 +5,7 @@
 # Why so: here the real kernel and ext4 are between kvd and the disk. Each second cut is with wal_direct = off.
 # kvd-redis-server may lose its last writes, but keeps a prefix with all that WAITAOF has confirmed.
 # The control runs kvd under eatmydata, which leaves its syncs out: if that loses nothing, the cuts prove nothing.
+# kvctl journal writes all the time, on a disk that is never cut. It must report a loss in the control alone.
 #
 use strict;
 use warnings;
@@ -66,7 +67,8 @@ sub write_until_cut
 	} @lists);
 	$guest->until("grep -qx 50 $lists[0]");
 	$guest->must('redis-cli -p 7400 WAITAOF 1 0 0') if $site->{is_launcher};
-	$guest->must('kvctl checkpoint >/dev/null 2>&1 &', 'sleep ' . rand 0.5);
+	$guest->must('kvctl checkpoint >/dev/null 2>&1 &') if !$site->{under};    # without syncs it ruins the directory
+	$guest->must('sleep ' . rand 0.5);
 	$_->cut for @cut;
 	poll_until(sub { (grep { $_->is_dead } @cut) > @cut / 2 }, 120, 'the disks to fail');
 	stop_nodes($site);
@@ -75,12 +77,34 @@ sub write_until_cut
 	return map { ($_ => 0 + ($guest->must("tail -n 1 $_") || 0)) } @lists;
 }
 
-# Returns how many writes were acknowledged, and how many of them are lost.
+sub start_journal
+{
+	my ($site) = @_;
+	my $file = "$site->{name}.journal";
+	my $uri = 'kv://' . join(',', map {"127.0.0.1:740$_"} @{ $site->{nodes} }) . '/?timeout=60s';
+	$guest->must('sync', "(kvctl -u $uri --format table journal --rate 50 $file & echo \$! >$file.pid; set +e; "
+		. "wait \$!; echo exit code \$?) >$file.out 2>&1 &");
+	return $guest->until("test \$(wc -l <$file) -gt 20");
+}
+
+# Returns what it has printed. After a loss it has ended by itself.
+sub end_journal
+{
+	my ($site) = @_;
+	my $file = "$site->{name}.journal";
+	$guest->must("grep -q '^exit code' $file.out || kill \$(cat $file.pid) || true");
+	my $report = $guest->until("grep -q '^exit code' $file.out", "cat $file.out");
+	note $report;
+	return $report;
+}
+
+# Returns how many writes were acknowledged, how many of them are lost, and the report of the journal.
 sub try_cuts
 {
 	my (%site) = @_;
 	my ($runs, $all, $lost, %acknowledged) = (start_nodes(\%site, 0), 0, 0);
 	die "the first start has failed\n" if !$runs;
+	start_journal(\%site);
 	for my $cut (1 .. $site{cuts}) {
 		%acknowledged = (%acknowledged, write_until_cut(\%site, $cut));
 		$runs = start_nodes(\%site, $cut) or last;
@@ -92,8 +116,9 @@ sub try_cuts
 	}
 	like($guest->until('kvctl --timeout 60s cluster check | grep "3 of 3"'), qr/3 of 3/, 'the replicas agree')
 		if @{ $site{nodes} } > 1;
+	my $report = end_journal(\%site);
 	stop_nodes(\%site);
-	return ($all, $lost);
+	return ($all, $lost, $report);
 }
 
 # The first list of each cut had 50 elements before WAITAOF. That only the last second is lost, kvmodel checks.
@@ -114,12 +139,14 @@ sub try_launcher
 }
 
 for my $nodes ([0], [ 0 .. 2 ]) {
-	my ($all, $lost) = try_cuts(name => 'of' . @$nodes, nodes => $nodes, cuts => CUTS, under => '');
+	my ($all, $lost, $report) = try_cuts(name => 'of' . @$nodes, nodes => $nodes, cuts => CUTS, under => '');
 	is($lost, 0, sprintf '%d node(s), %d cuts: none of %d writes is lost', 0 + @$nodes, CUTS, $all)
 		or diag $guest->must('journalctl -n 30 -u node0');
+	like($report, qr/no answer for .* and all are there.*^exit code 0/ms, '... as kvctl journal says, too');
 }
 try_launcher();
-my ($all, $lost) = try_cuts(name => 'control', nodes => [0], cuts => 1, under => 'eatmydata');
+my ($all, $lost, $report) = try_cuts(name => 'control', nodes => [0], cuts => 1, under => 'eatmydata');
 cmp_ok($lost, '>', 0, "the control loses $lost of $all");
+like($report, qr/^missing: kvd:journal:.* LOST.*^exit code 1/ms, '... and kvctl journal reports a loss');
 $guest->stop;
 done_testing;

@@ -149,11 +149,13 @@ subtest 'requests' => sub {
 	$r = watched(sub {
 		send_all(('SETBIT b 4000000000 1') x 2, [ 'SET', 'k', 'secret' x 3_000_000, 'EX', 5 ], 'EXPIRE k 1 secret-1',
 			[ qw(EXPIRE k 1), "secret\n2" x 50 ], 'MIGRATE 127.0.0.1 1 none 0 1', 'secret-name l 0',
-			[ 'EVAL', 'redis.call("HSET", string.rep("k", 70000), "f", "secret")', 0 ], [ 'EVAL', 'secret secret', 0 ]);
+			[ 'EVAL', 'redis.call("HSET", string.rep("k", 70000), "f", "secret")', 0 ], [ 'EVAL', 'secret secret', 0 ],
+			[ 'XADD', 'k' x 70_000, qw(MAXLEN ~ 5 * f secret) ]);
 	});
 	findings_are($r->{problem}, 'one problem for each refusal', qr/\(127.0.0.1\): kvd refuses SETBIT: .*\(2 requests/,
 		qr/SET: the request is too large.*with EX\)/, qr/EXPIRE: ERR Unsupported option \(2 requests/,
-		qr/no command MIGRATE.*lately for 127.0.0.1/, qr/has renamed/, qr/refuses HSET/, qr/refuses EVAL/);
+		qr/no command MIGRATE.*lately for 127.0.0.1/, qr/has renamed/, qr/refuses HSET/, qr/refuses EVAL/,
+		qr/refuses XADD.*with MAXLEN\)/);
 	forget();
 };
 
@@ -163,6 +165,8 @@ subtest 'commands and options of newer servers' => sub {
 		[ 'HSETEX h NX FIELDS 1 f secret', 'option NX' ],
 		[ 'XREADGROUP GROUP g c CLAIM 5 STREAMS s >', 'option CLAIM' ],
 		[ 'ZUNION 1 z AGGREGATE COUNT', 'option COUNT' ], [ 'ARSET array 1 secret', 'command ARSET' ],
+		[ 'XADD s IDMP p i * a secret', 'option IDMP' ],
+		[ 'GEOSEARCH g BYPOLYGON 3 0 0 1 1 1 0', 'option BYPOLYGON' ],
 		[ 'VCARD v', 'command VCARD' ], [ 'CLIENT CAPA redirect', 'command CLIENT CAPA' ],
 	);
 	send_all('XGROUP CREATE s g 0 MKSTREAM');

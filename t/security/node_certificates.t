@@ -48,7 +48,7 @@ for my $case ([ qr/peer_tls = certificate needs peer_ca_file/, peer_secret_file 
 # --- a running cluster changes over --------------------------------------------------------------------------
 my $cluster = Kvd::Cluster->new(nodes => 2, spare => 1,
 	settings => { peer_secret_file => $secret, follower_requests => 'forward' })->start;
-my $journal = $cluster->journal('change', '-c', 1, '-r', 200, { uri => 'timeout=60s' });
+my $journal = $cluster->journal('change', writers => 1, rate => 200, uri => 'timeout=60s');
 my %conf = map { $_->name => slurp($_->dir . '/kvd.conf') } $cluster->nodes;
 sub reload
 {

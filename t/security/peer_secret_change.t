@@ -20,7 +20,7 @@ seed();
 
 my $cluster = Kvd::Cluster->new(nodes => 3, proxy => 0)->start;
 my $leader = $cluster->wait_leader;
-my $journal = $cluster->journal('change', '-c', 2, '-r', 300, { uri => 'timeout=60s' });
+my $journal = $cluster->journal('change', writers => 2, rate => 300, uri => 'timeout=60s');
 $journal->wait_progress;
 
 my $file = test_dir() . '/secret';

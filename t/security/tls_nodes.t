@@ -104,7 +104,7 @@ $one->{settings} = \%settings;
 $cluster->start_node($one);
 
 # --- off and on again, node by node, with clients at work -------------------------------------------------------------
-my $journal = $cluster->journal('change', '-c', 2, '-r', 200, { uri => 'timeout=60s' });
+my $journal = $cluster->journal('change', writers => 2, rate => 200, uri => 'timeout=60s');
 sub everywhere
 {
 	my ($value) = @_;

@@ -13,6 +13,7 @@ use lib "$FindBin::Bin/..";
 use IO::Select;
 use IO::Socket::INET;
 use MIME::Base64;
+use Kvd::Acknowledged;
 use Kvd::Test;
 use Kvd::Tls;
 use Kvd::Proto qw(:all);
@@ -55,22 +56,22 @@ my $hello = frame(id => 1, type => $CMD{HELLO}, payload => hello_payload());
 my $http = "GET /v1/status HTTP/1.1\r\nHost: $here\r\n\r\n";
 
 # --- clients at work: a plain one all the time, and an encrypted one as soon as it can ------------
-my $uri = "kv://127.0.0.1:$port/";
-my $secure = "kvs://$here:$port/?sslrootcert=" . $ca->pem;
+my $uri = "kv://127.0.0.1:$port/?retry=no";
+my $secure = "kvs://$here:$port/?retry=no&sslrootcert=" . $ca->pem;
 sub journal
 {
 	my ($name, $to) = @_;
 	my $path = test_dir() . "/$name";
-	my $program = ($ENV{KVD_BUILD} || "$FindBin::Bin/../../build") . '/test/kvrecord';
-	my $o = { out => "$path.report", err => "$path.report" };
-	return { path => $path, pid => start_command($o, $program, '-o', $path,
-		'-n', 0, '-p', "$name-", '-j', '-c', 2, '-r', 200, $to) };
+	my $o = { out => "$path.report", err => "$path.err" };
+	return { path => $path,
+		pid => start_command($o, kvd_bin('kvctl'), '-u', $to, qw(--format json journal --rate 200), $path) };
 }
 sub progress
 {
 	for my $j (@_) {
-		my $size = -s $j->{path} || 0;
-		poll_until(sub { (-s $j->{path} || 0) > $size }, 60, sub { "progress; " . slurp("$j->{path}.report") });
+		my $writes = Kvd::Acknowledged::keys_in($j->{path});
+		poll_until(sub { Kvd::Acknowledged::keys_in($j->{path}) > $writes }, 60,
+			sub { "progress; " . slurp("$j->{path}.err") });
 	}
 	return;
 }
@@ -147,8 +148,7 @@ is(scalar(() = IO::Select->new($begun)->can_read(0)), 0, 'a handshake that stops
 for my $j ($plain, $encrypted) {
 	kill 'TERM', $j->{pid};
 	waitpid $j->{pid}, 0;
-	my %report = slurp("$j->{path}.report") =~ /^(\w+) (\d+)$/mg;
-	is($report{failed} + $report{unknown}, 0, "no request failed of $report{operations}");
+	like(slurp("$j->{path}.report"), qr/"lost":0,"failed":0,"unknown":0/, 'no write has failed, or is lost');
 }
 $node->signal('INT');
 is($node->wait_end(60), 0, 'a stop does not wait for it either');

@@ -141,7 +141,7 @@ sub end_histories
 }
 
 begin_histories();
-my $journal = $both->record('j', '-j', '-c', 2, '-r', 100, { uri => 'timeout=60s' });
+my $journal = $both->journal('j', writers => 2, rate => 100, uri => 'timeout=60s');
 $journal->wait_progress;
 
 sub is_moved

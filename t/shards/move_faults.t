@@ -99,7 +99,7 @@ my %watcher = map { $_ => Kvd::Watcher->start({ shards => 1 }, $_, $all->uri('ti
 	sort keys %watched;
 $watcher{asleep}->stop if !$ENV{KVD_SOAK}; # a soak lasts longer than the history
 my $history = $all->record('h', '-p', '{bar}h', '-c', 5, '-k', 4, '-r', 300, { uri => 'timeout=20s' });
-my $journal = $all->record('j', '-j', '-c', 2, '-r', 100, { uri => 'timeout=60s' });
+my $journal = $all->journal('j', writers => 2, rate => 100, uri => 'timeout=60s');
 $journal->wait_progress;
 
 sub table { return $single->kvctl('shard', @_, '--format', 'tsv')->{out} }

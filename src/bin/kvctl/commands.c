@@ -8,6 +8,7 @@
 #include "activity/commands_clients.h"
 #include "common/address_secret.h"
 #include "doctor/doctor.h"
+#include "journal/journal.h"
 #include "kvctl.h"
 #include "setup/setup.h"
 #include "trial/trial.h"
@@ -216,23 +217,6 @@ const Command command_table[] = {
 	  LOCAL_HELP AT_HELP DATABASE_HELP,
 	  run_dump, 0, 1, { RANGE_OPTIONS, FLAG("--json"), FLAG("--tsv"), FLAG("--local"), FLAG("--csv"),
 	    VALUE("--delimiter"), FLAG("--strings-only"), MOMENT("--at"), VALUE("--database") } },
-	{ "trial", "redis://HOST [--dump FILE | --snapshot] [--watch TIME]", "say what kvd would not do for a running Redis",
-	  "trial only reads from Redis, and needs no running kvd: it starts a temporary one, and removes it again. Without\n"
-	  "options it checks the settings, and the commands since Redis' start. That costs Redis nothing. It prints no\n"
-	  "value or password. The server is named as for import. See doc/trial.md.\n"
-	  "  --dump FILE        also check the keys, by importing this RDB file, append-only file or appendonlydir\n"
-	  "  --snapshot         the same with a new snapshot. Redis forks for it, which takes time and memory\n"
-	  "  --watch TIME       also check the requests of this time, up to 100,000, and find clients that wait for each\n"
-	  "                     write. It uses MONITOR, which slows Redis down. Ctrl-C ends that early\n"
-	  "  --for TARGET       cluster (default; also for one node), or launcher for kvd-redis-server, which reads\n"
-	  "                     redis.conf and syncs less\n"
-	  "  --work-dir DIR     the folder for the temporary kvd, whose disk is measured (default: TMPDIR or /var/tmp)\n"
-	  "  --source-ca FILE   trust this CA for rediss:// instead of the system's\n"
-	  "  --source-cert FILE, --source-key FILE    the client certificate for rediss://, and its private key\n"
-	  "The exit code is 0 if all is well, 1 with problems or warnings, and 4 if there are none but something was not\n"
-	  "checked.\n",
-	  run_trial, 1, 1, { VALUE("--dump"), FLAG("--snapshot"), TIME("--watch"), VALUE("--for"), VALUE("--work-dir"),
-	    VALUE("--source-ca"), VALUE("--source-cert"), VALUE("--source-key") } },
 	{ "import", "FILE | FOLDER | redis://HOST [--follow] | --finish", "copy the data of a Redis or Valkey",
 	  "import stores the keys, deadlines and functions of a running server, an RDB file, an append-only file (-:\n"
 	  "standard input) or the folder appendonlydir. It replaces keys of the same names. A server is\n"
@@ -328,6 +312,36 @@ const Command command_table[] = {
 	  run_restore, 0, 1, { PREFIX("--prefix"), PREFIX("--as"), VALUE("--time"), VALUE("--lsn"), FLAG("--replace"),
 	    VALUE("--backup"), VALUE("--work-dir"), FLAG("--missing"), MOMENT("--at"), VALUE("--start"), VALUE("--end"),
 	    VALUE("--database"), VALUE("--shard"), FLAG("--dry-run"), FLAG("--yes") } },
+	{ "trial", "redis://HOST [--dump FILE | --snapshot] [--watch TIME]",
+	  "say what kvd would not do for a running Redis",
+	  "trial only reads from Redis, and needs no running kvd: it starts a temporary one, and removes it again.\n"
+	  "Without options it checks the settings, and the commands since Redis' start. That costs Redis nothing.\n"
+	  "It prints no value or password. The server is named as for import. See doc/trial.md.\n"
+	  "  --dump FILE        also check the keys, by importing this RDB file, append-only file or appendonlydir\n"
+	  "  --snapshot         the same with a new snapshot. Redis forks for it, which takes time and memory\n"
+	  "  --watch TIME       also check the requests of this time, up to 100,000, and find clients that wait for each\n"
+	  "                     write. It uses MONITOR, which slows Redis down. Ctrl-C ends that early\n"
+	  "  --for TARGET       cluster (default; also for one node), or launcher for kvd-redis-server, which reads\n"
+	  "                     redis.conf and syncs less\n"
+	  "  --work-dir DIR     the folder for the temporary kvd, whose disk is measured (default: TMPDIR or /var/tmp)\n"
+	  "  --source-ca FILE   trust this CA for rediss:// instead of the system's\n"
+	  "  --source-cert FILE, --source-key FILE    the client certificate for rediss://, and its private key\n"
+	  "The exit code is 0 if all is well, 1 with problems or warnings, and 4 if there are none but something was not\n"
+	  "checked.\n",
+	  run_trial, 1, 1, { VALUE("--dump"), FLAG("--snapshot"), TIME("--watch"), VALUE("--for"), VALUE("--work-dir"),
+	    VALUE("--source-ca"), VALUE("--source-cert"), VALUE("--source-key") } },
+	{ "journal", "FILE [--duration TIME] [--keep] | FILE --check", "see whether failures lose an acknowledged write",
+	  "journal writes unique keys, one at a time, and lists each acknowledged one in FILE, which must be new.\n"
+	  "Run it on another machine than the nodes, and cut their power or their network. After each pause above a\n"
+	  "second it reads the last 10,000 keys back. At Ctrl-C it reads all of them, and deletes them if none is lost.\n"
+	  "It stops at the first loss, with exit code 1, and then keeps the keys. See doc/production.md.\n"
+	  "  --duration TIME    stop after this time, as at Ctrl-C\n"
+	  "  --rate N           write at most N keys a second (default: 1000)\n"
+	  "  --prefix P         begin the keys with P instead of kvd:journal:. A random part follows in any case\n"
+	  "  --keep             do not delete the keys, so that --check can follow\n"
+	  "  --check            only read back the keys of FILE, such as on a later day or from a restored backup\n",
+	  run_journal, 1, 1, { FLAG("--check"), FLAG("--keep"), VALUE("--rate"), TIME("--duration"),
+	    PREFIX("--prefix") } },
 	{ "ping", "[--count N]", "test whether the server answers, and how fast",
 	  "  --count N          send N pings, one a second\n",
 	  run_ping, 0, 0, { VALUE("--count") } },
@@ -543,6 +557,7 @@ static const CommandGroup groups[] = {
 	{ run_lock, "Locks and leases", false },
 	{ run_load, "Files", false },
 	{ run_backup, "Backups", false },
+	{ run_trial, "Before you rely on kvd", false },
 	{ run_ping, "Administration", true },
 	{ run_start, "The server process on this machine", true },
 	{ run_help, "Help", false },
@@ -602,7 +617,7 @@ static bool
 is_write(const Command *c)
 {
 	static const CommandFn writes[] = { run_put, run_del, run_incr, run_cas, run_commit, run_config,
-		run_cluster, run_user, run_token, run_auth, run_import };
+		run_cluster, run_user, run_token, run_auth, run_import, run_journal };
 
 	for (size_t i = 0; i < sizeof writes / sizeof writes[0]; i++)
 		if (writes[i] == c->run)

@@ -8,6 +8,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
+#include "journal/journal.h"
 #include "kvctl.h"
 
 static int
@@ -218,7 +219,7 @@ txn_allows(Ctl *ctl, const Command *c)
 		refuse(ctl, "a file can't be loaded in a transaction: commit or rollback first");
 		return false;
 	}
-	if (c->run == run_redis || c->run == run_lock || c->run == run_restore) {
+	if (c->run == run_redis || c->run == run_lock || c->run == run_restore || c->run == run_journal) {
 		(void) ctl_fail(
 			ctl,
 			status_fail(ST_USAGE, "%s does not work in a transaction: commit or rollback first", c->name));

@@ -80,6 +80,7 @@ static const Expected arguments[] = {
 	{ "dump", FILES, NULL },
 	{ "import", FILES, NULL },
 	{ "export", FILES, NULL },
+	{ "journal", FILES, NULL },
 	{ "verify", KEYS, NULL },
 	{ "redis", REDIS_COMMANDS, NULL },
 	{ "redis *", KEYS, NULL },

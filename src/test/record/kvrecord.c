@@ -1,7 +1,7 @@
 /*
  * kvrecord.c - options, threads and the report of the recorder.
  *
- * Exit codes: 0 done; 1 --verify found something missing; 2 wrong usage; 3 cannot work (no memory, file, server).
+ * Exit codes: 0 done; 2 wrong usage; 3 cannot work (no memory, file, server).
  */
 #include <errno.h>
 #include <getopt.h>
@@ -16,7 +16,7 @@
 #include "port/proc.h"
 #include "record.h"
 
-enum { EXIT_MISSING = 1, EXIT_USAGE = 2, EXIT_TROUBLE = 3 };
+enum { EXIT_USAGE = 2, EXIT_TROUBLE = 3 };
 
 #define NS_PER_S 1e9
 #define URI_BYTES 2048
@@ -39,7 +39,7 @@ usage(FILE *out)
 	fprintf(out,
 			"Usage: kvrecord [OPTION]... URI\n"
 			"Clients that write down what they ask and what they are told; the history is for kvlin.\n\n"
-			"  -o, --output FILE    the history, or the list of a journal (standard output)\n"
+			"  -o, --output FILE    the history (standard output)\n"
 			"  -c, --clients N      (5)\n"
 			"  -k, --keys N         registers; a quarter as many counters beside them (5)\n"
 			"  -n, --operations N   in all; 0: until the time is up (1000)\n"
@@ -48,9 +48,7 @@ usage(FILE *out)
 			"  -m, --mix LIST       weights, e.g. get=4,lget=0,put=3,delete=1,cas=1,casv=1,incr=1 (these)\n"
 			"  -s, --seed N         same seed, same choices (1)\n"
 			"  -p, --prefix TEXT    of all keys; two histories of one server need two (h)\n"
-			"  -f, --first N        number of the first client (0)\n"
-			"  -j, --journal        write each key once, list those acknowledged\n"
-			"  -v, --verify FILE    are all of a journal's list there?\n\n"
+			"  -f, --first N        number of the first client (0)\n\n"
 			"The URI is libkv's; each client begins with another of its hosts. At the end: lines \"name "
 			"value\".\n");
 }
@@ -120,10 +118,7 @@ client_main(void *arg)
 	uint64_t start = clock_mono_ns(), n = 0;
 
 	while (record_begin(c->r)) {
-		if (c->r->journal)
-			journal_operation(c);
-		else
-			client_operation(c);
+		client_operation(c);
 		if (c->r->rate > 0) {
 			uint64_t due = start + (uint64_t) ((double) ++n * c->r->clients / c->r->rate * NS_PER_S);
 			uint64_t now = clock_mono_ns();
@@ -293,12 +288,11 @@ static const struct option options[] = {
 	{ "time", required_argument, NULL, 't' },   { "rate", required_argument, NULL, 'r' },
 	{ "mix", required_argument, NULL, 'm' },    { "seed", required_argument, NULL, 's' },
 	{ "prefix", required_argument, NULL, 'p' }, { "first", required_argument, NULL, 'f' },
-	{ "journal", no_argument, NULL, 'j' },      { "verify", required_argument, NULL, 'v' },
 	{ "help", no_argument, NULL, 'h' },         { NULL, 0, NULL, 0 },
 };
 
 static void
-read_option(Record *r, int c, const char **output, const char **verify)
+read_option(Record *r, int c, const char **output)
 {
 	switch (c) {
 	case 'o':
@@ -331,12 +325,6 @@ read_option(Record *r, int c, const char **output, const char **verify)
 	case 'f':
 		r->first_process = (int) number("first", optarg, 0, 60000);
 		break;
-	case 'j':
-		r->journal = true;
-		break;
-	case 'v':
-		*verify = optarg;
-		break;
 	default:
 		usage(c == 'h' ? stdout : stderr);
 		exit(c == 'h' ? 0 : EXIT_USAGE);
@@ -357,23 +345,18 @@ main(int argc, char **argv)
 							 [REC_CAS] = 1,
 							 [REC_CASV] = 1,
 							 [REC_INCR] = 1 } };
-	const char *output = NULL, *verify = NULL;
+	const char *output = NULL;
 	struct sigaction sa = { .sa_handler = stop };
 	int c;
 
 	proc_begin();
-	while ((c = getopt_long(argc, argv, "o:c:k:n:t:r:m:s:p:f:jv:h", options, NULL)) != -1)
-		read_option(&r, c, &output, &verify);
+	while ((c = getopt_long(argc, argv, "o:c:k:n:t:r:m:s:p:f:h", options, NULL)) != -1)
+		read_option(&r, c, &output);
 	if (optind + 1 != argc || strlen(r.prefix) > WORD_MAX / 2) {
 		usage(stderr);
 		return EXIT_USAGE;
 	}
 	r.uri = argv[optind];
-	if (verify != NULL) {
-		long bad = journal_verify(r.uri, verify);
-
-		return bad == 0 ? 0 : bad > 0 ? EXIT_MISSING : EXIT_TROUBLE;
-	}
 	sigaction(SIGTERM, &sa, NULL);
 	sigaction(SIGINT, &sa, NULL);
 	sigaction(SIGALRM, &sa, NULL);

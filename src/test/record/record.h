@@ -3,7 +3,6 @@
  *
  *	kvrecord.c  options, threads, the report
  *	client.c    one client's operations, into a history (format: lin/README.md)
- *	journal.c   acknowledged writes into a list, and whether all of a list are there
  *
  * One thread a client, each with a handle of its own; the output and the counters below are shared, under a mutex.
  */
@@ -42,7 +41,6 @@ typedef struct Record {
 	double seconds, rate; /* rate: operations a second of all; 0 as fast as it goes */
 	uint64_t seed;
 	unsigned weight[REC_KINDS];
-	bool journal;
 	int first_process;
 
 	pthread_mutex_t lock; /* for what follows */
@@ -77,9 +75,5 @@ void record_line(Record *r, const char *format, ...) __attribute__((format(print
 
 /* ---- client.c */
 void client_operation(Client *c);
-/* ---- journal.c */
-void journal_operation(Client *c);
-/* Are all of the list there? The number that is missing or different; -1: could not be found out. */
-long journal_verify(const char *uri, const char *path);
 
 #endif

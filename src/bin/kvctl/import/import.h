@@ -187,6 +187,9 @@ KV_CHECK Status import_database(const Import *m, int database, int *here);
 void import_note_caches(Import *m);
 /* USAGE: kvd may evict this key unnoticed, and a command of Redis builds on it. NULL: any key of the database. */
 KV_CHECK Status import_check_no_cache(Import *m, int here, const Slice *key);
+/* Whether kvd may evict this key of database 0. */
+typedef enum InCache { NOT_IN_CACHE, IN_CACHE, MAYBE_IN_CACHE } InCache;
+InCache import_is_in_cache(kv_client *client, Slice key);
 /* After the last such command. USAGE: their cache has evicted, or their database has got a new one. */
 KV_CHECK Status import_check_no_new_cache(Import *m);
 /* Between commands. Every few seconds it makes that check early, and fetches the map. */

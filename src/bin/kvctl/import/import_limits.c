@@ -208,6 +208,20 @@ caches_of(const kv_answer *limits, int database, const Slice *key)
 	return caches;
 }
 
+InCache
+import_is_in_cache(kv_client *client, Slice key)
+{
+	Import m = { .batch.client = client };
+	InCache answer = MAYBE_IN_CACHE;
+
+	if (note_caches(&m) == ST_OK && !m.caches.exist[0])
+		answer = NOT_IN_CACHE;
+	else if (m.limits != NULL)
+		answer = caches_of(m.limits, 0, &key) != 0 ? IN_CACHE : NOT_IN_CACHE;
+	kv_answer_free(m.limits);
+	return answer;
+}
+
 Status
 import_check_no_cache(Import *m, int here, const Slice *key)
 {

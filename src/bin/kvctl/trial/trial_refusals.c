@@ -1,8 +1,8 @@
 /*
  * trial_refusals.c - kvctl trial: turns the errors of the scratch kvd into findings that have no values.
  *
- * A finding shows only the name of the command, words that COMMAND DOCS has as tokens of its syntax, and the error up to
- * the place where it begins to repeat the request. An option is missing if Redis' syntax has it, and kvd's does not.
+ * A finding shows only the name of the command, words that COMMAND DOCS has as tokens of its syntax, and the error up
+ * to the place where it begins to repeat the request. An option is missing if Redis' syntax has it, and kvd's has not.
  */
 #include <ctype.h>
 
@@ -10,6 +10,7 @@
 #include "trial.h"
 
 #define TOKENS_TEXT 1024
+#define UNITS " M KM FT MI " /* of distances: kvd has them, but its syntax does not list them */
 #define TOKEN_MAX 32
 #define OPTIONS_TEXT 128
 #define ECHO_BYTES 8 /* an error that has so many bytes of an argument repeats that argument */
@@ -99,11 +100,11 @@ begins_with_any(Slice error, const char *const *starts, size_t n)
 
 /* ---- options */
 
-/* " WORD ", in upper case. False: it is too long for a token. */
+/* " WORD ", in upper case. False: it is too long for an option, or it is a sign such as * or ~. */
 static bool
 token_text(Slice word, char out[TOKEN_MAX + 3])
 {
-	if (word.len == 0 || word.len > TOKEN_MAX)
+	if (word.len == 0 || word.len > TOKEN_MAX || !isalpha(word.data[0]))
 		return false;
 	for (size_t i = 0; i < word.len; i++) {
 		if (!isgraph(word.data[i]))
@@ -151,6 +152,7 @@ learn_syntax(Trial *t, Syntax *s)
 	Source kvd = { .address = &t->scratch.address, .conn = CONN_NONE };
 	Status st = source_connect(&kvd);
 
+	(void) snprintf(s->of_kvd, sizeof s->of_kvd, "%s", UNITS);
 	if (st == ST_OK)
 		st = ask_for_tokens(&kvd, s->key, s->of_kvd);
 	source_close(&kvd);

@@ -1,0 +1,61 @@
+/*
+ * journal.h - kvctl journal: writes while the operator makes things fail, and says whether each acknowledged write is
+ * still there. It injects no faults itself.
+ *
+ * journal.c         the command, and the loop of writes
+ * journal_file.c    the list of acknowledged writes (doc/dev/formats.md), and its check
+ * journal_report.c  what it prints
+ */
+#ifndef KVCTL_JOURNAL_H
+#define KVCTL_JOURNAL_H
+
+#include "kvctl.h"
+
+#define JOURNAL_PREFIX_MAX 160 /* with the random part */
+#define JOURNAL_KEY_MAX (JOURNAL_PREFIX_MAX + 24)
+#define JOURNAL_RANDOM_DIGITS 16
+
+typedef struct Journal {
+	Ctl *ctl;
+	kv_client *client;
+	const char *path;
+	FILE *file;
+	char prefix[JOURNAL_PREFIX_MAX];
+	bool shows_progress;
+	uint64_t acknowledged;
+	uint64_t failed, unknown; /* writes that were certainly not applied; that may have been */
+	uint64_t longest_pause_ns, slowest_ns;
+	uint64_t lost;
+} Journal;
+
+int run_journal(Ctl *ctl, const Args *a);
+/* Does this failure pass when the nodes are back? */
+bool journal_is_outage(int code);
+
+/* ---- journal_file.c. Trouble with the file is USAGE */
+/* It never replaces a file. */
+KV_CHECK Status journal_create(Journal *j);
+/* Sets the prefix. */
+KV_CHECK Status journal_open(Journal *j);
+/* *at: the position of the new line. */
+KV_CHECK Status journal_append(Journal *j, const char *key, off_t *at);
+/* Notes that the keys are about to be deleted, so that no later check takes them for lost. */
+KV_CHECK Status journal_seal(Journal *j);
+/*
+ * Reads back at most so many keys from this position on, and reports those that are lost. It waits for the end of an
+ * outage as long as the client's timeout. *checked: how many keys it has read.
+ */
+KV_CHECK Status journal_check(Journal *j, off_t from, uint64_t most, uint64_t *checked);
+
+/* ---- journal_report.c */
+void journal_report_begin(const Journal *j);
+/* One line on a terminal, which the next report replaces. */
+void journal_show_progress(const Journal *j, const char *fmt, ...) KV_PRINTF(2, 3);
+void journal_clear_progress(const Journal *j);
+/* leader: "" if it is not known. */
+void journal_report_pause(const Journal *j, uint64_t pause_ns, const char *leader);
+void journal_report_loss(const Journal *j, const char *key, uint64_t written_ms, bool is_changed);
+/* has_written: this process made the writes, so it knows the pauses. */
+void journal_report_result(const Journal *j, bool has_written);
+
+#endif
