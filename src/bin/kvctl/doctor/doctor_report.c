@@ -120,6 +120,7 @@ doctor_print(const Doctor *d, const char *checked, const char *rest)
 	static const char *const columns[] = { "severity", "check", "where", "text", "fix" };
 	Output *o = &d->ctl->out;
 	int problems, warnings, unchecked;
+	Fold fold;
 
 	if (!output_is_table(o))
 		output_begin(o, (int) (sizeof columns / sizeof *columns), columns);
@@ -127,11 +128,13 @@ doctor_print(const Doctor *d, const char *checked, const char *rest)
 	warnings = print_findings(d, SEVERITY_WARNING);
 	unchecked = print_findings(d, SEVERITY_UNCHECKED);
 	(void) print_findings(d, SEVERITY_ADVICE);
-	if (output_is_table(o))
-		fprintf(o->file, "%s checked: %d problem%s, %d warning%s, %d unchecked.\n%s\n", checked, problems,
-				plural(problems), warnings, plural(warnings), unchecked, rest);
-	else
+	if (output_is_table(o)) {
+		fprintf(fold_begin(&fold, o->file), "%s checked: %d problem%s, %d warning%s, %d unchecked.\n%s\n",
+				checked, problems, plural(problems), warnings, plural(warnings), unchecked, rest);
+		fold_end(&fold);
+	} else {
 		output_end(o, false);
+	}
 	if (problems + warnings > 0)
 		return EXIT_ABSENT;
 	return unchecked > 0 ? EXIT_REFUSED : EXIT_DONE;

@@ -45,7 +45,7 @@ receive_lines(Trial *t, uint64_t duration_ms)
 	Progress progress;
 	size_t end = 0;
 
-	progress_start(&progress, t->shows_progress, 0, "watched");
+	progress_start(&progress, t->shows_progress, 0, "watching, until Ctrl-C at the latest");
 	progress.unit = "request";
 	while (st == ST_OK || st == ST_TIMEOUT) {
 		Slice more = source_unread(&t->source);
@@ -63,6 +63,7 @@ receive_lines(Trial *t, uint64_t duration_ms)
 		st = source_receive(&t->source, (int) min_u64(until_ms - now_ms, WAIT_MS));
 	}
 	t->recording.len = end;
+	progress.verb = "watched";
 	progress_end(&progress, lines, end);
 	if (ctl_interrupted)
 		return ST_CLOSED;
