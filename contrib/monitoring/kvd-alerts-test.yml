@@ -383,6 +383,20 @@ tests:
               description: kvctl shard refusals names the keys, and the command that unites them.
       - { alertname: KvdKeysApart, eval_time: 30m }
 
+  - name: a shard is missing
+    interval: 1m
+    input_series:
+      - { series: 'kvd_shard_problems{job="kvd", cluster="main", instance="db1"}', values: '1x5' }
+    alert_rule_test:
+      - { alertname: KvdShardProblem, eval_time: 1m }
+      - alertname: KvdShardProblem
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: { severity: critical, job: kvd, cluster: main, instance: db1 }
+            exp_annotations:
+              summary: db1 knows of a loss or a lasting outage among the shards
+              description: kvctl doctor names it, and its cure.
+
   - name: a shard serves no keys
     interval: 1m
     input_series:

@@ -130,6 +130,14 @@ groups:
           summary: '{{ $labels.instance }} serves no keys'
           description: Its shard has lost its data, is a copy, or waits for other shards.
 
+      - alert: KvdShardProblem
+        expr: kvd_shard_problems > 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: '{{ $labels.instance }} knows of a loss or a lasting outage among the shards'
+          description: kvctl doctor names it, and its cure.
+
       - alert: KvdKeysApart
         expr: increase(kvd_errors_total{code="CROSS_SHARD"}[15m]) > 0
         labels: { severity: warning }

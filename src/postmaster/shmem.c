@@ -25,6 +25,7 @@
 #include "ipc/logclock.h"
 #include "ipc/lwlock.h"
 #include "ipc/move_progress.h"
+#include "ipc/shard_trouble.h"
 #include "ipc/nodestate.h"
 #include "ipc/peer_times.h"
 #include "ipc/resources.h"
@@ -219,6 +220,13 @@ move_progress_make(void *mem)
 	return ST_OK;
 }
 
+static Status
+shard_trouble_make(void *mem)
+{
+	shard_trouble_shmem_init(mem);
+	return ST_OK;
+}
+
 static size_t
 kvstore_size(void)
 {
@@ -301,6 +309,7 @@ static const struct {
 	{ fetch_shmem_size, fetch_make },
 	{ check_shmem_size, check_make },
 	{ move_progress_shmem_size, move_progress_make },
+	{ shard_trouble_shmem_size, shard_trouble_make },
 	{ apart_shmem_size, apart_make },
 	{ joined_shmem_size, joined_make },
 	{ kvstore_size, kvstore_make },

@@ -139,6 +139,11 @@ subtest 'shards' => sub {
 	poll_until(sub { value($target, 'kvd_shard_moves{state="running"}') }, 60, 'the target to know of the move');
 	moves($target, 'a move whose source is gone', sub { $source->stop('immediate'); kill 'CONT', $mover },
 		'kvd_shard_move_stuck');
+	my $empty = Kvd::Test->new('empty')->init(port => $source->{client_port});
+	Kvd::Shards::hold($target, 'mapper');
+	$empty->start;
+	moves($empty, 'an empty coordinator', sub { kill 'CONT', @{ $target->children->{mapper} } }, 'kvd_shard_problems');
+	$empty->stop('immediate');
 	$target->stop('immediate');
 };
 

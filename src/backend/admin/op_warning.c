@@ -6,6 +6,7 @@
 #include "admin_internal.h"
 #include "backend/findings.h"
 #include "port/clock.h"
+#include "replication/mapper.h"
 
 #define AILMENT_TEXT 64
 
@@ -73,6 +74,7 @@ op_findings(NodeFindings *out)
 	}
 	c.alarm = alarm_of(&v);
 	c.now_ms = clock_wall_ms();
+	KV_TRY(map_findings(take_finding, out)); /* first, because a loss makes the best headline */
 	checklist_run(&c);
 	return ST_OK;
 }

@@ -33,10 +33,17 @@ read_map(uint64_t *shards, uint64_t *version, uint64_t *running, uint64_t *waiti
 	return st == ST_NOT_FOUND ? ST_OK : st;
 }
 
+/* ChecklistReport */
+static void
+count_problem(void *count, const ChecklistFinding *f)
+{
+	*(uint64_t *) count += f->severity == SEVERITY_PROBLEM;
+}
+
 Status
 shard_figures_emit(StatsEmit emit, void *arg)
 {
-	uint64_t number, shards = 1, version = 0, running = 0, waiting = 0;
+	uint64_t number, shards = 1, version = 0, running = 0, waiting = 0, problems = 0;
 	const Ownership *o = shard_table(&number);
 	MoveProgress p;
 
@@ -51,6 +58,8 @@ shard_figures_emit(StatsEmit emit, void *arg)
 	KV_TRY(emit(arg, "shard.out_of_service",
 				o != NULL && (shards_check_directory() != ST_OK || claim_serves() != ST_OK)));
 	KV_TRY(emit(arg, "shard.refuses_writes", o != NULL && claim_refuses_writes(wal_generation())));
+	KV_TRY(map_findings(count_problem, &problems));
+	KV_TRY(emit(arg, "shard.problems", problems));
 	KV_TRY(emit(arg, "shard.map_version", version));
 	KV_TRY(emit(arg, "shard.moves_running", running));
 	KV_TRY(emit(arg, "shard.moves_waiting", waiting));

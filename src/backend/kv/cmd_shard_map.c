@@ -126,6 +126,14 @@ ask_shard(const Client *c, uint8_t action, Slice payload, int timeout_ms, Buf *o
 	return ask_leader(c, action, payload, timeout_ms, out);
 }
 
+static bool
+asks_for_findings(const Request *r)
+{
+	Reader reader = reader_of(r->payload + HEAD, r->header.length - HEAD);
+
+	return slice_eq(read_bytes(&reader, read_u16(&reader)), slice_str(PROTO_MAP_FINDINGS));
+}
+
 static Status
 answer(const Client *c, const Request *r, Buf *out)
 {
@@ -139,7 +147,7 @@ answer(const Client *c, const Request *r, Buf *out)
 	q = (MapRequest){ .action = p[0], .dry_run = p[1] != 0 };
 	timeout_ms = deadline_of(get_u32(p + 4));
 	if (p[0] == PROTO_MAP_STATUS)
-		return map_status(out);
+		return asks_for_findings(r) ? map_show_findings(out) : map_status(out);
 	if (p[0] <= PROTO_MAP_LAST_CHANGE)
 		return ask_home(r, &q, timeout_ms, out);
 	return ask_shard(c, p[0], slice_of(p + HEAD, r->header.length - HEAD), timeout_ms, out);

@@ -329,6 +329,8 @@ int run_restore(Ctl *ctl, const Args *a);
  */
 typedef bool (*NodeAsk)(kv_client *node, kv_bytes address, void *arg);
 bool shard_ask_nodes(kv_client *like, const char *addresses, NodeAsk ask, void *arg);
+/* Does the node say that it is no shard, or another one than this? */
+bool shard_node_is_other(kv_client *node, const kv_shard *listed);
 /* A row for each shard. */
 int show_shards(Ctl *ctl);
 int run_user(Ctl *ctl, const Args *a);

@@ -1,5 +1,5 @@
 /*
- * findings.h - what the rules of common/checklist.h find at this node. A backend, outside of a read.
+ * findings.h - what the rules of common/checklist.h and map_findings() find at this node. A backend, outside of a read.
  */
 #ifndef BACKEND_FINDINGS_H
 #define BACKEND_FINDINGS_H

@@ -20,6 +20,11 @@
 /* Fixes that several rules give. The first is followed by what to change. */
 #define CHECKLIST_EDIT_CONF "sudo editor /var/lib/kvd/kvd.conf && sudo systemctl reload kvd  # "
 #define CHECKLIST_UPGRADE "sudo apt install ./kvd_*.deb ./kvd-client_*.deb  # upgrade, one node at a time"
+/* The coordinator shard and the doctor both find this. It follows the name of the shard. */
+#define CHECKLIST_REPLACED "is missing: the server at its address is empty, or is another shard"
+#define CHECKLIST_FIX_LOST_SHARD                                                                             \
+	"kvctl shard remove NAME --force  # only if its keys are lost; else start it with its data, or restore " \
+	"a backup"
 
 typedef enum Severity {
 	SEVERITY_PROBLEM,   /* something has failed, or will fail soon */
@@ -35,6 +40,8 @@ typedef struct ChecklistFinding {
 	char text[FINDING_TEXT];
 	char fix[FINDING_TEXT]; /* a line for a shell; words in capitals are for the operator to fill in */
 } ChecklistFinding;
+
+typedef void (*ChecklistReport)(void *arg, const ChecklistFinding *f);
 
 typedef struct ChecklistMember {
 	const char *name, *peer_address;
@@ -54,7 +61,7 @@ typedef struct Checklist {
 	ChecklistMember member[CHECKLIST_MEMBERS_MAX];
 	int members;
 	const char *alarm; /* why the last comparison of the replicas has failed, or "" */
-	void (*report)(void *arg, const ChecklistFinding *f);
+	ChecklistReport report;
 	void *arg;
 } Checklist;
 

@@ -190,6 +190,7 @@ typedef enum ProtoMapAction {
 	PROTO_MAP_PART_WITH = 33, /* a shard ends its moves with shards that are given up, and tells its table */
 	PROTO_MAP_LAST = PROTO_MAP_PART_WITH
 } ProtoMapAction;
+#define PROTO_MAP_FINDINGS "findings" /* as the name of STATUS: the table of this node's findings instead */
 
 #define PROTO_CLUSTER_DRY_RUN 1 /* flag of CLUSTER, SHARD_MAP */
 typedef enum ProtoClusterAction {

@@ -9,6 +9,7 @@
 #ifndef REPLICATION_MAPPER_H
 #define REPLICATION_MAPPER_H
 
+#include "common/checklist.h"
 #include "shard/home.h"
 #include "storage/kvstore.h"
 
@@ -72,6 +73,11 @@ KV_CHECK Status map_rules(bool hurry, Buf *out);
 
 /* ---- give_up.c: leader. End the moves with shards that the home gives up, and append this shard's table. */
 KV_CHECK Status map_part_with(Slice request, int timeout_ms, Buf *out);
+
+/* ---- findings.c: the losses and lasting outages among shards that this node knows of. REQUIRES no read under way. */
+KV_CHECK Status map_findings(ChecklistReport report, void *arg);
+/* As a table, for kvctl doctor. */
+KV_CHECK Status map_show_findings(Buf *text);
 
 /* ---- sessions.c */
 /* Leader: how many sessions of clients are open here (u64), and in how many ms the last one ends (u64). */

@@ -41,13 +41,14 @@ complain(const char *what)
 {
 	static uint64_t last_ns;
 	uint64_t now = clock_mono_ns();
+	/* The detail of NOT_LEADER is the leader's address, if one is known. */
+	const char *why = status_detail()[0] != '\0' ? status_detail() : "this node cannot confirm that it leads";
 
+	troubles_note_failure(what, why);
 	if (last_ns != 0 && now - last_ns < COMPLAIN_NS)
 		return;
 	last_ns = now;
-	/* The detail of NOT_LEADER is the leader's address, if one is known. */
-	elog(LOG_LEVEL_WARNING, "%s: %s; trying again", what,
-		 status_detail()[0] != '\0' ? status_detail() : "this node cannot confirm that it leads");
+	elog(LOG_LEVEL_WARNING, "%s: %s; trying again", what, why);
 }
 
 /* Half as long to half as long again, so that shards do not ask at the same time. */
@@ -300,6 +301,7 @@ mapper_step(uint64_t *nap_us)
 		return ST_OK;
 	}
 	last_ns = now;
+	troubles_watch(shard_number() != 0 && wal_generation_open(generation));
 	o = shard_table(&number);
 	if (o == NULL || !wal_generation_open(generation)) {
 		link_close(&home_link);

@@ -219,7 +219,14 @@ bool all_know(const Home *h);
 /* ---- give_up.c: the home's leader. q->what has the names of the lost shards, separated by commas. */
 KV_CHECK Status give_up_shards(const MapRequest *q, int timeout_ms, Buf *text);
 
+/* ---- troubles.c: the mapper */
+/* Before each turn. leads: this node leads a shard. */
+void troubles_watch(bool leads);
+void troubles_note_failure(const char *what, const char *why);
+
 /* ---- status.c */
+/* Does a server answer at this address that is not the shard `name`? */
+bool status_is_of_other(Slice address, Slice name);
 /* Does the node at this address say that it is the shard `name`, and has lost that shard's data? */
 bool status_says_lost(Slice address, Slice name);
 /* "0-99", or keys in quotes. */

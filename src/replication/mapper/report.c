@@ -14,6 +14,7 @@
 #include "mapper_internal.h"
 
 #include "common/elog.h"
+#include "ipc/shard_trouble.h"
 #include "storage/shard.h"
 
 #define REMOVED "this shard was removed: its nodes can be stopped"
@@ -297,7 +298,10 @@ refuse_as_no_shard(Slice report)
 		ST_NOT_FOUND,
 		"a shard reports to this server, which is no shard and serves all keys itself. If it was restored "
 		"from before there were shards, stop the other shards, or restore a later backup");
-	if (!logged && report.len >= REPORT_HEAD && get_u64(report.data + 12) != 0)
+	if (report.len < REPORT_HEAD || get_u64(report.data + 12) == 0)
+		return ST_NOT_FOUND;
+	shard_trouble_note_stray();
+	if (!logged)
 		elog(LOG_LEVEL_WARNING, "%s", status_detail());
 	logged = true;
 	return ST_NOT_FOUND;
@@ -314,6 +318,8 @@ map_take_report(Slice report, int timeout_ms, Buf *news)
 		st = refuse_as_no_shard(report);
 	if (report.len < REPORT_HEAD)
 		st = status_fail(ST_BAD_REQUEST, "a report of a shard is cut off");
+	if (st == ST_OK && get_u64(report.data + 12) != 0)
+		shard_trouble_note_report(get_u16(report.data));
 	if (st == ST_OK)
 		st = check_reporter(&h, version, report);
 	/* At another shard, whoever asks hears which one is the home. */

@@ -12,6 +12,7 @@
 #include "shard/prefix.h"
 #include "storage/shard.h"
 
+#define ANSWER_MS 2000
 #define STATE_LOST "lost" /* only a shard's own map says so */
 
 /* Where a slot begins; an end without bytes is behind the last one. */
@@ -220,22 +221,47 @@ map_status(Buf *text)
 	return st;
 }
 
+/* ---- what another node says of itself */
+
+/* The answer to STATUS, with a NUL after it. False: there is none. */
+static bool
+ask_for_status(Slice address, Buf *text)
+{
+	ShardLink link = SHARD_LINK_CLOSED;
+	Slice answer;
+	bool has_it;
+
+	link.client.answer_ms = ANSWER_MS;
+	has_it = map_call(&link, address, PROTO_MAP_STATUS, slice_of(NULL, 0), &answer) == ST_OK &&
+			 buf_set(text, answer) == ST_OK && buf_append(text, "", 1) == ST_OK;
+	link_close(&link);
+	return has_it;
+}
+
+bool
+status_is_of_other(Slice address, Slice name)
+{
+	char self[SHARD_NAME_MAX + 1] = "";
+	Buf text = { 0 };
+	bool is_other = ask_for_status(address, &text) &&
+					(sscanf((const char *) text.data, "%*[^\n] %*s %*s %*s %*s%*[\t]%32[^\t\n]", self) != 1 ||
+					 !slice_eq(slice_str(self), name));
+
+	buf_free(&text);
+	return is_other;
+}
+
 bool
 status_says_lost(Slice address, Slice name)
 {
-	ShardLink link = SHARD_LINK_CLOSED;
-	char state[sizeof STATE_LOST] = "", shard[SHARD_NAME_MAX + 1];
+	char state[sizeof STATE_LOST], shard[SHARD_NAME_MAX + 1];
 	Buf text = { 0 };
-	Slice answer;
 	bool is_lost = false;
 
-	if (map_call(&link, address, PROTO_MAP_STATUS, slice_of(NULL, 0), &answer) == ST_OK &&
-		buf_set(&text, answer) == ST_OK && buf_append(&text, "", 1) == ST_OK)
-		for (const char *line = (const char *) text.data; line != NULL && !is_lost;
-			 line = strchr(line + 1, '\n'))
-			is_lost = sscanf(line, "%32s %*u %4s", shard, state) == 2 && slice_eq(slice_str(shard), name) &&
-					  strcmp(state, STATE_LOST) == 0;
-	link_close(&link);
+	for (const char *line = ask_for_status(address, &text) ? (const char *) text.data : NULL;
+		 line != NULL && !is_lost; line = strchr(line + 1, '\n'))
+		is_lost = sscanf(line, "%32s %*u %4s", shard, state) == 2 && slice_eq(slice_str(shard), name) &&
+				  strcmp(state, STATE_LOST) == 0;
 	buf_free(&text);
 	return is_lost;
 }

@@ -23,6 +23,7 @@
 #include "fuzz.h"
 #include "ipc/latency.h"
 #include "ipc/move_progress.h"
+#include "ipc/shard_trouble.h"
 #include "ipc/nodestate.h"
 #include "ipc/procslot.h"
 #include "model.h"
@@ -86,6 +87,7 @@ here_start(void)
 	nodestate_shmem_init(memory(nodestate_shmem_size()));
 	replstate_shmem_init(memory(replstate_shmem_size(slots)), slots);
 	backend_shmem_init(memory(backend_shmem_size(slots)), slots);
+	shard_trouble_shmem_init(memory(shard_trouble_shmem_size()));
 	move_progress_shmem_init(memory(move_progress_shmem_size()));
 	apart_shmem_init(memory(apart_shmem_size()));
 	FUZZ_MUST(login_shmem_init(memory(login_shmem_size(slots)), slots));

@@ -63,6 +63,14 @@ take_finding(void *arg, const ChecklistFinding *f)
 	doctor_add(v->doctor, f->of_cluster ? name_of_cluster(v) : v->where, &copy);
 }
 
+/* ChecklistReport. Each node may know what concerns its whole shard, but one is enough. */
+static void
+take_node_finding(void *arg, const ChecklistFinding *f)
+{
+	if (!f->of_cluster)
+		take_finding(arg, f);
+}
+
 static Status
 read_metrics(kv_client *client, const char *prefix, Checklist *c)
 {
@@ -121,6 +129,7 @@ check_node(Visit *v, kv_client *client, bool with_cluster)
 	c.alarm = v->view->alarm;
 	c.members = with_cluster ? v->view->members : 0;
 	memcpy(c.member, v->view->member, sizeof c.member);
+	KV_TRY(doctor_ask_findings(client, with_cluster ? take_finding : take_node_finding, v));
 	checklist_run(&c);
 	v->doctor->node_count++;
 	return ST_OK;
@@ -218,8 +227,14 @@ check_shards(Doctor *d)
 	if (code != KV_OK || map.self == 0)
 		check_shard(d, "", "");
 	else
-		for (size_t i = 0; i < map.shard_count && !ctl_interrupted; i++)
-			check_shard(d, map.shards[i].name, map.shards[i].id == map.self ? "" : map.shards[i].addresses);
+		for (size_t i = 0; i < map.shard_count && !ctl_interrupted; i++) {
+			const kv_shard *s = &map.shards[i];
+
+			if (s->id == map.self)
+				check_shard(d, s->name, "");
+			else if (!doctor_check_replaced(d, s, i == 0))
+				check_shard(d, s->name, s->addresses);
+		}
 	if (code == KV_OK && map.self != 0 && !ctl_interrupted)
 		doctor_check_spread(d);
 	kv_shards_free(&map);

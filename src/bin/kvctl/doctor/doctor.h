@@ -53,6 +53,10 @@ void doctor_compare_nodes(Doctor *d);
 bool doctor_check_unformed(Doctor *d);
 /* doctor_shards.c */
 void doctor_check_spread(Doctor *d);
+/* True: only other servers answer at the addresses of this shard, which is a finding. */
+bool doctor_check_replaced(Doctor *d, const kv_shard *shard, bool is_coordinator);
+/* Calls `report` for each finding that the node has about shards. */
+KV_CHECK Status doctor_ask_findings(kv_client *node, ChecklistReport report, void *arg);
 
 /* Keeps the finding, unless --skip names its check. where: a node, a shard, or "cluster". */
 void doctor_add(Doctor *d, const char *where, const DoctorFinding *f);

@@ -1,11 +1,70 @@
 /*
- * doctor_shards.c - the findings about keys that are apart: recent refusals, and unspread keys in several shards.
+ * doctor_shards.c - the findings about shards: one that is replaced, what the nodes know of, and keys that are apart.
  */
 #include "doctor.h"
 
 #include "answer_table.h"
+#include "common/proto.h"
 
 #define CURES_MAX 8
+
+typedef struct Search {
+	const kv_shard *shard;
+	bool has_other;
+} Search;
+
+/* NodeAsk: true for a node of the shard. */
+static bool
+find_own_node(kv_client *node, kv_bytes address, void *arg)
+{
+	Search *s = arg;
+	bool is_other = node != NULL && shard_node_is_other(node, s->shard);
+
+	(void) address;
+	s->has_other |= is_other;
+	return node != NULL && !is_other;
+}
+
+bool
+doctor_check_replaced(Doctor *d, const kv_shard *shard, bool is_coordinator)
+{
+	DoctorFinding f = { .severity = SEVERITY_PROBLEM, .check = "shards", .fix = CHECKLIST_FIX_LOST_SHARD };
+	Search s = { .shard = shard };
+
+	if (shard_ask_nodes(d->ctl->client, shard->addresses, find_own_node, &s) || !s.has_other)
+		return false;
+	(void) snprintf(f.text, sizeof f.text, "shard %s " CHECKLIST_REPLACED, shard->name);
+	if (is_coordinator)
+		(void) snprintf(f.fix, sizeof f.fix, "kvd -D NEW_DIR --restore FOLDER  # or start it with its data");
+	doctor_add(d, shard->name, &f);
+	return true;
+}
+
+/* An older node answers with its other tables, which have no column "text". */
+Status
+doctor_ask_findings(kv_client *node, ChecklistReport report, void *arg)
+{
+	kv_value text = { 0 };
+	Status st =
+		(Status) kv_shard_change(node, KV_SHARD_STATUS, PROTO_MAP_FINDINGS, NULL, NULL, false, 0, &text);
+	Table t;
+
+	if (st == ST_OK && text.len > 0)
+		for (table_open(&t, text.data); table_next(&t) && cell(&t, "text")[0] != '\0';) {
+			ChecklistFinding f = { .severity = SEVERITY_PROBLEM,
+								   .check = "shards",
+								   .of_cluster = strcmp(cell(&t, "of"), "shard") == 0 };
+
+			for (Severity s = SEVERITY_PROBLEM; s <= SEVERITY_ADVICE; s++)
+				if (strcmp(cell(&t, "severity"), severity_name(s)) == 0)
+					f.severity = s;
+			(void) snprintf(f.text, sizeof f.text, "%s", cell(&t, "text"));
+			(void) snprintf(f.fix, sizeof f.fix, "%s", cell(&t, "fix"));
+			report(arg, &f);
+		}
+	kv_value_free(&text);
+	return st == ST_UNKNOWN_COMMAND ? ST_OK : st;
+}
 
 /* False: there is no table. A coordinator shard of an earlier release has none. */
 static bool

@@ -4,6 +4,7 @@
  * The map comes from the server that kvctl is connected to. Each shard's nodes are then asked for themselves, one after
  * the other: one that does not answer costs a second.
  */
+#include "common/checklist.h"
 #include "common/shard_map.h"
 #include "kv_raw.h"
 #include "kvctl.h"
@@ -13,7 +14,9 @@
 #define RANGES_SHOWN 4 /* of a shard; the others are counted */
 
 typedef struct Shard {
+	const kv_shard *listed;
 	int up, nodes;
+	int others;                       /* of those that are up: they are not this shard, or not yet */
 	char leader[SHARD_ADDRESSES_MAX]; /* host:port; "": none is known */
 	bool sized;
 	kv_size size;
@@ -136,6 +139,18 @@ shard_ask_nodes(kv_client *like, const char *addresses, NodeAsk ask, void *arg)
 	return false;
 }
 
+bool
+shard_node_is_other(kv_client *node, const kv_shard *listed)
+{
+	kv_shard_map own = { 0 };
+	bool is_other = kv_raw_shards(node, &own) == KV_OK && own.self != listed->id;
+
+	for (size_t i = 0; i < own.shard_count; i++)
+		is_other |= own.shards[i].id == own.self && strcmp(own.shards[i].name, listed->name) != 0;
+	kv_shards_free(&own);
+	return is_other;
+}
+
 /* NodeAsk: count it, and look whether it leads. */
 static bool
 look_at_node(kv_client *node, kv_bytes address, void *arg)
@@ -147,6 +162,10 @@ look_at_node(kv_client *node, kv_bytes address, void *arg)
 	if (node == NULL)
 		return false;
 	s->up++;
+	if (shard_node_is_other(node, s->listed)) {
+		s->others++;
+		return false;
+	}
 	kv_get_info(node, &info);
 	if (info.role == KV_ROLE_LEADER)
 		snprintf(s->leader, sizeof s->leader, "%.*s", (int) address.len, (const char *) address.data);
@@ -184,8 +203,14 @@ show(Ctl *ctl, kv_client *client, const kv_shard_map *m)
 		uint64_t slots = 0;
 		Shard s;
 
-		s = (Shard){ 0 };
+		s = (Shard){ .listed = &m->shards[i] };
 		(void) shard_ask_nodes(client, m->shards[i].addresses, look_at_node, &s);
+		if (s.others > 0 &&
+			s.others == s.up) { /* else they are followers that have not applied the founding */
+			snprintf(ranges, sizeof ranges, "shard %s " CHECKLIST_REPLACED, s.listed->name);
+			ctl_warn(ctl, ranges);
+			s.up = 0;
+		}
 		s.sized = s.leader[0] != '\0' && ask_size(ctl, client, m->shards[i].id, &s.size);
 		if (m->hashed)
 			slots_text(m, m->shards[i].id, &slots, ranges, sizeof ranges);

@@ -1,0 +1,33 @@
+/*
+ * shard_trouble.h - what keeps this node's mapper from its work, for those who list findings (replication/mapper.h).
+ *
+ * Shared memory. The mapper writes the texts, and any process reads them.
+ */
+#ifndef IPC_SHARD_TROUBLE_H
+#define IPC_SHARD_TROUBLE_H
+
+#include "common/checklist.h"
+
+typedef enum ShardTrouble {
+	SHARD_TROUBLE_ABSENT, /* the coordinator does not hear of another shard */
+	SHARD_TROUBLE_MAPPER, /* the mapper fails again and again */
+	SHARD_TROUBLE_MOVE,   /* the move to this shard makes no progress */
+	SHARD_TROUBLES
+} ShardTrouble;
+
+size_t shard_trouble_shmem_size(void);
+void shard_trouble_shmem_init(void *mem);
+
+/* The mapper. text "": the trouble is over. */
+void shard_trouble_set(ShardTrouble kind, const char *text);
+/* False: there is no such trouble. */
+bool shard_trouble_get(ShardTrouble kind, char text[FINDING_TEXT]);
+
+/* Any backend: this shard has reported here. The mapper takes the note away. */
+void shard_trouble_note_report(uint16_t shard);
+bool shard_trouble_take_report(uint16_t shard);
+/* Any backend of a server without shards: a shard has taken it for its coordinator. By the monotonic clock; 0: never. */
+void shard_trouble_note_stray(void);
+uint64_t shard_trouble_stray_ns(void);
+
+#endif

@@ -1,0 +1,139 @@
+/*
+ * troubles.c - the mapper notices what lasts: a shard that does not report, its own failures, and a stuck move.
+ *
+ * An election or a restart takes some seconds, so only what lasts longer becomes a finding (findings.c).
+ */
+#include <stdio.h>
+
+#include "mapper_internal.h"
+
+#include "ipc/move_progress.h"
+#include "ipc/shard_trouble.h"
+#include "shard/names.h"
+
+#define LASTS_NS (15 * SECOND_NS)
+#define PROBE_AFTER_NS (3 * SECOND_NS) /* of silence, beyond ... */
+#define PAUSE_SHARD_NS                                                                                       \
+	UINT64_C(8000000) /* ... the longest pause between two reports, for each shard of the map */
+#define PROBE_REST 10 /* a probe of a dead machine is slow, so the next one waits so many times as long */
+#define MENDED_NS (2 * SECOND_NS) /* some work is not tried in each turn */
+
+/* Zero: it has not begun. */
+typedef struct Lasting {
+	uint64_t since_ns, last_ns;
+} Lasting;
+
+static Lasting failing, stuck;
+static bool has_failed; /* since the last look */
+static char failure[FINDING_TEXT];
+static uint64_t heard_ns[SHARD_ID_MAX + 1]; /* 0: this leader has not listened for it yet */
+static bool is_replaced[SHARD_ID_MAX + 1];  /* another server has answered at its address since */
+static uint16_t highest_watched;
+
+static bool
+lasts(Lasting *l, bool is_so, uint64_t now)
+{
+	if (is_so)
+		*l = (Lasting){ l->since_ns != 0 ? l->since_ns : now, now };
+	else if (now - l->last_ns > MENDED_NS)
+		*l = (Lasting){ 0 };
+	return l->last_ns - l->since_ns > LASTS_NS;
+}
+
+void
+troubles_note_failure(const char *what, const char *why)
+{
+	has_failed = true;
+	(void) snprintf(failure, sizeof failure, "%.60s: %.250s", what, why);
+}
+
+static void
+watch_move(uint64_t now)
+{
+	char text[FINDING_TEXT] = "";
+	MoveProgress p;
+	bool is_stuck;
+
+	move_progress(&p);
+	is_stuck = p.trouble != MOVE_NO_TROUBLE && p.trouble != MOVE_PACED && p.trouble != MOVE_RANGES;
+	if (lasts(&stuck, is_stuck, now) && is_stuck)
+		(void) snprintf(text, sizeof text, "move %llu makes no progress: %s", (unsigned long long) p.move,
+						move_trouble_text(p.trouble));
+	shard_trouble_set(SHARD_TROUBLE_MOVE, text);
+}
+
+/* Asks one node of one silent shard, each in its turn. */
+static void
+probe(const ShardInfo *s, size_t turn)
+{
+	Slice rest = s->addresses, one;
+	size_t nodes = 0;
+
+	while (shard_next_address(&rest, &one))
+		nodes++;
+	rest = s->addresses;
+	for (size_t i = 0; nodes > 0 && i <= turn % nodes; i++)
+		(void) shard_next_address(&rest, &one);
+	is_replaced[s->id] = nodes > 0 && status_is_of_other(one, s->name);
+}
+
+static void
+watch_shards(const Home *h, uint64_t now, char text[FINDING_TEXT])
+{
+	static uint64_t next_probe_ns;
+	static size_t turn;
+	size_t n, silent = 0;
+	const ShardInfo *s = shard_map_shards(&h->map, &n), *chosen = NULL;
+	uint64_t pause_ns = PAUSE_SHARD_NS * n;
+
+	for (size_t k = 1; k < n; k++) {
+		const ShardInfo *one = &s[1 + (turn + k) % (n - 1)];
+		uint64_t silence_ns;
+
+		if (shard_trouble_take_report(one->id) || heard_ns[one->id] == 0) {
+			heard_ns[one->id] = now;
+			is_replaced[one->id] = false;
+			highest_watched = one->id > highest_watched ? one->id : highest_watched;
+		}
+		silence_ns = now - heard_ns[one->id];
+		if (silence_ns < pause_ns + PROBE_AFTER_NS || !home_shard(h, one->id)->founded)
+			continue;
+		if (now >= next_probe_ns) {
+			probe(one, turn++ / (n - 1));
+			next_probe_ns = now + SECOND_NS + PROBE_REST * (clock_mono_ns() - now);
+		}
+		if (!is_replaced[one->id] && silence_ns < pause_ns + LASTS_NS)
+			continue;
+		silent++;
+		if (chosen == NULL || one < chosen)
+			chosen = one;
+	}
+	if (chosen != NULL)
+		(void) snprintf(
+			text, FINDING_TEXT, "shard %.*s %s%s", (int) chosen->name.len, (const char *) chosen->name.data,
+			is_replaced[chosen->id] ? CHECKLIST_REPLACED : "does not report to the coordinator shard",
+			silent > 1 ? ". Further shards are missing" : "");
+}
+
+void
+troubles_watch(bool leads)
+{
+	char text[FINDING_TEXT] = "";
+	uint64_t version, now = clock_mono_ns();
+	Home h = { 0 };
+
+	if (!leads)
+		failing = (Lasting){ 0 };
+	shard_trouble_set(SHARD_TROUBLE_MAPPER, lasts(&failing, has_failed && leads, now) ? failure : "");
+	has_failed = false;
+	watch_move(now);
+	/* A map that cannot be read makes the mapper's turn fail, which is a trouble of its own. */
+	if (leads && claim_serves() == ST_OK && map_load(&h, &version) == ST_OK && map_is_home(&h)) {
+		watch_shards(&h, now, text);
+	} else {
+		for (; highest_watched > 0; highest_watched--)
+			heard_ns[highest_watched] = 0;
+	}
+	shard_trouble_set(SHARD_TROUBLE_ABSENT, text);
+	home_free(&h);
+}
