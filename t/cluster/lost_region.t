@@ -91,7 +91,6 @@ must(kvctl(qw(setup new), "$dir/prod", @host[ 1 .. 3 ],
 	map { ('-c', $_) } qw(memory=256MB wal_segment_size=4MB wal_spare_segments=1 election_timeout=2s)));
 is(kvctl(qw(setup add --standby), "$dir/prod", $host[4])->{err}, '', 'a standby makes no even number of voters');
 install($_) for 1 .. 3;
-wait_for_roles(1, 'follower follower leader');
 like(install(4), qr/as a standby/, 'it joins');
 wait_for_roles(1, 'follower follower leader standby');
 my $c = poll_until(sub { eval { redis(4) } }, 120, 'a login');

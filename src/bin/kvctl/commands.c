@@ -535,11 +535,12 @@ const Command command_table[] = {
 	  "  --backup ID        with --restore: as of the end of this backup\n"
 	  "  --no-start         install: only make the data directory\n"
 	  "  --any-host         install: do not check that this machine has the node's address\n"
+	  "  --without NODE     install, at n1: found the cluster without this missing node; may be repeated\n"
 	  "  --standby          add: the node is a standby, such as in another region\n"
 	  "  --yes              promote: do not ask. Clients must be unable to reach the old voters\n",
 	  run_setup, 1, -1, { LIST("--name"), LIST("-c"), AGE("--valid"), VALUE("--ca"), VALUE("--ca-key"),
 	    VALUE("--shard-of"), VALUE("--restore"), MOMENT("--time"), VALUE("--lsn"), VALUE("--backup"),
-	    FLAG("--no-start"), FLAG("--any-host"), FLAG("--standby"), FLAG("--yes") } },
+	    FLAG("--no-start"), FLAG("--any-host"), FLAG("--standby"), FLAG("--yes"), LIST("--without") } },
 	{ "help", "[COMMAND]", "list the commands, or explain one", "", run_help, 0, 2, NO_OPTIONS },
 };
 const int command_count = (int) (sizeof command_table / sizeof command_table[0]);

@@ -10,6 +10,10 @@
 #define CONFIG_AUTO_FILE "kvd.auto.conf" /* the server writes it */
 #define CONFIG_SETUP_DIR "setup"         /* kvctl setup keeps certificates and the secret there */
 #define CONFIG_WAITING_FILE "kvd.waiting" /* one line: what a node that has no cluster yet waits for */
+/* For the node that founds a cluster: a line for each standby to wait for, and for each voter to leave out. */
+#define CONFIG_FOUNDING_FILE CONFIG_SETUP_DIR "/founding"
+#define CONFIG_FOUNDING_STANDBY "standby "
+#define CONFIG_FOUNDING_WITHOUT "without "
 #define CONFIG_FILE_MAX (1024 * 1024)    /* larger is no settings file; it is read whole into memory */
 
 /*

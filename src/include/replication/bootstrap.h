@@ -41,7 +41,7 @@ typedef struct Bootstrap {
 /*
  * Blank: wait for a cluster. Progress goes to standard output, a line when it changes. With cluster_members
  * and as the first in it: when all the others have answered, and all are blank, *out is a new cluster of
- * them (rule C1). TIMEOUT: *stop was set.
+ * them (rule C1). CONFIG_FOUNDING_FILE may add standbys to them, or leave voters out. TIMEOUT: *stop was set.
  */
 KV_CHECK Status bootstrap_wait(const Control *blank, const volatile sig_atomic_t *stop, Bootstrap *out);
 

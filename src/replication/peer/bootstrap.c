@@ -11,6 +11,9 @@
  * gives them what they belong to, however often anyone is restarted. Before it has written that down
  * nothing has happened; after it, it never coordinates again. One that belongs to a cluster already ends
  * the attempt for good: somebody lost a disk, and what was voted and acknowledged with it.
+ *
+ * kvctl setup changes that list by CONFIG_FOUNDING_FILE. A standby has to be blank, too, because it may have been
+ * promoted; it becomes a member with the others. The file is read in each turn, so an operator can end the wait.
  */
 #include "replication/bootstrap.h"
 
@@ -29,12 +32,13 @@
 	10000 /* who belongs to a cluster, but has not made us a member by then, will not by itself;
                          who does not answer by then is perhaps misspelled: say why */
 #define PROGRESS_MAX 2048
+#define FOUNDING_MAX 4096
 
 /* One of cluster_members. */
 typedef struct Entry {
 	char name[MEMBERSHIP_NAME_MAX + 1];
 	char address[MEMBERSHIP_ADDRESS_MAX + 1];
-	bool answered;
+	bool answered, standby;
 	uint64_t incarnation;
 	uint32_t level; /* that it knows */
 	char client_address[MEMBERSHIP_ADDRESS_MAX + 1];
@@ -87,6 +91,51 @@ read_list(List *l)
 		return status_fail(ST_BAD_SETTING, "cluster_members does not name this node, \"%s\" (node_name)",
 						   config.node_name);
 	return ST_OK;
+}
+
+static void
+leave_out(List *l, const char *text)
+{
+	for (int i = l->n - 1; i > l->self; i--)
+		if (strncmp(text, l->entry[i].name, strlen(l->entry[i].name)) == 0 &&
+			text[strlen(l->entry[i].name)] == '@')
+			memmove(&l->entry[i], &l->entry[i + 1], (size_t) (--l->n - i) * sizeof *l->entry);
+}
+
+static Status
+take_founding_line(List *l, const char *line)
+{
+	if (slice_has_prefix(slice_str(line), slice_str(CONFIG_FOUNDING_WITHOUT))) {
+		leave_out(l, line + strlen(CONFIG_FOUNDING_WITHOUT));
+		return ST_OK;
+	}
+	if (!slice_has_prefix(slice_str(line), slice_str(CONFIG_FOUNDING_STANDBY)))
+		return status_fail(ST_BAD_SETTING, "\"%s\" is not understood", line);
+	KV_TRY(read_entry(l, line + strlen(CONFIG_FOUNDING_STANDBY)));
+	l->entry[l->n - 1].standby = true;
+	return ST_OK;
+}
+
+/* The coordinator makes its list again whenever CONFIG_FOUNDING_FILE is another than `known`. */
+static Status
+follow_founding_file(List *l, char known[FOUNDING_MAX])
+{
+	char *bytes = NULL, *save = NULL, text[FOUNDING_MAX];
+	size_t len = 0;
+	Status st = fs_read_file(CONFIG_FOUNDING_FILE, FOUNDING_MAX - 1, &bytes, &len);
+
+	if (st != ST_OK && st != ST_NOT_FOUND)
+		return st;
+	snprintf(text, sizeof text, "%.*s", (int) len, st == ST_OK ? bytes : "");
+	free(bytes);
+	if (strcmp(text, known) == 0)
+		return ST_OK;
+	memcpy(known, text, FOUNDING_MAX);
+	st = read_list(l);
+	for (char *line = strtok_r(text, "\n", &save); line != NULL && st == ST_OK;
+		 line = strtok_r(NULL, "\n", &save))
+		st = take_founding_line(l, line);
+	return st == ST_OK ? ST_OK : status_prefix(st, CONFIG_FOUNDING_FILE);
 }
 
 static bool
@@ -156,12 +205,28 @@ is_among(const char *name, const char *const *names)
 Status
 bootstrap_keep_settings(bool all)
 {
-	static const char *const of_cluster[] = { "node_name", "port", "listen_addresses", "advertise_address",
-		"peer_port", "peer_listen_addresses", "peer_advertise_address", "cluster_members", "election_timeout",
-		"peer_secret_file", "peer_auth", "peer_tls", "peer_ca_file", "tls_cert_file", "tls_key_file", NULL };
+	static const char *const of_cluster[] = { "node_name",
+											  "port",
+											  "listen_addresses",
+											  "advertise_address",
+											  "peer_port",
+											  "peer_listen_addresses",
+											  "peer_advertise_address",
+											  "cluster_members",
+											  "election_timeout",
+											  "peer_secret_file",
+											  "peer_auth",
+											  "peer_tls",
+											  "peer_ca_file",
+											  "tls_cert_file",
+											  "tls_key_file",
+											  NULL };
 	/* These count only at the first start, which stores what follows from them. */
-	static const char *const first_only[] = { "shards", "shard", "shard_addresses", "placement", "first_auth",
-		"first_user", "first_password_file", "wal_segment_size", NULL };
+	static const char *const first_only[] = {
+		"shards",     "shard",      "shard_addresses",     "placement",
+		"first_auth", "first_user", "first_password_file", "wal_segment_size",
+		NULL
+	};
 
 	for (int i = 0; i < config_count(); i++) {
 		ConfigItem item;
@@ -214,6 +279,8 @@ ask(Entry *e)
 	if (e->answered)
 		return ST_OK;
 	st = peers_identify(e->address, &e->incarnation, &e->level, name, e->client_address);
+	if (st == ST_OK && e->standby) /* a bundle of an earlier release does not have its name */
+		memcpy(e->name, name, sizeof e->name);
 	if (st == ST_OK && strcmp(name, e->name) != 0)
 		st = status_fail(ST_BAD_SETTING, "its node_name is %s, but cluster_members says %s", name, e->name);
 	e->answered = st == ST_OK;
@@ -238,7 +305,8 @@ ask_all(List *l, bool late, char last[PROGRESS_MAX], Status *st)
 			continue;
 		*st = ask(e);
 		if (*st != ST_OK)
-			snprintf(line, sizeof line, "no new cluster is formed: %s; %s", e->trouble, replace_advice(l));
+			snprintf(line, sizeof line, "no new cluster is formed: %s; %s", e->trouble,
+					 e->standby ? "to join that cluster, repeat kvctl setup install" : replace_advice(l));
 		if (*st != ST_OK || e->answered)
 			continue;
 		len += (size_t) snprintf(line + len, sizeof line - len, "%s %s@%s", all ? "waiting for" : ",",
@@ -271,7 +339,8 @@ found_cluster(const List *l, const Control *blank, Bootstrap *out)
 		memcpy(node->peer_address, e->address, sizeof node->peer_address);
 		memcpy(node->client_address, e->client_address, sizeof node->client_address);
 		node->incarnation = e->incarnation;
-		node->voter = true;
+		node->voter = !e->standby;
+		node->standby = e->standby;
 		if (i != l->self && e->level < m->level)
 			m->level = e->level;
 		if (i != l->self)
@@ -279,6 +348,8 @@ found_cluster(const List *l, const Control *blank, Bootstrap *out)
 		node->incarnation = blank->node_incarnation;
 		snprintf(node->client_address, sizeof node->client_address, "%s", peer_self.client_address);
 	}
+	while (m->level < LEVEL_STANDBY && m->node[m->n - 1].standby) /* they are last, and can be added later */
+		m->n--;
 	out->control.format = m->level;
 	printf("all %d nodes have answered: cluster formed\n", l->n);
 	fflush(stdout);
@@ -328,7 +399,7 @@ look_at_coordinator(List *l, uint64_t *since_ns, bool late, char last[PROGRESS_M
 static Status
 wait_loop(const Control *blank, List *l, const volatile sig_atomic_t *stop, Bootstrap *out)
 {
-	char last[PROGRESS_MAX] = "", line[PROGRESS_MAX];
+	char last[PROGRESS_MAX] = "", line[PROGRESS_MAX], founding[FOUNDING_MAX] = "";
 	bool coordinates = l->n > 0 && l->self == 0;
 	uint64_t late_ns = 0, begun_ns = clock_mono_ns();
 	PeerForm form;
@@ -353,6 +424,8 @@ wait_loop(const Control *blank, List *l, const volatile sig_atomic_t *stop, Boot
 			adopt(&form, blank, out);
 			return ST_OK;
 		}
+		if (coordinates)
+			KV_TRY(follow_founding_file(l, founding));
 		if (coordinates && ask_all(l, late, last, &st))
 			return found_cluster(l, blank, out);
 		if (coordinates && st != ST_OK)

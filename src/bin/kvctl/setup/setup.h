@@ -4,6 +4,7 @@
  * setup_folder.c       the operator's folder: new, add, replace, renew
  * setup_bundle.c       the file that is copied to a node, and the addresses and files that both sides use
  * setup_install.c      install, on the node's machine
+ * setup_founding.c     which nodes the first voter waits for
  * setup_promote.c      promote, on a standby's machine
  * setup_node.c         what those two share
  * setup_certificate.c  keys and certificates
@@ -36,6 +37,7 @@ enum {
 	SETUP_ANY_HOST,
 	SETUP_STANDBY,
 	SETUP_YES,
+	SETUP_WITHOUT,
 	SETUP_OPTIONS
 };
 
@@ -80,6 +82,9 @@ void bundle_free(Bundle *b);
 /* Does BUNDLE_JOINS end with this? */
 #define BUNDLE_STANDBY " --standby"
 bool bundle_is_for_standby(const Bundle *b);
+/* In BUNDLE_SETTINGS, before NAME@HOST:PEER_PORT,... They are comments, so that earlier releases take the bundle. */
+#define BUNDLE_STANDBYS_LINE "# The standbys: "
+#define BUNDLE_FOUNDER_LINE "# The first voter: "
 
 /* HOST, HOST:PORT or HOST:PORT/PEER_PORT. A final dot of HOST is dropped, as TLS clients do. */
 KV_CHECK Status setup_parse_address(const char *text, SetupAddress *out);

@@ -284,6 +284,20 @@ list_nodes(const Folder *f, int but, bool as_members, Buf *out)
 	return ST_OK;
 }
 
+/* A voter's bundle names the standbys, and a standby's the first voter (setup_founding.h). */
+static Status
+put_founding_line(const Folder *f, bool for_standby, Buf *out)
+{
+	const char *before = for_standby ? BUNDLE_FOUNDER_LINE : BUNDLE_STANDBYS_LINE;
+	size_t begin = out->len;
+
+	for (int i = 1; i <= f->last && !(for_standby && out->len > begin); i++)
+		if (f->node[i].exists && bundle_is_for_standby(&f->node[i].bundle) != for_standby)
+			KV_TRY(buf_printf(out, "%sn%d@%s:%u", out->len > begin ? "," : before, i, f->node[i].at.shown,
+							  f->node[i].at.peer_port));
+	return out->len > begin ? buf_printf(out, "\n\n") : ST_OK;
+}
+
 static Status
 put_settings(const Folder *f, int number, Buf *out)
 {
@@ -313,6 +327,7 @@ put_settings(const Folder *f, int number, Buf *out)
 						   "first_password_file = '" CONFIG_SETUP_DIR "/admin.password'\n\n"));
 	if (is_standby)
 		KV_TRY(buf_printf(out, "stale_reads = standby\n\n"));
+	KV_TRY(put_founding_line(f, is_standby, out));
 	KV_TRY(buf_append_slice(out, slice_buf(&f->settings)));
 	config_init();
 	return config_apply(slice_buf(out), slice_str(""), false, NULL);
@@ -604,7 +619,7 @@ static const Step steps[] = {
 	{ "renew", "FOLDER", 2, 2, FOR_CERTIFICATES, renew_certificates },
 	{ "install", "BUNDLE [-D DIR]", 2, 2,
 	  OF(SETUP_RESTORE) | OF(SETUP_TIME) | OF(SETUP_LSN) | OF(SETUP_BACKUP) | OF(SETUP_NO_START) |
-		  OF(SETUP_ANY_HOST),
+		  OF(SETUP_ANY_HOST) | OF(SETUP_WITHOUT),
 	  NULL },
 	{ "promote", "[SHARD=HOST]... [-D DIR] [--yes]", 1, INT32_MAX, OF(SETUP_YES), NULL },
 };

@@ -9,12 +9,11 @@
 #include <unistd.h>
 
 #include "answer_table.h"
-#include "common/config.h"
 #include "port/clock.h"
 #include "port/config_files.h"
 #include "port/fs.h"
 #include "port/net.h"
-#include "setup_node.h"
+#include "setup_founding.h"
 
 #define PREVIOUS_DIR CONFIG_SETUP_DIR "/previous"
 #define ASK_MS 3000 /* whether the other nodes are a cluster */
@@ -125,6 +124,7 @@ check_all(SetupNode *in, const Args *a)
 	KV_TRY(bundle_read(a->positional[1].data, &in->bundle));
 	KV_TRY(setup_parse_address(part(in, BUNDLE_ADDRESS), &in->at));
 	KV_TRY(certificate_check_time(slice_buf(&in->bundle.part[BUNDLE_CERTIFICATE]), &in->days));
+	KV_TRY(founding_plan(in, a));
 	KV_TRY(node_find_owner(in));
 	KV_TRY(check_directory(in));
 	if (in->is_installed && in->backups != NULL)
@@ -176,6 +176,7 @@ write_files(SetupNode *in)
 	}
 	for (int i = in->backups != NULL ? BUNDLE_KEY : BUNDLE_PASSWORD; i < BUNDLE_PARTS; i++)
 		KV_TRY(write_part(in, (BundlePart) i));
+	KV_TRY(founding_write(in));
 	if (in->is_installed || in->backups != NULL)
 		return ST_OK;
 	kvd_path(in->ctl, kvd, sizeof kvd);
@@ -285,7 +286,7 @@ explain_refusal(const SetupNode *in, Status st)
  * Unless the bundle says so, a member is replaced only when the leader has found an empty node at its address.
  */
 static Status
-correct_way(SetupNode *in, const char **way)
+correct_way(SetupNode *in, const char **way, bool *is_answered)
 {
 	uint64_t end_ns = clock_mono_ns() + JOIN_MS * UINT64_C(1000000);
 	Standing s = { 0 };
@@ -293,6 +294,7 @@ correct_way(SetupNode *in, const char **way)
 	while (waits_for_cluster(in) && part(in, BUNDLE_OTHERS)[0] != '\0') {
 		Status st = ask_standing(in, &s);
 
+		*is_answered = st == ST_OK;
 		if (st != ST_OK)
 			return may_be_unformed(st) || !waits_for_cluster(in) ? ST_OK : explain_refusal(in, st);
 		if (!s.is_member || s.has_lost_data || strcmp(*way, "replace") == 0) {
@@ -329,46 +331,32 @@ join_cluster(SetupNode *in, const char *way)
 					   name, way, member, as_standby ? BUNDLE_STANDBY : "");
 }
 
-/* cluster_members has only the voters, whereas the list of the others has the standbys, too. */
-static bool
-has_standby(const SetupNode *in)
-{
-	const char *members = strstr(part(in, BUNDLE_SETTINGS), "\ncluster_members");
-	int standbys = part(in, BUNDLE_OTHERS)[0] != '\0' ? 2 : 1;
-
-	for (const char *at = part(in, BUNDLE_OTHERS); *at != '\0'; at++)
-		standbys += *at == ',';
-	while (members != NULL && *++members != '\n' && *members != '\0')
-		standbys -= *members == '@';
-	return standbys > 0;
-}
-
-/* After a promotion, all voters are installed again. If they start together, they must not found an empty cluster. */
-static Status
-forbid_founding(SetupNode *in)
-{
-	buf_clear(&in->text);
-	KV_TRY(config_conf_text(slice_buf(&in->bundle.part[BUNDLE_SETTINGS]), "cluster_members", "", &in->text));
-	return setup_write_file(in->dir, CONFIG_FILE, slice_buf(&in->text));
-}
-
 /* *state: what became of the node. */
 static Status
 start_node(SetupNode *in, const char **state)
 {
-	bool is_standby = bundle_is_for_standby(&in->bundle);
+	bool is_standby = bundle_is_for_standby(&in->bundle), is_answered = false;
 	const char *way = part(in, BUNDLE_JOINS);
 
 	if (is_standby)
 		way = slice_has_prefix(slice_str(way), slice_str("add")) ? "add" : "replace";
 	KV_TRY(node_start(in));
-	KV_TRY(correct_way(in, &way));
-	*state = "runs";
+	KV_TRY(correct_way(in, &way, &is_answered));
+	*state = is_standby && !in->is_installed ? "runs as a standby" : "runs";
 	if (!waits_for_cluster(in))
 		return ST_OK;
 	*state = "runs, and the cluster forms as soon as all its nodes do";
-	if (strcmp(way, "found") == 0)
+	in->waits = strcmp(way, "found") == 0;
+	if (in->waits)
 		return ST_OK;
+	*state = "runs, and joins as a standby as soon as all nodes of the folder do";
+	if (is_standby && !is_answered && (founding_awaits_standby(in) || !waits_for_cluster(in)))
+		return ST_OK;
+	if (is_standby && !is_answered) { /* the cluster may have been founded just now, with this node */
+		KV_TRY(correct_way(in, &way, &is_answered));
+		if (!waits_for_cluster(in))
+			return ST_OK;
+	}
 	*state = is_standby ? "has joined the cluster as a standby, and copies the data"
 						: "has joined the cluster, and votes when it has copied the data";
 	return join_cluster(in, way);
@@ -384,8 +372,6 @@ install(SetupNode *in, const Args *a)
 	KV_TRY(make_directory(in));
 	if (in->backups != NULL)
 		KV_TRY(restore_data(in));
-	else if (!in->is_installed && has_standby(in) && ask_standing(in, &(Standing){ 0 }) == ST_OK)
-		KV_TRY(node_run_as_owner(in, forbid_founding, "the installation"));
 	if (a->option[SETUP_NO_START] == NULL)
 		KV_TRY(start_node(in, &state));
 	if (in->ctl->quiet)
@@ -396,6 +382,8 @@ install(SetupNode *in, const Args *a)
 			in->dir);
 	terminal_printf(out, "%s %s. Its certificate is valid for %d days.\n", part(in, BUNDLE_NAME), state,
 					in->days);
+	if (in->waits)
+		founding_explain(in, out);
 	if (in->backups != NULL)
 		terminal_printf(out,
 						"It has the bundle's settings. Next, install the other bundles without --restore.\n");
@@ -413,6 +401,7 @@ setup_install(Ctl *ctl, const Args *a)
 	in.keys = setup_path(in.dir, CONFIG_SETUP_DIR);
 	st = install(&in, a);
 	bundle_free(&in.bundle);
+	buf_free(&in.founding);
 	buf_free(&in.text);
 	return st == ST_OK ? EXIT_DONE : ctl_fail_hint(ctl, ST_USAGE, "");
 }

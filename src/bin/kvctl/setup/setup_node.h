@@ -27,6 +27,8 @@ typedef struct SetupNode {
 	bool is_installed; /* the directory is this node's already */
 	bool has_unused;   /* it is that of a server that nobody has used, such as a package has started */
 	int days;          /* that the certificate has left */
+	Buf founding;      /* the text of CONFIG_FOUNDING_FILE */
+	bool waits;        /* for the cluster to be founded */
 	Buf text;
 } SetupNode;
 

@@ -1,0 +1,183 @@
+/*
+ * setup_founding.c - which nodes of a folder the first voter waits for (setup_founding.h). kvctl.
+ */
+#include "setup_founding.h"
+
+#include "port/config_files.h"
+#include "port/fs.h"
+#include "port/net.h"
+
+#define LIST_MAX 4096
+#define NODE_MAX (SETUP_HOST_MAX + 64)
+#define PROBE_MS 2000
+
+/* A list NAME@HOST:PEER_PORT,... that follows `after` in the bundle's settings. False: that line is missing. */
+static bool
+read_list(const SetupNode *in, const char *after, char list[LIST_MAX])
+{
+	const char *at = strstr((const char *) in->bundle.part[BUNDLE_SETTINGS].data, after);
+
+	list[0] = '\0';
+	if (at == NULL)
+		return false;
+	at += strlen(after);
+	(void) snprintf(list, LIST_MAX, "%.*s", (int) strcspn(at, "'\n"), at);
+	return true;
+}
+
+static bool
+next_node(const char **list, char node[NODE_MAX])
+{
+	size_t len = strcspn(*list, ",");
+
+	(void) snprintf(node, NODE_MAX, "%.*s", (int) len, *list);
+	*list += len + ((*list)[len] == ',');
+	return len > 0;
+}
+
+static bool
+has_name(const char *node, const char *name)
+{
+	return strncmp(node, name, strlen(name)) == 0 && node[strlen(name)] == '@';
+}
+
+static int
+count_nodes(const char *list)
+{
+	char node[NODE_MAX];
+	int n = 0;
+
+	while (next_node(&list, node))
+		n++;
+	return n;
+}
+
+/*
+ * A bundle of an earlier release has only the standbys' ports for clients. They are among the others, usually last.
+ * After a wrong guess the founder waits, and says for which address.
+ */
+static Status
+guess_standbys(const SetupNode *in, const char *voters, char list[LIST_MAX])
+{
+	const char *others = (const char *) in->bundle.part[BUNDLE_OTHERS].data;
+	char node[NODE_MAX];
+	SetupAddress at;
+
+	for (int i = 1, n = count_nodes(voters); next_node(&others, node); i++) {
+		size_t len = strlen(list);
+
+		if (i < n)
+			continue;
+		KV_TRY(setup_parse_address(node, &at));
+		(void) snprintf(list + len, LIST_MAX - len, "%sn%d@%s:%u", len > 0 ? "," : "", i + 1, at.shown,
+						at.peer_port);
+	}
+	return ST_OK;
+}
+
+static Status
+read_nodes(const SetupNode *in, char voters[LIST_MAX], char standbys[LIST_MAX])
+{
+	(void) read_list(in, "\ncluster_members = '", voters);
+	if (read_list(in, "\n" BUNDLE_STANDBYS_LINE, standbys) || voters[0] == '\0')
+		return ST_OK;
+	return guess_standbys(in, voters, standbys);
+}
+
+static bool
+is_left_out(const Args *a, const char *node)
+{
+	for (int i = 0; i < a->listed; i++)
+		if (has_name(node, a->list[i]))
+			return true;
+	return false;
+}
+
+static bool
+is_listed(const char *list, const char *name)
+{
+	char node[NODE_MAX];
+
+	while (next_node(&list, node))
+		if (has_name(node, name))
+			return true;
+	return false;
+}
+
+static Status
+check_left_out(const SetupNode *in, const char *name, const char *voters, const char *standbys)
+{
+	if (!has_name(voters, (const char *) in->bundle.part[BUNDLE_NAME].data))
+		return status_fail(ST_USAGE, "only the first voter founds the cluster: use --without on its machine");
+	if (has_name(voters, name))
+		return status_fail(ST_USAGE, "--without %s names this node itself", name);
+	if (!is_listed(voters, name) && !is_listed(standbys, name))
+		return status_fail(ST_USAGE, "--without %s: the nodes of this bundle are %s%s%s", name, voters,
+						   standbys[0] != '\0' ? "," : "", standbys);
+	return ST_OK;
+}
+
+Status
+founding_plan(SetupNode *in, const Args *a)
+{
+	char voters[LIST_MAX], standbys[LIST_MAX], node[NODE_MAX];
+
+	KV_TRY(read_nodes(in, voters, standbys));
+	for (int i = 0; i < a->listed; i++)
+		KV_TRY(check_left_out(in, a->list[i], voters, standbys));
+	for (const char *list = voters; next_node(&list, node);)
+		if (is_left_out(a, node))
+			KV_TRY(buf_printf(&in->founding, CONFIG_FOUNDING_WITHOUT "%s\n", node));
+	for (const char *list = standbys; next_node(&list, node);)
+		if (!is_left_out(a, node))
+			KV_TRY(buf_printf(&in->founding, CONFIG_FOUNDING_STANDBY "%s\n", node));
+	return ST_OK;
+}
+
+Status
+founding_write(SetupNode *in)
+{
+	if (in->founding.len == 0 && !fs_is_file(setup_path(in->dir, CONFIG_FOUNDING_FILE).text))
+		return ST_OK;
+	return setup_write_file(in->dir, CONFIG_FOUNDING_FILE, slice_buf(&in->founding));
+}
+
+static bool
+listens(const char *address, bool at_peer_port)
+{
+	SetupAddress at;
+	int fd;
+
+	if (setup_parse_address(address, &at) != ST_OK ||
+		net_connect(at.host, (uint16_t) (at_peer_port ? at.peer_port : at.port), PROBE_MS, &fd) != ST_OK)
+		return false;
+	net_close(fd);
+	return true;
+}
+
+/* A node that has no cluster listens for other nodes, but not for clients. */
+bool
+founding_awaits_standby(const SetupNode *in)
+{
+	const char *others = (const char *) in->bundle.part[BUNDLE_OTHERS].data, *at;
+	char founder[LIST_MAX], first[NODE_MAX];
+
+	if (!next_node(&others, first) || listens(first, false))
+		return false;
+	at = read_list(in, "\n" BUNDLE_FOUNDER_LINE, founder) ? strchr(founder, '@') : NULL;
+	return at != NULL ? listens(at + 1, false) : listens(first, true);
+}
+
+void
+founding_explain(const SetupNode *in, FILE *out)
+{
+	char voters[LIST_MAX], standbys[LIST_MAX];
+
+	if (read_nodes(in, voters, standbys) == ST_OK && standbys[0] != '\0')
+		terminal_printf(
+			out,
+			"That includes the standbys, which may have data: %s. If one has been promoted, repeat this "
+			"command when it can be reached. If one is missing for good, add --without NAME on the "
+			"first voter's machine.\n",
+			standbys);
+}

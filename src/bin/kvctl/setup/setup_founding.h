@@ -1,0 +1,21 @@
+/*
+ * setup_founding.h - for kvctl setup install: no cluster is founded before every node of the folder is known to be empty.
+ *
+ * After a promotion, a standby has the data while all voters are empty. So the first voter, which founds the cluster,
+ * waits for the standbys, too (replication/bootstrap.h).
+ */
+#ifndef KVCTL_SETUP_FOUNDING_H
+#define KVCTL_SETUP_FOUNDING_H
+
+#include "setup_node.h"
+
+/* Fills in->founding, before anything is changed. USAGE: --without names no node that can be left out. */
+KV_CHECK Status founding_plan(SetupNode *in, const Args *a);
+/* As the node's owner. */
+KV_CHECK Status founding_write(SetupNode *in);
+/* Does the first voter run without a cluster? It then makes this standby a member when it founds one. */
+bool founding_awaits_standby(const SetupNode *in);
+/* Tell the operator of a voter that waits which standbys it waits for. */
+void founding_explain(const SetupNode *in, FILE *out);
+
+#endif
