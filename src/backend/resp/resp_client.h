@@ -78,6 +78,8 @@ typedef struct RespBatch {
 typedef struct CopiesWait {
 	enum { COPIES_OF_OWN_SHARD, COPIES_OF_SAME_TERM, COPIES_OF_OTHER_SHARDS } step;
 	bool wants_local;
+	bool at_once;             /* it is part of a script or of a MULTI */
+	bool is_marked;           /* as blocked, in the roster */
 	int64_t wanted;           /* followers */
 	int64_t local, followers; /* the lowest numbers of the shards so far */
 	uint64_t began_ns, until_ns;

@@ -141,7 +141,7 @@ confirm(Router *r, const FollowerRequest *q)
 static bool
 is_fresh_enough(void)
 {
-	return atomic_load(&nodestate()->has_joined) &&
+	return atomic_load(&nodestate()->has_joined) && !atomic_load(&nodestate()->was_removed) &&
 		   (config.stale_reads_max_lag == 0 || replstate_lag_ms() <= config.stale_reads_max_lag);
 }
 

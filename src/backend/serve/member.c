@@ -31,7 +31,7 @@
 uint64_t loop_now_ns;
 
 static struct {
-	Link all, ready, on_log, on_round, on_conflict;
+	Link all, ready, on_log, on_round, on_copies, on_conflict;
 	size_t count;
 	Buf timers;             /* PoolMember *[], a heap by due_ns, with room for all members */
 	const PoolMember *last; /* that has begun a batch */
@@ -41,6 +41,7 @@ static struct {
 } members = { .all = { &members.all, &members.all },
 			  .ready = { &members.ready, &members.ready },
 			  .on_log = { &members.on_log, &members.on_log },
+			  .on_copies = { &members.on_copies, &members.on_copies },
 			  .on_conflict = { &members.on_conflict, &members.on_conflict },
 			  .on_round = { &members.on_round, &members.on_round } };
 
@@ -229,6 +230,19 @@ wake_confirmed(void)
 	}
 }
 
+/* The consensus worker wakes this process when further members have answered. */
+static void
+wake_copied(void)
+{
+	for (Link *at = members.on_copies.next, *next; at != &members.on_copies; at = next) {
+		Client *c = OWNER_OF(at, PoolMember, waits)->client;
+
+		next = at->next;
+		if (replstate_await_copies(c->park.position, c->park.copies))
+			member_wake(c, 0);
+	}
+}
+
 /* They run before all others, because this process is the head of the conflict queue for one iteration only. */
 static void
 wake_conflicting(void)
@@ -251,6 +265,7 @@ members_tend_log(void)
 	Lsn last, first = wake_applied(&last);
 
 	wake_confirmed();
+	wake_copied();
 	serve_log_want(first, last, undisturbed && !members_are_ready());
 	if (first != 0 && kvstore_applied() >= first)
 		(void) wake_applied(&last);
@@ -283,6 +298,7 @@ begin_wait(PoolMember *m)
 		[PARK_TIME] = WAITS_FOR_SERVER,     [PARK_LOG] = WAITS_FOR_LOG,
 		[PARK_CHANGE] = WAITS_FOR_CHANGE,   [PARK_LINK] = WAITS_FOR_NODE,
 		[PARK_BACKEND] = WAITS_FOR_NOTHING, [PARK_CONFLICT_QUEUE] = WAITS_FOR_KEY,
+		[PARK_COPIES] = WAITS_FOR_NODE,
 	};
 	Client *c = m->client;
 	bool listens = c->subscribed && (c->park.on == PARK_NONE || c->park.on == PARK_CHANGE);
@@ -297,6 +313,8 @@ begin_wait(PoolMember *m)
 		member_wake(c, 0);
 	else if (c->park.on == PARK_CONFLICT_QUEUE && !m->ready)
 		link_append(&members.on_conflict, &m->waits);
+	else if (c->park.on == PARK_COPIES && !m->ready)
+		link_append(&members.on_copies, &m->waits);
 	else if (c->park.position != 0 && !m->ready)
 		link_append(&members.on_log, &m->waits);
 	else if (c->op_wait.parked && c->op_wait.ticket != 0 && c->op_wait.index == 0 && !m->ready)

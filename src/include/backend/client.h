@@ -95,6 +95,7 @@ typedef enum ParkOn {
 	PARK_ITERATION, /* the next iteration of the loop */
 	PARK_TIME,      /* only Park.until_ns */
 	PARK_LOG,       /* until Park.position is applied. The loop has the log synced */
+	PARK_COPIES,    /* until Park.copies other members have the log up to Park.position */
 	PARK_CHANGE,    /* one of its interests (storage/wait.h). All earlier requests have their answers */
 	/* until its pool backend is the head of the queue (backend/conflict_queue.h) */
 	PARK_CONFLICT_QUEUE,
@@ -107,6 +108,7 @@ typedef struct Park {
 	bool needs_client; /* the connection is closed as soon as its input ends. PARK_CHANGE implies this */
 	uint64_t until_ns; /* of clock_mono_ns(): it runs again by then. 0: there is no such time */
 	Lsn position;
+	int copies;
 	SpentKind spent; /* how the slow log counts the wait; 0: as is usual for `on` */
 } Park;
 

@@ -56,6 +56,8 @@ typedef struct NodeState {
 	_Atomic uint32_t refilling;
 	/* Consensus worker: this node is a standby; it votes, or has applied the record that made it a member. */
 	_Atomic bool is_standby, has_joined;
+	/* Consensus worker: the others have said that this node is no member, and no leader has spoken to it since. */
+	_Atomic bool was_removed;
 	/* written by the postmaster at the start, then by the mapper */
 	_Atomic uint32_t claim;          /* ClaimState (replication/claim.h) */
 	_Atomic uint32_t claim_generation; /* of the gate when the claim was checked last */

@@ -152,6 +152,13 @@ void replstate_urge(void);
 bool replstate_is_urgent(void);
 /* Consensus worker: takes the bits of those followers. Two that share a bit are both hurried. */
 uint64_t replstate_take_hurried(void);
+
+/* Any process: how many other members have the log up to `at` on disk? 0 unless this node leads. REQUIRES at > 0. */
+int replstate_copies(Lsn at);
+/* Do n of them have it? If not, this process is woken when that may have changed, and has to ask again. */
+bool replstate_await_copies(Lsn at, int n);
+/* Consensus worker: the positions of the other members, and then zeros. */
+void replstate_publish_copies(const Lsn descending[MEMBERSHIP_NODES_MAX]);
 #define REPL_HURRY_BIT(node) (UINT64_C(1) << (node) % 64)
 /* Since the start: linearizable reads by lease and by asking the others, rounds that answered the latter. */
 typedef struct ReplReads {

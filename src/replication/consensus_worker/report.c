@@ -9,6 +9,7 @@
 #include "consensus_internal.h"
 #include "ipc/nodestate.h"
 #include "lag.h"
+#include "replication/leaderless.h"
 #include "storage/kvstore.h"
 #include "storage/level.h"
 #include "storage/notifier.h"
@@ -190,6 +191,29 @@ publish(uint64_t us)
 	compare_show(&v);
 	publish_standing(&v);
 	replstate_publish(&v);
+	/* That stays so if the others can no longer be reached, and thus no longer say it. */
+	if (v.leader != 0 || leaderless_is_removed())
+		atomic_store(&nodestate()->was_removed, v.leader == 0);
+}
+
+/* Requests wait for these, so they cannot wait for the next view. */
+static void
+publish_copies(void)
+{
+	const Membership *m = &cons.current.members;
+	Lsn descending[MEMBERSHIP_NODES_MAX] = { 0 };
+
+	for (int i = 0; i < m->n && cons.raft.role == RAFT_LEADER; i++) {
+		const RaftPeer *p = raft_peer(&cons.raft, m->node[i].incarnation);
+		int at = i;
+
+		if (p == NULL || p->id == cons.raft.self)
+			continue;
+		for (; at > 0 && descending[at - 1] < p->seen; at--)
+			descending[at] = descending[at - 1];
+		descending[at] = p->seen;
+	}
+	replstate_publish_copies(descending);
 }
 
 /* Changes when the state of a member does: kvctl chooses by it whom a backup is copied from. */
@@ -216,6 +240,7 @@ report_turn(uint64_t us)
 	bool new_role = leader != r->leader || gate_open != cons.gate_open;
 
 	lag_note(r->end, us);
+	publish_copies();
 	if (atomic_load(&nodestate()->refilling) != 0 && replstate_lag_ms() != UINT32_MAX)
 		atomic_store(&nodestate()->refilling, 0);
 	if (us < next_us && term == r->vote.term && !new_role && config == cons.current.start &&

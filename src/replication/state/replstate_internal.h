@@ -16,6 +16,7 @@ typedef struct ReplReader {
 	_Alignas(64) _Atomic uint64_t ticket; /* that it sleeps for; 0 none */
 	_Atomic uint64_t by_lease, by_round;  /* counters; the slot's next process counts on */
 	_Atomic uint64_t polled_ticket;       /* as `ticket`, of replstate_read_ask() */
+	_Atomic uint32_t copies_awaited;      /* bit i: it waits for ReplShared.copies[i] to rise */
 } ReplReader;
 
 typedef struct ReplShared {
@@ -34,6 +35,9 @@ typedef struct ReplShared {
 	_Atomic uint64_t rounds;
 	_Atomic uint64_t hurried;         /* backends set REPL_HURRY_BIT(), and the worker clears all */
 	_Atomic uint64_t urgent_until_ms; /* monotonic; any backend */
+	/* -- replstate_copies.c. Writer: consensus worker; backends set bits, as in their own lines */
+	_Alignas(64) _Atomic uint64_t copies[MEMBERSHIP_NODES_MAX];
+	_Atomic uint32_t copies_awaited;
 	/* -- the mailbox: replstate_mail.c */
 	_Alignas(64) _Atomic uint64_t mail; /* state, slot and generation of who asks */
 	ReplRequest request;

@@ -17,14 +17,17 @@
 #include "resp_commands.h"
 #include "resp_early.h"
 #include "resp_multi.h"
+#include "resp_roster.h"
 #include "storage/size_limit.h"
 #include "storage/wal_defer.h"
 
 #define WAITAOF_WORDS 4
-/* The followers are looked at again after this part of the time so far, within these bounds. */
-#define PAUSE_PART 8
-#define PAUSE_MIN_NS MS_NS
-#define PAUSE_MAX_NS (100 * MS_NS)
+/* A waiting client looks so often for what wakes nobody: CLIENT UNBLOCK, or a member that was removed. */
+#define LOOK_NS (100 * MS_NS)
+/* The leader's own sync is looked at again after this part of the time so far. */
+#define SYNC_PAUSE_PART 8
+/* Another node waits until the timeout, too. Its answer gets this time for its way. */
+#define ANSWER_NS (250 * MS_NS)
 /* A client may close its side right after a request, and still read. Its wait continues for so long (rule P7). */
 #define HALF_CLOSED_NS (1000 * MS_NS)
 
@@ -36,34 +39,33 @@ typedef struct Question {
 
 /* ---- at the leader */
 
-/* How many other nodes have all up to `at`? *more: others may still get there. */
+/* What is applied is on a majority, so that many other nodes have it. */
 static int
-count_replicas(Lsn at, bool *more)
+certain_copies(const ReplView *v)
 {
-	int n = 0, voters = 0;
-	ReplView v;
+	int voters = 0;
 
-	replstate_view(&v);
-	for (const ReplPeer *p = v.peer; p < v.peer + v.n; p++) {
-		n += p->id != v.self && p->acked >= at;
+	for (const ReplPeer *p = v->peer; p < v->peer + v->n; p++)
 		voters += p->voter;
-	}
-	if (n < voters / 2) /* positions are published with a delay, but what is applied is on a majority */
-		n = voters / 2;
-	*more = n < v.n - 1;
-	return n;
+	return voters / 2;
 }
 
-/* The leader may be holding the log back from a follower that no commit needs. */
+/* The leader may be holding the log back from a follower that no commit needs. The view may be 100 ms old. */
 static void
-hurry_replicas(Lsn at)
+hurry_replicas(const ReplView *v, Lsn at)
 {
-	ReplView v;
-
-	replstate_view(&v);
-	for (const ReplPeer *p = v.peer; p < v.peer + v.n; p++)
-		if (p->id != v.self && p->state == REPL_STREAM && p->sent < at)
+	for (const ReplPeer *p = v->peer; p < v->peer + v->n; p++)
+		if (p->id != v->self && p->state == REPL_STREAM && p->sent < at)
 			replstate_hurry(p->id);
+}
+
+/* The time that another node, or the log, has for its answer. */
+static int
+patience_left_ms(const CopiesWait *w)
+{
+	uint64_t now_ns = clock_mono_ns(), end_ns = w->until_ns + ANSWER_NS;
+
+	return end_ns > now_ns ? (int) ((end_ns - now_ns) / MS_NS) + 1 : 0;
 }
 
 /* All that the client has written is applied, or was answered early (rule Z4). */
@@ -73,7 +75,9 @@ find_position(RespClient *k)
 	uint32_t generation = wal_generation();
 
 	if (k->txn == NULL) {
-		KV_TRY(op_await_early(&k->client, size_limits_early_end(), RESP_DEADLINE_MS));
+		int timeout_ms = k->copies.at_once ? RESP_DEADLINE_MS : patience_left_ms(&k->copies) + 1;
+
+		KV_TRY(op_await_early(&k->client, size_limits_early_end(), timeout_ms));
 		if ((k->router.from_node || k->early_term != 0) &&
 			(!wal_generation_open(generation) || wal_generation() != generation))
 			return replstate_not_leader();
@@ -82,21 +86,44 @@ find_position(RespClient *k)
 	return ST_OK;
 }
 
+/* copies: of so many other nodes; 0: only the leader's own sync is missing. */
 static Status
-pause_for_followers(Client *c, const CopiesWait *w, uint64_t now_ns)
+pause_for(Client *c, const CopiesWait *w, int copies, uint64_t now_ns)
 {
 	uint64_t waited_ns = now_ns - w->began_ns;
-	uint64_t pause_ns =
-		min_u64(min_u64(PAUSE_MIN_NS + waited_ns / PAUSE_PART, PAUSE_MAX_NS), w->until_ns - now_ns);
+	uint64_t pause_ns = copies > 0 ? LOOK_NS : min_u64(MS_NS + waited_ns / SYNC_PAUSE_PART, LOOK_NS);
+	uint64_t until_ns = min_u64(now_ns + pause_ns, w->until_ns);
+	uint32_t token;
 
 	if (c->pooled)
-		return client_park(c, (Park){ .on = PARK_TIME,
+		return client_park(c, (Park){ .on = copies > 0 ? PARK_COPIES : PARK_TIME,
 									  .needs_client = waited_ns >= HALF_CLOSED_NS,
-									  .until_ns = now_ns + pause_ns,
+									  .until_ns = until_ns,
+									  .position = copies > 0 ? w->position : 0,
+									  .copies = copies,
 									  .spent = SPENT_ON_PURPOSE });
 	if (work_client_has_gone(w->began_ns, now_ns))
 		return status_fail(ST_CLOSED, "the connection has ended during WAIT");
-	procslot_sleep(procslot_prepare_sleep(), pause_ns / 1000 + 1);
+	token = procslot_prepare_sleep();
+	if (copies > 0 && replstate_await_copies(w->position, copies))
+		procslot_cancel_sleep();
+	else
+		procslot_sleep_until(token, until_ns);
+	return ST_OK;
+}
+
+static bool
+is_unblocked(const CopiesWait *w)
+{
+	return w->is_marked && resp_roster_blocked() != BLOCKED;
+}
+
+/* The time is over before the truth is known. A number that is too low promises nothing. */
+static Status
+settle_for(CopiesWait *w, int followers)
+{
+	w->local = 0;
+	w->followers = followers < w->followers ? followers : w->followers;
 	return ST_OK;
 }
 
@@ -106,18 +133,24 @@ wait_here(void *question)
 {
 	RespClient *k = ((Question *) question)->k;
 	CopiesWait *w = &k->copies;
+	Status st = w->position == 0 ? find_position(k) : ST_OK;
 
-	if (w->position == 0)
-		KV_TRY(find_position(k));
+	if (st == ST_TIMEOUT && !w->at_once)
+		return settle_for(w, 0);
+	KV_TRY(st);
 	for (;;) {
 		uint64_t now_ns = clock_mono_ns();
-		bool more, local = wal_synced() >= w->position;
-		int followers = count_replicas(w->position, &more);
+		bool local = wal_synced() >= w->position;
+		int followers = replstate_copies(max_u64(w->position, 1)), needed;
+		ReplView v;
 
+		replstate_view(&v);
+		followers = followers > certain_copies(&v) ? followers : certain_copies(&v);
+		needed = w->wanted < v.n - 1 ? (int) (w->wanted > 0 ? w->wanted : 0) : v.n - 1;
 		if (!local && w->wants_local && wal_synced() < wal_durable())
 			wal_request_sync(w->position);
-		if (((followers >= w->wanted || !more) && (local || !w->wants_local)) || now_ns >= w->until_ns ||
-			child_stop) {
+		if ((followers >= needed && (local || !w->wants_local)) || now_ns >= w->until_ns || child_stop ||
+			is_unblocked(w)) {
 			w->local = local;
 			w->followers = followers;
 			return ST_OK;
@@ -125,9 +158,9 @@ wait_here(void *question)
 		if (!wal_generation_open(wal_generation()) &&
 			(k->router.from_node || route_forwards(&k->router, false)))
 			return replstate_not_leader();
-		if (followers < w->wanted)
-			hurry_replicas(w->position);
-		KV_TRY(pause_for_followers(&k->client, w, now_ns));
+		if (followers < needed)
+			hurry_replicas(&v, w->position);
+		KV_TRY(pause_for(&k->client, w, followers < needed ? needed : 0, now_ns));
 	}
 }
 
@@ -163,6 +196,27 @@ keep_lowest(CopiesWait *w, Slice answer)
 	return ST_OK;
 }
 
+/* True: no other node is waited for any longer. */
+static bool
+stops_asking(RespClient *k)
+{
+	if (patience_left_ms(&k->copies) > 0 && !is_unblocked(&k->copies))
+		return false;
+	if (route_is_asking(&k->router))
+		route_cancel(&k->router);
+	return true;
+}
+
+/* The writes that a leader has answered are on a majority, unless it answered early. */
+static Status
+settle_without(RespClient *k, RoutePlace place)
+{
+	ReplView v;
+
+	replstate_view(&v);
+	return settle_for(&k->copies, place == ROUTE_LEADER && k->early_term == 0 ? certain_copies(&v) : 0);
+}
+
 /* RouteThere */
 static Status
 wait_there(void *question, RoutePlace place, bool *elected)
@@ -173,12 +227,19 @@ wait_there(void *question, RoutePlace place, bool *elected)
 	RouteAnswer a;
 	Status st;
 
+	*elected = false;
+	if (stops_asking(k))
+		return settle_without(k, place);
+	if (!k->client.pooled) /* a pooled client runs again in time, and then cancels */
+		request.timeout_ms = patience_left_ms(&k->copies) + 1;
 	request.parsed = q;
 	request.put = put_question;
 	st = route_ask(&k->router, place, &request, &a);
 	*elected = a.elected;
 	if (client_is_interrupted(&k->client) || a.elected)
 		return st;
+	if (st == ST_TIMEOUT && clock_mono_ns() >= k->copies.until_ns)
+		return settle_without(k, place);
 	q->is_refused = st != ST_OK || a.bytes.data[0] == '-';
 	if (st != ST_OK)
 		return resp_refuse_at(k, place, st);
@@ -198,7 +259,7 @@ wait_everywhere(Question *q)
 		w->step = COPIES_OF_SAME_TERM;
 	}
 	if (w->step == COPIES_OF_SAME_TERM && !q->is_refused) {
-		KV_TRY(resp_early_confirm(k));
+		KV_TRY(k->early_term != 0 && stops_asking(k) ? settle_for(w, 0) : resp_early_confirm(k));
 		w->step = COPIES_OF_OTHER_SHARDS;
 	}
 	for (; w->shards_asked < shards->len / 2 && !q->is_refused; w->shards_asked++) {
@@ -231,8 +292,20 @@ static Status
 continue_wait(RespClient *k, const RespRequest *r)
 {
 	Question q = { k, r, false };
+	Park *park = &k->client.park;
+	Status st = wait_everywhere(&q);
+	bool is_refused;
 
-	return answer(&q, wait_everywhere(&q));
+	if (client_is_parked(&k->client) && route_is_asking(&k->router)) {
+		uint64_t look_ns = min_u64(clock_mono_ns() + LOOK_NS, k->copies.until_ns + ANSWER_NS);
+
+		park->until_ns = park->until_ns != 0 ? min_u64(park->until_ns, look_ns) : look_ns;
+	}
+	if (client_is_parked(&k->client) || !k->copies.is_marked)
+		return answer(&q, st);
+	is_refused = st == ST_OK && !q.is_refused && resp_roster_blocked() == UNBLOCKED_ERROR;
+	resp_roster_end_blocking();
+	return is_refused ? resp_error(k, "UNBLOCKED client unblocked via CLIENT UNBLOCK") : answer(&q, st);
 }
 
 static Status
@@ -247,12 +320,17 @@ begin_wait(RespClient *k, const RespRequest *r, bool local, int64_t wanted)
 	if (st != ST_OK || ms < 0)
 		return resp_refuse(k, st != ST_OK ? st : resp_mistake("timeout is negative"));
 	k->copies = (CopiesWait){ .wants_local = local,
+							  .at_once = at_once,
 							  .wanted = wanted,
 							  .local = 1,
 							  .followers = INT64_MAX,
 							  .began_ns = now_ns,
 							  .until_ns = now_ns + (at_once ? 0 : MS_NS * (uint64_t) resp_wait_ms(r)) };
-	return at_once ? answer(&q, wait_here(&q)) : resp_continue_with(k, r, continue_wait);
+	if (at_once)
+		return answer(&q, wait_here(&q));
+	resp_roster_begin_blocking(k, r);
+	k->copies.is_marked = k->client.owns_seat && resp_roster_blocked() == BLOCKED;
+	return resp_continue_with(k, r, continue_wait);
 }
 
 static Status
