@@ -21,7 +21,8 @@ may name a kind of server of L<Kvd::Redis>.
 A queue's application takes a role and a URL. C<work> runs jobs until it is ended; a job appends its number to the file
 F<done>. C<demo> tries the queue's features, and prints what it saw. C<produce> adds numbered jobs until the file
 F<stop> exists, and prints the number of each that was acknowledged. While the file F<hold> exists, a job of Celery
-or RQ writes its number to F<held>, and waits. These files are in C<$ENV{APP_DIR}>.
+or RQ writes its number to F<held>, and waits. These files are in C<$ENV{APP_DIR}>. The numbers of BullMQ and
+Sidekiq begin at C<$ENV{APP_FIRST}>, if that is set.
 
 =cut
 

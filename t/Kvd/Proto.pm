@@ -152,8 +152,8 @@ sub write_prefix
 sub read_prefix
 {
 	my (%o) = @_;
-	return pack 'CCx2VQ<', defined $o{read} ? $READ{ $o{read} } : 0,
-		(defined $o{at} ? 1 : defined $o{at_time} ? 2 : 0) | ($o{attributes} ? 4 : 0),
+	return pack 'CCCxVQ<', defined $o{read} ? $READ{ $o{read} } : 0,
+		(defined $o{at} ? 1 : defined $o{at_time} ? 2 : 0) | ($o{attributes} ? 4 : 0), $o{database} // 0,
 		$o{deadline} || 0, $o{at} // $o{at_time} // $o{at_least} // 0;
 }
 

@@ -18,8 +18,8 @@ cursor that falls, a revision below a cursor, or a cursor inside a change. Whole
 
 C<new> only sends the request. Options: C<key>, C<prefix>, or C<ranges> (each C<[START, END, FROM]> with END undef for
 no end, or a single key); C<cursor> or C<pieces> (each C<[START, VERSION, NO_INITIAL]>); C<deadline>, C<progress>,
-C<page>; and the flags C<stream>, C<keys_only>, C<previous>, C<expand>, C<initial>, C<allowed>, C<no_expiry>,
-C<follows>.
+C<page>, C<database>; and the flags C<stream>, C<keys_only>, C<previous>, C<expand>, C<initial>, C<allowed>,
+C<no_expiry>, C<follows>.
 
 =cut
 
@@ -33,9 +33,10 @@ my @STATES = qw(here handed_on earlier elsewhere coming);
 
 sub range_bytes
 {
-	my ($range) = @_;
+	my ($range, $database) = @_;
 	my ($start, $end, $from) = ref $range ? @$range : $range;
-	return pack('VVVQ<', !ref $range ? 1 : defined $end ? 0 : 4, length $start, length($end // ''), $from // 0)
+	my $flags = (!ref $range ? 1 : defined $end ? 0 : 4) | ($database // 0) << 8;
+	return pack('VVVQ<', $flags, length $start, length($end // ''), $from // 0)
 		. $start . ($end // '');
 }
 
@@ -47,7 +48,7 @@ sub payload
 	my $flags = 0;
 	$flags |= 1 << $_ for grep { $o{ $FLAGS[$_] } } 0 .. $#FLAGS;
 	return pack('V4Q<VV', $flags, (map { $_ // 0 } @o{qw(deadline progress page cursor)}), 0 + @ranges, 0 + @pieces)
-		. join('', map { range_bytes($_) } @ranges)
+		. join('', map { range_bytes($_, $o{database}) } @ranges)
 		. join('', map { pack 'Q<CC/a*', $_->[1], $_->[2] ? 1 : 0, $_->[0] } @pieces);
 }
 
@@ -65,7 +66,8 @@ sub parse_item
 	($kind, $item{reason}, $flags, $item{type}, $k, $v, @item{qw(count version deadline)}) =
 		unpack 'C4V3Q<2', take($p, 32);
 	$item{kind} = $KINDS[$kind] // die "an item has the kind $kind\n";
-	die "an item has unknown flags\n" if $flags > 3;
+	die "an item has unknown flags\n" if $flags & 12;
+	$item{database} = $flags >> 4 if $flags >> 4;
 	die "an item has the type $item{type}, $item{count} elements and $v bytes\n"
 		if $item{type} > 5 || ($item{type} ? $v : $item{count});
 	@item{qw(revision created counter lease)} = unpack 'Q<4', take($p, 32) if $flags & 2;

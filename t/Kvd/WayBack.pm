@@ -47,7 +47,8 @@ sub new
 {
 	my ($class, $source, $redis, %o) = @_;
 	my @kvctl = ref $source eq 'ARRAY' ? @$source
-		: $source->can('uri') ? (Kvd::Access::under(($source->nodes)[0]{client_port}), kvd_bin('kvctl'), '-u', $source->uri)
+		: $source->can('uri')
+		? (Kvd::Access::under(($source->nodes)[0]{client_port}), kvd_bin('kvctl'), '-u', $source->uri)
 		: (kvd_bin('kvctl'), '-p', $source->port);
 	return bless { kvctl => \@kvctl, redis => $redis, url => "redis://127.0.0.1:$redis->{port}", %o }, $class;
 }

@@ -1,6 +1,6 @@
 #!/usr/bin/perl
 #
-# export_follow.t - kvctl export --follow at one node: what it copies, when it continues, and when it leaves Redis alone.
+# export_follow.t - kvctl export --follow at one node: what it copies, when it continues, and when it refuses.
 #
 # Why so: Redis may have the only good copy. So each refusal also checks that Redis' keys stay as they were.
 #
@@ -54,6 +54,7 @@ sub refuses
 
 say_why('All types, in the first copy and in rounds.');
 fill_samples($kvd, 1000);
+in_kvd('DEL stream:odd'); # Redis 8.8 and Valkey 9.1 cannot read it; see export.t
 in_kvd('SET kvd:export mine', 'SELECT 15', 'SET kvd:export other');
 my $way = way()->start;
 is_copy($way, 'the first copy');
@@ -61,8 +62,9 @@ like($way->said, qr/kvd:export is left out.*^following: Redis has the state of \
 in_kvd('DEL kvd:export');
 must($kvd, [qw(SELECT 1)]);
 fill_samples($kvd, 1000);
-in_kvd('SETBIT bits 4000000 1', [ 'SET', 'long', 'x' x 3_000_000 ], 'APPEND long end', 'SELECT 0', 'DEL set:small',
-	'SET hash:small string', 'RENAME list:large moved', 'XACK stream:large workers 1-1', 'PERSIST expiring');
+in_kvd('DEL stream:odd', 'SETBIT bits 4000000 1', [ 'SET', 'long', 'x' x 3_000_000 ], 'APPEND long end',
+	'SELECT 0', 'DEL set:small', 'SET hash:small string', 'RENAME list:large moved',
+	'XACK stream:large workers 1-1', 'PERSIST expiring');
 is_copy($way, 'a round with all types, another database, and changed types');
 in_kvd('SWAPDB 1 2', 'XREADGROUP GROUP workers eve COUNT 2 STREAMS stream:large >');
 is_copy($way, 'SWAPDB, and a read of a consumer group');
@@ -70,15 +72,24 @@ in_kvd('MULTI', 'SET gone 1', 'EXEC', 'FLUSHDB', 'SET after 1');
 is_copy($way, 'FLUSHDB');
 in_kvd(map { [ 'SET', $_, 1 ] } qw(a b ba c d e f));
 $way->wait_round;
-$node->kvctl(qw(del --yes), @$_)->{code} == 0 or die 'del' for [qw(--prefix b)], [qw(--range d f)];
+$node->kvctl(qw(del --yes), @$_)->{code} == 0 or die "cannot delete a range\n" for [qw(--prefix b)], [qw(--range d f)];
 in_kvd('SET bb 2');
 is_copy($way, 'deleted ranges');
 my ($lease) = $node->kvctl(qw(lease grant 1h))->{out} =~ /(\w+)/;
-$node->kvctl(qw(put c leased --lease), $lease)->{code} == 0 or die 'put';
+$node->kvctl(qw(put c leased --lease), $lease)->{code} == 0 or die "put has failed\n";
 $way->wait_round;
 is(in_redis('EXISTS c'), 0, 'a key that gets a lease is deleted');
 in_kvd('FLUSHALL', 'SET after 1');
 is_copy($way, 'FLUSHALL');
+
+in_kvd('KVD LIMIT 2 cache: CACHE 1048576');
+for my $batch (1 .. 6) {
+	in_kvd('SELECT 2', map { [ 'SET', "cache:$batch:$_", 'x' x 20_000 ] } 1 .. 20);
+	$way->wait_round;
+}
+$way->wait_for(sub { (in_kvd('SELECT 2', 'DBSIZE'))[1] < 60 && in_redis('SELECT 2', 'DBSIZE') < 60 }, 'the evictions');
+pass('keys that a cache of kvd evicts are deleted');
+in_kvd('SELECT 2', 'FLUSHDB');
 
 say_why('A kill, and the end.');
 $way->end('KILL');
@@ -109,14 +120,15 @@ in_redis('SELECT 2', 'SET theirs 1');
 refuses(way(), [], qr/\A4 .* has \d+ keys already; add --replace/, 'a Redis with keys');
 if (has_terminal()) {
 	my $r = on_terminal({ answer => "n\n" }, way()->command('--replace'));
-	like("$r->{code} $r->{screen}", qr/\A1 .*This deletes \d+ keys .* \d+ other client.*nothing was done/s, 'a question');
+	like("$r->{code} $r->{screen}", qr/\A1 .*This deletes \d+ keys .* \d+ other client.*nothing was done/s,
+		'a question');
 	is(in_redis('SELECT 2', 'EXISTS theirs'), 1, '... and no is no');
 }
 is_copy($way->start('--replace'), '--replace');
 $way->end('KILL');
 refuses(way(), [qw(--prefix p:)], qr/\A4 .*another prefix or database.*--replace/, 'other options');
 in_kvd('SET unseen 1');
-$node->kvctl(qw(history --compact now))->{code} == 0 or die 'compact';
+$node->kvctl(qw(history --compact now))->{code} == 0 or die "compact has failed\n";
 refuses(way(), [], qr/\A4 .*history no longer has.*--replace/, 'a cursor that is too old');
 in_redis('FLUSHALL', 'RPUSH kvd:export x');
 refuses(way(), [], qr/\A4 .*that kvctl has not written/, 'a foreign key in place of the marker');
@@ -139,7 +151,8 @@ refuses(way(), [], qr/\A4 .*somebody else has written/, 'it does not continue');
 say_why('A part of the keys.');
 in_kvd('SELECT 1', 'SET p:[a] 1', 'SET p:b 1', 'SET q 1');
 in_redis('FLUSHALL', 'SELECT 2', 'SET other 1', 'SET p:old 1');
-$way = way(url => "redis://127.0.0.1:$redis->{port}/2", database => 2, nudge => sub { in_kvd('SELECT 1', 'SET p:b 1') });
+$way = way(url => "redis://127.0.0.1:$redis->{port}/2", database => 2,
+	nudge => sub { in_kvd('SELECT 1', 'SET p:b 1') });
 my $keys = sub { $way->wait_round; join ' ', sort keys %{ redis_has() } };
 $way->start(qw(--database 1 --prefix p: --replace));
 is($keys->(), '2 kvd:export 2 other 2 p:[a] 2 p:b', '--replace deletes only the chosen keys');
@@ -147,6 +160,14 @@ in_kvd('SET p:zero 1', 'SELECT 1', 'FLUSHDB', 'SET p:b 1', 'SET q 2');
 is($keys->(), '2 kvd:export 2 other 2 p:b', '... and so does FLUSHDB');
 is($way->end('INT'), 0, 'Ctrl-C');
 in_kvd('FLUSHALL', 'SET first 1');
+
+in_redis('FLUSHALL');
+$node->kvctl(qw(user add reader p:=r))->{code} == 0 or die "cannot add a user\n";
+{
+	local @ENV{qw(KVD_USER KVD_PASSWORD)} = ('reader', $node->kvctl(qw(user passwd reader))->{out} =~ s/\n//r);
+	refuses(way(), [], qr/\A4 .*reader/, 'a user who may not read all keys');
+	is(way()->start(qw(--prefix p:))->wait_round->end('INT'), 0, '... can export its own');
+}
 
 say_why('Redis refuses, or is away.');
 $way = fresh()->start->wait_round;
@@ -164,7 +185,8 @@ in_kvd('DEL first');
 $redis->start('--save', '');
 is_copy($way, 'a Redis that restarts from an older file');
 $redis->stop('KILL');
-like($way->end('INT') . ' ' . $way->said, qr/\A3 .*Redis has the state of.*the same command continues/s, 'an end without Redis');
+like($way->end('INT') . ' ' . $way->said, qr/\A3 .*Redis has the state of.*the same command continues/s,
+	'an end without Redis');
 like(way()->start->verdict, qr/\A3 .*Redis.*$redis->{port}/, 'a start without Redis');
 $redis->start('--save', '');
 in_redis('SET theirs 1');
@@ -180,7 +202,10 @@ in_kvd('SET more 1');
 like($way->verdict, qr/\A4 .*has evicted 1 of its keys/s, 'an eviction');
 refuses(way(), [], qr/\A4 .*--replace/, '... is not continued');
 
-my $user = sub { in_redis('FLUSHALL', "ACL SETUSER u reset on >pw ~* +\@all @_"); way(url => "redis://u:pw\@127.0.0.1:$redis->{port}") };
+my $user = sub {
+	in_redis("ACL SETUSER u reset on >pw ~* +\@all @_");
+	return fresh(url => "redis://u:pw\@127.0.0.1:$redis->{port}");
+};
 refuses($user->('-multi'), [], qr/\A4 .*NOPERM.*multi/, 'a denied MULTI');
 $way = $user->('-acl')->start->wait_round;
 is(scalar(() = $way->said =~ /cannot notice writes of others/g), 1, 'a denied ACL CAT is a warning');
@@ -232,17 +257,38 @@ say_why('Large rounds.');
 my $proxy = Kvd::Proxy->start(kvd => '127.0.0.1:' . $node->port, redis => "127.0.0.1:$redis->{port}");
 fresh()->start->wait_round->end('KILL');
 in_kvd(map { [ 'HSET', "job:$_", qw(a 1 b 2 c 3) ] } 1 .. 10_000);
-$way = Kvd::WayBack->new([ kvd_bin('kvctl'), '-p', $proxy->port('kvd') ], $redis, url => 'redis://127.0.0.1:' . $proxy->port('redis'));
+$way = Kvd::WayBack->new([ kvd_bin('kvctl'), '-p', $proxy->port('kvd') ], $redis,
+	url => 'redis://127.0.0.1:' . $proxy->port('redis'));
 $proxy->set($_, delay => 1) for qw(kvd redis);
 $way->start->wait_said(qr/^following/m)->end('KILL');
 is(in_redis('EXISTS job:1 job:10000'), 2, '10,000 changed hashes');
 cmp_ok($proxy->counts(qw(kvd redis))->{round_trips}, '<=', 100, '... need few round trips');
+
+# Each answer of Redis takes 0.2 s. So the first copy and the round take more than a second on any machine.
+in_kvd('CONFIG RESETSTAT', [ 'MSET', map { ("wide $_", 'x' x 300_000) } 1 .. 10 ]);
+$proxy->set('redis', delay => 100);
+$way->start->wait_said(qr/^following/m)->end('KILL');
+like($kvd->call(qw(INFO commandstats)), qr/^cmdstat_kvd\|revert:/m, 'a long round pins its revision');
+in_redis('FLUSHALL');
+$way->start->wait_for(sub { in_redis('DBSIZE') > 1 }, 'the first keys');
+$proxy->set('redis', hold => 'back');
+in_redis('SET theirs 1');
+ok(!$way->marker->{whole}, 'the marker of a first copy is not whole');
+$proxy->heal;
+like($way->verdict, qr/\A4 .*somebody else has written.*only a part/s, 'a write during the first copy ends kvctl');
 $proxy->stop;
+if (has_lua() && in_redis('INFO server') !~ /^valkey_version/m) {
+	$way = fresh()->start->wait_round;
+	in_kvd([ qw(FUNCTION LOAD), "#!lua name=valkey\nserver.register_function('g', function() return 1 end)" ]);
+	like($way->end('INT') . ' ' . $way->said, qr/\A4 .*only a part of the data/s, 'an error inside EXEC');
+	is(0 + ($way->marker->{whole} // 1), 0, '... is noted in the marker');
+	in_kvd('FUNCTION DELETE valkey');
+}
 
 say_why('kvd is replaced.');
 in_kvd('FLUSHALL', 'SET first 1');
 my $backups = test_dir() . '/backups';
-$node->kvctl('backup', $backups)->{code} == 0 or die 'backup';
+$node->kvctl('backup', $backups)->{code} == 0 or die "backup has failed\n";
 in_kvd('SET first 2');
 my $port = keep_port();
 $node->append_conf(port => $port);
@@ -251,7 +297,7 @@ $kvd = Kvd::Redis->new($node->port);
 $way = fresh()->start->wait_round;
 $node->stop;
 $node = Kvd::Test->new('restored');
-run_command(kvd_bin('kvd'), '-D', $node->dir, '--restore', $backups)->{code} == 0 or die 'restore';
+run_command(kvd_bin('kvd'), '-D', $node->dir, '--restore', $backups)->{code} == 0 or die "restore has failed\n";
 $node->append_conf(port => $port);
 $node->start;
 like($way->verdict, qr/\A4 .*another cluster/s, 'a restored backup ends kvctl');
@@ -268,7 +314,8 @@ $launcher->ask('SET theirs 1');
 in_kvd('SET more 1');
 like($way->verdict, qr/\A4 .*somebody else has written/s, '... which nobody else may write');
 my @inside = ('sh', '-c', 'cd "$0" && exec "$@"', $launcher->{dir}, kvd_bin('kvctl'), qw(-D kvd-data));
-like(Kvd::WayBack->new(\@inside, $launcher)->start('--replace')->verdict, qr/\A2 .*the kvd that kvctl reads/, 'not as both');
+like(Kvd::WayBack->new(\@inside, $launcher)->start('--replace')->verdict, qr/\A2 .*the kvd that kvctl reads/,
+	'not as both');
 in_redis('FLUSHALL');
 $way = Kvd::WayBack->new(\@inside, $redis, nudge => sub { $launcher->ask('SET p:nudge 1') })->start->wait_round;
 $launcher->restart->ask('SET restarted 1');

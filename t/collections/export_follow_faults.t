@@ -87,14 +87,16 @@ my @faults = (
 );
 
 say_why('Each state of Redis keeps the sum.');
-$cluster->wait_for(sub { grep {/\A:\d/} to_kvd([qw(SELECT 2)], [qw(MULTI)], [qw(DEL sum:from)], [ 'RPUSH', 'sum:from', 1 .. UNITS ], ['EXEC'], [qw(LLEN sum:from)]) }, $cluster->patience, 'the first write');
+my @fill = ([qw(SELECT 2)], ['MULTI'], [qw(DEL sum:from)], [ 'RPUSH', 'sum:from', 1 .. UNITS ], ['EXEC']);
+$cluster->wait_for(sub { ((to_kvd(@fill))[-1] // '') =~ /\A\*2/ }, $cluster->patience, 'the first write');
+my @read = (['MULTI'], [qw(GET kvd:export)], (map { ([ 'SELECT', $_->{database} ], $_->{read}) } @ACCOUNTS), ['EXEC']);
 my $stop = in_background(sub { to_kvd(map { transfer() } 1 .. 200) });
 $way->start->wait_round;
 my %sum; # by the marker's cursor
 for my $fault (@faults, sub { }) {
 	my $wanted = keys(%sum) + STATES / 4;
 	$way->wait_for(sub {
-		my $answers = (must($redis->client, ['MULTI'], [qw(GET kvd:export)], (map { ([ 'SELECT', $_->{database} ], $_->{read}) } @ACCOUNTS), ['EXEC']))[-1];
+		my $answers = (must($redis->client, @read))[-1];
 		my $marker = decode_json(shift @$answers);
 		$sum{ $marker->{cursor} } = sum0(grep { defined && $_ ne 'OK' } @$answers) if $marker->{whole};
 		keys %sum >= $wanted;

@@ -41,7 +41,8 @@ async function demo(queue) {
 }
 
 async function produce(queue) {
-	for (let number = 1; number < 20000 && !fs.existsSync(`${dir}/stop`); number++) {
+	const first = +(process.env.APP_FIRST ?? 1);
+	for (let number = first; number < first + 20000 && !fs.existsSync(`${dir}/stop`); number++) {
 		await queue.add('note', number).then(() => fs.writeSync(1, `${number}\n`), console.error);
 		await sleep(5);
 	}

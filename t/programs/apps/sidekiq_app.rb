@@ -49,7 +49,7 @@ end
 
 def produce
   $stdout.sync = true
-  (1..20_000).each do |number|
+  Integer(ENV.fetch('APP_FIRST', 1)).step.take(20_000).each do |number|
     break if File.exist?("#{DIR}/stop")
     begin
       Note.perform_async('done', number)

@@ -49,6 +49,7 @@ warn_of_size(Export *e)
 
 	if (name_key(e->key.name, st) == st)
 		ctl_warn(e->ctl, status_detail());
+	e->told_of_stream = e->follow != NULL; /* each round would say it again */
 }
 
 Status
@@ -59,7 +60,7 @@ export_value(Export *e, Slice value, kv_elements *elements)
 	KV_TRY(e->target->begin_key(e));
 	KV_TRY(elements != NULL ? export_elements(e, elements) : export_item(e, &string));
 	e->keys++;
-	if (e->key.type == TYPE_STREAM && e->writer.ambiguous_size != 0)
+	if (e->key.type == TYPE_STREAM && e->writer.ambiguous_size != 0 && !e->told_of_stream)
 		warn_of_size(e);
 	return e->target->end_key(e);
 }
@@ -86,8 +87,7 @@ export_key(Export *e, kv_iter *it, const kv_item *item)
 bool
 export_skips_marker(Export *e, Slice key, int database)
 {
-	if (e->meanwhile == NULL || database != follow_first_database(e) ||
-		!slice_eq(key, slice_str(EXPORT_MARKER)))
+	if (e->follow == NULL || database != follow_first_database(e) || !slice_eq(key, slice_str(EXPORT_MARKER)))
 		return false;
 	if (!e->told_of_marker)
 		ctl_warn(e->ctl, "the key " EXPORT_MARKER " is left out, because --follow needs that name in Redis");

@@ -49,7 +49,7 @@ struct Export {
 	/* With --follow: called before each element, and may send commands. */
 	Status (*meanwhile)(Export *e);
 	struct Follow *follow;
-	bool told_of_marker, told_of_functions;
+	bool told_of_marker, told_of_functions, told_of_stream;
 	/* A file: */
 	OutFile out;
 	uint64_t keep_free;       /* bytes of its file system */

@@ -169,7 +169,7 @@ open_server(Export *e, const char *name)
 	KV_TRY(server_expect(&e->server, &info, NULL));
 	e->target_is_kvd = info_text(info.text, "kvd_version:").len > 0;
 	/* Only kvd-redis-server has this field. It is a single node, so --follow sees all of its writes. */
-	if (e->target_is_kvd && (e->meanwhile == NULL || !info_has_config_file(info.text)))
+	if (e->target_is_kvd && (e->follow == NULL || !info_has_config_file(info.text)))
 		return status_fail(ST_USAGE, "the target is a kvd: export to a file, and import that there");
 	if (slice_has_prefix(info_text(info.text, "cluster_enabled:"), slice_str("1")))
 		return status_fail(ST_USAGE, "the target is a node of a Redis Cluster: export to a single Redis, and "

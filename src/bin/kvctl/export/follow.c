@@ -21,7 +21,6 @@
 #define CHECK_COPY_MS 1000
 #define NAP_US 20000
 #define TOLD_MAX 16
-#define LAST_TRIES 2 /* the first one may find a connection that was lost long ago */
 #define TRANSACTION_BYTES ((size_t) 256 << 20)
 #define CHANGES_BYTES ((size_t) 1 << 30)
 
@@ -29,7 +28,7 @@
 
 typedef struct Pace {
 	uint64_t next_ms;   /* no round begins before */
-	uint64_t marked_ms; /* when the last one began */
+	uint64_t marked_ms; /* when the last one began; 0: it has failed */
 	uint64_t rounds;
 	uint64_t shown_ms;
 	bool is_announced; /* a line has said that kvctl follows, since the last failure */
@@ -263,18 +262,23 @@ run_round(Follow *f, Pace *p, RoundKind kind)
 	return ST_OK;
 }
 
+/* A restart of the server in -D rewrites its key. The watch has a copy of the old one. */
 static bool
-is_temporary(Follow *f, Status st)
+renew_login(Follow *f)
 {
-	if (st == ST_LOGIN_FAILED || st == ST_LOGIN_NEEDED) {
-		char why[STATUS_DETAIL_MAX];
-		bool may_work;
+	char why[STATUS_DETAIL_MAX];
+	bool is_new;
 
-		(void) snprintf(why, sizeof why, "%s", status_detail());
-		may_work = ctl_renew_key(f->ctl) || f->nearby != NULL;
-		(void) status_fail(st, "%s", why);
-		return may_work;
-	}
+	(void) snprintf(why, sizeof why, "%s", status_detail());
+	is_new = ctl_renew_key(f->ctl);
+	changes_close_watch(f);
+	(void) status_fail(ST_OK, "%s", is_new ? "kvd has restarted with a new key" : why);
+	return is_new;
+}
+
+static bool
+is_temporary(Status st)
+{
 	return st == ST_CLOSED || st == ST_CANNOT_CONNECT || st == ST_PROTOCOL || st == ST_TIMEOUT ||
 		   st == ST_NOT_LEADER || st == ST_STARTING || st == ST_SHUTTING_DOWN || st == ST_BUSY ||
 		   st == ST_TOO_MANY_CONNECTIONS || st == ST_OUTCOME_UNKNOWN;
@@ -319,15 +323,16 @@ step(Follow *f, Pace *p)
 static Status
 follow(Follow *f, Pace *p)
 {
-	for (int last_tries = 0;;) {
+	for (;;) {
 		bool is_last = ending;
 		Status st = is_last ? run_round(f, p, ROUND_LAST) : step(f, p);
 
 		if (st == ST_OK && !is_last)
 			continue;
-		if (st == ST_OK || !is_temporary(f, st))
+		if (st == ST_OK || !(st == ST_LOGIN_FAILED ? renew_login(f) : is_temporary(st)))
 			return st;
-		if (is_last && ++last_tries == LAST_TRIES)
+		/* The last round is repeated once if it is the first to find that a connection is lost. */
+		if (is_last && p->marked_ms == 0)
 			return ST_CLOSED;
 		prepare_retry(f, p);
 	}
@@ -412,7 +417,7 @@ static void
 follow_free(Follow *f)
 {
 	target_close(f);
-	kv_watch_close(f->watch);
+	changes_close_watch(f);
 	kv_close(f->nearby);
 	changes_free(f->changes);
 	kv_answer_free(f->libraries);

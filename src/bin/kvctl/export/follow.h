@@ -10,7 +10,7 @@
  * follow_target.c  what kvctl asks of Redis: its marker, its keys, and whether somebody else writes
  *
  * Invariants:
- *  1. Follow.changes has all changes from Follow.base up to Follow.position, except those that a running round has taken.
+ *  1. Follow.changes has all changes from Follow.base up to Follow.position, except those of a running round.
  *  2. If the marker is whole, Redis has kvd's keys as they were just before the marker's cursor.
  *  3. A round may be repeated, because it does not depend on what Redis has under the names that it writes.
  *
@@ -134,6 +134,7 @@ void follow_warn(Follow *f, const char *text);
 KV_CHECK Status changes_begin(Follow *f, uint64_t cursor);
 /* Takes what the watch has, without waiting for more. It opens a watch again that has ended. */
 KV_CHECK Status changes_listen(Follow *f);
+void changes_close_watch(Follow *f);
 /* kvd's present version, from the leader. FOREIGN: it is another cluster now. */
 KV_CHECK Status changes_present(Follow *f, uint64_t *cursor);
 /* Reads the watch up to kvd's present version. */
@@ -147,7 +148,7 @@ KV_CHECK Status changes_put_back(Follow *f, const Changes taken[DATABASES]);
 void changes_free(Changes all[DATABASES]);
 
 /* ---- follow_round.c */
-/* Sends Follow.changes, as of Follow.position. After a failure they stay, and the connections to Redis are of no use. */
+/* Sends Follow.changes, as of Follow.position. After a failure they stay, and target_close() has to follow. */
 KV_CHECK Status round_run(Follow *f, RoundKind kind, uint64_t time_ms);
 /* Stores the marker again, with the present count of writes. */
 KV_CHECK Status round_renew_marker(Follow *f);

@@ -147,13 +147,20 @@ open_watch(Follow *f)
 	return note_position(f);
 }
 
+void
+changes_close_watch(Follow *f)
+{
+	kv_watch_close(f->watch);
+	f->watch = NULL;
+	f->has_more = false;
+}
+
 Status
 changes_begin(Follow *f, uint64_t cursor)
 {
 	Status st;
 
-	kv_watch_close(f->watch);
-	f->watch = NULL;
+	changes_close_watch(f);
 	changes_free(f->changes);
 	f->position = cursor;
 	st = open_watch(f);
@@ -180,9 +187,7 @@ changes_listen(Follow *f)
 	KV_TRY(note_position(f));
 	if (st == ST_OK || st == ST_TIMEOUT)
 		return check_memory(f);
-	/* The next watch gets the present login, which a restart of the server in -D changes. */
-	kv_watch_close(f->watch);
-	f->watch = NULL;
+	changes_close_watch(f);
 	return explain(st);
 }
 
@@ -263,8 +268,7 @@ changes_catch_up(Follow *f)
 		if (!f->has_more)
 			clock_nap_us(CATCH_UP_NAP_US);
 	}
-	kv_watch_close(f->watch);
-	f->watch = NULL;
+	changes_close_watch(f);
 	return status_fail(ST_TIMEOUT, "the node of kvd that kvctl watches stays behind its leader");
 }
 
