@@ -83,6 +83,16 @@ subtest 'an outage' => sub {
 	is($rows[-1]{acknowledged}, 0 + keys_of('outage'), '... and those in the file');
 };
 
+subtest 'an end during an outage' => sub {
+	my $pid = start_journal('ended', qw(--prefix e:));
+	stop_node('ended');
+	kill $_, $pid for qw(INT TERM);
+	is(Kvd::Test::wait_for($pid, PATIENCE_S), 3, 'a second signal ends the check');
+	like(slurp(path_of('ended.err')), qr/was interrupted; the keys are kept/, '... without a verdict');
+	$node->start;
+	is(journal('ended', '--check')->{code}, 0, '... which --check gives later');
+};
+
 subtest 'a later check' => sub {
 	my @keys = keys_of('outage');
 	like(told('outage', '--check'), qr/\A0 [\d,]+ writes were acknowledged, and all are there\.\n\z/, 'all are there');

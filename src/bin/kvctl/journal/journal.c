@@ -33,6 +33,9 @@ typedef struct Writing {
 	off_t line[RECENT_KEYS]; /* a ring of the positions in the file */
 } Writing;
 
+static volatile sig_atomic_t stops_writing;
+static kv_client *volatile cancelled_client; /* by the second signal */
+
 bool
 journal_is_outage(int code)
 {
@@ -214,7 +217,7 @@ write_keys(Writing *w)
 	Journal *j = w->journal;
 	uint64_t due_ns = clock_mono_ns(), now_ns, pause_ns;
 
-	while (!ctl_interrupted && j->lost == 0 && (now_ns = clock_mono_ns()) < w->until_ns) {
+	while (!stops_writing && j->lost == 0 && (now_ns = clock_mono_ns()) < w->until_ns) {
 		show_writing(w, now_ns);
 		if (now_ns < due_ns) {
 			clock_nap_us((uint32_t) ((due_ns - now_ns) / 1000));
@@ -279,7 +282,11 @@ static void
 interrupt(int number)
 {
 	(void) number;
-	ctl_interrupted = 1;
+	if (stops_writing) {
+		ctl_interrupted = 1;
+		kv_cancel(cancelled_client);
+	}
+	stops_writing = 1;
 }
 
 /* The first signal ends the writes, and a second one the check. */
@@ -292,10 +299,15 @@ write_and_check(Writing *w, bool keeps)
 	Status st;
 	int code;
 
+	stops_writing = 0;
+	cancelled_client = j->client;
+	(void) sigemptyset(&action.sa_mask);
+	for (size_t i = 0; i < 2; i++)
+		(void) sigaddset(&action.sa_mask, endings[i]); /* so that the handler counts both */
 	for (size_t i = 0; i < 2; i++)
 		(void) sigaction(endings[i], &action, &before[i]);
 	st = write_keys(w);
-	ctl_interrupted = 0;
+	stops_writing = 1;
 	if (st != ST_OK) {
 		code = fail(j, st, j->acknowledged > 0 ? LATER_HINT : "");
 		if (j->acknowledged == 0)

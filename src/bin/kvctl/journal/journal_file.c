@@ -123,20 +123,23 @@ read_entry(const Journal *j, Batch *b)
 static int
 read_keys(const Journal *j, const kv_bytes *keys, size_t n, kv_items *items)
 {
-	const kv_read_options newest = { .read = KV_READ_LINEARIZABLE };
-	uint64_t start_ms = clock_mono_ms();
+	kv_read_options newest = { .read = KV_READ_LINEARIZABLE };
+	uint64_t until_ms, now_ms;
 	kv_info info;
 
 	kv_get_info(j->client, &info);
+	until_ms = clock_mono_ms() + (uint64_t) info.timeout_ms;
 	for (;;) {
-		int code = ctl_interrupted ? (int) status_fail(ST_CLOSED, "interrupted")
-								   : kv_mget(j->client, keys, n, &newest, items);
+		int code = ctl_interrupted ? KV_CLOSED : kv_mget(j->client, keys, n, &newest, items);
 
-		if (code == KV_OK || ctl_interrupted)
+		if (code == KV_OK)
 			return code;
-		if ((!journal_is_outage(code) && !ctl_renew_key(j->ctl)) ||
-			clock_mono_ms() - start_ms >= (uint64_t) info.timeout_ms)
+		if (ctl_interrupted)
+			return (int) status_fail(ST_CLOSED, "the check was interrupted");
+		now_ms = clock_mono_ms();
+		if (now_ms >= until_ms || (!journal_is_outage(code) && !ctl_renew_key(j->ctl)))
 			return code;
+		newest.timeout_ms = (int) (until_ms - now_ms);
 		journal_show_progress(j, "waiting for an answer, to read the keys back");
 		clock_nap_us(RETRY_US);
 	}

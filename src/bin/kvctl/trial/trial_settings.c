@@ -32,13 +32,13 @@ static Status
 ask_for_setting(Trial *t, const char *name, char out[SETTING_TEXT])
 {
 	char request[SETTING_TEXT];
-	RedisValue v;
+	RedisValue key, v;
 	Slice pair;
 
 	(void) snprintf(request, sizeof request, "CONFIG GET %s", name);
 	KV_TRY(trial_ask(t, request, "settings", "eviction, notifications and the other settings", &v, &pair));
 	out[0] = '\0';
-	if (redis_take(&pair, &v) == ST_OK && redis_take(&pair, &v) == ST_OK && v.text.len > 0)
+	if (redis_take(&pair, &key) == ST_OK && redis_take(&pair, &v) == ST_OK && v.text.len > 0)
 		(void) snprintf(out, SETTING_TEXT, "%.*s", (int) v.text.len, (const char *) v.text.data);
 	return ST_OK;
 }
