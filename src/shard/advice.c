@@ -16,27 +16,27 @@
 
 /* ---- vetoes */
 
-/* A family that ends in a letter is one key, such as the queue celery. It says nothing about celery-task-meta-. */
+/* The queue celery is one key, so it says nothing about celery-task-meta-. */
 static bool
-concerns(const Cut *family, const SpreadRule *r, const SpreadRules *rules)
+concerns(const Join *j, int side, const SpreadRule *r, const SpreadRules *rules)
 {
+	const Cut *family = &j->family[side];
 	const SpreadRule *longer;
 
 	if (!prefix_contains(&r->prefix, family))
-		return prefix_contains(family, &r->prefix) && family->len > 0 &&
-			   !isalpha(family->bytes[family->len - 1]);
+		return prefix_contains(family, &r->prefix) && join_family_is_prefix(j, side);
 	longer = rules_at(rules, family);
 	return longer == NULL || longer->prefix.len <= r->prefix.len || longer->state == SPREAD_ASSUMED;
 }
 
 static bool
-is_independent(const Cut *family, const SpreadRule *r, const SpreadRules *rules)
+is_independent(const Join *j, int side, const SpreadRule *r, const SpreadRules *rules)
 {
 	const SpreadRule *other;
 
-	if (concerns(family, r, rules))
+	if (concerns(j, side, r, rules))
 		return r->independent;
-	other = rules_at(rules, family);
+	other = rules_at(rules, &j->family[side]);
 	return other != NULL && other->independent;
 }
 
@@ -72,10 +72,9 @@ advice_veto(const SpreadRule *r, const SpreadRules *rules, const Buf *joins)
 	for (size_t i = 0; i < n; i++) {
 		const Join *j = &all[i];
 
-		if (j->kind >= JOIN_PINNED ||
-			(!concerns(&j->family[0], r, rules) && !concerns(&j->family[1], r, rules)))
+		if (j->kind >= JOIN_PINNED || (!concerns(j, 0, r, rules) && !concerns(j, 1, r, rules)))
 			continue;
-		if (j->simple && is_independent(&j->family[0], r, rules) && is_independent(&j->family[1], r, rules))
+		if (j->simple && is_independent(j, 0, r, rules) && is_independent(j, 1, r, rules))
 			continue;
 		if (!separator_keeps(r, j))
 			return j;
@@ -189,6 +188,12 @@ correct_separator(const Search *s, const Branch *b, const Advice *a)
 			   : *a;
 }
 
+static bool
+is_candidate(const Search *s, const Branch *b)
+{
+	return b->keys >= CANDIDATE_KEYS && b->bytes > 0 && b->bytes >= s->total / CANDIDATE_PART;
+}
+
 static Advice
 advise_branch(const Search *s, const Branch *b)
 {
@@ -266,7 +271,7 @@ search_below(const Search *s, const Branch *parent, const Advice *above)
 		bool is_better;
 
 		k = b.end;
-		if (b.keys < CANDIDATE_KEYS || b.bytes == 0 || b.bytes < s->total / CANDIDATE_PART)
+		if (!is_candidate(s, &b))
 			continue;
 		a = lengthen(s, &b);
 		is_better = above == NULL || is_safe(&a) || (above->leave && !a.leave);
@@ -319,8 +324,10 @@ advice_make(Buf *sample, const SpreadRules *rules, const Buf *joins, Buf *out)
 		return ST_OK;
 	qsort(k, n, sizeof *k, by_key);
 	all = branch_at(k, k + n, 0);
-	for_all = advise_branch(&s, &all);
 	s.total = all.bytes;
+	if (!is_candidate(&s, &all))
+		return ST_OK;
+	for_all = advise_branch(&s, &all);
 	s.has_joins =
 		advice_veto(&(SpreadRule){ .prefix = for_all.rule.prefix }, &(SpreadRules){ 0 }, joins) != NULL;
 	KV_TRY(search_below(&s, &all, NULL));

@@ -95,6 +95,16 @@ join_of_keys(const Cut *one, const Cut *other, Join *out)
 	return true;
 }
 
+bool
+join_family_is_prefix(const Join *j, int side)
+{
+	const Cut *family = &j->family[side], *other = &j->family[1 - side];
+	bool is_pattern = other->len == family->len + 1 && prefix_contains(family, other) &&
+					  other->bytes[family->len] == JOIN_PATTERN_END[0];
+
+	return family->len > 0 && (is_pattern || !isalpha(family->bytes[family->len - 1]));
+}
+
 /* Does the cut lie among keys that the join keeps together? */
 static bool
 is_cut_by(const Join *j, const Cut *cut)
@@ -259,6 +269,46 @@ joins_have_import(const Buf *list, uint64_t now_ms)
 		if (j[i].kind == JOIN_UNPINNED && j[i].family[1].len == 0 && j[i].time_ms + JOIN_KEPT_MS > now_ms)
 			return true;
 	return false;
+}
+
+/* It lifts a pin that nobody makes: of the prefix and one of the two highest keys. */
+static Join
+override_note(const Cut *prefix, bool overrides)
+{
+	Cut mark = prefix_of_databases();
+
+	mark.bytes[CUT_MAX - 1] -= overrides ? 1 : 2;
+	return join_of_prefixes(JOIN_UNPINNED, *prefix, mark);
+}
+
+/* 0: there is no such note. */
+static uint64_t
+time_of_override(const Buf *list, const Cut *prefix, bool overrides)
+{
+	const Join note = override_note(prefix, overrides);
+	size_t n;
+	const Join *j = joins_of(list, &n);
+
+	for (size_t i = 0; i < n; i++)
+		if (compare_subjects(&j[i], &note) == 0)
+			return j[i].time_ms;
+	return 0;
+}
+
+Join
+join_of_override(const Buf *list, const Cut *prefix, bool overrides, uint64_t now_ms)
+{
+	Join note = override_note(prefix, overrides);
+	uint64_t other_ms = time_of_override(list, prefix, !overrides);
+
+	note.time_ms = now_ms > other_ms ? now_ms : other_ms + 1;
+	return note;
+}
+
+bool
+joins_are_overridden(const Buf *list, const Cut *prefix)
+{
+	return time_of_override(list, prefix, true) > time_of_override(list, prefix, false);
 }
 
 void

@@ -72,6 +72,7 @@ for my $placement (qw(hashed ordered)) {
 start('large');
 $r->call('SET', $_, 'x' x ($_ eq 'big' ? 2_000_000 : 1)) for qw(a big z);
 add();
+$one->kvctl(qw(shard spread), '');
 my $plan = $one->kvctl(qw(shard rebalance --dry-run));
 like($plan->{err}, qr/stay uneven, because .* to "big\\x00" /, 'the bound after a large key is only one byte longer');
 rebalance();

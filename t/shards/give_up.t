@@ -8,6 +8,7 @@ use Test::More;
 use FindBin;
 use lib "$FindBin::Bin/..";
 use Kvd::Test;
+use Kvd::Production;
 use Kvd::Redis;
 use Kvd::Shards;
 use Kvd::StopPoint;
@@ -38,6 +39,15 @@ sub redis
 	my $c = Kvd::Redis->new($node->port);
 	$c->call('SELECT', $database) if $database;
 	return $c->call(@request);
+}
+
+sub empty_directory
+{
+	my ($node) = @_;
+	my $settings = slurp($node->dir . '/kvd.conf');
+	run_command('rm', '-rf', $node->dir);
+	mkdir $node->dir, 0700;
+	return spew($node->dir . '/kvd.conf', $settings);
 }
 
 sub move { my ($node, @arguments) = @_; run($node, qw(shard move), @arguments); return Kvd::Shards::wait_moves($node) }
@@ -110,6 +120,22 @@ subtest 'an empty server in the place of an added shard' => sub {
 	$_->stop for $one, $empty;
 };
 
+subtest 'a restored coordinator that waits for the lost shard' => sub {
+	my ($one, $two) = map { new_node($_) } qw(restored lost);
+	my $folder = test_dir() . '/sets';
+	run($one, qw(put a old));
+	run($one, qw(shard add s2), '127.0.0.1:' . $two->port);
+	move($one, qw(s2 m n));
+	run($one, 'backup', $folder);
+	$_->stop for $one, $two;
+	empty_directory($one);
+	is(run_command(kvd_bin('kvd'), '-D', $one->dir, '--restore', "$folder/s1")->{code}, 0, 'it is restored');
+	$one->start;
+	like(run($one, qw(shard remove s2 --force)), qr/are lost: "m" to "n"/, 'the other shard is given up');
+	is($one->kvctl('put', $_, 'new')->{code}, 0, 'writes are taken') for qw(a m);
+	$one->stop;
+};
+
 subtest 'listed shards with hashed keys, two at once' => sub {
 	my $shards = Kvd::Shards->new(3, wait_for_shards => 'on')->start;
 	my ($one, $two, $three) = $shards->nodes;
@@ -122,10 +148,7 @@ subtest 'listed shards with hashed keys, two at once' => sub {
 	$point->wait_held;
 	$two->stop('immediate');
 	$three->stop;
-	my $settings = slurp($three->dir . '/kvd.conf');
-	run_command('rm', '-rf', $three->dir);
-	mkdir $three->dir, 0700;
-	spew($three->dir . '/kvd.conf', $settings);
+	empty_directory($three);
 	$three->start;
 	poll_until(sub { $three->client->get($lost[1], read => 'local') && -e $three->dir . '/kvd.copy' }, 60, 'c to know of its loss');
 
@@ -134,6 +157,23 @@ subtest 'listed shards with hashed keys, two at once' => sub {
 		'a slot that had not been handed over keeps its keys');
 	is($one->kvctl('put', $_, 'new')->{code}, 0, 'a write') for $leaves, @lost;
 	$_->stop for $one, $three;
+};
+
+subtest 'three nodes, with TLS and logins' => sub {
+	Kvd::Production->or_skip;
+	my $cluster = Kvd::Production->new(proxy => 0)->start;
+	my ($follower) = $cluster->followers;
+	my @added = map { my $port = keep_port(); Kvd::Test->new($_)->init(port => $port, $cluster->admit($port))->start }
+		qw(secure2 secure3);
+	my $run = sub { my $r = $cluster->kvctl(qw(--timeout 60s), @_); $r->{code} == 0 ? $r->{out} : die "@_: $r->{err}" };
+	$run->(qw(put m old));
+	$run->(qw(shard add), "s$_", '127.0.0.1:' . $added[ $_ - 2 ]->port) for 2, 3;
+	$run->(qw(shard move s2 --prefix m));
+	$added[0]->stop;
+	like($run->(qw(shard remove s2 --force)), qr/are lost: "m" to "n"/, 'it is given up');
+	is(Kvd::Redis->new($follower->port)->call(qw(SETNX m new)), 1, 'its range is empty, and takes writes');
+	$added[1]->stop;
+	$cluster->kill9($_) for $cluster->nodes;
 };
 
 done_testing();

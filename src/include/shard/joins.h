@@ -5,7 +5,7 @@
  * A family ends with the last colon or slash before the first digit, if the key has one. So rq:job:7f3a is of the
  * family rq:job:, and bull:mail:wait of bull:mail:. A list of joins is a Buf of Join[].
  *
- * Recorded joins only advise (shard/advice.h) and warn. A plan obeys the pins.
+ * A plan obeys the pins, and cuts nothing that recorded joins contradict (shard/advice.h) unless it is forced to.
  */
 #ifndef SHARD_JOINS_H
 #define SHARD_JOINS_H
@@ -56,6 +56,10 @@ size_t join_entity_length(Slice key);
 Join join_of_prefixes(JoinKind kind, Cut one, Cut other);
 /* False: no rebalance would separate the two keys anyway. */
 bool join_of_keys(const Cut *one, const Cut *other, Join *out);
+/* KEYS or SCAN with the prefix P is recorded as a join of the keys P and P followed by this. */
+#define JOIN_PATTERN_END "*"
+/* Does the family stand for all keys that begin with it? If not, it is one key, such as the queue celery. */
+bool join_family_is_prefix(const Join *j, int side);
 /* Has [start, end) some keys of the join, but not all? */
 bool join_is_divided(const Join *j, const Cut *start, const Cut *end);
 
@@ -63,6 +67,13 @@ bool join_is_divided(const Join *j, const Cut *start, const Cut *end);
 #define JOIN_OF_IMPORT ((Join){ .kind = JOIN_UNPINNED })
 /* Was that less than JOIN_KEPT_MS ago? */
 bool joins_have_import(const Buf *list, uint64_t now_ms);
+
+/*
+ * The note that the operator has declared a rule for this prefix against the joins, or later without having to. Like that
+ * of an import, all releases keep it. It is newer than the notes of the list.
+ */
+Join join_of_override(const Buf *list, const Cut *prefix, bool overrides, uint64_t now_ms);
+bool joins_are_overridden(const Buf *list, const Cut *prefix);
 
 /* Keep the newest copy of each join, and drop the expired ones. */
 void joins_tidy(Buf *list, uint64_t now_ms);

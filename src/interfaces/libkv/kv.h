@@ -576,7 +576,7 @@ typedef enum kv_shard_action {
 	KV_SHARD_STATUS,           /* as the node knows it that this is connected to */
 	KV_SHARD_ADD,              /* name, client addresses of an empty server or cluster, its weight (NULL: 100) */
 	KV_SHARD_REMOVE,           /* name: it is emptied, or removed if it is. Or what: lost shards to give up, as "a,b" */
-	KV_SHARD_REBALANCE,        /* plan moves after which each shard has its share */
+	KV_SHARD_REBALANCE,        /* plan moves after which each shard has its share. name: NULL, or "force" */
 	KV_SHARD_MOVE,             /* name of the shard that gets them, slots ("5" or "0-99") */
 	KV_SHARD_PAUSE,            /* moves rest, and none begins */
 	KV_SHARD_RESUME,

@@ -311,7 +311,7 @@ store_moves(Buf *planned, int timeout_ms)
 }
 
 Status
-plan_moves(bool dry_run, int timeout_ms, Buf *text, size_t *planned)
+plan_moves(bool dry_run, bool force, int timeout_ms, Buf *text, size_t *planned)
 {
 	uint64_t version;
 	Home h = { 0 };
@@ -324,7 +324,7 @@ plan_moves(bool dry_run, int timeout_ms, Buf *text, size_t *planned)
 			status_fail(ST_BAD_REQUEST,
 						"%zu moves are not done yet: wait for them, or stop them with kvctl shard cancel", n);
 	if (st == ST_OK)
-		st = even_plan(&h, dry_run, &notes);
+		st = even_plan(&h, dry_run, force, &notes);
 	(void) home_moves(&h, &n);
 	*planned = n;
 	if (st == ST_OK && !dry_run && n > 0)
@@ -485,7 +485,7 @@ try_removal(const MapRequest *q, Buf *notes)
 
 	if (st == ST_OK && h.moves.len == 0) {
 		st = home_remove(&h, q->name, &left);
-		planned = st == ST_OK && !left ? even_plan(&h, true, notes) : ST_OK;
+		planned = st == ST_OK && !left ? even_plan(&h, true, false, notes) : ST_OK;
 		if (planned == ST_NO_SPACE)
 			st = status_prefix(ST_BAD_REQUEST, "the shard cannot be emptied");
 		if (h.map.placement == PLACEMENT_HASHED || planned != ST_OK)
@@ -592,7 +592,7 @@ map_request(const MapRequest *q, int timeout_ms, Buf *text)
 	else if (q->action == PROTO_MAP_REMOVE && q->name.len == 0 && q->what.len > 0)
 		st = give_up_shards(q, timeout_ms, text);
 	else if (q->action == PROTO_MAP_REBALANCE)
-		st = plan_moves(q->dry_run, timeout_ms, text, &planned);
+		st = plan_moves(q->dry_run, slice_eq(q->name, slice_str("force")), timeout_ms, text, &planned);
 	else
 		st = change_and_say(q, timeout_ms, text);
 	if (st == ST_OK && !q->dry_run)

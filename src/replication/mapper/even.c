@@ -19,20 +19,37 @@ begin_note(Buf *notes, const char *words)
 
 /* ---- rules */
 
-/* The stored rule remains, since its keys may be apart. But no more of them move. */
+static Status
+explain_veto(const SpreadRule *r, const Join *veto, Buf *notes)
+{
+	KV_TRY(begin_note(notes, "Clients now use keys of "));
+	KV_TRY(joins_put_families(notes, veto));
+	KV_TRY(buf_printf(notes, " together, so the %s prefix ",
+					  r->state == SPREAD_ASSUMED ? "assumed" : "declared"));
+	KV_TRY(prefix_put_arguments(&r->prefix, notes));
+	KV_TRY(buf_printf(notes, " is not spread further: kvctl shard gather "));
+	KV_TRY(prefix_put_arguments(&r->prefix, notes));
+	return buf_printf(notes, " unites it, and kvctl shard rebalance --force spreads it all the same.");
+}
+
+/*
+ * Programs may arrive after a rule, so each plan checks all rules again. The stored rule remains, since its keys may be
+ * apart. But no more of them move, also if a shorter rule would spread them.
+ */
 static Status
 drop_vetoed(Survey *s, Buf *notes)
 {
 	for (size_t i = s->rules.n; i-- > 0;) {
-		const SpreadRule *r = &s->rules.rule[i];
+		SpreadRule *r = &s->rules.rule[i];
+		const Join *veto = rule_spreads(r) ? advice_veto(r, &s->rules, &s->joins) : NULL;
 
-		if (r->state != SPREAD_ASSUMED || advice_veto(r, &s->rules, &s->joins) == NULL)
+		if (veto == NULL || (r->state == SPREAD_DECLARED && joins_are_overridden(&s->joins, &r->prefix)))
 			continue;
-		KV_TRY(begin_note(notes, "Clients now use keys of an assumed prefix together, so it is not spread "
-								 "further: kvctl shard gather "));
-		KV_TRY(prefix_put_arguments(&r->prefix, notes));
-		KV_TRY(buf_printf(notes, " unites it."));
-		rules_remove(&s->rules, i);
+		KV_TRY(explain_veto(r, veto, notes));
+		if (r->state == SPREAD_ASSUMED)
+			rules_remove(&s->rules, i);
+		else
+			r->state = SPREAD_GATHERED;
 	}
 	return ST_OK;
 }
@@ -58,7 +75,8 @@ keep_assumed(const Survey *s, bool dry_run, Buf *notes)
 	for (const SpreadRule *r = s->rules.rule; r < s->rules.rule + s->rules.n; r++) {
 		const SpreadRule *stored = rules_at(&s->stored, &r->prefix);
 
-		if ((stored != NULL && memcmp(stored, r, sizeof *r) == 0) || !moves_any(s, r))
+		if (r->state != SPREAD_ASSUMED || (stored != NULL && memcmp(stored, r, sizeof *r) == 0) ||
+			!moves_any(s, r))
 			continue;
 		KV_TRY(rules_set(&rules, r));
 		KV_TRY(told++ == 0 ? begin_note(notes, "These rules are assumed: spread ")
@@ -198,12 +216,13 @@ plan_within_room(const Home *h, Survey *s, bool dry_run)
 }
 
 static Status
-plan(Home *h, Survey *s, bool dry_run, Buf *notes)
+plan(Home *h, Survey *s, bool dry_run, bool force, Buf *notes)
 {
 	bool is_ordered = h->map.placement == PLACEMENT_ORDERED;
 
-	KV_TRY(drop_vetoed(s, notes));
-	if (is_ordered && !rules_have(&s->rules, SPREAD_DECLARED) &&
+	if (!force)
+		KV_TRY(drop_vetoed(s, notes));
+	if (is_ordered && !rules_have(&s->stored, SPREAD_DECLARED) &&
 		!joins_have_import(&s->joins, clock_wall_ms())) {
 		KV_TRY(survey_advice(h, s, 0));
 		KV_TRY(advice_assume(&s->advice, &s->rules));
@@ -218,13 +237,13 @@ plan(Home *h, Survey *s, bool dry_run, Buf *notes)
 }
 
 Status
-even_plan(Home *h, bool dry_run, Buf *notes)
+even_plan(Home *h, bool dry_run, bool force, Buf *notes)
 {
 	Survey s;
 	Status st = survey_begin(h, &s);
 
 	if (st == ST_OK)
-		st = plan(h, &s, dry_run, notes);
+		st = plan(h, &s, dry_run, force, notes);
 	survey_free(&s);
 	return st;
 }

@@ -160,7 +160,7 @@ plan(const Home *h)
 		(last_ns != 0 && now - last_ns < (leaving ? LEAVE_NS : BALANCE_NS)))
 		return;
 	last_ns = now;
-	if (plan_moves(false, MAPPER_TIMEOUT_MS, &text, &planned) != ST_OK)
+	if (plan_moves(false, false, MAPPER_TIMEOUT_MS, &text, &planned) != ST_OK)
 		complain("moves between shards could not be planned");
 	else if (planned > 0)
 		elog(LOG_LEVEL_LOG, "data moves between shards: %.*s", (int) text.len, (const char *) text.data);

@@ -180,8 +180,8 @@ KV_CHECK Status users_copy(ShardLink *l, Slice home, uint32_t generation, int ti
 uint64_t range_size_here(const Cut *start, const Cut *end);
 
 /* ---- even.c: the home. Plan moves after which each shard has its share. What asking the shards fails with. */
-/* notes: gets sentences on why the shards stay uneven, and on what clients may notice. */
-KV_CHECK Status even_plan(Home *h, bool dry_run, Buf *notes);
+/* force: also cut what joins contradict. notes: gets sentences on why the shards stay uneven, and what clients notice. */
+KV_CHECK Status even_plan(Home *h, bool dry_run, bool force, Buf *notes);
 
 /* ---- gather.c: the home */
 /* The mapper, while nothing moves: continue with the prefixes that are being gathered, or finish them. */
@@ -208,7 +208,7 @@ KV_CHECK Status warn_of_joins(const Buf *list, const SpreadRules *rules, const C
 KV_CHECK Status warnings_request(const Home *h, const MapRequest *q, Buf *text);
 
 /* ---- change.c: the home's leader. Plan, and have the moves wait for their turn. BAD_REQUEST: others are not done. */
-KV_CHECK Status plan_moves(bool dry_run, int timeout_ms, Buf *text, size_t *planned);
+KV_CHECK Status plan_moves(bool dry_run, bool force, int timeout_ms, Buf *text, size_t *planned);
 /* Have the moves of `planned`, HomeMove[], wait. Those that no longer fit the map are left out. */
 KV_CHECK Status store_moves(Buf *planned, int timeout_ms);
 /* The range that a request names. BAD_REQUEST. */

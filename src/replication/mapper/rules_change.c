@@ -4,6 +4,7 @@
 #include "survey.h"
 
 #include "common/integer.h"
+#include "storage/joined.h"
 #include "storage/level.h"
 #include "storage/shard.h"
 #include "storage/spread.h"
@@ -83,6 +84,19 @@ check_spread(const Home *h, const Survey *s, const RuleRequest *r)
 	return st;
 }
 
+/* A rebalance obeys the joins, unless the operator has seen that they contradict this rule. */
+static Status
+note_override(Survey *s, const RuleRequest *r)
+{
+	bool overrides = r->force && advice_veto(&r->rule, &s->rules, &s->joins) != NULL;
+	Join note = join_of_override(&s->joins, &r->rule.prefix, overrides, clock_wall_ms());
+
+	if (overrides == joins_are_overridden(&s->joins, &r->rule.prefix))
+		return ST_OK;
+	KV_TRY(buf_append(&s->joins, &note, sizeof note));
+	return joined_store(&s->joins, MAPPER_TIMEOUT_MS);
+}
+
 static Status
 spread(const Home *h, Survey *s, RuleRequest *r, Buf *text)
 {
@@ -99,8 +113,10 @@ spread(const Home *h, Survey *s, RuleRequest *r, Buf *text)
 			prefix_contains(&r->rule.prefix, &s->rules.rule[i].prefix))
 			rules_remove(&s->rules, i);
 	KV_TRY(rules_set(&s->rules, &r->rule));
-	if (!r->dry_run)
+	if (!r->dry_run) {
+		KV_TRY(note_override(s, r));
 		KV_TRY(survey_store_rules(s));
+	}
 	KV_TRY(prefix_put_arguments(&r->rule.prefix, text));
 	KV_TRY(buf_printf(text, " %s spread", r->dry_run ? "would be" : "is"));
 	if (r->rule.independent)

@@ -9,6 +9,7 @@
 #include "resp_databases.h"
 #include "resp_kind.h"
 #include "resp_multi.h"
+#include "shard/joins.h"
 
 static uint16_t
 shard_of(Slice key, int database)
@@ -109,10 +110,10 @@ keep_with_pattern(const RespClient *k, const RespRequest *r)
 	Buf prefix = { 0 };
 	Status st = resp_pattern_prefix(r, &prefix);
 
-	/* It takes two keys to make a join, and the transaction may have no other. */
-	if (st == ST_OK && prefix.len > 0 && (st = buf_append(&prefix, "*", 1)) == ST_OK) {
+	/* The pair tells a prefix from a key (shard/joins.h). */
+	if (st == ST_OK && prefix.len > 0 && (st = buf_append(&prefix, JOIN_PATTERN_END, 1)) == ST_OK) {
 		txn_join_named(k->txn, resp_space(k->database), slice_of(prefix.data, prefix.len - 1));
-		txn_join_named(k->txn, resp_space(k->database), slice_buf(&prefix));
+		op_join_pair(resp_space(k->database), slice_of(prefix.data, prefix.len - 1), slice_buf(&prefix));
 	}
 	buf_free(&prefix);
 	return st;

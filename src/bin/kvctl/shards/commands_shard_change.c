@@ -36,7 +36,7 @@ static const struct {
 	  "clients" },
 	{ "remove", KV_SHARD_REMOVE, 1, 1, DRY, "the NAME of a shard" },
 	{ "remove", KV_SHARD_REMOVE, 1, INT_MAX, DRY | 1 << SHARD_FORCE, "the NAME of each shard that is lost" },
-	{ "rebalance", KV_SHARD_REBALANCE, 0, 0, DRY, "nothing" },
+	{ "rebalance", KV_SHARD_REBALANCE, 0, 0, DRY | 1 << SHARD_FORCE, "nothing" },
 	{ "move", KV_SHARD_MOVE, 2, 3, DRY | 1 << SHARD_DATABASE,
 	  "the NAME of the shard that gets them and slots, like 0-99; where keys are ordered, the first key and "
 	  "the one after the last" },
@@ -550,6 +550,8 @@ change(Ctl *ctl, int action, const Args *a, bool dry_run)
 		return code;
 	for (int i = 0; i < 3 && i + 1 < a->n; i++)
 		argument[i + places_only] = a->positional[i + 1].data;
+	if (a->option[SHARD_FORCE] != NULL) /* of a rebalance */
+		argument[0] = "force";
 	if (a->option[SHARD_WEIGHT] != NULL)
 		argument[2] = a->option[SHARD_WEIGHT]->data;
 	code = kv_shard_change(client, action, argument[0], argument[1], argument[2], dry_run,
