@@ -2,7 +2,7 @@
 #
 # founding.t - kvctl setup founds a cluster only if every node of the folder has said that it is empty.
 #
-# Why so: after a promotion all voters are empty. If they cannot ask the standby, they must not conclude that it is, too.
+# Why so: after a promotion all voters are empty. If they cannot ask the standby, they must not take it for empty.
 #
 use strict;
 use warnings;
@@ -57,9 +57,10 @@ is($c->call(qw(GET k)), 'v', 'a standby that was a founder serves without a lead
 must(at(4, qw(setup promote --yes)));
 must(at(4, 'stop'));
 install($_) for 1 .. 3;
-comes_to(\&waits, qr/\Awaiting for n4@[^ ]*( \(.*\))?, n5@/, 'empty voters wait for a standby that they cannot ask');
+comes_to(\&waits, qr/\Awaiting for n4@[^ ]*( \(.*\))?, n5@/, 'empty voters wait for a silent standby');
 must(at(4, 'start'));
-comes_to(\&waits, qr/no new cluster is formed: node n4 .* repeat kvctl setup install/, '... and learn that it has data');
+comes_to(\&waits, qr/no new cluster is formed: node n4 .* repeat kvctl setup install/,
+	'... and learn that it has data');
 install(1);
 comes_to(sub { at(1, qw(get k))->{out} }, qr/\Av/, 'a repeated installation joins it');
 

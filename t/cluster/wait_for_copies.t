@@ -41,7 +41,8 @@ sub begin_wait
 }
 
 for my $pool (2, 0) {
-	my $cluster = Kvd::Cluster->new(proxy => 0, settings => { pool_backends => $pool, follower_requests => 'forward' });
+	my $cluster = Kvd::Cluster->new(proxy => 0, letter => $pool ? 'p' : 'b',
+		settings => { pool_backends => $pool, follower_requests => 'forward' });
 	my $leader = $cluster->start->wait_leader;
 	my ($follower, $standby) = $cluster->followers;
 	ok(poll_until(sub { $leader->kvctl(qw(cluster demote), $standby->name)->{code} == 0 }, 60, 'the demotion'),

@@ -64,7 +64,7 @@ comes_to_show($one, qr/"warning":null/, 'the finding ends when the shard is back
 comes_to_show($alone, qr/shard s2 does not report/, 'a shard that stays silent');
 comes_to_show($target, $_, 'a lasting failure') for qr/cannot be brought up to date/, qr/move 1 makes no progress/;
 my $stray = new_node('stray', $source_port);
-like(problems($target), qr/s1 is missing.*--restore.*cannot be brought up to date/s, 'the doctor shows what the node knows');
+like(problems($target), qr/s1 is missing.*--restore.*cannot be brought up to date/s, 'the doctor shows them');
 comes_to_show($stray, qr/a shard reports to this server, which is no shard/, 'an empty coordinator knows it');
 like(problems($stray), qr/which is no shard/, '... and tells the doctor');
 $_->stop for $one, $two, $alone, $target, $stray;

@@ -150,7 +150,8 @@ subtest 'listed shards with hashed keys, two at once' => sub {
 	$three->stop;
 	empty_directory($three);
 	$three->start;
-	poll_until(sub { $three->client->get($lost[1], read => 'local') && -e $three->dir . '/kvd.copy' }, 60, 'c to know of its loss');
+	poll_until(sub { $three->client->get($lost[1], read => 'local') && -e $three->dir . '/kvd.copy' },
+		60, 'c to know of its loss');
 
 	like(run($one, qw(shard remove b c --force)), qr/slots are lost: 5461-10921, 10922-16383\./, 'both are given up');
 	is_deeply([ map { $one->kvctl('get', $_)->{out} =~ s/\n//r } $stays, $leaves, @lost ], [ 'old', 'old', '', '' ],
@@ -165,7 +166,7 @@ subtest 'three nodes, with TLS and logins' => sub {
 	my ($follower) = $cluster->followers;
 	my @added = map { my $port = keep_port(); Kvd::Test->new($_)->init(port => $port, $cluster->admit($port))->start }
 		qw(secure2 secure3);
-	my $run = sub { my $r = $cluster->kvctl(qw(--timeout 60s), @_); $r->{code} == 0 ? $r->{out} : die "@_: $r->{err}" };
+	my $run = sub { run($cluster, qw(--timeout 60s), @_) };
 	$run->(qw(put m old));
 	$run->(qw(shard add), "s$_", '127.0.0.1:' . $added[ $_ - 2 ]->port) for 2, 3;
 	$run->(qw(shard move s2 --prefix m));

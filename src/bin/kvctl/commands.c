@@ -488,7 +488,7 @@ const Command command_table[] = {
 	  "  cancel [NUMBER]         cancel all moves, or the one with this number, as far as that is still possible\n"
 	  "  --independent           spread: MSET, and MULTI with simple commands, are atomic only per shard\n"
 	  "  --by CHAR               spread: keys that are equal up to the first CHAR after the prefix stay together\n"
-	  "  --force                 spread or rebalance against the advice; gather or move despite a lack of space or keys\n"
+	  "  --force                 spread or rebalance against the advice; gather or move without space or keys\n"
 	  "  --database N            advise, spread, gather, move and cancel: in this Redis database\n"
 	  "  --no-wait               gather and move --prefix: return before the keys have moved\n"
 	  "  --weight N              of a shard that is added: 200 gets twice as much data as 100, the usual weight\n"

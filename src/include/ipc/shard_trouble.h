@@ -26,7 +26,7 @@ bool shard_trouble_get(ShardTrouble kind, char text[FINDING_TEXT]);
 /* Any backend: this shard has reported here. The mapper takes the note away. */
 void shard_trouble_note_report(uint16_t shard);
 bool shard_trouble_take_report(uint16_t shard);
-/* Any backend of a server without shards: a shard has taken it for its coordinator. By the monotonic clock; 0: never. */
+/* Any backend of a server without shards: a shard has taken it for its coordinator. Monotonic; 0: never. */
 void shard_trouble_note_stray(void);
 uint64_t shard_trouble_stray_ns(void);
 

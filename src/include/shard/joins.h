@@ -69,8 +69,8 @@ bool join_is_divided(const Join *j, const Cut *start, const Cut *end);
 bool joins_have_import(const Buf *list, uint64_t now_ms);
 
 /*
- * The note that the operator has declared a rule for this prefix against the joins, or later without having to. Like that
- * of an import, all releases keep it. It is newer than the notes of the list.
+ * The note that the operator has declared a rule for this prefix against the joins, or later without having to.
+ * Like that of an import, all releases keep it. It is newer than the notes of the list.
  */
 Join join_of_override(const Buf *list, const Cut *prefix, bool overrides, uint64_t now_ms);
 bool joins_are_overridden(const Buf *list, const Cut *prefix);

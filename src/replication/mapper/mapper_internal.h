@@ -180,7 +180,7 @@ KV_CHECK Status users_copy(ShardLink *l, Slice home, uint32_t generation, int ti
 uint64_t range_size_here(const Cut *start, const Cut *end);
 
 /* ---- even.c: the home. Plan moves after which each shard has its share. What asking the shards fails with. */
-/* force: also cut what joins contradict. notes: gets sentences on why the shards stay uneven, and what clients notice. */
+/* force: also cut what joins contradict. notes: gets why the shards stay uneven, and what clients may notice. */
 KV_CHECK Status even_plan(Home *h, bool dry_run, bool force, Buf *notes);
 
 /* ---- gather.c: the home */

@@ -1,5 +1,5 @@
 /*
- * setup_founding.h - for kvctl setup install: no cluster is founded before every node of the folder is known to be empty.
+ * setup_founding.h - for kvctl setup install: a cluster is founded only if every node of the folder is empty.
  *
  * After a promotion, a standby has the data while all voters are empty. So the first voter, which founds the cluster,
  * waits for the standbys, too (replication/bootstrap.h).
