@@ -176,12 +176,10 @@ members_are_up(const Checklist *c, ChecklistFinding *f)
 			advise(f, "sudo systemctl start kvd  # on %s; if its disk is lost: kvctl setup replace FOLDER %s",
 				   m->name, m->name);
 		else if (standby_is_up(c))
-			advise(f, "sudo systemctl start kvd  # on %s; or see \"When the region is lost\" in standby.md",
-				   m->name);
+			advise(f, "sudo systemctl start kvd  # on %s; or see \"A region\" in recovery.md", m->name);
 		else
 			advise(f,
-				   "sudo systemctl start kvd  # on %s; if most disks are lost: \"A lost majority\" in "
-				   "cluster.md",
+				   "sudo systemctl start kvd  # on %s; if most disks are lost: \"A majority\" in recovery.md",
 				   m->name);
 		if (m->down)
 			report(c, f, "%s %s is down%s%s", m->standby ? "standby" : "node", m->name,
@@ -291,7 +289,7 @@ shard_serves(const Checklist *c, ChecklistFinding *f)
 		report(c, f,
 			   "this node serves no keys: its shard has lost its data, is a copy, or waits for other shards");
 	else if (c->metric[M_REFUSES_WRITES] != 0) {
-		advise(f, "kvctl -h %s shard  # start those that are down, or see write_before_rejoin", c->address);
+		advise(f, "kvctl -h %s shard  # start those that are down, or see recovery.md", c->address);
 		report(c, f, "this shard was restored, and takes no writes until the other shards have answered");
 	}
 }

@@ -69,7 +69,10 @@ move_trouble_text(MoveTrouble trouble)
 		[MOVE_CLOCKS] = "the clocks of the two shards differ by more than a second",
 		[MOVE_PACED] = "writes to the range are slowed down, as more is written than can be copied",
 		[MOVE_RANGES] = "the target shard is still working on range deletions",
-		[MOVE_NO_BASES] = "the target shard has taken too many moves: cancel, and replace it with a new one"
+		[MOVE_NO_BASES] = "the target shard has taken too many moves: cancel, and replace it with a new one",
+		[MOVE_KEPT] =
+			"a standby or follower of the source shard lacks the range: let it catch up, or remove it",
+		[MOVE_NO_COPY] = "this shard waits for another one that may have a copy of the range"
 	};
 
 	return trouble < MOVE_TROUBLES ? texts[trouble] : "";

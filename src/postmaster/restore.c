@@ -362,7 +362,9 @@ tell_about_shard(void)
 			printf("warning: this server was no shard at that moment, so it has none of the shards' keys. "
 				   "Start the others without it.\n");
 		else
-			printf("If it got shards after that moment, stop them, too: this server has all keys again.\n");
+			printf(
+				"If it got shards after that moment, stop them, too: this server has all keys again. To keep "
+				"them, start it and run kvctl shard rejoin before any client connects (doc/recovery.md).\n");
 		return;
 	}
 	printf("This is one of several shards. It serves nothing while its original runs, and replaces an "

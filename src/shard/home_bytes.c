@@ -171,3 +171,15 @@ home_decode(Home *h, Slice bytes)
 		home_free(h);
 	return st;
 }
+
+Status
+home_copy(Home *to, const Home *from)
+{
+	Buf bytes = { 0 };
+	Status st = home_encode(from, &bytes);
+
+	if (st == ST_OK)
+		st = home_decode(to, slice_buf(&bytes));
+	buf_free(&bytes);
+	return st;
+}

@@ -9,6 +9,8 @@
  *   OWN here                     the target serves
  *   DROP there                   the source deletes what it no longer has
  *
+ * A salvage (shard/salvage.h) copies what no longer changes, so it has only COMING, WIPE, one pass and OWN.
+ *
  * Versions here must be above all that the source gave. Where a record says that they are not, a higher base is
  * announced and begun, and the record is put into the log once more.
  */
@@ -59,7 +61,7 @@ enter(Mover *m, int phase)
 	m->step.version = m->version;
 	m->step.time = m->time;
 	m->step.position = phase == GONE ? m->freeze : phase == KEEP ? m->progress.since : 0;
-	m->step.other = phase == COMING ? m->source : m->target;
+	m->step.other = phase != COMING ? m->target : m->salvages ? 0 : m->source;
 }
 
 static void
@@ -74,6 +76,15 @@ mover_begin(Mover *m, uint64_t move, uint16_t source, uint16_t target, const Cut
 			bool cancel)
 {
 	*m = (Mover){ .source = source, .target = target, .cancel = cancel };
+	m->step = (MoveStep){ .move = move, .start = *start, .end = *end };
+	enter(m, COMING);
+}
+
+void
+mover_begin_salvage(Mover *m, uint64_t move, uint16_t keeper, uint16_t target, const Cut *start,
+					const Cut *end)
+{
+	*m = (Mover){ .source = keeper, .target = target, .salvages = true };
 	m->step = (MoveStep){ .move = move, .start = *start, .end = *end };
 	enter(m, COMING);
 }
@@ -151,7 +162,7 @@ after_changes(Mover *m, const MoverTold *t)
 	m->progress.since = t->since;
 	m->version = t->version;
 	if (m->phase == COPY)
-		enter(m, ROUND);
+		enter(m, m->salvages ? OWN : ROUND);
 	else if (m->phase == LAST_ROUND)
 		enter(m, GONE);
 	else
@@ -165,9 +176,9 @@ after_log(Mover *m, const MoverTold *t)
 	switch (m->phase) {
 	case COMING:
 		m->attempt = t->view.attempt;
-		m->progress = t->progress;
+		m->progress = m->salvages ? (MoverProgress){ m->step.move, 0 } : t->progress;
 		if (t->view.state == RANGE_COMING && t->view.move == m->step.move) {
-			enter(m, SHARD_BUG(ASK) ? WIPE : OUT);
+			enter(m, m->salvages || SHARD_BUG(ASK) ? WIPE : OUT);
 			break;
 		}
 		m->moved = t->view.state != RANGE_NONE;

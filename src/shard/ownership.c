@@ -94,6 +94,16 @@ ownership_at(const Ownership *o, const Cut *c)
 	return ownership_find(o, slice_of(NULL, 0), cut_slice(c));
 }
 
+const OwnedRange *
+ownership_piece(const Ownership *o, const Cut *start, Cut *end)
+{
+	uint32_t i = ownership_at(o, start);
+
+	if (i + 1 < o->n)
+		cut_lower_end(end, cut_slice(&o->range[i + 1].start));
+	return &o->range[i];
+}
+
 uint32_t
 ownership_find(const Ownership *o, Slice prefix, Slice key)
 {
@@ -219,12 +229,6 @@ is_newer(const MoveStep *s, uint64_t attempt, const OwnedRange *r)
 	return s->move > r->move || (s->move == r->move && attempt > r->attempt);
 }
 
-static bool
-is_here(const OwnedRange *r)
-{
-	return r->state == RANGE_OWNED || r->state == RANGE_LEAVING;
-}
-
 /* Is it the very attempt that the range knows? */
 static bool
 is_this(const MoveStep *s, const OwnedRange *r)
@@ -242,7 +246,7 @@ holds(const MoveStep *s, const OwnedRange *r)
 	case STEP_COMING:
 		return coming || ((r->state == RANGE_NONE || r->state == RANGE_GONE) && r->move < s->move);
 	case STEP_OUT:
-		return is_here(r) && is_newer(s, s->attempt, r);
+		return range_is_here(r) && is_newer(s, s->attempt, r);
 	case STEP_WIPE:
 	case STEP_COPY:
 	case STEP_NEWBASE:
@@ -266,7 +270,7 @@ holds(const MoveStep *s, const OwnedRange *r)
 	case STEP_DROP:
 		return (r->state == RANGE_GONE && r->move == s->move && !r->dropped) || SHARD_BUG(DROP);
 	case STEP_END:
-		return is_here(r) && is_newer(s, ATTEMPT_OVER, r);
+		return range_is_here(r) && is_newer(s, ATTEMPT_OVER, r);
 	case STEP_LOSE:
 		return r->state == RANGE_GONE && r->move == s->move && (r->dropped || SHARD_BUG(REMEMBER));
 	}

@@ -194,6 +194,10 @@ op_level(const Op *op)
 {
 	bool later = op->kind >= OP_CHECK || (op->flags & (OP_AT | OP_REFUSED)) != 0 || op->key.data[0] > KEYSPACE_USER;
 
+	if (op->key.data[0] == KEYSPACE_SYSTEM &&
+		(slice_has_prefix(op->key, slice_of(SHARED_STAMP_KEY, sizeof SHARED_STAMP_KEY - 1)) ||
+		 slice_eq(op->key, slice_of(EMPTIED_KEY, sizeof EMPTIED_KEY - 1))))
+		return LEVEL_RECOVERY;
 	if (((op->flags & OP_TYPED) != 0 && head_is_of_chunks(op->value)) || slice_eq(op->key, spread_key()))
 		return LEVEL_CHUNKS;
 	if ((op->flags & OP_TYPED) != 0 && op->value.len > 1 && op->value.data[1] > 1) /* the form of the head */

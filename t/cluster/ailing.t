@@ -180,7 +180,7 @@ subtest 'without a majority' => sub {
 	like($left->kvctl(qw(--timeout 2s), @$_)->{err}, qr/no leader.*kvctl cluster/s, "kvctl $_->[0] names the reason")
 		for [qw(put k v)], [qw(get k)];
 	like(page($left, '/v1/kv/k')->{body}, qr/there is no leader.*kvctl cluster/, 'so does HTTP');
-	$cluster->wait_for(sub { $left->log =~ /A lost majority/ }, 60, 'the log to name the reason');
+	$cluster->wait_for(sub { $left->log =~ /A majority/ }, 60, 'the log to name the reason');
 };
 
 $cluster->no_crashes;

@@ -73,7 +73,7 @@ is(outcome($idle), '+PONG', 'a client that will be idle');
 change_members(sub { $cluster->kvctl(@_) }, qr/no member has the name/, 'remove', $removed->name);
 says($removed, 'this node was removed');
 like($removed->log, qr/WARNING: .* no member of their cluster/, 'its log says so');
-unlike($removed->log, qr/A lost majority/, '... and nothing of a lost majority');
+unlike($removed->log, qr/A majority/, '... and nothing of a lost majority');
 is(outcome($waiter), 'closed', 'it closes a Redis client that would wait for ever');
 is(outcome($idle), 'closed', '... and an idle one, before its next request can fail');
 SKIP: {

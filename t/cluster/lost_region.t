@@ -1,6 +1,6 @@
 #!/usr/bin/perl
 #
-# lost_region.t - doc/standby.md from its first command to the move back, with TLS and logins.
+# lost_region.t - a standby from its first command to the move back (doc/recovery.md), with TLS and logins.
 #
 # Why so: the voters die while a client writes, and the standby restarts afterwards. So it has only its disk, and no
 # leader tells it that it is complete. One old voter was merely frozen, so the fence meets a running node, too.

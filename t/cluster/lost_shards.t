@@ -1,6 +1,6 @@
 #!/usr/bin/perl
 #
-# lost_shards.t - two shards lose their region, and continue on their standbys (doc/standby.md).
+# lost_shards.t - two shards lose their region, and continue on their standbys (doc/recovery.md).
 #
 # Why so: the voters are frozen, because lost machines refuse no connection. They just do not answer.
 #
@@ -70,7 +70,7 @@ kill 'STOP', @frozen;
 my @standbys = ("s1=$address{'a/n4'}", "s2=$address{'b/n2'}");
 is(on(qw(a/n4 setup promote --yes), @standbys)->{err}, '', 'voters that have just fallen silent count as lost');
 like(on(qw(b/n2 restart))->{out}, qr/takes 1 of its 1 nodes: 0 can/, 'standbys are no part of a majority');
-like(on(qw(b/n2 doctor --timeout 2s))->{out}, qr/standby\.md/, 'the doctor names the page');
+like(on(qw(b/n2 doctor --timeout 2s))->{out}, qr/recovery\.md/, 'the doctor names the page');
 my $r = on(qw(b/n2 setup promote --yes));
 like("$r->{code} $r->{out}$r->{err}", qr/\A2 .*add s1=HOST.*promote s2=HOST/s, 'a shard needs the new addresses');
 like($r->{out}, qr/n3 is a standby, too/, 'a second standby is pointed out');

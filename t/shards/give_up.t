@@ -103,7 +103,7 @@ subtest 'added shards, with a divided database' => sub {
 	is_deeply(redis($one, 0, qw(MGET m1 m2)), [ undef, 'new' ], '... and changes nothing');
 
 	$_->stop for $one, $two;
-	refused($three, ['s1'], qr/coordinator shard, which cannot be given up.*--restore/, 'a lost coordinator');
+	refused($three, ['s1'], qr/coordinator shard, which cannot be given up.*shard rejoin/, 'a lost coordinator');
 	$three->stop;
 };
 

@@ -66,6 +66,7 @@ sub agrees
 	my ($node, $other, $how) = @_;
 	poll_until(sub { !-e $node->dir . '/kvd.restored' && ask($node, 'GET', $kept{$node}) eq 'old' }, 60, 'the rejoin');
 	poll_until(sub { ask($node, qw(ACL USERS)) =~ /late/ }, 60, 'the users, of which the backup has none');
+	poll_until(sub { ask($node, 'GET', $gained{$node}) !~ /^LOADING/ }, 60, 'the search for a copy');
 	Kvd::Shards::wait_same_map(@nodes);
 	is_deeply([ map { ask($node, 'GET', $gained{$_}) } $node, $other ], [qw(null new)], $node->name . ", $how");
 	is(ask($other, 'DBSIZE'), 3, '... no range is frozen or counted twice');

@@ -26,7 +26,14 @@ sub change { my (@words) = @_; must($s1->kvctl(@words)); Kvd::Shards::wait_moves
 sub put { my ($node, $key, $value) = @_; return $node->kvctl('put', $key, $value)->{err} }
 sub get { my ($node, $key) = @_; return must($node->kvctl('get', $key)) }
 sub ask { my ($node, @lines) = @_; return join '', Kvd::Redis->new($node->port)->ask(map { [ split / / ] } @lines) }
-sub await_rejoin { my ($node) = @_; return poll_until(sub { !-e $node->dir . '/kvd.restored' }, 60, 'the rejoin') }
+
+# A range that has arrived since the backup is served only after the search for a copy.
+sub await_rejoin
+{
+	my ($node) = @_;
+	poll_until(sub { !-e $node->dir . '/kvd.restored' }, 60, 'the rejoin');
+	return poll_until(sub { ask($node, 'GET b5', 'GET d5') !~ /went back in time/ }, 60, 'the search for a copy');
+}
 
 # kvctl tries again until its time is over, which may happen in the middle of a try.
 sub refusal

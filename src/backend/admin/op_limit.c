@@ -6,6 +6,7 @@
 #include "backend/audit.h"
 #include "backend/shards.h"
 #include "backend/size_limits.h"
+#include "replication/mapper.h"
 #include "storage/level.h"
 #include "storage/new_caches.h"
 #include "user_store.h"
@@ -67,6 +68,7 @@ change_table(Client *c, const SizeLimit *l, int timeout_ms)
 		return replstate_not_leader();
 	KV_TRY(shards_check_directory());
 	KV_TRY(kvstore_wait_gate(tail.generation, timeout_ms));
+	KV_TRY(shards_take_shared_change(timeout_ms));
 	if (!kvstore_level_allows(LEVEL_CACHE))
 		return kvstore_level_refuse(ST_BUSY, "size limits need", LEVEL_CACHE);
 	for (int i = 0; i < CHANGE_TRIES && st == ST_CONDITION_FAILED; i++)
@@ -90,6 +92,8 @@ op_change_limit(Client *c, const SizeLimit *l, int timeout_ms)
 	snprintf(text, sizeof text, "%s %s=%llu%s", size_limit_name(l, name),
 			 l->kind == LIMIT_CACHE ? "cache" : "quota", (unsigned long long) l->bytes,
 			 l->no_sync ? " nosync" : "");
+	if (st == ST_OK && !shards_apart())
+		map_await_limits();
 	audit(l->bytes != 0 ? "limit set" : "limit remove", slice_str(l->bytes != 0 ? text : name), st);
 	return status_fail(st, "%s", why);
 }

@@ -33,6 +33,17 @@ read_map(uint64_t *shards, uint64_t *version, uint64_t *running, uint64_t *waiti
 	return st == ST_NOT_FOUND ? ST_OK : st;
 }
 
+static uint64_t
+count_kept(void)
+{
+	uint64_t number, kept = 0;
+	const Ownership *o = shard_table(&number);
+
+	for (uint32_t i = 0; o != NULL && i < o->n; i++)
+		kept += range_is_kept(&o->range[i]);
+	return kept;
+}
+
 /* ChecklistReport */
 static void
 count_problem(void *count, const ChecklistFinding *f)
@@ -59,6 +70,7 @@ shard_figures_emit(StatsEmit emit, void *arg)
 				o != NULL && (shards_check_directory() != ST_OK || claim_serves() != ST_OK)));
 	KV_TRY(emit(arg, "shard.refuses_writes", o != NULL && claim_refuses_writes(wal_generation())));
 	KV_TRY(map_findings(count_problem, &problems));
+	KV_TRY(emit(arg, "shard.kept_ranges", count_kept()));
 	KV_TRY(emit(arg, "shard.problems", problems));
 	KV_TRY(emit(arg, "shard.map_version", version));
 	KV_TRY(emit(arg, "shard.moves_running", running));

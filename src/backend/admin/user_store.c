@@ -5,7 +5,9 @@
  * then tells that all that was inserted earlier is decided: change_settle(). Only after that may it be answered.
  */
 #include "user_store.h"
+#include "port/clock.h"
 #include "replication/replstate.h"
+#include "storage/level.h"
 #include "storage/wal_defer.h"
 
 /* ---- reading ---------------------------------------------------------------- */
@@ -95,11 +97,29 @@ change_add(Change *ch, OpKind kind, Slice key, Slice value, uint64_t version)
 	return op_write_add(ch->c, &op);
 }
 
+/* After a loss, shards compare this time to find the newest users and limits (shard/shared_version.h). */
+static Status
+note_time(Change *ch)
+{
+	uint8_t now[8];
+
+	if (shard_number() == 0 || !kvstore_level_allows(LEVEL_RECOVERY))
+		return ST_OK;
+	put_u64(now, clock_wall_ms());
+	return op_write_add(ch->c, &(Op){ .kind = OP_PUT,
+									  .key = slice_of(SHARED_CHANGE_KEY, sizeof SHARED_CHANGE_KEY - 1),
+									  .value = slice_of(now, sizeof now) });
+}
+
 Status
 change_end(Change *ch)
 {
 	WriteOutcome out = { 0 };
+	bool deletes_only = ch->c->run.next.deletes_only;
 
+	KV_TRY(note_time(ch));
+	ch->c->run.next.deletes_only =
+		deletes_only; /* the note must not keep a full disk from taking the change */
 	replstate_urge(); /* followers judge logins and permissions without asking (rule C17) */
 	KV_TRY(op_write_end(ch->c, &ch->options, 0));
 	KV_TRY(op_write_one(ch->c, &out, NULL, NULL));

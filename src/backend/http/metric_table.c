@@ -291,6 +291,8 @@ const Metric metric_table[] = {
 		  "1 while this shard was restored, and takes no writes before other shards have answered."),
 	GAUGE("shard.problems", 0, "kvd_shard_problems", NULL,
 		  "Losses and lasting outages among the shards that this node knows of. kvctl doctor names them."),
+	GAUGE("shard.kept_ranges", 0, "kvd_shard_kept_ranges", NULL,
+		  "Ranges that have moved away, and that this shard keeps until all members of the target have them."),
 	GAUGE("shard.ranges", 0, "kvd_shard_ranges", NULL, "Ranges of keys or slots that this shard has."),
 	GAUGE("shard.moves_running", 0, "kvd_shard_moves", "state=\"running\"", "Moves between shards that are not done."),
 	GAUGE("shard.moves_waiting", 0, "kvd_shard_moves", "state=\"waiting\"", "Moves between shards that are not done."),

@@ -52,10 +52,14 @@ copy(uint32_t generation, MoveStep *s, Slice rest, int timeout_ms, uint64_t *pos
 static Status
 check_target(const MoveStep *s)
 {
+	uint64_t number;
+	const Ownership *o = shard_table(&number);
 	size_t ranges;
 
 	if (s->kind != STEP_OUT)
 		return ST_OK;
+	if (o != NULL && range_is_salvaged(o, &o->range[ownership_at(o, &s->start)]))
+		return status_fail(ST_BUSY, "this shard is still getting the range back after a loss");
 	shards_look();
 	(void) shard_map_ranges(shards_map(), &ranges);
 	if (ranges == 0 || shard_map_shard(shards_map(), s->other) != NULL)
@@ -103,6 +107,7 @@ look(const MoveStep *s, uint8_t answer[STEP_ANSWER])
 {
 	const OwnedRange *range;
 	const Ownership *o;
+	bool has_left;
 	Snapshot now;
 	Status st;
 
@@ -113,9 +118,10 @@ look(const MoveStep *s, uint8_t answer[STEP_ANSWER])
 	if (o == NULL)
 		return status_fail(ST_CONDITION_FAILED, "this server is not one of several shards");
 	range = &o->range[ownership_find(o, slice_of(NULL, 0), slice_of(s->start.bytes, s->start.len))];
-	/* The target's OWN has to repeat exactly where the range has left (rule F6). */
-	put_u64(answer + 8, range->gone_version != 0 ? range->gone_version : ownership_version(o, now.at));
-	put_u64(answer + 16, range->gone_version != 0 ? range->gone_time : now.log_time);
+	/* The target's OWN has to repeat exactly where the range has left (rule F6). A salvage needs the present time. */
+	has_left = range->gone_version != 0 && !(s->kind == STEP_KEEP && s->attempt == ATTEMPT_OVER);
+	put_u64(answer + 8, has_left ? range->gone_version : ownership_version(o, now.at));
+	put_u64(answer + 16, has_left ? range->gone_time : now.log_time);
 	answer[24] = (uint8_t) range->state;
 	answer[25] = (uint8_t) (range->rising | range->dropped << 1);
 	put_u16(answer + 26, range->other);

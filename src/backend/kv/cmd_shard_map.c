@@ -27,13 +27,15 @@ note_change(const MapRequest *q, Status st)
 										 [PROTO_MAP_UNPIN] = "shard unpin",
 										 [PROTO_MAP_SPREAD] = "shard spread",
 										 [PROTO_MAP_GATHER] = "shard gather",
-										 [PROTO_MAP_PLACE] = "shard move" };
+										 [PROTO_MAP_PLACE] = "shard move",
+										 [PROTO_MAP_REJOIN] = "shard rejoin",
+										 [PROTO_MAP_DISMISS] = "shard dismiss" };
 
 	if (q->dry_run || st == ST_NOT_LEADER)
 		return;
 	if (q->action == PROTO_MAP_REMOVE && q->name.len == 0)
 		audit("shard remove --force", q->what, st);
-	else if (q->action <= PROTO_MAP_PLACE && words[q->action] != NULL)
+	else if (words[q->action] != NULL)
 		audit(words[q->action], q->name, st);
 }
 
@@ -79,6 +81,8 @@ put_database_clients(Buf *out)
 static Status
 ask_leader(const Client *c, uint8_t action, Slice payload, int timeout_ms, Buf *out)
 {
+	bool proved = ((const KvClient *) (const void *) c)->node.proved;
+
 	if (action == PROTO_MAP_ANNOUNCE)
 		return map_take_announcement(payload, timeout_ms);
 	if (action == PROTO_MAP_JOIN)
@@ -89,12 +93,14 @@ ask_leader(const Client *c, uint8_t action, Slice payload, int timeout_ms, Buf *
 		return map_part_with(payload, timeout_ms, out);
 	if (action == PROTO_MAP_SESSIONS)
 		return map_sessions(out);
-	if (action == PROTO_MAP_LIMITS)
-		return map_limits(out);
-	if (action == PROTO_MAP_RULES)
-		return map_rules(payload.len > 0, out);
-	if (action == PROTO_MAP_USERS)
-		return map_users(payload, ((const KvClient *) (const void *) c)->node.proved, out);
+	if (action == PROTO_MAP_EMPTIED)
+		return map_dismiss_emptied(payload, out);
+	if (action == PROTO_MAP_TABLE)
+		return map_table(out);
+	if (action == PROTO_MAP_SHARED)
+		return map_shared(payload, proved, out);
+	if (action == PROTO_MAP_USERS || action == PROTO_MAP_RULES || action == PROTO_MAP_LIMITS)
+		return map_shared_part(action, payload, proved, out);
 	if (action == PROTO_MAP_JOINS || action == PROTO_MAP_ALL_JOINS)
 		return map_joins(payload, action == PROTO_MAP_ALL_JOINS, timeout_ms, out);
 	if (action == PROTO_MAP_GIVE)
@@ -148,7 +154,7 @@ answer(const Client *c, const Request *r, Buf *out)
 	timeout_ms = deadline_of(get_u32(p + 4));
 	if (p[0] == PROTO_MAP_STATUS)
 		return asks_for_findings(r) ? map_show_findings(out) : map_status(out);
-	if (p[0] <= PROTO_MAP_LAST_CHANGE)
+	if (proto_map_is_for_home(p[0]))
 		return ask_home(r, &q, timeout_ms, out);
 	return ask_shard(c, p[0], slice_of(p + HEAD, r->header.length - HEAD), timeout_ms, out);
 }

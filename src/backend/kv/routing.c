@@ -87,8 +87,7 @@ database_of(const Request *r)
 static bool
 changes_map(const Request *r)
 {
-	return r->header.type == PROTO_SHARD_MAP && r->header.length > 0 && r->payload[0] != PROTO_MAP_STATUS &&
-		   r->payload[0] <= PROTO_MAP_LAST_CHANGE;
+	return r->header.type == PROTO_SHARD_MAP && r->header.length > 0 && proto_map_is_for_home(r->payload[0]);
 }
 
 static bool

@@ -251,10 +251,12 @@ static Status
 flush_space(Client *c, uint8_t space, uint32_t from, uint32_t to)
 {
 	Flush f = { .client = c, .from = from, .to = to };
-	Status st = space == KEYSPACE_USER ? find_spans(&f) : ST_OK;
+	Status st = shard_check_whole(); /* a salvage would bring keys back */
 	uint32_t next = 0;
 	bool found = true;
 
+	if (st == ST_OK && space == KEYSPACE_USER)
+		st = find_spans(&f);
 	while (st == ST_OK && found) {
 		st = op_next_own(c, space, &next, &f.first, &f.last, &found);
 		if (st == ST_OK && found)

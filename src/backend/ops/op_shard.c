@@ -68,6 +68,7 @@ note_wrong(const Ownership *o, uint32_t at, Slice place)
 	const OwnedRange *r = &o->range[at];
 
 	wrong = (WrongShard){ .move = r->move, .shard = r->other };
+	wrong.is_salvaged = range_is_salvaged(o, r);
 	/* Not here yet: whoever is sent back has to follow when this very move sends him here again. */
 	if (r->state == RANGE_COMING)
 		wrong.move--;
@@ -96,8 +97,30 @@ op_wrong_range(Buf *out)
 }
 
 static Status
+refuse_as_salvaged(void)
+{
+	return status_fail(ST_STARTING,
+					   "this shard went back in time, and is getting a range back from the other "
+					   "shards. If that lasts, kvctl doctor says which of them is missing");
+}
+
+Status
+shard_check_whole(void)
+{
+	uint64_t number;
+	const Ownership *o = shards_move() ? shard_table(&number) : NULL;
+
+	for (uint32_t i = 0; o != NULL && i < o->n; i++)
+		if (range_is_salvaged(o, &o->range[i]))
+			return refuse_as_salvaged();
+	return ST_OK;
+}
+
+static Status
 wrong_shard(void)
 {
+	if (wrong.is_salvaged)
+		return refuse_as_salvaged();
 	if (wrong.shard == 0)
 		return status_fail(ST_WRONG_SHARD, "another shard has this key");
 	return status_fail(ST_WRONG_SHARD, "shard %u has this key", (unsigned) wrong.shard);
@@ -110,6 +133,7 @@ shard_refuse_range(const Cut *start, const Cut *end, uint16_t shard, uint64_t mo
 	const Ownership *o = shard_table(&number);
 
 	wrong = (WrongShard){ .move = move, .shard = shard };
+	wrong.is_salvaged = range_is_salvaged(o, &o->range[ownership_at(o, start)]);
 	if (shard_is_hashed() && start->len >= SHARD_PLACE_PREFIX)
 		wrong.slot = (uint16_t) (start->bytes[0] << 8 | start->bytes[1]);
 	if (shard == 0)
@@ -370,6 +394,8 @@ shard_pass(Client *c, Slice key, bool reverse, Buf *next, bool *passes)
 		return ST_OK;
 	i = (uint32_t) (range_of_key(o, key) - o->range);
 	*passes = is_read(o, i);
+	if (range_is_salvaged(o, &o->range[i]))
+		return refuse_as_salvaged();
 	return *passes ? ST_OK : bound(o, reverse ? i : i + 1, key.data[0], next);
 }
 

@@ -20,6 +20,7 @@
 #include "common/elog.h"
 #include "common/process_local.h"
 #include "ipc/childsig.h"
+#include "ipc/nodestate.h"
 #include "ipc/procslot.h"
 #include "port/clock.h"
 #include "port/fs.h"
@@ -364,12 +365,15 @@ static Status
 refuse_as_restored(void)
 {
 	const ShardInfo *own = shard_map_shard(&map, self);
+	const ShardInfo *awaited = shard_map_shard(&map, (uint16_t) atomic_load(&nodestate()->claim_awaits));
 	Slice name = own != NULL ? own->name : slice_str("");
+	Slice other = awaited != NULL ? awaited->name : slice_str("another shard");
 
-	return status_fail(ST_STARTING,
-					   "shard %.*s was restored, and takes no writes until the other shards have answered: "
-					   "start them, or see its log. If one is lost for good, set write_before_rejoin",
-					   (int) name.len, (const char *) name.data);
+	return status_fail(
+		ST_STARTING,
+		"shard %.*s was restored, and takes no writes until %.*s has answered: start that shard. If "
+		"it is lost for good, run kvctl shard remove NAME --force, or set write_before_rejoin",
+		(int) name.len, (const char *) name.data, (int) other.len, (const char *) other.data);
 }
 
 Status
@@ -390,6 +394,16 @@ shards_take_writes(int timeout_ms)
 		procslot_sleep(procslot_prepare_sleep(), PAUSE_US);
 	}
 	return ST_OK;
+}
+
+Status
+shards_take_shared_change(int timeout_ms)
+{
+	if (map_may_change_shared() == ST_OK)
+		return ST_OK;
+	KV_TRY(wait_for_claim());
+	KV_TRY(shards_take_writes(timeout_ms));
+	return map_may_change_shared();
 }
 
 /* ---- the map */

@@ -148,7 +148,9 @@ check_rejoin(const Submission *s)
 						   op.kind == OP_DELETE_RANGE || op.kind == OP_TOUCH;
 
 		if (changes_key && op.key.data[0] != KEYSPACE_SYSTEM)
-			return shards_take_writes(my_client->pooled || !s->no_sleep ? s->timeout_ms : 0);
+			return shard_number() == 0
+					   ? claim_check_undisputed()
+					   : shards_take_writes(my_client->pooled || !s->no_sleep ? s->timeout_ms : 0);
 	}
 	return ST_OK;
 }
@@ -160,7 +162,7 @@ write_submit(ClientWrite *w, RecordId *out)
 
 	KV_ASSERT(!kvstore_is_reading());
 	KV_ASSERT(!s->no_sleep || w->yields_until_ns != NULL);
-	if (shard_number() != 0 && claim_refuses_writes(s->generation))
+	if (shard_number() != 0 ? claim_refuses_writes(s->generation) : claim_is_disputed())
 		KV_TRY(check_rejoin(s));
 	if (my_client->pooled) {
 		KV_TRY(write_admit(s->generation, s->timeout_ms));

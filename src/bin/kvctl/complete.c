@@ -92,7 +92,7 @@ static const Expected arguments[] = {
 	{ "config reset", SETTINGS, NULL },
 	{ "shard", LIST,
 	  "status moves add remove advise spread rebalance refusals gather move pin unpin pins pause "
-	  "resume cancel" },
+	  "resume cancel rejoin dismiss" },
 	{ "shard spread", KEYS, NULL },
 	{ "shard gather", KEYS, NULL },
 	{ "setup", LIST, "new install add replace renew promote" },

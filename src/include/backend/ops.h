@@ -33,9 +33,10 @@
 /* ---- which shard: op_shard.c */
 /* After WRONG_SHARD: who has it. */
 typedef struct WrongShard {
-	uint64_t move;  /* that brought it there: what a higher one says is newer */
-	uint16_t shard; /* 0: not known here, the map tells */
-	uint16_t slot;  /* the key's, where keys are hashed */
+	uint64_t move;    /* that brought it there: what a higher one says is newer */
+	uint16_t shard;   /* 0: not known here, the map tells */
+	uint16_t slot;    /* the key's, where keys are hashed */
+	bool is_salvaged; /* it is this shard's, which is still getting it back, so nobody is sent elsewhere */
 } WrongShard;
 const WrongShard *op_wrong_shard(void);
 /* The places that went there with it, as in an answer WRONG_SHARD: start and end, each behind its length. */

@@ -40,6 +40,8 @@ KV_CHECK Status shards_serves(void);
  * enough time first sleeps or parks for a moment, because the other shards may just have started.
  */
 KV_CHECK Status shards_take_writes(int timeout_ms);
+/* The same for a change of users or limits, which only a restored coordinator refuses. */
+KV_CHECK Status shards_take_shared_change(int timeout_ms);
 /* Does this node refuse to serve until an operator acts? A shard that has lost its data counts as a copy. */
 bool shards_is_copy(void);
 /*

@@ -89,4 +89,15 @@ cut_from_bytes(Slice bound, Cut *out)
 	return slice_eq(cut_slice(out), bound);
 }
 
+/* Lowers the end of a range to `bound`, if that is earlier. Each may be empty, as the end of all places is. */
+static inline void
+cut_lower_end(Cut *end, Slice bound)
+{
+	if (bound.len == 0 || bound.len > CUT_BYTES_MAX ||
+		(end->len > 0 && slice_cmp(cut_slice(end), bound) <= 0))
+		return;
+	*end = (Cut){ .len = (uint8_t) bound.len };
+	memcpy(end->bytes, bound.data, bound.len);
+}
+
 #endif

@@ -188,9 +188,23 @@ typedef enum ProtoMapAction {
 	PROTO_MAP_REFUSALS = 31, /* the keys of the requests that this node has lately refused as CROSS_SHARD */
 	PROTO_MAP_ROOM = 32,     /* how many more bytes this node's disk takes */
 	PROTO_MAP_PART_WITH = 33, /* a shard ends its moves with shards that are given up, and tells its table */
-	PROTO_MAP_LAST = PROTO_MAP_PART_WITH
+	PROTO_MAP_SHARED = 34,   /* a shard's users, rules and limits, with their version */
+	PROTO_MAP_TABLE = 35,    /* a shard's table of ranges, and whether all its members have it */
+	PROTO_MAP_EMPTIED = 36,  /* a shard dismisses emptied ranges */
+	PROTO_MAP_LAST = PROTO_MAP_EMPTIED,
+	/* Further requests of operators. */
+	PROTO_MAP_REJOIN = 64,   /* name of the shard that this server is to be, address of another shard */
+	PROTO_MAP_DISMISS = 65   /* name or none, and the bounds of the emptied ranges that are dealt with */
 } ProtoMapAction;
 #define PROTO_MAP_FINDINGS "findings" /* as the name of STATUS: the table of this node's findings instead */
+
+/* Is it an operator's request, which the home's leader answers? */
+static inline bool
+proto_map_is_for_home(unsigned action)
+{
+	return (action != PROTO_MAP_STATUS && action <= PROTO_MAP_LAST_CHANGE) || action == PROTO_MAP_REJOIN ||
+		   action == PROTO_MAP_DISMISS;
+}
 
 #define PROTO_CLUSTER_DRY_RUN 1 /* flag of CLUSTER, SHARD_MAP */
 typedef enum ProtoClusterAction {

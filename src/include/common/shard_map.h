@@ -27,6 +27,10 @@
 #define SHARD_NAME_MAX 32
 #define SHARD_ADDRESSES_MAX 1024 /* bytes: HOST:PORT of each node, separated by commas */
 #define MAP_KEY "\0map"          /* the internal key under which each shard stores the map */
+/* The stamp of what all shards share, and when a client has last changed that (replication/mapper/shared_copy.c). */
+#define SHARED_STAMP_KEY "\0common"
+#define SHARED_CHANGE_KEY SHARED_STAMP_KEY "c"
+#define EMPTIED_KEY "\0emptied" /* the ranges that a recovery has left empty (replication/mapper/emptied.c) */
 
 typedef enum Placement { PLACEMENT_ORDERED = 0, PLACEMENT_HASHED = 1 } Placement;
 
@@ -84,6 +88,17 @@ bool shard_place_from(Slice start, Slice prefix, Slice key);
 
 /* Index of the range that has this place: prefix and key as above. REQUIRES at least one range. */
 size_t shard_map_find(const ShardMap *m, Slice prefix, Slice key);
+/* The range with the place `start`. It lowers *end to the end of that range. */
+static inline const ShardRange *
+shard_map_piece(const ShardMap *m, const Cut *start, Cut *end)
+{
+	size_t n, i = shard_map_find(m, slice_of(NULL, 0), cut_slice(start));
+	const ShardRange *r = shard_map_ranges(m, &n);
+
+	if (i + 1 < n)
+		cut_lower_end(end, r[i + 1].start);
+	return &r[i];
+}
 /* The cut that stands for a client's key when it is compared with bounds. */
 Cut shard_place_cut(Placement placement, int database, Slice key);
 /* Does a range begin in one of the databases 1 to 15? */

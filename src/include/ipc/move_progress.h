@@ -30,6 +30,8 @@ typedef enum MoveTrouble {
 	MOVE_PACED,     /* it does: the source slows writes to the range, which are faster than the copy */
 	MOVE_RANGES,    /* this shard still works on range deletions that have come */
 	MOVE_NO_BASES,  /* this shard cannot raise its versions again: OWNERSHIP_BASES_MAX */
+	MOVE_KEPT,      /* it would wipe a copy that is still needed (replication/mapper/kept_copies.c) */
+	MOVE_NO_COPY,   /* a salvage waits for a shard that may have a copy */
 	MOVE_TROUBLES
 } MoveTrouble;
 

@@ -58,10 +58,14 @@ typedef struct NodeState {
 	_Atomic bool is_standby, has_joined;
 	/* Consensus worker: the others have said that this node is no member, and no leader has spoken to it since. */
 	_Atomic bool was_removed;
-	/* written by the postmaster at the start, then by the mapper */
+	/* written by the postmaster at the start, then by the mapper, and by the backend of kvctl shard rejoin */
 	_Atomic uint32_t claim;          /* ClaimState (replication/claim.h) */
 	_Atomic uint32_t claim_generation; /* of the gate when the claim was checked last */
 	_Atomic bool claim_unconfirmed;    /* this leader was restored, and waits for the maps of other shards */
+	_Atomic uint32_t claim_awaits;     /* one of those shards; 0: none is known */
+	/* Set by backends, and cleared by the mapper (replication/mapper/shared_copy.c). */
+	_Atomic bool shared_was_changed;  /* an operator has changed users, limits or rules before that wait ended */
+	_Atomic uint32_t shared_ahead_at; /* this shard has newer ones than the coordinator; 0: none has */
 	/* written by any backend: when other nodes last answered at their ports for clients (backend/route/probe.c) */
 	_Alignas(64) _Atomic uint64_t heard[NODESTATE_HEARD];
 	/* written by any backend: what the last check of the leader's port has found (backend/route/route_reach.c) */

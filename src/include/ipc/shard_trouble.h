@@ -1,7 +1,7 @@
 /*
  * shard_trouble.h - what keeps this node's mapper from its work, for those who list findings (replication/mapper.h).
  *
- * Shared memory. The mapper writes the texts, and any process reads them.
+ * Shared memory. The mover writes the text of a salvage, the mapper all others, and any process reads them.
  */
 #ifndef IPC_SHARD_TROUBLE_H
 #define IPC_SHARD_TROUBLE_H
@@ -9,16 +9,18 @@
 #include "common/checklist.h"
 
 typedef enum ShardTrouble {
-	SHARD_TROUBLE_ABSENT, /* the coordinator does not hear of another shard */
-	SHARD_TROUBLE_MAPPER, /* the mapper fails again and again */
-	SHARD_TROUBLE_MOVE,   /* the move to this shard makes no progress */
+	SHARD_TROUBLE_ABSENT,  /* the coordinator does not hear of another shard */
+	SHARD_TROUBLE_MAPPER,  /* the mapper fails again and again */
+	SHARD_TROUBLE_MOVE,    /* the move to this shard makes no progress */
+	SHARD_TROUBLE_KEPT,    /* this shard cannot delete its copy of a range that has moved away */
+	SHARD_TROUBLE_SALVAGE, /* the mover cannot get a range back yet */
 	SHARD_TROUBLES
 } ShardTrouble;
 
 size_t shard_trouble_shmem_size(void);
 void shard_trouble_shmem_init(void *mem);
 
-/* The mapper. text "": the trouble is over. */
+/* text "": the trouble is over. */
 void shard_trouble_set(ShardTrouble kind, const char *text);
 /* False: there is no such trouble. */
 bool shard_trouble_get(ShardTrouble kind, char text[FINDING_TEXT]);

@@ -38,7 +38,13 @@ bool claim_is_checked(uint32_t generation);
 /* A backend has read the map of its shard `id`. */
 void claim_look(const Home *own, uint16_t id);
 /* Was this shard restored, and may a shard that has not answered yet have one of its ranges? */
+bool claim_is_unconfirmed(uint32_t generation);
+/* The same, unless the operator has allowed writes. */
 bool claim_refuses_writes(uint32_t generation);
+/* A server that is no shard: have shards lately taken it for their coordinator? */
+bool claim_is_disputed(void);
+/* STARTING, with the cures: it takes no writes for that reason. */
+KV_CHECK Status claim_check_undisputed(void);
 /* Append what tells this running server from every other one, also from a copy of its directory. */
 KV_CHECK Status claim_put_run(Buf *out);
 

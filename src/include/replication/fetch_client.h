@@ -32,6 +32,7 @@ typedef struct FetchClient {
 	uint64_t took_us;     /* so long the last answer was waited for, without distance_us */
 	uint8_t slow;         /* a bit for each of the last 8 answers: it took long */
 	uint32_t answer_ms;   /* set by the caller: so long it waits for a byte; 0: ten seconds */
+	uint32_t connect_ms;  /* the same for a connection; 0: three seconds */
 	int command;          /* that was asked last */
 	uint32_t bytes;       /* so many, if it was SNAPSHOT_READ */
 	/* Instead of all that, for fetch_client_call(): somebody else's connection, which stays open. NULL: our own. */

@@ -10,6 +10,7 @@
 #define REPLICATION_MAPPER_H
 
 #include "common/checklist.h"
+#include "replication/membership.h"
 #include "shard/home.h"
 #include "storage/kvstore.h"
 
@@ -59,17 +60,41 @@ KV_CHECK Status map_take_announcement(Slice map, int timeout_ms);
 /* ---- readdress.c: is the setting shard_addresses a list of shards? BAD_SETTING. */
 KV_CHECK Status readdress_check_setting(void);
 
-/* ---- users.c: the home's users, if their hash is not `known`. FOREIGN: the other node has not proved itself. */
-KV_CHECK Status map_users(Slice known, bool proved, Buf *out);
+/* ---- shared_copy.c: users, the login mode, size limits and spread rules */
+/* Leader: the answer to SHARED. FOREIGN: the other node has not proved itself, and would need the users. */
+KV_CHECK Status map_shared(Slice request, bool proved, Buf *out);
+/* Leader: the answer to USERS, RULES or LIMITS. BUSY: this is a restored home, whose state may be outdated. */
+KV_CHECK Status map_shared_part(uint8_t action, Slice request, bool proved, Buf *out);
+/* Call it before each change of them. STARTING: this is a restored home, and other shards may have newer ones. */
+KV_CHECK Status map_may_change_shared(void);
+
+/* shared_await.c: the home gives the others a second to copy its size limits, so that they outlast its loss. */
+void map_await_limits(void);
+
+/* ---- tables.c */
+/* Which members of a shard lack its newest table. Between nodes: never renumber. */
+typedef enum MemberLack { LACK_NONE, LACK_DOWN_VOTER, LACK_MEMBER } MemberLack;
+typedef struct ShardTable {
+	Ownership table;
+	MemberLack lack;
+	char member[MEMBERSHIP_NAME_MAX + 1]; /* one of them */
+} ShardTable;
+/* Leader: the answer to TABLE. */
+KV_CHECK Status map_table(Buf *out);
+/* BAD_REQUEST: that shard runs an older release. */
+KV_CHECK Status table_ask(const ShardInfo *s, ShardTable *out);
+
+/* ---- emptied.c: leader */
+/* Log and store that a recovery leaves this range empty. */
+KV_CHECK Status map_note_emptied(uint32_t generation, const Home *h, const Cut *start, const Cut *end);
+/* The answer to EMPTIED. */
+KV_CHECK Status map_dismiss_emptied(Slice request, Buf *out);
+
+/* ---- users.c */
 /* Leader of a new shard: store the home's users, or some of its scripts. BAD_REQUEST. */
 KV_CHECK Status map_take_given(Slice list, int timeout_ms);
-/* Leader: appends the table of size limits. */
-KV_CHECK Status map_limits(Buf *out);
 /* May several shards have users? Not without a secret: they would not tell each other, and no range could move. */
 KV_CHECK Status map_may_have_users(void);
-
-/* ---- rules_copy.c: leader. Appends the spread rules. hurry: the home has newer ones. BAD_REQUEST: below level 6. */
-KV_CHECK Status map_rules(bool hurry, Buf *out);
 
 /* ---- give_up.c: leader. End the moves with shards that the home gives up, and append this shard's table. */
 KV_CHECK Status map_part_with(Slice request, int timeout_ms, Buf *out);

@@ -6,11 +6,18 @@
 
 #include "shard/ownership.h"
 
+/* Does each member of the shard `owner` have these places, by this move or a later one? */
+typedef bool (*RangeIsSafe)(void *arg, uint16_t owner, const Cut *start, const Cut *end, uint64_t move);
+
 /*
- * The next step for that (DROP or LOSE), by the shard's table and the newest map that it has. False: there is none.
- * What has gone is deleted once the map says that it arrived. Where it went is forgotten only if the table grows long:
- * until then requests are sent on without the map.
+ * Could the shard do without its copy of range number i? The map has to say that the range has arrived, and each of its
+ * present owners that the range is safe there.
  */
-bool shard_clean_up(const Ownership *o, const ShardMap *m, MoveStep *next);
+bool shard_copy_is_spare(const Ownership *o, uint32_t i, const ShardMap *m, RangeIsSafe is_safe, void *arg);
+/*
+ * The next step (DROP or LOSE), by the shard's table and the newest map that it has. False: there is none. Where a
+ * range went is forgotten only if the table grows long: until then requests are sent on without the map.
+ */
+bool shard_clean_up(const Ownership *o, const ShardMap *m, RangeIsSafe is_safe, void *arg, MoveStep *next);
 
 #endif

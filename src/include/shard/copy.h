@@ -36,7 +36,8 @@ typedef struct CopyProgress {
 
 /* A page that is wanted. */
 typedef struct CopyAsk {
-	uint64_t move, attempt; /* refused (CONDITION_FAILED) unless the source has OUT of just these in force */
+	/* Refused (CONDITION_FAILED) unless the source has OUT of just these in force. A salvage gives ATTEMPT_OVER. */
+	uint64_t move, attempt;
 	uint64_t since;   /* 0: what is there; else only what has changed from this position on, deletions too */
 	uint64_t ranges;  /* range deletions from this position on */
 	uint64_t least;   /* the node has to have applied all below; it waits for that */

@@ -82,6 +82,7 @@ home_moves(const Home *h, size_t *n)
 KV_CHECK Status home_encode(const Home *h, Buf *out);
 /* CORRUPT, OUT_OF_MEMORY: h is empty then. `bytes` are copied. */
 KV_CHECK Status home_decode(Home *h, Slice bytes);
+KV_CHECK Status home_copy(Home *to, const Home *from);
 void home_free(Home *h);
 
 /* A set of one shard, which has everything. OUT_OF_MEMORY. */

@@ -52,7 +52,7 @@ typedef struct Mover {
 	/* its own */
 	int phase, again;
 	uint16_t source, target;
-	bool cancel;
+	bool cancel, salvages;
 	uint64_t attempt, freeze, version, time;
 	MoverProgress progress;
 } Mover;
@@ -60,6 +60,9 @@ typedef struct Mover {
 /* The move of [start, end) from `source` to `target`, where this runs. cancel: it is to be ended, if it still can. */
 void mover_begin(Mover *m, uint64_t move, uint16_t source, uint16_t target, const Cut *start, const Cut *end,
 				 bool cancel);
+/* The same for a range of this shard, of which `keeper` still has a copy (shard/salvage.h). */
+void mover_begin_salvage(Mover *m, uint64_t move, uint16_t keeper, uint16_t target, const Cut *start,
+						 const Cut *end);
 /* What m->wants was done: then look at m->wants again. */
 void mover_told(Mover *m, const MoverTold *told);
 

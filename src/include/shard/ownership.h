@@ -32,7 +32,7 @@ typedef enum RangeState {
 	RANGE_NONE = 0,    /* not here; not known where, the map tells */
 	RANGE_OWNED = 1,   /* served */
 	RANGE_LEAVING = 2, /* reads are served, writes wait for a moment */
-	RANGE_GONE = 3,    /* `other` has it */
+	RANGE_GONE = 3,    /* `other` has it; 0: the map tells who */
 	RANGE_COMING = 4   /* copied from `other`, seen by nobody */
 } RangeState;
 
@@ -65,6 +65,36 @@ typedef struct Ownership {
 	OwnedRange range[OWNERSHIP_RANGES_MAX];
 	VersionBase base[OWNERSHIP_BASES_MAX];
 } Ownership;
+
+static inline bool
+range_is_here(const OwnedRange *r)
+{
+	return r->state == RANGE_OWNED || r->state == RANGE_LEAVING;
+}
+
+/* The range has gone, but this shard still has its entries as of the handover (shard/salvage.h). */
+static inline bool
+range_is_kept(const OwnedRange *r)
+{
+	return r->state == RANGE_GONE && !r->dropped;
+}
+
+/*
+ * The range is this shard's, but the shard went back to a time before the range arrived. With `other` 0, the entries
+ * here are scrap. With this shard's own id, they are the range as this shard had it earlier.
+ */
+static inline bool
+range_is_salvaged(const Ownership *o, const OwnedRange *r)
+{
+	return r->state == RANGE_COMING && (r->other == 0 || r->other == o->self);
+}
+
+/* Where range number i ends. The end of the last one is empty. */
+static inline Cut
+ownership_end(const Ownership *o, uint32_t i)
+{
+	return i + 1 < o->n ? o->range[i + 1].start : (Cut){ 0 };
+}
 
 /* Stored in the log: never renumber. */
 typedef enum StepKind {
@@ -127,6 +157,8 @@ uint32_t ownership_find(const Ownership *o, Slice prefix, Slice key);
 
 /* Index of the last range that starts at or before the cut. */
 uint32_t ownership_at(const Ownership *o, const Cut *c);
+/* The range with the place `start`. It lowers *end to the end of that range. */
+const OwnedRange *ownership_piece(const Ownership *o, const Cut *start, Cut *end);
 /* How many ranges this shard has, including one that is leaving. */
 uint32_t ownership_count_own(const Ownership *o);
 

@@ -48,6 +48,8 @@ Slice shard_cut_key(const Cut *c, bool end, uint8_t buf[1 + CUT_MAX]);
  * until the next call.
  */
 const Ownership *shard_table(uint64_t *number);
+/* Where the log has the last step that changed which ranges this shard serves, or a later one. */
+uint64_t shard_table_position(void);
 /*
  * Within a read: the table as of its snapshot; *out NULL: there was none. Valid until the next call of this
  * or shard_table(). What reading the key fails with.

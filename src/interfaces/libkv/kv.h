@@ -578,15 +578,15 @@ typedef enum kv_shard_action {
 	KV_SHARD_REMOVE,           /* name: it is emptied, or removed if it is. Or what: lost shards to give up, as "a,b" */
 	KV_SHARD_REBALANCE,        /* plan moves after which each shard has its share. name: NULL, or "force" */
 	KV_SHARD_MOVE,             /* name of the shard that gets them, slots ("5" or "0-99") */
-	KV_SHARD_PAUSE,            /* moves rest, and none begins */
-	KV_SHARD_RESUME,
+	KV_SHARD_PAUSE, KV_SHARD_RESUME, /* moves rest, and none begins; they continue */
 	/* name: the number of a move, or NULL; what, more: those that touch these places, as for MOVE, or NULL */
 	KV_SHARD_CANCEL,           /* moves that wait are dropped, others end if they still can */
 	KV_SHARD_PIN,              /* name, what: two prefixes of ordered keys that a rebalance keeps in one shard */
 	KV_SHARD_UNPIN,            /* name: a prefix, whose pins are removed */
 	KV_SHARD_PINS,             /* a table of the prefixes that are pinned or used together */
 	KV_SHARD_WARNINGS,         /* name: "add", "rebalance" or "move" with its places. A line for each loss to clients */
-	KV_SHARD_SPREAD, KV_SHARD_GATHER, KV_SHARD_PLACE, KV_SHARD_SHOW /* of prefixes: SHARD_MAP in doc/dev/protocol.md */
+	KV_SHARD_SPREAD, KV_SHARD_GATHER, KV_SHARD_PLACE, KV_SHARD_SHOW, /* of prefixes: SHARD_MAP in doc/dev/protocol.md */
+	KV_SHARD_REJOIN = 64, KV_SHARD_DISMISS /* after a loss; their arguments are described there, too */
 } kv_shard_action;
 /*
  * Which shards there are and what moves between them. what, more: as said above, else NULL. out: for STATUS three

@@ -299,7 +299,7 @@ fetch_client_open(FetchClient *c, const char *address, const Control *self)
 
 /* kvctl may have reached the node by its Unix socket, whose address is PATH:0. */
 static Status
-dial(const char *address, char host[MEMBERSHIP_ADDRESS_MAX + 1], int *fd)
+dial(const char *address, uint32_t connect_ms, char host[MEMBERSHIP_ADDRESS_MAX + 1], int *fd)
 {
 	uint16_t port;
 
@@ -308,7 +308,7 @@ dial(const char *address, char host[MEMBERSHIP_ADDRESS_MAX + 1], int *fd)
 		return net_unix_connect(host, fd);
 	}
 	KV_TRY(address_split(address, 0, host, &port));
-	return net_connect(host, port, FETCH_CONNECT_MS, fd);
+	return net_connect(host, port, connect_ms != 0 ? (int) connect_ms : FETCH_CONNECT_MS, fd);
 }
 
 /* Connect and greet, encrypted or not. */
@@ -321,7 +321,7 @@ meet(FetchClient *c, const char *address, Control *self, bool encrypted)
 	int fd;
 
 	fetch_client_close(c);
-	KV_TRY(dial(address, host, &fd));
+	KV_TRY(dial(address, c->connect_ms, host, &fd));
 	net_tune(fd, 0, FETCH_ANSWER_MS);
 	net_reset_on_close(fd); /* a request to another shard that is given up must not arrive later */
 	conn_open(&c->conn, fd);

@@ -205,7 +205,7 @@ watch_majority(uint64_t us)
 		elog(
 			LOG_LEVEL_WARNING,
 			"there is no leader, and this node reaches only %d of %d voters. Start the others, or repair the "
-			"network. If they are gone for good, see doc/cluster.md, \"A lost majority\"",
+			"network. If they are gone for good, see doc/recovery.md, \"A majority\"",
 			up, membership_voters(m));
 }
 

@@ -537,6 +537,8 @@ change_and_say(const MapRequest *q, int timeout_ms, Buf *text)
 		st = check_heir(&before, q);
 	if (st == ST_OK && q->action == PROTO_MAP_MOVE)
 		st = databases_check_move(&before, q);
+	if (st == ST_OK && q->action == PROTO_MAP_REMOVE && home_find(&before, q->name) != NULL)
+		st = kept_check_removal(&before, home_find(&before, q->name));
 	if (st == ST_OK && q->action == PROTO_MAP_REMOVE)
 		st = try_removal(q, &notes);
 	if (st == ST_OK && q->action == PROTO_MAP_MOVE && rules_concern_serving())
@@ -585,12 +587,16 @@ map_request(const MapRequest *q, int timeout_ms, Buf *text)
 	KV_TRY(kvstore_wait_gate(wal_generation(), timeout_ms));
 	if (q->action == PROTO_MAP_ADD)
 		st = add(q, timeout_ms, text);
-	else if (q->action >= PROTO_MAP_PIN)
+	else if (q->action == PROTO_MAP_REJOIN)
+		st = rejoin_request(q, timeout_ms, text);
+	else if (q->action >= PROTO_MAP_PIN && q->action <= PROTO_MAP_SHOW)
 		st = about_prefixes(q, text);
 	else if (shard_number() == 0)
 		st = none_yet();
 	else if (q->action == PROTO_MAP_REMOVE && q->name.len == 0 && q->what.len > 0)
 		st = give_up_shards(q, timeout_ms, text);
+	else if (q->action == PROTO_MAP_DISMISS)
+		st = emptied_request(q, text);
 	else if (q->action == PROTO_MAP_REBALANCE)
 		st = plan_moves(q->dry_run, slice_eq(q->name, slice_str("force")), timeout_ms, text, &planned);
 	else

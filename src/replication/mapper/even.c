@@ -87,9 +87,7 @@ keep_assumed(const Survey *s, bool dry_run, Buf *notes)
 	if (told > 0)
 		KV_TRY(buf_printf(notes,
 						  ". If a program needs such keys together, kvctl shard gather PREFIX unites them."));
-	return dry_run || !kvstore_level_allows(LEVEL_CHUNKS)
-			   ? ST_OK
-			   : spread_store(&s->stored, &rules, MAPPER_TIMEOUT_MS);
+	return dry_run || !kvstore_level_allows(LEVEL_CHUNKS) ? ST_OK : rules_store(&s->stored, &rules);
 }
 
 /* ---- notes */

@@ -11,7 +11,7 @@
 #include "ipc/shard_trouble.h"
 #include "storage/shard.h"
 
-#define STRAY_NS (10 * SECOND_NS) /* a shard turns to its coordinator again within this time */
+#define RANGES_NAMED 3
 
 typedef struct Lister {
 	ChecklistReport report;
@@ -37,15 +37,13 @@ all_shards_report(const Lister *to, ChecklistFinding *f)
 static Status
 no_shard_strays(const Lister *to, ChecklistFinding *f)
 {
-	uint64_t seen_ns = shard_trouble_stray_ns();
-
 	(void) snprintf(
 		f->text, sizeof f->text,
-		"a shard reports to this server, which is no shard and serves all keys itself: it has lost "
-		"its data directory, or was restored from before there were shards");
-	if (shard_number() == 0 && seen_ns != 0 && clock_mono_ns() - seen_ns < STRAY_NS)
+		"a shard reports to this server, which is no shard and takes no writes: it has lost its data "
+		"directory, or was restored from before there were shards");
+	if (shard_number() == 0 && claim_is_disputed())
 		tell(to, f,
-			 "kvd -D NEW_DIR --restore FOLDER  # with a backup of this shard; or stop the other shards");
+			 "kvctl shard rejoin NAME HOST:PORT  # or restore a later backup, or stop the other shards");
 	return ST_OK;
 }
 
@@ -65,14 +63,50 @@ move_gets_on(const Lister *to, ChecklistFinding *f)
 	return ST_OK;
 }
 
+static Status
+no_range_is_emptied(const Lister *to, ChecklistFinding *f)
+{
+	uint32_t count = 0;
+	Buf ranges = { 0 };
+	Status st = shard_number() != 0 ? emptied_describe(RANGES_NAMED, &ranges, &count) : ST_OK;
+
+	f->of_cluster = true;
+	if (st == ST_OK && count > 0) {
+		(void) snprintf(
+			f->text, sizeof f->text, "keys are missing, because a recovery has left %s empty: %.*s",
+			count == 1 ? "this range" : "these ranges", (int) ranges.len, (const char *) ranges.data);
+		tell(to, f,
+			 "kvctl restore FOLDER --missing --prefix PREFIX  # or accept the loss: kvctl shard dismiss");
+	}
+	buf_free(&ranges);
+	return st;
+}
+
+/* The texts of a former leader stay in its shared memory. */
+static Status
+no_salvage_waits(const Lister *to, ChecklistFinding *f)
+{
+	if (replstate_may_lead() && shard_trouble_get(SHARD_TROUBLE_SALVAGE, f->text))
+		tell(to, f, CHECKLIST_FIX_LOST_SHARD);
+	return ST_OK;
+}
+
+static Status
+no_copy_is_kept(const Lister *to, ChecklistFinding *f)
+{
+	f->severity = SEVERITY_WARNING;
+	if (replstate_may_lead() && shard_trouble_get(SHARD_TROUBLE_KEPT, f->text))
+		tell(to, f, "kvctl cluster  # at that shard: start the member that is down, or remove it");
+	return ST_OK;
+}
+
 static const struct Rule {
 	Status (*run)(const Lister *to, ChecklistFinding *f);
 	bool is_for_doctor; /* false: the doctor looks for itself, which is more up to date */
 } rules[] = {
-	{ all_shards_report, false },
-	{ no_shard_strays, true },
-	{ mapper_succeeds, true },
-	{ move_gets_on, true },
+	{ no_range_is_emptied, true }, { no_salvage_waits, true }, { all_shards_report, false },
+	{ no_shard_strays, true },     { mapper_succeeds, true },  { move_gets_on, true },
+	{ no_copy_is_kept, true },
 };
 
 static Status

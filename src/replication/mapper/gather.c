@@ -325,5 +325,5 @@ gather_cancel(const Home *h, const HomeMoves *which)
 		if (is_hit && r->state == SPREAD_GATHERING)
 			r->state = SPREAD_GATHERED;
 	}
-	return spread_store(&before, &rules, MAPPER_TIMEOUT_MS);
+	return rules_store(&before, &rules);
 }

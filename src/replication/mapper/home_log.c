@@ -1,12 +1,11 @@
 /*
- * home_log.c - the map of shards in this shard's log: read, and changed by whoever was not overtaken.
+ * home_log.c - the map of shards and related keys in this shard's log: read, and changed by whoever was not overtaken.
  *
  * Backends and the mapper.
  */
+#include "mapper_internal.h"
+
 #include "common/coding.h"
-#include "port/clock.h"
-#include "replication/mapper.h"
-#include "replication/replstate.h"
 #include "storage/op.h"
 #include "storage/shard.h"
 
@@ -14,6 +13,25 @@ static Slice
 map_key(void)
 {
 	return slice_of(MAP_KEY, sizeof MAP_KEY - 1);
+}
+
+Status
+system_key_load(Slice key, Buf *value, uint64_t *version)
+{
+	Snapshot s;
+	Entry e;
+	Status st;
+
+	buf_clear(value);
+	*version = 0;
+	kvstore_begin_read(&s, 0);
+	st = kvstore_get(&s, key, &e);
+	if (st == ST_OK) {
+		*version = e.version;
+		st = buf_set(value, e.value);
+	}
+	kvstore_end_read();
+	return st == ST_NOT_FOUND ? ST_OK : st;
 }
 
 Status
@@ -56,43 +74,54 @@ map_wish(uint64_t move)
 
 /* Has the write at `version` taken effect? */
 static Status
-look(uint64_t version)
+look(Slice key, uint64_t version)
 {
 	Snapshot s;
 	Entry e;
 	Status st;
 
 	kvstore_begin_own_read(&s);
-	st = kvstore_outcome(map_key(), version, &e);
+	st = kvstore_outcome(key, version, &e);
 	kvstore_end_read();
 	return st == ST_NOT_FOUND ? status_fail(ST_CONDITION_FAILED, "the map of shards was changed meanwhile")
 							  : st;
 }
 
 Status
-map_store(uint32_t generation, const Home *h, uint64_t version, int timeout_ms)
+system_key_store(uint32_t generation, Slice key, Slice value, uint64_t version, int timeout_ms)
 {
 	uint8_t expected[8];
-	Buf value = { 0 }, body = { 0 };
-	Op op = { .kind = OP_PUT, .key = map_key(), .condition = version == 0 ? COND_ABSENT : COND_VERSION };
+	Buf body = { 0 };
+	Op op = {
+		.kind = OP_PUT, .key = key, .value = value, .condition = version == 0 ? COND_ABSENT : COND_VERSION
+	};
 	uint64_t at = 0;
-	Status st = home_encode(h, &value);
+	Status st;
 
 	put_u64(expected, shard_version(version)); /* conditions name what clients see */
-	op.value = slice_buf(&value);
 	op.expected = slice_of(expected, version == 0 ? 0 : sizeof expected);
-	if (st == ST_OK)
-		st = op_encode(&body, &op);
+	st = op_encode(&body, &op);
 	if (st == ST_OK) {
 		kvstore_hold();
 		st = kvstore_write(generation, &body, 1, ACK_QUORUM, timeout_ms, false, &at);
 		if (st == ST_OK)
-			st = look(at);
+			st = look(key, at);
 		else
 			kvstore_release();
 	}
-	buf_free(&value);
 	buf_free(&body);
+	return st;
+}
+
+Status
+map_store(uint32_t generation, const Home *h, uint64_t version, int timeout_ms)
+{
+	Buf value = { 0 };
+	Status st = home_encode(h, &value);
+
+	if (st == ST_OK)
+		st = system_key_store(generation, map_key(), slice_buf(&value), version, timeout_ms);
+	buf_free(&value);
 	return st;
 }
 

@@ -13,7 +13,6 @@
 #include "common/elog.h"
 #include "ipc/procslot.h"
 #include "port/proc.h"
-#include "shard/clean_up.h"
 #include "storage/shard.h"
 #include "storage/joined.h"
 #include "storage/spread.h"
@@ -28,6 +27,7 @@
 
 static ShardLink home_link = SHARD_LINK_CLOSED;
 static Buf report;
+static uint32_t heard_generation; /* the home has taken a report of this leader */
 
 void
 mapper_hurry(void)
@@ -114,11 +114,9 @@ report_to_home(uint32_t generation, const Home *h, uint64_t version, uint16_t se
 	if (news.len > 0)
 		KV_TRY(learn(generation, h, self, news, version, &home));
 	in_vain = news.len == 0 && to->id != home;
-	if (to->id != home)
-		return ST_OK;
-	KV_TRY(users_copy(&home_link, to->addresses, generation, MAPPER_TIMEOUT_MS, users));
-	KV_TRY(rules_copy(&home_link, to->addresses));
-	return limits_copy(&home_link, to->addresses, generation);
+	if (to->id == home)
+		heard_generation = generation;
+	return to->id == home ? shared_follow(&home_link, generation, h, to, users) : ST_OK;
 }
 
 static void
@@ -186,15 +184,21 @@ tell_others(const Home *before)
 }
 
 static Status
-report_to_self(const Home *h)
+report_to_self(uint32_t generation, const Home *h)
 {
 	Buf news = { 0 };
 	Status st = map_take_report(slice_buf(&report), MAPPER_TIMEOUT_MS, &news);
 
 	buf_free(&news);
-	if (st == ST_OK)
+	if (st == ST_OK) {
+		heard_generation = generation;
 		st = tell_others(h);
+	}
 	found_shards(h);
+	if (shared_lead(generation, h) != ST_OK)
+		complain("users, limits and rules cannot be brought up to date");
+	if (claim_refuses_writes(generation)) /* a plan would rest on an outdated map, and change the rules */
+		return st;
 	if (h->moves.len > 0 || !rules_have(spread_rules(), SPREAD_GATHERING))
 		plan(h);
 	else if (gather_continue() != ST_OK)
@@ -220,24 +224,16 @@ begin_moves(uint32_t generation, const Home *h)
 		if (m[i].state != HOME_MOVES || m[i].to != o->self)
 			continue;
 		r = &o->range[ownership_find(o, slice_of(NULL, 0), slice_of(s.start.bytes, s.start.len))];
-		if (r->move < s.move && s.end.len == 0 && !h->grew && (r->state != RANGE_GONE || r->dropped))
+		if (r->move >= s.move)
+			continue;
+		if (s.end.len == 0 && !h->grew && !range_is_kept(r))
 			KV_TRY(check_databases()); /* the move would wipe what an older release has left there */
-		if (r->move < s.move)
+		if (kept_check_return(h, &s.start, &s.end) == ST_OK)
 			KV_TRY(kvstore_shard_step(generation, &s, MAPPER_TIMEOUT_MS, &position));
+		else
+			complain("a move to this shard waits");
 	}
 	return ST_OK;
-}
-
-/* One step at a time: the table is another one then. */
-static Status
-clean_up(uint32_t generation, const Home *h)
-{
-	uint64_t number, position;
-	MoveStep s;
-
-	if (!shard_clean_up(shard_table(&number), &h->map, &s))
-		return ST_OK;
-	return kvstore_shard_step(generation, &s, MAPPER_TIMEOUT_MS, &position);
 }
 
 /* Clients can still log in at its nodes, so it goes on copying the users. */
@@ -264,11 +260,13 @@ keep_up(uint32_t generation, uint64_t *nap_us)
 
 	if (st == ST_OK && o != NULL) {
 		*nap_us = PAUSE_US + PAUSE_SHARD_US * (h.map.shards.len / sizeof(ShardInfo));
-		st = report_make(&h, &report);
+		/* shard_addresses may have put addresses into this shard's map that the home's map lacks. */
+		st = report_make(&h, config.shard_addresses[0] != '\0' && heard_generation != generation, &report);
 	}
 	if (st == ST_OK && o != NULL) {
 		users = o->self == home_id(&h.map);
-		st = users ? report_to_self(&h) : report_to_home(generation, &h, version, o->self, &users);
+		st =
+			users ? report_to_self(generation, &h) : report_to_home(generation, &h, version, o->self, &users);
 	}
 	if (st == ST_OK && o != NULL)
 		st = map_load(&h, &version);
@@ -277,10 +275,10 @@ keep_up(uint32_t generation, uint64_t *nap_us)
 	is_member = st == ST_OK && o != NULL && !notice_removal(&h, o->self);
 	if (is_member && first_start_waits(first_start_of(&h, o->self)))
 		*nap_us = HURRY_US;
-	if (is_member && users) /* else anybody could read here what needs a login at the home */
+	if (is_member)
+		st = kept_clean_up(generation, &h);
+	if (st == ST_OK && is_member && users) /* else anybody could read here what needs a login at the home */
 		st = begin_moves(generation, &h);
-	if (st == ST_OK && is_member)
-		st = clean_up(generation, &h);
 	home_free(&h);
 	return st;
 }

@@ -5,6 +5,7 @@
 #define REPLICATION_MAPPER_INTERNAL_H
 
 #include "common/proto.h"
+#include "common/sha256.h"
 #include "port/clock.h"
 #include "replication/claim.h"
 #include "replication/first_start.h"
@@ -12,6 +13,7 @@
 #include "replication/replstate.h"
 #include "replication/shard_link.h"
 #include "shard/joins.h"
+#include "shard/rejoin.h"
 #include "shard/spread_rules.h"
 
 #define MAPPER_TIMEOUT_MS 5000
@@ -23,6 +25,11 @@ void slots_answer_backends(void);
 /* ---- map_call.c: SHARD_MAP with this action, as link_request() */
 #define MAP_CALL_HEAD 8 /* action, flags, two times 0, u32 deadline */
 KV_CHECK Status map_call(ShardLink *l, Slice addresses, ProtoMapAction action, Slice payload, Slice *answer);
+
+/* ---- home_log.c: other keys of the system keyspace, as map_load() and map_store(). Version 0: the key is absent. */
+KV_CHECK Status system_key_load(Slice key, Buf *value, uint64_t *version);
+KV_CHECK Status system_key_store(uint32_t generation, Slice key, Slice value, uint64_t version,
+								 int timeout_ms);
 
 /* ---- own_nodes.c */
 /*
@@ -45,6 +52,8 @@ KV_CHECK Status claim_check(uint32_t generation, uint16_t id);
 KV_CHECK Status claim_follow(void);
 /* The map does not list this shard. STARTING: it has ranges all the same, and so serves nothing from now on. */
 KV_CHECK Status claim_check_unlisted(void);
+/* A backend, before it makes this server a shard that has to rejoin the others. */
+KV_CHECK Status claim_begin_rejoin(void);
 
 /* ---- first_start.c: any process of a leader. `own` is the map of shard `id`. STARTING: that shard is lost. */
 #define LOST_REASON "has run before, but its data directory is new"
@@ -83,6 +92,10 @@ typedef struct OriginalSearch {
 	char address[MEMBERSHIP_ADDRESS_MAX + 1], why[STATUS_DETAIL_MAX / 2];
 } OriginalSearch;
 void original_search(OriginalSearch *search, Slice addresses);
+/* BUSY, with what to do about a search that is `unsure`. */
+KV_CHECK Status original_refuse_unsure(const OriginalSearch *search);
+/* claim.c: the search has found the original, so this node serves nothing from now on. */
+KV_CHECK Status claim_become_copy(const OriginalSearch *search);
 
 /* ---- readdress.c */
 /* Does shard_addresses have a value that has not counted yet? */
@@ -98,17 +111,13 @@ bool unconfirmed_can_be_noted(void);
 bool unconfirmed_is_noted(const Home *h, uint16_t id);
 /* Call it also for each map of another shard before storing it, so that this shard keeps its own note. */
 void unconfirmed_note(Home *h, uint16_t id, bool unconfirmed);
-/* Does the map of shard `other` show every move of shard `id`, so that no further shard has to answer? */
-bool unconfirmed_may_rely_on(const Home *theirs, uint16_t other, const Home *own, uint16_t id);
 /* The mapper tells the backends. unconfirmed_load() does so by the note and the file, and restores the file. */
 void unconfirmed_set(bool unconfirmed);
 KV_CHECK Status unconfirmed_load(const Home *own, uint16_t id);
 
 /* ---- rejoin_home.c */
-/* Make h newer than every map that other shards may have. */
-KV_CHECK Status rejoin_as_home(Home *h, bool restored);
-/* Does `a` know more than `b`? Each may be empty. */
-KV_CHECK Status rejoin_is_later(const ShardMap *a, const ShardMap *b, bool *later);
+KV_CHECK Status rejoin_load_skipped(SkippedVersions *out);
+KV_CHECK Status rejoin_store_skipped(SkippedVersions skipped);
 /* BUSY: the other shard must keep its map and its rules, until the home has taken them. */
 KV_CHECK Status rejoin_check_shard(const Home *own, const ShardInfo *s, bool *answers);
 KV_CHECK Status rejoin_check_report(const Home *own, const Reporter *from);
@@ -118,13 +127,39 @@ KV_CHECK Status rejoin_offer_map(const Home *own, const Home *news);
 KV_CHECK Status rejoin_take_offer(uint32_t generation, const Home *own, uint64_t version, Home *offer,
 								  int timeout_ms);
 
-/* ---- rejoin.c */
-/* False: only the map knows of some move from or to this shard. */
-bool rejoin_ranges_agree(const Home *h);
+/* ---- rejoin.c: the mapper. Asks, decides and acts once. BUSY: the verdict is REJOIN_WAIT, and the detail says why. */
+KV_CHECK Status rejoin_round(uint32_t generation, const Home *own, uint16_t id, bool is_serving,
+							 RejoinVerdict *verdict);
+
+/* ---- rejoin_ranges.c */
 /* A backend, for a home that asks: `h` gets the ranges that this shard has given to it by moves that `h` lacks. */
 KV_CHECK Status rejoin_add_given_ranges(Home *h);
-/* Make moves out of this shard begin anew, and make its table agree with moves that only the map knows of. */
-KV_CHECK Status rejoin_ranges(uint32_t generation, const Home *h);
+/* Make the table agree with the plan, and make moves out of this shard begin again. */
+KV_CHECK Status rejoin_ranges(uint32_t generation, const RejoinPlan *plan, bool is_empty);
+
+/* ---- rejoin_plain.c: a server that is no shard */
+/* Fails with NOT_FOUND. is_report: the other shard does not merely ask for a map. */
+KV_CHECK Status rejoin_note_dispute(bool is_report);
+KV_CHECK Status rejoin_request(const MapRequest *q, int timeout_ms, Buf *text);
+
+/* ---- emptied.c */
+/* Appends the first `most` emptied ranges of this shard, as people read them, and counts all. */
+KV_CHECK Status emptied_describe(uint32_t most, Buf *text, uint32_t *count);
+/* The home has the shard q->name, or all, dismiss the emptied ranges between q->what and q->more. */
+KV_CHECK Status emptied_request(const MapRequest *q, Buf *text);
+
+/* ---- tables.c: as table_ask(), of whichever shard answers there. */
+KV_CHECK Status table_ask_at(Slice addresses, ShardTable *out);
+
+/* ---- kept_copies.c */
+/* The mapper deletes the copies that are no longer needed. */
+KV_CHECK Status kept_clean_up(uint32_t generation, const Home *h);
+/* Does the table have a kept copy of some of these places? */
+bool kept_is_in(const Ownership *o, const Cut *start, const Cut *end);
+/* The mapper. BUSY: a move of these places to this shard would wipe a copy that is still needed. */
+KV_CHECK Status kept_check_return(const Home *h, const Cut *start, const Cut *end);
+/* The home. BAD_REQUEST: this shard has no ranges, but a copy that is still needed. */
+KV_CHECK Status kept_check_removal(const Home *h, const ShardInfo *s);
 
 /* ---- announce.c: the home's mapper */
 void announce_begin(void);
@@ -134,8 +169,8 @@ KV_CHECK Status announce_map(const Home *h);
 
 /* ---- report.c */
 #define REPORT_HEAD 20
-/* What the home has to know of this shard and h, this node's map, does not tell. */
-KV_CHECK Status report_make(const Home *h, Buf *out);
+/* What the home has to know of this shard and h, this node's map, does not tell. with_addresses: also if h has them. */
+KV_CHECK Status report_make(const Home *h, bool with_addresses, Buf *out);
 /* Get the map of another shard. */
 KV_CHECK Status report_ask_for_map(const ShardInfo *other, uint16_t self, Home *out);
 
@@ -147,15 +182,32 @@ KV_CHECK Status databases_check_new_shard(const Home *h, Slice name, Slice addre
 /* ---- sessions.c: what map_sessions() says at another shard */
 KV_CHECK Status sessions_left(Slice addresses, uint64_t *open, uint64_t *left_ms);
 
-/* ---- size_limits.c */
-/* The leader of another shard takes over the home's size limits. `home`: its addresses. */
-KV_CHECK Status limits_copy(ShardLink *l, Slice home, uint32_t generation);
+/* ---- shared_copy.c */
+#define SHARED_STAMP_SIZE (8 + SHA256_SIZE)
+/* Zero-initialise; free with shared_free(). */
+typedef struct SharedState {
+	SharedVersion version;
+	uint8_t stamp[SHARED_STAMP_SIZE];
+	Buf users, rules, limits; /* of another shard, each is empty if it is not to be taken */
+} SharedState;
+void shared_free(SharedState *s);
+KV_CHECK Status shared_load(const Home *h, SharedState *out);
+/* An older release tells no version, so out->version stays as it is then. */
+KV_CHECK Status shared_ask(ShardLink *l, Slice addresses, const SharedState *own, SharedState *out);
+KV_CHECK Status shared_take(uint32_t generation, const SharedState *own, const SharedState *theirs);
+/* The mapper takes the state of shard `from` if it is newer. *is_current: nothing is left to take. */
+KV_CHECK Status shared_follow(ShardLink *l, uint32_t generation, const Home *h, const ShardInfo *from,
+							  bool *is_current);
+/* The home's mapper takes the state of a shard that is ahead, and stamps what has changed. */
+KV_CHECK Status shared_lead(uint32_t generation, const Home *h);
 
-/* ---- rules_copy.c */
+/* ---- shared_await.c */
 /* BAD_REQUEST: this shard cannot store spread rules yet. */
 KV_CHECK Status rules_check_level(void);
-/* The leader of another shard takes over the home's spread rules. `home`: its addresses. */
-KV_CHECK Status rules_copy(ShardLink *l, Slice home);
+/* The home's spread_store(). STARTING: as map_may_change_shared(). */
+KV_CHECK Status rules_store(const SpreadRules *before, const SpreadRules *rules);
+/* Appends the rules. BAD_REQUEST: this shard is below level 6. */
+KV_CHECK Status map_rules(Buf *out);
 /* The home waits some seconds until one shard, or each, has its rules. BAD_REQUEST: a shard is below level 6. */
 KV_CHECK Status rules_await_at(const ShardInfo *s);
 KV_CHECK Status rules_await(const Home *h);
@@ -171,10 +223,14 @@ KV_CHECK Status users_give(Slice addresses);
 KV_CHECK Status scripts_give(Slice addresses);
 /* Does another shard have the same users as this one? BUSY: not yet. */
 KV_CHECK Status users_are_there(Slice addresses);
-/* Does this shard have any user, or a login mode? */
-KV_CHECK Status users_are_here(bool *some);
-/* The leader of another shard takes over the home's users. `home`: its addresses. *same: this shard has them now. */
-KV_CHECK Status users_copy(ShardLink *l, Slice home, uint32_t generation, int timeout_ms, bool *same);
+KV_CHECK Status users_list(Buf *out);
+void users_hash(Slice list, uint8_t hash[SHA256_SIZE]);
+void users_add_to_hash(Slice list, Sha256 *h);
+/* Appends the list, or this shard's, unless its hash is `known`. FOREIGN: the other node has not proved itself. */
+KV_CHECK Status users_put_if_unknown(Slice list, Slice known, bool proved, Buf *out);
+KV_CHECK Status map_users(Slice known, bool proved, Buf *out);
+/* Leader: replace the list `own` by `theirs`. */
+KV_CHECK Status users_take(uint32_t generation, Slice own, Slice theirs);
 
 /* ---- pieces.c: an estimate that reads no keys, and includes old versions. 0 if it fails. */
 uint64_t range_size_here(const Cut *start, const Cut *end);

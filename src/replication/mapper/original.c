@@ -166,3 +166,13 @@ original_search(OriginalSearch *search, Slice addresses)
 		snprintf(search->why, sizeof search->why, "%.*s", (int) sizeof search->why - 1, status_detail());
 	}
 }
+
+Status
+original_refuse_unsure(const OriginalSearch *search)
+{
+	return status_fail(
+		ST_BUSY,
+		"shard %.*s may still run at %s (%s): stop it, or set shard_addresses if another program "
+		"has that address",
+		(int) search->shard->name.len, (const char *) search->shard->name.data, search->address, search->why);
+}

@@ -60,16 +60,18 @@ apply(Home *h, const ShardMap *list)
 {
 	size_t n;
 	const ShardInfo *s = shard_map_shards(list, &n);
+	static bool has_warned;
 
 	for (size_t i = 0; i < n; i++) {
 		const ShardInfo *known = home_find(h, s[i].name);
 
 		if (known != NULL)
 			KV_TRY(home_replace_addresses(h, known->id, s[i].addresses));
-		else
+		else if (!has_warned)
 			elog(LOG_LEVEL_WARNING, "shard_addresses names the shard %.*s, which the map does not have",
 				 (int) s[i].name.len, (const char *) s[i].name.data);
 	}
+	has_warned = true;
 	return ST_OK;
 }
 

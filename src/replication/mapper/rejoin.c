@@ -1,198 +1,312 @@
 /*
- * rejoin.c - a restored shard makes its ranges agree with a later map.
- *
- * The mapper, while the shard does not serve. After a stop between any two steps, it can begin again.
+ * rejoin.c - one round of a shard that comes back: it asks the other shards, and carries out what shard/rejoin.h
+ * decides. The mapper. It decides nothing itself.
  */
+#include <stdlib.h>
+
 #include "mapper_internal.h"
 
+#include "common/config.h"
 #include "common/elog.h"
+#include "common/kv_assert.h"
+#include "ipc/nodestate.h"
+#include "port/fs.h"
+#include "storage/level.h"
 #include "storage/shard.h"
 
-static Cut
-cut_of(Slice bound)
-{
-	Cut c = { .len = (uint8_t) (bound.len < CUT_BYTES_MAX ? bound.len : CUT_BYTES_MAX) };
+#define NAME(s) (int) (s)->name.len, (const char *) (s)->name.data
 
-	if (c.len > 0)
-		memcpy(c.bytes, bound.data, c.len);
-	return c;
+/* What belongs to an answer, besides what the decision needs. */
+typedef struct Reply {
+	ShardTable table;
+	SharedState shared;
+} Reply;
+
+typedef struct Round {
+	uint16_t id;
+	bool is_serving;
+	Home own; /* with the addresses of shard_addresses */
+	uint64_t version;
+	SharedState shared;
+	OriginalSearch search;
+	Buf answers; /* RejoinAnswer[] */
+	Buf replies; /* Reply *[], as `answers` */
+	Buf tried;   /* Slice[]: the addresses that were asked */
+} Round;
+
+static RejoinAnswer *
+answers_of(const Round *r, size_t *n)
+{
+	*n = r->answers.len / sizeof(RejoinAnswer);
+	return (RejoinAnswer *) (void *) r->answers.data;
 }
 
-static Status
-log_step(uint32_t generation, MoveStep *s, StepKind kind, uint64_t *position)
+static Reply *
+reply_of(const Round *r, size_t i)
 {
-	s->kind = kind;
-	return kvstore_shard_step(generation, s, MAPPER_TIMEOUT_MS, position);
+	return ((Reply **) (void *) r->replies.data)[i];
 }
 
-static OwnedRange
-range_of(const MoveStep *s)
+static void
+free_answer(RejoinAnswer *a, Reply *reply)
 {
-	uint64_t number;
-	const Ownership *o = shard_table(&number);
-
-	return o->range[ownership_at(o, &s->start)];
+	home_free(&a->map);
+	shared_free(&reply->shared);
+	free(reply);
 }
 
-/* A step that does not hold is no error, so the result is checked. */
-static Status
-conclude(const Home *h, const MoveStep *s, RangeState wanted, const char *what)
-{
-	Buf range = { 0 };
-	Status st = put_range(h, &s->start, &s->end, &range);
-
-	if (st == ST_OK && range_of(s).state != wanted)
-		st = status_fail(ST_BUSY, "its range %.*s does not agree with the map yet", (int) range.len,
-						 (const char *) range.data);
-	if (st == ST_OK)
-		elog(LOG_LEVEL_WARNING, "the range %.*s %s", (int) range.len, (const char *) range.data, what);
-	buf_free(&range);
-	return st;
-}
-
-static Status
-give_up(uint32_t generation, const Home *h, MoveStep *s)
-{
-	uint64_t position;
-
-	s->attempt = ATTEMPT_OVER - 1;
-	KV_TRY(log_step(generation, s, STEP_OUT, &position));
-	KV_TRY(log_step(generation, s, STEP_FREEZE, &position));
-	s->position = range_of(s).freeze; /* an earlier try may have frozen it */
-	KV_TRY(log_step(generation, s, STEP_GONE, &position));
-	return conclude(h, s, RANGE_GONE,
-					"moved to another shard after the backup was made: that shard keeps it");
-}
-
-static Status
-take_empty(uint32_t generation, const Home *h, MoveStep *s)
-{
-	MoveStep earlier = { .move = range_of(s).move, .start = s->start, .end = s->end };
-	uint64_t position;
-
-	if (range_of(s).state == RANGE_COMING && earlier.move != s->move)
-		KV_TRY(log_step(generation, &earlier, STEP_FORGET, &position));
-	KV_TRY(log_step(generation, s, STEP_COMING, &position));
-	s->attempt = position;
-	KV_TRY(log_step(generation, s, STEP_WIPE, &position));
-	KV_TRY(log_step(generation, s, STEP_OWN, &position));
-	return conclude(
-		h, s, RANGE_OWNED,
-		"moved to this shard after the backup was made, so it is empty now: kvctl restore brings its "
-		"keys back from the backups");
-}
-
-/*
- * The target of a move may have copied writes that the restored source lacks. So the source ends the attempt, and keeps
- * deletions only from now on. The target's next attempt then cannot go on with its copy, and begins with WIPE.
- */
-static Status
-outdate_copy(uint32_t generation, const Home *h, MoveStep *s)
-{
-	const OwnedRange r = range_of(s);
-	uint64_t position;
-
-	(void) h;
-	s->move = r.move;
-	s->other = r.other;
-	s->attempt = r.attempt + 1;
-	KV_TRY(log_step(generation, s, STEP_OUT, &position));
-	s->position = position;
-	return log_step(generation, s, STEP_KEEP, &position);
-}
-
-typedef enum Piece { PIECE_AGREES, PIECE_MOVES_OUT, PIECE_HAS_LEFT, PIECE_HAS_ARRIVED } Piece;
-
-/* The places from s->start on that lie in one range of the table and in one of the map: sets the rest of s. */
-static Piece
-compare_piece(const Home *h, MoveStep *s)
-{
-	uint64_t number;
-	const Ownership *o = shard_table(&number);
-	uint32_t i = ownership_at(o, &s->start);
-	size_t n, j = shard_map_find(&h->map, slice_of(NULL, 0), cut_slice(&s->start));
-	const ShardRange *mapped = shard_map_ranges(&h->map, &n) + j;
-	const OwnedRange *r = &o->range[i];
-	bool here = r->state == RANGE_OWNED || r->state == RANGE_LEAVING;
-	bool map_is_newer = mapped->move > r->move || (mapped->move == r->move && r->attempt != ATTEMPT_OVER);
-
-	s->end = i + 1 < o->n ? r[1].start : (Cut){ 0 };
-	if (here && r->attempt != ATTEMPT_OVER && !map_is_newer)
-		return PIECE_MOVES_OUT;
-	if (j + 1 < n && (s->end.len == 0 || slice_cmp(mapped[1].start, cut_slice(&s->end)) < 0))
-		s->end = cut_of(mapped[1].start);
-	if (!map_is_newer || here == (mapped->shard == o->self))
-		return PIECE_AGREES;
-	s->move = mapped->move;
-	s->other = mapped->shard;
-	return here ? PIECE_HAS_LEFT : PIECE_HAS_ARRIVED;
-}
-
-typedef Status (*PieceVisit)(uint32_t generation, const Home *h, MoveStep *s);
-
-static Status
-each_piece(uint32_t generation, const Home *h, Piece kind, PieceVisit visit)
-{
-	MoveStep s = { 0 };
-
-	do {
-		s = (MoveStep){ .start = s.end };
-		if (compare_piece(h, &s) == kind)
-			KV_TRY(visit(generation, h, &s));
-	} while (s.end.len > 0);
-	return ST_OK;
-}
-
-bool
-rejoin_ranges_agree(const Home *h)
-{
-	MoveStep s = { 0 };
-
-	do {
-		s = (MoveStep){ .start = s.end };
-		if (compare_piece(h, &s) >= PIECE_HAS_LEFT)
-			return false;
-	} while (s.end.len > 0);
-	return true;
-}
-
-static bool
-has_move(const Home *h, uint64_t move)
+static void
+free_round(Round *r)
 {
 	size_t n;
-	const HomeMove *m = home_moves(h, &n);
+	RejoinAnswer *a = answers_of(r, &n);
 
 	for (size_t i = 0; i < n; i++)
-		if (m[i].move == move)
-			return true;
-	return false;
+		free_answer(&a[i], reply_of(r, i));
+	home_free(&r->own);
+	shared_free(&r->shared);
+	buf_free(&r->answers);
+	buf_free(&r->replies);
+	buf_free(&r->tried);
 }
 
-/* A home may be lost before anybody has its map with a move to it. Then only the source knows of that move. */
-Status
-rejoin_add_given_ranges(Home *h)
+/* ---- asking */
+
+static bool
+was_asked(const Round *r, const ShardInfo *s)
 {
-	MoveStep s = { 0 };
+	const Slice *tried = (const Slice *) (const void *) r->tried.data;
+	size_t n;
+	const RejoinAnswer *a = answers_of(r, &n);
 
-	do {
-		size_t n, at = shard_map_find(&h->map, slice_of(NULL, 0), cut_slice(&s.end));
-		bool is_mapped_here = shard_map_ranges(&h->map, &n)[at].shard == map_self(), changed;
-		OwnedRange r;
+	for (size_t i = 0; i < n; i++)
+		if (slice_eq(a[i].name, s->name))
+			return true;
+	for (size_t i = 0; i < r->tried.len / sizeof *tried; i++)
+		if (slice_eq(tried[i], s->addresses))
+			return true;
+	return slice_eq(s->name, r->search.shard->name);
+}
 
-		s = (MoveStep){ .start = s.end };
-		r = range_of(&s);
-		if (compare_piece(h, &s) == PIECE_AGREES && is_mapped_here && r.state == RANGE_GONE &&
-			r.other == home_id(&h->map) && !has_move(h, r.move))
-			KV_TRY(home_has(h, r.other, &s.start, &s.end, r.move, &changed));
-	} while (s.end.len > 0);
+/* Shards without a common secret never shared their users, so a refusal of those does not spoil the answer. */
+static Status
+ask_shared(const Round *r, const ShardInfo *s, const RejoinAnswer *a, SharedState *out)
+{
+	const ShardInfo *known = home_find(&a->map, a->name);
+	ShardLink link = SHARD_LINK_CLOSED;
+	Status st;
+
+	if (known != NULL) /* for an older release, which does not tell */
+		out->version = (SharedVersion){ .is_coordinator = known->id == home_id(&a->map.map),
+										.is_restored = unconfirmed_is_noted(&a->map, known->id) };
+	st = shared_ask(&link, s->addresses, &r->shared, out);
+	link_close(&link);
+	return st == ST_FOREIGN && first_start_of(&r->own, r->id) != FIRST_START_LOST ? ST_OK : st;
+}
+
+/* Another shard may have got the address, so an answer counts for the shard that gave it. */
+static Status
+hear(const Round *r, const ShardInfo *s, RejoinAnswer *a, Reply *reply)
+{
+	const ShardInfo *sender;
+	Status st;
+
+	KV_TRY(report_ask_for_map(s, r->id, &a->map));
+	st = table_ask_at(s->addresses, &reply->table);
+	if (st != ST_OK && st != ST_BAD_REQUEST)
+		return st;
+	a->table = st == ST_OK ? &reply->table.table : NULL;
+	if (a->table != NULL && a->table->self == r->id)
+		return ST_NOT_FOUND;
+	sender = a->table != NULL ? shard_map_shard(&a->map.map, a->table->self) : home_find(&a->map, s->name);
+	a->name = sender != NULL ? sender->name : slice_str(""); /* a removed shard speaks for nobody */
+	KV_TRY(ask_shared(r, s, a, &reply->shared));
+	a->shared = reply->shared.version;
+	a->shows_loss = first_start_shows_loss(&r->own, r->id, &a->map);
 	return ST_OK;
 }
 
-/* A range that is taken passes the number of its move to its neighbours. So those that have left go first. */
-Status
-rejoin_ranges(uint32_t generation, const Home *h)
+/* A shard that fails any of the questions has not answered. */
+static Status
+ask(Round *r, const ShardInfo *s)
 {
-	KV_TRY(each_piece(generation, h, PIECE_MOVES_OUT, outdate_copy));
-	KV_TRY(each_piece(generation, h, PIECE_HAS_LEFT, give_up));
-	return each_piece(generation, h, PIECE_HAS_ARRIVED, take_empty);
+	RejoinAnswer a = { 0 };
+	const ShardInfo *self;
+	Reply *reply;
+
+	if (r->search.found || was_asked(r, s))
+		return ST_OK;
+	KV_TRY(buf_append(&r->tried, &s->addresses, sizeof s->addresses));
+	KV_TRY(buf_reserve(&r->answers, sizeof a));
+	KV_TRY(buf_reserve(&r->replies, sizeof(Reply *)));
+	reply = calloc(1, sizeof *reply);
+	if (reply == NULL)
+		return status_fail(ST_OUT_OF_MEMORY, "no memory for the answers of the other shards");
+	if (hear(r, s, &a, reply) != ST_OK) {
+		free_answer(&a, reply);
+		return ST_OK;
+	}
+	self = shard_map_shard(&a.map.map, r->id);
+	if (self != NULL && !r->is_serving) /* the original may have got other addresses after the backup */
+		original_search(&r->search, self->addresses);
+	KV_TRY(buf_append(&r->replies, (const void *) &reply, sizeof(Reply *)));
+	KV_TRY(buf_append(&r->answers, &a, sizeof a));
+	return readdress_map(&answers_of(r, &(size_t){ 0 })[r->answers.len / sizeof a - 1].map);
+}
+
+static Status
+ask_each(Round *r, const ShardInfo *s, size_t n)
+{
+	for (size_t i = 0; i < n; i++)
+		KV_TRY(ask(r, &s[i]));
+	return ST_OK;
+}
+
+/* Shards that were added or got new addresses after the backup are in shard_addresses, or in the maps of the others. */
+static Status
+ask_all(Round *r)
+{
+	size_t n, answers;
+	const ShardInfo *s = shard_map_shards(&r->own.map, &n);
+
+	if (!r->is_serving)
+		original_search(&r->search, r->search.shard->addresses);
+	KV_TRY(ask_each(r, s, n));
+	KV_TRY(readdress_list(&s, &n));
+	KV_TRY(ask_each(r, s, n));
+	for (size_t i = 0; i < r->answers.len / sizeof(RejoinAnswer); i++) {
+		const Home *theirs = &answers_of(r, &answers)[i].map;
+
+		s = shard_map_shards(&theirs->map, &n);
+		if (home_shard(theirs, r->id) != NULL && rejoin_is_later(theirs, &r->own, (SkippedVersions){ 0 }))
+			KV_TRY(ask_each(r, s, n));
+	}
+	return ST_OK;
+}
+
+/* ---- carrying out */
+
+static Status
+refuse_waiting(const Round *r, const RejoinFacts *f, const RejoinPlan *plan)
+{
+	if (f->original == ORIGINAL_UNSURE && !f->is_readdressed)
+		return original_refuse_unsure(&r->search);
+	if (plan->awaited != NULL)
+		return status_fail(ST_BUSY, "it needs the users, rules and limits of shard %.*s",
+						   NAME(plan->awaited));
+	return status_fail(ST_BUSY, "to continue without its data, it needs another shard whose map lists it");
+}
+
+static void
+note_awaited(const ShardInfo *s)
+{
+	if (atomic_exchange(&nodestate()->claim_awaits, s != NULL ? s->id : 0) == (s != NULL ? s->id : 0) ||
+		s == NULL)
+		return;
+	elog(LOG_LEVEL_WARNING,
+		 "this shard was restored, and shard %.*s does not answer at %.*s. Ranges may have moved there, so "
+		 "%s. "
+		 "If it has moved or was removed, name the present shards in shard_addresses, and restart this node",
+		 NAME(s), (int) s->addresses.len, (const char *) s->addresses.data,
+		 config.write_before_rejoin ? "writes to them may be dropped later (write_before_rejoin)"
+									: "writes are refused until it does");
+}
+
+/* The map is stored last, because another leader knows only by the map that a loss is not settled yet. */
+static Status
+carry_out(uint32_t generation, const Round *r, const RejoinFacts *f, RejoinPlan *plan)
+{
+	bool is_unconfirmed = plan->verdict == REJOIN_READ_ONLY && unconfirmed_can_be_noted();
+
+	for (size_t i = 0; i < f->answers && !f->is_restored; i++)
+		if (f->answer[i].shows_loss)
+			KV_TRY(first_start_compare(generation, r->id, &f->answer[i].map));
+	if (plan->shared_from != NULL)
+		KV_TRY(shared_take(generation, &r->shared,
+						   &reply_of(r, (size_t) (plan->shared_from - f->answer))->shared));
+	if (f->is_restored && !f->is_serving) {
+		KV_ASSERT(claim_state() == CLAIM_WAITS);
+		KV_TRY(rejoin_ranges(generation, plan, f->is_empty));
+		first_start_accept(&plan->map, r->id);
+	}
+	if (plan->skipped.after != f->skipped.after || plan->skipped.before != f->skipped.before)
+		KV_TRY(rejoin_store_skipped(plan->skipped));
+	if (plan->stores_map && map_is_home(&plan->map))
+		announce_begin();
+	unconfirmed_note(&plan->map, r->id, is_unconfirmed);
+	if (plan->stores_map || is_unconfirmed != unconfirmed_is_noted(f->map, r->id))
+		KV_TRY(map_store(generation, &plan->map, r->version, MAPPER_TIMEOUT_MS));
+	note_awaited(plan->awaited);
+	return ST_OK;
+}
+
+/* The map is read again, because a backend may have stored a newer one that the others have fetched already. */
+static Status
+collect_facts(Round *r, Home *now, RejoinFacts *f)
+{
+	static Ownership table; /* the steps replace the process's copy */
+	uint64_t number;
+
+	KV_TRY(map_load(now, &r->version));
+	KV_TRY(readdress_map(now));
+	table = *shard_table(&number);
+	*f = (RejoinFacts){ .table = &table,
+						.map = now,
+						.shared = r->shared.version,
+						.is_serving = r->is_serving,
+						.notes_restores = unconfirmed_can_be_noted(),
+						.original = r->search.found    ? ORIGINAL_RUNS
+									: r->search.unsure ? ORIGINAL_UNSURE
+													   : ORIGINAL_ABSENT,
+						.wall_ms = clock_wall_ms() };
+	f->answer = answers_of(r, &f->answers);
+	KV_TRY(fs_exists(CLAIM_RESTORED_FILE, &f->is_restored));
+	f->is_serving &= f->is_restored;
+	f->is_empty = f->is_restored && first_start_of(now, r->id) == FIRST_START_LOST;
+	KV_TRY(readdress_is_due(&f->is_readdressed));
+	if (home_shard(now, r->id) == NULL)
+		return status_fail(ST_BUSY, "the map does not list this shard any more");
+	return rejoin_load_skipped(&f->skipped);
+}
+
+static Status
+play(uint32_t generation, Round *r, Home *now, RejoinPlan *plan)
+{
+	RejoinFacts f;
+
+	KV_TRY(shared_load(&r->own, &r->shared));
+	KV_TRY(ask_all(r));
+	KV_TRY(collect_facts(r, now, &f));
+	KV_TRY(rejoin_decide(&f, plan));
+	switch (plan->verdict) {
+	case REJOIN_SERVE:
+	case REJOIN_READ_ONLY:
+		return carry_out(generation, r, &f, plan);
+	case REJOIN_WAIT:
+		return refuse_waiting(r, &f, plan);
+	case REJOIN_COPY:
+		return claim_become_copy(&r->search);
+	default:
+		return ST_OK;
+	}
+}
+
+Status
+rejoin_round(uint32_t generation, const Home *own, uint16_t id, bool is_serving, RejoinVerdict *verdict)
+{
+	Round r = { .id = id, .is_serving = is_serving, .search.restored = true };
+	RejoinPlan plan = { 0 };
+	Home now = { 0 };
+	Status st = home_copy(&r.own, own);
+
+	if (st == ST_OK)
+		st = readdress_map(&r.own);
+	r.search.shard = shard_map_shard(&r.own.map, id);
+	if (st == ST_OK)
+		st = play(generation, &r, &now, &plan);
+	*verdict = plan.verdict;
+	rejoin_plan_free(&plan);
+	home_free(&now);
+	free_round(&r);
+	return st;
 }

@@ -1,8 +1,8 @@
 /*
- * rejoin_home.c - a restored home gives its map a new version, and still recognises a later map of its original.
+ * rejoin_home.c - a restored home replaces no map that is later than its own.
  *
- * The home may start while other shards are down. Until all answer, CLAIM_RESTORED_FILE holds two u64: the last known
- * version of the original, and the first new one. Any map between them is a later one. Only the mapper writes the file.
+ * The home may start while other shards are down. Until all answer, CLAIM_RESTORED_FILE contains the
+ * SkippedVersions of shard/rejoin.h as two u64. Only the mapper writes them.
  */
 #include <stdlib.h>
 
@@ -11,15 +11,8 @@
 #include "common/integer.h"
 #include "port/fs.h"
 
-/* Moves that began after the backup have numbers that the restored home does not know. */
-#define MOVES_SKIPPED 1000
-
-typedef struct SkippedVersions {
-	uint64_t after, before; /* both 0: there are none */
-} SkippedVersions;
-
-static Status
-read_skipped(SkippedVersions *out)
+Status
+rejoin_load_skipped(SkippedVersions *out)
 {
 	char *bytes;
 	size_t len;
@@ -34,90 +27,29 @@ read_skipped(SkippedVersions *out)
 	return ST_OK;
 }
 
-static bool
-is_skipped(SkippedVersions skipped, uint64_t version)
-{
-	return version > skipped.after && version < skipped.before;
-}
-
 Status
-rejoin_as_home(Home *h, bool restored)
+rejoin_store_skipped(SkippedVersions skipped)
 {
-	uint64_t now = clock_wall_ms(), old = h->map.version;
-	SkippedVersions skipped;
 	uint8_t bytes[sizeof skipped];
 
-	/* Other shards take only a map with a higher version, and may have any that the original gave. */
-	h->map.version = now > old ? now : old + 1;
-	announce_begin();
-	if (!restored)
-		return ST_OK;
-	h->last_move += MOVES_SKIPPED;
-	KV_TRY(read_skipped(&skipped));
-	if (skipped.before != 0 && !is_skipped(skipped, old))
-		return ST_OK;
-	put_u64(bytes, old);
-	put_u64(bytes + 8, skipped.before != 0 ? skipped.before : h->map.version);
+	put_u64(bytes, skipped.after);
+	put_u64(bytes + 8, skipped.before);
 	return fs_replace_file(CLAIM_RESTORED_FILE, bytes, sizeof bytes);
-}
-
-static uint64_t
-move_at(const ShardMap *m, Slice place)
-{
-	size_t n;
-
-	return shard_map_ranges(m, &n)[shard_map_find(m, slice_of(NULL, 0), place)].move;
-}
-
-/* Does `a` know a later move of some place than `b`? */
-static bool
-knows_move(const ShardMap *a, const ShardMap *b)
-{
-	for (int side = 0; side < 2; side++) {
-		size_t n;
-		const ShardRange *r = shard_map_ranges(side == 0 ? a : b, &n);
-
-		for (size_t i = 0; i < n; i++)
-			if (move_at(a, r[i].start) > move_at(b, r[i].start))
-				return true;
-	}
-	return false;
-}
-
-/* A restore raises the version of an old map, so the moves decide first. */
-Status
-rejoin_is_later(const ShardMap *a, const ShardMap *b, bool *later)
-{
-	SkippedVersions skipped;
-	bool a_knows_move;
-
-	*later = a->version > b->version;
-	if (a->version == 0 || b->version == 0)
-		return ST_OK;
-	KV_TRY(read_skipped(&skipped));
-	a_knows_move = knows_move(a, b);
-	if (a_knows_move != knows_move(b, a))
-		*later = a_knows_move;
-	else if (is_skipped(skipped, a->version) != is_skipped(skipped, b->version))
-		*later = is_skipped(skipped, a->version);
-	return ST_OK;
 }
 
 Status
 rejoin_check_shard(const Home *own, const ShardInfo *s, bool *answers)
 {
 	Home theirs = { 0 };
-	bool later = false;
-	Status st;
+	SkippedVersions skipped;
+	bool later;
 
+	KV_TRY(rejoin_load_skipped(&skipped));
 	*answers = report_ask_for_map(s, map_self(), &theirs) == ST_OK;
-	if (!*answers)
-		return ST_OK;
-	st = rejoin_is_later(&theirs.map, &own->map, &later);
-	later = later && shard_map_shard(&theirs.map, map_self()) != NULL;
+	later = *answers && home_shard(&theirs, map_self()) != NULL && rejoin_is_later(&theirs, own, skipped);
 	home_free(&theirs);
 	if (!later)
-		return st;
+		return ST_OK;
 	mapper_hurry();
 	return status_fail(ST_BUSY, "it was restored, and has not taken this shard's later map yet");
 }
@@ -151,8 +83,8 @@ rejoin_check_report(const Home *own, const Reporter *from)
 static bool
 knows_more(const Home *a, const Home *b)
 {
-	return home_id(&a->map) == home_id(&b->map) && !knows_move(&b->map, &a->map) &&
-		   (knows_move(&a->map, &b->map) || a->last_shard > b->last_shard);
+	return home_id(&a->map) == home_id(&b->map) && !rejoin_knows_move(&b->map, &a->map) &&
+		   (rejoin_knows_move(&a->map, &b->map) || a->last_shard > b->last_shard);
 }
 
 Status
@@ -183,7 +115,7 @@ rejoin_take_offer(uint32_t generation, const Home *own, uint64_t version, Home *
 	KV_TRY(readdress_map(offer));
 	KV_TRY(home_replace_addresses(offer, self->id, self->addresses));
 	offer->map.version = max_u64(own->map.version, offer->map.version) + 1;
-	offer->last_move = max_u64(own->last_move, offer->last_move + MOVES_SKIPPED);
+	offer->last_move = max_u64(own->last_move, offer->last_move + REJOIN_MOVES_SKIPPED);
 	unconfirmed_note(offer, self->id, true);
 	KV_TRY(map_store(generation, offer, version, timeout_ms));
 	return status_fail(ST_BUSY, "it was restored, and has just taken this shard's later map");

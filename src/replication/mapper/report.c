@@ -13,7 +13,6 @@
  */
 #include "mapper_internal.h"
 
-#include "common/elog.h"
 #include "ipc/shard_trouble.h"
 #include "storage/shard.h"
 
@@ -106,7 +105,7 @@ put_state(Slice addresses, bool is_noted, Buf *out, uint32_t *count)
 }
 
 Status
-report_make(const Home *h, Buf *out)
+report_make(const Home *h, bool with_addresses, Buf *out)
 {
 	uint64_t number;
 	const Ownership *o = shard_table(&number);
@@ -125,7 +124,7 @@ report_make(const Home *h, Buf *out)
 		return buf_append(out, head, sizeof head);
 	st = own_nodes(self->addresses, &addresses);
 	/* Only news: else a shard that was replaced would take its place back before it hears of that. */
-	if (slice_eq(slice_buf(&addresses), self->addresses))
+	if (!with_addresses && slice_eq(slice_buf(&addresses), self->addresses))
 		buf_clear(&addresses);
 	if (st == ST_OK)
 		st = buf_append(out, head, sizeof head);
@@ -289,24 +288,6 @@ add_own_ranges(Home *h)
 	return st;
 }
 
-static Status
-refuse_as_no_shard(Slice report)
-{
-	static bool logged;
-
-	(void) status_fail(
-		ST_NOT_FOUND,
-		"a shard reports to this server, which is no shard and serves all keys itself. If it was restored "
-		"from before there were shards, stop the other shards, or restore a later backup");
-	if (report.len < REPORT_HEAD || get_u64(report.data + 12) == 0)
-		return ST_NOT_FOUND;
-	shard_trouble_note_stray();
-	if (!logged)
-		elog(LOG_LEVEL_WARNING, "%s", status_detail());
-	logged = true;
-	return ST_NOT_FOUND;
-}
-
 Status
 map_take_report(Slice report, int timeout_ms, Buf *news)
 {
@@ -315,7 +296,7 @@ map_take_report(Slice report, int timeout_ms, Buf *news)
 	Status st = map_load(&h, &version);
 
 	if (st == ST_NOT_FOUND && shard_number() == 0)
-		st = refuse_as_no_shard(report);
+		st = rejoin_note_dispute(report.len >= REPORT_HEAD && get_u64(report.data + 12) != 0);
 	if (report.len < REPORT_HEAD)
 		st = status_fail(ST_BAD_REQUEST, "a report of a shard is cut off");
 	if (st == ST_OK && get_u64(report.data + 12) != 0)

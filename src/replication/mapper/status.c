@@ -133,6 +133,17 @@ size_of_move(const HomeMove *m)
 	return range_size_here(&m->start, &m->end);
 }
 
+/* The mover of such a move has not begun, because the mapper holds it back (kept_copies.c). */
+static bool
+waits_for_member(const HomeMove *m)
+{
+	uint64_t number;
+	const Ownership *o = shard_table(&number);
+
+	return m->state == HOME_MOVES && o != NULL && o->self == m->to &&
+		   o->range[ownership_at(o, &m->start)].move < m->move && kept_is_in(o, &m->start, &m->end);
+}
+
 Status
 put_moves_table(const Home *h, Buf *text)
 {
@@ -154,7 +165,10 @@ put_moves_table(const Home *h, Buf *text)
 		KV_TRY(buf_append(text, "\t", 1));
 		KV_TRY(put_range(h, &m[i].start, &m[i].end, text));
 		KV_TRY(buf_printf(text, "\t%llu", (unsigned long long) size_of_move(&m[i])));
-		KV_TRY(put_progress(m[i].move != 0 && m[i].move == p.move ? &p : NULL, text));
+		KV_TRY(put_progress(m[i].move != 0 && m[i].move == p.move ? &p
+							: waits_for_member(&m[i])             ? &(MoveProgress){ .trouble = MOVE_KEPT }
+																  : NULL,
+							text));
 	}
 	return ST_OK;
 }

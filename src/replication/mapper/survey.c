@@ -68,7 +68,7 @@ survey_store_rules(Survey *s)
 {
 	if (!kvstore_level_allows(LEVEL_CHUNKS))
 		return ST_OK;
-	KV_TRY(spread_store(&s->stored, &s->rules, MAPPER_TIMEOUT_MS));
+	KV_TRY(rules_store(&s->stored, &s->rules));
 	s->stored = s->rules;
 	return ST_OK;
 }

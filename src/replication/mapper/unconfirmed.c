@@ -36,27 +36,14 @@ unconfirmed_note(Home *h, uint16_t id, bool unconfirmed)
 		s->unconfirmed = unconfirmed && unconfirmed_can_be_noted();
 }
 
-/* The coordinator learns of the end of a move only from its target. */
-bool
-unconfirmed_may_rely_on(const Home *theirs, uint16_t other, const Home *own, uint16_t id)
-{
-	size_t n;
-	const HomeMove *m = home_moves(theirs, &n);
-
-	if (!unconfirmed_can_be_noted() || other != home_id(&theirs->map) ||
-		theirs->map.version < own->map.version || unconfirmed_is_noted(theirs, other))
-		return false;
-	for (size_t i = 0; i < n; i++)
-		if (m[i].move != 0 && (m[i].from == id || m[i].to == id))
-			return false;
-	return true;
-}
-
 void
 unconfirmed_set(bool unconfirmed)
 {
-	if (atomic_exchange(&nodestate()->claim_unconfirmed, unconfirmed) && !unconfirmed)
-		procslot_wake(PROC_MOVER);
+	if (!atomic_exchange(&nodestate()->claim_unconfirmed, unconfirmed) || unconfirmed)
+		return;
+	atomic_store(&nodestate()->claim_awaits, 0);
+	atomic_store(&nodestate()->shared_was_changed, false);
+	procslot_wake(PROC_MOVER);
 }
 
 Status
@@ -76,9 +63,13 @@ claim_look(const Home *own, uint16_t id)
 }
 
 bool
+claim_is_unconfirmed(uint32_t generation)
+{
+	return atomic_load(&nodestate()->claim_unconfirmed) || (is_noted_in_map && !claim_is_checked(generation));
+}
+
+bool
 claim_refuses_writes(uint32_t generation)
 {
-	return (atomic_load(&nodestate()->claim_unconfirmed) ||
-			(is_noted_in_map && !claim_is_checked(generation))) &&
-		   !config.write_before_rejoin;
+	return claim_is_unconfirmed(generation) && !config.write_before_rejoin;
 }

@@ -1,8 +1,8 @@
 /*
- * users.c - all shards have the users of the home: who may do what is one question for the whole set.
+ * users.c - the users of a shard as a list that another shard can take over.
  *
- * Users, tokens and the mode are keys of the system keyspace. Each shard's mapper compares its own with the home's and
- * takes over what differs. While the home has none, nothing is taken over: a server that asks for logins still does.
+ * Users, tokens and the mode are keys of the system keyspace. shared_copy.c decides whose list a shard takes. An empty
+ * list is never taken: a server that asks for logins still does.
  * A new shard is given the users before it is in the map, and then the texts of scripts.
  *
  * A list, little-endian, in the order of keys: each u32 length of the key, u32 of the value, u64 deadline (0: none),
@@ -76,16 +76,16 @@ list_tag(uint8_t tag, Buf *out)
 	return st == ST_NOT_FOUND ? ST_OK : st;
 }
 
-static Status
-list_users(Buf *out)
+Status
+users_list(Buf *out)
 {
 	for (size_t i = 0; i < sizeof tags; i++)
 		KV_TRY(list_tag(tags[i], out));
 	return ST_OK;
 }
 
-static void
-hash_of(Slice list, uint8_t hash[SHA256_SIZE])
+void
+users_hash(Slice list, uint8_t hash[SHA256_SIZE])
 {
 	Sha256 h;
 
@@ -95,21 +95,29 @@ hash_of(Slice list, uint8_t hash[SHA256_SIZE])
 }
 
 Status
-map_users(Slice known, bool proved, Buf *out)
+users_put_if_unknown(Slice list, Slice known, bool proved, Buf *out)
 {
 	uint8_t hash[SHA256_SIZE];
-	Buf list = { 0 };
-	Status st = list_users(&list);
 
-	if (st == ST_OK && known.len != sizeof hash)
-		st = status_fail(ST_BAD_REQUEST, "the request for users has the hash of those that are known");
+	if (known.len != sizeof hash)
+		return status_fail(ST_BAD_REQUEST, "the request for users has the hash of those that are known");
+	users_hash(list, hash);
+	if (list.len == 0 || slice_eq(known, slice_of(hash, sizeof hash)))
+		return ST_OK;
+	return proved
+			   ? buf_append_slice(out, list)
+			   : status_fail(ST_FOREIGN, "users are only for nodes that prove that they know the same secret "
+										 "(peer_secret_file)");
+}
+
+Status
+map_users(Slice known, bool proved, Buf *out)
+{
+	Buf list = { 0 };
+	Status st = users_list(&list);
+
 	if (st == ST_OK)
-		hash_of(slice_buf(&list), hash);
-	if (st == ST_OK && list.len > 0 && !slice_eq(known, slice_of(hash, sizeof hash)))
-		st = proved ? buf_append_slice(out, slice_buf(&list))
-					: status_fail(ST_FOREIGN,
-								  "users are only for nodes that prove that they know the same secret "
-								  "(peer_secret_file)");
+		st = users_put_if_unknown(slice_buf(&list), known, proved, out);
 	buf_free(&list);
 	return st;
 }
@@ -219,21 +227,33 @@ take_over(Changes *c, Slice own, Slice home)
 	return write_changes(c, 1);
 }
 
-/*
- * Have the home's users been the same when they were looked at last? Whoever changes them does so at one shard after
- * the other, and must not find his change done already.
- */
-static bool
-is_settled(Slice home)
+Status
+users_take(uint32_t generation, Slice own, Slice theirs)
 {
-	static uint8_t last[SHA256_SIZE];
-	uint8_t hash[SHA256_SIZE];
-	bool same;
+	Changes c = { .generation = generation, .timeout_ms = MAPPER_TIMEOUT_MS };
+	Status st;
 
-	hash_of(home, hash);
-	same = memcmp(hash, last, sizeof hash) == 0;
-	memcpy(last, hash, sizeof last);
-	return same;
+	if (!is_sound(theirs))
+		return status_fail(
+			ST_CLOSED, "the other shard's list of users is not understood here: is this an older release?");
+	st = take_over(&c, own, theirs);
+	buf_free(&c.body);
+	return st;
+}
+
+/* Each shard converts deadlines by its own clock, so they may differ although nothing was changed. */
+void
+users_add_to_hash(Slice list, Sha256 *h)
+{
+	Reader r = reader_of(list.data, list.len);
+	const uint8_t *lengths = r.p;
+	User u;
+
+	for (; next_user(&r, &u); lengths = r.p) {
+		sha256_add(h, lengths, 2 * sizeof(uint32_t));
+		sha256_add(h, u.key.data, u.key.len);
+		sha256_add(h, u.value.data, u.value.len);
+	}
 }
 
 /* *answer: the users of the shard at these addresses, or nothing if it has none or `known` alone. */
@@ -242,7 +262,7 @@ ask_users(ShardLink *l, Slice addresses, Slice known, Slice *answer)
 {
 	uint8_t hash[SHA256_SIZE];
 
-	hash_of(known, hash);
+	users_hash(known, hash);
 	return map_call(l, addresses, PROTO_MAP_USERS, slice_of(hash, sizeof hash), answer);
 }
 
@@ -258,24 +278,13 @@ has_some(ShardLink *l, Slice addresses, bool *some)
 }
 
 Status
-users_are_here(bool *some)
-{
-	Buf own = { 0 };
-	Status st = list_users(&own);
-
-	*some = own.len > 0;
-	buf_free(&own);
-	return st;
-}
-
-Status
 users_are_there(Slice addresses)
 {
 	ShardLink link = SHARD_LINK_CLOSED;
 	Buf own = { 0 };
 	Slice answer = { NULL, 0 };
 	bool same = true;
-	Status st = list_users(&own);
+	Status st = users_list(&own);
 
 	if (st == ST_OK)
 		st = ask_users(&link, addresses, slice_buf(&own), &answer);
@@ -286,28 +295,6 @@ users_are_there(Slice addresses)
 	link_close(&link);
 	buf_free(&own);
 	return st == ST_OK && !same ? status_fail(ST_BUSY, "it does not have all users yet") : st;
-}
-
-Status
-users_copy(ShardLink *l, Slice home, uint32_t generation, int timeout_ms, bool *same)
-{
-	Changes c = { .generation = generation, .timeout_ms = timeout_ms };
-	Buf own = { 0 };
-	Slice answer = { NULL, 0 };
-	Status st = list_users(&own);
-
-	if (st == ST_OK)
-		st = ask_users(l, home, slice_buf(&own), &answer);
-	if (st == ST_OK && !is_sound(answer))
-		st = status_fail(
-			ST_CLOSED,
-			"the coordinator shard's list of users is not understood here: is this an older release?");
-	*same = st == ST_OK && (answer.len == 0 || is_settled(answer));
-	if (*same && answer.len > 0)
-		st = take_over(&c, slice_buf(&own), answer);
-	buf_free(&c.body);
-	buf_free(&own);
-	return st;
 }
 
 /* ---- giving */
@@ -335,7 +322,7 @@ Status
 users_give(Slice addresses)
 {
 	Buf list = { 0 };
-	Status st = list_users(&list);
+	Status st = users_list(&list);
 
 	if (st == ST_OK)
 		st = give(addresses, slice_buf(&list));

@@ -116,38 +116,70 @@ look_at_map(uint64_t move)
 	return map_wish(move);
 }
 
+/* False: there is nothing to copy now. */
+static bool
+begin_salvage(uint32_t generation, MoveStep *range, uint64_t *nap_us)
+{
+	static uint64_t last_move;
+	uint16_t keeper;
+	Status st;
+
+	if (range->move != last_move) { /* a first search is quick, so requests wait for it as for a handover */
+		move_progress_begin(range->move, 0);
+		move_progress_phase(MOVE_SWITCHES);
+	}
+	last_move = range->move;
+	st = salvage_find(generation, range, &keeper);
+	move_progress_end();
+	mover_begin_salvage(&job.mover, range->move, keeper, map_self(), &range->start, &range->end);
+	if (st == ST_OK && keeper != 0)
+		return true;
+	*nap_us = st == ST_OK ? 0 : REST_US;
+	if (st != ST_OK)
+		complain(st == ST_BUSY ? MOVE_NO_COPY : MOVE_NO_LOG, status_detail());
+	return false;
+}
+
 /* False: nothing comes here. */
 static bool
-begin(uint32_t generation)
+begin(uint32_t generation, uint64_t *nap_us)
 {
 	uint64_t number;
 	const Ownership *o = shard_table(&number);
 	const OwnedRange *r = coming(o);
-	Cut end;
+	MoveStep range;
 
 	if (r == NULL || !replstate_may_lead())
 		return false;
-	end = r + 1 < o->range + o->n ? r[1].start : (Cut){ 0 };
+	range = (MoveStep){ .other = r->other,
+						.move = r->move,
+						.start = r->start,
+						.end = ownership_end(o, (uint32_t) (r - o->range)) };
+	job.wish = range_is_salvaged(o, r) ? MAP_GO_ON : look_at_map(range.move);
+	if (!range_is_salvaged(o, r))
+		mover_begin(&job.mover, range.move, range.other, o->self, &range.start, &range.end,
+					job.wish == MAP_END);
+	else if (!begin_salvage(generation, &range, nap_us))
+		return false;
 	stop();
 	job.busy = true;
 	job.generation = generation;
-	job.wish = look_at_map(r->move);
 	job.told_ns = clock_mono_ns();
 	job.ranges = job.told_ranges = 0;
 	job.pace = (MovePace){ 0 };
 	job.rest_us = 0;
+	job.retry_us = job.mover.salvages ? 0 : job.retry_us;
 	job.freezes = 0;
 	job.handed_over = false;
 	job.welcome = (Welcome){ 0 };
-	mover_begin(&job.mover, r->move, r->other, o->self, &r->start, &end, job.wish == MAP_END);
-	source_choose(r->other);
-	move_progress_begin(r->move, r->other);
-	if (job.told_move != r->move) {
-		job.told_move = r->move;
+	source_choose(job.mover.source);
+	move_progress_begin(range.move, job.mover.source);
+	if (job.told_move != range.move) {
+		job.told_move = range.move;
 		job.began_ns = clock_mono_ns();
 		job.bytes = job.frozen_ns = job.waited_ms = 0;
-		elog(LOG_LEVEL_LOG, "move %llu: receiving a range from shard %u", (unsigned long long) r->move,
-			 (unsigned) r->other);
+		elog(LOG_LEVEL_LOG, "move %llu: receiving a range from shard %u", (unsigned long long) range.move,
+			 (unsigned) job.mover.source);
 	}
 	return true;
 }
@@ -224,6 +256,12 @@ log_step(void)
 	return ST_OK;
 }
 
+static uint64_t
+attempt_at_source(void)
+{
+	return job.mover.salvages ? ATTEMPT_OVER : job.mover.step.attempt;
+}
+
 /* A move must not make keys live on, or die too early. now: an agreement earlier in this move is not enough. */
 static bool
 times_agree(bool now)
@@ -235,10 +273,21 @@ times_agree(bool now)
 		return true;
 	none.kind = STEP_KEEP; /* with position 0 it does nothing, but tells the time */
 	none.position = 0;
+	none.attempt = attempt_at_source();
 	if (source_step(&none, &view) == ST_OK && source_time_agrees(now))
 		return true;
 	complain(MOVE_CLOCKS, "");
 	return false;
+}
+
+/* With further members, the source decides by itself when all of them have the range (rule M20). */
+static bool
+may_ask_to_drop(void)
+{
+	ReplView v;
+
+	replstate_view(&v);
+	return job.mover.moved && job.handed_over && v.n == 1;
 }
 
 /* *nap_us: before the next turn. */
@@ -259,7 +308,7 @@ ask_source(uint64_t *nap_us)
 	}
 	if (kind == STEP_GONE)
 		stop_point("handover");
-	st = source_step(&job.mover.step, &told.view);
+	st = kind != STEP_DROP || may_ask_to_drop() ? source_step(&job.mover.step, &told.view) : ST_OK;
 	if (st != ST_OK && kind != STEP_DROP) /* that the source does by itself, too, once the map tells it to */
 		return not_answered(st, nap_us);
 	tell(&told);
@@ -380,7 +429,7 @@ next_page(void)
 	const MoveStep *s = &job.mover.step;
 	uint32_t most = job.rest_us > 0 ? PAGE_BYTES / PAGE_PART : PAGE_BYTES;
 	CopyAsk ask = { .move = s->move,
-					.attempt = s->attempt,
+					.attempt = attempt_at_source(),
 					.most = rests() ? 1 : most,
 					.wait_ms = PAGE_MS,
 					.start = s->start,
@@ -415,7 +464,7 @@ copy_page(uint64_t *nap_us)
 	Status st;
 
 	if (!times_agree(false)) {
-		*nap_us = RETRY_MAX_US;
+		*nap_us = job.retry_us = RETRY_MAX_US;
 		return ST_OK;
 	}
 	st = source_page(&ask, &page);
@@ -516,6 +565,8 @@ was_ended_here(void)
 	const Ownership *o = shard_table(&number);
 	const OwnedRange *r = &o->range[ownership_at(o, &job.mover.step.start)];
 
+	if (job.mover.salvages) /* the search begins again, because the keeper may have left the map */
+		return job.retry_us == RETRY_MAX_US;
 	return job.retry_us != 0 && (r->state != RANGE_COMING || r->move != job.mover.step.move);
 }
 
@@ -528,7 +579,7 @@ is_overtaken(uint32_t generation)
 {
 	MapWish before = job.wish;
 
-	if (job.wish != MAP_END && clock_mono_ns() - job.looked_ns > MAP_NS)
+	if (job.wish != MAP_END && !job.mover.salvages && clock_mono_ns() - job.looked_ns > MAP_NS)
 		job.wish = look_at_map(job.mover.step.move);
 	if (job.wish != before && copies())
 		show_copying();
@@ -592,7 +643,7 @@ mover_step(uint64_t *nap_us)
 	Status st;
 
 	*nap_us = IDLE_US;
-	if (!may_move(generation) || ((!job.busy || is_overtaken(generation)) && !begin(generation))) {
+	if (!may_move(generation) || ((!job.busy || is_overtaken(generation)) && !begin(generation, nap_us))) {
 		if (job.busy || job.told_move != 0) { /* what follows is another node's, or there is nothing */
 			stop();
 			source_leave();

@@ -6,6 +6,7 @@
 
 #include "shard/copy.h"
 #include "shard/mover.h"
+#include "shard/salvage.h"
 
 /* ---- source.c: the shard that has the range. One connection */
 /* From now on it is this one. */
@@ -26,6 +27,13 @@ void source_leave(void);
 bool source_time_agrees(bool now);
 /* How many clients its leader serves; as of the last step. */
 uint32_t source_clients(void);
+
+/* ---- salvage.c */
+/*
+ * Decides the first part of a salvaged range, and lowers range->end to that part. *keeper has a copy of it. If that is
+ * 0, no shard has one, and this shard serves the part now. BUSY: a shard has to answer first.
+ */
+KV_CHECK Status salvage_find(uint32_t generation, MoveStep *range, uint16_t *keeper);
 
 /* ---- welcome.c: clients come with a range */
 typedef struct Welcome { /* zero: none is prepared */

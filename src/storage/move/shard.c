@@ -122,6 +122,12 @@ publish(const Ownership *o, uint64_t changed, bool quiet)
 	lwlock_release(LWLOCK_SHARD_TABLE, 0);
 }
 
+uint64_t
+shard_table_position(void)
+{
+	return atomic_load(&kvs->shard_changed);
+}
+
 void
 kvstore_shard_await(void)
 {

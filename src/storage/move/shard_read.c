@@ -64,6 +64,16 @@ is_copied(const Ownership *o, uint32_t i, const CopyAsk *a)
 		   is_cut(i + 1 < o->n ? &r[1].start : &(Cut){ 0 }, &a->end);
 }
 
+/* A salvage has no attempt here. It may read any part of a range that has gone, as long as its entries are kept. */
+static bool
+is_salvaged(const Ownership *o, const CopyAsk *a)
+{
+	Cut end = a->end;
+
+	return a->attempt == ATTEMPT_OVER && a->since == 0 &&
+		   range_is_kept(ownership_piece(o, &a->start, &end)) && is_cut(&end, &a->end);
+}
+
 /* Has this node not heard of the attempt yet? Then it is behind, and may be asked again. */
 static bool
 is_to_come(const OwnedRange *r, const CopyAsk *a)
@@ -88,7 +98,7 @@ judge(Page *p)
 	if (is_to_come(&o->range[i], a))
 		return status_fail(ST_TIMEOUT, "this node does not know attempt %llu of move %llu yet",
 						   (unsigned long long) a->attempt, (unsigned long long) a->move);
-	if (!is_copied(o, i, a))
+	if (!is_copied(o, i, a) && !is_salvaged(o, a))
 		return status_fail(ST_CONDITION_FAILED, "attempt %llu of move %llu does not copy this range now",
 						   (unsigned long long) a->attempt, (unsigned long long) a->move);
 	r = &o->range[i];

@@ -15,6 +15,7 @@
 #include "redis_batch.h"
 #include "restore_sources.h"
 #include "revert_steps.h"
+#include "shards/commands_shard_recover.h"
 
 /* Options in the order of the command's table. */
 enum { PREFIX, AS, TIME, LSN, REPLACE, BACKUP, WORK_DIR, MISSING };
@@ -355,6 +356,8 @@ run_restore(Ctl *ctl, const Args *a)
 	code = r.replace ? KV_OK : make_room(&r); /* before the long part */
 	code = code == KV_OK ? restore_from(&r, &wish) : ctl_fail_hint(ctl, code, "");
 	kv_raw_set_database(r.to, 0);
+	if (code == EXIT_DONE && r.alone && as == prefix)
+		shard_dismiss_restored(ctl, r.to, r.first == r.last ? r.first : -1, r.prefix);
 	kv_batch_free(r.batch);
 	batch_free(&r.pieces);
 	buf_free(&r.key);

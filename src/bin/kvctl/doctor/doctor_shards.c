@@ -35,7 +35,9 @@ doctor_check_replaced(Doctor *d, const kv_shard *shard, bool is_coordinator)
 		return false;
 	(void) snprintf(f.text, sizeof f.text, "shard %s " CHECKLIST_REPLACED, shard->name);
 	if (is_coordinator)
-		(void) snprintf(f.fix, sizeof f.fix, "kvd -D NEW_DIR --restore FOLDER  # or start it with its data");
+		(void) snprintf(f.fix, sizeof f.fix,
+						"kvd -D NEW_DIR --restore FOLDER  # or start it with its data; without either: kvctl "
+						"shard rejoin there");
 	doctor_add(d, shard->name, &f);
 	return true;
 }

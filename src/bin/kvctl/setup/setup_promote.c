@@ -114,7 +114,7 @@ check_standby(Ctl *ctl, kv_client *client, MemberView *v)
 	if (self != NULL && !self->standby)
 		return status_fail(
 			ST_BAD_REQUEST,
-			"%s is no standby, or was promoted already. For a voter, see \"A lost majority\" in cluster.md",
+			"%s is no standby, or was promoted already. For a voter, see \"A majority\" in recovery.md",
 			v->node);
 	if (v->applied_time_ms == 0)
 		return status_fail(ST_BAD_REQUEST,

@@ -12,6 +12,7 @@
 #include "kvctl.h"
 #include "commands_shard_give_up.h"
 #include "commands_shard_pin.h"
+#include "commands_shard_recover.h"
 #include "commands_shard_spread.h"
 #include "common/cut.h"
 
@@ -37,6 +38,9 @@ static const struct {
 	{ "remove", KV_SHARD_REMOVE, 1, 1, DRY, "the NAME of a shard" },
 	{ "remove", KV_SHARD_REMOVE, 1, INT_MAX, DRY | 1 << SHARD_FORCE, "the NAME of each shard that is lost" },
 	{ "rebalance", KV_SHARD_REBALANCE, 0, 0, DRY | 1 << SHARD_FORCE, "nothing" },
+	{ "rejoin", KV_SHARD_REJOIN, 2, 2, DRY,
+	  "the NAME of the lost shard, and HOST:PORT of a shard that runs" },
+	{ "dismiss", KV_SHARD_DISMISS, 0, 1, 0, "the NAME of a shard, or nothing" },
 	{ "move", KV_SHARD_MOVE, 2, 3, DRY | 1 << SHARD_DATABASE,
 	  "the NAME of the shard that gets them and slots, like 0-99; where keys are ordered, the first key and "
 	  "the one after the last" },
@@ -610,7 +614,7 @@ run_shard(Ctl *ctl, const Args *a)
 			ctl,
 			"unknown action \"%s\"; use status, moves, add, remove, advise, spread, rebalance, move, "
 			"gather, refusals, pin, unpin, pins, "
-			"pause, resume or cancel",
+			"pause, resume, cancel, rejoin or dismiss",
 			word);
 	if ((actions[i].action == KV_SHARD_MOVE && a->option[SHARD_PREFIX] != NULL) ||
 		(actions[i].action == KV_SHARD_REMOVE && a->option[SHARD_FORCE] != NULL))
@@ -626,6 +630,10 @@ run_shard(Ctl *ctl, const Args *a)
 		return status(ctl, strcmp(word, "moves") == 0);
 	if (actions[i].action == KV_SHARD_REMOVE && a->option[SHARD_FORCE] != NULL)
 		return run_shard_give_up(ctl, a);
+	if (actions[i].action == KV_SHARD_REJOIN)
+		return run_shard_rejoin(ctl, a);
+	if (actions[i].action == KV_SHARD_DISMISS)
+		return change(ctl, actions[i].action, a, false);
 	if (actions[i].action >= KV_SHARD_SPREAD)
 		return run_shard_spread(ctl, actions[i].action, a);
 	if (actions[i].action >= KV_SHARD_PIN)

@@ -33,10 +33,10 @@ check_coordinator(kv_client *client, const Args *a)
 			!shard_ask_nodes(client, map.shards[0].addresses, serves_shard, &(int){ map.shards[0].id }))
 			code = status_fail(
 				ST_BAD_REQUEST,
-				"%s is the coordinator shard, which cannot be given up. Promote its standby, or "
-				"restore any backup that it has made as a shard: kvd -D NEW_DIR --restore FOLDER. "
-				"If it was founded by the setting shards, you can also start it with an empty "
-				"directory, and remove kvd.copy there",
+				"%s is the coordinator shard, which cannot be given up. Promote its standby, or restore a "
+				"backup. "
+				"To continue without its keys, start a server with an empty directory, and run kvctl shard "
+				"rejoin there (doc/recovery.md)",
 				map.shards[0].name);
 	kv_shards_free(&map);
 	return code;

@@ -142,7 +142,7 @@ members(void **state)
 	assert_non_null(strstr(last_fix, "setup replace"));
 	node.member[1].down = node.member[2].down = true;
 	expect_findings("problem nodesproblem nodes");
-	assert_non_null(strstr(last_fix, "A lost majority"));
+	assert_non_null(strstr(last_fix, "A majority"));
 	node.member[2].trouble = "it has a damaged table";
 	expect_findings("problem nodes");
 	node.alarm = "contents differ";

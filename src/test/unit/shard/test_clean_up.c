@@ -19,6 +19,7 @@
 
 static Ownership table;
 static ShardMap map;
+static uint16_t lagging; /* a member of this shard lacks the range */
 
 static MoveStep
 step(StepKind kind, uint64_t position)
@@ -52,6 +53,22 @@ map_says(uint16_t middle, uint64_t by, uint16_t rest, uint64_t rest_by)
 	assert_int_equal(buf_append(&map.ranges, r, sizeof r), ST_OK);
 }
 
+static bool
+is_safe(void *arg, uint16_t owner, const Cut *start, const Cut *end, uint64_t move)
+{
+	(void) arg;
+	(void) start;
+	(void) end;
+	assert_int_equal(move, MOVE);
+	return owner != lagging;
+}
+
+static bool
+next_step(MoveStep *s)
+{
+	return shard_clean_up(&table, &map, is_safe, NULL, s);
+}
+
 static int
 begin(void **state)
 {
@@ -77,20 +94,26 @@ what_has_arrived_is_deleted(void **state)
 
 	(void) state;
 	map_says(THERE, MOVE, HERE, 0);
-	assert_false(shard_clean_up(&table, &map, &s)); /* it is still here */
+	assert_false(next_step(&s)); /* it is still here */
 	take(STEP_GONE, 20, 30);
 	map_says(HERE, 0, HERE, 0); /* the map is late */
-	assert_false(shard_clean_up(&table, &map, &s));
+	assert_false(next_step(&s));
 	map_says(THERE, MOVE - 1, HERE, 0); /* that was an earlier time */
-	assert_false(shard_clean_up(&table, &map, &s));
+	assert_false(next_step(&s));
 	map_says(THERE, MOVE, HERE, 0);
-	assert_true(shard_clean_up(&table, &map, &s));
+	lagging = THERE;
+	assert_false(next_step(&s));
+	map_says(THERE + 1, MOVE + 1, HERE, 0); /* it has moved on, so only its new owner counts */
+	assert_true(next_step(&s));
+	map_says(THERE, MOVE, HERE, 0);
+	lagging = 0;
+	assert_true(next_step(&s));
 	assert_int_equal(s.kind, STEP_DROP);
 	assert_int_equal(s.move, MOVE);
 	assert_memory_equal(s.start.bytes, "g", 1);
 	assert_memory_equal(s.end.bytes, "p", 1);
 	assert_true(ownership_step(&table, &s, 40));
-	assert_false(shard_clean_up(&table, &map, &s)); /* where it went is remembered */
+	assert_false(next_step(&s)); /* where it went is remembered */
 }
 
 static void
@@ -113,9 +136,9 @@ a_long_table_forgets(void **state)
 		assert_true(ownership_assign(&table, &from, &to, false, THERE));
 	}
 	map_says(HERE, 0, HERE, 0);
-	assert_false(shard_clean_up(&table, &map, &s));
+	assert_false(next_step(&s));
 	map_says(THERE, MOVE, THERE, MOVE);
-	for (; shard_clean_up(&table, &map, &s); lost++) {
+	for (; next_step(&s); lost++) {
 		assert_int_equal(s.kind, STEP_LOSE);
 		assert_true(ownership_step(&table, &s, 100 + (uint64_t) lost));
 	}

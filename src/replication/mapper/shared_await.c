@@ -1,13 +1,17 @@
 /*
- * rules_copy.c - all shards have the spread rules of the home. Each shard's mapper copies their table.
+ * shared_await.c - the home waits until the other shards have copied its rules or limits (shared_copy.c).
  */
 #include "mapper_internal.h"
 
 #include "ipc/procslot.h"
 #include "storage/level.h"
+#include "storage/shard.h"
+#include "storage/size_limit.h"
 #include "storage/spread.h"
 
 #define NAP_US 50000
+#define LIMITS_WAIT_MS 1000 /* less than a node waits that has forwarded the change */
+#define LIMITS_ASK_MS 250
 
 Status
 rules_check_level(void)
@@ -18,29 +22,17 @@ rules_check_level(void)
 }
 
 Status
-map_rules(bool hurry, Buf *out)
+map_rules(Buf *out)
 {
-	KV_TRY(kvstore_wait_gate(wal_generation(), MAPPER_TIMEOUT_MS));
 	KV_TRY(rules_check_level());
-	if (hurry)
-		mapper_hurry();
 	return rules_encode(spread_rules(), out);
 }
 
 Status
-rules_copy(ShardLink *l, Slice home)
+rules_store(const SpreadRules *before, const SpreadRules *rules)
 {
-	SpreadRules own = *spread_rules(), theirs;
-	Slice table;
-	Status st;
-
-	if (!kvstore_level_allows(LEVEL_CHUNKS))
-		return ST_OK;
-	st = map_call(l, home, PROTO_MAP_RULES, slice_of(NULL, 0), &table);
-	if (st != ST_OK)
-		return st == ST_BAD_REQUEST ? ST_OK : st; /* the home is below feature level 6 */
-	KV_TRY(rules_decode(table, &theirs));
-	return spread_store(&own, &theirs, MAPPER_TIMEOUT_MS);
+	KV_TRY(map_may_change_shared());
+	return spread_store(before, rules, MAPPER_TIMEOUT_MS);
 }
 
 Status
@@ -88,4 +80,37 @@ rules_concern_serving(void)
 	const SpreadRules *t = spread_rules();
 
 	return spread_has_independent() || (t->n > 0 && cut_database(&t->rule[t->n - 1].prefix) != 0);
+}
+
+/* A shard that fails copies the limits when it is back. */
+static void
+await_limits_at(const ShardInfo *s, Slice limits, uint64_t until_ns)
+{
+	ShardLink link = SHARD_LINK_CLOSED;
+	Slice theirs;
+
+	link.client.connect_ms = link.client.answer_ms = LIMITS_ASK_MS;
+	while (clock_mono_ns() < until_ns &&
+		   map_call(&link, s->addresses, PROTO_MAP_LIMITS, slice_str("\1"), &theirs) == ST_OK &&
+		   !slice_eq(theirs, limits))
+		procslot_sleep(procslot_prepare_sleep(), NAP_US / 5);
+	link_close(&link);
+}
+
+void
+map_await_limits(void)
+{
+	uint64_t version, until_ns = clock_mono_ns() + LIMITS_WAIT_MS * MS_NS;
+	Buf limits = { 0 };
+	Home h = { 0 };
+	size_t n = 0;
+	const ShardInfo *s = shard_number() != 0 && map_load(&h, &version) == ST_OK && map_is_home(&h) &&
+								 size_limits_encode(size_limits(), &limits) == ST_OK
+							 ? shard_map_shards(&h.map, &n)
+							 : NULL;
+
+	for (size_t i = 1; i < n; i++)
+		await_limits_at(&s[i], slice_buf(&limits), until_ns);
+	buf_free(&limits);
+	home_free(&h);
 }

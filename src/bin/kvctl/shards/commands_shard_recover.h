@@ -1,0 +1,13 @@
+/*
+ * commands_shard_recover.h - shard rejoin and shard dismiss.
+ */
+#ifndef COMMANDS_SHARD_RECOVER_H
+#define COMMANDS_SHARD_RECOVER_H
+
+#include "kvctl.h"
+
+int run_shard_rejoin(Ctl *ctl, const Args *a);
+/* After a restore of this prefix: the emptied ranges within it are no problem any more. database -1: in all of them. */
+void shard_dismiss_restored(Ctl *ctl, kv_client *client, int database, kv_bytes prefix);
+
+#endif

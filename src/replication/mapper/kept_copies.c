@@ -1,0 +1,164 @@
+/*
+ * kept_copies.c - a shard keeps the entries of a range that it has handed over, until each member of the new owner has
+ * the range (rule M20). So no move waits for a standby, and yet a promotion can get the range back (shard/salvage.h).
+ *
+ * Three things would end such a copy: the clean-up, a move that brings the range back, and the removal of the shard.
+ * All three ask here. The last two do not wait for a voter that is down, because a cluster has to work without one.
+ */
+#include <stdio.h>
+
+#include "mapper_internal.h"
+
+#include "ipc/procslot.h"
+#include "ipc/shard_trouble.h"
+#include "shard/clean_up.h"
+#include "storage/shard.h"
+
+/* A healthy member has a step after a round trip, and its leader publishes that a moment later. */
+#define REMOVAL_WAIT_MS 2000
+#define NAP_US 50000
+#define LASTS_NS (15 * SECOND_NS) /* so long, a member may be restarting or catching up */
+
+/* Zero-initialise, except for the first two fields. */
+typedef struct Inquiry {
+	const Home *map;
+	MemberLack tolerated;
+	uint16_t asked; /* the shard whose answer is in `owner` */
+	Status answered;
+	bool is_silent[SHARD_ID_MAX + 1];
+	char why[STATUS_DETAIL_MAX]; /* the last range that was not safe */
+} Inquiry;
+
+static ShardTable owner; /* large */
+
+static bool
+has_range(const Ownership *o, const Cut *first, const Cut *last, uint64_t move)
+{
+	Cut start, end = *first;
+
+	do {
+		const OwnedRange *r;
+
+		start = end;
+		end = *last;
+		r = ownership_piece(o, &start, &end);
+		if (!range_is_here(r) || r->move < move)
+			return false;
+	} while (!slice_eq(cut_slice(&end), cut_slice(last)));
+	return true;
+}
+
+/* RangeIsSafe. An older release neither answers nor salvages, so a copy would be of no use to it. */
+static bool
+is_safe(void *arg, uint16_t id, const Cut *start, const Cut *end, uint64_t move)
+{
+	Inquiry *q = arg;
+	const ShardInfo *s = shard_map_shard(&q->map->map, id);
+	int len = (int) s->name.len;
+
+	if (q->is_silent[id])
+		return false;
+	if (q->asked != id)
+		q->answered = table_ask(s, &owner);
+	q->asked = id;
+	q->is_silent[id] = q->answered != ST_OK && q->answered != ST_BAD_REQUEST;
+	if (q->answered == ST_BAD_REQUEST)
+		return true;
+	if (q->is_silent[id] || !has_range(&owner.table, start, end, move))
+		snprintf(q->why, sizeof q->why, "shard %.*s has not confirmed that it has them", len,
+				 (const char *) s->name.data);
+	else if (owner.lack > q->tolerated)
+		snprintf(
+			q->why, sizeof q->why,
+			"%s of shard %.*s does not have them yet. Let it catch up, or run kvctl cluster remove %s there",
+			owner.member, len, (const char *) s->name.data, owner.member);
+	else
+		return true;
+	return false;
+}
+
+static void
+note_kept(const char *why)
+{
+	static uint64_t since_ns;
+	char text[FINDING_TEXT] = "";
+
+	since_ns = why[0] == '\0' ? 0 : since_ns != 0 ? since_ns : clock_mono_ns();
+	if (since_ns != 0 && clock_mono_ns() - since_ns > LASTS_NS)
+		(void) snprintf(text, sizeof text, "keys that have moved away still take space here, because %.250s",
+						why);
+	shard_trouble_set(SHARD_TROUBLE_KEPT, text);
+}
+
+Status
+kept_clean_up(uint32_t generation, const Home *h)
+{
+	Inquiry q = { .map = h, .tolerated = LACK_NONE };
+	uint64_t number, position;
+	MoveStep s;
+
+	for (uint32_t left = shard_table(&number)->n; left > 0; left--) {
+		static Ownership table; /* the question about this shard would replace the process's copy */
+
+		table = *shard_table(&number);
+		if (!shard_clean_up(&table, &h->map, is_safe, &q, &s))
+			break;
+		KV_TRY(kvstore_shard_step(generation, &s, MAPPER_TIMEOUT_MS, &position));
+	}
+	note_kept(q.why);
+	return ST_OK;
+}
+
+/* The first range from number i on that is kept, and begins before `end`. o->n: there is none. */
+static uint32_t
+next_kept(const Ownership *o, uint32_t i, const Cut *end)
+{
+	for (; i < o->n && (end->len == 0 || slice_cmp(cut_slice(&o->range[i].start), cut_slice(end)) < 0); i++)
+		if (range_is_kept(&o->range[i]))
+			return i;
+	return o->n;
+}
+
+bool
+kept_is_in(const Ownership *o, const Cut *start, const Cut *end)
+{
+	return next_kept(o, ownership_at(o, start), end) < o->n;
+}
+
+static Status
+check_spare(const Home *h, const Ownership *o, const Cut *start, const Cut *end)
+{
+	Inquiry q = { .map = h, .tolerated = LACK_DOWN_VOTER, .why = "the map does not show their move yet" };
+
+	for (uint32_t i = next_kept(o, ownership_at(o, start), end); i < o->n; i = next_kept(o, i + 1, end))
+		if (!shard_copy_is_spare(o, i, &h->map, is_safe, &q))
+			return status_fail(ST_BUSY, "it keeps a copy of keys that have moved away, because %s", q.why);
+	return ST_OK;
+}
+
+Status
+kept_check_return(const Home *h, const Cut *start, const Cut *end)
+{
+	uint64_t number;
+
+	return check_spare(h, shard_table(&number), start, end);
+}
+
+/* A shard that cannot be asked has no copy that anybody could use. */
+Status
+kept_check_removal(const Home *h, const ShardInfo *s)
+{
+	static ShardTable leaving; /* large */
+	uint64_t until = clock_mono_ns() + REMOVAL_WAIT_MS * MS_NS;
+	const Cut all = { 0 };
+
+	if (home_ranges_of(h, s->id) > 0 || table_ask(s, &leaving) != ST_OK)
+		return ST_OK;
+	while (check_spare(h, &leaving.table, &all, &all) != ST_OK) {
+		if (clock_mono_ns() >= until)
+			return status_prefix(ST_BAD_REQUEST, "shard %.*s cannot be removed yet", (int) s->name.len,
+								 (const char *) s->name.data);
+		procslot_sleep(procslot_prepare_sleep(), NAP_US);
+	}
+	return ST_OK;
+}

@@ -1,0 +1,107 @@
+/*
+ * rejoin_ranges.c - a restored shard makes its ranges agree with a later map.
+ *
+ * The mapper, while the shard does not serve. After a stop between any two steps, it can begin again.
+ */
+#include "mapper_internal.h"
+
+#include "common/elog.h"
+#include "storage/shard.h"
+
+static const Ownership *
+own_table(void)
+{
+	uint64_t number;
+
+	return shard_table(&number);
+}
+
+/*
+ * The target of a move may have copied writes that the restored source lacks. So the source ends the attempt, and keeps
+ * deletions only from now on. The target's next attempt then cannot continue with its copy, and begins with WIPE.
+ */
+static Status
+outdate_copies(uint32_t generation)
+{
+	for (uint32_t i = 0; i < own_table()->n; i++) {
+		const OwnedRange r = own_table()->range[i];
+		MoveStep s = { .kind = STEP_OUT,
+					   .other = r.other,
+					   .move = r.move,
+					   .attempt = r.attempt + 1,
+					   .start = r.start,
+					   .end = ownership_end(own_table(), i) };
+		uint64_t position;
+
+		if (!range_is_here(&r) || r.attempt == ATTEMPT_OVER)
+			continue;
+		KV_TRY(kvstore_shard_step(generation, &s, MAPPER_TIMEOUT_MS, &position));
+		s.kind = STEP_KEEP;
+		s.position = position;
+		KV_TRY(kvstore_shard_step(generation, &s, MAPPER_TIMEOUT_MS, &position));
+	}
+	return ST_OK;
+}
+
+/* A step that does not hold is no error of the log, so the table has to show that it did. */
+static Status
+take_step(uint32_t generation, const Home *h, const MoveStep *s)
+{
+	uint64_t before = shard_number(), position;
+	Buf range = { 0 };
+	Status st = put_range(h, &s->start, &s->end, &range);
+
+	if (st == ST_OK)
+		st = kvstore_shard_step(generation, s, MAPPER_TIMEOUT_MS, &position);
+	if (st == ST_OK && shard_number() == before)
+		st = status_fail(ST_BUSY, "its range %.*s does not agree with the map yet", (int) range.len,
+						 (const char *) range.data);
+	if (st == ST_OK && (s->kind == STEP_GONE || s->kind == STEP_COMING))
+		elog(LOG_LEVEL_WARNING, "the range %.*s moved to %s", (int) range.len, (const char *) range.data,
+			 s->kind == STEP_GONE ? "another shard after the backup was made: that shard keeps it"
+								  : "this shard after the backup was made: it asks the others for a copy");
+	buf_free(&range);
+	return st;
+}
+
+Status
+rejoin_ranges(uint32_t generation, const RejoinPlan *plan, bool is_empty)
+{
+	MoveStep s;
+
+	while (rejoin_next_step(own_table(), plan, is_empty, &s))
+		KV_TRY(take_step(generation, &plan->map, &s));
+	return outdate_copies(generation);
+}
+
+static bool
+has_move(const Home *h, uint64_t move)
+{
+	size_t n;
+	const HomeMove *m = home_moves(h, &n);
+
+	for (size_t i = 0; i < n; i++)
+		if (m[i].move == move)
+			return true;
+	return false;
+}
+
+/* A home may be lost before anybody has its map with a move to it. Then only the source knows of that move. */
+Status
+rejoin_add_given_ranges(Home *h)
+{
+	Cut start, end = { 0 };
+
+	do {
+		const OwnedRange *r;
+		bool changed;
+
+		start = end;
+		end.len = 0;
+		r = ownership_piece(own_table(), &start, &end);
+		if (shard_map_piece(&h->map, &start, &end)->shard == map_self() && r->state == RANGE_GONE &&
+			r->other == home_id(&h->map) && !has_move(h, r->move))
+			KV_TRY(home_has(h, r->other, &start, &end, r->move, &changed));
+	} while (end.len > 0);
+	return ST_OK;
+}

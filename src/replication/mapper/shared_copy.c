@@ -1,0 +1,378 @@
+/*
+ * shared_copy.c - the one copier of what all shards share: users, the login mode, size limits and spread rules.
+ *
+ * shard/shared_version.h says which side is newer. The *stamp* is a number and the hash of the content that it was
+ * given to. Only the coordinator's mapper makes stamps, so the commands that change the content only note
+ * the time.
+ * Only mappers copy, so two copies never mix.
+ *
+ * SHARED, little-endian (doc/dev/protocol.md). The request: u64 number of the stamp, u16 shard, hash of the users. The
+ * answer: the stamp, u64 time of the last change, u8 flags, u32 length of the rules, u32 of the limits, both tables,
+ * and the users if they differ.
+ */
+#include "mapper_internal.h"
+
+#include "common/config.h"
+#include "ipc/nodestate.h"
+#include "storage/level.h"
+#include "storage/op.h"
+#include "storage/shard.h"
+#include "storage/size_limit.h"
+#include "storage/spread.h"
+
+enum { IS_CHANGED = 1, HAS_NUMBERS = 2, IS_COORDINATOR = 4, IS_RESTORED = 8 };
+
+static Slice
+stamp_key(void)
+{
+	return slice_of(SHARED_STAMP_KEY, sizeof SHARED_STAMP_KEY - 1);
+}
+
+static Slice
+change_key(void)
+{
+	return slice_of(SHARED_CHANGE_KEY, sizeof SHARED_CHANGE_KEY - 1);
+}
+
+void
+shared_free(SharedState *s)
+{
+	buf_free(&s->users);
+	buf_free(&s->rules);
+	buf_free(&s->limits);
+	*s = (SharedState){ 0 };
+}
+
+/* ---- this shard's state */
+
+/* With write_before_rejoin, an operator's change makes the state of a restored coordinator the one that counts. */
+static bool
+is_restored(void)
+{
+	return (claim_state() == CLAIM_WAITS || claim_is_unconfirmed(wal_generation())) &&
+		   !atomic_load(&nodestate()->shared_was_changed);
+}
+
+static Status
+is_restored_coordinator(bool *is)
+{
+	uint64_t version;
+	Home h = { 0 };
+	Status st = shard_number() != 0 && is_restored() ? map_load(&h, &version) : ST_NOT_FOUND;
+
+	*is = st == ST_OK && map_is_home(&h);
+	home_free(&h);
+	return st == ST_NOT_FOUND ? ST_OK : st;
+}
+
+static Status
+refuse_as_restored(Status st)
+{
+	return status_fail(st,
+					   "the coordinator shard was restored, and takes no writes until the other shards have "
+					   "answered, because they may have newer users, limits and rules: start them, or see "
+					   "kvctl doctor");
+}
+
+Status
+map_may_change_shared(void)
+{
+	bool is;
+
+	KV_TRY(is_restored_coordinator(&is));
+	if (is && (!config.write_before_rejoin || claim_state() == CLAIM_WAITS))
+		return refuse_as_restored(ST_STARTING);
+	if (is)
+		atomic_store(&nodestate()->shared_was_changed, true);
+	return ST_OK;
+}
+
+static void
+hash_content(const SharedState *s, uint8_t hash[SHA256_SIZE])
+{
+	Sha256 h;
+
+	sha256_begin(&h);
+	users_add_to_hash(slice_buf(&s->users), &h);
+	sha256_add(&h, s->rules.data, s->rules.len);
+	sha256_add(&h, s->limits.data, s->limits.len);
+	sha256_end(&h, hash);
+}
+
+/* `out` keeps its zeros if the key is absent. */
+static Status
+load_fixed(Slice key, uint8_t *out, size_t size)
+{
+	uint64_t version;
+	Buf value = { 0 };
+	Status st = system_key_load(key, &value, &version);
+
+	if (st == ST_OK && value.len == size)
+		memcpy(out, value.data, size);
+	buf_free(&value);
+	return st;
+}
+
+/* The stamp is read first, so the content is never older. */
+Status
+shared_load(const Home *h, SharedState *out)
+{
+	uint8_t hash[SHA256_SIZE], changed_ms[8] = { 0 };
+
+	shared_free(out);
+	KV_TRY(load_fixed(stamp_key(), out->stamp, sizeof out->stamp));
+	KV_TRY(load_fixed(change_key(), changed_ms, sizeof changed_ms));
+	KV_TRY(users_list(&out->users));
+	if (kvstore_level_allows(LEVEL_CHUNKS))
+		KV_TRY(rules_encode(spread_rules(), &out->rules));
+	KV_TRY(size_limits_encode(size_limits(), &out->limits));
+	hash_content(out, hash);
+	out->version = (SharedVersion){ .number = get_u64(out->stamp),
+									.is_changed = memcmp(out->stamp + 8, hash, sizeof hash) != 0,
+									.changed_ms = get_u64(changed_ms),
+									.has_numbers = kvstore_level_allows(LEVEL_RECOVERY),
+									.is_coordinator = map_is_home(h),
+									.is_restored = is_restored() };
+	return ST_OK;
+}
+
+/* ---- answering */
+
+static Status
+encode(const SharedState *s, Slice known_users, bool proved, Buf *out)
+{
+	const SharedVersion *v = &s->version;
+	uint8_t head[17];
+
+	put_u64(head, v->changed_ms);
+	head[8] = (v->is_changed ? IS_CHANGED : 0) | (v->has_numbers ? HAS_NUMBERS : 0) |
+			  (v->is_coordinator ? IS_COORDINATOR : 0) | (v->is_restored ? IS_RESTORED : 0);
+	put_u32(head + 9, (uint32_t) s->rules.len);
+	put_u32(head + 13, (uint32_t) s->limits.len);
+	KV_TRY(buf_append(out, s->stamp, sizeof s->stamp));
+	KV_TRY(buf_append(out, head, sizeof head));
+	KV_TRY(buf_append_slice(out, slice_buf(&s->rules)));
+	KV_TRY(buf_append_slice(out, slice_buf(&s->limits)));
+	return users_put_if_unknown(slice_buf(&s->users), known_users, proved, out);
+}
+
+Status
+map_shared(Slice request, bool proved, Buf *out)
+{
+	Reader r = reader_of(request.data, request.len);
+	uint64_t number = read_u64(&r), version;
+	uint16_t id = read_u16(&r);
+	SharedState own = { 0 };
+	Home h = { 0 };
+	Status st = kvstore_wait_gate(wal_generation(), MAPPER_TIMEOUT_MS);
+
+	if (st == ST_OK)
+		st = map_load(&h, &version);
+	if (st == ST_OK)
+		st = shared_load(&h, &own);
+	if (st == ST_OK)
+		st = encode(&own, read_bytes(&r, reader_left(&r)), proved, out);
+	if (st == ST_OK && map_is_home(&h) && number > own.version.number && home_shard(&h, id) != NULL) {
+		atomic_store(&nodestate()->shared_ahead_at, id);
+		mapper_hurry();
+	}
+	shared_free(&own);
+	home_free(&h);
+	return st;
+}
+
+/* An older release takes whatever the coordinator has. */
+Status
+map_shared_part(uint8_t action, Slice request, bool proved, Buf *out)
+{
+	bool is;
+
+	KV_TRY(kvstore_wait_gate(wal_generation(), MAPPER_TIMEOUT_MS));
+	KV_TRY(is_restored_coordinator(&is));
+	if (is)
+		return refuse_as_restored(ST_BUSY);
+	if (action == PROTO_MAP_USERS)
+		return map_users(request, proved, out);
+	if (request.len > 0) /* the coordinator has a change, and waits until it is here */
+		mapper_hurry();
+	return action == PROTO_MAP_RULES ? map_rules(out) : size_limits_encode(size_limits(), out);
+}
+
+/* ---- asking */
+
+static Status
+decode(Slice answer, SharedState *out)
+{
+	Reader r = reader_of(answer.data, answer.len);
+	Slice stamp = read_bytes(&r, SHARED_STAMP_SIZE);
+	uint64_t changed_ms = read_u64(&r);
+	uint8_t flags = read_u8(&r);
+	uint32_t rules = read_u32(&r), limits = read_u32(&r);
+
+	KV_TRY(buf_set(&out->rules, read_bytes(&r, rules)));
+	KV_TRY(buf_set(&out->limits, read_bytes(&r, limits)));
+	if (!reader_ok(&r))
+		return status_fail(ST_CLOSED, "the other shard's answer is too short");
+	memcpy(out->stamp, stamp.data, SHARED_STAMP_SIZE);
+	out->version = (SharedVersion){ .number = get_u64(out->stamp),
+									.is_changed = (flags & IS_CHANGED) != 0,
+									.changed_ms = changed_ms,
+									.has_numbers = (flags & HAS_NUMBERS) != 0,
+									.is_coordinator = (flags & IS_COORDINATOR) != 0,
+									.is_restored = (flags & IS_RESTORED) != 0 };
+	return buf_set(&out->users, read_bytes(&r, reader_left(&r)));
+}
+
+/* BAD_REQUEST means that the release or the feature level has no such part. */
+static Status
+ask_part(ShardLink *l, Slice addresses, ProtoMapAction action, Slice request, Buf *out)
+{
+	Slice answer;
+	Status st = map_call(l, addresses, action, request, &answer);
+
+	return st == ST_OK ? buf_set(out, answer) : st == ST_BAD_REQUEST ? ST_OK : st;
+}
+
+Status
+shared_ask(ShardLink *l, Slice addresses, const SharedState *own, SharedState *out)
+{
+	uint8_t request[10 + SHA256_SIZE];
+	Slice answer, none = slice_of(NULL, 0);
+	Status st;
+
+	put_u64(request, own->version.number);
+	put_u16(request + 8, map_self());
+	users_hash(slice_buf(&own->users), request + 10);
+	st = map_call(l, addresses, PROTO_MAP_SHARED, slice_of(request, sizeof request), &answer);
+	if (st != ST_BAD_REQUEST)
+		return st == ST_OK ? decode(answer, out) : st;
+	KV_TRY(ask_part(l, addresses, PROTO_MAP_USERS, slice_of(request + 10, SHA256_SIZE), &out->users));
+	KV_TRY(ask_part(l, addresses, PROTO_MAP_RULES, none, &out->rules));
+	return ask_part(l, addresses, PROTO_MAP_LIMITS, none, &out->limits);
+}
+
+/* ---- taking */
+
+static Status
+put_key(uint32_t generation, Slice key, Slice value)
+{
+	Buf body = { 0 };
+	uint64_t version;
+	Status st = op_encode(&body, &(Op){ .kind = OP_PUT, .key = key, .value = value });
+
+	if (st == ST_OK)
+		st = kvstore_write_urgent(generation, &body, 1, MAPPER_TIMEOUT_MS, &version);
+	buf_free(&body);
+	return st;
+}
+
+static bool
+differs(const Buf *theirs, const Buf *own)
+{
+	return theirs->len > 0 && !slice_eq(slice_buf(theirs), slice_buf(own));
+}
+
+static Status
+take_tables(uint32_t generation, const SharedState *own, const SharedState *theirs)
+{
+	SpreadRules before = *spread_rules(), rules;
+	SizeLimits limits;
+
+	if (differs(&theirs->rules, &own->rules) && kvstore_level_allows(LEVEL_CHUNKS)) {
+		KV_TRY(rules_decode(slice_buf(&theirs->rules), &rules));
+		KV_TRY(spread_store(&before, &rules, MAPPER_TIMEOUT_MS));
+	}
+	if (!differs(&theirs->limits, &own->limits) || !kvstore_level_allows(LEVEL_CACHE))
+		return ST_OK;
+	if (size_limits_decode(slice_buf(&theirs->limits), &limits) != ST_OK)
+		return status_prefix(ST_CLOSED, "the other shard's answer");
+	return put_key(generation, size_limits_key(), slice_buf(&theirs->limits));
+}
+
+/* The stamp comes last. After a stop in between, the content merely counts as changed. */
+Status
+shared_take(uint32_t generation, const SharedState *own, const SharedState *theirs)
+{
+	const SharedVersion *v = &theirs->version;
+	uint8_t changed_ms[8];
+
+	KV_TRY(take_tables(generation, own, theirs));
+	if (theirs->users.len > 0)
+		KV_TRY(users_take(generation, slice_buf(&own->users), slice_buf(&theirs->users)));
+	if (!own->version.has_numbers)
+		return ST_OK;
+	put_u64(changed_ms, v->changed_ms);
+	if (v->is_changed && v->changed_ms > own->version.changed_ms)
+		KV_TRY(put_key(generation, change_key(), slice_of(changed_ms, sizeof changed_ms)));
+	if (v->number == 0 || memcmp(theirs->stamp, own->stamp, SHARED_STAMP_SIZE) == 0)
+		return ST_OK;
+	return put_key(generation, stamp_key(), slice_of(theirs->stamp, SHARED_STAMP_SIZE));
+}
+
+/* ---- the mapper's turn */
+
+/*
+ * Were these users the same at the last look? Clients change users at one shard after the other, and must not find
+ * their change done already.
+ */
+static bool
+is_settled(const Buf *users)
+{
+	static uint8_t last[SHA256_SIZE];
+	uint8_t hash[SHA256_SIZE];
+	bool same;
+
+	users_hash(slice_buf(users), hash);
+	same = memcmp(hash, last, sizeof hash) == 0;
+	memcpy(last, hash, sizeof last);
+	return same;
+}
+
+Status
+shared_follow(ShardLink *l, uint32_t generation, const Home *h, const ShardInfo *from, bool *is_current)
+{
+	SharedState own = { 0 }, theirs = { .version.is_coordinator = !map_is_home(h) };
+	Status st = shared_load(h, &own);
+
+	if (st == ST_OK)
+		st = shared_ask(l, from->addresses, &own, &theirs);
+	*is_current = st == ST_OK;
+	if (st == ST_OK && shared_supersedes(&theirs.version, &own.version)) {
+		*is_current = theirs.users.len == 0 || map_is_home(h) || is_settled(&theirs.users);
+		st = *is_current ? shared_take(generation, &own, &theirs) : take_tables(generation, &own, &theirs);
+	}
+	shared_free(&own);
+	shared_free(&theirs);
+	return st;
+}
+
+/* A new directory makes no stamp before it knows that it is the first of its shard. Its state would replace all. */
+static Status
+stamp_changes(uint32_t generation, const Home *h)
+{
+	SharedState own = { 0 };
+	Status st = shared_load(h, &own);
+
+	if (st == ST_OK && own.version.is_changed && own.version.has_numbers && !own.version.is_restored &&
+		first_start_of(h, map_self()) == FIRST_START_CONFIRMED) {
+		put_u64(own.stamp, shared_next_number(own.version.number, clock_wall_ms()));
+		hash_content(&own, own.stamp + 8);
+		st = put_key(generation, stamp_key(), slice_of(own.stamp, sizeof own.stamp));
+	}
+	shared_free(&own);
+	return st;
+}
+
+Status
+shared_lead(uint32_t generation, const Home *h)
+{
+	uint16_t id = (uint16_t) atomic_exchange(&nodestate()->shared_ahead_at, 0);
+	const ShardInfo *ahead = shard_map_shard(&h->map, id);
+	ShardLink link = SHARD_LINK_CLOSED;
+	bool is_current;
+	Status st = ahead != NULL ? shared_follow(&link, generation, h, ahead, &is_current) : ST_OK;
+
+	link_close(&link);
+	KV_TRY(st);
+	return h->last_shard > FIRST_SHARD ? stamp_changes(generation, h) : ST_OK;
+}

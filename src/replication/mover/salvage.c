@@ -1,0 +1,98 @@
+/*
+ * salvage.c - the mover looks for a copy of a range that this shard lost by going back in time (shard/salvage.h).
+ *
+ * It asks all other shards. A silent one may have the only copy, so the range waits for it.
+ */
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "mover_internal.h"
+
+#include "ipc/shard_trouble.h"
+#include "replication/mapper.h"
+#include "storage/shard.h"
+
+#define LOG_MS 10000
+
+/* An older release keeps no copies. */
+static Status
+ask_all(const Home *h, ShardTable *answers, const Ownership **tables, size_t *n)
+{
+	size_t shards;
+	const ShardInfo *s = shard_map_shards(&h->map, &shards);
+
+	for (size_t i = 0; i < shards; i++) {
+		Status st = s[i].id != map_self() && home_shards(h)[i].founded ? table_ask(&s[i], &answers[i])
+																	   : ST_BAD_REQUEST;
+
+		if (st == ST_OK)
+			tables[(*n)++] = &answers[i].table;
+		else if (st != ST_BAD_REQUEST)
+			return status_prefix(ST_BUSY, "shard %.*s may have a copy", (int) s[i].name.len,
+								 (const char *) s[i].name.data);
+	}
+	return ST_OK;
+}
+
+static Status
+choose(const Home *h, const MoveStep *range, Salvage *out)
+{
+	size_t shards = h->map.shards.len / sizeof(ShardInfo), n = 0;
+	ShardTable *answers = calloc(shards, sizeof *answers);
+	const Ownership **tables = (const Ownership **) calloc(shards, sizeof(const Ownership *));
+	Status st = answers != NULL && tables != NULL
+					? ask_all(h, answers, tables, &n)
+					: status_fail(ST_OUT_OF_MEMORY, "no memory for the tables of the shards");
+
+	if (st == ST_OK)
+		*out = salvage_choose(tables, n, &range->start, &range->end);
+	free(answers);
+	free((void *) tables);
+	if (st == ST_OK && out->verdict == SALVAGE_WAIT)
+		return status_fail(ST_BUSY, "shard %u has not handed the range over yet", (unsigned) out->shard);
+	return st;
+}
+
+/* The note comes before OWN, so a stop cannot hide the loss. Entries that this shard had earlier are served again. */
+static Status
+take_without_copy(uint32_t generation, const Home *h, MoveStep *s)
+{
+	uint64_t position;
+
+	s->kind = STEP_COMING;
+	KV_TRY(kvstore_shard_step(generation, s, LOG_MS, &position));
+	s->attempt = position;
+	if (s->other == 0) {
+		s->kind = STEP_WIPE;
+		KV_TRY(kvstore_shard_step(generation, s, LOG_MS, &position));
+		KV_TRY(map_note_emptied(generation, h, &s->start, &s->end));
+	}
+	s->kind = STEP_OWN;
+	KV_TRY(kvstore_shard_step(generation, s, LOG_MS, &position));
+	mapper_hurry();
+	return ST_OK;
+}
+
+Status
+salvage_find(uint32_t generation, MoveStep *range, uint16_t *keeper)
+{
+	char text[FINDING_TEXT] = "";
+	Salvage found = { 0 };
+	uint64_t version;
+	Home h = { 0 };
+	Status st = map_load(&h, &version);
+
+	if (st == ST_OK)
+		st = choose(&h, range, &found);
+	range->end = found.end;
+	*keeper = found.shard;
+	if (st == ST_OK && found.verdict == SALVAGE_NOTHING)
+		st = take_without_copy(generation, &h, range);
+	if (st != ST_OK)
+		(void) snprintf(text, sizeof text,
+						"this shard went back in time, and a range that came later is not served yet: %.230s",
+						status_detail());
+	shard_trouble_set(SHARD_TROUBLE_SALVAGE, text);
+	home_free(&h);
+	return st;
+}

@@ -1,0 +1,310 @@
+/*
+ * rejoin.c - the decision of a shard that comes back: which map counts, and whether it may serve and write.
+ */
+#include "shard/rejoin.h"
+
+#include "common/integer.h"
+#include "common/kv_assert.h"
+
+/* ---- the order of maps */
+
+bool
+rejoin_knows_move(const ShardMap *a, const ShardMap *b)
+{
+	Cut start, end = { 0 };
+
+	do {
+		start = end;
+		end.len = 0;
+		if (shard_map_piece(a, &start, &end)->move > shard_map_piece(b, &start, &end)->move)
+			return true;
+	} while (end.len > 0);
+	return false;
+}
+
+static bool
+is_skipped(SkippedVersions skipped, uint64_t version)
+{
+	return version > skipped.after && version < skipped.before;
+}
+
+/* A restore raises the version of an old map. So the numbers of shards and of moves, which it cannot raise, lead. */
+bool
+rejoin_is_later(const Home *a, const Home *b, SkippedVersions skipped)
+{
+	bool a_knows_move = rejoin_knows_move(&a->map, &b->map);
+
+	if (a->last_shard != b->last_shard)
+		return a->last_shard > b->last_shard;
+	if (a_knows_move != rejoin_knows_move(&b->map, &a->map))
+		return a_knows_move;
+	if (is_skipped(skipped, a->map.version) != is_skipped(skipped, b->map.version))
+		return is_skipped(skipped, a->map.version);
+	return a->map.version > b->map.version;
+}
+
+/* ---- the map to take */
+
+/* A map without this shard is from before it was added, or from after it was removed. Neither can be taken. */
+static bool
+lists_self(const RejoinFacts *f, const RejoinAnswer *a)
+{
+	return home_shard(&a->map, f->table->self) != NULL;
+}
+
+/* NULL: only a directory that has lost its data has a map. */
+static const Home *
+latest_map(const RejoinFacts *f)
+{
+	const Home *latest = f->is_empty ? NULL : f->map;
+
+	for (size_t i = 0; i < f->answers; i++)
+		if (f->answer[i].shows_loss && lists_self(f, &f->answer[i]))
+			latest = NULL;
+	for (const RejoinAnswer *a = f->answer; a < f->answer + f->answers; a++)
+		if (lists_self(f, a) && (latest == NULL || rejoin_is_later(&a->map, latest, f->skipped)))
+			latest = &a->map;
+	return latest;
+}
+
+/* Two maps can each know a move that the other lacks. For each place, the higher move number is the later truth. */
+static Status
+merge_moves(Home *into, const Home *other, bool *changed)
+{
+	Cut start, end = { 0 };
+
+	do {
+		const ShardRange *r;
+		bool news = false;
+
+		start = end;
+		end.len = 0;
+		r = shard_map_piece(&other->map, &start, &end);
+		if (home_shard(into, r->shard) != NULL)
+			KV_TRY(home_has(into, r->shard, &start, &end, r->move, &news));
+		*changed |= news;
+	} while (end.len > 0);
+	return ST_OK;
+}
+
+/* Only the source may know of a handover to this shard, because it is the target that tells the coordinator. */
+static Status
+merge_given(RejoinPlan *plan, uint16_t self, const Ownership *theirs)
+{
+	for (uint32_t i = 0; theirs != NULL && i < theirs->n; i++) {
+		const OwnedRange *r = &theirs->range[i];
+		Cut end = ownership_end(theirs, i);
+		bool news;
+
+		if (!range_is_kept(r) || r->other != self)
+			continue;
+		KV_TRY(home_has(&plan->given, self, &r->start, &end, r->move, &news));
+		KV_TRY(home_has(&plan->map, self, &r->start, &end, r->move, &news));
+		plan->stores_map |= news;
+	}
+	return ST_OK;
+}
+
+static Status
+merge_answers(const RejoinFacts *f, RejoinPlan *plan)
+{
+	if (!f->is_empty)
+		KV_TRY(merge_moves(&plan->map, f->map, &plan->stores_map));
+	for (const RejoinAnswer *a = f->answer; a < f->answer + f->answers; a++) {
+		if (!lists_self(f, a))
+			continue;
+		KV_TRY(merge_moves(&plan->map, &a->map, &plan->stores_map));
+		KV_TRY(merge_given(plan, f->table->self, a->table));
+		plan->map.last_move = max_u64(plan->map.last_move, a->map.last_move);
+	}
+	return ST_OK;
+}
+
+/* Other shards take only a map with a higher version, and may have any that the original gave. */
+static void
+renew_as_coordinator(const RejoinFacts *f, RejoinPlan *plan)
+{
+	Home *h = &plan->map;
+	uint64_t taken = h->map.version;
+
+	h->map.version = max_u64(f->wall_ms, max_u64(taken, f->map->map.version) + 1);
+	h->last_move = max_u64(h->last_move, f->map->last_move);
+	if (!f->is_restored)
+		return;
+	h->last_move += REJOIN_MOVES_SKIPPED;
+	if (f->skipped.before == 0)
+		plan->skipped = (SkippedVersions){ taken, h->map.version };
+	else if (is_skipped(f->skipped, taken))
+		plan->skipped.after = taken;
+}
+
+/* ---- whose answers are needed */
+
+static const RejoinAnswer *
+answer_of(const RejoinFacts *f, const ShardInfo *s)
+{
+	for (const RejoinAnswer *a = f->answer; a < f->answer + f->answers; a++)
+		if (slice_eq(a->name, s->name))
+			return a;
+	return NULL;
+}
+
+static const ShardInfo *
+coordinator_of(const Home *h)
+{
+	return shard_map_shard(&h->map, home_id(&h->map));
+}
+
+/* A coordinator that was not restored knows each move that has ended. Of one under way, only its two shards know. */
+static bool
+coordinator_knows_all(const RejoinFacts *f, const Home *h)
+{
+	const ShardInfo *coordinator = coordinator_of(h);
+	const RejoinAnswer *a = answer_of(f, coordinator);
+	uint16_t self = f->table->self;
+	const HomeMove *m;
+	size_t n;
+
+	if (!f->notes_restores || a == NULL || !lists_self(f, a) || home_id(&a->map.map) != coordinator->id ||
+		home_shard(&a->map, coordinator->id)->unconfirmed || a->map.map.version < f->map->map.version)
+		return false;
+	m = home_moves(&a->map, &n);
+	for (size_t i = 0; i < n; i++)
+		if (m[i].move != 0 && (m[i].from == self || m[i].to == self))
+			return false;
+	return true;
+}
+
+/*
+ * A shard of h that may know of a further move. NULL: there is none. A coordinator that does not list this shard
+ * counts, too: it either takes a later map that does, or it gives this shard's ranges to the older shards for good.
+ */
+static const ShardInfo *
+missing_answer(const RejoinFacts *f, const Home *h)
+{
+	size_t n;
+	const ShardInfo *s = shard_map_shards(&h->map, &n);
+
+	if (coordinator_knows_all(f, h))
+		return NULL;
+	for (size_t i = 0; i < n; i++) {
+		const RejoinAnswer *a = answer_of(f, &s[i]);
+
+		if (s[i].id != f->table->self && (a == NULL || (i == 0 && !lists_self(f, a))))
+			return &s[i];
+	}
+	return NULL;
+}
+
+static bool
+was_removed(const RejoinFacts *f, const Home *latest)
+{
+	for (const RejoinAnswer *a = f->answer; a < f->answer + f->answers; a++)
+		if (!lists_self(f, a) && a->map.last_shard >= f->table->self &&
+			rejoin_is_later(&a->map, latest, f->skipped))
+			return true;
+	return false;
+}
+
+/* A shard with only its first map may have lost its data without knowing it, so its state never counts. */
+static const RejoinAnswer *
+newest_shared(const RejoinFacts *f)
+{
+	const SharedVersion *best = f->is_empty ? NULL : &f->shared;
+	const RejoinAnswer *from = NULL;
+
+	for (const RejoinAnswer *a = f->answer; a < f->answer + f->answers; a++)
+		if (lists_self(f, a) && a->map.map.version > HOME_FIRST_VERSION &&
+			(best == NULL || shared_supersedes(&a->shared, best))) {
+			best = &a->shared;
+			from = a;
+		}
+	return from;
+}
+
+/* ---- the decision */
+
+/* No move that this shard has known may be forgotten, or a range that has left could get a second owner. */
+static void
+assert_no_move_forgotten(const RejoinFacts *f, const Home *h)
+{
+	Cut start, end = { 0 };
+
+	do {
+		const ShardRange *before, *after;
+
+		start = end;
+		end.len = 0;
+		before = shard_map_piece(&f->map->map, &start, &end);
+		after = shard_map_piece(&h->map, &start, &end);
+		KV_ASSERT(after->move >= before->move || home_shard(h, before->shard) == NULL);
+	} while (end.len > 0);
+	KV_ASSERT(home_shard(h, f->table->self) != NULL);
+}
+
+/* An empty directory knows neither its ranges nor who has to log in, so it serves nothing until it is told. */
+static bool
+must_wait(const RejoinFacts *f, RejoinPlan *plan)
+{
+	const ShardInfo *coordinator = coordinator_of(&plan->map);
+
+	if (!f->is_empty)
+		return false;
+	if (coordinator->id != f->table->self && answer_of(f, coordinator) == NULL)
+		plan->awaited = coordinator;
+	return plan->awaited != NULL || plan->shared_from == NULL;
+}
+
+static Status
+plan_restored(const RejoinFacts *f, RejoinPlan *plan)
+{
+	bool is_coordinator = home_id(&plan->map.map) == f->table->self;
+	MoveStep step;
+
+	KV_TRY(merge_answers(f, plan));
+	if (!f->is_empty)
+		assert_no_move_forgotten(f, &plan->map);
+	plan->shared_from = newest_shared(f);
+	if (must_wait(f, plan))
+		plan->verdict = REJOIN_WAIT;
+	else if (f->is_serving &&
+			 ((plan->stores_map && is_coordinator) || rejoin_next_step(f->table, plan, false, &step)))
+		plan->verdict = REJOIN_AGAIN; /* a later map may also lead to its original */
+	else if ((plan->awaited = missing_answer(f, &plan->map)) != NULL)
+		plan->verdict = REJOIN_READ_ONLY;
+	return ST_OK;
+}
+
+Status
+rejoin_decide(const RejoinFacts *f, RejoinPlan *plan)
+{
+	const Home *latest = latest_map(f);
+
+	KV_ASSERT(f->is_restored || !(f->is_empty || f->is_serving));
+	rejoin_plan_free(plan);
+	plan->skipped = f->skipped;
+	if (f->original == ORIGINAL_RUNS)
+		plan->verdict = REJOIN_COPY;
+	else if ((f->original == ORIGINAL_UNSURE && !f->is_readdressed) || latest == NULL)
+		plan->verdict = REJOIN_WAIT;
+	else if (f->is_restored && was_removed(f, latest))
+		plan->verdict = REJOIN_UNLISTED;
+	if (plan->verdict != REJOIN_SERVE)
+		return ST_OK;
+	KV_TRY(home_copy(&plan->map, latest));
+	KV_TRY(home_begin(&plan->given, slice_str(""), slice_str(""), latest->map.placement));
+	plan->stores_map = !f->is_serving || latest != f->map;
+	if (f->is_restored)
+		KV_TRY(plan_restored(f, plan));
+	if (plan->verdict <= REJOIN_READ_ONLY && plan->stores_map && home_id(&plan->map.map) == f->table->self)
+		renew_as_coordinator(f, plan);
+	return ST_OK;
+}
+
+void
+rejoin_plan_free(RejoinPlan *plan)
+{
+	home_free(&plan->map);
+	home_free(&plan->given);
+	*plan = (RejoinPlan){ .verdict = REJOIN_SERVE };
+}

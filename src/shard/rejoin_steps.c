@@ -1,0 +1,85 @@
+/*
+ * rejoin_steps.c - the steps by which a restored shard makes its table agree with a later map.
+ *
+ * They are the ordinary steps of a move, with the shard playing both sides. Each follows from the table alone, so the
+ * caller may stop after any of them.
+ */
+#include "shard/rejoin.h"
+
+/* No mover's attempt is newer, so a mover of the time before the loss cannot interfere. */
+#define REJOIN_ATTEMPT (ATTEMPT_OVER - 1)
+
+/* Has `move` taken the range, or brought it, without the table knowing? */
+static bool
+is_news(uint64_t move, const OwnedRange *r)
+{
+	return move > r->move || (move == r->move && r->attempt != ATTEMPT_OVER);
+}
+
+/* It names no target. So other shards can tell these entries, which are a backup's, from those of a true handover. */
+static bool
+give_away(const OwnedRange *r, uint64_t move, MoveStep *s)
+{
+	bool has_begun = r->move == move && r->attempt == REJOIN_ATTEMPT;
+
+	s->kind = !has_begun ? STEP_OUT : r->state == RANGE_OWNED ? STEP_FREEZE : STEP_GONE;
+	s->move = move;
+	s->attempt = REJOIN_ATTEMPT;
+	s->position = s->kind == STEP_GONE ? r->freeze : 0;
+	return true;
+}
+
+static bool
+end_as(StepKind kind, const OwnedRange *r, MoveStep *s)
+{
+	s->kind = kind;
+	s->move = r->move;
+	return true;
+}
+
+/* For places that lie in one range of the table and of both maps. */
+static bool
+step_for(const Ownership *o, const OwnedRange *r, const ShardRange *mapped, uint64_t given, MoveStep *s)
+{
+	if (!is_news(mapped->move, r) || (range_is_salvaged(o, r) && mapped->shard == o->self))
+		return false;
+	if (r->state == RANGE_COMING && r->move < mapped->move)
+		return end_as(STEP_FORGET, r, s);
+	if (mapped->shard != o->self)
+		return range_is_here(r) && give_away(r, mapped->move, s);
+	/*
+	 * A range that is here gets a higher number in the map as soon as a neighbour arrives. Only a shard that keeps a
+	 * copy shows that the range itself has left and come back.
+	 */
+	if (range_is_here(r) && given > 1 && is_news(given - 1, r))
+		return give_away(r, given - 1, s);
+	if (range_is_here(r))
+		return r->attempt != ATTEMPT_OVER && end_as(STEP_END, r, s);
+	s->kind = STEP_COMING;
+	s->move = mapped->move;
+	s->other = range_is_kept(r) ? o->self : 0;
+	return true;
+}
+
+bool
+rejoin_next_step(const Ownership *o, const RejoinPlan *plan, bool is_empty, MoveStep *next)
+{
+	MoveStep s = { 0 };
+
+	do {
+		const OwnedRange *r;
+		const ShardRange *mapped, *given;
+
+		s = (MoveStep){ .start = s.end };
+		r = ownership_piece(o, &s.start, &s.end);
+		mapped = shard_map_piece(&plan->map.map, &s.start, &s.end);
+		given = shard_map_piece(&plan->given.map, &s.start, &s.end);
+		/* Another shard must not take the nothing that an empty one has for a copy of the range. */
+		if (is_empty && range_is_kept(r) ? end_as(STEP_DROP, r, &s)
+										 : step_for(o, r, mapped, given->move, &s)) {
+			*next = s;
+			return true;
+		}
+	} while (s.end.len > 0);
+	return false;
+}

@@ -1,0 +1,46 @@
+/*
+ * shared_version.c - the one order of the shared states of shards.
+ */
+#include "shard/shared_version.h"
+
+static bool
+is_authority(const SharedVersion *v)
+{
+	return v->is_coordinator && !v->is_restored;
+}
+
+/* A coordinator without a stamp is too old to make one, so nothing can be ahead of it. */
+static bool
+is_ahead(const SharedVersion *v, const SharedVersion *coordinator)
+{
+	return coordinator->number != 0 && v->number > coordinator->number;
+}
+
+static uint64_t
+rank_of(const SharedVersion *v)
+{
+	return v->is_changed && v->changed_ms > v->number ? v->changed_ms : v->number;
+}
+
+bool
+shared_supersedes(const SharedVersion *theirs, const SharedVersion *own)
+{
+	if (is_authority(theirs))
+		return !is_ahead(own, theirs);
+	if (is_authority(own))
+		return is_ahead(theirs, own);
+	if (theirs->has_numbers && own->has_numbers && rank_of(theirs) != rank_of(own))
+		return rank_of(theirs) > rank_of(own);
+	if (theirs->number != 0 && theirs->number == own->number && theirs->is_changed != own->is_changed)
+		return theirs->is_changed;
+	/* The stamps cannot decide. A shard that was never lost does not go back in time. */
+	if (theirs->is_restored != own->is_restored)
+		return own->is_restored;
+	return theirs->is_coordinator;
+}
+
+uint64_t
+shared_next_number(uint64_t number, uint64_t wall_ms)
+{
+	return wall_ms > number ? wall_ms : number + 1;
+}

@@ -1,0 +1,150 @@
+#!/usr/bin/perl
+#
+# shared_state.t - a restored coordinator brings back no user, limit or rule, whichever shard starts first (rule M21).
+#
+# Why so: after the backup, a user is deleted, and a cache in the other shard becomes ordinary data that is larger than
+# the cache was. Each release is tried as the one that has made the backup, and as the one that survives.
+#
+use strict;
+use warnings;
+use Test::More;
+use FindBin;
+use lib "$FindBin::Bin/..";
+use Kvd::Redis;
+use Kvd::Release;
+use Kvd::Shards;
+use Kvd::Test;
+
+use constant KEYS => 1000;
+
+$Kvd::Test::KVCTL_OPTIONS = '?timeout=50s';
+my ($old, $why) = release_programs('851ecb87');
+my $new = kvd_bin('kvd') =~ s{/kvd\z}{}r;
+my $secret = test_dir() . '/secret';
+run_command(kvd_bin('kvd'), '--make-secret', $secret);
+my ($s1, $s2, $folder, $serial);
+
+sub must { my ($r) = @_; die $r->{err} if $r->{code} != 0; return $r->{out} }
+
+sub ask
+{
+	my ($node, @words) = @_;
+	my $answer = Kvd::Redis->new($node->port)->call(@words);
+	return ref $answer ? "@$answer" : $answer;
+}
+
+sub state_of
+{
+	return join ' ', ask($_[0], qw(ACL USERS)) =~ /(ann|eve|joe)/g, $_[0]->kvctl(qw(stats limit.))->{out} =~ /(z:)/;
+}
+
+sub await_state
+{
+	my ($wanted) = @_;
+	return poll_until(sub { !grep { state_of($_) ne $wanted } $s1, $s2 }, 60, "'$wanted'");
+}
+
+sub start { my ($node, $bin) = @_; local $ENV{KVD_BIN} = $bin; return $node->start }
+
+sub begin
+{
+	my ($bin) = @_;
+	local $ENV{KVD_BIN} = $bin;
+	$_->stop for grep { $_ && $_->pid } $s1, $s2;
+	$serial++;
+	($s1, $s2) =
+		map { Kvd::Test->new("s$_-$serial")->init(port => keep_port(), peer_secret_file => $secret)->start } 1, 2;
+	must($s1->kvctl(split)) for 'put a 1', 'shard add s2 127.0.0.1:' . $s2->port, 'shard move s2 --prefix z: --force',
+		'limit set z: --cache 256kB', 'user add ann =r', 'user add eve =r';
+	await_state('ann eve z:');
+	return must($s1->kvctl('backup', $folder = test_dir() . "/backups$serial", '--secret-file', $secret));
+}
+
+sub go_on
+{
+	must($s1->kvctl(split)) for 'limit remove z:', 'user del eve', 'shard spread r: --force';
+	return Kvd::Redis->new($s2->port)->ask(map { [ 'SET', "z:$_", 'v' x 1000 ] } 1 .. KEYS);
+}
+
+sub restore
+{
+	my ($node) = @_;
+	my $settings = slurp($node->dir . '/kvd.conf');
+	$node->stop if $node->pid;
+	run_command('rm', '-rf', $node->dir);
+	must(run_command(kvd_bin('kvd'), '-D', $node->dir, '--restore', "$folder/" . $node->name =~ s/-.*//r));
+	spew($node->dir . '/kvd.conf', $settings);
+	return $node;
+}
+
+# A later change that reaches the other shard shows that the copier has run since the restore.
+sub has_lost_nothing
+{
+	my ($name) = @_;
+	must($s1->kvctl(qw(put a 2)));
+	is(state_of($s1), 'ann', "$name: the coordinator takes writes only with the newer users and limits");
+	like(must($s1->kvctl(qw(shard spread))), qr/^r:/, '... and rules');
+	must($s1->kvctl(qw(limit set other: --quota 1MB)));
+	poll_until(sub { $s2->kvctl(qw(stats limit.))->{out} =~ /other:/ }, 60, 'a later change');
+	is(state_of($s2) . ' ' . ask($s2, 'EXISTS', map {"z:$_"} 1 .. KEYS), 'ann ' . KEYS,
+		'... the other shard keeps all');
+	return;
+}
+
+begin($new);
+go_on();
+restore($s1)->start;
+has_lost_nothing('the other shard runs');
+
+$s2->stop;
+restore($s1)->start;
+like(ask($s1, qw(KVD LIMIT 0 y: QUOTA 1000000)), qr/shard s1 was restored/, 'alone, it refuses a limit');
+for my $words ('user add joe =r', 'shard spread q: --force') {
+	my $r = $s1->kvctl(qw(--timeout 2s), split ' ', $words);
+	isnt($r->{code}, 0, "... and $words");
+}
+is(state_of($s1), 'ann eve z:', '... so nothing has changed');
+$s2->start;
+has_lost_nothing('the coordinator starts first');
+
+say_why('The coordinator has the newer backup, and the other shard starts first.');
+must($s1->kvctl('backup', my $later = "$folder.later", '--secret-file', $secret));
+restore($s2);
+$folder = $later;
+restore($s1);
+$_->start for $s2, $s1;
+must($s2->kvctl(qw(put z:1 v)));
+is(state_of($s2), 'ann', 'a restored shard takes writes only with the newest state');
+
+say_why('With write_before_rejoin, a change by the operator counts.');
+$s2->stop;
+restore($s1)->append_conf(write_before_rejoin => 'on')->start;
+must($s1->kvctl(qw(limit set z: --quota 1GB)));
+$s2->start;
+await_state('ann z:');
+pass('it reaches the other shard');
+
+SKIP: {
+	skip $why, 7 if !defined $old;
+	begin($old);
+	go_on();
+	$s2->restart;
+	restore($s1)->start;
+	has_lost_nothing('a backup of the last release');
+
+	begin($old);
+	go_on();
+	$s2->stop;
+	restore($s1)->start;
+	start($s2, $old);
+	has_lost_nothing('a shard of the last release');
+
+	$_->stop for $s1, $s2;
+	begin($old);
+	$s2->restart;
+	must($s1->kvctl(qw(limit remove z:)));
+	await_state('ann eve');
+	pass('a new shard copies from a coordinator of the last release');
+}
+$_->stop for $s1, $s2;
+done_testing;
