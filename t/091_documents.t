@@ -22,16 +22,11 @@ use Kvd::Test;
 my $tree = abs_path("$FindBin::Bin/..");
 my $dir = test_dir();
 my $readme = slurp("$tree/README.md");
-my %page = map { $_ => slurp("$tree/doc/$_.md") } qw(configuration kvctl metrics running troubleshooting);
+my %page = map { $_ => slurp("$tree/doc/$_.md") } qw(kvctl metrics running troubleshooting);
 my %man = map { $_ => slurp("$tree/doc/man/$_") } qw(kvctl.1 kvd.8);
 $man{'kvd.conf.5'} = slurp(($ENV{KVD_BUILD} || "$tree/build") . '/man/kvd.conf.5');
 
-# 1. Settings: rows "| `name` | default | range | reload or restart | what for |".
-my %row;
-while ($page{configuration} =~ /^\| `(\w+)` \| ([^|]+) \| ([^|]+) \| (restart|reload) \| ([^|]+) \|$/mg) {
-	ok(!$row{$1}, "setting $1 has one row");
-	$row{$1} = { default => $2, range => $3, context => $4 };
-}
+# 1. Settings. t/093_reference.t checks their entries in the reference.
 delete local @ENV{ grep { /^KVD_/ && !/^KVD_(?:BIN|BUILD|SEED|KEEP)$/ } keys %ENV };
 my $r = run_command(kvd_bin('kvd'), '--config');
 is($r->{code}, 0, 'kvd --config');
@@ -42,22 +37,16 @@ my $sample = slurp("$dir/sample/kvd.conf");
 my %in_man = $man{'kvd.conf.5'} =~ /^\.It Ic (\w+)\n(.*?)\n(?=\.It|\.El)/msg;
 for my $line (@lines) {
 	my ($name, undef, undef, undef, $default) = split /\t/, $line, -1;
-	my $said = delete $row{$name};
-	ok($said, "doc/configuration.md has a row for $name") or next;
-	is($said->{default}, $default eq '' ? 'empty' : $default, "$name: default");
 	my ($help, $range, $restart) = $sample =~ /^# (.*)\n# (.*)\.( \(restart\))?\n#$name = /m;
 	ok(defined $range, "$name is in the sample file") or next;
 	my $entry = (delete $in_man{$name} // 'no entry') =~ s/\\&//gr =~ s/\n\.Pp\n|\n/ /gr =~ s/\\e/\\/gr;
-	is($entry, "$help Default: $said->{default}. Allowed: \l$range. Takes effect at $said->{context}.",
+	$default = 'empty' if $default eq '';
+	is($entry, "$help Default: $default. Allowed: \l$range. Takes effect at " . ($restart ? 'restart.' : 'reload.'),
 		"$name: its entry in the manual page");
-	$range =~ s/^One of // and $range =~ s/,/, /g;
-	is(lc $said->{range}, lc $range, "$name: range");
-	is($said->{context}, $restart ? 'restart' : 'reload', "$name: takes effect");
 }
 is_deeply([ sort split ' ', slurp("$FindBin::Bin/../contrib/helm/settings.txt") ],
 	[ sort 'core_dumps', map {/\A(\w+)/} @lines ], 'contrib/helm/settings.txt names each setting');
-is_deeply([ sort keys %row ], [], 'doc/configuration.md names no setting that does not exist');
-is_deeply([ sort keys %in_man ], [], '... nor does the manual page');
+is_deeply([ sort keys %in_man ], [], 'the manual page names no setting that does not exist');
 
 # 2. Figures: families are level.N, command.NAME, latency.NAME, error.NAME, process.NAME.
 my $node = Kvd::Test->new('main')->init->start;

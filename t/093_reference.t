@@ -31,6 +31,9 @@ is(update_after('keys.md', sub {1}), '', 'the pages are current; if not, run mak
 is(update_after('keys.md', sub {s/^    DEL key.*/    DEL key/m}), "keys.md\n", 'an outdated syntax is noticed');
 is(slurp("$copy/keys.md"), slurp("$tree/doc/reference/keys.md"), '... and corrected, and the notes stay');
 is(update_after('kvctl.md', sub {s/--if-absent//}), "kvctl.md\n", 'so is a missing option of kvctl');
+is(update_after('settings.md', sub {s/`7400`/`7401`/}), "settings.md\n", 'so is the wrong default of a setting');
+like(update_after('settings.md', sub {s/^### port$/### harbour/m}), qr/needs the heading "### port"/,
+	'each has an entry');
 like(update_after('keys.md', sub {s/^- \*\*Cost.*//m}), qr/needs the heading "## COPY"/, 'each command needs a cost');
 like(update_after('keys.md', sub {s/\z/## MIGRATE\n/}), qr/has MIGRATE/, 'a page names only commands that exist');
 

@@ -75,6 +75,14 @@ config_is_guard(const char *name)
 	return strncmp(name, "tls", 3) == 0 || strncmp(name, "audit", 5) == 0 || strncmp(name, "unix", 4) == 0;
 }
 
+bool
+config_may_differ(const char *name)
+{
+	int i = config_find(name);
+
+	return i < 0 || config_table[i].scope == CONFIG_OWN;
+}
+
 int
 config_find(const char *name)
 {

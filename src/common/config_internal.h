@@ -16,6 +16,7 @@ typedef struct Setting {
 	size_t offset;        /* of the field in Config */
 	ConfigType type;
 	ConfigContext context;
+	ConfigScope scope;
 } Setting;
 
 static inline bool

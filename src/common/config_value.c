@@ -32,9 +32,10 @@
 #define TEXT_DEF_ENUM(d) d
 #define TEXT_DEF_SET(d) d
 
-#define SETTING(t, n, def, lo, hi, ch, ctx, h) \
+#define SETTING(t, n, def, lo, hi, ch, ctx, sc, h) \
 	{ .name = #n, .help = h, .choices = ch, .def_text = TEXT_DEF_##t(def), .def_number = NUMBER_DEF_##t(def), \
-		.min = lo, .max = hi, .offset = offsetof(Config, n), .type = CONFIG_##t, .context = CONFIG_##ctx },
+		.min = lo, .max = hi, .offset = offsetof(Config, n), .type = CONFIG_##t, .context = CONFIG_##ctx, \
+		.scope = CONFIG_##sc },
 
 const Setting config_table[] = { CONFIG_LIST(SETTING) };
 const int config_table_count = (int) (sizeof config_table / sizeof config_table[0]);

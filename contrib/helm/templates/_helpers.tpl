@@ -82,7 +82,7 @@ securityContext: { allowPrivilegeEscalation: false, capabilities: { drop: [ALL] 
 {{- if kindIs "float64" $value }}{{ $value = toJson $value }}{{ end }}
 {{- if not (kindIs "invalid" $value) }}
 {{- if not (has (lower $name) ($.Files.Get "settings.txt" | replace "\r" "" | splitList "\n")) }}
-{{- fail (printf "settings.%[1]s: kvd has no such setting; see doc/configuration.md, and remove it with --set settings.%[1]s=null" $name) }}
+{{- fail (printf "settings.%[1]s: kvd has no such setting; see doc/reference/settings.md, and remove it with --set settings.%[1]s=null" $name) }}
 {{- end }}
 - { name: KVD_{{ upper $name }}, value: {{ quote $value }} }
 {{- end }}

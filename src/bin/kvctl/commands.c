@@ -393,14 +393,15 @@ const Command command_table[] = {
 	  "  --yes              do not ask before a cache evicts keys that are there\n"
 	  "Example: kvctl limit set cache: --cache 2GB\n",
 	  run_limit, 0, 2, { SIZE("--cache"), SIZE("--quota"), VALUE("--database"), FLAG("--no-sync"), FLAG("--yes") } },
-	{ "config", "[list [NAME] | get NAME | set NAME VALUE | reset NAME | reload]",
+	{ "config", "[list [NAME] | get NAME | set NAME VALUE | reset NAME | reload] [--all]",
 	  "show or change the server's settings",
 	  "  list [NAME]        all settings, or one, with source, default and meaning\n"
 	  "  get NAME           only the value\n"
 	  "  set NAME VALUE     change a setting, also for later starts (the server writes it to kvd.auto.conf)\n"
 	  "  reset NAME         undo what set has changed\n"
-	  "  reload             read the settings files again\n",
-	  run_config, 0, 3, NO_OPTIONS },
+	  "  reload             read the settings files again\n"
+	  "  --all              get, set, reset or reload on every node of every shard, and name those that were missed\n",
+	  run_config, 0, 3, { FLAG("--all") } },
 	{ "checkpoint", "[--compact]", "write the data in memory to tables on disk",
 	  "  --compact          then compact all tables, which frees the space of deleted and overwritten data\n",
 	  run_checkpoint, 0, 0, { FLAG("--compact") } },

@@ -5,6 +5,7 @@
 #include <time.h>
 
 #include "common/doubt.h"
+#include "config_all.h"
 #include "kvctl.h"
 
 #define CHECKPOINT_TIMEOUT_MS 600000 /* merging all tables of a large database; --timeout says otherwise */
@@ -133,8 +134,8 @@ run_config(Ctl *ctl, const Args *a)
 {
 	static const struct { const char *name; int least, most; } actions[] = {
 		{ "list", 0, 1 }, { "get", 1, 1 }, { "set", 2, 2 }, { "reset", 1, 1 }, { "reload", 0, 0 } };
-	enum { LIST, GET, SET, RESET, RELOAD, ACTIONS };
-	const char *name = a->n > 1 ? a->positional[1].data : NULL;
+	enum { LIST = ACTION_LIST, GET = ACTION_GET, SET = ACTION_SET, RELOAD = ACTION_RELOAD, ACTIONS };
+	const char *name = a->n > 1 ? a->positional[1].data : NULL, *value = a->n > 2 ? a->positional[2].data : NULL;
 	char doubt[DOUBT_TEXT];
 	int action = LIST;
 	kv_value text = { 0 };
@@ -155,14 +156,9 @@ run_config(Ctl *ctl, const Args *a)
 		return code;
 	if (action == SET && doubt_setting(name, a->positional[2].data, doubt))
 		ctl_warn(ctl, doubt);
-	if (action == SET)
-		code = kv_config_set(client, name, a->positional[2].data, &text);
-	else if (action == RESET)
-		code = kv_config_reset(client, name, &text);
-	else if (action == RELOAD)
-		code = kv_config_reload(client);
-	else
-		code = kv_config_list(client, name, &text);
+	if (a->option[0] != NULL)
+		return config_ask_all(ctl, (ConfigAction) action, name, value);
+	code = config_ask(client, (ConfigAction) action, name, value, &text);
 	if (code == KV_OK && action == SET)
 		show_set(ctl, &text, a->positional[2].data);
 	else if (code == KV_OK && action != RELOAD)

@@ -67,3 +67,62 @@ member_view_self(const MemberView *v)
 			return &v->member[i];
 	return NULL;
 }
+
+/* ---- all members of all shards */
+
+typedef struct Tour {
+	Ctl *ctl;
+	MemberVisit visit;
+	void *arg;
+} Tour;
+
+static void
+visit_member(const Tour *t, const char *shard, kv_client *entry, const MemberView *v, int i)
+{
+	kv_client *node = NULL;
+	MemberView own = { 0 };
+	Status st = strcmp(v->member[i].name, v->node) == 0 ? ST_OK : member_view_open(t->ctl, v, i, &node, &own);
+	char name[MEMBER_NAME_TEXT];
+
+	snprintf(name, sizeof name, "%s%s%s", shard, shard[0] != '\0' ? "/" : "", v->member[i].name);
+	t->visit(t->arg, name, node != NULL ? node : entry, st);
+	kv_value_free(&own.text);
+	kv_close(node);
+}
+
+/* s: NULL without shards. An empty server may stand at the address of a shard, and must not count as that shard. */
+static void
+visit_shard(const Tour *t, const kv_shard *s, bool is_connected)
+{
+	kv_client *entry = is_connected ? t->ctl->client : NULL;
+	Status st = is_connected ? ST_OK : (Status) kv_raw_open(&entry, t->ctl->client, s->addresses);
+	MemberView v = { 0 };
+
+	if (st == ST_OK && !is_connected && shard_node_is_other(entry, s))
+		st = status_fail(ST_FOREIGN, "another server answers at its address");
+	if (st == ST_OK)
+		st = member_view_read(entry, &v);
+	if (st != ST_OK)
+		t->visit(t->arg, s != NULL ? s->name : "the cluster", NULL, st);
+	for (int i = 0; st == ST_OK && i < v.members && !ctl_interrupted; i++)
+		visit_member(t, s != NULL ? s->name : "", entry, &v, i);
+	kv_value_free(&v.text);
+	if (!is_connected)
+		kv_close(entry);
+}
+
+void
+member_visit_all(Ctl *ctl, MemberVisit visit, void *arg)
+{
+	const Tour t = { ctl, visit, arg };
+	kv_shard_map map;
+	Status st = (Status) kv_shards(ctl->client, 0, &map);
+
+	if (st != ST_OK)
+		visit(arg, "any other shard", NULL, st);
+	if (st != ST_OK || map.self == 0)
+		visit_shard(&t, NULL, true);
+	for (size_t i = 0; st == ST_OK && map.self != 0 && i < map.shard_count && !ctl_interrupted; i++)
+		visit_shard(&t, &map.shards[i], map.shards[i].id == map.self);
+	kv_shards_free(&map);
+}

@@ -1,11 +1,13 @@
 /*
- * kvcommands.c - prints the server's table of Redis commands, for src/tools/reference.
+ * kvcommands.c - prints the server's table of Redis commands, or with --settings that of its settings, for
+ * src/tools/reference.
  *
  * Each line has a command's name, group, syntax, summary, permission and properties, with tabs between them.
  */
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "common/config.h"
 #include "resp_commands.h"
 
 static const char *const permissions[] = {
@@ -36,8 +38,23 @@ static const struct {
 	{ RESP_SIMPLE, "simple" },
 };
 
-int
-main(void)
+static void
+print_settings(void)
+{
+	config_init();
+	for (int i = 0; i < config_count(); i++) {
+		ConfigItem item;
+
+		config_item(i, &item);
+		printf("%s\t%s\t", item.name, item.def);
+		config_write_allowed(stdout, i);
+		printf("\t%s\t%d\n", item.context == CONFIG_RESTART ? "restart" : "reload",
+			   config_may_differ(item.name));
+	}
+}
+
+static void
+print_commands(void)
 {
 	for (const RespCommand *c = resp_next(NULL); c != NULL; c = resp_next(c)) {
 		printf("%s\t%s\t%s\t%s\t%s\t", c->name, c->group, c->syntax, c->summary, permissions[c->access]);
@@ -48,5 +65,14 @@ main(void)
 			fputs(" several_keys", stdout);
 		puts(resp_is_for_scripts(c) ? " in_scripts" : "");
 	}
+}
+
+int
+main(int argc, char **argv)
+{
+	if (argc > 1 && strcmp(argv[1], "--settings") == 0)
+		print_settings();
+	else
+		print_commands();
 	return fflush(stdout) == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
 }

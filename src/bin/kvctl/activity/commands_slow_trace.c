@@ -5,16 +5,14 @@
 #include <strings.h>
 
 #include "commands_slow.h"
-#include "kv_raw.h"
 #include "member_view.h"
 
 #define TRACE_DIGITS 16
 #define W3C_DIGITS 32
-#define NODE_TEXT 128
 
 typedef struct Found {
 	const kv_answer *entry;
-	char node[NODE_TEXT];
+	char node[MEMBER_NAME_TEXT];
 } Found;
 
 typedef struct Search {
@@ -50,61 +48,20 @@ read_log(Search *s, kv_client *node, const char *name)
 	return ST_OK;
 }
 
+/* MemberVisit */
 static void
-warn_if_failed(Search *s, const char *name, Status st)
+ask_member(void *arg, const char *name, kv_client *node, Status st)
 {
-	char text[NODE_TEXT + STATUS_DETAIL_MAX + 64];
+	char text[MEMBER_NAME_TEXT + STATUS_DETAIL_MAX + 64];
+	Search *s = arg;
 
+	if (st == ST_OK)
+		st = read_log(s, node, name);
 	if (st == ST_OK)
 		return;
 	snprintf(text, sizeof text, "the slow log of %s is missing: %s", name, status_detail());
 	ctl_warn(s->ctl, text);
 	s->failure = st;
-}
-
-static void
-ask_member(Search *s, const char *shard, kv_client *entry, const MemberView *v, int i)
-{
-	kv_client *node = NULL;
-	MemberView own = { 0 };
-	Status st = strcmp(v->member[i].name, v->node) == 0 ? ST_OK : member_view_open(s->ctl, v, i, &node, &own);
-	char name[NODE_TEXT];
-
-	snprintf(name, sizeof name, "%s%s%s", shard, shard[0] != '\0' ? "/" : "", v->member[i].name);
-	warn_if_failed(s, name, st == ST_OK ? read_log(s, node != NULL ? node : entry, name) : st);
-	kv_value_free(&own.text);
-	kv_close(node);
-}
-
-/* addresses: NULL for the shard that kvctl is connected to. */
-static void
-ask_shard(Search *s, const char *shard, const char *addresses)
-{
-	kv_client *entry = addresses != NULL ? NULL : s->ctl->client;
-	Status st = addresses != NULL ? (Status) kv_raw_open(&entry, s->ctl->client, addresses) : ST_OK;
-	MemberView v = { 0 };
-
-	warn_if_failed(s, shard[0] != '\0' ? shard : "the cluster",
-				   st == ST_OK ? member_view_read(entry, &v) : st);
-	for (int i = 0; i < v.members && !ctl_interrupted; i++)
-		ask_member(s, shard, entry, &v, i);
-	kv_value_free(&v.text);
-	if (addresses != NULL)
-		kv_close(entry);
-}
-
-static void
-ask_all(Search *s)
-{
-	kv_shard_map map;
-	Status st = (Status) kv_shards(s->ctl->client, 0, &map);
-
-	warn_if_failed(s, "any other shard", st);
-	if (st != ST_OK || map.self == 0)
-		ask_shard(s, "", NULL);
-	for (size_t i = 0; st == ST_OK && map.self != 0 && i < map.shard_count; i++)
-		ask_shard(s, map.shards[i].name, map.shards[i].id == map.self ? NULL : map.shards[i].addresses);
-	kv_shards_free(&map);
 }
 
 /* ---- showing */
@@ -208,7 +165,7 @@ slow_trace(Ctl *ctl, const char *given)
 			ctl, "--trace: expected 8 to 16 hexadecimal digits, as kvctl slow shows them, or a traceparent");
 	if (ctl_client(ctl, &code) == NULL)
 		return code;
-	ask_all(&s);
+	member_visit_all(ctl, ask_member, &s);
 	code = show(&s);
 	for (size_t i = 0; i < s.logs.len / sizeof(kv_answer *); i++)
 		kv_answer_free(((kv_answer **) (void *) s.logs.data)[i]);

@@ -1,8 +1,6 @@
 /*
  * doctor_settings.c - settings and releases that differ between nodes, and settings that wait for a restart.
  */
-#include <fnmatch.h>
-
 #include "answer_table.h"
 #include "doctor.h"
 
@@ -58,35 +56,12 @@ find_setting(const DoctorNode *node, const char *name)
 	return NULL;
 }
 
-/* These describe one node, are needed on only one, or count only when a data directory or a cluster is made. */
-static bool
-may_differ(const char *name)
-{
-	static const char *const patterns[] = {
-		"*port",           "*address*",        "*_file",           "first_*",         "shard*",
-		"unix_*",          "node_name",        "http_hosts",       "cluster_members", "placement",
-		"leader_priority", "wal_segment_size", "election_timeout", "feature_level"
-	};
-
-	for (size_t i = 0; i < sizeof patterns / sizeof *patterns; i++)
-		if (fnmatch(patterns[i], name, 0) == 0)
-			return true;
-	return false;
-}
-
-/* A standby's bundle has this value. On a voter it means the same as off. */
-static const char *
-value_on_voter(const DoctorSetting *s)
-{
-	return strcmp(s->name, "stale_reads") == 0 && strcmp(s->value, "standby") == 0 ? "off" : s->value;
-}
-
 /* Two releases may have different defaults. */
 static bool
 agree(const DoctorSetting *a, const DoctorSetting *b)
 {
-	return b != NULL && (strcmp(value_on_voter(a), value_on_voter(b)) == 0 ||
-						 (is_from(a, SOURCE_DEFAULT) && is_from(b, SOURCE_DEFAULT)));
+	return b != NULL &&
+		   (strcmp(a->value, b->value) == 0 || (is_from(a, SOURCE_DEFAULT) && is_from(b, SOURCE_DEFAULT)));
 }
 
 /* The value that most nodes have, and the first node that has it. NULL if no node has the setting. */
@@ -133,7 +108,7 @@ check_setting(Doctor *d, const DoctorNode *node, const DoctorSetting *s)
 						.check = "settings",
 						.fix = "sudo systemctl restart kvd  # one node at a time" };
 	const DoctorNode *owner = node;
-	const DoctorSetting *usual = may_differ(s->name) ? NULL : most_common(d, s->name, &owner);
+	const DoctorSetting *usual = config_may_differ(s->name) ? NULL : most_common(d, s->name, &owner);
 
 	if (s->pending) {
 		snprintf(f.text, sizeof f.text, "changed settings wait for a restart");

@@ -18,7 +18,7 @@ typedef struct Known {
 	ConfigContext context;
 } Known;
 
-#define KNOWN(t, n, def, lo, hi, ch, ctx, h) { #n, CONFIG_##t, lo, hi, CONFIG_##ctx },
+#define KNOWN(t, n, def, lo, hi, ch, ctx, sc, h) { #n, CONFIG_##t, lo, hi, CONFIG_##ctx },
 static const Known known[] = { CONFIG_LIST(KNOWN) };
 #define KNOWN_COUNT ((int) (sizeof known / sizeof known[0]))
 

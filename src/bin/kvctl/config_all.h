@@ -1,0 +1,16 @@
+/*
+ * config_all.h - config --all.
+ */
+#ifndef CONFIG_ALL_H
+#define CONFIG_ALL_H
+
+#include "kvctl.h"
+
+typedef enum ConfigAction { ACTION_LIST, ACTION_GET, ACTION_SET, ACTION_RESET, ACTION_RELOAD } ConfigAction;
+
+/* Has one node do it. name: NULL for all settings. *text gets the rows of the settings, except after a reload. */
+int config_ask(kv_client *node, ConfigAction action, const char *name, const char *value, kv_value *text);
+/* Has every node of every shard do it, prints a row for each, and returns the exit code. */
+int config_ask_all(Ctl *ctl, ConfigAction action, const char *name, const char *value);
+
+#endif

@@ -1,0 +1,55 @@
+#!/usr/bin/perl
+#
+# config_all.t - kvctl config --all reaches every node of every shard, and names those that it misses.
+#
+use strict;
+use warnings;
+use Test::More;
+use FindBin;
+use lib "$FindBin::Bin/..";
+use Kvd::Production;
+use Kvd::Story::Set;
+use Kvd::Test;
+
+Kvd::Production->or_skip;
+my $set = Kvd::Story::Set->new(1, 1);
+my ($s1, $s2) = map { $set->{shard}{$_} = $set->new_shard($_) } qw(s1 s2);
+$set->start_shards($s1, $s2);
+$set->must($s1, qw(shard add s2), Kvd::Story::Set::address($s2->{voters}[0]));
+$set->add_standby($s2);
+my @nodes = map { Kvd::Story::Set::members($_) } $s1, $s2;
+
+sub config { return $nodes[1]->kvctl('config', @_) }
+sub values_of { my ($name) = @_; return join ' ', map { $_->kvctl(qw(config get),
+	$name)->{out} =~ s/\n//r } @_[ 1 .. $#_ ] }
+sub differences { return join '', grep {/, but /} split /^/, $nodes[0]->kvctl('doctor')->{out} }
+
+poll_until(sub { config(qw(get --all script_timeout))->{code} == 0 }, 60, 'all nodes to know each other');
+my $r = config(qw(set --all script_timeout 7s));
+is(join(' ', $r->{code}, sort $r->{out} =~ /^(\S+)\t7s\t/mg), '0 s1/n0 s1/n1 s1/n2 s2/n0 s2/n1 s2/n2 s2/n3',
+	'a row for each node');
+is(values_of('script_timeout', @nodes), join(' ', ('7s') x @nodes), 'each has the value, also the standby');
+config(qw(set script_timeout 8s));
+is(values_of('script_timeout', @nodes[ 0, 1, 4 ]), '7s 8s 7s', 'without --all, one node changes');
+like(differences(), qr/script_timeout is '8s', but '7s'/, '... which the doctor reports');
+is(config(qw(reset --all script_timeout))->{code}, 0, 'reset --all');
+$nodes[$_]->kvctl(qw(config set availability_zone), "zone$_") for 0, 1;
+is(differences(), '', 'the doctor lets nodes differ in their zone');
+like(config(qw(set --all availability_zone z))->{err}, qr/may describe a single node/,
+	'... and --all warns of such a setting');
+like(config(qw(set --all spare_backends 3 --format json))->{out}, qr/\A\{"node":"s1\/n\d","value":"3",/, 'JSON');
+like(config(qw(set --all reserved_connections 4))->{out}, qr/\tpending$/m, 'a setting that needs a restart says so');
+
+$r = config(qw(set --all script_timeout soon));
+like("$r->{code} $r->{out}$r->{err}", qr/\A4 kvctl: config: [^\n]*script_timeout[^\n]*\n\z/,
+	'a wrong value is refused once');
+is(config(qw(list --all))->{code}, 2, 'list has no --all');
+
+$s2->{standby}->stop;
+$r = config(qw(set --all script_timeout 9s));
+like("$r->{code} $r->{err}", qr/\A3 .*done on 6 nodes, but not on s2\/n3/s, 'a node that is down is named');
+is(values_of('script_timeout', @nodes[ 0, 5 ]), '9s 9s', '... and the others have the value');
+$_->stop('immediate') for @{ $s2->{voters} };
+like(config(qw(reload --all --timeout 2s))->{err}, qr/done on 3 nodes, but not on s2\b/, 'so is a whole shard');
+$set->end;
+done_testing;
