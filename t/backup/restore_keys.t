@@ -51,7 +51,7 @@ for my $option ('--backup', '--time') {
 }
 is((stat $folder)[9], $changed, 'the folder was not written to');
 is_deeply([ glob "$dir/work/*" ], [], 'nothing is left in the other place');
-like(kvctl('restore', $folder, qw(--prefix app: --as x: --work-dir), "$dir/none")->{err}, qr/--work-dir DIR/,
+like(kvctl('restore', $folder, qw(--prefix app: --as x: --work-dir), "$dir/none/below")->{err}, qr/--work-dir DIR/,
 	'a place that cannot be written names the option');
 
 say_why('after FLUSHALL, while clients have written some keys anew');

@@ -28,7 +28,8 @@ my $node = Kvd::Test->new('main')->init->start;
 for ([qw(import source)], [qw(export target)]) {
 	my ($name, $side) = @$_;
 	my @command = ($name, "rediss://127.0.0.1:$port", "--$side-ca", $ca->file('ca.pem'));
-	isnt($node->kvctl(@command)->{code}, 0, "Redis refuses an $name without a certificate");
+	like($node->kvctl($name, "redis://127.0.0.1:$port")->{err}, qr{TLS port, write rediss://}, "an $name without TLS");
+	like($node->kvctl(@command)->{err}, qr/client certificate, add --$side-cert/, '... and one without a certificate');
 	push @command, "--$side-key", $ca->file('client.key');
 	like($node->kvctl(@command)->{err}, qr/needs --$side-cert/, 'a key alone is a mistake');
 	my $run = $node->kvctl(@command, "--$side-cert", $ca->file('client.pem'));

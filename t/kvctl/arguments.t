@@ -11,6 +11,7 @@ use Test::More;
 use FindBin;
 use lib "$FindBin::Bin/..";
 use POSIX qw(strftime setlocale LC_TIME);
+use Time::HiRes ();
 use Kvd::Redis;
 use Kvd::Test;
 
@@ -29,7 +30,7 @@ sub kvd { return run_command(kvd_bin('kvd'), @_) }
 
 $node->kvctl(qw(user add app));
 $redis->call(qw(SET app:1 old));
-my $then = time + 1;
+my $then = 1 + int Time::HiRes::time(); # the plain time lags by some milliseconds, so it may be before the SET
 poll_until(sub { time > $then }, 60, 'the next second');
 $redis->call(qw(MSET app:1 new app:2 new));
 is($node->kvctl(qw(backup backups))->{code}, 0, 'a backup');

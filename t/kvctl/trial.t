@@ -19,11 +19,10 @@ use Kvd::Test;
 
 use constant { SYNC_MS => 5, WRITES => 600, PATIENCE_S => 120 };
 
-my @options = qw(--databases 32 --enable-debug-command yes --rename-command LINDEX secret-name);
+my @options = qw(--enable-debug-command yes --rename-command LINDEX secret-name);
 my ($port, $redis_dir) = Kvd::Rdb::start_source(@options) or plan skip_all => 'redis-server 7 is not installed';
 my $redis = Kvd::Redis->new($port);
-my $work = test_dir() . '/work';
-mkdir $work or die "cannot make $work: $!\n";
+my $work = test_dir() . '/work'; # the first trial makes it
 my ($all_output, $trials) = ('', 0);
 
 my ($permissions) = slurp("$FindBin::Bin/../../doc/trial.md") =~ /ACL SETUSER trial on >PASSWORD (.*)/;
@@ -95,11 +94,12 @@ subtest 'commands and settings' => sub {
 	findings_are($r->{unchecked}, '... the data and the requests', qr/^data/, qr/^requests/);
 	unlike($redis->call(qw(INFO commandstats)), qr/monitor|sync/, '... and Redis neither forks nor monitors');
 
-	send_all(('MIGRATE 127.0.0.1 1 none 0 1') x 2, 'DEBUG SLEEP 0', 'MEMORY DOCTOR', 'OBJECT HELP', 'SELECT 20',
-		'SET k secret', 'CONFIG SET maxmemory 1gb maxmemory-policy allkeys-lru notify-keyspace-events Ex');
+	send_all(('MIGRATE 127.0.0.1 1 none 0 1') x 2, 'DEBUG SLEEP 0', 'MEMORY DOCTOR', 'OBJECT HELP',
+		'CONFIG SET maxmemory 1gb maxmemory-policy allkeys-lru notify-keyspace-events Ex');
 	$r = trial($url);
 	is($r->{code}, 1, 'findings');
-	findings_are($r->{problem}, '... problems', qr/no command MIGRATE. Redis has run it 2 times/, qr/above 15/);
+	findings_are($r->{problem}, '... problems', qr/no command MIGRATE. Redis has run it 2 times/);
+	findings_are($r->{unchecked}, '... CONFIG SET', qr/^data/, qr/^requests/, qr/parameters of CONFIG SET.* 1 time/);
 	findings_are($r->{warning}, '... warnings', qr/evicts keys \(allkeys-lru\)/, qr/notifications/);
 	like("@{ $r->{advice} }", qr/operators: .*\Q$_/, "... $_ is only listed") for 'DEBUG', 'MEMORY DOCTOR';
 	findings_are(trial($url, qw(--for launcher))->{warning}, 'the launcher follows those settings');
@@ -110,6 +110,35 @@ subtest 'commands and settings' => sub {
 	like("@{ $r->{problem} }", qr/does not start with the directive min-replicas-to-write/, '... and refuses some');
 	send_all([ qw(CONFIG SET maxmemory 0 min-replicas-to-write 0 notify-keyspace-events), '' ]);
 	forget();
+};
+
+subtest 'users for the launcher' => sub {
+	my %rules = (app => '~* &* +@all -@dangerous', rw => '~* &* +@read +@write', admin => '~* +@all',
+		prefix => '~a:* &a:* +@all -@admin', careful => '~* &* +@all -@admin -@scripting');
+	send_all(map {"ACL SETUSER $_ on >secret $rules{$_}"} keys %rules);
+	my $r = trial($url, qw(--for launcher));
+	findings_are($r->{problem}, 'those that it refuses', qr/has the user app: .*-\@dangerous/, qr/has the user rw: /);
+	unlike($r->{out} . $r->{err}, qr/[0-9a-f]{16}/, '... without their hashes');
+	send_all(map {"ACL DELUSER $_"} keys %rules);
+};
+
+subtest 'more than 16 databases, and a Redis that goes away' => sub {
+	my ($other_port, $dir) = Kvd::Rdb::start_source(qw(--databases 32));
+	my ($other, $other_url) = (Kvd::Redis->new($other_port), "redis://127.0.0.1:$other_port");
+	findings_are(trial($other_url)->{warning}, 'empty ones get a warning', qr/more databases than kvd/);
+	$other->ask([qw(SELECT 17)], [qw(SET k secret)], ['SAVE']);
+	findings_are(trial($other_url)->{problem}, 'one with keys is a problem', qr/above 15/);
+	findings_are(trial($url, '--dump', "$dir/dump.rdb")->{problem}, '... also in a dump', qr/above 15/);
+
+	my $stem = test_dir() . '/gone';
+	my $pid = start_command({ out => "$stem.out", err => "$stem.err" }, command_of($other_url, qw(--watch 1h)));
+	poll_until(sub { $other->call(qw(CLIENT LIST)) =~ /cmd=monitor/ }, PATIENCE_S, 'the watch');
+	$other->call(qw(SETBIT b 4000000000 0));
+	poll_until(sub { $other->call(qw(CLIENT LIST)) =~ /omem=0 .*cmd=monitor/ }, PATIENCE_S, 'the line');
+	kill 'KILL', $other->call(qw(INFO server)) =~ /process_id:(\d+)/;
+	my $r = result_of($pid, $stem);
+	like("@{ $r->{problem} }", qr/refuses SETBIT/, 'what was recorded is reported');
+	findings_are($r->{unchecked}, '... and the rest is unchecked', qr/^data/, qr/MONITOR was lost/, qr/^settings/);
 };
 
 subtest 'data' => sub {
@@ -123,16 +152,17 @@ subtest 'data' => sub {
 	my $r = result_of(@trial);
 	is($r->{code}, 0, 'all is well, for a user who cannot write') or diag $r->{out}, $r->{err};
 	like("@{ $r->{advice} }", qr/3 keys imported in .*, [\d.]+ kB on disk/, '... with time and space');
+	unlike($r->{out}, qr/PSYNC|REPLCONF/, '... and without its own commands');
 	is_deeply(write_counts(), $counts, '... and Redis has run no write');
 
 	$r = watched(sub { send_all('RENAME short other', 'COPY long longer') }, '--snapshot');
 	findings_are($r->{warning}, 'only the copy of a large collection gets a warning', qr/COPY moves more than/);
 
 	my $large = 'secret' x 3_000_000;
-	send_all((map { [ 'SET', 'k' x (70_000 + $_), 'secret' ] } 1, 2), [ 'SET', 'large', $large ],
-		[ qw(XGROUP CREATE s), 'secret' x 20_000, qw(0 MKSTREAM) ], 'SELECT 17', 'SET k secret', 'SAVE');
+	send_all((map { [ 'SET', 'k' x (70_000 + $_), 'secret' ] } 1, 2), [ 'SET', 'session:secret', $large ],
+		[ qw(XGROUP CREATE secret), 'secret' x 20_000, qw(0 MKSTREAM) ], 'SAVE');
 	findings_are(trial($url, '--dump', "$redis_dir/dump.rdb")->{problem}, 'one problem for each kind of refused key',
-		qr/2 keys, such as key "kkk.*its name/, qr/key "large"/, qr/key "s"/, qr/above 15/);
+		qr/2 keys, such as key "\*": its name/, qr/key "session:\*"/, qr/namely key "\*"/);
 	spew("$redis_dir/cut.rdb", substr slurp("$redis_dir/dump.rdb"), 0, 300);
 	like("@{ trial($url, '--dump', qq($redis_dir/cut.rdb))->{unchecked} }", qr/import has failed/, 'a damaged dump');
 	forget();
@@ -156,6 +186,16 @@ subtest 'requests' => sub {
 		qr/SET: the request is too large.*with EX\)/, qr/EXPIRE: ERR Unsupported option \(2 requests/,
 		qr/no command MIGRATE.*lately for 127.0.0.1/, qr/has renamed/, qr/refuses HSET/, qr/refuses EVAL/,
 		qr/refuses XADD.*with MAXLEN\)/);
+
+	forget();
+	my @megabytes = map { [ 'SET', "k$_", 'secret' x 170_000 ] } 1 .. 20;
+	$r = watched(sub {
+		send_all('MULTI', @megabytes, 'EXEC', @megabytes, 'MULTI', @megabytes[ 1 .. 3 ], 'EXEC',
+			[ 'EVAL', 'for i = 1, 70000 do redis.call("SET", "k" .. i, "secret") end', 0 ],
+			'GEOADD g 37.7749 -122.4194 home', 'MULTI', 'SUBSCRIBE c', 'EXEC');
+	});
+	findings_are($r->{problem}, '... also of a whole transaction or script', qr/a transaction of this size.*\(1 req/,
+		qr/a script of this size/, qr/SUBSCRIBE inside MULTI/, qr/refuses GEOADD: \D*\(1 request\)/);
 	forget();
 };
 
@@ -223,12 +263,12 @@ subtest 'failures' => sub {
 	$redis->call(qw(ACL SETUSER nobody on >secret));
 	my $r = trial("redis://nobody:secret\@127.0.0.1:$port", qw(--watch 1s --snapshot));
 	is($r->{code}, 4, 'a denied step has not passed');
-	like(join("\n", @{ $r->{unchecked} }), qr/^$_ .*NOPERM/m, "... $_") for qw(commands settings data requests);
+	like(join("\n", @{ $r->{unchecked} }), qr/^$_ .*NOPERM.* command\b/m, "... $_") for qw(commands settings data requests);
 
 	my @trial = start_watching();
 	$redis->call(qw(CLIENT KILL USER trial));
 	$r = result_of(@trial);
-	like("$r->{code} $r->{out}$r->{err}", qr/\A3 kvctl: trial: Redis at \S+ has closed/, 'a lost connection');
+	like("@{ $r->{unchecked} }", qr/MONITOR was lost: Redis at \S+ has closed/, 'a lost connection');
 };
 
 subtest 'nothing stays' => sub {
@@ -244,10 +284,13 @@ subtest 'nothing stays' => sub {
 };
 
 SKIP: {
-	skip 'there are no pseudo terminals', 1 if !has_terminal();
+	skip 'there are no pseudo terminals', 2 if !has_terminal();
 	my $r = on_terminal({}, kvd_bin('kvctl'), 'trial', $url, '--work-dir', $work, qw(--snapshot --watch 200ms));
 	$all_output .= $r->{screen};
 	like($r->{screen}, qr/imported: .*watched: .*0 problems.*does not run Lua code/s, 'progress on a terminal');
+	$r = on_terminal({}, 'sh', '-c', 'stty cols 80; exec "$@"', 'sh', kvd_bin('kvctl'), 'trial',
+		"redis://nobody:secret\@127.0.0.1:$port", '--work-dir', $work);
+	unlike($r->{screen}, qr/\S Run\b/, 'in a narrow window, each fix begins a line');
 }
 unlike($all_output, qr/secret/i, 'no output has a value or a password');
 done_testing;

@@ -80,14 +80,14 @@ cannot_run(Ctl *ctl, const char *kvd)
 }
 
 int
-scratch_restore(Ctl *ctl, const char *root, const char *dir, const char *const *more, Buf *said)
+scratch_run(Ctl *ctl, const char *const *argv, int fd, Buf *said)
 {
-	char kvd[CTL_PATH_MAX], piece[4096];
+	const char *kvd = argv[0];
+	char piece[4096];
 	int fds[2], status = 0;
 	ssize_t n;
 	pid_t parent = getpid(), pid;
 
-	kvd_path(ctl, kvd, sizeof kvd);
 	if (pipe(fds) != 0)
 		return cannot_run(ctl, kvd);
 	(void) fflush(NULL);
@@ -99,11 +99,7 @@ scratch_restore(Ctl *ctl, const char *root, const char *dir, const char *const *
 		return status;
 	}
 	if (pid == 0) {
-		const char *argv[MORE_MAX + 6] = { kvd, "-D", dir, "--restore", root };
-
-		for (int i = 0; i < MORE_MAX && more[i] != NULL; i++)
-			argv[5 + i] = more[i];
-		(void) dup2(fds[1], STDOUT_FILENO);
+		(void) dup2(fds[1], fd);
 		(void) close(fds[0]);
 		(void) close(fds[1]);
 		become(kvd, argv, parent, true);
@@ -121,6 +117,18 @@ scratch_restore(Ctl *ctl, const char *root, const char *dir, const char *const *
 		;
 	return WIFEXITED(status) && WEXITSTATUS(status) == 0 && buf_append(said, "", 1) == ST_OK ? EXIT_DONE
 																							 : EXIT_USAGE;
+}
+
+int
+scratch_restore(Ctl *ctl, const char *root, const char *dir, const char *const *more, Buf *said)
+{
+	char kvd[CTL_PATH_MAX];
+	const char *argv[MORE_MAX + 6] = { kvd, "-D", dir, "--restore", root };
+
+	kvd_path(ctl, kvd, sizeof kvd);
+	for (int i = 0; i < MORE_MAX && more[i] != NULL; i++)
+		argv[5 + i] = more[i];
+	return scratch_run(ctl, argv, STDOUT_FILENO, said);
 }
 
 /* ---- as a server */

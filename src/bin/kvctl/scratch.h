@@ -11,7 +11,10 @@ typedef struct ScratchDir {
 	char path[CTL_PATH_MAX]; /* "": there is none */
 	int lock;
 } ScratchDir;
-/* A new directory in `place`. number: of the copies that this process makes there. An exit code, after a message. */
+/*
+ * A new directory in `place`, which is made if it is missing. number: of the copies that this process makes there. An
+ * exit code, after a message.
+ */
 int scratch_make(Ctl *ctl, const char *place, size_t number, ScratchDir *out);
 void scratch_drop(Ctl *ctl, ScratchDir *d);
 /* Removes a directory with all that kvd has made there. */
@@ -26,6 +29,8 @@ void scratch_defer_signals(void);
 void scratch_resume_signals(void);
 
 /* ---- scratch.c: the server */
+/* Runs a program of kvd. What it writes to `fd` comes into *said, with a NUL if it succeeds. An exit code. */
+int scratch_run(Ctl *ctl, const char *const *argv, int fd, Buf *said);
 /*
  * kvd --restore of `root` into `dir`, with more arguments (at most 8, the last one NULL). What it says comes into
  * *said, with a NUL; its failures stand on standard error. An exit code.

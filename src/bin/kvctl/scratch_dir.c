@@ -88,7 +88,8 @@ scratch_make(Ctl *ctl, const char *place, size_t number, ScratchDir *out)
 	if ((size_t) snprintf(dir, sizeof dir, "%s/" PREFIX "%ld%s", place, (long) getpid(), count) >= sizeof dir)
 		return ctl_usage(ctl, "the name of the folder is too long");
 	lock_path(dir, lock);
-	if (child_lock_file(lock, &out->lock, &holder) == ST_OK) {
+	if ((access(place, F_OK) == 0 || fs_mkdir(place) == ST_OK) &&
+		child_lock_file(lock, &out->lock, &holder) == ST_OK) {
 		char why[STATUS_DETAIL_MAX];
 
 		if (mkdir(dir, 0700) == 0) {

@@ -27,6 +27,7 @@ static const char help_text[] =
 			"\n"
 			"  --NAME VALUE   a directive of redis.conf, such as --port 6380\n"
 			"  -              read directives from standard input, too\n"
+			"  --check        as the first argument: check the directives and the users, and start nothing\n"
 			"  --directives   list the directives, and what kvd does with each\n"
 			"  --help         print this text\n"
 			"  --version      print the version\n"
@@ -249,6 +250,20 @@ report_failure(void)
 	(void) fprintf(stderr, PROGRAM ": the log is %s\n", log_path());
 }
 
+/* It opens no log and no port, so it may run beside a server that has the same directives. */
+static int
+check(int argc, char **argv)
+{
+	Accounts accounts;
+
+	config_init();
+	if (directives_set_defaults() == ST_OK && conf_read_arguments(argc, argv) == ST_OK &&
+		acl_accounts(&accounts) == ST_OK)
+		return EXIT_SUCCESS;
+	(void) fprintf(stderr, PROGRAM ": %s\n", status_detail());
+	return EXIT_FAILURE;
+}
+
 int
 main(int argc, char **argv)
 {
@@ -257,6 +272,8 @@ main(int argc, char **argv)
 	proc_begin();
 	if (argc > 1 && answer_question(argv[1]))
 		return proc_output_end(PROGRAM, EXIT_SUCCESS, EXIT_FAILURE);
+	if (argc > 1 && strcmp(argv[1], "--check") == 0)
+		return check(argc - 1, argv + 1);
 	argv = proc_title_begin(argc, argv);
 	proc_title("redis-server");
 	children_find_programs(argv[0]);

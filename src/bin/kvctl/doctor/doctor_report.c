@@ -63,24 +63,30 @@ print_fix(const Output *o, const char *fix)
 	}
 }
 
+/* Within one fold, a long line would be joined with the next one. */
+static void
+print_paragraph(const Output *o, const char *text)
+{
+	Fold fold;
+
+	terminal_printf(fold_begin(&fold, o->file), "  %s\n", text);
+	fold_end(&fold);
+}
+
 static void
 print_group(const Doctor *d, const Entry *first)
 {
 	const Output *o = &d->ctl->out;
 	const Entry *e;
-	Fold fold;
-	FILE *text;
 
 	fprintf(o->file, "%s: %s", severity_name(first->is.severity), first->is.check);
 	for (size_t i = 0; (e = entry_at(d, i)) != NULL; i++)
 		if (are_alike(first, e))
 			terminal_printf(o->file, "%s%s", e == first ? " (" : ", ", e->where);
 	fputs(")\n", o->file);
-	text = fold_begin(&fold, o->file);
-	terminal_printf(text, "  %s\n", first->is.text);
+	print_paragraph(o, first->is.text);
 	if (d->has_prose_fixes && first->is.fix[0] != '\0')
-		terminal_printf(text, "  %s\n", first->is.fix);
-	fold_end(&fold);
+		print_paragraph(o, first->is.fix);
 	for (size_t i = 0; !d->has_prose_fixes && (e = entry_at(d, i)) != NULL; i++)
 		if (are_alike(first, e) && !repeats_earlier(d, e, true))
 			print_fix(o, e->is.fix);

@@ -473,7 +473,7 @@ Status
 server_commit(Export *e, bool *partly)
 {
 	Reader keys = reader_of(e->queued.data, e->queued.len);
-	RedisValue v;
+	RedisValue v = { 0 };
 	Status st = take_head_of_exec(&e->server, &v);
 
 	*partly = e->in_transaction = false;

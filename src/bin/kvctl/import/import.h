@@ -32,6 +32,7 @@ typedef struct SourceAddress {
 	bool tls;
 	const char *ca;         /* or TLS_SYSTEM_CA */
 	const char *cert, *key; /* of kvctl; empty: none */
+	const char *side;       /* "source" or "target", as in the names of those options; NULL: it has none */
 	Buf user, password;
 	int database; /* -1: the URL names none */
 } SourceAddress;
@@ -48,6 +49,7 @@ typedef struct Source {
 	Conn conn;
 	Buf in, out;
 	size_t at; /* what comes before has been taken */
+	bool has_answered;
 } Source;
 
 /* Connect and log in, after closing what was open. Close it even if this fails. */

@@ -138,6 +138,7 @@ source_address_set_tls(SourceAddress *a, const char *side, const kv_bytes *const
 	for (int i = 0; i < 3; i++)
 		if (option[i] != NULL && !a->tls)
 			return status_fail(ST_USAGE, "--%s-%s is for TLS: write rediss://HOST", side, names[i]);
+	a->side = side;
 	a->ca = option[0] != NULL ? option[0]->data : TLS_SYSTEM_CA;
 	a->cert = option[1] != NULL ? option[1]->data : "";
 	a->key = option[2] != NULL ? option[2]->data : "";
@@ -148,13 +149,34 @@ source_address_set_tls(SourceAddress *a, const char *side, const kv_bytes *const
 
 /* ---- bytes */
 
+/* Redis tells a client nothing when it fails at TLS. With TLS 1.3, that client has even finished its handshake. */
+static Status
+add_causes_of_tls(const SourceAddress *a)
+{
+	char why[STATUS_DETAIL_MAX];
+
+	(void) snprintf(why, sizeof why, "%s", status_detail());
+	if (!a->tls)
+		return status_fail(ST_CLOSED, "%s. If this is its TLS port, write rediss://", why);
+	if (a->cert[0] == '\0')
+		return status_fail(ST_CLOSED, "%s. If it demands a client certificate, add --%s-cert and --%s-key",
+						   why, a->side, a->side);
+	return status_fail(ST_CLOSED, "%s. Check that its CA has signed the certificate of --%s-cert", why,
+					   a->side);
+}
+
 static Status
 lost(const Source *s, ssize_t code)
 {
-	if (code == CONN_BROKEN)
-		return conn_failed(&s->conn, ST_CLOSED, "the connection to Redis at %s broke", s->address->shown);
-	return status_fail(ST_CLOSED, "Redis at %s %s", s->address->shown,
-					   code == CONN_END ? "has closed the connection" : "has been silent for a minute");
+	const SourceAddress *a = s->address;
+	Status st;
+
+	if (code == CONN_AGAIN)
+		return status_fail(ST_CLOSED, "Redis at %s has been silent for a minute", a->shown);
+	st = code == CONN_BROKEN
+			 ? conn_failed(&s->conn, ST_CLOSED, "the connection to Redis at %s broke", a->shown)
+			 : status_fail(ST_CLOSED, "Redis at %s has closed the connection", a->shown);
+	return s->has_answered || a->port == 0 || a->side == NULL ? st : add_causes_of_tls(a);
 }
 
 Status
@@ -195,6 +217,7 @@ source_receive(Source *s, int wait_ms)
 			return ST_TIMEOUT;
 	}
 	s->in.len += (size_t) n;
+	s->has_answered = true;
 	return ST_OK;
 }
 
@@ -313,4 +336,5 @@ source_close(Source *s)
 	buf_free(&s->in);
 	buf_free(&s->out);
 	s->at = 0;
+	s->has_answered = false;
 }

@@ -134,8 +134,10 @@ read_keys(const Journal *j, const kv_bytes *keys, size_t n, kv_items *items)
 
 		if (code == KV_OK)
 			return code;
-		if (ctl_interrupted)
-			return (int) status_fail(ST_CLOSED, "the check was interrupted");
+		if (ctl_interrupted) {
+			(void) status_fail(ST_CLOSED, "the check was interrupted");
+			return KV_CLOSED;
+		}
 		now_ms = clock_mono_ms();
 		if (now_ms >= until_ms || (!journal_is_outage(code) && !ctl_renew_key(j->ctl)))
 			return code;

@@ -100,14 +100,38 @@ greet(Trial *t)
 
 /* ---- the steps */
 
-/* The statistics are read after the recording, so that they have each of its commands. */
+/* The statistics are read again, so that they have each command of the recording. */
+static Status
+ask_after_watch(Trial *t)
+{
+	KV_TRY(trial_connect(t));
+	KV_TRY(trial_read_statistics(t, false));
+	return trial_check_settings(t);
+}
+
+/* What has been recorded is worth a report, also if Redis has gone since. */
+static Status
+do_without_redis(Trial *t, Status cause)
+{
+	if (ctl_interrupted || cause == ST_OUT_OF_MEMORY)
+		return cause;
+	t->is_unreachable = true;
+	t->has_statistics = false;
+	trial_add(t, SEVERITY_UNCHECKED, "settings", NULL, "Run the trial again, while Redis serves requests.",
+			  "the settings and the newest commands: %s", status_detail());
+	return ST_OK;
+}
+
 static Status
 run_steps(Trial *t, const Args *a)
 {
 	const kv_bytes *data = a->option[SNAPSHOT] != NULL ? &a->positional[0] : a->option[DUMP];
 	bool watches = a->option[WATCH] != NULL;
+	Status st;
 
 	KV_TRY(trial_read_kvd_commands(t));
+	KV_TRY(trial_connect(t));
+	KV_TRY(trial_read_statistics(t, true));
 	if (watches)
 		KV_TRY(trial_measure_write(t)); /* before the import keeps the disk busy */
 	if (data != NULL)
@@ -122,9 +146,9 @@ run_steps(Trial *t, const Args *a)
 		trial_add(t, SEVERITY_UNCHECKED, "requests", NULL,
 				  "Add --watch 1min. That uses MONITOR, which slows Redis down.",
 				  "the options and sizes of requests, and clients that wait for each write");
-	KV_TRY(trial_connect(t));
-	KV_TRY(trial_read_statistics(t));
-	KV_TRY(trial_check_settings(t));
+	st = ask_after_watch(t);
+	if (st != ST_OK)
+		KV_TRY(do_without_redis(t, st));
 	if (t->recording.len > 0)
 		KV_TRY(trial_replay(t));
 	trial_report_databases(t);

@@ -6,10 +6,12 @@
  * trial.c            the command, the order of its steps, and the connection to Redis
  * trial_scratch.c    the scratch kvd
  * trial_commands.c   which commands Redis has run, and which of them kvd lacks
- * trial_settings.c   eviction, users, databases and Redis Cluster
+ * trial_settings.c   eviction, databases and Redis Cluster
+ * trial_users.c      the users, and whether kvd-redis-server takes them
  * trial_data.c       an import
  * trial_monitor.c    records the lines of MONITOR, and parses them
  * trial_replay.c     sends those requests to the scratch kvd
+ * trial_atomic.c     transactions and scripts that kvd refuses as a whole
  * trial_refusals.c   turns its errors into findings that have no values
  * trial_syncs.c      clients that would wait for each write
  */
@@ -29,7 +31,7 @@
 typedef struct TrialCommand {
 	Slice key; /* in lower case: "get", or "client|list" */
 	bool in_kvd, has_subcommands;
-	bool writes, blocks;
+	bool writes, blocks, is_refused_in_multi;
 	bool
 		is_replayed; /* it works on keys or publishes, and leaves the connection and the server as they are */
 	bool in_statistics;
@@ -69,10 +71,12 @@ typedef struct Trial {
 	TrialScratch scratch;
 	KeyTable commands;
 	bool has_statistics;
+	bool is_unreachable; /* Redis, since the watch */
 	uint64_t commands_checked, requests_checked;
 	uint64_t write_ns;   /* of one SET at the scratch kvd */
 	bool always_syncs;   /* Redis has appendfsync always */
 	bool high_databases; /* one that kvd lacks is in use */
+	bool many_databases; /* Redis has more than kvd */
 	Buf recording;       /* lines of MONITOR */
 	char imported[128];  /* a sentence, or empty */
 } Trial;
@@ -99,7 +103,8 @@ void trial_scratch_end(Trial *t);
 
 /* ---- trial_commands.c */
 KV_CHECK Status trial_read_kvd_commands(Trial *t);
-KV_CHECK Status trial_read_statistics(Trial *t);
+/* is_first: the trial has sent no command of replicas yet, so only this time are those counted. */
+KV_CHECK Status trial_read_statistics(Trial *t, bool is_first);
 /* Sets r->command, and counts the request there. */
 KV_CHECK Status trial_note_command(Trial *t, TrialRequest *r);
 KV_CHECK Status trial_report_commands(Trial *t);
@@ -109,6 +114,9 @@ void trial_command_text(Slice name, char out[TRIAL_NAME_MAX]);
 /* ---- trial_settings.c */
 KV_CHECK Status trial_check_settings(Trial *t);
 void trial_report_databases(Trial *t);
+
+/* ---- trial_users.c */
+KV_CHECK Status trial_check_users(Trial *t);
 
 /* ---- trial_data.c: `from` is Redis' URL, or a file */
 KV_CHECK Status trial_check_data(Trial *t, const char *from);
@@ -121,7 +129,13 @@ KV_CHECK Status trial_take_request(Slice *lines, TrialRequest *r);
 void trial_request_free(TrialRequest *r);
 
 /* ---- trial_replay.c */
+/* A pipeline fits into the socket, so that sending it never waits for kvctl to read an answer. */
+#define PIPELINE_BYTES ((size_t) 32 << 10)
 KV_CHECK Status trial_replay(Trial *t);
+/* Parses a line of the recording that has been counted before. */
+KV_CHECK Status trial_take_again(Trial *t, Slice *lines, TrialRequest *r);
+/* kvd would close the connection. */
+bool trial_is_too_large(const Trial *t, const TrialRequest *r);
 
 /* ---- trial_refusals.c */
 typedef struct Refusals {
@@ -131,10 +145,17 @@ typedef struct Refusals {
 void refusals_begin(Refusals *all);
 /* The scratch kvd has answered the request with this error. */
 KV_CHECK Status refusals_note(Trial *t, Refusals *all, const TrialRequest *r, Slice error);
+/* The same for a whole text, which has no values. */
+KV_CHECK Status refusals_count(Refusals *all, const TrialRequest *r, const char *text);
+/* Writes the error as far as it cannot repeat an argument of the request. Each number becomes N. */
+void error_without_values(Slice error, const TrialRequest *r, char out[STATUS_DETAIL_MAX]);
 /* Reports and frees them. */
 void refusals_end(Trial *t, Refusals *all);
 /* The part of an error before its first quotation, which may be a value or a password. */
 Slice error_before_quote(Slice error);
+
+/* ---- trial_atomic.c */
+KV_CHECK Status trial_check_atomic(Trial *t, Refusals *refusals);
 
 /* ---- trial_syncs.c */
 typedef struct Writers {

@@ -92,6 +92,7 @@ add_kvd_command(Trial *t, const kv_answer *entry)
 	c->has_subcommands = m[SUBCOMMANDS].count > 0;
 	c->writes = has_word(&m[FLAGS], "write");
 	c->blocks = has_word(&m[FLAGS], "blocking");
+	c->is_refused_in_multi = has_word(&m[FLAGS], "no_multi");
 	uses_keys = has_word(&m[CATEGORIES], "@read") || has_word(&m[CATEGORIES], "@write");
 	/* The dangerous commands without a key are about whole databases, such as FLUSHALL and KEYS. */
 	if (uses_keys)
@@ -124,7 +125,7 @@ trial_read_kvd_commands(Trial *t)
 
 /* A line is "cmdstat_get:calls=21,usec=175,...". */
 Status
-trial_read_statistics(Trial *t)
+trial_read_statistics(Trial *t, bool is_first)
 {
 	const Slice start = slice_str("cmdstat_");
 	RedisValue v;
@@ -140,10 +141,12 @@ trial_read_statistics(Trial *t)
 		c = key_table_entry(&t->commands, add_to_name(lower, 0, slice_after(name, start.len)));
 		if (c == NULL)
 			return ST_OUT_OF_MEMORY;
+		t->has_statistics = c->in_statistics = true;
+		if (!is_first && !c->in_kvd && is_of_operators(c->key))
+			continue;
 		(void) slice_take_until(&line, '=');
 		if (!integer_parse_u64(slice_take_until(&line, ','), &c->calls))
 			return status_fail(ST_PROTOCOL, "the answer of %s to INFO is malformed", t->address.shown);
-		t->has_statistics = c->in_statistics = true;
 	}
 	if (v.kind != REDIS_ERROR && !t->has_statistics)
 		trial_add(t, SEVERITY_UNCHECKED, "commands", NULL, "If this is a proxy, name the server itself.",
@@ -180,10 +183,12 @@ ask_for_uptime(Trial *t, char *out, size_t size)
 	uint64_t seconds = 0;
 	RedisValue v;
 
+	out[0] = '\0';
+	if (t->is_unreachable)
+		return ST_OK;
 	KV_TRY(trial_connect(t));
 	KV_TRY(source_say(&t->source, "INFO server"));
 	KV_TRY(source_answer(&t->source, &v, NULL));
-	out[0] = '\0';
 	if (integer_parse_u64(trial_info_field(v.text, "uptime_in_seconds:"), &seconds))
 		for (size_t i = 0; out[0] == '\0' && i < sizeof units / sizeof *units; i++)
 			if (seconds >= 2 * units[i].seconds)
@@ -196,7 +201,8 @@ static void
 report_unlisted(Trial *t, const TrialCommand *c)
 {
 	if (!t->has_statistics)
-		trial_add(t, SEVERITY_PROBLEM, "commands", c->client, "Allow INFO, and run the trial again.",
+		trial_add(t, SEVERITY_PROBLEM, "commands", c->client,
+				  "Run the trial again, when Redis answers its INFO.",
 				  "kvd lacks a command that was watched. Its name is not shown, because it may be a secret");
 	else if (t->for_launcher)
 		trial_add(t, SEVERITY_UNCHECKED, "commands", c->client,
@@ -220,12 +226,32 @@ report_missing(Trial *t, const TrialCommand *c, const char *uptime)
 			  c->calls == 1 ? "" : "s", uptime, c->watched > 0 ? ", lately for " : "", c->client);
 }
 
+/* MONITOR leaves out the commands of administrators, so nothing shows which parameters they have set. */
+static void
+report_config_set(Trial *t, const char *uptime)
+{
+	const TrialCommand *c = key_table_find(&t->commands, slice_str("config|set"));
+	char calls[COUNT_TEXT];
+
+	if (c == NULL || c->calls == 0)
+		return;
+	count_text(c->calls, calls, sizeof calls);
+	trial_add(t, SEVERITY_UNCHECKED, "commands", NULL,
+			  t->for_launcher
+				  ? "If a program sends it, compare its parameters with doc/reference/redis-server.md."
+				  : "If a program sends it, compare its parameters with doc/reference/server.md. kvd "
+					"refuses most of them, such as appendonly.",
+			  "the parameters of CONFIG SET, which MONITOR does not show. Redis has run it %s time%s%s",
+			  calls, c->calls == 1 ? "" : "s", uptime);
+}
+
 Status
 trial_report_commands(Trial *t)
 {
 	char uptime[48], name[TRIAL_NAME_MAX], others[DOCTOR_TEXT / 2] = "";
 
 	KV_TRY(ask_for_uptime(t, uptime, sizeof uptime));
+	report_config_set(t, uptime);
 	for (size_t i = 0; i < t->commands.n; i++) {
 		const TrialCommand *c = key_table_at(&t->commands, i);
 		size_t len = strlen(others);

@@ -10,6 +10,9 @@
 #define LEFT_OUT_FIX                                                                                         \
 	"Change or delete them in Redis, or import with --skip-unsupported, which lists them all."
 
+#define BEFORE_KEY "key \"" /* as name_key() writes it */
+#define PREFIX_SHOWN 20
+
 typedef struct RefusedKind {
 	Slice key; /* the cause without its numbers */
 	uint64_t count;
@@ -21,6 +24,25 @@ typedef struct DataCheck {
 	Trial *trial;
 	KeyTable kinds;
 } DataCheck;
+
+/* A name such as session:TOKEN is a secret. So of `key "NAME"` in the text, only a short prefix is kept. */
+static void
+mask_key(const char *text, char out[STATUS_DETAIL_MAX])
+{
+	const char *name = strstr(text, BEFORE_KEY), *end = strrchr(text, '"');
+	size_t kept = 0;
+
+	if (name == NULL) {
+		(void) snprintf(out, STATUS_DETAIL_MAX, "%s", text);
+		return;
+	}
+	name += strlen(BEFORE_KEY);
+	while (kept < PREFIX_SHOWN && (isalnum((uint8_t) name[kept]) || name[kept] == '_' || name[kept] == '-'))
+		kept++;
+	kept = name[kept] == ':' ? kept + 1 : 0;
+	(void) snprintf(out, STATUS_DETAIL_MAX, "%.*s*%s", (int) (name + kept - text), text,
+					end >= name ? end : "");
+}
 
 static void
 note_left_out(void *arg, const LeftOut *entry)
@@ -42,8 +64,11 @@ note_left_out(void *arg, const LeftOut *entry)
 	if (kind == NULL) {
 		d->trial->report.out_of_memory = true;
 	} else if (kind->count++ == 0) {
+		char text[STATUS_DETAIL_MAX];
+
 		kind->is_of_keys = head > 0;
-		(void) snprintf(kind->example, sizeof kind->example, "%.*s", (int) (head + cause.len), entry->why);
+		(void) snprintf(text, sizeof text, "%.*s", (int) (head + cause.len), entry->why);
+		mask_key(text, kind->example);
 	}
 }
 
@@ -102,9 +127,11 @@ describe_import(Trial *t, uint64_t keys, uint64_t took_ns)
 static void
 report_failure(Trial *t, Status st)
 {
-	const char *why = status_detail();
-	int len = (int) error_before_quote(slice_str(why)).len;
+	char why[STATUS_DETAIL_MAX];
+	int len;
 
+	mask_key(status_detail(), why);
+	len = (int) error_before_quote(slice_str(why)).len;
 	if (st == ST_BAD_VERSION)
 		trial_add(t, SEVERITY_PROBLEM, "data", NULL, "", "the import stops: %.*s", len, why);
 	else

@@ -81,6 +81,14 @@ watch(Trial *t, uint64_t duration_ms)
 		return ST_OK;
 	st = receive_lines(t, duration_ms);
 	source_close(&t->source);
+	if (st == ST_CLOSED && !ctl_interrupted) {
+		trial_add(
+			t, SEVERITY_UNCHECKED, "requests", NULL,
+			"Redis' log may say why: a restart, CLIENT KILL, or client-output-buffer-limit. Run the trial "
+			"again.",
+			"the requests of the rest of the watch, because MONITOR was lost: %s", status_detail());
+		return ST_OK;
+	}
 	if (st == ST_OK && t->recording.len == 0)
 		trial_add(t, SEVERITY_UNCHECKED, "requests", NULL, "Watch for longer, while your programs work.",
 				  "the requests: none came while the trial watched");

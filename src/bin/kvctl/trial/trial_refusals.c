@@ -2,7 +2,8 @@
  * trial_refusals.c - kvctl trial: turns the errors of the scratch kvd into findings that have no values.
  *
  * A finding shows only the name of the command, words that COMMAND DOCS has as tokens of its syntax, and the error up
- * to the place where it begins to repeat the request. An option is missing if Redis' syntax has it, and kvd's has not.
+ * to the place where it begins to repeat the request, without its numbers. An option is missing if Redis' syntax has
+ * it, and kvd's has not.
  */
 #include <ctype.h>
 
@@ -53,12 +54,20 @@ typedef struct RefusalGroup {
 
 /* ---- errors without values */
 
+/* Redis' denial quotes the command, which is no value. Of any other quotation, its article goes too. */
 Slice
 error_before_quote(Slice error)
 {
-	for (size_t i = 1; i < error.len; i++)
-		if ((error.data[i] == '\'' || error.data[i] == '`') && !isalnum(error.data[i - 1]))
-			return slice_of(error.data, i - (error.data[i - 1] == ' '));
+	for (size_t i = 1; i < error.len; i++) {
+		Slice before = slice_of(error.data, i - (error.data[i - 1] == ' '));
+
+		if ((error.data[i] != '\'' && error.data[i] != '`') || isalnum(error.data[i - 1]) ||
+			slice_has_suffix(before, slice_str("has no permissions to run the")))
+			continue;
+		if (slice_has_suffix(before, slice_str(" the")))
+			before.len -= strlen(" the");
+		return before;
+	}
 	return error;
 }
 
@@ -79,14 +88,33 @@ begins_with_argument(Slice text, Slice argument)
 }
 
 static Slice
-error_without_values(Slice error, const TrialRequest *r)
+error_before_argument(Slice error, const TrialRequest *r)
 {
-	error = error_before_quote(error);
 	for (size_t at = 1; at < error.len; at++)
 		for (size_t i = 1; !isalnum(error.data[at - 1]) && i < r->n; i++)
-			if (begins_with_argument(slice_after(error, at), r->word[i]))
+			if (error.data[at] == '"' || begins_with_argument(slice_after(error, at), r->word[i]))
 				return slice_of(error.data, at - 1);
 	return error;
+}
+
+/* A number may be an argument in another notation, or its size. So no word with a digit is kept. */
+void
+error_without_values(Slice error, const TrialRequest *r, char out[STATUS_DETAIL_MAX])
+{
+	Slice rest = error_before_argument(error_before_quote(error), r);
+
+	out[0] = '\0';
+	while (rest.len > 0) {
+		Slice word = slice_take_until(&rest, ' ');
+		size_t len = strlen(out);
+		bool is_number = false;
+
+		for (size_t i = 0; i < word.len; i++)
+			is_number |= isdigit(word.data[i]) != 0;
+		word = is_number ? slice_str("N") : word;
+		(void) snprintf(out + len, STATUS_DETAIL_MAX - len, "%s%.*s", len > 0 ? " " : "", (int) word.len,
+						(const char *) word.data);
+	}
 }
 
 static bool
@@ -156,7 +184,8 @@ learn_syntax(Trial *t, Syntax *s)
 	if (st == ST_OK)
 		st = ask_for_tokens(&kvd, s->key, s->of_kvd);
 	source_close(&kvd);
-	KV_TRY(st);
+	if (st != ST_OK || t->is_unreachable)
+		return st;
 	KV_TRY(trial_connect(t));
 	return ask_for_tokens(&t->source, s->key, s->of_redis);
 }
@@ -209,30 +238,17 @@ count_missing(Refusals *all, const TrialRequest *r, const char *name, const char
 	return ST_OK;
 }
 
-/* A size in the error would make a finding of each request. So only the first number of a kind is kept. */
-static const RefusalGroup *
-find_alike(const Refusals *all, const char *text)
+Status
+refusals_count(Refusals *all, const TrialRequest *r, const char *text)
 {
-	for (size_t i = 0; i < all->groups.n; i++) {
-		const RefusalGroup *g = key_table_at(&all->groups, i);
-		const char *next = text + strspn(text, "0123456789");
-		size_t at = 0;
-
-		for (; at < g->key.len && (isdigit(g->key.data[at]) || g->key.data[at] == (uint8_t) *next); at++)
-			if (!isdigit(g->key.data[at]))
-				next += 1 + strspn(next + 1, "0123456789");
-		if (at == g->key.len && *next == '\0')
-			return g;
-	}
-	return NULL;
+	return count_refusal(all, r, text, "");
 }
 
 Status
 refusals_note(Trial *t, Refusals *all, const TrialRequest *r, Slice error)
 {
-	char name[TRIAL_NAME_MAX], token[TOKEN_MAX + 3], text[STATUS_DETAIL_MAX];
+	char name[TRIAL_NAME_MAX], token[TOKEN_MAX + 3], cause[STATUS_DETAIL_MAX], text[2 * STATUS_DETAIL_MAX];
 	char options[OPTIONS_TEXT] = "", missing[OPTIONS_TEXT] = "";
-	const RefusalGroup *alike;
 	Syntax *syntax;
 
 	if (begins_with_any(error, of_data, sizeof of_data / sizeof *of_data))
@@ -251,12 +267,8 @@ refusals_note(Trial *t, Refusals *all, const TrialRequest *r, Slice error)
 		return count_missing(all, r, name, missing);
 	if (begins_with_any(error, of_data_or_option, sizeof of_data_or_option / sizeof *of_data_or_option))
 		return ST_OK;
-	error = error_without_values(error, r);
-	(void) snprintf(text, sizeof text, "kvd refuses %s: %.*s", name, (int) error.len,
-					(const char *) error.data);
-	alike = find_alike(all, text);
-	if (alike != NULL)
-		(void) snprintf(text, sizeof text, "%.*s", (int) alike->key.len, (const char *) alike->key.data);
+	error_without_values(error, r, cause);
+	(void) snprintf(text, sizeof text, "kvd refuses %s: %s", name, cause);
 	return count_refusal(all, r, text, options);
 }
 

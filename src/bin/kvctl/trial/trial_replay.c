@@ -6,8 +6,6 @@
  */
 #include "trial.h"
 
-/* A pipeline fits into the socket, so that sending it never waits for kvctl to read an answer. */
-#define PIPELINE_BYTES ((size_t) 32 << 10)
 #define LARGE_ELEMENTS 10000
 
 typedef enum Asked { ASKED_REQUEST, ASKED_IN_MULTI, ASKED_SIZE, ASKED_SELECT } Asked;
@@ -21,7 +19,6 @@ typedef struct Pending {
 typedef struct TrialReplay {
 	Trial *trial;
 	Source *kvd;
-	size_t value_max;
 	int database;
 	Buf pending;
 	KeyTable scripts; /* the texts that have been loaded */
@@ -31,13 +28,12 @@ typedef struct TrialReplay {
 
 /* ---- answers */
 
-static Status
-parse_again(TrialReplay *p, Pending q)
+Status
+trial_take_again(Trial *t, Slice *lines, TrialRequest *r)
 {
-	p->answered.client = q.client;
-	KV_TRY(trial_take_request(&q.line, &p->answered));
-	KV_TRY(trial_note_command(p->trial, &p->answered));
-	p->answered.command->watched--; /* it has been counted */
+	KV_TRY(trial_take_request(lines, r));
+	KV_TRY(trial_note_command(t, r));
+	r->command->watched--;
 	return ST_OK;
 }
 
@@ -83,7 +79,8 @@ take_answer(TrialReplay *p, Pending q, Buf *error)
 	if (q.asked == ASKED_SIZE ? v.kind != REDIS_INTEGER || v.integer <= LARGE_ELEMENTS
 							  : v.kind != REDIS_ERROR)
 		return ST_OK;
-	KV_TRY(parse_again(p, q));
+	p->answered.client = q.client;
+	KV_TRY(trial_take_again(p->trial, &q.line, &p->answered));
 	if (q.asked != ASKED_SIZE)
 		return refusals_note(p->trial, &p->refusals, &p->answered, v.text);
 	report_large_copy(p);
@@ -186,12 +183,14 @@ static const struct {
 	{ "eval_ro", load_script },     { "script|load", send_whole },    { "function|load", send_whole },
 };
 
-/* kvd would close the connection. */
-static bool
-is_too_large(const TrialReplay *p, const TrialRequest *r)
+bool
+trial_is_too_large(const Trial *t, const TrialRequest *r)
 {
+	kv_info info;
+
+	kv_get_info(t->scratch.client, &info);
 	for (size_t i = 0; i < r->n; i++)
-		if (r->word[i].len > p->value_max)
+		if (r->word[i].len > info.value_max)
 			return true;
 	return import_check_request(r->word, r->n) != ST_OK;
 }
@@ -204,7 +203,7 @@ replay_request(TrialReplay *p, Slice line, const TrialRequest *r)
 	p->trial->high_databases |= r->database >= DATABASES;
 	if (!r->command->in_kvd)
 		return ST_OK;
-	if (is_too_large(p, r))
+	if (trial_is_too_large(p->trial, r))
 		return refusals_note(p->trial, &p->refusals, r,
 							 slice_str("the request is too large (doc/limits.md)"));
 	KV_TRY(select_database(p, q, r->database % DATABASES));
@@ -234,6 +233,7 @@ replay_all(TrialReplay *p, TrialRequest *r, Writers *writers)
 		progress_update(&progress, ++t->requests_checked, t->recording.len - rest.len);
 	}
 	KV_TRY(take_answers(p));
+	KV_TRY(trial_check_atomic(t, &p->refusals));
 	progress_end(&progress, t->requests_checked, t->recording.len - rest.len);
 	return writers_report(t, writers);
 }
@@ -244,11 +244,8 @@ trial_replay(Trial *t)
 	TrialReplay p = { .trial = t, .kvd = &t->scratch.redis, .scripts.entry_size = sizeof(Slice) };
 	TrialRequest r = { 0 };
 	Writers writers;
-	kv_info info;
 	Status st;
 
-	kv_get_info(t->scratch.client, &info);
-	p.value_max = info.value_max;
 	refusals_begin(&p.refusals);
 	writers_begin(&writers);
 	st = replay_all(&p, &r, &writers);

@@ -96,23 +96,6 @@ check_notifications(Trial *t)
 	return ST_OK;
 }
 
-static Status
-check_users(Trial *t)
-{
-	RedisValue v;
-
-	KV_TRY(trial_ask(t, "ACL USERS", "settings", "the users", &v, NULL));
-	if (v.count > 1)
-		trial_add(t, SEVERITY_ADVICE, "settings", NULL,
-				  t->for_launcher
-					  ? "kvd-redis-server makes a user for each user directive, if kvd's permissions "
-						"can express the line (doc/reference/redis-server.md)."
-					  : "Make them with kvctl user add (doc/users.md).",
-				  "Redis has %zu user%s besides default, and an import copies no users", v.count - 1,
-				  v.count == 2 ? "" : "s");
-	return ST_OK;
-}
-
 /* Redis 8 loads modules by default. Their commands and keys are findings of the other steps. */
 static Status
 check_modules(Trial *t)
@@ -154,14 +137,17 @@ check_info(Trial *t)
 Status
 trial_check_settings(Trial *t)
 {
-	char appendfsync[SETTING_TEXT];
+	char appendfsync[SETTING_TEXT], databases[SETTING_TEXT];
+	uint64_t n;
 
 	KV_TRY(ask_for_setting(t, "appendfsync", appendfsync));
 	t->always_syncs = strcmp(appendfsync, "always") == 0;
+	KV_TRY(ask_for_setting(t, "databases", databases));
+	t->many_databases = integer_parse_u64(slice_str(databases), &n) && n > DATABASES;
 	KV_TRY(check_info(t));
 	KV_TRY(check_eviction(t));
 	KV_TRY(t->for_launcher ? check_directives(t) : check_notifications(t));
-	KV_TRY(check_users(t));
+	KV_TRY(trial_check_users(t));
 	return check_modules(t);
 }
 
@@ -172,5 +158,9 @@ trial_report_databases(Trial *t)
 		trial_add(t, SEVERITY_PROBLEM, "settings", NULL,
 				  "Give its programs a lower number, and copy it with kvctl import --database N --into M.",
 				  "a database above %d is in use, and kvd has only the databases 0 to %d", DATABASES - 1,
+				  DATABASES - 1);
+	else if (t->many_databases)
+		trial_add(t, SEVERITY_WARNING, "settings", NULL, "Make sure that no program selects a higher one.",
+				  "Redis has more databases than kvd, whose SELECT takes 0 to %d. The others are empty now",
 				  DATABASES - 1);
 }

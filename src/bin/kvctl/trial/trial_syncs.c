@@ -188,7 +188,7 @@ writers_report(Trial *t, Writers *w)
 {
 	KeyTable clients = { .entry_size = sizeof(SlowClient) };
 	char took[COUNT_TEXT];
-	bool has_names = false;
+	bool has_names = t->is_unreachable; /* then it has to do without them */
 	Status st = ST_OK;
 
 	if (t->for_launcher && !t->always_syncs)

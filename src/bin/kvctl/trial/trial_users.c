@@ -1,0 +1,121 @@
+/*
+ * trial_users.c - kvctl trial: the users of Redis, and whether kvd-redis-server starts with them.
+ *
+ * The launcher itself checks each line of ACL LIST. It gets made-up passwords, so no hash leaves this file.
+ */
+#include <unistd.h>
+
+#include "common/slice_take.h"
+#include "trial.h"
+
+#define ARGUMENTS_MAX                                                                                        \
+	256 /* more than a directive may have, so the launcher refuses a line that is cut here */
+#define BEFORE_CAUSE ": user: "
+#define CHECK_FILE "kvd-redis-server --check redis.conf checks your file itself."
+
+/*
+ * Appends the words after "user", each with a NUL. redis.conf mostly has the passwords of the hashes. It mostly lacks
+ * resetchannels, which Redis lists for each user with less than all channels.
+ */
+static Status
+take_rules(Slice rules, Buf *words)
+{
+	for (int n = 0; rules.len > 0; n++) {
+		Slice word = slice_take_until(&rules, ' ');
+		char password[INTEGER_TEXT_MAX + 1];
+
+		(void) snprintf(password, sizeof password, ">%d", n);
+		if (n > 0 && slice_eq(word, slice_str("resetchannels")))
+			continue;
+		if (n > 0 && slice_has_prefix(word, slice_str("#")))
+			word = slice_str(password);
+		KV_TRY(buf_append(words, word.data, word.len));
+		KV_TRY(buf_append(words, "", 1));
+	}
+	return ST_OK;
+}
+
+static void
+report_refusal(Trial *t, const char *name, const char *said)
+{
+	const char *cause = strstr(said, BEFORE_CAUSE);
+
+	if (cause == NULL) {
+		trial_add(t, SEVERITY_UNCHECKED, "settings", NULL, CHECK_FILE,
+				  "whether kvd-redis-server takes the user %s: %.*s", name, (int) strcspn(said, "\n"), said);
+		return;
+	}
+	cause += strlen(BEFORE_CAUSE);
+	trial_add(t, SEVERITY_PROBLEM, "settings", NULL, CHECK_FILE,
+			  "kvd-redis-server does not start if redis.conf has the user %s: %.*s", name,
+			  (int) strcspn(cause, "\n"), cause);
+}
+
+static Status
+ask_launcher(Trial *t, const Buf *words)
+{
+	char kvd[CTL_PATH_MAX], launcher[CTL_PATH_MAX + sizeof "-redis-server"];
+	const char *argv[ARGUMENTS_MAX + 1] = { launcher, "--check", "--user" };
+	Buf said = { 0 };
+	Status st = ST_OK;
+
+	kvd_path(t->ctl, kvd, sizeof kvd);
+	(void) snprintf(launcher, sizeof launcher, "%s-redis-server", kvd);
+	for (size_t at = 0, n = 3; at < words->len && n < ARGUMENTS_MAX; at += strlen(argv[n++]) + 1)
+		argv[n] = (const char *) words->data + at;
+	if (scratch_run(t->ctl, argv, STDERR_FILENO, &said) != EXIT_DONE) {
+		st = buf_append(&said, "", 1);
+		if (st == ST_OK)
+			report_refusal(t, argv[3], (const char *) said.data);
+	}
+	buf_free(&said);
+	return st;
+}
+
+/* A user without keys, as doc/trial.md makes it, serves no program. */
+static bool
+is_made_for_trial(const Trial *t, Slice rules)
+{
+	Slice name = slice_take_until(&rules, ' ');
+
+	return slice_eq(name, slice_buf(&t->address.user)) && rules.len > 0 &&
+		   memchr(rules.data, '~', rules.len) == NULL;
+}
+
+static Status
+check_lines(Trial *t, Slice lines)
+{
+	Buf words = { 0 };
+	Status st = ST_OK;
+	RedisValue v;
+
+	while (st == ST_OK && !ctl_interrupted && redis_take(&lines, &v) == ST_OK) {
+		(void) slice_take_until(&v.text, ' ');
+		if (v.text.len == 0 || is_made_for_trial(t, v.text))
+			continue;
+		buf_clear(&words);
+		st = take_rules(v.text, &words);
+		if (st == ST_OK)
+			st = ask_launcher(t, &words);
+	}
+	buf_free(&words);
+	return st;
+}
+
+Status
+trial_check_users(Trial *t)
+{
+	RedisValue v;
+	Slice lines;
+
+	KV_TRY(trial_ask(t, t->for_launcher ? "ACL LIST" : "ACL USERS", "settings", "the users", &v, &lines));
+	if (v.count > 1)
+		trial_add(t, SEVERITY_ADVICE, "settings", NULL,
+				  t->for_launcher
+					  ? "kvd-redis-server makes a user for each user directive. It needs each password "
+						"as >PASSWORD, not as a hash. " CHECK_FILE
+					  : "Make them with kvctl user add (doc/users.md).",
+				  "Redis has %zu user%s besides default, and an import copies no users", v.count - 1,
+				  v.count == 2 ? "" : "s");
+	return t->for_launcher ? check_lines(t, lines) : ST_OK;
+}
