@@ -232,6 +232,7 @@ subtest 'the last release' => sub {
 	my $start_old = sub { local $s->{program} = "$bin/kvd-redis-server"; start($s) };
 	push_elements($start_old->(), 1, 1);
 	$s->stop;
+	spew("$s->{dir}/kvd-data/kvd.hold", '');
 	like(start($s, qw(--appendfsync everysec))->log, qr/$SYNCED.*kvd-follow-appendfsync yes/s,
 		'its store keeps its promise, and the log says how to change that');
 	is($s->ask('CONFIG SET appendfsync no') . promise($s), "+OK\r\nalways always 0", 'CONFIG SET changes nothing');

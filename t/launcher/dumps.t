@@ -320,6 +320,7 @@ SKIP: {
 	skip $why, 7 if !defined $old;
 	my $s = taken_over(Kvd::Launcher->new("$old/kvd-redis-server"));
 	$s->start->stop;
+	$s->inside(qw(touch kvd-data/kvd.hold));
 	$s->{program} = $LAUNCHER;
 	$s->start(qw(--save 1 1))->ask('SET k second');
 	like($s->log, qr/0\.4 has made.*kvd-follow-save yes/, 'a store of 0.4 says how to follow the rules');
