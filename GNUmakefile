@@ -9,12 +9,12 @@ ROOMS = common port ipc shard types rdb \
 	replication/consensus_worker backup replication/mapper replication/mover backend script backend/resp \
 	backend/h2 backend/calls backend/etcd backend/kv backend/http backend/grpc postmaster
 # Rooms that share their archive with src/backend, which has files below and above them.
-PARTS_backend = backend/auth backend/ops backend/admin backend/route backend/serve
-PARTS_storage = $(addprefix storage/,feed notify history lease limit move parts tail)
-PARTS_backend/resp = $(addprefix backend/resp/,commands collections pubsub scripts blocking cluster)
+PARTS_backend = backend/auth backend/ops backend/admin backend/route backend/serve backend/waiting backend/activity
+PARTS_storage = $(addprefix storage/,feed notify history lease limit move parts tail memory tidy prefetch)
+PARTS_backend/resp = $(addprefix backend/resp/,commands collections pubsub scripts blocking cluster syntax stats launcher)
 # These two rooms and their folders include the private headers of the room by their paths in it.
 $(foreach r,storage backend/resp,$(foreach p,$(r) $(PARTS_$(r)),$(eval EXTRA_dir_src_$(subst /,_,$(p)) = -Isrc/$(r))))
-EXTRA_dir_src_backend_serve = -Isrc/backend
+$(foreach p,serve waiting activity,$(eval EXTRA_dir_src_backend_$(p) = -Isrc/backend))
 
 CC ?= gcc
 PREFIX ?= /usr/local

@@ -43,7 +43,7 @@
 #include "storage/wait.h"
 #include "backend/watchers.h"
 #include "backend_internal.h"
-#include "crowd.h"
+#include "waiting/crowd.h"
 #include "backend/pool_shared.h"
 #include "types/parts.h"
 

@@ -1,7 +1,7 @@
 /*
  * clients.c - listening sockets: accept, start a backend for the client, or refuse with a reason.
  *
- * Postmaster only, and only while no backend waits for clients (backend/spare.c): those accept for themselves.
+ * Postmaster only, and only while no backend waits for clients (backend/waiting/spare.c): those accept for themselves.
  *
  * Invariants:
  * 1. Nothing here blocks: a refusal is one non-blocking send, as soon as the client's first bytes tell its protocol. A

@@ -1,5 +1,5 @@
 /*
- * spares.c - the decisions about backends that wait for clients (backend/spare.c). Pure.
+ * spares.c - the decisions about backends that wait for clients (backend/waiting/spare.c). Pure.
  *
  * Run by the postmaster; tested in src/test/unit/postmaster/test_spares.c.
  */

@@ -8,7 +8,7 @@
  * Invariants: `applied` moves from record to record and is published after the whole record (A1); the effective
  * log time is the running maximum of the stamps (T1).
  */
-#include "apply_prefetch.h"
+#include "prefetch/apply_prefetch.h"
 #include "common/elog.h"
 #include "common/kv_assert.h"
 #include "common/process_local.h"

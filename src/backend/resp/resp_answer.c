@@ -15,7 +15,7 @@
 #include "common/integer.h"
 #include "replication/address.h"
 #include "resp_outage.h"
-#include "resp_stats.h"
+#include "stats/resp_stats.h"
 #include "resp_version.h"
 
 #define NUMBER_MAX 24 /* a type, a number of 64 bits, CR LF */

@@ -15,7 +15,7 @@
 #include "backend/route.h"
 #include "backend/slow.h"
 #include "backend/txn.h"
-#include "resp_parse.h"
+#include "syntax/resp_parse.h"
 
 #define RESP_DATABASES 16
 #define RESP_DEADLINE_MS 30000

@@ -4,7 +4,7 @@
 #include "resp_commands.h"
 
 #include "common/integer.h"
-#include "resp_options.h"
+#include "syntax/resp_options.h"
 
 #define TABLE(name) resp_##name##_commands,
 static const RespCommand *const tables[] = { RESP_COMMAND_FILES(TABLE) NULL };

@@ -32,14 +32,14 @@
 #include "resp_join.h"
 #include "resp_multi.h"
 #include "resp_pause.h"
-#include "resp_renames.h"
+#include "launcher/resp_renames.h"
 #include "resp_roster.h"
 #include "resp_select.h"
 #include "cluster/resp_slot_guess.h"
 #include "resp_timing.h"
 #include "pubsub/resp_subscribe.h"
 #include "pubsub/resp_tracking.h"
-#include "resp_word.h"
+#include "syntax/resp_word.h"
 #include "storage/size_limit.h"
 
 /* ---- one command ---------------------------------------------------------- */

@@ -4,7 +4,7 @@
  * Joining must not change an answer. So if the transaction is refused as a whole, for its size or for one key's
  * permissions, each of its requests runs alone.
  */
-#include "resp_renames.h"
+#include "launcher/resp_renames.h"
 #include "resp_join.h"
 
 #include "backend/audit_keys.h"

@@ -4,8 +4,8 @@
 #include "resp_rights.h"
 
 #include "commands/resp_key_specs.h"
-#include "resp_match.h"
-#include "resp_options.h"
+#include "syntax/resp_match.h"
+#include "syntax/resp_options.h"
 #include "scripts/resp_builtin.h"
 
 /* Does it write its keys, and tell nothing of what they had? A transaction reads the TTL that it keeps. */

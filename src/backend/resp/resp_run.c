@@ -27,7 +27,7 @@
 #include "resp_timing.h"
 #include "pubsub/resp_subscribe.h"
 #include "pubsub/resp_tracking.h"
-#include "resp_word.h"
+#include "syntax/resp_word.h"
 #include "storage/size_limit.h"
 
 /* The request was refused while earlier writes wait in the run. They go first. */

@@ -6,7 +6,7 @@
 
 #include "backend/monitor.h"
 #include "resp_commands.h"
-#include "resp_stats.h"
+#include "stats/resp_stats.h"
 
 /* For the functions below */
 void resp_timing_judge(RespClient *k);

@@ -2,7 +2,7 @@
  * fuzz_resp.c - requests of the Redis protocol. What comes in pieces is understood as what comes at once, arguments lie
  * inside of what is used up, and memory is taken only for what has come.
  */
-#include "../../backend/resp/resp_parse.h"
+#include "../../backend/resp/syntax/resp_parse.h"
 #include "fuzz.h"
 
 #define MAX_VALUE 64

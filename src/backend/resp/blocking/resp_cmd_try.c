@@ -6,15 +6,15 @@
 #include "common/integer.h"
 #include "common/process_local.h"
 #include "port/clock.h"
-#include "resp_renames.h"
+#include "launcher/resp_renames.h"
 #include "resp_answer.h"
 #include "resp_block.h"
 #include "resp_collection.h"
-#include "resp_float.h"
+#include "syntax/resp_float.h"
 #include "resp_outage.h"
 #include "resp_receipt.h"
 #include "resp_version.h"
-#include "resp_word.h"
+#include "syntax/resp_word.h"
 
 #define WAIT_ANSWER "+WAIT"
 

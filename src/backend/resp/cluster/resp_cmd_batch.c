@@ -10,7 +10,7 @@
 #include "resp_answer.h"
 #include "resp_part.h"
 #include "resp_timing.h"
-#include "resp_word.h"
+#include "syntax/resp_word.h"
 
 #define SOME_ANSWER_BYTES ((size_t) 1 << 20)
 

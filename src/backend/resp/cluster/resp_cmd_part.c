@@ -7,7 +7,7 @@
 #include "common/hash.h"
 #include "resp_answer.h"
 #include "resp_forward.h"
-#include "resp_word.h"
+#include "syntax/resp_word.h"
 
 /* ---- bounds and coverage */
 

@@ -15,7 +15,7 @@
 #include "common/redis_wire.h"
 #include "resp_answer.h"
 #include "resp_length.h"
-#include "resp_options.h"
+#include "syntax/resp_options.h"
 #include "resp_span_state.h"
 
 /*

@@ -5,7 +5,7 @@
  */
 #include "ipc/shortcut.h"
 #include "resp_commands.h"
-#include "resp_renames.h"
+#include "launcher/resp_renames.h"
 #include "resp_forward.h"
 #include "resp_pause.h"
 #include "resp_split.h"

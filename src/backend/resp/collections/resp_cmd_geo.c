@@ -3,9 +3,9 @@
  */
 #include <stdio.h>
 
-#include "resp_float.h"
+#include "syntax/resp_float.h"
 #include "resp_geo_words.h"
-#include "resp_word.h"
+#include "syntax/resp_word.h"
 
 Status
 resp_parse_point(const Slice *arg, GeoPoint *p)

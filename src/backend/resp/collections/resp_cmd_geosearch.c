@@ -5,7 +5,7 @@
 #include <stdlib.h>
 
 #include "resp_geo_words.h"
-#include "resp_word.h"
+#include "syntax/resp_word.h"
 
 /* How a command names its shape and its destination. */
 typedef struct Syntax {

@@ -5,10 +5,10 @@
 
 #include "common/integer.h"
 #include "resp_answer.h"
-#include "resp_argument.h"
+#include "syntax/resp_argument.h"
 #include "resp_elements.h"
-#include "resp_float.h"
-#include "resp_word.h"
+#include "syntax/resp_float.h"
+#include "syntax/resp_word.h"
 #include "types/fields.h"
 
 static Status

@@ -3,10 +3,10 @@
  */
 #include "ipc/logclock.h"
 #include "resp_answer.h"
-#include "resp_argument.h"
+#include "syntax/resp_argument.h"
 #include "resp_elements.h"
-#include "resp_options.h"
-#include "resp_word.h"
+#include "syntax/resp_options.h"
+#include "syntax/resp_word.h"
 #include "storage/level.h"
 #include "types/fields.h"
 

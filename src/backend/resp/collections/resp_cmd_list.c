@@ -4,10 +4,10 @@
 #include "resp_answer.h"
 #include "resp_collection.h"
 #include "resp_commands.h"
-#include "resp_argument.h"
+#include "syntax/resp_argument.h"
 #include "resp_elements.h"
 #include "resp_version.h"
-#include "resp_word.h"
+#include "syntax/resp_word.h"
 #include "types/list.h"
 
 static uint64_t

@@ -3,10 +3,10 @@
  *
  * A command that blocks is the same function as its sibling that does not (resp_block.h).
  */
-#include "resp_argument.h"
+#include "syntax/resp_argument.h"
 #include "blocking/resp_block.h"
 #include "resp_elements.h"
-#include "resp_word.h"
+#include "syntax/resp_word.h"
 #include "resp_zset.h"
 #include "types/list.h"
 

@@ -11,7 +11,7 @@
 #include "resp_answer.h"
 #include "resp_commands.h"
 #include "resp_elements.h"
-#include "resp_word.h"
+#include "syntax/resp_word.h"
 #include "types/fields.h"
 
 typedef enum Operation { INTERSECTION, UNION, DIFFERENCE } Operation;

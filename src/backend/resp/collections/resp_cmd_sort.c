@@ -15,7 +15,7 @@
 #include "resp_answer.h"
 #include "resp_commands.h"
 #include "resp_elements.h"
-#include "resp_word.h"
+#include "syntax/resp_word.h"
 #include "types/fields.h"
 
 /* ---- options */

@@ -3,7 +3,7 @@
  *
  * Each range becomes a span of ranks first. So a count or an offset costs log n, however large it is.
  */
-#include "resp_word.h"
+#include "syntax/resp_word.h"
 #include "resp_zset.h"
 
 typedef enum RangeKind { BY_RANK, BY_SCORE, BY_MEMBER } RangeKind;

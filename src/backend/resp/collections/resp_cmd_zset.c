@@ -4,7 +4,7 @@
 #include <math.h>
 
 #include "resp_elements.h"
-#include "resp_word.h"
+#include "syntax/resp_word.h"
 #include "resp_zset.h"
 
 /* ---- ZADD */

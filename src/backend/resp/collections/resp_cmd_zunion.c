@@ -8,7 +8,7 @@
 
 #include "common/key_table.h"
 #include "resp_elements.h"
-#include "resp_word.h"
+#include "syntax/resp_word.h"
 #include "resp_zset.h"
 #include "types/fields.h"
 

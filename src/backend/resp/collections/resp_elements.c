@@ -7,10 +7,10 @@
 #include "common/integer.h"
 #include "common/key_table.h"
 #include "resp_answer.h"
-#include "resp_argument.h"
-#include "resp_match.h"
-#include "resp_options.h"
-#include "resp_word.h"
+#include "syntax/resp_argument.h"
+#include "syntax/resp_match.h"
+#include "syntax/resp_options.h"
+#include "syntax/resp_word.h"
 #include "types/fields.h"
 
 #define WALK_STEP 16                  /* elements between two calls of parts_forget(); each may take 32 MiB */

@@ -5,11 +5,11 @@
 #define BACKEND_RESP_STREAM_H
 
 #include "resp_answer.h"
-#include "resp_argument.h"
+#include "syntax/resp_argument.h"
 #include "resp_collection.h"
 #include "resp_commands.h"
 #include "resp_version.h"
-#include "resp_word.h"
+#include "syntax/resp_word.h"
 #include "types/stream.h"
 
 /* A command, and the stream that it works on. */

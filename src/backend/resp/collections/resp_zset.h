@@ -5,7 +5,7 @@
 #define BACKEND_RESP_ZSET_H
 
 #include "resp_answer.h"
-#include "resp_argument.h"
+#include "syntax/resp_argument.h"
 #include "resp_collection.h"
 #include "resp_commands.h"
 #include "types/zset.h"

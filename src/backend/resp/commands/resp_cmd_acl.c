@@ -9,9 +9,9 @@
 #include "port/clock.h"
 #include "port/proc.h"
 #include "resp_answer.h"
-#include "resp_argument.h"
+#include "syntax/resp_argument.h"
 #include "resp_rights.h"
-#include "resp_word.h"
+#include "syntax/resp_word.h"
 
 #define PASSWORD_BITS 256
 #define PASSWORD_BITS_MAX 4096

@@ -7,10 +7,10 @@
 #include "common/config.h"
 #include "common/integer.h"
 #include "resp_answer.h"
-#include "resp_argument.h"
+#include "syntax/resp_argument.h"
 #include "resp_bits.h"
 #include "resp_commands.h"
-#include "resp_word.h"
+#include "syntax/resp_word.h"
 
 typedef enum StepKind { STEP_GET, STEP_SET, STEP_INCRBY } StepKind;
 

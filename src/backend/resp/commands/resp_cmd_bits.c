@@ -8,7 +8,7 @@
 #include "resp_bits.h"
 #include "resp_commands.h"
 #include "resp_version.h"
-#include "resp_word.h"
+#include "syntax/resp_word.h"
 
 /* BITPOS reads so many bytes first, and then so many times as much in each step. */
 #define FIND_BYTES 512

@@ -10,7 +10,7 @@
 #include "resp_commands.h"
 #include "resp_roster.h"
 #include "resp_version.h"
-#include "resp_word.h"
+#include "syntax/resp_word.h"
 
 static Status
 cmd_client_id(RespClient *k, const RespRequest *r)

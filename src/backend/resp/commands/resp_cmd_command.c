@@ -3,14 +3,14 @@
  */
 #include <ctype.h>
 
-#include "resp_renames.h"
+#include "launcher/resp_renames.h"
 #include "resp_answer.h"
-#include "resp_argument.h"
+#include "syntax/resp_argument.h"
 #include "resp_key_specs.h"
-#include "resp_match.h"
+#include "syntax/resp_match.h"
 #include "resp_syntax.h"
 #include "resp_version.h"
-#include "resp_word.h"
+#include "syntax/resp_word.h"
 
 /* The part of a name in front of its '|'; all, if it has none. */
 static size_t

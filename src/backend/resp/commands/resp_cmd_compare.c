@@ -7,8 +7,8 @@
 #include <stdio.h>
 
 #include "resp_answer.h"
-#include "resp_argument.h"
-#include "resp_word.h"
+#include "syntax/resp_argument.h"
+#include "syntax/resp_word.h"
 #include "resp_xxh3.h"
 
 #define DIGEST_LENGTH 16

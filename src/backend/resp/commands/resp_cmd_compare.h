@@ -5,7 +5,7 @@
 #define BACKEND_RESP_CMD_COMPARE_H
 
 #include "resp_client.h"
-#include "resp_options.h"
+#include "syntax/resp_options.h"
 
 /* resp_get() in a transaction. It is DENIED without the permission to write, also if the condition would not hold. */
 KV_CHECK Status resp_get_to_compare(RespClient *k, Slice key, Entry *e);

@@ -14,7 +14,7 @@
 #include "resp_select.h"
 #include "pubsub/resp_subscribe.h"
 #include "resp_version.h"
-#include "resp_word.h"
+#include "syntax/resp_word.h"
 #include "storage/shard.h"
 
 static Status

@@ -10,7 +10,7 @@
 #include "resp_answer.h"
 #include "resp_commands.h"
 #include "resp_collection.h"
-#include "resp_word.h"
+#include "syntax/resp_word.h"
 #include "storage/range.h"
 #include "storage/twin.h"
 

@@ -8,7 +8,7 @@
 #include "resp_answer.h"
 #include "resp_collection.h"
 #include "resp_commands.h"
-#include "resp_word.h"
+#include "syntax/resp_word.h"
 #include "storage/level.h"
 #include "storage/size_limit.h"
 #include "types/fields.h"

@@ -4,7 +4,7 @@
 #include "ipc/logclock.h"
 #include "resp_answer.h"
 #include "resp_commands.h"
-#include "resp_options.h"
+#include "syntax/resp_options.h"
 
 /* ---- EXPIRE, PEXPIRE, EXPIREAT, PEXPIREAT --------------------------------- */
 

@@ -10,7 +10,7 @@
 #include "common/redis_wire.h"
 #include "resp_answer.h"
 #include "resp_receipt.h"
-#include "resp_word.h"
+#include "syntax/resp_word.h"
 #include "storage/joined.h"
 #include "storage/level.h"
 #include "storage/new_caches.h"

@@ -7,7 +7,7 @@
 #include "resp_answer.h"
 #include "resp_collection.h"
 #include "resp_commands.h"
-#include "resp_word.h"
+#include "syntax/resp_word.h"
 
 static Status
 cmd_del(RespClient *k, const RespRequest *r)

@@ -10,7 +10,7 @@
 #include "common/redis_wire.h"
 #include "common/size.h"
 #include "resp_answer.h"
-#include "resp_word.h"
+#include "syntax/resp_word.h"
 #include "shard/home.h"
 
 /* A list waits so long for sizes that include the newest writes, and for each other shard. */

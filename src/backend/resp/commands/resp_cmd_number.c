@@ -6,11 +6,11 @@
 
 #include "common/integer.h"
 #include "resp_answer.h"
-#include "resp_argument.h"
+#include "syntax/resp_argument.h"
 #include "resp_commands.h"
-#include "resp_float.h"
-#include "resp_options.h"
-#include "resp_word.h"
+#include "syntax/resp_float.h"
+#include "syntax/resp_options.h"
+#include "syntax/resp_word.h"
 
 static Status
 add(RespClient *k, Slice key, int64_t step)

@@ -4,7 +4,7 @@
 #include "backend/key_use.h"
 #include "resp_answer.h"
 #include "resp_commands.h"
-#include "resp_word.h"
+#include "syntax/resp_word.h"
 
 /* No two keys share a value. */
 static Status

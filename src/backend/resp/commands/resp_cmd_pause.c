@@ -8,10 +8,10 @@
 #include "ipc/nodestate.h"
 #include "port/clock.h"
 #include "resp_answer.h"
-#include "resp_argument.h"
+#include "syntax/resp_argument.h"
 #include "resp_key_specs.h"
 #include "resp_multi.h"
-#include "resp_word.h"
+#include "syntax/resp_word.h"
 
 #define PAUSE_MS_MAX (INT64_MAX / (int64_t) MS_NS)
 #define TRIED_AT 3 /* KVD TRY word command ... */

@@ -9,7 +9,7 @@
 #include "resp_bits.h"
 #include "resp_commands.h"
 #include "resp_lcs.h"
-#include "resp_word.h"
+#include "syntax/resp_word.h"
 
 /* LCS cannot be interrupted. With more pairs of bytes, it takes too long for a pool backend. */
 #define LCS_QUICK_PAIRS (UINT64_C(1) << 20)

@@ -10,7 +10,7 @@
 #include "ipc/logclock.h"
 #include "resp_answer.h"
 #include "resp_commands.h"
-#include "resp_word.h"
+#include "syntax/resp_word.h"
 
 #define MOMENT_MAX 64
 

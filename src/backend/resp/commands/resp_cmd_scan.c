@@ -14,10 +14,10 @@
 #include "resp_commands.h"
 #include "resp_cursor.h"
 #include "resp_key_count.h"
-#include "resp_match.h"
+#include "syntax/resp_match.h"
 #include "resp_multi.h"
-#include "resp_options.h"
-#include "resp_word.h"
+#include "syntax/resp_options.h"
+#include "syntax/resp_word.h"
 #include "storage/range.h"
 
 /* A page of SCAN looks at so many keys at least: clients ask for ten, most of which may not match. */

@@ -13,13 +13,13 @@
 #include "port/clock.h"
 #include "port/tls.h"
 #include "resp_answer.h"
-#include "resp_argument.h"
+#include "syntax/resp_argument.h"
 #include "resp_collection.h"
 #include "resp_commands.h"
-#include "resp_launcher.h"
+#include "launcher/resp_launcher.h"
 #include "cluster/resp_places.h"
 #include "resp_time.h"
-#include "resp_word.h"
+#include "syntax/resp_word.h"
 #include "storage/wal_defer.h"
 
 #define SAVE_MS 600000    /* a checkpoint writes out at most all memtables */

@@ -7,8 +7,8 @@
 #include "common/integer.h"
 #include "resp_answer.h"
 #include "resp_commands.h"
-#include "resp_stats.h"
-#include "resp_word.h"
+#include "stats/resp_stats.h"
+#include "syntax/resp_word.h"
 
 #define DEFAULT_ENTRIES 10
 #define DETAILS 22

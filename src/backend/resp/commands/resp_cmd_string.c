@@ -2,7 +2,7 @@
  * resp_cmd_string.c - whole strings: GET and SET with all that belongs to them.
  */
 #include "resp_answer.h"
-#include "resp_argument.h"
+#include "syntax/resp_argument.h"
 #include "resp_cmd_compare.h"
 
 static Status

@@ -13,7 +13,7 @@
 #include "ipc/childsig.h"
 #include "ipc/procslot.h"
 #include "resp_answer.h"
-#include "resp_argument.h"
+#include "syntax/resp_argument.h"
 #include "resp_commands.h"
 #include "resp_early.h"
 #include "resp_multi.h"

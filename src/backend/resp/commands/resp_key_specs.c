@@ -6,7 +6,7 @@
  */
 #include "resp_key_specs.h"
 
-#include "resp_word.h"
+#include "syntax/resp_word.h"
 
 #define READS "RO access"
 #define UPDATES "RW access update"

@@ -8,7 +8,7 @@
 #define BACKEND_RESP_CHANNELS_H
 
 #include "common/coding.h"
-#include "resp_match.h"
+#include "syntax/resp_match.h"
 
 /* A user may have half of what the other users leave of these (rule P7). */
 #define RESP_SUBSCRIPTIONS_MAX 131072

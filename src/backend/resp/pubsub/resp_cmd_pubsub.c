@@ -9,9 +9,9 @@
 #include "resp_commands.h"
 #include "resp_feed.h"
 #include "resp_listeners.h"
-#include "resp_match.h"
+#include "syntax/resp_match.h"
 #include "resp_subscribe.h"
-#include "resp_word.h"
+#include "syntax/resp_word.h"
 
 #define PATTERN_STEPS 32 /* for each byte of the names, as in KEYS */
 

@@ -5,12 +5,12 @@
 
 #include "common/integer.h"
 #include "resp_answer.h"
-#include "resp_argument.h"
+#include "syntax/resp_argument.h"
 #include "resp_commands.h"
 #include "resp_feed.h"
 #include "resp_roster.h"
 #include "resp_tracking.h"
-#include "resp_word.h"
+#include "syntax/resp_word.h"
 
 #define PREFIXES_MAX 256
 

@@ -5,7 +5,7 @@
 
 #include <stdio.h>
 
-#include "resp_match.h"
+#include "syntax/resp_match.h"
 
 #define MESSAGE_MAX 1024
 

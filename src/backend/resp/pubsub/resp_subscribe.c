@@ -14,7 +14,7 @@
 #include "resp_answer.h"
 #include "resp_events.h"
 #include "resp_feed.h"
-#include "resp_match.h"
+#include "syntax/resp_match.h"
 #include "storage/history.h"
 
 /* Each publisher matches each pattern, at a cost that grows with both lengths. */

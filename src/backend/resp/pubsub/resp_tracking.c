@@ -8,7 +8,7 @@
 #include "backend/shards.h"
 #include "resp_answer.h"
 #include "resp_commands.h"
-#include "resp_encodings.h"
+#include "launcher/resp_encodings.h"
 #include "resp_feed.h"
 #include "cluster/resp_forward.h"
 #include "cluster/resp_length.h"

@@ -12,8 +12,8 @@
 #include "resp_answer.h"
 #include "resp_commands.h"
 #include "resp_digests.h"
-#include "resp_options.h"
-#include "resp_word.h"
+#include "syntax/resp_options.h"
+#include "syntax/resp_word.h"
 
 typedef struct Locks {
 	const Slice *key;

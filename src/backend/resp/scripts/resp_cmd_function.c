@@ -9,11 +9,11 @@
 #include "common/key_table.h"
 #include "rdb/rdb.h"
 #include "resp_answer.h"
-#include "resp_argument.h"
-#include "resp_match.h"
+#include "syntax/resp_argument.h"
+#include "syntax/resp_match.h"
 #include "resp_script.h"
 #include "cluster/resp_shards.h"
-#include "resp_word.h"
+#include "syntax/resp_word.h"
 
 #define PATTERN_MAX 1024
 

@@ -9,7 +9,7 @@
 #include "resp_script.h"
 #include "resp_script_room.h"
 #include "cluster/resp_shards.h"
-#include "resp_word.h"
+#include "syntax/resp_word.h"
 
 static Status cmd_eval(RespClient *k, const RespRequest *r);
 static Status cmd_script_debug(RespClient *k, const RespRequest *r);

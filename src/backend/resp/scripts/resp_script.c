@@ -4,7 +4,7 @@
  * A command appends its answer to the client's output as always. It is taken back from there, and becomes a Lua value.
  * Whatever makes the transaction fail stops the script, because none of its writes would count.
  */
-#include "resp_renames.h"
+#include "launcher/resp_renames.h"
 #include "resp_script.h"
 
 #include "backend/joining.h"

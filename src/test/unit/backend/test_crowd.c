@@ -10,7 +10,7 @@
 #include <sched.h>
 #include <string.h>
 
-#include "../../../backend/crowd.h"
+#include "../../../backend/waiting/crowd.h"
 #include "port/clock.h"
 #include "port/proc.h"
 

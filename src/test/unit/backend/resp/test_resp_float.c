@@ -10,7 +10,7 @@
 
 #include <cmocka.h>
 
-#include "../../../../backend/resp/resp_float.h"
+#include "../../../../backend/resp/syntax/resp_float.h"
 
 static void
 what_is_read(void **state)

@@ -10,7 +10,7 @@
 
 #include <cmocka.h>
 
-#include "../../../../backend/resp/resp_match.h"
+#include "../../../../backend/resp/syntax/resp_match.h"
 #include "common/prng.h"
 
 static const struct {

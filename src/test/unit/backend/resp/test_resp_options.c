@@ -10,7 +10,7 @@
 
 #include <cmocka.h>
 
-#include "../../../../backend/resp/resp_options.h"
+#include "../../../../backend/resp/syntax/resp_options.h"
 
 #define NOW 1700000000000
 #define SYNTAX "syntax error"

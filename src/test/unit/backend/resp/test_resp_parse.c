@@ -11,7 +11,7 @@
 
 #include <cmocka.h>
 
-#include "../../../../backend/resp/resp_parse.h"
+#include "../../../../backend/resp/syntax/resp_parse.h"
 
 #define MAX_VALUE 100
 #define MAX_REQUEST 1000

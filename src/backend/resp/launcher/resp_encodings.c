@@ -14,7 +14,7 @@
 #include "port/launcher_link.h"
 #include "resp_collection.h"
 #include "resp_version.h"
-#include "resp_word.h"
+#include "syntax/resp_word.h"
 
 enum {
 	HASH_ENTRIES,
