@@ -117,15 +117,3 @@ proc_most_fds(void)
 	}
 	return r.rlim_cur < INT_MAX ? (int) r.rlim_cur : INT_MAX;
 }
-
-uint64_t
-proc_blocks_read(void)
-{
-#if defined(__linux__)
-	struct rusage u;
-
-	return getrusage(RUSAGE_SELF, &u) == 0 ? (uint64_t) u.ru_inblock : 0;
-#else
-	return 0; /* POSIX has only the times */
-#endif
-}

@@ -63,15 +63,3 @@ crowd_note(int slot, bool schedules)
 	is_batch = schedules && mine.crowded && slot % CROWD_ORDINARY != 0 && proc_sched_batch_begin();
 	return now;
 }
-
-bool
-crowd_is_there(void)
-{
-	return mine.crowded;
-}
-
-uint64_t
-crowd_sampled_ns(void)
-{
-	return mine.last.ns;
-}

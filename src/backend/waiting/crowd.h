@@ -58,8 +58,5 @@ size_t crowd_shmem_size(void);
 void crowd_shmem_init(void *mem);
 /* This backend has received requests. schedules: its scheduling follows the crowd. slot: its number. */
 uint64_t crowd_note(int slot, bool schedules); /* returns clock_mono_ns() */
-/* What its last sample has found, and when that was. */
-bool crowd_is_there(void);
-uint64_t crowd_sampled_ns(void);
 
 #endif

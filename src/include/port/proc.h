@@ -73,8 +73,6 @@ void proc_system_name(char *out, size_t size);
 uint64_t proc_memory_bytes(void);
 /* Memory that a process alone has (pid 0: this one), in bytes; 0 when unknown. */
 uint64_t proc_private_bytes(long pid);
-/* How many blocks this process has read from disks, past the page cache. 0: the system does not tell. */
-uint64_t proc_blocks_read(void);
 /* Give freed memory back to the system, where the C library does not do that by itself. */
 void proc_trim_memory(void);
 /* Most address space this process may have (RLIMIT_AS); 0: no bound. */
