@@ -76,9 +76,15 @@ op_range_in_place(Slice start, Slice end, bool unbounded, Slice *first, Slice *l
 Status
 op_key_copy(Slice key, Buf *memory, Slice *internal)
 {
+	return op_key_copy_in(key, KEYSPACE_USER, memory, internal);
+}
+
+Status
+op_key_copy_in(Slice key, uint8_t space, Buf *memory, Slice *internal)
+{
 	KV_TRY(op_check_key(key));
 	KV_TRY(buf_set(memory, slice_of("\0\0", OP_KEY_ROOM)));
 	KV_TRY(buf_append_slice(memory, key));
-	*internal = op_key_in_place(slice_of(memory->data + OP_KEY_ROOM, key.len));
+	*internal = op_key_in(slice_of(memory->data + OP_KEY_ROOM, key.len), space != 0 ? space : KEYSPACE_USER);
 	return ST_OK;
 }

@@ -6,6 +6,7 @@
  * critical section, where it goes on to the next one.
  */
 #include "backend/counters.h"
+#include "backend/last_hour.h"
 #include "common/config.h"
 #include "common/elog.h"
 #include "common/integer.h"
@@ -69,6 +70,7 @@ step(uint64_t *nap_us)
 	uint64_t pages_us = min_u64(pages_step(), giving_us);
 	Status st;
 
+	last_hour_step();
 	sweep(); /* first: behind a step that failed it would replace the words that say why */
 	st = kvstore_compactor_step(&did);
 	if (st == ST_OK) {

@@ -8,6 +8,7 @@
 #include <stdlib.h>
 
 #include "backend/key_count.h"
+#include "backend/last_hour.h"
 #include "common/config.h"
 #include "common/kv_assert.h"
 #include "backend/backend.h"
@@ -302,6 +303,7 @@ static const struct {
 	{ resp_digests_shmem_size, resp_digests_shmem_init },
 	{ resp_pause_shmem_size, resp_pause_shmem_init },
 	{ key_count_shmem_size, key_count_shmem_init },
+	{ last_hour_shmem_size, last_hour_shmem_init },
 	{ key_use_shmem_size, key_use_shmem_init },
 	{ roster_size, roster_make },
 	{ pubsub_size, pubsub_make },

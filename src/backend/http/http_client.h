@@ -253,8 +253,10 @@ KV_CHECK Status http_scripts(HttpClient *k, const HttpHead *h);
 KV_CHECK Status http_me(HttpClient *k, const HttpHead *h, HttpAnswer *a);
 /* ---- http_shards.c: /v1/shards */
 KV_CHECK Status http_shards(HttpClient *k, const HttpHead *h);
-/* REQUIRES a read. About how much is in the ranges that this shard has. DENIED. It ends the read. */
-KV_CHECK Status http_estimate_own(Client *c, uint64_t *keys, uint64_t *bytes);
+/* REQUIRES a read, and the permission for all keys. About how much this shard has in a keyspace. It ends the read. */
+KV_CHECK Status http_estimate_own(Client *c, uint8_t space, uint64_t *keys, uint64_t *bytes);
+/* REQUIRES no read. The member with this shard's keys in the databases 1 to 15. counts: small ones exactly. */
+KV_CHECK Status http_put_databases(Client *c, bool counts, Buf *b);
 /* With hashed keys: the slot of a place; 0 for the empty one. */
 uint16_t http_slot_at(Slice place);
 /* ---- http_clients.c: /v1/clients, /v1/hotkeys */

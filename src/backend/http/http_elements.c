@@ -60,9 +60,8 @@ take_cursor(void *arg, Slice value)
 }
 
 static const HttpOption options[] = {
-	{ "key", HTTP_READS, take_key },
-	{ "limit", HTTP_READS, take_limit },
-	{ "cursor", HTTP_READS, take_cursor },
+	{ "key", HTTP_READS, take_key },     { "db", HTTP_READS, http_take_db },
+	{ "limit", HTTP_READS, take_limit }, { "cursor", HTTP_READS, take_cursor },
 	{ "at", HTTP_READS, http_take_at },
 };
 
@@ -78,6 +77,7 @@ static Status
 list(HttpClient *k, const HttpElements *q)
 {
 	ElementsPage page = { .key = slice_buf(&k->key),
+						  .space = q->terms.space,
 						  .from = q->from,
 						  .version = q->version,
 						  .limit = (uint32_t) q->limit,

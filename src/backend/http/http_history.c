@@ -71,9 +71,8 @@ take_preview(void *q, Slice value)
 }
 
 static const HttpOption options[] = {
-	{ "key", HTTP_READS, take_key },
-	{ "below", HTTP_READS, take_below },
-	{ "limit", HTTP_READS, take_limit },
+	{ "key", HTTP_READS, take_key },         { "db", HTTP_READS, http_take_db },
+	{ "below", HTTP_READS, take_below },     { "limit", HTTP_READS, take_limit },
 	{ "preview", HTTP_READS, take_preview },
 };
 
@@ -121,6 +120,7 @@ static Status
 list(HttpClient *k, HttpHistory *q)
 {
 	HistoryPage page = { .key = slice_buf(&k->key),
+						 .space = q->terms.space,
 						 .below = q->below,
 						 .limit = (uint32_t) q->limit,
 						 .values = q->preview == 0,

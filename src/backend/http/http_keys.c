@@ -66,9 +66,8 @@ take_skip(void *q, Slice value)
 }
 
 static const HttpOption options[] = {
-	{ "prefix", HTTP_READS, take_prefix },
-	{ "cursor", HTTP_READS, take_cursor },
-	{ "limit", HTTP_READS, take_limit },
+	{ "prefix", HTTP_READS, take_prefix }, { "db", HTTP_READS, http_take_db },
+	{ "cursor", HTTP_READS, take_cursor }, { "limit", HTTP_READS, take_limit },
 	{ "skip", HTTP_READS, take_skip },
 };
 
@@ -222,11 +221,12 @@ static Status
 skip_shard(Listing *l)
 {
 	size_t n, at, next;
-	const ShardRange *range = shard_map_ranges(shards_map_of(0), &n);
+	const ShardMap *map = shards_map_of(l->terms.space - KEYSPACE_USER);
+	const ShardRange *range = shard_map_ranges(map, &n);
 
 	if (n == 0)
 		return end_span(l);
-	at = shard_map_find(shards_map_of(0), slice_of(NULL, 0), slice_buf(&l->place));
+	at = shard_map_find(map, slice_of(NULL, 0), slice_buf(&l->place));
 	for (next = at + 1; next < n && range[next].shard == range[at].shard;)
 		next++;
 	return move_to_border(l, next < n ? range[next].start : slice_of(NULL, 0));
@@ -238,7 +238,7 @@ skip_shard(Listing *l)
 static Status
 find_border(Client *c, const Listing *l, Buf *border)
 {
-	static const uint8_t space = KEYSPACE_USER;
+	const uint8_t space = l->terms.space;
 	Buf at = { 0 }, first = { 0 };
 	bool found = true;
 	Status st = buf_set(&at, slice_of(&space, 1));
@@ -248,7 +248,7 @@ find_border(Client *c, const Listing *l, Buf *border)
 	if (st == ST_OK && shard_number() != 0 && !shards_apart())
 		st = op_shard_read(c, slice_buf(&at), slice_of(NULL, 0));
 	for (uint32_t i = 0; st == ST_OK && found && slice_cmp(slice_buf(border), slice_buf(&at)) <= 0;)
-		st = op_next_own(c, KEYSPACE_USER, &i, &first, border, &found);
+		st = op_next_own(c, space, &i, &first, border, &found);
 	if (st == ST_OK && !found)
 		st = buf_set(border, slice_of(&space, 1)); /* its place is empty, as that of the end of all keys */
 	buf_free(&at);
@@ -264,6 +264,7 @@ range_to(const Listing *l, Slice border)
 	bool crosses = span_crosses(l, border);
 
 	range.heads = true;
+	range.space = l->terms.space;
 	if (!shard_is_hashed()) {
 		range.start = slice_buf(&l->place);
 		range.end = crosses ? border : range.end;

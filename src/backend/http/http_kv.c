@@ -56,7 +56,7 @@ read_once(HttpClient *k, const HttpHead *h, const HttpKv *q)
 	Status st = op_begin_read(c, &q->terms.read);
 
 	if (st == ST_OK)
-		st = op_get(c, q->key, &e);
+		st = op_get_in(c, q->key, q->terms.space, &e);
 	if (st == ST_NOT_FOUND && q->match.match != MATCH_NOTHING)
 		st = status_fail(ST_CONDITION_FAILED, "no such key");
 	return st == ST_OK ? answer_value(k, h, q, &e) : http_refuse(k, h, st, 0);
@@ -129,7 +129,7 @@ static Status
 add_write(HttpClient *k, const HttpHead *h, const HttpKv *q, Slice value)
 {
 	uint8_t version[8], step[8];
-	Op op = { .kind = OP_DELETE, .ttl_ms = q->ttl_ms, .key = op_key_in_place(q->key) };
+	Op op = { .kind = OP_DELETE, .ttl_ms = q->ttl_ms, .key = op_key_in(q->key, q->terms.space) };
 	uint64_t tag =
 		(q->match.has_weak ? TAG_WEAK_MATCH : 0) | (q->none_match.match == MATCH_ANY ? TAG_CREATES : 0);
 
@@ -208,7 +208,7 @@ choose_version(Client *c, HttpKv *q)
 	Status st = op_begin_read(c, &q->terms.read);
 
 	if (st == ST_OK)
-		st = op_key_copy(q->key, &c->key, &key);
+		st = op_key_copy_in(q->key, q->terms.space, &c->key, &key);
 	if (st == ST_OK)
 		st = op_peek_internal(c, key, &e);
 	if (st == ST_OK && http_tags_match(&q->match, e.version))

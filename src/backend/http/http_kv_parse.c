@@ -59,6 +59,7 @@ take_wait(void *q, Slice value)
 
 static const HttpOption options[] = {
 	{ "key", HTTP_READS | HTTP_WRITES, take_key },
+	{ "db", HTTP_READS | HTTP_WRITES, http_take_db },
 	{ "at", HTTP_READS, http_take_at },
 	{ "ttl", HTTP_PUTS | HTTP_POSTS, take_ttl },
 	{ "lease", HTTP_PUTS, take_lease },
@@ -96,6 +97,10 @@ check_options(const HttpHead *h, const HttpKv *q)
 		return status_fail(ST_BAD_REQUEST, "use ttl or keep_ttl, not both");
 	if (h->method == HTTP_POST && !q->increments)
 		return status_fail(ST_BAD_REQUEST, "POST adds to a number: ?incr=1; PUT stores a value");
+	if (q->terms.space != KEYSPACE_USER && (q->lease != 0 || http_has_option(h, "wait")))
+		return status_fail(ST_BAD_REQUEST, "lease and wait work only in database 0");
+	if (q->terms.space != KEYSPACE_USER && q->in_query && http_plus_is_unclear(q->given))
+		return status_fail(ST_BAD_REQUEST, "with db, write %%2B for a plus in key=, and %%20 for a space");
 	return ST_OK;
 }
 

@@ -64,6 +64,7 @@ put_node(const HttpClient *k, Buf *b)
 	KV_TRY(http_json_flag(b, "leads", v.role == NODE_LEADER));
 	KV_TRY(http_json_text(b, "leader_address", leader));
 	KV_TRY(http_json_flag(b, "forwards", route_forwards(&k->router, false)));
+	KV_TRY(http_json_number(b, "databases", true, op_has_databases() ? CUT_DATABASES : 1));
 	return http_json_flag(b, "hashed", shard_is_hashed());
 }
 

@@ -100,6 +100,16 @@ http_flag(Slice value, const char *name, bool *out)
 	return status_fail(ST_BAD_REQUEST, "%s must be true, false, or without a value", name);
 }
 
+Status
+http_take_db(void *q, Slice value)
+{
+	uint64_t database;
+
+	if (!integer_parse_u64(value, &database))
+		return status_fail(ST_BAD_REQUEST, "db must be the number of a database");
+	return op_space_of(database, &((HttpTerms *) q)->space);
+}
+
 /* ---- of all reads, and of all writes */
 
 static Status
@@ -236,6 +246,7 @@ http_options(const HttpHead *h, const HttpOption *known, size_t n, void *q)
 	HttpTerms *terms = q;
 	Slice query = h->query, name, value;
 
+	terms->space = KEYSPACE_USER;
 	terms->read.timeout_ms = terms->write.timeout_ms = PROTO_DEADLINE_MS;
 	while (next_option(&query, &name, &value)) {
 		const HttpOption *o = find(known, n, name, h->method);

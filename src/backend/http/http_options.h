@@ -10,6 +10,7 @@
 typedef struct HttpTerms {
 	ReadOptions read;
 	WriteOptions write;
+	uint8_t space; /* of the option `db`; else KEYSPACE_USER */
 } HttpTerms;
 
 /* An option of the query, ?name=value&name. `q` begins with HttpTerms; value.data NULL: it has none. */
@@ -50,6 +51,8 @@ KV_CHECK Status http_take_word(Slice *to, Slice value, const char *name);
 /* An option that stands alone, or is true or false. BAD_REQUEST. */
 KV_CHECK Status http_flag(Slice value, const char *name, bool *out);
 
+/* HttpOption.take() for `db`. */
+KV_CHECK Status http_take_db(void *q, Slice value);
 /* HttpOption.take() for `at`: a version or a time. In http_history.c. */
 KV_CHECK Status http_take_at(void *q, Slice value);
 

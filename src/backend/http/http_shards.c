@@ -19,68 +19,94 @@
 
 /* ---- what this shard says of itself */
 
-static Status
-add_estimate(Client *c, const Buf *first, const Buf *last, EntrySum *all)
+Status
+http_estimate_own(Client *c, uint8_t space, uint64_t *keys, uint64_t *bytes)
 {
-	KeyRange range = { .start = op_key_place(slice_buf(first)),
-					   .end = op_key_place(slice_buf(last)),
-					   .unbounded = last->len == 1,
-					   .places = true,
-					   .own = true };
-	EntrySum sum = { 0 };
-	uint32_t cuts = 0;
+	KeyCount count;
+	EntrySum all;
+	Status st = key_count_estimate(&c->snapshot, space, &all);
 
-	KV_TRY(op_estimate(c, &range, &sum, &cuts));
-	all->entries += entry_sum_keys(&sum);
-	all->bytes += sum.bytes;
+	op_end_read(c);
+	KV_TRY(st);
+	st = key_count_of(space, KEY_COUNT_WAIT_MS, &count);
+	/* The summaries of a damaged table still give an estimate. */
+	*keys = st == ST_OK ? count.keys : entry_sum_keys(&all);
+	*bytes = all.bytes;
+	return st == ST_CORRUPT ? ST_OK : st;
+}
+
+/* REQUIRES a read, which it may end. Up to `most` keys are counted. */
+static Status
+count_own(Client *c, uint8_t space, uint64_t most, uint64_t *keys, bool *exact)
+{
+	const KeyRange all = { .unbounded = true, .own = true, .space = space };
+	uint64_t counted = 0, bytes;
+	ScanEnd end = SCAN_PAUSED;
+
+	*keys = 0;
+	if (most > 0)
+		KV_TRY(op_count_now(c, &all, most, &counted, &end));
+	*exact = end == SCAN_DONE;
+	if (!*exact)
+		KV_TRY(http_estimate_own(c, space, keys, &bytes));
+	*keys = counted > *keys ? counted : *keys;
 	return ST_OK;
 }
 
-Status
-http_estimate_own(Client *c, uint64_t *keys, uint64_t *bytes)
+/* A database that has never had a key costs one estimate. */
+static Status
+put_database(Client *c, int database, uint64_t most, Buf *b)
 {
-	Buf first = { 0 }, last = { 0 };
-	EntrySum all = { 0 };
-	KeyCount count;
-	bool found = true;
-	Status st = ST_OK;
+	const ReadOptions now = { .freshness = READ_LOCAL };
+	uint8_t space = (uint8_t) (KEYSPACE_USER + database);
+	uint64_t keys = 0;
+	EntrySum all;
+	bool exact = false;
 
-	for (uint32_t i = 0; st == ST_OK && found;) {
-		st = op_next_own(c, KEYSPACE_USER, &i, &first, &last, &found);
-		if (st == ST_OK && found)
-			st = add_estimate(c, &first, &last, &all);
+	KV_TRY(op_begin_read(c, &now));
+	KV_TRY(rights_on_all(RIGHT_READ) ? key_count_estimate(&c->snapshot, space, &all) : ST_DENIED);
+	if (all.entries > 0)
+		KV_TRY(count_own(c, space, most, &keys, &exact));
+	if (keys == 0)
+		return ST_OK;
+	KV_TRY(http_json_element(b, '{'));
+	KV_TRY(http_json_number(b, "db", true, (uint64_t) database));
+	KV_TRY(http_json_number(b, "keys", true, keys));
+	KV_TRY(http_json_flag(b, "exact", exact));
+	return http_json_close(b, '}');
+}
+
+Status
+http_put_databases(Client *c, bool counts, Buf *b)
+{
+	size_t mark = b->len;
+	Status st = http_json_open(b, "other_databases", '[');
+
+	for (int database = 1; st == ST_OK && database < CUT_DATABASES; database++) {
+		st = put_database(c, database, counts ? COUNTED_MAX : 0, b);
+		op_end_read(c);
 	}
-	buf_free(&first);
-	buf_free(&last);
-	op_end_read(c);
-	KV_TRY(st);
-	st = key_count_of(KEYSPACE_USER, KEY_COUNT_WAIT_MS, &count);
-	*keys =
-		st == ST_OK ? count.keys : all.entries; /* the summaries of a damaged table still give an estimate */
-	*bytes = all.bytes;
-	return st == ST_CORRUPT ? ST_OK : st;
+	if (st == ST_OK)
+		return http_json_close(b, ']');
+	b->len = mark;
+	return http_json_text(b, "other_databases", NULL);
 }
 
 /* REQUIRES a read. A user who may not read all keys does not learn how many there are. */
 static Status
 put_keys(Client *c, Buf *b)
 {
-	const KeyRange all = { .unbounded = true, .own = true };
-	uint64_t counted = 0, keys = 0, bytes = 0;
-	bool known = rights_on_all(RIGHT_READ);
-	ScanEnd end = SCAN_PAUSED;
+	uint64_t keys = 0;
+	bool exact = false;
+	Status st =
+		rights_on_all(RIGHT_READ) ? count_own(c, KEYSPACE_USER, COUNTED_MAX, &keys, &exact) : ST_DENIED;
 
-	if (known) {
-		Status st = op_count_now(c, &all, COUNTED_MAX, &counted, &end);
-
-		if (st == ST_OK && end != SCAN_DONE)
-			st = http_estimate_own(c, &keys, &bytes);
-		if (st != ST_OK && st != ST_CORRUPT) /* the warning tells of damage */
-			return st;
-		known = st == ST_OK;
-	}
-	KV_TRY(http_json_number(b, "keys", known, end == SCAN_DONE || counted > keys ? counted : keys));
-	return http_json_flag(b, "exact", known && end == SCAN_DONE);
+	if (st != ST_OK && st != ST_DENIED && st != ST_CORRUPT) /* the warning tells of damage */
+		return st;
+	op_end_read(c);
+	KV_TRY(http_json_number(b, "keys", st == ST_OK, keys));
+	KV_TRY(http_json_flag(b, "exact", st == ST_OK && exact));
+	return http_put_databases(c, true, b);
 }
 
 static Status

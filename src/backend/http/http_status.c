@@ -4,11 +4,14 @@
  * Reads no keys and asks no other node, so that a page which asks each second costs little.
  */
 #include "backend/findings.h"
+#include "backend/key_count.h"
+#include "backend/last_hour.h"
 #include "backend/shards.h"
 #include "common/config.h"
 #include "common/escape.h"
+#include "common/integer.h"
 #include "http_json.h"
-#include "ipc/latency.h"
+#include "http_options.h"
 #include "ipc/nodestate.h"
 #include "port/clock.h"
 
@@ -94,51 +97,30 @@ put_members(Buf *b, const ReplView *v)
 	return http_json_close(b, ']');
 }
 
-/* [upper bound in ns, how many], eight for each power of two, those that have any. */
+/* [upper bound in ns, how many], for the buckets that have any. */
 static Status
-put_histogram(Buf *b, const char *name, const Histogram *h)
+put_histogram(Buf *b, LatencyGroup group)
 {
-	unsigned next = 0;
+	uint64_t n[COARSE_BUCKETS];
 
-	KV_TRY(http_json_open(b, name, '['));
-	for (unsigned i = 0; next < HISTOGRAM_BUCKETS; i++) {
-		uint64_t bound = (uint64_t) (8 + i % 8) << (5 + i / 8), n = 0;
-
-		for (; next < HISTOGRAM_BUCKETS && next <= histogram_bucket(bound); next++)
-			n += h->bucket[next];
-		if (n == 0)
+	latency_group_read(group, n);
+	KV_TRY(http_json_open(b, latency_group_name(group), '['));
+	for (unsigned i = 0; i < COARSE_BUCKETS; i++) {
+		if (n[i] == 0)
 			continue;
 		KV_TRY(http_json_element(b, '['));
-		KV_TRY(buf_printf(b, "%llu,%llu]", (unsigned long long) bound, (unsigned long long) n));
+		KV_TRY(
+			buf_printf(b, "%llu,%llu]", (unsigned long long) coarse_bound_ns(i), (unsigned long long) n[i]));
 	}
 	return http_json_close(b, ']');
 }
 
-/* How long requests take, as clients would say: what they read, and what they write. */
 static Status
 put_latency(Buf *b)
 {
-	static const struct {
-		const char *name;
-		LatencyKind kinds[6]; /* 0: no more. The first kind, which has that number, stands alone. */
-	} groups[] = {
-		{ "read", { LATENCY_REQUEST + PROTO_GET, LATENCY_REQUEST + PROTO_MGET } },
-		{ "write",
-		  { LATENCY_REQUEST + PROTO_PUT, LATENCY_REQUEST + PROTO_DELETE, LATENCY_REQUEST + PROTO_BATCH,
-			LATENCY_REQUEST + PROTO_INCR } },
-		{ "log_sync", { LATENCY_LOG_SYNC } },
-	};
-	Histogram h, sum;
-
 	KV_TRY(http_json_open(b, "latency", '{'));
-	for (size_t i = 0; i < sizeof groups / sizeof *groups; i++) {
-		latency_read(groups[i].kinds[0], &sum);
-		for (int k = 1; groups[i].kinds[k] != 0; k++) {
-			latency_read(groups[i].kinds[k], &h);
-			histogram_merge(&sum, &h);
-		}
-		KV_TRY(put_histogram(b, groups[i].name, &sum));
-	}
+	for (int group = 0; group < LATENCY_GROUPS; group++)
+		KV_TRY(put_histogram(b, (LatencyGroup) group));
 	return http_json_close(b, '}');
 }
 
@@ -165,7 +147,7 @@ put_estimate(Client *c, Buf *b)
 	if (st == ST_OK)
 		st = op_estimate(c, &all, &sum, &cuts);
 	if (st == ST_OK)
-		st = http_estimate_own(c, &keys, &sum.bytes);
+		st = http_estimate_own(c, KEYSPACE_USER, &keys, &sum.bytes);
 	op_end_read(c);
 	KV_TRY(http_json_number(b, "keys", st == ST_OK, keys));
 	return http_json_number(b, "bytes", st == ST_OK, sum.bytes);
@@ -186,11 +168,75 @@ put_shard(Client *c, Buf *b)
 	KV_TRY(escape_json(b, self->name));
 	st = begin_estimate(c);
 	if (st == ST_OK)
-		st = http_estimate_own(c, &keys, &bytes);
+		st = http_estimate_own(c, KEYSPACE_USER, &keys, &bytes);
 	op_end_read(c);
 	KV_TRY(http_json_number(b, "keys", st == ST_OK, keys));
 	KV_TRY(http_json_number(b, "bytes", st == ST_OK, bytes));
 	return http_json_close(b, '}');
+}
+
+/* This shard's bytes in all databases. */
+static Status
+put_stored(Client *c, Buf *b)
+{
+	uint64_t bytes = 0;
+	Status st = begin_estimate(c);
+
+	if (st == ST_OK)
+		st = key_count_bytes(&c->snapshot, &bytes);
+	op_end_read(c);
+	return http_json_number(b, "stored_bytes", st == ST_OK, bytes);
+}
+
+typedef struct SampleList {
+	Buf *out;
+	uint64_t after_ms;
+	bool shows_stored;
+} SampleList;
+
+static Status
+put_sample(void *arg, const HourSample *s)
+{
+	const SampleList *l = arg;
+	Buf *b = l->out;
+
+	if (s->time_ms <= l->after_ms)
+		return ST_OK;
+	KV_TRY(http_json_element(b, '{'));
+	KV_TRY(http_json_number(b, "time_ms", true, s->time_ms));
+	KV_TRY(http_json_number(b, "span_ms", true, s->span_ms));
+	KV_TRY(http_json_number(b, "reads", true, s->reads));
+	KV_TRY(http_json_number(b, "writes", true, s->writes));
+	KV_TRY(http_json_number(b, "log_bytes", true, s->log_bytes));
+	KV_TRY(http_json_number(b, "table_bytes", true, s->table_bytes));
+	KV_TRY(http_json_number(b, "stored_bytes", l->shows_stored && s->stored_bytes != UINT64_MAX,
+							s->stored_bytes));
+	KV_TRY(http_json_number(b, "file_bytes", true, s->file_bytes));
+	for (int group = 0; group < LATENCY_GROUPS; group++) {
+		const uint32_t *ns = s->latency_ns[group];
+
+		KV_TRY(http_json_name(b, latency_group_name((LatencyGroup) group)));
+		KV_TRY(ns[0] != 0 ? buf_printf(b, "[%u,%u]", ns[0], ns[1]) : buf_printf(b, "null"));
+	}
+	return http_json_close(b, '}');
+}
+
+/* Only for the option `samples`. Without a number it lists all of them. */
+static Status
+put_samples(Client *c, const HttpHead *h, Buf *b)
+{
+	SampleList l = { .out = b };
+	Slice after;
+
+	if (!http_option_value(h, "samples", &after))
+		return ST_OK;
+	if (!integer_parse_u64(after, &l.after_ms))
+		l.after_ms = 0;
+	l.shows_stored = begin_estimate(c) == ST_OK;
+	op_end_read(c);
+	KV_TRY(http_json_open(b, "samples", '['));
+	KV_TRY(last_hour_visit(put_sample, &l));
+	return http_json_close(b, ']');
 }
 
 static Status
@@ -205,7 +251,6 @@ http_status(HttpClient *k, const HttpHead *h, HttpAnswer *a)
 	Buf *b = &k->body;
 	ReplView v;
 
-	(void) h;
 	a->type = "application/json";
 	replstate_view(&v);
 	KV_TRY(put_node(b, &v));
@@ -213,6 +258,9 @@ http_status(HttpClient *k, const HttpHead *h, HttpAnswer *a)
 	KV_TRY(put_members(b, &v));
 	KV_TRY(put_estimate(&k->client, b));
 	KV_TRY(put_shard(&k->client, b));
+	KV_TRY(http_put_databases(&k->client, false, b));
+	KV_TRY(put_stored(&k->client, b));
+	KV_TRY(put_samples(&k->client, h, b));
 	KV_TRY(put_latency(b));
 	KV_TRY(http_json_open(b, "figures", '{'));
 	KV_TRY(op_stats(put_figure, b));

@@ -27,7 +27,7 @@ decode_elements(const Request *r, ReadOptions *o, ElementsPage *page)
 	Reader reader = reader_of(r->payload, r->header.length);
 	uint32_t bytes;
 
-	KV_TRY(decode_read_prefix_with_database(r, o, &page->space));
+	KV_TRY(decode_read_prefix(r, o, &page->space));
 	(void) reader_take(&reader, PROTO_READ_PREFIX);
 	o->snapshot = read_u64(&reader);
 	page->version = read_u64(&reader);

@@ -10,13 +10,14 @@ decode_step(const Request *r, WriteOptions *o, uint32_t *limit, KeyRange *range)
 {
 	Reader reader = reader_of(r->payload, r->header.length);
 	uint32_t flags, start_len, end_len;
+	uint8_t space;
 
-	KV_TRY(decode_write_prefix(&reader, o));
+	KV_TRY(decode_write_prefix(&reader, o, &space));
 	*limit = read_u32(&reader);
 	flags = read_u32(&reader);
 	start_len = read_u32(&reader);
 	end_len = read_u32(&reader);
-	*range = (KeyRange){ .unbounded = (flags & PROTO_RANGE_UNBOUNDED) != 0 };
+	*range = (KeyRange){ .space = space, .unbounded = (flags & PROTO_RANGE_UNBOUNDED) != 0 };
 	range->start = read_bytes(&reader, start_len);
 	range->end = read_bytes(&reader, end_len);
 	if (reader_ok(&reader))

@@ -32,7 +32,7 @@ decode_history(const Request *r, ReadOptions *o, HistoryPage *page)
 	Reader reader = reader_of(r->payload, r->header.length);
 	uint32_t flags;
 
-	KV_TRY(decode_read_prefix(r, o));
+	KV_TRY(decode_read_prefix(r, o, &page->space));
 	(void) reader_take(&reader, PROTO_READ_PREFIX);
 	page->below = read_u64(&reader);
 	page->limit = read_u32(&reader);

@@ -152,7 +152,7 @@ cmd_mget(Client *c, const Request *r)
 	ReadOptions o = { 0 };
 	Mget m;
 	uint8_t space = 0;
-	Status st = decode_read_prefix_with_database(r, &o, &space);
+	Status st = decode_read_prefix(r, &o, &space);
 
 	if (st == ST_OK)
 		st = op_begin_read(c, &o);

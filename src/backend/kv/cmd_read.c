@@ -16,7 +16,7 @@
 
 /* The key is looked up where it stands. The bytes before it are put back: the request may be looked at again. */
 static Status
-get_in_place(Client *c, const Request *r, Entry *e)
+get_in_place(Client *c, const Request *r, uint8_t space, Entry *e)
 {
 	Slice key = slice_of(r->payload + PROTO_READ_PREFIX, r->header.length - PROTO_READ_PREFIX);
 	uint8_t *before = r->payload + PROTO_READ_PREFIX - OP_KEY_ROOM, kept[OP_KEY_ROOM];
@@ -24,7 +24,7 @@ get_in_place(Client *c, const Request *r, Entry *e)
 
 	KV_TRY(op_check_key(key));
 	memcpy(kept, before, sizeof kept);
-	st = op_get_internal(c, op_key_in_place(key), e);
+	st = op_get_internal(c, op_key_in(key, space), e);
 	memcpy(before, kept, sizeof kept);
 	return st == ST_NOT_FOUND ? status_fail(st, "no such key") : st;
 }
@@ -34,13 +34,14 @@ cmd_get(Client *c, const Request *r)
 {
 	ReadOptions o = { 0 };
 	Entry e;
-	Status st = decode_read_prefix(r, &o);
+	uint8_t space = KEYSPACE_USER;
+	Status st = decode_read_prefix(r, &o, &space);
 
 	if (st == ST_OK)
 		st = op_begin_read(c, &o);
 	if (st != ST_OK)
 		return answer_error(c, r, st, 0);
-	st = get_in_place(c, r, &e);
+	st = get_in_place(c, r, space, &e);
 	if (st != ST_OK)
 		return answer_error(
 			c, r, st, c->read_freshness == READ_LOCAL_TOLD && st != ST_SNAPSHOT_GONE ? op_snapshot(c) : 0);
@@ -126,7 +127,7 @@ begin_range_read(Client *c, const Request *r, RangeRequest *q)
 {
 	ReadOptions o = { 0 };
 
-	KV_TRY(decode_read_prefix_with_database(r, &o, &q->range.space));
+	KV_TRY(decode_read_prefix(r, &o, &q->range.space));
 	o.snapshot = q->snapshot;
 	return op_begin_read(c, &o);
 }

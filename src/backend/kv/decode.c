@@ -3,17 +3,18 @@
  */
 #include "kv_client.h"
 
-/* database: the third byte may be more than 0. */
-static inline Status
-decode_prefix(const Request *r, bool database, ReadOptions *o)
+Status
+decode_read_prefix(const Request *r, ReadOptions *o, uint8_t *space)
 {
 	const uint8_t *p = r->payload;
 
 	if (r->header.length < PROTO_READ_PREFIX || p[0] > READ_LOCAL_TOLD ||
-		(p[1] & ~PROTO_READ_ATTRIBUTES) > PROTO_READ_AT_TIME || (p[2] != 0 && !database) || p[3] != 0)
-		return status_fail(
-			ST_BAD_REQUEST,
-			"bad read prefix: freshness is 0, 1 or 2; so are the flags, plus 4; then two bytes 0");
+		(p[1] & ~PROTO_READ_ATTRIBUTES) > PROTO_READ_AT_TIME || p[3] != 0)
+		return status_fail(ST_BAD_REQUEST, "bad read prefix: freshness is 0, 1 or 2; so are the flags, plus "
+										   "4; then a database and a byte 0");
+	*space = KEYSPACE_USER;
+	if (p[2] != 0)
+		KV_TRY(op_space_of(p[2], space));
 	*o = (ReadOptions){ .freshness = (ReadFreshness) p[0],
 						.timeout_ms = deadline_of(get_u32(p + 4)),
 						.at_least = get_u64(p + 8) };
@@ -26,28 +27,16 @@ decode_prefix(const Request *r, bool database, ReadOptions *o)
 }
 
 Status
-decode_read_prefix(const Request *r, ReadOptions *o)
-{
-	return decode_prefix(r, false, o);
-}
-
-Status
-decode_read_prefix_with_database(const Request *r, ReadOptions *o, uint8_t *space)
-{
-	KV_TRY(decode_prefix(r, true, o));
-	if (r->payload[2] > (op_has_databases() ? KEYSPACE_LAST - KEYSPACE_USER : 0))
-		return status_fail(ST_BAD_REQUEST, "there is no database %u", r->payload[2]);
-	*space = (uint8_t) (KEYSPACE_USER + r->payload[2]);
-	return ST_OK;
-}
-
-Status
-decode_write_prefix(Reader *r, WriteOptions *o)
+decode_write_prefix(Reader *r, WriteOptions *o, uint8_t *space)
 {
 	const uint8_t *b = reader_take(r, PROTO_WRITE_PREFIX);
 
-	if (b == NULL || b[0] > ACK_NONE || (b[1] & ~PROTO_WRITE_STAMPED) != 0 || b[2] != 0 || b[3] != 0)
-		return status_fail(ST_BAD_REQUEST, "bad write prefix: ack is 0, 1 or 2, flags 0 or 1, two bytes 0");
+	if (b == NULL || b[0] > ACK_NONE || (b[1] & ~PROTO_WRITE_STAMPED) != 0 || b[3] != 0)
+		return status_fail(ST_BAD_REQUEST,
+						   "bad write prefix: ack is 0, 1 or 2, flags 0 or 1, a database, a byte 0");
+	*space = KEYSPACE_USER;
+	if (b[2] != 0)
+		KV_TRY(op_space_of(b[2], space));
 	*o = (WriteOptions){ .ack = (Ack) b[0], .timeout_ms = deadline_of(get_u32(b + 4)), .stamped = b[1] != 0 };
 	return o->stamped ? decode_stamp(r, o) : ST_OK;
 }

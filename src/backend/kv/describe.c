@@ -91,6 +91,7 @@ request_describe(const Request *r, RequestNote *note)
 	for (char *p = note->command; *p != '\0'; p++)
 		*p = (char) (*p >= 'a' && *p <= 'z' ? *p - 'a' + 'A' : *p);
 	note->waits = waits[command];
+	note->database = (uint8_t) routing_database(r);
 	note_set_key(note, first_key(r));
 	return true;
 }

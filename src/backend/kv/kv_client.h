@@ -159,14 +159,12 @@ KV_CHECK Status write_answer(Client *c, const WriteOutcome *o);
 #define WRITE_ANSWER_MAX (PROTO_HEADER_SIZE + 8)
 
 /* ---- decode.c: BAD_REQUEST */
-/* The prefix of 16 bytes before reads, at the start of the payload. */
-KV_CHECK Status decode_read_prefix(const Request *r, ReadOptions *o);
-/* For the commands whose prefix may name a Redis database. *space: its keyspace. */
-KV_CHECK Status decode_read_prefix_with_database(const Request *r, ReadOptions *o, uint8_t *space);
+/* The prefix of 16 bytes before reads, at the start of the payload. *space: the keyspace of its database. */
+KV_CHECK Status decode_read_prefix(const Request *r, ReadOptions *o, uint8_t *space);
 /* A stamp alone. */
 KV_CHECK Status decode_stamp(Reader *r, WriteOptions *o);
 /* The write prefix and the stamp behind it, if there is one. */
-KV_CHECK Status decode_write_prefix(Reader *r, WriteOptions *o);
+KV_CHECK Status decode_write_prefix(Reader *r, WriteOptions *o, uint8_t *space);
 /*
  * The slots of a range whose bounds are decoded, and where it goes on, if they are given: the rest of the request.
  * Else: may it be without? BAD_REQUEST, KEY_TOO_LARGE.
@@ -179,6 +177,8 @@ KV_CHECK Status decode_slots(Reader *r, KeyRange *range, bool given);
 	((uint64_t) (has_version) << 40 | (uint64_t) (command) << 32 | (id))
 /* The key that decides the request's shard: its only one, or the first. False: there is none. */
 bool routing_key(const Request *r, Slice *key);
+/* The Redis database that its prefix names; 0 if it has none. */
+int routing_database(const Request *r);
 /* Does it run here, together with others? Else *place is for route_add(), or ROUTE_HERE for route_run(). */
 bool routing_stays(const KvClient *k, const Request *r, RoutePlace *place);
 /* For route_add() and route_run(). */

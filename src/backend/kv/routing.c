@@ -76,12 +76,27 @@ routing_key(const Request *r, Slice *key)
 	}
 }
 
+int
+routing_database(const Request *r)
+{
+	static const bool has_prefix[PROTO_COMMANDS] = {
+		[PROTO_GET] = true,      [PROTO_MGET] = true,    [PROTO_SCAN] = true,         [PROTO_COUNT] = true,
+		[PROTO_ESTIMATE] = true, [PROTO_HISTORY] = true, [PROTO_ELEMENTS] = true,     [PROTO_PUT] = true,
+		[PROTO_DELETE] = true,   [PROTO_INCR] = true,    [PROTO_DELETE_RANGE] = true,
+	};
+	bool has_one = r->header.type < PROTO_COMMANDS && has_prefix[r->header.type] && r->header.length > 2;
+
+	return has_one && r->payload[2] < CUT_DATABASES ? r->payload[2] : 0;
+}
+
+/* A request without a key is for this shard, whatever its database. */
 static int
 database_of(const Request *r)
 {
-	return r->header.type == PROTO_ELEMENTS && r->header.length > 2 && r->payload[2] < CUT_DATABASES
-			   ? r->payload[2]
-			   : 0;
+	Slice key;
+	int database = routing_database(r);
+
+	return database != 0 && routing_key(r, &key) ? database : 0;
 }
 
 static bool

@@ -84,12 +84,15 @@ sizes_fit(const Op *op)
 
 /* One operation off the wire; the key becomes internal in place. want: the only kind allowed, 0 any. */
 static Status
-decode_op(Reader *r, OpKind want, Op *op)
+decode_op(Reader *r, OpKind want, uint8_t space, Op *op)
 {
 	const uint8_t *p = reader_take(r, PROTO_OP_HEADER);
 
 	if (p == NULL)
 		return status_fail(ST_BAD_REQUEST, "request ends inside an operation");
+	if (space != KEYSPACE_USER && (want == 0 || p[0] == PROTO_OP_DELETE_RANGE || (p[2] & OP_COUNTED) != 0))
+		return status_fail(ST_BAD_REQUEST,
+						   "only database 0 has batches, leases and deletions of a whole range");
 	if (p[0] == PROTO_OP_DELETE_RANGE && (want == 0 || want == OP_DELETE))
 		return decode_range(r, p, op);
 	if (!kind_fits(p[0], want) || p[1] > COND_CREATED || p[3] != 0)
@@ -122,7 +125,7 @@ decode_op(Reader *r, OpKind want, Op *op)
 		return status_fail(ST_BAD_REQUEST, "request ends inside an operation");
 	if (!sizes_fit(op))
 		return status_fail(ST_BAD_REQUEST, "sizes do not fit the kind and condition of an operation");
-	op->key = op_key_in_place(op->key); /* the bytes before it end the header, decoded by now */
+	op->key = op_key_in(op->key, space); /* the bytes before it end the header, decoded by now */
 	return ST_OK;
 }
 
@@ -146,11 +149,12 @@ decode_count(const Request *r, Reader *reader, uint32_t *count, uint32_t *checks
 
 /* Prefix, stamp and counts, before anything is written. */
 static Status
-decode_head(const Request *r, Reader *reader, WriteOptions *o, uint32_t *count, uint32_t *checks)
+decode_head(const Request *r, Reader *reader, WriteOptions *o, uint8_t *space, uint32_t *count,
+			uint32_t *checks)
 {
 	if (r->header.flags != 0 || r->header.status != 0)
 		return status_fail(ST_BAD_REQUEST, "flags and status of a request must be 0");
-	KV_TRY(decode_write_prefix(reader, o));
+	KV_TRY(decode_write_prefix(reader, o, space));
 	return decode_count(r, reader, count, checks);
 }
 
@@ -188,7 +192,7 @@ decode_checked_batch(Reader *reader, uint32_t count, uint32_t checks, Buf *ops, 
 	for (uint32_t i = 0; i < count - checks; i++) {
 		Op op = { 0 };
 
-		KV_TRY(decode_op(reader, 0, &op));
+		KV_TRY(decode_op(reader, 0, KEYSPACE_USER, &op));
 		if (!op_is_sound(&op))
 			return status_fail(ST_BAD_REQUEST, "an impossible operation (kind %d)", (int) op.kind);
 		KV_TRY(op_encode(ops, &op));
@@ -223,7 +227,7 @@ write_checked_batch(Client *c, const Request *r, Reader *reader, const WriteOpti
 }
 
 static Status
-add_ops(Client *c, const Request *r, Reader *reader, const WriteOptions *o, uint32_t count)
+add_ops(Client *c, const Request *r, Reader *reader, const WriteOptions *o, uint8_t space, uint32_t count)
 {
 	static const OpKind kinds[PROTO_COMMANDS] = {
 		[PROTO_PUT] = OP_PUT, [PROTO_DELETE] = OP_DELETE, [PROTO_INCR] = OP_INCR
@@ -232,7 +236,7 @@ add_ops(Client *c, const Request *r, Reader *reader, const WriteOptions *o, uint
 
 	KV_TRY(op_write_begin(c, o));
 	for (uint32_t i = 0; i < count; i++) {
-		KV_TRY(decode_op(reader, kinds[r->header.type], &op));
+		KV_TRY(decode_op(reader, kinds[r->header.type], space, &op));
 		KV_TRY(op_write_add(c, &op));
 	}
 	if (reader_left(reader) != 0)
@@ -248,14 +252,15 @@ write_add(Client *c, const Request *r)
 	char detail[STATUS_DETAIL_MAX];
 	WriteOptions o = { 0 };
 	uint32_t count = 0, checks = 0;
-	Status st = decode_head(r, &reader, &o, &count, &checks);
+	uint8_t space = KEYSPACE_USER;
+	Status st = decode_head(r, &reader, &o, &space, &count, &checks);
 
-	if (st == ST_OK && checks > 0)
+	if (st == ST_OK && checks > 0 && space == KEYSPACE_USER) /* else decode_op() refuses it */
 		return write_checked_batch(c, r, &reader, &o, count, checks);
 	if (st == ST_OK && !op_write_fits(c, &o, count, r->header.length))
 		KV_TRY(op_write_commit(c, false));
 	if (st == ST_OK)
-		st = add_ops(c, r, &reader, &o, count);
+		st = add_ops(c, r, &reader, &o, space, count);
 	if (st == ST_OK)
 		return ST_OK;
 	/* Answers keep their order: those before this one first. Keep the detail over the commit. */

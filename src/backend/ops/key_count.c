@@ -12,6 +12,7 @@
 #include "ops_internal.h"
 #include "storage/scan_credit.h"
 #include "storage/usage.h"
+#include "storage/twin.h"
 
 #define SPACES (KEYSPACE_LAST - KEYSPACE_USER + 1)
 /* A reader walks so many entries by itself, and the reaper so many between its other duties. */
@@ -96,6 +97,9 @@ estimate_own(Snapshot *s, uint8_t space, const KeyRange *range, EntrySum *all, b
 
 		if ((st = kvstore_estimate(slice_buf(&first), slice_buf(&end), false, &sum, &cuts)) != ST_OK)
 			break;
+		if ((st = twin_add_estimate(slice_buf(&first), slice_buf(&end), &sum)) != ST_OK)
+			break;
+		all->bytes += sum.bytes;
 		all->entries += sum.entries;
 		all->tombstones += sum.tombstones;
 		all->expired += sum.expired;
@@ -106,6 +110,25 @@ estimate_own(Snapshot *s, uint8_t space, const KeyRange *range, EntrySum *all, b
 	buf_free(&first);
 	buf_free(&end);
 	return st;
+}
+
+Status
+key_count_estimate(Snapshot *s, uint8_t space, EntrySum *all)
+{
+	return estimate_own(s, space, NULL, all, NULL);
+}
+
+Status
+key_count_bytes(Snapshot *s, uint64_t *bytes)
+{
+	EntrySum sum;
+
+	*bytes = 0;
+	for (int space = KEYSPACE_USER; space <= KEYSPACE_LAST; space++) {
+		KV_TRY(key_count_estimate(s, (uint8_t) space, &sum));
+		*bytes += sum.bytes;
+	}
+	return ST_OK;
 }
 
 /* ---- rows */

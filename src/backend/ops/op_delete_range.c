@@ -181,15 +181,16 @@ static Status
 prepare_deletion(Client *c, const Step *step)
 {
 	Reader reader = reader_of(step->ops.data, step->ops.len);
-	Slice last = range_user_end();
+	Slice last;
 	Op first;
 
 	KV_TRY(op_decode(&reader, &first));
+	last = range_space_end(first.key.data[0]);
 	if (!step->range->unbounded &&
 		limit_range_is_cached(first.key.data[0], step->range->start, step->range->end))
 		return ST_OK;
 	if (!step->range->unbounded && !shard_is_hashed())
-		KV_TRY(op_key_copy(step->range->end, &c->key, &last));
+		KV_TRY(op_key_copy_in(step->range->end, first.key.data[0], &c->key, &last));
 	deletion_prepare(first.key, last);
 	return ST_OK;
 }
@@ -201,6 +202,7 @@ log_step(const Step *step, Status st, const DeletedRange *out, Lsn since)
 	BulkDeletion d = { .start = step->range->start, .end = step->range->end, .ops = slice_buf(&step->ops) };
 	uint64_t version = st == ST_OK ? out->version : 0;
 
+	d.database = step->range->space != 0 ? step->range->space - KEYSPACE_USER : 0;
 	d.repeated = st == ST_OK && step->options->stamped && (version == 0 || shard_position(version) < since);
 	deletion_log(&d, st, version);
 }

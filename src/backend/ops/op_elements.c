@@ -167,9 +167,7 @@ op_elements(Client *c, const ReadOptions *o, ElementsPage *page)
 	Status closed, st = op_begin_read(c, o);
 
 	if (st == ST_OK)
-		st = op_key_copy(page->key, &memory, &key);
-	if (st == ST_OK && page->space != 0)
-		memory.data[key.data - memory.data] = page->space;
+		st = op_key_copy_in(page->key, page->space, &memory, &key);
 	c->snapshot.hides_hashes = o->snapshot == 0 && page->version == 0; /* else the client has seen the key */
 	if (st == ST_OK) {
 		bool begun = o->snapshot != 0 && page->version != 0 && page->from != 0 && !c->snapshot.past;

@@ -216,7 +216,7 @@ list_events(Client *c, HistoryPage *page, Lsn floor)
 	Lsn next;
 	Status st;
 
-	KV_TRY(op_key_copy(page->key, &c->key, &l.key));
+	KV_TRY(op_key_copy_in(page->key, page->space, &c->key, &l.key));
 	st = op_judge_read(c, l.key);
 	if (audit_keys_on())
 		audit_key_read(l.key, st);

@@ -232,9 +232,15 @@ op_read_with(Client *c, const ReadOptions *o, OpRead body, void *arg)
 Status
 op_get(Client *c, Slice key, Entry *e)
 {
+	return op_get_in(c, key, KEYSPACE_USER, e);
+}
+
+Status
+op_get_in(Client *c, Slice key, uint8_t space, Entry *e)
+{
 	Status st;
 
-	KV_TRY(op_key_copy(key, &c->key, &key));
+	KV_TRY(op_key_copy_in(key, space, &c->key, &key));
 	st = op_get_internal(c, key, e);
 	return st == ST_NOT_FOUND ? status_fail(st, "no such key") : st;
 }

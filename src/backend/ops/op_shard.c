@@ -536,6 +536,15 @@ op_has_databases(void)
 	return shards_take_databases() || shards_have_database_keys();
 }
 
+Status
+op_space_of(uint64_t database, uint8_t *space)
+{
+	if (database > 0 && (database > KEYSPACE_LAST - KEYSPACE_USER || !op_has_databases()))
+		return status_fail(ST_BAD_REQUEST, "there is no database %llu", (unsigned long long) database);
+	*space = (uint8_t) (KEYSPACE_USER + database);
+	return ST_OK;
+}
+
 void
 shard_unfreeze(uint32_t generation)
 {

@@ -4,6 +4,7 @@
  * A person is asked only where the mistake would last. A question would stop a script that runs in a terminal.
  */
 #include "backup/moment.h"
+#include "common/cut.h"
 #include "common/doubt.h"
 #include "common/duration.h"
 #include "common/size.h"
@@ -78,6 +79,21 @@ arg_stored_prefix(Ctl *ctl, kv_bytes prefix, const char *after)
 }
 
 static int
+arg_database(Ctl *ctl, const kv_bytes *value)
+{
+	int database = 0;
+
+	if (!database_option(ctl, value, &database))
+		return EXIT_USAGE;
+	if (database >= CUT_DATABASES)
+		return ctl_usage(ctl, "there is no database %d: the last one is %d", database, CUT_DATABASES - 1);
+	if (database != 0 && ctl->txn != NULL)
+		return ctl_usage(ctl, "a transaction has only database 0: commit or rollback first");
+	ctl->database = database;
+	return EXIT_DONE;
+}
+
+static int
 read_option(Ctl *ctl, const Command *c, int i, Args *a)
 {
 	const ArgSpec *spec = &c->option[i];
@@ -92,6 +108,8 @@ read_option(Ctl *ctl, const Command *c, int i, Args *a)
 		return arg_duration(ctl, spec->name, value->data, spec->type, &a->number[i]);
 	case ARG_MOMENT:
 		return arg_moment(ctl, spec->name, value->data, &a->at);
+	case ARG_DATABASE:
+		return arg_database(ctl, value);
 	case ARG_PREFIX:
 		if (value->len > 0 || args_option(c, a, "--yes") == NULL)
 			arg_prefix(ctl, spec->name, *value);

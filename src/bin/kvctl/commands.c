@@ -9,6 +9,7 @@
 #include "common/address_secret.h"
 #include "doctor/doctor.h"
 #include "journal/journal.h"
+#include "kv_raw.h"
 #include "kvctl.h"
 #include "setup/setup.h"
 #include "trial/trial.h"
@@ -22,6 +23,7 @@
 #define AGE(name) { name, ARG_AGE, false }
 #define MOMENT(name) { name, ARG_MOMENT, false }
 #define PREFIX(name) { name, ARG_PREFIX, false }
+#define DATABASE { "--database", ARG_DATABASE, false }
 #define NO_OPTIONS { FLAG(NULL) }
 
 #define RANGE_OPTIONS PREFIX("--prefix"), VALUE("--start"), VALUE("--end")
@@ -50,7 +52,7 @@
 
 #define DEL_OPTIONS \
 	{ PREFIX("--prefix"), FLAG("--range"), VALUE("--if-version"), VALUE("--if-value"), VALUE("--ack"), \
-	  FLAG("--count"), FLAG("--yes") }
+	  FLAG("--count"), FLAG("--yes"), DATABASE }
 #define DEL_HELP \
 	"With keys, del prints how many it deleted. The exit code is 1 if one of them did not exist.\n" \
 	"With --prefix or --range, one write deletes all keys of the range, whatever its size. del prints its version.\n" \
@@ -60,7 +62,8 @@
 	"  --if-version N     delete the key only if its version is N\n" \
 	"  --if-value V       delete the key only if its value is V\n" \
 	"  --yes              do not ask, on a terminal, before deleting more than 1000 keys or a range with an\n" \
-	"                     empty prefix, START or END; do not warn of such a range in a script\n" ACK_HELP
+	"                     empty prefix, START or END; do not warn of such a range in a script\n" ACK_HELP \
+	DATABASE_HELP "                     (there a range is always deleted as with --count)\n"
 
 const Command command_table[] = {
 	{ "put", "KEY [VALUE] [--ttl TIME] [--if-...]", "store a value",
@@ -70,17 +73,17 @@ const Command command_table[] = {
 	  "  --ttl TIME         delete the key after this time (500ms, 5s, 7d; a bare number is milliseconds)\n"
 	  "  --keep-ttl         keep the TTL that the key has; without this option, put removes it\n"
 	  "  --lease ID         delete the key when this lease ends (see lease)\n"
-	  CONDITION_HELP ACK_HELP, run_put, 1, 2,
+	  CONDITION_HELP ACK_HELP DATABASE_HELP, run_put, 1, 2,
 	  { TIME("--ttl"), CONDITION_OPTIONS, VALUE("--ack"), FLAG("-x"), VALUE("--file"),
-	    FLAG("--keep-ttl"), VALUE("--lease") } },
+	    FLAG("--keep-ttl"), VALUE("--lease"), DATABASE } },
 	{ "get", "KEY... [--with-version] [--local]", "read values",
 	  "With one key, get prints only the value: with C escapes on a terminal, otherwise byte for byte and without a\n"
 	  "newline. With several keys, it prints one row for each. The exit code is 1 if a key does not exist.\n"
 	  "If the one key is a collection, get prints a row for each of its elements.\n"
-	  VERSION_HELP LOCAL_HELP AT_HELP,
-	  run_get, 1, -1, { FLAG("--with-version"), FLAG("--local"), MOMENT("--at") } },
+	  VERSION_HELP LOCAL_HELP AT_HELP DATABASE_HELP,
+	  run_get, 1, -1, { FLAG("--with-version"), FLAG("--local"), MOMENT("--at"), DATABASE } },
 	{ "mget", "KEY... [--with-version] [--local]", "the same as get", "", run_get, 1, -1,
-	  { FLAG("--with-version"), FLAG("--local"), MOMENT("--at") } },
+	  { FLAG("--with-version"), FLAG("--local"), MOMENT("--at"), DATABASE } },
 	{ "del", "KEY... | --prefix P | --range START END", "delete keys", DEL_HELP, run_del, 0, -1, DEL_OPTIONS },
 	{ "delete", "KEY... | --prefix P | --range START END", "the same as del", DEL_HELP, run_del, 0, -1,
 	  DEL_OPTIONS },
@@ -92,35 +95,36 @@ const Command command_table[] = {
 	  "  --limit N          print at most N rows\n"
 	  "  --reverse          begin with the last key\n"
 	  "  --keys             print keys without values\n"
-	  VERSION_HELP LOCAL_HELP AT_HELP,
+	  VERSION_HELP LOCAL_HELP AT_HELP DATABASE_HELP,
 	  run_scan, 0, 1, { RANGE_OPTIONS, VALUE("--limit"), FLAG("--reverse"), FLAG("--keys"),
-	    FLAG("--with-version"), FLAG("--local"), MOMENT("--at") } },
+	    FLAG("--with-version"), FLAG("--local"), MOMENT("--at"), DATABASE } },
 	{ "count", "[PREFIX] [--start S] [--end E]", "count keys", RANGE_HELP LOCAL_HELP AT_HELP
-	  "  --estimate         print a fast estimate instead of the exact number (see size)\n",
-	  run_count, 0, 1, { RANGE_OPTIONS, FLAG("--local"), FLAG("--estimate"), MOMENT("--at") } },
-	{ "size", "[PREFIX] [--start S] [--end E]", "estimate how much data there is", RANGE_HELP LOCAL_HELP
+	  "  --estimate         print a fast estimate instead of the exact number (see size)\n" DATABASE_HELP,
+	  run_count, 0, 1, { RANGE_OPTIONS, FLAG("--local"), FLAG("--estimate"), MOMENT("--at"), DATABASE } },
+	{ "size", "[PREFIX] [--start S] [--end E]", "estimate how much data there is",
+	  RANGE_HELP LOCAL_HELP DATABASE_HELP
 	  "size prints the number of keys, the bytes of keys and values, the bytes on disk, and the number of entries and\n"
 	  "tombstones (marks of deleted keys). The server estimates them from the indexes of its files. Old versions and\n"
 	  "deleted keys count until a compaction removes them. Each end of the range can be wrong by up to 4 KiB.\n",
-	  run_size, 0, 1, { RANGE_OPTIONS, FLAG("--local") } },
+	  run_size, 0, 1, { RANGE_OPTIONS, FLAG("--local"), DATABASE } },
 	{ "history", "KEY [--limit N] [--sizes] | --compact VERSION", "list what happened to a key recently",
 	  "history prints the key's values, deletions and expiries, newest first, as far back as the setting\n"
 	  "history_retention reaches (10 minutes). Times are local in a table, else milliseconds since 1970.\n"
 	  "The exit code is 1 if there is nothing. To read an old value: get KEY --at VERSION. See doc/history.md.\n"
 	  "  --limit N          print at most N rows\n"
 	  "  --revisions        add the column revision to TSV and CSV, too: watch --from REVISION delivers that event\n"
-	  "  --sizes            print the sizes of the values instead of the values\n" LOCAL_HELP
+	  "  --sizes            print the sizes of the values instead of the values\n" LOCAL_HELP DATABASE_HELP
 	  "  --compact VERSION  end the history of ALL keys below this version, on all nodes; now: end all of it\n",
 	  run_history, 0, 1,
-	  { VALUE("--limit"), FLAG("--sizes"), FLAG("--local"), VALUE("--compact"), FLAG("--revisions") } },
+	  { VALUE("--limit"), FLAG("--sizes"), FLAG("--local"), VALUE("--compact"), FLAG("--revisions"), DATABASE } },
 	{ "incr", "KEY [STEP]", "add to a number and print the new value",
 	  "STEP may be negative; it is 1 if left out. A key that does not exist counts as 0.\n"
-	  "  --ttl TIME         delete the key after this time; without this option, its TTL does not change\n",
-	  run_incr, 1, 2, { TIME("--ttl") } },
+	  "  --ttl TIME         delete the key after this time; without this option, its TTL does not change\n"
+	  DATABASE_HELP, run_incr, 1, 2, { TIME("--ttl"), DATABASE } },
 	{ "cas", "KEY OLD NEW", "store NEW if the value is OLD",
 	  "The exit code is 1 if the key has another value or does not exist.\n"
-	  "  --ttl TIME         delete the key after this time\n", run_cas, 3, 3,
-	  { TIME("--ttl") } },
+	  "  --ttl TIME         delete the key after this time\n" DATABASE_HELP, run_cas, 3, 3,
+	  { TIME("--ttl"), DATABASE } },
 	{ "redis", "COMMAND [WORD...]", "run a Redis command, such as one on a list or a hash",
 	  "redis prints the answer: a value, a row for each element, or with --format json one line of JSON. The exit\n"
 	  "code is 1 if the answer is nil. A blocking command answers at once. Write kvctl's options before COMMAND.\n"
@@ -687,6 +691,9 @@ command_run(Ctl *ctl, kv_bytes *words, int n)
 	signal(SIGPIPE, is_write(c) ? SIG_IGN : SIG_DFL);
 	window_size(&ctl->out);
 	code = parse_and_run(ctl, c, words + 1, n - 1);
+	ctl->database = 0;
+	if (ctl->client != NULL)
+		kv_raw_set_database(ctl->client, 0);
 	txn_command_ended(ctl, code);
 	code = end_result(ctl, c, code);
 	store_end(); /* the next command of a shell must not see what this one has read from a remote */

@@ -368,5 +368,5 @@ run_del(Ctl *ctl, const Args *a)
 	code = a->option[YES] != NULL ? EXIT_DONE : confirm_range(ctl, client, &r);
 	if (code != EXIT_DONE)
 		return code;
-	return count ? del_range(ctl, client, &r, &o) : drop_range(ctl, client, &r, &o);
+	return count || ctl->database != 0 ? del_range(ctl, client, &r, &o) : drop_range(ctl, client, &r, &o);
 }

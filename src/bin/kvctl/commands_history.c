@@ -6,7 +6,7 @@
 #include "common/moment.h"
 #include "kvctl.h"
 
-enum { LIMIT, SIZES, LOCAL, COMPACT, REVISIONS };
+enum { LIMIT, SIZES, LOCAL, COMPACT, REVISIONS, DATABASE };
 
 /* People get their local time, which --at takes. Programs get milliseconds since 1970. */
 static Cell
@@ -119,7 +119,8 @@ run_history(Ctl *ctl, const Args *a)
 {
 	if (a->option[COMPACT] == NULL)
 		return a->n == 1 ? list_history(ctl, a) : ctl_usage(ctl, "the key is missing");
-	if (a->n > 0 || a->option[LIMIT] != NULL || a->option[SIZES] != NULL || a->option[LOCAL] != NULL)
+	if (a->n > 0 || a->option[LIMIT] != NULL || a->option[SIZES] != NULL || a->option[LOCAL] != NULL ||
+		a->option[DATABASE] != NULL)
 		return ctl_usage(ctl, "--compact applies to all keys, and takes no key and no other option");
 	return compact_history(ctl, a->option[COMPACT]->data);
 }

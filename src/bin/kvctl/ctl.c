@@ -260,6 +260,8 @@ choose_connections(const Ctl *ctl)
 {
 	if (ctl->uri == NULL || strstr(ctl->uri, "admin=") == NULL)
 		kv_set_admin(ctl->client, ctl->administers);
+	if (ctl->database != 0) /* command_run() sets it back */
+		kv_raw_set_database(ctl->client, ctl->database);
 }
 
 kv_client *

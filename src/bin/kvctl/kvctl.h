@@ -106,6 +106,7 @@ typedef struct Ctl {
 	const char *connect_hint;      /* the command's own advice if no server answers; NULL: none */
 	bool output_lost;              /* and told */
 	bool told_of_elements;         /* this command has warned that it leaves out the elements of a collection */
+	int database;                  /* of this command's reads and writes */
 	kv_txn *txn;                   /* open; NULL: none */
 	TxnState txn_state;
 	/* the shell's */
@@ -188,7 +189,8 @@ typedef enum ArgType {
 	ARG_LIFETIME,           /* a duration that is often months long */
 	ARG_AGE,                /* the same, and it needs a unit, because what is older is deleted */
 	ARG_MOMENT,             /* a version or a point in time */
-	ARG_PREFIX
+	ARG_PREFIX,
+	ARG_DATABASE            /* the command's client uses it: Ctl.database */
 } ArgType;
 
 typedef struct ArgSpec {

@@ -20,6 +20,7 @@ uint64_t op_read_revision(Client *c);
 typedef struct HistoryPage {
 	/* What is asked. */
 	Slice key;      /* the client's */
+	uint8_t space;  /* its keyspace; 0: KEYSPACE_USER */
 	uint64_t below; /* only older versions; 0: all */
 	uint32_t limit; /* at most HISTORY_PAGE_EVENTS; one more if a put comes with the event that ended it */
 	bool values;    /* as in KeyPast */

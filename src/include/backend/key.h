@@ -65,6 +65,8 @@ op_key_in_place(Slice key)
 }
 /* The same for a key that has no room before it: *internal lives in `memory`. It fails as op_check_key() does. */
 KV_CHECK Status op_key_copy(Slice key, Buf *memory, Slice *internal);
+/* The same in a keyspace; 0: KEYSPACE_USER. */
+KV_CHECK Status op_key_copy_in(Slice key, uint8_t space, Buf *memory, Slice *internal);
 /*
  * Bounds of a range deletion, as op_key_in_place(); unbounded: without an end. BAD_REQUEST: keys are hashed, and it is
  * neither within one slot nor everything.

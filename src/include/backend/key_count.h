@@ -42,6 +42,11 @@ KV_CHECK Status key_count_last(Snapshot *s, uint8_t space, KeyCount *out);
  */
 KV_CHECK Status key_count_of_range(Client *c, const KeyRange *range, const EntrySum *sum, uint64_t *keys);
 
+/* REQUIRES the read `s`. This shard's entries and bytes in a keyspace, by the summaries of tables and memtables. */
+KV_CHECK Status key_count_estimate(Snapshot *s, uint8_t space, EntrySum *all);
+/* The same for the bytes of all databases. */
+KV_CHECK Status key_count_bytes(Snapshot *s, uint64_t *bytes);
+
 /* ---- for the postmaster and the reaper */
 
 bool key_count_is_wanted(void);

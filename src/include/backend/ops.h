@@ -57,6 +57,8 @@ KV_CHECK Status op_judge_nonempty_keys(const Slice *keys, size_t n, size_t step,
 KV_CHECK Status op_next_own(Client *c, uint8_t space, uint32_t *i, Buf *first, Buf *last, bool *found);
 /* Has this server databases besides the first? They have no place in a set of several shards. */
 bool op_has_databases(void);
+/* The keyspace of a Redis database. BAD_REQUEST: this server has none with that number. */
+KV_CHECK Status op_space_of(uint64_t database, uint8_t *space);
 /* op_judge_read() where there are several shards; the other two also where not all may be read, or keys_are_noted. */
 KV_CHECK Status op_shard_read(Client *c, Slice first, Slice end);
 KV_CHECK Status op_get_judged(Client *c, Slice key, Entry *e);
@@ -172,6 +174,8 @@ op_ttl_left(Client *c, uint64_t expire_ms)
 /* All of these REQUIRE op_begin_read(). Entries live until the next operation. */
 /* A client's key. WRONG_TYPE: it is a collection. */
 KV_CHECK Status op_get(Client *c, Slice key, Entry *e);
+/* The same in a keyspace; 0: KEYSPACE_USER. */
+KV_CHECK Status op_get_in(Client *c, Slice key, uint8_t space, Entry *e);
 /* An internal key of any type. If e->typed, the value is a head (types/collection.h), which no client may see. */
 static inline Status
 op_get_any(Client *c, Slice key, Entry *e)

@@ -52,7 +52,7 @@ encode_write_prefix(const kv_client *c, Buf *b, const WriteOptions *o, bool cond
 	/* A handle set to weak acknowledgement still does conditional writes, the only way they can be done. */
 	if (conditional)
 		ack = 0;
-	KV_TRY(encode_u32(b, ack | (stamped ? (uint32_t) PROTO_WRITE_STAMPED << 8 : 0)));
+	KV_TRY(encode_u32(b, ack | (stamped ? (uint32_t) PROTO_WRITE_STAMPED << 8 : 0) | (uint32_t) c->database << 16));
 	/* Of pipelined requests; call_run() writes what is left into the others. */
 	KV_TRY(encode_u32(b, o != NULL && o->timeout_ms > 0 ? (uint32_t) o->timeout_ms : PROTO_DEADLINE_MS));
 	return stamped ? buf_append(b, stamp, sizeof stamp) : ST_OK;

@@ -102,7 +102,7 @@ typedef struct LockWaiter {
 struct kv_client {
 	pthread_mutex_t lock;
 	Options options;
-	uint8_t database;           /* that scans read */
+	uint8_t database;           /* of reads and writes */
 	Conn conn;
 	_Atomic int fd;             /* its socket, -1: not connected; kv_cancel() reads it from a signal handler */
 	_Atomic bool cancelled;

@@ -176,7 +176,7 @@ mget_portions(kv_client *c, const kv_bytes *keys, size_t n, const ReadOptions *o
 {
 	for (size_t i = 0; i < n; i++) {
 		KV_TRY(encode_check_key(keys[i]));
-		owner[i] = route_owner(&c->router->map, slice_of(keys[i].data, keys[i].len)).shard;
+		owner[i] = route_owner_in(c->router, c->database, slice_of(keys[i].data, keys[i].len)).shard;
 	}
 	for (size_t from = 0; from < n; from++) {
 		uint16_t shard = owner[from];

@@ -50,6 +50,7 @@ KV_CHECK Status route_place(const Router *router, int command, Slice payload, Ro
 							uint64_t *failed);
 /* The map that scans follow. NULL: their database is with route_last_owner(). */
 const ShardMap *route_scanned_map(const Router *r, int database);
+RouteTarget route_owner_in(const Router *r, int database, Slice key);
 RouteTarget route_last_owner(const ShardMap *m);
 /* Places of keys have to be hashed: the first slot of a range of the map. */
 uint32_t route_first_slot(const ShardRange *r);

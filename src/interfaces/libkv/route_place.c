@@ -66,6 +66,14 @@ route_scanned_map(const Router *r, int database)
 	return r->by_database && r->database == database ? &r->database_map : NULL;
 }
 
+RouteTarget
+route_owner_in(const Router *r, int database, Slice key)
+{
+	const ShardMap *m = route_scanned_map(r, database);
+
+	return m != NULL ? route_owner(m, key) : route_last_owner(&r->map);
+}
+
 typedef struct PlacedOp {
 	Slice key;
 	bool range;
@@ -196,8 +204,7 @@ route_place(const Router *router, int command, Slice payload, RouteTarget *out, 
 
 	if (command == PROTO_LEASE || command == PROTO_LOCK)
 		return (command == PROTO_LEASE ? place_lease : place_lock)(m, payload, out);
-	if (command == PROTO_ELEMENTS && payload.data[2] != 0 &&
-		(m = route_scanned_map(router, payload.data[2])) == NULL) {
+	if (payload.data[2] != 0 && (m = route_scanned_map(router, payload.data[2])) == NULL) {
 		*out = route_last_owner(&router->map);
 		return ST_OK;
 	}

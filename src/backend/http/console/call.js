@@ -2,7 +2,7 @@
  * call.js - Redis commands through /v1/call, and the texts in their answers.
  */
 import { bytesOf, bytesOfBase64, escapeBytes } from './bytes.js';
-import { ask, refusalOf } from './server.js';
+import { ask, keyScope, refusalOf } from './server.js';
 
 /** @typedef {string | { base64: string }} Word  bytes, as JSON has them */
 
@@ -10,16 +10,22 @@ import { ask, refusalOf } from './server.js';
 const WORD_SHOWN = 1000;
 
 /**
+ * @param {number} database
  * @param {Word[]} words
  * @returns {Promise<any>}
  */
-export async function callRedis(...words) {
-	const answer = await ask('v1/call',
+async function callIn(database, words) {
+	const answer = await ask(database > 0 ? `v1/call?db=${database}` : 'v1/call',
 		{ method: 'POST', headers: { 'Content-Type': 'application/json' }, body: JSON.stringify(words) });
 	if (!answer.ok)
 		throw await refusalOf(answer);
 	return (await answer.json()).result;
 }
+
+/** @param {Word[]} words */
+export const callRedis = (...words) => callIn(0, words);
+/** @param {Word[]} words  a command on a key of the list */
+export const callOnKey = (...words) => callIn(keyScope.database, words);
 
 /**
  * @param {Uint8Array} bytes

@@ -1,5 +1,5 @@
 /**
- * chart.js - a graph of the last minutes with its numbers. The numbers are those of now, or of the moment that a
+ * chart.js - a graph of the last hour with its numbers. The numbers are those of now, or of the moment that a
  * pointer or the arrow keys have chosen.
  */
 import { fill, make, makeSvg, setText } from './dom.js';
@@ -9,7 +9,7 @@ import { GAP_MS, WINDOW_MS } from './history.js';
 /** @typedef {import('./history.js').Point} Point */
 
 /**
- * @typedef {Exclude<keyof Point, 'time'>} Value
+ * @typedef {Exclude<keyof Point, 'time' | 'span'>} Value
  *
  * @typedef {object} Line
  * @property {Value} value      which of a point's values
@@ -33,7 +33,7 @@ const FIRST_MS = 20e3;
 const TOP = 14; /* px above the highest value, for its label */
 const AXIS = 22; /* px below the lowest value, for the times */
 const TIME_WIDTH = 64; /* px that a time takes, with space around it */
-const TIME_STEPS_MS = [5e3, 10e3, 15e3, 30e3, 60e3];
+const TIME_STEPS_MS = [5e3, 10e3, 15e3, 30e3, 60e3, 120e3, 300e3, 600e3, 900e3, 1800e3];
 
 /**
  * Where a scale ends: 1, 2 or 5 times a power of ten, at least n. step 1024: the same of kB, MB ...
@@ -121,7 +121,7 @@ export class Chart {
 	 */
 	x(time) {
 		const newest = this.points[this.points.length - 1].time;
-		const window = Math.min(Math.max(newest - this.points[0].time, FIRST_MS), WINDOW_MS);
+		const window = Math.min(Math.max(newest - this.points[0].time + this.points[0].span, FIRST_MS), WINDOW_MS);
 		return this.svg.clientWidth * (1 - (newest - time) / window);
 	}
 
@@ -188,9 +188,10 @@ export class Chart {
 			const value = point[line.value];
 			if (value === null)
 				continue;
-			if (point.time - before > GAP_MS)
-				pieces.push([]);
 			const edge = line.upTo ? y(point[line.upTo] || 0) : height;
+			/* A sample that stands alone is drawn as long as it was. */
+			if (point.time - point.span - before > GAP_MS)
+				pieces.push(point.span > 0 ? [[this.x(point.time - point.span), y(value), edge]] : []);
 			pieces[pieces.length - 1].push([this.x(point.time), y(value), edge]);
 			before = point.time;
 		}

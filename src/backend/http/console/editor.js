@@ -10,7 +10,7 @@ import { Elements } from './elements.js';
 import { count, formatSize, formatSpan } from './format.js';
 import { grantFor, reachesLeader } from './permissions.js';
 import { revertKey } from './revert.js';
-import { addressOf, readKey, readVersion, readVersions, sentence, writeKey } from './server.js';
+import { addressOf, keyScope, readKey, readVersion, readVersions, sentence, writeKey } from './server.js';
 import { Versions } from './versions.js';
 
 /** @typedef {import('./server.js').Me} Me */
@@ -97,7 +97,8 @@ class Editor {
 	show() {
 		const title = this.key ? make('h2', { id: 'dialog-title', class: 'key' }, escapeBytes(this.key)) : this.name;
 		const form = make('form', { onsubmit: (/** @type {Event} */ event) => this.onSave(event) },
-			title, this.note, this.text, this.elements, this.expiryLabel,
+			title, keyScope.database > 0 && make('p', { class: 'what' }, `In database ${keyScope.database}`),
+			this.note, this.text, this.elements, this.expiryLabel,
 			make('datalist', { id: 'spans' }, ...SPANS.map((value) => make('option', { value }))),
 			this.message,
 			make('p', { class: 'buttons' }, this.mayWrite && this.save, this.mayWrite && this.key && this.remove,

@@ -1,7 +1,7 @@
 /**
  * groups.js - the consumer groups of a stream, with their consumers and pending entries, in the dialog of its key.
  */
-import { callRedis, wordOf, wordText } from './call.js';
+import { callOnKey, wordOf, wordText } from './call.js';
 import { make } from './dom.js';
 import { formatCount, formatSpan } from './format.js';
 import { expandable, itemListing, namedRow, tableListing } from './listing.js';
@@ -42,7 +42,7 @@ function consumerRow({ name, pending, idle }) {
  */
 async function readPending(key, group, from) {
 	/** @type {[string, Word, number, number][]} */
-	const entries = await callRedis('XPENDING', key, group, from || '-', '+', String(GROUP_ROWS + 1));
+	const entries = await callOnKey('XPENDING', key, group, from || '-', '+', String(GROUP_ROWS + 1));
 	const items = entries.slice(0, GROUP_ROWS).map(([id, consumer, idle, deliveries]) => namedRow(id,
 		make('span', { class: 'key' }, wordText(consumer)), `${formatSpan(idle)} ago`, formatCount(deliveries)));
 	return { items, next: entries[GROUP_ROWS]?.[0] };
@@ -59,7 +59,7 @@ function groupItem(key, group, open) {
 	return expandable([make('b', { class: 'key' }, wordText(group.name)), ' ', make('span', { class: 'what' }, facts)],
 		() => [
 			tableListing(['Consumer', 'Pending', 'Last seen'],
-				inPages(() => callRedis('XINFO', 'CONSUMERS', key, group.name), consumerRow), 'It has no consumers.'),
+				inPages(() => callOnKey('XINFO', 'CONSUMERS', key, group.name), consumerRow), 'It has no consumers.'),
 			tableListing(['Pending entry', 'Consumer', 'Delivered', 'Times'],
 				(from) => readPending(key, group.name, from), 'No entry is pending.')
 		], open);
@@ -68,7 +68,7 @@ function groupItem(key, group, open) {
 /** @param {Uint8Array} bytes  of the stream's key */
 export function groupsOf(bytes) {
 	const key = wordOf(bytes);
-	const read = inPages(() => callRedis('XINFO', 'GROUPS', key),
+	const read = inPages(() => callOnKey('XINFO', 'GROUPS', key),
 		(group, total) => groupItem(key, group, total <= GROUPS_OPEN));
 	return make('section', { id: 'groups', 'aria-labelledby': 'groups-title' },
 		make('h3', { id: 'groups-title' }, 'Consumer groups'), itemListing(read, 'This stream has no groups.'));

@@ -1,5 +1,5 @@
 /**
- * history.js - from counters that grow to what happened each second.
+ * history.js - from counters that grow to what happened each second, and the server's samples of the hour before.
  */
 
 /** @typedef {import('./server.js').Status} Status */
@@ -9,6 +9,7 @@
  * What the graphs show of one moment; null where nothing can be said.
  * @typedef {object} Point
  * @property {number} time  ms
+ * @property {number} span  ms before it that it stands for; 0: it is one of the page's own
  * @property {number | null} reads    a second
  * @property {number | null} writes
  * @property {number | null} read      ms that a read takes: half of them, and 99 of 100
@@ -23,7 +24,11 @@
  * @property {number | null} tables
  */
 
-export const WINDOW_MS = 120e3;
+export const WINDOW_MS = 3600e3;
+/** The page's own points are shown for so long. In a graph of more than SHORT_MS they would be a smear. */
+const OWN_MS = 120e3;
+const OWN_IN_LONG_MS = 15e3;
+const SHORT_MS = 600e3;
 /** Latencies are those of so many ms: fewer would jump. */
 const LATENCY_MS = 5000;
 /** Without an answer for so long there is a gap. */
@@ -35,6 +40,8 @@ const READS = ['get', 'mget', 'scan', 'count', 'estimate'].map((name) => `comman
 let answers = [];
 /** @type {Point[]} */
 let points = [];
+/** @type {Point[]} */
+let sampled = [];
 
 /**
  * Bytes of tables and of values that are apart from them.
@@ -100,6 +107,7 @@ function pointOf(now, before) {
 	const [sync, syncSlow] = latency('log_sync');
 	return {
 		time: now.time_ms,
+		span: 0,
 		reads: rate(...READS),
 		writes: rate('write.operations'),
 		read,
@@ -108,12 +116,30 @@ function pointOf(now, before) {
 		writeSlow,
 		sync,
 		syncSlow,
-		stored: (now.shard || now).bytes,
+		stored: now.stored_bytes,
 		files: fileBytes(now),
 		log: rate('log.flush_bytes'),
 		tables: rate('flush.bytes', 'compaction.bytes_out')
 	};
 }
+
+/**
+ * @param {import('./server.js').Sample} sample
+ * @returns {Point}
+ */
+function pointOfSample(sample) {
+	const rate = (/** @type {number} */ n) => 1000 * n / sample.span_ms;
+	const [[read, readSlow], [write, writeSlow], [sync, syncSlow]] = [sample.read, sample.write, sample.log_sync]
+		.map((pair) => (pair ? pair.map((ns) => ns / 1e6) : [null, null]));
+	return {
+		time: sample.time_ms, span: sample.span_ms, reads: rate(sample.reads), writes: rate(sample.writes),
+		read, readSlow, write, writeSlow, sync, syncSlow,
+		stored: sample.stored_bytes, files: sample.file_bytes,
+		log: rate(sample.log_bytes), tables: rate(sample.table_bytes)
+	};
+}
+
+export const newestSampleTime = () => (sampled.length > 0 ? sampled[sampled.length - 1].time : 0);
 
 /**
  * Is it the same run of the server, whose counters go on?
@@ -135,6 +161,15 @@ export function remember(now) {
 	points.push(pointOf(now, answers[answers.length - 1]));
 	answers.push(now);
 	answers = answers.filter((answer) => answer.time_ms > now.time_ms - LATENCY_MS - 1000);
-	points = points.filter((point) => point.time > now.time_ms - WINDOW_MS - 2000 && point.time <= now.time_ms);
-	return points;
+	const within = (/** @type {number} */ ms) => (/** @type {Point} */ point) =>
+		point.time > now.time_ms - ms && point.time <= now.time_ms;
+	sampled = [...sampled, ...(now.samples || []).map(pointOfSample)].filter(within(WINDOW_MS));
+	const isLong = sampled.length > 0 && now.time_ms - sampled[0].time > SHORT_MS;
+	points = points.filter(within(isLong ? OWN_IN_LONG_MS : OWN_MS));
+	/* Samples also fill the time for which the tab was hidden. */
+	const isCovered = (/** @type {Point} */ sample) => [sample.time - sample.span, sample.time]
+		.every((time) => points.some((point) => point.time <= time && point.time > time - GAP_MS / 2));
+	const shown = sampled.filter((sample) => !isCovered(sample));
+	const own = points.filter((point) => !shown.some(({ time, span }) => point.time > time - span && point.time <= time));
+	return [...shown, ...own].sort((a, b) => a.time - b.time);
 }

@@ -7,7 +7,7 @@ import { editKey } from './editor.js';
 import { follow, outdateList } from './follow.js';
 import { count, formatSize, formatSpan } from './format.js';
 import { grantFor, reachesLeader, readsBelow } from './permissions.js';
-import { findKeys, ROWS } from './server.js';
+import { findKeys, keyScope, ROWS } from './server.js';
 import { openUndo } from './undo.js';
 
 /** @typedef {import('./server.js').Row} Row */
@@ -39,6 +39,8 @@ let expiring;
  * @type {Map<string, HTMLElement>}
  */
 let keyItems = new Map();
+
+const databaseChoice = /** @type {HTMLSelectElement} */ (byId('database'));
 
 const undoButton = make('button', { type: 'button', id: 'undo', hidden: true,
 	onclick: () => openUndo(keyOf(inputById('prefix').value), () => void reread()) }, 'Restore …');
@@ -111,9 +113,9 @@ function foundText(me, prefix, n) {
 	const all = me.grants.every((grant) => grant.read) && grantFor(me, new Uint8Array()).read;
 	if (n === 0 && byId('missing').textContent)
 		return '';
+	const which = `${all ? '' : ' that you may read'}${keyScope.database > 0 ? ` in database ${keyScope.database}` : ''}`;
 	if (n === 0)
-		return prefix ? `No key${all ? '' : ' that you may read'} begins with ${prefix}.`
-			: `There are no keys${all ? '' : ' that you may read'}.`;
+		return prefix ? `No key${which} begins with ${prefix}.` : `There are no keys${which}.`;
 	return `${next ? 'The first ' : ''}${count(n, 'key')}${me.hashed && n > 1 ? ', in the order of their slots' : ''}.`;
 }
 
@@ -173,8 +175,37 @@ async function find(more) {
 	searching--;
 }
 
-/** @param {string} prefix */
-export function showKeys(prefix) {
+/**
+ * An open dialog and the rows of the list would else read and write their keys in the new database.
+ * @param {number} database
+ */
+function chooseDatabase(database) {
+	databaseChoice.value = String(database);
+	if (database === keyScope.database)
+		return;
+	/** @type {HTMLDialogElement} */ (byId('dialog')).close();
+	showRows([]);
+	byId('more').hidden = byId('past').hidden = true;
+	leaveKeys();
+	keyScope.database = database;
+	if (viewer)
+		showGrants(viewer);
+}
+
+/** @param {string} prefix  as it is typed */
+const keysAddress = (prefix) => `#/keys/${encodeURIComponent(prefix)}${keyScope.database ? `/${keyScope.database}` : ''}`;
+
+function searchAsTyped() {
+	history.replaceState(null, '', keysAddress(inputById('prefix').value));
+	void find(false);
+}
+
+/**
+ * @param {string} prefix
+ * @param {number} database
+ */
+export function showKeys(prefix, database) {
+	chooseDatabase(database);
 	if (inputById('prefix').value !== prefix)
 		inputById('prefix').value = prefix;
 	void find(false);
@@ -191,9 +222,18 @@ export function leaveKeys() {
 function grantText({ prefix, read, write }) {
 	const name = escapeBytes(prefix);
 	const what = read && write ? 'read and write' : read ? 'read only' : write ? 'write only' : 'no access';
-	const link = read ? make('a', { class: 'key', href: `#/keys/${encodeURIComponent(name)}` }, name)
+	const link = read ? make('a', { class: 'key', href: keysAddress(name) }, name)
 		: make('span', { class: 'key' }, name);
 	return [', ', name === '' ? 'all keys' : link, ` (${what})`];
+}
+
+/**
+ * The links lead to the database that is chosen.
+ * @param {Me} me
+ */
+function showGrants(me) {
+	const limited = me.grants.some((grant) => grant.prefix.length > 0 || !grant.read || !grant.write);
+	fill(byId('grants'), ...(limited ? ['Your permissions: ', ...me.grants.flatMap(grantText).slice(1), '.'] : []));
 }
 
 /**
@@ -203,13 +243,16 @@ function grantText({ prefix, read, write }) {
 export function knowUser(me) {
 	const changed = JSON.stringify(viewer) !== JSON.stringify(me);
 	const writes = me.grants.some((grant) => grant.write);
-	const limited = me.grants.some((grant) => grant.prefix.length > 0 || !grant.read || !grant.write);
 	viewer = me;
 	if (!changed)
 		return;
 	byId('new-key').hidden = !writes || !reachesLeader(me);
 	undoButton.hidden = !me.grants.some((grant) => grant.read && grant.write) || !reachesLeader(me);
-	fill(byId('grants'), ...(limited ? ['Your permissions: ', ...me.grants.flatMap(grantText).slice(1), '.'] : []));
+	fill(databaseChoice, ...Array.from({ length: me.databases },
+		(_, value) => make('option', { value: String(value) }, `Database ${value}`)));
+	databaseChoice.value = String(keyScope.database);
+	databaseChoice.hidden = me.databases < 2;
+	showGrants(me);
 	const elsewhere = me.leader_address
 		? ['Keys can be changed on ', make('a', { href: `//${me.leader_address}/#/keys` }, 'the leader'), '.']
 		: ['Keys cannot be changed while no leader is known.'];
@@ -225,10 +268,11 @@ byId('search').addEventListener('submit', (event) => {
 });
 byId('prefix').addEventListener('input', () => {
 	clearTimeout(typing);
-	typing = setTimeout(() => {
-		history.replaceState(null, '', `#/keys/${encodeURIComponent(inputById('prefix').value)}`);
-		void find(false);
-	}, TYPING_MS);
+	typing = setTimeout(searchAsTyped, TYPING_MS);
+});
+databaseChoice.addEventListener('change', () => {
+	chooseDatabase(Number(databaseChoice.value));
+	searchAsTyped();
 });
 byId('more').addEventListener('click', () => void find(true));
 byId('new-key').addEventListener('click', () => openKey(null));

@@ -4,7 +4,7 @@
 import { showClients } from './clients.js';
 import { byId, setText } from './dom.js';
 import { formatSpan } from './format.js';
-import { remember } from './history.js';
+import { newestSampleTime, remember } from './history.js';
 import { knowUser, leaveKeys, showKeys } from './keys.js';
 import { showLimits } from './limits.js';
 import { showLocks } from './locks.js';
@@ -35,9 +35,9 @@ let knownShards = [];
 /** When each of the two was asked for last. */
 const askedAt = { me: -Infinity, shards: -Infinity };
 
-/** #/keys/PREFIX: the page, and what it is to show. */
+/** #/keys/PREFIX/DATABASE: the page, and what it is to show. */
 function showPage() {
-	const [, name, detail = ''] = location.hash.split('/');
+	const [, name, detail = '', database = ''] = location.hash.split('/');
 	const allowed = me ? pagesOf(me) : [];
 	const page = allowed.includes(name) ? name : allowed[0] || 'overview';
 	for (const other of PAGES)
@@ -51,7 +51,7 @@ function showPage() {
 	}
 	askedAt.shards = -Infinity; /* keys may have been added on another page */
 	if (page === 'keys')
-		showKeys(decodeURIComponent(detail));
+		showKeys(decodeURIComponent(detail), /^\d\d?$/.test(database) ? Number(database) : 0);
 	else
 		leaveKeys();
 	if (page === 'locks' && me)
@@ -127,7 +127,7 @@ async function refresh() {
 	}
 	if (!byId('overview').hidden && isDue('shards'))
 		await refreshShards();
-	const status = await getStatus();
+	const status = await getStatus(newestSampleTime());
 	version = version || status.version;
 	if (version !== status.version && !document.querySelector('dialog[open]'))
 		location.reload(); /* the server has a newer page now */

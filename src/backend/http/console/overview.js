@@ -7,7 +7,7 @@ import { byId, fill, make, mendList, setText } from './dom.js';
 import { count, formatCount, formatEstimate, formatSize, formatSpan, formatTime, roughly } from './format.js';
 import { grantFor, reachesLeader } from './permissions.js';
 import { sentence } from './server.js';
-import { keysOfAll, showShards } from './shards.js';
+import { databasesOf, keysOfAll, showShards } from './shards.js';
 import { hasUncuredRefusals } from './spread.js';
 
 /** @typedef {import('./server.js').Status} Status */
@@ -105,6 +105,18 @@ function keysText(status, { keys, exact }) {
 	return held && ` and holds ${held}`;
 }
 
+/**
+ * Only if another database than 0 has keys. Each one leads to them.
+ * @param {import('./server.js').DatabaseCount[]} databases
+ */
+function showDatabases(databases) {
+	const parts = databases.map(({ db, keys, exact }, i) => make('span', {},
+		make('a', { href: `#/keys//${db}` }, `${i > 0 ? 'database' : 'Database'} ${db}`),
+		` has ${exact ? count(keys, 'key') : `${formatEstimate(keys)} keys`}${i + 1 < databases.length ? ', ' : '.'}`));
+	byId('databases').hidden = databases.every(({ db }) => db === 0);
+	mendList(byId('databases'), ...parts);
+}
+
 /** @param {Status} status */
 function backupsText({ figures, time_ms: now, shard }) {
 	const [backup, archived] = [figures['backup.last_ms'], figures['backup.archive_seen_ms']];
@@ -122,13 +134,16 @@ function backupsText({ figures, time_ms: now, shard }) {
  */
 function showHealth(status, shards, user) {
 	const [state, headline, more] = healthOf(status, status.shard ? shards : []);
-	const counted = shards.length > 0 ? keysOfAll(shards) : { keys: status.keys, exact: false };
+	const databases = databasesOf(shards.length > 0 ? shards.map((shard) => shard.state)
+		: [{ keys: status.keys, exact: false, other_databases: status.other_databases }]);
+	const counted = keysOfAll(databases);
 	const address = `${location.origin}${location.pathname}v1/kv/hello`;
 	byId('health').dataset.state = state;
 	setText(byId('headline'), headline);
 	setText(byId('summary'), `${more}${roleOf(status)}${keysText(status, counted)}. `
 		+ `${status.shard ? 'This node has been up' : 'Up'} for ${formatSpan(status.time_ms - status.started_ms)}, `
 		+ `${formatSize(status.figures['space.free'])} free on its disk.`);
+	showDatabases(databases || []);
 	byId('backups').hidden = false;
 	setText(byId('backups'), backupsText(status));
 	byId('first').hidden = !counted.exact || counted.keys !== 0 || !reachesLeader(user)
@@ -143,7 +158,7 @@ function showHealth(status, shards, user) {
  */
 export function showLost(why) {
 	byId('health').dataset.state = 'bad';
-	byId('first').hidden = byId('backups').hidden = true;
+	byId('first').hidden = byId('databases').hidden = byId('backups').hidden = true;
 	setText(byId('headline'), 'No answer.');
 	setText(byId('summary'), why);
 }
@@ -151,7 +166,7 @@ export function showLost(why) {
 /** The user may not see how the server does. The overview is shown only if no other page is of use either. */
 export function showNoPermission() {
 	delete byId('health').dataset.state;
-	for (const id of ['first', 'backups', 'shards', 'scope', 'charts', 'cards'])
+	for (const id of ['first', 'databases', 'backups', 'shards', 'scope', 'charts', 'cards'])
 		byId(id).hidden = true;
 	setText(byId('headline'), 'Nothing to show.');
 	setText(byId('summary'), 'The console needs the permission --monitor, or a permission for some keys. '

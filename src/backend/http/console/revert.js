@@ -2,7 +2,7 @@
  * revert.js - the steps of KVD REVERT, by which the server brings keys back from its history.
  */
 import { bytesOf, bytesOfBase64 } from './bytes.js';
-import { ask, Refusal, sentence } from './server.js';
+import { ask, keyScope, Refusal, sentence } from './server.js';
 
 /**
  * @typedef {object} Reverting
@@ -10,7 +10,8 @@ import { ask, Refusal, sentence } from './server.js';
  * @property {Uint8Array} start
  * @property {Uint8Array} end  empty: none
  * @property {string} scope   MISSING, CHANGED or ADDED: the differences up to this one are undone
- * @property {number} databases  how many, from 0 on
+ * @property {number} [first]    database; else 0
+ * @property {number} databases  the number after the last one
  * @property {number} [keptAt]   when all shards were last told to keep the moment
  */
 
@@ -74,7 +75,7 @@ export async function revertKeys(job, action, goesOn) {
 	/** @type {Reverted} */
 	const sum = { counts: [0, 0, 0, 0, 0], keys: [] };
 	let cursor = new Uint8Array();
-	for (let database = 0; database < job.databases; database += Number(cursor.length === 0)) {
+	for (let database = job.first || 0; database < job.databases; database += Number(cursor.length === 0)) {
 		if (Date.now() - (job.keptAt || 0) > KEEP_EVERY_MS)
 			await tellOfMoment(job, 'KEEP');
 		const result = await revertStep(job, action, database, cursor);
@@ -101,7 +102,7 @@ export async function revertKeys(job, action, goesOn) {
 export async function revertKey(key, moment, replaces) {
 	/** @type {Reverting} */
 	const job = { moment, start: key, end: Uint8Array.of(...key, 0), scope: replaces ? 'CHANGED' : 'MISSING',
-		databases: 1 };
+		first: keyScope.database, databases: keyScope.database + 1 };
 	const { counts } = await revertKeys(job, 'WRITE', () => true);
 	await tellOfMoment(job, 'RELEASE');
 	return counts;

@@ -23,6 +23,23 @@ import { bytesOf, bytesOfBase64, percentBytes } from './bytes.js';
 
 /** @typedef {[number, number][]} Histogram  [upper bound in ns, how many] */
 
+/** @typedef {{ db: number, keys: number, exact: boolean }} DatabaseCount */
+
+/**
+ * @typedef {object} Sample  what the server has noted of about ten seconds
+ * @property {number} time_ms
+ * @property {number} span_ms
+ * @property {number} reads
+ * @property {number} writes
+ * @property {number} log_bytes
+ * @property {number} table_bytes
+ * @property {number | null} stored_bytes
+ * @property {number} file_bytes
+ * @property {number[] | null} read  ns: the median, and the 99th percentile
+ * @property {number[] | null} write
+ * @property {number[] | null} log_sync
+ */
+
 /**
  * @typedef {object} Status  GET /v1/status
  * @property {string} version
@@ -40,6 +57,9 @@ import { bytesOf, bytesOfBase64, percentBytes } from './bytes.js';
  * @property {number | null} keys
  * @property {number | null} bytes
  * @property {{ name: string, bytes: number | null } | null} shard
+ * @property {DatabaseCount[] | null} other_databases
+ * @property {number | null} stored_bytes
+ * @property {Sample[]} samples
  * @property {Record<'read' | 'write' | 'log_sync', Histogram>} latency
  * @property {Record<string, number>} figures
  */
@@ -115,8 +135,11 @@ export async function getJson(path) {
 	return answer.json();
 }
 
-/** @returns {Promise<Status>} */
-export const getStatus = () => getJson('v1/status');
+/**
+ * @param {number} after  the time of the newest sample that the page has
+ * @returns {Promise<Status>}
+ */
+export const getStatus = (after) => getJson(`v1/status?samples=${after}`);
 
 /**
  * @typedef {object} Connection  of GET /v1/clients
@@ -165,6 +188,7 @@ export const getHotKeys = () => getJson('v1/hotkeys?limit=10');
  * @property {string | null} leader_address  of another node
  * @property {boolean} forwards
  * @property {boolean} hashed
+ * @property {number} databases  how many
  */
 
 /** @returns {Promise<Me>} */
@@ -178,12 +202,14 @@ export async function getMe() {
 /** @typedef {{ keys: number | null, exact: boolean }} KeyCount */
 /** @typedef {{ nodes: number, up: number, leader: string | null, leader_address: string | null }} ShardNodes */
 
+/** @typedef {{ warning?: string | null, other_databases?: DatabaseCount[] | null }} ShardExtras */
+
 /**
  * @typedef {object} Shard  GET /v1/shards
  * @property {string | null} name  null: the server has no shards
  * @property {boolean} self
  * @property {Record<string, any>[]} ranges
- * @property {KeyCount & ShardNodes & { warning?: string | null } | null} state
+ * @property {KeyCount & ShardNodes & ShardExtras | null} state
  * @property {string | null} problem  why there is no state
  */
 
@@ -235,8 +261,13 @@ const SHOWN_MAX = 1024 * 1024;
 /** So many keys are added to the list at a time. */
 export const ROWS = 100;
 
+/** The Redis database of all requests for keys. */
+export const keyScope = { database: 0 };
+/** Database 0 is not named, so that a shard of an earlier release answers, too. */
+const inDatabase = () => (keyScope.database > 0 ? `&db=${keyScope.database}` : '');
+
 /** @param {Uint8Array} key */
-export const addressOf = (key) => `v1/kv?key=${percentBytes(key)}&${FORWARD}`;
+export const addressOf = (key) => `v1/kv?key=${percentBytes(key)}&${FORWARD}${inDatabase()}`;
 
 /**
  * @param {Record<string, any>} line
@@ -271,7 +302,7 @@ const summaryIn = (line) => (line.collection ? `${line.collection}, ${line.count
  */
 async function findPage(found, query, wanted) {
 	const cursor = found.next ? `&cursor=${encodeURIComponent(found.next)}` : '';
-	const path = `v1/keys?${query}&limit=${Math.min(wanted - found.rows.length, ROWS)}${cursor}`;
+	const path = `v1/keys?${query}&limit=${Math.min(wanted - found.rows.length, ROWS)}${cursor}${inDatabase()}`;
 	const lines = await getLines(path).catch((error) => {
 		if (!(error instanceof Unreached))
 			throw error;
@@ -314,10 +345,11 @@ export const watchAddress = (prefix) => `v1/watch?prefix=${percentBytes(prefix)}
 
 /**
  * Does this node serve a stream for the prefix? An EventSource would follow a redirection to another shard.
+ * Only database 0 has streams.
  * @param {Uint8Array} prefix
  */
-export function canWatch(prefix) {
-	return getLines(`${watchAddress(prefix)}&wait=1ms`).then(() => true, () => false);
+export async function canWatch(prefix) {
+	return keyScope.database === 0 && getLines(`${watchAddress(prefix)}&wait=1ms`).then(() => true, () => false);
 }
 
 /**
@@ -327,7 +359,7 @@ export function canWatch(prefix) {
  * @returns {Promise<Page | null>}  null: there is no such key
  */
 export async function readElements(key, cursor, local) {
-	const answer = await ask(`v1/elements?key=${percentBytes(key)}&limit=${ROWS}&${FORWARD}`
+	const answer = await ask(`v1/elements?key=${percentBytes(key)}&limit=${ROWS}&${FORWARD}${inDatabase()}`
 		+ `${cursor ? `&cursor=${cursor}` : ''}${local ? '&freshness=local' : ''}`);
 	if (!answer.ok && answer.status !== 404)
 		throw await refusalOf(answer);
@@ -408,7 +440,7 @@ const VERSION_PREVIEW = 200;
  */
 export async function readVersions(key, below, local) {
 	const lines = await getLines(`v1/history?key=${percentBytes(key)}&limit=${VERSION_ROWS}&preview=${VERSION_PREVIEW}`
-		+ `&${FORWARD}${below ? `&below=${below}` : ''}${local ? '&freshness=local' : ''}`);
+		+ `&${FORWARD}${inDatabase()}${below ? `&below=${below}` : ''}${local ? '&freshness=local' : ''}`);
 	const { next = null, floor } = lines.pop() || {};
 	const versions = lines.map((line) => ({
 		type: line.event,

@@ -13,14 +13,30 @@ import { bytesIn, sentence } from './server.js';
 const RANGES_SHOWN = 3;
 
 /**
- * @param {Shard[]} shards
- * @returns {KeyCount}  keys null: some shard has not told
+ * The databases that have keys. A shard of an earlier release tells only of database 0.
+ * @param {(KeyCount & import('./server.js').ShardExtras | null)[]} states
+ * @returns {import('./server.js').DatabaseCount[] | null}  null: some shard has not told
  */
-export function keysOfAll(shards) {
-	const counts = shards.flatMap((shard) => shard.state?.keys ?? []);
+export function databasesOf(states) {
+	/** @type {import('./server.js').DatabaseCount[]} */
+	const sums = [];
+	for (const state of states) {
+		if (!state || state.keys === null || state.other_databases === null)
+			return null;
+		for (const { db, keys, exact } of [{ ...state, keys: state.keys, db: 0 }, ...state.other_databases || []])
+			sums[db] = { db, keys: keys + (sums[db]?.keys || 0), exact: exact && (sums[db]?.exact ?? true) };
+	}
+	return sums.filter(({ keys, exact }) => keys > 0 || !exact);
+}
+
+/**
+ * @param {import('./server.js').DatabaseCount[] | null} databases
+ * @returns {KeyCount}
+ */
+export function keysOfAll(databases) {
 	return {
-		keys: counts.length === shards.length ? counts.reduce((sum, n) => sum + n, 0) : null,
-		exact: shards.every((shard) => shard.state?.exact)
+		keys: databases && databases.reduce((sum, { keys }) => sum + keys, 0),
+		exact: databases !== null && databases.every(({ exact }) => exact)
 	};
 }
 
@@ -61,14 +77,14 @@ function leaderCell({ state, problem }, shards) {
  */
 function shardRow(shard, shards) {
 	const { state } = shard;
-	const keys = state?.keys ?? null;
+	const { keys, exact } = keysOfAll(databasesOf([state]));
 	return make('tr', { 'data-state': !state ? 'bad' : state.up < state.nodes ? 'fair' : 'good' },
 		make('th', { scope: 'row' },
 			make('b', {}, shard.name), make('span', { class: 'what' }, shard.self && ' this shard')),
 		make('td', {}, state ? `${state.up} of ${state.nodes}` : '–'),
 		make('td', {}, leaderCell(shard, shards)),
 		make('td', { class: 'ranges' }, rangesText(shard)),
-		make('td', { class: 'number' }, keys === null ? '–' : (state?.exact ? formatCount : formatEstimate)(keys)));
+		make('td', { class: 'number' }, keys === null ? '–' : (exact ? formatCount : formatEstimate)(keys)));
 }
 
 /** @param {Record<string, number>} figures */

@@ -1,0 +1,41 @@
+/*
+ * last_hour.h - what the console's graphs show, for the time before the page was opened.
+ *
+ * The compaction worker adds a sample to a ring in shared memory. It wakes several times a second anyway, so an idle
+ * server wakes no more often for this. A long compaction only makes one sample cover a longer time.
+ */
+#ifndef BACKEND_LAST_HOUR_H
+#define BACKEND_LAST_HOUR_H
+
+#include "common/bytes.h"
+#include "common/histogram.h"
+
+typedef enum LatencyGroup { GROUP_READ, GROUP_WRITE, GROUP_LOG_SYNC, LATENCY_GROUPS } LatencyGroup;
+
+typedef struct HourSample {
+	uint64_t time_ms, span_ms;                      /* its end by the wall clock; its length */
+	uint64_t reads, writes, log_bytes, table_bytes; /* during it */
+	uint64_t stored_bytes, file_bytes;              /* at its end. UINT64_MAX: the estimate has failed */
+	uint32_t latency_ns[LATENCY_GROUPS][2];         /* median and 99th percentile, at most 4.3 s; 0: none */
+} HourSample;
+
+size_t last_hour_shmem_size(void);
+KV_CHECK Status last_hour_shmem_init(void *mem);
+
+/* The compaction worker, outside a read. It mostly only looks at the clock. */
+void last_hour_step(void);
+/* Visits the samples, the oldest first. */
+KV_CHECK Status last_hour_visit(Status (*visit)(void *arg, const HourSample *s), void *arg);
+
+/* Eight buckets for each power of two, up to the largest value of a Histogram. */
+#define COARSE_BUCKETS (8 * (HISTOGRAM_MAX_BITS - 8) + 1)
+static inline uint64_t
+coarse_bound_ns(unsigned bucket)
+{
+	return (uint64_t) (8 + bucket % 8) << (5 + bucket / 8);
+}
+/* How long requests have taken since the start, as clients would group them. */
+void latency_group_read(LatencyGroup group, uint64_t out[COARSE_BUCKETS]);
+const char *latency_group_name(LatencyGroup group);
+
+#endif
