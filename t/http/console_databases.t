@@ -111,4 +111,5 @@ shows('#found', '/^1 key/');
 $page->click('#grants a');
 $page->wait_for('document.getElementById("prefix").value === "a:"', 'the prefix');
 is($page->run('location.hash'), '#/keys/a%3A/1', 'a user of one prefix chooses, too, and stays there');
+$page->quit;
 done_testing;

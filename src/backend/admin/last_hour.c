@@ -29,6 +29,7 @@ typedef struct Totals {
 static HourRing *ring;
 static struct {
 	Totals totals;
+	uint64_t stored_bytes;
 	bool is_whole; /* the last look has succeeded, so the next one ends a sample */
 	uint64_t counts[LATENCY_GROUPS][COARSE_BUCKETS];
 } sampled;
@@ -174,8 +175,11 @@ last_hour_step(void)
 					  .writes = now.writes - before.writes,
 					  .log_bytes = now.log_bytes - before.log_bytes,
 					  .table_bytes = now.table_bytes - before.table_bytes,
-					  .stored_bytes = estimate_stored(),
+					  .stored_bytes = sampled.stored_bytes,
 					  .file_bytes = now.file_bytes };
+	/* An idle server does not look at its tables. */
+	if (!sampled.is_whole || s.writes > 0 || s.log_bytes > 0 || now.file_bytes != before.file_bytes)
+		s.stored_bytes = sampled.stored_bytes = estimate_stored();
 	for (int group = 0; group < LATENCY_GROUPS; group++)
 		sample_latency((LatencyGroup) group, s.latency_ns[group]);
 	if (sampled.is_whole) {
