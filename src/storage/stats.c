@@ -293,3 +293,14 @@ kvstore_stats(Status (*emit)(void *arg, const char *name, uint64_t value), void 
 	kvstore_end_read();
 	return st;
 }
+
+Status
+kvstore_traffic_stats(Status (*emit)(void *arg, const char *name, uint64_t value), void *arg)
+{
+	Out o = { emit, arg };
+
+	KV_TRY(emit_tables(&o));
+	KV_TRY(emit_values(&o));
+	KV_TRY(emit_log(&o));
+	return emit(arg, "write.operations", atomic_load(&kvs->applied_ops));
+}

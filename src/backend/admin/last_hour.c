@@ -137,7 +137,22 @@ add_metric(void *arg, const char *name, uint64_t value)
 	return ST_OK;
 }
 
-/* The graph then has a gap. Clients and the doctor report the cause, such as damage. */
+static Status
+read_totals(Totals *t)
+{
+	static const int reads[] = { PROTO_GET, PROTO_MGET, PROTO_SCAN, PROTO_COUNT, PROTO_ESTIMATE };
+	Snapshot s;
+	Status st;
+
+	for (size_t i = 0; i < sizeof reads / sizeof *reads; i++)
+		t->reads += command_count(reads[i]);
+	kvstore_begin_read(&s, 0);
+	st = kvstore_traffic_stats(add_metric, t);
+	kvstore_end_read();
+	return st;
+}
+
+/* After a failure the graph has a gap. Clients and the doctor report the cause, such as damage. */
 static uint64_t
 estimate_stored(void)
 {
@@ -154,7 +169,6 @@ estimate_stored(void)
 void
 last_hour_step(void)
 {
-	static const int reads[] = { PROTO_GET, PROTO_MGET, PROTO_SCAN, PROTO_COUNT, PROTO_ESTIMATE };
 	Totals now = { .at_ms = clock_mono_ms() }, before = sampled.totals;
 	uint64_t added = atomic_load(&ring->added);
 	HourSample s;
@@ -163,12 +177,10 @@ last_hour_step(void)
 		!atomic_load(&nodestate()->replayed))
 		return;
 	sampled.totals.at_ms = now.at_ms; /* also a failure waits for the next time */
-	if (kvstore_stats(add_metric, &now) != ST_OK) {
+	if (read_totals(&now) != ST_OK) {
 		sampled.is_whole = false;
 		return;
 	}
-	for (size_t i = 0; i < sizeof reads / sizeof *reads; i++)
-		now.reads += command_count(reads[i]);
 	s = (HourSample){ .time_ms = clock_wall_ms(),
 					  .span_ms = now.at_ms - before.at_ms,
 					  .reads = now.reads - before.reads,

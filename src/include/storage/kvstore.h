@@ -358,6 +358,8 @@ KV_CHECK Status kvstore_compact(int timeout_ms);
  * ends it and is given back; else failures of counting sessions.
  */
 KV_CHECK Status kvstore_stats(Status (*emit)(void *arg, const char *name, uint64_t value), void *arg);
+/* Within a read: only those of tables, value files and the log, and write.operations. It reads no keys. */
+KV_CHECK Status kvstore_traffic_stats(Status (*emit)(void *arg, const char *name, uint64_t value), void *arg);
 
 /* ---- kvd --check: manifest, tables, log. Reads only; needs no shared memory. No server may run on the directory. */
 typedef struct KvCheck {
