@@ -263,7 +263,8 @@ subtest 'failures' => sub {
 	$redis->call(qw(ACL SETUSER nobody on >secret));
 	my $r = trial("redis://nobody:secret\@127.0.0.1:$port", qw(--watch 1s --snapshot));
 	is($r->{code}, 4, 'a denied step has not passed');
-	like(join("\n", @{ $r->{unchecked} }), qr/^$_ .*NOPERM.* command\b/m, "... $_") for qw(commands settings data requests);
+	like(join("\n", @{ $r->{unchecked} }), qr/^$_ .*NOPERM.* command\b/m,
+		"... $_") for qw(commands settings data requests);
 
 	my @trial = start_watching();
 	$redis->call(qw(CLIENT KILL USER trial));

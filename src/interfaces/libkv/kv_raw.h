@@ -31,8 +31,8 @@ int kv_raw_commands(kv_client *c, kv_bytes commands, const kv_call_options *o, k
 #define KV_RAW_FEW 20000
 int kv_raw_count_few(kv_client *c, const kv_range *r, const kv_read_options *o, int shard, uint64_t *count);
 /*
- * Reads and writes use this Redis database from now on. Unless it is 0, the server refuses batches, transactions, leased
- * keys and kv_drop_range(). Locks and watches stay in database 0.
+ * Reads and writes use this Redis database from now on. Unless it is 0, the server refuses batches, transactions,
+ * leased keys and kv_drop_range(). Locks and watches stay in database 0.
  */
 void kv_raw_set_database(kv_client *c, int database);
 /* As kv_shards(), with the ranges of all Redis databases. Their starts are cuts (common/cut.h). */

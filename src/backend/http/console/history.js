@@ -170,6 +170,7 @@ export function remember(now) {
 	const isCovered = (/** @type {Point} */ sample) => [sample.time - sample.span, sample.time]
 		.every((time) => points.some((point) => point.time <= time && point.time > time - GAP_MS / 2));
 	const shown = sampled.filter((sample) => !isCovered(sample));
-	const own = points.filter((point) => !shown.some(({ time, span }) => point.time > time - span && point.time <= time));
+	const own = points.filter((point) =>
+		!shown.some(({ time, span }) => point.time > time - span && point.time <= time));
 	return [...shown, ...own].sort((a, b) => a.time - b.time);
 }

@@ -113,7 +113,7 @@ function foundText(me, prefix, n) {
 	const all = me.grants.every((grant) => grant.read) && grantFor(me, new Uint8Array()).read;
 	if (n === 0 && byId('missing').textContent)
 		return '';
-	const which = `${all ? '' : ' that you may read'}${keyScope.database > 0 ? ` in database ${keyScope.database}` : ''}`;
+	const which = (all ? '' : ' that you may read') + (keyScope.database ? ` in database ${keyScope.database}` : '');
 	if (n === 0)
 		return prefix ? `No key${which} begins with ${prefix}.` : `There are no keys${which}.`;
 	return `${next ? 'The first ' : ''}${count(n, 'key')}${me.hashed && n > 1 ? ', in the order of their slots' : ''}.`;
@@ -193,7 +193,8 @@ function chooseDatabase(database) {
 }
 
 /** @param {string} prefix  as it is typed */
-const keysAddress = (prefix) => `#/keys/${encodeURIComponent(prefix)}${keyScope.database ? `/${keyScope.database}` : ''}`;
+const keysAddress = (prefix) =>
+	`#/keys/${encodeURIComponent(prefix)}${keyScope.database ? `/${keyScope.database}` : ''}`;
 
 function searchAsTyped() {
 	history.replaceState(null, '', keysAddress(inputById('prefix').value));
