@@ -140,7 +140,7 @@ packed_has_more(const Packed *p)
 KV_CHECK Status packed_next(Packed *p, PackedElement *e);
 KV_CHECK Status packed_next_integer(Packed *p, int64_t *n);
 /* Append one element of a listpack. */
-KV_CHECK Status listpack_put_string(Buf *out, Slice s);
+KV_CHECK Status listpack_put_string(Buf *out, Slice s, bool has_short_size);
 KV_CHECK Status listpack_put_integer(Buf *out, int64_t n);
 
 /* ---- rdb_value.c */

@@ -183,9 +183,9 @@ packed_next_integer(Packed *p, int64_t *n)
 /* ---- writing listpacks */
 
 static Status
-put_element(Buf *out, const uint8_t *head, size_t head_len, Slice s)
+put_element(Buf *out, const uint8_t *head, size_t head_len, Slice s, bool has_short_size)
 {
-	size_t size = head_len + s.len, n = back_bytes(size);
+	size_t size = head_len + s.len, n = has_short_size ? varint_len(size) : back_bytes(size);
 	uint8_t back[5];
 
 	for (size_t i = 0; i < n; i++)
@@ -196,16 +196,16 @@ put_element(Buf *out, const uint8_t *head, size_t head_len, Slice s)
 }
 
 Status
-listpack_put_string(Buf *out, Slice s)
+listpack_put_string(Buf *out, Slice s, bool has_short_size)
 {
 	uint8_t head[5] = { LP_STRING32 };
 
 	if (s.len < 64) {
 		head[0] = (uint8_t) (LP_SHORT_STRING | s.len);
-		return put_element(out, head, 1, s);
+		return put_element(out, head, 1, s, false);
 	}
 	put_u32(head + 1, (uint32_t) s.len);
-	return put_element(out, head, sizeof head, s);
+	return put_element(out, head, sizeof head, s, has_short_size);
 }
 
 Status
@@ -215,8 +215,8 @@ listpack_put_integer(Buf *out, int64_t n)
 
 	if (n >= 0 && n < LP_SHORT_STRING) {
 		head[0] = (uint8_t) n;
-		return put_element(out, head, 1, slice_of(NULL, 0));
+		return put_element(out, head, 1, slice_of(NULL, 0), false);
 	}
 	put_u64(head + 1, (uint64_t) n);
-	return put_element(out, head, sizeof head, slice_of(NULL, 0));
+	return put_element(out, head, sizeof head, slice_of(NULL, 0), false);
 }

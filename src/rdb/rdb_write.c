@@ -123,7 +123,7 @@ begin_node(RdbWriter *w, const Item *entry)
 	KV_TRY(node_integer(w, 0)); /* none is deleted */
 	KV_TRY(node_integer(w, pairs));
 	for (uint64_t i = 0; i < pairs && reader_ok(&strings); i++) {
-		KV_TRY(listpack_put_string(&w->node, item_take_string(&strings)));
+		KV_TRY(listpack_put_string(&w->node, item_take_string(&strings), w->has_short_sizes));
 		(void) item_take_string(&strings);
 	}
 	return node_integer(w, 0);
@@ -160,9 +160,9 @@ write_entry(RdbWriter *w, const Item *entry)
 	for (uint64_t i = 0; i < 2 * pairs && reader_ok(&strings); i++, w->node_elements++) {
 		Slice s = item_take_string(&strings);
 
-		if (s.len == 16378 || s.len == 2097146)
+		if (!w->has_short_sizes && (s.len == 16378 || s.len == 2097146))
 			w->ambiguous_size = s.len;
-		KV_TRY(listpack_put_string(&w->node, s));
+		KV_TRY(listpack_put_string(&w->node, s, w->has_short_sizes));
 	}
 	KV_TRY(node_integer(w, 4 + 2 * pairs)); /* the elements of this entry so far */
 	w->written++;

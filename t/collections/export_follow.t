@@ -226,7 +226,8 @@ if (in_redis('COMMAND INFO hpexpire')->[0]) {
 	cmp_ok(in_redis('HTTL timed FIELDS 1 f')->[0], '>', 0, 'the TTL of a field');
 	$way->end('KILL');
 } else {
-	like($way->verdict, qr/\A4 .*key "timed": its fields have TTLs, which need Redis 7.4/s, 'the TTL of a field');
+	like($way->verdict, qr/\A4 .*key "timed": .*TTLs, which need Redis 7.4.*HPERSIST.*once that is mended/s,
+		'the TTL of a field');
 }
 in_kvd('FLUSHALL', 'SET first 1');
 

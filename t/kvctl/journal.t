@@ -86,7 +86,9 @@ subtest 'an outage' => sub {
 subtest 'an end during an outage' => sub {
 	my $pid = start_journal('ended', qw(--prefix e:));
 	stop_node('ended');
-	kill $_, $pid for qw(INT TERM);
+	kill 'INT', $pid;
+	poll_until(sub { slurp(path_of('ended.err')) =~ /a second Ctrl-C ends that/ }, PATIENCE_S, 'an answer to Ctrl-C');
+	kill 'INT', $pid;
 	is(Kvd::Test::wait_for($pid, PATIENCE_S), 3, 'a second signal ends the check');
 	like(slurp(path_of('ended.err')), qr/was interrupted; the keys are kept/, '... without a verdict');
 	$node->start;
@@ -109,6 +111,24 @@ subtest 'a later check' => sub {
 	run_command(@kvctl, 'put', $keys[-1], 'other');
 	like(told('outage', '--check'),
 		qr/\A1 missing: \Q$keys[0]\E, written at 2[-\d :]+\nchanged: \Q$keys[-1]\E, .*\n.* 2 are LOST/, 'two losses');
+};
+
+subtest 'another cluster' => sub {
+	my $other = Kvd::Test->new('other');
+	$other->init;
+	$other->start;
+	my $check = sub { my $r = $other->kvctl('journal', path_of('outage'), '--check'); "$r->{code} $r->{err}" };
+	like($check->(), qr/\A4 .*another cluster, or a restored one/, 'is no loss');
+	$other->kvctl('put', ((keys_of('outage'))[0]) x 2);
+	like($check->(), qr/\A1 .*warning: .*another cluster, or a restored one/, '... but is checked if it has a key');
+	$other->stop;
+};
+
+subtest 'a user who may not delete ranges' => sub {
+	chomp(local $ENV{KVD_PASSWORD} = run_command(@kvctl, qw(user add modest m:=rw --no-flush))->{out});
+	local $ENV{KVD_USER} = 'modest';
+	like(told('modest', qw(--prefix m: --duration 200ms)), qr/\A0 /, 'has a good journal');
+	is(stored('m:'), 0, '... whose keys are deleted');
 };
 
 subtest 'a loss' => sub {

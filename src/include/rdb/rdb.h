@@ -122,8 +122,9 @@ typedef enum RdbFormat { RDB_FOR_REDIS_7, RDB_FOR_REDIS_5, RDB_FOR_REDIS_7_4, RD
 typedef struct RdbWriter {
 	Buf out;
 	RdbFormat format;
-	bool has_deadlines; /* the hash that begins next; REQUIRES a format that has them */
-	uint64_t crc;       /* of what rdb_take_output() has given */
+	bool has_deadlines;   /* the hash that begins next; REQUIRES a format that has them */
+	bool has_short_sizes; /* see rdb_server_has_short_sizes() */
+	uint64_t crc;         /* of what rdb_take_output() has given */
 	/* Of a stream: */
 	uint64_t count, written;
 	StreamId first_id, node_id;
@@ -132,6 +133,16 @@ typedef struct RdbWriter {
 	size_t groups_at;
 	size_t ambiguous_size; /* of a string that Redis 8.8 and Valkey 9.1 would encode differently; 0: none */
 } RdbWriter;
+/*
+ * Newer servers need a byte less for the size of a stream's string of 16,378 or 2,097,146 bytes. Each kind misreads
+ * the other's. Only these versions are known to be of the newer kind.
+ */
+static inline bool
+rdb_server_has_short_sizes(bool is_valkey, unsigned long major, unsigned long minor)
+{
+	return is_valkey ? major > 9 || (major == 9 && minor >= 1) : major > 8 || (major == 8 && minor >= 8);
+}
+
 /* Begin the payload of a value with so many elements. Then give it all items in order; a string is one ITEM_MEMBER. */
 KV_CHECK Status rdb_write_begin(RdbWriter *w, CollectionType type, uint64_t count);
 /* An ItemVisit. */

@@ -70,6 +70,8 @@ void kv_raw_elements_open_many(kv_client *c, const kv_bytes *keys, size_t n, kv_
 
 /* As kv_watch_open(), for the same keys in each Redis database whose bit is set. Shards have only database 0. */
 int kv_raw_watch_open(kv_client *c, const kv_watch_options *o, uint16_t databases, kv_watch **out);
+/* How often it has asked a node to serve it. Each time may have reached another copy of the data. */
+uint64_t kv_raw_watch_requests(const kv_watch *w);
 /* Each event of a watch is the first member of this struct. */
 typedef struct kv_raw_event {
 	kv_event event;

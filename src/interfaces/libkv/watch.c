@@ -324,3 +324,14 @@ kv_watch_close(kv_watch *w)
 	buf_free(&w->cursor_text);
 	free(w);
 }
+
+uint64_t
+kv_raw_watch_requests(const kv_watch *w)
+{
+	const Stream *streams = (const Stream *) (const void *) w->streams.data;
+	uint64_t sum = 0;
+
+	for (size_t i = 0; i < w->streams.len / sizeof *streams; i++)
+		sum += streams[i].requests;
+	return sum;
+}

@@ -114,7 +114,8 @@ typedef struct Stream {
 	kv_client *client; /* of shard 0: the watch's own; NULL: the shard's addresses are not known */
 	bool knows_cluster;
 	uint8_t cluster_id[16];
-	uint32_t request; /* id of the WATCH whose pages count; 0: it needs a new one */
+	uint32_t request;  /* id of the WATCH whose pages count; 0: it needs a new one */
+	uint64_t requests; /* how many it has sent */
 	uint64_t heard_ns;
 	uint64_t spared_ns; /* its silence does not count before this */
 

@@ -86,6 +86,7 @@ stream_request(Stream *s, Slice payload)
 	KV_TRY(buf_append_slice(&c->out, payload));
 	s->request = call_next_id(c);
 	proto_finish(&c->out, at, s->request, PROTO_WATCH, 0);
+	s->requests++;
 	io_send_some(c);
 	s->heard_ns = clock_mono_ns();
 	return ST_OK;

@@ -10,8 +10,8 @@
 
 /* ---- answers */
 
-static const kv_answer *
-member(const kv_answer *map, const char *name)
+const kv_answer *
+member_answer(const kv_answer *map, const char *name)
 {
 	static const kv_answer none = { .kind = KV_ANSWER_NULL };
 
@@ -24,7 +24,7 @@ member(const kv_answer *map, const char *name)
 Slice
 member_text(const kv_answer *map, const char *name)
 {
-	const kv_answer *m = member(map, name);
+	const kv_answer *m = member_answer(map, name);
 
 	return m->kind == KV_ANSWER_STRING ? slice_kv(m->text) : slice_str("");
 }
@@ -32,13 +32,13 @@ member_text(const kv_answer *map, const char *name)
 uint64_t
 member_number(const kv_answer *map, const char *name)
 {
-	return (uint64_t) member(map, name)->integer;
+	return (uint64_t) member_answer(map, name)->integer;
 }
 
 Cell
 member_cell(const kv_answer *map, const char *name)
 {
-	const kv_answer *m = member(map, name);
+	const kv_answer *m = member_answer(map, name);
 
 	if (m->kind == KV_ANSWER_INTEGER)
 		return CELL_OF_I64(m->integer);

@@ -22,6 +22,7 @@ void point_to_leader(Ctl *ctl, const char *why, const char *command);
 int ask_connections(Ctl *ctl, kv_answer **out);
 int ask_hot_keys(Ctl *ctl, uint64_t most, kv_answer **out);
 /* A member of such a map. One that is missing is empty, or 0. */
+const kv_answer *member_answer(const kv_answer *map, const char *name);
 Slice member_text(const kv_answer *map, const char *name);
 uint64_t member_number(const kv_answer *map, const char *name);
 Cell member_cell(const kv_answer *map, const char *name);

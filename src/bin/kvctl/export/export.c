@@ -43,8 +43,8 @@ static void
 warn_of_size(Export *e)
 {
 	Status st = status_fail(ST_BAD_VERSION,
-							"this stream has a string of %zu bytes, which Redis 8.8 and Valkey 9.1 cannot "
-							"load: for them, delete that entry and export again",
+							"this stream has a string of %zu bytes, which newer servers encode differently. "
+							"Redis 8.8 and Valkey 9.1 may crash on it, unless --for names them",
 							e->writer.ambiguous_size);
 
 	if (name_key(e->key.name, st) == st)
@@ -58,6 +58,10 @@ export_value(Export *e, Slice value, kv_elements *elements)
 	const Item string = { .kind = ITEM_MEMBER, .member = value };
 
 	KV_TRY(e->target->begin_key(e));
+	if (e->target->item == NULL) {
+		progress_update(&e->progress, ++e->keys, e->bytes);
+		return ctl_interrupted ? status_fail(ST_CLOSED, "interrupted") : ST_OK;
+	}
 	KV_TRY(elements != NULL ? export_elements(e, elements) : export_item(e, &string));
 	e->keys++;
 	if (e->key.type == TYPE_STREAM && e->writer.ambiguous_size != 0 && !e->told_of_stream)
@@ -102,9 +106,10 @@ export_database(Export *e, const kv_scan_options *o, int database)
 	kv_iter *it;
 	Status read = ST_OK, st = ST_OK;
 
-	KV_TRY((Status) kv_scan_attributes(e->ctl->client, o, &it));
+	KV_TRY((Status) kv_raw_scan_attributes_at(e->ctl->client, e->at, o, &it));
 	kv_iter_set_typed(it);
-	kv_raw_set_snapshot(it, e->snapshot);
+	if (e->at.revision == 0)
+		kv_raw_set_snapshot(it, e->snapshot);
 	kv_raw_set_database(e->ctl->client, database);
 	for (bool first = true; st == ST_OK && (read = (Status) kv_iter_next(it, &item)) != ST_NOT_FOUND;
 		 first = false) {
@@ -259,6 +264,7 @@ parse_server(const char *name, Export *e)
 			continue;
 		e->writer.format = servers[i].format;
 		e->for_valkey = servers[i].is_valkey;
+		e->writer.has_short_sizes = rdb_server_has_short_sizes(e->for_valkey, major, minor);
 		return true;
 	}
 	return false;

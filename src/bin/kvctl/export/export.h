@@ -27,7 +27,7 @@ typedef struct ExportTarget {
 	Status (*library)(Export *e, Slice text);
 	Status (*database)(Export *e, int database);
 	Status (*begin_key)(Export *e);
-	Status (*item)(Export *e, const Item *item);
+	Status (*item)(Export *e, const Item *item); /* NULL: it needs no values, and no end_key */
 	Status (*end_key)(Export *e);
 	/* Called also after a failure, with its status. */
 	Status (*close)(Export *e, Status st);
@@ -43,11 +43,13 @@ struct Export {
 	uint64_t keys, bytes, leased;
 	Progress progress;
 	bool for_valkey;
-	uint64_t snapshot;      /* of all databases; 0: none is fixed yet, or there are shards */
-	int only;               /* the one database that is exported; -1: all */
+	uint64_t snapshot; /* of all databases; 0: none is fixed yet, or there are shards */
+	kv_at at;          /* a moment of the history instead of a snapshot; TTLs are those that were left then */
+	int only;          /* the one database that is exported; -1: all */
 	const kv_bytes *prefix; /* NULL: none */
 	/* With --follow: called before each element, and may send commands. */
 	Status (*meanwhile)(Export *e);
+	Status (*before_sending)(Export *e); /* of commands that Redis runs at once; may be NULL */
 	struct Follow *follow;
 	bool told_of_marker, told_of_functions, told_of_stream;
 	/* A file: */
@@ -69,6 +71,7 @@ struct Export {
 	bool takes_deadlines; /* of fields: it has shown that */
 	uint64_t evicted;     /* by Redis, before the export */
 	uint64_t writes;      /* commands that Redis counts as writes, since the connection was opened */
+	uint64_t sent_writes; /* of these */
 	bool target_is_kvd;
 	bool in_transaction;
 	Buf queued; /* as `unanswered`, for all commands of the transaction */
@@ -101,6 +104,8 @@ Slice info_text(Slice info, const char *name);
 uint64_t info_number(Slice info, const char *name);
 /* As source_expect(). */
 KV_CHECK Status server_expect(Source *s, RedisValue *v, Slice *elements);
+/* For this error in answer to HPEXPIRE. */
+KV_CHECK Status server_explain_deadlines(Slice error);
 /* Adds a command that writes. `key` is for messages, and may be empty. */
 KV_CHECK Status server_write(Export *e, Slice key, const Slice *word, size_t n);
 /* Takes the answers to all commands that were added. */

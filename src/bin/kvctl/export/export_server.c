@@ -5,6 +5,8 @@
  * stream goes by RESTORE, because no commands make its groups as they are. TTLs are sent as durations, so the clock of
  * Redis does not matter.
  */
+#include <stdlib.h>
+
 #include "export.h"
 #include "port/clock.h"
 
@@ -61,6 +63,9 @@ server_settle(Export *e)
 	char refusal[STATUS_DETAIL_MAX] = "";
 	Status refused = ST_OK;
 
+	if (e->before_sending != NULL && e->writes > e->sent_writes)
+		KV_TRY(e->before_sending(e));
+	e->sent_writes = e->writes;
 	e->bytes += e->server.out.len;
 	e->out_of_step = true;
 	while (reader_left(&commands) > 0) {
@@ -156,6 +161,19 @@ info_has_config_file(Slice info)
 	return info_text(info, "config_file:").data != NULL; /* its value may be empty */
 }
 
+static bool
+has_short_sizes(const Export *e, Slice info)
+{
+	Slice version = info_text(info, e->for_valkey ? "valkey_version:" : "redis_version:");
+	char text[32] = "", *end;
+	unsigned long major;
+
+	if (version.len > 0)
+		memcpy(text, version.data, min_u64(version.len, sizeof text - 1));
+	major = strtoul(text, &end, 10);
+	return rdb_server_has_short_sizes(e->for_valkey, major, *end == '.' ? strtoul(end + 1, NULL, 10) : 0);
+}
+
 static Status
 open_server(Export *e, const char *name)
 {
@@ -176,6 +194,7 @@ open_server(Export *e, const char *name)
 									 "move its keys with redis-cli --cluster import");
 	e->for_valkey = info_text(info.text, "valkey_version:").len > 0;
 	e->evicted = info_number(info.text, "evicted_keys:");
+	e->writer.has_short_sizes = has_short_sizes(e, info.text);
 	version = info_text(info.text, "redis_version:");
 	e->writer.format = version.len > 1 && version.data[0] < '7' && version.data[1] == '.' ? RDB_FOR_REDIS_5
 																						  : RDB_FOR_REDIS_7;
@@ -222,6 +241,16 @@ ttl_text(uint64_t expire_ms, char room[INTEGER_TEXT_MAX])
 	return slice_of(room, integer_format(expire_ms > now ? (int64_t) (expire_ms - now) : 1, room));
 }
 
+Status
+server_explain_deadlines(Slice error)
+{
+	if (!slice_has_prefix(error, slice_str("ERR unknown command")))
+		return ST_BAD_REQUEST;
+	return status_fail(ST_BAD_REQUEST,
+					   "its fields have TTLs, which need Redis 7.4 or Valkey 9: upgrade Redis, or "
+					   "remove them in kvd with HPERSIST");
+}
+
 /* REQUIRES: the key was just deleted. An older server must get none of its fields, because they would stay forever. */
 static Status
 try_deadlines(Export *e)
@@ -236,10 +265,8 @@ try_deadlines(Export *e)
 	KV_TRY(note_queued(e, e->key.name));
 	st = server_expect(&e->server, &v, NULL);
 	e->takes_deadlines = st == ST_OK;
-	e->writes++;
-	if (st == ST_BAD_REQUEST && slice_has_prefix(v.text, slice_str("ERR unknown command")))
-		st = status_fail(st, "its fields have TTLs, which need Redis 7.4 or Valkey 9");
-	return st == ST_BAD_REQUEST ? name_key(e->key.name, st) : st;
+	e->sent_writes = ++e->writes;
+	return st == ST_BAD_REQUEST ? name_key(e->key.name, server_explain_deadlines(v.text)) : st;
 }
 
 static Status
@@ -430,7 +457,7 @@ server_forget(Export *e)
 	buf_free(&e->words);
 	buf_free(&e->unanswered);
 	buf_free(&e->queued);
-	e->n_words = e->n_queued = e->writes = 0;
+	e->n_words = e->n_queued = e->writes = e->sent_writes = 0;
 	e->selected = 0;
 	e->in_transaction = e->out_of_step = e->takes_deadlines = false;
 }

@@ -6,6 +6,7 @@
  */
 #include "follow.h"
 
+#include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
 #include <time.h>
@@ -18,7 +19,7 @@
 #define PAUSE_ROUNDS 3 /* so following takes at most a quarter of the time */
 #define IDLE_MS 4500   /* with its round, the marker's time advances every five seconds */
 #define LOOK_AROUND_MS 10000
-#define CHECK_COPY_MS 1000
+#define SLOW_FAILURE_MS 5000
 #define NAP_US 20000
 #define TOLD_MAX 16
 #define TRANSACTION_BYTES ((size_t) 256 << 20)
@@ -36,12 +37,19 @@ typedef struct Pace {
 	bool has_listened; /* since the last attempt of a round */
 } Pace;
 
-static volatile sig_atomic_t ending;
+static volatile sig_atomic_t ending, tells_of_ending;
 
 static void
 on_signal(int signo)
 {
+	static const char text[] =
+		"\nkvctl: ending with a last round; the same signal again ends it at once, and keeps the marker\n";
+	const int saved_errno = errno;
+
 	(void) signo;
+	if (tells_of_ending)
+		(void) !write(STDERR_FILENO, text, sizeof text - 1);
+	errno = saved_errno;
 	ending = 1;
 }
 
@@ -99,6 +107,54 @@ show_progress(const Follow *f, Pace *p)
 	p->is_announced = true;
 }
 
+/* ---- proofs */
+
+Export
+follow_second_export(Follow *f, const ExportTarget *target, const char *verb)
+{
+	Export e = { .ctl = f->ctl,
+				 .target = target,
+				 .only = f->export->only,
+				 .prefix = f->export->prefix,
+				 .follow = f,
+				 .told_of_marker = true };
+
+	clear_line(f);
+	progress_start(&e.progress, has_terminal(f), 0, verb);
+	e.progress.unit = "key";
+	return e;
+}
+
+Status
+follow_pin(Follow *f, RevertSteps *pin, kv_at at)
+{
+	const kv_range range = range_from(f->export->prefix, NULL, NULL);
+
+	if (pin->client == NULL)
+		KV_TRY(revert_begin(pin, f->ctl->client, at, &range));
+	return revert_keep(pin);
+}
+
+/* Fails unless Redis has what kvd had at the marker. A marker that is not whole has to wait for its round. */
+static Status
+prove_marker(Follow *f)
+{
+	KV_TRY(changes_check_history(f));
+	if (!f->must_compare || !f->marker.is_whole)
+		return ST_OK;
+	if (f->history_is_unproved) { /* the collected changes may be of two histories */
+		f->marker.last = (LastChange){ 0 };
+		KV_TRY(changes_begin(f, f->marker.cursor));
+		buf_clear(&f->seams);
+	}
+	if (!f->ctl->quiet && !has_terminal(f))
+		(void) fputs("comparing Redis with kvd\n", stderr);
+	KV_TRY(round_look_around(f)); /* for the clock */
+	KV_TRY(compare_with_marker(f));
+	f->must_compare = f->history_is_unproved = false;
+	return ST_OK;
+}
+
 /* ---- the start */
 
 /* Export.meanwhile. The watch is read during the first copy, too, because kvd's history may be shorter than that. */
@@ -106,18 +162,17 @@ static Status
 meanwhile(Export *e)
 {
 	Follow *f = e->follow;
-	uint64_t now_ms;
 
 	if (f->in_round)
 		return round_meanwhile(f);
-	now_ms = clock_mono_ms();
-	if (now_ms - f->listened_ms >= NAP_US / 1000)
-		KV_TRY(changes_listen(f));
-	if (now_ms - f->checked_ms < CHECK_COPY_MS)
-		return ST_OK;
-	f->checked_ms = now_ms;
-	KV_TRY(server_settle(e));
-	return target_check(f, e->writes);
+	return clock_mono_ms() - f->listened_ms >= NAP_US / 1000 ? changes_listen(f) : ST_OK;
+}
+
+/* Export.before_sending. As in a round, another client's write can only slip in during one round trip. */
+static Status
+check_before_sending(Export *e)
+{
+	return target_check(e->follow, e->sent_writes);
 }
 
 /* TargetKeyVisit */
@@ -130,11 +185,11 @@ count_key(Follow *f, Slice key, void *count)
 
 /* Notes that the chosen keys of Redis are to be deleted, if the user allows it. why: "" if Redis has no marker. */
 static Status
-plan_deletion(Follow *f, bool replaces, const char *why)
+plan_deletion(Follow *f, bool replaces, const char *why, uint64_t *doomed)
 {
 	const Export *e = f->export;
-	uint64_t keys[DATABASES] = { 0 }, sum = 0, clients;
-	char question[sizeof e->address.shown + 128];
+	uint64_t keys[DATABASES] = { 0 }, sum = 0, clients, libraries;
+	char question[sizeof e->address.shown + 192], also[64] = "";
 
 	KV_TRY(target_count_keys(f, keys, &clients));
 	for (int database = 0; database < DATABASES; database++) {
@@ -151,41 +206,55 @@ plan_deletion(Follow *f, bool replaces, const char *why)
 						   "Redis at %s has %" PRIu64
 						   " key%s already; add --replace, which deletes Redis' data first",
 						   e->address.shown, sum, sum == 1 ? "" : "s");
+	buf_clear(&f->loaded);
+	KV_TRY(round_look_around(f));
+	KV_TRY(obstacles_of_libraries(f, replaces, &libraries));
+	if (sum > 0)
+		KV_TRY(obstacles_of_keys(f));
+	if (libraries > 0)
+		(void) snprintf(also, sizeof also, " and %" PRIu64 " of the libraries", libraries);
 	(void) snprintf(question, sizeof question,
-					"This deletes %" PRIu64 " key%s of Redis at %s, which has %" PRIu64
+					"This deletes %" PRIu64 " key%s%s of Redis at %s, which has %" PRIu64
 					" other client%s. Go on?",
-					sum, sum == 1 ? "" : "s", e->address.shown, clients, clients == 1 ? "" : "s");
-	if (sum > 0 && confirm_can_ask(f->ctl) && !input_yes(question))
+					sum, sum == 1 ? "" : "s", also, e->address.shown, clients, clients == 1 ? "" : "s");
+	if (sum + libraries > 0 && confirm_can_ask(f->ctl) && !input_yes(question))
 		return status_fail(ST_CONDITION_FAILED, "nothing was done");
 	/* The first copy reads kvd later, so it has the changes that came during the question. */
 	KV_TRY(changes_begin(f, 0));
 	for (int database = 0; database < DATABASES; database++)
 		f->changes[database].is_flushed = keys[database] > 0;
+	*doomed = sum;
 	return ST_OK;
 }
 
 static Status
-make_first_copy(Follow *f, const Args *a)
+make_first_copy(Follow *f, const Args *a, uint64_t doomed)
 {
 	Export *e = f->export;
 	kv_info before;
 	Status st;
 
 	f->marker = (Marker){ .cursor = f->position };
-	buf_clear(&f->loaded);
-	KV_TRY(round_look_around(f));
 	f->libraries_differ = true;
-	KV_TRY(round_run(f, ROUND_BEFORE_COPY, 0));
-	f->has_begun = true;
+	f->must_compare = f->history_is_unproved = false;
+	f->deleted = doomed;
+	st = round_run(f, ROUND_BEFORE_COPY, 0);
+	f->has_begun = f->marker.cluster_id[0] != '\0'; /* Redis has run a transaction */
+	KV_TRY(st);
 	kv_get_info(f->ctl->client, &before);
 	be_patient(f->ctl);
 	progress_start(&e->progress, has_terminal(f), 0, "exported");
 	e->progress.unit = "key";
+	e->before_sending = check_before_sending;
 	st = export_keys(e);
+	if (st == ST_OK)
+		st = server_settle(e);
+	e->before_sending = NULL;
 	kv_set_timeout(f->ctl->client, before.timeout_ms);
 	KV_TRY(st);
 	/* Otherwise a failure of the first round would make the copy look like the writes of somebody else. */
 	KV_TRY(round_renew_marker(f));
+	f->deleted = 0;
 	progress_end(&e->progress, e->keys, e->bytes);
 	e->progress.shown = e->progress.logged = false;
 	export_warn_of_rest(e, a);
@@ -196,7 +265,7 @@ static Status
 start(Follow *f, const Args *a, bool replaces)
 {
 	char why[STATUS_DETAIL_MAX] = "";
-	uint64_t present;
+	uint64_t present, doomed = 0;
 	Status st;
 
 	KV_TRY((Status) kv_raw_open_twin(&f->nearby, f->ctl->client));
@@ -205,14 +274,22 @@ start(Follow *f, const Args *a, bool replaces)
 	st = target_read_marker(f);
 	if (st == ST_OK)
 		st = changes_begin(f, f->marker.cursor);
-	f->has_begun = st == ST_OK;
+	if (st == ST_OK)
+		st = prove_marker(f);
 	if (st != ST_NOT_FOUND && st != ST_FOREIGN && st != ST_NO_SPACE && st != ST_SNAPSHOT_GONE)
 		return st;
 	if (st != ST_NOT_FOUND)
 		(void) snprintf(why, sizeof why, "%s", status_detail());
+	if (f->must_compare) { /* a comparison leaves answers unread */
+		KV_TRY(target_connect(f));
+		st = target_read_marker(f);
+		if (st != ST_OK && st != ST_NOT_FOUND && st != ST_FOREIGN && st != ST_NO_SPACE)
+			return st;
+	}
+	f->has_begun = false;
 	KV_TRY(changes_begin(f, 0));
-	KV_TRY(plan_deletion(f, replaces, why));
-	return make_first_copy(f, a);
+	KV_TRY(plan_deletion(f, replaces, why, &doomed));
+	return make_first_copy(f, a, doomed);
 }
 
 /* ---- following */
@@ -251,8 +328,11 @@ run_round(Follow *f, Pace *p, RoundKind kind)
 		KV_TRY(connect_again(f));
 	if (kind == ROUND_LAST || f->listed_ms == 0 || marked_ms - f->listed_ms >= LOOK_AROUND_MS)
 		KV_TRY(round_look_around(f));
-	time_ms = clock_wall_ms();
-	KV_TRY(changes_catch_up(f));
+	do {
+		KV_TRY(prove_marker(f));
+		time_ms = clock_wall_ms();
+		KV_TRY(changes_catch_up(f));
+	} while (f->seams.len > 0);
 	KV_TRY(round_run(f, kind, time_ms));
 	took_ms = clock_mono_ms() - f->began_ms;
 	p->next_ms = clock_mono_ms() + max_u64(f->pause_ms, PAUSE_ROUNDS * took_ms);
@@ -324,6 +404,7 @@ static Status
 follow(Follow *f, Pace *p)
 {
 	for (;;) {
+		const uint64_t began_ms = clock_mono_ms();
 		bool is_last = ending;
 		Status st = is_last ? run_round(f, p, ROUND_LAST) : step(f, p);
 
@@ -331,8 +412,8 @@ follow(Follow *f, Pace *p)
 			continue;
 		if (st == ST_OK || !(st == ST_LOGIN_FAILED ? renew_login(f) : is_temporary(st)))
 			return st;
-		/* The last round is repeated once if it is the first to find that a connection is lost. */
-		if (is_last && p->marked_ms == 0)
+		/* The last round is repeated once if it is the first to find that a connection is lost, unless slowly. */
+		if ((is_last && p->marked_ms == 0) || (ending && clock_mono_ms() - began_ms >= SLOW_FAILURE_MS))
 			return ST_CLOSED;
 		prepare_retry(f, p);
 	}
@@ -348,6 +429,7 @@ follow_until_signal(Follow *f, Pace *p)
 	Status st;
 
 	ending = 0;
+	tells_of_ending = !f->ctl->quiet;
 	sigemptyset(&action.sa_mask);
 	for (int i = 0; i < 2; i++)
 		(void) sigaction(signals[i], &action, &before[i]);
@@ -381,14 +463,20 @@ test_number(const char *name, uint64_t usual)
 static int
 report_failure(Follow *f, Status st)
 {
-	char state[128], hint[256] = "";
+	char state[128], hint[320] = "";
 	bool cannot_continue =
 		st == ST_FOREIGN || st == ST_SNAPSHOT_GONE || st == ST_NO_SPACE || !f->marker.is_whole;
 
 	describe_redis(f, state, sizeof state);
 	if (f->has_begun && st != ST_CROSS_SHARD)
 		(void) snprintf(hint, sizeof hint, "%s; %s", state,
-						cannot_continue ? AGAIN : "the same command continues");
+						cannot_continue    ? AGAIN
+						: is_temporary(st) ? "the same command continues"
+										   : "once that is mended, the same command continues");
+	if (f->has_begun && f->deleted > 0)
+		(void) snprintf(hint, sizeof hint,
+						"--replace has deleted Redis' %" PRIu64 " old key%s, and %s; " AGAIN, f->deleted,
+						f->deleted == 1 ? "" : "s", state);
 	/* After FOREIGN, ctl_fail_hint() would ask kvd for its release, and kvd may be away. */
 	return ctl_fail_hint(f->ctl, st == ST_FOREIGN ? ST_BAD_REQUEST : (int) st, hint);
 }
@@ -423,6 +511,9 @@ follow_free(Follow *f)
 	kv_answer_free(f->libraries);
 	buf_free(&f->options);
 	buf_free(&f->loaded);
+	buf_free(&f->seams);
+	buf_free(&f->stored);
+	buf_free(&f->storing);
 	buf_free(&f->largest);
 	buf_free(&f->told_largest);
 }

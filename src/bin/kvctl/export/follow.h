@@ -6,6 +6,8 @@
  *
  * follow.c         the start, the pace of the rounds, failures, and the end
  * follow_changes.c the watch, and the keys that it has named
+ * follow_compare.c whether Redis equals kvd at the marker, where counts cannot tell
+ * follow_obstacles.c what would stop a copy
  * follow_round.c   one round
  * follow_target.c  what kvctl asks of Redis: its marker, its keys, and whether somebody else writes
  *
@@ -45,12 +47,27 @@ typedef struct Changes {
 
 #define MARKER_ID_BYTES 48
 
+/* The last change of a chosen key before a cursor. An old copy of kvd's data has another one there. */
+typedef struct LastChange {
+	uint64_t revision, time_ms; /* 0: it is not known */
+} LastChange;
+
+/* What INFO says. */
+typedef struct Counts {
+	char run_id[MARKER_ID_BYTES];
+	uint64_t writes, evicted;
+	uint64_t doubtful;       /* calls of commands that write only with some options, such as SORT */
+	uint64_t unsaved, saves; /* the first one grows with each real write; the second one with each save */
+} Counts;
+
 typedef struct Marker {
 	char cluster_id[MARKER_ID_BYTES], run_id[MARKER_ID_BYTES];
 	uint64_t cursor;
-	uint64_t time_ms; /* Redis has each write that kvd has answered before, by kvctl's clock */
-	uint64_t writes;  /* that Redis has counted; UNCOUNTED: it does not say */
+	uint64_t time_ms;  /* Redis has each write that kvd has answered before, by kvctl's clock */
+	uint64_t writes;   /* that Redis has counted; UNCOUNTED: it does not say */
+	uint64_t doubtful; /* as in Counts; UNCOUNTED: one of them may have written */
 	uint64_t evicted;
+	LastChange last;
 	bool is_whole;
 } Marker;
 
@@ -69,12 +86,18 @@ typedef struct Follow {
 	char cluster_id[MARKER_ID_BYTES];
 	uint64_t pause_ms; /* between two rounds, at least */
 	bool has_begun;    /* Redis has a marker of this export */
+	bool must_compare; /* only a comparison can show that Redis has the state of its marker */
+	uint64_t deleted;  /* keys of Redis, by --replace */
 
 	/* kvd: */
 	kv_client
 		*nearby; /* reads at the node that kvctl has reached first, until it fails; NULL: the leader reads */
 	kv_watch *watch;
 	uint64_t base, position; /* cursors */
+	LastChange last;         /* before `position` */
+	uint64_t watch_requests; /* that `seams` accounts for */
+	Buf seams; /* where the watch has connected anew; changes_check_history() has not seen them */
+	bool history_is_unproved; /* it could not tell at one of them */
 	Changes changes[DATABASES];
 	size_t changes_max;     /* bytes */
 	uint64_t listened_ms;   /* when the watch was last read */
@@ -90,11 +113,13 @@ typedef struct Follow {
 	uint32_t tried;     /* a bit for each database that Redis is known to have */
 	KeyTable write_commands; /* their names; empty: Redis does not say them */
 	bool told_uncounted;
-	Marker marker; /* the last one that Redis is known to have */
-	Buf loaded;    /* the libraries that kvctl has loaded there, each name followed by a space */
+	Marker marker;       /* the last one that Redis is known to have */
+	Buf stored, storing; /* the text of the marker in Redis; that in the open transaction */
+	Buf loaded;          /* the libraries that kvctl has loaded there, each name followed by a space */
 	char run_id[MARKER_ID_BYTES];
 	uint64_t writes_before; /* what Redis had counted when the connection was opened */
-	uint64_t checked_ms;    /* during the first copy */
+	Counts counts;          /* of the last check */
+	uint64_t counted_own;   /* kvctl's writes among them */
 	size_t transaction_max; /* bytes */
 
 	/* The round: */
@@ -128,9 +153,23 @@ follow_last_database(const Export *e)
 int export_follow(Export *e, const Args *a, bool replaces);
 /* As ctl_warn(), in place of the line of progress. */
 void follow_warn(Follow *f, const char *text);
+/* For another pass over the chosen keys of kvd. verb: for its progress. */
+Export follow_second_export(Follow *f, const ExportTarget *target, const char *verb);
+/* Call it often: kvd's history keeps this moment until revert_end(). */
+KV_CHECK Status follow_pin(Follow *f, RevertSteps *pin, kv_at at);
+
+/* ---- follow_compare.c */
+/* REQUIRES a whole marker. FOREIGN names the first difference. After a failure target_close() has to follow. */
+KV_CHECK Status compare_with_marker(Follow *f);
+
+/* ---- follow_obstacles.c */
+/* Fails at the first key of kvd that needs a database or a command that Redis refuses. */
+KV_CHECK Status obstacles_of_keys(Follow *f);
+/* Refuses Redis' own libraries that clash with kvd's. replaces: it counts them, and the next round deletes them. */
+KV_CHECK Status obstacles_of_libraries(Follow *f, bool replaces, uint64_t *doomed);
 
 /* ---- follow_changes.c */
-/* Forgets all changes, and opens the watch at this cursor; 0: now. SNAPSHOT_GONE. */
+/* Forgets all changes, and opens the watch at this cursor, which is the marker's; 0: now. SNAPSHOT_GONE. */
 KV_CHECK Status changes_begin(Follow *f, uint64_t cursor);
 /* Takes what the watch has, without waiting for more. It opens a watch again that has ended. */
 KV_CHECK Status changes_listen(Follow *f);
@@ -140,6 +179,8 @@ KV_CHECK Status changes_present(Follow *f, uint64_t *cursor);
 /* Reads the watch up to kvd's present version. */
 KV_CHECK Status changes_catch_up(Follow *f);
 KV_CHECK Status changes_check_cluster(Follow *f, kv_client *client);
+/* FOREIGN: kvd has another history than the one that the watch has followed. It may set Follow.must_compare. */
+KV_CHECK Status changes_check_history(Follow *f);
 bool changes_exist(const Changes *c);
 /* Moves Follow.changes into `taken`. */
 void changes_take(Follow *f, Changes taken[DATABASES]);
@@ -171,6 +212,10 @@ KV_CHECK Status target_read_marker(Follow *f);
  * kvctl's commands. own: so many of them it has counted as writes.
  */
 KV_CHECK Status target_check(Follow *f, uint64_t own);
+/* FOREIGN: the marker is not the one that kvctl has last read or stored. */
+KV_CHECK Status target_check_marker(Follow *f);
+/* For Follow.asked. */
+KV_CHECK Status target_select(Follow *f, int database);
 /* Adds the command that stores a marker, and completes *m. */
 KV_CHECK Status target_write_marker(Follow *f, Marker *m, Slice libraries);
 /* Says in the marker that Redis lacks a part of the data. It leaves status_detail() as it is. */

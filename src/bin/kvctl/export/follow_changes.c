@@ -127,8 +127,9 @@ explain(Status st)
 	return st;
 }
 
+/* from 0: now. */
 static Status
-open_watch(Follow *f)
+open_at(const Follow *f, uint64_t from, kv_watch **out)
 {
 	const Export *e = f->export;
 	char cursor[INTEGER_TEXT_MAX + 1] = "";
@@ -137,14 +138,97 @@ open_watch(Follow *f)
 								 .flags = KV_WATCH_KEYS_ONLY | KV_WATCH_NO_EXPIRY,
 								 .progress_ms = PROGRESS_MS };
 	uint16_t databases = (uint16_t) (e->only >= 0 ? 1U << e->only : (1U << DATABASES) - 1);
+
+	if (from != 0)
+		(void) snprintf(cursor, sizeof cursor, "%" PRIu64, from);
+	return explain(
+		(Status) kv_raw_watch_open(f->nearby != NULL ? f->nearby : f->ctl->client, &o, databases, out));
+}
+
+/* A place at which the watch has gone on over a new connection. */
+typedef struct Seam {
+	LastChange last;
+	uint64_t cursor;
+} Seam;
+
+/* REQUIRES that Follow.last and Follow.position have nothing from the new connection. */
+static Status
+note_seam(Follow *f)
+{
+	const Seam seam = { f->last, max_u64(f->position, f->last.revision + 1) };
+	const uint64_t before = f->watch_requests;
+
+	f->watch_requests = kv_raw_watch_requests(f->watch);
+	if (f->watch_requests == before || f->position == 0 ||
+		(f->seams.len > 0 && memcmp(f->seams.data + f->seams.len - sizeof seam, &seam, sizeof seam) == 0))
+		return ST_OK;
+	return buf_append(&f->seams, &seam, sizeof seam);
+}
+
+static Status
+open_watch(Follow *f)
+{
 	uint64_t present;
 
 	KV_TRY(changes_present(f, &present));
-	if (f->position != 0)
-		(void) snprintf(cursor, sizeof cursor, "%" PRIu64, f->position);
-	KV_TRY(explain((Status) kv_raw_watch_open(f->nearby != NULL ? f->nearby : f->ctl->client, &o, databases,
-											  &f->watch)));
+	KV_TRY(open_at(f, f->position, &f->watch));
+	f->watch_requests = 0;
+	KV_TRY(note_seam(f));
 	return note_position(f);
+}
+
+static Status
+refuse_old_copy(void)
+{
+	return status_fail(ST_FOREIGN,
+					   "kvd lacks writes that it had before, so it runs on an old copy of its data");
+}
+
+/* The watch begins at the seam's last change. It has to give that change, and no other one before the seam. */
+static Status
+check_seam(const Follow *f, const Seam *seam, kv_watch *watch)
+{
+	bool has_met = false;
+	kv_info info;
+
+	kv_get_info(f->ctl->client, &info);
+	for (uint64_t until_ms = clock_mono_ms() + (uint64_t) info.timeout_ms + PROGRESS_MS;
+		 clock_mono_ms() < until_ms;) {
+		const kv_change *change;
+		Status st = (Status) kv_watch_next(watch, LISTEN_MAX_MS, &change);
+		const char *text = kv_watch_cursor(watch);
+		uint64_t cursor;
+
+		if (st != ST_OK && st != ST_TIMEOUT)
+			return st;
+		if (st == ST_OK && change->revision < seam->cursor) {
+			if (change->revision != seam->last.revision || change->time_ms != seam->last.time_ms)
+				return refuse_old_copy();
+			has_met = true;
+		}
+		if (text != NULL && integer_parse_u64(slice_str(text), &cursor) && cursor >= seam->cursor)
+			return has_met ? ST_OK : refuse_old_copy();
+	}
+	return status_fail(ST_TIMEOUT, "the node of kvd that kvctl watches stays behind its leader");
+}
+
+Status
+changes_check_history(Follow *f)
+{
+	for (; f->seams.len > 0; f->seams.len -= sizeof(Seam)) {
+		const Seam *seam = (const Seam *) (const void *) (f->seams.data + f->seams.len) - 1;
+		kv_watch *watch = NULL;
+		Status st = seam->last.revision != 0 ? open_at(f, seam->last.revision, &watch) : ST_SNAPSHOT_GONE;
+
+		if (st == ST_OK)
+			st = check_seam(f, seam, watch);
+		kv_watch_close(watch);
+		if (st == ST_SNAPSHOT_GONE)
+			f->history_is_unproved = f->must_compare = true;
+		else
+			KV_TRY(st);
+	}
+	return ST_OK;
 }
 
 void
@@ -163,6 +247,8 @@ changes_begin(Follow *f, uint64_t cursor)
 	changes_close_watch(f);
 	changes_free(f->changes);
 	f->position = cursor;
+	f->last = cursor != 0 ? f->marker.last : (LastChange){ 0 };
+	buf_clear(&f->seams);
 	st = open_watch(f);
 	f->base = f->position;
 	return st;
@@ -179,6 +265,9 @@ changes_listen(Follow *f)
 		KV_TRY(open_watch(f));
 	do {
 		st = (Status) kv_watch_next(f->watch, 0, &change);
+		KV_TRY(note_seam(f));
+		if (st == ST_OK)
+			f->last = (LastChange){ change->revision, change->time_ms };
 		for (size_t i = 0; st == ST_OK && i < change->count; i++)
 			KV_TRY(note_event(f, (const kv_raw_event *) (const void *) change->events[i]));
 		f->listened_ms = clock_mono_ms();
@@ -241,10 +330,7 @@ changes_present(Follow *f, uint64_t *cursor)
 	if (*cursor == 0)
 		return refuse_shards();
 	KV_TRY(changes_check_cluster(f, f->ctl->client));
-	if (*cursor < f->position)
-		return status_fail(ST_FOREIGN,
-						   "kvd lacks writes that it had before, so it runs on an old copy of its data");
-	return ST_OK;
+	return *cursor < f->position ? refuse_old_copy() : ST_OK;
 }
 
 Status

@@ -35,7 +35,8 @@ reader_of_round(const Follow *f)
 static Status
 begin_transaction(Follow *f)
 {
-	return server_begin(f->export, follow_first_database(f->export), slice_str(EXPORT_MARKER));
+	KV_TRY(server_begin(f->export, follow_first_database(f->export), slice_str(EXPORT_MARKER)));
+	return target_check_marker(f); /* from here on, WATCH guards it */
 }
 
 /* The check comes last, so another client's write can only slip in during one round trip. */
@@ -47,13 +48,22 @@ commit_transaction(Follow *f, const Marker *m)
 	Status st;
 
 	KV_TRY(server_settle(e));
-	if (f->has_read)
+	if (f->has_read) {
 		KV_TRY(changes_check_cluster(f, reader_of_round(f)));
+		KV_TRY(changes_listen(f));
+	}
+	KV_TRY(changes_check_history(f));
 	/* kvd-redis-server counts a command when it is queued, and Redis when it runs. */
 	st = target_check(f, e->target_is_kvd ? e->writes : f->committed_writes);
+	if (st == ST_OK && f->must_compare && f->marker.is_whole)
+		st = status_fail(ST_BUSY, "Redis has to be compared with kvd before the next round");
 	if (st == ST_OK)
 		st = server_commit(e, &partly);
 	if (st == ST_OK) {
+		const Buf old = f->stored;
+
+		f->stored = f->storing;
+		f->storing = old;
 		f->marker = *m;
 		f->committed_writes = e->writes;
 		st = target_check(f, e->writes);
@@ -85,17 +95,6 @@ split_transaction(Follow *f)
 	return export_to_server.database(f->export, f->database);
 }
 
-/* kvd's history could drop the revision of a long round. */
-static Status
-pin_revision(Follow *f)
-{
-	const kv_range range = range_from(f->export->prefix, NULL, NULL);
-
-	if (f->pin.client == NULL)
-		KV_TRY(revert_begin(&f->pin, f->ctl->client, f->at, &range));
-	return revert_keep(&f->pin);
-}
-
 /* For failures of reads at the revision. The watch has no gap, so the next round reads at a newer one. */
 static Status
 repeat_if_gone(Status st)
@@ -114,7 +113,7 @@ round_meanwhile(Follow *f)
 	if (now_ms - f->listened_ms < LISTEN_EVERY_MS)
 		return ST_OK;
 	KV_TRY(changes_listen(f));
-	return now_ms - f->began_ms >= PIN_AFTER_MS ? pin_revision(f) : ST_OK;
+	return now_ms - f->began_ms >= PIN_AFTER_MS ? follow_pin(f, &f->pin, f->at) : ST_OK;
 }
 
 /* ---- deletions */
@@ -381,8 +380,11 @@ round_look_around(Follow *f)
 static Status
 copy_libraries(Follow *f, Buf *names)
 {
+	uint64_t doomed;
+
 	if (!f->libraries_differ || f->libraries == NULL)
 		return buf_set(names, slice_buf(&f->loaded));
+	KV_TRY(obstacles_of_libraries(f, false, &doomed));
 	for (size_t start = 0, end = 0; end < f->loaded.len; end++) {
 		const Slice word[] = { slice_str("FUNCTION"), slice_str("DELETE"),
 							   slice_of(f->loaded.data + start, end - start) };
@@ -453,7 +455,9 @@ name_slow_key(Follow *f)
 Status
 round_run(Follow *f, RoundKind kind, uint64_t time_ms)
 {
-	Marker m = { .cursor = f->position, .time_ms = time_ms, .is_whole = kind != ROUND_BEFORE_COPY };
+	Marker m = {
+		.cursor = f->position, .time_ms = time_ms, .last = f->last, .is_whole = kind != ROUND_BEFORE_COPY
+	};
 	Changes taken[DATABASES];
 	Buf libraries = { 0 };
 	Status st;

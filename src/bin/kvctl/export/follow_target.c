@@ -3,7 +3,7 @@
  *
  * If programs have gone back to Redis and kvd then returns, a late round would overwrite their data. So the marker has
  * the number of writes that Redis has counted, including the round that stores it. Any other number ends kvctl.
- * A restart of Redis sets its count to 0, and changes its run_id.
+ * A restart of Redis sets its count to 0, and changes its run_id. Then only a comparison can tell.
  */
 #include <inttypes.h>
 
@@ -11,12 +11,6 @@
 #include "follow.h"
 
 #define SCAN_COUNT "1000"
-
-/* What INFO says. */
-typedef struct Counts {
-	char run_id[MARKER_ID_BYTES];
-	uint64_t writes, evicted;
-} Counts;
 
 static void
 set_id(char out[MARKER_ID_BYTES], Slice id)
@@ -31,8 +25,8 @@ database_of_redis(const Follow *f, int database)
 	return f->export->address.database >= 0 ? f->export->address.database : database;
 }
 
-static Status
-select_database(Follow *f, int database)
+Status
+target_select(Follow *f, int database)
 {
 	int there = database_of_redis(f, database);
 	RedisValue v;
@@ -52,20 +46,33 @@ Status
 target_try_database(Follow *f, int database)
 {
 	if ((f->tried >> database & 1) == 0)
-		KV_TRY(select_database(f, database));
+		KV_TRY(target_select(f, database));
 	f->tried |= 1U << database;
 	return ST_OK;
 }
 
 /* ---- writes and evictions */
 
+/* Redis counts these as writes even if they only read. */
+static bool
+is_doubtful(Slice command)
+{
+	static const char *const names[] = { "sort", "georadius", "georadiusbymember", "bitfield", "getex" };
+
+	for (size_t i = 0; i < sizeof names / sizeof *names; i++)
+		if (slice_eq(command, slice_str(names[i])))
+			return true;
+	return false;
+}
+
 /* Each line is "cmdstat_NAME:calls=N,...". */
-static uint64_t
-sum_of_writes(const Follow *f, Slice stats)
+static void
+sum_calls(const Follow *f, Slice stats, Counts *out)
 {
 	const Slice before = slice_str("cmdstat_"), after = slice_str(":calls=");
-	uint64_t sum = 0, calls;
+	uint64_t calls;
 
+	out->writes = 0;
 	for (size_t at = 0, end; at < stats.len; at = end + 1) {
 		size_t colon = at, comma;
 
@@ -80,9 +87,10 @@ sum_of_writes(const Follow *f, Slice stats)
 			key_table_find(&f->write_commands,
 						   slice_of(stats.data + at + before.len, colon - at - before.len)) != NULL &&
 			integer_parse_u64(slice_of(stats.data + colon + after.len, comma - colon - after.len), &calls))
-			sum += calls;
+			*(is_doubtful(slice_of(stats.data + at + before.len, colon - at - before.len)) ? &out->doubtful
+																						   : &out->writes) +=
+				calls;
 	}
-	return sum;
 }
 
 static Status
@@ -93,14 +101,19 @@ read_counts(Follow *f, Counts *out)
 	KV_TRY(source_say(&f->asked, "INFO server"));
 	KV_TRY(source_say(&f->asked, "INFO stats"));
 	KV_TRY(source_say(&f->asked, "INFO commandstats"));
+	KV_TRY(source_say(&f->asked, "INFO persistence"));
+	*out = (Counts){ .writes = UNCOUNTED };
 	KV_TRY(server_expect(&f->asked, &v, NULL));
 	set_id(out->run_id, info_text(v.text, "run_id:"));
 	KV_TRY(server_expect(&f->asked, &v, NULL));
 	out->evicted = info_number(v.text, "evicted_keys:");
 	KV_TRY(source_answer(&f->asked, &v, NULL));
 	/* The INFO before has a line there, unless Redis hides them. */
-	out->writes = f->write_commands.n > 0 && info_text(v.text, "cmdstat_").len > 0 ? sum_of_writes(f, v.text)
-																				   : UNCOUNTED;
+	if (f->write_commands.n > 0 && info_text(v.text, "cmdstat_").len > 0)
+		sum_calls(f, v.text, out);
+	KV_TRY(server_expect(&f->asked, &v, NULL));
+	out->unsaved = info_number(v.text, "rdb_changes_since_last_save:");
+	out->saves = info_number(v.text, "rdb_saves:") + info_number(v.text, "rdb_last_save_time:");
 	return ST_OK;
 }
 
@@ -125,6 +138,14 @@ expected_writes(const Follow *f, uint64_t own)
 	return f->writes_before == UNCOUNTED ? UNCOUNTED : f->writes_before + own;
 }
 
+/* Redis' count of changes tells that only if kvctl has not written, and Redis has not saved. */
+static bool
+is_unchanged(const Follow *f, const Counts *found, uint64_t own)
+{
+	return !f->export->target_is_kvd && own == f->counted_own && found->saves == f->counts.saves &&
+		   found->unsaved == f->counts.unsaved;
+}
+
 Status
 target_check(Follow *f, uint64_t own)
 {
@@ -133,6 +154,9 @@ target_check(Follow *f, uint64_t own)
 	KV_TRY(read_counts(f, &found));
 	if (strcmp(found.run_id, f->run_id) != 0) /* a proxy has kept the connection */
 		return status_fail(ST_CLOSED, "another Redis answers at %s now", f->export->address.shown);
+	f->must_compare |= found.doubtful != f->counts.doubtful && !is_unchanged(f, &found, own);
+	f->counts = found;
+	f->counted_own = own;
 	return compare_counts(&found, expected_writes(f, own), f->export->evicted);
 }
 
@@ -180,6 +204,8 @@ note_counts(Follow *f, Counts *found)
 	KV_TRY(read_counts(f, found));
 	memcpy(f->run_id, found->run_id, sizeof f->run_id);
 	f->writes_before = found->writes;
+	f->counts = *found;
+	f->counted_own = 0;
 	f->export->evicted = found->evicted;
 	if (found->writes == UNCOUNTED && !f->told_uncounted)
 		ctl_warn(f->ctl,
@@ -233,6 +259,10 @@ format_marker(const Follow *f, const Marker *m, Slice libraries, Buf *out)
 	KV_TRY(put_text(out, "run_id", slice_str(m->run_id)));
 	if (m->writes != UNCOUNTED)
 		KV_TRY(buf_printf(out, ",\"writes\":%" PRIu64, m->writes));
+	if (m->doubtful != UNCOUNTED)
+		KV_TRY(buf_printf(out, ",\"doubtful\":%" PRIu64, m->doubtful));
+	KV_TRY(buf_printf(out, ",\"last_revision\":%" PRIu64 ",\"last_time_ms\":%" PRIu64, m->last.revision,
+					  m->last.time_ms));
 	return buf_printf(out, ",\"evicted\":%" PRIu64 "}", m->evicted);
 }
 
@@ -240,20 +270,18 @@ Status
 target_write_marker(Follow *f, Marker *m, Slice libraries)
 {
 	Export *e = f->export;
-	Buf text = { 0 };
-	Status st;
 
 	KV_TRY(export_to_server.database(e, follow_first_database(e)));
 	memcpy(m->cluster_id, f->cluster_id, sizeof m->cluster_id);
 	memcpy(m->run_id, f->run_id, sizeof m->run_id);
 	m->writes = expected_writes(f, e->writes + 1);
 	m->evicted = e->evicted;
-	st = format_marker(f, m, libraries, &text);
-	if (st == ST_OK)
-		st = server_write(e, slice_str(EXPORT_MARKER),
-						  (const Slice[]){ slice_str("SET"), slice_str(EXPORT_MARKER), slice_buf(&text) }, 3);
-	buf_free(&text);
-	return st;
+	m->doubtful = f->must_compare ? UNCOUNTED : f->counts.doubtful;
+	buf_clear(&f->storing);
+	KV_TRY(format_marker(f, m, libraries, &f->storing));
+	return server_write(e, slice_str(EXPORT_MARKER),
+						(const Slice[]){ slice_str("SET"), slice_str(EXPORT_MARKER), slice_buf(&f->storing) },
+						3);
 }
 
 /* A full Redis takes no SET. Without a marker it is not continued either. */
@@ -304,6 +332,9 @@ parse_member(const Follow *f, Json *j, Slice name, Parsed *p)
 	} numbers[] = { { "cursor", &m->cursor },
 					{ "time_ms", &m->time_ms },
 					{ "writes", &m->writes },
+					{ "doubtful", &m->doubtful },
+					{ "last_revision", &m->last.revision },
+					{ "last_time_ms", &m->last.time_ms },
 					{ "evicted", &m->evicted } };
 	Slice text;
 
@@ -331,7 +362,7 @@ parse_marker(const Follow *f, Slice text, Parsed *p)
 	bool begun = false, found;
 	Slice name;
 
-	p->marker.writes = UNCOUNTED;
+	p->marker.writes = p->marker.doubtful = UNCOUNTED;
 	while (json_member(&j, &begun, &p->name, &name, &found) == ST_OK) {
 		if (!found)
 			return json_end(&j) == ST_OK && p->marker.cursor != 0;
@@ -348,6 +379,36 @@ can_be_completed(const Follow *f, const Marker *m, const Counts *found)
 	return f->base != 0 && m->cursor == f->marker.cursor && strcmp(found->run_id, m->run_id) == 0;
 }
 
+/* Anything but a string is as good as an empty one. */
+static Status
+get_marker(Follow *f, RedisValue *v)
+{
+	Status st;
+
+	KV_TRY(target_select(f, follow_first_database(f->export)));
+	KV_TRY(source_say(&f->asked, "GET " EXPORT_MARKER));
+	st = server_expect(&f->asked, v, NULL);
+	if (st != ST_OK && (st != ST_BAD_REQUEST || !slice_has_prefix(v->text, slice_str("WRONGTYPE"))))
+		return st;
+	if (v->kind != REDIS_STRING)
+		v->text = slice_str("");
+	return ST_OK;
+}
+
+Status
+target_check_marker(Follow *f)
+{
+	RedisValue v;
+
+	KV_TRY(get_marker(f, &v));
+	if (slice_eq(v.text, slice_buf(&f->stored)))
+		return ST_OK;
+	f->has_begun = false;
+	return status_fail(ST_FOREIGN,
+					   "somebody else has %s the key " EXPORT_MARKER " in Redis, such as another export",
+					   v.kind == REDIS_NULL ? "deleted" : "written");
+}
+
 static Status
 read_marker(Follow *f, Parsed *p)
 {
@@ -355,15 +416,12 @@ read_marker(Follow *f, Parsed *p)
 	bool is_marker, restarted;
 	Counts found;
 	RedisValue v;
-	Status st;
 
-	KV_TRY(select_database(f, follow_first_database(f->export)));
-	KV_TRY(source_say(&f->asked, "GET " EXPORT_MARKER));
-	st = server_expect(&f->asked, &v, NULL);
-	if (st != ST_OK && (st != ST_BAD_REQUEST || !slice_has_prefix(v.text, slice_str("WRONGTYPE"))))
-		return st;
+	KV_TRY(get_marker(f, &v));
+	KV_TRY(buf_set(&f->stored, v.text));
 	is_marker = v.kind == REDIS_STRING && parse_marker(f, v.text, p);
 	KV_TRY(note_counts(f, &found));
+	f->has_begun = false; /* so no message speaks of a state that Redis has lost */
 	if (v.kind == REDIS_NULL)
 		return status_fail(ST_NOT_FOUND, "Redis no longer has the key " EXPORT_MARKER);
 	if (!is_marker)
@@ -376,7 +434,10 @@ read_marker(Follow *f, Parsed *p)
 	if (!m->is_whole && !can_be_completed(f, m, &found))
 		return status_fail(ST_FOREIGN,
 						   "Redis has only a part of the data, because an export has stopped halfway");
+	f->marker = *m;
+	f->has_begun = true;
 	restarted = strcmp(found.run_id, m->run_id) != 0;
+	f->must_compare |= restarted || found.doubtful != m->doubtful;
 	return compare_counts(&found, restarted ? 0 : m->writes, restarted ? 0 : m->evicted);
 }
 
@@ -387,7 +448,6 @@ target_read_marker(Follow *f)
 	Status st = read_marker(f, &p);
 
 	if (st == ST_OK) {
-		f->marker = p.marker;
 		f->libraries_differ = true;
 		st = buf_set(&f->loaded, slice_buf(&p.libraries));
 	}
@@ -470,7 +530,7 @@ Status
 target_each_key(Follow *f, int database, TargetKeyVisit visit, void *arg)
 {
 	Buf pattern = { 0 }, cursor = { 0 }, keys = { 0 };
-	Status st = select_database(f, database);
+	Status st = target_select(f, database);
 
 	if (st == ST_OK)
 		st = make_pattern(f->export->prefix, &pattern);

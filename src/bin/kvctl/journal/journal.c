@@ -3,6 +3,7 @@
  */
 #include "journal.h"
 
+#include <errno.h>
 #include <inttypes.h>
 #include <unistd.h>
 
@@ -16,7 +17,8 @@
 #define DEFAULT_PREFIX "kvd:journal:"
 #define RECENT_KEYS 10000  /* are read back after a pause */
 #define PAUSE_NS SECOND_NS /* a longer pause is reported */
-#define RETRY_US 10000     /* a client without a server must not spin */
+#define DELETE_KEYS 500
+#define RETRY_US 10000 /* a client without a server must not spin */
 #define PROGRESS_NS (100 * MS_NS)
 #define LATER_HINT "the keys are kept, so check them later with --check"
 
@@ -33,7 +35,7 @@ typedef struct Writing {
 	off_t line[RECENT_KEYS]; /* a ring of the positions in the file */
 } Writing;
 
-static volatile sig_atomic_t stops_writing;
+static volatile sig_atomic_t stops_writing, tells_of_stop;
 static kv_client *volatile cancelled_client; /* by the second signal */
 
 bool
@@ -113,6 +115,36 @@ warn_of_own_machine(const Journal *j)
 		ctl_warn(j->ctl,
 				 "a node runs on this machine, so a power cut may take the end of the file together with "
 				 "the writes; run kvctl journal on another machine");
+}
+
+static void
+cluster_text(const Journal *j, char out[JOURNAL_CLUSTER_MAX])
+{
+	kv_info info;
+
+	kv_get_info(j->client, &info);
+	for (size_t i = 0; i < sizeof info.cluster_id; i++)
+		(void) snprintf(out + 2 * i, 3, "%02x", info.cluster_id[i]);
+}
+
+/* A restored backup has a new id, too. It is checked if it has any key of the journal. */
+static Status
+check_cluster(const Journal *j)
+{
+	char cluster[JOURNAL_CLUSTER_MAX];
+	uint64_t keys;
+
+	cluster_text(j, cluster);
+	if (strcmp(cluster, j->cluster) == 0)
+		return ST_OK;
+	KV_TRY((Status) kv_count(j->client, &(kv_range){ .prefix = kv_str(j->prefix) }, NULL, &keys));
+	if (keys == 0)
+		return status_fail(ST_BAD_REQUEST,
+						   "this is another cluster, or a restored one, and it has no key of \"%s\": "
+						   "check the address, or restore a later backup",
+						   j->path);
+	ctl_warn(j->ctl, "this is another cluster, or a restored one, so it lacks the writes after its backup");
+	return ST_OK;
 }
 
 /* ---- writing */
@@ -265,15 +297,37 @@ check_all(Journal *j, bool has_written)
 	return j->lost > 0 ? EXIT_ABSENT : EXIT_DONE;
 }
 
+/* For a user who may not delete ranges. */
+static Status
+delete_by_name(const Journal *j, uint64_t last)
+{
+	for (uint64_t serial = 1; serial <= last;) {
+		char key[DELETE_KEYS][JOURNAL_KEY_MAX];
+		kv_bytes word[1 + DELETE_KEYS] = { kv_str("DEL") };
+		kv_answer *answer;
+		size_t n = 0;
+
+		for (; n < DELETE_KEYS && serial <= last; n++) {
+			(void) snprintf(key[n], sizeof key[n], "%s%" PRIu64, j->prefix, serial++);
+			word[1 + n] = kv_str(key[n]);
+		}
+		KV_TRY((Status) kv_call(j->client, word, 1 + n, NULL, &answer));
+		kv_answer_free(answer);
+	}
+	return ST_OK;
+}
+
 /* This also deletes the writes whose outcome was unknown. */
 static int
-delete_keys(Journal *j)
+delete_keys(Journal *j, uint64_t last)
 {
 	char hint[JOURNAL_PREFIX_MAX + 64];
 	Status st = journal_seal(j);
 
 	if (st == ST_OK)
 		st = (Status) kv_drop_range(j->client, &(kv_range){ .prefix = kv_str(j->prefix) }, NULL, NULL);
+	if (st == ST_DENIED)
+		st = delete_by_name(j, last);
 	(void) snprintf(hint, sizeof hint, "delete the keys with: kvctl del --prefix '%s'", j->prefix);
 	return st == ST_OK ? EXIT_DONE : fail(j, st, hint);
 }
@@ -281,11 +335,18 @@ delete_keys(Journal *j)
 static void
 interrupt(int number)
 {
+	static const char text[] =
+		"\nkvctl: checking the writes, as soon as kvd answers; a second Ctrl-C ends that\n";
+	const int saved_errno = errno;
+
 	(void) number;
 	if (stops_writing) {
 		ctl_interrupted = 1;
 		kv_cancel(cancelled_client);
+	} else if (tells_of_stop) {
+		(void) !write(STDERR_FILENO, text, sizeof text - 1);
 	}
+	errno = saved_errno;
 	stops_writing = 1;
 }
 
@@ -300,6 +361,7 @@ write_and_check(Writing *w, bool keeps)
 	int code;
 
 	stops_writing = 0;
+	tells_of_stop = !j->ctl->quiet;
 	cancelled_client = j->client;
 	(void) sigemptyset(&action.sa_mask);
 	for (size_t i = 0; i < 2; i++)
@@ -316,7 +378,7 @@ write_and_check(Writing *w, bool keeps)
 		code = check_all(j, true);
 	}
 	if (code == EXIT_DONE && !keeps)
-		code = delete_keys(j);
+		code = delete_keys(j, w->serial);
 	for (size_t i = 0; i < 2; i++)
 		(void) sigaction(endings[i], &before[i], NULL);
 	return code;
@@ -340,6 +402,7 @@ keep_journal(Journal *j, const Args *a)
 	j->client = ctl_client(j->ctl, &code);
 	if (j->client == NULL)
 		return code;
+	cluster_text(j, j->cluster);
 	st = refuse_cache(j);
 	if (st == ST_OK)
 		st = journal_create(j);
@@ -357,6 +420,7 @@ static int
 check_journal(Journal *j, const Args *a)
 {
 	int code = EXIT_DONE;
+	Status st;
 
 	if (a->option[RATE] != NULL || a->option[DURATION] != NULL || a->option[KEY_PREFIX] != NULL)
 		return ctl_usage(j->ctl, "--check writes nothing, so it takes no --rate, --duration or --prefix");
@@ -365,6 +429,9 @@ check_journal(Journal *j, const Args *a)
 	j->client = ctl_client(j->ctl, &code);
 	if (j->client == NULL)
 		return code;
+	st = check_cluster(j);
+	if (st != ST_OK)
+		return fail(j, st, "");
 	journal_report_begin(j);
 	return check_all(j, false);
 }

@@ -13,6 +13,7 @@
 
 #define JOURNAL_PREFIX_MAX 160 /* with the random part */
 #define JOURNAL_KEY_MAX (JOURNAL_PREFIX_MAX + 24)
+#define JOURNAL_CLUSTER_MAX 40
 #define JOURNAL_RANDOM_DIGITS 16
 
 typedef struct Journal {
@@ -21,6 +22,7 @@ typedef struct Journal {
 	const char *path;
 	FILE *file;
 	char prefix[JOURNAL_PREFIX_MAX];
+	char cluster[JOURNAL_CLUSTER_MAX]; /* the id of the one that has got the writes */
 	bool shows_progress;
 	uint64_t acknowledged;
 	uint64_t failed, unknown; /* writes that were certainly not applied; that may have been */
@@ -35,7 +37,7 @@ bool journal_is_outage(int code);
 /* ---- journal_file.c. Trouble with the file is USAGE */
 /* It never replaces a file. */
 KV_CHECK Status journal_create(Journal *j);
-/* Sets the prefix. */
+/* Sets the prefix and the cluster. */
 KV_CHECK Status journal_open(Journal *j);
 /* *at: the position of the new line. */
 KV_CHECK Status journal_append(Journal *j, const char *key, off_t *at);

@@ -13,7 +13,7 @@
 
 #define HEAD "# kvctl journal 1 "
 #define SEAL "# deleted\n"
-#define LINE_BYTES (JOURNAL_KEY_MAX + 32)
+#define LINE_BYTES (JOURNAL_KEY_MAX + JOURNAL_CLUSTER_MAX + 32) /* also the first one */
 #define BATCH_KEYS 500
 #define RETRY_US 100000
 
@@ -42,7 +42,7 @@ journal_create(Journal *j)
 	j->file = fopen(j->path, "w+x");
 	if (j->file == NULL)
 		return status_fail_errno(ST_USAGE, "cannot make \"%s\"", j->path);
-	(void) fprintf(j->file, HEAD "%s\n", j->prefix);
+	(void) fprintf(j->file, HEAD "%s %s\n", j->prefix, j->cluster);
 	return flush(j);
 }
 
@@ -78,7 +78,8 @@ journal_seal(Journal *j)
 Status
 journal_open(Journal *j)
 {
-	char line[sizeof HEAD + JOURNAL_PREFIX_MAX - 1] = "", end[sizeof SEAL] = "";
+	char line[sizeof HEAD + JOURNAL_PREFIX_MAX + JOURNAL_CLUSTER_MAX] = "", end[sizeof SEAL] = "";
+	const char *prefix = line + strlen(HEAD), *space;
 
 	j->file = fopen(j->path, "r");
 	if (j->file == NULL || (fgets(line, sizeof line, j->file) == NULL && ferror(j->file)))
@@ -86,7 +87,9 @@ journal_open(Journal *j)
 	if (!slice_has_prefix(slice_str(line), slice_str(HEAD)) || strchr(line, '\n') == NULL)
 		return status_fail(ST_USAGE, "\"%s\" is no file of kvctl journal", j->path);
 	*strchr(line, '\n') = '\0';
-	(void) snprintf(j->prefix, sizeof j->prefix, "%s", line + strlen(HEAD));
+	space = prefix + strcspn(prefix, " ");
+	(void) snprintf(j->prefix, sizeof j->prefix, "%.*s", (int) (space - prefix), prefix);
+	(void) snprintf(j->cluster, sizeof j->cluster, "%s", space + (*space == ' '));
 	if (fseeko(j->file, -(off_t) strlen(SEAL), SEEK_END) == 0 && fgets(end, sizeof end, j->file) != NULL &&
 		strcmp(end, SEAL) == 0)
 		return status_fail(

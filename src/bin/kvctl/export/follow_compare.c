@@ -1,0 +1,298 @@
+/*
+ * follow_compare.c - kvctl export --follow: is Redis still what kvd was at the marker's cursor?
+ *
+ * It answers where counts cannot, such as after a restart of Redis. Each side's value becomes a sum of the hashes of
+ * its items, so their order and encoding do not matter. Redis' side comes from DUMP. Then a SCAN finds further keys.
+ */
+#include <stdlib.h>
+
+#include "common/hash.h"
+#include "follow.h"
+#include "port/clock.h"
+
+#define KEYS_AT_ONCE 256
+#define BYTES_AT_ONCE (1u << 20)
+#define LISTEN_EVERY_MS 50
+/* A TTL in Redis is longer by the duration of its round, and the two sides are read at different moments. */
+#define SLACK_MS 30000
+#define HYPERLOGLOG_HEAD 16
+
+typedef struct Digest {
+	CollectionType type;
+	uint64_t sum, items;
+	uint64_t earliest_ms, latest_ms; /* of its deadline; 0: it has none */
+} Digest;
+
+typedef struct Comparison {
+	Export export; /* comes first: comparison_of() */
+	Follow *follow;
+	RevertSteps pin;
+	int database;
+	Digest digest; /* of the value that is being read */
+	Buf item;
+	Buf names; /* the hash of each key of kvd, as uint64_t */
+	/* The keys that Redis is asked for next: */
+	Buf asked;
+	Digest wanted[KEYS_AT_ONCE];
+	size_t n, bytes;
+} Comparison;
+
+static Comparison *
+comparison_of(Export *e)
+{
+	return (Comparison *) (void *) e;
+}
+
+static Status
+differs(const Comparison *c, Slice key, const char *how)
+{
+	(void) !name_key(key, status_fail(ST_FOREIGN, "%s", how));
+	return status_prefix(
+		ST_FOREIGN, "somebody else has written to Redis, or kvd runs on an old copy of its data: database %d",
+		c->database);
+}
+
+static bool
+expires_soon(uint64_t expire_ms)
+{
+	return expire_ms != 0 && expire_ms <= clock_wall_ms() + SLACK_MS;
+}
+
+/* ItemVisit. It leaves out what time or a read changes, and what older formats of streams lack. */
+static Status
+digest_item(void *comparison, const Item *given)
+{
+	Comparison *c = comparison;
+	Item item = *given;
+
+	if (item.kind == ITEM_TIMED_FIELD)
+		return ST_OK;
+	item.time_ms = 0;
+	if (item.kind == ITEM_SCORED && item.score == 0)
+		item.score = 0; /* not -0 */
+	if (item.kind == ITEM_COUNTERS || item.kind == ITEM_GROUP) {
+		item.count = 0;
+		item.deleted_id = (StreamId){ 0 };
+	}
+	/* PFCOUNT stores its result in the head. */
+	if (c->digest.type == TYPE_NONE && item.member.len >= HYPERLOGLOG_HEAD &&
+		slice_has_prefix(item.member, slice_str("HYLL")))
+		item.member = slice_of(item.member.data + HYPERLOGLOG_HEAD, item.member.len - HYPERLOGLOG_HEAD);
+	buf_clear(&c->item);
+	KV_TRY(item_encode(&c->item, &item));
+	c->digest.sum += hash64(c->item.data, c->item.len, c->digest.type == TYPE_LIST ? c->digest.items : 0);
+	c->digest.items++;
+	c->bytes += c->item.len;
+	return ST_OK;
+}
+
+static Status
+digest_payload(Comparison *c, Slice payload)
+{
+	RdbReader r = { .string_max = IMPORT_STRING_MAX };
+	uint8_t encoding = 0;
+	Status st;
+
+	c->digest = (Digest){ 0 };
+	KV_TRY(rdb_open_any_payload(payload, &r.bytes));
+	r.version = rdb_payload_version(r.bytes);
+	st = rdb_read_byte(&r, &encoding);
+	if (st == ST_OK)
+		st = rdb_type_of(&r, encoding, &c->digest.type);
+	if (st == ST_OK)
+		st = rdb_read_value(&r, encoding, digest_item, c);
+	rdb_reader_free(&r);
+	return st;
+}
+
+static Status
+ask(Comparison *c, const char *command, Slice key)
+{
+	return redis_put_command(&c->follow->asked.out, (const Slice[]){ slice_str(command), key }, 2);
+}
+
+/* The answer to PTTL. *expire_ms is 0 for never, and in the past if the key is gone. */
+static Status
+take_deadline(Comparison *c, uint64_t *expire_ms)
+{
+	RedisValue v;
+
+	KV_TRY(server_expect(&c->follow->asked, &v, NULL));
+	*expire_ms = v.integer == -1 ? 0 : v.integer < 0 ? 1 : clock_wall_ms() + (uint64_t) v.integer;
+	return ST_OK;
+}
+
+static Status
+compare_key(Comparison *c, Slice key, const Digest *wanted)
+{
+	uint64_t expire_ms;
+	RedisValue v;
+	Status st;
+
+	KV_TRY(take_deadline(c, &expire_ms));
+	KV_TRY(server_expect(&c->follow->asked, &v, NULL));
+	if (v.kind == REDIS_NULL)
+		return wanted->items == 0 || expires_soon(wanted->earliest_ms) ? ST_OK
+																	   : differs(c, key, "Redis lacks it");
+	st = digest_payload(c, v.text);
+	if (st != ST_OK)
+		return name_key(key, status_prefix(ST_FOREIGN, "kvctl cannot compare Redis' value with kvd's"));
+	if (c->digest.type != wanted->type || c->digest.sum != wanted->sum)
+		return differs(c, key, "its value differs");
+	if ((expire_ms == 0) != (wanted->latest_ms == 0) || expire_ms + SLACK_MS < wanted->earliest_ms ||
+		expire_ms > wanted->latest_ms + SLACK_MS)
+		return differs(c, key, "its TTL differs");
+	return ST_OK;
+}
+
+static Status
+compare_asked(Comparison *c)
+{
+	Reader keys = reader_of(c->asked.data, c->asked.len);
+
+	for (size_t i = 0; i < c->n; i++)
+		KV_TRY(compare_key(c, item_take_string(&keys), &c->wanted[i]));
+	buf_clear(&c->asked);
+	c->n = c->bytes = 0;
+	return ST_OK;
+}
+
+/* ---- kvd's keys, as an ExportTarget */
+
+static Status
+begin_database(Export *e, int database)
+{
+	Comparison *c = comparison_of(e);
+
+	KV_TRY(compare_asked(c));
+	c->database = database;
+	return target_select(c->follow, database);
+}
+
+/* The TTL was left at the revision, whose time lies between the last change and the marker. */
+static Status
+begin_key(Export *e)
+{
+	Comparison *c = comparison_of(e);
+	const Marker *m = &c->follow->marker;
+	const uint64_t ttl_ms = e->key.expire_ms - min_u64(e->key.expire_ms, clock_wall_ms());
+
+	c->digest = (Digest){ .type = e->key.type };
+	if (e->key.expire_ms == 0)
+		return ST_OK;
+	c->digest.earliest_ms =
+		m->last.time_ms != 0 ? m->last.time_ms + (uint64_t) c->follow->clock_ahead_ms + ttl_ms : 1;
+	c->digest.latest_ms = e->key.expire_ms < DEADLINE_MAX ? m->time_ms + ttl_ms : UINT64_MAX - SLACK_MS;
+	return ST_OK;
+}
+
+static Status
+add_item(Export *e, const Item *item)
+{
+	return digest_item(comparison_of(e), item);
+}
+
+static uint64_t
+hash_of_name(const Comparison *c, Slice key)
+{
+	return hash64(key.data, key.len, (uint64_t) c->database);
+}
+
+static Status
+end_key(Export *e)
+{
+	Comparison *c = comparison_of(e);
+	const uint64_t name = hash_of_name(c, e->key.name);
+
+	KV_TRY(buf_append(&c->names, &name, sizeof name));
+	KV_TRY(item_put_string(&c->asked, e->key.name));
+	KV_TRY(ask(c, "PTTL", e->key.name));
+	KV_TRY(ask(c, "DUMP", e->key.name));
+	c->wanted[c->n++] = c->digest;
+	return c->n == KEYS_AT_ONCE || c->bytes >= BYTES_AT_ONCE ? compare_asked(c) : ST_OK;
+}
+
+/* Export.meanwhile. The comparison may take longer than kvd's history reaches. */
+static Status
+keep_up(Export *e)
+{
+	Comparison *c = comparison_of(e);
+
+	if (clock_mono_ms() - c->follow->listened_ms < LISTEN_EVERY_MS)
+		return ST_OK;
+	KV_TRY(changes_listen(c->follow));
+	return follow_pin(c->follow, &c->pin, e->at);
+}
+
+/* ---- Redis' further keys */
+
+static int
+compare_hashes(const void *a, const void *b)
+{
+	const uint64_t x = *(const uint64_t *) a, y = *(const uint64_t *) b;
+
+	return (x > y) - (x < y);
+}
+
+/* TargetKeyVisit */
+static Status
+check_known(Follow *f, Slice key, void *comparison)
+{
+	Comparison *c = comparison;
+	const uint64_t name = hash_of_name(c, key);
+	uint64_t expire_ms;
+	RedisValue v;
+
+	if (key.len == 0)
+		return changes_listen(f);
+	if (c->names.len > 0 &&
+		bsearch(&name, c->names.data, c->names.len / sizeof name, sizeof name, compare_hashes) != NULL)
+		return ST_OK;
+	KV_TRY(ask(c, "PTTL", key));
+	KV_TRY(take_deadline(c, &expire_ms));
+	if (expires_soon(expire_ms))
+		return ST_OK;
+	/* The last fields of a hash may have expired in kvd alone. */
+	KV_TRY(ask(c, "DUMP", key));
+	KV_TRY(server_expect(&f->asked, &v, NULL));
+	if (v.kind == REDIS_NULL || (digest_payload(c, v.text) == ST_OK && c->digest.items == 0))
+		return ST_OK;
+	return differs(c, key, "only Redis has it");
+}
+
+static Status
+compare_all(Comparison *c)
+{
+	uint64_t keys[DATABASES] = { 0 }, clients;
+
+	KV_TRY(export_keys(&c->export));
+	KV_TRY(compare_asked(c));
+	if (c->names.len > 0)
+		qsort(c->names.data, c->names.len / sizeof(uint64_t), sizeof(uint64_t), compare_hashes);
+	KV_TRY(target_count_keys(c->follow, keys, &clients));
+	for (c->database = 0; c->database < DATABASES; c->database++)
+		if (keys[c->database] > 0)
+			KV_TRY(target_each_key(c->follow, c->database, check_known, c));
+	return ST_OK;
+}
+
+Status
+compare_with_marker(Follow *f)
+{
+	static const ExportTarget target = {
+		.database = begin_database, .begin_key = begin_key, .item = add_item, .end_key = end_key
+	};
+	Comparison c = { .export = follow_second_export(f, &target, "compared"), .follow = f };
+	Status st;
+
+	c.export.at.revision = f->marker.cursor - 1;
+	c.export.meanwhile = keep_up;
+	st = compare_all(&c);
+	revert_end(&c.pin);
+	buf_free(&c.item);
+	buf_free(&c.names);
+	buf_free(&c.asked);
+	if (st == ST_SNAPSHOT_GONE)
+		return status_fail(st, "kvd's history no longer has Redis' state, so kvctl cannot compare them");
+	return st;
+}
