@@ -366,7 +366,7 @@ shrink(Client *c, size_t keep)
 static void
 end(Client *c)
 {
-	if (c->lingers && !c->pooled && !c->linked)
+	if (c->lingers && client_owns_backend(c))
 		conn_finish(&c->conn); /* it was told off in the middle of sending */
 	http_poll_end(http_client(c));
 	http_watch_end(http_client(c));

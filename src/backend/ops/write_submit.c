@@ -226,7 +226,7 @@ write_may_delegate(Client *c, size_t bytes)
 	 * Among others what was inserted may be cut off, and another leader's record applied at its position (rule P5). And
 	 * a version is told here before its record is applied: not while a new base may come first (rule M8).
 	 */
-	if (!wal_alone() || shard_rising() || c->pooled || c->linked || c->withholds != 0)
+	if (!wal_alone() || shard_rising() || !client_owns_backend(c) || c->withholds != 0)
 		return false;
 	return kvstore_flush_comes() && conn_sealed_most(&c->conn, bytes) <= DELEGATE_REPLY_MAX &&
 		   delegate_ready(&c->conn) && !audit_writes_on(); /* whose lines come first */

@@ -150,6 +150,29 @@ resp_client(Client *c)
 	return (RespClient *) (void *) c;
 }
 
+/* ---- Kinds of client: src/backend/serve/README.md */
+
+/* Has another process forwarded its requests? That process has divided them among the shards, and talks to the program. */
+static inline bool
+resp_is_forwarded(const RespClient *k)
+{
+	return k->client.linked || k->router.from_node;
+}
+
+/* Is a Redis program at the other end of its socket? Only then does closing the connection tell that program anything. */
+static inline bool
+resp_owns_connection(const RespClient *k)
+{
+	return !k->called && !resp_is_forwarded(k);
+}
+
+/* Does it have a socket, to a program or to another node's relay? */
+static inline bool
+resp_has_socket(const RespClient *k)
+{
+	return !k->called && !k->client.linked;
+}
+
 /* Of an argument, what an error shows: for "%.*s". */
 #define RESP_SHOWN(s) (int) ((s).len < 128 ? (s).len : 128), (const char *) (s).data
 
@@ -208,8 +231,8 @@ static inline bool
 resp_login_has_ended(const RespClient *k)
 {
 	(void) rights_look();
-	return my_client->rights.refused == ST_DENIED && my_client->rights.why != NULL && !k->called &&
-		   !k->client.linked && !k->router.from_node && !my_client->door.node;
+	return my_client->rights.refused == ST_DENIED && my_client->rights.why != NULL &&
+		   resp_owns_connection(k) && !my_client->door.node;
 }
 /* Close after the earlier answers, as Redis does. Libraries then connect again, but hand an error to the program. */
 KV_CHECK Status resp_close_for_login(RespClient *k);

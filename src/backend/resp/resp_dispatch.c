@@ -177,7 +177,7 @@ check_shard(RespClient *k, const RespRequest *r, RoutePlace *place, bool *refuse
 	if (st == ST_WRONG_SHARD && (*place = resp_place(k, r)) > ROUTE_LEADER) /* it has just left */
 		return ST_OK;
 	*refused = true;
-	k->router.final |= stays_here(k, r) && !(k->client.linked && k->router.from_node);
+	k->router.final |= stays_here(k, r) && !route_came_on_link(&k->router);
 	resp_queue_spoil(k);
 	return resp_refuse(k, st);
 }
@@ -232,7 +232,7 @@ route(RespClient *k, const RespRequest *r, bool *taken)
 		*taken = false;
 		return ST_OK;
 	}
-	if (shards && !k->client.linked && !k->router.from_node && !resp_queueing(k)) {
+	if (shards && !resp_is_forwarded(k) && !resp_queueing(k)) {
 		KV_TRY((r->command->flags & RESP_POPS_FIRST) != 0 ? resp_block_span_mpop(k, r, taken)
 														  : resp_split_request(k, r, taken));
 		if (*taken)
@@ -795,7 +795,7 @@ go_back(RespClient *k, Status *st)
 static inline void
 renew_card(RespClient *k)
 {
-	if (!k->entered && !k->called && !k->client.linked)
+	if (!k->entered && resp_has_socket(k))
 		resp_roster_enter(k);
 	k->entered = true;
 }
@@ -807,7 +807,7 @@ renew_card(RespClient *k)
 static size_t
 longest_argument(const RespClient *k)
 {
-	if (k->called || k->router.from_node || k->client.linked)
+	if (!resp_owns_connection(k))
 		return KV_RECORD_MAX;
 	return config.max_value_size > KV_KEY_MAX ? (size_t) config.max_value_size : KV_KEY_MAX;
 }

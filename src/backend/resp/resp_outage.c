@@ -133,12 +133,6 @@ is_planned(const RespClient *k, Status st)
 	return st == ST_SHUTTING_DOWN || (is_outage(k, st) && leaderless_is_removed());
 }
 
-static bool
-has_own_socket(const RespClient *k)
-{
-	return !k->called && !k->client.linked && !k->router.from_node;
-}
-
 bool
 resp_outage_may_close(void)
 {
@@ -148,14 +142,14 @@ resp_outage_may_close(void)
 bool
 resp_outage_ends_wait(const RespClient *k)
 {
-	return has_own_socket(k) && leaderless_is_removed();
+	return resp_owns_connection(k) && leaderless_is_removed();
 }
 
 /* A blocking command reads the answers of its tries itself, and waits on. */
 bool
 resp_outage_closes(const RespClient *k, Status st)
 {
-	if (!resp_outage_may_close() || !has_own_socket(k) || k->txn != NULL || k->block != NULL ||
+	if (!resp_outage_may_close() || !resp_owns_connection(k) || k->txn != NULL || k->block != NULL ||
 		!(is_planned(k, st) || is_outage(k, st)))
 		return false;
 	return prefers_close() || (!may_have_written(k, st) && (is_planned(k, st) || is_program()));

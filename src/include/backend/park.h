@@ -53,6 +53,13 @@ client_is_borrowed(const Client *c)
 	return c->linked && !c->pooled;
 }
 
+/* Is this process the client's alone, for as long as its connection lasts? */
+static inline bool
+client_owns_backend(const Client *c)
+{
+	return !c->pooled && !c->linked;
+}
+
 /* REQUIRES Client.pooled. Returns BUSY. */
 Status client_put_back(Client *c);
 

@@ -150,6 +150,13 @@ struct Router {
 	RouteTries tries;
 };
 
+/* Did the requests come on another node's link? That node routes a refused request again, so this node need not. */
+static inline bool
+route_came_on_link(const Router *r)
+{
+	return r->client->linked && r->from_node;
+}
+
 static inline void
 route_begin_batch(Router *r)
 {

@@ -165,7 +165,7 @@ resp_part_unwrap(RespClient *k, RespRequest *r)
 	const RespCommand *c = resp_find(r->arg[RESP_PART_WORDS]);
 	int n = r->n - RESP_PART_WORDS;
 
-	if (!k->router.from_node && !k->client.linked) {
+	if (!resp_is_forwarded(k)) {
 		r->command = resp_part_commands; /* refused here: the leader would take it for this node's own */
 		return;
 	}

@@ -61,7 +61,7 @@ resp_kind_is_in_doubt(const RespClient *k, const RespRequest *r)
 {
 	if ((r->command->flags & RESP_ALL_KEYS) == 0 || config.redis_clients != CLIENTS_AUTO || k->guess.settled)
 		return false;
-	if (k->router.from_node || k->client.linked || k->called || !route_crosses_shards(&k->router))
+	if (!resp_owns_connection(k) || !route_crosses_shards(&k->router))
 		return false;
 	return resp_has_slots() && resp_has_other_shards() && !resp_is_plain(k) && !resp_may_span(k, r) &&
 		   slots_are_unread();

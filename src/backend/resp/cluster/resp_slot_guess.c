@@ -116,8 +116,7 @@ resp_slot_guess_key(RespClient *k, Slice key)
 
 	if (k->guess.table != shard_number())
 		note_shards(k);
-	if (k->guess.settled || k->router.from_node || k->client.linked || k->called || !resp_has_slots() ||
-		expects_plain_clients())
+	if (k->guess.settled || !resp_owns_connection(k) || !resp_has_slots() || expects_plain_clients())
 		return;
 	o = shard_table(&number);
 	r = &o->range[ownership_find(o, slice_of(place, shard_place_prefix(PLACEMENT_HASHED, key, place)), key)];
@@ -139,8 +138,8 @@ resp_slot_guess_is_stale(RespClient *k, const RespRequest *r)
 {
 	bool stale;
 
-	if ((r->command->flags & RESP_ALL_KEYS) == 0 || k->router.from_node || k->client.linked || k->called ||
-		!resp_has_slots() || (k->guess.settled && !k->router.knows_shards) || resp_is_plain(k))
+	if ((r->command->flags & RESP_ALL_KEYS) == 0 || !resp_owns_connection(k) || !resp_has_slots() ||
+		(k->guess.settled && !k->router.knows_shards) || resp_is_plain(k))
 		return false;
 	stale = (receivers() & ~k->guess.shards) != 0;
 	note_shards(k);

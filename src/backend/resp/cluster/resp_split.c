@@ -27,8 +27,7 @@
 static bool
 may_ask_shards(const RespClient *k)
 {
-	return !k->router.from_node && !k->client.linked && shards_self() != 0 && !shards_apart() &&
-		   shards_serves() == ST_OK;
+	return !resp_is_forwarded(k) && shards_self() != 0 && !shards_apart() && shards_serves() == ST_OK;
 }
 
 bool

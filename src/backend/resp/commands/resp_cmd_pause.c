@@ -96,7 +96,7 @@ waits_for_stop(const RespClient *k, const RespCommand *c)
 	uint64_t from_ms = atomic_load(&nodestate()->rest_from_ms);
 
 	return from_ms != 0 && (c->flags & RESP_BLOCKS) != 0 && writes(c) && !resp_queueing(k) &&
-		   !k->client.linked && !k->router.from_node && clock_mono_ms() >= from_ms;
+		   !resp_is_forwarded(k) && clock_mono_ms() >= from_ms;
 }
 
 /* A CALL is a request of another protocol. */

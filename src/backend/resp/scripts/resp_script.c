@@ -353,7 +353,7 @@ close_all(void)
 void
 resp_script_end(void)
 {
-	if (my_client->pooled || my_client->linked)
+	if (!client_owns_backend(my_client))
 		return;
 	close_all();
 	resp_function_end();
