@@ -686,6 +686,7 @@ command_run(Ctl *ctl, kv_bytes *words, int n)
 		return unknown_command(ctl, words[0].data);
 	ctl->command = c->name;
 	ctl->told_of_elements = false;
+	ctl->recovers_shard = false;
 	ctl->administers = group_of(c)->administers;
 	/* Who reads a scan may leave before its end (| head): that ends it quietly. */
 	signal(SIGPIPE, is_write(c) ? SIG_IGN : SIG_DFL);

@@ -53,14 +53,24 @@ put_row(Round *r, const char *node, kv_value *text)
 									   CELL_OF_STR(has_row ? t.cell[RESTART] : "") });
 }
 
+/* Only an older node lacks a setting that kvctl knows. The other nodes may have it. */
+static bool
+node_lacks_setting(const Round *r, Status st)
+{
+	return st == ST_BAD_SETTING && r->action != ACTION_RELOAD && config_find(r->name) >= 0 &&
+		   strstr(status_detail(), "unknown setting") != NULL;
+}
+
 static void
 note_missed(Round *r, const char *node, Status st)
 {
 	char text[MEMBER_NAME_TEXT + STATUS_DETAIL_MAX + 16];
+	bool is_older = node_lacks_setting(r, st);
 
 	r->failure = st;
-	r->is_invalid = st == ST_BAD_SETTING && r->done == 0 && r->action != ACTION_RELOAD;
-	snprintf(r->why, sizeof r->why, "%s", status_detail());
+	r->is_invalid = st == ST_BAD_SETTING && r->done == 0 && r->action != ACTION_RELOAD && !is_older;
+	snprintf(r->why, sizeof r->why, "%s",
+			 is_older ? "it runs an older release, which lacks this setting" : status_detail());
 	if (r->is_invalid)
 		return;
 	snprintf(text, sizeof text, "%s was missed: %s", node, r->why);

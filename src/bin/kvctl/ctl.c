@@ -124,10 +124,29 @@ may_be_for_release(const char *why)
 	return strstr(why, "this shard has level") != NULL && strstr(why, "other shard") == NULL;
 }
 
+/*
+ * Release 0.4 refuses some requests with texts that point to another cause. Returns where such a text begins in why, or
+ * NULL. The text is the only sign, because a leader or a shard behind the connected node may have refused.
+ */
+static const char *
+find_refusal_of_older_node(const Ctl *ctl, const char *why)
+{
+	const char *of_read = strstr(why, "bad read prefix");
+
+	if (ctl->database != 0)
+		return of_read != NULL ? of_read : strstr(why, "bad write prefix");
+	if (ctl->recovers_shard &&
+		(strcmp(why, "there is no shard ") == 0 || strstr(why, "SHARD_MAP knows no action") == why ||
+		 strstr(why, "reading log and tables needs the secret") == why))
+		return why;
+	return NULL;
+}
+
 int
 ctl_fail_hint(Ctl *ctl, int code, const char *hint)
 {
 	char why[STATUS_DETAIL_MAX], advice[256];
+	const char *of_older;
 	bool too_old, of_shard;
 
 	if (ctl->mute) {
@@ -135,6 +154,7 @@ ctl_fail_hint(Ctl *ctl, int code, const char *hint)
 		return exit_code_of(code);
 	}
 	snprintf(why, sizeof why, "%s", kv_error());
+	of_older = find_refusal_of_older_node(ctl, why);
 	too_old = server_is_too_old(ctl, code);
 	of_shard = (too_old || may_be_for_release(why)) && ctl->client != NULL &&
 		releases_shard_advice(ctl->client, NULL, LEVEL_OF_TYPES, advice, sizeof advice);
@@ -142,7 +162,10 @@ ctl_fail_hint(Ctl *ctl, int code, const char *hint)
 	/* What was printed so far comes first, also when both go to one file. */
 	fflush(ctl->out.file);
 	print_prefix(ctl);
-	if (of_shard)
+	if (of_older != NULL)
+		terminal_printf(stderr, "%.*sthis needs kvd 0.5, but a node runs an older release: upgrade all nodes first\n",
+			(int) (of_older - why), why);
+	else if (of_shard)
 		terminal_printf(stderr, "%s%s; %s\n", too_old ? "a shard is too old for that: " : "", why, advice);
 	else if (too_old)
 		terminal_printf(stderr,

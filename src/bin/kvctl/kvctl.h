@@ -107,6 +107,7 @@ typedef struct Ctl {
 	bool output_lost;              /* and told */
 	bool told_of_elements;         /* this command has warned that it leaves out the elements of a collection */
 	int database;                  /* of this command's reads and writes */
+	bool recovers_shard;           /* this command gives up a shard, rejoins one, or dismisses a range */
 	kv_txn *txn;                   /* open; NULL: none */
 	TxnState txn_state;
 	/* the shell's */

@@ -628,6 +628,8 @@ run_shard(Ctl *ctl, const Args *a)
 			return ctl_usage(ctl, "shard %s has no %s", word, command_find("shard")->option[o].name);
 	if (actions[i].action == KV_SHARD_STATUS)
 		return status(ctl, strcmp(word, "moves") == 0);
+	ctl->recovers_shard = actions[i].action == KV_SHARD_REJOIN || actions[i].action == KV_SHARD_DISMISS ||
+						  (actions[i].action == KV_SHARD_REMOVE && a->option[SHARD_FORCE] != NULL);
 	if (actions[i].action == KV_SHARD_REMOVE && a->option[SHARD_FORCE] != NULL)
 		return run_shard_give_up(ctl, a);
 	if (actions[i].action == KV_SHARD_REJOIN)
