@@ -276,7 +276,7 @@ write_file('release/t/dies.t', "use Test::More; pass('first'); die;\n");
 sub differences
 {
 	my ($suite, $reason, @tests) = @_;
-	write_file('list', join '', "$reason\n", map {"    t/fails.t: $_\n"} @tests);
+	write_file('list', join '', "$reason\n", map {"    t/$suite.t: $_\n"} @tests);
 	my $said = qx($tree/src/tools/check_released $dir/release $dir/list t/$suite.t 2>&1);
 	return join '|', $? == 0 ? 'passes' : 'fails', $said =~ /(?:DIFFERS \S+|list:\d+:|check_released: the) (.*)/g;
 }
@@ -284,6 +284,7 @@ is(differences(fails => ''), 'fails|a key ... has 17 bytes|inner|last', 'check_r
 is(differences(fails => 'addition: x', 'a key ... has * bytes', 'inner'), 'fails|last', '... that is not listed');
 is(differences(fails => 'addition: x', 'a key *', 'inner', 'last'), 'passes', '... and passes if all are');
 is(differences(dies => 'addition: x', '*'), 'fails|the suite dies after first', 'a suite that dies differs');
+is(differences(dies => 'addition: x', 'the suite dies after *'), 'passes', '... unless its death is listed');
 like(differences(fails => 'new default: x', '*'), qr/\Afails\|write "corrected result:"/, 'another reason is refused');
 is(differences(none => ''), 'fails|release has no suite t/none.t', '... and so is an unknown suite');
 

@@ -488,12 +488,12 @@ RELEASED_TESTS = $(patsubst %,t/%.t,001_start 004_malformed 005_examples 006_com
 	402_kvctl_control 403_kvctl_shell cluster/saved_settings process/reload process/unix_socket install/doctor \
 	$(addprefix redis/,acl advertised_address answers before_login client_states clients cluster connections expired \
 		followers info keys missing newer pause pipelines protocol queued_commands sentinel transactions versions) \
-	$(addprefix collections/,blocking commands cursors dump keys lists sorted_sets streams) \
+	$(addprefix collections/,blocking commands cursors dump import keys lists sorted_sets streams) \
 	$(addprefix http/,clients forward framing keys own_ports plus protocol requests scan short_form transactions values) \
 	$(addprefix etcd/,calls guards http2 ports probes users watch_messages) \
 	$(addprefix watch/,events history kvctl long_poll notifications redis_dialogs redis_pubsub) \
 	scripts/answers scripts/commands locks/binary locks/http locks/libkv security/access security/user_commands \
-	monitoring/metrics shards/redis_refusals shards/spanning pool/answers \
+	monitoring/metrics $(addprefix shards/,advice balance kind_of_client redis_refusals spanning wait) pool/answers \
 	$(addprefix launcher/,fixtures serving takeover)) t/kvctl
 LAST_RELEASE = $(shell perl -It -MKvd::Release -e 'print Kvd::Release::LAST')
 .PHONY: check-released
