@@ -88,5 +88,5 @@ shard_trouble_note_stray(void)
 uint64_t
 shard_trouble_stray_ns(void)
 {
-	return atomic_load(&sh->stray_ns);
+	return sh != NULL ? atomic_load(&sh->stray_ns) : 0; /* programs without a postmaster write, too */
 }

@@ -88,6 +88,15 @@ ownership_count_own(const Ownership *o)
 	return n;
 }
 
+bool
+ownership_has_salvaged(const Ownership *o)
+{
+	for (uint32_t i = 0; i < o->n; i++)
+		if (range_is_salvaged(o, &o->range[i]))
+			return true;
+	return false;
+}
+
 uint32_t
 ownership_at(const Ownership *o, const Cut *c)
 {
@@ -247,10 +256,11 @@ holds(const MoveStep *s, const OwnedRange *r)
 		return coming || ((r->state == RANGE_NONE || r->state == RANGE_GONE) && r->move < s->move);
 	case STEP_OUT:
 		return range_is_here(r) && is_newer(s, s->attempt, r);
-	case STEP_WIPE:
-	case STEP_COPY:
 	case STEP_NEWBASE:
 	case STEP_BASE:
+		return s->attempt == ATTEMPT_OVER || (coming && (r->attempt == s->attempt || SHARD_BUG(GUARD)));
+	case STEP_WIPE:
+	case STEP_COPY:
 		return coming && (r->attempt == s->attempt || SHARD_BUG(GUARD));
 	case STEP_KEEP:
 		return r->state == RANGE_OWNED && is_this(s, r) && s->position > r->keep;

@@ -105,6 +105,30 @@ merge_given(RejoinPlan *plan, uint16_t self, const Ownership *theirs)
 	return ST_OK;
 }
 
+/*
+ * The same once the source has deleted its copy. Its table has then joined the range with others, which may have moved
+ * on. So this counts only where the map still names the source, and REQUIRES that no shard is silent.
+ */
+static Status
+merge_dropped(RejoinPlan *plan, uint16_t self, const Ownership *theirs)
+{
+	Cut start, end = { 0 };
+
+	do {
+		const OwnedRange *r;
+		bool news = false;
+
+		start = end;
+		end.len = 0;
+		r = ownership_piece(theirs, &start, &end);
+		if (shard_map_piece(&plan->map.map, &start, &end)->shard == theirs->self && r->state == RANGE_GONE &&
+			r->other == self)
+			KV_TRY(home_has(&plan->map, self, &start, &end, r->move, &news));
+		plan->stores_map |= news;
+	} while (end.len > 0);
+	return ST_OK;
+}
+
 static Status
 merge_answers(const RejoinFacts *f, RejoinPlan *plan)
 {
@@ -262,6 +286,9 @@ plan_restored(const RejoinFacts *f, RejoinPlan *plan)
 	MoveStep step;
 
 	KV_TRY(merge_answers(f, plan));
+	for (const RejoinAnswer *a = f->answer; a < f->answer + f->answers; a++)
+		if (a->table != NULL && lists_self(f, a) && missing_answer(f, &plan->map) == NULL)
+			KV_TRY(merge_dropped(plan, f->table->self, a->table));
 	if (!f->is_empty)
 		assert_no_move_forgotten(f, &plan->map);
 	plan->shared_from = newest_shared(f);

@@ -92,6 +92,7 @@ sub has_lost_nothing
 }
 
 begin($new);
+my $first = $folder;
 go_on();
 restore($s1)->start;
 has_lost_nothing('the other shard runs');
@@ -116,7 +117,16 @@ $_->start for $s2, $s1;
 must($s2->kvctl(qw(put z:1 v)));
 is(state_of($s2), 'ann', 'a restored shard takes writes only with the newest state');
 
-say_why('With write_before_rejoin, a change by the operator counts.');
+say_why('With write_before_rejoin, a change counts unless another shard is newer than the backup.');
+$s2->stop;
+$folder = $first;
+restore($s1)->append_conf(write_before_rejoin => 'on')->start;
+must($s1->kvctl(qw(limit set y: --quota 1GB)));
+$s2->start;
+poll_until(sub { $s1->log =~ /Repeat each change/ }, 60, 'the warning');
+await_state('ann');
+pass('an outdated state does not win by a change');
+must($s1->kvctl('backup', $folder = test_dir() . '/current', '--secret-file', $secret));
 $s2->stop;
 restore($s1)->append_conf(write_before_rejoin => 'on')->start;
 must($s1->kvctl(qw(limit set z: --quota 1GB)));

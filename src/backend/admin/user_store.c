@@ -6,6 +6,7 @@
  */
 #include "user_store.h"
 #include "port/clock.h"
+#include "replication/mapper.h"
 #include "replication/replstate.h"
 #include "storage/level.h"
 #include "storage/wal_defer.h"
@@ -102,10 +103,12 @@ static Status
 note_time(Change *ch)
 {
 	uint8_t now[8];
+	uint64_t ms;
 
 	if (shard_number() == 0 || !kvstore_level_allows(LEVEL_RECOVERY))
 		return ST_OK;
-	put_u64(now, clock_wall_ms());
+	KV_TRY(map_shared_change_time(&ms));
+	put_u64(now, ms);
 	return op_write_add(ch->c, &(Op){ .kind = OP_PUT,
 									  .key = slice_of(SHARED_CHANGE_KEY, sizeof SHARED_CHANGE_KEY - 1),
 									  .value = slice_of(now, sizeof now) });

@@ -97,6 +97,8 @@ ask_leader(const Client *c, uint8_t action, Slice payload, int timeout_ms, Buf *
 		return map_dismiss_emptied(payload, out);
 	if (action == PROTO_MAP_TABLE)
 		return map_table(out);
+	if (action == PROTO_MAP_LIBRARIES)
+		return map_libraries(proved, out);
 	if (action == PROTO_MAP_SHARED)
 		return map_shared(payload, proved, out);
 	if (action == PROTO_MAP_USERS || action == PROTO_MAP_RULES || action == PROTO_MAP_LIMITS)

@@ -8,6 +8,7 @@
  */
 #include "backend/flush.h"
 
+#include "backend/shards.h"
 #include "backend/work.h"
 #include "common/lock_key.h"
 #include "ipc/scaled_bound.h"

@@ -110,10 +110,7 @@ shard_check_whole(void)
 	uint64_t number;
 	const Ownership *o = shards_move() ? shard_table(&number) : NULL;
 
-	for (uint32_t i = 0; o != NULL && i < o->n; i++)
-		if (range_is_salvaged(o, &o->range[i]))
-			return refuse_as_salvaged();
-	return ST_OK;
+	return o != NULL && ownership_has_salvaged(o) ? refuse_as_salvaged() : ST_OK;
 }
 
 static Status

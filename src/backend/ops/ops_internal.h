@@ -30,8 +30,6 @@ KV_CHECK Status shard_was_wrong(void);
  * before it.
  */
 KV_CHECK Status shard_pass(Client *c, Slice key, bool reverse, Buf *next, bool *passes);
-/* STARTING: this shard lacks one of its ranges until a salvage has ended (shard/salvage.h). */
-KV_CHECK Status shard_check_whole(void);
 /* Does this table give [first, end) to this shard, to be read? Internal keys; no end: only `first`. */
 struct Ownership;
 bool shard_has(const struct Ownership *o, Slice first, Slice end);

@@ -368,12 +368,16 @@ refuse_as_restored(void)
 	const ShardInfo *awaited = shard_map_shard(&map, (uint16_t) atomic_load(&nodestate()->claim_awaits));
 	Slice name = own != NULL ? own->name : slice_str("");
 	Slice other = awaited != NULL ? awaited->name : slice_str("another shard");
+	const char *cure = awaited != NULL && awaited->id == home_id(&map)
+						   ? "kvctl shard rejoin at an empty server"
+						   : "kvctl shard remove NAME --force";
 
-	return status_fail(
-		ST_STARTING,
-		"shard %.*s was restored, and takes no writes until %.*s has answered: start that shard. If "
-		"it is lost for good, run kvctl shard remove NAME --force, or set write_before_rejoin",
-		(int) name.len, (const char *) name.data, (int) other.len, (const char *) other.data);
+	return status_fail(ST_STARTING,
+					   "shard %.*s was restored, and takes no writes until %.*s has answered: start or "
+					   "restore that shard. If "
+					   "it is lost for good, run %s, or set write_before_rejoin",
+					   (int) name.len, (const char *) name.data, (int) other.len, (const char *) other.data,
+					   cure);
 }
 
 Status

@@ -35,6 +35,8 @@ bool shards_apart(void);
 /* ---- backends */
 /* STARTING, with the reason: this node may be a copy of a shard that runs elsewhere (replication/claim.h). */
 KV_CHECK Status shards_serves(void);
+/* STARTING: this shard lacks one of its ranges until a salvage has ended (shard/salvage.h). */
+KV_CHECK Status shard_check_whole(void);
 /*
  * STARTING: this shard was restored, and does not know its ranges yet, so no key may change or move. A caller with
  * enough time first sleeps or parks for a moment, because the other shards may just have started.

@@ -64,7 +64,6 @@ typedef struct NodeState {
 	_Atomic bool claim_unconfirmed;    /* this leader was restored, and waits for the maps of other shards */
 	_Atomic uint32_t claim_awaits;     /* one of those shards; 0: none is known */
 	/* Set by backends, and cleared by the mapper (replication/mapper/shared_copy.c). */
-	_Atomic bool shared_was_changed;  /* an operator has changed users, limits or rules before that wait ended */
 	_Atomic uint32_t shared_ahead_at; /* this shard has newer ones than the coordinator; 0: none has */
 	/* written by any backend: when other nodes last answered at their ports for clients (backend/route/probe.c) */
 	_Alignas(64) _Atomic uint64_t heard[NODESTATE_HEARD];

@@ -67,6 +67,10 @@ KV_CHECK Status map_shared(Slice request, bool proved, Buf *out);
 KV_CHECK Status map_shared_part(uint8_t action, Slice request, bool proved, Buf *out);
 /* Call it before each change of them. STARTING: this is a restored home, and other shards may have newer ones. */
 KV_CHECK Status map_may_change_shared(void);
+/* The time that such a change has to store in SHARED_CHANGE_KEY. */
+KV_CHECK Status map_shared_change_time(uint64_t *ms);
+/* Leader: the answer to LIBRARIES, which is the list of their keys. FOREIGN: it is not for this client. */
+KV_CHECK Status map_libraries(bool proved, Buf *out);
 
 /* shared_await.c: the home gives the others a second to copy its size limits, so that they outlast its loss. */
 void map_await_limits(void);
@@ -83,6 +87,10 @@ typedef struct ShardTable {
 KV_CHECK Status map_table(Buf *out);
 /* BAD_REQUEST: that shard runs an older release. */
 KV_CHECK Status table_ask(const ShardInfo *s, ShardTable *out);
+
+/* ---- raise_versions.c: leader */
+/* has_jumped: this shard was restored, so its versions are far above its earlier ones already. */
+KV_CHECK Status map_raise_versions(uint32_t generation, bool has_jumped);
 
 /* ---- emptied.c: leader */
 /* Log and store that a recovery leaves this range empty. */

@@ -98,13 +98,14 @@ ownership_end(const Ownership *o, uint32_t i)
 
 /* Stored in the log: never renumber. */
 typedef enum StepKind {
-	STEP_COMING = 1,  /* T: not T's, and last moved before; or COMING by this move: a new attempt begins */
-	STEP_OUT = 2,     /* S: a newer attempt than S knows may copy; ends an older one's freeze */
-	STEP_WIPE = 3,    /* T: delete what an older attempt has copied */
-	STEP_COPY = 4,    /* T: entries and progress */
-	STEP_NEWBASE = 5, /* T: its versions will be raised */
-	STEP_BASE = 6,    /* T: from the next position on they are above `version` */
-	STEP_KEEP = 7,    /* S: deletions below `position` need not be kept any more */
+	STEP_COMING = 1, /* T: not T's, and last moved before; or COMING by this move: a new attempt begins */
+	STEP_OUT = 2,    /* S: a newer attempt than S knows may copy; ends an older one's freeze */
+	STEP_WIPE = 3,   /* T: delete what an older attempt has copied */
+	STEP_COPY = 4,   /* T: entries and progress */
+	STEP_NEWBASE =
+		5,         /* T: its versions will be raised. From level 7, any shard, with ATTEMPT_OVER: also BASE */
+	STEP_BASE = 6, /* T: from the next position on they are above `version` */
+	STEP_KEEP = 7, /* S: deletions below `position` need not be kept any more */
 	STEP_FREEZE = 8,  /* S: writes wait */
 	STEP_BACK = 9,    /* S: they go on; names the freeze in `position` */
 	STEP_GONE = 10,   /* S: the range is T's; names the freeze in `position` */
@@ -159,6 +160,8 @@ uint32_t ownership_find(const Ownership *o, Slice prefix, Slice key);
 uint32_t ownership_at(const Ownership *o, const Cut *c);
 /* The range with the place `start`. It lowers *end to the end of that range. */
 const OwnedRange *ownership_piece(const Ownership *o, const Cut *start, Cut *end);
+/* Does some range wait for a copy from another shard? See range_is_salvaged(). */
+bool ownership_has_salvaged(const Ownership *o);
 /* How many ranges this shard has, including one that is leaving. */
 uint32_t ownership_count_own(const Ownership *o);
 

@@ -51,7 +51,9 @@ static const char *
 copy_reason(void)
 {
 	if (copy_file_says(UNLISTED_TEXT))
-		return UNLISTED_TEXT ". " LOOK_ADVICE;
+		return "the map does not list this shard, and other shards have its ranges: it was given up, or they "
+			   "were "
+			   "restored to a time without it. " LOOK_ADVICE;
 	return copy_file_says(LOST_TEXT)
 			   ? LOST_TEXT ". " LOST_ADVICE
 			   : "this node is a copy of a shard that was found running elsewhere. " COPY_ADVICE;
@@ -205,14 +207,17 @@ rejoin(uint32_t generation, const Home *h, uint16_t id, bool is_serving)
 	return verdict == REJOIN_SERVE ? end_rejoin() : ST_OK;
 }
 
-/* An ordinary start. If this directory was copied long ago, only a newer map has the addresses of its original. */
+/*
+ * An ordinary start. If this directory was copied long ago, only a newer map has the addresses of its original. And
+ * only a newer map shows that this shard was given up, which it has to know before it acknowledges a write.
+ */
 static Status
 check_original(uint32_t generation, Home *h, const ShardInfo *self)
 {
 	OriginalSearch search = { .shard = self };
 	size_t n;
 	const ShardInfo *s = shard_map_shards(&h->map, &n);
-	bool has_asked = claim_is_checked(generation);
+	bool has_asked = claim_is_checked(generation), is_removed = false;
 
 	KV_TRY(readdress_map(h));
 	original_search(&search, self->addresses);
@@ -222,8 +227,12 @@ check_original(uint32_t generation, Home *h, const ShardInfo *self)
 		has_asked = s[i].id != self->id && report_ask_for_map(&s[i], self->id, &other) == ST_OK;
 		if (has_asked && other.map.version > h->map.version && home_shard(&other, self->id) != NULL)
 			original_search(&search, shard_map_shard(&other.map, self->id)->addresses);
+		else if (has_asked && other.map.version > h->map.version)
+			is_removed = other.last_shard >= self->id;
 		home_free(&other);
 	}
+	if (is_removed)
+		return claim_check_unlisted();
 	if (search.found)
 		return claim_become_copy(&search);
 	return search.unsure ? original_refuse_unsure(&search) : ST_OK;

@@ -2,15 +2,18 @@
  * emptied.c - the ranges that a recovery has left empty. They are a problem until an operator has dealt with them.
  *
  * The mover adds a range before it serves it. The home's backend has each shard dismiss them. The value of EMPTIED_KEY
- * (doc/dev/formats-ops.md) is u8 format 1, and then the start and the end of each range, each as u8 length and bytes.
+ * (doc/dev/formats-ops.md) is u8 format 1, u64 the time of the oldest note, and then the start and the end of each
+ * range, each as u8 length and bytes.
  */
 #include "mapper_internal.h"
 
 #include "common/elog.h"
+#include "common/moment.h"
 #include "storage/level.h"
 #include "storage/shard.h"
 
 #define FORMAT 1
+#define HEAD 9
 
 static Slice
 emptied_key(void)
@@ -39,17 +42,17 @@ next_cuts(Reader *r, Cut *start, Cut *end)
 		   cut_from_bytes(read_bytes(r, read_u8(r)), end) && reader_ok(r);
 }
 
-/* *ranges reads from *value, which has at least the format afterwards. */
+/* *ranges reads from *value, which has at least its head afterwards. */
 static Status
 load(Buf *value, uint64_t *version, Reader *ranges)
 {
 	KV_TRY(system_key_load(emptied_key(), value, version));
 	if (value->len == 0)
-		KV_TRY(buf_append(value, &(uint8_t){ FORMAT }, 1));
-	if (value->data[0] != FORMAT)
+		KV_TRY(buf_append(value, (uint8_t[HEAD]){ FORMAT }, HEAD));
+	if (value->data[0] != FORMAT || value->len < HEAD)
 		return status_fail(ST_BAD_VERSION, "the list of emptied ranges has format %u, this kvd knows %d",
 						   value->data[0], FORMAT);
-	*ranges = reader_of(value->data + 1, value->len - 1);
+	*ranges = reader_of(value->data + HEAD, value->len - HEAD);
 	return ST_OK;
 }
 
@@ -72,7 +75,9 @@ rewrite(uint32_t generation, const Cut *first, const Cut *last, bool adds, uint3
 
 	*removed = 0;
 	if (st == ST_OK)
-		st = buf_append(&value, old.data, 1);
+		st = buf_append(&value, old.data, HEAD);
+	if (st == ST_OK && reader_left(&r) == 0)
+		put_u64(value.data + 1, clock_wall_ms());
 	while (st == ST_OK && next_cuts(&r, &start, &end))
 		if (covers(first, last, &start, &end))
 			++*removed;
@@ -124,25 +129,42 @@ emptied_describe(uint32_t most, Buf *text, uint32_t *count)
 	}
 	if (st == ST_OK && *count > most)
 		st = buf_printf(text, ", and %u more", *count - most);
+	if (st == ST_OK && *count > 0) {
+		char since[MOMENT_TEXT];
+
+		moment_text_utc(get_u64(value.data + 1), since);
+		st = buf_printf(text, ". Only backups from before %s have the keys", since);
+	}
 	buf_free(&value);
 	return st;
 }
 
 /* ---- dismissing */
 
+static Status
+count_ranges(uint32_t *count)
+{
+	Buf text = { 0 };
+	Status st = emptied_describe(0, &text, count);
+
+	buf_free(&text);
+	return st;
+}
+
+/* An empty request dismisses nothing, and counts all. */
 Status
 map_dismiss_emptied(Slice request, Buf *out)
 {
 	Reader r = reader_of(request.data, request.len);
 	uint8_t count[4];
-	uint32_t removed;
+	uint32_t found;
 	Cut first, last;
 
-	if (!next_cuts(&r, &first, &last))
+	if (request.len > 0 && !next_cuts(&r, &first, &last))
 		return status_fail(ST_BAD_REQUEST, "a request to dismiss emptied ranges must have two bounds");
 	KV_TRY(kvstore_wait_gate(wal_generation(), MAPPER_TIMEOUT_MS));
-	KV_TRY(rewrite(wal_generation(), &first, &last, false, &removed));
-	put_u32(count, removed);
+	KV_TRY(request.len > 0 ? rewrite(wal_generation(), &first, &last, false, &found) : count_ranges(&found));
+	put_u32(count, found);
 	return buf_append(out, count, sizeof count);
 }
 
@@ -166,6 +188,21 @@ dismiss_at(const ShardInfo *s, Slice request, uint32_t *count)
 		return ST_OK;
 	return status_prefix(ST_BAD_REQUEST, "shard %.*s cannot be asked; name the shards that run, one by one",
 						 (int) s->name.len, (const char *) s->name.data);
+}
+
+Status
+emptied_check_removal(const ShardInfo *s)
+{
+	uint32_t count = 0;
+
+	KV_TRY(dismiss_at(s, slice_of(NULL, 0), &count));
+	if (count == 0)
+		return ST_OK;
+	return status_fail(
+		ST_BAD_REQUEST,
+		"only shard %.*s knows of keys that a recovery has lost: kvctl doctor names them. Restore "
+		"them, or run kvctl shard dismiss, and then remove the shard",
+		(int) s->name.len, (const char *) s->name.data);
 }
 
 /* Keys with a prefix lie in all slots, so only a restore of everything fills a range of slots. */

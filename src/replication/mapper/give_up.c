@@ -6,7 +6,8 @@
  *   1. It makes sure that the lost shards do not run, and that all others answer.
  *   2. The map gives the lost shards no share, so no further move to them begins.
  *   3. Each other shard ends its moves with them, and tells its table. Only now is it certain which ranges are lost.
- *   4. The home takes those ranges empty, by a move number above all that were given.
+ *   4. The home takes those ranges empty, by a move number above all that were given. But where a shard still keeps
+ *      its copy from a move, the home's mover salvages that after step 5.
  *   5. The lost shards leave the map. One that returns finds itself unlisted, and serves nothing.
  *
  * The home takes the ranges itself, because its log then decides between two such commands that run at once.
@@ -22,6 +23,7 @@
 #include "common/integer.h"
 #include "shard/give_up.h"
 #include "shard/names.h"
+#include "storage/level.h"
 #include "storage/shard.h"
 
 #define RANGES_NAMED 64
@@ -30,6 +32,13 @@
 #define NAME(s) (int) (s)->name.len, (const char *) (s)->name.data
 
 static Ownership table; /* large */
+
+/* What the remaining shards have told. */
+typedef struct Remains {
+	Home known;       /* the working copy, with the marks */
+	Buf copies;       /* Cut[]: the start and the end of each copy that one of them keeps */
+	uint16_t waiting; /* one that waits for a copy, which a lost shard may have had */
+} Remains;
 
 /* ---- each shard that remains */
 
@@ -180,10 +189,27 @@ learn_from(Home *h, const Buf *tables, Status (*learn)(Home *h, const Ownership 
 	return ST_OK;
 }
 
-/* Afterwards h shows which ranges the lost shards have. */
+/* After ask_for_table(). Below feature level 7, the mover of an older node would not salvage. */
 static Status
-ask_remaining(Home *h, bool only_ask, int timeout_ms)
+note_copies(Remains *r, const Buf *answer)
 {
+	KV_TRY(ownership_decode(&table, slice_of(answer->data + 2, answer->len - 2)));
+	if (ownership_has_salvaged(&table))
+		r->waiting = table.self;
+	for (uint32_t i = 0; i < table.n && kvstore_level_allows(LEVEL_RECOVERY); i++) {
+		const Cut bounds[] = { table.range[i].start, ownership_end(&table, i) };
+
+		if (range_is_kept(&table.range[i]) || range_is_salvaged(&table, &table.range[i]))
+			KV_TRY(buf_append(&r->copies, bounds, sizeof bounds));
+	}
+	return ST_OK;
+}
+
+/* Afterwards r->known shows which ranges the lost shards have. */
+static Status
+ask_remaining(Remains *r, bool only_ask, int timeout_ms)
+{
+	Home *h = &r->known;
 	size_t n;
 	const ShardInfo *s = shard_map_shards(&h->map, &n);
 	Buf request = { 0 }, *tables = calloc(n, sizeof *tables);
@@ -197,6 +223,10 @@ ask_remaining(Home *h, bool only_ask, int timeout_ms)
 	for (size_t i = 0; i < n && st == ST_OK; i++)
 		if (home_shards(h)[i].founded && !home_shards(h)[i].lost)
 			st = ask_for_table(h, &s[i], slice_buf(&request), timeout_ms, &tables[i]);
+	buf_clear(&r->copies);
+	for (size_t i = 0; i < n && st == ST_OK; i++)
+		if (tables[i].len > 0)
+			st = note_copies(r, &tables[i]);
 	if (st == ST_OK)
 		st = learn_from(h, tables, give_up_learn_owned);
 	if (st == ST_OK)
@@ -208,32 +238,82 @@ ask_remaining(Home *h, bool only_ask, int timeout_ms)
 	return st;
 }
 
-static Status
-put_loss(const Home *h, const MapRequest *q, Buf *text)
-{
-	size_t at = 0, ranges = 0;
+/* A part of a lost range, of which some shard has a copy either wholly or not at all. Zero it before the first call. */
+typedef struct LostPiece {
+	size_t at;
 	uint16_t shard;
-	Cut start, end;
+	Cut start, end, range_end;
+	bool has_copy;
+} LostPiece;
+
+static bool
+next_piece(const Remains *r, LostPiece *p)
+{
+	const Cut *bound = (const Cut *) (const void *) r->copies.data;
+
+	p->start = p->end;
+	if (slice_eq(cut_slice(&p->end), cut_slice(&p->range_end)) &&
+		!give_up_next_range(&r->known, &p->at, &p->shard, &p->start, &p->range_end))
+		return false;
+	p->end = p->range_end;
+	p->has_copy = false;
+	for (size_t i = 0; i < r->copies.len / sizeof *bound; i += 2)
+		if (cut_compare(&bound[i], &p->start) > 0) {
+			cut_lower_end(&p->end, cut_slice(&bound[i]));
+		} else if (cut_is_before_end(&p->start, &bound[i + 1])) {
+			p->has_copy = true;
+			if (bound[i + 1].len > 0)
+				cut_lower_end(&p->end, cut_slice(&bound[i + 1]));
+		}
+	return true;
+}
+
+/* Appends nothing if there is no such piece. */
+static Status
+put_pieces(const Remains *r, bool has_copy, Buf *text, size_t *count)
+{
+	const char *kind = r->known.map.placement == PLACEMENT_HASHED ? "slots" : "ranges";
+
+	*count = 0;
+	for (LostPiece p = { 0 }; next_piece(r, &p);) {
+		if (p.has_copy != has_copy || ++*count > RANGES_NAMED)
+			continue;
+		if (*count > 1)
+			KV_TRY(buf_printf(text, ", "));
+		else if (has_copy)
+			KV_TRY(buf_printf(
+				text, ". These %s go back to the time of their move, from the copy at its source: ", kind));
+		else
+			KV_TRY(buf_printf(text, ". All keys of these %s are lost: ", kind));
+		KV_TRY(put_range(&r->known, &p.start, &p.end, text));
+	}
+	return *count > RANGES_NAMED ? buf_printf(text, ", and %zu more", *count - RANGES_NAMED) : ST_OK;
+}
+
+static Status
+put_loss(const Remains *r, const MapRequest *q, Buf *text)
+{
+	const ShardMap *m = &r->known.map;
+	size_t copied, lost;
 
 	KV_TRY(buf_printf(text, "%.*s %s given up", (int) q->what.len, (const char *) q->what.data,
 					  q->dry_run ? "would be" : "was"));
-	while (give_up_next_range(h, &at, &shard, &start, &end)) {
-		if (++ranges > RANGES_NAMED)
-			continue;
-		KV_TRY(ranges > 1 ? buf_printf(text, ", ")
-						  : buf_printf(text, ". All keys of these %s are lost: ",
-									   h->map.placement == PLACEMENT_HASHED ? "slots" : "ranges"));
-		KV_TRY(put_range(h, &start, &end, text));
-	}
-	if (ranges == 0)
-		return buf_printf(text, ". No keys are lost");
-	if (ranges > RANGES_NAMED)
-		KV_TRY(buf_printf(text, ", and %zu more", ranges - RANGES_NAMED));
+	if (r->waiting != 0)
+		KV_TRY(buf_printf(
+			text,
+			". Shard %.*s waits for a copy of a range. If no remaining shard has one, its keys are lost",
+			NAME(shard_map_shard(m, r->waiting))));
+	KV_TRY(put_pieces(r, true, text, &copied));
+	KV_TRY(put_pieces(r, false, text, &lost));
+	if (lost == 0)
+		return copied > 0 || r->waiting != 0 ? ST_OK : buf_printf(text, ". No keys are lost");
 	return buf_printf(text,
-					  q->dry_run ? ". Shard %.*s would serve them empty"
-								 : ". Shard %.*s serves them empty. kvctl restore --missing brings keys back "
-								   "from a backup, and kvctl shard rebalance makes the shards even",
-					  NAME(shard_map_shard(&h->map, map_self())));
+					  q->dry_run
+						  ? ". Shard %.*s would serve them empty. If there is a standby, promote it instead"
+						  : ". Shard %.*s serves them empty. kvctl restore --missing brings keys back "
+							"from a backup, and kvctl shard rebalance makes the shards even. Never start the "
+							"old nodes again",
+					  NAME(shard_map_shard(m, map_self())));
 }
 
 /* ---- the home: the changes */
@@ -305,15 +385,37 @@ take_empty(MoveStep *s, int timeout_ms)
 					   OWNERSHIP_RANGES_MAX);
 }
 
+/* After a stop, the range may be salvaged already. This shard's own copy counts, too (range_is_salvaged()). */
 static Status
-take_ranges(const Parting *p, int timeout_ms)
+take_for_salvage(MoveStep *s, int timeout_ms)
 {
-	MoveStep s = { .move = p->move };
+	OwnedRange r = range_at(&s->start);
+	uint64_t position;
 
-	for (size_t at = 0; give_up_next_range(p->known, &at, &s.other, &s.start, &s.end);) {
-		if (s.end.len == 0 && !p->known->grew && range_at(&s.start).state == RANGE_NONE)
+	s->kind = STEP_COMING;
+	s->other = range_is_kept(&r) ? map_self() : 0;
+	if (!range_is_salvaged(own_table(), &r))
+		KV_TRY(kvstore_shard_step(wal_generation(), s, timeout_ms, &position));
+	r = range_at(&s->start);
+	return range_is_salvaged(own_table(), &r)
+			   ? ST_OK
+			   : status_fail(ST_BAD_REQUEST,
+							 "the coordinator shard could not take a range: repeat this command");
+}
+
+static Status
+take_ranges(const Remains *r, uint64_t move, int timeout_ms)
+{
+	bool is_first = true;
+
+	for (LostPiece p = { 0 }; next_piece(r, &p); is_first = false) {
+		MoveStep s = { .other = p.shard, .move = move, .start = p.start, .end = p.end };
+
+		if (s.end.len == 0 && !r->known.grew && range_at(&s.start).state == RANGE_NONE)
 			KV_TRY(check_databases()); /* as for a move: it would wipe what an older release has left there */
-		KV_TRY(take_empty(&s, timeout_ms));
+		if (is_first)
+			KV_TRY(map_raise_versions(wal_generation(), false));
+		KV_TRY(p.has_copy ? take_for_salvage(&s, timeout_ms) : take_empty(&s, timeout_ms));
 	}
 	return ST_OK;
 }
@@ -349,25 +451,27 @@ remove_shards(Home *h, void *arg, bool *changed)
 	return ST_OK;
 }
 
-/* known: the working copy. It is made again from the map that allows no further move. */
+/* The working copy is made again, from the map that allows no further move. */
 static Status
-carry_out(Home *known, Slice names, int timeout_ms, Home *stored)
+carry_out(Remains *r, Slice names, int timeout_ms, Home *stored)
 {
+	Home *known = &r->known;
 	Parting p = { .known = known };
 	uint64_t version;
 
 	KV_TRY(map_change(stored, close_shards, &p, timeout_ms));
 	KV_TRY(map_load(known, &version));
 	KV_TRY(mark_lost(known, names));
-	KV_TRY(ask_remaining(known, false, timeout_ms));
+	KV_TRY(ask_remaining(r, false, timeout_ms));
 	KV_TRY(map_change(stored, reserve_number, &p, timeout_ms));
-	KV_TRY(take_ranges(&p, timeout_ms));
+	KV_TRY(take_ranges(r, p.move, timeout_ms));
 	return map_change(stored, remove_shards, &p, timeout_ms);
 }
 
 static Status
-check(Home *h, Slice names, int timeout_ms)
+check(Remains *r, Slice names, int timeout_ms)
 {
+	Home *h = &r->known;
 	uint64_t version;
 	size_t n;
 	const ShardInfo *s;
@@ -380,25 +484,27 @@ check(Home *h, Slice names, int timeout_ms)
 	for (size_t i = 0; i < n; i++)
 		if (home_shards(h)[i].lost)
 			KV_TRY(check_not_running(&s[i]));
-	return ask_remaining(h, true, timeout_ms);
+	return ask_remaining(r, true, timeout_ms);
 }
 
 Status
 give_up_shards(const MapRequest *q, int timeout_ms, Buf *text)
 {
 	size_t at = text->len;
-	Home known = { 0 }, stored = { 0 };
-	Status st = check(&known, q->what, timeout_ms);
+	Remains r = { 0 };
+	Home stored = { 0 };
+	Status st = check(&r, q->what, timeout_ms);
 
 	if (st == ST_OK && !q->dry_run)
-		st = carry_out(&known, q->what, timeout_ms, &stored);
+		st = carry_out(&r, q->what, timeout_ms, &stored);
 	if (st == ST_OK)
-		st = put_loss(&known, q, text);
+		st = put_loss(&r, q, text);
 	if (st == ST_OK && !q->dry_run) {
 		elog(LOG_LEVEL_WARNING, "%.*s", (int) (text->len - at), (const char *) text->data + at);
 		(void) all_know(&stored); /* so that the next request finds the new owner at any node */
 	}
-	home_free(&known);
+	home_free(&r.known);
+	buf_free(&r.copies);
 	home_free(&stored);
 	return st;
 }

@@ -12,6 +12,7 @@
 #include "ipc/procslot.h"
 #include "ipc/shard_trouble.h"
 #include "shard/clean_up.h"
+#include "storage/level.h"
 #include "storage/shard.h"
 
 /* A healthy member has a step after a round trip, and its leader publishes that a moment later. */
@@ -144,16 +145,41 @@ kept_check_return(const Home *h, const Cut *start, const Cut *end)
 	return check_spare(h, shard_table(&number), start, end);
 }
 
-/* A shard that cannot be asked has no copy that anybody could use. */
+/* The silent shard `s` may keep the only copy of a range, so each shard with keys has to show that it needs none. */
+static Status
+check_unneeded(const Home *h, const ShardInfo *s)
+{
+	size_t n;
+	const ShardInfo *other = shard_map_shards(&h->map, &n);
+
+	for (size_t i = 0; i < n && kvstore_level_allows(LEVEL_RECOVERY) && home_shard(h, s->id)->founded; i++) {
+		Status st = home_ranges_of(h, other[i].id) > 0 ? table_ask(&other[i], &owner) : ST_BAD_REQUEST;
+
+		if (st != ST_BAD_REQUEST && (st != ST_OK || ownership_has_salvaged(&owner.table)))
+			return status_fail(
+				ST_BAD_REQUEST,
+				"shard %.*s does not answer, and may have the only copy of a range of shard %.*s, "
+				"which %s. Start it, or give it up with --force",
+				(int) s->name.len, (const char *) s->name.data, (int) other[i].name.len,
+				(const char *) other[i].name.data, st == ST_OK ? "waits for one" : "does not answer either");
+	}
+	return ST_OK;
+}
+
 Status
 kept_check_removal(const Home *h, const ShardInfo *s)
 {
 	static ShardTable leaving; /* large */
 	uint64_t until = clock_mono_ns() + REMOVAL_WAIT_MS * MS_NS;
 	const Cut all = { 0 };
+	Status st;
 
-	if (home_ranges_of(h, s->id) > 0 || table_ask(s, &leaving) != ST_OK)
+	if (home_ranges_of(h, s->id) > 0)
 		return ST_OK;
+	st = table_ask(s, &leaving);
+	if (st != ST_OK)
+		return st == ST_BAD_REQUEST ? ST_OK : check_unneeded(h, s);
+	KV_TRY(emptied_check_removal(s));
 	while (check_spare(h, &leaving.table, &all, &all) != ST_OK) {
 		if (clock_mono_ns() >= until)
 			return status_prefix(ST_BAD_REQUEST, "shard %.*s cannot be removed yet", (int) s->name.len,

@@ -145,6 +145,8 @@ KV_CHECK Status rejoin_request(const MapRequest *q, int timeout_ms, Buf *text);
 /* ---- emptied.c */
 /* Appends the first `most` emptied ranges of this shard, as people read them, and counts all. */
 KV_CHECK Status emptied_describe(uint32_t most, Buf *text, uint32_t *count);
+/* BAD_REQUEST: the notes of this shard would be lost with it. */
+KV_CHECK Status emptied_check_removal(const ShardInfo *s);
 /* The home has the shard q->name, or all, dismiss the emptied ranges between q->what and q->more. */
 KV_CHECK Status emptied_request(const MapRequest *q, Buf *text);
 
@@ -221,6 +223,8 @@ KV_CHECK Status rules_request(const Home *h, const MapRequest *q, Buf *text);
 /* The home sends a new shard its users, and the texts of its scripts. */
 KV_CHECK Status users_give(Slice addresses);
 KV_CHECK Status scripts_give(Slice addresses);
+/* Replace this shard's libraries of functions. If the other shard does not tell its own, that is only logged. */
+KV_CHECK Status libraries_take(uint32_t generation, const ShardInfo *from);
 /* Does another shard have the same users as this one? BUSY: not yet. */
 KV_CHECK Status users_are_there(Slice addresses);
 KV_CHECK Status users_list(Buf *out);

@@ -338,8 +338,12 @@ map_pieces(Slice request, bool has_rules, Buf *out)
 	SpreadRules rules;
 	Buf whole = { 0 };
 	Cutter c = { 0 };
+	uint64_t number;
+	const Ownership *o = shard_table(&number);
 	Status st;
 
+	if (o != NULL && ownership_has_salvaged(o)) /* a plan would take the range for empty */
+		return status_fail(ST_BUSY, "it is getting a range back from the other shards: see kvctl doctor");
 	KV_TRY(rules_decode(has_rules ? read_bytes(&r, read_u32(&r)) : slice_of(NULL, 0), &rules));
 	if (!reader_ok(&r))
 		return status_fail(ST_BAD_REQUEST, "the request for pieces is cut off");

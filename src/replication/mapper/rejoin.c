@@ -212,6 +212,34 @@ note_awaited(const ShardInfo *s)
 									: "writes are refused until it does");
 }
 
+static Status
+take_shared(uint32_t generation, const Round *r, const RejoinFacts *f, const RejoinAnswer *from)
+{
+	const SharedVersion *own = &r->shared.version;
+
+	KV_TRY(shared_take(generation, &r->shared, &reply_of(r, (size_t) (from - f->answer))->shared));
+	if (f->is_restored && config.write_before_rejoin && own->is_changed && from->shared.number > own->number)
+		elog(LOG_LEVEL_WARNING,
+			 "shard %.*s has newer users, limits and rules than the backup, and they apply now. Repeat each "
+			 "change of them that was made here since the restore",
+			 (int) from->name.len, (const char *) from->name.data);
+	return ST_OK;
+}
+
+/* All shards get each FUNCTION LOAD, so one that was never lost has the newest libraries. The coordinator is first. */
+static Status
+take_libraries(uint32_t generation, const RejoinFacts *f, const Home *h)
+{
+	size_t n;
+	const ShardInfo *s = shard_map_shards(&h->map, &n);
+
+	for (size_t i = 0; i < n; i++)
+		for (const RejoinAnswer *a = f->answer; a < f->answer + f->answers; a++)
+			if (slice_eq(a->name, s[i].name) && (f->is_empty || !a->shared.is_restored))
+				return libraries_take(generation, &s[i]);
+	return ST_OK;
+}
+
 /* The map is stored last, because another leader knows only by the map that a loss is not settled yet. */
 static Status
 carry_out(uint32_t generation, const Round *r, const RejoinFacts *f, RejoinPlan *plan)
@@ -222,8 +250,9 @@ carry_out(uint32_t generation, const Round *r, const RejoinFacts *f, RejoinPlan 
 		if (f->answer[i].shows_loss)
 			KV_TRY(first_start_compare(generation, r->id, &f->answer[i].map));
 	if (plan->shared_from != NULL)
-		KV_TRY(shared_take(generation, &r->shared,
-						   &reply_of(r, (size_t) (plan->shared_from - f->answer))->shared));
+		KV_TRY(take_shared(generation, r, f, plan->shared_from));
+	if (f->is_restored && (!f->is_serving || plan->verdict == REJOIN_SERVE))
+		KV_TRY(take_libraries(generation, f, &plan->map));
 	if (f->is_restored && !f->is_serving) {
 		KV_ASSERT(claim_state() == CLAIM_WAITS);
 		KV_TRY(rejoin_ranges(generation, plan, f->is_empty));

@@ -69,6 +69,8 @@ rejoin_ranges(uint32_t generation, const RejoinPlan *plan, bool is_empty)
 {
 	MoveStep s;
 
+	if (is_empty)
+		KV_TRY(map_raise_versions(generation, false));
 	while (rejoin_next_step(own_table(), plan, is_empty, &s))
 		KV_TRY(take_step(generation, &plan->map, &s));
 	return outdate_copies(generation);

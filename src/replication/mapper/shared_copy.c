@@ -13,6 +13,7 @@
 #include "mapper_internal.h"
 
 #include "common/config.h"
+#include "common/integer.h"
 #include "ipc/nodestate.h"
 #include "storage/level.h"
 #include "storage/op.h"
@@ -45,12 +46,10 @@ shared_free(SharedState *s)
 
 /* ---- this shard's state */
 
-/* With write_before_rejoin, an operator's change makes the state of a restored coordinator the one that counts. */
 static bool
 is_restored(void)
 {
-	return (claim_state() == CLAIM_WAITS || claim_is_unconfirmed(wal_generation())) &&
-		   !atomic_load(&nodestate()->shared_was_changed);
+	return claim_state() == CLAIM_WAITS || claim_is_unconfirmed(wal_generation());
 }
 
 static Status
@@ -82,8 +81,6 @@ map_may_change_shared(void)
 	KV_TRY(is_restored_coordinator(&is));
 	if (is && (!config.write_before_rejoin || claim_state() == CLAIM_WAITS))
 		return refuse_as_restored(ST_STARTING);
-	if (is)
-		atomic_store(&nodestate()->shared_was_changed, true);
 	return ST_OK;
 }
 
@@ -111,6 +108,21 @@ load_fixed(Slice key, uint8_t *out, size_t size)
 		memcpy(out, value.data, size);
 	buf_free(&value);
 	return st;
+}
+
+/* By the clock, an outdated state with one change would outrank the shards that were never lost. */
+Status
+map_shared_change_time(uint64_t *ms)
+{
+	uint8_t stamp[SHARED_STAMP_SIZE] = { 0 }, changed_ms[8] = { 0 };
+
+	*ms = clock_wall_ms();
+	if (!is_restored())
+		return ST_OK;
+	KV_TRY(load_fixed(stamp_key(), stamp, sizeof stamp));
+	KV_TRY(load_fixed(change_key(), changed_ms, sizeof changed_ms));
+	*ms = max_u64(get_u64(stamp), get_u64(changed_ms)) + 1;
+	return ST_OK;
 }
 
 /* The stamp is read first, so the content is never older. */

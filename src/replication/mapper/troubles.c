@@ -55,7 +55,8 @@ watch_move(uint64_t now)
 	bool is_stuck;
 
 	move_progress(&p);
-	is_stuck = p.trouble != MOVE_NO_TROUBLE && p.trouble != MOVE_PACED && p.trouble != MOVE_RANGES;
+	is_stuck = p.trouble != MOVE_NO_TROUBLE && p.trouble != MOVE_PACED && p.trouble != MOVE_RANGES &&
+			   p.trouble != MOVE_NO_COPY; /* a salvage has a finding of its own */
 	if (lasts(&stuck, is_stuck, now) && is_stuck)
 		(void) snprintf(text, sizeof text, "move %llu makes no progress: %s", (unsigned long long) p.move,
 						move_trouble_text(p.trouble));

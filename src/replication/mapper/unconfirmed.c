@@ -42,7 +42,6 @@ unconfirmed_set(bool unconfirmed)
 	if (!atomic_exchange(&nodestate()->claim_unconfirmed, unconfirmed) || unconfirmed)
 		return;
 	atomic_store(&nodestate()->claim_awaits, 0);
-	atomic_store(&nodestate()->shared_was_changed, false);
 	procslot_wake(PROC_MOVER);
 }
 

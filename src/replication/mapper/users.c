@@ -3,16 +3,20 @@
  *
  * Users, tokens and the mode are keys of the system keyspace. shared_copy.c decides whose list a shard takes. An empty
  * list is never taken: a server that asks for logins still does.
- * A new shard is given the users before it is in the map, and then the texts of scripts.
+ * A new shard is given the users before it is in the map, and then the texts of scripts. A shard that comes back
+ * takes the libraries of functions as such a list, too.
  *
  * A list, little-endian, in the order of keys: each u32 length of the key, u32 of the value, u64 deadline (0: none),
  * key, value.
  */
+#include "common/elog.h"
 #include "common/sha256.h"
 #include "ipc/logclock.h"
 #include "mapper_internal.h"
 #include "port/secret.h"
+#include "storage/access.h"
 #include "storage/lease.h"
+#include "storage/libraries.h"
 #include "storage/op.h"
 #include "storage/shard.h"
 
@@ -151,7 +155,8 @@ next_user(Reader *r, User *out)
 	out->key = read_bytes(r, get_u32(head));
 	out->value = read_bytes(r, get_u32(head + 4));
 	return reader_ok(r) && out->key.len >= 2 && out->key.data[0] == KEYSPACE_SYSTEM &&
-		   (memchr(tags, out->key.data[1], sizeof tags) != NULL || out->key.data[1] == SCRIPT_TAG);
+		   (memchr(tags, out->key.data[1], sizeof tags) != NULL || out->key.data[1] == SCRIPT_TAG ||
+			key_is_library(out->key));
 }
 
 typedef struct Changes {
@@ -295,6 +300,41 @@ users_are_there(Slice addresses)
 	link_close(&link);
 	buf_free(&own);
 	return st == ST_OK && !same ? status_fail(ST_BUSY, "it does not have all users yet") : st;
+}
+
+/* ---- libraries of functions */
+
+Status
+map_libraries(bool proved, Buf *out)
+{
+	KV_TRY(kvstore_wait_gate(wal_generation(), MAPPER_TIMEOUT_MS));
+	if (!proved && access_number() != 0)
+		return status_fail(ST_FOREIGN,
+						   "libraries are only for nodes that prove that they know the same secret");
+	return list_tag(LIBRARY_TAG, out);
+}
+
+/* A shard without libraries may never have been given them, so an empty list is not taken. */
+Status
+libraries_take(uint32_t generation, const ShardInfo *from)
+{
+	ShardLink link = SHARD_LINK_CLOSED;
+	Buf own = { 0 };
+	Slice theirs = { NULL, 0 };
+	Status st = map_call(&link, from->addresses, PROTO_MAP_LIBRARIES, slice_of(NULL, 0), &theirs);
+
+	if (st != ST_OK) {
+		elog(LOG_LEVEL_WARNING,
+			 "this shard may lack libraries of Redis' FUNCTION, because shard %.*s does not tell its own "
+			 "(%s): if "
+			 "you use any, load them again",
+			 (int) from->name.len, (const char *) from->name.data, status_detail());
+		st = ST_OK;
+	} else if (theirs.len > 0 && (st = list_tag(LIBRARY_TAG, &own)) == ST_OK)
+		st = users_take(generation, slice_buf(&own), theirs);
+	link_close(&link);
+	buf_free(&own);
+	return st;
 }
 
 /* ---- giving */

@@ -59,6 +59,7 @@ take_without_copy(uint32_t generation, const Home *h, MoveStep *s)
 {
 	uint64_t position;
 
+	KV_TRY(map_raise_versions(generation, true));
 	s->kind = STEP_COMING;
 	KV_TRY(kvstore_shard_step(generation, s, LOG_MS, &position));
 	s->attempt = position;

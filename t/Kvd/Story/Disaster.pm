@@ -101,7 +101,12 @@ sub cure
 		}
 	}
 	my @given_up = map { $_->{shard}{name} } grep { $_->{kind} eq 'give up' } @ways;
-	$set->must($set->{shard}{s1}, qw(shard remove --force), @given_up) if @given_up;
+	return if !@given_up;
+
+	# A restored coordinator may list a shard that was given up earlier.
+	my $refusal = $set->kvctl($set->{shard}{s1}, qw(shard remove --force --dry-run), @given_up)->{err};
+	push @given_up, grep { !$set->{shard}{$_} } $refusal =~ /shard (\w+) has to tell/;
+	$set->must($set->{shard}{s1}, qw(shard remove --force), @given_up);
 	return;
 }
 

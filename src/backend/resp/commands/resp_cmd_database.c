@@ -132,6 +132,7 @@ flush(RespClient *k, const RespRequest *r, Status (*one)(RespClient *k, int data
 	if (st == ST_BAD_REQUEST)
 		return resp_refuse(k, st);
 	KV_TRY(st);
+	KV_TRY(shard_check_whole()); /* a salvage would bring keys back */
 	if (rights_on_all(RIGHT_WRITE))
 		deletion_prepare(slice_of(&first, 1), range_space_end(all ? resp_space(RESP_DATABASES - 1) : first));
 	for (int i = 0; i < RESP_DATABASES; i++)

@@ -356,7 +356,8 @@ run_restore(Ctl *ctl, const Args *a)
 	code = r.replace ? KV_OK : make_room(&r); /* before the long part */
 	code = code == KV_OK ? restore_from(&r, &wish) : ctl_fail_hint(ctl, code, "");
 	kv_raw_set_database(r.to, 0);
-	if (code == EXIT_DONE && r.alone && as == prefix)
+	if (code == EXIT_DONE && r.alone && as == prefix &&
+		r.keys > r.pieces.present) /* else the backup is too new */
 		shard_dismiss_restored(ctl, r.to, r.first == r.last ? r.first : -1, r.prefix);
 	kv_batch_free(r.batch);
 	batch_free(&r.pieces);

@@ -1,0 +1,61 @@
+/*
+ * raise_versions.c - a shard that takes over ranges without their data gives versions above all that they ever had.
+ *
+ * Clients may know versions and fencing tokens of a shard that is lost, and nobody can ask it for the highest one. A
+ * move takes that from its source, and a restore from the backup (postmaster/jump.c). Here the clock has to stand in.
+ */
+#include "mapper_internal.h"
+
+#include "common/integer.h"
+#include "storage/history.h"
+#include "storage/level.h"
+#include "storage/shard.h"
+
+#define FLOOR_FIRST (UINT64_C(1) << 46)        /* the longest jump of a restore */
+#define FLOOR_SINCE_MS UINT64_C(1767225600000) /* 2026 */
+#define FLOOR_PER_MS 4096 /* as in a restore, a shard is taken to write at most 4 MB a second on average */
+#define FLOOR_MS_MAX                                                                                         \
+	(UINT64_C(1) << 40) /* 34 years. Even with a wrong clock, a double can hold each version */
+
+static uint64_t
+floor_by_clock(void)
+{
+	uint64_t ms = max_u64(clock_wall_ms(), FLOOR_SINCE_MS) - FLOOR_SINCE_MS;
+
+	return FLOOR_FIRST + min_u64(ms, FLOOR_MS_MAX) * FLOOR_PER_MS;
+}
+
+static uint64_t
+own_version(void)
+{
+	uint64_t number;
+
+	return ownership_version(shard_table(&number), kvstore_applied());
+}
+
+/* The steps concern the whole shard, but have to name one range of its table. */
+static Status
+take_step(uint32_t generation, StepKind kind, uint64_t version)
+{
+	uint64_t number, position;
+	MoveStep s = { .kind = kind,
+				   .attempt = ATTEMPT_OVER,
+				   .version = version,
+				   .end = ownership_end(shard_table(&number), 0) };
+
+	return kvstore_shard_step(generation, &s, MAPPER_TIMEOUT_MS, &position);
+}
+
+Status
+map_raise_versions(uint32_t generation, bool has_jumped)
+{
+	uint64_t number,
+		floor = has_jumped ? floor_by_clock() : max_u64(floor_by_clock(), own_version()) + HISTORY_JUMP;
+
+	if (!kvstore_level_allows(LEVEL_RECOVERY) || own_version() > floor ||
+		shard_table(&number)->bases == OWNERSHIP_BASES_MAX)
+		return ST_OK;
+	KV_TRY(take_step(generation, STEP_NEWBASE, floor));
+	KV_TRY(take_step(generation, STEP_BASE, floor));
+	return own_version() > floor ? ST_OK : status_fail(ST_BUSY, "a range has just moved: try again");
+}

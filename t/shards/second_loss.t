@@ -1,0 +1,151 @@
+#!/usr/bin/perl
+#
+# second_loss.t - a recovery meets a second misfortune, or a wrong command, and still loses nothing further.
+#
+# Why so: a stopped standby makes the source of a move keep its copy. That copy is the only one once the target is lost.
+#
+use strict;
+use warnings;
+use Test::More;
+use FindBin;
+use lib "$FindBin::Bin/..";
+use Kvd::Cluster;
+use Kvd::Redis qw(value_of);
+use Kvd::Shards;
+use Kvd::Story::Set;
+use Kvd::Test;
+
+my ($set, $s1, $s2, $s3, $serial);
+
+sub ask { my ($shard, @words) = @_; return scalar value_of(($set->ask($shard, \@words))[0] // "-no answer\r\n") }
+sub await { my ($wanted, @request) = @_; return poll_until(sub { (ask(@request) // '') eq $wanted }, 60, $request[1]) }
+sub doctor { return $set->kvctl($s1, qw(doctor --timeout 5s))->{out} }
+sub move { $set->must($s1, qw(shard move), $_[0], '--prefix', $_[1] // 'm:', '--force'); return }
+sub lose { Kvd::Cluster->kill9($_) for grep { $_->pid } map { Kvd::Story::Set::members($_) } @_; return }
+sub library { return "#!lua name=$_[0]\nredis.register_function('$_[0]', function() return $_[1] end)" }
+sub token { return $set->must($s1, qw(lock job --wait 30s sh -c), 'echo $KVD_LOCK_TOKEN') =~ s/\s+//gr }
+
+sub begin
+{
+	$set->end if $set;
+	$set = Kvd::Story::Set->new(++$serial, 0);
+	$set->start_shards(($s1, $s2, $s3) = map { $set->{shard}{$_} = $set->new_shard($_) } qw(s1 s2 s3));
+	ask($s1, qw(MSET a old m:1 old p:1 old));
+	$set->must($s1, qw(shard add), $_->{name}, Kvd::Story::Set::addresses($_)) for $s2, $s3;
+	return move('s2', 'p:');
+}
+
+sub back_up
+{
+	my $folder = $set->dir . '/backups';
+	$set->must($s1, 'backup', $folder, '--secret-file', $set->secret_file);
+	return $folder;
+}
+
+sub must_run { my $r = run_command(kvd_bin('kvd'), '-D', @_); die $r->{err} if $r->{code} != 0; return }
+
+# Without a folder, the directory stays empty.
+sub replace
+{
+	my ($shard, $folder) = @_;
+	lose($shard);
+	$shard->{voters} = [ $set->new_node($shard->{name}, $shard->{voters}[0]{place}) ];
+	must_run($shard->{voters}[0]->dir, '--restore', "$folder/$shard->{name}") if $folder;
+	return $shard;
+}
+
+# Afterwards only s3 has m:, and the standby of s2 has all else.
+sub leave_only_copy
+{
+	begin();
+	$set->add_standby($s2);
+	move('s3');
+	poll_until(sub { ($set->ask($s2, [qw(SET p:2 v)], [qw(WAIT 1 1000)]))[1] eq ":1\r\n" }, 60, 'WAIT');
+	$s2->{standby}->stop;
+	move('s2');
+	return lose($s2);
+}
+
+subtest 'the shard with the only copy is down' => sub {
+	leave_only_copy();
+	$s3->{voters}[0]->stop;
+	like($set->kvctl($s1, qw(shard remove s3))->{err}, qr/only copy .* s2, which does not answer/, 'it is not removed');
+	@$s2{qw(voters standby)} = ([ $s2->{standby} ], undef);
+	my $node = $s2->{voters}[0];
+	must_run($node->dir, Kvd::Story::Set::options($node), qw(--recover-alone --yes));
+	$set->start_shards($s2);
+	await('OK', $s2, qw(SET p:2 new));
+	poll_until(sub { $set->kvctl($s1, qw(shard remove s3))->{err} =~ /only copy .* s2, which waits/ }, 60, 'a refusal');
+	like($set->must($s1, qw(shard remove s3 --force --dry-run)), qr/s2 waits for a copy/, '--force names the risk');
+	like(ask($s2, 'FLUSHALL'), qr/getting a range back|could be reached/, 'a flush is refused');
+	is(ask($s2, qw(GET p:2)), 'new', '... and deletes nothing there');
+	like($set->kvctl($s1, qw(shard move s1 --prefix m: --timeout 3s))->{err}, qr/getting a range back|in time/,
+		'a move does not take the range for empty');
+	$set->start_shards($s3);
+	await('old', $s2, qw(GET m:1));
+};
+
+subtest 'a shard is given up while a copy of one range is left' => sub {
+	leave_only_copy();
+	like($set->must($s1, qw(shard remove s2 --force)), qr/go back .*: "m:" to "m;"\. All keys .* lost: "p:" to "p;"/,
+		'the command tells the two ranges apart');
+	await('old', $s1, qw(GET m:1));
+	is(ask($s1, qw(EXISTS p:1)), 0, 'the copy is used, and the other range is empty');
+
+	lose($s1);
+	$s2->{standby} = undef;
+	$set->start_shards($s2);
+	like(ask($s2, qw(SET p:1 lost)), qr/does not list this shard/, 'started again, the shard takes no write');
+};
+
+subtest 'fencing tokens keep rising' => sub {
+	begin();
+	move('s2', 'lock:');
+	my @tokens = token();
+	$set->start_shards(replace($s2));
+	$set->must($s2, qw(shard rejoin s2), Kvd::Story::Set::addresses($s1));
+	await('OK', $s2, qw(SET p:1 new));
+	push @tokens, token();
+	lose($s2);
+	$set->must($s1, qw(shard remove s2 --force));
+	push @tokens, token();
+	ok($tokens[0] < $tokens[1] && $tokens[1] < $tokens[2], "after a rejoin, and after giving up: @tokens");
+};
+
+subtest 'a restored shard, a later backup, and newer functions' => sub {
+	begin();
+	ask($s1, qw(FUNCTION LOAD), library('f', 1));
+	my $folder = back_up();
+	my ($good) = $set->must($s1, 'backup', $folder, '--list') =~ /(\d{8}T\d{6}Z)/;
+	ask($s1, qw(FUNCTION LOAD REPLACE), library(@$_)) for [ f => 2 ], [ g => 3 ];
+	move('s2');
+	poll_until(sub { $set->must($s1, qw(stats shard.kept_ranges)) =~ /\b0$/ }, 60, 'the source to delete its copy');
+	$set->start_shards(replace($s2, $folder));
+	await('OK', $s2, qw(SET p:2 new));
+	is(join(' ', map { ask($s2, 'FCALL', $_, 1, 'p:1') } qw(f g)), '2 3', 'it runs the newest functions');
+	poll_until(sub { doctor() =~ /keys are missing.*backups from before \d{4}-/ }, 60, 'the finding');
+	back_up();
+	$set->must($s1, 'restore', $folder, qw(--missing --prefix), '');
+	like(doctor(), qr/keys are missing/, 'a backup that lacks the keys does not end the finding');
+	move('s1', $_) for 'm:', 'p:';
+	like($set->kvctl($s1, qw(shard remove s2))->{err}, qr/only shard s2 knows/, '... nor does a removal');
+	$set->must($s1, 'restore', $folder, qw(--missing --prefix m: --backup), $good);
+	unlike(doctor(), qr/keys are missing/, 'the earlier backup does');
+};
+
+subtest 'only the source knows of a move, and has deleted its copy' => sub {
+	begin();
+	move('s3');
+	my $folder = back_up();
+	my $mapper = Kvd::Shards::hold($s3->{voters}[0], 'mapper');
+	$set->must($s1, qw(shard move s2 m: m;));
+	poll_until(sub { $s2->{voters}[0]->log =~ /move 3: this shard has the range/ }, 60, 'the move');
+	replace($_, $folder) for $s1, $s2;
+	kill 'CONT', $mapper;
+	$set->start_shards($s2, $s1);
+	await('OK', $s1, qw(SET m:2 new));
+	like(doctor(), qr/keys are missing.*"m:"/, 'the range has an owner again, and the loss is reported');
+};
+
+$set->end;
+done_testing;
