@@ -35,6 +35,8 @@ is_deeply([ by_way($follower, 'confirmed 1', sub { $c->ask($_) }) ], [ $writer->
 is_deeply([ by_way($follower, 'confirmed ' . @reads, sub { $c->ask(@reads) }) ], [ $writer->ask(@reads) ],
 	'... and all of them in one pipeline');
 is(join('', read_by('confirmed 100', ([qw(GET k)]) x 100)), 'v' x 100, 'consecutive GETs');
+is(scalar(() = read_by('confirmed 30', ([qw(GET large)], [qw(GET k)], [qw(GET k)]) x 10)), 30,
+	'reads after large answers count once');
 my $ttl = read_by('confirmed 1', [qw(TTL k)]);
 ok($ttl <= 1000 && $ttl >= $writer->call(qw(TTL k)), "a TTL is counted by the leader's clock");
 $_->call(qw(SELECT 0)) for $writer, $c;

@@ -238,7 +238,7 @@ cmp_ok((held_login($login{eye}))[0], '>=', 500_000, '... but that of a right one
 $node->stop;
 
 SKIP: {
-	skip 'finding the pool backend needs Linux', 4 if $^O ne 'linux';
+	skip 'finding the pool backend needs Linux', 5 if $^O ne 'linux';
 	say_why('pooled connections');
 	my $pooled = pool_node('pool', slow_request_us => 0, slow_log_length => 1024);
 	my @member = map { member($pooled, [ qw(CLIENT SETNAME), "m$_" ]) } 0, 1;
@@ -256,6 +256,16 @@ SKIP: {
 	$member[1]->call(qw(SET p:sync v));
 	sync_takes(0);
 	cmp_ok(entry_of('p:sync', $pooled)->{sync_us}, '>=', 55_000, 'a slow sync');
+	$member[0]->call(qw(SLOWLOG RESET));
+	my @lenders = map { @{ $_ // [] } } @{ $pooled->children }{qw(backend spare borrowed)}, [ $pooled->pid ];
+	kill 'STOP', @lenders;
+	post($member[0], [qw(INFO server)]);
+	$member[1]->call('PING') for 1, 2;
+	sleep 0.2;
+	kill 'CONT', @lenders;
+	$member[0]->answer;
+	my $waited = poll_until(sub { (grep { $_->{command} eq 'INFO' } entries($pooled))[0] }, 30, 'an entry of INFO');
+	cmp_ok($waited->{other_us}, '>=', 150_000, 'the wait for a borrowed backend');
 	$pooled->stop;
 }
 

@@ -117,7 +117,18 @@ is_deeply([ map { value_of($_) } $at_a->ask(([ 'EVAL', $count, 1, $here ]) x 200
 	'each script of a pipeline takes effect once');
 cmp_ok(syncs() - $syncs, '<', 50, '... they share their syncs');
 is_deeply([ $listener->lines(2) ], [ 'message news 50', 'message news 150' ], '... and their messages come once');
+$shards->node('b')->kvctl(qw(config set script_timeout 10min));
+$at_b->call(qw(FUNCTION LOAD), "#!lua name=endless\nredis.register_function('endless', function() while 1 do end end)");
+for my $case ([ SCRIPT => 'EVAL', 'while 1 do end' ], [ FUNCTION => 'FCALL', 'endless' ]) {
+	my ($kind, @command) = @$case;
+	like($at_a->call($kind, 'KILL'), qr/\ANOTBUSY/, "$kind KILL finds nothing in any shard");
+	$at_b->send_bytes(Kvd::Redis::encoded(@command, 1, $far));
+	poll_until(sub { $at_a->call($kind, 'KILL') eq 'OK' }, 30, "$kind KILL to reach the other shard");
+	like($at_b->answer, qr/\A-ERR Script killed by user with $kind KILL/, '... and ends what runs in another one');
+}
+$at_a->call(qw(FUNCTION DELETE endless));
 is($shards->node('b')->stop, 0, 'that shard stops');
+like($at_a->call(qw(SCRIPT KILL)), qr/\ACLUSTERDOWN .* shard b /, 'SCRIPT KILL does not call it idle');
 like($at_a->call(qw(FUNCTION DELETE lib)), qr/\AERR outcome unknown: .* shard b/, 'a change says that it is not there');
 $shards->node('b')->start;
 poll_until(sub { $at_a->call(qw(FUNCTION DELETE lib)) eq 'OK' }, 30, 'the repeated change');

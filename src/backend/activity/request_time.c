@@ -146,14 +146,14 @@ request_time_hand_over(void)
 	return waiting;
 }
 
-/* Waits for the log and for other nodes were those of earlier requests. */
+/* Waits for the log and for other nodes were those of earlier requests. That for this backend is the request's own. */
 void
 request_time_take_over(const Stopwatch *spent)
 {
 	RequestTime *t = &my_client->time;
 
 	t->parked = *spent;
-	t->waits = SPENT_ON_PURPOSE;
+	t->waits = SPENT_OTHER;
 	lap_move(&t->parked.waits, SPENT_SYNC, SPENT_ON_PURPOSE);
 	lap_move(&t->parked.waits, SPENT_OTHER, SPENT_ON_PURPOSE);
 }

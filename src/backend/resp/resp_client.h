@@ -62,7 +62,7 @@ typedef struct SlotGuess {
 	uint64_t asked_ms;
 } SlotGuess;
 
-/* What is known of requests that may run again. Each field is an offset into the input, and 0 in a new batch. */
+/* What is known of requests that may run again. Offsets are into the input, and all is 0 in a new batch. */
 typedef struct RespBatch {
 	size_t admitted_until;  /* requests up to here are admitted: resp_admit.h */
 	size_t caching_end;     /* CLIENT CACHING applies to the request that ends here */
@@ -72,6 +72,9 @@ typedef struct RespBatch {
 	size_t forwards_until;  /* a MULTI that ends here is being forwarded whole */
 	size_t unspanned_until; /* the request that ends here has met a shard that takes no parts */
 	size_t unsplit_until;   /* requests up to here are for one shard, and form no batch: resp_split.h */
+	/* Reads up to here are in the metrics follower_reads.*, and the last ones took that way. */
+	size_t counted_until;
+	ReadWay counted_way;
 } RespBatch;
 
 /* The WAIT or WAITAOF that is under way: commands/resp_cmd_wait.c */

@@ -366,10 +366,13 @@ dispatch(RespClient *k)
 					  (r.command->flags & RESP_PUBSUB) == 0;
 	refusal = resp_admit(k, &r);
 	resp_attempt_begin(&a);
+	/* A command that waits on purpose has its own time, in which a place may well come back. */
+	k->router.down.applies = (r.command->flags & (RESP_BLOCKS | RESP_TIMEOUT_LAST)) == 0;
 	st = attempt(k, &r, refusal);
+	k->router.down.applies = true;
 	resp_attempt_end(&a, !is_abandoned(k));
 	if (k->client.follower.way != WAY_NONE)
-		follower_read_end(&k->client, !is_abandoned(k));
+		follower_read_end(&k->client, !is_abandoned(k) && resp_follower_counts(k, k->client.in_at));
 	return st;
 }
 
@@ -549,9 +552,8 @@ get_run(RespClient *k, bool *taken)
 	Client *c = &k->client;
 	size_t end = c->in_at, used;
 	GetRun run;
-	uint32_t admitted = 0;
+	uint32_t admitted = 0, counted = 0;
 	Attempt a;
-	Slice last;
 	Status st;
 
 	if (c->in_at < k->batch.alone_until || k->split != NULL || resp_get_is_renamed || launcher_is_loading())
@@ -582,13 +584,15 @@ get_run(RespClient *k, bool *taken)
 		k->batch.alone_until = client_is_parked(c) ? 0 : end;
 		return ST_OK;
 	}
-	for (int i = 0; i < run.answered; i++)
+	for (int i = 0; i < run.answered; i++) {
+		end = (size_t) (run.key[i].data + run.key[i].len + 2 - c->in.data);
 		admitted += resp_admit_through(k, run.key[i]);
+		counted += follower_serves(&c->follower) && !k->router.rewinds && resp_follower_counts(k, end);
+	}
 	resp_timing_gets(k, op_key_given(run.key[0]), (uint32_t) run.answered, admitted);
 	activity_requests("get", k->called ? 0 : admitted);
-	follower_read_end(c, k->router.rewinds ? 0 : (uint32_t) run.answered);
-	last = run.key[run.answered - 1];
-	c->in_at = (size_t) (last.data + last.len + 2 - c->in.data);
+	follower_read_end(c, counted);
+	c->in_at = end;
 	if (shard_is_hashed())
 		put_back(&run);
 	return ST_OK;
@@ -820,6 +824,8 @@ begin_batch(RespClient *k)
 	k->router.borrows = false;
 	k->client.is_quick = true;
 	route_begin_batch(&k->router);
+	if (k->client.request_since_ns == 0) /* else a long pipeline was cut in the middle of a request */
+		route_begin_pipeline(&k->router);
 	k->parser.max_value = longest_argument(k);
 }
 
@@ -863,11 +869,13 @@ resp_handle(Client *c)
 		begin_batch(k);
 	k->answered = k->router.safe_out = c->out.len;
 	k->parser.room = op_key_before();
+	k->router.down.applies = true;
 	if (k->no_touch)
 		key_use_ignore(true);
 	do
 		st = run_requests(k);
 	while (go_back(k, &st));
+	k->router.down.applies = false;
 	if (client_is_parked(c)) {
 		resp_timing_park(k);
 		return_to_request(k);

@@ -16,6 +16,13 @@ void route_address_in_turn(Slice nodes, int turn, char out[MEMBERSHIP_ADDRESS_MA
 KV_CHECK Status route_lost_at(const char *address);
 KV_CHECK Status route_timed_out(RoutePlace place);
 
+/* ---- route_down.c */
+
+/* A request with this timeout has waited in vain for the place. */
+void down_note(Router *r, RoutePlace place, int timeout_ms);
+/* TIMEOUT: an earlier request of the pipeline has done so. */
+KV_CHECK Status down_check(const Router *r, RoutePlace place);
+
 /* ---- route_pooled.c: route_add(), route_finish(), route_ask() and route_shrink() for a pooled client */
 
 KV_CHECK Status pooled_add(Router *r, RoutePlace place, const RouteRequest *q);

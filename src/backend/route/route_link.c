@@ -126,6 +126,7 @@ link_failure(const RouteLink *l, const RelayItem *i)
 			"its setting protocols",
 			l->place == ROUTE_LEADER ? "the leader" : "the other shard");
 	KV_TRY(relay_had_room(relay));
+	down_note(l->router, l->place, i->timeout_ms);
 	return route_timed_out(l->place);
 }
 
@@ -139,6 +140,7 @@ route_ask(Router *r, RoutePlace place, const RouteRequest *q, RouteAnswer *out)
 	*out = (RouteAnswer){ 0 };
 	if (r->client->pooled)
 		return pooled_ask(r, place, q, out);
+	KV_TRY(down_check(r, place));
 	KV_TRY(link_for(r, place, slice_of(NULL, 0), &l));
 	KV_ASSERT(l != NULL);
 	out->link = l;
@@ -179,6 +181,7 @@ route_end(Router *r)
 	r->exchange = NULL;
 	r->asks = false;
 	buf_free(&r->written_shards);
+	buf_free(&r->down.places);
 	buf_free(&r->queue);
 	buf_free(&r->keys);
 	buf_free(&r->to_nodes);

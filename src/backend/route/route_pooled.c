@@ -256,7 +256,11 @@ conclude(Router *r, size_t until, ExchangeState *how)
 		now + GRACE_NS / 2 >= x->cutoff_ns) {
 		r->tries = (RouteTries){ .is_patient = true };
 	} else if (*how == EXCHANGE_NO_BACKEND || now >= deadline_of(r, now)) {
-		r->late = (RouteLate){ until, x->place, *how == EXCHANGE_NO_BACKEND, now + GRACE_NS };
+		bool lacks_backend = *how == EXCHANGE_NO_BACKEND;
+
+		r->late = (RouteLate){ until, x->place, lacks_backend, lacks_backend ? now + GRACE_NS : 0 };
+		if (!lacks_backend)
+			down_note(r, x->place, x->timeout_ms);
 		r->tries = (RouteTries){ 0 };
 	}
 	return ST_OK;
@@ -282,7 +286,7 @@ route_check_time(const Router *r, RoutePlace place)
 {
 	if (r->late.until == 0 || place != r->late.place ||
 		(r->client->in_at > r->late.until && clock_mono_ns() >= r->late.rest_until_ns))
-		return ST_OK;
+		return down_check(r, place);
 	return refuse_late(&r->late);
 }
 

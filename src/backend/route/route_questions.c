@@ -60,11 +60,19 @@ end_with(RouteQuestion *q, Status outcome, Slice answer)
 }
 
 static Status
-find_place(const RouteQuestion *q, RoutePlace *place)
+find_place(const Router *r, const RouteQuestion *q, RoutePlace *place)
 {
 	*place = q->shard == shards_self() && !wal_generation_open(wal_generation()) ? ROUTE_LEADER : q->shard;
-	return op_shard_addresses(q->shard).len > 0 ? ST_OK
+	return op_shard_addresses(q->shard).len > 0 ? down_check(r, *place)
 												: status_fail(ST_WRONG_SHARD, "the shard is not in the map");
+}
+
+static void
+complete(RouteRequest *request, const RouteQuestion *q)
+{
+	request->bytes = slice_buf(&q->request);
+	if (q->timeout_ms != 0)
+		request->timeout_ms = q->timeout_ms;
 }
 
 /* ---- on links */
@@ -77,13 +85,15 @@ advance(Router *r, RouteQuestion *q, RouteRequest request, RouteAnswer *a)
 	Status st;
 
 	if (!way->asks)
-		KV_TRY(find_place(q, &place));
+		KV_TRY(find_place(r, q, &place));
 	if (request.write)
 		KV_TRY(route_note_write(r, place));
-	request.bytes = slice_buf(&q->request);
+	complete(&request, q);
 	r->asked_shard = (uint16_t) place; /* the context is made of the client's own Router */
 	st = pooled_ask(way, place, &request, a);
 	r->asked_shard = 0;
+	if (st == ST_TIMEOUT)
+		down_note(r, place, request.timeout_ms);
 	return st;
 }
 
@@ -119,8 +129,8 @@ send_on_relay(Router *r, RouteQuestion *q, RouteRequest request)
 {
 	RoutePlace place;
 
-	request.bytes = slice_buf(&q->request);
-	KV_TRY(find_place(q, &place));
+	complete(&request, q);
+	KV_TRY(find_place(r, q, &place));
 	KV_TRY(link_for(r, place, slice_of(NULL, 0), &q->link));
 	KV_TRY(link_add(q->link, &request));
 	if (request.timeout_ms < BRIEF_MS && place > ROUTE_LEADER)
@@ -182,6 +192,7 @@ route_questions_close(Router *r)
 		route_cancel(&q->way);
 		route_begin_batch(&q->way);
 		q->open = q->ended = false;
+		q->timeout_ms = 0;
 		q->at = q->request.len = q->answer.len = 0;
 	}
 }

@@ -104,8 +104,16 @@ typedef struct RouteLate {
 	size_t until; /* they end here in the input */
 	RoutePlace place;
 	bool lacks_backend;
-	uint64_t rest_until_ns; /* up to then, the later requests of the batch are late, too */
+	uint64_t rest_until_ns; /* up to then, the later requests of the batch lack a backend, too */
 } RouteLate;
+
+/* The places for which the present pipeline has waited in vain: route_down.c. */
+typedef struct RouteDown {
+	/* The protocol sets this while it runs requests that share their pipeline's deadline. */
+	bool applies;
+	Buf places; /* RoutePlace[] */
+	uint64_t until_ns;
+} RouteDown;
 
 /* One for each client. The protocol sets the first five members, and the rest begins as zero. */
 struct Router {
@@ -123,6 +131,8 @@ struct Router {
 	Buf written_shards;              /* the other shards that have got a write of the client, as u16 */
 
 	bool has_lost_write; /* the outcome of a write of this batch is unknown */
+
+	RouteDown down;
 
 	/* route_pooled.c */
 	struct Exchange *exchange;
@@ -163,6 +173,13 @@ route_begin_batch(Router *r)
 	r->tries = (RouteTries){ 0 };
 	r->lost_until = r->late.until = 0;
 	r->has_lost_write = false;
+}
+
+/* The requests from here on were not sent together with the earlier ones, so they have their whole time. */
+static inline void
+route_begin_pipeline(Router *r)
+{
+	buf_clear(&r->down.places);
 }
 
 /* ---- route.c: where a request runs */
@@ -236,7 +253,10 @@ bool route_is_away(const Router *r);
  * answer. BUSY: the read came before such a write.
  */
 KV_CHECK Status route_check_lost(const Router *r, bool write);
-/* Before route_add(). TIMEOUT, TOO_MANY_CONNECTIONS: the request was tried for long enough, and has done nothing. */
+/*
+ * Before route_add(), for any client. TIMEOUT, TOO_MANY_CONNECTIONS: the request or its pipeline was tried for long
+ * enough, and the request has done nothing.
+ */
 KV_CHECK Status route_check_time(const Router *r, RoutePlace place);
 
 /* Has route_ask() parked the client? Then its request has to make that call again, or call route_cancel(). */

@@ -15,11 +15,14 @@
 typedef struct RouteQuestion {
 	uint16_t shard;
 	Buf request;
+	int timeout_ms; /* 0: that of route_ask_all() */
 	bool ended;
 	/* As of route_ask(). WRONG_SHARD: nothing was done, because the map or the leader has changed; ask again. */
 	Status outcome;
 	Buf answer; /* if the outcome is not OK, its text */
 	size_t at;  /* the caller's; it begins as 0 */
+	/* This is the caller's, too, but it stays when the question is closed. */
+	uint64_t brief_until_ns;
 
 	/* route_questions.c */
 	bool open;

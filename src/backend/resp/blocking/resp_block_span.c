@@ -25,6 +25,12 @@
 /* After so many tries in a row that have found nothing, each further one comes after a pause. */
 #define PROMPT_TRIES 3
 #define PAUSE_NS (20 * MS_NS)
+/*
+ * A pop has to hear from the shards of its earlier keys before it takes a later one. After one of them has had its
+ * whole time in vain, the connection's pops give it only BRIEF_MS, until it answers or BRIEF_FOR_NS have passed.
+ */
+#define BRIEF_MS 250
+#define BRIEF_FOR_NS (60000 * MS_NS)
 
 static uint16_t *
 shards_of_keys(const RespBlock *b)
@@ -133,6 +139,8 @@ open_questions(RespClient *k)
 	b->arg[1] = slice_str("AWAIT");
 	b->arg[2] = slice_of(ms, integer_format(b->await_ms, ms));
 	for (q = NULL; st == ST_OK && (q = route_next_question(&k->router, q)) != NULL;) {
+		if (!b->span.waits && !b->span.at_once && clock_mono_ns() < q->brief_until_ns)
+			q->timeout_ms = BRIEF_MS;
 		narrow(b, q->shard, 0);
 		st = redis_put_command(&q->request, b->arg, (size_t) b->inner.n + RESP_TRY_WORDS);
 	}
@@ -203,6 +211,16 @@ reports_outage(const RespClient *k, const Round *round, uint64_t now)
 	return round->down != 0 && (b->span.at_once || k->called || (now >= b->deadline_ns && round->shards > 1));
 }
 
+static void
+remember_outages(const RespClient *k, uint64_t now)
+{
+	for (RouteQuestion *q = NULL; (q = route_next_question(&k->router, q)) != NULL;)
+		if (q->ended && q->outcome == ST_OK)
+			q->brief_until_ns = 0;
+		else if (q->ended && q->outcome == ST_TIMEOUT && q->timeout_ms == 0)
+			q->brief_until_ns = now + BRIEF_FOR_NS;
+}
+
 static Status
 end_round(RespClient *k, const Round *round)
 {
@@ -210,6 +228,7 @@ end_round(RespClient *k, const Round *round)
 	uint64_t now = clock_mono_ns();
 
 	client_unpark(&k->client);
+	remember_outages(k, now);
 	route_questions_close(&k->router);
 	b->span.asks = false;
 	if (b->span.at_once && round->ready == SIZE_MAX && !round->has_failed) {

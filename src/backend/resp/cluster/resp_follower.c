@@ -83,3 +83,16 @@ resp_follower_takes_gets(RespClient *k)
 {
 	return !is_bound_to_leader(k) && follower_read_continue(&k->router, follower_allows_stale(k->readonly));
 }
+
+bool
+resp_follower_counts(RespClient *k, size_t end)
+{
+	ReadWay way = k->client.follower.way;
+	bool is_new = end > k->batch.counted_until || way != k->batch.counted_way;
+
+	if (is_new) {
+		k->batch.counted_until = end;
+		k->batch.counted_way = way;
+	}
+	return is_new;
+}

@@ -16,6 +16,7 @@
 #include "resp_link.h"
 #include "resp_multi.h"
 #include "resp_older.h"
+#include "resp_shards.h"
 
 static bool
 is_write(const RespCommand *c)
@@ -90,6 +91,8 @@ resp_place(const RespClient *k, const RespRequest *r)
 		return ROUTE_HERE;
 	if ((c->flags & RESP_TIMEOUT_LAST) != 0 && !client_is_borrowed(&k->client)) /* so does WAIT */
 		return ROUTE_HERE;
+	if (resp_asks_all_shards(k, c))
+		return ROUTE_HERE;
 	if (place != ROUTE_HERE || !k->client.pooled || resp_queueing(k))
 		return place;
 	if ((c->flags & RESP_BORROWS) != 0 || (before == ROUTE_BORROWED && resp_touches_keys(c)))
@@ -157,7 +160,7 @@ resp_forward(RespClient *k, const RespRequest *r, RoutePlace place)
 	if (!q.continues &&
 		(place == ROUTE_HERE || op_writes_wait(&k->client) || !route_joins(&k->router, place)))
 		KV_TRY(resp_commit(k));
-	if ((st = route_check_time(&k->router, place)) != ST_OK)
+	if (!q.continues && (st = route_check_time(&k->router, place)) != ST_OK)
 		return resp_refuse_at(k, place, st);
 	op_end_read(&k->client);
 	return place == ROUTE_HERE ? route_run(&k->router, &q) : route_add(&k->router, place, &q);

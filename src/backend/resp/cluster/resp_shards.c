@@ -16,6 +16,7 @@
 #include "resp_kind.h"
 #include "resp_length.h"
 #include "resp_link.h"
+#include "resp_multi.h"
 #include "resp_older.h"
 
 #define SILENT_S 5
@@ -45,6 +46,13 @@ resp_has_other_shards(void)
 		return false;
 	(void) shard_map_shards(shards_map(), &n);
 	return n > 1 || is_removed();
+}
+
+bool
+resp_asks_all_shards(const RespClient *k, const RespCommand *c)
+{
+	return (c->flags & RESP_ASKS_SHARDS) != 0 && !k->router.from_node && !resp_multi_executes(k) &&
+		   route_crosses_shards(&k->router) && resp_has_other_shards();
 }
 
 Status

@@ -21,6 +21,8 @@ resp_goes_to_all_shards(const RespCommand *c)
 {
 	return (c->flags & RESP_ALL_SHARDS) != 0 && resp_has_other_shards();
 }
+/* Is it RESP_ASKS_SHARDS, and outside of a MULTI? A client of Redis Cluster sends it to each shard by itself. */
+bool resp_asks_all_shards(const RespClient *k, const RespCommand *c);
 /* Add KVD `name` and these arguments to k->for_shards, which is emptied whenever a transaction's body begins. */
 KV_CHECK Status resp_for_other_shards(RespClient *k, const char *name, const Slice *arg, int n);
 /* Open a question (backend/route_questions.h) with this request for each other shard. */

@@ -19,7 +19,7 @@ must_answer_locally(const RespClient *k)
 {
 	return k->multi != NULL || k->tracking != NULL || k->client.subscribed || k->reply != REPLY_ON ||
 		   k->lacks_database || k->wants_debugger || k->router.tries.n > 0 || resp_may_be_paused() ||
-		   k->router.late.until > 0;
+		   k->router.late.until > 0 || k->router.down.places.len > 0;
 }
 
 const RespCommand *

@@ -505,8 +505,7 @@ cmd_function(RespClient *k, const RespRequest *r)
 static Status
 cmd_function_kill(RespClient *k, const RespRequest *r)
 {
-	(void) r;
-	return resp_script_kill(k, RUNS_FUNCTION);
+	return resp_script_kill(k, r, RUNS_FUNCTION);
 }
 
 #define SHARED (RESP_WRITE | RESP_ALL_SHARDS)
@@ -525,8 +524,8 @@ const RespCommand resp_function_commands[] = {
 	  "Returns all libraries, as FUNCTION RESTORE takes them." },
 	{ "function|flush", cmd_function, -2, SHARED, ACCESS_OWN, RESP_NO_KEYS, PROTO_PING, "scripting",
 	  "[ASYNC|SYNC]", "Deletes all libraries." },
-	{ "function|kill", cmd_function_kill, 2, RESP_ALONE | RESP_LEADER, ACCESS_SCRIPT, RESP_NO_KEYS, PROTO_PING,
-	  "scripting", "", "Ends slow functions, of which nothing is written." },
+	{ "function|kill", cmd_function_kill, 2, RESP_ALONE | RESP_LEADER | RESP_ASKS_SHARDS, ACCESS_SCRIPT,
+	  RESP_NO_KEYS, PROTO_PING, "scripting", "", "Ends slow functions, of which nothing is written." },
 	{ "function|list", cmd_function, -2, RESP_READ, ACCESS_SCRIPT, RESP_NO_KEYS, PROTO_PING, "scripting",
 	  "[LIBRARYNAME pattern] [WITHCODE]", "Describes the libraries and their functions." },
 	{ "function|load", cmd_function, -3, SHARED, ACCESS_ADMIN, RESP_NO_KEYS, PROTO_PING, "scripting",

@@ -273,8 +273,7 @@ cmd_script_flush(RespClient *k, const RespRequest *r)
 static Status
 cmd_script_kill(RespClient *k, const RespRequest *r)
 {
-	(void) r;
-	return resp_script_kill(k, RUNS_SCRIPT);
+	return resp_script_kill(k, r, RUNS_SCRIPT);
 }
 
 static Status
@@ -308,8 +307,8 @@ const RespCommand resp_script_commands[] = {
 	  "sha1 [sha1 ...]", "Tells which scripts EVALSHA knows." },
 	{ "script|flush", cmd_script_flush, -2, SHARED, ACCESS_OWN, RESP_NO_KEYS, PROTO_PING, "scripting",
 	  "[ASYNC|SYNC]", "Deletes all stored scripts." },
-	{ "script|kill", cmd_script_kill, 2, RESP_ALONE | RESP_LEADER, ACCESS_SCRIPT, RESP_NO_KEYS, PROTO_PING,
-	  "scripting", "", "Ends slow scripts, of which nothing is written." },
+	{ "script|kill", cmd_script_kill, 2, RESP_ALONE | RESP_LEADER | RESP_ASKS_SHARDS, ACCESS_SCRIPT,
+	  RESP_NO_KEYS, PROTO_PING, "scripting", "", "Ends slow scripts, of which nothing is written." },
 	{ "script|load", cmd_script_load, 3, SHARED, ACCESS_OWN, RESP_NO_KEYS, PROTO_PING, "scripting", "script",
 	  "Stores a script, and returns the digest by which EVALSHA knows it." },
 	{ 0 },

@@ -129,21 +129,6 @@ check_long(void *arg)
 	return work_check_long(&((Host *) arg)->k->client);
 }
 
-Status
-resp_script_kill(RespClient *k, RespRunning what)
-{
-	bool of_all = rights_command(ACCESS_ADMIN, "kill") == ST_OK, killed = false;
-	ConnectionView v;
-
-	if (!replstate_may_lead())
-		return resp_refuse(k, replstate_not_leader());
-	op_end_read(&k->client);
-	for (int i = 0; i < seats_high_water(); i++)
-		if (activity_read(i, &v) && (of_all || connection_is_mine(&v)))
-			killed |= resp_roster_kill_run(&v, what);
-	return killed ? resp_ok(k) : resp_error(k, "NOTBUSY No scripts in execution right now.");
-}
-
 /* ---- commands */
 
 /* NULL: there is none. */

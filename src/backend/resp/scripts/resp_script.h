@@ -35,7 +35,7 @@ RespKeys resp_script_keys(const RespRequest *r);
 /* Fill in keys and arguments. BAD_REQUEST; NOT_INTEGER. */
 KV_CHECK Status resp_script_arguments(const RespRequest *r, ScriptCall *call);
 /* SCRIPT KILL and FUNCTION KILL, without a transaction. */
-KV_CHECK Status resp_script_kill(RespClient *k, RespRunning what);
+KV_CHECK Status resp_script_kill(RespClient *k, const RespRequest *r, RespRunning what);
 /* Have the other shards run this request of SCRIPT or FUNCTION, too, unless it has come from one of them. */
 KV_CHECK Status resp_script_share(RespClient *k, const RespRequest *r);
 /* KVD SCRIPTS, by which they do that. It needs no transaction. */

@@ -1,0 +1,52 @@
+/*
+ * route_down.c - a pipeline waits only once for a shard that is down, or for a missing leader. A backend.
+ *
+ * The requests of a pipeline were sent together, so they share a deadline. When one of them has waited in vain for all
+ * of its time, the later ones for that place are refused at once. They have not left, so they have certainly done
+ * nothing. Frames, relays and questions all note their timeouts here, and all ask here before they send.
+ */
+#include "port/clock.h"
+#include "route_internal.h"
+
+/* An endless pipeline has to notice that the place is back, so it tries again after RouteKind.silence_ms. */
+static bool
+is_current(const RouteDown *d, uint64_t at_ns)
+{
+	return d->places.len > 0 && at_ns < d->until_ns;
+}
+
+static bool
+is_listed(const RouteDown *d, RoutePlace place)
+{
+	for (size_t at = 0; at < d->places.len; at += sizeof place)
+		if (memcmp(d->places.data + at, &place, sizeof place) == 0)
+			return true;
+	return false;
+}
+
+void
+down_note(Router *r, RoutePlace place, int timeout_ms)
+{
+	RouteDown *d = &r->down;
+	uint64_t now_ns = clock_mono_ns(), patience_ns = MS_NS * (uint64_t) r->kind->silence_ms;
+
+	/* A question that had only a moment, such as that of INFO, says little about its place. */
+	if (!d->applies || place < ROUTE_LEADER || timeout_ms < r->kind->silence_ms)
+		return;
+	/* The earlier places stay if this wait began while they counted. Else two of them would take turns. */
+	if (!is_current(d, now_ns > patience_ns ? now_ns - patience_ns : 0))
+		buf_clear(&d->places);
+	/* Without memory for the note, the next request only waits again. */
+	if (is_listed(d, place) || buf_append(&d->places, &place, sizeof place) == ST_OK)
+		d->until_ns = now_ns + patience_ns;
+}
+
+Status
+down_check(const Router *r, RoutePlace place)
+{
+	const RouteDown *d = &r->down;
+
+	if (!d->applies || !is_listed(d, place) || !is_current(d, clock_mono_ns()))
+		return ST_OK;
+	return route_timed_out(place);
+}
