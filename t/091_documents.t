@@ -204,6 +204,8 @@ my %constants = (
 		[ map {"include/storage/size_limit.h $_"} qw(SIZE_LIMITS_MAX SIZE_LIMIT_PREFIX_MAX) ],
 	'nodes of a cluster' => ['include/replication/membership.h MEMBERSHIP_NODES_MAX'],
 	'ranges of a shard' => ['include/shard/ownership.h OWNERSHIP_RANGES_MAX'],
+	'keys of each database in a SWAPDB' => ['include/common/limits.h KV_BATCH_OPS_MAX / 2'],
+	'times that data moves back to a shard' => ['include/shard/ownership.h OWNERSHIP_BASES_MAX - 16'],
 	'grants of a user; a prefix' => [ map {"include/common/user.h $_"} qw(USER_GRANTS_MAX USER_PREFIX_MAX) ],
 	'networks of a user' => ['include/common/user.h USER_NETWORKS_MAX'],
 	"keys and ranges that a user's clients wait for on a node" => ['storage/notify/notifier.c INTERESTS_MAX / 2'],
@@ -239,14 +241,16 @@ for my $what (sort keys %constants) {
 		[ map { value_in(split ' ', $_, 2) } @{ $constants{$what} } ], "limit: $what");
 }
 
-# 8. README's ratios are those of doc/benchmarks.md. They include the command that costs most, compared with Valkey.
+# 8. README's ratios are those of doc/benchmarks.md. It names the command that costs most, compared with Valkey.
 my $benchmarks = slurp("$tree/doc/benchmarks.md");
 my @ratios = $readme =~ /\| ([\d.]+) \|$/mg;
 cmp_ok(scalar @ratios, '>=', 5, 'README has ratios');
 is_deeply([ grep { index($benchmarks, "| $_ |") < 0 } @ratios ], [], '... that were measured');
 my ($costs) = $benchmarks =~ /^## The cost of one command(.*?)^## /ms;
-my ($worst) = sort { $b <=> $a } $costs =~ /^\|[^|]+\| ([\d.]+) \| ([\d.]+) \|/mg;
-like($readme, qr{worst row.* \Q$worst\E }, "README shows the worst row, with the ratio $worst");
+my %ratio_of = reverse $costs =~ /^\| `(\w+)[^|]+\| [\d.]+ \| ([\d.]+) \|/mg;
+my $worst = $ratio_of{ (sort { $b <=> $a } keys %ratio_of)[0] };
+like($readme, qr{The worst cost:.* \Q$worst\E\b}, "README names $worst as the worst cost");
+unlike($readme, qr/^\|.* time \|/m, '... and its table has no times, of which less is better');
 
 # 9. Bounds: rows "| `NAME`, `NAME` | `file` | ...". A name is a constant or a setting.
 my @bounds = grep {/^\| (?!bound )/} split /\n/, slurp("$tree/doc/dev/bounds.md");
