@@ -11,7 +11,7 @@
 KV_CHECK Status resp_follower_place(RespClient *k, const RespRequest *r, RoutePlace *place);
 /* May consecutive GETs be looked up together here? */
 bool resp_follower_takes_gets(RespClient *k);
-/* Is the read that ends here in the input new to the metric of its way? After a large answer, reads are routed again. */
+/* Has the read that ends here in the input yet to be counted? After a large answer, reads are routed again. */
 bool resp_follower_counts(RespClient *k, size_t end);
 
 #endif
