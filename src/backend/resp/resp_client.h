@@ -155,14 +155,14 @@ resp_client(Client *c)
 
 /* ---- Kinds of client: src/backend/serve/README.md */
 
-/* Has another process forwarded its requests? That process has divided them among the shards, and talks to the program. */
+/* Has another process forwarded its requests? It has divided them among the shards, and talks to the program. */
 static inline bool
 resp_is_forwarded(const RespClient *k)
 {
 	return k->client.linked || k->router.from_node;
 }
 
-/* Is a Redis program at the other end of its socket? Only then does closing the connection tell that program anything. */
+/* Is a Redis program at the other end of its socket? Only then does a closed connection tell it anything. */
 static inline bool
 resp_owns_connection(const RespClient *k)
 {
