@@ -29,6 +29,17 @@ sub seconds_of
 	return $answer eq $wanted ? time - $began : die "$second: $answer\n";
 }
 
+# A busy machine may delay any answer, but not each of twenty.
+sub is_ever_in_time
+{
+	my ($c) = @_;
+	for (1 .. 20) {
+		my $began = time;
+		return 1 if $c->call(qw(WAIT 2 400)) eq '1' && time - $began < 0.6;
+	}
+	return 0;
+}
+
 sub begin_wait
 {
 	my ($node) = @_;
@@ -72,8 +83,10 @@ for my $pool (2, 0) {
 	# The second WAIT has no end if it waits for the leader, because the standby and one voter can elect none.
 	my $c = client($follower);
 	is($c->call(qw(SET k v)) . $c->call(qw(WAIT 2 100)), 'OK1', 'WAIT ends without the standby');
+	cmp_ok(seconds_of($c, 'WAIT 2 600', 1), '>=', 0.6, '... and not before its timeout');
 	$cluster->stop($leader);
 	is($c->call(qw(WAIT 2 100)), 1, '... and while the leader is silent');
+	ok(is_ever_in_time($c), '... for which it adds no time');
 	$cluster->kill9($leader);
 	is($c->call(qw(WAIT 2 100)), 1, '... or gone');
 	is($c->call('PING'), 'PONG', 'the connection goes on');

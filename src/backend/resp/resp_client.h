@@ -81,11 +81,13 @@ typedef struct RespBatch {
 typedef struct CopiesWait {
 	enum { COPIES_OF_OWN_SHARD, COPIES_OF_SAME_TERM, COPIES_OF_OTHER_SHARDS } step;
 	bool wants_local;
-	bool at_once;             /* it is part of a script or of a MULTI */
-	bool is_marked;           /* as blocked, in the roster */
-	int64_t wanted;           /* followers */
-	int64_t local, followers; /* the lowest numbers of the shards so far */
-	uint64_t began_ns, until_ns;
+	bool at_once;                         /* it is part of a script or of a MULTI */
+	bool is_marked;                       /* as blocked, in the roster */
+	int64_t wanted;                       /* followers */
+	int64_t local, followers;             /* the lowest numbers of the shards so far */
+	int64_t first_local, first_followers; /* the result of the first round, or 0 */
+	uint64_t began_ns, timeout_ns;
+	uint64_t until_ns;   /* the end of this round */
 	Lsn position;        /* that they have to reach, if this node leads; 0: it is not known yet */
 	size_t shards_asked; /* of Router.written_shards */
 } CopiesWait;

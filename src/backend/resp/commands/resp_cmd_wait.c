@@ -3,6 +3,9 @@
  *
  * The client's node asks the leader of its own shard, and then each other shard that the client has written to. The
  * answer has the lowest numbers. In a script or after MULTI, the leader answers at once, as Redis does.
+ *
+ * A node that waited until the timeout would answer too late. So a first round ends earlier, and gives numbers. A
+ * second round uses the rest of the time, and counts only if it ends in time.
  */
 #include "backend/work.h"
 #include "cluster/resp_forward.h"
@@ -26,7 +29,7 @@
 #define LOOK_NS (100 * MS_NS)
 /* The leader's own sync is looked at again after this part of the time so far. */
 #define SYNC_PAUSE_PART 8
-/* Another node waits until the timeout, too. Its answer gets this time for its way. */
+/* The first round leaves at most this time for the answers. Even a shorter timeout gives other nodes so long. */
 #define ANSWER_NS (250 * MS_NS)
 /* A client may close its side right after a request, and still read. Its wait continues for so long (rule P7). */
 #define HALF_CLOSED_NS (1000 * MS_NS)
@@ -59,11 +62,17 @@ hurry_replicas(const ReplView *v, Lsn at)
 			replstate_hurry(p->id);
 }
 
+static uint64_t
+end_of_patience(const CopiesWait *w)
+{
+	return max_u64(w->timeout_ns, w->began_ns + ANSWER_NS);
+}
+
 /* The time that another node, or the log, has for its answer. */
 static int
 patience_left_ms(const CopiesWait *w)
 {
-	uint64_t now_ns = clock_mono_ns(), end_ns = w->until_ns + ANSWER_NS;
+	uint64_t now_ns = clock_mono_ns(), end_ns = end_of_patience(w);
 
 	return end_ns > now_ns ? (int) ((end_ns - now_ns) / MS_NS) + 1 : 0;
 }
@@ -247,7 +256,7 @@ wait_there(void *question, RoutePlace place, bool *elected)
 }
 
 static Status
-wait_everywhere(Question *q)
+play_round(Question *q)
 {
 	RespClient *k = q->k;
 	CopiesWait *w = &k->copies;
@@ -268,6 +277,36 @@ wait_everywhere(Question *q)
 		if (route_is_asking(&k->router) || op_shard_addresses(shard).len > 0)
 			KV_TRY(wait_there(q, shard, &elected));
 	}
+	return ST_OK;
+}
+
+static bool
+needs_second_round(const CopiesWait *w)
+{
+	uint64_t now_ns = clock_mono_ns();
+
+	return (w->followers < w->wanted || (w->wants_local && w->local == 0)) && now_ns >= w->until_ns &&
+		   now_ns < w->timeout_ns && !is_unblocked(w) && !child_stop;
+}
+
+static Status
+wait_everywhere(Question *q)
+{
+	CopiesWait *w = &q->k->copies;
+
+	KV_TRY(play_round(q));
+	if (!q->is_refused && needs_second_round(w)) {
+		w->first_local = w->local;
+		w->first_followers = w->followers;
+		w->local = 1;
+		w->followers = INT64_MAX;
+		w->step = COPIES_OF_OWN_SHARD;
+		w->shards_asked = 0;
+		w->until_ns = w->timeout_ns;
+		KV_TRY(play_round(q));
+	}
+	w->local = w->local > w->first_local ? w->local : w->first_local;
+	w->followers = w->followers > w->first_followers ? w->followers : w->first_followers;
 	return ST_OK;
 }
 
@@ -297,7 +336,7 @@ continue_wait(RespClient *k, const RespRequest *r)
 	bool is_refused;
 
 	if (client_is_parked(&k->client) && route_is_asking(&k->router)) {
-		uint64_t look_ns = min_u64(clock_mono_ns() + LOOK_NS, k->copies.until_ns + ANSWER_NS);
+		uint64_t look_ns = min_u64(clock_mono_ns() + LOOK_NS, end_of_patience(&k->copies));
 
 		park->until_ns = park->until_ns != 0 ? min_u64(park->until_ns, look_ns) : look_ns;
 	}
@@ -306,6 +345,16 @@ continue_wait(RespClient *k, const RespRequest *r)
 	is_refused = st == ST_OK && !q.is_refused && resp_roster_blocked() == UNBLOCKED_ERROR;
 	resp_roster_end_blocking();
 	return is_refused ? resp_error(k, "UNBLOCKED client unblocked via CLIENT UNBLOCK") : answer(&q, st);
+}
+
+/* A node that is asked by another one has been given its time by that. */
+static uint64_t
+end_of_first_round(const RespClient *k)
+{
+	const CopiesWait *w = &k->copies;
+	uint64_t end_ns = end_of_patience(w), margin_ns = min_u64(ANSWER_NS, (end_ns - w->began_ns) / 2);
+
+	return k->router.from_node ? w->timeout_ns : min_u64(w->timeout_ns, end_ns - margin_ns);
 }
 
 static Status
@@ -325,7 +374,8 @@ begin_wait(RespClient *k, const RespRequest *r, bool local, int64_t wanted)
 							  .local = 1,
 							  .followers = INT64_MAX,
 							  .began_ns = now_ns,
-							  .until_ns = now_ns + (at_once ? 0 : MS_NS * (uint64_t) resp_wait_ms(r)) };
+							  .timeout_ns = now_ns + (at_once ? 0 : MS_NS * (uint64_t) resp_wait_ms(r)) };
+	k->copies.until_ns = end_of_first_round(k);
 	if (at_once)
 		return answer(&q, wait_here(&q));
 	resp_roster_begin_blocking(k, r);
