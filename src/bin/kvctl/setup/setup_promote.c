@@ -116,10 +116,10 @@ check_standby(Ctl *ctl, kv_client *client, MemberView *v)
 			ST_BAD_REQUEST,
 			"%s is no standby, or was promoted already. For a voter, see \"A majority\" in recovery.md",
 			v->node);
+	KV_TRY(check_loss(client, v)); /* first, because nobody should restore a backup beside a leader */
 	if (v->applied_time_ms == 0)
 		return status_fail(ST_BAD_REQUEST,
 						   "this node has not finished copying the data: restore a backup instead");
-	KV_TRY(check_loss(client, v));
 	tell_age(ctl, v);
 	return ST_OK;
 }
