@@ -306,6 +306,21 @@ is(in_redis('GET first'), 2, '... and Redis keeps the newer data');
 refuses(way(), [], qr/\A4 .*restored from a backup/, '... also at the next start');
 $kvd = Kvd::Redis->new($node->port);
 
+say_why('A target without FLUSHDB.');
+for my $case ((map { [ $_, '--rename-command', 'FLUSHDB', '' ] } $redis->{program}, $LAUNCHER),
+	[ $redis->{program}, qw(--user default on nopass ~* &* +@all -flushdb) ]) {
+	my ($program, @arguments) = @$case;
+	my $target = Kvd::Launcher->new($program)->start('--save', '', @arguments);
+	$target->ask('SET theirs 1', 'SELECT 1', 'SET theirs 1');
+	in_kvd('FLUSHALL', 'SET flushed 1', 'SELECT 1', 'SET flushed 1');
+	$way = Kvd::WayBack->new($node, $target, nudge => sub { in_kvd('SET p:nudge 1') })->start('--replace');
+	is_copy($way, "--replace into $program @arguments");
+	in_kvd('FLUSHALL', 'SET later 1');
+	is_copy($way, '... and a FLUSHALL arrives');
+	is($way->end('INT'), 0, '... and it ends well') or diag $way->said;
+	$target->stop;
+}
+
 say_why('kvd-redis-server, on either side.');
 my $launcher = Kvd::Launcher->new($LAUNCHER)->start;
 $way = Kvd::WayBack->new($node, $launcher, nudge => sub { in_kvd('SET p:nudge 1') })->start->wait_round;

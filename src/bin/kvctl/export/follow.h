@@ -165,6 +165,8 @@ KV_CHECK Status compare_with_marker(Follow *f);
 /* ---- follow_obstacles.c */
 /* Fails at the first key of kvd that needs a database or a command that Redis refuses. */
 KV_CHECK Status obstacles_of_keys(Follow *f);
+/* Many servers have renamed FLUSHDB, or deny it. */
+KV_CHECK Status obstacles_of_flush(Follow *f, bool *may_flush);
 /* Refuses Redis' own libraries that clash with kvd's. replaces: it counts them, and the next round deletes them. */
 KV_CHECK Status obstacles_of_libraries(Follow *f, bool replaces, uint64_t *doomed);
 

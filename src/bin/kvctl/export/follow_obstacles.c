@@ -60,14 +60,21 @@ try_database(Export *e, int database)
 	return target_try_database(e->follow, database);
 }
 
+/* The transaction never runs: the caller closes the connection instead. */
 static Status
-rehearse(Rehearsal *r)
+begin_rehearsal(Source *redis)
 {
 	RedisValue v;
 
-	KV_TRY(source_connect(&r->redis));
-	KV_TRY(source_say(&r->redis, "MULTI"));
-	KV_TRY(server_expect(&r->redis, &v, NULL));
+	KV_TRY(source_connect(redis));
+	KV_TRY(source_say(redis, "MULTI"));
+	return server_expect(redis, &v, NULL);
+}
+
+static Status
+rehearse(Rehearsal *r)
+{
+	KV_TRY(begin_rehearsal(&r->redis));
 	return export_keys(&r->export);
 }
 
@@ -81,6 +88,33 @@ obstacles_of_keys(Follow *f)
 	Status st = f->export->target_is_kvd ? ST_OK : rehearse(&r);
 
 	source_close(&r.redis);
+	return st;
+}
+
+static Status
+try_flush(Follow *f, Source *redis, bool *may_flush)
+{
+	RedisValue v;
+	Status st;
+
+	KV_TRY(begin_rehearsal(redis));
+	KV_TRY(source_say(redis, "FLUSHDB ASYNC"));
+	st = server_expect(redis, &v, NULL);
+	*may_flush = st != ST_BAD_REQUEST;
+	/* kvd-redis-server has counted it as a write, and that must not look like one of somebody else. */
+	if (st == ST_OK && f->export->target_is_kvd && f->writes_before != UNCOUNTED)
+		f->writes_before++;
+	/* A Redis that is full or busy has checked the name and the permissions before. */
+	return st == ST_BAD_REQUEST || st == ST_BUSY ? ST_OK : st;
+}
+
+Status
+obstacles_of_flush(Follow *f, bool *may_flush)
+{
+	Source redis = { .address = &f->export->address, .conn = CONN_NONE };
+	Status st = try_flush(f, &redis, may_flush);
+
+	source_close(&redis);
 	return st;
 }
 

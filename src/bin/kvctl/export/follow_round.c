@@ -183,8 +183,11 @@ static Status
 delete_all(Follow *f)
 {
 	const Slice word[] = { slice_str("FLUSHDB"), slice_str("ASYNC") };
+	bool may_flush = false;
 
-	if (f->export->prefix != NULL)
+	if (f->export->prefix == NULL)
+		KV_TRY(obstacles_of_flush(f, &may_flush));
+	if (!may_flush)
 		return target_each_key(f, f->database, delete_if_in, NULL);
 	return server_write(f->export, slice_of(NULL, 0), word, 2);
 }
