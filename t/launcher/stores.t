@@ -138,6 +138,16 @@ poll_until(sub { $s->log =~ /Ready to accept/ }, 120, sub { $s->log });
 is($s->ask('AUTH x', 'DBSIZE'), "+OK\r\n:5\r\n", '... until all keys are there');
 $s->stop;
 
+$s = Kvd::Launcher->new($LAUNCHER)->start;
+$s->ask('SET orders 5', 'SAVE');
+like(run_command(kvd_bin('kvctl'), '-p', $s->{port}, qw(--timeout 1s get orders))->{err}, qr/run kvctl -D kvd-data/,
+	"kvctl at Redis' port names its own way");
+$s->stop;
+unlink glob "$s->{dir}/kvd-data/MANIFEST-*" or die "kvd-data has no manifest\n";
+like($s->refusal, qr/If kvd-data was copied while kvd ran.*move it away/, 'a torn copy of the folder names the cure');
+rename "$s->{dir}/kvd-data", "$s->{dir}/kvd-data.torn";
+is(orders($s), 5, '... which works');
+
 my @NOTHING = ('--save', '', qw(--appendonly no));
 $s = Kvd::Launcher->new($LAUNCHER)->start(@NOTHING);
 $s->ask('SET orders 4');

@@ -98,6 +98,10 @@ ctl_fail(Ctl *ctl, int code)
 
 	if (strstr(kv_error(), "handshake took too long") != NULL)
 		return ctl_fail_hint(ctl, code, hint_of(KV_TIMEOUT));
+	/* The ports of kvd-redis-server do not speak kvd's own protocol. */
+	if (strstr(kv_error(), "does not answer: it is not kvd") != NULL ||
+		strstr(kv_error(), "does not speak kvd's protocol") != NULL)
+		return ctl_fail_hint(ctl, code, "for kvd-redis-server, run kvctl -D kvd-data in Redis' dir");
 	return ctl_fail_hint(ctl, code, runs ? "" : hint_of(code));
 }
 
