@@ -375,6 +375,9 @@ home_has(Home *h, uint16_t id, const Cut *start, const Cut *end, uint64_t move, 
 	Status st = ST_OK;
 
 	*changed = false;
+	if (!ends_behind(to, from))
+		return status_fail(ST_BAD_REQUEST, "shard %u has reported a range that does not end after its start",
+						   id);
 	for (size_t i = 0; i < n && st == ST_OK; i++) {
 		Slice first = r[i].start, next = i + 1 < n ? r[i + 1].start : slice_of(NULL, 0);
 		bool newer = r[i].move < move && ends_behind(to, first) && ends_behind(next, from);
@@ -395,6 +398,24 @@ home_has(Home *h, uint16_t id, const Cut *start, const Cut *end, uint64_t move, 
 	buf_free(&h->map.ranges);
 	h->map.ranges = ranges;
 	return ST_OK;
+}
+
+bool
+home_keeps_moves(const Home *before, const Home *after)
+{
+	Cut start, end = { 0 };
+
+	do {
+		const ShardRange *was, *is;
+
+		start = end;
+		end.len = 0;
+		was = shard_map_piece(&before->map, &start, &end);
+		is = shard_map_piece(&after->map, &start, &end);
+		if (is->move < was->move && home_shard(after, was->shard) != NULL)
+			return false;
+	} while (end.len > 0);
+	return true;
 }
 
 /* ---- moves */

@@ -4,6 +4,7 @@
 #include "shard/ownership.h"
 
 #include "bug.h"
+#include "common/kv_assert.h"
 
 static bool
 cut_eq(const Cut *a, const Cut *b)
@@ -358,6 +359,26 @@ carry_out(const MoveStep *s, uint64_t position, OwnedRange *r)
 }
 
 /*
+ * was_here, move: of the first place of the step, before the step. All of this follows from holds() and carry_out(),
+ * whatever the step says, so no record of the log can make it fail.
+ */
+static void
+assert_after_step(const Ownership *o, const MoveStep *s, bool held, bool was_here, uint64_t move)
+{
+	bool overwrites =
+		s->kind == STEP_WIPE || s->kind == STEP_COPY || s->kind == STEP_DROP || s->kind == STEP_FORGET;
+
+	/* The caller is about to delete or replace the entries of this range. */
+	KV_ASSERT(!(held && overwrites && was_here) || SHARD_BUG(DROP));
+	KV_DEBUG_ASSERT(range_is_here(&o->range[ownership_at(o, &s->start)]) == was_here ||
+					(held && (s->kind == STEP_GONE || s->kind == STEP_OWN)));
+	KV_DEBUG_ASSERT(o->range[ownership_at(o, &s->start)].move >= move || SHARD_BUG(TAKE));
+	KV_DEBUG_ASSERT(o->n > 0 && o->n <= OWNERSHIP_RANGES_MAX && o->range[0].start.len == 0);
+	for (const OwnedRange *r = o->range + 1; r < o->range + o->n; r++)
+		KV_DEBUG_ASSERT(slice_cmp(cut_slice(&r[-1].start), cut_slice(&r->start)) < 0 && !joins(r - 1, r));
+}
+
+/*
  * Only COMING may begin where several ranges are: they become one. A source's range lies within one of its own, since
  * those that tell the same are joined; if it does not, the plan was made by an old map.
  */
@@ -365,10 +386,13 @@ bool
 ownership_step(Ownership *o, const MoveStep *s, uint64_t position)
 {
 	uint32_t first, last;
-	bool good;
+	uint64_t move;
+	bool good, was_here;
 
 	if (ownership_version_low(o, s, position) || !isolate(o, &s->start, &s->end, &first, &last))
 		return false;
+	was_here = range_is_here(&o->range[first]);
+	move = o->range[first].move;
 	good =
 		(first == last || s->kind == STEP_COMING) && (s->kind != STEP_BASE || o->bases < OWNERSHIP_BASES_MAX);
 	for (uint32_t i = first; good && i <= last; i++)
@@ -381,6 +405,7 @@ ownership_step(Ownership *o, const MoveStep *s, uint64_t position)
 			raise_base(o, s->version, position);
 	}
 	join(o); /* also what was cut for a step that does not hold */
+	assert_after_step(o, s, good, was_here, move);
 	return good;
 }
 

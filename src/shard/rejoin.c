@@ -252,17 +252,7 @@ newest_shared(const RejoinFacts *f)
 static void
 assert_no_move_forgotten(const RejoinFacts *f, const Home *h)
 {
-	Cut start, end = { 0 };
-
-	do {
-		const ShardRange *before, *after;
-
-		start = end;
-		end.len = 0;
-		before = shard_map_piece(&f->map->map, &start, &end);
-		after = shard_map_piece(&h->map, &start, &end);
-		KV_ASSERT(after->move >= before->move || home_shard(h, before->shard) == NULL);
-	} while (end.len > 0);
+	KV_ASSERT(home_keeps_moves(f->map, h));
 	KV_ASSERT(home_shard(h, f->table->self) != NULL);
 }
 

@@ -122,6 +122,8 @@ int home_cancel(Home *h, const HomeMoves *which);
 /* A shard says that it has these places, since this move. *changed: the map did not know. */
 KV_CHECK Status home_has(Home *h, uint16_t id, const Cut *start, const Cut *end, uint64_t move,
 						 bool *changed);
+/* True if no place has a lower move number in `after`. The places of a shard that `after` does not list may. */
+bool home_keeps_moves(const Home *before, const Home *after);
 /*
  * The target's side of a move is over, and it has not got the range. A move that was not cancelled waits for its turn
  * again. False: no such move.

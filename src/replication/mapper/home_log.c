@@ -6,6 +6,8 @@
 #include "mapper_internal.h"
 
 #include "common/coding.h"
+#include "common/kv_assert.h"
+#include "port/fs.h"
 #include "storage/op.h"
 #include "storage/shard.h"
 
@@ -113,12 +115,53 @@ system_key_store(uint32_t generation, Slice key, Slice value, uint64_t version, 
 	return st;
 }
 
+/*
+ * The coordinator's own changes forget no move. A copy of its map may: a restored coordinator cannot learn of a move
+ * whose two shards have gone back as well. For a shard that comes back, rejoin_decide() asserts this.
+ */
+static void
+assert_keeps_moves(const Home *h, uint64_t version)
+{
+#ifdef KV_DEBUG
+	Home old = { 0 };
+	uint64_t stored;
+
+	if (map_load(&old, &stored) == ST_OK && stored == version && map_is_home(&old) &&
+		!fs_is_file(CLAIM_RESTORED_FILE))
+		KV_DEBUG_ASSERT(home_keeps_moves(&old, h));
+	home_free(&old);
+#else
+	(void) h;
+	(void) version;
+#endif
+}
+
+/*
+ * No node could start with a map that it cannot read, such as one whose ranges do not cover each place once. The old map
+ * is still good, so a server refuses the change and continues.
+ */
+static Status
+check_before_store(const Home *h, Slice bytes, uint64_t version)
+{
+	Home read = { 0 };
+	Status st = home_decode(&read, bytes);
+
+	home_free(&read);
+	KV_DEBUG_ASSERT(st != ST_CORRUPT);
+	if (st != ST_OK)
+		return status_prefix(st, "the new map of shards was not stored, and the old one stays");
+	assert_keeps_moves(h, version);
+	return ST_OK;
+}
+
 Status
 map_store(uint32_t generation, const Home *h, uint64_t version, int timeout_ms)
 {
 	Buf value = { 0 };
 	Status st = home_encode(h, &value);
 
+	if (st == ST_OK)
+		st = check_before_store(h, slice_buf(&value), version);
 	if (st == ST_OK)
 		st = system_key_store(generation, map_key(), slice_buf(&value), version, timeout_ms);
 	buf_free(&value);

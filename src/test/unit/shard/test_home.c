@@ -355,6 +355,35 @@ older_news_change_nothing(void **state)
 	assert_int_equal(owner(16383), 1);
 }
 
+/* It would leave the ranges out of order, and nobody could read such a map. */
+static void
+a_reported_range_has_to_end_after_its_start(void **state)
+{
+	Cut low = slot(100), high = slot(200);
+
+	(void) state;
+	begin();
+	add("s2");
+	refused(home_has(&h, 2, &high, &low, 5, &changed), "does not end after its start");
+	refused(home_has(&h, 2, &low, &low, 5, &changed), "does not end after its start");
+	assert_int_equal(h.map.ranges.len, sizeof(ShardRange));
+}
+
+static void
+a_map_that_forgets_a_move_is_noticed(void **state)
+{
+	Home earlier = { 0 };
+
+	(void) state;
+	begin();
+	add("s2");
+	assert_int_equal(home_copy(&earlier, &h), ST_OK);
+	has(2, 100, 200, 5);
+	assert_true(home_keeps_moves(&earlier, &h));
+	assert_false(home_keeps_moves(&h, &earlier));
+	home_free(&earlier);
+}
+
 static void
 a_move_whose_range_went_elsewhere_is_dropped(void **state)
 {
@@ -500,6 +529,8 @@ main(void)
 		cmocka_unit_test(a_shard_that_is_not_founded_gets_nothing),
 		cmocka_unit_test(moves_that_are_in_vain_wait_again_or_end),
 		cmocka_unit_test(older_news_change_nothing),
+		cmocka_unit_test(a_reported_range_has_to_end_after_its_start),
+		cmocka_unit_test(a_map_that_forgets_a_move_is_noticed),
 		cmocka_unit_test(a_move_whose_range_went_elsewhere_is_dropped),
 		cmocka_unit_test(a_map_alone_is_enough),
 		cmocka_unit_test(what_is_cut_off_is_refused),
