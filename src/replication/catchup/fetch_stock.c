@@ -10,6 +10,7 @@
 
 #include "common/coding.h"
 #include "common/integer.h"
+#include "common/kv_assert.h"
 #include "fetch_internal.h"
 #include "port/fs.h"
 
@@ -91,6 +92,17 @@ read_checked(const Survey *s)
 	return st;
 }
 
+/* Whatever the folder and CHECKED contain, the copy continues from a state that it could have reached. */
+static void
+assert_before_copying(const FetchItem *items, uint64_t n)
+{
+	for (uint64_t i = 0; i < n; i++) {
+		/* A checked file is installed without another look. */
+		KV_ASSERT(!items[i].checked || items[i].asked == items[i].file.bytes);
+		KV_DEBUG_ASSERT(items[i].asked <= items[i].file.bytes && items[i].place == n - 1 - i);
+	}
+}
+
 Status
 fetch_stock_take(const TransferList *list, FetchItem *items, uint64_t n)
 {
@@ -111,6 +123,7 @@ fetch_stock_take(const TransferList *list, FetchItem *items, uint64_t n)
 	KV_TRY(st);
 	KV_TRY(read_checked(&s));
 	qsort(items, n, sizeof *items, oldest_first);
+	assert_before_copying(items, n);
 	return ST_OK;
 }
 

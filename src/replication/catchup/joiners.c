@@ -10,6 +10,7 @@
 
 #include "common/coding.h"
 #include "common/elog.h"
+#include "common/kv_assert.h"
 #include "fetch_shared.h"
 #include "ipc/procslot.h"
 #include "port/clock.h"
@@ -122,6 +123,17 @@ joiners_hear(uint64_t id, JoinPhase phase, Lsn from, uint64_t done)
 		keep(j, from, false);
 }
 
+/* Log is kept only for members, and for each in one row. Otherwise no report would ever release it. */
+static void
+assert_after_turn(const Membership *members)
+{
+	for (Joiner *j = fetch_sh->joiners; j < fetch_sh->joiners + MEMBERSHIP_NODES_MAX; j++) {
+		KV_DEBUG_ASSERT(atomic_load(&j->id) != 0 || (atomic_load(&j->from) == 0 && !atomic_load(&j->tables)));
+		KV_DEBUG_ASSERT(atomic_load(&j->id) == 0 || (membership_find(members, atomic_load(&j->id)) != NULL &&
+													 find(atomic_load(&j->id)) == j));
+	}
+}
+
 void
 joiners_turn(const Membership *members)
 {
@@ -144,6 +156,7 @@ joiners_turn(const Membership *members)
 			abandon(j);
 		}
 	}
+	assert_after_turn(members);
 }
 
 bool

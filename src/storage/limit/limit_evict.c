@@ -8,6 +8,7 @@
 
 #include "common/hash.h"
 #include "common/integer.h"
+#include "common/kv_assert.h"
 #include "limit_internal.h"
 #include "storage/message.h"
 
@@ -78,6 +79,17 @@ is_victim(const Eviction *ev, const SampledKey *k)
 	return rank_of(ev->meter, k) <= ev->cutoff && may_evict(ev->view, k);
 }
 
+/* The victim was chosen by the sample, which may be older than the entry, the table of limits and the ranges. */
+static void
+assert_before_eviction(const Eviction *ev, const Entry *e)
+{
+	KV_ASSERT(ev->meter->limit->kind == LIMIT_CACHE);
+	KV_DEBUG_ASSERT(size_limits_find(ev->view->table, e->key.data[0],
+									 slice_after(e->key, limit_key_before())) == ev->meter->limit);
+	KV_DEBUG_ASSERT(entry_lease(e) == 0 && meter_owns(ev->view, e->key, true));
+	KV_DEBUG_ASSERT(ev->excess > 0 && ev->record->ops < KV_BATCH_OPS_MAX);
+}
+
 /* The key leaves the meter when the log names it. */
 static Status
 add_victim(Eviction *ev, Entry *e)
@@ -85,6 +97,7 @@ add_victim(Eviction *ev, Entry *e)
 	uint8_t version[8];
 	uint64_t freed;
 
+	assert_before_eviction(ev, e);
 	put_u64(version, shard_version(e->version));
 	KV_TRY(meter_size_of(ev->meter, ev->view, e, &freed));
 	KV_TRY(meter_expect_eviction(ev->meter, e));

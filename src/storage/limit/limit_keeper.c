@@ -5,6 +5,7 @@
  */
 #include "common/config_memory.h"
 #include "common/integer.h"
+#include "common/kv_assert.h"
 #include "common/process_local.h"
 #include "ipc/epoch.h"
 #include "ipc/shortcut.h"
@@ -372,6 +373,20 @@ continue_walk(Keeper *k, Meter *m)
 	return ST_OK;
 }
 
+/* The meter has followed the log. Writers and evictions are about to rely on its size. */
+static void
+assert_before_publishing(const Meter *m, uint64_t admitted)
+{
+	/* A sum below zero would be taken for a huge size, and a cache would evict all of its keys. */
+	KV_DEBUG_ASSERT(m->sum.bytes <= INT64_MAX && m->sum.keys <= INT64_MAX && m->keys_beyond <= m->sum.keys);
+	/* Writers add the difference to the size. */
+	KV_DEBUG_ASSERT(m->settled <= admitted);
+	/* An estimate lasts only while the meter pauses or walks. */
+	KV_DEBUG_ASSERT(m->source != SIZE_SAVED || m->paused_ms != 0);
+	KV_DEBUG_ASSERT(m->source != SIZE_CARRIED || m->phase != METER_DONE);
+	KV_DEBUG_ASSERT(m->limit->kind == LIMIT_CACHE || m->sample.keys.n == 0);
+}
+
 static Status
 keep_limit(Keeper *k, Meter *m, uint64_t admitted)
 {
@@ -381,6 +396,7 @@ keep_limit(Keeper *k, Meter *m, uint64_t admitted)
 		KV_TRY(continue_walk(k, m));
 	if (m->paused_ms == 0)
 		m->settled = admitted;
+	assert_before_publishing(m, admitted);
 	atomic_store(&f->followed, admitted);
 	atomic_store(&f->far, m->far);
 	publish_walk(m);
