@@ -29,6 +29,7 @@
 #include "resp_commands.h"
 #include "resp_early.h"
 #include "cluster/resp_forward.h"
+#include "resp_invariants.h"
 #include "resp_join.h"
 #include "resp_multi.h"
 #include "resp_pause.h"
@@ -847,6 +848,7 @@ run_requests(RespClient *k)
 		/* If it was refused when it ran again, the next request must not get the answer to its question. */
 		if (route_is_asking(&k->router))
 			route_cancel(&k->router);
+		resp_assert_between_requests(k);
 		KV_TRY(resp_hold_answer(k));
 		k->request_at = c->in_at;
 		k->answered = c->out.len;
@@ -889,5 +891,6 @@ resp_handle(Client *c)
 	if (!client_is_parked(c))
 		resp_timing_end(k, true);
 	renew_card(k);
+	resp_assert_after_batch(k, st);
 	return st;
 }

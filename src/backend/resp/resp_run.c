@@ -178,6 +178,7 @@ run_alone(RespClient *k, const RespRequest *r)
 static Status
 run(RespClient *k, const RespRequest *r)
 {
+	buf_clear(&k->for_shards); /* an earlier request, or an earlier attempt of this one, may have left some */
 	if ((r->command->flags & RESP_ATOMIC) != 0)
 		return resp_atomic(k, r, r->command->run);
 	if ((r->command->flags & RESP_WRITE) != 0)

@@ -176,7 +176,6 @@ resp_tell_other_shards(RespClient *k)
 		failed = shard[i].id;
 		memcpy(why, status_detail(), strlen(status_detail()) + 1);
 	}
-	buf_clear(&k->for_shards);
 	return failed == 0 ? ST_OK : not_confirmed(failed, why);
 }
 
@@ -226,7 +225,6 @@ commit_and_tell(RespClient *k, const RespRequest *r)
 	KV_TRY(resp_commit_own(k, &k->held));
 	if (k->held.len > 0 && k->held.data[0] != '-')
 		KV_TRY(resp_question_other_shards(k, slice_buf(&k->for_shards)));
-	buf_clear(&k->for_shards);
 	return resp_continue_with(k, r, tell_all);
 }
 
@@ -289,7 +287,6 @@ resp_atomic_everywhere(RespClient *k, const RespRequest *r, RespHandler run)
 		return resp_atomic(k, r, run);
 	if (k->client.pooled || k->client.in_at < k->client.in.len) {
 		KV_TRY(resp_submit(k));
-		buf_clear(&k->for_shards);
 		st = resp_txn(k, run_body_for_one_shard, &(Call){ r, run }, k->client.out.len, 1);
 		if (st != ST_BUSY || k->for_shards.len == 0 || client_is_interrupted(&k->client))
 			return st == ST_OK ? ST_OK : follow_or_refuse(k, r, st);

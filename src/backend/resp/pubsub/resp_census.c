@@ -131,7 +131,6 @@ commit_and_count(RespClient *k, const RespRequest *r)
 	KV_TRY(resp_commit_own(k, &k->held));
 	if (k->held.len > 0 && k->held.data[0] == ':')
 		KV_TRY(resp_question_live_shards(k, slice_buf(&k->for_shards), &all));
-	buf_clear(&k->for_shards);
 	return resp_continue_with(k, r, add_receivers);
 }
 

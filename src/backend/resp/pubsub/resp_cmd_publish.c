@@ -79,7 +79,7 @@ publish(RespClient *k, const RespRequest *r, ChannelSpace space)
 
 	if (alone || counts_all) {
 		KV_TRY(resp_commit(k));
-		buf_clear(&k->for_shards);
+		KV_DEBUG_ASSERT(k->for_shards.len == 0);
 	}
 	st = write_message(k, r, space, everywhere, &value);
 	buf_free(&value);

@@ -1,0 +1,46 @@
+/*
+ * resp_invariants.h - what is true at the boundaries of a pipeline (README.md). Only a build with KV_DEBUG checks it.
+ */
+#ifndef BACKEND_RESP_INVARIANTS_H
+#define BACKEND_RESP_INVARIANTS_H
+
+#include "backend/park.h"
+#include "common/kv_assert.h"
+#include "resp_client.h"
+
+/* A request has ended without an interruption. Its write, or its way to another node, may still wait for later ones. */
+static inline void
+resp_assert_between_requests(const RespClient *k)
+{
+	const Client *c = &k->client;
+
+	KV_DEBUG_ASSERT(k->request_at <= c->in_at && c->in_at <= c->in.len);
+	KV_DEBUG_ASSERT(k->answered <= c->out.len);
+	/* A rewind returns to this mark, so it must neither skip a request nor bring back bytes that were sent. */
+	KV_DEBUG_ASSERT(k->router.safe_in <= c->in_at && k->router.safe_out <= c->out.len);
+	KV_DEBUG_ASSERT(k->txn == NULL && c->txn == NULL && !k->in_script);
+	KV_DEBUG_ASSERT(k->span == NULL && k->block == NULL);
+	/* A split runs several requests at once. Each of the later ones then only takes its answer. */
+	KV_DEBUG_ASSERT(k->continues == NULL || k->split != NULL);
+	KV_DEBUG_ASSERT(!client_is_interrupted(c) && !k->router.rewinds && !route_is_asking(&k->router));
+}
+
+/* resp_handle() returns with st. Other clients run next, and the input is reused unless this client is parked. */
+static inline void
+resp_assert_after_batch(const RespClient *k, Status st)
+{
+	const Client *c = &k->client;
+
+	KV_DEBUG_ASSERT(!c->reading && k->txn == NULL && c->txn == NULL);
+	KV_DEBUG_ASSERT(c->in_at <= c->in.len);
+	if (st != ST_OK) /* the connection is closed, and client_free() ends the rest */
+		return;
+	KV_DEBUG_ASSERT(!c->put_back && !k->router.rewinds);
+	if (client_is_parked(c))
+		return;
+	KV_DEBUG_ASSERT(!op_writes_wait(c) && !route_gathers(&k->router) && !route_is_asking(&k->router));
+	KV_DEBUG_ASSERT(k->span == NULL && k->block == NULL);
+	KV_DEBUG_ASSERT((k->split == NULL && k->continues == NULL) || c->closing);
+}
+
+#endif
