@@ -137,8 +137,8 @@ assert_keeps_moves(const Home *h, uint64_t version)
 }
 
 /*
- * No node could start with a map that it cannot read, such as one whose ranges do not cover each place once. The old map
- * is still good, so a server refuses the change and continues.
+ * No node could start with a map that it cannot read, such as one whose ranges do not cover each place once.
+ * The old map is still good, so a server refuses the change and continues.
  */
 static Status
 check_before_store(const Home *h, Slice bytes, uint64_t version)

@@ -24,8 +24,8 @@ resp_goes_to_all_shards(const RespCommand *c)
 /* Is it RESP_ASKS_SHARDS, and outside of a MULTI? A client of Redis Cluster sends it to each shard by itself. */
 bool resp_asks_all_shards(const RespClient *k, const RespCommand *c);
 /*
- * Add KVD `name` and these arguments to k->for_shards. That is empty when a request begins to run (resp_run.c). The body
- * of a transaction may run again, so it first drops what its earlier attempt has added.
+ * Add KVD `name` and these arguments to k->for_shards. That is empty when a request begins to run (resp_run.c). The
+ * body of a transaction may run again, so it first drops what its earlier attempt has added.
  */
 KV_CHECK Status resp_for_other_shards(RespClient *k, const char *name, const Slice *arg, int n);
 /* Open a question (backend/route_questions.h) with this request for each other shard. */
