@@ -85,8 +85,9 @@ subtest 'both shards lose their voters, and the standby of the target has half o
 	my $before = begin();
 	my ($target, $standby) = ($s2->{voters}[0], $s2->{standby});
 	my $mover = Kvd::Shards::hold($target, 'mover');
+	my $begun = steps($target, 'coming');
 	$set->must($s1, qw(shard move s2 --prefix zone: --force --no-wait));
-	poll_until(sub { steps($target, 'coming') > 1 }, 60, 'the move to begin');
+	poll_until(sub { steps($target, 'coming') > $begun }, 60, 'the move to begin');
 	$set->must($s1, qw(shard pause));
 	poll_until(sub { $target->client->call($Kvd::Proto::NODE_CMD{SHARD_MAP}, "\0" x 8)->{payload} =~ /ed\t1\t/ }, 60,
 		'the pause');
