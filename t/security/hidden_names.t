@@ -203,6 +203,8 @@ subtest 'the bounds of ordered shards' => sub {
 	};
 	like(run_command(@kvctl, 'get', $_)->{out}, qr/\A1$/, "libkv finds $_") for @keys;
 	is($listed->('scan', @$_), "@keys", "... and scans @$_") for [], ['--reverse'];
+	is($listed->('scan', @$_), "@keys", "... and scans @$_, where only a later range has forbidden keys")
+		for [qw(--start c:)], [qw(--end m; --reverse)];
 	my @watch = (qw(watch --prefix), '', qw(--count 3 --cursor-file), test_dir() . '/cursor');
 	is($listed->(@watch, '--initial'), "@keys", '... and watches');
 	is($listed->(qw(watch --initial --count 1 --range a e)), 'c:1', '... also up to a foreign key');

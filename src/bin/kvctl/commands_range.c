@@ -92,18 +92,25 @@ stays_in_transaction(Ctl *ctl, int code)
 	return false;
 }
 
+/*
+ * Each shard checks only its own part of the range, so any page may be the first that is denied.
+ * *may_leave_out: this scan can still turn to the readable part.
+ */
 static int
-open_scan(kv_client *client, kv_at at, const kv_scan_options *o, kv_iter **it, kv_item *first)
+next_item(Ctl *ctl, kv_client *client, kv_iter *it, kv_item *item, bool *may_leave_out)
 {
-	KV_TRY(kv_scan_at(client, at, o, it));
-	if (!o->keys_only)
-		kv_iter_set_typed(*it);
-	return kv_iter_next(*it, first);
+	int code = kv_iter_next(it, item);
+
+	if (!*may_leave_out || !try_allowed(ctl, client, code))
+		return code;
+	*may_leave_out = false;
+	return kv_iter_next(it, item);
 }
 
 /* The iterator, and its first item. */
 static int
-begin_scan(Ctl *ctl, kv_client *client, kv_at at, const kv_scan_options *o, kv_iter **it, kv_item *first)
+begin_scan(Ctl *ctl, kv_client *client, kv_at at, const kv_scan_options *o, kv_iter **it, kv_item *first,
+	bool *may_leave_out)
 {
 	int code;
 
@@ -115,11 +122,11 @@ begin_scan(Ctl *ctl, kv_client *client, kv_at at, const kv_scan_options *o, kv_i
 			return code;
 		kv_iter_free(*it);
 	}
-	code = open_scan(client, at, o, it, first);
-	if (!try_allowed(ctl, client, code))
-		return code;
-	kv_iter_free(*it);
-	return open_scan(client, at, o, it, first);
+	KV_TRY(kv_scan_at(client, at, o, it));
+	if (!o->keys_only)
+		kv_iter_set_typed(*it);
+	*may_leave_out = true;
+	return next_item(ctl, client, *it, first, may_leave_out);
 }
 
 int
@@ -129,7 +136,7 @@ run_scan(Ctl *ctl, const Args *a)
 	bool keys = a->option[KEYS] != NULL;
 	bool with_version = a->option[WITH_VERSION] != NULL;
 	const char *columns[4] = { "key", keys ? "version" : "value", keys ? "ttl_ms" : "version", "ttl_ms" };
-	bool has_ttl = false;
+	bool has_ttl = false, may_leave_out = false;
 	kv_scan_options o = { .keys_only = keys, .reverse = a->option[REVERSE] != NULL };
 	kv_item item;
 	kv_iter *it;
@@ -147,14 +154,15 @@ run_scan(Ctl *ctl, const Args *a)
 		return code;
 	if (a->option[LIMIT] != NULL && o.limit == 0)
 		return EXIT_DONE;
-	code = begin_scan(ctl, client, at, &o, &it, &item);
+	code = begin_scan(ctl, client, at, &o, &it, &item, &may_leave_out);
 	if (code != KV_OK && code != KV_NOT_FOUND) { /* no heading and no "(0 rows)": nothing was read */
 		kv_iter_free(it);
 		kv_set_allowed(client, 0);
 		return ctl_fail(ctl, code);
 	}
 	output_begin(&ctl->out, (keys ? 1 : 2) + (with_version ? 2 : 0), columns);
-	for (; code == KV_OK && !ctl_interrupted && !output_lost(&ctl->out); code = kv_iter_next(it, &item)) {
+	for (; code == KV_OK && !ctl_interrupted && !output_lost(&ctl->out);
+		code = next_item(ctl, client, it, &item, &may_leave_out)) {
 		scan_row(ctl, &item, kv_iter_collection(it), keys, with_version);
 		has_ttl |= item.ttl_ms != 0;
 	}
