@@ -69,9 +69,10 @@ route_scanned_map(const Router *r, int database)
 RouteTarget
 route_owner_in(const Router *r, int database, Slice key)
 {
-	const ShardMap *m = route_scanned_map(r, database);
-
-	return m != NULL ? route_owner(m, key) : route_last_owner(&r->map);
+	if (database == 0)
+		return route_owner(&r->map, key);
+	return route_scanned_map(r, database) != NULL ? route_owner(&r->database_map, key)
+												  : route_last_owner(&r->map);
 }
 
 typedef struct PlacedOp {

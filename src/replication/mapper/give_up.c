@@ -212,7 +212,7 @@ ask_remaining(Remains *r, bool only_ask, int timeout_ms)
 	Home *h = &r->known;
 	size_t n;
 	const ShardInfo *s = shard_map_shards(&h->map, &n);
-	Buf request = { 0 }, *tables = calloc(n, sizeof *tables);
+	Buf request = { 0 }, *tables = calloc(max_u64(n, 1), sizeof *tables);
 	Status st;
 
 	if (tables == NULL)

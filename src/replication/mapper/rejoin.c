@@ -108,6 +108,7 @@ ask_shared(const Round *r, const ShardInfo *s, const RejoinAnswer *a, SharedStat
 static Status
 hear(const Round *r, const ShardInfo *s, RejoinAnswer *a, Reply *reply)
 {
+	const Ownership *table = &reply->table.table;
 	const ShardInfo *sender;
 	Status st;
 
@@ -115,10 +116,10 @@ hear(const Round *r, const ShardInfo *s, RejoinAnswer *a, Reply *reply)
 	st = table_ask_at(s->addresses, &reply->table);
 	if (st != ST_OK && st != ST_BAD_REQUEST)
 		return st;
-	a->table = st == ST_OK ? &reply->table.table : NULL;
-	if (a->table != NULL && a->table->self == r->id)
+	if (st == ST_OK && table->self == r->id)
 		return ST_NOT_FOUND;
-	sender = a->table != NULL ? shard_map_shard(&a->map.map, a->table->self) : home_find(&a->map, s->name);
+	a->table = st == ST_OK ? table : NULL;
+	sender = st == ST_OK ? shard_map_shard(&a->map.map, table->self) : home_find(&a->map, s->name);
 	a->name = sender != NULL ? sender->name : slice_str(""); /* a removed shard speaks for nobody */
 	KV_TRY(ask_shared(r, s, a, &reply->shared));
 	a->shared = reply->shared.version;

@@ -223,7 +223,7 @@ decode(Slice answer, SharedState *out)
 
 	KV_TRY(buf_set(&out->rules, read_bytes(&r, rules)));
 	KV_TRY(buf_set(&out->limits, read_bytes(&r, limits)));
-	if (!reader_ok(&r))
+	if (!reader_ok(&r) || stamp.data == NULL)
 		return status_fail(ST_CLOSED, "the other shard's answer is too short");
 	memcpy(out->stamp, stamp.data, SHARED_STAMP_SIZE);
 	out->version = (SharedVersion){ .number = get_u64(out->stamp),
