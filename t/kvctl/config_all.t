@@ -49,7 +49,17 @@ $s2->{standby}->stop;
 $r = config(qw(set --all script_timeout 9s));
 like("$r->{code} $r->{err}", qr/\A3 .*done on 6 nodes, but not on s2\/n3/s, 'a node that is down is named');
 is(values_of('script_timeout', @nodes[ 0, 5 ]), '9s 9s', '... and the others have the value');
+$_->kvctl(qw(config reset script_timeout)) for @nodes[ 0 .. 2 ];
+like(differences(), qr/script_timeout is '5s', but '9s'/, 'in a tie, the doctor advises the value that was chosen');
 $_->stop('immediate') for @{ $s2->{voters} };
 like(config(qw(reload --all --timeout 2s))->{err}, qr/done on 3 nodes, but not on s2\b/, 'so is a whole shard');
+
+# A sentence of the manual names its setting, or stands in that setting's entry.
+my $manual = join '', map { slurp($_) } glob "$FindBin::Bin/../../doc/{,reference/}*.md";
+my %advised = map { ($_ => 1) } $manual =~ /^### (\w+)\n\n.*config set --all/mg,
+	map { /`(\w+)[` ]/g, /--all (\w+)/ } grep {/config set --all/} split /\.\s|\n\n/, $manual;
+my @advised = grep { $advised{$_} } config('list')->{out} =~ /^(\w+)\t/mg;
+cmp_ok(scalar @advised, '>', 30, 'the manual advises --all for many settings');
+is(join(' ', grep { config('reset', $_)->{code} != 0 } @advised), '', '... and clients may change each of them');
 $set->end;
 done_testing;

@@ -48,8 +48,8 @@ print_settings(void)
 		config_item(i, &item);
 		printf("%s\t%s\t", item.name, item.def);
 		config_write_allowed(stdout, i);
-		printf("\t%s\t%d\n", item.context == CONFIG_RESTART ? "restart" : "reload",
-			   config_may_differ(item.name));
+		printf("\t%s\t%d\t%d\n", item.context == CONFIG_RESTART ? "restart" : "reload",
+			   config_may_differ(item.name), config_is_guard(item.name));
 	}
 }
 

@@ -64,7 +64,10 @@ agree(const DoctorSetting *a, const DoctorSetting *b)
 		   (strcmp(a->value, b->value) == 0 || (is_from(a, SOURCE_DEFAULT) && is_from(b, SOURCE_DEFAULT)));
 }
 
-/* The value that most nodes have, and the first node that has it. NULL if no node has the setting. */
+/*
+ * The value that most nodes have, and the first node that has it. NULL if no node has the setting. In a tie, a value
+ * that somebody has chosen wins, because a node that was added or restored later has the default.
+ */
 static const DoctorSetting *
 most_common(const Doctor *d, const char *name, const DoctorNode **owner)
 {
@@ -77,7 +80,8 @@ most_common(const Doctor *d, const char *name, const DoctorNode **owner)
 
 		for (const DoctorNode *b = a; s != NULL && b != NULL; b = b->next)
 			n += agree(s, find_setting(b, name));
-		if (n > most) {
+		if (n > most ||
+			(n == most && n > 0 && is_from(best, SOURCE_DEFAULT) && !is_from(s, SOURCE_DEFAULT))) {
 			most = n;
 			best = s;
 			*owner = a;
