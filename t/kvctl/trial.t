@@ -119,6 +119,7 @@ subtest 'users for the launcher' => sub {
 	my $r = trial($url, qw(--for launcher));
 	findings_are($r->{problem}, 'those that it refuses', qr/has the user app: .*-\@dangerous/, qr/has the user rw: /);
 	unlike($r->{out} . $r->{err}, qr/[0-9a-f]{16}/, '... without their hashes');
+	like(trial($url)->{out}, qr/has 5 users besides default/, 'for a cluster they are only counted');
 	send_all(map {"ACL DELUSER $_"} keys %rules);
 };
 
@@ -152,7 +153,7 @@ subtest 'data' => sub {
 	my $r = result_of(@trial);
 	is($r->{code}, 0, 'all is well, for a user who cannot write') or diag $r->{out}, $r->{err};
 	like("@{ $r->{advice} }", qr/3 keys imported in .*, [\d.]+ kB on disk/, '... with time and space');
-	unlike($r->{out}, qr/PSYNC|REPLCONF/, '... and without its own commands');
+	unlike($r->{out}, qr/PSYNC|REPLCONF|besides default/, '... and without its own commands and user');
 	is_deeply(write_counts(), $counts, '... and Redis has run no write');
 
 	$r = watched(sub { send_all('RENAME short other', 'COPY long longer') }, '--snapshot');

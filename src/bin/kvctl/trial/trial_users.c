@@ -82,8 +82,9 @@ is_made_for_trial(const Trial *t, Slice rules)
 		   memchr(rules.data, '~', rules.len) == NULL;
 }
 
+/* *users: how many there are, with default and without the trial's own. */
 static Status
-check_lines(Trial *t, Slice lines)
+check_lines(Trial *t, Slice lines, size_t *users)
 {
 	Buf words = { 0 };
 	Status st = ST_OK;
@@ -92,6 +93,9 @@ check_lines(Trial *t, Slice lines)
 	while (st == ST_OK && !ctl_interrupted && redis_take(&lines, &v) == ST_OK) {
 		(void) slice_take_until(&v.text, ' ');
 		if (v.text.len == 0 || is_made_for_trial(t, v.text))
+			continue;
+		++*users;
+		if (!t->for_launcher)
 			continue;
 		buf_clear(&words);
 		st = take_rules(v.text, &words);
@@ -107,15 +111,17 @@ trial_check_users(Trial *t)
 {
 	RedisValue v;
 	Slice lines;
+	size_t users = 0;
 
-	KV_TRY(trial_ask(t, t->for_launcher ? "ACL LIST" : "ACL USERS", "settings", "the users", &v, &lines));
-	if (v.count > 1)
+	KV_TRY(trial_ask(t, "ACL LIST", "settings", "the users", &v, &lines));
+	KV_TRY(check_lines(t, lines, &users));
+	if (users > 1)
 		trial_add(t, SEVERITY_ADVICE, "settings", NULL,
 				  t->for_launcher
 					  ? "kvd-redis-server makes a user for each user directive. It needs each password "
 						"as >PASSWORD, not as a hash. " CHECK_FILE
 					  : "Make them with kvctl user add (doc/users.md).",
-				  "Redis has %zu user%s besides default, and an import copies no users", v.count - 1,
-				  v.count == 2 ? "" : "s");
-	return t->for_launcher ? check_lines(t, lines) : ST_OK;
+				  "Redis has %zu user%s besides default, and an import copies no users", users - 1,
+				  users == 2 ? "" : "s");
+	return ST_OK;
 }
