@@ -371,7 +371,7 @@ tell_about_shard(void)
 		   "original that has stopped.\n"
 		   "It takes writes once the other shards have answered.\n"
 		   "  only to look at it:        restore it with --apart\n"
-		   "  all shards on other hosts: set shard_addresses on each (doc/backup.md)\n");
+		   "  all shards on other hosts: set shard_addresses on each (doc/recovery.md)\n");
 }
 
 static Status

@@ -146,7 +146,7 @@ request_time_hand_over(void)
 	return waiting;
 }
 
-/* Waits for the log and for other nodes were those of earlier requests. That for this backend is the request's own. */
+/* Waits for the log and for other nodes belong to earlier requests. The wait for this backend belongs to this one. */
 void
 request_time_take_over(const Stopwatch *spent)
 {

@@ -84,7 +84,7 @@ latency_group_read(LatencyGroup group, uint64_t out[COARSE_BUCKETS])
 	}
 }
 
-/* The bound of the bucket with which so many percent are reached. */
+/* The upper bound of the bucket that contains this percentile. */
 static uint32_t
 percentile(const uint64_t counts[COARSE_BUCKETS], uint64_t total, unsigned percent)
 {

@@ -347,7 +347,7 @@ continue_wait(RespClient *k, const RespRequest *r)
 	return is_refused ? resp_error(k, "UNBLOCKED client unblocked via CLIENT UNBLOCK") : answer(&q, st);
 }
 
-/* A node that is asked by another one has been given its time by that. */
+/* If another node has sent the request, that node has already shortened the timeout. */
 static uint64_t
 end_of_first_round(const RespClient *k)
 {

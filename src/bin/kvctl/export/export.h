@@ -43,9 +43,9 @@ struct Export {
 	uint64_t keys, bytes, leased;
 	Progress progress;
 	bool for_valkey;
-	uint64_t snapshot; /* of all databases; 0: none is fixed yet, or there are shards */
-	kv_at at;          /* a moment of the history instead of a snapshot; TTLs are those that were left then */
-	int only;          /* the one database that is exported; -1: all */
+	uint64_t snapshot;      /* of all databases; 0: none is fixed yet, or there are shards */
+	kv_at at;               /* a point in history instead of a snapshot; TTLs are those that were left then */
+	int only;               /* the one database that is exported; -1: all */
 	const kv_bytes *prefix; /* NULL: none */
 	/* With --follow: called before each element, and may send commands. */
 	Status (*meanwhile)(Export *e);

@@ -96,7 +96,7 @@ typedef struct Follow {
 	uint64_t base, position; /* cursors */
 	LastChange last;         /* before `position` */
 	uint64_t watch_requests; /* that `seams` accounts for */
-	Buf seams; /* where the watch has connected anew; changes_check_history() has not seen them */
+	Buf seams; /* where the watch has connected again; changes_check_history() has not seen them */
 	bool history_is_unproved; /* it could not tell at one of them */
 	Changes changes[DATABASES];
 	size_t changes_max;     /* bytes */
@@ -155,7 +155,7 @@ int export_follow(Export *e, const Args *a, bool replaces);
 void follow_warn(Follow *f, const char *text);
 /* For another pass over the chosen keys of kvd. verb: for its progress. */
 Export follow_second_export(Follow *f, const ExportTarget *target, const char *verb);
-/* Call it often: kvd's history keeps this moment until revert_end(). */
+/* Call it often: kvd's history keeps this point until revert_end(). */
 KV_CHECK Status follow_pin(Follow *f, RevertSteps *pin, kv_at at);
 
 /* ---- follow_compare.c */
