@@ -160,6 +160,21 @@ subtest 'listed shards with hashed keys, two at once' => sub {
 	$_->stop for $one, $three;
 };
 
+subtest 'three nodes that were given up are started again' => sub {
+	my ($links, %shard) = Kvd::Shards::clusters({ proxy => 0, settings => { redis_clients => 'plain' } },
+		a => 1, b => 3);
+	my ($one, $lost) = ($shard{a}->wait_leader, $shard{b});
+	poll_until(sub { $one->kvctl(qw(put {a} old))->{code} == 0 }, 60, 'a write to b');
+	$_->stop('immediate') for $lost->nodes;
+	run($one, qw(shard remove b --force));
+	$lost->start_node($_, no_wait => 1) for $lost->nodes;
+	$_->wait_ready for $lost->nodes;
+	poll_until(sub { grep { -e $_->dir . '/kvd.copy' } $lost->nodes }, 60, 'the leader to learn of it');
+	$lost->wait_settled;
+	isnt(redis($_, 0, qw(GET {a})), 'old', $_->name . ' does not serve its key') for ($lost->nodes) x 3;
+	$_->stop('immediate') for $one, $lost->nodes;
+};
+
 subtest 'three nodes, with TLS and logins' => sub {
 	Kvd::Production->or_skip;
 	my $cluster = Kvd::Production->new(proxy => 0)->start;

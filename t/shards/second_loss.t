@@ -66,14 +66,31 @@ sub leave_only_copy
 	return lose($s2);
 }
 
+sub promote
+{
+	my ($shard) = @_;
+	my $node = $shard->{standby};
+	@$shard{qw(voters standby)} = ([$node], undef);
+	must_run($node->dir, Kvd::Story::Set::options($node), qw(--recover-alone --yes));
+	return $set->start_shards($shard);
+}
+
+# Returns a function that waits for the end of the watch, and gives its output.
+sub start_watch
+{
+	my ($prefix) = @_;
+	my $file = $set->dir . "/watch-$prefix";
+	my $pid = start_command({ out => $file, err => $file }, kvd_bin('kvctl'), '-p', $s1->{voters}[0]->port,
+		qw(watch --initial --prefix), $prefix);
+	poll_until(sub { -s $file }, 60, 'the initial keys');
+	return sub { Kvd::Test::wait_for($pid, 60) // kill 'KILL', $pid; return slurp($file) };
+}
+
 subtest 'the shard with the only copy is down' => sub {
 	leave_only_copy();
 	$s3->{voters}[0]->stop;
 	like($set->kvctl($s1, qw(shard remove s3))->{err}, qr/only copy .* s2, which does not answer/, 'it is not removed');
-	@$s2{qw(voters standby)} = ([ $s2->{standby} ], undef);
-	my $node = $s2->{voters}[0];
-	must_run($node->dir, Kvd::Story::Set::options($node), qw(--recover-alone --yes));
-	$set->start_shards($s2);
+	promote($s2);
 	await('OK', $s2, qw(SET p:2 new));
 	poll_until(sub { $set->kvctl($s1, qw(shard remove s3))->{err} =~ /only copy .* s2, which waits/ }, 60, 'a refusal');
 	like($set->must($s1, qw(shard remove s3 --force --dry-run)), qr/s2 waits for a copy/, '--force names the risk');
@@ -110,6 +127,49 @@ subtest 'fencing tokens keep rising' => sub {
 	$set->must($s1, qw(shard remove s2 --force));
 	push @tokens, token();
 	ok($tokens[0] < $tokens[1] && $tokens[1] < $tokens[2], "after a rejoin, and after giving up: @tokens");
+};
+
+subtest 'tokens keep rising when they are far ahead already' => sub {
+	begin();
+	move('s3');
+	lose($s3);
+	$set->must($s1, qw(shard remove s3 --force));
+	$set->add_standby($s2);
+	poll_until(sub { ($set->ask($s2, [qw(SET p:2 v)], [qw(WAIT 1 1000)]))[1] eq ":1\r\n" }, 60, 'WAIT');
+	$s2->{standby}->stop;
+	move('s2', 'lock:');
+	ask($s2, qw(SET p:large), 'x' x 200_000);
+	my @tokens = token();
+	lose($s2);
+	promote($s2);
+	push @tokens, token();
+	cmp_ok($tokens[1], '>', $tokens[0], 'after the promotion of a standby that has missed the move');
+	for (1, 2) {
+		$set->start_shards(replace($s2, back_up()));
+		await('OK', $s2, qw(SET p:1 new));
+	}
+	push @tokens, token();
+	lose($s2);
+	$set->must($s1, qw(shard remove s2 --force));
+	cmp_ok(token(), '>', $tokens[2], 'after giving up a shard that was restored twice');
+};
+
+subtest 'a shard is given up behind cut links' => sub {
+	begin();
+	my ($ended, $living) = map { $set->must($s1, qw(lease grant 1h)) =~ s/\s+//gr } 1, 2;
+	$set->must($s1, qw(put m:ended v --lease), $ended);
+	$set->must($s1, qw(put m:living v --lease), $living);
+	$set->add_standby($s2);
+	$s2->{standby}->stop;
+	move('s2');
+	$set->must($s1, qw(lease revoke), $ended);
+	my @watches = map { start_watch($_) } 'm:', 'p:';
+	$set->cut(@$_) for [qw(s1 s2)], [qw(s2 s1)], [qw(s2 s3)];
+	$set->must($s1, qw(shard remove s2 --force));
+	await('old', $s1, qw(GET m:1));
+	is_deeply(ask($s1, qw(MGET m:ended m:living)), [ undef, 'v' ], 'the kept copy has no key of an ended lease');
+	$set->heal;
+	like($_->(), qr/from before the loss of a shard/, 'a watch there ends') for @watches;
 };
 
 subtest 'a restored shard, a later backup, and newer functions' => sub {

@@ -10,6 +10,7 @@
 #include <stdlib.h>
 
 #include "backend/seen_bounds.h"
+#include "backend/shards.h"
 #include "backend/sleep.h"
 #include "backend/watchers.h"
 #include "common/proto.h"
@@ -576,6 +577,7 @@ watch_read(Client *c, Watch *w, EventVisit visit, void *arg, FeedPage *page)
 
 	op_end_read(c);
 	KV_TRY(client_check_leader());
+	KV_TRY(shards_check_directory());
 	st = read_here(c, w, visit, arg, page);
 	if (st == ST_OK && w->may_be_future)
 		st = check_future(c, w);

@@ -7,6 +7,7 @@
 #include "link_confirm.h"
 
 #include "backend/rights.h"
+#include "backend/shards.h"
 #include "common/integer.h"
 #include "connection.h"
 #include "ipc/logclock.h"
@@ -78,7 +79,8 @@ answer(Confirmations *s, const PendingQuestion *q, Lsn index)
 		a = (LeaderPosition){ max_u64(index, kvstore_applied()), logclock_now(), wal_term(), 0 };
 		a.early_digest = early_digest(a.position);
 	}
-	if (wal_generation() != q->generation || replicas_differ())
+	/* Only the leader may know that this shard serves nothing. */
+	if (wal_generation() != q->generation || replicas_differ() || shards_is_copy())
 		a.position = 0;
 	if (q->question.commit < a.position)
 		replstate_hurry(q->question.node);

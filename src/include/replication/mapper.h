@@ -80,6 +80,7 @@ void map_await_limits(void);
 typedef enum MemberLack { LACK_NONE, LACK_DOWN_VOTER, LACK_MEMBER } MemberLack;
 typedef struct ShardTable {
 	Ownership table;
+	uint64_t version; /* that the shard has reached */
 	MemberLack lack;
 	char member[MEMBERSHIP_NAME_MAX + 1]; /* one of them */
 } ShardTable;
@@ -89,8 +90,12 @@ KV_CHECK Status map_table(Buf *out);
 KV_CHECK Status table_ask(const ShardInfo *s, ShardTable *out);
 
 /* ---- raise_versions.c: leader */
-/* has_jumped: this shard was restored, so its versions are far above its earlier ones already. */
-KV_CHECK Status map_raise_versions(uint32_t generation, bool has_jumped);
+/* The version that this shard has reached. */
+uint64_t map_own_version(void);
+/* This shard takes ranges whose last versions nobody knows. others: the highest version of another shard. */
+KV_CHECK Status map_raise_versions(uint32_t generation, const Home *h, uint64_t others);
+/* This shard went back in time. It raises its versions unless they are far above `others` already. */
+KV_CHECK Status map_overtake_versions(uint32_t generation, uint64_t others);
 
 /* ---- emptied.c: leader */
 /* Log and store that a recovery leaves this range empty. */

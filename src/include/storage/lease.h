@@ -22,6 +22,7 @@
 #ifndef STORAGE_LEASE_H
 #define STORAGE_LEASE_H
 
+#include "common/cut.h"
 #include "storage/kvstore.h"
 #include "storage/lease_format.h"
 #include "storage/memtable.h"
@@ -76,6 +77,8 @@ KV_CHECK Status lease_end(uint32_t generation, const uint64_t *ids, size_t n, in
 KV_CHECK Status lease_end_record(uint64_t id, Buf *body, uint32_t *count);
 /* One step of lease_walk_index(): delete the index keys whose keys have left their leases. */
 KV_CHECK Status lease_sweep(uint32_t generation, LeaseWalk *w, int timeout_ms);
+/* Before a range that had left is served again: delete its keys whose leases have ended meanwhile (rule E3). */
+KV_CHECK Status lease_release_orphans(uint32_t generation, const Cut *start, const Cut *end, int timeout_ms);
 
 /* ---- lease_disown.c: on the leader, without a read under way */
 /* Take this user's name off its leases. They live on, and only administrators can renew or revoke them. */

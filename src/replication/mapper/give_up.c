@@ -13,7 +13,7 @@
  * The home takes the ranges itself, because its log then decides between two such commands that run at once.
  *
  * PART WITH, little-endian (doc/dev/protocol.md): u8 1 only to ask, then the home's map, in which the lost shards are
- * marked. The answer is the highest shard id in the own map (u16), and the table.
+ * marked. The answer is the highest shard id in the own map (u16), the shard's version (u64), and the table.
  */
 #include <stdlib.h>
 
@@ -26,6 +26,7 @@
 #include "storage/level.h"
 #include "storage/shard.h"
 
+#define ANSWER_HEAD 10
 #define RANGES_NAMED 64
 #define WIPE_TRIES 5
 #define ANSWER_MS 6000
@@ -38,6 +39,7 @@ typedef struct Remains {
 	Home known;       /* the working copy, with the marks */
 	Buf copies;       /* Cut[]: the start and the end of each copy that one of them keeps */
 	uint16_t waiting; /* one that waits for a copy, which a lost shard may have had */
+	uint64_t highest; /* of their versions */
 } Remains;
 
 /* ---- each shard that remains */
@@ -69,7 +71,7 @@ end_moves(const Home *h, int timeout_ms)
 Status
 map_part_with(Slice request, int timeout_ms, Buf *out)
 {
-	uint8_t last_shard[2];
+	uint8_t head[ANSWER_HEAD];
 	uint64_t version;
 	Home h = { 0 };
 	Status st;
@@ -86,10 +88,11 @@ map_part_with(Slice request, int timeout_ms, Buf *out)
 		st = end_moves(&h, timeout_ms);
 	if (st == ST_OK)
 		st = map_load(&h, &version);
-	put_u16(last_shard, h.last_shard);
+	put_u16(head, h.last_shard);
 	home_free(&h);
 	KV_TRY(st);
-	KV_TRY(buf_append(out, last_shard, sizeof last_shard));
+	put_u64(head + 2, map_own_version());
+	KV_TRY(buf_append(out, head, sizeof head));
 	return ownership_encode_ranges(own_table(), out);
 }
 
@@ -140,6 +143,12 @@ check_not_running(const ShardInfo *s)
 /* ---- the home: which ranges are lost */
 
 static Status
+decode_table(const Buf *answer)
+{
+	return ownership_decode(&table, slice_of(answer->data + ANSWER_HEAD, answer->len - ANSWER_HEAD));
+}
+
+static Status
 ask_for_table(const Home *h, const ShardInfo *s, Slice request, int timeout_ms, Buf *out)
 {
 	ShardLink link = SHARD_LINK_CLOSED;
@@ -155,9 +164,7 @@ ask_for_table(const Home *h, const ShardInfo *s, Slice request, int timeout_ms, 
 	link_close(&link);
 	if (st == ST_BAD_REQUEST)
 		return status_prefix(st, "upgrade shard %.*s first", NAME(s));
-	if (st == ST_OK &&
-		(out->len < 2 || ownership_decode(&table, slice_of(out->data + 2, out->len - 2)) != ST_OK ||
-		 table.self != s->id))
+	if (st == ST_OK && (out->len < ANSWER_HEAD || decode_table(out) != ST_OK || table.self != s->id))
 		st = status_fail(ST_NOT_FOUND, "the server there is another shard");
 	if (st != ST_OK)
 		return status_prefix(ST_BAD_REQUEST,
@@ -181,7 +188,7 @@ learn_from(Home *h, const Buf *tables, Status (*learn)(Home *h, const Ownership 
 
 		if (tables[i].len == 0)
 			continue;
-		KV_TRY(ownership_decode(&table, slice_of(tables[i].data + 2, tables[i].len - 2)));
+		KV_TRY(decode_table(&tables[i]));
 		st = learn(h, &table);
 		if (st != ST_OK)
 			return status_prefix(st, "shard %.*s", NAME(&s[i]));
@@ -193,7 +200,8 @@ learn_from(Home *h, const Buf *tables, Status (*learn)(Home *h, const Ownership 
 static Status
 note_copies(Remains *r, const Buf *answer)
 {
-	KV_TRY(ownership_decode(&table, slice_of(answer->data + 2, answer->len - 2)));
+	KV_TRY(decode_table(answer));
+	r->highest = max_u64(r->highest, get_u64(answer->data + 2));
 	if (ownership_has_salvaged(&table))
 		r->waiting = table.self;
 	for (uint32_t i = 0; i < table.n && kvstore_level_allows(LEVEL_RECOVERY); i++) {
@@ -414,7 +422,7 @@ take_ranges(const Remains *r, uint64_t move, int timeout_ms)
 		if (s.end.len == 0 && !r->known.grew && range_at(&s.start).state == RANGE_NONE)
 			KV_TRY(check_databases()); /* as for a move: it would wipe what an older release has left there */
 		if (is_first)
-			KV_TRY(map_raise_versions(wal_generation(), false));
+			KV_TRY(map_raise_versions(wal_generation(), &r->known, r->highest));
 		KV_TRY(p.has_copy ? take_for_salvage(&s, timeout_ms) : take_empty(&s, timeout_ms));
 	}
 	return ST_OK;

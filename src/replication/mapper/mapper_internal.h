@@ -135,7 +135,7 @@ KV_CHECK Status rejoin_round(uint32_t generation, const Home *own, uint16_t id, 
 /* A backend, for a home that asks: `h` gets the ranges that this shard has given to it by moves that `h` lacks. */
 KV_CHECK Status rejoin_add_given_ranges(Home *h);
 /* Make the table agree with the plan, and make moves out of this shard begin again. */
-KV_CHECK Status rejoin_ranges(uint32_t generation, const RejoinPlan *plan, bool is_empty);
+KV_CHECK Status rejoin_ranges(uint32_t generation, const RejoinPlan *plan, bool is_empty, uint64_t others);
 
 /* ---- rejoin_plain.c: a server that is no shard */
 /* Fails with NOT_FOUND. is_report: the other shard does not merely ask for a map. */

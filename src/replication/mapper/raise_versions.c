@@ -3,6 +3,7 @@
  *
  * Clients may know versions and fencing tokens of a shard that is lost, and nobody can ask it for the highest one. A
  * move takes that from its source, and a restore from the backup (postmaster/jump.c). Here the clock has to stand in.
+ * So do the versions of the other shards, because a move from one of them may have raised those of the lost shard.
  */
 #include "mapper_internal.h"
 
@@ -16,6 +17,9 @@
 #define FLOOR_PER_MS 4096 /* as in a restore, a shard is taken to write at most 4 MB a second on average */
 #define FLOOR_MS_MAX                                                                                         \
 	(UINT64_C(1) << 40) /* 34 years. Even with a wrong clock, a double can hold each version */
+/* No other shard knows how often the lost one was restored. The home also has to pass what that shard gained here. */
+#define LEAD (4 * HISTORY_JUMP)
+#define HOME_LEAD (8 * LEAD)
 
 static uint64_t
 floor_by_clock(void)
@@ -25,8 +29,8 @@ floor_by_clock(void)
 	return FLOOR_FIRST + min_u64(ms, FLOOR_MS_MAX) * FLOOR_PER_MS;
 }
 
-static uint64_t
-own_version(void)
+uint64_t
+map_own_version(void)
 {
 	uint64_t number;
 
@@ -46,16 +50,31 @@ take_step(uint32_t generation, StepKind kind, uint64_t version)
 	return kvstore_shard_step(generation, &s, MAPPER_TIMEOUT_MS, &position);
 }
 
-Status
-map_raise_versions(uint32_t generation, bool has_jumped)
+static Status
+raise_above(uint32_t generation, uint64_t floor)
 {
-	uint64_t number,
-		floor = has_jumped ? floor_by_clock() : max_u64(floor_by_clock(), own_version()) + HISTORY_JUMP;
+	uint64_t number;
 
-	if (!kvstore_level_allows(LEVEL_RECOVERY) || own_version() > floor ||
-		shard_table(&number)->bases == OWNERSHIP_BASES_MAX)
+	if (!kvstore_level_allows(LEVEL_RECOVERY) || shard_table(&number)->bases == OWNERSHIP_BASES_MAX)
 		return ST_OK;
 	KV_TRY(take_step(generation, STEP_NEWBASE, floor));
 	KV_TRY(take_step(generation, STEP_BASE, floor));
-	return own_version() > floor ? ST_OK : status_fail(ST_BUSY, "a range has just moved: try again");
+	return map_own_version() > floor ? ST_OK : status_fail(ST_BUSY, "a range has just moved: try again");
+}
+
+Status
+map_raise_versions(uint32_t generation, const Home *h, uint64_t others)
+{
+	uint64_t known = max_u64(floor_by_clock(), max_u64(map_own_version(), others));
+
+	return raise_above(generation, known + (map_is_home(h) ? HOME_LEAD : LEAD));
+}
+
+/* Half a jump is enough, so that a repeated call does nothing although the others have written meanwhile. */
+Status
+map_overtake_versions(uint32_t generation, uint64_t others)
+{
+	if (others == 0 || map_own_version() > others + HISTORY_JUMP / 2)
+		return ST_OK;
+	return raise_above(generation, others + HISTORY_JUMP);
 }

@@ -8,6 +8,7 @@
 
 #include "common/config.h"
 #include "common/elog.h"
+#include "common/integer.h"
 #include "common/kv_assert.h"
 #include "ipc/nodestate.h"
 #include "port/fs.h"
@@ -241,6 +242,16 @@ take_libraries(uint32_t generation, const RejoinFacts *f, const Home *h)
 	return ST_OK;
 }
 
+static uint64_t
+highest_version(const Round *r)
+{
+	uint64_t highest = 0;
+
+	for (size_t i = 0; i < r->replies.len / sizeof(Reply *); i++)
+		highest = max_u64(highest, reply_of(r, i)->table.version);
+	return highest;
+}
+
 /* The map is stored last, because another leader knows only by the map that a loss is not settled yet. */
 static Status
 carry_out(uint32_t generation, const Round *r, const RejoinFacts *f, RejoinPlan *plan)
@@ -256,7 +267,7 @@ carry_out(uint32_t generation, const Round *r, const RejoinFacts *f, RejoinPlan 
 		KV_TRY(take_libraries(generation, f, &plan->map));
 	if (f->is_restored && !f->is_serving) {
 		KV_ASSERT(claim_state() == CLAIM_WAITS);
-		KV_TRY(rejoin_ranges(generation, plan, f->is_empty));
+		KV_TRY(rejoin_ranges(generation, plan, f->is_empty, highest_version(r)));
 		first_start_accept(&plan->map, r->id);
 	}
 	if (plan->skipped.after != f->skipped.after || plan->skipped.before != f->skipped.before)

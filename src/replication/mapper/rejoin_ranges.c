@@ -64,15 +64,32 @@ take_step(uint32_t generation, const Home *h, const MoveStep *s)
 	return st;
 }
 
+/* A round may be repeated often, and a shard can raise its versions only so many times. */
+static Status
+raise_once(uint32_t generation, const Home *h, uint64_t others)
+{
+	static uint64_t raised_in = UINT64_MAX;
+
+	if (raised_in != generation)
+		KV_TRY(map_raise_versions(generation, h, others));
+	raised_in = generation;
+	return ST_OK;
+}
+
+/* Each move to this shard since the backup may have raised the versions of all its ranges, by any amount. */
 Status
-rejoin_ranges(uint32_t generation, const RejoinPlan *plan, bool is_empty)
+rejoin_ranges(uint32_t generation, const RejoinPlan *plan, bool is_empty, uint64_t others)
 {
 	MoveStep s;
 
 	if (is_empty)
-		KV_TRY(map_raise_versions(generation, false));
-	while (rejoin_next_step(own_table(), plan, is_empty, &s))
+		KV_TRY(raise_once(generation, &plan->map, others));
+	KV_TRY(map_overtake_versions(generation, others));
+	while (rejoin_next_step(own_table(), plan, is_empty, &s)) {
+		if (s.kind == STEP_COMING)
+			KV_TRY(raise_once(generation, &plan->map, others));
 		KV_TRY(take_step(generation, &plan->map, &s));
+	}
 	return outdate_copies(generation);
 }
 

@@ -1,7 +1,8 @@
 /*
  * tables.c - a shard tells another one its table of ranges, and whether all its members have that table.
  *
- * The answer to TABLE (doc/dev/protocol.md): u8 MemberLack, u8 length of that member's name, the name, the table.
+ * The answer to TABLE (doc/dev/protocol.md): u64 the shard's version, u8 MemberLack, u8 length of that member's name,
+ * the name, the table.
  */
 #include <stdio.h>
 
@@ -42,6 +43,7 @@ own_table(ShardTable *out)
 	if (o == NULL)
 		return status_fail(ST_NOT_FOUND, "the server there is no shard");
 	out->table = *o;
+	out->version = map_own_version();
 	replstate_view(&v);
 	out->lack = find_lagging(&v, shard_table_position(), &name); /* after the table, so it is not older */
 	snprintf(out->member, sizeof out->member, "%s", name);
@@ -52,8 +54,11 @@ Status
 map_table(Buf *out)
 {
 	static ShardTable own; /* large */
+	uint8_t version[8];
 
 	KV_TRY(own_table(&own));
+	put_u64(version, own.version);
+	KV_TRY(buf_append(out, version, sizeof version));
 	KV_TRY(buf_append(out, (uint8_t[HEAD]){ (uint8_t) own.lack, (uint8_t) strlen(own.member) }, HEAD));
 	KV_TRY(buf_append_slice(out, slice_str(own.member)));
 	return ownership_encode_ranges(&own.table, out);
@@ -63,11 +68,13 @@ static Status
 decode(Slice answer, ShardTable *out)
 {
 	Reader r = reader_of(answer.data, answer.len);
+	uint64_t version = read_u64(&r);
 	uint8_t lack = read_u8(&r);
 	Slice name = read_bytes(&r, read_u8(&r));
 
 	if (!reader_ok(&r))
 		return status_fail(ST_CLOSED, "the other shard's answer is too short");
+	out->version = version;
 	out->lack = lack <= LACK_MEMBER ? (MemberLack) lack : LACK_MEMBER;
 	snprintf(out->member, sizeof out->member, "%.*s", (int) name.len, (const char *) name.data);
 	return ownership_decode(&out->table, read_bytes(&r, reader_left(&r)));

@@ -10,6 +10,7 @@
 
 #include "ipc/shard_trouble.h"
 #include "replication/mapper.h"
+#include "storage/lease.h"
 #include "storage/shard.h"
 
 #define LOG_MS 10000
@@ -59,7 +60,6 @@ take_without_copy(uint32_t generation, const Home *h, MoveStep *s)
 {
 	uint64_t position;
 
-	KV_TRY(map_raise_versions(generation, true));
 	s->kind = STEP_COMING;
 	KV_TRY(kvstore_shard_step(generation, s, LOG_MS, &position));
 	s->attempt = position;
@@ -67,7 +67,8 @@ take_without_copy(uint32_t generation, const Home *h, MoveStep *s)
 		s->kind = STEP_WIPE;
 		KV_TRY(kvstore_shard_step(generation, s, LOG_MS, &position));
 		KV_TRY(map_note_emptied(generation, h, &s->start, &s->end));
-	}
+	} else
+		KV_TRY(lease_release_orphans(generation, &s->start, &s->end, LOG_MS));
 	s->kind = STEP_OWN;
 	KV_TRY(kvstore_shard_step(generation, s, LOG_MS, &position));
 	mapper_hurry();

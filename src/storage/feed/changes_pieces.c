@@ -15,6 +15,7 @@ typedef struct Handover {
 	Cut start, end;
 	Lsn position;
 	bool own;
+	bool after_loss; /* an OWN that does not continue where the last owner has stopped */
 	uint16_t other;
 	uint64_t move;
 	uint64_t version, time; /* at which the range left the shard that gave it away; the time only of an OWN */
@@ -150,12 +151,15 @@ find_other(Handover *h)
 {
 	Snapshot before = { .at = h->position };
 	const Ownership *o;
+	const OwnedRange *r;
 
 	KV_TRY(shard_table_at(&before, &o));
 	if (o == NULL)
 		return status_fail(ST_CORRUPT, "the step of a move at %llu has no table of ranges before it",
 						   (unsigned long long) h->position);
-	h->other = o->range[ownership_find(o, slice_of(NULL, 0), cut_slice(&h->start))].other;
+	r = &o->range[ownership_at(o, &h->start)];
+	h->other = r->other;
+	h->after_loss = h->own && (h->version == 0 || range_is_salvaged(o, r));
 	return ST_OK;
 }
 
@@ -280,6 +284,11 @@ resolve(Feed *f, Piece *piece, const OwnedRange *r)
 							 &period);
 	bool arrived = period.own == NULL || period.own->version <= version || f->shards == FEED_OWN;
 
+	if (ahead && period.own != NULL && period.own->after_loss &&
+		version <= shard_version(period.own->position) && piece->watched && !piece->closed &&
+		f->shards != FEED_OWN)
+		return status_fail(ST_SNAPSHOT_GONE,
+						   "the cursor is from before the loss of a shard that had these keys");
 	piece->own = period.own != NULL ? period.own->position : 0;
 	piece->own_time = period.own != NULL ? period.own->time : 0;
 	piece->gone = period.gone != NULL ? period.gone->position : NO_POSITION;

@@ -6,6 +6,7 @@
  * version as its condition. So the group does nothing if the lease was granted anew meanwhile, or got keys from a move
  * (rule E2). A lease that does not fit into a record takes several groups, which end with a CHECK instead.
  */
+#include "common/process_local.h"
 #include "kvstore_internal.h"
 #include "lease_internal.h"
 #include "port/clock.h"
@@ -283,18 +284,60 @@ sweep_key(void *arg, const Entry *index, bool *stop)
 	return st == ST_NOT_FOUND ? add_if_unchanged(r, OP_DELETE, index->key, index->version) : st;
 }
 
-Status
-lease_sweep(uint32_t generation, LeaseWalk *w, int timeout_ms)
+static Status
+sweep_step(uint32_t generation, LeaseWalk *w, LeaseWalkVisit visit, int timeout_ms)
 {
 	Record r = { 0 };
 	uint64_t version;
 	Status st;
 
 	kvstore_begin_read(&r.snapshot, 0);
-	st = lease_walk_on(w, &r.snapshot, sweep_key, &r);
+	st = lease_walk_on(w, &r.snapshot, visit, &r);
 	kvstore_end_read();
 	if (st == ST_OK && r.has.ops > 0)
 		st = kvstore_write(generation, &r.body, r.has.ops, ACK_QUORUM, timeout_ms, true, &version);
 	buf_free(&r.body);
+	return st;
+}
+
+Status
+lease_sweep(uint32_t generation, LeaseWalk *w, int timeout_ms)
+{
+	return sweep_step(generation, w, sweep_key, timeout_ms);
+}
+
+/* The index key decides, because a new lease may have got the same id. */
+static Status
+release_orphan(void *arg, const Entry *e, bool *stop)
+{
+	static PROCESS_LOCAL uint8_t room[LEASE_KEY_SIZE + LEASE_INTERNAL_KEY_MAX];
+	Record *r = arg;
+	Slice index_key;
+	Entry index;
+	Status st;
+
+	*stop = r->has.ops >= SWEEP_KEYS || r->body.len >= SWEEP_BYTES;
+	if (*stop || entry_lease(e) == 0)
+		return ST_OK;
+	index_key = lease_index_key(entry_lease(e), e->key, room);
+	st = kvstore_peek(&r->snapshot, index_key, &index);
+	r->before = r->has;
+	return st == ST_NOT_FOUND
+			   ? add_release(r, index_key, slice_of(room + LEASE_KEY_SIZE, index_key.len - LEASE_KEY_SIZE))
+			   : st;
+}
+
+Status
+lease_release_orphans(uint32_t generation, const Cut *start, const Cut *end, int timeout_ms)
+{
+	uint8_t room[1 + CUT_MAX];
+	LeaseWalk w = { 0 };
+	Status st = buf_set(&w.next, shard_cut_key(start, false, room));
+
+	if (st == ST_OK)
+		st = buf_set(&w.end, shard_cut_key(end, true, room));
+	while (st == ST_OK && !w.done)
+		st = sweep_step(generation, &w, release_orphan, timeout_ms);
+	lease_walk_free(&w);
 	return st;
 }

@@ -325,10 +325,12 @@ join_cluster(SetupNode *in, const char *way)
 				   adds ? WORDS("cluster", "add", member, as_standby ? "--standby" : NULL)
 						: WORDS("cluster", "replace", name, strchr(member, ' ') + 1)) == ST_OK)
 		return ST_OK;
-	return status_fail(ST_USAGE,
-					   "%s runs, but is no member yet: repeat this command, or run as an administrator: "
-					   "kvctl cluster %s %s%s",
-					   name, way, member, as_standby ? BUNDLE_STANDBY : "");
+	return status_fail(
+		ST_USAGE,
+		"%s runs, but is no member yet: repeat this command, or run as an administrator: "
+		"kvctl cluster %s %s%s. If most voters are lost, first promote a standby or recover a voter "
+		"(doc/recovery.md)",
+		name, way, member, as_standby ? BUNDLE_STANDBY : "");
 }
 
 /* *state: what became of the node. */
