@@ -61,6 +61,8 @@ comes_to(\&waits, qr/\Awaiting for n4@[^ ]*( \(.*\))?, n5@/, 'empty voters wait 
 must(at(4, 'start'));
 comes_to(\&waits, qr/no new cluster is formed: node n4 .* repeat kvctl setup install/,
 	'... and learn that it has data');
+like(try_install(1, qw(--without n4 --without n5))->{err}, qr/could found a second cluster/,
+	'a node that runs is not left out');
 install(1);
 comes_to(sub { at(1, qw(get k))->{out} }, qr/\Av/, 'a repeated installation joins it');
 

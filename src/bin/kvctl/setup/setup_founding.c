@@ -168,6 +168,21 @@ founding_awaits_standby(const SetupNode *in)
 	return at != NULL ? listens(at + 1, false) : listens(first, true);
 }
 
+Status
+founding_check_no_cluster(const SetupNode *in)
+{
+	char node[NODE_MAX];
+
+	for (const char *list = (const char *) in->bundle.part[BUNDLE_OTHERS].data; next_node(&list, node);)
+		if (listens(node, false))
+			return status_fail(
+				ST_USAGE,
+				"the node at %s runs and may have data, so --without could found a second cluster. "
+				"To join that node, leave the option out. To begin without its data, stop it first",
+				node);
+	return ST_OK;
+}
+
 void
 founding_explain(const SetupNode *in, FILE *out)
 {

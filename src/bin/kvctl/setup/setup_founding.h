@@ -17,5 +17,7 @@ KV_CHECK Status founding_write(SetupNode *in);
 bool founding_awaits_standby(const SetupNode *in);
 /* Tell the operator of a voter that waits which standbys it waits for. */
 void founding_explain(const SetupNode *in, FILE *out);
+/* Before --without takes effect. USAGE: another node of the folder listens for clients, so it has a cluster. */
+KV_CHECK Status founding_check_no_cluster(const SetupNode *in);
 
 #endif

@@ -371,6 +371,8 @@ install(SetupNode *in, const Args *a)
 	FILE *out = in->ctl->out.file;
 
 	KV_TRY(check_all(in, a));
+	if (a->listed > 0 && (!in->is_installed || waits_for_cluster(in)))
+		KV_TRY(founding_check_no_cluster(in));
 	KV_TRY(make_directory(in));
 	if (in->backups != NULL)
 		KV_TRY(restore_data(in));
