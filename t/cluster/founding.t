@@ -45,9 +45,11 @@ must(kvctl(qw(setup add --standby), "$dir/prod", @host[ 4, 5 ]));
 like(install($_), qr/standbys, which may have data: n4@.*,n5@/, "n$_ says for whom it waits") for 1 .. 3;
 like(install($_), qr/as a standby/, "n$_ is installed") for 4, 5;
 comes_to(sub { roles(1) }, qr/\Afollower follower leader standby standby\z/, 'a first installation forms the cluster');
+comes_to(sub { run_command(kvd_bin('kv_waldump'), '--ops', "$dir/d4")->{out} }, qr/\tconfig\t/i,
+	'the log names the members');
 comes_to(sub { at(1, qw(put k v))->{code} }, qr/\A0/, 'a write');
 comes_to(sub { at(4, qw(get k --local))->{out} }, qr/\Av/, 'the standby has it');
-comes_to(sub { at(4, qw(setup promote))->{err} }, qr/still leads/, '... and knows that it is complete');
+comes_to(sub { at(4, qw(setup promote))->{err} }, qr/still leads/, 'it is not promoted beside a leader');
 
 lose(1 .. 3, 5);
 must(at(4, 'restart'));
