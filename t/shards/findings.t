@@ -62,6 +62,7 @@ $two->append_conf(port => $port)->start;
 comes_to_show($one, qr/"warning":null/, 'the finding ends when the shard is back');
 
 comes_to_show($alone, qr/shard s2 does not report/, 'a shard that stays silent');
+like(problems($alone), qr/shard s2 does not report[^\t]*\tsudo systemctl start/, '... is a problem for the doctor');
 comes_to_show($target, $_, 'a lasting failure') for qr/cannot be brought up to date/, qr/move 1 makes no progress/;
 my $stray = new_node('stray', $source_port);
 like(problems($target), qr/s1 is missing.*--restore.*cannot be brought up to date/s, 'the doctor shows them');

@@ -22,6 +22,9 @@
 #define CHECKLIST_UPGRADE "sudo apt install ./kvd_*.deb ./kvd-client_*.deb  # upgrade, one node at a time"
 /* The coordinator shard and the doctor both find this. It follows the name of the shard. */
 #define CHECKLIST_REPLACED "is missing: the server at its address is empty, or is another shard"
+#define CHECKLIST_SILENT "does not report to the coordinator shard"
+#define CHECKLIST_FIX_SILENT_SHARD                                                                           \
+	"sudo systemctl start kvd  # on its nodes; if they are lost, see \"A shard\" in recovery.md"
 #define CHECKLIST_FIX_LOST_SHARD                                                                             \
 	"kvctl shard remove NAME --force  # only if its keys are lost; else start it with its data, or restore " \
 	"a backup"

@@ -9,7 +9,8 @@
 #include "common/checklist.h"
 
 typedef enum ShardTrouble {
-	SHARD_TROUBLE_ABSENT,  /* the coordinator does not hear of another shard */
+	SHARD_TROUBLE_OTHER,   /* the coordinator finds another server at a shard's address */
+	SHARD_TROUBLE_SILENT,  /* the coordinator does not hear of another shard */
 	SHARD_TROUBLE_MAPPER,  /* the mapper fails again and again */
 	SHARD_TROUBLE_MOVE,    /* the move to this shard makes no progress */
 	SHARD_TROUBLE_KEPT,    /* this shard cannot delete its copy of a range that has moved away */

@@ -27,10 +27,18 @@ tell(const Lister *to, ChecklistFinding *f, const char *fix)
 }
 
 static Status
+no_shard_is_replaced(const Lister *to, ChecklistFinding *f)
+{
+	if (shard_trouble_get(SHARD_TROUBLE_OTHER, f->text))
+		tell(to, f, CHECKLIST_FIX_LOST_SHARD);
+	return ST_OK;
+}
+
+static Status
 all_shards_report(const Lister *to, ChecklistFinding *f)
 {
-	if (shard_trouble_get(SHARD_TROUBLE_ABSENT, f->text))
-		tell(to, f, CHECKLIST_FIX_LOST_SHARD);
+	if (shard_trouble_get(SHARD_TROUBLE_SILENT, f->text))
+		tell(to, f, CHECKLIST_FIX_SILENT_SHARD);
 	return ST_OK;
 }
 
@@ -104,9 +112,9 @@ static const struct Rule {
 	Status (*run)(const Lister *to, ChecklistFinding *f);
 	bool is_for_doctor; /* false: the doctor looks for itself, which is more up to date */
 } rules[] = {
-	{ no_range_is_emptied, true }, { no_salvage_waits, true }, { all_shards_report, false },
-	{ no_shard_strays, true },     { mapper_succeeds, true },  { move_gets_on, true },
-	{ no_copy_is_kept, true },
+	{ no_range_is_emptied, true }, { no_salvage_waits, true }, { no_shard_is_replaced, false },
+	{ all_shards_report, true },   { no_shard_strays, true },  { mapper_succeeds, true },
+	{ move_gets_on, true },        { no_copy_is_kept, true },
 };
 
 static Status

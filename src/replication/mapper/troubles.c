@@ -78,7 +78,8 @@ probe(const ShardInfo *s, size_t turn)
 	is_replaced[s->id] = nodes > 0 && status_is_of_other(one, s->name);
 }
 
-static void
+/* True: the text is about a shard that is replaced. */
+static bool
 watch_shards(const Home *h, uint64_t now, char text[FINDING_TEXT])
 {
 	static uint64_t next_probe_ns;
@@ -110,10 +111,11 @@ watch_shards(const Home *h, uint64_t now, char text[FINDING_TEXT])
 			chosen = one;
 	}
 	if (chosen != NULL)
-		(void) snprintf(
-			text, FINDING_TEXT, "shard %.*s %s%s", (int) chosen->name.len, (const char *) chosen->name.data,
-			is_replaced[chosen->id] ? CHECKLIST_REPLACED : "does not report to the coordinator shard",
-			silent > 1 ? ". Further shards are missing" : "");
+		(void) snprintf(text, FINDING_TEXT, "shard %.*s %s%s", (int) chosen->name.len,
+						(const char *) chosen->name.data,
+						is_replaced[chosen->id] ? CHECKLIST_REPLACED : CHECKLIST_SILENT,
+						silent > 1 ? ". Further shards are missing" : "");
+	return chosen != NULL && is_replaced[chosen->id];
 }
 
 void
@@ -121,6 +123,7 @@ troubles_watch(bool leads)
 {
 	char text[FINDING_TEXT] = "";
 	uint64_t version, now = clock_mono_ns();
+	bool is_other = false;
 	Home h = { 0 };
 
 	if (!leads)
@@ -130,11 +133,12 @@ troubles_watch(bool leads)
 	watch_move(now);
 	/* A map that cannot be read makes the mapper's turn fail, which is a trouble of its own. */
 	if (leads && claim_serves() == ST_OK && map_load(&h, &version) == ST_OK && map_is_home(&h)) {
-		watch_shards(&h, now, text);
+		is_other = watch_shards(&h, now, text);
 	} else {
 		for (; highest_watched > 0; highest_watched--)
 			heard_ns[highest_watched] = 0;
 	}
-	shard_trouble_set(SHARD_TROUBLE_ABSENT, text);
+	shard_trouble_set(SHARD_TROUBLE_OTHER, is_other ? text : "");
+	shard_trouble_set(SHARD_TROUBLE_SILENT, is_other ? "" : text);
 	home_free(&h);
 }

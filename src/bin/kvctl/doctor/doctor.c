@@ -60,7 +60,10 @@ take_finding(void *arg, const ChecklistFinding *f)
 
 	memcpy(copy.text, f->text, sizeof f->text);
 	memcpy(copy.fix, f->fix, sizeof f->fix);
-	doctor_add(v->doctor, f->of_cluster ? name_of_cluster(v) : v->where, &copy);
+	if (strstr(f->text, CHECKLIST_SILENT) != NULL)
+		v->doctor->silence = copy;
+	else
+		doctor_add(v->doctor, f->of_cluster ? name_of_cluster(v) : v->where, &copy);
 }
 
 /* ChecklistReport. Each node may know what concerns its whole shard, but one is enough. */
@@ -209,6 +212,7 @@ check_shard(Doctor *d, const char *shard, const char *addresses)
 			check_member(&v, i);
 	} else {
 		add_unchecked(&v, st, addresses);
+		d->misses_shard = true;
 	}
 	if (addresses[0] != '\0')
 		kv_close(v.entry);
@@ -235,6 +239,9 @@ check_shards(Doctor *d)
 			else if (!doctor_check_replaced(d, s, i == 0))
 				check_shard(d, s->name, s->addresses);
 		}
+	/* The doctor alone may be behind a firewall, and the coordinator alone may not know yet that a shard is back. */
+	if (d->misses_shard && d->silence.text[0] != '\0')
+		doctor_add(d, "shards", &d->silence);
 	if (code == KV_OK && map.self != 0 && !ctl_interrupted)
 		doctor_check_spread(d);
 	kv_shards_free(&map);

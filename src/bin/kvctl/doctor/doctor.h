@@ -40,6 +40,8 @@ typedef struct Doctor {
 	DoctorNode *nodes;
 	int node_count;
 	Buf findings;
+	DoctorFinding silence; /* what the coordinator says of a shard that does not report, or no text */
+	bool misses_shard;     /* no node of some shard has answered */
 	bool out_of_memory;
 	bool has_prose_fixes; /* they are sentences or empty, and no lines for a shell */
 } Doctor;
