@@ -137,6 +137,10 @@ must(at(4, 'start'));
 rename "$dir/d$_/kvd.fenced", "$dir/d$_/kvd.unfenced" and must(at($_, 'start')) for 1, 2;
 like(insist(1, qw(get k))->{out}, qr/\Aw$/, 'without the fence, they have their data');
 must(at($_, 'stop')) for 1, 2;
+insist(4, qw(put k newer));
+like(at(1, qw(setup install), "$dir/prod/n1.bundle")->{err}, qr/former member.*move the directory away/,
+	'an installation refuses a directory of the old cluster');
+ok(!-e "$dir/d1/postmaster.pid", '... and does not start it');
 
 say_why('The move back. The three start at the same time, and must not found a cluster.');
 rename "$dir/d$_", "$dir/old$_" and install($_, '--no-start') and must(at($_, 'start')) for 1 .. 3;

@@ -262,6 +262,36 @@ ask_standing(SetupNode *in, Standing *s)
 	return ST_OK;
 }
 
+static bool
+knows_leader(SetupNode *in)
+{
+	PidFile p;
+
+	return pidfile_read(in->dir, &p) == ST_OK &&
+		   node_run_kvctl(in, (Ctl){ .dir = in->dir, .timeout_ms = ASK_MS, .mute = true },
+						  WORDS("cluster")) == ST_OK &&
+		   strstr((const char *) in->text.data, "\tleader\t") != NULL;
+}
+
+/*
+ * After a recovery, the directories of the old cluster would run without being members, and enough of them would
+ * elect a second leader. If nobody answers, the others may just be down, so the node has to start.
+ */
+static Status
+refuse_former_member(SetupNode *in)
+{
+	Standing s = { 0 };
+
+	if (!fs_is_file(setup_path(in->dir, "kvd.members").text) || part(in, BUNDLE_OTHERS)[0] == '\0' ||
+		knows_leader(in) || ask_standing(in, &s) != ST_OK || s.is_member || s.leader[0] == '\0')
+		return ST_OK;
+	return status_fail(
+		ST_USAGE,
+		"%s has the data of a former member: the cluster at %s has no node %s, as after a recovery "
+		"or a removal. Stop this node, move the directory away, and repeat this command",
+		in->dir, s.leader, part(in, BUNDLE_NAME));
+}
+
 /* Nodes that wait for their cluster do not listen, and those that are forming it do not serve yet. */
 static bool
 may_be_unformed(Status st)
@@ -373,6 +403,8 @@ install(SetupNode *in, const Args *a)
 	KV_TRY(check_all(in, a));
 	if (a->listed > 0 && (!in->is_installed || waits_for_cluster(in)))
 		KV_TRY(founding_check_no_cluster(in));
+	if (in->is_installed && a->option[SETUP_NO_START] == NULL)
+		KV_TRY(refuse_former_member(in));
 	KV_TRY(make_directory(in));
 	if (in->backups != NULL)
 		KV_TRY(restore_data(in));
