@@ -488,7 +488,8 @@ note_shards(const Search *s, Target *t)
 	all = sets_list(s->sets, &n);
 	if (s->set != NULL && set != &all[n - 1])
 		add_note(t, "warning: a newer set of backups is skipped, because a shard's folder lacks its part\n");
-	add_note(t, "restore each of these shards with the same options:");
+	add_note(t, "if only this shard is lost, leave the others as they are\n"
+				"to take all back, restore each of these shards with the same options:");
 	m = set_members(set, &n);
 	for (size_t i = 0; i < n && strlen(t->note) < list_max; i++)
 		if (!ends_before(s, set, &m[i]))

@@ -101,7 +101,8 @@ kvctl('archive', "$dir/soon", '--once');
 is(restored([qw(soon/a soon/b)], '--time', "\@$quiet.999"), $first, 'a moment before the first set and a move');
 is($same, $id, 'the backups of both shards have one ID');
 is(restored([qw(bk/a bk/b)]), $first, 'it is restored');
-like(Kvd::Backup->new('bk/a')->restore->{out}, qr/each of these shards with the same options: a b\n/, '... as a set');
+like(Kvd::Backup->new('bk/a')->restore->{out}, qr/leave the others as they are\n.*with the same options: a b\n/,
+	'... as a set');
 my @listed = kvctl('backup', "$dir/bk", qw(--list --format table)) =~ /from (.+) to (.+) can/g;
 is(Kvd::Backup->new("bk/$_")->restore('--time', $listed[0])->{code}, 0, 'the first moment of --list') for qw(a b);
 for my $moment (@listed[ -2, -1 ]) {
