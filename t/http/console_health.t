@@ -69,6 +69,7 @@ my ($here, $there) = $shards->nodes;
 damage_table($there, '{' . $shards->key_of('b') . '}');
 $page->visit('http://localhost:' . $there->port . '/');
 shows(headline => qr/\AThis node has a damaged table/, 'a damaged table: its node says so');
+ok($page->run('parseFloat(getComputedStyle(headline).fontSize) < 30'), '... in smaller letters, since that is long');
 $page->visit('http://localhost:' . $here->port . '/');
 shows(headline => qr/\AShard b: .*damaged/, '... and so does another shard');
 is_deeply([ $page->complaints ], [], 'the page has met no error');

@@ -128,6 +128,15 @@ function backupsText({ figures, time_ms: now, shard }) {
 }
 
 /**
+ * A finding can have several sentences, which would fill the window in the usual size.
+ * @param {string} text
+ */
+function showHeadline(text) {
+	setText(byId('headline'), text);
+	byId('headline').classList.toggle('long', text.length > 60);
+}
+
+/**
  * @param {Status} status
  * @param {Shard[]} shards  none: they are not known
  * @param {Me} user
@@ -139,7 +148,7 @@ function showHealth(status, shards, user) {
 	const counted = keysOfAll(databases);
 	const address = `${location.origin}${location.pathname}v1/kv/hello`;
 	byId('health').dataset.state = state;
-	setText(byId('headline'), headline);
+	showHeadline(headline);
 	setText(byId('summary'), `${more}${roleOf(status)}${keysText(status, counted)}. `
 		+ `${status.shard ? 'This node has been up' : 'Up'} for ${formatSpan(status.time_ms - status.started_ms)}, `
 		+ `${formatSize(status.figures['space.free'])} free on its disk.`);
@@ -159,7 +168,7 @@ function showHealth(status, shards, user) {
 export function showLost(why) {
 	byId('health').dataset.state = 'bad';
 	byId('first').hidden = byId('databases').hidden = byId('backups').hidden = true;
-	setText(byId('headline'), 'No answer.');
+	showHeadline('No answer.');
 	setText(byId('summary'), why);
 }
 
@@ -168,7 +177,7 @@ export function showNoPermission() {
 	delete byId('health').dataset.state;
 	for (const id of ['first', 'databases', 'backups', 'shards', 'scope', 'charts', 'cards'])
 		byId(id).hidden = true;
-	setText(byId('headline'), 'Nothing to show.');
+	showHeadline('Nothing to show.');
 	setText(byId('summary'), 'The console needs the permission --monitor, or a permission for some keys. '
 		+ 'An administrator can grant them with kvctl user.');
 }
