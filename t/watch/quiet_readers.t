@@ -11,6 +11,7 @@ use Test::More;
 use FindBin;
 use lib "$FindBin::Bin/..";
 use Kvd::Test;
+use Kvd::Clocks;
 use Kvd::Cluster;
 use Kvd::Etcd;
 use Kvd::Http;
@@ -171,6 +172,28 @@ subtest 'a full disk' => sub {
 		skip 'the machine has taken longer than history stays', 1 if time - $began > 9;
 		is($resumed->{error}{status} // $resumed->text, 'delete a', 'and a recent cursor resumes');
 	}
+};
+
+subtest 'an outage that is longer than history_retention' => sub {
+	plan skip_all => 'the hook for clocks needs Linux' if $^O ne 'linux';
+	my $clocks = Kvd::Clocks->new;
+	my @under = (under => [ $clocks->under('away') ]);
+	my $node = Kvd::Test->new('away')->init->start(@under);
+	my $cursor = $node->client->put('a', 1)->{version};
+	$node->client->put($_, 1) for qw(b c);
+	$node->stop;
+	$clocks->jump(3600);
+	my $began = time;
+	$node->start(@under)->client->put('d', 1);
+	sleep 1; # the floor is looked at ten times a second
+	my $resumed = Kvd::Watch->once($node->client, key => 'a', cursor => $cursor);
+	SKIP: {
+		skip 'the machine has taken longer than history stays', 1 if time - $began > 13;
+		like($resumed->{error}{status} // $resumed->text, qr/\Aput a/, 'a watch has time to come back');
+	}
+	$clocks->speed(10);
+	ok(poll_until(sub { floor_of($node) > $cursor }, 60, 'the floor to rise'), '... and then history ages');
+	$node->stop;
 };
 
 done_testing();

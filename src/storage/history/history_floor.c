@@ -20,6 +20,7 @@
 #define TELL_EVERY_MS 600000
 /* On a full disk, history keeps so long a time, as far as one log file has it. */
 #define FULL_DISK_MS 10000
+#define COMEBACK_MS 15000
 
 typedef struct Trim {
 	Snapshot s;
@@ -138,6 +139,20 @@ history_ages(void)
 	return item.source != SOURCE_DEFAULT;
 }
 
+/*
+ * After a long outage, the first record makes all earlier ones old at once. The readers that the outage has cut off
+ * need a moment to connect again, and only then does rule H6 protect them.
+ */
+static bool
+awaits_readers(void)
+{
+	static uint64_t began_ms;
+
+	if (began_ms == 0)
+		began_ms = clock_mono_ms();
+	return clock_mono_ms() - began_ms < min_u64(COMEBACK_MS, (uint64_t) config.history_retention);
+}
+
 static Status
 trim_by_age(Trim *t)
 {
@@ -146,7 +161,7 @@ trim_by_age(Trim *t)
 	Lsn known = found.end, to;
 	uint64_t now = log_time_now(&t->s), old;
 
-	if (now < t->from.time + (uint64_t) config.history_retention || !history_ages())
+	if (awaits_readers() || now < t->from.time + (uint64_t) config.history_retention || !history_ages())
 		return ST_OK;
 	old = now - (uint64_t) config.history_retention;
 	if (found.due != 0 ? old < found.due : searched == t->s.at)
