@@ -101,6 +101,8 @@ subtest 'a later check' => sub {
 	cmp_ok(stored(), '>=', 0 + @keys, '... and stay');
 	spew(path_of('cut'), slurp(path_of('outage')) . substr $keys[0], 0, -1);
 	is(journal('cut', '--check')->{code}, 0, 'half a last line is left out');
+	spew(path_of('zeros'), slurp(path_of('cut')) . "\0" x 5000);
+	is(journal('zeros', '--check')->{code}, 0, '... and so are the zeros of a power cut');
 	spew(path_of('damaged'), slurp(path_of('outage')) =~ s/\t/ /r);
 	like(told('damaged', '--check'), qr/\A2 .*is damaged/, 'another damage is not');
 	spew(path_of('empty'), slurp(path_of('outage')) =~ s/\n.*/\n/sr);

@@ -99,6 +99,19 @@ journal_open(Journal *j)
 	return ST_OK;
 }
 
+/* A power cut may leave zeros in place of the last lines, as on XFS. */
+static bool
+ends_in_zeros(FILE *file, const char *line)
+{
+	int c = 0;
+
+	if (strchr(line, '\n') != NULL || strlen(line) == LINE_BYTES - 1)
+		return false;
+	while (c == 0)
+		c = getc(file);
+	return c == EOF && !ferror(file);
+}
+
 /* NOT_FOUND: the file ends. A last line without its newline was being written when kvctl was killed. */
 static Status
 read_entry(const Journal *j, Batch *b)
@@ -111,7 +124,7 @@ read_entry(const Journal *j, Batch *b)
 	while (is_read && slice_has_prefix(slice_str(line), slice_str(HEAD)));
 	if (ferror(j->file))
 		return status_fail_errno(ST_USAGE, "cannot read \"%s\"", j->path);
-	if (feof(j->file))
+	if (feof(j->file) || ends_in_zeros(j->file, line))
 		return ST_NOT_FOUND;
 	tab = strchr(line, '\t');
 	if (tab == NULL || !slice_has_prefix(slice_str(line), slice_str(j->prefix)) ||
