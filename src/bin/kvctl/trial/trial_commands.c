@@ -231,8 +231,13 @@ static void
 report_config_set(Trial *t, const char *uptime)
 {
 	const TrialCommand *c = key_table_find(&t->commands, slice_str("config|set"));
+	const char *counted = "it";
 	char calls[COUNT_TEXT];
 
+	if (c == NULL || c->calls == 0) { /* Redis 6 counts no subcommands */
+		c = key_table_find(&t->commands, slice_str("config"));
+		counted = "CONFIG with any subcommand";
+	}
 	if (c == NULL || c->calls == 0)
 		return;
 	count_text(c->calls, calls, sizeof calls);
@@ -241,8 +246,8 @@ report_config_set(Trial *t, const char *uptime)
 				  ? "If a program sends it, compare its parameters with doc/reference/redis-server.md."
 				  : "If a program sends it, compare its parameters with doc/reference/server.md. kvd "
 					"refuses most of them, such as appendonly.",
-			  "the parameters of CONFIG SET, which MONITOR does not show. Redis has run it %s time%s%s",
-			  calls, c->calls == 1 ? "" : "s", uptime);
+			  "the parameters of CONFIG SET, which MONITOR does not show. Redis has run %s %s time%s%s",
+			  counted, calls, c->calls == 1 ? "" : "s", uptime);
 }
 
 Status
