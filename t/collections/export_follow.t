@@ -215,7 +215,7 @@ like($way->verdict, qr/\A4 .*key "denied": .*NOPERM/s, 'a denied command');
 is(in_redis('EXISTS half'), 0, '... drops its whole round');
 refuses(fresh(url => "redis://u:wrong\@127.0.0.1:$redis->{port}"), [], qr/\A4 .*WRONGPASS/, 'a wrong password');
 in_redis('REPLICAOF 127.0.0.1 ' . keep_port());
-refuses(way(), [], qr/\A4 .*READONLY/, 'a replica');
+refuses(way(), [], qr/\A4 .*is a replica: name its master/, 'a replica');
 in_redis('REPLICAOF NO ONE');
 like(way(url => 'dump.rdb')->start->verdict, qr/\A2 .*--follow needs a running server/, 'a file');
 

@@ -125,5 +125,9 @@ my $fresh = Kvd::WayBack::redis_or_skip()->start(@OPEN);
 my $r = $cluster->kvctl('export', "redis://127.0.0.1:$fresh->{port}");
 is($r->{code}, 0, 'a fresh export') or diag $r->{err};
 same_contents($redis->{port}, $fresh->{port}, '... has the same keys', databases => [ 0 .. 15 ], deadlines => 0);
+
+my $leader = $cluster->wait_leader;
+$cluster->kill9($_) for +(grep { $_ != $leader } $cluster->running)[0], $leader;
+like($way->start->verdict, qr/\A3 /, 'after a start without a majority, the unit tries again');
 $cluster->stop_node($_) for $cluster->running;
 done_testing;

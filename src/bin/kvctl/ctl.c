@@ -326,6 +326,7 @@ ctl_client(Ctl *ctl, int *exit_code)
 	if (code != KV_OK) {
 		kv_close(ctl->client);
 		ctl->client = NULL;
+		ctl->connect_failure = (Status) code;
 		*exit_code = fail_to_connect(ctl, code);
 	}
 	return ctl->client;

@@ -95,6 +95,7 @@ typedef struct Ctl {
 	bool quiet;                    /* no progress */
 	bool mute;                     /* no messages either: somebody is typing */
 	Status muted_failure;          /* the last one that was not told for that reason */
+	Status connect_failure;        /* why ctl_client() has last failed */
 	kv_client *client;             /* made by ctl_client() */
 	uint32_t key_sum;              /* checksum of the admin.key that ctl_renew_key() saw last */
 	bool administers;              /* the command may take a reserved connection */

@@ -388,8 +388,10 @@ run_export(Ctl *ctl, const Args *a)
 
 	ctl->administers |= ctl->dir != NULL; /* the dumps of a server whose connections are all in use */
 	e.server = (Source){ .address = &e.address, .conn = CONN_NONE };
-	if (code == EXIT_DONE && ctl_client(ctl, &code) != NULL)
-		code = a->option[FOLLOW] != NULL ? export_follow(&e, a, a->option[REPLACE] != NULL) : export(&e, a);
+	if (code == EXIT_DONE && a->option[FOLLOW] != NULL)
+		code = export_follow(&e, a, a->option[REPLACE] != NULL);
+	else if (code == EXIT_DONE && ctl_client(ctl, &code) != NULL)
+		code = export(&e, a);
 	rdb_writer_free(&e.writer);
 	buf_free(&e.address.user);
 	buf_free(&e.address.password);

@@ -102,6 +102,8 @@ void export_warn_of_rest(Export *e, const Args *a);
 Slice info_text(Slice info, const char *name);
 /* 0 if the server does not say it. */
 uint64_t info_number(Slice info, const char *name);
+/* As source_connect(). */
+KV_CHECK Status server_connect(Source *s);
 /* As source_expect(). */
 KV_CHECK Status server_expect(Source *s, RedisValue *v, Slice *elements);
 /* For this error in answer to HPEXPIRE. */

@@ -16,16 +16,32 @@
 /* Redis refuses a field's deadline from 2^46 ms on. A day is left for the way there, and for its clock. */
 #define FIELD_DEADLINE_LAST ((UINT64_C(1) << 46) - 86400000)
 
-/* Redis gives these errors while it is full, loads its data, runs a long script, or cannot store a write. */
-static bool
-is_temporary(Slice error)
-{
-	static const char *const codes[] = { "OOM ", "LOADING ", "BUSY ", "MISCONF ", "NOREPLICAS " };
+#define TOO_MANY_CLIENTS "ERR max number of clients"
+#define CLIENT_LIMIT_MIN (1u << 20) /* the least client-query-buffer-limit */
 
-	for (size_t i = 0; i < sizeof codes / sizeof *codes; i++)
-		if (slice_has_prefix(error, slice_str(codes[i])))
-			return true;
-	return false;
+/* Errors of Redis that pass by themselves, or that have a cure. */
+static const struct {
+	const char *start;
+	bool is_temporary;
+	const char *cure;
+} errors[] = {
+	{ "OOM ", true, "raise Redis' maxmemory" },
+	{ "LOADING ", true, NULL },
+	{ "BUSY ", true, NULL },
+	{ "MISCONF ", true, NULL },
+	{ "NOREPLICAS ", true, NULL },
+	{ "READONLY ", true, NULL }, /* after a failover, the address may lead to the new master */
+	{ TOO_MANY_CLIENTS, true, NULL },
+	{ "ERR Protocol error: invalid bulk length", false, "raise Redis' proto-max-bulk-len" },
+};
+
+static Status
+add_cure(Status st, const char *cure)
+{
+	char why[STATUS_DETAIL_MAX];
+	int len = snprintf(why, sizeof why, "%s", status_detail());
+
+	return status_fail(st, "%.*s; %s", len - (len > 0 && why[len - 1] == '.'), why, cure);
 }
 
 Status
@@ -37,7 +53,22 @@ server_expect(Source *s, RedisValue *v, Slice *elements)
 		return st;
 	if (slice_has_prefix(v->text, slice_str("NOAUTH")))
 		return status_fail(st, "Redis wants a password: put it into the URL or into REDISCLI_AUTH");
-	return is_temporary(v->text) ? ST_BUSY : st;
+	for (size_t i = 0; i < sizeof errors / sizeof *errors; i++) {
+		if (!slice_has_prefix(v->text, slice_str(errors[i].start)))
+			continue;
+		st = errors[i].is_temporary ? ST_BUSY : st;
+		return errors[i].cure != NULL ? add_cure(st, errors[i].cure) : st;
+	}
+	return st;
+}
+
+/* Redis says that it has too many clients in place of its first answer, which may be that to AUTH. */
+Status
+server_connect(Source *s)
+{
+	Status st = source_connect(s);
+
+	return st == ST_BAD_REQUEST && strstr(status_detail(), TOO_MANY_CLIENTS) != NULL ? ST_BUSY : st;
 }
 
 static bool
@@ -55,18 +86,30 @@ take_answer(Export *e, Slice key)
 	return is_refusal(st) && key.len > 0 ? name_key(key, st) : st;
 }
 
+/* Redis closes the connection without a word if a client's command or transaction takes too much memory. */
+static Status
+explain_loss(const Export *e, Status st, size_t sent)
+{
+	uint64_t held = e->in_transaction ? e->bytes - e->bytes_before_transaction : sent;
+
+	if (st != ST_CLOSED || held < CLIENT_LIMIT_MIN / 2) /* Redis needs more for a command than its bytes */
+		return st;
+	return add_cure(st, "if that repeats, raise Redis' client-query-buffer-limit and maxmemory-clients");
+}
+
 /* It takes them all, and fails with the first refusal: Redis has run the commands after that one, too. */
 Status
 server_settle(Export *e)
 {
 	Reader commands = reader_of(e->unanswered.data, e->unanswered.len);
 	char refusal[STATUS_DETAIL_MAX] = "";
+	const size_t sent = e->server.out.len;
 	Status refused = ST_OK;
 
 	if (e->before_sending != NULL && e->writes > e->sent_writes)
 		KV_TRY(e->before_sending(e));
 	e->sent_writes = e->writes;
-	e->bytes += e->server.out.len;
+	e->bytes += sent;
 	e->out_of_step = true;
 	while (reader_left(&commands) > 0) {
 		bool is_part = read_u8(&commands) != 0;
@@ -76,7 +119,7 @@ server_settle(Export *e)
 		if (st == ST_OK)
 			continue;
 		if (!is_refusal(st))
-			return refused != ST_OK ? status_prefix(st, "%s", refusal) : st;
+			return refused != ST_OK ? status_prefix(st, "%s", refusal) : explain_loss(e, st, sent);
 		if (refused == ST_OK) {
 			refused = st;
 			(void) snprintf(refusal, sizeof refusal, "%s", status_detail());
@@ -182,7 +225,7 @@ open_server(Export *e, const char *name)
 
 	(void) name; /* e->address has it */
 	e->incomplete.entry_size = sizeof(Slice);
-	KV_TRY(source_connect(&e->server));
+	KV_TRY(server_connect(&e->server));
 	KV_TRY(source_say(&e->server, "INFO"));
 	KV_TRY(server_expect(&e->server, &info, NULL));
 	e->target_is_kvd = info_text(info.text, "kvd_version:").len > 0;
@@ -192,6 +235,13 @@ open_server(Export *e, const char *name)
 	if (slice_has_prefix(info_text(info.text, "cluster_enabled:"), slice_str("1")))
 		return status_fail(ST_USAGE, "the target is a node of a Redis Cluster: export to a single Redis, and "
 									 "move its keys with redis-cli --cluster import");
+	if (slice_eq(info_text(info.text, "redis_mode:"), slice_str("sentinel")) ||
+		slice_eq(info_text(info.text, "server_mode:"), slice_str("sentinel")))
+		return status_fail(ST_BAD_REQUEST, "%s is a Sentinel: name the master that it watches",
+						   e->address.shown);
+	/* Even one that takes writes would drop them at its next full copy, and counts those of its master. */
+	if (e->follow != NULL && slice_eq(info_text(info.text, "role:"), slice_str("slave")))
+		return status_fail(ST_BAD_REQUEST, "Redis at %s is a replica: name its master", e->address.shown);
 	e->for_valkey = info_text(info.text, "valkey_version:").len > 0;
 	e->evicted = info_number(info.text, "evicted_keys:");
 	e->writer.has_short_sizes = has_short_sizes(e, info.text);

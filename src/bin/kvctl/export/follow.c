@@ -151,6 +151,7 @@ prove_marker(Follow *f)
 		(void) fputs("comparing Redis with kvd\n", stderr);
 	KV_TRY(round_look_around(f)); /* for the clock */
 	KV_TRY(compare_with_marker(f));
+	target_note_proof(f);
 	f->must_compare = f->history_is_unproved = false;
 	return ST_OK;
 }
@@ -219,6 +220,7 @@ plan_deletion(Follow *f, bool replaces, const char *why, uint64_t *doomed)
 					sum, sum == 1 ? "" : "s", also, e->address.shown, clients, clients == 1 ? "" : "s");
 	if (sum + libraries > 0 && confirm_can_ask(f->ctl) && !input_yes(question))
 		return status_fail(ST_CONDITION_FAILED, "nothing was done");
+	KV_TRY(target_connect_anew(f)); /* Redis' `timeout` may have closed the old ones meanwhile */
 	/* The first copy reads kvd later, so it has the changes that came during the question. */
 	KV_TRY(changes_begin(f, 0));
 	for (int database = 0; database < DATABASES; database++)
@@ -460,10 +462,18 @@ test_number(const char *name, uint64_t usual)
 	return text != NULL && integer_parse_u64(slice_str(text), &n) ? n : usual;
 }
 
+/* The unit for systemd gives up after EXIT_REFUSED. At a boot, Redis still loads its data, and kvd has no leader. */
+static int
+exit_code_for_restart(int code, Status st)
+{
+	return code == EXIT_REFUSED && is_temporary(st) ? EXIT_CONNECT : code;
+}
+
 static int
 report_failure(Follow *f, Status st)
 {
 	char state[128], hint[320] = "";
+	int code;
 	bool cannot_continue =
 		st == ST_FOREIGN || st == ST_SNAPSHOT_GONE || st == ST_NO_SPACE || !f->marker.is_whole;
 
@@ -478,7 +488,8 @@ report_failure(Follow *f, Status st)
 						"--replace has deleted Redis' %" PRIu64 " old key%s, and %s; " AGAIN, f->deleted,
 						f->deleted == 1 ? "" : "s", state);
 	/* After FOREIGN, ctl_fail_hint() would ask kvd for its release, and kvd may be away. */
-	return ctl_fail_hint(f->ctl, st == ST_FOREIGN ? ST_BAD_REQUEST : (int) st, hint);
+	code = ctl_fail_hint(f->ctl, st == ST_FOREIGN ? ST_BAD_REQUEST : (int) st, hint);
+	return f->has_begun && cannot_continue ? code : exit_code_for_restart(code, st);
 }
 
 static void
@@ -528,10 +539,13 @@ export_follow(Export *e, const Args *a, bool replaces)
 				 .changes_max = (size_t) test_number("KVD_TEST_EXPORT_CHANGES_BYTES", CHANGES_BYTES),
 				 .transaction_max =
 					 (size_t) test_number("KVD_TEST_EXPORT_TRANSACTION_BYTES", TRANSACTION_BYTES) };
-	Status st = describe_options(e, &f.options);
 	Pace pace = { .told.entry_size = sizeof(Slice) };
 	int code = EXIT_DONE;
+	Status st;
 
+	if (ctl_client(f.ctl, &code) == NULL)
+		return exit_code_for_restart(code, f.ctl->connect_failure);
+	st = describe_options(e, &f.options);
 	e->follow = &f;
 	e->meanwhile = meanwhile;
 	if (st == ST_OK)

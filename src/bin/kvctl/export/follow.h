@@ -57,6 +57,7 @@ typedef struct Counts {
 	char run_id[MARKER_ID_BYTES];
 	uint64_t writes, evicted;
 	uint64_t doubtful;       /* calls of commands that write only with some options, such as SORT */
+	bool was_replica;        /* perhaps; then it has also counted the writes of its master */
 	uint64_t unsaved, saves; /* the first one grows with each real write; the second one with each save */
 } Counts;
 
@@ -113,7 +114,7 @@ typedef struct Follow {
 	uint32_t tried;     /* a bit for each database that Redis is known to have */
 	KeyTable write_commands; /* their names; empty: Redis does not say them */
 	bool told_uncounted;
-	Marker marker;       /* the last one that Redis is known to have */
+	Marker marker;       /* the last one that Redis is known to have, with the counts of the last proof */
 	Buf stored, storing; /* the text of the marker in Redis; that in the open transaction */
 	Buf loaded;          /* the libraries that kvctl has loaded there, each name followed by a space */
 	char run_id[MARKER_ID_BYTES];
@@ -204,6 +205,8 @@ KV_CHECK Status round_look_around(Follow *f);
 /* Opens both connections. A Redis that may evict any key is refused. */
 KV_CHECK Status target_connect(Follow *f);
 void target_close(Follow *f);
+/* New connections, after kvctl has only read. FOREIGN: somebody has written meanwhile. */
+KV_CHECK Status target_connect_anew(Follow *f);
 /*
  * Reads the marker into Follow.marker, and checks that nobody else has written since. NOT_FOUND: there is none.
  * FOREIGN: kvctl cannot continue from it.
@@ -214,6 +217,8 @@ KV_CHECK Status target_read_marker(Follow *f);
  * kvctl's commands. own: so many of them it has counted as writes.
  */
 KV_CHECK Status target_check(Follow *f, uint64_t own);
+/* Notes that Redis, with the counts of the last check, has the state of its marker. */
+void target_note_proof(Follow *f);
 /* FOREIGN: the marker is not the one that kvctl has last read or stored. */
 KV_CHECK Status target_check_marker(Follow *f);
 /* For Follow.asked. */

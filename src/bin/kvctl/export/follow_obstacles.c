@@ -38,7 +38,7 @@ try_command(Rehearsal *r, int which)
 	st = server_expect(&r->redis, &v, NULL);
 	if (st == ST_BAD_REQUEST && which == TRY_HPEXPIRE)
 		st = server_explain_deadlines(v.text);
-	/* A full Redis has room after the deletion. */
+	/* A Redis that is full or busy refuses the deletion, too. */
 	return st == ST_BUSY ? ST_OK : st == ST_BAD_REQUEST ? name_key(key, st) : st;
 }
 
@@ -66,7 +66,7 @@ begin_rehearsal(Source *redis)
 {
 	RedisValue v;
 
-	KV_TRY(source_connect(redis));
+	KV_TRY(server_connect(redis));
 	KV_TRY(source_say(redis, "MULTI"));
 	return server_expect(redis, &v, NULL);
 }

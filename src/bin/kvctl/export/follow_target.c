@@ -3,11 +3,13 @@
  *
  * If programs have gone back to Redis and kvd then returns, a late round would overwrite their data. So the marker has
  * the number of writes that Redis has counted, including the round that stores it. Any other number ends kvctl.
- * A restart of Redis sets its count to 0, and changes its run_id. Then only a comparison can tell.
+ * A restart of Redis sets its count to 0, and changes its run_id. After a failover, the new master has another run_id
+ * and a count of its own. Then only a comparison can tell.
  */
 #include <inttypes.h>
 
 #include "common/json.h"
+#include "common/kv_assert.h"
 #include "follow.h"
 
 #define SCAN_COUNT "1000"
@@ -102,6 +104,7 @@ read_counts(Follow *f, Counts *out)
 	KV_TRY(source_say(&f->asked, "INFO stats"));
 	KV_TRY(source_say(&f->asked, "INFO commandstats"));
 	KV_TRY(source_say(&f->asked, "INFO persistence"));
+	KV_TRY(source_say(&f->asked, "INFO replication"));
 	*out = (Counts){ .writes = UNCOUNTED };
 	KV_TRY(server_expect(&f->asked, &v, NULL));
 	set_id(out->run_id, info_text(v.text, "run_id:"));
@@ -114,6 +117,8 @@ read_counts(Follow *f, Counts *out)
 	KV_TRY(server_expect(&f->asked, &v, NULL));
 	out->unsaved = info_number(v.text, "rdb_changes_since_last_save:");
 	out->saves = info_number(v.text, "rdb_saves:") + info_number(v.text, "rdb_last_save_time:");
+	KV_TRY(server_expect(&f->asked, &v, NULL));
+	out->was_replica = info_number(v.text, "second_repl_offset:") > 0; /* otherwise it is -1 */
 	return ST_OK;
 }
 
@@ -223,9 +228,17 @@ target_connect(Follow *f)
 {
 	target_close(f);
 	KV_TRY(export_to_server.open(f->export, NULL));
-	KV_TRY(source_connect(&f->asked));
+	KV_TRY(server_connect(&f->asked));
 	KV_TRY(check_policy(f));
 	return learn_write_commands(f);
+}
+
+Status
+target_connect_anew(Follow *f)
+{
+	KV_ASSERT(f->export->writes == 0);
+	KV_TRY(target_connect(f));
+	return target_check(f, 0);
 }
 
 void
@@ -292,7 +305,7 @@ store_spoiled(Follow *f)
 	Export *e = f->export;
 
 	server_forget(e);
-	KV_TRY(source_connect(&e->server));
+	KV_TRY(server_connect(&e->server));
 	KV_TRY(target_write_marker(f, &f->marker, slice_buf(&f->loaded)));
 	if (server_settle(e) == ST_OK)
 		return ST_OK;
@@ -409,19 +422,41 @@ target_check_marker(Follow *f)
 					   v.kind == REDIS_NULL ? "deleted" : "written");
 }
 
+void
+target_note_proof(Follow *f)
+{
+	memcpy(f->marker.run_id, f->run_id, sizeof f->run_id);
+	f->marker.writes = expected_writes(f, f->export->writes);
+	f->marker.doubtful = f->counts.doubtful;
+	f->marker.evicted = f->export->evicted;
+}
+
+/* Redis' `timeout` may close the idle connection during each comparison, so a proof has to outlast a connection. */
+static void
+recall_proof(const Follow *f, Marker *m)
+{
+	memcpy(m->run_id, f->marker.run_id, sizeof m->run_id);
+	m->writes = f->marker.writes;
+	m->doubtful = f->marker.doubtful;
+	m->evicted = f->marker.evicted;
+}
+
 static Status
 read_marker(Follow *f, Parsed *p)
 {
-	const Marker *m = &p->marker;
-	bool is_marker, restarted;
+	Marker *m = &p->marker;
+	bool is_marker, is_known, restarted;
 	Counts found;
 	RedisValue v;
 
 	KV_TRY(get_marker(f, &v));
-	KV_TRY(buf_set(&f->stored, v.text));
+	is_known = f->has_begun && slice_eq(v.text, slice_buf(&f->stored));
+	KV_TRY(buf_set(&f->storing, v.text));
 	is_marker = v.kind == REDIS_STRING && parse_marker(f, v.text, p);
 	KV_TRY(note_counts(f, &found));
-	f->has_begun = false; /* so no message speaks of a state that Redis has lost */
+	KV_TRY(buf_set(&f->stored,
+				   slice_buf(&f->storing))); /* only now, so that it stays the text of Follow.marker */
+	f->has_begun = false;                    /* so no message speaks of a state that Redis has lost */
 	if (v.kind == REDIS_NULL)
 		return status_fail(ST_NOT_FOUND, "Redis no longer has the key " EXPORT_MARKER);
 	if (!is_marker)
@@ -434,10 +469,14 @@ read_marker(Follow *f, Parsed *p)
 	if (!m->is_whole && !can_be_completed(f, m, &found))
 		return status_fail(ST_FOREIGN,
 						   "Redis has only a part of the data, because an export has stopped halfway");
+	if (is_known)
+		recall_proof(f, m);
 	f->marker = *m;
 	f->has_begun = true;
 	restarted = strcmp(found.run_id, m->run_id) != 0;
 	f->must_compare |= restarted || found.doubtful != m->doubtful;
+	if (restarted && found.was_replica)
+		return ST_OK;
 	return compare_counts(&found, restarted ? 0 : m->writes, restarted ? 0 : m->evicted);
 }
 
