@@ -12,6 +12,7 @@ use lib "$FindBin::Bin/..";
 use Kvd::Cluster;
 use Kvd::Redis qw(value_of);
 use Kvd::Shards;
+use Kvd::StopPoint;
 use Kvd::Story::Set;
 use Kvd::Test;
 
@@ -205,6 +206,22 @@ subtest 'only the source knows of a move, and has deleted its copy' => sub {
 	$set->start_shards($s2, $s1);
 	await('OK', $s1, qw(SET m:2 new));
 	like(doctor(), qr/keys are missing.*"m:"/, 'the range has an owner again, and the loss is reported');
+	poll_until(sub { $set->kvctl($s1, qw(shard move --dry-run s2 m: m;))->{err} =~ /has this range/ }, 60,
+		'the coordinator to learn of the move');
+};
+
+subtest 'the source of a move is lost, and rejoins empty' => sub {
+	begin();
+	ask($s2, qw(SET p:2), 'v' x 100_000);
+	my $point = Kvd::StopPoint->new(handover => $s3->{voters}[0]->children->{mover}[0]);
+	$set->must($s1, qw(shard move s3 p: p;));
+	$point->wait_held;
+	$set->start_shards(replace($s2));
+	$set->must($s2, qw(shard rejoin s2), Kvd::Story::Set::addresses($s1));
+	await('OK', $s2, qw(SET p:3 new));
+	$point->release;
+	Kvd::Shards::wait_moves($s1->{voters}[0]);
+	is(ask($s3, qw(GET p:3)), 'new', 'the move starts over, and ends');
 };
 
 $set->end;

@@ -23,9 +23,10 @@ typedef enum MoverWants {
 typedef struct MoverView {
 	RangeState state;
 	uint64_t move, attempt, freeze, keep;
-	uint64_t fence;   /* the source: all that was judged before the step lies below this position */
-	uint64_t version; /* of the step's record there */
-	uint64_t time;    /* log time there */
+	uint64_t fence;    /* the source: all that was judged before the step lies below this position */
+	uint64_t position; /* the source: of the step's record */
+	uint64_t version;  /* of the step's record there */
+	uint64_t time;     /* log time there */
 } MoverView;
 
 /* How far the copy is that an earlier attempt has left at the target; move 0: there is none. */

@@ -35,6 +35,12 @@ mapper_hurry(void)
 	procslot_wake(PROC_MAPPER);
 }
 
+void
+mapper_report_anew(void)
+{
+	heard_generation = 0;
+}
+
 /* A trouble that lasts is told once a minute. */
 static void
 complain(const char *what)
@@ -260,8 +266,7 @@ keep_up(uint32_t generation, uint64_t *nap_us)
 
 	if (st == ST_OK && o != NULL) {
 		*nap_us = PAUSE_US + PAUSE_SHARD_US * (h.map.shards.len / sizeof(ShardInfo));
-		/* shard_addresses may have put addresses into this shard's map that the home's map lacks. */
-		st = report_make(&h, config.shard_addresses[0] != '\0' && heard_generation != generation, &report);
+		st = report_make(&h, heard_generation != generation, &report);
 	}
 	if (st == ST_OK && o != NULL) {
 		users = o->self == home_id(&h.map);

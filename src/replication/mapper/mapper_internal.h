@@ -171,8 +171,13 @@ KV_CHECK Status announce_map(const Home *h);
 
 /* ---- report.c */
 #define REPORT_HEAD 20
-/* What the home has to know of this shard and h, this node's map, does not tell. with_addresses: also if h has them. */
-KV_CHECK Status report_make(const Home *h, bool with_addresses, Buf *out);
+/*
+ * What the home has to know of this shard and h, this node's map, does not tell. is_first: also what h has, because a
+ * rejoin or shard_addresses may have put into it what the home's map lacks.
+ */
+KV_CHECK Status report_make(const Home *h, bool is_first, Buf *out);
+/* mapper.c: the next report is such a first one. */
+void mapper_report_anew(void);
 /* Get the map of another shard. */
 KV_CHECK Status report_ask_for_map(const ShardInfo *other, uint16_t self, Home *out);
 

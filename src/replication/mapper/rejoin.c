@@ -277,6 +277,8 @@ carry_out(uint32_t generation, const Round *r, const RejoinFacts *f, RejoinPlan 
 	unconfirmed_note(&plan->map, r->id, is_unconfirmed);
 	if (plan->stores_map || is_unconfirmed != unconfirmed_is_noted(f->map, r->id))
 		KV_TRY(map_store(generation, &plan->map, r->version, MAPPER_TIMEOUT_MS));
+	if (plan->stores_map)
+		mapper_report_anew();
 	note_awaited(plan->awaited);
 	return ST_OK;
 }

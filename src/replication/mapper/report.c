@@ -13,6 +13,7 @@
  */
 #include "mapper_internal.h"
 
+#include "common/config.h"
 #include "ipc/shard_trouble.h"
 #include "storage/shard.h"
 
@@ -37,14 +38,15 @@ is_known(const ShardMap *m, const OwnedRange *r, const Cut *end)
 }
 
 static Status
-put_ranges(const ShardMap *m, const Ownership *o, Buf *out, uint32_t *n)
+put_ranges(const ShardMap *m, const Ownership *o, bool all, Buf *out, uint32_t *n)
 {
 	for (uint32_t i = 0; i < o->n; i++) {
 		const OwnedRange *r = &o->range[i];
 		Cut end = i + 1 < o->n ? r[1].start : (Cut){ 0 };
 		uint8_t head[RANGE_HEAD];
 
-		if ((r->state != RANGE_OWNED && r->state != RANGE_LEAVING) || is_known(m, r, &end))
+		if ((r->state != RANGE_OWNED && r->state != RANGE_LEAVING) ||
+			(all ? r->move == 0 : is_known(m, r, &end)))
 			continue;
 		/* While it is part of a move out, the number is that move's. */
 		if (r->attempt != ATTEMPT_OVER)
@@ -105,7 +107,7 @@ put_state(Slice addresses, bool is_noted, Buf *out, uint32_t *count)
 }
 
 Status
-report_make(const Home *h, bool with_addresses, Buf *out)
+report_make(const Home *h, bool is_first, Buf *out)
 {
 	uint64_t number;
 	const Ownership *o = shard_table(&number);
@@ -124,14 +126,14 @@ report_make(const Home *h, bool with_addresses, Buf *out)
 		return buf_append(out, head, sizeof head);
 	st = own_nodes(self->addresses, &addresses);
 	/* Only news: else a shard that was replaced would take its place back before it hears of that. */
-	if (!with_addresses && slice_eq(slice_buf(&addresses), self->addresses))
+	if (!(is_first && config.shard_addresses[0] != '\0') && slice_eq(slice_buf(&addresses), self->addresses))
 		buf_clear(&addresses);
 	if (st == ST_OK)
 		st = buf_append(out, head, sizeof head);
 	if (st == ST_OK)
 		st = buf_append_slice(out, slice_buf(&addresses));
 	if (st == ST_OK)
-		st = put_ranges(&h->map, o, out, &ranges);
+		st = put_ranges(&h->map, o, is_first, out, &ranges);
 	if (st == ST_OK)
 		st = put_moves(h, o, out, &moves);
 	if (st == ST_OK)
@@ -279,7 +281,8 @@ add_own_ranges(Home *h)
 	Buf ranges = { 0 };
 	uint32_t n = 0;
 	bool changed = false;
-	Status st = o != NULL && home_shard(h, o->self) != NULL ? put_ranges(&h->map, o, &ranges, &n) : ST_OK;
+	Status st =
+		o != NULL && home_shard(h, o->self) != NULL ? put_ranges(&h->map, o, false, &ranges, &n) : ST_OK;
 	Reader r = reader_of(ranges.data, ranges.len);
 
 	if (st == ST_OK && n > 0)

@@ -311,6 +311,9 @@ ask_source(uint64_t *nap_us)
 	st = kind != STEP_DROP || may_ask_to_drop() ? source_step(&job.mover.step, &told.view) : ST_OK;
 	if (st != ST_OK && kind != STEP_DROP) /* that the source does by itself, too, once the map tells it to */
 		return not_answered(st, nap_us);
+	/* The source has lost its log, and began anew without a jump. The copy here is of data that it no longer has. */
+	if (kind == STEP_OUT && job.mover.progress.since > told.view.position)
+		job.mover.progress = (MoverProgress){ 0 };
 	tell(&told);
 	if (kind == STEP_OUT) /* before much is copied */
 		job.looked_ns = 0;
@@ -468,6 +471,8 @@ copy_page(uint64_t *nap_us)
 		return ST_OK;
 	}
 	st = source_page(&ask, &page);
+	if (st == ST_TIMEOUT && job.retry_us == RETRY_MAX_US) /* it may never reach the position; OUT will tell */
+		return ST_CONDITION_FAILED;
 	if (st != ST_OK)
 		return not_answered(st, nap_us);
 	KV_TRY(copy_got(&job.copy, &page));

@@ -146,6 +146,7 @@ source_step(const MoveStep *s, MoverView *view)
 						 .freeze = get_u64(p + 48),
 						 .keep = get_u64(p + 56),
 						 .fence = get_u64(p + 64),
+						 .position = get_u64(p),
 						 .version = get_u64(p + 8),
 						 .time = get_u64(p + 16) };
 	source.clients = get_u32(p + 28);
