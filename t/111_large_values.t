@@ -14,6 +14,7 @@ use FindBin;
 use lib $FindBin::Bin;
 use Kvd::Test;
 use Kvd::Proto qw(:all);
+use Kvd::Proxy;
 
 use constant { KEYS => 2000, VALUE => 4096, ROUNDS => 20 };
 
@@ -141,6 +142,25 @@ my $back = eval {
 };
 ok($back, sprintf 'without being asked: %.1f MB of files for %.1f MB', $disk / 1e6, $live / 1e6);
 cmp_ok(figure('values.bytes'), '>', 0, 'there are value files');
+
+# The answer is larger than the bound of the answers that libkv keeps. A network may deliver its last byte separately.
+{
+	my $copy = test_dir() . '/copy';
+	my $proxy = Kvd::Proxy->start(kvd => '127.0.0.1:' . $node->port);
+	my @get = (kvd_bin('kvctl'), '-p', $proxy->port('kvd'), qw(--timeout 30s get largest));
+	is($node->kvctl({ stdin => 'x' x (16 << 20) }, qw(put largest -x))->{code}, 0, 'a value of the largest size');
+	my $whole = run_command({ timeout => 120 }, @get)->{out};
+	my $limit = 2 * $proxy->counts('kvd')->{back} - 1;
+	$proxy->set('kvd', back_limit => $limit);
+	my $pid = start_command({ out => $copy }, @get);
+	poll_until(sub { $proxy->counts('kvd')->{back} == $limit }, 60, 'all but the last byte');
+	select undef, undef, undef, 0.3; # kvctl reads them meanwhile; if it is slower, the test merely proves less
+	$proxy->set('kvd', back_limit => 0);
+	is(Kvd::Test::wait_for($pid, 120), 0, '... is read although its last byte comes late');
+	ok(length($whole) >= 16 << 20 && slurp($copy) eq $whole, '... and is whole');
+	is($proxy->counts('kvd')->{back}, $limit + 1, '... without a second attempt');
+	$proxy->stop;
+}
 is($node->stop, 0, 'stop');
 $r = run_command({ timeout => 60 }, $kvd, '-D', $node->dir, '--check');
 is($r->{code}, 0, '--check finds no damage') or diag $r->{out};

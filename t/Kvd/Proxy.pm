@@ -345,6 +345,8 @@ sub give
 		my $piece = $to->{queue}[0];
 		my $most = length $piece->[1];
 		$most = $link->{rate} / 20 + 1 if $link->{rate} > 0 && $most > $link->{rate} / 20 + 1;
+		my $allowed = $to == $c->[0] && $link->{back_limit} ? $link->{back_limit} - $link->{back} : $most;
+		$most = $allowed if $most > $allowed;
 		my $n = syswrite $to->{socket}, $piece->[1], $most;
 		if (!defined $n) {
 			return if $!{EAGAIN} || $!{EINTR} || $!{EWOULDBLOCK};

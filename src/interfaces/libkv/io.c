@@ -86,18 +86,18 @@ io_answers(const kv_client *c)
 	return c->in.len - c->in_pos;
 }
 
-/* Bytes that the frame at the head of `in` still lacks; at least READ_SIZE. */
+/* Bytes that the frame at the head of `in` still lacks; 0 also if its header is missing or invalid. */
 static size_t
-read_want(const kv_client *c)
+head_lacks(const kv_client *c)
 {
 	size_t have = io_answers(c);
 	size_t whole;
 
 	if (have < PROTO_HEADER_SIZE)
-		return READ_SIZE;
+		return 0;
 	whole = PROTO_HEADER_SIZE + (size_t) get_u32(c->in.data + c->in_pos);
-	if (whole > PROTO_HEADER_SIZE + KV_FRAME_MAX || whole < have + READ_SIZE)
-		return READ_SIZE;
+	if (whole > PROTO_HEADER_SIZE + KV_FRAME_MAX || whole < have)
+		return 0;
 	return whole - have;
 }
 
@@ -123,7 +123,7 @@ take_some(kv_client *c)
 		c->in_pos = 0;
 		buf_clear(&c->in);
 	}
-	st = make_room(c, read_want(c));
+	st = make_room(c, head_lacks(c) > READ_SIZE ? head_lacks(c) : READ_SIZE);
 	if (st != ST_OK) {
 		io_break(c, st);
 		return false;
@@ -188,7 +188,7 @@ io_step(kv_client *c, uint64_t deadline_ns)
 		return ST_OK;
 	}
 	/* A frame that is larger than the bound is read to its end all the same. */
-	if (io_answers(c) < KV_ANSWERS_MAX || read_want(c) > READ_SIZE)
+	if (io_answers(c) < KV_ANSWERS_MAX || head_lacks(c) > 0)
 		want = CONN_READ;
 	if (io_unsent(c) > 0)
 		want |= CONN_WRITE;
