@@ -264,9 +264,27 @@ $proxy->set($_, delay => 1) for qw(kvd redis);
 $way->start->wait_said(qr/^following/m)->end('KILL');
 is(in_redis('EXISTS job:1 job:10000'), 2, '10,000 changed hashes');
 cmp_ok($proxy->counts(qw(kvd redis))->{round_trips}, '<=', 100, '... need few round trips');
+{
+	my $before = $proxy->counts('kvd')->{round_trips};
+	in_redis('FLUSHALL');
+	$way->start->wait_said(qr/^following/m);
+	is(in_redis('DBSIZE'), (in_kvd('DBSIZE'))[0] + 1, 'a first copy of these hashes');
+	cmp_ok($proxy->counts('kvd')->{round_trips} - $before, '<=', 200, '... needs few round trips, too');
+
+	$before = $proxy->counts('redis')->{there};
+	my $sent = sub { $proxy->counts('redis')->{there} - $before };
+	$proxy->set('redis', delay => 20);
+	in_kvd([ 'MSET', map { ("wide $_", 'x' x 300_000) } 1 .. 40 ]);
+	$way->wait_for(sub { $sent->() > 100_000 }, 'the first value');
+	$proxy->set('redis', hold => 'back');
+	ok($way->wait_for(sub { $sent->() > 4_000_000 }, '4 MB'), 'a round sends megabytes before it waits for Redis');
+	$proxy->heal;
+	$way->wait_for(sub { in_redis([ 'EXISTS', 'wide 40' ]) }, 'the round')->end('KILL');
+	in_kvd([ 'DEL', map {"wide $_"} 1 .. 40 ]);
+}
 
 # Each answer of Redis takes 0.2 s. So the first copy and the round take more than a second on any machine.
-in_kvd('CONFIG RESETSTAT', [ 'MSET', map { ("wide $_", 'x' x 300_000) } 1 .. 10 ]);
+in_kvd('CONFIG RESETSTAT', [ 'MSET', map { ("wide $_", 'x' x 1_100_000) } 1 .. 10 ]);
 $proxy->set('redis', delay => 100);
 $way->start->wait_said(qr/^following/m)->end('KILL');
 like($kvd->call(qw(INFO commandstats)), qr/^cmdstat_kvd\|revert:/m, 'a long round pins its revision');

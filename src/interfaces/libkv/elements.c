@@ -11,7 +11,7 @@
 #include "kv_raw.h"
 #include "libkv_internal.h"
 
-/* Of kv_raw_elements_open_many(). A page has at least one element, so it may be far larger than it was asked for. */
+/* Of elements_open_many(). A page has at least one element, so it may be far larger than it was asked for. */
 #define MANY_PAGE_BYTES (32u << 10)
 #define MANY_BYTES_MAX (16u << 20)
 
@@ -152,27 +152,25 @@ kv_elements_open(kv_client *c, kv_bytes key, kv_at at, const kv_read_options *o,
 }
 
 static Status
-ask_first_page(kv_client *c, kv_bytes key, const ReadOptions *o, Buf *request, kv_elements **out)
+ask_first_page(kv_client *c, kv_bytes key, const ReadOptions *o, uint64_t snapshot, Buf *request,
+			   kv_elements **out)
 {
 	buf_clear(request);
-	KV_TRY(make(c, key, o, 0, out));
+	KV_TRY(make(c, key, o, snapshot, out));
 	KV_TRY(encode_request(*out, MANY_PAGE_BYTES, request));
 	return pipeline_append(c, PROTO_ELEMENTS, slice_buf(request), false, false);
 }
 
 void
-kv_raw_elements_open_many(kv_client *c, const kv_bytes *keys, size_t n, kv_at at, const kv_read_options *o,
-						  kv_elements **out)
+elements_open_many(kv_client *c, const kv_bytes *keys, size_t n, const ReadOptions *o, uint64_t snapshot,
+				   kv_elements **out)
 {
 	size_t asked = 0, bytes = 0;
 	Buf request = { 0 };
-	ReadOptions read;
 
 	for (size_t i = 0; i < n; i++)
 		out[i] = NULL;
-	if (past_options(o, at, &read) != ST_OK)
-		return;
-	while (asked < n && ask_first_page(c, keys[asked], &read, &request, &out[asked]) == ST_OK)
+	while (asked < n && ask_first_page(c, keys[asked], o, snapshot, &request, &out[asked]) == ST_OK)
 		asked++;
 	buf_free(&request);
 	for (size_t i = 0; i < n; i++) {
@@ -186,6 +184,24 @@ kv_raw_elements_open_many(kv_client *c, const kv_bytes *keys, size_t n, kv_at at
 		kv_elements_free(out[i]);
 		out[i] = NULL;
 	}
+}
+
+void
+kv_raw_elements_open_many(kv_client *c, const kv_bytes *keys, size_t n, kv_at at, const kv_read_options *o,
+						  kv_elements **out)
+{
+	ReadOptions read;
+
+	for (size_t i = 0; i < n; i++)
+		out[i] = NULL;
+	if (past_options(o, at, &read) == ST_OK)
+		elements_open_many(c, keys, n, &read, 0, out);
+}
+
+bool
+elements_are_at_hand(const kv_elements *e)
+{
+	return e->next == 0;
 }
 
 const kv_collection *

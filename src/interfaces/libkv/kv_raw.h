@@ -43,7 +43,10 @@ uint64_t kv_raw_common_snapshot(const kv_iter *it);
 void kv_raw_set_snapshot(kv_iter *it, uint64_t snapshot);
 /* When the item that a scan has just given expires, in ms since 1970 by this machine's clock; 0: never. */
 uint64_t kv_raw_deadline(const kv_iter *it, const kv_item *item);
-/* As kv_iter_elements(). KV_NOT_FOUND: the key has expired since its page of the scan was read. */
+/*
+ * As kv_iter_elements(). KV_NOT_FOUND: the key has expired since its page of the scan was read. Without shards, it
+ * reads the next small collections in the same round trip.
+ */
 int kv_raw_iter_elements(kv_iter *it, const kv_item *item, kv_elements **out);
 /* kv_scan_at() whose items have attributes, as those of kv_scan_attributes(). */
 int kv_raw_scan_attributes_at(kv_client *c, kv_at at, const kv_scan_options *o, kv_iter **out);

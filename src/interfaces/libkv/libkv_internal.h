@@ -398,6 +398,11 @@ void scan_set_view(kv_iter *it, const IterView *view);
 /* kv_elements_open() at a snapshot, at which the key has this version; both 0: now. Takes the lock. */
 KV_CHECK Status elements_open(kv_client *c, kv_bytes key, const ReadOptions *o, uint64_t snapshot, uint64_t version,
                               kv_elements **out);
+/* kv_raw_elements_open_many() at a snapshot. */
+void elements_open_many(kv_client *c, const kv_bytes *keys, size_t n, const ReadOptions *o, uint64_t snapshot,
+                        kv_elements **out);
+/* No further page has to be read. */
+bool elements_are_at_hand(const kv_elements *e);
 
 /* --- history.c --- */
 /* The options of a read at this moment. */

@@ -15,6 +15,15 @@
 #include "route.h"
 
 #define PAGE_TRAVEL_MS 1000 /* a deadline that is worked out from a page may be so much too late */
+#define AHEAD_KEYS 256
+#define AHEAD_COUNT_MAX 1024 /* of elements: more would hardly fit into a first page */
+
+/* The next small collections of the page at hand, read in one round trip. */
+typedef struct Ahead {
+	kv_bytes key[AHEAD_KEYS];          /* in the page */
+	kv_elements *elements[AHEAD_KEYS]; /* NULL: it has to be read alone */
+	size_t next, n;
+} Ahead;
 
 struct kv_iter {
 	kv_client *client;
@@ -39,6 +48,7 @@ struct kv_iter {
 	Reader entries;         /* what is left of the page */
 	uint32_t left;          /* entries in it */
 	IterView view;          /* next NULL: none */
+	Ahead *ahead;           /* NULL until it is needed */
 };
 
 int
@@ -98,14 +108,29 @@ kv_iter_collection(const kv_iter *it)
 	return &it->collection;
 }
 
-int
-kv_iter_elements(kv_iter *it, const kv_item *item, kv_elements **out)
+static ReadOptions
+read_of_elements(const kv_iter *it)
 {
 	ReadOptions read = it->read;
 
 	if (past_flags(&read) == 0)
 		read.at_least = 0; /* the snapshot has it, and to another shard it means nothing */
+	return read;
+}
+
+int
+kv_iter_elements(kv_iter *it, const kv_item *item, kv_elements **out)
+{
+	ReadOptions read = read_of_elements(it);
+
 	return elements_open(it->client, item->key, &read, it->snapshot, item->version, out);
+}
+
+static void
+drop_ahead(Ahead *a)
+{
+	while (a != NULL && a->next < a->n)
+		kv_elements_free(a->elements[a->next++]);
 }
 
 void
@@ -115,6 +140,8 @@ kv_iter_free(kv_iter *it)
 		return;
 	if (it->view.free != NULL)
 		it->view.free(it->view.arg);
+	drop_ahead(it->ahead);
+	free(it->ahead);
 	walk_free(&it->walk);
 	buf_free(&it->page);
 	free(it);
@@ -148,6 +175,7 @@ read_page(kv_client *c, kv_iter *it, Slice answer)
 	uint64_t snapshot;
 	uint8_t more;
 
+	drop_ahead(it->ahead);
 	KV_TRY(buf_set(&it->page, answer));
 	it->entries = reader_of(it->page.data, it->page.len);
 	snapshot = read_u64(&it->entries);
@@ -354,10 +382,56 @@ kv_raw_set_database(kv_client *c, int database)
 	c->database = (uint8_t) database;
 }
 
+static bool
+is_small(const kv_collection *about)
+{
+	return about->type != KV_TYPE_STRING && about->count <= AHEAD_COUNT_MAX;
+}
+
+static void
+read_ahead(kv_iter *it, const kv_item *item)
+{
+	ReadOptions read = read_of_elements(it);
+	Ahead *a = it->ahead;
+	kv_iter peek = *it;
+	kv_item next;
+
+	a->next = a->n = 0;
+	a->key[a->n++] = item->key;
+	peek.left++; /* so the copy never leaves the page */
+	while (peek.left > 1 && a->n < AHEAD_KEYS && next_stored(&peek, &next) == ST_OK)
+		if (is_small(&peek.collection))
+			a->key[a->n++] = next.key;
+	elements_open_many(it->client, a->key, a->n, &read, it->snapshot, a->elements);
+}
+
+/* NULL: read it alone. That is also so if it needs a second page, because it may have expired since the first one. */
+static kv_elements *
+take_ahead(kv_iter *it, const kv_item *item)
+{
+	kv_elements *e;
+	Ahead *a;
+
+	if (it->view.next != NULL || kv_raw_common_snapshot(it) == 0 || !is_small(&it->collection))
+		return NULL;
+	a = it->ahead = it->ahead != NULL ? it->ahead : calloc(1, sizeof *a);
+	if (a == NULL)
+		return NULL;
+	while (a->next < a->n && a->key[a->next].data != item->key.data) /* the caller has skipped these */
+		kv_elements_free(a->elements[a->next++]);
+	if (a->next == a->n)
+		read_ahead(it, item);
+	e = a->elements[a->next++];
+	if (e != NULL && elements_are_at_hand(e) && kv_elements_about(e)->version == item->version)
+		return e;
+	kv_elements_free(e);
+	return NULL;
+}
+
 int
 kv_raw_iter_elements(kv_iter *it, const kv_item *item, kv_elements **out)
 {
-	int code = kv_iter_elements(it, item, out);
+	int code = (*out = take_ahead(it, item)) != NULL ? KV_OK : kv_iter_elements(it, item, out);
 	bool expired = item->ttl_ms != 0 && kv_raw_deadline(it, item) <= clock_wall_ms() + PAGE_TRAVEL_MS;
 
 	if (code == KV_OK && kv_raw_has_deadlines(*out) && kv_elements_about(*out)->count == 0) {

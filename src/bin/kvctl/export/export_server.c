@@ -11,6 +11,8 @@
 #include "port/clock.h"
 
 #define SEND_BYTES (256u << 10)
+/* Redis only queues the commands of a transaction, so a late refusal does no harm. Each sending costs a round trip. */
+#define QUEUE_BYTES (4u << 20)
 #define COMMAND_WORDS 1024
 #define RESTORE_MAX ((size_t) 512 << 20) /* Redis' default of proto-max-bulk-len */
 /* Redis refuses a field's deadline from 2^46 ms on. A day is left for the way there, and for its clock. */
@@ -162,7 +164,7 @@ static Status
 expect_answer(Export *e, Slice key)
 {
 	KV_TRY(note_write(e, key));
-	return e->server.out.len >= SEND_BYTES ? server_settle(e) : ST_OK;
+	return e->server.out.len >= (e->in_transaction ? QUEUE_BYTES : SEND_BYTES) ? server_settle(e) : ST_OK;
 }
 
 Status

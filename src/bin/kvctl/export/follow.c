@@ -17,7 +17,9 @@
 
 #define PAUSE_MIN_MS 1000
 #define PAUSE_ROUNDS 3 /* so following takes at most a quarter of the time */
-#define IDLE_MS 4500   /* with its round, the marker's time advances every five seconds */
+/* A longer pause makes the next round longer. Without this bound, the lag under a heavy load would grow for ever. */
+#define PAUSE_MAX_FACTOR 10
+#define IDLE_MS 4500 /* with its round, the marker's time advances every five seconds */
 #define LOOK_AROUND_MS 10000
 #define SLOW_FAILURE_MS 5000
 #define NAP_US 20000
@@ -337,7 +339,8 @@ run_round(Follow *f, Pace *p, RoundKind kind)
 	} while (f->seams.len > 0);
 	KV_TRY(round_run(f, kind, time_ms));
 	took_ms = clock_mono_ms() - f->began_ms;
-	p->next_ms = clock_mono_ms() + max_u64(f->pause_ms, PAUSE_ROUNDS * took_ms);
+	p->next_ms = clock_mono_ms() +
+				 min_u64(max_u64(f->pause_ms, PAUSE_ROUNDS * took_ms), PAUSE_MAX_FACTOR * f->pause_ms);
 	p->marked_ms = marked_ms;
 	p->rounds++;
 	key_table_free(&p->told);
