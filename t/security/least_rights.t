@@ -109,8 +109,8 @@ my @with_shards = (
 );
 my @bench = ([ all_w => 'fillseq' ], [ all_r => 'readrandom' ], [ all_r => 'seekrandom' ], [ all_rw => 'f' ]);
 
-# These need no login, or are tested with the backups and in doctor.t.
-my @elsewhere = qw(start stop restart reload status setup backup archive restore doctor);
+# These need no login, or are tested with the backups, in doctor.t and in journal.t.
+my @elsewhere = qw(start stop restart reload status setup backup archive restore doctor trial journal);
 my %tested = map { $_ => 1 } @elsewhere,
 	map { ($_->[1] || $_->[3]) =~ /^(\w+)/mg } @commands, @with_followers, @with_shards;
 is(join(' ', grep { !$tested{$_} } run_command(kvd_bin('kvctl'), 'help')->{out} =~ /^  ([a-z]+)  /mg), '',
