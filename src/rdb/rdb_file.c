@@ -104,6 +104,11 @@ read_header(RdbReader *r)
 
 	if (st != ST_OK && st != ST_CORRUPT)
 		return st;
+	if (memcmp(bytes, (uint8_t[HEADER_SIZE]){ 0 }, sizeof bytes) == 0)
+		return status_fail(
+			ST_CORRUPT,
+			"it is not an RDB file: it is empty or begins with zeros, as after a full disk, a power "
+			"failure or a failed copy. Replace it by a backup, or move it away to go without its keys");
 	if (name == 0 || !integer_parse_u64(slice_of(bytes + name, sizeof bytes - name), &version))
 		return status_fail(ST_CORRUPT,
 						   "it is not an RDB file, which begins with REDIS or VALKEY. If Valkey has written "

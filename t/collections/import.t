@@ -37,6 +37,8 @@ for my $case (
 	[ $whole =~ s/value/valve/r, qr/checksum is wrong/ ],
 	[ substr($whole, 0, -11), qr/key "good": the data ends too early/ ],
 	[ "key\tvalue\n", qr/not an RDB file/ ],
+	[ '', qr/it is empty.*a backup/ ],
+	[ "\0" x 4096, qr/begins with zeros.*a backup/ ],
 	)
 {
 	spew($file, $case->[0]);
