@@ -261,7 +261,7 @@ keep_up(uint32_t generation, uint64_t *nap_us)
 	uint64_t version, number;
 	const Ownership *o = shard_table(&number);
 	Home h = { 0 };
-	bool users = false, is_member;
+	bool users = false, is_member, salvages = o != NULL && ownership_has_salvaged(o);
 	Status st = map_load(&h, &version);
 
 	if (st == ST_OK && o != NULL) {
@@ -273,6 +273,8 @@ keep_up(uint32_t generation, uint64_t *nap_us)
 		st =
 			users ? report_to_self(generation, &h) : report_to_home(generation, &h, version, o->self, &users);
 	}
+	if (salvages) /* this report has lacked a range that the own map has */
+		mapper_report_anew();
 	if (st == ST_OK && o != NULL)
 		st = map_load(&h, &version);
 	if (st == ST_OK && o != NULL && shard_map_shard(&h.map, o->self) == NULL)

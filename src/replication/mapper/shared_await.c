@@ -10,8 +10,54 @@
 #include "storage/spread.h"
 
 #define NAP_US 50000
-#define LIMITS_WAIT_MS 1000 /* less than a node waits that has forwarded the change */
-#define LIMITS_ASK_MS 250
+#define COPY_WAIT_MS 1000 /* less than a node waits that has forwarded the change */
+#define COPY_ASK_MS 250
+
+/* ---- after a change, so that it outlasts the loss of the home */
+
+/* A shard that fails copies the table when it is back. */
+static void
+await_table_at(const ShardInfo *s, ProtoMapAction action, Slice table, uint64_t until_ns)
+{
+	ShardLink link = SHARD_LINK_CLOSED;
+	Slice theirs;
+
+	link.client.connect_ms = link.client.answer_ms = COPY_ASK_MS;
+	while (clock_mono_ns() < until_ns &&
+		   map_call(&link, s->addresses, action, slice_str("\1"), &theirs) == ST_OK &&
+		   !slice_eq(theirs, table))
+		procslot_sleep(procslot_prepare_sleep(), NAP_US / 5);
+	link_close(&link);
+}
+
+/* action: RULES or LIMITS. */
+static void
+await_table(ProtoMapAction action)
+{
+	uint64_t version, until_ns = clock_mono_ns() + COPY_WAIT_MS * MS_NS;
+	Buf table = { 0 };
+	Home h = { 0 };
+	size_t n = 0;
+	Status st = action == PROTO_MAP_RULES ? rules_encode(spread_rules(), &table)
+										  : size_limits_encode(size_limits(), &table);
+	const ShardInfo *s =
+		st == ST_OK && shard_number() != 0 && map_load(&h, &version) == ST_OK && map_is_home(&h)
+			? shard_map_shards(&h.map, &n)
+			: NULL;
+
+	for (size_t i = 1; i < n; i++)
+		await_table_at(&s[i], action, slice_buf(&table), until_ns);
+	buf_free(&table);
+	home_free(&h);
+}
+
+void
+map_await_limits(void)
+{
+	await_table(PROTO_MAP_LIMITS);
+}
+
+/* ---- rules */
 
 Status
 rules_check_level(void)
@@ -32,7 +78,9 @@ Status
 rules_store(const SpreadRules *before, const SpreadRules *rules)
 {
 	KV_TRY(map_may_change_shared());
-	return spread_store(before, rules, MAPPER_TIMEOUT_MS);
+	KV_TRY(spread_store(before, rules, MAPPER_TIMEOUT_MS));
+	await_table(PROTO_MAP_RULES);
+	return ST_OK;
 }
 
 Status
@@ -80,37 +128,4 @@ rules_concern_serving(void)
 	const SpreadRules *t = spread_rules();
 
 	return spread_has_independent() || (t->n > 0 && cut_database(&t->rule[t->n - 1].prefix) != 0);
-}
-
-/* A shard that fails copies the limits when it is back. */
-static void
-await_limits_at(const ShardInfo *s, Slice limits, uint64_t until_ns)
-{
-	ShardLink link = SHARD_LINK_CLOSED;
-	Slice theirs;
-
-	link.client.connect_ms = link.client.answer_ms = LIMITS_ASK_MS;
-	while (clock_mono_ns() < until_ns &&
-		   map_call(&link, s->addresses, PROTO_MAP_LIMITS, slice_str("\1"), &theirs) == ST_OK &&
-		   !slice_eq(theirs, limits))
-		procslot_sleep(procslot_prepare_sleep(), NAP_US / 5);
-	link_close(&link);
-}
-
-void
-map_await_limits(void)
-{
-	uint64_t version, until_ns = clock_mono_ns() + LIMITS_WAIT_MS * MS_NS;
-	Buf limits = { 0 };
-	Home h = { 0 };
-	size_t n = 0;
-	const ShardInfo *s = shard_number() != 0 && map_load(&h, &version) == ST_OK && map_is_home(&h) &&
-								 size_limits_encode(size_limits(), &limits) == ST_OK
-							 ? shard_map_shards(&h.map, &n)
-							 : NULL;
-
-	for (size_t i = 1; i < n; i++)
-		await_limits_at(&s[i], slice_buf(&limits), until_ns);
-	buf_free(&limits);
-	home_free(&h);
 }

@@ -196,7 +196,16 @@ sub check
 	return $set->tell('all is as it should be');
 }
 
-# After a recovery, the model does not know where a group is. A move tells it, or its refusal does.
+sub is_elsewhere
+{
+	my ($shard, $group) = @_;
+	local $Kvd::Access::USER = Kvd::Access::ADMINISTRATOR;
+	my @nodes = Kvd::Story::Set::running($shard);
+	return grep { $_->client(forwarded => 1)->get($group)->{status} eq 'WRONG_SHARD' } @nodes;
+}
+
+# After a recovery, the model does not know where a group is. A move tells it, or its refusal does. But the map may
+# learn of a move a moment after its target.
 sub locate_groups
 {
 	my ($set) = @_;
@@ -204,8 +213,10 @@ sub locate_groups
 		my @range = $set->{is_listed} ? Kvd::Shards::slot($group) : ($group, $group =~ s/\}\z/~/r);
 		my @owners;
 		my $refusal = sub { $set->kvctl($set->{shard}{s1}, qw(shard move --dry-run), @_, @range)->{err} };
-		poll_until(sub { (@owners = grep { $refusal->($_) =~ /has this range/ } sort keys %{ $set->{shard} }) == 1 },
-			60, "the map to show the owner of $group");
+		poll_until(sub {
+			@owners = grep { $refusal->($_) =~ /has this range/ } sort keys %{ $set->{shard} };
+			@owners == 1 && !is_elsewhere($set->{shard}{ $owners[0] }, $group);
+		}, 60, "the map to show the owner of $group");
 		$set->{group}{$group}{owners} = \@owners;
 		$set->{group}{$group}{has_had}{$_} = 1 for @Kvd::Story::Set::NAMES;
 	}
