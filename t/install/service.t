@@ -93,6 +93,12 @@ SKIP: {
 	is($r->{code}, 0, 'and finds it closed (at most 2.0 of 10)') or diag $r->{out}, $r->{err};
 }
 
+# kvctl's messages advise --replace, and a service starts again at each boot.
+my ($guard) = slurp($unit_file =~ s/kvd(?=\.service)/kvd-export/r) =~ s/\\\n/ /gr =~ /^ExecStartPre=(.*)$/m;
+my @guard = ('sh', '-c', ($guard // '') =~ s/\$\$/\$/gr);
+is(run_command('env', 'OPTIONS=-u kv://db1/', @guard)->{code}, 0, 'the unit for export --follow takes options');
+is(run_command('env', 'OPTIONS=-u kv://db1/ --replace', @guard)->{code}, 2, '... but not --replace');
+
 # 5. The unit's settings apply to a directory that was prepared by hand.
 spew("$dir/password", "long enough\n");
 my %of_unit = slurp($unit_file) =~ /^Environment=(\w+)=(.*)$/mg;
