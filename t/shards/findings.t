@@ -63,6 +63,9 @@ comes_to_show($one, qr/"warning":null/, 'the finding ends when the shard is back
 
 comes_to_show($alone, qr/shard s2 does not report/, 'a shard that stays silent');
 like(problems($alone), qr/shard s2 does not report[^\t]*\tsudo systemctl start/, '... is a problem for the doctor');
+my @failed = $alone->kvctl('doctor')->{out} =~ /^(?:problem|warning)\t(\w+)/mg;
+my @others = map { ('--skip', $_) } grep { $_ ne 'shards' } @failed;
+is($alone->kvctl('doctor', @others)->{code}, 4, '... whose exit code says that a shard was not checked');
 comes_to_show($target, $_, 'a lasting failure') for qr/cannot be brought up to date/, qr/move 1 makes no progress/;
 my $stray = new_node('stray', $source_port);
 like(problems($target), qr/s1 is missing.*--restore.*cannot be brought up to date/s, 'the doctor shows them');

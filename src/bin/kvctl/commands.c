@@ -371,7 +371,7 @@ const Command command_table[] = {
 	  "and needs the permission --monitor.\n"
 	  "  --skip CHECK       leave out a check whose findings you accept, such as voters\n"
 	  "The exit code is 0 if all is well, 1 with findings, and 4 if there are none but something was not checked.\n"
-	  "Mere advice does not change it.\n",
+	  "Mere advice does not change it, and nor does what the other shards say of one that is down.\n",
 	  run_doctor, 0, 0, { { "--skip", ARG_TEXT, true } } },
 	{ "slow", "[--count N | --reset | --trace ID]", "show the slow requests of a node, and where their time went",
 	  "The newest come first. A request is slow from slow_request_us on (10 ms). Its time goes to:\n"

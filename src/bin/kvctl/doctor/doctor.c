@@ -53,10 +53,9 @@ name_of_cluster(const Visit *v)
 }
 
 static void
-take_finding(void *arg, const ChecklistFinding *f)
+add_finding(const Visit *v, const ChecklistFinding *f, bool is_told)
 {
-	const Visit *v = arg;
-	DoctorFinding copy = { .severity = f->severity, .check = f->check };
+	DoctorFinding copy = { .severity = f->severity, .check = f->check, .is_told = is_told };
 
 	memcpy(copy.text, f->text, sizeof f->text);
 	memcpy(copy.fix, f->fix, sizeof f->fix);
@@ -64,6 +63,20 @@ take_finding(void *arg, const ChecklistFinding *f)
 		v->doctor->silence = copy;
 	else
 		doctor_add(v->doctor, f->of_cluster ? name_of_cluster(v) : v->where, &copy);
+}
+
+/* ChecklistReport */
+static void
+take_own_finding(void *arg, const ChecklistFinding *f)
+{
+	add_finding(arg, f, false);
+}
+
+/* ChecklistReport */
+static void
+take_finding(void *arg, const ChecklistFinding *f)
+{
+	add_finding(arg, f, true);
 }
 
 /* ChecklistReport. Each node may know what concerns its whole shard, but one is enough. */
@@ -119,7 +132,7 @@ static Status
 check_node(Visit *v, kv_client *client, bool with_cluster)
 {
 	Config settings = { 0 };
-	Checklist c = { .settings = &settings, .now_ms = clock_wall_ms(), .report = take_finding, .arg = v };
+	Checklist c = { .settings = &settings, .now_ms = clock_wall_ms(), .report = take_own_finding, .arg = v };
 	DoctorNode *node = append_node(v, client);
 
 	if (node == NULL)

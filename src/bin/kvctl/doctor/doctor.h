@@ -17,6 +17,7 @@ typedef struct DoctorFinding {
 	Severity severity;
 	const char *check;
 	char text[DOCTOR_TEXT], fix[DOCTOR_TEXT];
+	bool is_told; /* by a server, in its list of findings about shards */
 } DoctorFinding;
 
 typedef struct DoctorSetting {

@@ -120,6 +120,19 @@ plural(int n)
 	return n == 1 ? "" : "s";
 }
 
+/* Scripts know a shard that is down by the exit code of a check that was not made. The servers only repeat that. */
+static bool
+has_found_fault(const Doctor *d)
+{
+	const Entry *e;
+
+	for (size_t i = 0; (e = entry_at(d, i)) != NULL; i++)
+		if ((e->is.severity == SEVERITY_PROBLEM || e->is.severity == SEVERITY_WARNING) &&
+			!(e->is.is_told && d->misses_shard))
+			return true;
+	return false;
+}
+
 int
 doctor_print(const Doctor *d, const char *checked, const char *rest)
 {
@@ -141,7 +154,7 @@ doctor_print(const Doctor *d, const char *checked, const char *rest)
 	} else {
 		output_end(o, false);
 	}
-	if (problems + warnings > 0)
+	if (has_found_fault(d))
 		return EXIT_ABSENT;
 	return unchecked > 0 ? EXIT_REFUSED : EXIT_DONE;
 }
