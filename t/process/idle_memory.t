@@ -15,6 +15,7 @@ use Kvd::Redis;
 
 plan skip_all => 'it needs /proc' if !-r "/proc/$$/smaps_rollup";
 plan skip_all => 'the sanitizers keep freed memory' if slurp(kvd_bin('kvd')) =~ /__[at]san_init/;
+plan skip_all => 'a build with assertions does not count its blocks' if ($ENV{CPPFLAGS} // '') =~ /KV_DEBUG/;
 my $node = Kvd::Test->new('main')->init(client_timeout => '1h')->start;
 my $filler = Kvd::Redis->new($node->port);
 $filler->call('SADD', 's', map { $_ . 'm' x 2000 } $_ * 1000 .. $_ * 1000 + 999) for 1 .. 6;
