@@ -12,10 +12,11 @@ slice_take_until(Slice *text, uint8_t end)
 {
 	const uint8_t *at = text->len > 0 ? memchr(text->data, end, text->len) : NULL;
 	Slice piece = slice_of(text->data, at != NULL ? (size_t) (at - text->data) : text->len);
-	size_t used = piece.len + (at != NULL);
 
-	if (used > 0)
-		*text = slice_of(text->data + used, text->len - used);
+	if (piece.len < text->len)
+		*text = slice_of(at + 1, text->len - piece.len - 1);
+	else if (piece.len > 0)
+		*text = slice_of(piece.data + piece.len, 0);
 	return piece;
 }
 
