@@ -5,7 +5,7 @@
 #include <time.h>
 
 #include "common/doubt.h"
-#include "config_all.h"
+#include "cluster/config_all.h"
 #include "kvctl.h"
 
 #define CHECKPOINT_TIMEOUT_MS 600000 /* merging all tables of a large database; --timeout says otherwise */

@@ -7,8 +7,8 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
-#include "answer_table.h"
-#include "cluster_releases.h"
+#include "terminal/answer_table.h"
+#include "cluster/cluster_releases.h"
 #include "kvctl.h"
 
 /* ---- for people ----------------------------------------------------------- */

@@ -4,7 +4,7 @@
 #include <stdarg.h>
 #include <stdlib.h>
 
-#include "cluster_releases.h"
+#include "cluster/cluster_releases.h"
 #include "common/crc32c.h"
 #include "common/sha256.h"
 #include "kv_raw.h"

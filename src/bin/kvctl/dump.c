@@ -9,7 +9,7 @@
 
 #include "kv_raw.h"
 #include "kvctl.h"
-#include "redis_batch.h"
+#include "keys/redis_batch.h"
 #include "backup/revert_steps.h"
 
 #define PAGE_BYTES (1u << 20)

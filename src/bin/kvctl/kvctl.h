@@ -36,7 +36,7 @@
 #include "common/escape.h"
 #include "common/nearest.h"
 #include "fe_utils/output.h"
-#include "files.h"
+#include "files/files.h"
 #include "kv.h"
 
 /* Exit codes; part of the interface (kvctl help). */

@@ -21,7 +21,7 @@
 #include "common/proto.h"
 #include "kvctl.h"
 #include "port/clock.h"
-#include "redis_batch.h"
+#include "keys/redis_batch.h"
 
 #define BATCH_BYTES (256u << 10)   /* enough that a request costs little, small enough to go on while others wait */
 #define BATCH_RECORDS 4096

@@ -19,7 +19,7 @@
 
 #include "common/address_secret.h"
 #include "kvctl.h"
-#include "question.h"
+#include "terminal/question.h"
 
 #define TTY_LINE_MAX 4096 /* with its end, when the terminal collects lines: termios(3), canonical mode */
 

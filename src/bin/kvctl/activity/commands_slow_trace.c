@@ -5,7 +5,7 @@
 #include <strings.h>
 
 #include "commands_slow.h"
-#include "member_view.h"
+#include "cluster/member_view.h"
 
 #define TRACE_DIGITS 16
 #define W3C_DIGITS 32

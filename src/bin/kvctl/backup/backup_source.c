@@ -5,12 +5,12 @@
 
 #include <stdlib.h>
 
-#include "answer_table.h"
+#include "terminal/answer_table.h"
 #include "common/coding.h"
 #include "common/config.h"
 #include "common/proto.h"
 #include "kv_raw.h"
-#include "member_view.h"
+#include "cluster/member_view.h"
 #include "port/config_files.h"
 #include "port/secret.h"
 

@@ -11,7 +11,7 @@
 #include "common/address_secret.h"
 #include "port/proc.h"
 #include "port/secret.h"
-#include "scratch.h"
+#include "scratch/scratch.h"
 
 /* Options in the order of the command's table. */
 enum { NODE, RATE, SECRET_FILE, LIST, VERIFY, EXPIRE, DRILL, TAR };

@@ -8,7 +8,7 @@
 #include "backup/set.h"
 #include "common/address_secret.h"
 #include "port/clock.h"
-#include "scratch.h"
+#include "scratch/scratch.h"
 
 /* Failures of local files and folders. */
 static int

@@ -12,7 +12,7 @@
 #include "backup/moment.h"
 #include "kv_raw.h"
 #include "port/clock.h"
-#include "redis_batch.h"
+#include "keys/redis_batch.h"
 #include "restore_sources.h"
 #include "revert_steps.h"
 #include "shards/commands_shard_recover.h"

@@ -16,7 +16,7 @@
 #include "common/long_deadline.h"
 #include "port/beside.h"
 #include "port/proc.h"
-#include "scratch.h"
+#include "scratch/scratch.h"
 
 #define HASH_TEXT 16
 

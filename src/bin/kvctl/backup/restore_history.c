@@ -8,7 +8,7 @@
 #include <unistd.h>
 
 #include "port/clock.h"
-#include "question.h"
+#include "terminal/question.h"
 #include "revert_steps.h"
 
 #define KEYS_SHOWN 10

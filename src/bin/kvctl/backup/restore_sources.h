@@ -4,7 +4,7 @@
 #ifndef RESTORE_SOURCES_H
 #define RESTORE_SOURCES_H
 
-#include "scratch.h"
+#include "scratch/scratch.h"
 
 /* At most one of backup, time_ms and lsn; none: the newest state. */
 typedef struct RestoreWish {

@@ -10,7 +10,7 @@
 #include <time.h>
 
 #include "kv_raw.h"
-#include "member_view.h"
+#include "cluster/member_view.h"
 #include "port/clock.h"
 #include "port/net_unix.h"
 

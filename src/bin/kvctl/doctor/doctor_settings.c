@@ -1,7 +1,7 @@
 /*
  * doctor_settings.c - settings and releases that differ between nodes, and settings that wait for a restart.
  */
-#include "answer_table.h"
+#include "terminal/answer_table.h"
 #include "doctor.h"
 
 Status

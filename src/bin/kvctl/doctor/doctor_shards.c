@@ -3,7 +3,7 @@
  */
 #include "doctor.h"
 
-#include "answer_table.h"
+#include "terminal/answer_table.h"
 #include "common/proto.h"
 
 #define CURES_MAX 8

@@ -6,7 +6,7 @@
 #include <inttypes.h>
 #include <unistd.h>
 
-#include "cluster_releases.h"
+#include "cluster/cluster_releases.h"
 #include "common/size.h"
 #include "kv_raw.h"
 

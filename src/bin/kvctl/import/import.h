@@ -21,7 +21,7 @@
 #include "kvctl.h"
 #include "port/conn.h"
 #include "rdb/rdb.h"
-#include "redis_batch.h"
+#include "keys/redis_batch.h"
 
 /* ---- import_source.c */
 

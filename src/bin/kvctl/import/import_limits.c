@@ -4,7 +4,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
-#include "cluster_releases.h"
+#include "cluster/cluster_releases.h"
 #include "activity/commands_clients.h"
 #include "common/hash.h"
 #include "common/integer.h"

@@ -5,7 +5,7 @@
  * does; DELREF removes them; ACKED deletes only entries that no group needs any more. A kvd below feature level 6
  * may lack these policies. It gets XACK and XDEL in place of XDELEX and XACKDEL, and cannot follow such a trim.
  */
-#include "cluster_releases.h"
+#include "cluster/cluster_releases.h"
 #include "import_replay.h"
 #include "types/stream.h"
 

@@ -8,7 +8,7 @@
 #include <unistd.h>
 
 #include "import/import.h"
-#include "member_view.h"
+#include "cluster/member_view.h"
 #include "port/clock.h"
 #include "port/net.h"
 #include "port/proc.h"

@@ -8,7 +8,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "answer_table.h"
+#include "terminal/answer_table.h"
 #include "port/clock.h"
 #include "port/config_files.h"
 #include "port/fs.h"

@@ -6,7 +6,7 @@
 #include <poll.h>
 
 #include "common/moment.h"
-#include "member_view.h"
+#include "cluster/member_view.h"
 #include "port/clock.h"
 #include "port/conn.h"
 #include "port/fs.h"

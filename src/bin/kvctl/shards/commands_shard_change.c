@@ -7,8 +7,8 @@
 #include <stdlib.h>
 #include <time.h>
 
-#include "answer_table.h"
-#include "cluster_releases.h"
+#include "terminal/answer_table.h"
+#include "cluster/cluster_releases.h"
 #include "kvctl.h"
 #include "commands_shard_give_up.h"
 #include "commands_shard_pin.h"

@@ -3,7 +3,7 @@
  */
 #include "commands_shard_pin.h"
 
-#include "answer_table.h"
+#include "terminal/answer_table.h"
 
 static void
 show_pins(Ctl *ctl, char *text)

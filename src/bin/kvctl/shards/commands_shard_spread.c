@@ -7,7 +7,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "answer_table.h"
+#include "terminal/answer_table.h"
 #include "common/cut.h"
 
 #define LOOK_NS 200000000L

@@ -21,7 +21,7 @@
 #include "doctor/doctor.h"
 #include "import/import.h"
 #include "port/keeper.h"
-#include "scratch.h"
+#include "scratch/scratch.h"
 
 #define TRIAL_NAME_MAX 64   /* of a command, with its subcommand */
 #define TRIAL_CLIENT_MAX 72 /* of an address */

@@ -6,7 +6,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
-#include "answer_table.h"
+#include "terminal/answer_table.h"
 
 #define NAMES_MAX (RELEASE_NODES_MAX * (RELEASE_NAME_MAX + 2) + 1)
 

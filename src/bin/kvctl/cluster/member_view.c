@@ -5,7 +5,7 @@
 
 #include <stdlib.h>
 
-#include "answer_table.h"
+#include "terminal/answer_table.h"
 #include "kv_raw.h"
 
 Status

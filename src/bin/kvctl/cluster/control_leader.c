@@ -8,7 +8,7 @@
 #include <stdlib.h>
 #include <time.h>
 
-#include "answer_table.h"
+#include "terminal/answer_table.h"
 #include "kvctl.h"
 #include "port/clock.h"
 

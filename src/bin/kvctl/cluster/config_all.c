@@ -6,7 +6,7 @@
  */
 #include "config_all.h"
 
-#include "answer_table.h"
+#include "terminal/answer_table.h"
 #include "common/config.h"
 #include "member_view.h"
 
