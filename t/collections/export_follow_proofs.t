@@ -54,6 +54,7 @@ for ([ 'bal', 'its value differs', 'SET bal 500' ], [ 'list', 'its value differs
 	[ 'list', 'Redis lacks it', 'DEL list' ], [ 'theirs', 'only Redis has it', 'SELECT 5', 'SET theirs 1' ])
 {
 	my ($key, $how, @writes) = @$_;
+	in_redis('DEL kvd:export');
 	way()->start('--replace')->wait_round->end('KILL');
 	in_redis(@writes);
 	restart_redis();
@@ -123,10 +124,11 @@ $empty->stop('KILL');
 unlink "$empty->{dir}/dump.rdb";
 $empty->start('--save', '');
 in_kvd('SET nudge 1');
-like($way->verdict, qr/\A4 .*no longer has the key kvd:export\n\z/s, 'a Redis that restarts empty has no state');
+like($way->verdict, qr/\A4 .*no longer has the key kvd:export\. If it has restarted(?!.*the state of)/s,
+	'a Redis that restarts empty has no state');
 
 say_why('What stops a copy is found before the deletion.');
-in_redis('SET precious 1');
+in_redis('SET precious 1', 'DEL kvd:export');
 in_kvd('HSET h f v');
 like(way(as_user('~* +@all -hset'))->start('--replace')->verdict, qr/\A4 .*key "h": .*NOPERM/s, 'a denied command');
 if (!in_redis('COMMAND INFO hpexpire')->[0]) {

@@ -55,8 +55,18 @@ is(scalar(() = $way->said =~ /^comparing/mg), 1, "one comparison is enough ($clo
 $way->end('KILL');
 $proxy->stop;
 
+say_why('A supervisor repeats --replace after the programs have gone back.');
+for my $write ('SET order paid', 'SET kvd:export ended') {
+	at($redis, $write);
+	like(way($redis)->start('--replace')->verdict, qr/\A4 .*delete the key kvd:export first/s, "refused after $write");
+}
+is(at($redis, 'GET order'), 'paid', '... and Redis keeps their data');
+
 SKIP: {
-	skip 'there is no terminal', 2 if !has_terminal();
+	skip 'there is no terminal', 3 if !has_terminal();
+	my @redirected = (qw(setsid -wc sh -c), 'exec "$@" >/dev/null 2>&1', 'sh', way($redis)->command('--replace'));
+	like(join(' ', @{ on_terminal({ answer => "n\n" }, @redirected) }{qw(code screen)}),
+		qr/\A1 .*has not written\. This deletes .*Go on/s, 'a person is asked and told why, wherever the output goes');
 	my $replace = sub {
 		my (@meanwhile) = @_;
 		at($redis, 'SET theirs 1');
@@ -68,6 +78,19 @@ SKIP: {
 		'without one, kvctl goes on, and a full Redis gets its cure');
 	at($redis, 'CONFIG SET maxmemory 0');
 }
+
+say_why('What a Redis may still have from its former use.');
+at($redis, 'FLUSHALL', 'ACL SETUSER no_exec on >pw ~* +@all -exec');
+like(way($redis, url => "redis://no_exec:pw\@127.0.0.1:$redis->{port}")->start->verdict, qr/\A4 .*NOPERM/s,
+	'a denied EXEC needs an operator');
+my $worker = $redis->client;
+$worker->send_bytes("BRPOP jobs 0\r\n");
+poll_until(sub { at($redis, 'INFO clients') =~ /^blocked_clients:1/m });
+like(way($redis)->start->verdict, qr/\A4 .*waits in a command such as BRPOP/, 'a worker that waits is refused');
+at($redis, 'CLIENT KILL TYPE normal', 'SET old 1');
+$way = way($redis)->start('--replace')->wait_round;
+like($way->said, qr/This deletes 1 key .*set its appendonly to yes/s, 'a script hears of the deletion, and of dumps');
+$way->end('KILL');
 
 say_why('Redis has too many clients.');
 at($redis, 'FLUSHALL', 'ACL SETUSER u on >pw ~* +@all');

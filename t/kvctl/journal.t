@@ -155,6 +155,14 @@ subtest 'a loss' => sub {
 	is(scalar(grep { $_->{event} eq 'missing' } @rows), $rows[-1]{lost}, '... and lists each once');
 };
 
+subtest 'a result that cannot be written' => sub {
+	plan skip_all => 'there is no /dev/full' if !-c '/dev/full';
+	my $r = run_command('sh', '-c', 'exec "$@" >/dev/full', 'sh', @kvctl, 'journal', path_of('unseen'),
+		qw(--duration 300ms));
+	like("$r->{code} $r->{err}", qr/\A2 .*the keys are kept/s, 'is a failure');
+	like(told('unseen', '--check'), qr/\A0 .*all are there/s, '... and can be had again');
+};
+
 subtest 'refusals' => sub {
 	run_command(@kvctl, qw(limit set cache: --cache 10MB));
 	like(told('no', qw(--prefix cache:)), qr/\A2 .*is in a cache/, 'a cache');

@@ -179,6 +179,10 @@ int confirm_doubt(Ctl *ctl, const char *fmt, ...) KV_PRINTF(2, 3);
 void warn_of_ending(Ctl *ctl, const char *path, bool writes_rdb);
 /* Are the commands typed, and their results read, by a person? */
 bool confirm_can_ask(const Ctl *ctl);
+/* The same, but also if that person has redirected the output. */
+bool confirm_has_person(const Ctl *ctl);
+/* Before a loss that nothing can undo: such a person is asked, and a script is warned. text: without a full stop. */
+KV_CHECK Status confirm_loss(Ctl *ctl, const char *text);
 
 /* --- args.c ---------------------------------------------------------------------------------- */
 

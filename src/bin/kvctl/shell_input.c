@@ -92,21 +92,33 @@ input_yes(const char *question)
 	return input_yes_while(question, NULL, NULL);
 }
 
-bool
-input_yes_while(const char *question, void (*meanwhile)(void *arg), void *arg)
+static bool
+ask_on(FILE *terminal, const char *question, void (*meanwhile)(void *arg), void *arg)
 {
 	char first = '\0', c = '\0';
 
-	terminal_printf(stdout, "%s [y/N] ", question);
-	fflush(stdout);
+	terminal_printf(terminal, "%s [y/N] ", question);
+	fflush(terminal);
 	block_interrupts();
 	while (c != '\n' && wait_for_input_while(meanwhile, arg) && read(STDIN_FILENO, &c, 1) == 1)
 		if (first == '\0' && c != ' ')
 			first = c;
 	sigprocmask(SIG_SETMASK, &waiting_mask, NULL);
 	if (c != '\n')
-		putchar('\n');
+		fputc('\n', terminal);
 	return c == '\n' && (first == 'y' || first == 'Y');
+}
+
+bool
+input_yes_while(const char *question, void (*meanwhile)(void *arg), void *arg)
+{
+	return ask_on(stdout, question, meanwhile, arg);
+}
+
+bool
+input_yes_on(FILE *terminal, const char *question)
+{
+	return ask_on(terminal, question, NULL, NULL);
 }
 
 bool

@@ -556,8 +556,9 @@ server_commit(Export *e, bool *partly)
 	Status st = take_head_of_exec(&e->server, &v);
 
 	*partly = e->in_transaction = false;
-	/* Redis has refused a transaction whose commands it had accepted, so its state has just changed. */
-	if (st == ST_BAD_REQUEST && slice_has_prefix(v.text, slice_str("EXECABORT ")))
+	/* Redis had accepted each command, so its state has just changed, unless it denies EXEC. */
+	if (st == ST_BAD_REQUEST && slice_has_prefix(v.text, slice_str("EXECABORT ")) &&
+		!slice_has_prefix(v.text, slice_str("EXECABORT Transaction discarded because of: NOPERM")))
 		return ST_BUSY;
 	KV_TRY(st);
 	if (v.kind == REDIS_NULL)

@@ -186,13 +186,28 @@ count_key(Follow *f, Slice key, void *count)
 	return ctl_interrupted ? status_fail(ST_CLOSED, "interrupted") : changes_listen(f);
 }
 
+static Status
+confirm_deletion(Follow *f, const char *why, uint64_t keys, uint64_t libraries, uint64_t clients)
+{
+	char text[STATUS_DETAIL_MAX + sizeof f->export->address.shown + 192], also[64] = "";
+
+	if (libraries > 0)
+		(void) snprintf(also, sizeof also, " and %" PRIu64 " of the libraries", libraries);
+	(void) snprintf(text, sizeof text,
+					"%s%sThis deletes %" PRIu64 " key%s%s of Redis at %s, which has %" PRIu64
+					" other client%s",
+					why, why[0] != '\0' ? ". " : "", keys, keys == 1 ? "" : "s", also,
+					f->export->address.shown, clients, clients == 1 ? "" : "s");
+	clear_line(f);
+	return confirm_loss(f->ctl, text);
+}
+
 /* Notes that the chosen keys of Redis are to be deleted, if the user allows it. why: "" if Redis has no marker. */
 static Status
 plan_deletion(Follow *f, bool replaces, const char *why, uint64_t *doomed)
 {
 	const Export *e = f->export;
 	uint64_t keys[DATABASES] = { 0 }, sum = 0, clients, libraries;
-	char question[sizeof e->address.shown + 192], also[64] = "";
 
 	KV_TRY(target_count_keys(f, keys, &clients));
 	for (int database = 0; database < DATABASES; database++) {
@@ -204,24 +219,25 @@ plan_deletion(Follow *f, bool replaces, const char *why, uint64_t *doomed)
 	}
 	if (!replaces && why[0] != '\0')
 		return status_fail(ST_FOREIGN, "%s; " AGAIN, why);
+	/* A supervisor repeats the same command line, also after the programs have gone back to Redis. */
+	if (why[0] != '\0' && !confirm_has_person(f->ctl))
+		return status_fail(ST_FOREIGN,
+						   "%s. Redis may have the only good copy, so --replace needs a terminal, or that "
+						   "you delete the key " EXPORT_MARKER " first",
+						   why);
 	if (!replaces && sum > 0)
 		return status_fail(ST_FOREIGN,
 						   "Redis at %s has %" PRIu64
 						   " key%s already; add --replace, which deletes Redis' data first",
 						   e->address.shown, sum, sum == 1 ? "" : "s");
+	KV_TRY(target_refuse_waiters(f));
 	buf_clear(&f->loaded);
 	KV_TRY(round_look_around(f));
 	KV_TRY(obstacles_of_libraries(f, replaces, &libraries));
 	if (sum > 0)
 		KV_TRY(obstacles_of_keys(f));
-	if (libraries > 0)
-		(void) snprintf(also, sizeof also, " and %" PRIu64 " of the libraries", libraries);
-	(void) snprintf(question, sizeof question,
-					"This deletes %" PRIu64 " key%s%s of Redis at %s, which has %" PRIu64
-					" other client%s. Go on?",
-					sum, sum == 1 ? "" : "s", also, e->address.shown, clients, clients == 1 ? "" : "s");
-	if (sum + libraries > 0 && confirm_can_ask(f->ctl) && !input_yes(question))
-		return status_fail(ST_CONDITION_FAILED, "nothing was done");
+	if (sum + libraries > 0)
+		KV_TRY(confirm_deletion(f, why, sum, libraries, clients));
 	KV_TRY(target_connect_anew(f)); /* Redis' `timeout` may have closed the old ones meanwhile */
 	/* The first copy reads kvd later, so it has the changes that came during the question. */
 	KV_TRY(changes_begin(f, 0));
@@ -262,6 +278,9 @@ make_first_copy(Follow *f, const Args *a, uint64_t doomed)
 	progress_end(&e->progress, e->keys, e->bytes);
 	e->progress.shown = e->progress.logged = false;
 	export_warn_of_rest(e, a);
+	if (!f->counts.has_log && !e->target_is_kvd)
+		follow_warn(f, "a crash takes this Redis back to its last dump, from which kvctl may be unable to "
+					   "continue: set its appendonly to yes");
 	return ST_OK;
 }
 
@@ -306,8 +325,10 @@ connect_again(Follow *f)
 
 	KV_TRY(target_connect(f));
 	st = target_read_marker(f);
-	if (st != ST_OK)
-		return st == ST_NOT_FOUND ? ST_FOREIGN : st;
+	if (st == ST_NOT_FOUND)
+		return status_fail(ST_FOREIGN, "Redis no longer has the key " EXPORT_MARKER
+									   ". If it has restarted, its data is older than this export; " AGAIN);
+	KV_TRY(st);
 	return f->marker.cursor < f->base ? changes_begin(f, f->marker.cursor) : ST_OK;
 }
 

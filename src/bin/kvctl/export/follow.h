@@ -58,6 +58,7 @@ typedef struct Counts {
 	uint64_t writes, evicted;
 	uint64_t doubtful;       /* calls of commands that write only with some options, such as SORT */
 	bool was_replica;        /* perhaps; then it has also counted the writes of its master */
+	bool has_log;            /* an append-only file */
 	uint64_t unsaved, saves; /* the first one grows with each real write; the second one with each save */
 } Counts;
 
@@ -217,6 +218,8 @@ KV_CHECK Status target_read_marker(Follow *f);
  * kvctl's commands. own: so many of them it has counted as writes.
  */
 KV_CHECK Status target_check(Follow *f, uint64_t own);
+/* FOREIGN: a client of Redis is blocked. */
+KV_CHECK Status target_refuse_waiters(Follow *f);
 /* Notes that Redis, with the counts of the last check, has the state of its marker. */
 void target_note_proof(Follow *f);
 /* FOREIGN: the marker is not the one that kvctl has last read or stored. */

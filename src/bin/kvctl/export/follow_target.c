@@ -115,6 +115,7 @@ read_counts(Follow *f, Counts *out)
 	if (f->write_commands.n > 0 && info_text(v.text, "cmdstat_").len > 0)
 		sum_calls(f, v.text, out);
 	KV_TRY(server_expect(&f->asked, &v, NULL));
+	out->has_log = info_number(v.text, "aof_enabled:") > 0;
 	out->unsaved = info_number(v.text, "rdb_changes_since_last_save:");
 	out->saves = info_number(v.text, "rdb_saves:") + info_number(v.text, "rdb_last_save_time:");
 	KV_TRY(server_expect(&f->asked, &v, NULL));
@@ -182,6 +183,21 @@ learn_write_commands(Follow *f)
 			return ST_OUT_OF_MEMORY;
 	}
 	return ST_OK;
+}
+
+/* Redis 7.0 counts a BRPOP when it begins to wait, so no later count shows that it has taken a copied job. */
+Status
+target_refuse_waiters(Follow *f)
+{
+	RedisValue v;
+
+	KV_TRY(source_say(&f->asked, "INFO clients"));
+	KV_TRY(server_expect(&f->asked, &v, NULL));
+	if (info_number(v.text, "blocked_clients:") == 0)
+		return ST_OK;
+	return status_fail(ST_FOREIGN,
+					   "a client of Redis waits in a command such as BRPOP, and might take the jobs that "
+					   "kvctl copies: stop it first. CLIENT LIST shows it with flags=b");
 }
 
 /* ---- the connections */

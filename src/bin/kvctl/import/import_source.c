@@ -303,7 +303,11 @@ encrypt(Source *s)
 	KV_TRY(tls_client_context(&options, TLS_CHECK_NAME, &context));
 	st = tls_connect(&s->conn, context, s->address->host);
 	tls_context_free(context);
-	return st == ST_OK ? tls_handshake(&s->conn, clock_mono_ns() + CONNECT_MS * MS_NS) : st;
+	KV_TRY(st);
+	st = tls_handshake(&s->conn, clock_mono_ns() + CONNECT_MS * MS_NS);
+	return st == ST_TIMEOUT
+			   ? status_fail(st, "the TLS handshake took too long. If this port has no TLS, write redis://")
+			   : st;
 }
 
 Status

@@ -377,7 +377,10 @@ write_and_check(Writing *w, bool keeps)
 	} else {
 		code = check_all(j, true);
 	}
-	if (code == EXIT_DONE && !keeps)
+	/* Ctrl-C also ends a `tee` that was to show the result. Without the keys, the experiment would be lost. */
+	if (fflush(j->ctl->out.file) != 0 || ferror(j->ctl->out.file))
+		ctl_warn(j->ctl, LATER_HINT);
+	else if (code == EXIT_DONE && !keeps)
 		code = delete_keys(j, w->serial);
 	for (size_t i = 0; i < 2; i++)
 		(void) sigaction(endings[i], &before[i], NULL);

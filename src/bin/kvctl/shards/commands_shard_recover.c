@@ -26,8 +26,8 @@ run_shard_rejoin(Ctl *ctl, const Args *a)
 	if (client == NULL)
 		return code;
 	code = ask_to_rejoin(ctl, client, a, true, &text);
-	if (code == EXIT_DONE && !dry_run)
-		code = confirm_doubt(ctl, "%s", (const char *) text.data);
+	if (code == EXIT_DONE && !dry_run && confirm_loss(ctl, text.data) != ST_OK)
+		code = ctl_fail(ctl, KV_CONDITION_FAILED);
 	if (code == EXIT_DONE && !dry_run)
 		code = ask_to_rejoin(ctl, client, a, false, &text);
 	if (code == EXIT_DONE)

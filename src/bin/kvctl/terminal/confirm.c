@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "kvctl.h"
+#include "question.h"
 
 #define KEYS_WITHOUT_ASKING 1000
 
@@ -16,6 +17,34 @@ bool
 confirm_can_ask(const Ctl *ctl)
 {
 	return ctl->source == NULL && isatty(STDIN_FILENO) && isatty(STDOUT_FILENO);
+}
+
+/* A job in the background would be stopped if it read from its terminal. */
+bool
+confirm_has_person(const Ctl *ctl)
+{
+	return confirm_can_ask(ctl) || (ctl->source == NULL && tcgetpgrp(STDIN_FILENO) == getpgrp());
+}
+
+Status
+confirm_loss(Ctl *ctl, const char *text)
+{
+	FILE *terminal;
+	bool agrees;
+
+	if (!confirm_has_person(ctl)) {
+		ctl_warn(ctl, text);
+		return ST_OK;
+	}
+	terminal = isatty(STDOUT_FILENO) ? stdout : fopen("/dev/tty", "w");
+	if (terminal == NULL)
+		return status_fail_errno(ST_CONDITION_FAILED,
+								 "nothing was done, because kvctl cannot ask on /dev/tty");
+	terminal_printf(terminal, "%s.\n", text);
+	agrees = input_yes_on(terminal, "Go on?");
+	if (terminal != stdout)
+		(void) fclose(terminal);
+	return agrees ? ST_OK : status_fail(ST_CONDITION_FAILED, "nothing was done");
 }
 
 int
