@@ -369,7 +369,8 @@ tell_about_shard(void)
 	}
 	printf("This is one of several shards. It serves nothing while its original runs, and replaces an "
 		   "original that has stopped.\n"
-		   "It takes writes once the other shards have answered.\n"
+		   "It takes writes once the other shards have answered. If their users and limits are newer, they "
+		   "apply.\n"
 		   "  only to look at it:        restore it with --apart\n"
 		   "  all shards on other hosts: set shard_addresses on each (doc/recovery.md)\n");
 }

@@ -9,6 +9,7 @@ use FindBin;
 use lib "$FindBin::Bin/..";
 use Kvd::Http;
 use Kvd::Metrics;
+use Kvd::Redis;
 use Kvd::Shards;
 use Kvd::Test;
 
@@ -57,6 +58,8 @@ like($r->{err}, $REPLACED, '... and says why');
 comes_to_show($one, qr/"warning":"$REPLACED/, 'it is the headline of /v1/status');
 is(count($one), 1, '... and the metric counts it');
 is(scalar(() = problems($one) =~ /$REPLACED/g), 1, 'the doctor tells it once');
+comes_to_show($empty, qr/a shard reports to this server/, 'the coordinator tells the empty server');
+like((Kvd::Redis->new($port)->ask([qw(SET k v)]))[0], qr/\A-.*takes no writes/, '... which then refuses writes');
 $empty->stop;
 $two->append_conf(port => $port)->start;
 comes_to_show($one, qr/"warning":null/, 'the finding ends when the shard is back');

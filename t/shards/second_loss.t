@@ -186,8 +186,10 @@ subtest 'a restored shard, a later backup, and newer functions' => sub {
 	is(join(' ', map { ask($s2, 'FCALL', $_, 1, 'p:1') } qw(f g)), '2 3', 'it runs the newest functions');
 	poll_until(sub { doctor() =~ /keys are missing.*backups from before \d{4}-/ }, 60, 'the finding');
 	back_up();
-	$set->must($s1, 'restore', $folder, qw(--missing --prefix), '');
-	like(doctor(), qr/keys are missing/, 'a backup that lacks the keys does not end the finding');
+	ask($s1, qw(DEL a));
+	like($set->kvctl($s1, 'restore', $folder, qw(--missing --prefix), '')->{err}, qr/in this backup, keys are missing/,
+		'a backup that lacks the keys says so');
+	like(ask($s1, qw(GET a)) . doctor(), qr/\Aold.*keys are missing/s, '... and its other keys do not end the finding');
 	move('s1', $_) for 'm:', 'p:';
 	like($set->kvctl($s1, qw(shard remove s2))->{err}, qr/only shard s2 knows/, '... nor does a removal');
 	$set->must($s1, 'restore', $folder, qw(--missing --prefix m: --backup), $good);

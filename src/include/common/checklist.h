@@ -23,6 +23,8 @@
 /* The coordinator shard and the doctor both find this. It follows the name of the shard. */
 #define CHECKLIST_REPLACED "is missing: the server at its address is empty, or is another shard"
 #define CHECKLIST_SILENT "does not report to the coordinator shard"
+/* kvctl restore looks for this finding in a backup. */
+#define CHECKLIST_EMPTIED "keys are missing, because a recovery has left"
 #define CHECKLIST_FIX_SILENT_SHARD                                                                           \
 	"sudo systemctl start kvd  # on its nodes; if they are lost, see \"A shard\" in recovery.md"
 #define CHECKLIST_FIX_LOST_SHARD                                                                             \

@@ -80,9 +80,9 @@ no_range_is_emptied(const Lister *to, ChecklistFinding *f)
 
 	f->of_cluster = true;
 	if (st == ST_OK && count > 0) {
-		(void) snprintf(
-			f->text, sizeof f->text, "keys are missing, because a recovery has left %s empty: %.*s",
-			count == 1 ? "this range" : "these ranges", (int) ranges.len, (const char *) ranges.data);
+		(void) snprintf(f->text, sizeof f->text, CHECKLIST_EMPTIED " %s empty: %.*s",
+						count == 1 ? "this range" : "these ranges", (int) ranges.len,
+						(const char *) ranges.data);
 		tell(to, f,
 			 "kvctl restore FOLDER --missing --prefix PREFIX  # or accept the loss: kvctl shard dismiss");
 	}

@@ -180,6 +180,8 @@ KV_CHECK Status report_make(const Home *h, bool is_first, Buf *out);
 void mapper_report_anew(void);
 /* Get the map of another shard. */
 KV_CHECK Status report_ask_for_map(const ShardInfo *other, uint16_t self, Home *out);
+/* If the server at this address of a shard is no shard, it refuses writes for a while (rejoin_plain.c). */
+void report_to_plain_server(const Home *h, Slice address);
 
 /* ---- databases.c: the home. BAD_REQUEST: these shards cannot divide the databases 1 to 15. */
 KV_CHECK Status databases_check_division(const Home *h);

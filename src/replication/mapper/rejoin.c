@@ -225,6 +225,8 @@ take_shared(uint32_t generation, const Round *r, const RejoinFacts *f, const Rej
 			 "shard %.*s has newer users, limits and rules than the backup, and they apply now. Repeat each "
 			 "change of them that was made here since the restore",
 			 (int) from->name.len, (const char *) from->name.data);
+	else if (f->is_restored && from->shared.number > own->number)
+		elog(LOG_LEVEL_LOG, "the newer users, limits and rules of shard %.*s apply here now", NAME(from));
 	return ST_OK;
 }
 

@@ -15,9 +15,8 @@
 
 #define DISPUTE_TEXT "a shard reports to it, although it is no shard"
 #define DISPUTE_ADVICE                                                                                       \
-	"To make it that shard's coordinator again, run kvctl shard rejoin NAME HOST:PORT here, with the "       \
-	"address "                                                                                               \
-	"of another shard. To continue alone, stop those shards"
+	"To let it take the lost shard's place, run kvctl shard rejoin NAME HOST:PORT here, with the "           \
+	"address of another shard. To continue alone, stop those shards"
 /* A shard that finds no coordinator asks the others in turn, so its reports can be some seconds apart. */
 #define DISPUTE_NS (10 * SECOND_NS)
 #define NAME(s) (int) (s)->name.len, (const char *) (s)->name.data

@@ -148,9 +148,8 @@ report_make(const Home *h, bool is_first, Buf *out)
 	return st;
 }
 
-/* A report without addresses, ranges or moves changes nothing there. */
-Status
-report_ask_for_map(const ShardInfo *other, uint16_t self, Home *out)
+static Status
+send_empty(const ShardInfo *other, uint16_t self, uint64_t version, Home *out)
 {
 	ShardLink link = SHARD_LINK_CLOSED;
 	uint8_t report[REPORT_HEAD] = { 0 };
@@ -158,12 +157,32 @@ report_ask_for_map(const ShardInfo *other, uint16_t self, Home *out)
 	Status st;
 
 	put_u16(report, self);
+	put_u64(report + 12, version);
 	link.client.answer_ms = ANSWER_MS;
 	st = map_call(&link, other->addresses, PROTO_MAP_REPORT, slice_of(report, sizeof report), &answer);
 	if (st == ST_OK)
 		st = home_decode(out, answer);
 	link_close(&link);
 	return st;
+}
+
+/* A report without addresses, ranges, moves or a version changes nothing there. */
+Status
+report_ask_for_map(const ShardInfo *other, uint16_t self, Home *out)
+{
+	return send_empty(other, self, 0, out);
+}
+
+/* Only a server without a map gets the version, because a shard might take it for news. Its answer is a refusal. */
+void
+report_to_plain_server(const Home *h, Slice address)
+{
+	const ShardInfo other = { .addresses = address };
+	Home theirs = { 0 };
+
+	if (report_ask_for_map(&other, 0, &theirs) == ST_NOT_FOUND)
+		(void) send_empty(&other, home_id(&h->map), h->map.version, &theirs);
+	home_free(&theirs);
 }
 
 /* ---- the home's side */

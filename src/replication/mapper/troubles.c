@@ -65,7 +65,7 @@ watch_move(uint64_t now)
 
 /* Asks one node of one silent shard, each in its turn. */
 static void
-probe(const ShardInfo *s, size_t turn)
+probe(const Home *h, const ShardInfo *s, size_t turn)
 {
 	Slice rest = s->addresses, one;
 	size_t nodes = 0;
@@ -76,6 +76,8 @@ probe(const ShardInfo *s, size_t turn)
 	for (size_t i = 0; nodes > 0 && i <= turn % nodes; i++)
 		(void) shard_next_address(&rest, &one);
 	is_replaced[s->id] = nodes > 0 && status_is_of_other(one, s->name);
+	if (is_replaced[s->id])
+		report_to_plain_server(h, one);
 }
 
 /* True: the text is about a shard that is replaced. */
@@ -101,7 +103,7 @@ watch_shards(const Home *h, uint64_t now, char text[FINDING_TEXT])
 		if (silence_ns < pause_ns + PROBE_AFTER_NS || !home_shard(h, one->id)->founded)
 			continue;
 		if (now >= next_probe_ns) {
-			probe(one, turn++ / (n - 1));
+			probe(h, one, turn++ / (n - 1));
 			next_probe_ns = now + SECOND_NS + PROBE_REST * (clock_mono_ns() - now);
 		}
 		if (!is_replaced[one->id] && silence_ns < pause_ns + LASTS_NS)

@@ -12,6 +12,7 @@
 #include "backup/moment.h"
 #include "kv_raw.h"
 #include "port/clock.h"
+#include "doctor/doctor.h"
 #include "keys/redis_batch.h"
 #include "restore_sources.h"
 #include "revert_steps.h"
@@ -34,6 +35,7 @@ typedef struct Restoring {
 	bool replace;   /* what is there goes when the first copy has something to bring */
 	bool warns;     /* of keys in other databases */
 	bool others;    /* the backup has keys in other databases */
+	bool has_gap;   /* a recovery had left a range empty before the backup was made */
 	uint32_t named; /* a bit for each database that name_database() has told */
 	uint64_t keys, collections, leased;
 } Restoring;
@@ -211,6 +213,20 @@ copy_databases(Restoring *r, kv_client *from)
 	return KV_OK;
 }
 
+/* ChecklistReport, for the findings of a backup's copy. */
+static void
+note_gap(void *arg, const ChecklistFinding *f)
+{
+	Restoring *r = arg;
+	char text[sizeof f->text + 64];
+
+	if (strstr(f->text, CHECKLIST_EMPTIED) == NULL)
+		return;
+	r->has_gap = true;
+	(void) snprintf(text, sizeof text, "in this backup, %s: see --backup", f->text);
+	ctl_warn(r->ctl, text);
+}
+
 static int
 copy_from(Restoring *r, const char *dir)
 {
@@ -219,7 +235,9 @@ copy_from(Restoring *r, const char *dir)
 	kv_client *from = scratch_start(r->ctl, dir, &pid);
 
 	if (from != NULL) {
-		code = copy_databases(r, from);
+		code = r->alone ? (int) doctor_ask_findings(from, note_gap, r) : KV_OK;
+		if (code == KV_OK)
+			code = copy_databases(r, from);
 		if (code == KV_BAD_REQUEST && r->pieces.if_absent &&
 			strstr(status_detail(), "ERR syntax error") != NULL)
 			code = status_fail(ST_USAGE,
@@ -356,8 +374,7 @@ run_restore(Ctl *ctl, const Args *a)
 	code = r.replace ? KV_OK : make_room(&r); /* before the long part */
 	code = code == KV_OK ? restore_from(&r, &wish) : ctl_fail_hint(ctl, code, "");
 	kv_raw_set_database(r.to, 0);
-	if (code == EXIT_DONE && r.alone && as == prefix &&
-		r.keys > r.pieces.present) /* else the backup is too new */
+	if (code == EXIT_DONE && r.alone && as == prefix && !r.has_gap && r.keys > r.pieces.present)
 		shard_dismiss_restored(ctl, r.to, r.first == r.last ? r.first : -1, r.prefix);
 	kv_batch_free(r.batch);
 	batch_free(&r.pieces);
