@@ -44,6 +44,8 @@ $source->stop;
 kill 'CONT', @{ $target->children->{mover} };
 my ($alone, $silent) = pair(qw(alone silent));
 $silent->stop;
+my ($returning, $waiting) = pair(qw(returning waiting));
+$returning->append_conf(port => $returning->port)->stop;
 
 my ($one, $two) = pair(qw(one two));
 is(problems($one) . count($one), '0', 'healthy shards have no problem');
@@ -74,5 +76,7 @@ my $stray = new_node('stray', $source_port);
 like(problems($target), qr/s1 is missing.*--restore.*cannot be brought up to date/s, 'the doctor shows them');
 comes_to_show($stray, qr/a shard reports to this server, which is no shard/, 'an empty coordinator knows it');
 like(problems($stray), qr/which is no shard/, '... and tells the doctor');
-$_->stop for $one, $two, $alone, $target, $stray;
+comes_to_show($waiting, qr/cannot be brought up to date/, 'a shard misses its coordinator');
+is(problems($returning->start), '', '... which is no problem right after that has started');
+$_->stop for $one, $two, $alone, $target, $stray, $returning, $waiting;
 done_testing();

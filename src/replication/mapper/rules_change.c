@@ -84,14 +84,13 @@ check_spread(const Home *h, const Survey *s, const RuleRequest *r)
 	return st;
 }
 
-/* A rebalance obeys the joins, unless the operator has seen that they contradict this rule. */
+/* A rebalance obeys the joins, unless the operator has forced this rule. That also covers later joins. */
 static Status
 note_override(Survey *s, const RuleRequest *r)
 {
-	bool overrides = r->force && advice_veto(&r->rule, &s->rules, &s->joins) != NULL;
-	Join note = join_of_override(&s->joins, &r->rule.prefix, overrides, clock_wall_ms());
+	Join note = join_of_override(&s->joins, &r->rule.prefix, r->force, clock_wall_ms());
 
-	if (overrides == joins_are_overridden(&s->joins, &r->rule.prefix))
+	if (r->force == joins_are_overridden(&s->joins, &r->rule.prefix))
 		return ST_OK;
 	KV_TRY(buf_append(&s->joins, &note, sizeof note));
 	return joined_store(&s->joins, MAPPER_TIMEOUT_MS);

@@ -145,6 +145,7 @@ check_node(Visit *v, kv_client *client, bool with_cluster)
 	c.alarm = v->view->alarm;
 	c.members = with_cluster ? v->view->members : 0;
 	memcpy(c.member, v->view->member, sizeof c.member);
+	KV_TRY(doctor_await_recovery(v->doctor, client));
 	KV_TRY(doctor_ask_findings(client, with_cluster ? take_finding : take_node_finding, v));
 	checklist_run(&c);
 	v->doctor->node_count++;

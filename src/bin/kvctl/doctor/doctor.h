@@ -43,6 +43,7 @@ typedef struct Doctor {
 	Buf findings;
 	DoctorFinding silence; /* what the coordinator says of a shard that does not report, or no text */
 	bool misses_shard;     /* no node of some shard has answered */
+	uint64_t settled_ms;   /* when doctor_await_recovery() stops waiting; 0: it has not begun */
 	bool out_of_memory;
 	bool has_prose_fixes; /* they are sentences or empty, and no lines for a shell */
 } Doctor;
@@ -60,6 +61,8 @@ void doctor_check_spread(Doctor *d);
 bool doctor_check_replaced(Doctor *d, const kv_shard *shard, bool is_coordinator);
 /* Calls `report` for each finding that the node has about shards. */
 KV_CHECK Status doctor_ask_findings(kv_client *node, ChecklistReport report, void *arg);
+/* Scripts run the doctor right after a start. So the troubles of nodes get a few seconds to end, once in each run. */
+KV_CHECK Status doctor_await_recovery(Doctor *d, kv_client *node);
 
 /* Keeps the finding, unless --skip names its check. where: a node, a shard, or "cluster". */
 void doctor_add(Doctor *d, const char *where, const DoctorFinding *f);

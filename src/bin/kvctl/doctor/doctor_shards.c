@@ -5,8 +5,11 @@
 
 #include "terminal/answer_table.h"
 #include "common/proto.h"
+#include "port/clock.h"
 
 #define CURES_MAX 8
+#define SETTLE_MS 6000 /* a mapper notices within this time that a trouble is over */
+#define SETTLE_NAP_US 200000
 
 typedef struct Search {
 	const kv_shard *shard;
@@ -66,6 +69,29 @@ doctor_ask_findings(kv_client *node, ChecklistReport report, void *arg)
 		}
 	kv_value_free(&text);
 	return st == ST_UNKNOWN_COMMAND ? ST_OK : st;
+}
+
+/* ChecklistReport. The doctor checks a shard's silence by itself. */
+static void
+note_trouble(void *has_trouble, const ChecklistFinding *f)
+{
+	*(bool *) has_trouble |= !f->of_cluster && strstr(f->text, CHECKLIST_SILENT) == NULL;
+}
+
+Status
+doctor_await_recovery(Doctor *d, kv_client *node)
+{
+	while (!d->misses_shard && !ctl_interrupted && (d->settled_ms == 0 || clock_mono_ms() < d->settled_ms)) {
+		bool has_trouble = false;
+
+		KV_TRY(doctor_ask_findings(node, note_trouble, &has_trouble));
+		if (!has_trouble)
+			break;
+		if (d->settled_ms == 0)
+			d->settled_ms = clock_mono_ms() + SETTLE_MS;
+		clock_nap_us(SETTLE_NAP_US);
+	}
+	return ST_OK;
 }
 
 /* False: there is no table. A coordinator shard of an earlier release has none. */

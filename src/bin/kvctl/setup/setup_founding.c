@@ -3,6 +3,8 @@
  */
 #include "setup_founding.h"
 
+#include <stdlib.h>
+
 #include "port/config_files.h"
 #include "port/fs.h"
 #include "port/net.h"
@@ -52,25 +54,46 @@ count_nodes(const char *list)
 	return n;
 }
 
+/* Of a node such as n3@HOST:PEER_PORT; 0 at the end of a list. */
+static long
+number_of(const char *node)
+{
+	return node[0] != '\0' ? strtol(node + 1, NULL, 10) : 0;
+}
+
 /*
- * A bundle of an earlier release has only the standbys' ports for clients. They are among the others, usually last.
- * After a wrong guess the founder waits, and says for which address.
+ * A bundle of an earlier release has only the standbys' ports for clients, among those of the other voters. Both lists
+ * are in the order of the nodes' numbers, so a standby lies where the voters' numbers have a gap. After a wrong guess
+ * of its peer port the founder waits, and says for which address.
  */
 static Status
 guess_standbys(const SetupNode *in, const char *voters, char list[LIST_MAX])
 {
 	const char *others = (const char *) in->bundle.part[BUNDLE_OTHERS].data;
-	char node[NODE_MAX];
+	int missing = count_nodes(others) + 1 - count_nodes(voters);
+	char node[NODE_MAX], voter[NODE_MAX], address[NODE_MAX];
+	long number = 1;
 	SetupAddress at;
 
-	for (int i = 1, n = count_nodes(voters); next_node(&others, node); i++) {
+	(void) next_node(&voters, voter);
+	while (missing > 0) {
+		const char *rest = others, *voter_address = voter + strcspn(voter, "@");
+		bool is_self = has_name(voter, (const char *) in->bundle.part[BUNDLE_NAME].data) &&
+					   (number == 1 || number_of(voter) == number);
 		size_t len = strlen(list);
 
-		if (i < n)
-			continue;
+		if (!next_node(&rest, node))
+			break;
 		KV_TRY(setup_parse_address(node, &at));
-		(void) snprintf(list + len, LIST_MAX - len, "%sn%d@%s:%u", len > 0 ? "," : "", i + 1, at.shown,
-						at.peer_port);
+		(void) snprintf(address, sizeof address, "@%s:%u", at.shown, at.peer_port);
+		if (is_self || number_of(voter) == number || strcmp(voter_address, address) == 0) {
+			number = number_of(voter) + 1;
+			(void) next_node(&voters, voter);
+		} else {
+			(void) snprintf(list + len, LIST_MAX - len, "%sn%ld%s", len > 0 ? "," : "", number++, address);
+			missing--;
+		}
+		others = is_self ? others : rest;
 	}
 	return ST_OK;
 }
