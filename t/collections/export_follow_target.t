@@ -90,7 +90,14 @@ like(way($redis)->start->verdict, qr/\A4 .*waits in a command such as BRPOP/, 'a
 at($redis, 'CLIENT KILL TYPE normal', 'SET old 1');
 $way = way($redis)->start('--replace')->wait_round;
 like($way->said, qr/This deletes 1 key .*set its appendonly to yes/s, 'a script hears of the deletion, and of dumps');
-$way->end('KILL');
+(my $reader = $redis->client)->send_bytes("XREAD BLOCK 0 STREAMS news 0\r\n");
+poll_until(sub { at($redis, 'INFO clients') =~ /^blocked_clients:1/m });
+ok(eval { $way->wait_round }, 'a reader may wait') or diag $@;
+($worker = $redis->client)->send_bytes("BRPOP jobs 0\r\n");
+poll_until(sub { at($redis, 'INFO clients') =~ /^blocked_clients:2/m });
+in_kvd('RPUSH jobs 1');
+like($way->end . at($redis, 'INFO clients'), qr/\A4.*^blocked_clients:2/ms, 'a later worker ends it, and gets no job');
+at($redis, 'CLIENT KILL TYPE normal');
 
 say_why('Redis has too many clients.');
 at($redis, 'FLUSHALL', 'ACL SETUSER u on >pw ~* +@all');

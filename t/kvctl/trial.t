@@ -234,13 +234,16 @@ subtest 'syncs' => sub {
 		my @sets = map { [ 'SET', "k$_", 'secret' ] } 1 .. 100;
 		write_alone($c{alone});
 		$c{pipelines}->ask(@sets) for 1 .. 40;
-		$c{transactions}->ask(['MULTI'], @sets, ['EXEC']) for 1 .. 40;
+		$c{transactions}->ask(['MULTI'], (@sets) x 20, ['EXEC']) for 1, 2;
 		$c{reader}->call(qw(GET k1)) for 1 .. WRITES;
 	};
 	my $r = watched($load);
 	findings_are($r->{warning}, 'only the lone writer is slowed down', qr/^syncs \(127.0.0.1, alone\): 1 connection/);
 	my ($rate) = "@{ $r->{warning} }" =~ /at most (\d+)$/;
 	cmp_ok($rate, '<=', 1000 / SYNC_MS, '... to what the disk allows');
+	my @job = (['MULTI'], ([qw(SET k secret)]) x 8, ['EXEC']);
+	findings_are(watched(sub { $c{transactions}->ask(@job), sleep 0.0001 for 1 .. WRITES })->{warning},
+		'a transaction is no pipeline', qr/^syncs \(127.0.0.1, transactions\)/);
 	unlink $ENV{KVD_TEST_SYNC_DELAY};
 	unlike(watched($load, qw(--for launcher))->{out}, qr/syncs/, 'the launcher does not wait');
 	send_all('CONFIG SET appendfsync always');

@@ -57,6 +57,7 @@ typedef struct Counts {
 	char run_id[MARKER_ID_BYTES];
 	uint64_t writes, evicted;
 	uint64_t doubtful;       /* calls of commands that write only with some options, such as SORT */
+	uint64_t blocked;        /* clients */
 	bool was_replica;        /* perhaps; then it has also counted the writes of its master */
 	bool has_log;            /* an append-only file */
 	uint64_t unsaved, saves; /* the first one grows with each real write; the second one with each save */
@@ -218,8 +219,8 @@ KV_CHECK Status target_read_marker(Follow *f);
  * kvctl's commands. own: so many of them it has counted as writes.
  */
 KV_CHECK Status target_check(Follow *f, uint64_t own);
-/* FOREIGN: a client of Redis is blocked. */
-KV_CHECK Status target_refuse_waiters(Follow *f);
+/* Fails if a client of Redis waits for a job. target_check() includes that. */
+KV_CHECK Status target_refuse_workers(Follow *f);
 /* Notes that Redis, with the counts of the last check, has the state of its marker. */
 void target_note_proof(Follow *f);
 /* FOREIGN: the marker is not the one that kvctl has last read or stored. */

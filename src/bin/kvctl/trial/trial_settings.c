@@ -88,7 +88,7 @@ check_notifications(Trial *t)
 	char events[SETTING_TEXT], fix[256];
 
 	KV_TRY(ask_for_setting(t, "notify-keyspace-events", events));
-	(void) snprintf(fix, sizeof fix, "Set this on each node: kvctl config set notify_keyspace_events '%s'",
+	(void) snprintf(fix, sizeof fix, "Turn them on: kvctl config set --all notify_keyspace_events '%s'",
 					events);
 	if (events[0] != '\0')
 		trial_add(t, SEVERITY_WARNING, "settings", NULL, fix,

@@ -92,7 +92,7 @@ writers_note(Writers *w, const TrialRequest *r)
 	}
 	w->last = r->client;
 	c->last_us = r->time_us;
-	c->batch_requests += !r->of_script;
+	c->batch_requests += !r->of_script && !c->in_multi;
 	if (r->command->writes && !c->batch_writes) {
 		c->batch_writes = true;
 		count_batch(c, r->time_us);
