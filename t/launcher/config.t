@@ -165,4 +165,24 @@ SKIP: {
 	$s->exit_code;
 	like($s->log, qr/Ready to accept.*DB saved/s, '... beside the log');
 }
+
+subtest 'CONFIG SET leaves alone what kvctl has set' => sub {
+	local $ENV{KVD_AUDIT_LOG} = test_dir() . '/audit.log';
+	spew($conf, "user app on >secret ~a:* &a:* +\@all\nmaxmemory 1mb\nmaxmemory-policy allkeys-lru\n");
+	my $s = Kvd::Launcher->new($LAUNCHER, conf => $conf)->start;
+	my $kvctl = sub { run_command(kvd_bin('kvctl'), '-D', "$s->{dir}/kvd-data", @_)->{out} };
+	$kvctl->(qw(user set app --disable));
+	$kvctl->(qw(limit set --database 2 --quota 50MB));
+	for my $size ('2mb', 0) {
+		is(set($s, maxmemory => $size), 'OK', "maxmemory $size");
+		like($kvctl->('limit'), qr/\t2\tquota\t/, '... leaves a quota');
+	}
+	is(set($s, requirepass => 'hidden'), 'OK', 'a new password');
+	like(($s->client->ask([qw(AUTH app secret)]))[0], qr/\A-/, '... does not enable another user');
+	like(slurp($ENV{KVD_AUDIT_LOG}), qr/\A(?!.*hidden).*config set\N*requirepass/s, '... and is audited by its name');
+	$s->stop;
+	like($s->start->log, qr/user app differed from the directives/, 'a start says whom it resets');
+	like($kvctl->('limit'), qr/\t2\tquota\t/, '... and leaves the quota');
+	$s->stop;
+};
 done_testing;

@@ -193,6 +193,9 @@ store_user(const char *store, kv_client *c, const Account *a)
 	KV_TRY(change_permissions(a, shown, changes));
 	if (changes->n > 0)
 		KV_TRY(ask(c, exists ? KV_USER_CHANGE : KV_USER_ADD, a->name, changes, NULL));
+	if (exists && changes->n > 0)
+		log_line("the user %s differed from the directives, and now has their passwords and permissions",
+				 a->name);
 	return keeps_passwords ? ST_OK : fs_replace_file(mark, &v, size_of_verifiers(a));
 }
 
@@ -307,9 +310,15 @@ accounts_need_applying(const char *store)
 		   (fs_list(store, note_marked, (void *) &marked) == ST_OK && marked != NULL);
 }
 
+static bool
+is_in_scope(const Account *a, AccountsScope scope)
+{
+	return scope == ACCOUNTS_ALL || (scope == ACCOUNTS_DEFAULT && strcmp(a->name, "default") == 0);
+}
+
 /* Administrators come first and go last, because kvd never gives up the only one. */
 Status
-accounts_apply(const char *store, kv_client *c)
+accounts_apply(const char *store, kv_client *c, AccountsScope scope)
 {
 	const Marked *marked = NULL;
 	Accounts all;
@@ -319,7 +328,7 @@ accounts_apply(const char *store, kv_client *c)
 		KV_TRY(store_keeper(store, c));
 	for (int admins = 1; admins >= 0; admins--) {
 		for (const Account *a = all.account; a < all.account + all.n; a++)
-			if (a->passwords > 0 && a->is_admin == admins)
+			if (a->passwords > 0 && a->is_admin == admins && is_in_scope(a, scope))
 				KV_TRY(store_user(store, c, a));
 		if (admins)
 			KV_TRY(update_mode(store, c, &all));

@@ -76,13 +76,36 @@ call(kv_client *c, const Slice *words, size_t n)
 	return st;
 }
 
+/* Each row of KVD LIMITS is a map that begins with its prefix, db and kind. *quotas: a bit for each database. */
+static Status
+find_quotas(kv_client *c, uint32_t *quotas)
+{
+	enum { PREFIX = 1, DATABASE = 3, KIND = 5 };
+	kv_answer *limits;
+
+	KV_TRY((Status) kv_call(c, (kv_bytes[]){ kv_str("KVD"), kv_str("LIMITS") }, 2, NULL, &limits));
+	*quotas = 0;
+	for (size_t i = 0; i < limits->count; i++) {
+		const kv_answer *row = limits->elements[i].elements;
+
+		if (limits->elements[i].count > KIND && row[PREFIX].text.len == 0 &&
+			slice_eq(slice_of(row[KIND].text.data, row[KIND].text.len), slice_str("quota")))
+			*quotas |= 1U << row[DATABASE].integer;
+	}
+	kv_answer_free(limits);
+	return ST_OK;
+}
+
+/* A quota is the operator's, and says that these keys must not be evicted. */
 static Status
 update_caches(const char *store, kv_client *c)
 {
 	uint64_t bytes = min_u64(max_u64((uint64_t) options.maxmemory.number, CACHE_LEAST), CACHE_MOST);
+	uint32_t quotas;
 
 	if (!wants_caches() && !mark_exists(store, MARK_CACHES))
 		return ST_OK;
+	KV_TRY(find_quotas(c, &quotas));
 	KV_TRY(mark_write(store, MARK_CACHES, ""));
 	for (int database = 0; database < DATABASES; database++) {
 		const Slice words[] = { slice_str("KVD"),
@@ -92,7 +115,10 @@ update_caches(const char *store, kv_client *c)
 								slice_str("CACHE"),
 								slice_str(text_of("%" PRIu64, bytes)) };
 
-		KV_TRY(call(c, words, wants_caches() ? 6 : 4));
+		if ((quotas >> database & 1) != 0)
+			log_line("maxmemory does not apply to database %d, which keeps its quota", database);
+		else
+			KV_TRY(call(c, words, wants_caches() ? 6 : 4));
 	}
 	return wants_caches() ? ST_OK : mark_remove(store, MARK_CACHES);
 }
@@ -140,7 +166,7 @@ apply_options(const char *store)
 	Status st = apply_connect(store, &c);
 
 	if (st == ST_OK)
-		st = accounts_apply(store, c);
+		st = accounts_apply(store, c, ACCOUNTS_ALL);
 	if (st == ST_OK)
 		st = update_caches(store, c);
 	kv_close(c);
@@ -154,7 +180,7 @@ apply_only_accounts(const char *store)
 	Status st = apply_connect(store, &c);
 
 	if (st == ST_OK)
-		st = accounts_apply(store, c);
+		st = accounts_apply(store, c, ACCOUNTS_ALL);
 	kv_close(c);
 	return st == ST_OK ? st : status_prefix(st, "cannot apply the users");
 }
@@ -164,6 +190,7 @@ static Status
 send_changes(const char *store, kv_client *c, const Options *before)
 {
 	bool changes_protection = options.protected_mode.text != before->protected_mode.text;
+	bool changes_password = options.password.text != before->password.text;
 
 	if (changes_protection && !options.protected_mode.number && listeners_were_narrowed())
 		return status_fail(ST_USAGE,
@@ -171,8 +198,8 @@ send_changes(const char *store, kv_client *c, const Options *before)
 	KV_TRY(directives_send_settings(store, c, before));
 	if (options.appendfsync.text != before->appendfsync.text)
 		syncing_apply();
-	if (changes_protection || options.password.text != before->password.text)
-		KV_TRY(accounts_apply(store, c));
+	if (changes_protection || changes_password)
+		KV_TRY(accounts_apply(store, c, changes_password ? ACCOUNTS_DEFAULT : ACCOUNTS_NONE));
 	if (options.maxmemory.text == before->maxmemory.text && options.policy.text == before->policy.text)
 		return ST_OK;
 	KV_TRY(update_caches(store, c));

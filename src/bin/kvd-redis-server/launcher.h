@@ -147,8 +147,10 @@ bool acl_is_open(void);
 void acl_explain(void);
 
 /* ---- accounts.c */
+/* Whom to store besides the login mode. CONFIG SET must not undo what an operator has done to other users. */
+typedef enum AccountsScope { ACCOUNTS_NONE, ACCOUNTS_DEFAULT, ACCOUNTS_ALL } AccountsScope;
 bool accounts_need_applying(const char *store);
-KV_CHECK Status accounts_apply(const char *store, kv_client *c);
+KV_CHECK Status accounts_apply(const char *store, kv_client *c, AccountsScope scope);
 
 /* ---- listeners.c */
 KV_CHECK Status listeners_translate(Words *settings);

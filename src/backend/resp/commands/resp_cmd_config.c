@@ -7,6 +7,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "backend/audit.h"
 #include "backend/users.h"
 #include "common/address_secret.h"
 #include "common/config.h"
@@ -364,6 +365,9 @@ set_launchers_pairs(const RespRequest *r, const LauncherPairs *directives, char 
 			st = buf_append(&words, r->arg + i, 2 * sizeof(Slice));
 	if (st == ST_OK && words.len > sizeof(Slice))
 		st = resp_launcher_ask((const Slice *) (void *) words.data, words.len / sizeof(Slice), answer);
+	for (int i = 2; i < r->n; i += 2)
+		if (is_launchers(directives, r->arg[i]))
+			audit("config set", r->arg[i], st); /* without the value, which may be a password */
 	buf_free(&words);
 	return st;
 }
