@@ -250,13 +250,17 @@ answer(HttpClient *k, const HttpHead *h, const Run *r, uint64_t version)
 static Status
 check_request(const HttpHead *h)
 {
-	Slice type = h->content_type, first;
+	Slice type = h->content_type, first, database;
 
 	/* A page in somebody's browser can send any text without asking, but not this type (http_guard.c). */
 	if (!http_next_element(&type, ';', &first) || !http_same_word(first, "application/json"))
 		return status_fail(ST_BAD_REQUEST, "a transaction must be sent with Content-Type: application/json");
 	if (h->if_match.data != NULL || h->if_none_match.data != NULL)
 		return status_fail(ST_BAD_REQUEST, "a transaction has no ETag: write its conditions into \"if\"");
+	/* Unknown options are ignored here, but this one would have the wrong keys changed. */
+	if (http_option_value(h, "db", &database) && !slice_eq(database, slice_str("0")))
+		return status_fail(ST_BAD_REQUEST,
+						   "a transaction works only in database 0: send a script to /v1/call?db=N");
 	if (h->body > KV_FRAME_MAX)
 		return status_fail(ST_BATCH_TOO_LARGE, "a transaction has at most %d bytes, this one %llu",
 						   KV_FRAME_MAX, (unsigned long long) h->body);
