@@ -29,11 +29,11 @@ sub seconds_of
 	return $answer eq $wanted ? time - $began : die "$second: $answer\n";
 }
 
-# A busy machine may delay any answer, but not each of twenty.
+# A busy machine may delay any answer, but not each of twenty. Each client still has its connection to the leader.
 sub is_ever_in_time
 {
-	my ($c) = @_;
-	for (1 .. 20) {
+	my (@clients) = @_;
+	for my $c (@clients) {
 		my $began = time;
 		return 1 if $c->call(qw(WAIT 2 400)) eq '1' && time - $began < 0.6;
 	}
@@ -84,9 +84,11 @@ for my $pool (2, 0) {
 	my $c = client($follower);
 	is($c->call(qw(SET k v)) . $c->call(qw(WAIT 2 100)), 'OK1', 'WAIT ends without the standby');
 	cmp_ok(seconds_of($c, 'WAIT 2 600', 1), '>=', 0.6, '... and not before its timeout');
+	my @writers = map { client($follower) } 1 .. 20;
+	$_->call(qw(SET k v)) for @writers;
 	$cluster->stop($leader);
-	is($c->call(qw(WAIT 2 100)), 1, '... and while the leader is silent');
-	ok(is_ever_in_time($c), '... for which it adds no time');
+	ok(is_ever_in_time(@writers), 'a silent leader adds no time');
+	is($c->call(qw(WAIT 2 100)), 1, 'WAIT has the certain number while the leader is silent');
 	$cluster->kill9($leader);
 	is($c->call(qw(WAIT 2 100)), 1, '... or gone');
 	is($c->call('PING'), 'PONG', 'the connection goes on');

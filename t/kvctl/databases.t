@@ -73,7 +73,7 @@ sub check_http
 	$one->call(qw(RPUSH list x));
 	is_deeply([ map { ($one->call(GET => $_), http($node, GET => "/v1/kv/$_?db=1&forward")->{body}) } qw(a z) ],
 		[qw(a a z z)], 'GET');
-	my @txn = (body => '{"then":[{"del":"a"}]}', headers => [ 'Content-Type' => 'application/json' ]);
+	my @txn = (body => '{"then":[{"del":"a"}]}', fields => ['Content-Type: application/json']);
 	like(http($node, POST => '/v1/txn?db=1&forward', @txn)->{body}, qr/only in database 0/, 'a transaction is refused');
 	is(listed($node, 'db=1&limit=1') . '/' . listed($node, 'db=2'), 'a list z/', 'the list of keys');
 	like(http($node, GET => '/v1/elements/list?db=1&forward')->{body}, qr/"x"/, 'elements');

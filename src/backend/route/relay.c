@@ -376,9 +376,15 @@ end_exchange(Relay *r, const RelayKind *kind)
 }
 
 static uint64_t
+grace_ns(const Relay *r)
+{
+	return r->no_grace ? 0 : MS_NS * GRACE_MS;
+}
+
+static uint64_t
 patience(const Relay *r)
 {
-	return UINT64_C(1000000) * ((uint64_t) r->timeout_ms + GRACE_MS);
+	return MS_NS * (uint64_t) r->timeout_ms + grace_ns(r);
 }
 
 /*
@@ -409,7 +415,7 @@ deadline_in_silence(const Relay *r)
 {
 	if (!has_time_for_slow_work(r) || r->is_patient)
 		return r->deadline_ns;
-	return min_u64(r->deadline_ns, r->alive_ns + MS_NS * ((uint64_t) r->silence_ms + GRACE_MS));
+	return min_u64(r->deadline_ns, r->alive_ns + MS_NS * (uint64_t) r->silence_ms + grace_ns(r));
 }
 
 /* The grace is for a leader's answer. Without a leader, the client is told so before its own time is over. */
@@ -417,8 +423,7 @@ static bool
 is_too_late(const Relay *r, uint64_t now)
 {
 	return now >= deadline_in_silence(r) ||
-		   (r->nodes.len == 0 && now + UINT64_C(1000000) * GRACE_MS >= deadline_in_silence(r) &&
-			leaderless_reason() != NULL);
+		   (r->nodes.len == 0 && now + grace_ns(r) >= deadline_in_silence(r) && leaderless_reason() != NULL);
 }
 
 /* Rule G8: silence may end the wait early, so a write's first try must not enter the log later than that. */
@@ -564,6 +569,7 @@ relay_add(Relay *r, size_t at, RelayItem item)
 {
 	if (r->items.len == 0 || item.timeout_ms > r->timeout_ms)
 		r->timeout_ms = item.timeout_ms;
+	r->no_grace = item.no_grace && (r->items.len == 0 || r->no_grace);
 	item.at = at;
 	item.len = r->requests.len - at;
 	return buf_append(&r->items, &item, sizeof item);

@@ -99,6 +99,7 @@ link_add(RouteLink *l, const RouteRequest *q)
 								  .write = q->write,
 								  .once = q->once,
 								  .timeout_ms = q->timeout_ms,
+								  .no_grace = q->no_grace,
 								  .slow = q->slow });
 }
 

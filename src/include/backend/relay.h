@@ -29,6 +29,7 @@ typedef struct RelayItem {
 	bool once;  /* must not be sent again after it has left */
 	bool doubt; /* a write of which a copy has left and got no answer */
 	int timeout_ms;
+	bool no_grace; /* as in RouteRequest */
 	bool
 		slow; /* it may run for long, so it is given up even if its client has only stopped sending (rule P7) */
 	RelayState state;
@@ -68,6 +69,7 @@ typedef struct Relay {
 	char full[MEMBERSHIP_ADDRESS_MAX + 1];
 	uint64_t full_since_ns; /* since then no node has accepted one; 0: one has */
 	int timeout_ms;         /* the longest of the deadlines asked for */
+	bool no_grace;          /* all items have it */
 	uint64_t deadline_ns;   /* when it is over; 0: nothing has been sent */
 	int told;               /* so many items from the first on relay_next() has given */
 	int next, end;          /* [next, end) are under way: they are being sent, or wait for their answers */

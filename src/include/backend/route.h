@@ -50,7 +50,9 @@ typedef struct RouteRequest {
 	bool many_keys; /* it may have more keys than `key` */
 	uint64_t tag;   /* the protocol's: RelayItem.tag */
 	int timeout_ms; /* RouteKind.silence_ms may end it earlier */
-	bool slow;      /* as in RelayItem */
+	bool
+		no_grace; /* the client was promised an answer by then, so a late one of the other node is of no use */
+	bool slow;    /* as in RelayItem */
 
 	/* For a pooled client, whose request ends at Client.in_at. */
 	size_t from;    /* where it begins in the input */

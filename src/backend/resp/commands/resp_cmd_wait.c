@@ -29,7 +29,7 @@
 #define LOOK_NS (100 * MS_NS)
 /* The leader's own sync is looked at again after this part of the time so far. */
 #define SYNC_PAUSE_PART 8
-/* The first round leaves at most this time for the answers. Even a shorter timeout gives other nodes so long. */
+/* The first round leaves this time for the answers. Even a shorter timeout gives other nodes so long. */
 #define ANSWER_NS (250 * MS_NS)
 /* A client may close its side right after a request, and still read. Its wait continues for so long (rule P7). */
 #define HALF_CLOSED_NS (1000 * MS_NS)
@@ -241,6 +241,7 @@ wait_there(void *question, RoutePlace place, bool *elected)
 		return settle_without(k, place);
 	if (!k->client.pooled) /* a pooled client runs again in time, and then cancels */
 		request.timeout_ms = patience_left_ms(&k->copies) + 1;
+	request.no_grace = true;
 	request.parsed = q;
 	request.put = put_question;
 	st = route_ask(&k->router, place, &request, &a);
@@ -352,9 +353,8 @@ static uint64_t
 end_of_first_round(const RespClient *k)
 {
 	const CopiesWait *w = &k->copies;
-	uint64_t end_ns = end_of_patience(w), margin_ns = min_u64(ANSWER_NS, (end_ns - w->began_ns) / 2);
 
-	return k->router.from_node ? w->timeout_ns : min_u64(w->timeout_ns, end_ns - margin_ns);
+	return k->router.from_node ? w->timeout_ns : end_of_patience(w) - ANSWER_NS;
 }
 
 static Status
