@@ -99,6 +99,20 @@ in_kvd('RPUSH jobs 1');
 like($way->end . at($redis, 'INFO clients'), qr/\A4.*^blocked_clients:2/ms, 'a later worker ends it, and gets no job');
 at($redis, 'CLIENT KILL TYPE normal');
 
+say_why('The import has been forgotten.');
+at($redis, 'FLUSHALL', 'SET session 1 EX 1000');
+my $log = test_dir() . '/import.log';
+spew($log, '');
+my $import = start_command({ err => $log }, kvd_bin('kvctl'), '-p', $node->port, 'import',
+	"redis://127.0.0.1:$redis->{port}", '--follow');
+poll_until(sub { slurp($log) =~ /^following/m }, 60, sub { slurp($log) });
+like(way($redis)->start('--replace')->verdict, qr/\A4 .*copy this export back/, 'one that runs is found');
+kill 'KILL', $import;
+waitpid $import, 0;
+poll_until(sub { at($redis, 'INFO replication') =~ /connected_slaves:0/ });
+like(way($redis)->start('--replace')->verdict, qr/\A4 .*import --finish/, '... and one that was killed');
+is(at($redis, 'DBSIZE') . join('', in_kvd('DEL session')), '11', 'both sides keep their keys');
+
 say_why('Redis has too many clients.');
 at($redis, 'FLUSHALL', 'ACL SETUSER u on >pw ~* +@all');
 for my $login ('', 'u:pw@') {

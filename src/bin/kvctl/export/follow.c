@@ -230,7 +230,7 @@ plan_deletion(Follow *f, bool replaces, const char *why, uint64_t *doomed)
 						   "Redis at %s has %" PRIu64
 						   " key%s already; add --replace, which deletes Redis' data first",
 						   e->address.shown, sum, sum == 1 ? "" : "s");
-	KV_TRY(target_refuse_workers(f));
+	KV_TRY(clients_check(f));
 	buf_clear(&f->loaded);
 	KV_TRY(round_look_around(f));
 	KV_TRY(obstacles_of_libraries(f, replaces, &libraries));

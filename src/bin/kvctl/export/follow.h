@@ -6,6 +6,7 @@
  *
  * follow.c         the start, the pace of the rounds, failures, and the end
  * follow_changes.c the watch, and the keys that it has named
+ * follow_clients.c workers and imports that are still connected to Redis
  * follow_compare.c whether Redis equals kvd at the marker, where counts cannot tell
  * follow_obstacles.c what would stop a copy
  * follow_round.c   one round
@@ -56,8 +57,9 @@ typedef struct LastChange {
 typedef struct Counts {
 	char run_id[MARKER_ID_BYTES];
 	uint64_t writes, evicted;
-	uint64_t doubtful;       /* calls of commands that write only with some options, such as SORT */
-	uint64_t blocked;        /* clients */
+	uint64_t doubtful; /* calls of commands that write only with some options, such as SORT */
+	uint64_t blocked;  /* clients */
+	bool feeds_import, may_feed_import;
 	bool was_replica;        /* perhaps; then it has also counted the writes of its master */
 	bool has_log;            /* an append-only file */
 	uint64_t unsaved, saves; /* the first one grows with each real write; the second one with each save */
@@ -161,6 +163,12 @@ Export follow_second_export(Follow *f, const ExportTarget *target, const char *v
 /* Call it often: kvd's history keeps this point until revert_end(). */
 KV_CHECK Status follow_pin(Follow *f, RevertSteps *pin, kv_at at);
 
+/* ---- follow_clients.c */
+/* replication: that section of INFO. */
+void clients_note_imports(Slice replication, Counts *out);
+/* Fails if a client of Redis waits for a job, or is an import. target_check() includes that. */
+KV_CHECK Status clients_check(Follow *f);
+
 /* ---- follow_compare.c */
 /* REQUIRES a whole marker. FOREIGN names the first difference. After a failure target_close() has to follow. */
 KV_CHECK Status compare_with_marker(Follow *f);
@@ -219,8 +227,6 @@ KV_CHECK Status target_read_marker(Follow *f);
  * kvctl's commands. own: so many of them it has counted as writes.
  */
 KV_CHECK Status target_check(Follow *f, uint64_t own);
-/* Fails if a client of Redis waits for a job. target_check() includes that. */
-KV_CHECK Status target_refuse_workers(Follow *f);
 /* Notes that Redis, with the counts of the last check, has the state of its marker. */
 void target_note_proof(Follow *f);
 /* FOREIGN: the marker is not the one that kvctl has last read or stored. */

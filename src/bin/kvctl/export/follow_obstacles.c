@@ -47,6 +47,10 @@ try_key(Export *e)
 {
 	Rehearsal *r = (Rehearsal *) (void *) e;
 
+	if (deadline_is_deferred((int64_t) e->key.expire_ms))
+		return status_fail(ST_BAD_REQUEST,
+						   "an import --follow has not finished, so kvd's keys do not expire, and it may "
+						   "lack writes of Redis. Import again, or run kvctl import --finish");
 	KV_TRY(try_command(r, (int) e->key.type));
 	KV_TRY(try_command(r, TRY_UNLINK));
 	if (e->key.expire_ms != 0 && e->key.type != TYPE_NONE && e->key.type != TYPE_STREAM)

@@ -10,7 +10,6 @@
 
 #include "common/json.h"
 #include "common/kv_assert.h"
-#include "common/slice_take.h"
 #include "follow.h"
 
 #define SCAN_COUNT "1000"
@@ -122,6 +121,7 @@ read_counts(Follow *f, Counts *out)
 	out->saves = info_number(v.text, "rdb_saves:") + info_number(v.text, "rdb_last_save_time:");
 	KV_TRY(server_expect(&f->asked, &v, NULL));
 	out->was_replica = info_number(v.text, "second_repl_offset:") > 0; /* otherwise it is -1 */
+	clients_note_imports(v.text, out);
 	KV_TRY(server_expect(&f->asked, &v, NULL));
 	out->blocked = info_number(v.text, "blocked_clients:");
 	return ST_OK;
@@ -156,44 +156,6 @@ is_unchanged(const Follow *f, const Counts *found, uint64_t own)
 		   found->unsaved == f->counts.unsaved;
 }
 
-/* line: of CLIENT LIST. The name of each blocking pop begins with b. */
-static bool
-waits_for_job(Slice line)
-{
-	bool is_blocked = false, takes = false;
-
-	while (line.len > 0) {
-		Slice value = slice_take_until(&line, ' '), field = slice_take_until(&value, '=');
-
-		if (slice_eq(field, slice_str("flags")))
-			is_blocked = value.len > 0 && memchr(value.data, 'b', value.len) != NULL;
-		else if (slice_eq(field, slice_str("cmd")))
-			takes = slice_has_prefix(value, slice_str("b")) || slice_eq(value, slice_str("xreadgroup"));
-	}
-	return is_blocked && takes;
-}
-
-/* Counts cannot tell: Redis 7.0 counts a BRPOP when it begins to wait, and later servers when it has taken the job. */
-Status
-target_refuse_workers(Follow *f)
-{
-	RedisValue v;
-	Status st;
-
-	if (f->counts.blocked == 0)
-		return ST_OK;
-	KV_TRY(source_say(&f->asked, "CLIENT LIST"));
-	st = server_expect(&f->asked, &v, NULL);
-	if (st != ST_OK)
-		return status_prefix(st, "a client of Redis is blocked, and kvctl cannot see whether it is a worker");
-	while (v.text.len > 0)
-		if (waits_for_job(slice_take_until(&v.text, '\n')))
-			return status_fail(ST_BAD_REQUEST,
-							   "a client of Redis waits in a command such as BRPOP, and would take the jobs "
-							   "that kvctl copies: stop it. CLIENT LIST shows it with flags=b");
-	return ST_OK;
-}
-
 Status
 target_check(Follow *f, uint64_t own)
 {
@@ -206,7 +168,7 @@ target_check(Follow *f, uint64_t own)
 	f->counts = found;
 	f->counted_own = own;
 	KV_TRY(compare_counts(&found, expected_writes(f, own), f->export->evicted));
-	return target_refuse_workers(f);
+	return clients_check(f);
 }
 
 static Status

@@ -8,6 +8,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "common/slice_take.h"
 #include "import_replay.h"
 #include "port/clock.h"
 
@@ -139,6 +140,11 @@ try_to_continue(Follower *f)
 						(const char *) v.text.data + named.len);
 	if (slice_has_prefix(v.text, slice_str("CONTINUE")))
 		return ST_OK;
+	(void) slice_take_until(&v.text, ' '); /* FULLRESYNC ID OFFSET */
+	if (!slice_has_prefix(v.text, slice_str(m->replication_id)))
+		return status_fail(ST_SNAPSHOT_GONE,
+						   "the connection to Redis was lost, and Redis no longer has the commands since "
+						   "then. It may have restarted without its data: check that before you empty kvd");
 	return status_fail(ST_SNAPSHOT_GONE,
 					   "the connection to Redis was lost, and Redis no longer has the commands "
 					   "since then (repl-backlog-size, client-output-buffer-limit)");
