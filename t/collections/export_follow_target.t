@@ -150,6 +150,16 @@ ok($way->wait_said(qr/raise Redis' client-query-buffer-limit/), 'a closed connec
 at($redis, 'CONFIG SET client-query-buffer-limit 1gb');
 $way->wait_round->end('KILL');
 
+say_why("A round that is longer than Redis' timeout. Each attempt takes at least six seconds.");
+at($redis, 'FLUSHALL', 'CONFIG SET timeout 4');
+$proxy = Kvd::Proxy->start(kvd => '127.0.0.1:' . $node->port);
+$way = Kvd::WayBack->new([ kvd_bin('kvctl'), '-p', $proxy->port('kvd') ], $redis)->start->wait_said(qr/^following/m);
+$proxy->set('kvd', rate => 1_000_000);
+in_kvd([ 'RPUSH', 'long', ('x' x 1000) x 7000 ]);
+ok(eval { $way->wait_for(sub { at($redis, 'EXISTS long') }, 'the list') }, 'is completed') or diag $@;
+$way->end('KILL');
+$proxy->stop;
+
 my $conf = test_dir() . '/sentinel.conf';
 spew($conf, '');
 my $sentinel = Kvd::Launcher->new($redis->{program}, conf => $conf)->spawn('--sentinel');

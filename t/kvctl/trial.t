@@ -251,6 +251,21 @@ subtest 'syncs' => sub {
 	forget();
 };
 
+subtest 'the end of a watch' => sub {
+	send_all('CONFIG SET lua-time-limit 600000');
+	my @trial = start_watching();
+	my $busy = Kvd::Redis->new($port);
+	$busy->call('PING');    # Redis has accepted it, and so reads its script before the trial's next request
+	$busy->send_bytes(Kvd::Redis::encoded('EVAL', 'for i = 1, 1e8 do end redis.call("SET", ("k"):rep(70000), 1)', 0));
+	kill 'INT', $trial[0];
+	like("@{ result_of(@trial)->{problem} }", qr/SET/, 'a request that is under way is checked');
+	$busy->answer;
+	@trial = start_watching();
+	$busy->call('EVAL', 'for i = 1, 100000 do redis.call("PING") end', 0);
+	like(result_of(@trial)->{out}, qr/the watch ended after/, 'the report says if the recording was full');
+	forget();
+};
+
 subtest 'failures' => sub {
 	my $fails = sub {
 		my ($code, $message, @arguments) = @_;

@@ -168,6 +168,7 @@ meanwhile(Export *e)
 
 	if (f->in_round)
 		return round_meanwhile(f);
+	KV_TRY(target_keep_alive(f));
 	return clock_mono_ms() - f->listened_ms >= NAP_US / 1000 ? changes_listen(f) : ST_OK;
 }
 

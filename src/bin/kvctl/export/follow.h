@@ -89,10 +89,11 @@ typedef struct Follow {
 	Ctl *ctl;
 	Buf options; /* that choose the keys, as text */
 	char cluster_id[MARKER_ID_BYTES];
-	uint64_t pause_ms; /* between two rounds, at least */
-	bool has_begun;    /* Redis has a marker of this export */
-	bool must_compare; /* only a comparison can show that Redis has the state of its marker */
-	uint64_t deleted;  /* keys of Redis, by --replace */
+	uint64_t pause_ms;         /* between two rounds, at least */
+	uint64_t longest_round_ms; /* since the first copy; the marker keeps it */
+	bool has_begun;            /* Redis has a marker of this export */
+	bool must_compare;         /* only a comparison can show that Redis has the state of its marker */
+	uint64_t deleted;          /* keys of Redis, by --replace */
 
 	/* kvd: */
 	kv_client
@@ -118,6 +119,7 @@ typedef struct Follow {
 	uint32_t tried;     /* a bit for each database that Redis is known to have */
 	KeyTable write_commands; /* their names; empty: Redis does not say them */
 	bool told_uncounted;
+	uint64_t alive_ms;   /* when both connections have last sent something, at the latest */
 	Marker marker;       /* the last one that Redis is known to have, with the counts of the last proof */
 	Buf stored, storing; /* the text of the marker in Redis; that in the open transaction */
 	Buf loaded;          /* the libraries that kvctl has loaded there, each name followed by a space */
@@ -227,6 +229,8 @@ KV_CHECK Status target_read_marker(Follow *f);
  * kvctl's commands. own: so many of them it has counted as writes.
  */
 KV_CHECK Status target_check(Follow *f, uint64_t own);
+/* Call it often while kvd is read, so that Redis' `timeout` does not close a connection. */
+KV_CHECK Status target_keep_alive(Follow *f);
 /* Notes that Redis, with the counts of the last check, has the state of its marker. */
 void target_note_proof(Follow *f);
 /* FOREIGN: the marker is not the one that kvctl has last read or stored. */

@@ -10,10 +10,10 @@
 #include "follow.h"
 #include "port/clock.h"
 
-#define KEYS_AT_ONCE 256
+#define KEYS_AT_ONCE 2048
 #define BYTES_AT_ONCE (1u << 20)
 #define LISTEN_EVERY_MS 50
-/* A TTL in Redis is longer by the duration of its round, and the two sides are read at different moments. */
+/* The two sides are read at different moments. */
 #define SLACK_MS 30000
 #define HYPERLOGLOG_HEAD 16
 
@@ -56,6 +56,13 @@ static bool
 expires_soon(uint64_t expire_ms)
 {
 	return expire_ms != 0 && expire_ms <= clock_wall_ms() + SLACK_MS;
+}
+
+/* Redis begins a TTL at EXEC, so there it is longer by up to the duration of its round. */
+static uint64_t
+earliest_in_kvd(const Comparison *c, uint64_t expire_ms)
+{
+	return expire_ms == 0 ? 0 : expire_ms - min_u64(expire_ms - 1, c->follow->longest_round_ms);
 }
 
 /* ItemVisit. It leaves out what time or a read changes, and what older formats of streams lack. */
@@ -140,7 +147,7 @@ compare_key(Comparison *c, Slice key, const Digest *wanted)
 	if (c->digest.type != wanted->type || c->digest.sum != wanted->sum)
 		return differs(c, key, "its value differs");
 	if ((expire_ms == 0) != (wanted->latest_ms == 0) || expire_ms + SLACK_MS < wanted->earliest_ms ||
-		expire_ms > wanted->latest_ms + SLACK_MS)
+		earliest_in_kvd(c, expire_ms) > wanted->latest_ms + SLACK_MS)
 		return differs(c, key, "its TTL differs");
 	return ST_OK;
 }
@@ -250,7 +257,7 @@ check_known(Follow *f, Slice key, void *comparison)
 		return ST_OK;
 	KV_TRY(ask(c, "PTTL", key));
 	KV_TRY(take_deadline(c, &expire_ms));
-	if (expires_soon(expire_ms))
+	if (expires_soon(earliest_in_kvd(c, expire_ms)))
 		return ST_OK;
 	/* The last fields of a hash may have expired in kvd alone. */
 	KV_TRY(ask(c, "DUMP", key));

@@ -113,6 +113,7 @@ round_meanwhile(Follow *f)
 	if (now_ms - f->listened_ms < LISTEN_EVERY_MS)
 		return ST_OK;
 	KV_TRY(changes_listen(f));
+	KV_TRY(target_keep_alive(f));
 	return now_ms - f->began_ms >= PIN_AFTER_MS ? follow_pin(f, &f->pin, f->at) : ST_OK;
 }
 
@@ -473,6 +474,7 @@ round_run(Follow *f, RoundKind kind, uint64_t time_ms)
 	changes_take(f, taken);
 	st = repeat_if_gone(send_round(f, kind, taken, &m, &libraries));
 	f->in_round = false;
+	f->longest_round_ms = max_u64(f->longest_round_ms, clock_mono_ms() - f->began_ms);
 	kv_raw_set_database(reader_of_round(f), 0);
 	revert_end(&f->pin);
 	f->pin = (RevertSteps){ 0 };

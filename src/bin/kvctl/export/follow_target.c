@@ -11,8 +11,10 @@
 #include "common/json.h"
 #include "common/kv_assert.h"
 #include "follow.h"
+#include "port/clock.h"
 
 #define SCAN_COUNT "1000"
+#define KEEP_ALIVE_MS 1000
 
 static void
 set_id(char out[MARKER_ID_BYTES], Slice id)
@@ -247,6 +249,32 @@ target_connect_anew(Follow *f)
 	return target_check(f, 0);
 }
 
+/* Redis does not answer an empty line, also in a transaction. It overtakes the commands that are not sent yet. */
+static Status
+send_empty_line(Source *s)
+{
+	const Buf unsent = s->out;
+	Status st;
+
+	s->out = (Buf){ 0 };
+	st = buf_append(&s->out, "\r\n", 2);
+	if (st == ST_OK)
+		st = source_send(s);
+	buf_free(&s->out);
+	s->out = unsent;
+	return st;
+}
+
+Status
+target_keep_alive(Follow *f)
+{
+	if (clock_mono_ms() - f->alive_ms < KEEP_ALIVE_MS)
+		return ST_OK;
+	f->alive_ms = clock_mono_ms();
+	KV_TRY(send_empty_line(&f->asked));
+	return send_empty_line(&f->export->server);
+}
+
 void
 target_close(Follow *f)
 {
@@ -282,6 +310,7 @@ format_marker(const Follow *f, const Marker *m, Slice libraries, Buf *out)
 		KV_TRY(buf_printf(out, ",\"doubtful\":%" PRIu64, m->doubtful));
 	KV_TRY(buf_printf(out, ",\"last_revision\":%" PRIu64 ",\"last_time_ms\":%" PRIu64, m->last.revision,
 					  m->last.time_ms));
+	KV_TRY(buf_printf(out, ",\"longest_round_ms\":%" PRIu64, f->longest_round_ms));
 	return buf_printf(out, ",\"evicted\":%" PRIu64 "}", m->evicted);
 }
 
@@ -338,6 +367,7 @@ target_spoil_marker(Follow *f)
 typedef struct Parsed {
 	Marker marker;
 	Buf libraries, name, value;
+	uint64_t longest_round_ms;
 	bool has_own_options;
 } Parsed;
 
@@ -354,6 +384,7 @@ parse_member(const Follow *f, Json *j, Slice name, Parsed *p)
 					{ "doubtful", &m->doubtful },
 					{ "last_revision", &m->last.revision },
 					{ "last_time_ms", &m->last.time_ms },
+					{ "longest_round_ms", &p->longest_round_ms },
 					{ "evicted", &m->evicted } };
 	Slice text;
 
@@ -419,6 +450,7 @@ target_check_marker(Follow *f)
 {
 	RedisValue v;
 
+	f->alive_ms = clock_mono_ms();
 	KV_TRY(get_marker(f, &v));
 	if (slice_eq(v.text, slice_buf(&f->stored)))
 		return ST_OK;
@@ -478,6 +510,7 @@ read_marker(Follow *f, Parsed *p)
 	if (is_known)
 		recall_proof(f, m);
 	f->marker = *m;
+	f->longest_round_ms = max_u64(f->longest_round_ms, p->longest_round_ms);
 	f->has_begun = true;
 	restarted = strcmp(found.run_id, m->run_id) != 0;
 	f->must_compare |= restarted || found.doubtful != m->doubtful;

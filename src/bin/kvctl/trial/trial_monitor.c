@@ -11,6 +11,7 @@
 
 #define REQUESTS_MAX 100000
 #define BYTES_MAX ((size_t) 256 << 20)
+#define REST_MS 60000
 #define WAIT_MS 100
 
 /* ---- recording */
@@ -24,50 +25,89 @@ end_early(int number)
 	ends_early = 1;
 }
 
-/* Counts the whole lines after *end, and moves *end after them. */
+typedef struct Recorded {
+	uint64_t count;
+	size_t end;      /* of the last whole one in the recording */
+	bool has_answer; /* another line than one of MONITOR follows */
+} Recorded;
+
+/* from: where the new bytes begin. */
 static void
-count_lines(const Buf *recording, size_t from, size_t *end, uint64_t *lines)
+count_lines(const Buf *recording, size_t from, Recorded *l)
 {
 	const uint8_t *newline;
 
-	while (*lines < REQUESTS_MAX && from < recording->len &&
+	while (l->count < REQUESTS_MAX && from < recording->len &&
 		   (newline = memchr(recording->data + from, '\n', recording->len - from)) != NULL) {
-		*end = from = (size_t) (newline - recording->data) + 1;
-		++*lines;
+		l->has_answer = recording->data[l->end] != '+';
+		if (l->has_answer)
+			return;
+		l->end = from = (size_t) (newline - recording->data) + 1;
+		l->count++;
 	}
+}
+
+static bool
+is_full(const Trial *t, const Recorded *l)
+{
+	return l->count == REQUESTS_MAX || t->recording.len == BYTES_MAX;
+}
+
+static Status
+receive_until(Trial *t, uint64_t until_ms, Recorded *l, Progress *progress)
+{
+	for (Status st = ST_OK;;) {
+		Slice more = source_unread(&t->source);
+		size_t from = t->recording.len;
+		uint64_t now_ms = clock_mono_ms();
+
+		if (st != ST_OK && st != ST_TIMEOUT)
+			return st;
+		t->source.at += more.len;
+		KV_TRY(buf_append(&t->recording, more.data, min_u64(more.len, BYTES_MAX - from)));
+		count_lines(&t->recording, from, l);
+		progress_update(progress, l->count, l->end);
+		if (now_ms >= until_ms || is_full(t, l) || l->has_answer || ends_early || ctl_interrupted)
+			return ctl_interrupted ? ST_CLOSED : ST_OK;
+		st = source_receive(&t->source, (int) min_u64(until_ms - now_ms, WAIT_MS));
+	}
+}
+
+/* A busy Redis is as silent as an idle one. But its answer to any request comes after all lines until then. */
+static Status
+receive_rest(Trial *t, Recorded *l, Progress *progress)
+{
+	ends_early = 0;
+	KV_TRY(source_say(&t->source, "INFO none"));
+	KV_TRY(source_send(&t->source));
+	KV_TRY(receive_until(t, clock_mono_ms() + REST_MS, l, progress));
+	return l->has_answer || is_full(t, l)
+			   ? ST_OK
+			   : status_fail(ST_CLOSED, "Redis was too busy to send its last lines");
 }
 
 static Status
 receive_lines(Trial *t, uint64_t duration_ms)
 {
-	uint64_t until_ms = clock_mono_ms() + duration_ms, lines = 0;
-	Status st = ST_OK;
+	const uint64_t began_ms = clock_mono_ms();
+	Recorded l = { 0 };
 	Progress progress;
-	size_t end = 0;
+	Status st;
 
 	progress_start(&progress, t->shows_progress, 0, "watching, until Ctrl-C at the latest");
 	progress.unit = "request";
-	while (st == ST_OK || st == ST_TIMEOUT) {
-		Slice more = source_unread(&t->source);
-		size_t from = t->recording.len;
-		uint64_t now_ms = clock_mono_ms();
-
-		t->source.at += more.len;
-		KV_TRY(buf_append(&t->recording, more.data, min_u64(more.len, BYTES_MAX - from)));
-		count_lines(&t->recording, from, &end, &lines);
-		progress_update(&progress, lines, end);
-		if (now_ms >= until_ms || lines == REQUESTS_MAX || t->recording.len == BYTES_MAX || ctl_interrupted)
-			break;
-		if (ends_early && until_ms > now_ms + WAIT_MS) /* lines may be on their way */
-			until_ms = now_ms + WAIT_MS;
-		st = source_receive(&t->source, (int) min_u64(until_ms - now_ms, WAIT_MS));
-	}
-	t->recording.len = end;
+	st = receive_until(t, began_ms + duration_ms, &l, &progress);
+	if (st == ST_OK && !is_full(t, &l))
+		st = receive_rest(t, &l, &progress);
+	if (is_full(t, &l))
+		trial_add(t, SEVERITY_ADVICE, "requests", NULL,
+				  "Repeat the trial at other times, to see rarer requests.",
+				  "the watch ended after %.1f s, because the trial takes at most 100,000 requests or 256 MB",
+				  (double) (clock_mono_ms() - began_ms) / 1000);
+	t->recording.len = l.end;
 	progress.verb = "watched";
-	progress_end(&progress, lines, end);
-	if (ctl_interrupted)
-		return ST_CLOSED;
-	return st == ST_TIMEOUT ? ST_OK : st;
+	progress_end(&progress, l.count, l.end);
+	return st;
 }
 
 static Status
