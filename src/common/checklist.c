@@ -172,7 +172,12 @@ static void
 members_are_up(const Checklist *c, ChecklistFinding *f)
 {
 	for (const ChecklistMember *m = c->member; m < c->member + c->members; m++) {
-		if (majority_is_up(c))
+		if (strstr(m->trouble, "belongs to another cluster") != NULL) /* it may have the only new writes */
+			advise(f,
+				   "sudo systemctl stop kvd  # on the other nodes, if %s was recovered or restored "
+				   "(recovery.md); else on %s",
+				   m->name, m->name);
+		else if (majority_is_up(c))
 			advise(f, "sudo systemctl start kvd  # on %s; if its disk is lost: kvctl setup replace FOLDER %s",
 				   m->name, m->name);
 		else if (standby_is_up(c))

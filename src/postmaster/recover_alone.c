@@ -177,7 +177,8 @@ decide(void *arg)
 	KV_TRY(st);
 	tell(&log, &vote, &now.members, self);
 	if (!asked->yes)
-		printf("Nothing was changed. If the majority is lost for good and you choose this node, add --yes\n");
+		printf("Nothing was changed. If the majority is lost for good and you choose this node, add --yes\n"
+			   "With --fence, too, former members stop if they return and reach this node\n");
 	fflush(stdout);
 	if (asked->yes && asked->fences)
 		KV_TRY(fence_note_promotion(asked->control->cluster_id, config.node_name));

@@ -110,12 +110,14 @@ subtest 'one cluster' => sub {
 	type('a node', 'one/n3');
 	insist(qw(one/n3 put b 2));
 	poll_until(sub { on(qw(one/n1 get b --local))->{out} eq '2' }, 60, 'n1 to have the write');
-	lose(qw(one/n2 one/n3));
-	must(on(qw(one/n1 stop)));
+	lose('one/n3');
+	must(on($_, 'stop')) for qw(one/n2 one/n1);
 	type('a majority', 'one/n1');
 	must(on(qw(one/n1 start)));
 	is(values_at(qw(one/n1 a b)), '1 2', 'the voter has all keys');
-	lose('one/n1');
+	on(qw(one/n2 start --timeout 5s));
+	ok(eval { poll_until(sub { -e "$dir/one/n2/kvd.fenced" }, 60) }, 'a voter that returns after all is fenced');
+	lose(qw(one/n1 one/n2));
 	type('all nodes', 'one/n1');
 	is(values_at(qw(one/n1 a b)), '1 -', 'the backup has its keys');
 	must(kvctl(qw(setup add --standby), "$dir/one", host('one/n4')));

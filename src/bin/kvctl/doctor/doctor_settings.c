@@ -100,6 +100,13 @@ advise_value(DoctorFinding *f, const DoctorNode *node, const DoctorSetting *s, c
 				 s->source);
 	else if (config_is_guard(s->name))
 		snprintf(f->fix, sizeof f->fix, CHECKLIST_EDIT_CONF "%s = '%s'", s->name, value);
+	else if (
+		is_from(
+			s,
+			SOURCE_AUTO_FILE)) /* after a recovery, new nodes outvote the only one that has the chosen value */
+		snprintf(f->fix, sizeof f->fix,
+				 "kvctl -h %s config set %s '%s'  # %sor give all nodes its value, with --all", node->address,
+				 s->name, value, s->needs_restart ? "then restart it; " : "");
 	else
 		snprintf(f->fix, sizeof f->fix, "kvctl -h %s config set %s '%s'%s", node->address, s->name, value,
 				 s->needs_restart ? "  # then restart it" : "");
