@@ -110,6 +110,21 @@ sub cure
 	return;
 }
 
+# If all shards have gone back to before one was given up, none of them knows of that, and their refusals say so.
+sub give_up_again
+{
+	my ($set) = @_;
+	for my $name (grep { !$set->{shard}{$_} } @Kvd::Story::Set::NAMES) {
+		my $r;
+		poll_until(sub {
+			$r = $set->kvctl($set->{shard}{s1}, qw(shard remove --force), $name);
+			$r->{code} == 0 || $r->{err} =~ /there is no shard/;
+		}, 60, sub {"$name to be given up again: $r->{err}"});
+		$set->tell("$name is given up again") if $r->{code} == 0;
+	}
+	return;
+}
+
 # ---- the model
 
 sub may_be_lost
@@ -288,6 +303,7 @@ sub strike
 	$_->{shard}{voters}[0]{settings}{shard_addresses} = $addresses for grep { $_->{kind} ne 'give up' } @ways;
 	bring_back($set, \@survivors, @ways);
 	cure($set, (@survivors, map { $_->{shard} } grep { has_map($_) } @ways)[0], @ways);
+	give_up_again($set) if !@survivors;
 	check($set, $oldest);
 	$set->{disasters}++;
 	return locate_groups($set);
