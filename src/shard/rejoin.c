@@ -246,6 +246,51 @@ newest_shared(const RejoinFacts *f)
 	return from;
 }
 
+/* ---- a backup from an abandoned history */
+
+/* Does the map have a move to or from this shard that its table knows nothing of? */
+static bool
+is_unknown_to(const Ownership *o, const OwnedRange *r, const ShardRange *mapped)
+{
+	return mapped->move > r->move && r->state != RANGE_COMING &&
+		   (mapped->shard == o->self) != range_is_here(r);
+}
+
+static bool
+denies_move(const Ownership *theirs, const Home *own, const Home *merged)
+{
+	Cut start, end = { 0 };
+
+	do {
+		const OwnedRange *r;
+		const ShardRange *known, *latest;
+
+		start = end;
+		end.len = 0;
+		r = ownership_piece(theirs, &start, &end);
+		known = shard_map_piece(&own->map, &start, &end);
+		latest = shard_map_piece(&merged->map, &start, &end);
+		if (is_unknown_to(theirs, r, known) && is_unknown_to(theirs, r, latest))
+			return true;
+	} while (end.len > 0);
+	return false;
+}
+
+/*
+ * If both shards of a move have gone back to before it, the set continues without that move. A backup that has it would
+ * win by its higher number, and take the range from a shard that has served it since. NULL: there is no such shard.
+ */
+static const ShardInfo *
+find_objector(const RejoinFacts *f, const Home *merged)
+{
+	for (const RejoinAnswer *a = f->answer; a < f->answer + f->answers && !f->is_empty; a++)
+		if (a->table != NULL && !a->shared.is_restored && lists_self(f, a) &&
+			a->map.map.version > HOME_FIRST_VERSION && home_shard(merged, a->table->self) != NULL &&
+			denies_move(a->table, f->map, merged))
+			return shard_map_shard(&merged->map, a->table->self);
+	return NULL;
+}
+
 /* ---- the decision */
 
 /* No move that this shard has known may be forgotten, or a range that has left could get a second owner. */
@@ -282,7 +327,10 @@ plan_restored(const RejoinFacts *f, RejoinPlan *plan)
 	if (!f->is_empty)
 		assert_no_move_forgotten(f, &plan->map);
 	plan->shared_from = newest_shared(f);
-	if (must_wait(f, plan))
+	plan->objector = find_objector(f, &plan->map);
+	if (plan->objector != NULL)
+		plan->verdict = f->is_serving ? REJOIN_AGAIN : REJOIN_WAIT;
+	else if (must_wait(f, plan))
 		plan->verdict = REJOIN_WAIT;
 	else if (f->is_serving &&
 			 ((plan->stores_map && is_coordinator) || rejoin_next_step(f->table, plan, false, &step)))

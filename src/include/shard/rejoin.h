@@ -63,10 +63,11 @@ typedef enum RejoinVerdict {
 	REJOIN_UNLISTED /* it was removed from the set after its backup */
 } RejoinVerdict;
 
-/* Zero-initialise; free with rejoin_plan_free(). Unless the shard is to serve, only the first two fields count. */
+/* Zero-initialise; free with rejoin_plan_free(). Unless the shard is to serve, only the first three fields count. */
 typedef struct RejoinPlan {
 	RejoinVerdict verdict;
-	const ShardInfo *awaited; /* in `map`. NULL: no particular shard */
+	const ShardInfo *awaited;  /* in `map`. NULL: no particular shard */
+	const ShardInfo *objector; /* it has continued without a move of this backup, so the wait has no end */
 	/* In this order: take the shared state, log the steps of rejoin_next_step(), store `skipped`, and store the map. */
 	const RejoinAnswer *shared_from; /* NULL: this shard keeps its own */
 	Home map;

@@ -193,6 +193,12 @@ refuse_waiting(const Round *r, const RejoinFacts *f, const RejoinPlan *plan)
 {
 	if (f->original == ORIGINAL_UNSURE && !f->is_readdressed)
 		return original_refuse_unsure(&r->search);
+	if (plan->objector != NULL)
+		return status_fail(ST_BUSY,
+						   "its backup has a move that an earlier recovery undid, and shard %.*s has "
+						   "continued without it. Restore another backup. Or start it empty, and run kvctl "
+						   "shard rejoin and kvctl restore --missing",
+						   NAME(plan->objector));
 	if (plan->awaited != NULL)
 		return status_fail(ST_BUSY, "it needs the users, rules and limits of shard %.*s",
 						   NAME(plan->awaited));

@@ -125,6 +125,24 @@ sub give_up_again
 	return;
 }
 
+# A backup from before the last disaster may have a move that this undid. Such a shard says so, and continues empty.
+sub replace_if_refused
+{
+	my ($set, $witness, $way) = @_;
+	my ($shard, $node, $is_refused) = ($way->{shard}, $way->{shard}{voters}[0]);
+	poll_until(sub {
+		$is_refused = slurp($node->dir . '.log') =~ /a move that an earlier recovery undid/;
+		$is_refused || !-e $node->dir . '/kvd.restored';
+	}, 90, "$shard->{name} to be confirmed or refused");
+	return if !$is_refused;
+	$set->tell("the backup of $shard->{name} is refused");
+	$node->stop;
+	my $empty = { kind => 'empty', shard => $shard };
+	$shard->{voters} = [ prepare($set, $empty) ];
+	$set->start_shards($shard);
+	return cure($set, $witness, $empty);
+}
+
 # ---- the model
 
 sub may_be_lost
@@ -304,6 +322,8 @@ sub strike
 	bring_back($set, \@survivors, @ways);
 	cure($set, (@survivors, map { $_->{shard} } grep { has_map($_) } @ways)[0], @ways);
 	give_up_again($set) if !@survivors;
+	replace_if_refused($set, $survivors[0], $_)
+		for grep { @survivors && $_->{backup} && $_->{backup}{disasters} != $set->{disasters} } @ways;
 	check($set, $oldest);
 	$set->{disasters}++;
 	return locate_groups($set);
