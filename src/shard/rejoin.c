@@ -200,7 +200,7 @@ coordinator_knows_all(const RejoinFacts *f, const Home *h)
 }
 
 /*
- * A shard of h that may know of a further move. NULL: there is none. A coordinator that does not list this shard
+ * A shard that may know of a further move. NULL: there is none. A coordinator that does not list this shard
  * counts, too: it either takes a later map that does, or it gives this shard's ranges to the older shards for good.
  */
 static const ShardInfo *
@@ -217,6 +217,14 @@ missing_answer(const RejoinFacts *f, const Home *h)
 		if (s[i].id != f->table->self && (a == NULL || (i == 0 && !lists_self(f, a))))
 			return &s[i];
 	}
+	/*
+	 * Only the operator knows of a shard that is newer than all maps at hand. But scripts that restore a whole set
+	 * elsewhere name all of today's shards, whichever time they restore.
+	 */
+	for (size_t i = 0; i < f->named_count && !f->is_separate_set; i++)
+		if (home_find(h, f->named[i].name) == NULL && home_find(f->map, f->named[i].name) == NULL &&
+			answer_of(f, &f->named[i]) == NULL)
+			return &f->named[i];
 	return NULL;
 }
 

@@ -372,6 +372,11 @@ refuse_as_restored(void)
 						   ? "kvctl shard rejoin at an empty server"
 						   : "kvctl shard remove NAME --force";
 
+	if (atomic_load(&nodestate()->claim_awaits) == CLAIM_AWAITS_NAMED)
+		return status_fail(ST_STARTING,
+						   "shard %.*s was restored, and takes no writes until each shard of shard_addresses "
+						   "has answered: start the missing one, or remove it from that setting and restart",
+						   (int) name.len, (const char *) name.data);
 	return status_fail(ST_STARTING,
 					   "shard %.*s was restored, and takes no writes until %.*s has answered: start or "
 					   "restore that shard. If "

@@ -18,6 +18,8 @@
 #define CLAIM_RESTORED_FILE "kvd.restored"
 /* The original was found running, or this directory is a new one in its place. The file says which. */
 #define CLAIM_COPY_FILE "kvd.copy"
+/* As claim_awaits of the node: a shard that only shard_addresses names. No shard has this id. */
+#define CLAIM_AWAITS_NAMED UINT16_MAX
 
 typedef enum ClaimState {
 	CLAIM_UNCHECKED, /* an ordinary start: the node serves, so that it does not depend on other shards */

@@ -49,6 +49,9 @@ typedef struct RejoinFacts {
 	bool
 		notes_restores; /* feature level 6: a coordinator's map tells whether that shard was restored itself */
 	RejoinOriginal original;
+	const ShardInfo *named; /* by shard_addresses. Their ids mean nothing */
+	size_t named_count;
+	bool is_separate_set; /* that setting has moved all shards of the backup to other addresses */
 	const RejoinAnswer *answer;
 	size_t answers;
 	uint64_t wall_ms;
@@ -66,7 +69,7 @@ typedef enum RejoinVerdict {
 /* Zero-initialise; free with rejoin_plan_free(). Unless the shard is to serve, only the first three fields count. */
 typedef struct RejoinPlan {
 	RejoinVerdict verdict;
-	const ShardInfo *awaited;  /* in `map`. NULL: no particular shard */
+	const ShardInfo *awaited;  /* in `map`, or in RejoinFacts.named. NULL: no particular shard */
 	const ShardInfo *objector; /* it has continued without a move of this backup, so the wait has no end */
 	/* In this order: take the shared state, log the steps of rejoin_next_step(), store `skipped`, and store the map. */
 	const RejoinAnswer *shared_from; /* NULL: this shard keeps its own */

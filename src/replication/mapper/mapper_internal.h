@@ -102,6 +102,8 @@ KV_CHECK Status claim_become_copy(const OriginalSearch *search);
 KV_CHECK Status readdress_is_due(bool *due);
 /* If so, put its addresses into h. */
 KV_CHECK Status readdress_map(Home *h);
+/* Has readdress_map() given each shard of the map other addresses? */
+bool readdress_moves_all(const Home *stored, const Home *readdressed);
 KV_CHECK Status readdress_done(void);
 /* The shards that the setting names, while it is due. They last until the next call, and their ids mean nothing. */
 KV_CHECK Status readdress_list(const ShardInfo **shards, size_t *n);

@@ -11,6 +11,7 @@
 #include "common/config.h"
 #include "common/elog.h"
 #include "port/fs.h"
+#include "shard/names.h"
 #include "shard/shard_list.h"
 
 #define USED_FILE "kvd.addresses"
@@ -111,6 +112,30 @@ readdress_list(const ShardInfo **shards, size_t *n)
 	KV_TRY(parse(&bytes, &list));
 	*shards = shard_map_shards(&list, n);
 	return ST_OK;
+}
+
+static bool
+have_common_address(Slice a, Slice b)
+{
+	for (Slice one, other; shard_next_address(&a, &one);)
+		for (Slice rest = b; shard_next_address(&rest, &other);)
+			if (slice_eq(one, other))
+				return true;
+	return false;
+}
+
+/* Only the first round of a rejoin sees the old addresses. A mapper that starts later takes the safe answer. */
+bool
+readdress_moves_all(const Home *stored, const Home *readdressed)
+{
+	static bool has_moved_all;
+	size_t n, moved = 0;
+	const ShardInfo *s = shard_map_shards(&stored->map, &n);
+
+	for (size_t i = 0; i < n; i++)
+		moved += !have_common_address(s[i].addresses, shard_map_shard(&readdressed->map, s[i].id)->addresses);
+	has_moved_all |= moved == n;
+	return has_moved_all;
 }
 
 Status

@@ -25,11 +25,13 @@ typedef struct Reply {
 
 typedef struct Round {
 	uint16_t id;
-	bool is_serving;
+	bool is_serving, is_separate_set;
 	Home own; /* with the addresses of shard_addresses */
 	uint64_t version;
 	SharedState shared;
 	OriginalSearch search;
+	const ShardInfo *named; /* by shard_addresses */
+	size_t named_count;
 	Buf answers; /* RejoinAnswer[] */
 	Buf replies; /* Reply *[], as `answers` */
 	Buf tried;   /* Slice[]: the addresses that were asked */
@@ -174,8 +176,8 @@ ask_all(Round *r)
 	if (!r->is_serving)
 		original_search(&r->search, r->search.shard->addresses);
 	KV_TRY(ask_each(r, s, n));
-	KV_TRY(readdress_list(&s, &n));
-	KV_TRY(ask_each(r, s, n));
+	KV_TRY(readdress_list(&r->named, &r->named_count));
+	KV_TRY(ask_each(r, r->named, r->named_count));
 	for (size_t i = 0; i < r->answers.len / sizeof(RejoinAnswer); i++) {
 		const Home *theirs = &answers_of(r, &answers)[i].map;
 
@@ -206,10 +208,12 @@ refuse_waiting(const Round *r, const RejoinFacts *f, const RejoinPlan *plan)
 }
 
 static void
-note_awaited(const ShardInfo *s)
+note_awaited(const RejoinPlan *plan)
 {
-	if (atomic_exchange(&nodestate()->claim_awaits, s != NULL ? s->id : 0) == (s != NULL ? s->id : 0) ||
-		s == NULL)
+	const ShardInfo *s = plan->awaited;
+	uint32_t id = s == NULL ? 0 : home_find(&plan->map, s->name) != NULL ? s->id : CLAIM_AWAITS_NAMED;
+
+	if (atomic_exchange(&nodestate()->claim_awaits, id) == id || s == NULL)
 		return;
 	elog(LOG_LEVEL_WARNING,
 		 "this shard was restored, and shard %.*s does not answer at %.*s. Ranges may have moved there, so "
@@ -287,7 +291,7 @@ carry_out(uint32_t generation, const Round *r, const RejoinFacts *f, RejoinPlan 
 		KV_TRY(map_store(generation, &plan->map, r->version, MAPPER_TIMEOUT_MS));
 	if (plan->stores_map)
 		mapper_report_anew();
-	note_awaited(plan->awaited);
+	note_awaited(plan);
 	return ST_OK;
 }
 
@@ -309,6 +313,9 @@ collect_facts(Round *r, Home *now, RejoinFacts *f)
 						.original = r->search.found    ? ORIGINAL_RUNS
 									: r->search.unsure ? ORIGINAL_UNSURE
 													   : ORIGINAL_ABSENT,
+						.is_separate_set = r->is_separate_set,
+						.named = r->named,
+						.named_count = r->named_count,
 						.wall_ms = clock_wall_ms() };
 	f->answer = answers_of(r, &f->answers);
 	KV_TRY(fs_exists(CLAIM_RESTORED_FILE, &f->is_restored));
@@ -352,6 +359,7 @@ rejoin_round(uint32_t generation, const Home *own, uint16_t id, bool is_serving,
 
 	if (st == ST_OK)
 		st = readdress_map(&r.own);
+	r.is_separate_set = st == ST_OK && readdress_moves_all(own, &r.own);
 	r.search.shard = shard_map_shard(&r.own.map, id);
 	if (st == ST_OK)
 		st = play(generation, &r, &now, &plan);

@@ -444,6 +444,27 @@ some_shards_must_not_serve(void **state)
 }
 
 static void
+a_named_shard_is_awaited(void **state)
+{
+	const ShardInfo newer = { .name = slice_str("s4") };
+	RejoinAnswer a[] = { { .name = slice_str("s1") }, { .name = slice_str("s3") } };
+
+	(void) state;
+	make_history(false);
+	load((int[]){ 0, 1, 1, 1 });
+	for (int i = 0; i < 2; i++) {
+		assert_int_equal(home_copy(&a[i].map, &shard[2].map), ST_OK);
+		home_shard(&a[i].map, 1)->unconfirmed = true;
+	}
+	assert_int_equal(verdict_of((RejoinFacts){ .answer = a, .answers = 2 }), REJOIN_SERVE);
+	assert_int_equal(
+		verdict_of((RejoinFacts){ .answer = a, .answers = 2, .named = &newer, .named_count = 1 }),
+		REJOIN_READ_ONLY);
+	for (int i = 0; i < 2; i++)
+		home_free(&a[i].map);
+}
+
+static void
 the_newer_shared_state_wins(void **state)
 {
 	const SharedVersion coordinator = { 5, .has_numbers = true, .is_coordinator = true };
@@ -481,9 +502,8 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(sources_have_deleted_their_copies),
-		cmocka_unit_test(sources_keep_their_copies),
-		cmocka_unit_test(some_shards_must_not_serve),
+		cmocka_unit_test(sources_have_deleted_their_copies), cmocka_unit_test(sources_keep_their_copies),
+		cmocka_unit_test(some_shards_must_not_serve),        cmocka_unit_test(a_named_shard_is_awaited),
 		cmocka_unit_test(the_newer_shared_state_wins),
 	};
 
