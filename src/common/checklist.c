@@ -481,7 +481,7 @@ kind_of_clients_is_named(const Checklist *c, ChecklistFinding *f)
 {
 	enum { AUTO }; /* of the setting */
 
-	advise(f, "kvctl -h %s config set --all redis_clients plain  # or cluster, for clients of Redis Cluster",
+	advise(f, "kvctl -h %s config set redis_clients plain  # or cluster, for clients of Redis Cluster",
 		   c->address);
 	if (c->metric[M_HASHED] != 0 && c->metric[M_SHARDS] > 1 && c->settings->redis_clients == AUTO)
 		report(
