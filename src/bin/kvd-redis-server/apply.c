@@ -4,6 +4,7 @@
  * A mark says that the launcher may have set the caches. Only then does a start without the directive undo that, so
  * that what an operator has set with kvctl stays.
  */
+#include <ctype.h>
 #include <inttypes.h>
 #include <stdlib.h>
 
@@ -149,7 +150,8 @@ apply_connect(const char *store, kv_client **c)
 	int code;
 
 	for (const char *p = socket_path(store); *p != '\0'; p++)
-		uri = text_of("%s%%%02X", uri, (unsigned char) *p);
+		uri = isalnum((unsigned char) *p) ? text_of("%s%c", uri, *p)
+										  : text_of("%s%%%02X", uri, (unsigned char) *p);
 	KV_TRY((Status) kv_open(c, text_of("%s/?sslmode=disable&admin=yes", uri), PROGRAM));
 	kv_set_timeout(*c, TIMEOUT_MS);
 	KV_TRY(fs_read_file(text_of("%s/admin.key", store), PATH_BYTES, &key, &len));
