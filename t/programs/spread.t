@@ -87,7 +87,10 @@ sub keys_by_shard
 sub check_program
 {
 	my ($program) = @_;
-	is(join("\n", uniq $program->said('error'), $program->log =~ /^.*(?:ERR|Error|MOVED|CROSSSLOT).*/mg), '',
+
+	# In a warm shutdown on a busy machine, Celery may see its child's clean exit before that child's last result.
+	my $log = $program->log =~ s/^.*(?:Worker exited prematurely: exitcode 0 .*|raise WorkerLostError\()$//mgr;
+	is(join("\n", uniq $program->said('error'), $log =~ /^.*(?:ERR|Error|MOVED|CROSSSLOT).*/mg), '',
 		sprintf '%s gets no error in %d calls', $program->name, scalar $program->said('ok'));
 	is(join(' ', $program->jobs_not_done, $program->jobs_done_twice), '', '... and runs each job once')
 		if $program->{queue};
