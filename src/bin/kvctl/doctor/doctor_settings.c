@@ -90,6 +90,7 @@ most_common(const Doctor *d, const char *name, const DoctorNode **owner)
 	return best;
 }
 
+/* After a recovery, new nodes outvote the only one that has a value of kvctl config set. So that gets a choice. */
 static void
 advise_value(DoctorFinding *f, const DoctorNode *node, const DoctorSetting *s, const char *value)
 {
@@ -100,10 +101,7 @@ advise_value(DoctorFinding *f, const DoctorNode *node, const DoctorSetting *s, c
 				 s->source);
 	else if (config_is_guard(s->name))
 		snprintf(f->fix, sizeof f->fix, CHECKLIST_EDIT_CONF "%s = '%s'", s->name, value);
-	else if (
-		is_from(
-			s,
-			SOURCE_AUTO_FILE)) /* after a recovery, new nodes outvote the only one that has the chosen value */
+	else if (is_from(s, SOURCE_AUTO_FILE))
 		snprintf(f->fix, sizeof f->fix,
 				 "kvctl -h %s config set %s '%s'  # %sor give all nodes its value, with --all", node->address,
 				 s->name, value, s->needs_restart ? "then restart it; " : "");
