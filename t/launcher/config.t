@@ -98,6 +98,12 @@ $kvd->restart(qw(--databases 1025 --oom-score-adj yes --enable-debug-command no)
 like($kvd->log, qr/only the first 16/, 'more databases get a line in the log');
 like($kvd->ask('SELECT 15', 'SELECT 16'), qr/\A\+OK\r\n-ERR/, '... and a refusal when they are used');
 is_deeply([ $kvd->log =~ /warning: (\S+) is not applied/g ], ['oom-score-adj'], 'what is not applied gets a warning');
+for ([ Exo => 'xE' ], [ KAc => 'AK' ], [ Em => 'Em' ]) {
+	my ($given, $applied) = @$_;
+	$kvd->restart('--notify-keyspace-events', $given);
+	is(get($kvd, 'notify-*')->{'notify-keyspace-events'}, $applied, "the server starts with the events $given");
+	like($kvd->log, qr/warning: notify-keyspace-events is not applied for/, '... and warns of those that never come');
+}
 
 $kvd->stop;
 $kvd->{pid} = start_command({}, $kvd->command(qw(--logfile log)));

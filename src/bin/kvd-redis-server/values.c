@@ -12,6 +12,9 @@
 #define SCRIPT_MS_LEAST 5000 /* kvd's default, which no directive lowers: Redis ends no script at its limit */
 #define OUTPUT_CLASSES 3
 #define OUTPUT_WORDS 4 /* of each: its name, two sizes and a time */
+#define MISSING_EVENTS                                                                                       \
+	"notify-keyspace-events is not applied for the letters m, o and c, because kvd sends no events "         \
+	"keymiss, overwritten and type_changed. Make sure that no program waits for them.\n"
 
 Status
 parse_choice(const Directive *d, Value *v)
@@ -109,7 +112,7 @@ parse_save(const Directive *d, Value *v)
 Status
 parse_events(const Directive *d, Value *v)
 {
-	static const char letters[] = "KEg$lshzxetdnmA";
+	static const char letters[] = "KEg$lshzxetdnmAoc";
 	static const char *const classes[] = { "keyspace", "keyevent", "generic", "string",  "list",
 										   "set",      "hash",     "zset",    "expired", "evicted",
 										   "stream",   "module",   "new",     "keymiss" };
@@ -118,6 +121,8 @@ parse_events(const Directive *d, Value *v)
 	(void) d;
 	if (given[strspn(given, letters)] != '\0')
 		return status_fail(ST_USAGE, "the value may have only the letters %s", letters);
+	if (strpbrk(given, "moc") != NULL)
+		options.not_applied = text_of("%s%s", options.not_applied, MISSING_EVENTS);
 	v->text = "";
 	for (size_t i = 0; i < sizeof classes / sizeof *classes; i++)
 		if (strchr(given, letters[i]) != NULL)
