@@ -344,10 +344,13 @@ tell_what_next(const char *shown)
 			   "(port, addresses)\n"
 			   "  other nodes:      they join with empty directories: kvctl cluster add (doc/backup.md)\n",
 			   shown, shown, shown, shown);
-	printf("  users:            passwords and permissions are as they were then, so repeat later changes\n"
-		   "  backups:          name a new folder now, also in cron jobs and archive services: the old one "
-		   "takes none of this cluster\n"
-		   "Stop the old server before clients use this one: from now on the two differ.\n");
+	/* A shard takes the users of the others, and the backup folder of its set continues. */
+	if (todo.apart || !fs_is_file(CLAIM_RESTORED_FILE))
+		printf(
+			"  users:            passwords and permissions are as they were then, so repeat later changes\n"
+			"  backups:          name a new folder now, also in cron jobs and archive services: the old one "
+			"takes none of this cluster\n");
+	printf("Stop the old server before clients use this one: from now on the two differ.\n");
 }
 
 static void
@@ -370,7 +373,7 @@ tell_about_shard(void)
 	printf("This is one of several shards. It serves nothing while its original runs, and replaces an "
 		   "original that has stopped.\n"
 		   "It takes writes once the other shards have answered. If their users and limits are newer, they "
-		   "apply.\n"
+		   "apply. If you restore all shards, repeat later changes of passwords and permissions.\n"
 		   "  only to look at it:        restore it with --apart\n"
 		   "  all shards on other hosts: set shard_addresses on each (doc/recovery.md)\n");
 }

@@ -120,6 +120,7 @@ for my $name ($shards->names) {
 	mkdir $node->dir or die "mkdir: $!\n";
 	spew($node->dir . '/kvd.conf', slurp($node->dir . '.lost/kvd.conf'));
 	$r = run_command(kvd_bin('kvd'), '-D', $node->dir, '--restore', "$folder/$name");
+	like($r->{out}, qr/\A(?!.*name a new folder).*one of several shards/s, 'the backup folder of a set continues');
 	is($r->{code}, 0, "restore of shard $name") or diag $r->{err};
 }
 $_->start for $shards->nodes;
