@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "backend/audit.h"
 #include "backend/collection.h"
 #include "common/config.h"
 #include "common/elog.h"
@@ -51,6 +52,7 @@ ask_for_dump(RespClient *k, const char *how)
 	const Slice words[] = { slice_str(how), slice_of(changes, changes_len),
 							slice_of(snapshot, snapshot_len) };
 
+	audit("request dump", slice_str(how), ST_OK);
 	wal_sync_below(kvstore_applied()); /* the dump would wait for that */
 	return resp_launcher_forward(k, words, sizeof words / sizeof *words);
 }
@@ -181,6 +183,7 @@ cmd_shutdown(RespClient *k, const RespRequest *r)
 	if (!config.redis_only)
 		return resp_error(k, "ERR SHUTDOWN needs the setting redis_only: stop this node with kvctl stop");
 	elog(LOG_LEVEL_LOG, "a client has sent SHUTDOWN");
+	audit("shutdown", slice_str(dump), ST_OK);
 	if (launcher != NULL)
 		st = ask_launcher_to_stop(k, dump);
 	else
