@@ -128,7 +128,8 @@ sub in_image
 	local %ENV = (%ENV, PATH => "$bin:$ENV{PATH}", %$variables);
 	$s->{pid} = start_command({ out => $s->{log}, err => $s->{log} }, 'sh',
 		"$FindBin::Bin/../../contrib/container/redis-entrypoint", $s->command('--save', '', @args));
-	poll_until(sub { -e $s->{log} && $s->log =~ /Ready to accept|cannot be read|not supported/ }, 120, sub { $s->log });
+	poll_until(sub { -e $s->{log} && $s->log =~ /Ready to accept|cannot be read|not supported|is empty\./ },
+		120, sub { $s->log });
 	my $answers = $s->log =~ /Ready/ ? $s->ask('GET k', 'AUTH a-long-secret', 'FLUSHDB') : 'refused';
 	$s->stop;
 	return $answers;
@@ -147,4 +148,32 @@ is(in_image({ $_ => "$bin/none" }, 'redis-server'), 'refused', "$_ is not droppe
 	for qw(REDIS_PASSWORD_FILE REDIS_ACLFILE);
 like(in_image({ REDIS_DISABLE_COMMANDS => 'FLUSHALL,FLUSHDB' }, 'redis-server'), qr/unknown command 'FLUSHDB'/,
 	'REDIS_DISABLE_COMMANDS');
+spew("$bin/empty", "\n");
+is(in_image({ REDIS_PASSWORD_FILE => "$bin/empty", REDIS_PASSWORD => 'x' }, 'redis-server'), 'refused',
+	'an empty password file does not open the server');
+like(in_image({ REDIS_PASSWORD_FILE => "$bin/empty", ALLOW_EMPTY_PASSWORD => 'yes' }, 'redis-server'), qr/\A\$-1/,
+	'... unless that is wanted');
+
+# The entry point's exit code and messages in the folder `data`, with a server that ends at once.
+my ($data, $volume, $stub) = map { mkdir "$bin/$_"; "$bin/$_" } qw(data volume stub);
+symlink '/bin/true', "$stub/redis-server";
+
+sub entry_says
+{
+	my ($variable, @args) = @_;
+	my $r = run_command('env', '-C', $data, "PATH=$bin:$ENV{PATH}", $variable, 'sh',
+		"$FindBin::Bin/../../contrib/container/redis-entrypoint", "$stub/redis-server", @args);
+	return "$r->{code} $r->{err}";
+}
+like(entry_says($_), qr/\A1 \Q$_\E is not supported/, "$_ makes no empty primary")
+	for qw(REDIS_REPLICATION_MODE=slave VALKEY_REPLICATION_MODE=replica);
+like(entry_says($_), qr/\A0 warning: \w+ is not applied/, "$_ gets a warning")
+	for qw(REDIS_TLS_ENABLED=yes VALKEY_PORT_NUMBER=7000);
+is(entry_says($_), '0 ', "$_ gets none") for qw(REDIS_REPLICATION_MODE=master REDIS_TLS_ENABLED=no REDIS_DATA_DIR=.);
+like(entry_says("REDIS_DATA_DIR=$volume"), qr/\A0 warning: .*does not use/, "Bitnami's volume gets a warning");
+mkdir "$volume/appendonlydir";
+like(entry_says("REDIS_DATA_DIR=$volume"), qr/\A1 .*would not be loaded/, '... and a refusal if only it has data');
+is(entry_says("REDIS_DATA_DIR=$volume", @$_), '0 ', "... but not with $_->[0]") for [ '--dir', $volume ], ['a.conf'];
+mkdir "$data/kvd-data";
+like(entry_says("REDIS_DATA_DIR=$volume"), qr/\A0 warning/, '... nor for a server that has run before');
 done_testing;
