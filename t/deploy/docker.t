@@ -35,6 +35,8 @@ $guest->until(map {"curl -f localhost:$_/readyz"} 7400 .. 7402);
 my ($password) = $guest->ok('... and its commands', @others) =~ /(\S+)\n\z/;
 is($guest->must("REDISCLI_AUTH='$password' redis-cli -p 740$_ --user app incr n"), $_ + 1 . "\n", "port 740$_ writes")
 	for 0 .. 2;
+like($guest->ok('a setting for all nodes', recipe('contrib/container/README.md', 'set --all')),
+	qr/\A(?:n\d\t1h\t.*\n){3}\z/, '... reaches each');
 $guest->ok("a node's backup is on a volume", recipe('contrib/container/README.md', 'user add backup'),
 	'docker exec kvd-n2-1 kvctl backup /backups/1 --verify');
 $guest->ok('... and is restored', 'export COMPOSE_FILE=contrib/container/compose.yaml',

@@ -62,4 +62,16 @@ my @advised = grep { $advised{$_} } config('list')->{out} =~ /^(\w+)\t/mg;
 cmp_ok(scalar @advised, '>', 30, 'the manual advises --all for many settings');
 is(join(' ', grep { config('reset', $_)->{code} != 0 } @advised), '', '... and clients may change each of them');
 $set->end;
+
+{
+	local $ENV{KVD_SCRIPT_TIMEOUT} = '6s';
+	my $node = Kvd::Test->new('overridden');
+	$node->start;
+	for my $all ([], ['--all']) {
+		$r = $node->kvctl(qw(config set script_timeout 7s), @$all);
+		like("$r->{code} $r->{err}", qr/\A0 .*its environment overrides it/, "set @$all warns if a variable wins");
+		is($node->kvctl(qw(config set spare_backends 3), @$all)->{err}, '', '... and only then');
+	}
+	$node->stop;
+}
 done_testing;

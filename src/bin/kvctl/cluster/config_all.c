@@ -8,9 +8,13 @@
 
 #include "terminal/answer_table.h"
 #include "common/config.h"
+#include "common/slice_take.h"
 #include "member_view.h"
 
 #define MISSED_NAMED 8
+
+/* The first fields of a setting in a node's answer. */
+enum { NAME, VALUE, UNIT, SOURCE, RESTART, FIELDS };
 
 typedef struct Round {
 	Ctl *ctl;
@@ -38,11 +42,26 @@ config_ask(kv_client *node, ConfigAction action, const char *name, const char *v
 	}
 }
 
+void
+config_warn_if_overridden(Ctl *ctl, const char *node, const kv_value *text)
+{
+	char warning[MEMBER_NAME_TEXT + STATUS_DETAIL_MAX];
+	Slice rest = slice_of(text->data, text->len), source = { 0 };
+
+	for (int field = NAME; field <= SOURCE; field++)
+		source = slice_take_until(&rest, '\t');
+	if (!slice_eq(source, slice_str("environment")) && !slice_eq(source, slice_str("command line")))
+		return;
+	snprintf(warning, sizeof warning,
+			 "%s has stored the value, but its %.*s overrides it. Remove the setting there, and restart",
+			 node, (int) source.len, (const char *) source.data);
+	ctl_warn(ctl, warning);
+}
+
 static void
 put_row(Round *r, const char *node, kv_value *text)
 {
 	static const char *const columns[] = { "node", "value", "source", "restart" };
-	enum { NAME, VALUE, UNIT, SOURCE, RESTART, FIELDS };
 	Table t = { .names = FIELDS, .next = text->data }; /* this answer has no heading */
 	bool has_row = t.next != NULL && table_next(&t);
 
@@ -91,6 +110,8 @@ ask_node(void *arg, const char *name, kv_client *node, Status st)
 		return;
 	if (st == ST_OK)
 		st = (Status) config_ask(node, r->action, r->name, r->value, &text);
+	if (st == ST_OK && r->action == ACTION_SET)
+		config_warn_if_overridden(r->ctl, name, &text);
 	if (st == ST_OK)
 		put_row(r, name, &text);
 	else
