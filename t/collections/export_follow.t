@@ -117,7 +117,7 @@ is(join(' ', sort keys %{ decode_json($way->printed) }), 'keys rounds time_ms', 
 
 say_why('kvctl deletes nothing without --replace.');
 in_redis('SELECT 2', 'SET theirs 1');
-refuses(way(), [], qr/\A4 .* has \d+ keys already; add --replace/, 'a Redis with keys');
+refuses(way(), [], qr/\A4 .* has \d+ keys already; empty it or add --replace/, 'a Redis with keys');
 if (has_terminal()) {
 	my $r = on_terminal({ answer => "n\n" }, way()->command('--replace'));
 	like("$r->{code} $r->{screen}", qr/\A1 .*This deletes \d+ keys .* \d+ other client.*nothing was done/s,

@@ -28,6 +28,7 @@ my @MACHINES = ('ip link add lan up type bridge', 'ip address add 10.9.0.1/24 de
 		"ip -n db$_ address add 10.9.0.$_/24 dev eth0", "ip -n db$_ link set eth0 up", "ip -n db$_ link set lo up")
 } 2, 3);
 my @LOGIN = grep { !/\Akvctl/ } split /\n/, step('export KVD_HOST');
+my ($RESTORE) = slurp("$TREE/doc/recovery.md") =~ /`(sudo [^`]* --restore BACKUPS)`/ or die "no recipe for a restore\n";
 my $SETTINGS = join '', map {" -c $_=$Kvd::Guest::SETTINGS{$_}"} sort keys %Kvd::Guest::SETTINGS;
 
 my $guest = Kvd::Guest->start(files => [ build_packages() ]);
@@ -35,6 +36,17 @@ $guest->must(@MACHINES, (map {"echo 10.9.0.$_ db$_ >>/etc/hosts"} 1 .. 3), 'cp /
 	"ssh-keygen -q -t ed25519 -N '' -f .ssh/id_ed25519", 'cat .ssh/*.pub >>.ssh/authorized_keys',
 	'echo StrictHostKeyChecking no >.ssh/config');
 $guest->ok('the packages start a server', step('apt install'), 'kvctl ping');
+is($guest->run('systemctl is-enabled kvd-export')->{out}, "disabled\n", '... but no export');
+$guest->ok('... and have a script that can be run', 'test -x /usr/share/doc/kvd/contrib/etcd-export');
+
+$guest->must('ln -s /usr/bin/redis-check-rdb redis-server', './redis-server --port 7000 --save "" --daemonize yes');
+$guest->write_file('/etc/kvd/export.env', "TARGET=redis://localhost:7000\nOPTIONS=--replace\n");
+$guest->must('systemctl start kvd-export');
+is($guest->until('systemctl is-failed kvd-export'), "failed\n", 'the export refuses --replace, and is not repeated');
+$guest->must('sed -i "s/--replace/--timeout 60s/" /etc/kvd/export.env', 'systemctl start kvd-export');
+ok($guest->until('redis-cli -p 7000 exists kvd:export | grep 1'), '... and runs without it');
+$guest->must('systemctl stop kvd-export', 'redis-cli -p 7000 shutdown');
+
 $guest->ok('the bundles', step('setup new prod db1') =~ s/\n/$SETTINGS/r);
 like($guest->run('kvctl setup install prod/n2.bundle')->{err}, qr/not this machine/, "another machine's is refused");
 $guest->ok('the first node', step('scp prod'), 'systemctl is-active kvd');
@@ -73,7 +85,7 @@ like($guest->must('redis-cli -s /run/kvd/kvd.sock auth app wrong'), qr/WRONGPASS
 like($guest->until('grep app /var/log/kvd/audit.log'), qr/login/, '... and an audit log');
 
 $guest->must('kvctl stop -D /srv/n2', 'systemctl stop kvd', 'mv /var/lib/kvd /var/lib/kvd.lost', 'cp prod/n1.bundle .');
-$guest->ok('the service is restored', step('--restore'));
+$guest->ok('the service is restored', $RESTORE =~ s{BACKUPS}{/srv/kvd-backups}r);
 is($guest->until(@LOGIN, 'kvctl get visits'), 2, '... with its data, TLS and users');
 $guest->stop;
 done_testing;

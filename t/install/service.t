@@ -94,10 +94,11 @@ SKIP: {
 }
 
 # kvctl's messages advise --replace, and a service starts again at each boot.
-my ($guard) = slurp($unit_file =~ s/kvd(?=\.service)/kvd-export/r) =~ s/\\\n/ /gr =~ /^ExecStartPre=(.*)$/m;
-my @guard = ('sh', '-c', ($guard // '') =~ s/\$\$/\$/gr);
-is(run_command('env', 'OPTIONS=-u kv://db1/', @guard)->{code}, 0, 'the unit for export --follow takes options');
-is(run_command('env', 'OPTIONS=-u kv://db1/ --replace', @guard)->{code}, 2, '... but not --replace');
+my ($guard) = slurp($unit_file =~ s/kvd(?=\.service)/kvd-export/r) =~ s/\\\n/ /gr =~ /^ExecStart=(.*)$/m;
+my @guard = ('sh', '-c', ($guard // '') =~ s/\$\$/\$/gr =~ s{/usr/bin/kvctl}{echo}r);
+is(run_command('env', 'TARGET=there', 'OPTIONS=-u kv://db1/', @guard)->{out}, "export there --follow -u kv://db1/\n",
+	'the unit for export --follow takes options');
+is(run_command('env', 'OPTIONS=-u kv://db1/ --replace', @guard)->{code}, 4, '... but not --replace');
 
 # 5. The unit's settings apply to a directory that was prepared by hand.
 spew("$dir/password", "long enough\n");

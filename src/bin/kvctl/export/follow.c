@@ -27,7 +27,7 @@
 #define TRANSACTION_BYTES ((size_t) 256 << 20)
 #define CHANGES_BYTES ((size_t) 1 << 30)
 
-#define AGAIN "to copy kvd again, add --replace, which deletes Redis' data first"
+#define AGAIN "to copy kvd again, empty Redis or add --replace, which deletes Redis' data first"
 
 typedef struct Pace {
 	uint64_t next_ms;   /* no round begins before */
@@ -229,7 +229,7 @@ plan_deletion(Follow *f, bool replaces, const char *why, uint64_t *doomed)
 	if (!replaces && sum > 0)
 		return status_fail(ST_FOREIGN,
 						   "Redis at %s has %" PRIu64
-						   " key%s already; add --replace, which deletes Redis' data first",
+						   " key%s already; empty it or add --replace, which deletes Redis' data first",
 						   e->address.shown, sum, sum == 1 ? "" : "s");
 	KV_TRY(clients_check(f));
 	buf_clear(&f->loaded);
