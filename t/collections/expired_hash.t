@@ -169,7 +169,11 @@ for my $which ('the first', 'a further') {
 	is(ask('MULTI; SET x 1; EXEC'), '+OK +QUEUED *-1', "WATCH notices $which one");
 }
 ask('WATCH k');
-$clocks->jump(($r->call(qw(HPTTL k FIELDS 1 f3))->[0] + 1) / 1000);
+my $deadline_ms = $r->call(qw(HPEXPIRETIME k FIELDS 1 f3))->[0];
+$clocks->jump($r->call(qw(HPTTL k FIELDS 1 f3))->[0] / 1000);
+# The node's clock may be slewing, and then falls short of the jump by up to 50 ms.
+poll_until(sub { my ($s, $us) = @{ $r->call('TIME') }; $s * 1000 + int($us / 1000) > $deadline_ms }, 60,
+	'the deadline');
 is(ask('MULTI; HINCRBY k f3 1; EXEC'), '+OK +QUEUED *-1', '... at once if the transaction names it');
 is(ask('WATCH k; MULTI; HINCRBY k f3 1; EXEC'), '+OK +OK +QUEUED *1 :1', '... and the next try commits');
 
