@@ -18,7 +18,7 @@ plan skip_all => Kvd::Browser->missing if Kvd::Browser->missing;
 plan skip_all => 'MkDocs is not installed' if !grep { -x "$_/mkdocs" } split /:/, $ENV{PATH};
 
 my $site = test_dir() . '/html';
-delete @ENV{qw(MAKEFLAGS MFLAGS MAKELEVEL)};
+delete @ENV{qw(MAKEFLAGS MFLAGS MAKELEVEL SANITIZE)};
 my $make = run_command(qw(make -s -C), "$FindBin::Bin/../..", 'html', 'BUILD=' . test_dir());
 is($make->{code}, 0, 'make html') or diag $make->{err};
 

@@ -78,7 +78,7 @@ is($quick->text(VALUES), join('; ', map {"put s/$_="} 1 .. VALUES),
 SKIP: {
 	my ($kb) = (eval { slurp("/proc/$pid/status") } // '') =~ /^RssAnon:\s+(\d+)/m;
 	skip 'no figure of private memory, or a sanitizer keeps what is freed', 1
-		if !$kb || slurp("/proc/$pid/maps") =~ /asan/;
+		if !$kb || kvd_bin('kvd') =~ /address|thread/;
 	cmp_ok($kb * 1024, '<', VALUES / 2 * MB, '... and keeps no backlog in memory');
 }
 is($c->compact(0)->{status}, 'OK', '... nor history');
