@@ -114,6 +114,7 @@ for (
 }
 
 note "the image's entry point";
+my $ENTRY_POINT = "$FindBin::Bin/../../contrib/container/redis-entrypoint";
 my $bin = test_dir() . '/image';
 mkdir $bin;
 symlink $LAUNCHER, "$bin/$_" for qw(redis-server valkey-server);
@@ -127,8 +128,8 @@ sub in_image
 	my $s = Kvd::Launcher->new($name);
 	local %ENV = (%ENV, PATH => "$bin:$ENV{PATH}", %$variables);
 	$s->{pid} = start_command({ out => $s->{log}, err => $s->{log} }, 'sh',
-		"$FindBin::Bin/../../contrib/container/redis-entrypoint", $s->command('--save', '', @args));
-	poll_until(sub { -e $s->{log} && $s->log =~ /Ready to accept|cannot be read|not supported|is empty\./ },
+		$ENTRY_POINT, $s->command('--save', '', @args));
+	poll_until(sub { -e $s->{log} && $s->log =~ /Ready to accept|would have no password|not supported/ },
 		120, sub { $s->log });
 	my $answers = $s->log =~ /Ready/ ? $s->ask('GET k', 'AUTH a-long-secret', 'FLUSHDB') : 'refused';
 	$s->stop;
@@ -153,16 +154,27 @@ is(in_image({ REDIS_PASSWORD_FILE => "$bin/empty", REDIS_PASSWORD => 'x' }, 'red
 	'an empty password file does not open the server');
 like(in_image({ REDIS_PASSWORD_FILE => "$bin/empty", ALLOW_EMPTY_PASSWORD => 'yes' }, 'redis-server'), qr/\A\$-1/,
 	'... unless that is wanted');
+spew("$bin/secret.conf", "requirepass a-long-secret\n");
+for my $file (qw(empty none)) {
+	my @start = ({ REDIS_PASSWORD_FILE => "$bin/$file" }, 'redis-server');
+	like(in_image(@start, @$_), qr/\A-NOAUTH.*\n\+OK/, "the password file `$file` is not needed with $_->[0]")
+		for [qw(--requirepass a-long-secret)], [ '--include', "$bin/secret.conf" ],
+		[qw(--user default on >a-long-secret ~* &* +@all)];
+	like(in_image(@start, '--requirepass', ''), qr/\A\$-1/, '... nor if the command wants no password');
+	is(in_image(@start, qw(--user app on >a-long-secret ~* &* +@all)), 'refused', '... but with only another user');
+}
 
 # The entry point's exit code and messages in the folder `data`, with a server that ends at once.
 my ($data, $volume, $stub) = map { mkdir "$bin/$_"; "$bin/$_" } qw(data volume stub);
-symlink '/bin/true', "$stub/redis-server";
+symlink '/bin/true', "$stub/$_" for qw(redis-server redis-cli);
+is(run_command('env', 'REDIS_ACLFILE=users.acl', 'sh', $ENTRY_POINT, "$stub/redis-cli")->{code}, 0,
+	"the server's variables do not stop a client");
 
 sub entry_says
 {
 	my ($variable, @args) = @_;
 	my $r = run_command('env', '-C', $data, "PATH=$bin:$ENV{PATH}", $variable, 'sh',
-		"$FindBin::Bin/../../contrib/container/redis-entrypoint", "$stub/redis-server", @args);
+		$ENTRY_POINT, "$stub/redis-server", @args);
 	return "$r->{code} $r->{err}";
 }
 like(entry_says($_), qr/\A1 \Q$_\E is not supported/, "$_ makes no empty primary")

@@ -204,18 +204,32 @@ serve(const char *store, const Words *settings, int requests_fd)
 	return st;
 }
 
+/* A secret that has not reached the container must not leave the server open. */
+static Status
+check_logins(void)
+{
+	const char *why = getenv("KVD_REDIS_PASSWORD_MISSING");
+	Accounts accounts;
+
+	KV_TRY(acl_accounts(&accounts));
+	if (why == NULL || !accounts.is_open || options.password.origin != NULL)
+		return ST_OK;
+	return status_fail(ST_BAD_SETTING,
+					   "%s, so the server would have no password. If you want none, add --requirepass \"\".",
+					   why);
+}
+
 static Status
 run(void)
 {
 	Words settings = { 0 };
-	Accounts accounts;
 	const char *store;
 	bool has_pidfile;
 	int requests_fd;
 	Status st;
 
 	forget_client_logins();
-	KV_TRY(acl_accounts(&accounts));
+	KV_TRY(check_logins());
 	KV_TRY(translate(&settings));
 	KV_TRY(store_become_owner());
 	KV_TRY(log_open(is_daemon(), &settings));
@@ -254,11 +268,9 @@ report_failure(void)
 static int
 check(int argc, char **argv)
 {
-	Accounts accounts;
-
 	config_init();
 	if (directives_set_defaults() == ST_OK && conf_read_arguments(argc, argv) == ST_OK &&
-		acl_accounts(&accounts) == ST_OK)
+		check_logins() == ST_OK)
 		return EXIT_SUCCESS;
 	(void) fprintf(stderr, PROGRAM ": %s\n", status_detail());
 	return EXIT_FAILURE;
