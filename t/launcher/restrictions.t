@@ -129,7 +129,7 @@ sub in_image
 	local %ENV = (%ENV, PATH => "$bin:$ENV{PATH}", %$variables);
 	$s->{pid} = start_command({ out => $s->{log}, err => $s->{log} }, 'sh',
 		$ENTRY_POINT, $s->command('--save', '', @args));
-	poll_until(sub { -e $s->{log} && $s->log =~ /Ready to accept|would have no password|not supported/ },
+	poll_until(sub { -e $s->{log} && $s->log =~ /Ready to accept|no directive sets a password|not supported/ },
 		120, sub { $s->log });
 	my $answers = $s->log =~ /Ready/ ? $s->ask('GET k', 'AUTH a-long-secret', 'FLUSHDB') : 'refused';
 	$s->stop;
@@ -160,8 +160,8 @@ for my $file (qw(empty none)) {
 	like(in_image(@start, @$_), qr/\A-NOAUTH.*\n\+OK/, "the password file `$file` is not needed with $_->[0]")
 		for [qw(--requirepass a-long-secret)], [ '--include', "$bin/secret.conf" ],
 		[qw(--user default on >a-long-secret ~* &* +@all)];
-	like(in_image(@start, '--requirepass', ''), qr/\A\$-1/, '... nor if the command wants no password');
-	is(in_image(@start, qw(--user app on >a-long-secret ~* &* +@all)), 'refused', '... but with only another user');
+	is(in_image(@start, '--requirepass', ''), 'refused', '... but if the command has read nothing from it');
+	is(in_image(@start, qw(--user app on >a-long-secret ~* &* +@all)), 'refused', '... or has only another user');
 }
 
 # The entry point's exit code and messages in the folder `data`, with a server that ends at once.

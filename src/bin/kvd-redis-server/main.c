@@ -204,7 +204,10 @@ serve(const char *store, const Words *settings, int requests_fd)
 	return st;
 }
 
-/* A secret that has not reached the container must not leave the server open. */
+/*
+ * A secret that has not reached the container must not leave the server open. An empty requirepass is no consent,
+ * because --requirepass "$(cat FILE)" gives just that.
+ */
 static Status
 check_logins(void)
 {
@@ -212,10 +215,10 @@ check_logins(void)
 	Accounts accounts;
 
 	KV_TRY(acl_accounts(&accounts));
-	if (why == NULL || !accounts.is_open || options.password.origin != NULL)
+	if (why == NULL || !accounts.is_open)
 		return ST_OK;
 	return status_fail(ST_BAD_SETTING,
-					   "%s, so the server would have no password. If you want none, add --requirepass \"\".",
+					   "%s, and no directive sets a password. Correct that file, or remove the variable.",
 					   why);
 }
 
