@@ -189,10 +189,14 @@ subtest 'CONFIG SET leaves alone what kvctl has set' => sub {
 	$s->stop;
 	like($s->start->log, qr/user app differed from the directives/, 'a start says whom it resets');
 	like($kvctl->('limit'), qr/\t2\tquota\t/, '... and leaves the quota');
+	unlink "$s->{dir}/dump.rdb";
+	mkdir "$s->{dir}/dump.rdb" or die "cannot block the dump: $!\n";
+	$s->client->call('SAVE');
+	rmdir "$s->{dir}/dump.rdb";
 	$s->client->call($_) for qw(SAVE BGSAVE);
 	run_command(qw(redis-cli -p), $s->{port}, qw(shutdown nosave));
-	is_deeply([ slurp($ENV{KVD_AUDIT_LOG}) =~ /"action":"(?:request dump|shutdown)","object":"(\w+)"/g ],
-		[qw(SAVE BGSAVE nosave)], 'requests for a dump and for a stop are audited');
+	is_deeply([ slurp($ENV{KVD_AUDIT_LOG}) =~ /"action":"(?:request dump|shutdown)","object":"(\w+)","result":"(\w+)"/g ],
+		[qw(SAVE BAD_REQUEST SAVE OK BGSAVE OK nosave OK)], 'requests for a dump and for a stop are audited');
 	$s->stop;
 };
 done_testing;

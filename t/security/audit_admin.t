@@ -45,6 +45,8 @@ SKIP: {
 my $other = Kvd::Redis->new($node->port);
 $c->ask([ qw(CLIENT KILL ID), $other->call(qw(CLIENT ID)) ]);
 like(lines(), qr/\Aboss client kill 127\.0\.0\.1:\d+ OK\z/, 'CLIENT KILL');
+$c->ask(['SHUTDOWN']);
+is(lines(), 'boss shutdown default BAD_REQUEST', 'a SHUTDOWN that is refused');
 
 $node->append_conf(audit_keys => '* plain: salary:*');
 run_command(kvd_bin('kvctl'), '-D', $node->dir, 'reload');

@@ -51,10 +51,15 @@ ask_for_dump(RespClient *k, const char *how)
 	size_t snapshot_len = integer_format((int64_t) shard_version(kvstore_applied()), snapshot);
 	const Slice words[] = { slice_str(how), slice_of(changes, changes_len),
 							slice_of(snapshot, snapshot_len) };
+	char answer[LAUNCHER_ANSWER_MAX];
+	Status st;
 
-	audit("request dump", slice_str(how), ST_OK);
 	wal_sync_below(kvstore_applied()); /* the dump would wait for that */
-	return resp_launcher_forward(k, words, sizeof words / sizeof *words);
+	st = resp_launcher_ask(words, sizeof words / sizeof *words, answer);
+	audit("request dump", slice_str(how), st);
+	if (st == ST_OK)
+		return resp_simple(k, answer);
+	return answer[0] != '\0' ? resp_error(k, "%s", answer) : resp_refuse(k, st);
 }
 
 static Status
@@ -180,10 +185,10 @@ cmd_shutdown(RespClient *k, const RespRequest *r)
 		else if (!resp_is_word(r->arg[i], "now") && !resp_is_word(r->arg[i], "force"))
 			return resp_error(k, "ERR syntax error");
 	}
+	audit("shutdown", slice_str(dump), config.redis_only ? ST_OK : ST_BAD_REQUEST);
 	if (!config.redis_only)
 		return resp_error(k, "ERR SHUTDOWN needs the setting redis_only: stop this node with kvctl stop");
 	elog(LOG_LEVEL_LOG, "a client has sent SHUTDOWN");
-	audit("shutdown", slice_str(dump), ST_OK);
 	if (launcher != NULL)
 		st = ask_launcher_to_stop(k, dump);
 	else

@@ -8,7 +8,6 @@
 #include "ipc/childsig.h"
 #include "port/child.h"
 #include "port/net.h"
-#include "resp_answer.h"
 
 #define LOOK_MS 200 /* a signal to stop may come just before the sleep */
 
@@ -47,15 +46,4 @@ resp_launcher_ask(const Slice *word, size_t n, char answer[LAUNCHER_ANSWER_MAX])
 		st = await_answer(ends[0], answer);
 	net_close(ends[0]);
 	return st;
-}
-
-Status
-resp_launcher_forward(RespClient *k, const Slice *word, size_t n)
-{
-	char answer[LAUNCHER_ANSWER_MAX];
-	Status st = resp_launcher_ask(word, n, answer);
-
-	if (st == ST_OK)
-		return resp_simple(k, answer);
-	return answer[0] != '\0' ? resp_error(k, "%s", answer) : resp_refuse(k, st);
 }

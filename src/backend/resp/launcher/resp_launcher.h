@@ -14,7 +14,5 @@
  * error. After any other failure the request may still take effect. REQUIRES a launcher, and RESP_BORROWS.
  */
 KV_CHECK Status resp_launcher_ask(const Slice *word, size_t n, char answer[LAUNCHER_ANSWER_MAX]);
-/* The same, and the client gets the answer. */
-KV_CHECK Status resp_launcher_forward(RespClient *k, const Slice *word, size_t n);
 
 #endif
