@@ -483,6 +483,7 @@ sub wait_ready
 		sub {
 			my @lines = $self->pid_file;
 			if (@lines >= 6 && $lines[0] == $self->{pid} && $lines[4] eq 'ready') {
+				die "node $self->{name} has the default port: call init, or give it a port\n" if $lines[1] == 7400;
 				$self->{port} = $ENV{TEST_TLS} ? Kvd::Tls::house_tunnel($lines[1]) : $lines[1];
 				return 1;
 			}

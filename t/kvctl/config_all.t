@@ -8,6 +8,7 @@ use Test::More;
 use FindBin;
 use lib "$FindBin::Bin/..";
 use Kvd::Production;
+use Kvd::Redis;
 use Kvd::Story::Set;
 use Kvd::Test;
 
@@ -65,13 +66,17 @@ $set->end;
 
 {
 	local $ENV{KVD_SCRIPT_TIMEOUT} = '6s';
+	local $ENV{KVD_NOTIFY_KEYSPACE_EVENTS} = 'keyevent,expired';
 	my $node = Kvd::Test->new('overridden');
-	$node->start;
+	$node->init->start;
 	for my $all ([], ['--all']) {
 		$r = $node->kvctl(qw(config set script_timeout 7s), @$all);
 		like("$r->{code} $r->{err}", qr/\A0 .*its environment overrides it/, "set @$all warns if a variable wins");
 		is($node->kvctl(qw(config set spare_backends 3), @$all)->{err}, '', '... and only then');
 	}
+	Kvd::Redis->new($node->port)->call(qw(CONFIG SET notify-keyspace-events KEA));
+	is_deeply([ $node->log =~ /a client has set (\w+), but the server's environment overrides/g ],
+		[qw(script_timeout script_timeout notify_keyspace_events)], 'the log warns, also of CONFIG SET');
 	$node->stop;
 }
 done_testing;

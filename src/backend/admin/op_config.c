@@ -8,6 +8,7 @@
 #include "backend/audit.h"
 #include "backend/slow_log.h"
 #include "common/config_memory.h"
+#include "common/elog.h"
 #include "ipc/childsig.h"
 #include "ipc/nodestate.h"
 #include "ipc/procslot.h"
@@ -81,6 +82,19 @@ check_next_start(const char *name, const char *value)
 					   (unsigned long long) n->memory_limit >> 20);
 }
 
+/* The client is told of success, since the value is stored. Redis' protocol has no way to warn it. */
+static void
+warn_if_overridden(const char *name)
+{
+	ConfigItem item;
+
+	config_item(config_find(name), &item);
+	if (item.source == SOURCE_ENV || item.source == SOURCE_COMMAND_LINE)
+		elog(LOG_LEVEL_WARNING,
+			 "a client has set %s, but the server's %s overrides it: remove the setting there, and restart",
+			 item.name, config_source_name(item.source));
+}
+
 static Status
 set(const char *name, const char *value)
 {
@@ -100,6 +114,8 @@ set(const char *name, const char *value)
 	if (st != ST_OK)
 		return status_prefix(st, "%s is changed in " CONFIG_AUTO_FILE ", but the files cannot be loaded",
 							 name);
+	if (value != NULL)
+		warn_if_overridden(name);
 	return ST_OK;
 }
 
