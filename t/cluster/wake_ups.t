@@ -24,7 +24,7 @@ use constant SLOW_SYNC_MS => 30;
 $ENV{KVD_TEST_NO_PERIODIC_LOOK} = 1; # the notifier's look after a second would count as a reader
 
 my ($cluster, $leader, $spare, $other, $writer);
-my $serial = 0;
+my ($serial, $letter) = (0, 'a');
 
 sub new_value { return ++$serial . 'v' x 2000 }
 sub figure { my ($node, $name) = @_; return $node->client->stats($name)->{$name} }
@@ -32,7 +32,7 @@ sub figure { my ($node, $name) = @_; return $node->client->stats($name)->{$name}
 sub start
 {
 	my ($words, @old) = @_;
-	$cluster = Kvd::Cluster->new(proxy => 0, letter => chr(ord('a') + $serial++ % 26), election => 30_000, steady => 1);
+	$cluster = Kvd::Cluster->new(proxy => 0, letter => $letter++, election => 30_000, steady => 1);
 	for my $node ($cluster->nodes) {
 		local %ENV = (%ENV, @old ? (KVD_BIN => shift @old) : (KVD_TEST_PATHS => $words));
 		$cluster->start_node($node, no_wait => 1);
