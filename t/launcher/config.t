@@ -195,7 +195,8 @@ subtest 'CONFIG SET leaves alone what kvctl has set' => sub {
 	rmdir "$s->{dir}/dump.rdb";
 	$s->client->call($_) for qw(SAVE BGSAVE);
 	run_command(qw(redis-cli -p), $s->{port}, qw(shutdown nosave));
-	is_deeply([ slurp($ENV{KVD_AUDIT_LOG}) =~ /"action":"(?:request dump|shutdown)","object":"(\w+)","result":"(\w+)"/g ],
+	my $audited = slurp($ENV{KVD_AUDIT_LOG});
+	is_deeply([ $audited =~ /"action":"(?:request dump|shutdown)","object":"(\w+)","result":"(\w+)"/g ],
 		[qw(SAVE BAD_REQUEST SAVE OK BGSAVE OK nosave OK)], 'requests for a dump and for a stop are audited');
 	$s->stop;
 };
