@@ -1,6 +1,6 @@
-# git archive --prefix=kvd-0.5.0/ -o kvd-0.5.0.tar.gz HEAD && rpmbuild -ta kvd-0.5.0.tar.gz
+# git archive --prefix=kvd-0.6.0/ -o kvd-0.6.0.tar.gz HEAD && rpmbuild -ta kvd-0.6.0.tar.gz
 Name:           kvd
-Version:        0.5.0
+Version:        0.6.0
 Release:        1%{?dist}
 Summary:        Replicated key-value server
 License:        PostgreSQL

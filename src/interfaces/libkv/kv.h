@@ -52,7 +52,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#define KV_VERSION "0.5.0"
+#define KV_VERSION "0.6.0"
 #define KV_VERSION_NUMBER 500 /* major * 10000 + minor * 100 + patch */
 
 #if defined(__GNUC__)
