@@ -25,6 +25,9 @@ C<cut> breaks what stands and changes no state. C<hold> stops one direction alon
 connected says, C<back> the answers, C<both>. C<delay> (ms) holds back all that passes, C<rate> bounds it,
 0 means not. C<set> returns when it is in force.
 
+C<strand(NAME...)> breaks connections only for the side that made them. The other side notices nothing, and gets what
+was held for it when C<deliver(NAME...)> is called. So a request can arrive after its sender has given up.
+
 For distance, C<delay> is half a round trip, and C<window> is how many bytes may be on their way in one direction of a
 connection (1 MB at first). C<counts(NAME...)> returns a hash with the bytes that have passed C<there> and C<back>, and
 the C<round_trips>: the longest chain of answers in each connection of which each was asked for after the one before had
@@ -155,6 +158,9 @@ sub cut
 	return;
 }
 
+sub strand { my ($self, @names) = @_; $self->ask(map {"strand $_"} @names); return }
+sub deliver { my ($self, @names) = @_; $self->ask(map {"deliver $_"} @names); return }
+
 sub heal
 {
 	my ($self) = @_;
@@ -240,6 +246,8 @@ sub commands
 		%$link = (%$link, map { tr/,/ /r } @settings);
 		$link->{met} = 0 if { @settings }->{hold};
 		break_all($link) if $what eq 'cut' || $link->{state} eq 'reset';
+		strand_all($link) if $what eq 'strand';
+		deliver_stranded($link) if $what eq 'deliver';
 	}
 	return 1;
 }
@@ -280,6 +288,23 @@ sub break_all
 	my ($link) = @_;
 	for my $c (@{ $link->{connections} }) { break_socket($_->{socket}) for @$c }
 	$link->{connections} = [];
+	return;
+}
+
+# The far ends stay open until the next call, since a server may drop the requests of a closed connection.
+sub strand_all
+{
+	my ($link) = @_;
+	break_socket($_->[0]{socket}) for @{ $link->{connections} };
+	$link->{stranded} = [ map { $_->[1] } splice @{ $link->{connections} } ];
+	return;
+}
+
+# What a socket does not take at once is lost, as the rest of a broken connection may be.
+sub deliver_stranded
+{
+	my ($link) = @_;
+	syswrite $_->{socket}, join '', map { $_->[1] } splice @{ $_->{queue} } for @{ $link->{stranded} };
 	return;
 }
 
