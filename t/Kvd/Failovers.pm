@@ -15,7 +15,7 @@ Kvd::Failovers - the production set-up, in which one node survives while its lea
 
 No fault hits the C<survivor>, which is one of the three nodes. It may win an election, and then hands over before the
 next fault. The C<entry> is the node that forwards: the survivor, or with C<sharded> the only node of a second shard.
-Keys with the tag C<TAG> belong to the three nodes.
+All keys belong to the three nodes.
 
 C<inflict> calls its function while the failed leader is still away, and repairs everything before it returns.
 To add a fault, add a row to C<@FAULTS>.
@@ -31,40 +31,34 @@ use Kvd::Redis;
 use Kvd::Shards;
 use Kvd::Test;
 
-use constant TAG => '{b}'; # its slot is in the first half
-
 my @SETTINGS = (pool_backends => 7, wal_keep => '64MB'); # the defaults on a machine with eight CPUs
 
 sub start
 {
 	my ($class, %o) = @_;
-	my $cluster = Kvd::Production->new(election => $o{election}, settings => {@SETTINGS});
+	my $cluster = Kvd::Production->new(election => $o{election}, steady => 1, settings => {@SETTINGS});
 	my $self = bless { cluster => $cluster, map { ($_ => $cluster->node('n3')) } qw(survivor entry) }, $class;
-	$self->add_shard if $o{sharded};
+	$self->{entry} = new_front($cluster) if $o{sharded};
 	$self->{links} = Kvd::Shards::links($self->nodes);
-	$self->entry->start if $o{sharded};
-	$cluster->start_node($_, no_wait => 1) for $cluster->nodes;
-	$_->wait_ready for $cluster->nodes;
-	$cluster->wait_settled;
-	Kvd::Shards::wait_founded($cluster->wait_leader, $self->nodes) if $o{sharded};
-	$cluster->add_app;
+	$cluster->start;
+	wait_for_channels($cluster->nodes);
+	if ($o{sharded}) {
+		$cluster->administer(qr/already/, qw(shard add front), '127.0.0.1:' . $self->entry->start->port);
+		Kvd::Shards::wait_founded($self->nodes);
+	}
 	poll_until(sub { eval { Kvd::Redis->new($self->entry->port) } }, $cluster->patience, sub {"a login: $@"});
-	wait_for_channels($self->nodes);
+	wait_for_channels($self->entry);
 	$self->other_leader;
 	return $self;
 }
 
-sub add_shard
+sub new_front
 {
-	my ($self) = @_;
-	my ($cluster, $port) = ($self->cluster, keep_port());
-	my %shards = (redis_clients => 'plain',
-		shards => 'back=' . join(',', map { '127.0.0.1:' . $_->port } $cluster->nodes) . " front=127.0.0.1:$port");
-	$_->{settings} = { %shards, shard => 'back' } for $cluster->nodes;
-	$self->{entry} = Kvd::Test->new('front')->init($cluster->admit($port), @SETTINGS, %shards, shard => 'front',
-		port => $port);
-	$self->{entry}{client_port} = $port;
-	return;
+	my ($cluster) = @_;
+	my $port = keep_port();
+	my $node = Kvd::Test->new('front')->init($cluster->admit($port), @SETTINGS, port => $port);
+	$node->{client_port} = $port;
+	return $node;
 }
 
 sub cluster { my ($self) = @_; return $self->{cluster} }

@@ -26,7 +26,6 @@ use JSON::PP qw(encode_json);
 use List::Util qw(pairkeys pairs pairvalues);
 use POSIX ();
 use Time::HiRes qw(sleep);
-use Kvd::Failovers;
 use Kvd::Http;
 use Kvd::Redis;
 use Kvd::Test;
@@ -276,7 +275,7 @@ sub run_client
 	my ($c, $parent) = @_;
 	my ($series, $n) = (1, 0);
 	while (getppid == $parent) {
-		if (!eval { $c->{step}->($c, Kvd::Failovers::TAG . "$c->{name}$series", ++$n); 1 }) {
+		if (!eval { $c->{step}->($c, "{$c->{name}$series}", ++$n); 1 }) {
 			append("$c->{path}.failures", "$c->{name}, step $n: $@");
 			($series, $n, $c->{open}) = ($series + 1, 0, undef);
 			sleep 0.1;
