@@ -21,8 +21,9 @@ C<sentinels>, which are ports. It appends these lines to the file C<report>:
   error TEXT      a call has failed
   paused NUMBER   a call was left out, because the file `pause` exists
 
-C<log> is what the libraries print. In Python, C<every> sets another pause between two calls, in seconds. Celery
+C<log> is what the libraries print. C<every> sets another pause between two calls, in seconds. Celery
 stores C<results> if that is set, and its worker keeps each job for C<countdown> seconds before it runs it.
+BullMQ's worker runs C<concurrency> jobs at a time.
 
 A I<store> first writes C<items> values of C<item_bytes> each. Each call then reads and writes every C<stride>th item
 together, so any cut among its keys lies between keys of one call.
@@ -88,7 +89,7 @@ sub start
 	my ($class, %o) = @_;
 	my $self = bless { %o, map { ($_ => test_dir() . "/$o{name}.$_") } qw(report pause log) }, $class;
 	my $password = $o{password} =~ s/([^\w-])/sprintf '%%%02X', ord $1/ger;
-	$self->{json} = encode_json({ %$self{qw(name password report pause every results countdown)},
+	$self->{json} = encode_json({ %$self{qw(name password report pause every results countdown concurrency)},
 		items => ITEMS, item_bytes => 1500, stride => 200,
 		sentinels => [ map { 0 + $_ } @{ $o{sentinels} } ], url => "rediss://$o{name}:$password\@127.0.0.1:$o{port}" });
 	spew($_, '') for @$self{qw(report log)};

@@ -6,12 +6,12 @@ const sentinels = app.sentinels.map(port => ({ host: '127.0.0.1', port }));
 const say = text => fs.appendFileSync(app.report, `${text}\n`);
 
 async function repeat(call) {
-	for (let number = 1; number < 10000; number++) {
+	for (let number = 1; number < 100000; number++) {
 		if (fs.existsSync(app.pause))
 			say(`paused ${number}`);
 		else
 			await call(number).then(() => say(`ok ${number}`), error => say(`error ${error}`));
-		await sleep(300);
+		await sleep(1000 * (app.every ?? 0.3));
 	}
 }
 
@@ -63,6 +63,7 @@ const programs = {
 	bullmq_worker() {
 		const { Worker } = require('bullmq'), options = { connection: ioredis(patient), name: process.env.STEADY_HOST };
 		const worker = new Worker(name, async job => say(`done ${job.data}`), options).on('error', log);
+		worker.concurrency = app.concurrency ?? 1;
 		process.on('SIGTERM', () => worker.close().then(() => process.exit()));
 	},
 

@@ -11,14 +11,14 @@ Redis.silence_deprecations = true
 def say(text) = File.write(APP['report'], "#{text}\n", mode: 'a')
 
 def repeat
-  (1...10_000).each do |number|
+  (1...100_000).each do |number|
     next say("paused #{number}") if File.exist?(APP['pause'])
     yield number
     say "ok #{number}"
   rescue StandardError => e
     say "error #{e.inspect}"
   ensure
-    sleep 0.3
+    sleep APP['every'] || 0.3
   end
 end
 
