@@ -33,6 +33,7 @@ op_name(OpKind kind)
 	case OP_SHARD: return "shard";
 	case OP_HISTORY: return "history";
 	case OP_MESSAGE: return "message";
+	case OP_NOTE: return "note";
 	}
 	return "?";
 }

@@ -49,3 +49,13 @@ cutoff_refuses(void)
 	cutoff->missed = clock_mono_ns() >= at_ns;
 	return cutoff->missed;
 }
+
+bool
+cutoff_is_fenced(uint64_t gate_from, uint64_t log_end)
+{
+	bool is_for_other_leader = cutoff->since < gate_from || cutoff->since > log_end;
+	bool was_recalled = cutoff->since <= atomic_load(cutoff->fence);
+
+	cutoff->missed |= is_for_other_leader || was_recalled;
+	return cutoff->missed;
+}

@@ -415,7 +415,7 @@ run_group(Reader *r, uint64_t version, uint64_t now_ms, bool wanted, uint32_t *n
 	KV_TRY(judge_group(*r, version, now_ms, n, verdict));
 	for (uint32_t i = 0; i < *n; i++) {
 		KV_TRY(op_decode(r, &op));
-		if (!wanted || verdict->op.status != ST_OK || op.kind == OP_CHECK)
+		if (!wanted || verdict->op.status != ST_OK || op.kind == OP_CHECK || op.kind == OP_NOTE)
 			continue;
 		if (op.kind == OP_DELETE_RANGE) {
 			KV_TRY(effect_of_range(&op, version + i));

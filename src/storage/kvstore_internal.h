@@ -14,6 +14,7 @@
 #include "storage/lease.h"
 #include "storage/lsm.h"
 #include "storage/memtable.h"
+#include "storage/note.h"
 #include "storage/op.h"
 #include "storage/access.h"
 #include "storage/shard.h"
@@ -229,6 +230,7 @@ typedef struct KvShared {
 	Control control; /* postmaster, before fork; constant. Its format is the start's */
 	_Atomic uint32_t control_format; /* as the file has it now: under WAL_APPEND */
 	_Atomic uint32_t level;          /* the cluster's; consensus worker */
+	_Atomic uint64_t note_fences[NOTE_FENCES]; /* note_fence(); any backend raises them */
 	/* -- which ranges this shard has: shard.c. Writers: holder of APPLY, who holds SHARD_TABLE for the table */
 	_Alignas(64) ShardHead shard;
 	_Atomic uint64_t judged;        /* storage/access.h; here, since requests look at both */

@@ -8,6 +8,7 @@
 #include "storage/lease_format.h"
 #include "storage/level.h"
 #include "storage/message.h"
+#include "storage/note.h"
 #include "storage/range.h"
 #include "storage/session.h"
 #include "storage/new_caches.h"
@@ -175,6 +176,8 @@ op_is_sound(const Op *op)
 			   slice_eq(op->key, slice_of("\0shard", 6));
 	case OP_MESSAGE:
 		return message_is_sound(op);
+	case OP_NOTE:
+		return note_is_sound(op);
 	case OP_HISTORY:
 		return history_op_is_sound(op);
 	case OP_LEASE:
@@ -194,6 +197,8 @@ op_level(const Op *op)
 {
 	bool later = op->kind >= OP_CHECK || (op->flags & (OP_AT | OP_REFUSED)) != 0 || op->key.data[0] > KEYSPACE_USER;
 
+	if (op->kind == OP_NOTE)
+		return LEVEL_NOTES;
 	if (op->key.data[0] == KEYSPACE_SYSTEM &&
 		(slice_has_prefix(op->key, slice_of(SHARED_STAMP_KEY, sizeof SHARED_STAMP_KEY - 1)) ||
 		 slice_eq(op->key, slice_of(EMPTIED_KEY, sizeof EMPTIED_KEY - 1))))

@@ -34,7 +34,7 @@ visit_record(const WalRecord *r, RecentVisit visit, void *arg)
 	Op op;
 
 	while (r->header.kind == WAL_WRITE && reader_left(&in) > 0)
-		if (op_decode(&in, &op) != ST_OK || !visit(arg, &op))
+		if (op_decode(&in, &op) != ST_OK || (op.kind != OP_NOTE && !visit(arg, &op)))
 			return false;
 	return true;
 }

@@ -61,6 +61,8 @@ insert_once(const Submission *s, uint64_t time_ms, RecordId *out)
 	if (s->count == 0)
 		return wal_insert(s->generation, WAL_TIME, 0, time_ms, NULL, 0, &out->start, &out->end);
 	KV_TRY(wal_prepare(s->body, s->count, s->fence, &record));
+	if (s->note.len > 0)
+		KV_TRY(wal_prepare_last_op(&record, s->note));
 	if (s->keys != NULL || s->ranges != NULL)
 		return insert_validated(s, &record, out);
 	return wal_insert_at(s->generation, 0, &record, logclock_now(), &out->start, &out->end);

@@ -24,6 +24,9 @@ typedef struct Cutoff {
 	/* A write came too late. The requests after it are refused as well, so that they are sent again in order. */
 	bool missed;
 	uint64_t clock_began_ns;
+	/* Of requests with an id (storage/note.h): their fence, and RequestId.since. Otherwise the fence is NULL. */
+	const _Atomic uint64_t *fence;
+	uint64_t since;
 } Cutoff;
 
 /* Of the client that runs; never NULL. */
@@ -39,6 +42,8 @@ void cutoff_set_at(uint64_t mono_ns);
 void cutoff_now(void);
 /* Call this before a write enters the log. True: it comes too late. */
 bool cutoff_refuses(void);
+/* The same for rule N2. This leader's own log begins at gate_from, and ends at log_end. REQUIRES a fence. */
+bool cutoff_is_fenced(uint64_t gate_from, uint64_t log_end);
 
 static inline uint64_t
 cutoff_at_ns(void)

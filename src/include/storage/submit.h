@@ -41,6 +41,7 @@ typedef struct Submission {
 	struct Ahead *keys;
 	struct RangeCheck *ranges;
 	LimitTicket *ticket; /* with no_sleep: the caller keeps it from one try to the next. It may be NULL */
+	Slice note;          /* an OP_NOTE that follows the body, and that `count` leaves out. It may be empty */
 } Submission;
 
 /* A record in the log. Its positions mean nothing without generation and term (rule G3). */

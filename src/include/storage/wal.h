@@ -221,9 +221,12 @@ typedef struct WalPrepared {
 	Slice body;
 	uint32_t count, crc;
 	WalFence fence;
+	Slice last_op; /* it follows the body, and may be empty */
 } WalPrepared;
 /* BATCH_TOO_LARGE. */
 KV_CHECK Status wal_prepare(Slice body, uint32_t count, WalFence fence, WalPrepared *out);
+/* Add one more operation, without a copy of the body. BATCH_TOO_LARGE. */
+KV_CHECK Status wal_prepare_last_op(WalPrepared *record, Slice op);
 /* As wal_insert(), but only at the position `at` (0: anywhere). CONDITION_FAILED: the log does not end there. */
 KV_CHECK Status wal_insert_at(uint32_t generation, Lsn at, const WalPrepared *record, uint64_t log_time,
                               Lsn *start, Lsn *end);

@@ -128,7 +128,7 @@ begin_write(Pass *p, Reader r)
 	if (op == NULL)
 		return;
 	(void) reader_take(&r, op_header_rest(op));
-	group = op_group_goes_on(&r);
+	group = op_group_goes_on(&r) && op_header_kind(r.p) != OP_NOTE;
 	p->revision += group && op_header_kind(op) == OP_STAMP;
 	p->took_effect = !group && !op_header_reads(op);
 }

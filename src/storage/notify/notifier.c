@@ -402,7 +402,8 @@ match_operations(Slice body, Lsn at)
 			return false;
 		if (op.kind == OP_DELETE_RANGE)
 			match_span(span_of_range(op.key, op.value), &op, at);
-		else if (op.kind != OP_CHECK && (op.kind < OP_STAMP || op.kind > OP_SESSION_CLOSE))
+		else if (op.kind != OP_CHECK && op.kind != OP_NOTE &&
+				 (op.kind < OP_STAMP || op.kind > OP_SESSION_CLOSE))
 			match_span(span_of_key(op_watched_key(&op)), &op, at);
 	}
 	return true;

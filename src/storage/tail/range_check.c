@@ -153,7 +153,7 @@ check_op(RangeCheck *c, uint32_t generation, const uint8_t *op, Lsn at)
 	size_t len = op_header_key_length(op);
 	size_t end_len = op_header_kind(op) == OP_DELETE_RANGE ? op_header_value_length(op) : 0;
 
-	if (op_header_kind(op) == OP_CHECK)
+	if (op_header_kind(op) == OP_CHECK || op_header_kind(op) == OP_NOTE)
 		return ST_OK;
 	if (!wal_ring_fetch(generation, at + op_header_key_offset(op), keys, len + end_len))
 		return ST_NOT_FOUND;

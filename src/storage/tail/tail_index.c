@@ -173,6 +173,8 @@ add_ops(uint32_t generation, const WalHeader *record)
 
 		if (!wal_ring_fetch(generation, at, op, sizeof op))
 			return false;
+		if (op_header_kind(op) == OP_NOTE) /* it is the last one, and must not make a single INCR opaque */
+			break;
 		if (i == 0 || (op_header_flags(op) & OP_GROUPED) == 0) {
 			end_group(&g);
 			g = (Group){ .before = GET(sh->count) };

@@ -338,6 +338,10 @@ reserve(int slot, uint32_t generation, WalKind kind, uint64_t size, const WalFen
 			s = status_fail(ST_NOT_LEADER, "the write comes after its sender has given it up");
 			break;
 		}
+		if (cutoff->fence != NULL && kind == WAL_WRITE && cutoff_is_fenced(wal_gate_from(), pos)) {
+			s = status_fail(ST_NOT_LEADER, "the write was sent to an earlier leader, or was recalled");
+			break;
+		}
 		atomic_store(&wal_sh->insert_from[slot], w);
 		if (atomic_compare_exchange_strong(&wal_sh->reserve, &w, wal_word(generation, pos + size))) {
 			/*
@@ -462,7 +466,17 @@ Status
 wal_prepare(Slice body, uint32_t count, WalFence fence, WalPrepared *out)
 {
 	KV_TRY(check_size(body.len));
-	*out = (WalPrepared){ body, count, crc32c(wal_sh->crc_seed, body.data, body.len), fence };
+	*out = (WalPrepared){ body, count, crc32c(wal_sh->crc_seed, body.data, body.len), fence, { NULL, 0 } };
+	return ST_OK;
+}
+
+Status
+wal_prepare_last_op(WalPrepared *record, Slice op)
+{
+	KV_TRY(check_size(record->body.len + op.len));
+	record->last_op = op;
+	record->count++;
+	record->crc = crc32c(record->crc, op.data, op.len);
 	return ST_OK;
 }
 
@@ -470,13 +484,15 @@ Status
 wal_insert_at(uint32_t generation, Lsn at, const WalPrepared *record, uint64_t log_time, Lsn *start, Lsn *end)
 {
 	WalHeader h = { .lsn = at, .log_time = log_time, .kind = WAL_WRITE, .count = record->count };
+	const Slice parts[] = { record->body, record->last_op };
 	Status s;
 
 	if (!wal_generation_open(generation))
 		return status_fail(ST_NOT_LEADER, "the log is closed to new writes");
-	h.length = (uint32_t) (WAL_HEADER_SIZE + record->body.len);
+	h.length = (uint32_t) (WAL_HEADER_SIZE + record->body.len + record->last_op.len);
 	critical_enter();
-	s = wal_put(my_slot_no, generation, &h, record->crc, &record->body, 1, &record->fence, start, end);
+	s = wal_put(my_slot_no, generation, &h, record->crc, parts, parts[1].len > 0 ? 2 : 1, &record->fence,
+				start, end);
 	critical_leave();
 	return s;
 }
