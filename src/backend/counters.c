@@ -48,6 +48,7 @@ typedef struct NodeCounters {
 	_Atomic char name[CALL_METHODS][CALL_NAME_MAX];
 	_Atomic uint64_t refused; /* the postmaster adds, too */
 	_Atomic uint64_t numbered; /* clients */
+	_Atomic uint64_t lost_answers[LOST_KINDS];
 	/* For an even and an odd second: its number above SECOND_SHIFT, and its requests below. */
 	_Alignas(64) _Atomic uint64_t second[2];
 } NodeCounters;
@@ -259,6 +260,13 @@ count_connection(void)
 }
 
 void
+count_lost_answer(LostAnswer what)
+{
+	if (node != NULL)
+		atomic_fetch_add(&node->lost_answers[what], 1);
+}
+
+void
 count_refused_connection(void)
 {
 	if (node != NULL) /* tests of the postmaster have no backends */
@@ -370,6 +378,9 @@ counters_emit(StatsEmit emit, void *arg)
 	KV_TRY(emit(arg, "client.bytes_out", sum(offsetof(Counters, bytes_out))));
 	KV_TRY(emit(arg, "client.connections", sum(offsetof(Counters, connections))));
 	KV_TRY(emit(arg, "client.refused", atomic_load(&node->refused)));
+	KV_TRY(emit(arg, "forward.outcomes_found", atomic_load(&node->lost_answers[LOST_FOUND])));
+	KV_TRY(emit(arg, "forward.outcomes_repeated", atomic_load(&node->lost_answers[LOST_REPEATED])));
+	KV_TRY(emit(arg, "forward.outcomes_unknown", atomic_load(&node->lost_answers[LOST_UNKNOWN])));
 	KV_TRY(emit(arg, "process.backend.cpu_ms", sum(offsetof(Counters, cpu_ns)) / 1000000));
 	KV_TRY(emit(arg, "process.reused", sum(offsetof(Counters, reused))));
 	KV_TRY(emit(arg, "process.started", sum(offsetof(Counters, started))));

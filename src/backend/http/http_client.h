@@ -201,6 +201,12 @@ typedef struct HttpJob {
 /* Append the answer for a pooled client. BUSY: it has parked, and has to make the same call again. */
 KV_CHECK Status http_pool_serve(HttpClient *k, const HttpJob *job);
 
+/* ---- http_recall.c: PoolKind.recall(), and what it needs of http_route.c and http_txn.c */
+KV_CHECK Status http_recall(Client *c);
+/* Does each effect of this request leave a note (backend/notes.h)? */
+bool http_is_noted(const HttpClient *k, const HttpHead *h);
+KV_CHECK Status http_txn_answer_recalled(HttpClient *k, Slice noted, uint64_t version);
+
 /* ---- http_frame.c */
 extern const struct PoolKind http_pool_kind;
 KV_CHECK Status http_frame_put(Buf *out, const HttpClient *k, const HttpHead *h);

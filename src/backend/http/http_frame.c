@@ -157,4 +157,5 @@ keeps_backend(Slice came)
 
 const PoolKind http_pool_kind = { .put_context = put_context,
 								  .take_context = take_context,
-								  .keeps_backend = keeps_backend };
+								  .keeps_backend = keeps_backend,
+								  .recall = http_recall };

@@ -88,6 +88,8 @@ send_away(HttpClient *k, const HttpJob *job)
 {
 	const RouteRequest q = { .write = writes(job->head),
 							 .once = writes(job->head),
+							 .recall_ms =
+								 writes(job->head) && http_is_noted(k, job->head) ? job->timeout_ms : 0,
 							 .timeout_ms = job->timeout_ms,
 							 .slow = true,
 							 .from = k->client.in_at,

@@ -56,14 +56,15 @@ typedef struct Route {
 
 enum {
 	FOR_KEYS = 1, /* another node may have to serve it */
-	IN_POOL = 2   /* it is short, and parks instead of sleeping. The others borrow a backend */
+	IN_POOL = 2,  /* it is short, and parks instead of sleeping. The others borrow a backend */
+	NOTED = 4     /* http_recall.c can make its answer */
 };
 
 /* A request with a larger body borrows a backend, too. */
 #define POOL_BODY_BYTES ((size_t) 1 << 20)
 
 static const Route routes[] = {
-	{ "/v1/kv", true, HTTP_READS | HTTP_WRITES, http_kv_wants_body, http_kv, FOR_KEYS | IN_POOL },
+	{ "/v1/kv", true, HTTP_READS | HTTP_WRITES, http_kv_wants_body, http_kv, FOR_KEYS | IN_POOL | NOTED },
 	{ "/v1/scan", false, HTTP_READS | HTTP_DELETES, NULL, http_scan, FOR_KEYS },
 	{ "/v1/history", true, HTTP_READS, NULL, http_history, FOR_KEYS },
 	{ "/v1/elements", true, HTTP_READS, NULL, http_elements, FOR_KEYS },
@@ -75,16 +76,19 @@ static const Route routes[] = {
 	{ "/v1/shards", false, HTTP_READS, NULL, http_shards, FOR_KEYS },
 	{ "/v1/users", false, HTTP_READS, NULL, http_users, 0 },
 	{ "/v1/scripts", false, HTTP_READS, NULL, http_scripts, 0 },
-	{ "/v1/txn", false, HTTP_POSTS, http_txn_wants_body, http_txn, FOR_KEYS },
+	{ "/v1/txn", false, HTTP_POSTS, http_txn_wants_body, http_txn, FOR_KEYS | NOTED },
 	{ "/v1/clients", true, HTTP_READS | HTTP_DELETES, NULL, http_clients, 0 },
 	{ "/v1/hotkeys", false, HTTP_READS, NULL, http_hot_keys, 0 },
 	{ "/v1/settings", false, HTTP_READS | HTTP_PUTS, http_settings_wants_body, http_settings, 0 },
 };
 
 /* What no page and no route has. All of v1/ is kept for those that may come. */
-static const Route short_form = {
-	"/KEY", true, HTTP_READS | HTTP_PUTS | HTTP_DELETES, http_kv_wants_body, http_kv, FOR_KEYS | IN_POOL
-};
+static const Route short_form = { "/KEY",
+								  true,
+								  HTTP_READS | HTTP_PUTS | HTTP_DELETES,
+								  http_kv_wants_body,
+								  http_kv,
+								  FOR_KEYS | IN_POOL | NOTED };
 
 /* It forwards by itself, and its calls check their own logins. */
 static const Route gateway = { "/v3", true, HTTP_POSTS, http_gateway_wants_body, http_gateway, 0 };
@@ -164,6 +168,14 @@ route_of(const HttpClient *k, const HttpHead *h)
 			return &routes[i];
 	}
 	return slice_has_prefix(h->path, slice_str("/v1/")) || h->path.data[0] != '/' ? NULL : &short_form;
+}
+
+bool
+http_is_noted(const HttpClient *k, const HttpHead *h)
+{
+	const Route *r = route_of(k, h);
+
+	return r != NULL && (r->flags & NOTED) != 0;
 }
 
 const char *

@@ -5,6 +5,7 @@
  * writes: those are known when it is done.
  */
 #include "backend/forecast.h"
+#include "backend/notes.h"
 #include "backend/txn.h"
 #include "common/config.h"
 #include "common/json.h"
@@ -28,6 +29,7 @@ typedef struct Run {
 	bool done;         /* ... they held */
 	Buf results;       /* Result[] */
 	uint64_t until_ns; /* for reading ranges */
+	Buf noted;         /* the results for a recall */
 } Run;
 
 /* What a GET of the key would tell now. */
@@ -164,13 +166,49 @@ forecast_step(void *arg, size_t i, Prefetch *p)
 	return false;
 }
 
+/* u8 done, and for each result: u32 its place + 1 (0: it is not written), u32 length, its JSON. */
+static Status
+note_results(Txn *t, Run *r)
+{
+	const Result *result = (const Result *) (const void *) r->results.data;
+	size_t n = r->results.len / sizeof *result, from = 0;
+	uint8_t head[8] = { r->done };
+
+	KV_TRY(buf_set(&r->noted, slice_of(head, 1)));
+	for (size_t i = 0; i < n && r->noted.len <= NOTE_ANSWER_MAX; from = result[i++].end) {
+		put_u32(head, result[i].written ? result[i].place + 1 : 0);
+		put_u32(head + 4, (uint32_t) (result[i].end - from));
+		KV_TRY(buf_append(&r->noted, head, sizeof head));
+		KV_TRY(buf_append(&r->noted, r->k->body.data + from, result[i].end - from));
+	}
+	txn_set_answer(t, slice_buf(&r->noted));
+	return ST_OK;
+}
+
+static Status
+take_noted_results(Run *r, Slice noted)
+{
+	Reader in = reader_of(noted.data, noted.len);
+
+	r->done = read_u8(&in) != 0;
+	buf_clear(&r->k->body);
+	while (reader_ok(&in) && reader_left(&in) > 0) {
+		uint32_t place = read_u32(&in);
+
+		KV_TRY(buf_append_slice(&r->k->body, read_bytes(&in, read_u32(&in))));
+		KV_TRY(buf_append(&r->results, &(Result){ r->k->body.len, place != 0, place - 1 }, sizeof(Result)));
+	}
+	return reader_ok(&in) ? ST_OK : status_fail(ST_CORRUPT, "the note of a transaction is malformed");
+}
+
 static Status
 run(Txn *t, void *arg)
 {
 	Forecast f;
 
 	forecast_begin(&f, forecast_step, arg);
-	return forecast_end(&f, run_steps(t, arg));
+	KV_TRY(forecast_end(&f, run_steps(t, arg)));
+	return notes_are_on() ? note_results(t, arg) : ST_OK;
 }
 
 static Status
@@ -246,6 +284,18 @@ answer(HttpClient *k, const HttpHead *h, const Run *r, uint64_t version)
 	return st;
 }
 
+Status
+http_txn_answer_recalled(HttpClient *k, Slice noted, uint64_t version)
+{
+	Run r = { .k = k };
+	Status st = take_noted_results(&r, noted);
+
+	if (st == ST_OK)
+		st = answer(k, &k->request.head, &r, version);
+	buf_free(&r.results);
+	return st;
+}
+
 /* What refuses a request whatever its body is. */
 static Status
 check_request(const HttpHead *h)
@@ -293,6 +343,7 @@ http_txn(HttpClient *k, const HttpHead *h)
 		st = refusal_of_keys(&r);
 	st = st == ST_OK ? answer(k, h, &r, version) : http_refuse(k, h, st, 0);
 	buf_free(&r.results);
+	buf_free(&r.noted);
 	http_txn_free(&txn);
 	return st;
 }

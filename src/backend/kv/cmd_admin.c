@@ -83,6 +83,8 @@ cmd_hello(Client *c, const Request *r)
 	head[20] = role_on_wire();
 	head[21] =
 		(shard_number() != 0 ? PROTO_HELLO_MAPPED : 0) | (my_client->door.stranger ? PROTO_HELLO_LOGIN : 0);
+	if ((get_u16(r->payload + 6) & PROTO_HELLO_LIBKV) != 0)
+		head[21] |= PROTO_HELLO_CALL_IDS;
 	put_u64(head + 24, atomic_load(&nodestate()->term));
 	memcpy(head + 32, control->cluster_id, sizeof control->cluster_id);
 	put_u64(head + 48, control->node_incarnation);

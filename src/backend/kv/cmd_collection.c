@@ -1,25 +1,8 @@
 /*
- * cmd_collection.c - CALL and ELEMENTS (doc/dev/protocol-collections.md).
+ * cmd_collection.c - ELEMENTS (doc/dev/protocol-collections.md).
  */
 #include "backend/elements.h"
-#include "backend/resp.h"
 #include "kv_client.h"
-
-Status
-cmd_call(Client *c, const Request *r)
-{
-	size_t at;
-
-	if (r->header.length < PROTO_CALL_HEAD || get_u64(r->payload) > UINT8_MAX)
-		return answer_error(
-			c, r, status_fail(ST_BAD_REQUEST, "CALL has a database, seven bytes 0, and Redis commands"), 0);
-	KV_TRY(answer_begin(c, &at));
-	return answer_done(
-		c, r, at,
-		resp_guest_call(c, r->payload[0],
-						slice_of(r->payload + PROTO_CALL_HEAD, r->header.length - PROTO_CALL_HEAD),
-						KV_FRAME_MAX, &c->out));
-}
 
 static Status
 decode_elements(const Request *r, ReadOptions *o, ElementsPage *page)

@@ -177,6 +177,8 @@ outcome_of(Client *c, Held *h)
 		st = write_await(c, &h->needs, ACK_QUORUM, h->deadline_ns);
 	else if (!kvstore_poll(&h->needs, &h->deadline_ns, &st)) /* it was committed just after its deadline */
 		st = status_fail(ST_OUTCOME_UNKNOWN, "no majority has the write within the request's time");
+	if (st != ST_OK)
+		notes_give_up();
 	if (st == ST_OK || h->needs.start != 0)
 		return st;
 	return status_fail(ST_BUSY,

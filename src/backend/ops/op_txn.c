@@ -46,6 +46,7 @@ typedef struct Run {
 	int timeout_ms;
 	bool holds;   /* its answer can be held, so it need not wait for the log */
 	bool is_read; /* op_read_held() */
+	size_t mark;  /* if it holds: its answer begins here in Client.out */
 	uint64_t deadline_ns;
 	uint32_t turn;   /* that it has, TURN_NONE: none (txn_turn.h) */
 	uint32_t wanted; /* it has to run again, with this one */
@@ -296,10 +297,14 @@ finish(Txn *t, Run *r, bool *again)
 		n = record_number_ops(t, &writes);
 		r->no_tail = true;
 	}
+	notes_set_role(RECORD_PREPARES, slice_of(NULL, 0));
 	if (t->generations.n > 0 && n <= KV_BATCH_OPS_MAX)
 		KV_TRY(write_parts(t, r, n, again));
 	if (*again)
 		return ST_OK;
+	if (r->holds)
+		t->answer = slice_after(slice_buf(&t->client->out), r->mark);
+	notes_set_role(t->answer.data != NULL ? RECORD_DECIDES : RECORD_IS_STEP, t->answer);
 	KV_TRY(record_make_run(t, n, r->timeout_ms));
 	r->needs.end = 0; /* the own record comes later in the log */
 	if (!range_check_is_empty(&t->walked))
@@ -336,6 +341,12 @@ begin_view(Txn *t, Run *r)
 	if (t->fields_ms < r->asked_ms) /* a parked request may be woken before its TIME record is applied */
 		t->fields_ms = r->asked_ms;
 	return no_tail || t->view.at < own->end || t->view.at < t->must_see ? txn_leave_tail(t) : ST_OK;
+}
+
+void
+txn_set_answer(Txn *t, Slice answer)
+{
+	t->answer = answer;
 }
 
 void
@@ -446,6 +457,7 @@ run_once(Client *c, Run *r, bool *again)
 	op_end_read(c);
 	if (st == ST_OK && !*again) {
 		st = finish(&t, r, again);
+		notes_set_role(RECORD_IS_STEP, slice_of(NULL, 0));
 		r->met_conflict |= *again;
 		if (*again)
 			protect_next_run(&t, r);
@@ -588,7 +600,8 @@ run_all(Client *c, Run *r)
 	r->turn = r->wanted = TURN_NONE;
 	r->deadline_ns = now + (uint64_t) r->timeout_ms * 1000000;
 	r->ranges.deadline_ns = r->deadline_ns;
-	r->exact = c->pooled; /* it cannot wait for a sum that only the log knows */
+	/* A pooled client cannot wait for a sum that only the log knows, and a note needs the whole answer. */
+	r->exact = c->pooled || notes_are_on();
 	r->asked_ms = c->pooled ? op_wait_of(c)->time_ms : 0;
 	for (int runs = 0; again && st == ST_OK && runs < TXN_RUNS_MAX; runs += !ranges_have_turn(&r->ranges)) {
 		Attempt attempt;
@@ -654,11 +667,15 @@ run_and_hold(Client *c, Run *r, size_t mark, uint64_t tag)
 	size_t before = c->out.len;
 
 	r->holds = true;
+	r->mark = mark;
 	KV_TRY(run_all(c, r));
 	if (c->out.len - mark > OUT_FLUSH_BYTES && !c->pooled) /* mostly that spares the copy */
 		KV_TRY(await_record(c, r, before));
-	if ((r->needs.end == 0 && !op_writes_wait(c)) ||
-		held_add(c, mark, tag, &r->needs, r->deadline_ns) == ST_OK)
+	if (r->needs.end == 0 && !op_writes_wait(c))
+		return ST_OK;
+	if (notes_are_on() && r->inserted == 0)
+		notes_keep_answers(c->in_at, slice_after(slice_buf(&c->out), mark));
+	if (held_add(c, mark, tag, &r->needs, r->deadline_ns) == ST_OK)
 		return ST_OK;
 	c->out.len = before;
 	return status_prefix(ST_OUTCOME_UNKNOWN, "the transaction cannot be answered");

@@ -235,6 +235,7 @@ op_write_end(Client *c, const WriteOptions *o, uint64_t tag)
 	if (c->pooled && write_ack(o->ack) == ACK_LOCAL) /* a client parks only for what is applied */
 		return client_put_back(c);
 	w->tag = tag;
+	w->in_end = (uint32_t) c->in_at;
 	if (run->requests.len == sizeof *w)
 		shortcut_count(SHORTCUT_WRITE_RUN);
 	if (run->ops == 0 || o->timeout_ms > run->timeout_ms)
@@ -499,6 +500,8 @@ write_part(Client *c, const Writing *how, size_t until)
 
 		w.record.body = slice_of(run->body.data + part.at, part.end - part.at);
 		w.record.count = part.ops;
+		w.request = (const WriteRequest *) (const void *) run->requests.data + part.from;
+		w.requests = part.to - part.from;
 		w.plain = run->outcome == NULL;
 		w.holds = run->conditional && !how->holds;
 		w.divisible = part.to > part.from + 1;

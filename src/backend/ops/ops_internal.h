@@ -5,6 +5,7 @@
 #define BACKEND_OPS_INTERNAL_H
 
 #include "backend/counters.h"
+#include "backend/notes.h"
 #include "backend/ops.h"
 #include "shard/ownership.h"
 #include "storage/size_limit.h"
@@ -120,6 +121,9 @@ typedef struct ClientWrite {
 	bool met_turn;     /* the same: it is BUSY because of a contention lock */
 	/* With Submission.no_sleep: until when it yields to turns, 0 at first. */
 	uint64_t *yields_until_ns;
+	/* The requests of a run that the record has, for its note. */
+	const WriteRequest *request;
+	size_t requests;
 } ClientWrite;
 
 static inline ClientWrite
@@ -151,6 +155,12 @@ bool write_is_sampled(void);
 bool write_may_delegate(Client *c, size_t bytes);
 /* Have it send Client.out once the record is applied. Client.out is empty afterwards. CLOSED. */
 KV_CHECK Status write_delegate(Client *c, const RecordId *r);
+
+/* ---- note_write.c */
+/* REQUIRES notes_are_on(). kvstore_submit() with the record's note. */
+KV_CHECK Status notes_submit(ClientWrite *w, RecordId *out);
+/* It applies to the next records, and `answer` is not copied. */
+void notes_set_role(RecordRole role, Slice answer);
 
 /* ---- op_lease.c */
 /* May a client's operation with OP_ATTRIBUTES be written? BAD_REQUEST, KEY_TOO_LARGE. */

@@ -78,6 +78,7 @@ struct Txn {
 	bool numbered;                  /* each key has its place, and nothing was asked or done since */
 	Status broken; /* a read or a copy failed: whatever the body makes of it, nothing is written */
 	char why[STATUS_DETAIL_MAX];
+	Slice answer; /* txn_set_answer(); its data is NULL without that */
 	/* The empty key is never among `keys`, so it is neither checked nor written. */
 	TxnKey empty;
 	uint8_t empty_key[OP_KEY_ROOM];

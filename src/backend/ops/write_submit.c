@@ -76,7 +76,7 @@ insert_in_turn(ClientWrite *w, RecordId *out)
 		kvstore_hold();
 	/* The fence also refuses what was checked against less than this node had in its log when it was elected. */
 	s->fence = (WalFence){ JUDGED ? judged_word : NULL, w->looked };
-	KV_TRY(kvstore_submit(s, out));
+	KV_TRY(notes_are_on() ? notes_submit(w, out) : kvstore_submit(s, out));
 	own_writes_note(s->generation, out->start, s->count);
 	if (paced && s->keys != NULL) /* a pause before the insertion would let other writers come between */
 		shard_slow_down(s->body);
@@ -192,6 +192,8 @@ await_commit(Client *c, const RecordId *r, Ack ack, uint64_t deadline_ns)
 
 	st = kvstore_await(r, ack, deadline_ns);
 	(void) activity_wait(before);
+	if (st != ST_OK)
+		notes_give_up();
 	KV_TRY(st);
 	if (measures)
 		latency_add(LATENCY_COMMIT, clock_mono_ns() - began);

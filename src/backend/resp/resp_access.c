@@ -4,12 +4,14 @@
  */
 #include "backend/attempt.h"
 #include "backend/joining.h"
+#include "backend/notes.h"
 #include "backend/string_range.h"
 #include "common/config.h"
 #include "backend/work.h"
 #include "common/integer.h"
 #include "ipc/logclock.h"
 #include "resp_answer.h"
+#include "resp_multi.h"
 #include "resp_roster.h"
 #include "storage/level.h"
 #include "storage/size_limit.h"
@@ -247,12 +249,26 @@ resp_read_held(RespClient *k, TxnBody body, void *arg)
 						(uint64_t) 1 << COUNT_AT | tag_of(k, RESP_AS_HELD));
 }
 
+/* A recall knows the usual answers inside a MULTI by itself. */
+static void
+note_answer(const RespClient *k)
+{
+	Slice answer = slice_after(slice_buf(&k->client.out), k->answered);
+
+	if (!resp_queueing(k) || answer.data[0] != '+')
+		notes_keep_answers(k->client.in_at, answer);
+}
+
 Status
 resp_hold_answer(RespClient *k)
 {
 	Client *c = &k->client;
 
-	if (c->held.items.len == 0 || c->out.len <= k->answered || k->router.rewinds || client_is_interrupted(c))
+	if (c->out.len <= k->answered || k->router.rewinds || client_is_interrupted(c))
+		return ST_OK;
+	if (c->linked)
+		note_answer(k);
+	if (c->held.items.len == 0)
 		return ST_OK;
 	return op_hold_answer(c, k->answered, (uint64_t) 1 << COUNT_AT | tag_of(k, RESP_AS_HELD));
 }
@@ -556,6 +572,17 @@ answer_outcome(RespClient *k, const WriteOutcome *o, RespSays says)
 	if (says == RESP_RECEIVERS)
 		return resp_int(k, (int64_t) (o->tag >> COUNT_AT));
 	return says == RESP_NUMBER ? resp_int(k, (int64_t) o->number) : resp_ok(k);
+}
+
+/* The tag was made by another node, so its row of statistics means nothing here. */
+Status
+resp_answer_recalled(RespClient *k, const WriteOutcome *o)
+{
+	RespSays says = (RespSays) (o->tag & ((1U << SAYS_BITS) - 1));
+	WriteOutcome found = *o;
+
+	found.tag = says == RESP_RECEIVERS ? o->tag : says;
+	return answer_outcome(k, &found, says);
 }
 
 /*

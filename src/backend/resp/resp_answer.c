@@ -7,6 +7,7 @@
 #include <stdio.h>
 
 #include "backend/login.h"
+#include "backend/notes.h"
 #include "backend/work.h"
 #include "cluster/resp_kind.h"
 #include "cluster/resp_part.h"
@@ -326,8 +327,10 @@ resp_refuse(RespClient *k, Status st)
 	Status said;
 
 	if ((st == ST_BATCH_TOO_LARGE || st == ST_DENIED) && k->txn != NULL)
-		return st; /* the whole transaction is refused */
-	if (k->cut_off)
+		return st;                        /* the whole transaction is refused */
+	if (st == ST_NOT_LEADER && k->called) /* its client sends it to the next leader, with a new id */
+		notes_give_up();
+	if (k->cut_off || notes_gave_up())
 		return ST_CLOSED;
 	if (client_is_interrupted(&k->client))
 		return ST_BUSY;

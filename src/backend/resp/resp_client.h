@@ -362,6 +362,8 @@ resp_check_key_size(Slice key)
 /* Protocol.answer_write(), and the most that it appends for a plain write. */
 KV_CHECK Status resp_answer_write(Client *c, const WriteOutcome *o);
 #define RESP_WRITE_ANSWER_MAX 24
+/* The same for an outcome that a recall has found (backend/notes.h). */
+KV_CHECK Status resp_answer_recalled(RespClient *k, const WriteOutcome *o);
 /*
  * Have all requests before this one answered: commit writes that wait, and pass on what waits for the leader. A pooled
  * client parks for that, and continues at RespClient.request_at. So call it before the request has any effect.

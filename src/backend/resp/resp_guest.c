@@ -6,7 +6,10 @@
  */
 #include <stdlib.h>
 
+#include "backend/notes.h"
+#include "backend/shards.h"
 #include "backend/users.h"
+#include "cluster/resp_anchor.h"
 #include "common/redis_wire.h"
 #include "ipc/stop_point.h"
 #include "resp_commands.h"
@@ -165,7 +168,7 @@ run_commands(RespClient *guest, Client *host, int database, Slice commands)
 	buf_clear(&c->out);
 	KV_TRY(buf_set(&c->in, commands));
 	stopwatch_restart();
-	st = resp_handle(c);
+	st = notes_recalling() ? resp_recall(c) : resp_handle(c);
 	link = take_writing_link(guest);
 	if (st == ST_OK && link != NULL && !slice_has_prefix(slice_buf(&c->out), slice_str("-"))) {
 		st = learn_forwarded_writes(guest, link);
@@ -203,6 +206,47 @@ my_guest(void)
 	return guest;
 }
 
+static void
+describe_one(const RespRequest *r, int database, GuestCall *kind, uint16_t *shard)
+{
+	const Router router = { .kind = &resp_route_kind };
+	RespKeys keys = resp_keys(r);
+	RoutePlace place;
+
+	/* What spans all shards, or goes to a named one, has no single log that could tell its outcome. */
+	if ((r->command->flags & (RESP_WRITE | RESP_ATOMIC)) == 0 ||
+		(r->command->flags & (RESP_ALL_KEYS | RESP_ALL_DATABASES | RESP_ADDRESSED)) != 0)
+		return;
+	*kind = GUEST_WRITES;
+	place = route_place_of_key(&router, keys.span > 0 ? resp_placing_key(keys) : slice_of(NULL, 0),
+							   resp_touches_keys(r->command) ? database : 0);
+	if (place != ROUTE_HERE)
+		*shard = (uint16_t) place;
+}
+
+Status
+resp_guest_describe(int database, Slice commands, GuestCall *kind, uint16_t *shard)
+{
+	RespParser parser = { .max_value = SIZE_MAX, .max_request = SIZE_MAX, .room = 1 };
+	bool writes = false, needs_leader = false;
+	RespRequest r;
+	size_t used;
+
+	KV_TRY(check_call(database));
+	KV_TRY(check_commands(commands, &writes, &needs_leader));
+	*kind = writes ? GUEST_OTHER : GUEST_READS;
+	*shard = shards_self();
+	if (writes && resp_parse(&parser, commands, &used) == RESP_REQUEST && used == commands.len) {
+		r.arg = resp_args(&parser, &r.n);
+		r.command = resp_find_in_words(r.arg, (size_t) r.n);
+		if (resp_has_arity(r.command, r.n))
+			describe_one(&r, database, kind, shard);
+	}
+	buf_free(&parser.args);
+	buf_free(&parser.copies);
+	return ST_OK;
+}
+
 Status
 resp_guest_call(Client *host, int database, Slice commands, size_t most, Buf *answers)
 {
@@ -228,7 +272,7 @@ resp_guest_call(Client *host, int database, Slice commands, size_t most, Buf *an
 	if (st == ST_OK)
 		return ST_OK;
 	resp_guest_end();
-	if (writes)
+	if (writes && !notes_recalling())
 		return status_prefix(ST_OUTCOME_UNKNOWN, "the command may have taken effect");
 	return st == ST_CLOSED ? ST_BAD_REQUEST : st;
 }

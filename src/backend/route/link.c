@@ -1,7 +1,7 @@
 /*
  * link.c - sends exchanges on a link, and gives each the answers with its id (link.h). A pool backend.
  *
- * A frame is never sent twice. If a link breaks, the frames of which nothing has left count as refused, and the others
+ * A frame never runs twice. If a link breaks, the frames of which nothing has left count as refused, and the others
  * as lost. The other node cannot do those after their cutoff, and closing the link drops what has not arrived
  * (rule G8).
  */
@@ -96,7 +96,7 @@ static void
 detach(Exchange *x, ExchangeState how)
 {
 	if (how == EXCHANGE_LOST) {
-		if (x->link != NULL)
+		if (x->link != NULL && !x->noted.recalls)
 			memcpy(x->address, x->link->address, sizeof x->address);
 		x->answers.len = x->whole;
 		x->id += NEXT_CLIENT; /* a late answer finds nobody */
@@ -193,7 +193,8 @@ take_answer(NodeLink *l, const Frame *f)
 	static const ExchangeState ends[] = {
 		[ANSWER_COMPLETE] = EXCHANGE_ANSWERED,   [ANSWER_NOT_LEADER] = EXCHANGE_REFUSED,
 		[ANSWER_WRONG_SHARD] = EXCHANGE_REFUSED, [ANSWER_CLOSES] = EXCHANGE_CLOSES,
-		[ANSWER_FAILED] = EXCHANGE_LOST,
+		[ANSWER_FAILED] = EXCHANGE_LOST,         [ANSWER_RECALLED] = EXCHANGE_RECALLED,
+		[ANSWER_UNKNOWN] = EXCHANGE_RECALLED,
 	};
 	Exchange *x = (uint32_t) f->id < entries() ? *entry_of(f->id) : NULL;
 	AnswerFrame a;
@@ -213,6 +214,7 @@ take_answer(NodeLink *l, const Frame *f)
 		x->client->told_version = a.told_version;
 	x->not_leader = a.end == ANSWER_NOT_LEADER;
 	x->moved = a.end == ANSWER_WRONG_SHARD;
+	x->lacks_outcomes = a.end == ANSWER_UNKNOWN;
 	l->refused |= x->not_leader;
 	note_for_reads(l, x);
 	l->used_ns = l->heard_ns;
@@ -227,14 +229,26 @@ take_answer(NodeLink *l, const Frame *f)
 }
 
 static void
+take_features(NodeLink *l, Slice features)
+{
+	l->answers_questions = features.len > 0 && (features.data[0] & LINK_HAS_POSITIONS) != 0;
+	if (features.len <= sizeof l->since || (features.data[0] & LINK_HAS_NOTES) == 0)
+		return;
+	if (!l->has_notes)
+		node_link_put(l, FRAME_SINCE, 0, slice_of(NULL, 0));
+	l->has_notes = true;
+	l->since = get_u64(features.data + 1);
+}
+
+static void
 take_frame(NodeLink *l, const Frame *f)
 {
 	if (f->kind == FRAME_CLOCK && l->stage >= LINK_SAYS_HELLO) {
 		l->clock_ms = f->id;
 		l->clock_ns = l->heard_ns;
 		l->asked_ns = 0;
-		l->answers_questions = f->payload.len > 0 && (f->payload.data[0] & LINK_HAS_POSITIONS) != 0;
 		l->stage = LINK_READY;
+		take_features(l, f->payload);
 		if (l->answers_questions && l->place == ROUTE_LEADER && l->written == 0 &&
 			follower_allows_stale(true))
 			node_link_put(l, FRAME_WRITTEN, 0, slice_of(NULL, 0));
@@ -248,6 +262,8 @@ take_frame(NodeLink *l, const Frame *f)
 		position_take_answer(l, f);
 	} else if (f->kind == FRAME_WRITTEN) {
 		l->written = f->id;
+	} else if (f->kind == FRAME_SINCE) {
+		l->since = f->id;
 	} else if (f->kind != FRAME_ANSWER || !take_answer(l, f)) {
 		l->stage = LINK_BROKEN;
 	}
@@ -334,13 +350,16 @@ cutoff_for(const NodeLink *l, uint64_t at_ns)
 void
 node_link_carry(NodeLink *l, Exchange *x, uint64_t now_ns)
 {
-	const RequestFrame q = { .cutoff_ms = cutoff_for(l, x->cutoff_ns),
-							 .told_version = l->local ? x->client->told_version : 0,
-							 .protocol = (uint8_t) x->client->protocol->setting,
-							 .sender = slice_buf(&x->sender),
-							 .context = slice_buf(&x->context),
-							 .requests = slice_buf(&x->requests) };
+	RequestFrame q = { .cutoff_ms = cutoff_for(l, x->cutoff_ns),
+					   .told_version = l->local ? x->client->told_version : 0,
+					   .protocol = (uint8_t) x->client->protocol->setting,
+					   .sender = slice_buf(&x->sender),
+					   .context = slice_buf(&x->context),
+					   .requests = slice_buf(&x->requests) };
 
+	if (l->has_notes)
+		recall_give_id(x, l->since);
+	q.noted = x->noted;
 	if (!l->local) {
 		uint8_t trace[TRACE_BYTES];
 

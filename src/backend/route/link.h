@@ -24,6 +24,7 @@ typedef enum ExchangeState {
 	EXCHANGE_CLOSES,     /* the client's connection has to be closed after them */
 	EXCHANGE_REFUSED,    /* the others have done nothing */
 	EXCHANGE_LOST,       /* the outcome of the others is unknown */
+	EXCHANGE_RECALLED,   /* the same as EXCHANGE_REFUSED, but a recall has found that out */
 	EXCHANGE_NO_LINK,    /* nothing was sent, because that node takes no link. A relay has to do it */
 	EXCHANGE_NO_BACKEND, /* nothing was sent, because all backends are in use */
 } ExchangeState;
@@ -43,6 +44,13 @@ typedef struct Exchange {
 	Buf sender, context, requests;
 	size_t kept; /* so many bytes of `answers` were seen, and wait for the rest of their answer */
 
+	/* route_recall.c */
+	NotedTry noted;           /* of its last try. For a borrowed backend, that of the client's own frame */
+	int recall_ms;            /* as in RouteRequest */
+	uint64_t recall_at_ns;    /* the next recall leaves then; 0: that is not decided */
+	uint64_t recall_until_ns; /* none leaves later */
+	bool was_recalled;
+
 	/* The link sets these. */
 	uint64_t id;
 	ExchangeState state;
@@ -58,6 +66,7 @@ typedef struct Exchange {
 	bool cut;                                 /* the client has got a part of the answers after `done` */
 	bool not_leader;                          /* it was refused for this reason */
 	bool moved;                               /* the last answer was WRONG_SHARD */
+	bool lacks_outcomes;                      /* it was ANSWER_UNKNOWN */
 	char address[MEMBERSHIP_ADDRESS_MAX + 1]; /* of the node that has lost it */
 } Exchange;
 
@@ -91,6 +100,8 @@ typedef struct NodeLink {
 	uint64_t piece_ns;           /* when a piece of a long answer last came */
 	bool answers_questions;      /* LINK_HAS_POSITIONS */
 	Lsn written;                 /* of the last FRAME_WRITTEN; 0: none has come */
+	bool has_notes;              /* LINK_HAS_NOTES */
+	Lsn since;                   /* as the other node has last told it */
 
 	/* link_places.c */
 	Silence silence;
@@ -139,6 +150,23 @@ bool node_link_is_ahead_of_client(const NodeLink *l);
 void node_link_send(NodeLink *l);
 /* It ends the link's exchanges. */
 void node_link_free(NodeLink *l);
+
+/* ---- route_recall.c */
+
+/* The exchange is about to leave for another node, which has told this position. */
+void recall_give_id(Exchange *x, Lsn since);
+/* Could its outcome be found out if it were lost now? */
+bool recall_is_possible(const Exchange *x);
+/*
+ * The router's exchange has ended, and its requests have time until deadline_ns. True: call recall_prepare() at
+ * Exchange.recall_at_ns, and start it again. False: its state is final.
+ */
+bool recall_is_next(Router *r, uint64_t now_ns, uint64_t deadline_ns);
+void recall_prepare(Exchange *x);
+
+/* ---- route_pooled.c: one try of route_ask(). The answers are in Router.exchange. */
+
+KV_CHECK Status pooled_exchange(Router *r, RoutePlace place, const RouteRequest *q, ExchangeState *how);
 
 /* ---- link_dial.c: the stages before LINK_READY */
 

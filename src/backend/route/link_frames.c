@@ -3,6 +3,7 @@
  *
  *   frame    u32 length of the payload, u8 kind, u64 id, payload
  *   request  u64 cutoff, u64 version, u8 protocol, u16 length of the sender, u32 of the context, these two, requests
+ *   noted    16 bytes id, u64 since, u32 each: answered, begins, one_ends, length of earlier; earlier, a request
  *   answer   u8 end, u32 done, u64 version, u32 length of the context, the context, answers
  *   question u64 node, u64 commit
  *   position u64 position, u64 log time, u64 term, u64 digest
@@ -12,6 +13,7 @@
 #include "common/coding.h"
 
 enum { FRAME_HEAD = 13, REQUEST_HEAD = 23, ANSWER_HEAD = 17, QUESTION_BYTES = 16, POSITION_BYTES = 32 };
+enum { NOTED_HEAD = REQUEST_ID_BYTES + 24 };
 
 bool
 frame_take(Slice in, size_t most, Frame *out)
@@ -53,18 +55,37 @@ frame_put(Buf *out, FrameKind kind, uint64_t id, Slice payload)
 	return put_parts(out, kind, id, &payload, 1);
 }
 
+static Slice
+put_noted(uint8_t head[NOTED_HEAD], const NotedTry *t)
+{
+	memcpy(head, t->id.bytes, REQUEST_ID_BYTES);
+	put_u64(head + 16, t->id.since);
+	put_u32(head + 24, t->answered);
+	put_u32(head + 28, t->begins);
+	put_u32(head + 32, t->one_ends);
+	put_u32(head + 36, (uint32_t) t->earlier.len);
+	return slice_of(head, NOTED_HEAD);
+}
+
 Status
 frame_put_request(Buf *out, uint64_t id, const RequestFrame *q)
 {
-	uint8_t head[REQUEST_HEAD];
+	uint8_t noted[NOTED_HEAD], head[REQUEST_HEAD];
+	const Slice parts[] = { put_noted(noted, &q->noted),
+							q->noted.earlier,
+							{ head, sizeof head },
+							q->sender,
+							q->context,
+							q->requests };
 
 	put_u64(head, q->cutoff_ms);
 	put_u64(head + 8, q->told_version);
 	head[16] = q->protocol;
 	put_u16(head + 17, (uint16_t) q->sender.len);
 	put_u32(head + 19, (uint32_t) q->context.len);
-	return put_parts(out, FRAME_REQUEST, id,
-					 (const Slice[]){ slice_of(head, sizeof head), q->sender, q->context, q->requests }, 4);
+	if (q->noted.id.since == 0)
+		return put_parts(out, FRAME_REQUEST, id, parts + 2, 4);
+	return put_parts(out, q->noted.recalls ? FRAME_RECALL : FRAME_NOTED, id, parts, 6);
 }
 
 static Status
@@ -101,17 +122,34 @@ take_part(Slice *rest, size_t len, Slice *part)
 	return true;
 }
 
-bool
-frame_read_request(Slice payload, RequestFrame *out)
+static bool
+take_noted(Slice *rest, NotedTry *t)
 {
-	const uint8_t *head = payload.data;
+	Slice head;
 
-	if (payload.len < REQUEST_HEAD)
+	if (!take_part(rest, NOTED_HEAD, &head))
 		return false;
-	*out = (RequestFrame){ get_u64(head), get_u64(head + 8), head[16],
-						   .requests = slice_after(payload, REQUEST_HEAD) };
-	return take_part(&out->requests, get_u16(head + 17), &out->sender) &&
-		   take_part(&out->requests, get_u32(head + 19), &out->context);
+	memcpy(t->id.bytes, head.data, REQUEST_ID_BYTES);
+	t->id.since = get_u64(head.data + 16);
+	t->answered = get_u32(head.data + 24);
+	t->begins = get_u32(head.data + 28);
+	t->one_ends = get_u32(head.data + 32);
+	return t->id.since != 0 && take_part(rest, get_u32(head.data + 36), &t->earlier);
+}
+
+bool
+frame_read_request(const Frame *f, RequestFrame *out)
+{
+	Slice head, *rest = &out->requests;
+
+	*out = (RequestFrame){ .requests = f->payload, .noted.recalls = f->kind == FRAME_RECALL };
+	if ((f->kind != FRAME_REQUEST && !take_noted(rest, &out->noted)) || !take_part(rest, REQUEST_HEAD, &head))
+		return false;
+	out->cutoff_ms = get_u64(head.data);
+	out->told_version = get_u64(head.data + 8);
+	out->protocol = head.data[16];
+	return take_part(rest, get_u16(head.data + 17), &out->sender) &&
+		   take_part(rest, get_u32(head.data + 19), &out->context) && out->noted.answered <= rest->len;
 }
 
 bool
@@ -119,7 +157,7 @@ frame_read_answer(Slice payload, AnswerFrame *out)
 {
 	const uint8_t *head = payload.data;
 
-	if (payload.len < ANSWER_HEAD || head[0] > ANSWER_FAILED)
+	if (payload.len < ANSWER_HEAD || head[0] > ANSWER_UNKNOWN)
 		return false;
 	*out = (AnswerFrame){ (AnswerEnd) head[0], get_u32(head + 1), get_u64(head + 5),
 						  .answers = slice_after(payload, ANSWER_HEAD) };

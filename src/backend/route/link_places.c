@@ -115,15 +115,18 @@ try_next_node(Place *p, uint64_t now_ns)
 	p->next_try_ns = now_ns + PAUSE_NS;
 }
 
-/* What does no harm when it is done twice need not wait for a silent node, unless its answer has begun. */
+/*
+ * What does no harm when it is done twice need not wait for a silent node, unless its answer has begun. Nor does a
+ * write, if another link is open on which it can be recalled.
+ */
 static void
-take_back_reads(NodeLink *l)
+take_back_requests(NodeLink *l, bool recalls)
 {
 	for (Link *at = l->sent.next, *next; at != &l->sent; at = next) {
 		Exchange *x = OWNER_OF(at, Exchange, waits);
 
 		next = at->next;
-		if (x->once || x->cut)
+		if (x->cut || (x->once && !(recalls && recall_is_possible(x))))
 			continue;
 		node_link_put(l, FRAME_CANCEL, x->id, slice_of(NULL, 0));
 		exchange_end(x, EXCHANGE_LOST);
@@ -173,7 +176,7 @@ check_silence(Place *p, NodeLink *l, uint64_t now_ns)
 	if (verdict == SILENCE_GIVE_UP)
 		l->stage = LINK_BROKEN;
 	else if (verdict == SILENCE_MOVE_READS || has_open_link(p))
-		take_back_reads(l);
+		take_back_requests(l, has_open_link(p));
 }
 
 static bool

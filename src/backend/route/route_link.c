@@ -6,6 +6,7 @@
  */
 #include <stdlib.h>
 
+#include "backend/counters.h"
 #include "backend/ops.h"
 #include "route_internal.h"
 #include "link.h"
@@ -91,6 +92,8 @@ link_add(RouteLink *l, const RouteRequest *q)
 	size_t at = requests->len;
 
 	l->relay.late_ns = 0;
+	if (q->once)
+		KV_TRY(notes_before_sending_on(my_client->in_at));
 	if (q->write)
 		KV_TRY(route_note_write(l->router, l->place));
 	KV_TRY(q->parsed != NULL ? q->put(q->parsed, requests) : buf_append_slice(requests, q->bytes));
@@ -118,8 +121,10 @@ link_failure(const RouteLink *l, const RelayItem *i)
 	l->router->has_lost_write |= i->state == RELAY_LOST; /* a read is lost only with a later write */
 	if (i->state == RELAY_LOST && !i->once)
 		return status_fail(ST_BUSY, "the request was sent to %s and no answer came", relay->silent);
-	if (i->state == RELAY_LOST)
+	if (i->state == RELAY_LOST) {
+		count_lost_answer(LOST_UNKNOWN);
 		return route_lost_at(relay->silent);
+	}
 	if (relay->unsupported)
 		return status_fail(
 			ST_UNKNOWN_COMMAND,

@@ -1,7 +1,7 @@
 /*
  * route_pooled.c - the requests of a pooled client leave on a link, and the client parks until they are answered.
  *
- * Nothing is sent again from here. The protocol reads the requests without an answer again from its input, and so they
+ * No request runs again from here. The protocol reads the requests without an answer again from its input, and so they
  * are routed again. route_check_lost() and route_check_time() then tell it which of them have to be refused.
  */
 #include <stdio.h>
@@ -27,6 +27,8 @@
 #define BACKEND_WAIT_NS (30000 * MS_NS)
 /* A slow request is given up after this time if its client has stopped sending (rule P7). */
 #define INPUT_ENDED_NS (1000 * MS_NS)
+/* A request is refused after so many lost tries, because it may be what ends the processes that run it. */
+#define RECALLS_MAX 5
 
 /* An element of Router.queue. */
 typedef struct Gathered {
@@ -51,7 +53,9 @@ prepare(Router *r, RoutePlace place)
 	x->borrows = place == ROUTE_BORROWED;
 	x->reason = r->borrows ? POOL_FOR_BUDGET : POOL_FOR_REQUEST;
 	x->once = x->slow = x->keeps_link = x->cut = x->not_leader = x->moved = false;
-	x->timeout_ms = 0;
+	x->timeout_ms = x->recall_ms = 0;
+	x->was_recalled = false;
+	x->noted = (NotedTry){ 0 };
 	x->grant = (ReadGrant){ 0 };
 	x->whole = x->kept = x->done = x->requests.len = x->answers.len = 0;
 	return ST_OK;
@@ -62,6 +66,8 @@ add_request(Router *r, const RouteRequest *q)
 {
 	Exchange *x = r->exchange;
 
+	if (q->once && (!x->once || q->recall_ms < x->recall_ms))
+		x->recall_ms = q->recall_ms;
 	x->once |= q->once;
 	x->slow |= q->slow;
 	x->keeps_link |= q->needs_link;
@@ -122,9 +128,33 @@ cutoff_of(const Router *r, const Exchange *x)
 	return min_u64(x->deadline_ns, early_ns) + GRACE_NS;
 }
 
+/* The client's requests have an id. A borrowed backend continues their notes, but another shard cannot. */
+static Status
+pass_on_notes(const Router *r, Exchange *x)
+{
+	const Notes *notes = r->client->notes;
+	const Gathered *all = (const Gathered *) (const void *) r->queue.data;
+	size_t n = r->queue.len / sizeof *all, end = n > 0 ? all[n - 1].to : r->client->in_at;
+
+	if (x->place != ROUTE_BORROWED)
+		return x->once ? notes_before_sending_on(end) : ST_OK;
+	/* Notes name requests by their places, which stay the same unless the sender has an odd way to spell them. */
+	if (n > 1 && end - all->from != x->requests.len)
+		return notes_before_sending_on(end);
+	x->noted = notes->of;
+	x->noted.earlier = slice_buf(&notes->earlier);
+	if (n > 1)
+		x->noted.begins = (uint32_t) all->from;
+	else
+		x->noted.one_ends = (uint32_t) end;
+	return ST_OK;
+}
+
 static Status
 start(Router *r, Exchange *x)
 {
+	if (notes_are_on())
+		KV_TRY(pass_on_notes(r, x));
 	x->began_ns = clock_mono_ns();
 	if (r->tries.since_ns == 0)
 		r->tries.since_ns = x->began_ns;
@@ -171,6 +201,8 @@ given_up_at(const Router *r, uint64_t now)
 {
 	const Exchange *x = r->exchange;
 
+	if (x->noted.recalls && x->place != ROUTE_BORROWED)
+		return x->recall_until_ns;
 	if (x->borrows)
 		return x->state == EXCHANGE_QUEUED ? x->began_ns + BACKEND_WAIT_NS : UINT64_MAX;
 	if (x->slow && x->client->input_ended)
@@ -180,14 +212,15 @@ given_up_at(const Router *r, uint64_t now)
 
 /* Start the exchange, or look what has become of it. OK: it has ended. BUSY: the client is parked. */
 static Status
-advance(Router *r)
+advance_frame(Router *r)
 {
 	Exchange *x = r->exchange;
+	bool needs_relay = x->state == EXCHANGE_NO_LINK && !x->noted.recalls;
 	Park park = { 0 };
 	uint64_t now;
 
-	x->borrows |= x->state == EXCHANGE_NO_LINK;
-	if (x->state == EXCHANGE_IDLE || x->state == EXCHANGE_NO_LINK) {
+	x->borrows |= needs_relay;
+	if (x->state == EXCHANGE_IDLE || needs_relay) {
 		op_end_read(r->client);
 		KV_TRY(start(r, x));
 		now = x->began_ns;
@@ -205,6 +238,27 @@ advance(Router *r)
 	park.on = x->borrows ? PARK_BACKEND : PARK_LINK;
 	park.until_ns = given_up_at(r, now);
 	return client_park(r->client, park);
+}
+
+/* The same, but a frame that was lost is recalled before the exchange ends. */
+static Status
+advance(Router *r)
+{
+	Exchange *x = r->exchange;
+
+	for (;;) {
+		uint64_t now;
+
+		KV_TRY(advance_frame(r));
+		if (x->state != EXCHANGE_LOST && !x->noted.recalls)
+			return ST_OK;
+		now = clock_mono_ns();
+		if (!recall_is_next(r, now, deadline_of(r, now)))
+			return ST_OK;
+		if (now < x->recall_at_ns)
+			return client_park(r->client, (Park){ .on = PARK_LINK, .until_ns = x->recall_at_ns });
+		recall_prepare(x);
+	}
 }
 
 /* The time is for each request, and many large answers may take longer. */
@@ -233,19 +287,22 @@ static Status
 conclude(Router *r, size_t until, ExchangeState *how)
 {
 	Exchange *x = r->exchange;
+	bool repeats = x->was_recalled && x->state == EXCHANGE_REFUSED && r->tries.recalls < RECALLS_MAX;
 	uint64_t now;
 
 	*how = x->state;
 	x->state = EXCHANGE_IDLE;
 	r->client->closing |= *how == EXCHANGE_CLOSES;
-	if (*how == EXCHANGE_ANSWERED || *how == EXCHANGE_CLOSES) {
-		r->tries = (RouteTries){ 0 };
+	if (*how == EXCHANGE_ANSWERED || *how == EXCHANGE_CLOSES || *how == EXCHANGE_RECALLED || repeats) {
+		r->tries = (RouteTries){ .recalls = repeats ? r->tries.recalls + 1 : 0 };
 		return x->context.len > 0 && r->kind->take_back != NULL
 				   ? r->kind->take_back(r, slice_buf(&x->context), x->borrows)
 				   : ST_OK;
 	}
-	if (x->cut || (*how == EXCHANGE_LOST && x->borrows))
+	if (x->cut || (*how == EXCHANGE_LOST && x->borrows)) {
+		notes_give_up();
 		return status_fail(ST_CLOSED, "the process that ran the request has ended");
+	}
 	if (goes_back_to_sender(r, *how))
 		return ST_OK;
 	if (*how == EXCHANGE_NO_BACKEND && (child_stop || child_retire))
@@ -255,7 +312,7 @@ conclude(Router *r, size_t until, ExchangeState *how)
 	if (*how == EXCHANGE_REFUSED && !x->borrows && !r->tries.is_patient && x->cutoff_ns < x->deadline_ns &&
 		now + GRACE_NS / 2 >= x->cutoff_ns) {
 		r->tries = (RouteTries){ .is_patient = true };
-	} else if (*how == EXCHANGE_NO_BACKEND || now >= deadline_of(r, now)) {
+	} else if (*how == EXCHANGE_NO_BACKEND || x->was_recalled || now >= deadline_of(r, now)) {
 		bool lacks_backend = *how == EXCHANGE_NO_BACKEND;
 
 		r->late = (RouteLate){ until, x->place, lacks_backend, lacks_backend ? now + GRACE_NS : 0 };
@@ -360,6 +417,8 @@ pass_answers(Router *r, Gathered *all, size_t len)
 		KV_TRY(r->kind->put_from_shard(&c->out, x->place, slice_of(x->answers.data, len)));
 	else
 		KV_TRY(buf_append(&c->out, x->answers.data, len));
+	if (notes_are_on() && !all->has_answers && len == x->whole && count_answered(r, all) > 0)
+		notes_keep_answers(all[count_answered(r, all) - 1].to, slice_of(x->answers.data, len));
 	all->has_answers = true;
 	x->cut |= len > x->whole;
 	x->whole = 0;
@@ -459,10 +518,8 @@ ask_again_later(Router *r, const RouteLate *before)
 }
 
 Status
-pooled_ask(Router *r, RoutePlace place, const RouteRequest *q, RouteAnswer *out)
+pooled_exchange(Router *r, RoutePlace place, const RouteRequest *q, ExchangeState *how)
 {
-	const RouteLate before = r->late;
-	ExchangeState how;
 	Status st;
 
 	KV_ASSERT(!route_gathers(r));
@@ -480,7 +537,16 @@ pooled_ask(Router *r, RoutePlace place, const RouteRequest *q, RouteAnswer *out)
 	st = advance(r);
 	r->asks = client_is_parked(r->client);
 	KV_TRY(st);
-	KV_TRY(conclude(r, SIZE_MAX, &how));
+	return conclude(r, SIZE_MAX, how);
+}
+
+Status
+pooled_ask(Router *r, RoutePlace place, const RouteRequest *q, RouteAnswer *out)
+{
+	const RouteLate before = r->late;
+	ExchangeState how = EXCHANGE_IDLE;
+
+	KV_TRY(pooled_exchange(r, place, q, &how));
 	if (how == EXCHANGE_CLOSES && r->exchange->done < r->exchange->requests.len)
 		return status_fail(ST_CLOSED, "the connection has ended: nothing was done");
 	if (how == EXCHANGE_ANSWERED || how == EXCHANGE_CLOSES) {

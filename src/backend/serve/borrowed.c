@@ -158,7 +158,7 @@ serve_frame(void)
 	Status st;
 
 	KV_TRY(receive_frame(&f));
-	if (!frame_read_request(f.payload, &q) || q.sender.len != sizeof sender)
+	if (!frame_read_request(&f, &q) || q.sender.len != sizeof sender)
 		return ST_CLOSED;
 	memcpy(&sender, q.sender.data, sizeof sender);
 	lender.id = f.id;

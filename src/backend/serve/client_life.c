@@ -10,8 +10,10 @@
 #include "backend/first_auth.h"
 #include "backend/history.h"
 #include "backend/login.h"
+#include "backend/notes.h"
 #include "backend/ops.h"
 #include "backend/park.h"
+#include "backend/pool.h"
 #include "backend/seat.h"
 #include "backend/shards.h"
 #include "backend/users.h"
@@ -82,6 +84,18 @@ client_become(const Protocol *protocol)
 	return now;
 }
 
+static Status
+recall(Client *c)
+{
+	Status st = c->protocol->pool->recall(c);
+
+	if (st != ST_NOT_LEADER)
+		return st;
+	c->refused = st;
+	c->in.len = 0;
+	return ST_OK;
+}
+
 Status
 client_run(Client *c)
 {
@@ -107,6 +121,8 @@ client_run(Client *c)
 	c->awaits_users = !resumes && (shards_park(c) || op_park_for_history(c));
 	if (c->awaits_users)
 		return ST_OK;
+	if (notes_recalling())
+		return recall(c);
 	if (first_auth_waits)
 		first_auth_found();
 	if (c->subscribed && has_all_answers)
@@ -154,6 +170,7 @@ client_free(Client *c)
 	c->protocol->end(c);
 	write_run_free(&c->run);
 	secret_wipe(c->ahead.data, c->ahead.len);
+	notes_free(c);
 	buf_free(&c->ahead);
 	buf_free(&c->in);
 	buf_free(&c->out);

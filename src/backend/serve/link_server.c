@@ -54,6 +54,8 @@ typedef struct LinkClient {
 	size_t portion;     /* so much of them is sent at a time. It grows while the socket takes all */
 	size_t passed;      /* bytes of the answers that have passed them since the last portion */
 	uint64_t signed_ns; /* of the last FRAME_CLOCK */
+	bool tells_since;   /* the other node has asked for FRAME_SINCE */
+	Lsn told_since;
 } LinkClient;
 
 /* The member of a linked client. */
@@ -142,6 +144,16 @@ goes_at_once(const Visitor *v)
 	return l->backlogs.count == 0 && !is_socket_full(l) && l->client.out.len + len <= LINK_PIECE_BYTES;
 }
 
+/* The newer this position is, the less log a recall has to search. A try that was refused for its own needs it, too. */
+static Status
+tell_since(LinkClient *l)
+{
+	if (!l->tells_since || l->told_since == notes_since())
+		return ST_OK;
+	l->told_since = notes_since();
+	return frame_put(&l->client.out, FRAME_SINCE, l->told_since, slice_of(NULL, 0));
+}
+
 /* end: how its frame has ended; NULL: more answers follow. */
 static Status
 send_answers(Visitor *v, const Status *end)
@@ -152,6 +164,7 @@ send_answers(Visitor *v, const Status *end)
 	Status st;
 
 	KV_TRY(confirmations_tell_writes(&v->link->confirmations));
+	KV_TRY(tell_since(v->link));
 	st = end != NULL ? linked_put_end(c, *end, v->id, frames) : linked_put_piece(c, v->id, frames);
 	connection_send_soon(link);
 	v->link->passed += v->link->backlogs.count > 0 ? link->out.len - before : 0;
@@ -318,7 +331,7 @@ take_request(LinkClient *l, const Frame *f)
 	const Protocol *protocol;
 	RequestFrame q;
 
-	if (!frame_read_request(f->payload, &q) || (protocol = protocol_by_setting(q.protocol)) == NULL ||
+	if (!frame_read_request(f, &q) || (protocol = protocol_by_setting(q.protocol)) == NULL ||
 		(uint32_t) f->id >= LINK_INDEXES ||
 		(v != NULL && (v->busy || v->member.client->protocol != protocol)))
 		return status_fail(ST_BAD_REQUEST, "a frame of a link is malformed");
@@ -383,10 +396,12 @@ greet(LinkClient *l, uint64_t shard)
 static Status
 tell_clock(LinkClient *l)
 {
-	static const uint8_t features = LINK_HAS_POSITIONS;
+	uint8_t features[1 + sizeof(Lsn)] = { LINK_HAS_POSITIONS | LINK_HAS_NOTES };
 
+	l->told_since = notes_since();
+	put_u64(features + 1, l->told_since);
 	l->signed_ns = clock_mono_ns();
-	return frame_put(&l->client.out, FRAME_CLOCK, l->signed_ns / MS_NS, slice_of(&features, 1));
+	return frame_put(&l->client.out, FRAME_CLOCK, l->signed_ns / MS_NS, slice_of(features, sizeof features));
 }
 
 static Status
@@ -403,7 +418,7 @@ take_frame(LinkClient *l, const Frame *f)
 		return frame_put(&l->client.out, FRAME_DECLINE, 0, slice_of(NULL, 0));
 	if (f->kind == FRAME_HELLO || f->kind == FRAME_CLOCK) {
 		st = tell_clock(l);
-	} else if (f->kind == FRAME_REQUEST) {
+	} else if (f->kind == FRAME_REQUEST || f->kind == FRAME_NOTED || f->kind == FRAME_RECALL) {
 		st = take_request(l, f);
 		client_switch(&l->client);
 	} else if (f->kind == FRAME_TRACE) {
@@ -416,6 +431,8 @@ take_frame(LinkClient *l, const Frame *f)
 		st = hot_report_apply(f->payload);
 	} else if (f->kind == FRAME_WRITTEN) {
 		l->confirmations.tells_writes = true;
+	} else if (f->kind == FRAME_SINCE) {
+		l->tells_since = true;
 	} else if (f->kind == FRAME_CANCEL && v != NULL) {
 		backlog_drop(&l->backlogs, v->backlog);
 		dismiss(v);

@@ -125,6 +125,7 @@ typedef struct WriteRequest {
 	uint64_t session, serial; /* stamped */
 	size_t at, body_at;       /* where it begins in the run's body, and behind its stamp */
 	uint32_t first, count;    /* these operations in the run */
+	uint32_t in_end;          /* it ends here in the client's input */
 	bool conditional;         /* its outcome has to be looked up */
 	bool touches; /* it has an OP_TOUCH, whose values have so many bytes: known before it is written */
 	size_t touched;
@@ -275,6 +276,7 @@ struct Client {
 	LoginDoor door;
 	Login login;
 	Cutoff cutoff;
+	struct Notes *notes; /* backend/notes.h; NULL: none of its requests had an id */
 	HotPace hot_pace;
 	RequestTime time;
 	Trace trace;

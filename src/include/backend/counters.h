@@ -43,6 +43,9 @@ void count_part(bool written);
 void count_staged_build(void);
 /* A Lua script has run, perhaps again. stopped: by a limit or by SCRIPT KILL. */
 void count_script(bool stopped);
+/* The answer to a forwarded write, or to a pipeline of them, was lost. This is what has followed. */
+typedef enum LostAnswer { LOST_FOUND, LOST_REPEATED, LOST_UNKNOWN, LOST_KINDS } LostAnswer;
+void count_lost_answer(LostAnswer what);
 /* A watch has read a page with so many events, or has found its cursor too old. */
 void count_watch_page(uint32_t events, bool too_old);
 /* etcd's API: the client speaks it, or has left; it has so many calls under way; its watches have changed. */

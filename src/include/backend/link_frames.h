@@ -6,6 +6,7 @@
 
 #include "backend/activity.h"
 #include "backend/follower_state.h"
+#include "backend/notes.h"
 #include "backend/trace.h"
 #include "common/bytes.h"
 
@@ -42,11 +43,16 @@ typedef enum FrameKind {
 	FRAME_POSITION = 11, /* a follower's question, with its number as the id, and the leader's answer */
 	FRAME_USES = 12,     /* storage/use_report.h */
 	FRAME_HOT_KEY = 15,  /* backend/hot_keys.h */
-	FRAME_WRITTEN = 13   /* the writes of later answers end at the id. The follower asks for this once */
+	FRAME_WRITTEN = 13,  /* the writes of later answers end at the id. The follower asks for this once */
+	/* These three need LINK_HAS_NOTES. */
+	FRAME_SINCE = 16, /* the id is notes_since(). The sender asks for this once */
+	FRAME_NOTED = 17, /* a FRAME_REQUEST with a request id */
+	FRAME_RECALL = 18 /* it repeats a FRAME_NOTED, and asks what became of that */
 } FrameKind;
 
 /* What the receiving end can do: bits in the first byte of its FRAME_CLOCK, which may be empty. */
 #define LINK_HAS_POSITIONS 1
+#define LINK_HAS_NOTES 2 /* notes_since() follows that byte, as u64 */
 
 typedef struct Frame {
 	uint8_t kind;
@@ -66,6 +72,7 @@ typedef struct RequestFrame {
 	Slice sender;     /* between nodes, step 3 of AUTH; for a borrowed backend, a LocalSender */
 	Slice context;    /* PoolKind.put_context() */
 	Slice requests;
+	NotedTry noted; /* it decides the kind of the frame */
 } RequestFrame;
 
 /* All processes of a node are forks of one, so this travels as it is. */
@@ -88,7 +95,9 @@ typedef enum AnswerEnd {
 	ANSWER_NOT_LEADER = 2,  /* the requests from `done` on have done nothing */
 	ANSWER_WRONG_SHARD = 3, /* the same */
 	ANSWER_CLOSES = 4,      /* the client's connection is closed after these bytes */
-	ANSWER_FAILED = 5       /* the outcome of the requests without an answer is unknown */
+	ANSWER_FAILED = 5,      /* the outcome of the requests without an answer is unknown */
+	ANSWER_RECALLED = 6,    /* the try has done the requests before `done`, and will never do the others */
+	ANSWER_UNKNOWN = 7      /* the same, but one of the answers says that its outcome is unknown */
 } AnswerEnd;
 
 typedef struct AnswerFrame {
@@ -111,7 +120,7 @@ KV_CHECK Status frame_put_request(Buf *out, uint64_t id, const RequestFrame *q);
 /* Long answers become several frames. */
 KV_CHECK Status frame_put_answer(Buf *out, uint64_t id, const AnswerFrame *a);
 /* False: the payload is malformed. */
-bool frame_read_request(Slice payload, RequestFrame *out);
+bool frame_read_request(const Frame *f, RequestFrame *out);
 bool frame_read_answer(Slice payload, AnswerFrame *out);
 bool frame_read_question(Slice payload, QuestionFrame *out);
 bool frame_read_position(Slice payload, LeaderPosition *out);

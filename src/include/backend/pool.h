@@ -21,6 +21,11 @@ typedef struct PoolKind {
 	Status (*take_context)(Client *c, Slice context, bool from_node);
 	/* Do these first bytes ask for what the pool could only serve through a tunnel? NULL: never. */
 	bool (*keeps_backend)(Slice came);
+	/*
+	 * In place of Protocol.handle(), for a frame that recalls a try (backend/notes.h). Append the answers of the
+	 * requests that it has done, and end the input after them. NOT_LEADER: another node has to be asked.
+	 */
+	Status (*recall)(Client *c);
 } PoolKind;
 
 /* ---- pool_shared.c */

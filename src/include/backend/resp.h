@@ -11,9 +11,18 @@ extern const Protocol resp_protocol;
 /*
  * resp_guest.c: run Redis commands for a client of another protocol, and append their answers in RESP3, at most `most`
  * bytes. REQUIRES no read and no write run. Errors of single commands are among the answers. None has run after
- * BAD_REQUEST, LOGIN_NEEDED and NOT_LEADER, and any may have after OUTCOME_UNKNOWN.
+ * BAD_REQUEST, LOGIN_NEEDED and NOT_LEADER, and any may have after OUTCOME_UNKNOWN. While notes_recalling(), it only
+ * appends the answer that the command has got before, if there is one.
  */
 KV_CHECK Status resp_guest_call(Client *host, int database, Slice commands, size_t most, Buf *answers);
+/* What a client may do when the answer of a call is lost. */
+typedef enum GuestCall {
+	GUEST_READS,  /* repeat it */
+	GUEST_WRITES, /* recall it: it is one command that changes keys */
+	GUEST_OTHER
+} GuestCall;
+/* It fails as resp_guest_call() does before any command runs. *shard has the first key, or is this node's. */
+KV_CHECK Status resp_guest_describe(int database, Slice commands, GuestCall *kind, uint16_t *shard);
 /* That client has left. */
 void resp_guest_end(void);
 

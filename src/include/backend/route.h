@@ -45,6 +45,8 @@ typedef struct RouteRequest {
 	bool write;
 	/* For forwarding. */
 	bool once; /* it must not be sent again after it has left */
+	/* Each of its effects leaves a note, so a lost answer can be recalled for so long. 0: it cannot. */
+	int recall_ms;
 	bool
 		needs_link; /* a pooled route_ask() fails with UNKNOWN_COMMAND where it would borrow a backend to relay it */
 	bool many_keys; /* it may have more keys than `key` */
@@ -98,6 +100,7 @@ typedef struct RouteTries {
 	uint64_t since_ns;
 	uint64_t alive_ns; /* when a node that worked on an earlier try was last heard; 0: none did */
 	int n;
+	int recalls;     /* so many tries were lost, and had done nothing */
 	bool is_patient; /* a write has missed the early cutoff, so the next try has all of its time */
 } RouteTries;
 
@@ -269,6 +272,14 @@ route_is_asking(const Router *r)
 }
 
 void route_cancel(Router *r);
+
+/* ---- route_recall.c */
+
+/* PoolKind.recall() for a pooled client. A borrowed backend does the work, because it waits and may read the disk. */
+KV_CHECK Status route_recall_borrowed(Router *r);
+/* After route_ask(): did the question have a request id? Was its answer lost, with no leader to recall it in time? */
+bool route_was_noted(const Router *r);
+bool route_recall_has_failed(const Router *r);
 
 /* ---- route_retry.c: requests that are refused because leadership or a range has moved */
 

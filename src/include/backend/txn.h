@@ -61,6 +61,11 @@ Client *txn_client(const Txn *t);
 KV_CHECK Status txn_failure(const Txn *t);
 /* Nothing is written, whatever the body makes of this failure. op_txn() gives the first one. Returns `st`. */
 Status txn_break(Txn *t, Status st);
+/*
+ * At the end of a body of op_txn(): the transaction is the whole effect of its request, and this is what a recall needs
+ * for the answer (backend/notes.h). The bytes are not copied. op_txn_held() does this by itself.
+ */
+void txn_set_answer(Txn *t, Slice answer);
 /* How many writes of keys the body has made so far. */
 size_t txn_writes(const Txn *t);
 /* A command has made the writes since txn_writes() was `before`, and its row says this about full size limits. */

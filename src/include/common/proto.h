@@ -71,6 +71,8 @@ typedef enum ProtoCommand {
 #define PROTO_HELLO_MAPPED 1
 /* The client has to log in before it may do anything else (AUTH). */
 #define PROTO_HELLO_LOGIN 2
+/* A CALL may have a request id (common/proto_call.h). Only a client with PROTO_HELLO_LIBKV is told. */
+#define PROTO_HELLO_CALL_IDS 4
 
 /* Flags of SCAN, COUNT, DELETE_RANGE; of HELLO; actions of CONFIG; flags of CHECKPOINT. */
 #define PROTO_SCAN_REVERSE 1

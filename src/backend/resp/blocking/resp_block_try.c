@@ -285,6 +285,13 @@ block_try(RespClient *k)
 	return block_tried_here(k, mark, b->found_nothing);
 }
 
+/* Programs recover from a closed connection, but not from an error. */
+static Status
+close_without_outcome(void)
+{
+	return status_fail(ST_CLOSED, "no leader has told the outcome of a blocking command");
+}
+
 Status
 block_forward(RespClient *k)
 {
@@ -304,14 +311,15 @@ block_forward(RespClient *k)
 	KV_TRY(keep_answer(k, mark));
 	if (b->ticket.text[0] == '\0' || !begins(slice_buf(&b->answer), "-ERR outcome unknown"))
 		return use_answer(k);
+	if (route_recall_has_failed(&k->router))
+		return close_without_outcome();
+	if (route_was_noted(&k->router))
+		return use_answer(k);
 	b->step = BLOCK_RECALLS;
 	return ST_OK;
 }
 
-/*
- * RespBlock.answer says that the outcome is unknown, and stays if the receipt says no more. If no leader comes by the
- * deadline, the connection is closed: programs recover from that, but not from an error.
- */
+/* For a try without a note. RespBlock.answer has an unknown outcome, and stays if the receipt says no more. */
 Status
 block_recall(RespClient *k)
 {
@@ -339,7 +347,7 @@ block_recall(RespClient *k)
 			return ST_OK;
 	} else if ((leaderless || not_done) && !k->called) {
 		if (clock_mono_ns() - b->sent_ns >= RESP_DEADLINE_MS * MS_NS || client_check_wait(false) != ST_OK)
-			return status_fail(ST_CLOSED, "no leader has told the outcome of a blocking command");
+			return close_without_outcome();
 		return client_park(
 			&k->client,
 			(Park){ .on = PARK_TIME, .needs_client = true, .until_ns = clock_mono_ns() + RETRY_NS });

@@ -3,6 +3,7 @@
  *
  * A try that finds nothing answers "+WAIT timeout keys in_line last_words", which the client never sees.
  */
+#include "backend/notes.h"
 #include "common/integer.h"
 #include "common/process_local.h"
 #include "port/clock.h"
@@ -51,6 +52,8 @@ resp_block_wait(RespClient *k, const RespWait *wait)
 	Buf *out = &k->client.out;
 
 	current.waits = true;
+	if (k->called) /* XREADGROUP may have made a consumer, and this is not the answer that the client gets */
+		notes_request_continues();
 	KV_TRY(
 		buf_printf(out, WAIT_ANSWER " %lld %d %d", (long long) wait->timeout_ms, wait->keys, wait->in_line));
 	KV_TRY(buf_append_slice(out, wait->last_words));
@@ -199,7 +202,8 @@ cmd_kvd_try(RespClient *k, const RespRequest *r)
 	if (!find_inner(r, &inner) || (!again && !resp_is_word(word, "first")))
 		return resp_error(k, "ERR syntax error");
 	resp_outage_note_worker(); /* it may come here when its node stops */
-	current.ticket = slice_of(word.data + word.len, ticket);
+	/* The sender learns only from its link whether the try gets a note. If it does, it asks for no receipt. */
+	current.ticket = slice_of(word.data + word.len, notes_are_on() ? 0 : ticket);
 	st = resp_try(k, &inner, again, &waits);
 	current.ticket = slice_of(NULL, 0);
 	return st;

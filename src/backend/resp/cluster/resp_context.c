@@ -110,4 +110,6 @@ take_context(Client *c, Slice context, bool from_node)
 	return from_node ? ST_OK : resp_take_back_context(&k->router, context, true);
 }
 
-const PoolKind resp_pool_kind = { .put_context = put_context, .take_context = take_context };
+const PoolKind resp_pool_kind = { .put_context = put_context,
+								  .take_context = take_context,
+								  .recall = resp_recall };

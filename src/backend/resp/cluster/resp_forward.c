@@ -1,8 +1,8 @@
 /*
  * resp_forward.c - describes Redis requests to backend/route.h, and words what became of them. A backend.
  *
- * A write that has left and got no answer is not sent again. Its client is told that the outcome is unknown, by an
- * error after which clients repeat nothing.
+ * A write that has left and got no answer is recalled (route/README.md). Where that fails, its client is told that the
+ * outcome is unknown, by an error after which clients repeat nothing.
  */
 #include "resp_forward.h"
 
@@ -130,6 +130,7 @@ request_of(const RespRequest *r, bool write, bool takes_moved)
 	return (RouteRequest){ .write = write,
 						   .slow = slow || wait_ms > 0,
 						   .once = write,
+						   .recall_ms = RESP_PATIENCE_MS,
 						   .tag = 1 | (takes_moved ? RESP_TAG_TAKES_MOVED : 0),
 						   .timeout_ms = patience_ms(slow) + wait_ms,
 						   .parsed = r,
@@ -199,6 +200,7 @@ resp_forward_alone(RespClient *k, const RespRequest *r, RoutePlace place, bool w
 	RouteRequest q = request_of(r, write, place == ROUTE_LEADER && k->router.knows_shards);
 
 	q.slow |= write; /* the try of a blocking pop must take nothing for a client that has closed (rule B2) */
+	q.recall_ms = RESP_DEADLINE_MS;
 	if (k->client.pooled)
 		return place == ROUTE_HERE && !route_is_asking(&k->router) ? resp_run_here(k, r)
 																   : ask_for_client(k, place, &q);
@@ -231,6 +233,7 @@ question_of(const RespClient *k, Slice requests, int n, int timeout_ms)
 {
 	return (RouteRequest){ .write = true,
 						   .once = n > 1 || !k->client.pooled,
+						   .recall_ms = RESP_PATIENCE_MS,
 						   .tag = (uint64_t) n | RESP_TAG_TAKES_MOVED,
 						   .slow = n > 1,
 						   .timeout_ms = timeout_ms,

@@ -43,6 +43,9 @@ const struct RespCommand *resp_take_ahead(const Client *c, RespParser *parser, s
 /* The present request is MULTI. *end: of its EXEC in the input. ROUTE_HERE: it is queued here. */
 RoutePlace resp_place_of_whole_multi(const RespClient *k, size_t *end);
 
+/* ---- resp_recall.c: PoolKind.recall() */
+KV_CHECK Status resp_recall(Client *c);
+
 /* ---- resp_context.c */
 extern const PoolKind resp_pool_kind;
 /* RouteKind.take_back() */

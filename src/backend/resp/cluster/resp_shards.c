@@ -6,6 +6,7 @@
 #include <stdio.h>
 
 #include "backend/attempt.h"
+#include "backend/notes.h"
 #include "backend/route_questions.h"
 #include "backend/shards.h"
 #include "common/redis_wire.h"
@@ -69,7 +70,9 @@ resp_for_other_shards(RespClient *k, const char *name, const Slice *arg, int n)
 	return st;
 }
 
-static const RouteRequest telling = { .write = true, .once = true, .tag = 1, .timeout_ms = RESP_TELL_MS };
+static const RouteRequest telling = {
+	.write = true, .once = true, .recall_ms = RESP_TELL_MS, .tag = 1, .timeout_ms = RESP_TELL_MS
+};
 
 Status
 resp_question_other_shards(RespClient *k, Slice request)
@@ -134,6 +137,7 @@ tell(RespClient *k, uint16_t shard, Slice request)
 	RouteAnswer a;
 
 	q.bytes = request;
+	q.once = !slice_has_prefix(request, slice_str(KEEP_REQUEST));
 	KV_TRY(route_ask(&k->router, shard, &q, &a));
 	return check_answer(shard, a.bytes);
 }
@@ -232,7 +236,22 @@ Status
 resp_write_everywhere(RespClient *k, const RespRequest *r)
 {
 	buf_clear(&k->held);
+	notes_request_continues();
 	return resp_continue_with(k, r, commit_and_tell);
+}
+
+void
+resp_set_answer(Txn *t, size_t mark)
+{
+	const RespClient *k = resp_client(txn_client(t));
+	Slice requests = slice_buf(&k->for_shards);
+	size_t len = 0;
+
+	while (slice_has_prefix(requests, slice_str(KEEP_REQUEST)) && resp_answer_length(requests, &len) &&
+		   len > 0)
+		requests = slice_after(requests, len);
+	if (requests.len == 0)
+		txn_set_answer(t, slice_after(slice_buf(&k->client.out), mark));
 }
 
 typedef struct Call {
@@ -246,11 +265,14 @@ run_body(Txn *t, void *arg)
 {
 	const Call *call = arg;
 	RespClient *k = resp_client(txn_client(t));
+	size_t mark = k->client.out.len;
 
 	route_forget_refusal(&k->router); /* of an earlier run of this body */
 	buf_clear(&k->for_shards);
 	k->script_shard = 0;
-	return resp_call_in(t, call->request, call->run);
+	KV_TRY(resp_call_in(t, call->request, call->run));
+	resp_set_answer(t, mark);
+	return ST_OK;
 }
 
 /* TxnBody. It fails before it takes effect if it has something for the other shards. */

@@ -38,6 +38,8 @@ KV_CHECK Status resp_ask_briefly(RespClient *k, int timeout_ms);
 KV_CHECK Status resp_tell_other_shards(RespClient *k);
 /* The run has only the write of `r`, and k->for_shards one request. Commit, send that, and answer. It may park. */
 KV_CHECK Status resp_write_everywhere(RespClient *k, const RespRequest *r);
+/* txn_set_answer() with the answer from `mark` on, unless the other shards have to confirm something, too. */
+void resp_set_answer(Txn *t, size_t mark);
 /* As resp_atomic(), for a command that is RESP_ALL_SHARDS. */
 KV_CHECK Status resp_atomic_everywhere(RespClient *k, const RespRequest *r, RespHandler run);
 

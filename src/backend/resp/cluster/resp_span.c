@@ -218,6 +218,7 @@ run_round(RespClient *k, const RespRequest *r, const RouteQuestion **failed)
 	bool slow = (r->command->flags & RESP_FAST) == 0;
 	const RouteRequest how = { .write = writes(r),
 							   .once = writes(r),
+							   .recall_ms = RESP_PATIENCE_MS,
 							   .slow = slow && !writes(r),
 							   .tag = 1,
 							   .timeout_ms = slow ? RESP_DEADLINE_MS : RESP_PATIENCE_MS };

@@ -16,6 +16,7 @@
 #include "resp_rights.h"
 #include "resp_shards.h"
 #include "resp_split_state.h"
+#include "storage/level.h"
 #include "storage/spread.h"
 
 #define BATCH_REQUESTS_MAX 512
@@ -387,6 +388,13 @@ gather(RespClient *k, const RespRequest *first, LookAhead *a)
 	return ST_OK;
 }
 
+/* If the leader sent the message to the other shards and failed meanwhile, nobody could tell which ones have it. */
+static bool
+publishes_by_itself(const RespClient *k)
+{
+	return k->client.pooled && route_to_leader(&k->router, false) && kvstore_level_allows(LEVEL_NOTES);
+}
+
 Status
 resp_split_request(RespClient *k, const RespRequest *r, bool *taken)
 {
@@ -398,7 +406,8 @@ resp_split_request(RespClient *k, const RespRequest *r, bool *taken)
 	if (!*taken)
 		return ST_OK;
 	a = make_ahead(k, kind);
-	*taken = has_to_split(r) || (may_look_ahead(k) && !may_read_stale(k, r) && is_worth_a_batch(k, r, &a));
+	*taken = has_to_split(r) || (kind == SPLIT_MESSAGES && publishes_by_itself(k)) ||
+			 (may_look_ahead(k) && !may_read_stale(k, r) && is_worth_a_batch(k, r, &a));
 	st = *taken ? gather(k, r, &a) : ST_OK;
 	free_ahead(&a);
 	return *taken && st == ST_OK ? resp_continue_with(k, r, split_answer_next) : st;

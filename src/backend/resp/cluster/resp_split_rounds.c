@@ -399,7 +399,7 @@ run_round(RespClient *k)
 
 	if (!s->asks)
 		KV_TRY(open_questions(k));
-	how.timeout_ms = s->round_ms;
+	how.timeout_ms = how.recall_ms = s->round_ms;
 	how.write = how.once = s->round_writes;
 	KV_TRY(route_ask_all(&k->router, &how));
 	for (const RouteQuestion *q = NULL; (q = route_next_question(&k->router, q)) != NULL;)

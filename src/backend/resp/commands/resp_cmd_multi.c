@@ -490,7 +490,11 @@ run_queue(Txn *t, void *arg)
 			st = between_commands(t, k, &q[i], until_ns);
 	}
 	KV_TRY(forecast_end(&f, st));
-	return x->m->ticket.len > 0 ? end_once(t, x) : ST_OK;
+	if (x->m->ticket.len > 0)
+		KV_TRY(end_once(t, x));
+	if (!has_others(x->m))
+		resp_set_answer(t, x->mark);
+	return ST_OK;
 }
 
 static Status

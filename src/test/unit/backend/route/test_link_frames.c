@@ -41,23 +41,40 @@ a_frame_has_its_layout_and_a_limit(void **state)
 }
 
 static void
-a_request_comes_back(void **state)
+check_request(const NotedTry *noted, FrameKind kind)
 {
-	const RequestFrame q = { ID + 1, ID + 2, 4, slice_str("who"), slice_str("context"), slice_str("PING") };
+	const RequestFrame q = { ID + 1, ID + 2, 4, slice_str("who"), slice_str("context"), slice_str("PING"),
+							 *noted };
 	RequestFrame got = { 0 };
 	Buf b = { 0 };
 	Slice all;
 
-	(void) state;
 	assert_int_equal(frame_put_request(&b, ID, &q), ST_OK);
-	all = payload_of(&b, FRAME_REQUEST);
+	all = payload_of(&b, kind);
 	for (size_t len = 0; len <= all.len; len++)
-		assert_int_equal(frame_read_request(slice_of(all.data, len), &got), len >= all.len - q.requests.len);
+		assert_int_equal(frame_read_request(&(Frame){ kind, .payload = slice_of(all.data, len) }, &got),
+						 len >= all.len - q.requests.len + noted->answered);
 	assert_true(got.cutoff_ms == q.cutoff_ms && got.told_version == q.told_version &&
 				got.protocol == q.protocol);
 	assert_true(slice_eq(got.sender, q.sender) && slice_eq(got.context, q.context) &&
 				slice_eq(got.requests, q.requests));
+	assert_memory_equal(&got.noted.id, &noted->id, sizeof noted->id);
+	assert_true(got.noted.recalls == noted->recalls && got.noted.answered == noted->answered);
+	assert_true(got.noted.begins == noted->begins && got.noted.one_ends == noted->one_ends &&
+				slice_eq(got.noted.earlier, noted->earlier));
 	buf_free(&b);
+}
+
+static void
+a_request_comes_back(void **state)
+{
+	const RequestId id = { { 1, 2, [REQUEST_ID_BYTES - 1] = 3 }, ID + 3 };
+
+	(void) state;
+	check_request(&(NotedTry){ 0 }, FRAME_REQUEST);
+	check_request(&(NotedTry){ id, .begins = 5, .one_ends = 6, .earlier = slice_str("entries") },
+				  FRAME_NOTED);
+	check_request(&(NotedTry){ id, .recalls = true, .answered = 2 }, FRAME_RECALL);
 }
 
 static void
@@ -75,7 +92,7 @@ an_answer_comes_back(void **state)
 		assert_int_equal(frame_read_answer(slice_of(all.data, len), &got), len >= all.len - a.answers.len);
 	assert_true(got.end == a.end && got.done == a.done && got.told_version == a.told_version);
 	assert_true(slice_eq(got.context, a.context) && slice_eq(got.answers, a.answers));
-	b.data[b.len - all.len] = ANSWER_FAILED + 1;
+	b.data[b.len - all.len] = ANSWER_UNKNOWN + 1;
 	assert_false(frame_read_answer(all, &got));
 	buf_free(&b);
 }

@@ -1,0 +1,39 @@
+/*
+ * http_recall.c - makes the answer of a lost HTTP request out of its note (backend/notes.h). A backend on a leader.
+ */
+#include "backend/notes.h"
+#include "http_client.h"
+
+/* NoteVisit. The frame has one request, which writes a key or is a transaction. */
+static Status
+take_entry(void *client, const NoteEntry *e, const WriteOutcome *outcome)
+{
+	HttpClient *k = client;
+
+	buf_clear(&k->client.out);
+	if (e->kind == NOTE_WRITE)
+		return http_kv_answer(&k->client, outcome);
+	if (e->kind == NOTE_TRANSACTION)
+		return http_txn_answer_recalled(k, e->answers, outcome->version);
+	return http_refuse(k, &k->request.head, notes_lack_answer(e->kind), 0);
+}
+
+Status
+http_recall(Client *c)
+{
+	HttpClient *k = http_client(c);
+	Status st;
+
+	if (c->pooled)
+		return route_recall_borrowed(&k->router);
+	k->request = (HttpRequest){ 0 };
+	KV_TRY(http_frame_take(k, slice_buf(&c->in), &k->request.head));
+	st = notes_recall(take_entry, k);
+	if (st != ST_OK)
+		buf_clear(&c->out);
+	if (st == ST_OUTCOME_UNKNOWN)
+		st = http_refuse(k, &k->request.head, st, 0);
+	k->has_value = false;
+	c->in.len = c->in_at = c->out.len > 0 ? c->in.len : 0;
+	return st;
+}

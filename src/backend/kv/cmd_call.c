@@ -1,0 +1,240 @@
+/*
+ * cmd_call.c - CALL, with or without a request id (common/proto_call.h). A backend.
+ *
+ * A write with an id has to leave its note in the log that its client will have searched. So such a call is forwarded
+ * whole to the leader of its shard, and runs only if the client has named that shard and a recent position of its log.
+ */
+#include "backend/notes.h"
+#include "backend/resp.h"
+#include "backend/shards.h"
+#include "common/config.h"
+#include "common/hash.h"
+#include "common/integer.h"
+#include "common/proto_call.h"
+#include "common/redis_wire.h"
+#include "common/sha256.h"
+#include "ipc/childsig.h"
+#include "kv_client.h"
+
+/* A client can raise only so many fences, so it cannot keep the writes of other users out of the log. */
+#define FENCES_OF_USER 8
+/* For a recall, and for a try that only learns its position. */
+#define QUESTION_MS 10000
+
+typedef struct Call {
+	Client *client;
+	const Request *request;
+	bool recalls;
+	uint16_t shard;
+	Lsn since;
+	Slice commands;
+	size_t head; /* of the answer, in Client.out */
+} Call;
+
+static Status
+run_commands(const Call *call)
+{
+	return resp_guest_call(call->client, call->request->payload[0], call->commands,
+						   KV_FRAME_MAX - CALL_ANSWER_HEAD, &call->client->out);
+}
+
+static Slice
+answers_of(const Call *call)
+{
+	return slice_after(slice_buf(&call->client->out), call->head + CALL_ANSWER_HEAD);
+}
+
+static Status
+set_verdict(const Call *call, CallVerdict verdict)
+{
+	call->client->out.data[call->head] = (uint8_t) verdict;
+	return verdict == CALL_UNKNOWN ? buf_append_slice(&call->client->out, slice_str(status_detail())) : ST_OK;
+}
+
+/* A client repeats a call that is refused for lack of a leader, but it does not look into Redis' answers. */
+static Status
+run_read(const Call *call)
+{
+	Slice answers;
+	RedisValue first;
+
+	KV_TRY(run_commands(call));
+	answers = answers_of(call);
+	if (redis_take(&answers, &first) == ST_OK && first.kind == REDIS_ERROR &&
+		redis_failure(first.text) == ST_NOT_LEADER)
+		return ST_NOT_LEADER;
+	return ST_OK;
+}
+
+/* ---- a write, at its leader */
+
+/* Answers are data, so the id in the log depends on the user. Nobody can recall another user's call. */
+static NotedTry
+try_of(const Call *call)
+{
+	NotedTry t = { .id.since = call->since,
+				   .recalls = call->recalls,
+				   .one_ends = (uint32_t) call->commands.len };
+	const char *user = identity()->user;
+	uint64_t fence = hash64(user, strlen(user), 0);
+	uint8_t digest[SHA256_SIZE];
+	Sha256 h;
+
+	sha256_begin(&h);
+	sha256_add(&h, call->request->payload + CALL_ID_AT, CALL_ID_BYTES);
+	sha256_add(&h, user, strlen(user));
+	sha256_end(&h, digest);
+	memcpy(t.id.bytes, digest, sizeof t.id.bytes);
+	fence += digest[0] % FENCES_OF_USER;
+	put_u16(t.id.bytes, (uint16_t) (NOTE_FENCES / 2 + fence % (NOTE_FENCES / 2)));
+	return t;
+}
+
+static Status
+run_noted(const Call *call)
+{
+	const NotedTry t = try_of(call);
+	Status st = notes_begin(&t);
+
+	if (st == ST_OK)
+		st = run_commands(call);
+	if (notes_gave_up())
+		st = status_fail(ST_OUTCOME_UNKNOWN, "leadership changed while the command was under way");
+	else if (st == ST_OUTCOME_UNKNOWN)
+		st = set_verdict(call, CALL_UNKNOWN);
+	else if (st == ST_OK && answers_of(call).len == 0)
+		st = set_verdict(call, CALL_NOT_DONE);
+	notes_end();
+	return st;
+}
+
+static Status
+write_here(const Call *call)
+{
+	uint8_t *head;
+
+	if (!replstate_may_lead())
+		return ST_NOT_LEADER;
+	if (call->recalls ||
+		(call->shard == shards_self() && call->since >= wal_gate_from() && notes_since() != 0))
+		KV_TRY(run_noted(call));
+	else
+		KV_TRY(set_verdict(call, notes_since() != 0 ? CALL_NOT_DONE : CALL_NEEDS_PLAIN));
+	head = call->client->out.data + call->head;
+	put_u16(head + CALL_SHARD_AT, shards_self());
+	put_u64(head + CALL_SINCE_AT, notes_since());
+	put_u64(head + CALL_VERSION_AT, shard_version(kvstore_applied() - 1));
+	return ST_OK;
+}
+
+/* ---- a write, at another node */
+
+static Status
+take_answer(const Call *call, RoutePlace place, Slice frame)
+{
+	Client *c = call->client;
+	Slice payload = slice_after(frame, PROTO_HEADER_SIZE);
+	ProtoHeader h;
+
+	proto_get_header(frame.data, &h);
+	if (!call->recalls &&
+		(h.status == ST_BAD_REQUEST || h.status == ST_UNKNOWN_COMMAND)) /* an older release */
+		return set_verdict(call, CALL_NEEDS_PLAIN);
+	if (payload.len < (h.status == ST_OK ? CALL_ANSWER_HEAD : sizeof(uint64_t)))
+		return status_fail(ST_OUTCOME_UNKNOWN, "the leader's answer to the call is too short");
+	if (h.status != ST_OK) {
+		payload = slice_after(payload, sizeof(uint64_t));
+		return status_fail((Status) h.status, "%.*s", (int) payload.len, (const char *) payload.data);
+	}
+	if (place == ROUTE_LEADER) /* later local reads see the write (rule A7) */
+		c->told_version = max_u64(c->told_version, get_u64(payload.data + CALL_VERSION_AT));
+	c->out.len = call->head;
+	return buf_append_slice(&c->out, payload) == ST_OK
+			   ? ST_OK
+			   : status_prefix(ST_OUTCOME_UNKNOWN, "the command may have taken effect");
+}
+
+static Status
+write_at(const Call *call, uint16_t shard)
+{
+	Router *router = &kv_client(call->client)->router;
+	RoutePlace place = shard == shards_self() ? ROUTE_LEADER : shard;
+	RouteRequest q = routing_request(call->request);
+	RouteAnswer a;
+	Status st;
+
+	if (router->from_node && call->recalls && place != ROUTE_LEADER)
+		return status_fail(ST_BUSY, "this node is not of the shard that has got the call");
+	if (router->from_node || (place == ROUTE_LEADER && !route_to_leader(router, false)))
+		return write_here(call);
+	if (!call->recalls && (!route_forwards(router, false) || notes_since() == 0))
+		return set_verdict(call, CALL_NEEDS_PLAIN);
+	q.write = q.once = !call->recalls && call->since != 0 && call->shard == shard;
+	q.timeout_ms = q.once ? PROTO_DEADLINE_MS + (int) config.script_timeout : QUESTION_MS;
+	st = route_ask(router, place, &q, &a);
+	if (st == ST_TIMEOUT && child_stop)
+		return status_fail(ST_SHUTTING_DOWN, "the server is shutting down");
+	if (st == ST_TIMEOUT && !call->recalls) /* as a plain call is answered */
+		return buf_printf(&call->client->out, "-%s %s\r\n",
+						  place == ROUTE_LEADER ? "MASTERDOWN" : "CLUSTERDOWN", status_detail());
+	KV_TRY(st);
+	return a.elected ? write_here(call) : take_answer(call, place, a.bytes);
+}
+
+/* ---- the request */
+
+static Status
+call_with_id(Client *c, const Request *r)
+{
+	const uint8_t head[CALL_ANSWER_HEAD] = { CALL_ANSWERED };
+	const Call call = { .client = c,
+						.request = r,
+						.recalls = r->payload[CALL_MODE_AT] == CALL_RECALLS,
+						.shard = get_u16(r->payload + CALL_SHARD_AT),
+						.since = get_u64(r->payload + CALL_SINCE_AT),
+						.commands = slice_after(slice_of(r->payload, r->header.length), CALL_REQUEST_HEAD),
+						.head = c->out.len };
+	uint16_t shard = 0;
+	GuestCall kind = GUEST_OTHER;
+	Status st;
+
+	KV_TRY(resp_guest_describe(r->payload[0], call.commands, &kind, &shard));
+	KV_TRY(buf_append(&c->out, head, sizeof head));
+	if (kind == GUEST_READS)
+		return call.recalls ? set_verdict(&call, CALL_NOT_DONE) : run_read(&call);
+	if (kind == GUEST_WRITES && call.recalls && call.since == 0)
+		return set_verdict(&call, CALL_NOT_DONE);
+	/* A server without shards may have become the first shard since the try. */
+	if (kind == GUEST_WRITES && call.recalls)
+		return write_at(&call, call.shard != 0 || shards_self() == 0 ? call.shard : FIRST_SHARD);
+	if (kind == GUEST_WRITES)
+		return write_at(&call, shard);
+	st = call.recalls ? status_fail(ST_OUTCOME_UNKNOWN, "the connection was lost before the answer came; the "
+														"call may or may not have happened")
+					  : run_commands(&call);
+	return st == ST_OUTCOME_UNKNOWN ? set_verdict(&call, CALL_UNKNOWN) : st;
+}
+
+static Status
+run_call(Client *c, const Request *r)
+{
+	const Slice payload = slice_of(r->payload, r->header.length);
+
+	if (payload.len >= PROTO_CALL_HEAD && get_u64(payload.data) <= UINT8_MAX)
+		return resp_guest_call(c, payload.data[0], slice_after(payload, PROTO_CALL_HEAD), KV_FRAME_MAX,
+							   &c->out);
+	if (payload.len >= CALL_REQUEST_HEAD && get_u32(payload.data + 4) == 0 &&
+		(payload.data[CALL_MODE_AT] == CALL_TRIES || payload.data[CALL_MODE_AT] == CALL_RECALLS))
+		return call_with_id(c, r);
+	return status_fail(ST_BAD_REQUEST,
+					   "CALL has a database, seven bytes 0 or a request id, and Redis commands");
+}
+
+Status
+cmd_call(Client *c, const Request *r)
+{
+	size_t at;
+
+	KV_TRY(answer_begin(c, &at));
+	return answer_done(c, r, at, run_call(c, r));
+}

@@ -1,0 +1,178 @@
+/*
+ * note_recall.c - finds out what a try has done whose answer was lost (backend/notes.h). A backend on a leader.
+ *
+ * A leader takes a try only if RequestId.since lies in its own term. So the try's records lie between that position
+ * and the next TERM record. If this node may have taken the try itself, it first raises the fence (rule N2).
+ *
+ * The search reads history, which has the log, and the versions that tell whether a condition has held. A restore, a
+ * promotion and a forced recovery all end the history before them. So their logs are never taken for complete.
+ */
+#include "backend/notes.h"
+#include "ipc/stop_point.h"
+#include "ops_internal.h"
+#include "storage/history.h"
+#include "storage/level.h"
+
+#define WAIT_MS 5000
+/* A read of history pins memtables (rule A6), so a new one begins after so much log. */
+#define READ_BYTES ((Lsn) 4 << 20)
+
+typedef struct Search {
+	const RequestId *id;
+	NoteVisit visit;
+	void *arg;
+	Lsn at, until;
+} Search;
+
+Status
+notes_lack_answer(NoteEntryKind kind)
+{
+	my_client->notes->lacks_outcomes = true;
+	if (kind == NOTE_TOO_LARGE)
+		return status_fail(ST_OUTCOME_UNKNOWN,
+						   "the write was done, but its answer was lost, and had more than the %zu MB that "
+						   "are kept",
+						   NOTE_ANSWER_MAX >> 20);
+	return status_fail(ST_OUTCOME_UNKNOWN, "the answer was lost, and the leader's log does not tell it: the "
+										   "request may have been done or not");
+}
+
+/* ---- the fence */
+
+/* A writer that has passed the old fence inserts its record before this one, or looks at the fence again (rule G1). */
+static Status
+raise_fence(const RequestId *id, uint32_t generation)
+{
+	_Atomic uint64_t *fence = note_fence(id);
+	uint64_t before = atomic_load(fence), version;
+	Buf empty = { 0 };
+	Status st;
+
+	while (before < id->since && !atomic_compare_exchange_weak(fence, &before, id->since))
+		;
+	st = note_op_begin(&empty, id, true);
+	if (st == ST_OK)
+		st = kvstore_write_urgent(generation, &empty, 1, WAIT_MS, &version);
+	buf_free(&empty);
+	return st;
+}
+
+/* Afterwards this node has applied each record that the try will ever have. */
+static Status
+end_try(const RequestId *id)
+{
+	uint32_t generation = wal_generation();
+
+	KV_TRY(write_admit(generation, WAIT_MS));
+	KV_TRY(replstate_read_barrier(WAIT_MS));
+	if (id->since >= wal_gate_from() && id->since <= wal_reserved())
+		KV_TRY(kvstore_level_allows(LEVEL_NOTES) ? raise_fence(id, generation) : ST_BUSY);
+	return wal_generation() == generation ? ST_OK : ST_NOT_LEADER;
+}
+
+/* ---- the search */
+
+/* What apply has made of the entry's operations, which are the next ones of *ops. */
+static Status
+read_outcome(const NoteEntry *e, Reader *ops, uint64_t version, WriteOutcome *out)
+{
+	const WriteRun run = { .body = { .data = (uint8_t *) (uintptr_t) ops->p, .len = reader_left(ops) } };
+	WriteRequest w = { .count = e->ops, .separate = e->kind == NOTE_WRITE_APART };
+	Op op;
+
+	for (uint32_t i = 0; i < w.count; i++) {
+		KV_TRY(op_decode(ops, &op));
+		w.conditional |= op_is_conditional(&op);
+		w.touches |= op.kind == OP_TOUCH;
+	}
+	write_outcome(&run, &w, version, out);
+	out->tag = e->tag;
+	out->version = shard_version(out->version);
+	out->found_version = shard_version(out->found_version);
+	return out->status == ST_OUTCOME_UNKNOWN ? out->status : ST_OK;
+}
+
+static Status
+visit_note(const Search *s, const WalRecord *record, Slice body, Slice note)
+{
+	Reader ops = reader_of(body.data, body.len), entries = reader_of(note.data, note.len);
+
+	for (uint64_t version = record->header.lsn; reader_left(&entries) > 0;) {
+		WriteOutcome outcome = { 0 };
+		bool is_transaction;
+		NoteEntry e;
+
+		KV_TRY(note_take_entry(&entries, &e));
+		is_transaction = e.kind == NOTE_TRANSACTION || e.kind == NOTE_TOO_LARGE;
+		if (is_transaction)
+			e.ops = record->header.count - 1;
+		if (e.ops > 0)
+			KV_TRY(read_outcome(&e, &ops, version, &outcome));
+		version += e.ops;
+		if (!is_transaction || outcome.status == ST_OK)
+			KV_TRY(s->visit(s->arg, &e, &outcome));
+	}
+	return ST_OK;
+}
+
+static Status
+search_records(Search *s, HistoryWalk *walk)
+{
+	for (Lsn pause_at = s->at + READ_BYTES; s->at < s->until && s->at < pause_at; s->at = walk->at) {
+		WalRecord record;
+		Slice ops, entries;
+
+		KV_TRY(history_walk_next(walk, &record));
+		if (record.header.kind == WAL_TERM)
+			s->until = record.end;
+		if (!note_find(&record, s->id, &ops, &entries))
+			continue;
+		kvstore_held_since(walk->time);
+		KV_TRY(visit_note(s, &record, ops, entries));
+	}
+	return ST_OK;
+}
+
+static Status
+search_in_one_read(Search *s)
+{
+	HistoryWalk walk = { .until = s->until };
+	HistoryPlace place;
+	Snapshot snapshot;
+	Status st;
+
+	KV_TRY(history_begin_read(&snapshot, &s->at));
+	st = history_locate(&snapshot, s->at, &place);
+	if (st == ST_OK) {
+		s->at = walk.at = place.record;
+		walk.time = place.record_time;
+		st = search_records(s, &walk);
+	}
+	history_walk_end(&walk);
+	history_end_read();
+	return st;
+}
+
+Status
+notes_recall(NoteVisit visit, void *arg)
+{
+	const RequestId *id = &my_client->notes->of.id;
+	Search s = { id, visit, arg, .at = id->since };
+	Status st = ST_OK;
+
+	KV_ASSERT(notes_recalling() && !my_client->pooled && !kvstore_is_reading());
+	if (id->since == NOTES_SINCE_UNKNOWN)
+		return ST_OK;
+	if (end_try(id) != ST_OK)
+		return replstate_not_leader();
+	stop_point("recall");
+	s.until = kvstore_applied();
+	if (s.at > s.until)
+		st = status_fail(ST_NOT_FOUND, "it ends before the position at which the request was sent");
+	while (st == ST_OK && s.at < s.until)
+		st = search_in_one_read(&s);
+	if (st == ST_OK)
+		return ST_OK;
+	my_client->notes->lacks_outcomes = true;
+	return status_prefix(ST_OUTCOME_UNKNOWN, "the answer was lost, and the leader cannot search its log");
+}

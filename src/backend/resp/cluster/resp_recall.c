@@ -1,0 +1,183 @@
+/*
+ * resp_recall.c - makes the answers of a lost pipeline out of its notes (backend/notes.h). A backend on a leader.
+ *
+ * All requests up to the last one with an effect get an answer. The others have done nothing, so their sender repeats
+ * them. A request whose answer no note has kept gets an error that says so.
+ */
+#include "backend/notes.h"
+#include "resp_answer.h"
+#include "resp_commands.h"
+#include "resp_forward.h"
+#include "resp_length.h"
+
+typedef struct Recalled {
+	size_t end;     /* of the request, in the input */
+	int64_t flags;  /* of its command */
+	size_t at, len; /* of its answer in Client.out. A length of 0 means that there is none */
+	bool is_too_large;
+} Recalled;
+
+typedef struct Recall {
+	RespClient *k;
+	Buf requests; /* Recalled[] */
+	size_t done;  /* so many of them get an answer */
+} Recall;
+
+static Recalled *
+requests_of(const Recall *r, size_t *n)
+{
+	*n = r->requests.len / sizeof(Recalled);
+	return (Recalled *) (void *) r->requests.data;
+}
+
+static Status
+list_requests(Recall *r, RespParser *parser)
+{
+	const Client *c = &r->k->client;
+
+	for (size_t at = 0; at < c->in.len;) {
+		size_t from = at;
+		RespRequest request;
+		const RespCommand *command = resp_take_ahead(c, parser, &at, &request);
+		const Recalled one = { .end = at, .flags = command != NULL ? command->flags : 0 };
+
+		if (at == from)
+			return status_fail(ST_BAD_REQUEST, "a request of a recall is malformed");
+		KV_TRY(buf_append(&r->requests, &one, sizeof one));
+	}
+	return ST_OK;
+}
+
+/* How many requests end at this byte or before? */
+static size_t
+count_until(const Recall *r, size_t end)
+{
+	size_t low = 0, high;
+	const Recalled *all = requests_of(r, &high);
+
+	while (low < high) {
+		size_t middle = low + (high - low) / 2;
+
+		if (all[middle].end <= end)
+			low = middle + 1;
+		else
+			high = middle;
+	}
+	return low;
+}
+
+/* The answers from `mark` on in Client.out are those of the last of the first `count` requests. */
+static Status
+assign_answers(Recall *r, size_t mark, size_t count)
+{
+	const Slice out = slice_buf(&r->k->client.out);
+	size_t n, len, first = count;
+	Recalled *all = requests_of(r, &n);
+
+	for (size_t at = mark; at < out.len; at += len, first--)
+		if (first == 0 || !resp_answer_length(slice_after(out, at), &len) || len == 0)
+			return status_fail(ST_CORRUPT, "the answers of a note do not fit its requests");
+	for (size_t i = first; i < count; mark += all[i++].len) {
+		all[i].at = mark;
+		(void) resp_answer_length(slice_after(out, mark), &all[i].len);
+	}
+	return ST_OK;
+}
+
+/* NoteVisit. A request may have run several times, so a later entry replaces an earlier one. */
+static Status
+take_entry(void *recall, const NoteEntry *e, const WriteOutcome *outcome)
+{
+	Recall *r = recall;
+	Buf *out = &r->k->client.out;
+	size_t n, mark = out->len, count = count_until(r, e->end);
+	Recalled *all = requests_of(r, &n);
+
+	if (e->end <= my_client->notes->of.answered)
+		return ST_OK;
+	if (count == 0 || all[count - 1].end != e->end)
+		return status_fail(ST_CORRUPT, "a note names no request of its pipeline");
+	if (e->kind != NOTE_EARLIER && count > r->done)
+		r->done = count;
+	all[count - 1].len = 0;
+	all[count - 1].is_too_large = e->kind == NOTE_TOO_LARGE;
+	if (mark > TXN_ANSWERS_MAX)
+		return ST_OK;
+	KV_TRY(e->kind == NOTE_WRITE || e->kind == NOTE_WRITE_APART ? resp_answer_recalled(r->k, outcome)
+																: buf_append_slice(out, e->answers));
+	return assign_answers(r, mark, count);
+}
+
+/* failure: why the log could not be searched, or NULL. Notes leave out the usual answers inside a MULTI. */
+static Status
+answer_without_note(RespClient *k, const Recalled *one, bool is_queued, const char *failure)
+{
+	Buf *out = &k->client.out;
+	Status st;
+
+	if (is_queued)
+		return resp_simple(k, "QUEUED");
+	if ((one->flags & RESP_QUEUES) != 0)
+		return resp_ok(k);
+	if ((one->flags & (RESP_READ | RESP_ECHOES)) != 0)
+		return resp_put_error(out, ST_BUSY, "the answer was lost, and a later write may have changed it");
+	st = notes_lack_answer(one->is_too_large ? NOTE_TOO_LARGE : NOTE_UNKNOWN);
+	return resp_put_error(out, st, failure != NULL ? failure : status_detail());
+}
+
+/* found: the answers of the notes, in the order of the log. */
+static Status
+answer_in_order(const Recall *r, Slice found, const char *failure)
+{
+	Client *c = &r->k->client;
+	size_t n;
+	const Recalled *all = requests_of(r, &n);
+	bool is_queued = false;
+
+	c->in_at = my_client->notes->of.answered;
+	for (size_t i = count_until(r, c->in_at); i < r->done; c->in_at = all[i++].end) {
+		is_queued &= (all[i].flags & RESP_EXECUTES) == 0;
+		KV_TRY(all[i].len > 0 ? buf_append(&c->out, found.data + all[i].at, all[i].len)
+							  : answer_without_note(r->k, &all[i], is_queued, failure));
+		is_queued |= (all[i].flags & RESP_QUEUES) != 0;
+	}
+	c->in.len = c->in_at;
+	return ST_OK;
+}
+
+static Status
+recall(Recall *r)
+{
+	char failure[STATUS_DETAIL_MAX];
+	Client *c = &r->k->client;
+	Status st = notes_recall(take_entry, r);
+	Buf found = c->out;
+
+	c->out = (Buf){ 0 };
+	memcpy(failure, status_detail(), strlen(status_detail()) + 1);
+	if (st == ST_OUTCOME_UNKNOWN) /* rule N5: a failed search does not say that anything is undone */
+		r->done = count_until(r, c->in.len);
+	if (st != ST_NOT_LEADER)
+		st = answer_in_order(r, slice_buf(&found), st != ST_OK ? failure : NULL);
+	buf_free(&found);
+	return st;
+}
+
+Status
+resp_recall(Client *c)
+{
+	RespParser parser = { .max_value = SIZE_MAX, .max_request = SIZE_MAX, .room = 1 };
+	Recall r = { .k = resp_client(c) };
+	Status st;
+
+	r.k->read_unnamed = r.k->tracks_script; /* no note says what a script has read */
+	if (c->pooled)
+		return route_recall_borrowed(&r.k->router);
+	st = list_requests(&r, &parser);
+	if (st == ST_OK)
+		st = recall(&r);
+	buf_free(&parser.args);
+	buf_free(&parser.copies);
+	buf_free(&r.requests);
+	return st;
+}
