@@ -4,7 +4,7 @@
  * Runs in the client's threads. Rules for what may be sent twice (kv.h, "Trying again"):
  *  1. A read: always.
  *  2. A write: only if some of its bytes never reached the kernel, or the server answered that it did not do it. With a
- *     stamp (session.c): always.
+ *     stamp (session.c): always. One with a request id is recalled first (call_ids.c).
  *  3. An answer with type 128 and id 0 refuses the connection, not the request: a write that had left is in doubt.
  */
 #include <stdio.h>
@@ -21,6 +21,7 @@
 #define LEADERLESS_NS UINT64_C(1000000000) /* longer than any pause between two tries */
 #define TRY_PARTS 3            /* of several hosts one may be silent for this part of the time that is left */
 #define TRY_MIN_MS 100
+#define SIGN_OF_LIFE_MS 1000   /* a host is asked for one after this silence, and has as long to give it */
 #define SHORT_TRY_MS 1000      /* with less time left, a try may time out at a server that works */
 #define ANSWER_MARGIN_MS 100   /* the server's deadline ends before ours, so that its definite answer still arrives */
 
@@ -153,6 +154,35 @@ finish_frame(kv_client *c, const Call *call, uint64_t deadline_ns)
 	proto_finish(&c->out, 0, call_next_id(c), (uint8_t) call->command, 0);
 }
 
+/* Does the connected host answer on a new connection? A refusal is an answer, too. */
+static bool
+host_is_alive(kv_client *c, uint64_t deadline_ns)
+{
+	uint64_t until_ns = deadline_in(SIGN_OF_LIFE_MS);
+	kv_client *probe;
+	bool is_alive;
+
+	if (until_ns >= deadline_ns || route_open(c, slice_str("localhost"), &probe) != ST_OK)
+		return true;
+	probe->options.hosts[0] = c->at;
+	probe->address = c->address;
+	is_alive = connect_ensure(probe, until_ns) == ST_OK || deadline_left_ms(until_ns) > 0;
+	kv_close(probe);
+	return is_alive;
+}
+
+/* A script may run for all of its time. So a command with an id leaves a silent host only if that seems frozen. */
+static Status
+await_bytes(kv_client *c, const Call *call, uint64_t deadline_ns)
+{
+	uint64_t look_ns = call->has_id && c->options.host_count > 1 ? deadline_in(SIGN_OF_LIFE_MS) : deadline_ns;
+	int want = CONN_READ | (io_unsent(c) > 0 ? CONN_WRITE : 0);
+
+	if (look_ns >= deadline_ns || c->cancelled || conn_wait(&c->conn, want, look_ns) != 0)
+		return io_step(c, deadline_ns);
+	return deadline_left_ms(look_ns) > 0 || host_is_alive(c, deadline_ns) ? ST_OK : io_step(c, deadline_in(1));
+}
+
 /* Send and wait for the answer's header. Not OK: the connection is of no more use; it is closed. */
 static Status
 exchange(kv_client *c, const Call *call, uint64_t deadline_ns, ProtoHeader *h, Slice *payload)
@@ -169,7 +199,7 @@ exchange(kv_client *c, const Call *call, uint64_t deadline_ns, ProtoHeader *h, S
 			st = status_fail(c->broken, "%s", c->broken_text);
 			break;
 		}
-		st = io_step(c, deadline_ns);
+		st = await_bytes(c, call, deadline_ns);
 		if (st != ST_OK)
 			break;
 	}
@@ -189,13 +219,20 @@ answer_invites_retry(uint16_t status)
 	return status == ST_NOT_LEADER || status == ST_STARTING || status == ST_SHUTTING_DOWN || status == ST_BUSY;
 }
 
+/* Can the server tell what became of a copy whose answer was lost? */
+static bool
+is_done_once(const Call *call)
+{
+	return call->stamped || call->has_id;
+}
+
 /* What the caller is told after the connection failed with st. */
 static Status
 broken_outcome(const Call *call, bool left, Status st)
 {
 	const char *what = call->command == PROTO_CLUSTER ? "change" : proto_command_name(call->command);
 
-	if (!call->write || !left || call->stamped)
+	if (!call->write || !left || is_done_once(call))
 		return st;
 	if (st == ST_TIMEOUT)
 		return status_fail(ST_OUTCOME_UNKNOWN, "no answer came in time; the %s may or may not have happened", what);
@@ -214,7 +251,7 @@ may_leave_silent(const Call *call)
 static bool
 broken_invites_retry(const kv_client *c, const Call *call, bool left, uint64_t deadline_ns, Status st)
 {
-	if (c->cancelled || st == ST_PROTOCOL || (call->write && left && !call->stamped))
+	if (c->cancelled || st == ST_PROTOCOL || (call->write && left && !is_done_once(call)))
 		return false;
 	return st != ST_TIMEOUT || deadline_left_ms(deadline_ns) > 0;
 }
@@ -233,7 +270,7 @@ try_once(kv_client *c, Call *call, uint64_t deadline_ns, bool *again)
 		&call->answer);
 	if (st != ST_OK) {
 		left = io_unsent(c) == 0;
-		call->doubt |= call->stamped && left;
+		call->doubt |= is_done_once(call) && left;
 		*again = broken_invites_retry(c, call, left, deadline_ns, st);
 		/* Whoever did not answer is not asked first again. */
 		connect_skip(c);
@@ -241,11 +278,11 @@ try_once(kv_client *c, Call *call, uint64_t deadline_ns, bool *again)
 	}
 	c->used_ns = clock_mono_ns();
 	if (h.status == ST_OK)
-		return ST_OK;
+		return call->has_id ? call_ids_take_answer(c, call, again) : ST_OK;
 	st = call_error(h.status, call->answer, &call->detail, &text);
-	*again = answer_invites_retry(h.status) || ((call->stamped || call->repeatable) && session_may_repeat(st));
+	*again = answer_invites_retry(h.status) || ((is_done_once(call) || call->repeatable) && session_may_repeat(st));
 	*again &= !call_time_is_used(st, deadline_ns);
-	call->doubt |= call->stamped && st == ST_OUTCOME_UNKNOWN;
+	call->doubt |= is_done_once(call) && st == ST_OUTCOME_UNKNOWN;
 	if (h.status == ST_NOT_LEADER) {
 		connect_follow(c, text);
 		c->removed = call->detail == NO_MEMBER_DETAIL;
@@ -304,6 +341,7 @@ run_until(kv_client *c, Call *call, uint64_t deadline)
 	Status first = ST_OK; /* how the last connection was lost */
 	Status refusal = ST_OK; /* of the last try */
 	int broken = 0;
+	bool had_no_pause = false;
 
 	for (int tries = 0;; tries++) {
 		bool again = false, too_short = deadline_left_ms(deadline) < SHORT_TRY_MS;
@@ -312,6 +350,8 @@ run_until(kv_client *c, Call *call, uint64_t deadline)
 
 		if (st == ST_OK && call->stamped)
 			st = stamp_call(c, call, deadline);
+		if (st == ST_OK && call->command == PROTO_CALL)
+			st = call_ids_prepare(c, call);
 		if (st == ST_OK)
 			st = try_once(c, call, deadline, &again);
 		/* The try just before the deadline tells nothing, so the server's last reason stands. */
@@ -321,12 +361,15 @@ run_until(kv_client *c, Call *call, uint64_t deadline)
 		if (st == ST_OK || !again)
 			return st;
 		first = answer_invites_retry((uint16_t) st) ? ST_OK : st;
-		refusal = st == ST_STARTING || st == ST_BUSY ? st : ST_OK;
-		if (first != ST_OK && ++broken == BROKEN_MAX && !call->stamped && !call->repeatable)
+		refusal = (st == ST_STARTING || st == ST_BUSY) && !call->at_once ? st : ST_OK;
+		if (first != ST_OK && ++broken == BROKEN_MAX && !is_done_once(call) && !call->repeatable)
 			return st;
 		snprintf(why, sizeof why, "%s", status_detail());
 		/* A first hint to the leader is followed at once; a second one may be two servers that point at each other. */
 		follow = st == ST_NOT_LEADER && c->leader.name[0] != '\0' && tries == 0;
+		follow |= call->at_once && !had_no_pause;
+		had_no_pause = follow && call->at_once;
+		call->at_once = false;
 		if (!follow && !connect_pause(c, connect_retry_ms(tries), deadline))
 			return st;
 	}
@@ -388,7 +431,7 @@ call_here(kv_client *c, Call *call, uint64_t deadline)
 	c->leaderless_ns = 0;
 	st = run_until(c, call, deadline);
 	st = explain_leader(c, st);
-	return call->stamped ? session_verdict(st, call->doubt, call->command) : st;
+	return is_done_once(call) ? session_verdict(st, call->doubt, call->command) : st;
 }
 
 Status

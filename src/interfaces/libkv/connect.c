@@ -32,6 +32,7 @@ read_hello(kv_client *c, Slice answer)
 	Reader r = reader_of(answer.data, answer.len);
 	kv_info *i = &c->info;
 	uint16_t version, m;
+	uint8_t flags;
 	Slice id, text;
 
 	version = read_u16(&r);
@@ -41,7 +42,9 @@ read_hello(kv_client *c, Slice answer)
 	i->frame_max = read_u32(&r);
 	i->batch_ops_max = read_u32(&r);
 	i->role = read_u8(&r);
-	c->mapped = (read_u8(&r) & PROTO_HELLO_MAPPED) != 0;
+	flags = read_u8(&r);
+	c->mapped = (flags & PROTO_HELLO_MAPPED) != 0;
+	c->takes_call_ids = (flags & PROTO_HELLO_CALL_IDS) != 0;
 	(void) read_u16(&r);
 	i->term = read_u64(&r);
 	id = read_bytes(&r, sizeof i->cluster_id);

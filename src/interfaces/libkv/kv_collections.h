@@ -88,8 +88,10 @@ typedef struct kv_call_options {
  * to the leader, and to the shard of its keys.
  *
  * The command's own error is in kv_error(). Its code is KV_WRONG_TYPE, KV_DENIED and so on, or else KV_BAD_REQUEST;
- * a script that fails may have written all the same. A command whose answer is lost is never sent again, whatever the
- * option retry says: the call ends with KV_OUTCOME_UNKNOWN.
+ * a script that fails may have written all the same.
+ *
+ * With the option retry, a command that reads or changes keys survives a lost connection and a change of the leader,
+ * and takes effect once. Without it, and for any other command, a lost answer gives KV_OUTCOME_UNKNOWN.
  */
 KV_API int kv_call(kv_client *c, const kv_bytes *words, size_t n, const kv_call_options *o, kv_answer **out);
 /* NULL is allowed. */

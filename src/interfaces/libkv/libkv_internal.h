@@ -133,6 +133,11 @@ struct kv_client {
 	uint64_t session_until_ns;  /* then it is renewed */
 	uint8_t session_cluster[16];
 
+	/* What the ids of Redis commands need (call_ids.c): a position in the log of a shard, and when it was told. */
+	bool takes_call_ids;        /* the server that is connected does */
+	uint16_t call_shard;
+	uint64_t call_since, call_since_ns;
+
 	/* Which shard has what (route.h). Without a map, as most servers are, nothing of it is used. */
 	bool mapped;                /* the server said that there is a map */
 	bool member;                /* this handle is a router's own, for one shard */
@@ -267,7 +272,14 @@ typedef struct Call {
 	int timeout_ms;       /* 0 = the handle's */
 	Slice answer;         /* out: payload, valid until the lock is released */
 	uint64_t detail;      /* out: of an error */
+	/* call_ids.c */
+	bool wants_id, has_id;
+	bool at_once;         /* the last answer has told what the next try needs, so that need not wait */
 } Call;
+
+/* ---- call_ids.c: before each try of a CALL; after an answer with status OK, if the try had an id */
+KV_CHECK Status call_ids_prepare(kv_client *c, Call *call);
+KV_CHECK Status call_ids_take_answer(kv_client *c, Call *call, bool *again);
 /* Finish the frame, send it, wait for the answer, retry as kv.h says. Returns the answer's code or the failure. */
 KV_CHECK Status call_run(kv_client *c, Call *call);
 /* The same, with an answer that is text; out may be NULL. */

@@ -2,9 +2,11 @@
  * redis.c - kv_call(): a Redis command, and its answer as a tree.
  *
  * Runs in the client's threads. The library cannot know what a command does, so each is a write without a stamp.
+ * A single command can have a request id instead (call_ids.c).
  */
 #include <stdlib.h>
 
+#include "common/proto_call.h"
 #include "common/redis_wire.h"
 #include "kv_raw.h"
 #include "libkv_internal.h"
@@ -22,6 +24,16 @@ begin_call(kv_client *c, const kv_call_options *o, Call *call)
 	return encode_u64(&c->out, (uint64_t) o->database);
 }
 
+/* REQUIRES that c->out has the whole request. */
+static bool
+wants_id(const kv_client *c)
+{
+	Slice rest = slice_after(slice_buf(&c->out), PROTO_HEADER_SIZE + PROTO_CALL_HEAD), first;
+
+	return c->options.retry && rest.len <= KV_FRAME_MAX - CALL_REQUEST_HEAD &&
+		   redis_take_whole(&rest, &first) == ST_OK && rest.len == 0;
+}
+
 static Status
 call_raw(kv_client *c, Slice commands, const kv_call_options *o, kv_value *out)
 {
@@ -29,6 +41,7 @@ call_raw(kv_client *c, Slice commands, const kv_call_options *o, kv_value *out)
 
 	KV_TRY(begin_call(c, o, &call));
 	KV_TRY(buf_append_slice(&c->out, commands));
+	call.wants_id = wants_id(c);
 	return call_text(c, &call, out);
 }
 
@@ -101,6 +114,7 @@ call_words(kv_client *c, const kv_bytes *words, size_t n, const kv_call_options 
 	KV_TRY(buf_printf(&c->out, "*%zu\r\n", n));
 	for (size_t i = 0; i < n; i++)
 		KV_TRY(redis_put_word(&c->out, slice_of(words[i].data, words[i].len)));
+	call.wants_id = wants_id(c);
 	KV_TRY(call_run(c, &call));
 	return decode_answer(c, call.answer, out);
 }
