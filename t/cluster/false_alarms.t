@@ -63,7 +63,7 @@ subtest 'the rise of the feature level is logged once' => sub {
 	my ($last, $why) = release_programs('895a344e');
 	plan skip_all => $why if !defined $last;
 	my $node = Kvd::Test->new('risen');
-	my $has_risen = sub { $node->client->stats->{'replication.level'} == 7 };
+	my $has_risen = sub { $node->client->stats->{'replication.level'} == 8 };
 	{
 		local $ENV{KVD_BIN} = $last;
 		$node->init->start->stop;
@@ -73,7 +73,7 @@ subtest 'the rise of the feature level is logged once' => sub {
 	$node->kill9('walwriter');
 	$node->wait_restart(1);
 	poll_until($has_risen, 60, 'the level to be known');
-	is(scalar(() = $node->log =~ /has feature level 7 from now on/g), 1, 'also after a crash');
+	is(scalar(() = $node->log =~ /has feature level 8 from now on/g), 1, 'also after a crash');
 	is($node->stop, 0, 'stops');
 };
 

@@ -133,7 +133,7 @@ $cluster->by_leader(sub { $_[0]->put('here', 'still') });
 if ($cluster->wait_leader->name ne $leader->name) {
 	asked_too_early('it is of the first one');
 	my $said = $cluster->wait_leader->kvctl('--format', 'table', 'cluster')->{out};
-	like($said, qr/^feature level 1; it becomes 7 .*: @{[$leader->name]}$/m, 'kvctl cluster says who is missing');
+	like($said, qr/^feature level 1; it becomes 8 .*: @{[$leader->name]}$/m, 'kvctl cluster says who is missing');
 }
 upgrade($leader);
 $cluster->wait_for(sub { levels() eq join ' ', (LEVEL) x 3 }, 60, 'the level to rise');

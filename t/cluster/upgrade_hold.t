@@ -87,18 +87,18 @@ subtest 'a single server' => sub {
 	my $delay = test_dir() . '/sync_delay';
 	holding(sub { local $ENV{KVD_TEST_SYNC_DELAY} = $delay; $node->start });
 	is($old_kvctl->('backup', $repo)->{code}, 0, 'the older kvctl makes backups while the level is held');
-	like($node->kvctl(qw(cluster upgrade --dry-run))->{out}, qr/would raise the feature level from 2 to 7/, 'dry run');
+	like($node->kvctl(qw(cluster upgrade --dry-run))->{out}, qr/would raise the feature level from 2 to 8/, 'dry run');
 	is(level($node), 2, '... which changes nothing');
 	$node->client->put('moment', 'before');
 	my $second = int(time) + 1;
 	poll_until(sub { time > $second + 0.1 }, 30, 'the next second');
 	spew($delay, "100\n");
-	like($node->kvctl(qw(cluster upgrade))->{out}, qr/raised .* from 2 to 7\. Backups .* new kvctl/, 'confirmed');
+	like($node->kvctl(qw(cluster upgrade))->{out}, qr/raised .* from 2 to 8\. Backups .* new kvctl/, 'confirmed');
 	is(Kvd::Redis->new($node->port)->call(qw(HSET h f v)), 1, 'a hash can be stored at once');
 	spew($delay, "0\n");
 	is($node->client->stats->{'pool.sleeps'}, 0, '... and the pool has not slept until history began');
 	like($node->kvctl(qw(cluster upgrade))->{out}, qr/is 7 already/, 'a second confirmation does no harm');
-	like(table($node), qr/\| \Q$version\E\n.*^feature level 7\n\z/ms, 'kvctl cluster has version and level');
+	like(table($node), qr/\| \Q$version\E\n.*^feature level 8\n\z/ms, 'kvctl cluster has version and level');
 
 	like($old_kvctl->('backup', $repo)->{err}, qr/use a newer kvctl/, 'the older kvctl makes no more backups');
 	is($old_kvctl->('archive', $repo, '--once')->{code}, 0, 'an older archive goes on after the rise');
@@ -161,7 +161,7 @@ subtest 'a server of the last release' => sub {
 	like(table($node), qr/^feature level 3\nheld by/m, 'a start without the variable keeps the hold');
 	$node->stop;
 	$node->start(args => [qw(-c feature_level=auto)]);
-	poll_until(sub { level($node) == 7 }, 60, 'the level to rise');
+	poll_until(sub { level($node) == 8 }, 60, 'the level to rise');
 	is($ask->(qw(HEXPIRE h 1000 FIELDS 1 f))->[0], 1, 'without the hold, a field gets its TTL');
 	$node->stop;
 	like(with($last, sub { $node->start(fails => 1) })->{out}, qr/format 7, this kvd knows 3/, 'there is no way back');
@@ -170,7 +170,7 @@ subtest 'a server of the last release' => sub {
 subtest 'a new directory has nothing to go back to' => sub {
 	my $node = Kvd::Test->new('new');
 	holding(sub { $node->init->start });
-	is(level($node), 7, 'it begins at the newest level');
+	is(level($node), 8, 'it begins at the newest level');
 	is($node->kvctl(qw(redis HSET h f v))->{code}, 0, 'a hash');
 	$node->stop;
 };
@@ -220,7 +220,7 @@ subtest 'older nodes in the cluster' => sub {
 	holding(sub { replace($n1, $new) });
 	lead($n2);
 	shows($_, "n1 $version 7 1, n2 0.1.0 2 0, n3 0.1.0 2 0", 'versions as ' . $_->name . ' tells them') for $n1, $n2;
-	like(table($n2), qr/^feature level 2; it can become 7 when .* Not yet: n2, n3\nheld by .* of n1\./m, 'its text');
+	like(table($n2), qr/^feature level 2; it can become 8 when .* Not yet: n2, n3\nheld by .* of n1\./m, 'its text');
 	like($n2->kvctl(qw(cluster upgrade))->{err}, qr/older release: upgrade all nodes first/, 'it cannot confirm');
 	my $status = decode_json(Kvd::Http->new($n1->port)->ask(GET => '/v1/status')->{body});
 	is(join(', ', $status->{level}, map {"$_->{version} $_->{level} $_->{holds}"} @{ $status->{members} }),
@@ -257,7 +257,7 @@ subtest 'a change of the setting confirms' => sub {
 	$cluster->start_node($n3);
 	$cluster->wait_settled;
 	is($n2->kvctl(qw(config set feature_level auto))->{code}, 0, 'the follower gives up its hold');
-	$cluster->wait_for(sub { !grep { level($_) != 7 } $cluster->nodes }, 60, 'the level to rise');
+	$cluster->wait_for(sub { !grep { level($_) != 8 } $cluster->nodes }, 60, 'the level to rise');
 	is(Kvd::Redis->new($n1->port)->call(qw(HSET h f v)), 1, 'the cluster takes a hash');
 };
 
@@ -267,8 +267,8 @@ subtest 'the command confirms for all nodes' => sub {
 	with($old, sub { $cluster->start });
 	holding(sub { replace($_, $new) for $cluster->nodes });
 	my ($follower) = $cluster->followers;
-	like($follower->kvctl(qw(cluster upgrade))->{out}, qr/raised the feature level from 2 to 7/, 'at a follower');
-	$cluster->wait_for(sub { !grep { level($_) != 7 } $cluster->nodes }, 60, 'the level to rise');
+	like($follower->kvctl(qw(cluster upgrade))->{out}, qr/raised the feature level from 2 to 8/, 'at a follower');
+	$cluster->wait_for(sub { !grep { level($_) != 8 } $cluster->nodes }, 60, 'the level to rise');
 	is($cluster->kvctl(qw(lock job true))->{code}, 0, 'a lock');
 };
 done_testing;

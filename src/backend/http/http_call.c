@@ -1,13 +1,18 @@
 /*
  * http_call.c - POST /v1/call: one Redis command as a JSON array, and its answer as JSON.
+ *
+ * A write goes to its leader on a link, where a lost answer can be recalled. The embedded client forwards all else.
  */
+#include "backend/notes.h"
 #include "backend/resp.h"
+#include "backend/shards.h"
 #include "backend/txn.h"
 #include "common/integer.h"
 #include "common/item.h"
 #include "common/proto.h"
 #include "common/redis_wire.h"
 #include "http_options.h"
+#include "storage/level.h"
 
 typedef struct HttpCall {
 	HttpTerms terms;
@@ -116,21 +121,58 @@ put_result(Slice answer, Buf *out)
 	return buf_append(out, "}\n", 2);
 }
 
+/* Names the place in Router.pending, to which the pool backend then sends the request. */
+static Status
+choose_place(HttpClient *k, const HttpCall *q)
+{
+	Router *r = &k->router;
+	GuestCall kind = GUEST_OTHER;
+	uint16_t shard = 0;
+
+	if (r->from_node)
+		return replstate_may_lead() ? ST_OK : ST_NOT_LEADER;
+	if (route_all_here() || !client_is_borrowed(&k->client) || k->relays || !route_forwards(r, false) ||
+		!kvstore_level_allows(LEVEL_NOTES))
+		return ST_OK;
+	KV_TRY(resp_guest_describe(q->database, slice_buf(&q->command), &kind, &shard));
+	r->pending = kind == GUEST_WRITES && (shard != shards_self() || route_to_leader(r, false));
+	r->to = shard;
+	return ST_OK;
+}
+
+/* The answer stays empty if the request has to go elsewhere, or if a recall finds that it has done nothing. */
+static Status
+run(HttpClient *k, const HttpHead *h, HttpCall *q)
+{
+	KV_TRY(parse(k, h, q));
+	if (!notes_recalling())
+		KV_TRY(choose_place(k, q));
+	if (k->router.pending)
+		return ST_OK;
+	KV_TRY(resp_guest_call(&k->client, q->database, slice_buf(&q->command), TXN_ANSWERS_MAX, &q->answer));
+	if (k->router.from_node) /* for the client's local reads at its own node (rule A7) */
+		k->client.told_version = shard_version(kvstore_applied() - 1);
+	return q->answer.len > 0 ? put_result(slice_buf(&q->answer), &k->body) : ST_OK;
+}
+
 Status
 http_call(HttpClient *k, const HttpHead *h)
 {
 	HttpAnswer a = { .code = 200, .type = "application/json", .fields = "" };
 	HttpCall q = { 0 };
-	Status st = parse(k, h, &q);
+	bool has_run;
+	Status st;
 
 	http_count(k, PROTO_CALL);
-	if (st == ST_OK)
-		st = resp_guest_call(&k->client, q.database, slice_buf(&q.command), TXN_ANSWERS_MAX, &q.answer);
-	if (st == ST_OK)
-		st = put_result(slice_buf(&q.answer), &k->body);
+	st = run(k, h, &q);
+	has_run = q.answer.len > 0;
 	buf_free(&q.words);
 	buf_free(&q.command);
 	buf_free(&q.answer);
+	if (!has_run && (st == ST_OK || notes_recalling()))
+		return st;
+	if (has_run && k->router.from_node && (st == ST_NOT_LEADER || st == ST_WRONG_SHARD))
+		st = ST_BUSY; /* the sender would take the command's own error for a refusal, and repeat it */
 	a.body = slice_buf(&k->body);
 	return st == ST_OK ? http_answer(&k->client.out, h, k->client.closing, &a) : http_refuse(k, h, st, 0);
 }

@@ -205,6 +205,7 @@ KV_CHECK Status http_pool_serve(HttpClient *k, const HttpJob *job);
 KV_CHECK Status http_recall(Client *c);
 /* Does each effect of this request leave a note (backend/notes.h)? */
 bool http_is_noted(const HttpClient *k, const HttpHead *h);
+bool http_is_call(const HttpClient *k, const HttpHead *h);
 KV_CHECK Status http_txn_answer_recalled(HttpClient *k, Slice noted, uint64_t version);
 
 /* ---- http_frame.c */

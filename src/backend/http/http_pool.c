@@ -90,6 +90,7 @@ send_away(HttpClient *k, const HttpJob *job)
 							 .once = writes(job->head),
 							 .recall_ms =
 								 writes(job->head) && http_is_noted(k, job->head) ? job->timeout_ms : 0,
+							 .needs_notes = job->serve == http_call,
 							 .timeout_ms = job->timeout_ms,
 							 .slow = true,
 							 .from = k->client.in_at,

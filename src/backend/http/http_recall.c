@@ -28,7 +28,7 @@ http_recall(Client *c)
 		return route_recall_borrowed(&k->router);
 	k->request = (HttpRequest){ 0 };
 	KV_TRY(http_frame_take(k, slice_buf(&c->in), &k->request.head));
-	st = notes_recall(take_entry, k);
+	st = http_is_call(k, &k->request.head) ? http_call(k, &k->request.head) : notes_recall(take_entry, k);
 	if (st != ST_OK)
 		buf_clear(&c->out);
 	if (st == ST_OUTCOME_UNKNOWN)

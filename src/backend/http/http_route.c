@@ -57,7 +57,7 @@ typedef struct Route {
 enum {
 	FOR_KEYS = 1, /* another node may have to serve it */
 	IN_POOL = 2,  /* it is short, and parks instead of sleeping. The others borrow a backend */
-	NOTED = 4     /* http_recall.c can make its answer */
+	NOTED = 4     /* it can be recalled (backend/notes.h) */
 };
 
 /* A request with a larger body borrows a backend, too. */
@@ -68,7 +68,7 @@ static const Route routes[] = {
 	{ "/v1/scan", false, HTTP_READS | HTTP_DELETES, NULL, http_scan, FOR_KEYS },
 	{ "/v1/history", true, HTTP_READS, NULL, http_history, FOR_KEYS },
 	{ "/v1/elements", true, HTTP_READS, NULL, http_elements, FOR_KEYS },
-	{ "/v1/call", false, HTTP_POSTS, http_call_wants_body, http_call, 0 }, /* its command is forwarded */
+	{ "/v1/call", false, HTTP_POSTS, http_call_wants_body, http_call, NOTED }, /* it chooses its own way */
 	{ "/v1/keys", false, HTTP_READS, NULL, http_keys, FOR_KEYS },
 	{ "/v1/watch", false, HTTP_READS, NULL, http_watch, IN_POOL },
 	{ "/v1/lease", true, HTTP_READS | HTTP_POSTS | HTTP_DELETES, NULL, http_lease, FOR_KEYS },
@@ -178,6 +178,14 @@ http_is_noted(const HttpClient *k, const HttpHead *h)
 	return r != NULL && (r->flags & NOTED) != 0;
 }
 
+bool
+http_is_call(const HttpClient *k, const HttpHead *h)
+{
+	const Route *r = route_of(k, h);
+
+	return r != NULL && r->serve == http_call;
+}
+
 const char *
 http_route_name(const HttpClient *k, const HttpHead *h)
 {
@@ -201,7 +209,8 @@ http_admit(HttpClient *k, const HttpHead *h)
 
 		if (!k->client.linked)
 			KV_TRY(http_guard(h, k->guarded));
-		return http_node_admit(k, h, r != NULL && (r->flags & FOR_KEYS) != 0);
+		return http_node_admit(
+			k, h, r != NULL && (r->flags & (k->client.linked ? FOR_KEYS | NOTED : FOR_KEYS)) != 0);
 	}
 	identity_set_local(k->same_machine && !h->proxied);
 	if (audience != FOR_PROBES)

@@ -59,6 +59,12 @@ ticket_end(Ticket *t)
 	t->text[0] = '\0';
 }
 
+void
+ticket_forget_ids(void)
+{
+	buf_clear(&tickets.unused);
+}
+
 static Slice
 key_of(ReceiptKey *key, Slice ticket)
 {

@@ -1,5 +1,8 @@
 /*
- * resp_receipt.h - a forwarded pop does not lose its element when the leader's answer is lost.
+ * resp_receipt.h - a request can be repeated although it has no note (backend/notes.h).
+ *
+ * That is so for the pops that a relay forwards, or any node below feature level 8, for the batches of kvctl's import,
+ * and for the messages that a transaction sends to other shards.
  *
  * The forwarding backend gives each try a *ticket*: a random id and a serial number. If the try writes, the same
  * record stores a *receipt* with the answer. After a lost answer the backend asks whoever leads now for that receipt.
@@ -25,6 +28,8 @@ typedef struct Ticket {
 /* Make a ticket for one try. No other try uses its id until ticket_end(), which does nothing without a ticket. */
 KV_CHECK Status ticket_begin(Ticket *t);
 void ticket_end(Ticket *t);
+/* The ids that have ended are not used again. */
+void ticket_forget_ids(void);
 
 /* These REQUIRE a transaction, and a ticket of TICKET_SIZE bytes. */
 /* Has this ticket, or a later one with its id, left a receipt? */

@@ -357,6 +357,10 @@ node_link_carry(NodeLink *l, Exchange *x, uint64_t now_ns)
 					   .context = slice_buf(&x->context),
 					   .requests = slice_buf(&x->requests) };
 
+	if ((x->needs_notes || x->noted.recalls) && !l->local && !l->has_notes) {
+		exchange_end(x, EXCHANGE_NO_LINK);
+		return;
+	}
 	if (l->has_notes)
 		recall_give_id(x, l->since);
 	q.noted = x->noted;

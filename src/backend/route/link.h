@@ -50,6 +50,7 @@ typedef struct Exchange {
 	uint64_t recall_at_ns;    /* the next recall leaves then; 0: that is not decided */
 	uint64_t recall_until_ns; /* none leaves later */
 	bool was_recalled;
+	bool needs_notes; /* as in RouteRequest */
 
 	/* The link sets these. */
 	uint64_t id;

@@ -54,7 +54,7 @@ prepare(Router *r, RoutePlace place)
 	x->reason = r->borrows ? POOL_FOR_BUDGET : POOL_FOR_REQUEST;
 	x->once = x->slow = x->keeps_link = x->cut = x->not_leader = x->moved = false;
 	x->timeout_ms = x->recall_ms = 0;
-	x->was_recalled = false;
+	x->was_recalled = x->needs_notes = false;
 	x->noted = (NotedTry){ 0 };
 	x->grant = (ReadGrant){ 0 };
 	x->whole = x->kept = x->done = x->requests.len = x->answers.len = 0;
@@ -70,6 +70,7 @@ add_request(Router *r, const RouteRequest *q)
 		x->recall_ms = q->recall_ms;
 	x->once |= q->once;
 	x->slow |= q->slow;
+	x->needs_notes |= q->needs_notes;
 	x->keeps_link |= q->needs_link;
 	/* Only the linked client that has made a write knows of it (backend/own_writes.h). */
 	x->keeps_link |= x->place == ROUTE_LEADER && r->client->keeps_writes;

@@ -48,6 +48,8 @@ typedef struct RouteRequest {
 	/* Each of its effects leaves a note, so a lost answer can be recalled for so long. 0: it cannot. */
 	int recall_ms;
 	bool
+		needs_notes; /* a node of a release without notes would refuse it on a link, so it is relayed there */
+	bool
 		needs_link; /* a pooled route_ask() fails with UNKNOWN_COMMAND where it would borrow a backend to relay it */
 	bool many_keys; /* it may have more keys than `key` */
 	uint64_t tag;   /* the protocol's: RelayItem.tag */

@@ -9,12 +9,14 @@
 #include "resp_commands.h"
 #include "resp_forward.h"
 #include "resp_length.h"
+#include "resp_shards.h"
 
 typedef struct Recalled {
 	size_t end;     /* of the request, in the input */
 	int64_t flags;  /* of its command */
 	size_t at, len; /* of its answer in Client.out. A length of 0 means that there is none */
 	bool is_too_large;
+	size_t messages_len; /* of its requests for the other shards, which follow the answer */
 } Recalled;
 
 typedef struct Recall {
@@ -79,6 +81,7 @@ assign_answers(Recall *r, size_t mark, size_t count)
 			return status_fail(ST_CORRUPT, "the answers of a note do not fit its requests");
 	for (size_t i = first; i < count; mark += all[i++].len) {
 		all[i].at = mark;
+		all[i].messages_len = 0;
 		(void) resp_answer_length(slice_after(out, mark), &all[i].len);
 	}
 	return ST_OK;
@@ -90,12 +93,14 @@ take_entry(void *recall, const NoteEntry *e, const WriteOutcome *outcome)
 {
 	Recall *r = recall;
 	Buf *out = &r->k->client.out;
-	size_t n, mark = out->len, count = count_until(r, e->end);
+	size_t end = r->k->called ? r->k->client.in.len : e->end; /* a call has one command */
+	size_t n, mark = out->len, count = count_until(r, end);
+	Slice messages, answers = resp_take_noted_messages(e->answers, &messages);
 	Recalled *all = requests_of(r, &n);
 
-	if (e->end <= my_client->notes->of.answered)
+	if (end <= my_client->notes->of.answered)
 		return ST_OK;
-	if (count == 0 || all[count - 1].end != e->end)
+	if (count == 0 || all[count - 1].end != end)
 		return status_fail(ST_CORRUPT, "a note names no request of its pipeline");
 	if (e->kind != NOTE_EARLIER && count > r->done)
 		r->done = count;
@@ -104,8 +109,10 @@ take_entry(void *recall, const NoteEntry *e, const WriteOutcome *outcome)
 	if (mark > TXN_ANSWERS_MAX)
 		return ST_OK;
 	KV_TRY(e->kind == NOTE_WRITE || e->kind == NOTE_WRITE_APART ? resp_answer_recalled(r->k, outcome)
-																: buf_append_slice(out, e->answers));
-	return assign_answers(r, mark, count);
+																: buf_append_slice(out, answers));
+	KV_TRY(assign_answers(r, mark, count));
+	all[count - 1].messages_len = messages.len;
+	return buf_append_slice(out, messages);
 }
 
 /* failure: why the log could not be searched, or NULL. Notes leave out the usual answers inside a MULTI. */
@@ -125,6 +132,17 @@ answer_without_note(RespClient *k, const Recalled *one, bool is_queued, const ch
 	return resp_put_error(out, st, failure != NULL ? failure : status_detail());
 }
 
+/* The old leader may have failed before all shards had the messages of a transaction. */
+static Status
+answer_from_note(RespClient *k, const Recalled *one, Slice found)
+{
+	KV_TRY(buf_set(&k->for_shards, slice_of(found.data + one->at + one->len, one->messages_len)));
+	if (one->messages_len == 0 || resp_tell_other_shards(k) == ST_OK)
+		return buf_append(&k->client.out, found.data + one->at, one->len);
+	my_client->notes->lacks_outcomes = true;
+	return resp_put_error(&k->client.out, ST_OUTCOME_UNKNOWN, status_detail());
+}
+
 /* found: the answers of the notes, in the order of the log. */
 static Status
 answer_in_order(const Recall *r, Slice found, const char *failure)
@@ -137,7 +155,7 @@ answer_in_order(const Recall *r, Slice found, const char *failure)
 	c->in_at = my_client->notes->of.answered;
 	for (size_t i = count_until(r, c->in_at); i < r->done; c->in_at = all[i++].end) {
 		is_queued &= (all[i].flags & RESP_EXECUTES) == 0;
-		KV_TRY(all[i].len > 0 ? buf_append(&c->out, found.data + all[i].at, all[i].len)
+		KV_TRY(all[i].len > 0 ? answer_from_note(r->k, &all[i], found)
 							  : answer_without_note(r->k, &all[i], is_queued, failure));
 		is_queued |= (all[i].flags & RESP_QUEUES) != 0;
 	}

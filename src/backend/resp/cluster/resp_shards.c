@@ -19,10 +19,18 @@
 #include "resp_link.h"
 #include "resp_multi.h"
 #include "resp_older.h"
+#include "resp_receipt.h"
+#include "storage/level.h"
 
 #define SILENT_S 5
 /* KVD KEEP may fail: that shard then answers NOSCRIPT, and clients send the text again. */
 #define KEEP_REQUEST "*3\r\n$3\r\nKVD\r\n$4\r\nKEEP\r\n"
+/* KVD PUBLISH with a ticket, and the same without it. */
+#define TICKET_REQUEST "*5\r\n$3\r\nKVD\r\n$7\r\nPUBLISH\r\n$48\r\n"
+#define PLAIN_REQUEST "*4\r\n$3\r\nKVD\r\n$7\r\nPUBLISH\r\n"
+_Static_assert(TICKET_SIZE == 48, "TICKET_REQUEST has its length");
+/* In a note, requests for the other shards follow this byte and their length. No answer begins with it. */
+enum { MESSAGES_MARK = 0, MESSAGES_HEAD = 5 };
 
 static bool
 is_removed(void)
@@ -70,8 +78,30 @@ resp_for_other_shards(RespClient *k, const char *name, const Slice *arg, int n)
 	return st;
 }
 
+/* The messages of one process share the id of their tickets, so a receipt also stands for all earlier ones. */
+Status
+resp_message_for_other_shards(RespClient *k, Slice channel, Slice message)
+{
+	Ticket ticket;
+	Status st;
+
+	if (!kvstore_level_allows(LEVEL_NOTES))
+		return resp_for_other_shards(k, "PUBLISH", (const Slice[]){ channel, message }, 2);
+	KV_TRY(ticket_begin(&ticket));
+	st = resp_for_other_shards(k, "PUBLISH", (const Slice[]){ slice_str(ticket.text), channel, message }, 3);
+	ticket_end(&ticket);
+	return st;
+}
+
+static bool
+is_repeatable(Slice request)
+{
+	return slice_has_prefix(request, slice_str(KEEP_REQUEST)) ||
+		   slice_has_prefix(request, slice_str(TICKET_REQUEST));
+}
+
 static const RouteRequest telling = {
-	.write = true, .once = true, .recall_ms = RESP_TELL_MS, .tag = 1, .timeout_ms = RESP_TELL_MS
+	.write = true, .once = true, .recall_ms = RESP_TELL_RECALL_MS, .tag = 1, .timeout_ms = RESP_TELL_MS
 };
 
 Status
@@ -130,6 +160,26 @@ check_answer(uint16_t shard, Slice answer)
 	return status_fail(ST_BUSY, "%.*s", (int) answer.len - 3, (const char *) answer.data + 1);
 }
 
+static Status tell(RespClient *k, uint16_t shard, Slice request);
+
+/* That shard runs an older release. A recall cannot know whether it has the message. */
+static Status
+tell_without_ticket(RespClient *k, uint16_t shard, Slice request)
+{
+	Buf plain = { 0 };
+	Status st;
+
+	if (notes_recalling())
+		return status_fail(ST_UNKNOWN_COMMAND, "it runs an older release");
+	st = buf_set(&plain, slice_str(PLAIN_REQUEST));
+	if (st == ST_OK)
+		st = buf_append_slice(&plain, slice_after(request, strlen(TICKET_REQUEST) + TICKET_SIZE + 2));
+	if (st == ST_OK)
+		st = tell(k, shard, slice_buf(&plain));
+	buf_free(&plain);
+	return st;
+}
+
 static Status
 tell(RespClient *k, uint16_t shard, Slice request)
 {
@@ -137,8 +187,13 @@ tell(RespClient *k, uint16_t shard, Slice request)
 	RouteAnswer a;
 
 	q.bytes = request;
-	q.once = !slice_has_prefix(request, slice_str(KEEP_REQUEST));
+	q.once = !is_repeatable(request);
 	KV_TRY(route_ask(&k->router, shard, &q, &a));
+	if (!q.once && slice_has_prefix(a.bytes, slice_str("-ERR outcome unknown"))) /* its leader was deposed */
+		KV_TRY(route_ask(&k->router, shard, &q, &a));
+	if (slice_has_prefix(request, slice_str(TICKET_REQUEST)) &&
+		slice_has_prefix(a.bytes, slice_str("-ERR wrong number of arguments")))
+		return tell_without_ticket(k, shard, request);
 	return check_answer(shard, a.bytes);
 }
 
@@ -180,7 +235,10 @@ resp_tell_other_shards(RespClient *k)
 		failed = shard[i].id;
 		memcpy(why, status_detail(), strlen(status_detail()) + 1);
 	}
-	return failed == 0 ? ST_OK : not_confirmed(failed, why);
+	if (failed == 0)
+		return ST_OK;
+	ticket_forget_ids(); /* the receipt of a later message must not stand for this one */
+	return not_confirmed(failed, why);
 }
 
 /* Add the numbers that the shards have answered. One that was removed meanwhile does not count. */
@@ -240,18 +298,39 @@ resp_write_everywhere(RespClient *k, const RespRequest *r)
 	return resp_continue_with(k, r, commit_and_tell);
 }
 
-void
+Status
 resp_set_answer(Txn *t, size_t mark)
 {
-	const RespClient *k = resp_client(txn_client(t));
-	Slice requests = slice_buf(&k->for_shards);
+	RespClient *k = resp_client(txn_client(t));
+	Slice answer = slice_after(slice_buf(&k->client.out), mark);
+	uint8_t head[MESSAGES_HEAD] = { MESSAGES_MARK };
 	size_t len = 0;
 
-	while (slice_has_prefix(requests, slice_str(KEEP_REQUEST)) && resp_answer_length(requests, &len) &&
-		   len > 0)
-		requests = slice_after(requests, len);
-	if (requests.len == 0)
-		txn_set_answer(t, slice_after(slice_buf(&k->client.out), mark));
+	for (Slice rest = slice_buf(&k->for_shards); rest.len > 0; rest = slice_after(rest, len))
+		if (!is_repeatable(rest) || !resp_answer_length(rest, &len) || len == 0)
+			return ST_OK;
+	if (k->for_shards.len > 0) {
+		if (k->for_shards.len + answer.len + sizeof head > NOTE_ANSWER_MAX)
+			return ST_OK;
+		put_u32(head + 1, (uint32_t) k->for_shards.len);
+		KV_TRY(buf_set(&k->held, slice_of(head, sizeof head)));
+		KV_TRY(buf_append_slice(&k->held, slice_buf(&k->for_shards)));
+		KV_TRY(buf_append_slice(&k->held, answer));
+		answer = slice_buf(&k->held);
+	}
+	txn_set_answer(t, answer);
+	return ST_OK;
+}
+
+Slice
+resp_take_noted_messages(Slice noted, Slice *messages)
+{
+	*messages = slice_of(NULL, 0);
+	if (noted.len < MESSAGES_HEAD || noted.data[0] != MESSAGES_MARK ||
+		get_u32(noted.data + 1) > noted.len - MESSAGES_HEAD)
+		return noted;
+	*messages = slice_of(noted.data + MESSAGES_HEAD, get_u32(noted.data + 1));
+	return slice_after(noted, MESSAGES_HEAD + messages->len);
 }
 
 typedef struct Call {
@@ -271,8 +350,7 @@ run_body(Txn *t, void *arg)
 	buf_clear(&k->for_shards);
 	k->script_shard = 0;
 	KV_TRY(resp_call_in(t, call->request, call->run));
-	resp_set_answer(t, mark);
-	return ST_OK;
+	return notes_are_on() ? resp_set_answer(t, mark) : ST_OK;
 }
 
 /* TxnBody. It fails before it takes effect if it has something for the other shards. */

@@ -11,6 +11,8 @@
 
 /* For each other shard. A follower that has forwarded the command waits for 10 seconds. */
 #define RESP_TELL_MS 3000
+/* A frozen leader of another shard is noticed only after most of that time, so a recall gets more. */
+#define RESP_TELL_RECALL_MS (2 * RESP_TELL_MS)
 
 bool resp_has_other_shards(void);
 /* BAD_REQUEST: this shard was removed, so the others no longer send it what is published. */
@@ -38,8 +40,12 @@ KV_CHECK Status resp_ask_briefly(RespClient *k, int timeout_ms);
 KV_CHECK Status resp_tell_other_shards(RespClient *k);
 /* The run has only the write of `r`, and k->for_shards one request. Commit, send that, and answer. It may park. */
 KV_CHECK Status resp_write_everywhere(RespClient *k, const RespRequest *r);
-/* txn_set_answer() with the answer from `mark` on, unless the other shards have to confirm something, too. */
-void resp_set_answer(Txn *t, size_t mark);
+/* resp_for_other_shards() for a message of a transaction. Its request can be repeated, because it has a ticket. */
+KV_CHECK Status resp_message_for_other_shards(RespClient *k, Slice channel, Slice message);
+/* txn_set_answer() with the answer from `mark` on and with k->for_shards, if a recall can repeat those requests. */
+KV_CHECK Status resp_set_answer(Txn *t, size_t mark);
+/* Divides what a note has of a transaction into those requests, which may be none, and its answers. */
+Slice resp_take_noted_messages(Slice noted, Slice *messages);
 /* As resp_atomic(), for a command that is RESP_ALL_SHARDS. */
 KV_CHECK Status resp_atomic_everywhere(RespClient *k, const RespRequest *r, RespHandler run);
 

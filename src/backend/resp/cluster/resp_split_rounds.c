@@ -399,7 +399,8 @@ run_round(RespClient *k)
 
 	if (!s->asks)
 		KV_TRY(open_questions(k));
-	how.timeout_ms = how.recall_ms = s->round_ms;
+	how.timeout_ms = s->round_ms;
+	how.recall_ms = s->round_ms > RESP_TELL_RECALL_MS ? s->round_ms : RESP_TELL_RECALL_MS;
 	how.write = how.once = s->round_writes;
 	KV_TRY(route_ask_all(&k->router, &how));
 	for (const RouteQuestion *q = NULL; (q = route_next_question(&k->router, q)) != NULL;)

@@ -16,6 +16,7 @@
 #include <stdlib.h>
 
 #include "backend/attempt.h"
+#include "backend/notes.h"
 #include "backend/work.h"
 #include "cluster/resp_kind.h"
 #include "common/integer.h"
@@ -492,9 +493,7 @@ run_queue(Txn *t, void *arg)
 	KV_TRY(forecast_end(&f, st));
 	if (x->m->ticket.len > 0)
 		KV_TRY(end_once(t, x));
-	if (!has_others(x->m))
-		resp_set_answer(t, x->mark);
-	return ST_OK;
+	return !notes_are_on() || has_others(x->m) ? ST_OK : resp_set_answer(t, x->mark);
 }
 
 static Status

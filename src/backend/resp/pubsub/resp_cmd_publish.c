@@ -12,6 +12,7 @@
 #include "resp_commands.h"
 #include "resp_events.h"
 #include "cluster/resp_shards.h"
+#include "resp_receipt.h"
 
 /* The last two arguments are the channel and the message. */
 static Status
@@ -64,7 +65,8 @@ write_message(RespClient *k, const RespRequest *r, ChannelSpace space, bool ever
 	else
 		KV_TRY(count_receivers(k, channel, &receivers));
 	if (everywhere)
-		KV_TRY(resp_for_other_shards(k, "PUBLISH", r->arg + 1, 2));
+		KV_TRY(k->txn != NULL ? resp_message_for_other_shards(k, channel, r->arg[2])
+							  : resp_for_other_shards(k, "PUBLISH", r->arg + 1, 2));
 	return resp_write_message(k, &message, receivers);
 }
 
@@ -96,6 +98,32 @@ cmd_publish(RespClient *k, const RespRequest *r)
 	return publish(k, r, CHANNEL_PLAIN);
 }
 
+/* RespHandler, inside a transaction. */
+static Status
+publish_once(RespClient *k, const RespRequest *r)
+{
+	size_t mark = k->client.out.len;
+	bool has_come = false;
+
+	KV_TRY(receipt_exists(k->txn, r->arg[2], &has_come));
+	if (has_come)
+		return resp_int(k, 0);
+	KV_TRY(cmd_publish(k, r));
+	if (k->client.out.len == mark || k->client.out.data[mark] != ':')
+		return ST_OK;
+	return receipt_store(k->txn, r->arg[2], slice_str(""));
+}
+
+static Status
+cmd_kvd_publish(RespClient *k, const RespRequest *r)
+{
+	if (r->n == 4)
+		return cmd_publish(k, r);
+	if (r->n > 5 || r->arg[2].len != TICKET_SIZE)
+		return resp_error(k, "ERR wrong number of arguments for 'kvd|publish' command");
+	return resp_atomic(k, r, publish_once);
+}
+
 static Status
 cmd_spublish(RespClient *k, const RespRequest *r)
 {
@@ -103,8 +131,9 @@ cmd_spublish(RespClient *k, const RespRequest *r)
 }
 
 const RespCommand resp_publish_commands[] = {
-	{ "kvd|publish", cmd_publish, 4, RESP_WRITE | RESP_PUBSUB | RESP_NO_MULTI | RESP_ADDRESSED, ACCESS_KEYS,
-	  RESP_NO_KEYS, PROTO_PUT, "pubsub", "channel message", "As PUBLISH, but on this shard only." },
+	{ "kvd|publish", cmd_kvd_publish, -4, RESP_WRITE | RESP_PUBSUB | RESP_NO_MULTI | RESP_ADDRESSED,
+	  ACCESS_KEYS, RESP_NO_KEYS, PROTO_PUT, "pubsub", "[ticket] channel message",
+	  "As PUBLISH, but on this shard only." },
 	{ "publish", cmd_publish, 3, RESP_WRITE | RESP_ALL_SHARDS | RESP_PUBSUB | RESP_FAST, ACCESS_KEYS,
 	  RESP_NO_KEYS, PROTO_PUT, "pubsub", "channel message",
 	  "Sends a message to the subscribers of a channel." },

@@ -1,0 +1,173 @@
+#!/usr/bin/perl
+#
+# recall.t - what a node finds out about a forwarded write whose answer was lost, and where it cannot (rules N1 to N5).
+#
+# Why so: exactly_once.t makes faults at random times. Here each fault comes at a chosen step, and the edges are tried.
+#
+use strict;
+use warnings;
+use Test::More;
+use FindBin;
+use lib "$FindBin::Bin/..";
+use Kvd::Cluster;
+use Kvd::Http;
+use Kvd::Proto;
+use Kvd::Redis;
+use Kvd::StopPoint;
+use Kvd::Test;
+
+use constant { TRIES => 1, RECALLS => 2, ANSWERED => 0, NOT_DONE => 1, UNKNOWN => 3 };
+
+my $cluster = Kvd::Cluster->new(nodes => 3, all_links => 1, settings => { max_value_size => '16MB' })->start;
+my ($leader, $follower, $other) = ($cluster->wait_leader, $cluster->followers);
+wait_for_channels($cluster->nodes);
+my $link = $follower->name . '>>' . $leader->name;
+my ($direct, $redis) = map { Kvd::Redis->new($_->port) } $leader, $follower;
+
+sub count { my ($what) = @_; return $follower->client->stats('forward.')->{"forward.outcomes_$what"} }
+sub send_all { my (@requests) = @_; return $redis->send_bytes(join '', map { Kvd::Redis::encoded(@$_) } @requests) }
+sub open_link { return $redis->call(qw(DEL nothing)) }
+sub hold { my ($direction) = @_; open_link(); return $cluster->proxy->set($link, hold => $direction) }
+sub break_link { $cluster->proxy->cut($link); return $cluster->proxy->set($link, hold => '-') }
+sub wait_for_key { my ($key) = @_; return poll_until(sub { $direct->call(EXISTS => $key) }, 60, "the key $key") }
+
+# The requests have to end with a write of the key "last". All their answers are lost.
+sub with_lost_answers
+{
+	my (@requests) = @_;
+	my $meanwhile = ref $requests[0] eq 'CODE' ? shift @requests : sub { };
+	$direct->call(qw(DEL last));
+	hold('back');
+	send_all(@requests);
+	wait_for_key('last');
+	$meanwhile->();
+	break_link();
+	return map { $redis->answer } @requests;
+}
+
+sub words { my (@lines) = @_; return map { [split] } @lines }
+
+subtest 'lost answers are found' => sub {
+	my @requests = words('GET n', 'INCR n', 'SET n x NX', 'LPOP list', 'RPUSH list a b', 'RPUSH list c', 'INCR list',
+		'LRANGE list 0 -1', 'EXPIRE none 9', 'PEXPIREAT n 9999999999999', 'MULTI', 'LPOP list', 'INCR n', 'EXEC', 'GET n',
+		'GET n', 'DEL n list none', 'MSET last 1 also 2');
+	my @wanted = $direct->ask(@requests);
+	is_deeply([ with_lost_answers(sub { $direct->call(qw(SET n 70)) }, @requests) ], \@wanted,
+		'a pipeline gets the answers that it had');
+	is($direct->call(qw(GET n)), 70, '... and is not done again');
+	is_deeply([ map { count($_) } qw(found repeated unknown) ], [ 1, 0, 0 ], '... and counts as found');
+
+	@requests = words('GET m', 'INCR m', 'FLUSHDB', 'GET m', 'INCRBY m 5', 'SET last 1');
+	is_deeply([ with_lost_answers(@requests) ], [ "\$-1\r\n", ":1\r\n", "+OK\r\n", "\$-1\r\n", ":5\r\n", "+OK\r\n" ],
+		'so does one that continues in a borrowed backend');
+};
+
+subtest 'a lost request is repeated' => sub {
+	my $before = count('repeated');
+	my $point = Kvd::StopPoint->new(recall => 'any');
+	open_link();
+	my $late = Kvd::StopPoint->new(transaction => 'any');
+	send_all(words('INCR first', 'RPUSH once a'));
+	$late->wait_held;
+	break_link();
+	$point->wait_held->release;
+	is($redis->answer . $redis->answer, ":1\r\n:1\r\n", 'the first write is found, and the second one is sent again');
+	is(count('repeated'), $before + 1, '... which is counted');
+	$late->release;
+
+	open_link();
+	$late = Kvd::StopPoint->new(insert => 'any');
+	send_all([qw(INCR fenced)]);
+	$late->wait_held;
+	break_link();
+	is($redis->answer, ":1\r\n", 'a write is repeated while its first try is about to enter the log');
+	$late->release;
+	poll_until(sub { $leader->client->stats('pool.')->{'pool.links_most'} == 1 }, 60, 'the old link to close');
+	Kvd::Redis->new($leader->port)->call(qw(SET later 1)) for 1 .. 3;
+	$direct->call(qw(SET later 1));
+	is($direct->call(qw(GET fenced)), 1, '... and the fence keeps that try out');
+	is($direct->call(qw(LLEN once)), 1, '... also that of a transaction');
+};
+
+subtest 'the bounds of answers' => sub {
+	my ($fits, $too_large) = map { 'v' x $_ } 1_000_000, 1_100_000;
+	$direct->call(MSET => fits => $fits, large => $too_large, read => 'r' x 300_000);
+	my @answers = with_lost_answers(words('MULTI', 'GETDEL fits', 'SET last 1', 'EXEC'));
+	ok(value_of($answers[-1])->[0] eq $fits, 'an answer of a megabyte is found');
+	@answers = with_lost_answers(words('MULTI', 'GETDEL large', 'SET last 1', 'EXEC'));
+	like($answers[-1], qr/\A-ERR outcome unknown: the write was done, but its answer was lost/, 'a larger one is not');
+	is(count('unknown'), 1, '... which is counted');
+	@answers = with_lost_answers(words('GET read', 'MSET read new last 1'));
+	like("@answers", qr/\A-TRYAGAIN .*\n \+OK/, 'a large read before a write is refused, and not repeated after it');
+
+	my @full = (MSET => full => 'f' x 2**24, last => 'l' x (2**18 - 99));
+	is($direct->call(@full), 'OK', 'a write fills a record');
+	is($redis->call(@full), 'OK', '... and a follower takes it, too');
+	$direct->call(qw(DEL full));
+};
+
+subtest 'HTTP' => sub {
+	my $http = Kvd::Http->new($follower->port);
+	$http->ask(DELETE => '/v1/kv/last?forward');
+	hold('back');
+	$http->send_request(PUT => '/v1/kv/last?forward', body => 'v', fields => [ 'If-None-Match: *', 'Connection: close' ]);
+	wait_for_key('last');
+	break_link();
+	my $r = $http->answer;
+	is("$r->{code} $r->{fields}{etag}", '201 "' . $leader->client->get('last')->{version} . '"', 'a PUT has its version');
+};
+
+subtest 'a failed search' => sub {
+	my ($answer) = with_lost_answers(sub { is($leader->kvctl(qw(compact --all --yes))->{code}, 0, 'history ends') },
+		[qw(INCR last)]);
+	like($answer, qr/\A-ERR outcome unknown: .*cannot search/, 'the outcome is unknown');
+	is($direct->call(qw(GET last)), 1, '... and the write is not repeated');
+};
+
+# Returns the verdict, the position for the next try, and the answers.
+sub call
+{
+	my ($client, $mode, $id, $since, $command) = @_;
+	my $r = $client->call($CMD{CALL}, pack('xCx6Q<a16', $mode, $since, $id) . Kvd::Redis::encoded(split ' ', $command));
+	return $r->{status} eq 'OK' ? unpack 'Cx7Q<x8a*', $r->{payload} : $r->{status};
+}
+
+subtest 'calls with ids' => sub {
+	is($leader->kvctl({ stdin => "secret-$_\n" }, qw(user add), $_, '--admin')->{code}, 0, "user $_") for qw(ann bob);
+	my ($ann, $bob) = map { $leader->client(user => $_, password => "secret-$_") } qw(ann bob);
+	my ($verdict, $since) = call($ann, TRIES, 'a', 0, 'INCR called');
+	is($verdict, NOT_DONE, 'a try without a position only learns one');
+	is_deeply([ (call($ann, TRIES, 'b', $since, 'INCR called'))[ 0, 2 ] ], [ ANSWERED, ":1\r\n" ], 'the next one runs');
+	is_deeply([ (call($ann, RECALLS, 'b', $since, 'INCR called'))[ 0, 2 ] ], [ ANSWERED, ":1\r\n" ], 'it is recalled');
+	is_deeply([ (call($bob, RECALLS, 'b', $since, 'INCR called'))[ 0, 2 ] ], [ NOT_DONE, '' ], 'but not by another user');
+	is((call($ann, RECALLS, 'c', 2**50, 'INCR called'))[0], UNKNOWN, 'a position beyond the log proves nothing');
+	$since = (call($ann, TRIES, 'a', 0, 'INCR called'))[1];
+	is((call($ann, TRIES, 'c', $since, 'INCR called'))[2], ":2\r\n", '... and raises no fence');
+
+	is((call($ann, RECALLS, 'd', $since, 'INCR called'))[0], NOT_DONE, 'a recall overtakes its try');
+	call($ann, TRIES, 'd', $since, 'INCR called');
+	is($direct->call(qw(GET called)), 2, '... which the fence then refuses');
+};
+
+subtest 'a try is bound to its term' => sub {
+	my $hand_over = sub {
+		my ($next) = @_;
+		$cluster->wait_for(sub {
+			my $now = $cluster->wait_leader;
+			return $now == $next || $now->kvctl(qw(cluster transfer), $next->name) && 0;
+		}, 60, 'the handover to ' . $next->name);
+	};
+	hold('there');
+	send_all([qw(INCR bound)]);
+	$hand_over->($other);
+	$cluster->proxy->strand($link);
+	$cluster->proxy->set($link, hold => '-');
+	is($redis->answer, ":1\r\n", 'the next leader has done a write');
+	$hand_over->($leader);
+	$cluster->proxy->deliver($link);
+	open_link();
+	is($direct->call(qw(GET bound)), 1, '... and its first try does nothing when the old leader leads again');
+};
+
+$cluster->wait_same;
+done_testing;
