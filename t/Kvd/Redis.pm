@@ -56,11 +56,13 @@ sub new
 	my $s = IO::Socket::INET->new(PeerAddr => '127.0.0.1', PeerPort => Kvd::Access::port_for($port))
 		or die "cannot connect to port $port: $@\n";
 	$s->autoflush(1);
-	my $self = bless { socket => $s, in => '', at => 0 }, $class;
+	my $self = bless { socket => $s, port => $port, in => '', at => 0 }, $class;
 	my @login = Kvd::Access::login_for($port) or return $self;
 	my ($answer) = $self->ask([ 'AUTH', @login ]);
 	return $answer eq "+OK\r\n" ? $self : die "cannot log in at port $port: $answer";
 }
+
+sub port { my ($self) = @_; return $self->{port} }
 
 sub socket
 {

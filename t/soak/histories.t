@@ -43,12 +43,12 @@ sub round
 	my $clients = Kvd::Histories::Clients->start($name, cluster => $site->cluster, ports => [ $site->ports ],
 		sharded => $sharded);
 	$clients->wait_progress;
+	my @survived;
 	for my $fault ($site->faults) {
 		note sprintf '%.3f %s', Kvd::Test::now(), $fault;
-		$site->inflict($fault, $clients);
-		$clients->wait_progress;
+		push @survived, $site->inflict_and_recover($fault, $clients);
 	}
-	check($clients->finish);
+	check({ %{ $clients->finish }, survived => \@survived });
 	$site->stop;
 	return if !Test::More->builder->is_passing;
 	File::Path::remove_tree(map { $_->dir } $site->nodes);

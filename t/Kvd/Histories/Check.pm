@@ -34,6 +34,8 @@ use constant SURE_SHARE => 0.85;
 use constant WAITED_IN_VAIN_S => 12;
 # A request has 30 s, a script 5 s more, and a node that forwards it one more (doc/consistency.md).
 use constant DEADLINE_S => 36;
+# A node waits 10 s for a leader. A request that has ended well before that has not run out of time.
+use constant IN_TIME_S => 8;
 use constant CACHE_BYTES => 65536;
 
 sub read_history
@@ -220,6 +222,18 @@ sub deadlines
 		all($_[0], 'answer');
 }
 
+# A record `survived` is a time in which a leader failed, and the node at this port stayed a healthy follower.
+sub known_outcomes
+{
+	my ($h) = @_;
+	my @early = grep { $_->{end} - $_->{start} < IN_TIME_S } all($h, 'unknown');
+	return map {
+		my $span = $_;
+		map { "$span->{fault}, and an outcome is unknown: " . shown($_) }
+			grep { $_->{port} == $span->{port} && $_->{start} > $span->{start} && $_->{end} < $span->{end} } @early;
+	} all($h, 'survived');
+}
+
 # --- spoiling ---------------------------------------------------------------------------------------
 
 # The last read of a list ends before its last acknowledged element. One of unknown outcome may rightly be missing.
@@ -272,6 +286,16 @@ sub revoked_but_allowed
 	return;
 }
 
+# A history may have no survivor: each node may have led, or keys have moved during each fault.
+sub unknown_at_survivor
+{
+	my ($h) = @_;
+	my $span = $h->{survived}[0] //= { fault => 'a leader fails', port => 1, start => 0, end => 1 };
+	my $middle = ($span->{start} + $span->{end}) / 2;
+	push @{ $h->{unknown} }, { port => $span->{port}, start => $middle, end => $middle };
+	return;
+}
+
 my @RULES = (
 	[ 'transactions are strictly serializable', \&appends, \&stale_read ],
 	[ 'a read sees what an event has told', \&reads_after_events, sub { $_[0]{reread}[0]{read} = 0 } ],
@@ -294,6 +318,7 @@ my @RULES = (
 	[ 'a lock has one holder, and tokens rise', \&locks, \&second_holder ],
 	[ 'damage is never served', \&old_values, sub { $_[0]{old_value}[0]{got} = 'other' } ],
 	[ 'a revoked permission is never used', \&permissions, \&revoked_but_allowed ],
+	[ 'a healthy follower knows each outcome after a failover', \&known_outcomes, \&unknown_at_survivor ],
 	[ 'each answer comes by its deadline', \&deadlines, sub { $_[0]{answer}[0]{took} = DEADLINE_S + 1 } ],
 );
 my %RULE = map { $_->[0] => $_ } @RULES;

@@ -81,7 +81,15 @@ sub timed
 	return @answers;
 }
 
-sub ask { my ($redis, @requests) = @_; return timed($requests[-1][0], 0, sub { $redis->ask(@requests) }) }
+sub ask
+{
+	my ($redis, @requests) = @_;
+	my $start = now();
+	my @answers = timed($requests[-1][0], 0, sub { $redis->ask(@requests) });
+	record($me, 'unknown', client => $me->{name}, to => $requests[$_][0], port => $redis->port, start => $start,
+		end => now()) for grep { $me && !$me->{may_doubt} && $answers[$_] =~ /\A-.*outcome unknown/ } 0 .. $#answers;
+	return @answers;
+}
 
 sub ask_http
 {
@@ -494,6 +502,7 @@ sub change_permission
 
 # `pause` is the mean time between two steps. It cannot be 0, because rand(0) means rand(1).
 # `copies` is a number, or 'each' for one at each node. A `plain` client needs a cluster without shards.
+# A client `may_doubt` its outcomes after any failover if it writes without a sync, or changes limits.
 my @CLIENTS = (
 	{ name => 'appender', step => \&append_and_read, copies => 4, pause => 0.03 },
 	{ name => 'counter', step => \&count_up, copies => 1, pause => 0.1 },
@@ -507,10 +516,10 @@ my @CLIENTS = (
 	{ name => 'taker', step => \&take_expired, copies => 1, pause => 0.04 },
 	{ name => 'racer', step => \&race, copies => 2, pause => 0.1 },
 	{ name => 'renewer', step => \&renew_field, copies => 2, pause => 0.1 },
-	{ name => 'cacher', step => \&use_cache, copies => 1, pause => 0.03, user => ADMINISTRATOR },
-	{ name => 'confirmer', step => \&confirm, copies => 'each', pause => 0.05, plain => 1 },
+	{ name => 'cacher', step => \&use_cache, copies => 1, pause => 0.03, user => ADMINISTRATOR, may_doubt => 1 },
+	{ name => 'confirmer', step => \&confirm, copies => 'each', pause => 0.05, plain => 1, may_doubt => 1 },
 	{ name => 'rereader', step => \&read_own_write, copies => 'each', pause => 0.1, plain => 1 },
-	{ name => 'filler', step => \&use_quota, copies => 1, pause => 0.1, user => ADMINISTRATOR },
+	{ name => 'filler', step => \&use_quota, copies => 1, pause => 0.1, user => ADMINISTRATOR, may_doubt => 1 },
 	{ name => 'producer', step => \&produce, copies => 1, pause => 0.05 },
 	{ name => 'worker', step => \&work, copies => 2, pause => 0.5 },
 	{ name => 'waiter', step => \&wait_for_job, copies => 'each', pause => 0.1 },

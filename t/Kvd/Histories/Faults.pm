@@ -16,6 +16,9 @@ Each fault ends before C<inflict> returns. A majority of the nodes always has a 
 The keys move between the shards C<three> and C<one>. C<front> never has them, so it forwards all that its clients send.
 Without shards, one node has no pool, so that links and relays are both used. To add a fault, add a row to C<@FAULTS>.
 
+C<inflict_and_recover> also waits until all clients have continued. If the fault is a plain C<failover>, it returns a
+record for each node that was a healthy follower all that time, and was not long without a leader.
+
 =cut
 
 use strict;
@@ -31,6 +34,7 @@ use Kvd::Test;
 
 use constant {
 	ELECTION_MS => 600,
+	LEADER_IN_TIME_MS => 5000, # half of what a request waits
 	HOUR_MS => 3_600_000,
 	WRONG_CLOCK_LEADS_S => 6, # a log time that follows it is off by 0.6 s then
 	SLOT => Kvd::Shards::slot('h'),
@@ -296,13 +300,13 @@ sub move_during
 }
 
 my @FAULTS = (
-	{ name => 'the leader is cut off', run => \&cut_links },
+	{ name => 'the leader is cut off', run => \&cut_links, failover => 1 },
 	{ name => 'links work in one direction', run => \&one_way_links },
-	{ name => 'the leader is killed', run => \&kill_node },
-	{ name => 'the leader waits for its clients to leave', run => \&smart_stop },
+	{ name => 'the leader is killed', run => \&kill_node, failover => 1 },
+	{ name => 'the leader waits for its clients to leave', run => \&smart_stop, failover => 1 },
 	{ name => 'a process is killed', run => \&kill_process },
 	{ name => 'a pool backend is killed', run => \&kill_pool },
-	{ name => 'the leader is paused', run => sub { pause_node($_[0], $_[0]->leader) } },
+	{ name => 'the leader is paused', run => sub { pause_node($_[0], $_[0]->leader) }, failover => 1 },
 	{ name => 'a follower is paused', run => sub { pause_node($_[0], $_[0]->follower) } },
 	{ name => 'a follower is cut off from the log', run => sub { cut_links(@_, $_[0]->follower) } },
 	{ name => "the leader's disk is slow", run => \&slow_disk },
@@ -329,6 +333,37 @@ sub inflict
 		$self->{cluster}->nodes;
 	$_->{run}->($self, $clients) for grep { $_->{name} eq $name } @FAULTS;
 	return;
+}
+
+# Returns nothing unless the node is a healthy follower. Its `past` changes if it leads, restarts or copies tables.
+sub follower_state
+{
+	my ($self, $node) = @_;
+	my $stats = $self->{cluster}->stats($node) or return;
+	return if !$stats->{'replication.leader_known'};
+	return if grep { $stats->{"replication.$_"} } qw(role behind fetching recovering damaged);
+	my $copies = () = $node->log =~ /installed the tables/g;
+	return { node => $node, leaderless_ms => $stats->{'replication.leaderless_ms'},
+		past => join ' ', $node->pid, $copies, @$stats{qw(node.restarts replication.terms_led)} };
+}
+
+sub has_survived
+{
+	my ($self, $before) = @_;
+	my $after = $self->follower_state($before->{node}) or return 0;
+	return $after->{past} eq $before->{past} && $after->{leaderless_ms} - $before->{leaderless_ms} < LEADER_IN_TIME_MS;
+}
+
+sub inflict_and_recover
+{
+	my ($self, $name, $clients) = @_;
+	my $is_failover = grep { $_->{name} eq $name && $_->{failover} } @FAULTS;
+	my @followers = $is_failover ? map { $self->follower_state($_) } $self->{cluster}->nodes : ();
+	my %span = (fault => $name, start => Kvd::Test::now());
+	$self->inflict($name, $clients);
+	$clients->wait_progress;
+	$span{end} = Kvd::Test::now();
+	return map { +{ %span, port => $_->{node}->port } } grep { $self->has_survived($_) } @followers;
 }
 
 # Tests that the replicas agree and that no process has crashed.
