@@ -121,6 +121,9 @@ fi
 %{_mandir}/man3/libkv.3*
 
 %changelog
+* Sat Jan 02 2027 kvd developers <kvd@packages.invalid> - 0.6.0-1
+- New version
+
 * Fri Jan 01 2027 kvd developers <kvd@packages.invalid> - 0.5.0-1
 - New version
 
