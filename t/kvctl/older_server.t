@@ -1,6 +1,6 @@
 #!/usr/bin/perl
 #
-# older_server.t - where a node of the last release cannot do what today's kvctl asks, kvctl says so.
+# older_server.t - where a node of release 0.4 cannot do what today's kvctl asks, kvctl says so.
 #
 # Why so: that release refuses such requests with texts that point to another cause, such as a missing secret.
 #

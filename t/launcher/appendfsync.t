@@ -225,7 +225,7 @@ subtest 'kvd -D syncs what it finds, and each write' => sub {
 	$s->stop;
 };
 
-subtest 'the last release' => sub {
+subtest 'release 0.4' => sub {
 	my ($bin, $why) = release_programs('851ecb87');
 	plan skip_all => $why if !$bin || !-x "$bin/kvd-redis-server";
 	my $s = new_server();
@@ -244,7 +244,7 @@ subtest 'the last release' => sub {
 	$s->ask('CONFIG SET appendfsync no');
 	push_elements($s, 3, 3);
 	kill_all_of($s);
-	is(scalar(() = elements($start_old->())), 3, 'the last release takes the store back, also after a kill');
+	is(scalar(() = elements($start_old->())), 3, 'release 0.4 takes the store back, also after a kill');
 	$s->stop;
 };
 

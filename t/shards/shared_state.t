@@ -140,21 +140,21 @@ SKIP: {
 	go_on();
 	$s2->restart;
 	restore($s1)->start;
-	has_lost_nothing('a backup of the last release');
+	has_lost_nothing('a backup of release 0.4');
 
 	begin($old);
 	go_on();
 	$s2->stop;
 	restore($s1)->start;
 	start($s2, $old);
-	has_lost_nothing('a shard of the last release');
+	has_lost_nothing('a shard of release 0.4');
 
 	$_->stop for $s1, $s2;
 	begin($old);
 	$s2->restart;
 	must($s1->kvctl(qw(limit remove z:)));
 	await_state('ann eve');
-	pass('a new shard copies from a coordinator of the last release');
+	pass('a new shard copies from a coordinator of release 0.4');
 }
 $_->stop for $s1, $s2;
 done_testing;
