@@ -164,24 +164,62 @@ for my $which (qw(first older newest)) {
 	$s->ask('SET k mistake');
 	$s->stop;
 	copy($backup, "$dump.new") && rename "$dump.new", $dump;
-	like($s->refusal, qr/put back.*move kvd-data away/, "the $which one stops the start");
+	if ($which eq 'newest') {
+		is($s->start(@NO_RULES)->client->call(qw(GET k)), 'mistake', 'the newest one discards no write');
+		like($s->log, qr/may lack writes.*move kvd-data away/, '... and gets a line in the log');
+		$s->stop;
+	} else {
+		like($s->refusal, qr/put back.*move kvd-data away/, "the $which one stops the start");
+	}
 	rename "$s->{dir}/kvd-data", "$s->{dir}/away";
 	is($s->start->client->call(qw(GET k)), $which, '... and the advice restores it');
 	$s->stop;
 }
-$s = Kvd::Launcher->new($LAUNCHER)->start(@NO_RULES);
-$s->ask('SET k good', 'SAVE', 'FLUSHALL');
-$s->inside(qw(cp -p dump.rdb), $backup);
-$s->inside('sh', '-c', 'ln dump.rdb upload && rm upload');
-$s->stop;
-$s->inside(qw(chmod 600 dump.rdb));
-is($s->start(@NO_RULES)->ask('DBSIZE'), ":0\r\n", 'a link or a new mode is not taken for that');
-$s->stop;
-my $stopped = time;
-poll_until(sub { time > $stopped + 1 });    # some file systems count whole seconds
-$s->inside(qw(cp -p dump.rdb), $backup);
-$s->inside(qw(cp -p), $backup, 'dump.rdb');
-like($s->refusal, qr/put back/, '... but the newest one with its old time is');
+
+# The store is made by `$maker`, which also has to take it back.
+sub survives_scripts
+{
+	my ($name, $maker) = @_;
+	my @args = (qw(--appendonly yes), @NO_RULES);
+	my $s = Kvd::Launcher->new($maker)->start(@args);
+	$s->ask('SAVE', 'INCR n');
+	$s->stop;
+	$s->inside(qw(touch kvd-data/kvd.hold));
+	$s->{program} = $LAUNCHER;
+	my $n = 1;
+	for my $script ('chmod -f u+r *', 'chown "$(id -u)" *', 'gzip dump.rdb && cp *.gz copy && gunzip dump.rdb.gz',
+		'cp dump.rdb copy && mv copy dump.rdb')
+	{
+		$s->inside('sh', '-c', $script);
+		is($s->start(@args)->ask('SAVE', 'INCR n'), "+OK\r\n:" . ++$n . "\r\n", "$name starts after $script");
+		$s->stop;
+	}
+	is_deeply([ glob "$s->{dir}/*before-kvd*" ], [], '... and still knows its own dump');
+	$s->{program} = $maker;
+	is($s->start(@args)->client->call(qw(GET n)), $n, '... as its maker does');
+	return $s->stop;
+}
+survives_scripts('a new store', $LAUNCHER);
+for ([ '0.4', '851ecb87' ], [ '0.5', '07a22b97' ]) {
+	SKIP: {
+		my ($old, $why) = release_programs($_->[1]);
+		skip $why, 6 if !defined $old;
+		survives_scripts("a store of $_->[0]", "$old/kvd-redis-server");
+	}
+}
+
+for ([ 'by mv', 'mv copy dump.rdb' ], [ 'with the same inode and time', 'touch -r dump.rdb copy; cp -p copy dump.rdb' ])
+{
+	my ($how, $script) = @$_;
+	my $s = Kvd::Launcher->new($LAUNCHER)->start(@NO_RULES);
+	$s->ask('SET k old', 'SAVE');
+	$s->inside(qw(cp dump.rdb copy));
+	$s->ask('SET k new', 'SAVE');
+	$s->inside('sh', '-c', $script);
+	is($s->ask('SAVE') . dumped($s), "+OK\r\nnew", "SAVE replaces a dump that was put back $how");
+	is(k_in("$s->{dir}/dump.rdb.before-kvd"), 'old', '... and keeps that file');
+	$s->stop;
+}
 
 $s = Kvd::Launcher->new($LAUNCHER)->start;
 $s->ask('SET k early', 'SAVE', 'SET k late');

@@ -234,7 +234,7 @@ void apply_explain_maxmemory(void);
 
 /* ---- dump_file.c */
 /*
- * Before the first server of a start runs. It fails if somebody has put a dump back. list: of redis_files_list().
+ * Before the first server of a start runs. It logs if the dump may lack writes. list: of redis_files_list().
  * is_fresh: the store has just been made of that dump, or of nothing.
  */
 KV_CHECK Status dump_file_check(const char *store, const char *list, bool is_fresh);
