@@ -122,15 +122,22 @@ spew("$bin/setpriv", "#!/bin/sh\nexit 1\n");    # or it would give the working d
 chmod 0755, "$bin/setpriv";
 spew("$bin/password", "a-long-secret\n");
 
-sub in_image
+sub start_in_image
 {
-	my ($variables, $name, @args) = @_;
-	my $s = Kvd::Launcher->new($name);
+	my ($s, $variables, @args) = @_;
+	unlink $s->{log};
 	local %ENV = (%ENV, PATH => "$bin:$ENV{PATH}", %$variables);
 	$s->{pid} = start_command({ out => $s->{log}, err => $s->{log} }, 'sh',
 		$ENTRY_POINT, $s->command('--save', '', @args));
 	poll_until(sub { -e $s->{log} && $s->log =~ /Ready to accept|no directive sets a password|not supported/ },
 		120, sub { $s->log });
+	return $s;
+}
+
+sub in_image
+{
+	my ($variables, $name, @args) = @_;
+	my $s = start_in_image(Kvd::Launcher->new($name), $variables, @args);
 	my $answers = $s->log =~ /Ready/ ? $s->ask('GET k', 'AUTH a-long-secret', 'FLUSHDB') : 'refused';
 	$s->stop;
 	return $answers;
@@ -163,6 +170,32 @@ for my $file (qw(empty none)) {
 	is(in_image(@start, '--requirepass', ''), 'refused', '... but if the command has read nothing from it');
 	is(in_image(@start, qw(--user app on >a-long-secret ~* &* +@all)), 'refused', '... or has only another user');
 }
+
+say_why("Laravel's REDIS_PASSWORD=null means none, but other programs send that word. All starts share one store.");
+my $laravel = Kvd::Launcher->new('redis-server');
+my %NULL = (REDIS_PASSWORD => 'null');
+sub logins { return join ' ', $laravel->ask('PING', 'AUTH null', 'AUTH default null', 'AUTH wrong') =~ /^.(\w+)/mg }
+spew("$bin/null", "null\n");
+for (
+	[ 'PONG OK OK WRONGPASS', \%NULL ],
+	[ 'PONG ERR OK ERR', {} ],
+	[ 'NOAUTH OK OK WRONGPASS', \%NULL, qw(--requirepass null) ],
+	[ 'PONG OK OK WRONGPASS', \%NULL, qw(--user default on nopass ~* &* +@all) ],
+	[ 'NOAUTH WRONGPASS WRONGPASS WRONGPASS', \%NULL, qw(--user default on >secret ~* &* +@all) ],
+	[ 'NOAUTH WRONGPASS WRONGPASS WRONGPASS', { %NULL, VALKEY_PASSWORD => 'secret' } ],
+	[ 'NOAUTH OK OK WRONGPASS', { %NULL, REDIS_PASSWORD_FILE => "$bin/null" } ])
+{
+	my ($expected, $variables, @args) = @$_;
+	start_in_image($laravel, $variables, @args);
+	is(logins(), $expected, join ' ', 'logins:', sort(keys %$variables), @args);
+	$laravel->stop;
+}
+like(start_in_image($laravel, { %NULL, KVD_REDIS_PROTECTED_MODE => 'no' })->log,
+	qr/warning: REDIS_PASSWORD=null means no password/, 'the log warns');
+is(logins(), 'PONG OK OK WRONGPASS', '... and a store that has required that word no longer does');
+$laravel->ask('CONFIG SET requirepass null');
+is(logins(), 'NOAUTH OK OK WRONGPASS', '... until CONFIG SET');
+$laravel->stop;
 
 # The entry point's exit code and messages in the folder `data`, with a server that ends at once.
 my ($data, $volume, $stub) = map { mkdir "$bin/$_"; "$bin/$_" } qw(data volume stub);

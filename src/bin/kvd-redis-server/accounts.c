@@ -268,15 +268,16 @@ update_mode(const char *store, kv_client *c, const Accounts *all)
 		return ST_OK;
 	if (!mark_exists(store, MARK_DEFAULT))
 		KV_TRY(mark_write(store, MARK_DEFAULT, ""));
-	if (all->is_open)
+	if (all->is_open && !is_wanted(all, "default"))
 		log_line("there is no password now, so %s",
 				 stays_protected ? "protected mode admits only local clients" : "nobody has to log in");
-	else if (listeners_were_narrowed())
+	else if (!all->is_open && listeners_were_narrowed())
 		log_line(
 			"protected mode has chosen the addresses, so other machines can connect only after a restart");
 	KV_TRY(set_mode(c, !all->is_open ? "required" : stays_protected ? "local" : "open"));
-	if (!is_wanted(all, "default"))
-		KV_TRY(delete_user(c, "default"));
+	if (is_wanted(all, "default"))
+		return ST_OK;
+	KV_TRY(delete_user(c, "default"));
 	return all->is_open && !stays_protected ? mark_remove(store, MARK_DEFAULT) : ST_OK;
 }
 
@@ -306,7 +307,7 @@ accounts_need_applying(const char *store)
 {
 	const Marked *marked = NULL;
 
-	return options.users != NULL || !acl_is_open() || mark_exists(store, MARK_DEFAULT) ||
+	return options.users != NULL || options.password.text[0] != '\0' || mark_exists(store, MARK_DEFAULT) ||
 		   (fs_list(store, note_marked, (void *) &marked) == ST_OK && marked != NULL);
 }
 

@@ -5,6 +5,7 @@
  * kvd has one permission for a key and a channel of the same name, and knows only prefixes, so most patterns are
  * refused. Its user may get fewer commands about the server: only a user with everything becomes an administrator.
  */
+#include <stdlib.h>
 #include <strings.h>
 
 #include "common/sha256.h"
@@ -267,6 +268,15 @@ password_is_from_config_set(void)
 	return options.password.origin != NULL && strcmp(options.password.origin, BY_CONFIG_SET) == 0;
 }
 
+const char *
+acl_why_password_is_optional(void)
+{
+	const char *origin = options.password.origin, *why = getenv("KVD_REDIS_PASSWORD_OPTIONAL");
+	bool is_from_variable = origin != NULL && begins_with(origin, "KVD_REDIS_PASSWORD:");
+
+	return is_from_variable && options.password.text[0] != '\0' && why != NULL && why[0] != '\0' ? why : NULL;
+}
+
 /* In Redis the line overrides requirepass. That it then opens the server is hardly meant. */
 static void
 judge_default_password(Rules *r)
@@ -281,7 +291,9 @@ judge_default_password(Rules *r)
 		if (required[0] != '\0')
 			add_password(r, required);
 	}
-	if (r->needs_no_password && required[0] != '\0')
+	if (r->needs_no_password && acl_why_password_is_optional() != NULL)
+		add_password(r, required);
+	else if (r->needs_no_password && required[0] != '\0')
 		object(r, "it disagrees with requirepass. Remove one of the two.");
 	if (r->needs_no_password && !a->is_admin)
 		object(r, "not supported. In kvd, clients that need no password may do everything.");
@@ -343,9 +355,9 @@ acl_accounts(Accounts *out)
 	}
 	if (has_account(out, DEFAULT_USER))
 		return ST_OK;
-	out->is_open = required[0] == '\0';
+	out->is_open = required[0] == '\0' || acl_why_password_is_optional() != NULL;
 	out->account[out->n++] = (Account){
-		.name = DEFAULT_USER, .password = { required }, .passwords = !out->is_open, .is_admin = true
+		.name = DEFAULT_USER, .password = { required }, .passwords = required[0] != '\0', .is_admin = true
 	};
 	return ST_OK;
 }
@@ -365,6 +377,9 @@ acl_explain(void)
 
 	if (acl_accounts(&all) != ST_OK)
 		return;
+	if (all.is_open && acl_why_password_is_optional() != NULL)
+		log_line("warning: %s, so clients need not log in. To require a login, choose another password",
+				 acl_why_password_is_optional());
 	for (const Account *a = all.account; a < all.account + all.n; a++)
 		if (a->passwords > 0 && !a->is_admin)
 			log_line(

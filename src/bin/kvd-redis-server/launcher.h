@@ -143,6 +143,8 @@ typedef struct Accounts {
 KV_CHECK Status acl_accounts(Accounts *out);
 /* REQUIRES that acl_accounts() has succeeded. */
 bool acl_is_open(void);
+/* Why clients may send the password of the environment or leave it out. NULL: they have no such choice. */
+const char *acl_why_password_is_optional(void);
 /* Logs where kvd allows a user less than Redis would. */
 void acl_explain(void);
 

@@ -16,7 +16,8 @@ static bool were_narrowed, reach_others;
 bool
 listeners_are_protected(void)
 {
-	return options.protected_mode.number && acl_is_open();
+	/* With an optional password, other machines can connect, and accounts.c makes them log in. */
+	return options.protected_mode.number && acl_is_open() && acl_why_password_is_optional() == NULL;
 }
 
 bool
