@@ -10,12 +10,14 @@ use warnings;
 use Test::More;
 use FindBin;
 use lib "$FindBin::Bin/..";
+use Digest::SHA qw(hmac_sha256);
+use Kvd::Proto qw(%CMD %NODE_CMD hello_payload);
 use Kvd::Redis;
 use Kvd::Release;
 use Kvd::Shards;
 use Kvd::Test;
 
-use constant KEYS => 1000;
+use constant { KEYS => 1000, MAP_SHARED => 34, IS_CHANGED => 1 };
 
 $Kvd::Test::KVCTL_OPTIONS = '?timeout=50s';
 my ($old, $why) = release_programs('851ecb87');
@@ -133,6 +135,46 @@ must($s1->kvctl(qw(limit set z: --quota 1GB)));
 $s2->start;
 await_state('ann z:');
 pass('it reaches the other shard');
+
+say_why("A change is backed up and undone while the coordinator's mapper, which makes the stamps, is held.");
+
+# Does the coordinator's stamp cover its last change? It tells only a client that proves the secret, as a node does.
+sub is_stamped
+{
+	my ($c, $key, $random) = ($s1->client, pack('H*', slurp($secret) =~ /^([0-9a-f]{64})/m), 'r' x 32);
+	my ($id, $self) = unpack 'x32 a16 a8', $c->call($CMD{HELLO}, hello_payload())->{payload};
+	my $said = "$id$self$self$random";
+	my $theirs = unpack 'a32', $c->call($NODE_CMD{AUTH},
+		pack('CCv', 1, 4, 0) . $self . $random . hmac_sha256("kvd node asks\0$said", $key))->{payload};
+	$c->call($NODE_CMD{AUTH}, pack('CCv', 2, 4, 0) . hmac_sha256("kvd node reads\0$said$theirs", $key));
+	my $answer = $c->call($NODE_CMD{SHARD_MAP}, pack 'C x7 x42', MAP_SHARED);
+	die "SHARED: $answer->{text}\n" if $answer->{code} != 0;
+	my ($number, $changed_ms, $flags) = unpack 'Q< x32 Q< C', $answer->{payload};
+	return $number >= $changed_ms && !($flags & IS_CHANGED);
+}
+
+sub all_shared { return join ' ', state_of($s1), state_of($s2), must($s1->kvctl(qw(shard spread))) }
+
+$ENV{KVD_PEER_TLS} = 'off'; # for is_stamped()
+$_->restart for $s1, $s2;
+must($s1->kvctl(split)) for 'limit remove z:', 'shard spread r: --force';
+await_state('ann');
+for ([ 'user add eve =r', 'user del eve' ], [ 'limit set z: --cache 256kB', 'limit remove z:' ],
+	[ 'shard spread r: --independent --force', 'shard spread r: --force' ])
+{
+	my ($change, $undo) = @$_;
+	poll_until(sub { is_stamped() }, 60, 'the last stamp');
+	my ($before, $mapper) = (all_shared(), Kvd::Shards::hold($s1, 'mapper'));
+	must($s1->kvctl(split ' ', $change));
+	must($s1->kvctl('backup', $folder = test_dir() . '/undone' . $serial++, '--secret-file', $secret));
+	must($s1->kvctl(split ' ', $undo));
+	kill 'CONT', $mapper;
+	poll_until(sub { is_stamped() }, 60, "a stamp for $undo");
+	restore($s1)->append_conf(write_before_rejoin => 'off')->start;
+	must($s1->kvctl(qw(put a 3)));
+	is(all_shared(), $before, "$change does not come back");
+}
+delete $ENV{KVD_PEER_TLS};
 
 SKIP: {
 	skip $why, 7 if !defined $old;

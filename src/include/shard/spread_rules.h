@@ -40,6 +40,12 @@ rule_spreads(const SpreadRule *r)
 	return r != NULL && r->state <= SPREAD_ASSUMED;
 }
 
+static inline bool
+rules_are_equal(const SpreadRules *a, const SpreadRules *b)
+{
+	return a->n == b->n && memcmp(a->rule, b->rule, a->n * sizeof a->rule[0]) == 0;
+}
+
 /* The rule that applies to a place, or NULL. */
 const SpreadRule *rules_at(const SpreadRules *t, const Cut *place);
 /* The length of the place's key up to and with the rule's separator. 0: it has none, or r is NULL. */

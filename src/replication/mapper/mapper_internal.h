@@ -215,6 +215,8 @@ KV_CHECK Status shared_lead(uint32_t generation, const Home *h);
 /* ---- shared_await.c */
 /* BAD_REQUEST: this shard cannot store spread rules yet. */
 KV_CHECK Status rules_check_level(void);
+/* Stores the time of a change of the rules, so that it gets a stamp even if it is undone at once. */
+KV_CHECK Status shared_note_change(void);
 /* The home's spread_store(). STARTING: as map_may_change_shared(). */
 KV_CHECK Status rules_store(const SpreadRules *before, const SpreadRules *rules);
 /* Appends the rules. BAD_REQUEST: this shard is below level 6. */

@@ -78,6 +78,8 @@ Status
 rules_store(const SpreadRules *before, const SpreadRules *rules)
 {
 	KV_TRY(map_may_change_shared());
+	if (!rules_are_equal(before, rules))
+		KV_TRY(shared_note_change());
 	KV_TRY(spread_store(before, rules, MAPPER_TIMEOUT_MS));
 	await_table(PROTO_MAP_RULES);
 	return ST_OK;

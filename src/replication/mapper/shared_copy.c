@@ -110,18 +110,19 @@ load_fixed(Slice key, uint8_t *out, size_t size)
 	return st;
 }
 
-/* By the clock, an outdated state with one change would outrank the shards that were never lost. */
+/*
+ * The time is above the stamp, whatever the clock says. A restored shard ignores the clock: its outdated state with
+ * one change would outrank the shards that were never lost.
+ */
 Status
 map_shared_change_time(uint64_t *ms)
 {
 	uint8_t stamp[SHARED_STAMP_SIZE] = { 0 }, changed_ms[8] = { 0 };
 
-	*ms = clock_wall_ms();
-	if (!is_restored())
-		return ST_OK;
 	KV_TRY(load_fixed(stamp_key(), stamp, sizeof stamp));
 	KV_TRY(load_fixed(change_key(), changed_ms, sizeof changed_ms));
-	*ms = max_u64(get_u64(stamp), get_u64(changed_ms)) + 1;
+	*ms =
+		shared_next_number(max_u64(get_u64(stamp), get_u64(changed_ms)), is_restored() ? 0 : clock_wall_ms());
 	return ST_OK;
 }
 
@@ -278,6 +279,19 @@ put_key(uint32_t generation, Slice key, Slice value)
 	return st;
 }
 
+Status
+shared_note_change(void)
+{
+	uint8_t changed_ms[8];
+	uint64_t ms;
+
+	if (shard_number() == 0 || !kvstore_level_allows(LEVEL_RECOVERY))
+		return ST_OK;
+	KV_TRY(map_shared_change_time(&ms));
+	put_u64(changed_ms, ms);
+	return put_key(wal_generation(), change_key(), slice_of(changed_ms, sizeof changed_ms));
+}
+
 static bool
 differs(const Buf *theirs, const Buf *own)
 {
@@ -358,6 +372,13 @@ shared_follow(ShardLink *l, uint32_t generation, const Home *h, const ShardInfo 
 	return st;
 }
 
+/* A change that was undone needs a stamp, too. A backup may have that change, and would outrank the old stamp. */
+static bool
+needs_stamp(const SharedVersion *v)
+{
+	return v->is_changed || v->changed_ms > v->number;
+}
+
 /* A new directory makes no stamp before it knows that it is the first of its shard. Its state would replace all. */
 static Status
 stamp_changes(uint32_t generation, const Home *h)
@@ -365,9 +386,10 @@ stamp_changes(uint32_t generation, const Home *h)
 	SharedState own = { 0 };
 	Status st = shared_load(h, &own);
 
-	if (st == ST_OK && own.version.is_changed && own.version.has_numbers && !own.version.is_restored &&
+	if (st == ST_OK && needs_stamp(&own.version) && own.version.has_numbers && !own.version.is_restored &&
 		first_start_of(h, map_self()) == FIRST_START_CONFIRMED) {
-		put_u64(own.stamp, shared_next_number(own.version.number, clock_wall_ms()));
+		put_u64(own.stamp,
+				shared_next_number(max_u64(own.version.number, own.version.changed_ms), clock_wall_ms()));
 		hash_content(&own, own.stamp + 8);
 		st = put_key(generation, stamp_key(), slice_of(own.stamp, sizeof own.stamp));
 	}

@@ -111,12 +111,6 @@ spread_is_independent(unsigned database, Slice key)
 	return r != NULL && r->independent;
 }
 
-static bool
-are_equal(const SpreadRules *a, const SpreadRules *b)
-{
-	return a->n == b->n && memcmp(a->rule, b->rule, a->n * sizeof a->rule[0]) == 0;
-}
-
 Status
 spread_store(const SpreadRules *before, const SpreadRules *rules, int timeout_ms)
 {
@@ -125,7 +119,7 @@ spread_store(const SpreadRules *before, const SpreadRules *rules, int timeout_ms
 	uint64_t version;
 	Status st;
 
-	if (are_equal(before, rules))
+	if (rules_are_equal(before, rules))
 		return ST_OK;
 	st = rules_encode(before, &old);
 	if (st == ST_OK)
@@ -142,7 +136,7 @@ spread_store(const SpreadRules *before, const SpreadRules *rules, int timeout_ms
 	buf_free(&old);
 	buf_free(&value);
 	buf_free(&body);
-	if (st == ST_OK && !are_equal(spread_rules(), rules))
+	if (st == ST_OK && !rules_are_equal(spread_rules(), rules))
 		return status_fail(ST_BUSY, "another command has changed which prefixes are spread: try again");
 	return st;
 }
