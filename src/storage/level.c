@@ -24,6 +24,12 @@ kvstore_level(void)
 	return atomic_load_explicit(&kvs->level, memory_order_relaxed);
 }
 
+uint32_t
+kvstore_directory_level(void)
+{
+	return atomic_load(&kvs->control_format);
+}
+
 Status
 kvstore_level_refuse(Status st, const char *needs, Level level)
 {

@@ -8,6 +8,7 @@ use Test::More;
 use FindBin;
 use lib "$FindBin::Bin/..";
 use Kvd::Redis;
+use Kvd::Release;
 use Kvd::Shards;
 use Kvd::Test;
 
@@ -61,4 +62,52 @@ fill('early:%d');
 multi('APPEND early:1 x', 'APPEND early:2 x');
 is(cuts(), 'cuts', 'spread --force also overrides joins that come later');
 $_->stop for @node;
+
+# An earlier release declares rq:, and a program then uses those keys together. Today's servers take over.
+sub upgrade_from
+{
+	my ($old, $name, $has_shards, @force) = @_;
+	{
+		local $ENV{KVD_BIN} = $old;
+		@node = map { Kvd::Test->new("$name$_")->init(port => keep_port())->start } 1, 2;
+		$c = Kvd::Redis->new($node[0]->port);
+		fill('rq:job:%d');
+		shard(qw(add s2), '127.0.0.1:' . $node[1]->port) if $has_shards;
+		shard(qw(spread rq:), @force);
+	}
+	$node[0]->stop($has_shards ? () : 'immediate');
+	$node[0]->append_conf(feature_level => 'hold') if $name eq 'held';
+	$node[0]->start;
+	$node[1]->restart;
+	shard(qw(add s2), '127.0.0.1:' . $node[1]->port) if !$has_shards;
+	$c = Kvd::Redis->new($node[0]->port);
+	return multi('APPEND rq:job:1 x', 'APPEND rq:queue:mail x');
+}
+
+SKIP: {
+	my ($old, $why) = release_programs('851ecb87');
+	skip $why, 12 if !defined $old;
+	for my $name (qw(shards single held)) {
+		upgrade_from($old, $name, $name ne 'single', '--force');
+		is(cuts(), 'cuts', "$name: a rule that 0.4 has forced stays forced");
+		$node[0]->restart;
+		is(cuts(), 'cuts', '... also after a restart');
+		shard(qw(gather --force), $_) for 'rq:job:', 'rq:queue:';
+		$c = Kvd::Redis->new($node[0]->port);
+		for my $prefix ('rq:', 'new:') {
+			shard('spread', $prefix);
+			fill("${prefix}log:%d");
+			multi("APPEND ${prefix}log:1 x", "APPEND ${prefix}log:2 x");
+			is(cuts(), 'leaves', "... unlike today's declaration of $prefix");
+		}
+		$_->stop for @node;
+	}
+}
+SKIP: {
+	my ($old, $why) = release_programs('07a22b97');
+	skip $why, 1 if !defined $old;
+	upgrade_from($old, 'unforced', 1);
+	is(cuts(), 'leaves', 'a rule that 0.5 has not forced stays so');
+	$_->stop for @node;
+}
 done_testing();

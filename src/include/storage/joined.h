@@ -8,6 +8,7 @@
 #define STORAGE_JOINED_H
 
 #include "shard/joins.h"
+#include "shard/spread_rules.h"
 
 size_t joined_shmem_size(void);
 void joined_shmem_init(void *mem);
@@ -17,6 +18,11 @@ void joined_shmem_init(void *mem);
  * simple: see Join. account: that of its user (rule P7).
  */
 void joined_note(Cut *first, uint8_t space, Slice key, bool simple, uint16_t account);
+/*
+ * These rules are of feature level 6. Release 0.4 has followed each declared rule against all joins, so they count as
+ * forced, unless a declaration has left a note of its own.
+ */
+void joined_note_old_rules(const SpreadRules *rules);
 /* Has this session sent a batch of a bulk load? is_bulk: it does so now. */
 bool joined_session_loads(uint64_t session, bool is_bulk);
 

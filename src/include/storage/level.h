@@ -39,6 +39,8 @@ typedef enum Level {
 bool kvstore_level_allows(Level level);
 /* The cluster's; 0 as long as this node does not know it. */
 uint32_t kvstore_level(void);
+/* The control file's. After a crash of a process, it may be that of the server's start again. */
+uint32_t kvstore_directory_level(void);
 /* Fails with `st` and says what to do. `needs` begins the sentence, as "locks need" does. */
 KV_CHECK Status kvstore_level_refuse(Status st, const char *needs, Level level);
 /* The level that an operation needs. */

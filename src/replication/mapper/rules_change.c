@@ -84,13 +84,16 @@ check_spread(const Home *h, const Survey *s, const RuleRequest *r)
 	return st;
 }
 
-/* A rebalance obeys the joins, unless the operator has forced this rule. That also covers later joins. */
+/*
+ * A rebalance obeys the joins, unless the operator has forced this rule. That also covers later joins. Each declaration
+ * gets a note if the disk has room, so that joined_note_old_rules() cannot take it for one of release 0.4.
+ */
 static Status
 note_override(Survey *s, const RuleRequest *r)
 {
 	Join note = join_of_override(&s->joins, &r->rule.prefix, r->force, clock_wall_ms());
 
-	if (r->force == joins_are_overridden(&s->joins, &r->rule.prefix))
+	if (kvstore_no_space() && r->force == joins_are_overridden(&s->joins, &r->rule.prefix))
 		return ST_OK;
 	KV_TRY(buf_append(&s->joins, &note, sizeof note));
 	return joined_store(&s->joins, MAPPER_TIMEOUT_MS);

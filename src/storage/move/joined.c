@@ -18,6 +18,7 @@
 #define RENEW_MS 3600000 /* a join that is still in use gets a new time so often */
 #define SAVE_TIMEOUT_MS 1000
 #define STORE_TRIES 8
+#define LONG_AGO 1 /* by either clock; 0 would mean never */
 
 /* A Cut has twice the size, which each write of several keys would have to hash. */
 typedef struct Family {
@@ -119,9 +120,9 @@ slot_for(uint64_t hash, uint16_t account, uint64_t now_ms)
 }
 
 static void
-note(const Join *j, uint16_t account)
+note(const Join *j, uint16_t account, uint64_t now)
 {
-	uint64_t now = clock_wall_ms(), hash, was;
+	uint64_t hash, was;
 	Packed p = { 0 };
 	Slot *s;
 
@@ -158,7 +159,7 @@ joined_note(Cut *first, uint8_t space, Slice key, bool simple, uint16_t account)
 		*first = place;
 	} else if (join_of_keys(first, &place, &j)) {
 		j.simple = simple;
-		note(&j, account);
+		note(&j, account, clock_wall_ms());
 	}
 }
 
@@ -167,8 +168,22 @@ joined_note_import(uint16_t account)
 {
 	if (shard_is_hashed())
 		return;
-	note(&JOIN_OF_IMPORT, account);
+	note(&JOIN_OF_IMPORT, account, clock_wall_ms());
 	joined_save(0);
+}
+
+/* The notes are due at once, because a start at a higher level cannot make them again. */
+void
+joined_note_old_rules(const SpreadRules *rules)
+{
+	for (size_t i = 0; sh != NULL && i < rules->n; i++) {
+		Join forced = join_of_override(&(Buf){ 0 }, &rules->rule[i].prefix, true, LONG_AGO);
+
+		if (rules->rule[i].state != SPREAD_DECLARED)
+			continue;
+		note(&forced, 0, LONG_AGO);
+		atomic_store(&sh->unsaved_ns, LONG_AGO);
+	}
 }
 
 bool
@@ -306,7 +321,8 @@ joined_is_due(uint64_t after_ms)
 {
 	uint64_t since = sh != NULL ? atomic_load(&sh->unsaved_ns) : 0;
 
-	return since != 0 && clock_mono_ns() >= since + after_ms * MS_NS && wal_generation_open(wal_generation());
+	return since != 0 && (since == LONG_AGO || clock_mono_ns() >= since + after_ms * MS_NS) &&
+		   wal_generation_open(wal_generation());
 }
 
 void

@@ -5,7 +5,9 @@
 
 #include "common/elog.h"
 #include "common/process_local.h"
+#include "storage/joined.h"
 #include "storage/kvstore.h"
+#include "storage/level.h"
 #include "storage/op.h"
 
 /* Writer: the process that applies the log. It is in a critical section, so it finishes or the node restarts. */
@@ -48,6 +50,8 @@ spread_apply(const Entry *e)
 		atomic_store(&sh->table[i], e->value.data[i]);
 	atomic_store(&sh->length, (uint32_t) length);
 	atomic_fetch_add(&sh->number, 1);
+	if (kvstore_directory_level() == LEVEL_CHUNKS)
+		joined_note_old_rules(spread_rules());
 }
 
 Status
