@@ -292,7 +292,7 @@ judge_default_password(Rules *r)
 			add_password(r, required);
 	}
 	if (r->needs_no_password && acl_why_password_is_optional() != NULL)
-		add_password(r, required);
+		a->password[a->passwords++] = required;
 	else if (r->needs_no_password && required[0] != '\0')
 		object(r, "it disagrees with requirepass. Remove one of the two.");
 	if (r->needs_no_password && !a->is_admin)
