@@ -168,8 +168,8 @@ for ([ 'user add eve =r', 'user del eve' ], [ 'limit set z: --cache 256kB', 'lim
 	must($s1->kvctl(split ' ', $change));
 	must($s1->kvctl('backup', $folder = test_dir() . '/undone' . $serial++, '--secret-file', $secret));
 	must($s1->kvctl(split ' ', $undo));
-	kill 'CONT', $mapper;
-	poll_until(sub { is_stamped() }, 60, "a stamp for $undo");
+	kill 'CONT', $mapper if $change =~ /limit/; # the other times, the coordinator is lost before it makes a stamp
+	$change =~ /limit/ ? poll_until(sub { is_stamped() }, 60, "a stamp for $undo") : $s1->stop('immediate');
 	restore($s1)->append_conf(write_before_rejoin => 'off')->start;
 	must($s1->kvctl(qw(put a 3)));
 	is(all_shared(), $before, "$change does not come back");

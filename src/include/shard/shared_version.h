@@ -13,7 +13,7 @@
 typedef struct SharedVersion {
 	uint64_t number; /* of the stamp; 0: there is none */
 	/*
-	 * The content differs from the stamped one, and is newer. Clients change users at each shard in turn, so a shard
+	 * The content has changed since the stamp, if only back. Clients change users at each shard in turn, so a shard
 	 * may have a change before it has the last stamp. Then the time of that change stands in for the number.
 	 */
 	bool is_changed;

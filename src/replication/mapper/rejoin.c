@@ -230,7 +230,8 @@ take_shared(uint32_t generation, const Round *r, const RejoinFacts *f, const Rej
 	const SharedVersion *own = &r->shared.version;
 
 	KV_TRY(shared_take(generation, &r->shared, &reply_of(r, (size_t) (from - f->answer))->shared));
-	if (f->is_restored && config.write_before_rejoin && own->is_changed && from->shared.number > own->number)
+	if (f->is_restored && config.write_before_rejoin && own->is_changed &&
+		(from->shared.number > own->number || from->shared.is_changed))
 		elog(LOG_LEVEL_WARNING,
 			 "shard %.*s has newer users, limits and rules than the backup, and they apply now. Repeat each "
 			 "change of them that was made here since the restore",

@@ -146,6 +146,8 @@ shared_load(const Home *h, SharedState *out)
 									.has_numbers = kvstore_level_allows(LEVEL_RECOVERY),
 									.is_coordinator = map_is_home(h),
 									.is_restored = is_restored() };
+	/* A change that was undone counts, too. A backup may have that change, and would outrank the stamp. */
+	out->version.is_changed |= !out->version.is_restored && out->version.changed_ms > out->version.number;
 	return ST_OK;
 }
 
@@ -372,13 +374,6 @@ shared_follow(ShardLink *l, uint32_t generation, const Home *h, const ShardInfo 
 	return st;
 }
 
-/* A change that was undone needs a stamp, too. A backup may have that change, and would outrank the old stamp. */
-static bool
-needs_stamp(const SharedVersion *v)
-{
-	return v->is_changed || v->changed_ms > v->number;
-}
-
 /* A new directory makes no stamp before it knows that it is the first of its shard. Its state would replace all. */
 static Status
 stamp_changes(uint32_t generation, const Home *h)
@@ -386,7 +381,7 @@ stamp_changes(uint32_t generation, const Home *h)
 	SharedState own = { 0 };
 	Status st = shared_load(h, &own);
 
-	if (st == ST_OK && needs_stamp(&own.version) && own.version.has_numbers && !own.version.is_restored &&
+	if (st == ST_OK && own.version.is_changed && own.version.has_numbers && !own.version.is_restored &&
 		first_start_of(h, map_self()) == FIRST_START_CONFIRMED) {
 		put_u64(own.stamp,
 				shared_next_number(max_u64(own.version.number, own.version.changed_ms), clock_wall_ms()));
