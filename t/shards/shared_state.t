@@ -148,7 +148,10 @@ sub is_stamped
 		pack('CCv', 1, 4, 0) . $self . $random . hmac_sha256("kvd node asks\0$said", $key))->{payload};
 	$c->call($NODE_CMD{AUTH}, pack('CCv', 2, 4, 0) . hmac_sha256("kvd node reads\0$said$theirs", $key));
 	my $answer = $c->call($NODE_CMD{SHARD_MAP}, pack 'C x7 x42', MAP_SHARED);
-	die "SHARED: $answer->{text}\n" if $answer->{code} != 0;
+	if ($answer->{code} != 0) { # a restored shard may not answer yet
+		note "SHARED: $answer->{text}";
+		return 0;
+	}
 	my ($number, $changed_ms, $flags) = unpack 'Q< x32 Q< C', $answer->{payload};
 	return $number >= $changed_ms && !($flags & IS_CHANGED);
 }
@@ -157,6 +160,7 @@ sub all_shared { return join ' ', state_of($s1), state_of($s2), must($s1->kvctl(
 
 $ENV{KVD_PEER_TLS} = 'off'; # for is_stamped()
 $_->restart for $s1, $s2;
+poll_until(sub { is_stamped() }, 60, 'the first stamp after the restore');
 must($s1->kvctl(split)) for 'limit remove z:', 'shard spread r: --force';
 await_state('ann');
 for ([ 'user add eve =r', 'user del eve' ], [ 'limit set z: --cache 256kB', 'limit remove z:' ],

@@ -146,8 +146,12 @@ shared_load(const Home *h, SharedState *out)
 									.has_numbers = kvstore_level_allows(LEVEL_RECOVERY),
 									.is_coordinator = map_is_home(h),
 									.is_restored = is_restored() };
-	/* A change that was undone counts, too. A backup may have that change, and would outrank the stamp. */
-	out->version.is_changed |= !out->version.is_restored && out->version.changed_ms > out->version.number;
+	/*
+	 * A change that was undone counts, too. A backup may have that change, and would outrank the stamp. The time in the
+	 * backup of another shard does not count, since it may only show that the clock was ahead of the coordinator's.
+	 */
+	if (out->version.is_coordinator || !out->version.is_restored)
+		out->version.is_changed |= out->version.changed_ms > out->version.number;
 	return ST_OK;
 }
 
