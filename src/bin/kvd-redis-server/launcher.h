@@ -143,6 +143,8 @@ typedef struct Accounts {
 KV_CHECK Status acl_accounts(Accounts *out);
 /* REQUIRES that acl_accounts() has succeeded. */
 bool acl_is_open(void);
+/* Why clients may send the password of the environment or leave it out. NULL: they have no such choice. */
+const char *acl_why_password_is_optional(void);
 /* Logs where kvd allows a user less than Redis would. */
 void acl_explain(void);
 
@@ -234,7 +236,7 @@ void apply_explain_maxmemory(void);
 
 /* ---- dump_file.c */
 /*
- * Before the first server of a start runs. It fails if somebody has put a dump back. list: of redis_files_list().
+ * Before the first server of a start runs. It logs if the dump may lack writes. list: of redis_files_list().
  * is_fresh: the store has just been made of that dump, or of nothing.
  */
 KV_CHECK Status dump_file_check(const char *store, const char *list, bool is_fresh);

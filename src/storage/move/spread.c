@@ -5,7 +5,9 @@
 
 #include "common/elog.h"
 #include "common/process_local.h"
+#include "storage/joined.h"
 #include "storage/kvstore.h"
+#include "storage/level.h"
 #include "storage/op.h"
 
 /* Writer: the process that applies the log. It is in a critical section, so it finishes or the node restarts. */
@@ -48,6 +50,8 @@ spread_apply(const Entry *e)
 		atomic_store(&sh->table[i], e->value.data[i]);
 	atomic_store(&sh->length, (uint32_t) length);
 	atomic_fetch_add(&sh->number, 1);
+	if (kvstore_directory_level() == LEVEL_CHUNKS)
+		joined_note_old_rules(spread_rules());
 }
 
 Status
@@ -111,12 +115,6 @@ spread_is_independent(unsigned database, Slice key)
 	return r != NULL && r->independent;
 }
 
-static bool
-are_equal(const SpreadRules *a, const SpreadRules *b)
-{
-	return a->n == b->n && memcmp(a->rule, b->rule, a->n * sizeof a->rule[0]) == 0;
-}
-
 Status
 spread_store(const SpreadRules *before, const SpreadRules *rules, int timeout_ms)
 {
@@ -125,7 +123,7 @@ spread_store(const SpreadRules *before, const SpreadRules *rules, int timeout_ms
 	uint64_t version;
 	Status st;
 
-	if (are_equal(before, rules))
+	if (rules_are_equal(before, rules))
 		return ST_OK;
 	st = rules_encode(before, &old);
 	if (st == ST_OK)
@@ -142,7 +140,7 @@ spread_store(const SpreadRules *before, const SpreadRules *rules, int timeout_ms
 	buf_free(&old);
 	buf_free(&value);
 	buf_free(&body);
-	if (st == ST_OK && !are_equal(spread_rules(), rules))
+	if (st == ST_OK && !rules_are_equal(spread_rules(), rules))
 		return status_fail(ST_BUSY, "another command has changed which prefixes are spread: try again");
 	return st;
 }
