@@ -5,6 +5,7 @@
  * durability is in doubt; --check has its own (check_dir.c).
  */
 #include <signal.h>
+#include <libgen.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -150,9 +151,15 @@ flag_of(Arguments *a, const char *s)
 static _Noreturn void
 make_secret(const char *path)
 {
+	char folder[PATH_MAX_SHOWN];
+
 	if (path == NULL)
 		usage("name the file to make: ", "--make-secret FILE");
 	must(secret_make_file(path));
+	snprintf(folder, sizeof folder, "%s", path);
+	fs_allow_unsynced_dirs();
+	if (fs_sync_dir(dirname(folder)) != ST_OK) /* a user may be allowed to write to a folder, but not to open it */
+		fprintf(stderr, "kvd: a power cut may lose %s until you run sync: %s\n", path, status_detail());
 	printf("made %s. Copy it to each node of the cluster, readable by kvd's user alone, and name it there:\n"
 	       "peer_secret_file = '/path/to/file'\n", path);
 	exit(proc_output_end("kvd", 0, EXIT_FATAL));
