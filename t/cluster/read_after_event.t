@@ -3,7 +3,8 @@
 # read_after_event.t - what a follower has told a client, every later linearizable read at the leader sees (rule R5).
 #
 # Why so: the leader's syncs are slow, so both followers commit and apply a write while its writer still waits for the
-# leader's disk. Each case hears of the write at a follower, and asks the leader at once.
+# leader's disk. Each case hears of the write at a follower, and asks the leader at once. The writer is a binary client,
+# whose backend syncs the log itself. A pool backend would apply the write as soon as the followers do.
 #
 use strict;
 use warnings;
@@ -13,6 +14,7 @@ use lib "$FindBin::Bin/..";
 use Kvd::Test;
 use Kvd::Cluster;
 use Kvd::Http;
+use Kvd::Proto qw(:all);
 use Kvd::Redis;
 use Kvd::Watch;
 
@@ -24,7 +26,7 @@ my ($follower) = $cluster->followers;
 poll_until(sub { !Kvd::Watch->once($_->client, key => 'k', deadline => 1)->{error} }, 30, 'history to begin')
 	for $cluster->nodes;
 my ($writer, $there, $here) = map { Kvd::Redis->new($_->port) } $leader, $leader, $follower;
-my $binary = $leader->client;
+my ($binary, $binary_writer) = map { $leader->client } 1, 2;
 $cluster->slow_disk($leader, SYNC_MS);
 
 # Sends the commands to the leader, runs $meanwhile, and then takes their answers.
@@ -42,7 +44,9 @@ sub after_event
 {
 	my ($key, $ask) = @_;
 	my $watch = Kvd::Watch->start($follower->client, key => $key);
-	while_writing([ [ SET => $key, 'new' ] ], sub { $ask->($watch->change, $watch) });
+	$binary_writer->request($CMD{PUT}, put_payload($key, 'new'));
+	$ask->($watch->change, $watch);
+	$binary_writer->receive;
 	return;
 }
 

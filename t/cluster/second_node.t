@@ -30,4 +30,11 @@ poll_until(sub { slurp($log) =~ $ENDED || $cluster->stats($first)->{'write.opera
 unlike(slurp($log), $ENDED, 'the writers continue');
 kill 'KILL', $writers;
 waitpid $writers, 0;
+
+$cluster->slow_disk($first, 0);
+poll_until(sub { $cluster->kvctl('cluster')->{out} =~ /^n2\tfollower\t/m }, 120, 'the second node to vote');
+$cluster->stop($second);
+isnt($first->client->put('k', 'v', deadline => 1000)->{status}, 'OK',
+	'the first node no longer commits alone (rule G7)');
+$cluster->cont($second);
 done_testing;
