@@ -3,8 +3,8 @@
 # access.t - every command, every right, every protocol.
 #
 # Why so: rights are worth nothing if one way in forgets them. So users that have one right each try all that the binary
-# protocol, Redis' and HTTP have, and the test knows from the documented rules which of them have to be refused. What is
-# new fails here until it has a line; what has none in the server's own table is refused to all but administrators.
+# protocol, Redis', HTTP and etcd's API have, and the test knows from the documented rules which must be refused. What
+# is new fails here until it has a line; what has none in the server's own table is refused to all but administrators.
 #
 use strict;
 use warnings;
@@ -12,6 +12,7 @@ use Test::More;
 use FindBin;
 use lib "$FindBin::Bin/..";
 use MIME::Base64;
+use Kvd::Etcd;
 use Kvd::Http;
 use Kvd::Locks;
 use Kvd::Proto qw(:all);
@@ -278,10 +279,67 @@ sub try_http
 	return @wrong;
 }
 
+# --- etcd's API: the gateway's path, needs, request ----------------------------------------------------------
+use constant { PERMISSION_DENIED => 7, UNAUTHENTICATED => 16 };
+my ($key, $no_lease) = ({ key => 'k' }, { ID => 1 });
+my $no_leader = { leader => { name => 'e', key => 'e/1', rev => 1, lease => 1 } };
+my @etcd = (
+	[ 'kv/range', 'r', $key ], [ 'kv/range', 'r', { prefix('k'), count_only => \1 } ], [ 'kv/put', 'w', $key ],
+	(map { [ 'kv/put', 'rw', { %$key, $_ => \1 } ] } qw(prev_kv ignore_value ignore_lease)),
+	[ 'kv/deleterange', 'rw', $key ], [ 'kv/txn', 'r', { compare => [$key] } ],
+	(map {
+		([ 'kv/txn', 'r', { $_ => [ { request_range => $key } ] } ],
+			[ 'kv/txn', 'w', { $_ => [ { request_put => $key } ] } ],
+			[ 'kv/txn', 'rw', { $_ => [ { request_delete_range => $key } ] } ],
+			[ 'kv/txn', 'w', { $_ => [ { request_txn => { $_ => [ { request_put => $key } ] } } ] } ])
+	} qw(success failure)),
+	[ 'kv/compaction', 'a', { revision => 1 << 50 } ], [ 'watch', 'r', { create_request => $key } ],
+	[ 'lease/grant', 'w', { TTL => 100 } ], [ 'lease/revoke', 'w', $no_lease ], [ 'lease/keepalive', 'w', $no_lease ],
+	[ 'lease/timetolive', '', $no_lease ], [ 'lock/unlock', 'rw', { key => 'e/1' } ],
+	(map { [ $_, 'rw', { name => 'e', lease => 1 } ] } qw(lock/lock election/campaign)),
+	(map { [ "election/$_", 'rw', $no_leader ] } qw(proclaim resign)),
+	(map { [ "election/$_", 'r', { name => 'led' } ] } qw(leader observe)),
+	(map { [ $_, '', {} ] } qw(lease/leases cluster/member/list maintenance/status maintenance/alarm auth/status)),
+	(map { [ "maintenance/$_", 'a', {} ] } qw(defragment transfer-leadership snapshot)),
+	(map { [ "auth/$_/list", 'a', {} ] } qw(user role)),
+	[ 'auth/authenticate', '', { name => 'nobody', password => $password{nobody} } ]);
+{
+	my $source = slurp("$FindBin::Bin/../../src/backend/etcd/service.c");
+	my @all = $source =~ /\{ METHOD\([^,]+,[^,]+,\s+"([^"]+)"/g;
+	my %known = map { $_->[0] => 1 } @etcd;
+	is_deeply([ sort keys %known ], [ sort @all ], "every call of etcd's API is tried");
+	is_deeply([ $source =~ /\{ METHOD\([^,]+,\s+"(\w+)",\s+NULL/g ], ['Check'], "... except gRPC's health check");
+}
+
+sub etcd_client
+{
+	my ($user) = @_;
+	my $login = Kvd::Etcd->new($node->port)->must('auth/authenticate', { name => $user, password => $password{$user} });
+	return Kvd::Etcd->new($node->port, token => $login->{token});
+}
+
+sub try_etcd
+{
+	my ($user) = @_;
+	my ($c, @wrong) = etcd_client($user);
+	etcd_client('boss')->put('led/1', 'v'); # without a leader, Observe would not answer
+	for my $case (@etcd) {
+		my ($path, $needs, $request) = @$case;
+		my $stream = $c->stream($path, $request);
+		my $r = $stream->next;
+		$stream->cancel;
+		my $code = ($r->{cancel_reason} // '') =~ /permission denied/ ? PERMISSION_DENIED : $r->{code} // 0;
+		push @wrong, "$path " . Kvd::Etcd::request_text($request) . ": $code"
+			if $code == UNAUTHENTICATED || ($code == PERMISSION_DENIED) == allowed($user, $needs);
+	}
+	return @wrong;
+}
+
 for my $user (sort keys %may) {
 	is_deeply([ try_kv($user) ], [], "$user may do what it has the right to ($may{$user}), and nothing else");
 	is_deeply([ try_redis($user) ], [], '... by the Redis protocol');
 	is_deeply([ try_http($user) ], [], '... by HTTP');
+	is_deeply([ try_etcd($user) ], [], "... by etcd's API");
 }
 {
 	my $c = redis_client('both');
