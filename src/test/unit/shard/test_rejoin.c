@@ -4,7 +4,8 @@
  *
  * The history has a chain of moves, a range that returns, and a neighbour that raises a move number. Each shard either
  * survives or goes back to one of its states. At no time may two shards take writes to one place. In the end each place
- * has one owner, no survivor has changed, and all have the newest shared state that any of them had.
+ * has one owner, no survivor has changed, and all have the newest shared state that any of them had. Shards are also
+ * lost in the middle of a move, where the survivors have not finished it.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -95,7 +96,7 @@ save(int *state)
 	++*state;
 }
 
-/* The state in the middle is saved if `state` is given. */
+/* The states in the middle are saved if `state` is given. */
 static void
 move(int place, uint16_t from, uint16_t to, bool is_kept, int *state)
 {
@@ -401,6 +402,49 @@ sources_keep_their_copies(void **state)
 	try_all(true);
 }
 
+/* ---- losses in the middle of a move */
+
+/* `lost` goes back to the state `backup`, while the survivors are at `now`. Its partner in the move answers last. */
+static void
+lose_during_move(int now, int backup, uint16_t lost, uint16_t partner)
+{
+	int state[SHARDS + 1] = { 0, now, now, now };
+
+	state[lost] = backup;
+	load(state);
+	effects = stop_after = 0;
+	wall_ms = WALL_MS;
+	for (uint16_t id = 1; id <= SHARDS; id++) {
+		shard[id].has_marker = id == lost;
+		shard[id].serves = id != lost && id != partner;
+		shard[id].runs = id != partner;
+	}
+	let_run();
+	assert_true(shard[lost].has_marker); /* only the partner knows how far the move has come */
+	shard[partner].runs = shard[partner].serves = true;
+	let_run();
+	assert_false(shard[lost].has_marker);
+}
+
+static void
+a_move_is_under_way(void **state)
+{
+	int losses = 0;
+
+	(void) state;
+	make_history(false);
+	for (int now = 0; now < STATES; now++) {
+		size_t n;
+		const HomeMove *m = home_moves(&history[now][1].map, &n);
+
+		for (int backup = 0; n > 0 && backup <= now; backup++, losses++) {
+			lose_during_move(now, backup, m->from, m->to);
+			lose_during_move(now, backup, m->to, m->from);
+		}
+	}
+	assert_true(losses > 0);
+}
+
 /* ---- the other verdicts */
 
 static RejoinVerdict
@@ -502,9 +546,9 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(sources_have_deleted_their_copies), cmocka_unit_test(sources_keep_their_copies),
-		cmocka_unit_test(some_shards_must_not_serve),        cmocka_unit_test(a_named_shard_is_awaited),
-		cmocka_unit_test(the_newer_shared_state_wins),
+		cmocka_unit_test(a_move_is_under_way),       cmocka_unit_test(sources_have_deleted_their_copies),
+		cmocka_unit_test(sources_keep_their_copies), cmocka_unit_test(some_shards_must_not_serve),
+		cmocka_unit_test(a_named_shard_is_awaited),  cmocka_unit_test(the_newer_shared_state_wins),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, free_all);
