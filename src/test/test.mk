@@ -18,7 +18,7 @@ $(TEST_LIB): $(call objs_of,src/test/lib)
 # What a program takes the place of at link time: waits whose end it has to see, time that it holds still.
 $(BUILD)/unit/ipc/test_procslot: UNIT_WRAP = syscall child_poll
 $(BUILD)/unit/ipc/test_lwlock: UNIT_WRAP = syscall
-$(BUILD)/unit/common/test_elog: UNIT_WRAP = clock_gettime
+$(BUILD)/unit/common/test_elog $(BUILD)/unit/port/test_clock: UNIT_WRAP = clock_gettime
 # A second kind of connection (src/test/lib/fake_conn.h).
 $(BUILD)/unit/port/test_conn $(BUILD)/unit/replication/peer/test_peers: UNIT_WRAP = conn_open
 $(BUILD)/unit/replication/catchup/test_fetch_client: UNIT_WRAP = conn_open
@@ -256,6 +256,7 @@ model:
 soak: $(sim)/kvsim $(sim)/kvmoves $(kvmodel)
 	@echo "soak: repeat with SOAK_FIRST=$(SOAK_FIRST)"
 	@$(MAKE) --no-print-directory lint ANALYZE_SINCE=$(LINT_SINCE)
+	@$(MAKE) --no-print-directory mistakes
 	@$(MAKE) --no-print-directory unit-soak
 	@$(kvmodel) model --first $(SOAK_FIRST) --seconds $(SOAK_SECONDS)
 	@$(kvmodel) power --first $(SOAK_FIRST) --cuts $(SOAK_CUTS)
@@ -291,6 +292,13 @@ deps-for-tests:
 
 layers:
 	@src/tools/check_layers
+	@src/tools/mistakes --check
+
+# Each mistake of src/test/mistakes has to fail its test. ROWS chooses some, by their names or rules.
+.PHONY: mistakes suite-programs
+suite-programs: all $(TEST_PROGRAMS)
+mistakes: deps-for-tests
+	@MAKE='$(MAKE) --no-print-directory -j$(JOBS)' src/tools/mistakes $(BUILD) $(ROWS)
 
 # Formatter and linter judge files that were added after LINT_SINCE. Older files keep the form that they have.
 LINT_SINCE = 333f0fa
@@ -329,7 +337,7 @@ CHANGED = $(call files_of_diff,--diff-filter=d $(SINCE))
 # These compare the documents, and the suites' lists of commands, with the programs.
 PRECOMMIT_TESTS = t/091_documents.t t/092_lists.t t/093_reference.t t/security/access.t t/redis/missing.t \
 	$(if $(filter src/bin/kvctl/%,$(CHANGED)),t/kvctl/arguments.t t/install/completion.t) \
-	$(if $(filter src/tools/%,$(CHANGED)),t/090_tools.t)
+	$(if $(filter src/tools/%,$(CHANGED)),t/090_tools.t t/094_mistakes.t)
 .PHONY: precommit precommit-layers precommit-suites
 precommit:
 	@git rev-parse -q --verify '$(SINCE)^{commit}' >/dev/null && git cat-file -e $(LINT_SINCE) || \
@@ -341,6 +349,7 @@ precommit:
 	@echo "precommit: passed"
 precommit-layers:
 	@src/tools/check_layers . --changed $(CHANGED)
+	@src/tools/mistakes --check
 precommit-suites: all $(BUILD)/test/kvcommands
 	@KVD_BIN=$(abspath $(bin)) KVD_BUILD=$(abspath $(BUILD)) $(PROVE) $(PROVE_FLAGS) -It $(PRECOMMIT_TESTS)
 
@@ -408,7 +417,7 @@ run_suite = --exec 'src/tools/time_suite $(BUILD)/logs/times $(suite_limit) perl
 $(BUILD)/logs:
 	@mkdir -p $@
 tap stress: deps-for-tests | $(BUILD)/logs
-	@$(MAKE) --no-print-directory all $(TEST_PROGRAMS)
+	@$(MAKE) --no-print-directory suite-programs
 	@KVD_BIN=$(abspath $(bin)) KVD_BUILD=$(abspath $(BUILD)) $(if $(filter stress,$@),src/tools/stress $(N)) \
 		$(PROVE) $(PROVE_FLAGS) $(run_suite) -It -r $(TESTS)
 .PHONY: stress
@@ -441,11 +450,12 @@ arm64-tap: arm64 $(TEST_PROGRAMS)
 
 # Another C library, and the POSIX fallbacks instead of Linux' own calls. Without musl-gcc it is the fallbacks alone.
 # Of the build with musl and Linux' calls only src/port differs. Checkers and recorders are the usual build's.
+# This build also has the assertions of KV_DEBUG, for which the suites of the pool and the shards are here.
 POSIX_BUILD = $(BUILD)-posix
 POSIX_TESTS = t/210_failover.t t/collections/queue_faults.t t/locks/fenced_counter.t t/process/orphans.t \
-	t/watch/redis_failover.t
+	t/watch/redis_failover.t $(patsubst %,t/%.t,pool/answers pool/early_wake pool/waits shards/moves shards/forwarding)
 posix_make = $(MAKE) --no-print-directory -j$(JOBS) CC="$$(command -v musl-gcc || echo '$(CC)')" HOSTCC='$(CC)' \
-	PKG_CONFIG=false SANITIZE= OPT=-O0
+	PKG_CONFIG=false SANITIZE= OPT=-O0 CPPFLAGS='$(CPPFLAGS) -DKV_DEBUG'
 .PHONY: posix
 posix: | $(BUILD)/logs
 	@command -v musl-gcc >/dev/null || echo "posix: skipped, musl-gcc is not installed, so only the fallbacks are tried"

@@ -45,6 +45,32 @@ monotonic_counts_nanoseconds(void **state)
 	assert_true(clock_mono_ns() - start < UINT64_C(60) * 1000000000);
 }
 
+/* The linker chooses these names. */
+int __real_clock_gettime(clockid_t id, struct timespec *t);
+int __wrap_clock_gettime(clockid_t id, struct timespec *t);
+
+static clockid_t last_clock;
+
+int
+__wrap_clock_gettime(clockid_t id, struct timespec *t)
+{
+	last_clock = id;
+	return __real_clock_gettime(id, t);
+}
+
+/* Rule R3. A test cannot suspend the machine, so it checks which clock is read. */
+static void
+monotonic_counts_a_suspension(void **state)
+{
+	(void) state;
+	(void) clock_mono_ns();
+#ifdef CLOCK_BOOTTIME
+	assert_int_equal(last_clock, CLOCK_BOOTTIME);
+#else
+	skip();
+#endif
+}
+
 static void
 wall_is_the_time_of_day(void **state)
 {
@@ -111,6 +137,7 @@ main(int argc, char **argv)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(monotonic_never_goes_back),
 		cmocka_unit_test(monotonic_counts_nanoseconds),
+		cmocka_unit_test(monotonic_counts_a_suspension),
 		cmocka_unit_test(wall_is_the_time_of_day),
 		cmocka_unit_test(offset_shifts_the_wall_clock),
 		cmocka_unit_test(work_is_counted_for_who_does_it),
