@@ -451,6 +451,7 @@ arm64-tap: arm64 $(TEST_PROGRAMS)
 # Another C library, and the POSIX fallbacks instead of Linux' own calls. Without musl-gcc it is the fallbacks alone.
 # Of the build with musl and Linux' calls only src/port differs. Checkers and recorders are the usual build's.
 # This build also has the assertions of KV_DEBUG, for which the suites of the pool and the shards are here.
+# Those find processes by their titles, which the fallback does not set. So the two builds swap proc_title.c.
 POSIX_BUILD = $(BUILD)-posix
 POSIX_TESTS = t/210_failover.t t/collections/queue_faults.t t/locks/fenced_counter.t t/process/orphans.t \
 	t/watch/redis_failover.t $(patsubst %,t/%.t,pool/answers pool/early_wake pool/waits shards/moves shards/forwarding)
@@ -460,8 +461,10 @@ posix_make = $(MAKE) --no-print-directory -j$(JOBS) CC="$$(command -v musl-gcc |
 posix: | $(BUILD)/logs
 	@command -v musl-gcc >/dev/null || echo "posix: skipped, musl-gcc is not installed, so only the fallbacks are tried"
 	@$(MAKE) --no-print-directory -s -j$(JOBS) $(TEST_PROGRAMS)
-	@$(posix_make) -s BUILD=$(POSIX_BUILD)/linux $(POSIX_BUILD)/linux/lib/libkvd_port.a
-	@$(posix_make) -s BUILD=$(POSIX_BUILD) POSIX_ONLY=yes $(PROGRAMS:$(BUILD)/%=$(POSIX_BUILD)/%)
+	@$(posix_make) -s BUILD=$(POSIX_BUILD)/linux EXTRA_src_port_proc_title=-U__linux__ \
+		$(POSIX_BUILD)/linux/lib/libkvd_port.a
+	@$(posix_make) -s BUILD=$(POSIX_BUILD) POSIX_ONLY=yes EXTRA_src_port_proc_title=-D__linux__ \
+		$(PROGRAMS:$(BUILD)/%=$(POSIX_BUILD)/%)
 	@ln -sfn $(abspath $(BUILD))/test $(POSIX_BUILD)/test
 	@KVD_BIN=$(abspath $(POSIX_BUILD))/bin KVD_BUILD=$(abspath $(POSIX_BUILD)) $(PROVE) $(PROVE_FLAGS) $(run_suite) \
 		--timer -It $(POSIX_TESTS)
