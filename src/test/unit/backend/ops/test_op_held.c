@@ -78,10 +78,30 @@ g3_another_record_at_its_position_is_no_success(void)
 	CHECK(answer[0].status == ST_OUTCOME_UNKNOWN && answer[1].status == ST_OK && answer[1].number == 1);
 }
 
+/* The calls of etcd's API ask in this way. */
+static void
+g3_a_replaced_record_is_settled_as_unknown(void)
+{
+	RecordId record;
+	Status outcome;
+
+	start_node();
+	record = (RecordId){ .start = wal_inserted(), .term = wal_term(), .generation = wal_generation() };
+	(void) park_increment(0);
+	record.end = wal_inserted();
+	CHECK(!kvstore_settled(&record, &outcome));
+	lose_tail();
+	(void) park_increment(1);
+	commit_tail();
+	CHECK(kvstore_applied() >= record.end);
+	CHECK(kvstore_settled(&record, &outcome) && outcome == ST_OUTCOME_UNKNOWN);
+}
+
 /* clang-format off */
 #define CASES(X) \
 	X(a8_versions_stay_for_the_oldest_parked_client) \
 	X(a_client_that_is_woken_early_writes_once) \
+	X(g3_a_replaced_record_is_settled_as_unknown) \
 	X(g3_another_record_at_its_position_is_no_success)
 RUN_CASES(CASES)
 /* clang-format on */

@@ -59,6 +59,25 @@ test_insert_flush_recover(void **state)
 	wal_reader_close(reader);
 }
 
+/* Rule L10: a client does not know the cluster's key, so no value can pass for a record. */
+static void
+test_checksum_needs_the_key(void **state)
+{
+	uint8_t raw[WAL_HEADER_SIZE + 8];
+	Slice body = slice_str("12345678");
+	WalRecovery rec;
+	WalHeader h;
+	Lsn start, end;
+
+	(void) state;
+	wal_test_start(&rec);
+	assert_ok(wal_insert(wal_test_open(), WAL_WRITE, 1, 1, &body, 1, &start, &end));
+	assert_true(wal_ring_fetch(wal_generation(), start, raw, sizeof raw));
+	wal_header_decode(raw, &h);
+	assert_null(wal_record_check(raw, &h, h.term, (uint32_t) wal_test_control.crc_seed));
+	assert_non_null(wal_record_check(raw, &h, h.term, 0));
+}
+
 static void
 test_gate(void **state)
 {
@@ -128,6 +147,7 @@ main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup_teardown(test_empty, wal_test_setup, wal_test_teardown),
 		cmocka_unit_test_setup_teardown(test_insert_flush_recover, wal_test_setup, wal_test_teardown),
+		cmocka_unit_test_setup_teardown(test_checksum_needs_the_key, wal_test_setup, wal_test_teardown),
 		cmocka_unit_test_setup_teardown(test_gate, wal_test_setup, wal_test_teardown),
 		cmocka_unit_test_setup_teardown(test_alone_limit, wal_test_setup, wal_test_teardown),
 		cmocka_unit_test_setup_teardown(test_create_again_finds_mark, wal_test_setup, wal_test_teardown),
