@@ -63,7 +63,7 @@ sub new
 	my @options = (
 		qw(--headless --disable-gpu --disable-quic --no-first-run --disable-background-networking
 			--disable-component-update --disable-sync --disable-extensions --disable-dev-shm-usage
-			--remote-debugging-pipe),
+			--no-proxy-server --remote-debugging-pipe),
 		'--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE localhost, EXCLUDE 127.0.0.1', "--user-data-dir=$base.profile",
 		$> == 0 ? '--no-sandbox' : ());
 	my $pid = start_command({ err => "$base.log" }, 'sh', '-c', 'base=$1; shift; exec "$@" 3<"$base.in" 4>"$base.out"',
