@@ -282,10 +282,11 @@ include src/test/test.mk
 ## make lint          formatter and linter on source files added since the first release
 ## make sim           the cluster simulator: many seeds, then every known mistake
 ## make model         the engine on a simulated disk: operations, power failures, failing calls, damage
+## make mistakes      plant each mistake of src/test/mistakes in a copy: its test has to fail;  ROWS='R5 L2' for some
 ## make fuzz          each decoder with bytes that are wrong
 ## make tsan          the processes of a node as threads, under the thread sanitizer
 ## make arm64         build for 64-bit ARM, if a compiler for it is installed;  make arm64-tap: some suites under qemu
-## make posix         build with musl and the POSIX fallbacks, and run some suites of three nodes on that
+## make posix         build with musl, the POSIX fallbacks and KV_DEBUG, and run some suites on that
 ## make soak          hours of sim, model, fuzz and tsan, then arm64-tap
 ## make tap           TAP suites only;  make tap TESTS=t/001_start.t for some
 ## make stress        repeat suites beside busy loops:  make stress TESTS=t/001_start.t N=30
