@@ -58,6 +58,12 @@ is($client->get('binary', read => 'local', deadline => 100)->{status}, 'TIMEOUT'
 kill CONT => @$replay;
 is($client->get('binary', read => 'local')->{value}, 'new', '... and then sees it');
 
+# Only a node without a pool asks for the versions of a call in a second step.
+$cluster->stop_node($follower);
+$cluster->start_node($follower, under => [qw(env KVD_TEST_PATHS=no-pool)]);
+$cluster->wait_settled;
+$replay = $follower->children->{replay};
+
 say_why("The leader's backend ends before it has told the versions of a call.");
 my $http = Kvd::Http->new($follower->port);
 $http->ask(GET => '/v1/kv/call');

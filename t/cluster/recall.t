@@ -11,12 +11,13 @@ use FindBin;
 use lib "$FindBin::Bin/..";
 use Kvd::Cluster;
 use Kvd::Http;
-use Kvd::Proto;
+use Kvd::Pool qw(add_user);
+use Kvd::Proto qw(:all);
 use Kvd::Redis;
 use Kvd::StopPoint;
 use Kvd::Test;
 
-use constant { TRIES => 1, RECALLS => 2, ANSWERED => 0, NOT_DONE => 1, UNKNOWN => 3 };
+use constant { TRIES => 1, RECALLS => 2, ANSWERED => 0, NOT_DONE => 1 };
 
 my $cluster = Kvd::Cluster->new(nodes => 3, all_links => 1, settings => { max_value_size => '16MB' })->start;
 my ($leader, $follower, $other) = ($cluster->wait_leader, $cluster->followers);
@@ -114,12 +115,13 @@ subtest 'HTTP' => sub {
 	wait_for_key('last');
 	break_link();
 	my $r = $http->answer;
-	is("$r->{code} $r->{fields}{etag}", '201 "' . $leader->client->get('last')->{version} . '"', 'a PUT has its version');
+	is("$r->{code} $r->{field}{etag}", '201 "' . $leader->client->get('last')->{version} . '"', 'a PUT has its version');
 };
 
 subtest 'a failed search' => sub {
-	my ($answer) = with_lost_answers(sub { is($leader->kvctl(qw(compact --all --yes))->{code}, 0, 'history ends') },
-		[qw(INCR last)]);
+	my $client = $leader->client;
+	my $end_history = sub { is($client->compact($client->put('later', 1)->{version})->{status}, 'OK', 'history ends') };
+	my ($answer) = with_lost_answers($end_history, [qw(INCR last)]);
 	like($answer, qr/\A-ERR outcome unknown: .*cannot search/, 'the outcome is unknown');
 	is($direct->call(qw(GET last)), 1, '... and the write is not repeated');
 };
@@ -133,14 +135,14 @@ sub call
 }
 
 subtest 'calls with ids' => sub {
-	is($leader->kvctl({ stdin => "secret-$_\n" }, qw(user add), $_, '--admin')->{code}, 0, "user $_") for qw(ann bob);
-	my ($ann, $bob) = map { $leader->client(user => $_, password => "secret-$_") } qw(ann bob);
+	my ($ann, $bob) = map { $leader->client(user => $_, password => add_user($leader, $_, 'called=rw')->[2]) } qw(ann bob);
 	my ($verdict, $since) = call($ann, TRIES, 'a', 0, 'INCR called');
 	is($verdict, NOT_DONE, 'a try without a position only learns one');
 	is_deeply([ (call($ann, TRIES, 'b', $since, 'INCR called'))[ 0, 2 ] ], [ ANSWERED, ":1\r\n" ], 'the next one runs');
 	is_deeply([ (call($ann, RECALLS, 'b', $since, 'INCR called'))[ 0, 2 ] ], [ ANSWERED, ":1\r\n" ], 'it is recalled');
 	is_deeply([ (call($bob, RECALLS, 'b', $since, 'INCR called'))[ 0, 2 ] ], [ NOT_DONE, '' ], 'but not by another user');
-	is((call($ann, RECALLS, 'c', 2**50, 'INCR called'))[0], UNKNOWN, 'a position beyond the log proves nothing');
+	like((call($ann, RECALLS, 'c', 2**50, 'INCR called'))[2], qr/\A-ERR outcome unknown/,
+		'a position beyond the log proves nothing');
 	$since = (call($ann, TRIES, 'a', 0, 'INCR called'))[1];
 	is((call($ann, TRIES, 'c', $since, 'INCR called'))[2], ":2\r\n", '... and raises no fence');
 
@@ -169,5 +171,6 @@ subtest 'a try is bound to its term' => sub {
 	is($direct->call(qw(GET bound)), 1, '... and its first try does nothing when the old leader leads again');
 };
 
+$direct->call(qw(DEL once));
 $cluster->wait_same;
 done_testing;

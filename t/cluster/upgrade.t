@@ -17,7 +17,7 @@ use Kvd::Cluster;
 use Kvd::Proto qw(:all);
 use Kvd::Release;
 
-use constant { RELEASE => '333f0fa', LEVEL => 7, ELECTION_MS => 500 };
+use constant { RELEASE => '333f0fa', LEVEL => 8, ELECTION_MS => 500 };
 
 my ($old, $why) = release_programs(RELEASE);
 plan skip_all => $why if !defined $old;
@@ -35,7 +35,7 @@ sub refused_by_old
 {
 	my ($node, $args) = @_;
 	my $r = with_old(sub { $node->start(fails => 1, args => $args) });
-	ok($r->{code} != 0 && $r->{out} =~ /"kvd.control" has format 7, this kvd knows 1: use a newer kvd/,
+	ok($r->{code} != 0 && $r->{out} =~ /"kvd.control" has format 8, this kvd knows 1: use a newer kvd/,
 		'the first release refuses the directory, and says why') or diag "$r->{code}: $r->{out}";
 	return;
 }

@@ -75,7 +75,7 @@ subtest 'a single server' => sub {
 	with($old, sub { $node->init->start->client->put('first', 'old'); $node->stop });
 	holding(sub { $node->start });
 	like($node->log, qr/hold keeps the feature level at 2.*kvctl cluster upgrade/, 'the log says how to go on');
-	like(table($node), qr/^feature level 2\nheld by the setting feature_level of node1\. To raise it to 7/m, 'kvctl');
+	like(table($node), qr/^feature level 2\nheld by the setting feature_level of node1\. To raise it to 8/m, 'kvctl');
 	work($node);
 	$node->kill9('postmaster');
 	holding(sub { $node->start->stop });
@@ -97,7 +97,7 @@ subtest 'a single server' => sub {
 	is(Kvd::Redis->new($node->port)->call(qw(HSET h f v)), 1, 'a hash can be stored at once');
 	spew($delay, "0\n");
 	is($node->client->stats->{'pool.sleeps'}, 0, '... and the pool has not slept until history began');
-	like($node->kvctl(qw(cluster upgrade))->{out}, qr/is 7 already/, 'a second confirmation does no harm');
+	like($node->kvctl(qw(cluster upgrade))->{out}, qr/is 8 already/, 'a second confirmation does no harm');
 	like(table($node), qr/\| \Q$version\E\n.*^feature level 8\n\z/ms, 'kvctl cluster has version and level');
 
 	like($old_kvctl->('backup', $repo)->{err}, qr/use a newer kvctl/, 'the older kvctl makes no more backups');
@@ -164,7 +164,7 @@ subtest 'a server of the last release' => sub {
 	poll_until(sub { level($node) == 8 }, 60, 'the level to rise');
 	is($ask->(qw(HEXPIRE h 1000 FIELDS 1 f))->[0], 1, 'without the hold, a field gets its TTL');
 	$node->stop;
-	like(with($last, sub { $node->start(fails => 1) })->{out}, qr/format 7, this kvd knows 3/, 'there is no way back');
+	like(with($last, sub { $node->start(fails => 1) })->{out}, qr/format 8, this kvd knows 3/, 'there is no way back');
 };
 
 subtest 'a new directory has nothing to go back to' => sub {
@@ -219,12 +219,12 @@ subtest 'older nodes in the cluster' => sub {
 	$cluster->by_leader(sub { $_[0]->put('first', 'old') });
 	holding(sub { replace($n1, $new) });
 	lead($n2);
-	shows($_, "n1 $version 7 1, n2 0.1.0 2 0, n3 0.1.0 2 0", 'versions as ' . $_->name . ' tells them') for $n1, $n2;
+	shows($_, "n1 $version 8 1, n2 0.1.0 2 0, n3 0.1.0 2 0", 'versions as ' . $_->name . ' tells them') for $n1, $n2;
 	like(table($n2), qr/^feature level 2; it can become 8 when .* Not yet: n2, n3\nheld by .* of n1\./m, 'its text');
 	like($n2->kvctl(qw(cluster upgrade))->{err}, qr/older release: upgrade all nodes first/, 'it cannot confirm');
 	my $status = decode_json(Kvd::Http->new($n1->port)->ask(GET => '/v1/status')->{body});
 	is(join(', ', $status->{level}, map {"$_->{version} $_->{level} $_->{holds}"} @{ $status->{members} }),
-		"2, $version 7 1, 0.1.0 2 0, 0.1.0 2 0", '/v1/status');
+		"2, $version 8 1, 0.1.0 2 0, 0.1.0 2 0", '/v1/status');
 	lead($n1);
 	like($n1->kvctl(qw(cluster upgrade))->{err}, qr/stays 2: n2 runs an older release/, 'a new leader names the node');
 };
@@ -234,7 +234,7 @@ subtest 'one follower holds the cluster' => sub {
 	replace($n3, $new);
 	lead($n2);
 	level_stays('under a leader of the last release, which knows no hold');
-	shows($n3, "n1 $version 7 1, n2 0.2.0 3 0, n3 $version 7 0", 'versions');
+	shows($n3, "n1 $version 8 1, n2 0.2.0 3 0, n3 $version 8 0", 'versions');
 	replace($n2, $new);
 	lead($n3);
 	level_stays('under a leader of this release');
@@ -252,7 +252,7 @@ subtest 'a change of the setting confirms' => sub {
 	replace($_, $new) for $n2, $n1, $n3;
 	lead($n1);
 	$cluster->stop_node($n3);
-	shows($n1, "n1 $version 7 0, n2 $version 7 1, n3  - -", 'nothing is known of a node that is down');
+	shows($n1, "n1 $version 8 0, n2 $version 8 1, n3  - -", 'nothing is known of a node that is down');
 	like($n1->kvctl(qw(cluster upgrade))->{err}, qr/stays 2: n3 is not connected/, 'it keeps the level down');
 	$cluster->start_node($n3);
 	$cluster->wait_settled;

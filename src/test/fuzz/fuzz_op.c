@@ -3,6 +3,7 @@
  */
 #include "fuzz.h"
 #include "storage/lease_format.h"
+#include "storage/note.h"
 #include "storage/op.h"
 #include "storage/range.h"
 #include "storage/session.h"
@@ -26,6 +27,16 @@ look_at_part(Slice key)
 }
 
 static void
+look_at_note(Slice value)
+{
+	Reader entries = reader_of(value.data + REQUEST_ID_BYTES, value.len - REQUEST_ID_BYTES);
+	NoteEntry e;
+
+	while (reader_left(&entries) > 0 && note_take_entry(&entries, &e) == ST_OK)
+		fuzz_touch(e.answers);
+}
+
+static void
 look_at(const Op *op)
 {
 	Buf again = { 0 };
@@ -38,6 +49,8 @@ look_at(const Op *op)
 	look_at_part(op->key);
 	if (op->kind == OP_DELETE_RANGE)
 		FUZZ_CHECK(range_is_sound(op->key, op->value));
+	if (op->kind == OP_NOTE)
+		look_at_note(op->value);
 	if (op->kind == OP_LEASE)
 		fuzz_touch(lease_change_of(op).user);
 	if ((op->flags & (OP_COUNTED | OP_ATTRIBUTES)) == OP_ATTRIBUTES)
@@ -114,6 +127,11 @@ fuzz_seeds(FuzzAdd add)
 	FUZZ_MUST(lease_encode_change(&b, &(LeaseChange){ LEASE_GRANT, 7, 5000, .user = slice_str("app") }, 0));
 	FUZZ_MUST(session_encode_open(&b, 60000));
 	FUZZ_MUST(session_encode_close(&b, 77));
+	add(b.data, b.len);
+	FUZZ_MUST(note_op_begin(&b, &(RequestId){ .bytes = { 7 } }, true));
+	FUZZ_MUST(note_put_entry(&b, &(NoteEntry){ NOTE_EARLIER, 20, .answers = slice_str(":1\r\n") }));
+	FUZZ_MUST(note_put_entry(&b, &(NoteEntry){ NOTE_WRITE, 50, .ops = 1, .tag = 3 }));
+	note_op_end(&b);
 	add(b.data, b.len);
 	buf_free(&b);
 	s = session_put_slot(&slot, room);

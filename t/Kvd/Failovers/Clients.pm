@@ -171,7 +171,15 @@ sub databases
 }
 
 # The count of subscribers is not exact after an election.
-sub publish { my ($c) = @_; return pipeline($c, [ PUBLISH => 'numbers', ++$c->{published} ] => qr/\A:\d\r\n\z/) }
+sub publish
+{
+	my ($c, $k, $n) = @_;
+	my $request = [ PUBLISH => 'numbers', ++$c->{published} ];
+	return pipeline($c, $request => qr/\A:\d\r\n\z/) if $n % 2;
+	my $count = $n / 2;
+	return pipeline($c, MULTI => "+OK\r\n", "INCR $k" => "+QUEUED\r\n", $request => "+QUEUED\r\n",
+		EXEC => qr/\A\*2\r\n:$count\r\n:\d\r\n\z/);
+}
 
 # A node closes its subscribers after three election timeouts without a leader. Only then may messages be missed.
 sub subscribe

@@ -341,6 +341,7 @@ sub follower_state
 	my ($self, $node) = @_;
 	my $stats = $self->{cluster}->stats($node) or return;
 	return if !$stats->{'replication.leader_known'};
+	return if ($self->{paths}{ $node->name } // '') eq 'no-pool'; # only the pool recalls
 	return if grep { $stats->{"replication.$_"} } qw(role behind fetching recovering damaged);
 	my $copies = () = $node->log =~ /installed the tables/g;
 	return { node => $node, leaderless_ms => $stats->{'replication.leaderless_ms'},
