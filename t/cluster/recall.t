@@ -50,8 +50,8 @@ sub words { my (@lines) = @_; return map { [split] } @lines }
 
 subtest 'lost answers are found' => sub {
 	my @requests = words('GET n', 'INCR n', 'SET n x NX', 'LPOP list', 'RPUSH list a b', 'RPUSH list c', 'INCR list',
-		'LRANGE list 0 -1', 'EXPIRE none 9', 'PEXPIREAT n 9999999999999', 'MULTI', 'LPOP list', 'INCR n', 'EXEC', 'GET n',
-		'GET n', 'DEL n list none', 'MSET last 1 also 2');
+		'LRANGE list 0 -1', 'EXPIRE none 9', 'PEXPIREAT n 9999999999999', 'MULTI', 'LPOP list', 'INCR n', 'EXEC',
+		'GET n', 'GET n', 'DEL n list none', 'MSET last 1 also 2');
 	my @wanted = $direct->ask(@requests);
 	is_deeply([ with_lost_answers(sub { $direct->call(qw(SET n 70)) }, @requests) ], \@wanted,
 		'a pipeline gets the answers that it had');
@@ -111,11 +111,13 @@ subtest 'HTTP' => sub {
 	my $http = Kvd::Http->new($follower->port);
 	$http->ask(DELETE => '/v1/kv/last?forward');
 	hold('back');
-	$http->send_request(PUT => '/v1/kv/last?forward', body => 'v', fields => [ 'If-None-Match: *', 'Connection: close' ]);
+	$http->send_request(PUT => '/v1/kv/last?forward', body => 'v',
+		fields => [ 'If-None-Match: *', 'Connection: close' ]);
 	wait_for_key('last');
 	break_link();
 	my $r = $http->answer;
-	is("$r->{code} $r->{field}{etag}", '201 "' . $leader->client->get('last')->{version} . '"', 'a PUT has its version');
+	is("$r->{code} $r->{field}{etag}", '201 "' . $leader->client->get('last')->{version} . '"',
+		'a PUT has its version');
 };
 
 subtest 'a failed search' => sub {
@@ -135,12 +137,13 @@ sub call
 }
 
 subtest 'calls with ids' => sub {
-	my ($ann, $bob) = map { $leader->client(user => $_, password => add_user($leader, $_, 'called=rw')->[2]) } qw(ann bob);
+	my ($ann, $bob) =
+		map { $leader->client(user => $_, password => add_user($leader, $_, 'called=rw')->[2]) } qw(ann bob);
 	my ($verdict, $since) = call($ann, TRIES, 'a', 0, 'INCR called');
 	is($verdict, NOT_DONE, 'a try without a position only learns one');
 	is_deeply([ (call($ann, TRIES, 'b', $since, 'INCR called'))[ 0, 2 ] ], [ ANSWERED, ":1\r\n" ], 'the next one runs');
 	is_deeply([ (call($ann, RECALLS, 'b', $since, 'INCR called'))[ 0, 2 ] ], [ ANSWERED, ":1\r\n" ], 'it is recalled');
-	is_deeply([ (call($bob, RECALLS, 'b', $since, 'INCR called'))[ 0, 2 ] ], [ NOT_DONE, '' ], 'but not by another user');
+	is_deeply([ (call($bob, RECALLS, 'b', $since, 'INCR called'))[ 0, 2 ] ], [ NOT_DONE, '' ], 'not by another user');
 	like((call($ann, RECALLS, 'c', 2**50, 'INCR called'))[2], qr/\A-ERR outcome unknown/,
 		'a position beyond the log proves nothing');
 	$since = (call($ann, TRIES, 'a', 0, 'INCR called'))[1];

@@ -27,6 +27,8 @@ my ($version) = slurp("$tree/GNUmakefile") =~ /^VERSION = (\S+)/m;
 like(slurp("$tree/debian/changelog"), qr/\Akvd \(\Q$version\E-\d+\)/, 'debian/changelog has the version');
 like($spec, qr/^Version: +\Q$version\E$/m, 'the spec, too');
 like(slurp("$tree/src/interfaces/libkv/kv.h"), qr/KV_VERSION "\Q$version\E"/, '... and kv.h');
+my $number = 0 + sprintf '%d%02d%02d', split /\./, $version;
+like(slurp("$tree/src/interfaces/libkv/kv.h"), qr/KV_VERSION_NUMBER $number\b/, '... also as a number');
 
 # 2. Each installed file is in one package.
 my $r = run_command('make', '-C', $tree, '-o', 'all', 'install', "BUILD=$build", "DESTDIR=$root", 'PREFIX=/usr',

@@ -53,7 +53,7 @@
 #include <stdint.h>
 
 #define KV_VERSION "0.6.0"
-#define KV_VERSION_NUMBER 500 /* major * 10000 + minor * 100 + patch */
+#define KV_VERSION_NUMBER 600 /* major * 10000 + minor * 100 + patch */
 
 #if defined(__GNUC__)
 #define KV_API __attribute__((visibility("default")))
