@@ -149,6 +149,7 @@ static struct {
 	Lsn revision;  /* of the last write below `at` (storage/history.h) */
 	bool wants_mark; /* the record has begun history */
 	uint32_t count;  /* operations of the record */
+	uint32_t notes;  /* those of them that are no writes */
 	uint64_t records, ops;
 	uint64_t changes; /* of users' keys and of libraries, for the launcher's dump */
 	int prefetches;  /* since apply_begin() */
@@ -415,6 +416,7 @@ run_group(Reader *r, uint64_t version, uint64_t now_ms, bool wanted, uint32_t *n
 	KV_TRY(judge_group(*r, version, now_ms, n, verdict));
 	for (uint32_t i = 0; i < *n; i++) {
 		KV_TRY(op_decode(r, &op));
+		batch.notes += op.kind == OP_NOTE;
 		if (!wanted || verdict->op.status != ST_OK || op.kind == OP_CHECK || op.kind == OP_NOTE)
 			continue;
 		if (op.kind == OP_DELETE_RANGE) {
@@ -677,7 +679,8 @@ apply_write(const WalRecord *rec, uint64_t now_ms)
 	if (done != rec->header.count)
 		return status_fail(ST_CORRUPT, "log record at %llu says %u operations, holds %u",
 						   (unsigned long long) rec->header.lsn, rec->header.count, done);
-	batch.ops += done;
+	batch.ops += done - batch.notes;
+	batch.notes = 0;
 	return ST_OK;
 }
 

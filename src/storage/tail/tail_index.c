@@ -122,9 +122,21 @@ end_group(const Group *g)
 		SET(sh->node[(count - i) % TAIL_NODES].kind, TAIL_OPAQUE);
 }
 
+/* Does the record have no other operation than the one at `at`, apart from a note? */
+static bool
+is_alone(uint32_t generation, const WalHeader *record, const uint8_t *op, Lsn at)
+{
+	uint8_t next[OP_HEADER_SIZE];
+
+	if (record->count != 2 || at != record->lsn + WAL_HEADER_SIZE)
+		return record->count == 1;
+	return wal_ring_fetch(generation, at + OP_HEADER_SIZE + op_header_rest(op), next, sizeof next) &&
+		   op_header_kind(next) == OP_NOTE;
+}
+
 /* As if the operation with this header were a group by itself. */
 static TailKind
-kind_of(const uint8_t *op, const WalHeader *record)
+kind_of(uint32_t generation, const WalHeader *record, const uint8_t *op, Lsn at)
 {
 	uint8_t kind = op_header_kind(op), flags = op_header_flags(op);
 
@@ -134,8 +146,9 @@ kind_of(const uint8_t *op, const WalHeader *record)
 		return TAIL_OPAQUE; /* they depend on leases */
 	/* It fails if the values that its record touches are too large together. */
 	if (kind == OP_TOUCH)
-		return record->count == 1 && record->length <= KV_RECORD_MAX - KV_VALUE_MAX ? TAIL_DERIVED
-																					: TAIL_OPAQUE;
+		return is_alone(generation, record, op, at) && record->length <= KV_RECORD_MAX - KV_VALUE_MAX
+				   ? TAIL_DERIVED
+				   : TAIL_OPAQUE;
 	if (op_header_condition(op) != COND_NONE || kind == OP_INCR || (flags & (OP_KEEP_TTL | OP_COUNTED)) != 0)
 		return TAIL_DERIVED;
 	return TAIL_PLAIN;
@@ -158,7 +171,7 @@ add_op(uint32_t generation, const WalHeader *record, const uint8_t *op, Lsn at, 
 		return true;
 	if (!wal_ring_fetch(generation, key_at, key, len))
 		return false;
-	add_node(slice_of(key, len), at, version, kind_of(op, record));
+	add_node(slice_of(key, len), at, version, kind_of(generation, record, op, at));
 	return true;
 }
 
