@@ -15,9 +15,10 @@ use Kvd::Test;
 
 my $LARGE = 'x' x 10_000_000;
 my $UNKNOWN = qr/-ERR outcome unknown/;
+# A pipeline, its answers, and those with a pool if they differ. Only the pool recalls a write.
 my @CASES = (
-	[ 'GET large; INCR n', qr/^(-TRYAGAIN.*|LARGE)\n$UNKNOWN/ ],
-	[ 'INCR n; GET large', qr/^(1|$UNKNOWN.*)\nLARGE$/ ],
+	[ 'GET large; INCR n', qr/^(-TRYAGAIN.*|LARGE)\n$UNKNOWN/, qr/^(-TRYAGAIN.*|LARGE)\n1$/ ],
+	[ 'INCR n; GET large', qr/^(1|$UNKNOWN.*)\nLARGE$/, qr/^1\nLARGE$/ ],
 	[ 'MULTI; INCR n; GET large; EXEC', qr/^$UNKNOWN.*\z/m ],
 );
 
@@ -38,7 +39,7 @@ for my $pool (0, 2) {
 
 	$redis->call('SET', 'large', $LARGE);
 	for my $case (@CASES) {
-		my ($pipeline, $expected) = @$case;
+		my ($pipeline, $expected) = @$case[ 0, $pool ? -1 : 1 ];
 		my @requests = map { Kvd::Redis::encoded(split / /) } split /; /, $pipeline;
 		$redis = Kvd::Redis->new($follower->port);
 		$redis->ask([qw(CLIENT SETINFO LIB-NAME library)], [qw(SET n 0)]);

@@ -154,6 +154,30 @@ subtest 'calls with ids' => sub {
 	is($direct->call(qw(GET called)), 2, '... which the fence then refuses');
 };
 
+sub send_call
+{
+	my $http = Kvd::Http->new($follower->port);
+	$http->send_request(POST => '/v1/call', body => '["SET","a","1"]', fields => ['Content-Type: application/json']);
+	return $http;
+}
+
+subtest 'a forwarded call is still one Redis command' => sub {
+	my $figures = sub {
+		return (@{ $follower->client->stats('command.') }{qw(command.call command.put)},
+			@{ $leader->client->stats('') }{qw(command.call write.operations)});
+	};
+	my @before = $figures->();
+	is($follower->kvctl(qw(redis SET a 1))->{code} . send_call()->answer->{code}, '0200', 'kvctl and HTTP write');
+	is_deeply([ map { $_ - shift @before } $figures->() ], [ 2, 2, 0, 2 ], 'neither tries nor notes are counted');
+
+	for my $write (sub { $follower->kvctl(qw(redis SET a 1)) }, sub { send_call()->answer }) {
+		my $start = Kvd::Test::now();
+		$direct->call(qw(CLIENT PAUSE 1000 WRITE));
+		$write->();
+		cmp_ok(Kvd::Test::now() - $start, '>=', 1, "it waits for the end of the leader's pause");
+	}
+};
+
 subtest 'a try is bound to its term' => sub {
 	my $hand_over = sub {
 		my ($next) = @_;
@@ -176,4 +200,16 @@ subtest 'a try is bound to its term' => sub {
 
 $direct->call(qw(DEL once));
 $cluster->wait_same;
+
+subtest 'no leader in time' => sub {
+	hold('there');
+	send_all([qw(INCR never)]);
+	$cluster->kill9($_) for $other, $leader;
+	poll_until(sub { !$follower->client->stats('replication.')->{'replication.leader_known'} }, 60, 'the loss');
+	my $http = send_call();
+	is($follower->kvctl(qw(--timeout 60s redis GET a))->{code}, 4, 'a read is refused');
+	like($http->answer->{body}, qr/NOT_LEADER/, 'so is a write that has not left');
+	like($redis->answer, qr/\A-(?:ERR outcome unknown|MASTERDOWN)/, 'one that may have left gets no guess');
+};
+
 done_testing;

@@ -83,10 +83,9 @@ my $stopped = $leader;
 $cluster->stop($stopped);
 $http->send_request(POST => '/v1/kv/n?incr=1');
 $reader->send_request(GET => '/n');
-is($reader->answer->{body}, 6, 'a read is sent again, to the next leader');
-like(join(' ', @{ $http->answer }{qw(code body)}), qr/\A500 .*OUTCOME_UNKNOWN/,
-	'a write without an answer is in doubt');
-is(said($http, POST => '/v1/kv/n?incr=1'), '200 7', '... and was not sent again');
+like($reader->answer->{body}, qr/\A[67]\z/, 'a read is sent again, to the next leader');
+is(join(' ', @{ $http->answer }{qw(code body)}), '200 7', 'so is a write that has done nothing');
+is(said($http, GET => '/n'), '200 7', '... and it takes effect once');
 $cluster->cont($stopped);
 
 # 4. Leadership moves to the node that forwards, and away from it.

@@ -102,8 +102,8 @@ poll_until(sub { !grep { slurp("/proc/$_/stat") !~ /\) T / } @backends }, 60, 't
 $late->send_bytes(Kvd::Redis::encoded(qw(INCR late)));
 poll_until(sub { unread($leader) }, 60, 'the increment to have left');
 $cluster->kill9($leader);
-like($late->answer, qr/\A-ERR outcome unknown: /, 'a write that has left is not sent again');
-is(said($late, 'GET late'), '1', '... and was not done here');
+is($late->answer, ":2\r\n", 'a write that has left, and has done nothing, is sent again');
+is(said($late, 'GET late'), '2', '... and takes effect once');
 like(said($c, 'GET n'), qr/\A10\z/, 'a read waits for the next leader');
 is(said($c, 'MULTI', 'SET n 12', 'GET n', 'EXEC'), 'OK QUEUED QUEUED [OK,12]',
 	'... where the watched keys are unchanged');

@@ -101,7 +101,8 @@ for my $pools (0, 1) {
 	$client->call(qw(SET k old));
 	$cluster->stop($leader);
 	like(join('', $client->ask([qw(GET k)], [qw(SET k new)], [qw(GET k)])),
-		qr/\A-TRYAGAIN .*\n-ERR outcome unknown.*\n\$3\r\nold\r\n\z/, "pool_backends = $pools: it is refused");
+		$pools ? qr/\A\$3\r\nold\r\n\+OK\r\n\$3\r\nnew\r\n\z/
+		: qr/\A-TRYAGAIN .*\n-ERR outcome unknown.*\n\$3\r\nold\r\n\z/, "pool_backends = $pools: it does not");
 	$cluster->kill9($leader);
 	$cluster->stop_node($_) for $cluster->running;
 }

@@ -1,6 +1,6 @@
 #!/usr/bin/perl
 #
-# lost_answers.t - a write is not sent again if its answer is lost between the old and the new shard of its keys.
+# lost_answers.t - a write is not done twice if its answer is lost between the old and the new shard of its keys.
 #
 # Why so: a node with an old map sends the write to the old shard, which sends it on. If that shard then answered that
 # the keys are elsewhere, the write would be done twice. Here the new shard dies while it syncs the write.
@@ -62,7 +62,8 @@ run(qw(shard move s1 --prefix), $_->name) for @olds;
 
 for my $old (@olds) {
 	for my $front (@fronts) {
-		for my $form (forms($old->name . $front->name, $old == $olds[1] && $front == $fronts[1])) {
+		my $pooled = $old == $olds[1] && $front == $fronts[1];
+		for my $form (forms($old->name . $front->name, $pooled)) {
 			my ($name, $before, $together) = @$form;
 			my $redis = Kvd::Redis->new($front->port);
 			$redis->ask($_) for @$before;
@@ -74,7 +75,7 @@ for my $old (@olds) {
 			Kvd::Cluster->kill9($new);
 			unlink $delay;
 			start_new();
-			like((map { $redis->answer } @$together)[-1], qr/\A-ERR outcome unknown/,
+			like((map { $redis->answer } @$together)[-1], $pooled ? qr/^:3000\r\n\z/m : qr/\A-ERR outcome unknown/,
 				"$name by way of " . $front->name . ' and ' . $old->name);
 		}
 	}

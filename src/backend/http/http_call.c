@@ -130,12 +130,15 @@ choose_place(HttpClient *k, const HttpCall *q)
 	uint16_t shard = 0;
 
 	if (r->from_node)
-		return replstate_may_lead() ? ST_OK : ST_NOT_LEADER;
+		return replstate_may_lead() ? resp_guest_await_pause() : ST_NOT_LEADER;
 	if (route_all_here() || !client_is_borrowed(&k->client) || k->relays || !route_forwards(r, false) ||
 		!kvstore_level_allows(LEVEL_NOTES))
 		return ST_OK;
 	KV_TRY(resp_guest_describe(q->database, slice_buf(&q->command), &kind, &shard));
-	r->pending = kind == GUEST_WRITES && (shard != shards_self() || route_to_leader(r, false));
+	if (kind != GUEST_WRITES || (shard == shards_self() && !route_to_leader(r, false)))
+		return ST_OK;
+	KV_TRY(resp_guest_admit(&k->client, q->database, slice_buf(&q->command)));
+	r->pending = true;
 	r->to = shard;
 	return ST_OK;
 }
@@ -163,7 +166,8 @@ http_call(HttpClient *k, const HttpHead *h)
 	bool has_run;
 	Status st;
 
-	http_count(k, PROTO_CALL);
+	if (!k->router.from_node)
+		http_count(k, PROTO_CALL);
 	st = run(k, h, &q);
 	has_run = q.answer.len > 0;
 	buf_free(&q.words);

@@ -6,6 +6,7 @@
  */
 #include "backend/follower_read.h"
 #include "backend/shards.h"
+#include "backend/resp.h"
 #include "http_client.h"
 
 #define PROMPT_HOPS 3 /* to the leader, to the shard that it names, and to the one that this shard names */
@@ -86,11 +87,13 @@ try_here(HttpClient *k, const HttpJob *job)
 static Status
 send_away(HttpClient *k, const HttpJob *job)
 {
+	bool is_call = job->serve == http_call && k->trip.to != ROUTE_BORROWED;
 	const RouteRequest q = { .write = writes(job->head),
 							 .once = writes(job->head),
 							 .recall_ms =
 								 writes(job->head) && http_is_noted(k, job->head) ? job->timeout_ms : 0,
 							 .needs_notes = job->serve == http_call,
+							 .unsent_ms = is_call ? RESP_GUEST_PATIENCE_MS : 0,
 							 .timeout_ms = job->timeout_ms,
 							 .slow = true,
 							 .from = k->client.in_at,
@@ -114,6 +117,8 @@ begin_again(HttpClient *k, const HttpJob *job)
 
 	if (st == ST_OK)
 		st = route_check_time(r, k->trip.to);
+	if (st == ST_TIMEOUT && job->serve == http_call && k->trip.to != ROUTE_BORROWED)
+		st = k->trip.to == ROUTE_LEADER ? ST_NOT_LEADER : ST_BUSY; /* as for MASTERDOWN and CLUSTERDOWN */
 	r->rewinds = false;
 	k->trip.to = ROUTE_HERE;
 	k->trip.lacks_backend = st == ST_TOO_MANY_CONNECTIONS && job->is_vital;

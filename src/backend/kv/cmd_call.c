@@ -4,6 +4,7 @@
  * A write with an id has to leave its note in the log that its client will have searched. So such a call is forwarded
  * whole to the leader of its shard, and runs only if the client has named that shard and a recent position of its log.
  */
+#include "backend/counters.h"
 #include "backend/notes.h"
 #include "backend/resp.h"
 #include "backend/shards.h"
@@ -18,8 +19,6 @@
 
 /* A client can raise only so many fences, so it cannot keep the writes of other users out of the log. */
 #define FENCES_OF_USER 8
-/* For a recall, and for a try that only learns its position. */
-#define QUESTION_MS 10000
 
 typedef struct Call {
 	Client *client;
@@ -51,17 +50,18 @@ set_verdict(const Call *call, CallVerdict verdict)
 	return verdict == CALL_UNKNOWN ? buf_append_slice(&call->client->out, slice_str(status_detail())) : ST_OK;
 }
 
-/* A client repeats a call that is refused for lack of a leader, but it does not look into Redis' answers. */
+/* A client does not look into Redis' answers. It is told to ask again if this node has not waited for a leader. */
 static Status
 run_read(const Call *call)
 {
+	uint64_t early_ns = clock_mono_ns() + RESP_GUEST_PATIENCE_MS / 2 * MS_NS;
 	Slice answers;
 	RedisValue first;
 
 	KV_TRY(run_commands(call));
 	answers = answers_of(call);
 	if (redis_take(&answers, &first) == ST_OK && first.kind == REDIS_ERROR &&
-		redis_failure(first.text) == ST_NOT_LEADER)
+		redis_failure(first.text) == ST_NOT_LEADER && clock_mono_ns() < early_ns)
 		return ST_NOT_LEADER;
 	return ST_OK;
 }
@@ -94,8 +94,11 @@ static Status
 run_noted(const Call *call)
 {
 	const NotedTry t = try_of(call);
-	Status st = notes_begin(&t);
+	Status st;
 
+	if (kv_client(call->client)->router.from_node && !call->recalls)
+		KV_TRY(resp_guest_await_pause());
+	st = notes_begin(&t);
 	if (st == ST_OK)
 		st = run_commands(call);
 	if (notes_gave_up())
@@ -154,6 +157,18 @@ take_answer(const Call *call, RoutePlace place, Slice frame)
 			   : status_prefix(ST_OUTCOME_UNKNOWN, "the command may have taken effect");
 }
 
+/* A script may be slow, but the wait for a leader is that of any Redis command. */
+static int
+time_for_write(RoutePlace place)
+{
+	char leader[MEMBERSHIP_ADDRESS_MAX + 1];
+
+	replstate_leader_address(leader);
+	if (place == ROUTE_LEADER && leader[0] == '\0')
+		return RESP_GUEST_PATIENCE_MS;
+	return PROTO_DEADLINE_MS + (int) config.script_timeout;
+}
+
 static Status
 write_at(const Call *call, uint16_t shard)
 {
@@ -170,7 +185,9 @@ write_at(const Call *call, uint16_t shard)
 	if (!call->recalls && (!route_forwards(router, false) || notes_since() == 0))
 		return set_verdict(call, CALL_NEEDS_PLAIN);
 	q.write = q.once = !call->recalls && call->since != 0 && call->shard == shard;
-	q.timeout_ms = q.once ? PROTO_DEADLINE_MS + (int) config.script_timeout : QUESTION_MS;
+	q.timeout_ms = q.once ? time_for_write(place) : RESP_GUEST_PATIENCE_MS;
+	if (q.once)
+		KV_TRY(resp_guest_admit(call->client, call->request->payload[0], call->commands));
 	st = route_ask(router, place, &q, &a);
 	if (st == ST_TIMEOUT && child_stop)
 		return status_fail(ST_SHUTTING_DOWN, "the server is shutting down");
@@ -215,6 +232,28 @@ call_with_id(Client *c, const Request *r)
 	return st == ST_OUTCOME_UNKNOWN ? set_verdict(&call, CALL_UNKNOWN) : st;
 }
 
+/* A call counts once: at its client's node, and not for a try that has only learned its position. */
+static Status
+run_counted(Client *c, const Request *r)
+{
+	size_t head = c->out.len;
+	Status st = call_with_id(c, r);
+	bool comes_again =
+		st == ST_OK && (c->out.data[head] == CALL_NOT_DONE || c->out.data[head] == CALL_NEEDS_PLAIN);
+
+	if (!comes_again && !kv_client(c)->router.from_node)
+		count_command(PROTO_CALL);
+	return st;
+}
+
+bool
+call_has_id(const Request *r)
+{
+	return r->header.type == PROTO_CALL && r->header.length >= CALL_REQUEST_HEAD &&
+		   get_u32(r->payload + 4) == 0 &&
+		   (r->payload[CALL_MODE_AT] == CALL_TRIES || r->payload[CALL_MODE_AT] == CALL_RECALLS);
+}
+
 static Status
 run_call(Client *c, const Request *r)
 {
@@ -223,9 +262,8 @@ run_call(Client *c, const Request *r)
 	if (payload.len >= PROTO_CALL_HEAD && get_u64(payload.data) <= UINT8_MAX)
 		return resp_guest_call(c, payload.data[0], slice_after(payload, PROTO_CALL_HEAD), KV_FRAME_MAX,
 							   &c->out);
-	if (payload.len >= CALL_REQUEST_HEAD && get_u32(payload.data + 4) == 0 &&
-		(payload.data[CALL_MODE_AT] == CALL_TRIES || payload.data[CALL_MODE_AT] == CALL_RECALLS))
-		return call_with_id(c, r);
+	if (call_has_id(r))
+		return run_counted(c, r);
 	return status_fail(ST_BAD_REQUEST,
 					   "CALL has a database, seven bytes 0 or a request id, and Redis commands");
 }

@@ -113,7 +113,8 @@ dispatch(Client *c, const Request *r)
 	bool known = command > 0 && command < PROTO_COMMANDS;
 	RoutePlace place;
 
-	count_command(known ? command : 0);
+	if (!call_has_id(r)) /* cmd_call() knows which of its tries counts */
+		count_command(known ? command : 0);
 	activity_requests(known ? proto_command_name(command) : "unknown", 1);
 	if (!k->hello_done && command != PROTO_HELLO) {
 		c->closing = true;

@@ -86,6 +86,7 @@ KV_CHECK Status cmd_shard_step(Client *c, const Request *r);
 KV_CHECK Status cmd_shard_read(Client *c, const Request *r);
 KV_CHECK Status cmd_history(Client *c, const Request *r);
 KV_CHECK Status cmd_call(Client *c, const Request *r);
+bool call_has_id(const Request *r);
 KV_CHECK Status cmd_elements(Client *c, const Request *r);
 KV_CHECK Status cmd_compact(Client *c, const Request *r);
 KV_CHECK Status cmd_etcd(Client *c, const Request *r);

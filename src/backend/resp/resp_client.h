@@ -106,6 +106,7 @@ typedef struct RespClient {
 	bool readonly;       /* READONLY */
 	bool entered;        /* its card says what is true now: resp_roster.h */
 	bool called;         /* it has no connection, and runs the commands of a CALL: resp_guest.c */
+	bool only_admits;    /* its call runs on another node */
 	bool may_be_slow;    /* the last command */
 	struct RespMulti *multi;
 	struct RespBlock *block;                 /* the blocking command that is under way; NULL: none */

@@ -321,6 +321,8 @@ attempt(RespClient *k, RespRequest *r, RespHandler refusal)
 		return resp_run(k, r);
 	if (refusal != NULL)
 		return refusal(k, r);
+	if (k->only_admits)
+		return ST_OK;
 	if (!resp_script_admit(k, r))
 		return refuse_debugging(k);
 	if (resp_may_be_paused() || (r->command->flags & RESP_BLOCKS) != 0)

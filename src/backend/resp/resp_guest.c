@@ -8,11 +8,13 @@
 
 #include "backend/notes.h"
 #include "backend/shards.h"
+#include "backend/sleep.h"
 #include "backend/users.h"
 #include "cluster/resp_anchor.h"
 #include "common/redis_wire.h"
 #include "ipc/stop_point.h"
 #include "resp_commands.h"
+#include "resp_pause.h"
 #include "cluster/resp_forward.h"
 #include "cluster/resp_link.h"
 #include "pubsub/resp_tracking.h"
@@ -275,6 +277,34 @@ resp_guest_call(Client *host, int database, Slice commands, size_t most, Buf *an
 	if (writes && !notes_recalling())
 		return status_prefix(ST_OUTCOME_UNKNOWN, "the command may have taken effect");
 	return st == ST_CLOSED ? ST_BAD_REQUEST : st;
+}
+
+Status
+resp_guest_admit(Client *host, int database, Slice command)
+{
+	RespClient *guest = my_guest();
+	Status st;
+
+	if (guest == NULL)
+		return status_fail(ST_OUT_OF_MEMORY, "out of memory for a call");
+	guest->only_admits = true;
+	st = run_commands(guest, host, database, command);
+	guest->only_admits = false;
+	return st;
+}
+
+Status
+resp_guest_await_pause(void)
+{
+	uint64_t until_ns = clock_mono_ns() + RESP_GUEST_PATIENCE_MS * MS_NS;
+
+	while (resp_may_be_paused() && resp_pause_holds(resp_find(slice_str("set")))) {
+		KV_TRY(client_check_wait(false));
+		if (clock_mono_ns() > until_ns)
+			return status_fail(ST_BUSY, "CLIENT PAUSE holds the leader's writes, and nothing was done");
+		clock_nap_us((uint32_t) (RESP_PAUSE_LOOK_NS / 1000));
+	}
+	return ST_OK;
 }
 
 void

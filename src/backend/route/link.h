@@ -46,7 +46,7 @@ typedef struct Exchange {
 
 	/* route_recall.c */
 	NotedTry noted;           /* of its last try. For a borrowed backend, that of the client's own frame */
-	int recall_ms;            /* as in RouteRequest */
+	int recall_ms, unsent_ms; /* as in RouteRequest */
 	uint64_t recall_at_ns;    /* the next recall leaves then; 0: that is not decided */
 	uint64_t recall_until_ns; /* none leaves later */
 	bool was_recalled;

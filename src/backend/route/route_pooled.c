@@ -53,7 +53,7 @@ prepare(Router *r, RoutePlace place)
 	x->borrows = place == ROUTE_BORROWED;
 	x->reason = r->borrows ? POOL_FOR_BUDGET : POOL_FOR_REQUEST;
 	x->once = x->slow = x->keeps_link = x->cut = x->not_leader = x->moved = false;
-	x->timeout_ms = x->recall_ms = 0;
+	x->timeout_ms = x->recall_ms = x->unsent_ms = 0;
 	x->was_recalled = x->needs_notes = false;
 	x->noted = (NotedTry){ 0 };
 	x->grant = (ReadGrant){ 0 };
@@ -75,6 +75,7 @@ add_request(Router *r, const RouteRequest *q)
 	/* Only the linked client that has made a write knows of it (backend/own_writes.h). */
 	x->keeps_link |= x->place == ROUTE_LEADER && r->client->keeps_writes;
 	x->timeout_ms = q->timeout_ms > x->timeout_ms ? q->timeout_ms : x->timeout_ms;
+	x->unsent_ms = q->unsent_ms;
 	if (follower_serves(&r->client->follower) && x->place == ROUTE_BORROWED)
 		x->grant = r->client->follower.batch.grant;
 	else /* later reads have to see all that this request sees or does */
@@ -188,6 +189,8 @@ deadline_of(const Router *r, uint64_t now)
 	/* The rest of its answer takes turns with other large ones. */
 	if (x->state == EXCHANGE_SENT && (x->cut || x->kept > 0))
 		deadline_ns = max_u64(deadline_ns, x->link->piece_ns + MS_NS * (uint64_t) x->timeout_ms);
+	if (x->unsent_ms != 0 && x->state != EXCHANGE_SENT)
+		deadline_ns = min_u64(deadline_ns, r->tries.since_ns + MS_NS * (uint64_t) x->unsent_ms);
 	if (x->borrows || r->kind->silence_ms == 0)
 		return deadline_ns;
 	alive_ns += MS_NS * (uint64_t) r->kind->silence_ms;

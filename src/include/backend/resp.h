@@ -23,6 +23,13 @@ typedef enum GuestCall {
 } GuestCall;
 /* It fails as resp_guest_call() does before any command runs. *shard has the first key, or is this node's. */
 KV_CHECK Status resp_guest_describe(int database, Slice commands, GuestCall *kind, uint16_t *shard);
+/*
+ * A write that travels as a whole call is treated like a forwarded Redis command. Its own node counts it, shows it to
+ * MONITOR, and waits so long for a leader. The leader holds it during CLIENT PAUSE, and then fails with BUSY.
+ */
+#define RESP_GUEST_PATIENCE_MS 10000
+KV_CHECK Status resp_guest_admit(Client *host, int database, Slice command);
+KV_CHECK Status resp_guest_await_pause(void);
 /* That client has left. */
 void resp_guest_end(void);
 

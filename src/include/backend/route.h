@@ -47,8 +47,9 @@ typedef struct RouteRequest {
 	bool once; /* it must not be sent again after it has left */
 	/* Each of its effects leaves a note, so a lost answer can be recalled for so long. 0: it cannot. */
 	int recall_ms;
-	bool
-		needs_notes; /* a node of a release without notes would refuse it on a link, so it is relayed there */
+	/* A node of a release without notes would refuse it on a link, so it is relayed there. */
+	bool needs_notes;
+	int unsent_ms; /* a pooled one fails after so long if no node has taken it. 0: after timeout_ms */
 	bool
 		needs_link; /* a pooled route_ask() fails with UNKNOWN_COMMAND where it would borrow a backend to relay it */
 	bool many_keys; /* it may have more keys than `key` */

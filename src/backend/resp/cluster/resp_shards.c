@@ -6,6 +6,7 @@
 #include <stdio.h>
 
 #include "backend/attempt.h"
+#include "backend/counters.h"
 #include "backend/notes.h"
 #include "backend/route_questions.h"
 #include "backend/shards.h"
@@ -154,6 +155,8 @@ check_answer(uint16_t shard, Slice answer)
 {
 	if (answer.data[0] != '-')
 		return ST_OK;
+	if (!my_client->pooled && slice_has_prefix(answer, slice_str("-ERR outcome unknown")))
+		count_lost_answer(LOST_UNKNOWN); /* a pool backend has counted it with its recall */
 	if (resp_asks_for_upgrade(answer))
 		return status_fail(ST_UNKNOWN_COMMAND, "its upgrade is unfinished: upgrade the other shard, %.*s",
 						   RESP_SHOWN(resp_shard_name(shard)));
