@@ -341,7 +341,6 @@ sub follower_state
 	my ($self, $node) = @_;
 	my $stats = $self->{cluster}->stats($node) or return;
 	return if !$stats->{'replication.leader_known'};
-	return if ($self->{paths}{ $node->name } // '') eq 'no-pool'; # only the pool recalls
 	return if grep { $stats->{"replication.$_"} } qw(role behind fetching recovering damaged);
 	my $copies = () = $node->log =~ /installed the tables/g;
 	return { node => $node, leaderless_ms => $stats->{'replication.leaderless_ms'},
@@ -359,7 +358,8 @@ sub inflict_and_recover
 {
 	my ($self, $name, $clients) = @_;
 	my $is_failover = grep { $_->{name} eq $name && $_->{failover} } @FAULTS;
-	my @followers = $is_failover ? map { $self->follower_state($_) } $self->{cluster}->nodes : ();
+	my $recalls = !grep { $_ eq 'no-pool' } values %{ $self->{paths} }; # a link needs a pool at both ends
+	my @followers = $is_failover && $recalls ? map { $self->follower_state($_) } $self->{cluster}->nodes : ();
 	my %span = (fault => $name, start => Kvd::Test::now());
 	$self->inflict($name, $clients);
 	$clients->wait_progress;
