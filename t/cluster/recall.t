@@ -166,9 +166,14 @@ subtest 'a forwarded call is still one Redis command' => sub {
 		return (@{ $follower->client->stats('command.') }{qw(command.call command.put)},
 			@{ $leader->client->stats('') }{qw(command.call write.operations)});
 	};
-	my @before = $figures->();
-	is($follower->kvctl(qw(redis SET a 1))->{code} . send_call()->answer->{code}, '0200', 'kvctl and HTTP write');
-	is_deeply([ map { $_ - shift @before } $figures->() ], [ 2, 2, 0, 2 ], 'neither tries nor notes are counted');
+	my $seen;
+	for (1 .. 20) { # the server's own writes may come between
+		my @before = $figures->();
+		my @codes = ($follower->kvctl(qw(redis SET a 1))->{code}, send_call()->answer->{code});
+		$seen = join ' ', @codes, map { $_ - shift @before } $figures->();
+		last if $seen =~ / 2\z/;
+	}
+	is($seen, '0 200 2 2 0 2', 'kvctl and HTTP write, and neither their tries nor their notes are counted');
 
 	for my $write (sub { $follower->kvctl(qw(redis SET a 1)) }, sub { send_call()->answer }) {
 		my $start = Kvd::Test::now();
