@@ -455,7 +455,6 @@ arm64-tap: arm64 $(TEST_PROGRAMS)
 # Those find processes by their titles, which the fallback does not set. So the two builds swap proc_title.c.
 POSIX_BUILD = $(BUILD)-posix
 POSIX_TESTS = t/210_failover.t t/collections/queue_faults.t t/locks/fenced_counter.t t/process/orphans.t \
-	t/cluster/recall.t \
 	t/watch/redis_failover.t $(patsubst %,t/%.t,pool/answers pool/early_wake pool/waits shards/moves shards/forwarding)
 posix_make = $(MAKE) --no-print-directory -j$(JOBS) CC="$$(command -v musl-gcc || echo '$(CC)')" HOSTCC='$(CC)' \
 	PKG_CONFIG=false SANITIZE= OPT=-O0 CPPFLAGS='$(CPPFLAGS) -DKV_DEBUG'

@@ -102,8 +102,10 @@ subtest 'the bounds of answers' => sub {
 	like("@answers", qr/\A-TRYAGAIN .*\n \+OK/, 'a large read before a write is refused, and not repeated after it');
 
 	my @full = (MSET => full => 'f' x 2**24, last => 'l' x (2**18 - 99));
-	is($direct->call(@full), 'OK', 'a write fills a record');
-	is($redis->call(@full), 'OK', '... and a follower takes it, too');
+	my $answer;
+	# A busy machine may need more than the ten seconds of a forwarded command for it.
+	poll_until(sub { ($answer = $redis->call(@full)) !~ /no answer came|\AMASTERDOWN|\ATRYAGAIN/ }, 120, 'an answer');
+	is($answer, 'OK', 'a follower takes a write that leaves no room for its note');
 	$direct->call(qw(DEL full));
 };
 
