@@ -34,6 +34,7 @@ op_name(OpKind kind)
 	case OP_HISTORY: return "history";
 	case OP_MESSAGE: return "message";
 	case OP_NOTE: return "note";
+	case OP_CHAIN: return "chain";
 	}
 	return "?";
 }
@@ -69,6 +70,8 @@ value_cell(const Op *op, bool full)
 
 	if (op->kind == OP_LEASE)
 		return CELL_OF_STR(actions[lease_change_of(op).action]);
+	if (op->kind == OP_CHAIN)
+		return CELL_OF_U64(get_u64(op->value.data + 8)); /* where the chain ends */
 	if (op->kind == OP_SHARD)
 		return CELL_OF_STR(shard_step_name(op->value.data[0]));
 	if (op->kind == OP_HISTORY && op->value.len > 0)

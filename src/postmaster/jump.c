@@ -17,6 +17,7 @@
 #include "port/child.h"
 #include "port/proc.h"
 #include "postmaster_internal.h"
+#include "storage/chain.h"
 #include "storage/history.h"
 #include "storage/kvstore.h"
 
@@ -67,6 +68,7 @@ replay(const Replay *r)
 	atomic_store(&nodestate()->manifest_open, 1);
 	KV_TRY(kvstore_recover(false));
 	KV_TRY(kvstore_replay(true));
+	chain_abandon_at_end();
 	if (r->replayed != NULL)
 		KV_TRY(r->replayed());
 	return kvstore_checkpoint(FLUSH_MS);

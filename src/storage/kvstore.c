@@ -175,20 +175,20 @@ replay_some(WalReader *reader, WalRecord *rec, bool *pending)
 	lwlock_acquire(LWLOCK_APPLY, 0);
 	epoch_enter();
 	apply_begin();
-	began = kvstore_applied();
+	began = apply_taken();
 	for (int i = 0; i < REPLAY_BATCH && apply_taken() - began < REPLAY_BYTES; i++) {
 		if (!*pending)
 			st = wal_reader_next(reader, rec);
 		if (st != ST_OK)
 			break;
 		*pending = true;
-		st = replay_record(rec);
+		st = rec->end > began ? replay_record(rec) : ST_OK; /* chain_flushed() may have passed it */
 		if (st != ST_OK)
 			break;
 		*pending = false;
 	}
 	apply_publish();
-	wal_release_ring(kvstore_applied());
+	wal_release_ring(apply_taken());
 	epoch_leave();
 	lwlock_release(LWLOCK_APPLY, 0);
 	return st;
@@ -238,7 +238,7 @@ kvstore_replay(bool alone)
 	KV_TRY(replay_log(from, until));
 	/* What was compared before the start is past: nothing kept the versions for it. */
 	atomic_store(&kvs->hash_lsn, 0);
-	atomic_store(&kvs->snapshot_floor, until);
+	atomic_store(&kvs->snapshot_floor, kvstore_applied());
 	atomic_store(&kvs->snapshot_floor_time, kvstore_applied_time());
 	return ST_OK;
 }
@@ -269,7 +269,7 @@ kvstore_log_record(Lsn at, Buf *scratch, WalRecord *out)
 static Status
 replay_files(bool *did)
 {
-	Lsn applied = kvstore_applied(), until = wal_commit(), floor = wal_ring_floor();
+	Lsn applied = kvstore_taken(), until = wal_commit(), floor = wal_ring_floor();
 	bool pending = false;
 	WalReader *reader;
 	WalRecord rec;
@@ -302,7 +302,7 @@ kvstore_replay_step(bool *did)
 		KV_TRY(replay_files(did));
 	else
 		*did = commit_work(0);
-	if (atomic_load(&kvs->stalled) && kvstore_applied() < wal_commit()) {
+	if (atomic_load(&kvs->stalled) && kvstore_taken() < wal_commit()) {
 		procslot_sleep(procslot_prepare_sleep(), REPLAY_STALL_US);
 		*did = true;
 	}

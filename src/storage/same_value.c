@@ -20,7 +20,9 @@
 bool
 same_value_wanted(const Superversion *sv, size_t length)
 {
-	return length > SAME_VALUE_SIZE && lsm_keeps_apart(length) && sv->version->nvalues < VALUE_FILES_MAX;
+	/* Compaction could remove the value's file while the tables of a chain are not installed yet. */
+	return kvs->chain.stage == CHAIN_NONE && length > SAME_VALUE_SIZE && lsm_keeps_apart(length) &&
+		   sv->version->nvalues < VALUE_FILES_MAX;
 }
 
 /* The version that e names is in `m`: e takes its value, or the version that it names in turn. */

@@ -152,6 +152,8 @@ emit_log(const Out *o)
 	EMIT(o, "log.applied_ms", kvstore_applied_time());
 	EMIT(o, "log.bytes", w.bytes);
 	EMIT(o, "log.commit", wal_commit());
+	EMIT(o, "log.large_writes", atomic_load(&kvs->chain.completed));
+	EMIT(o, "log.large_writes_void", atomic_load(&kvs->chain.voided));
 	EMIT(o, "log.deferred_flushes", w.deferred_flushes);
 	EMIT(o, "log.deferred_syncs", w.deferred_syncs);
 	EMIT(o, "log.deferred_waits", w.deferred_waits);

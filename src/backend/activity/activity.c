@@ -185,17 +185,31 @@ activity_set_user(const Identity *who)
 	show_title();
 }
 
+/* `field` is one of the client's entry, with room for `most` bytes and a NUL. */
+static void
+set_field(char *field, size_t most, Slice text)
+{
+	char clean[ACTIVITY_NAME_BYTES + 1] = "";
+
+	for (size_t i = 0; i < text.len && i < most; i++)
+		clean[i] = (char) (text.data[i] >= ' ' && text.data[i] <= '~' ? text.data[i] : '?');
+	if (!has_activity() || strcmp(field, clean) == 0)
+		return;
+	(void) begin_change();
+	memcpy(field, clean, most + 1);
+	seat_end_change();
+}
+
 void
 activity_set_text(ActivityText which, Slice text)
 {
-	char clean[ACTIVITY_TEXT_BYTES + 1] = "";
+	set_field(my_client->activity->text[which], ACTIVITY_TEXT_BYTES, text);
+}
 
-	for (size_t i = 0; i < text.len && i < ACTIVITY_TEXT_BYTES; i++)
-		clean[i] = (char) (text.data[i] >= ' ' && text.data[i] <= '~' ? text.data[i] : '?');
-	if (!has_activity() || strcmp(my_client->activity->text[which], clean) == 0)
-		return;
-	memcpy(begin_change()->text[which], clean, sizeof clean);
-	seat_end_change();
+void
+activity_set_name(Slice name)
+{
+	set_field(my_client->activity->name, ACTIVITY_NAME_BYTES, name);
 }
 
 void

@@ -95,7 +95,7 @@ connection_fields(const ConnectionView *v, ConnectionFields *out)
 		{ "address", a->address, 0 },
 		{ "protocol", a->protocol != NULL ? a->protocol : "", 0 },
 		{ "library", out->library, 0 },
-		{ "name", a->text[ACTIVITY_NAME], 0 },
+		{ "name", a->name, 0 },
 		{ "command", v->command, 0 },
 		{ "waits_for", waits_for_word(a->waits_for), 0 },
 		{ "age_ms", NULL, v->age_ms },

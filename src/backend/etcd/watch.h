@@ -21,8 +21,9 @@ typedef struct Pass Pass;
 typedef struct Watcher {
 	int64_t id;
 	Keys keys;
-	uint64_t next; /* it wants the changes from here on, as far as its pass has not sent them */
-	uint64_t live; /* changes from here on came after its creation */
+	uint64_t next;     /* it wants the changes from here on, as far as its pass has not sent them */
+	uint64_t earliest; /* no write that has an event for it begins before this revision */
+	uint64_t live;     /* changes from here on came after its creation */
 	bool prev_kv, no_put, no_delete, fragment, progress_notify;
 	bool quiet; /* it has had no events since the last periodic progress */
 	Pass *pass;

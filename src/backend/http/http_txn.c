@@ -206,6 +206,7 @@ run(Txn *t, void *arg)
 {
 	Forecast f;
 
+	txn_keep_in_one_record(t);
 	forecast_begin(&f, forecast_step, arg);
 	KV_TRY(forecast_end(&f, run_steps(t, arg)));
 	return notes_are_on() ? note_results(t, arg) : ST_OK;

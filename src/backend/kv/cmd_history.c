@@ -3,21 +3,32 @@
  */
 #include "backend/elements.h"
 #include "backend/history.h"
+#include "common/integer.h"
 #include "ipc/logclock.h"
 #include "kv_client.h"
 
 #define COMPACT_SIZE 16 /* zero, deadline, revision */
 
+typedef struct Listing {
+	HistoryPage page;
+	/* The distance of each event in 32 bits. They follow the events if one of them needs more than 16 bits. */
+	uint8_t distances[HISTORY_PAGE_EVENTS][sizeof(uint32_t)];
+	bool needs_distances;
+} Listing;
+
 static Status
 put_event(Buf *out, const KeyEvent *event, void *arg)
 {
-	const HistoryPage *page = arg;
+	Listing *l = arg;
+	const HistoryPage *page = &l->page;
 	uint8_t item[PROTO_HISTORY_EVENT] = { (uint8_t) event->kind };
 	Summary summary;
 
 	KV_TRY(entry_summary(&event->entry, &summary));
 	item[1] = (uint8_t) summary.type;
-	put_u16(item + 2, event->distance);
+	put_u16(item + 2, (uint16_t) min_u64(event->distance, UINT16_MAX));
+	put_u32(l->distances[page->events - 1], event->distance);
+	l->needs_distances |= event->distance > UINT16_MAX;
 	put_u32(item + 4, event->entry.typed ? summary_count32(&summary) : (uint32_t) event->entry.value.len);
 	put_u64(item + 8, event->entry.version);
 	put_u64(item + 16, logclock_to_wall(event->time));
@@ -52,19 +63,21 @@ Status
 cmd_history(Client *c, const Request *r)
 {
 	uint8_t head[PROTO_HISTORY_HEAD] = { 0 };
-	HistoryPage page = { .out = &c->out, .heads = true, .put = put_event, .arg = &page };
+	Listing l = { .page = { .out = &c->out, .heads = true, .put = put_event, .arg = &l } };
 	ReadOptions o = { 0 };
 	size_t at;
-	Status st = decode_history(r, &o, &page);
+	Status st = decode_history(r, &o, &l.page);
 
 	if (st != ST_OK)
 		return answer_error(c, r, st, 0);
 	KV_TRY(answer_begin(c, &at));
 	KV_TRY(buf_append(&c->out, head, sizeof head));
-	st = op_history(c, &o, &page);
-	put_u64(head, page.floor);
-	put_u64(head + 8, page.next);
-	put_u32(head + 16, page.events);
+	st = op_history(c, &o, &l.page);
+	if (st == ST_OK && l.needs_distances)
+		st = buf_append(&c->out, l.distances, l.page.events * sizeof *l.distances);
+	put_u64(head, l.page.floor);
+	put_u64(head + 8, l.page.next);
+	put_u32(head + 16, l.page.events);
 	memcpy(c->out.data + at + PROTO_HEADER_SIZE, head, sizeof head);
 	return answer_done(c, r, at, st);
 }

@@ -226,7 +226,7 @@ notes_submit(ClientWrite *w, RecordId *out)
 	}
 	KV_TRY(note_put_entry(&n->op, &last));
 	note_op_end(&n->op);
-	if (has_room(w, n->op.len))
+	if (s.chain != NULL || has_room(w, n->op.len))
 		s.note = slice_buf(&n->op);
 	else
 		KV_TRY(insert_unknown(n, last.end));

@@ -422,6 +422,7 @@ write_keys(Txn *t, void *arg)
 	memset(s->expired, 0, sizeof s->expired);
 	memset(s->leased, 0, sizeof s->leased);
 	t->copies_from = &s->past;
+	txn_keep_in_one_record(t);
 	t->keep_moment = keep_while_copying;
 	t->get_past = get_past;
 	t->past_arg = s;

@@ -136,7 +136,8 @@ write_of_run(const WriteRun *run, uint32_t generation)
 									  .ack = run->ack,
 									  .timeout_ms = run->timeout_ms,
 									  .when_full = (WhenFull) run->sum.when_full,
-									  .ranges = run->check },
+									  .ranges = run->check,
+									  .chain = run->chain },
 						  .looked = run->looked };
 }
 

@@ -162,7 +162,7 @@ record(const RequestNote *note, const Lap *lap, uint32_t requests, const Identit
 	e.note.database = note->database;
 	e.note.unnamed = note->unnamed;
 	copy_text(e.user, sizeof e.user, slice_str(who->user));
-	copy_text(e.client, sizeof e.client, slice_str(my_client->activity->text[ACTIVITY_NAME]));
+	copy_text(e.client, sizeof e.client, slice_str(my_client->activity->name));
 	slow_sender_address(who, e.address);
 	add_trace(&e, trace);
 	slow_log_add(&e);

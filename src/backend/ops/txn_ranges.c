@@ -88,8 +88,8 @@ take_turn(RangeRuns *runs, RangeCheck *check)
 		runs->turn_ns = turn_take_ranges(ranges, n, runs->writes, lasts_ns, runs->deadline_ns);
 }
 
-static void
-await_tail(const RangeRuns *runs)
+void
+ranges_await_tail(const RangeRuns *runs)
 {
 	RecordId tail;
 
@@ -114,7 +114,7 @@ ranges_after_conflict(RangeRuns *runs, RangeCheck *check)
 	stops_all = runs->stops_all && ranges_have_turn(runs) && runs->read_ns < STOPS_ALL_MS * MS_NS;
 	if (stops_all) /* they would wait for this sync anyway */
 		turn_stop_all(clock_mono_ns() + TURN_MS * MS_NS);
-	await_tail(runs);
+	ranges_await_tail(runs);
 	if (stops_all)
 		turn_stop_all(clock_mono_ns() + STOPS_ALL_MS * MS_NS);
 }
@@ -125,7 +125,7 @@ ranges_before_long_work(RangeRuns *runs, RangeCheck *check)
 	ranges_keep_turn(runs);
 	take_turn(runs, check);
 	ranges_keep_turn(runs);
-	await_tail(runs);
+	ranges_await_tail(runs);
 }
 
 void

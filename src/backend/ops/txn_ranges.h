@@ -41,6 +41,8 @@ KV_CHECK Status ranges_write(Client *c, RangeCheck *check, WriteOutcome *out,
 void ranges_after_conflict(RangeRuns *runs, RangeCheck *check);
 /* The same with a turn in any case, before long work that a conflict would spoil. */
 void ranges_before_long_work(RangeRuns *runs, RangeCheck *check);
+/* Only wait for the writes under way. */
+void ranges_await_tail(const RangeRuns *runs);
 /* Now and then during that work: the turn goes on. */
 void ranges_keep_turn(RangeRuns *runs);
 /* Before another run. BUSY, TIMEOUT: the request has to give up. */

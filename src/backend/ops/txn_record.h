@@ -16,6 +16,10 @@ KV_CHECK Status record_read_sums(void *arg, uint64_t version);
 KV_CHECK Status record_tell_sums(const Txn *t);
 /* The record with its conditions becomes the client's run. That checks permissions, shards and sizes. */
 KV_CHECK Status record_make_run(Txn *t, uint32_t n, int timeout_ms);
+/* The steps of that, for a caller that adds the operations itself. */
+KV_CHECK Status record_begin_run(const Txn *t, const WriteOptions *o);
+KV_CHECK Status record_each_range(const Txn *t, TxnOpVisit visit, void *arg);
+KV_CHECK Status record_end_run(const Txn *t, const WriteOptions *o);
 /* Add the keys that it has read to `check`: those that it writes, or the others. */
 KV_CHECK Status record_add_read_keys(const Txn *t, RangeCheck *check, bool written);
 /*

@@ -283,6 +283,28 @@ join_ranges(const CheckedRange *ranges, size_t n, CheckedRange spans[SPANS])
 	return last + 1;
 }
 
+Status
+turn_join_ranges(RangeCheck *all, RangeCheck *more)
+{
+	CheckedRange spans[SPANS];
+	size_t n;
+	const CheckedRange *ranges = range_check_ranges(all, &n);
+
+	if (range_check_is_empty(more))
+		return ST_OK;
+	for (size_t i = 0; i < n; i++)
+		KV_TRY(range_check_add(more, ranges[i].first, ranges[i].last, false));
+	ranges = range_check_ranges(more, &n);
+	n = join_ranges(ranges, n, spans);
+	range_check_free(all);
+	*all = (RangeCheck){ 0 };
+	for (size_t i = 0; i < n; i++)
+		KV_TRY(range_check_add(all, spans[i].first, spans[i].last, false));
+	range_check_free(more);
+	*more = (RangeCheck){ 0 };
+	return ST_OK;
+}
+
 /* What a turn is to be for. */
 typedef struct Spans {
 	CheckedRange span[SPANS];

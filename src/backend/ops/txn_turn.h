@@ -49,6 +49,8 @@ uint64_t turn_take_ranges(const CheckedRange *ranges, size_t n, RangeCheck *writ
 						  uint64_t deadline_ns);
 /* The turn is for these ranges from now on. */
 void turn_change_ranges(const CheckedRange *ranges, size_t n, RangeCheck *writes);
+/* Move the ranges of `more` into `all`, and join them until they are as few as a turn names. */
+KV_CHECK Status turn_join_ranges(RangeCheck *all, RangeCheck *more);
 /* Writes of all keys wait until then. */
 void turn_stop_all(uint64_t until_ns);
 /* The turn lasts at least until then. Returns when it ends; 0: this process has none. */

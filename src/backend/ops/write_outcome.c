@@ -8,6 +8,7 @@
 
 #include "ops_internal.h"
 #include "common/kv_assert.h"
+#include "storage/chain.h"
 #include "storage/session.h"
 
 /* Which operation of a group that did not take effect failed first, and why. OK: none of them would fail now. */
@@ -165,11 +166,26 @@ outcome_stamped(const WriteRun *run, const WriteRequest *w, uint64_t version, Wr
 	return ST_OK;
 }
 
+/* REQUIRES a read. A chain is void if one of its conditions has failed. */
+static Status
+outcome_of_chain(uint64_t version, WriteOutcome *out)
+{
+	ChainSpan chain;
+
+	if (chain_around(version + 1, &chain) != ST_OK)
+		return status_prefix(ST_OUTCOME_UNKNOWN, "cannot read the outcome");
+	out->version = chain.start;
+	return chain.start == version ? ST_OK
+								  : status_fail(ST_CONDITION_FAILED, "%s", write_reason(ST_CONDITION_FAILED));
+}
+
 void
 write_outcome(const WriteRun *run, const WriteRequest *w, uint64_t version, WriteOutcome *out)
 {
 	*out = (WriteOutcome){ 0 };
-	if (w->stamped)
+	if (run->chain != NULL)
+		out->status = outcome_of_chain(version, out);
+	else if (w->stamped)
 		out->status = outcome_stamped(run, w, version, out);
 	else if (w->separate)
 		out->status = outcome_separate(run, w, version, out);

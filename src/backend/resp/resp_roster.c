@@ -83,7 +83,7 @@ resp_roster_enter(const RespClient *k)
 
 	if (!my_client->owns_seat || k->called)
 		return;
-	activity_set_text(ACTIVITY_NAME, slice_buf(&k->name));
+	activity_set_name(slice_buf(&k->name));
 	if (k->router.from_node)
 		activity_set_node();
 	c = &seat_row(my_client->seat)->card;

@@ -13,6 +13,8 @@
 
 /* Longer texts are cut. */
 #define ACTIVITY_TEXT_BYTES 64
+/* BullMQ finds its workers by their names, which contain the name of their queue in Base64. */
+#define ACTIVITY_NAME_BYTES 256
 
 typedef enum WaitsFor {
 	WAITS_FOR_REQUEST, /* it is idle */
@@ -28,7 +30,7 @@ typedef enum WaitsFor {
 } WaitsFor;
 
 typedef enum ActivityText {
-	ACTIVITY_NAME, /* that the client has given to itself */
+
 	ACTIVITY_LIBRARY,
 	ACTIVITY_LIBRARY_VERSION,
 	ACTIVITY_TEXTS
@@ -48,6 +50,7 @@ typedef struct Activity {
 	int fd;               /* of its socket, in the process that has taken it; -1: it has none */
 	const char *protocol; /* protocol_word(); NULL: the client has not spoken yet */
 	char address[ACTIVITY_TEXT_BYTES], local_address[ACTIVITY_TEXT_BYTES];
+	char name[ACTIVITY_NAME_BYTES + 1]; /* that the client has given to itself; printable ASCII */
 	char text[ACTIVITY_TEXTS][ACTIVITY_TEXT_BYTES + 1]; /* printable ASCII */
 	char user[USER_NAME_MAX + 1];                       /* of the last login; "": none */
 	Credential credential;
@@ -71,6 +74,7 @@ void activity_leave(void);
 void activity_set_protocol(const Protocol *protocol);
 void activity_set_user(const Identity *who);
 void activity_set_text(ActivityText which, Slice text);
+void activity_set_name(Slice name);
 /* The client is another node of kvd. */
 void activity_set_node(void);
 

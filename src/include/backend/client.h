@@ -159,6 +159,7 @@ typedef struct WriteRun {
 	bool singly; /* ranges or rights change: judge each request again, just before it is written by itself */
 	uint32_t generation;      /* of the gate in which alone they may be written (rule X6); 0: any */
 	struct RangeCheck *check; /* they are written only if these ranges are unchanged (rule X7); NULL: none */
+	const struct ChainPlan *chain; /* its only request becomes several records; NULL: it does not */
 	/* Its commit has begun, and may have parked: no request can join. Those before `next_request` are written. */
 	bool begun;
 	bool warm, hash_expires; /* write_warm_up() has run, and what it has found */

@@ -123,7 +123,22 @@ Txn *txn_with_cause(Txn *t, Cause cause);
 KV_CHECK Status txn_publish(Txn *t, const Op *message);
 /* The keys of this run may be in different slots, because the command is about all that this shard has. */
 void txn_allow_any_slot(Txn *t);
-/* BATCH_TOO_LARGE instead of writing a large collection anew, for a caller that has a cheaper way. */
+/* May it exceed one record? That needs feature level 8. */
+bool txn_may_be_large(const Txn *t);
+/* At the beginning of a body: BATCH_TOO_LARGE instead, as a caller of txn_place() needs it. */
+void txn_keep_in_one_record(Txn *t);
+/* Within so long after its request began, a transaction's time limits begin again whenever it makes progress. */
+#define TXN_PROGRESS_MS 120000
+/* So much longer than its deadline a transaction or script may take. A node that forwards it has to wait for that. */
+int txn_extra_time_ms(void);
+typedef struct TxnProgress {
+	size_t items;   /* the different keys that it has used, and the parts that it has written */
+	uint64_t at_ns; /* when they last grew by a thousand; 0: never */
+} TxnProgress;
+TxnProgress txn_progress(const Txn *t);
+/* For work_check(). */
+KV_CHECK Status txn_note_progress(Txn *t, uint64_t now_ns);
+/* BATCH_TOO_LARGE instead of any write of several records, for a caller that has a cheaper way. */
 void txn_forbid_staging(Txn *t);
 /* The key's last write depends on no other key. If the body makes only such writes, its other reads are not checked. */
 KV_CHECK Status txn_set_aside(Txn *t, Slice key);

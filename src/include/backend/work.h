@@ -60,6 +60,8 @@ typedef struct WorkLimit {
 } WorkLimit;
 /* A limit of all zeros ends that part. */
 void work_set_limit(WorkLimit limit);
+/* The command's deadline does not come before this time. */
+void work_spare_until(uint64_t until_ns);
 
 typedef enum WorkMemory {
 	WORK_PARTS_READ,

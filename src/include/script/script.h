@@ -54,9 +54,10 @@ typedef struct ScriptHost {
 	/* May the script go on? It is called every few microseconds. */
 	Status (*check)(void *arg);
 	void *arg;
-	size_t memory;   /* bytes that one run may take */
-	uint64_t seed;   /* for math.random, when the interpreter is made */
-	uint64_t second; /* of a monotonic clock, for the limit of redis.log(). check() may advance it */
+	size_t memory;       /* bytes that one run may take */
+	size_t extra_memory; /* and so many more. The host may raise this during the run */
+	uint64_t seed;       /* for math.random, when the interpreter is made */
+	uint64_t second;     /* of a monotonic clock, for the limit of redis.log(). check() may advance it */
 	/* The same as check(), before a step that may take long and cannot be interrupted. NULL: it may. */
 	Status (*check_long)(void *arg);
 	/* For redis.REDIS_VERSION and REDIS_VERSION_NUM, when the interpreter is made. */

@@ -70,6 +70,9 @@ KV_CHECK Status range_check_add(RangeCheck *c, Slice first, Slice last, bool wit
 CheckedRange range_names(Slice first, Slice last);
 /* Does a range have `key`, or, if `end` is not empty, a key of [key, end)? */
 bool range_check_has(RangeCheck *c, Slice key, Slice end);
+/* Does this write name a key of the ranges, or is it a step of a move that can change what is served? */
+struct Op;
+bool range_check_meets(RangeCheck *c, const struct Op *op);
 /* The ranges in order, joined where they touch. They live until the next range_check_add(). */
 const CheckedRange *range_check_ranges(RangeCheck *c, size_t *n);
 /*

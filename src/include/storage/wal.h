@@ -198,6 +198,15 @@ KV_CHECK Status wal_serve_truncate(bool *did);
 /* Is this node alone without end (rule G7)? */
 bool wal_alone(void);
 
+/*
+ * While a process holds the log, the insertions of all others get BUSY, except for CONFIG records. That ends with the
+ * generation. `from_slot` is the holder that this process replaces, or -1. False: the holder is another one by now.
+ */
+bool wal_hold(uint32_t generation, int from_slot);
+void wal_release_hold(void);
+/* The slot that holds the log, or -1. */
+int wal_holder(void);
+
 /* ---- inserting (backends and whoever proposes) */
 /*
  * Copy one record (body = the parts in order) into the ring. generation: as read before the caller looked

@@ -100,10 +100,10 @@ kv_raw_scan_attributes_at(kv_client *c, kv_at at, const kv_scan_options *o, kv_i
 
 /* The values stay in a copy of the answer. */
 /* They follow the events, whose size programs have compiled in. */
-static uint16_t *
+static uint32_t *
 distances_of(const kv_history_page *page)
 {
-	return (uint16_t *) (void *) (page->events + page->n + 1);
+	return (uint32_t *) (void *) (page->events + page->n + 1);
 }
 
 uint64_t
@@ -122,7 +122,7 @@ decode_events(kv_client *c, Slice answer, bool values, kv_history_page *out)
 	out->n = read_u32(&r);
 	if (!reader_ok(&r) || out->n > answer.len / PROTO_HISTORY_EVENT)
 		return call_short_answer(c, PROTO_HISTORY);
-	out->events = calloc(out->n + 1, sizeof *out->events + sizeof(uint16_t));
+	out->events = calloc(out->n + 1, sizeof *out->events + sizeof(uint32_t));
 	out->memory = malloc(answer.len);
 	if (out->events == NULL || out->memory == NULL)
 		return status_fail(ST_OUT_OF_MEMORY, "out of memory for %zu events", out->n);
@@ -142,6 +142,8 @@ decode_events(kv_client *c, Slice answer, bool values, kv_history_page *out)
 		if (values)
 			e->value = (kv_bytes){ read_bytes(&r, e->size).data, e->size };
 	}
+	for (size_t i = 0; i < out->n && reader_left(&r) > 0; i++) /* a large write needs more than 16 bits */
+		distances_of(out)[i] = read_u32(&r);
 	return reader_ok(&r) ? ST_OK : call_short_answer(c, PROTO_HISTORY);
 }
 
@@ -184,7 +186,7 @@ kv_history_free(kv_history_page *page)
 /* ---- COMPACT */
 
 static Status
-compact_shard(kv_client *c, uint16_t shard, uint64_t revision, uint64_t *floor)
+compact_shard(kv_client *c, uint32_t shard, uint64_t revision, uint64_t *floor)
 {
 	Call call = { .command = PROTO_COMPACT, .write = true, .deadline_at = 4, .shard = shard };
 
@@ -200,8 +202,8 @@ compact_shard(kv_client *c, uint16_t shard, uint64_t revision, uint64_t *floor)
 }
 
 /* The next shard of the map after this one; 0: there is none. A call may replace the map. */
-static uint16_t
-shard_after(const kv_client *c, uint16_t id)
+static uint32_t
+shard_after(const kv_client *c, uint32_t id)
 {
 	size_t n;
 	const ShardInfo *shards = shard_map_shards(&c->router->map, &n);
@@ -219,7 +221,7 @@ compact(kv_client *c, uint64_t revision, uint64_t *floor)
 		KV_TRY(route_ready(c, deadline_in(c->options.timeout_ms)));
 	if (revision != 0 || c->router == NULL)
 		return compact_shard(c, 0, revision, floor);
-	for (uint16_t id = shard_after(c, 0); id != 0; id = shard_after(c, id))
+	for (uint32_t id = shard_after(c, 0); id != 0; id = shard_after(c, id))
 		KV_TRY(compact_shard(c, id, 0, floor));
 	return ST_OK;
 }

@@ -11,6 +11,7 @@
 #include "consensus_internal.h"
 #include "ipc/childsig.h"
 #include "ipc/nodestate.h"
+#include "storage/chain.h"
 #include "storage/kvstore.h"
 
 /* A node is behind when it lacks what was committed so long ago. Shorter lags come and go on a busy machine. */
@@ -44,7 +45,7 @@ leader_lag_us(uint64_t us)
 	static uint64_t since_us;
 	static Lsn commit;
 
-	if (kvstore_applied() >= commit) {
+	if (kvstore_taken() >= commit) {
 		commit = cons.raft.commit;
 		since_us = us;
 	}

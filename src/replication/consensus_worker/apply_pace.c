@@ -10,6 +10,7 @@
 #include "common/integer.h"
 #include "consensus_internal.h"
 #include "lag.h"
+#include "storage/chain.h"
 #include "storage/prefetch.h"
 
 #define LAG_ALLOWED_MS 200
@@ -23,14 +24,14 @@
 static bool
 lags_by(uint64_t ms)
 {
-	return kvstore_apply_cold_ms() > ms && lag_ms(kvstore_applied(), now_us()) > ms;
+	return kvstore_apply_cold_ms() > ms && lag_ms(kvstore_taken(), now_us()) > ms;
 }
 
 /* The leader promotes a learner by what it acknowledges, so that must not be ahead of a backlog of apply. */
 static Lsn
 durable_of_learner(Lsn durable)
 {
-	Lsn applied = kvstore_applied();
+	Lsn applied = kvstore_taken();
 
 	if (applied >= cons.raft.commit)
 		return durable;
@@ -50,9 +51,9 @@ apply_pace_durable(Lsn durable)
 	if (r->role != RAFT_FOLLOWER || durable <= harmless || !lags_by(LAG_ALLOWED_MS) ||
 		wal_term_at(r->commit - 1) != r->vote.term)
 		return durable;
-	if (kvstore_applied() < resume_at && now_us() < resume_us)
+	if (kvstore_taken() < resume_at && now_us() < resume_us)
 		return harmless;
-	resume_at = kvstore_applied() + APPLIED_PER_ACKNOWLEDGED * (durable - harmless);
+	resume_at = kvstore_taken() + APPLIED_PER_ACKNOWLEDGED * (durable - harmless);
 	resume_us = now_us() + DELAY_MAX_US;
 	return durable;
 }
@@ -63,8 +64,7 @@ apply_pace_turn(uint64_t us)
 	static uint64_t again_us;
 	uint64_t to;
 
-	if (!cons.gate_open || kvstore_applied() >= wal_gate_from() || us < again_us ||
-		!lags_by(LEADER_LAG_MAX_MS))
+	if (!cons.gate_open || kvstore_taken() >= wal_gate_from() || us < again_us || !lags_by(LEADER_LAG_MAX_MS))
 		return;
 	to = ailments_successor();
 	if (to == 0 || ailments_of(to) != 0)

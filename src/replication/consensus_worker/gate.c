@@ -11,6 +11,7 @@
 #include "ipc/nodestate.h"
 #include "ipc/procslot.h"
 #include "port/child.h"
+#include "storage/chain.h"
 #include "storage/kvstore.h"
 #include "storage/lease_repeat.h"
 
@@ -66,7 +67,7 @@ gate_publish_lease(void)
 	/* Rule R5: other members may apply what is committed before this node does, and tell their clients of it. */
 	if (cons.raft.config.n > 1 && from < cons.raft.commit)
 		from = cons.raft.commit;
-	replstate_set_lease(us == UINT64_MAX ? UINT64_MAX : us * 1000, from);
+	replstate_set_lease(us == UINT64_MAX ? UINT64_MAX : us * 1000, chain_visible_end(from));
 }
 
 void

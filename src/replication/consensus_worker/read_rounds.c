@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "consensus_internal.h"
+#include "storage/chain.h"
 
 #define READ_ROUNDS 16 /* under way at once; later tickets join the newest round */
 
@@ -27,7 +28,7 @@ read_rounds_confirm(uint64_t until_us, uint64_t index)
 		return;
 	memmove(rounds, rounds + done, (size_t) (nrounds - done) * sizeof rounds[0]);
 	nrounds -= done;
-	replstate_reads_confirmed(ticket, index);
+	replstate_reads_confirmed(ticket, chain_visible_end(index));
 }
 
 /* This node does not lead: position 0 tells all readers so. */

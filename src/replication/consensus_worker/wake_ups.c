@@ -16,6 +16,7 @@
 #include "consensus_internal.h"
 #include "ipc/shortcut.h"
 #include "ipc/stop_point.h"
+#include "storage/chain.h"
 #include "storage/kvstore.h"
 #include "storage/readers.h"
 
@@ -89,7 +90,7 @@ pace_apply(bool late, uint64_t us)
 	static uint64_t due_us;
 	static Lsn woken_for;
 	Lsn commit = cons.raft.commit;
-	bool has_work = kvstore_applied() < commit;
+	bool has_work = kvstore_taken() < commit;
 
 	if (deferred && (!late || (has_work && (us >= due_us || commit - woken_for >= APPLY_BYTES)))) {
 		readers_defer_apply(false);

@@ -170,6 +170,25 @@ enter_own(Feed *f, const MoveStep *s)
 	return ST_OK;
 }
 
+/* Rule V6: all records of a chain are one write. Those of a void chain are like groups whose conditions have failed. */
+static Status
+enter_chain(Pass *p)
+{
+	KV_TRY(chain_around(p->record + 1, &p->chain));
+	if (p->chain.start == 0)
+		return ST_OK;
+	p->write = p->revision = p->chain.start;
+	p->record_end = p->chain.end;
+	p->took_effect = true;
+	return ST_OK;
+}
+
+static bool
+is_within_write(const Pass *p)
+{
+	return p->entered || p->record < p->chain.end;
+}
+
 static Status
 enter_record(Feed *f, const WalRecord *rec)
 {
@@ -182,6 +201,9 @@ enter_record(Feed *f, const WalRecord *rec)
 	p->expired = (f->flags & FEED_NO_EXPIRY) != 0;
 	p->entered = true;
 	begin_write(p, operations_of(rec, 0));
+	p->record_end = rec->end;
+	if (chain_of_record(rec).start != 0)
+		return enter_chain(p);
 	return shard_step_of(rec, &s) && s.kind == STEP_OWN ? enter_own(f, &s) : ST_OK;
 }
 
@@ -202,7 +224,6 @@ read_operations(Feed *f, const WalRecord *rec)
 	while (reader_left(&r) > 0) {
 		KV_TRY(changes_step(f));
 		KV_TRY(op_decode(&r, &op));
-		p->record_end = rec->end;
 		KV_TRY(changes_of_op(f, &op, p->record + p->op));
 		p->op++;
 		p->put_sent = false;
@@ -413,7 +434,8 @@ skip_log(Feed *f, bool (*skip)(Lsn *position))
 	Lsn to = p->record;
 	bool must_read;
 
-	if (skip == NULL || p->entered || f->initial || expiry_needs_walk(f) || f->pieces.stop != NO_POSITION)
+	if (skip == NULL || is_within_write(p) || f->initial || expiry_needs_walk(f) ||
+		f->pieces.stop != NO_POSITION)
 		return true;
 	must_read = skip(&to);
 	if (to > p->record &&
@@ -434,7 +456,7 @@ changes_skip(Feed *f, bool (*skip)(Lsn *position))
 static bool
 jumps_to(const Feed *f, Lsn needed)
 {
-	return f->pass.record == 0 || (needed > f->pass.record && !f->pass.entered && !f->initial);
+	return f->pass.record == 0 || (needed > f->pass.record && !is_within_write(&f->pass) && !f->initial);
 }
 
 static Status
@@ -465,14 +487,14 @@ finish_page(Feed *f)
 {
 	const Pass *p = &f->pass;
 	FeedPage *page = f->page;
-	Lsn delivered = p->entered ? p->write : p->record, needed = needed_position(f);
+	Lsn delivered = is_within_write(p) ? p->write : p->record, needed = needed_position(f);
 
 	history_reader_move(&f->reader, jumps_to(f, needed) ? needed : p->record);
 	page->initial |= f->initial && f->initial_revision != 0; /* also if it had no time for a key */
 	if (page->initial) {
 		page->fragment = f->initial;
 		page->revision = f->initial_revision;
-	} else if (p->entered) {
+	} else if (is_within_write(p)) {
 		page->fragment = f->last_revision == p->revision;
 		page->revision = shard_version(p->revision);
 	}

@@ -7,6 +7,7 @@
 #define STORAGE_CHANGES_INTERNAL_H
 
 #include "history/history_internal.h"
+#include "storage/chain.h"
 #include "storage/changes.h"
 
 #define NO_POSITION UINT64_MAX
@@ -174,8 +175,9 @@ typedef struct Pass {
 	Lsn record;           /* 0: it has not begun */
 	uint64_t time_before; /* log time before that record */
 	bool located;         /* else `record` may be any cursor, and the time is not known */
-	bool entered;         /* the rest is valid */
-	uint64_t time;        /* of the record */
+	ChainSpan chain; /* the last record that it has entered belongs to this chain, which has taken effect */
+	bool entered;    /* the rest is valid */
+	uint64_t time;   /* of the record */
 	Lsn record_end;
 	bool expired; /* the record's expiry is reported */
 	uint32_t op;  /* the next operation, and where it begins in the body */

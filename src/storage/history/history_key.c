@@ -30,7 +30,7 @@ place_of(const Snapshot *s, Lsn version, KeyEvent *event)
 		return ST_OK;
 	KV_TRY(history_locate(s, version + 1, &place));
 	event->time = place.time;
-	event->distance = place.revision != 0 ? (uint16_t) (version - place.revision) : 0;
+	event->distance = place.revision != 0 ? (uint32_t) (version - place.revision) : 0;
 	return ST_OK;
 }
 

@@ -9,6 +9,7 @@
 
 #include "common/process_local.h"
 #include "ipc/logclock.h"
+#include "storage/chain.h"
 #include "storage/kvstore.h"
 #include "storage/lease_format.h"
 #include "storage/op.h"
@@ -133,7 +134,7 @@ insert_repeats(Repeater *r)
 static Status
 repeat(Repeater *r)
 {
-	Lsn applied = kvstore_applied();
+	Lsn applied = kvstore_taken();
 
 	forget_applied(r, applied);
 	if (r->read < applied)

@@ -4,6 +4,7 @@
  * Compaction worker only. A large value is written once, however many versions of its key have it. One that the tables
  * have already stays in its file.
  */
+#include "common/arena.h"
 #include "common/kv_assert.h"
 #include "ipc/epoch.h"
 #include "lsm_internal.h"
@@ -154,6 +155,15 @@ flush_tables(Iter *src, const RangeSet *ranges, Edit *e, uint64_t *bytes)
 	return fs_sync_dir(LSM_TABLES_DIR);
 }
 
+static void
+count_flush(uint64_t bytes)
+{
+	figure_add(&lsm_shared->flushes, 1);
+	figure_add(&lsm_shared->flush_bytes, bytes);
+	figure_add(&lsm_shared->level_in[0], bytes);
+	figure_add(&lsm_shared->level_written[0], bytes);
+}
+
 uint64_t
 ranges_applied_by(uint64_t oldest, uint64_t flushed)
 {
@@ -192,10 +202,82 @@ lsm_flush_ranges(Iter *src, const RangeDelete *list, uint32_t n, const LsmState 
 		writer_abandon(&e);
 	edit_free(&e);
 	KV_TRY(st);
-	figure_add(&lsm_shared->flushes, 1);
-	figure_add(&lsm_shared->flush_bytes, bytes);
-	figure_add(&lsm_shared->level_in[0], bytes);
-	figure_add(&lsm_shared->level_written[0], bytes);
+	count_flush(bytes);
 	*out = lsm_writer.current;
 	return ST_OK;
+}
+
+/* ---- several memtables in one edit */
+
+static struct {
+	Edit edit;
+	Arena keys; /* of its range deletions */
+} aside;
+
+static Status
+set_aside(const Edit *e, const RangeDelete *list, uint32_t n)
+{
+	for (uint32_t i = 0; i < n; i++) {
+		RangeDelete r = list[i];
+		uint8_t *keys = arena_alloc(&aside.keys, r.start.len + r.end.len);
+
+		if (keys == NULL)
+			return status_fail(ST_OUT_OF_MEMORY, "out of memory writing a memtable out");
+		r.start.data = memcpy(keys, r.start.data, r.start.len);
+		r.end.data = memcpy(keys + r.start.len, r.end.data, r.end.len);
+		KV_TRY(buf_append(&aside.edit.range_adds, &r, sizeof r));
+	}
+	KV_TRY(buf_append_slice(&aside.edit.adds, slice_buf(&e->adds)));
+	return buf_append_slice(&aside.edit.values, slice_buf(&e->values));
+}
+
+static void
+forget_aside(void)
+{
+	edit_free(&aside.edit);
+	arena_free(&aside.keys);
+}
+
+static Status
+install_aside(const LsmState *state, uint64_t oldest)
+{
+	aside.edit.has_state = true;
+	aside.edit.state = *state;
+	aside.edit.oldest = oldest;
+	KV_TRY(writer_install(&aside.edit));
+	forget_aside();
+	return ST_OK;
+}
+
+Status
+lsm_flush_aside(Iter *src, const RangeDelete *list, uint32_t n, const LsmState *state, uint64_t oldest,
+				Version **out)
+{
+	Edit e = { .oldest = oldest, .ranges_applied = ranges_applied_by(oldest, lsm_writer.current->flushed) };
+	const Edit before = aside.edit;
+	uint64_t bytes = 0;
+	Status st = flush_tables(src, NULL, &e, &bytes);
+
+	if (st == ST_OK)
+		st = set_aside(&e, list, n);
+	if (st == ST_OK && state != NULL)
+		st = install_aside(state, oldest);
+	if (st != ST_OK) {
+		aside.edit.adds.len = before.adds.len;
+		aside.edit.values.len = before.values.len;
+		aside.edit.range_adds.len = before.range_adds.len;
+		writer_abandon(&e);
+	}
+	edit_free(&e);
+	KV_TRY(st);
+	count_flush(bytes);
+	*out = lsm_writer.current;
+	return ST_OK;
+}
+
+void
+lsm_drop_aside(void)
+{
+	writer_abandon(&aside.edit);
+	forget_aside();
 }

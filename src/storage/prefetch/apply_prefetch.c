@@ -65,7 +65,7 @@ apply_note_progress(void)
 {
 	if (atomic_load_explicit(&kvs->apply_cold_ms, memory_order_relaxed) == 0)
 		return;
-	if (kvstore_applied() >= wal_commit() || atomic_load(&kvs->stalled))
+	if (kvstore_taken() >= wal_commit() || atomic_load(&kvs->stalled))
 		atomic_store(&kvs->apply_cold_ms, 0);
 	if (!wal_generation_open(wal_generation()))
 		procslot_wake(PROC_CONSENSUS); /* it may be delaying an acknowledgement (rule C15) */

@@ -136,6 +136,14 @@ is_checked(RangeCheck *c, Slice key, Slice end)
 		   (names.first.data != key.data && range_check_has(c, names.first, end.len > 0 ? names.last : end));
 }
 
+bool
+range_check_meets(RangeCheck *c, const Op *op)
+{
+	if (op->kind == OP_SHARD)
+		return !tail_step_is_harmless(op->value.data[0]);
+	return is_checked(c, op->key, op->kind == OP_DELETE_RANGE ? op->value : slice_of(NULL, 0));
+}
+
 Status
 range_check_conflict(RangeCheck *c, RangeConflict kind)
 {

@@ -7,6 +7,7 @@
  */
 #include "common/kv_assert.h"
 #include "common/process_local.h"
+#include "ipc/procslot.h"
 #include "port/clock.h"
 #include "port/park.h"
 #include "wal_internal.h"
@@ -80,4 +81,34 @@ wal_close_gate(int limit_ms, int *stuck_slot)
 	 */
 	KV_ASSERT(wal_inserted() == wal_reserved());
 	return true;
+}
+
+static int
+holder_in(uint64_t hold, uint32_t generation)
+{
+	return hold != 0 && hold >> 32 == generation ? (int) (uint32_t) hold : -1;
+}
+
+int
+wal_holder(void)
+{
+	return holder_in(atomic_load(&wal_sh->hold), wal_generation());
+}
+
+bool
+wal_hold(uint32_t generation, int from_slot)
+{
+	uint64_t hold = atomic_load(&wal_sh->hold);
+
+	return holder_in(hold, generation) == from_slot && wal_generation() == generation &&
+		   atomic_compare_exchange_strong(&wal_sh->hold, &hold, (uint64_t) generation << 32 | (uint32_t) my_slot_no);
+}
+
+void
+wal_release_hold(void)
+{
+	uint64_t hold = atomic_load(&wal_sh->hold);
+
+	if ((int) (uint32_t) hold == my_slot_no)
+		atomic_compare_exchange_strong(&wal_sh->hold, &hold, 0);
 }

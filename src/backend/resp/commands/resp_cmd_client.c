@@ -138,7 +138,7 @@ put_line(const ConnectionView *v, const RespCard *c, const Client *own, const Re
 	bool newer = own == NULL || !resp_as_7_0();
 
 	KV_TRY(buf_printf(b, "id=%llu addr=%s", (unsigned long long) a->id, a->address));
-	KV_TRY(put_word(b, "name", a->text[ACTIVITY_NAME]));
+	KV_TRY(put_word(b, "name", a->name));
 	KV_TRY(buf_printf(b, " laddr=%s fd=%d age=%llu idle=%llu", a->local_address, a->fd,
 					  (unsigned long long) v->age_ms / 1000, (unsigned long long) v->idle_ms / 1000));
 	KV_TRY(put_state(c, b));

@@ -6,6 +6,7 @@
 #include "backend/collection.h"
 #include "backend/deletion.h"
 #include "backend/flush.h"
+#include "backend/work.h"
 #include "cluster/resp_databases.h"
 #include "common/integer.h"
 #include "resp_answer.h"
@@ -17,6 +18,7 @@ typedef struct Names {
 	Buf bytes;
 	size_t at; /* of the next one */
 	uint32_t n;
+	Buf last; /* the walk has paused after this key */
 } Names;
 
 /* ScanVisit */
@@ -26,8 +28,7 @@ add_name(Client *c, void *arg, const Entry *e, bool *stop)
 	Names *names = arg;
 	uint32_t len = (uint32_t) e->key.len;
 
-	(void) c;
-	if (++names->n > KV_BATCH_OPS_MAX / 2)
+	if (++names->n > KV_BATCH_OPS_MAX / 2 && !txn_may_be_large(c->txn))
 		return status_fail(ST_BATCH_TOO_LARGE, "databases of more than %d keys cannot be exchanged",
 						   KV_BATCH_OPS_MAX / 2);
 	*stop = false;
@@ -43,10 +44,16 @@ collect(RespClient *k, int database, Names *names)
 	KeyRange range = resp_all_of(database);
 	ScanEnd end;
 
-	KV_TRY(op_scan(&k->client, &range, false, true, add_name, names, &end));
-	if (end == SCAN_PAUSED)
-		return status_fail(ST_BUSY, "walking through database %d takes too long", database);
-	return ST_OK;
+	for (;;) {
+		KV_TRY(op_scan(&k->client, &range, false, true, add_name, names, &end));
+		KV_TRY(work_hold(WORK_RESULT, names->bytes.len));
+		if (end != SCAN_PAUSED)
+			return ST_OK;
+		KV_TRY(buf_set(&names->last, slice_buf(&k->client.key)));
+		range.from = slice_buf(&names->last);
+		range.after_from = true;
+		KV_TRY(work_go_on(&k->client, WORK_STEP));
+	}
 }
 
 /* The next key without its keyspace, a byte of which is before it; empty at the end. */
@@ -153,6 +160,8 @@ cmd_swapdb(RespClient *k, const RespRequest *r)
 			k->txn, (BulkDeletion){ .kind = DELETES_BY_SWAP, .database = (int) a, .other = (int) b });
 	buf_free(&in_a.bytes);
 	buf_free(&in_b.bytes);
+	buf_free(&in_a.last);
+	buf_free(&in_b.last);
 	return st == ST_OK ? resp_ok(k) : st;
 }
 

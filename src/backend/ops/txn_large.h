@@ -1,0 +1,64 @@
+/*
+ * txn_large.h - transactions that do not fit into one record, and become a chain (storage/chain.h).
+ *
+ * Such a transaction runs for seconds, so on a busy queue it would always meet a conflict, and then a time limit.
+ * txn_growth.c notices early that it grows, makes the other writers of its keys wait, and gives it time while it makes
+ * progress. txn_chain.c checks what it has read, and writes it.
+ */
+#ifndef BACKEND_TXN_LARGE_H
+#define BACKEND_TXN_LARGE_H
+
+#include "backend/txn.h"
+#include "common/hash_set.h"
+#include "txn_ranges.h"
+
+/* What the attempts of one request have in common. */
+typedef struct LargeRuns {
+	RangeRuns *ranges;
+	uint64_t began_ns;
+	int timeout_ms;
+	bool has_grown;  /* an attempt was large */
+	RangeCheck read; /* a few ranges that contain all keys which they have read */
+	Buf scratch;
+	/* Attempts run `lead_ms` in the future (rule V8). The last one ran as of the log time `at_ms`; 0: as of now. */
+	uint64_t at_ms, lead_ms;
+} LargeRuns;
+
+/* One attempt. */
+typedef struct TxnLarge {
+	LargeRuns *runs; /* NULL: the transaction may not become a chain */
+	bool is_chain;
+	bool has_grown;      /* it has the turn for its keys */
+	bool starts_again;   /* it could not get that turn, or has met a conflict already */
+	size_t parts;        /* that it has written */
+	size_t touched;      /* bytes of the values whose deadlines it has changed */
+	size_t keys_looked;  /* it had so many keys when it last looked for conflicts */
+	size_t keys_covered; /* LargeRuns.read has so many keys of Txn.keys */
+	size_t progress;     /* so many keys and parts it had at progress_ns */
+	uint64_t progress_ns;
+	/* The hashes of keys that it wanted to delete, and that were absent. They are not in Txn.keys. */
+	HashSet absent;
+	size_t
+		misses;  /* deletions that found no key. While they are few, `absent` is not worth a second lookup */
+	Lsn checked; /* the log below has no conflict; 0: the check begins at the view */
+} TxnLarge;
+
+/* ---- txn_growth.c */
+
+/* Outside a read: make the writers of all that it has read wait, and wait for the writes that are under way. */
+KV_CHECK Status growth_hold_writers(Txn *t);
+/* Now and then after the body: they continue to wait. */
+void growth_keep_turn(const LargeRuns *runs);
+/* At the end of the request. */
+void growth_end(LargeRuns *runs);
+
+/* ---- txn_chain.c */
+
+/* After the body. `ops` is the result of record_number_ops(). Parts are not considered. */
+bool txn_needs_chain(const Txn *t, uint32_t ops);
+/* Search the applied log for writes of what it has read. CONDITION_FAILED: there is one. */
+KV_CHECK Status txn_check_log(Txn *t);
+/* REQUIRES txn_stage(). Write the chain, and wait for it. CONDITION_FAILED: the body has to run again. */
+KV_CHECK Status txn_write_chain(Txn *t, uint64_t *version);
+
+#endif

@@ -1,0 +1,21 @@
+/*
+ * hash_set.h - a set of 64-bit hashes, for callers that would need too much memory for the keys themselves.
+ */
+#ifndef COMMON_HASH_SET_H
+#define COMMON_HASH_SET_H
+
+#include "common/bytes.h"
+
+/* All zeros are an empty set. */
+typedef struct HashSet {
+	uint64_t *place;
+	size_t places, n;
+} HashSet;
+
+/* OUT_OF_MEMORY. */
+KV_CHECK Status hash_set_add(HashSet *set, Slice key);
+/* It is also true for another key with the same hash. */
+bool hash_set_has(const HashSet *set, Slice key);
+void hash_set_free(HashSet *set);
+
+#endif

@@ -1,0 +1,129 @@
+/*
+ * chain_apply.c - keeps the entries of a chain apart until it is complete, and then shows all of them at once.
+ *
+ * apply.c takes the records as they are committed, so that the ring can be reused. But `applied` stays before the
+ * chain, and its entries go into memtables that have nothing else. So they can still be dropped (rules V1 to V3).
+ * The holder of APPLY runs this.
+ */
+#include "common/integer.h"
+#include "common/kv_assert.h"
+#include "ipc/lwlock.h"
+#include "ipc/procslot.h"
+#include "kvstore_internal.h"
+#include "port/launcher_link.h"
+
+#define FLUSH_LOOK_US 1000
+
+Lsn
+kvstore_taken(void)
+{
+	Lsn taken = atomic_load_explicit(&kvs->chain.taken, memory_order_acquire);
+
+	return max_u64(taken, kvstore_applied());
+}
+
+Status
+chain_open(ChainSpan span)
+{
+	ChainShared *c = &kvs->chain;
+
+	KV_ASSERT(c->stage == CHAIN_NONE && span.start == kvstore_applied());
+	KV_TRY(superversion_freeze());
+	c->span = span;
+	c->changes = 0;
+	c->has_spilled = false;
+	c->is_void = false;
+	c->stage = CHAIN_OPEN;
+	return ST_OK;
+}
+
+/* Whoever has counted keys during the chain has seen its writes counted, but not their effect. So they count again. */
+static void
+count_writes_again(const ChainShared *c)
+{
+	for (int space = KEYSPACE_USER; space <= KEYSPACE_LAST; space++)
+		if (atomic_load(&kvs->space_writes[space].last) >= c->span.start)
+			atomic_fetch_add(&kvs->space_writes[space].count, c->changes);
+	launcher_count_changes(c->changes);
+}
+
+static void
+publish(ChainShared *c)
+{
+	atomic_fetch_add(c->is_void ? &c->voided : &c->completed, 1);
+	apply_set_moment(c->span.end, c->time, c->revision);
+	if (!c->is_void)
+		count_writes_again(c);
+	c->stage = CHAIN_NONE;
+}
+
+Status
+chain_await_flush(void)
+{
+	if (kvs->chain.stage == CHAIN_ENDED && superversion_freeze() == ST_OK)
+		kvs->chain.stage = CHAIN_FLUSHING;
+	return ST_BUSY;
+}
+
+Status
+chain_end(Lsn at)
+{
+	ChainShared *c = &kvs->chain;
+
+	KV_ASSERT(c->stage == CHAIN_OPEN);
+	if (at != c->span.end)
+		c->is_void = true;
+	c->span.end = at;
+	if (c->is_void || c->has_spilled) {
+		c->stage = CHAIN_ENDED;
+		return chain_await_flush();
+	}
+	publish(c);
+	return ST_OK;
+}
+
+void
+chain_flushed(void)
+{
+	lwlock_acquire(LWLOCK_APPLY, 0);
+	KV_ASSERT(kvs->chain.stage == CHAIN_FLUSHING);
+	publish(&kvs->chain);
+	wal_release_ring(kvstore_applied());
+	lwlock_release(LWLOCK_APPLY, 0);
+	procslot_wake(PROC_REPLAY);
+	commit_wake();
+}
+
+void
+chain_abandon_at_end(void)
+{
+	while (kvs->chain.stage != CHAIN_NONE) {
+		Status st;
+
+		lwlock_acquire(LWLOCK_APPLY, 0);
+		st = kvs->chain.stage == CHAIN_OPEN ? chain_end(kvstore_taken()) : chain_await_flush();
+		lwlock_release(LWLOCK_APPLY, 0);
+		KV_ASSERT(st == ST_BUSY);
+		procslot_sleep(procslot_prepare_sleep(), FLUSH_LOOK_US);
+	}
+}
+
+/* Each OP_CHAIN leaves an entry, which is dropped with the others if the chain is void. */
+Status
+chain_around(Lsn position, ChainSpan *out)
+{
+	Entry e;
+	Status st =
+		superversion_get(read_superversion(), slice_of(CHAIN_KEY, sizeof CHAIN_KEY - 1), position, &e);
+
+	*out = (ChainSpan){ 0 };
+	if (st != ST_OK)
+		return st == ST_NOT_FOUND ? ST_OK : st;
+	if (e.value.len != sizeof *out)
+		return status_fail(ST_CORRUPT,
+						   "the system key \"chain\" has %zu bytes instead of %zu: run kvd --check",
+						   e.value.len, sizeof *out);
+	if (position < chain_decode_span(e.value.data).end)
+		*out = chain_decode_span(e.value.data);
+	return ST_OK;
+}

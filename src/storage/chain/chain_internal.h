@@ -1,0 +1,55 @@
+/*
+ * chain_internal.h - the chain that is being applied or inserted, in shared memory.
+ */
+#ifndef STORAGE_CHAIN_INTERNAL_H
+#define STORAGE_CHAIN_INTERNAL_H
+
+#include <stdatomic.h>
+
+#include "storage/chain.h"
+#include "storage/submit.h"
+
+typedef enum ChainStage {
+	CHAIN_NONE,
+	CHAIN_OPEN,    /* its records go into memtables of their own */
+	CHAIN_ENDED,   /* it is complete or void, and its last memtable has to be frozen */
+	CHAIN_FLUSHING /* the compaction worker installs or drops its entries, and then moves `applied` */
+} ChainStage;
+
+typedef struct ChainShared {
+	/* The holder of APPLY writes these. Anyone may read the atomic ones. */
+	_Atomic ChainStage stage;
+	_Atomic bool is_void;
+	_Atomic Lsn taken; /* kvstore_taken(), if it is beyond `applied` */
+	_Atomic uint64_t completed, voided;
+	ChainSpan span; /* from CHAIN_ENDED on, its end is where `applied` will move to */
+	uint64_t time;  /* the log time and the revision that will be published then */
+	Lsn revision;
+	uint64_t changes; /* of users' keys, so far */
+	bool has_spilled; /* it has filled a memtable */
+
+	/* The process that inserts a chain writes these. */
+	_Atomic uint64_t alive_ms; /* when it last ran, by the monotonic clock */
+	/* Positions with their generation. Between them the log has records of one chain, and not its last one. */
+	_Atomic uint64_t unseen_from, unseen_until;
+} ChainShared;
+
+/* ---- chain_apply.c. The first three REQUIRE APPLY, and that nothing waits for apply_publish(). */
+
+/* Before the first record. BUSY: no memtable is free. */
+KV_CHECK Status chain_open(ChainSpan span);
+/* The chain has no record from `at` on. BUSY: it takes effect, or is dropped, later. */
+KV_CHECK Status chain_end(Lsn at);
+/* After that BUSY, instead of applying a record. It always returns BUSY. */
+KV_CHECK Status chain_await_flush(void);
+/* Compaction worker: the chain's last memtable has left the superversion. */
+void chain_flushed(void);
+
+/* ---- chain_submit.c */
+
+/* kvstore_submit() for a Submission with a chain. After a failure, the records that it has inserted are void. */
+KV_CHECK Status chain_submit(const Submission *s, RecordId *out);
+/* WAL writer: end a chain whose writer has failed or does not run. dead_slot: one that has just ended, or -1. */
+void chain_supervise(int dead_slot);
+
+#endif

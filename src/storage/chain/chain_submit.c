@@ -1,0 +1,309 @@
+/*
+ * chain_submit.c - inserts the records of a chain one after the other, while other writers wait.
+ *
+ * A backend of the leader runs it. Holding the log only spares work: each record goes exactly where the last one ended,
+ * or not at all, and a chain that another record interrupts is void. So the WAL writer may take the log away from a
+ * writer that has died or stopped (rule V4).
+ */
+#include "common/config.h"
+#include "common/elog.h"
+#include "common/integer.h"
+#include "common/kv_assert.h"
+#include "ipc/logclock.h"
+#include "ipc/procslot.h"
+#include "ipc/scaled_bound.h"
+#include "ipc/stop_point.h"
+#include "kvstore_internal.h"
+#include "port/clock.h"
+#include "port/fs.h"
+
+/* Small records keep each step of apply short, and let heartbeats travel between them. */
+#define RECORD_OPS scaled_bound(8192)
+#define RECORD_WEIGHT ((size_t) 1 << 20)
+/* So much log may be inserted that apply has not read. The ring always has room for that, and for a further record. */
+#define AHEAD_BYTES (UINT64_C(2) * WAL_FLUSH_PIECE)
+#define LOOK_US 1000
+#define GENERATION_SHIFT 48
+
+typedef struct Writer {
+	const Submission *s;
+	const ChainCut *cut;
+	size_t records;
+	ChainSpan span;
+	uint64_t stamp;
+	Lsn at; /* the end of the last record that it has inserted; 0: none yet */
+	Buf body;
+} Writer;
+
+Status
+chain_plan_add(ChainPlan *plan, size_t bytes, size_t touched)
+{
+	ChainCut *last = plan->cuts.len > 0 ? (ChainCut *) (void *) (plan->cuts.data + plan->cuts.len) - 1 : NULL;
+	ChainCut next = { (last != NULL ? last->end : 0) + bytes, 1, bytes + touched };
+
+	if (last == NULL || last->ops >= RECORD_OPS || last->weight + next.weight > RECORD_WEIGHT)
+		return buf_append(&plan->cuts, &next, sizeof next);
+	*last = (ChainCut){ next.end, last->ops + 1, last->weight + next.weight };
+	return ST_OK;
+}
+
+/* ---- what reads need not wait for */
+
+static uint64_t
+with_generation(Lsn position, uint32_t generation)
+{
+	return (uint64_t) generation << GENERATION_SHIFT | position >> 3;
+}
+
+/* A writer that was stopped here for long must not lower what a later one has stored. */
+static void
+raise_position(_Atomic uint64_t *word, Lsn position, uint32_t generation)
+{
+	uint64_t old = atomic_load(word), next = with_generation(position, generation);
+
+	while ((old < next || old >> GENERATION_SHIFT != generation) && wal_generation() == generation &&
+		   !atomic_compare_exchange_weak(word, &old, next))
+		;
+}
+
+/* A writer raises `unseen_from` first. So a mixture of two chains is an empty range. */
+Lsn
+chain_visible_end(Lsn commit)
+{
+	uint64_t until = atomic_load(&kvs->chain.unseen_until), from = atomic_load(&kvs->chain.unseen_from);
+	uint64_t at = with_generation(commit, wal_generation());
+
+	if (commit > WAL_LSN_MAX || from >> GENERATION_SHIFT != until >> GENERATION_SHIFT || at <= from ||
+		at > until)
+		return commit;
+	return commit - ((at - from) << 3);
+}
+
+/* ---- waiting */
+
+static Status
+interrupted(void)
+{
+	return status_fail(ST_BUSY, "a large write was interrupted: nothing was changed, try again");
+}
+
+static Status
+check_gate(const Submission *s)
+{
+	if (wal_generation() != s->generation)
+		return status_fail(ST_NOT_LEADER, "the log is closed to new writes, or is in another term");
+	if (wal_out_of_space())
+		return status_fail(ST_NO_SPACE,
+						   "no disk space for the log: nothing was changed, free some and try again");
+	return ST_OK;
+}
+
+/* Help to sync and to apply until `reached` gives at least this position. */
+static Status
+await_position(const Submission *s, Lsn (*reached)(void), Lsn position)
+{
+	for (uint64_t began_ms = clock_mono_ms();;) {
+		KV_TRY(check_gate(s));
+		if (wal_holder() != my_slot_no)
+			return interrupted();
+		kvs->chain.alive_ms = clock_mono_ms();
+		if (reached() >= position)
+			return ST_OK;
+		if (clock_mono_ms() > began_ms + (uint64_t) s->timeout_ms)
+			return status_fail(
+				ST_TIMEOUT,
+				"a large write has waited %d ms for the disk or for a majority: nothing was changed",
+				s->timeout_ms);
+		if (!commit_make_room())
+			procslot_sleep(procslot_prepare_sleep(), LOOK_US);
+	}
+}
+
+static Status
+hold_log(const Submission *s)
+{
+	for (uint64_t began_ms = clock_mono_ms(); clock_mono_ms() <= began_ms + (uint64_t) s->timeout_ms;) {
+		KV_TRY(check_gate(s));
+		if (wal_holder() < 0) {
+			kvs->chain.alive_ms = clock_mono_ms();
+			if (wal_hold(s->generation, -1))
+				return ST_OK;
+		}
+		procslot_sleep(procslot_prepare_sleep(), LOOK_US);
+	}
+	return status_fail(ST_TIMEOUT, "the write has waited %d ms for other large writes: nothing was changed",
+					   s->timeout_ms);
+}
+
+/* ---- inserting */
+
+static void
+announce_record(void)
+{
+	procslot_wake(PROC_WALWRITER);
+	if (!wal_alone())
+		procslot_wake(PROC_CONSENSUS);
+}
+
+/* This record also makes an unfinished chain void. If it is refused, chain_supervise() tries again. */
+static void
+insert_resumption(uint32_t generation)
+{
+	Buf body = { 0 };
+	Status st = chain_encode_op(&body, (ChainSpan){ 0 });
+	Slice op = slice_buf(&body);
+	Lsn start, end;
+
+	if (st == ST_OK)
+		st = wal_insert(generation, WAL_WRITE, 1, logclock_now(), &op, 1, &start, &end);
+	if (st == ST_OK)
+		announce_record();
+	else
+		elog(LOG_LEVEL_DEBUG, "cannot log the end of a large write: %s", status_detail());
+	buf_free(&body);
+}
+
+/* A note has the last record to itself, so there is always room for it. */
+static Slice
+operations_of(const Writer *w, size_t i, uint32_t *count)
+{
+	size_t from = i > 0 ? w->cut[i - 1].end : 0;
+
+	*count = from == w->s->body.len ? 1 : w->cut[i].ops;
+	return from == w->s->body.len ? w->s->note : slice_of(w->s->body.data + from, w->cut[i].end - from);
+}
+
+static uint64_t
+size_in_log(const Writer *w)
+{
+	uint64_t size = 0;
+	uint32_t count;
+
+	for (size_t i = 0; i < w->records; i++)
+		size += wal_record_size(CHAIN_OP_SIZE + operations_of(w, i, &count).len);
+	return size;
+}
+
+/* CONDITION_FAILED: the log does not end at `at`. */
+static Status
+insert_record(Writer *w, size_t i, Lsn at)
+{
+	WalPrepared record;
+	uint32_t count;
+	Lsn start;
+
+	buf_clear(&w->body);
+	KV_TRY(chain_encode_op(&w->body, w->span));
+	KV_TRY(buf_append_slice(&w->body, operations_of(w, i, &count)));
+	op_header_join_group(w->body.data + CHAIN_OP_SIZE);
+	KV_TRY(wal_prepare(slice_buf(&w->body), count + 1, w->s->fence, &record));
+	KV_TRY(wal_insert_at(w->s->generation, at, &record, w->stamp, &start, &w->at));
+	if (w->at != w->span.end) {
+		raise_position(&kvs->chain.unseen_from, w->span.start, w->s->generation);
+		raise_position(&kvs->chain.unseen_until, w->at, w->s->generation);
+	}
+	announce_record();
+	return ST_OK;
+}
+
+/* Rule V5. A writer that looked just before the log was held may still insert one record. */
+static Status
+insert_first(Writer *w)
+{
+	Status st;
+
+	do {
+		KV_TRY(await_position(w->s, kvstore_taken, wal_reserved()));
+		if (kvs->chain.stage == CHAIN_OPEN) /* its writer has failed */
+			insert_resumption(w->s->generation);
+		w->span.start = wal_reserved();
+		w->span.end = w->span.start + size_in_log(w);
+		KV_TRY(await_position(w->s, kvstore_applied, w->span.start));
+		KV_TRY(w->s->chain->check(w->s->chain->arg, &w->stamp));
+		st = insert_record(w, 0, w->span.start);
+	} while (st == ST_CONDITION_FAILED);
+	return st;
+}
+
+static Status
+insert_all(Writer *w)
+{
+	KV_TRY(insert_first(w));
+	for (size_t i = 1; i < w->records; i++) {
+		Status st;
+
+		stop_point(i + 1 < w->records ? "chain" : "chain_end");
+		KV_TRY(await_position(w->s, kvstore_taken, w->at - min_u64(w->at, AHEAD_BYTES)));
+		st = insert_record(w, i, w->at);
+		KV_TRY(st == ST_CONDITION_FAILED ? interrupted() : st);
+	}
+	KV_ASSERT(w->at == w->span.end);
+	return ST_OK;
+}
+
+/* The chain's log stays until all of its tables are written. Deletions may use all of disk_reserve for that. */
+static Status
+check_space(const Writer *w, size_t cuts)
+{
+	Lsn flushed = atomic_load(&kvs->flushed);
+	uint64_t needed = size_in_log(w) + kvstore_taken() - flushed, left;
+
+	for (size_t i = 0; i < cuts; i++)
+		needed += w->cut[i].weight;
+	needed += w->s->class == SUBMIT_NORMAL ? (uint64_t) config.disk_reserve / 2 : 0;
+	KV_TRY(fs_free_space(".", &left));
+	if (left >= needed)
+		return ST_OK;
+	atomic_fetch_add(&kvs->refused, 1);
+	return status_fail(
+		ST_NO_SPACE,
+		"this write needs %llu MB on the data directory's file system, and %llu MB are free: nothing "
+		"was changed. Free space there, or change fewer keys at a time",
+		(unsigned long long) (needed >> 20) + 1, (unsigned long long) (left >> 20));
+}
+
+Status
+chain_submit(const Submission *s, RecordId *out)
+{
+	size_t cuts = s->chain->cuts.len / sizeof(ChainCut);
+	Writer w = { s, (const ChainCut *) (const void *) s->chain->cuts.data,
+				 .records = cuts + (s->note.len > 0) };
+	char why[STATUS_DETAIL_MAX];
+	uint64_t term = wal_term();
+	Status st;
+
+	KV_ASSERT(cuts > 0 && w.cut[cuts - 1].end == s->body.len && !s->no_sleep);
+	KV_TRY(check_space(&w, cuts));
+	KV_TRY(s->chain->prepare(s->chain->arg));
+	KV_TRY(hold_log(s));
+	st = insert_all(&w);
+	memcpy(why, status_detail(), strlen(status_detail()) + 1);
+	if (w.at != 0 && wal_holder() == my_slot_no)
+		insert_resumption(s->generation);
+	wal_release_hold();
+	buf_free(&w.body);
+	if (st != ST_OK)
+		return status_fail(st, "%s", why);
+	*out = (RecordId){ w.span.start, w.span.end, term, s->generation };
+	return ST_OK;
+}
+
+void
+chain_supervise(int dead_slot)
+{
+	uint32_t generation = wal_generation();
+	int holder = wal_holder();
+
+	if (holder < 0 && (kvs->chain.stage != CHAIN_OPEN || kvstore_taken() != wal_reserved()))
+		return;
+	if (holder >= 0 && holder != dead_slot &&
+		clock_mono_ms() < kvs->chain.alive_ms + (uint64_t) config.stuck_timeout)
+		return;
+	if (!wal_generation_open(generation) || !wal_hold(generation, holder))
+		return;
+	if (holder >= 0)
+		elog(LOG_LEVEL_WARNING, "a process has %s during a large write: other writes continue",
+			 holder == dead_slot ? "ended" : "stopped for longer than stuck_timeout");
+	insert_resumption(generation);
+	wal_release_hold();
+}
