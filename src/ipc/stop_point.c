@@ -13,6 +13,19 @@
 
 const char *stop_point_dir;
 
+/* The test may have removed the file again, and then does not ask. */
+static void
+tell_pid(const char *held)
+{
+	char pid[24];
+	int fd, len = snprintf(pid, sizeof pid, "%ld\n", (long) child_self());
+
+	if (fs_open(held, FS_WRITE, &fd) != ST_OK)
+		return;
+	(void) !fs_pwrite(fd, pid, (size_t) len, 0);
+	(void) !fs_close(fd);
+}
+
 void
 stop_point_wait(const char *name)
 {
@@ -24,6 +37,7 @@ stop_point_wait(const char *name)
 	snprintf(held, sizeof held, "%s.held", armed);
 	if (!fs_is_file(armed) || fs_rename(armed, held) != ST_OK)
 		return; /* not armed, or no longer */
+	tell_pid(held);
 	while (fs_is_file(held))
 		child_poll(NULL, NULL, 0, LOOK_MS);
 }

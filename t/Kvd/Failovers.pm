@@ -36,7 +36,8 @@ my @SETTINGS = (pool_backends => 7, wal_keep => '64MB'); # the defaults on a mac
 sub start
 {
 	my ($class, %o) = @_;
-	my $cluster = Kvd::Production->new(election => $o{election}, steady => 1, settings => {@SETTINGS});
+	my $cluster = Kvd::Production->new(election => $o{election}, steady => 1,
+		settings => { @SETTINGS, %{ $o{settings} // {} } });
 	my $self = bless { cluster => $cluster, map { ($_ => $cluster->node('n3')) } qw(survivor entry) }, $class;
 	$self->{entry} = new_front($cluster) if $o{sharded};
 	$self->{links} = Kvd::Shards::links($self->nodes);

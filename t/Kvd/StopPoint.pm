@@ -19,7 +19,7 @@ Kvd::StopPoint - holds a process of the server at a named place
 C<new(NAME, PID)> arms a point for one process, which stops the next time that it comes there. With the PID
 C<any>, it is the first process that does. F<src/test/README.md>
 lists the names. C<is_held> tells whether it has stopped, and C<wait_held> waits for that. C<release> lets it go on,
-or disarms the point. C<advance> lets it go on until it comes to the same point again.
+or disarms the point. C<advance> lets it go on until it comes to the same point again. C<pid> says who is held.
 
 =cut
 
@@ -44,6 +44,13 @@ sub wait_held
 	my ($self) = @_;
 	poll_until(sub { $self->is_held }, 60, $self->{what});
 	return $self;
+}
+
+sub pid
+{
+	my ($self) = @_;
+	poll_until(sub { -s "$self->{path}.held" }, 60, $self->{what});
+	return slurp("$self->{path}.held") + 0;
 }
 
 # The server renames the first file to the second, so this order misses neither.

@@ -7,6 +7,8 @@
 #include <stdlib.h>
 
 #include "backend/notes.h"
+#include "common/kv_assert.h"
+#include "ipc/stop_point.h"
 #include "op_wait.h"
 #include "ops_internal.h"
 #include "storage/level.h"
@@ -125,7 +127,7 @@ begin_note(Notes *n, bool is_alone)
 }
 
 static Status
-insert_unknown(Notes *n, uint32_t until)
+insert_alone(Notes *n, const NoteEntry *e, RecordId *out)
 {
 	Submission s = { .count = 1,
 					 .generation = wal_generation(),
@@ -133,15 +135,29 @@ insert_unknown(Notes *n, uint32_t until)
 					 .timeout_ms = UNKNOWN_WAIT_MS,
 					 .no_sleep = my_client->pooled };
 
-	if (until <= n->unknown_until)
-		return ST_OK;
 	KV_TRY(begin_note(n, true));
-	KV_TRY(note_put_entry(&n->op, &(NoteEntry){ .kind = NOTE_UNKNOWN, .end = until }));
+	KV_TRY(note_put_entry(&n->op, e));
 	note_op_end(&n->op);
 	s.body = slice_buf(&n->op);
-	KV_TRY(kvstore_submit(&s, &n->unknown));
-	kvstore_leave(&n->unknown);
+	KV_TRY(kvstore_submit(&s, out));
+	kvstore_leave(out);
 	buf_clear(&n->earlier);
+	return ST_OK;
+}
+
+static Status
+cannot_send_on(void)
+{
+	notes_give_up();
+	return status_fail(ST_CLOSED, "this node could not note that it sends a write to another shard");
+}
+
+static Status
+insert_unknown(Notes *n, uint32_t until)
+{
+	if (until <= n->unknown_until)
+		return ST_OK;
+	KV_TRY(insert_alone(n, &(NoteEntry){ .kind = NOTE_UNKNOWN, .end = until }, &n->unknown));
 	n->unknown_until = until;
 	return ST_OK;
 }
@@ -163,8 +179,30 @@ notes_before_sending_on(size_t end)
 		st = kvstore_await(&n->unknown, ACK_QUORUM, kvstore_deadline(UNKNOWN_WAIT_MS));
 	if (st == ST_OK && kvstore_settled(&n->unknown, &st) && st == ST_OK)
 		return ST_OK;
-	notes_give_up();
-	return status_fail(ST_CLOSED, "this node could not note that it sends a write to another shard");
+	return cannot_send_on();
+}
+
+bool
+notes_say_unknown(void)
+{
+	return my_client->notes->unknown_until >= place_in_pipeline(my_client->notes, my_client->in_at);
+}
+
+Status
+notes_commit_in_place_of_answer(Slice bytes)
+{
+	Notes *n = my_client->notes;
+	const NoteEntry e = { NOTE_TRANSACTION, place_in_pipeline(n, my_client->in_at), .answers = bytes };
+	RecordId record;
+
+	KV_ASSERT(notes_are_on() && !my_client->pooled);
+	if (bytes.len > NOTE_ANSWER_MAX)
+		return notes_before_sending_on(my_client->in_at);
+	if (insert_alone(n, &e, &record) != ST_OK ||
+		kvstore_await(&record, ACK_QUORUM, kvstore_deadline(UNKNOWN_WAIT_MS)) != ST_OK)
+		return cannot_send_on();
+	stop_point("steps");
+	return ST_OK;
 }
 
 /* ---- the note of a client's record */

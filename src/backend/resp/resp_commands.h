@@ -116,6 +116,7 @@ typedef struct RespCommand {
 	X(acl) \
 	X(auth) \
 	X(batch) \
+	X(step) \
 	X(bitfield) \
 	X(bits) \
 	X(changes) \

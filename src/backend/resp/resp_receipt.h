@@ -30,10 +30,14 @@ KV_CHECK Status ticket_begin(Ticket *t);
 void ticket_end(Ticket *t);
 /* The ids that have ended are not used again. */
 void ticket_forget_ids(void);
+/* DENIED: the client may write no key, and so no receipt. */
+KV_CHECK Status receipt_check_user(void);
 
 /* These REQUIRE a transaction, and a ticket of TICKET_SIZE bytes. */
 /* Has this ticket, or a later one with its id, left a receipt? */
 KV_CHECK Status receipt_exists(Txn *t, Slice ticket, bool *exists);
+/* The answer in the receipt of exactly this ticket, which is empty if it was too large. NOT_FOUND. */
+KV_CHECK Status receipt_get(Txn *t, Slice ticket, Slice *answer);
 /* Store the answer of a try that has written. If the try is too late, the transaction fails. */
 KV_CHECK Status receipt_store(Txn *t, Slice ticket, Slice answer);
 /* Has the transaction with this ticket written here? If not, it never will. */

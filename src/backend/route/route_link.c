@@ -154,6 +154,7 @@ route_ask(Router *r, RoutePlace place, const RouteRequest *q, RouteAnswer *out)
 	if (st == ST_OK) {
 		i = relay_next(&l->relay, r->kind->relay);
 		out->elected = link_left_it_here(l, i);
+		out->doubt = i->doubt;
 		if (relay_has_answer(i))
 			out->bytes = relay_answer(&l->relay, i);
 		else if (!out->elected)

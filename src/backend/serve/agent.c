@@ -8,14 +8,19 @@
 #include "backend/activity.h"
 #include "backend/events.h"
 #include "backend/park.h"
+
 #include "client_life.h"
 #include "member.h"
+#include "storage/wait.h"
 
 typedef struct Agent {
 	PoolMember member;
+	Link all;
 	void (*run)(Client *agent, void *arg);
 	void *arg;
 } Agent;
+
+static Link agents = { &agents, &agents };
 
 /* MemberKind.run() */
 static void
@@ -31,6 +36,7 @@ run_agent(PoolMember *m)
 		member_wake_at(m, c->park.on == PARK_ITERATION ? loop_now_ns : c->park.until_ns);
 		return;
 	}
+	link_remove(&a->all);
 	member_remove(m);
 	free(a);
 }
@@ -50,6 +56,7 @@ agent_new(void (*run)(Client *agent, void *arg), void *arg)
 		client_switch(founder);
 		return NULL;
 	}
+	link_append(&agents, &a->all);
 	a->run = run;
 	a->arg = arg;
 	client_stand_in(-1, 0, founder->activity->address);
@@ -63,4 +70,11 @@ void
 agent_wake(Client *c)
 {
 	member_wake(c, 0);
+}
+
+void
+agents_note_lost_link(void)
+{
+	for (Link *at = agents.next; at != &agents; at = at->next)
+		member_wake(OWNER_OF(at, Agent, all)->member.client, WOKEN_ROLE);
 }

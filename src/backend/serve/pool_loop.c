@@ -3,6 +3,7 @@
  */
 #include <stdlib.h>
 
+#include "backend/agent.h"
 #include "backend/awake.h"
 #include "backend/counters.h"
 #include "backend/links.h"
@@ -246,7 +247,7 @@ start(int number)
 	pool_attach(number, loop.capacity);
 	loop.wakes = (EventSource){ on_wake, procslot_use_pipe(PROC_PIPE_POOL + number), 0 };
 	loop.arrivals = (EventSource){ on_arrival, pool_queue_fd(), 0 };
-	links_open(member_wake);
+	links_open(member_wake, agents_note_lost_link);
 	work_serve(-1);
 	slow_review_limit();
 	serve_changes_look();

@@ -13,5 +13,7 @@
 Client *agent_new(void (*run)(Client *agent, void *arg), void *arg);
 /* Have an agent, or a client that waits for one, run soon. */
 void agent_wake(Client *c);
+/* The other node forgets what agents have told it on a link. So all of them run with WOKEN_ROLE. */
+void agents_note_lost_link(void);
 
 #endif

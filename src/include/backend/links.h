@@ -8,8 +8,8 @@
 
 #include "backend/client.h"
 
-/* wake: has a client run that is parked on a link. */
-void links_open(void (*wake)(Client *c, unsigned woken));
+/* wake: has a client run that is parked on a link. lost: a link to another node has ended. */
+void links_open(void (*wake)(Client *c, unsigned woken), void (*lost)(void));
 /* Connect, borrow and send what has gathered. Returns when to call it again at the latest, or WAIT_FOREVER. */
 uint64_t links_tend(uint64_t now_ns);
 /* Certificates or the secret may have changed, so further requests take new links. */

@@ -97,6 +97,10 @@ void notes_request_continues(void);
  * first (rule N4). BUSY: the pooled client has parked. CLOSED: this node has given up.
  */
 KV_CHECK Status notes_before_sending_on(size_t end);
+/* Has that happened to the present request? */
+bool notes_say_unknown(void);
+/* The better way, for a client that may sleep: commit bytes by which a recall can find the present request's answer. */
+KV_CHECK Status notes_commit_in_place_of_answer(Slice bytes);
 
 /* ---- note_recall.c */
 

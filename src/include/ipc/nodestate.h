@@ -42,6 +42,8 @@ typedef struct NodeState {
 	_Atomic uint64_t term;
 	_Atomic uint64_t rest_from_ms;   /* monotonic: from then on a stopping node holds blocking pops; 0: never */
 	_Atomic uint32_t gate_open;      /* 1 after the gate opened in this term, 0 before it closes */
+	/* Monotonic: since then followers have to tell of their subscribers again. Backends write it, too. */
+	_Atomic uint64_t listeners_lost_ms;
 	/* written by any backend, by compare and swap: which failed handshakes were logged when (backend/encrypt.c) */
 	_Alignas(64) _Atomic uint64_t tls_refusals[NODESTATE_TLS_REFUSALS];
 	/* raised by any backend: the leader had applied so much when it answered a forwarded call (backend/calls) */

@@ -186,7 +186,7 @@ kv_history_free(kv_history_page *page)
 /* ---- COMPACT */
 
 static Status
-compact_shard(kv_client *c, uint32_t shard, uint64_t revision, uint64_t *floor)
+compact_shard(kv_client *c, uint16_t shard, uint64_t revision, uint64_t *floor)
 {
 	Call call = { .command = PROTO_COMPACT, .write = true, .deadline_at = 4, .shard = shard };
 
@@ -202,8 +202,8 @@ compact_shard(kv_client *c, uint32_t shard, uint64_t revision, uint64_t *floor)
 }
 
 /* The next shard of the map after this one; 0: there is none. A call may replace the map. */
-static uint32_t
-shard_after(const kv_client *c, uint32_t id)
+static uint16_t
+shard_after(const kv_client *c, uint16_t id)
 {
 	size_t n;
 	const ShardInfo *shards = shard_map_shards(&c->router->map, &n);
@@ -221,7 +221,7 @@ compact(kv_client *c, uint64_t revision, uint64_t *floor)
 		KV_TRY(route_ready(c, deadline_in(c->options.timeout_ms)));
 	if (revision != 0 || c->router == NULL)
 		return compact_shard(c, 0, revision, floor);
-	for (uint32_t id = shard_after(c, 0); id != 0; id = shard_after(c, id))
+	for (uint16_t id = shard_after(c, 0); id != 0; id = shard_after(c, id))
 		KV_TRY(compact_shard(c, id, 0, floor));
 	return ST_OK;
 }

@@ -11,6 +11,7 @@
 #include "ipc/nodestate.h"
 #include "ipc/procslot.h"
 #include "port/child.h"
+#include "port/clock.h"
 #include "storage/chain.h"
 #include "storage/kvstore.h"
 #include "storage/lease_repeat.h"
@@ -75,6 +76,7 @@ gate_open(void)
 {
 	if (cons.gate_open)
 		return;
+	atomic_store(&nodestate()->listeners_lost_ms, clock_mono_ms());
 	wal_open_gate();
 	cons.gate_open = true;
 	history_begin_turn(); /* in a new cluster, before any client writes */

@@ -214,8 +214,10 @@ void
 engine_apply_all(void)
 {
 	while (kvstore_applied() < wal_inserted())
-		if (!commit_work(wal_inserted()))
+		if (!commit_work(wal_inserted())) {
+			chain_supervise(-1);
 			procslot_sleep(procslot_prepare_sleep(), 1000);
+		}
 }
 
 void

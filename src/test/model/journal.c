@@ -73,8 +73,9 @@ journal_recover(Lsn end)
 {
 	int kept = world->nops;
 
-	while (kept > 0 && world->op[kept - 1].version >= end)
+	while (kept > 0 && (world->op[kept - 1].version >= end || world->op[kept - 1].chain_end > end))
 		kept--;
+	world->chains_cut += kept < world->nops && world->op[kept].version < end;
 	if (kept < world->nacked)
 		failed("lost: the operation at %llu was acknowledged, the log ends at %llu (%d of %d operations "
 			   "acknowledged)",

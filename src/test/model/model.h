@@ -66,6 +66,7 @@ typedef struct ModelOp {
 	uint64_t expected_version;
 	/* its place */
 	Lsn version;
+	Lsn chain_end;      /* it is void unless the log reaches so far; 0: it is in no chain */
 	uint64_t time_before; /* log time reached before its record */
 	uint64_t time;        /* and at it; 0: not known */
 	uint64_t acked_ns;    /* no earlier than its acknowledgement */
@@ -106,6 +107,7 @@ enum {
 	STEP_SCAN_DURING,
 	STEP_FULL_DISK,
 	STEP_SYSTEM,
+	STEP_CHAIN,
 	STEPS
 };
 
@@ -154,6 +156,7 @@ typedef struct World {
 	uint64_t refused, stopped, passed, harmless; /* io_faults.c, damage.c: how it ended */
 	uint64_t mallocs_failed;                     /* in the last child */
 	uint64_t ranges, ranges_refused;
+	uint64_t chains, chains_spilled, chains_cut;
 	uint64_t lost_unacked; /* operations that a power failure took, rightly */
 } World;
 

@@ -111,7 +111,7 @@ run_settings(uint64_t seed, Settings *s)
 		.value_small = ONE_OF(&g, 10, 100, 300),
 		.value_large = ONE_OF(&g, 1024, 5000, VALUE_MAX_LEN),
 		.large_of_100 = ONE_OF(&g, 0, 5, 30),
-		.weight = { 60, 10, 10, 3, 6, 1, 4, 3, 2, 2, 3, 1, 3, 2 },
+		.weight = { 60, 10, 10, 3, 6, 1, 4, 3, 2, 2, 3, 1, 3, 2, 2 },
 	};
 	/* Swarm: each seed does some things often and others never. */
 	for (int i = 1; i < STEPS; i++)
@@ -338,7 +338,9 @@ report(const char *what, uint64_t first, uint64_t seeds, double began)
 		(unsigned long long) w->compactions, (unsigned long long) w->moves);
 	for (int i = 0; i < LSM_LEVELS; i++)
 		printf(" %llu", (unsigned long long) w->levels_used[i]);
-	printf("\n");
+	printf("\n    %llu chains, %llu of them larger than a memtable; %llu cut off in the middle\n",
+		   (unsigned long long) w->chains, (unsigned long long) w->chains_spilled,
+		   (unsigned long long) w->chains_cut);
 }
 
 static int

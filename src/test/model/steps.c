@@ -8,8 +8,10 @@
 #include "ipc/procslot.h"
 #include "model.h"
 #include "port/fs.h"
+#include "storage/chain.h"
 #include "storage/session.h"
 
+#define FILLER_BYTES 30000 /* four of them fill the smallest memtable */
 #define SYSTEM_BODY 3000 /* some go to value files */
 #define ROOM_MOST 400000 /* bytes: as much as a small tree has */
 
@@ -247,6 +249,87 @@ step_write(Prng *g)
 	world->records++;
 }
 
+/* ChainPlan.prepare() */
+static Status
+prepare_chain(void *unused)
+{
+	(void) unused;
+	return ST_OK;
+}
+
+/* ChainPlan.check() */
+static Status
+stamp_chain(void *first_op, uint64_t *stamp)
+{
+	*stamp = ((const ModelOp *) first_op)->time;
+	return ST_OK;
+}
+
+/* Each operation gets a record of its own. With a filler beside it, the chain may be larger than a memtable. */
+static void
+encode_chain(ModelOp *op, int n, bool fills, Buf *body, ChainPlan *plan)
+{
+	static const uint8_t zeros[FILLER_BYTES];
+	const Op filler = { .kind = OP_PUT, .flags = OP_GROUPED, .key = slice_of("\0filler", 7),
+						.value = slice_of(zeros, fills ? sizeof zeros : 0) };
+	uint64_t now = logclock_now();
+	Lsn at = wal_inserted();
+
+	for (int i = 0; i < n; i++) {
+		size_t before = body->len;
+
+		op[i].version = at + 1;
+		op[i].time = now > model.time ? now : model.time;
+		encode(body, &op[i]);
+		MUST(op_encode(body, &filler));
+		MUST(buf_append(&plan->cuts, &(ChainCut){ body->len, 2, 0 }, sizeof(ChainCut)));
+		at += wal_record_size(CHAIN_OP_SIZE + body->len - before);
+	}
+	for (int i = 0; i < n; i++)
+		op[i].chain_end = at;
+}
+
+static void
+step_chain(Prng *g)
+{
+	ModelOp ops[BATCH_OPS_MAX], *op;
+	int n = 1 + (int) prng_below(g, BATCH_OPS_MAX);
+	ChainPlan plan = { .prepare = prepare_chain, .check = stamp_chain };
+	Buf body = { 0 };
+	/* The first record changes this word, so the second one is refused. */
+	const WalFence fence = { prng_below(g, 4) == 0 ? &kvs->chain.unseen_until : NULL, kvs->chain.unseen_until };
+	Submission s = { { 0 }, 2 * (uint32_t) n, wal_generation(), fence, .timeout_ms = 1000, .chain = &plan };
+
+	RecordId record;
+	Status st;
+
+	for (int i = 0; i < n; i++) {
+		ops[i] = draw_op(g);
+		ops[i].flags |= i > 0 ? OP_GROUPED : 0;
+	}
+	malloc_pause(true);
+	admit_ranges(ops, n);
+	plan.arg = op = journal_add(ops, n, wal_inserted());
+	encode_chain(op, n, world->set.memtable_size < (uint32_t) n * FILLER_BYTES, &body, &plan);
+	malloc_pause(false);
+	s.body = slice_buf(&body);
+	st = kvstore_submit(&s, &record);
+	buf_free(&body);
+	buf_free(&plan.cuts);
+	world->chains_cut += st != ST_OK;
+	if (st != ST_OK && !ordered(st) && (st != ST_WRONG_SHARD || fence.word == NULL))
+		failed("chain: %s (%s)", status_name(st), status_detail());
+	if (st == ST_OK)
+		(void) model_apply(&model, op, n);
+	else
+		journal_undo(n);
+	engine_apply_all();
+	model.time = kvstore_applied_time();
+	journal_acked();
+	world->chains++;
+	world->chains_spilled += kvs->chain.has_spilled;
+}
+
 static void
 advance_time(Prng *g)
 {
@@ -401,6 +484,9 @@ step(Prng *g, int kind)
 		break;
 	case STEP_SYSTEM:
 		write_for_system(g);
+		break;
+	case STEP_CHAIN:
+		step_chain(g);
 		break;
 	case STEP_FULL_DISK:
 		work_without_space(g);

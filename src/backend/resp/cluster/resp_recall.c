@@ -10,6 +10,7 @@
 #include "resp_forward.h"
 #include "resp_length.h"
 #include "resp_shards.h"
+#include "resp_steps.h"
 
 typedef struct Recalled {
 	size_t end;     /* of the request, in the input */
@@ -110,6 +111,11 @@ take_entry(void *recall, const NoteEntry *e, const WriteOutcome *outcome)
 		return ST_OK;
 	KV_TRY(e->kind == NOTE_WRITE || e->kind == NOTE_WRITE_APART ? resp_answer_recalled(r->k, outcome)
 																: buf_append_slice(out, answers));
+	if (steps_are_in(answers)) {
+		all[count - 1].at = mark;
+		all[count - 1].len = answers.len;
+		return ST_OK;
+	}
 	KV_TRY(assign_answers(r, mark, count));
 	all[count - 1].messages_len = messages.len;
 	return buf_append_slice(out, messages);
@@ -132,10 +138,28 @@ answer_without_note(RespClient *k, const Recalled *one, bool is_queued, const ch
 	return resp_put_error(out, st, failure != NULL ? failure : status_detail());
 }
 
+/* A call without an answer has done nothing, and is repeated. That is right for a pop that has found nothing. */
+static Status
+answer_from_steps(RespClient *k, const Recalled *one, Slice steps)
+{
+	Buf *out = &k->client.out;
+	size_t mark = out->len;
+
+	if (steps_recall(k, steps) != ST_OK) {
+		my_client->notes->lacks_outcomes = true;
+		return resp_put_error(out, ST_OUTCOME_UNKNOWN, status_detail());
+	}
+	if (k->called && (one->flags & RESP_BLOCKS) != 0 && out->data[mark] == '+')
+		out->len = mark;
+	return ST_OK;
+}
+
 /* The old leader may have failed before all shards had the messages of a transaction. */
 static Status
 answer_from_note(RespClient *k, const Recalled *one, Slice found)
 {
+	if (steps_are_in(slice_of(found.data + one->at, one->len)))
+		return answer_from_steps(k, one, slice_of(found.data + one->at, one->len));
 	KV_TRY(buf_set(&k->for_shards, slice_of(found.data + one->at + one->len, one->messages_len)));
 	if (one->messages_len == 0 || resp_tell_other_shards(k) == ST_OK)
 		return buf_append(&k->client.out, found.data + one->at, one->len);

@@ -15,6 +15,7 @@
 #include "resp_shards.h"
 #include "resp_span_state.h"
 #include "resp_split_state.h"
+#include "resp_steps.h"
 
 /* While more answers than this wait for earlier ones, only the shards of the next command are asked. */
 #define EARLY_BYTES ((size_t) 1 << 20)
@@ -402,7 +403,7 @@ run_round(RespClient *k)
 	how.timeout_ms = s->round_ms;
 	how.recall_ms = s->round_ms > RESP_TELL_RECALL_MS ? s->round_ms : RESP_TELL_RECALL_MS;
 	how.write = how.once = s->round_writes;
-	KV_TRY(route_ask_all(&k->router, &how));
+	KV_TRY(steps_ask_all(k, &how, s->kind != SPLIT_MESSAGES || resp_is_plain(k)));
 	for (const RouteQuestion *q = NULL; (q = route_next_question(&k->router, q)) != NULL;)
 		KV_TRY(take_question(k, q, &round));
 	close_round(k, &round);

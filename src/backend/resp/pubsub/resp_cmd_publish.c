@@ -12,6 +12,7 @@
 #include "resp_commands.h"
 #include "resp_events.h"
 #include "cluster/resp_shards.h"
+#include "resp_listeners.h"
 #include "resp_receipt.h"
 
 /* The last two arguments are the channel and the message. */
@@ -36,14 +37,18 @@ count_steps(void *client, size_t steps)
 
 /* The patterns are those of other clients, so only its time limits the publisher. */
 static Status
-count_receivers(RespClient *k, Slice channel, uint32_t *n)
+count_receivers(RespClient *k, ChannelSpace space, Slice channel, uint32_t *n)
 {
 	RespMatchBudget budget = { INT64_MAX / 2, count_steps, &k->client };
 	Status st;
 
 	if (k->txn == NULL)
 		work_begin(0, RESP_DEADLINE_MS);
-	st = resp_channels_receivers(channel, &budget, n);
+	st = resp_listeners_await(&k->client);
+	if (st == ST_OK && space == CHANNEL_SHARD)
+		*n = resp_channels_subscribers(TO_SHARD_CHANNEL, channel);
+	else if (st == ST_OK)
+		st = resp_channels_receivers(channel, &budget, n);
 	if (k->txn == NULL)
 		work_end();
 	return st;
@@ -55,15 +60,12 @@ static Status
 write_message(RespClient *k, const RespRequest *r, ChannelSpace space, bool everywhere, Buf *value)
 {
 	Slice channel = r->arg[r->n - 2];
-	uint32_t receivers;
+	uint32_t receivers = 0;
 	Op message;
 
 	KV_TRY(check_message(r, space));
 	KV_TRY(message_make((uint8_t) space, channel, r->arg[r->n - 1], value, &message));
-	if (space == CHANNEL_SHARD)
-		receivers = resp_channels_subscribers(TO_SHARD_CHANNEL, channel);
-	else
-		KV_TRY(count_receivers(k, channel, &receivers));
+	KV_TRY(count_receivers(k, space, channel, &receivers));
 	if (everywhere)
 		KV_TRY(k->txn != NULL ? resp_message_for_other_shards(k, channel, r->arg[2])
 							  : resp_for_other_shards(k, "PUBLISH", r->arg + 1, 2));

@@ -5,7 +5,15 @@
 
 #include <stdlib.h>
 
+#include "backend/work.h"
+#include "ipc/nodestate.h"
+#include "port/clock.h"
 #include "resp_subscribe.h"
+
+/* Followers take at most about so long to tell a new leader, or a new link, of their subscribers. */
+#define RETOLD_MS 250
+/* Links that end all the time make publishers wait only once in this time. */
+#define LOSSES_MS 1000
 
 typedef struct Listened {
 	Slice name;  /* comes first: common/key_table.h */
@@ -71,20 +79,8 @@ resp_listeners_set(RespClient *k, SubscriptionKind kind, Slice name, uint64_t su
 	return st;
 }
 
-Status
-resp_listeners_expect(RespClient *k, uint64_t serial)
-{
-	if (serial == 0)
-		resp_listeners_end(k);
-	KV_TRY(begin(k));
-	if (serial != k->listeners->serial)
-		return ST_NOT_FOUND;
-	k->listeners->serial++;
-	return ST_OK;
-}
-
-void
-resp_listeners_end(RespClient *k)
+static void
+forget_all(RespClient *k)
 {
 	for (int kind = 0; k->listeners != NULL && kind < SUBSCRIPTION_KINDS; kind++) {
 		for (size_t i = 0; i < k->listeners->of[kind].n; i++)
@@ -93,4 +89,38 @@ resp_listeners_end(RespClient *k)
 	}
 	free(k->listeners);
 	k->listeners = NULL;
+}
+
+Status
+resp_listeners_expect(RespClient *k, uint64_t serial)
+{
+	if (serial == 0)
+		forget_all(k);
+	KV_TRY(begin(k));
+	if (serial != k->listeners->serial)
+		return ST_NOT_FOUND;
+	k->listeners->serial++;
+	return ST_OK;
+}
+
+/* A pool backend lowers its counts before it leaves. So its link has broken if some are left. */
+void
+resp_listeners_end(RespClient *k)
+{
+	for (int kind = 0; k->listeners != NULL && k->client.linked && kind < SUBSCRIPTION_KINDS; kind++)
+		if (k->listeners->of[kind].n > 0 && clock_mono_ms() > nodestate()->listeners_lost_ms + LOSSES_MS)
+			nodestate()->listeners_lost_ms = clock_mono_ms();
+	forget_all(k);
+}
+
+Status
+resp_listeners_await(Client *c)
+{
+	uint64_t until_ms = nodestate()->listeners_lost_ms + RETOLD_MS, now_ms = clock_mono_ms();
+
+	if (now_ms >= until_ms || wal_alone())
+		return ST_OK;
+	KV_TRY(work_check_long(c));
+	clock_nap_us((uint32_t) (until_ms - now_ms) * 1000);
+	return ST_OK;
 }

@@ -15,5 +15,7 @@ KV_CHECK Status resp_listeners_set(RespClient *k, SubscriptionKind kind, Slice n
 /* A request of a tally begins. The first one replaces all counts. NOT_FOUND: the request before it has not come. */
 KV_CHECK Status resp_listeners_expect(RespClient *k, uint64_t serial);
 void resp_listeners_end(RespClient *k);
+/* Within work_begin(): just after an election or a broken link, wait for the counts. Fails as work_check_long(). */
+KV_CHECK Status resp_listeners_await(Client *c);
 
 #endif
