@@ -22,7 +22,8 @@ A queue's application takes a role and a URL. C<work> runs jobs until it is ende
 F<done>. C<demo> tries the queue's features, and prints what it saw. C<produce> adds numbered jobs until the file
 F<stop> exists, and prints the number of each that was acknowledged. While the file F<hold> exists, a job of Celery
 or RQ writes its number to F<held>, and waits. These files are in C<$ENV{APP_DIR}>. The numbers of BullMQ and
-Sidekiq begin at C<$ENV{APP_FIRST}>, if that is set.
+Sidekiq begin at C<$ENV{APP_FIRST}>, if that is set. C<bulk> of Sidekiq and RQ also takes a number. It makes so many old
+jobs, and cleans them up.
 
 =cut
 

@@ -29,10 +29,30 @@ def demo(queue):
     print(len(Worker.all(queue=queue)), 'worker')
 
 
-def main(role, url):
+def bulk(queue, jobs):
+    redis, registry = queue.connection, queue.finished_job_registry
+    job = ended(queue.enqueue('time.sleep', 0.1))
+    copy = """local fields = redis.call('HGETALL', KEYS[1])
+    for i = ARGV[1], ARGV[1] + 99 do
+        redis.call('HSET', 'rq:job:old' .. i, unpack(fields))
+        redis.call('RPUSH', KEYS[2], 'old' .. i)
+        redis.call('ZADD', KEYS[3], 4e9, 'gone' .. i)
+    end"""
+    for first in range(0, jobs, 100):
+        redis.eval(copy, 3, job.key, queue.key, registry.key, first)
+    queue.empty()
+    registry.cleanup(5e9)
+    ended(queue.enqueue('operator.add', 1, 2))
+    old = redis.exists(f'rq:job:old{jobs - 1}') + redis.zcount(registry.key, 4e9, 4e9)
+    print(f'{queue.count} waiting, {old} old, {queue.failed_job_registry.count} failed')
+
+
+def main(role, url, jobs=0):
     queue = Queue(connection=Redis.from_url(url))
     if role == 'work':
         Worker([queue], connection=queue.connection).work(with_scheduler=True)
+    elif role == 'bulk':
+        bulk(queue, int(jobs))
     elif role == 'demo':
         demo(queue)
     else:

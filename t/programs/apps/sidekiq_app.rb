@@ -61,7 +61,27 @@ def produce
   end
 end
 
+# One more dead job trims their set to its limit.
+def bulk(jobs)
+  Sidekiq.options[:dead_max_jobs] = 100
+  (1..jobs).each_slice(500) do |numbers|
+    batch = { 'class' => Note, 'queue' => 'unserved', 'args' => numbers.map { |n| ['done', n] } }
+    Sidekiq::Client.push_bulk(batch)
+    Sidekiq::Client.push_bulk(batch.merge('at' => Time.now.to_f + 86_400))
+    Sidekiq.redis { |c| c.zadd('dead', numbers.map { |n| [Time.now.to_f, Sidekiq.dump_json('jid' => n)] }) }
+  end
+  Sidekiq::Client.push_bulk('class' => Note, 'args' => (1..500).map { |n| ['notes', n] })
+  await { notes.size > 0 }
+  dead, scheduled = Sidekiq::DeadSet.new, Sidekiq::ScheduledSet.new
+  dead.kill(Sidekiq.dump_json('jid' => 0))
+  [scheduled, Sidekiq::Queue.new('unserved')].each(&:clear)
+  await { notes.size == 500 }
+  stats = Sidekiq::Stats.new
+  puts "#{dead.size} dead, #{scheduled.size} scheduled, #{stats.enqueued} waiting, #{stats.retry_size} retries"
+end
+
 case ROLE
+when 'bulk' then bulk(Integer(ARGV[2]))
 when 'work' then exec({ 'APP_URL' => URL }, 'sidekiq', '-c', '3', '-r', File.expand_path(__FILE__), out: :err)
 when 'demo' then demo
 when 'produce' then produce
