@@ -177,7 +177,9 @@ my %constants = (
 	'time to live' => ['include/common/proto.h PROTO_TTL_MAX'],
 	"name of a lock; of a stream's group or consumer" =>
 		[ 'include/common/lock_key.h LOCK_NAME_MAX', 'include/types/stream.h STREAM_NAME_MAX' ],
-	'one atomic write: keys; size' => [ map {"include/common/limits.h $_"} qw(KV_BATCH_OPS_MAX KV_RECORD_MAX) ],
+	'a batch, an MSET or an HTTP transaction: keys; size' =>
+		[ map {"include/common/limits.h $_"} qw(KV_BATCH_OPS_MAX KV_RECORD_MAX) ],
+	'what a script, a MULTI or another Redis command writes' => ['include/storage/chain.h CHAIN_BYTES_MAX'],
 	'range deletions in one batch; not yet compacted' =>
 		[ 'include/common/limits.h KV_BATCH_RANGES_MAX', 'include/storage/kvstore.h KVSTORE_RANGES_MAX' ],
 	'elements that one command or transaction copies' => ['backend/ops/txn_stage.c COPIED_BYTES_MAX'],
@@ -204,7 +206,6 @@ my %constants = (
 		[ map {"include/storage/size_limit.h $_"} qw(SIZE_LIMITS_MAX SIZE_LIMIT_PREFIX_MAX) ],
 	'nodes of a cluster' => ['include/replication/membership.h MEMBERSHIP_NODES_MAX'],
 	'ranges of a shard' => ['include/shard/ownership.h OWNERSHIP_RANGES_MAX'],
-	'keys of each database in a SWAPDB' => ['include/common/limits.h KV_BATCH_OPS_MAX / 2'],
 	'times that data moves back to a shard' => ['include/shard/ownership.h OWNERSHIP_BASES_MAX - 16'],
 	'grants of a user; a prefix' => [ map {"include/common/user.h $_"} qw(USER_GRANTS_MAX USER_PREFIX_MAX) ],
 	'networks of a user' => ['include/common/user.h USER_NETWORKS_MAX'],

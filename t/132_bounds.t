@@ -86,13 +86,13 @@ on_new_node 'COPIED_BYTES_MAX', sub {
 	is(contents($r, 'copy'), contents($r, 'small'), '... and nothing has changed');
 };
 
-on_new_node 'TXN_BYTES_MAX', sub {
+on_new_node 'the values of a transaction', sub {
 	my $r = redis();
 	my @steps = map { ([ qw(SETRANGE k), 10 * MB, 'x' ], [ RENAME => 'k', "k$_" ], [ DEL => "k$_" ]) } 1 .. 10;
-	like(($r->ask(['MULTI'], [qw(SET first v)], @steps, ['EXEC']))[-1], qr/\A-.*transaction takes more than/,
+	like(($r->ask(['MULTI'], [qw(SET first v)], @steps, ['EXEC']))[-1], qr/\A-.*command_memory/,
 		'a transaction with too many large values is refused');
 	is($r->call('DBSIZE'), 0, '... and writes nothing');
-};
+}, command_memory => '64MB';
 
 on_new_node 'the sweeper', sub {
 	my $r = redis();

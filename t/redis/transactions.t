@@ -119,8 +119,8 @@ my $value = 'x' x 1_000_000;
 my @answers = $c->ask(['MULTI'], (map { [ 'SET', "big$_", $value ] } 1 .. 12), ['EXEC']);
 is(shown($answers[-1]), '*12' . '\r\n+OK' x 12 . '\r\n', '12 MB are written together');
 @answers = $c->ask(['MULTI'], (map { [ 'SET', "big$_", $value ] } 1 .. 20), ['EXEC']);
-like(shown($answers[-1]), qr/\A-ERR .*too|\A-ERR .*more than/, 'more than a record holds is refused');
-is(value_of(one($c, 'EXISTS', 'big20')), 0, 'as a whole');
+is(shown($answers[-1]), '*20' . '\r\n+OK' x 20 . '\r\n', 'so is more than a record holds');
+is(value_of(one($c, 'EXISTS', 'big20')), 1, 'as a whole');
 @answers = $c->ask(['MULTI'], (map { [ 'SET', "big$_", $value ] } 1 .. 40), ['EXEC']);
 like(shown($answers[-1]), qr/\A-EXECABORT/, 'what is not even kept until EXEC ends it');
 @answers = map { one($c, 'WATCH', map { my $n = $_; map { "$n $_" . 'k' x 60_000 } 1 .. 100 } $_) } 1 .. 8;
@@ -129,7 +129,7 @@ is(shown(($c->ask(['MULTI'], ['PING'], ['EXEC']))[-1]), '*-1\r\n', 'and EXEC doe
 @answers = $c->ask(['MULTI'], ([qw(GET big1)]) x 200, ['EXEC']);
 like(shown($answers[-1]), qr/\A-ERR .*answers of a transaction/, 'no more answers are kept than memory is for');
 is(shown(($c->ask(['MULTI'], (map { [ 'SET', "many$_", 1 ] } 1 .. 20_000), [qw(DBSIZE)], ['EXEC']))[-1])
-		=~ s/(?:\+OK\\r\\n)+//r, '*20001\r\n:20012\r\n', '20,000 commands');
+		=~ s/(?:\+OK\\r\\n)+//r, '*20001\r\n:20020\r\n', '20,000 commands');
 
 say_why('many clients want one key: each gets it, and each change counts');
 use constant { CLIENTS => 8, STEPS => 40 };

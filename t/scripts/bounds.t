@@ -46,8 +46,7 @@ $other->call(qw(SET late 1));
 $has_read->release;
 $c->answer;
 is($c->call(qw(GET copy)), 1, '... and they are still checked');
-like($c->call('EVAL', "for i = 1, 65537 do redis.call('set', 'k' .. i, 1) end", 0),
-	qr/\AERR a transaction writes at most 65536 keys/, 'writes are limited');
+is($c->call('EVAL', "for i = 1, 65537 do redis.call('set', 'k' .. i, 1) end return 1", 0), 1, 'more than a record has');
 
 say_why('a running command ends with its client');
 $c->call('SADD', 'big', 1 .. 20_000);

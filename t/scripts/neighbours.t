@@ -116,7 +116,7 @@ my $added = 0;
 start($c, qw(ZREMRANGEBYSCORE index 1 5000));
 $rival->call('ZADD', 'index', 100_000, 'new' . ++$added) until has_answer($c);
 is(value_of($c->answer), 5000, 'a large removal next to a writer');
-is(figure('collection.staged') - $staged, 1, '... rewrites the sorted set once');
+is(figure('collection.staged') - $staged, 0, '... does not rewrite the sorted set');
 is($c->call(qw(ZCARD index)), 15_000 + $added, '... and no addition is lost');
 $cluster->stop_node($node, 'fast');
 
