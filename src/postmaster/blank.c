@@ -39,7 +39,7 @@ blank_wait(const char *dir, Control *control)
 	if (st == ST_OK && stop)
 		st = status_fail(ST_TIMEOUT, "stopped");
 	if (st != ST_OK) {
-		pidfile_remove();
+		pidfile_remove(st == ST_TIMEOUT);
 		return st;
 	}
 	/* Until the postmaster has handlers of its own a stop ends the process as it is: there is nothing to tidy up. */

@@ -464,6 +464,8 @@ static int
 serve(Control *control, const char *dir)
 {
 	open_log();
+	elog(LOG_LEVEL_LOG, "starting kvd %s, data in %s", KVD_VERSION, dir);
+	pidfile_log_last_run();
 	must(launcher_link_attach());
 	if (launcher != NULL && config.redis_only) /* with that setting, a node with peers does not start */
 		wal_defer_follow(&launcher->defers_syncs);

@@ -9,10 +9,13 @@
  * And postmaster.opts: the settings of the command line, a line NAME=VALUE each, for kvctl restart.
  * It is no lock (that is kvd.lock): after a kill -9 it stays and is stale. Nor is it synced: after a power failure
  * there is no server that it could speak of.
+ *
+ * After an immediate stop or a failure, postmaster.pid stays as postmaster.aborted, for the log of the next start.
  */
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "backend/first_auth.h"
 #include "common/config.h"
 #include "common/elog.h"
 #include "port/child.h"
@@ -23,6 +26,7 @@
 #include "replication/address.h"
 
 #define PIDFILE_TMP PIDFILE ".tmp"
+#define ABORTED_FILE "postmaster.aborted"
 #define OPTIONS_FILE "postmaster.opts"
 
 static Status
@@ -97,15 +101,28 @@ pidfile_write(const char *dir, uint64_t started_ms, int port, const char *state)
 	return st == ST_OK ? write_options() : st;
 }
 
-void
-pidfile_remove(void)
+static void
+warn_unless_absent(Status st)
 {
-	static const char *const names[] = { PIDFILE, OPTIONS_FILE };
+	if (st != ST_OK && st != ST_NOT_FOUND)
+		elog(LOG_LEVEL_WARNING, "%s", status_detail());
+}
 
-	for (int i = 0; i < 2; i++) {
-		Status st = fs_unlink(names[i]);
+void
+pidfile_remove(bool stopped_in_order)
+{
+	warn_unless_absent(stopped_in_order ? fs_unlink(ABORTED_FILE) : fs_rename(PIDFILE, ABORTED_FILE));
+	warn_unless_absent(fs_unlink(PIDFILE));
+	warn_unless_absent(fs_unlink(OPTIONS_FILE));
+}
 
-		if (st != ST_OK && st != ST_NOT_FOUND)
-			elog(LOG_LEVEL_WARNING, "%s", status_detail());
-	}
+void
+pidfile_log_last_run(void)
+{
+	if (fs_is_file(PIDFILE))
+		elog(LOG_LEVEL_LOG, "the last run did not stop in order: it was killed, or its machine went down");
+	else if (fs_is_file(ABORTED_FILE))
+		elog(LOG_LEVEL_LOG, "the last run did not stop in order: it ended with an immediate stop or a failure");
+	else if (fs_is_file(HOUSE_KEY_FILE)) /* without that file, no server has run here */
+		elog(LOG_LEVEL_LOG, "the last run stopped in order");
 }

@@ -56,6 +56,7 @@ typedef struct Child {
 } Child;
 
 static CLIENT_STATE PmState state;
+static CLIENT_STATE bool children_were_aborted; /* since shared memory was made */
 static Child *children;      /* by slot */
 static int nslots;
 static int signal_pipe[2];
@@ -119,6 +120,15 @@ write_pidfile(void)
 }
 
 static void
+log_addresses(void)
+{
+	if (real_port != 0)
+		elog(LOG_LEVEL_LOG, "accepting clients on %s, port %d", config.listen_addresses, real_port);
+	if (unix_socket_path()[0] != '\0')
+		elog(LOG_LEVEL_LOG, "accepting clients on the socket %s", unix_socket_path());
+}
+
+static void
 announce_ready(void)
 {
 	char host[sizeof config.listen_addresses];
@@ -130,6 +140,7 @@ announce_ready(void)
 		return;
 	}
 	announced = true;
+	log_addresses();
 	if (launcher != NULL)
 		atomic_store(&launcher->counts_changes, true);
 	snprintf(host, sizeof host, "%s", config.listen_addresses);
@@ -217,6 +228,7 @@ step(PmEvent e)
 		elog(LOG_LEVEL_LOG, "%s", a.why);
 	if (a.quit != 0)
 		run_began_ms = e.now_ms;
+	children_were_aborted = !a.fresh && (children_were_aborted || a.quit != 0);
 	if (a.give_notice)
 		signal_kinds(PM_BIT(PROC_CONSENSUS), RETIRE_CONSENSUS_SIGNAL);
 	if (pm_accept(&state) == ST_SHUTTING_DOWN)
@@ -765,7 +777,7 @@ postmaster_run(const Control *c, const char *dir)
 	while (state.phase != PM_DONE)
 		turn();
 	unix_socket_remove();
-	pidfile_remove();
+	pidfile_remove(state.exit_code == 0 && !children_were_aborted);
 	elog(LOG_LEVEL_LOG, "the server has stopped%s", state.exit_code == 0 ? "" : " because of an error");
 	free(children);
 	return state.exit_code;

@@ -145,7 +145,9 @@ KV_CHECK Status level_hold_apply(const Control *control);
 #define PIDFILE "postmaster.pid"
 #define PIDFILE_WAITING "waiting" /* state of a blank node */
 KV_CHECK Status pidfile_write(const char *dir, uint64_t started_ms, int port, const char *state);
-void pidfile_remove(void);
+void pidfile_remove(bool stopped_in_order);
+/* Logs how the last run has ended. REQUIRES that this run has written neither postmaster.pid nor admin.key. */
+void pidfile_log_last_run(void);
 
 /* ---- announce.c: the same, and the service manager is told. */
 KV_CHECK Status announce_state(const char *dir, uint64_t started_ms, int port, const char *state);
