@@ -1,8 +1,10 @@
 /*
  * cmd_shards.c - SHARDS: the map of shards, as this node knows it.
  */
+#include "backend/resp.h"
 #include "backend/seen_bounds.h"
 #include "backend/shards.h"
+#include "common/proto_call.h"
 #include "kv_client.h"
 
 Status
@@ -22,6 +24,8 @@ cmd_shards(Client *c, const Request *r)
 	(void) rights_look();
 	put_u16(head, shards_self());
 	head[PROTO_SHARDS_FLAGS_AT] = shard_map_cuts_databases(shards_map()) ? PROTO_SHARDS_BY_DATABASE : 0;
+	if (shards_self() != 0 && shard_is_hashed() && resp_guest_covers_shards())
+		head[PROTO_SHARDS_FLAGS_AT] |= PROTO_SHARDS_CALLS_COVER_ALL;
 	KV_TRY(answer_begin(c, &at));
 	KV_TRY(buf_append(&c->out, head, sizeof head));
 	return answer_done(c, r, at, seen_map_encode(shards_map_of(database), &c->out));

@@ -82,7 +82,7 @@ routing_database(const Request *r)
 	static const bool has_prefix[PROTO_COMMANDS] = {
 		[PROTO_GET] = true,      [PROTO_MGET] = true,    [PROTO_SCAN] = true,         [PROTO_COUNT] = true,
 		[PROTO_ESTIMATE] = true, [PROTO_HISTORY] = true, [PROTO_ELEMENTS] = true,     [PROTO_PUT] = true,
-		[PROTO_DELETE] = true,   [PROTO_INCR] = true,    [PROTO_DELETE_RANGE] = true,
+		[PROTO_DELETE] = true,   [PROTO_INCR] = true,    [PROTO_DELETE_RANGE] = true, [PROTO_BATCH] = true,
 	};
 	bool has_one = r->header.type < PROTO_COMMANDS && has_prefix[r->header.type] && r->header.length > 2;
 

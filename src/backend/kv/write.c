@@ -90,9 +90,8 @@ decode_op(Reader *r, OpKind want, uint8_t space, Op *op)
 
 	if (p == NULL)
 		return status_fail(ST_BAD_REQUEST, "request ends inside an operation");
-	if (space != KEYSPACE_USER && (want == 0 || p[0] == PROTO_OP_DELETE_RANGE || (p[2] & OP_COUNTED) != 0))
-		return status_fail(ST_BAD_REQUEST,
-						   "only database 0 has batches, leases and deletions of a whole range");
+	if (space != KEYSPACE_USER && (p[0] == PROTO_OP_DELETE_RANGE || (p[2] & OP_COUNTED) != 0))
+		return status_fail(ST_BAD_REQUEST, "only database 0 has leases and deletions of a whole range");
 	if (p[0] == PROTO_OP_DELETE_RANGE && (want == 0 || want == OP_DELETE))
 		return decode_range(r, p, op);
 	if (!kind_fits(p[0], want) || p[1] > COND_CREATED || p[3] != 0)
@@ -187,18 +186,18 @@ decode_range_check(Reader *r, SeenRange *seen)
 
 /* ops: as the log has them. ranges: SeenRange[]. */
 static Status
-decode_checked_batch(Reader *reader, uint32_t count, uint32_t checks, Buf *ops, Buf *ranges)
+decode_checked_batch(Reader *reader, uint8_t space, uint32_t count, uint32_t checks, Buf *ops, Buf *ranges)
 {
 	for (uint32_t i = 0; i < count - checks; i++) {
 		Op op = { 0 };
 
-		KV_TRY(decode_op(reader, 0, KEYSPACE_USER, &op));
+		KV_TRY(decode_op(reader, 0, space, &op));
 		if (!op_is_sound(&op))
 			return status_fail(ST_BAD_REQUEST, "an impossible operation (kind %d)", (int) op.kind);
 		KV_TRY(op_encode(ops, &op));
 	}
 	for (uint32_t i = 0; i < checks; i++) {
-		SeenRange seen;
+		SeenRange seen = { .space = space };
 
 		KV_TRY(decode_range_check(reader, &seen));
 		KV_TRY(buf_append(ranges, &seen, sizeof seen));
@@ -209,14 +208,14 @@ decode_checked_batch(Reader *reader, uint32_t count, uint32_t checks, Buf *ops, 
 
 /* A batch that checks ranges has a record of its own, because the requests before it may write into them. */
 static Status
-write_checked_batch(Client *c, const Request *r, Reader *reader, const WriteOptions *o, uint32_t count,
-					uint32_t checks)
+write_checked_batch(Client *c, const Request *r, Reader *reader, const WriteOptions *o, uint8_t space,
+					uint32_t count, uint32_t checks)
 {
 	Buf ops = { 0 }, ranges = { 0 };
 	WriteOutcome out = { 0 };
 
 	KV_TRY(op_write_commit(c, false));
-	out.status = o->ack == ACK_QUORUM ? decode_checked_batch(reader, count, checks, &ops, &ranges)
+	out.status = o->ack == ACK_QUORUM ? decode_checked_batch(reader, space, count, checks, &ops, &ranges)
 									  : status_fail(ST_BAD_REQUEST, "checks of ranges need ack 0 (quorum)");
 	if (out.status == ST_OK)
 		op_write_seen(c, o, slice_buf(&ops), (const SeenRange *) (const void *) ranges.data, checks, &out);
@@ -255,8 +254,8 @@ write_add(Client *c, const Request *r)
 	uint8_t space = KEYSPACE_USER;
 	Status st = decode_head(r, &reader, &o, &space, &count, &checks);
 
-	if (st == ST_OK && checks > 0 && space == KEYSPACE_USER) /* else decode_op() refuses it */
-		return write_checked_batch(c, r, &reader, &o, count, checks);
+	if (st == ST_OK && checks > 0)
+		return write_checked_batch(c, r, &reader, &o, space, count, checks);
 	if (st == ST_OK && !op_write_fits(c, &o, count, r->header.length))
 		KV_TRY(op_write_commit(c, false));
 	if (st == ST_OK)

@@ -48,7 +48,9 @@ recount(SeenWrite *w, const SeenRange *seen)
 {
 	Client *c = w->client;
 	Recount r = { .seen = seen };
-	KeyRange range = { .start = seen->start, .end = seen->end, .unbounded = seen->end.len == 0 };
+	KeyRange range = {
+		.start = seen->start, .end = seen->end, .unbounded = seen->end.len == 0, .space = seen->space
+	};
 	ScanEnd end = SCAN_PAUSED;
 	Buf from = { 0 };
 	Status st = ST_OK;

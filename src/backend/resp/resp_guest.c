@@ -16,6 +16,7 @@
 #include "resp_commands.h"
 #include "resp_pause.h"
 #include "cluster/resp_forward.h"
+#include "cluster/resp_kind.h"
 #include "cluster/resp_link.h"
 #include "pubsub/resp_tracking.h"
 #include "resp_multi.h"
@@ -322,4 +323,12 @@ resp_guest_end(void)
 	buf_free(&c->key);
 	free(c);
 	my_client->embedded = NULL;
+}
+
+bool
+resp_guest_covers_shards(void)
+{
+	const RespClient *guest = my_guest();
+
+	return guest != NULL && resp_is_plain(guest);
 }

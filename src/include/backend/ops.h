@@ -324,6 +324,7 @@ KV_CHECK Status op_write_one(Client *c, WriteOutcome *out, Status (*look)(void *
 typedef struct SeenRange {
 	Slice start, end;
 	uint64_t snapshot, keys;
+	uint8_t space;
 } SeenRange;
 /*
  * op_write_seen.c: write one group if the ranges still have the keys and versions that were seen. `ops` was made by

@@ -15,6 +15,8 @@ extern const Protocol resp_protocol;
  * appends the answer that the command has got before, if there is one.
  */
 KV_CHECK Status resp_guest_call(Client *host, int database, Slice commands, size_t most, Buf *answers);
+/* Does a call of a command on all keys, such as DBSIZE, cover the other shards? */
+bool resp_guest_covers_shards(void);
 /* What a client may do when the answer of a call is lost. */
 typedef enum GuestCall {
 	GUEST_READS,  /* repeat it */

@@ -32,4 +32,7 @@ enum {
 	CALL_ANSWER_HEAD = 24
 };
 
+/* A flag in the answer to SHARDS: keys are hashed, and a call of DBSIZE or FLUSHDB at this node covers all shards. */
+#define PROTO_SHARDS_CALLS_COVER_ALL 2
+
 #endif
