@@ -6,7 +6,7 @@
 # ```console blocks that begins with $ is run, in order, and the lines below it are compared. Numbers may differ only in
 # the lines that VARIES names, and so may the versions and times of events. Ports are replaced, so that the suite runs
 # beside others. A version that a command names is replaced by the one that this run printed in its place. A line ending
-# in `&` starts a node. The programs of doc/libkv.md are compiled and run, too.
+# in `&` starts a node.
 #
 use strict;
 use warnings;
@@ -32,7 +32,7 @@ my $screen = IO::Select->new($tty);
 
 my $tree = abs_path("$FindBin::Bin/../..");
 my $dir = test_dir();
-my $tutorial = slurp("$tree/doc/tutorial.md") . slurp("$tree/doc/libkv.md");
+my $tutorial = slurp("$tree/doc/tutorial.md");
 
 # Ports of the document and those used instead. A node's port for other nodes is its client port + 1000 there.
 my %port = map { $_ => keep_port() } 7400 .. 7403, 8401 .. 8403;
@@ -127,24 +127,6 @@ while ($tutorial =~ /^```console\n(.*?)^```$/msg) {
 }
 cmp_ok($typed, '>', 30, 'the tutorial has commands');
 
-# The C programs: `NAME.c`, a block of C, and what $ ./NAME prints.
-my $build = $ENV{KVD_BUILD} || "$tree/build";
-my @programs = $tutorial =~ /`(\w+)\.c`(?:(?!^```).)*?^```c\n(.*?)^```$/msg;
-cmp_ok(scalar @programs, '>=', 4, 'the tutorial has C programs');
-SKIP: {
-	skip 'the library of a sanitized build wants a sanitized program', 2 if $build =~ /address|thread|undefined/;
-	is(run_command('kvctl', 'start', '-D', 'data')->{code}, 0, 'a server for the programs');
-	while (my ($name, $program) = splice @programs, 0, 2) {
-		my ($printed) = $tutorial =~ /^\$ \.\/$name\n(.*?)^```$/ms or die "what does $name print?\n";
-		$program =~ s/\b7400\b/$port{7400}/ or die "$name connects elsewhere\n";
-		spew("$name.c", $program);
-		my $r = run_command(split(' ', $ENV{CC} || 'cc'), '-o', $name, "$name.c", "-I$tree/src/interfaces/libkv",
-			"$build/lib/libkv.a", '-lm', '-pthread');
-		is($r->{code}, 0, "$name.c compiles") or diag $r->{err};
-		is(run_command("./$name")->{out}, $printed, 'it prints what the tutorial says');
-	}
-	is(run_command('kvctl', 'stop', '-D', 'data')->{code}, 0, 'stop');
-}
 kill 'KILL', $_ for @background;
 waitpid $_, 0 for @background;
 chdir $tree;

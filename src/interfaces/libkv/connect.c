@@ -405,10 +405,8 @@ find_leader(kv_client *c)
 		if (connect_one(c, &c->options.hosts[host], share_ms < LEADER_LOOK_MS ? share_ms : LEADER_LOOK_MS) != ST_OK)
 			continue;
 		if (c->info.role == KV_ROLE_LEADER && c->info.term >= first.term &&
-			memcmp(c->info.cluster_id, first.cluster_id, sizeof first.cluster_id) == 0) {
-			c->host = host;
+			memcmp(c->info.cluster_id, first.cluster_id, sizeof first.cluster_id) == 0)
 			return;
-		}
 		io_close(c);
 	}
 	c->info = first;
@@ -547,4 +545,20 @@ kv_get_info(kv_client *c, kv_info *info)
 	info->port = next->port;
 	info->timeout_ms = c->options.timeout_ms;
 	pthread_mutex_unlock(&c->lock);
+}
+
+int
+kv_raw_named_host(kv_client *c, kv_info *info)
+{
+	const Host *named;
+	bool is_elsewhere;
+
+	kv_get_info(c, info);
+	pthread_mutex_lock(&c->lock);
+	named = &c->options.hosts[c->host];
+	is_elsewhere = info->port != named->port || strcmp(info->host, named->name) != 0;
+	memcpy(info->host, named->name, sizeof info->host);
+	info->port = named->port;
+	pthread_mutex_unlock(&c->lock);
+	return is_elsewhere;
 }

@@ -17,6 +17,7 @@
 
 struct kv_elements {
 	kv_client *client;
+	int database;
 	Buf key, page, fields;
 	ReadOptions read;
 	uint64_t snapshot, next;
@@ -33,6 +34,7 @@ encode_request(const kv_elements *e, uint32_t page_bytes, Buf *out)
 {
 	size_t prefix = out->len;
 
+	KV_TRY(database_check_same(e->client, e->database));
 	KV_TRY(encode_read_prefix(e->client, out, &e->read));
 	if (!e->without_deadlines)
 		out->data[prefix + 1] |= PROTO_READ_ATTRIBUTES;
@@ -119,7 +121,7 @@ make(kv_client *c, kv_bytes key, const ReadOptions *o, uint64_t snapshot, kv_ele
 		(void) status_fail(ST_OUT_OF_MEMORY, "out of memory for an iterator");
 		return ST_OUT_OF_MEMORY;
 	}
-	**out = (kv_elements){ .client = c, .read = *o, .snapshot = snapshot };
+	**out = (kv_elements){ .client = c, .database = c->database, .read = *o, .snapshot = snapshot };
 	KV_TRY(encode_check_key(key));
 	return buf_append(&(*out)->key, key.data, key.len);
 }

@@ -30,10 +30,7 @@ int kv_raw_commands(kv_client *c, kv_bytes commands, const kv_call_options *o, k
  */
 #define KV_RAW_FEW 20000
 int kv_raw_count_few(kv_client *c, const kv_range *r, const kv_read_options *o, int shard, uint64_t *count);
-/*
- * Reads and writes use this Redis database from now on. Unless it is 0, the server refuses batches, transactions,
- * leased keys and kv_drop_range(). Locks and watches stay in database 0.
- */
+/* kv_set_database() without its checks. kv_raw_commands() takes its database only from its options. */
 void kv_raw_set_database(kv_client *c, int database);
 /* As kv_shards(), with the ranges of all Redis databases. Their starts are cuts (common/cut.h). */
 int kv_raw_shards(kv_client *c, kv_shard_map *out);
@@ -58,6 +55,17 @@ int kv_raw_next_item(kv_elements *e, struct Item *item);
 
 /* Another handle with the same hosts and options. It tries the host of `like` first, and is not connected yet. */
 int kv_raw_open_twin(kv_client **out, kv_client *like);
+/* Gives such a handle other hosts, before its first call. A host without a port gets the port that the handle had. */
+int kv_raw_set_hosts(kv_client *twin, const char *hosts);
+/*
+ * As kv_get_info(), but host and port are those of the URI's host that the handle has used last. Returns 1 if the
+ * handle has left that host for a leader.
+ */
+int kv_raw_named_host(kv_client *c, kv_info *info);
+/* As kv_raw_open_twin(), with only that host. */
+int kv_raw_open_named(kv_client **out, kv_client *like);
+/* Would a call of a command on all keys, such as DBSIZE, leave out other shards? 0 also if the server does not tell. */
+int kv_raw_calls_miss_shards(kv_client *c);
 /*
  * As kv_mget_at() with one request, so the values fit into a frame. out->n says how many of the keys it has read,
  * which is at least one. REQUIRES a server without shards, and n > 0.

@@ -102,7 +102,7 @@ typedef struct LockWaiter {
 struct kv_client {
 	pthread_mutex_t lock;
 	Options options;
-	uint8_t database;           /* of reads and writes */
+	_Atomic uint8_t database;   /* of reads and writes */
 	Conn conn;
 	_Atomic int fd;             /* its socket, -1: not connected; kv_cancel() reads it from a signal handler */
 	_Atomic bool cancelled;
@@ -234,6 +234,10 @@ KV_CHECK Status connect_open_twin(const kv_client *c, kv_client **out);
 /* The options of the handle may have changed since. */
 void connect_copy_options(kv_client *twin, const kv_client *c);
 
+/* --- database.c --- */
+/* USAGE: the handle has changed its database since an iterator or a transaction began. */
+KV_CHECK Status database_check_same(const kv_client *c, int began_in);
+
 /* --- lease.c --- */
 /* For kv_close(): end the threads that renew leases, and free what the handle knows of leases and locks. */
 void leases_free(kv_client *c);
@@ -341,7 +345,7 @@ past_flags(const ReadOptions *o)
 KV_CHECK Status encode_read_prefix(const kv_client *c, Buf *b, const ReadOptions *o);
 /* USAGE, KEY_TOO_LARGE */
 KV_CHECK Status encode_check_key(kv_bytes key);
-/* kind: 1 put, 2 delete, 3 increment, 8 only the condition. Checks what can be checked here (sizes, options). */
+/* kind: 1 put, 2 delete, 3 increment, 8 only the condition, 9 only the TTL. Checks sizes and options. */
 KV_CHECK Status encode_op(Buf *b, int kind, kv_bytes key, kv_bytes value, const WriteOptions *o);
 KV_CHECK Status encode_leased_put(Buf *b, kv_bytes key, kv_bytes value, uint64_t lease, const WriteOptions *o);
 KV_CHECK Status encode_u32(Buf *b, uint32_t v);
@@ -380,7 +384,7 @@ KV_CHECK Status batch_check_range(kv_batch *b, Slice start, Slice end, uint64_t 
 /*
  * As kv_batch_write(), and sent as with the option retry. Takes the lock; the code may be that of a condition.
  */
-KV_CHECK Status batch_write_once(kv_client *c, const kv_batch *b, uint64_t *version);
+KV_CHECK Status batch_write_once(kv_client *c, int database, const kv_batch *b, uint64_t *version);
 
 /* --- scan.c --- */
 /* A snapshot, and the shard that gave it: other shards know nothing of it. 0: there is no map. */

@@ -53,3 +53,26 @@ kv_raw_open_twin(kv_client **out, kv_client *like)
 	pthread_mutex_unlock(&like->lock);
 	return st;
 }
+
+int
+kv_raw_set_hosts(kv_client *twin, const char *hosts)
+{
+	uint16_t port = twin->options.hosts[twin->host].port;
+
+	twin->host = 0;
+	twin->was_connected = false;
+	return hosts_parse(hosts, strlen(hosts), port != 0 ? port : KV_DEFAULT_PORT, &twin->options);
+}
+
+int
+kv_raw_open_named(kv_client **out, kv_client *like)
+{
+	Options *o;
+
+	KV_TRY((Status) kv_raw_open_twin(out, like));
+	o = &(*out)->options;
+	o->hosts[0] = o->hosts[(*out)->host];
+	o->host_count = 1;
+	(*out)->host = 0;
+	return KV_OK;
+}

@@ -122,9 +122,13 @@ call_words(kv_client *c, const kv_bytes *words, size_t n, const kv_call_options 
 int
 kv_call(kv_client *c, const kv_bytes *words, size_t n, const kv_call_options *o, kv_answer **out)
 {
+	kv_call_options options = o != NULL ? *o : (kv_call_options){ 0 };
+
 	*out = NULL;
 	KV_TRY(call_begin(c));
-	return call_end(c, call_words(c, words, n, o != NULL ? o : &(kv_call_options){ 0 }, out));
+	if (options.database == 0)
+		options.database = c->database;
+	return call_end(c, call_words(c, words, n, &options, out));
 }
 
 void

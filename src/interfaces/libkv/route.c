@@ -674,8 +674,9 @@ route_together(kv_client *c, Slice a, Slice b)
 	pthread_mutex_lock(&c->lock);
 	m = c->router != NULL ? &c->router->map : NULL;
 	hashed = m != NULL && m->placement == PLACEMENT_HASHED;
-	together = m == NULL ||
-			   (hashed ? shard_slot(a) == shard_slot(b) : route_owner(m, a).shard == route_owner(m, b).shard);
+	together = m == NULL || (hashed ? shard_slot(a) == shard_slot(b)
+									: route_owner_in(c->router, c->database, a).shard ==
+										  route_owner_in(c->router, c->database, b).shard);
 	pthread_mutex_unlock(&c->lock);
 	if (together)
 		return ST_OK;

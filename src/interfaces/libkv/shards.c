@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "common/shard_map.h"
+#include "common/proto_call.h"
 #include "kv_raw.h"
 #include "libkv_internal.h"
 
@@ -156,6 +157,23 @@ int
 kv_raw_shards(kv_client *c, kv_shard_map *out)
 {
 	return fetch(c, true, 0, out);
+}
+
+int
+kv_raw_calls_miss_shards(kv_client *c)
+{
+	const uint8_t *head = NULL;
+	ShardMap m = { 0 };
+	size_t shards = 0;
+
+	if (call_begin(c) != ST_OK)
+		return 0;
+	if (ask(c, 0, 0, &m, &head) == ST_OK && m.placement == PLACEMENT_HASHED &&
+		(head[PROTO_SHARDS_FLAGS_AT] & PROTO_SHARDS_CALLS_COVER_ALL) == 0)
+		(void) shard_map_shards(&m, &shards);
+	shard_map_free(&m);
+	(void) call_end(c, ST_OK);
+	return shards > 1;
 }
 
 void

@@ -22,6 +22,7 @@ typedef struct TxnKey {
 
 struct kv_txn {
 	kv_client *client;
+	int database;
 	Moment at;     /* of what was read */
 	Buf first;     /* the key, or the start of the range, that was read first: it tells the shard */
 	KeyTable keys; /* TxnKey[] */

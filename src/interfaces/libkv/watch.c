@@ -266,7 +266,7 @@ begin(kv_watch *w)
 int
 kv_watch_open(kv_client *c, const kv_watch_options *o, kv_watch **out)
 {
-	return kv_raw_watch_open(c, o, 1, out);
+	return kv_raw_watch_open(c, o, (uint16_t) (1U << c->database), out);
 }
 
 int

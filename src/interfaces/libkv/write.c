@@ -1,5 +1,5 @@
 /*
- * write.c - put, delete, incr, ranges, batch.
+ * write.c - put, delete, incr, ranges, batch, TTLs.
  *
  * Each call: lock, encode into c->out, call_run(), decode, unlock. Runs in the client's threads.
  */
@@ -8,7 +8,7 @@
 #include "libkv_internal.h"
 #include "route.h"
 
-enum { KIND_PUT = 1, KIND_DELETE = 2, KIND_INCR = 3, KIND_CHECK = 8 };
+enum { KIND_PUT = 1, KIND_DELETE = 2, KIND_INCR = 3, KIND_CHECK = 8, KIND_TOUCH = 9 };
 
 static int
 timeout_of(const WriteOptions *o)
@@ -204,7 +204,7 @@ batch_add(kv_batch *b, int kind, kv_bytes key, kv_bytes value, const WriteOption
 	size_t before = b->ops.len;
 
 	KV_TRY(batch_added(b, before, encode_op(&b->ops, kind, key, value, o)));
-	if (kind == KIND_INCR || (o != NULL && o->condition != KV_IF_ALWAYS))
+	if (kind == KIND_INCR || kind == KIND_TOUCH || (o != NULL && o->condition != KV_IF_ALWAYS))
 		b->conditional = true;
 	return KV_OK;
 }
@@ -331,7 +331,7 @@ kv_batch_write(kv_client *c, const kv_batch *b, const kv_write_options *o, uint6
 }
 
 Status
-batch_write_once(kv_client *c, const kv_batch *b, uint64_t *version)
+batch_write_once(kv_client *c, int database, const kv_batch *b, uint64_t *version)
 {
 	bool retry;
 	Status st;
@@ -339,7 +339,41 @@ batch_write_once(kv_client *c, const kv_batch *b, uint64_t *version)
 	KV_TRY(call_begin(c));
 	retry = c->options.retry;
 	c->options.retry = true;
-	st = batch_write(c, b, NULL, version, NULL);
+	st = database_check_same(c, database);
+	if (st == ST_OK)
+		st = batch_write(c, b, NULL, version, NULL);
 	c->options.retry = retry;
 	return call_end(c, st);
+}
+
+/* Only a batch can carry this operation. ttl_ms 0: none. */
+static int
+touch(kv_client *c, kv_bytes key, uint64_t ttl_ms, const WriteOptions *given, uint64_t *version)
+{
+	WriteOptions o = given != NULL ? *given : (WriteOptions){ 0 };
+	kv_batch b = { 0 };
+	int code;
+
+	o.ttl_ms = ttl_ms;
+	o.keep_ttl = 0;
+	o.ack = KV_ACK_QUORUM;
+	code = batch_add(&b, KIND_TOUCH, key, (kv_bytes){ NULL, 0 }, &o);
+	if (code == KV_OK)
+		code = kv_batch_write(c, &b, &o, version, NULL);
+	buf_free(&b.ops);
+	return code == KV_NOT_FOUND ? (int) status_fail(ST_NOT_FOUND, "no such key") : code;
+}
+
+int
+kv_expire(kv_client *c, kv_bytes key, uint64_t ttl_ms, const kv_write_options *o, uint64_t *version)
+{
+	if (ttl_ms == 0)
+		return status_fail(ST_USAGE, "a TTL must be longer than 0: kv_persist() removes one");
+	return touch(c, key, ttl_ms, o, version);
+}
+
+int
+kv_persist(kv_client *c, kv_bytes key, const kv_write_options *o, uint64_t *version)
+{
+	return touch(c, key, 0, o, version);
 }
