@@ -14,6 +14,9 @@ Standard input, output and error are the terminal. C<answer> is typed ahead, so 
 function, it is called once the screen shows C<[y/N]>, and its result is typed then. C<screen> is
 all that the terminal showed, with plain newlines. C<has_terminal> is false where there are no pseudo terminals.
 
+C<open_shell(@options)> starts kvctl's shell, and returns a function. That types a text and Enter, waits for the next
+prompt or question, and returns what the screen has shown after the typed line. Without a text it ends the shell.
+
 =cut
 
 use strict;
@@ -23,7 +26,7 @@ use IO::Select;
 use POSIX qw(:sys_wait_h);
 use Kvd::Test;
 
-our @EXPORT = qw(on_terminal has_terminal);
+our @EXPORT = qw(on_terminal has_terminal open_shell);
 
 sub has_terminal { return scalar(() = open_terminal()) > 0 }
 
@@ -47,6 +50,43 @@ sub on_terminal
 		60,
 		sub {"the end of @command; the screen shows: $screen"});
 	return { code => $code, screen => $screen =~ s/\r\n/\n/gr };
+}
+
+sub open_shell
+{
+	my (@options) = @_;
+	my ($tty, $name) = open_terminal() or die "no pseudo terminal\n";
+	sysopen my $side, $name, POSIX::O_RDWR() | POSIX::O_NOCTTY() or die "cannot open $name: $!\n";
+	local @ENV{qw(HOME TERM PAGER)} = (test_dir(), 'dumb', '');
+	my $pid = start_command({ out => $name, err => $name }, 'sh', '-c', 'exec "$@" <"$0"', $name, kvd_bin('kvctl'),
+		'--timeout', '50s', @options);
+	my $ready = IO::Select->new($tty);
+	my $await = sub {
+		my ($end, $screen) = (@_, '');
+		my $has_come = sub {
+			while ($ready->can_read(0)) { sysread $tty, $screen, 65536, length $screen or last }
+			return $screen =~ $end;
+		};
+		poll_until($has_come, 120, sub {"$end; the screen shows: $screen"});
+		return $screen =~ s/\r//gr =~ s/\A.*\n//r;
+	};
+	my $prompt = qr{\n(?:\S+:\d+.*>|.*\[y/N\]) \z};
+	$await->($prompt);
+	return sub {
+		my ($text) = @_;
+		# A TAB that further text follows at once counts as pasted.
+		while (defined $text && $text =~ s/\A([^\t]*)\t//) {
+			my $before = $1;
+			syswrite $tty, $before;
+			$await->(qr/\Q$before\E\z/);
+			syswrite $tty, "\t";
+			$await->(qr/ \z/);
+		}
+		syswrite $tty, ($text // '\q') . "\n";
+		return $await->($prompt) if defined $text;
+		waitpid $pid, 0;
+		return close $side;
+	};
 }
 
 1;

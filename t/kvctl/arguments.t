@@ -66,6 +66,7 @@ my %USES = (
 	'put --ttl' => [ 'put 1 --ttl %', ttl('put') ],
 	'incr --ttl' => [ 'counted --ttl %', ttl('counted') ],
 	'cas --ttl' => [ 'swapped 1 1 --ttl %', ttl('swapped') ],
+	'expire TIME' => [ 'expiring %', ttl('expiring') ],
 	'load --ttl' => [ 'records --ttl %', ttl('loaded') ],
 	(map { ("lock $_" => ["job $_ % true"]) } qw(--ttl --wait)),
 	'lease --ttl' => ['grant --ttl %'],
@@ -146,8 +147,9 @@ sub use_with
 
 say_why('kvctl'); # prefixes come after the moments, because del deletes all keys
 for my $name (sort { $type_of{$a} cmp $type_of{$b} or $a cmp $b } grep { $USES{$_} } keys %type_of) {
+	$redis->call(qw(SET expiring 1)) if $name eq 'expire TIME';
 	cross($name, $type_of{$name}, sub { use_with($name, @_) }, $USES{$name}[1]);
-	$redis->call(qw(DEL put counted loaded)); # else they expire between two outputs that are compared
+	$redis->call(qw(DEL put counted loaded expiring)); # else they expire between two outputs that are compared
 	$redis->call(qw(SET swapped 1));
 	next if $type_of{$name} ne 'moment' || $name eq 'setup --time'; # without a bundle, it reads no backup
 	my $year = strftime('%Y', localtime $then - 1000 * 86400);

@@ -42,9 +42,23 @@ sub listed
 	die "the list of keys does not end\n";
 }
 
+# The keys have one tag, and lie after the cut at "m".
+sub check_transaction
+{
+	my ($node) = @_;
+	my ($zero, $one) = map { in_database($node, $_) } 0, 1;
+	$zero->call(qw(MSET {t}a zero {t}other zero));
+	my $lines = join "\n", '\db 1', 'put {t}a 1', 'expire {t}a 1h', 'begin', 'count {t}', 'incr {t}a', 'put {t}b 3',
+		'commit', 'ttl {t}a', '';
+	like(said($node, { stdin => $lines }), qr/\A\d+\n\d+\n1\n2\n0\n\d+\n3\d{6}\n\z/, 'a transaction after \db');
+	is_deeply([ map { $_->call(qw(GET {t}a)) } $zero, $one ], [ 'zero', 2 ], '... stays there');
+	$_->call(qw(DEL {t}a {t}b {t}other)) for $zero, $one;
+}
+
 sub check_kvctl
 {
 	my ($node) = @_;
+	check_transaction($node);
 	my ($zero, $one) = map { in_database($node, $_) } 0, 1;
 	my $in = sub { return said($node, @_, qw(--database 1)) };
 	$in->(qw(put a 1 --ttl 1h));

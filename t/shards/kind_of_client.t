@@ -55,6 +55,8 @@ unlike($first->log, qr/redis_clients/, 'the log is silent');
 call($first, 'CLUSTER', $_) for qw(SLOTS SHARDS NODES);
 is(scalar(() = $first->log =~ /WARNING.*redis_clients = cluster/g), 1, '... until a client reads the slots');
 like($first->kvctl('doctor')->{out}, qr/redis_clients/, 'the doctor warns');
+is($first->kvctl(qw(redis FLUSHDB))->{err}, '', 'kvctl does not warn of a command that covers all shards');
 $_->kvctl(qw(config set redis_clients cluster)) for $first, $second;
+ok(poll_until(sub { $first->kvctl(qw(redis FLUSHDB))->{err} =~ /one shard only/ }), '... but of one that does not');
 unlike($first->kvctl('doctor')->{out}, qr/redis_clients/, '... until the kind is named');
 done_testing;

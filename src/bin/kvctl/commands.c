@@ -1,32 +1,44 @@
 /*
  * commands.c - THE table of commands, and help made from it. A new command is one entry here and one handler.
  */
-#include <signal.h>
 #include <strings.h>
 
-#include "backup/store.h"
 #include "activity/commands_clients.h"
-#include "common/address_secret.h"
+#include "common/checklist.h"
 #include "doctor/doctor.h"
 #include "journal/journal.h"
-#include "kv_raw.h"
+#include "keys/redis_docs.h"
 #include "kvctl.h"
 #include "setup/setup.h"
 #include "trial/trial.h"
 
-#define FLAG(name) { name, ARG_NONE, false }
-#define VALUE(name) { name, ARG_TEXT, false }
-#define LIST(name) { name, ARG_TEXT, true }
-#define SIZE(name) { name, ARG_SIZE, false }
-#define TIME(name) { name, ARG_DURATION, false }
-#define LIFETIME(name) { name, ARG_LIFETIME, false }
-#define AGE(name) { name, ARG_AGE, false }
-#define MOMENT(name) { name, ARG_MOMENT, false }
-#define PREFIX(name) { name, ARG_PREFIX, false }
-#define DATABASE { "--database", ARG_DATABASE, false }
+#define FLAG(n) { .name = (n), .type = ARG_NONE }
+#define VALUE(n) { .name = (n), .type = ARG_TEXT }
+#define LIST(n) { .name = (n), .type = ARG_TEXT, .many = true }
+#define SIZE(n) { .name = (n), .type = ARG_SIZE }
+#define TIME(n) { .name = (n), .type = ARG_DURATION }
+#define LIFETIME(n) { .name = (n), .type = ARG_LIFETIME }
+#define AGE(n) { .name = (n), .type = ARG_AGE }
+#define MOMENT(n) { .name = (n), .type = ARG_MOMENT }
+#define PREFIX(n) { .name = (n), .type = ARG_PREFIX, .tab.kind = TAB_KEY }
+#define KEY(n) { .name = (n), .type = ARG_TEXT, .tab.kind = TAB_KEY }
+#define PATH(n) { .name = (n), .type = ARG_TEXT, .tab.kind = TAB_FILES }
+#define CHOICE(n, choices) { .name = (n), .type = ARG_TEXT, .tab = { TAB_CHOICES, choices } }
+#define LIST_OF(n, kind, choices) { .name = (n), .type = ARG_TEXT, .many = true, .tab = { kind, choices } }
+#define DATABASE { .name = "--database", .type = ARG_DATABASE }
+#define SOME_DATABASE { .name = "--database", .type = ARG_SOME_DATABASE }
+#define ACK CHOICE("--ack", "quorum local none")
+#define STOP_MODE CHOICE("-m", "smart fast immediate")
+#define SETTINGS LIST_OF("-c", TAB_ASSIGNMENTS, NULL)
 #define NO_OPTIONS { FLAG(NULL) }
 
-#define RANGE_OPTIONS PREFIX("--prefix"), VALUE("--start"), VALUE("--end")
+/* Each row has these facts; kvctl.h explains them. */
+#define FACTS(to, w, txn, tab) .goes_to = (to), .writes = (w), .in_transaction = (txn), .completes = (tab)
+#define ACTIONS(...) .actions = (const CommandAction[]){ __VA_ARGS__, { .names = NULL } }
+#define SHOWS(names, next) { names, false, next }
+#define CHANGES(names, next) { names, true, next }
+
+#define RANGE_OPTIONS PREFIX("--prefix"), KEY("--start"), KEY("--end")
 #define RANGE_HELP \
 	"  --prefix P         only keys that begin with P\n" \
 	"  --start S          only keys from S on; S is included\n" \
@@ -51,7 +63,7 @@
 	"                     local (the leader has it on disk) or none (no disk; a crash may lose the write)\n"
 
 #define DEL_OPTIONS \
-	{ PREFIX("--prefix"), FLAG("--range"), VALUE("--if-version"), VALUE("--if-value"), VALUE("--ack"), \
+	{ PREFIX("--prefix"), FLAG("--range"), VALUE("--if-version"), VALUE("--if-value"), ACK, \
 	  FLAG("--count"), FLAG("--yes"), DATABASE }
 #define DEL_HELP \
 	"With keys, del prints how many it deleted. The exit code is 1 if one of them did not exist.\n" \
@@ -74,19 +86,24 @@ const Command command_table[] = {
 	  "  --keep-ttl         keep the TTL that the key has; without this option, put removes it\n"
 	  "  --lease ID         delete the key when this lease ends (see lease)\n"
 	  CONDITION_HELP ACK_HELP DATABASE_HELP, run_put, 1, 2,
-	  { TIME("--ttl"), CONDITION_OPTIONS, VALUE("--ack"), FLAG("-x"), VALUE("--file"),
-	    FLAG("--keep-ttl"), VALUE("--lease"), DATABASE } },
+	  { TIME("--ttl"), CONDITION_OPTIONS, ACK, FLAG("-x"), PATH("--file"),
+	    FLAG("--keep-ttl"), VALUE("--lease"), DATABASE },
+	  FACTS(TO_CLUSTER, WRITES, TXN_STEP, TAB_KEY) },
 	{ "get", "KEY... [--with-version] [--local]", "read values",
 	  "With one key, get prints only the value: with C escapes on a terminal, otherwise byte for byte and without a\n"
 	  "newline. With several keys, it prints one row for each. The exit code is 1 if a key does not exist.\n"
 	  "If the one key is a collection, get prints a row for each of its elements.\n"
 	  VERSION_HELP LOCAL_HELP AT_HELP DATABASE_HELP,
-	  run_get, 1, -1, { FLAG("--with-version"), FLAG("--local"), MOMENT("--at"), DATABASE } },
+	  run_get, 1, -1, { FLAG("--with-version"), FLAG("--local"), MOMENT("--at"), DATABASE },
+	  FACTS(TO_CLUSTER, ONLY_READS, TXN_STEP, TAB_KEYS) },
 	{ "mget", "KEY... [--with-version] [--local]", "the same as get", "", run_get, 1, -1,
-	  { FLAG("--with-version"), FLAG("--local"), MOMENT("--at"), DATABASE } },
-	{ "del", "KEY... | --prefix P | --range START END", "delete keys", DEL_HELP, run_del, 0, -1, DEL_OPTIONS },
+	  { FLAG("--with-version"), FLAG("--local"), MOMENT("--at"), DATABASE },
+	  FACTS(TO_CLUSTER, ONLY_READS, TXN_STEP, TAB_KEYS) },
+	{ "del", "KEY... | --prefix P | --range START END", "delete keys", DEL_HELP, run_del, 0, -1, DEL_OPTIONS,
+	  FACTS(TO_CLUSTER, WRITES, TXN_STEP, TAB_KEYS) },
 	{ "delete", "KEY... | --prefix P | --range START END", "the same as del", DEL_HELP, run_del, 0, -1,
-	  DEL_OPTIONS },
+	  DEL_OPTIONS,
+	  FACTS(TO_CLUSTER, WRITES, TXN_STEP, TAB_KEYS) },
 	{ "scan", "[PREFIX] [--start S] [--end E] [--limit N] [--reverse] [--keys]", "list keys and values in order",
 	  "The whole list shows one moment: writes that come during the scan do not appear.\n"
 	  "With several shards, it uses one snapshot for each shard. A collection is shown as (list, 12).\n"
@@ -97,16 +114,19 @@ const Command command_table[] = {
 	  "  --keys             print keys without values\n"
 	  VERSION_HELP LOCAL_HELP AT_HELP DATABASE_HELP,
 	  run_scan, 0, 1, { RANGE_OPTIONS, VALUE("--limit"), FLAG("--reverse"), FLAG("--keys"),
-	    FLAG("--with-version"), FLAG("--local"), MOMENT("--at"), DATABASE } },
+	    FLAG("--with-version"), FLAG("--local"), MOMENT("--at"), DATABASE },
+	  FACTS(TO_CLUSTER, ONLY_READS, TXN_STEP, TAB_KEY) },
 	{ "count", "[PREFIX] [--start S] [--end E]", "count keys", RANGE_HELP LOCAL_HELP AT_HELP
 	  "  --estimate         print a fast estimate instead of the exact number (see size)\n" DATABASE_HELP,
-	  run_count, 0, 1, { RANGE_OPTIONS, FLAG("--local"), FLAG("--estimate"), MOMENT("--at"), DATABASE } },
+	  run_count, 0, 1, { RANGE_OPTIONS, FLAG("--local"), FLAG("--estimate"), MOMENT("--at"), DATABASE },
+	  FACTS(TO_CLUSTER, ONLY_READS, TXN_STEP, TAB_KEY) },
 	{ "size", "[PREFIX] [--start S] [--end E]", "estimate how much data there is",
 	  RANGE_HELP LOCAL_HELP DATABASE_HELP
 	  "size prints the number of keys, the bytes of keys and values, the bytes on disk, and the number of entries and\n"
 	  "tombstones (marks of deleted keys). The server estimates them from the indexes of its files. Old versions and\n"
 	  "deleted keys count until a compaction removes them. Each end of the range can be wrong by up to 4 KiB.\n",
-	  run_size, 0, 1, { RANGE_OPTIONS, FLAG("--local"), DATABASE } },
+	  run_size, 0, 1, { RANGE_OPTIONS, FLAG("--local"), DATABASE },
+	  FACTS(TO_CLUSTER, ONLY_READS, TXN_READS_STORED, TAB_KEY) },
 	{ "history", "KEY [--limit N] [--sizes] | --compact VERSION", "list what happened to a key recently",
 	  "history prints the key's values, deletions and expiries, newest first, as far back as the setting\n"
 	  "history_retention reaches (10 minutes). Times are local in a table, else milliseconds since 1970.\n"
@@ -116,25 +136,46 @@ const Command command_table[] = {
 	  "  --sizes            print the sizes of the values instead of the values\n" LOCAL_HELP DATABASE_HELP
 	  "  --compact VERSION  end the history of ALL keys below this version, on all nodes; now: end all of it\n",
 	  run_history, 0, 1,
-	  { VALUE("--limit"), FLAG("--sizes"), FLAG("--local"), VALUE("--compact"), FLAG("--revisions"), DATABASE } },
+	  { VALUE("--limit"), FLAG("--sizes"), FLAG("--local"), VALUE("--compact"), FLAG("--revisions"), DATABASE },
+	  FACTS(TO_CLUSTER, WRITES_QUIETLY, TXN_BESIDE, TAB_KEY),
+	  ACTIONS(CHANGES("--compact", TAB_NOTHING)) },
 	{ "incr", "KEY [STEP]", "add to a number and print the new value",
 	  "STEP may be negative; it is 1 if left out. A key that does not exist counts as 0.\n"
 	  "  --ttl TIME         delete the key after this time; without this option, its TTL does not change\n"
-	  DATABASE_HELP, run_incr, 1, 2, { TIME("--ttl"), DATABASE } },
+	  DATABASE_HELP, run_incr, 1, 2, { TIME("--ttl"), DATABASE },
+	  FACTS(TO_CLUSTER, WRITES, TXN_STEP, TAB_KEY) },
 	{ "cas", "KEY OLD NEW", "store NEW if the value is OLD",
 	  "The exit code is 1 if the key has another value or does not exist.\n"
 	  "  --ttl TIME         delete the key after this time\n" DATABASE_HELP, run_cas, 3, 3,
-	  { TIME("--ttl"), DATABASE } },
+	  { TIME("--ttl"), DATABASE },
+	  FACTS(TO_CLUSTER, WRITES, TXN_STEP, TAB_KEY) },
+	{ "expire", "KEY TIME", "delete a key after this time",
+	  "TIME needs a unit (500ms, 60s, 7d). It replaces the TTL of a key of any type, and the value stays.\n"
+	  "expire prints the key's new version. The exit code is 1 if the key does not exist.\n" DATABASE_HELP,
+	  run_expire, 2, 2, { DATABASE },
+	  FACTS(TO_CLUSTER, WRITES, TXN_STEP, TAB_KEY) },
+	{ "persist", "KEY", "remove the TTL of a key",
+	  "persist prints the key's new version. The exit code is 1 if the key does not exist.\n" DATABASE_HELP,
+	  run_persist, 1, 1, { DATABASE },
+	  FACTS(TO_CLUSTER, WRITES, TXN_STEP, TAB_KEY) },
+	{ "ttl", "KEY", "print the time until a key expires",
+	  "A program gets milliseconds, or an empty line if the key has no TTL (in JSON: null).\n"
+	  "The exit code is 1 if the key does not exist.\n" DATABASE_HELP,
+	  run_ttl, 1, 1, { DATABASE },
+	  FACTS(TO_CLUSTER, ONLY_READS, TXN_STEP, TAB_KEY) },
 	{ "redis", "COMMAND [WORD...]", "run a Redis command, such as one on a list or a hash",
 	  "redis prints the answer: a value, a row for each element, or with --format json one line of JSON. The exit\n"
 	  "code is 1 if the answer is nil. A blocking command answers at once. Write kvctl's options before COMMAND.\n"
 	  DATABASE_HELP "  --yes              do not ask, on a terminal, before FLUSHALL, FLUSHDB and SWAPDB\n"
+	  "In the interactive shell you may leave out the word redis. On a terminal, help redis HSET explains HSET.\n"
 	  "Example: kvctl redis HSET user:1 name Ada\n",
-	  run_redis, 1, ARGS_THEN_COMMAND, { VALUE("--database"), FLAG("--yes") } },
+	  run_redis, 1, ARGS_THEN_COMMAND, { VALUE("--database"), FLAG("--yes") },
+	  FACTS(TO_CLUSTER, WRITES_QUIETLY, TXN_REFUSED, TAB_REDIS) },
 	{ "verify", "KEY", "check the structure of a collection",
 	  "verify reads all of a hash, list, set, sorted set or stream, checks its counts and its order, and prints how\n"
 	  "many parts it has. The exit code is 4 if it is damaged, and 1 if the key does not exist.\n" DATABASE_HELP,
-	  run_verify, 1, 1, { VALUE("--database") } },
+	  run_verify, 1, 1, { VALUE("--database") },
+	  FACTS(TO_CLUSTER, ONLY_READS, TXN_BESIDE, TAB_KEY) },
 	{ "watch", "KEY | --prefix P | --range START END [OPTIONS] [-- COMMAND...]", "print changes as they happen",
 	  "watch prints a row for each event, until Ctrl-C: put, delete, expire, or range for a deleted range, with its\n"
 	  "start and end. It resumes by itself after a restart or a failover, without a gap. See doc/watch.md.\n"
@@ -147,23 +188,30 @@ const Command command_table[] = {
 	  "  --expand           print a delete for each key of a deleted range\n"
 	  "  --count N          end after N events; all events of the last write are printed\n"
 	  "  --cursor-file F    save the cursor in F. If F exists, resume there and ignore --from and --initial\n"
+	  DATABASE_HELP
 	  "COMMAND runs for each event, without a shell. It gets the value on standard input, and KVD_EVENT, KVD_KEY,\n"
 	  "KVD_END, KVD_TYPE and KVD_VERSION in its environment. If it fails, watch ends with exit code 2. With COMMAND,\n"
 	  "-q leaves out the rows.\n",
 	  run_watch, 0, -1, { PREFIX("--prefix"), FLAG("--range"), VALUE("--from"), FLAG("--initial"), FLAG("--prev"),
-	    FLAG("--keys"), FLAG("--expand"), VALUE("--count"), VALUE("--cursor-file") } },
+	    FLAG("--keys"), FLAG("--expand"), VALUE("--count"), PATH("--cursor-file"), DATABASE },
+	  FACTS(TO_CLUSTER, ONLY_READS, TXN_BESIDE, TAB_KEY) },
 	{ "begin", "", "begin a transaction: its writes are stored together, at commit",
-	  "From here on put, get, del, incr, cas, scan and count see the data of one moment and their own changes.\n"
+	  "From here on put, get, del, incr, cas, expire, persist, ttl, scan and count see the data of one moment and\n"
+	  "their own changes.\n"
 	  "commit stores all of these, or none if another client has changed a key or a range that was read. Other\n"
-	  "clients do not wait meanwhile. commit also refuses if a condition of cas, put or del did not hold, or, in a\n"
-	  "script, if a command failed. size, dump, export, --local, --estimate and --at do not belong to it.\n"
-	  "redis, load, import, restore and lock are refused in a transaction.\n"
+	  "clients do not wait meanwhile. commit also refuses if a condition of cas, put or del did not hold, or\n"
+	  "if a command failed. size, dump, export, --local, --estimate and --at do not belong to it.\n"
+	  "redis, load, import, restore, journal and lock are refused in a transaction. Other changes, such as those\n"
+	  "of lease and limit, take effect at once: a person is asked, and a script is warned.\n"
 	  "A transaction can read for as long as the setting snapshot_retention says (1 minute).\n",
-	  run_begin, 0, 0, NO_OPTIONS },
+	  run_begin, 0, 0, NO_OPTIONS,
+	  FACTS(TO_CLUSTER, ONLY_READS, TXN_CONTROL, TAB_NOTHING) },
 	{ "commit", "", "store what was written since begin",
 	  "The exit code is 1 if nothing was stored, because another client was faster or a condition did not hold.\n"
-	  "Then begin again.\n", run_commit, 0, 0, NO_OPTIONS },
-	{ "rollback", "", "forget what was written since begin", "", run_rollback, 0, 0, NO_OPTIONS },
+	  "Then begin again.\n", run_commit, 0, 0, NO_OPTIONS,
+	  FACTS(TO_CLUSTER, WRITES, TXN_CONTROL, TAB_NOTHING) },
+	{ "rollback", "", "forget what was written since begin", "", run_rollback, 0, 0, NO_OPTIONS,
+	  FACTS(TO_CLUSTER, ONLY_READS, TXN_CONTROL, TAB_NOTHING) },
 	{ "lock", "NAME [--ttl TIME] [--wait TIME] [--value V] COMMAND... | --list [PREFIX]",
 	  "run a command while holding a lock",
 	  "lock waits for the lock NAME, runs COMMAND without a shell, and releases the lock. Waiters get it in the order\n"
@@ -176,7 +224,8 @@ const Command command_table[] = {
 	  "  --list             list the holders and waiters of all locks, or of those whose names begin with PREFIX\n"
 	  "Options go before COMMAND. lock passes signals on and returns the exit code of COMMAND. If it cannot renew its\n"
 	  "lease, it sends SIGTERM to the process group of COMMAND at 0.7 TTL and SIGKILL at 0.85 TTL, and returns 5.\n",
-	  run_lock, 0, ARGS_THEN_COMMAND, { TIME("--ttl"), TIME("--wait"), VALUE("--value"), FLAG("--list") } },
+	  run_lock, 0, ARGS_THEN_COMMAND, { TIME("--ttl"), TIME("--wait"), VALUE("--value"), FLAG("--list") },
+	  FACTS(TO_CLUSTER, WRITES_QUIETLY, TXN_REFUSED, TAB_NOTHING) },
 	{ "lease", "[grant [TIME] | keep ID [--once] | revoke ID | list]", "manage leases, which keep keys alive",
 	  "The keys on a lease (put --lease ID) are deleted when it is not renewed within its TTL. See doc/locks.md.\n"
 	  "  grant [TIME]       make a lease with this TTL (default: 15s) and print its id; --ttl TIME is the same\n"
@@ -184,7 +233,9 @@ const Command command_table[] = {
 	  "  keep ID --once     renew it once\n"
 	  "  revoke ID          end the lease now; this also frees a lock that is held on it\n"
 	  "  list               your leases; administrators and monitors see all\n",
-	  run_lease, 0, 2, { TIME("--ttl"), FLAG("--once") } },
+	  run_lease, 0, 2, { TIME("--ttl"), FLAG("--once") },
+	  FACTS(TO_CLUSTER, WRITES_QUIETLY, TXN_BESIDE, TAB_ACTIONS),
+	  ACTIONS(CHANGES("grant keep revoke", TAB_NOTHING), SHOWS("list", TAB_NOTHING)) },
 	{ "load", "[FILE] [--csv | --json | --tsv]", "store the records of a file",
 	  "load reads FILE, or standard input if FILE is left out or -. Its name or an option tells the format:\n"
 	  "  .csv, --csv        a table. One or two columns are key and value. If there are more, the first row names\n"
@@ -205,9 +256,10 @@ const Command command_table[] = {
 	  "If the connection breaks, load connects again for up to a minute (or --timeout). It repeats the batches that\n"
 	  "were not answered, and the server stores each of them once. You can load a file again, or the rest of it, as\n"
 	  "long as nobody else writes the same keys. A file that is sorted by key loads fastest.\n",
-	  run_load, 0, 1, { FLAG("--json"), FLAG("--tsv"), FLAG("--csv"), TIME("--ttl"), VALUE("--ack"), VALUE("--skip"),
+	  run_load, 0, 1, { FLAG("--json"), FLAG("--tsv"), FLAG("--csv"), TIME("--ttl"), ACK, VALUE("--skip"),
 	    VALUE("--delimiter"), VALUE("--key"), VALUE("--value"), FLAG("--header"), FLAG("--no-header"),
-	    VALUE("--encoding"), VALUE("--database") } },
+	    CHOICE("--encoding", "utf-8 utf-16le utf-16be windows-1252 bytes"), VALUE("--database") },
+	  FACTS(TO_CLUSTER, WRITES_QUIETLY, TXN_REFUSED_FILE, TAB_FILES) },
 	{ "dump", "[FILE] [--csv | --json | --tsv] [--prefix P] [--start S] [--end E]", "write keys and values to a file",
 	  "dump writes the records in the order of their keys, as of one moment, in a format that load reads. They go to\n"
 	  "FILE, or to standard output if FILE is left out or -. FILE appears under its name when it is complete.\n"
@@ -220,7 +272,8 @@ const Command command_table[] = {
 	  "  --delimiter C      CSV: the character between cells (default: comma); some spreadsheets expect ;\n"
 	  LOCAL_HELP AT_HELP DATABASE_HELP,
 	  run_dump, 0, 1, { RANGE_OPTIONS, FLAG("--json"), FLAG("--tsv"), FLAG("--local"), FLAG("--csv"),
-	    VALUE("--delimiter"), FLAG("--strings-only"), MOMENT("--at"), VALUE("--database") } },
+	    VALUE("--delimiter"), FLAG("--strings-only"), MOMENT("--at"), VALUE("--database") },
+	  FACTS(TO_CLUSTER, ONLY_READS, TXN_READS_STORED, TAB_FILES) },
 	{ "import", "FILE | FOLDER | redis://HOST [--follow] | --finish", "copy the data of a Redis or Valkey",
 	  "import stores the keys, deadlines and functions of a running server, an RDB file, an append-only file (-:\n"
 	  "standard input) or the folder appendonlydir. It replaces keys of the same names. A server is\n"
@@ -239,9 +292,10 @@ const Command command_table[] = {
 	  "  --refuse-truncated    fail if an append-only file ends inside a command, as with aof-load-truncated no\n"
 	  "  --corrupt-tail BYTES  leave out the damaged end of an append-only file if it is shorter than this size,\n"
 	  "                     as with aof-load-corrupt-tail-max-size\n",
-	  run_import, 0, 1, { FLAG("--follow"), VALUE("--database"), VALUE("--into"), VALUE("--source-ca"),
-	    VALUE("--source-cert"), VALUE("--source-key"), FLAG("--finish"), FLAG("--skip-unsupported"),
-	    FLAG("--ignore-checksum"), FLAG("--refuse-truncated"), VALUE("--corrupt-tail") } },
+	  run_import, 0, 1, { FLAG("--follow"), SOME_DATABASE, VALUE("--into"), PATH("--source-ca"),
+	    PATH("--source-cert"), PATH("--source-key"), FLAG("--finish"), FLAG("--skip-unsupported"),
+	    FLAG("--ignore-checksum"), FLAG("--refuse-truncated"), VALUE("--corrupt-tail") },
+	  FACTS(TO_CLUSTER, WRITES, TXN_REFUSED_FILE, TAB_FILES) },
 	{ "export", "FILE | redis://HOST [--follow] [--prefix P]", "copy the data to a Redis or Valkey",
 	  "export writes the keys, TTLs and functions of all databases to an RDB file (-: standard output), or into a\n"
 	  "running server, where it replaces keys of the same names. A server is named as for import. With /N at its end,\n"
@@ -258,9 +312,10 @@ const Command command_table[] = {
 	  "  --snapshot VERSION    export what was written below this recent version; not with shards\n"
 	  "  --target-ca FILE   trust this CA for rediss:// instead of the system's\n"
 	  "  --target-cert FILE, --target-key FILE    the client certificate for rediss://, and its private key\n",
-	  run_export, 1, 1, { PREFIX("--prefix"), VALUE("--database"), VALUE("--for"), VALUE("--target-ca"),
-	    VALUE("--target-cert"), VALUE("--target-key"), VALUE("--snapshot"), SIZE("--keep-free"),
-	    FLAG("--follow"), FLAG("--replace") } },
+	  run_export, 1, 1, { PREFIX("--prefix"), SOME_DATABASE, VALUE("--for"), PATH("--target-ca"),
+	    PATH("--target-cert"), PATH("--target-key"), VALUE("--snapshot"), SIZE("--keep-free"),
+	    FLAG("--follow"), FLAG("--replace") },
+	  FACTS(TO_CLUSTER, ONLY_READS, TXN_READS_STORED, TAB_FILES) },
 	{ "backup", "FOLDER [--node NAME] [--rate SIZE] | FOLDER --list | --verify | --expire AGE",
 	  "copy everything to a folder of backups while the server runs",
 	  "backup adds a backup to FOLDER, which it makes if it does not exist. Each backup is a whole one, but only what\n"
@@ -277,7 +332,8 @@ const Command command_table[] = {
 	  "  --tar FILE         write the newest backup to a tar archive; -: to standard output\n"
 	  "  --expire AGE       remove what only older moments need (14d: older than 14 days); never the last backup\n",
 	  run_backup, 1, 1, { VALUE("--node"), SIZE("--rate"), VALUE("--secret-file"), FLAG("--list"), FLAG("--verify"),
-	    AGE("--expire"), VALUE("--drill"), VALUE("--tar") } },
+	    AGE("--expire"), VALUE("--drill"), VALUE("--tar") },
+	  FACTS(TO_CLUSTER, ONLY_READS, TXN_READS_STORED, TAB_FILES) },
 	{ "archive", "FOLDER [--every TIME]", "keep copying new writes to a folder of backups",
 	  "With the archive, you can restore every moment since the first backup: kvd -D NEW --restore FOLDER --time T.\n"
 	  "archive runs until you end it, and makes a backup when there is none, when one is due, and after a gap. It may\n"
@@ -288,7 +344,8 @@ const Command command_table[] = {
 	  "  --node NAME        copy from this node of the cluster\n"
 	  "  --secret-file FILE    as with backup\n",
 	  run_archive, 1, 1, { VALUE("--node"), FLAG("--once"), TIME("--every"), TIME("--backup-every"),
-	    VALUE("--secret-file") } },
+	    VALUE("--secret-file") },
+	  FACTS(TO_CLUSTER, ONLY_READS, TXN_READS_STORED, TAB_FILES) },
 	{ "restore", "--at MOMENT [--prefix P] | FOLDER --prefix P [--as P2] [--time MOMENT]",
 	  "bring keys back, from history or from a backup",
 	  "With --at, restore gives keys the values and deadlines that they had at that moment, in all Redis databases.\n"
@@ -315,8 +372,9 @@ const Command command_table[] = {
 	  "  --missing          write only the keys that the server lacks, and leave the others as they are\n"
 	  "  --work-dir DIR     make the copy in DIR, for a FOLDER that is read-only or no local disk\n",
 	  run_restore, 0, 1, { PREFIX("--prefix"), PREFIX("--as"), VALUE("--time"), VALUE("--lsn"), FLAG("--replace"),
-	    VALUE("--backup"), VALUE("--work-dir"), FLAG("--missing"), MOMENT("--at"), VALUE("--start"), VALUE("--end"),
-	    VALUE("--database"), VALUE("--shard"), FLAG("--dry-run"), FLAG("--yes") } },
+	    VALUE("--backup"), PATH("--work-dir"), FLAG("--missing"), MOMENT("--at"), KEY("--start"), KEY("--end"),
+	    SOME_DATABASE, VALUE("--shard"), FLAG("--dry-run"), FLAG("--yes") },
+	  FACTS(TO_CLUSTER, WRITES_QUIETLY, TXN_REFUSED, TAB_FILES) },
 	{ "trial", "redis://HOST [--dump FILE | --snapshot] [--watch TIME]",
 	  "say what kvd would not do for a running Redis",
 	  "trial only reads from Redis, and needs no running kvd: it starts a temporary one, and removes it again.\n"
@@ -333,8 +391,9 @@ const Command command_table[] = {
 	  "  --source-cert FILE, --source-key FILE    the client certificate for rediss://, and its private key\n"
 	  "The exit code is 0 if all is well, 1 with problems or warnings, and 4 if there are none but something was not\n"
 	  "checked.\n",
-	  run_trial, 1, 1, { VALUE("--dump"), FLAG("--snapshot"), TIME("--watch"), VALUE("--for"), VALUE("--work-dir"),
-	    VALUE("--source-ca"), VALUE("--source-cert"), VALUE("--source-key") } },
+	  run_trial, 1, 1, { PATH("--dump"), FLAG("--snapshot"), TIME("--watch"), CHOICE("--for", "cluster launcher"),
+	    PATH("--work-dir"), PATH("--source-ca"), PATH("--source-cert"), PATH("--source-key") },
+	  FACTS(TO_NO_SERVER, ONLY_READS, TXN_BESIDE, TAB_NOTHING) },
 	{ "journal", "FILE [--duration TIME] [--keep] | FILE --check", "see whether failures lose an acknowledged write",
 	  "journal writes unique keys, one at a time, and lists each acknowledged one in FILE, which must be new.\n"
 	  "Run it on another machine than the nodes, and cut their power or their network. After each pause above a\n"
@@ -346,34 +405,42 @@ const Command command_table[] = {
 	  "  --keep             do not delete the keys, so that --check can follow\n"
 	  "  --check            only read back the keys of FILE, such as on a later day or from a restored backup\n",
 	  run_journal, 1, 1, { FLAG("--check"), FLAG("--keep"), VALUE("--rate"), TIME("--duration"),
-	    PREFIX("--prefix") } },
+	    PREFIX("--prefix") },
+	  FACTS(TO_CLUSTER, WRITES, TXN_REFUSED, TAB_FILES) },
 	{ "ping", "[--count N]", "test whether the server answers, and how fast",
 	  "  --count N          send N pings, one a second\n",
-	  run_ping, 0, 0, { VALUE("--count") } },
+	  run_ping, 0, 0, { VALUE("--count") },
+	  FACTS(TO_NAMED_NODE, ONLY_READS, TXN_BESIDE, TAB_NOTHING) },
 	{ "stats", "[PREFIX]", "print the server's metrics", "With PREFIX, only those whose names begin with it.\n",
-	  run_stats, 0, 1, NO_OPTIONS },
+	  run_stats, 0, 1, NO_OPTIONS,
+	  FACTS(TO_NAMED_NODE, ONLY_READS, TXN_BESIDE, TAB_NOTHING) },
 	{ "clients", "[list | kill ID | kill --user NAME]", "list or end the connections of this node",
 	  "With --monitor you see all connections, and an administrator ends any. Other users see and end their own.\n"
 	  "  list               user, address, protocol, last command, what it waits for, requests and bytes\n"
 	  "  kill ID            end this connection\n"
 	  "  kill --user NAME   end all connections of this user, except that of kvctl\n",
-	  run_clients, 0, 2, { VALUE("--user") } },
+	  run_clients, 0, 2, { VALUE("--user") },
+	  FACTS(TO_NAMED_NODE, WRITES_QUIETLY, TXN_BESIDE, TAB_ACTIONS),
+	  ACTIONS(SHOWS("list", TAB_NOTHING), CHANGES("kill", TAB_NOTHING)) },
 	{ "hotkeys", "[--limit N]", "list the keys that are read and written most",
 	  "The numbers are estimated from a sample of this node's last minute. You see only keys that you may read.\n"
 	  "  --limit N          list N keys (default: 20)\n",
-	  run_hotkeys, 0, 0, { VALUE("--limit") } },
+	  run_hotkeys, 0, 0, { VALUE("--limit") },
+	  FACTS(TO_NAMED_NODE, ONLY_READS, TXN_BESIDE, TAB_NOTHING) },
 	{ "top", "[--interval TIME] [--once]", "show the busiest connections and the hottest keys, live",
 	  "q ends it. Requests that take long come first. In a pipe, top prints one frame with all connections.\n"
 	  "  --interval TIME    the time between two frames (default: 1s)\n"
 	  "  --once             print one frame, also on a terminal\n",
-	  run_top, 0, 0, { TIME("--interval"), FLAG("--once") } },
+	  run_top, 0, 0, { TIME("--interval"), FLAG("--once") },
+	  FACTS(TO_NAMED_NODE, ONLY_READS, TXN_BESIDE, TAB_NOTHING) },
 	{ "doctor", "[--skip CHECK]...", "check whether a cluster is fit for production",
 	  "Asks all nodes of all shards, and prints each finding with a command that mends it. It changes nothing,\n"
 	  "and needs the permission --monitor.\n"
 	  "  --skip CHECK       leave out a check whose findings you accept, such as voters\n"
 	  "The exit code is 0 if all is well, 1 with findings, and 4 if there are none but something was not checked.\n"
 	  "Mere advice does not change it, and nor does what the other shards say of one that is down.\n",
-	  run_doctor, 0, 0, { { "--skip", ARG_TEXT, true } } },
+	  run_doctor, 0, 0, { LIST_OF("--skip", TAB_CHOICES, CHECKLIST_NAMES) },
+	  FACTS(TO_CLUSTER, ONLY_READS, TXN_BESIDE, TAB_NOTHING) },
 	{ "slow", "[--count N | --reset | --trace ID]", "show the slow requests of a node, and where their time went",
 	  "The newest come first. A request is slow from slow_request_us on (10 ms). Its time goes to:\n"
 	  "  cpu                computing, or waiting for a free processor\n"
@@ -385,7 +452,9 @@ const Command command_table[] = {
 	  "  --count N          show at most N requests (default 20)\n"
 	  "  --reset            forget all of them\n"
 	  "  --trace ID         ask all nodes for one request. ID is its trace, or the trace id of its traceparent\n",
-	  run_slow, 0, 0, { VALUE("--count"), FLAG("--reset"), VALUE("--trace") } },
+	  run_slow, 0, 0, { VALUE("--count"), FLAG("--reset"), VALUE("--trace") },
+	  FACTS(TO_NAMED_NODE, WRITES_QUIETLY, TXN_BESIDE, TAB_NOTHING),
+	  ACTIONS(CHANGES("--reset", TAB_NOTHING)) },
 	{ "limit", "[list | set PREFIX --cache SIZE | remove PREFIX]", "make a prefix a cache, or give it a quota",
 	  "A key belongs to the limit with the longest prefix. Sizes count keys and values. See doc/caches.md.\n"
 	  "  list               all limits, with their sizes, hits and evictions\n"
@@ -397,7 +466,9 @@ const Command command_table[] = {
 	  "  --database N       the database (default: 0); without PREFIX, all of its keys\n"
 	  "  --yes              do not ask before a cache evicts keys that are there\n"
 	  "Example: kvctl limit set cache: --cache 2GB\n",
-	  run_limit, 0, 2, { SIZE("--cache"), SIZE("--quota"), VALUE("--database"), FLAG("--no-sync"), FLAG("--yes") } },
+	  run_limit, 0, 2, { SIZE("--cache"), SIZE("--quota"), VALUE("--database"), FLAG("--no-sync"), FLAG("--yes") },
+	  FACTS(TO_CLUSTER, WRITES_QUIETLY, TXN_BESIDE, TAB_ACTIONS),
+	  ACTIONS(SHOWS("list", TAB_NOTHING), CHANGES("set remove", TAB_NOTHING)) },
 	{ "config", "[list [NAME] | get NAME | set NAME VALUE | reset NAME | reload] [--all]",
 	  "show or change the server's settings",
 	  "  list [NAME]        all settings, or one, with source, default and meaning\n"
@@ -406,10 +477,13 @@ const Command command_table[] = {
 	  "  reset NAME         undo what set has changed\n"
 	  "  reload             read the settings files again\n"
 	  "  --all              get, set, reset or reload on every node of every shard, and name those that were missed\n",
-	  run_config, 0, 3, { FLAG("--all") } },
+	  run_config, 0, 3, { FLAG("--all") },
+	  FACTS(TO_NAMED_NODE, WRITES, TXN_BESIDE, TAB_ACTIONS),
+	  ACTIONS(SHOWS("list get", TAB_SETTINGS), CHANGES("set reset", TAB_SETTINGS), CHANGES("reload", TAB_NOTHING)) },
 	{ "checkpoint", "[--compact]", "write the data in memory to tables on disk",
 	  "  --compact          then compact all tables, which frees the space of deleted and overwritten data\n",
-	  run_checkpoint, 0, 0, { FLAG("--compact") } },
+	  run_checkpoint, 0, 0, { FLAG("--compact") },
+	  FACTS(TO_NAMED_NODE, WRITES_QUIETLY, TXN_BESIDE, TAB_NOTHING) },
 	{ "cluster", "[ACTION [NAME] [HOST:PORT]] [--dry-run]", "show or change the nodes of a cluster",
 	  "You can send a change to any node; it forwards the change to the leader. The leader refuses an unsafe change\n"
 	  "and says why (exit code 4).\n"
@@ -426,7 +500,11 @@ const Command command_table[] = {
 	  "  upgrade                 raise the feature level that the setting feature_level holds. There is no way back\n"
 	  "  --dry-run               print what the command would do, or why it would be refused, and change nothing\n"
 	  "  --standby               add: the node becomes a standby\n",
-	  run_cluster, 0, 3, { FLAG("--dry-run"), FLAG("--standby") } },
+	  run_cluster, 0, 3, { FLAG("--dry-run"), FLAG("--standby") },
+	  FACTS(TO_CLUSTER, WRITES, TXN_BESIDE, TAB_ACTIONS),
+	  ACTIONS(SHOWS("--dry-run status", TAB_NOTHING), CHANGES("add", TAB_NOTHING),
+	    CHANGES("remove promote demote transfer replace repair", TAB_MEMBERS),
+	    CHANGES("check upgrade", TAB_NOTHING)) },
 	{ "user", "[ACTION [NAME] [PREFIX=RIGHTS...]] [OPTIONS]", "show or change users and their permissions",
 	  "RIGHTS are r (read), w (write), rw, or nothing: the longest prefix that fits a key decides. So app:=rw with\n"
 	  "app:secret:= allows all keys that begin with app:, but not those that begin with app:secret:.\n"
@@ -455,10 +533,14 @@ const Command command_table[] = {
 	  "  --no-flush              deny flushes, SWAPDB and deletions of ranges, until user revoke NAME --no-flush\n"
 	  "  --confined              store data only within quotas and caches, until user revoke NAME --confined\n"
 	  "  --certificate           a certificate with this name (CN) logs in, too: see the setting tls_ca_file\n",
-	  run_user, 0, -1, { LIST("--grant"), LIST("--group"), LIST("--from"), FLAG("--admin"), FLAG("--monitor"),
-	    FLAG("--backup"), LIFETIME("--valid"), VALUE("--password-file"), FLAG("--no-password"), FLAG("--add"),
+	  run_user, 0, -1, { LIST("--grant"), LIST_OF("--group", TAB_USERS, NULL), LIST("--from"),
+	    FLAG("--admin"), FLAG("--monitor"),
+	    FLAG("--backup"), LIFETIME("--valid"), PATH("--password-file"), FLAG("--no-password"), FLAG("--add"),
 	    FLAG("--drop-old"), FLAG("--disable"), FLAG("--enable"), FLAG("--tls-only"),
-	    FLAG("--certificate"), VALUE("--connections"), FLAG("--script"), FLAG("--no-flush"), FLAG("--confined") } },
+	    FLAG("--certificate"), VALUE("--connections"), FLAG("--script"), FLAG("--no-flush"), FLAG("--confined") },
+	  FACTS(TO_CLUSTER, WRITES, TXN_BESIDE, TAB_ACTIONS),
+	  ACTIONS(SHOWS("list", TAB_NOTHING), SHOWS("show", TAB_USERS), CHANGES("add", TAB_NOTHING),
+	    CHANGES("grant revoke set passwd del", TAB_USERS)) },
 	{ "token", "[ACTION [NAME] [ID]] [--valid TIME]", "show or change tokens, with which programs log in",
 	  "A program logs in with a token as that token's user. HTTP clients send it as: Authorization: Bearer TOKEN\n"
 	  "  list               the IDs of all tokens; the server does not know the tokens themselves\n"
@@ -466,12 +548,16 @@ const Command command_table[] = {
 	  "  del NAME [ID]      delete one token of this user, or all. The token itself serves as ID, too\n"
 	  "  del TOKEN          delete this token, whoever its user is\n"
 	  "  --valid TIME       only for this time from now on, such as 90d\n",
-	  run_token, 0, 3, { LIFETIME("--valid") } },
+	  run_token, 0, 3, { LIFETIME("--valid") },
+	  FACTS(TO_CLUSTER, WRITES, TXN_BESIDE, TAB_ACTIONS),
+	  ACTIONS(SHOWS("list", TAB_NOTHING), CHANGES("add del", TAB_USERS)) },
 	{ "auth", "[open | local | required]", "show or change who has to log in",
 	  "  open               nobody: whoever reaches the server may do everything\n"
 	  "  local              clients on other machines\n"
 	  "  required           everybody; refused as long as no administrator could log in\n",
-	  run_auth, 0, 1, NO_OPTIONS },
+	  run_auth, 0, 1, NO_OPTIONS,
+	  FACTS(TO_CLUSTER, WRITES, TXN_BESIDE, TAB_ACTIONS),
+	  ACTIONS(CHANGES("open local required", TAB_NOTHING)) },
 	{ "shard", "[ACTION [ARGUMENT]...] [OPTION]...", "show or change the shards of the data",
 	  "Without an action, shard prints a row for each shard: how many nodes it has and how many of them are up, the\n"
 	  "address of its leader, the slots that it has, and an estimate of its keys and of their bytes. You can send a\n"
@@ -502,26 +588,34 @@ const Command command_table[] = {
 	  "  --weight N              of a shard that is added: 200 gets twice as much data as 100, the usual weight\n"
 	  "  --dry-run               print what the command would do, or why it would be refused, and change nothing\n",
 	  run_shard, 0, -1, { FLAG("--dry-run"), VALUE("--weight"), FLAG("--independent"), FLAG("--force"),
-	                      VALUE("--database"), VALUE("--by"), FLAG("--rest"), VALUE("--prefix"), FLAG("--no-wait") } },
+	                      SOME_DATABASE, VALUE("--by"), FLAG("--rest"), KEY("--prefix"), FLAG("--no-wait") },
+	  FACTS(TO_CLUSTER, WRITES_QUIETLY, TXN_BESIDE, TAB_ACTIONS),
+	  ACTIONS(SHOWS("--dry-run status moves advise refusals pins", TAB_NOTHING), CHANGES("spread gather", TAB_KEY),
+	    CHANGES("add remove rebalance move pin unpin pause resume cancel rejoin dismiss", TAB_NOTHING)) },
 	{ "start", "-D DIR [--wait TIME] [-c NAME=VALUE]...", "start a server in the background",
 	  "start creates DIR if it does not exist, and waits until the server is ready. If the server ends instead, start\n"
 	  "prints the last lines of its log, DIR/kvd.log.\n"
 	  "  --wait TIME        stop waiting after this time (default: 60s); the server goes on starting\n"
 	  "  -c NAME=VALUE      use this setting for this run; may be repeated\n",
-	  run_start, 0, 0, { TIME("--wait"), LIST("-c") } },
+	  run_start, 0, 0, { TIME("--wait"), SETTINGS },
+	  FACTS(TO_NO_SERVER, WRITES_QUIETLY, TXN_BESIDE, TAB_NOTHING) },
 	{ "stop", "-D DIR [-m MODE] [--wait TIME]", "stop a server and wait until it has ended",
 	  "  -m smart           wait until all clients have disconnected\n"
 	  "  -m fast            disconnect the clients (default)\n"
 	  "  -m immediate       stop at once; the next start takes longer, because it replays the log\n"
 	  "  --wait TIME        stop waiting after this time (default: 60s)\n", run_stop, 0, 0,
-	  { VALUE("-m"), TIME("--wait") } },
+	  { STOP_MODE, TIME("--wait") },
+	  FACTS(TO_NO_SERVER, WRITES_QUIETLY, TXN_BESIDE, TAB_NOTHING) },
 	{ "restart", "-D DIR [-m MODE] [--wait TIME] [-c NAME=VALUE]...", "stop a server, then start it again",
 	  "The options are those of stop and start. Without -p the server keeps its port, and without -c the settings\n"
 	  "that it got with -c when it was started.\n",
-	  run_restart, 0, 0, { TIME("--wait"), LIST("-c"), VALUE("-m") } },
-	{ "reload", "-D DIR", "make the server read its settings files again", "", run_reload, 0, 0, NO_OPTIONS },
+	  run_restart, 0, 0, { TIME("--wait"), SETTINGS, STOP_MODE },
+	  FACTS(TO_NO_SERVER, WRITES_QUIETLY, TXN_BESIDE, TAB_NOTHING) },
+	{ "reload", "-D DIR", "make the server read its settings files again", "", run_reload, 0, 0, NO_OPTIONS,
+	  FACTS(TO_NO_SERVER, WRITES_QUIETLY, TXN_BESIDE, TAB_NOTHING) },
 	{ "status", "-D DIR", "show whether a server is running",
-	  "The exit code is 0 if it is running and 3 if it is not.\n", run_status, 0, 0, NO_OPTIONS },
+	  "The exit code is 0 if it is running and 3 if it is not.\n", run_status, 0, 0, NO_OPTIONS,
+	  FACTS(TO_NO_SERVER, ONLY_READS, TXN_BESIDE, TAB_NOTHING) },
 	{ "setup", "new | install | add | replace | renew | promote ...", "set up a cluster with TLS and logins",
 	  "  setup new FOLDER HOST...          write a bundle for each machine, and a folder for clients\n"
 	  "  setup install BUNDLE [-D DIR]     on that machine: install and start the node; without -D, as the service\n"
@@ -546,10 +640,13 @@ const Command command_table[] = {
 	  "  --without NODE     install, at n1: found the cluster without this missing node; may be repeated\n"
 	  "  --standby          add: the node is a standby, such as in another region\n"
 	  "  --yes              promote: do not ask. Clients must be unable to reach the old voters\n",
-	  run_setup, 1, -1, { LIST("--name"), LIST("-c"), AGE("--valid"), VALUE("--ca"), VALUE("--ca-key"),
+	  run_setup, 1, -1, { LIST("--name"), SETTINGS, AGE("--valid"), VALUE("--ca"), VALUE("--ca-key"),
 	    VALUE("--shard-of"), VALUE("--restore"), MOMENT("--time"), VALUE("--lsn"), VALUE("--backup"),
-	    FLAG("--no-start"), FLAG("--any-host"), FLAG("--standby"), FLAG("--yes"), LIST("--without") } },
-	{ "help", "[COMMAND]", "list the commands, or explain one", "", run_help, 0, 2, NO_OPTIONS },
+	    FLAG("--no-start"), FLAG("--any-host"), FLAG("--standby"), FLAG("--yes"), LIST("--without") },
+	  FACTS(TO_NO_SERVER, WRITES_QUIETLY, TXN_BESIDE, TAB_ACTIONS),
+	  ACTIONS(CHANGES("new install add replace renew promote", TAB_NOTHING)) },
+	{ "help", "[COMMAND]", "list the commands, or explain one", "", run_help, 0, 2, NO_OPTIONS,
+	  FACTS(TO_NO_SERVER, ONLY_READS, TXN_BESIDE, TAB_COMMANDS) },
 };
 const int command_count = (int) (sizeof command_table / sizeof command_table[0]);
 
@@ -591,117 +688,36 @@ command_find(const char *name)
 	return NULL;
 }
 
-/* Commands that users of Redis often type, and that have no synonym here. */
-static bool
-is_of_redis(const char *typed)
+bool
+command_administers(const Command *c)
 {
-	static const char *const names[] = { "hset", "hget", "hdel", "hlen", "hmset", "hmget", "hkeys", "hgetall", "hscan",
-		"lpush", "rpush", "lpop", "rpop", "blpop", "llen", "lset", "lrem", "lrange", "sadd", "srem", "spop", "scard",
-		"sscan", "smembers", "zadd", "zrem", "zcard", "zcount", "zscan", "zrange", "xadd", "xdel", "xlen", "xread",
-		"xrange", "xinfo", "mset", "setex", "setnx", "getex", "decr", "incrby", "type", "eval", "publish" };
-
-	for (size_t i = 0; i < sizeof names / sizeof names[0]; i++)
-		if (strcasecmp(typed, names[i]) == 0)
-			return true;
-	return false;
+	return group_of(c)->administers;
 }
 
-static int
-unknown_command(Ctl *ctl, const char *typed)
+const CommandAction *
+command_action(const Command *c, const char *word)
+{
+	for (const CommandAction *row = c->actions; row != NULL && row->names != NULL; row++)
+		if (words_contain(row->names, word))
+			return row;
+	return NULL;
+}
+
+int
+command_unknown(Ctl *ctl, const char *typed, bool is_of_redis)
 {
 	Nearest n = { .name = command_synonym(typed) };
 
-	if (n.name == NULL && is_of_redis(typed))
+	if (n.name == NULL && is_of_redis)
 		return ctl_usage(ctl, "unknown command \"%s\"; it is a command of Redis, so write: redis %s", typed, typed);
 	for (int i = 0; i < command_count; i++)
 		nearest_consider(&n, typed, command_table[i].name);
 	if (n.name != NULL)
 		return ctl_usage(ctl, "unknown command \"%s\"; did you mean %s?", typed, n.name);
+	if (ctl_is_interactive(ctl))
+		return ctl_usage(ctl, "unknown command \"%s\"; help lists the commands", typed);
 	return ctl_usage(ctl, "unknown command \"%s\"; %shelp lists the commands. Write redis before a command of Redis",
 					 typed, ctl->shell ? "" : "kvctl ");
-}
-
-/* What became of a write is told even when nobody reads on. */
-static bool
-is_write(const Command *c)
-{
-	static const CommandFn writes[] = { run_put, run_del, run_incr, run_cas, run_commit, run_config,
-		run_cluster, run_user, run_token, run_auth, run_import, run_journal };
-
-	for (size_t i = 0; i < sizeof writes / sizeof writes[0]; i++)
-		if (writes[i] == c->run)
-			return true;
-	return false;
-}
-
-/* The result is printed. `code`, or what belongs to a result that got lost. */
-static int
-end_result(Ctl *ctl, const Command *c, int code)
-{
-	if (fflush(ctl->out.file) == 0 && !ferror(ctl->out.file))
-		return code;
-	(void) status_fail_errno(ST_IO_ERROR, code == EXIT_DONE && is_write(c) ?
-		"the change is made, but kvctl cannot write the result" : "cannot write the result");
-	clearerr(ctl->out.file);
-	ctl->output_lost = true;
-	ctl_fail(ctl, ST_IO_ERROR);
-	return code > EXIT_USAGE ? code : EXIT_USAGE;
-}
-
-static int
-parse_and_run(Ctl *ctl, const Command *c, kv_bytes *words, int n)
-{
-	const Ctl before = *ctl;
-	Args a;
-	int code;
-
-	if (!args_parse(ctl, c, words, n, &a))
-		return EXIT_USAGE;
-	if (a.wants_help) {
-		command_help(ctl->out.file, c);
-		/* A script that runs put KEY "$value" must not take the help for a write. */
-		if (n > 1 && is_write(c) && group_of(c)->first == run_put)
-			return ctl_usage(ctl, "nothing was written; if --help is a key or a value, write -- before it");
-		return EXIT_DONE;
-	}
-	code = txn_allows(ctl, c) ? args_read_typed(ctl, c, &a) : EXIT_USAGE;
-	if (code != EXIT_DONE)
-		return code;
-	args_warn_unused(ctl, c, &a);
-	code = c->run(ctl, &a);
-	if (code != EXIT_USAGE && !ctl->shell)
-		options_warn_unused(ctl, &before, c, &a);
-	return code;
-}
-
-int
-command_run(Ctl *ctl, kv_bytes *words, int n)
-{
-	const Command *c = command_find(words[0].data);
-	int code;
-
-	ctl->command = NULL;
-	for (int i = 0; i < n; i++)
-		address_note_typed(words[i].data);
-	if (c == NULL)
-		return unknown_command(ctl, words[0].data);
-	ctl->command = c->name;
-	ctl->told_of_elements = false;
-	ctl->recovers_shard = false;
-	ctl->administers = group_of(c)->administers;
-	/* Who reads a scan may leave before its end (| head): that ends it quietly. */
-	signal(SIGPIPE, is_write(c) ? SIG_IGN : SIG_DFL);
-	window_size(&ctl->out);
-	code = parse_and_run(ctl, c, words + 1, n - 1);
-	ctl->database = 0;
-	if (ctl->client != NULL)
-		kv_raw_set_database(ctl->client, 0);
-	txn_command_ended(ctl, code);
-	code = end_result(ctl, c, code);
-	store_end(); /* the next command of a shell must not see what this one has read from a remote */
-	signal(SIGPIPE, SIG_DFL);
-	ctl->command = NULL;
-	return code;
 }
 
 void
@@ -751,10 +767,22 @@ command_help(FILE *f, const Command *c)
 	fold_end(&fold);
 }
 
+bool
+command_explain(Ctl *ctl, FILE *f, const char *name)
+{
+	const Command *c = command_find(name);
+
+	if (c == NULL)
+		return ctl_is_interactive(ctl) && redis_docs_print(ctl, f, name);
+	command_help(f, c);
+	return true;
+}
+
 int
 run_help(Ctl *ctl, const Args *a)
 {
 	const Command *c;
+	const char *name;
 
 	if (a->n == 0) {
 		command_help_list(ctl->out.file);
@@ -762,9 +790,11 @@ run_help(Ctl *ctl, const Args *a)
 			shell_meta_help(ctl->out.file);
 		return EXIT_DONE;
 	}
-	c = command_find(a->positional[0].data);
-	if (c == NULL)
-		return unknown_command(ctl, a->positional[0].data);
-	command_help(ctl->out.file, c);
-	return EXIT_DONE;
+	name = a->positional[0].data;
+	c = command_find(name);
+	if (c != NULL && c->completes == TAB_REDIS && a->n == 2 && ctl->out.tty &&
+		redis_docs_print(ctl, ctl->out.file, a->positional[1].data))
+		return EXIT_DONE;
+	return command_explain(ctl, ctl->out.file, name) ? EXIT_DONE
+		: command_unknown(ctl, name, redis_docs_find(ctl, name) == ST_OK);
 }

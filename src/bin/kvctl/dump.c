@@ -233,7 +233,7 @@ run_dump(Ctl *ctl, const Args *a)
 	OutFile out = { 0 };
 	bool others;
 	kv_at at = a->at;
-	int database = 0, code = EXIT_DONE;
+	int database = ctl->shell_database, code = EXIT_DONE;
 	kv_client *client;
 
 	if (!database_option(ctl, a->option[DATABASE], &database))

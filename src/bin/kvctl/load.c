@@ -538,6 +538,7 @@ run_load(Ctl *ctl, const Args *a)
 
 	if (choose_options(&l, a) != ST_OK || choose_form(&l.records, ctl->out.format, path, a) != ST_OK)
 		return ctl_usage(ctl, "%s", status_detail());
+	l.database = ctl->shell_database;
 	if (!database_option(ctl, a->option[DATABASE], &l.database))
 		return EXIT_USAGE;
 	l.records.csv.is_heading = ask_heading;

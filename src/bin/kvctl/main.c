@@ -110,6 +110,7 @@ main(int argc, char **given)
 		code = isatty(STDIN_FILENO) ? shell_run(&ctl) : shell_script(&ctl, "-");
 	kv_close(ctl.client);
 	output_free(&ctl.out);
+	free(ctl.target);
 	free(words);
 	if (ctl.out.file != stdout && !shell_output_close(&ctl)) /* \o */
 		code = EXIT_USAGE;

@@ -45,6 +45,20 @@ options_name(int i)
 	return i < (int) (sizeof table / sizeof table[0]) ? table[i].name : NULL;
 }
 
+Tab
+options_tab(const char *word)
+{
+	for (size_t i = 0; i < sizeof table / sizeof table[0]; i++) {
+		if (strcmp(word, table[i].name) != 0 && strcmp(word, (char[]){ '-', table[i].letter, '\0' }) != 0)
+			continue;
+		if (table[i].id == OPT_FORMAT)
+			return (Tab){ TAB_CHOICES, "table json csv tsv raw" };
+		if (table[i].id == OPT_DIR)
+			return (Tab){ .kind = TAB_FILES };
+	}
+	return (Tab){ .kind = TAB_NOTHING };
+}
+
 static int
 set(Ctl *ctl, OptionId id, const char *value)
 {

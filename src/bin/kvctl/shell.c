@@ -9,12 +9,19 @@
 #include <strings.h>
 #include <unistd.h>
 
+#include "kv_raw.h"
 #include "kvctl.h"
 #include "port/clock.h"
 
 #define DEPTH_MAX 16 /* of \i within \i: more is a script that reads itself */
 
 static kv_client *volatile cancel_client;
+
+void
+shell_cancel_at(kv_client *client)
+{
+	cancel_client = client;
+}
 
 static void
 on_interrupt(int signo)
@@ -117,6 +124,8 @@ shell_line(Ctl *ctl, const char *line, size_t len)
 		code = timed_command(ctl, &w);
 		cancel_client = NULL;
 	}
+	if (code >= EXIT_USAGE)
+		txn_step_failed(ctl);
 	words_free(&w);
 	return code;
 }
@@ -186,15 +195,18 @@ prompt(Ctl *ctl, char *out, size_t size)
 {
 	static const char *const txn[] = { [TXN_NONE] = "", [TXN_OPEN] = " transaction",
 		[TXN_FAILED] = " failed transaction" };
+	char database[16] = "";
 	kv_info info;
 
 	if (ctl->client == NULL) {
 		snprintf(out, size, "kvctl not connected> ");
 		return;
 	}
-	kv_get_info(ctl->client, &info);
-	snprintf(out, size, strchr(info.host, ':') != NULL ? "[%s]:%u%s%s> " : "%s:%u%s%s> ", info.host, info.port,
-		info.connected ? "" : " not connected", txn[ctl->txn_state]);
+	(void) kv_raw_named_host(ctl->client, &info);
+	if (ctl->shell_database != 0)
+		snprintf(database, sizeof database, "[%d]", ctl->shell_database);
+	snprintf(out, size, strchr(info.host, ':') != NULL ? "[%s]:%u%s%s%s> " : "%s:%u%s%s%s> ", info.host, info.port,
+		database, info.connected ? "" : " not connected", txn[ctl->txn_state]);
 }
 
 static void
@@ -218,7 +230,7 @@ greet(Ctl *ctl)
 int
 shell_run(Ctl *ctl)
 {
-	char text[300];
+	char text[400];
 	char *line;
 
 	ctl->shell = ctl->out.session = true;
@@ -230,7 +242,8 @@ shell_run(Ctl *ctl)
 	while (!ctl->quit) {
 		prompt(ctl, text, sizeof text);
 		ctl_interrupted = 0;
-		input_line(text, &line);
+		if (!input_line(text, &line))
+			txn_step_failed(ctl);
 		if (line == NULL)
 			break;
 		shell_line(ctl, line, strlen(line));

@@ -367,7 +367,7 @@ input_close(void)
 
 #endif
 
-void
+bool
 input_line(const char *prompt, char **line)
 {
 	size_t size = 0;
@@ -376,7 +376,7 @@ input_line(const char *prompt, char **line)
 #ifdef WITH_LIBEDIT
 	if (editor != NULL) {
 		edited_line(prompt, line);
-		return;
+		return !byte_lost;
 	}
 #endif
 	*line = NULL;
@@ -385,19 +385,20 @@ input_line(const char *prompt, char **line)
 	n = getline(line, &size, stdin);
 	if (n >= TTY_LINE_MAX) {
 		refuse_line(*line, "the terminal cuts lines of this length; take the value from a file: put KEY --file PATH");
-		return;
+		return false;
 	}
 	if (n > 0) {
 		(*line)[strcspn(*line, "\n")] = '\0';
-		return;
+		return true;
 	}
 	putchar('\n');
 	if (ctl_interrupted) {
 		clearerr(stdin);
 		if (*line != NULL)
 			(*line)[0] = '\0';
-		return;
+		return true;
 	}
 	free(*line);
 	*line = NULL;
+	return true;
 }

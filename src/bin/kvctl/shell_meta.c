@@ -7,6 +7,8 @@
 #include <unistd.h>
 
 #include "common/duration.h"
+#include "keys/redis_batch.h"
+#include "kv_raw.h"
 #include "kvctl.h"
 
 #define WATCH_MS 2000
@@ -19,6 +21,8 @@ static char *last_line;
 typedef struct Meta {
 	const char *name, *arguments, *help;
 	int (*run)(Ctl *ctl, const char *argument); /* NULL: none was given */
+	Tab tab;
+	bool is_step; /* if it fails or is interrupted, an open transaction fails */
 } Meta;
 
 static int
@@ -135,20 +139,68 @@ meta_conninfo(Ctl *ctl, const char *argument)
 	for (size_t k = 0; k < sizeof i.cluster_id; k++)
 		printf("%02x", i.cluster_id[k]);
 	printf("\nlargest key %u, value %u bytes; time limit %d ms\n", i.key_max, i.value_max, i.timeout_ms);
+	if (ctl_is_interactive(ctl) && kv_raw_named_host(ctl->client, &i))
+		terminal_printf(stdout, "commands about one node, such as config and stats, go to %s:%u\n", i.host, i.port);
+	return EXIT_DONE;
+}
+
+/* Even with --keep-going, the rest of a script must not run at the wrong server or in the wrong database. */
+static int
+end_script_unless_done(Ctl *ctl, int code)
+{
+	ctl->quit |= code != EXIT_DONE && ctl->keep_going && !ctl_is_interactive(ctl);
+	return code;
+}
+
+static int
+meta_connect(Ctl *ctl, const char *argument)
+{
+	kv_info i;
+	int code;
+
+	if (argument == NULL)
+		return meta_conninfo(ctl, NULL);
+	code = ctl->txn == NULL ? named_node_switch(ctl, argument)
+		: ctl_usage(ctl, "a transaction stays at its server: end it before \\c");
+	if (code == EXIT_DONE && ctl_is_interactive(ctl)) {
+		kv_get_info(ctl->client, &i);
+		terminal_printf(stdout, "connected to %s:%u, kvd %s\n", i.host, i.port, i.server_version);
+	}
+	return end_script_unless_done(ctl, code);
+}
+
+int
+shell_use_database(Ctl *ctl, const char *number)
+{
+	const kv_bytes word = kv_str(number);
+	int database = 0, code = EXIT_USAGE;
+
+	if (ctl->txn != NULL)
+		return ctl_usage(ctl, "a transaction stays in its database: end it before \\db");
+	if (!database_option(ctl, &word, &database) || ctl_client(ctl, &code) == NULL)
+		return code;
+	if (check_database(ctl->client, database) != ST_OK)
+		return ctl_fail(ctl, KV_USAGE);
+	ctl->shell_database = database;
+	return EXIT_DONE;
+}
+
+static int
+meta_database(Ctl *ctl, const char *argument)
+{
+	if (argument != NULL)
+		return end_script_unless_done(ctl, shell_use_database(ctl, argument));
+	printf("database is %d\n", ctl->shell_database);
 	return EXIT_DONE;
 }
 
 static int
 meta_help(Ctl *ctl, const char *argument)
 {
-	const Command *c = argument != NULL ? command_find(argument) : NULL;
-
-	if (argument != NULL && c == NULL)
-		return ctl_usage(ctl, "there is no command \"%s\"", argument);
-	if (c != NULL)
-		command_help(stdout, c);
-	else
+	if (argument == NULL)
 		command_list(stdout);
+	else if (!command_explain(ctl, stdout, argument))
+		return ctl_usage(ctl, "there is no command \"%s\"", argument);
 	return EXIT_DONE;
 }
 
@@ -169,17 +221,23 @@ meta_quit(Ctl *ctl, const char *argument)
 	return EXIT_DONE;
 }
 
+#define ON_OFF { TAB_CHOICES, "on off" }
+
 static const Meta table[] = {
-	{ "\\?", "", "this list", meta_list },
-	{ "\\conninfo", "", "show which server the shell is connected to", meta_conninfo },
-	{ "\\format", "[FORMAT]", "how to print results: auto, " OUTPUT_FORMATS, meta_format },
-	{ "\\help", "[COMMAND]", "list the commands, or explain one", meta_help },
-	{ "\\i", "FILE", "run the commands of a file", meta_include },
-	{ "\\o", "[FILE]", "write results to FILE; without FILE, to the terminal again", meta_output },
-	{ "\\q", "", "leave the shell", meta_quit },
-	{ "\\timing", "[on|off]", "show how long each command takes", meta_timing },
-	{ "\\watch", "[SECONDS]", "repeat the last command until Ctrl-C", meta_watch },
-	{ "\\x", "[on|off]", "print each field of a table on its own line, and in full", meta_expanded },
+	{ "\\?", "", "this list", meta_list, .tab.kind = TAB_NOTHING },
+	{ "\\c", "[SERVER]", "connect to HOST:PORT, HOST, PORT or a URI", meta_connect, .is_step = true },
+	{ "\\conninfo", "", "show which server the shell is connected to", meta_conninfo, .tab.kind = TAB_NOTHING },
+	{ "\\db", "[N]", "use this database, 0 to 15", meta_database, .is_step = true },
+	{ "\\format", "[FORMAT]", "how to print results: auto, " OUTPUT_FORMATS, meta_format,
+	  .tab = { TAB_CHOICES, "auto table json csv tsv raw" } },
+	{ "\\help", "[COMMAND]", "list the commands, or explain one", meta_help, .tab.kind = TAB_COMMANDS },
+	{ "\\i", "FILE", "run the commands of a file", meta_include, .tab.kind = TAB_FILES, .is_step = true },
+	{ "\\o", "[FILE]", "write results to FILE; without FILE, to the terminal again", meta_output,
+	  .tab.kind = TAB_FILES },
+	{ "\\q", "", "leave the shell", meta_quit, .tab.kind = TAB_NOTHING },
+	{ "\\timing", "[on|off]", "show how long each command takes", meta_timing, .tab = ON_OFF },
+	{ "\\watch", "[SECONDS]", "repeat the last command until Ctrl-C", meta_watch, .tab.kind = TAB_NOTHING },
+	{ "\\x", "[on|off]", "print each field of a table on its own line, and in full", meta_expanded, .tab = ON_OFF },
 };
 
 void
@@ -189,7 +247,8 @@ shell_meta_help(FILE *f)
 	for (size_t i = 0; i < sizeof table / sizeof table[0]; i++)
 		fprintf(f, "  %-10s %-10s %s\n", table[i].name, table[i].arguments, table[i].help);
 	fputs("Write a word with spaces or special bytes in quotes: \"a b\" and \"\\x00\\n\" (with C escapes), or\n"
-		"'C:\\as\\it\\is' (without). # begins a comment.\n", f);
+		"'C:\\as\\it\\is' (without). # begins a comment.\n"
+		"On a terminal, Redis commands such as hset run as they are, and help hset explains one.\n", f);
 }
 
 void
@@ -203,28 +262,45 @@ shell_remember(const char *line, size_t len)
 	last_line = copy;
 }
 
+static const Meta *
+find_meta(Slice name)
+{
+	for (size_t i = 0; i < sizeof table / sizeof table[0]; i++)
+		if (slice_eq(slice_str(table[i].name), name))
+			return &table[i];
+	return NULL;
+}
+
+const Tab *
+shell_meta_tab(const char *name)
+{
+	const Meta *m = find_meta(slice_str(name));
+
+	return m != NULL ? &m->tab : NULL;
+}
+
 int
 shell_meta(Ctl *ctl, const char *line, size_t len)
 {
 	size_t name_len = 0;
 	int code = EXIT_USAGE;
+	const Meta *m;
 	Words w;
 
 	while (name_len < len && line[name_len] != ' ' && line[name_len] != '\t' && line[name_len] != '\r')
 		name_len++;
+	m = find_meta(slice_of(line, name_len));
 	if (!shell_split(ctl, &w, line + name_len, len - name_len))
 		; /* the message was printed */
 	else if (w.n > 1)
 		ctl_usage(ctl, "%.*s takes at most one argument", (int) name_len, line);
-	else {
-		const Meta *m = NULL;
-
-		for (size_t i = 0; i < sizeof table / sizeof table[0]; i++)
-			if (strlen(table[i].name) == name_len && memcmp(table[i].name, line, name_len) == 0)
-				m = &table[i];
-		code = m != NULL ? m->run(ctl, w.n > 0 ? w.word[0].data : NULL)
-			: ctl_usage(ctl, "unknown command %.*s; \\? lists them", (int) name_len, line);
-	}
+	else if (m == NULL)
+		ctl_usage(ctl, "unknown command %.*s; \\? lists them", (int) name_len, line);
+	else
+		code = m->run(ctl, w.n > 0 ? w.word[0].data : NULL);
+	/* An unknown one may be a mistyped \i. */
+	if ((m != NULL ? m->is_step : ctl_is_interactive(ctl)) && (code >= EXIT_USAGE || ctl_interrupted))
+		txn_step_failed(ctl);
 	words_free(&w);
 	return code;
 }

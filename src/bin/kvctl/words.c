@@ -192,3 +192,16 @@ duration_text(uint64_t ns, char *out, size_t size)
 	else
 		snprintf(out, size, "%" PRIu64 " d %" PRIu64 ":%02" PRIu64, s / 86400, s / 3600 % 24, s / 60 % 60);
 }
+
+bool
+words_contain(const char *list, const char *word)
+{
+	while (*list != '\0') {
+		size_t len = strcspn(list, " ");
+
+		if (strlen(word) == len && memcmp(list, word, len) == 0)
+			return true;
+		list += len + (list[len] == ' ');
+	}
+	return false;
+}

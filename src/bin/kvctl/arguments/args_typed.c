@@ -87,8 +87,9 @@ arg_database(Ctl *ctl, const kv_bytes *value)
 		return EXIT_USAGE;
 	if (database >= CUT_DATABASES)
 		return ctl_usage(ctl, "there is no database %d: the last one is %d", database, CUT_DATABASES - 1);
-	if (database != 0 && ctl->txn != NULL)
-		return ctl_usage(ctl, "a transaction has only database 0: commit or rollback first");
+	if (database != ctl->shell_database && ctl->txn != NULL)
+		return ctl_usage(ctl, "a transaction has only database %d: commit or rollback first",
+						 ctl->shell_database);
 	ctl->database = database;
 	return EXIT_DONE;
 }
@@ -116,6 +117,7 @@ read_option(Ctl *ctl, const Command *c, int i, Args *a)
 		break;
 	case ARG_NONE:
 	case ARG_TEXT:
+	case ARG_SOME_DATABASE:
 		break;
 	}
 	return EXIT_DONE;

@@ -58,17 +58,6 @@ next_word(const char **list, char word[WORD_SIZE])
 	return len > 0;
 }
 
-static bool
-has_word(const char *list, const char *wanted)
-{
-	char word[WORD_SIZE];
-
-	while (next_word(&list, word))
-		if (strcmp(word, wanted) == 0)
-			return true;
-	return false;
-}
-
 /* cause: the action or option that makes the row apply, or "". */
 static bool
 applies(const Unused *row, const Command *c, const Args *a, char cause[WORD_SIZE])
@@ -76,7 +65,7 @@ applies(const Unused *row, const Command *c, const Args *a, char cause[WORD_SIZE
 	const char *action = a->n > 0 ? a->positional[0].data : "list", *when = row->when;
 
 	cause[0] = '\0';
-	if (!has_word(row->commands, c->name))
+	if (!words_contain(row->commands, c->name))
 		return false;
 	while (when != NULL && next_word(&when, cause))
 		if (cause[0] == '-' ? args_option(c, a, cause) != NULL : strcmp(cause, action) == 0)
@@ -91,7 +80,7 @@ check_option(Ctl *ctl, const Command *c, const Args *a, const char *option, cons
 	char cause[WORD_SIZE], text[256];
 
 	for (const Unused *row = rows; row < rows + n; row++) {
-		if (!applies(row, c, a, cause) || (row->options != NULL && !has_word(row->options, option)))
+		if (!applies(row, c, a, cause) || (row->options != NULL && !words_contain(row->options, option)))
 			continue;
 		(void) snprintf(text, sizeof text, "%s%s%s ignores %s%s", c->name, cause[0] != '\0' ? " " : "", cause,
 						option, row->advice);

@@ -7,122 +7,11 @@
  */
 #include <ctype.h>
 
-#include "common/checklist.h"
 #include "common/config.h"
 #include "kvctl.h"
 
 #define KEYS_SHOWN 50
 #define SEPARATORS ":/." /* between the parts of a key */
-
-typedef enum Kind {
-	NOTHING,
-	FILES,
-	LIST,
-	COMMANDS,
-	REDIS_COMMANDS,
-	KEYS,
-	SETTINGS,
-	ASSIGNMENTS,
-	MEMBERS,
-	USERS,
-	CLUSTER
-} Kind;
-
-typedef struct Expected {
-	const char *after; /* an option, or a command and perhaps its action */
-	Kind kind;
-	const char *list; /* of LIST, separated by blanks */
-} Expected;
-
-/* Values of options, perhaps of one command only. Those of the others can't be known. */
-static const Expected values[] = {
-	{ "--prefix", KEYS, NULL },
-	{ "--start", KEYS, NULL },
-	{ "--end", KEYS, NULL },
-	{ "--file", FILES, NULL },
-	{ "--source-ca", FILES, NULL },
-	{ "--source-cert", FILES, NULL },
-	{ "--source-key", FILES, NULL },
-	{ "--target-ca", FILES, NULL },
-	{ "--target-cert", FILES, NULL },
-	{ "--target-key", FILES, NULL },
-	{ "--dump", FILES, NULL },
-	{ "--work-dir", FILES, NULL },
-	{ "trial --for", LIST, "cluster launcher" },
-	{ "--cursor-file", FILES, NULL },
-	{ "--dir", FILES, NULL },
-	{ "-D", FILES, NULL },
-	{ "-c", ASSIGNMENTS, NULL },
-	{ "-m", LIST, "smart fast immediate" },
-	{ "--group", USERS, NULL },
-	{ "--password-file", FILES, NULL },
-	{ "--skip", LIST, CHECKLIST_NAMES },
-	{ "--ack", LIST, "quorum local none" },
-	{ "--format", LIST, "table json csv tsv raw" },
-	{ "--encoding", LIST, "utf-8 utf-16le utf-16be windows-1252 bytes" },
-};
-
-/* Arguments of commands: the first that fits. A * stands for any number of them. */
-static const Expected arguments[] = {
-	{ "get *", KEYS, NULL },
-	{ "mget *", KEYS, NULL },
-	{ "del *", KEYS, NULL },
-	{ "delete *", KEYS, NULL },
-	{ "put", KEYS, NULL },
-	{ "incr", KEYS, NULL },
-	{ "cas", KEYS, NULL },
-	{ "scan", KEYS, NULL },
-	{ "count", KEYS, NULL },
-	{ "size", KEYS, NULL },
-	{ "history", KEYS, NULL },
-	{ "watch", KEYS, NULL },
-	{ "load", FILES, NULL },
-	{ "dump", FILES, NULL },
-	{ "import", FILES, NULL },
-	{ "export", FILES, NULL },
-	{ "journal", FILES, NULL },
-	{ "verify", KEYS, NULL },
-	{ "redis", REDIS_COMMANDS, NULL },
-	{ "redis *", KEYS, NULL },
-	{ "help", COMMANDS, NULL },
-	{ "config", LIST, "list get set reset reload" },
-	{ "config list", SETTINGS, NULL },
-	{ "config get", SETTINGS, NULL },
-	{ "config set", SETTINGS, NULL },
-	{ "config reset", SETTINGS, NULL },
-	{ "shard", LIST,
-	  "status moves add remove advise spread rebalance refusals gather move pin unpin pins pause "
-	  "resume cancel rejoin dismiss" },
-	{ "shard spread", KEYS, NULL },
-	{ "shard gather", KEYS, NULL },
-	{ "setup", LIST, "new install add replace renew promote" },
-	{ "cluster", CLUSTER, NULL },
-	{ "cluster remove", MEMBERS, NULL },
-	{ "cluster promote", MEMBERS, NULL },
-	{ "cluster transfer", MEMBERS, NULL },
-	{ "cluster replace", MEMBERS, NULL },
-	{ "cluster repair", MEMBERS, NULL },
-	{ "lease", LIST, "grant keep revoke list" },
-	{ "clients", LIST, "list kill" },
-	{ "limit", LIST, "list set remove" },
-	{ "auth", LIST, "open local required" },
-	{ "token", LIST, "list add del" },
-	{ "token add", USERS, NULL },
-	{ "token del", USERS, NULL },
-	{ "user", LIST, "list show add grant revoke set passwd del" },
-	{ "user show", USERS, NULL },
-	{ "user grant", USERS, NULL },
-	{ "user revoke", USERS, NULL },
-	{ "user set", USERS, NULL },
-	{ "user passwd", USERS, NULL },
-	{ "user del", USERS, NULL },
-	{ "\\i", FILES, NULL },
-	{ "\\o", FILES, NULL },
-	{ "\\help", COMMANDS, NULL },
-	{ "\\format", LIST, "auto table json csv tsv raw" },
-	{ "\\timing", LIST, "on off" },
-	{ "\\x", LIST, "on off" },
-};
 
 static void
 offer(const Offers *to, const char *candidate, size_t len)
@@ -137,13 +26,15 @@ offer_name(const Offers *to, const char *name)
 	offer(to, name, strlen(name));
 }
 
+/* The options among a command's actions are left out. */
 static void
 offer_list(const Offers *to, const char *list)
 {
 	while (*list != '\0') {
 		size_t len = strcspn(list, " ");
 
-		offer(to, list, len);
+		if (list[0] != '-')
+			offer(to, list, len);
 		list += len + (list[len] == ' ');
 	}
 }
@@ -233,7 +124,7 @@ offer_keys(Ctl *ctl, const Offers *to)
 
 /* The server's commands, in capitals if the first letter was typed so. Subcommands have a | in their names. */
 static void
-offer_redis_commands(Ctl *ctl, const Offers *to)
+offer_redis_commands(Ctl *ctl, bool has_prefix, const Offers *to)
 {
 	const kv_bytes words[] = { kv_str("COMMAND"), kv_str("LIST") };
 	bool capitals = isupper((unsigned char) to->typed[0]) != 0;
@@ -249,7 +140,7 @@ offer_redis_commands(Ctl *ctl, const Offers *to)
 		snprintf(name, sizeof name, "%.*s", (int) text.len, (const char *) text.data);
 		for (char *c = name; capitals && *c != '\0'; c++)
 			*c = (char) toupper((unsigned char) *c);
-		if (strchr(name, '|') == NULL)
+		if (strchr(name, '|') == NULL && (has_prefix || capitals || command_find(name) == NULL))
 			offer_name(to, name);
 	}
 	kv_answer_free(names);
@@ -261,74 +152,69 @@ offer_member(void *to, const char *name)
 	offer_name(to, name);
 }
 
-/* The exit code. */
+/* The exit code. `c` may be NULL. */
 static int
-offer_kind(Ctl *ctl, const Expected *e, const Offers *to)
+offer_kind(Ctl *ctl, const Command *c, Tab tab, const Offers *to)
 {
-	const char *name;
-
-	switch (e != NULL ? e->kind : NOTHING) {
-	case NOTHING:
+	switch (tab.kind) {
+	case TAB_UNSAID:
+	case TAB_NOTHING:
 		break;
-	case FILES:
+	case TAB_FILES:
 		return EXIT_ABSENT;
-	case LIST:
-		offer_list(to, e->list);
+	case TAB_CHOICES:
+		offer_list(to, tab.choices != NULL ? tab.choices : "");
 		break;
-	case COMMANDS:
+	case TAB_ACTIONS:
+		for (size_t i = 0; c != NULL && c->actions[i].names != NULL; i++)
+			offer_list(to, c->actions[i].names);
+		break;
+	case TAB_COMMANDS:
 		for (int i = 0; i < command_count; i++)
 			offer_name(to, command_table[i].name);
+		if (ctl_is_interactive(ctl) && to->typed[0] != '\0')
+			offer_redis_commands(ctl, false, to);
 		break;
-	case REDIS_COMMANDS:
-		offer_redis_commands(ctl, to);
+	case TAB_REDIS:
+		offer_redis_commands(ctl, true, to);
 		break;
-	case KEYS:
+	case TAB_KEY:
+	case TAB_KEYS:
 		offer_keys(ctl, to);
 		break;
-	case SETTINGS:
+	case TAB_SETTINGS:
 		offer_settings(to, "");
 		break;
-	case ASSIGNMENTS:
+	case TAB_ASSIGNMENTS:
 		offer_settings(to, "=");
 		break;
-	case MEMBERS:
+	case TAB_MEMBERS:
 		cluster_members(ctl, offer_member, (void *) to);
 		break;
-	case USERS:
+	case TAB_USERS:
 		users_each(ctl, offer_member, (void *) to);
-		break;
-	case CLUSTER:
-		for (int i = 0; (name = cluster_action_name("", 0, i)) != NULL; i++)
-			offer_name(to, name);
 		break;
 	}
 	return EXIT_DONE;
 }
 
-static const Expected *
-expected_after(const Command *c, const char *option)
+/* given: the command's name and its first argument. n arguments are typed so far. */
+static Tab
+expected_argument(const Ctl *ctl, const Command *c, const char *const *given, int n)
 {
-	char own[64];
+	const Tab *of_meta = shell_meta_tab(given[0]);
+	const CommandAction *action;
 
-	snprintf(own, sizeof own, "%s %s", c != NULL ? c->name : "", option);
-	for (size_t i = 0; i < sizeof values / sizeof values[0]; i++)
-		if (strcmp(values[i].after, option) == 0 || strcmp(values[i].after, own) == 0)
-			return &values[i];
-	return NULL;
-}
-
-/* given: the command's name and the arguments so far, n of them behind the name. */
-static const Expected *
-expected_argument(const char *const *given, int n)
-{
-	char so_far[64], any[64];
-
-	snprintf(so_far, sizeof so_far, "%s%s%s", given[0], n > 0 ? " " : "", n > 0 ? given[1] : "");
-	snprintf(any, sizeof any, "%s *", given[0]);
-	for (size_t i = 0; i < sizeof arguments / sizeof arguments[0]; i++)
-		if (strcmp(arguments[i].after, any) == 0 || (n < 2 && strcmp(arguments[i].after, so_far) == 0))
-			return &arguments[i];
-	return NULL;
+	if (of_meta != NULL)
+		return n == 0 ? *of_meta : (Tab){ .kind = TAB_NOTHING };
+	if (c == NULL) /* it may be a Redis command */
+		return (Tab){ .kind = ctl_is_interactive(ctl) ? TAB_KEYS : TAB_NOTHING };
+	if (n == 0)
+		return (Tab){ .kind = c->completes };
+	if (c->completes == TAB_KEYS || c->completes == TAB_REDIS)
+		return (Tab){ .kind = TAB_KEYS };
+	action = n == 1 ? command_action(c, given[1]) : NULL;
+	return (Tab){ .kind = action != NULL ? action->next : TAB_NOTHING };
 }
 
 static void
@@ -342,14 +228,14 @@ offer_options(const Command *c, const Offers *to)
 		offer_name(to, name);
 }
 
-/* Does the command have this option, with a value? */
-static bool
-takes_value(const Command *c, const char *word)
+/* NULL: the command has no such option, or it takes no value. */
+static const ArgSpec *
+option_with_value(const Command *c, const char *word)
 {
 	for (int i = 0; c != NULL && i < ARGS_OPTIONS_MAX && c->option[i].name != NULL; i++)
 		if (strcmp(c->option[i].name, word) == 0)
-			return c->option[i].type != ARG_NONE;
-	return false;
+			return c->option[i].type != ARG_NONE ? &c->option[i] : NULL;
+	return NULL;
 }
 
 int
@@ -364,18 +250,19 @@ complete_words(Ctl *ctl, const kv_bytes *words, int n, Offers *to)
 	ctl->timeout_ms = COMPLETE_MS;
 	while (i < n - 1) {
 		const char *word = words[i].data;
+		const ArgSpec *spec = options ? option_with_value(c, word) : NULL;
 		int taken = 0;
 
-		if (options && takes_value(c, word)) {
+		if (spec != NULL) {
 			if (i + 1 == n - 1)
-				return offer_kind(ctl, expected_after(c, word), to);
+				return offer_kind(ctl, c, spec->tab, to);
 			i += 2;
 			continue;
 		}
 		if (options && word[0] == '-' && strcmp(word, "--") != 0)
 			taken = options_take(ctl, words, n - 1, &i);
 		if (taken < 0) /* its value is the last word, or it is wrong */
-			return offer_kind(ctl, expected_after(c, word), to);
+			return offer_kind(ctl, c, options_tab(word), to);
 		if (taken > 0)
 			continue;
 		i++;
@@ -393,8 +280,8 @@ complete_words(Ctl *ctl, const kv_bytes *words, int n, Offers *to)
 		return EXIT_DONE;
 	}
 	if (arguments_given < 0)
-		return offer_kind(ctl, &(Expected){ NULL, COMMANDS, NULL }, to);
-	return offer_kind(ctl, expected_argument(given, arguments_given), to);
+		return offer_kind(ctl, NULL, (Tab){ .kind = TAB_COMMANDS }, to);
+	return offer_kind(ctl, c, expected_argument(ctl, c, given, arguments_given), to);
 }
 
 static void

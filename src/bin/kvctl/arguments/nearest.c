@@ -3,6 +3,8 @@
  *
  * Pure functions.
  */
+#include <strings.h>
+
 #include "kvctl.h"
 
 /* Names that other stores have for the same. */
@@ -18,7 +20,7 @@ command_synonym(const char *typed)
 	};
 
 	for (size_t i = 0; i < sizeof others / sizeof others[0]; i++)
-		if (strcmp(typed, others[i][0]) == 0)
+		if (strcasecmp(typed, others[i][0]) == 0)
 			return others[i][1];
 	return NULL;
 }

@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <sys/stat.h>
 
+#include "kv_raw.h"
 #include "kvctl.h"
 
 #define SHOWN_MAX 100 /* names in a list */
@@ -211,6 +212,7 @@ find_names(Ctl *ctl, const Words *w, const Buf *typed, const Buf *name, Names *n
 		words[n++] = w->word[i];
 	words[n++] = (kv_bytes){ typed->data, typed->len - 1 };
 	asking.mute = true;
+	asking.database = ctl->shell_database;
 	if (ctl->client != NULL) {
 		kv_get_info(ctl->client, &info);
 		kv_set_timeout(ctl->client, COMPLETE_MS);
@@ -225,6 +227,8 @@ find_names(Ctl *ctl, const Words *w, const Buf *typed, const Buf *name, Names *n
 		take_files((const char *) typed->data, names);
 	}
 	ctl->client = asking.client;
+	if (ctl->client != NULL)
+		kv_raw_set_database(ctl->client, 0);
 	if (info.timeout_ms > 0)
 		kv_set_timeout(ctl->client, info.timeout_ms);
 	free(words);

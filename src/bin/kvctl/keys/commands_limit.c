@@ -162,9 +162,12 @@ run_limit(Ctl *ctl, const Args *a)
 	const char *action = a->n > 0 ? a->positional[0].data : "list";
 	bool sets = strcmp(action, "set") == 0,
 		 sized = a->option[NO_SYNC] != NULL || a->option[CACHE] != NULL || a->option[QUOTA] != NULL;
-	kv_bytes database = a->option[DATABASE] != NULL ? *a->option[DATABASE] : word("0");
+	char of_shell[16];
+	kv_bytes database;
 	kv_bytes prefix = a->n > 1 ? a->positional[1] : word("");
 
+	(void) snprintf(of_shell, sizeof of_shell, "%d", ctl->shell_database);
+	database = a->option[DATABASE] != NULL ? *a->option[DATABASE] : word(of_shell);
 	if (strcmp(action, "list") == 0)
 		return a->n > 1 || sized || a->option[DATABASE] != NULL ? ctl_usage(ctl, "list takes no arguments")
 																: list_limits(ctl);

@@ -2,13 +2,12 @@
  * commands_txn.c - begin commit rollback, and what commands on single keys do while a transaction is open.
  *
  * The key_... functions are those of kv.h without a transaction. Within one, conditions are judged by what it sees; one
- * that does not hold, or in a script any command that fails, lets the transaction end only by a rollback: what was
+ * that does not hold, or any line that fails, lets the transaction end only by a rollback: what was
  * meant to happen together happens together or not at all.
  */
 #include <inttypes.h>
 #include <stdlib.h>
 
-#include "journal/journal.h"
 #include "kvctl.h"
 
 static int
@@ -209,32 +208,43 @@ txn_warn_outside(Ctl *ctl)
 	ctl_warn(ctl, "this shows what is stored, without what the open transaction has written");
 }
 
-/* Writes that a transaction can't hold; and what reads without it. */
-bool
-txn_allows(Ctl *ctl, const Command *c)
+int
+txn_admit(Ctl *ctl, const Command *c, bool writes)
 {
 	if (ctl->txn == NULL)
-		return true;
-	if (c->run == run_load || c->run == run_import) {
-		refuse(ctl, "a file can't be loaded in a transaction: commit or rollback first");
-		return false;
-	}
-	if (c->run == run_redis || c->run == run_lock || c->run == run_restore || c->run == run_journal) {
-		(void) ctl_fail(
+		return EXIT_DONE;
+	switch (c->in_transaction) {
+	case TXN_STEP:
+		if (ctl->txn_state == TXN_FAILED && ctl_is_interactive(ctl))
+			return refuse(ctl, "the transaction has failed: type rollback, and begin again");
+		break;
+	case TXN_CONTROL:
+		break;
+	case TXN_BESIDE:
+		if (writes)
+			return confirm_doubt(ctl, "this takes effect at once, and rollback does not undo it");
+		break;
+	case TXN_READS_STORED:
+		txn_warn_outside(ctl);
+		break;
+	case TXN_REFUSED:
+		return ctl_fail(
 			ctl,
 			status_fail(ST_USAGE, "%s does not work in a transaction: commit or rollback first", c->name));
-		return false;
+	case TXN_REFUSED_FILE:
+		return refuse(ctl, "a file can't be loaded in a transaction: commit or rollback first");
 	}
-	if (c->run == run_size || c->run == run_dump || c->run == run_export)
-		txn_warn_outside(ctl);
-	return true;
+	return EXIT_DONE;
 }
 
 void
-txn_command_ended(Ctl *ctl, int code)
+txn_step_failed(Ctl *ctl)
 {
-	if (ctl->txn != NULL && ctl->source != NULL && code >= EXIT_USAGE)
-		ctl->txn_state = TXN_FAILED;
+	if (ctl->txn == NULL || ctl->txn_state == TXN_FAILED)
+		return;
+	ctl->txn_state = TXN_FAILED;
+	if (ctl_is_interactive(ctl))
+		ctl_warn(ctl, "nothing of this transaction will be stored: type rollback, and begin again");
 }
 
 int

@@ -73,7 +73,7 @@ login_if_asked(const Ctl *ctl)
 	char user[NAME_SIZE], password[PASSWORD_SIZE] = "";
 	int code;
 
-	if (ctl->source != NULL || !isatty(STDIN_FILENO) || !isatty(STDERR_FILENO))
+	if (ctl->source != NULL || (ctl->mute && !ctl->shell) || !isatty(STDIN_FILENO) || !isatty(STDERR_FILENO))
 		return KV_OK;
 	code = try_without(ctl->client);
 	if (code != KV_LOGIN_NEEDED)

@@ -168,6 +168,12 @@ test_table(void **state)
 
 		assert_ptr_equal(command_find(c->name), c);
 		assert_non_null(c->run);
+		if (c->goes_to == 0 || c->writes == 0 || c->in_transaction == 0 || c->completes == TAB_UNSAID)
+			fail_msg("the row of %s lacks its FACTS", c->name);
+		assert_true(c->completes != TAB_ACTIONS || c->actions != NULL);
+		assert_true(c->writes == ONLY_READS || c->in_transaction != TXN_READS_STORED);
+		for (const CommandAction *a = c->actions; a != NULL && a->names != NULL; a++)
+			assert_true(!a->writes || c->writes != ONLY_READS);
 		assert_true(c->summary[0] != '\0' && (c->max < 0 || c->min <= c->max));
 	}
 }

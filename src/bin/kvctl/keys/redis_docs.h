@@ -1,0 +1,14 @@
+/*
+ * redis_docs.h - asks the server which Redis commands it has, and what they take. Neither function prints a failure.
+ */
+#ifndef KVCTL_REDIS_DOCS_H
+#define KVCTL_REDIS_DOCS_H
+
+#include "kvctl.h"
+
+/* NOT_FOUND: the server has no such command. */
+KV_CHECK Status redis_docs_find(Ctl *ctl, const char *name);
+/* Prints the summary and the syntax of the command, or of all its subcommands. False: the server has told none. */
+bool redis_docs_print(Ctl *ctl, FILE *f, const char *name);
+
+#endif

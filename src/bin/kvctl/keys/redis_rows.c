@@ -1,0 +1,62 @@
+/*
+ * redis_rows.c - the table of redis_rows.h. kvctl.
+ */
+#include "redis_rows.h"
+
+#include <ctype.h>
+
+/* The first row that has the command or its subcommand counts. */
+static const RedisRow rows[] = {
+	{ "flushall", ROW_ALL_KEYS, .loss = "this deletes all keys of all databases" },
+	{ "flushdb", ROW_ALL_KEYS | ROW_LOSES_DATABASE, .loss = "this deletes all keys of database" },
+	{ "swapdb", .loss = "this exchanges all keys of two databases" },
+	{ "keys dbsize randomkey", ROW_ALL_KEYS, .columns = "key" },
+	{ "scan", ROW_ALL_KEYS, .record = "cursor keys" },
+	{ "hscan sscan zscan", .record = "cursor elements" },
+	{ "select", .flags = ROW_SELECTS },
+	{ "multi exec discard", .flags = ROW_NEEDS_PREFIX },
+
+	{ "hgetall hkeys hrandfield", .columns = "field value" },
+	{ "lrange lpop rpop", .columns = "element" },
+	{ "blpop brpop blmove brpoplpush", ROW_BLOCKS, .record = "key element" },
+	{ "lmpop zmpop", .record = "key elements" },
+	{ "blmpop bzmpop", ROW_BLOCKS, .record = "key elements" },
+	{ "smembers sinter sunion sdiff spop srandmember zrangebylex zrevrangebylex", .columns = "member" },
+	{ "zrange zrevrange zrangebyscore zrevrangebyscore", .columns = "member score" },
+	{ "zrandmember zinter zunion zdiff", .columns = "member score" },
+	{ "zpopmin zpopmax", .columns = "member score", .record = "member score" },
+	{ "bzpopmin bzpopmax", ROW_BLOCKS, .record = "key member score" },
+	{ "zmscore", .columns = "score" },
+	{ "zrank zrevrank", .record = "rank score" },
+	{ "geopos", .columns = "longitude latitude" },
+	{ "xrange xrevrange xclaim", .columns = "id fields" },
+	{ "xread xreadgroup", ROW_MAY_BLOCK, .columns = "stream entries" },
+	{ "xpending", .columns = "id consumer idle_ms deliveries", .record = "pending first last consumers" },
+	{ "xautoclaim", .record = "cursor entries deleted" },
+
+	{ "shutdown", .flags = ROW_CHANGES_NODE | ROW_NEEDS_PREFIX },
+	{ "config|get", ROW_SHOWS_NODE, .columns = "name value" },
+	{ "slowlog|get", ROW_SHOWS_NODE, .columns = "id time duration_us command client name" },
+	{ "time", .record = "seconds microseconds" },
+	{ "config client|kill client|unblock client|pause client|unpause", .flags = ROW_CHANGES_NODE },
+	{ "slowlog|reset latency|reset save bgsave", .flags = ROW_CHANGES_NODE },
+	{ "info role lastsave client slowlog latency kvd|clients kvd|hotkeys", .flags = ROW_SHOWS_NODE },
+};
+
+const RedisRow *
+redis_row(const kv_bytes *words, int n)
+{
+	static const RedisRow none;
+	char both[64], name[sizeof both];
+
+	(void) snprintf(both, sizeof both, "%s|%s", (const char *) words[0].data,
+					n > 1 ? (const char *) words[1].data : "");
+	for (char *c = both; *c != '\0'; c++)
+		*c = (char) tolower((unsigned char) *c);
+	memcpy(name, both, sizeof name);
+	name[strcspn(name, "|")] = '\0';
+	for (size_t i = 0; i < sizeof rows / sizeof *rows; i++)
+		if (words_contain(rows[i].names, both) || words_contain(rows[i].names, name))
+			return &rows[i];
+	return &none;
+}

@@ -1,0 +1,31 @@
+/*
+ * redis_rows.h - what kvctl has to know of a Redis command, beyond what the server tells. Most commands need no row.
+ */
+#ifndef KVCTL_REDIS_ROWS_H
+#define KVCTL_REDIS_ROWS_H
+
+#include "kvctl.h"
+
+enum {
+	ROW_ALL_KEYS = 1,  /* with hashed keys, it may cover only one shard */
+	ROW_BLOCKS = 2,    /* it would wait in a client of Redis */
+	ROW_MAY_BLOCK = 4, /* the same, with the word BLOCK */
+	ROW_SHOWS_NODE = 8,
+	ROW_CHANGES_NODE = 16,
+	ROW_NEEDS_PREFIX = 32, /* without the word redis, the shell names its own command for that */
+	ROW_SELECTS = 64,
+	ROW_LOSES_DATABASE = 128 /* the number of the database follows the text of `loss` */
+};
+
+typedef struct RedisRow {
+	const char *names; /* separated by spaces; a subcommand is written as config|get */
+	unsigned flags;
+	const char *loss;    /* a person is asked with this text */
+	const char *columns; /* of the answer's rows on a terminal, separated by spaces */
+	const char *record;  /* the same, if the whole answer is one row of so many values */
+} RedisRow;
+
+/* The row of the command that these words begin with. Never NULL: a command without a row gets an empty one. */
+const RedisRow *redis_row(const kv_bytes *words, int n);
+
+#endif

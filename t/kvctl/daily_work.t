@@ -1,0 +1,90 @@
+#!/usr/bin/perl
+#
+# daily_work.t - kvctl's shell sets TTLs, changes databases, runs Redis commands, and stores no half transaction.
+#
+# Why so: a person gets more than a script does, so most cases are typed on a terminal.
+#
+use strict;
+use warnings;
+use Test::More;
+use FindBin;
+use lib "$FindBin::Bin/..";
+use Kvd::Terminal;
+use Kvd::Test;
+
+plan skip_all => 'no pseudo terminal' if !has_terminal();
+$Kvd::Test::KVCTL_OPTIONS = '?timeout=50s';
+my $node = Kvd::Test->new('main')->init->start;
+my $shell = open_shell('-p', $node->port);
+
+sub typed { return join('', map { $shell->($_) } @_) =~ s/ +/ /gr }
+sub said { my $r = $node->kvctl(@_); return "$r->{code} $r->{out}$r->{err}" }
+sub script { return said({ stdin => join "\n", @_, '' }, '--keep-going') }
+
+say_why('after a failed step nothing is stored');
+typed('put alice 100', 'put text x');
+for my $step ('incr text 10', 'icnr bob 10', 'incr bob ten', 'incr "bob 10', 'hset h f v', '\i missing', '\db 1',
+	'expire bob 1h') {
+	like(typed('begin', 'incr alice -10', $step), qr/ failed transaction> \z/, "$step: the prompt shows the failure");
+	like(typed('put later 1', 'commit'), qr/put: the transaction has failed.*nothing was done/s, '... commit refuses');
+	script('begin', 'incr alice -10', $step, 'commit');
+	is(said(qw(get alice)), '0 100', '... also in a script that keeps going');
+}
+
+say_why('what a rollback cannot undo');
+my $lease = $node->kvctl(qw(lease grant 1h))->{out} =~ s/\s//gr;
+typed("put leased 1 --lease $lease", 'begin');
+for ("lease revoke $lease", 'limit set q: --quota 1GB', 'user delete x', 'history --compact now') {
+	like(typed($_, 'n'), qr{rollback does not undo it\n.*y/N.*nothing was done}s, "$_ asks");
+}
+like(typed(''), qr/failed transaction> \z/, 'the answer may have been a pasted step, so a no fails the transaction');
+unlike(typed($_), qr/warning/, "$_ does not") for 'lease list', 'limit', 'config get port', 'history alice';
+like(typed('rollback', 'get leased'), qr/> 1\n/, 'the key of the lease is still there');
+like(script('begin', "lease revoke $lease", 'rollback'), qr/\A0 .*warning: this takes effect/s, 'a script is warned');
+
+say_why('Redis commands');
+like(typed('hset user:1 name Ada'), qr/\A1\n/, 'one runs without a prefix');
+like(script('hset user:1 name Eve'), qr/\A2 .*write: redis hset$/, '... but not in a script');
+like(typed('HGETALL user:1'), qr/field \| value\n.*name \| Ada/s, 'the columns of a hash');
+like(typed('zadd z 1.5 a', 'zrange z 0 -1 withscores'), qr/member \| score\n.*a \| 1.5/s, '... of a sorted set');
+like(typed('zpopmin z'), qr/member \| score\n.*a \| 1.5/s, '... and of a single pair');
+like(said(qw(--format table redis hgetall user:1)), qr/key +\| value/, 'a program gets the names of release 0.5');
+like(typed($_), qr/\AHSET key field value \[field value \.\.\.\]\n \w/, $_)
+	for 'help hset', 'help redis hset', '\help hset';
+like(typed('help xinfo'), qr/^XINFO GROUPS key$/m, 'the help has subcommands');
+like(typed('multi'), qr/did you mean begin/, 'MULTI is begin');
+like(typed('flushall', 'n'), qr/all databases.*nothing was done/s, 'FLUSHALL asks');
+SKIP: {
+	skip 'built without libedit', 1 if said('--version') !~ /line-editing=yes/;
+	like(typed("hgeta\tuser:\t"), qr/Ada/, 'TAB completes the command and its key');
+}
+
+say_why('TTLs');
+for my $key (qw(alice user:1)) {
+	like(typed("expire $key 90min", "ttl $key"), qr/\AOK \(version.*> 1h[23]\dmin/s, "$key gets a TTL");
+	like(said('ttl', $key), qr/\A0 5\d{6}\n\z/, '... in milliseconds for a program');
+	like(typed("persist $key", "ttl $key"), qr/> no TTL\n/, '... and loses it');
+}
+like(typed('hget user:1 name'), qr/\AAda\n/, 'the hash keeps its fields');
+like(said(qw(expire alice), $_), qr/\A2 /, "expire refuses $_") for qw(60 0s);
+like(said(split), qr/\A1 .*no such key/, $_) for 'expire none 1h', 'persist none', 'ttl none';
+like(script('begin', 'expire alice 1h', 'ttl alice', 'rollback'), qr/^3600000$/m, 'a transaction sees its own TTL');
+is(said(qw(ttl alice)), "0 \n", '... and rollback forgets it');
+like(script('begin', 'expire alice 1h', 'commit', 'ttl alice'), qr/^3\d{6}$/m, '... but commit stores it');
+
+say_why('databases');
+like(typed('\db 2'), qr/:\d+\[2\]> \z/, 'the prompt has the database');
+my $file = test_dir() . '/keys.json';
+typed('put alice two', 'rpush list a', "dump $file", 'select 3', "load $file");
+is(said(qw(scan --keys --database), $_), "0 alice\nlist\n", "database $_ has its keys") for 2, 3;
+like(typed('watch alice --initial --count 1'), qr/ two/, 'a watch is in that database');
+like(typed('get alice --database 0'), qr/\A100\n/, '--database overrides it');
+like(typed('restore --at 1', 'n'), qr/\\db does not apply to restore/, 'a command for all databases asks');
+like(typed('\db 16'), qr/0 to 15\n.*\[3\]> \z/, 'a wrong number changes nothing');
+unlike(script('\db 16', 'get alice'), qr/100/, '... and ends a script');
+typed('begin', 'count new', 'put alice 3');
+$node->kvctl(qw(put new 1 --database 3));
+like(typed('commit'), qr/another client changed/, 'commit checks its ranges in that database');
+$shell->();
+is($node->stop, 0, 'the node stops');
+done_testing;
