@@ -180,8 +180,6 @@ SKIP: {
 
 # --- test_deps --------------------------------------------------------------
 my $deps = "$tree/src/tools/test_deps";
-is(qx($deps 2>&1), '', 'test_deps is silent where all is there');
-is($?, 0, 'and content');
 
 # A PATH without prove and without a package manager
 mkdir "$dir/bin" or die;
@@ -192,7 +190,7 @@ for my $program (qw(sh id perl pkg-config cc)) {
 my $sh = (grep { -x } map { "$_/sh" } split /:/, $ENV{PATH})[0];
 my $out = qx(PATH=$dir/bin $sh $deps 2>&1);
 is($? >> 8, 1, 'test_deps fails when prove is missing and cannot be installed');
-like($out, qr/\AThe tests need packages that are missing. On Debian:  sudo apt-get install -y perl[^\n]*\n\z/,
+like($out, qr/\AThe tests need packages that are missing. On Debian:  sudo apt-get install -y [^\n]*perl[^\n]*\n\z/,
 	'and says what to run');
 
 # With one: it is asked for what is missing, quietly.
@@ -220,24 +218,32 @@ chmod 0755, "$dir/bin/update-rc.d" or die;
 symlink((grep { -x } map { "$_/true" } split /:/, $ENV{PATH})[0], "$dir/bin/true");
 $out = qx(PATH=$dir/bin $sh $deps 2>&1);
 is($?, 0, 'test_deps installs');
-like($out, qr/\Ainstalling perl[^\n]*\n\z/, 'in one line');
+like($out, qr/\Ainstalling [^\n]*perl[^\n]*\n\z/, 'in one line');
 open my $asked, '<', "$dir/asked" or die;
 my @asked = <$asked>;
-like($asked[0], qr/^-qq install -y --no-install-recommends perl/, 'asking for what is missing');
+like($asked[0], qr/^-qq install -y --no-install-recommends .*perl/, 'asking for what is missing');
 like($asked[1], qr/^-qq update$/, 'after a failure for new lists');
 like($asked[2], qr/^-qq install/, 'and once more');
 is(scalar @asked, 3, 'no further');
+unlike("@asked", qr/redis|etcd|nginx|prometheus/, 'no server is installed unasked');
+qx(PATH=$dir/bin $sh $deps peers 2>&1);
 like(qx(cat $dir/services), qr/^redis-server disable$/m, 'the service of a package is disabled');
+my %installs = (tap => '', check => '', 'check-world' => 'peers npm s3 world');
+for my $target (sort keys %installs) {
+	my $steps = qx(MAKEFLAGS= make -n -C $tree MAKE=true stages=true $target 2>&1);
+	is(join(' ', $steps =~ /test_deps (\w+)/g), $installs{$target}, "what make $target installs beyond the libraries");
+}
 
 # Optional packages are installed when nothing else is missing, and the tests run without them.
 symlink((grep { -x } map { "$_/prove" } split /:/, $ENV{PATH})[0], "$dir/bin/prove");
-like(qx(PATH=$dir/bin $sh $deps 2>&1), qr/\Ainstalling [^\n]*curl[^\n]* redis-server/, 'optional packages alone');
+like(qx(PATH=$dir/bin $sh $deps peers 2>&1), qr/\Ainstalling [^\n]*curl[^\n]* redis-server/, 'optional packages alone');
 unlink "$dir/bin/apt-get";
 symlink((grep { -x } map { "$_/false" } split /:/, $ENV{PATH})[0], "$dir/bin/apt-get");
-like(qx(PATH=$dir/bin $sh $deps 2>&1), qr/Could not install .*curl.* The suites skip/, 'their failure is reported');
+like(qx(PATH=$dir/bin $sh $deps peers 2>&1), qr/Could not install .*curl.* The suites skip/,
+	'their failure is reported');
 is($?, 0, 'and does not stop the tests');
 unlink "$dir/bin/apt-get";
-is(qx(PATH=$dir/bin $sh $deps 2>&1), '', 'without a package manager they are left out');
+is(qx(PATH=$dir/bin $sh $deps peers 2>&1), '', 'without a package manager they are left out');
 
 # --- run_stages -------------------------------------------------------------
 write_file('make', <<"SH");

@@ -108,7 +108,8 @@ sub has_heading
 }
 
 # 4. Every path and link leads somewhere; every page is in the index.
-my @documents = ('README.md', 'CONTRIBUTING.md', map { s{^\Q$tree\E/}{}r } glob "$tree/doc/{,*/}*.md");
+my @documents = ('README.md', 'CONTRIBUTING.md', 't/README', 't/promises',
+	map { s{^\Q$tree\E/}{}r } glob "$tree/doc/{,*/}*.md");
 find({ no_chdir => 1, wanted => sub { push @documents, s{^\Q$tree\E/}{}r if m{/README(?:\.md)?$} } }, "$tree/src",
 	"$tree/contrib");
 for my $document (@documents) {
@@ -251,6 +252,12 @@ my %ratio_of = reverse $costs =~ /^\| `(\w+)[^|]+\| [\d.]+ \| ([\d.]+) \|/mg;
 my $worst = $ratio_of{ (sort { $b <=> $a } keys %ratio_of)[0] };
 like($readme, qr{The worst cost:.* \Q$worst\E\b}, "README names $worst as the worst cost");
 unlike($readme, qr/^\|.* time \|/m, '... and its table has no times, of which less is better');
+
+my ($promises) = $readme =~ /^## What it promises\n(.*?)^#/ms;
+like(slurp("$tree/t/promises"), qr{^# \Q$_\E\nt/}m, "make check has a suite for: $_")
+	for $promises =~ /^- \*\*(.*?)\.?\*\*/mg;
+my $suites = slurp("$tree/t/README");
+is_deeply([ grep { $suites !~ /^\Q$_\E /m } map {s{.*/t/}{}r} glob "$tree/t/*/" ], [], 't/README has each folder');
 
 # 9. Bounds: rows "| `NAME`, `NAME` | `file` | ...". A name is a constant or a setting.
 my @bounds = grep {/^\| (?!bound )/} split /\n/, slurp("$tree/doc/dev/bounds.md");

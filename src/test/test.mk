@@ -226,7 +226,10 @@ SOAK_STEPS ?= 50000
 ifeq ($(SOAK_FIRST),)
 export SOAK_FIRST := $(shell date +%s)
 endif
-.PHONY: sim soak model
+.PHONY: sim sim-quick soak model
+sim-quick: $(sim)/kvsim $(sim)/kvmoves
+	@$(sim)/kvsim --seeds 20 --steps $(SIM_STEPS)
+	@$(sim)/kvmoves --seeds 200
 sim: $(sim)/kvsim $(sim)/kvmoves
 	@$(sim)/kvsim --regressions src/test/sim/regressions --seeds $(SIM_SEEDS) --steps $(SIM_STEPS)
 	@$(sim)/kvsim --bugs
@@ -253,7 +256,7 @@ $(MODEL_PARTS:%=kvmodel-%): kvmodel-%: $(kvmodel)
 model:
 	@$(MAKE) --no-print-directory -j$(JOBS) --output-sync $(MODEL_PARTS:%=kvmodel-%)
 
-soak: $(sim)/kvsim $(sim)/kvmoves $(kvmodel)
+soak: test-deps $(sim)/kvsim $(sim)/kvmoves $(kvmodel)
 	@echo "soak: repeat with SOAK_FIRST=$(SOAK_FIRST)"
 	@$(MAKE) --no-print-directory lint ANALYZE_SINCE=$(LINT_SINCE)
 	@$(MAKE) --no-print-directory mistakes
@@ -285,10 +288,15 @@ $(foreach r,$(UNIT_ROOMS),$(eval $(call unit_room_rule,$(r))))
 .PHONY: unit-replication
 unit-replication: $(patsubst %,unit-%,$(filter replication/%,$(UNIT_ROOMS)))
 
+# Libraries and Perl, which each test needs. Servers and their clients are installed only by test-deps.
 deps-for-tests:
 	@src/tools/test_deps
+.PHONY: test-deps
+test-deps: deps-for-tests
+	@src/tools/test_deps peers
 	@src/tools/test_deps npm
 	@src/tools/test_deps s3
+	@src/tools/test_deps world
 
 layers:
 	@src/tools/check_layers
@@ -296,7 +304,7 @@ layers:
 
 # Each mistake of src/test/mistakes has to fail its test. ROWS chooses some, by their names or rules.
 .PHONY: mistakes suite-programs
-suite-programs: all $(TEST_PROGRAMS)
+suite-programs: $(TEST_PROGRAMS) all
 mistakes: deps-for-tests
 	@MAKE='$(MAKE) --no-print-directory -j$(JOBS)' src/tools/mistakes $(BUILD) $(ROWS)
 
@@ -475,6 +483,8 @@ SLOW_TESTS = $(LONG_TESTS) $(wildcard t/1*.t t/2*.t t/3*.t t/cluster/*.t t/insta
 	t/monitoring/*.t t/process/*.t t/programs/*.t t/shards/*.t t/soak/*.t contrib/*/t/*.t)
 SLOW_TESTS += $(shell grep '^t/' t/slow_suites)
 SLOW_TESTS += $(shell grep -l Kvd::Release t/*/*.t) # they build an earlier release
+# It runs the suites of t/promises, even if they are slow.
+LEFT_OUT_TESTS = $(filter-out $(shell grep '^t/' t/promises),$(SLOW_TESTS))
 # Further stages that only compute, for check-world.
 BESIDE ?=
 stages = src/tools/run_stages $(BUILD)/logs $(MAKE)
@@ -482,17 +492,15 @@ stages = src/tools/run_stages $(BUILD)/logs $(MAKE)
 test-programs:
 	@$(MAKE) --no-print-directory -j$(JOBS) all $(UNIT_BIN) $(TEST_PROGRAMS) $(sim)/kvsim $(sim)/kvmoves
 suites: CHOSEN = $(TESTS)
-suites-quick: CHOSEN = $(filter-out $(SLOW_TESTS),$(TESTS))
-suites-slow: CHOSEN = $(filter $(SLOW_TESTS),$(TESTS))
+suites-quick: CHOSEN = $(filter-out $(LEFT_OUT_TESTS),$(TESTS))
+suites-slow: CHOSEN = $(filter $(LEFT_OUT_TESTS),$(TESTS))
 suites suites-quick suites-slow:
 	@$(MAKE) --no-print-directory tap TESTS='$(CHOSEN)' PROVE_FLAGS='$(PROVE_FLAGS) --directives --timer'
 check: deps-for-tests
-	@$(stages) test-programs unit-quick suites-quick --beside layers
-check-slow: deps-for-tests
-	@src/tools/test_deps world
+	@$(stages) test-programs unit-quick suites-quick --beside layers sim-quick
+check-slow: test-deps
 	@$(stages) test-programs unit-slow suites-slow posix tsan model --beside sim fuzz
-check-world: deps-for-tests
-	@src/tools/test_deps world
+check-world: test-deps
 	@$(stages) test-programs unit suites posix tsan model --beside layers sim fuzz $(BESIDE)
 
 # The last release's own suites for the protocols, kvctl and the settings, against today's programs. Its tree is kept
@@ -523,6 +531,7 @@ check-released: deps-for-tests
 # The manual's recipes and power cuts, in a guest under qemu. It needs root, and is no part of check-world.
 .PHONY: check-deploy
 check-deploy: deps-for-tests
+	@src/tools/test_deps peers
 	@src/tools/test_deps deploy
 	@$(MAKE) --no-print-directory -j$(JOBS) all
 	prove -v t/deploy/*.t

@@ -32,7 +32,7 @@ my ($program) = grep {-x} map {"$_/haproxy"} split(/:/, $ENV{PATH}), '/usr/sbin'
 
 sub or_skip
 {
-	Test::More::plan(skip_all => 'HAProxy is not installed: src/tools/test_deps world') if !$program;
+	Test::More::plan(skip_all => 'HAProxy is not installed: make test-deps') if !$program;
 	return;
 }
 

@@ -18,7 +18,7 @@ use Kvd::Backup;
 use Kvd::ObjectStore;
 use Kvd::Proxy;
 
-Kvd::ObjectStore::program('rclone') or plan skip_all => 'rclone is not installed: src/tools/test_deps';
+Kvd::ObjectStore::program('rclone') or plan skip_all => 'rclone is not installed: make test-deps';
 $ENV{ 'KVD_' . uc } = $Kvd::Test::SMALL{$_}
 	for qw(block_cache_size memtable_size memtable_count wal_buffers metadata_size);
 $Kvd::Test::KVCTL_OPTIONS = '?timeout=50s';
@@ -211,7 +211,7 @@ kvctl('backup', $remote);
 is(restored($remote), contents(), 'it lapses, and the next backup replaces the cut object');
 
 SKIP: {
-	skip 'SeaweedFS is not installed: src/tools/test_deps s3', 21 if !$s3;
+	skip 'SeaweedFS is not installed: make test-deps', 21 if !$s3;
 	local @ENV{qw(RCLONE_RETRIES RCLONE_LOW_LEVEL_RETRIES)} = (1, 1);
 	my $far = 'rclone:far:bucket/far';
 

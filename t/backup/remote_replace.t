@@ -16,7 +16,7 @@ use Kvd::Test;
 use Kvd::Backup;
 use Kvd::ObjectStore;
 
-my $rclone = Kvd::ObjectStore::program('rclone') or plan skip_all => 'rclone is not installed: src/tools/test_deps';
+my $rclone = Kvd::ObjectStore::program('rclone') or plan skip_all => 'rclone is not installed: make test-deps';
 $ENV{ 'KVD_' . uc } = $Kvd::Test::SMALL{$_}
 	for qw(block_cache_size memtable_size memtable_count wal_buffers metadata_size);
 $Kvd::Test::KVCTL_OPTIONS = '?timeout=50s';

@@ -13,7 +13,7 @@ use Kvd::Guest qw($CACHE $TREE);
 use Kvd::Test;
 
 my ($helm) = grep {-x} map {"$_/helm"} split(/:/, $ENV{PATH}), "$CACHE/kubernetes/bin";
-plan skip_all => 'Helm is not installed: src/tools/test_deps world' if !$helm;
+plan skip_all => 'Helm is not installed: make test-deps' if !$helm;
 $ENV{HOME} = test_dir();
 
 sub helm { my ($verb, @values) = @_; return run_command($helm, @$verb, "$TREE/contrib/helm", map {"--set=$_"} @values) }

@@ -15,7 +15,7 @@ use Kvd::Redis;
 use Kvd::Test;
 
 my @app = app(qw(bloom_filter.js bloomfilter-redis ioredis))
-	or plan skip_all => 'bloomfilter-redis is not installed: src/tools/test_deps world';
+	or plan skip_all => 'bloomfilter-redis is not installed: make test-deps';
 my $valkey = start_redis('valkey9') // start_redis() // plan skip_all => 'neither Valkey nor Redis is installed';
 my $names = $ENV{KVD_BLOOM_NAMES} // 500;
 

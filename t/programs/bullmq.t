@@ -14,7 +14,7 @@ use Kvd::Redis;
 
 plan skip_all => 'kvd was built without Lua' if !has_lua();
 my @app = app(qw(bullmq_app.js bullmq ioredis))
-	or plan skip_all => 'BullMQ is not installed: src/tools/test_deps world';
+	or plan skip_all => 'BullMQ is not installed: make test-deps';
 try_queue(app => \@app, demo => <<'END');
 3
 later

@@ -12,7 +12,7 @@ use lib "$FindBin::Bin/..";
 use Kvd::Programs;
 
 my @app = app(qw(celery_app.py celery redis))
-	or plan skip_all => 'Celery is not installed: src/tools/test_deps world';
+	or plan skip_all => 'Celery is not installed: make test-deps';
 
 # The worker fetches four jobs ahead.
 sub rests

@@ -23,7 +23,7 @@ plan skip_all => 'this suite operates nodes of kvd' if $ENV{KVD_ON_REDIS};
 plan skip_all => 'kvd was built without Lua' if !has_lua();
 my $python = python_with('celery, rq, django_redis');
 my @node = node_with(qw(bullmq ioredis));
-plan skip_all => 'the frameworks are not installed: src/tools/test_deps world'
+plan skip_all => 'the frameworks are not installed: make test-deps'
 	if !$python || !@node || !Kvd::Programs::ruby_with(qw(sidekiq active_support));
 
 my $dir = test_dir();

@@ -23,7 +23,7 @@ use constant { PATIENCE_S => 120, JOBS => 30, NUMBERS => 100_000 };
 plan skip_all => 'kvd was built without Lua' if !has_lua();
 my %APP = (BullMQ => [ app(qw(bullmq_app.js bullmq ioredis)) ], Sidekiq => [ app(qw(sidekiq_app.rb sidekiq)) ]);
 my @QUEUES = sort keys %APP;
-@{ $APP{$_} } or plan skip_all => "$_ is not installed: src/tools/test_deps world" for @QUEUES;
+@{ $APP{$_} } or plan skip_all => "$_ is not installed: make test-deps" for @QUEUES;
 delete $ENV{KVD_TEST_EXPORT_PAUSE_MS};
 
 my $redis = Kvd::WayBack::redis_or_skip()->start('--save', '', qw(--requirepass secret --repl-diskless-sync-delay 0));

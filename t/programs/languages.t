@@ -35,7 +35,7 @@ my $node = Kvd::Test->new('main')->init->start;
 my $port = $node->port;
 for my $language (sort keys %runs) {
 	SKIP: {
-		skip "the client for $language is not installed: see src/tools/test_deps", 3 if !@{ $runs{$language} };
+		skip "the client for $language is not installed: make test-deps", 3 if !@{ $runs{$language} };
 		$node->kvctl('del', 'hello');
 		spew("$dir/hello.$language", $program{$language} =~ s/\b7400\b/$port/r);
 		my $r = run_command({ timeout => 600 }, @{ $runs{$language} }, "$dir/hello.$language");

@@ -35,7 +35,7 @@ for my $program (@programs) {
 	my ($name, $needs_lua, $app, $wanted) = @$program;
 	SKIP: {
 		skip 'kvd was built without Lua', 1 if $needs_lua && !has_lua();
-		my @app = app(@$app) or skip "$name is not installed: src/tools/test_deps world", 1;
+		my @app = app(@$app) or skip "$name is not installed: make test-deps", 1;
 		Kvd::Redis->new((ports())[0])->call('FLUSHALL');
 		is(output_of(@app, urls()), $wanted, $name);
 	}

@@ -32,7 +32,7 @@ sub try_clients
 	for (@clients) {
 		my ($name, $kind) = split;
 		SKIP: {
-			my @app = app(@{ $library{$name} }) or skip "$name is not installed: src/tools/test_deps world", 2;
+			my @app = app(@{ $library{$name} }) or skip "$name is not installed: make test-deps", 2;
 			my @before = $served->();
 			is(output_of($cluster->under, @app, $kind, map { $cluster->redis_url($_->port) } $leader, @followers),
 				"200\n", "$name reads as $kind");

@@ -12,7 +12,7 @@ use lib "$FindBin::Bin/..";
 use Kvd::Programs;
 
 my @app = app(qw(rq_app.py rq))
-	or plan skip_all => 'RQ is not installed: src/tools/test_deps world';
+	or plan skip_all => 'RQ is not installed: make test-deps';
 try_queue(app => \@app, rests => sub {1}, demo => <<'END');
 3 3
 later

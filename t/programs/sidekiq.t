@@ -14,7 +14,7 @@ use Kvd::Redis;
 
 plan skip_all => 'kvd was built without Lua' if !has_lua();
 my @app = app(qw(sidekiq_app.rb sidekiq))
-	or plan skip_all => 'Sidekiq is not installed: src/tools/test_deps world';
+	or plan skip_all => 'Sidekiq is not installed: make test-deps';
 try_queue(app => \@app, demo => <<'END');
 plain, later, second try
 dead: fails for good
