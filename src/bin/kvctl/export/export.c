@@ -106,11 +106,11 @@ export_database(Export *e, const kv_scan_options *o, int database)
 	kv_iter *it;
 	Status read = ST_OK, st = ST_OK;
 
+	kv_raw_set_database(e->ctl->client, database);
 	KV_TRY((Status) kv_raw_scan_attributes_at(e->ctl->client, e->at, o, &it));
 	kv_iter_set_typed(it);
 	if (e->at.revision == 0)
 		kv_raw_set_snapshot(it, e->snapshot);
-	kv_raw_set_database(e->ctl->client, database);
 	for (bool first = true; st == ST_OK && (read = (Status) kv_iter_next(it, &item)) != ST_NOT_FOUND;
 		 first = false) {
 		st = read == ST_OK && first ? e->target->database(e, database) : read;
