@@ -16,7 +16,8 @@ sub kvctl { return $node->kvctl(split ' ', $_[0]) }
 
 my @commands = (kvctl('help')->{out} =~ /^commands:(.*)^options:/ms)[0] =~ /^  (\w+) /mg;
 is(join(' ', grep { my $r = kvctl("$_ add --help"); "$r->{code} $r->{out}" !~ /\A0 $_ - / } @commands),
-	'put del delete incr cas', 'each command takes --help after a word; writes of keys then fail');
+	'put del delete incr cas expire persist',
+	'each command takes --help after a word; writes of keys then fail');
 like(kvctl('put a --help')->{out}, qr/\Aput - /, '... but print their help, too');
 like(kvctl('help user add')->{out}, qr/\Auser - /, 'help takes an action');
 kvctl($_) for 'put a -- --help', 'redis APPEND a --help';
