@@ -4,9 +4,6 @@
 #include "rdb_internal.h"
 
 #define CRC64_POLYNOMIAL UINT64_C(0x95ac9329ac4bc9b5) /* Jones', reflected */
-#define SPECIAL_COMPRESSED 3
-#define LZF_LITERALS 32 /* a lower control byte begins a run of plain bytes */
-#define LZF_LONG_MATCH 7
 
 /* crc_table[k][b] is the checksum of the byte b and k zeros. It is filled before main(), so threads may share it. */
 static uint64_t crc_table[8][256];

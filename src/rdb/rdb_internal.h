@@ -78,6 +78,10 @@ enum {
 #define RDB_SPECIAL                                                                                          \
 	0xc0 /* no length: a string is an integer of 1, 2 or 4 bytes (0 to 2), or compressed (3) */
 
+#define SPECIAL_COMPRESSED 3
+#define LZF_LITERALS 32 /* a lower control byte begins a run of plain bytes */
+#define LZF_LONG_MATCH 7
+
 #define RDB_ID_SIZE 16
 /* Flags of an entry in a stream's node. */
 #define RDB_ENTRY_DELETED 1
@@ -142,6 +146,29 @@ KV_CHECK Status packed_next_integer(Packed *p, int64_t *n);
 /* Append one element of a listpack. */
 KV_CHECK Status listpack_put_string(Buf *out, Slice s, bool has_short_size);
 KV_CHECK Status listpack_put_integer(Buf *out, int64_t n);
+/* The same in the shortest form, in which the digits of an integer become a number. */
+KV_CHECK Status listpack_put_shortest(Buf *out, Slice s, bool has_short_size);
+/* Write a listpack or a ziplist. REQUIRES fewer than 65,535 elements, and none that listpack_is_ambiguous(). */
+KV_CHECK Status packed_begin(RdbBlock *b, PackedKind kind);
+KV_CHECK Status packed_add(RdbBlock *b, Slice s);
+KV_CHECK Status packed_end(RdbBlock *b);
+
+/* See rdb_server_has_short_sizes(). */
+static inline bool
+listpack_is_ambiguous(Slice s)
+{
+	return s.len == 16378 || s.len == 2097146;
+}
+
+/* ---- rdb_lzf.c. `places` begins empty, and serves many calls. The result may be longer than `s`. */
+KV_CHECK Status lzf_compress(Slice s, Buf *places, Buf *out);
+
+/* ---- rdb_compact.c */
+/* After the plain beginning of a collection. The others REQUIRE that this has set RdbCompact.step. */
+KV_CHECK Status compact_begin(RdbWriter *w, CollectionType type);
+/* *is_taken: the plain form of the item is not needed. */
+KV_CHECK Status compact_item(RdbWriter *w, const Item *item, bool *is_taken);
+KV_CHECK Status compact_end(RdbWriter *w);
 
 /* ---- rdb_value.c */
 /* True if the byte begins a kind of value that kvd can read, or at least name. */
@@ -150,6 +177,9 @@ bool rdb_knows_encoding(int version, uint8_t encoding);
 const char *rdb_encoding_refusal(int version, uint8_t encoding);
 
 /* ---- rdb_write.c */
+KV_CHECK Status rdb_put_length(Buf *out, uint64_t n);
+/* Appends to w->out, compressed if that is wanted and shorter. */
+KV_CHECK Status rdb_write_string(RdbWriter *w, Slice s);
 /* Append the version and the checksum of a payload. */
 KV_CHECK Status rdb_seal(Buf *out, uint16_t number);
 

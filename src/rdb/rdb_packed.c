@@ -220,3 +220,104 @@ listpack_put_integer(Buf *out, int64_t n)
 	put_u64(head + 1, (uint64_t) n);
 	return put_element(out, head, sizeof head, slice_of(NULL, 0), false);
 }
+
+static bool
+fits_bits(int64_t n, size_t bits)
+{
+	return bits == 64 || (n >= -(INT64_C(1) << (bits - 1)) && n < INT64_C(1) << (bits - 1));
+}
+
+static size_t
+bytes_for(int64_t n, size_t least)
+{
+	while (!fits_bits(n, 8 * least))
+		least = least == 4 ? 8 : least + 1;
+	return least;
+}
+
+Status
+listpack_put_shortest(Buf *out, Slice s, bool has_short_size)
+{
+	uint8_t head[9];
+	size_t width;
+	int64_t n;
+
+	if (!integer_parse(s, &n)) {
+		if (s.len < 64 || s.len >= 4096)
+			return listpack_put_string(out, s, has_short_size);
+		put_big(head, LP_STRING12 << 8 | s.len, 2);
+		return put_element(out, head, 2, s, false);
+	}
+	width = bytes_for(n, 2);
+	if ((n >= 0 && n < LP_SHORT_STRING) || width == 8)
+		return listpack_put_integer(out, n);
+	if (fits_bits(n, 13)) {
+		put_big(head, LP_INT13 << 8 | ((uint64_t) n & 0x1fff), 2);
+		return put_element(out, head, 2, slice_of(NULL, 0), false);
+	}
+	head[0] = (uint8_t) (LP_STRING32 + width - 1);
+	put_u64(head + 1, (uint64_t) n);
+	return put_element(out, head, 1 + width, slice_of(NULL, 0), false);
+}
+
+/* ---- writing a whole listpack or ziplist */
+
+static Status
+ziplist_put(Buf *out, size_t size_before, Slice s)
+{
+	enum { ZERO = 0xf1, IMMEDIATE_MOST = 12 };
+	static const uint8_t of_width[] = { [1] = 0xfe, [2] = 0xc0, [3] = 0xf0, [4] = 0xd0, [8] = 0xe0 };
+	uint8_t head[9] = { (uint8_t) min_u64(size_before, ZIP_LONG) };
+	size_t width;
+	int64_t n;
+
+	put_u32(head + 1, (uint32_t) size_before);
+	KV_TRY(buf_append(out, head, size_before < ZIP_LONG ? 1 : 5));
+	if (!integer_parse(s, &n)) {
+		KV_TRY(rdb_put_length(out, s.len));
+		return buf_append_slice(out, s);
+	}
+	width = n >= 0 && n <= IMMEDIATE_MOST ? 0 : bytes_for(n, 1);
+	head[0] = width == 0 ? (uint8_t) (ZERO + n) : of_width[width];
+	put_u64(head + 1, (uint64_t) n);
+	return buf_append(out, head, 1 + width);
+}
+
+static size_t
+header_of(const RdbBlock *b)
+{
+	return b->is_ziplist ? ZIPLIST_HEADER : LISTPACK_HEADER;
+}
+
+Status
+packed_begin(RdbBlock *b, PackedKind kind)
+{
+	static const uint8_t header[ZIPLIST_HEADER];
+
+	b->is_ziplist = kind == PACKED_ZIPLIST;
+	b->count = 0;
+	b->last_at = header_of(b);
+	return buf_set(&b->bytes, slice_of(header, header_of(b)));
+}
+
+Status
+packed_add(RdbBlock *b, Slice s)
+{
+	size_t size_before = b->bytes.len - b->last_at;
+
+	b->last_at = b->bytes.len;
+	b->count++;
+	return b->is_ziplist ? ziplist_put(&b->bytes, size_before, s)
+						 : listpack_put_shortest(&b->bytes, s, false);
+}
+
+Status
+packed_end(RdbBlock *b)
+{
+	KV_TRY(buf_append(&b->bytes, (const uint8_t[]){ PACKED_END }, 1));
+	put_u32(b->bytes.data, (uint32_t) b->bytes.len);
+	if (b->is_ziplist)
+		put_u32(b->bytes.data + 4, (uint32_t) b->last_at);
+	put_u16(b->bytes.data + header_of(b) - 2, b->count);
+	return ST_OK;
+}

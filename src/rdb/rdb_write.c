@@ -2,15 +2,19 @@
  * rdb_write.c - writes the payload of DUMP, and whole files. Pure.
  *
  * It uses the plain encodings, which every Redis reads and converts. Only a stream needs listpacks.
+ * A compressed file also has the encodings of rdb_compact.c.
  */
 #include "rdb_internal.h"
 
 #define NODE_ENTRIES 100
+#define COMPRESSED_LEAST 21 /* bytes; as in Redis */
+#define COMPRESSED_GAIN 4
+#define VERSION_SET_LISTPACKS 11
 #define FIELD_DEADLINE_MAX ((UINT64_C(1) << 46) - 1) /* of Redis */
 #define LISTPACK_COUNT_MAX 65535                     /* it stands for any higher number */
 
-static Status
-put_length(Buf *out, uint64_t n)
+Status
+rdb_put_length(Buf *out, uint64_t n)
 {
 	size_t more = n < 64 ? 0 : n < 16384 ? 1 : n <= UINT32_MAX ? 4 : 8;
 	uint8_t bytes[9];
@@ -40,7 +44,7 @@ rdb_put_string(Buf *out, Slice s)
 	int width;
 
 	if (!integer_parse(s, &n) || n < INT32_MIN || n > INT32_MAX) {
-		KV_TRY(put_length(out, s.len));
+		KV_TRY(rdb_put_length(out, s.len));
 		return buf_append_slice(out, s);
 	}
 	width = n >= INT8_MIN && n <= INT8_MAX ? 0 : n >= INT16_MIN && n <= INT16_MAX ? 1 : 2;
@@ -53,6 +57,20 @@ static Status
 put_byte(Buf *out, uint8_t byte)
 {
 	return buf_append(out, &byte, 1);
+}
+
+Status
+rdb_write_string(RdbWriter *w, Slice s)
+{
+	if (!w->compresses || s.len < COMPRESSED_LEAST)
+		return rdb_put_string(&w->out, s);
+	KV_TRY(lzf_compress(s, &w->lzf_places, &w->lzf));
+	if (w->lzf.len + COMPRESSED_GAIN > s.len)
+		return rdb_put_string(&w->out, s);
+	KV_TRY(put_byte(&w->out, RDB_SPECIAL | SPECIAL_COMPRESSED));
+	KV_TRY(rdb_put_length(&w->out, w->lzf.len));
+	KV_TRY(rdb_put_length(&w->out, s.len));
+	return buf_append_slice(&w->out, slice_buf(&w->lzf));
 }
 
 Status
@@ -79,6 +97,8 @@ version_of(const RdbWriter *w)
 										 [RDB_FOR_REDIS_7_4] = 12,
 										 [RDB_FOR_VALKEY_9] = RDB_VERSION_VALKEY };
 
+	if (w->compresses && w->has_set_listpacks && w->format == RDB_FOR_REDIS_7)
+		return VERSION_SET_LISTPACKS;
 	return versions[w->format];
 }
 
@@ -97,13 +117,26 @@ put_raw_id(Buf *out, StreamId id)
 static Status
 put_id(Buf *out, StreamId id)
 {
-	KV_TRY(put_length(out, id.ms));
-	return put_length(out, id.seq);
+	KV_TRY(rdb_put_length(out, id.ms));
+	return rdb_put_length(out, id.seq);
+}
+
+static Status
+node_string(RdbWriter *w, Slice s)
+{
+	w->node_elements++;
+	if (!w->has_short_sizes && listpack_is_ambiguous(s))
+		w->ambiguous_size = s.len;
+	return (w->compresses ? listpack_put_shortest : listpack_put_string)(&w->node, s, w->has_short_sizes);
 }
 
 static Status
 node_integer(RdbWriter *w, uint64_t n)
 {
+	char digits[INTEGER_TEXT_MAX];
+
+	if (w->compresses)
+		return node_string(w, rdb_integer_text((int64_t) n, digits));
 	w->node_elements++;
 	return listpack_put_integer(&w->node, (int64_t) n);
 }
@@ -117,13 +150,15 @@ begin_node(RdbWriter *w, const Item *entry)
 	uint64_t pairs = read_varint(&strings), left = w->count - w->written;
 
 	w->node_id = entry->id;
-	w->node_elements = pairs;
+	w->node_elements = 0;
+	if (w->compresses)
+		KV_TRY(buf_set(&w->node_entry, entry->value));
 	KV_TRY(buf_set(&w->node, slice_of(header, sizeof header)));
 	KV_TRY(node_integer(w, left < NODE_ENTRIES ? left : NODE_ENTRIES));
 	KV_TRY(node_integer(w, 0)); /* none is deleted */
 	KV_TRY(node_integer(w, pairs));
 	for (uint64_t i = 0; i < pairs && reader_ok(&strings); i++) {
-		KV_TRY(listpack_put_string(&w->node, item_take_string(&strings), w->has_short_sizes));
+		KV_TRY(node_string(w, item_take_string(&strings)));
 		(void) item_take_string(&strings);
 	}
 	return node_integer(w, 0);
@@ -136,11 +171,24 @@ end_node(RdbWriter *w)
 	put_u32(w->node.data, (uint32_t) w->node.len);
 	put_u16(w->node.data + 4,
 			(uint16_t) (w->node_elements < LISTPACK_COUNT_MAX ? w->node_elements : LISTPACK_COUNT_MAX));
-	KV_TRY(put_length(&w->out, RDB_ID_SIZE));
+	KV_TRY(rdb_put_length(&w->out, RDB_ID_SIZE));
 	KV_TRY(put_raw_id(&w->out, w->node_id));
-	KV_TRY(rdb_put_string(&w->out, slice_buf(&w->node)));
+	KV_TRY(rdb_write_string(w, slice_buf(&w->node)));
 	buf_clear(&w->node);
 	return ST_OK;
+}
+
+static bool
+has_fields_of_node(const RdbWriter *w, const Item *entry)
+{
+	Reader own = reader_of(entry->value.data, entry->value.len);
+	Reader first = reader_of(w->node_entry.data, w->node_entry.len);
+	uint64_t pairs = read_varint(&own);
+	bool is_same = pairs == read_varint(&first);
+
+	for (uint64_t i = 0; is_same && i < 2 * pairs && reader_ok(&own); i++)
+		is_same = slice_eq(item_take_string(&own), item_take_string(&first)) || i % 2 == 1;
+	return is_same;
 }
 
 static Status
@@ -148,23 +196,25 @@ write_entry(RdbWriter *w, const Item *entry)
 {
 	Reader strings = reader_of(entry->value.data, entry->value.len);
 	uint64_t pairs = read_varint(&strings);
+	bool omits_fields;
 
 	if (w->written == 0)
 		w->first_id = entry->id;
 	if (w->written % NODE_ENTRIES == 0)
 		KV_TRY(begin_node(w, entry));
-	KV_TRY(node_integer(w, 0)); /* flags */
+	omits_fields = w->compresses && has_fields_of_node(w, entry);
+	KV_TRY(node_integer(w, omits_fields ? RDB_ENTRY_SAME_FIELDS : 0));
 	KV_TRY(node_integer(w, entry->id.ms - w->node_id.ms));
 	KV_TRY(node_integer(w, entry->id.seq - w->node_id.seq));
-	KV_TRY(node_integer(w, pairs));
-	for (uint64_t i = 0; i < 2 * pairs && reader_ok(&strings); i++, w->node_elements++) {
+	if (!omits_fields)
+		KV_TRY(node_integer(w, pairs));
+	for (uint64_t i = 0; i < 2 * pairs && reader_ok(&strings); i++) {
 		Slice s = item_take_string(&strings);
 
-		if (!w->has_short_sizes && (s.len == 16378 || s.len == 2097146))
-			w->ambiguous_size = s.len;
-		KV_TRY(listpack_put_string(&w->node, s, w->has_short_sizes));
+		if (!omits_fields || i % 2 == 1)
+			KV_TRY(node_string(w, s));
 	}
-	KV_TRY(node_integer(w, 4 + 2 * pairs)); /* the elements of this entry so far */
+	KV_TRY(node_integer(w, omits_fields ? 3 + pairs : 4 + 2 * pairs)); /* the elements of this entry so far */
 	w->written++;
 	return w->written % NODE_ENTRIES == 0 || w->written == w->count ? end_node(w) : ST_OK;
 }
@@ -175,12 +225,12 @@ write_counters(RdbWriter *w, const Item *counters)
 {
 	static const uint8_t groups[9] = { RDB_LENGTH_64 };
 
-	KV_TRY(put_length(&w->out, w->count));
+	KV_TRY(rdb_put_length(&w->out, w->count));
 	KV_TRY(put_id(&w->out, counters->id));
 	if (w->format != RDB_FOR_REDIS_5) {
 		KV_TRY(put_id(&w->out, w->first_id));
 		KV_TRY(put_id(&w->out, counters->deleted_id));
-		KV_TRY(put_length(&w->out, counters->count));
+		KV_TRY(rdb_put_length(&w->out, counters->count));
 	}
 	w->groups_at = w->out.len + 1;
 	return buf_append(&w->out, groups, sizeof groups);
@@ -191,7 +241,7 @@ write_counters(RdbWriter *w, const Item *counters)
 static Status
 put_list(Buf *out, uint64_t *n, Buf *list)
 {
-	KV_TRY(put_length(out, *n));
+	KV_TRY(rdb_put_length(out, *n));
 	KV_TRY(buf_append_slice(out, slice_buf(list)));
 	*n = 0;
 	buf_clear(list);
@@ -222,7 +272,7 @@ write_group(RdbWriter *w, const Item *group)
 	w->groups++;
 	KV_TRY(rdb_put_string(&w->out, group->group));
 	KV_TRY(put_id(&w->out, group->id));
-	return w->format == RDB_FOR_REDIS_5 ? ST_OK : put_length(&w->out, group->count);
+	return w->format == RDB_FOR_REDIS_5 ? ST_OK : rdb_put_length(&w->out, group->count);
 }
 
 static Status
@@ -242,7 +292,7 @@ write_pending(RdbWriter *w, const Item *pending)
 	KV_TRY(put_raw_id(&w->owned, pending->id));
 	KV_TRY(put_raw_id(&w->pending, pending->id));
 	KV_TRY(put_fixed(&w->pending, pending->time_ms));
-	return put_length(&w->pending, pending->count);
+	return rdb_put_length(&w->pending, pending->count);
 }
 
 /* ---- any value */
@@ -264,14 +314,17 @@ begin_value(RdbWriter *w, const Slice *key, CollectionType type, uint64_t count)
 		encoding = RDB_STREAM_1;
 	if (w->has_deadlines)
 		encoding = w->format == RDB_FOR_VALKEY_9 ? RDB_HASH_DEADLINES_VALKEY : RDB_HASH_DEADLINES;
+	w->compact.encoding_at = w->out.len;
 	KV_TRY(put_byte(&w->out, encoding));
 	if (key != NULL)
-		KV_TRY(rdb_put_string(&w->out, *key));
+		KV_TRY(rdb_write_string(w, *key));
 	if (encoding == RDB_HASH_DEADLINES) /* the deadlines that follow count from this one, plus 1 */
 		KV_TRY(put_fixed(&w->out, 1));
 	if (type == TYPE_NONE)
 		return ST_OK;
-	return put_length(&w->out, type == TYPE_STREAM ? (count + NODE_ENTRIES - 1) / NODE_ENTRIES : count);
+	w->compact.value_at = w->out.len;
+	KV_TRY(rdb_put_length(&w->out, type == TYPE_STREAM ? (count + NODE_ENTRIES - 1) / NODE_ENTRIES : count));
+	return w->compresses ? compact_begin(w, type) : ST_OK;
 }
 
 Status
@@ -287,9 +340,9 @@ write_field(RdbWriter *w, const Item *item)
 	bool valkey = w->format == RDB_FOR_VALKEY_9;
 
 	if (w->has_deadlines && !valkey)
-		KV_TRY(put_length(&w->out, deadline));
-	KV_TRY(rdb_put_string(&w->out, item->member));
-	KV_TRY(rdb_put_string(&w->out, item->value));
+		KV_TRY(rdb_put_length(&w->out, deadline));
+	KV_TRY(rdb_write_string(w, item->member));
+	KV_TRY(rdb_write_string(w, item->value));
 	return w->has_deadlines && valkey ? put_fixed(&w->out, deadline != 0 ? deadline : UINT64_MAX) : ST_OK;
 }
 
@@ -298,7 +351,7 @@ write_element(RdbWriter *w, const Item *item)
 {
 	uint64_t bits;
 
-	KV_TRY(rdb_put_string(&w->out, item->member));
+	KV_TRY(rdb_write_string(w, item->member));
 	memcpy(&bits, &item->score, sizeof bits);
 	return item->kind == ITEM_SCORED ? put_fixed(&w->out, bits) : ST_OK;
 }
@@ -311,8 +364,12 @@ rdb_write_item(void *writer, const Item *item)
 		[ITEM_SCORED] = write_element, [ITEM_ENTRY] = write_entry,       [ITEM_COUNTERS] = write_counters,
 		[ITEM_GROUP] = write_group,    [ITEM_CONSUMER] = write_consumer, [ITEM_PENDING] = write_pending
 	};
+	RdbWriter *w = writer;
+	bool is_taken = false;
 
-	return writers[item->kind](writer, item);
+	if (w->compact.step != COMPACT_NONE)
+		KV_TRY(compact_item(w, item, &is_taken));
+	return is_taken ? ST_OK : writers[item->kind](w, item);
 }
 
 Status
@@ -339,17 +396,25 @@ rdb_write_header(RdbWriter *w, uint64_t made_s)
 }
 
 Status
+rdb_write_note(RdbWriter *w, Slice text)
+{
+	KV_TRY(put_byte(&w->out, OPCODE_PROPERTY));
+	KV_TRY(rdb_put_string(&w->out, slice_str("kvd-note")));
+	return rdb_put_string(&w->out, text);
+}
+
+Status
 rdb_write_library(RdbWriter *w, Slice text)
 {
 	KV_TRY(put_byte(&w->out, RDB_FUNCTION));
-	return rdb_put_string(&w->out, text);
+	return rdb_write_string(w, text);
 }
 
 Status
 rdb_write_database(RdbWriter *w, int database)
 {
 	KV_TRY(put_byte(&w->out, OPCODE_DATABASE));
-	return put_length(&w->out, (uint64_t) database);
+	return rdb_put_length(&w->out, (uint64_t) database);
 }
 
 Status
@@ -367,13 +432,14 @@ rdb_write_key_end(RdbWriter *w)
 {
 	KV_TRY(end_group(w));
 	w->groups_at = 0;
-	return ST_OK;
+	w->needs_items_again = false;
+	return w->compact.step != COMPACT_NONE ? compact_end(w) : ST_OK;
 }
 
 Slice
 rdb_take_output(RdbWriter *w)
 {
-	Slice bytes = slice_of(w->out.data, w->groups_at == 0 ? w->out.len : 0);
+	Slice bytes = slice_of(w->out.data, w->groups_at == 0 && w->compact.step < COMPACT_HELD ? w->out.len : 0);
 
 	w->crc = rdb_crc64(w->crc, bytes);
 	w->out.len -= bytes.len;
@@ -391,7 +457,12 @@ void
 rdb_writer_free(RdbWriter *w)
 {
 	buf_free(&w->out);
+	buf_free(&w->compact.block.bytes);
+	buf_free(&w->compact.held);
+	buf_free(&w->lzf);
+	buf_free(&w->lzf_places);
 	buf_free(&w->node);
+	buf_free(&w->node_entry);
 	buf_free(&w->pending);
 	buf_free(&w->consumers);
 	buf_free(&w->owned);

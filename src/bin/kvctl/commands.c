@@ -254,13 +254,15 @@ const Command command_table[] = {
 	  "  --database N       export only this database\n"
 	  "  --for SERVER       write the file for this server, such as redis-6, redis-8 or valkey-9 (default: redis-7).\n"
 	  "                     Of a list such as redis-7,redis-7.4, the first one that can take all the data counts\n"
+	  "  --compress         compress the file as Redis does\n"
+	  "  --note TEXT        put this text into the file's header, where servers ignore it\n"
 	  "  --keep-free SIZE   fail before the file leaves less than this free on its disk\n"
 	  "  --snapshot VERSION    export what was written below this recent version; not with shards\n"
 	  "  --target-ca FILE   trust this CA for rediss:// instead of the system's\n"
 	  "  --target-cert FILE, --target-key FILE    the client certificate for rediss://, and its private key\n",
 	  run_export, 1, 1, { PREFIX("--prefix"), VALUE("--database"), VALUE("--for"), VALUE("--target-ca"),
 	    VALUE("--target-cert"), VALUE("--target-key"), VALUE("--snapshot"), SIZE("--keep-free"),
-	    FLAG("--follow"), FLAG("--replace") } },
+	    FLAG("--follow"), FLAG("--replace"), FLAG("--compress"), VALUE("--note") } },
 	{ "backup", "FOLDER [--node NAME] [--rate SIZE] | FOLDER --list | --verify | --expire AGE",
 	  "copy everything to a folder of backups while the server runs",
 	  "backup adds a backup to FOLDER, which it makes if it does not exist. Each backup is a whole one, but only what\n"

@@ -118,6 +118,31 @@ KV_CHECK Status rdb_seal_payload(Buf *out);
 /* Redis 5 and 6 have fewer counters of streams. Only the last two have deadlines of fields, each in its own way. */
 typedef enum RdbFormat { RDB_FOR_REDIS_7, RDB_FOR_REDIS_5, RDB_FOR_REDIS_7_4, RDB_FOR_VALKEY_9 } RdbFormat;
 
+/* A listpack or a ziplist that is being written. */
+typedef struct RdbBlock {
+	Buf bytes;
+	size_t last_at;
+	uint16_t count;
+	bool is_ziplist;
+} RdbBlock;
+
+/* Of rdb_compact.c. */
+typedef struct RdbCompact {
+	enum {
+		COMPACT_NONE,
+		COMPACT_COUNTED,  /* a list gets its items for the second time */
+		COMPACT_HELD,     /* in this step and the later ones, the value in `out` may still change */
+		COMPACT_COUNTING, /* a list is too large for that */
+		COMPACT_UNFIT     /* a list has an element that is safe only in the plain encoding */
+	} step;
+	CollectionType type;
+	size_t encoding_at, value_at, items_at; /* in `out` */
+	uint64_t blocks, counted;
+	bool has_only_integers;
+	RdbBlock block;
+	Buf held;
+} RdbCompact;
+
 /* Begin with zeros. Free it with rdb_writer_free(). */
 typedef struct RdbWriter {
 	Buf out;
@@ -125,10 +150,16 @@ typedef struct RdbWriter {
 	bool has_deadlines;   /* the hash that begins next; REQUIRES a format that has them */
 	bool has_short_sizes; /* see rdb_server_has_short_sizes() */
 	uint64_t crc;         /* of what rdb_take_output() has given */
+	/* Only for a file: */
+	bool compresses;        /* with Redis' compact encodings, and LZF */
+	bool has_set_listpacks; /* its reader is Redis 7.2 or later */
+	bool needs_items_again; /* after rdb_write_key_end(): give all items once more, and call it again */
+	RdbCompact compact;
+	Buf lzf, lzf_places;
 	/* Of a stream: */
 	uint64_t count, written;
 	StreamId first_id, node_id;
-	Buf node, pending, consumers, owned;
+	Buf node, node_entry, pending, consumers, owned;
 	uint64_t node_elements, groups, group_pending, group_consumers, consumer_pending;
 	size_t groups_at;
 	size_t ambiguous_size; /* of a string that Redis 8.8 and Valkey 9.1 would encode differently; 0: none */
@@ -153,6 +184,8 @@ void rdb_writer_free(RdbWriter *w);
 
 /* A file has its header, libraries of functions, each database with its keys, and its trailer. */
 KV_CHECK Status rdb_write_header(RdbWriter *w, uint64_t made_s);
+/* Right after the header: a text that servers ignore. */
+KV_CHECK Status rdb_write_note(RdbWriter *w, Slice text);
 KV_CHECK Status rdb_write_library(RdbWriter *w, Slice text);
 KV_CHECK Status rdb_write_database(RdbWriter *w, int database);
 /* As rdb_write_begin(). expire_ms: since 1970, or 0. */

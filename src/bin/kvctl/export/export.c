@@ -15,7 +15,20 @@
 
 #define PAGE_BYTES (1u << 20)
 
-enum { PREFIX, DATABASE, FOR, TARGET_CA, TARGET_CERT, TARGET_KEY, SNAPSHOT, KEEP_FREE, FOLLOW, REPLACE };
+enum {
+	PREFIX,
+	DATABASE,
+	FOR,
+	TARGET_CA,
+	TARGET_CERT,
+	TARGET_KEY,
+	SNAPSHOT,
+	KEEP_FREE,
+	FOLLOW,
+	REPLACE,
+	COMPRESS,
+	NOTE
+};
 
 static Status
 export_item(Export *e, const Item *item)
@@ -70,6 +83,17 @@ export_value(Export *e, Slice value, kv_elements *elements)
 }
 
 static Status
+export_elements_again(Export *e, kv_iter *it, const kv_item *item)
+{
+	kv_elements *elements = NULL;
+	Status st = (Status) kv_iter_elements(it, item, &elements);
+
+	st = st == ST_OK ? export_elements(e, elements) : name_key(e->key.name, st);
+	kv_elements_free(elements);
+	return st == ST_OK ? e->target->end_key(e) : st;
+}
+
+static Status
 export_key(Export *e, kv_iter *it, const kv_item *item)
 {
 	const kv_collection *about = kv_iter_collection(it);
@@ -85,7 +109,7 @@ export_key(Export *e, kv_iter *it, const kv_item *item)
 						  elements != NULL && kv_raw_has_deadlines(elements) };
 	st = export_value(e, slice_kv(item->value), elements);
 	kv_elements_free(elements);
-	return st;
+	return st == ST_OK && e->writer.needs_items_again ? export_elements_again(e, it, item) : st;
 }
 
 bool
@@ -264,6 +288,7 @@ parse_server(const char *name, Export *e)
 			continue;
 		e->writer.format = servers[i].format;
 		e->for_valkey = servers[i].is_valkey;
+		e->writer.has_set_listpacks = e->for_valkey || major > 7 || (major == 7 && minor >= 2);
 		e->writer.has_short_sizes = rdb_server_has_short_sizes(e->for_valkey, major, minor);
 		return true;
 	}
@@ -317,6 +342,10 @@ parse_arguments(Export *e, const Args *a)
 	if (a->option[REPLACE] != NULL && a->option[FOLLOW] == NULL)
 		return ctl_usage(e->ctl, "--replace needs --follow");
 	e->prefix = a->option[PREFIX] != NULL && a->option[PREFIX]->len > 0 ? a->option[PREFIX] : NULL;
+	e->compresses = a->option[COMPRESS] != NULL;
+	e->note = a->option[NOTE];
+	if (url && (e->compresses || e->note != NULL))
+		return ctl_usage(e->ctl, "--compress and --note are only for a file");
 	e->keep_free = a->number[KEEP_FREE];
 	if (!url && address_may_have_secret(name))
 		ctl_warn(e->ctl, "this writes a file: for a server, write redis://USER:PASSWORD@HOST");

@@ -54,6 +54,8 @@ struct Export {
 	bool told_of_marker, told_of_functions, told_of_stream;
 	/* A file: */
 	OutFile out;
+	bool compresses;
+	const kv_bytes *note;     /* NULL: none */
 	uint64_t keep_free;       /* bytes of its file system */
 	const char *next_servers; /* the rest of the list of --for; NULL: there is none */
 	bool needs_next_server;   /* the data does not fit the format, so the file begins again */

@@ -55,7 +55,9 @@ open_file(Export *e, const char *name)
 		e->out.file = e->ctl->out.file;
 	if (e->out.is_stdout && e->ctl->out.tty)
 		return status_fail(ST_USAGE, "an RDB file is no text for a terminal: name a file, or use a pipe");
-	return rdb_write_header(&e->writer, clock_wall_ms() / 1000);
+	e->writer.compresses = e->compresses;
+	KV_TRY(rdb_write_header(&e->writer, clock_wall_ms() / 1000));
+	return e->note != NULL ? rdb_write_note(&e->writer, slice_kv(*e->note)) : ST_OK;
 }
 
 static Status
@@ -92,7 +94,8 @@ write_item(Export *e, const Item *item)
 static Status
 end_key(Export *e)
 {
-	return rdb_write_key_end(&e->writer);
+	KV_TRY(rdb_write_key_end(&e->writer));
+	return write_out(e, WRITE_BYTES);
 }
 
 static Status
