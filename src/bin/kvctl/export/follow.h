@@ -58,6 +58,7 @@ typedef struct Counts {
 	char run_id[MARKER_ID_BYTES];
 	uint64_t writes, evicted;
 	uint64_t doubtful; /* calls of commands that write only with some options, such as SORT */
+	char risen[160];   /* since the last look, such as "INCR +1, SET +3" */
 	uint64_t blocked;  /* clients */
 	bool feeds_import, may_feed_import;
 	bool was_replica;        /* perhaps; then it has also counted the writes of its master */
@@ -117,7 +118,7 @@ typedef struct Follow {
 	Source asked;       /* a second connection, which gets answers while the first one is in a transaction */
 	int asked_database; /* of Redis */
 	uint32_t tried;     /* a bit for each database that Redis is known to have */
-	KeyTable write_commands; /* their names; empty: Redis does not say them */
+	KeyTable write_commands; /* of WriteCommand; empty: Redis does not say them */
 	bool told_uncounted;
 	uint64_t alive_ms;   /* when both connections have last sent something, at the latest */
 	Marker marker;       /* the last one that Redis is known to have, with the counts of the last proof */

@@ -6,15 +6,22 @@
  * A restart of Redis sets its count to 0, and changes its run_id. After a failover, the new master has another run_id
  * and a count of its own. Then only a comparison can tell.
  */
+#include <ctype.h>
 #include <inttypes.h>
 
 #include "common/json.h"
 #include "common/kv_assert.h"
+#include "common/slice_take.h"
 #include "follow.h"
 #include "port/clock.h"
 
 #define SCAN_COUNT "1000"
 #define KEEP_ALIVE_MS 1000
+
+typedef struct WriteCommand {
+	Slice key;      /* its name in lower case */
+	uint64_t calls; /* at the last look */
+} WriteCommand;
 
 static void
 set_id(char out[MARKER_ID_BYTES], Slice id)
@@ -69,31 +76,39 @@ is_doubtful(Slice command)
 	return false;
 }
 
+static void
+note_rise(WriteCommand *c, uint64_t calls, Counts *out)
+{
+	size_t at = strlen(out->risen);
+
+	if (calls > c->calls)
+		(void) snprintf(out->risen + at, sizeof out->risen - at, "%s%.*s +%" PRIu64, at > 0 ? ", " : "",
+						(int) c->key.len, (const char *) c->key.data, calls - c->calls);
+	for (char *p = out->risen + at; *p != '\0'; p++)
+		*p = (char) toupper((unsigned char) *p);
+	c->calls = calls;
+}
+
 /* Each line is "cmdstat_NAME:calls=N,...". */
 static void
-sum_calls(const Follow *f, Slice stats, Counts *out)
+sum_calls(Follow *f, Slice stats, Counts *out)
 {
-	const Slice before = slice_str("cmdstat_"), after = slice_str(":calls=");
-	uint64_t calls;
-
 	out->writes = 0;
-	for (size_t at = 0, end; at < stats.len; at = end + 1) {
-		size_t colon = at, comma;
+	while (stats.len > 0) {
+		Slice line = slice_take_until(&stats, '\n'), kind = slice_take_until(&line, '_');
+		WriteCommand *c = key_table_find(&f->write_commands, slice_take_until(&line, ':'));
+		uint64_t calls;
 
-		for (end = at; end < stats.len && stats.data[end] != '\n';)
-			end++;
-		while (colon < end && stats.data[colon] != ':')
-			colon++;
-		for (comma = colon; comma < end && stats.data[comma] != ',';)
-			comma++;
-		if (slice_has_prefix(slice_of(stats.data + at, colon - at), before) &&
-			slice_has_prefix(slice_of(stats.data + colon, comma - colon), after) &&
-			key_table_find(&f->write_commands,
-						   slice_of(stats.data + at + before.len, colon - at - before.len)) != NULL &&
-			integer_parse_u64(slice_of(stats.data + colon + after.len, comma - colon - after.len), &calls))
-			*(is_doubtful(slice_of(stats.data + at + before.len, colon - at - before.len)) ? &out->doubtful
-																						   : &out->writes) +=
-				calls;
+		if (c == NULL || !slice_eq(kind, slice_str("cmdstat")) ||
+			!slice_eq(slice_take_until(&line, '='), slice_str("calls")) ||
+			!integer_parse_u64(slice_take_until(&line, ','), &calls))
+			continue;
+		if (is_doubtful(c->key)) {
+			out->doubtful += calls;
+		} else {
+			out->writes += calls;
+			note_rise(c, calls, out);
+		}
 	}
 }
 
@@ -158,6 +173,18 @@ is_unchanged(const Follow *f, const Counts *found, uint64_t own)
 		   found->unsaved == f->counts.unsaved;
 }
 
+static void
+warn_of_writer(Follow *f, const Counts *found, uint64_t foreign)
+{
+	char text[STATUS_DETAIL_MAX];
+
+	(void) snprintf(text, sizeof text,
+					"Redis has counted %" PRIu64 " write%s of others among these: %s. Stop that "
+					"client before you begin again. A health check has to send PING instead",
+					foreign, foreign == 1 ? "" : "s", found->risen);
+	ctl_warn(f->ctl, text);
+}
+
 Status
 target_check(Follow *f, uint64_t own)
 {
@@ -167,6 +194,8 @@ target_check(Follow *f, uint64_t own)
 	if (strcmp(found.run_id, f->run_id) != 0) /* a proxy has kept the connection */
 		return status_fail(ST_CLOSED, "another Redis answers at %s now", f->export->address.shown);
 	f->must_compare |= found.doubtful != f->counts.doubtful && !is_unchanged(f, &found, own);
+	if (found.writes != UNCOUNTED && found.writes > expected_writes(f, own))
+		warn_of_writer(f, &found, found.writes - expected_writes(f, own));
 	f->counts = found;
 	f->counted_own = own;
 	KV_TRY(compare_counts(&found, expected_writes(f, own), f->export->evicted));
@@ -281,7 +310,7 @@ target_close(Follow *f)
 	server_forget(f->export);
 	source_close(&f->asked);
 	key_table_free(&f->write_commands);
-	f->write_commands.entry_size = sizeof(Slice);
+	f->write_commands.entry_size = sizeof(WriteCommand);
 	f->asked_database = 0;
 	f->tried = 0;
 }
