@@ -288,6 +288,7 @@ $r = run_command(kvd_bin('kvd'), '-D', $node{n2}->dir, @memory, '--recover-alone
 is($r->{code}, 2, '--recover-alone does nothing without --yes');
 like($r->{out}, qr/^LOST are all writes beyond \d+/m, 'it says what may be lost');
 like($r->{out}, qr/^Removed: voter n3/m, 'and who');
+like($r->{out}, qr/^Run this command on all nodes/m, 'and how to choose the node');
 is(cluster_id($node{n2}), $before, 'nothing has changed');
 spew($node{n2}->dir . '/kvd.recover-alone', '');    # what one that was cut off leaves
 $r = $node{n2}->start(fails => 1, args => [@memory]);
@@ -295,6 +296,7 @@ like($r->{out}, qr/interrupted here: run it again/, 'cut off: a start is refused
 $r = run_command(kvd_bin('kvd'), '-D', $node{n2}->dir, @memory, '--recover-alone', '--yes');
 is($r->{code}, 0, '--recover-alone --yes') or diag "$r->{out}$r->{err}";
 like($r->{out}, qr/Name a new folder in backup jobs/, '... says that the old folder takes no more backups');
+unlike($r->{out}, qr/on all nodes/, '... and asks for no second cluster');
 isnt(cluster_id($node{n2}), $before, 'a new cluster');
 launch($node{n2}, @memory);
 $node{n2}->wait_ready;

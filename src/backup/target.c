@@ -466,6 +466,26 @@ static void KV_PRINTF(2, 3) add_note(Target *t, const char *fmt, ...)
 	va_end(args);
 }
 
+/* The newest set is right if all shards are restored. One that is lost alone may have a later backup. */
+static void
+note_newer_backup(const Search *s, Target *t)
+{
+	size_t n;
+	const Buf *backups = &sets_folders(s->sets, &n)->backups;
+	const BackupEnd *b = (const BackupEnd *) (const void *) backups->data;
+
+	if (s->wish.backup != NULL || s->wish.time_ms != 0 || s->wish.lsn != 0)
+		return;
+	for (n = backups->len / sizeof *b; n > 0 && b[n - 1].end <= t->end.at;)
+		n--;
+	if (n > 0)
+		add_note(
+			t,
+			"warning: this shard has a newer backup that is in no complete set. If only this shard is lost, "
+			"restore it into an empty directory with --backup %s\n",
+			b[n - 1].id);
+}
+
 static void
 note_shards(const Search *s, Target *t)
 {
@@ -483,6 +503,7 @@ note_shards(const Search *s, Target *t)
 			t,
 			"warning: this backup belongs to no complete set. With backups of the other shards, keys may be "
 			"missing or on two shards\n");
+	note_newer_backup(s, t);
 	if (set == NULL)
 		return;
 	all = sets_list(s->sets, &n);

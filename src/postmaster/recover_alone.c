@@ -62,9 +62,6 @@ tell(const WalRecovery *log, const Vote *vote, const Membership *m, uint64_t sel
 	if ((vote->flags & VOTE_RECOVERING) != 0)
 		printf("WARNING: this node has cut damage out of its log, and has not received the lost part from the "
 			   "others yet.\n");
-	printf(
-		"Run this command on all nodes that are left, and choose the one whose log ends last: it has lost the "
-		"least.\n");
 	for (int i = 0; i < m->n; i++)
 		if (m->node[i].incarnation != self)
 			printf("Removed: %s %s at %s. It can come back only with an empty directory (--join).\n",
@@ -177,7 +174,9 @@ decide(void *arg)
 	KV_TRY(st);
 	tell(&log, &vote, &now.members, self);
 	if (!asked->yes)
-		printf("Nothing was changed. If the majority is lost for good and you choose this node, add --yes\n"
+		printf("Run this command on all nodes that are left, and choose the one whose log ends last: it has lost the "
+			   "least.\n"
+			   "Nothing was changed. If the majority is lost for good and you choose this node, add --yes\n"
 			   "With --fence, too, former members stop if they return and reach this node\n");
 	fflush(stdout);
 	if (asked->yes && asked->fences)

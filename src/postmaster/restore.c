@@ -374,6 +374,9 @@ tell_about_shard(void)
 		   "original that has stopped.\n"
 		   "It takes writes once the other shards have answered. If their users and limits are newer, they "
 		   "apply. If you restore all shards, repeat later changes of passwords and permissions.\n"
+		   "  all shards restored:       give backup jobs and archive services a new folder, because the old "
+		   "one "
+		   "refuses them\n"
 		   "  only to look at it:        restore it with --apart\n"
 		   "  all shards on other hosts: set shard_addresses on each (doc/recovery.md)\n");
 }

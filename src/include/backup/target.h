@@ -23,7 +23,7 @@ typedef struct Target {
 	uint64_t end_ms;    /* the wall time of the last record */
 	uint64_t until_ms;  /* for people: all that was written before is there */
 	bool clock_was_set; /* after that time, so the clock may have been wrong then */
-	char note[512];     /* for people: lines about the other shards; "": none */
+	char note[768];     /* for people: lines about the other shards; "": none */
 } Target;
 
 /*

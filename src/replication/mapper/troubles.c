@@ -86,12 +86,12 @@ watch_shards(const Home *h, uint64_t now, char text[FINDING_TEXT])
 {
 	static uint64_t next_probe_ns;
 	static size_t turn;
-	size_t n, silent = 0;
+	size_t n, silent = 0, first = turn;
 	const ShardInfo *s = shard_map_shards(&h->map, &n), *chosen = NULL;
 	uint64_t pause_ns = PAUSE_SHARD_NS * n;
 
 	for (size_t k = 1; k < n; k++) {
-		const ShardInfo *one = &s[1 + (turn + k) % (n - 1)];
+		const ShardInfo *one = &s[1 + (first + k) % (n - 1)];
 		uint64_t silence_ns;
 
 		if (shard_trouble_take_report(one->id) || heard_ns[one->id] == 0) {
