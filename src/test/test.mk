@@ -71,6 +71,10 @@ $(BUILD)/unit/libkv/%: $(obj)/src/test/unit/libkv/%.o $(patsubst %.c,$(pic)/%.o,
 $(BUILD)/unit/kvctl/%: $(obj)/src/test/unit/kvctl/%.o $(filter-out %/main.o,$(KVCTL_OBJS)) $(FE_UTILS) $(KVCTL_LIBKV)
 	@mkdir -p $(@D)
 	$(CC) $(LDFLAGS_KVD) $(LDFLAGS) -o $@ $^ $(CMOCKA_LIBS) $(EDIT_LIBS) $(CODEC_LIBS) $(LDLIBS_KVD)
+EXTRA_dir_src_test_unit_launcher = -Isrc/bin/kvd-redis-server
+$(BUILD)/unit/launcher/%: $(obj)/src/test/unit/launcher/%.o $(obj)/src/bin/kvd-redis-server/start_plan.o
+	@mkdir -p $(@D)
+	$(CC) $(LDFLAGS_KVD) $(LDFLAGS) -o $@ $^ $(CMOCKA_LIBS) $(LDLIBS_KVD)
 
 # Programs of the TAP suites: a checker of histories, and a recorder on the shipped client library.
 TEST_PROGRAMS = $(BUILD)/test/kvlin $(BUILD)/test/kvrecord $(BUILD)/test/enginebench $(BUILD)/test/kvtunnel

@@ -74,6 +74,26 @@ sub inside
 	return run_command('sh', '-c', 'cd "$0" && exec "$@"', $self->{dir}, @command);
 }
 
+# Runs lines of a script, or advice as it was printed. $CLI is redis-cli for this server. A failure ends the test.
+sub shell
+{
+	my ($self, $script) = @_;
+	local $ENV{PATH} = ($LAUNCHER =~ s{/[^/]*\z}{}r) . ":$ENV{PATH}";
+	local $ENV{CLI} = "redis-cli -e -h 127.0.0.1 -p $self->{port}";
+	my $r = $self->inside('sh', '-ec', $script);
+	die "$script: $r->{out}$r->{err}" if $r->{code} != 0;
+	return $self;
+}
+
+# Returns when the append-only files have all writes.
+sub await_log
+{
+	my ($self) = @_;
+	poll_until(sub { $self->client->call(qw(INFO persistence)) !~ /(?:in_progress|scheduled|missing_changes):[1-9]/ },
+		120, sub { $self->log });
+	return $self;
+}
+
 sub kvctl { my ($self, @args) = @_; return $self->inside(kvd_bin('kvctl'), qw(-D kvd-data), @args) }
 
 sub info { my ($self, $field) = @_; return ($self->client->call('INFO') =~ /^$field:(.*)\r$/m)[0] }

@@ -32,7 +32,7 @@ sub jobs { my ($s) = @_; return join '', $s->ask('SELECT 3', 'LRANGE jobs 0 -1')
 for my $program (@real) {
 	for ([ 'abc', @AOF ], ['ab']) {
 		my ($jobs, @args) = @$_;
-		my @kvd_args = (@args, '--save', '');
+		my @kvd_args = (@args, '--save', '', qw(--kvd-follow-appendonly no));
 		my ($s, $redis) = left_by($program);
 		is(jobs($redis->start(@args)), $jobs, "what $program @args loads");
 		$redis->stop('KILL');

@@ -5,6 +5,8 @@
 #include "cmd_cluster_data.h"
 #include "common/config.h"
 #include "kv_client.h"
+#include "port/launcher_link.h"
+#include "storage/cache.h"
 #include "common/process_local.h"
 #include "port/tls.h"
 #include <stdlib.h>
@@ -47,12 +49,26 @@ end(Client *c)
 	resp_guest_end();
 }
 
+/* The launcher's kvctl reads all data once, which would fill the block cache. Its programs speak Redis' protocol. */
+static Status
+handle(Client *c)
+{
+	Status st;
+
+	if (launcher == NULL || !atomic_load(&launcher->is_exporting))
+		return kv_handle(c);
+	cache_pass_by(true);
+	st = kv_handle(c);
+	cache_pass_by(false);
+	return st;
+}
+
 const Protocol kv_protocol = {
 	.name = "kvd's own protocol",
 	.alpn = TLS_ALPN_KVD,
 	.idle_timeout = &config.idle_timeout,
 	.begin = begin,
-	.handle = kv_handle,
+	.handle = handle,
 	.answer_write = write_answer,
 	.write_answer_max = WRITE_ANSWER_MAX,
 	.put_error = put_error,

@@ -6,7 +6,7 @@
 #include "backend/activity.h"
 #include "backend/users.h"
 #include "common/config.h"
-#include "port/launcher_link.h"
+#include "launcher/resp_launcher.h"
 #include "pubsub/resp_subscribe.h"
 #include "pubsub/resp_tracking.h"
 #include "resp_answer.h"
@@ -69,6 +69,15 @@ refuse_while_loading(RespClient *k, const RespRequest *r)
 }
 
 static Status
+refuse_replica(RespClient *k, const RespRequest *r)
+{
+	(void) r;
+	KV_TRY(resp_commit(k));
+	resp_queue_spoil(k);
+	return resp_error(k, LAUNCHER_NO_REPLICAS);
+}
+
+static Status
 refuse_on_link(RespClient *k, const RespRequest *r)
 {
 	KV_TRY(resp_commit(k));
@@ -109,6 +118,9 @@ refusal_of(RespClient *k, const RespRequest *r)
 		return refuse_ended_login;
 	if (launcher_is_loading() && !k->called && (resp_touches_keys(c) || (c->flags & RESP_AFTER_LOADING) != 0))
 		return refuse_while_loading;
+	if ((c->flags & RESP_SENDS_DUMP) != 0 &&
+		(k->called || (!k->wants_dump && !client_is_borrowed(&k->client))))
+		return refuse_replica;
 	if (resp_only_listens(k) && !resp_listener_may(r))
 		return resp_refuse_listener;
 	return resp_select_forbids(k, c) ? refuse_without_database : NULL;

@@ -70,6 +70,8 @@
 
 /* It touches no key, and yet gets LOADING while the launcher imports Redis' files. */
 #define RESP_AFTER_LOADING (INT64_C(1) << 51)
+/* SYNC. A replica would take its one dump for a stream, so only a client with RespClient.wants_dump may send it. */
+#define RESP_SENDS_DUMP (INT64_C(1) << 58)
 
 /* At a full quota (WhenFull in storage/submit.h). Without one of these flags, a command may not add a byte. */
 #define RESP_UPDATES (1 << 20) /* it counts, or keeps track of data that exists */
@@ -177,6 +179,8 @@ typedef struct RespCommand {
 /* clang-format on */
 #define RESP_DECLARE_TABLE(name) extern const RespCommand resp_##name##_commands[];
 RESP_COMMAND_FILES(RESP_DECLARE_TABLE)
+/* Only a server of kvd-redis-server has these. */
+RESP_DECLARE_TABLE(launcher)
 
 static inline bool
 resp_command_is(const RespCommand *c, const char *name)

@@ -311,6 +311,24 @@ accounts_need_applying(const char *store)
 		   (fs_list(store, note_marked, (void *) &marked) == ST_OK && marked != NULL);
 }
 
+/* Each line about a user begins with its name and a tab. */
+Status
+accounts_list_others(const char *store, kv_client *c, const char **names)
+{
+	const char *line;
+
+	*names = "";
+	KV_TRY(ask(c, KV_USER_LIST, NULL, room_of(sizeof(Changes)), &line));
+	while ((line = strchr(line, '\n')) != NULL) {
+		const char *name = text_of("%.*s", (int) strcspn(line + 1, "\t\n"), line + 1);
+
+		if (name[0] != '\0' && !mark_exists(store, mark_of(name)) && place_in(*names, name) < 0)
+			*names = text_of("%s %s", *names, name);
+		line++;
+	}
+	return ST_OK;
+}
+
 static bool
 is_in_scope(const Account *a, AccountsScope scope)
 {

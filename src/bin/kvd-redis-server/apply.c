@@ -77,21 +77,21 @@ call(kv_client *c, const Slice *words, size_t n)
 	return st;
 }
 
-/* Each row of KVD LIMITS is a map that begins with its prefix, db and kind. *quotas: a bit for each database. */
+/* Each row of KVD LIMITS is a map that begins with its prefix, db and kind. *databases: a bit for each. */
 static Status
-find_quotas(kv_client *c, uint32_t *quotas)
+find_limits(kv_client *c, const char *kind, uint32_t *databases)
 {
 	enum { PREFIX = 1, DATABASE = 3, KIND = 5 };
 	kv_answer *limits;
 
 	KV_TRY((Status) kv_call(c, (kv_bytes[]){ kv_str("KVD"), kv_str("LIMITS") }, 2, NULL, &limits));
-	*quotas = 0;
+	*databases = 0;
 	for (size_t i = 0; i < limits->count; i++) {
 		const kv_answer *row = limits->elements[i].elements;
 
 		if (limits->elements[i].count > KIND && row[PREFIX].text.len == 0 &&
-			slice_eq(slice_of(row[KIND].text.data, row[KIND].text.len), slice_str("quota")))
-			*quotas |= 1U << row[DATABASE].integer;
+			slice_eq(slice_of(row[KIND].text.data, row[KIND].text.len), slice_str(kind)))
+			*databases |= 1U << row[DATABASE].integer;
 	}
 	kv_answer_free(limits);
 	return ST_OK;
@@ -106,7 +106,7 @@ update_caches(const char *store, kv_client *c)
 
 	if (!wants_caches() && !mark_exists(store, MARK_CACHES))
 		return ST_OK;
-	KV_TRY(find_quotas(c, &quotas));
+	KV_TRY(find_limits(c, "quota", &quotas));
 	KV_TRY(mark_write(store, MARK_CACHES, ""));
 	for (int database = 0; database < DATABASES; database++) {
 		const Slice words[] = { slice_str("KVD"),
@@ -161,8 +161,78 @@ apply_connect(const char *store, kv_client **c)
 	return (Status) code;
 }
 
+/* A backup has no marks, so nobody can tell whether directives or an operator have made these. */
+static Status
+warn_of_unexplained(const char *store, kv_client *c)
+{
+	const char *users, *numbers = "";
+	uint32_t caches;
+
+	KV_TRY(find_limits(c, "cache", &caches));
+	for (int database = 0; database < DATABASES; database++)
+		if ((caches >> database & 1) != 0)
+			numbers = text_of("%s %d", numbers, database);
+	if (caches != 0 && !wants_caches())
+		log_line("warning: %s, and has caches that evict keys, although maxmemory asks for none. To end "
+				 "that, run in "
+				 "dir: for n in%s; do kvctl -D %s limit remove --database $n; done",
+				 store_origin_text(), numbers, store);
+	KV_TRY(accounts_list_others(store, c, &users));
+	if (users[0] != '\0')
+		log_line("warning: %s, and has users that no directive names. To remove them%s, run in dir: %sfor u "
+				 "in%s; do "
+				 "kvctl -D %s user del $u; done",
+				 store_origin_text(), acl_is_open() ? " and the need to log in" : "",
+				 acl_is_open() ? text_of("kvctl -D %s auth open; ", store) : "", users, store);
+	return ST_OK;
+}
+
+/* A server without Lua refuses to list functions. */
+static Status
+find_data(kv_client *c, bool *has_data)
+{
+	kv_answer *answer;
+	int code = kv_call(c, (kv_bytes[]){ kv_str("FUNCTION"), kv_str("LIST") }, 2, NULL, &answer);
+
+	if (code != KV_OK && code != KV_BAD_REQUEST)
+		return (Status) code;
+	*has_data = code == KV_OK && answer->count > 0;
+	kv_answer_free(answer);
+	for (int database = 0; database < DATABASES && !*has_data; database++) {
+		kv_item item;
+		kv_iter *it;
+
+		kv_raw_set_database(c, database);
+		KV_TRY((Status) kv_scan(c, &(kv_scan_options){ .limit = 1, .keys_only = 1 }, &it));
+		kv_iter_set_typed(it);
+		code = kv_iter_next(it, &item);
+		kv_iter_free(it);
+		if (code != KV_OK && code != KV_NOT_FOUND)
+			return (Status) code;
+		*has_data = code == KV_OK;
+	}
+	return ST_OK;
+}
+
 Status
-apply_options(const char *store)
+apply_ask_if_empty(const char *store, bool *is_empty)
+{
+	const char *users = "";
+	bool has_data = true;
+	kv_client *c = NULL;
+	Status st = apply_connect(store, &c);
+
+	if (st == ST_OK)
+		st = accounts_list_others(store, c, &users);
+	if (st == ST_OK)
+		st = find_data(c, &has_data);
+	kv_close(c);
+	*is_empty = !has_data && users[0] == '\0';
+	return st == ST_OK ? st : status_prefix(st, "cannot find out whether %s has keys", store);
+}
+
+Status
+apply_options(const char *store, bool lacks_marks)
 {
 	kv_client *c = NULL;
 	Status st = apply_connect(store, &c);
@@ -171,6 +241,8 @@ apply_options(const char *store)
 		st = accounts_apply(store, c, ACCOUNTS_ALL);
 	if (st == ST_OK)
 		st = update_caches(store, c);
+	if (st == ST_OK && lacks_marks)
+		st = warn_of_unexplained(store, c);
 	kv_close(c);
 	return st == ST_OK ? st : status_prefix(st, "cannot apply the users and maxmemory");
 }

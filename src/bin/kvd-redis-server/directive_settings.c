@@ -37,10 +37,16 @@ claim_at_start(const char *store, const Directive *d, bool *is_own)
 	const char *noted, *saved, *written;
 
 	*is_own = true;
-	if (!d->setting_is_shared)
-		return ST_OK;
-	KV_TRY(mark_read(store, d->setting, &noted));
 	KV_TRY(value_in(store, CONFIG_AUTO_FILE, d->setting, &saved));
+	if (!d->setting_is_shared) {
+		if (saved != NULL && (d->value->origin == NULL || strcmp(saved, d->value->text) != 0))
+			log_line(
+				"%s = %s no longer applies, because the directives decide at each start. To keep it, set the "
+				"directive %.*s",
+				d->setting, saved, (int) strcspn(d->names, "|"), d->names);
+		return ST_OK;
+	}
+	KV_TRY(mark_read(store, d->setting, &noted));
 	KV_TRY(value_in(store, CONFIG_FILE, d->setting, &written));
 	*is_own = saved != NULL ? strcmp(saved, noted) == 0 : written == NULL;
 	if (*is_own)

@@ -3,6 +3,7 @@
  *
  * kvctl exports the running server into the folder STORE.saving, which is in Redis' dir. Scripts that copy *.rdb never
  * see an unfinished file there, and the next job or start removes whatever a killed one has left.
+ * One export serves all targets of the job, and each of them succeeds or fails by itself.
  */
 #include <inttypes.h>
 #include <libgen.h>
@@ -13,6 +14,7 @@
 #include "launcher.h"
 #include "port/clock.h"
 #include "port/fs.h"
+#include "port/net.h"
 #include "port/proc.h"
 
 #define LOOK_MS 20
@@ -98,44 +100,86 @@ await_sync(const char *store)
 }
 
 static Status
-export_to(const DumpJob *job, const char *path)
+export_to(const DumpJob *job, const char *path, uint64_t keep_free)
 {
 	Words command = { { "kvctl", "-D", job->store, "--timeout", "10min", "export", path }, 7 };
-	const char *made, *servers;
-	uint64_t keep_free;
+	const char *beside = NULL, *note;
 
-	KV_TRY(mark_read(job->store, MARK_MADE, &made));
-	KV_TRY(find_space_to_keep(job->store, &keep_free));
-	servers = strchr(made, ' ') != NULL ? strchr(made, ' ') + 1 : redis_files_servers("");
-	words_add(&command, text_of("--for=%.*s", (int) strcspn(servers, "\n"), servers));
+	if ((job->targets & (TO_DUMP | TO_LOG)) == TO_LOG)
+		KV_TRY(dump_file_known_sum(job->store, &beside));
+	note = dump_head_note(job->store, store_dump_servers(), beside);
+	words_add(&command, text_of("--for=%s", store_dump_servers()));
 	words_add(&command, text_of("--keep-free=%" PRIu64 "B", keep_free));
+	if (options.compression.number != 0)
+		words_add(&command, "--compress");
+	if (note[0] != '\0')
+		words_add(&command, text_of("--note=%s", note));
 	if (job->snapshot != 0)
 		words_add(&command, text_of("--snapshot=%" PRIu64, job->snapshot));
-	return children_run(&command);
+	KV_TRY(children_run(&command));
+	return job->snapshot != 0 ? ST_OK : await_sync(job->store); /* the backend has synced its snapshot */
 }
 
-/* A backup may run as another user, who could read Redis' dump. Some file systems have no modes. */
+/* After a failure, the job goes on without these targets. */
+static bool
+goes_on(DumpJob *job, unsigned targets, Status st)
+{
+	unsigned told = st != ST_OK && children_stop_signal() == 0 ? job->targets & targets : 0;
+
+	if ((told & TO_DUMP) != 0)
+		log_line("cannot write the dump %s: %s", absolute_path(options.dump_name.text), status_detail());
+	if ((told & TO_LOG) != 0)
+		log_line("cannot write the append-only files %s: %s", absolute_path(append_files_place()),
+				 status_detail());
+	if ((told & TO_CLIENTS) != 0)
+		log_line("cannot write a dump for SYNC: %s", status_detail());
+	if (st != ST_OK)
+		job->targets &= ~targets;
+	return st == ST_OK;
+}
+
 static void
-give_mode_of_redis(const char *path)
+conclude(DumpJob *job, unsigned target, Status st)
 {
-	mode_t mask = umask(0);
-
-	(void) umask(mask);
-	(void) chmod(path, 0666 & ~mask);
+	if (goes_on(job, target, st))
+		atomic_fetch_or(&launcher->dump_reached, target);
 }
 
+/* Each backend sends the file at its client's pace, and needs no name for it. One that has gone takes nothing. */
 static Status
-write_dump(const DumpJob *job)
+hand_to_backends(const DumpJob *job, const char *path)
 {
-	const char *folder = folder_of(job->store), *path = text_of("%s/unfinished.rdb", folder);
+	const int *socket = (const int *) (const void *) job->backends.data;
+	int fd;
 
-	KV_TRY(dump_file_check_replaceable(job->store, job->is_requested));
+	KV_TRY(fs_open(path, FS_READ, &fd));
+	for (size_t i = 0; i < job->backends.len / sizeof *socket; i++)
+		(void) net_pass_fd(socket[i], fd, 0);
+	return fs_close(fd);
+}
+
+/* The log gets a copy and no link: gzip refuses a file with two names, and a cp onto the dump would change both. */
+static Status
+write_targets(DumpJob *job)
+{
+	const char *folder = folder_of(job->store), *path = text_of("%s/unfinished.rdb", folder), *base = path;
+	uint64_t keep_free;
+
 	KV_TRY(dump_job_tidy(job->store));
 	KV_TRY(fs_mkdir(folder));
-	KV_TRY(export_to(job, path));
-	KV_TRY(await_sync(job->store));
-	give_mode_of_redis(path);
-	return dump_file_replace(job->store, path, job->is_requested);
+	KV_TRY(find_space_to_keep(job->store, &keep_free));
+	KV_TRY(export_to(job, path, keep_free));
+	if ((job->targets & TO_CLIENTS) != 0)
+		conclude(job, TO_CLIENTS, hand_to_backends(job, path));
+	if ((job->targets & TO_DUMP) != 0 && (job->targets & TO_LOG) != 0) {
+		base = text_of("%s/unfinished.aof", folder);
+		(void) goes_on(job, TO_LOG, file_copy(path, base, keep_free));
+	}
+	if ((job->targets & TO_DUMP) != 0)
+		conclude(job, TO_DUMP, dump_file_replace(job->store, path, (job->requested & TO_DUMP) != 0));
+	if ((job->targets & TO_LOG) != 0)
+		conclude(job, TO_LOG, append_files_replace(job->store, base, (job->requested & TO_LOG) != 0));
+	return ST_OK;
 }
 
 /* LASTSAVE counts seconds, and a script waits until it changes. */
@@ -150,16 +194,18 @@ await_next_second(void)
 Status
 dump_job_run(void *job)
 {
-	const DumpJob *j = job;
-	Status st;
+	DumpJob *j = job;
 
 	proc_title("dump");
-	st = write_dump(j);
-	if (st != ST_OK && children_stop_signal() == 0)
-		log_line("cannot write the dump %s: %s", absolute_path(options.dump_name.text), status_detail());
+	if ((j->targets & TO_DUMP) != 0)
+		(void) goes_on(j, TO_DUMP, dump_file_check_replaceable(j->store, (j->requested & TO_DUMP) != 0));
+	if ((j->targets & TO_LOG) != 0)
+		(void) goes_on(j, TO_LOG, append_files_check_replaceable(j->store, (j->requested & TO_LOG) != 0));
+	if (j->targets != 0)
+		(void) goes_on(j, TO_DUMP | TO_LOG | TO_CLIENTS, write_targets(j));
 	if (dump_job_tidy(j->store) != ST_OK)
 		log_line("%s", status_detail());
-	if (st == ST_OK && j->is_polled)
+	if ((j->targets & TO_DUMP) != 0 && j->is_polled)
 		await_next_second();
-	return st;
+	return ST_OK;
 }

@@ -11,6 +11,10 @@
 #include "launcher.h"
 #include "port/tls.h"
 
+#define NOWHERE "the server would listen nowhere: set port and bind, or unixsocket"
+
+enum { NO, YES, OPTIONAL }; /* of tls-auth-clients */
+
 static bool were_narrowed, reach_others;
 
 bool
@@ -122,34 +126,50 @@ list_addresses(const char **list)
 }
 
 static Status
-set_tls_file(Words *settings, const char *setting, const Value *file, const char *needed)
+set_tls_file(Words *settings, const char *setting, const Value *file)
 {
-	if (file->text[0] == '\0')
-		return status_fail(ST_USAGE, "%s: TLS needs %s", options.tls_port.origin, needed);
 	if (access(file->text, R_OK) != 0)
 		return status_fail_errno(ST_USAGE, "%s: cannot read \"%s\"", file->origin, file->text);
 	return set_checked(settings, setting, absolute_path(file->text), file);
 }
 
 static Status
-translate_tls(Words *settings)
+need_tls_file(const Value *file, const char *needed)
 {
-	enum { NO, YES, OPTIONAL };
+	return file->text[0] != '\0' ? ST_OK
+								 : status_fail(ST_USAGE, "%s: TLS needs %s", options.tls_port.origin, needed);
+}
 
+Status
+listeners_check(void)
+{
+	if (options.tls_port.number == 0)
+		return options.port.number != 0 || options.socket.text[0] != '\0' ? ST_OK
+																		  : status_fail(ST_USAGE, NOWHERE);
 	if (options.tls_refusal != NULL)
 		return status_fail(ST_BAD_SETTING, "%s", options.tls_refusal);
 	if (options.tls_port.number == options.port.number)
 		return status_fail(ST_USAGE, "%s: it equals port: set port 0, or another number",
 						   options.tls_port.origin);
+	KV_TRY(need_tls_file(&options.tls_cert, "tls-cert-file"));
+	KV_TRY(need_tls_file(&options.tls_key, "tls-key-file"));
+	return options.tls_auth_clients.number == NO
+			   ? ST_OK
+			   : need_tls_file(&options.tls_ca, "tls-ca-cert-file, or tls-auth-clients no");
+}
+
+static Status
+translate_tls(Words *settings)
+{
+	KV_TRY(listeners_check());
 	KV_TRY(set_checked(settings, "tls", "on", &options.tls_port));
 	words_set(settings, "tls_redis_port", options.tls_port.text);
 	words_set(settings, "tls_redis_certificate", options.tls_auth_clients.number == YES ? "on" : "off");
 	words_set(settings, "tls_min_version", options.tls_min_version.text);
-	KV_TRY(set_tls_file(settings, "tls_cert_file", &options.tls_cert, "tls-cert-file"));
-	KV_TRY(set_tls_file(settings, "tls_key_file", &options.tls_key, "tls-key-file"));
+	KV_TRY(set_tls_file(settings, "tls_cert_file", &options.tls_cert));
+	KV_TRY(set_tls_file(settings, "tls_key_file", &options.tls_key));
 	if (options.tls_auth_clients.number != NO)
-		KV_TRY(set_tls_file(settings, "tls_ca_file", &options.tls_ca,
-							"tls-ca-cert-file, or tls-auth-clients no"));
+		KV_TRY(set_tls_file(settings, "tls_ca_file", &options.tls_ca));
 	config.redis_only = true; /* as for kvd, which then only warns of the key's mode */
 	return tls_own_load() == ST_OK ? ST_OK : status_prefix(ST_USAGE, "%s", options.tls_port.origin);
 }
@@ -183,7 +203,7 @@ listeners_translate(Words *settings)
 	if (options.socket.text[0] != '\0')
 		KV_TRY(translate_socket(settings));
 	else if (addresses[0] == '\0')
-		return status_fail(ST_USAGE, "the server would listen nowhere: set port and bind, or unixsocket");
+		return status_fail(ST_USAGE, NOWHERE);
 	words_set(settings, "port", port->text);
 	KV_TRY(set_checked(settings, "listen_addresses", addresses, &options.bind));
 	return options.tls_port.number != 0 ? translate_tls(settings) : ST_OK;

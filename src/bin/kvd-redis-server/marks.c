@@ -41,3 +41,15 @@ mark_remove(const char *store, const char *name)
 {
 	return mark_exists(store, name) ? fs_unlink(mark_path(store, name)) : ST_OK;
 }
+
+Status
+mark_expect_file(const char *store, const char *path, const char *name, const char **sum)
+{
+	const char *known;
+
+	KV_TRY(file_sum(path, sum));
+	if (*sum == NULL)
+		return status_fail(ST_NOT_FOUND, "somebody has removed %s", path);
+	KV_TRY(mark_read(store, MARK_KNOWN_FILES, &known));
+	return mark_write(store, MARK_KNOWN_FILES, text_of("%s%s %s\n", known, *sum, name));
+}

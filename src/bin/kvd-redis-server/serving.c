@@ -1,8 +1,9 @@
 /*
- * serving.c - the launcher's loop while the server runs: it answers SAVE, BGSAVE, CONFIG SET and SHUTDOWN.
+ * serving.c - the launcher's loop while the server runs: it answers requests for dumps, CONFIG SET and SHUTDOWN.
  *
  * Backends send these as Redis commands (port/launcher_link.h), after they have checked the client's permission:
- *   SAVE changes snapshot, BGSAVE changes snapshot
+ *   SAVE|BGSAVE|BGREWRITEAOF changes snapshot
+ *   SYNC changes snapshot                           its descriptor is a socket, which gets the open file
  *   CONFIG name value [name value ...]
  *   SHUTDOWN default|save|nosave answer|silent      its descriptor is the client's socket
  */
@@ -96,6 +97,7 @@ change_directives(const char *store, const Words *w, int answer_fd)
 	has_changed &= refusal == NULL;
 	if (!has_changed)
 		options = before;
+	saving_follow_changes(&before);
 	serving_answer(answer_fd, refusal != NULL ? refusal : "+OK");
 	text_release(mark);
 	return has_changed;
@@ -129,7 +131,7 @@ last_dump_wanted(void)
 	int signo = children_stop_signal();
 
 	if (signo == SIGQUIT)
-		return LAST_DUMP_NEVER;
+		return LAST_DUMP_NO_TIME;
 	if (shutdown_request.has_come)
 		return shutdown_request.dump;
 	return last_dump_of(signo == SIGINT ? options.at_sigint.text : options.at_sigterm.text);
@@ -169,8 +171,8 @@ take_request(const char *store, Slice request, int answer_fd)
 	else if (strcmp(w.word[0], "CONFIG") == 0)
 		return change_directives(store, &w, answer_fd);
 	else
-		saving_request(strtoull(w.word[1], NULL, 10), strtoull(w.word[2], NULL, 10),
-					   strcmp(w.word[0], "BGSAVE") == 0, answer_fd);
+		saving_request((SaveRequest) place_in(SAVE_REQUESTS, w.word[0]), strtoull(w.word[1], NULL, 10),
+					   strtoull(w.word[2], NULL, 10), answer_fd);
 	return false;
 }
 
@@ -200,7 +202,7 @@ serving_run(const char *store, int requests_fd)
 	saving_cancel();
 	KV_TRY(server_wait());
 	take_requests(store);
-	if (!saving_end(last_dump_wanted()) && shutdown_request.answer_fd >= 0)
+	if (!saving_end(last_dump_wanted(), !shutdown_request.has_come) && shutdown_request.answer_fd >= 0)
 		serving_answer(shutdown_request.answer_fd,
 					   "-ERR Errors trying to SHUTDOWN. The server has stopped without "
 					   "a dump; its log has the cause");

@@ -18,8 +18,6 @@
 #include "port/fs.h"
 #include "port/proc.h"
 
-#define STORE_PREFIX "kvd-data"
-#define MARK_APPEND_NAME "appendonly" /* append_name() at the last start with appendonly yes */
 #define STOPPING "stopping\n"
 #define OWNER_WAIT_MS 1000 /* a holder needs a moment to write its line, or to notice its signal */
 #define STOP_WAIT_MS 60000
@@ -30,6 +28,7 @@ static const char *chosen;        /* by choose() */
 static const char *copied_from;   /* a store whose dump has the same contents; NULL: there is none */
 static const char *own_dump_name; /* NULL: the store is the chosen one */
 static const char *temporary;     /* the folder around such a store */
+static const char *append_name;   /* as the directives give it, with its folder */
 static int lock_fd = -1;
 
 /* As in Redis, servers with different dumps have different data. */
@@ -68,16 +67,20 @@ read_owners(const char *store, const char **owners)
 
 /* ---- a store that was made under another dbfilename */
 
-static const char *
-append_name(void)
+Status
+store_compare_append_name(const char *store, bool *differs)
 {
-	return text_of("%s/%s\n", options.append_dir.text, options.append_name.text);
+	const char *noted;
+
+	KV_TRY(mark_read(store, MARK_APPEND_NAME, &noted));
+	*differs = noted[0] != '\0' && strcmp(noted, append_name) != 0;
+	return ST_OK;
 }
 
 Status
 store_note_append_name(const char *store)
 {
-	return options.appendonly.number ? mark_write(store, MARK_APPEND_NAME, append_name()) : ST_OK;
+	return options.appendonly.number ? mark_write(store, MARK_APPEND_NAME, append_name) : ST_OK;
 }
 
 typedef struct Search {
@@ -94,11 +97,15 @@ typedef struct Search {
 static Status
 has_the_log(const char *store, const char *known, bool is_own, bool *has)
 {
-	const char *noted;
+	const char *noted, *rewritten;
+	bool has_imported;
 
+	KV_TRY(mark_read(store, MARK_REWRITTEN, &rewritten));
+	has_imported =
+		redis_files_have_log(known) && (!mark_exists(store, MARK_REWRITTEN) || rewritten[0] != '\0');
 	KV_TRY(mark_read(store, MARK_APPEND_NAME, &noted));
 	if (noted[0] != '\0')
-		*has = strcmp(noted, append_name()) == 0 && (is_own || redis_files_have_log(known));
+		*has = strcmp(noted, append_name) == 0 && (is_own || has_imported);
 	else
 		*has = redis_files_have_log(known) ||
 			   (is_own && !mark_exists(store, MARK_MADE) && options.append_name.origin == NULL);
@@ -125,7 +132,7 @@ look_at_store(void *search, const char *store)
 		return ST_OK;
 	is_own = strstr(owners, owner_line()) != NULL;
 	KV_TRY(has_the_log(store, known, is_own, &has_data));
-	earlier_name = s->dump_sum != NULL ? redis_files_name(known, s->dump_sum) : NULL;
+	earlier_name = s->dump_sum != NULL ? redis_files_name(redis_files_without_log(known), s->dump_sum) : NULL;
 	has_data |= earlier_name != NULL && !fs_is_file(earlier_name);
 	if (earlier_name != NULL && !has_data)
 		copied_from = text_of("%s", store);
@@ -143,6 +150,7 @@ choose(void)
 {
 	Search s = { 0 };
 
+	append_name = text_of("%s/%s\n", options.append_dir.text, options.append_name.text);
 	chosen = usual_name();
 	if (access(chosen, F_OK) == 0 || access(text_of("%s-%s", chosen, server_id()), F_OK) == 0 ||
 		access(".", R_OK) != 0)
@@ -311,8 +319,8 @@ store_own_dump_name(void)
 	return own_dump_name;
 }
 
-static const char *
-name_with_id(const char *name)
+const char *
+store_name_with_id(const char *name)
 {
 	const char *ending = strrchr(name, '.');
 	int stem = (int) (ending != NULL ? (size_t) (ending - name) : strlen(name));
@@ -348,6 +356,6 @@ store_lock(const char **store)
 		log_line("another server uses %s, so this one keeps its data in %s", usual, own);
 	}
 	*store = own;
-	own_dump_name = name_with_id(options.dump_name.text);
+	own_dump_name = store_name_with_id(options.dump_name.text);
 	return lock(own, &is_others);
 }

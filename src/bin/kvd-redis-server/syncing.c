@@ -24,18 +24,17 @@ syncing_apply(void)
 		log_line("Each write waits for the disk");
 }
 
-Status
-syncing_begin(const char *store)
+void
+syncing_begin(void)
 {
-	bool is_old, is_chosen = options.follows_appendfsync.origin != NULL;
+	bool is_old = !store_ways().follows_appendfsync, is_chosen = options.follows_appendfsync.origin != NULL;
 
-	KV_TRY(store_is_old(store, &is_old));
 	is_followed = is_chosen ? options.follows_appendfsync.number != 0 : !is_old;
 	if (!is_followed)
 		options.follows_appendfsync.shown = "no";
 	syncing_apply();
 	if (is_old && !is_chosen && options.appendfsync.number != APPENDFSYNC_ALWAYS)
-		log_line("kvd 0.4 has made this data directory, so appendfsync does not count. For faster writes, of "
-				 "which a power cut can lose one second, add the directive kvd-follow-appendfsync yes");
-	return ST_OK;
+		log_line("%s, so appendfsync does not count. For faster writes, of "
+				 "which a power cut can lose one second, add the directive kvd-follow-appendfsync yes",
+				 store_origin_text());
 }

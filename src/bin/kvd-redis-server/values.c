@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "common/integer.h"
+#include "common/redis_events.h"
 #include "directive.h"
 
 #define SCRIPT_MS_LEAST 5000 /* kvd's default, which no directive lowers: Redis ends no script at its limit */
@@ -112,21 +113,15 @@ parse_save(const Directive *d, Value *v)
 Status
 parse_events(const Directive *d, Value *v)
 {
-	static const char letters[] = "KEg$lshzxetdnmAoc";
-	static const char *const classes[] = { "keyspace", "keyevent", "generic", "string",  "list",
-										   "set",      "hash",     "zset",    "expired", "evicted",
-										   "stream",   "module",   "new",     "keymiss" };
-	const char *given = strchr(v->text, 'A') != NULL ? text_of("%sg$lshzxetd", v->text) : v->text;
+	char *words = room_of(REDIS_EVENTS_TEXT);
 
 	(void) d;
-	if (given[strspn(given, letters)] != '\0')
-		return status_fail(ST_USAGE, "the value may have only the letters %s", letters);
-	if (strpbrk(given, "moc") != NULL)
+	if (v->text[strspn(v->text, REDIS_EVENT_LETTERS)] != '\0')
+		return status_fail(ST_USAGE, "the value may have only the letters %s", REDIS_EVENT_LETTERS);
+	if (strpbrk(v->text, REDIS_EVENTS_UNSENT) != NULL)
 		options.not_applied = text_of("%s%s", options.not_applied, MISSING_EVENTS);
-	v->text = "";
-	for (size_t i = 0; i < sizeof classes / sizeof *classes; i++)
-		if (strchr(given, letters[i]) != NULL)
-			v->text = text_of("%s%s%s", v->text, v->text[0] != '\0' ? "," : "", classes[i]);
+	redis_events_words(v->text, words);
+	v->text = words;
 	return ST_OK;
 }
 

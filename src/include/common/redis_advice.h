@@ -10,12 +10,19 @@
 #define ADVICE_MIN_REPLICAS "Make a cluster, in which a majority has each write (doc/cluster.md)."
 #define ADVICE_CLUSTER "Set up shards with hashed keys (doc/shards.md)."
 #define ADVICE_MODULES "kvd has no modules. Remove the directive if no program uses this one."
-#define ADVICE_ACLFILE "Its lines are user directives, so name the file with include instead."
+#define ADVICE_ACLFILE                                                                                       \
+	"Its lines are user directives, so name the file with include instead. "                                 \
+	"Write each password there as >PASSWORD, not as a hash."
+#define ADVICE_PRELOAD                                                                                       \
+	"Put that backup into dir, as the dump or as the append-only files, and remove the directive."
 #define ADVICE_TLS_USER "Use kvctl user add --certificate (doc/users.md)."
 #define ADVICE_TLS_CA_DIR "Put the certificates into one file, and name it with tls-ca-cert-file."
 #define ADVICE_TLS_PASSPHRASE "Remove the passphrase from the key, with openssl pkey."
 #define ADVICE_TLS_CIPHERS                                                                                   \
 	"kvd chooses its ciphers itself. To allow only the newest, set tls-protocols TLSv1.3."
+#define ADVICE_CONFIG_REWRITE                                                                                \
+	"The next start undoes each CONFIG SET, also of requirepass: write the directive into redis.conf "       \
+	"yourself."
 #define ADVICE_POLICY "With noeviction or a volatile policy, kvd evicts nothing."
 
 #endif

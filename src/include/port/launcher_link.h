@@ -34,6 +34,8 @@ typedef struct LauncherShared {
 	_Atomic bool counts_changes;
 	/* -- the server adds to it after a change has become visible. So a later snapshot has all that were counted */
 	_Alignas(64) _Atomic uint64_t changes;
+	/* -- backends that answer SYNC count themselves, and the postmaster clears it after a crash */
+	_Atomic int64_t downloads;
 
 	/* -- the launcher, at any time */
 	_Alignas(64) _Atomic uint64_t saved_changes; /* so many of the changes are in the dump */
@@ -42,12 +44,16 @@ typedef struct LauncherShared {
 	_Atomic int64_t save_began_ms; /* monotonic; 0: no dump is being written */
 	_Atomic int64_t save_took_s;   /* the last attempt; -1: there was none */
 	_Atomic bool save_has_failed;
+	_Atomic uint64_t rewritten_changes, rewrites; /* the same for the append-only files */
+	_Atomic bool is_rewriting, rewrite_has_failed;
+	_Atomic bool is_exporting; /* for any of these files, or for SYNC */
 	_Atomic bool defers_syncs; /* the word that the log follows (storage/wal_defer.h) */
 	_Atomic uint32_t edits;    /* odd while `directives` changes */
 	LauncherPairs directives;
 
 	/* -- the process that writes a dump adds to it, and the launcher takes it when that has ended */
 	_Atomic uint64_t dump_idle_ms; /* it only waited for the server's next sync */
+	_Atomic unsigned dump_reached; /* a bit for each of its targets */
 
 	/* -- the launcher, while no server runs */
 	bool is_loading;                     /* this server only takes the import, and tells Redis clients so */
@@ -103,6 +109,15 @@ launcher_unsaved_changes(void)
 	uint64_t saved = atomic_load(&launcher->saved_changes); /* first, since both only rise */
 
 	return atomic_load(&launcher->changes) - saved;
+}
+
+/* The same for the append-only files. */
+static inline uint64_t
+launcher_unrewritten_changes(void)
+{
+	uint64_t rewritten = atomic_load(&launcher->rewritten_changes);
+
+	return atomic_load(&launcher->changes) - rewritten;
 }
 
 #endif

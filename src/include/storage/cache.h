@@ -78,6 +78,8 @@ bool cache_probe_get(const CacheProbe *p, CacheUse use, Slice *out);
  * another process was faster. False: no frame free (all pinned): use your own copy.
  */
 bool cache_insert(uint64_t file, uint64_t offset, Slice block, CacheUse use, Slice *out);
+/* While it is on, this process inserts only CACHE_STAY. For one that reads all data once. */
+void cache_pass_by(bool is_on);
 /*
  * There is no call to forget a deleted file's blocks: nobody asks for them again (neither numbers nor ids of files are
  * reused), and the clock replaces them. Without cache_shmem_init() (offline tools) every lookup misses, every insert is

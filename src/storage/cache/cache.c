@@ -710,6 +710,14 @@ insert_locked(Shard *s, uint32_t tag, uint64_t file, uint64_t offset, Slice bloc
 	return true;
 }
 
+static PROCESS_LOCAL bool passes_by;
+
+void
+cache_pass_by(bool is_on)
+{
+	passes_by = is_on;
+}
+
 bool
 cache_insert(uint64_t file, uint64_t offset, Slice block, CacheUse use, Slice *out)
 {
@@ -723,7 +731,7 @@ cache_insert(uint64_t file, uint64_t offset, Slice block, CacheUse use, Slice *o
 	KV_ASSERT(epoch_pinned());
 	which = shard_of(hash);
 	s = &cache->shards[which];
-	if (block.len <= CACHE_BLOCK_MAX) {
+	if (block.len <= CACHE_BLOCK_MAX && (!passes_by || use == CACHE_STAY)) {
 		lwlock_acquire(LWLOCK_CACHE, which);
 		done = insert_locked(s, tag_of(hash), file, offset, block, use, out);
 		lwlock_release(LWLOCK_CACHE, which);

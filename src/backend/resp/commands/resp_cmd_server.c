@@ -8,7 +8,6 @@
 #include "backend/collection.h"
 #include "common/config.h"
 #include "common/elog.h"
-#include "common/integer.h"
 #include "ipc/childsig.h"
 #include "ipc/nodestate.h"
 #include "port/clock.h"
@@ -21,7 +20,6 @@
 #include "cluster/resp_places.h"
 #include "resp_time.h"
 #include "syntax/resp_word.h"
-#include "storage/wal_defer.h"
 
 #define SAVE_MS 600000    /* a checkpoint writes out at most all memtables */
 #define ENTRY_OVERHEAD 32 /* MEMORY USAGE: version, deadline, lengths and links in memory */
@@ -42,26 +40,6 @@ cmd_time(RespClient *k, const RespRequest *r)
 
 /* ---- saving: the log has each write, and the launcher writes dumps ---- */
 
-/* The dump has the data of this point in time, whatever the client writes next. */
-static Status
-ask_for_dump(RespClient *k, const char *how)
-{
-	char changes[INTEGER_TEXT_MAX], snapshot[INTEGER_TEXT_MAX];
-	size_t changes_len = integer_format((int64_t) atomic_load(&launcher->changes), changes);
-	size_t snapshot_len = integer_format((int64_t) shard_version(kvstore_applied()), snapshot);
-	const Slice words[] = { slice_str(how), slice_of(changes, changes_len),
-							slice_of(snapshot, snapshot_len) };
-	char answer[LAUNCHER_ANSWER_MAX];
-	Status st;
-
-	wal_sync_below(kvstore_applied()); /* the dump would wait for that */
-	st = resp_launcher_ask(words, sizeof words / sizeof *words, answer);
-	audit("request dump", slice_str(how), st);
-	if (st == ST_OK)
-		return resp_simple(k, answer);
-	return answer[0] != '\0' ? resp_error(k, "%s", answer) : resp_refuse(k, st);
-}
-
 static Status
 cmd_save(RespClient *k, const RespRequest *r)
 {
@@ -70,7 +48,7 @@ cmd_save(RespClient *k, const RespRequest *r)
 
 	(void) r;
 	if (launcher != NULL)
-		return ask_for_dump(k, "SAVE");
+		return resp_launcher_save(k, "SAVE");
 	if (launcher_has_left_dump())
 		return resp_error(k, "ERR " LAUNCHER_DUMPS_ENDED);
 	st = op_checkpoint(false, SAVE_MS, &at);
@@ -86,7 +64,7 @@ cmd_bgsave(RespClient *k, const RespRequest *r)
 	if (r->n > 2 || (r->n == 2 && !resp_is_word(r->arg[1], "schedule")))
 		return resp_error(k, "ERR syntax error");
 	if (launcher != NULL)
-		return ask_for_dump(k, "BGSAVE");
+		return resp_launcher_save(k, "BGSAVE");
 	if (launcher_has_left_dump())
 		return resp_error(k, "ERR " LAUNCHER_DUMPS_ENDED);
 	st = op_checkpoint(false, 1, &at); /* it goes on by itself */

@@ -8,11 +8,17 @@
 #include "resp_client.h"
 
 #define LAUNCHER_ANSWER_MAX 1024
+#define LAUNCHER_NO_REPLICAS                                                                                 \
+	"ERR kvd feeds no replicas of Redis: use kvctl export --follow. For one dump, use redis-cli --rdb of "   \
+	"Redis 6.2 "                                                                                             \
+	"or later"
 
 /*
  * Sleeps until the launcher has answered. OK: `answer` is the text of a simple string. BAD_REQUEST: it is that of an
  * error. After any other failure the request may still take effect. REQUIRES a launcher, and RESP_BORROWS.
  */
 KV_CHECK Status resp_launcher_ask(const Slice *word, size_t n, char answer[LAUNCHER_ANSWER_MAX]);
+/* Asks for SAVE, BGSAVE or BGREWRITEAOF, and gives the client the answer. REQUIRES the same. */
+KV_CHECK Status resp_launcher_save(RespClient *k, const char *how);
 
 #endif

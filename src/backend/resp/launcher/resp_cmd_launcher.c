@@ -1,0 +1,172 @@
+/*
+ * resp_cmd_launcher.c - the commands for which kvd-redis-server writes a dump. A backend that may sleep.
+ *
+ * SYNC gets an open file from the launcher, and sends it at its client's pace. So a client that does not read keeps
+ * only that file and its backend, until client_timeout.
+ */
+#include <inttypes.h>
+
+#include "common/config.h"
+#include "common/integer.h"
+#include "ipc/childsig.h"
+#include "port/child.h"
+#include "port/fs.h"
+#include "port/net.h"
+#include "resp_answer.h"
+#include "resp_commands.h"
+#include "resp_launcher.h"
+#include "storage/shard.h"
+#include "storage/wal_defer.h"
+#include "syntax/resp_word.h"
+
+#define PIECE_BYTES 65536
+#define KEEP_ALIVE_MS 1000
+#define BACKENDS_PER_DOWNLOAD 4 /* the others stay free for SAVE, CONFIG SET and large requests */
+#define DUMP_WORDS 3
+
+typedef struct DumpRequest {
+	char changes[INTEGER_TEXT_MAX], snapshot[INTEGER_TEXT_MAX];
+	Slice word[DUMP_WORDS];
+} DumpRequest;
+
+/* The dump has the data of this point in time. A power cut must not leave it with writes that the store has lost. */
+static void
+fix_snapshot(const char *how, DumpRequest *q)
+{
+	uint64_t changes = atomic_load(&launcher->changes);
+	Lsn applied = kvstore_applied();
+
+	q->word[0] = slice_str(how);
+	q->word[1] = slice_of(q->changes, integer_format((int64_t) changes, q->changes));
+	q->word[2] = slice_of(q->snapshot, integer_format((int64_t) shard_version(applied), q->snapshot));
+	wal_sync_below(applied);
+}
+
+Status
+resp_launcher_save(RespClient *k, const char *how)
+{
+	char answer[LAUNCHER_ANSWER_MAX];
+	DumpRequest q;
+	Status st;
+
+	fix_snapshot(how, &q);
+	st = resp_launcher_ask(q.word, DUMP_WORDS, answer);
+	audit("request dump", slice_str(how), st);
+	if (st == ST_OK)
+		return resp_simple(k, answer);
+	return answer[0] != '\0' ? resp_error(k, "%s", answer) : resp_refuse(k, st);
+}
+
+static Status
+cmd_bgrewriteaof(RespClient *k, const RespRequest *r)
+{
+	(void) r;
+	return resp_launcher_save(k, "BGREWRITEAOF");
+}
+
+/* ---- redis-cli --rdb */
+
+static Status
+cmd_replconf(RespClient *k, const RespRequest *r)
+{
+	if (r->n % 2 == 0)
+		return resp_error(k, "ERR syntax error");
+	for (int i = 1; i < r->n; i += 2) {
+		if (resp_is_word(r->arg[i], "rdb-only"))
+			k->wants_dump = resp_is_word(r->arg[i + 1], "1");
+		else if (!resp_is_word(r->arg[i], "capa") && !resp_is_word(r->arg[i], "version"))
+			return resp_error(k, LAUNCHER_NO_REPLICAS);
+	}
+	return resp_ok(k);
+}
+
+/* As from Redis, the client gets line ends meanwhile. */
+static Status
+await_file(Client *c, int socket, int *file)
+{
+	char answer[LAUNCHER_ANSWER_MAX];
+	int fds[NET_PASS_FDS];
+	bool is_readable;
+
+	while (net_take(socket, fds, answer, sizeof answer) == 0) {
+		if (child_stop)
+			return status_fail(ST_SHUTTING_DOWN, "the server is shutting down");
+		child_end_if_orphaned();
+		child_poll(&socket, &is_readable, 1, KEEP_ALIVE_MS);
+		KV_TRY(buf_append(&c->out, "\n", !is_readable));
+		KV_TRY(client_send(c));
+	}
+	*file = fds[0];
+	return *file >= 0 ? ST_OK : status_fail(ST_BAD_REQUEST, "cannot write the dump; the log has the cause");
+}
+
+static Status
+ask_for_file(Client *c, int *file)
+{
+	DumpRequest q;
+	int pair[2];
+	Status st;
+
+	KV_TRY(net_socket_pair(pair));
+	fix_snapshot("SYNC", &q);
+	st = launcher_send(q.word, DUMP_WORDS, pair[1]);
+	if (st == ST_OK)
+		st = await_file(c, pair[0], file);
+	net_close_pair(pair);
+	return st;
+}
+
+/* Unlike a string, it has no line end after it. */
+static Status
+send_file(Client *c, int file)
+{
+	uint64_t size;
+	size_t got;
+
+	KV_TRY(fs_size(file, &size));
+	KV_TRY(buf_printf(&c->out, "$%" PRIu64 "\r\n", size));
+	for (uint64_t at = 0; at < size; at += got) {
+		KV_TRY(client_send(c));
+		KV_TRY(buf_reserve(&c->out, PIECE_BYTES));
+		KV_TRY(fs_pread(file, c->out.data + c->out.len, min_u64(PIECE_BYTES, size - at), at, &got));
+		if (got == 0 || child_stop)
+			return status_fail(ST_CLOSED, "the dump for SYNC was cut short");
+		c->out.len += got;
+	}
+	return ST_OK;
+}
+
+static Status
+cmd_sync(RespClient *k, const RespRequest *r)
+{
+	int64_t others = atomic_fetch_add(&launcher->downloads, 1);
+	int file = -1;
+	Status st = others > 0 && others >= config.max_backends / BACKENDS_PER_DOWNLOAD
+					? status_fail(ST_BAD_REQUEST,
+								  "%" PRId64 " clients are fetching a dump already: try again later", others)
+					: ask_for_file(&k->client, &file);
+
+	(void) r;
+	audit("copy all data", slice_str("SYNC"), st);
+	if (st == ST_OK) {
+		st = send_file(&k->client, file);
+		net_close(file);
+	} else if (st != ST_CLOSED) {
+		st = resp_refuse(k, st);
+	}
+	atomic_fetch_sub(&launcher->downloads, 1);
+	return st;
+}
+
+const RespCommand resp_launcher_commands[] = {
+	{ "bgrewriteaof", cmd_bgrewriteaof, 1, RESP_ALONE | RESP_ADMIN | RESP_BORROWS | RESP_AFTER_LOADING,
+	  ACCESS_ADMIN, RESP_NO_KEYS, PROTO_CHECKPOINT, "server", "",
+	  "Begins to write the append-only files anew." },
+	{ "replconf", cmd_replconf, -1, RESP_ALONE | RESP_ADMIN | RESP_NO_MULTI | RESP_OF_CONNECTION, ACCESS_FREE,
+	  RESP_NO_KEYS, PROTO_PING, "server", "[option value [option value ...]]",
+	  "Says that SYNC is to send one dump." },
+	{ "sync", cmd_sync, 1,
+	  RESP_ALONE | RESP_ADMIN | RESP_NO_MULTI | RESP_BORROWS | RESP_AFTER_LOADING | RESP_SENDS_DUMP,
+	  ACCESS_BACKUP, RESP_NO_KEYS, PROTO_CHECKPOINT, "server", "", "Sends a dump of all keys." },
+	{ 0 },
+};

@@ -1,0 +1,44 @@
+/*
+ * last_stop.c - tells the next start which of Redis' files had all the data. That only spares it a dump.
+ */
+#include "launcher.h"
+#include "port/fs.h"
+
+#define MARK_STOPPED "stopped"
+#define LOG_IS_CURRENT "log current\n"
+
+/* The durable mark of kvd's log moves with each start of a server and with each write, also without the launcher. */
+static Status
+fingerprint(const char *store, const char *dump_sum, const char **text)
+{
+	const char *log_sum;
+
+	KV_TRY(file_sum(text_of("%s/wal/mark", store), &log_sum));
+	*text = text_of("%s %s\n", log_sum != NULL ? log_sum : "", dump_sum != NULL ? dump_sum : "none");
+	return ST_OK;
+}
+
+Status
+last_stop_read(const char *store, const char *files, unsigned *current)
+{
+	const char *noted, *now;
+
+	KV_TRY(mark_read(store, MARK_STOPPED, &noted));
+	KV_TRY(fingerprint(store, redis_files_sum(files, options.dump_name.text), &now));
+	*current = begins_with(noted, text_of("%scurrent\n", now)) ? TO_DUMP : 0;
+	if (begins_with(noted, now) && strstr(noted, LOG_IS_CURRENT) != NULL && fs_is_file(append_files_path()))
+		*current |= TO_LOG;
+	return ST_OK;
+}
+
+Status
+last_stop_note(const char *store, unsigned current)
+{
+	const char *name = options.dump_name.text, *known, *text;
+
+	KV_TRY(mark_read(store, MARK_KNOWN_FILES, &known));
+	KV_TRY(fingerprint(store, fs_is_file(name) ? redis_files_sum(known, name) : NULL, &text));
+	return mark_write(store, MARK_STOPPED,
+					  text_of("%s%s\n%s", text, (current & TO_DUMP) != 0 ? "current" : "old",
+							  (current & TO_LOG) != 0 ? LOG_IS_CURRENT : ""));
+}

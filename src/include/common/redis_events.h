@@ -1,0 +1,31 @@
+/*
+ * redis_events.h - the letters of Redis' notify-keyspace-events as a value of the setting notify_keyspace_events.
+ */
+#ifndef COMMON_REDIS_EVENTS_H
+#define COMMON_REDIS_EVENTS_H
+
+#include <stdio.h>
+#include <string.h>
+
+#define REDIS_EVENT_LETTERS "KEg$lshzxetdnmAoc"
+#define REDIS_EVENTS_UNSENT "moc" /* kvd sends no such events */
+#define REDIS_EVENTS_TEXT 128
+
+/* It leaves out the letters that have no word. */
+static inline void
+redis_events_words(const char *given, char out[REDIS_EVENTS_TEXT])
+{
+	static const char *const classes[] = { "keyspace", "keyevent", "generic", "string",  "list",
+										   "set",      "hash",     "zset",    "expired", "evicted",
+										   "stream",   "module",   "new",     "keymiss" };
+	const char *implied = strchr(given, 'A') != NULL ? "g$lshzxetd" : "";
+	size_t len = 0;
+
+	out[0] = '\0';
+	for (size_t i = 0; i < sizeof classes / sizeof *classes; i++)
+		if (strchr(given, REDIS_EVENT_LETTERS[i]) != NULL || strchr(implied, REDIS_EVENT_LETTERS[i]) != NULL)
+			len +=
+				(size_t) snprintf(out + len, REDIS_EVENTS_TEXT - len, "%s%s", len > 0 ? "," : "", classes[i]);
+}
+
+#endif
