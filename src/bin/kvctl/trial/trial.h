@@ -26,6 +26,11 @@
 #define TRIAL_NAME_MAX 64   /* of a command, with its subcommand */
 #define TRIAL_CLIENT_MAX 72 /* of an address */
 #define COUNT_TEXT 32
+#define TRIAL_BACKUP_FIX "Let the job run this instead (doc/backup.md): kvctl backup FOLDER"
+#define TRIAL_REPLICA_FIX                                                                                    \
+	"Use the nodes of a cluster instead (doc/cluster.md). Or send a replica REPLICAOF NO ONE, and feed it, " \
+	"under "                                                                                                 \
+	"kvd-redis-server also with -D kvd-data: kvctl export redis://REPLICA --follow --replace"
 
 /* A command that kvd has, or that Redis has run. */
 typedef struct TrialCommand {

@@ -4,6 +4,7 @@
 #include <ctype.h>
 #include <inttypes.h>
 
+#include "common/redis_advice.h"
 #include "common/slice_take.h"
 #include "trial.h"
 
@@ -22,6 +23,28 @@ static const char *const of_operators[] = { "acl",     "bgrewriteaof", "client|i
 											"slaveof", "sync",         "trimslots" };
 /* Clients of Redis Cluster send these. */
 static const char *const of_programs[] = { "cluster|getkeysinslot", "cluster|replicas", "cluster|slaves" };
+
+/* A command that shows what an operator relies on. Without a text, that goes on working. */
+typedef struct Habit {
+	const char *command;
+	Severity severity;
+	const char *in_cluster, *under_launcher, *fix;
+} Habit;
+
+#define NO_DUMP "a cluster writes no dump.rdb, so a backup that copies it will get old data"
+#define NO_STREAM "kvd feeds no replicas, so a replica or a tool that sends it will stop"
+
+/* People also send SAVE and PSYNC for a trial, so those change no exit code. */
+static const Habit habits[] = {
+	{ "sync", SEVERITY_WARNING, "backups by redis-cli --rdb will stop", NULL, TRIAL_BACKUP_FIX },
+	{ "bgrewriteaof", SEVERITY_WARNING, "backups of the append-only files will stop", NULL,
+	  TRIAL_BACKUP_FIX },
+	{ "bgsave", SEVERITY_ADVICE, NO_DUMP, NULL, TRIAL_BACKUP_FIX },
+	{ "save", SEVERITY_ADVICE, NO_DUMP, NULL, TRIAL_BACKUP_FIX },
+	{ "psync", SEVERITY_ADVICE, NO_STREAM, NO_STREAM, TRIAL_REPLICA_FIX },
+	{ "replconf", SEVERITY_ADVICE, NULL, NULL, "" },
+	{ "config|rewrite", SEVERITY_WARNING, NULL, "kvd-redis-server refuses it", ADVICE_CONFIG_REWRITE },
+};
 
 static bool
 is_among(Slice name, const char *const *names, size_t n)
@@ -250,6 +273,22 @@ report_config_set(Trial *t, const char *uptime)
 			  counted, calls, c->calls == 1 ? "" : "s", uptime);
 }
 
+/* True: nothing more is to be said of this command. */
+static bool
+report_habit(Trial *t, const TrialCommand *c, const char *name)
+{
+	for (const Habit *h = habits; h < habits + sizeof habits / sizeof *habits; h++) {
+		const char *text = t->for_launcher ? h->under_launcher : h->in_cluster;
+
+		if (!slice_eq(c->key, slice_str(h->command)))
+			continue;
+		if (text != NULL)
+			trial_add(t, h->severity, "commands", NULL, h->fix, "Redis has run %s: %s", name, text);
+		return text != NULL || t->for_launcher;
+	}
+	return false;
+}
+
 Status
 trial_report_commands(Trial *t)
 {
@@ -262,9 +301,9 @@ trial_report_commands(Trial *t)
 		size_t len = strlen(others);
 
 		t->commands_checked += c->calls + c->watched > 0;
-		if (c->calls + c->watched == 0 || c->in_kvd)
-			continue;
 		trial_command_text(c->key, name);
+		if (c->calls + c->watched == 0 || report_habit(t, c, name) || c->in_kvd)
+			continue;
 		if (is_of_operators(c->key))
 			(void) snprintf(others + len, sizeof others - len, "%s%s", len > 0 ? ", " : "", name);
 		else if (c->in_statistics)

@@ -120,6 +120,12 @@ describe_import(Trial *t, uint64_t keys, uint64_t took_ns)
 	size_text((double) bytes, size, sizeof size);
 	(void) snprintf(t->imported, sizeof t->imported, "%s key%s imported in %s, %s on disk. ", count,
 					keys == 1 ? "" : "s", took, size);
+	if (t->for_launcher)
+		trial_add(t, SEVERITY_ADVICE, "data", NULL, "Make sure that the volume has room for all of them.",
+				  "besides the %s of the store, dir will have Redis' present files, and two dumps of Redis' "
+				  "size while "
+				  "one is written. With appendonly yes, that can be four",
+				  size);
 	return ST_OK;
 }
 

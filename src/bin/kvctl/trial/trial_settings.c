@@ -4,6 +4,7 @@
  * kvd-redis-server translates most directives, and refuses a few. A cluster reads none of them.
  */
 #include "common/redis_advice.h"
+#include "common/redis_events.h"
 #include "common/slice_take.h"
 #include "trial.h"
 
@@ -19,6 +20,7 @@ typedef struct Refused {
 static const Refused refused[] = {
 	{ "replicaof", "", false, ADVICE_REPLICAOF },
 	{ "min-replicas-to-write", "0", false, ADVICE_MIN_REPLICAS },
+	{ "preload-file", "", false, ADVICE_PRELOAD },
 	{ "aclfile", "", false, ADVICE_ACLFILE },
 	{ "tls-auth-clients-user", "off", true, ADVICE_TLS_USER },
 	{ "tls-ca-cert-dir", "", true, ADVICE_TLS_CA_DIR },
@@ -36,7 +38,7 @@ ask_for_setting(Trial *t, const char *name, char out[SETTING_TEXT])
 	Slice pair;
 
 	(void) snprintf(request, sizeof request, "CONFIG GET %s", name);
-	KV_TRY(trial_ask(t, request, "settings", "eviction, notifications and the other settings", &v, &pair));
+	KV_TRY(trial_ask(t, request, "settings", "notifications and the other settings", &v, &pair));
 	out[0] = '\0';
 	if (redis_take(&pair, &key) == ST_OK && redis_take(&pair, &v) == ST_OK && v.text.len > 0)
 		(void) snprintf(out, SETTING_TEXT, "%.*s", (int) v.text.len, (const char *) v.text.data);
@@ -64,19 +66,33 @@ check_directives(Trial *t)
 	return ST_OK;
 }
 
+/* Hosted services deny CONFIG, but INFO has these two as well. */
 static Status
-check_eviction(Trial *t)
+ask_for_eviction(Trial *t, Slice info, char limit[SETTING_TEXT], char policy[SETTING_TEXT])
+{
+	Slice bytes = trial_info_field(info, "maxmemory:"), name = trial_info_field(info, "maxmemory_policy:");
+
+	(void) snprintf(limit, SETTING_TEXT, "%.*s", (int) bytes.len, (const char *) bytes.data);
+	(void) snprintf(policy, SETTING_TEXT, "%.*s", (int) name.len, (const char *) name.data);
+	if (bytes.len > 0 && name.len > 0)
+		return ST_OK;
+	KV_TRY(ask_for_setting(t, "maxmemory", limit));
+	return ask_for_setting(t, "maxmemory-policy", policy);
+}
+
+static Status
+check_eviction(Trial *t, Slice info)
 {
 	char limit[SETTING_TEXT], policy[SETTING_TEXT], fix[256];
 	bool evicts_any;
 
-	KV_TRY(ask_for_setting(t, "maxmemory", limit));
-	KV_TRY(ask_for_setting(t, "maxmemory-policy", policy));
+	KV_TRY(ask_for_eviction(t, info, limit, policy));
 	evicts_any = slice_has_prefix(slice_str(policy), slice_str("allkeys"));
 	if (!is_set(limit, "0") || !is_set(policy, "noeviction") || (evicts_any && t->for_launcher))
 		return ST_OK;
-	(void) snprintf(fix, sizeof fix, "%sMake a cache (doc/caches.md): kvctl limit set %s --cache %s",
-					evicts_any ? "" : ADVICE_POLICY " ", evicts_any ? "--database 0" : "PREFIX", limit);
+	(void) snprintf(fix, sizeof fix, "%s (doc/caches.md): kvctl %slimit set %s --cache %sB",
+					evicts_any ? "Make a cache of each database in use" : ADVICE_POLICY " Make a cache",
+					t->for_launcher ? "-D kvd-data " : "", evicts_any ? "--database 0" : "PREFIX", limit);
 	trial_add(t, SEVERITY_WARNING, "settings", NULL, fix,
 			  "Redis evicts keys (%s), and kvd evicts only from caches", policy);
 	return ST_OK;
@@ -85,15 +101,48 @@ check_eviction(Trial *t)
 static Status
 check_notifications(Trial *t)
 {
-	char events[SETTING_TEXT], fix[256];
+	char events[SETTING_TEXT], words[REDIS_EVENTS_TEXT], fix[256];
 
 	KV_TRY(ask_for_setting(t, "notify-keyspace-events", events));
+	redis_events_words(events, words);
 	(void) snprintf(fix, sizeof fix, "Turn them on: kvctl config set --all notify_keyspace_events '%s'",
-					events);
-	if (events[0] != '\0')
+					words);
+	if (words[0] != '\0' && !t->for_launcher)
 		trial_add(t, SEVERITY_WARNING, "settings", NULL, fix,
 				  "Redis sends keyspace notifications, and a new kvd sends none");
+	if (strpbrk(events, REDIS_EVENTS_UNSENT) != NULL)
+		trial_add(t, SEVERITY_WARNING, "settings", NULL, "Make sure that no program waits for them.",
+				  "kvd sends no events for the letters m, o and c of notify-keyspace-events");
 	return ST_OK;
+}
+
+/* A line is "slave0:ip=10.0.0.7,port=6379,...". One without a port is a tool, such as this trial. */
+static void
+check_copies(Trial *t, Slice info)
+{
+	bool has_log = slice_eq(trial_info_field(info, "aof_enabled:"), slice_str("1"));
+	int replicas = 0;
+
+	while (info.len > 0) {
+		Slice line = slice_take_until(&info, '\n');
+
+		replicas += slice_has_prefix(slice_take_until(&line, ','), slice_str("slave")) &&
+					slice_has_prefix(line, slice_str("port=")) &&
+					!slice_has_prefix(line, slice_str("port=0,"));
+	}
+	if (replicas > 0)
+		trial_add(
+			t, SEVERITY_WARNING, "settings", NULL, TRIAL_REPLICA_FIX,
+			"Redis has %d replica%s. kvd feeds none, so replication will stop, and they will serve old data",
+			replicas, replicas == 1 ? "" : "s");
+	if (has_log && t->for_launcher)
+		trial_add(t, SEVERITY_ADVICE, "settings", NULL,
+				  "Let a backup send BGREWRITEAOF first, and wait for its end.",
+				  "kvd rewrites the append-only files instead of appending, so a copy lacks the last seconds "
+				  "or minutes");
+	else if (has_log)
+		trial_add(t, SEVERITY_ADVICE, "settings", NULL, TRIAL_BACKUP_FIX,
+				  "a cluster writes no append-only files, so a backup that copies them will get old data");
 }
 
 /* Redis 8 loads modules by default. Their commands and keys are findings of the other steps. */
@@ -124,14 +173,15 @@ check_info(Trial *t)
 	if (slice_eq(trial_info_field(v.text, "role:"), slice_str("slave")))
 		trial_add(t, SEVERITY_UNCHECKED, "commands", NULL, "Run a trial of the master, too.",
 				  "what clients send to the master: this server is a replica");
-	while (v.text.len > 0) {
-		Slice line = slice_take_until(&v.text, '\n'), name = slice_take_until(&line, ':');
+	check_copies(t, v.text);
+	for (Slice rest = v.text; rest.len > 0;) {
+		Slice line = slice_take_until(&rest, '\n'), name = slice_take_until(&line, ':');
 		uint64_t database;
 
 		if (slice_has_prefix(name, slice_str("db")) && integer_parse_u64(slice_after(name, 2), &database))
 			t->high_databases |= database >= DATABASES;
 	}
-	return ST_OK;
+	return check_eviction(t, v.text);
 }
 
 Status
@@ -145,8 +195,9 @@ trial_check_settings(Trial *t)
 	KV_TRY(ask_for_setting(t, "databases", databases));
 	t->many_databases = integer_parse_u64(slice_str(databases), &n) && n > DATABASES;
 	KV_TRY(check_info(t));
-	KV_TRY(check_eviction(t));
-	KV_TRY(t->for_launcher ? check_directives(t) : check_notifications(t));
+	KV_TRY(check_notifications(t));
+	if (t->for_launcher)
+		KV_TRY(check_directives(t));
 	KV_TRY(trial_check_users(t));
 	return check_modules(t);
 }
