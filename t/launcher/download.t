@@ -24,7 +24,8 @@ $ENV{KVD_AUDIT_LOG} = "$dir/audit";
 my $s = Kvd::Launcher->new($LAUNCHER)->start('--save', '', qw(--rdbcompression no --requirepass x),
 	qw(--user app on >y ~app:* &app:* +@all -@admin), $ca ? (@tls, qw(--tls-auth-clients no)) : ());
 like($s->ask(@ASK), qr/\A(?:-NOAUTH.*\n){2}\z/, 'no dump without a login');
-like($s->ask('AUTH app y', @ASK), qr/\n-NOPERM .*backup.*\n\z/, '... nor for a user with some keys');
+like(eval { $s->shell('$CLI --user app --pass y --rdb copy.rdb') } // $@, qr/NOPERM .*backup/,
+	'... nor for a user with some keys');
 like($s->ask('AUTH x', 'SYNC'), qr/\n-ERR kvd feeds no replicas/, '... nor for SYNC alone');
 like($s->ask('AUTH x', $ASK[0], 'MULTI', 'SYNC', 'EXEC'), qr/EXECABORT/, '... nor in MULTI');
 like($s->kvctl(qw(redis sync))->{err}, qr/no replicas/, '... nor in a call');

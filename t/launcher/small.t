@@ -40,7 +40,7 @@ unlike($s->log, qr/reaches back/, '... without that line');
 $s->stop;
 spew("$store/kvd.conf", $conf);
 
-unlink "$store/redis-server.made" or die "no mark: $!\n";
+spew("$store/redis-server.made", "0.4 redis-7,redis-7.4\n");
 is(setting($s->start, 'history_max_size'), '256MB', 'a store of version 0.4 keeps its history');
 is(setting($s->restart, 'history_max_size'), '256MB', '... also at its next start');
 like($s->log, qr/keeps its longer history, unless kvd.conf has small_defaults = on/, '... and says how to change that');
@@ -52,6 +52,7 @@ my $redis = $s->client;
 for my $part (1 .. 40) {
 	$redis->call('MSET', map { ("key$part:$_", sprintf '%-500s', $_) } 1 .. 2000) eq 'OK' or die "MSET\n";
 }
+$redis->call(qw(CONFIG SET rdbcompression no));
 is($redis->call('SAVE'), 'OK', 'a dump of 40 MB');
 $s->stop;
 my $new = Kvd::Launcher->with_own_kvctl(
