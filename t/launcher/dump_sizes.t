@@ -83,5 +83,8 @@ $s->shell('kvctl -D kvd-data checkpoint')->restart(@ARGS)->ask('SAVE');
 my $by_dump = cached();
 $s->shell('kvctl -D kvd-data export other.rdb');
 cmp_ok($by_dump, '<', cached() / 5, 'a dump does not fill the block cache');
+$s->ask('HSET h f v');
+poll_until(sub { $s->client->call(qw(OBJECT IDLETIME h)) >= 3 });
+cmp_ok(($s->ask('SAVE', 'OBJECT IDLETIME h') =~ /(\d+)/)[0], '>=', 3, '... and is no use of a key');
 $s->stop;
 done_testing;

@@ -4,9 +4,10 @@
 #include "backend/resp.h"
 #include "cmd_cluster_data.h"
 #include "common/config.h"
+#include "backend/key_use.h"
 #include "kv_client.h"
 #include "port/launcher_link.h"
-#include "storage/cache.h"
+#include "storage/limit_reads.h"
 #include "common/process_local.h"
 #include "port/tls.h"
 #include <stdlib.h>
@@ -49,17 +50,23 @@ end(Client *c)
 	resp_guest_end();
 }
 
-/* The launcher's kvctl reads all data once, which would fill the block cache. Its programs speak Redis' protocol. */
+/*
+ * The launcher's kvctl reads all data once, which must neither fill the block cache nor count as a use of the keys.
+ * The programs of such a server speak Redis' protocol.
+ */
 static Status
 handle(Client *c)
 {
+	bool ignored;
 	Status st;
 
 	if (launcher == NULL || !atomic_load(&launcher->is_exporting))
 		return kv_handle(c);
-	cache_pass_by(true);
+	limit_reads_pass_by(true);
+	ignored = key_use_ignore(true);
 	st = kv_handle(c);
-	cache_pass_by(false);
+	(void) key_use_ignore(ignored);
+	limit_reads_pass_by(false);
 	return st;
 }
 

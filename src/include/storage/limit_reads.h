@@ -10,5 +10,7 @@
 void limit_reads_hold(void);
 /* Ends that. The reads that were held are counted, or dropped. */
 void limit_reads_release(bool count);
+/* While it is on, the reads of this process count for no limit, and their data stays out of the block cache. */
+void limit_reads_pass_by(bool is_on);
 
 #endif

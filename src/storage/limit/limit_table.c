@@ -4,6 +4,7 @@
 #include "common/elog.h"
 #include "common/process_local.h"
 #include "limit_internal.h"
+#include "storage/cache.h"
 #include "storage/limit_reads.h"
 
 LimitShared *limit_shared;
@@ -292,6 +293,15 @@ limit_reads_release(bool count)
 	holds_reads = false;
 }
 
+static PROCESS_LOCAL bool passes_by;
+
+void
+limit_reads_pass_by(bool is_on)
+{
+	passes_by = is_on;
+	cache_pass_by(is_on);
+}
+
 /* A miss is no use. The write that follows it is one. */
 static void
 note_read(Slice key, LimitRead how, bool reports)
@@ -299,7 +309,7 @@ note_read(Slice key, LimitRead how, bool reports)
 	const SizeLimit *l = limit_of_head(size_limits(), key);
 	NotedRead r;
 
-	if (l == NULL)
+	if (l == NULL || passes_by)
 		return;
 	r = (NotedRead){
 		limit_figures(l), 0, how, l->place, l->kind == LIMIT_CACHE && how != LIMIT_MISS, reports

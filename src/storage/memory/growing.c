@@ -17,6 +17,8 @@ enum { RING, HEAP, MEMTABLES, CACHE_INDEX, CACHE };
 #define FIRST_WRITES_BYTES (2 * MB)
 /* Readers can put so much into the cache before the compaction worker looks again. */
 #define CACHE_BURST_BYTES (128 * MB)
+/* A small server expects that only once its readers have cached so much. The indexes that a dump reads are less. */
+#define CACHE_THRIFTY_BYTES (32 * MB)
 /*
  * The blocks of deleted tables stay in the cache until it is full. So a cache that nobody has sized is full at so many
  * times the size of the files. Otherwise a small node would in time take its whole share of the machine.
@@ -71,6 +73,8 @@ measure_cache(const Version *v, Load load, Growing *out)
 	cache_stats(&cache);
 	used = cache.frames_total > 0 ? cache_frames().len / cache.frames_total * cache.frames_used : 0;
 	out->used = files < used ? used : min_u64(files, used + CACHE_BURST_BYTES);
+	if (config.small_defaults && used < CACHE_THRIFTY_BYTES)
+		out->used = used;
 	if (!load.is_light)
 		return;
 	out->used = used;

@@ -1,5 +1,5 @@
 /*
- * resp_cmd_launcher.c - the commands for which kvd-redis-server writes a dump. A backend that may sleep.
+ * resp_cmd_launcher.c - what only a server of kvd-redis-server answers. A dump needs a backend that may sleep.
  *
  * SYNC gets an open file from the launcher, and sends it at its client's pace. So a client that does not read keeps
  * only that file and its backend, until client_timeout.
@@ -8,6 +8,7 @@
 
 #include "common/config.h"
 #include "common/integer.h"
+#include "common/redis_advice.h"
 #include "ipc/childsig.h"
 #include "port/child.h"
 #include "port/fs.h"
@@ -62,6 +63,14 @@ cmd_bgrewriteaof(RespClient *k, const RespRequest *r)
 {
 	(void) r;
 	return resp_launcher_save(k, "BGREWRITEAOF");
+}
+
+/* It begins as the refusal of any other server, and says what works instead. */
+static Status
+cmd_config_rewrite(RespClient *k, const RespRequest *r)
+{
+	return resp_error(k, "ERR unknown subcommand '%.*s'. Try CONFIG HELP. " ADVICE_CONFIG_REWRITE,
+					  RESP_SHOWN(r->arg[1]));
 }
 
 /* ---- redis-cli --rdb */
@@ -162,6 +171,8 @@ const RespCommand resp_launcher_commands[] = {
 	{ "bgrewriteaof", cmd_bgrewriteaof, 1, RESP_ALONE | RESP_ADMIN | RESP_BORROWS | RESP_AFTER_LOADING,
 	  ACCESS_ADMIN, RESP_NO_KEYS, PROTO_CHECKPOINT, "server", "",
 	  "Begins to write the append-only files anew." },
+	{ "config|rewrite", cmd_config_rewrite, -2, RESP_ALONE | RESP_ADMIN | RESP_NO_MULTI, ACCESS_FREE,
+	  RESP_NO_KEYS, PROTO_PING, "server", "", "Is refused: change redis.conf yourself." },
 	{ "replconf", cmd_replconf, -1, RESP_ALONE | RESP_ADMIN | RESP_NO_MULTI | RESP_OF_CONNECTION, ACCESS_FREE,
 	  RESP_NO_KEYS, PROTO_PING, "server", "[option value [option value ...]]",
 	  "Says that SYNC is to send one dump." },
