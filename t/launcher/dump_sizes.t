@@ -79,9 +79,9 @@ for ([ 'redis-ver', '8.8.0' ], [ 'valkey-ver', '9.1.0' ]) {
 my $s = Kvd::Launcher->new($LAUNCHER)->start(@ARGS);
 sub cached { return ($s->kvctl(qw(stats cache.inserts))->{out} =~ /(\d+)/)[0] }
 must($s->client, map { [ 'SET', $_, 'x' x ($_ % 2 ? 200 : 2000) ] } 1 .. 5000);
-$s->shell('kvctl -D kvd-data checkpoint')->restart(@ARGS)->ask('SAVE');
+$s->shell('kvctl -D kvd-data --timeout 2min checkpoint')->restart(@ARGS)->ask('SAVE');
 my $by_dump = cached();
-$s->shell('kvctl -D kvd-data export other.rdb');
+$s->shell('kvctl -D kvd-data --timeout 2min export other.rdb');
 cmp_ok($by_dump, '<', cached() / 5, 'a dump does not fill the block cache');
 $s->ask('HSET h f v');
 poll_until(sub { $s->client->call(qw(OBJECT IDLETIME h)) >= 3 });
