@@ -178,7 +178,7 @@ my %constants = (
 	'time to live' => ['include/common/proto.h PROTO_TTL_MAX'],
 	"name of a lock; of a stream's group or consumer" =>
 		[ 'include/common/lock_key.h LOCK_NAME_MAX', 'include/types/stream.h STREAM_NAME_MAX' ],
-	'a batch, an MSET or an HTTP transaction: keys; size' =>
+	'a batch or an HTTP transaction: keys; size' =>
 		[ map {"include/common/limits.h $_"} qw(KV_BATCH_OPS_MAX KV_RECORD_MAX) ],
 	'what a script, a MULTI or another Redis command writes' => ['include/storage/chain.h CHAIN_BYTES_MAX'],
 	'range deletions in one batch; not yet compacted' =>

@@ -47,6 +47,7 @@ $has_read->release;
 $c->answer;
 is($c->call(qw(GET copy)), 1, '... and they are still checked');
 is($c->call('EVAL', "for i = 1, 65537 do redis.call('set', 'k' .. i, 1) end return 1", 0), 1, 'more than a record has');
+is($c->call(MSET => map { ("k$_", 2) } 1 .. 65_537) . $c->call(qw(GET k65537)), 'OK2', '... also by MSET');
 
 say_why('a running command ends with its client');
 $c->call('SADD', 'big', 1 .. 20_000);

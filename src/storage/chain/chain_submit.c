@@ -149,7 +149,8 @@ announce_record(void)
 static void
 insert_resumption(uint32_t generation)
 {
-	Buf body = { 0 };
+	uint8_t room[CHAIN_OP_SIZE]; /* a lack of memory must not keep a chain open */
+	Buf body = { .data = room, .cap = sizeof room };
 	Status st = chain_encode_op(&body, (ChainSpan){ 0 });
 	Slice op = slice_buf(&body);
 	Lsn start, end;
@@ -160,7 +161,6 @@ insert_resumption(uint32_t generation)
 		announce_record();
 	else
 		elog(LOG_LEVEL_DEBUG, "cannot log the end of a large write: %s", status_detail());
-	buf_free(&body);
 }
 
 /* A note has the last record to itself, so there is always room for it. */
