@@ -71,7 +71,7 @@ subtest 'its backend is killed' => sub {
 	my $held = hold_large_write($node, chain => large_write());
 	$held->{point}->advance;
 	kill 'KILL', $held->{point}->pid;
-	is($c->call(qw(SET other 2)), 'OK', 'other writes continue after the writer has died');
+	is(eval { $c->call(qw(SET other 2)) }, 'OK', 'other writes continue after the writer has died');
 	$held->{point}->release;
 	is(state_of($c), 2, 'the records of a dead writer are void');
 	is(metric('node.restarts'), 0, 'the node has not restarted');

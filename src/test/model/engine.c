@@ -26,6 +26,8 @@
 
 #define SLOTS 16
 #define LOOK_NS 1000 /* a look at the clock takes so long */
+/* A committed chain may need a flush, and so it waits until there is memory again. */
+#define WAITS_WITHOUT_MEMORY 100
 
 uint64_t __wrap_clock_mono_ns(void);
 uint64_t __wrap_clock_wall_ms(void);
@@ -213,10 +215,16 @@ engine_start(void)
 void
 engine_apply_all(void)
 {
-	while (kvstore_applied() < wal_inserted())
+	for (int waits = 0; kvstore_applied() < wal_inserted();)
 		if (!commit_work(wal_inserted())) {
+			bool memory_returns = ++waits > WAITS_WITHOUT_MEMORY;
+
 			chain_supervise(-1);
+			if (memory_returns)
+				malloc_pause(true);
 			procslot_sleep(procslot_prepare_sleep(), 1000);
+			if (memory_returns)
+				malloc_pause(false);
 		}
 }
 
