@@ -95,10 +95,7 @@ subtest 'conflicts' => sub {
 		my $writer = $node->client;
 		$writer->request($Kvd::Proto::CMD{PUT}, Kvd::Proto::put_payload(@$write));
 		$early->wait_held;
-		my $held = hold_large_write($node, transaction => @script);
-		my $late = Kvd::StopPoint->new(insert => $held->{point}->pid);
-		$held->{point}->release;
-		$held->{point} = $late->wait_held;
+		my $held = hold_large_write($node, chain_start => @script);
 		$early->release;
 		poll_until(sub { ($c->call(GET => $write->[0]) // '') eq $write->[1] });
 		return answer_of($held);

@@ -275,6 +275,7 @@ chain_submit(const Submission *s, RecordId *out)
 	KV_ASSERT(cuts > 0 && w.cut[cuts - 1].end == s->body.len && !s->no_sleep);
 	KV_TRY(check_space(&w, cuts));
 	KV_TRY(s->chain->prepare(s->chain->arg));
+	stop_point("chain_start");
 	KV_TRY(hold_log(s));
 	st = insert_all(&w);
 	memcpy(why, status_detail(), strlen(status_detail()) + 1);
