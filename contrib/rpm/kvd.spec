@@ -55,11 +55,11 @@ libkv.
 %autosetup
 
 %build
-%make_build WERROR= CFLAGS="%{?build_cflags}" LDFLAGS="%{?build_ldflags}"
+%make_build LTO=1 WERROR= CFLAGS="%{?build_cflags}" LDFLAGS="%{?build_ldflags}"
 
 %install
 install -d %{buildroot}%{_sysconfdir}/kvd
-%make_install WERROR= CFLAGS="%{?build_cflags}" LDFLAGS="%{?build_ldflags}" PREFIX=%{_prefix} LIBDIR=%{_libdir} UNITDIR=%{_unitdir}
+%make_install LTO=1 WERROR= CFLAGS="%{?build_cflags}" LDFLAGS="%{?build_ldflags}" PREFIX=%{_prefix} LIBDIR=%{_libdir} UNITDIR=%{_unitdir}
 rm %{buildroot}%{_docdir}/kvd/LICENSE
 
 %check

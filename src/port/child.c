@@ -141,7 +141,7 @@ child_pipe_get(int fd, char *out, int n)
 void
 child_poll(const int *fds, bool *ready, int n, int timeout_ms)
 {
-	struct pollfd p[POLL_MAX];
+	struct pollfd p[POLL_MAX] = { 0 };
 	int rc;
 
 	KV_ASSERT(n <= POLL_MAX);
