@@ -462,7 +462,7 @@ test_heights(void **state)
 	(void) state;
 	for (uint64_t i = 1; i <= 10000; i++) {
 		uint64_t k[2] = { hash_mix(i), i };
-		Entry e = put(slice_of(k, 16), i, slice_of(NULL, 0));
+		Entry e = put(slice_of(k, 12), i, slice_of(NULL, 0));
 
 		assert_int_equal(memtable_add(m, &e), ST_OK);
 	}
