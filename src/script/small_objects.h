@@ -10,8 +10,9 @@
 #include <stdint.h>
 
 #define SMALL_STEP ((size_t) 16)
-#define SMALL_MAX (16 * SMALL_STEP)
-#define SMALL_REGION ((size_t) 120 << 10)
+#define SMALL_MAX (32 * SMALL_STEP)
+/* Enough for the scripts of a job queue and their garbage. Pages that are never used take no memory. */
+#define SMALL_REGION ((size_t) 1 << 20)
 
 typedef struct SmallCell SmallCell;
 
