@@ -7,7 +7,7 @@
  *   progress  u64 since, ranges, begun, u8 flags (1 copied, 2 in parts, 64 chunks), last
  *
  * The database of `last` is in bits 27 to 30 of `most`, and in bits 2 to 5 of the flags. An odd wait_ms asks for
- * chunks: older targets send 1000, and older sources have no chunks.
+ * chunks: older targets send 1000, and older sources have no chunks. Its bit 1 asks for lazy sorted sets.
  */
 #include "shard/copy.h"
 
@@ -20,6 +20,7 @@
 #define PROGRESS_COPIED 1
 #define PROGRESS_CHUNKS 64
 #define ASK_CHUNKS 1u
+#define ASK_LAZY_ZSETS 2u
 #define IN_PARTS 2
 #define ASK_IN_PARTS 0x80000000u
 #define DATABASE_MAX 15u
@@ -105,7 +106,8 @@ copy_ask_encode(const CopyAsk *a, Buf *out)
 	put_u64(head + 32, a->least);
 	put_u32(head + 40, (a->most < ASK_MOST ? a->most : ASK_MOST) |
 						   (uint32_t) a->database << ASK_DATABASE_SHIFT | (a->in_parts ? ASK_IN_PARTS : 0));
-	put_u32(head + 44, a->chunks ? a->wait_ms | ASK_CHUNKS : a->wait_ms & ~ASK_CHUNKS);
+	put_u32(head + 44, (a->wait_ms & ~(ASK_CHUNKS | ASK_LAZY_ZSETS)) | (a->chunks ? ASK_CHUNKS : 0) |
+						   (a->lazy_zsets ? ASK_LAZY_ZSETS : 0));
 	KV_TRY(buf_append(out, head, sizeof head));
 	KV_TRY(cut_encode(&a->start, out));
 	KV_TRY(cut_encode(&a->end, out));
@@ -129,6 +131,7 @@ copy_ask_decode(CopyAsk *a, Slice bytes)
 					.database = get_u32(head + 40) >> ASK_DATABASE_SHIFT & DATABASE_MAX,
 					.in_parts = (get_u32(head + 40) & ASK_IN_PARTS) != 0,
 					.chunks = (get_u32(head + 44) & ASK_CHUNKS) != 0,
+					.lazy_zsets = (get_u32(head + 44) & ASK_LAZY_ZSETS) != 0,
 					.wait_ms = get_u32(head + 44) };
 	cut_decode(&r, &a->start);
 	cut_decode(&r, &a->end);

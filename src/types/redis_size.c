@@ -62,6 +62,27 @@ size_of_element(Slice element)
 	return pairs > 0 && reader_ok(&r) && reader_left(&r) == 0 ? size : size_of_string(element);
 }
 
+/* In a part, a value of 8 bytes may be a score, and an empty one that of a set. */
+static size_t
+size_of_value(Slice value)
+{
+	return value.len == 0 || value.len == SCORE_SIZE ? 0 : size_of_string(value);
+}
+
+/* Older releases have such a collection in parts. It counts no more than those, so it fits the same quota. */
+static size_t
+size_of_large_body(const Head *h, Reader r)
+{
+	size_t size = 0;
+
+	while (reader_ok(&r) && reader_left(&r) > 0) {
+		(void) read_bytes(&r, h->type == TYPE_ZSET ? SCORE_SIZE : 0);
+		size += size_of_string(read_string(&r));
+		size += h->type == TYPE_HASH ? size_of_value(read_string(&r)) : 0;
+	}
+	return (size_t) min_u64(size, h->body.len);
+}
+
 size_t
 redis_size_of_head(Slice head)
 {
@@ -72,6 +93,8 @@ redis_size_of_head(Slice head)
 	if (head_decode(head, &h) != ST_OK || h.generation != 0)
 		return 0;
 	r = reader_of(h.body.data, h.body.len);
+	if (h.body.len > type_limits.inline_bytes && (h.type == TYPE_HASH || h.type == TYPE_ZSET))
+		return size_of_large_body(&h, r);
 	if (h.type == TYPE_STREAM) { /* its counters */
 		(void) read_bytes(&r, (size_t) 2 * STREAM_ID_SIZE);
 		(void) read_varint(&r);
@@ -99,7 +122,7 @@ size_of_field(Slice name, Slice row)
 	field = name.data[0] == 0 ? slice_of(name.data + 1, name.len - 1) : read_string(&r);
 	(void) read_u8(&r); /* whether the value has a part of its own */
 	value = read_bytes(&r, reader_left(&r));
-	return size_of_string(field) + (value.len == 0 || value.len == SCORE_SIZE ? 0 : size_of_string(value));
+	return size_of_string(field) + size_of_value(value);
 }
 
 bool

@@ -329,11 +329,11 @@ Status
 sequence_insert(Sequence *s, uint64_t index, Slice element)
 {
 	Collection *c = s->collection;
+	size_t bytes = varint_len(element.len) + element.len;
 	uint64_t number = 0;
 
 	KV_ASSERT(index <= c->count);
-	if (is_inline(s) &&
-		collection_fits_inline(c->count + 1, s->bytes.len + varint_len(element.len) + element.len))
+	if (is_inline(s) && collection_fits_inline(c, c->count + 1, s->bytes.len + bytes, bytes))
 		return inline_replace(s, index, 0, &element);
 	KV_TRY(sequence_use_parts(s));
 	forget_last(s);
@@ -350,7 +350,9 @@ sequence_set(Sequence *s, uint64_t index, Slice element)
 	KV_ASSERT(index < s->collection->count);
 	if (is_inline(s)) {
 		KV_TRY(inline_replace(s, index, 1, &element));
-		return collection_fits_inline(s->collection->count, s->bytes.len) ? ST_OK : sequence_use_parts(s);
+		return collection_fits_inline(s->collection, s->collection->count, s->bytes.len, element.len)
+				   ? ST_OK
+				   : sequence_use_parts(s);
 	}
 	KV_TRY(number_at(s, index, &number));
 	return put_element(s, number, element);

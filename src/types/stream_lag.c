@@ -66,3 +66,13 @@ stream_group_lag(const Stream *s, StreamId first_id, const StreamGroup *g, int64
 	*lag = (int64_t) (s->counters.entries_added - (uint64_t) read);
 	return read != STREAM_READ_UNKNOWN;
 }
+
+uint64_t
+stream_group_guess_rank(const Stream *s, const StreamGroup *g)
+{
+	uint64_t removed = s->counters.entries_added - s->collection->count;
+
+	if (g->entries_read == STREAM_READ_UNKNOWN)
+		return stream_id_is_zero(g->last_id) ? 0 : UINT64_MAX;
+	return (uint64_t) g->entries_read > removed ? (uint64_t) g->entries_read - removed : 0;
+}

@@ -44,6 +44,7 @@ typedef struct CopyAsk {
 	uint32_t most;    /* bytes of operations, about; one entry in any case */
 	uint32_t wait_ms; /* TIMEOUT */
 	bool chunks;      /* the target takes strings in chunks */
+	bool lazy_zsets;  /* and sorted sets of feature level 8 */
 	Cut start, end;
 	Slice last;       /* go on behind this place; empty: at the start */
 	bool in_parts;    /* it is of a part */

@@ -81,6 +81,10 @@ void stream_close(Stream *s);
 KV_CHECK Status stream_at(Stream *s, uint64_t rank, StreamEntry *e);
 /* How many entries are below this id. Those near the end are found first. */
 KV_CHECK Status stream_rank(Stream *s, StreamId id, uint64_t *rank);
+/* The same with about 2 log d reads, if the guess is off by d. Any guess gives the right rank. */
+KV_CHECK Status stream_rank_near(Stream *s, StreamId id, uint64_t guess, uint64_t *rank);
+/* stream_nodes.c: reduces *n, a number of first entries below the count, to those that fill whole nodes in Redis. */
+KV_CHECK Status stream_whole_nodes(Stream *s, const EncodingLimits *limits, uint64_t *n);
 /* The same for those that are not above it. */
 KV_CHECK Status stream_rank_after(Stream *s, StreamId id, uint64_t *rank);
 /* NOT_FOUND. */
@@ -107,6 +111,9 @@ typedef struct StreamGroup {
 	int64_t entries_read; /* of all that were ever added, or STREAM_READ_UNKNOWN */
 	uint64_t number;      /* 0 for a new group: stream_group_put() sets it */
 } StreamGroup;
+
+/* The rank of the next entry for the group, as far as the counters tell. UINT64_MAX: they do not. */
+uint64_t stream_group_guess_rank(const Stream *s, const StreamGroup *g);
 
 typedef struct StreamConsumer {
 	Slice name;

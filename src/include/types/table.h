@@ -2,8 +2,10 @@
  * table.h - fields with values in the parts of a collection, found by name and by number. Pure.
  *
  * Hashes, sets and the members of sorted sets are tables. Each field has a *slot*, and slots 0 to count - 1 are all in
- * use: a removal moves the last field into the hole. So a random field costs two reads at any size. A field only moves
+ * use: a removal moves the last field into its slot. So a random field costs two reads at any size. A field only moves
  * down, so a scan from the highest slot down misses none.
+ *
+ * A sorted set may leave a few slots free instead. Its head lists these *holes*, and the next members take them.
  *
  *   PART_FIELD  short name   varint slot; if the name is a digest, varint length and the field;
  *                            then u8 0 and the value, or u8 1 if a PART_VALUE has it
@@ -30,9 +32,12 @@ typedef struct TableRow {
 KV_CHECK Status table_find(Collection *c, Slice field, TableRow *row);
 /* The same for a short name that the table has: CORRUPT if it does not. */
 KV_CHECK Status table_by_name(Collection *c, Slice name, TableRow *row);
-/* Two reads. REQUIRES slot < c->count. */
+/*
+ * Two reads. REQUIRES slot < collection_slots(). Hole i stands for slot count + i, so the numbers below the count name
+ * each field once.
+ */
 KV_CHECK Status table_at(Collection *c, uint64_t slot, TableRow *row);
-/* The field alone: one read, unless its name is a digest. */
+/* The field alone: one read, unless its name is a digest. REQUIRES a table without holes. */
 KV_CHECK Status table_field_at(Collection *c, uint64_t slot, Slice *field);
 KV_CHECK Status table_load_value(Collection *c, TableRow *row);
 

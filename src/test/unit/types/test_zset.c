@@ -201,6 +201,64 @@ agrees_with_an_array(void **state)
 	}
 }
 
+/* ElementVisit */
+static Status
+count_member(void *seen, const Element *e)
+{
+	size_t rank = rank_in_model(e->member);
+
+	assert_true(rank < count);
+	assert_int_equal(((uint8_t *) seen)[rank]++, 0);
+	return ST_OK;
+}
+
+/* As a queue does: the new score is about the highest, or the first members go. */
+static void
+change_an_end(int step, bool grows)
+{
+	ZsetEntry e = { draw_member(), step - (int) prng_below(&dice, 4) };
+	size_t rank = grows ? rank_in_model(e.member) : 0,
+		   n = grows ? rank < count : prng_below(&dice, count + 1) % 4;
+
+	OK(grows ? collection_add(set, &(Element){ .member = e.member, .score = e.score })
+			 : zset_remove_ranks(set, 0, n));
+	remove_from_model(rank, n);
+	if (grows) {
+		model[count++] = e;
+		zset_sort(model, count);
+	}
+}
+
+/* A nearly full quota switches the savings off for a set that has used them. */
+static void
+agrees_while_savings_come_and_go(void **state)
+{
+	(void) state;
+	for (int round = 0; round < 6; round++) {
+		type_limits.page_bytes = (size_t) 64 << round % 3;
+		type_limits.page_items = 4;
+		start_again();
+		for (int step = 0; step < 2000; step++) {
+			bool grows = prng_below(&dice, 10) < (step % 1000 < 600 ? 9U : 2U);
+			uint8_t seen[POOL] = { 0 };
+
+			store.parts.may_save = round < 3 ? SAVINGS_ALL : (unsigned) prng_below(&dice, SAVINGS_ALL + 1);
+			if (prng_below(&dice, 4) < (round % 2 ? 1U : 3U))
+				change_an_end(step, grows);
+			else
+				change_at_random(false, grows);
+			if (step % 3 == 0)
+				memory_parts_next_command(&store);
+			read_at_random(false);
+			if (step % 50 != 0)
+				continue;
+			expect_all();
+			OK(zset_each_slot(set, 0, count, count_member, seen));
+		}
+		assert_int_equal(store.parts.has_saved, SAVINGS_ALL);
+	}
+}
+
 /* ---- costs */
 
 /* Members of 8 bytes, whose scores are their numbers. */
@@ -310,6 +368,7 @@ main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup_teardown(agrees_with_an_array, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(agrees_while_savings_come_and_go, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(ten_times_the_members_cost_a_rank_one_read_more, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(a_capped_set_does_not_slow_down_or_grow, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(removing_all_of_a_large_set_reads_nothing, set_up, tear_down),

@@ -1,0 +1,134 @@
+/*
+ * stream_nodes.c - where the nodes of a stream would end in Redis, which trims whole nodes. Pure.
+ *
+ * A node is a listpack. It begins with the fields of its first entry, and later entries leave out the same fields. An
+ * entry goes into a new node if the last one would reach stream-node-max-bytes with its bare strings.
+ */
+#include "common/integer.h"
+#include "types/stream.h"
+
+#define NODE_OVERHEAD 15 /* the listpack's own bytes, and four small numbers */
+#define SMALL_NUMBER 2
+
+typedef struct Node {
+	StreamEntry first;
+	uint64_t bytes;
+} Node;
+
+typedef struct EntrySize {
+	uint64_t bare, packed;
+	uint64_t fields; /* the packed bytes of its fields, also if it leaves them out */
+} EntrySize;
+
+static uint64_t
+size_of_number(int64_t n)
+{
+	static const int bits[] = { 12, 15, 23, 31 };
+
+	if (n >= 0 && n <= INT8_MAX)
+		return SMALL_NUMBER;
+	for (size_t i = 0; i < sizeof bits / sizeof *bits; i++)
+		if (n >= -(INT64_C(1) << bits[i]) && n < INT64_C(1) << bits[i])
+			return SMALL_NUMBER + 1 + i;
+	return SMALL_NUMBER + sizeof n;
+}
+
+/* A string has its length before it, and the length of both after it. */
+static uint64_t
+size_of_string(Slice s)
+{
+	uint64_t bytes = s.len + (s.len < 64 ? 1 : s.len < 4096 ? 2 : 5);
+	int64_t n;
+
+	return integer_parse(s, &n) ? size_of_number(n) : bytes + varint_len(bytes);
+}
+
+static Slice
+next_string(Reader *r)
+{
+	return read_bytes(r, (size_t) read_varint(r));
+}
+
+static Status
+measure(Stream *s, const Node *node, uint64_t rank, EntrySize *size)
+{
+	Reader own, first;
+	StreamEntry e;
+	uint64_t pairs;
+	bool is_same;
+
+	*size = (EntrySize){ 0 };
+	KV_TRY(stream_at(s, rank, &e));
+	pairs = stream_pairs_open(e.pairs, &own);
+	is_same = pairs == stream_pairs_open(node->first.pairs, &first);
+	for (uint64_t i = 0; i < pairs; i++) {
+		Slice field = next_string(&own), value = next_string(&own);
+
+		is_same &= slice_eq(field, next_string(&first));
+		(void) next_string(&first);
+		size->bare += field.len + value.len;
+		size->fields += size_of_string(field);
+		size->packed += size_of_string(value);
+	}
+	size->packed += SMALL_NUMBER + size_of_number((int64_t) (e.id.ms - node->first.id.ms)) +
+					size_of_number((int64_t) (e.id.seq - node->first.id.seq)) + SMALL_NUMBER +
+					(is_same ? 0 : SMALL_NUMBER + size->fields);
+	return pairs > 0 ? ST_OK : parts_damaged("an entry");
+}
+
+/* `pairs` gets a copy of the first entry. */
+static Status
+begin_node(Stream *s, uint64_t rank, Buf *pairs, Node *node)
+{
+	EntrySize size;
+
+	KV_TRY(stream_at(s, rank, &node->first));
+	KV_TRY(buf_set(pairs, node->first.pairs));
+	node->first.pairs = slice_buf(pairs);
+	KV_TRY(measure(s, node, rank, &size));
+	node->bytes = NODE_OVERHEAD + size.fields + size.packed;
+	return ST_OK;
+}
+
+/* Most trims remove nothing. So the entries are only read if they would fill a node at the size of the last two. */
+static Status
+may_fill_node(Stream *s, const Node *node, uint64_t n, uint64_t most_bytes, bool *may)
+{
+	EntrySize last, next;
+
+	KV_TRY(measure(s, node, n - 1, &last));
+	KV_TRY(measure(s, node, n, &next));
+	*may = node->bytes + (n - 1) * (last.packed + next.packed) / 2 + next.bare >= most_bytes;
+	return ST_OK;
+}
+
+Status
+stream_whole_nodes(Stream *s, const EncodingLimits *limits, uint64_t *n)
+{
+	uint64_t most =
+		limits->stream_node_max_entries > 0 ? (uint64_t) limits->stream_node_max_entries : UINT64_MAX;
+	uint64_t most_bytes =
+		limits->stream_node_max_bytes > 0 ? (uint64_t) limits->stream_node_max_bytes : UINT64_MAX;
+	uint64_t start = 0;
+	bool reads = true;
+	Node node;
+
+	if (*n == 0)
+		return ST_OK;
+	KV_TRY(begin_node(s, 0, &s->scratch, &node));
+	if (*n < most)
+		KV_TRY(may_fill_node(s, &node, *n, most_bytes, &reads));
+	for (uint64_t rank = 1; reads && rank <= *n; rank++) {
+		EntrySize size;
+
+		KV_TRY(measure(s, &node, rank, &size));
+		if (rank - start < most && node.bytes + size.bare < most_bytes) {
+			node.bytes += size.packed;
+		} else {
+			start = rank;
+			KV_TRY(begin_node(s, rank, &s->scratch, &node));
+		}
+	}
+	*n = start;
+	return ST_OK;
+}

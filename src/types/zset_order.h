@@ -1,0 +1,69 @@
+/*
+ * zset_order.h - the order of a sorted set in parts. Private to zset_parts.c and zset_order.c.
+ *
+ * The body is the root of a tree, and then perhaps the two edges. An item has the weight 1 and no value. Its key is the
+ * score, encoded so that its bytes sort as the numbers do, and the member's short name. A digest does not sort as its
+ * member does. So where the score and the first bytes are equal, a comparison reads the member from the table.
+ */
+#ifndef TYPES_ZSET_ORDER_H
+#define TYPES_ZSET_ORDER_H
+
+#include <math.h>
+
+#include "types/tree.h"
+#include "zset_form.h"
+
+#define KEY_MAX (SCORE_SIZE + SHORT_NAME_MAX)
+#define SIGN_BIT (UINT64_C(1) << 63)
+
+static inline TreeItem
+item_of(ZsetEntry e, uint8_t room[KEY_MAX])
+{
+	uint64_t bits = get_u64(score_encode(e.score, room).data);
+
+	part_number((bits & SIGN_BIT) != 0 ? ~bits : bits | SIGN_BIT, room);
+	return (TreeItem){ .key = slice_of(room, SCORE_SIZE + short_name(e.member, room + SCORE_SIZE).len),
+					   .weight = 1 };
+}
+
+static inline Status
+split_key(Slice key, double *score, Slice *name)
+{
+	uint64_t bits = key.len > SCORE_SIZE ? part_number_of(key.data) : 0;
+
+	*score = score_of_bits((bits & SIGN_BIT) != 0 ? bits ^ SIGN_BIT : ~bits);
+	*name = key;
+	if (key.len <= SCORE_SIZE || isnan(*score))
+		return parts_damaged("the order");
+	*name = slice_of(key.data + SCORE_SIZE, key.len - SCORE_SIZE);
+	return ST_OK;
+}
+
+enum { FRONT, MIDDLE, BACK, TREES };
+
+typedef struct Order {
+	Collection *c;
+	Tree tree[TREES];
+	TreeCursor cursor; /* in any of them */
+	ZsetPlace place;   /* that is being sought */
+	Slice key;         /* of place.at, if it is sought by both and has one */
+} Order;
+
+/* Call order_close() even if this fails. */
+KV_CHECK Status order_open(Order *o, Collection *c);
+/* Returns `st`. */
+KV_CHECK Status order_close(Order *o, Status st);
+/* Puts the roots into the body. The changes below do that themselves. */
+KV_CHECK Status order_save(Order *o);
+
+typedef Status (*KeyVisit)(void *arg, Slice key);
+KV_CHECK Status order_walk(Order *o, uint64_t first, uint64_t n, bool reverse, KeyVisit visit, void *arg);
+KV_CHECK Status order_count_before(Order *o, const ZsetPlace *place, uint64_t *n);
+
+KV_CHECK Status order_insert(Order *o, ZsetEntry e);
+/* CORRUPT: the order does not have the entry, as for the next one. */
+KV_CHECK Status order_remove(Order *o, ZsetEntry e);
+KV_CHECK Status order_move(Order *o, ZsetEntry old, double score);
+KV_CHECK Status order_remove_ranks(Order *o, uint64_t first, uint64_t n);
+
+#endif
