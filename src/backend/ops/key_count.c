@@ -9,10 +9,13 @@
 #include "ipc/childsig.h"
 #include "ipc/procslot.h"
 #include "ipc/scaled_bound.h"
+#include "ipc/shortcut.h"
 #include "ops_internal.h"
+#include "storage/changes.h"
 #include "storage/scan_credit.h"
 #include "storage/usage.h"
 #include "storage/twin.h"
+#include "types/collection.h"
 
 #define SPACES (KEYSPACE_LAST - KEYSPACE_USER + 1)
 /* A reader walks so many entries by itself, and the reaper so many between its other duties. */
@@ -35,6 +38,10 @@
 #define FAR_OFF_PART 12
 #define WORTH_PART 100
 #define LONG_NS (200 * MS_NS)
+/* A change costs as much as so many entries of a walk, and so does a kB of log. A recount begins with some changes. */
+#define RECOUNT_COST 8
+#define RECOUNT_START 32
+#define RECOUNT_PAGE_BYTES ((size_t) 1 << 20)
 #define LOOK_US 1000
 #define TTL_BUCKETS 40
 
@@ -45,6 +52,7 @@ typedef struct Row {
 	uint64_t writes, shard_table, clock_ms;
 	uint64_t entries; /* an estimate; 0 after count_if_small() */
 	uint64_t took_ns;
+	uint64_t passed; /* keys, deleted keys and old versions */
 	int64_t failure; /* a Status */
 	uint64_t is_large;
 	KeyCount count;
@@ -169,16 +177,24 @@ age_ms(const Row *r)
 	return now > r->clock_ms ? now - r->clock_ms : 0;
 }
 
+/* At most so many keys have expired since the walk. */
+static uint64_t
+ended_keys(const Row *r)
+{
+	uint64_t keys = 0, age = age_ms(r);
+
+	for (int i = 0; i < TTL_BUCKETS && (UINT64_C(1) << i) - 1 <= age; i++)
+		keys += r->ends_after[i];
+	return keys;
+}
+
 /* By how many keys the count may be off now. */
 static uint64_t
 doubt_of(uint8_t space, const Row *r)
 {
 	SpaceWrites now = kvstore_space_writes(space);
-	uint64_t keys = now.count - r->writes + (now.last >= r->at), age = age_ms(r);
 
-	for (int i = 0; i < TTL_BUCKETS && (UINT64_C(1) << i) - 1 <= age; i++)
-		keys += r->ends_after[i];
-	return r->failure != ST_OK ? UINT64_MAX : keys;
+	return r->failure != ST_OK ? UINT64_MAX : now.count - r->writes + (now.last >= r->at) + ended_keys(r);
 }
 
 static Status
@@ -203,9 +219,8 @@ note_end(Row *r, uint64_t at_ms)
 	r->ends_after[min_u64((uint64_t) (63 - __builtin_clzll(ms + 1)), TTL_BUCKETS - 1)]++;
 }
 
-/* A hash also ends with its last field. */
 static void
-add_key(Row *r, Snapshot *s, const Entry *e)
+add_entry(Row *r, const Entry *e)
 {
 	r->count.keys++;
 	if (e->expire_ms > r->clock_ms) {
@@ -213,6 +228,13 @@ add_key(Row *r, Snapshot *s, const Entry *e)
 		r->count.ttls_ms += (double) (e->expire_ms - r->clock_ms);
 		note_end(r, e->expire_ms);
 	}
+}
+
+/* A hash also ends with its last field. */
+static void
+add_key(Row *r, Snapshot *s, const Entry *e)
+{
+	add_entry(r, e);
 	if (s->fields_until != 0)
 		note_end(r, s->fields_until);
 	s->fields_until = 0;
@@ -248,6 +270,7 @@ static Status
 walk_some(Walk *w, int64_t entries)
 {
 	uint64_t writes = kvstore_space_writes(w->space).count, table = shard_number();
+	int64_t credit = entries;
 	Buf first = { 0 }, end = { 0 };
 	bool found = true;
 	Status st = ST_OK;
@@ -264,8 +287,9 @@ walk_some(Walk *w, int64_t entries)
 	for (uint32_t i = 0; st == ST_OK && found;) {
 		st = op_next_own_at(&s, w->space, &i, &first, &end, &found);
 		if (st == ST_OK && found)
-			st = walk_range(w, &s, slice_buf(&first), slice_buf(&end), &entries);
+			st = walk_range(w, &s, slice_buf(&first), slice_buf(&end), &credit);
 	}
+	w->row.passed += (uint64_t) (entries - credit);
 	kvstore_end_read();
 	buf_free(&first);
 	buf_free(&end);
@@ -347,6 +371,78 @@ key_count_step(uint64_t *nap_us)
 	buf_free(&w->next);
 	*w = (Walk){ 0 };
 	return st == ST_CORRUPT || st == ST_IO_ERROR ? ST_CORRUPT : ST_OK;
+}
+
+/* ---- recounts. A walk also passes all that was deleted lately, so a few changes are cheaper to follow. */
+
+static bool
+is_counted(const Row *r, const Entry *e)
+{
+	return e != NULL && (e->expire_ms == 0 || e->expire_ms > r->clock_ms);
+}
+
+static bool
+may_end_with_fields(const Entry *e)
+{
+	return e != NULL && e->typed && (e->value.len == 0 || head_has_deadlines(e->value));
+}
+
+/* EventVisit. A deadline that has gone stays in Row.ends_after, and only causes an early walk. */
+static Status
+follow_change(void *row, const Event *e)
+{
+	const Entry *before = e->previous, *after = e->kind == EVENT_PUT ? &e->entry : NULL;
+	Row *r = row;
+
+	if (e->kind > EVENT_DELETE || may_end_with_fields(before) || may_end_with_fields(after))
+		return status_fail(ST_BUSY, "only a walk can count the keys after this change");
+	if (is_counted(r, after))
+		add_entry(r, after);
+	if (!is_counted(r, before))
+		return ST_OK;
+	r->count.keys--;
+	if (before->expire_ms != 0) {
+		r->count.expiring--;
+		r->count.ttls_ms -= (double) (before->expire_ms - r->clock_ms);
+	}
+	return ST_OK;
+}
+
+static bool
+recount_pays(uint8_t space, const Row *r)
+{
+	uint64_t changes = kvstore_space_writes(space).count - r->writes;
+
+	return changes > 0 && r->failure == ST_OK && (int64_t) r->count.keys < READER_ENTRIES &&
+		   RECOUNT_COST * (RECOUNT_START + changes + ((kvstore_applied() - r->at) >> 10)) < r->passed &&
+		   shard_number() == 0 && !has_lost_range(space, r) && ended_keys(r) == 0 && !my_client->pooled &&
+		   shortcut_is_on(SHORTCUT_RECOUNT);
+}
+
+/* After a failure the row stays as it is. The walk that follows reports whatever is wrong with the store. */
+static void
+recount(uint8_t space, Row *r)
+{
+	const FeedOptions o = { .flags = FEED_PREVIOUS | FEED_KEYS_ONLY | FEED_HEADS | FEED_NO_EXPIRY |
+									 FEED_NEVER_EXPAND,
+							.cursor = shard_version(r->at),
+							.page_bytes = RECOUNT_PAGE_BYTES };
+	Row next = *r;
+	FeedPage page;
+	Feed *feed;
+
+	next.writes = kvstore_space_writes(space).count;
+	next.at = kvstore_applied();
+	if (changes_open(&o, &feed) != ST_OK)
+		return;
+	if (changes_add(feed, &(FeedRange){ .space = space, .unbounded = true }, NULL, NULL) == ST_OK &&
+		changes_read(feed, next.at, NULL, follow_change, &next, &page) == ST_OK && !page.fragment &&
+		page.cursor == shard_version(next.at) && ended_keys(&next) == 0) {
+		*r = next;
+		store_row(space, r);
+		shortcut_count(SHORTCUT_RECOUNT);
+	}
+	changes_close(feed);
 }
 
 /* ---- readers */
@@ -433,6 +529,8 @@ load_with_doubt(uint8_t space, Row *r)
 
 	if (!load_row(space, r))
 		*r = (Row){ .failure = ST_NOT_FOUND };
+	if (recount_pays(space, r))
+		recount(space, r);
 	doubt = doubt_of(space, r);
 	return r->failure == ST_OK && has_lost_range(space, r) ? add_lost_ranges(space, r, doubt) : doubt;
 }
