@@ -68,6 +68,12 @@
 /* Its key is a cursor, so an empty one stands for the first place of the database. */
 #define RESP_KEY_IS_CURSOR (INT64_C(1) << 50)
 
+/* In a pipeline (resp_join.h): a quick write of collections; a write of one string or of a TTL. */
+#define RESP_MERGES (INT64_C(1) << 44)
+#define RESP_JOINS (INT64_C(1) << 45)
+/* With RESP_BLOCKS: only its option BLOCK makes it wait. */
+#define RESP_BLOCK_OPTION (INT64_C(1) << 46)
+
 /* It touches no key, and yet gets LOADING while the launcher imports Redis' files. */
 #define RESP_AFTER_LOADING (INT64_C(1) << 51)
 

@@ -1,5 +1,5 @@
 /*
- * resp_join.h - runs consecutive short writes of collections in a pipeline in one transaction.
+ * resp_join.h - runs consecutive quick requests of a pipeline in one transaction.
  *
  * They share a snapshot and a log record, and a head or a page that several of them change is written once.
  */

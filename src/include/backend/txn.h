@@ -110,6 +110,11 @@ bool txn_add(Txn *t, Slice key, int64_t step);
 /* For a body whose answers have to be whole when it ends: txn_add() says no. */
 void txn_be_exact(Txn *t);
 /*
+ * For a body that runs separate requests: all its causes are reported in their order, and a new deadline for a key that
+ * it has put is a second operation. REQUIRES that it does not write such a key again.
+ */
+void txn_keep_order(Txn *t);
+/*
  * An operation as a record would hold it, here and now: its condition and what it does go by what the transaction sees.
  * out: `status` (also of a condition that does not hold) and `number`. Not OK: it can't be judged, or does not fit.
  */

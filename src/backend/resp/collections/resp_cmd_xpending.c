@@ -427,13 +427,14 @@ cmd_xautoclaim(RespClient *k, const RespRequest *r)
 }
 
 const RespCommand resp_xpending_commands[] = {
-	{ "xack", cmd_xack, -4, RESP_REMOVES | RESP_ATOMIC | RESP_FAST, ACCESS_KEYS, RESP_KEY(1), PROTO_DELETE,
-	  "stream", "key group id [id ...]", "Acknowledges entries, so that they are no longer pending." },
-	{ "xautoclaim", cmd_xautoclaim, -6, RESP_UPDATES | RESP_ATOMIC | RESP_FAST, ACCESS_KEYS, RESP_KEY(1),
-	  PROTO_PUT, "stream", "key group consumer min-idle-time start [COUNT count] [JUSTID]",
+	{ "xack", cmd_xack, -4, RESP_REMOVES | RESP_ATOMIC | RESP_FAST | RESP_MERGES, ACCESS_KEYS, RESP_KEY(1),
+	  PROTO_DELETE, "stream", "key group id [id ...]",
+	  "Acknowledges entries, so that they are no longer pending." },
+	{ "xautoclaim", cmd_xautoclaim, -6, RESP_UPDATES | RESP_ATOMIC | RESP_FAST | RESP_MERGES, ACCESS_KEYS,
+	  RESP_KEY(1), PROTO_PUT, "stream", "key group consumer min-idle-time start [COUNT count] [JUSTID]",
 	  "Gives a consumer the next pending entries that have been idle for so long." },
-	{ "xclaim", cmd_xclaim, -6, RESP_UPDATES | RESP_ATOMIC | RESP_FAST, ACCESS_KEYS, RESP_KEY(1), PROTO_PUT,
-	  "stream",
+	{ "xclaim", cmd_xclaim, -6, RESP_UPDATES | RESP_ATOMIC | RESP_FAST | RESP_MERGES, ACCESS_KEYS,
+	  RESP_KEY(1), PROTO_PUT, "stream",
 	  "key group consumer min-idle-time id [id ...] [IDLE ms] [TIME unix-time-milliseconds] "
 	  "[RETRYCOUNT count] [FORCE] [JUSTID] [LASTID last-id]",
 	  "Gives a consumer these pending entries, if they have been idle for so long." },

@@ -103,11 +103,11 @@ cmd_digest(RespClient *k, const RespRequest *r)
 }
 
 const RespCommand resp_compare_commands[] = {
-	{ "delex", cmd_delex, -2, RESP_ATOMIC | RESP_FAST, ACCESS_KEYS, RESP_KEY(1), PROTO_DELETE, "string",
-	  "key [IFEQ value|IFNE value|IFDEQ digest|IFDNE digest]",
+	{ "delex", cmd_delex, -2, RESP_ATOMIC | RESP_FAST | RESP_JOINS, ACCESS_KEYS, RESP_KEY(1), PROTO_DELETE,
+	  "string", "key [IFEQ value|IFNE value|IFDEQ digest|IFDNE digest]",
 	  "Deletes a key if its value meets a condition." },
-	{ "delifeq", cmd_delifeq, 3, RESP_ATOMIC | RESP_FAST, ACCESS_KEYS, RESP_KEY(1), PROTO_DELETE, "string",
-	  "key value", "Deletes a key if it has this value." },
+	{ "delifeq", cmd_delifeq, 3, RESP_ATOMIC | RESP_FAST | RESP_JOINS, ACCESS_KEYS, RESP_KEY(1), PROTO_DELETE,
+	  "string", "key value", "Deletes a key if it has this value." },
 	{ "digest", cmd_digest, 2, RESP_READ | RESP_FAST, ACCESS_KEYS, RESP_KEY(1), PROTO_GET, "string", "key",
 	  "Returns the XXH3 digest of a value." },
 	{ 0 },

@@ -215,8 +215,8 @@ cmd_lcs(RespClient *k, const RespRequest *r)
 }
 
 const RespCommand resp_range_commands[] = {
-	{ "append", cmd_append, 3, RESP_ATOMIC | RESP_FAST, ACCESS_KEYS, RESP_KEY(1), PROTO_PUT, "string",
-	  "key value", "Appends to the value of a key and returns its length." },
+	{ "append", cmd_append, 3, RESP_ATOMIC | RESP_FAST | RESP_JOINS, ACCESS_KEYS, RESP_KEY(1), PROTO_PUT,
+	  "string", "key value", "Appends to the value of a key and returns its length." },
 	{ "getrange", cmd_getrange, 4, RESP_READ, ACCESS_KEYS, RESP_KEY(1), PROTO_GET, "string", "key start end",
 	  "Returns a part of the value of a key." },
 	{ "lcs", cmd_lcs, -3, RESP_READ, ACCESS_KEYS, RESP_KEYS(1, 2, 1), PROTO_GET, "string",
