@@ -1,4 +1,4 @@
-// bullmq.js PORT QUEUE JOBS SECONDS - the client of bench_peers's row "bullmq".
+// bullmq.js PORT QUEUE JOBS SECONDS - the client of the row "bullmq" of bench_peers and bench_writes.
 // It keeps JOBS jobs under way: each one that a worker completes is followed by a new one. It prints the jobs a second,
 // and the number of all jobs. The rate leaves out a first stretch of half the time, in which Node.js compiles.
 const { setTimeout: sleep } = require('timers/promises');
