@@ -141,10 +141,10 @@ child_pipe_get(int fd, char *out, int n)
 void
 child_poll(const int *fds, bool *ready, int n, int timeout_ms)
 {
-	struct pollfd p[POLL_MAX] = { 0 };
+	struct pollfd p[POLL_MAX];
 	int rc;
 
-	KV_ASSERT(n <= POLL_MAX);
+	KV_ASSERT(n >= 0 && n <= POLL_MAX);
 	for (int i = 0; i < n; i++)
 		p[i] = (struct pollfd){ .fd = fds[i], .events = POLLIN };
 	rc = poll(p, (nfds_t) n, timeout_ms);
