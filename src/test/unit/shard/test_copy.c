@@ -118,6 +118,7 @@ bytes_and_back(void **state)
 						.most = 6,
 						.wait_ms = 7,
 						.chunks = true,
+						.lazy_zsets = true,
 						.start = { 1, "g" },
 						.end = { 2, "pq" },
 						.last = slice_str("here") };
@@ -138,8 +139,8 @@ bytes_and_back(void **state)
 	assert_int_equal(copy_ask_decode(&back, slice_buf(&b)), ST_OK);
 	assert_true(back.move == 1 && back.attempt == 2 && back.since == 3 && back.ranges == 4 &&
 				back.least == 5);
-	assert_true(back.most == 6 && back.wait_ms == 7 && back.chunks && back.start.len == 1 &&
-				back.end.bytes[1] == 'q');
+	assert_true(back.most == 6 && back.wait_ms == 7 && back.chunks && back.lazy_zsets &&
+				back.start.len == 1 && back.end.bytes[1] == 'q');
 	assert_true(slice_eq(back.last, a.last));
 	for (size_t n = 0; n < b.len - a.last.len; n++)
 		assert_int_equal(copy_ask_decode(&back, slice_of(b.data, n)), ST_CORRUPT);
