@@ -268,7 +268,8 @@ fill_with_numbers(size_t n)
 	ZsetEntry *entries = malloc(n * sizeof *entries);
 	uint8_t *names = malloc(n * PART_NUMBER_SIZE);
 
-	assert_true(entries != NULL && names != NULL);
+	if (entries == NULL || names == NULL)
+		abort();
 	start_again();
 	for (size_t i = 0; i < n; i++)
 		entries[i] = (ZsetEntry){ part_number(i, names + i * PART_NUMBER_SIZE), (double) i };
