@@ -110,6 +110,9 @@ subtest 'keys that expire all the time' => sub {
 	my $held = hold_large_write($node, transaction => EVAL => <<'END', 0);
 local n = 0
 for i = 1, 3000 do n = n + redis.call('PERSIST', 'ttl:' .. i) end
+local time = redis.call('TIME')
+redis.call('SET', 'soon', 1, 'PXAT', time[1] * 1000 + math.floor(time[2] / 1000) + 5)
+assert(redis.call('EXISTS', 'soon') == 1, 'TIME is behind the clock of deadlines')
 return n
 END
 	my $live = sub { $c->call(EXISTS => map {"ttl:$_"} 1 .. 3000) };

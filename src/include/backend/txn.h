@@ -132,6 +132,8 @@ void txn_allow_any_slot(Txn *t);
 bool txn_may_be_large(const Txn *t);
 /* At the beginning of a body: BATCH_TOO_LARGE instead, as a caller of txn_place() needs it. */
 void txn_keep_in_one_record(Txn *t);
+/* The log time in the future as of which this attempt runs (rule V8), or 0. */
+uint64_t txn_future_ms(const Txn *t);
 /* Within so long after its request began, a transaction's time limits begin again whenever it makes progress. */
 #define TXN_PROGRESS_MS 120000
 /* So much longer than its deadline a transaction or script may take. A node that forwards it has to wait for that. */

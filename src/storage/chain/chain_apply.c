@@ -55,6 +55,7 @@ publish(ChainShared *c)
 	if (!c->is_void)
 		count_writes_again(c);
 	c->stage = CHAIN_NONE;
+	c->lacks_space = false;
 }
 
 Status

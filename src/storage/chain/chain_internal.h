@@ -32,6 +32,9 @@ typedef struct ChainShared {
 	_Atomic uint64_t alive_ms; /* when it last ran, by the monotonic clock */
 	/* Positions with their generation. Between them the log has records of one chain, and not its last one. */
 	_Atomic uint64_t unseen_from, unseen_until;
+
+	/* Apply waits for a flush that has found no space. The compactor writes it, and the end of the chain clears it. */
+	_Atomic bool lacks_space;
 } ChainShared;
 
 /* ---- chain_apply.c. The first three REQUIRE APPLY, and that nothing waits for apply_publish(). */

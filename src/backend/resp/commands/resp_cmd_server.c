@@ -8,6 +8,7 @@
 #include "backend/collection.h"
 #include "common/config.h"
 #include "common/elog.h"
+#include "common/integer.h"
 #include "ipc/childsig.h"
 #include "ipc/nodestate.h"
 #include "port/clock.h"
@@ -27,7 +28,7 @@
 static Status
 cmd_time(RespClient *k, const RespRequest *r)
 {
-	uint64_t us = resp_time_us();
+	uint64_t us = max_u64(resp_time_us(), k->txn != NULL ? 1000 * txn_future_ms(k->txn) : 0);
 	char text[24];
 
 	(void) r;
