@@ -3,6 +3,7 @@
  */
 #include "ipc/cutoff.h"
 
+#include "common/integer.h"
 #include "port/clock.h"
 
 static Cutoff without_client;
@@ -57,5 +58,21 @@ cutoff_is_fenced(uint64_t gate_from, uint64_t log_end)
 	bool was_recalled = cutoff->since <= atomic_load(cutoff->fence);
 
 	cutoff->missed |= is_for_other_leader || was_recalled;
+	return cutoff->missed;
+}
+
+uint64_t
+cutoff_for_busy(uint64_t since_ns)
+{
+	uint64_t at_ns = cutoff_at_ns();
+
+	return at_ns == 0 ? UINT64_MAX
+					  : max_u64(at_ns, since_ns + CUTOFF_BUSY_NS + CUTOFF_MARGIN_NS) - CUTOFF_MARGIN_NS;
+}
+
+bool
+cutoff_refuses_busy(uint64_t since_ns)
+{
+	cutoff->missed |= clock_mono_ns() >= cutoff_for_busy(since_ns);
 	return cutoff->missed;
 }

@@ -77,6 +77,17 @@ subtest 'a change of the members comes between' => sub {
 	is(answer_of($held), 5, 'the write runs again');
 };
 
+subtest 'writers at a follower outlast their usual 10 seconds' => sub {
+	my ($held) = hold_committed(each_key("redis.call('SET', key, 5)"));
+	my @clients = map { Kvd::Redis->new($entry->port) } 1 .. 3;
+	my @writes = ([qw(SET big:text 1)], [qw(INCR counter)], [qw(LPUSH big:list 1)]);
+	$clients[$_]->send_bytes(Kvd::Redis::encoded(@{ $writes[$_] })) for 0 .. 2;
+	my $until = Kvd::Test::now() + 12;
+	poll_until(sub { Kvd::Test::now() > $until });
+	is(answer_of($held), 0, 'the large write ends');
+	is(join(' ', map { value_of($_->answer) } @clients), 'OK 1 1', '... and so do those that have waited for it');
+};
+
 subtest 'many writers of the same keys' => sub {
 	my @clients = map { Kvd::Redis->new($_->port) } ($entry, $site->other_leader) x 2;
 	$_->send_bytes(Kvd::Redis::encoded(large_write()) x 3) for @clients;

@@ -38,6 +38,12 @@ is($c->call(GET => "$rounds:1000"), $rounds, '... and takes effect');
 like($c->call(EVAL => "while true do for i = 1, 3000 do redis.call('INCR', 'same:' .. i) end end", 0),
 	qr/script_timeout/, 'a loop over the same keys ends');
 
+$c->call(RPUSH => long => ('x' x 100) x 5000);
+my $began = Kvd::Test::now();
+like($c->call(EVAL => "while true do redis.call('LRANGE', 'long', 0, -1) end", 0), qr/script_timeout/,
+	'so does one that reads the same long list');
+cmp_ok(Kvd::Test::now() - $began, '>=', 10, '... which has given it more time');
+
 my $KEEPS = 'local t = {} for i = 1, 80000 do t[i] = {' . '0,' x 52 . "}; redis.call('GET', ARGV[1] or i) end";
 like($c->call(EVAL => $KEEPS, 0, 'same'), qr/script_memory|script_timeout/, 'a script of one key may not take 70 MB');
 is($c->call(EVAL => "$KEEPS return #t", 0), 80_000, 'one of many keys may');

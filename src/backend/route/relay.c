@@ -431,7 +431,7 @@ static bool
 has_missed_early_cutoff(const Relay *r, uint64_t now)
 {
 	return has_time_for_slow_work(r) && !r->is_patient && r->cutoff.refused && r->deadline_ns != GIVEN_UP &&
-		   r->cutoff.told_ns != 0 && now + MS_NS * GRACE_MS / 2 >= r->cutoff.told_ns;
+		   r->cutoff.told_ns != 0 && now + CUTOFF_MARGIN_NS + MS_NS * GRACE_MS / 2 >= r->cutoff.told_ns;
 }
 
 /* Send what goes at once. False: there is nothing to send, or it is no use to try. */

@@ -18,6 +18,13 @@
 /* This cutoff means "never". It also asks whether later steps may carry a trace (backend/trace.h). */
 #define CUTOFF_ASKS_FOR_TRACES UINT64_MAX
 
+/*
+ * A write that has worked or waited for CUTOFF_BUSY_NS, such as for a large write, is refused CUTOFF_MARGIN_NS before
+ * its cutoff. So its sender still learns that nothing was done, and can repeat it with more time.
+ */
+#define CUTOFF_BUSY_NS UINT64_C(5000000000)
+#define CUTOFF_MARGIN_NS UINT64_C(2000000000)
+
 typedef struct Cutoff {
 	/* Monotonic; 0: there is none. A signal handler may write it. */
 	_Atomic uint64_t at_ns;
@@ -42,6 +49,10 @@ void cutoff_set_at(uint64_t mono_ns);
 void cutoff_now(void);
 /* Call this before a write enters the log. True: it comes too late. */
 bool cutoff_refuses(void);
+/* When is a write refused that has been busy since then? UINT64_MAX: never. */
+uint64_t cutoff_for_busy(uint64_t since_ns);
+/* Call this now and then while it is busy. True: it is refused. */
+bool cutoff_refuses_busy(uint64_t since_ns);
 /* The same for rule N2. This leader's own log begins at gate_from, and ends at log_end. REQUIRES a fence. */
 bool cutoff_is_fenced(uint64_t gate_from, uint64_t log_end);
 

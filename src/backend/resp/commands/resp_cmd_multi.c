@@ -119,8 +119,10 @@ keep_request(struct RespMulti *m, const RespRequest *r)
 	for (int i = 0; i < r->n; i++)
 		bytes += r->arg[i].len + OP_KEY_ROOM + sizeof(Slice);
 	if (bytes > QUEUE_BYTES_MAX - m->bytes)
-		return status_fail(ST_BATCH_TOO_LARGE, "the requests of a transaction take more than %zu bytes",
-						   QUEUE_BYTES_MAX);
+		return status_fail(
+			ST_BATCH_TOO_LARGE,
+			"the requests of a transaction take more than %zu bytes: divide it, or use a script",
+			QUEUE_BYTES_MAX);
 	for (int i = 0; i < r->n && st == ST_OK; i++) {
 		uint8_t *copy = arena_alloc(&m->memory, r->arg[i].len + OP_KEY_ROOM);
 		Slice arg = slice_of(copy + OP_KEY_ROOM, r->arg[i].len);
