@@ -26,7 +26,7 @@ sub findings { my ($r) = @_; return map { decode_json($_) } split /\n/, $r->{out
 sub trial
 {
 	my ($login, @args) = @_;
-	return grep { $_->{severity} eq 'warning' } findings(run_command(kvd_bin('kvctl'), qw(--format json trial),
+	return findings(run_command(kvd_bin('kvctl'), qw(--format json trial),
 		"redis://${login}127.0.0.1:$redis->{port}", '--work-dir', $dir, @args));
 }
 
@@ -67,9 +67,11 @@ note 'the trial';
 my $replica = Kvd::Launcher->new($real)->start('--save', '', qw(--replicaof 127.0.0.1), $redis->{port});
 poll_until(sub { $replica->info('master_link_status') eq 'up' });
 $redis->shell('$CLI --rdb copy.rdb; $CLI acl setuser hosted on ">x" "~*" +@all -config');
-is_deeply([ map { $_->{text} =~ /replication will stop/ ? 1 : $_->{text} } trial('', qw(--for launcher)) ], [1],
+sub warnings_in { return map { $_->{text} } grep { $_->{severity} eq 'warning' } @_ }
+is_deeply([ map { /replication will stop/ ? 1 : $_ } warnings_in(trial('', qw(--for launcher))) ], [1],
 	'under the launcher, only the replica will stop');
 @found = trial('');
+is_deeply([ grep { /--rdb/ } warnings_in(@found) ], [], 'fetching a dump changes no exit code');
 follow(\@found, qr/notifications/);
 my ($c, $listener) = map { Kvd::Redis->new($node->port) } 1, 2;
 poll_until(sub { $listener->call(qw(CONFIG GET notify-keyspace-events))->[1] eq 'xE' });
@@ -85,7 +87,7 @@ my $hosted = $replica->client;
 $hosted->call(qw(REPLCONF ip-address 0.0.0.0));
 $hosted->send_bytes("SYNC\r\n");
 poll_until(sub { ($replica->info('slave0') // '') =~ /ip=0.0.0.0,port=0,state=online/ });
-my (undef, @export) = split ' ', command_of(\@found, qr/replica/, REPLICA => "127.0.0.1:$replica->{port}");
+my (undef, @export) = split ' ', command_of(\@found, qr/replication will stop/, REPLICA => "127.0.0.1:$replica->{port}");
 my $export = at_node(sub { start_command({ map { $_ => "$dir/export" } qw(out err) }, kvd_bin('kvctl'), @export) });
 ok(poll_until(sub { $replica->ask('GET k', 'GET kvd:export') =~ /trial.*"whole":true/s }, 60,
 	sub { slurp("$dir/export") }), 'the replica gets data again');

@@ -27,23 +27,21 @@ static const char *const of_programs[] = { "cluster|getkeysinslot", "cluster|rep
 /* A command that shows what an operator relies on. Without a text, that goes on working. */
 typedef struct Habit {
 	const char *command;
-	Severity severity;
 	const char *in_cluster, *under_launcher, *fix;
 } Habit;
 
 #define NO_DUMP "a cluster writes no dump.rdb, so a backup that copies it will get old data"
 #define NO_STREAM "kvd feeds no replicas, so a replica or a tool that sends it will stop"
 
-/* People also send SAVE and PSYNC for a trial, so those change no exit code. */
+/* One call proves no habit, and may have made the dump for this trial. So these change no exit code. */
 static const Habit habits[] = {
-	{ "sync", SEVERITY_WARNING, "backups by redis-cli --rdb will stop", NULL, TRIAL_BACKUP_FIX },
-	{ "bgrewriteaof", SEVERITY_WARNING, "backups of the append-only files will stop", NULL,
-	  TRIAL_BACKUP_FIX },
-	{ "bgsave", SEVERITY_ADVICE, NO_DUMP, NULL, TRIAL_BACKUP_FIX },
-	{ "save", SEVERITY_ADVICE, NO_DUMP, NULL, TRIAL_BACKUP_FIX },
-	{ "psync", SEVERITY_ADVICE, NO_STREAM, NO_STREAM, TRIAL_REPLICA_FIX },
-	{ "replconf", SEVERITY_ADVICE, NULL, NULL, "" },
-	{ "config|rewrite", SEVERITY_WARNING, NULL, "kvd-redis-server refuses it", ADVICE_CONFIG_REWRITE },
+	{ "sync", "backups by redis-cli --rdb will stop", NULL, TRIAL_BACKUP_FIX },
+	{ "bgrewriteaof", "backups of the append-only files will stop", NULL, TRIAL_BACKUP_FIX },
+	{ "bgsave", NO_DUMP, NULL, TRIAL_BACKUP_FIX },
+	{ "save", NO_DUMP, NULL, TRIAL_BACKUP_FIX },
+	{ "psync", NO_STREAM, NO_STREAM, TRIAL_REPLICA_FIX },
+	{ "replconf", NULL, NULL, "" },
+	{ "config|rewrite", NULL, "kvd-redis-server refuses it", ADVICE_CONFIG_REWRITE },
 };
 
 static bool
@@ -283,7 +281,7 @@ report_habit(Trial *t, const TrialCommand *c, const char *name)
 		if (!slice_eq(c->key, slice_str(h->command)))
 			continue;
 		if (text != NULL)
-			trial_add(t, h->severity, "commands", NULL, h->fix, "Redis has run %s: %s", name, text);
+			trial_add(t, SEVERITY_ADVICE, "commands", NULL, h->fix, "Redis has run %s: %s", name, text);
 		return text != NULL || t->for_launcher;
 	}
 	return false;
