@@ -191,12 +191,12 @@ subtest 'requests' => sub {
 	forget();
 	my @megabytes = map { [ 'SET', "k$_", 'secret' x 170_000 ] } 1 .. 20;
 	$r = watched(sub {
-		send_all('MULTI', @megabytes, 'EXEC', @megabytes, 'MULTI', @megabytes[ 1 .. 3 ], 'EXEC',
+		send_all('MULTI', (@megabytes) x 2, 'EXEC', 'MULTI', @megabytes[ 1 .. 3 ], 'EXEC',
 			[ 'EVAL', 'for i = 1, 70000 do redis.call("SET", "k" .. i, "secret") end', 0 ],
 			'GEOADD g 37.7749 -122.4194 home', 'MULTI', 'SUBSCRIBE c', 'EXEC');
 	});
-	findings_are($r->{problem}, '... also of a whole transaction or script', qr/a transaction of this size.*\(1 req/,
-		qr/a script of this size/, qr/SUBSCRIBE inside MULTI/, qr/refuses GEOADD: \D*\(1 request\)/);
+	findings_are($r->{problem}, '... also of a whole transaction', qr/a transaction of this size.*\(1 req/,
+		qr/SUBSCRIBE inside MULTI/, qr/refuses GEOADD: \D*\(1 request\)/);
 	forget();
 };
 

@@ -38,6 +38,8 @@ uint64_t op_deadline(Client *c, int timeout_ms);
 KV_CHECK Status op_await_barrier(Client *c, int timeout_ms);
 /* As kvstore_wait_gate(). */
 KV_CHECK Status op_await_gate(Client *c, uint32_t generation, int timeout_ms);
+/* Has a forwarded request waited so long that its sender should repeat it with more time (ipc/cutoff.h)? */
+bool op_returns_to_sender(Client *c);
 /* As kvstore_advance_time(). */
 KV_CHECK Status op_await_time(Client *c, uint64_t now_ms);
 

@@ -1,9 +1,8 @@
 /*
- * trial_atomic.c - kvctl trial: transactions and scripts that kvd refuses as a whole, although it takes each command.
+ * trial_atomic.c - kvctl trial: transactions that kvd refuses as a whole, although it takes each command.
  *
  * MONITOR shows the commands of a transaction together when EXEC runs them, and those of a script after its EVAL. Only
- * the line of MULTI may come earlier. A large group of such lines is sent to the scratch kvd in one MULTI, whose write
- * has the same limits as that of a script.
+ * the line of MULTI may come earlier. A large group of such lines is sent to the scratch kvd in one MULTI.
  */
 #include "common/kv_assert.h"
 #include "trial.h"
@@ -12,10 +11,10 @@
 #define LARGE_BYTES ((size_t) 1 << 20)
 #define LARGE_WORDS 10000
 
-/* Adjacent lines of one transaction, or of one script outside a transaction. */
+/* Adjacent lines of one transaction. */
 typedef struct Group {
 	Slice lines, client;
-	bool is_script, has_refused_command;
+	bool has_refused_command;
 	size_t words;
 } Group;
 
@@ -42,15 +41,15 @@ take_answers(AtomicCheck *a)
 	return ST_OK;
 }
 
-/* The reads of a script are not queued in kvd, so they are left out. */
+/* The commands of a script are not queued in kvd, so they are left out. */
 static Status
 queue_member(AtomicCheck *a, int *database)
 {
 	const TrialRequest *r = &a->member;
 	Source *kvd = &a->trial->scratch.redis;
 
-	if (!r->command->is_replayed || r->command->is_refused_in_multi ||
-		(r->of_script && !r->command->writes) || trial_is_too_large(a->trial, r))
+	if (!r->command->is_replayed || r->command->is_refused_in_multi || r->of_script ||
+		trial_is_too_large(a->trial, r))
 		return ST_OK;
 	if (*database != r->database) {
 		*database = r->database;
@@ -80,8 +79,8 @@ try_whole(AtomicCheck *a)
 	KV_TRY(take_answers(a));
 	if (a->error[0] == '\0')
 		return ST_OK;
-	(void) snprintf(text, sizeof text, "kvd refuses a %s of this size (doc/limits.md): %s",
-					a->group.is_script ? "script" : "transaction", a->error);
+	(void) snprintf(text, sizeof text, "kvd refuses a transaction of this size (doc/limits.md): %s",
+					a->error);
 	return refusals_count(a->refusals, &a->member, text);
 }
 
@@ -108,7 +107,7 @@ end_group(AtomicCheck *a, bool has_run)
 	const Group *g = &a->group;
 
 	a->member.client = g->client;
-	if (has_run && g->has_refused_command && !g->is_script)
+	if (has_run && g->has_refused_command)
 		KV_TRY(count_refused_commands(a));
 	if (has_run && (g->lines.len >= LARGE_BYTES || g->words >= LARGE_WORDS))
 		KV_TRY(try_whole(a));
@@ -123,8 +122,8 @@ note_request(AtomicCheck *a, Slice line, const TrialRequest *r)
 	bool is_exec = word_is(r->word[0], "EXEC");
 	Group *g = &a->group;
 
-	if (!slice_eq(g->client, r->client) || (g->is_script && !r->of_script))
-		KV_TRY(end_group(a, g->is_script));
+	if (!slice_eq(g->client, r->client))
+		KV_TRY(end_group(a, false));
 	if (word_is(r->word[0], "MULTI")) {
 		KV_TRY(end_group(a, false));
 		return key_table_entry(&a->in_multi, r->client) != NULL ? ST_OK : ST_OUT_OF_MEMORY;
@@ -133,10 +132,10 @@ note_request(AtomicCheck *a, Slice line, const TrialRequest *r)
 		key_table_remove(&a->in_multi, in_multi);
 		return end_group(a, is_exec);
 	}
-	if (in_multi == NULL && !r->of_script)
+	if (in_multi == NULL)
 		return ST_OK;
 	if (g->lines.len == 0)
-		*g = (Group){ .lines.data = line.data, .client = r->client, .is_script = in_multi == NULL };
+		*g = (Group){ .lines.data = line.data, .client = r->client };
 	KV_ASSERT(g->lines.data + g->lines.len == line.data);
 	g->lines.len += line.len;
 	g->words += r->n;
