@@ -53,6 +53,9 @@ like(typed($_), qr/\AHSET key field value \[field value \.\.\.\]\n \w/, $_)
 	for 'help hset', 'help redis hset', '\help hset';
 like(typed('help xinfo'), qr/^XINFO GROUPS key$/m, 'the help has subcommands');
 like(typed('multi'), qr/did you mean begin/, 'MULTI is begin');
+like(typed('decrby alice 10', 'discard', 'rollback', 'get alice'), qr/> 100\n/, '... and its steps do not run alone');
+like(typed("rpush q a $_", 'llen q'), qr/as data.*> 0\n/s, "$_ is not stored") for '--database 2', '--database=2';
+like(typed('scan 0'), qr/0 is a prefix here/, 'SCAN 0 does not pass for an empty database');
 like(typed('flushall', 'n'), qr/all databases.*nothing was done/s, 'FLUSHALL asks');
 SKIP: {
 	skip 'built without libedit', 1 if said('--version') !~ /line-editing=yes/;
@@ -81,7 +84,7 @@ like(typed('watch alice --initial --count 1'), qr/ two/, 'a watch is in that dat
 like(typed('get alice --database 0'), qr/\A100\n/, '--database overrides it');
 like(typed('restore --at 1', 'n'), qr/\\db does not apply to restore/, 'a command for all databases asks');
 like(typed('\db 16'), qr/0 to 15\n.*\[3\]> \z/, 'a wrong number changes nothing');
-unlike(script('\db 16', 'get alice'), qr/100/, '... and ends a script');
+unlike(script($_, 'put astray 1', 'scan astray'), qr/astray/, "$_ ends a script") for '\db 16', '\db 1 2', '\c "';
 typed('begin', 'count new', 'put alice 3');
 $node->kvctl(qw(put new 1 --database 3));
 like(typed('commit'), qr/another client changed/, 'commit checks its ranges in that database');

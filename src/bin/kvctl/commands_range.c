@@ -167,6 +167,8 @@ run_scan(Ctl *ctl, const Args *a)
 		has_ttl |= item.ttl_ms != 0;
 	}
 	output_end(&ctl->out, true);
+	if (ctl_is_interactive(ctl) && slice_eq(slice_kv(o.range.prefix), slice_str("0")))
+		ctl_warn(ctl, "0 is a prefix here, and no cursor: scan alone lists all keys, and redis scan 0 is Redis' SCAN");
 	/* A program reads the values of the past in order to store them again. */
 	if (has_ttl && a->option[AT] != NULL && !keys && !with_version && !ctl->out.tty)
 		ctl_warn(ctl, "keys have TTLs, which this output leaves out; --with-version prints them");

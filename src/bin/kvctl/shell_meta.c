@@ -23,6 +23,7 @@ typedef struct Meta {
 	int (*run)(Ctl *ctl, const char *argument); /* NULL: none was given */
 	Tab tab;
 	bool is_step; /* if it fails or is interrupted, an open transaction fails */
+	bool moves;   /* it chooses the server or the database of later commands */
 } Meta;
 
 static int
@@ -144,14 +145,6 @@ meta_conninfo(Ctl *ctl, const char *argument)
 	return EXIT_DONE;
 }
 
-/* Even with --keep-going, the rest of a script must not run at the wrong server or in the wrong database. */
-static int
-end_script_unless_done(Ctl *ctl, int code)
-{
-	ctl->quit |= code != EXIT_DONE && ctl->keep_going && !ctl_is_interactive(ctl);
-	return code;
-}
-
 static int
 meta_connect(Ctl *ctl, const char *argument)
 {
@@ -166,7 +159,7 @@ meta_connect(Ctl *ctl, const char *argument)
 		kv_get_info(ctl->client, &i);
 		terminal_printf(stdout, "connected to %s:%u, kvd %s\n", i.host, i.port, i.server_version);
 	}
-	return end_script_unless_done(ctl, code);
+	return code;
 }
 
 int
@@ -189,7 +182,7 @@ static int
 meta_database(Ctl *ctl, const char *argument)
 {
 	if (argument != NULL)
-		return end_script_unless_done(ctl, shell_use_database(ctl, argument));
+		return shell_use_database(ctl, argument);
 	printf("database is %d\n", ctl->shell_database);
 	return EXIT_DONE;
 }
@@ -225,9 +218,9 @@ meta_quit(Ctl *ctl, const char *argument)
 
 static const Meta table[] = {
 	{ "\\?", "", "this list", meta_list, .tab.kind = TAB_NOTHING },
-	{ "\\c", "[SERVER]", "connect to HOST:PORT, HOST, PORT or a URI", meta_connect, .is_step = true },
+	{ "\\c", "[SERVER]", "connect to HOST:PORT, HOST, PORT or a URI", meta_connect, .is_step = true, .moves = true },
 	{ "\\conninfo", "", "show which server the shell is connected to", meta_conninfo, .tab.kind = TAB_NOTHING },
-	{ "\\db", "[N]", "use this database, 0 to 15", meta_database, .is_step = true },
+	{ "\\db", "[N]", "use this database, 0 to 15", meta_database, .is_step = true, .moves = true },
 	{ "\\format", "[FORMAT]", "how to print results: auto, " OUTPUT_FORMATS, meta_format,
 	  .tab = { TAB_CHOICES, "auto table json csv tsv raw" } },
 	{ "\\help", "[COMMAND]", "list the commands, or explain one", meta_help, .tab.kind = TAB_COMMANDS },
@@ -301,6 +294,9 @@ shell_meta(Ctl *ctl, const char *line, size_t len)
 	/* An unknown one may be a mistyped \i. */
 	if ((m != NULL ? m->is_step : ctl_is_interactive(ctl)) && (code >= EXIT_USAGE || ctl_interrupted))
 		txn_step_failed(ctl);
+	/* Even with --keep-going, the rest of a script must not run at the wrong server or in the wrong database. */
+	if (m != NULL && m->moves && code != EXIT_DONE && ctl->keep_going && !ctl_is_interactive(ctl))
+		ctl->quit = true;
 	words_free(&w);
 	return code;
 }

@@ -14,7 +14,8 @@ static const RedisRow rows[] = {
 	{ "scan", ROW_ALL_KEYS, .record = "cursor keys" },
 	{ "hscan sscan zscan", .record = "cursor elements" },
 	{ "select", .flags = ROW_SELECTS },
-	{ "multi exec discard", .flags = ROW_NEEDS_PREFIX },
+	{ "multi", .flags = ROW_BEGINS | ROW_NEEDS_PREFIX },
+	{ "exec discard", .flags = ROW_NEEDS_PREFIX },
 
 	{ "hgetall hkeys hrandfield", .columns = "field value" },
 	{ "lrange lpop rpop", .columns = "element" },

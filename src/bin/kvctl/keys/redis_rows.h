@@ -14,7 +14,8 @@ enum {
 	ROW_CHANGES_NODE = 16,
 	ROW_NEEDS_PREFIX = 32, /* without the word redis, the shell names its own command for that */
 	ROW_SELECTS = 64,
-	ROW_LOSES_DATABASE = 128 /* the number of the database follows the text of `loss` */
+	ROW_LOSES_DATABASE = 128, /* the number of the database follows the text of `loss` */
+	ROW_BEGINS = 256
 };
 
 typedef struct RedisRow {
