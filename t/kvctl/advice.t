@@ -87,8 +87,8 @@ my $hosted = $replica->client;
 $hosted->call(qw(REPLCONF ip-address 0.0.0.0));
 $hosted->send_bytes("SYNC\r\n");
 poll_until(sub { ($replica->info('slave0') // '') =~ /ip=0.0.0.0,port=0,state=online/ });
-my (undef,
-		@export) = split ' ', command_of(\@found, qr/replication will stop/, REPLICA => "127.0.0.1:$replica->{port}");
+my (undef, @export) =
+	split ' ', command_of(\@found, qr/replication will stop/, REPLICA => "127.0.0.1:$replica->{port}");
 my $export = at_node(sub { start_command({ map { $_ => "$dir/export" } qw(out err) }, kvd_bin('kvctl'), @export) });
 ok(poll_until(sub { $replica->ask('GET k', 'GET kvd:export') =~ /trial.*"whole":true/s }, 60,
 	sub { slurp("$dir/export") }), 'the replica gets data again');
