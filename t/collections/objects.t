@@ -9,6 +9,7 @@ use warnings;
 use Test::More;
 use FindBin;
 use lib "$FindBin::Bin/..";
+use Kvd::Limits;
 use Kvd::Redis;
 use Kvd::Test;
 
@@ -95,5 +96,16 @@ subtest 'INFO after deletions' => sub {
 
 cmp_ok(cost('saving.pair_memo', 1, 'MSET q:a 1 q:b 1, MSET q:a 1 q:b 1'), '>', 0, 'a pair of keys is noted once');
 cmp_ok(cost('saving.neighbour', 1, join ', ', ('MSET q:b 1 q:a 1') x 10), '>', 0, 'a new version needs no search');
+
+subtest 'a full quota takes changes that add nothing' => sub {
+	set_limit($r, 'full:', quota => 1 << 20, 1);
+	$r->call(split) for 'ZADD full:z ' . words(60, 'N NV'), 'RPUSH full:l ' . words(60, 'NV'),
+		'HSET full:h ' . words(100, 'counter:N 1000'), 'SET full:s ' . 'v' x 70_000;
+	set_limit($r, 'full:', quota => 1 << 16, 1);
+	limit_of($r, 'full:', 1);
+	like(($r->ask([qw(SET full:more v)]))[0], qr/\A-OOM/, 'it is full');
+	unlike(($r->ask([split]))[0], qr/\A-/, $_)
+		for 'ZINCRBY full:z ' . words(1, 'N NV'), 'LSET full:l 0 x', 'HSET full:h counter:1 0';
+};
 $node->stop;
 done_testing;
