@@ -61,10 +61,15 @@ sub open_shell
 	my $pid = start_command({ out => $name, err => $name }, 'sh', '-c', 'exec "$@" <"$0"', $name, kvd_bin('kvctl'),
 		'--timeout', '50s', @options);
 	my $ready = IO::Select->new($tty);
+	my $edits = run_command(kvd_bin('kvctl'), '--version')->{out} =~ /line-editing=yes/;
+	my $modes = POSIX::Termios->new;
 	my $await = sub {
 		my ($end, $screen) = (@_, '');
 		my $has_come = sub {
 			while ($ready->can_read(0)) { sysread $tty, $screen, 65536, length $screen or last }
+			# libedit prints its prompt before it turns the terminal's echo off. A line typed then appears twice.
+			$modes->getattr(fileno $side) or die "cannot read the modes of $name: $!\n";
+			return 0 if $edits && $screen =~ /> \z/ && $modes->getlflag & POSIX::ECHO();
 			return $screen =~ $end;
 		};
 		poll_until($has_come, 120, sub {"$end; the screen shows: $screen"});
