@@ -56,6 +56,11 @@ like(typed('multi'), qr/did you mean begin/, 'MULTI is begin');
 like(typed('decrby alice 10', 'discard', 'rollback', 'get alice'), qr/> 100\n/, '... and its steps do not run alone');
 like(typed("rpush q a $_", 'llen q'), qr/as data.*> 0\n/s, "$_ is not stored") for '--database 2', '--database=2';
 like(typed('scan 0'), qr/0 is a prefix here/, 'SCAN 0 does not pass for an empty database');
+like(typed($_), qr/write: redis (config|scan) /, "$_ needs the prefix") for 'CONFIG GET port', 'SCAN 0 MATCH u*';
+like(typed('hgetal user:1'), qr/did you mean hgetall\?/, 'a mistyped one gets a suggestion');
+like(typed('begin', 'set a 1', 'rollback'), qr/did you mean put\?.*failed transaction/s, 'SET in a transaction');
+like(script('redis select 2'), qr/\A4 .*\\db N/, 'SELECT names \db');
+like(script('select 2'), qr/\A2 .*\\db N/, '... also without the prefix');
 like(typed('flushall', 'n'), qr/all databases.*nothing was done/s, 'FLUSHALL asks');
 SKIP: {
 	skip 'built without libedit', 1 if said('--version') !~ /line-editing=yes/;
@@ -74,6 +79,14 @@ like(said(split), qr/\A1 .*no such key/, $_) for 'expire none 1h', 'persist none
 like(script('begin', 'expire alice 1h', 'ttl alice', 'rollback'), qr/^3600000$/m, 'a transaction sees its own TTL');
 is(said(qw(ttl alice)), "0 \n", '... and rollback forgets it');
 like(script('begin', 'expire alice 1h', 'commit', 'ttl alice'), qr/^3\d{6}$/m, '... but commit stores it');
+like(script('begin', $_), qr/\A4 .*TTL of a collection/, "$_ in a transaction") for 'ttl user:1', 'persist user:1';
+$lease = $node->kvctl(qw(lease grant 1h))->{out} =~ s/\s//gr;
+like(typed("put leased 1 --lease $lease", 'expire leased 1h', 'n'), qr/off its lease $lease.*nothing was done/s,
+	'expire asks before it takes a key off its lease');
+like(script('persist leased', 'begin', 'persist leased', 'commit'), qr/\A0 .*with its lease $lease/s, 'persist warns');
+like(said(qw(ttl leased)), qr/\A0 \n.*ends with its lease $lease/, '... and keeps the lease, which ttl names');
+like(said(qw(expire leased 1h)), qr/\A0 .*off its lease $lease/s, 'expire warns a script');
+unlike(said(qw(persist leased)), qr/lease/, '... and the key has left the lease');
 
 say_why('databases');
 like(typed('\db 2'), qr/:\d+\[2\]> \z/, 'the prompt has the database');

@@ -709,11 +709,14 @@ int
 command_unknown(Ctl *ctl, const char *typed, bool is_of_redis)
 {
 	Nearest n = { .name = command_synonym(typed) };
+	char of_redis[64];
 
 	if (n.name == NULL && is_of_redis)
 		return ctl_usage(ctl, "unknown command \"%s\"; it is a command of Redis, so write: redis %s", typed, typed);
 	for (int i = 0; i < command_count; i++)
 		nearest_consider(&n, typed, command_table[i].name);
+	if (ctl_is_interactive(ctl) && redis_docs_nearest(ctl, typed, of_redis, sizeof of_redis))
+		n.name = of_redis;
 	if (n.name != NULL)
 		return ctl_usage(ctl, "unknown command \"%s\"; did you mean %s?", typed, n.name);
 	if (ctl_is_interactive(ctl))

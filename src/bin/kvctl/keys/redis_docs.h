@@ -1,5 +1,5 @@
 /*
- * redis_docs.h - asks the server which Redis commands it has, and what they take. Neither function prints a failure.
+ * redis_docs.h - asks the server which Redis commands it has, and what they take. No function prints a failure.
  */
 #ifndef KVCTL_REDIS_DOCS_H
 #define KVCTL_REDIS_DOCS_H
@@ -10,5 +10,7 @@
 KV_CHECK Status redis_docs_find(Ctl *ctl, const char *name);
 /* Prints the summary and the syntax of the command, or of all its subcommands. False: the server has told none. */
 bool redis_docs_print(Ctl *ctl, FILE *f, const char *name);
+/* Copies the name of a Redis command that is nearer to this word than all of kvctl's. False: the server told none. */
+bool redis_docs_nearest(Ctl *ctl, const char *typed, char *out, size_t size);
 
 #endif

@@ -15,8 +15,11 @@ enum {
 	ROW_NEEDS_PREFIX = 32, /* without the word redis, the shell names its own command for that */
 	ROW_SELECTS = 64,
 	ROW_LOSES_DATABASE = 128, /* the number of the database follows the text of `loss` */
-	ROW_BEGINS = 256
+	ROW_BEGINS = 256,
+	ROW_HAS_NAMESAKE = 512 /* kvctl has a command of this name, with other arguments */
 };
+
+#define SELECT_ADVICE "--database N, or \\db N in the shell"
 
 typedef struct RedisRow {
 	const char *names; /* separated by spaces; a subcommand is written as config|get */
