@@ -65,7 +65,7 @@ is("$seen in $pages", SIZE . ' in 3', 'a scan ends although the set is replaced 
 
 my $staged = $node->client->stats->{'collection.staged'};
 ($seen) = scan('SSCAN', SIZE / 2, sub { $r->call('SADD', 'live', 1 .. 3000) if $_[0] == 1 });
-is($node->client->stats->{'collection.staged'}, $staged + 1, 'a large write is staged');
+is($node->client->stats->{'collection.staged'}, $staged, 'a large write copies nothing');
 is($seen, SIZE, '... and the scan misses nothing');
 is(scalar @{ $r->call(qw(SSCAN live 7 COUNT 500))->[1] }, 3400, "an older release's cursor begins anew");
 
