@@ -7,7 +7,7 @@
  * 3. A dump with other contents than the last one stops the next start, unless a client has asked for a new one since.
  *
  * Only the contents tell whose a dump is. Scripts copy it, compress it and change its owner, so its inode and its
- * times prove nothing.
+ * times prove nothing. They only tell when one of kvd's own is worth keeping (dump_stamp.c).
  */
 #include <sys/stat.h>
 #include <unistd.h>
@@ -16,6 +16,8 @@
 #include "port/fs.h"
 
 #define READS_MAX 5
+#define TOUCHED_ENDING ".kvd-previous"
+#define COPIED_ENDING ".kvd-kept"
 
 /* All zeros: there is no such file. */
 static struct stat
@@ -82,13 +84,11 @@ dump_file_known_sum(const char *store, const char **sum)
 }
 
 static Status
-check_occupant(const char *store, bool is_requested, Occupant *who)
+check_occupant(const char *store, bool is_requested, Occupant *who, const char **sum)
 {
-	const char *sum;
-
 	if (options.dump_name.text[0] == '\0')
 		return status_fail(ST_USAGE, "dbfilename is empty");
-	KV_TRY(find_occupant(store, who, &sum));
+	KV_TRY(find_occupant(store, who, sum));
 	if (*who != PUT_BACK || is_requested)
 		return ST_OK;
 	return status_fail(
@@ -101,44 +101,63 @@ check_occupant(const char *store, bool is_requested, Occupant *who)
 Status
 dump_file_check_replaceable(const char *store, bool is_requested)
 {
+	const char *sum;
 	Occupant who;
 
 	if (is_requested && options.dump_name.text[0] != '\0') /* any file may be replaced, so none is read */
 		return ST_OK;
-	return check_occupant(store, is_requested, &who);
+	return check_occupant(store, is_requested, &who, &sum);
 }
 
 /* Without hard links, as on exFAT, the name is missing until the next rename. A copy could fill the disk. */
 static Status
-keep_under_another_name(void)
+keep_under_another_name(const char *ending, const char *why)
 {
-	const char *name = options.dump_name.text, *kept = text_of("%s" KEPT_ENDING, name);
+	const char *name = options.dump_name.text, *kept = text_of("%s%s", name, ending);
 
 	for (int n = 2; access(kept, F_OK) == 0; n++) {
 		if (stat_of(kept).st_ino == stat_of(name).st_ino) /* a job was killed after this step */
 			return ST_OK;
-		kept = text_of("%s" KEPT_ENDING ".%d", name, n);
+		kept = text_of("%s%s.%d", name, ending, n);
 	}
 	if (fs_link(name, kept) != ST_OK)
 		KV_TRY(fs_rename(name, kept));
-	log_line("kvd has not written the present %s, so it keeps that file as %s", name, kept);
+	log_line("%s the present %s, so it keeps that file as %s", why, name, kept);
 	return fs_sync_dir(".");
+}
+
+/* A script may touch each dump, so only the last such file stays. */
+static Status
+keep_if_handled(const char *store, const char *sum)
+{
+	DumpFate fate;
+
+	KV_TRY(dump_stamp_compare(store, sum, &fate));
+	if (fate == DUMP_UNTOUCHED)
+		return ST_OK;
+	if (fate == DUMP_TOUCHED)
+		KV_TRY(fs_remove_tree(text_of("%s" TOUCHED_ENDING, options.dump_name.text)));
+	return keep_under_another_name(fate == DUMP_TOUCHED ? TOUCHED_ENDING : COPIED_ENDING,
+								   "kvd thinks that somebody may have put back");
 }
 
 Status
 dump_file_replace(const char *store, const char *path, bool is_requested)
 {
-	const char *name = options.dump_name.text, *sum, *known;
+	const char *name = options.dump_name.text, *sum, *known, *present = NULL;
 	Occupant who = NOBODY;
 
 	KV_TRY(mark_expect_file(store, path, name, &sum));
-	KV_TRY(check_occupant(store, is_requested, &who));
+	KV_TRY(check_occupant(store, is_requested, &who, &present));
 	if (who == IMPORTED_DUMP || who == PUT_BACK)
-		KV_TRY(keep_under_another_name());
+		KV_TRY(keep_under_another_name(KEPT_ENDING, "kvd has not written"));
+	if (who == OWN_DUMP)
+		KV_TRY(keep_if_handled(store, present));
 	KV_TRY(mark_write(store, LAUNCHER_MARK_DUMPED, ""));
 	give_mode_of_redis(path, 0666);
 	KV_TRY(fs_rename(path, name));
 	KV_TRY(fs_sync_dir("."));
+	KV_TRY(dump_stamp_note(store, sum));
 	/* Any earlier dump by this name is unknown from now on, so it is noticed when it comes back. */
 	KV_TRY(mark_read(store, MARK_KNOWN_FILES, &known));
 	return mark_write(store, MARK_KNOWN_FILES,

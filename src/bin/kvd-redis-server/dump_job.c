@@ -152,6 +152,8 @@ hand_to_backends(const DumpJob *job, const char *path)
 	const int *socket = (const int *) (const void *) job->backends.data;
 	int fd;
 
+	if (dump_stamp_note_download(job->store, path) != ST_OK) /* a full disk must not stop a backup */
+		log_line("%s", status_detail());
 	KV_TRY(fs_open(path, FS_READ, &fd));
 	for (size_t i = 0; i < job->backends.len / sizeof *socket; i++)
 		(void) net_pass_fd(socket[i], fd, 0);
@@ -197,6 +199,8 @@ dump_job_run(void *job)
 	DumpJob *j = job;
 
 	proc_title("dump");
+	if (dump_stamp_adopt_download(j->store) != ST_OK)
+		log_line("%s", status_detail());
 	if ((j->targets & TO_DUMP) != 0)
 		(void) goes_on(j, TO_DUMP, dump_file_check_replaceable(j->store, (j->requested & TO_DUMP) != 0));
 	if ((j->targets & TO_LOG) != 0)

@@ -13,6 +13,7 @@
 #include "port/child.h"
 #include "port/fs.h"
 #include "port/net.h"
+#include "port/proc.h"
 #include "resp_answer.h"
 #include "resp_commands.h"
 #include "resp_launcher.h"
@@ -24,6 +25,7 @@
 #define KEEP_ALIVE_MS 1000
 #define BACKENDS_PER_DOWNLOAD 4 /* the others stay free for SAVE, CONFIG SET and large requests */
 #define DUMP_WORDS 3
+#define END_MARK_BYTES 40
 
 typedef struct DumpRequest {
 	char changes[INTEGER_TEXT_MAX], snapshot[INTEGER_TEXT_MAX];
@@ -125,15 +127,19 @@ ask_for_file(Client *c, int *file)
 	return st;
 }
 
-/* Unlike a string, it has no line end after it. */
+/* It stands between two random marks. After a length instead, redis-cli would leave the tail of a longer file. */
 static Status
 send_file(Client *c, int file)
 {
 	uint64_t size;
 	size_t got;
+	uint8_t mark[END_MARK_BYTES];
 
 	KV_TRY(fs_size(file, &size));
-	KV_TRY(buf_printf(&c->out, "$%" PRIu64 "\r\n", size));
+	KV_TRY(proc_random(mark, sizeof mark));
+	for (size_t i = 0; i < sizeof mark; i++)
+		mark[i] = (uint8_t) "0123456789abcdef"[mark[i] % 16];
+	KV_TRY(buf_printf(&c->out, "$EOF:%.*s\r\n", END_MARK_BYTES, (const char *) mark));
 	for (uint64_t at = 0; at < size; at += got) {
 		KV_TRY(client_send(c));
 		KV_TRY(buf_reserve(&c->out, PIECE_BYTES));
@@ -142,7 +148,7 @@ send_file(Client *c, int file)
 			return status_fail(ST_CLOSED, "the dump for SYNC was cut short");
 		c->out.len += got;
 	}
-	return ST_OK;
+	return buf_append(&c->out, mark, sizeof mark);
 }
 
 static Status

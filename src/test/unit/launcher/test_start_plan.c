@@ -12,7 +12,7 @@
 
 #define README "src/bin/kvd-redis-server/README.md"
 #define ROWS_MAX 32
-#define COMBINATIONS (3 * 4 * 4 * 5 * 16)
+#define COMBINATIONS (3 * 4 * 4 * 5 * 32)
 
 enum { STORE, DUMP, LOG, ALSO, ACTION, CELLS };
 
@@ -63,7 +63,7 @@ fits(const Row *r, const StartFacts *f)
 
 	return allows(r, STORE, stores[f->store]) && allows(r, DUMP, files[f->dump]) &&
 		   allows(r, LOG, files[f->log]) && (f->appendonly || !has(r, ALSO, "appendonly")) &&
-		   (f->log_covers_dump || !has(r, ALSO, "covers")) &&
+		   (f->dump_is_back || !has(r, ALSO, "back")) && (f->log_covers_dump || !has(r, ALSO, "covers")) &&
 		   (f->has_other_log_name || !has(r, ALSO, "other-name")) &&
 		   (!f->may_replace || !has(r, ALSO, "no-directive")) &&
 		   (f->origin > ORIGIN_0_5 || !has(r, ALSO, "since-0.6"));
@@ -79,7 +79,8 @@ facts_of(unsigned n)
 						 .origin = (StoreOrigin) (n / 16 % 4),
 						 .dump = (FileState) (n / 64 % 4),
 						 .log = (FileState) (n / 256 % 5),
-						 .store = (StoreState) (n / 1280) };
+						 .store = (StoreState) (n / 1280 % 3),
+						 .dump_is_back = n >= COMBINATIONS / 2 };
 }
 
 static void

@@ -1,0 +1,141 @@
+/*
+ * dump_stamp.c - what contents cannot tell: how a dump of this store has come to its place.
+ *
+ * Inodes and times are only hints, so none of them refuses a start, and whatever gives way because of them is kept.
+ */
+#include <stdlib.h>
+#include <sys/stat.h>
+
+#include "launcher.h"
+
+#define MARK_PLACED "placed"
+#define MARK_SENT "sent"
+#define UNKNOWN "-"
+#define DOWNLOAD_S 5 /* a client on this machine has written its file by then, plus the time for its size */
+#define DOWNLOAD_BYTES_PER_S (5 * MB)
+
+typedef struct Stamp {
+	const char *sum, *file, *changed, *store;
+} Stamp;
+
+static const char *
+identity_of(const char *path)
+{
+	struct stat file;
+
+	if (stat(path, &file) != 0)
+		return UNKNOWN;
+	return text_of("%ju,%jd.%ld", (uintmax_t) file.st_ino, (intmax_t) file.st_mtim.tv_sec,
+				   file.st_mtim.tv_nsec);
+}
+
+/* MARK_MADE is never written again, so only a copy of the store has another one. */
+static Stamp
+present_stamp(const char *store, const char *sum)
+{
+	Stamp s = { sum, identity_of(options.dump_name.text), UNKNOWN, identity_of(mark_path(store, MARK_MADE)) };
+	struct stat file;
+
+	if (stat(options.dump_name.text, &file) == 0)
+		s.changed = text_of("%jd.%ld", (intmax_t) file.st_ctim.tv_sec, file.st_ctim.tv_nsec);
+	return s;
+}
+
+/* A dump without a stamp counts as touched. */
+static Status
+read_stamp(const char *store, const char *sum, Stamp *s)
+{
+	const char *text;
+
+	KV_TRY(mark_read(store, MARK_PLACED, &text));
+	if (!redis_files_next(&text, &s->sum, &s->file) || !redis_files_next(&text, &s->changed, &s->store) ||
+		strcmp(s->sum, sum) != 0) {
+		*s = present_stamp(store, sum);
+		s->changed = UNKNOWN;
+	}
+	return ST_OK;
+}
+
+static Status
+write_stamp(const char *store, Stamp s)
+{
+	return mark_write(store, MARK_PLACED, text_of("%s %s\n%s %s\n", s.sum, s.file, s.changed, s.store));
+}
+
+Status
+dump_stamp_note(const char *store, const char *sum)
+{
+	return write_stamp(store, present_stamp(store, sum));
+}
+
+Status
+dump_stamp_compare(const char *store, const char *sum, DumpFate *fate)
+{
+	Stamp noted, now = present_stamp(store, sum);
+
+	KV_TRY(read_stamp(store, sum, &noted));
+	if (strcmp(noted.file, now.file) != 0)
+		*fate = strcmp(noted.store, now.store) == 0 ? DUMP_IS_BACK : DUMP_COPIED;
+	else if (strcmp(noted.changed, "copied") == 0)
+		*fate = DUMP_COPIED;
+	else
+		*fate = strcmp(noted.changed, now.changed) == 0 ? DUMP_UNTOUCHED : DUMP_TOUCHED;
+	return ST_OK;
+}
+
+Status
+dump_stamp_note_start(const char *store, const char *sum, bool is_current)
+{
+	Stamp now = present_stamp(store, sum);
+	DumpFate fate;
+
+	if (sum == NULL)
+		return ST_OK;
+	KV_TRY(dump_stamp_compare(store, sum, &fate));
+	if (!is_current && fate != DUMP_UNTOUCHED)
+		now.changed = fate == DUMP_TOUCHED ? UNKNOWN : "copied";
+	return write_stamp(store, now);
+}
+
+/* ---- redis-cli --rdb onto the server's own dump */
+
+Status
+dump_stamp_note_download(const char *store, const char *path)
+{
+	const char *sum;
+
+	KV_TRY(file_sum(path, &sum));
+	KV_TRY(dump_stamp_forget_download(store));
+	return sum != NULL ? mark_write(store, MARK_SENT, sum) : ST_OK;
+}
+
+Status
+dump_stamp_forget_download(const char *store)
+{
+	return mark_remove(store, MARK_SENT);
+}
+
+/* The same bytes at a later time are a backup that somebody has put back. */
+Status
+dump_stamp_adopt_download(const char *store)
+{
+	const char *name = options.dump_name.text, *sent, *sum, *known;
+	struct stat mark, file;
+	Stamp now;
+
+	if (stat(mark_path(store, MARK_SENT), &mark) != 0 || stat(name, &file) != 0 || !S_ISREG(file.st_mode) ||
+		file.st_ctime < mark.st_mtime ||
+		file.st_ctime > mark.st_mtime + DOWNLOAD_S + (time_t) (file.st_size / (off_t) DOWNLOAD_BYTES_PER_S))
+		return ST_OK;
+	KV_TRY(mark_read(store, MARK_SENT, &sent));
+	KV_TRY(file_sum(name, &sum));
+	if (sum == NULL || strcmp(sum, sent) != 0)
+		return ST_OK;
+	now = present_stamp(store, sum);
+	now.changed = UNKNOWN;
+	KV_TRY(write_stamp(store, now));
+	KV_TRY(mark_read(store, MARK_KNOWN_FILES, &known));
+	KV_TRY(mark_write(store, MARK_KNOWN_FILES,
+					  text_of("%s%s %s\n", redis_files_without(known, name), sum, name)));
+	return dump_stamp_forget_download(store);
+}
