@@ -5,8 +5,8 @@
 
 /* Shared memory besides the parts, with room for rounding up to a large page. t/process/memory_setting.t checks it. */
 #define REST_BYTES (22 * MB)
-#define REST_BACKEND_BYTES INT64_C(6912)
-#define REST_CONNECTION_BYTES INT64_C(832)
+#define REST_BACKEND_BYTES INT64_C(7104)
+#define REST_CONNECTION_BYTES INT64_C(1024)
 /* By default a node has 1024 connections, and one more for so many bytes of its shared memory beyond the least. */
 #define CONNECTIONS_LEAST 1024
 #define BYTES_FOR_CONNECTION INT64_C(16384)

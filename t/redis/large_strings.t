@@ -172,14 +172,13 @@ subtest 'the largest string' => sub {
 	like($r->call(qw(APPEND largest x)), qr/exceeds maximum/, 'it cannot grow');
 };
 
-subtest 'too many of them in one transaction' => sub {
+subtest 'more of them in one transaction than a record has' => sub {
 	my @keys = map {"day$_"} 1 .. 3;
 	$r->call('SET', $_, 'x' x (6 * MB)) for @keys;
 	for my $commands ([ map { [ 'EXPIRE', $_, 1000 ] } @keys ], [ map { [ qw(BITOP NOT), $_, $_ ] } @keys ]) {
-		like(($r->ask(['MULTI'], @$commands, ['EXEC']))[-1], qr/\A-ERR .*nothing was changed.*smaller transactions/,
-			"the refusal of $commands->[0][0] says what to do");
+		like(($r->ask(['MULTI'], @$commands, ['EXEC']))[-1], qr/\A\*3\r\n:/, $commands->[0][0]);
 	}
-	is_deeply([ $r->call(qw(TTL day1)), $r->call(qw(GETRANGE day1 0 0)) ], [ -1, 'x' ], 'nothing was changed');
+	is_deeply([ $r->call(qw(TTL day1)), $r->call(qw(GETRANGE day1 0 0)) ], [ -1, ~'x' ], 'both have taken effect');
 	$r->call('DEL', @keys);
 };
 

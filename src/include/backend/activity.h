@@ -30,7 +30,6 @@ typedef enum WaitsFor {
 } WaitsFor;
 
 typedef enum ActivityText {
-
 	ACTIVITY_LIBRARY,
 	ACTIVITY_LIBRARY_VERSION,
 	ACTIVITY_TEXTS
