@@ -56,6 +56,7 @@ typedef struct ScriptHost {
 	void *arg;
 	size_t memory;       /* bytes that one run may take */
 	size_t extra_memory; /* and so many more. The host may raise this during the run */
+	bool has_many_keys;  /* the host sets it when the run has turned out to work through many */
 	uint64_t seed;       /* for math.random, when the interpreter is made */
 	uint64_t second;     /* of a monotonic clock, for the limit of redis.log(). check() may advance it */
 	/* The same as check(), before a step that may take long and cannot be interrupted. NULL: it may. */
