@@ -4,7 +4,7 @@
 #include "common/kv_assert.h"
 
 /* Shared memory besides the parts, with room for rounding up to a large page. t/process/memory_setting.t checks it. */
-#define REST_BYTES (22 * MB)
+#define REST_BYTES (22 * MB - 3 * MB / 8)
 #define REST_BACKEND_BYTES INT64_C(7104)
 #define REST_CONNECTION_BYTES INT64_C(1024)
 /* By default a node has 1024 connections, and one more for so many bytes of its shared memory beyond the least. */
