@@ -2,7 +2,8 @@
 const { setTimeout: sleep } = require('timers/promises');
 const { Queue, Worker } = require('bullmq'), Redis = require('ioredis');
 const url = process.argv[2], jobs = Number(process.argv[3]), options = { connection: { url } };
-const name = 'a-queue-with-a-long-name-4f1c7a52-9d0e-4b6a-8c35-7e2d91b0a6f4';
+// A long name tests CLIENT LIST. With very many jobs it makes Lua slow (doc/known-problems.md).
+const name = jobs > 100000 ? 'mail' : 'a-queue-with-a-long-name-4f1c7a52-9d0e-4b6a-8c35-7e2d91b0a6f4';
 const queue = new Queue(name, options), redis = new Redis(url), faults = [];
 let copies = 0, isFeeding = true;
 

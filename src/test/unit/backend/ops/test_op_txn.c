@@ -555,6 +555,7 @@ too_much(Txn *t, void *arg)
 	static uint8_t value[KV_VALUE_MAX];
 
 	(void) arg;
+	txn_keep_in_one_record(t);
 	for (char name[] = "a"; name[0] <= 'z'; name[0]++)
 		KV_TRY(txn_put(t, key(name), slice_of(value, sizeof value), 0));
 	return ST_OK;
@@ -566,6 +567,7 @@ too_many(Txn *t, void *arg)
 	uint8_t buf[5];
 
 	(void) arg;
+	txn_keep_in_one_record(t);
 	for (uint32_t i = 0; i <= KV_BATCH_OPS_MAX; i++)
 		MUST(txn_put(t, number_key(i, buf), slice_str(""), 0));
 	return ST_OK;
