@@ -29,11 +29,7 @@ typedef enum WaitsFor {
 	WAITS_FOR_KINDS
 } WaitsFor;
 
-typedef enum ActivityText {
-	ACTIVITY_LIBRARY,
-	ACTIVITY_LIBRARY_VERSION,
-	ACTIVITY_TEXTS
-} ActivityText;
+typedef enum ActivityText { ACTIVITY_LIBRARY, ACTIVITY_LIBRARY_VERSION, ACTIVITY_TEXTS } ActivityText;
 
 typedef struct Activity {
 	/* Each request changes these. A reader may see any mixture of old and new values. */
