@@ -28,9 +28,9 @@ kvctl(qw(shard move two big: big;));
 
 my @wrong;
 poll_until(sub {
-	my $seen = $c->call(@write) . ' ' . state_of($c);
-	$count++;
-	push @wrong, $seen if $seen ne "$count $count";
+	my @seen = ($c->call(@write), state_of($c));
+	$count++ if $seen[0] !~ /\ACROSSSLOT/; # the range may move in pieces
+	push @wrong, grep { $_ ne $count && !/\ACROSSSLOT/ } @seen;
 	return (chains($nodes[1]))[0] > 0;
 }, 120, 'the move');
 is("@wrong", '', "each of $count writes has taken effect once, and whole");
