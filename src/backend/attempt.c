@@ -1,7 +1,10 @@
 /*
- * attempt.c - keeps the counts and records of attempts until it is known whether they are through. A backend.
+ * attempt.c - buffers the statistics of a request until it is known that the request will not run again.
  *
- * Nothing waits here while a client is parked. If there is no room, a count takes effect at once.
+ * A request may be attempted several times, for example after a conflict, but it has to count once
+ * (backend/attempt.h). So the counts and records of an attempt wait here. They are published if the attempt completes
+ * (is *through*), and dropped otherwise. Nothing waits here while a client is suspended (backend/park.h). If there is
+ * no room, a count takes effect at once. Runs in a backend.
  */
 #include "backend/attempt.h"
 

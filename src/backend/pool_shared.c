@@ -1,5 +1,9 @@
 /*
- * pool_shared.c - the counts of the pool, and its queues: pairs of local sockets that all processes inherit.
+ * pool_shared.c - hands sockets between pool backends and the other processes (backend/pool_shared.h).
+ *
+ * A pool backend serves many connections, but other processes accept them, and run their slow requests. Sockets
+ * travel through *queues*, pairs of local sockets that all processes inherit. Counts in shared memory show who has
+ * room.
  */
 #include "backend/pool_shared.h"
 
@@ -20,8 +24,8 @@
 #define QUEUE_BACK POOL_BACKENDS_MAX /* to the spares */
 
 typedef struct PoolShared {
-	_Alignas(
-		64) _Atomic int returning; /* about so many are in QUEUE_BACK; whoever puts or takes one writes it */
+	/* About so many are in QUEUE_BACK; whoever puts or takes one writes it. */
+	_Alignas(64) _Atomic int returning;
 	PoolFigures pool[POOL_BACKENDS_MAX];
 	_Atomic bool borrowed[]; /* by slot, whose backend writes it. It counts only while that serves */
 } PoolShared;

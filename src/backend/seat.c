@@ -1,5 +1,8 @@
 /*
- * seat.c - the seats of connections. Shared memory without locks: whoever changes Seat.holder owns the rest.
+ * seat.c - allocates the entries of the shared table of connections, the *seats* (backend/seat.h).
+ *
+ * The table lets any process list connections, and count them by user or address (*tallies*) to enforce limits. A
+ * process may be killed at any time, so there are no locks: whoever changes Seat.holder owns the rest of the seat.
  */
 #include "backend/seat.h"
 

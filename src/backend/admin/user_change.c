@@ -1,5 +1,7 @@
 /*
- * user_change.c - one table of words: what can be changed of a user, and is told of it. Pure.
+ * user_change.c - parses changes of a user, given as WORD=VALUE, and describes a user in the same words. Pure.
+ *
+ * The command USER changes and lists users as text. One table of words serves both directions.
  */
 #include "user_change.h"
 

@@ -1,5 +1,5 @@
 /*
- * user_change.h - a user as words: what a client wants to change, and what there is.
+ * user_change.h - the text form of a user in the command USER: changes as WORD=VALUE, and descriptions as lines.
  */
 #ifndef BACKEND_USER_CHANGE_H
 #define BACKEND_USER_CHANGE_H

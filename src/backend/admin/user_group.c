@@ -1,8 +1,9 @@
 /*
- * user_group.c - users in other users: who is put into a group that is nobody's, and what becomes of its members when a
- * group is deleted.
+ * user_group.c - keeps the memberships in groups consistent.
  *
- * A later user of the same name must not find members that it never got.
+ * A group is stored as a user, and its members refer to it by name. If such a reference could dangle, a later user of
+ * that name would have members that nobody gave it. So a user can join only a group that exists, and deleting a group
+ * removes it from all its members.
  */
 #include "user_change.h"
 #include "user_store.h"

@@ -1,8 +1,11 @@
 /*
- * user_store.c - keys of users, tokens and the mode: read, and written if they are still as they were read.
+ * user_store.c - reads and changes the system keys that store users, tokens and the login mode.
  *
- * When a change is applied, the log's fence (storage/access.h) refuses what was judged before it. A record behind it
- * then tells that all that was inserted earlier is decided: change_settle(). Only after that may it be answered.
+ * Two administrators may act at once, so a change is written only if the keys still have the versions that were read.
+ *
+ * A revoked permission must be without effect once the change is answered. When a change is applied, the log's fence
+ * (storage/access.h) refuses writes that were checked before it. change_settle() then waits for a further record,
+ * which shows that all writes inserted earlier are decided. Only after that may the change be answered.
  */
 #include "user_store.h"
 #include "port/clock.h"
@@ -121,8 +124,8 @@ change_end(Change *ch)
 	bool deletes_only = ch->c->run.next.deletes_only;
 
 	KV_TRY(note_time(ch));
-	ch->c->run.next.deletes_only =
-		deletes_only; /* the note must not keep a full disk from taking the change */
+	/* The note must not keep a full disk from taking the change. */
+	ch->c->run.next.deletes_only = deletes_only;
 	replstate_urge(); /* followers judge logins and permissions without asking (rule C17) */
 	KV_TRY(op_write_end(ch->c, &ch->options, 0));
 	KV_TRY(op_write_one(ch->c, &out, NULL, NULL));

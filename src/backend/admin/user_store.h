@@ -1,5 +1,8 @@
 /*
- * user_store.h - for the files of the command USER: what is stored, and changes that are judged by what was read.
+ * user_store.h - what the files of the command USER share: reads and changes of stored users, tokens and the mode.
+ *
+ * Two administrators may act at once. So a Change is an optimistic transaction: it takes effect only if each key that
+ * it relies on still has the version that was read.
  */
 #ifndef BACKEND_USER_STORE_H
 #define BACKEND_USER_STORE_H

@@ -1,5 +1,8 @@
 /*
- * deleted_names.h - which names of clients a range deletion may cover, for permissions and the audit log.
+ * deleted_names.h - turns the bounds of a range deletion back into keys as clients name them.
+ *
+ * Permissions and the audit log go by clients' key names. A deletion has internal keys as its bounds, which begin
+ * with the keyspace and, where keys are hashed, the hash slot (backend/key.h).
  */
 #ifndef BACKEND_DELETED_NAMES_H
 #define BACKEND_DELETED_NAMES_H

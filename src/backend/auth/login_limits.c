@@ -1,8 +1,12 @@
 /*
- * login_limits.c - users' connections, failed logins and passwords that were right: what backends tell one another.
+ * login_limits.c - what backends share about logins: each user's connections, recent failures, and verified
+ * passwords.
  *
- * Shared memory without locks. All of it may be forgotten at any time; then a password is computed once more, or an
- * answer comes sooner. A half-written entry fits nobody.
+ * Limits on connections and delays after wrong passwords have to apply across processes. And hashing a password is
+ * slow on purpose, so a password that was right is remembered.
+ *
+ * Shared memory without locks. All of it may be forgotten at any time; then a password is hashed once more, or an
+ * answer comes sooner. A half-written entry matches nobody.
  */
 #include <stdatomic.h>
 #include <string.h>
@@ -22,16 +26,16 @@
 
 #define PENALTY_MS 500 /* for each failure of the last minute */
 #define REMEMBER_S 60
-#define FAILURES                                                                                             \
-	4096 /* places; who shares one is taken for the other, if the rest of the hash is the same, too */
+/* Entries for failed logins. Two that share an entry count as one only if the rest of their hash is equal, too. */
+#define FAILURES 4096
 #define WARN_NS UINT64_C(86400000000000)
 #define WRONG 4096
 #define PROVED 4096
 #define PROVED_WORDS (SHA256_SIZE / 8)
 
 typedef struct DoorShared {
-	_Atomic uint64_t
-		warned_ns; /* when the log last said that a password could be read; 0: not yet. Any backend. */
+	/* When the log last said that a password could be read; 0: not yet. Any backend. */
+	_Atomic uint64_t warned_ns;
 	uint8_t key[SHA256_SIZE]; /* random; written once, before the first fork */
 	/* Of a user or an address: 24 bits of its hash, 8 bits of how many, the second of the newest. Any backend. */
 	_Atomic uint64_t failures[FAILURES];

@@ -22,8 +22,8 @@
 #define TIME_MASK ((UINT64_C(1) << 40) - 1)
 #define QUEUES 251
 #define NAP_MS 10
-#define WAITERS_PER_MS                                                                                       \
-	20 /* many waiters of one process nap longer, so that only so many look in a millisecond */
+/* Many waiters of one process nap longer, so that only so many look in a millisecond. */
+#define WAITERS_PER_MS 20
 #define OVERTAKE_MS 250    /* a login may go before one of the same address that is so much older */
 #define QUEUE_VALID_MS 100 /* the oldest login of an address repeats more often that it waits */
 

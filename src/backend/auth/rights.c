@@ -1,8 +1,9 @@
 /*
- * rights.c - what the client that is served may do: read from what is stored of its user, and judged.
+ * rights.c - loads the permissions of the current client's user, and checks requests against them.
  *
- * The grants of the user and of its groups together cut all keys into ranges (grants.h). What was found out last is
- * remembered as numbers, so that most requests ask no more than whether their key is within.
+ * Each access to a key is checked, so the check has to be cheap. The grants of the user and of its groups together
+ * cut all keys into ranges (grants.h). The last result is cached as numbers, so that most requests only test whether
+ * their key is in the same range.
  */
 #include "backend/rights.h"
 

@@ -53,8 +53,8 @@ typedef struct Task {
 
 	uint64_t began_ns;
 	uint64_t deadline_ns; /* the client's; 0: none */
-	uint64_t
-		patience_ns; /* when it gives up waiting for its request, a leader or the end of conflicts; 0: not set */
+	/* When it gives up waiting for its request, a leader or the end of conflicts; 0: not set. */
+	uint64_t patience_ns;
 	uint64_t wake_ns; /* of call_wait() */
 
 	/* task_messages.c. Messages up to in_whole and out_whole are complete; those before in_at and out_at are gone. */

@@ -20,8 +20,8 @@ typedef struct ForwardRequest {
 	/* Only for FORWARD_CALL. */
 	bool gateway;
 	uint32_t timeout_ms; /* 0: none */
-	uint64_t
-		member; /* FORWARD_CUTOFF has the cutoff here (ipc/cutoff.h), and its answer the clock in `applied` */
+	/* FORWARD_CUTOFF has the cutoff here (ipc/cutoff.h), and its answer the clock in `applied`. */
+	uint64_t member;
 	Slice trace; /* backend/trace.h; empty: there is none */
 	Slice path, token;
 	Slice message; /* with its prefix */

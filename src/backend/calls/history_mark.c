@@ -1,5 +1,9 @@
 /*
- * history_mark.c - the first call that the cluster serves changes how history expires (rule H7).
+ * history_mark.c - records in the log that this cluster has clients of etcd's API.
+ *
+ * Those clients expect to resume a watch however long it was quiet, but kvd's history expires with age. So the leader
+ * stores a *mark* before the first call that it serves. From then on age counts only if history_retention is set
+ * explicitly (rule H7).
  *
  * A call that is refused changes nothing. The mark raises the revision, so it enters the log before the call's own
  * write, and a call that only reads runs again after it.

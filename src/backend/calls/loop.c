@@ -1,5 +1,9 @@
 /*
- * loop.c - the turns of a connection with many calls, and the sleep between them.
+ * loop.c - the scheduler for the concurrent calls of one connection of etcd's API (backend/calls.h).
+ *
+ * One process serves all calls of a connection, so no call may block the others. Each call is a Task that advances in
+ * short steps. An iteration of the loop (a *turn*) gives steps to the ready tasks for a bounded time, so that the
+ * socket is served in between. This file also checks the tasks' deadlines, and sleeps when none is ready.
  */
 #include "backend/activity.h"
 #include "backend/counters.h"
@@ -324,8 +328,8 @@ await_writes(void)
 		writes_settle(loop.now_ns >= until_ns || child_stop);
 		if (!writes_await(&how))
 			return;
-		if ((wait_sleep(&how) & WOKEN_SIGNAL) !=
-			0) /* it would not sleep again before the signal is handled */
+		/* It would not sleep again before the signal is handled. */
+		if ((wait_sleep(&how) & WOKEN_SIGNAL) != 0)
 			procslot_sleep(procslot_prepare_sleep(), RETRY_NS / 1000);
 	}
 }

@@ -1,5 +1,8 @@
 /*
- * task_each.c - a stream of the kind CALL_EACH: each message becomes a unary task, so that many are under way at once.
+ * task_each.c - streams in which each message is a request of its own (CALL_EACH), such as renewals of leases.
+ *
+ * If the messages were handled one by one, each would wait for the commit of the one before. So each becomes a child
+ * task, which runs like a unary call, and many are under way at once. Replies leave in the order of the requests.
  */
 #include <stdlib.h>
 

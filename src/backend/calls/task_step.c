@@ -1,5 +1,9 @@
 /*
- * task_step.c - one step of a call, and what follows from its end.
+ * task_step.c - runs one step of a call of etcd's API, and acts on its result.
+ *
+ * The calls of a connection share one process, so a method runs in short *steps* that never sleep (backend/call.h).
+ * After a step its call is finished, is suspended until an event, or starts again, here or at the leader. A Task is
+ * the scheduler's state of a call.
  */
 #include "backend/relay.h"
 #include "calls_internal.h"

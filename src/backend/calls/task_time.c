@@ -1,7 +1,8 @@
 /*
  * task_time.c - where the time of a call goes, for the log of slow requests; and its line for MONITOR.
  *
- * Calls overlap, so each has a lap of its own. The time that a task spends in a state goes to that state's kind.
+ * The calls of a connection overlap, so the one stopwatch of the process cannot time them. Each has its own record of
+ * times, a Lap. The time that a call spends in a state of the scheduler is added to the kind of wait of that state.
  */
 #include "backend/monitor.h"
 #include "calls_internal.h"

@@ -1,8 +1,12 @@
 /*
- * task_write.c - the writes of calls: their groups gather in the client's run, become a record, and are settled.
+ * task_write.c - batches the writes of concurrent calls into log records, and gives each call its outcome.
  *
- * Records are inserted and settled in the order in which they were sealed. A group that has a range check is a record
- * of its own. So is each group while the disk is full, so that deletions and leases are not refused with the puts.
+ * Calls must not wait for each other's commits. So the atomic operations of each call, its *group*, gather in the
+ * client's buffer of writes, the *run*. The run is *sealed* as one record, inserted into the log, and *settled* when
+ * its outcome is known. Records are inserted and settled in the order in which they were sealed.
+ *
+ * A group that has a range check is a record of its own. So is each group while the disk is full, so that deletions
+ * and leases are not refused with the puts.
  */
 #include <stdlib.h>
 

@@ -1,7 +1,10 @@
 /*
  * http_call.c - POST /v1/call: one Redis command as a JSON array, and its answer as JSON.
  *
- * A write goes to its leader on a link, where a lost answer can be recalled. The embedded client forwards all else.
+ * It gives HTTP clients the commands that have no path of their own, such as those on collections. A Redis client
+ * without a connection runs the command (resp/resp_guest.c). A write goes to its leader on the pool's shared
+ * connection (a link), because there a lost answer can be recovered from the log. The embedded client forwards all
+ * else.
  */
 #include "backend/notes.h"
 #include "backend/resp.h"

@@ -1,8 +1,9 @@
 /*
- * http_forward.c - describes HTTP requests for keys to backend/route.h, and words what became of them. A backend.
+ * http_forward.c - forwards HTTP requests for keys to the leader or to another shard. Runs in a backend.
  *
- * Each request is tried here first. With follower_requests = forward, or the client's option `forward`, the request
- * follows where the client would else be redirected.
+ * backend/route.h does the routing for all protocols. This file describes an HTTP request to it, and turns the
+ * outcome into an HTTP answer. Each request is tried here first. With follower_requests = forward, or the client's
+ * option `forward`, it is then sent to the node to which the client would otherwise be redirected.
  */
 #include "common/proto.h"
 #include "http_link.h"

@@ -1,5 +1,8 @@
 /*
- * http_frame.c - an HTTP request on a link. A frame has one request, which the first node has parsed and admitted.
+ * http_frame.c - encodes a parsed HTTP request, so that another process can run it.
+ *
+ * A pool backend sends the requests that it cannot run itself to another node or to a local worker, on a shared
+ * connection (a *link*). Each message, a *frame*, has one request, which the first node has parsed and admitted.
  *
  * No byte of a client is parsed twice, and no password travels. The other end makes the answer that the client gets.
  *

@@ -1,7 +1,8 @@
 /*
- * http_list.c - a list to which each shard gives its part. A backend.
+ * http_list.c - answers a request for a list whose items are spread over the shards. Runs in a backend.
  *
- * This node asks the leader of each shard for the same path with the option `own`, in the client's name.
+ * Each shard knows only its own items. So this node asks the leader of each shard for the same path with the option
+ * `own`, in the client's name, and concatenates the parts into one JSON array.
  */
 #include "backend/shards.h"
 #include "common/json.h"

@@ -1,5 +1,9 @@
 /*
- * http_recall.c - makes the answer of a lost HTTP request out of its note (backend/notes.h). A backend on a leader.
+ * http_recall.c - rebuilds the answer to a forwarded HTTP write after that answer was lost.
+ *
+ * After a failover the forwarding node does not know whether the write was done, and repeating it might do it twice.
+ * So each such write is logged with a *note* that has its request id (backend/notes.h). The node asks the present
+ * leader to *recall* the request, and a backend there makes the HTTP answer from the note.
  */
 #include "backend/notes.h"
 #include "http_client.h"

@@ -1,5 +1,8 @@
 /*
- * cmd_hold.c - HOLD: there is a backup, or an archive, and how far it goes (storage/hold.h).
+ * cmd_hold.c - HOLD: a backup or a log archive reports up to which log position it has copied.
+ *
+ * Nodes recycle old log, which an archive may not have fetched yet. So the position is stored as a replicated system
+ * key, and all members keep the log from an archive's position on, within limits (storage/hold.h).
  */
 #include "cmd_cluster_data.h"
 #include "storage/hold.h"

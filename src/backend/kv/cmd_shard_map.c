@@ -1,6 +1,8 @@
 /*
- * cmd_shard_map.c - SHARD_MAP: shards and moves as this node knows them; changes of them, at the home; and what
- * shards have to tell each other about the map.
+ * cmd_shard_map.c - SHARD_MAP: reads and changes the map that says which shard has which keys.
+ *
+ * Any node reports the shards and the moves as it knows them. Only the coordinator shard (the *home*) changes them.
+ * The shards also use this command for what they have to tell each other about the map.
  */
 #include "backend/audit.h"
 #include "backend/resp.h"

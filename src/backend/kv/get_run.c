@@ -1,8 +1,8 @@
 /*
- * get_run.c - consecutive GETs of a drained batch are looked up together.
+ * get_run.c - looks up consecutive GETs of a pipeline together.
  *
- * Point reads wait for memory; those of one batch wait at the same time (op_get_many()). What is out of the
- * ordinary, a request that is not whole, not well-formed, or asks for a version, is left to cmd_get().
+ * A point read mostly waits for misses of the CPU's cache. op_get_many() overlaps those waits for several keys. A
+ * request that is incomplete, is malformed, or asks for a version is left to cmd_get().
  */
 #include "backend/activity.h"
 #include "common/kv_assert.h"

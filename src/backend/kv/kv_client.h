@@ -20,8 +20,8 @@
 typedef struct KvClient {
 	Client client; /* comes first: kv_client() */
 	bool hello_done;
-	bool
-		has_one_map; /* it routes by itself, and looks for the databases 1 to 15 in the last range of database 0 */
+	/* It routes by itself, and looks for the databases 1 to 15 in the last range of database 0. */
+	bool has_one_map;
 	NodeLogin node;    /* the client may be another node, which proves itself */
 	uint32_t together; /* GETs that the last request was answered with, itself included */
 	Router router;

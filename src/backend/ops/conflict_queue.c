@@ -1,5 +1,9 @@
 /*
- * conflict_queue.c - the queue of pool backends whose transactions conflict, and when one uses it (conflict_queue.h).
+ * conflict_queue.c - makes pool backends take turns when their transactions conflict (backend/conflict_queue.h).
+ *
+ * Transactions are optimistic, so on a hot key all processes but one work in vain. After a conflict, a pool backend
+ * therefore joins a queue, and runs transactions only while it is the head. The queue only saves work: each
+ * transaction is checked as without it.
  */
 #include "backend/conflict_queue.h"
 

@@ -1,5 +1,9 @@
 /*
- * deletion.c - what comes before and after a deletion of many keys (backend/deletion.h). A backend.
+ * deletion.c - what comes before and after a deletion of many keys (backend/deletion.h). Runs in a backend.
+ *
+ * A mistaken FLUSHALL or range deletion should be traceable, and possible to undo. So beforehand its permission is
+ * checked, and history is told to keep what it deletes. Afterwards the logs get a line with the command that undoes
+ * it.
  */
 #include "backend/deletion.h"
 

@@ -1,5 +1,9 @@
 /*
- * key_use.c - since when the table of uses has all accesses (backend/key_use.h). Any backend writes any field.
+ * key_use.c - records accesses to keys, and tells for how long a key has been idle (backend/key_use.h).
+ *
+ * A node that becomes the leader, or gets keys from another shard, has not seen the earlier accesses. Busy keys would
+ * look idle there. So this file keeps the time since when the table of accesses is complete, and no idle time reaches
+ * back further. Any backend writes any field.
  */
 #include "backend/key_use.h"
 

@@ -1,5 +1,8 @@
 /*
- * note_write.c - makes the notes of a client whose requests have an id (backend/notes.h). A backend on a leader.
+ * note_write.c - logs request ids and answers together with writes. Runs in a backend on a leader.
+ *
+ * A sender that loses an answer has to learn whether its write was done. So each record of a request with an id gets
+ * a *note*, from which any later leader can rebuild the answer (backend/notes.h).
  *
  * Only a prefix of a pipeline's records may survive a failover. So each note also has the answers of the requests since
  * the last one: a read that came before a surviving write must not run again after it (rule N3).

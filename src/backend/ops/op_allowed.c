@@ -1,7 +1,8 @@
 /*
- * op_allowed.c - ranges of which the client may read some parts: these are walked one after the other.
+ * op_allowed.c - scans a range of which the client may read only some parts.
  *
- * So nothing is learnt of the others, not even where a walk has paused: between two parts it goes on at their border,
+ * The permitted parts are scanned one after the other. Filtering one scan of the whole range would not do, because
+ * its cursor could pause at a forbidden key and reveal it. Between two parts the scan continues at their border,
  * which the client knows from its own grants.
  */
 #include "ops_internal.h"

@@ -1,5 +1,8 @@
 /*
- * op_apart.c - words, notes and lists the refusals of atomic operations whose keys are not together. A backend.
+ * op_apart.c - the error CROSS_SHARD: the keys of an atomic operation are in different shards or hash slots.
+ *
+ * Such an operation is refused, and somebody has to bring its keys together. So the message names two of the keys and
+ * the remedy. The refusal is also recorded, so that an operator can list it later. Runs in a backend.
  */
 #include <ctype.h>
 

@@ -1,5 +1,7 @@
 /*
- * op_flush.c - deletes all keys of a database but those of locks (backend/flush.h). A backend on the leader.
+ * op_flush.c - deletes all keys of a database but those of locks (backend/flush.h). Runs in a backend on the leader.
+ *
+ * If FLUSHDB deleted the key of a lock, a second client could take the lock while the first still relies on it.
  *
  * The range deletions leave out the *spans* that have locks, and the other keys there are deleted one by one. With
  * ordered keys, the only span is that of all names of locks. With hashed keys, each slot has such a span. If a

@@ -1,5 +1,8 @@
 /*
  * op_forecast.c - adds the keys that a client has named to a prefetch (backend/forecast.h).
+ *
+ * A request with many keys that are not in memory would wait for the disk once for each, so their blocks are read in
+ * parallel beforehand. Keys that the client may not read are left out, or the time of the request would tell of them.
  */
 #include "backend/forecast.h"
 

@@ -1,7 +1,9 @@
 /*
- * op_held.c - requests whose records are in the log, but not applied yet, and the answers that follow them.
+ * op_held.c - holds answers back until the log records that they depend on are applied.
  *
- * They are kept apart from Client.out, so that nothing can send them early (rule X4). op_write_commit() waits for them.
+ * A pipeline continues after a write without waiting for its commit, so that many writes share a sync. But a failover
+ * may still undo that write, so neither its answer nor a later one may leave yet (rule X4). These answers are kept
+ * apart from Client.out, where nothing can send them early. op_write_commit() waits for them.
  */
 #include "common/process_local.h"
 #include "ipc/epoch.h"

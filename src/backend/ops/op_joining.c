@@ -1,5 +1,9 @@
 /*
- * op_joining.c - finds the keys of transactions and batches, and leaves out native bulk loads. A backend.
+ * op_joining.c - records which keys a transaction or a batch uses together (backend/joining.h). Runs in a backend.
+ *
+ * An atomic operation needs all its keys in one shard, so shard boundaries should not separate them later. To *join*
+ * keys is to record that. Bulk loads in the binary protocol are left out, because they batch unrelated keys for
+ * speed.
  */
 #include "backend/joining.h"
 

@@ -1,5 +1,13 @@
 /*
- * op_lease_follow.c - notes the place of a lease (backend/lease.h). A backend of the leader.
+ * op_lease_follow.c - makes a lease move to another shard with its key, even while that key does not exist.
+ *
+ * A range that moves takes along the leases of its keys. But a client gets its lease before it writes the key or
+ * takes the lock, and a move in between would leave the lease behind. So a grant or a renewal that names a key stores
+ * a *note*: a system key that ties the lease to that key's position (storage/lease_place.h). The move reads these
+ * notes.
+ *
+ * If the range is just leaving, the note may come too late. The request then waits for the outcome of the move, and
+ * has to be repeated at the new shard if the key has gone. Runs in a backend of the leader; see backend/lease.h.
  */
 #include "backend/lease.h"
 

@@ -37,8 +37,8 @@ read_line(Client *c, void *arg)
 	size_t n;
 
 	look->own = NULL;
-	KV_TRY(
-		op_lock_line(c, w->prefix, &look->line)); /* first, because it tells if another shard has the lock */
+	/* First, because it tells if another shard has the lock. */
+	KV_TRY(op_lock_line(c, w->prefix, &look->line));
 	KV_TRY(op_lease_get(c, w->lease, &lease));
 	place = lock_places(&look->line, &n);
 	for (size_t i = 0; i < n && look->own == NULL; i++)

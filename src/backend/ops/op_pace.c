@@ -1,7 +1,9 @@
 /*
- * op_pace.c - writes to a range that moves wait a little before they enter the log, if it is copied too slowly.
+ * op_pace.c - throttles writes to a range of keys that is moving to another shard.
  *
- * Others do not, unless they share a batch with such a one.
+ * A move never ends if clients write faster than the range is copied. So when the copy is too slow, writes to that
+ * range wait a little, by their size, before they enter the log. Other writes wait only if they share a batch with
+ * one.
  */
 #include "ops_internal.h"
 #include "storage/databases.h"

@@ -1,9 +1,9 @@
 /*
- * op_shard.c - is this shard the one for it? Reads and writes are judged by the table of its ranges.
+ * op_shard.c - checks that the keys of a read or a write belong to this shard, by the table of its ranges.
  *
- * Reads go by the table as of their snapshot: a process that slept between the two must not answer from a range that
- * has been given away since, or is only half copied. Writes go by the newest table; the log's fence refuses what was
- * judged by an older one (op_write.c).
+ * Ranges move between shards while requests run. So a read uses the table as of its snapshot: a process that was
+ * delayed must not answer from a range that has been given away, or is only half copied. A write uses the newest
+ * table, and the log refuses a write that was checked against an older one (the *fence*, op_write.c).
  */
 #include "backend/seen_bounds.h"
 #include "backend/shards.h"

@@ -1,5 +1,8 @@
 /*
- * op_string.c - some bytes of a string, whether it is stored whole or in chunks (backend/string_range.h, rule K11).
+ * op_string.c - reads and changes some bytes of a string (backend/string_range.h).
+ *
+ * Changing a few bytes of a long string should not rewrite all of it. So a string may be stored in chunks, while
+ * clients and conditions still see one plain value (rule K11). This file handles both forms.
  */
 #include "backend/string_range.h"
 

@@ -1,5 +1,8 @@
 /*
- * op_write_seen.c - a group that is written only if ranges still have the keys that a client saw at its snapshot.
+ * op_write_seen.c - commits a client's own transaction only if the ranges that it has scanned are unchanged.
+ *
+ * Conditions on single keys cannot notice a key that was added to a range (a phantom). So the client states its
+ * snapshot, and how many keys it saw in each range.
  *
  * The ranges are walked again now. A live key with a version below the snapshot was there at the snapshot, with this
  * value. So if all live keys are that old, and as many as the client saw, they are the same keys. This needs no

@@ -1,5 +1,9 @@
 /*
- * own_writes.c - the newest log records that a client has written. A backend.
+ * own_writes.c - remembers the newest log records that a client has written (backend/own_writes.h). Runs in a
+ * backend.
+ *
+ * A client may ask not to be told of its own changes, as with CLIENT TRACKING NOLOOP. Events come from the log, so
+ * its own are recognized by their records.
  */
 #include "backend/own_writes.h"
 

@@ -1,5 +1,8 @@
 /*
- * pending_run.c - a run of writes that its backend does not wait for (backend/pending_run.h).
+ * pending_run.c - inserts writes into the log without waiting for their commit (backend/pending_run.h).
+ *
+ * A backend with many concurrent calls must not block on one of them. So a *run*, the write requests that share a log
+ * record, moves from the Client into a PendingRun. The caller asks for its outcomes later.
  */
 #include "backend/pending_run.h"
 

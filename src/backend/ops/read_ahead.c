@@ -1,5 +1,9 @@
 /*
- * read_ahead.c - reads parts by scans where that pays (read_ahead.h). A backend.
+ * read_ahead.c - read-ahead for a command that goes through much of a collection (read_ahead.h). Runs in a backend.
+ *
+ * The elements of a collection are separate entries, its *parts*, and one scan is much cheaper than a point read of
+ * each. So when a command reads neighbouring parts in a row, or announces that it needs many fields, they are copied
+ * by a scan. Whatever the copies lack is still a point read.
  */
 #include "read_ahead.h"
 

@@ -1,8 +1,12 @@
 /*
- * read_ahead.h - copies of the parts of one generation at one snapshot, which scans make for a command that walks.
+ * read_ahead.h - read-ahead for a command that goes through much of a collection.
  *
- * A point read of each part would search filters, indexes and blocks again and again. Whatever the copies lack is still
- * a point read, so a scan may stop at any time: for dead parts and old versions, for large values, or for memory.
+ * The elements of a collection are stored as separate entries, its *parts*. A point read of each would search
+ * filters, indexes and blocks again and again. So one scan copies many parts, and later reads use the copies. They
+ * belong to one snapshot and one *generation*, the number in the keys of a collection's parts.
+ *
+ * Whatever the copies lack is still a point read, so a scan may stop at any time: for deleted parts and old versions,
+ * for large values, or for memory.
  */
 #ifndef BACKEND_OPS_READ_AHEAD_H
 #define BACKEND_OPS_READ_AHEAD_H

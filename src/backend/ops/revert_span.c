@@ -1,8 +1,9 @@
 /*
- * revert_span.c - the cursor of op_revert(), and the shard's keys from there on (revert_span.h). A backend.
+ * revert_span.c - finds the keys on which the next step of a revert works (revert_span.h). Runs in a backend.
  *
- * A cursor is a place (backend/key.h). Where keys are hashed, a {tag} of the place's slot comes before it. So a node
- * forwards a step as it would forward a command on that key.
+ * op_revert() restores keys from history in bounded steps, each in the shard that has the keys at its cursor. A
+ * cursor is a *place*: a position in the order in which keys are stored (backend/key.h). Where keys are hashed, a
+ * {tag} of the place's slot comes before it. So a node forwards a step as it would forward a command on that key.
  */
 #include "revert_span.h"
 

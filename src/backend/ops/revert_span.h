@@ -1,5 +1,8 @@
 /*
- * revert_span.h - where a step of op_revert() works: its cursor, and the keys from there on that this shard has.
+ * revert_span.h - finds the keys on which the next step of a revert works.
+ *
+ * op_revert() restores keys from history in bounded steps, and each step runs in one shard (backend/revert.h). A
+ * cursor says where to continue. The *span* is the range of keys from that cursor on that this shard has.
  */
 #ifndef BACKEND_REVERT_SPAN_H
 #define BACKEND_REVERT_SPAN_H

@@ -1,5 +1,9 @@
 /*
- * slot_walk.c - prefetches the parts that the next slots of a walk name (slot_walk.h).
+ * slot_walk.c - prefetches the fields of a collection for a command that goes through them in order (slot_walk.h).
+ *
+ * A table (types/table.h) numbers its fields by entries called *slots*. Neighbouring slots name fields that are
+ * stored far apart, so each field would wait for the disk by itself. This file reads those of the next slots in
+ * parallel.
  */
 #include "slot_walk.h"
 

@@ -1,5 +1,9 @@
 /*
- * slow_request.c - decides which request a lap of the stopwatch belongs to, and makes its entry. A backend.
+ * slow_request.c - makes the entries of the slow log, and charges each delay to the right request. Runs in a backend.
+ *
+ * A process has one stopwatch, and a *lap* is the time between two of its readings. But pipelined writes and
+ * forwarded requests wait together, during a later request or after the last one. That wait has to be reported for
+ * them, and not for the later request (backend/slow.h). A RequestNote describes a request without its values.
  */
 #include "backend/slow.h"
 
@@ -255,8 +259,8 @@ slow_answer_ahead(const RequestNote *note, const Lap *lap, const Identity *who, 
 bool
 slow_expects_entry(void)
 {
-	return is_for_log((uint64_t) kvstore_sync_ms() *
-					  2000); /* it waits for the sync under way, and for its own */
+	/* It waits for the sync under way, and for its own. */
+	return is_for_log((uint64_t) kvstore_sync_ms() * 2000);
 }
 
 void

@@ -38,8 +38,8 @@ typedef struct TxnLarge {
 	uint64_t progress_ns;
 	/* The hashes of keys that it wanted to delete, and that were absent. They are not in Txn.keys. */
 	HashSet absent;
-	size_t
-		misses;  /* deletions that found no key. While they are few, `absent` is not worth a second lookup */
+	/* Deletions that found no key. While they are few, `absent` is not worth a second lookup. */
+	size_t misses;
 	Lsn checked; /* the log below has no conflict; 0: the check begins at the view */
 } TxnLarge;
 

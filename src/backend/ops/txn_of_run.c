@@ -1,9 +1,13 @@
 /*
- * txn_of_run.c - a run of conditional writes and increments as a transaction, so that the WAL writer can answer it.
+ * txn_of_run.c - evaluates conditional writes and increments before they are logged, so that their answers are known
+ * early.
  *
- * The WAL writer can send only answers that are known at the insertion (rule P5). So on a busy single node the backend
- * gives each request to txn_do(), and logs its effect as a group of its own. If that is not possible, the run goes into
- * the log as it is, and apply decides.
+ * On a busy single node, a backend can leave its answers to the WAL writer, which sends them after the sync
+ * (rule P5). That saves waking the backend, but the answers must be known when the record is inserted. Conditions are
+ * normally evaluated later, when the record is applied.
+ *
+ * So this file treats a *run*, the consecutive writes of a pipeline, as a transaction. It gives each request to
+ * txn_do(), and logs its effect as a group of its own. If that is not possible, the run is logged as it is.
  */
 #include "ipc/shortcut.h"
 #include "ops_internal.h"

@@ -1,8 +1,9 @@
 /*
  * txn_parts.h - the parts of collections that a transaction reads and writes, and how they reach the log.
  *
- * Parts are neither checked nor watched. Each write of a part is in a group with its head, and the transaction has
- * read that head (rule K1).
+ * A collection is stored as a *head* under its key and further entries, its *parts*. Each write of a part is atomic
+ * with a write of its head, and the transaction has read that head (rule K1). So the head shows every conflict, and
+ * parts are neither checked nor watched. That is why they are kept apart from the transaction's ordinary keys.
  */
 #ifndef BACKEND_TXN_PARTS_H
 #define BACKEND_TXN_PARTS_H

@@ -1,7 +1,10 @@
 /*
- * txn_ranges.c - writes a group only if the ranges that were walked are unchanged, and resolves repeated conflicts.
+ * txn_ranges.c - commits a write only if the ranges that it has scanned are unchanged, and resolves repeated
+ * conflicts.
  *
- * Run by backends of a leader, for transactions of the server (op_txn.c) and of clients (op_write_seen.c).
+ * Conditions on single keys miss phantoms: two clients could each find a prefix empty, and both insert. So the log
+ * since the snapshot is searched for writes into the ranges, and the record is inserted exactly where that search
+ * ends. Backends of a leader run this, for transactions of the server (op_txn.c) and of clients (op_write_seen.c).
  */
 #include "txn_ranges.h"
 

@@ -1,5 +1,8 @@
 /*
- * txn_ranges.h - writes that depend on ranges which were walked: the check, and what to do after a conflict.
+ * txn_ranges.h - protects a write that depends on range scans (*walks*) against phantoms.
+ *
+ * Two clients could each find a prefix empty, and both insert. So the write enters the log only if nothing was
+ * written into its ranges since its snapshot. After a conflict the caller tries again:
  *
  *     do {
  *         op_begin_read(), ranges_begin(), walks, ranges_end_walks(), op_end_read();

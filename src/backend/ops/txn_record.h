@@ -1,5 +1,9 @@
 /*
  * txn_record.h - what a transaction has read and written becomes the operations of a log record.
+ *
+ * There are two forms. A transaction that is checked for conflicts before it enters the log needs only its writes,
+ * the *effects*. Any other also gets conditions on the keys that it has read, which are evaluated when the record is
+ * applied. An operation's *place* is its number within the record.
  */
 #ifndef BACKEND_TXN_RECORD_H
 #define BACKEND_TXN_RECORD_H

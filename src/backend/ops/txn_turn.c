@@ -1,8 +1,12 @@
 /*
- * txn_turn.c - turns of keys, in shared memory.
+ * txn_turn.c - contention locks (*turns*) for keys and ranges, in shared memory (txn_turn.h). Runs in backends.
  *
- * Run by backends. A turn's word: the owner's slot + 1, with flags; 0 free. Whoever slept takes it with TURN_AWAITED,
- * since others may still sleep. An owner that dies leaves it until it is void.
+ * Optimistic transactions on a hot key would mostly conflict and run again. So after a conflict they queue for the
+ * key's turn. A turn only saves work, and correctness never depends on it.
+ *
+ * A turn's word is 0 if it is free, or else the owner's process slot + 1, with flags. A process that has slept takes
+ * it with AWAITED, since others may still sleep. The turn of an owner that dies stays taken until it expires
+ * (void_ns).
  */
 #include "txn_turn.h"
 

@@ -1,5 +1,8 @@
 /*
- * watchers.c - what the rows of seats say about watches. Run by backends.
+ * watchers.c - lets operators list the clients that watch for changes, and their lag (backend/watchers.h).
+ *
+ * Watches live in many processes. So each client publishes what it watches, and its cursor, in its row of the shared
+ * table of connections (its *seat*). Any backend reads those rows.
  */
 #include "backend/watchers.h"
 

@@ -1,8 +1,10 @@
 /*
- * write_outcome.c - what became of a write that has conditions or a stamp.
+ * write_outcome.c - finds the outcome of a write that is only decided when its log record is applied.
  *
- * The record is applied by then. What the apply made of a conditional write is looked up at the write's own version
- * (rule A8), that of a stamped one in a slot of its session (storage/session.h).
+ * Any process may apply the record, so the client's backend reads the outcome from the store afterwards. A
+ * conditional write is looked up at its own version, so that a later write cannot hide it (rule A8). A write with a
+ * *stamp*, the session and serial number that make a retry safe, has its outcome in a slot of that session
+ * (storage/session.h).
  */
 #include <stdlib.h>
 

@@ -1,8 +1,12 @@
 /*
- * write_warm_up.c - a backend reads what the conditions of a record will read, before it enters the log.
+ * write_warm_up.c - reads the keys of a record's conditions into the cache before the record enters the log.
  *
- * So apply rarely waits for the disk. Also, apply would take a hash without live fields for present. So either the
- * deletion of the hash goes into the log first, or the record is applied before the last deadline (rule K10).
+ * Records are applied one at a time, so a condition that waited for the disk there would delay all writers. The
+ * client's backend takes that wait beforehand.
+ *
+ * The same pass finds hashes whose fields expire. Clients see a hash without live fields as absent, but a condition
+ * would find it present. So either the deletion of the hash goes into the log first, or the record is applied before
+ * the last field's deadline (rule K10).
  */
 #include "common/item.h"
 #include "op_wait.h"

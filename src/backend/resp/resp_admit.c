@@ -1,5 +1,9 @@
 /*
- * resp_admit.c - admits requests, and refuses those that their connection may not send (resp_admit.h). A backend.
+ * resp_admit.c - admits requests, and refuses those that their connection may not send (resp_admit.h). Runs in a
+ * backend.
+ *
+ * A request may run several times, for example after a wait. *Admission* is what must happen only once: the request
+ * is counted, is shown to MONITOR, and uses up CLIENT CACHING.
  */
 #include "resp_admit.h"
 

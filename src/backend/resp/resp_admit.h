@@ -1,8 +1,9 @@
 /*
- * resp_admit.h - a request is admitted once, and then has attempts until one is through (rule O7).
+ * resp_admit.h - what happens exactly once for each Redis request, however often it runs (rule O7).
  *
- * Admission counts the request, shows it to MONITOR, and uses up CLIENT CACHING. A borrowed backend admits nothing,
- * because its pool backend has done that.
+ * A request may run again after a conflict or a wait, or in a worker process (a borrowed backend). So it is
+ * *admitted* once before its first attempt. Admission counts the request, shows it to MONITOR, and uses up CLIENT
+ * CACHING. A borrowed backend admits nothing, because its pool backend has done that.
  */
 #ifndef BACKEND_RESP_ADMIT_H
 #define BACKEND_RESP_ADMIT_H

@@ -24,8 +24,8 @@
 #define RESP_AT_ONCE 512 /* MULTI does not put it off */
 /* With RESP_ALONE or RESP_READ: only the leader can do it. WRITE and ATOMIC ones always need it. */
 #define RESP_LEADER 1024
-#define RESP_BEFORE_LOGIN                                                                                    \
-	2048 /* a client that has to log in may send it before it has; all others are refused */
+/* A client that has to log in may send it before it has; all others are refused. */
+#define RESP_BEFORE_LOGIN 2048
 #define RESP_SUBSCRIBED 4096  /* a client of RESP2 may send it while it has subscriptions */
 #define RESP_PATTERN 8192     /* it lists the keys that match a pattern: resp_pattern_prefix() */
 #define RESP_ALL_KEYS 16384   /* it is about all keys, so clients of Redis Cluster send it to each shard */
@@ -37,12 +37,12 @@
 /* With RESP_ALONE: it needs only resp_submit(), so it shares the sync of earlier writes. RESP_PURE implies this. */
 #define RESP_FOLLOWS (1 << 28)
 
-#define RESP_BORROWS                                                                                         \
-	(1 << 24) /* it may sleep or take long, so a pooled client has a borrowed backend run it */
+/* It may sleep or take long, so a pooled client has a borrowed backend run it. */
+#define RESP_BORROWS (1 << 24)
 #define RESP_QUEUES (1 << 25)   /* MULTI */
 #define RESP_EXECUTES (1 << 26) /* EXEC */
-#define RESP_ECHOES                                                                                          \
-	(1 << 27) /* its answer depends only on its arguments, so it may travel with forwarded requests */
+/* Its answer depends only on its arguments, so it may travel with forwarded requests. */
+#define RESP_ECHOES (1 << 27)
 
 #define RESP_SPANS (1 << 22) /* it needs no atomicity, so its keys may be in several shards (resp_span.h) */
 #define RESP_PAGES (1 << 23) /* SCAN */

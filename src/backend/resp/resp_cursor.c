@@ -1,5 +1,8 @@
 /*
- * resp_cursor.c - positions of SCANs in shared memory.
+ * resp_cursor.c - maps the cursors of SCAN to positions among the keys (resp_cursor.h).
+ *
+ * Redis clients expect a cursor to be a number, but a scan of ordered keys continues at a key. So that position is
+ * stored under a number, in shared memory, because the next SCAN may come on another connection.
  *
  * The number of a position chooses a set of slots, and the numbers go through the sets in turn. A new position takes
  * the slot of its set that is needed least: slot_to_take().
@@ -32,8 +35,8 @@ typedef struct CursorSlot {
 } CursorSlot;
 
 typedef struct SharedCursors {
-	_Alignas(
-		64) _Atomic uint64_t next; /* number of the next position; each backend that ends a page adds 1 */
+	/* Number of the next position; each backend that ends a page adds 1. */
+	_Alignas(64) _Atomic uint64_t next;
 	_Alignas(64) CursorSlot set[SETS][WAYS];
 } SharedCursors;
 

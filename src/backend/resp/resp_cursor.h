@@ -1,8 +1,12 @@
 /*
- * resp_cursor.h - where SCANs go on: positions in shared memory under running numbers, for one user.
+ * resp_cursor.h - maps the cursors of SCAN to positions among the keys.
  *
- * The table has RESP_CURSORS positions. A scan that goes on frees its earlier ones for others, and a user that abandons
- * many scans displaces its own (rule P7). A number that was displaced, or is from before a restart, is unknown.
+ * Redis clients expect a cursor to be a number, but a scan of ordered keys continues at a key. So positions are
+ * stored in shared memory under running numbers, each for one user.
+ *
+ * The table has RESP_CURSORS positions. A scan that continues frees its earlier ones for others. A user that abandons
+ * many scans displaces its own, since no user may take all of a shared table (rule P7). A number that was displaced,
+ * or is from before a restart, is unknown.
  */
 #ifndef BACKEND_RESP_CURSOR_H
 #define BACKEND_RESP_CURSOR_H

@@ -1,5 +1,9 @@
 /*
- * resp_forecast.c - finds the keys of a request in its command's row, once a read has waited (resp_forecast.h).
+ * resp_forecast.c - names the keys that Redis requests are going to read, so that storage can prefetch them.
+ *
+ * Keys that are not in memory would wait for the disk one after the other. So once a read has had to wait, this file
+ * lists the further keys of the request, of its MULTI or of the pipeline. The table of commands says which arguments
+ * are keys. See resp_forecast.h.
  */
 #include "resp_forecast.h"
 

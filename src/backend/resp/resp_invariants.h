@@ -1,5 +1,8 @@
 /*
- * resp_invariants.h - what is true at the boundaries of a pipeline (README.md). Only a build with KV_DEBUG checks it.
+ * resp_invariants.h - assertions on a Redis client's state between requests, and after a batch of them.
+ *
+ * Requests can be suspended, forwarded and run again, and state that one leaves behind would harm the next request or
+ * another client. README.md describes the pipeline. Only a build with KV_DEBUG checks these.
  */
 #ifndef BACKEND_RESP_INVARIANTS_H
 #define BACKEND_RESP_INVARIANTS_H

@@ -1,5 +1,8 @@
 /*
- * resp_outage.c - decides whether a refusal becomes a closed connection (resp_outage.h). A backend.
+ * resp_outage.c - decides whether a refusal becomes a closed connection (resp_outage.h). Runs in a backend.
+ *
+ * During an outage, Redis libraries reconnect after a closed connection, but hand an error to their program, and many
+ * workers then exit. So closing is kinder to some clients. The setting redis_outage says to which.
  */
 #include "resp_outage.h"
 

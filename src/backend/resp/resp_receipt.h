@@ -1,5 +1,8 @@
 /*
- * resp_receipt.h - a request can be repeated although it has no note (backend/notes.h).
+ * resp_receipt.h - makes a write safe to repeat after a lost answer, by storing that answer under a key.
+ *
+ * Most forwarded writes can be looked up in the log, by a *note* with their request id (backend/notes.h). Receipts
+ * are for the requests that have no note.
  *
  * That is so for the pops that a relay forwards, or any node below feature level 8, for the batches of kvctl's import,
  * and for the messages that a transaction sends to other shards.

@@ -1,5 +1,9 @@
 /*
- * resp_roster.c - the cards of clients.
+ * resp_roster.c - publishes the state of each Redis connection in shared memory (resp_roster.h).
+ *
+ * Commands such as CLIENT LIST and INFO report on connections that other processes serve. So each connection keeps a
+ * *card*, with its database, subscriptions and the like, in its row of the shared table of connections (its *seat*).
+ * This file also keeps each process's hits and misses, and the Lua functions that have been running for long.
  */
 #include "resp_roster.h"
 

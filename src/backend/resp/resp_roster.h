@@ -1,7 +1,9 @@
 /*
- * resp_roster.h - what only a Redis connection has, besides its Activity (backend/activity.h). Shared memory.
+ * resp_roster.h - the state of Redis connections that other processes can see. Shared memory.
  *
- * This *card* is a part of the row of its seat (backend/seat_row.h).
+ * Commands such as CLIENT LIST report on connections that other processes serve. What all protocols have is in an
+ * Activity (backend/activity.h). What only Redis has, such as the database and the subscriptions, is in a *card*.
+ * Both are parts of the connection's row in the shared table of connections (backend/seat_row.h).
  */
 #ifndef BACKEND_RESP_ROSTER_H
 #define BACKEND_RESP_ROSTER_H

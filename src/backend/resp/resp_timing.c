@@ -1,5 +1,8 @@
 /*
- * resp_timing.c - describes Redis commands without their values, and gives each its time. A backend.
+ * resp_timing.c - times and describes Redis commands for the slow log, MONITOR and the statistics. Runs in a backend.
+ *
+ * Other users may read the slow log. So a description has the command, its first key and a script's digest, but no
+ * values.
  */
 #include "resp_timing.h"
 

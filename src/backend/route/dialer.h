@@ -1,5 +1,8 @@
 /*
- * dialer.h - gives a socket for each address of another node in turn. Nothing here waits.
+ * dialer.h - resolves another node's name and connects to it, without blocking.
+ *
+ * A process that serves many clients or calls cannot wait for the name service or for connect(). The caller polls
+ * until the name is resolved, and then takes a connecting socket for each of its addresses in turn, until one works.
  */
 #ifndef BACKEND_ROUTE_DIALER_H
 #define BACKEND_ROUTE_DIALER_H

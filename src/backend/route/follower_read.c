@@ -1,7 +1,10 @@
 /*
  * follower_read.c - decides whether a follower serves a read, and waits until it may (backend/follower_read.h).
  *
- * A pool backend decides. A borrowed backend only uses the grant that has come with its frame.
+ * A follower may lag. So a linearizable read waits until the follower has applied the log up to the leader's
+ * position, and is forwarded where that fails. The pool backend that has the connection decides. If it hands the read
+ * to a worker process (a borrowed backend), it sends its decision along as a ReadGrant, and the worker only uses
+ * that.
  */
 #include "backend/follower_read.h"
 

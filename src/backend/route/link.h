@@ -1,7 +1,12 @@
 /*
- * link.h - a link carries the requests of many pooled clients to one other process. Answers come in any order.
+ * link.h - a *link* is a connection that carries the requests of many clients to one other process.
  *
- * An *exchange* is one frame of one client, with its answers. It waits in the queue of its place until that has a link.
+ * A pool backend serves many clients, and a connection to the leader for each would cost too much. So they share
+ * links to each destination (*place*): the leader, another shard, or a local worker process. Answers come in any
+ * order.
+ *
+ * An *exchange* is one message (*frame*) with requests of one client, and its answers. It waits in the queue of its
+ * place until that has a link.
  */
 #ifndef BACKEND_ROUTE_LINK_H
 #define BACKEND_ROUTE_LINK_H

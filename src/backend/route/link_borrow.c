@@ -1,5 +1,9 @@
 /*
- * link_borrow.c - borrows backends for the requests that may sleep or take long (link.h). A pool backend.
+ * link_borrow.c - finds worker processes for the requests that may sleep or take long (link.h). Runs in a pool
+ * backend.
+ *
+ * Such a request would stall all clients of the pool backend's event loop. So the pool backend *borrows* an ordinary
+ * backend, and sends it the request as a message (a *frame*) on a local socket.
  *
  * A borrowed backend runs one frame at a time, of any client, and is given back when it has been idle for a while.
  * A burst of short requests shares a few of them. A backend with a long request does not count among those few.

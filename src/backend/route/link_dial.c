@@ -1,8 +1,10 @@
 /*
- * link_dial.c - opens a link to another node, step by step and without a wait (link.h). A pool backend.
+ * link_dial.c - opens the connection to another node that a pool backend's clients share, a *link* (link.h).
  *
- * A node that answers, but does not accept the link, gets LINK_DECLINED. A relay then reaches an older release, or
- * tells the client what is wrong with the secret or the settings.
+ * The event loop must not block, so the name lookup, the connection and the handshake advance step by step.
+ *
+ * A node that answers, but does not accept the link, gets LINK_DECLINED. Requests then use a relay, a connection for
+ * one client. That reaches an older release, or tells the client what is wrong with the secret or the settings.
  */
 #include "link.h"
 
@@ -12,8 +14,8 @@
 #include "relay_internal.h"
 
 #define CONNECT_NS (1000 * MS_NS) /* for each address */
-#define STEP_NS                                                                                              \
-	(10000 * MS_NS)  /* for the name service, and for each answer of a node that may be very busy */
+/* For the name service, and for each answer of a node that may be very busy. */
+#define STEP_NS (10000 * MS_NS)
 #define WHO_BYTES 24 /* the cluster's id and the node's incarnation */
 
 static void

@@ -1,5 +1,8 @@
 /*
- * link_places.c - keeps one link to the leader, and one to each other shard that is needed (link.h). A pool backend.
+ * link_places.c - keeps a pool backend connected to the leader, and to each other shard that it needs (link.h).
+ *
+ * Each such destination is a *place*, and the node behind it changes with elections and failures. The clients share
+ * one connection to each place, a *link*. An *exchange* is one client's requests on it, with their answers.
  *
  * Nobody here knows who leads another shard, so its nodes are tried in turn. A link that is replaced stays until its
  * exchanges have ended. Large requests have a second link to each place, so that small ones do not wait for them.
@@ -225,8 +228,8 @@ review_link(Place *p, NodeLink *l, uint64_t now_ns)
 		p->current = NULL;
 	if (l->stage <= LINK_READY && is_needed(p, l))
 		return;
-	node_link_send(
-		l); /* a proxy that still delivers its requests then also delivers that they were cancelled */
+	/* A proxy that still delivers its requests then also delivers that they were cancelled. */
+	node_link_send(l);
 	node_link_free(l);
 }
 

@@ -1,6 +1,8 @@
 /*
- * link_position.h - what a follower's reads exchange with the leader on the link: questions for its position, and
- * reports of the keys that they have used.
+ * link_position.h - what a follower exchanges with its leader in order to serve reads itself.
+ *
+ * It asks for the leader's log position, which it has to apply before a linearizable read. And it reports the keys
+ * that were read, so that the leader does not evict them as unused. Both travel on the pool backend's link (link.h).
  */
 #ifndef BACKEND_ROUTE_LINK_POSITION_H
 #define BACKEND_ROUTE_LINK_POSITION_H

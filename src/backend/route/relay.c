@@ -41,8 +41,8 @@
 #define RECEIVE_BYTES 65536
 #define LOOK_MS 500 /* who waits looks so often whether the other node still leads */
 #define PROBE_LOOK_MS 50
-#define PATIENCE_MS                                                                                          \
-	2000 /* with a node of another shard that says nothing while others of it could; then twice that */
+/* How long to wait for a silent node of another shard while its other nodes could answer; then twice that. */
+#define PATIENCE_MS 2000
 
 /* ---- the connection ------------------------------------------------------- */
 

@@ -1,5 +1,9 @@
 /*
- * relay_cutoff.c - a node tells the other one when it will give up the requests that it forwards (rule G8).
+ * relay_cutoff.c - tells another node the deadline of the requests that are forwarded to it.
+ *
+ * A write that was given up may still wait in a socket or a proxy, and must not overwrite a newer one later
+ * (rule G8). So the sender names a *cutoff*, a time on the other node's clock after which that node refuses the
+ * write.
  *
  * The other end is ipc/cutoff.h. An answer with that end's clock takes time to come, so the clock seems to have begun
  * later than it did. A cutoff may therefore be too early, and never too late. The refusal that follows has done

@@ -1,5 +1,8 @@
 /*
- * relay_login.c - a node that passes requests on tells the other one for whom: the other one judges them.
+ * relay_login.c - tells another node for which user requests are forwarded, so that it can check the permissions.
+ *
+ * The connection (a *relay*) belongs to a node, but a client must gain no permission by being forwarded. So this node
+ * proves that it knows the cluster's secret, and names the client.
  *
  * It does so where the cluster has users, or the other node asks for a login. Without a secret nothing can be proved.
  * Then the other node takes this one for an anonymous client, and only narrows its permissions to the named user's.

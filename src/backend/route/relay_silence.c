@@ -1,7 +1,10 @@
 /*
- * relay_silence.c - asks for signs of life while a relay waits for an answer (rule O9). A backend.
+ * relay_silence.c - checks that another node is alive while a forwarded request waits for its answer. Runs in a
+ * backend.
  *
- * The backend at the other end reads nothing while it works, so a probe asks its node on another connection.
+ * A slow request and a frozen node look the same on the connection (the *relay*). A request gets the time for slow
+ * work only while its node shows signs of life (rule O9). The backend at the other end reads nothing while it works,
+ * so a probe asks its node on another connection.
  */
 #include <stdlib.h>
 

@@ -1,8 +1,9 @@
 /*
- * route_questions.c - asks several shards at the same time (backend/route_questions.h). A backend.
+ * route_questions.c - asks several shards at the same time (backend/route_questions.h). Runs in a backend.
  *
- * Each question of a pooled client has a Router of its own, and so its own exchange and its own tries. The client keeps
- * its closed questions, so that the other nodes meet the same ids again.
+ * A command that needs all shards should not wait for them one after the other. A *question* is the subrequest for
+ * one shard. In a pool backend each question has a Router of its own, so it is sent and retried independently. The
+ * client keeps its closed questions, so that the other nodes meet the same ids again.
  */
 #include "backend/route_questions.h"
 

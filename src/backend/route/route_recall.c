@@ -1,8 +1,10 @@
 /*
- * route_recall.c - a frame with writes was lost, so its node asks the leader what became of it. A pool backend.
+ * route_recall.c - asks the leader what became of forwarded writes whose answers were lost. Runs in a pool backend.
  *
- * The exchange leaves again as a *recall*, until a leader answers or the time is over. A recall ends as if the first
- * frame had been answered up to some request, and refused from there on. So the rest is routed again in the usual way.
+ * Repeating the writes might do them twice, and an error would leave the client in doubt. So their message (*frame*)
+ * is sent again as a *recall*, which the leader answers from its log (backend/notes.h). That is repeated until a
+ * leader answers or the time is over. A recall ends as if the first frame had been answered up to some request, and
+ * refused from there on. So the rest is routed again in the usual way.
  */
 #include "backend/counters.h"
 #include "backend/park.h"

@@ -1,7 +1,9 @@
 /*
- * silence.c - decides what a node's silence means (silence.h). A backend.
+ * silence.c - decides what to do about forwarded requests whose node has stopped answering (silence.h).
  *
- * Raft tells whether a node of this shard has a successor. In another shard, the other nodes are asked.
+ * The node may be dead or only busy, and giving up a write leaves its outcome unknown. So writes are given up early
+ * only if another node leads in its place. In this shard, Raft tells that. In another shard, the other nodes are
+ * asked. Runs in a backend.
  */
 #include "silence.h"
 

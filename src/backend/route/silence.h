@@ -1,8 +1,10 @@
 /*
- * silence.h - the rule for a node that was asked for a sign of life, and has given none (rule O9).
+ * silence.h - what to do about forwarded requests whose node gives no sign of life.
  *
- * Links and relays both follow it. Each step costs more than the one before if the node is only busy, and so needs
- * more evidence.
+ * The node may be dead or only busy. Waiting prolongs an outage, but giving up a write leaves its outcome unknown. So
+ * the reaction has steps. Each costs more than the one before if the node is only busy, and so needs more evidence. A
+ * write is given up early only when another node leads in that one's place (rule O9). Shared connections (links) and
+ * those of one client (relays) both follow this.
  */
 #ifndef BACKEND_ROUTE_SILENCE_H
 #define BACKEND_ROUTE_SILENCE_H

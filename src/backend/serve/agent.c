@@ -1,5 +1,9 @@
 /*
- * agent.c - the member of a client without a connection (backend/agent.h). A pool backend.
+ * agent.c - runs background tasks in the event loop of a pool backend (backend/agent.h).
+ *
+ * An *agent* is a Client without a connection, which asks other nodes on behalf of many real clients. The loop
+ * schedules it like a connection (member.h). It lives as long as its function *parks*, that is, returns in order to
+ * wait for an event. It is freed when the function returns without parking.
  */
 #include "backend/agent.h"
 

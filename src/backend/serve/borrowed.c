@@ -1,8 +1,14 @@
 /*
- * borrowed.c - a backend runs frames for the clients of a pool backend, one after the other. It may sleep.
+ * borrowed.c - the main loop of a worker process that runs slow requests for a pool backend.
  *
- * The link is the linked client's socket. So a request notices that its client has gone as it does in any backend: the
- * pool backend then closes the link. Each client of the pool gets a new Client here, and only relays are used again.
+ * A pool backend serves many connections in one event loop, so a request that blocks or takes long would stall them
+ * all. It *borrows* an ordinary backend for such requests, and sends them over a local socket, the *link*. Each
+ * message, a *frame*, has requests of one client and that client's identity. This file runs one frame at a time, and
+ * may sleep.
+ *
+ * The link takes the place of the client's socket, and the pool backend closes it when the client has gone. So a
+ * request notices a disconnection as in any backend. Each client of the pool gets a new Client here. Only the
+ * connections to other nodes (relays) are reused.
  */
 #include "backend/ops.h"
 #include "backend/route.h"

@@ -1,5 +1,9 @@
 /*
- * connection.h - a member of a pool backend that has a socket.
+ * connection.h - a client's socket in the event loop of a pool backend.
+ *
+ * A pool backend serves many connections and must not block on any. So each is a state machine, from its first bytes
+ * through the TLS handshake to its close, and keeps the answers that its socket has not taken yet. The loop schedules
+ * it as a PoolMember (member.h).
  */
 #ifndef BACKEND_CONNECTION_H
 #define BACKEND_CONNECTION_H

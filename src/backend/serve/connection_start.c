@@ -119,8 +119,8 @@ connection_start(Connection *n)
 		link_append(&handshakes, &n->handshake);
 	}
 	if (child_stop || child_retire)
-		net_reset_on_close(
-			n->source.fd); /* as for a refusal: libraries take an end inside TLS for an attack */
+		/* As for a refusal: libraries take an end inside TLS for an attack. */
+		net_reset_on_close(n->source.fd);
 	if (st != ST_OK || child_stop || child_retire || connection_check_time(n) != ST_OK)
 		connection_close(n);
 	return false;

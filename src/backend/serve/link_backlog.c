@@ -1,5 +1,9 @@
 /*
- * link_backlog.c - the order in which large answers leave on a link (link_backlog.h). A pool backend.
+ * link_backlog.c - keeps large answers from delaying small ones between two nodes (link_backlog.h). Runs in a pool
+ * backend.
+ *
+ * Many clients of another node share one connection, a *link*, so one large answer would block all that follow it.
+ * Large answers therefore wait here until the link has room, and their clients get equal shares of the bytes.
  */
 #include "link_backlog.h"
 

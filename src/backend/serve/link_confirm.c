@@ -1,5 +1,9 @@
 /*
- * link_confirm.c - answers a follower's questions for the leader's position (link_confirm.h). A pool backend.
+ * link_confirm.c - tells a follower how much log it has to apply before it serves a read (link_confirm.h).
+ *
+ * A follower may lag, so before linearizable reads it sends a *question* for the leader's position on its connection,
+ * the *link*. A pool backend of the leader answers at once under its read lease, or else when a majority has
+ * confirmed that it still leads.
  *
  * A question reads no key and has no user, so it needs no linked client. The leader does not wait until it has applied
  * the position: the follower waits for that in its own store.

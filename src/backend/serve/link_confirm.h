@@ -1,5 +1,9 @@
 /*
- * link_confirm.h - a leader tells a follower's link what its reads have to see (rule R7).
+ * link_confirm.h - the leader's side of linearizable reads at followers (Raft's ReadIndex).
+ *
+ * A follower may lag. So it sends a *question* for the leader's log position on its connection, the *link*, and reads
+ * only when it has applied that much (rule R7). The leader has to be sure that it still leads before it answers: by
+ * its read lease, or by a *round* of messages that a majority confirms.
  */
 #ifndef BACKEND_SERVE_LINK_CONFIRM_H
 #define BACKEND_SERVE_LINK_CONFIRM_H

@@ -1,9 +1,10 @@
 /*
- * link_server.c - the receiving end of another node's link. A pool backend.
+ * link_server.c - runs the requests that another node forwards for its clients. Runs in a pool backend.
  *
- * The link is a connection with a protocol of its own. Each id on it gets a linked client, which is a member as any
- * other. All frames that have come are read before any of those runs, so a request that was cancelled in time
- * never does.
+ * Those clients share one connection, a *link*, with a protocol of its own. Each message (*frame*) has the id of its
+ * client. So that one waiting request does not block the others, each id gets a stand-in Client here, a *linked*
+ * client, which the loop schedules like any other (member.h). All frames that have come are read before any of those
+ * clients runs, so a request that was cancelled in time never does.
  */
 #include <stdlib.h>
 

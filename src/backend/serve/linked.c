@@ -1,5 +1,8 @@
 /*
- * linked.c - a frame becomes the input of a client, and its output becomes frames (linked.h).
+ * linked.c - feeds forwarded requests to a stand-in client, and packs its answers (linked.h).
+ *
+ * A pool backend sends requests to another process as messages, *frames*. The protocols only know a Client with an
+ * input and an output buffer. So a frame becomes the input of a *linked* client, and its output becomes frames again.
  */
 #include "linked.h"
 

@@ -1,5 +1,9 @@
 /*
- * member.c - which clients of a pool backend run, and what the others wait for (member.h).
+ * member.c - the scheduler of a pool backend (member.h).
+ *
+ * One process serves many clients, its *members*, and none may block or starve the others. This file keeps the queue
+ * of those that are ready, the list of those that wait for the log, and a heap of timers. It runs the ready ones for
+ * a bounded time in each iteration of the loop.
  */
 #include "member.h"
 

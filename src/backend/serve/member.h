@@ -1,5 +1,9 @@
 /*
- * member.h - a client of a pool backend, as its loop sees it.
+ * member.h - the scheduler of a pool backend, which serves many clients in one event loop.
+ *
+ * No client may block or starve the others. So each runs for a slice of time, and a request that has to wait returns
+ * (it *parks*, backend/park.h). A PoolMember is the scheduler's entry for one client: it is ready, or waits for the
+ * log, a timer or another event.
  */
 #ifndef BACKEND_MEMBER_H
 #define BACKEND_MEMBER_H

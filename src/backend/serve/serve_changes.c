@@ -1,5 +1,9 @@
 /*
- * serve_changes.c - passes the notifier's hits to the loop (serve_changes.h). A pool backend.
+ * serve_changes.c - wakes the clients of a pool backend whose awaited keys have changed (serve_changes.h).
+ *
+ * The notifier process follows the log, and flags the waiters that a record may concern. It can wake only a process,
+ * and a pool backend has many clients. So the event loop calls this file to make the flagged ones ready. All waiting
+ * clients are woken when the node's role changes, or when it is cut off from its leader.
  */
 #include "serve_changes.h"
 

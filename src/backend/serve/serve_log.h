@@ -1,5 +1,8 @@
 /*
- * serve_log.h - a pool backend moves the log forward for its parked clients.
+ * serve_log.h - has the log synced and applied for the waiting clients of a pool backend.
+ *
+ * A client with a process of its own drives its commit while it waits. A client of a pool backend is suspended
+ * instead (it *parks*, backend/park.h), so the event loop does that once for all of them.
  */
 #ifndef BACKEND_SERVE_LOG_H
 #define BACKEND_SERVE_LOG_H

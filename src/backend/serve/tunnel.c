@@ -1,8 +1,10 @@
 /*
- * tunnel.c - copies the bytes of a connection that needs a backend of its own, but has been read already.
+ * tunnel.c - a pool backend acts as a TLS proxy for a connection that needs a process of its own.
  *
- * TLS cannot move between processes. So a client that speaks the binary protocol or gRPC without ALPN keeps its socket
- * here. The backend has the client's seat and its timeouts.
+ * The binary protocol and gRPC are served by a backend for each connection. Without ALPN, the protocol shows only
+ * after the handshake, and a TLS session cannot move between processes. So the socket stays here, and this file
+ * copies the plain bytes to and from that backend. The backend has the client's timeouts, and its entry in the table
+ * of connections (its seat).
  */
 #include <stdlib.h>
 

@@ -1,4 +1,9 @@
-/* awake.c - waiting a moment for the next request without going to sleep; see awake.h. Runs in backends. */
+/*
+ * awake.c - spins briefly for a client's next request instead of going to sleep. Runs in backends.
+ *
+ * A fast client sends its next request sooner than a process can sleep and be woken. With a slower client, spinning
+ * only wastes CPU time. So each connection learns whether spinning pays; backend/awake.h has the policy.
+ */
 #include <sched.h>
 #include <stdbool.h>
 

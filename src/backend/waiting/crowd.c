@@ -1,4 +1,11 @@
-/* crowd.c - throughput scheduling while many clients are active; see crowd.h. Runs in backends; no locks. */
+/*
+ * crowd.c - switches a backend to batch scheduling (SCHED_BATCH) while many clients are busy.
+ *
+ * Batch scheduling saves context switches when there are many busy clients, a *crowd*, but it adds latency when there
+ * are few. So each backend adds its number of receives to a shared counter once in CROWD_SAMPLE_NS, and counts that
+ * as one sample. The growth of the two counters tells how busy the other backends are, and how many of them are
+ * active. Both have to be high. crowd.h has the measurements. Runs in backends, without locks.
+ */
 #include "crowd.h"
 
 #include "common/process_local.h"

@@ -33,8 +33,8 @@
 #include "backend/pool_shared.h"
 
 #define FIRST_BYTES_MS 20
-#define STREAM_GAP_NS                                                                                        \
-	UINT64_C(1000000)       /* clients of the pool that follow each other so closely are a stream, ... */
+/* Clients of the pool that follow each other so closely are a stream, ... */
+#define STREAM_GAP_NS UINT64_C(1000000)
 #define STREAM_CLIENTS 16   /* ... in which it waits for the first bytes of only one in so many */
 #define POOL_NAP_US 5000    /* while the queue of the pool is full, ... */
 #define POOL_NAPS 2000      /* ... and then the spare serves the client itself */

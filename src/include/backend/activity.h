@@ -1,8 +1,9 @@
 /*
  * activity.h - who is connected, and what each connection does. Shared memory, for all protocols.
  *
- * An Activity is a part of the row of its seat (backend/seat_row.h). Names of commands are static strings, which have
- * the same address in all processes.
+ * Commands such as CLIENT LIST show connections that other processes serve. So each connection publishes an Activity
+ * in its entry of the shared table of connections, its *seat* (backend/seat_row.h). Names of commands are static
+ * strings, which have the same address in all processes.
  */
 #ifndef BACKEND_ACTIVITY_H
 #define BACKEND_ACTIVITY_H

@@ -1,5 +1,9 @@
 /*
- * agent.h - an agent is a client of a pool backend that has no connection, and asks other nodes on behalf of many.
+ * agent.h - background tasks in the event loop of a pool backend.
+ *
+ * Some requests to other nodes serve many clients at once, such as fetching another shard's events for all
+ * subscribers. They must not depend on any one connection, but only a Client can send a request and wait for its
+ * answer. An *agent* is a Client without a connection, for which the loop calls a function.
  */
 #ifndef BACKEND_AGENT_H
 #define BACKEND_AGENT_H

@@ -103,8 +103,8 @@ typedef struct CallMethod {
 	const char *path;      /* "/etcdserverpb.KV/Range" */
 	const char *http_path; /* after "/v3/": "kv/range". NULL: the gateway does not have it */
 	CallKind kind;
-	bool
-		repeatable; /* it does no harm when it is done twice, so it is sent again if a leader gave no answer */
+	/* It does no harm when it is done twice, so it is sent again if a leader gave no answer. */
+	bool repeatable;
 	bool any_shards; /* it is served also where there are several shards, or keys are hashed */
 	bool waits;      /* on purpose, so the time at the leader does not make a forwarded call slow */
 	size_t state_size;

@@ -250,14 +250,14 @@ struct Client {
 	bool put_back;  /* the present request has done nothing, and needs a borrowed backend */
 	bool is_quick;  /* no request of this batch so far can take long. A protocol need not tell */
 	bool congested; /* many of its answers wait to be sent */
-	bool
-		input_ended; /* the pool knows that it sends no more. It may have gone, or still wait for its answers */
+	/* The pool knows that it sends no more. It may have gone, or still wait for its answers. */
+	bool input_ended;
 	bool lingers; /* it may still be sending when the pool closes it, so its input is dropped for a moment */
-	bool
-		needs_tunnel; /* from Client.in_at on, a backend of its own has to serve it. No answer may be pending */
+	/* From Client.in_at on, a backend of its own has to serve it. No answer may be pending. */
+	bool needs_tunnel;
 	Status refused; /* of a linked client: why its input was cut short. The other end tries the rest again */
-	size_t
-		answered_in; /* the same, before client_send(): `out` ends the answers to so much of `in`; 0: not known */
+	/* Of a linked client, before client_send(): `out` ends the answers to so much of `in`; 0: not known. */
+	size_t answered_in;
 	Park park;
 	unsigned woken;            /* WOKEN_* of storage/wait.h: what has happened since it last ran */
 	uint64_t slice_ends_ns;    /* a pooled client yields after this */
@@ -290,8 +290,8 @@ struct Client {
 	const struct Watch *listed_watch; /* the list of watchers shows it; NULL: the next one that is read */
 
 	struct Txn *txn; /* whose body runs, NULL: none. Ranges are read as it sees them (backend/txn.h) */
-	struct RangeCheck
-		*walked; /* walks note their ranges here, for the write that follows; NULL: they do not */
+	/* Walks note their ranges here, for the write that follows; NULL: they do not. */
+	struct RangeCheck *walked;
 
 	/* The read that is open: op_read.c */
 	bool reading;      /* inside kvstore_begin_read() */

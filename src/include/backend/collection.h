@@ -1,6 +1,10 @@
 /*
  * collection.h - opens the collection under a key, for any protocol.
  *
+ * A collection is a hash, list, set, sorted set or stream. It is stored as a *head* under its key and further
+ * entries, its *parts*, so that a change need not rewrite all of it. To *stage* parts is to log them before their
+ * head.
+ *
  * In the body of a transaction (Client.txn) a collection can be read and changed. Elsewhere it can only be read, at
  * the snapshot of the read that is open. Keys are internal, and are copied. Permissions and shard are checked for the
  * key, and its parts follow it. Commands of the Redis protocol use resp_collection.h instead.

@@ -1,5 +1,8 @@
 /*
- * events.h - the sockets that a pool backend waits for, and streams of bytes on them that never wait.
+ * events.h - non-blocking I/O for the event loop of a pool backend.
+ *
+ * A pool backend serves many connections in one process, so it must never block on one socket. An EventSource
+ * registers a callback for a socket that becomes ready. A ByteQueue keeps bytes until they can be sent or used.
  */
 #ifndef BACKEND_EVENTS_H
 #define BACKEND_EVENTS_H

@@ -1,5 +1,8 @@
 /*
- * findings.h - what the rules of common/checklist.h and map_findings() find at this node. A backend, outside of a read.
+ * findings.h - the problems and warnings of this node that an operator should know of.
+ *
+ * The checks are those of common/checklist.h, which kvctl doctor uses too, and of map_findings() for the map of
+ * shards. A backend runs them on this node's state, while no read is open.
  */
 #ifndef BACKEND_FINDINGS_H
 #define BACKEND_FINDINGS_H

@@ -1,5 +1,9 @@
 /*
- * follower_read.h - a follower answers a read from its own store instead of forwarding it (rules R7 to R9).
+ * follower_read.h - a follower answers a read from its own store instead of forwarding it, which relieves the leader.
+ *
+ * To stay linearizable, the follower first applies the log up to a position that it has asked the leader for after
+ * the read came (rule R7). A read that may be stale waits only for its connection's own writes (rule R8). The keys
+ * that were read are reported to the leader, so that a cache does not evict them as unused (rule R9).
  *
  * A protocol calls follower_read_begin() for a read that would go to the leader. If follower_serves() is true then, it
  * runs the request here or in a borrowed backend, just as on a leader. A read that cannot be finished fails with

@@ -1,5 +1,9 @@
 /*
- * follower_state.h - what a client knows about its reads at a follower. backend/follower_read.h has the decisions.
+ * follower_state.h - the state that a Client keeps for reads that a follower answers from its own store.
+ *
+ * A follower may lag, so before a linearizable read it asks the leader for its log position, and waits until it has
+ * applied that much. One such *confirmation* covers the requests that arrived together. These types record how far it
+ * has come, or why a read is forwarded instead. backend/follower_read.h makes the decisions.
  */
 #ifndef BACKEND_FOLLOWER_STATE_H
 #define BACKEND_FOLLOWER_STATE_H

@@ -1,5 +1,8 @@
 /*
- * forecast.h - the keys of a client's request, as the items of a Forecast (storage/prefetch.h).
+ * forecast.h - adds the keys that a request is going to read to a prefetch.
+ *
+ * A request with many keys that are not in memory would wait for the disk once for each. So a protocol names the keys
+ * in advance, as the items of a Forecast (storage/prefetch.h), and their blocks are read in parallel.
  */
 #ifndef BACKEND_FORECAST_H
 #define BACKEND_FORECAST_H

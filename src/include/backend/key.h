@@ -99,8 +99,8 @@ typedef struct KeyRange {
 	bool noted;       /* the caller tells audit_keys.h of it */
 	bool some_slots;  /* of a range of several slots, only first_slot to last_slot */
 	uint16_t first_slot, last_slot;
-	Slice
-		from; /* where keys are hashed: the place to go on at, in reverse before it; empty: at the beginning */
+	/* Where keys are hashed: the place to go on at, in reverse before it; empty: at the beginning. */
+	Slice from;
 	bool after_from; /* behind it */
 } KeyRange;
 /* The place of an internal key, and the client's key at a place. */

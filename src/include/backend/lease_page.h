@@ -1,8 +1,9 @@
 /*
- * lease_page.h - the walks of backend/lease.h in pages that end only when the visitor stops them.
+ * lease_page.h - lists leases, or the keys on one lease, a page at a time.
  *
- * So the next page begins after the last item, and no client learns where a walk has paused. Both REQUIRE a read.
- * *more: the visitor has stopped the walk.
+ * The scans of backend/lease.h may pause before a page is full, and no client must learn where they have paused.
+ * These functions continue until the visitor stops them or nothing is left, so the next page simply begins after the
+ * last item. Both REQUIRE an open read. *more is set if the visitor has stopped the scan.
  */
 #ifndef BACKEND_LEASE_PAGE_H
 #define BACKEND_LEASE_PAGE_H

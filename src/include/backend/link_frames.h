@@ -1,5 +1,9 @@
 /*
- * link_frames.h - the frames of a link, between nodes and to borrowed backends (doc/dev/protocol-nodes.md). Pure.
+ * link_frames.h - the messages by which a pool backend has another process run its clients' requests. Pure.
+ *
+ * A *link* is one connection that many clients share. It leads to another node, or to a local worker process (a
+ * borrowed backend). So each message, a *frame*, has an id that matches answers to requests, and a request carries
+ * its client's identity and connection state. doc/dev/protocol-nodes.md has the format.
  */
 #ifndef BACKEND_LINK_FRAMES_H
 #define BACKEND_LINK_FRAMES_H
@@ -102,8 +106,8 @@ typedef enum AnswerEnd {
 
 typedef struct AnswerFrame {
 	AnswerEnd end;
-	uint32_t
-		done; /* all pieces so far answer so many bytes of requests. ANSWER_CONTINUES: 0 if that is unknown */
+	/* All pieces so far answer so many bytes of requests. ANSWER_CONTINUES: 0 if that is unknown. */
+	uint32_t done;
 	uint64_t told_version;
 	Slice context; /* in the last piece: as the requests have left it */
 	Slice answers;

@@ -1,7 +1,9 @@
 /*
- * links.h - what the loop of a pool backend has to do for its links to other nodes and to borrowed backends.
+ * links.h - the calls by which the event loop of a pool backend drives its outgoing connections.
  *
- * Requests use them through backend/route.h.
+ * A pool backend serves many clients, and must not block. A request that it cannot run itself leaves on a *link*: a
+ * shared connection to another node, or to a local worker process (a borrowed backend). Requests are queued through
+ * backend/route.h. The loop calls these functions to connect and to send what is queued.
  */
 #ifndef BACKEND_LINKS_H
 #define BACKEND_LINKS_H

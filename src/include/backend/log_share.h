@@ -1,5 +1,7 @@
 /*
- * log_share.h - each user's share of the lines that clients can cause in the server's log.
+ * log_share.h - a rate limit, for each user, on the lines that clients can cause in the server's log.
+ *
+ * Without it, one client could flood the log. A user's share is LOG_SHARE_LINES lines a minute.
  */
 #ifndef BACKEND_LOG_SHARE_H
 #define BACKEND_LOG_SHARE_H

@@ -1,12 +1,12 @@
 /*
- * login.h - how the client that runs proves who it is, in whatever protocol; and who may wait at the door.
+ * login.h - authentication for all protocols, and the limits on clients that have not logged in.
  *
- * Where a login is asked for, a client that has not logged in is a *stranger*: there may be few of them, they get
- * little memory, and have to be known within login_timeout. Who guesses passwords gets answers later and later. No user
- * is ever locked out: that would be a switch for strangers.
+ * Where a login is required, an unauthenticated client (a *stranger*) must not be able to use up the server. So only
+ * a few may be connected, they get little memory, and they have to log in within login_timeout. Wrong passwords are
+ * answered later and later. No user is ever locked out, because anybody could then disable an account by guessing.
  *
- * After OK of a login function, identity() is the user. LOGIN_FAILED comes with one text for all reasons.
- * A pooled client parks instead of sleeping (BUSY), and makes the same call again when its request runs again.
+ * After OK of a login function, identity() is the user. LOGIN_FAILED comes with one text for all reasons. A pooled
+ * client parks instead of sleeping (BUSY, backend/park.h), and makes the same call again when its request runs again.
  */
 #ifndef BACKEND_LOGIN_H
 #define BACKEND_LOGIN_H

@@ -345,8 +345,8 @@ void op_held_abandon(Client *c);
 typedef struct DeletedRange {
 	uint64_t version; /* 0: nothing was deleted, or ack is not QUORUM */
 	uint64_t deleted;
-	bool
-		more; /* go on with a step that begins at `next`, a client's key; it lives until the next operation */
+	/* Go on with a step that begins at `next`, a client's key; it lives until the next operation. */
+	bool more;
 	Slice next;
 } DeletedRange;
 KV_CHECK Status op_delete_range(Client *c, const KeyRange *range, uint32_t limit, const WriteOptions *o,

@@ -1,6 +1,9 @@
 /*
  * park.h - a request that cannot finish now returns, and runs again later (src/backend/serve/README.md).
  *
+ * A pool backend serves many clients (*pooled* clients) in one event loop. If one request slept, for example until
+ * the log is synced, all of them would wait. A request has no stack of its own to suspend, so it returns instead.
+ *
  * A request is *interrupted* in one of two ways. It then fails with BUSY, and its protocol drops what it has answered.
  *  - It *parks*: the loop runs it again from its bytes after the event that it waits for, or earlier. It has done
  *    nothing, or it keeps what it has done in its Client. It holds no read and no contention lock.

@@ -1,5 +1,9 @@
 /*
- * pending_run.h - op_write_commit() in two halves, for a backend that has several records under way.
+ * pending_run.h - asynchronous writes: op_write_commit() in two halves.
+ *
+ * op_write_commit() waits for its log record. A backend with many concurrent calls on one connection, as in etcd's
+ * API, cannot wait, and has several records under way. A PendingRun takes over a *run*, the write requests that share
+ * one record, and keeps it until the outcome is known:
  *
  *   op_write_begin(), op_write_add(), op_write_end() for each request, all with ACK_QUORUM
  *   pending_take(c, &p);

@@ -1,5 +1,9 @@
 /*
- * pool_shared.h - what pool backends and the other processes share: counts, and the queues that carry sockets.
+ * pool_shared.h - how pool backends and the other processes hand connections and work to each other.
+ *
+ * A pool backend serves many connections in an event loop. Other processes accept those connections, and ordinary
+ * backends are *borrowed* to run its slow requests. So sockets travel between processes, through the queues declared
+ * here. Counts in shared memory tell which pool backend has the fewest connections, and how many backends are free.
  */
 #ifndef BACKEND_POOL_SHARED_H
 #define BACKEND_POOL_SHARED_H

@@ -30,8 +30,8 @@ typedef struct RelayItem {
 	bool doubt; /* a write of which a copy has left and got no answer */
 	int timeout_ms;
 	bool no_grace; /* as in RouteRequest */
-	bool
-		slow; /* it may run for long, so it is given up even if its client has only stopped sending (rule P7) */
+	/* It may run for long, so it is given up even if its client has only stopped sending (rule P7). */
+	bool slow;
 	RelayState state;
 	size_t at, len;               /* its bytes in Relay.requests */
 	size_t answer_at, answer_len; /* and the answer's in Relay.answers, if it is DONE or REFUSED */
@@ -55,9 +55,9 @@ typedef struct RelayCutoff {
 typedef struct Relay {
 	bool open;
 	bool plain; /* the next connection does without encryption: the last one failed with it */
-	bool
-		unsupported; /* the other node takes no forwarded requests of this protocol: relay_note_unsupported() */
-	Conn conn;       /* to `address`, if open */
+	/* The other node takes no forwarded requests of this protocol: relay_note_unsupported(). */
+	bool unsupported;
+	Conn conn; /* to `address`, if open */
 	char address[MEMBERSHIP_ADDRESS_MAX + 1];
 	Buf items; /* RelayItem[] */
 	Buf requests, answers;
@@ -106,8 +106,8 @@ typedef struct RelayKind {
 	/* Append the request that ask() would send; answer() knows its answer by `ask_tag`. */
 	Status (*put_ask)(Buf *out, Slice payload);
 	uint64_t ask_tag;
-	bool
-		reads_keep_order; /* a read before a write that is lost is lost, too: a second try might show that write */
+	/* A read before a write that is lost is lost, too: a second try might show that write. */
+	bool reads_keep_order;
 } RelayKind;
 
 /*

@@ -1,8 +1,10 @@
 /*
- * request_time.h - the time of the requests that a client has sent together, its *batch*. client_run() fills it.
+ * request_time.h - measures the time of the requests that a client has sent together, its *batch*. client_run() fills
+ * it.
  *
- * The process has one stopwatch (ipc/stopwatch.h), from which the slow log and the statistics of commands take their
- * times. While a request is parked, its lap is kept here, and the wait is added to it when the request runs again.
+ * The slow log and the statistics of commands take their times from the one stopwatch of the process
+ * (ipc/stopwatch.h). But other clients use that stopwatch while a request is suspended (*parked*, backend/park.h). So
+ * the request's time so far, its *lap*, is kept here, and the wait is added to it when the request runs again.
  */
 #ifndef BACKEND_REQUEST_TIME_H
 #define BACKEND_REQUEST_TIME_H

@@ -1,12 +1,12 @@
 /*
- * rights.h - what the client that runs may do.
+ * rights.h - checks the permissions of the current client.
  *
- * What is stored of users is read when the identity or access_number() has changed, and kept. Operations on keys judge
- * by it themselves (backend/ops.h), so no protocol has to. What is no key is judged by the one table of commands.
+ * The stored permissions are cached, and read again when the identity or access_number() has changed. Operations on
+ * keys check them (backend/ops.h), so no protocol has to. Everything else is checked by the one table of commands.
  *
- * Reads are judged after the barrier that makes them linearizable, writes once all log of before the last election is
- * applied, and the log refuses what was judged before the newest change: so nothing is written with a right that was
- * taken away before the write began.
+ * Nothing may be written with a permission that was revoked before the write began. So writes are checked once all
+ * log from before the last election is applied, and the log refuses a write that was checked before the newest change
+ * of permissions. Reads are checked after the barrier that makes them linearizable.
  */
 #ifndef BACKEND_RIGHTS_H
 #define BACKEND_RIGHTS_H

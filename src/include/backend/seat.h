@@ -1,8 +1,9 @@
 /*
- * seat.h - a connection's place in shared memory.
+ * seat.h - the table of this node's connections, in shared memory. An entry is called a *seat*.
  *
- * A connection takes a seat when it comes, and the process that serves it holds the seat. A seat whose holder has died
- * counts as free.
+ * Any process has to be able to list connections, count them against limits, and ask one to close. The table of
+ * processes (*slots*) is not enough, because one process may serve many connections. A connection takes a seat when
+ * it comes, and the process that serves it is the seat's *holder*. A seat whose holder has died counts as free.
  */
 #ifndef BACKEND_SEAT_H
 #define BACKEND_SEAT_H

@@ -1,5 +1,7 @@
 /*
- * share.h - the users' shares of tables that have a fixed size (rule P7).
+ * share.h - accounts by which shared tables of a fixed size count what each user takes.
+ *
+ * No user may fill such a table and so make all others fail (rule P7). Each table sets its own limit for an account.
  */
 #ifndef BACKEND_SHARE_H
 #define BACKEND_SHARE_H

@@ -1,8 +1,9 @@
 /*
  * trace.h - the id by which a slow request is found in the slow logs of all nodes that have worked on it.
  *
- * The first node makes the id, and further nodes and retries keep it. Telling it on a relay costs a request. So a
- * client with relays keeps its id until an entry has used it, or for half a second.
+ * The first node makes the id, and further nodes and retries keep it. On a relay, a client's own connection to
+ * another node, sending a new id costs an extra request. So a client with relays keeps its id until an entry of the
+ * slow log has used it, or for half a second.
  */
 #ifndef BACKEND_TRACE_H
 #define BACKEND_TRACE_H

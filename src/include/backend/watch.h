@@ -32,10 +32,10 @@ typedef enum WatchShards {
 	 * page has FeedPage.moved and the cursor for the next shard, and the next call fails so.
 	 */
 	WATCH_WHOLE = FEED_WHOLE,
-	WATCH_PIECES =
-		FEED_PIECES, /* the client follows FeedPage.pieces from shard to shard (doc/dev/protocol.md) */
-	WATCH_OWN =
-		FEED_OWN /* the keys that this shard has at each moment; FeedPage.moved says that they are others now */
+	/* The client follows FeedPage.pieces from shard to shard (doc/dev/protocol.md). */
+	WATCH_PIECES = FEED_PIECES,
+	/* The keys that this shard has at each moment; FeedPage.moved says that they are others now. */
+	WATCH_OWN = FEED_OWN
 } WatchShards;
 
 /* When are permissions checked? In each case again before the first page after users have changed. */
@@ -50,12 +50,12 @@ typedef struct WatchOptions {
 	uint64_t cursor;           /* 0: what this node has applied now */
 	const CursorPiece *pieces; /* in place of `cursor`, with WATCH_PIECES; they are copied */
 	uint32_t npieces;
-	size_t
-		page_bytes; /* of keys and values, about; 0: PROTO_PAGE_DEFAULT. A larger event is a page's only one */
+	/* About so many bytes of keys and values; 0: PROTO_PAGE_DEFAULT. A larger event is a page's only one. */
+	size_t page_bytes;
 	WatchShards shards;
 	WatchRights rights;
-	bool
-		future; /* a leader waits for a cursor that it has not reached, as a follower does. Else BAD_REQUEST */
+	/* A leader waits for a cursor that it has not reached, as a follower does. Else BAD_REQUEST. */
+	bool future;
 	uint64_t needed; /* as in FeedOptions */
 } WatchOptions;
 

@@ -1,8 +1,12 @@
 /*
- * work.h - the command that a backend is running: when it has to end, and how much memory it holds (rules P7, P8).
+ * work.h - cancellation, deadlines and memory limits for the command that a backend is running.
  *
- * A command that can run for long stands between work_begin() and work_end(), and its loops call work_go_on(). Outside
- * of these two, work_go_on() only renews the read.
+ * A command has to stop soon after CLIENT KILL, a disconnection or its deadline, and no user may take all memory
+ * (rule P7) or hold up the writes of all others (rule P8). Nothing interrupts a command from outside, so it has to
+ * ask.
+ *
+ * A command that can run for long stands between work_begin() and work_end(), and its loops call work_go_on().
+ * Outside of these two, work_go_on() only renews the read, so that storage can free old memtables and files.
  */
 #ifndef BACKEND_WORK_H
 #define BACKEND_WORK_H

@@ -1,8 +1,11 @@
 /*
- * resp_block_line.c - the interests of a blocked client, and its place among the waiters for a key. A backend.
+ * resp_block_line.c - queues a client that blocks in BLPOP or its like among the waiters for its keys. Runs in a
+ * backend.
  *
- * A change wakes only the first waiter. At a follower, that one would keep the others waiting until its pop is
- * committed. So each waiter *claims* an element of the local copy, and wakes the next one if more are left (rule B4).
+ * The client registers an *interest* in each key, so that a change wakes it (storage/wait.h). To avoid a thundering
+ * herd, a change wakes only the first waiter of a key's queue (its *line*). At a follower, that one would keep the
+ * others waiting until its pop is committed. So each waiter *claims* an element of the local copy, and wakes the next
+ * one if more are left (rule B4).
  */
 #include "backend/sleep.h"
 #include "common/hash.h"

@@ -25,10 +25,10 @@ typedef enum BlockStep {
 
 /* resp_block_span.c */
 typedef struct BlockSpan {
-	RespRequest
-		whole;  /* the client's command, while RespBlock.inner has only some keys; n 0: it does not span */
-	Buf words;  /* Slice[] of `whole` */
-	Buf shards; /* uint16_t[]: which one was asked for each key */
+	/* The client's command, while RespBlock.inner has only some keys; n 0: it does not span. */
+	RespRequest whole;
+	Buf words;       /* Slice[] of `whole` */
+	Buf shards;      /* uint16_t[]: which one was asked for each key */
 	char count[24];  /* of the keys of RespBlock.inner */
 	bool asks;       /* questions are open */
 	bool waits;      /* no key had an element, so the shards wait for one */

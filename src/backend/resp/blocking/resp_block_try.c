@@ -1,7 +1,9 @@
 /*
- * resp_block_try.c - one try of a blocked client, here or at another node, until its answer is known. A backend.
+ * resp_block_try.c - runs one attempt of a blocking command, here or at another node. Runs in a backend.
  *
- * The answer gathers in RespBlock.answer, because the client must not see one that says to wait.
+ * A client in BLPOP or its like waits on its own node, but only the leader can take an element. So after each change
+ * the command runs there once without blocking, which is a *try* (resp_block.h). This file follows a try until its
+ * answer is known. The answer gathers in RespBlock.answer, because the client must not see one that says to wait.
  */
 #include <stdio.h>
 

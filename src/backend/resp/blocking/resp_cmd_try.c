@@ -1,5 +1,10 @@
 /*
- * resp_cmd_try.c - the leader's side of blocking commands (resp_block.h): KVD TRY, RECALL and AWAIT. A backend.
+ * resp_cmd_try.c - the leader's side of blocking commands (resp_block.h): KVD TRY, RECALL and AWAIT. Runs in a
+ * backend.
+ *
+ * A client in BLPOP or its like waits on its own node, but only the leader can take an element. So that node sends
+ * internal commands. TRY runs the command once without blocking. RECALL asks what a try has done whose answer was
+ * lost. AWAIT waits for a key on behalf of a node of another shard, which cannot watch it.
  *
  * A try that finds nothing answers "+WAIT timeout keys in_line last_words", which the client never sees.
  */

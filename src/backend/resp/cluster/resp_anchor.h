@@ -1,5 +1,8 @@
 /*
- * resp_anchor.h - the *anchor* of a transaction or a script is its first key. It runs in that key's shard.
+ * resp_anchor.h - finds the one shard in which a MULTI or a script has to run.
+ *
+ * A transaction is atomic only within one shard. Its first key, the *anchor*, chooses that shard. Each further key is
+ * compared with the anchor, and one that lies elsewhere is refused with CROSS_SHARD.
  */
 #ifndef BACKEND_RESP_ANCHOR_H
 #define BACKEND_RESP_ANCHOR_H

@@ -1,5 +1,8 @@
 /*
- * resp_cmd_batch.c - KVD BATCH: one shard's share of split commands (resp_split.h), as one transaction. A backend.
+ * resp_cmd_batch.c - KVD BATCH, an internal command: runs several commands as one transaction. Runs in a backend.
+ *
+ * The keys of an MSET, a MULTI or a pipeline may lie in several shards. The client's node then splits the commands
+ * (resp_split.h), and sends each shard its share in one request. Each command follows the count of its words:
  *
  *   KVD BATCH ALL|SOME count word ... [count word ...]
  *

@@ -1,5 +1,8 @@
 /*
- * resp_cmd_part.c - KVD PART: a shard's part of a command that spans the shards (resp_part.h). A backend.
+ * resp_cmd_part.c - KVD PART, an internal command: runs a command on this shard's keys only. Runs in a backend.
+ *
+ * Commands such as MGET, KEYS and SCAN need keys of several shards. The client's node sends each shard a subrequest,
+ * a *part*, and merges the answers. This file is the receiving end; resp_part.h has the format.
  */
 #include "resp_part.h"
 

@@ -1,5 +1,9 @@
 /*
- * resp_context.c - the state of a Redis connection that travels with its requests on a link (backend/pool.h).
+ * resp_context.c - encodes the state of a Redis connection, so that another process can run its requests.
+ *
+ * A pool backend sends requests of many clients on one connection (a *link*), to another node or to a local worker (a
+ * borrowed backend). The other end knows nothing of a client's SELECT or HELLO. So this *context* travels with the
+ * requests (backend/pool.h):
  *
  *   u8 version, u8 database, u8 flags, u64 RespClient.early_term, u16 Router.asked_shard, u16 n,
  *   and n times u16: the shards written to

@@ -1,5 +1,8 @@
 /*
- * resp_follower.c - describes Redis reads to backend/follower_read.h (resp_follower.h). A backend.
+ * resp_follower.c - decides which Redis reads a follower may answer from its own store (resp_follower.h).
+ *
+ * That relieves the leader. backend/follower_read.h keeps such reads consistent, for all protocols. This file
+ * supplies what depends on the Redis command and its connection. Runs in a backend.
  */
 #include "resp_follower.h"
 

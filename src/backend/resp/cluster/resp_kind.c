@@ -1,5 +1,8 @@
 /*
- * resp_kind.c - tells plain clients from those of Redis Cluster (resp_kind.h). A backend.
+ * resp_kind.c - tells plain clients from those of Redis Cluster (resp_kind.h). Runs in a backend.
+ *
+ * A *plain* client takes all shards for one server, so a command such as KEYS has to cover them all. A client of
+ * Redis Cluster asks each shard by itself, and would then get everything several times.
  */
 #include "resp_kind.h"
 

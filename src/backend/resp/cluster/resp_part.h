@@ -1,5 +1,7 @@
 /*
- * resp_part.h - one shard's part of a command that spans the shards (resp_span.h).
+ * resp_part.h - the subrequest (*part*) that one shard gets of a command such as MGET, KEYS or SCAN.
+ *
+ * Such a command needs keys of several shards, so the client's node asks each and merges the answers (resp_span.h):
  *
  *   KVD PART place command arg ...
  *

@@ -1,5 +1,8 @@
 /*
- * resp_places.c - from the view of the cluster to hosts and ports.
+ * resp_places.c - lists the leader and the followers with the hosts and ports at which clients reach them.
+ *
+ * Redis clients discover servers through commands such as SENTINEL, and expect a master with replicas. This file
+ * translates this node's view of its Raft cluster into that form (resp_places.h).
  */
 #include "resp_places.h"
 

@@ -1,5 +1,8 @@
 /*
- * resp_recall.c - makes the answers of a lost pipeline out of its notes (backend/notes.h). A backend on a leader.
+ * resp_recall.c - rebuilds the answers to a forwarded pipeline after they were lost. Runs in a backend on a leader.
+ *
+ * After a failover the forwarding node does not know which writes were done, and repeating them might do them twice.
+ * So such writes are logged with *notes*, which have the request id and the answers (backend/notes.h).
  *
  * All requests up to the last one with an effect get an answer. The others have done nothing, so their sender repeats
  * them. A request whose answer no note has kept gets an error that says so.

@@ -1,7 +1,9 @@
 /*
- * resp_span_all.c - asks the shards for KEYS, DBSIZE, RANDOMKEY, FLUSHDB and FLUSHALL. A backend.
+ * resp_span_all.c - asks the shards for KEYS, DBSIZE, RANDOMKEY, FLUSHDB and FLUSHALL. Runs in a backend.
  *
- * A round counts only if its parts cover each place once (resp_part.h). Otherwise all shards are asked again.
+ * These commands concern all keys, so the answers of all shards are merged. But a range that moves meanwhile could be
+ * missed, or be counted twice. So each shard also tells which ranges it had (resp_part.h). Unless these cover all
+ * keys exactly once, all shards are asked again.
  */
 #include "backend/seen_bounds.h"
 #include "backend/shards.h"

@@ -1,8 +1,10 @@
 /*
- * resp_span_scan.c - makes a page of SCAN of the parts of one shard after the other. A backend.
+ * resp_span_scan.c - SCAN over all shards, for a client that takes them for one server. Runs in a backend.
  *
- * A scan goes by places and not by shards, so a move cannot take a key past it. The shard that ends a page keeps its
- * position, and its id is in the upper bits of the cursor. So the client may continue at any node.
+ * A page is filled by subrequests (*parts*) to one shard after the other. The scan advances by *places*, positions in
+ * the order of all keys, and not by shards. So it misses no key that moves to another shard meanwhile. The shard that
+ * ends a page keeps its position, and its id is in the upper bits of the cursor. So the client may continue at any
+ * node.
  *
  * A part answers with a cursor, the keys, and the place at which another shard has to continue, or null.
  */

@@ -1,9 +1,13 @@
 /*
  * resp_split.h - simple commands on independent keys run per shard: an MSET, a MULTI, or a batch of a pipeline.
  *
+ * No transaction spans shards, and forwarding a pipeline request by request would cost a round trip for each. So such
+ * requests are *split*. An MSET or a MULTI is split only without WATCH, and is checked before any shard is asked
+ * (rule M17).
+ *
  * A *batch* is consecutive such commands, MULTIs or PUBLISHes. The client's node commits all earlier requests, and
- * sends each shard its share as one transaction (KVD BATCH). The dispatcher then still reads each request of the batch,
- * which only takes its answer. So no later request starts before all of them have ended (rules M17 and M18).
+ * sends each shard its share as one transaction (KVD BATCH). The dispatcher then still reads each request of the
+ * batch, which only takes its answer. So no later request starts before all of them have ended (rule M18).
  */
 #ifndef BACKEND_RESP_SPLIT_H
 #define BACKEND_RESP_SPLIT_H

@@ -1,5 +1,8 @@
 /*
- * resp_split_answer.c - makes the client's answers out of those to the pieces of split commands. A backend.
+ * resp_split_answer.c - merges the shards' answers to a command that was split among them. Runs in a backend.
+ *
+ * A command such as MSET with keys in several shards runs as one *piece* for each key (resp_split.h). Its client
+ * expects one answer, although some pieces may have succeeded and others failed.
  *
  * Clients repeat a request after most errors. So one that may be done in part is answered with "outcome unknown".
  */

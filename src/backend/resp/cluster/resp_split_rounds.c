@@ -1,5 +1,8 @@
 /*
- * resp_split_rounds.c - sends the pieces of split commands to their shards, and takes the answers. A backend.
+ * resp_split_rounds.c - sends the pieces of split commands to their shards, and takes the answers. Runs in a backend.
+ *
+ * An MSET, a MULTI or a pipeline with keys in several shards is *split* into one *piece* for each key (resp_split.h).
+ * Pieces that have to wait for others belong to a later *stage*, and keys may move, so several rounds may be needed.
  *
  * In a round, each shard gets one subrequest, with its pieces of the earliest unfinished stage. A piece is sent again
  * only if it has done nothing. The pieces of one key share their subrequest, so they keep their order.

@@ -1,5 +1,9 @@
 /*
- * resp_split_state.h - commands that are being split (resp_split.h): what their files share.
+ * resp_split_state.h - the state of commands that are being split among shards, shared by the files resp_split*.c.
+ *
+ * An MSET, a MULTI or a pipeline with keys in several shards is divided into *pieces* (resp_split.h). In each
+ * *round*, the shards get their pieces in parallel. These structures keep the answers until the client's own can be
+ * made.
  */
 #ifndef BACKEND_RESP_SPLIT_STATE_H
 #define BACKEND_RESP_SPLIT_STATE_H

@@ -1,9 +1,10 @@
 /*
- * resp_steps.h - the writes that a leader sends to other shards for a forwarded request (rule N4).
+ * resp_steps.h - makes the writes that a leader sends to other shards for a forwarded request safe to repeat.
  *
- * Their records are in other logs, so the next leader could not find them by the request's notes. Therefore each goes
- * as a *step*: KVD STEP runs it once, and keeps its answer in a receipt. The leader commits a note with the steps
- * before it sends them. A recall sends them again, which also completes those that never arrived.
+ * When the answer to a forwarded request is lost, the next leader *recalls* it from *notes* in its own log
+ * (backend/notes.h). Writes to other shards are in other logs, and must not count as not done (rule N4). Therefore
+ * each goes as a *step*: KVD STEP runs it once, and stores its answer in a receipt. The leader commits a note with
+ * the steps before it sends them. A recall sends them again, which also completes those that never arrived.
  */
 #ifndef BACKEND_RESP_STEPS_H
 #define BACKEND_RESP_STEPS_H

@@ -1,7 +1,9 @@
 /*
- * resp_whole_multi.c - finds a MULTI that has arrived with its EXEC, and can be forwarded as it is. A pool backend.
+ * resp_whole_multi.c - finds a MULTI that has arrived with its EXEC, and can be forwarded as it is. Runs in a pool
+ * backend.
  *
- * It then shares its frame, and so its round trip and its sync, with the requests around it.
+ * Otherwise a MULTI is queued here, and is sent to the leader by itself at EXEC. A complete one can travel in one
+ * message (*frame*) with the pipelined requests around it, and so shares their round trip and their sync.
  */
 #include "ipc/shortcut.h"
 #include "resp_commands.h"

@@ -135,8 +135,8 @@ cmd_kvd_versions(RespClient *k, const RespRequest *r)
 			st = op_get_any(&k->client, r->arg[i], &e);
 		if (st != ST_OK && st != ST_NOT_FOUND) {
 			k->client.out.len = mark;
-			k->router.final |=
-				st == ST_WRONG_SHARD && !k->client.linked; /* no node forwards it to another shard */
+			/* No node forwards it to another shard. */
+			k->router.final |= st == ST_WRONG_SHARD && !k->client.linked;
 			return resp_refuse(k, st);
 		}
 		KV_TRY(resp_int(k, (int64_t) begin_watch(&k->client, r->arg[i], st, &e)));

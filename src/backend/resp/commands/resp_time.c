@@ -1,5 +1,8 @@
 /*
- * resp_time.c - the last time that was told, in shared memory. Any backend writes it.
+ * resp_time.c - the clock of TIME and INFO, which never gives the same time twice (resp_time.h).
+ *
+ * Programs use that time as a unique name and as an order. So the last time that was given out is kept in shared
+ * memory, where any backend writes it.
  */
 #include "resp_time.h"
 

@@ -1,5 +1,8 @@
 /*
  * resp_launcher.h - requests that kvd-redis-server carries out for its server (port/launcher_link.h).
+ *
+ * kvd-redis-server, the *launcher*, stands in for the program redis-server and starts kvd. It owns the directives of
+ * Redis that kvd does not have, so commands such as CONFIG SET have to ask it.
  */
 #ifndef BACKEND_RESP_LAUNCHER_H
 #define BACKEND_RESP_LAUNCHER_H

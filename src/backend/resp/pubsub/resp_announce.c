@@ -1,5 +1,8 @@
 /*
- * resp_announce.c - tells the leader of a follower's subscriptions. A backend.
+ * resp_announce.c - tells the leader of the subscriptions at a follower (resp_announce.h). Runs in a backend.
+ *
+ * The leader answers PUBLISH and PUBSUB with numbers of subscribers, which should include those of all nodes. Only
+ * these numbers depend on this file: the messages themselves reach a follower through the log.
  */
 #include "resp_announce.h"
 

@@ -1,8 +1,12 @@
 /*
- * resp_barrier.c - withholds the answer to a write until its invalidations are known (resp_barrier.h). A backend.
+ * resp_barrier.c - withholds the answer to a write until its invalidations are known (resp_barrier.h). Runs in a
+ * backend.
  *
- * A write has taken effect when the barrier begins, so a failure here is no error of the request. Whatever cannot be
- * learned within a second ends with the invalidation of everything (rule S3).
+ * A client that caches values (CLIENT TRACKING) would read its old value after its own write, if the answer came
+ * before the invalidation. The *barrier* is the wait for those invalidations.
+ *
+ * The write has taken effect by then, so a failure here is no error of the request. If the invalidations are not
+ * known within a second, the client's whole cache is invalidated, as always where a change may be missed (rule S3).
  */
 #include "resp_barrier.h"
 

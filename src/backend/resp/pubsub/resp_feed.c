@@ -1,5 +1,8 @@
 /*
- * resp_feed.c - the watch of a Redis connection, and what becomes of the connection when it fails. A backend.
+ * resp_feed.c - delivers messages, keyspace notifications and invalidations to a Redis connection. Runs in a backend.
+ *
+ * All of them come from one reader of the log, the connection's *watch* (resp_feed.h). If that fails, events are
+ * lost.
  *
  * A subscriber cannot be told of a gap, so its connection is closed. A client that only tracks keys is told to
  * invalidate everything, and goes on.

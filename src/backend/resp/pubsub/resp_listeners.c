@@ -1,5 +1,9 @@
 /*
- * resp_listeners.c - enters a follower's subscribers into the table of channels (resp_listeners.h). A leader's backend.
+ * resp_listeners.c - counts the subscribers of followers at the leader (resp_listeners.h). Runs in a leader's
+ * backend.
+ *
+ * PUBLISH and PUBSUB answer with numbers of subscribers on all nodes. So followers report theirs with KVD LISTEN, and
+ * this file enters them into the leader's table of channels (resp_channels.h). No message is delivered that way.
  */
 #include "resp_listeners.h"
 

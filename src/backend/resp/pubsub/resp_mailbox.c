@@ -1,5 +1,8 @@
 /*
- * resp_mailbox.c - the ring of redirected invalidations. Backends.
+ * resp_mailbox.c - carries invalidations to another connection of this node (resp_mailbox.h). Runs in backends.
+ *
+ * With CLIENT TRACKING REDIRECT, one connection reads keys and another is told when they change. Different processes
+ * may serve the two, so the invalidations pass through a ring buffer in shared memory.
  *
  * An item is the receiver's id (8 bytes), the number of its keys (4), and each key with its length (4) before it.
  * Positions only rise.

@@ -1,5 +1,9 @@
 /*
- * resp_remote.c - audiences, and their streams of events from the other shards (resp_remote.h). A backend.
+ * resp_remote.c - fetches the events of other shards for subscribers and tracking clients (resp_remote.h).
+ *
+ * A node sees only the log of its own shard, but an ordinary client expects the events of all keys. So a backend
+ * polls each other shard with KVD CHANGES and a cursor, which is a *stream*. Its subscribers with the same login form
+ * an *audience*, and so do its tracking clients. An audience shares its streams, so that not each client has to poll.
  */
 #include "resp_remote.h"
 

@@ -1,5 +1,8 @@
 /*
- * resp_remote.h - a plain client also gets the events of the other shards.
+ * resp_remote.h - brings subscribers and tracking clients the events of the other shards.
+ *
+ * A node sees only the log of its own shard, but a client that takes all shards for one server expects the events of
+ * all keys. So a background task (an *agent*, backend/agent.h) polls the other shards.
  *
  * The subscribers of one backend that have the same login form an *audience*, and so do its tracking clients. For each
  * other shard an audience has a *stream*: an agent that repeats KVD CHANGES with a cursor, for all its members' ranges.

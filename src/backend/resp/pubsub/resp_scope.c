@@ -1,5 +1,8 @@
 /*
- * resp_scope.c - scopes, and the events that other shards send (resp_scope.h). Pure.
+ * resp_scope.c - builds the filters of KVD CHANGES, and encodes and decodes its events (resp_scope.h). Pure.
+ *
+ * A node polls other shards for the events that its subscribers want. It does not send each subscription, but a
+ * *scope*: a summary of fixed size, with one prefix for keys and one for channels, that covers at least all of them.
  */
 #include "resp_scope.h"
 

@@ -1,5 +1,8 @@
 /*
  * resp_scope.h - what one node asks another shard for with KVD CHANGES, and the answer (dev/protocol-nodes.md). Pure.
+ *
+ * A node polls other shards for the events that its subscribers want (resp_remote.h). It does not send each
+ * subscription, but a *scope*: a summary of fixed size that covers at least all of them.
  */
 #ifndef BACKEND_RESP_SCOPE_H
 #define BACKEND_RESP_SCOPE_H

@@ -1,5 +1,9 @@
 /*
- * resp_tally.c - the counts of a pool backend's subscribers, and the agent that sends them (resp_tally.h).
+ * resp_tally.c - reports to the leader how many subscribers a follower's pool backend has (resp_tally.h).
+ *
+ * The leader needs these numbers for PUBLISH and PUBSUB, and a connection for each subscriber would cost too much. So
+ * clients with the same login share a *tally*, a count for each channel or pattern. A background task (an *agent*,
+ * backend/agent.h) sends the counts that have changed.
  */
 #include "resp_tally.h"
 

@@ -39,9 +39,9 @@ void resp_stats_count_failure(uint32_t row, bool rejected);
 typedef struct RespCommandStats {
 	const char *name;
 	uint64_t calls, us, failed, rejected;
-	uint64_t bucket
-		[RESP_STATS_BUCKETS]; /* i: calls that took at most 2^i microseconds, and more than half of that */
-	uint64_t timed;           /* their sum */
+	/* i: calls that took at most 2^i microseconds, and more than half of that. */
+	uint64_t bucket[RESP_STATS_BUCKETS];
+	uint64_t timed; /* their sum */
 } RespCommandStats;
 /* The next command that was sent. *row is 0 at first. False: there is none. */
 bool resp_stats_next(uint32_t *row, RespCommandStats *out);
