@@ -71,7 +71,8 @@ cmp_ok(scalar keys %stats, '>', 50, 'there are figures');
 ok($stats{'error.NOT_FOUND'}, 'the error is counted');
 my %printed;
 for my $name (sort keys %stats) {
-	like($page{metrics}, qr/^\| `command\.NAME` .*\b\Q$1\E\b/m, "command $1 is in doc/metrics.md")
+	like($page{metrics}, qr/^The commands of `command\.NAME` (?:.+\n)*.*\b\Q$1\E\b/m,
+		"command $1 is in doc/metrics.md")
 		if $name =~ /^command\.(\w+)$/;
 	$name = family($name);
 	ok($figure{$name}, "figure $name is in doc/metrics.md") if !$printed{$name}++;
@@ -267,6 +268,13 @@ for my $row (@bounds) {
 	my ($names, $file) = $row =~ /^\| (`[^|]+`) \| `(\S+)` \|/ or die "doc/dev/bounds.md has the row $row\n";
 	my $source = slurp("$tree/$file");
 	ok(scalar($source =~ /^(?:#define $_ |\tX\(\w+, $_,)/m), "the bound $_ is in $file") for $names =~ /`(\w+)`/g;
+}
+
+# 10. A table is for looking things up, so an explanation belongs in the text. A cell of nothing but links is an index.
+for my $document (grep { m{^(?:doc/(?!dev/)|contrib/)} } @documents) {
+	my @cells = map { split /(?<!\\)\|/ } slurp("$tree/$document") =~ /^ *\|(.*)/mg;
+	my @long = grep { (() = /\S+/g) > 40 && s/\[[^]]*\]\([^)]*\)//gr =~ /\w/ } @cells;
+	is_deeply(\@long, [], "$document: no cell of a table has more than 40 words");
 }
 
 $node->stop;

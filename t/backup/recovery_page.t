@@ -19,7 +19,7 @@ plan skip_all => tls_missing() if tls_missing();
 
 my $dir = $ENV{HOME} = test_dir();
 my %commands;
-for my $row (grep {/\A\|.*`/} split /\n/, slurp("$FindBin::Bin/../../doc/recovery.md") =~ s/^## .*//msr) {
+for my $row (grep {/\A\|.*`/} split /\n/, slurp("$FindBin::Bin/../../doc/recovery.md") =~ s/^## A node.*//msr) {
 	my (undef, $what, $type) = split /\s*\|\s*/, $row;
 	$commands{ $what =~ s/\[(.*)\]\(.*\)/$1/r } = [ $type =~ /`(.*?)`/g ];
 }
