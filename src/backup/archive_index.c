@@ -1,5 +1,5 @@
 /*
- * archive_index.c - what an archive has, and its log as one stream behind a backup's.
+ * archive_index.c - lists the files of archived log, and reads a backup's log and the archive as one stream.
  */
 #include <inttypes.h>
 #include <stdio.h>

@@ -1,6 +1,9 @@
 /*
  * clock_steps.c - looks for a second place at which the server's clocks showed the time of a restore.
  *
+ * If the clocks were set back, one time of day occurs twice in the log, and a restore to that time is ambiguous. Such
+ * a step shows as a change of the *clock offset*, the difference between the log's time and the wall clock.
+ *
  * One pass follows the clock offset through all backups and the archive. It skips the log between two backups that have
  * the same offset, unless the time lies between them. Where log is missing, the offsets of both sides count.
  */

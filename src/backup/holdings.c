@@ -1,5 +1,8 @@
 /*
  * holdings.c - the ranges of all shards as one sorted list. Pure.
+ *
+ * Backups of several shards fit together only if each key is in exactly one. The shard map may lag, so the list is
+ * made from what each shard says that it owns (backup/holdings.h).
  */
 #include "backup/holdings.h"
 

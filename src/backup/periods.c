@@ -1,6 +1,9 @@
 /*
  * periods.c - which points in time a set of shards can restore (backup/periods.h). Pure.
  *
+ * Each shard is backed up into a folder of its own. Restored to a time near the handover of a range, two shards might
+ * both have its keys, or neither (passing.c). A *whole* moment is one that can be restored safely.
+ *
  * A moment is whole if no handover is near it, and each shard of that moment has it in its folder. The answer changes
  * only at the edges of sets, windows and marks, so only those are judged.
  */

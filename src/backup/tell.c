@@ -1,5 +1,8 @@
 /*
- * tell.c - the cluster hears of its backups: what it shows of them, and which log it keeps, goes by that.
+ * tell.c - reports a backup, or the progress of an archive, to the cluster's leader (the request HOLD).
+ *
+ * Backups are made by another program. The cluster needs these reports to show its newest backup, and to keep the log
+ * that an archive has not copied yet (storage/hold.h).
  */
 #include "backup/copy.h"
 #include "common/coding.h"

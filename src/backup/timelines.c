@@ -1,5 +1,8 @@
 /*
- * timelines.c - reads from the shards' folders what periods.c decides by.
+ * timelines.c - reads from each shard's backups which times they cover, and when ranges changed their shard.
+ *
+ * Shards can be restored together only to a time that all of them have, and at which no range was being handed over.
+ * This file does the reading, and periods.c decides.
  */
 #include <stdlib.h>
 

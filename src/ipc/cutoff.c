@@ -1,5 +1,8 @@
 /*
  * cutoff.c - the moment from which a backend logs no more writes for its client (ipc/cutoff.h).
+ *
+ * A forwarded write that was delayed must not take effect after its sender has given up, because it could overwrite a
+ * newer value. So the sender sets a deadline for its connection, the *cutoff*.
  */
 #include "ipc/cutoff.h"
 

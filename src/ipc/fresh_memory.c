@@ -1,4 +1,8 @@
-/* fresh_memory.c - see fresh_memory.h. The postmaster. */
+/*
+ * fresh_memory.c - zeroes a part of shared memory, unless the mapping is new (ipc/fresh_memory.h).
+ *
+ * A new mapping has only zeros, and writing to it would allocate its pages needlessly. The postmaster runs this.
+ */
 #include "ipc/fresh_memory.h"
 
 #include <string.h>

@@ -1,5 +1,5 @@
 /*
- * move_progress.c - how far the mover is, for everybody who asks.
+ * move_progress.c - publishes in shared memory how far the move of a range to this shard has come.
  */
 #include "ipc/move_progress.h"
 

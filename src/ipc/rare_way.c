@@ -1,6 +1,8 @@
 /*
  * rare_way.c - draws when a request takes a rare way (ipc/rare_way.h). Pool backends.
  *
+ * Some code paths, the *rare ways*, are reached only under load or with unlucky timing. Tests force them at random.
+ *
  * The n-th draw of a node for a way depends only on the seed and on n, whichever process makes it.
  */
 #include "ipc/rare_way.h"

@@ -1,5 +1,7 @@
 /*
  * scaled_bound.c - reads KVD_TEST_BOUNDS_SHIFT in the postmaster.
+ *
+ * Tests use this variable to shrink internal limits, so that little data exceeds them (ipc/scaled_bound.h).
  */
 #include "ipc/scaled_bound.h"
 

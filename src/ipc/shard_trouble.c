@@ -1,5 +1,8 @@
 /*
- * shard_trouble.c - the mapper's lasting troubles, in shared memory.
+ * shard_trouble.c - lasting errors of the background work among shards, in shared memory (ipc/shard_trouble.h).
+ *
+ * The mapper process, which updates the shard map, has no client to report to. It leaves its messages here for kvctl
+ * doctor and the status.
  */
 #include "ipc/shard_trouble.h"
 

@@ -1,5 +1,8 @@
 /*
  * shortcut.c - reads KVD_TEST_PATHS in the postmaster, and counts the shortcuts that backends take.
+ *
+ * A *shortcut* is a fast path of a read or write. Load decides whether it is taken, so tests need a switch for each,
+ * and a counter that shows that it ran (ipc/shortcut.h).
  */
 #include "ipc/shortcut.h"
 

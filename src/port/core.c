@@ -16,8 +16,8 @@
 #include "common/environment.h"
 
 #define FILTER_FILE "/proc/self/coredump_filter"
-#define FILTER_ALL                                                                                           \
-	"0x73\n" /* private, shared, headers of programs; both kinds of memory also in large pages */
+/* Private, shared, headers of programs; both kinds of memory also in large pages. */
+#define FILTER_ALL "0x73\n"
 #define FILTER_NONE "0\n"
 
 static bool kept = true; /* as programs begin */

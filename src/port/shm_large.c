@@ -21,8 +21,8 @@
 #include "shm_internal.h"
 
 #define LARGE_USUAL ((size_t) 2 << 20)
-#define LARGE_MOST                                                                                           \
-	((size_t) 32 << 20) /* machines with small pages of 64 KiB have large ones of 512 MiB: no use here */
+/* Machines with small pages of 64 KiB have large ones of 512 MiB: no use here. */
+#define LARGE_MOST ((size_t) 32 << 20)
 
 #if defined __linux__ && defined MAP_ANONYMOUS
 

@@ -1,5 +1,8 @@
 /*
- * tunnel.c - the kind of connection of port/tunnel.h.
+ * tunnel.c - a connection over a local socket to another process of this server, which relays a client's bytes.
+ *
+ * That process terminates the client's TLS. The connection here still has to count as encrypted, and to give the
+ * channel binding for logins (port/tunnel.h).
  */
 #include "port/tunnel.h"
 

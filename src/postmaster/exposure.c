@@ -1,8 +1,8 @@
 /*
- * exposure.c - at each start: what is open to other machines, and the command that closes it.
+ * exposure.c - warns at each start of what other machines can access, and names the command that closes it.
  *
- * Postmaster, before it listens, and the replay process. Who starts kvd as before gets what was before; nobody shall
- * have it without knowing.
+ * An upgrade does not close a server that was open, because its clients would fail. But no operator should run an
+ * open server unknowingly. The postmaster runs this before it listens, and the replay process runs a part of it.
  */
 #include <stdio.h>
 #include <string.h>

@@ -1,5 +1,7 @@
 /*
  * spares.h - how many backends wait for clients: a pure function of what the postmaster sees.
+ *
+ * Forking a server process for a new connection delays the client. So some *spare* backends are started in advance.
  */
 #ifndef SPARES_H
 #define SPARES_H
@@ -14,8 +16,8 @@ typedef struct SparesView {
 	int process_room; /* processes that may be started for those */
 	int waiting;      /* backends without a client */
 	int coming; /* have just been forked, or are about to end, which makes room: worth a moment of waiting */
-	bool
-		ignored; /* clients stay in the queue and nobody takes any, though somebody waits: a stopped process */
+	/* Clients stay in the queue and nobody takes any, though somebody waits: a stopped process. */
+	bool ignored;
 	int connection_room; /* by max_connections alone */
 } SparesView;
 

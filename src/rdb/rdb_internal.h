@@ -75,8 +75,8 @@ enum {
 #define RDB_LENGTH_14 0x40
 #define RDB_LENGTH_32 0x80
 #define RDB_LENGTH_64 0x81
-#define RDB_SPECIAL                                                                                          \
-	0xc0 /* no length: a string is an integer of 1, 2 or 4 bytes (0 to 2), or compressed (3) */
+/* No length: a string is an integer of 1, 2 or 4 bytes (0 to 2), or compressed (3). */
+#define RDB_SPECIAL 0xc0
 
 #define SPECIAL_COMPRESSED 3
 #define LZF_LITERALS 32 /* a lower control byte begins a run of plain bytes */

@@ -1,5 +1,8 @@
 /*
- * advice.c - finds the candidates in a sample, and checks each against the joins.
+ * advice.c - finds the key prefixes that can safely be divided among shards (shard/advice.h).
+ *
+ * A transaction needs all its keys in one shard. The *candidates* are the large prefixes in a sample of the keys.
+ * Each is checked against the *joins*, the pairs of prefixes that clients have used in one atomic request.
  *
  * There are at most 64 candidates of each length, so the work is linear in the number of joins.
  */

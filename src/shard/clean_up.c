@@ -1,5 +1,8 @@
 /*
- * clean_up.c - the end of a move at its source, also if the mover that asks for it has died.
+ * clean_up.c - decides when a shard deletes its copy of a range that has moved away (shard/clean_up.h).
+ *
+ * The process that drove the move may have died before it asked for that. So the source decides by itself, from its
+ * table of ranges, the shard map, and whether the new owner has the range safely.
  */
 #include "shard/clean_up.h"
 

@@ -1,5 +1,8 @@
 /*
- * copy.c - the passes of a copy, and its bytes.
+ * copy.c - tracks the copy of a range to another shard, and encodes its requests, pages and progress.
+ *
+ * Clients keep writing during the copy. So the first *pass* brings all keys, and each later one what has changed
+ * meanwhile (shard/copy.h). The formats are:
  *
  *   ask       u64 move, attempt, since, ranges, least, u32 most (top bit: in parts), wait_ms, cut start, cut end, last
  *   page      u64 at, ranges, version, u32 flags (1 more, 2 in parts), u32 operations, u32 length of last, rest, last,

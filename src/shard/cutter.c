@@ -1,5 +1,8 @@
 /*
- * cutter.c - sorted bounds and prefixes, in which each cut is found by halving.
+ * cutter.c - says where ordered keys must be split for a rebalance, and where they must not (shard/cutter.h).
+ *
+ * Keys that are used together, such as those with one {tag}, have to stay in one shard. The required bounds and the
+ * protected prefixes are kept sorted, so each proposed split, a *cut*, is checked by binary search.
  */
 #include "shard/cutter.h"
 

@@ -1,5 +1,8 @@
 /*
- * home.c - changes of the map and of what is to move.
+ * home.c - edits the shard map and its queue of planned moves (shard/home.h).
+ *
+ * The coordinator shard, called "home" in the code, keeps the authoritative map of which shard owns which keys. This
+ * file changes it in memory only, and callers store the result.
  */
 #include "shard/home.h"
 

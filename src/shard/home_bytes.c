@@ -1,6 +1,9 @@
 /*
  * home_bytes.c - what the home keeps, as bytes.
  *
+ * The coordinator shard, called "home" in the code, keeps the authoritative map of which shard owns which keys. It
+ * stores the planned moves of ranges in the same value (shard/home.h).
+ *
  * Little-endian (doc/dev/formats-ops.md): the map (common/shard_map.c), then, if anything follows:
  *
  *   u8 format 1, u8 1 if paused, u16 last id given, u32 moves, u64 last number given

@@ -1,6 +1,9 @@
 /*
  * joins.c - families of keys, and lists of joins between them.
  *
+ * A transaction needs all its keys in one shard, so a rebalance must know which keys are used together. A *family* is
+ * all keys with a prefix, such as rq:job:. A *join* records that two families belong together (shard/joins.h).
+ *
  * A list as bytes, little-endian: for each join u64 time, u8 kind, and two prefixes, each after its u8 length.
  */
 #include "shard/joins.h"

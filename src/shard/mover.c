@@ -1,5 +1,8 @@
 /*
- * mover.c - the order of a move's steps.
+ * mover.c - the state machine that moves a range of keys between shards while clients use it.
+ *
+ * At most one shard may serve the range at any time, whatever crashes. So each step is a record in the log of the
+ * target ("here") or of the source ("there"), in this order (shard/ownership.h):
  *
  *   COMING here, OUT there       the range is ours to copy; an older attempt is over on both sides
  *   WIPE here                    unless what an older attempt has copied can be gone on with

@@ -1,5 +1,8 @@
 /*
- * ownership.c - the table of ranges: cutting, joining, judging, and the steps of a move.
+ * ownership.c - a shard's table of the key ranges that it owns, and the steps of a move that change the table.
+ *
+ * At most one shard may serve a key. So requests are checked against this table, and logged steps split, merge and
+ * hand over its ranges. shard/ownership.h has the state diagram.
  */
 #include "shard/ownership.h"
 

@@ -1,5 +1,8 @@
 /*
- * pace.c - the copy gives way to clients; they are slowed only if rounds do not get shorter otherwise.
+ * pace.c - throttles the copy of a range that moves to another shard (shard/pace.h).
+ *
+ * The copy should not slow clients, so it rests while they need the processors. But it has to catch up with their
+ * writes, in rounds. Clients are slowed only if those rounds do not get shorter otherwise.
  */
 #include "shard/pace.h"
 

@@ -1,5 +1,8 @@
 /*
- * pieces.c - decides which pieces may move.
+ * pieces.c - decides which pieces a rebalance may move (shard/pieces.h).
+ *
+ * A *piece* is a small range of keys that moves as a whole. A transaction needs all its keys in one shard. So, by the
+ * spread rules, pins and quotas that cover it, a piece may move alone, only with its group, or not at all.
  */
 #include "shard/pieces.h"
 

@@ -1,5 +1,5 @@
 /*
- * plan.c - who gives pieces, and who gets them.
+ * plan.c - balances data among shards: chooses which small ranges of keys, the *pieces*, move to which shard.
  *
  * Each shard's share is the total by weight. Those above it give, from the end of what they have, until they are at
  * their share; those below it take, the neediest first, as long a run from one giver as fits. A shard that is to be

@@ -1,5 +1,5 @@
 /*
- * prefix.c - prefixes as ranges between cuts.
+ * prefix.c - converts a key prefix to the range of keys that have it. A *cut* is a bound of a range (common/cut.h).
  */
 #include "shard/prefix.h"
 

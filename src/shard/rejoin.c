@@ -1,5 +1,8 @@
 /*
  * rejoin.c - the decision of a shard that comes back: which map counts, and whether it may serve and write.
+ *
+ * A restore or a promotion takes one shard back in time, so it may claim ranges that have moved away since. This file
+ * compares its state with the answers of the other shards. README.md has the verdicts and an example.
  */
 #include "shard/rejoin.h"
 

@@ -1,5 +1,8 @@
 /*
  * salvage.c - chooses among the copies that other shards keep of a range.
+ *
+ * A shard that was restored or promoted may lack a range that had moved to it. A former owner may not have deleted
+ * that range yet, so it can be copied again (shard/salvage.h).
  */
 #include "shard/salvage.h"
 

@@ -1,5 +1,8 @@
 /*
- * shared_version.c - the one order of the shared states of shards.
+ * shared_version.c - decides which of two shards has the newer users, login mode, size limits and spread rules.
+ *
+ * All shards copy this state. A shard that was restored from a backup must not bring back a deleted user, so the
+ * state carries a number that only rises (shard/shared_version.h).
  */
 #include "shard/shared_version.h"
 

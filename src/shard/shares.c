@@ -1,6 +1,9 @@
 /*
  * shares.c - lets plan.c balance what may move: first whole groups, then each spread prefix, then the remainder.
  *
+ * A rebalance gives each shard its share of the data. A *group* is ranges that must stay in one shard. A *spread*
+ * prefix may be divided. It is *assumed* if kvd chose it, and not an operator (shard/spread_rules.h).
+ *
  * Each prefix is divided by itself, so that its program gets the throughput of all shards. Assumed prefixes are divided
  * so only when a shard is new. Otherwise an even map of an earlier release would be rearranged.
  */

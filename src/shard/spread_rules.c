@@ -1,6 +1,9 @@
 /*
  * spread_rules.c - the table of spread rules.
  *
+ * A transaction needs all its keys in one shard, so a rebalance divides only the key prefixes for which a *spread
+ * rule* allows it (shard/spread_rules.h).
+ *
  * As bytes: u8 format, and for each rule u8 database, state, independent, separator, length of the prefix, the prefix.
  */
 #include "shard/spread_rules.h"

@@ -1,5 +1,9 @@
 /*
- * together.c - finds the groups of pieces, decides what becomes of each, and lets shares.c balance what may move.
+ * together.c - plans a rebalance that does not separate keys which are used together (shard/together.h).
+ *
+ * A transaction needs all its keys in one shard. So this file combines the small ranges that could move, the
+ * *pieces*, into groups that must share a shard. It decides what becomes of each group, and lets shares.c balance
+ * what may move.
  */
 #include "shard/together.h"
 

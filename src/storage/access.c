@@ -1,6 +1,9 @@
 /*
- * access.c - the number that rises with each change of users and of the cluster's mode, and the one that tells of any
- * change of what requests are judged by (storage/access.h).
+ * access.c - change numbers that tell a process when its cached permissions are stale (storage/access.h).
+ *
+ * Reading the users for each request would be slow, so processes cache them and compare a number in shared memory.
+ * One number rises with each change of the users or the login mode. A second one also changes with the shard's
+ * ranges, so a single load covers all that a request is checked against.
  */
 #include "storage/access.h"
 

@@ -1,6 +1,9 @@
 /*
  * clock_offset.c - the clock offset in the log and in the tables (doc/dev/formats-ops.md).
  *
+ * TTLs run on *log time*, the time stamps in the log, which can never go back. When a wrong wall clock is corrected,
+ * the two differ. That difference is stored as the clock offset, so that times of day can be converted (rule T5).
+ *
  * The header says which process runs each function. The log clock's shared memory has the applied value.
  */
 #include "storage/clock_offset.h"

@@ -1,5 +1,8 @@
 /*
- * copies.c - disk space that this node spends on members that copy its tables and its log (rule C13).
+ * copies.c - bounds the disk space that this node spends on replicas that are catching up.
+ *
+ * While another member copies this node's tables, this node has to keep those tables and all later log. It releases
+ * them before its disk would refuse the writes of clients (rule C13).
  *
  * Copies may use the spare space down to MARGIN. On a smaller disk they may use half of it, so that a node can still
  * be added to a cluster that is nearly full.

@@ -1,4 +1,11 @@
-/* gather.c - the WAL writer answers, and waits a moment for the next writes of those clients; see gather.h. */
+/*
+ * gather.c - group commit on a single node: briefly delays the next sync of the log, so that more writes share it.
+ *
+ * Many clients write again as soon as they have their answer, and would just miss a sync that began at once. So the
+ * WAL writer, the process that syncs the log, sends the answers that are due and then waits for those clients. It
+ * waits no longer than a usual sync takes, and at most 2 ms. If they do not come back in time, it backs off
+ * exponentially. gather.h says when the wait pays.
+ */
 #include "gather.h"
 
 #include "ipc/delegate.h"

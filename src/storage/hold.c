@@ -1,5 +1,8 @@
 /*
- * hold.c - what the cluster knows of its backups (storage/hold.h): keys, and what they come to.
+ * hold.c - keeps the log that an archive has not copied yet, and records the newest backup (storage/hold.h).
+ *
+ * An archive needs the log without gaps, from whichever member it asks. So its position is a replicated system key, a
+ * *hold*, from which each member works out how much log to keep.
  *
  * hold_look() runs in the compaction worker, which may wait for a disk. One that comes late does no harm: positions
  * only rise, and a new archive begins with a backup, which holds the log by itself.

@@ -1,5 +1,10 @@
 /*
- * live_bytes.c - a short walk and an estimate of the rest (storage/live_bytes.h).
+ * live_bytes.c - estimates the size of the live data in a range of keys (storage/live_bytes.h).
+ *
+ * Dividing data among shards needs the sizes of ranges. The engine's quick estimate includes old versions and deleted
+ * keys, and a busy queue has little else. An exact count would read the whole range. So this file scans backwards
+ * over at most LIVE_KEYS live keys, which is exact for a small range. It estimates only the remainder, and scales
+ * that estimate down for the deletions in it.
  */
 #include "storage/live_bytes.h"
 

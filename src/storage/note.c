@@ -1,5 +1,8 @@
 /*
  * note.c - encodes and decodes the operation NOTE (storage/note.h). Any process runs it.
+ *
+ * A node that forwards a write to the leader may lose the answer. A NOTE in the write's log record has the request id
+ * and the answers, so the outcome can be looked up afterwards.
  */
 #include "storage/note.h"
 

@@ -1,6 +1,9 @@
 /*
  * paged_scan.c - the table of paged scans, and the log time of their snapshots. Any process; no locks.
  *
+ * A client reads a long scan in several requests, all at one snapshot. Between them nothing pins that snapshot, so
+ * this table tells compaction which old versions are still needed (rule A10).
+ *
  * If there are more scans than places, or two take a place at once, one of them is kept from its beginning only.
  */
 #include "paged_scan.h"

@@ -1,5 +1,9 @@
 /*
- * paged_scan.h - what the store remembers between the pages of a scan (rule A10).
+ * paged_scan.h - what the store remembers between the requests of a scan that is read page by page.
+ *
+ * All pages show one snapshot, but an idle client must not pin memory. So compaction keeps that snapshot's versions
+ * for snapshot_retention after each page. A key whose TTL was renewed meanwhile must not look expired, so it gets its
+ * present deadline (rule A10).
  */
 #ifndef PAGED_SCAN_H
 #define PAGED_SCAN_H

@@ -1,5 +1,9 @@
 /*
  * read_time.c - finds the log time of a write, and the log time that all open reads have reached.
+ *
+ * Whether a key has expired is decided by *log time*, the running maximum of the time stamps in the log. A read must
+ * use one such time throughout (rule T4). So the answer to a write needs the time of its own record, and compaction
+ * must keep what has not expired for any open read.
  */
 #include "storage/read_time.h"
 

@@ -1,6 +1,9 @@
 /*
  * readers.c - does anybody read at this node, or wait for its apply? See readers.h. Any process; it takes no lock.
  *
+ * A follower without readers saves work by applying the log late, in batches. A reader that arrives just as the
+ * follower decides on that must not be overlooked.
+ *
  * A waiter first stores its want[] or the notifier's flag, and then calls readers_note(). The consensus worker first
  * stores READERS_LOOKING, then looks for waiters, and then exchanges the state. All of these are sequentially
  * consistent. So the worker finds the waiter, or its exchange fails, or the waiter finds READERS_ABSENT.

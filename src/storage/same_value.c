@@ -1,6 +1,9 @@
 /*
  * same_value.c - a new deadline for a large value, which stays where it is.
  *
+ * Changing the TTL of a key (the operation TOUCH) makes a new version of it. Copying a large value for that would be
+ * wasteful, so the new version refers to the old one.
+ *
  * TOUCH leaves an ENTRY_SAME_VALUE in the memtable: it names the version of the key whose value it has. Readers follow
  * it, under their pin. The flush puts that version's reference into the table (lsm/flush.c), so tables never have one.
  *

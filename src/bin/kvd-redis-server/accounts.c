@@ -14,8 +14,8 @@
 
 #define MARK_DEFAULT "requirepass" /* also: the launcher has set the mode */
 #define MARK_USER "user."
-#define KEEPER                                                                                               \
-	PROGRAM /* kvd requires logins only while an administrator can log in. Nobody knows its password */
+/* kvd requires logins only while an administrator can log in. Nobody knows its password. */
+#define KEEPER PROGRAM
 #define CHANGES_MAX (2 * WORDS_MAX + 16)
 #define TIMEOUT_MS 120000
 

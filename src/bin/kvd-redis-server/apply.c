@@ -1,6 +1,9 @@
 /*
  * apply.c - stores the users, the caches and changed settings, through the private socket of a running server.
  *
+ * Some directives of redis.conf are stored data in kvd, so the launcher can apply them only once the server runs. A
+ * *mark* is a small file in which the launcher remembers a fact for the next start (marks.c).
+ *
  * A mark says that the launcher may have set the caches. Only then does a start without the directive undo that, so
  * that what an operator has set with kvctl stays.
  */

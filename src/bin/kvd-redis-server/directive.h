@@ -44,8 +44,8 @@ struct Directive {
 	const char *setting, *unit;
 	int64_t cap;
 	bool setting_is_shared; /* version 0.4 left it to the operator (directive_settings.c) */
-	const char
-		*harmless; /* the values, with | between them, with which it is neither refused nor a warning */
+	/* The values, with | between them, with which it is neither refused nor a warning. */
+	const char *harmless;
 	const char *help;
 };
 

@@ -1,5 +1,8 @@
 /*
- * dump_stamp.c - what contents cannot tell: how a dump of this store has come to its place.
+ * dump_stamp.c - tells whether somebody has touched or put back an RDB dump that kvd wrote.
+ *
+ * Users of Redis restore a backup by copying it over the dump. A checksum cannot show that if the contents are the
+ * same. So a *stamp* records the inode and the times of the file that kvd has put there.
  *
  * Inodes and times are only hints, so none of them refuses a start, and whatever gives way because of them is kept.
  */

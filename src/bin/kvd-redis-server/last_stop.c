@@ -1,5 +1,8 @@
 /*
- * last_stop.c - tells the next start which of Redis' files had all the data. That only spares it a dump.
+ * last_stop.c - records at a stop which of Redis' files (dump, append-only files) have all the data.
+ *
+ * That only spares the next run from writing the same dump again. The record has checksums of the dump and of the
+ * durable mark of kvd's log, so it is void if a server has run meanwhile.
  */
 #include "launcher.h"
 #include "port/fs.h"

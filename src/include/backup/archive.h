@@ -1,8 +1,9 @@
 /*
- * archive.h - log beside the backups: with it, every moment since a backup can be restored (doc/dev/formats-backup.md).
+ * archive.h - continuous archiving of the log, for point-in-time recovery (doc/dev/formats-backup.md).
  *
- * One program at a time adds to it, besides others that make backups. What it has comes in files that go on from each
- * other; a gap between two of them begins with a backup.
+ * A backup restores one state. With the log that was written since, any later point in time can be restored, too. One
+ * program at a time adds to the archive, while others may make backups. Each file continues the one before. Where
+ * there is a gap, the archive resumes from a backup.
  */
 #ifndef BACKUP_ARCHIVE_H
 #define BACKUP_ARCHIVE_H

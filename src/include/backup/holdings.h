@@ -16,8 +16,8 @@ typedef struct HeldRange {
 /* Zero-initialise; free with holdings_free(). */
 typedef struct Holdings {
 	Buf ranges; /* HeldRange[], ascending; neighbours of one shard are joined */
-	uint64_t
-		departed; /* the newest move that took a range from a shard; it shows keys that left and came back */
+	/* The newest move that took a range from a shard; it shows keys that left and came back. */
+	uint64_t departed;
 	uint64_t begun; /* the newest move that a shard has heard of */
 } Holdings;
 

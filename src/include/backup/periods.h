@@ -1,5 +1,8 @@
 /*
  * periods.h - which points in time a set of shards can restore. The list, the restore and the advice all read this.
+ *
+ * Each shard is backed up separately. A point in time is usable only if all shards have it, and no range was changing
+ * its shard just then.
  */
 #ifndef BACKUP_PERIODS_H
 #define BACKUP_PERIODS_H

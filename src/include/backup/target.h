@@ -1,5 +1,5 @@
 /*
- * target.h - which moment is to be restored, and what that takes.
+ * target.h - turns the point in time that a user wants to restore into a backup, and the log to replay after it.
  */
 #ifndef BACKUP_TARGET_H
 #define BACKUP_TARGET_H

@@ -1,6 +1,8 @@
 /*
  * cut.h - the bounds of the shards' ranges, in all Redis databases.
  *
+ * A *cut* is a short byte string at which one shard's range of keys ends and the next begins.
+ *
  * A cut of database 0 is a place (common/shard_map.h) of at most CUT_MAX bytes. A cut of another database is CUT_MAX
  * bytes 0xff, the number of the database, and then at most CUT_MAX bytes of a key. So its length tells which of the two
  * a cut is, and all cuts compare as bytes, in the order of the internal keys. Only ordered shards at feature level 6

@@ -1,5 +1,8 @@
 /*
- * key_head.h - the first bytes of a key as a number, which most comparisons of keys come to an end with.
+ * key_head.h - fast comparison of keys.
+ *
+ * Most comparisons are decided by the first 8 bytes. Read as a big-endian integer, those compare in the same order as
+ * with memcmp(), without the cost of a call.
  */
 #ifndef COMMON_KEY_HEAD_H
 #define COMMON_KEY_HEAD_H

@@ -1,5 +1,8 @@
 /*
- * page_owner.h - how a room gives unused shared memory back, without knowing about pages or the system.
+ * page_owner.h - callbacks by which a module returns unused shared memory to the operating system.
+ *
+ * The module knows which of its bytes are unused. The caller supplies these functions, so the module need not know
+ * about pages or system calls.
  */
 #ifndef COMMON_PAGE_OWNER_H
 #define COMMON_PAGE_OWNER_H

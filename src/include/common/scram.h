@@ -23,8 +23,8 @@
 #define SCRAM_USER_MAX 63                  /* bytes of a user's name */
 #define SCRAM_TEXT_MAX 1024                /* bytes of a text: longer ones are refused */
 #define SCRAM_UNBOUND ((Slice){ NULL, 0 }) /* instead of a binding: none */
-#define SCRAM_NOT_OFFERED                                                                                    \
-	((Slice){ (const uint8_t *) "", 0 }) /* the client has one, but the server offered none */
+/* The client has one, but the server offered none. */
+#define SCRAM_NOT_OFFERED ((Slice){ (const uint8_t *) "", 0 })
 /*
  * Rounds of PBKDF2: for passwords that are random, for those that people choose; and what a client agrees to. With
  * fewer, whoever passes for the server could find out a password from one proof.

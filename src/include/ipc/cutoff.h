@@ -1,8 +1,10 @@
 /*
- * cutoff.h - the moment from which a backend logs no more writes for its client (rule G8).
+ * cutoff.h - a deadline after which a backend logs no more writes of its connection.
  *
- * A node that forwards requests says when it will give them up. A request may be delayed for any time, so the node
- * names a moment of the connection's clock. That clock is kept here, and begins when it is first read.
+ * A forwarded write may be delayed for any time. If it took effect after its sender had given up, it could overwrite
+ * a newer value (rule G8). So the forwarding node says when it will give up. A timeout would start late along with
+ * the request, so the node names a time on the connection's own clock. That clock is kept here, and starts when it is
+ * first read.
  */
 #ifndef IPC_CUTOFF_H
 #define IPC_CUTOFF_H

@@ -1,5 +1,8 @@
 /*
- * fresh_memory.h - clears a part of shared memory without taking its pages, if that is new and so has only zeros.
+ * fresh_memory.h - zeroes a part of shared memory, unless the mapping is new.
+ *
+ * A new mapping has only zeros, and writing them again would make the kernel allocate pages that a small server never
+ * uses. After a crash the old mapping is reused, and does have to be cleared.
  */
 #ifndef IPC_FRESH_MEMORY_H
 #define IPC_FRESH_MEMORY_H

@@ -1,7 +1,9 @@
 /*
- * rare_way.h - ways of a pooled request that only load or timing choose, each with a switch for tests and a counter.
+ * rare_way.h - lets tests force the rare code paths of a process that serves many clients, a pool backend.
  *
- * A word of KVD_TEST_PATHS forces its way now and then (doc/dev/testing.md). No such way may change an answer.
+ * Only load or timing leads a request into these paths, so ordinary tests would miss them. A word in KVD_TEST_PATHS
+ * forces its path now and then (doc/dev/testing.md), and a counter shows that it was taken. No such path may change
+ * an answer.
  */
 #ifndef IPC_RARE_WAY_H
 #define IPC_RARE_WAY_H

@@ -1,6 +1,10 @@
 /*
  * shard_trouble.h - what keeps this node's mapper from its work, for those who list findings (replication/mapper.h).
  *
+ * Two background processes work with other shards: the mapper updates the shard map, and the mover fetches ranges,
+ * also lost ones (a *salvage*). They have no client to report to, so they leave their lasting errors here for kvctl
+ * doctor and the status.
+ *
  * Shared memory. The mover writes the text of a salvage, the mapper all others, and any process reads them.
  */
 #ifndef IPC_SHARD_TROUBLE_H

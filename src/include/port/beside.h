@@ -1,5 +1,5 @@
 /*
- * beside.h - one piece of work in a process of its own, while this one goes on.
+ * beside.h - runs a function in a forked child while the caller continues, and later returns its Status.
  */
 #ifndef PORT_BESIDE_H
 #define PORT_BESIDE_H

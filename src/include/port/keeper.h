@@ -1,5 +1,8 @@
 /*
- * keeper.h - a process that looks after something for its owner, and cleans up however the owner ends.
+ * keeper.h - a watchdog process that cleans up after its owner, however that exits.
+ *
+ * A program that is killed cannot remove its temporary files or its lock. So it forks a *keeper*, which waits for its
+ * exit and then calls a function. Until then the keeper can renew something, such as that lock, at intervals.
  */
 #ifndef PORT_KEEPER_H
 #define PORT_KEEPER_H

@@ -28,8 +28,8 @@ typedef struct TlsOptions {
 	const char *ca;         /* whose certificates are believed. A server then asks its clients for theirs */
 	bool key_may_be_open;   /* to other users than its owner */
 	bool tls12;             /* version 1.2 will do; else only 1.3 */
-	const char
-		*protocol; /* of a client: TLS_ALPN_..., which the server has to agree to; NULL: it is not told */
+	/* Of a client: TLS_ALPN_..., which the server has to agree to; NULL: it is not told. */
+	const char *protocol;
 } TlsOptions;
 
 /* How a client looks at the server's certificate. */

@@ -9,9 +9,9 @@
 
 #include "common/bytes.h"
 
-#define FENCE_PROMOTED_FILE                                                                                  \
-	"kvd.promoted"              /* for each former cluster a line: its id in hex, a blank, and the notice */
-#define FENCE_FILE "kvd.fenced" /* the notice */
+/* For each former cluster a line: its id in hex, a blank, and the notice. */
+#define FENCE_PROMOTED_FILE "kvd.promoted"
+#define FENCE_FILE "kvd.fenced"          /* the notice */
 #define FENCE_LIFTED_FILE "kvd.unfenced" /* a notice that the operator has overruled */
 #define FENCE_NOTICE_SIZE 160
 

@@ -1,10 +1,13 @@
 /*
- * mapper.h - the map of shards as a thing that changes (shard/home.h): kept at the home, copied by all other shards.
+ * mapper.h - stores, changes and distributes the shard map (shard/home.h).
  *
- * Each shard has it in its log, under a key of the system keyspace, so all its nodes do. The home's is the true one and
- * changes by conditional writes. The process `mapper` of each shard's leader tells the home what the shard has and
- * where its nodes are, and gets the newest map for it; at the home it lets moves begin. Who asks for changes asks the
- * home's leader (backend/kv/cmd_shard_map.c).
+ * The coordinator shard, called "home" in the code, keeps the authoritative map of which shard owns which keys. It
+ * changes the map by conditional writes. Every shard has the map under a system key in its own log, so all its nodes
+ * have it.
+ *
+ * The *mapper* process of each shard's leader reports the shard's ranges and addresses to the coordinator, and gets
+ * the newest map in return. The coordinator's mapper also lets moves begin. Requests for changes go to the
+ * coordinator's leader (backend/kv/cmd_shard_map.c).
  */
 #ifndef REPLICATION_MAPPER_H
 #define REPLICATION_MAPPER_H

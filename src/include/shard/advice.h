@@ -1,6 +1,9 @@
 /*
  * advice.h - which prefixes can be spread, according to a sample of the keys and the recorded joins. Pure.
  *
+ * A transaction needs all its keys in one shard, so dividing (*spreading*) a prefix among shards may break a program.
+ * A *join* records that clients have used two prefixes in one atomic request (shard/joins.h).
+ *
  * A *candidate* ends at punctuation or before the first digit, and has 64 keys and 1/64 of the data. It is lengthened
  * to what its keys share. If a join vetoes it, longer prefixes are tried.
  */

@@ -1,5 +1,8 @@
 /*
  * clean_up.h - what a shard deletes, and then forgets, of ranges that it has given away. Pure.
+ *
+ * After a move, the source still has the range's data, and an entry that says where it went. The data may be needed
+ * if the new owner fails, so it is deleted only when each member of that shard has it (rule M20).
  */
 #ifndef SHARD_CLEAN_UP_H
 #define SHARD_CLEAN_UP_H

@@ -1,6 +1,10 @@
 /*
  * cutter.h - where the pieces of ordered keys have to end, and where they may not. Pure.
  *
+ * A rebalance moves small ranges of keys, the *pieces*, so any end of a piece may become a border between shards.
+ * Keys that are used in one transaction must not be separated by it. Rules are in shard/spread_rules.h, and a *pin*
+ * is an operator's order to keep prefixes together.
+ *
  * A piece ends at each bound of a rule, a pin or a quota. It never ends inside a pin, a quota, a {tag} or a lock (rule
  * M14), or between keys that a rule's separator keeps together.
  */

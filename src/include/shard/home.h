@@ -1,5 +1,7 @@
 /*
- * home.h - what the home of a set of shards keeps: the map, and what is to change.
+ * home.h - the state of the coordinator shard, called "home" in the code: the shard map and the planned moves.
+ *
+ * Clients need a map to find their keys, and moves of ranges need one order. So one shard keeps both.
  *
  * The home is the first shard of the map. Its log has the one true version of this, under a key of the system's
  * keyspace; each other shard has a copy in its own log, which may be older. Serving needs neither: what a shard has, it

@@ -1,6 +1,9 @@
 /*
  * joins.h - which ordered keys belong together. Pure.
  *
+ * A transaction needs all its keys in one shard, and names alone do not tell which keys a program uses together. So
+ * kvd records that as *joins*, for the plan of a rebalance. A *pin* is a join that an operator has declared.
+ *
  * Programs make ever new names, so a *join* is not about two keys, but about their *families*: all keys with a prefix.
  * A family ends with the last colon or slash before the first digit, if the key has one. So rq:job:7f3a is of the
  * family rq:job:, and bull:mail:wait of bull:mail:. A list of joins is a Buf of Join[].

@@ -1,5 +1,5 @@
 /*
- * mover.h - the next step of a move, from what both sides have said.
+ * mover.h - the state machine that chooses the next step in moving a range from a source shard to a target.
  *
  * Pure. A process on the target's leader carries out what this asks for (it is begun anew wherever the target's state
  * has a move that is not settled), and tells what came of it. It may stop between any two steps: the next one begins at

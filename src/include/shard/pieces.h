@@ -1,5 +1,9 @@
 /*
  * pieces.h - the pieces of all shards, and what the rules, pins and quotas allow for each. Pure.
+ *
+ * A rebalance plans with *pieces*: small ranges of keys that move as a whole. Keys that are used together must stay
+ * in one shard. So each piece is classified by the spread rules (shard/spread_rules.h), the prefixes that an operator
+ * has pinned together, and the quotas.
  */
 #ifndef SHARD_PIECES_H
 #define SHARD_PIECES_H

@@ -1,6 +1,9 @@
 /*
  * rejoin.h - what a shard does that was restored, promoted, recovered, copied or emptied, or that has new addresses.
  *
+ * Such a shard may have an outdated view, and claim ranges that have moved away. It has to compare that view with
+ * those of the other shards first, so that no key is written at two shards.
+ *
  * Pure. The mapper collects the facts and carries out the plan, again and again until the plan says REJOIN_SERVE. It
  * may stop anywhere, because each round begins from what is stored. src/shard/README.md has the reasons and an example.
  */
@@ -27,8 +30,8 @@ typedef struct RejoinAnswer {
 	Home map;
 	const Ownership *table; /* NULL: an older release does not tell it */
 	SharedVersion shared;
-	bool
-		shows_loss; /* its map shows that this shard has run in another directory (replication/first_start.h) */
+	/* Its map shows that this shard has run in another directory (replication/first_start.h). */
+	bool shows_loss;
 } RejoinAnswer;
 
 typedef enum RejoinOriginal {
@@ -46,8 +49,8 @@ typedef struct RejoinFacts {
 	bool is_empty;       /* the shard has lost its data, and the operator has accepted that */
 	bool is_readdressed; /* shard_addresses has a value that has not counted yet */
 	bool is_serving;     /* an earlier round of this leader has ended with REJOIN_READ_ONLY */
-	bool
-		notes_restores; /* feature level 6: a coordinator's map tells whether that shard was restored itself */
+	/* Feature level 6: a coordinator's map tells whether that shard was restored itself. */
+	bool notes_restores;
 	RejoinOriginal original;
 	const ShardInfo *named; /* by shard_addresses. Their ids mean nothing */
 	size_t named_count;

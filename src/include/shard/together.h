@@ -1,9 +1,12 @@
 /*
- * together.h - a plan of moves that divides only what is spread. Pure.
+ * together.h - plans a rebalance that does not separate keys which are used together. Pure.
  *
- * The rest is a *group*, and so are a placed prefix and the pieces that pins connect. A move hands over one range, so a
- * group can move only with all that lies between its pieces. If its shard is to be emptied, that data comes back first,
- * and the next plan moves all of it as one range.
+ * A transaction needs all its keys in one shard, so only prefixes with a spread rule are divided
+ * (shard/spread_rules.h). Other keys form *groups* that stay whole: all keys without a rule (the *rest*), a prefix
+ * that an operator has placed, and the pieces (shard/pieces.h) that pins connect.
+ *
+ * A move hands over one range, so a group can move only with all that lies between its pieces. If its shard is to be
+ * emptied, that data comes back first, and the next plan moves all of it as one range.
  */
 #ifndef SHARD_TOGETHER_H
 #define SHARD_TOGETHER_H

@@ -1,11 +1,11 @@
 /*
- * access.h - has anything changed about who may do what?
+ * access.h - tells a process when its cached users and permissions are stale.
  *
- * Users and the mode of a cluster are keys of the system keyspace (common/user.h), written as any other. Who decides
- * by them keeps this number together with what he has read, and reads anew when it is another one.
+ * Users and the login mode are system keys (common/user.h), written like any other key. Reading them for each request
+ * would be slow. So a process keeps access_number() with what it has read, and reads again when the number differs.
  *
- * It rises before `applied` passes the change. So whoever finds a number waits until kvstore_applied() is above it,
- * then reads. The log's fence (WalFence) refuses what was judged by an older judged_number().
+ * The number rises before `applied` passes the change. So wait until kvstore_applied() is above it, and then read.
+ * The log refuses a write that was checked under an older judged_number() (WalFence).
  */
 #ifndef STORAGE_ACCESS_H
 #define STORAGE_ACCESS_H

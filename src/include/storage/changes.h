@@ -33,8 +33,8 @@ typedef struct Event {
 	uint8_t space; /* keyspace, or the space of a channel */
 	/* The events of one write are one change. When all of them are delivered, revision + 1 is a cursor. */
 	uint64_t revision, time;
-	bool
-		first; /* of its change in this page; so a change that continues from the last page has a second one */
+	/* Of its change in this page; so a change that continues from the last page has a second one. */
+	bool first;
 	Slice key; /* as clients name it; RANGE: the start; MESSAGE: the channel's name */
 	Slice end; /* RANGE; empty: to the last key */
 	/*
@@ -110,8 +110,8 @@ typedef struct FeedPage {
 	bool initial;  /* the page is the initial change, or a fragment of it, and may have no event */
 	bool more;     /* there is more to read without waiting */
 	bool moved;    /* the state of a piece has changed since the last page */
-	bool
-		news; /* set by watch_read(): it has events, ends a fragment, is initial or has moved. Else it is progress */
+	/* Set by watch_read(): it has events, ends a fragment, is initial or has moved. Else it is progress. */
+	bool news;
 	/* Where this server is one of several shards: the pieces that hold watched keys, ascending. */
 	bool sharded;
 	const FeedPiece *pieces;

@@ -1,6 +1,9 @@
 /*
  * chunks.h - reading strings that are stored in chunks, and parts of large strings (rule K11).
  *
+ * A large string may be stored as a small *head* under its key and separate *chunks*, so that a small change need not
+ * rewrite all of it. Clients must still see one plain value.
+ *
  * With Snapshot.joins_chunks, gets and scans show such a string as a plain entry. Other readers see its head.
  */
 #ifndef STORAGE_CHUNKS_H

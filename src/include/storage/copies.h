@@ -1,6 +1,8 @@
 /*
  * copies.h - disk space that this node spends on members that copy its tables and its log (rule C13).
  *
+ * While a member catches up by copying this node's tables, this node keeps them, and all log after them.
+ *
  * No setting bounds that space. It is given back before clients' writes would be refused for lack of it.
  */
 #ifndef STORAGE_COPIES_H

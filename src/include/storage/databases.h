@@ -1,7 +1,8 @@
 /*
- * databases.h - where Redis' databases 1 to 15 are among shards.
+ * databases.h - finds the shard's range for a key in any of Redis' databases 0 to 15.
  *
- * Their keyspaces follow that of database 0. So any range between two cuts (common/cut.h) is one of internal keys.
+ * The first byte of an internal key, its keyspace, tells the database. The keyspaces of the databases 1 to 15 follow
+ * that of database 0. So any range between two shard bounds (*cuts*, common/cut.h) is one range of internal keys.
  */
 #ifndef STORAGE_DATABASES_H
 #define STORAGE_DATABASES_H

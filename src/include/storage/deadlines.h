@@ -1,6 +1,9 @@
 /*
  * deadlines.h - when the entries of a table expire, approximately.
  *
+ * Expired entries take disk space until their table is compacted. A summary, the quantiles of the deadlines, tells
+ * when that compaction pays without reading the table.
+ *
  * A summary is no part of the table. It is made while the table is written, or later from a sample of its blocks.
  */
 #ifndef STORAGE_DEADLINES_H

@@ -1,5 +1,8 @@
 /*
  * growing.h - the parts of shared memory that fill from one end, and of which a small node never touches the rest.
+ *
+ * Taking all shared memory at the start would waste it, and taking a page at its first use would delay a client. So
+ * the engine reports how far each part is used, and postmaster/pages.c takes pages ahead of that.
  */
 #ifndef STORAGE_GROWING_H
 #define STORAGE_GROWING_H
@@ -10,8 +13,8 @@
 
 #include "common/bytes.h"
 
-#define GROWING_PARTS                                                                                        \
-	5 /* the log's ring, the list of tables, the memtables, the cache's index and its blocks */
+/* The log's ring, the list of tables, the memtables, the cache's index and its blocks. */
+#define GROWING_PARTS 5
 
 /* Use began at the offset `first`, and goes on at 0 when it reaches the end. `used` is an estimate, and may fall. */
 typedef struct Growing {

@@ -1,8 +1,11 @@
 /*
  * history_keep.h - positions that history keeps for a while, beyond its limits (rule H8).
  *
- * Each is a system key with a TTL, so all nodes know it, also after a restart. Older releases ignore these keys.
- * COMPACT, a requested compaction, the limit of range deletions and a short disk still end history.
+ * Keys that were deleted by mistake, as by FLUSHALL, can be restored from history. Later writes, also those of the
+ * restore, must not push that state out of history first. So its log position is pinned.
+ *
+ * Each such position is a system key with a TTL, so all nodes know it, also after a restart. Older releases ignore
+ * these keys. COMPACT, a requested compaction, the limit of range deletions and a short disk still end history.
  */
 #ifndef STORAGE_HISTORY_KEEP_H
 #define STORAGE_HISTORY_KEEP_H

@@ -1,6 +1,9 @@
 /*
  * joined.h - remembers which keys clients have used together (shard/joins.h), also on a server that is no shard yet.
  *
+ * A transaction needs all its keys in one shard, so a later rebalance must not separate such keys. A recorded pair of
+ * their prefixes is a *join*.
+ *
  * Backends note joins in shared memory, without a lock or a write to the log. The leader adds the new ones to a key of
  * the system from time to time, so they survive a restart and a failover.
  */

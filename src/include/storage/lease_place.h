@@ -1,6 +1,9 @@
 /*
  * lease_place.h - notes that a lease was granted for a key or a lock, so that a move takes it along without any key.
  *
+ * A range that moves to another shard takes along the leases of its keys. A lease that has no key yet would stay
+ * behind. A *place* is a position in the order of keys (common/shard_map.h).
+ *
  * A note is a key of the system with a deadline (doc/dev/formats-leases.md). Notes are in the order of their places.
  */
 #ifndef STORAGE_LEASE_PLACE_H

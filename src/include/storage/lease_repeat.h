@@ -1,5 +1,8 @@
 /*
  * lease_repeat.h - a lease does not age while its renewal waits for the disk (rule E6).
+ *
+ * A client cannot renew its lease again before it has the answer to the last renewal. So one slow sync could expire a
+ * lease that was renewed in time. The leader therefore logs a waiting renewal again and again, until it is applied.
  */
 #ifndef STORAGE_LEASE_REPEAT_H
 #define STORAGE_LEASE_REPEAT_H

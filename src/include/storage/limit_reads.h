@@ -1,5 +1,8 @@
 /*
- * limit_reads.h - a request that runs again counts its reads once, as hits of a limit and as uses of keys.
+ * limit_reads.h - keeps a request that is retried from counting its reads twice.
+ *
+ * Each read counts in the hit rate of its size limit, and as a use of the key, which guides eviction. A request may
+ * run several times before it succeeds. So its reads are held back, and then counted or dropped.
  */
 #ifndef STORAGE_LIMIT_READS_H
 #define STORAGE_LIMIT_READS_H

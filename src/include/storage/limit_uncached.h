@@ -1,5 +1,8 @@
 /*
- * limit_uncached.h - what a deletion of hashed keys takes from outside of caches (rule Z5).
+ * limit_uncached.h - how much of a range deletion lies outside of caches, where keys are placed by hash slot.
+ *
+ * A large deletion pins history, so that it can be undone. The keys of a cache are not worth that disk space (rule
+ * Z5), so only the other bytes count.
  */
 #ifndef STORAGE_LIMIT_UNCACHED_H
 #define STORAGE_LIMIT_UNCACHED_H

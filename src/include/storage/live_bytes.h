@@ -1,5 +1,8 @@
 /*
  * live_bytes.h - about how many bytes of a range are neither old versions nor deleted. Any process, within a read.
+ *
+ * Dividing data among shards needs the sizes of ranges. The engine's quick estimate includes dead entries, and a busy
+ * queue has little else.
  */
 #ifndef STORAGE_LIVE_BYTES_H
 #define STORAGE_LIVE_BYTES_H

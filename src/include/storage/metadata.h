@@ -1,5 +1,8 @@
 /*
- * metadata.h - what a node knows about its tables: whether there is room for more, and what it keeps for a start.
+ * metadata.h - the metadata about table files: whether its memory is full, and saving when their entries expire.
+ *
+ * The list of tables lives in shared memory of a fixed size, metadata_size, so writes are refused before that is used
+ * up. The summaries of deadlines are saved in a file, so that a start need not read the tables.
  */
 #ifndef STORAGE_METADATA_H
 #define STORAGE_METADATA_H

@@ -1,5 +1,8 @@
 /*
  * new_caches.h - the system key that counts how often keys of each database have become part of a cache.
+ *
+ * A cache is a size limit that evicts keys. By comparing two counts, a client can tell that a cache was set in
+ * between, even if it has been removed again. The value has one u64 for each database.
  */
 #ifndef STORAGE_NEW_CACHES_H
 #define STORAGE_NEW_CACHES_H

@@ -1,5 +1,8 @@
 /*
- * read_time.h - the log time that belongs to a position (rule T4: a read has one log time).
+ * read_time.h - finds the time by which a read decides whether keys have expired.
+ *
+ * That is *log time*, the running maximum of the time stamps in the log. A read uses one such time however long it
+ * takes (rule T4). Otherwise it could report a key as expired although its TTL was renewed after the read's snapshot.
  */
 #ifndef STORAGE_READ_TIME_H
 #define STORAGE_READ_TIME_H

@@ -1,5 +1,8 @@
 /*
- * scan_credit.h - a scan that is only an alternative to point reads ends when it no longer pays.
+ * scan_credit.h - a budget for a scan that stands in for several point reads.
+ *
+ * One scan over neighbouring keys is cheaper than a lookup for each, unless it has to step over many deleted keys and
+ * old versions. With a budget the scan stops then, and the caller can return to lookups.
  */
 #ifndef STORAGE_SCAN_CREDIT_H
 #define STORAGE_SCAN_CREDIT_H

@@ -1,9 +1,10 @@
 /*
- * shard_head.h - what every request asks of the table of this shard's ranges (storage/shard.h): is there one at all?
+ * shard_head.h - what every request needs of sharding: is this node a shard, and which versions do clients see?
  *
- * And versions. Inside the engine a version is a position of the log. What clients see of it has to rise, too, when a
- * key comes from a shard whose log is longer: from some position on it is the position and a base. Versions are
- * translated outward only, by shard_version(); conditions are compared as the client gave them.
+ * A node is a shard if it has a table of ranges (storage/shard.h). Inside the engine, a key's version is a position
+ * of the log. The version that clients see must also rise when the key arrives from a shard with a longer log. So
+ * from some position on, an offset is added, the *base*. Versions are translated outward only, by shard_version().
+ * Conditions are compared as the client gave them.
  */
 #ifndef STORAGE_SHARD_HEAD_H
 #define STORAGE_SHARD_HEAD_H

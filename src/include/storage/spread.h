@@ -1,6 +1,8 @@
 /*
  * spread.h - the spread rules (shard/spread_rules.h) that this node has applied. Any process of any node reads them.
  *
+ * Spread rules say whether the keys with a prefix may be divided among shards.
+ *
  * They are the value of one key of the system. The coordinator shard changes it, and all other shards copy it.
  */
 #ifndef STORAGE_SPREAD_H

@@ -40,8 +40,8 @@ typedef struct Submission {
 	/* With one of these, the record goes exactly where their check of the log ends (rules X1 and X7). */
 	struct Ahead *keys;
 	struct RangeCheck *ranges;
-	const struct ChainPlan
-		*chain;          /* the body becomes several records, and may have any size (storage/chain.h) */
+	/* The body becomes several records, and may have any size (storage/chain.h). */
+	const struct ChainPlan *chain;
 	LimitTicket *ticket; /* with no_sleep: the caller keeps it from one try to the next. It may be NULL */
 	Slice note;          /* an OP_NOTE that follows the body, and that `count` leaves out. It may be empty */
 } Submission;

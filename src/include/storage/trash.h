@@ -1,5 +1,9 @@
 /*
- * trash.h - which elements the trash parts of a collection name. They are stored, but wait for the sweeper (rule K4).
+ * trash.h - tells which stored elements of a collection were trimmed, and only wait for garbage collection.
+ *
+ * A large trim does not delete its elements one by one. It writes an entry, a *trash part*, with the range of their
+ * numbers, and storage/parts/sweeper.c deletes them later. These numbers are never used again (rule K4). Code that
+ * measures live data has to leave such elements out.
  */
 #ifndef STORAGE_TRASH_H
 #define STORAGE_TRASH_H

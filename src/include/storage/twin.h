@@ -1,6 +1,10 @@
 /*
  * twin.h - the keys of the parts of collections, and the sweeper that deletes the parts that no head names.
  *
+ * A large collection is split into many entries, so that a change need not rewrite all of it: a small *head*, and
+ * *parts* with the elements. Parts lie in a parallel keyspace, the *twin*, which clients do not see. Each new
+ * collection gets a new *generation* number, so the parts of its predecessor can be deleted later, in the background.
+ *
  * A collection's head is stored under its key. Its parts are in the twin of that keyspace:
  *
  *   keyspace + 128 | escaped place | 00 01 | generation (8, big-endian) | kind (1) | name

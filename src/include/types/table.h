@@ -22,8 +22,8 @@
 /* Its slices live in the memory of the Parts. A removal of another field may change `slot`: read the row again then. */
 typedef struct TableRow {
 	Slice field;
-	Slice
-		value; /* empty while it is apart and table_load_value() has not read it. Up to 8 bytes are never apart */
+	/* Empty while it is apart and table_load_value() has not read it. Up to 8 bytes are never apart. */
+	Slice value;
 	uint64_t slot;
 	bool value_is_apart;
 } TableRow;

@@ -1,8 +1,9 @@
 /*
- * lock_place.c - the keys that a handle has in the lines of locks.
+ * lock_place.c - tracks the keys that a handle has in the queues of locks. Runs in the client's threads.
  *
- * Runs in the client's threads. A key that stays behind on a live lease blocks the line for everybody. So a place is
- * forgotten only when its release was answered or its lease has ended.
+ * Each client that holds or awaits a lock has a key on its lease, its *place* in the queue. A key that is left behind
+ * on a live lease blocks the queue for everybody. So a place is forgotten only when its release was answered or its
+ * lease has ended.
  */
 #include <stdlib.h>
 

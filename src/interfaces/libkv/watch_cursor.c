@@ -1,6 +1,9 @@
 /*
  * watch_cursor.c - the cursor of a watch: a version for each piece of the watched places, and the shard to ask for it.
  *
+ * A watch must resume without losing or repeating an event. Each shard counts versions by itself, so one number is
+ * not enough: the watched range is divided into *pieces*.
+ *
  * Pure functions. They follow the client's rules in dev/protocol-watch.md, "Several shards". The map is only a hint: a
  * shard that is asked for a version that is not its own names the next shard to ask.
  *

@@ -1,6 +1,9 @@
 /*
  * watch_streams.c - the streams of a watch: which shards are asked, and the wait for their next page.
  *
+ * The watched keys may lie in several shards, and move between them. So a watch has one connection, a *stream*, for
+ * each shard, and its cursor has a version for each *piece* of the range (watch_cursor.c).
+ *
  * Runs in the thread that has the watch, between two pages.
  *
  * Invariant: while a piece is new, only the shard of the first such piece has a request. Otherwise two shards could

@@ -1,5 +1,5 @@
 /*
- * fetch_stock.c - what earlier attempts have left in FETCH_INCOMING.
+ * fetch_stock.c - lets an interrupted copy of another node's tables reuse the files in FETCH_INCOMING.
  *
  * Fetcher process. The file CHECKED has the ids of the files that are complete, synced and checked, so that a later
  * attempt does not read them again. An id is appended without a sync: if it is lost, its file is checked once more.

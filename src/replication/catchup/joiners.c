@@ -1,6 +1,9 @@
 /*
  * joiners.c - what this node keeps for members that copy tables, until they have caught up (rule C13).
  *
+ * A member that is new or far behind copies another node's tables, and then needs all log since. If that log were
+ * recycled meanwhile, it would have to copy again and again. So each node lists such members, and keeps their log.
+ *
  * The consensus worker keeps the list. It must not wait for the disk, so the fetcher writes the file. A list that is
  * lost or out of date costs disk space or another copy, and never data.
  */

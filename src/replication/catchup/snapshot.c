@@ -1,8 +1,10 @@
 /*
- * snapshot.c - our tables as another node reads them.
+ * snapshot.c - offers this node's table files to another node that copies them.
  *
- * Backends; each has its own directory, whose name says whose it is, so no locks. Sweeping looks at the
- * slots: a directory of a slot that is not live in that generation is nobody's.
+ * The files must outlast compaction until the copy ends. So each backend that serves a copy keeps them in a directory
+ * of its own, which needs no lock. The name has the backend's process slot and that slot's generation. If the slot is
+ * no longer live in that generation, the directory is abandoned. A sweep then removes it, or sets it aside for a
+ * member that may resume its copy.
  */
 #include "replication/snapshot.h"
 

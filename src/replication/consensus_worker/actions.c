@@ -1,5 +1,8 @@
 /*
- * actions.c - what raft says is done, in its order (replication/raft.h, RaftOut).
+ * actions.c - carries out the actions that Raft returns, in their order (RaftOut in replication/raft.h).
+ *
+ * The Raft code does no I/O, so that it can be simulated. Its safety depends on the order here: for example, a vote
+ * must be on disk before it is sent. The *gate* admits the writes of clients to the log (gate.c).
  *
  * Consensus worker only. Waits for the disk in one place, the vote file (rule L8). Everything else is put into shared
  * memory and left to the WAL writer and the replay process (rule A3).

@@ -1,8 +1,11 @@
 /*
  * apply_pace.c - a follower whose apply falls behind because of disk reads acknowledges more slowly (rule C15).
  *
- * To the leader that looks like a slow sync. So writers slow down only if no majority keeps up, and no message is
- * needed. What is committed already, and the first records of a term, are acknowledged at once.
+ * This is backpressure. A follower can store log faster than it applies it. Without a brake its backlog would keep
+ * growing, and a failover would wait until all of it is applied.
+ *
+ * To the leader, a late acknowledgement looks like a slow sync. So writers slow down only if no majority keeps up,
+ * and no message is needed. What is committed already, and the first records of a term, are acknowledged at once.
  */
 #include "apply_pace.h"
 

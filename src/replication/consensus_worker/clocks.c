@@ -1,6 +1,9 @@
 /*
  * clocks.c - log time follows the wall clocks of the majority, and a clock that differs is reported (rules T2 and T5).
  *
+ * TTLs expire by *log time*, the time that the leader stamps on log records. If that were simply the leader's wall
+ * clock, one machine whose clock is a day ahead would expire a day's keys at once.
+ *
  * Consensus worker only. Each message of Raft carries its sender's wall clock, and a leader's carries the cluster's
  * time instead. A reading is kept as its distance from the own monotonic clock, so it stays useful while its node is
  * away. Messages also carry log time, so that a new leader goes on from it whatever the wall clocks show. Times are

@@ -1,6 +1,9 @@
 /*
  * gate.c - may this node's clients write, and who commits what they wrote?
  *
+ * Backends insert into the log by themselves, but Raft allows that only on a leader. The *gate* is the switch in
+ * shared memory that admits their records. A TERM record is the first record of a leader's term.
+ *
  * Consensus worker only. The gate is open while this node leads and its TERM record is in the log. While the node is
  * *alone* (the only voter), the flush of its own log commits; else raft does (rule G7).
  *

@@ -1,6 +1,9 @@
 /*
  * wake_ups.c - wake-ups that a busy cluster can do without. Consensus worker only.
  *
+ * Waking a process for each sync and each commit costs CPU time. This file finds two cases in which no client waits
+ * for the result, so that the work can be batched.
+ *
  * A leader's own sync commits nothing while no follower has acknowledged more than is committed. The worker then learns
  * of the sync with the next acknowledgement, which wakes it anyway.
  *

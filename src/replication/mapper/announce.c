@@ -1,7 +1,9 @@
 /*
- * announce.c - a home with new addresses sends its map to the other shards, which could not ask for it.
+ * announce.c - tells the other shards that the coordinator shard has new addresses.
  *
- * The home's mapper sends, a backend of the other shard's leader stores.
+ * The coordinator shard, called "home" in the code, keeps the authoritative map of which shard owns which keys. The
+ * others normally ask it for the map, which they cannot do once its addresses have changed. So its mapper process
+ * sends them the map, and a backend of each leader stores it.
  */
 #include "mapper_internal.h"
 

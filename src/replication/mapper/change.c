@@ -1,8 +1,9 @@
 /*
- * change.c - what people ask the home for: shards come and go, data moves.
+ * change.c - handles an operator's requests to add or remove shards, and to move data.
  *
- * Backends of the home's leader. A request is judged by what the home has stored, changes that, and says so; the
- * mappers do the rest, however long it takes.
+ * The coordinator shard, called "home" in the code, keeps the authoritative map of which shard owns which keys. A
+ * backend of its leader checks the request against that map, stores the change, and answers. The work itself may take
+ * long, so the mapper processes of the shards carry it out afterwards.
  */
 #include <stdio.h>
 

@@ -1,5 +1,8 @@
 /*
- * claim.c - the state of this node's claim to be its shard, and the check that decides it.
+ * claim.c - keeps a restored or copied node from acting as a shard whose original still runs.
+ *
+ * Both would take writes to the same keys. So the node's *claim* to be that shard is checked (replication/claim.h) by
+ * the mapper, the process that keeps the shard map up to date.
  *
  * The mapper writes the state, all processes read it. A leader checks when it begins to lead, and whenever the map
  * gives other addresses for its shard. A node that the map lists and that was not restored asks nobody but one other

@@ -1,5 +1,8 @@
 /*
- * databases.c - a range may begin in the databases 1 to 15 only if every shard can read such a map. The home.
+ * databases.c - checks whether Redis' databases 1 to 15 may be divided among shards.
+ *
+ * A shard below feature level 6 cannot read a map in which a range begins inside those databases. So the coordinator
+ * shard ("home" in the code) asks every shard before it makes the first such range.
  */
 #include "mapper_internal.h"
 

@@ -1,7 +1,10 @@
 /*
- * even.c - what has to move so that each shard has its share: assumes rules, plans, and explains what stays.
+ * even.c - plans a rebalance: what has to move so that each shard has its share of the data.
  *
- * A backend or the mapper, at the home.
+ * A transaction needs all its keys in one shard, so ordered keys are divided only under prefixes with a *spread
+ * rule*. This file assumes rules if the operator has declared none, and ignores those whose keys clients now use
+ * together. It then makes the plan, and explains what stays. It runs in a backend or the mapper of the coordinator
+ * shard ("home" in the code).
  */
 #include "survey.h"
 

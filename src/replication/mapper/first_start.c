@@ -1,6 +1,9 @@
 /*
  * first_start.c - tells the first start of a shard from a start after the loss of all its directories.
  *
+ * Both begin with an empty directory, but a shard that has lost its data must not serve its keys as absent. So the
+ * shard map, of which every shard has a copy, notes which shards have run (replication/first_start.h).
+ *
  * The leader compares its map with each map and report of another shard, before it acts on them. A new directory also
  * asks for those maps. Without wait_for_shards it serves meanwhile, because the other shards may not exist yet.
  *
@@ -16,7 +19,7 @@
 static bool listed;
 static FirstStart seen;
 static char own_name[sizeof "shard " + SHARD_NAME_MAX] =
-	"this shard";                           /* a refusal may reach a client through others */
+	"this shard";                           /* A refusal may reach a client through others */
 static bool has_answered[SHARD_ID_MAX + 1]; /* in the mapper */
 
 void

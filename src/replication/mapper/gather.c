@@ -1,8 +1,12 @@
 /*
- * gather.c - brings the keys of a prefix, or all that are not spread, into one shard. A backend or the mapper, at the
- * home.
+ * gather.c - kvctl shard gather: moves the keys of a prefix, or all keys that no rule spreads, into one shard.
  *
- * A rule is GATHERING until the mapper finds nothing left to move. Only then does its independence end.
+ * A transaction needs all its keys in one shard, so a program may fail after a rebalance has divided its keys. This
+ * file plans the moves that unite them, and changes the prefix's rule (shard/spread_rules.h). The rule stays
+ * GATHERING until the mapper process finds nothing left to move. An *independent* prefix, for which commands such as
+ * MSET may run per shard, stays so until then, because its keys may still be apart.
+ *
+ * It runs in a backend or the mapper of the coordinator shard, which the code calls "home".
  */
 #include "survey.h"
 

@@ -1,6 +1,9 @@
 /*
  * give_up.c - kvctl shard remove --force: the set continues without shards that are lost.
  *
+ * If a shard is gone for good, nobody serves its keys until another shard takes its ranges. The coordinator shard,
+ * called "home" in the code, keeps the authoritative map of which shard owns which keys.
+ *
  * A backend of the home's leader does all of it, in this order. After a stop at any point, the command can be repeated.
  *
  *   1. It makes sure that the lost shards do not run, and that all others answer.

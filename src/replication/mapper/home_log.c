@@ -1,7 +1,9 @@
 /*
- * home_log.c - the map of shards and related keys in this shard's log: read, and changed by whoever was not overtaken.
+ * home_log.c - reads and changes this shard's stored copy of the shard map, and related system keys.
  *
- * Backends and the mapper.
+ * They are written through the log, so all nodes of the shard have them. Backends and the mapper process may change
+ * them at the same time, so a change is a compare-and-swap on the key's version. `Home` is the decoded map with its
+ * pending moves (shard/home.h).
  */
 #include "mapper_internal.h"
 

@@ -1,7 +1,11 @@
 /*
- * join.c - an empty cluster becomes a shard: the home asks its leader, which founds it with nothing to have yet.
+ * join.c - adds an empty cluster to a set of shards.
  *
- * Both may be done again: whoever is this very shard already says so. Request, little-endian (doc/dev/protocol.md):
+ * The coordinator shard, called "home" in the code, keeps the authoritative map of which shard owns which keys. It
+ * asks the new cluster's leader, and that leader makes its cluster a shard without any range yet.
+ *
+ * Both steps may be repeated: a cluster that is this shard already says so. Request, little-endian
+ * (doc/dev/protocol.md):
  *
  *   u8 1 only to see whether it could, u8 0, u16 the shard's id, then what the home has stored, with this shard
  */

@@ -1,5 +1,5 @@
 /*
- * map_call.c - SHARD_MAP, asked of another shard's leader.
+ * map_call.c - sends one SHARD_MAP request, an action with its payload, to the leader of another shard.
  */
 #include "mapper_internal.h"
 

@@ -1,6 +1,9 @@
 /*
  * mapper.c - the process that keeps the map of shards up to date.
  *
+ * Each node needs the map to route requests. The coordinator shard, called "home" in the code, keeps the
+ * authoritative map of which shard owns which keys.
+ *
  * Only the leader of a shard has something to do. Every second or so it tells the home about the shard and gets a newer
  * map, which it puts into its own log, so that all nodes of the shard have it; with many shards less often. Then it
  * begins the moves that bring something here. The home's does the same with itself, and founds shards that were added.
@@ -18,8 +21,8 @@
 #include "storage/spread.h"
 
 #define PAUSE_US 1000000 /* between two reports, ... */
-#define PAUSE_SHARD_US                                                                                       \
-	5000 /* ... and so much more for each shard: the home is asked 200 times a second at most */
+/* ... and so much more for each shard: the home is asked 200 times a second at most. */
+#define PAUSE_SHARD_US 5000
 #define HURRY_US 100000                  /* somebody is in a hurry: not more often than that */
 #define LEAVE_NS UINT64_C(1000000000)    /* between two plans: for a shard that leaves, ... */
 #define BALANCE_NS UINT64_C(60000000000) /* ... and for the setting rebalance */

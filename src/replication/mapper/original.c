@@ -1,6 +1,8 @@
 /*
  * original.c - does another server run as this shard at one of the addresses that a map gives for it?
  *
+ * A server that was restored or copied from a shard must not serve while its original does (replication/claim.h).
+ *
  * The mapper asks; a backend answers which server it belongs to. An address may be another name of this very node, or
  * of a member of its cluster, so the answer decides and not the address.
  */

@@ -1,6 +1,9 @@
 /*
  * pieces.c - what this shard has, cut into pieces that can move, with about how many bytes each has.
  *
+ * To plan a rebalance, the coordinator shard needs each shard's data as small ranges of known size, the *pieces*. A
+ * *cut* is the boundary between two of them.
+ *
  * With hashed keys a piece is a slot. Ordered keys are cut where sizes are: a cut is found by halving, byte after byte,
  * what lies in front of it, so it is short and no key is read. Each estimate takes microseconds.
  *

@@ -1,7 +1,10 @@
 /*
- * pins.c - the home collects the joins of all shards (shard/joins.h), and adds those that operators ask for.
+ * pins.c - collects which key prefixes have to stay in one shard, and adds an operator's pins.
  *
- * A backend or the mapper. A join stays with the shard that noted it, and the home stores what it collects.
+ * A transaction needs all its keys in one shard. Each shard therefore records the pairs of prefixes that clients use
+ * together, the *joins* (shard/joins.h). A *pin* is a join that an operator has asked for. A join stays with the
+ * shard that noted it, and the coordinator shard ("home") stores what it collects. A backend or the mapper process
+ * runs this.
  */
 #include "mapper_internal.h"
 

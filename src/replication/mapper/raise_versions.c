@@ -15,8 +15,8 @@
 #define FLOOR_FIRST (UINT64_C(1) << 46)        /* the longest jump of a restore */
 #define FLOOR_SINCE_MS UINT64_C(1767225600000) /* 2026 */
 #define FLOOR_PER_MS 4096 /* as in a restore, a shard is taken to write at most 4 MB a second on average */
-#define FLOOR_MS_MAX                                                                                         \
-	(UINT64_C(1) << 40) /* 34 years. Even with a wrong clock, a double can hold each version */
+/* 34 years. Even with a wrong clock, a double can hold each version. */
+#define FLOOR_MS_MAX (UINT64_C(1) << 40)
 /* No other shard knows how often the lost one was restored. The home also has to pass what that shard gained here. */
 #define LEAD (4 * HISTORY_JUMP)
 #define HOME_LEAD (8 * LEAD)

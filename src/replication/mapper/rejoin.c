@@ -1,6 +1,9 @@
 /*
- * rejoin.c - one round of a shard that comes back: it asks the other shards, and carries out what shard/rejoin.h
- * decides. The mapper. It decides nothing itself.
+ * rejoin.c - brings a shard that comes back, as after a restore or a promotion, into agreement with the others.
+ *
+ * Such a shard may claim ranges that have moved away since. In each round, this file asks the other shards what they
+ * know, and carries out what shard/rejoin.h decides. It decides nothing itself. It runs in the mapper, the process
+ * that keeps the shard map up to date.
  */
 #include <stdlib.h>
 

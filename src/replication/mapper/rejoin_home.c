@@ -1,8 +1,10 @@
 /*
- * rejoin_home.c - a restored home replaces no map that is later than its own.
+ * rejoin_home.c - keeps a restored coordinator shard from overwriting a later shard map with its old one.
  *
- * The home may start while other shards are down. Until all answer, CLAIM_RESTORED_FILE contains the
- * SkippedVersions of shard/rejoin.h as two u64. Only the mapper writes them.
+ * The coordinator ("home" in the code) may start while other shards are down. It raises the version of its map so
+ * that they take it. A map with one of the skipped versions was made after the backup, and so counts as later. Until
+ * all shards answer, CLAIM_RESTORED_FILE contains these SkippedVersions (shard/rejoin.h) as two u64. Only the mapper
+ * process writes them.
  */
 #include <stdlib.h>
 

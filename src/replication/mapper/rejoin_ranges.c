@@ -1,6 +1,9 @@
 /*
  * rejoin_ranges.c - a restored shard makes its ranges agree with a later map.
  *
+ * Ranges may have moved since the backup. The shard has to give up those that have left, and recover those that have
+ * arrived, so that each key has exactly one owner.
+ *
  * The mapper, while the shard does not serve. After a stop between any two steps, it can begin again.
  */
 #include "mapper_internal.h"

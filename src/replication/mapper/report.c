@@ -1,5 +1,8 @@
 /*
- * report.c - what a shard tells the home: where its nodes are, what came to it, and which moves were in vain.
+ * report.c - a shard's regular report to the coordinator: its addresses, the ranges that arrived, and failed moves.
+ *
+ * The coordinator shard, called "home" in the code, keeps the authoritative map of which shard owns which keys. But
+ * only a shard's own log decides what it owns, so the map is updated from these reports.
  *
  * Little-endian (doc/dev/protocol.md, SHARD_MAP):
  *

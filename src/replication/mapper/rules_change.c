@@ -1,5 +1,8 @@
 /*
- * rules_change.c - reads the requests about prefixes, and declares spread rules. A backend of the home.
+ * rules_change.c - parses an operator's requests about key prefixes, and declares spread rules.
+ *
+ * A transaction needs all its keys in one shard, so a rebalance divides only the prefixes that a *spread rule* names
+ * (shard/spread_rules.h). A backend of the coordinator shard ("home" in the code) runs this.
  */
 #include "survey.h"
 

@@ -1,7 +1,9 @@
 /*
- * rules_show.c - the tables of SHOW: the rules, the advice, recent refusals, and the shards that have the rest.
+ * rules_show.c - makes the tables that show an operator how key prefixes are divided among shards (SHOW).
  *
- * A backend. Only the advice needs the home.
+ * They list the spread rules (shard/spread_rules.h), the advice on what can safely be spread, recent requests that
+ * were refused for spanning shards, and the shards that have the keys without a rule, the *rest*. A backend runs
+ * this. Only the advice needs the coordinator shard ("home" in the code).
  */
 #include "survey.h"
 

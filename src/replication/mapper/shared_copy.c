@@ -1,6 +1,9 @@
 /*
  * shared_copy.c - the one copier of what all shards share: users, the login mode, size limits and spread rules.
  *
+ * Each shard has a log of its own, yet a login or a limit must work alike at all of them. So each shard's mapper
+ * process copies this state in the background. A shard that was restored must not spread its old state.
+ *
  * shard/shared_version.h says which side is newer. The *stamp* is a number and the hash of the content that it was
  * given to. Only the coordinator's mapper makes stamps, so the commands that change the content only note
  * the time.

@@ -1,5 +1,9 @@
 /*
- * survey.c - asks all shards for their joins, samples, pieces and free space. A backend or the mapper, at the home.
+ * survey.c - collects from all shards what the coordinator needs to plan a rebalance or to give advice.
+ *
+ * Each shard knows only its own data. It is asked for the prefixes that clients use together (*joins*), a sample of
+ * its keys, its movable ranges with their sizes (*pieces*), and its free space. This runs in a backend or the mapper
+ * process of the coordinator shard ("home" in the code).
  */
 #include "survey.h"
 

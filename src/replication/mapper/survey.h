@@ -1,5 +1,8 @@
 /*
- * survey.h - what the home collects from all shards in order to advise or to plan, and the files that use it.
+ * survey.h - the facts from which a rebalance is planned or advised, and the files that use them.
+ *
+ * Each shard knows only its own data. So the coordinator shard ("home" in the code) first asks all of them for sizes,
+ * sample keys, free space, and the prefixes that clients use together.
  */
 #ifndef REPLICATION_SURVEY_H
 #define REPLICATION_SURVEY_H

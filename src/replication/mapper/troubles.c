@@ -13,8 +13,8 @@
 
 #define LASTS_NS (15 * SECOND_NS)
 #define PROBE_AFTER_NS (3 * SECOND_NS) /* of silence, beyond ... */
-#define PAUSE_SHARD_NS                                                                                       \
-	UINT64_C(8000000) /* ... the longest pause between two reports, for each shard of the map */
+/* ... the longest pause between two reports, for each shard of the map. */
+#define PAUSE_SHARD_NS UINT64_C(8000000)
 #define PROBE_REST 10 /* a probe of a dead machine is slow, so the next one waits so many times as long */
 #define MENDED_NS (2 * SECOND_NS) /* some work is not tried in each turn */
 

@@ -1,6 +1,9 @@
 /*
  * unconfirmed.c - a restored shard takes no writes while a silent shard may have got one of its ranges (rule M19).
  *
+ * A range may have moved away after the backup. Writes to it would be acknowledged here, and dropped once its real
+ * owner answers. So the shard stays read-only until it has compared its map with those of the others.
+ *
  * That lasts as long as its leader has CLAIM_RESTORED_FILE. From feature level 6 on, the shard also notes it in its own
  * map. So the next leader continues the comparison, and other shards know whether they can rely on their coordinator.
  */

@@ -1,5 +1,8 @@
 /*
- * warnings.c - what clients would lose by a change of the shards, one line for each loss. A backend of the home.
+ * warnings.c - warns an operator of what clients would lose by a change of the shards, one line for each loss.
+ *
+ * For example, adding the first shard ends etcd's API for good, and a move may separate keys that transactions use
+ * together. A backend of the coordinator shard ("home" in the code) runs this.
  */
 #include "mapper_internal.h"
 

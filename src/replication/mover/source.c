@@ -1,7 +1,8 @@
 /*
- * source.c - what the mover asks of the shard that has the range: steps of its leader, pages of any node.
+ * source.c - the mover's requests to the source shard, from which a range of keys is moving here.
  *
- * Where the shard's nodes are, the map says (replication/mapper.h), which is read again whenever none was reached.
+ * Steps that change the state of the move go to the source's leader. Pages of data may come from any of its nodes.
+ * The addresses are in the shard map (replication/mapper.h), which is read again whenever no node was reached.
  */
 #include "common/coding.h"
 #include "common/proto.h"

@@ -1,8 +1,9 @@
 /*
- * welcome.c - once a range is here, the clients of its old shard come, all at once. Processes wait for them.
+ * welcome.c - starts spare server processes before a moving range is handed over to this shard.
  *
- * To start a process takes milliseconds, and whoever writes would wait for all of them. So they are started before the
- * switch, a few at a time. What is in the way of that does not stop the move.
+ * At the handover, the clients of the old shard all connect at once. Starting a process takes milliseconds, and
+ * writers would wait for all those starts. So the processes are started beforehand, a few at a time. A failure to do
+ * so does not stop the move.
  */
 #include "common/config.h"
 #include "ipc/childsig.h"

@@ -20,13 +20,13 @@
 #define PEERS_OUT_MAX 48   /* members; nodes that left or are not known yet; nodes that are asked */
 #define PEERS_IN_MAX 64    /* two of each member while one is replaced, and as many strangers */
 #define PEERS_LISTEN_MAX 8 /* sockets; more addresses than that are a mistake in peer_listen_addresses */
-#define PEERS_QUEUE_MAX                                                                                      \
-	65536 /* bytes of messages that wait for a connection to take them; then they are dropped */
+/* Bytes of messages that wait for a connection to take them; then they are dropped. */
+#define PEERS_QUEUE_MAX 65536
 #define PEERS_READY_MAX 4096 /* more than this waiting: no log bytes on top */
-#define PEERS_SEND_BUFFER                                                                                    \
-	524288 /* unsent in the system: a heartbeat waits for this, one chunk, and what is in flight */
-#define PEERS_IN_BUFFER                                                                                      \
-	(2 * (PEER_FRAME_MAX))     /* a frame being read while the one before is still looked at */
+/* Unsent in the system: a heartbeat waits for this, one chunk, and what is in flight. */
+#define PEERS_SEND_BUFFER 524288
+/* A frame being read while the one before is still looked at. */
+#define PEERS_IN_BUFFER (2 * (PEER_FRAME_MAX))
 #define PEERS_GREET_MS 5000    /* connect, hello, answer; where we connect at most two election timeouts */
 #define PEERS_GREET_MIN_MS 500 /* though at least this: a line that was bad is tried anew soon */
 #define PEERS_HANDSHAKES_MAX 8 /* of strangers at once: each takes a fraction of a millisecond */
@@ -36,8 +36,8 @@
 #define PEERS_QUIET_MS 2000    /* a connection that cannot be made is logged when that lasts this long */
 #define PEERS_LINGER_MS 5000   /* a node that left the configuration hears this much longer how that ended */
 #define PEERS_RESOLVE_MS 30000 /* a name whose addresses are known is looked up at most this often */
-#define PEERS_NAME_MS                                                                                        \
-	10000 /* without known addresses, a name is waited for this long before somebody is told */
+/* Without known addresses, a name is waited for this long before somebody is told. */
+#define PEERS_NAME_MS 10000
 #define PEERS_COMPLAIN_MS 60000 /* the same complaint about others is logged this often */
 
 /* Who this node is. */

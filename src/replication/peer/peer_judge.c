@@ -1,5 +1,5 @@
 /*
- * peer_judge.c - what a hello of another node says to this one: may it come in, and what does it not know?
+ * peer_judge.c - checks the hello, the first message of a connecting node: is it admitted, and what does it not know?
  *
  * Depends on the hello and on what this node knows of the cluster, not on the connection.
  */

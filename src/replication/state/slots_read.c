@@ -1,5 +1,8 @@
 /*
  * slots_read.c - this node's note that a client has read the slots (replication/slots_read.h). Any process.
+ *
+ * Every client of Redis Cluster first asks some node which shard has which hash slots. So while no node has been
+ * asked, there can be no such client.
  */
 #include "replication/slots_read.h"
 

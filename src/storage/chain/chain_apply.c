@@ -1,9 +1,10 @@
 /*
- * chain_apply.c - keeps the entries of a chain apart until it is complete, and then shows all of them at once.
+ * chain_apply.c - applies an atomic write that spans several log records, a *chain* (storage/chain.h).
  *
- * apply.c takes the records as they are committed, so that the ring can be reused. But `applied` stays before the
- * chain, and its entries go into memtables that have nothing else. So they can still be dropped (rules V1 to V3).
- * The holder of APPLY runs this.
+ * Readers must see all of such a write or nothing, but it may be larger than the log's ring buffer. So apply.c takes
+ * the records as they are committed, which frees the ring, while `applied`, the position that readers see, stays
+ * before the chain. The entries go into memtables that have nothing else, so they can be dropped if the chain never
+ * completes (rules V1 to V3). The holder of the APPLY lock runs this.
  */
 #include "common/integer.h"
 #include "common/kv_assert.h"

@@ -1,5 +1,7 @@
 /*
  * chain_internal.h - the chain that is being applied or inserted, in shared memory.
+ *
+ * A *chain* is one atomic write that is too large for one log record, and so spans several (storage/chain.h).
  */
 #ifndef STORAGE_CHAIN_INTERNAL_H
 #define STORAGE_CHAIN_INTERNAL_H

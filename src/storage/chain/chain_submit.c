@@ -1,6 +1,9 @@
 /*
  * chain_submit.c - inserts the records of a chain one after the other, while other writers wait.
  *
+ * An atomic write that is too large for one log record is split into a *chain* of records, which must be adjacent
+ * (storage/chain.h). So its writer *holds* the log: it makes the other writers wait.
+ *
  * A backend of the leader runs it. Holding the log only spares work: each record goes exactly where the last one ended,
  * or not at all, and a chain that another record interrupts is void. So the WAL writer may take the log away from a
  * writer that has died or stopped (rule V4).

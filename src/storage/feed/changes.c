@@ -1,6 +1,10 @@
 /*
  * changes.c - a feed's pass over the log, one page at a time (storage/changes.h).
  *
+ * A *feed* turns the log into the events that a watching client gets. A slow watcher must not keep memory or log from
+ * being freed, so nothing is held between two pages. Each page therefore checks the *floor* again, the oldest
+ * position that history still has.
+ *
  * Each page is one read of history: pin, hold the log, check the floor, read, let go (rule F2). The pass always begins
  * at the start of a record. Changes of that record that lie below the cursor are left out by their revisions.
  */

@@ -1,6 +1,8 @@
 /*
- * changes_events.c - the events of one operation. The log names the key, and the store says what became of it
- * (rule F1).
+ * changes_events.c - turns one logged operation into the events that a watcher gets.
+ *
+ * An operation in the log may have had no effect, for example because its condition failed. So the log only names the
+ * key, and the store is read to learn what became of it (rule F1).
  */
 #include "changes_internal.h"
 #include "storage/chunks.h"

@@ -1,5 +1,8 @@
 /*
- * changes_expiry.c - expiry is derived, not logged (rule F3).
+ * changes_expiry.c - makes the events for watched keys whose TTL runs out.
+ *
+ * Nothing is logged when a key expires, yet all replicas must report that at the same position (rule F3). So each
+ * *feed*, the state of one watcher, derives these events from the deadlines.
  *
  * An entry expires at the first record whose log time reaches its deadline, if it is still its key's newest. A feed
  * keeps the next deadlines of its keys in a heap. A walk fills it, puts add to it, and the store confirms each deadline

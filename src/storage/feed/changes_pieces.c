@@ -1,9 +1,12 @@
 /*
- * changes_pieces.c - which shard has the next change of each piece of a cursor (rules F5 to F7).
+ * changes_pieces.c - lets a watch follow keys that move between shards, without losing or repeating an event.
  *
- * A shard has a place during *periods*. A period begins at the version at which the place left its source, which the
- * OWN record names, and ends after the GONE record. The periods of all shards ascend (rule M8), so a piece's version
- * lies in exactly one. The versions of the table of ranges lead to these records.
+ * A watcher's cursor has one version for each *piece* of its key range. This file decides which shard has the next
+ * change of each piece. A shard may advance only the pieces that it owned at their versions (rules F5 to F7).
+ *
+ * A shard owns a key during *periods*. A period begins at the version at which the key left its former shard, which
+ * the log record OWN names. It ends after the record GONE, which gives the key away. Versions rise across moves (rule
+ * M8), so a piece's version lies in exactly one period. The versions of the table of ranges lead to these records.
  */
 #include "changes_internal.h"
 #include "move/shard_internal.h"

@@ -1,6 +1,9 @@
 /*
  * history_floor.c - how far back this node keeps history.
  *
+ * Watches and reads of the past need old log and old versions, which cost disk space. The *floor* is the log position
+ * below which history no longer needs them.
+ *
  * Run by the compaction worker, between its steps and between the blocks of a long compaction. The floor is the start
  * of the newest record that is older than history_retention, at most history_max_size of log back, and not below the
  * record that COMPACT has named. Age and size do not pass a position that is kept (history_keep.c). Where history would

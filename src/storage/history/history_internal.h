@@ -38,8 +38,8 @@ LogPoint history_kept(void);
 void history_set_kept(LogPoint from);
 
 /* As history_begin_read(), but only `needed` has to reach the floor. *cursor has to be in the log that is kept. */
-#define HISTORY_ADMITTED                                                                                     \
-	UINT64_MAX /* as `needed`: the reader was there before any COMPACT that has passed it */
+/* As `needed`: the reader was there before any COMPACT that has passed it. */
+#define HISTORY_ADMITTED UINT64_MAX
 KV_CHECK Status history_begin_read_before(Snapshot *s, Lsn *cursor, Lsn needed);
 
 /* ---- history_read.c. REQUIRES history_begin_read(), or a read of the compaction worker. */

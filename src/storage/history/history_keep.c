@@ -1,6 +1,9 @@
 /*
  * history_keep.c - positions that history keeps beyond its limits (storage/history_keep.h).
  *
+ * Keys that were deleted by mistake can be restored from history, unless later writes push them out of it first. So a
+ * system key with a TTL can pin a position of the log.
+ *
  * Backends of the leader write the keys. The compaction worker of each node reads them.
  */
 #include "storage/history_keep.h"

@@ -1,5 +1,8 @@
 /*
- * history_readers.c - the floor waits a moment for connected readers (rule H6).
+ * history_readers.c - delays discarding history that a connected watcher has yet to read (rule H6).
+ *
+ * The *floor* is the oldest log position that history keeps. If it passed a watcher that is only idle or slightly
+ * late, that watch would fail as too old. A *feed* is the state of one watcher.
  *
  * Each backend publishes the lowest position that its feeds have yet to read. A sleeping feed does not move, so the
  * compaction worker wakes the backends that a new floor would pass. It raises the floor when they have reached it, or

@@ -1,6 +1,9 @@
 /*
  * lease_end.c - deleting the keys of leases that are over, and index keys that are stale.
  *
+ * When a client's lease expires, its keys must be deleted. An *index key* records each key that was put on the lease
+ * (storage/lease.h). A *group* is a list of logged operations that take effect together or not at all.
+ *
  * Run on the leader, by the reaper and by a backend that revokes a lease. A lease ends in one group: a RELEASE and the
  * deletion of the index key for each of its keys, then the deletion of the lease. That last operation has the lease's
  * version as its condition. So the group does nothing if the lease was granted anew meanwhile, or got keys from a move

@@ -1,5 +1,8 @@
 /*
- * lease_place.c - writes and finds the notes of where leases belong (storage/lease_place.h).
+ * lease_place.c - records for which key or lock a lease was granted (storage/lease_place.h).
+ *
+ * A range that moves to another shard takes along the leases of its keys. A lease that has no key yet would stay
+ * behind. So a system key, the *note*, ties the lease to a place in the key order, where the move finds it.
  */
 #include "storage/lease_place.h"
 

@@ -1,5 +1,9 @@
 /*
- * limit_admit.c - a client's record waits until its size limits have room, or is refused. Backends on the leader.
+ * limit_admit.c - admission control: a write waits until its size limits have room, or is refused. Backends on the
+ * leader.
+ *
+ * A size limit bounds the bytes under a key prefix: a cache evicts keys, and a quota refuses writes. Finding the
+ * exact growth of each write would cost reads, so that is done only when it matters.
  *
  * Far from a limit, the bytes of the record are enough to tell. Near it, the writer looks up what the record replaces.
  * It is refused only by a size that includes all earlier writes, so a deletion makes room at once.
@@ -37,8 +41,8 @@ typedef struct Demand {
 typedef struct Room {
 	bool known, evicts;
 	bool estimated; /* the size is saved or carried (rule Z8) */
-	bool
-		current; /* it is known, and the reaper has seen this share. Only then the figures refuse a write (rule Z3) */
+	/* It is known, and the reaper has seen this share. Only then the figures refuse a write (rule Z3). */
+	bool current;
 	uint64_t share, used, settled, admitted;
 	uint64_t ceiling, with_allowance;
 } Room;

@@ -1,8 +1,9 @@
 /*
- * limit_early.c - SETs that are answered before their sync, and the reads that have to wait for them. Backends.
+ * limit_early.c - keeps reads consistent in a cache that answers a SET before the log is synced. Backends run it.
  *
- * Readers see only what is applied. So a writer notes the end of its record for each key before it answers, and a
- * reader of that key waits until the record is applied (rule Z4). Keys that share a place wait for each other.
+ * Readers see only what is applied, so they could miss a SET that was already answered. Therefore the writer first
+ * notes the end of its log record in a shared hash table, for each key. A reader of that key waits until the record
+ * is applied (rule Z4). Keys that hash to the same cell wait for each other.
  */
 #include "common/hash.h"
 #include "limit_internal.h"

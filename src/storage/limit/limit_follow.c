@@ -1,5 +1,9 @@
 /*
- * limit_follow.c - tells the meters which keys the log has changed since the last step. The reaper runs it.
+ * limit_follow.c - keeps the measured sizes of caches and quotas current by following the log.
+ *
+ * Measuring all keys under a prefix again after each write would cost too much. So this file reads the log since the
+ * last step, and tells each limit's *meter* (limit_meter.c) which keys have changed. If too many have, the meter
+ * pauses or measures from the start. It runs in the reaper, the leader's background process for clean-up.
  */
 #include "ipc/scaled_bound.h"
 #include "ipc/shortcut.h"

@@ -1,6 +1,9 @@
 /*
  * limit_keeper.c - keeps the size limits: drives the meters, publishes the sizes, and evicts. The reaper, on a leader.
  *
+ * A size limit bounds the bytes under a key prefix: a cache evicts keys, and a quota refuses writes. Writers cannot
+ * afford to measure the prefix, so a background process does it, with one *meter* for each limit (limit_meter.c).
+ *
  * It keeps nothing that the store does not have, so it may be killed at any time.
  */
 #include "common/config_memory.h"

@@ -1,6 +1,11 @@
 /*
  * limit_meter.c - the size of one limit: a walk over its keys, and the changes since. The reaper runs it.
  *
+ * A cache or quota needs the number of bytes under its prefix. A *meter* counts them once, and then corrects the sum
+ * for the keys that change. A large collection is stored as a *head* under its key, and *parts* under keys of their
+ * own. The head names its parts by a *generation* number. Orphaned parts are deleted only later, and must not count
+ * meanwhile.
+ *
  * The walk first sums the parts of each generation, and then the keys. A head counts with the parts of the generation
  * that it names. So parts stop counting with their head, long before the sweeper deletes them. Trimmed elements
  * stop counting with the trash part that names them (rule Z9).

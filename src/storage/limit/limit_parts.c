@@ -1,6 +1,9 @@
 /*
- * limit_parts.c - what an entry counts; sums the live parts of a collection, or the elements that a trim removes.
- * Backends and the reaper.
+ * limit_parts.c - how many bytes an entry or a collection counts towards a cache or a quota.
+ *
+ * A quota protects the disk, so it counts stored bytes. A cache may instead count what Redis would need. The elements
+ * of a large collection are separate entries, its *parts*. This file also sums the live parts of a collection, and
+ * the elements that a trim removes. Backends and the reaper process run it.
  */
 #include "common/config.h"
 #include "ipc/scaled_bound.h"

@@ -1,6 +1,9 @@
 /*
  * limit_saved.c - the sizes that a leader saves for the next one (doc/dev/formats-ops.md). The reaper runs it.
  *
+ * Only the leader measures caches and quotas, by a walk over their keys. Without a saved size, writers would have to
+ * wait for that walk after each election.
+ *
  * A saved size is an estimate. It refuses a write only if the walk that replaces it takes long (rule Z8).
  */
 #include "limit_saved.h"

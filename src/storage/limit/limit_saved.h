@@ -1,5 +1,8 @@
 /*
- * limit_saved.h - the sizes that a leader saves for the next one: a system key for the place of each limit.
+ * limit_saved.h - the sizes of caches and quotas that a leader saves for its successor.
+ *
+ * A new leader has to measure each size limit again. Meanwhile it admits writes by the saved size, so that an
+ * election does not stall writers. There is one system key for each limit's slot (SizeLimit.place).
  */
 #ifndef STORAGE_LIMIT_SAVED_H
 #define STORAGE_LIMIT_SAVED_H

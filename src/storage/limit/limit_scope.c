@@ -1,5 +1,8 @@
 /*
- * limit_scope.c - which keys a limit has at this leader, and so for how long a measured size is valid. Any process.
+ * limit_scope.c - tells whether the measured size of a cache or quota is still valid. Any process.
+ *
+ * Measuring a size limit is slow, so the result is kept while the limit covers the same keys at this leader. That
+ * ends when a limit with a longer prefix is added or removed within it, or when some of its keys move between shards.
  */
 #include "common/hash.h"
 #include "common/process_local.h"

@@ -1,7 +1,9 @@
 /*
- * limit_uncached.c - counts the hashed keys outside of caches (storage/limit_uncached.h). A backend.
+ * limit_uncached.c - counts the bytes of a range that belong to no cache, where keys are hashed. A backend.
  *
- * A prefix has a stretch in each slot, which is too short for an estimate. So a walk skips these stretches.
+ * A large deletion pins history so that it can be undone, but deleting cached keys does not (rule Z5). Hashed keys
+ * sort by hash slot first, so a cache's prefix has a stretch in each slot, which is too short for an estimate.
+ * Therefore a scan counts the keys, and skips these stretches (storage/limit_uncached.h).
  */
 #include "storage/limit_uncached.h"
 

@@ -40,8 +40,8 @@
 #define LIVE_PART 4
 #define LIVE_MOST ((uint64_t) 8 * MB)
 #define LIVE_ENTRY_OVERHEAD 40
-#define LIVE_LOOKS                                                                                           \
-	6 /* keys expire without a write, so an unchanged memtable is judged again after so many looks */
+/* Keys expire without a write, so an unchanged memtable is judged again after so many looks. */
+#define LIVE_LOOKS 6
 
 /* The same for the block cache, in blocks. The useful ones have to be read again. */
 #define BLOCKS_LEAST (8 * MB / CACHE_BLOCK_MAX)

@@ -2,6 +2,10 @@
  * apart.c - refused pairs of keys in shared memory. A pair replaces the last one of the same families, so that a
  * frequent refusal does not hide a rare one.
  *
+ * A request is refused if it needs keys of two shards at once. These pairs show an operator which keys should be
+ * co-located (storage/apart.h). A key's *family* is its prefix, such as rq:job: (shard/joins.h). A *cut* is a key
+ * shortened to a range bound (common/cut.h).
+ *
  * As bytes, little-endian: for each pair u64 time, u8 independent, and two cuts, each after its u8 length.
  */
 #include "storage/apart.h"

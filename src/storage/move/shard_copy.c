@@ -1,5 +1,8 @@
 /*
- * shard_copy.c - the target of a move: pages into the log, and how far the copy is.
+ * shard_copy.c - writes the data of a range that is moving here into this shard's log.
+ *
+ * The data comes from the source shard in pages. After a crash or a failover the copy must resume where it was, so
+ * its progress is logged together with each page.
  *
  * A COPY is one record: the step with the progress behind it, then the page's operations as its group. So a page counts
  * as a whole or not at all, with its progress (storage/apply.c).

@@ -1,8 +1,9 @@
 /*
- * shard_recent.c - which keys the newest log has touched: the last rounds of a copy are as short as what they bring.
+ * shard_recent.c - finds the keys that have just changed, for the last rounds of copying a range to another shard.
  *
- * Run by any process, within a read. A memtable holds many more entries than changed a moment ago, and nothing in it
- * tells them apart; but the end of the log is in its ring. What does not work out here is found by walking.
+ * Writers wait during the final round, so it should cost only as much as has changed. A memtable has many more
+ * entries than that, and no index by age. So this file reads the keys from the end of the log, in its ring buffer.
+ * Where that is not possible, the caller scans the range. Any process runs it, within a read.
  */
 #include <stdlib.h>
 

@@ -1,5 +1,8 @@
 /*
  * spread.c - the applied spread rules in shared memory, and each process's copy of them.
+ *
+ * A *spread rule* says whether the keys with a prefix may be divided among shards (shard/spread_rules.h). The rules
+ * are stored in a system key, and published here so that a request need not read that key.
  */
 #include "storage/spread.h"
 

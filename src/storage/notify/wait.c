@@ -1,5 +1,8 @@
 /*
  * wait.c - a client's side of waiting: its interests, its sleep, and the log that it may skip. A backend.
+ *
+ * A client that watches or blocks registers keys and ranges, its *interests*, and sleeps until the notifier process
+ * finds a change of them (storage/wait.h). It need not read the log in which the notifier has found no match.
  */
 #include "storage/wait.h"
 

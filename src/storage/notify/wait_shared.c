@@ -1,6 +1,9 @@
 /*
  * wait_shared.c - the queues from backends to the notifier, and what other processes read and write beside them.
  *
+ * The notifier process wakes clients when keys change (storage/wait.h). Each backend tells it what its clients wait
+ * for, by messages in shared memory that are called *notes*.
+ *
  * A queue has one writer and one reader, and needs no lock. Every note but NOTE_CLEAR leaves room for one NOTE_CLEAR.
  * So a queue without that room ends in a NOTE_CLEAR already.
  */

@@ -44,8 +44,8 @@ typedef struct WaitSlot {
 	_Atomic uint32_t pushed;  /* bytes ever put into the queue; owner */
 	_Atomic uint32_t drained; /* bytes ever taken out; notifier */
 	_Atomic uint32_t waiters; /* how many have interests; owner */
-	_Atomic uint8_t
-		pooled; /* not 0: its row of pool_marks + 1; wake it also outside of wait_sleep(); owner */
+	/* Not 0: its row of pool_marks + 1; wake it also outside of wait_sleep(); owner. */
+	_Atomic uint8_t pooled;
 	_Atomic uint8_t readers_poked;   /* wait_poke_readers() sets it, the owner takes it */
 	_Atomic uint8_t wants_room;      /* wake the owner when the queue is drained; owner */
 	_Atomic uint8_t paused;          /* do not wake the owner for a hit; owner */
@@ -67,8 +67,8 @@ typedef struct WaitShared {
 	_Alignas(64) _Atomic uint64_t pool_marks[PROC_PIPES_MAX + 1][WAIT_MARKS / 64]; /* see wait_marks() */
 	/* Constant. */
 	_Alignas(64) WaitSlot *slots;
-	_Atomic uint64_t
-		*filled; /* a bit for each slot whose queue has notes. Owners set them, the notifier takes them */
+	/* A bit for each slot whose queue has notes. Owners set them, the notifier takes them. */
+	_Atomic uint64_t *filled;
 } WaitShared;
 
 extern WaitShared *wait_shared;

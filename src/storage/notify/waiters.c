@@ -1,6 +1,9 @@
 /*
  * waiters.c - all waiters of one process (waiters.h). A backend.
  *
+ * One process may serve many clients that wait for keys to change, the *waiters*. It sends their keys and ranges
+ * (*interests*) to the notifier process in messages (*notes*), through one queue.
+ *
  * Each waiter keeps its interests itself, so that they can be told to a new notifier. Notes for which the queue has no
  * room wait in private memory. Until its notes have left, a waiter skips no log; afterwards it looks again.
  */

@@ -1,5 +1,8 @@
 /*
- * waiters.h - all waiters of one process: their notes to the notifier, and the hits that come back.
+ * waiters.h - lets all waiting clients of one process share its queue to the notifier process.
+ *
+ * A *waiter* is a client that sleeps until some keys change (storage/wait.h). *Notes* tell the notifier which keys
+ * those are. A *hit* comes back with the log position of a matching record.
  */
 #ifndef STORAGE_WAITERS_H
 #define STORAGE_WAITERS_H

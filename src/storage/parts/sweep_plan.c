@@ -1,5 +1,8 @@
 /*
  * sweep_plan.c - follows the log, and lists the keys whose parts may have died (sweep_plan.h). The reaper runs it.
+ *
+ * Deleting a large collection leaves its elements, the *parts*, for the garbage collector (sweeper.c). With this
+ * list, the collector's work depends on what has changed, and not on the number of collections (rule K8).
  */
 #include "sweep_plan.h"
 

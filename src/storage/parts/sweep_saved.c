@@ -1,5 +1,8 @@
 /*
  * sweep_saved.c - reads and encodes the sweeper's saved progress (sweep_saved.h). The reaper runs it.
+ *
+ * The sweeper deletes the elements of deleted collections in the background. Without its saved progress, each new
+ * leader would have to check all collections again.
  */
 #include "sweep_saved.h"
 

@@ -1,5 +1,8 @@
 /*
  * sweep_saved.h - how far the sweeper has come, saved in a system key for the next leader (doc/dev/formats-ops.md).
+ *
+ * The sweeper deletes the elements of deleted collections in the background, and finds them by following the log. A
+ * new leader resumes from here, instead of checking all collections.
  */
 #ifndef STORAGE_SWEEP_SAVED_H
 #define STORAGE_SWEEP_SAVED_H

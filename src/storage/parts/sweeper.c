@@ -1,17 +1,21 @@
 /*
- * sweeper.c - deletes the parts that no head names any more, through the log. The reaper runs it, on a leader.
+ * sweeper.c - garbage collection for the elements of collections that were deleted, replaced or trimmed.
  *
- * A pass goes through the stretches of the twin keyspaces that may have garbage (sweep_plan.h), from generation to
- * generation, and reads the head of each. It begins with the saved progress, or else with a pass through all, so the
- * sweeper may be killed at any time.
+ * A large collection is stored as a *head* under its key, and *parts* under keys of their own. Deleting it removes
+ * only the head, so that DEL is quick at any size. The sweeper deletes the orphaned parts later, through the log. It
+ * runs in the reaper, the leader's background process for clean-up.
  *
- * It only deletes, so it works on a full disk. A pass through all may take hours, so the other passes run beside it.
+ * The key of a part contains a *generation*, a number that each new collection gets afresh (storage/twin.h). A *pass*
+ * walks the ranges of parts that may have garbage (sweep_plan.h), and reads the head of each generation to see
+ * whether that is still in use. The sweeper starts from its saved progress, or else with a full pass, so it may be
+ * killed at any time. A full pass may take hours, so the other passes run alongside it. The sweeper only deletes, so
+ * it works on a full disk.
  *
  * It also removes the expired fields of the hashes that it meets (field_expiry.c). A pass rests most of the time, and
- * may have the collections of all users before it. So the hashes that are known to be due have rounds of their own.
+ * may have to visit the collections of all users first. So hashes that are known to be due get separate rounds.
  *
- * Its deletions need no conditions. A generation that is dead in an applied snapshot of a range that the shard owns
- * stays dead, and so do the elements that a trash part names (rules K2 to K4).
+ * The deletions need no conditions. A generation that is dead in an applied snapshot of a range that the shard owns
+ * stays dead, and so do the trimmed elements that a trash part lists (storage/trash.h; rules K2 to K4).
  */
 #include "common/process_local.h"
 #include "ipc/nodestate.h"

@@ -1,5 +1,8 @@
 /*
  * trash.c - reads trash parts, and tells which elements they name (storage/trash.h). Any process runs it.
+ *
+ * Trimming many elements off a collection does not delete them one by one. It writes an entry, a *trash part*, with
+ * the range of their numbers. They stay stored until sweeper.c deletes them, but must not count as live data.
  */
 #include "storage/trash.h"
 

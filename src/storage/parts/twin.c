@@ -1,5 +1,9 @@
 /*
  * twin.c - builds and parses the keys of parts (storage/twin.h). Any process runs it.
+ *
+ * A large collection is stored as a *head* under its key, and *parts* under keys of their own. The parts lie in a
+ * parallel keyspace, the *twin*, in the order of their heads. So the parts of a range of keys are one range, too,
+ * which can be moved or deleted with it.
  */
 #include "storage/twin.h"
 

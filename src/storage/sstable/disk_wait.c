@@ -1,5 +1,9 @@
 /*
- * disk_wait.c - reads bytes of a file of blocks, unless that would wait and must not (disk_refusal, disk_started).
+ * disk_wait.c - reads from a file of blocks, without blocking if the caller must not wait for the disk.
+ *
+ * A process that serves many clients must not stall them all for one read (disk_refusal, storage/disk_wait.h). A
+ * prefetch only wants to start its reads (disk_started, storage/disk_ahead.h). For both, a read of data that is not
+ * in memory can fail instead of waiting.
  */
 #include "ipc/stopwatch.h"
 #include "port/clock.h"

@@ -1,5 +1,8 @@
 /*
- * ahead.c - reads that see the tail of the log, and records that are inserted only if what was read still holds.
+ * ahead.c - optimistic transactions that read writes which are logged but not yet applied, the *tail* of the log.
+ *
+ * Otherwise each update of a hot key would wait for the sync of the one before (storage/ahead.h). A transaction's
+ * record is inserted only if no other record has since touched the keys that it read.
  *
  * Run by backends of a leader. It takes no lock of its own. The check and the insertion are one step because the record
  * goes exactly where the check ended, or not at all (rule X1).

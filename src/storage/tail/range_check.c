@@ -1,6 +1,9 @@
 /*
  * range_check.c - finds changes in ranges since a snapshot, and inserts a record where there were none.
  *
+ * A transaction that has scanned a range must not commit if another one has written there since (a phantom). So the
+ * log from its snapshot on is checked first. The *ring* is the buffer that has the newest log in memory.
+ *
  * Run by backends of a leader, without a lock. The ring shows the log up to its end, so it is read first. The store is
  * asked only for log that has left the ring.
  */

@@ -1,5 +1,8 @@
 /*
  * replay_cost.c - flushes that keep the next start short (storage/replay_cost.h).
+ *
+ * A start replays the log that is not yet in tables, and repeats the lookups of its deletions and conditional writes.
+ * If those could read much from the disk, the memtable is flushed before it is full.
  */
 #include "storage/replay_cost.h"
 

@@ -19,12 +19,12 @@
 #define LOOK_MS 1000
 #define FLUSH_EVERY_MS 10000 /* flushes that are asked for here make small tables: at most one in this time */
 #define NO_ROOM_MS 10000     /* the pause after a compaction that found no space */
-#define READS_PER_WRITE                                                                                      \
-	16 /* with fewer reads than this, the writes will soon have level 0 compacted anyway */
-#define ENTRIES_PER_READ                                                                                     \
-	8 /* a look into level 0, or a step over a dead key, pays for rewriting so many entries */
-#define READS_PER_SEEK                                                                                       \
-	4 /* a scan has no filter to ask, so its seek in a table costs as much as so many reads */
+/* With fewer reads than this, the writes will soon have level 0 compacted anyway. */
+#define READS_PER_WRITE 16
+/* A look into level 0, or a step over a dead key, pays for rewriting so many entries. */
+#define ENTRIES_PER_READ 8
+/* A scan has no filter to ask, so its seek in a table costs as much as so many reads. */
+#define READS_PER_SEEK 4
 #define WAITING_MAX 16        /* runs of dead keys that wait for older snapshots to end */
 #define EXPIRED_KEYS_MIN 1000 /* so many keys that have expired by the clock are worth a TIME record */
 #define IDLE_FLUSH_PART 8     /* an idle memtable is flushed once this part of memtable_size has expired */

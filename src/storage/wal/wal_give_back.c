@@ -1,6 +1,9 @@
 /*
  * wal_give_back.c - gives back the pages of the ring that hold neither needed log nor the next records.
  *
+ * The log's ring buffer would in time occupy all its memory, even on a quiet node. Pages that are returned to the
+ * system read as zeros, so no process may still rely on them.
+ *
  * Run by the compaction worker, while others insert and read. In positions of the log, it gives [from, floor + size of
  * the ring). That is the same memory as the old log below `floor`.
  *

@@ -35,8 +35,8 @@
  * never has both at once: a client either writes or reads.
  */
 typedef struct Client {
-	_Atomic uint32_t
-		waits; /* bytes to write into the log before answers[turn] may leave. Its process sets, the thread clears */
+	/* Bytes to write into the log before answers[turn] may leave. Its process sets, the thread clears. */
+	_Atomic uint32_t waits;
 	uint32_t turn;      /* its process */
 	pid_t pid;          /* 0: free. Main thread */
 	int fd;             /* main thread */

@@ -12,8 +12,8 @@
 
 static const char redis_value[] = "$100\r\n" VALUE "\r\n";
 static const char redis_ok[] = "+OK\r\n";
-static const char redis_setting[] =
-	"*2\r\n$1\r\nx\r\n$0\r\n\r\n"; /* redis-benchmark asks for two before it begins */
+/* redis-benchmark asks for two before it begins. */
+static const char redis_setting[] = "*2\r\n$1\r\nx\r\n$0\r\n\r\n";
 static const char http_value[] = "HTTP/1.1 200 OK\r\nContent-Length: 100\r\n\r\n" VALUE;
 static const char http_ok[] = "HTTP/1.1 204 No Content\r\n\r\n";
 

@@ -32,8 +32,8 @@
 #include "storage/level.h"
 
 #define IDLE_EVERY 64 /* inputs, then the background workers have a turn */
-#define MERGE_EVERY                                                                                          \
-	65536 /* and all is merged: hundreds of small tables would make it slow, and try nothing new */
+/* And all is merged: hundreds of small tables would make it slow, and try nothing new. */
+#define MERGE_EVERY 65536
 
 /* CONFIG has the postmaster read its files again; here the parent is whoever runs us, whom SIGHUP would end. */
 void __wrap_child_signal(pid_t pid, int signo);

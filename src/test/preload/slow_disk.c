@@ -33,8 +33,8 @@
 /* The process that requests a page writes it. A race costs one more request. */
 typedef struct Page {
 	_Atomic uint64_t id;
-	_Atomic uint64_t
-		bytes_before; /* Disk.bytes when it was requested: the oldest page leaves the cache first */
+	/* Disk.bytes when it was requested: the oldest page leaves the cache first. */
+	_Atomic uint64_t bytes_before;
 	_Atomic uint64_t ready_us;
 	_Atomic uint64_t round; /* own_round() of the request */
 } Page;

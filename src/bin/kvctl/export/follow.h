@@ -97,8 +97,8 @@ typedef struct Follow {
 	uint64_t deleted;          /* keys of Redis, by --replace */
 
 	/* kvd: */
-	kv_client
-		*nearby; /* reads at the node that kvctl has reached first, until it fails; NULL: the leader reads */
+	/* Reads at the node that kvctl has reached first, until it fails; NULL: the leader reads. */
+	kv_client *nearby;
 	kv_watch *watch;
 	uint64_t base, position; /* cursors */
 	LastChange last;         /* before `position` */

@@ -1,5 +1,8 @@
 /*
  * follow_clients.c - kvctl export --follow: clients of Redis that do harm although they have not written.
+ *
+ * The target Redis must change only through the export. A worker that is blocked in a pop would take the jobs that
+ * are copied there, and a running kvctl import would feed the copy back into kvd. This file detects both.
  */
 #include "common/slice_take.h"
 #include "follow.h"

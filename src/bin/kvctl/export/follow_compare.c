@@ -1,8 +1,12 @@
 /*
  * follow_compare.c - kvctl export --follow: is Redis still what kvd was at the marker's cursor?
  *
- * It answers where counts cannot, such as after a restart of Redis. Each side's value becomes a sum of the hashes of
- * its items, so their order and encoding do not matter. Redis' side comes from DUMP. Then a SCAN finds further keys.
+ * An export can resume only if nobody else has changed Redis. The *marker*, which is stored in Redis, says up to
+ * which version kvd was copied, and how many writes Redis had counted then (follow_target.c).
+ *
+ * A comparison answers where counts cannot, such as after a restart of Redis. Each side's value becomes a sum of the
+ * hashes of its items, so their order and encoding do not matter. Redis' side comes from DUMP. Then a SCAN finds
+ * further keys.
  */
 #include <stdlib.h>
 

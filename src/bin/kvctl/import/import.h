@@ -131,8 +131,8 @@ typedef struct Import {
 	Tolerance tolerance;
 	bool follows;
 	bool skips; /* keys that kvd cannot take are left out */
-	bool
-		checks; /* nothing is stored: this is a first pass, or the import goes on only to list its refusals */
+	/* Nothing is stored: this is a first pass, or the import goes on only to list its refusals. */
+	bool checks;
 	bool checked;          /* a first pass has reported all that there is to say */
 	bool defers;           /* commands follow the snapshot, so no key may expire yet, and `owned` is kept */
 	bool spares;           /* they come from a file, and may change only the keys in `owned` */

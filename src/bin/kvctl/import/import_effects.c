@@ -58,8 +58,8 @@ typedef struct Touched {
 	Slice key;
 	int database;
 	bool written;
-	const Slice
-		*sorted; /* not NULL: `key` is a pattern, whose star SORT replaces by each element of this key */
+	/* Not NULL: `key` is a pattern, whose star SORT replaces by each element of this key. */
+	const Slice *sorted;
 } Touched;
 
 typedef Status (*TouchedVisit)(Replay *r, const Touched *t, void *arg);

@@ -1,5 +1,8 @@
 /*
- * commands_shard_spread.c - shard advise, spread, gather, refusals and move --prefix. The home decides and words all.
+ * commands_shard_spread.c - kvctl shard advise, spread, gather, refusals and move --prefix.
+ *
+ * These commands show and choose which key prefixes may be divided among shards. The coordinator shard makes all
+ * decisions and writes the texts, so this file sends the requests and prints the answers.
  */
 #include "commands_shard_spread.h"
 

@@ -37,8 +37,8 @@ typedef struct TrialCommand {
 	Slice key; /* in lower case: "get", or "client|list" */
 	bool in_kvd, has_subcommands;
 	bool writes, blocks, is_refused_in_multi;
-	bool
-		is_replayed; /* it works on keys or publishes, and leaves the connection and the server as they are */
+	/* It works on keys or publishes, and leaves the connection and the server as they are. */
+	bool is_replayed;
 	bool in_statistics;
 	uint64_t calls, watched;       /* since Redis' start; during --watch */
 	char client[TRIAL_CLIENT_MAX]; /* the last one that was watched */

@@ -8,8 +8,8 @@
 #include "common/slice_take.h"
 #include "trial.h"
 
-#define ARGUMENTS_MAX                                                                                        \
-	256 /* more than a directive may have, so the launcher refuses a line that is cut here */
+/* More than a directive may have, so the launcher refuses a line that is cut here. */
+#define ARGUMENTS_MAX 256
 #define BEFORE_CAUSE ": user: "
 #define CHECK_FILE "kvd-redis-server --check redis.conf checks your file itself."
 
