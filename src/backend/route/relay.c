@@ -32,7 +32,7 @@
 
 #define QUEUE_BYTES (1024 * 1024) /* sent when so much has gathered, ... */
 #define QUEUE_REQUESTS 1024       /* ... or so many: bounds the memory that answers take */
-#define CONNECT_MS 1000           /* to the leader, which is near; a dead one is another soon */
+#define CONNECT_MS 1000           /* for each step of opening a connection; a dead leader is replaced soon */
 #define PAUSE_US 20000 /* between tries while there is no leader: an election takes a few of these */
 #define GRACE_MS 1000  /* the leader's own answer to a deadline that has passed is waited for */
 #define STOP_MS 1000   /* what is under way may end when the server stops */
@@ -60,7 +60,7 @@ relay_close(Relay *r)
 
 /* Wait for any of `want`, for LOOK_MS at most. False when the time is over. A stop of the server shortens it. */
 static bool
-link_wait(const Relay *r, int want, uint64_t *deadline_ns)
+link_wait(Relay *r, int want, uint64_t *deadline_ns)
 {
 	uint64_t now = clock_mono_ns();
 	WaitsFor before;
@@ -68,7 +68,7 @@ link_wait(const Relay *r, int want, uint64_t *deadline_ns)
 
 	if (child_stop && *deadline_ns > now + UINT64_C(1000000) * STOP_MS)
 		*deadline_ns = now + UINT64_C(1000000) * STOP_MS;
-	if (now >= *deadline_ns)
+	if (now >= *deadline_ns || (r->step_ends_ns != 0 && now >= r->step_ends_ns))
 		return false;
 	now += MS_NS * (relay_is_probing(r) ? PROBE_LOOK_MS : LOOK_MS);
 	procslot_note_sleep();
@@ -77,6 +77,8 @@ link_wait(const Relay *r, int want, uint64_t *deadline_ns)
 	ready = conn_wait(&r->conn, want, now < *deadline_ns ? now : *deadline_ns);
 	stopwatch_waited(SPENT_OTHER);
 	(void) activity_wait(before);
+	if (ready > 0 && r->step_ends_ns != 0)
+		r->step_ends_ns = clock_mono_ns() + MS_NS * CONNECT_MS;
 	return ready >= 0;
 }
 
@@ -203,6 +205,20 @@ is_own_cluster(Relay *r, const RelayKind *kind, uint64_t deadline_ns)
 	return kind->ask(r, relay_who_question(), &who, deadline_ns) && relay_is_own_cluster(who);
 }
 
+/* TLS and the login take several round trips. One bound for all of them would shut out a distant or busy node. */
+static bool
+link_prepare(Relay *r, const RelayKind *kind, bool fresh, bool direct, uint64_t deadline_ns)
+{
+	bool is_ready;
+
+	r->step_ends_ns = clock_mono_ns() + MS_NS * CONNECT_MS;
+	is_ready = kind->prepare(r, fresh, deadline_ns) &&
+			   (!fresh || !direct || is_own_cluster(r, kind, deadline_ns)) &&
+			   (!relay_clock_is_due(r) || relay_read_clock(r, kind, deadline_ns));
+	r->step_ends_ns = 0;
+	return is_ready;
+}
+
 /*
  * Be connected to who leads now, or to the node of another shard whose turn it is. once: something is sent that must
  * not be sent again, so look whether a connection that was kept still lives.
@@ -211,7 +227,6 @@ static bool
 link_open(Relay *r, const RelayKind *kind, bool once, uint64_t deadline_ns)
 {
 	char address[MEMBERSHIP_ADDRESS_MAX + 1], host[MEMBERSHIP_ADDRESS_MAX + 1];
-	uint64_t until = clock_mono_ns() + UINT64_C(1000000) * CONNECT_MS;
 	bool fresh, direct = false;
 	uint16_t port;
 	int fd;
@@ -239,9 +254,7 @@ link_open(Relay *r, const RelayKind *kind, bool once, uint64_t deadline_ns)
 			return false;
 		}
 	}
-	until = until < deadline_ns ? until : deadline_ns;
-	if (kind->prepare(r, fresh, until) && (!fresh || !direct || is_own_cluster(r, kind, until)) &&
-		(!relay_clock_is_due(r) || relay_read_clock(r, kind, until))) {
+	if (link_prepare(r, kind, fresh, direct, deadline_ns)) {
 		relay_note_accepted(r);
 		return true;
 	}

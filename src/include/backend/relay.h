@@ -76,9 +76,10 @@ typedef struct Relay {
 	size_t sent, send_to;   /* bytes of `requests` */
 	bool kept;              /* they left on a connection that was there already */
 	uint64_t heard_ns, patience_ns; /* when they left; how long the other node may say nothing */
-	int silence_ms;                 /* RouteKind.silence_ms */
-	uint64_t alive_ns; /* when their first try began, or a node that worked on them was last heard */
-	bool is_patient;   /* a write has missed the early cutoff, so the next try has all of its time */
+	uint64_t step_ends_ns; /* while the connection is prepared: when the next answer is too late. Else 0 */
+	int silence_ms;        /* RouteKind.silence_ms */
+	uint64_t alive_ns;     /* when their first try began, or a node that worked on them was last heard */
+	bool is_patient;       /* a write has missed the early cutoff, so the next try has all of its time */
 	struct RelaySilence *silence; /* while no byte comes; else NULL */
 	/* Another shard: HOST:PORT of its nodes, separated by commas, tried in turn. Empty: whoever leads this one. */
 	Buf nodes;
