@@ -109,6 +109,15 @@ subtest 'the bounds of answers' => sub {
 	$direct->call(qw(DEL full));
 };
 
+subtest 'a DEL that is larger than a record' => sub {
+	$direct->call(qw(MSET many:1 v many:70000 v));
+	hold('back');
+	send_all([ DEL => map {"many:$_"} 1 .. 70_000 ]);
+	poll_until(sub { !$direct->call(qw(EXISTS many:70000)) }, 60, 'the deletion');
+	break_link();
+	is($redis->answer, ":2\r\n", 'its count is found');
+};
+
 subtest 'HTTP' => sub {
 	my $http = Kvd::Http->new($follower->port);
 	$http->ask(DELETE => '/v1/kv/last?forward');

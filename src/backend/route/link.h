@@ -67,6 +67,7 @@ typedef struct Exchange {
 	bool cut;                                 /* the client has got a part of the answers after `done` */
 	bool not_leader;                          /* it was refused for this reason */
 	bool moved;                               /* the last answer was WRONG_SHARD */
+	uint16_t moved_to;                        /* the shard that this answer has named, or 0 */
 	bool lacks_outcomes;                      /* it was ANSWER_UNKNOWN */
 	char address[MEMBERSHIP_ADDRESS_MAX + 1]; /* of the node that has lost it */
 } Exchange;

@@ -4,7 +4,7 @@
  *   frame    u32 length of the payload, u8 kind, u64 id, payload
  *   request  u64 cutoff, u64 version, u8 protocol, u16 length of the sender, u32 of the context, these two, requests
  *   noted    16 bytes id, u64 since, u32 each: answered, begins, one_ends, length of earlier; earlier, a request
- *   answer   u8 end, u32 done, u64 version, u32 length of the context, the context, answers
+ *   answer   u8 end, u32 done, u64 version, u32 length of the context, u16 shard if redirected, the context, answers
  *   question u64 node, u64 commit
  *   position u64 position, u64 log time, u64 term, u64 digest
  */
@@ -91,13 +91,15 @@ frame_put_request(Buf *out, uint64_t id, const RequestFrame *q)
 static Status
 put_piece(Buf *out, uint64_t id, const AnswerFrame *a)
 {
-	uint8_t head[ANSWER_HEAD] = { (uint8_t) a->end };
+	uint8_t head[ANSWER_HEAD + sizeof a->shard] = { (uint8_t) a->end };
+	size_t len = a->end == ANSWER_REDIRECTED ? sizeof head : ANSWER_HEAD;
 
 	put_u32(head + 1, a->done);
 	put_u64(head + 5, a->told_version);
 	put_u32(head + 13, (uint32_t) a->context.len);
-	return put_parts(out, FRAME_ANSWER, id,
-					 (const Slice[]){ slice_of(head, sizeof head), a->context, a->answers }, 3);
+	put_u16(head + ANSWER_HEAD, a->shard);
+	return put_parts(out, FRAME_ANSWER, id, (const Slice[]){ slice_of(head, len), a->context, a->answers },
+					 3);
 }
 
 Status
@@ -157,10 +159,17 @@ frame_read_answer(Slice payload, AnswerFrame *out)
 {
 	const uint8_t *head = payload.data;
 
-	if (payload.len < ANSWER_HEAD || head[0] > ANSWER_UNKNOWN)
+	if (payload.len < ANSWER_HEAD || head[0] > ANSWER_REDIRECTED)
 		return false;
 	*out = (AnswerFrame){ (AnswerEnd) head[0], get_u32(head + 1), get_u64(head + 5),
 						  .answers = slice_after(payload, ANSWER_HEAD) };
+	if (out->end == ANSWER_REDIRECTED) {
+		Slice shard;
+
+		if (!take_part(&out->answers, sizeof out->shard, &shard))
+			return false;
+		out->shard = get_u16(shard.data);
+	}
 	return take_part(&out->answers, get_u32(head + 13), &out->context);
 }
 

@@ -4,6 +4,7 @@
  * A request of another node is never forwarded to the leader, so two nodes that take each other for the leader cannot
  * send it to and fro. It goes on to another shard only if this one has given the key away, which is never a way back.
  */
+#include "backend/notes.h"
 #include "backend/ops.h"
 #include "backend/shards.h"
 #include "common/coding.h"
@@ -51,6 +52,26 @@ route_place_of_key(const Router *r, Slice key, int database)
 	return shard != shards_self() ? shard : ROUTE_HERE;
 }
 
+bool
+route_hands_back(const Router *r, RoutePlace place)
+{
+	return place > ROUTE_LEADER && route_came_on_link(r) && notes_are_on() && !r->following;
+}
+
+Status
+route_hand_back(Router *r, RoutePlace shard)
+{
+	r->client->refused_for = (uint16_t) shard;
+	return status_fail(ST_WRONG_SHARD, "the keys are in another shard");
+}
+
+static bool
+has_hint(const Router *r)
+{
+	return r->hint.until != 0 && r->client->in_at <= r->hint.until && r->tries.n <= r->hint.tries &&
+		   shard_map_shard(shards_map(), r->hint.shard) != NULL;
+}
+
 static RoutePlace
 shard_of(const Router *r, const RouteRequest *q)
 {
@@ -58,6 +79,8 @@ shard_of(const Router *r, const RouteRequest *q)
 		return !r->from_node && q->shard != shards_self() && op_shard_addresses(q->shard).len > 0
 				   ? q->shard
 				   : ROUTE_HERE;
+	if (q->needs_leader && has_hint(r))
+		return r->hint.shard != shards_self() ? r->hint.shard : ROUTE_HERE;
 	if (!decides_shard(q->key, q->database))
 		return ROUTE_HERE;
 	if (q->write && route_crosses_shards(r))

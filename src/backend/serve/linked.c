@@ -20,6 +20,7 @@ linked_begin(const RequestFrame *q, bool from_node)
 	c->linked = c->known = true;
 	c->closing = false;
 	c->refused = ST_OK;
+	c->refused_for = 0;
 	c->in_at = c->answered_in = c->own_version = c->discard = 0;
 	c->told_version = q->told_version;
 	cutoff_set_at(q->cutoff_ms < UINT64_MAX / MS_NS ? q->cutoff_ms * MS_NS : 0);
@@ -61,13 +62,15 @@ end_of(const Client *c, Status st)
 		return ANSWER_FAILED;
 	if (c->refused == ST_OK)
 		return ANSWER_COMPLETE;
-	return c->refused == ST_WRONG_SHARD ? ANSWER_WRONG_SHARD : ANSWER_NOT_LEADER;
+	if (c->refused != ST_WRONG_SHARD)
+		return ANSWER_NOT_LEADER;
+	return c->refused_for != 0 ? ANSWER_REDIRECTED : ANSWER_WRONG_SHARD;
 }
 
 Status
 linked_put_end(Client *c, Status st, uint64_t id, Buf *frames)
 {
-	AnswerFrame a = { .end = end_of(c, st) };
+	AnswerFrame a = { .end = end_of(c, st), .shard = c->refused_for };
 
 	audit_keys_send();
 	a.done = a.end != ANSWER_FAILED ? (uint32_t) c->in_at : 0;

@@ -97,7 +97,8 @@ typedef enum AnswerEnd {
 	ANSWER_CLOSES = 4,      /* the client's connection is closed after these bytes */
 	ANSWER_FAILED = 5,      /* the outcome of the requests without an answer is unknown */
 	ANSWER_RECALLED = 6,    /* the try has done the requests before `done`, and will never do the others */
-	ANSWER_UNKNOWN = 7      /* the same, but one of the answers says that its outcome is unknown */
+	ANSWER_UNKNOWN = 7,     /* the same, but one of the answers says that its outcome is unknown */
+	ANSWER_REDIRECTED = 8   /* as ANSWER_WRONG_SHARD, and the request at `done` belongs to `shard` */
 } AnswerEnd;
 
 typedef struct AnswerFrame {
@@ -107,6 +108,7 @@ typedef struct AnswerFrame {
 	uint64_t told_version;
 	Slice context; /* in the last piece: as the requests have left it */
 	Slice answers;
+	uint16_t shard;
 } AnswerFrame;
 
 typedef struct QuestionFrame {

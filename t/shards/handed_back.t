@@ -1,0 +1,80 @@
+#!/usr/bin/perl
+#
+# handed_back.t - a write that reaches the wrong shard first still gets its true answer (rule N4).
+#
+# Why so: the client's node has an old map, or cannot know the keys of a script. The right shard does the write,
+# and then all links of the client's node break before the answer arrives.
+#
+use strict;
+use warnings;
+use Test::More;
+use FindBin;
+use lib "$FindBin::Bin/..";
+use Kvd::Redis;
+use Kvd::Shards;
+use Kvd::Test;
+
+$Kvd::Test::KVCTL_OPTIONS = '?timeout=50s';
+my @nodes = my ($new, $old, $front) =
+	map { Kvd::Test->new($_->[0])->init(port => $_->[1]) } my @ports = map { [ $_, keep_port() ] } qw(new old front);
+$nodes[$_]{client_port} = $ports[$_][1] for 0 .. $#nodes;
+my $links = Kvd::Shards::links(@nodes);
+$_->start for @nodes;
+wait_for_channels(@nodes);
+
+sub run
+{
+	my $r = $new->kvctl(@_);
+	die "@_: $r->{err}" if $r->{code} != 0;
+	return Kvd::Shards::wait_moves($new);
+}
+
+run(qw(put first key)); # so the shards keep keys in order
+run(qw(shard add), $_->name, '127.0.0.1:' . $_->port) for $old, $front;
+run(qw(shard move old --prefix), $_) for qw(moved: stays:);
+Kvd::Shards::wait_same_map(@nodes);
+my $mapper = Kvd::Shards::hold($front, 'mapper');
+run(qw(shard move s1 --prefix moved:));
+my ($redis, $at_new, $at_old) = map { Kvd::Redis->new($_->port) } $front, $new, $old;
+
+sub open_links { $_->ask([qw(DEL none)], [qw(DEL stays:none)]) for $redis, $at_new, $at_old; return }
+
+# Returns the last answer. The requests raise `key` at `owner` to 1.
+sub with_lost_answer
+{
+	my ($owner, $key, @requests) = @_;
+	my @held = grep { /\A\w+>${\ $owner->name }\z/ } $links->links;
+	$links->set(\@held, hold => 'back');
+	$redis->send_bytes(join '', map { Kvd::Redis::encoded(@$_) } @requests);
+	poll_until(sub { ($owner == $new ? $at_new : $at_old)->call(EXISTS => $key) }, 60, "the key $key");
+	$links->cut($_) for qw(front>old front>new);
+	$links->set(\@held, hold => '-');
+	my @answers = map { $redis->answer } @requests;
+	open_links();
+	return $answers[-1];
+}
+
+open_links();
+is(with_lost_answer($new, 'moved:1', [qw(INCR moved:1)]), ":1\r\n", 'a write of a key that has moved');
+is(with_lost_answer($new, 'moved:2', ['MULTI'], [qw(INCR moved:2)], ['EXEC']), "*1\r\n:1\r\n", 'a whole MULTI');
+$redis->ask($_) for ['MULTI'], [qw(INCR moved:3)];
+is(with_lost_answer($new, 'moved:3', ['EXEC']), "*1\r\n:1\r\n", 'a MULTI in steps');
+$at_new->call(qw(RPUSH moved:jobs a b));
+is(with_lost_answer($new, 'moved:taken', [qw(BLMOVE moved:jobs moved:taken LEFT LEFT 9)]), "\$1\r\na\r\n", 'a pop');
+is($at_new->call(qw(LLEN moved:jobs)), 1, '... takes one element');
+is_deeply($at_new->call(MGET => map {"moved:$_"} 1 .. 3), [ 1, 1, 1 ], 'each write was done once');
+
+my @pipeline = map { [split] } ('INCR stays:n', 'INCR moved:n', 'GET moved:n', 'INCR moved:n') x 2;
+is(join(' ', map { value_of($_) } $redis->ask(@pipeline)), '1 1 1 2 2 3 3 4', 'a pipeline keeps its order');
+
+SKIP: {
+	skip 'kvd was built without Lua', 2 if !has_lua();
+	my @script = (EVAL => "return redis.call('INCR', ARGV[1])", 0, 'stays:script');
+	$at_new->call(SCRIPT => LOAD => $script[1]);
+	is(with_lost_answer($old, 'stays:script', ['MULTI'], \@script, ['EXEC']), "*1\r\n:1\r\n",
+		'a MULTI whose script names no key');
+	is($at_old->call(qw(GET stays:script)), 1, '... runs once');
+}
+kill 'CONT', $mapper;
+$_->stop for @nodes;
+done_testing;
