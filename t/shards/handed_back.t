@@ -12,6 +12,7 @@ use FindBin;
 use lib "$FindBin::Bin/..";
 use Kvd::Redis;
 use Kvd::Shards;
+use Kvd::StopPoint;
 use Kvd::Test;
 
 $Kvd::Test::KVCTL_OPTIONS = '?timeout=50s';
@@ -37,30 +38,29 @@ my $mapper = Kvd::Shards::hold($front, 'mapper');
 run(qw(shard move s1 --prefix moved:));
 my ($redis, $at_new, $at_old) = map { Kvd::Redis->new($_->port) } $front, $new, $old;
 
-sub open_links { $_->ask([qw(DEL none)], [qw(DEL stays:none)]) for $redis, $at_new, $at_old; return }
-
-# Returns the last answer. The requests raise `key` at `owner` to 1.
+# Returns the last answer. The requests create `key` at `owner`.
 sub with_lost_answer
 {
 	my ($owner, $key, @requests) = @_;
-	my @held = grep { /\A\w+>${\ $owner->name }\z/ } $links->links;
-	$links->set(\@held, hold => 'back');
+	my @own = qw(front>old front>new);
+	my $point = Kvd::StopPoint->new(transaction => 'any');
 	$redis->send_bytes(join '', map { Kvd::Redis::encoded(@$_) } @requests);
-	poll_until(sub { ($owner == $new ? $at_new : $at_old)->call(EXISTS => $key) }, 60, "the key $key");
-	$links->cut($_) for qw(front>old front>new);
-	$links->set(\@held, hold => '-');
-	my @answers = map { $redis->answer } @requests;
-	open_links();
-	return $answers[-1];
+	$point->wait_held;
+	$point->advance until grep { $_ == $point->pid } map {@$_} values %{ $owner->children };
+	$links->set(\@own, hold => 'back');
+	$point->release;
+	poll_until(sub { Kvd::Redis->new($owner->port)->call(EXISTS => $key) }, 60, "the key $key");
+	$links->cut($_) for @own;
+	$links->set(\@own, hold => '-');
+	return (map { $redis->answer } @requests)[-1];
 }
 
-open_links();
-is(with_lost_answer($new, 'moved:1', [qw(INCR moved:1)]), ":1\r\n", 'a write of a key that has moved');
-is(with_lost_answer($new, 'moved:2', ['MULTI'], [qw(INCR moved:2)], ['EXEC']), "*1\r\n:1\r\n", 'a whole MULTI');
-$redis->ask($_) for ['MULTI'], [qw(INCR moved:3)];
+is(with_lost_answer($new, 'moved:1', [qw(APPEND moved:1 1)]), ":1\r\n", 'a write of a key that has moved');
+is(with_lost_answer($new, 'moved:2', ['MULTI'], [qw(APPEND moved:2 1)], ['EXEC']), "*1\r\n:1\r\n", 'a whole MULTI');
+$redis->ask($_) for ['MULTI'], [qw(APPEND moved:3 1)];
 is(with_lost_answer($new, 'moved:3', ['EXEC']), "*1\r\n:1\r\n", 'a MULTI in steps');
 $at_new->call(qw(RPUSH moved:jobs a b));
-is(with_lost_answer($new, 'moved:taken', [qw(BLMOVE moved:jobs moved:taken LEFT LEFT 9)]), "\$1\r\na\r\n", 'a pop');
+is(with_lost_answer($new, 'moved:to', [qw(BLMOVE moved:jobs moved:to LEFT LEFT 9)]), "\$1\r\na\r\n", 'a pop');
 is($at_new->call(qw(LLEN moved:jobs)), 1, '... takes one element');
 is_deeply($at_new->call(MGET => map {"moved:$_"} 1 .. 3), [ 1, 1, 1 ], 'each write was done once');
 
@@ -68,12 +68,14 @@ my @pipeline = map { [split] } ('INCR stays:n', 'INCR moved:n', 'GET moved:n', '
 is(join(' ', map { value_of($_) } $redis->ask(@pipeline)), '1 1 1 2 2 3 3 4', 'a pipeline keeps its order');
 
 SKIP: {
-	skip 'kvd was built without Lua', 2 if !has_lua();
+	skip 'kvd was built without Lua', 3 if !has_lua();
 	my @script = (EVAL => "return redis.call('INCR', ARGV[1])", 0, 'stays:script');
 	$at_new->call(SCRIPT => LOAD => $script[1]);
 	is(with_lost_answer($old, 'stays:script', ['MULTI'], \@script, ['EXEC']), "*1\r\n:1\r\n",
 		'a MULTI whose script names no key');
 	is($at_old->call(qw(GET stays:script)), 1, '... runs once');
+	$script[-1] = 'stays:alone';
+	is(with_lost_answer($old, $script[-1], \@script), ":1\r\n", 'such a script by itself');
 }
 kill 'CONT', $mapper;
 $_->stop for @nodes;

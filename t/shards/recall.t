@@ -83,7 +83,7 @@ for my $fault (sort keys %FAULTS) {
 	}
 	next if !has_lua();
 	$there->call(DEL => $B);
-	is(with_fault('Redis', $fault, steps => sub { $there->call(GET => $B) },
+	is(with_fault('kvctl', $fault, steps => sub { $there->call(GET => $B) },
 		EVAL => "return redis.call('INCR', ARGV[1])", 0, $B), 1, "$fault: a script without named keys");
 	is($there->call(GET => $B), 1, '... runs once');
 }

@@ -55,7 +55,9 @@ route_place_of_key(const Router *r, Slice key, int database)
 bool
 route_hands_back(const Router *r, RoutePlace place)
 {
-	return place > ROUTE_LEADER && route_came_on_link(r) && notes_are_on() && !r->following;
+	if (place <= ROUTE_LEADER || r->following)
+		return false;
+	return r->client->hands_back || (route_came_on_link(r) && notes_are_on());
 }
 
 Status

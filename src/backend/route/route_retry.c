@@ -72,7 +72,8 @@ route_redirect(Router *r, RoutePlace shard, Slice nodes)
 static bool
 reports_refusals(const Router *r)
 {
-	return r->client->linked && (r->from_node || (follower_serves(&r->client->follower) && !r->following));
+	return r->client->linked && (r->from_node || r->client->refused_for != 0 ||
+								 (follower_serves(&r->client->follower) && !r->following));
 }
 
 /* The leader may be able to do what has failed in the follower's store. */
@@ -248,7 +249,8 @@ route_at_leader(Router *r, Slice key, int database, RouteHere here, RouteThere t
 		if ((!moved && (place != ROUTE_HERE || st != ST_NOT_LEADER)) || client_is_interrupted(r->client))
 			return st;
 		r->final = !reports_refusals(r);
-		if (!route_forwards(r, false) || !route_has_time(&r->tries, r->kind->rereads_ms))
+		if (!route_forwards(r, false) || r->client->refused_for != 0 ||
+			!route_has_time(&r->tries, r->kind->rereads_ms))
 			return st;
 		KV_TRY(route_pause(r, &r->tries));
 	}

@@ -124,6 +124,7 @@ stand_in(const Protocol *protocol, const LocalSender *sender)
 	c->own_port = sender->own_port;
 	c->guest = sender->guest;
 	c->never_early = sender->never_early;
+	c->hands_back = sender->takes_back;
 	c->trace = sender->trace;
 	c->follower = (FollowerReads){ .way = sender->grant.way, .batch.grant = sender->grant };
 	client_stand_in(sender->seat, sender->number, sender->address);

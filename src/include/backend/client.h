@@ -257,6 +257,7 @@ struct Client {
 		needs_tunnel; /* from Client.in_at on, a backend of its own has to serve it. No answer may be pending */
 	Status refused; /* of a linked client: why its input was cut short. The other end tries the rest again */
 	uint16_t refused_for; /* with WRONG_SHARD: the shard to which the refused request belongs, or 0 */
+	bool hands_back;      /* of a borrowed backend: the pool sends writes to other shards itself */
 	size_t
 		answered_in; /* the same, before client_send(): `out` ends the answers to so much of `in`; 0: not known */
 	Park park;
