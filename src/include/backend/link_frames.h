@@ -86,6 +86,7 @@ typedef struct LocalSender {
 	int seat;
 	bool from_node, own_port, guest, never_early;
 	bool takes_part; /* ANSWER_COMPLETE may leave the requests from `done` on undone */
+	bool takes_back; /* Client.hands_back */
 	char address[ACTIVITY_TEXT_BYTES];
 	Stopwatch spent; /* request_time_hand_over() */
 	ReadGrant grant;
@@ -101,7 +102,8 @@ typedef enum AnswerEnd {
 	ANSWER_CLOSES = 4,      /* the client's connection is closed after these bytes */
 	ANSWER_FAILED = 5,      /* the outcome of the requests without an answer is unknown */
 	ANSWER_RECALLED = 6,    /* the try has done the requests before `done`, and will never do the others */
-	ANSWER_UNKNOWN = 7      /* the same, but one of the answers says that its outcome is unknown */
+	ANSWER_UNKNOWN = 7,     /* the same, but one of the answers says that its outcome is unknown */
+	ANSWER_REDIRECTED = 8   /* as ANSWER_WRONG_SHARD, and the request at `done` belongs to `shard` */
 } AnswerEnd;
 
 typedef struct AnswerFrame {
@@ -111,6 +113,7 @@ typedef struct AnswerFrame {
 	uint64_t told_version;
 	Slice context; /* in the last piece: as the requests have left it */
 	Slice answers;
+	uint16_t shard;
 } AnswerFrame;
 
 typedef struct QuestionFrame {
