@@ -14,7 +14,7 @@ use Kvd::Test;
 
 plan skip_all => 'no pseudo terminal' if !has_terminal();
 $Kvd::Test::KVCTL_OPTIONS = '?timeout=50s';
-my $node = Kvd::Test->new('main')->init->start;
+my $node = Kvd::Test->new('main')->init(port => keep_port())->start;
 my $shell = open_shell('-p', $node->port);
 
 sub typed { return join('', map { $shell->($_) } @_) =~ s/ +/ /gr }
@@ -30,6 +30,9 @@ for my $step ('incr text 10', 'icnr bob 10', 'incr bob ten', 'incr "bob 10', 'hs
 	script('begin', 'incr alice -10', $step, 'commit');
 	is(said(qw(get alice)), '0 100', '... also in a script that keeps going');
 }
+like(typed($_, 'incr alice -10', 'commit', 'get alice'), qr/> 100\n/, "the steps after $_ do not run alone")
+	for 'BEGIN;', 'begin work', 'begn', 'redis multi';
+like(typed('rpush jobs a', 'begin', 'del jobs', 'rollback'), qr/works on strings/, 'a collection is refused clearly');
 
 say_why('what a rollback cannot undo');
 my $lease = $node->kvctl(qw(lease grant 1h))->{out} =~ s/\s//gr;
@@ -50,13 +53,16 @@ like(typed('zadd z 1.5 a', 'zrange z 0 -1 withscores'), qr/member \| score\n.*a 
 like(typed('zpopmin z'), qr/member \| score\n.*a \| 1.5/s, '... and of a single pair');
 like(said(qw(--format table redis hgetall user:1)), qr/key +\| value/, 'a program gets the names of release 0.5');
 like(typed($_), qr/\AHSET key field value \[field value \.\.\.\]\n \w/, $_)
-	for 'help hset', 'help redis hset', '\help hset';
+	for 'help hset', 'help redis hset', '\help hset', 'hset --help';
 like(typed('help xinfo'), qr/^XINFO GROUPS key$/m, 'the help has subcommands');
 like(typed('multi'), qr/did you mean begin/, 'MULTI is begin');
 like(typed('decrby alice 10', 'discard', 'rollback', 'get alice'), qr/> 100\n/, '... and its steps do not run alone');
 like(typed("rpush q a $_", 'llen q'), qr/as data.*> 0\n/s, "$_ is not stored") for '--database 2', '--database=2';
 like(typed('scan 0'), qr/0 is a prefix here/, 'SCAN 0 does not pass for an empty database');
 like(typed($_), qr/write: redis (config|scan) /, "$_ needs the prefix") for 'CONFIG GET port', 'SCAN 0 MATCH u*';
+like(typed($_), qr/write: redis c/, "so does $_") for 'config get maxmemory', 'cluster info';
+like(typed('sadd tags a #b c', 'scard tags'), qr/begins a comment.*> 0\n/s, 'a word with # is not dropped');
+like(typed("sadd tags a '#b' # c"), qr/\A2\n/, '... but a comment is');
 like(typed('hgetal user:1'), qr/did you mean hgetall\?/, 'a mistyped one gets a suggestion');
 like(typed('begin', 'set a 1', 'rollback'), qr/did you mean put\?.*failed transaction/s, 'SET in a transaction');
 like(script('redis select 2'), qr/\A4 .*\\db N/, 'SELECT names \db');
@@ -101,6 +107,15 @@ unlike(script($_, 'put astray 1', 'scan astray'), qr/astray/, "$_ ends a script"
 typed('begin', 'count new', 'put alice 3');
 $node->kvctl(qw(put new 1 --database 3));
 like(typed('commit'), qr/another client changed/, 'commit checks its ranges in that database');
+
+say_why('passwords and logins');
+typed('AUTH sesame', 'redis hello 3 auth a sesame', 'acl setuser a >sesame', 'config set requirepass "sesame');
+$shell->();
+unlike(eval { slurp(test_dir() . '/.kvctl_history') } // '', qr/sesame/, 'the history has no password');
+$shell = open_shell('-D', $node->dir);
+$node->stop;
+$node->start;
+like(typed('get alice'), qr/\A100\n/, 'a shell with -D survives a restart');
 $shell->();
 is($node->stop, 0, 'the node stops');
 done_testing;

@@ -216,6 +216,9 @@ describe_one(const RespRequest *r, int database, GuestCall *kind, uint16_t *shar
 	RespKeys keys = resp_keys(r);
 	RoutePlace place;
 
+	/* Such as PING, INFO and COMMAND DOCS: they only tell of the server. */
+	if ((r->command->flags & (RESP_PURE | RESP_IN_SCRIPT)) != 0 && (r->command->flags & RESP_ADMIN) == 0)
+		*kind = GUEST_READS;
 	/* What spans all shards, or goes to a named one, has no single log that could tell its outcome. */
 	if ((r->command->flags & (RESP_WRITE | RESP_ATOMIC)) == 0 ||
 		(r->command->flags & (RESP_ALL_KEYS | RESP_ALL_DATABASES | RESP_ADDRESSED)) != 0)

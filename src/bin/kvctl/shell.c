@@ -3,12 +3,15 @@
  *
  * Ctrl-C: the handler notes it and cancels the call under way; the command ends, the shell goes on.
  */
+#include <ctype.h>
 #include <fcntl.h>
 #include <signal.h>
 #include <stdlib.h>
 #include <strings.h>
 #include <unistd.h>
 
+#include "common/nearest.h"
+#include "keys/redis_rows.h"
 #include "kv_raw.h"
 #include "kvctl.h"
 #include "port/clock.h"
@@ -100,6 +103,32 @@ shell_split(Ctl *ctl, Words *w, const char *line, size_t len)
 	return w->doubt == NULL || accept_doubtful(ctl, w);
 }
 
+/* Such as "BEGIN;", "begin work", "begn" or "multi". */
+static bool
+was_meant_to_begin(const Words *w)
+{
+	Nearest nearest = { 0 };
+	char name[16];
+
+	if (w->n == 0)
+		return false;
+	snprintf(name, sizeof name, "%.*s", (int) strcspn(w->word[0].data, ";"), (const char *) w->word[0].data);
+	for (char *c = name; *c != '\0'; c++)
+		*c = (char) tolower((unsigned char) *c);
+	if (name[0] == 'b') /* "login" is near, too */
+		nearest_consider(&nearest, name, "begin");
+	return nearest.name != NULL || (redis_row_of_line(w)->flags & ROW_BEGINS) != 0;
+}
+
+static void
+line_failed(Ctl *ctl, const Words *w)
+{
+	/* Pasted steps must not run one by one, so they meet a failed transaction. */
+	if (ctl->txn == NULL && ctl_is_interactive(ctl) && was_meant_to_begin(w))
+		(void) run_begin(ctl, NULL);
+	txn_step_failed(ctl);
+}
+
 int
 shell_line(Ctl *ctl, const char *line, size_t len)
 {
@@ -118,6 +147,8 @@ shell_line(Ctl *ctl, const char *line, size_t len)
 		code = EXIT_USAGE;
 	else if (w.n > 0 && (strcasecmp(w.word[0].data, "quit") == 0 || strcasecmp(w.word[0].data, "exit") == 0))
 		ctl->quit = true;
+	else if (w.n > 0 && w.has_hashtag && ctl_is_interactive(ctl) && command_find(w.word[0].data) == NULL)
+		code = ctl_usage(ctl, "unlike in redis-cli, # begins a comment: write '#word' for data, or a space after #");
 	else if (w.n > 0) {
 		cancel_client = ctl->client;
 		shell_remember(line, len);
@@ -125,7 +156,7 @@ shell_line(Ctl *ctl, const char *line, size_t len)
 		cancel_client = NULL;
 	}
 	if (code >= EXIT_USAGE)
-		txn_step_failed(ctl);
+		line_failed(ctl, &w);
 	words_free(&w);
 	return code;
 }

@@ -18,6 +18,7 @@
 #include <wchar.h>
 
 #include "common/address_secret.h"
+#include "keys/redis_rows.h"
 #include "kvctl.h"
 #include "terminal/question.h"
 
@@ -334,7 +335,8 @@ edited_line(const char *prompt, char **line)
 			"you typed a byte that is not a character in this locale; write it as \"\\xHH\"");
 		return;
 	}
-	if (history_list != NULL && *line != NULL && (*line)[0] != ' ' && (*line)[0] != '\0' && !address_has_secret(*line))
+	if (history_list != NULL && *line != NULL && (*line)[0] != ' ' && (*line)[0] != '\0' &&
+		!address_has_secret(*line) && !redis_line_has_secret(*line))
 		history(history_list, &event, H_ENTER, *line);
 }
 

@@ -103,6 +103,7 @@ words_split(Words *w, const char *line, size_t len)
 		const char *doubt = NULL;
 
 		p += blanks_at(p, end);
+		w->has_hashtag = end - p > 1 && *p == '#' && !is_blank(p[1]);
 		if (p >= end || *p == '#')
 			return ST_OK;
 		if (w->n == w->cap) {

@@ -171,11 +171,28 @@ host_is_alive(kv_client *c, uint64_t deadline_ns)
 	return is_alive;
 }
 
-/* A script may run for all of its time. So a command with an id leaves a silent host only if that seems frozen. */
+/* Requests that are answered at once or not at all, and may be asked of another host as well. */
+static bool
+may_leave_silent(const Call *call)
+{
+	return call->stamped || call->repeatable || call->command == PROTO_GET || call->command == PROTO_MGET;
+}
+
+/*
+ * A script or a scan may need all of its time, so it leaves a silent host only if that seems frozen. So does a quick
+ * request of a handle with one host, to which call_try_deadline() gives all of the time.
+ */
+static bool
+may_leave_frozen(const kv_client *c, const Call *call)
+{
+	return c->options.retry && connect_has_other_host(c) &&
+		(call->has_id || call->scans_one_key || (c->options.host_count == 1 && may_leave_silent(call)));
+}
+
 static Status
 await_bytes(kv_client *c, const Call *call, uint64_t deadline_ns)
 {
-	uint64_t look_ns = call->has_id && c->options.host_count > 1 ? deadline_in(SIGN_OF_LIFE_MS) : deadline_ns;
+	uint64_t look_ns = may_leave_frozen(c, call) ? deadline_in(SIGN_OF_LIFE_MS) : deadline_ns;
 	int want = CONN_READ | (io_unsent(c) > 0 ? CONN_WRITE : 0);
 
 	if (look_ns >= deadline_ns || c->cancelled || conn_wait(&c->conn, want, look_ns) != 0)
@@ -238,13 +255,6 @@ broken_outcome(const Call *call, bool left, Status st)
 		return status_fail(ST_OUTCOME_UNKNOWN, "no answer came in time; the %s may or may not have happened", what);
 	return status_fail(ST_OUTCOME_UNKNOWN, "the connection was lost before the answer came (%s); the %s may or may not "
 		"have happened", status_text(st), what);
-}
-
-/* Requests that are answered at once or not at all, and may be asked of another host as well. */
-static bool
-may_leave_silent(const Call *call)
-{
-	return call->stamped || call->repeatable || call->command == PROTO_GET || call->command == PROTO_MGET;
 }
 
 /* May the request be sent again whose connection was lost with st? left: it may have arrived. */

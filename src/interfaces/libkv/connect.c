@@ -162,11 +162,25 @@ connect_one(kv_client *c, const Host *host, int ms)
 	return st;
 }
 
-void
-connect_skip(kv_client *c)
+static void
+next_host(kv_client *c)
 {
 	c->host = (c->host + 1) % c->options.host_count;
 	c->address += c->host == 0;
+}
+
+void
+connect_skip(kv_client *c)
+{
+	next_host(c);
+	if (same_host(&c->at, &c->options.hosts[c->named]))
+		c->named = c->host;
+}
+
+bool
+connect_has_other_host(const kv_client *c)
+{
+	return c->options.host_count > 1 || !same_host(&c->at, &c->options.hosts[0]);
 }
 
 /* What one round over the hosts met, whichever was the last. */
@@ -314,7 +328,7 @@ connect_follow(kv_client *c, Slice text)
 	if (text.len > 0 && host_parse((const char *) text.data, text.len, KV_DEFAULT_PORT, &leader) == ST_OK)
 		c->leader = leader;
 	else
-		connect_skip(c);
+		next_host(c);
 }
 
 int
@@ -357,6 +371,7 @@ connect_open_twin(const kv_client *c, kv_client **out)
 	KV_TRY((Status) kv_open(out, "kv://localhost", NULL));
 	(*out)->options = c->options;
 	(*out)->host = c->host;
+	(*out)->named = c->named;
 	(*out)->was_connected = c->was_connected;
 	return ST_OK;
 }
@@ -555,7 +570,7 @@ kv_raw_named_host(kv_client *c, kv_info *info)
 
 	kv_get_info(c, info);
 	pthread_mutex_lock(&c->lock);
-	named = &c->options.hosts[c->host];
+	named = &c->options.hosts[c->named];
 	is_elsewhere = info->port != named->port || strcmp(info->host, named->name) != 0;
 	memcpy(info->host, named->name, sizeof info->host);
 	info->port = named->port;

@@ -58,7 +58,7 @@ int kv_raw_open_twin(kv_client **out, kv_client *like);
 /* Gives such a handle other hosts, before its first call. A host without a port gets the port that the handle had. */
 int kv_raw_set_hosts(kv_client *twin, const char *hosts);
 /*
- * As kv_get_info(), but host and port are those of the URI's host that the handle has used last. Returns 1 if the
+ * As kv_get_info(), but host and port are those of the URI's first host that has not failed. Returns 1 if the
  * handle has left that host for a leader.
  */
 int kv_raw_named_host(kv_client *c, kv_info *info);

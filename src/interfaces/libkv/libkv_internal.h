@@ -107,6 +107,7 @@ struct kv_client {
 	_Atomic int fd;             /* its socket, -1: not connected; kv_cancel() reads it from a signal handler */
 	_Atomic bool cancelled;
 	int host;                   /* place in options.hosts of the last one tried */
+	int named;                  /* the same, but it moves on only when that host itself fails */
 	unsigned address;           /* which of a name's addresses is tried first: there may be a node behind each */
 	Host missed;                /* the leader, if the last try to connect to it has failed; else name "" */
 	Status missed_status;       /* how it failed */
@@ -224,6 +225,8 @@ bool call_time_is_used(Status st, uint64_t deadline_ns);
 void connect_follow(kv_client *c, Slice text);
 /* Another host is asked first the next time; after the last one, another address of the first. */
 void connect_skip(kv_client *c);
+/* Is there a host to ask besides the connected one? A single host counts if it has sent the handle to its leader. */
+bool connect_has_other_host(const kv_client *c);
 /* How long to pause when a request that was repeated so often has failed. */
 int connect_retry_ms(int tries);
 /* Sleep, unless cancelled or the deadline comes first. False: do not try again. */
@@ -274,6 +277,7 @@ typedef struct Call {
 	uint16_t shard;       /* who is to be asked; 0: the one that has the key, or, without one, this connection */
 	int deadline_at;      /* where in the payload the u32 deadline stands, -1 none */
 	int timeout_ms;       /* 0 = the handle's */
+	bool scans_one_key;   /* as kv_ttl() and the reads of a transaction do */
 	Slice answer;         /* out: payload, valid until the lock is released */
 	uint64_t detail;      /* out: of an error */
 	/* call_ids.c */

@@ -57,9 +57,9 @@ kv_raw_open_twin(kv_client **out, kv_client *like)
 int
 kv_raw_set_hosts(kv_client *twin, const char *hosts)
 {
-	uint16_t port = twin->options.hosts[twin->host].port;
+	uint16_t port = twin->options.hosts[twin->named].port;
 
-	twin->host = 0;
+	twin->host = twin->named = 0;
 	twin->was_connected = false;
 	return hosts_parse(hosts, strlen(hosts), port != 0 ? port : KV_DEFAULT_PORT, &twin->options);
 }
@@ -71,8 +71,8 @@ kv_raw_open_named(kv_client **out, kv_client *like)
 
 	KV_TRY((Status) kv_raw_open_twin(out, like));
 	o = &(*out)->options;
-	o->hosts[0] = o->hosts[(*out)->host];
+	o->hosts[0] = o->hosts[(*out)->named];
 	o->host_count = 1;
-	(*out)->host = 0;
+	(*out)->host = (*out)->named = 0;
 	return KV_OK;
 }

@@ -4,6 +4,7 @@
 #include "redis_rows.h"
 
 #include <ctype.h>
+#include <strings.h>
 
 /* The first row that has the command or its subcommand counts. */
 static const RedisRow rows[] = {
@@ -13,7 +14,8 @@ static const RedisRow rows[] = {
 	{ "keys dbsize randomkey", ROW_ALL_KEYS, .columns = "key" },
 	{ "scan", ROW_ALL_KEYS | ROW_HAS_NAMESAKE, .record = "cursor keys" },
 	{ "hscan sscan zscan", .record = "cursor elements" },
-	{ "expire ping", .flags = ROW_HAS_NAMESAKE },
+	{ "expire ping cluster", .flags = ROW_HAS_NAMESAKE },
+	{ "auth hello migrate acl|setuser", .flags = ROW_HAS_SECRET },
 	{ "select", .flags = ROW_SELECTS },
 	{ "multi", .flags = ROW_BEGINS | ROW_NEEDS_PREFIX },
 	{ "exec discard", .flags = ROW_NEEDS_PREFIX },
@@ -62,4 +64,28 @@ redis_row(const kv_bytes *words, int n)
 		if (words_contain(rows[i].names, both) || words_contain(rows[i].names, name))
 			return &rows[i];
 	return &none;
+}
+
+const RedisRow *
+redis_row_of_line(const Words *w)
+{
+	const Command *c = command_find(w->word[0].data);
+	int first = c != NULL && c->completes == TAB_REDIS && w->n > 1;
+
+	return redis_row(w->word + first, (int) w->n - first);
+}
+
+bool
+redis_line_has_secret(const char *line)
+{
+	Words w;
+	bool is_whole = words_split(&w, line, strlen(line)) == ST_OK;
+	bool has_secret = w.n > 0 && (redis_row_of_line(&w)->flags & ROW_HAS_SECRET) != 0;
+
+	/* These settings are followed by a password, perhaps with an unclosed quote. */
+	for (size_t i = 0; i + is_whole < w.n; i++)
+		has_secret |=
+			strcasecmp(w.word[i].data, "requirepass") == 0 || strcasecmp(w.word[i].data, "masterauth") == 0;
+	words_free(&w);
+	return has_secret;
 }

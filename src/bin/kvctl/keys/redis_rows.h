@@ -16,7 +16,8 @@ enum {
 	ROW_SELECTS = 64,
 	ROW_LOSES_DATABASE = 128, /* the number of the database follows the text of `loss` */
 	ROW_BEGINS = 256,
-	ROW_HAS_NAMESAKE = 512 /* kvctl has a command of this name, with other arguments */
+	ROW_HAS_NAMESAKE = 512, /* kvctl has a command of this name, with other arguments */
+	ROW_HAS_SECRET = 1024   /* its arguments may contain a password */
 };
 
 #define SELECT_ADVICE "--database N, or \\db N in the shell"
@@ -31,5 +32,9 @@ typedef struct RedisRow {
 
 /* The row of the command that these words begin with. Never NULL: a command without a row gets an empty one. */
 const RedisRow *redis_row(const kv_bytes *words, int n);
+/* The same for a line of the shell, with or without the word redis. REQUIRES at least one word. */
+const RedisRow *redis_row_of_line(const Words *w);
+/* Might the line contain the password of a Redis command? */
+bool redis_line_has_secret(const char *line);
 
 #endif
