@@ -78,23 +78,31 @@ a_request_comes_back(void **state)
 }
 
 static void
-an_answer_comes_back(void **state)
+check_answer(AnswerEnd end, uint16_t shard)
 {
-	const AnswerFrame a = { ANSWER_FAILED, 70000, ID + 1, slice_str("context"), slice_str("+OK") };
+	const AnswerFrame a = { end, 70000, ID + 1, slice_str("context"), slice_str("+OK"), shard };
 	AnswerFrame got = { 0 };
 	Buf b = { 0 };
 	Slice all;
 
-	(void) state;
 	assert_int_equal(frame_put_answer(&b, ID, &a), ST_OK);
 	all = payload_of(&b, FRAME_ANSWER);
 	for (size_t len = 0; len <= all.len; len++)
 		assert_int_equal(frame_read_answer(slice_of(all.data, len), &got), len >= all.len - a.answers.len);
 	assert_true(got.end == a.end && got.done == a.done && got.told_version == a.told_version);
 	assert_true(slice_eq(got.context, a.context) && slice_eq(got.answers, a.answers));
-	b.data[b.len - all.len] = ANSWER_UNKNOWN + 1;
+	assert_int_equal(got.shard, shard);
+	b.data[b.len - all.len] = ANSWER_REDIRECTED + 1;
 	assert_false(frame_read_answer(all, &got));
 	buf_free(&b);
+}
+
+static void
+an_answer_comes_back(void **state)
+{
+	(void) state;
+	check_answer(ANSWER_FAILED, 0);
+	check_answer(ANSWER_REDIRECTED, 700);
 }
 
 static void
