@@ -4,6 +4,10 @@
 TIMEOUT := $(shell command -v timeout 2>/dev/null)
 limit = $(if $(TIMEOUT),$(TIMEOUT) -k 10 $$(($(1) * $${KVD_PATIENCE:-1})))
 
+ifneq ($(and $(filter 1,$(LTO)),$(filter check check-slow check-world soak unit unit-%,$(MAKECMDGOALS))),)
+$(error the unit tests cannot be linked with LTO=1; leave it out, or run only the suites: make LTO=1 tap)
+endif
+
 # src/test/unit/ROOM/test_x.c becomes one cmocka program that links ROOM and the rooms below it;
 # src/test/unit/libkv/ links the client library.
 UNIT_SRC = $(wildcard src/test/unit/*/test_*.c src/test/unit/*/*/test_*.c)
