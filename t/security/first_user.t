@@ -44,6 +44,15 @@ my $follower = poll_until(sub { (grep { $_->log =~ /following / } $cluster->node
 is((log_in($follower))[1], 'OK', 'the user logs in at a follower, although no client has reached the leader');
 $cluster->stop_node($_) for $cluster->running;
 
+# Without spare backends, the pool has to store the user. It must not sleep meanwhile, which KV_DEBUG asserts.
+$cluster = Kvd::Cluster->new(nodes => 2, letter => 'p', steady => 0, proxy => 0,
+	settings => { %first, spare_backends => 0 });
+$cluster->start;
+my $leader = poll_until(sub { (grep { $_->log =~ /this node is the leader/ } $cluster->nodes)[0] }, 60, 'a leader');
+is((log_in($leader))[1], 'OK', 'the user logs in at the leader');
+unlike($leader->log, qr/assert/i, '... whose pool does not sleep');
+$cluster->stop_node($_) for $cluster->running;
+
 my $shards = Kvd::Shards->new(2, %first);
 my ($home, $other) = $shards->nodes;
 $_->start for $home, $other;

@@ -9,9 +9,14 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "backend/client.h"
+#include "backend/park.h"
+#include "backend/users.h"
 #include "common/config.h"
 #include "common/crc32c.h"
 #include "common/elog.h"
+#include "ipc/childsig.h"
+#include "port/clock.h"
 #include "port/fs.h"
 #include "port/proc.h"
 #include "port/secret.h"
@@ -28,6 +33,8 @@
 #define PASSWORD_MIN 8
 #define PASSWORD_MAX 128
 #define FOUND_MS 2000 /* for a majority */
+#define PARK_MS 10000
+#define LOOK_MS 5
 
 static Buf plan; /* the file as it was at the start; empty: there is none */
 bool first_auth_waits;
@@ -284,24 +291,63 @@ make_record(Buf *body, uint32_t *ops)
 					  slice_of(name.data + name.len, plan.len - PLAN_HEAD - name.len), OP_GROUPED);
 }
 
-/* Whoever comes first founds; for all others the keys are there, and nothing happens. */
-void
-first_auth_found(void)
+/* Whoever comes first founds; for all others the keys are there, and nothing happens. timeout_ms 0: it never sleeps. */
+static Status
+write_record(uint32_t generation, int timeout_ms)
 {
 	Buf body = { 0 };
-	uint32_t generation = wal_generation(), ops = 0;
+	uint32_t ops = 0;
 	uint64_t version;
-	Status st;
+	Status st = kvstore_wait_gate(generation, timeout_ms);
 
-	first_auth_waits = access_number() == 0;
-	if (!first_auth_waits || !replstate_may_lead())
-		return;
-	st = kvstore_level_allows(LEVEL_CHECKS) ? kvstore_wait_gate(generation, FOUND_MS) : ST_BUSY;
 	if (st == ST_OK && access_number() == 0)
 		st = make_record(&body, &ops);
 	if (st == ST_OK && body.len > 0)
-		st = kvstore_write(generation, &body, ops, ACK_QUORUM, FOUND_MS, true, &version);
+		st = kvstore_write(generation, &body, ops, timeout_ms != 0 ? ACK_QUORUM : ACK_NONE, timeout_ms, true,
+						   &version);
 	buf_free(&body);
 	if (st != ST_OK) /* the next one tries again; until then the plan counts */
 		elog(LOG_LEVEL_DEBUG, "the first users are not written yet: %s", status_detail());
+	return st;
+}
+
+static bool
+has_to_found(void)
+{
+	first_auth_waits = access_number() == 0 || users_are_changing();
+	return access_number() == 0 && replstate_may_lead() && kvstore_level_allows(LEVEL_CHECKS);
+}
+
+void
+first_auth_found(void)
+{
+	uint32_t generation = wal_generation();
+
+	if (has_to_found())
+		(void) write_record(generation, FOUND_MS);
+}
+
+/* A process logs the record once in each generation, and all its clients share one time limit. */
+bool
+first_auth_park(Client *c)
+{
+	static struct {
+		uint32_t generation;
+		uint64_t until_ms;
+		bool is_logged;
+	} attempt;
+	uint32_t generation = wal_generation();
+
+	if (!c->pooled || c->subscribed)
+		return false;
+	if (!has_to_found())
+		return users_are_changing() && users_park(c) == ST_BUSY;
+	if (attempt.generation != generation) {
+		attempt.generation = generation;
+		attempt.until_ms = clock_mono_ms() + PARK_MS;
+		attempt.is_logged = false;
+	}
+	if (!attempt.is_logged)
+		attempt.is_logged = write_record(generation, 0) == ST_OK;
+	return !child_stop && clock_mono_ms() < attempt.until_ms && client_park_for_ms(c, LOOK_MS) == ST_BUSY;
 }

@@ -118,12 +118,13 @@ client_run(Client *c)
 		trace_begin(&c->trace);
 	}
 	shards_look();
-	c->awaits_users = !resumes && (shards_park(c) || op_park_for_history(c));
+	c->awaits_users =
+		!resumes && (shards_park(c) || op_park_for_history(c) || (first_auth_waits && first_auth_park(c)));
 	if (c->awaits_users)
 		return ST_OK;
 	if (notes_recalling())
 		return recall(c);
-	if (first_auth_waits)
+	if (first_auth_waits && !c->pooled)
 		first_auth_found();
 	if (c->subscribed && has_all_answers)
 		KV_TRY(c->protocol->put_due(c));

@@ -33,6 +33,9 @@ KV_CHECK Status first_auth_has_user(void);
 extern bool first_auth_waits;
 /* Backend, before it handles a request: then, on a leader, see to it that the cluster gets it. */
 void first_auth_found(void);
+/* The same for a pooled client, whose process must not sleep. True: the client has parked. */
+struct Client;
+bool first_auth_park(struct Client *c);
 
 /*
  * The key of the house: whoever may read the data directory is an administrator. Postmaster, at each start: write a new
