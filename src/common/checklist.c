@@ -25,6 +25,7 @@
 #define OWN_PROCESSES 64 /* workers, the pool and spare backends */
 
 #define FIX_CLOCK "sudo timedatectl set-ntp true  # on that machine"
+#define EDIT_REDIS_CONF "sudo editor REDIS_CONF  # "
 #define FIX_SPACE "kvctl checkpoint --compact  # at that node, after deleting keys; or enlarge its disk"
 
 #define METRICS(X)                                                                                           \
@@ -98,11 +99,35 @@ advise(ChecklistFinding *f, const char *fmt, ...)
 	va_end(args);
 }
 
+/* kvd-redis-server has no bundles and no service of its own, and its directives override some settings. */
+static void
+advise_for_launcher(const Checklist *c, ChecklistFinding *f, const char *fix)
+{
+	if (c->settings->redis_only)
+		advise(f, "%s", fix);
+}
+
+/* kvctl reaches such a server only through its data directory. */
+static void
+aim_at_directory(ChecklistFinding *f)
+{
+	const ChecklistFinding before = *f;
+	const char *rest = before.fix + strlen("kvctl");
+
+	if (strncmp(before.fix, "kvctl ", strlen("kvctl ")) != 0)
+		return;
+	if (strncmp(rest, " -h ", 4) == 0 || strncmp(rest, " -D ", 4) == 0)
+		rest += 4 + strcspn(rest + 4, " ");
+	advise(f, "kvctl -D DIR%s", rest);
+}
+
 static void
 report(const Checklist *c, ChecklistFinding *f, const char *fmt, ...)
 {
 	va_list args;
 
+	if (c->settings->redis_only)
+		aim_at_directory(f);
 	va_start(args, fmt);
 	vsnprintf(f->text, sizeof f->text, fmt, args);
 	va_end(args);
@@ -214,6 +239,8 @@ voters_are_enough(const Checklist *c, ChecklistFinding *f)
 		advise(f, "kvctl setup new FOLDER HOST HOST HOST  # to keep this server's data, see shards.md");
 	else
 		advise(f, "kvctl setup add FOLDER HOST%s  # or kvctl cluster add", voters == 1 ? " HOST" : "");
+	advise_for_launcher(c, f,
+						"kvd -D DIR  # instead; see \"From there to three nodes\" in coming-from-redis.md");
 	if (voters < 3)
 		report(c, f, "with %d voter%s, the failure of one node stops all writes", voters,
 			   voters == 1 ? "" : "s");
@@ -266,6 +293,7 @@ backup_is_recent(const Checklist *c, ChecklistFinding *f)
 	uint64_t age = age_of(c, M_BACKED_UP);
 
 	advise(f, "kvctl backup FOLDER  # daily, on another machine");
+	advise_for_launcher(c, f, "kvctl backup FOLDER  # daily; if you copy the dumps: doctor --skip backups");
 	if (c->metric[M_BACKED_UP] == 0) {
 		f->severity = SEVERITY_WARNING;
 		report(c, f, "no backup has been made");
@@ -278,6 +306,7 @@ static void
 logins_are_required(const Checklist *c, ChecklistFinding *f)
 {
 	advise(f, "kvctl user add NAME --admin && kvctl auth required");
+	advise_for_launcher(c, f, "kvctl redis config set requirepass PASSWORD  # put it into redis.conf, too");
 	if (c->metric[M_AUTH_MODE] == USER_MODE_OPEN)
 		report(c, f, "nobody has to log in");
 	else if (c->metric[M_AUTH_MODE] == USER_MODE_LOCAL)
@@ -335,6 +364,7 @@ certificate_lasts(const Checklist *c, ChecklistFinding *f)
 	uint64_t end_ms = c->metric[M_TLS_EXPIRES] * 1000, days = (end_ms - c->now_ms + DAY_MS - 1) / DAY_MS;
 
 	advise(f, "kvctl setup renew FOLDER  # then install the bundles; or replace the files");
+	advise_for_launcher(c, f, EDIT_REDIS_CONF "name a new tls-cert-file, then restart it");
 	if (end_ms != 0 && end_ms <= c->now_ms)
 		report(c, f, "a certificate has expired");
 	else if (end_ms != 0 && end_ms - c->now_ms < CERTIFICATE_SOON_MS)
@@ -345,6 +375,7 @@ static void
 audit_is_written(const Checklist *c, ChecklistFinding *f)
 {
 	advise(f, CHECKLIST_EDIT_CONF "audit_log = '/var/log/kvd/audit'; or free disk space");
+	advise_for_launcher(c, f, "sudo editor DIR/kvd.conf  # audit_log, then restart it; or free disk space");
 	if (c->metric[M_AUDIT_FAILING] != 0)
 		report(c, f, "the audit log %s cannot be written", c->settings->audit_log);
 }
@@ -371,6 +402,7 @@ syncs_are_fast(const Checklist *c, ChecklistFinding *f)
 
 	advise(f, "kvctl setup replace FOLDER %s NEW_HOST  # with a local SSD; or stop what else uses the disk",
 		   c->settings->node_name);
+	advise_for_launcher(c, f, "sudo iotop  # stop what else uses the disk, or move to a local SSD");
 	if (ms >= SYNC_SLOW_MS)
 		report(c, f, "%d %% of the syncs since the start took %" PRIu64 " ms or more", enough ? 1 : 50, ms);
 }
@@ -378,8 +410,9 @@ syncs_are_fast(const Checklist *c, ChecklistFinding *f)
 static void
 writes_are_synced(const Checklist *c, ChecklistFinding *f)
 {
-	advise(f,
-		   "redis-cli config set appendfsync always  # if no write may be lost; put it into redis.conf, too");
+	advise(
+		f,
+		"kvctl redis config set appendfsync always  # if no write may be lost; put it into redis.conf, too");
 	if (c->metric[M_DEFERS_SYNCS] != 0)
 		report(c, f,
 			   "writes are answered before their sync, so a power cut can lose the last second of them");
@@ -414,6 +447,8 @@ static void
 check_connections(const Checklist *c, ChecklistFinding *f, const char *setting, uint64_t used, int64_t most)
 {
 	advise_setting(c, f, setting, most < 32768 ? 2 * (uint64_t) most : 65536, "");
+	if (strcmp(setting, "max_connections") == 0)
+		advise_for_launcher(c, f, EDIT_REDIS_CONF "raise maxclients, then restart it");
 	if (is_nearly_full(used, (uint64_t) most))
 		report(c, f, "%" PRIu64 " connections count against %s = %" PRId64, used, setting, most);
 }
@@ -433,13 +468,23 @@ system_allows_enough(const Checklist *c, ChecklistFinding *f)
 	uint64_t processes = (uint64_t) c->settings->max_backends + OWN_PROCESSES;
 
 	advise(f, "sudo systemctl edit kvd  # LimitNOFILE=524288, then restart it; elsewhere ulimit -n");
+	advise_for_launcher(c, f, "sudo systemctl edit SERVICE  # LimitNOFILE=524288; elsewhere ulimit -n");
 	if (c->metric[M_FILES_MAX] < files)
 		report(c, f, "the system allows %" PRIu64 " open files, and max_connections needs %" PRIu64,
 			   c->metric[M_FILES_MAX], files);
 	advise(f, "sudo systemctl edit kvd  # TasksMax=infinity and LimitNPROC=infinity, then restart it");
+	advise_for_launcher(c, f, "sudo systemctl edit SERVICE  # TasksMax=infinity and LimitNPROC=infinity");
 	if (c->metric[M_PROCESSES_MAX] != 0 && c->metric[M_PROCESSES_MAX] < processes)
 		report(c, f, "the system allows %" PRIu64 " processes, and max_backends needs %" PRIu64,
 			   c->metric[M_PROCESSES_MAX], processes);
+}
+
+/* That is how kvd-redis-server translates port 0 with a tls-port. */
+static bool
+has_only_tls_port(const Config *s)
+{
+	return s->tls_redis_port != 0 && s->port == s->tls_redis_port && s->http_port == 0 &&
+		   s->redis_port == 0 && s->etcd_port == 0;
 }
 
 static void
@@ -448,7 +493,8 @@ tls_is_required(const Checklist *c, ChecklistFinding *f)
 	bool off = c->settings->tls == TLS_OFF;
 
 	advise(f, CHECKLIST_EDIT_CONF "tls = require%s", off ? ", with a certificate as in tls.md" : "");
-	if (c->settings->tls < TLS_REQUIRE)
+	advise_for_launcher(c, f, EDIT_REDIS_CONF "port 0, tls-port and its certificates, then restart it");
+	if (c->settings->tls < TLS_REQUIRE && !has_only_tls_port(c->settings))
 		report(c, f, "%s", off ? "TLS is off" : "clients may connect without TLS");
 }
 

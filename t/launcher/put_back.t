@@ -56,4 +56,13 @@ like(file($s, 'dump.rdb'), qr/last/, 'SHUTDOWN replaces a download');
 $s->start->shell('$CLI set k sent; $CLI --rdb dump.rdb; $CLI set k later')->stop('KILL');
 is(k($s->start(@IMPORT)), 'later', 'a start after a kill does not go back to one');
 $s->stop('QUIT');
+
+my @AOF = (qw(--appendonly yes --kvd-follow-appendonly no --save), '');
+$s = Kvd::Launcher->new($LAUNCHER)->start(@AOF)->shell('$CLI set k good; $CLI bgrewriteaof')->await_log;
+$s->shell('cp -R appendonlydir copy; $CLI set k bad')->stop;
+my ($store) = $s->shell('cp copy/* appendonlydir')->start(@AOF)->log =~ /To go back to a copy.*move (\S+) and/;
+ok($store, 'a start says that it does not load the last append-only files');
+$s->stop;
+is(k($s->shell("mv $store away")->start(@AOF)), 'good', '... and how to go back to them');
+$s->stop('QUIT');
 done_testing;

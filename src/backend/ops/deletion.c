@@ -8,9 +8,11 @@
 #include "backend/deletion.h"
 
 #include <inttypes.h>
+#include <unistd.h>
 
 #include "backend/audit.h"
 #include "backend/log_share.h"
+#include "common/config.h"
 #include "common/elog.h"
 #include "storage/history.h"
 #include "storage/history_keep.h"
@@ -24,6 +26,7 @@
 
 /* A line has room for so many bytes of each bound. Longer ones are cut, which widens the range. */
 #define BOUND_SHOWN 200
+#define DIR_SHOWN 200
 /* A deletion is large from so many keys and elements on, or from so many bytes. */
 #define LARGE_ITEMS 1000
 #define LARGE_BYTES (UINT64_C(1) << 20)
@@ -196,6 +199,19 @@ choose_bounds(const BulkDeletion *d, Slice *start, Buf *end, bool *is_prefix)
 	return ST_OK;
 }
 
+/* kvctl cannot use the port of kvd-redis-server, and another server may have the default one. */
+static Status
+put_kvctl(Buf *out)
+{
+	char dir[DIR_SHOWN];
+
+	if (!config.redis_only)
+		return buf_printf(out, "kvctl");
+	if (getcwd(dir, sizeof dir) == NULL || needs_escapes(slice_str(dir)))
+		return buf_printf(out, "kvctl -D DIR");
+	return buf_printf(out, "kvctl -D '%s'", dir);
+}
+
 static Status
 put_restore(Buf *out, const BulkDeletion *d, uint64_t before, Buf *end)
 {
@@ -205,7 +221,8 @@ put_restore(Buf *out, const BulkDeletion *d, uint64_t before, Buf *end)
 	Slice start;
 
 	KV_TRY(choose_bounds(d, &start, end, &is_prefix));
-	KV_TRY(buf_printf(out, "kvctl %srestore --at %" PRIu64 " --missing",
+	KV_TRY(put_kvctl(out));
+	KV_TRY(buf_printf(out, " %srestore --at %" PRIu64 " --missing",
 					  needs_escapes(start) || needs_escapes(slice_buf(end)) ? "-e " : "", before));
 	if (shards != NULL)
 		KV_TRY(buf_printf(out, " --shard %u", (unsigned) shards->self));
@@ -223,8 +240,10 @@ put_undo(Buf *out, const BulkDeletion *d, uint64_t version)
 	Buf end = { 0 };
 	Status st;
 
-	if (d->kind == DELETES_BY_SWAP)
-		return buf_printf(out, "kvctl redis SWAPDB %d %d", d->database, d->other);
+	if (d->kind == DELETES_BY_SWAP) {
+		KV_TRY(put_kvctl(out));
+		return buf_printf(out, " redis SWAPDB %d %d", d->database, d->other);
+	}
 	if (!history_begun())
 		return ST_OK;
 	st = put_restore(out, d, shard_version(at - 1), &end);

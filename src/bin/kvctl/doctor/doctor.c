@@ -52,6 +52,18 @@ name_of_cluster(const Visit *v)
 	return v->shard[0] != '\0' ? v->shard : "cluster";
 }
 
+/* The checklist does not know the data directory. */
+static void
+fill_in_directory(const char *fix, const char *dir, DoctorFinding *out)
+{
+	const char *option = strstr(fix, "-D DIR ");
+
+	if (option == NULL || dir == NULL || strchr(dir, '\'') != NULL || strlen(dir) > CONFIG_TEXT_MAX)
+		return;
+	snprintf(out->fix, sizeof out->fix, "%.*s-D '%s'%s", (int) (option - fix), fix, dir,
+			 option + strlen("-D DIR"));
+}
+
 static void
 add_finding(const Visit *v, const ChecklistFinding *f, bool is_told)
 {
@@ -59,6 +71,8 @@ add_finding(const Visit *v, const ChecklistFinding *f, bool is_told)
 
 	memcpy(copy.text, f->text, sizeof f->text);
 	memcpy(copy.fix, f->fix, sizeof f->fix);
+	if (!is_told)
+		fill_in_directory(f->fix, v->doctor->ctl->dir, &copy);
 	if (strstr(f->text, CHECKLIST_SILENT) != NULL)
 		v->doctor->silence = copy;
 	else
@@ -141,7 +155,7 @@ check_node(Visit *v, kv_client *client, bool with_cluster)
 	KV_TRY(read_metrics(client, CHECKLIST_LEADER_PORT, &c));
 	KV_TRY((Status) kv_config_list(client, NULL, &node->text));
 	KV_TRY(doctor_read_settings(node, &settings));
-	c.address = node->address;
+	c.address = settings.redis_only ? "HOST" : node->address; /* the path of a socket may have spaces */
 	c.alarm = v->view->alarm;
 	c.members = with_cluster ? v->view->members : 0;
 	memcpy(c.member, v->view->member, sizeof c.member);
