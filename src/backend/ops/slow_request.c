@@ -14,6 +14,7 @@
 #include "backend/slow_log.h"
 #include "common/config.h"
 #include "ipc/delegate.h"
+#include "port/launcher_link.h"
 #include "replication/replstate.h"
 #include "storage/kvstore.h"
 
@@ -139,6 +140,13 @@ add_trace(SlowEntry *e, Trace *t)
 	copy_text(e->next_node, sizeof e->next_node, slice_str(node));
 }
 
+/* The pages of one dump would push all entries out. The programs of such a server speak Redis' protocol. */
+static bool
+is_of_dump(const RequestNote *note)
+{
+	return note->protocol == SLOW_BINARY && launcher != NULL && atomic_load(&launcher->is_exporting);
+}
+
 /* ago: so many ticks have passed since the lap ended. */
 static void
 record(const RequestNote *note, const Lap *lap, uint32_t requests, const Identity *who, Trace *trace,
@@ -147,7 +155,7 @@ record(const RequestNote *note, const Lap *lap, uint32_t requests, const Identit
 	uint64_t us = ticks_to_us(lap_total(lap));
 	SlowEntry e;
 
-	if (!is_for_log(us) && !is_for_events(us))
+	if ((!is_for_log(us) && !is_for_events(us)) || is_of_dump(note))
 		return;
 	memset(&e, 0, sizeof e);
 	e.time_ms = clock_wall_ms() - ticks_to_us(ago) / 1000;

@@ -180,7 +180,8 @@ write_targets(DumpJob *job)
 	if ((job->targets & TO_DUMP) != 0)
 		conclude(job, TO_DUMP, dump_file_replace(job->store, path, (job->requested & TO_DUMP) != 0));
 	if ((job->targets & TO_LOG) != 0)
-		conclude(job, TO_LOG, append_files_replace(job->store, base, (job->requested & TO_LOG) != 0));
+		conclude(job, TO_LOG,
+				 append_files_replace(job->store, base, (job->requested & TO_LOG) != 0, keep_free));
 	return ST_OK;
 }
 

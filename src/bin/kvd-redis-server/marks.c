@@ -42,6 +42,26 @@ mark_remove(const char *store, const char *name)
 	return mark_exists(store, name) ? fs_unlink(mark_path(store, name)) : ST_OK;
 }
 
+/* Each failed job leaves a sum, so the mark would grow until no start can read it. The first and the present one stay. */
+static Status
+drop_sums_of_failures(const char *name, const char **known)
+{
+	const char *first = redis_files_sum(*known, name), *present = NULL, *list = *known, *rest;
+
+	if (first == NULL)
+		return ST_OK;
+	rest = text_of("%s%s %s\n", redis_files_without(*known, name), first, name);
+	if (strlen(rest) == strlen(*known))
+		return ST_OK;
+	if (fs_is_file(name))
+		KV_TRY(file_sum(name, &present));
+	*known = rest;
+	for (const char *sum, *own; present != NULL && redis_files_next(&list, &sum, &own);)
+		if (strcmp(own, name) == 0 && strcmp(sum, present) == 0 && strcmp(sum, first) != 0)
+			*known = text_of("%s%s %s\n", rest, sum, name);
+	return ST_OK;
+}
+
 Status
 mark_expect_file(const char *store, const char *path, const char *name, const char **sum)
 {
@@ -51,5 +71,6 @@ mark_expect_file(const char *store, const char *path, const char *name, const ch
 	if (*sum == NULL)
 		return status_fail(ST_NOT_FOUND, "somebody has removed %s", path);
 	KV_TRY(mark_read(store, MARK_KNOWN_FILES, &known));
+	KV_TRY(drop_sums_of_failures(name, &known));
 	return mark_write(store, MARK_KNOWN_FILES, text_of("%s%s %s\n", known, *sum, name));
 }
