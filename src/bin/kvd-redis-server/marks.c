@@ -42,7 +42,7 @@ mark_remove(const char *store, const char *name)
 	return mark_exists(store, name) ? fs_unlink(mark_path(store, name)) : ST_OK;
 }
 
-/* Each failed job leaves a sum, so the mark would grow until no start can read it. The first and the present one stay. */
+/* The sums of failed jobs would pile up until no start can read the mark. The first and the present one stay. */
 static Status
 drop_sums_of_failures(const char *name, const char **known)
 {
