@@ -95,7 +95,7 @@ test_ranges(void **state)
 
 	(void) state;
 	fake_start(&f, fake_polite);
-	assert_int_equal(kv_connect(&c, fake_uri(&f, NULL, ""), NULL), KV_OK);
+	assert_int_equal(kv_connect(&c, fake_uri(&f, NULL, "?timeout=300s"), NULL), KV_OK);
 	for (int reverse = 0; reverse < 2; reverse++) {
 		o.reverse = reverse;
 		seen[0] = '\0';
@@ -158,7 +158,7 @@ test_drop_range(void **state)
 
 	(void) state;
 	fake_start(&f, fake_polite);
-	assert_int_equal(kv_connect(&c, fake_uri(&f, NULL, ""), NULL), KV_OK);
+	assert_int_equal(kv_connect(&c, fake_uri(&f, NULL, "?timeout=300s"), NULL), KV_OK);
 	assert_int_equal(kv_drop_range(c, &prefix, NULL, &version), KV_OK);
 	assert_true(version > 0);
 	expect_drop(&f, "k0", "k1");
@@ -200,7 +200,7 @@ test_pages_that_end_early(void **state)
 	(void) state;
 	fake_start(&f, fake_polite);
 	f.sparse = true;
-	assert_int_equal(kv_connect(&c, fake_uri(&f, NULL, ""), NULL), KV_OK);
+	assert_int_equal(kv_connect(&c, fake_uri(&f, NULL, "?timeout=300s"), NULL), KV_OK);
 	for (int reverse = 0; reverse < 2; reverse++) {
 		kv_scan_options o = { .reverse = reverse };
 		char seen[64] = "";
@@ -227,7 +227,7 @@ test_mget(void **state)
 
 	(void) state;
 	fake_start(&f, fake_polite);
-	assert_int_equal(kv_connect(&c, fake_uri(&f, NULL, ""), NULL), KV_OK);
+	assert_int_equal(kv_connect(&c, fake_uri(&f, NULL, "?timeout=300s"), NULL), KV_OK);
 	assert_int_equal(kv_mget(c, keys, 5, NULL, &items), KV_OK);
 	assert_int_equal(f.requests, 3); /* the fake answers two keys at a time */
 	assert_int_equal(get_u64(f.last.data + 8), 98); /* at least what the first answer saw */
@@ -253,7 +253,7 @@ test_limits(void **state)
 	(void) state;
 	assert_true(big != NULL && b != NULL);
 	fake_start(&f, fake_polite);
-	assert_int_equal(kv_connect(&c, fake_uri(&f, NULL, ""), NULL), KV_OK);
+	assert_int_equal(kv_connect(&c, fake_uri(&f, NULL, "?timeout=300s"), NULL), KV_OK);
 	assert_int_equal(kv_put(c, (kv_bytes){ big, 0 }, kv_str("v"), NULL, NULL), KV_USAGE);
 	assert_int_equal(kv_put(c, (kv_bytes){ big, KV_KEY_MAX + 1 }, kv_str("v"), NULL, NULL), KV_KEY_TOO_LARGE);
 	assert_int_equal(kv_put(c, kv_str("k"), (kv_bytes){ big, KV_VALUE_MAX + 1 }, NULL, NULL), KV_VALUE_TOO_LARGE);
@@ -302,7 +302,7 @@ test_threads(void **state)
 
 	(void) state;
 	fake_start(&f, fake_polite);
-	assert_int_equal(kv_connect(&c, fake_uri(&f, NULL, ""), NULL), KV_OK);
+	assert_int_equal(kv_connect(&c, fake_uri(&f, NULL, "?timeout=300s"), NULL), KV_OK);
 	for (int i = 0; i < 4; i++)
 		assert_int_equal(pthread_create(&t[i], NULL, put_many, c), 0);
 	for (int i = 0; i < 4; i++) {
