@@ -88,6 +88,42 @@ subtest 'writers at a follower outlast their usual 10 seconds' => sub {
 	is(join(' ', map { value_of($_->answer) } @clients), 'OK 1 1', '... and so do those that have waited for it');
 };
 
+subtest 'a long script gets its time before much of its work is lost' => sub {
+	my $leader = $site->other_leader;
+	my $script = <<'END';
+for i = 1, 400 do redis.call('SET', 'long:key:' .. i, 1) end
+redis.log(redis.LOG_WARNING, 'long script ' .. ARGV[1])
+local began, i = os.clock(), 0
+while os.clock() < began + 1.3 do i = i + 1; redis.call('EXISTS', 'long:none:' .. i) end
+return redis.call('INCR', 'long:' .. ARGV[1])
+END
+	my ($tries, $answer);
+	for my $round (1 .. 9) {    # on a loaded machine, it may begin too late for that
+		$answer = $c->call(EVAL => $script, 0, $round);
+		$tries = () = $leader->log =~ /long script $round/g;
+		last if $tries == 2;
+	}
+	is("$tries $answer", '2 1', 'it starts again after a second, and takes effect once');
+};
+
+subtest 'a script that has written takes its turn when it reads a long list' => sub {
+	my $leader = $site->other_leader;
+	my $direct = Kvd::Redis->new($leader->port);
+	$direct->call(RPUSH => 'herd:jobs', 1 .. 1000);
+	my $script = <<'END';
+local n = redis.call('INCR', 'herd:n')
+redis.call('LRANGE', 'herd:jobs', 0, -1)
+local began = os.clock()
+while os.clock() < began + 0.12 do end
+redis.log(redis.LOG_WARNING, 'one of the herd')
+return n
+END
+	my @clients = map { Kvd::Redis->new($leader->port) } 1 .. 4;
+	$_->send_bytes(Kvd::Redis::encoded(EVAL => $script, 0)) for @clients;
+	is(join(' ', sort map { value_of($_->answer) } @clients), '1 2 3 4', 'four of them run at once');
+	is(scalar(() = $leader->log =~ /one of the herd/g), 4, '... and none runs to its end in vain');
+};
+
 subtest 'many writers of the same keys' => sub {
 	my @clients = map { Kvd::Redis->new($_->port) } ($entry, $site->other_leader) x 2;
 	$_->send_bytes(Kvd::Redis::encoded(large_write()) x 3) for @clients;

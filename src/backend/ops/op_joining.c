@@ -8,6 +8,7 @@
 #include "backend/joining.h"
 
 #include "backend/rights.h"
+#include "backend/txn_growth.h"
 #include "ops_internal.h"
 #include "storage/joined.h"
 #include "txn_view.h"
@@ -15,6 +16,8 @@
 /* A batch without conditions is a part of a bulk load from one of these sizes on. */
 #define BULK_OPS 100
 #define BULK_BYTES 131072
+/* Millions of keys take seconds, which counts against stuck_timeout. */
+#define KEYS_PER_RENEWAL 4096
 
 /* A request may name a key that is never judged. Its user has no say in where the keys of others are kept. */
 static void
@@ -53,6 +56,8 @@ txn_join_used(Txn *t)
 		Slice key = txn_key_at(t, i)->key;
 
 		note_key(&t->first_joined, key.data[0], op_key_place(key), t->joins_simple);
+		if ((i + 1) % KEYS_PER_RENEWAL == 0)
+			txn_stay_alive(t);
 	}
 }
 
