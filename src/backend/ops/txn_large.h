@@ -28,7 +28,7 @@ typedef struct LargeRuns {
 typedef struct TxnLarge {
 	LargeRuns *runs; /* NULL: the transaction may not become a chain */
 	bool is_chain;
-	bool has_grown;      /* it has the turn for its keys */
+	bool has_grown;      /* it has many keys, and the turn for them */
 	bool starts_again;   /* it could not get that turn, or has met a conflict already */
 	size_t parts;        /* that it has written */
 	size_t touched;      /* bytes of the values whose deadlines it has changed */
