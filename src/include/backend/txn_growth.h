@@ -1,7 +1,7 @@
 /*
  * txn_growth.h - what spares a large script from doing much of its work twice.
  *
- * A queue's clean-up has to end before the lock of its job expires. So it should learn early that it has to start again.
+ * A queue's clean-up has to end before the lock of its job expires. So it should learn early if it must start again.
  */
 #ifndef BACKEND_TXN_GROWTH_H
 #define BACKEND_TXN_GROWTH_H
