@@ -92,8 +92,9 @@ subtest 'a long script gets its time before much of its work is lost' => sub {
 	my $leader = $site->other_leader;
 	my $script = <<'END';
 for i = 1, 400 do redis.call('SET', 'long:key:' .. i, 1) end
-redis.log(redis.LOG_WARNING, 'long script ' .. ARGV[1])
 local began, i = os.clock(), 0
+while os.clock() < began + 0.02 do end    -- it leaves the pool backend
+redis.log(redis.LOG_WARNING, 'long script ' .. ARGV[1])
 while os.clock() < began + 1.3 do i = i + 1; redis.call('EXISTS', 'long:none:' .. i) end
 return redis.call('INCR', 'long:' .. ARGV[1])
 END
