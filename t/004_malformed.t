@@ -176,7 +176,7 @@ is_deeply(\@out_of_order, [], 'what was answered was answered in order, once eac
 # The witness's own connection lives, and no process of the server had to be replaced.
 is($witness->ping('alive')->{payload}, 'alive', 'the witness is still connected');
 my $after = $node->children;
-delete @$after{qw(backend spare)};
+delete @$after{qw(backend spare reaper)}; # the reaper starts a minute after the first batch
 is_deeply($after, $before, 'the processes of the server are the same');
 is($witness->stats('node.restarts')->{'node.restarts'}, 0, 'no restart');
 my @bad = grep { /signal|PANIC|panic|assert|exit code/i } split /\n/, $node->log;
