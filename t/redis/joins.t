@@ -51,14 +51,15 @@ sub observe
 	push @answers, $c->ask(splice @requests, 0, $at_once) while @requests;
 	$c->call(qw(SET end 1));
 	push @heard, Kvd::Redis::as_line($listener->answer) until @heard && $heard[-1] =~ / end\z/;
-	push @events, map { join ' ', @$_{qw(key kind value count)}, $_->{deadline} ? 'ttl' : () }
+	push @events, join ', ', map { join ' ', @$_{qw(key kind value count)}, $_->{deadline} ? 'ttl' : () }
 		@{ $watch->change->{events} } until @events && $events[-1] =~ /\Aend /;
 	return { answers => \@answers, notifications => \@heard, events => \@events };
 }
 
 srand 1;
 my @mixed = requests(500, @STEPS);
-my @merging = requests(200, @STEPS, ('HSET h? g# v', 'RPUSH l? a, RPUSH l0 b, EXPIRE l0 1000') x 5);
+my @merging = requests(200, @STEPS, ('HSET h? g# v', 'RPUSH l? a, RPUSH l0 b, EXPIRE l0 1000') x 5,
+	'RPUSH m# a, RPUSH m# b, SADD o# a');
 $ENV{KVD_TEST_PATHS} = 'strict';
 my $reference = Kvd::Test->new('reference')->init->start;
 my @expected = map { observe($reference, 1, @$_) } \@mixed, \@merging;
@@ -100,6 +101,17 @@ $cluster->stop_node($_) for $cluster->running;
 
 my $node = Kvd::Test->new('pooled')->init->start;
 check('one node', $node, $node);
+
+my $writer = Kvd::Redis->new($node->port);
+$writer->call(qw(HSET past:large), map { ("f$_", 'old') } 1 .. 300);
+$writer->call(qw(MSET past:a old past:b old));
+my $watch = Kvd::Watch->start($node->client, prefix => 'past:');
+$writer->ask(requests(1, 'GETSET past:a new, HSET past:large f1 new, EXPIRE past:large 1000, SET past:b new'));
+my @versions;
+push @versions, map { $_->{version} } @{ $watch->change->{events} } while @versions < 4;
+sub changed_at { return scalar(() = $node->kvctl(qw(dump --json --prefix past: --at), @_)->{out} =~ /"new"/g) }
+is(join(' ', map { changed_at($_ - 1) } @versions), '0 1 2 2', 'history has the state before each command');
+is(join(' ', map { changed_at($_) } @versions), '1 2 2 3', '... and after it');
 $node->stop;
 
 $ENV{KVD_TEST_PATHS} = 'no-ahead';

@@ -29,6 +29,7 @@ typedef struct TxnGeneration {
 	/* Set when the transaction ends */
 	size_t head; /* the number of its key in Txn.keys */
 	enum { GENERATION_DROPPED, GENERATION_DELETES, GENERATION_IN_RECORD, GENERATION_STAGED } goes;
+	uint8_t group; /* Txn.group at its first write */
 } TxnGeneration;
 
 static inline TxnGeneration *
@@ -66,5 +67,7 @@ KV_CHECK Status txn_place_parts(Txn *t, uint32_t ops, RangeRuns *runs, int timeo
 KV_CHECK Status txn_stage(Txn *t, RangeRuns *runs, int timeout_ms, bool *again);
 /* REQUIRES both. The operations on parts that the record has. Txn.staged: some have conditions. */
 KV_CHECK Status txn_each_part(const Txn *t, TxnOpVisit visit, void *arg);
+/* The same in pieces: from the position *next, which begins at 0, to the end of this group. */
+KV_CHECK Status txn_parts_until(const Txn *t, int group, size_t *next, TxnOpVisit visit, void *arg);
 
 #endif

@@ -110,8 +110,8 @@ bool txn_add(Txn *t, Slice key, int64_t step);
 /* For a body whose answers have to be whole when it ends: txn_add() says no. */
 void txn_be_exact(Txn *t);
 /*
- * For a body that runs separate requests: all its causes are reported in their order, and a new deadline for a key that
- * it has put is a second operation. REQUIRES that it does not write such a key again.
+ * For a body that runs separate requests: the writes from here on get a later revision than those before. REQUIRES at
+ * most 255 calls. BAD_REQUEST ends the transaction if its record cannot keep them apart; then run each request alone.
  */
 void txn_keep_order(Txn *t);
 /*

@@ -27,7 +27,7 @@ typedef enum NoteEntryKind {
 	NOTE_EARLIER = 1,     /* the answers of earlier requests, which have no part in this record */
 	NOTE_WRITE = 2,       /* a request has the next operations of the record, and apply decides its outcome */
 	NOTE_WRITE_APART = 3, /* the same, but each of these operations is a group of its own */
-	NOTE_TRANSACTION = 4, /* the answers that apply if the record's only group has taken effect */
+	NOTE_TRANSACTION = 4, /* the answers that apply if the whole record has taken effect */
 	NOTE_TOO_LARGE = 5,   /* the same, but the answers were too large to keep */
 	NOTE_UNKNOWN = 6      /* requests may have effects that this log does not tell */
 } NoteEntryKind;

@@ -37,7 +37,7 @@ translate(const Feed *f, Entry *e, bool keeps_value)
 		e->value = slice_of(NULL, 0);
 }
 
-/* For an entry that the current record has written. A record that writes chunks has only one group. */
+/* For an entry that the current record has written. A record changes the chunks of a key in only one group. */
 static Status
 join_written(const Feed *f, Entry *e)
 {
