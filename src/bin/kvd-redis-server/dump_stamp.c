@@ -10,6 +10,7 @@
 #include <sys/stat.h>
 
 #include "launcher.h"
+#include "port/fs.h"
 
 #define MARK_PLACED "placed"
 #define MARK_SENT "sent"
@@ -32,16 +33,22 @@ identity_of(const char *path)
 				   file.st_mtim.tv_nsec);
 }
 
+static const char *
+change_time_of(const char *path)
+{
+	struct stat file;
+
+	if (stat(path, &file) != 0)
+		return UNKNOWN;
+	return text_of("%jd.%ld", (intmax_t) file.st_ctim.tv_sec, file.st_ctim.tv_nsec);
+}
+
 /* MARK_MADE is never written again, so only a copy of the store has another one. */
 static Stamp
 present_stamp(const char *store, const char *sum)
 {
-	Stamp s = { sum, identity_of(options.dump_name.text), UNKNOWN, identity_of(mark_path(store, MARK_MADE)) };
-	struct stat file;
-
-	if (stat(options.dump_name.text, &file) == 0)
-		s.changed = text_of("%jd.%ld", (intmax_t) file.st_ctim.tv_sec, file.st_ctim.tv_nsec);
-	return s;
+	return (Stamp){ sum, identity_of(options.dump_name.text), change_time_of(options.dump_name.text),
+					identity_of(mark_path(store, MARK_MADE)) };
 }
 
 /* A dump without a stamp counts as touched. */
@@ -98,6 +105,38 @@ dump_stamp_note_start(const char *store, const char *sum, bool is_current)
 	if (!is_current && fate != DUMP_UNTOUCHED)
 		now.changed = fate == DUMP_TOUCHED ? UNKNOWN : "copied";
 	return write_stamp(store, now);
+}
+
+/* ---- a dump beside the append-only files of a store that is gone, so this stamp lies outside the store */
+
+static const char *
+log_stamp_path(const char *store)
+{
+	return text_of("%s.written", store);
+}
+
+Status
+dump_stamp_note_log(const char *store, const char *base)
+{
+	const char *text = text_of("%s %s %s\n", identity_of(base), change_time_of(base),
+							   change_time_of(options.dump_name.text));
+
+	return fs_replace_file(log_stamp_path(store), text, strlen(text));
+}
+
+Status
+dump_stamp_follows_log(const char *store, const char *base, bool is_covered, bool *follows)
+{
+	const char *noted, *same = text_of("%s ", identity_of(base));
+	const char *untouched = text_of("%s%s ", same, change_time_of(base));
+
+	KV_TRY(read_text(log_stamp_path(store), &noted));
+	if (is_covered) /* only the times tell this from a restore of both */
+		*follows = begins_with(noted, untouched) &&
+				   strcmp(noted, text_of("%s%s\n", untouched, change_time_of(options.dump_name.text))) != 0;
+	else
+		*follows = begins_with(noted, same);
+	return ST_OK;
 }
 
 /* ---- redis-cli --rdb onto the server's own dump */
