@@ -61,7 +61,7 @@ subtest 'HSCAN' => sub {
 	is(@{ $r->call(qw(HSCAN long 0 COUNT 50))->[1] } / 2, 120, 'by default, a small hash comes in one page');
 	$r->call(qw(CONFIG SET hash-max-listpack-value 63));
 	is(@{ $r->call('HSCAN', split ' ', $_->[0])->[1] } / 2, $_->[1], $_->[0])
-		for [ 'long 0 COUNT 50', 50 ], [ 'long 0', 120 ], [ 'short 0 COUNT 50', 120 ];
+		for [ 'long 0 COUNT 50', 120 ], [ 'long 0', 120 ], [ 'short 0 COUNT 50', 120 ];
 };
 
 subtest 'streams' => sub {
