@@ -68,8 +68,9 @@ my $replica = Kvd::Launcher->new($real)->start('--save', '', qw(--replicaof 127.
 poll_until(sub { $replica->info('master_link_status') eq 'up' });
 $redis->shell('$CLI --rdb copy.rdb; $CLI acl setuser hosted on ">x" "~*" +@all -config');
 sub warnings_in { return map { $_->{text} } grep { $_->{severity} eq 'warning' } @_ }
-is_deeply([ map { /replication will stop/ ? 1 : $_ } warnings_in(trial('', qw(--for launcher))) ], [1],
-	'under the launcher, only the replica will stop');
+@found = trial('', qw(--for launcher));
+is(scalar(grep { $_->{text} =~ /replication will stop/ } @found), 1, 'under the launcher, the replica will stop');
+is_deeply([ warnings_in(@found) ], [], '... which changes no exit code');
 @found = trial('');
 is_deeply([ grep { /--rdb/ } warnings_in(@found) ], [], 'fetching a dump changes no exit code');
 follow(\@found, qr/notifications/);

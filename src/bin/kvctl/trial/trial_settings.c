@@ -111,7 +111,8 @@ check_notifications(Trial *t)
 		trial_add(t, SEVERITY_WARNING, "settings", NULL, fix,
 				  "Redis sends keyspace notifications, and a new kvd sends none");
 	if (strpbrk(events, REDIS_EVENTS_UNSENT) != NULL)
-		trial_add(t, SEVERITY_WARNING, "settings", NULL, "Make sure that no program waits for them.",
+		trial_add(t, t->for_launcher ? SEVERITY_ADVICE : SEVERITY_WARNING, "settings", NULL,
+				  "Make sure that no program waits for them.",
 				  "kvd sends no events for the letters m, o and c of notify-keyspace-events");
 	return ST_OK;
 }
@@ -130,9 +131,9 @@ check_copies(Trial *t, Slice info)
 					slice_has_prefix(line, slice_str("port=")) &&
 					!slice_has_prefix(line, slice_str("port=0,"));
 	}
-	if (replicas > 0)
+	if (replicas > 0) /* a warning would change the exit code of release 0.5 */
 		trial_add(
-			t, SEVERITY_WARNING, "settings", NULL, TRIAL_REPLICA_FIX,
+			t, SEVERITY_ADVICE, "settings", NULL, TRIAL_REPLICA_FIX,
 			"Redis has %d replica%s. kvd feeds none, so replication will stop, and they will serve old data",
 			replicas, replicas == 1 ? "" : "s");
 	if (has_log && t->for_launcher)
