@@ -37,6 +37,8 @@ is(nodes_with('slow_request_us'), $follower->name, "so does Redis' CONFIG SET");
 $r = script('config get port');
 like("$r->{code} $r->{out}$r->{err}", qr/\A0 \d+\n$leader_port\n.*warning: this shows \S+:$leader_port/,
 	'a script that only reads keeps its output, and is warned');
+like(script('config set --all idle_timeout 8h', 'config get port')->{out}, qr/^$leader_port$/m,
+	'... also after it has changed all nodes');
 
 my $password = $leader->kvctl(qw(user add ada --admin))->{out} =~ s/\n//r;
 $cluster->wait_same;
