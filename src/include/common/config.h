@@ -168,6 +168,7 @@ config_source_is_derived(ConfigSource s)
 	X(STRING, availability_zone, "", 0, 127, "", RELOAD, OWN, "The zone that this node reports to Redis clients, so that they can read from a node in their own zone; empty: none.") \
 	X(ENUM, redis_clients, "auto", 0, 0, "auto,plain,cluster", RELOAD, SAME, "With shards, how a Redis connection is served that has not shown its kind: plain as by one server, cluster as by a node of Redis Cluster; auto is plain where the shards have grown out of one server.") \
 	X(ENUM, redis_outage, "auto", 0, 0, "auto,error,close", RELOAD, SAME, "What a Redis client gets if there is no leader: an error, or a closed connection, after which libraries connect again; auto closes those of libraries and workers.") \
+	X(BOOL, redis_scan_pages, 0, 0, 1, "", RELOAD, SAME, "HSCAN, SSCAN and ZSCAN obey COUNT in a small collection with long elements, as in Redis. Off: it comes in one page.") \
 	X(ENUM, redis_follower_role, "replica", 0, 0, "replica,master", RELOAD, SAME, "What a follower that forwards requests calls itself in INFO, ROLE and HELLO: master suits Redis clients that refuse to write to a replica.") \
 	X(ENUM, redis_version, "7.4", 0, 0, "7.0,7.4", RELOAD, SAME, "The version of Redis that this node reports, and whose answers it gives where the two differ; the same on all nodes.") \
 	X(STRING, sentinel_master_name, "mymaster", 1, 127, "", RELOAD, SAME, "Name of the cluster for clients of Redis Sentinel, in SENTINEL MASTERS and in messages; the same on all nodes.") \

@@ -215,6 +215,8 @@ resp_scan_options(const Slice *arg, int n, const char *own, RespScanOptions *o)
 			return status_fail(ST_BAD_REQUEST, "value is not an integer or out of range");
 		} else if (!resp_is_word(arg[i], "count") || o->count < 1) {
 			return syntax();
+		} else {
+			o->has_count = true;
 		}
 	}
 	return ST_OK;

@@ -67,7 +67,7 @@ bool resp_expire_allowed(const RespExpireOptions *o, uint64_t old);
 typedef struct RespScanOptions {
 	Slice pattern;
 	int64_t count;
-	bool has_type;
+	bool has_count, has_type;
 	Slice type;
 	bool only_names;
 } RespScanOptions;
