@@ -140,7 +140,17 @@ subtest 'other commands' => sub {
 	my ($before) = chains($node);
 	my $exec = value_of(($c->ask(['MULTI'], (map { [ INCR => "big:$_" ] } 1 .. KEYS), ['EXEC']))[-1]);
 	is_deeply($exec, [ (2) x KEYS ], 'MULTI');
-	is($c->call(each_key("n = n + redis.call('EXPIRE', 'filler:' .. i, 5000)")), KEYS, 'EXPIRE of 40 MB of values');
+	my @expire = each_key("n = n + redis.call('EXPIRE', 'filler:' .. i, 5000)");
+	set_config(command_memory => '24MB');
+	like($c->call(@expire), qr/whose TTLs it changes.*command_memory/, 'a new TTL counts with its value');
+	set_config(command_memory => '1GB');
+	$node->kvctl('checkpoint');
+	my ($stats, $freezes) = ($node->client, metric('memtable.freezes'));
+	my $held = hold_large_write($node, chain_end => @expire);
+	my $m = $stats->stats('memtable.');
+	ok($m->{'memtable.freezes'} >= $freezes + 2 || $m->{'memtable.active_bytes'} > KEYS * SPILLS / 2,
+		'most values are copied before the last record, for which reads wait');
+	is(answer_of($held), KEYS, 'EXPIRE of 40 MB of values');
 	ok($c->call(qw(TTL filler:9)) > 0 && $c->call(qw(GET filler:9)) eq 'f' x SPILLS, '... which stay');
 	is($c->call(EVAL => "redis.call('FLUSHDB'); " . (large_write())[1], 0), 1, 'a flush, and then many writes');
 	is($c->call(qw(SWAPDB 0 1)) . ' ' . $c->call('DBSIZE'), 'OK 0', 'SWAPDB');

@@ -36,6 +36,7 @@ typedef struct Writer {
 	uint64_t stamp;
 	Lsn at; /* the end of the last record that it has inserted; 0: none yet */
 	Buf body;
+	size_t touched; /* bytes of values with new TTLs, since it last waited for those */
 } Writer;
 
 Status
@@ -228,6 +229,22 @@ insert_first(Writer *w)
 	return st;
 }
 
+/*
+ * How far apply has to be before record i is inserted. Reads wait for all that is left after the last record. A new TTL
+ * takes little log, but apply copies its whole value, so those bytes are bounded, too.
+ */
+static Lsn
+pace_before(Writer *w, size_t i)
+{
+	uint32_t count;
+
+	w->touched += w->cut[i - 1].weight - operations_of(w, i - 1, &count).len;
+	if (w->touched < AHEAD_BYTES)
+		return w->at - min_u64(w->at, AHEAD_BYTES);
+	w->touched = 0;
+	return w->at;
+}
+
 static Status
 insert_all(Writer *w)
 {
@@ -236,7 +253,7 @@ insert_all(Writer *w)
 		Status st;
 
 		stop_point(i + 1 < w->records ? "chain" : "chain_end");
-		KV_TRY(await_position(w->s, kvstore_taken, w->at - min_u64(w->at, AHEAD_BYTES)));
+		KV_TRY(await_position(w->s, kvstore_taken, pace_before(w, i)));
 		st = insert_record(w, i, w->at);
 		KV_TRY(st == ST_CONDITION_FAILED ? interrupted() : st);
 	}
