@@ -309,6 +309,10 @@ on_new_node 'a confined user invents more tickets than it may store receipts' =>
 	must($r, map { $store{TRY}->($_) } @used);
 	is(join('', map { substr $_, 0, 1 } $r->ask(map { $store{RECALL}->($_) } @used)), '$$--',
 		'large answers are left out beyond half of the budget');
+	$next_period->();
+	must($r, [qw(KVD PASSED)]);
+	$r->call(qw(KVD STEP), $ticket->(), qw(PUBLISH q:news m)) for 1 .. 20;
+	is($r->call(qw(KVD PUBLISH), $ticket->(), qw(q:news m)), 0, 'steps leave room for the messages of other shards');
 };
 
 done_testing;

@@ -17,7 +17,7 @@ use Kvd::Redis;
 use Kvd::StopPoint;
 use Kvd::Test;
 
-use constant { TRIES => 1, RECALLS => 2, ANSWERED => 0, NOT_DONE => 1 };
+use constant { TRIES => 1, RECALLS => 2, ANSWERED => 0, NOT_DONE => 1, UNKNOWN => 3 };
 
 my $cluster = Kvd::Cluster->new(nodes => 3, all_links => 1, settings => { max_value_size => '16MB' })->start;
 my ($leader, $follower, $other) = ($cluster->wait_leader, $cluster->followers);
@@ -155,6 +155,8 @@ subtest 'calls with ids' => sub {
 	is_deeply([ (call($ann, TRIES, 'b', $since, 'INCR called'))[ 0, 2 ] ], [ ANSWERED, ":1\r\n" ], 'the next one runs');
 	is_deeply([ (call($ann, RECALLS, 'b', $since, 'INCR called'))[ 0, 2 ] ], [ ANSWERED, ":1\r\n" ], 'it is recalled');
 	is_deeply([ (call($bob, RECALLS, 'b', $since, 'INCR called'))[ 0, 2 ] ], [ NOT_DONE, '' ], 'not by another user');
+	my $reader = $leader->client(user => 'eve', password => add_user($leader, 'eve', 'called=r')->[2]);
+	is((call($reader, RECALLS, 'b', $since, 'INCR called'))[0], UNKNOWN, 'a user who only reads starts no recall');
 	like((call($ann, RECALLS, 'c', 2**50, 'INCR called'))[2], qr/\A-ERR outcome unknown/,
 		'a position beyond the log proves nothing');
 	$since = (call($ann, TRIES, 'a', 0, 'INCR called'))[1];

@@ -46,6 +46,8 @@ rename-command GET fetch
 rename-command RPOP ""
 rename-command BLPOP wait-for
 rename-command DEBUG ""
+rename-command EVAL_RO ""
+rename-command SPUBLISH ""
 rename-command STRLEN a
 rename-command a b
 END
@@ -64,6 +66,8 @@ $kvd->start;
 is($kvd->ask('SAVE'), "+OK\r\n", 'a dump does not need the renamed commands');
 is($kvd->kvctl(qw(redis GET k))->{out} =~ s/\s+\z//r, 'v', '... and kvctl has their own names');
 ok(!grep({ $_ eq 'flushall' } @{ $kvd->client->call(qw(COMMAND LIST)) }), 'COMMAND LIST lacks a removed one');
+like($kvd->ask('KVD PASSED', 'KVD STEP ' . 1 x 48 . " $_"), qr/cannot be a step/, "KVD STEP does not run $_")
+	for 'EVAL_RO return 0', 'SPUBLISH c m';
 $kvd->stop;
 spew($conf, "rename-command GET SET\n");
 like($kvd->refusal, qr/has the new name already/, 'a name that is taken');

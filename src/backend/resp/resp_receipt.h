@@ -35,6 +35,8 @@ void ticket_end(Ticket *t);
 void ticket_forget_ids(void);
 /* DENIED: the client may write no key, and so no receipt. */
 KV_CHECK Status receipt_check_user(void);
+/* For a write that also works without a receipt. NO_SPACE: a confined user needs the rest of its budget for others. */
+KV_CHECK Status receipt_check_spare(Txn *t);
 
 /* These REQUIRE a transaction, and a ticket of TICKET_SIZE bytes. */
 /* Has this ticket, or a later one with its id, left a receipt? */
