@@ -159,6 +159,26 @@ subtest 'other commands' => sub {
 	is((chains($node))[0], $before + 5, 'each was a chain');
 };
 
+# The second one has to meet the held log, which a busy machine may need several tries for.
+subtest 'two large writes leave a gap for other writers' => sub {
+	my $gap = sub {
+		my @scripts = map { [ each_key("redis.call('SET', '$_' .. key, 1)") ] } qw(one: two:);
+		$c->call(SCRIPT => 'LOAD', $_->[1]) for @scripts;
+		my $second = hold_large_write($node, chain_start => @{ $scripts[1] });
+		my $first = hold_large_write($node, chain_end => @{ $scripts[0] });
+		my $other = send_on_new(qw(SET between 1));
+		$second->{point}->release;
+		my $until = Kvd::Test::now() + 0.5;
+		poll_until(sub { Kvd::Test::now() > $until });
+		answer_of($first);
+		$_->answer for $other, $second->{client};
+		return $node->client->get('between')->{version} < $node->client->get('two:big:1')->{version};
+	};
+	my $in_a_row = 0;
+	for (1 .. 20) { last if ($in_a_row = $gap->() ? $in_a_row + 1 : 0) == 4 }
+	is($in_a_row, 4, 'a waiting SET comes before the second one');
+};
+
 subtest 'refusals' => sub {
 	set_config(command_memory => '8MB');
 	like($c->call(large_write(SPILLS)), qr/command_memory/, 'too little memory');

@@ -72,7 +72,7 @@ typedef struct ChainCut {
 /* Submission.chain. The body is one group. */
 typedef struct ChainPlan {
 	Buf cuts; /* ChainCut[], one for each record */
-	/* Called just before other writers are stopped, so that check() has little left to do. */
+	/* Called repeatedly until other writers are stopped, so that check() has little left to do. */
 	Status (*prepare)(void *arg);
 	/* Called when they are stopped, and all the log is applied. Is the write still right, and what is its time? */
 	Status (*check)(void *arg, uint64_t *stamp);

@@ -25,6 +25,8 @@
 #define RECORD_WEIGHT ((size_t) 1 << 20)
 /* So much log may be inserted that apply has not read. The ring always has room for that, and for a further record. */
 #define AHEAD_BYTES (UINT64_C(2) * WAL_FLUSH_PIECE)
+/* So long the log stays free between two chains that compete for it. Waiting writers look at least twice as often. */
+#define GAP_MS 200
 #define LOOK_US 1000
 #define GENERATION_SHIFT 48
 
@@ -123,12 +125,25 @@ await_position(const Submission *s, Lsn (*reached)(void), Lsn position)
 	}
 }
 
+/* Without the gap, a row of chains would keep all other writers out until its end. */
+static bool
+is_free_for_chain(void)
+{
+	if (wal_holder() >= 0 || kvs->chain.stage == CHAIN_ENDED || kvs->chain.stage == CHAIN_FLUSHING) {
+		kvs->chain.next_ms = clock_mono_ms() + GAP_MS;
+		return false;
+	}
+	return clock_mono_ms() >= kvs->chain.next_ms;
+}
+
 static Status
 hold_log(const Submission *s)
 {
 	for (uint64_t began_ms = clock_mono_ms(); clock_mono_ms() <= began_ms + (uint64_t) s->timeout_ms;) {
 		KV_TRY(check_gate(s));
-		if (wal_holder() < 0) {
+		KV_TRY(s->chain->prepare(s->chain->arg));
+		if (is_free_for_chain()) {
+			stop_point("chain_start");
 			kvs->chain.alive_ms = clock_mono_ms();
 			if (wal_hold(s->generation, -1))
 				return ST_OK;
@@ -294,8 +309,7 @@ chain_submit(const Submission *s, RecordId *out)
 
 	KV_ASSERT(cuts > 0 && w.cut[cuts - 1].end == s->body.len && !s->no_sleep);
 	KV_TRY(check_space(&w, cuts));
-	KV_TRY(s->chain->prepare(s->chain->arg));
-	stop_point("chain_start");
+	KV_TRY(s->chain->prepare(s->chain->arg)); /* it may wait for its time, which does not count below */
 	KV_TRY(hold_log(s));
 	st = insert_all(&w);
 	memcpy(why, status_detail(), strlen(status_detail()) + 1);
