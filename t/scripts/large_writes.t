@@ -140,13 +140,43 @@ subtest 'other commands' => sub {
 	my ($before) = chains($node);
 	my $exec = value_of(($c->ask(['MULTI'], (map { [ INCR => "big:$_" ] } 1 .. KEYS), ['EXEC']))[-1]);
 	is_deeply($exec, [ (2) x KEYS ], 'MULTI');
-	is($c->call(each_key("n = n + redis.call('EXPIRE', 'filler:' .. i, 5000)")), KEYS, 'EXPIRE of 40 MB of values');
+	my @expire = each_key("n = n + redis.call('EXPIRE', 'filler:' .. i, 5000)");
+	set_config(command_memory => '24MB');
+	like($c->call(@expire), qr/whose TTLs it changes.*command_memory/, 'a new TTL counts with its value');
+	set_config(command_memory => '1GB');
+	$node->kvctl('checkpoint');
+	my ($stats, $freezes) = ($node->client, metric('memtable.freezes'));
+	my $held = hold_large_write($node, chain_end => @expire);
+	my $m = $stats->stats('memtable.');
+	ok($m->{'memtable.freezes'} >= $freezes + 2 || $m->{'memtable.active_bytes'} > KEYS * SPILLS / 2,
+		'most values are copied before the last record, for which reads wait');
+	is(answer_of($held), KEYS, 'EXPIRE of 40 MB of values');
 	ok($c->call(qw(TTL filler:9)) > 0 && $c->call(qw(GET filler:9)) eq 'f' x SPILLS, '... which stay');
 	is($c->call(EVAL => "redis.call('FLUSHDB'); " . (large_write())[1], 0), 1, 'a flush, and then many writes');
 	is($c->call(qw(SWAPDB 0 1)) . ' ' . $c->call('DBSIZE'), 'OK 0', 'SWAPDB');
 	$c->call(qw(SWAPDB 0 1));
 	is(state_of($c) . ' ' . $c->call('DBSIZE'), '1 ' . KEYS, '... and back');
 	is((chains($node))[0], $before + 5, 'each was a chain');
+};
+
+# The second one has to meet the held log, which a busy machine may need several tries for.
+subtest 'two large writes leave a gap for other writers' => sub {
+	my $gap = sub {
+		my @scripts = map { [ each_key("redis.call('SET', '$_' .. key, 1)") ] } qw(one: two:);
+		$c->call(SCRIPT => 'LOAD', $_->[1]) for @scripts;
+		my $second = hold_large_write($node, chain_start => @{ $scripts[1] });
+		my $first = hold_large_write($node, chain_end => @{ $scripts[0] });
+		my $other = send_on_new(qw(SET between 1));
+		$second->{point}->release;
+		my $until = Kvd::Test::now() + 0.5;
+		poll_until(sub { Kvd::Test::now() > $until });
+		answer_of($first);
+		$_->answer for $other, $second->{client};
+		return $node->client->get('between')->{version} < $node->client->get('two:big:1')->{version};
+	};
+	my $in_a_row = 0;
+	for (1 .. 20) { last if ($in_a_row = $gap->() ? $in_a_row + 1 : 0) == 4 }
+	is($in_a_row, 4, 'a waiting SET comes before the second one');
 };
 
 subtest 'refusals' => sub {

@@ -25,6 +25,8 @@
 #define RECORD_WEIGHT ((size_t) 1 << 20)
 /* So much log may be inserted that apply has not read. The ring always has room for that, and for a further record. */
 #define AHEAD_BYTES (UINT64_C(2) * WAL_FLUSH_PIECE)
+/* So long the log stays free between two chains that compete for it. Waiting writers look at least twice as often. */
+#define GAP_MS 200
 #define LOOK_US 1000
 #define GENERATION_SHIFT 48
 
@@ -36,6 +38,7 @@ typedef struct Writer {
 	uint64_t stamp;
 	Lsn at; /* the end of the last record that it has inserted; 0: none yet */
 	Buf body;
+	size_t touched; /* bytes of values with new TTLs, since it last waited for those */
 } Writer;
 
 Status
@@ -122,12 +125,25 @@ await_position(const Submission *s, Lsn (*reached)(void), Lsn position)
 	}
 }
 
+/* Without the gap, a row of chains would keep all other writers out until its end. */
+static bool
+is_free_for_chain(void)
+{
+	if (wal_holder() >= 0 || kvs->chain.stage == CHAIN_ENDED || kvs->chain.stage == CHAIN_FLUSHING) {
+		kvs->chain.next_ms = clock_mono_ms() + GAP_MS;
+		return false;
+	}
+	return clock_mono_ms() >= kvs->chain.next_ms;
+}
+
 static Status
 hold_log(const Submission *s)
 {
 	for (uint64_t began_ms = clock_mono_ms(); clock_mono_ms() <= began_ms + (uint64_t) s->timeout_ms;) {
 		KV_TRY(check_gate(s));
-		if (wal_holder() < 0) {
+		KV_TRY(s->chain->prepare(s->chain->arg));
+		if (is_free_for_chain()) {
+			stop_point("chain_start");
 			kvs->chain.alive_ms = clock_mono_ms();
 			if (wal_hold(s->generation, -1))
 				return ST_OK;
@@ -228,6 +244,22 @@ insert_first(Writer *w)
 	return st;
 }
 
+/*
+ * How far apply has to be before record i is inserted. Reads wait for all that is left after the last record. A new TTL
+ * takes little log, but apply copies its whole value, so those bytes are bounded, too.
+ */
+static Lsn
+pace_before(Writer *w, size_t i)
+{
+	uint32_t count;
+
+	w->touched += w->cut[i - 1].weight - operations_of(w, i - 1, &count).len;
+	if (w->touched < AHEAD_BYTES)
+		return w->at - min_u64(w->at, AHEAD_BYTES);
+	w->touched = 0;
+	return w->at;
+}
+
 static Status
 insert_all(Writer *w)
 {
@@ -236,7 +268,7 @@ insert_all(Writer *w)
 		Status st;
 
 		stop_point(i + 1 < w->records ? "chain" : "chain_end");
-		KV_TRY(await_position(w->s, kvstore_taken, w->at - min_u64(w->at, AHEAD_BYTES)));
+		KV_TRY(await_position(w->s, kvstore_taken, pace_before(w, i)));
 		st = insert_record(w, i, w->at);
 		KV_TRY(st == ST_CONDITION_FAILED ? interrupted() : st);
 	}
@@ -277,8 +309,7 @@ chain_submit(const Submission *s, RecordId *out)
 
 	KV_ASSERT(cuts > 0 && w.cut[cuts - 1].end == s->body.len && !s->no_sleep);
 	KV_TRY(check_space(&w, cuts));
-	KV_TRY(s->chain->prepare(s->chain->arg));
-	stop_point("chain_start");
+	KV_TRY(s->chain->prepare(s->chain->arg)); /* it may wait for its time, which does not count below */
 	KV_TRY(hold_log(s));
 	st = insert_all(&w);
 	memcpy(why, status_detail(), strlen(status_detail()) + 1);
