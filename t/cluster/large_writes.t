@@ -107,6 +107,20 @@ END
 	is("$tries $answer", '2 1', 'it starts again after a second, and takes effect once');
 };
 
+subtest 'so does a write of many bytes, before it holds the log' => sub {
+	my $leader = $site->other_leader;
+	my $direct = Kvd::Redis->new($leader->port);
+	$direct->call(SET => "heavy:$_", 'h' x 2**20) for 1 .. 65;
+	my $held = hold_large_write($entry, chain_end => EVAL =>
+		"for i = 1, 65 do redis.call('EXPIRE', 'heavy:' .. i, 900) end return 65", 0);
+	my $until = Kvd::Test::now() + 11;
+	my @before = chains($leader);
+	poll_until(sub { Kvd::Test::now() > $until });
+	is(answer_of($held), 65, 'it outlasts the cutoff of a first try');
+	is((chains($leader))[1], $before[1], '... and no chain was void');
+	$direct->call(DEL => map {"heavy:$_"} 1 .. 65);
+};
+
 subtest 'a script that has written takes its turn when it reads a long list' => sub {
 	my $leader = $site->other_leader;
 	my $direct = Kvd::Redis->new($leader->port);

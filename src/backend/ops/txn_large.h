@@ -49,6 +49,11 @@ typedef struct TxnLarge {
 KV_CHECK Status growth_hold_writers(Txn *t);
 /* Now and then after the body: they continue to wait. */
 void growth_keep_turn(const LargeRuns *runs);
+/*
+ * The first try of a forwarded write has an early cutoff (ipc/cutoff.h), at which all its work would be lost.
+ * NOT_LEADER: this is such a try, and its sender will repeat it with more time.
+ */
+KV_CHECK Status growth_ask_for_time(Txn *t);
 /* At the end of the request. */
 void growth_end(LargeRuns *runs);
 

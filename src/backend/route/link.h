@@ -73,6 +73,7 @@ typedef struct Exchange {
 	bool not_leader;                          /* it was refused for this reason */
 	bool moved;                               /* the last answer was WRONG_SHARD */
 	uint16_t moved_to;                        /* the shard that this answer has named, or 0 */
+	bool needs_time;                          /* with not_leader: ANSWER_NEEDS_TIME */
 	bool lacks_outcomes;                      /* it was ANSWER_UNKNOWN */
 	char address[MEMBERSHIP_ADDRESS_MAX + 1]; /* of the node that has lost it */
 } Exchange;

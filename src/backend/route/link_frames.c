@@ -159,7 +159,7 @@ frame_read_answer(Slice payload, AnswerFrame *out)
 {
 	const uint8_t *head = payload.data;
 
-	if (payload.len < ANSWER_HEAD || head[0] > ANSWER_REDIRECTED)
+	if (payload.len < ANSWER_HEAD || head[0] > ANSWER_NEEDS_TIME)
 		return false;
 	*out = (AnswerFrame){ (AnswerEnd) head[0], get_u32(head + 1), get_u64(head + 5),
 						  .answers = slice_after(payload, ANSWER_HEAD) };

@@ -24,6 +24,7 @@ linked_begin(const RequestFrame *q, bool from_node)
 	c->closing = false;
 	c->refused = ST_OK;
 	c->refused_for = 0;
+	c->needs_time = false;
 	c->in_at = c->answered_in = c->own_version = c->discard = 0;
 	c->told_version = q->told_version;
 	cutoff_set_at(q->cutoff_ms < UINT64_MAX / MS_NS ? q->cutoff_ms * MS_NS : 0);
@@ -66,7 +67,7 @@ end_of(const Client *c, Status st)
 	if (c->refused == ST_OK)
 		return ANSWER_COMPLETE;
 	if (c->refused != ST_WRONG_SHARD)
-		return ANSWER_NOT_LEADER;
+		return c->needs_time ? ANSWER_NEEDS_TIME : ANSWER_NOT_LEADER;
 	return c->refused_for != 0 ? ANSWER_REDIRECTED : ANSWER_WRONG_SHARD;
 }
 

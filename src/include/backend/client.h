@@ -257,6 +257,7 @@ struct Client {
 	bool needs_tunnel;
 	Status refused; /* of a linked client: why its input was cut short. The other end tries the rest again */
 	uint16_t refused_for; /* with WRONG_SHARD: the shard to which the refused request belongs, or 0 */
+	bool needs_time;      /* with NOT_LEADER: the refused request wants a later cutoff */
 	bool hands_back;      /* of a borrowed backend: the pool sends writes to other shards itself */
 	/* Of a linked client, before client_send(): `out` ends the answers to so much of `in`; 0: not known. */
 	size_t answered_in;

@@ -103,7 +103,8 @@ typedef enum AnswerEnd {
 	ANSWER_FAILED = 5,      /* the outcome of the requests without an answer is unknown */
 	ANSWER_RECALLED = 6,    /* the try has done the requests before `done`, and will never do the others */
 	ANSWER_UNKNOWN = 7,     /* the same, but one of the answers says that its outcome is unknown */
-	ANSWER_REDIRECTED = 8   /* as ANSWER_WRONG_SHARD, and the request at `done` belongs to `shard` */
+	ANSWER_REDIRECTED = 8,  /* as ANSWER_WRONG_SHARD, and the request at `done` belongs to `shard` */
+	ANSWER_NEEDS_TIME = 9   /* the request at `done` is a large write, and has to come with a later cutoff */
 } AnswerEnd;
 
 typedef struct AnswerFrame {
