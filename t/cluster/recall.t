@@ -63,6 +63,28 @@ subtest 'lost answers are found' => sub {
 		'so does one that continues in a borrowed backend');
 };
 
+subtest 'a link breaks while it opens, and again after the write' => sub {
+	my $proxy = $cluster->proxy;
+	open_link();
+	$proxy->set($link, hold => 'both');
+	$proxy->cut($link);
+	my $before = $proxy->counts($link);
+	my $point = Kvd::StopPoint->new(transaction => 'any');
+	$proxy->set($link, hold => '-', back_limit => $before->{back} + length "+LINK\r\n");
+	send_all(words('RPUSH flaps a'));
+	poll_until(sub { $proxy->counts($link)->{there} > $before->{there} + length Kvd::Redis::encoded(qw(KVD LINK)) },
+		60, 'the step after the greeting');
+	$proxy->cut($link);
+	$proxy->set($link, back_limit => 0);
+	$point->wait_held;
+	$proxy->set($link, hold => 'back');
+	$point->release;
+	wait_for_key('flaps');
+	break_link();
+	is($redis->answer, ":1\r\n", 'the write still has an id, so its answer is found');
+	$direct->call(qw(DEL flaps));
+};
+
 subtest 'a lost request is repeated' => sub {
 	my $before = count('repeated');
 	my $point = Kvd::StopPoint->new(recall => 'any');
