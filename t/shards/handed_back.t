@@ -10,10 +10,13 @@ use warnings;
 use Test::More;
 use FindBin;
 use lib "$FindBin::Bin/..";
+use Kvd::Proto qw(%NODE_CMD);
 use Kvd::Redis;
 use Kvd::Shards;
 use Kvd::StopPoint;
 use Kvd::Test;
+
+use constant FREEZE => 8; # a step of a move
 
 $Kvd::Test::KVCTL_OPTIONS = '?timeout=50s';
 my @nodes = my ($new, $old, $front) =
@@ -78,5 +81,18 @@ SKIP: {
 	is(with_lost_answer($old, $script[-1], \@script), ":1\r\n", 'such a script by itself');
 }
 kill 'CONT', $mapper;
+
+$at_old->call(qw(MSET stays:1 v stays:2 v));
+$links->set('new>old', gate => "ask $NODE_CMD{SHARD_STEP} " . FREEZE);
+$new->kvctl(qw(shard move s1 --prefix stays: --no-wait));
+poll_until(sub { $links->at_gate }, 60, 'the range to be copied');
+$redis->call(SET => 'stays:large', 'v' x 900_000); # this opens the link for large requests
+$links->set('front>old', hold => 'back');
+$redis->send_bytes(Kvd::Redis::encoded(DEL => map {"stays:$_"} 1 .. 70_000));
+poll_until(sub { !$at_old->call(qw(EXISTS stays:2)) }, 60, 'the deletion');
+$links->cut('front>old');
+$links->heal;
+is($redis->answer, ":2\r\n", 'a large DEL in a range that is being copied');
+
 $_->stop for @nodes;
 done_testing;
