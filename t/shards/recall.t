@@ -10,7 +10,9 @@ use warnings;
 use Test::More;
 use FindBin;
 use lib "$FindBin::Bin/..";
+use IO::Select;
 use JSON::PP qw(encode_json);
+use Time::HiRes qw(time);
 use Kvd::Cluster;
 use Kvd::Http;
 use Kvd::Redis;
@@ -101,6 +103,17 @@ push @subscribers, Kvd::Redis->new($follower->port);
 $subscribers[-1]->call(qw(SUBSCRIBE news));
 my $right = grep { $links->cut($link); my $n = $redis->call(qw(PUBLISH news x)); sleep 1; $n eq '3' } 1 .. 4;
 cmp_ok($right, '>=', 1, "PUBLISH counts a follower's subscriber just after its link has broken");
+
+# An election after a silent leader may take more than the 3 seconds that a single node gets.
+my @publish = ([qw(PUBLISH other x)]) x 2;
+my @publishers = map { Kvd::Redis->new($other->port) } 1 .. 3;
+$publishers[2]->ask(['MULTI'], [ SET => $B, 1 ], $publish[0]);
+$links->set([ grep {/\Ab1>/} $links->links ], state => 'reset');
+my ($began, @requests) = (time, [ $publish[0] ], \@publish, [ ['EXEC'] ]);
+$publishers[$_]->send_bytes(join '', map { Kvd::Redis::encoded(@$_) } @{ $requests[$_] }) for 0 .. 2;
+IO::Select->new(map { $_->socket } @publishers)->can_read(60);
+cmp_ok(time - $began, '>', 5, 'PUBLISH waits for a shard that can elect a leader: alone, in a pipeline and in a MULTI');
+$links->heal;
 
 $_->stop for @nodes;
 done_testing;

@@ -206,8 +206,11 @@ open_questions(RespClient *k)
 	for (const SplitCommand *c = split_next(s); c < end_of_round(s); c++)
 		KV_TRY(choose_pieces(k, c, stage,
 							 early_bytes <= EARLY_BYTES || route_next_question(&k->router, NULL) == NULL));
-	for (RouteQuestion *q = NULL; (q = route_next_question(&k->router, q)) != NULL;)
+	for (RouteQuestion *q = NULL; (q = route_next_question(&k->router, q)) != NULL;) {
+		if (s->kind == SPLIT_MESSAGES && stage > 0)
+			q->timeout_ms = resp_tell_ms(q->shard);
 		KV_TRY(put_subrequest(s, q));
+	}
 	s->asks = true;
 	return ST_OK;
 }
