@@ -138,6 +138,14 @@ subtest 'a DEL that is larger than a record' => sub {
 	poll_until(sub { !$direct->call(qw(EXISTS many:70000)) }, 60, 'the deletion');
 	break_link();
 	is($redis->answer, ":2\r\n", 'its count is found');
+
+	$direct->call(qw(SET many:1 v));
+	my $point = Kvd::StopPoint->new(transaction => 'any');
+	send_all([ DEL => map {"many:$_"} 1 .. 70_000 ]);
+	$point->wait_held;
+	sleep 12;
+	$point->release;
+	is($redis->answer, ":1\r\n", 'it may take longer than the 10 seconds of a quick command');
 };
 
 subtest 'HTTP' => sub {
