@@ -10,6 +10,7 @@ use warnings;
 use Test::More;
 use FindBin;
 use lib "$FindBin::Bin/..";
+use Kvd::Http;
 use Kvd::Proto qw(%NODE_CMD);
 use Kvd::Redis;
 use Kvd::Shards;
@@ -45,17 +46,24 @@ my ($redis, $at_new, $at_old) = map { Kvd::Redis->new($_->port) } $front, $new, 
 sub with_lost_answer
 {
 	my ($owner, $key, @requests) = @_;
+	my $send = sub { $redis->send_bytes(join '', map { Kvd::Redis::encoded(@$_) } @requests) };
+	lose_answer($owner, $send, sub { Kvd::Redis->new($owner->port)->call(EXISTS => $key) });
+	return (map { $redis->answer } @requests)[-1];
+}
+
+sub lose_answer
+{
+	my ($owner, $send, $is_done) = @_;
 	my @own = qw(front>old front>new);
 	my $point = Kvd::StopPoint->new(transaction => 'any');
-	$redis->send_bytes(join '', map { Kvd::Redis::encoded(@$_) } @requests);
+	$send->();
 	$point->wait_held;
 	$point->advance until grep { $_ == $point->pid } map {@$_} values %{ $owner->children };
 	$links->set(\@own, hold => 'back');
 	$point->release;
-	poll_until(sub { Kvd::Redis->new($owner->port)->call(EXISTS => $key) }, 60, "the key $key");
+	poll_until($is_done, 60, 'the effect');
 	$links->cut($_) for @own;
-	$links->set(\@own, hold => '-');
-	return (map { $redis->answer } @requests)[-1];
+	return $links->set(\@own, hold => '-');
 }
 
 is(with_lost_answer($new, 'moved:1', [qw(APPEND moved:1 1)]), ":1\r\n", 'a write of a key that has moved');
@@ -66,6 +74,15 @@ $at_new->call(qw(RPUSH moved:jobs a b));
 is(with_lost_answer($new, 'moved:to', [qw(BLMOVE moved:jobs moved:to LEFT LEFT 9)]), "\$1\r\na\r\n", 'a pop');
 is($at_new->call(qw(LLEN moved:jobs)), 1, '... takes one element');
 is_deeply($at_new->call(MGET => map {"moved:$_"} 1 .. 3), [ 1, 1, 1 ], 'each write was done once');
+
+$at_old->call(qw(SET stays:k v));
+lose_answer($new, sub { $redis->send_bytes(Kvd::Redis::encoded(qw(DEL moved:1 stays:k))) },
+	sub { !$at_new->call(qw(EXISTS moved:1)) });
+is($redis->answer, ":2\r\n", 'a DEL whose keys the move has separated');
+my $http = Kvd::Http->new($front->port);
+my @call = (POST => '/v1/call', body => '["INCR","moved:call"]', fields => ['Content-Type: application/json']);
+lose_answer($new, sub { $http->send_request(@call) }, sub { $at_new->call(qw(EXISTS moved:call)) });
+is($http->answer->{body}, qq({"result":1}\n), 'a call through HTTP');
 
 my @pipeline = map { [split] } ('INCR stays:n', 'INCR moved:n', 'GET moved:n', 'INCR moved:n') x 2;
 is(join(' ', map { value_of($_) } $redis->ask(@pipeline)), '1 1 1 2 2 3 3 4', 'a pipeline keeps its order');
