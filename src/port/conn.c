@@ -1,5 +1,9 @@
 /*
  * conn.c - what all connections share, and the plain kind: the socket as it is.
+ *
+ * Callers should not have to know whether a connection is encrypted. So each *kind* of connection, such as plain TCP
+ * or TLS, has a table of functions (port/conn.h). This file calls them, and turns errno into the same results for
+ * all.
  */
 #define _GNU_SOURCE
 #include "port/conn.h"

@@ -1,5 +1,8 @@
 /*
- * text.c - the first line of a script or a library, and digests. Pure.
+ * text.c - parses the "#!lua" line of a Lua script or library, and computes the digests of scripts. Pure.
+ *
+ * As in Redis, that line declares a script's flags or a library's name. It is not Lua, so it is cut off before the
+ * code is compiled. A digest is the SHA-1 of the text, by which EVALSHA names a script.
  */
 #include <strings.h>
 

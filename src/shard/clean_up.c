@@ -1,8 +1,9 @@
 /*
  * clean_up.c - decides when a shard deletes its copy of a range that has moved away (shard/clean_up.h).
  *
- * The process that drove the move may have died before it asked for that. So the source decides by itself, from its
- * table of ranges, the shard map, and whether the new owner has the range safely.
+ * The process that drives the move asks for that only if the new owner is a single node, and it may die before it
+ * asks. So the source decides by itself, from its table of ranges, the shard map, and whether the new owner has the
+ * range safely.
  */
 #include "shard/clean_up.h"
 

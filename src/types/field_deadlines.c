@@ -1,8 +1,12 @@
 /*
  * field_deadlines.c - the deadlines of the fields of a hash (types/fields.h). Pure.
  *
- * A part of kind `d` has the deadline of a field, and a tree orders the fields by deadline. Parts and tree have the
- * deadlines without the shift of the head.
+ * Fields can expire one by one, as with HEXPIRE. A read needs the deadline of a given field, and the clean-up needs
+ * the fields that are due. So each deadline is stored twice: in an entry of its own (a *part* of kind `d`), and in a
+ * tree that orders the fields by deadline.
+ *
+ * The hash's main entry, its *head*, has a *shift* that is added to each stored deadline. So a move to a shard with
+ * another log time has to adjust only the head.
  */
 #include "common/coding.h"
 #include "types/fields.h"

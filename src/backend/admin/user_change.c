@@ -1,7 +1,8 @@
 /*
  * user_change.c - parses changes of a user, given as WORD=VALUE, and describes a user in the same words. Pure.
  *
- * The command USER changes and lists users as text. One table of words serves both directions.
+ * The command USER changes and lists users as text. The table of words serves only the parser, so a new property also
+ * needs a line in user_describe().
  */
 #include "user_change.h"
 

@@ -1,5 +1,10 @@
 /*
  * resp_timing.h - Redis commands in the log of slow requests, in MONITOR, and in the statistics by command.
+ *
+ * These hooks run around each request, so they have to be cheap. All calls are counted, but the statistics time only
+ * a sample, whose *weight* is the number of calls that it stands for. A *lap* is the time between two readings of the
+ * stopwatch. It continues while a request is suspended (*parked*). A request that is handed to a worker process (a
+ * *borrowed* backend) is timed there.
  */
 #ifndef BACKEND_RESP_TIMING_H
 #define BACKEND_RESP_TIMING_H

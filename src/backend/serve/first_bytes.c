@@ -1,9 +1,10 @@
 /*
  * first_bytes.c - detects a new connection's protocol by its first bytes (first_bytes.h).
  *
- * All protocols share one port, but not one kind of process. Redis and HTTP go to a pool backend, which serves many
- * connections, while the binary protocol and gRPC keep a backend of their own. This file also passes the unread
- * socket to the pool, and writes a refusal in the client's protocol.
+ * All protocols share one port, but not one kind of process. Most Redis and HTTP connections go to a pool backend,
+ * which serves many connections, while the binary protocol and gRPC keep a backend of their own. So does plain HTTP
+ * that begins with a request to etcd's gateway, or from another node. This file also passes the unread socket to the
+ * pool, and writes a refusal in the client's protocol.
  */
 #include "first_bytes.h"
 

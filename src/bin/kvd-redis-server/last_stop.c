@@ -1,8 +1,9 @@
 /*
  * last_stop.c - records at a stop which of Redis' files (dump, append-only files) have all the data.
  *
- * That only spares the next run from writing the same dump again. The record has checksums of the dump and of the
- * durable mark of kvd's log, so it is void if a server has run meanwhile.
+ * That spares the next run from writing the same dump again. It also keeps a start from taking a dump that was put
+ * back for a restore, if that dump has all the data anyway (start_facts.c). The record has checksums of the dump and
+ * of the durable mark of kvd's log, so it is void if a server has run meanwhile.
  */
 #include "launcher.h"
 #include "port/fs.h"

@@ -1,6 +1,9 @@
 /*
  * h2.h - the server's side of an HTTP/2 connection (RFC 9113): frames, streams and flow control. Pure.
  *
+ * Clients of etcd's API use gRPC, which runs on HTTP/2. This code does no I/O, so its caller decides when to wait,
+ * and tests need no socket.
+ *
  * Bytes go into h2_receive(), which tells its user of requests by H2Events. All frames are appended to H2.out. There is
  * no push, priorities are ignored, and the server sends no PING.
  *

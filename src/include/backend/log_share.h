@@ -1,7 +1,8 @@
 /*
- * log_share.h - a rate limit, for each user, on the lines that clients can cause in the server's log.
+ * log_share.h - a rate limit, for each user, on the lines about flushes and range deletions in the server's log.
  *
- * Without it, one client could flood the log. A user's share is LOG_SHARE_LINES lines a minute.
+ * Without it, one client could flood the log. A user's share is LOG_SHARE_LINES lines a minute. Large deletions are
+ * logged even beyond it (backend/ops/deletion.c).
  */
 #ifndef BACKEND_LOG_SHARE_H
 #define BACKEND_LOG_SHARE_H

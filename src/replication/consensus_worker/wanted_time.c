@@ -1,7 +1,7 @@
 /*
  * wanted_time.c - log time moves on for processes that wait for it, also while nobody writes.
  *
- * Keys expire by *log time*, the newest time stamp in the log, so that all replicas agree. Without new records that
+ * Keys expire by *log time*, the highest time stamp in the log, so that all replicas agree. Without new records that
  * time stands still, and a process that waits for an expiry would not see it.
  *
  * Consensus worker only. A follower tells the leader the earliest time that its processes wait for. It repeats that

@@ -1,9 +1,9 @@
 /*
  * resp_slot_guess.c - tells clients of Redis Cluster from others by their keys. Runs in backends.
  *
- * A cluster client needs MOVED to renew its map of slots, but an ordinary client takes MOVED for an error. Neither
- * says which it is. A connection that sends many keys, all of slots that this shard has or had, is very likely of a
- * cluster client (resp_slot_guess.h).
+ * A cluster client needs MOVED to renew its map of slots, but an ordinary client takes MOVED for an error. A cluster
+ * client shows what it is when it reads the map, but it sends its commands on other connections. A connection that
+ * sends many keys, all of slots that this shard has or had, is very likely of a cluster client (resp_slot_guess.h).
  *
  * The shard's table keeps the number of the move that took a range away. The oldest such move among the client's keys
  * says how old its map would have to be, and so which share of all slots it would send here.

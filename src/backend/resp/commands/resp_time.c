@@ -1,8 +1,8 @@
 /*
- * resp_time.c - the clock of TIME and INFO, which never gives the same time twice (resp_time.h).
+ * resp_time.c - the clock of TIME and INFO, which rises with each call on this node (resp_time.h).
  *
  * Programs use that time as a unique name and as an order. So the last time that was given out is kept in shared
- * memory, where any backend writes it.
+ * memory, where any backend writes it. A time can repeat if the clock is set back by a second or more.
  */
 #include "resp_time.h"
 

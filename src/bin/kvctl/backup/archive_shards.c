@@ -1,6 +1,10 @@
 /*
  * archive_shards.c - the archive of several shards.
  *
+ * An archive copies each shard's log into a folder, for a restore to a point in time. Keys move between shards, so
+ * the folders fit together only at times when no range was changing its owner. A *survey* asks all shards for their
+ * ranges, and a *set* records a period in which these stayed the same (backup/set.h).
+ *
  * Each shard has a process of its own, so none waits for another. This process starts and stops them as shards come and
  * go. It also surveys the shards, and writes a set whenever all folders have got further with the same ranges.
  */

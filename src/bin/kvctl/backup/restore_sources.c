@@ -1,6 +1,10 @@
 /*
  * restore_sources.c - which folders kvctl restore reads.
  *
+ * Each shard is backed up into its own folder, and keys move between shards. So a wrong choice of folders would miss
+ * keys, or have them twice. A *set* records which backups fit together (backup/set.h). This file restores each chosen
+ * folder into a temporary directory, a *copy*.
+ *
  * The folders in FOLDER are those of all shards that ever were. A set says which of them belong to a backup. For other
  * moments, and for folders without sets, the restored copies say it: each is asked for its ranges, newest first, until
  * all keys are covered. In every case nothing is written unless each key is on exactly one copy.
