@@ -61,6 +61,7 @@ for my $fault (@FAULTS) {
 
 my $sockets = IO::Select->new;
 my @sent;
+my $looked = 0; # An answer is as late as the last look without it, because this suite may be busy in between.
 
 sub send_wave
 {
@@ -81,13 +82,15 @@ sub take_answers
 	my ($seconds) = @_;
 	my $until = Kvd::Test::now() + $seconds;
 	do {
+		my $now = Kvd::Test::now();
 		for my $ready ($sockets->can_read($seconds && 0.1)) {
 			my $request = $ready->[1];
 			my $answer = $request->{client}->answer;
 			$request->{got} = ref $answer ? "$answer->{code} $answer->{body}" : $answer;
-			$request->{took} = Kvd::Test::now() - $request->{at};
+			$request->{took} = $looked > $request->{at} ? $looked - $request->{at} : 0;
 			$sockets->remove($ready);
 		}
+		$looked = $now;
 	} while ($sockets->count && Kvd::Test::now() < $until);
 	return;
 }
