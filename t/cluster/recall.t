@@ -9,6 +9,7 @@ use warnings;
 use Test::More;
 use FindBin;
 use lib "$FindBin::Bin/..";
+use IO::Select;
 use Kvd::Cluster;
 use Kvd::Http;
 use Kvd::Pool qw(add_user);
@@ -110,6 +111,7 @@ subtest 'the bounds of answers' => sub {
 };
 
 subtest 'a DEL that is larger than a record' => sub {
+	$redis->call(qw(SET many:1), 'v' x 1_000_000); # it opens the link for large requests
 	$direct->call(qw(MSET many:1 v many:70000 v));
 	hold('back');
 	send_all([ DEL => map {"many:$_"} 1 .. 70_000 ]);
@@ -129,6 +131,24 @@ subtest 'HTTP' => sub {
 	my $r = $http->answer;
 	is("$r->{code} $r->{field}{etag}", '201 "' . $leader->client->get('last')->{version} . '"',
 		'a PUT has its version');
+
+	my $steps = '[{"get":"none"},{"put":"also","value":"1"},{"put":"last","value":"2"}]';
+	for my $condition ('"absent":true', '"value":"x"') {
+		my @request = (POST => '/v1/txn?forward', fields => ['Content-Type: application/json'],
+			body => qq({"if":[{"key":"none",$condition}],"then":$steps,"else":$steps}));
+		my $shown = sub {
+			my ($answer, $last) = (@_, $leader->client->get('last')->{version});
+			return "$answer->{code} " . $answer->{body} =~ s/(\d{6,})/$1 - $last/ger;
+		};
+		$http = Kvd::Http->new($follower->port);
+		my $wanted = $shown->($http->ask(@request));
+		$direct->call(qw(DEL last));
+		hold('back');
+		$http->send_request(@request);
+		wait_for_key('last');
+		break_link();
+		is($shown->($http->answer), $wanted, "a transaction has its branch and its versions, if $condition");
+	}
 };
 
 subtest 'a failed search' => sub {
@@ -163,6 +183,27 @@ subtest 'calls with ids' => sub {
 	is((call($ann, RECALLS, 'd', $since, 'INCR called'))[0], NOT_DONE, 'a recall overtakes its try');
 	call($ann, TRIES, 'd', $since, 'INCR called');
 	is($direct->call(qw(GET called)), 2, '... which the fence then refuses');
+};
+
+subtest 'others write between the sending and the record' => sub {
+	my $client = $leader->client;
+	$client->put($_, 'small') for qw(grows:1 grows:2);
+	my $since = (call($client, TRIES, 'e', 0, 'INCR far'))[1];
+	$direct->call(qw(DEL last));
+	hold('back');
+	my $point = Kvd::StopPoint->new(insert => 'any');
+	send_all(words('EXPIRE grows:1 1000', 'EXPIRE grows:2 1000', 'INCR last'));
+	$point->wait_held;
+	$client->put($_, 'v' x 8_600_000) for qw(grows:1 grows:2);
+	$point->release;
+	# On a busy machine the follower may have given up by now.
+	poll_until(sub { $direct->call(qw(EXISTS last)) || IO::Select->new($redis->socket)->can_read(0) }, 120, 'the end');
+	break_link();
+	isnt((map { $redis->answer } 1 .. 3)[1], ":0\r\n", 'a key that has outgrown the record of its TTL is not absent');
+
+	call($client, TRIES, 'f', $since, 'INCR far');
+	is((call($client, RECALLS, 'f', $since, 'INCR far'))[2], ":1\r\n", 'a note is found behind many megabytes of log');
+	$direct->call(qw(DEL grows:1 grows:2));
 };
 
 sub send_call

@@ -69,4 +69,23 @@ int main(void)
 	return 0;
 }
 C
+
+is(output_of('ttls', <<'C'), '0 ' . 'CONDITION_FAILED OK ' x 2, 'a change of a TTL heeds its condition');
+#include "must.h"
+#define SHOW(call) printf("%s ", kv_code_name(call))
+int main(void)
+{
+	kv_write_options mine = { .condition = KV_IF_VALUE, .if_value = kv_str("me") };
+	kv_write_options theirs = { .condition = KV_IF_VALUE, .if_value = kv_str("them") };
+	kv_client *c;
+
+	must(kv_connect(&c, "kv://", NULL));
+	must(kv_put(c, kv_str("owner"), kv_str("me"), NULL, NULL));
+	SHOW(kv_expire(c, kv_str("owner"), 3600000, &theirs, NULL));
+	SHOW(kv_expire(c, kv_str("owner"), 3600000, &mine, NULL));
+	SHOW(kv_persist(c, kv_str("owner"), &theirs, NULL));
+	SHOW(kv_persist(c, kv_str("owner"), &mine, NULL));
+	return 0;
+}
+C
 done_testing;

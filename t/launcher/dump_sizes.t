@@ -42,12 +42,12 @@ my %DATA = (
 		map { [ 'SET', length, $_ ] } @LENGTHS, map { noise($_) x 2 } 8188, 8192, 8196 ],
 );
 
-# Loads the dump of `$s`, and reads its stream from both ends.
+# Loads the dump of `$s`, and reads its stream from both ends. The digest ignores the order of a sorted set.
 sub digest_of_dump
 {
 	my ($redis, $s) = @_;
 	$redis->shell("cp '$s->{dir}/dump.rdb' .; \$CLI debug reload nosave") if $s;
-	return $redis->ask('DEBUG DIGEST') . length $redis->ask('XRANGE s - +', 'XREVRANGE s + -');
+	return $redis->ask('DEBUG DIGEST', 'ZRANGE z 0 -1') . length $redis->ask('XRANGE s - +', 'XREVRANGE s + -');
 }
 
 for my $program ($real, 'Redis 5', grep {defined} map { Kvd::Redis::redis_program($_) } @Kvd::Redis::FROM_7_4) {

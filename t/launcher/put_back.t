@@ -57,6 +57,13 @@ $s->start->shell('$CLI set k sent; $CLI --rdb dump.rdb; $CLI set k later')->stop
 is(k($s->start(@IMPORT)), 'later', 'a start after a kill does not go back to one');
 $s->stop('QUIT');
 
+# An old mark stands for the time that has passed since the download.
+$s = Kvd::Launcher->new($LAUNCHER)->start->shell('$CLI set k good; $CLI --rdb copy; $CLI set k bad');
+$s->stop('KILL');
+is(utime(time - 3600, time - 3600, glob "$s->{dir}/kvd-data/*sent"), 1, 'a download is an hour old');
+is(k($s->shell('mv copy dump.rdb')->start(@IMPORT)), 'good', '... so it is restored when it comes back after a kill');
+$s->stop('QUIT');
+
 my @AOF = (qw(--appendonly yes --kvd-follow-appendonly no --save), '');
 $s = Kvd::Launcher->new($LAUNCHER)->start(@AOF)->shell('$CLI set k good; $CLI bgrewriteaof')->await_log;
 $s->shell('cp -R appendonlydir copy; $CLI set k bad')->stop;

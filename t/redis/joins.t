@@ -112,6 +112,23 @@ push @versions, map { $_->{version} } @{ $watch->change->{events} } while @versi
 sub changed_at { return scalar(() = $node->kvctl(qw(dump --json --prefix past: --at), @_)->{out} =~ /"new"/g) }
 is(join(' ', map { changed_at($_ - 1) } @versions), '0 1 2 2', 'history has the state before each command');
 is(join(' ', map { changed_at($_) } @versions), '1 2 2 3', '... and after it');
+
+my $tracker = Kvd::Redis->new($node->port);
+$tracker->ask([qw(HELLO 3)], [qw(CLIENT TRACKING ON)]);
+$tracker->ask(requests(1, 'HSET first f v, GET cached, HSET second f v'));
+$tracker->ask([qw(GET later)]);
+$writer->call(SET => $_, 1) for qw(cached later);
+like($tracker->answer, qr/invalidate.*cached/s, 'a read between two writes is tracked');
+
+sub mixes_in
+{
+	my ($database) = @_;
+	$writer->call(SELECT => $database);
+	return rise($node, 'saving.mixed_join', sub { $writer->ask(requests(20, 'GETSET limited:# v')) });
+}
+is($node->kvctl(qw(limit set limited: --cache 1MB --database 1))->{code}, 0, 'database 1 gets a size limit');
+is(mixes_in(1), 0, 'keys under a size limit are not joined');
+ok(mixes_in(0), '... but the same names in another database are');
 $node->stop;
 
 $ENV{KVD_TEST_PATHS} = 'no-ahead';

@@ -85,6 +85,19 @@ subtest 'the past' => sub {
 	is(state_of($c), 2, 'an undo goes back to a whole write');
 };
 
+subtest 'subscribers' => sub {
+	my ($listener, @heard) = Kvd::Redis->new($node->port);
+	my ($before) = chains($node);
+	$c->call(qw(CONFIG SET notify-keyspace-events EA));
+	$listener->call(qw(PSUBSCRIBE *));
+	$c->call(each_key("redis.call('APPEND', 'told:' .. i, 1); redis.call('PUBLISH', 'news', i)"));
+	is((chains($node))[0], $before + 1, 'a large write publishes');
+	$c->call(qw(SET end 1));
+	push @heard, Kvd::Redis::as_line($listener->answer) until @heard && $heard[-1] =~ / end\z/;
+	is_deeply([ map {/news (\d+)\z/} @heard ], [ 1 .. KEYS ], 'its messages arrive in their order');
+	is_deeply([ map {/append told:(\d+)\z/} @heard ], [ 1 .. KEYS ], '... and so do its notifications');
+};
+
 subtest 'export --follow' => sub {
 	my $redis = Kvd::WayBack::redis_or_skip()->start('--save', '');
 	my $way = Kvd::WayBack->new($node, $redis, nudge => sub { $c->call(qw(SET nudge 1)) })->start->wait_round;
