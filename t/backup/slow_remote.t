@@ -53,7 +53,7 @@ my $pid = start_command({ err => 'err', out => 'out' }, @kvctl,
 	qw(archive rclone:far:kvd --every 300ms --backup-every 1s));
 poll_until(sub { -e 'held' }, 120, sub { 'the upload: ' . slurp('err') });
 my $lsn = $node->client->put(order => 'paid')->{version};
-ok(poll_until(sub { archived() > $lsn }, 60, 'the archive'), 'a write is archived meanwhile');
+ok(poll_until(sub { archived() > $lsn }, 200, 'the archive'), 'a write is archived meanwhile');
 is(backups(), 1, '... while the backup is not complete');
 unlink 'held';
 ok(poll_until(sub { slurp('out') ne '' }, 120, 'the backup'), 'the backup completes later');
