@@ -1,5 +1,9 @@
 /*
  * admin.h - what operators can have done: statistics, settings, health, the nodes of the cluster, users.
+ *
+ * Several protocols offer the same administration. So it is implemented once, in these functions, and a protocol only
+ * decodes the request and encodes the result. The protocol checks the command's permission first (rights_command()).
+ * *Figures* are the named metrics that the command STATS lists.
  */
 #ifndef BACKEND_ADMIN_H
 #define BACKEND_ADMIN_H

@@ -1,8 +1,9 @@
 /*
  * attempt.h - what an attempt counts is kept only if the attempt is through (rule O7).
  *
- * A request may run several times: after a conflict, after it has parked, or in a borrowed backend. The statistics must
- * not depend on that. Attempts nest, because an attempt of a request may have several attempts of a transaction.
+ * Statistics must count a request once, but it may run several times: after a conflict, after it was suspended
+ * (*parked*), or in a worker process (a *borrowed* backend). Each run is an *attempt*, and is *through* if it is not
+ * repeated. Attempts nest, because an attempt of a request may have several attempts of a transaction.
  */
 #ifndef BACKEND_ATTEMPT_H
 #define BACKEND_ATTEMPT_H

@@ -1,6 +1,9 @@
 /*
  * audit_file.h - the file that audit_log names, and whether its lines arrive.
  *
+ * The audit log records who did what. A line that cannot be written does not fail its request, so operators have to
+ * learn of the gap in another way: by a warning in the server's log, and by the metric audit.failing.
+ *
  * Shared memory has one flag: the last write has failed. Each backend sets or clears it after its own write.
  */
 #ifndef BACKEND_AUDIT_FILE_H

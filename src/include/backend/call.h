@@ -1,6 +1,9 @@
 /*
  * call.h - many calls on one connection: what a service's methods see of it.
  *
+ * A *call* is one request or stream of etcd's API. One process serves all calls of a connection, and the client
+ * expects each answer as soon as it is ready. So no method may block the others.
+ *
  * A transport (gRPC, the JSON gateway, a follower's relay) makes calls and carries their messages. The loop of
  * backend/calls.h gives each call a *step* whenever it can go on. A step is short and does not sleep. It ends in one of
  * these ways:

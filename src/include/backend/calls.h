@@ -1,6 +1,9 @@
 /*
  * calls.h - many calls on one connection: what a transport sees of them. backend/call.h is the other side.
  *
+ * A *call* is one request or stream of etcd's API. It comes by a *transport*: gRPC, the JSON gateway, or a follower
+ * that forwards it. All three use this interface, so the methods and their scheduler, the *loop*, exist only once.
+ *
  * A transport opens a call, gives it the bytes of its requests, and takes those of its replies. In both directions a
  * message follows five bytes, as in gRPC: a zero, and its length with the highest byte first. A call lives until
  * the transport closes it. A backend has one connection, so the loop's state is the process's.

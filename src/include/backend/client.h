@@ -1,6 +1,9 @@
 /*
  * client.h - one client of a backend: what every protocol needs of it, and what a protocol has to offer.
  *
+ * A *backend* is a process that serves clients. Connections, timeouts and logins work alike in all protocols, so they
+ * share one struct, Client, and each protocol is only a table of functions.
+ *
  * One client of a backend runs at a time. Its protocol takes whole requests from `in`, has the operations of
  * backend/ops.h done, and appends the answers to `out`, in the order of the requests; they leave in one send.
  */

@@ -1,5 +1,9 @@
 /*
  * client_login.h - what a Client contains of its login and its permissions. The files of backend/auth write it.
+ *
+ * One process may serve many clients, and a login may be suspended halfway. So this state is in each Client, and not
+ * in static variables. LoginDoor limits how long a client may stay without a login, Login is an attempt under way, and
+ * Rights caches the user's permissions.
  */
 #ifndef BACKEND_CLIENT_LOGIN_H
 #define BACKEND_CLIENT_LOGIN_H

@@ -1,5 +1,9 @@
 /*
  * counters.h - what backends count for STATS.
+ *
+ * STATS reports the requests, errors and bytes of the whole node, but many processes (*backends*) serve the clients.
+ * So the counters are in shared memory. Most are kept for each process' entry there, its *slot*, and the reader adds
+ * them up.
  */
 #ifndef BACKEND_COUNTERS_H
 #define BACKEND_COUNTERS_H

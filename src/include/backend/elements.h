@@ -1,5 +1,9 @@
 /*
  * elements.h - collections for the protocols that have no commands for them: a summary, and pages of items.
+ *
+ * A *collection* is one of Redis' hashes, lists, sets, sorted sets or streams. It has no single value that HTTP or the
+ * binary protocol could return, and it may be too large for one answer. So their clients get its type and size, and
+ * read its elements (*items*) page by page.
  */
 #ifndef BACKEND_ELEMENTS_H
 #define BACKEND_ELEMENTS_H

@@ -1,5 +1,9 @@
 /*
  * etcd.h - etcd's v3 API as a service of calls (doc/etcd.md). It knows no transport.
+ *
+ * Programs that were written for etcd can use kvd through it. The *service* is the table of etcd's methods, and a
+ * *call* is one request or stream (backend/call.h). gRPC, the JSON gateway and a follower's connection all use this
+ * table, so each method exists once.
  */
 #ifndef BACKEND_ETCD_H
 #define BACKEND_ETCD_H

@@ -1,6 +1,9 @@
 /*
  * etcd_export.h - what etcdctl prints with "-w json": pages of keys, and leases. kvd --import-etcd reads it.
  *
+ * It is a way to bring the data of an etcd into kvd. The revisions are read, too, because kvd's versions have to
+ * continue above them.
+ *
  * Pure. Each line of an export is one JSON object.
  */
 #ifndef BACKEND_ETCD_EXPORT_H

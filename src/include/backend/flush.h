@@ -1,5 +1,8 @@
 /*
  * flush.h - emptying a database in a transaction. The keys of locks stay, or a lock would get a second holder.
+ *
+ * A lock is stored as ordinary keys on leases (backend/lock.h), so FLUSHDB and FLUSHALL cannot simply delete the whole
+ * range of a database (its *keyspace*). These functions delete the ranges around those keys.
  */
 #ifndef BACKEND_FLUSH_H
 #define BACKEND_FLUSH_H

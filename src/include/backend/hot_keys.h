@@ -1,6 +1,8 @@
 /*
  * hot_keys.h - which keys clients read and write most at this node, estimated from a sample. Shared memory.
  *
+ * Operators want to find the keys that cause a load, and counting every access would slow all requests down.
+ *
  * Each client counts accesses down, and samples the one at which it reaches 0. That one stands for all since the last
  * sample. A quiet client samples every access, and a busy one about every HOT_KEYS_GAP-th.
  */

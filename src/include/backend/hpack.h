@@ -1,6 +1,9 @@
 /*
  * hpack.h - the header fields of HTTP/2 (RFC 7541). Pure.
  *
+ * etcd's gRPC clients compress their headers with HPACK. A block of fields may refer to fields of earlier blocks, so
+ * each connection has a decoder, which has to see every block in order.
+ *
  * The decoder is complete. The encoder uses neither the dynamic table nor Huffman strings.
  */
 #ifndef BACKEND_HPACK_H

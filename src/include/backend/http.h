@@ -1,5 +1,9 @@
 /*
  * http.h - HTTP/1.1 of doc/http.md, as a backend's protocol.
+ *
+ * One port serves several protocols, each through a table of functions (backend/client.h). etcd's JSON *gateway* and
+ * pages such as /health may also be asked for by HTTP/2. An HttpExchange is one such request with its answer, without
+ * any framing, so that the code of HTTP/2 can serve it, too.
  */
 #ifndef BACKEND_HTTP_H
 #define BACKEND_HTTP_H

@@ -1,6 +1,9 @@
 /*
  * key.h - the forms of a key, and ranges of keys.
  *
+ * All databases and the system's own keys share one ordered store, in which a first byte, the *keyspace*, keeps them
+ * apart. The *placement* says whether keys are divided among shards by name or by hash slot.
+ *
  * Internal keys have the keyspace in front (storage/entry.h), and behind it the key's slot if the shard's placement is
  * hashed; a client's key is what the client sent. Only these functions know the difference.
  */

@@ -1,6 +1,9 @@
 /*
  * lease.h - leases, below all protocols (storage/lease.h says what they are).
  *
+ * A *lease* deletes the keys that are attached to it unless its client renews it in time, so the keys of a dead client
+ * disappear.
+ *
  * Keys get onto a lease by ordinary writes (backend/ops.h, backend/txn.h):
  *
  *	Op op = { .kind = OP_PUT, .key = key, .value = value, .condition = COND_ABSENT };

@@ -1,5 +1,8 @@
 /*
  * own_port.h - ports at which only one protocol is spoken (settings http_port, redis_port and etcd_port).
+ *
+ * On the common port, a connection's first bytes tell its protocol. On a protocol's *own port*, the port does. So a
+ * node has several addresses, and redirects and lists of members have to name the one that suits the client.
  */
 #ifndef BACKEND_OWN_PORT_H
 #define BACKEND_OWN_PORT_H

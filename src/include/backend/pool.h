@@ -1,6 +1,10 @@
 /*
  * pool.h - pool backends, each of which serves many connections.
  *
+ * A process for each connection would cost too much memory, so a *pool backend* is a process with an event loop. It
+ * must not block. So it sends slow requests to a worker process, and others to the node that has to run them, on a
+ * shared connection (a *link*). A *linked* client stands in for the real one at the other end.
+ *
  * Redis and HTTP connections stay in one of them for their whole life. src/backend/serve/README.md says how.
  */
 #ifndef BACKEND_POOL_H

@@ -1,6 +1,10 @@
 /*
  * refusals.h - the last failed logins and refusals for want of a permission at this node, in all protocols. Shared
  * memory.
+ *
+ * An administrator reads them with Redis' ACL LOG, to see why a program is refused. Only the check knows the key or
+ * the command, but not every failed check refuses a request. So the check notes its object, and the entry is added
+ * when the client gets the error.
  */
 #ifndef BACKEND_REFUSALS_H
 #define BACKEND_REFUSALS_H

@@ -1,6 +1,9 @@
 /*
  * relay.h - one connection on which requests go to the leader, or to another shard, in whatever protocol they came.
  *
+ * A client may ask any node, so a node forwards what it cannot run. The other node may fail or lose its leadership
+ * meanwhile. So the *relay* keeps each request with its state, and knows which ones may be sent again.
+ *
  * Requests gather here and go out together. Then backend/route.h takes what became of them, one after the other, as the
  * answers come. A protocol only says how to greet the other node, and where an answer ends.
  */

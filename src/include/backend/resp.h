@@ -1,5 +1,9 @@
 /*
  * resp.h - the Redis protocol of doc/redis.md, as a backend's protocol.
+ *
+ * One port serves several protocols, each through a table of functions (backend/client.h). HTTP and the binary
+ * protocol also offer Redis' commands, which should exist only once. So their client, the *host*, runs them in an
+ * embedded Redis client without a connection, a *guest*. To *recall* a write is to look its lost answer up in the log.
  */
 #ifndef BACKEND_RESP_H
 #define BACKEND_RESP_H
