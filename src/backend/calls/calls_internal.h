@@ -1,5 +1,10 @@
 /*
- * calls_internal.h - what the files of this folder share.
+ * calls_internal.h - the private state of the scheduler for the concurrent calls of one connection of etcd's API.
+ *
+ * One process serves all requests and streams (*calls*) of a connection, so none may block the others. Each is a Task,
+ * which the scheduler (the *loop*) advances in short *steps*. Between steps a task is in the queue of what it waits
+ * for. A task's *group* is its atomic writes, which are *settled* once their outcome is known. README.md draws the
+ * states.
  */
 #ifndef BACKEND_CALLS_INTERNAL_H
 #define BACKEND_CALLS_INTERNAL_H

@@ -1,6 +1,10 @@
 /*
  * forward.c - a follower passes calls to its leader, which answers them in any order.
  *
+ * A client of etcd's API may send any request (*call*) to any node, but only the leader can write. The client's calls
+ * share one connection to the leader, a Relay, and ids match the answers to them. A call's *patience* is how long it
+ * waits for a leader. The *cutoff* is the time after which the leader must not log its write.
+ *
  * What may be sent again: a call that has not left, one that a node has refused because it does not lead, and one of a
  * repeatable method. Any other call whose answer is lost has an unknown outcome (rule Q5).
  */

@@ -1,5 +1,9 @@
 /*
  * forward_frames.c - encodes and decodes the frames between a follower and its leader (forward_frames.h).
+ *
+ * A follower forwards many calls of etcd's API on one connection, and the leader answers in any order. So each travels
+ * in a message (*frame*) of kvd's binary protocol, whose id matches the answer to it. Fixed fields come first, then
+ * two texts, and then etcd's own message, unchanged.
  */
 #include "forward_frames.h"
 

@@ -1,5 +1,9 @@
 /*
  * forward_frames.h - forwarded calls and their answers as frames of the binary protocol (dev/protocol-nodes.md). Pure.
+ *
+ * A follower forwards many requests (*calls*) of etcd's API on one connection, and the leader answers in any order. So
+ * each frame has an id. A follower may also cancel a call, ask for the log position that a read has to see, or set the
+ * *cutoff*, the time after which the leader must not log its writes.
  */
 #ifndef BACKEND_FORWARD_FRAMES_H
 #define BACKEND_FORWARD_FRAMES_H

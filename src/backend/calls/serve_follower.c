@@ -1,6 +1,10 @@
 /*
  * serve_follower.c - the leader's end of forward.c: a transport whose client is a follower.
  *
+ * A follower forwards the requests (*calls*) of etcd's API that need the leader. This file decodes them and hands them
+ * to the scheduler, just as the gRPC *transport* does, so the same methods serve them. It also tells a follower which
+ * log position a linearizable read there has to see.
+ *
  * Each call gets exactly one answer, also a cancelled one. Only then the follower uses its id again.
  */
 #include "backend/login.h"

@@ -1,5 +1,9 @@
 /*
  * task.c - the life of a call: it is opened, gets its result, and is freed once its transport has closed it.
+ *
+ * A *call* is one request or stream of etcd's API, and its *transport*, such as gRPC, carries its bytes. One process
+ * serves many calls, so none may sleep. Each is a Task that waits in the scheduler's queue for its state
+ * (calls_internal.h). A task whose write is under way is freed only after the outcome, which the audit log needs.
  */
 #include <stdlib.h>
 

@@ -1,6 +1,9 @@
 /*
  * task_identity.c - each call has its own user: the one of its token, or else the connection's.
  *
+ * Clients of etcd's API send a token with each request (*call*), so one connection may carry several users. A *turn*
+ * is one of the node's limited permits to have a login checked (auth/login_turns.c).
+ *
  * A token is checked when its call is opened. Whether that user may still log in is checked with the permissions,
  * before each step.
  *

@@ -1,5 +1,9 @@
 /*
  * task_messages.c - the requests and replies of a call, and the bounds on their memory.
+ *
+ * One connection of etcd's API may have thousands of requests and streams (*calls*, each a Task) under way. A client
+ * that sends fast or reads slowly could fill the memory with their buffers. So the bytes are counted for each stream
+ * and for the connection. Beyond a bound, the sender has to wait or the call fails.
  */
 #include <stdio.h>
 #include <stdlib.h>

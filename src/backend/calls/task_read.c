@@ -1,6 +1,9 @@
 /*
  * task_read.c - when a call may read, and the versions that calls keep between their steps.
  *
+ * A node that has lost its leadership unawares would serve stale data, so it checks before it reads. The concurrent
+ * requests (*calls*) of a connection of etcd's API share these checks, and are suspended instead of sleeping.
+ *
  * A linearizable read counts only with a check that was made after its request came (rule R4). One check confirms all
  * requests that have come by then. It is the read lease, or else a *round*: one of ReadIndex on a leader, a question to
  * the leader on a follower. One round is under way at a time.

@@ -1,6 +1,8 @@
 /*
  * bolt.c - reads a file of bbolt, the B+tree in which etcd stores everything (backend/etcd_snapshot.h). Pure.
  *
+ * kvd --import-etcd needs it to take over the data of an etcd from a snapshot, without a running etcd.
+ *
  * Numbers have the byte order of the machine that wrote the file. Only little-endian files are read.
  *
  *   page            id (8), kind (2), elements (2), further pages that belong to it (4); the elements; their bytes

@@ -1,5 +1,9 @@
 /*
  * cluster.c - the small calls about the cluster and this node: members, status, alarms, health, the leader.
+ *
+ * etcd's clients and tools use these methods to find the nodes and to check them. This file translates kvd's view of
+ * its Raft cluster into etcd's messages. Defragmenting and disarming an alarm do nothing, because kvd needs neither.
+ * Each step_ function implements a method, and never sleeps (backend/call.h).
  */
 #include <stdio.h>
 

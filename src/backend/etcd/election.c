@@ -1,5 +1,9 @@
 /*
- * election.c - the services Lock and Election (election.h).
+ * election.c - etcd's services Lock and Election (election.h).
+ *
+ * Each contender puts a key NAME/LEASE on its lease. These keys form a queue, the *line*, and the one that was created
+ * first holds the lock or leads. The others wait for their predecessor. etcd's Go client uses the same recipe on plain
+ * keys, so both kinds of clients exclude each other.
  */
 #include "election.h"
 

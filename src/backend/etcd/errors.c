@@ -1,5 +1,8 @@
 /*
  * errors.c - etcd's codes and texts. Its clients recognize an error by the whole text.
+ *
+ * kvd has other errors, in other words. So the tables here map a failure to the gRPC code and the exact words that
+ * etcd would send. kvd's own message travels separately, in the trailer kvd-detail.
  */
 #include "common/config.h"
 #include "etcd_internal.h"

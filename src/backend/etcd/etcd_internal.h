@@ -1,5 +1,9 @@
 /*
- * etcd_internal.h - what the files of this folder share, and the steps that the table of methods names.
+ * etcd_internal.h - private helpers and entry points of the methods of etcd's v3 API.
+ *
+ * etcd's clients rely on the exact form of errors, reply headers and key ranges, so all methods share the code for
+ * these. A Call is one request or stream. A method is a *step* function, which the scheduler calls until the result is
+ * there (backend/call.h). The steps are declared here for the table in service.c.
  */
 #ifndef BACKEND_ETCD_INTERNAL_H
 #define BACKEND_ETCD_INTERNAL_H

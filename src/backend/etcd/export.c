@@ -1,5 +1,9 @@
 /*
  * export.c - reads the lines of an export of etcd (backend/etcd_export.h). Pure.
+ *
+ * kvd --import-etcd takes over etcd's data from what "etcdctl -w json" has printed: a page of keys, or a lease, on
+ * each line. A line is converted to protobuf first, so that the decoder of etcd's messages can read it. Other JSON,
+ * and keys with impossible revisions, are refused.
  */
 #include "messages.h"
 

@@ -1,6 +1,9 @@
 /*
  * import_keys.c - the keys and leases in etcd's database file (backend/etcd_snapshot.h). Pure.
  *
+ * kvd --import-etcd wants only the present value of each key. So a first scan finds each key's newest revision, and a
+ * second one visits those. No value has to stay in memory.
+ *
  * The bucket "key" has all changes that are not compacted, oldest first. Each is stored under its revision (8 bytes,
  * big-endian), '_', its number within the revision (8), and 't' for a deletion. Its value is a KeyValue.
  */

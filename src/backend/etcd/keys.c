@@ -1,5 +1,8 @@
 /*
  * keys.c - the keys that a request names by `key` and `range_end`: permissions for them, and reads of them.
+ *
+ * In etcd's API this pair means one key, the range [key, range_end), or all keys from `key` on. Many methods take such
+ * a pair, so this file translates it once into kvd's point reads and scans (backend/ops.h).
  */
 #include "backend/work.h"
 #include "etcd_internal.h"

@@ -1,5 +1,9 @@
 /*
  * lease.c - the calls of the service Lease. etcd's leases are kvd's (backend/lease.h), with TTLs in seconds.
+ *
+ * A lease deletes its keys unless the client renews it in time. etcd's clients rely on details in which kvd's own
+ * operations differ, so this file adapts them. For example, the grant of an id that is in use fails, and the renewal
+ * of a lease that is gone answers with the TTL 0 instead of an error.
  */
 #include <stdlib.h>
 

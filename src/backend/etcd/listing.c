@@ -1,6 +1,9 @@
 /*
  * listing.c - the keys of a RangeRequest (listing.h).
  *
+ * etcd's Range returns the keys of a range, filtered, sorted and limited. The scan pauses now and then, because the
+ * other requests of the connection share its process.
+ *
  * A response counts the whole range, whatever its limit. That would make paging quadratic, so the backend remembers how
  * many keys were left after its last few pages.
  */

@@ -1,6 +1,9 @@
 /*
  * listing.h - the keys of a RangeRequest: filtered, sorted, limited and counted, a slice of time at once.
  *
+ * A range of etcd's API may be large, and the other requests of the connection share its process. So a Listing keeps
+ * the progress of the scan, which pauses and later continues at the same snapshot.
+ *
  * Range uses it, and so do the operations of a Txn, also for their previous keys.
  */
 #ifndef BACKEND_ETCD_LISTING_H

@@ -1,5 +1,8 @@
 /*
  * messages.c - the tables of etcd's messages (messages.h). Names and numbers are those of its .proto files.
+ *
+ * etcd's API comes as protobuf over gRPC, and as JSON through the gateway. kvd has no generated code for either. One
+ * table for each message lists its fields, and drives both the decoder and the conversion from and to JSON.
  */
 #include "messages.h"
 

@@ -1,6 +1,8 @@
 /*
  * messages.h - the messages of etcd's v3 API: a struct for each request, and the field numbers of the responses.
  *
+ * kvd has no generated protobuf code. The numbers here are those of etcd's .proto files, and must not change.
+ *
  * messages.c has their tables. pb_decode() fills the structs, and the calls write responses with a PbWriter.
  */
 #ifndef BACKEND_ETCD_MESSAGES_H

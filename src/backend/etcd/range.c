@@ -1,5 +1,9 @@
 /*
- * range.c - the calls Range and Compact.
+ * range.c - etcd's methods Range, which reads keys, and Compact, which discards old revisions.
+ *
+ * This file chooses the node and the revision of a read, and listing.c lists the keys. A serializable read is local. A
+ * linearizable read of one key runs at the leader. For a range, a follower asks only for the leader's revision, and
+ * reads its own copy. A long read pauses, so that the connection's other requests (*calls*) continue.
  */
 #include "listing.h"
 

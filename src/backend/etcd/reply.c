@@ -1,5 +1,9 @@
 /*
  * reply.c - what all calls do with their messages: decode the request, and write headers and keys.
+ *
+ * Each response of etcd's API begins with the same header: cluster, member, revision and Raft term. Many also contain
+ * keys as etcd's KeyValue. So the methods share this code, which writes protobuf straight into the reply buffer of the
+ * request (the *call*, backend/call.h).
  */
 #include "etcd_internal.h"
 

@@ -1,5 +1,9 @@
 /*
  * service.c - the table of etcd's methods (backend/etcd.h).
+ *
+ * A row has the method's gRPC path, its path in the JSON gateway, its message types, and the *step* function that runs
+ * it (backend/call.h). So both ways of calling it share one implementation. Methods that kvd lacks have rows, too, so
+ * that the error can say what to use instead.
  */
 #include "election.h"
 #include "txn.h"

@@ -1,6 +1,9 @@
 /*
  * txn.c - the calls Put, DeleteRange and Txn: their stages, and their answers (txn.h).
  *
+ * These are the writes of etcd's API. Each operation of a request is a *step*, and its writes are logged as one atomic
+ * *group*. The connection's other requests continue meanwhile, so a call records the stage that it has reached.
+ *
  * The answer of a write is read after it is applied: each step sees the store below the next operation of the group
  * (rule A8). So previous keys, counts and ranges are exact without any condition.
  */

@@ -1,6 +1,10 @@
 /*
  * txn.h - Put, DeleteRange and Txn are one mechanism; the first two are a transaction of one step.
  *
+ * A Txn of etcd's API has compares, and a branch each for success and failure, which may nest. kvd's log has no
+ * branches, only *groups*: atomic lists of operations with conditions. So the request is flattened into *steps*, one
+ * for each operation, and the *path*, the steps that the compares select, is chosen before anything is logged.
+ *
  * txn_parse.c refuses what is malformed. txn_plan.c decides the compares at a snapshot, and writes the chosen path as
  * one group, with conditions that keep that path true. txn.c makes the answer: each step reads below the next write.
  */

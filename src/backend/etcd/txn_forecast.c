@@ -1,5 +1,9 @@
 /*
  * txn_forecast.c - the single keys that a transaction compares or reads, so that their disk reads overlap (txn.h).
+ *
+ * A Txn of etcd's API with many keys that are not in memory would wait for the disk once for each. So this iterator
+ * names the keys of its compares and operations (*steps*) to the prefetcher beforehand (backend/forecast.h). It covers
+ * both branches, and leaves out ranges.
  */
 #include "txn.h"
 

@@ -1,5 +1,9 @@
 /*
  * txn_parse.c - turns a request into steps (txn.h), and refuses what is malformed or not allowed in either branch.
+ *
+ * A Txn of etcd's API is a tree of compares and operations. It is flattened into an array of *steps*, so that later
+ * stages can pause and continue at an index. Permissions, and keys that would be written twice, are checked here,
+ * before any compare is evaluated.
  */
 #include <stdlib.h>
 

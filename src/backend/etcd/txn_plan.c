@@ -1,6 +1,9 @@
 /*
  * txn_plan.c - decides the path of a transaction at a snapshot, and writes it as one group (txn.h).
  *
+ * A Txn of etcd's API has branches, but kvd's log has only *groups*: atomic lists of operations with conditions
+ * (*guards*). So the compares are evaluated here, and only the writes of the chosen branches, the *path*, are logged.
+ *
  * The group gets the weakest conditions that keep the path true. If one fails, the call starts again. A plain Put has
  * none, so the puts of one key never collide.
  */

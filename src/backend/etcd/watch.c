@@ -1,6 +1,9 @@
 /*
  * watch.c - the call Watch: requests that create and cancel watchers, and progress (watch.h).
  *
+ * A client of etcd's API has many *watchers* on one stream, each for the changes of a key or a range. They share
+ * readers of the log, *passes*, so that the log is not read once for each (watch_pass.c).
+ *
  * Progress is a promise that all events up to a revision were sent, and it is never below an event that was sent. So
  * the stream picks the current revision, has all passes read up to there and no further, and only then tells it.
  */

@@ -1,6 +1,9 @@
 /*
  * watch.h - one Watch stream: its watchers, and the passes over the log that they share.
  *
+ * A client of etcd's API has many *watchers* on one stream, each for the changes of a key or a range. The log should
+ * not be read once for each, so one reader, a *pass*, serves several.
+ *
  * Watchers that have caught up share one pass, or two if only some want previous keys. A watcher that begins in the
  * past has a pass of its own until it has caught up. watch.c answers the requests, and watch_pass.c reads and sends
  * events.

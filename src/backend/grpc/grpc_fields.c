@@ -1,5 +1,9 @@
 /*
  * grpc_fields.c - reads and writes the header fields of gRPC (grpc_fields.h).
+ *
+ * gRPC, which etcd's clients speak, puts a call's method, timeout, token and final status into HTTP/2 headers. A
+ * decoded field lives only during its callback, so those that matter are copied into a GrpcRequest. The headers of a
+ * successful answer never differ, so they are constants that are already encoded.
  */
 #include "grpc_fields.h"
 

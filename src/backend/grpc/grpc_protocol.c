@@ -1,5 +1,9 @@
 /*
  * grpc_protocol.c - gRPC as a backend sees it: a client comes, its calls are served by backend/calls.h, and it leaves.
+ *
+ * One port serves several protocols, each through a table of functions (backend/client.h). This is the table for
+ * etcd's clients, which are recognized by the preface of HTTP/2. It feeds their bytes to backend/h2.h. Each connection
+ * takes a process (a *backend*), so this file also warns when max_backends is nearly reached.
  */
 #include "backend/grpc.h"
 

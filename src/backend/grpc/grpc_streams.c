@@ -1,5 +1,9 @@
 /*
  * grpc_streams.c - each stream of HTTP/2 carries one call. The stream's owner is the call, and the call's the stream.
+ *
+ * The code of HTTP/2 knows no gRPC, and the scheduler of etcd's requests (*calls*, backend/calls.h) knows no HTTP/2.
+ * This file joins them: headers open a call, data feeds it, and its result becomes the trailers. A call has *news*
+ * when its stream needs attention. It then sends a bounded share, so that a large reply does not delay the others.
  */
 #include "grpc_streams.h"
 

@@ -1,5 +1,9 @@
 /*
- * grpc_streams.h - the streams of a connection are calls: what grpc_protocol.c needs of that.
+ * grpc_streams.h - the state of a gRPC connection, and the functions that tie its HTTP/2 streams to calls.
+ *
+ * etcd's clients run many requests (*calls*) on one connection, each on its own stream. backend/h2.h knows only
+ * streams, and backend/calls.h only calls, so these callbacks translate between them. A proxy may send plain HTTP on
+ * the same connection, and such streams go to grpc_http.c.
  */
 #ifndef BACKEND_GRPC_STREAMS_H
 #define BACKEND_GRPC_STREAMS_H

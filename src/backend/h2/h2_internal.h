@@ -1,5 +1,9 @@
 /*
- * h2_internal.h - what the files of this folder share.
+ * h2_internal.h - the wire constants of HTTP/2 (RFC 9113), and the private functions of its implementation.
+ *
+ * kvd speaks HTTP/2 for the gRPC of etcd's clients. Receiving and sending share the frame format and the table of
+ * streams, which users of backend/h2.h need not see. The enums have the RFC's numbers, so their order is fixed. A
+ * stream is *starved* while it waits for the connection's flow-control window.
  */
 #ifndef BACKEND_H2_INTERNAL_H
 #define BACKEND_H2_INTERNAL_H

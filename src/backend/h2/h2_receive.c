@@ -1,6 +1,9 @@
 /*
  * h2_receive.c - the frames that a client sends.
  *
+ * This is the parser of HTTP/2, for the gRPC of etcd's clients. It does no I/O: it checks the frames in the bytes that
+ * it is given, and reports requests through callbacks (backend/h2.h).
+ *
  * A stream that the server has ended is forgotten at once. Frames for it may still be on their way, so frames for any
  * earlier stream that is not open are ignored. They still count for the connection's window and for the table of HPACK.
  */

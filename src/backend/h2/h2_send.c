@@ -1,5 +1,9 @@
 /*
- * h2_send.c - the frames that the server sends.
+ * h2_send.c - encodes the HTTP/2 frames that the server sends, for the gRPC of etcd's clients (backend/h2.h).
+ *
+ * Frames are only appended to a buffer, so the caller decides when to wait for the socket. Data goes out as far as the
+ * client's flow-control windows allow. The client gets its own windows back only when the caller grants them, which
+ * slows down a client that sends too fast.
  */
 #include <stddef.h>
 

@@ -1,5 +1,9 @@
 /*
  * h2_streams.c - the open streams of a connection: by number, and those that wait for a window.
+ *
+ * An HTTP/2 connection may have many streams, and each frame names one by its number. So they are in a hash table that
+ * grows. All share the connection's flow-control window. A stream that finds it used up is *starved*: it waits in a
+ * queue, and these streams are woken in order when the client grants more.
  */
 #include <stdlib.h>
 

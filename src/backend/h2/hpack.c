@@ -1,5 +1,9 @@
 /*
  * hpack.c - decodes and encodes header blocks (backend/hpack.h).
+ *
+ * HPACK (RFC 7541) is the header compression of HTTP/2, which etcd's gRPC clients use. A field is a literal, or an
+ * index into a fixed table or a table of recent fields. A client may use every form, so the decoder is complete. The
+ * encoder writes only literals, and so needs no state.
  */
 #include "backend/hpack.h"
 

@@ -1,6 +1,8 @@
 /*
  * huffman.c - the Huffman code of HPACK (RFC 7541, appendix B).
  *
+ * HTTP/2 clients may compress header fields with this fixed code. The server never does, so it only decodes.
+ *
  * The code is canonical: codes of one length are consecutive numbers, in the order of their symbols. So the lengths
  * describe it.
  */

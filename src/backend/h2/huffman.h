@@ -1,5 +1,8 @@
 /*
  * huffman.h - the strings of HPACK that are in its Huffman code.
+ *
+ * HPACK (RFC 7541) is the header compression of HTTP/2, which etcd's gRPC clients use. A client may send any name or
+ * value in its fixed Huffman code. The server never does, so there is only a decoder.
  */
 #ifndef BACKEND_HUFFMAN_H
 #define BACKEND_HUFFMAN_H

@@ -1,5 +1,8 @@
 /*
  * console_page.h - the page of console/, as the build has packed it (src/tools/pack_page.c).
+ *
+ * The console is the web interface that browsers get at GET /. Its HTML, script and style are compiled into the server
+ * as one string, so it needs no files at run time, and loads with one request (http_console.c).
  */
 #ifndef BACKEND_HTTP_CONSOLE_PAGE_H
 #define BACKEND_HTTP_CONSOLE_PAGE_H

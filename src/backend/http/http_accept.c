@@ -1,5 +1,9 @@
 /*
  * http_accept.c - what kind of answer a client prefers: the field Accept (RFC 9110 12.5.1). Pure.
+ *
+ * Some paths have several formats: / is HTML or text, /metrics has two, and a watch is lines of JSON or Server-Sent
+ * Events. The caller asks for the weight of a media type, in thousandths. Only a type that the client names counts, so
+ * a wildcard gets the default format.
  */
 #include "http_client.h"
 

@@ -1,5 +1,8 @@
 /*
- * http_answer.c - answers: the status line, the fields that each one has, the body.
+ * http_answer.c - writes HTTP answers: the status line, the common header fields, and the body.
+ *
+ * The handlers of all paths describe their answer, and this file frames it. So lengths, caching and errors look the
+ * same everywhere. An answer whose length is not known, such as a watch, is sent in chunks.
  */
 #include <stdio.h>
 #include <string.h>

@@ -1,6 +1,9 @@
 /*
  * http_body.c - chunks become one piece, in place.
  *
+ * This is the chunked transfer coding of HTTP/1.1 requests. Handlers want the body without the sizes between its
+ * parts, so the parts are moved together within the input buffer (http_body.h).
+ *
  * As strict as the head: a reader who ends a line elsewhere, or takes another number for the length, sees another
  * request behind the body.
  */

@@ -1,5 +1,8 @@
 /*
  * http_body.h - the body of a request that comes in chunks (RFC 9112 7.1). Pure.
+ *
+ * HTTP handlers want a body as one piece, but a chunked one has sizes between its parts, and arrives bit by bit. The
+ * decoder joins the parts within the input buffer, so it needs no second one. It continues where it stopped.
  */
 #ifndef BACKEND_HTTP_BODY_H
 #define BACKEND_HTTP_BODY_H

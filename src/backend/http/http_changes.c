@@ -1,6 +1,9 @@
 /*
  * http_changes.c - the changes of a watch as lines of JSON, or as Server-Sent Events. Pure.
  *
+ * GET /v1/watch reads the log in bounded *pages*. A *change* is the events of one revision, each about a key. A
+ * message has a cursor, "next", from which a client can resume after it has lost its connection.
+ *
  * A change that spans pages has a message in each. Only the last of them has "next", so no cursor lies inside a change.
  */
 #include <inttypes.h>

@@ -1,5 +1,9 @@
 /*
- * http_client.h - HTTP: what the files of this folder share. Private to it.
+ * http_client.h - the state of an HTTP connection, and the private functions of the HTTP server.
+ *
+ * One process (a *pool backend*) serves many connections, so a request must not sleep there. It *parks*: its handler
+ * (*route*) returns, and is called again after the event. Or it makes a *trip* to a worker process or another node. So
+ * all that has to outlast a wait is kept in these structs. README.md has the rules.
  */
 #ifndef BACKEND_HTTP_CLIENT_H
 #define BACKEND_HTTP_CLIENT_H

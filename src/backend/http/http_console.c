@@ -1,5 +1,8 @@
 /*
  * http_console.c - GET /: the console for browsers, a few lines that work for everybody else.
+ *
+ * The *console* is kvd's web interface, which is compiled into the server (console_page.h). A client such as curl has
+ * no use for HTML, so it gets example commands as plain text.
  */
 #include <stdio.h>
 

@@ -1,5 +1,9 @@
 /*
  * http_elements.c - GET /v1/elements/KEY: one page of a collection; and the summary that other answers give of one.
+ *
+ * A *collection* is one of Redis' hashes, lists, sets, sorted sets or streams. It has no single value, and may be too
+ * large for one answer. So other answers give only its type and size, and this path lists its elements as JSON. The
+ * cursor names a snapshot, so that all pages show the same state (backend/elements.h).
  */
 #include <inttypes.h>
 

@@ -1,5 +1,8 @@
 /*
  * http_etag.c - the ETags in If-Match and If-None-Match. A backend.
+ *
+ * A key's ETag is its version in quotes, so these standard fields give HTTP clients compare-and-swap and cache
+ * validation. This file parses their lists (http_etag.h). An ETag that is no number is valid, but matches no key.
  */
 #include "http_etag.h"
 

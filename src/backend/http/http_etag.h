@@ -1,5 +1,9 @@
 /*
  * http_etag.h - the ETags in If-Match and If-None-Match (RFC 9110 13.1). Pure.
+ *
+ * A key's ETag is its version in quotes, so these standard fields give HTTP clients compare-and-swap and cache
+ * validation. A field may list several ETags, but a write has only one version as its condition. So the parser also
+ * tells how many versions the list names.
  */
 #ifndef BACKEND_HTTP_ETAG_H
 #define BACKEND_HTTP_ETAG_H

@@ -1,6 +1,9 @@
 /*
  * http_exchange.c - a request of the gateway, or for a page of etcd_port, that has come by HTTP/2 (backend/http.h).
  *
+ * etcd's JSON *gateway* and pages such as /health may share a connection with gRPC's requests (*calls*). An *exchange*
+ * is one such HTTP request with its answer.
+ *
  * A backend. Each request is a call, also that for a page: so it has its own user, and the same limits as gRPC's calls.
  */
 #include <stdio.h>

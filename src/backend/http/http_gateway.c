@@ -1,6 +1,9 @@
 /*
  * http_gateway.c - etcd's JSON gateway: a POST to /v3/ is one call of backend/calls.h.
  *
+ * Some of etcd's clients send JSON over HTTP instead of gRPC. This file converts their requests to protobuf and the
+ * replies back, so that the same methods serve both.
+ *
  * The head of a stream's answer leaves with its first reply. A failure before that is an ordinary error. A later one is
  * the last line, and the answer still ends properly.
  */

@@ -1,5 +1,8 @@
 /*
  * http_head.c - a strict parser for the head of a request (RFC 9112, RFC 9110 5).
+ *
+ * The *head* is the request line and the header fields of HTTP/1.1. If a proxy and this server read the same bytes
+ * differently, a request could be smuggled past the proxy. So what is ambiguous is refused (http_head.h).
  */
 #include <string.h>
 

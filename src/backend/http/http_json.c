@@ -1,5 +1,8 @@
 /*
  * http_json.c - members of the JSON objects that describe a node.
+ *
+ * Pages such as /v1/status append their JSON straight to a buffer, without building a tree. The buffer's last byte
+ * tells whether a comma is needed, so callers keep no state. Values are escaped, but the names of members are not.
  */
 #include "http_json.h"
 

@@ -1,5 +1,8 @@
 /*
  * http_json.h - members of the JSON objects that describe a node. Each function adds the comma that is needed.
+ *
+ * Pages such as /v1/status append their JSON straight to a buffer, without building a tree. These helpers spare them
+ * the tracking of commas and the escaping of values. Names are not escaped, and the caller closes each bracket.
  */
 #ifndef BACKEND_HTTP_JSON_H
 #define BACKEND_HTTP_JSON_H

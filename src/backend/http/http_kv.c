@@ -1,5 +1,9 @@
 /*
  * http_kv.c - GET, HEAD, PUT and DELETE of a key, and POST, which adds to a number.
+ *
+ * This file maps /v1/kv/KEY to the operations that all protocols share (backend/ops.h), so that curl is enough as a
+ * client. The body is the raw value, and the ETag is the key's version. So If-Match makes a write a compare-and-swap.
+ * A *short* PUT goes to /KEY, and has its value in JSON (http_short.c).
  */
 #include <stdio.h>
 

@@ -1,5 +1,9 @@
 /*
- * http_kv.h - what a request for a key asks for.
+ * http_kv.h - the parsed form of an HTTP request for one key, /v1/kv/KEY.
+ *
+ * Such a request spreads its meaning over the path, the query, and the fields If-Match and If-None-Match. The parser
+ * collects and checks all of it without the body, so a bad write can be refused before its value is received.
+ * HttpTerms has the options that all requests for keys share (http_options.h).
  */
 #ifndef BACKEND_HTTP_KV_H
 #define BACKEND_HTTP_KV_H

@@ -1,6 +1,9 @@
 /*
  * http_kv_parse.c - key, options and conditions of a request for /v1/kv.
  *
+ * They are parsed into an HttpKv from the request line and the header fields alone, so a bad write can be refused
+ * before its value is received. A table says which methods take which option, and any other option is an error.
+ *
  * A key is any bytes (http_decode()). Clients take a/../b apart before they send it: such keys come as ?key=.
  */
 #include "common/integer.h"

@@ -1,5 +1,9 @@
 /*
  * http_lease.c - /v1/lease: grant, renew, revoke, show and list leases. A backend.
+ *
+ * A *lease* deletes the keys that are attached to it unless its client renews it in time. This file translates between
+ * HTTP and backend/lease.h. A lease belongs to one shard, so a request may name a key or a lock to reach the shard of
+ * that key. The option `own` limits a list to one shard.
  */
 #include "http_lease.h"
 

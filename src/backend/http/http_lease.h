@@ -1,5 +1,8 @@
 /*
- * http_lease.h - what the routes of leases and locks share.
+ * http_lease.h - the HTTP handlers of /v1/lease and /v1/lock, and the listing that they share.
+ *
+ * Each shard knows only its own leases and locks, but a client wants one list. So a handler supplies a function that
+ * lists this shard's items, and http_list() adds those of the other shards.
  */
 #ifndef BACKEND_HTTP_LEASE_H
 #define BACKEND_HTTP_LEASE_H

@@ -1,5 +1,9 @@
 /*
  * http_link.h - a connection on which this node forwards HTTP requests to its leader, or to another shard.
+ *
+ * Forwarding spares the client a redirect. backend/relay.h manages such a connection, a Relay, for any protocol, and
+ * this header supplies what is special to HTTP. The other node trusts the connection, so a request's head is written
+ * again from its parsed form, and never copied.
  */
 #ifndef BACKEND_HTTP_LINK_H
 #define BACKEND_HTTP_LINK_H

@@ -1,5 +1,9 @@
 /*
  * http_lock.c - /v1/lock: take, release, show and list locks. A backend.
+ *
+ * This file translates between HTTP and the fair locks of backend/lock.h. Each contender has a key on a lease, so a
+ * client that dies loses the lock when its lease expires. The keys form a queue, the *line*, whose first one holds the
+ * lock. `token` is the fencing token, which rises from holder to holder.
  */
 #include "backend/lock.h"
 #include "backend/value_size.h"

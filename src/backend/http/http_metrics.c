@@ -1,6 +1,9 @@
 /*
  * http_metrics.c - GET /metrics: what STATS tells, for Prometheus and all that read its formats.
  *
+ * The command STATS lists plain names with integers, its *figures*. This file writes them with the names, types and
+ * units of metric_table.c, and adds histograms of the latencies.
+ *
  * Text 0.0.4 for everybody, OpenMetrics 1.0 for who prefers it. They differ in the names of counters, the unit and the
  * end.
  */

@@ -1,5 +1,9 @@
 /*
  * http_options.c - the query of a request, and the options that reads and writes share.
+ *
+ * Each HTTP handler has a table of its options, and this file matches the query against it (http_options.h). An
+ * unknown option is an error, so a misspelt one is not silently ignored. Keys may be any bytes, so they come
+ * percent-encoded.
  */
 #include "common/config.h"
 #include "common/duration.h"

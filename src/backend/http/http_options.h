@@ -1,5 +1,9 @@
 /*
- * http_options.h - what a request says in its path and query.
+ * http_options.h - parses the path and the query of an HTTP request.
+ *
+ * Options such as the freshness of a read have to mean the same on every path. So they are parsed in one place, into
+ * HttpTerms, and each handler (*route*) adds a table of its own options. An unknown option is an error, so a misspelt
+ * one is not silently ignored.
  */
 #ifndef BACKEND_HTTP_OPTIONS_H
 #define BACKEND_HTTP_OPTIONS_H

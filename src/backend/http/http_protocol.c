@@ -1,5 +1,9 @@
 /*
  * http_protocol.c - HTTP as a backend sees it: a client comes, sends requests one after the other, and leaves.
+ *
+ * One port serves several protocols, each through a table of functions (backend/client.h). This one recognizes
+ * HTTP/1.x by its first line, cuts the input into requests, and hands them to http_route.c. A body is only kept if its
+ * handler wants it. A malformed request closes the connection, because the start of the next one is unknown.
  */
 #include "backend/activity.h"
 #include "backend/calls.h"

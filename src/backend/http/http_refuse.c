@@ -1,5 +1,9 @@
 /*
- * http_refuse.c - requests for keys that are not done: the code, and where to go instead.
+ * http_refuse.c - turns the failure of a request for keys into an HTTP error or a redirect.
+ *
+ * Clients and proxies decide by the status code whether to repeat a request. So all handlers share this mapping, in
+ * which 503 means that nothing was done. Handlers know nothing of other nodes: they report NOT_LEADER or WRONG_SHARD
+ * here, and the request is then redirected or forwarded.
  */
 #include <stdio.h>
 

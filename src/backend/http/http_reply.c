@@ -1,5 +1,9 @@
 /*
  * http_reply.c - the head of an answer that another node has sent to a forwarded request. A backend.
+ *
+ * A node that forwards an HTTP request has to know where the answer ends, and whether it says to try another node. So
+ * this file parses the status line and the header fields (the *head*). Some fields are meant only for nodes, and are
+ * left out of what the client gets (http_reply.h).
  */
 #include "http_reply.h"
 

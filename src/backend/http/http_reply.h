@@ -1,5 +1,9 @@
 /*
  * http_reply.h - the head of an answer that another node has sent to a forwarded request. Pure.
+ *
+ * A node that forwards an HTTP request to its leader or to another shard cannot just copy the answer. It has to know
+ * where the answer ends, whether to try another node, and which version a write has made. The status line and the
+ * header fields (the *head*) tell that, partly in fields that are not for the client.
  */
 #ifndef BACKEND_HTTP_REPLY_H
 #define BACKEND_HTTP_REPLY_H

@@ -1,5 +1,9 @@
 /*
- * http_scan.h - what a request for a range asks for.
+ * http_scan.h - the parsed form of an HTTP request that reads or deletes a range of keys.
+ *
+ * A range may be too large for one read or one answer. So an HttpScan also records what is left of it, and can be
+ * encoded as a *cursor*, with which the next request continues at the same snapshot. A *place* is a position in the
+ * order in which keys are stored, which differs from that of their names if keys are hashed.
  */
 #ifndef BACKEND_HTTP_SCAN_H
 #define BACKEND_HTTP_SCAN_H

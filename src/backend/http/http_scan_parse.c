@@ -1,6 +1,9 @@
 /*
  * http_scan_parse.c - options of a request for a range, and cursors, which are all of a request that is left to do.
  *
+ * A scan over HTTP may take several requests. A *cursor* encodes the remaining range, the options and the snapshot, so
+ * the client only has to send it back (http_scan.h).
+ *
  * A cursor is only good for as long as its snapshot is (setting snapshot_retention), so its form may change with any
  * version. Whoever makes one up gets what he could have asked for anyway.
  */

@@ -1,5 +1,9 @@
 /*
  * http_slow.c - HTTP and the log of slow requests: what a request asks for, and GET /v1/slow. A backend.
+ *
+ * The slow log and MONITOR show the requests of all protocols in one form, a RequestNote (backend/slow.h). This file
+ * makes it from the method, the path of the handler (*route*) and the key. It does not copy the query, which may
+ * contain values. It also lists the slow log as JSON.
  */
 #include <stdio.h>
 

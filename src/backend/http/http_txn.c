@@ -1,8 +1,9 @@
 /*
  * http_txn.c - POST /v1/txn: conditions, then what to do if they hold, or else.
  *
- * All of it is one transaction (backend/txn.h). Its results are written while it runs, but for the versions of what it
- * writes: those are known when it is done.
+ * It lets an HTTP client check and change several keys atomically, in one transaction (backend/txn.h). The JSON of the
+ * results is written while the transaction runs. The versions of its writes are known only after the commit, and are
+ * added then.
  */
 #include "backend/forecast.h"
 #include "backend/notes.h"

@@ -1,5 +1,9 @@
 /*
  * http_txn.h - what a request for /v1/txn asks for.
+ *
+ * POST /v1/txn is an atomic {"if":[...],"then":[...],"else":[...]}. A transaction may run again after a conflict, so
+ * its JSON is parsed beforehand into three lists of *steps*, each a condition or an operation. An *internal* key has
+ * the prefix with which it is stored (backend/key.h).
  */
 #ifndef BACKEND_HTTP_TXN_H
 #define BACKEND_HTTP_TXN_H

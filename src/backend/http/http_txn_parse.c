@@ -1,5 +1,8 @@
 /*
  * http_txn_parse.c - {"if":[...],"then":[...],"else":[...]}: from JSON to operations. Pure.
+ *
+ * This is the body of POST /v1/txn. All of it is parsed and checked before the transaction begins, which may then run
+ * several times (http_txn.h). Keys and values may be any bytes, so a member whose name ends in 64 has them as base64.
  */
 #include "common/config.h"
 #include "common/integer.h"

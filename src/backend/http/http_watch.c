@@ -1,6 +1,9 @@
 /*
  * http_watch.c - GET /v1/watch: the changes of a key or a range, as a stream or as one page.
  *
+ * A client learns of changes without polling. They are read from the log in bounded *pages* (backend/watch.h), and
+ * sent as lines of JSON or as Server-Sent Events, with a cursor from which the client can resume.
+ *
  * The head of the answer leaves with the first message. A failure before that is an ordinary error. A later one is the
  * last message, and the answer still ends properly.
  */

@@ -1,5 +1,9 @@
 /*
  * http_watch.h - what a request for /v1/watch asks for, and the text of its changes.
+ *
+ * A *watch* sends an HTTP client the changes of a key or a range, which it reads from the log in bounded *pages*.
+ * Messages carry a *cursor*, from which the client can resume. A change may span pages, and a cursor inside it would
+ * lose events, so the ChangeWriter keeps state between pages. The *initial* change lists the keys as they are.
  */
 #ifndef BACKEND_HTTP_WATCH_H
 #define BACKEND_HTTP_WATCH_H

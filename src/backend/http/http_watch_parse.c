@@ -1,5 +1,9 @@
 /*
  * http_watch_parse.c - the options of a request for /v1/watch.
+ *
+ * A *watch* sends an HTTP client the changes of a key or a range, from a position in the log, its *cursor*
+ * (http_watch.h). Ranges are named as in a scan, and share that parser. A browser reconnects with the same URL, so its
+ * cursor comes in the field Last-Event-ID instead.
  */
 #include "common/integer.h"
 #include "http_watch.h"

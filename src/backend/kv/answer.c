@@ -1,5 +1,8 @@
 /*
- * answer.c - answers to a client's requests, appended to what will be sent.
+ * answer.c - encodes the answers and errors of the binary protocol (doc/dev/protocol.md).
+ *
+ * Answers are built straight in the client's output buffer, so that those of a pipeline leave in one send. A header is
+ * completed when the length is known. If a command fails halfway, its partial answer is replaced by the error.
  */
 #include "common/elog.h"
 #include "common/no_leader.h"

@@ -1,5 +1,9 @@
 /*
  * cmd_cluster.c - CLUSTER: its status, and changes of it.
+ *
+ * With this command of the binary protocol, kvctl shows the members of the Raft cluster, and adds, removes or changes
+ * one. Only the process that runs Raft, the consensus worker, may change them. So this file checks and decodes the
+ * request, hands it on through backend/admin.h, and answers with text.
  */
 #include "kv_client.h"
 

@@ -1,5 +1,9 @@
 /*
  * cmd_cluster_data.h - log and tables as they are: for a follower far behind, and for backups.
+ *
+ * These commands of the binary protocol copy the raw log and the files of the LSM tree. That bypasses the permissions
+ * on keys, so they share the checks here: the client has to be a member, with the cluster's secret if there is one, or
+ * be allowed to make backups. A *place* is one of the node's limited connections.
  */
 #ifndef BACKEND_CMD_CLUSTER_DATA_H
 #define BACKEND_CMD_CLUSTER_DATA_H

@@ -1,5 +1,9 @@
 /*
  * cmd_collection.c - ELEMENTS (doc/dev/protocol-collections.md).
+ *
+ * This command of the binary protocol reads a hash, list, set, sorted set or stream, which may be too large for one
+ * answer. So it returns a page. The next request names the snapshot, the version and the position, so that all pages
+ * show the same state. backend/elements.h reads the page, and this file has its wire format.
  */
 #include "backend/elements.h"
 #include "kv_client.h"

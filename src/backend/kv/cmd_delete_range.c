@@ -1,5 +1,9 @@
 /*
  * cmd_delete_range.c - DELETE_RANGE: one bounded step.
+ *
+ * A range may have more keys than one log record can delete. So this command of the binary protocol deletes some, and
+ * tells how many and where the client has to continue. This file has the wire format, and ops/op_delete_range.c does
+ * the work.
  */
 #include "kv_client.h"
 

@@ -1,5 +1,9 @@
 /*
  * cmd_etcd.c - ETCD: from now on a follower forwards calls of etcd's API on this connection (dev/protocol-nodes.md).
+ *
+ * A follower connects to its leader and logs in with the binary protocol, which answers requests in order. etcd's
+ * requests (*calls*) run concurrently, and are answered in any order. So this command replaces the connection's table
+ * of functions with one that hands the input to their scheduler (backend/calls.h).
  */
 #include "backend/calls.h"
 #include "backend/etcd.h"

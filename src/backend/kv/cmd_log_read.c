@@ -1,6 +1,9 @@
 /*
  * cmd_log_read.c - LOG_READ: committed log for a follower that is behind, and for backups (doc/dev/protocol-nodes.md).
  *
+ * The leader sends only recent log from memory. Whoever needs older records fetches them with this command of the
+ * binary protocol, so the process that runs Raft never reads a file.
+ *
  * A backend, from the log's files; nothing is pinned but the log itself, from the place that was asked for
  * last, until the connection ends (the slot's own hold, which goes with the slot).
  */

@@ -1,6 +1,9 @@
 /*
  * cmd_read.c - GET, SCAN, COUNT, ESTIMATE.
  *
+ * These are the reads of the binary protocol. This file has their wire format, and backend/ops.h does the work. A
+ * range may be of any size, so SCAN answers with one *page* of it at a time.
+ *
  * Pages are bounded in bytes here, and in the work done by the operations: what is to be kept for a client that reads
  * slowly is its page, nothing of the engine's.
  */

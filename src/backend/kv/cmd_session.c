@@ -1,5 +1,9 @@
 /*
  * cmd_session.c - SESSION: register a session, give it back.
+ *
+ * A client that loses an answer does not know whether its write was done. With a *session* it numbers its writes, and
+ * a repeated one is answered without being done again (storage/session.h). This file decodes the command of the binary
+ * protocol, and ops/op_session.c logs the change.
  */
 #include "kv_client.h"
 

@@ -2,7 +2,9 @@
  * cmd_snapshot.c - SNAPSHOT_OPEN, SNAPSHOT_READ: all tables, for a follower whose log is gone here (rule C5) and for
  * backups.
  *
- * A backend. The files are links of its own (replication/catchup/snapshot.c).
+ * Such a client cannot catch up from the log, so it copies the files of the LSM tree (*tables*), piece by piece.
+ * Compaction may delete them meanwhile, so the backend reads hard links of its own (replication/catchup/snapshot.c). A
+ * backup is slowed down while other clients are active.
  */
 #include "backend/audit.h"
 #include "cmd_cluster_data.h"

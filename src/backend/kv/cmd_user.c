@@ -1,5 +1,8 @@
 /*
- * cmd_user.c - USER: who may do what.
+ * cmd_user.c - USER, the command of the binary protocol that lists and changes users, tokens and the login mode.
+ *
+ * The rules for users do not depend on the protocol, so they are in op_user() (backend/admin.h). This file only
+ * decodes the action, the name and the changes, and returns that function's text as the answer.
  */
 #include "backend/shards.h"
 #include "kv_client.h"

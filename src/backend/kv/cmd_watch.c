@@ -1,6 +1,9 @@
 /*
  * cmd_watch.c - WATCH: pages of changes (doc/dev/protocol-watch.md).
  *
+ * With this command of the binary protocol, a client follows the changes of its keys without polling. They are read
+ * from the log in bounded *pages* (backend/watch.h). A *piece* is a range of keys with its own position in the cursor.
+ *
  * The next page is read when the last one has left, so the socket is the flow control. A page is one frame, unless it
  * would exceed frame_max: a largest value and its previous one do not fit together.
  */

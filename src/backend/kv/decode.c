@@ -1,5 +1,9 @@
 /*
  * decode.c - what requests have in common: the prefix of reads; prefix and stamp of writes.
+ *
+ * In the binary protocol, reads and writes begin with fixed fields, their *prefix*: the database, a deadline, and how
+ * fresh a read or how durable a write has to be. They are decoded here, so that all commands check them alike. A
+ * *stamp* is the session and serial number by which a repeated write takes effect once (doc/dev/protocol.md).
  */
 #include "kv_client.h"
 

@@ -1,6 +1,9 @@
 /*
  * dispatch.c - the table of commands: the batch is cut into runs, handlers are called.
  *
+ * A client of the binary protocol may send many requests at once, a *batch*. Consecutive writes or reads form a *run*.
+ * The writes of a run share a log record and so one sync, and the reads share a snapshot.
+ *
  * Order of answers = order of requests: a run of writes is committed, and its answers appended, before any other
  * command is looked at; a read ends (unpins) before a write is committed or anything is sent (rule A7).
  */

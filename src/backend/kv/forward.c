@@ -1,6 +1,9 @@
 /*
  * forward.c - forwarded requests of the binary protocol and their answers: the RouteKind of backend/route.h.
  *
+ * A client may ask any node, so a request may have to go on to the leader or to another shard. A *stamped* write has a
+ * session and a serial number, by which a second copy is recognized. A *tag* packs a request's id and command.
+ *
  * Frames pass unchanged in both directions. The leader is told in HELLO that these are forwarded. A read, a stamped
  * write and opening a session may be sent again; any other write that has left and got no answer may not.
  *

@@ -1,5 +1,9 @@
 /*
  * frame.c - the requests in a client's input, frame by frame.
+ *
+ * A request of the binary protocol is a *frame*: a header with a length and a checksum, and a payload. A client must
+ * not make the server buffer what it would refuse anyway. So sizes are checked as soon as they arrive, and the rest of
+ * an oversized frame is discarded. A wrong checksum closes the connection, because the length cannot be trusted.
  */
 #include "backend/login.h"
 #include "backend/value_size.h"

@@ -1,5 +1,9 @@
 /*
  * kv_client.h - the binary protocol: what its files share. Private to this folder.
+ *
+ * kvctl, libkv and other nodes speak this protocol (doc/dev/protocol.md). frame.c cuts the input into requests
+ * (*frames*), dispatch.c calls a handler for each, and the handler appends its answer. Payloads are decoded in place,
+ * to save copies. KvClient embeds the Client that all protocols share, so a pointer to one is a pointer to the other.
  */
 #ifndef BACKEND_KV_CLIENT_H
 #define BACKEND_KV_CLIENT_H

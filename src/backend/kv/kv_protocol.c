@@ -1,5 +1,9 @@
 /*
  * kv_protocol.c - the binary protocol as a backend sees it: a client comes, is served (dispatch.c), and leaves.
+ *
+ * One port serves several protocols, so the process that serves a client (its *backend*) drives each through a table
+ * of functions (backend/client.h). This is the table for kvctl and libkv. A backend serves further clients afterwards,
+ * so end() releases what this one had open. The *launcher* is kvd-redis-server.
  */
 #include "backend/resp.h"
 #include "cmd_cluster_data.h"

@@ -1,5 +1,9 @@
 /*
  * watch_request.c - decodes WATCH. The watch itself checks what the ranges and pieces say.
+ *
+ * With this command of the binary protocol, a client follows the changes of ranges of keys. Shards have separate logs,
+ * so its cursor has a version for each *piece* of the key space. This file checks sizes and flags, and translates them
+ * for the *feed*, the reader of changes that all protocols share (storage/changes.h).
  */
 #include "watch_request.h"
 

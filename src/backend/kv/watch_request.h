@@ -1,5 +1,9 @@
 /*
  * watch_request.h - the payload of WATCH (doc/dev/protocol-watch.md).
+ *
+ * With this command of the binary protocol, a client follows the changes of ranges of keys, as a stream or one page at
+ * a time. Shards have separate logs, so the cursor from which it resumes has a version for each *piece* of the key
+ * space. Keys are not copied, so the payload has to outlive the decoded request.
  */
 #ifndef BACKEND_KV_WATCH_REQUEST_H
 #define BACKEND_KV_WATCH_REQUEST_H

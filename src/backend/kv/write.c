@@ -1,5 +1,9 @@
 /*
  * write.c - PUT, DELETE, INCR, BATCH: into the run of writes, and the answers when it is committed.
+ *
+ * This file decodes the writes of the binary protocol. Consecutive writes of a pipeline gather in a *run*, which
+ * becomes one log record, so that they wait for one sync (backend/ops.h). They are answered only afterwards, so each
+ * keeps a *tag* with what its answer needs.
  */
 #include "backend/joining.h"
 #include "backend/value_size.h"

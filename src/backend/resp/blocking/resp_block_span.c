@@ -1,6 +1,9 @@
 /*
  * resp_block_span.c - a blocking pop whose keys are in several shards or slots. A backend.
  *
+ * BLPOP and its like must take only one element, but no transaction spans shards. A *receipt* records what a pop has
+ * taken, in case its answer is lost.
+ *
  * All shards are asked at the same time which of their keys has an element. That takes nothing. The command is then
  * narrowed to the first such key, and tried in the usual way. So only one shard ever pops, and its receipt applies.
  */

@@ -1,5 +1,10 @@
 /*
  * resp_block_state.h - a blocking command that is under way: what the files of this folder share.
+ *
+ * A client in BLPOP or its like waits on its own node. After each change, the leader runs the command once without
+ * blocking, which is a *try* (resp_block.h). The process serves other clients meanwhile, so the request returns at
+ * each wait (it *parks*), and this state machine says where it continues. A *receipt* records what a try has taken, in
+ * case its answer is lost. A command *spans* if its keys are in several shards or slots.
  */
 #ifndef BACKEND_RESP_BLOCK_STATE_H
 #define BACKEND_RESP_BLOCK_STATE_H

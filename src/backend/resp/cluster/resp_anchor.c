@@ -1,5 +1,9 @@
 /*
  * resp_anchor.c - checks that the keys of a transaction or a script are in one shard (resp_anchor.h). A backend.
+ *
+ * A MULTI or a Lua script is atomic only within one shard. Its first key, the *anchor*, chooses that shard, and a key
+ * elsewhere is refused with CROSS_SHARD. A *hidden* key, for which the client has no permission, is not compared,
+ * because the answer would reveal the bounds of shards among other users' keys (backend/seen_bounds.h).
  */
 #include "resp_anchor.h"
 

@@ -1,5 +1,9 @@
 /*
  * resp_databases.c - finds the shard of a database, and refuses what would be atomic over two shards. A backend.
+ *
+ * Each of Redis' databases 1 to 15 (the *further* ones) is *whole* in one shard, or divided among several. Commands
+ * such as MOVE, COPY and SWAPDB use two databases in one transaction, and no transaction spans shards. So they run
+ * only if one shard has all that they touch (resp_databases.h).
  */
 #include "resp_databases.h"
 

@@ -1,5 +1,9 @@
 /*
  * resp_databases.h - the databases 1 to 15 among shards. Each is whole in one shard, or divided as database 0 is.
+ *
+ * The shard of a Redis request depends on its database as well as on its keys. A request *spans* the shards if it is
+ * split among them. Commands such as MOVE, COPY and SWAPDB use two databases atomically, and cannot be split. These
+ * checks refuse them unless one shard has all that they touch.
  */
 #ifndef BACKEND_RESP_DATABASES_H
 #define BACKEND_RESP_DATABASES_H

@@ -1,5 +1,9 @@
 /*
  * resp_forward.h - Redis requests that run at the leader or on another shard (backend/route.h).
+ *
+ * An ordinary Redis client knows one server, and sends it every command. So the node forwards what it cannot run, and
+ * passes the answer back. A *place* is where a request runs: here, at the leader, or on a certain shard. Requests for
+ * one place leave together. A request *follows* its keys, and is sent again, if they have moved to another shard.
  */
 #ifndef BACKEND_RESP_FORWARD_H
 #define BACKEND_RESP_FORWARD_H

@@ -1,5 +1,9 @@
 /*
  * resp_length.c - the length of an answer in RESP2 or RESP3.
+ *
+ * A node that forwards Redis requests gets the answers as one stream of bytes, and has to match each to its request.
+ * The Redis protocol does not state an answer's total length, so the answer is parsed with all its nested elements.
+ * The leading number is read where the answers of several shards are merged.
  */
 #include "resp_length.h"
 

@@ -1,5 +1,8 @@
 /*
- * resp_length.h - where an answer ends. Pure.
+ * resp_length.h - finds where an answer of the Redis protocol ends. Pure.
+ *
+ * A node that forwards requests gets the answers as one stream of bytes, and has to match each to its request. The
+ * protocol does not state an answer's total length, so the answer has to be parsed with all its nested elements.
  */
 #ifndef BACKEND_RESP_LENGTH_H
 #define BACKEND_RESP_LENGTH_H

@@ -1,5 +1,9 @@
 /*
  * resp_link.c - forwarded Redis requests on the wire: the greeting, and where an answer ends.
+ *
+ * A node forwards a client's requests to the leader or to another shard on a connection that backend/relay.h manages.
+ * Answers depend on the client's database and protocol version, which the other node does not know. So a *greeting*
+ * with commands such as HELLO and SELECT goes first, when the connection is new or that state has changed.
  */
 #include "resp_link.h"
 

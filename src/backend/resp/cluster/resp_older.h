@@ -1,5 +1,9 @@
 /*
  * resp_older.h - errors of other nodes that mean an unfinished upgrade.
+ *
+ * During a rolling upgrade, a Redis command may be forwarded to a node whose release lacks it. A bare "unknown
+ * command" would mislead the client, so the error is extended to say what needs the upgrade. The *feature level* says
+ * which features a cluster may use, and a *place* is the leader or a shard.
  */
 #ifndef BACKEND_RESP_OLDER_H
 #define BACKEND_RESP_OLDER_H

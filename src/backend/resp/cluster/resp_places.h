@@ -1,5 +1,9 @@
 /*
  * resp_places.h - the nodes of the cluster as Redis tells of them: a master and its replicas.
+ *
+ * Redis clients discover servers through commands such as SENTINEL, and know nothing of Raft. These commands share one
+ * description of the cluster, in which the leader is the master. A *place* is a node with its address. A node may have
+ * several ports, so the address depends on how the client has connected.
  */
 #ifndef BACKEND_RESP_PLACES_H
 #define BACKEND_RESP_PLACES_H

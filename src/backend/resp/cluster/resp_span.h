@@ -1,6 +1,9 @@
 /*
  * resp_span.h - commands that need no atomicity span the shards: those whose row says RESP_SPANS.
  *
+ * An ordinary Redis client takes all shards for one server, so MGET, DEL or KEYS has to reach each shard concerned. A
+ * *part* is one shard's subrequest, and a *row* is an entry of the table of commands.
+ *
  * The node sends each shard its part (resp_part.h), all at the same time, and makes one answer of theirs. That is a
  * *round*. If keys have moved meanwhile, another round asks for what is left. Blocking pops have their own steps, in
  * blocking/resp_block_span.c.

@@ -1,6 +1,10 @@
 /*
  * resp_span_keys.c - divides the keys of MGET, DEL and their like among the shards. A backend.
  *
+ * An ordinary Redis client takes all shards for one server. So each shard gets a subrequest, a *part*, with its own
+ * keys, and the answers are merged (resp_span.h). Keys may move meanwhile, so each records whether it is done, and
+ * only the others are asked for again.
+ *
  * A part answers either with a number, and these are added, or with an element for each of its keys.
  */
 #include "backend/shards.h"
