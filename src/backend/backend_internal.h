@@ -1,5 +1,9 @@
 /*
- * backend_internal.h - what the files of this folder share, and no protocol needs.
+ * backend_internal.h - the private functions with which a backend receives requests, waits, and accepts clients.
+ *
+ * A *backend* is a process that serves clients. Its handling of sockets, timeouts and TLS is the same for all
+ * protocols, which see only the buffers of backend/client.h. So these functions are kept out of that header. Bytes
+ * *ahead* have arrived while the input buffer was in use, and wait in a second buffer.
  */
 #ifndef BACKEND_INTERNAL_H
 #define BACKEND_INTERNAL_H

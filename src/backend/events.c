@@ -1,5 +1,9 @@
 /*
  * events.c - the poller of a pool backend, and sends and receives that never wait (backend/events.h).
+ *
+ * A *pool backend* is a process that serves many connections, so it must not block on any one socket. It waits for all
+ * of them here, and calls the callback of each that is ready. Bytes that a socket does not take yet stay in a
+ * ByteQueue.
  */
 #include "backend/events.h"
 

@@ -1,5 +1,9 @@
 /*
  * key.c - clients' keys as the engine has them, and back.
+ *
+ * All databases and the system's own keys share one ordered store. So a stored (*internal*) key begins with a byte for
+ * its *keyspace*, and then has its hash slot if keys are hashed among shards (backend/key.h). To save a copy, most
+ * functions write this prefix into the bytes before the key, where the caller has to leave room.
  */
 #include "backend/key.h"
 #include "storage/range.h"

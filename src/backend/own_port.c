@@ -1,5 +1,9 @@
 /*
  * own_port.c - ports where only one protocol is spoken (settings http_port, redis_port and etcd_port).
+ *
+ * On the common port, a connection's first bytes tell its protocol. On a protocol's *own port*, the port does. A
+ * client that is sent to another node needs an address at which its protocol is spoken, so this file also chooses
+ * among that node's ports (backend/own_port.h).
  */
 #include "backend/own_port.h"
 #include "common/config.h"

@@ -1,5 +1,9 @@
 /*
  * activity.c - what each connection does (backend/activity.h), and the title of the process that serves it.
+ *
+ * Commands such as CLIENT LIST and CLIENT KILL concern connections that other processes serve. So each connection
+ * publishes its state in its row of a table in shared memory, its *seat*. This file writes and reads those rows. A
+ * *slot* is the entry of a process, which may serve many connections.
  */
 #include "backend/activity.h"
 

@@ -1,5 +1,8 @@
 /*
  * trace.c - makes and passes on the ids of requests (backend/trace.h). A backend.
+ *
+ * A forwarded request may appear in the slow logs of several nodes. It carries one id and a count of its hops, so that
+ * an operator can match those entries. An id is only made when a request is forwarded or logged.
  */
 #include "backend/trace.h"
 

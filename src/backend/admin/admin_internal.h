@@ -1,5 +1,9 @@
 /*
- * admin_internal.h - what the files of this folder share.
+ * admin_internal.h - private functions that the files of the operators' commands share.
+ *
+ * The command STATS lists all metrics (*figures*) of a node. op_admin.c collects them, but those of replication and of
+ * shards come from the files that know these subjects. Each calls `emit` with a name and a value for each metric.
+ * Protocols use backend/admin.h instead.
  */
 #ifndef BACKEND_ADMIN_INTERNAL_H
 #define BACKEND_ADMIN_INTERNAL_H

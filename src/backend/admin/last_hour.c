@@ -1,5 +1,8 @@
 /*
  * last_hour.c - the ring of samples for the console's graphs (backend/last_hour.h).
+ *
+ * The web console should show the last hour as soon as it is opened. So the compaction worker samples counters and
+ * latencies about every 10 seconds. The newest 360 samples stay in shared memory, where any backend can read them.
  */
 #include "backend/last_hour.h"
 

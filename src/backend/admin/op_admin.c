@@ -1,5 +1,8 @@
 /*
- * op_admin.c - figures of this node, and its tables written out on command.
+ * op_admin.c - collects this node's metrics for STATS, and writes memtables to disk for CHECKPOINT.
+ *
+ * Each metric is a name and a number, and goes to a callback. So STATS, the page /metrics and the node's warnings all
+ * use one list, each in its own format (backend/admin.h).
  */
 #include <inttypes.h>
 #include <stdio.h>

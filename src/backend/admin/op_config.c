@@ -1,5 +1,8 @@
 /*
- * op_config.c - settings are changed, and read again.
+ * op_config.c - changes a setting, or reloads the configuration files, while the server runs.
+ *
+ * A change has to survive a restart, and each process has its own copy of the settings. So the new value is written to
+ * kvd.auto.conf, under a file lock, and then all processes read the files again.
  */
 #include "backend/admin.h"
 

@@ -1,5 +1,9 @@
 /*
  * op_health.c - is this node ready to serve clients? Looks at shared memory only: no disk, no other node.
+ *
+ * Load balancers and supervisors ask this, and need the answer at once even if the disk or the network hangs. Each
+ * check returns NULL, or the reason why the node should get no requests for now. *Reach* is the stored result of a
+ * follower's attempt to contact the leader's port for clients.
  */
 #include "admin_internal.h"
 #include "backend/shards.h"

@@ -1,5 +1,9 @@
 /*
  * op_limit.c - changes the table of size limits, and tells what it means for a client. A backend.
+ *
+ * A size limit bounds the bytes under a key prefix: a *cache* evicts keys, and a *quota* refuses writes. The table is
+ * one replicated system key. Two administrators may change it at once, so it is written only if it still has the
+ * version that was read (a Change, user_store.h).
  */
 #include <stdio.h>
 

@@ -1,6 +1,8 @@
 /*
  * op_user.c - the command USER: users, tokens and the cluster's mode are read, and changed by ordinary operations.
  *
+ * They are replicated system keys, so all nodes get them from the log. The *mode* says who has to log in.
+ *
  * A change is judged when it is applied: the key still has the version that was read, and so has whatever the change
  * relied on, such as another administrator. So of two administrators at once the log decides; the later one reads anew.
  */

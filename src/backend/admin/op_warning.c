@@ -1,5 +1,9 @@
 /*
  * op_warning.c - what needs an operator. It gives this node's facts to the rules that kvctl doctor uses, too.
+ *
+ * The rules are in common/checklist.h, so that the server and kvctl warn of the same things. The facts are the metrics
+ * of STATS, the settings, and the state of each member of the cluster. A *finding* is one problem or warning. An
+ * *ailment* is a reason why a member is unhealthy.
  */
 #include <stdio.h>
 

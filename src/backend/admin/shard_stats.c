@@ -1,7 +1,9 @@
 /*
- * shard_stats.c - figures of STATS about shards: what this one is, and what moves.
+ * shard_stats.c - the metrics of STATS about shards and their moves. Runs in a backend, while no read is open.
  *
- * A backend, outside of reads. The map may have hundreds of kilobytes; that is decoded once an answer.
+ * They let an operator follow the *moves*, which transfer ranges of keys between shards. They come from this shard's
+ * own table of ranges, and from the map of all shards with its list of moves (a Home). The map may have hundreds of
+ * kilobytes, so one decoding serves all counts of shards and moves.
  */
 #include "admin_internal.h"
 #include "backend/shards.h"

@@ -1,5 +1,8 @@
 /*
  * user_change.h - the text form of a user in the command USER: changes as WORD=VALUE, and descriptions as lines.
+ *
+ * A user is stored as a binary record (common/user.h). Clients such as kvctl need not know that record: they name only
+ * the properties to change, and get text back. These functions convert between the two forms, and store nothing.
  */
 #ifndef BACKEND_USER_CHANGE_H
 #define BACKEND_USER_CHANGE_H

@@ -1,5 +1,9 @@
 /*
  * user_mode.c - who has to log in: the cluster's mode, and when it may be changed.
+ *
+ * The mode asks for a login from nobody (open), from clients of other machines (local), or from everybody (required).
+ * It is a replicated system key. Followers forward their clients' requests, and would be refused if they could not
+ * prove that they are nodes. So several nodes need a shared secret before they may ask for logins.
  */
 #include "port/proc.h"
 #include "port/secret.h"

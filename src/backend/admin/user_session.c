@@ -1,6 +1,8 @@
 /*
  * user_session.c - the sessions of a deleted user are closed.
  *
+ * A *session* stores the outcomes of a client's writes, so that a repeated write takes effect once.
+ *
  * A backend of the leader. A session names its owner, so a later user of the same name could otherwise read the answers
  * that it keeps.
  */

@@ -1,5 +1,9 @@
 /*
  * user_token.c - tokens: random bytes with which a program logs in as a user. Only their hashes are stored.
+ *
+ * A hash does not reveal its token. Each token is a system key named by its SHA-256, with its expiry and its user's
+ * name as the value, and a login finds it with one read. This file adds, lists and deletes tokens for the command
+ * USER. A Change is a conditional write of such keys (user_store.h).
  */
 #include "common/escape.h"
 #include "common/integer.h"

@@ -1,5 +1,9 @@
 /*
  * user_view.c - lists users, and takes the place of one of them for a moment (backend/user_view.h). A backend runs it.
+ *
+ * Redis' ACL commands ask what another user may do. The answer has to agree with the checks that this user's requests
+ * meet. So the backend takes that user's identity, runs the ordinary checks, and changes back. Only an administrator
+ * may ask about others.
  */
 #include "backend/user_view.h"
 

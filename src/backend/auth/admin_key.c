@@ -1,5 +1,8 @@
 /*
  * admin_key.c - admin.key: random at each start, and only for whoever may read the data directory.
+ *
+ * It keeps an operator from being locked out: "kvctl -D DIR" logs in as an administrator with this file as the
+ * password. The server keeps only a SCRAM verifier of it in memory. The code calls it the *house key*.
  */
 #include <stdio.h>
 #include <stdlib.h>

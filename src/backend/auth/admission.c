@@ -1,6 +1,9 @@
 /*
  * admission.c - which connections may stay before they have logged in, in all protocols.
  *
+ * Clients without a login must not use up the server. A *slot* is a process' entry in shared memory, and a *seat* is a
+ * connection's. Both are limited. A *pooled* connection shares its process with others.
+ *
  * Backends, and the postmaster when all connections are in use. A connection is provisional while it
  *   - has no login, and is beyond the share of max_backends (in the pool: max_connections) that such connections have;
  *   - uses a reserved slot, and has not turned out to be an administrator's; or

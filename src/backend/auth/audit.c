@@ -1,6 +1,9 @@
 /*
  * audit.c - lines for audit_log.
  *
+ * The audit log tells an operator who changed users, settings or members, and what was refused (backend/audit.h). Each
+ * event becomes a line of JSON, with the time, the user and the client's address.
+ *
  * The file is opened for each line, so that it can be renamed at any time. A line is one write, and lines of several
  * processes do not mix.
  */

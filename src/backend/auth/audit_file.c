@@ -1,5 +1,8 @@
 /*
  * audit_file.c - writes to the file that audit_log names (backend/audit_file.h).
+ *
+ * The audit log records who did what. A line that cannot be written does not fail its request, but operators have to
+ * learn of the gap. So a failure is logged, and sets a flag in shared memory that the metric audit.failing reports.
  */
 #include "backend/audit_file.h"
 

@@ -1,7 +1,9 @@
 /*
- * audit_keys.c - accesses to audited keys: found by prefix, gathered, written.
+ * audit_keys.c - writes accesses to the prefixes of the setting audit_keys into the audit log.
  *
- * Requests that another node or shard does are noted there.
+ * Operators want to know who has used sensitive keys, without a line for every access. So consecutive accesses that
+ * are alike become one line with a count. A line names the prefix, never the key, and is written before the answers
+ * leave (backend/audit_keys.h). A forwarded request is audited by the node that runs it.
  */
 #include "backend/audit_keys.h"
 

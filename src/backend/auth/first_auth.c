@@ -1,6 +1,10 @@
 /*
  * first_auth.c - from the settings of a new data directory to the cluster's mode and first user.
  *
+ * A new cluster may have to ask for logins from its first connection on. But users and the *mode*, which says who has
+ * to log in, are replicated keys that only a leader can write. So they wait in a file, the *plan*, until the first
+ * leader logs them, which is the *founding* (backend/first_auth.h).
+ *
  * The file kvd.first, little-endian: u32 checksum of all behind it, u16 format 1, u8 mode, u8 length of the name; the
  * name and the user as it will be stored, if there is one.
  */

@@ -1,6 +1,10 @@
 /*
  * grants.c - grants by prefix become ranges of keys.
  *
+ * A *grant* gives a user permissions for the keys with a prefix, and the longest matching prefix decides. Each access
+ * is checked, so the grants are turned into sorted, disjoint ranges beforehand (grants.h). For the same prefix, the
+ * user's own grant overrides those of its groups, which otherwise add up.
+ *
  * Prefixes are nested or apart. In their order each one begins a range, and where its keys end the one around it
  * decides again.
  */

@@ -1,6 +1,9 @@
 /*
  * grants.h - which grant decides for a key: the one with the longest prefix that the key begins with. Pure.
  *
+ * A *grant* gives a user permissions for the keys with a prefix. Each access is checked, so the lookup has to be
+ * cheap.
+ *
  * Grants are added, then settled: that cuts all keys into ranges, in order, each of which one grant decides for.
  */
 #ifndef BACKEND_GRANTS_H

@@ -1,5 +1,9 @@
 /*
  * identity.c - who the client of this backend is.
+ *
+ * Permissions depend on the user, the address and TLS, which together are the Identity (backend/identity.h). It
+ * changes at a login, and when another node *speaks for* a client whose requests it forwards. The client's permissions
+ * are cached, so such a change also drops them.
  */
 #include "backend/identity.h"
 

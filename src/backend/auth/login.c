@@ -1,6 +1,10 @@
 /*
  * login.c - a client logs in: by SCRAM, by its password, by a token.
  *
+ * All protocols share this code, and so its defence against guessing (backend/login.h). Failures are answered after a
+ * growing delay, and a check needs a *turn*, one of a limited number of permits (login_turns.c). A *ticket* is a
+ * signed login token that a client of etcd's API gets for its password.
+ *
  * A name that is nobody's takes the same steps and the same time as any other, and gets the same answer.
  *
  * A failed login by SCRAM or by password leaves the connection with its user. Credentials that come with each request

@@ -1,5 +1,8 @@
 /*
  * login_check.h - the check of a login against the stored users and tokens. Times are ms since 1970; 0 means no end.
+ *
+ * A user or a token may expire, change or be deleted while a connection is open. That connection may do only what a
+ * new login with the same credentials could do. So this one check serves both the login and later requests.
  */
 #ifndef BACKEND_LOGIN_CHECK_H
 #define BACKEND_LOGIN_CHECK_H

@@ -1,5 +1,9 @@
 /*
- * login_internal.h - what the files about logins share.
+ * login_internal.h - private functions that slow down the guessing of passwords, and keep valid logins fast.
+ *
+ * A failed login is answered after a delay, its *penalty*. Only a limited number of logins are checked at a time, and
+ * each needs a permit, its *turn*. Hashing a password is slow on purpose, so recent outcomes are remembered in shared
+ * memory, under digests that do not reveal the credentials. Protocols use backend/login.h instead.
  */
 #ifndef BACKEND_LOGIN_INTERNAL_H
 #define BACKEND_LOGIN_INTERNAL_H

@@ -2,6 +2,8 @@
  * login_node.c - another node proves that it knows the cluster's secret, and is shown that this one does. Then it may
  * say for whom it passes requests on (AUTH, mechanism 4; doc/dev/protocol-nodes.md).
  *
+ * A node that forwards requests acts in the names of its clients, which no ordinary client may do.
+ *
  * A backend. The other end: port/node_proof.h, backend/route/relay_login.c.
  */
 #include "backend/client.h"

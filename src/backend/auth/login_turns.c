@@ -1,6 +1,8 @@
 /*
  * login_turns.c - only so many logins are checked at a time, and half as many from one address.
  *
+ * A *turn* is the permit for one such check.
+ *
  * A failed login keeps its turn while its answer is delayed, which bounds how fast anybody can guess. A turn has no
  * owner, and expires by itself. So a client cannot shorten the delay by leaving, and a killed process loses no turn.
  *

@@ -1,6 +1,9 @@
 /*
  * refusals.c - a ring of the last refusals (backend/refusals.h).
  *
+ * Redis' ACL LOG shows an administrator the failed logins and denied requests of all processes, so the ring is in
+ * shared memory. Equal refusals within a minute share one entry, and so do not push the others out.
+ *
  * Any backend writes any slot, without a lock. A race loses an entry or a count at most. A reader leaves out an entry
  * that does not match its checksum.
  */

@@ -1,5 +1,9 @@
 /*
  * seen_bounds.c - hides the bounds of ranges that lie among other users' keys (backend/seen_bounds.h). A backend.
+ *
+ * Clients get the bounds of the shards to route their requests, but a bound may reveal a part of another user's key.
+ * So a bound inside a *gap*, a range that the client may neither read nor write, is replaced by an edge of that gap.
+ * The client's own keys keep their shards. A Cut is a bound of limited length.
  */
 #include "backend/seen_bounds.h"
 

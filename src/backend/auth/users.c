@@ -1,5 +1,9 @@
 /*
  * users.c - what a process knows of users and of the cluster's mode; what a login asks of them.
+ *
+ * Users, tokens and the *mode*, which says who has to log in, are replicated system keys (common/user.h). This file
+ * reads them from the node's own store. The mode is needed all the time, so each process caches it until
+ * access_number(), the version of the newest change of users or mode, differs.
  */
 #include "backend/users.h"
 

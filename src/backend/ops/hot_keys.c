@@ -1,6 +1,9 @@
 /*
  * hot_keys.c - the sample of accesses to keys (backend/hot_keys.h).
  *
+ * Operators want to know which keys are used most, and a counter for every key would be too large. So sampled accesses
+ * are counted in a set-associative table of fixed size, in shared memory.
+ *
  * A key has a set of WAYS entries, by its hash. If it is in none of them, it replaces the coldest. So rare keys replace
  * each other, and hot ones stay. Any backend writes any field, without a lock. A race loses a count at most, and a
  * reader leaves out a key whose bytes do not match their checksum.

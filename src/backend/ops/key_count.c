@@ -1,5 +1,9 @@
 /*
  * key_count.c - walks the keys of a database, and keeps the last count (backend/key_count.h). Backends and the reaper.
+ *
+ * Statistics need the number of keys, but a running counter would cost each SET a read, and would miss expiry. So the
+ * keys are scanned (*walked*), and the result is a Row in shared memory. The process that asks, the *reader*, scans a
+ * small database itself. A background process, the *reaper*, scans large ones with about 1 % of its time.
  */
 #include "backend/key_count.h"
 

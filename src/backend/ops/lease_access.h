@@ -1,5 +1,9 @@
 /*
  * lease_access.h - who may renew or revoke a lease, and what the audit log is told of that.
+ *
+ * Revoking a lease deletes the keys that are attached to it, so it must not bypass the permissions or the audit of
+ * those keys. When the log is applied, only the user's name is compared with that of the lease's owner. So the leader
+ * checks the permissions here, before it logs the change.
  */
 #ifndef BACKEND_LEASE_ACCESS_H
 #define BACKEND_LEASE_ACCESS_H

@@ -1,5 +1,9 @@
 /*
  * lease_page.c - pages of leases, and of the keys on a lease. A backend.
+ *
+ * A scan does a bounded amount of work, and may pause before a page is full. No client must learn where it has paused.
+ * So these loops continue it until the visitor has enough or nothing is left, and the next page simply begins after
+ * the last item (backend/lease_page.h).
  */
 #include "backend/lease_page.h"
 

@@ -1,6 +1,9 @@
 /*
  * monitor.c - the ring of requests for MONITOR. Backends run it.
  *
+ * MONITOR shows a client the requests that all processes of the node serve, and a slow reader must not delay them. So
+ * they pass through a ring in shared memory, which overwrites its oldest records (backend/monitor.h).
+ *
  * A writer reserves bytes by raising `end`, and copies its record there. The checksum covers the record's position. So
  * a reader tells a whole record from one that is half written, or overwritten, and nobody needs a lock.
  */

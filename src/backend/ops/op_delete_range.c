@@ -1,6 +1,9 @@
 /*
  * op_delete_range.c - one bounded step of deleting a range.
  *
+ * A range may have more keys than one log record can delete, so the client repeats the request. A *stamped* request
+ * has a session and a serial number, by which a retry is recognized.
+ *
  * A step reads the keys that are there, and deletes them in one record. Keys put into the range meanwhile stay:
  * the step deletes what it found. Applying it reads nothing of the range.
  *

@@ -1,5 +1,9 @@
 /*
  * op_elements.c - a page of a collection's items. A backend.
+ *
+ * HTTP and the binary protocol read hashes, lists, sets, sorted sets and streams in pages of bounded size
+ * (backend/elements.h). All pages have to show one state, although fields of a hash may expire between them. A field
+ * whose TTL was extended since the snapshot (a *renewal*) gets its present deadline, so that it is not missed.
  */
 #include "backend/collection.h"
 #include "backend/elements.h"

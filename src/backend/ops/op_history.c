@@ -1,6 +1,9 @@
 /*
  * op_history.c - reads at a revision or a time, the past of one key, and COMPACT (backend/history.h).
  *
+ * The store keeps old versions for a while, until they age out or COMPACT gives them up. So a read of the past is an
+ * ordinary read at an older snapshot. This file finds that snapshot for all protocols, or says why there is none.
+ *
  * Today's permissions count for all of them. A shard knows a key's past only from when it got the key.
  */
 #include "backend/history.h"

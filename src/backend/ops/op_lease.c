@@ -1,6 +1,9 @@
 /*
  * op_lease.c - the operations on leases, for all protocols (backend/lease.h).
  *
+ * A *lease* deletes the keys that are attached to it unless its client renews it in time. Grants, renewals and
+ * revocations go through the log, and are decided when it is applied. So a deposed leader cannot renew or end a lease.
+ *
  * An operation carries the client's user into the log, and apply compares it with the lease's. The outcome is read at
  * the operation's own version (rule A8).
  */

@@ -1,7 +1,9 @@
 /*
  * op_range.c - reads of a range: its entries, their number, and about how many there are.
  *
- * All are bounded in the work done (kvstore_scan_next()), so that no request keeps a pin for long.
+ * All protocols scan through this file, which turns a client's range into stored (*internal*) keys. If keys are
+ * hashed, each hash *slot* has a part of the range. An open read *pins* memory and files, which cannot be freed
+ * meanwhile. So each scan (*walk*) is bounded in the work done (kvstore_scan_next()).
  */
 #include "backend/audit_keys.h"
 #include "backend/shards.h"

@@ -1,5 +1,9 @@
 /*
  * op_read.c - the read that consecutive requests share: how new it is, when it begins and ends. And reads of keys.
+ *
+ * A *read* is an open snapshot of the store. A node may lag, or have lost its leadership unawares. So before it takes
+ * the snapshot, it waits for what the client has asked: a confirmation that it still leads (the *barrier*), or a
+ * certain version. Requests of a pipeline share the read, and so pay for that once (backend/ops.h).
  */
 #include "ipc/nodestate.h"
 #include "op_wait.h"

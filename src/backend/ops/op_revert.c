@@ -1,6 +1,9 @@
 /*
  * op_revert.c - one step of bringing keys back from history (backend/revert.h). A backend of the leader.
  *
+ * "kvctl restore --at" undoes changes without a backup, by copying old versions in bounded *steps*. The *floor* is the
+ * oldest log position whose versions compaction still keeps.
+ *
  * A step lists keys in a read of the past, and then in a read of now. Only the first list needs the log. Afterwards a
  * read of now can look into the past, too: if the floor has not passed a position when the read ends, then the read
  * has had all versions from there on (rule H2).

@@ -2,6 +2,10 @@
  * op_watch.c - a watch: the feed of storage/changes.h with permissions, waiting and the node's state
  * (backend/watch.h).
  *
+ * A *watch* tells a client the changes of its ranges, in any protocol. The *feed* reads them from the log in pages, so
+ * writers do nothing for it. An idle watch registers its ranges as *interests* with the *notifier*, a process that
+ * wakes it when a record matches.
+ *
  * Permissions are checked after the end of the page's log is fixed. So no change that follows a revocation in the log
  * is delivered (rule F4).
  */

@@ -1,5 +1,10 @@
 /*
- * ops_internal.h - what the files of this folder share.
+ * ops_internal.h - private functions of the reads and writes that all protocols share (backend/ops.h).
+ *
+ * Plain writes, transactions and scans need the same checks, which protocols should not call by themselves. Ranges
+ * move between shards, so each operation is *judged*: checked against the *table* of the ranges that this shard has. A
+ * shard is *founded* when it gets its first table. A *run* is consecutive writes that share a log record, and a
+ * *stamped* write has a session and a serial number that make a retry safe.
  */
 #ifndef BACKEND_OPS_INTERNAL_H
 #define BACKEND_OPS_INTERNAL_H

@@ -1,5 +1,8 @@
 /*
  * script_texts.c - counts the stored texts of scripts by a walk, because they expire without a trace. A backend.
+ *
+ * The Lua scripts of Redis clients are stored as system keys, named by their digests. Operators want to see them and
+ * their size. An expiry writes nothing that a counter could follow, so this file scans (*walks*) those keys.
  */
 #include "backend/script_texts.h"
 

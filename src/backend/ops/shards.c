@@ -1,6 +1,10 @@
 /*
  * shards.c - founding a shard, and this process's copy of the map.
  *
+ * The *map* says which shard has which keys, and a shard's *table* lists its own ranges. All replicas have to agree on
+ * both, so they come from the log. A new directory keeps its settings in a file until the first leader has logged
+ * them, which *founds* the shard (backend/shards.h).
+ *
  * The plan, a file of a directory whose shard may not have been founded yet (little-endian):
  *
  *   u32 checksum of all behind it, u16 format 1, u16 this shard's id, then the map

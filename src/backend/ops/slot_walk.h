@@ -1,6 +1,8 @@
 /*
  * slot_walk.h - notices that a command goes through the slots of a table (types/table.h), and reads ahead for it.
  *
+ * A *table* stores the fields of a collection, such as a hash, and numbers them by entries called *slots*.
+ *
  * Neighbouring slots name fields that lie anywhere in the collection, so each field would wait for the disk by itself.
  */
 #ifndef BACKEND_SLOT_WALK_H

@@ -1,6 +1,8 @@
 /*
  * slow_log.c - the entries of slow requests, and the latency events, in shared memory. Backends run it.
  *
+ * An operator asks one process for the slow requests of all. So the newest entries are in a ring that they share.
+ *
  * A writer takes an id, and fills that id's place. An entry counts only if its checksum fits. So a writer that is
  * killed or stopped halfway harms nobody, and the places need no clearing.
  */

@@ -1,6 +1,8 @@
 /*
  * txn_turn.h - transactions that want the same key go one after the other.
  *
+ * A *turn* is a contention lock. A transaction is *late* if another one has changed what it read before it commits.
+ *
  * Transactions take no locks: who is late runs again. Where many meet at one key, most would be late each time. So
  * after a conflict a transaction takes the key's turn before it runs again, and others that come to the key wait for
  * theirs.

@@ -1,6 +1,9 @@
 /*
  * txn_walk.c - ranges as a transaction sees them: a walk over the snapshot, with the own writes put in between.
  *
+ * A transaction buffers its writes until the commit, so a scan (*walk*) of the store would miss them. This iterator
+ * merges the two in key order. An own write replaces the stored entry, and an own deletion hides it.
+ *
  * The keys that were written are few, and known: they are sorted once for each walk.
  */
 #include "txn_walk.h"

@@ -1,5 +1,8 @@
 /*
  * txn_walk.h - ranges as a transaction sees them.
+ *
+ * A transaction buffers its writes until the commit, so a scan of the store would miss them. A TxnWalk is an iterator
+ * that merges such a scan with those writes, in key order. For that it reads one entry of the scan *ahead*.
  */
 #ifndef BACKEND_TXN_WALK_H
 #define BACKEND_TXN_WALK_H
