@@ -1,5 +1,9 @@
 /*
  * resp_answer.c - the types of the Redis protocol, and which error a Status is.
+ *
+ * Commands answer through these functions, so few need to know whether the client speaks RESP2 or RESP3. Libraries
+ * repeat a command after certain errors, such as TRYAGAIN. So the mapping of errors is in this one place, and never
+ * gives such a word to a write that may have been done.
  */
 #include "resp_answer.h"
 

@@ -1,7 +1,9 @@
 /*
  * resp_answer.h - answers, in the version of the protocol that the client has chosen.
  *
- * All append to the client's output. Not OK: out of memory, the connection ends.
+ * RESP2 lacks the maps, sets and doubles of RESP3. A command names the type that it means, and these functions choose
+ * the encoding. All append to the client's output, and an error for the client is an answer like any other. Not OK:
+ * memory is short or the answer too large, and the connection ends unless the caller handles that.
  */
 #ifndef BACKEND_RESP_ANSWER_H
 #define BACKEND_RESP_ANSWER_H

@@ -1,5 +1,9 @@
 /*
  * resp_collection.c - collections as Redis commands see them, and the errors of the commands that use them.
+ *
+ * A command on a hash, list, set, sorted set or stream can fail at any step, with half of its answer written. So that
+ * it can simply return the Status, resp_call() closes its collections and replaces that answer with the error. If the
+ * command has already changed something, its whole transaction fails (resp_collection.h).
  */
 #include "resp_collection.h"
 

@@ -1,5 +1,9 @@
 /*
  * resp_commands.h - what a row of the tables of commands says, and what the files of commands share.
+ *
+ * A Redis command is one function and one *row*, a RespCommand. Batching, routing, permissions and COMMAND all follow
+ * from the row, because they have to know what a request does before it runs. A *pooled* client shares its process with
+ * many others, so its slow requests go to a worker process, a *borrowed* backend.
  */
 #ifndef BACKEND_RESP_COMMANDS_H
 #define BACKEND_RESP_COMMANDS_H

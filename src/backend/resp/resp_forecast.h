@@ -1,5 +1,9 @@
 /*
  * resp_forecast.h - tells storage which keys some requests will read, so that their disk reads overlap.
+ *
+ * A process looks keys up one at a time, so those that are not in memory would wait for the disk one after the other. A
+ * *forecast* lists the keys that come next in the request, its MULTI or its pipeline. Storage uses it once a read has
+ * had to wait, and starts those reads ahead (storage/prefetch.h).
  */
 #ifndef BACKEND_RESP_FORECAST_H
 #define BACKEND_RESP_FORECAST_H

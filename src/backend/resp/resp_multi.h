@@ -1,5 +1,9 @@
 /*
  * resp_multi.h - requests that wait for EXEC.
+ *
+ * After MULTI, a connection's requests are only copied into a queue, and EXEC runs them as one transaction
+ * (commands/resp_cmd_multi.c). Other files have to know before then what is queued, and use these functions. For
+ * example, no transaction spans shards, so the keys of each request are checked against the earlier ones.
  */
 #ifndef BACKEND_RESP_MULTI_H
 #define BACKEND_RESP_MULTI_H

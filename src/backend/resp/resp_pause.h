@@ -1,5 +1,8 @@
 /*
  * resp_pause.h - CLIENT PAUSE: the Redis clients of this node wait until some time. Shared memory.
+ *
+ * Many processes serve those clients, so the end of the pause is shared, and each request checks it. Without a pause
+ * that costs one load. A paused request is suspended (it *parks*), and polls, because UNPAUSE may end the pause early.
  */
 #ifndef BACKEND_RESP_PAUSE_H
 #define BACKEND_RESP_PAUSE_H

@@ -1,5 +1,9 @@
 /*
  * resp_protocol.c - the Redis protocol as a backend sees it: a client comes, is served (resp_dispatch.c), and leaves.
+ *
+ * One port serves several protocols, so the code for connections knows each only as a table of functions (Protocol in
+ * backend/client.h). This file has that table for Redis: it recognizes the first bytes, and makes and frees a client.
+ * It also lays out the shared memory of pub/sub and some other tables, for so many processes (*slots*).
  */
 #include <stdlib.h>
 

@@ -1,5 +1,9 @@
 /*
  * resp_rights.c - the permissions that a request needs, found without running it. A backend runs it.
+ *
+ * Usually each operation checks its own key. But ACL DRYRUN and redis.acl_check_cmd() must not run the request, and one
+ * that is split among shards has to be refused before any piece is done. So this file predicts those checks from the
+ * table of commands. A write needs the permission to read, too, unless it reveals nothing of the old value.
  */
 #include "resp_rights.h"
 

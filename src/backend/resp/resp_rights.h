@@ -1,5 +1,8 @@
 /*
  * resp_rights.h - would the client be allowed a request? Commands do not need this: their operations check each key.
+ *
+ * It is for callers that need the verdict without the effect: ACL DRYRUN, redis.acl_check_cmd(), and a request that is
+ * split among shards, which must not be refused when half of it is done.
  */
 #ifndef BACKEND_RESP_RIGHTS_H
 #define BACKEND_RESP_RIGHTS_H

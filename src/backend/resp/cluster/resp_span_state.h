@@ -1,5 +1,9 @@
 /*
  * resp_span_state.h - a command that spans the shards while it is under way: what its files share.
+ *
+ * A command such as SCAN needs no atomicity, so it may cover (*span*) several shards (resp_span.h). In a *round*, each
+ * shard gets its *part* of the command as a subrequest, a *question*. Keys may move meanwhile, and then another round
+ * asks for the rest. A RespSpan keeps the results between rounds. A SpanKind has the steps for one kind of command.
  */
 #ifndef BACKEND_RESP_SPAN_STATE_H
 #define BACKEND_RESP_SPAN_STATE_H

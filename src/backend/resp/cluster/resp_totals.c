@@ -1,5 +1,8 @@
 /*
  * resp_totals.c - asks the other shards for INFO keyspace (resp_totals.h). A backend outside the pool.
+ *
+ * Each shard counts only its own keys, but a client that takes all shards for one server expects the sum. This file
+ * adds up the lines of their answers. The wait is bounded, so that monitoring still gets the rest of INFO in time.
  */
 #include "resp_totals.h"
 

@@ -1,5 +1,8 @@
 /*
  * resp_totals.h - the numbers of keys that INFO shows, added up over the shards.
+ *
+ * Each shard counts only its own keys, but a client that takes all shards for one server expects the sum. Asking the
+ * others blocks the process. So it is done neither in a transaction, nor in a process that serves many clients.
  */
 #ifndef BACKEND_RESP_TOTALS_H
 #define BACKEND_RESP_TOTALS_H

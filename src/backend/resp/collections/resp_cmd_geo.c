@@ -1,5 +1,8 @@
 /*
  * resp_cmd_geo.c - places as members of a sorted set: GEOADD, GEOPOS, GEOHASH, GEODIST.
+ *
+ * As in Redis, there is no type for places. Longitude and latitude are encoded into the member's score (resp_geo.h), so
+ * GEOADD is a ZADD, and the other commands decode scores. The searches share this file's parsing of points and units.
  */
 #include <stdio.h>
 

@@ -1,5 +1,9 @@
 /*
  * resp_cmd_geosearch.c - the places in a circle or a box: GEOSEARCH, GEORADIUS and their like.
+ *
+ * Places are members of a sorted set, and those in one cell of a grid have consecutive scores (resp_geo.h). So a search
+ * reads only the cells around its center, and keeps the places within the shape. The commands differ in their syntax,
+ * so each is parsed into one Search. Results are collected in memory, where they can be sorted by distance.
  */
 #include <math.h>
 #include <stdlib.h>

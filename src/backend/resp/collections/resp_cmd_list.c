@@ -1,5 +1,10 @@
 /*
  * resp_cmd_list.c - commands on lists, except those that pop (resp_cmd_pop.c).
+ *
+ * This file has Redis' arguments and answers, and types/list.h has the data structure. A command that writes runs in a
+ * transaction at the leader: it opens the collection, changes it, and saves it with a Cause, which names the keyspace
+ * notification. The log gets only the resulting puts and deletes, so replicas need not know the command.
+ * resp_collection.h has the rules for errors.
  */
 #include "resp_answer.h"
 #include "resp_collection.h"

@@ -1,7 +1,9 @@
 /*
  * resp_cmd_pop.c - commands that pop from a list, and those that pop from one of several lists or sorted sets.
  *
- * A command that blocks is the same function as its sibling that does not (resp_block.h).
+ * A command that blocks, such as BLPOP, is the same function as its sibling that does not. The function never waits: if
+ * all keys are empty, it says what to wait for, and runs again after a change (resp_block.h). So a waiting client keeps
+ * no transaction open. Waiters queue for a key (*in line*), so that a change wakes only the first.
  */
 #include "syntax/resp_argument.h"
 #include "blocking/resp_block.h"

@@ -1,5 +1,10 @@
 /*
  * resp_cmd_set.c - the commands on the members of a set.
+ *
+ * A set is stored as a hash whose values are empty, so both use types/fields.h. A command that writes runs in a
+ * transaction at the leader: it opens the collection, changes it, and saves it with a Cause, which names the keyspace
+ * notification. The log gets only the resulting puts and deletes, so replicas need not know the command.
+ * resp_collection.h has the rules for errors.
  */
 #include "common/integer.h"
 #include "resp_answer.h"

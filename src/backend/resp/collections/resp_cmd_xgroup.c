@@ -1,5 +1,9 @@
 /*
  * resp_cmd_xgroup.c - XGROUP: creates, moves and removes consumer groups and their consumers.
+ *
+ * A consumer group shares the entries of a stream among its readers, and remembers the last id that it has delivered.
+ * Groups are stored with the stream (types/stream.h), so these commands are replicated writes of its key. Each run_*()
+ * function gets the opened stream from resp_stream_run().
  */
 #include "resp_stream.h"
 

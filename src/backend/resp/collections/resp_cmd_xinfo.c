@@ -1,5 +1,9 @@
 /*
  * resp_cmd_xinfo.c - XINFO: describes a stream, its groups and their consumers.
+ *
+ * Clients parse these answers, so they have Redis' fields. Some describe Redis' radix tree, which kvd does not have,
+ * and are estimated. The others are read from the stored stream (types/stream.h). A *pending* entry has been delivered
+ * to a consumer, but is not acknowledged yet.
  */
 #include "resp_stream.h"
 

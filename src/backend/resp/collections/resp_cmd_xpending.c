@@ -1,5 +1,9 @@
 /*
  * resp_cmd_xpending.c - XACK, XPENDING, XCLAIM and XAUTOCLAIM: the entries that a group has got but not acknowledged.
+ *
+ * A consumer of a stream may die before it has processed an entry. So each delivered entry stays *pending* until XACK,
+ * and another consumer can *claim* it. Claiming changes the list of pending entries, so a walk looks up each next one
+ * by its id. types/stream.h stores that list.
  */
 #include "resp_stream.h"
 

@@ -1,5 +1,9 @@
 /*
  * resp_cmd_zset.c - single members of sorted sets: ZADD, ZREM, ZSCORE, ZRANK, ZPOPMIN and their like.
+ *
+ * This file has Redis' options and answers, and types/zset.h has the data structure. A command that fails after its
+ * first change fails its whole transaction (resp_collection.h). So ZADD parses all of its scores before it adds a
+ * member.
  */
 #include <math.h>
 

@@ -1,5 +1,9 @@
 /*
  * resp_elements.h - what the commands on several types share: whole answers, scans and random elements.
+ *
+ * Hashes, sets and sorted sets all number their elements, by *slots*. So HSCAN, SSCAN and ZSCAN are written once, and
+ * so are the commands for random elements. A RespElements supplies what differs by type. An *inline* collection is
+ * small enough to be stored in one entry.
  */
 #ifndef BACKEND_RESP_ELEMENTS_H
 #define BACKEND_RESP_ELEMENTS_H

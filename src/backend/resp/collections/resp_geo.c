@@ -1,6 +1,9 @@
 /*
  * resp_geo.c - geohashes, distances, and the cells that a search reads. Pure.
  *
+ * The GEO commands keep places in a sorted set. A *geohash* interleaves the bits of longitude and latitude into a
+ * score, so the places in one *cell* of a grid are one range of scores (resp_geo.h).
+ *
  * Clients compare scores and distances with those of Redis, so the order of the floating-point operations matters.
  */
 #include "resp_geo.h"

@@ -1,5 +1,8 @@
 /*
  * resp_geo_words.h - points, units and distances in requests and answers. The functions are in resp_cmd_geo.c.
+ *
+ * GEOADD and its like share these with the searches of resp_cmd_geosearch.c, so that all take and print the same forms.
+ * They are apart from resp_geo.h, which has only the mathematics and knows no client.
  */
 #ifndef BACKEND_RESP_GEO_WORDS_H
 #define BACKEND_RESP_GEO_WORDS_H

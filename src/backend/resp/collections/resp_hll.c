@@ -1,6 +1,10 @@
 /*
  * resp_hll.c - the registers of a HyperLogLog in their two forms, and the estimate. Pure.
  *
+ * A HyperLogLog estimates the number of distinct elements in a fixed space. An element's hash chooses a *register*,
+ * which keeps the longest run of zero bits seen. The *dense* form has all registers, and the *sparse* one is run-length
+ * encoded. Clients can read and store the string, so its bytes have to be those of Redis (resp_hll.h).
+ *
  * The estimator is the improved one of O. Ertl, "New cardinality estimation algorithms for HyperLogLog sketches", 2017.
  */
 #include "resp_hll.h"

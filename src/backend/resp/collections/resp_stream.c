@@ -1,5 +1,9 @@
 /*
  * resp_stream.c - what the commands on streams share (resp_stream.h).
+ *
+ * An opened stream has to be closed on every path, so commands run as callbacks of resp_stream_run(). Ids, groups and
+ * entries are parsed and answered here, so that all commands use Redis' forms and errors. A Cause names the keyspace
+ * notification of a write.
  */
 #include "ipc/logclock.h"
 #include "resp_stream.h"

@@ -1,5 +1,9 @@
 /*
  * resp_stream.h - what the commands on streams share: an open stream, ids in arguments, entries in answers.
+ *
+ * An opened stream (types/stream.h) has to be closed on every path, also after an error. So a command passes its work
+ * as a callback to resp_stream_run(). After a change it saves the stream's *head*, the entry under its key, with a
+ * Cause, which names the keyspace notification.
  */
 #ifndef BACKEND_RESP_STREAM_H
 #define BACKEND_RESP_STREAM_H

@@ -1,5 +1,8 @@
 /*
  * resp_zset.c - scores as text, answers with members and scores, and the storing of computed results.
+ *
+ * The commands on sorted sets share these (resp_zset.h). A score has to be accepted or refused exactly as by Redis, so
+ * it goes through strtod(), with a shortcut for plain integers.
  */
 #include "resp_zset.h"
 

@@ -1,5 +1,9 @@
 /*
  * resp_zset.h - what the commands on sorted sets share: scores as text, answers, and computed results.
+ *
+ * These commands are in several files, but all have to read scores as Redis does, and to shape their answers by the
+ * client's version of the protocol. Results such as a union are built in memory, so they are checked against the memory
+ * limits while they grow.
  */
 #ifndef BACKEND_RESP_ZSET_H
 #define BACKEND_RESP_ZSET_H

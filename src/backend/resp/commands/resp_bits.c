@@ -1,5 +1,9 @@
 /*
  * resp_bits.c - counting, finding, combining and changing bits.
+ *
+ * This is the arithmetic of BITCOUNT, BITPOS, BITOP and BITFIELD, on plain bytes and without keys or clients. Results
+ * have to equal those of Redis, so bit 0 is the highest of the first byte, and a string continues with zeros
+ * (resp_bits.h).
  */
 #include "common/coding.h"
 #include "resp_bits.h"

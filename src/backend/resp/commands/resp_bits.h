@@ -1,7 +1,8 @@
 /*
  * resp_bits.h - strings as rows of bits, as the bit commands see them. Pure.
  *
- * Bit 0 is the highest of the first byte. What is behind the end of a string is zeros.
+ * BITCOUNT, BITPOS, BITOP and BITFIELD fetch the bytes, and leave the arithmetic to these functions. Results have to
+ * equal those of Redis. So bit 0 is the highest of the first byte, and zeros follow the end of a string.
  */
 #ifndef BACKEND_RESP_BITS_H
 #define BACKEND_RESP_BITS_H

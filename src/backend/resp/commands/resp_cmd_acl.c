@@ -1,5 +1,9 @@
 /*
  * resp_cmd_acl.c - the part of ACL that only reads: kvd's users and refusals in Redis' terms. A backend runs it.
+ *
+ * kvd has its own users, whose *grants* allow reading or writing the keys with some prefix. Tools for Redis expect ACL
+ * rules instead. This file derives those rules by running the real permission checks as that user
+ * (backend/user_view.h), so there is no second model of permissions.
  */
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,5 +1,9 @@
 /*
  * resp_cmd_activity.c - what the clients of this node do: KVD CLIENTS, KVD HOTKEYS and OBJECT FREQ.
+ *
+ * Operators use these to find the connections and keys that cause load, for example through kvctl top. The numbers are
+ * collected elsewhere, for all protocols (backend/activity.h, hot_keys.h). This file only encodes them, with a map of
+ * named fields for each connection or key.
  */
 #include "backend/connections.h"
 #include "common/integer.h"

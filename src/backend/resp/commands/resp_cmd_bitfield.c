@@ -1,5 +1,9 @@
 /*
  * resp_cmd_bitfield.c - BITFIELD: numbers of any width in a string.
+ *
+ * One request has several subcommands, its *steps*, which may touch a few bytes far apart in a large string. All are
+ * parsed before any takes effect. They then run on a copy of only those bytes, the *excerpt*, and the changes are
+ * written back as patches (backend/string_range.h).
  */
 #include <stdlib.h>
 

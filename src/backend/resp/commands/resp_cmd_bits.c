@@ -1,5 +1,8 @@
 /*
- * resp_cmd_bits.c - strings as rows of bits.
+ * resp_cmd_bits.c - strings as rows of bits: SETBIT, GETBIT, BITCOUNT, BITPOS and BITOP.
+ *
+ * A bitmap may be large, while most commands need few of its bytes. So they read and patch ranges of the string
+ * (backend/string_range.h) instead of copying the whole value. resp_bits.h has the arithmetic.
  */
 #include "backend/string_range.h"
 #include "common/config.h"

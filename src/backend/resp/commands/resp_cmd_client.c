@@ -1,5 +1,9 @@
 /*
  * resp_cmd_client.c - CLIENT: the connection as others see it.
+ *
+ * These subcommands describe, list and close connections. Other processes may serve those, so CLIENT LIST and KILL work
+ * from what each connection publishes in shared memory (resp_roster.h). Libraries parse the lines strictly, so they
+ * have Redis' fields, also for the connections of other protocols.
  */
 #include <stdio.h>
 #include <stdlib.h>

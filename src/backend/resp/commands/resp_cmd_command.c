@@ -1,5 +1,9 @@
 /*
  * resp_cmd_command.c - COMMAND: what the table of commands says. redis-cli has its help and its hints from here.
+ *
+ * Cluster clients also ask it where a command has its keys. The answers are derived from the rows that dispatch uses
+ * (resp_commands.h), so a new command needs no second description. A subcommand is a *child* row, named like
+ * "config|get".
  */
 #include <ctype.h>
 

@@ -1,6 +1,10 @@
 /*
  * resp_cmd_compare.c - commands that compare a string with a value or a digest: DELEX, DELIFEQ and DIGEST. A backend
  * runs it.
+ *
+ * A client can so delete a key only if it still has the value that the client knows, as when it releases a lock. The
+ * comparison and the deletion are one transaction. A *digest* is the value's XXH3 hash in hexadecimal, which saves
+ * sending a long value.
  */
 #include "resp_cmd_compare.h"
 

@@ -1,5 +1,8 @@
 /*
  * resp_cmd_compare.h - conditions on the value of a string, which SET shares with DELEX.
+ *
+ * With IFEQ, IFNE, IFDEQ or IFDNE, a write depends on the present value, or on its hash (*digest*). The command reads
+ * and compares in the transaction of its write, so that no other write comes between.
  */
 #ifndef BACKEND_RESP_CMD_COMPARE_H
 #define BACKEND_RESP_CMD_COMPARE_H

@@ -1,5 +1,9 @@
 /*
- * resp_cmd_connection.c - what a client tells of itself, and first questions.
+ * resp_cmd_connection.c - commands that set up or test a connection: HELLO, SELECT, PING, RESET and their like.
+ *
+ * Libraries send these when they connect. They touch no key, and keep their choices in the RespClient for later
+ * requests. Other nodes forward requests over this protocol, too, so their greeting and checks are also here: KVD
+ * PASSED, SHARD and TERM.
  */
 #include "backend/identity.h"
 #include "backend/shards.h"

@@ -1,5 +1,9 @@
 /*
  * resp_cmd_database.c - whole databases: FLUSHDB, FLUSHALL.
+ *
+ * A database is a range of the ordered keys, so one range deletion can empty it. Those burden later reads, so a few
+ * keys are deleted one by one instead. The keys of locks stay, or a lock would get a second holder. *Parts* are the
+ * entries with the elements of large collections, and the *sweeper* deletes orphaned ones in the background.
  */
 #include "backend/deletion.h"
 #include "backend/flush.h"

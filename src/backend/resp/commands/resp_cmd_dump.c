@@ -1,5 +1,9 @@
 /*
  * resp_cmd_dump.c - whole values of any type: DUMP, RESTORE, and KVD FILL, by which kvctl sends one in pieces.
+ *
+ * Tools move keys between Redis and kvd with these commands. So the payload of DUMP and RESTORE has Redis' format
+ * (src/rdb), not the stored one, and is converted element by element (an *item*). RESTORE reads it twice, so that a
+ * damaged one is refused before anything is written.
  */
 #include "backend/work.h"
 #include "common/integer.h"

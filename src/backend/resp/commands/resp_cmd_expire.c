@@ -1,5 +1,9 @@
 /*
- * resp_cmd_expire.c - deadlines of keys.
+ * resp_cmd_expire.c - deadlines of keys: EXPIRE, TTL and their like.
+ *
+ * Each form of a time becomes an absolute deadline, which is stored with the key. A plain EXPIRE needs no read, so it
+ * is one operation of the log (OP_TOUCH), batched with the writes around it. With NX, XX, GT or LT it depends on the
+ * old deadline, and so runs as a transaction.
  */
 #include "ipc/logclock.h"
 #include "resp_answer.h"

@@ -1,5 +1,9 @@
 /*
- * resp_cmd_key.c - commands on keys, whatever their value is.
+ * resp_cmd_key.c - commands on keys, whatever their value is: DEL, EXISTS, TYPE, RENAME, COPY and their like.
+ *
+ * Each key has one entry, which is a string or the *head* of a collection (Entry.typed). So most of these commands need
+ * only that entry. RENAME, MOVE and COPY have to copy a collection, because its key is in the keys of its other
+ * entries. OBJECT ENCODING tells how Redis would store the value, not how kvd does.
  */
 #include "cluster/resp_databases.h"
 #include "backend/string_range.h"

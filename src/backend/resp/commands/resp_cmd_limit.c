@@ -1,7 +1,9 @@
 /*
  * resp_cmd_limit.c - size limits: KVD LIMIT, KVD UNLIMIT and KVD LIMITS. A backend on a leader.
  *
- * With several shards the coordinator shard changes the table, and the others copy it. A list sums up all shards.
+ * A limit bounds the bytes of the keys with some prefix: a *cache* evicts keys, and a *quota* refuses writes
+ * (doc/caches.md). These commands only change and list the replicated table of limits. With several shards the
+ * coordinator shard changes the table, and the others copy it. Each shard measures its own keys, so a list sums up all.
  */
 #include "backend/shards.h"
 #include "backend/size_limits.h"

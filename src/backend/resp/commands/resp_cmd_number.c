@@ -1,5 +1,9 @@
 /*
  * resp_cmd_number.c - strings that are numbers: INCR and its like.
+ *
+ * An integer step is an operation of the log (OP_INCR), whose sum is computed when it is applied. So INCR needs no read
+ * first, and is batched like a SET. INCRBYFLOAT and INCREX have no such operation: they read the value, and write the
+ * result in a transaction.
  */
 #include <float.h>
 #include <math.h>

@@ -1,5 +1,9 @@
 /*
  * resp_cmd_object.c - OBJECT IDLETIME and REFCOUNT, and CLIENT NO-TOUCH. A backend runs it.
+ *
+ * Tools ask these to find unused keys. A read must not cost a write, so idle times are approximate, and come from a
+ * table in memory (key_use.h). The leader answers, because followers report their reads to it. With NO-TOUCH, a
+ * connection can read keys without making them look used.
  */
 #include "backend/key_use.h"
 #include "resp_answer.h"

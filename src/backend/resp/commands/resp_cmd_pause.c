@@ -1,5 +1,9 @@
 /*
  * resp_cmd_pause.c - CLIENT PAUSE and UNPAUSE, and the wait of the other clients. A backend runs it.
+ *
+ * A pause delays the writes, or nearly all commands, of this node's Redis clients. Many processes serve those, so the
+ * end of the pause is a time in shared memory that each request checks (resp_pause.h). Logins and UNPAUSE are exempt,
+ * so that an administrator can always end it.
  */
 #include "resp_pause.h"
 

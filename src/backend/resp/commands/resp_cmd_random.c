@@ -1,7 +1,9 @@
 /*
  * resp_cmd_random.c - RANDOMKEY: of few keys each is as likely; of many, one near a random place.
  *
- * The place is found by estimates, byte by byte: how many entries lie before a key that begins so?
+ * Keys are stored in order, without an index by number, so an exact choice has to walk them. That is too slow for a
+ * large database. There a random rank is turned into a *place*, a position in the order of the keys. It is found by
+ * estimates, byte by byte: how many entries lie before a key that begins so?
  */
 #include "cluster/resp_part.h"
 #include "common/prng.h"

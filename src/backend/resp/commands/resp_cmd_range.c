@@ -1,5 +1,9 @@
 /*
  * resp_cmd_range.c - parts of strings, and what two strings have in common.
+ *
+ * APPEND, SETRANGE and GETRANGE read or patch only a range (backend/string_range.h), so that a small change of a large
+ * string stays cheap. LCS compares all pairs of bytes (resp_lcs.h). A large one therefore must not run in a *pool
+ * backend*, a process whose event loop serves many clients.
  */
 #include "backend/string_range.h"
 #include "backend/work.h"

@@ -1,5 +1,9 @@
 /*
  * resp_cmd_revert.c - KVD REVERT, by which kvctl and the console bring keys back from history (backend/revert.h).
+ *
+ * The server keeps old versions for a while, so a mistaken write can be undone without a backup. Each request does one
+ * bounded step, and returns a cursor for the next. This file only parses the request and encodes the result. The
+ * *moment* is the time or version to go back to.
  */
 #include <inttypes.h>
 #include <stdio.h>

@@ -1,5 +1,9 @@
 /*
- * resp_cmd_scan.c - commands that walk through a database: SCAN, KEYS, RANDOMKEY, DBSIZE.
+ * resp_cmd_scan.c - commands that walk through a database: SCAN, KEYS, DBSIZE.
+ *
+ * Keys are stored in order, so a pattern needs only the range of its fixed prefix. This file walks the keys of one
+ * shard. A *plain* client, which takes all shards for one server, has its command sent to each as a *part*
+ * (cluster/resp_span.h). Where that is impossible, the command is refused rather than answered incompletely.
  */
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,5 +1,9 @@
 /*
- * resp_cmd_server.c - questions about the server, and what tools send to clean up.
+ * resp_cmd_server.c - commands about the server: TIME, SAVE, ROLE, SHUTDOWN, MEMORY and their like.
+ *
+ * Tools for Redis send these, so each is mapped to the nearest thing in kvd, or answers that there is nothing. The log
+ * already has each write, so SAVE only makes a checkpoint. Under kvd-redis-server, the *launcher*, it asks that program
+ * for a dump in Redis' format instead.
  */
 #include <stdio.h>
 #include <unistd.h>

@@ -1,5 +1,9 @@
 /*
  * resp_cmd_slowlog.c - SLOWLOG and LATENCY: what was slow on this node, for the clients of all protocols.
+ *
+ * The entries come from one log in shared memory (backend/slow_log.h), and this file gives them the form that tools for
+ * Redis expect. They concern other users' requests, so they have no values, and a key may be hidden from the reader.
+ * SLOWLOG DETAILS adds the fields for which Redis' form has no room.
  */
 #include <stdio.h>
 

@@ -1,5 +1,9 @@
 /*
  * resp_cmd_string.c - whole strings: GET and SET with all that belongs to them.
+ *
+ * Reads use the snapshot of their pipeline, and MGET looks its keys up in batches. A plain SET is one operation, which
+ * shares a log record and a sync with the writes around it. Forms that need the old value, such as SET with GET, run as
+ * transactions. resp_access.c hides from a command whether it is inside MULTI.
  */
 #include "resp_answer.h"
 #include "syntax/resp_argument.h"

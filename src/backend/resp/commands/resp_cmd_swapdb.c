@@ -1,7 +1,9 @@
 /*
  * resp_cmd_swapdb.c - SWAPDB: each key of two databases goes to the other one, in one transaction.
  *
- * A key that somebody adds meanwhile stays where it was put: as if that had come later.
+ * The database is the first byte of each stored key, its *keyspace*, so there is no pointer to exchange. The command
+ * lists the keys of both databases, and writes each again. The keys of locks stay where they are. The walked ranges are
+ * checked as in any transaction (backend/txn.h), so a key that somebody adds meanwhile makes the command run again.
  */
 #include "backend/collection.h"
 #include "backend/deletion.h"

@@ -1,5 +1,9 @@
 /*
  * resp_field_watch.h - WATCH on a hash whose fields expire.
+ *
+ * EXEC notices a change of a watched key by its version, but the expiry of a field changes no version. So EXEC also
+ * looks for deadlines of fields that have passed since the WATCH. What it needs for that is packed into the one number
+ * that is kept for each watched key.
  */
 #ifndef BACKEND_RESP_FIELD_WATCH_H
 #define BACKEND_RESP_FIELD_WATCH_H

@@ -1,5 +1,9 @@
 /*
  * resp_key_count.c - counts the keys of a database, unless they are too many. A backend.
+ *
+ * No counter follows the writes, because each SET would need a read, and expiry writes nothing. So DBSIZE and INFO walk
+ * the keys. Beyond a bound they take the count of the *reaper*, a background process (backend/key_count.h). *Log time*
+ * is the clock in the log by which keys expire.
  */
 #include "resp_key_count.h"
 

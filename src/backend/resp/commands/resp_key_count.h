@@ -1,5 +1,8 @@
 /*
  * resp_key_count.h - how many keys a database has, for DBSIZE and INFO.
+ *
+ * No counter follows the writes, because each SET would need a read, and expiry writes nothing. So the keys are walked.
+ * That takes too long for a large database, which gets a count that was made in the background.
  */
 #ifndef BACKEND_RESP_KEY_COUNT_H
 #define BACKEND_RESP_KEY_COUNT_H

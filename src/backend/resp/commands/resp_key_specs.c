@@ -1,6 +1,8 @@
 /*
  * resp_key_specs.c - the key specifications of all commands, as Redis 8 and Valkey 9 state them. Pure.
  *
+ * A *key specification* tells clients, through COMMAND, which arguments are keys and how they are used.
+ *
  * Cluster clients route by them. A command without a row here has its keys where its own row says, and reads them or
  * updates them.
  */

@@ -1,8 +1,9 @@
 /*
  * resp_lcs.c - the longest common subsequence, by the table of the lengths for all pairs of beginnings.
  *
- * The way back through the table only asks which of two neighbours is longer. So a bit is kept of each pair, and two
- * rows of lengths.
+ * This is the dynamic programming behind the command LCS. A whole table of lengths would take four bytes for each pair.
+ * But the way back through it only asks which of two neighbours is longer. So a bit is kept of each pair, and two rows
+ * of lengths.
  */
 #include <stdlib.h>
 

@@ -1,5 +1,8 @@
 /*
  * resp_lcs.h - the longest common subsequence of two strings. Pure.
+ *
+ * The command LCS answers with it. Time and memory grow with the product of the two lengths, and clients choose the
+ * strings, so that product is limited.
  */
 #ifndef BACKEND_RESP_LCS_H
 #define BACKEND_RESP_LCS_H

@@ -1,5 +1,9 @@
 /*
  * resp_multi_state.h - a transaction before its EXEC: what resp_cmd_multi.c and resp_cmd_watch.c share.
+ *
+ * Nothing is locked between MULTI and EXEC. The connection only keeps copies of its requests, and the version of each
+ * watched key. EXEC compares the versions and runs the requests in one transaction. Commands about the connection or
+ * the server run after that, and may be suspended (*park*), so the progress of EXEC is kept here, too.
  */
 #ifndef BACKEND_RESP_MULTI_STATE_H
 #define BACKEND_RESP_MULTI_STATE_H

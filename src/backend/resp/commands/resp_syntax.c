@@ -1,5 +1,9 @@
 /*
  * resp_syntax.c - from "key value [NX|XX]" to its parts.
+ *
+ * COMMAND DOCS has to describe arguments as a tree, but the table of commands has just one line of text for each. This
+ * parser takes one part off that line at a time, and its caller descends into nested ones. A *token* is a literal word
+ * such as NX. resp_syntax.h has the notation.
  */
 #include "resp_syntax.h"
 

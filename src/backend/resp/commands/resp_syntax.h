@@ -1,6 +1,8 @@
 /*
  * resp_syntax.h - the arguments of a command as text, taken apart. Pure.
  *
+ * COMMAND DOCS has to describe arguments as a tree. That tree is derived from one line in the table of commands:
+ *
  *   key value [NX|XX] [EX seconds|PX milliseconds]      key [key ...]
  *
  * Words in capital letters stand for themselves, others for a value. Brackets hold what may be left out, bars separate

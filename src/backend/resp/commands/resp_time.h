@@ -1,5 +1,8 @@
 /*
- * resp_time.h - the time that TIME and INFO tell. Programs use it as a name and as an order, so it never repeats.
+ * resp_time.h - the time that TIME and INFO tell.
+ *
+ * Programs use it as a unique name and as an order, but two processes can read the clock in the same microsecond. So
+ * the last time that was given out is kept in shared memory, and the next one is made larger.
  */
 #ifndef BACKEND_RESP_TIME_H
 #define BACKEND_RESP_TIME_H

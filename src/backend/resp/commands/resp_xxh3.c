@@ -1,5 +1,9 @@
 /*
  * resp_xxh3.c - XXH3 (Yann Collet; doc/xxhash_spec.md of the xxHash project). Pure.
+ *
+ * DIGEST, and the conditions IFDEQ and IFDNE, identify a value by this hash. Clients compute it themselves, so the
+ * constants and steps have to be exactly those of the specification. Only the variant of 64 bits with seed 0 is here.
+ * The *secret* is the specification's public table of bytes.
  */
 #include "resp_xxh3.h"
 

@@ -1,5 +1,7 @@
 /*
  * resp_xxh3.h - the digest of a value, as DIGEST answers it. Pure.
+ *
+ * A client can make SET or DELEX depend on this hash of the old value, and so need not send a long value back.
  */
 #ifndef BACKEND_RESP_XXH3_H
 #define BACKEND_RESP_XXH3_H

@@ -1,5 +1,9 @@
 /*
  * resp_encodings.h - Redis' parameters for encodings, which CONFIG changes for this node until it restarts.
+ *
+ * They tell Redis up to which size it stores a collection compactly. Deployment scripts set them, so kvd accepts them,
+ * and keeps them in shared memory for all processes. OBJECT ENCODING answers by them, but they never change how kvd
+ * stores a collection.
  */
 #ifndef BACKEND_RESP_ENCODINGS_H
 #define BACKEND_RESP_ENCODINGS_H

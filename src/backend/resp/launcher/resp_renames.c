@@ -1,5 +1,9 @@
 /*
  * resp_renames.c - rename-command (resp_renames.h). The postmaster makes the table, and backends inherit it.
+ *
+ * A redis.conf may rename or disable commands, and kvd-redis-server has to honour that. The server's own requests and
+ * kvctl still need the original names. So the table of commands stays as it is, and a list of exceptions applies to the
+ * names that clients send. A command is *offered* if clients can reach it by some name.
  */
 #include "resp_renames.h"
 

@@ -1,6 +1,8 @@
 /*
  * resp_renames.h - the names under which clients reach commands, after the launcher's rename-command.
  *
+ * kvd-redis-server, the *launcher*, takes a redis.conf, which may rename or disable commands.
+ *
  * A command keeps its own name in its row, so the server's own requests and kvctl still find it by resp_find().
  */
 #ifndef BACKEND_RESP_RENAMES_H

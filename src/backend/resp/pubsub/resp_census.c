@@ -1,5 +1,9 @@
 /*
  * resp_census.c - adds up the subscribers of the shards (resp_census.h). A backend on a leader.
+ *
+ * Each shard's leader knows only the subscribers of its own nodes, but a client that takes all shards for one server
+ * expects them all from PUBSUB. So a *census* reads the local counts, sends KVD CENSUS to each other shard (a
+ * *question*), and adds the answers by name.
  */
 #include "resp_census.h"
 

@@ -1,5 +1,8 @@
 /*
  * resp_census.h - the subscribers that PUBSUB reports: those of this shard, or for a plain client those of all shards.
+ *
+ * Each shard counts only its own subscribers, but a *plain* client takes all shards for one server. So a *census* asks
+ * the other shards, and adds up their counts by channel or pattern. The request may be suspended (*park*) meanwhile.
  */
 #ifndef BACKEND_RESP_CENSUS_H
 #define BACKEND_RESP_CENSUS_H

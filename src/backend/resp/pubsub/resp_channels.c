@@ -1,6 +1,9 @@
 /*
  * resp_channels.c - the table of subscribers in shared memory. Backends.
  *
+ * PUBLISH and PUBSUB answer with numbers of subscribers, whom many processes serve. The table only counts, and delivers
+ * nothing. It notes each subscriber's process (its *slot*), so that the counts of a killed one can be taken back.
+ *
  * A Name is a channel or a pattern with its count, and a Member says which slot has added to that count. Both are
  * numbered from 1. The bytes of the names are appended to one area, which is packed when it is full.
  *

@@ -1,6 +1,9 @@
 /*
  * resp_cmd_changes.c - KVD CHANGES: a node of another shard asks for this shard's events (resp_remote.h).
  *
+ * A node sees only its own shard's log, so it polls the others for its subscribers. This is the answering end. It reads
+ * the log through a *watch*, for the keys and channels of the request's *scope*, and waits a while if nothing is new.
+ *
  * The request has the cursor, and an answer has only whole changes. So it can be repeated, also at a new leader. The
  * watch is kept for the next request only because opening one may walk over its keys.
  */

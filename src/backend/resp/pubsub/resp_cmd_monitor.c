@@ -1,6 +1,9 @@
 /*
  * resp_cmd_monitor.c - MONITOR: the records of backend/monitor.h as lines in Redis' form. The monitor's backend.
  *
+ * Many processes run requests, and none may wait for a monitor. So they append records to a ring in shared memory,
+ * which this file polls.
+ *
  * A user who may read all keys sees all arguments. Any other sees the command, and its first key if it may read that.
  */
 #include "resp_monitor.h"

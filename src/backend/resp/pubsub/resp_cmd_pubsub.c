@@ -1,7 +1,9 @@
 /*
  * resp_cmd_pubsub.c - PUBSUB, and the commands by which followers have their subscribers counted (resp_announce.h).
  *
- * The leader answers all of them, from the table of channels.
+ * Subscribers may be at any node, and only the leader's table of channels counts those of the whole shard. So the
+ * leader answers all of these commands. A *census* adds the counts of other shards (resp_census.h). A list of channels
+ * has only those that the client may read.
  */
 #include "common/integer.h"
 #include "resp_answer.h"

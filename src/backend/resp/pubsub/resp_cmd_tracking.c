@@ -1,5 +1,10 @@
 /*
  * resp_cmd_tracking.c - CLIENT TRACKING, CACHING, GETREDIR and TRACKINGINFO (resp_tracking.h).
+ *
+ * A client that caches values turns *tracking* on, and is then sent an invalidation when such a key changes. This file
+ * checks the options, and resp_tracking.c follows the keys. REDIRECT names another connection, perhaps of another
+ * process. So it is looked up in the shared table of connections, where each has a row (*seat*) with its state
+ * (*card*).
  */
 #include <stdlib.h>
 

@@ -1,5 +1,9 @@
 /*
  * resp_events.c - Sentinel's channels, and the messages on them. Pure.
+ *
+ * Clients of Redis Sentinel subscribe to these channels to learn of a failover. kvd answers as a Sentinel itself, with
+ * its Raft leader as the master. Nobody publishes the messages: they are derived from the difference between two states
+ * of the cluster. A RespPlace describes one node.
  */
 #include "resp_events.h"
 

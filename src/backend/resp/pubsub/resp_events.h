@@ -1,5 +1,9 @@
 /*
  * resp_events.h - what a Sentinel publishes when the master or its replicas change. Pure.
+ *
+ * Clients of Redis Sentinel learn of a failover from these messages, so kvd makes them, with its Raft leader as the
+ * master. They are not in the log. A subscriber's process compares the cluster's nodes (RespPlaces) with those that it
+ * has last reported.
  */
 #ifndef BACKEND_RESP_EVENTS_H
 #define BACKEND_RESP_EVENTS_H

@@ -1,5 +1,9 @@
 /*
  * resp_keyspace.c - keyspace notifications as Redis names them. Pure.
+ *
+ * Clients subscribe to channels such as __keyspace@0__:KEY to hear of changes. Writers publish nothing there: the
+ * subscriber's process reads the changes from the log. So this file translates both ways, from a channel to the keys to
+ * watch, and from a change to its messages. A *class* is a kind of event that notify_keyspace_events turns on.
  */
 #include "resp_keyspace.h"
 

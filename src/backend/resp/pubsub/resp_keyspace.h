@@ -1,5 +1,9 @@
 /*
  * resp_keyspace.h - keyspace notifications: their classes, their names, and the keys that a channel is about. Pure.
+ *
+ * Clients subscribe to channels such as __keyspace@0__:KEY to hear of changes. Writers publish nothing there: the
+ * subscriber's process reads the changes from the log (the *feed*). So a channel has to be translated into ranges of
+ * keys to watch, and each change into Redis' messages.
  */
 #ifndef BACKEND_RESP_KEYSPACE_H
 #define BACKEND_RESP_KEYSPACE_H

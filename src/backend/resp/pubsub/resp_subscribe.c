@@ -1,6 +1,9 @@
 /*
  * resp_subscribe.c - the subscriptions of a connection: what they watch, and the messages that they get. A backend.
  *
+ * Messages come from the log, so each channel or pattern becomes ranges for the connection's reader of the log, its
+ * *watch* (resp_feed.h).
+ *
  * Permissions are checked twice. A subscription is refused if the client may not read its channels. And each message is
  * checked when it is sent, because grants change, and because a notification needs the permission for its key.
  */

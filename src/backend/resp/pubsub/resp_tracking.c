@@ -1,5 +1,9 @@
 /*
  * resp_tracking.c - which keys a client may have cached, and their invalidations. A backend.
+ *
+ * With CLIENT TRACKING, a client caches what it reads, and relies on being told of each change. So a key is watched in
+ * the log from before it is read (resp_tracking.h). A needless invalidation costs only a read, while a missed one
+ * leaves a stale value. So in doubt, or when too many keys are tracked, the key or the whole cache is invalidated.
  */
 #include "resp_tracking.h"
 

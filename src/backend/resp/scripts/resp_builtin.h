@@ -1,5 +1,9 @@
 /*
  * resp_builtin.h - the scripts for locks and counters that kvd runs without Lua, and so for every user.
+ *
+ * Libraries release a lock, or count, with a few well-known scripts. kvd recognizes these by their text or its SHA-1
+ * (*digest*), and runs C code instead, so they need no permission for Lua. A *spelling* is the same script with other
+ * spaces or quotes, which has another digest.
  */
 #ifndef BACKEND_RESP_BUILTIN_H
 #define BACKEND_RESP_BUILTIN_H

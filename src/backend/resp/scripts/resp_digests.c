@@ -1,6 +1,9 @@
 /*
  * resp_digests.c - the digests of loaded scripts, in shared memory.
  *
+ * EVALSHA names a script by the SHA-1 of its text, and may come to another process than the text did. This table maps
+ * such digests to the scripts that kvd has built in (resp_builtin.h). It may forget: the client then resends the text.
+ *
  * Any backend writes any entry, without a lock. An entry is one word: 56 bits of the digest, and the script's number
  * plus one. Other bits of the digest choose the bucket. Only a full bucket forgets an entry: one of the user
  * that has the most there (rule P7).

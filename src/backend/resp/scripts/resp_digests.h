@@ -1,6 +1,9 @@
 /*
  * resp_digests.h - which script a digest stands for, as the clients of this node have loaded them.
  *
+ * EVALSHA names a script by the SHA-1 of its text, its *digest*. kvd has some well-known scripts built in
+ * (resp_builtin.h), and has to recognize them by that name.
+ *
  * Clients write the same script with different spaces and quotes, and each spelling has its own digest. The table has
  * a fixed size. When it forgets a digest, EVALSHA answers NOSCRIPT and the client sends the text again.
  */

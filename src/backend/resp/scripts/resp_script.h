@@ -1,6 +1,10 @@
 /*
  * resp_script.h - Lua scripts and functions as parts of a transaction, and their stored texts.
  *
+ * A script has to be atomic, so it runs within one transaction, and the log gets only its effects. Its text is stored
+ * under a system key, so that a later leader has it, too. EVAL and FCALL share these functions, which connect the
+ * interpreter (src/script) to a client.
+ *
  * Functions with a RespClient REQUIRE its transaction, unless they say otherwise. One that stops a script has made the
  * transaction fail, so nothing of it is written.
  */

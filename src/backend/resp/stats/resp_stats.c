@@ -1,5 +1,8 @@
 /*
  * resp_stats.c - counts of errors, in a table that only grows. Any backend writes any field.
+ *
+ * INFO errorstats shows how often each *code*, the first word of an error, was answered by any process. So the table is
+ * in shared memory. An entry is claimed by compare-and-swap and keeps its code, so counting needs no lock.
  */
 #include "resp_stats.h"
 

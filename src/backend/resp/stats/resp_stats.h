@@ -1,5 +1,8 @@
 /*
  * resp_stats.h - how often each Redis command was sent and each error was answered, for INFO. Shared memory.
+ *
+ * Monitoring expects the numbers of the whole node, so all processes add to the same tables, with a *row* for each
+ * command. Calls are counted exactly. Timing each would slow quick commands down, so most times come from a sample.
  */
 #ifndef BACKEND_RESP_STATS_H
 #define BACKEND_RESP_STATS_H

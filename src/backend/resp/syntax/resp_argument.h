@@ -1,7 +1,9 @@
 /*
  * resp_argument.h - integers in arguments, and mistakes in Redis' words. Pure.
  *
- * A mistake is BAD_REQUEST, which resp_call() answers as "ERR" and the text.
+ * Programs look for the texts of Redis' errors, so the common ones are written once, here. A *mistake* is a client's
+ * wrong argument. It is returned as BAD_REQUEST, which resp_call() answers as "ERR" and the text. So a parser needs no
+ * client, and can leave through KV_TRY.
  */
 #ifndef BACKEND_RESP_ARGUMENT_H
 #define BACKEND_RESP_ARGUMENT_H

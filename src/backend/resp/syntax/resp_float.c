@@ -1,5 +1,8 @@
 /*
  * resp_float.c - text of long doubles.
+ *
+ * INCRBYFLOAT stores its result as a string, which clients read. So it has to accept and print numbers as Redis does:
+ * with 17 decimals, without zeros at the end, and without an exponent (resp_float.h).
  */
 #include <ctype.h>
 #include <errno.h>

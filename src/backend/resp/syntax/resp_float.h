@@ -1,5 +1,8 @@
 /*
  * resp_float.h - numbers with a fraction, as INCRBYFLOAT reads and writes them. Pure.
+ *
+ * The result is stored as a string, which clients read. So the precision (long double) and the form of the text are
+ * those of Redis.
  */
 #ifndef BACKEND_RESP_FLOAT_H
 #define BACKEND_RESP_FLOAT_H

@@ -1,5 +1,8 @@
 /*
  * resp_match.h - patterns of KEYS and SCAN, on bytes: * ? [a-c] [^a] \x. Pure.
+ *
+ * Clients choose the patterns, and a bad one could keep a process busy for long. So matching can be given a budget of
+ * steps. Keys are stored in order, so a pattern's fixed prefix tells which range has to be read at all.
  */
 #ifndef BACKEND_RESP_MATCH_H
 #define BACKEND_RESP_MATCH_H

@@ -1,5 +1,9 @@
 /*
  * resp_options.c - options of SET, GETEX, EXPIRE, SCAN and their like: what goes together, and times that are possible.
+ *
+ * Several commands share these options, and have to refuse the same combinations as Redis, in its words. Each form of a
+ * time becomes a deadline in *log time*, the clock that the leader stamps into the log and by which keys expire. The
+ * numbers come from clients, so that arithmetic is checked for overflow.
  */
 #include <ctype.h>
 #include <errno.h>

@@ -1,5 +1,8 @@
 /*
  * resp_options.h - options of SET, GETEX, EXPIRE, SCAN and their like. Pure.
+ *
+ * Several commands share these options, and the check of permissions has to understand a SET without running it. So
+ * parsing is apart from the commands: it fills in a structure, or fails with the text of Redis' error.
  */
 #ifndef BACKEND_RESP_OPTIONS_H
 #define BACKEND_RESP_OPTIONS_H

@@ -1,6 +1,9 @@
 /*
  * resp_parse.c - from bytes to the arguments of a request.
  *
+ * A request may arrive in any pieces, so the parser keeps its place between calls. Bulk strings are not copied, but
+ * point into the input. A request that is too large is discarded as it arrives (resp_parse.h).
+ *
  * The texts of errors are those of Redis, since programs look for them.
  */
 #include "resp_parse.h"

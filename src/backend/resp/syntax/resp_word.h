@@ -1,5 +1,8 @@
 /*
  * resp_word.h - names of commands and options, which are of any case.
+ *
+ * Redis takes "nx" as well as "NX". An argument is a run of arbitrary bytes without a final zero, so strcasecmp()
+ * cannot compare it.
  */
 #ifndef BACKEND_RESP_WORD_H
 #define BACKEND_RESP_WORD_H
