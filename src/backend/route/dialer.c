@@ -1,5 +1,8 @@
 /*
  * dialer.c - the first steps of a connection to another node, for a backend that must not wait (dialer.h).
+ *
+ * A process that serves many clients would stall them all in a name lookup or in connect(). So both are only started
+ * here, and the caller polls. A name may have several addresses, and each call of dialer_next() tries a further one.
  */
 #include "dialer.h"
 

@@ -1,6 +1,8 @@
 /*
  * probe.c - asks another node for the page /leader (probe.h). A backend.
  *
+ * A *probe* tells a busy node from a dead one, by a request on a new connection.
+ *
  * That page needs neither a login nor TLS, and a node whose connections are all in use still serves it. A refusal is a
  * sign of life, too. The answer is not authenticated, so it only decides how long somebody waits.
  */

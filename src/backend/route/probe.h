@@ -1,5 +1,9 @@
 /*
  * probe.h - asks another node on a new connection whether it lives, and whether it leads. Nothing here waits.
+ *
+ * While a forwarded request has no answer, a busy node and a dead one look the same on its connection. A *probe* tells
+ * them apart by asking for the HTTP page /leader. It is a state machine that the caller polls, so it can run in an
+ * event loop.
  */
 #ifndef BACKEND_ROUTE_PROBE_H
 #define BACKEND_ROUTE_PROBE_H

@@ -1,6 +1,9 @@
 /*
  * relay.c - a follower passes requests on to the leader (setting follower_requests), and any node to other shards.
  *
+ * A *relay* is one client's connection for that. It may break, or the leader may change, while requests are under way,
+ * and no write may be done twice.
+ *
  * What may be sent again:
  *  1. What does no harm when it is done twice, and whatever has not left at all: always, until the deadline.
  *  2. What was refused by a node that does not lead, if nothing behind it in the batch was done: the order of writes is

@@ -1,5 +1,9 @@
 /*
  * relay_binary.c - the beginning of a relay that speaks the binary protocol: HELLO, and for whom it speaks.
+ *
+ * A *relay* is a connection on which this node forwards one client's requests to another node. relay.c serves all
+ * protocols, so the framing and the greeting of the binary one are here. The other node checks the permissions, so AUTH
+ * messages first tell it who the client is (relay_login.c).
  */
 #include "backend/relay.h"
 #include "common/coding.h"

@@ -1,5 +1,9 @@
 /*
  * relay_dial.c - opens a relay to the leader for the calls of etcd's API, step by step and without a wait (rule Q1).
+ *
+ * A *relay* is the connection on which a follower forwards its client's requests. An etcd client has many calls under
+ * way in one process, and a blocking connect would stall them all. So the name lookup, the connection and each exchange
+ * of the greeting are stages of a state machine, each with its own timeout.
  */
 #include <stdlib.h>
 

@@ -1,5 +1,9 @@
 /*
  * relay_internal.h - the steps that open a relay. relay_dial.c takes them one at a time; other files sleep for each.
+ *
+ * A *relay* is a connection on which this node forwards one client's requests to another node. Some callers may block
+ * while it opens, and others may not. So the greeting is divided into steps that both can drive. A *speech* is the
+ * exchange in which this node proves that it belongs to the cluster, and names the user for whom it speaks.
  */
 #ifndef BACKEND_ROUTE_RELAY_INTERNAL_H
 #define BACKEND_ROUTE_RELAY_INTERNAL_H

@@ -1,5 +1,9 @@
 /*
  * route_internal.h - what the files of this folder share.
+ *
+ * They forward requests to a *place*: the leader, or another shard (backend/route.h). There are two ways. A *pooled*
+ * client shares its process with others and must not block, so it uses shared connections. Any other client has
+ * connections of its own (*relays*, each in a RouteLink), and sleeps until the answer comes.
  */
 #ifndef BACKEND_ROUTE_INTERNAL_H
 #define BACKEND_ROUTE_INTERNAL_H

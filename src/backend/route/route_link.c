@@ -1,8 +1,10 @@
 /*
  * route_link.c - a client's connections to other nodes. A backend.
  *
- * A link stays open for the client's next requests. There is one for each place that was needed, and a second one if a
- * request had to follow there while the first one was in use.
+ * A client that has a process to itself forwards requests on its own connections, *relays*, each in a RouteLink.
+ * Opening one takes several round trips, so it stays open for the next requests. There is one for each *place* (the
+ * leader, or a shard) that was needed, and a second one if a request had to follow there while the first was in use. A
+ * *borrowed* backend is a worker process that runs slow requests of changing clients.
  */
 #include <stdlib.h>
 

@@ -1,5 +1,9 @@
 /*
  * client_life.c - makes, runs and frees clients (client_life.h).
+ *
+ * A Client is the state of one connection. A process serves many, at once or one after the other, and the code below
+ * finds the current one through globals such as my_client. So switching and freeing are in this one place, and nothing
+ * of one client is left for the next. A *seat* is a connection's entry in shared memory.
  */
 #include "client_life.h"
 

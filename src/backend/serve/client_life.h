@@ -1,5 +1,9 @@
 /*
  * client_life.h - a Client is made, runs and is freed in the same way in every kind of backend.
+ *
+ * A Client is the state of one connection. A process serves many, at once or one after the other, and nothing of one
+ * may be left for the next. my_client is the one that runs. A *seat* is its entry in the shared table of connections. A
+ * *linked* client stands in for one whose socket is in another process. A request *parks* when it returns to wait.
  */
 #ifndef BACKEND_CLIENT_LIFE_H
 #define BACKEND_CLIENT_LIFE_H

@@ -1,6 +1,8 @@
 /*
  * connection.c - a pooled connection receives, runs its requests, sends and closes (connection.h). Nothing here waits.
  *
+ * A *pooled* connection shares one process and its event loop with many others, so a wait would stall them all.
+ *
  * Some clients send a whole pipeline before they read. So requests are still received while answers cannot be sent.
  * Others send and close without reading. Their answers are dropped, but the requests that have arrived still run.
  */

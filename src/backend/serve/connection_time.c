@@ -1,5 +1,9 @@
 /*
  * connection_time.c - the timeouts of a pooled connection. They are those of a connection with its own backend.
+ *
+ * A client that does not log in, finish its request or read its answers must not keep resources for ever. A *pooled*
+ * connection shares an event loop with many others, so it cannot sleep with a timeout. Each check here either finds its
+ * time over, or sets a timer for it. A *stranger* is a client that has not logged in.
  */
 #include "backend/activity.h"
 #include "backend/links.h"

@@ -1,5 +1,9 @@
 /*
  * first_bytes.h - the first bytes of a connection tell its protocol, and so which kind of backend serves it.
+ *
+ * All protocols share one port. Most Redis and HTTP connections go to a *pool backend*, a process that serves many,
+ * while others keep a process of their own. The bytes are only peeked at, so that the socket can be passed on unread. A
+ * *link* is a connection on which another node forwards the requests of many clients.
  */
 #ifndef BACKEND_FIRST_BYTES_H
 #define BACKEND_FIRST_BYTES_H

@@ -1,6 +1,9 @@
 /*
  * link_backlog.h - large answers wait here until their link has room, so that small ones can pass them.
  *
+ * A *link* is one connection that many clients of another node share, and a *frame* is a message on it. Sent in order,
+ * one large answer would delay all other clients.
+ *
  * The clients get equal shares of the bytes (fair queuing), and each one's frames keep their order.
  */
 #ifndef BACKEND_LINK_BACKLOG_H

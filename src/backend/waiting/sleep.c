@@ -1,5 +1,9 @@
 /*
  * sleep.c - a backend sleeps within a request, or for a subscriber between requests (backend/sleep.h).
+ *
+ * A client may wait for a change for hours, while its process still has to notice a stop, a disconnection or an overdue
+ * login. So the wait is a series of bounded sleeps with checks between them. A node that hears from no leader for three
+ * election timeouts is *cut off*. It would see no changes, so a wait that needs the leader then fails.
  */
 #include "backend/sleep.h"
 

@@ -1,5 +1,8 @@
 /*
  * script_texts.h - the stored texts of Lua scripts and their sizes. They are keys of the system (dev/formats-ops.md).
+ *
+ * As keys they are replicated and backed up, but no client's scan sees them. The limit script_store_size, the
+ * statistics and the HTTP list of scripts need their sum or their texts, and walk them with these functions.
  */
 #ifndef BACKEND_SCRIPT_TEXTS_H
 #define BACKEND_SCRIPT_TEXTS_H

@@ -1,6 +1,9 @@
 /*
  * seat_row.h - what other processes can learn about a connection. Each seat has one row in shared memory.
  *
+ * Commands such as CLIENT LIST report on connections that other processes serve. A *seat* is a connection's entry in
+ * the node's table of connections (backend/seat.h).
+ *
  * The client that owns the seat writes the row, unless a field says otherwise. Readers take no lock. A row is all zero
  * when its seat is taken.
  */

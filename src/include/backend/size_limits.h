@@ -1,5 +1,10 @@
 /*
  * size_limits.h - size limits, as administrators and users see them (storage/size_limit.h). Backends.
+ *
+ * A limit bounds the bytes of the keys with some prefix in one database (*keyspace*). A *cache* evicts keys to stay
+ * below it, and a *quota* refuses writes. Storage enforces that. These functions add what depends on the client: a
+ * change is a replicated write by an administrator, and a user is told of eviction only if its own keys may be
+ * affected.
  */
 #ifndef BACKEND_SIZE_LIMITS_H
 #define BACKEND_SIZE_LIMITS_H

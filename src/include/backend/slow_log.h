@@ -1,6 +1,8 @@
 /*
  * slow_log.h - the log of slow requests of a node, and the history of latency that follows from it.
  *
+ * Operators look here for the requests that took long, and for where their time went. backend/slow.h finds them.
+ *
  * Both are in shared memory, and begin anew with each start. Any backend adds and reads, without a lock.
  */
 #ifndef BACKEND_SLOW_LOG_H

@@ -1,6 +1,9 @@
 /*
  * string_range.h - reading and changing some bytes of a string, at a cost that does not grow with its length.
  *
+ * Commands such as APPEND and SETBIT touch a few bytes of what may be megabytes. So a large string may be stored in
+ * *chunks*, separate entries that are read and written singly. These functions hide which form a string has.
+ *
  * All of it works in the client's transaction if there is one, and otherwise in its open read.
  */
 #ifndef BACKEND_STRING_RANGE_H

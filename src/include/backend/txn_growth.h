@@ -1,7 +1,9 @@
 /*
  * txn_growth.h - what spares a large script from doing much of its work twice.
  *
- * A queue's clean-up has to end before the lock of its job expires. So it should learn early if it must start again.
+ * A transaction locks nothing, and runs again if a key that it has read was written meanwhile. That is costly for a
+ * long script: a queue's clean-up has to end before the lock of its job expires. So it should learn early if it must
+ * start again. The *body* is the transaction's code, and its *turn* makes other writers wait (ops/txn_turn.h).
  */
 #ifndef BACKEND_TXN_GROWTH_H
 #define BACKEND_TXN_GROWTH_H

@@ -1,5 +1,8 @@
 /*
  * user_view.h - what other users may do, found by the same checks that their own requests meet. Not within a read.
+ *
+ * ACL LIST, GETUSER and DRYRUN report on users other than the caller. A second evaluation of permissions could differ
+ * from the real one. So the process takes on that user's permissions for the time of a callback.
  */
 #ifndef BACKEND_USER_VIEW_H
 #define BACKEND_USER_VIEW_H

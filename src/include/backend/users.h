@@ -1,6 +1,10 @@
 /*
  * users.h - what a process knows of the users and of the mode of its cluster.
  *
+ * Users are stored as hidden keys, and reach each node through the log. The *mode* says who has to log in. A node's
+ * copy may be in the middle of a change, or still missing after it has joined, so callers can ask for that and wait. A
+ * *pooled* client shares its process, and is suspended (*parks*) instead of sleeping.
+ *
  * What a login asks of users is in backend/identity.h, what somebody may do in backend/rights.h.
  */
 #ifndef BACKEND_USERS_H

@@ -1,7 +1,9 @@
 /*
  * watchers.h - the clients that watch at this node, for operators: who they are, and how far behind.
  *
- * If a client has several watches, the row of its seat shows one of them.
+ * A *watch* follows the changes of some keys in the log, and its state is private to its process. So that any process
+ * can list them, each client publishes a summary in its entry of the shared table of connections, its *seat*. If a
+ * client has several watches, that entry shows one of them.
  */
 #ifndef BACKEND_WATCHERS_H
 #define BACKEND_WATCHERS_H
