@@ -1,6 +1,9 @@
 /*
  * archive.c - adding to the archive: what a node has written since.
  *
+ * The *archive* is a copy of the log after a backup, by which any later point in time can be restored
+ * (backup/archive.h).
+ *
  * One process. A file grows to the size that its store wants, then the next one begins. STATE is written after each
  * sync: below the position that it names the log has to be whole; what a kill leaves above is cut. The file is closed
  * before STATE is written, because mounts of object stores upload a file only when it is closed.

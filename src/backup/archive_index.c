@@ -1,5 +1,9 @@
 /*
  * archive_index.c - lists the files of archived log, and reads a backup's log and the archive as one stream.
+ *
+ * A restore to a point in time replays the log in a backup, and then the *archive*, the log that was copied since
+ * (backup/archive.h). Its files are named by their first log position. The newest may end in half a record after a
+ * kill. So the file STATE says how far the log was synced, which tells such an end from damage.
  */
 #include <inttypes.h>
 #include <stdio.h>

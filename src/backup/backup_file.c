@@ -1,6 +1,9 @@
 /*
  * backup_file.c - the file BACKUP: what a backup is, and which files belong to it.
  *
+ * Backups share their table files, so each needs a list of its own, with the sizes and checksums that a restore
+ * compares. Unknown lines are skipped, so that a later release can add some.
+ *
  * Lines of text, fields separated by tabs, the last one with the SHA-256 of all before it. Pure but for reading and
  * writing the file.
  */

@@ -1,5 +1,9 @@
 /*
- * backup_internal.h - what the files of this room share.
+ * backup_internal.h - the functions that the files of src/backup share, and that other code must not call.
+ *
+ * A *repository* (Repo) is a folder of backups, and its *archive* is the log that was copied after them. It lies in a
+ * *store*: a local folder, or a remote of rclone. A remote takes only whole files, so they are written in a local
+ * *workplace* first. A *set* says which backups of several shards belong together. README.md has the rules.
  */
 #ifndef BACKUP_INTERNAL_H
 #define BACKUP_INTERNAL_H

@@ -1,5 +1,9 @@
 /*
  * clock_steps.h - does a time of day still name one state after the server's clocks were set (rule T5)?
+ *
+ * If the clocks were set back, one time of day occurs twice in the log, and a restore to it might give the wrong data.
+ * So such a time is refused. The *clock offset* is the difference between the log's time, which never goes back, and
+ * the wall clock. The *target* is the backup and log position that were chosen (backup/target.h).
  */
 #ifndef BACKUP_CLOCK_STEPS_H
 #define BACKUP_CLOCK_STEPS_H

@@ -1,5 +1,8 @@
 /*
- * expire.c - which moments can be restored, and letting go of those that nobody wants any more.
+ * expire.c - which points in time can be restored, and the removal of old backups.
+ *
+ * Backups share files, and archived log is useful only after a backup. So nothing can be removed by its age alone. A
+ * *window* is a period in which every point in time (*moment*) can be restored.
  *
  * A backup goes in one step, then its files. What others need is found anew from all that are left, so an expiry that
  * is cut off leaves only more than it should.

@@ -1,7 +1,8 @@
 /*
  * log_file.c - reading files of archived log, record by record.
  *
- * One process. Memory grows with what is in the file, up to one record and a piece.
+ * A restore replays these files, so their header and each record are checked on the way (backup/log_file.h). A file is
+ * read in pieces of 1 MiB. Memory grows with what is really in the file, up to one record and a piece.
  */
 #include "backup/log_file.h"
 

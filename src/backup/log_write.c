@@ -1,6 +1,9 @@
 /*
  * log_write.c - log of a running node into a file.
  *
+ * Backups and the archive fetch their log with this (backup/log_file.h). Each record is checked before it is written,
+ * so that damage or a gap shows now, and not at a restore.
+ *
  * One process. Only committed log comes, which is the same on all nodes: it does not matter whom it is read from.
  */
 #include "backup/log_file.h"

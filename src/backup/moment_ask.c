@@ -1,6 +1,9 @@
 /*
  * moment_ask.c - a local time in the hour that the clocks repeat: which of the two is meant?
  *
+ * When daylight saving time ends, the time of a restore can have two meanings, and the wrong one restores other data. A
+ * person at a terminal is asked. A script cannot answer, so it gets the later one and a warning.
+ *
  * Runs in kvd --restore and in kvctl, before they change anything.
  */
 #include <stdio.h>

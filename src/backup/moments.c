@@ -1,5 +1,9 @@
 /*
  * moments.c - the moments to which all shards can be restored together. They are what lists and refusals name.
+ *
+ * Each shard has its own folder of backups, which covers some periods of time, its *windows*. A point in time
+ * (*moment*) is usable only if all shards have it, and no keys were changing their shard just then. periods.c decides
+ * that from the *sets*, the records of which backups belong together. This file makes lists and advice of the result.
  */
 #include "backup/moment.h"
 #include "backup_internal.h"

@@ -1,5 +1,9 @@
 /*
  * own_files.c - tells the files that kvctl writes from those of other programs, which are never removed.
+ *
+ * A folder of backups may also contain a user's files, and removing old backups must not destroy those. So a file
+ * counts as ours only by a known form of its name, also with the ending of an interrupted upload. *Clutter* is what
+ * file systems and desktops add by themselves, such as Thumbs.db.
  */
 #include <stdio.h>
 

@@ -1,8 +1,10 @@
 /*
  * rclone.c - starts rclone, remembers its failure, and owns the temporary folder.
  *
- * rclone gets the user's environment, so its own settings apply: credentials, retries, timeouts, bandwidth. A keeper
- * removes the temporary folder however this process ends. After a power cut the next command removes it.
+ * Backups reach remote storage through the program rclone. It gets the user's environment, so its own settings apply:
+ * credentials, retries, timeouts, bandwidth. After one failure all further calls fail, so that nobody takes an
+ * unreachable file for a missing one. A watchdog process, the *keeper*, removes the temporary folder however this
+ * process ends. After a power cut the next command removes it.
  */
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,5 +1,8 @@
 /*
  * rclone_log.c - turns what rclone has logged into a message of ours.
+ *
+ * Backups reach remote storage through the program rclone. When that fails, the cause is somewhere in a log of many
+ * lines, but our error has room for one. So this file picks the most telling message, and shortens it in the middle.
  */
 #include <stdio.h>
 #include <stdlib.h>

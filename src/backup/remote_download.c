@@ -1,6 +1,9 @@
 /*
  * remote_download.c - local copies of a remote's objects, a few at a time.
  *
+ * Backups in remote storage are read through the program rclone, which is too slow to start for each file (*object*).
+ * So a reader announces the files that it will need, its *plan*.
+ *
  * One run of rclone brings a batch into a temporary folder. While the reader works on one batch of its plan, the next
  * ones are on their way. Small batches stay, because a command reads the same small files several times.
  */

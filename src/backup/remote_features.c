@@ -1,5 +1,9 @@
 /*
  * remote_features.c - asks rclone what kind of store a remote is.
+ *
+ * A *remote* is storage for backups that the program rclone reaches, and safe writing depends on its kind. Where a
+ * failed upload destroys the old file, new content is first *staged* under another name (remote_replace.c). A local
+ * disk needs a sync (remote_sync.c). Both are inferred from "rclone backend features", whose last answer is kept.
  */
 #include <stdio.h>
 

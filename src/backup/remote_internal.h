@@ -1,6 +1,9 @@
 /*
  * remote_internal.h - what the files of the remote store share.
  *
+ * The *remote store* keeps backups in storage such as S3, by running the program rclone. Each start of it is expensive,
+ * so listings are remembered, and files travel in batches through a temporary folder.
+ *
  * An *object* is named as rclone names it: "REMOTE:PATH", without our prefix and without needless slashes. All state
  * belongs to one process; a forked one begins anew (rclone_is_inherited()).
  */

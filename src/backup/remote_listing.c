@@ -1,6 +1,8 @@
 /*
  * remote_listing.c - the names and sizes of a remote's objects, from one run of rclone.
  *
+ * A *remote* is storage for backups that the program rclone reaches, and an *object* is a file there.
+ *
  * A command asks for thousands of sizes, and each run of rclone takes a tenth of a second or more.
  */
 #include <stdio.h>

@@ -1,5 +1,9 @@
 /*
  * remote_sync.c - syncs what rclone has written to a disk of this machine, because rclone does not.
+ *
+ * A *remote* of rclone may be a local folder, and a backup that was reported as done has to survive a power cut. So
+ * each written file (*object*) is synced, with the folders above it. Where rclone hides the path, as with crypt, whole
+ * disks are synced instead.
  */
 #include <stdio.h>
 

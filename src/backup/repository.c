@@ -1,5 +1,9 @@
 /*
  * repository.c - the folder of backups: its lock and its names.
+ *
+ * This file opens or creates such a folder, a *repository*, and finds the backups in it (backup/repository.h has the
+ * layout). A mistyped path must not be taken for one, so the folder's contents are looked at first. It may be local or
+ * remote, so it is reached through a Store, whose *workplace* is the local folder in which files are prepared.
  */
 #include "backup/repository.h"
 

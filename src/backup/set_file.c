@@ -1,5 +1,9 @@
 /*
  * set_file.c - the files in sets/: one set each (doc/dev/formats-backup.md).
+ *
+ * Each shard is backed up by itself, while keys can move between shards. A *set* records which backups or stretches of
+ * log fit together, with a *member* for each shard (backup/set.h). This file encodes and decodes it. Each shard's
+ * folder gets a copy, so that the shard can be restored without the other folders.
  */
 #include <inttypes.h>
 #include <stdio.h>

@@ -1,6 +1,9 @@
 /*
  * sets.c - reads the sets of several shards' folders, and says which of them can be restored.
  *
+ * Each shard is backed up into a folder of its own, while keys can move between shards. A *set* records which of those
+ * backups fit together (backup/set.h). It is of use only while the folders still have what it names.
+ *
  * Every shard that is restored comes to the same answer: it looks at the same folders and applies the same rules. A
  * folder that was copied elsewhere has its own sets to go by.
  */

@@ -1,5 +1,9 @@
 /*
  * store.c - chooses the store that a path names, and reads files through it.
+ *
+ * Backups are kept in a *store*: a local folder, or remote storage that is named "rclone:REMOTE:PATH" (backup/store.h).
+ * Readers need not know which, because a file is first fetched to a local path. A local folder may have a colon in its
+ * name, too, so one that exists takes precedence.
  */
 #include "backup/store.h"
 

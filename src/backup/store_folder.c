@@ -1,7 +1,9 @@
 /*
  * store_folder.c - backups in a local or mounted folder.
  *
- * Files are written where they stay, and a rename makes a backup count.
+ * This is the Store (backup/store.h) for a file system; store_remote.c has the other one. Files are written where they
+ * stay, without a temporary copy. A rename makes a backup count, so a kill leaves none that only looks complete. A
+ * missing path that looks like a URL is refused, because its user did not mean a local folder.
  */
 #include <stdio.h>
 

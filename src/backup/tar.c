@@ -1,7 +1,8 @@
 /*
  * tar.c - one backup as a tar archive (ustar, POSIX.1-1988): unpacked, it is a folder with this backup alone.
  *
- * A file that is not what BACKUP says ends it: who reads the archive would not notice.
+ * So a backup can travel as one stream. Each file is compared with the backup's list, BACKUP, on the way. A mismatch
+ * ends the archive with an error, because its reader would not notice the damage.
  */
 #include <stdio.h>
 

@@ -1,5 +1,10 @@
 /*
  * target.c - from a moment to the backup before it, and the place in the log where to stop.
+ *
+ * A restore unpacks a backup, and replays log up to the wanted point in time (*moment*). This file reads that log
+ * beforehand, so that an impossible request (*wish*) is refused, with the periods (*windows*) that would work. Log may
+ * be missing, or keys may have been *passing* between shards, so that two shards or none would have them. A *set*
+ * records which backups of several shards belong together.
  */
 #include "backup/target.h"
 

@@ -1,5 +1,9 @@
 /*
  * verify.c - is every byte of a repository as it was written?
+ *
+ * Damage in a folder of backups (a *repository*) should show before a restore needs it. So each file is compared with
+ * the size and checksum that its backup has recorded, and the archived log is read record by record. A file that
+ * backups share is read once. The check continues after damage, so that one run reports all damaged files.
  */
 #include <errno.h>
 #include <stdio.h>

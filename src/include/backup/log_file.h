@@ -2,7 +2,9 @@
  * log_file.h - a stretch of the log in a file of its own: records as they are, behind a header
  * (doc/dev/formats-backup.md).
  *
- * Records are checked by what the cluster's log is checked by: wal_offline() has to be called before.
+ * Backups and the archive keep log in such files, for a restore to replay. The header names the cluster and the first
+ * position, so a reader can tell whether one file continues another. Records keep the checksums that they have in the
+ * cluster's log, so wal_offline() has to be called first.
  */
 #ifndef BACKUP_LOG_FILE_H
 #define BACKUP_LOG_FILE_H

@@ -1,5 +1,8 @@
 /*
  * moment.h - choosing the moment to restore.
+ *
+ * A user names the point in time (*moment*) of a restore in local time. When daylight saving time ends, an hour occurs
+ * twice, so the text has two *readings*. The wrong one would restore other data, so the choice is never silent.
  */
 #ifndef BACKUP_MOMENT_H
 #define BACKUP_MOMENT_H

@@ -1,5 +1,9 @@
 /*
  * target.h - turns the point in time that a user wants to restore into a backup, and the log to replay after it.
+ *
+ * A backup has one state, and later ones need the archived log, too. A Wish is what the user has asked for, and a
+ * Target is the plan for it. The log is read while planning, so that an unreachable time is refused before the restore
+ * begins.
  */
 #ifndef BACKUP_TARGET_H
 #define BACKUP_TARGET_H

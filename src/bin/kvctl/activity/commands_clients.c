@@ -1,5 +1,9 @@
 /*
  * commands_clients.c - the commands clients and hotkeys: what the clients of one node do.
+ *
+ * Operators use them to find the connections and keys that cause load. The server has these lists as Redis commands
+ * (KVD CLIENTS, KVD HOTKEYS), so kvctl sends those, and prints the maps that come back. A *member* is a field of such a
+ * map. It is found by its name, and a missing one counts as empty.
  */
 #include "commands_clients.h"
 

@@ -1,5 +1,9 @@
 /*
  * commands_clients.h - the commands clients, hotkeys, top and limit.
+ *
+ * These commands of kvctl show operators a node's connections, its busiest keys and its size limits. Each sends a Redis
+ * command, and gets an array of maps with named fields (*members*). So they share the code that asks, and that prints
+ * such an array as a table.
  */
 #ifndef KVCTL_COMMANDS_CLIENTS_H
 #define KVCTL_COMMANDS_CLIENTS_H

@@ -1,5 +1,9 @@
 /*
  * commands_slow.c - slow: the log of slow requests of a node.
+ *
+ * An operator wants to know which requests were slow, and why. kvctl asks with SLOWLOG DETAILS, which divides each
+ * one's time into CPU, disk, sync and conflicts. That is too wide for a terminal, so the table for people names only
+ * the largest share. The formats for programs have the numbers.
  */
 #include <time.h>
 

@@ -1,5 +1,8 @@
 /*
  * commands_slow.h - what the two views of the slow log share. An entry is an element of the answer to SLOWLOG DETAILS.
+ *
+ * "kvctl slow" lists the slow requests of one node. With --trace it follows one forwarded request through all nodes, by
+ * its id, the *trace*. Both read the same entries, so they share the names of the fields and the access to them.
  */
 #ifndef COMMANDS_SLOW_H
 #define COMMANDS_SLOW_H

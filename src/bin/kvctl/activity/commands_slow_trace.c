@@ -1,5 +1,9 @@
 /*
  * commands_slow_trace.c - slow --trace: the entries of one request, from the slow logs of all nodes of all shards.
+ *
+ * A forwarded request may lose its time at any node on its way, and each node logs only its own view. The entries share
+ * an id, the *trace*. So kvctl reads every node's slow log, and orders the matches by their hop. A node that does not
+ * answer gives a warning, and the rest is still shown.
  */
 #include <stdlib.h>
 #include <strings.h>
