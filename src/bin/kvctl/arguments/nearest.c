@@ -1,7 +1,8 @@
 /*
  * nearest.c - what the command of another store is called here.
  *
- * Pure functions.
+ * People type the names that they know from other stores, such as "rm" or "ls". A search for typing errors cannot find
+ * "del" from "rm", so the hint for an unknown command looks into this table. It does no I/O.
  */
 #include <strings.h>
 

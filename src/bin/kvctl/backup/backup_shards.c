@@ -1,6 +1,10 @@
 /*
  * backup_shards.c - a backup of all shards as one set.
  *
+ * Each shard is backed up by itself, and ranges of keys may move between shards meanwhile. Such backups could miss
+ * keys, or have them twice. A *survey* asks all shards for their ranges, and a *set* records which backups fit
+ * together (backup/set.h).
+ *
  * Each shard's leader is asked for its ranges before the backups and after them. If the ranges cover every key once and
  * have not changed, the backups belong together, and only then is the set written.
  */

@@ -1,5 +1,9 @@
 /*
  * backup_shards.h - backups and archives of several shards: each has a folder, and a set ties them together.
+ *
+ * Ranges of keys move between shards, so backups of different times could miss keys, or have them twice. A *survey*
+ * asks all shards for their ranges, before the backups and after them. If no range has moved, a *set* records that
+ * these backups fit together (backup/set.h).
  */
 #ifndef BACKUP_SHARDS_H
 #define BACKUP_SHARDS_H

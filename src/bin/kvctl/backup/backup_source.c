@@ -1,5 +1,9 @@
 /*
  * backup_source.c - whom a backup is copied from: the cluster's secret, how far its leader is, which node, and how.
+ *
+ * A backup is preferably copied from a follower, which may lag. So the leader is asked for the log position below
+ * which all acknowledged writes lie. kvctl authenticates either as a node, with the secret that the nodes share, or
+ * with a user's login (backup_source.h).
  */
 #include "backup_source.h"
 

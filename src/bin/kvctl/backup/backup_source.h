@@ -1,5 +1,9 @@
 /*
  * backup_source.h - whom backup and archive copy from, and what these commands share.
+ *
+ * Both commands prefer to copy from a healthy follower. That one may lag, so they first ask the leader for the log
+ * position below which all acknowledged writes lie. They authenticate as a node, with the cluster's shared secret, or
+ * else over a *link*: a connection with a user's login.
  */
 #ifndef BACKUP_SOURCE_H
 #define BACKUP_SOURCE_H

@@ -1,6 +1,10 @@
 /*
  * commands_archive.c - archive: keeps copying the log of a running server beside its backups.
  *
+ * A backup contains the writes up to one point in time. With the log after it, later points can be restored, too. So
+ * each *round* fetches the new log, every 10 seconds by default. A *hold* makes the nodes keep the log that is not
+ * copied yet, in case this program is away for a while.
+ *
  * A backup may take hours, so a process of its own makes it while the rounds continue.
  */
 #include <unistd.h>

@@ -1,5 +1,9 @@
 /*
  * commands_backup.c - backup: copies of a running server in a folder (src/backup makes them).
+ *
+ * This file chooses the node to copy from, shows progress, and prints the result. A backup copies only the files that
+ * the folder lacks. Each node has files of its own, so the node of the last backup is preferred. If a node fails,
+ * another one may be tried.
  */
 #include <inttypes.h>
 #include <stdlib.h>

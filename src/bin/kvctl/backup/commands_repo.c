@@ -1,5 +1,9 @@
 /*
  * commands_repo.c - what a folder of backups holds: backup --list, --verify, --expire. No server is needed.
+ *
+ * An operator has to know what can be restored, also when the server is lost. So these commands work on the folder
+ * alone, the *repository*. A *window* is a period in which every point in time can be restored. With shards, a *set*
+ * records which of their backups fit together (backup/set.h).
  */
 #include <inttypes.h>
 #include <unistd.h>

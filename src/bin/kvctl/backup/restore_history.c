@@ -3,6 +3,9 @@
  *
  * The server compares and copies the keys. kvctl goes through them twice: first to show what would change, then to
  * change it.
+ *
+ * This undoes a wrong write or deletion without a backup, because the server keeps old versions for a while. The
+ * server is told to keep the chosen point in time while the user reads the plan (revert_steps.h).
  */
 #include <inttypes.h>
 #include <unistd.h>

@@ -1,5 +1,9 @@
 /*
  * restore_sources.h - the temporary copies that kvctl restore reads: one for each shard that had keys at that moment.
+ *
+ * kvctl restore writes keys of a backup into a running server. To read them, it restores the backup into a temporary
+ * directory, a *copy*, and starts a kvd there. Keys move between shards, so the copies have to be chosen such that
+ * each key is in exactly one.
  */
 #ifndef RESTORE_SOURCES_H
 #define RESTORE_SOURCES_H

@@ -1,5 +1,9 @@
 /*
  * cluster_releases.c - which release each node of a cluster runs, and how far an upgrade is. Runs in kvctl.
+ *
+ * Nodes are upgraded one at a time. The cluster's *feature level* says which features it may use, and cannot rise
+ * while a node is too old or *holds* it by a setting. This file finds those nodes, so that messages can name them
+ * (cluster_releases.h).
  */
 #include "cluster_releases.h"
 

@@ -1,5 +1,9 @@
 /*
  * cluster_releases.h - which release each node of a cluster runs, and how far an upgrade is.
+ *
+ * Nodes are upgraded one at a time. The cluster's *feature level* says which features it may use, and cannot rise
+ * while a node is too old or holds it by a setting. kvctl uses these functions to say why a feature is missing, and
+ * what to upgrade.
  */
 #ifndef CLUSTER_RELEASES_H
 #define CLUSTER_RELEASES_H

@@ -1,5 +1,8 @@
 /*
  * config_all.h - config --all.
+ *
+ * Settings are not replicated: each node has its own. So kvctl config --all sends the same request to every node of
+ * every shard. That is not atomic. A node that is missed is named, and the command can be repeated.
  */
 #ifndef CONFIG_ALL_H
 #define CONFIG_ALL_H

@@ -1,5 +1,9 @@
 /*
  * member_view.c - reads the members of a cluster, and connects to them (member_view.h).
+ *
+ * Commands such as doctor and config --all have to ask every node, but the user names only one. A *view* is that
+ * node's list of members. Another server may have taken a member's address, so each new connection is checked for the
+ * right cluster and node name.
  */
 #include "member_view.h"
 

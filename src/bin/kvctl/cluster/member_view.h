@@ -1,5 +1,9 @@
 /*
  * member_view.h - the members of a cluster as one node sees them, for commands that ask each member.
+ *
+ * kvctl doctor and config --all need every node, but the user names only one. That node's list of members, its *view*,
+ * leads to the others. Another server may have taken a member's address, so each new connection is checked for the
+ * right cluster and node name.
  */
 #ifndef MEMBER_VIEW_H
 #define MEMBER_VIEW_H

@@ -1,6 +1,9 @@
 /*
  * doctor.c - asks each node of each shard for its metrics and settings, and applies the checklist to them.
  *
+ * kvctl doctor tells an operator what is broken or unfit for production. The *checklist* has the rules
+ * (common/checklist.h), and a *finding* is a violated rule with the command that fixes it.
+ *
  * The members of a shard come from its leader, or from any node if the leader cannot be asked. Whatever cannot be
  * asked becomes a finding, so an incomplete run never looks like a clean one.
  */

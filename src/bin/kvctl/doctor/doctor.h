@@ -1,6 +1,10 @@
 /*
  * doctor.h - kvctl doctor. doctor.c asks the nodes and applies the rules of common/checklist.h, doctor_settings.c
  * compares the nodes with each other, and doctor_report.c prints the findings.
+ *
+ * The doctor tells an operator what is broken or unfit for production. Each *finding* has a severity, a text and a
+ * fix. Some faults, such as settings that differ, show only across nodes, so all answers are collected before anything
+ * is printed.
  */
 #ifndef DOCTOR_H
 #define DOCTOR_H

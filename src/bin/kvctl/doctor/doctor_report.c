@@ -1,6 +1,9 @@
 /*
  * doctor_report.c - the findings of kvctl doctor, the gravest first. Programs get a row for each finding and node.
  * People get a finding once, with all nodes that have it.
+ *
+ * A *finding* is a fault that a check has found, with its fix. Many nodes often have the same one, so findings are
+ * collected first and grouped at the end. They also decide the exit code. kvctl trial prints its report here, too.
  */
 #include "doctor.h"
 

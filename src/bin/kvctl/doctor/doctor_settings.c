@@ -1,5 +1,9 @@
 /*
  * doctor_settings.c - settings and releases that differ between nodes, and settings that wait for a restart.
+ *
+ * Settings are not replicated, so a node that was added or restored may silently lack a value that the others have.
+ * kvctl doctor therefore compares each node with the value that most nodes have. Sizes that follow from the machine,
+ * and defaults that differ between releases, do not count as differences.
  */
 #include "terminal/answer_table.h"
 #include "doctor.h"

@@ -1,5 +1,9 @@
 /*
  * doctor_shards.c - the findings about shards: one that is replaced, what the nodes know of, and keys that are apart.
+ *
+ * These checks of kvctl doctor find faults that a node's metrics do not show. A shard is *replaced* if only an empty
+ * server or another shard answers at its addresses. Keys are *apart* if a request was refused because they lie in
+ * different shards. The *mapper* is the server process that updates the map of shards.
  */
 #include "doctor.h"
 

@@ -3,6 +3,8 @@
  *
  * Until then a node listens only for other nodes. So the doctor tries those ports. It finds them in the settings of a
  * node on this machine, or in the list that kvctl setup writes beside the clients' ca.pem.
+ *
+ * A new cluster waits for its first members, the *founders*. The doctor names those that cannot be reached.
  */
 #include <libgen.h>
 

@@ -1,5 +1,9 @@
 /*
  * export.c - kvctl export: the command. It reads all databases at one snapshot, and gives the keys to a target.
+ *
+ * An export is the way back from kvd to Redis. A *target* is a table of functions that writes either an RDB file or a
+ * running Redis (export.h), so both share this reader. A collection is passed on one element, or *item*, at a time,
+ * because it may be large.
  */
 #include "export.h"
 

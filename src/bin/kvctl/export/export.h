@@ -1,6 +1,9 @@
 /*
  * export.h - kvctl export: kvd's keys for a Redis.
  *
+ * An export is the way back from kvd to Redis. One reader walks the keys, and gives them to a *target*, which writes a
+ * file or a server. A collection is passed on one element, or *item*, at a time, because it may be large.
+ *
  * export.c        the command, which reads the keys
  * export_file.c   an RDB file
  * export_server.c a running Redis

@@ -1,5 +1,9 @@
 /*
  * export_file.c - kvctl export into an RDB file. A named file appears when it is complete.
+ *
+ * RDB is the format of the dump that Redis loads at its start. rdb/rdb.h encodes the keys, and this file writes the
+ * bytes in pieces. The disk may be shared with a running server, so with --keep-free the export fails rather than fill
+ * it.
  */
 #include <inttypes.h>
 #include <sys/statvfs.h>

@@ -1,6 +1,10 @@
 /*
  * follow.c - kvctl export --follow: the start, the pace of the rounds, failures, and the end.
  *
+ * The command keeps a Redis a few seconds behind kvd, so that programs can go back to it. After a first full copy,
+ * each *round* sends the keys that have changed. The *marker* is a key in Redis that says which state of kvd it has
+ * (follow.h).
+ *
  * kvctl waits for a kvd or a Redis that is away. It never makes a new first copy by itself, because Redis may then have
  * the only good copy of the data.
  */

@@ -1,6 +1,10 @@
 /*
  * follow_changes.c - kvctl export --follow: the watch, and the keys that it has named since the last round.
  *
+ * The command keeps a Redis up to date in *rounds*, each of which copies the changed keys whole (follow.h). A *watch*,
+ * kvd's stream of change events, says which keys these are. Only the last event of a key is kept, so many writes cost
+ * one copy.
+ *
  * The watch has no values, because each SETBIT would send the whole bitmap. Redis expires keys by itself.
  */
 #include <inttypes.h>

@@ -1,5 +1,9 @@
 /*
  * follow_obstacles.c - kvctl export --follow: finds what would stop a copy, before anything in Redis is deleted.
+ *
+ * With --replace, the first copy deletes Redis' data. If Redis then refused a command, the user would have neither the
+ * old data nor the new. So a *rehearsal* queues each kind of command that the copy needs, in a MULTI that never runs.
+ * This file also finds function libraries whose names clash.
  */
 #include "activity/commands_clients.h"
 #include "follow.h"

@@ -1,6 +1,9 @@
 /*
  * follow_round.c - kvctl export --follow: reads the changed keys at one revision, and sends them as one transaction.
  *
+ * This is one *round* of keeping a Redis up to date (follow.h). It is atomic so that Redis has a state that kvd once
+ * had. The *marker*, a key that the transaction also writes, names that state. It is *whole* if no round is half done.
+ *
  * Redis limits what a client has queued, so a very large round goes as several transactions. The marker is not whole
  * between them.
  */

@@ -1,6 +1,9 @@
 /*
  * follow_target.c - kvctl export --follow: the marker in Redis, and whether somebody else writes there.
  *
+ * The command keeps a Redis up to date in *rounds* (follow.h). The *marker* is a key there that says which state of
+ * kvd it has.
+ *
  * If programs have gone back to Redis and kvd then returns, a late round would overwrite their data. So the marker has
  * the number of writes that Redis has counted, including the round that stores it. Any other number ends kvctl.
  * A restart of Redis sets its count to 0, and changes its run_id. After a failover, the new master has another run_id

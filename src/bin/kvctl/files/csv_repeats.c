@@ -1,6 +1,9 @@
 /*
  * csv_repeats.c - does a column that nobody called a key repeat itself? Then each row would replace the one before it.
  *
+ * kvctl load has to guess the key column of a CSV table if the user names none. A key that comes again with another
+ * value shows that the guess would lose rows.
+ *
  * Remembers hashes of the last keys, in memory of a fixed size: in a long table it may miss keys that are far apart.
  *
  * Pure.

@@ -1,6 +1,8 @@
 /*
  * encoding.c - which text a file's bytes are, and that text as UTF-8.
  *
+ * Spreadsheets may save text as UTF-16 or Windows-1252. kvctl load has to decode that, or it would store garbled keys.
+ *
  * A byte-order mark says it (Unicode 15, 23.8). But released dumps are bytes, and a key may begin with those of a mark:
  * of UTF-16 the zero bytes that every tab, comma and line end brings are wanted too, since a dump has none.
  *

@@ -1,6 +1,10 @@
 /*
  * files.h - files that kvctl reads and writes for its user. doc/data-files.md describes their forms.
  *
+ * kvctl load and dump move keys and values, the *records*, between a server and files in TSV, CSV or JSON, the
+ * *forms*. Input often comes from spreadsheets, so its encoding, delimiter and heading are detected. A wrong guess
+ * would silently store wrong records, so doubtful input is refused.
+ *
  * encoding.c          which text a file's bytes are                                  pure
  * lines.c             a file's text, piece by piece: all reading goes through it
  * csv.c csv_look.c    rows, cells, delimiter and heading of a table                  pure

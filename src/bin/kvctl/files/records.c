@@ -1,5 +1,9 @@
 /*
  * records.c - the records of a file, whatever its form.
+ *
+ * kvctl load reads keys with their values, the *records*, through this file, whether the *form* is TSV, CSV or JSON
+ * (files.h). A spreadsheet's TSV differs from a dump in byte-order marks, headings and quoted line breaks. Where the
+ * bytes could mean either, the user has to decide, since a wrong guess would store wrong keys.
  */
 #include <strings.h>
 

@@ -1,6 +1,9 @@
 /*
  * records_csv.c - a table's rows as records, and records as a table.
  *
+ * kvctl load and dump use this for CSV. A *record* is one key with one value, but a table may have any number of
+ * columns.
+ *
  * One or two columns are key and value. A heading names the columns; with more than two there has to be one, and the
  * value is a JSON object of the columns that are not the key, unless one is chosen. The heading of kvctl's own tables
  * (key, value, version, ttl_ms) is recognised.

@@ -1,5 +1,9 @@
 /*
  * import.c - kvctl import: the command.
+ *
+ * It copies the data of a running Redis, or of its files, into kvd (import.h). This file reads the options, orders the
+ * steps, and says what a failure has left. While Redis' commands are replayed, a later one may still renew a key. So
+ * deadlines are *deferred* far into the future, and a last pass, or --finish, restores them.
  */
 #include "import.h"
 

@@ -1,6 +1,9 @@
 /*
  * import.h - kvctl import: the keys of a running Redis or of its files.
  *
+ * This is how data moves from Redis to kvd. kvctl reads a snapshot, and then replays the commands after it, if there
+ * are any. With --follow it remains a replica of Redis, so that programs can keep writing there until they switch.
+ *
  * import.c           the command
  * import_limits.c    what kvd can take
  * import_keys.c      the keys of an RDB or of a DUMP, and those that are left out

@@ -1,6 +1,9 @@
 /*
  * import_follow.c - kvctl import --follow: applies the commands that Redis sends to its replicas.
  *
+ * After the snapshot, kvctl remains a replica, so that programs can keep writing to Redis until they switch to kvd. An
+ * *offset* is a position in that stream of commands, and the *lag* is how far kvd is behind.
+ *
  * Invariant: Import.offset never lies inside a MULTI, and Redis is told an offset only when all before it is stored.
  * So after a lost connection PSYNC continues exactly where the last stored command ended.
  */

@@ -1,5 +1,9 @@
 /*
  * import_keys.c - kvctl import: stores the keys of an RDB or of a DUMP, and reports those that kvd cannot take.
+ *
+ * RDB files and DUMP payloads are Redis' binary snapshots, and may have keys that exceed kvd's limits or types. With
+ * --skip-unsupported such a key is *left out*, and listed at the end. Otherwise the import stops storing, but
+ * continues to check, so that one attempt names the further keys, too. `here` is a database's number in kvd.
  */
 #include <inttypes.h>
 #include <stdarg.h>

@@ -1,5 +1,9 @@
 /*
  * import_limits.c - kvctl import: what kvd can take. The keys of a snapshot and the commands pass the same checks.
+ *
+ * Redis allows larger keys and values, and more databases, than kvd does. Besides, a prefix that kvd treats as a
+ * *cache* may evict imported keys without any error. So this file also asks the server for its caches and its count of
+ * evictions, and repeats that during the import.
  */
 #include <inttypes.h>
 #include <stdlib.h>

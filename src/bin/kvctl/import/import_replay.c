@@ -1,6 +1,9 @@
 /*
  * import_replay.c - kvctl import: takes Redis' commands apart, and sends them to kvd.
  *
+ * The commands come from an append-only file or from Redis' stream for replicas. One sync of kvd's log for each would
+ * be slow.
+ *
  * A *unit* is one command, or a MULTI up to its EXEC. Consecutive units become one MULTI, so that they share a sync. If
  * kvd refuses that as too large, each unit is sent alone. If it refuses a unit, each of its commands is. With shards,
  * each shard gets one MULTI with its commands, and units do not count.

@@ -1,6 +1,9 @@
 /*
  * import_replay.h - kvctl import: applies the commands that Redis writes for its replicas and its append-only file.
  *
+ * A snapshot lacks the writes after it, so these are *replayed* on kvd. They cannot just be forwarded: kvd may lack a
+ * newer command, or have left out a key that it could not take. A *unit* is one command, or a MULTI up to its EXEC.
+ *
  * import_replay.c    takes commands apart, and sends them in transactions
  * import_effects.c   which keys a command touches: those that are left out, and those that a file owns
  * import_translate.c commands of newer servers, as commands of Redis 7.0

@@ -1,5 +1,9 @@
 /*
  * import_server.c - kvctl import: the keys of a running Redis, by PSYNC or by SCAN and DUMP.
+ *
+ * kvctl first asks as a replica does, with PSYNC, because that gives a consistent snapshot and the writes after it. If
+ * Redis refuses, kvctl reads each key with SCAN and DUMP. That may miss concurrent writes, so it warns, and --follow
+ * fails.
  */
 #include <inttypes.h>
 

@@ -1,5 +1,9 @@
 /*
  * import_source.c - the connection to the Redis that kvctl import reads, or that export writes.
+ *
+ * libkv speaks only kvd's own protocol, so this is a small Redis client: URLs, TLS, the login, commands and answers.
+ * Its input buffer is open to callers, because a snapshot follows PSYNC as raw bytes. The password in a URL is
+ * overwritten once it is parsed.
  */
 #include <stdarg.h>
 #include <stdlib.h>

@@ -1,5 +1,9 @@
 /*
  * journal.c - kvctl journal: the command, and the loop that writes one key at a time through any outage.
+ *
+ * The command lets an operator test that no acknowledged write is lost, while they kill nodes or cut links. It lists
+ * each acknowledged key in a local file, the *journal*, and reads the keys back at the end. A *pause* is a time
+ * without acknowledgements. Recent keys are also checked after a pause, so a loss shows early.
  */
 #include "journal.h"
 

@@ -1,6 +1,9 @@
 /*
  * journal_file.c - kvctl journal: the list of acknowledged writes, and whether all of them are there.
  *
+ * The command tests whether a cluster loses writes in a failure (journal.h). The list is a local text file, so it
+ * survives that failure, and --check can read the keys back later.
+ *
  * The value of a key is the key itself. A line is flushed at once, so a killed kvctl lacks at most its last write.
  */
 #include <inttypes.h>

@@ -1,6 +1,9 @@
 /*
  * journal_report.c - kvctl journal: sentences for people, and rows for programs.
  *
+ * The command writes keys while an operator causes failures, and then checks that none is lost (journal.h). A *pause*
+ * is a time in which no write was acknowledged. Scripts get all events as one table, so they parse one format.
+ *
  * A row is a pause, a missing key, a changed key, or the result. The columns that it does not use are empty.
  */
 #include <stdarg.h>

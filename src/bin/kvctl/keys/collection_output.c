@@ -1,5 +1,9 @@
 /*
  * collection_output.c - how get, scan, watch and history show a collection.
+ *
+ * A collection (hash, list, set, sorted set or stream) has no single value, and may be huge. So get prints its
+ * elements, while the other commands show a *summary* such as "(hash, 3)". A program that reads TSV or CSV could take
+ * that for the value, so it gets a warning.
  */
 #include <inttypes.h>
 #include <stdlib.h>

@@ -1,5 +1,9 @@
 /*
  * commands_history.c - the command history.
+ *
+ * The server keeps old versions for a while. kvctl history lists the puts, deletions and expiries of one key, page by
+ * page, so that a user can find the version or time to give to --at. With --compact, it gives up the history of all
+ * keys before a version.
  */
 #include <inttypes.h>
 

@@ -1,5 +1,9 @@
 /*
  * commands_limit.c - the command limit: caches and quotas.
+ *
+ * A limit bounds the size of the keys with a prefix. When it is reached, a *cache* evicts keys, and a *quota* refuses
+ * writes (doc/caches.md). The server enforces both, and this file lists and changes them. A mistyped size or prefix
+ * would evict keys at once, so a person may be asked first.
  */
 #include <inttypes.h>
 #include <stdlib.h>

@@ -1,5 +1,9 @@
 /*
  * redis_batch.c - writes keys of any type by Redis commands, many in one CALL.
+ *
+ * load, import and restore write many keys, and a round trip for each would be slow. CALL is the request of kvd's
+ * protocol that carries Redis commands. A large collection goes in several *pieces*. A transaction that must not run
+ * twice has an id, its *ticket*. If its answer is lost, the server's *receipt* tells whether it has run.
  */
 #include "redis_batch.h"
 

@@ -1,6 +1,10 @@
 /*
  * redis_batch.h - writes keys of any type by Redis commands, many in one CALL. load, import and restore use it.
  *
+ * CALL is the request of kvd's protocol that carries Redis commands, and a batch saves a round trip for each key.
+ * Commands such as RPUSH must not run twice after a failover. So batch_send_once() sends an id, the *ticket*, and the
+ * server's *receipt* for it tells whether they have run.
+ *
  * The commands run in order, but are no transaction. After a failure, any of the last call's commands may have run.
  */
 #ifndef KVCTL_REDIS_BATCH_H

@@ -1,5 +1,8 @@
 /*
  * redis_docs.h - asks the server which Redis commands it has, and what they take. No function prints a failure.
+ *
+ * kvctl forwards Redis commands without having a full list of them. So its help, and its hints for mistyped names,
+ * come from the server, and fit that server's release.
  */
 #ifndef KVCTL_REDIS_DOCS_H
 #define KVCTL_REDIS_DOCS_H

@@ -1,5 +1,9 @@
 /*
  * redis_rows.c - the table of redis_rows.h. kvctl.
+ *
+ * kvctl forwards Redis commands to the server, but some need care: FLUSHALL needs a confirmation, AUTH contains a
+ * password, and the answer to HGETALL needs names for its columns. The server does not tell such things, so each of
+ * these commands has a *row* here.
  */
 #include "redis_rows.h"
 

@@ -1,5 +1,8 @@
 /*
  * redis_rows.h - what kvctl has to know of a Redis command, beyond what the server tells. Most commands need no row.
+ *
+ * kvctl forwards Redis commands, but some need care: FLUSHALL needs a confirmation, AUTH contains a password, and the
+ * answer to HGETALL needs names for its columns. A *row* of one table has these facts for a command.
  */
 #ifndef KVCTL_REDIS_ROWS_H
 #define KVCTL_REDIS_ROWS_H

@@ -1,6 +1,9 @@
 /*
  * scratch.c - kvd run by kvctl on a directory that goes away again.
  *
+ * Reading keys from a backup, or trying Redis' requests on kvd, takes a server that is not the real one. So kvctl
+ * starts a temporary one, here called the *copy* (scratch.h).
+ *
  * The server dies with kvctl where the system can do that; it listens on the loopback alone, at a port of its choice.
  * Variables of the environment are meant for the real server, so neither the copy nor its client sees them.
  */

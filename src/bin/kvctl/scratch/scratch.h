@@ -1,5 +1,9 @@
 /*
  * scratch.h - a server that exists for a while: a restored one to look at or to copy from, or that of a trial.
+ *
+ * kvctl restore, backup --drill and trial need a kvd that they can use without touching the real one. So they run a
+ * *scratch* server in a temporary directory. That directory contains the user's data, so it is removed also after a
+ * signal, or by a later command if kvctl was killed.
  */
 #ifndef SCRATCH_H
 #define SCRATCH_H

@@ -1,6 +1,9 @@
 /*
  * scratch_dir.c - directories of temporary copies, and how they go away again.
  *
+ * kvctl restores backups into such directories to read them (scratch.h). They contain the user's data, and must not
+ * pile up.
+ *
  * A directory restored-PID has a file restored-PID.lock, which is locked as long as its process lives. So the next
  * command can tell what a killed one has left, also on another machine.
  */

@@ -1,6 +1,9 @@
 /*
  * setup.h - kvctl setup: a cluster with TLS and logins in three steps (doc/setup.md).
  *
+ * The nodes need certificates, a secret and settings that fit together. So all are made in one folder on the
+ * operator's machine. Each node gets its share as one file, its *bundle*, and installs that.
+ *
  * setup_folder.c       the operator's folder: new, add, replace, renew
  * setup_bundle.c       the file that is copied to a node, and the addresses and files that both sides use
  * setup_install.c      install, on the node's machine

@@ -1,5 +1,9 @@
 /*
  * setup_bundle.c - reads and writes the bundle of a node (setup.h; doc/dev/formats.md has its format). kvctl.
+ *
+ * kvctl setup prepares a whole cluster on the operator's machine. A *bundle* is one text file with all that a node
+ * needs: its address, key, certificates, the cluster's secret and its settings. People copy it to the node, even
+ * through a terminal, so it ends with a checksum.
  */
 #include <stdlib.h>
 #include <strings.h>

@@ -1,5 +1,9 @@
 /*
  * setup_certificate.c - keys and certificates (setup_certificate.h). kvctl.
+ *
+ * kvctl setup gives a cluster TLS without any openssl commands. This file makes P-256 keys and a certificate authority
+ * (CA), and signs the nodes' certificates. It also verifies a chain as a client would, so that an unfit CA shows at
+ * setup instead of at the first connection.
  */
 #include "setup_certificate.h"
 

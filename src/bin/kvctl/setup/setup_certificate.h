@@ -1,6 +1,9 @@
 /*
  * setup_certificate.h - makes keys and certificates with OpenSSL, for kvctl setup. All of them are PEM.
  *
+ * An operator should get a cluster with TLS without any openssl commands. So setup makes its own certificate authority
+ * (CA), or uses the operator's, and signs a certificate for each node.
+ *
  * Each function appends its result. Each fails with USAGE, also in a build without OpenSSL.
  */
 #ifndef KVCTL_SETUP_CERTIFICATE_H

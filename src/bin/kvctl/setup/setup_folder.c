@@ -1,6 +1,9 @@
 /*
  * setup_folder.c - kvctl setup new, add, replace and renew: they keep the operator's folder (setup.h). kvctl.
  *
+ * The nodes of a cluster need certificates, a secret and settings that fit together, so all are made in one folder. A
+ * *bundle* is the file with one node's share, which the operator copies to its machine.
+ *
  * The bundles in the folder are its list of nodes. Each command makes all that it needs in memory before it writes.
  * Of an old bundle it keeps only what is the node's own. All other parts are made from the folder each time.
  */

@@ -1,5 +1,9 @@
 /*
  * setup_founding.c - which nodes of a folder the first voter waits for (setup_founding.h). kvctl.
+ *
+ * kvctl setup prepares all nodes in one folder, and gives each a file, its *bundle*. The first voting node *founds*
+ * the cluster, but only if all nodes are empty. A *standby*, a replica without a vote, may have been promoted and have
+ * the only data. So the founder waits for the standbys, too.
  */
 #include "setup_founding.h"
 

@@ -3,6 +3,10 @@
  *
  * After a promotion, a standby has the data while all voters are empty. So the first voter, which founds the cluster,
  * waits for the standbys, too (replication/bootstrap.h).
+ *
+ * The *folder* is where kvctl setup has prepared all nodes. A *standby* is a replica without a vote, and its
+ * *promotion* makes it a cluster of its own after the voters are lost. Founding beside it would start a second, empty
+ * cluster.
  */
 #ifndef KVCTL_SETUP_FOUNDING_H
 #define KVCTL_SETUP_FOUNDING_H

@@ -1,6 +1,9 @@
 /*
  * setup_install.c - kvctl setup install: a bundle becomes a running node (setup.h). kvctl.
  *
+ * A *bundle* is the file that kvctl setup has made for one node, with its key, certificates, secret and settings. This
+ * command writes them into the data directory, starts the server, and has it found or join the cluster.
+ *
  * All checks come before the first change. A directory that has the bundle's key is that node, so the command can be
  * repeated: it then replaces only the certificates, and does the steps that are left.
  */

@@ -1,5 +1,9 @@
 /*
  * setup_node.c - runs programs and commands for the node on this machine (setup_node.h). kvctl.
+ *
+ * kvctl setup install and promote both start, stop and query a node, which is either the system's service or a
+ * directory given with -D. They reuse kvctl's own commands, and capture the output. They may run as root, so steps
+ * that write into the data directory run in a child process, as the node's user.
  */
 #include "setup_node.h"
 

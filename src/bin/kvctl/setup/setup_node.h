@@ -1,5 +1,9 @@
 /*
  * setup_node.h - the node on this machine, for kvctl setup install and promote: its directory, its user, its service.
+ *
+ * Both commands start, stop and query a node, which is either the system's service or a directory given with -D. They
+ * may run as root, but must leave no files that the server cannot open, so such steps run as the node's user. The
+ * *bundle* is the file with the node's keys and settings (setup.h).
  */
 #ifndef KVCTL_SETUP_NODE_H
 #define KVCTL_SETUP_NODE_H

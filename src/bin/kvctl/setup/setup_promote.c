@@ -1,6 +1,9 @@
 /*
  * setup_promote.c - kvctl setup promote: a standby continues as a cluster of its own (doc/standby.md). kvctl.
  *
+ * A *standby* is a replica without a vote, for the case that the voting nodes are lost. It may lack the last writes,
+ * and promoting it beside a live leader would give two clusters. So this file first checks that no leader answers.
+ *
  * Nothing changes before the operator has seen the age of the data, and has agreed. The command can be repeated.
  */
 #include <poll.h>

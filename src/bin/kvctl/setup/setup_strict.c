@@ -1,5 +1,8 @@
 /*
  * setup_strict.c - the rules of Go, Java, rustls, browsers and Apple's systems for certificates. kvctl.
+ *
+ * These clients refuse some names, keys and lifetimes that OpenSSL accepts. A cluster would then work with kvctl, but
+ * not with the user's programs. So kvctl setup warns of such certificates (setup_strict.h).
  */
 #include "setup_strict.h"
 

@@ -1,6 +1,9 @@
 /*
  * setup_strict.h - what OpenSSL accepts in a certificate, but stricter clients refuse.
  *
+ * With such a certificate, a cluster would work with kvctl, but not with programs in Go or Java, or with browsers. So
+ * kvctl setup warns of it.
+ *
  * Each function adds its warnings to a text that has one on each line, and none twice.
  */
 #ifndef KVCTL_SETUP_STRICT_H

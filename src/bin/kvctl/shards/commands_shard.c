@@ -3,6 +3,9 @@
  *
  * The map comes from the server that kvctl is connected to. Each shard's nodes are then asked for themselves, one after
  * the other: one that does not answer costs a second.
+ *
+ * The *map* says which shard has which ranges of keys, and lists its addresses. It does not say which nodes are up,
+ * who leads, or how much data there is.
  */
 #include "common/checklist.h"
 #include "common/shard_map.h"

@@ -1,5 +1,9 @@
 /*
  * commands_shard_give_up.c - shard remove --force: shows what is lost with some shards, asks, and gives them up.
+ *
+ * An ordinary removal moves a shard's keys away, which is impossible if the shard is lost for good. Here the
+ * *coordinator*, the shard that keeps the map of shards, serves those ranges empty instead. That loses their keys, so
+ * a dry run names the ranges first (doc/recovery.md).
  */
 #include "commands_shard_give_up.h"
 

@@ -1,5 +1,9 @@
 /*
  * commands_shard_recover.c - what ends the loss of a shard's directory, or of a range (doc/recovery.md).
+ *
+ * kvctl shard rejoin makes a server take the place of a shard whose data is lost. That can lose keys, so a dry run
+ * first says what would happen, and a person is asked. kvctl doctor reports an emptied range until it is *dismissed*,
+ * which kvctl restore does for the keys that it has brought back.
  */
 #include "commands_shard_recover.h"
 

@@ -1,5 +1,9 @@
 /*
  * commands_shard_recover.h - shard rejoin and shard dismiss.
+ *
+ * Both follow the loss of a shard's data (doc/recovery.md). *Rejoin* makes a server take the lost shard's place. kvctl
+ * doctor then reports the emptied ranges until they are *dismissed*: by an operator who accepts the loss, or by a
+ * restore of their keys.
  */
 #ifndef COMMANDS_SHARD_RECOVER_H
 #define COMMANDS_SHARD_RECOVER_H

@@ -3,6 +3,9 @@
  *
  * These commands show and choose which key prefixes may be divided among shards. The coordinator shard makes all
  * decisions and writes the texts, so this file sends the requests and prints the answers.
+ *
+ * No transaction spans shards, so only keys that are not used together should be divided. To *spread* a prefix allows
+ * that, and to *gather* it takes that back. A *refusal* is a request that failed because its keys were apart.
  */
 #include "commands_shard_spread.h"
 

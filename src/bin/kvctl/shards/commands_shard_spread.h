@@ -1,5 +1,9 @@
 /*
  * commands_shard_spread.h - the actions of shard that are about prefixes: advise, spread, gather, move --prefix.
+ *
+ * No transaction spans shards, so only keys that are not used together should be divided among them. To *spread* a
+ * prefix allows that, and to *gather* it brings its keys together again. advise says what can be spread, from how
+ * programs have used their keys (doc/shards.md).
  */
 #ifndef KVCTL_COMMANDS_SHARD_SPREAD_H
 #define KVCTL_COMMANDS_SHARD_SPREAD_H

@@ -1,5 +1,9 @@
 /*
  * answer_table.c - tables in a server's answer.
+ *
+ * The server reports on its cluster and shards as lines of tab-separated fields, with a heading. An empty line ends a
+ * table. This parser cuts the text in place. Cells are found by their column's name, and a missing one is empty, so
+ * kvctl can read older and newer servers (answer_table.h).
  */
 #include "answer_table.h"
 

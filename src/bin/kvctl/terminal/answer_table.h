@@ -1,6 +1,9 @@
 /*
  * answer_table.h - tables in a server's answer (dev/protocol.md, CLUSTER and SHARD_MAP): lines of fields separated by
  * tabs, names of the fields first.
+ *
+ * Cells are found by their column's name, and a missing one is empty. So kvctl can read the answers of older and newer
+ * servers.
  */
 #ifndef ANSWER_TABLE_H
 #define ANSWER_TABLE_H

@@ -1,6 +1,10 @@
 /*
  * fold.c - help on a terminal: a line that is wider than the window goes on below its own text, not in the middle of a
  * word. Files and pipes get the lines as they are.
+ *
+ * Help texts are written for a wide window, often as an option and its description. The terminal's own wrapping would
+ * break that layout. So the text is collected in memory, its continued lines are joined, and they are wrapped again
+ * for the real width.
  */
 #include <stdlib.h>
 #include <unistd.h>

@@ -1,5 +1,8 @@
 /*
  * question.h - questions to a person that need more than input_yes() (shell_input.c).
+ *
+ * kvctl asks yes or no before a dangerous change. The answer may take long, while restore --at has to keep reminding
+ * the server of the history that it needs. And standard output may be redirected, where nobody would see the question.
  */
 #ifndef KVCTL_QUESTION_H
 #define KVCTL_QUESTION_H

@@ -1,6 +1,9 @@
 /*
  * trial_atomic.c - kvctl trial: transactions that kvd refuses as a whole, although it takes each command.
  *
+ * A trial replays Redis' requests on a temporary (*scratch*) kvd, to find what would break (trial.h). kvd limits the
+ * size of a transaction, which a replay of single commands cannot show.
+ *
  * MONITOR shows the commands of a transaction together when EXEC runs them, and those of a script after its EVAL. Only
  * the line of MULTI may come earlier. A large group of such lines is sent to the scratch kvd in one MULTI.
  */

@@ -1,5 +1,9 @@
 /*
  * trial_commands.c - kvctl trial: which commands Redis has run since its start, and which of them kvd lacks.
+ *
+ * A trial finds what would break if kvd replaced a Redis (trial.h). A short recording misses rare commands, so this
+ * file compares Redis' command statistics with the answer of a temporary kvd to COMMAND. A *habit* is a command, such
+ * as BGSAVE, that hints at a backup job or a replica that would stop working.
  */
 #include <ctype.h>
 #include <inttypes.h>

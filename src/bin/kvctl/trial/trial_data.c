@@ -1,5 +1,9 @@
 /*
  * trial_data.c - kvctl trial: imports into the scratch kvd, and reports each kind of key that it cannot take.
+ *
+ * A trial finds what would break if kvd replaced a Redis (trial.h). It runs the real import into a temporary
+ * (*scratch*) server, so it meets the same refusals as a migration. These are grouped by cause, with one example each.
+ * A key's name may be a secret, so only its prefix is shown.
  */
 #include <ctype.h>
 

@@ -1,6 +1,9 @@
 /*
  * trial_monitor.c - kvctl trial: records the lines of MONITOR, and parses them.
  *
+ * A trial replays real requests on a temporary kvd, to find what would break there (trial.h). Redis' command MONITOR
+ * supplies them.
+ *
  * The recording only copies bytes, so that Redis has to buffer none. A line is
  *     +1339518083.107412 [0 127.0.0.1:60866] "set" "a\x00" "b"
  * and has "lua" instead of an address for the commands of a script.

@@ -1,6 +1,9 @@
 /*
  * trial_refusals.c - kvctl trial: turns the errors of the scratch kvd into findings that have no values.
  *
+ * A trial replays Redis' requests on a temporary (*scratch*) kvd, and reports each problem as a *finding* (trial.h).
+ * The requests contain the user's data, which must not get into the report.
+ *
  * A finding shows only the name of the command, words that COMMAND DOCS has as tokens of its syntax, and the error up
  * to the place where it begins to repeat the request, without its numbers. An option is missing if Redis' syntax has
  * it, and kvd's has not.

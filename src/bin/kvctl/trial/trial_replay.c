@@ -1,6 +1,10 @@
 /*
  * trial_replay.c - kvctl trial: sends the recorded requests to the scratch kvd, in pipelines.
  *
+ * A trial finds what would break if kvd replaced a Redis (trial.h). A command's name does not tell whether kvd takes
+ * its options and sizes. So the requests that MONITOR has shown are run on a temporary (*scratch*) server, and its
+ * errors are reported.
+ *
  * A script cannot be run, because its text was mostly loaded before the recording. So its commands are sent one by one,
  * as are those of a transaction. A blocking command is sent in a MULTI, where it does not block.
  */

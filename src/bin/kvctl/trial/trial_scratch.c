@@ -1,6 +1,9 @@
 /*
  * trial_scratch.c - kvctl trial: the scratch kvd.
  *
+ * A trial finds what would break if kvd replaced a Redis, by trying its data and requests on this temporary server
+ * (trial.h). A *keeper* is a child process that waits for kvctl's exit (port/keeper.h).
+ *
  * It gets a copy of the user's data, so it requires a login, and only the key in its directory is one. A keeper removes
  * that directory if kvctl is killed. If the keeper is killed too, the next trial in the same place does.
  */

@@ -1,6 +1,9 @@
 /*
  * trial_settings.c - kvctl trial: the settings of Redis that need a step of the operator, or that kvd cannot follow.
  *
+ * A trial finds what would break if kvd replaced a Redis (trial.h). This file asks Redis with CONFIG GET and INFO, so
+ * that the operator learns of an obstacle before the switch. A *directive* is a line of redis.conf.
+ *
  * kvd-redis-server translates most directives, and refuses a few. A cluster reads none of them.
  */
 #include "common/redis_advice.h"

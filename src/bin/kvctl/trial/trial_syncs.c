@@ -1,6 +1,9 @@
 /*
  * trial_syncs.c - kvctl trial: clients that wait for each write, and that syncs will slow down.
  *
+ * Redis usually answers before a write is on disk, and a kvd cluster only afterwards. So a client that sends one write
+ * at a time may become much slower. This file finds such clients in a recording of Redis' requests (trial.h).
+ *
  * A batch is what a client has sent without waiting: adjacent lines of MONITOR that are close in time. A script or a
  * transaction is never divided. Each batch that writes waits for one sync.
  */

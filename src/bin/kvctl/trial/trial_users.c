@@ -1,6 +1,9 @@
 /*
  * trial_users.c - kvctl trial: the users of Redis, and whether kvd-redis-server starts with them.
  *
+ * kvd cannot express every rule of Redis' ACLs, and kvd-redis-server, the *launcher*, refuses to start with such a
+ * user. A trial says so before the switch (trial.h).
+ *
  * The launcher itself checks each line of ACL LIST. It gets made-up passwords, so no hash leaves this file.
  */
 #include <unistd.h>

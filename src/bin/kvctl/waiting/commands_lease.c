@@ -1,5 +1,9 @@
 /*
  * commands_lease.c - lease grant, keep, revoke and list.
+ *
+ * A *lease* expires unless it is renewed within its time to live (TTL), and the server then deletes the keys that are
+ * on it. So the keys of a program that has died go away by themselves. These commands give that to shell scripts: keep
+ * renews a lease until a signal comes or the lease is lost.
  */
 #include <stdlib.h>
 

@@ -1,5 +1,9 @@
 /*
  * commands_lock.c - lock: run a command under a lock, or list the locks.
+ *
+ * kvctl lock lets scripts on several machines exclude each other. The lock is a key on a *lease*, which expires unless
+ * kvctl renews it, so a holder that dies blocks nobody for long. If the lease is lost, another client may get the
+ * lock, so the command is stopped (lock_command.c).
  */
 #include "commands_lock.h"
 

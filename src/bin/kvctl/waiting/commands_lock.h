@@ -1,5 +1,9 @@
 /*
  * commands_lock.h - leases and locks: commands_lease.c, commands_lock.c, and lock_command.c for processes and signals.
+ *
+ * A *lease* expires unless it is renewed, and a lock lasts only as long as its holder's lease. kvctl lock and kvctl
+ * lease keep both renew one in a thread, and have to notice its loss as well as signals. So they share these
+ * functions.
  */
 #ifndef COMMANDS_LOCK_H
 #define COMMANDS_LOCK_H

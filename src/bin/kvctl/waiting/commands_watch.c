@@ -1,6 +1,9 @@
 /*
  * commands_watch.c - watch: prints the events of a key or a range, and runs a command for each.
  *
+ * A *cursor* is a position in the stream of changes. With --cursor-file it is saved, so that a restarted script misses
+ * no event, although it may get some again.
+ *
  * Invariant: the cursor file never passes an event that is not flushed, or whose command has not succeeded.
  */
 #include <stdlib.h>

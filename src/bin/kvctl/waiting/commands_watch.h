@@ -1,5 +1,8 @@
 /*
  * commands_watch.h - what watch needs of processes and signals (watch_command.c).
+ *
+ * kvctl watch prints the changes of keys until a signal stops it, and can run a command for each. The signal is put
+ * off, so that the watch can first flush its output and save its position.
  */
 #ifndef COMMANDS_WATCH_H
 #define COMMANDS_WATCH_H

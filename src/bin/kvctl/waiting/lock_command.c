@@ -1,6 +1,9 @@
 /*
  * lock_command.c - the command that runs under a lock, and the signals of lock and lease keep.
  *
+ * The lock of kvctl lock lasts only as long as its *lease*, which expires unless it is renewed. If the lease is lost,
+ * the command has to be stopped before another client gets the lock.
+ *
  * A thread of libkv renews the lease, so the main thread never waits for the server while the command runs. Signals
  * reach it as bytes in a pipe.
  *

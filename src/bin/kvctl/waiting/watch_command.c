@@ -1,5 +1,9 @@
 /*
  * watch_command.c - the command that watch runs for each event, and the signals that end a watch.
+ *
+ * kvctl watch lets a script react to changes of keys. The command gets the event in its environment, and the value,
+ * which may be large or binary, on standard input. A signal is noted and raised again later, so that the watch can
+ * first flush its output and save its position (commands_watch.h).
  */
 #include <errno.h>
 #include <fcntl.h>
