@@ -1,5 +1,9 @@
 /*
  * address_secret.c - finds the secrets of URLs and of rclone's connection strings in any text. Runs in every process.
+ *
+ * Messages and process titles quote addresses, which may contain a password. A mistyped address is the likeliest to be
+ * quoted, so this is a tolerant scanner instead of a parser, and in doubt it hides more (common/address_secret.h).
+ * rclone is the program that reaches remote storage for backups.
  */
 #include "common/address_secret.h"
 

@@ -1,5 +1,9 @@
 /*
  * block_reuse.c - a stack of free blocks for each power of two. Pure.
+ *
+ * Requests allocate and free many small buffers. malloc() links its free blocks through their own bytes, which have
+ * left the CPU's cache after a sleep. Here the addresses are in one array, so taking a block does not read it
+ * (common/block_reuse.h).
  */
 #include "common/block_reuse.h"
 

@@ -1,6 +1,10 @@
 /*
  * checklist.c - the rules of doc/production.md (common/checklist.h). A rule is a function and a row of rules[].
  *
+ * A rule looks at a node's metrics and settings for something that is broken or unfit for production, and reports a
+ * *finding* with a command that fixes it. The rules do no I/O, so the server's status page and kvctl doctor share
+ * them.
+ *
  * The ages of backups and certificates are those of the alerts in contrib/monitoring.
  */
 #include "common/checklist.h"

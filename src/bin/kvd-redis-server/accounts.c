@@ -1,6 +1,10 @@
 /*
  * accounts.c - gives a running server the users of the directives, and says who has to log in.
  *
+ * Redis reads its users from redis.conf at each start, but kvd stores them as data. So kvd-redis-server, the
+ * *launcher*, has to bring the two into line. A *mark* is a small file that it keeps for the next start, and a
+ * *verifier* is what the server stores instead of a password.
+ *
  * The launcher removes only the users that it has made: each has a mark, with the verifiers that were stored last.
  * A user that is as it should be is not written, so that the server also starts on a full disk.
  */

@@ -1,5 +1,9 @@
 /*
  * conf.c - splits redis-server's arguments and files into directives.
+ *
+ * kvd-redis-server has to start from an unchanged redis.conf and command line. So this file follows Redis' rules for
+ * quotes, escapes and included files. A *directive* is a name with its values, such as "port 6380". directives.c gives
+ * it its meaning.
  */
 #include <ctype.h>
 #include <errno.h>

@@ -1,6 +1,9 @@
 /*
  * directive_settings.c - passes directives on to the settings of kvd that they stand for.
  *
+ * A *directive* is a line of redis.conf, which kvd-redis-server, the *launcher*, translates for kvd. A *mark* is a
+ * small file that it keeps in kvd's data directory, the *store*.
+ *
  * The operator may have set a *shared* setting with kvctl or in kvd.conf. That value wins over the directive, which is
  * often only a line of Redis' sample file. A mark has the value that the launcher has set, to tell the two apart.
  */

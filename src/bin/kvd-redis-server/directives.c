@@ -1,5 +1,9 @@
 /*
  * directives.c - takes directives into the Options, at the start and from CONFIG SET, and shows them to the server.
+ *
+ * A *directive* is a line of redis.conf. kvd itself knows nothing of that file, but Redis' clients expect to read and
+ * change it with CONFIG. So kvd-redis-server checks each value by its row in directive_table.c, keeps it in `options`,
+ * and publishes all values in memory that it shares with the server.
  */
 #include <inttypes.h>
 #include <stdlib.h>

@@ -1,6 +1,10 @@
 /*
  * dump_file.c - the dump in Redis' dir: whose it is, and how a new one takes its place.
  *
+ * kvd-redis-server writes dump.rdb for backup scripts and for a return to Redis. The file there may be Redis' own, or
+ * a backup that an operator has put back, and must then not be lost. MARK_KNOWN_FILES lists the checksums of the files
+ * that kvd has imported or written.
+ *
  * Invariants:
  * 1. The name always leads to a whole dump, and MARK_KNOWN_FILES has that dump, wherever a kill interrupts.
  * 2. Only a file that kvd has written is ever replaced. Any other one gets a second name first.

@@ -1,6 +1,10 @@
 /*
  * dump_head.c - what the first bytes of a dump say: who has written it, and for which server. It only reads.
  *
+ * kvd-redis-server, the *launcher*, has to tell its own RDB dumps from those of Redis, to decide what a start imports.
+ * It also has to write dumps that the former server can load, and formats differ among versions of Redis and Valkey.
+ * The *store* is kvd's data directory.
+ *
  * The note in a dump of the launcher has lines "NAME VALUE", so that a copy can be judged without its store.
  */
 #include <stdlib.h>

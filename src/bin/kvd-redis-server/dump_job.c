@@ -1,6 +1,9 @@
 /*
  * dump_job.c - writes one dump, in a process of its own, so that the launcher stays free for signals and requests.
  *
+ * kvd has no RDB files of its own. So kvd-redis-server, the *launcher*, makes them by an export. A job's *targets* are
+ * dump.rdb, the append-only files, and clients that have sent SYNC.
+ *
  * kvctl exports the running server into the folder STORE.saving, which is in Redis' dir. Scripts that copy *.rdb never
  * see an unfinished file there, and the next job or start removes whatever a killed one has left.
  * One export serves all targets of the job, and each of them succeeds or fails by itself.

@@ -1,5 +1,9 @@
 /*
  * files.c - names, modes and copies of the files that the launcher puts into Redis' dir.
+ *
+ * kvd-redis-server, the *launcher*, writes dumps where Redis did. Backup scripts read them, so they get the
+ * permissions that Redis would give. A file that is set aside gets an unused name, so that it replaces nothing. A copy
+ * can be cancelled, and fails rather than take the disk space that has to stay free.
  */
 #include <inttypes.h>
 #include <sys/stat.h>

@@ -1,5 +1,9 @@
 /*
  * listeners.c - turns ports, addresses, protected mode and TLS into kvd's settings. It writes nothing.
+ *
+ * kvd-redis-server has to be reachable where Redis was with the same redis.conf, and nowhere else. Redis' *protected
+ * mode* keeps other machines out while there is no password. Here that is done by *narrowing* the addresses to the
+ * loopback.
  */
 #include <errno.h>
 #include <libgen.h>

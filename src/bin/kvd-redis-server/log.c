@@ -1,6 +1,9 @@
 /*
  * log.c - the log of the launcher and of its children: standard output, a file, and also syslog.
  *
+ * kvd-redis-server, the *launcher*, has to log where redis.conf says. It redirects its own standard output there,
+ * which kvd and kvctl inherit.
+ *
  * With syslog-enabled, standard output is a pipe to one more process, which copies each line to both places.
  */
 #include <errno.h>

@@ -1,6 +1,10 @@
 /*
  * marks.c - what the launcher remembers from one start to the next, as small files in the data directory.
  *
+ * kvd-redis-server, the *launcher*, has to know some facts before a server runs, such as which of Redis' files it has
+ * imported. Such a file is a *mark*, and the directory is the *store*. An unchanged mark is not written again, because
+ * the disk may be full.
+ *
  * Each fact has a file of its own, so that two processes never rewrite the same one. doc/dev/data-directory.md lists
  * them.
  */

@@ -1,6 +1,10 @@
 /*
  * redis_files.c - finds the files that Redis has left, and notices changes in them. It only reads.
  *
+ * kvd-redis-server imports Redis' dump or its append-only files, the *log*, at its first start. If they change later,
+ * Redis may have run again, or a backup was put back, and kvd's data may not be the wanted one. So a start compares
+ * their checksums with a list of known ones.
+ *
  * Contents are compared instead of times, because a copy of the volume has other times.
  */
 #include <inttypes.h>

@@ -1,6 +1,9 @@
 /*
  * serving.c - the launcher's loop while the server runs: it answers requests for dumps, CONFIG SET and SHUTDOWN.
  *
+ * kvd itself knows nothing of redis.conf or of RDB dumps. So its worker processes, the *backends*, forward these
+ * commands to kvd-redis-server, the *launcher*, which has started it.
+ *
  * Backends send these as Redis commands (port/launcher_link.h), after they have checked the client's permission:
  *   SAVE|BGSAVE|BGREWRITEAOF changes snapshot
  *   SYNC changes snapshot                           its descriptor is a socket, which gets the open file

@@ -1,6 +1,9 @@
 /*
  * store_choice.c - chooses the data directory, and locks it.
  *
+ * redis.conf names no directory for kvd, and several servers may share Redis' dir. So kvd-redis-server has to work out
+ * which data directory, or *store*, is this server's.
+ *
  * Redis' data is wherever its files are. A new directory is named after the dump, but an existing one is found again by
  * whichever files would hold Redis' data. So a new dbfilename never imports the files of the first day once more.
  */

@@ -1,6 +1,10 @@
 /*
  * syncing.c - appendfsync: whether the server may answer a write before it has synced its log.
  *
+ * kvd normally syncs each write before it answers. Redis does so only with "appendfsync always", and kvd-redis-server,
+ * the *launcher*, follows that directive. A data directory of an earlier release keeps syncing, unless its operator
+ * chooses otherwise.
+ *
  * The choice is only in the memory that the launcher shares with its server. So neither kvd -D nor another release
  * finds it in the data directory.
  */

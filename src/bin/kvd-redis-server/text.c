@@ -1,5 +1,9 @@
 /*
  * text.c - strings and lists of words.
+ *
+ * kvd-redis-server builds many short paths, messages and argument lists. So that callers need not free or check each,
+ * all are in one list, and a lack of memory exits the program. Code that runs repeatedly takes text_mark() first, and
+ * text_release() then frees all that was made since.
  */
 #include <ctype.h>
 #include <stdarg.h>

@@ -1,5 +1,9 @@
 /*
  * values.c - checks the values of directives as Redis does, and converts them (directive.h).
+ *
+ * A *directive* is a line of redis.conf, and its row in directive_table.c names one of these parsers. Values have to
+ * mean what they do in Redis, where "1k" is 1000 and "1kb" is 1024. A parser gives both the value for kvd and the text
+ * that CONFIG GET shows.
  */
 #include <inttypes.h>
 #include <stdlib.h>

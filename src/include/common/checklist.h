@@ -3,6 +3,9 @@
  *
  * A server applies them to itself for /v1/status. kvctl doctor applies them to what each node reports, so they also
  * cover nodes of older releases.
+ *
+ * A rule looks at a node's metrics and settings for something that is broken or unfit for production, such as an old
+ * backup. It reports a *finding*, with a command that fixes it.
  */
 #ifndef COMMON_CHECKLIST_H
 #define COMMON_CHECKLIST_H
