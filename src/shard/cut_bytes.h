@@ -1,4 +1,9 @@
-/* cut_bytes.h - a cut as bytes: u8 length, the bytes. */
+/*
+ * cut_bytes.h - a cut as bytes: u8 length, the bytes.
+ *
+ * A *cut* is the short byte string at which one shard's range of keys ends and the next begins (common/cut.h). Tables
+ * of ranges, steps of moves and requests for data all contain cuts, and share this encoding.
+ */
 #ifndef SHARD_CUT_BYTES_H
 #define SHARD_CUT_BYTES_H
 

@@ -1,5 +1,9 @@
 /*
  * give_up.c - which ranges are lost with a shard, and how its moves end without it.
+ *
+ * A move of a key range needs both of its shards, so it would never end if one is gone for good. When an operator gives
+ * that shard up, this file chooses the steps by which the other ends the move alone. The shard map (`Home`) may lag
+ * behind the moves, so it is corrected from each remaining shard's own table (`Ownership`). See shard/give_up.h.
  */
 #include "shard/give_up.h"
 

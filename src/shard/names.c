@@ -1,5 +1,8 @@
 /*
  * names.c - what may stand in names and addresses of shards.
+ *
+ * Operators give them in the setting `shards`, or when they add a shard, and both ways use these checks. They appear in
+ * lists such as "a=host:1,host:2 b=host:3", so a name must not contain a separator. No host is looked up.
  */
 #include "shard/names.h"
 

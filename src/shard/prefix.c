@@ -1,5 +1,9 @@
 /*
  * prefix.c - converts a key prefix to the range of keys that have it. A *cut* is a bound of a range (common/cut.h).
+ *
+ * Operators name data by prefix, but shards own ranges. For example, the prefix "ab" is the range ["ab", "ac"). The
+ * cuts of Redis' databases 1 to 15 begin with CUT_MAX bytes 0xff, so that they sort after database 0. A prefix of fewer
+ * such bytes must not be taken to contain them.
  */
 #include "shard/prefix.h"
 

@@ -1,7 +1,10 @@
 /*
  * rejoin_steps.c - the steps by which a restored shard makes its table agree with a later map.
  *
- * They are the ordinary steps of a move, with the shard playing both sides. Each follows from the table alone, so the
+ * Key ranges may have moved since the backup, so the shard's own *table* of ranges is outdated. It has to give up those
+ * that the shard map now assigns to others, and take those that have arrived (shard/rejoin.h).
+ *
+ * It uses the ordinary steps of a move, with the shard playing both sides. Each follows from the table alone, so the
  * caller may stop after any of them.
  */
 #include "shard/rejoin.h"

@@ -1,5 +1,9 @@
 /*
  * shard_list.c - from a list of shards to the first map and the first tables.
+ *
+ * New shards must agree on who owns which keys before they can reach each other. So each node derives that from the
+ * setting `shards` alone, which this file parses and checks (shard/shard_list.h). The *map* tells clients where to ask.
+ * A shard's *table* says which ranges it serves.
  */
 #include "shard/shard_list.h"
 

@@ -1,6 +1,9 @@
 /*
  * fence.h - after a standby was promoted, the members of its former cluster must not continue (rule C16).
  *
+ * A *standby* is a replica without a vote, which an operator can promote to a new cluster. If the old cluster
+ * continued, both could grant the same lock.
+ *
  * Members keep trying to connect to each other. The promoted node refuses them with a *notice*, which is one sentence.
  * A member stores that notice, gives it to the members that connect to it, and does not run while it has the file.
  */

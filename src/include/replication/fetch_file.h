@@ -1,5 +1,8 @@
 /*
  * fetch_file.h - one file of another node's snapshot into a file here.
+ *
+ * A replica that is far behind, or a backup, copies a consistent set of another node's table files, a *snapshot*. The
+ * files may be large. So they come in pieces, and an interrupted copy continues at the end of the local file.
  */
 #ifndef REPLICATION_FETCH_FILE_H
 #define REPLICATION_FETCH_FILE_H

@@ -1,6 +1,9 @@
 /*
  * joiners.h - what this node keeps for members that copy tables, until they have caught up (rule C13).
  *
+ * A member that is new or far behind, a *joiner*, copies another node's table files, and then needs all log since. If
+ * that log were recycled meanwhile, it would have to copy again.
+ *
  * Every member keeps the log after those tables, because it may lead when the copy ends. The node that is copied also
  * keeps the tables. Both outlast broken connections and restarts.
  */

@@ -1,5 +1,8 @@
 /*
  * leaderless.h - why this node knows no leader, for its log and for clients of every protocol.
+ *
+ * The remedy depends on the cause. An election ends by itself, and a lost majority needs other nodes to return. A node
+ * that was removed from the cluster would wait in vain. These functions tell the cases apart from the node's own state.
  */
 #ifndef REPLICATION_LEADERLESS_H
 #define REPLICATION_LEADERLESS_H

@@ -1,6 +1,9 @@
 /*
  * shard_link.h - requests to the leader of another shard, whichever of its nodes that is.
  *
+ * Shards ask each other for maps and for data that moves. The caller knows a shard's addresses, but its leader may
+ * change at any time. So a *link* tries the nodes in turn, follows their hints, and remembers which one answered.
+ *
  * One connection, kept until link_close(): one process, one request at a time. It waits in poll(); no locks.
  */
 #ifndef REPLICATION_SHARD_LINK_H

@@ -1,6 +1,9 @@
 /*
  * slots_read.h - can these shards have a client of Redis Cluster? Each such client reads the slots at some node.
  *
+ * A command on all keys means one shard to a cluster client, but all shards to an ordinary client. As long as nobody
+ * has asked which shard has which hash slots, there can be no cluster client.
+ *
  * A node that is made with the setting shards has the file SLOTS_UNREAD_FILE. It removes the file for good when a
  * client reads the slots there, or when it finds another node without the file. Nodes of older releases never have it.
  */

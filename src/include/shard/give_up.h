@@ -1,6 +1,10 @@
 /*
  * give_up.h - what giving up lost shards does to the map, and to the moves of the shards that remain.
  *
+ * If a shard is gone for good, nobody serves its keys until an operator gives it up. A range that was moving may belong
+ * to either side. So the remaining shards first end those moves, and their own tables of ranges then show what is lost.
+ * The *home* is the coordinator shard, and `Home` its map of which shard owns which keys.
+ *
  * Pure. The lost shards are those with HomeShard.lost in a working copy of the map, which is never stored.
  */
 #ifndef SHARD_GIVE_UP_H

@@ -1,5 +1,8 @@
 /*
  * names.h - what may stand in names and addresses of shards. Pure.
+ *
+ * Operators give them in the setting `shards`, or when they add a shard, and both ways use these checks. They appear in
+ * lists such as "a=host:1,host:2 b=host:3", so a name must not contain a separator.
  */
 #ifndef SHARD_NAMES_H
 #define SHARD_NAMES_H

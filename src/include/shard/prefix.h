@@ -1,5 +1,9 @@
 /*
  * prefix.h - the ordered keys with one prefix in one database, as a range. The prefix is the cut where it starts. Pure.
+ *
+ * Operators name data by prefix, but shards own ranges, so a rebalance has to compare the two. For example, the prefix
+ * "ab" is the range ["ab", "ac"). A *cut* is a bound of a range (common/cut.h), and a *place* a position in the order
+ * of keys. An empty cut as an end means that the range has no end.
  */
 #ifndef SHARD_PREFIX_H
 #define SHARD_PREFIX_H

@@ -1,6 +1,10 @@
 /*
  * fetch_client.c - a small client of the client protocol (doc/dev/protocol.md).
  *
+ * A replica that is far behind copies log and table files from another node, and so does a backup. They ask at the
+ * client port, so that an ordinary server process reads the files, and the process that runs Raft never does. Requests
+ * to other shards use this client, too (replication/shard_link.h).
+ *
  * Fetcher process, and programs that make backups. It waits in poll(), bounded by FETCH_ANSWER_MS without a byte; no
  * locks, no shared memory.
  */

@@ -1,6 +1,9 @@
 /*
  * fetch_file.c - one file of another node's snapshot, piece by piece.
  *
+ * A replica that is far behind, or a backup, copies a consistent set of another node's table files, a *snapshot*. A
+ * copy that was interrupted continues at the end of the local file.
+ *
  * Fetcher process, and programs that make backups. While a piece is written here, the other node reads the next one.
  * Pieces are sent to the disk soon, one after the other, so that others who share it wait for one piece at most, and
  * the sync at the end is short.

@@ -1,5 +1,9 @@
 /*
  * fetch_shared.h - the shared memory behind replication/fetch.h; who writes what: fetch.c.
+ *
+ * A replica that is far behind copies log or tables from another node. The consensus worker, which runs Raft, must not
+ * wait for that. So it leaves an *order* here for the fetcher process, which reports each *piece* of log that it has
+ * appended. A *joiner* is another member that is catching up, and for which this node keeps log (joiners.c).
  */
 #ifndef REPLICATION_FETCH_SHARED_H
 #define REPLICATION_FETCH_SHARED_H

@@ -1,6 +1,9 @@
 /*
  * fetch_snapshot.c - all tables and value files of another node into FETCH_INCOMING (rule C5).
  *
+ * A replica cannot catch up from the log once the leader has recycled the part that it lacks. It then copies the data
+ * files into a separate directory, and replaces its own with them.
+ *
  * Fetcher process. The other node keeps its files until they are installed; here they are called by their
  * global ids, so when the fetch is cut off, at any point, the next one goes on with what is there: a file
  * with the right name may be short, or wrong, but never another table's. Every byte is checked before

@@ -2,6 +2,10 @@
  * check_worker.c - the checker process: hashes a range of keys as of a HASH record (rule C7), without
  * haste.
  *
+ * A replica whose data differs would go unnoticed until it leads. So the leader logs a HASH record, and all replicas
+ * hash their data as of that position. The consensus worker, which runs Raft, must not read tables. It passes the range
+ * here as an *order*, and gets the hash back as a *report*.
+ *
  * Checker process; what it finds is in shared memory, written by it alone. It rests as long
  * as it works, so that it never takes more than half of a core from those who serve.
  */

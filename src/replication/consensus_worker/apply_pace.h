@@ -1,5 +1,8 @@
 /*
  * apply_pace.h - keeps short what a new leader has to apply before it can serve. Consensus worker only.
+ *
+ * A follower can store log faster than it applies it, and a failover would wait for that backlog. So a follower that
+ * lags because of disk reads acknowledges the log more slowly. That slows the writers if no majority keeps up.
  */
 #ifndef REPLICATION_APPLY_PACE_H
 #define REPLICATION_APPLY_PACE_H

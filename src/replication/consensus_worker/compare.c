@@ -1,5 +1,8 @@
 /*
- * compare.c - do the replicas hold the same? (rule C7), the consensus worker's part.
+ * compare.c - compares the data of the replicas (rule C7): the consensus worker's part.
+ *
+ * A replica whose data differs would go unnoticed until it leads. Writes continue during a comparison, so all replicas
+ * hash a range as of one log position. A *round* compares one range, and a *pass* all of them.
  *
  * Consensus worker only. The leader begins a comparison, regularly and when asked. For each range of keys it puts a
  * HASH record into the log and sends an order. Each node's checker hashes the range and tells this worker, which tells

@@ -1,6 +1,10 @@
 /*
  * configuration.c - raft's configuration is numbers; here each number gets its name and addresses.
  *
+ * A *configuration* is the list of the cluster's members. The Raft code does no I/O and knows them only by id, but
+ * connections and operators need addresses and names. This file converts between the two forms, and saves a copy of the
+ * list in a file. A configuration is undone if its log record is truncated, so the previous one is kept, too.
+ *
  * Consensus worker only. cons.current and cons.previous follow raft.config and raft.previous.
  */
 #include <stdio.h>

@@ -1,6 +1,10 @@
 /*
  * consensus_internal.h - what the files of the consensus worker share. Private to the room.
  *
+ * The consensus worker is the process that runs Raft for this node. The Raft code does no I/O, so that it can be
+ * simulated. These files give it events, and carry out its decisions. A *turn* is one iteration of the worker's loop.
+ * The *gate* admits clients' writes to the log, once a leader has logged its first record, the TERM record.
+ *
  * Reading order: consensus.c (start, the turn, stop), raft_host.c (events to raft), actions.c (what raft says is
  * done), then the rest as README.md lists it.
  */

@@ -1,6 +1,10 @@
 /*
  * fencing.c - a member whose standby was promoted stops, and tells the other members (replication/fence.h).
  *
+ * A *standby* is a replica without a vote, which an operator can promote to a new cluster. If the old cluster
+ * continued, both could grant the same lock. So the promoted node refuses the old members with a *notice*. A member
+ * that gets it stores it, and is *fenced* from then on. A member that starts asks its standbys first.
+ *
  * Consensus worker only. A running node restarts first, so that it serves nobody while it tells them.
  */
 #include "common/elog.h"

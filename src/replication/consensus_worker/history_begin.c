@@ -1,6 +1,10 @@
 /*
  * history_begin.c - the leader logs the beginning of history once the cluster has the feature level for it.
  *
+ * *History* is the old log and old versions that watches and reads of the past need (storage/history.h). It changes
+ * what applying the log stores, so all replicas must begin it at the same record. The *feature level* says that all
+ * members run a release which knows that record.
+ *
  * Consensus worker only. Apply learns of the level from this record, never from shared memory (rule A4). A new leader
  * may repeat a beginning that it has not applied yet; the second one does nothing.
  */

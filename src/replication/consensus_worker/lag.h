@@ -1,5 +1,8 @@
 /*
  * lag.h - how old is a position of the log? Consensus worker only.
+ *
+ * A follower's lag is reported as a time, but its acknowledgements name only log positions. So the worker samples where
+ * the log ended at which time, and looks the position up in these samples.
  */
 #ifndef REPLICATION_LAG_H
 #define REPLICATION_LAG_H

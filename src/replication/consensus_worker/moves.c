@@ -1,6 +1,9 @@
 /*
  * moves.c - members that come back under another address: told, recorded, remembered.
  *
+ * A node may get a new address at a restart, and another node may get its old one. The cluster has to find it again,
+ * but an address alone proves nothing (rule C9).
+ *
  * Consensus worker only. Who is a member and who votes is not changed here, only where they are. An address is recorded
  * by the leader, for others only after it was reached there; until there is a leader each node keeps what it found in a
  * file. How a node is looked for is peer_places.c's.

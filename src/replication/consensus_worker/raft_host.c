@@ -1,6 +1,10 @@
 /*
  * raft_host.c - events go to raft, and what raft answers is done (actions.c) before the next event.
  *
+ * The Raft code is a state machine without clocks, files or sockets, so that a simulator can drive it. This file drives
+ * it in the server. While the node catches up, the fetcher process also appends to the log. Raft is told of each such
+ * *piece* before the next event, so that its view of the log is true.
+ *
  * Consensus worker only. An action may itself be news for raft, e.g. "the TERM record is in the log". Raft is told that
  * before anything else: the next event could depose this leader.
  */

@@ -1,6 +1,10 @@
 /*
  * report.c - what the consensus worker shows to others: the view (replication/replstate.h).
  *
+ * Raft's state is private to this worker, but other processes need it to find the leader and to report the cluster's
+ * status. So the worker copies a summary, the *view*, into shared memory. It has the leader, and each member's
+ * addresses, progress and health.
+ *
  * Consensus worker only. Published when something that people wait for has changed, and every REPORT_US.
  */
 #include <stdio.h>

@@ -1,6 +1,9 @@
 /*
  * upgrade.c - when the cluster's feature level rises (rule C10).
  *
+ * During a rolling upgrade, an old server would stop at a log record that it does not know. The *feature level* says
+ * which records may be written (storage/level.h). It never falls, so raising it ends the way back to the old release.
+ *
  * Consensus worker only. All members must be connected and know the new level. If one of them has the setting
  * feature_level = hold, the level also waits for kvctl cluster upgrade.
  */

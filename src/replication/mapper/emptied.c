@@ -1,6 +1,10 @@
 /*
  * emptied.c - the ranges that a recovery has left empty. They are a problem until an operator has dealt with them.
  *
+ * A shard that is restored from a backup may own a range of keys of which no shard has a copy any more. It then serves
+ * the range as empty. That loss must not be silent, so it is recorded in a system key. The *mover* is the process that
+ * looks for the copy, and the *home* is the coordinator shard.
+ *
  * The mover adds a range before it serves it. The home's backend has each shard dismiss them. The value of EMPTIED_KEY
  * (doc/dev/formats-ops.md) is u8 format 1, u64 the time of the oldest note, and then the start and the end of each
  * range, each as u8 length and bytes.

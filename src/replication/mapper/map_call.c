@@ -1,5 +1,8 @@
 /*
  * map_call.c - sends one SHARD_MAP request, an action with its payload, to the leader of another shard.
+ *
+ * Shards coordinate through this one command of the client protocol. Its *action* says what is wanted, such as the
+ * other shard's table of ranges. This file adds the common header with a deadline, and shard_link.c finds the leader.
  */
 #include "mapper_internal.h"
 

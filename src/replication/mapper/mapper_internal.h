@@ -1,5 +1,10 @@
 /*
  * mapper_internal.h - what the files of the map of shards share.
+ *
+ * The map says which shard owns which keys. The coordinator shard ("home" in the code) has the authoritative copy. On
+ * each shard's leader, the *mapper* process reports to it and stores newer maps. Backends, which serve requests, call
+ * these functions too. A *claim* is a node's assertion that it is a certain shard. It is checked, because a restored
+ * copy must not serve while its original does. README.md lists the files.
  */
 #ifndef REPLICATION_MAPPER_INTERNAL_H
 #define REPLICATION_MAPPER_INTERNAL_H

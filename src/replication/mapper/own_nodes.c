@@ -1,6 +1,9 @@
 /*
  * own_nodes.c - where clients reach this shard's nodes, from what its members say of themselves.
  *
+ * Clients find a shard by its addresses in the shard map. Members come, go and move, so the shard keeps reporting its
+ * present addresses for that map.
+ *
  * An operator may have named them otherwise, by host names or by an address that only clients use. So what the map says
  * stays for each node that it still means, and for all if the nodes know no address that others could use.
  *

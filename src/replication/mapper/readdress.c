@@ -1,6 +1,9 @@
 /*
  * readdress.c - the setting shard_addresses: shards that all have new addresses find each other by it.
  *
+ * A shard normally reports its new addresses to the coordinator shard, which it finds in the stored shard map. If all
+ * have moved at once, no stored address works. The operator then lists the new ones, and they replace those in the map.
+ *
  * The map follows the nodes by itself afterwards, so a value counts only once. A file keeps the value that has counted.
  * The postmaster and the mapper.
  */

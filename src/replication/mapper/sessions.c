@@ -2,6 +2,9 @@
  * sessions.c - how long clients may need a shard that was removed.
  *
  * Whoever has lost the answer to a write asks the shard that got it (storage/session.h), also when it has no keys left.
+ *
+ * A *session* lets a client repeat a write that takes effect once. This file asks a shard how many sessions are open,
+ * and for how long. The operator who removes the shard is then told when its nodes may be stopped.
  */
 #include "common/coding.h"
 #include "mapper_internal.h"

@@ -1,6 +1,9 @@
 /*
  * shard_link.c - a request to the leader of another shard.
  *
+ * The shard map lists a shard's nodes, but its leader may change at any time. So this file tries the nodes in turn,
+ * beginning with the one that answered last. A *link* is the connection, which is kept for the next request.
+ *
  * Any of its nodes may be asked first: one that does not lead says who does. Backends and the mapper.
  */
 #include <stdio.h>

@@ -1,5 +1,9 @@
 /*
  * slots_survey.c - asks all nodes whether a client has read the slots (replication/slots_read.h). The mapper.
+ *
+ * A command on all keys means one shard to a client of Redis Cluster, but all shards to an ordinary client. Only a
+ * cluster client reads the map of hash slots, and it may do so at any node. So a backend that is in doubt has the
+ * mapper, a background process, ask each node for a metric that tells.
  */
 #include "mapper_internal.h"
 

@@ -1,6 +1,10 @@
 /*
  * status.c - shards and moves as tables: fields separated by tabs, a header line each, an empty line between them.
  *
+ * An operator needs to see which shards exist, and how far the moves of key ranges between them are. The tables are
+ * made from this node's copy of the shard map (`Home`). A *cut* is a bound of a range. This file also asks other nodes
+ * for their tables, to learn which shard they are, or whether they have lost their data.
+ *
  * Any node, from what it knows.
  */
 #include <stdio.h>

@@ -1,6 +1,9 @@
 /*
  * troubles.c - the mapper notices what lasts: a shard that does not report, its own failures, and a stuck move.
  *
+ * The mapper is the background process that keeps the shard map up to date. It retries what fails, so an operator has
+ * to be told when that does not help. A *finding* is such a problem, as kvctl doctor shows it.
+ *
  * An election or a restart takes some seconds, so only what lasts longer becomes a finding (findings.c).
  */
 #include <stdio.h>

@@ -1,6 +1,8 @@
 /*
  * users.c - the users of a shard as a list that another shard can take over.
  *
+ * Each shard has its own log, but a login must work at all of them. So the users are copied between shards.
+ *
  * Users, tokens and the mode are keys of the system keyspace. shared_copy.c decides whose list a shard takes. An empty
  * list is never taken: a server that asks for logins still does.
  * A new shard is given the users before it is in the map, and then the texts of scripts. A shard that comes back

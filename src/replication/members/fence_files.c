@@ -1,5 +1,10 @@
 /*
  * fence_files.c - the files of a promoted node and of a fenced one (replication/fence.h).
+ *
+ * After a standby replica is promoted to a new cluster, the old cluster must stop, or both would take writes. The
+ * promoted node records the old cluster's id with a *notice*, the sentence with which it refuses that cluster's
+ * members. A member that has stored the notice is *fenced*, and does not run. Both facts are files, so they outlast a
+ * restart.
  */
 #include "replication/fence.h"
 

@@ -1,5 +1,9 @@
 /*
  * mover_internal.h - what the files of the mover share. All of it is the mover process's own memory.
+ *
+ * The mover brings a range of keys here from another shard, the *source*, while clients use it. It asks for the data in
+ * *pages*. Each *step* of the handover is a log record, so a move can resume after a crash. To *salvage* is to get a
+ * range that this shard lost in a restore or promotion from a former owner that still keeps a copy.
  */
 #ifndef REPLICATION_MOVER_INTERNAL_H
 #define REPLICATION_MOVER_INTERNAL_H

@@ -2,6 +2,10 @@
  * peer_internal.h - what the files of the transport share: peers.c, peer_in.c, peer_judge.c,
  * peer_out.c, peer_queue.c, bootstrap.c.
  *
+ * The transport carries Raft's messages and the log between the nodes of a cluster. Each node opens one connection to
+ * every other for what it sends, so a direction that breaks affects nothing else. A connection begins with a *hello*,
+ * which says who calls. A *blank* node has no cluster yet, and a *stranger* is a caller that is not identified yet.
+ *
  * One process, no locks. Everything is static and bounded.
  */
 #ifndef PEER_INTERNAL_H

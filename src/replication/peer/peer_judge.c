@@ -1,6 +1,10 @@
 /*
  * peer_judge.c - checks the hello, the first message of a connecting node: is it admitted, and what does it not know?
  *
+ * A node that has lost its disk could vote twice, and one of another cluster has another log. Names and addresses do
+ * not show that. So a node is identified by its cluster's id and its *incarnation*, a random number made with its data
+ * directory (rule C1). Each refusal names its cause for the operator.
+ *
  * Depends on the hello and on what this node knows of the cluster, not on the connection.
  */
 #include <stdio.h>

@@ -1,6 +1,10 @@
 /*
  * peer_out.c - connections to other nodes: connect, greet, send; again and again.
  *
+ * Each node sends Raft's messages on connections that it opens itself, one to each other node. A dead node must not
+ * delay the heartbeats to the others. So each connection is a non-blocking state machine, which reconnects with
+ * exponential backoff. The *user* is the caller of replication/peers.h. A *blank* node has no cluster yet.
+ *
  * Consensus worker (or a blank node's waiting process). Nothing waits. Where a node may be is peer_places.c's: each
  * failure goes on to the next address that is known of it.
  *

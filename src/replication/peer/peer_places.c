@@ -1,6 +1,9 @@
 /*
  * peer_places.c - where another node may be found.
  *
+ * A member may come back at another address than the recorded one. So one candidate address, a *place*, is kept for
+ * each source that names one, and they are tried in turn (peer_places.h). A *blank* node has no cluster yet.
+ *
  * Consensus worker (or a blank node's waiting process). Nothing waits: a name is looked up by a process of its own, and
  * what it stood for until then is used meanwhile, and as long as no name service answers.
  */

@@ -1,5 +1,9 @@
 /*
- * peer_proof.c - proofs in hello and answer, and behind them.
+ * peer_proof.c - makes and checks the proofs by which two nodes show that they know the cluster's secret.
+ *
+ * Otherwise anybody who reaches the peer port could pose as a member. There is one proof in the first message (the
+ * *hello*), one in its answer, and one after that. Each covers what was said before, with random bytes, so a recorded
+ * handshake cannot be replayed (peer_proof.h). `line` selects one of the secrets. A *blank* node has no cluster yet.
  *
  * Consensus worker (or a blank node's waiting process).
  */

@@ -1,5 +1,9 @@
 /*
  * leaderless.c - reads from the view why this node knows no leader. Any process of the server.
+ *
+ * An error should tell whether waiting helps: an election ends by itself, but a node that was removed from the cluster
+ * waits in vain. The *view* is the summary of Raft's state in shared memory (replication/replstate.h), so no other node
+ * has to be asked.
  */
 #include "replication/leaderless.h"
 
