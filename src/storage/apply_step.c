@@ -1,6 +1,11 @@
 /*
  * apply_step.c - one hold of the APPLY lock: a piece of the committed log is applied, and a memtable frozen if due.
  *
+ * To *apply* a log record is to put its writes into the memtable, the sorted data in memory, where readers see them.
+ * Records must be applied in order, so one process at a time does it: whichever finds the lock free. A *frozen*
+ * memtable takes no more writes, and is written to disk so that its log can be recycled. The *ring* is the buffer with
+ * the newest log.
+ *
  * Any process that waits for the log may run it. apply.c says what the records do.
  */
 #include "ipc/epoch.h"

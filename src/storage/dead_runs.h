@@ -1,5 +1,9 @@
 /*
  * dead_runs.h - long runs of deleted or expired keys, which one scan finds and later scans skip.
+ *
+ * Deleted keys stay in the store while older snapshots may see them. So each scan from the head of a queue would step
+ * over all entries that were consumed. A *run* is a range of such *dead* keys without a live one. It is recorded in
+ * shared memory, so that later scans pass it with one seek.
  */
 #ifndef STORAGE_DEAD_RUNS_H
 #define STORAGE_DEAD_RUNS_H

@@ -1,8 +1,11 @@
 /*
  * level.c - the cluster's feature level as other processes see it, and the control file's (storage/level.h).
  *
- * The former is one atomic number. The latter is written under WAL_APPEND, which everybody holds who puts another
- * node's records into the log.
+ * An old server stops at a log record that it does not know. So writers ask for the *feature level*, which says what
+ * all members know. The data directory's control file has a level, too, so that an older release refuses to open it.
+ *
+ * The cluster's level is one atomic number. The control file is written under the lock WAL_APPEND, which everybody
+ * holds who puts another node's records into the log.
  */
 #include "storage/level.h"
 

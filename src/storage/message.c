@@ -1,5 +1,8 @@
 /*
  * message.c - builds and checks the operation MESSAGE (format in storage/message.h). Any process runs it.
+ *
+ * PUBLISH goes through the log as this operation, so subscribers at all nodes get the messages in one order. This file
+ * also finds the *cause* of an operation: the command that it stands for in Redis' keyspace notifications.
  */
 #include "storage/message.h"
 

@@ -1,6 +1,9 @@
 /*
  * metadata.c - refuses writes before metadata_size is used up, as space.c does for the disk (storage/metadata.h).
  *
+ * The list of table files lives in shared memory of a fixed size, the setting metadata_size. If that were full, no new
+ * table could be written, not even one with the deletions that would free it.
+ *
  * The last eighth is a reserve for flushing deletions and for compacting them. Unlike a full disk, this state gives up
  * no history and no log.
  */

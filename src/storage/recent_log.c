@@ -1,5 +1,9 @@
 /*
  * recent_log.c - walks over the operations of the newest log (recent_log.h).
+ *
+ * The store has no index by age, so the log is the cheap way to learn which keys have just changed. The newest log is
+ * in a *ring* buffer that writers may overwrite at any time. So recent_log_each() copies it without a lock, and then
+ * checks that the copy was still valid.
  */
 #include "recent_log.h"
 

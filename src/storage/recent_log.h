@@ -1,5 +1,9 @@
 /*
  * recent_log.h - the operations of the newest log, read from its ring or its files. Any process.
+ *
+ * The store has no index by age, so the log is the cheap way to learn which keys have just changed. Moves between
+ * shards, size limits and the clean-up of collections use it. The *ring* is the buffer with the newest log. The log may
+ * be gone, so each caller needs another way, such as a scan.
  */
 #ifndef STORAGE_RECENT_LOG_H
 #define STORAGE_RECENT_LOG_H

@@ -1,6 +1,9 @@
 /*
  * clock_offset.h - the system key that says how far log time is ahead of wall time (rule T5).
  *
+ * TTLs run on *log time*, the time stamps in the log, which can never go back. So the two times differ after a wrong
+ * clock has been corrected. The offset is needed to convert the times of day that clients give and get.
+ *
  * An ordinary PUT writes it, so nodes of every release store it. Nothing that is applied depends on it.
  */
 #ifndef STORAGE_CLOCK_OFFSET_H

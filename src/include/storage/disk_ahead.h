@@ -1,5 +1,9 @@
 /*
  * disk_ahead.h - reads of blocks that only start the disk's work, so that the reads for many keys overlap.
+ *
+ * A process has no threads, so lookups of uncached keys would wait for the disk one after the other. A prefetch
+ * (storage/prefetch.h) therefore first runs each lookup in a mode in which a missing block is only requested from the
+ * kernel. These variables select that mode, and tell when a prefetch is worth its cost.
  */
 #ifndef STORAGE_DISK_AHEAD_H
 #define STORAGE_DISK_AHEAD_H

@@ -1,5 +1,8 @@
 /*
  * disk_wait.h - a read of tables that must not wait for the disk, because its process serves other clients.
+ *
+ * One process may serve many connections in an event loop, and a disk read would stall them all. So it lets such a read
+ * fail instead. The callback tells it why, so that it can retry the request, or hand it to a process that may sleep.
  */
 #ifndef STORAGE_DISK_WAIT_H
 #define STORAGE_DISK_WAIT_H

@@ -1,6 +1,9 @@
 /*
  * hash_range.h - the hash of the contents, one range of keys at a time (rule C7).
  *
+ * Replicas compare such hashes to find out whether their data differs. Each range is hashed as of one log position, so
+ * old versions have to be kept only while that range is read.
+ *
  * A range ends after a number of bytes of live entries, so equal replicas end it at the same key. Each range continues
  * the hash of the one before. If nothing is written meanwhile, the last one gives kvstore_content_hash().
  */

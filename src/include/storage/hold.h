@@ -1,6 +1,9 @@
 /*
  * hold.h - what the cluster knows of its backups: replicated, so that any member can serve an archive next.
  *
+ * An *archive* is a continuous copy of the log, for a restore to a point in time. It must have no gaps, so members must
+ * not recycle log that it still lacks. A *hold* is the key that tells them how far it has come.
+ *
  * Keys of the system keyspace. `\0hb`: the newest backup. `\0ha` and a name: an archive, and from where on it will ask
  * for the log; a TTL ends it when the archive is forgotten. Members keep the log from the lowest of these positions on,
  * but never more than wal_keep_max, and nothing for it where the disk is full.

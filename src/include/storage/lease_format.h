@@ -1,5 +1,9 @@
 /*
  * lease_format.h - the bytes of leases (storage/lease.h): their keys, their values and their operations. Pure.
+ *
+ * A client's *lease* has a TTL, and its keys are deleted unless it is renewed in time. It is stored as a system key and
+ * changed by logged operations, so it survives a failover. An *index key* records each key that was put on it. A *move*
+ * takes a range of keys to another shard, and brings their leases along.
  */
 #ifndef STORAGE_LEASE_FORMAT_H
 #define STORAGE_LEASE_FORMAT_H

@@ -1,5 +1,9 @@
 /*
  * lsm_prefetch.h - the tables' part of a prefetch (storage/prefetch.h).
+ *
+ * Lookups of uncached keys would wait for the disk one after the other. lsm_prefetch() searches the table files for
+ * each key as far as memory allows, and only starts the missing read. It repeats that in rounds, so the reads overlap.
+ * A *pin* keeps the files from being removed meanwhile (ipc/epoch.h).
  */
 #ifndef STORAGE_LSM_PREFETCH_H
 #define STORAGE_LSM_PREFETCH_H

@@ -1,6 +1,9 @@
 /*
  * message.h - the operation MESSAGE, and the causes of operations.
  *
+ * PUBLISH is logged as a MESSAGE, so subscribers at all nodes get the messages in one order. A *cause* names the
+ * command behind an operation, for Redis' keyspace notifications.
+ *
  * A message passes through the log and stores nothing for clients. Its key is always MESSAGE_KEY. Applying it leaves an
  * empty entry there, so kvstore_outcome() tells whether its group took effect. Its value is:
  *

@@ -1,6 +1,9 @@
 /*
  * notifier.h - the work of the notifier process, and what the consensus worker has to do with it.
  *
+ * A client that watches or blocks registers keys and ranges, its *interests*, and sleeps. One process matches the log
+ * against all of them, so neither writers nor idle clients have to.
+ *
  * The notifier follows the applied log, and wakes the backends whose interests it matches (storage/wait.h). It keeps
  * the interests in private memory. It may be killed at any moment: the backends tell its successor again.
  */

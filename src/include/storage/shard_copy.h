@@ -1,6 +1,9 @@
 /*
  * shard_copy.h - the data of a range that moves: read at its source, put into its target's log.
  *
+ * A range of keys moves from one shard to another in *pages*. The target logs each page together with its progress, so
+ * that the copy resumes after a crash or a failover.
+ *
  * What travels, and in which order, is shard/copy.h's. How far the copy is belongs to the target's replicated state:
  * each COPY step has it, and it is kept under a key of the system's until the move is over there (OWN, FORGET) or the
  * copy is wiped.

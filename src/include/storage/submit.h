@@ -1,5 +1,9 @@
 /*
- * submit.h - the one way of a WRITE record into the log, and the ways to learn its outcome.
+ * submit.h - the one way of a client's WRITE record into the log, and the ways to learn its outcome.
+ *
+ * A write is normally answered only after its record is committed. Inserting and waiting are separate calls, so that a
+ * process can serve other requests in between. The *generation* changes when the node gains or loses the lead, so a
+ * record that was prepared before that is refused. The *ring* is the log's buffer in shared memory.
  *
  *   kvstore_submit(&s, &r);
  *   kvstore_await(&r, ...);                    or, for a backend that goes on serving:

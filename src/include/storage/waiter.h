@@ -1,5 +1,9 @@
 /*
  * waiter.h - the state that storage/wait.h keeps for each client. Only storage/notify uses its fields.
+ *
+ * A *waiter* is a client that sleeps until one of some keys or ranges, its *interests*, changes. It sends them in
+ * *notes* to the notifier process, which reads the log for all waiters. It also keeps them here, so that it can tell a
+ * notifier that was restarted. It remembers which log had no match, so that a watch need not read that log.
  */
 #ifndef STORAGE_WAITER_H
 #define STORAGE_WAITER_H

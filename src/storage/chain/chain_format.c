@@ -1,5 +1,9 @@
 /*
  * chain_format.c - encodes and checks the operation CHAIN (storage/chain.h). Any process runs it.
+ *
+ * An atomic write that is too large for one log record is split into adjacent records, a *chain*. Each begins with this
+ * operation, which has the positions where the chain starts and ends. So a replica can tell from the log alone whether
+ * the chain is complete.
  */
 #include "storage/chain.h"
 

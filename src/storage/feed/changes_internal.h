@@ -1,6 +1,10 @@
 /*
  * changes_internal.h - what the files of the feed share (storage/changes.h). All of it is private to one process.
  *
+ * A *feed* turns the log into the events of one watcher, so writers need not record anything for it. The feed has to
+ * know which keys are watched, when they expire, and which of them this shard delivers. A *span* is a range of keys,
+ * and a *revision* is the version of a write.
+ *
  * A *name* is a key as clients give it, after its keyspace byte. It equals the internal key unless keys are hashed.
  */
 #ifndef STORAGE_CHANGES_INTERNAL_H

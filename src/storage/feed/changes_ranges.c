@@ -1,6 +1,9 @@
 /*
  * changes_ranges.c - the ranges and single keys of a feed.
  *
+ * A *feed* turns the log into the events of one watcher (storage/changes.h). For each logged operation it asks this
+ * file whether the key is watched. Clients may add and remove keys at any time.
+ *
  * Single keys are found by their hash, so adding and removing one is cheap however many there are. Sorted lists are
  * made when they are needed, and kept until the set changes.
  */

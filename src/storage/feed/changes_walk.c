@@ -2,6 +2,10 @@
  * changes_walk.c - the watched keys as of one moment, a page at a time: for initial keys, deadlines and expanded
  * range deletions.
  *
+ * A *feed* makes a watcher's events from the log (storage/changes.h). But the log does not tell which keys exist when
+ * the watch begins, when those expire, or which keys a range deletion has removed. For these, the feed scans (*walks*)
+ * the store at a snapshot.
+ *
  * Walks bypass the block cache and the known runs of dead keys, which describe the present.
  */
 #include "changes_internal.h"

@@ -1,5 +1,9 @@
 /*
  * history_internal.h - what the files of history share with each other and with the rest of the engine.
+ *
+ * *History* is the old log and old versions that a node keeps for watches and reads of the past, from a position called
+ * the *floor* on (storage/history.h). The log can be read only from the start of a record. So applying it leaves
+ * *marks*, a sparse index of record boundaries and their times. APPLY is the lock of the process that applies the log.
  */
 #ifndef STORAGE_HISTORY_INTERNAL_H
 #define STORAGE_HISTORY_INTERNAL_H

@@ -1,6 +1,9 @@
 /*
  * history_key.c - the past of one key, newest first (storage/history.h).
  *
+ * A client may ask when a key was written, deleted or expired. The store keeps all versions from a log position on, the
+ * *floor*, so the log need not be searched for the key.
+ *
  * Run by any process within history_begin_read(). Point reads lead from each version to the one before. A tombstone is
  * an event only if the key was live below it, and an expiry is derived from the deadline, as a watch derives it.
  */

@@ -1,6 +1,10 @@
 /*
  * lease_apply.c - what an operation does to a lease.
  *
+ * A client's *lease* has a TTL, and its keys are deleted unless it is renewed in time (storage/lease.h). Grants,
+ * renewals and revocations are decided when the log is applied, so all replicas agree, and a deposed leader decides
+ * nothing. A lease is *arriving* while a move brings its keys from another shard. It gets its whole TTL afterwards.
+ *
  * Run by whoever holds APPLY. Everything here depends on the log and the state alone (rules A4 and E1).
  */
 #include "common/process_local.h"

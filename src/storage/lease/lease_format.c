@@ -1,6 +1,10 @@
 /*
  * lease_format.c - the bytes of leases: their keys, their values and their operations (doc/dev/formats-leases.md).
  *
+ * A client's *lease* has a TTL, and its keys are deleted unless it is renewed in time (storage/lease.h). It is stored
+ * as a system key, so it is replicated like data. Each of its keys has an *index key* that begins with the lease's id,
+ * so one scan finds them all.
+ *
  * Pure; any process.
  */
 #include "storage/lease_format.h"

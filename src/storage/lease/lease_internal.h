@@ -1,5 +1,9 @@
 /*
  * lease_internal.h - what the engine's other files use of leases.
+ *
+ * A client's *lease* has a TTL, and its keys are deleted unless it is renewed in time (storage/lease.h). All replicas
+ * must agree on whether it lives. So the process that applies the log, under the lock APPLY, first checks (*judges*)
+ * each operation by the stored state and the log's time, and then carries it out. The *index* lists each lease's keys.
  */
 #ifndef STORAGE_LEASE_LEASE_INTERNAL_H
 #define STORAGE_LEASE_LEASE_INTERNAL_H

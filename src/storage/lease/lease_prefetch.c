@@ -1,5 +1,9 @@
 /*
  * lease_prefetch.c - overlaps the disk reads for the keys that the index of leases names.
+ *
+ * When a client's lease expires, each of its keys is looked up before it is deleted (lease_end.c). The *index* lists
+ * these keys together, but they may lie anywhere in the tables. So this file reads ahead in the index, and starts their
+ * reads at once (storage/prefetch.h).
  */
 #include "lease_internal.h"
 #include "storage/prefetch.h"

@@ -1,6 +1,10 @@
 /*
  * lease_read.c - reading leases and their index.
  *
+ * A client's *lease* has a TTL, and its keys are deleted unless it is renewed in time (storage/lease.h). The *index*
+ * lists the keys that were put on each lease. A key may have left its lease since, so its own entry is checked, too.
+ * There may be many leases and keys, so a *walk* over them can stop, and resume in a later read.
+ *
  * Any process, within a read of its own.
  */
 #include "ipc/scaled_bound.h"

@@ -1,6 +1,10 @@
 /*
  * reaper.c - the reaper's turns: it ends the leases that are over, on the leader.
  *
+ * A client's *lease* is *over* when it was not renewed within its TTL. Reads of keys never look at leases, so its keys
+ * have to be deleted through the log. The *reaper* is the background process that does so, and a *turn* is one
+ * iteration of its loop.
+ *
  * It keeps nothing that the store does not have, so it may be killed at any time. Twice a second it walks over all
  * leases, and lists those that may be over before the next walk. A lease that is granted or renewed after a walk lasts
  * at least LEASE_TTL_MIN_MS, so the next walk finds it in time, and apply never has to wake the reaper. A walk is left

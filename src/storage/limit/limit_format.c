@@ -1,5 +1,9 @@
 /*
  * limit_format.c - the table of size limits, and its bytes (doc/dev/formats-ops.md). Pure.
+ *
+ * A *size limit* bounds the bytes under a key prefix: a cache evicts keys, and a quota refuses writes. All limits are
+ * the value of one system key, so they are replicated like data. The table is sorted by database and prefix, so a
+ * limit's index may change. Its *place* is a number that stays, and selects its counters in shared memory.
  */
 #include <stdio.h>
 

@@ -1,5 +1,10 @@
 /*
- * limit_internal.h - what the files of this folder share.
+ * limit_internal.h - the shared memory of size limits, and the functions that the files of this folder share.
+ *
+ * A *size limit* bounds the bytes under a key prefix: a cache evicts keys, and a quota refuses writes. Writers cannot
+ * afford to measure the prefix, so they only count what they may add. A background process of the leader, the *reaper*,
+ * finds the true size with a *meter*: one scan (*walk*) of the keys, and then the changes in the log. Both sides meet
+ * in a limit's counters, its *figures*.
  */
 #ifndef STORAGE_LIMIT_INTERNAL_H
 #define STORAGE_LIMIT_INTERNAL_H

@@ -1,5 +1,9 @@
 /*
  * limit_table.c - the applied table of size limits in shared memory, and their figures. Any process runs it.
+ *
+ * A *size limit* is a cache or a quota on a key prefix, and its *figures* are its size and counters. Requests need the
+ * limit of each key that they use. So the table is published under a sequence lock when the log changes it, and each
+ * process decodes its own copy again only after such a change.
  */
 #include "common/elog.h"
 #include "common/process_local.h"

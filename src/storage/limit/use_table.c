@@ -1,6 +1,10 @@
 /*
  * use_table.c - when and how often keys were used (storage/use_table.h). Backends count, and the reaper ranks.
  *
+ * A full cache evicts its least used keys, so reads have to be counted without a write to the store. This is a
+ * set-associative table in shared memory, which forgets the least used keys when it is full. A cache's clock *ticks* as
+ * new data comes in. The *reaper* is the background process that evicts.
+ *
  * A key has one word in the set that its hash chooses. A set is one cache line. The word outlives an eviction, so a key
  * that comes back has its count. Counts fade by the clock of their own cache, so no cache ages another.
  */

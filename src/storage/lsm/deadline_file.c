@@ -1,6 +1,9 @@
 /*
  * deadline_file.c - keeps the tables' summaries of deadlines in a file, so that a start need not read the tables.
  *
+ * A *summary* says about when the entries of a table file expire, and so when compacting it would free space
+ * (storage/deadlines.h). The table itself does not contain it.
+ *
  * Compaction worker only. The file is a cache: a table's id stands for its contents, and lsm_survey() makes a summary
  * that is missing. doc/dev/formats-manifest.md has the format.
  */

@@ -1,6 +1,9 @@
 /*
  * expiry.c - how much of the tables has expired, and where a compaction for that pays.
  *
+ * Expired entries take disk space until their table file is compacted, and without writes that might never happen. So a
+ * summary of each table's deadlines is kept (storage/deadlines.h). A *survey* makes one from a sample of the blocks.
+ *
  * Anyone may ask under a pin how much of a table has expired. The rest is the compaction worker's. Files do not say
  * when their entries expire, so it surveys the tables that came from elsewhere, and that deadline_file.c does not know.
  */

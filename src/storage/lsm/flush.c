@@ -1,6 +1,10 @@
 /*
  * flush.c - a memtable becomes tables of level 0, and value files; which versions flush and compaction keep.
  *
+ * New writes collect in a *memtable* in memory. It has to be written to sorted files, the *tables*, before its memory
+ * and its log can be reused. Large values go into separate *value files*, so that compaction need not copy them. An old
+ * version of a key is kept only if some snapshot may still see it.
+ *
  * Compaction worker only. A large value is written once, however many versions of its key have it. One that the tables
  * have already stays in its file.
  */

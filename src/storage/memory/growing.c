@@ -1,5 +1,9 @@
 /*
  * growing.c - how far the large parts of shared memory are used; see growing.h. Takes no lock, and pins for a moment.
+ *
+ * Taking all pages at the start would waste memory, and taking each at its first use would delay a client. So pages are
+ * taken a little ahead of the use that this file reports. It also lets the block cache grow with the data files. The
+ * *ring* is the buffer of the log.
  */
 #include "storage/growing.h"
 

@@ -1,5 +1,9 @@
 /*
  * usage.c - what the engine uses of memory and disk. Any backend; it reads shared memory only.
+ *
+ * INFO and the metrics report these numbers. Shared memory is reserved at its full size, so its size tells nothing:
+ * this file sums the parts that are in use. File sizes come from the *superversion*, the current list of memtables and
+ * tables, so no file is opened.
  */
 #include "storage/usage.h"
 

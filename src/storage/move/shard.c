@@ -1,6 +1,10 @@
 /*
  * shard.c - the table of this shard's ranges: changed when an operation is applied, published for everybody.
  *
+ * At most one shard may serve a key, so requests are checked against this table of owned key ranges. Only logged
+ * operations change it, so all replicas agree (storage/shard.h). A *founding* makes the first table, and a *step* is
+ * one stage of moving a range between shards. APPLY and SHARD_TABLE are locks.
+ *
  * The table in shared memory is changed by the holder of APPLY, under SHARD_TABLE. Others copy it into a table of their
  * own when its number has changed, so that they judge by one table, however long they take.
  */

@@ -1,5 +1,9 @@
 /*
  * shard_internal.h - what the engine's other files use of shards and moves.
+ *
+ * A shard's *table* says which key ranges it owns, and a *move* hands a range to another shard. Each *step* of a move
+ * is a logged operation, so all replicas agree on the owner. The process that applies the log, under the lock APPLY,
+ * calls these functions for it. Compaction asks here which deletions the target of a move has yet to copy.
  */
 #ifndef STORAGE_MOVE_SHARD_INTERNAL_H
 #define STORAGE_MOVE_SHARD_INTERNAL_H

@@ -1,8 +1,11 @@
 /*
  * shard_pace.c - the source of a move: writes to the range are slowed if they are faster than the copy.
  *
- * The target asks for it again and again (STEP_PACE); when it does not any more, writes are as fast as before. Every
- * node knows, so the next leader does, too. Nothing of it is stored.
+ * A range of keys moves to another shard, the *target*, while clients write to it. The target copies their changes in
+ * rounds, and would never finish if they came faster than it copies.
+ *
+ * The target asks for the slowing again and again (STEP_PACE); when it does not any more, writes are as fast as before.
+ * Every node knows, so the next leader does, too. Nothing of it is stored.
  */
 #include "common/process_local.h"
 #include "kvstore_internal.h"

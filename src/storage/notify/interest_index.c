@@ -1,6 +1,10 @@
 /*
  * interest_index.c - an interval tree of interests. Pure.
  *
+ * An *interest* is a key or range for whose change a client waits. Each logged write is matched against all of them, so
+ * that search must be quick. A *span* is an interest with its bounds cut to SPAN_BYTES. It may match too much, which
+ * only costs a needless wake-up. A *topic* is a node, with all interests of one span.
+ *
  * The tree is a treap: ordered by spans, and a heap by priorities. Each node knows the greatest upper bound below it,
  * so a search skips the subtrees that end before its key.
  */

@@ -1,6 +1,9 @@
 /*
  * interest_index.h - who is interested in which keys. Private memory of one process; pure.
  *
+ * A client that watches or blocks, a *waiter*, has *interests* in keys and ranges. The notifier process looks up each
+ * logged write in this interval tree to find whom to wake. Of the waiters in a *line*, it wakes only the first.
+ *
  * The notifier has the interests of all waiters in one index, and each waiter has its own in another.
  */
 #ifndef STORAGE_INTEREST_INDEX_H

@@ -1,6 +1,10 @@
 /*
  * wait_shared.h - the shared memory between waiting backends (wait.c) and the notifier (notifier.c).
  *
+ * A client that watches or blocks, a *waiter*, sleeps until one of its keys changes. Its server process, a backend,
+ * queues these keys (*interests*) as *notes*. The notifier process reads the log for all waiters, and answers with a
+ * *hit*: the position of the first record that may match.
+ *
  * Each change of it is one atomic operation, so a process that is killed leaves nothing half done. All loads and stores
  * are sequentially consistent; rules W1 to W6 depend on their order.
  */

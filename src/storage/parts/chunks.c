@@ -1,5 +1,9 @@
 /*
  * chunks.c - reads the chunks of a string from the store (storage/chunks.h). Any process runs it, under a pin.
+ *
+ * A large string may be stored as a small *head* under its key and numbered *chunks*, so that a small change need not
+ * rewrite all of it. Readers still expect one value, so this file joins the chunks of one snapshot. A *pin* keeps that
+ * snapshot's data from being freed (ipc/epoch.h).
  */
 #include "storage/chunks.h"
 

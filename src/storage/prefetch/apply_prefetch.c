@@ -1,6 +1,10 @@
 /*
  * apply_prefetch.c - finds the keys that the next committed records will read, in the ring or in the log's files.
  *
+ * Log records are applied one at a time, under the lock APPLY. An increment or a conditional write has to read its key,
+ * so each uncached key would stall all later writes. Starting those reads ahead lets them overlap. This file also notes
+ * for how long apply has been behind because of the disk (*cold*). The *ring* is the newest log, in memory.
+ *
  * The holder of APPLY runs it. Committed log that is not applied yet is neither cut off nor recycled.
  */
 #include "apply_prefetch.h"

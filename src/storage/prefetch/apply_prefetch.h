@@ -1,5 +1,9 @@
 /*
  * apply_prefetch.h - apply looks ahead in the log, so that the disk reads of many operations overlap.
+ *
+ * Log records are applied one at a time, under the lock APPLY. An increment or a conditional write has to read its key,
+ * so each uncached key would stall all later writes. The committed log already names the next keys, so their reads can
+ * start early.
  */
 #ifndef STORAGE_APPLY_PREFETCH_H
 #define STORAGE_APPLY_PREFETCH_H

@@ -1,5 +1,9 @@
 /*
  * prefetch.c - collects keys that will be looked up soon, and has their blocks read together (storage/prefetch.h).
+ *
+ * A process has no threads, so lookups of uncached keys would wait for the disk one after the other. This file takes
+ * keys from its caller or from logged operations, drops those that are in the memtables, and starts the reads for the
+ * rest. That changes no result, so a key that does not fit is simply left out.
  */
 #include "storage/prefetch.h"
 

@@ -1,6 +1,10 @@
 /*
  * attributes.c - the attributes of an entry in a data block (table format 3).
  *
+ * etcd's API needs more of a key than its value and version. These *attributes* are the distance of the version from
+ * its write's revision, the revision of the key's creation, its number of puts, and its lease
+ * (doc/dev/formats-leases.md).
+ *
  * Pure; any process. One byte says which of the four numbers follow as varints. One that is left out has its default.
  */
 #include "data_block_internal.h"

@@ -1,6 +1,10 @@
 /*
  * deadlines.c - a summary of when the entries of a table expire.
  *
+ * Expired entries take disk space until their table file is compacted. The summary tells what share has expired at any
+ * time, without reading the table (storage/deadlines.h). It consists of the quantiles of a bounded sample, so its size
+ * does not depend on the table's.
+ *
  * Pure; any process. The same entries always give the same summary.
  */
 #include "storage/deadlines.h"

@@ -1,5 +1,9 @@
 /*
  * sample.c - reads the data block at some place of a table, for estimates. Any process; it needs no pin.
+ *
+ * lsm/expiry.c estimates when a table's entries expire from a few blocks, instead of reading the whole file. It chooses
+ * byte offsets, but only the index knows where blocks begin. So this file descends the index by offset instead of by
+ * key, and reads into a private buffer.
  */
 #include "sstable_internal.h"
 

@@ -1,6 +1,9 @@
 /*
  * tail_index.h - finds the operations on a key in the newest part of a leader's log.
  *
+ * Transactions *read ahead*: they see writes that are logged but not yet applied, the *tail*. So the next update of a
+ * key need not wait for the sync of the last one (storage/ahead.h). The store does not have these writes yet.
+ *
  * The index knows every operation on a client's key in [from, end) of the log. Only those who read ahead extend it, so
  * plain writes do not pay for it. Extending takes the lock TAIL_INDEX; searching takes none.
  */

@@ -1,8 +1,12 @@
 /*
  * tidy_deleted.c - gets the space of deleted keys back where no later writes would (tidy_deleted.h).
  *
- * It works in rounds. A look after writes finds that some table's range has many tombstones, in tables or in memory.
- * The round waits until history has passed those writes. Then it has each such range compacted once, in key order.
+ * A deletion only writes a marker, a *tombstone*. The space returns with a compaction, which normally only further
+ * writes cause. It also has to wait for *history*, the period in which old versions stay readable.
+ *
+ * This file works in rounds. A look after writes finds that some table's range has many tombstones, in tables or in
+ * memory. The round waits until history has passed those writes. Then it has each such range compacted once, in key
+ * order.
  */
 #include "tidy_deleted.h"
 

@@ -1,6 +1,9 @@
 /*
  * wal_import.c - a log from a backup becomes the log of a new directory.
  *
+ * A restore puts the backup's log bytes into ordinary log files at their original positions, so the usual recovery can
+ * replay them. The *mark* is the small file that tells recovery which log is on disk.
+ *
  * One process, offline; no locks, no shared memory. Files of the usual names, each synced at the end; the last one gets
  * its full size when the log is recovered. Nobody takes it for a log before the mark says where it begins.
  */
