@@ -1,5 +1,9 @@
 /*
  * rdb_input.c - bytes, lengths and strings of Redis' format, and its checksum. Pure.
+ *
+ * RESTORE and kvctl import read data in RDB, the format of Redis' dumps. This is the lowest layer of that reader. It
+ * takes its input in portions, so a file need not fit into memory. Any client can send these bytes, so no length
+ * allocates memory before its bytes have come.
  */
 #include "rdb_internal.h"
 

@@ -1,5 +1,9 @@
 /*
- * rdb_internal.h - what the files of this folder share.
+ * rdb_internal.h - the codes of RDB, Redis' dump format, and the functions that its reader and writer share.
+ *
+ * kvd reads and writes RDB so that data can come from Redis or Valkey, and go back. The numbers here are theirs. The
+ * two servers give some numbers different meanings, so a reader has to know which one wrote the data. A *payload* is a
+ * single value, as DUMP returns it.
  */
 #ifndef RDB_RDB_INTERNAL_H
 #define RDB_RDB_INTERNAL_H

@@ -1,5 +1,9 @@
 /*
  * rdb_lzf.c - compresses a string as Redis' files have it. Pure. rdb_input.c has the other direction.
+ *
+ * Redis must be able to read kvd's compressed dumps, so the format is its LZF: literal bytes, and references to earlier
+ * bytes. A hash table remembers the last *place* of each sequence of three bytes. Each candidate is compared with the
+ * input, so the table need not be cleared between strings.
  */
 #include "rdb_internal.h"
 

@@ -1,7 +1,10 @@
 /*
  * rdb_packed.c - listpacks, ziplists, zipmaps and intsets: many elements in one string. Pure.
  *
- * They are read from front to back only. So the sizes that lead backwards are skipped, and never trusted.
+ * Redis keeps small collections in these compact encodings, and its dumps contain them. One iterator, Packed, reads all
+ * four and gives each element as text. This file also writes listpacks and ziplists.
+ *
+ * All are read from front to back only. So the sizes that lead backwards are skipped, and never trusted.
  */
 #include "rdb_internal.h"
 

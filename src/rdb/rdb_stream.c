@@ -1,6 +1,10 @@
 /*
  * rdb_stream.c - reads a stream with its groups. Pure.
  *
+ * RESTORE and kvctl import get streams in RDB, the format of Redis' dumps. kvd stores them differently, so this file
+ * passes each entry, group and consumer to a visitor (common/item.h). Redis keeps the entries in blocks, the *nodes*. A
+ * listpack is its encoding of many elements in one string.
+ *
  * A node is a listpack. It begins with the numbers of live and deleted entries and with the fields of its first entry.
  * Each entry has flags, its id as a difference from the node's, its fields unless they are the same, and its values.
  */

@@ -1,5 +1,10 @@
 /*
  * rdb_value.c - reads one value in any of Redis' encodings. Pure.
+ *
+ * Redis' dump format has several encodings for each type, and RESTORE and kvctl import may meet any of them. A table
+ * gives the reader for each. All readers pass the elements to a visitor as *items* (common/item.h), so callers need not
+ * know the encodings. A value that kvd cannot store is refused. If its format is known it is also skipped, so that the
+ * caller can list all such keys of a file.
  */
 #include <math.h>
 

@@ -1,8 +1,11 @@
 /*
  * rdb_write.c - writes the payload of DUMP, and whole files. Pure.
  *
- * It uses the plain encodings, which every Redis reads and converts. Only a stream needs listpacks.
- * A compressed file also has the encodings of rdb_compact.c.
+ * Data has to be able to return to Redis, so the output is RDB, the format of Redis' dumps. A *payload* is one value in
+ * that format. A listpack is Redis' encoding of many elements in one string.
+ *
+ * The writer uses the plain encodings, which every Redis reads and converts. Only a stream needs listpacks. A
+ * compressed file also has the encodings of rdb_compact.c.
  */
 #include "rdb_internal.h"
 

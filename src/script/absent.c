@@ -1,5 +1,8 @@
 /*
  * absent.c - the interpreter in a build without Lua.
+ *
+ * Lua is optional. These stubs implement script/script.h, so that its callers compile and link unchanged. They ask
+ * script_built(), and any attempt to compile or run a script fails.
  */
 #include "script/script.h"
 

@@ -1,5 +1,8 @@
 /*
  * lib_bit.c - the table `bit`: operations on numbers as signed integers of 32 bits.
+ *
+ * Lua 5.1 has no bitwise operators, and scripts that were written for Redis expect this library. Lua's numbers are
+ * doubles, so each argument is rounded and reduced modulo 2^32.
  */
 #include "script/script.h"
 

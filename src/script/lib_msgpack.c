@@ -1,5 +1,8 @@
 /*
  * lib_msgpack.c - the table `cmsgpack`: MessagePack, without the types bin and ext, as Redis has it.
+ *
+ * Lua scripts that were written for Redis expect this library to serialize their values. Any call of Lua may leave by
+ * longjmp, so the output is built in the interpreter's scratch buffer, which cannot leak.
  */
 #include "common/big_endian.h"
 #include "script/script.h"

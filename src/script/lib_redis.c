@@ -1,5 +1,9 @@
 /*
  * lib_redis.c - the table `redis`: commands, and what belongs to their answers.
+ *
+ * A Lua script reaches the data through redis.call() and redis.pcall(). The interpreter knows no keys, so they pass the
+ * command to the *host*, the server's callbacks (script/script.h), and convert its answer to Lua values. The other
+ * functions, such as redis.log(), are those that scripts for Redis expect.
  */
 #include "script/script.h"
 

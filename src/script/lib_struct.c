@@ -1,5 +1,9 @@
 /*
  * lib_struct.c - the table `struct`: numbers and strings as binary records.
+ *
+ * Lua 5.1 cannot pack binary data, and scripts that were written for Redis expect struct.pack(), unpack() and size().
+ * All three share one parser of the format string, in which a letter stands for a field. For example, ">I2" is a
+ * big-endian unsigned integer of two bytes.
  */
 #include "script/script.h"
 

@@ -1,5 +1,8 @@
 /*
  * replies.c - answers of commands as Lua values, and the value of a script as an answer. Both as in Redis.
+ *
+ * A script runs the same commands as a client, so their answers arrive in the Redis protocol. That has more types than
+ * Lua. The others become tables with one named field, such as { err = text }, which scripts for Redis rely on.
  */
 #include "script/script.h"
 

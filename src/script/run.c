@@ -1,5 +1,9 @@
 /*
  * run.c - compiles scripts, loads libraries, and runs both.
+ *
+ * A *script* is the Lua code of EVAL. A *library* is that of FUNCTION LOAD, which is run to register its functions. The
+ * interpreter keeps both under the digest of their text, so a further call need not compile them. Any call of Lua may
+ * leave by longjmp, so all work is done in callbacks of interpreter_protect().
  */
 #include "script/script.h"
 

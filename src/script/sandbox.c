@@ -1,6 +1,9 @@
 /*
  * sandbox.c - the global variables of scripts: a part of Lua's own libraries, and ours.
  *
+ * Clients' scripts run inside a server process, and one interpreter runs many of them. So a script must neither reach
+ * the system, nor change what the next script sees.
+ *
  * Scripts see each table that outlives a run through a proxy. That is an empty table, whose metatable reads from the
  * real one and refuses writes. Functions that ignore metatables are replaced or guarded, and so are those with which
  * a script could crash Lua 5.1.

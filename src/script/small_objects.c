@@ -1,5 +1,9 @@
 /*
  * small_objects.c - cells of a few sizes in one region, for Lua's short strings and tables. Pure.
+ *
+ * The cells lie close together and have no headers, so a short script touches few pages of memory. Each size has a free
+ * list, and new cells come from the region's unused end. If an object does not fit, the caller has to allocate it
+ * elsewhere (small_objects.h).
  */
 #include "small_objects.h"
 

@@ -1,5 +1,9 @@
 /*
  * chunk_head.c - the format of the head of a string in chunks, and where its bytes are. Pure.
+ *
+ * A large string may be split into *chunks* of one size, so that a small change need not rewrite all of it. Its key
+ * then has only the *head*: the length, the chunk size, and the *generation*, a number in the keys of its chunks. So a
+ * range of bytes needs only the chunks that it overlaps.
  */
 #include "types/chunk_head.h"
 

@@ -1,5 +1,9 @@
 /*
  * collection.c - finds the operations of a collection's type, for code that handles any type. Pure.
+ *
+ * A *collection* is a hash, list, set, sorted set or stream. Commands such as DUMP and RESTORE visit or add elements
+ * whatever the type is. So each type has a table of functions, TypeOps, and this file dispatches to it
+ * (types/collection.h).
  */
 #include "types/collection.h"
 

@@ -1,5 +1,9 @@
 /*
  * items.c - a whole collection as a series of items. Pure.
+ *
+ * Commands such as DUMP and RESTORE transfer hashes, lists, sets, sorted sets and streams, and should not depend on how
+ * these are stored. An *item* is one element, or a stream's counters, group, consumer or pending entry (common/item.h).
+ * A walk can begin at any item, so a large collection can be read in pages.
  */
 #include "types/items.h"
 

@@ -1,5 +1,9 @@
 /*
- * list.c - lists (types/list.h). Pure.
+ * list.c - the operations behind Redis' list commands (types/list.h). Pure.
+ *
+ * Lists and streams both find elements by index, so they share one stored structure, the *sequence* (types/sequence.h).
+ * Each function here opens it from the *body* of the list's *head*, the value under the list's key. After a change it
+ * writes that body back. The sequence decides whether the elements lie there, or in separate entries.
  */
 #include "types/list.h"
 

@@ -1,5 +1,9 @@
 /*
  * sequence.c - the elements of a list or a stream, inline or as runs of numbered parts (types/sequence.h). Pure.
+ *
+ * A short sequence is *inline*, in the value under its key. In a long one, each element is a separate entry, a *part*,
+ * under a number that never changes. So an insertion moves no other element. A *run* is neighbours with consecutive
+ * numbers, and a tree of runs leads from an index to a number. Numbers begin at 2^63, so both ends can grow.
  */
 #include "types/sequence.h"
 

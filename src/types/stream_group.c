@@ -1,7 +1,10 @@
 /*
  * stream_group.c - the consumer groups of a stream (types/stream.h). Pure.
  *
- * They are one tree, whose items have the weight 1. So a count is the distance between two keys.
+ * A group delivers each entry to one of its consumers, and the entry is *pending* until that one acknowledges it.
+ * Pending entries are listed both by group and by consumer, so each has two keys in a B+tree (types/tree.h).
+ *
+ * All groups are one tree, whose items have the weight 1. So a count is the distance between two keys.
  *
  *   key                                  value
  *   00 | name                            a group: varint number, last id (16), varint entries read + 1

@@ -1,5 +1,9 @@
 /*
  * stream_id.c - the ids of a stream's entries, and their fields and values. Pure.
+ *
+ * As in Redis, an id is a time in milliseconds and a sequence number, written as "1700000000000-3". It is stored
+ * big-endian, so that its bytes sort as the ids do. An entry's fields and values are one string, the *pairs*. Stored
+ * bytes may be damaged, so that string is checked as a whole before it is read.
  */
 #include <ctype.h>
 

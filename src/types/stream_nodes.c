@@ -1,6 +1,9 @@
 /*
  * stream_nodes.c - where the nodes of a stream would end in Redis, which trims whole nodes. Pure.
  *
+ * An approximate trim (XTRIM with ~) in Redis removes only whole blocks of entries, the *nodes*. kvd has no such
+ * blocks. It computes their sizes in Redis' encoding, the listpack, to decide how many entries such a trim removes.
+ *
  * A node is a listpack. It begins with the fields of its first entry, and later entries leave out the same fields. An
  * entry goes into a new node if the last one would reach stream-node-max-bytes with its bare strings.
  */

@@ -1,6 +1,10 @@
 /*
  * stream_references.c - which entries the consumer groups of a stream still need (types/stream.h). Pure.
  *
+ * A client may ask to delete only the entries that all groups are done with. A group *needs* an entry that it has not
+ * read yet, or that is *pending*: delivered, but not acknowledged. Entries have no reference counts, so each group is
+ * asked.
+ *
  * A trim walks the pending entries, so its cost does not grow with the entries between them.
  */
 #include "common/integer.h"

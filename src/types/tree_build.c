@@ -1,6 +1,9 @@
 /*
  * tree_build.c - a new tree from items in their order. Pure.
  *
+ * A sorted set that gets all its members at once needs a whole B+tree (types/tree.h). Inserting them one by one would
+ * rewrite pages again and again. This bulk load works from the leaves up, and writes each page once.
+ *
  * Each level has one open page. When that is too large, all but its last items are written. So the last page of a level
  * is never left with a single child.
  */

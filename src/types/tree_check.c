@@ -1,5 +1,9 @@
 /*
  * tree_check.c - reads all pages of a tree; reading one compares it with its parent's item. Pure.
+ *
+ * A large collection keeps its order in a B+tree whose pages are separate entries of the store (types/tree.h). A
+ * command reads only the pages that it needs, so verifying a collection takes this walk to find a missing or damaged
+ * one. The pages are also counted, as part of the number of entries that the collection should have.
  */
 #include "tree_page.h"
 

@@ -1,5 +1,9 @@
 /*
  * zset_form.h - the two forms of a sorted set. Private to zset*.c; types/zset.h has the contracts.
+ *
+ * A small sorted set is *inline*: all of it is in the *body* of one stored value, which each change rewrites. A large
+ * one has separate entries, its *parts*, with a *row* for each member. Both forms implement ZsetFormOps, so that zset.c
+ * can treat them alike.
  */
 #ifndef TYPES_ZSET_FORM_H
 #define TYPES_ZSET_FORM_H

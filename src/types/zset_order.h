@@ -1,6 +1,10 @@
 /*
  * zset_order.h - the order of a sorted set in parts. Private to zset_parts.c and zset_order.c.
  *
+ * A large sorted set is stored as many entries, its *parts*. A *table* finds a member's score, and this B+tree finds
+ * members by score or rank. The *edges* are a few first and last items. They lie in the *body* of the value under the
+ * set's key, so that a queue seldom writes a page of the tree.
+ *
  * The body is the root of a tree, and then perhaps the two edges. An item has the weight 1 and no value. Its key is the
  * score, encoded so that its bytes sort as the numbers do, and the member's short name. A digest does not sort as its
  * member does. So where the score and the first bytes are equal, a comparison reads the member from the table.

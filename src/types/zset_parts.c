@@ -1,5 +1,9 @@
 /*
  * zset_parts.c - a sorted set in parts: a table from member to score, and the order (zset_order.h). Pure.
+ *
+ * A large sorted set is stored as many entries, its *parts*, so that a change need not rewrite all of it. ZSCORE looks
+ * up a member, but ZRANGE a rank or a score. So each member is stored twice: as a *row* of the table (types/table.h),
+ * and as a key in a B+tree, the *order*. This file keeps the two in agreement.
  */
 #include "types/table.h"
 #include "zset_order.h"

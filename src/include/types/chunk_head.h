@@ -1,6 +1,9 @@
 /*
  * chunk_head.h - the head of a string that is stored in chunks (doc/dev/formats-collections.md). Pure.
  *
+ * A large string may be split into separate entries, the *chunks*, so that a small change need not rewrite all of it.
+ * The *head* is the value under the string's own key. Its *generation* is a number in the keys of its chunks.
+ *
  * Chunk i is the PART_CHUNK with that number. All chunks exist, and only the last one may be shorter than the others.
  */
 #ifndef TYPES_CHUNK_HEAD_H

@@ -1,6 +1,9 @@
 /*
  * fields.h - hashes and sets. A set is a hash whose values are all empty. Pure.
  *
+ * A small one is *inline*: all of it is in the *body* of its *head*, the value under its key. A large one has separate
+ * entries, its *parts*, so that a change need not rewrite all fields. These functions hide the difference.
+ *
  * Inline, the body has each field after its varint length, and in a hash the value after it in the same way. A hash
  * keeps the order of arrival. A set has its integers first, in their order. With parts, the body is empty and the
  * fields are a table (types/table.h). A hash whose fields have deadlines has parts. Its body is the earliest stored

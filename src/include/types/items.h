@@ -1,6 +1,9 @@
 /*
  * items.h - a whole collection as a series of items (common/item.h), in both directions. Pure.
  *
+ * Commands such as DUMP and RESTORE transfer hashes, lists, sets, sorted sets and streams, and should not depend on how
+ * these are stored. An *item* is one element, or a stream's counters, group, consumer or pending entry.
+ *
  * Both functions call parts_forget() on the way, so the collection may be larger than memory.
  */
 #ifndef TYPES_ITEMS_H

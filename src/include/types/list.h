@@ -1,5 +1,9 @@
 /*
  * list.h - a list: the body of its head is one sequence (types/sequence.h). Pure.
+ *
+ * These are the operations behind Redis' list commands, such as LPUSH and LTRIM. The *head* is the value under the
+ * list's key. A *sequence* keeps a few elements in the head, and many in separate entries, so that a push does not
+ * rewrite a long list. Callers see only indexes, from 0 at the left end.
  */
 #ifndef TYPES_LIST_H
 #define TYPES_LIST_H

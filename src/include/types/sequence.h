@@ -1,6 +1,9 @@
 /*
  * sequence.h - byte strings in a given order, found by their index: the elements of a list or a stream. Pure.
  *
+ * A short sequence is *inline*, in the *body* of the value under its key. A long one has an entry, a *part*, for each
+ * element, so that a change need not rewrite the others.
+ *
  * Inline, the body has each element after its varint length. With parts, each element is a PART_ELEMENT with a number,
  * and the body has:
  *

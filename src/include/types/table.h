@@ -1,6 +1,9 @@
 /*
  * table.h - fields with values in the parts of a collection, found by name and by number. Pure.
  *
+ * A large collection is stored as many entries, its *parts*, which are found only by point reads (types/parts.h). So
+ * scans and random picks need the fields to be numbered. A *short name* is the field itself, or a digest of a long one.
+ *
  * Hashes, sets and the members of sorted sets are tables. Each field has a *slot*, and slots 0 to count - 1 are all in
  * use: a removal moves the last field into its slot. So a random field costs two reads at any size. A field only moves
  * down, so a scan from the highest slot down misses none.
