@@ -1,5 +1,5 @@
 /*
- * supervisor.c - one datagram to the socket of the service manager. Postmaster only.
+ * supervisor.c - one datagram to the socket of the service manager. 
  *
  * The protocol is sd_notify(3)'s. No library is needed for it.
  */

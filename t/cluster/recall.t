@@ -20,7 +20,8 @@ use Kvd::Test;
 
 use constant { TRIES => 1, RECALLS => 2, ANSWERED => 0, NOT_DONE => 1, UNKNOWN => 3 };
 
-my $cluster = Kvd::Cluster->new(nodes => 3, all_links => 1, settings => { max_value_size => '16MB' })->start;
+my $cluster = Kvd::Cluster->new(nodes => 3, all_links => 1,
+	settings => { max_value_size => '16MB', stuck_timeout => '10min' })->start;
 my ($leader, $follower, $other) = ($cluster->wait_leader, $cluster->followers);
 wait_for_channels($cluster->nodes);
 my $link = $follower->name . '>>' . $leader->name;
@@ -146,8 +147,9 @@ subtest 'a DEL that is larger than a record' => sub {
 	send_all([ DEL => map {"many:$_"} 1 .. 70_000 ]);
 	$point->wait_held;
 	sleep 12;
+	kill 'KILL', $point->pid;
 	$point->release;
-	is($redis->answer, ":1\r\n", 'it may take longer than the 10 seconds of a quick command');
+	is($redis->answer, ":1\r\n", 'it is still recalled after the 10 seconds of a quick command');
 };
 
 subtest 'HTTP' => sub {
