@@ -148,12 +148,20 @@ resp_outage_ends_wait(const RespClient *k)
 	return resp_owns_connection(k) && leaderless_is_removed();
 }
 
+/* A PUBLISH may borrow a backend by chance. The pool only passes that answer on, so it is decided here. */
+static bool
+has_lost_borrowed_message(const RespClient *k, Status st)
+{
+	return st == ST_OUTCOME_UNKNOWN && !k->has_written && client_is_borrowed(&k->client) &&
+		   !k->router.from_node;
+}
+
 /* A blocking command reads the answers of its tries itself, and waits on. */
 bool
 resp_outage_closes(const RespClient *k, Status st)
 {
-	if (!resp_outage_may_close() || !resp_owns_connection(k) || k->txn != NULL || k->block != NULL ||
-		!(is_planned(k, st) || is_outage(k, st)))
+	if (!resp_outage_may_close() || !(resp_owns_connection(k) || has_lost_borrowed_message(k, st)) ||
+		k->txn != NULL || k->block != NULL || !(is_planned(k, st) || is_outage(k, st)))
 		return false;
 	return prefers_close() || (!may_have_written(k, st) && (is_planned(k, st) || is_program()));
 }
