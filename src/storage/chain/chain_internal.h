@@ -32,8 +32,8 @@ typedef struct ChainShared {
 
 	/* The process that inserts a chain writes these. */
 	_Atomic uint64_t alive_ms; /* when it last ran, by the monotonic clock */
-	_Atomic uint64_t
-		next_ms; /* no chain holds the log before this time. Writers that wait for it raise this */
+	/* No chain holds the log before this time. Writers that wait for it raise this. */
+	_Atomic uint64_t next_ms;
 	/* Positions with their generation. Between them the log has records of one chain, and not its last one. */
 	_Atomic uint64_t unseen_from, unseen_until;
 
