@@ -127,6 +127,32 @@ END
 	cmp_ok($saved, '<=', $left, '... but none that a reader has seen as expired');
 };
 
+subtest 'a lock that expires during a long script' => sub {
+	my $outlast = sub {
+		my ($action, @meanwhile) = @_;
+		my $script = "if redis.call('GET', 'lock') ~= 'mine' then return 'lost' end $action "
+			. (each_key("n = n + 1; redis.call('SET', 'locked:' .. i, 1)"))[1];
+		$c->call(SCRIPT => 'LOAD', $script);
+		my $held;
+		for my $ttl (2, 8, 30) {    # the script has to begin before they expire
+			answer_of($held) if $held;
+			$c->call(SET => @$_, EX => $ttl) for [qw(rate 1)], [qw(lock mine)];
+			$held = hold_large_write($node, transaction => EVAL => $script, 0);
+			last if $c->call(qw(EXISTS rate lock)) == 2;
+		}
+		my $until = Kvd::Test::now() + 2.1;
+		poll_until(sub { Kvd::Test::now() > $until && !$c->call(qw(EXISTS lock)) }, 120);
+		$c->call(@meanwhile) if @meanwhile;
+		return answer_of($held);
+	};
+	is($outlast->("redis.call('DEL', 'lock'); redis.call('INCR', 'rate')"), KEYS, 'a script outlasts its lock');
+	is($c->call(qw(EXISTS lock rate)), 0, '... and what has expired stays so');
+	is($outlast->("redis.call('PEXPIRE', 'lock', 900000)"), 'lost', 'it cannot prolong the lock');
+	is($outlast->("redis.call('SET', 'lock', 'mine', 'EX', 900)"), 'lost', 'it cannot renew it with SET');
+	is($outlast->("redis.call('DEL', 'lock')", qw(SET lock other NX)), 'lost', 'nor does it overlook a new holder');
+	is($c->call(qw(GETDEL lock)), 'other', '... who keeps the lock');
+};
+
 subtest 'leases' => sub {
 	my ($lease) = $node->kvctl(qw(lease grant 10s))->{out} =~ /([0-9a-f]{16})/;
 	my $held = hold_large_write($node, chain_end => large_write());
