@@ -21,7 +21,6 @@
 #define LEADERLESS_NS UINT64_C(1000000000) /* longer than any pause between two tries */
 #define TRY_PARTS 3            /* of several hosts one may be silent for this part of the time that is left */
 #define TRY_MIN_MS 100
-#define SIGN_OF_LIFE_MS 1000   /* a host is asked for one after this silence, and has as long to give it */
 #define SHORT_TRY_MS 1000      /* with less time left, a try may time out at a server that works */
 #define ANSWER_MARGIN_MS 100   /* the server's deadline ends before ours, so that its definite answer still arrives */
 
@@ -154,23 +153,6 @@ finish_frame(kv_client *c, const Call *call, uint64_t deadline_ns)
 	proto_finish(&c->out, 0, call_next_id(c), (uint8_t) call->command, 0);
 }
 
-/* Does the connected host answer on a new connection? A refusal is an answer, too. */
-static bool
-host_is_alive(kv_client *c, uint64_t deadline_ns)
-{
-	uint64_t until_ns = deadline_in(SIGN_OF_LIFE_MS);
-	kv_client *probe;
-	bool is_alive;
-
-	if (until_ns >= deadline_ns || route_open(c, slice_str("localhost"), &probe) != ST_OK)
-		return true;
-	probe->options.hosts[0] = c->at;
-	probe->address = c->address;
-	is_alive = connect_ensure(probe, until_ns) == ST_OK || deadline_left_ms(until_ns) > 0;
-	kv_close(probe);
-	return is_alive;
-}
-
 /* Requests that are answered at once or not at all, and may be asked of another host as well. */
 static bool
 may_leave_silent(const Call *call)
@@ -178,26 +160,20 @@ may_leave_silent(const Call *call)
 	return call->stamped || call->repeatable || call->command == PROTO_GET || call->command == PROTO_MGET;
 }
 
-/*
- * A script or a scan may need all of its time, so it leaves a silent host only if that seems frozen. So does a quick
- * request of a handle with one host, to which call_try_deadline() gives all of the time.
- */
 static bool
-may_leave_frozen(const kv_client *c, const Call *call)
+is_slow_read(ProtoCommand command)
 {
-	return c->options.retry && connect_has_other_host(c) &&
-		(call->has_id || call->scans_one_key || (c->options.host_count == 1 && may_leave_silent(call)));
+	return command == PROTO_SCAN || command == PROTO_COUNT || command == PROTO_ESTIMATE ||
+		command == PROTO_ELEMENTS || command == PROTO_HISTORY;
 }
 
-static Status
-await_bytes(kv_client *c, const Call *call, uint64_t deadline_ns)
+/* May another host be asked if this one is frozen? A read stays on its last try, since the host may only be slow. */
+static bool
+may_leave_frozen(const Call *call)
 {
-	uint64_t look_ns = may_leave_frozen(c, call) ? deadline_in(SIGN_OF_LIFE_MS) : deadline_ns;
-	int want = CONN_READ | (io_unsent(c) > 0 ? CONN_WRITE : 0);
-
-	if (look_ns >= deadline_ns || c->cancelled || conn_wait(&c->conn, want, look_ns) != 0)
-		return io_step(c, deadline_ns);
-	return deadline_left_ms(look_ns) > 0 || host_is_alive(c, deadline_ns) ? ST_OK : io_step(c, deadline_in(1));
+	if (call->stamped || call->has_id || call->repeatable)
+		return true;
+	return (may_leave_silent(call) || is_slow_read(call->command)) && call->broken < BROKEN_MAX - 1;
 }
 
 /* Send and wait for the answer's header. Not OK: the connection is of no more use; it is closed. */
@@ -216,7 +192,7 @@ exchange(kv_client *c, const Call *call, uint64_t deadline_ns, ProtoHeader *h, S
 			st = status_fail(c->broken, "%s", c->broken_text);
 			break;
 		}
-		st = await_bytes(c, call, deadline_ns);
+		st = may_leave_frozen(call) ? frozen_step(c, deadline_ns) : io_step(c, deadline_ns);
 		if (st != ST_OK)
 			break;
 	}
@@ -350,9 +326,9 @@ run_until(kv_client *c, Call *call, uint64_t deadline)
 	char why[STATUS_DETAIL_MAX] = "";
 	Status first = ST_OK; /* how the last connection was lost */
 	Status refusal = ST_OK; /* of the last try */
-	int broken = 0;
 	bool had_no_pause = false;
 
+	call->broken = 0;
 	for (int tries = 0;; tries++) {
 		bool again = false, too_short = deadline_left_ms(deadline) < SHORT_TRY_MS;
 		bool follow;
@@ -372,7 +348,7 @@ run_until(kv_client *c, Call *call, uint64_t deadline)
 			return st;
 		first = answer_invites_retry((uint16_t) st) ? ST_OK : st;
 		refusal = (st == ST_STARTING || st == ST_BUSY) && !call->at_once ? st : ST_OK;
-		if (first != ST_OK && ++broken == BROKEN_MAX && !is_done_once(call) && !call->repeatable)
+		if (first != ST_OK && ++call->broken == BROKEN_MAX && !is_done_once(call) && !call->repeatable)
 			return st;
 		snprintf(why, sizeof why, "%s", status_detail());
 		/* A first hint to the leader is followed at once; a second one may be two servers that point at each other. */

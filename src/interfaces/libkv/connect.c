@@ -177,6 +177,15 @@ connect_skip(kv_client *c)
 		c->named = c->host;
 }
 
+void
+connect_note_silence(kv_client *c)
+{
+	const Host *hosts = c->options.hosts;
+
+	if (!same_host(&c->at, &hosts[c->host]) && same_host(&c->at, &hosts[(c->host + 1) % c->options.host_count]))
+		next_host(c);
+}
+
 bool
 connect_has_other_host(const kv_client *c)
 {

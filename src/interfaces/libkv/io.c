@@ -171,12 +171,26 @@ wait_for(const kv_client *c, int want, uint64_t deadline_ns, int *ready)
 		return status_fail_errno(ST_IO_ERROR, "cannot wait for the socket");
 	if (*ready != 0 || deadline_left_ms(deadline_ns) > 0)
 		return ST_OK;
-	net_reset_on_close(c->conn.fd); /* a request that is given up must not arrive later */
 	return status_fail(ST_TIMEOUT, "no answer from %s:%u in time", c->at.name, c->at.port);
+}
+
+/* A request that is given up must not arrive later. */
+static Status
+give_up_at_timeout(const kv_client *c, Status st)
+{
+	if (st == ST_TIMEOUT)
+		net_reset_on_close(c->conn.fd);
+	return st;
 }
 
 Status
 io_step(kv_client *c, uint64_t deadline_ns)
+{
+	return give_up_at_timeout(c, io_try_step(c, deadline_ns));
+}
+
+Status
+io_try_step(kv_client *c, uint64_t until_ns)
 {
 	int want = 0, ready;
 
@@ -192,7 +206,7 @@ io_step(kv_client *c, uint64_t deadline_ns)
 		want = CONN_READ;
 	if (io_unsent(c) > 0)
 		want |= CONN_WRITE;
-	KV_TRY(wait_for(c, want, deadline_ns, &ready));
+	KV_TRY(wait_for(c, want, until_ns, &ready));
 	if ((ready & CONN_READ) != 0)
 		(void) take_some(c);
 	if (!c->eof && (ready & CONN_WRITE) != 0)
@@ -213,7 +227,7 @@ send_whole(kv_client *c, const uint8_t *frame, size_t len, uint64_t deadline_ns)
 			return ST_CLOSED;
 		}
 		if (n < 0)
-			KV_TRY(wait_for(c, CONN_WRITE, deadline_ns, &ready));
+			KV_TRY(give_up_at_timeout(c, wait_for(c, CONN_WRITE, deadline_ns, &ready)));
 		else
 			at += (size_t) n;
 	}
@@ -223,9 +237,16 @@ send_whole(kv_client *c, const uint8_t *frame, size_t len, uint64_t deadline_ns)
 Status
 io_ask(kv_client *c, const uint8_t *frame, size_t len, uint64_t deadline_ns, ProtoHeader *h, Slice *payload)
 {
+	return io_ask_with(c, io_step, slice_of(frame, len), deadline_ns, h, payload);
+}
+
+Status
+io_ask_with(kv_client *c, Status (*step)(kv_client *, uint64_t), Slice frame, uint64_t deadline_ns, ProtoHeader *h,
+	Slice *payload)
+{
 	size_t sent = c->out_sent;
 	bool have = false;
-	Status st = send_whole(c, frame, len, deadline_ns);
+	Status st = send_whole(c, frame.data, frame.len, deadline_ns);
 
 	if (st != ST_OK)
 		return st;
@@ -235,7 +256,7 @@ io_ask(kv_client *c, const uint8_t *frame, size_t len, uint64_t deadline_ns, Pro
 		if (st == ST_OK && !have && c->eof)
 			st = status_fail(c->broken, "%s", c->broken_text);
 		if (st == ST_OK && !have)
-			st = io_step(c, deadline_ns);
+			st = step(c, deadline_ns);
 	}
 	c->out_sent = sent;
 	return st;

@@ -13,6 +13,7 @@
  *	route.c route_place.c            which shard is asked (route.h)
  *	call.c                           one request with retries
  *	session.c                        what makes writes safe to send again
+ *	frozen.c                         when a host that does not answer is left
  *	connect.c                        hosts, hello
  *	encrypt.c                        TLS
  *	login.c                          proving who we are
@@ -196,6 +197,8 @@ bool io_is_stale(kv_client *c);
  * the connection breaks, c->eof is set and ST_OK returned: answers that came before are still there.
  */
 KV_CHECK Status io_step(kv_client *c, uint64_t deadline_ns);
+/* The same for a caller that may continue to wait after TIMEOUT. */
+KV_CHECK Status io_try_step(kv_client *c, uint64_t until_ns);
 /* Send without waiting as much as the socket takes. */
 void io_send_some(kv_client *c);
 size_t io_unsent(const kv_client *c);
@@ -211,6 +214,9 @@ KV_CHECK Status io_take_frame(kv_client *c, ProtoHeader *h, Slice *payload, bool
  */
 KV_CHECK Status io_ask(kv_client *c, const uint8_t *frame, size_t len, uint64_t deadline_ns, ProtoHeader *h,
                        Slice *payload);
+/* The same, but it waits with `step` instead of io_step(). */
+KV_CHECK Status io_ask_with(kv_client *c, Status (*step)(kv_client *, uint64_t), Slice frame, uint64_t deadline_ns,
+                            ProtoHeader *h, Slice *payload);
 /* Note why the connection is gone, and close the socket; `in` stays. */
 void io_break(kv_client *c, Status st);
 
@@ -225,6 +231,8 @@ bool call_time_is_used(Status st, uint64_t deadline_ns);
 void connect_follow(kv_client *c, Slice text);
 /* Another host is asked first the next time; after the last one, another address of the first. */
 void connect_skip(kv_client *c);
+/* The connected host is silent. If it is the next of the list, the coming connect_skip() passes over it. */
+void connect_note_silence(kv_client *c);
 /* Is there a host to ask besides the connected one? A single host counts if it has sent the handle to its leader. */
 bool connect_has_other_host(const kv_client *c);
 /* How long to pause when a request that was repeated so often has failed. */
@@ -236,6 +244,10 @@ bool connect_pause(kv_client *c, int ms, uint64_t deadline_ns);
 KV_CHECK Status connect_open_twin(const kv_client *c, kv_client **out);
 /* The options of the handle may have changed since. */
 void connect_copy_options(kv_client *twin, const kv_client *c);
+
+/* --- frozen.c --- */
+/* io_step() for requests that may be sent again. TIMEOUT comes early if the host is frozen and another can be asked. */
+KV_CHECK Status frozen_step(kv_client *c, uint64_t deadline_ns);
 
 /* --- database.c --- */
 /* USAGE: the handle has changed its database since an iterator or a transaction began. */
@@ -277,7 +289,7 @@ typedef struct Call {
 	uint16_t shard;       /* who is to be asked; 0: the one that has the key, or, without one, this connection */
 	int deadline_at;      /* where in the payload the u32 deadline stands, -1 none */
 	int timeout_ms;       /* 0 = the handle's */
-	bool scans_one_key;   /* as kv_ttl() and the reads of a transaction do */
+	int broken;           /* call_run()'s count of the connections that it has lost */
 	Slice answer;         /* out: payload, valid until the lock is released */
 	uint64_t detail;      /* out: of an error */
 	/* call_ids.c */

@@ -61,9 +61,16 @@ drain(kv_client *c, size_t until, uint64_t deadline_ns)
 {
 	io_send_some(c);
 	while (!c->eof && io_unsent(c) > until) {
+		Status st;
+
 		if (io_answers(c) >= KV_ANSWERS_MAX)
 			return status_fail(ST_BUSY, "%u MB of answers are waiting: take replies first", KV_ANSWERS_MAX >> 20);
-		KV_TRY(io_step(c, deadline_ns));
+		st = frozen_step(c, deadline_ns);
+		if (st == ST_TIMEOUT && deadline_left_ms(deadline_ns) > 0) { /* await_reply() continues at another host */
+			connect_skip(c);
+			io_break(c, st);
+		} else if (st != ST_OK)
+			return st;
 	}
 	trim_out(c);
 	return ST_OK;
@@ -389,7 +396,7 @@ await_reply(kv_client *c, Pending *p, kv_reply *r, uint64_t deadline)
 		if (take_reply(c, p, r))
 			return;
 		if (!c->eof) {
-			st = io_step(c, c->options.retry ? call_try_deadline(c, deadline) : deadline);
+			st = frozen_step(c, c->options.retry ? call_try_deadline(c, deadline) : deadline);
 			if (st != ST_OK) {
 				if (c->options.retry)
 					connect_skip(c);

@@ -49,7 +49,7 @@ open_session(kv_client *c, uint64_t deadline_ns)
 	put_u32(frame + PROTO_HEADER_SIZE + 4, call_server_ms(deadline_ns));
 	put_u64(frame + PROTO_HEADER_SIZE + 8, ttl);
 	proto_put_header(frame, SESSION_REQUEST, call_next_id(c), PROTO_SESSION, 0);
-	st = io_ask(c, frame, sizeof frame, call_try_deadline(c, deadline_ns), &h, &answer);
+	st = io_ask_with(c, frozen_step, slice_of(frame, sizeof frame), call_try_deadline(c, deadline_ns), &h, &answer);
 	if (st == ST_OK && h.id != 0 && h.id != c->last_id)
 		st = status_fail(ST_PROTOCOL, "%s:%u gave an answer that belongs to no request", c->at.name, c->at.port);
 	if (st == ST_OK && h.status != ST_OK) {

@@ -1,0 +1,73 @@
+/*
+ * frozen.c - the one rule by which calls, pipelines and sessions stop waiting for a frozen host.
+ *
+ * A process that is stopped, or a machine that loses power, closes no connection. But silence alone proves nothing,
+ * because a scan or a script may need all of its time. So after each second of silence, the handle greets the host on
+ * a new connection. A busy host answers that. One that does not is *frozen*, and the request goes to another host.
+ *
+ * Runs in the client's threads, with the handle's lock held.
+ */
+#include "libkv_internal.h"
+#include "route.h"
+
+#define SIGN_OF_LIFE_MS 1000 /* a host is asked for one after this silence, and has as long to give it */
+
+/* Does the connected host answer on a new connection? A refusal is an answer, too. */
+static bool
+host_is_alive(kv_client *c, uint64_t deadline_ns)
+{
+	uint64_t until_ns = deadline_in(SIGN_OF_LIFE_MS);
+	kv_client *probe;
+	bool is_alive;
+
+	if (until_ns >= deadline_ns || route_open(c, slice_str("localhost"), &probe) != ST_OK)
+		return true;
+	probe->options.hosts[0] = c->at;
+	probe->address = c->address;
+	is_alive = connect_ensure(probe, until_ns) == ST_OK || deadline_left_ms(until_ns) > 0;
+	kv_close(probe);
+	return is_alive;
+}
+
+/* A write without a stamp is never sent twice, so only this host can still answer it. */
+static bool
+pipeline_is_repeatable(const kv_client *c)
+{
+	for (size_t i = 0; i < c->pending_count; i++) {
+		const Pending *p = &c->pending[(c->pending_head + i) % KV_OUTSTANDING_MAX];
+
+		if (p->write && !p->stamped && !p->gone)
+			return false;
+	}
+	return true;
+}
+
+static Status
+step_while_alive(kv_client *c, uint64_t deadline_ns)
+{
+	for (;;) {
+		uint64_t look_ns = deadline_in(SIGN_OF_LIFE_MS);
+		Status st;
+
+		if (look_ns >= deadline_ns)
+			return io_step(c, deadline_ns);
+		st = io_try_step(c, look_ns);
+		if (st != ST_TIMEOUT)
+			return st;
+		if (pipeline_is_repeatable(c) && !host_is_alive(c, deadline_ns))
+			return io_step(c, deadline_in(1)); /* the answer may have come meanwhile */
+	}
+}
+
+Status
+frozen_step(kv_client *c, uint64_t deadline_ns)
+{
+	Status st;
+
+	if (!c->options.retry || !connect_has_other_host(c))
+		return io_step(c, deadline_ns);
+	st = step_while_alive(c, deadline_ns);
+	if (st == ST_TIMEOUT)
+		connect_note_silence(c);
+	return st;
+}
