@@ -472,8 +472,8 @@ import_do(const char *shown)
 		printf("an export has no users: add them with kvctl user add, or import a snapshot instead\n");
 	import_logins_tell(&job.users, shown);
 	printf("made %s, as a new cluster of one node.\n"
-		   "  start it:    kvctl start -D %s\n"
+		   "  start it:    kvctl start -D %s%s\n"
 		   "  other nodes: they join with empty directories: kvctl cluster add (doc/cluster.md)\n",
-		   shown, shown);
+		   shown, shown, restore_start_options());
 	return ST_OK;
 }

@@ -112,6 +112,8 @@ KV_CHECK Status restore_check(const char *repo, const Wish *wish);
  * that of its contents. CORRUPT: a file of the backup is not as it was written; nothing is left but the marker.
  */
 KV_CHECK Status restore_do(const char *shown, bool hash);
+/* What follows "kvctl start -D DIR" in the advice for a new directory: the port of the command line, or "". */
+const char *restore_start_options(void);
 
 /* ---- restore_snapshot.c: kvd --restore with the file of "etcdctl snapshot save" */
 /* If the path names such a file, read all of it. USAGE: the file is one for --import-etcd. */

@@ -330,6 +330,19 @@ make_control(void)
 	return jump_target(&todo.control, known, since, &todo.jump);
 }
 
+const char *
+restore_start_options(void)
+{
+	static char text[80];
+	ConfigItem port;
+
+	config_item(config_find("port"), &port);
+	if (port.source != SOURCE_COMMAND_LINE)
+		return "";
+	snprintf(text, sizeof text, " -p %d  # to keep this port, set it in kvd.conf", (int) config.port);
+	return text;
+}
+
 /* kvctl setup brings the settings, starts the node and has the others join, so it leaves fewer steps. */
 static void
 tell_what_next(const char *shown)
@@ -338,12 +351,12 @@ tell_what_next(const char *shown)
 
 	printf("restored into %s, as a new cluster of one node.\n", shown);
 	if (fs_exists(CONFIG_SETUP_DIR, &by_setup) != ST_OK || !by_setup)
-		printf("  start it:         kvctl start -D %s\n"
+		printf("  start it:         kvctl start -D %s%s\n"
 			   "  look at the data: kvctl -D %s count; kvctl -D %s get KEY\n"
 			   "  settings:         a backup has none. Compare %s/kvd.conf with that of the old server "
 			   "(port, addresses)\n"
 			   "  other nodes:      they join with empty directories: kvctl cluster add (doc/backup.md)\n",
-			   shown, shown, shown, shown);
+			   shown, restore_start_options(), shown, shown, shown);
 	/* A shard takes the users of the others, and the backup folder of its set continues. */
 	if (todo.apart || !fs_is_file(CLAIM_RESTORED_FILE))
 		printf(

@@ -594,9 +594,10 @@ const Command command_table[] = {
 	  FACTS(TO_CLUSTER, WRITES_QUIETLY, TXN_BESIDE, TAB_ACTIONS),
 	  ACTIONS(SHOWS("--dry-run status moves advise refusals pins", TAB_NOTHING), CHANGES("spread gather", TAB_KEY),
 	    CHANGES("add remove rebalance move pin unpin pause resume cancel rejoin dismiss", TAB_NOTHING)) },
-	{ "start", "-D DIR [--wait TIME] [-c NAME=VALUE]...", "start a server in the background",
+	{ "start", "-D DIR [-p PORT] [--wait TIME] [-c NAME=VALUE]...", "start a server in the background",
 	  "start creates DIR if it does not exist, and waits until the server is ready. If the server ends instead, start\n"
 	  "prints the last lines of its log, DIR/kvd.log.\n"
+	  "  -p PORT            listen on this port in this run; with 0 the system chooses one\n"
 	  "  --wait TIME        stop waiting after this time (default: 60s); the server goes on starting\n"
 	  "  -c NAME=VALUE      use this setting for this run; may be repeated\n",
 	  run_start, 0, 0, { TIME("--wait"), SETTINGS },
@@ -608,7 +609,7 @@ const Command command_table[] = {
 	  "  --wait TIME        stop waiting after this time (default: 60s)\n", run_stop, 0, 0,
 	  { STOP_MODE, TIME("--wait") },
 	  FACTS(TO_NO_SERVER, WRITES_QUIETLY, TXN_BESIDE, TAB_NOTHING) },
-	{ "restart", "-D DIR [-m MODE] [--wait TIME] [-c NAME=VALUE]...", "stop a server, then start it again",
+	{ "restart", "-D DIR [-p PORT] [-m MODE] [--wait TIME] [-c NAME=VALUE]...", "stop a server, then start it again",
 	  "The options are those of stop and start. Without -p the server keeps its port, and without -c the settings\n"
 	  "that it got with -c when it was started.\n",
 	  run_restart, 0, 0, { TIME("--wait"), SETTINGS, STOP_MODE },
