@@ -75,7 +75,7 @@ subtest 'a single server' => sub {
 	with($old, sub { $node->init->start->client->put('first', 'old'); $node->stop });
 	holding(sub { $node->start });
 	like($node->log, qr/hold keeps the feature level at 2.*kvctl cluster upgrade/, 'the log says how to go on');
-	like(table($node), qr/^feature level 2\nheld by the setting feature_level of node1\. To raise it to 8/m, 'kvctl');
+	like(table($node), qr/^feature level 2\nThe level does not rise .* on node1\.\nTo raise it to 8/m, 'kvctl');
 	work($node);
 	$node->kill9('postmaster');
 	holding(sub { $node->start->stop });
@@ -158,7 +158,7 @@ subtest 'a server of the last release' => sub {
 	is("@{ $ask->(qw(HGETALL h)) }", 'f v', 'the last release opens the directory again');
 	$node->stop;
 	$node->start;
-	like(table($node), qr/^feature level 3\nheld by/m, 'a start without the variable keeps the hold');
+	like(table($node), qr/^feature level 3\nThe level does not rise/m, 'a start without the variable keeps the hold');
 	$node->stop;
 	$node->start(args => [qw(-c feature_level=auto)]);
 	poll_until(sub { level($node) == 8 }, 60, 'the level to rise');
@@ -220,7 +220,8 @@ subtest 'older nodes in the cluster' => sub {
 	holding(sub { replace($n1, $new) });
 	lead($n2);
 	shows($_, "n1 $version 8 1, n2 0.1.0 2 0, n3 0.1.0 2 0", 'versions as ' . $_->name . ' tells them') for $n1, $n2;
-	like(table($n2), qr/^feature level 2; it can become 8 when .* Not yet: n2, n3\nheld by .* of n1\./m, 'its text');
+	like(table($n2), qr/^feature level 2; it can become 8 when .* Not yet: n2, n3\nThe level .* on n1\./m,
+		'its text');
 	like($n2->kvctl(qw(cluster upgrade))->{err}, qr/older release: upgrade all nodes first/, 'it cannot confirm');
 	my $status = decode_json(Kvd::Http->new($n1->port)->ask(GET => '/v1/status')->{body});
 	is(join(', ', $status->{level}, map {"$_->{version} $_->{level} $_->{holds}"} @{ $status->{members} }),

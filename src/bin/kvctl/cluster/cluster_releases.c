@@ -130,11 +130,14 @@ releases_show_level(FILE *f, const Releases *all)
 			f, "; it %s %" PRIu64 " when all nodes run the newest release and are connected. Not yet: %s",
 			holders[0] != '\0' ? "can become" : "becomes", newest, older);
 	fputc('\n', f);
-	if (newest > all->level && holders[0] != '\0')
-		terminal_printf(f,
-						"held by the setting feature_level of %s. To raise it to %" PRIu64
-						" for good: kvctl cluster upgrade\n",
-						holders, newest);
+	if (newest <= all->level || holders[0] == '\0')
+		return;
+	terminal_printf(
+		f,
+		"The level does not rise by itself, because of the setting feature_level or the file kvd.hold "
+		"on %s.\n",
+		holders);
+	fprintf(f, "To raise it to %" PRIu64 ", run kvctl cluster upgrade. That cannot be undone.\n", newest);
 }
 
 /* NodeAsk. A user without the permission monitor learns only the version, and 0.1 knows no level 3. */
