@@ -176,5 +176,23 @@ kill 'INT', $way->{pid};
 ok($way->wait_said(qr/the same signal again ends it/), 'Ctrl-C is answered while Redis is frozen');
 kill 'CONT', $redis->{pid};
 $way->end;
+
+$way = fresh();
+kill 'STOP', $redis->{pid};
+my $first_term = Time::HiRes::time();
+kill 'TERM', $way->{pid};
+$way->wait_said(qr/ending with a last round/);
+kill 'TERM', $way->{pid};
+kill 'CONT', $redis->{pid};
+SKIP: {
+	skip 'the two signals may have been a second apart', 1 if $way->end != 0 && Time::HiRes::time() - $first_term > 0.9;
+	is($way->end, 0, 'two SIGTERMs in quick succession count as one');
+}
+
+$way = fresh();
+kill 'STOP', $redis->{pid};
+poll_until(sub { kill 'TERM', $way->{pid}; $way->has_ended }, 60, 'the end of kvctl');
+is($way->end, -15, '... but a later one ends kvctl at once');
+kill 'CONT', $redis->{pid};
 $node->stop;
 done_testing;

@@ -15,6 +15,7 @@
 #include "port/clock.h"
 #include "port/net.h"
 #include "port/proc.h"
+#include "waiting/ending.h"
 
 /* Options in the order of the command's table. */
 enum { NODE, ONCE, EVERY, BACKUP_EVERY, SECRET_FILE };
@@ -367,7 +368,8 @@ archive_all(Ctl *ctl, const char *root, BackupTask task, Wanted w)
 static void
 on_term(int signo)
 {
-	(void) signo;
+	if (getpid() == main_process && ending_is_duplicate(signo))
+		return;
 	if (terminated || getpid() != main_process) {
 		(void) signal(SIGTERM, SIG_DFL);
 		(void) raise(SIGTERM);
@@ -393,6 +395,7 @@ archive_until_term(Ctl *ctl, const char *root, BackupTask task, Wanted w)
 		if (archive_all(ctl, root, task, w) != EXIT_DONE)
 			ctl_warn(ctl, "the archive ends without the newest writes");
 		(void) fflush(NULL);
+		(void) signal(SIGTERM, SIG_DFL);
 		(void) raise(SIGTERM);
 	}
 	(void) sigaction(SIGTERM, &old_term, NULL);

@@ -18,6 +18,7 @@
 
 #include "kv_raw.h"
 #include "port/clock.h"
+#include "waiting/ending.h"
 
 #define PAUSE_MIN_MS 1000
 #define PAUSE_ROUNDS 3 /* so following takes at most a quarter of the time */
@@ -455,15 +456,13 @@ static Status
 follow_until_signal(Follow *f, Pace *p)
 {
 	static const int signals[] = { SIGINT, SIGTERM };
-	struct sigaction action = { .sa_handler = on_signal, .sa_flags = SA_RESTART | (int) SA_RESETHAND },
-					 before[2];
+	struct sigaction before[2];
 	Status st;
 
 	ending = 0;
 	tells_of_ending = !f->ctl->quiet;
-	sigemptyset(&action.sa_mask);
 	for (int i = 0; i < 2; i++)
-		(void) sigaction(signals[i], &action, &before[i]);
+		ending_catch(signals[i], on_signal, &before[i]);
 	st = follow(f, p);
 	for (int i = 0; i < 2; i++)
 		(void) sigaction(signals[i], &before[i], NULL);

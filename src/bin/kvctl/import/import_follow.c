@@ -14,6 +14,7 @@
 #include "common/slice_take.h"
 #include "import_replay.h"
 #include "port/clock.h"
+#include "waiting/ending.h"
 
 #define REPORT_NS 1000000000
 #define WAIT_MS 200
@@ -198,8 +199,7 @@ Status
 import_follow(Import *m)
 {
 	static const int signals[] = { SIGINT, SIGTERM };
-	struct sigaction action = { .sa_handler = on_signal, .sa_flags = SA_RESTART | (int) SA_RESETHAND },
-					 before[2];
+	struct sigaction before[2];
 	Follower f = { .import = m,
 				   .replay = { .import = m, .database = m->selected },
 				   .asked = { .address = &m->address, .conn = CONN_NONE },
@@ -208,9 +208,8 @@ import_follow(Import *m)
 	Status st;
 
 	ending = 0;
-	sigemptyset(&action.sa_mask);
 	for (int i = 0; i < 2; i++)
-		(void) sigaction(signals[i], &action, &before[i]);
+		ending_catch(signals[i], on_signal, &before[i]);
 	st = follow(&f);
 	for (int i = 0; i < 2; i++)
 		(void) sigaction(signals[i], &before[i], NULL);

@@ -16,6 +16,7 @@
 #include "port/clock.h"
 #include "port/net.h"
 #include "port/proc.h"
+#include "waiting/ending.h"
 
 #define DEFAULT_RATE 1000
 #define DEFAULT_PREFIX "kvd:journal:"
@@ -343,7 +344,8 @@ interrupt(int number)
 		"\nkvctl: checking the writes, as soon as kvd answers; a second Ctrl-C ends that\n";
 	const int saved_errno = errno;
 
-	(void) number;
+	if (ending_is_duplicate(number))
+		return;
 	if (stops_writing) {
 		ctl_interrupted = 1;
 		kv_cancel(cancelled_client);

@@ -15,6 +15,7 @@
 #include <unistd.h>
 
 #include "commands_watch.h"
+#include "ending.h"
 
 #define LOOK_MS 20 /* while the pipe is full: how often to check whether the command has ended */
 
@@ -41,14 +42,11 @@ on_ending(int signo)
 void
 watch_signals_catch(void)
 {
-	/* SA_RESTART keeps a line of output whole. It does not restart the wait for the server. */
-	struct sigaction action = { .sa_handler = on_ending, .sa_flags = SA_RESTART | (int) SA_RESETHAND };
-
+	/* A restarted write keeps a line of output whole. The wait for the server is not restarted. */
 	caught = 0;
-	sigemptyset(&action.sa_mask);
 	for (size_t i = 0; i < ENDINGS; i++)
 		if (sigaction(endings[i], NULL, &before[i]) == 0 && before[i].sa_handler != SIG_IGN)
-			(void) sigaction(endings[i], &action, NULL);
+			ending_catch(endings[i], on_ending, NULL);
 }
 
 void

@@ -1,0 +1,54 @@
+/*
+ * ending.c - tells a second request to stop from a duplicate of the first (ending.h).
+ *
+ * timeout(1) sends SIGTERM twice, which must not abort a command that is ending cleanly. So the time of the first one
+ * is kept. Most of this runs in kvctl's signal handlers.
+ */
+#include "ending.h"
+
+#include "port/clock.h"
+
+#define DUPLICATE_MS 1000
+
+static volatile uint64_t term_ms; /* when the last SIGTERM that counted came; 0: none has */
+static void (*volatile on_first_term)(int);
+
+bool
+ending_is_duplicate(int signo)
+{
+	if (signo != SIGTERM)
+		return false;
+	if (term_ms != 0 && clock_mono_ms() - term_ms < DUPLICATE_MS)
+		return true;
+	term_ms = clock_mono_ms();
+	return false;
+}
+
+static void
+on_term(int signo)
+{
+	bool is_first = term_ms == 0;
+
+	if (ending_is_duplicate(signo))
+		return;
+	if (is_first) {
+		on_first_term(signo);
+	} else {
+		(void) signal(signo, SIG_DFL);
+		(void) raise(signo);
+	}
+}
+
+void
+ending_catch(int signo, void (*handler)(int), struct sigaction *before)
+{
+	struct sigaction action = { .sa_handler = handler, .sa_flags = SA_RESTART | (int) SA_RESETHAND };
+
+	if (signo == SIGTERM) {
+		term_ms = 0;
+		on_first_term = handler;
+		action = (struct sigaction){ .sa_handler = on_term, .sa_flags = SA_RESTART };
+	}
+	(void) sigemptyset(&action.sa_mask);
+	(void) sigaction(signo, &action, before);
+}
