@@ -31,7 +31,8 @@ for my $step ('incr text 10', 'icnr bob 10', 'incr bob ten', 'incr "bob 10', 'hs
 	is(said(qw(get alice)), '0 100', '... also in a script that keeps going');
 }
 like(typed($_, 'incr alice -10', 'commit', 'get alice'), qr/> 100\n/, "the steps after $_ do not run alone")
-	for 'BEGIN;', 'begin work', 'begn', 'redis multi';
+	for 'BEGIN;', 'begin work', 'begn', 'redis multi', 'start transaction', 'START TRANSACTION;';
+like(typed('start transaction', 'rollback'), qr/type begin/, 'start transaction points to begin');
 like(typed('rpush jobs a', 'begin', 'del jobs', 'rollback'), qr/works on strings/, 'a collection is refused clearly');
 
 say_why('what a rollback cannot undo');

@@ -103,6 +103,13 @@ shell_split(Ctl *ctl, Words *w, const char *line, size_t len)
 	return w->doubt == NULL || accept_doubtful(ctl, w);
 }
 
+/* SQL's way to begin. Here, start is the command that starts a server. */
+static bool
+is_start_transaction(const Words *w)
+{
+	return w->n >= 2 && strcasecmp(w->word[0].data, "start") == 0 && strncasecmp(w->word[1].data, "tran", 4) == 0;
+}
+
 /* Such as "BEGIN;", "begin work", "begn" or "multi". */
 static bool
 was_meant_to_begin(const Words *w)
@@ -117,7 +124,7 @@ was_meant_to_begin(const Words *w)
 		*c = (char) tolower((unsigned char) *c);
 	if (name[0] == 'b') /* "login" is near, too */
 		nearest_consider(&nearest, name, "begin");
-	return nearest.name != NULL || (redis_row_of_line(w)->flags & ROW_BEGINS) != 0;
+	return nearest.name != NULL || is_start_transaction(w) || (redis_row_of_line(w)->flags & ROW_BEGINS) != 0;
 }
 
 static void
@@ -147,6 +154,8 @@ shell_line(Ctl *ctl, const char *line, size_t len)
 		code = EXIT_USAGE;
 	else if (w.n > 0 && (strcasecmp(w.word[0].data, "quit") == 0 || strcasecmp(w.word[0].data, "exit") == 0))
 		ctl->quit = true;
+	else if (is_start_transaction(&w))
+		code = ctl_usage(ctl, "to start a transaction, type begin");
 	else if (w.n > 0 && w.has_hashtag && ctl_is_interactive(ctl) && command_find(w.word[0].data) == NULL)
 		code = ctl_usage(ctl, "unlike in redis-cli, # begins a comment: write '#word' for data, or a space after #");
 	else if (w.n > 0) {
