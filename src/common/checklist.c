@@ -30,6 +30,8 @@
 
 #define FIX_CLOCK "sudo timedatectl set-ntp true  # on that machine"
 #define EDIT_REDIS_CONF "sudo editor REDIS_CONF  # "
+#define FIX_FILES "sudo systemctl edit kvd  # LimitNOFILE=524288, then restart it; elsewhere ulimit -n"
+#define FIX_PROCESSES "sudo systemctl edit kvd  # TasksMax=infinity and LimitNPROC=infinity, then restart it"
 #define FIX_SPACE "kvctl checkpoint --compact  # at that node, after deleting keys; or enlarge its disk"
 
 #define METRICS(X)                                                                                           \
@@ -59,6 +61,7 @@
 	X(SPACE_NEEDED, "space.needed")                                                                          \
 	X(FILES_MAX, "system.files_max")                                                                         \
 	X(PROCESSES_MAX, "system.processes_max")                                                                 \
+	X(SERVICE, "system.service")                                                                             \
 	X(TLS_EXPIRES, "tls.expires_s")
 
 #define AS_ID(id, name) M_##id,
@@ -125,6 +128,39 @@ aim_at_directory(ChecklistFinding *f)
 	advise(f, "kvctl -D DIR%s", rest);
 }
 
+bool
+checklist_lacks_service(const Checklist *c)
+{
+	return (c->known & HAS(SERVICE)) != 0 && c->metric[M_SERVICE] == 0 && !c->settings->redis_only;
+}
+
+/* The doctor would replace "DIR" by its own directory, but these fixes may be meant for another node. */
+void
+checklist_avoid_systemctl(char *fix, size_t size)
+{
+	static const char *const beginnings[][2] = {
+		{ "sudo systemctl start kvd", "kvctl start -D DATA_DIR" },
+		{ "sudo systemctl stop kvd", "kvctl stop -D DATA_DIR" },
+		{ "sudo systemctl restart kvd", "kvctl restart -D DATA_DIR" },
+		{ CHECKLIST_EDIT_CONF, "editor DATA_DIR/kvd.conf && kvctl reload -D DATA_DIR  # " },
+		{ FIX_FILES, "ulimit -n 524288 && kvctl restart -D DATA_DIR  # root may have to allow that" },
+		{ FIX_PROCESSES,
+		  "ulimit -u unlimited && kvctl restart -D DATA_DIR  # or raise its container's limit" },
+		{ "sudo systemctl edit kvd  # ",
+		  "kvctl restart -D DATA_DIR -c NAME=VALUE  # repeat its other -c options; " },
+	};
+
+	for (size_t i = 0; i < sizeof beginnings / sizeof *beginnings; i++) {
+		size_t from = strlen(beginnings[i][0]), to = strlen(beginnings[i][1]);
+
+		if (strncmp(fix, beginnings[i][0], from) == 0 && to + strlen(fix + from) < size) {
+			memmove(fix + to, fix + from, strlen(fix + from) + 1);
+			memcpy(fix, beginnings[i][1], to);
+			return;
+		}
+	}
+}
+
 static void
 report(const Checklist *c, ChecklistFinding *f, const char *fmt, ...)
 {
@@ -132,6 +168,8 @@ report(const Checklist *c, ChecklistFinding *f, const char *fmt, ...)
 
 	if (c->settings->redis_only)
 		aim_at_directory(f);
+	if (checklist_lacks_service(c))
+		checklist_avoid_systemctl(f->fix, sizeof f->fix);
 	va_start(args, fmt);
 	vsnprintf(f->text, sizeof f->text, fmt, args);
 	va_end(args);
@@ -471,12 +509,12 @@ system_allows_enough(const Checklist *c, ChecklistFinding *f)
 	uint64_t files = (uint64_t) c->settings->max_connections + OWN_FILES;
 	uint64_t processes = (uint64_t) c->settings->max_backends + OWN_PROCESSES;
 
-	advise(f, "sudo systemctl edit kvd  # LimitNOFILE=524288, then restart it; elsewhere ulimit -n");
+	advise(f, FIX_FILES);
 	advise_for_launcher(c, f, "sudo systemctl edit SERVICE  # LimitNOFILE=524288; elsewhere ulimit -n");
 	if (c->metric[M_FILES_MAX] < files)
 		report(c, f, "the system allows %" PRIu64 " open files, and max_connections needs %" PRIu64,
 			   c->metric[M_FILES_MAX], files);
-	advise(f, "sudo systemctl edit kvd  # TasksMax=infinity and LimitNPROC=infinity, then restart it");
+	advise(f, FIX_PROCESSES);
 	advise_for_launcher(c, f, "sudo systemctl edit SERVICE  # TasksMax=infinity and LimitNPROC=infinity");
 	if (c->metric[M_PROCESSES_MAX] != 0 && c->metric[M_PROCESSES_MAX] < processes)
 		report(c, f, "the system allows %" PRIu64 " processes, and max_backends needs %" PRIu64,

@@ -96,7 +96,7 @@ sub mend
 	kvctl(qw(stop -D), "$dir/d3");
 	finds('1; problem nodes cluster; unchecked nodes n3', 'a node is down');
 	like(kvctl(qw(--format table doctor))->{out},
-		qr/^  node n3 is down.*\n  \$ sudo systemctl start.*^2 nodes checked/ms, '... as people read it');
+		qr/^  node n3 is down.*\n  \$ kvctl start -D DATA_DIR .*^2 nodes checked/ms, '... as people read it');
 	stop_all();
 }
 
@@ -107,6 +107,7 @@ my $name = $there->kvctl(qw(config get node_name))->{out} =~ s/\n//r;
 $there->append_conf(audit_log => "$dir/logs/audit");
 $there->kvctl(qw(config reload));
 my ($audit) = finds("1; problem audit b/$name", "another shard's audit log cannot be written", @at);
+like($audit->{fix}, qr/kvctl reload -D DATA_DIR/, '... and the fix needs no service');
 my $url = 'http://127.0.0.1:' . $there->port . '/v1/status';
 my $status = decode_json(HTTP::Tiny->new(no_proxy => '127.0.0.1')->get($url)->{content});
 is($status->{warning}, $audit->{text}, '... as the console says, too');

@@ -50,6 +50,8 @@ for my $address ("$dir/notify", $^O eq 'linux' ? "\@$name" : ()) {
 		my $r = run_command(kvd_bin('kvctl'), 'restart', '-D', $node->dir);
 		like("$r->{code} $r->{err}", qr/^4 .*use systemctl restart kvd/, 'kvctl does not restart a service');
 		is($node->state, 'ready', '... nor stop it');
+		$node->kvctl(qw(config set max_connections 77));
+		like($node->kvctl('doctor')->{out}, qr/sudo systemctl restart kvd/, 'the doctor knows that it is a service');
 		$node->stop;
 		is(message($socket)->{STOPPING}, 1, 'it stops');
 	}

@@ -67,7 +67,7 @@ $two->append_conf(port => $port)->start;
 comes_to_show($one, qr/"warning":null/, 'the finding ends when the shard is back');
 
 comes_to_show($alone, qr/shard s2 does not report/, 'a shard that stays silent');
-like(problems($alone), qr/shard s2 does not report[^\t]*\tsudo systemctl start/, '... is a problem for the doctor');
+like(problems($alone), qr/shard s2 does not report[^\t]*\tkvctl start -D/, '... is a problem for the doctor');
 my @failed = $alone->kvctl('doctor')->{out} =~ /^(?:problem|warning)\t(\w+)/mg;
 my @others = map { ('--skip', $_) } grep { $_ ne 'shards' } @failed;
 is($alone->kvctl('doctor', @others)->{code}, 4, '... whose exit code says that a shard was not checked');

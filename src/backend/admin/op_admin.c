@@ -23,6 +23,7 @@
 #include "port/clock.h"
 #include "port/tls.h"
 #include "port/proc.h"
+#include "port/supervisor.h"
 
 /* When the certificate that clients see ends; 0: there is none. */
 static uint64_t
@@ -59,6 +60,7 @@ emit_node(StatsEmit emit, void *arg)
 	KV_TRY(emit(arg, "node.uptime_ms", clock_wall_ms() - n->started_ms));
 	KV_TRY(emit(arg, "system.files_max", (uint64_t) proc_most_fds()));
 	KV_TRY(emit(arg, "system.processes_max", processes != UINT64_MAX ? processes : 0));
+	KV_TRY(emit(arg, "system.service", supervisor_is_there()));
 	return emit(arg, "tls.expires_s", certificate_ends());
 }
 

@@ -33,6 +33,7 @@ const Metric metric_table[] = {
 	GAUGE("system.files_max", 0, "kvd_system_files_max", NULL, "Open files that the system allows each process."),
 	GAUGE("system.processes_max", 0, "kvd_system_processes_max", NULL,
 		"Processes that the system allows; 0 if there is no limit."),
+	GAUGE("system.service", 0, "kvd_system_service", NULL, "1 if the node runs as a service of systemd."),
 	GAUGE("auth.mode", 0, "kvd_auth_mode", NULL,
 		"Which clients have to log in: 0 none, 1 those on other machines, 2 all."),
 	GAUGE("tls.expires_s", 0, "kvd_tls_certificate_expiry_seconds", NULL,

@@ -77,6 +77,10 @@ typedef struct Checklist {
 void checklist_take_metric(Checklist *c, const char *name, uint64_t value);
 /* Calls c->report for each finding. */
 void checklist_run(const Checklist *c);
+/* Is the node known to run without systemd, as after kvctl start -D? Releases up to 0.5 do not tell. */
+bool checklist_lacks_service(const Checklist *c);
+/* Rewrites a fix that uses systemctl for such a node. Other fixes stay as they are. */
+void checklist_avoid_systemctl(char *fix, size_t size);
 const char *severity_name(Severity s);
 
 #endif

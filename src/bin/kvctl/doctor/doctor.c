@@ -26,6 +26,7 @@ typedef struct Visit {
 	MemberView of_entry, of_leader;
 	const MemberView *view;  /* the better of the two */
 	char where[DOCTOR_NAME]; /* the node that is being checked */
+	bool lacks_service;      /* that node does */
 } Visit;
 
 static void
@@ -76,6 +77,8 @@ add_finding(const Visit *v, const ChecklistFinding *f, bool is_told)
 	memcpy(copy.fix, f->fix, sizeof f->fix);
 	if (!is_told)
 		fill_in_directory(f->fix, v->doctor->ctl->dir, &copy);
+	else if (v->lacks_service)
+		checklist_avoid_systemctl(copy.fix, sizeof copy.fix);
 	if (strstr(f->text, CHECKLIST_SILENT) != NULL)
 		v->doctor->silence = copy;
 	else
@@ -159,6 +162,7 @@ check_node(Visit *v, kv_client *client, bool with_cluster)
 	KV_TRY((Status) kv_config_list(client, NULL, &node->text));
 	KV_TRY(doctor_read_settings(node, &settings));
 	c.address = settings.redis_only ? "HOST" : node->address; /* the path of a socket may have spaces */
+	v->lacks_service = node->lacks_service = checklist_lacks_service(&c);
 	c.alarm = v->view->alarm;
 	c.members = with_cluster ? v->view->members : 0;
 	memcpy(c.member, v->view->member, sizeof c.member);

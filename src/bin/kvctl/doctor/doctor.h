@@ -34,6 +34,7 @@ typedef struct DoctorNode {
 	char name[DOCTOR_NAME]; /* "n1", or with shards "a/n1" */
 	char address[DOCTOR_ADDRESS];
 	char version[64];
+	bool lacks_service;
 	kv_value text; /* its answer to CONFIG, cut up */
 	Buf settings;  /* DoctorSetting, which point into the text */
 	struct DoctorNode *next;

@@ -125,13 +125,16 @@ check_setting(Doctor *d, const DoctorNode *node, const DoctorSetting *s)
 
 	if (s->pending) {
 		snprintf(f.text, sizeof f.text, "changed settings wait for a restart");
-		doctor_add(d, node->name, &f);
 	} else if (usual != NULL && !is_derived(s) && !agree(s, usual)) {
 		snprintf(f.text, sizeof f.text, "%s is '%s', but '%s' on %s", s->name, s->value, usual->value,
 				 owner->name);
 		advise_value(&f, node, s, usual->value);
-		doctor_add(d, node->name, &f);
+	} else {
+		return;
 	}
+	if (node->lacks_service)
+		checklist_avoid_systemctl(f.fix, sizeof f.fix);
+	doctor_add(d, node->name, &f);
 }
 
 void
