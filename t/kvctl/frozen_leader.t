@@ -9,11 +9,13 @@ use warnings;
 use Test::More;
 use FindBin;
 use lib "$FindBin::Bin/..";
+use POSIX ();
 use Kvd::Cluster;
 use Kvd::Terminal;
 use Kvd::Test;
 
 plan skip_all => 'no pseudo terminal' if !has_terminal();
+local $SIG{PIPE} = 'IGNORE';
 my $cluster = Kvd::Cluster->new(proxy => 0)->start;
 my $leader = $cluster->wait_leader;
 my ($port, $other_port) = map { $_->port } $cluster->followers;
@@ -23,17 +25,32 @@ my %shell = map { $_ => open_shell('-p', $port) } keys %answer;
 my $of_two = open_shell('-u', "kv://127.0.0.1:$port,127.0.0.1:$other_port/");
 $_->('put a 1') for $of_two, values %shell;
 
-# The large file fills the socket, so its pipeline waits to send. The small one waits for a reply.
-my ($small, $large) = map { test_dir() . "/$_.tsv" } qw(small large);
-spew($small, "small\t1\n");
-spew($large, join '', map { "large$_\t" . 'x' x 100_000 . "\n" } 1 .. 120);
+# A load that is under way. Returns a function that gives it so many more records, and returns its exit code.
+sub begin_load
+{
+	my ($name) = @_;
+	my $fifo = test_dir() . "/$name";
+	POSIX::mkfifo($fifo, 0600) or die "cannot make $fifo: $!\n";
+	my $pid = start_command({ stdin => $fifo, out => "$fifo.out", err => "$fifo.err" }, kvd_bin('kvctl'),
+		'-u', "kv://127.0.0.1:$port/?retry=yes", qw(--timeout 50s load));
+	open my $input, '>', $fifo or die "cannot open $fifo: $!\n";
+	my $feed = sub { syswrite $input, "$name$_\t" . 'x' x 1_000_000 . "\n" for 1 .. shift };
+	$feed->(2);
+	poll_until(sub { $leader->kvctl('get', "${name}1")->{code} == 0 }, 60, 'the first batch');
+	return sub {
+		$feed->(@_);
+		close $input;
+		return Kvd::Test::wait_for($pid, 120);
+	};
+}
+my ($short_load, $long_load) = map { begin_load($_) } qw(short long);
+
 my $all = 'kv://' . join(',', map {"127.0.0.1:$_"} $port, $leader->port, $other_port) . '/';
 my @others = (
 	[ 'a scan', [ '-u', $all ], 'get a', 'scan --prefix a', qr/^\W*a\W+1\b/m ],
 	[ 'a count', [ '-u', $all ], 'get a', 'count --prefix a', qr/\A1\b/ ],
 	[ 'a new session', [ '-p', $port ], 'get a', 'incr first', qr/\A1\n/ ],
-	[ 'a pipeline', [ '-p', $port ], 'put a 1', "load $small", qr/loaded 1 / ],
-	[ 'a full pipeline', [ '-u', $all ], 'put a 1', "load $large", qr/loaded 120 / ]);
+	[ 'the request for the map', [ '-u', $all ], 'get a', 'shard', qr/\A(?!.*no answer)/s ]);
 for (@others) {
 	$_->[1] = open_shell(@{ $_->[1] });
 	$_->[1]->($_->[2]);
@@ -49,6 +66,8 @@ for (@others) {
 	like($shell->($line), $wanted, "$what leaves the frozen leader");
 	$shell->();
 }
+is($short_load->(1), 0, 'so does a pipeline that waits for a reply');
+is($long_load->(10), 0, '... and one that has much to send');
 $cluster->cont($leader);
 $_->() for $of_two, values %shell;
 done_testing;

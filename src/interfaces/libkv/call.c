@@ -160,11 +160,12 @@ may_leave_silent(const Call *call)
 	return call->stamped || call->repeatable || call->command == PROTO_GET || call->command == PROTO_MGET;
 }
 
+/* Reads that may take long. Unlike STATS or PING, they are not about the host that is asked. */
 static bool
 is_slow_read(ProtoCommand command)
 {
 	return command == PROTO_SCAN || command == PROTO_COUNT || command == PROTO_ESTIMATE ||
-		command == PROTO_ELEMENTS || command == PROTO_HISTORY;
+		command == PROTO_ELEMENTS || command == PROTO_HISTORY || command == PROTO_SHARDS;
 }
 
 /* May another host be asked if this one is frozen? A read stays on its last try, since the host may only be slow. */
