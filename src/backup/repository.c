@@ -195,8 +195,8 @@ repo_open(Repo *r, const char *root)
 static Status
 make_folders(const Repo *r)
 {
-	static const char *const folders[] = { REPO_FILES,
-										   REPO_BACKUPS }; /* the last one makes it a repository */
+	/* The last one makes it a repository. */
+	static const char *const folders[] = { REPO_FILES, REPO_BACKUPS };
 	char path[FS_PATH_MAX];
 
 	for (size_t i = 0; i < sizeof folders / sizeof *folders; i++) {

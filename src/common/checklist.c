@@ -543,11 +543,8 @@ tls_is_required(const Checklist *c, ChecklistFinding *f)
 static void
 peers_are_trusted(const Checklist *c, ChecklistFinding *f)
 {
-	enum {
-		AUTH_PREFERRED = 1,
-		ENCRYPTION_OFF = 1,
-		ENCRYPTION_PREFERRED = 2
-	}; /* choices of the two settings */
+	/* Choices of the two settings. */
+	enum { AUTH_PREFERRED = 1, ENCRYPTION_OFF = 1, ENCRYPTION_PREFERRED = 2 };
 	const Config *s = c->settings;
 
 	if (s->peer_port == 0)

@@ -15,8 +15,8 @@
 #include "ipc/rare_way.h"
 
 typedef struct Taken {
-	_Alignas(
-		64) _Atomic uint32_t times[SHORTCUTS]; /* the slot's owner; its next owner counts on. For tests */
+	/* The slot's owner; its next owner counts on. For tests. */
+	_Alignas(64) _Atomic uint32_t times[SHORTCUTS];
 } Taken;
 
 static const struct {

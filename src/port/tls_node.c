@@ -22,13 +22,8 @@
 
 #define NAME "kvd node "
 
-enum {
-	PEER_TLS_AUTO,
-	PEER_TLS_OFF,
-	PEER_TLS_PREFER,
-	PEER_TLS_REQUIRE,
-	PEER_TLS_CERTIFICATE
-}; /* choices of peer_tls, in their order */
+/* Choices of peer_tls, in their order. */
+enum { PEER_TLS_AUTO, PEER_TLS_OFF, PEER_TLS_PREFER, PEER_TLS_REQUIRE, PEER_TLS_CERTIFICATE };
 
 static Status check_contexts(void);
 

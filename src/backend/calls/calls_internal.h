@@ -101,8 +101,8 @@ typedef struct Task {
 
 	/* forward.c */
 	uint32_t forward_id;
-	uint64_t forward_at,
-		forward_ns; /* where its frame begins in the bytes for the leader, and when it was made */
+	/* Where its frame begins in the bytes for the leader, and when it was made. */
+	uint64_t forward_at, forward_ns;
 } Task;
 
 typedef struct Loop {
@@ -113,8 +113,8 @@ typedef struct Loop {
 	Link queue[TASK_STATES], news;
 	Link open;      /* the calls that the transport has not closed, by Task.sibling */
 	uint32_t tasks; /* that are not freed */
-	size_t unfinished, received,
-		replies;               /* bytes of incomplete requests, of whole ones, and of unsent replies */
+	/* Bytes of incomplete requests, of whole ones, and of unsent replies. */
+	size_t unfinished, received, replies;
 	uint64_t arrivals;         /* counts requests */
 	uint64_t now_ns;           /* when the present step, or the turn, began */
 	uint64_t review_ns;        /* when the tasks' times have to be looked at next */

@@ -36,8 +36,8 @@ typedef struct Connection {
 	uint64_t gone_ns;   /* since then its answers are dropped, because its socket has failed; 0: it has not */
 	uint64_t active_ns; /* when bytes last came or left */
 	uint64_t tried_ns;  /* when it last tried to send */
-	uint64_t full_ns,
-		full_bytes; /* since when its socket takes not all (0: it does), and the bytes moved since then */
+	/* Since when its socket takes not all (0: it does), and the bytes moved since then. */
+	uint64_t full_ns, full_bytes;
 } Connection;
 
 /* How often this process has got SIGCONT. */

@@ -47,8 +47,8 @@ typedef struct H2Stream {
 	uint32_t owed;  /* bytes received that the client has not been granted again */
 	bool waits;     /* for its own window */
 	struct H2Stream *same_hash;
-	struct H2Stream *next_starved,
-		**starved_link; /* NULL as the link: it does not wait for the connection's */
+	/* NULL as the link: it does not wait for the connection's. */
+	struct H2Stream *next_starved, **starved_link;
 } H2Stream;
 
 /* A failure of one of these ends the connection. */

@@ -38,8 +38,8 @@ typedef struct Credential {
 } Credential;
 
 typedef struct Identity {
-	char user[USER_NAME_MAX +
-			  1]; /* "": nobody has logged in, or a node speaks for itself or for such a client */
+	/* "": nobody has logged in, or a node speaks for itself or for such a client. */
+	char user[USER_NAME_MAX + 1];
 	LoginKind login;
 	Credential credential;
 	bool loopback; /* from this machine */

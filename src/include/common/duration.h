@@ -14,8 +14,8 @@
 /* Rules that a caller can add. */
 enum {
 	DURATION_NEEDS_UNIT = 1, /* refuse a bare number; without this rule it is milliseconds */
-	DURATION_WHOLE_MS =
-		2, /* refuse a fraction of a millisecond; without this rule it is rounded, but never to 0 */
+	/* Refuse a fraction of a millisecond; without this rule it is rounded, but never to 0. */
+	DURATION_WHOLE_MS = 2,
 	DURATION_LONG = 4,        /* the time is often months long: refuse "6m", which otherwise means minutes */
 	DURATION_BARE_SECONDS = 8 /* a bare number is seconds, as in some parameters of Redis */
 };

@@ -58,8 +58,8 @@ struct ConnKind {
 	ssize_t (*send)(Conn *c, const void *data, size_t len);
 	ssize_t (*sendv)(Conn *c, const struct iovec *iov, int n);
 	bool (*pending)(const Conn *c); /* NULL: never */
-	size_t (*sealed_most)(const Conn *c,
-						  size_t len); /* this and seal: NULL for conn_tcp; another kind needs both */
+	/* This and seal: NULL for conn_tcp; another kind needs both. */
+	size_t (*sealed_most)(const Conn *c, size_t len);
 	size_t (*seal)(Conn *c, const void *data, size_t len, uint8_t *out);
 	bool (*stale)(Conn *c);
 	void (*goodbye)(Conn *c); /* say that nothing more is sent, if that goes at once; NULL: the system does */

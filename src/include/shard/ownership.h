@@ -102,10 +102,10 @@ typedef enum StepKind {
 	STEP_OUT = 2,    /* S: a newer attempt than S knows may copy; ends an older one's freeze */
 	STEP_WIPE = 3,   /* T: delete what an older attempt has copied */
 	STEP_COPY = 4,   /* T: entries and progress */
-	STEP_NEWBASE =
-		5,         /* T: its versions will be raised. From level 7, any shard, with ATTEMPT_OVER: also BASE */
-	STEP_BASE = 6, /* T: from the next position on they are above `version` */
-	STEP_KEEP = 7, /* S: deletions below `position` need not be kept any more */
+	/* T: its versions will be raised. From level 7, any shard, with ATTEMPT_OVER: also BASE. */
+	STEP_NEWBASE = 5,
+	STEP_BASE = 6,    /* T: from the next position on they are above `version` */
+	STEP_KEEP = 7,    /* S: deletions below `position` need not be kept any more */
 	STEP_FREEZE = 8,  /* S: writes wait */
 	STEP_BACK = 9,    /* S: they go on; names the freeze in `position` */
 	STEP_GONE = 10,   /* S: the range is T's; names the freeze in `position` */
@@ -114,8 +114,8 @@ typedef enum StepKind {
 	STEP_END = 13,    /* S: the move is cancelled, or over; if it is GONE already, that stays */
 	STEP_FORGET = 14, /* T: delete what was copied; the move is over here */
 	STEP_LOSE = 15,   /* S: no longer say where it went: the map does */
-	STEP_PASSED =
-		16, /* S: the target has the range deletions below `position`: they need not be kept any more */
+	/* S: the target has the range deletions below `position`: they need not be kept any more. */
+	STEP_PASSED = 16,
 	STEP_PACE = 17 /* S: for a moment, clients write to the range at most `position` bytes a second */
 } StepKind;
 #define STEP_KIND_MAX STEP_PACE

@@ -58,10 +58,10 @@ enum {
 	FEED_NEVER_EXPAND = 8, /* a range deletion that touches anything watched gives one EVENT_RANGE, not cut */
 	FEED_INITIAL = 16,     /* begin with all keys as of the cursor, as one change of EVENT_PUTs */
 	FEED_NO_EXPIRY = 32,
-	FEED_BARE_PUTS =
-		128, /* the reader discards EVENT_PUTs, so they may lack their values and previous entries */
-	FEED_HEADS =
-		64 /* a typed entry has its head as its value, even with FEED_KEYS_ONLY. Else that is empty */
+	/* The reader discards EVENT_PUTs, so they may lack their values and previous entries. */
+	FEED_BARE_PUTS = 128,
+	/* A typed entry has its head as its value, even with FEED_KEYS_ONLY. Else that is empty. */
+	FEED_HEADS = 64
 };
 
 #define FEED_RANGES_MAX 65536

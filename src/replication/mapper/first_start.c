@@ -18,8 +18,8 @@
 
 static bool listed;
 static FirstStart seen;
-static char own_name[sizeof "shard " + SHARD_NAME_MAX] =
-	"this shard";                           /* A refusal may reach a client through others */
+/* A refusal may reach a client through others. */
+static char own_name[sizeof "shard " + SHARD_NAME_MAX] = "this shard";
 static bool has_answered[SHARD_ID_MAX + 1]; /* in the mapper */
 
 void

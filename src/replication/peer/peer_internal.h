@@ -113,8 +113,8 @@ typedef struct PeerOut {
 	bool proved;                 /* both sides have shown that they know the cluster's secret */
 	PeerAnswer said;             /* the newest that was no refusal; IDENTIFY: the newest */
 	bool was_up, ev_up, ev_down; /* was_up: the user was told; ev_*: is to be told */
-	bool hung_up,
-		ev_gone; /* hung_up: its connection to us was closed, not reset, and there is no newer one */
+	/* hung_up: its connection to us was closed, not reset, and there is no newer one. */
+	bool hung_up, ev_gone;
 	NetAddress dialled, reached;     /* by the last attempt; by the last one that succeeded */
 	char trouble[PEER_TEXT_MAX + 1]; /* of the last attempt */
 } PeerOut;

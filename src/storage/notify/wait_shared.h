@@ -43,8 +43,8 @@ typedef struct Note {
 
 /* The owner is the slot's process, or the WAL writer after that one's death. */
 typedef struct WaitSlot {
-	_Alignas(64) _Atomic Lsn
-		hit; /* the first record that may match; 0: none. wait_give_hit() lowers it, the owner takes it */
+	/* The first record that may match; 0: none. wait_give_hit() lowers it, the owner takes it. */
+	_Alignas(64) _Atomic Lsn hit;
 	_Atomic uint32_t pushed;  /* bytes ever put into the queue; owner */
 	_Atomic uint32_t drained; /* bytes ever taken out; notifier */
 	_Atomic uint32_t waiters; /* how many have interests; owner */
@@ -59,8 +59,8 @@ typedef struct WaitSlot {
 } WaitSlot;
 
 typedef struct WaitShared {
-	_Alignas(64) _Atomic uint32_t
-		follows; /* 1: wake the notifier when `applied` moves. It sets it, and wakers clear it */
+	/* 1: wake the notifier when `applied` moves. It sets it, and wakers clear it. */
+	_Alignas(64) _Atomic uint32_t follows;
 	_Atomic uint32_t role_changes; /* consensus worker */
 	/* The notifier writes these. */
 	_Alignas(64) _Atomic Lsn seen; /* all records below it have been matched */

@@ -142,9 +142,9 @@ typedef struct Import {
 	bool has_databases;    /* besides database 0 */
 	bool sharded;          /* a command must not name keys of several slots or shards */
 	bool lacks_field_ttls; /* kvd's release or its feature level does */
-	int only,
-		into;      /* the one database that is imported, and where it goes; -1: all, each to its own number */
-	Caches caches; /* before the first key was stored */
+	/* The one database that is imported, and where it goes; -1: all, each to its own number. */
+	int only, into;
+	Caches caches;        /* before the first key was stored */
 	Status caches_status; /* not OK: kvd did not tell them */
 	kv_answer *limits;    /* NULL: there is no cache, or the user may not list them */
 	uint64_t term;        /* of the leader that has counted their evictions; 0: kvctl cannot follow those */

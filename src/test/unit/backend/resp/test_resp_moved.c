@@ -19,8 +19,8 @@
 
 static Client *client;
 #define REQUESTS 3
-static int writes,
-	refused; /* so many have been asked for; from this one on they are refused, as long as the run lasts */
+/* So many have been asked for; from this one on they are refused, as long as the run lasts. */
+static int writes, refused;
 
 Status __real_kvstore_submit(const Submission *s, RecordId *out);
 Status __wrap_kvstore_submit(const Submission *s, RecordId *out);
