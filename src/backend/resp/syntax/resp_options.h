@@ -48,8 +48,8 @@ typedef struct RespSetOptions {
 /* Understand arg[0 .. n), the options of SET or GETEX. BAD_REQUEST: the text is Redis'. */
 KV_CHECK Status resp_set_options(bool getex, const Slice *arg, int n, RespSetOptions *o);
 /*
- * *at_ms: the moment that `when` names, ms since 1970, which may be over. now_ms: the present. BAD_REQUEST: it is no
- * number above 0, or too large; the text is Redis', with the command's name.
+ * *at_ms: the moment that `when` names, which may be over. now_ms: the present. Both are log time (ipc/logclock.h).
+ * BAD_REQUEST: it is no number above 0, or too large; the text is Redis', with the command's name.
  */
 KV_CHECK Status resp_set_deadline(const char *command, Slice when, RespTimeUnit unit, int64_t now_ms,
 								  int64_t *at_ms);
@@ -57,7 +57,7 @@ KV_CHECK Status resp_set_deadline(const char *command, Slice when, RespTimeUnit 
 /* Of EXPIRE and its like. */
 typedef struct RespExpireOptions {
 	bool nx, xx, gt, lt;
-	int64_t at_ms; /* since 1970; may be over, or below 0 */
+	int64_t at_ms; /* log time; may be over, or below 0 */
 } RespExpireOptions;
 
 /* arg[0]: the time, then n - 1 options. BAD_REQUEST: the text is Redis'. */
