@@ -1,4 +1,9 @@
-/* config_disk.c - smaller defaults for small servers and small volumes; see config_disk.h. Pure. */
+/*
+ * config_disk.c - smaller defaults for small servers and small volumes; see config_disk.h. Pure.
+ *
+ * The usual sizes of the log, of history and of the reserve of free space would fill a small volume before any data is
+ * stored. So this file lowers them, except those that the operator has set, which are *named*.
+ */
 #include "common/config_disk.h"
 
 #define SMALL_SPARE_BACKENDS 2

@@ -1,4 +1,10 @@
-/* config_memory.c - sizes of the parts of shared memory; see config_memory.h. Pure. */
+/*
+ * config_memory.c - sizes of the parts of shared memory; see config_memory.h. Pure.
+ *
+ * An operator should need only one number, the setting `memory`, and a node has to fit into its container. So this
+ * file divides that memory among the *parts*: the log's buffers, the memtables (new data), the block cache and the
+ * list of tables. A size that the operator has set is *named*, and stays.
+ */
 #include "common/config_memory.h"
 
 #include "common/kv_assert.h"

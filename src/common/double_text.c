@@ -1,5 +1,9 @@
 /*
  * double_text.c - a double as text, in the forms of Redis' answers. Pure.
+ *
+ * Clients get the scores of sorted sets as text, so kvd has to print the same digits as Redis. Redis 7.0 prints 17,
+ * and later releases the fewest that give the same number again. printf() has no such format, so this file searches
+ * for them.
  */
 #include "common/double_text.h"
 

@@ -1,5 +1,8 @@
 /*
  * doubt.c - the warnings of bare numbers and starred prefixes. Pure; kvctl and kvd use it.
+ *
+ * A time of "30" means milliseconds, and the prefix "user:*" has a literal star. People mostly mean something else.
+ * But such values are valid, and scripts may rely on them, so they only get a warning (common/doubt.h).
  */
 #include "common/doubt.h"
 

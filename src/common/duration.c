@@ -1,6 +1,9 @@
 /*
  * duration.c - the one parser of durations. Pure; all programs use it.
  *
+ * Settings, options and queries share it, so that a text such as "1d12h" means the same everywhere. The result is in
+ * milliseconds.
+ *
  * A duration is a bare number, or numbers with units from the largest to the smallest.
  */
 #include "common/duration.h"

@@ -1,6 +1,9 @@
 /*
  * environment.c - variables of the environment that are meant for us.
  *
+ * For a service named "kvd", Kubernetes sets KVD_PORT=tcp://ADDRESS:PORT in the containers. kvd would read that as its
+ * setting `port`, so such values count as unset.
+ *
  * Read when settings and addresses are, by one thread.
  */
 #include <stdlib.h>

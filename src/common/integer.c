@@ -1,5 +1,9 @@
 /*
  * integer.c - reading decimal integers strictly. Pure.
+ *
+ * strtoll() needs a terminating zero, and accepts blanks and "+". Values and arguments here are byte strings with a
+ * length, and an increment accepts only the one canonical form of a number. This file also writes numbers, more
+ * cheaply than printf().
  */
 #include "common/integer.h"
 

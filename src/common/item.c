@@ -1,5 +1,9 @@
 /*
  * item.c - the items of a collection as bytes. Pure.
+ *
+ * Hashes, lists, sets, sorted sets and streams travel between programs as a series of *items*, such as a field with
+ * its value (common/item.h). One table lists the *parts* of each kind of item, so that the binary form here and the
+ * JSON of item_text.c agree.
  */
 #include "common/item.h"
 

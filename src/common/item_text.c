@@ -1,5 +1,9 @@
 /*
  * item_text.c - the items of a collection as JSON. Pure.
+ *
+ * Dumps and the HTTP API show a hash, list, set, sorted set or stream as a series of *items*, such as a field with its
+ * value (common/item.h). A dump must load unchanged, so binary data becomes base64, and a score gets enough digits to
+ * give the same number again.
  */
 #include <inttypes.h>
 #include <math.h>

@@ -1,5 +1,9 @@
 /*
  * json.c - a reader of JSON for the server and kvctl. It builds nothing: who reads knows what has to come.
+ *
+ * The caller takes the values that it expects off the front of the text, so no tree is allocated (common/json.h). The
+ * text may come from any client, so its nesting is bounded. Whole numbers are read without floating point, which would
+ * round 64-bit values.
  */
 #include <inttypes.h>
 

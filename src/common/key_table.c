@@ -1,5 +1,9 @@
 /*
  * key_table.c - open addressing over a list of entries. Pure; a table belongs to one thread.
+ *
+ * Callers such as a transaction need to find what they have noted about a key, and also to walk over all their keys
+ * (common/key_table.h). So the entries lie in one array, and a separate hash index of *places* has their numbers. A
+ * table of a few entries is searched directly, and needs no index.
  */
 #include "common/key_table.h"
 

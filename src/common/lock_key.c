@@ -1,5 +1,9 @@
 /*
  * lock_key.c - the keys of locks, and ids of leases as text. Pure.
+ *
+ * A distributed lock is a queue of ordinary keys, "lock:{NAME}/LEASE-NUMBER", one for each client that holds or awaits
+ * it. A key vanishes with its *lease*, which its client has to renew. The server and the clients both build and parse
+ * these keys, so the format is in one place (common/lock_key.h).
  */
 #include "common/lock_key.h"
 

@@ -1,5 +1,8 @@
 /*
  * nearest.c - what a mistyped name was meant to be. Pure.
+ *
+ * A message about an unknown command or setting can ask "did you mean ...?". The suggestion is the known name with the
+ * smallest edit distance. More than two changes give none, because an unrelated name would mislead.
  */
 #include "common/nearest.h"
 

@@ -1,6 +1,10 @@
 /*
  * outcome.c - the codes, sorted by what they say about a write.
  *
+ * After an error, a client has to know whether its write may have happened, or a retry could apply it twice. A write
+ * is *judged* if the stored data has rejected it, *refused* if this copy of the request was not run, and otherwise
+ * done or in doubt (common/outcome.h).
+ *
  * Every code stands here: the compiler names one that is missing.
  */
 #include "common/outcome.h"

@@ -1,5 +1,9 @@
 /*
  * proto_lease.c - the requests LEASE and LOCK as bytes. Pure.
+ *
+ * A *lease* expires unless its client renews it, and takes its keys with it. A *lock* is a queue of such keys. libkv
+ * encodes these requests and the server decodes them, so both directions stand together here (common/proto_lease.h).
+ * Decoding refuses fields that do not suit the action.
  */
 #include "common/proto_lease.h"
 

@@ -1,5 +1,8 @@
 /*
  * protobuf.c - the wire format of Protocol Buffers (common/protobuf.h). Pure; any process.
+ *
+ * The clients of etcd's API send their messages in this format. One decoder serves all messages, led by a table of
+ * each message's fields, so kvd needs no generated code. The input is a client's, so each length is checked.
  */
 #include "common/protobuf.h"
 

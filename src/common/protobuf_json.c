@@ -1,5 +1,8 @@
 /*
  * protobuf_json.c - converts between a protobuf message and its JSON form (common/protobuf.h). Pure; any process.
+ *
+ * etcd's API can be called with JSON over HTTP as well as with gRPC. Converting to and from the binary form lets the
+ * same code serve both. The table of a message's fields leads the conversion.
  */
 #include <ctype.h>
 

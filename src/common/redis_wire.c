@@ -1,5 +1,9 @@
 /*
  * redis_wire.c - the Redis protocol as a client sees it. Pure.
+ *
+ * libkv reads the answers to Redis commands, and kvctl talks to a real Redis when it imports or exports. Answers
+ * arrive in pieces, so the reader takes a value off the front of a buffer only when it is complete, and copies nothing
+ * (common/redis_wire.h).
  */
 #include "common/redis_wire.h"
 

@@ -1,6 +1,9 @@
 /*
  * scram.c - SCRAM-SHA-256: the texts of both sides, and the proofs in them.
  *
+ * SCRAM (RFC 5802) is a login in which the password never travels. Client and server exchange random numbers, and each
+ * proves with an HMAC that it has keys derived from the password. common/scram.h shows the steps.
+ *
  * What is proved is everything that was said: the client's first text without its head, the server's, and the
  * client's last one up to its proof, with commas between. `said` is that, up to and with the second comma.
  */

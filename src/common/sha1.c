@@ -1,5 +1,8 @@
 /*
  * sha1.c - SHA-1, as section 6.1 of FIPS 180-4 defines it. Pure.
+ *
+ * Redis clients name a Lua script by its SHA-1, as in EVALSHA, so kvd has to compute the same hash. It has code of its
+ * own because it can be built without OpenSSL. SHA-1 is broken, so protect nothing with it.
  */
 #include "common/sha1.h"
 

@@ -1,6 +1,8 @@
 /*
  * sha256.c - SHA-256 and HMAC-SHA-256.
  *
+ * Logins and the proofs between nodes need them, also in a build without OpenSSL.
+ *
  * Pure. For proofs and passwords, not for bulk data: some 200 MB/s in plain C. What is left on the stack of a key, or
  * of a state that stands for one, is wiped.
  */

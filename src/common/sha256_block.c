@@ -4,6 +4,9 @@
  *
  * These keep the eight words of the state in two registers, ABEF and CDGH from the highest word down, and do two rounds
  * each. Four registers have the sixteen newest words of the message schedule.
+ *
+ * Deriving a key from a password hashes thousands of blocks, so their speed decides what a login costs. Not every
+ * processor has the instructions, so that is checked at run time.
  */
 #include "sha256_block.h"
 

@@ -1,5 +1,8 @@
 /*
  * sha256_block.h - one block of SHA-256: the state after it. Private to sha256.c.
+ *
+ * SHA-256 mixes each 64 bytes of input into a state of eight words, which takes nearly all of its time. So this step
+ * has a portable version, and a faster one for processors with SHA instructions.
  */
 #ifndef COMMON_SHA256_BLOCK_H
 #define COMMON_SHA256_BLOCK_H

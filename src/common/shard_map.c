@@ -1,6 +1,10 @@
 /*
  * shard_map.c - slots, places, and the map's bytes.
  *
+ * Servers and clients must agree on which shard has a key, so they share this code. The *map* assigns ranges of
+ * *places* to shards. A key's place is the key itself, or with hashed keys its *slot* of Redis Cluster followed by the
+ * key (common/shard_map.h).
+ *
  * Format, little-endian (doc/dev/protocol.md):
  *
  *   u64 version, u8 placement, u8 0, u16 number of shards, u32 number of ranges

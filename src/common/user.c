@@ -1,5 +1,9 @@
 /*
  * user.c - users as they are stored. Pure.
+ *
+ * A user's password keys, networks and permissions (*grants*) are the value of one internal key, so they are
+ * replicated like any data. This file encodes that value, and checks it when it decodes it. common/user.h has the
+ * layout. The *mode* says who has to log in.
  */
 #include "common/user.h"
 

@@ -1,5 +1,8 @@
 /*
  * user_network.c - the networks from where a user may come. Pure.
+ *
+ * An operator can restrict a user's logins to networks such as 10.0.0.0/8 or fd00::/8. This file parses and prints
+ * them, and matches a client's address. The bits after the prefix are cleared, so a network has only one stored form.
  */
 #include <arpa/inet.h>
 #include <stdio.h>

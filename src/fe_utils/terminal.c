@@ -1,5 +1,8 @@
 /*
  * terminal.c - messages and results without control characters (fe_utils/terminal.h). Runs in the tools.
+ *
+ * Keys, values and names come from other people. An escape sequence in one could control the operator's terminal, and
+ * a newline could forge a line of output. So a message is formatted first, and then escaped as a whole.
  */
 #include "fe_utils/terminal.h"
 

@@ -1,6 +1,9 @@
 /*
  * rdb_compact.c - writes lists and small collections in blocks, as Redis does. Pure.
  *
+ * A dump in Redis' format (RDB) should not be much larger than Redis' own. A *block* is a listpack, or for old
+ * releases a ziplist: many elements in one string, which is compressed as a whole.
+ *
  * Short elements compress only together. A small collection is written plainly first, and its block takes that place if
  * it is shorter. A list begins with the number of its blocks, so it is held back. If it is too large for that, its
  * blocks are only counted, and the caller gives the items again.

@@ -1,5 +1,9 @@
 /*
  * rdb_file.c - what surrounds values: the records of a file, and the end of a DUMP payload. Pure.
+ *
+ * kvd reads Redis' dump files (RDB) and the payloads of RESTORE, so that data can come from Redis (rdb/rdb.h). Both
+ * encode values alike, so only their frames are here. A file has a header, records that begin with an *opcode* or a
+ * type, and a checksum. A payload is one value, then a version and a checksum.
  */
 #include "rdb_internal.h"
 

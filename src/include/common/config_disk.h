@@ -1,6 +1,8 @@
 /*
  * config_disk.h - the defaults that follow from small_defaults, and from the size of the data directory's volume. Pure.
  *
+ * With the usual defaults, the log, history and the reserve of free space would leave a small volume no room for data.
+ *
  * A setting that is set by name keeps its value. The defaults of the others suit a volume of 1.25 GB or more. On a
  * smaller volume they shrink in proportion: 256 MB get an eighth of the log, of history and of disk_reserve.
  */

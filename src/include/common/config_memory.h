@@ -1,6 +1,9 @@
 /*
  * config_memory.h - the values that the setting `memory` and the machine's limits give to other settings. Pure.
  *
+ * An operator gives one total, and kvd derives the sizes of the *parts* of shared memory, such as memtables and the
+ * block cache, so that the node fits into its machine or container.
+ *
  * A setting that is set by name keeps its value. The others begin at their defaults and share what is left.
  *
  * Two parts are never made smaller than their defaults, because other nodes and earlier runs rely on them. A follower's

@@ -1,5 +1,8 @@
 /*
  * double_text.h - a double as text, in the forms of Redis' answers. Pure.
+ *
+ * Clients get the scores of sorted sets as text, and releases of Redis print them differently: 0.1 is
+ * "0.10000000000000001" in 7.0. kvd can answer as either, so the caller chooses the form.
  */
 #ifndef COMMON_DOUBLE_TEXT_H
 #define COMMON_DOUBLE_TEXT_H

@@ -1,6 +1,9 @@
 /*
  * doubt.h - arguments and settings that are valid, but were probably meant differently.
  *
+ * For example, a time of "30" means milliseconds, and the prefix "user:*" has a literal star. Refusing them would
+ * break the scripts that mean just that.
+ *
  * Each function returns true if it has written a warning to `out`. The value keeps its meaning. `name` is that of the
  * option or setting.
  */

@@ -1,5 +1,8 @@
 /*
  * duration.h - lengths of time as people write them, for settings, options and queries.
+ *
+ * One parser serves them all, so the same units work everywhere. Callers differ in what a number without a unit means,
+ * and in which texts are too ambiguous, so they pass that as rules.
  */
 #ifndef COMMON_DURATION_H
 #define COMMON_DURATION_H

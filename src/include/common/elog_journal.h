@@ -1,5 +1,8 @@
 /*
  * elog_journal.h - systemd's journal takes the priority of a line from a prefix such as "<3>". elog() adds it.
+ *
+ * Without the prefix, an error would look like any other line there. Some messages are printed directly and not
+ * through elog(), the server's logging function, so they get their prefix here.
  */
 #ifndef COMMON_ELOG_JOURNAL_H
 #define COMMON_ELOG_JOURNAL_H

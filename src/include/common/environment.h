@@ -1,5 +1,8 @@
 /*
  * environment.h - variables that set something for kvd or its clients.
+ *
+ * Settings can come from variables such as KVD_PORT, but container platforms generate variables with the same names.
+ * This wrapper of getenv() tells the two apart by their values.
  */
 #ifndef COMMON_ENVIRONMENT_H
 #define COMMON_ENVIRONMENT_H

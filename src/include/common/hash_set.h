@@ -1,5 +1,8 @@
 /*
  * hash_set.h - a set of 64-bit hashes, for callers that would need too much memory for the keys themselves.
+ *
+ * It answers "was this key added?" with 8 bytes for each key, however long the key is. A no is certain, and a yes is
+ * very rarely wrong. Keys cannot be listed or removed.
  */
 #ifndef COMMON_HASH_SET_H
 #define COMMON_HASH_SET_H

@@ -1,5 +1,8 @@
 /*
  * integer.h - the order of 64-bit integers, and their decimal text as increments take and make it.
+ *
+ * Counters are stored as decimal text without a terminating zero, so each increment parses and prints a number. The C
+ * library's functions accept too much for that, and cost more.
  */
 #ifndef COMMON_INTEGER_H
 #define COMMON_INTEGER_H

@@ -1,6 +1,9 @@
 /*
  * item.h - a collection as a series of items, which is how it travels between programs. Pure.
  *
+ * A hash or a stream may be too large for one message, and its stored form is the server's own business. So the
+ * protocol, dumps and the reader of Redis' files share this one form.
+ *
  * The items of a hash, list, set or sorted set are its elements. A stream has its entries, then its counters, and then
  * each group, followed by each of its consumers with that consumer's pending entries. An item names all that it
  * belongs to, so a series can be cut anywhere. doc/dev/protocol-collections.md has the bytes and the JSON.

@@ -1,6 +1,8 @@
 /*
  * json.h - JSON, read from front to back without a tree, and written piece by piece.
  *
+ * The server and kvctl read JSON whose shape they know, so they need no general tree of it.
+ *
  * Pure. A reader takes what it expects off the front of the text; blanks before it are skipped. Memory grows with the
  * text that is there, depth is bounded. Any function that fails says USAGE and what is wrong, `p` stands where it is;
  * OUT_OF_MEMORY.

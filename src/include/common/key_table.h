@@ -1,6 +1,9 @@
 /*
  * key_table.h - a table of keys in memory, in the order in which they came, found by hash.
  *
+ * A transaction, for example, looks up what it has noted about a key, and walks over all keys at its commit. So the
+ * entries form an array, with a hash index beside it. A removal changes their order.
+ *
  * An entry is a struct of the caller's whose first member is `Slice key`. Begin with zeros and the size of an entry;
  * free with key_table_free().
  */

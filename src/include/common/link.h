@@ -1,5 +1,9 @@
 /*
  * link.h - circular lists whose links are fields of their members.
+ *
+ * A struct embeds one Link for each list that it can be in. So adding it allocates nothing and cannot fail, and
+ * removing it needs neither a search nor the list's head. The head is a Link, too, so an empty list is no special
+ * case.
  */
 #ifndef COMMON_LINK_H
 #define COMMON_LINK_H

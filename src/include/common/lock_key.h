@@ -1,6 +1,9 @@
 /*
  * lock_key.h - the keys of locks, and ids of leases as text. Server and clients both use them.
  *
+ * A distributed lock is a queue of ordinary keys. Each belongs to a *lease*, which expires unless its client renews
+ * it, so a dead client leaves the queue. The whole queue has to be in one shard.
+ *
  * The lock NAME is the keys "lock:{NAME}/LEASE-NUMBER", one for each waiter. The braces make NAME the keys' tag, so
  * they share a slot where keys are hashed.
  */

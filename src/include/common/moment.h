@@ -1,5 +1,8 @@
 /*
  * moment.h - moments as people write them, for restores and reads of the past. Milliseconds since 1970.
+ *
+ * Operators type a point in time, or paste it from other output, so many forms are accepted. A local time is ambiguous
+ * in the hour in which summer time ends, so the parser returns both *readings*, and the caller decides.
  */
 #ifndef COMMON_MOMENT_H
 #define COMMON_MOMENT_H

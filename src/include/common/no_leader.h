@@ -1,5 +1,8 @@
 /*
  * no_leader.h - the words for why a node knows no leader, which nodes and libkv share.
+ *
+ * Without a leader a node takes no writes. A user has to know whether to wait for an election, or to turn to another
+ * node because this one was removed. The server and the client library both report that, and should say the same.
  */
 #ifndef COMMON_NO_LEADER_H
 #define COMMON_NO_LEADER_H

@@ -1,6 +1,9 @@
 /*
  * outcome.h - what an answer says about a write: was it done?
  *
+ * A write that failed with a lost answer may still have happened, so a blind retry could apply it twice. Each sending
+ * of the same write is a *copy*. In a *session*, the server recognises copies.
+ *
  * The one place that knows. Whoever sends a write on, or sends it again, decides by it what may be said to the client.
  * The table of doc/dev/protocol.md ("What became of a write") says the same.
  */

@@ -1,6 +1,9 @@
 /*
  * protobuf.h - Protocol Buffers, and their JSON form, by one table for each message.
  *
+ * etcd's API, which kvd serves, has its messages in both forms. A table gives the number, type and offset in a C
+ * struct of each field, so kvd needs neither generated code nor a library.
+ *
  * Pure. Decoding allocates nothing: bytes, inner messages and lists stay views of the input, and an inner message is
  * decoded when it is needed. Unknown fields are skipped. Malformed input is BAD_REQUEST.
  */

@@ -1,6 +1,9 @@
 /*
  * redis_advice.h - what to do about a directive of Redis that kvd cannot follow. kvd-redis-server says this when it
  * refuses to start, and kvctl trial says it beforehand.
+ *
+ * A *directive* is a line of redis.conf. The texts are shared, so that the check before a migration and the real start
+ * give the same advice.
  */
 #ifndef COMMON_REDIS_ADVICE_H
 #define COMMON_REDIS_ADVICE_H

@@ -1,5 +1,8 @@
 /*
  * redis_events.h - the letters of Redis' notify-keyspace-events as a value of the setting notify_keyspace_events.
+ *
+ * Redis chooses the classes of change events by letters, such as "Kx". kvd's setting has words, such as
+ * "keyspace,expired". Configurations and programs that were written for Redis use the letters, so they are translated.
  */
 #ifndef COMMON_REDIS_EVENTS_H
 #define COMMON_REDIS_EVENTS_H

@@ -1,5 +1,9 @@
 /*
  * redis_wire.h - the Redis protocol as a client sees it: commands are written, and answers are read. Pure.
+ *
+ * libkv needs it for Redis commands, and kvctl for imports and exports. They have different connections, so these
+ * functions work on buffers. A value points into the buffer, and an incomplete one is left there until more has
+ * arrived.
  */
 #ifndef COMMON_REDIS_WIRE_H
 #define COMMON_REDIS_WIRE_H

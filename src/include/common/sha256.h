@@ -1,5 +1,8 @@
 /*
  * sha256.h - SHA-256 (FIPS 180-4) and HMAC with it (RFC 2104), and what handling secrets needs beside them.
+ *
+ * Logins and the proofs between nodes need them, also in a build without OpenSSL. A password is hashed thousands of
+ * times with one key, so an HMAC key can be prepared once.
  */
 #ifndef COMMON_SHA256_H
 #define COMMON_SHA256_H

@@ -1,5 +1,8 @@
 /*
  * slice_take.h - splits a text at a separator.
+ *
+ * A Slice is a pointer and a length. It has no terminating zero and must not be written to, so strtok() cannot split
+ * it. Call this in a loop to get its lines or words without copying them.
  */
 #ifndef COMMON_SLICE_TAKE_H
 #define COMMON_SLICE_TAKE_H

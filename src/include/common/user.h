@@ -1,6 +1,9 @@
 /*
  * user.h - a user as it is stored: how somebody proves to be it, from where, and what it may do. Pure.
  *
+ * Users are internal keys, so they are replicated and backed up like any data. There is a key for each user, one for
+ * the *mode*, which says who has to log in, and one for each login token. A *grant* is one permission.
+ *
  * Keys of the system keyspace, values little-endian (doc/dev/formats.md):
  *
  *   "\0u" NAME     offset bytes

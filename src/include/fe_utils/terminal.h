@@ -1,6 +1,8 @@
 /*
  * terminal.h - text that may come from users or their files, printed so that it cannot control a terminal.
  *
+ * An escape sequence in a key could redraw the operator's screen, and a newline could forge a line of output.
+ *
  * Callers pass the text as it is. It is escaped here, once.
  */
 #ifndef FE_UTILS_TERMINAL_H

@@ -1,6 +1,9 @@
 /*
  * rdb.h - Redis' format of values (DUMP and RESTORE) and of whole files (RDB). Pure.
  *
+ * kvd reads and writes it so that data can come from Redis and go back. A file may be larger than memory, so it is
+ * read as a stream. An *item* is one element, such as a field with its value (common/item.h).
+ *
  * The reader takes files of any version, as long as it knows each record, and gives each collection as a series of
  * items. It trusts no length: memory grows only with the bytes that are there. The writer has RdbFormat.
  *
