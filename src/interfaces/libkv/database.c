@@ -1,5 +1,8 @@
 /*
  * database.c - the Redis database of a handle. Runs in the client's threads.
+ *
+ * Like Redis, kvd has 16 numbered sets of keys. The handle only remembers the number, and each request names it. An
+ * iterator or a transaction would mix two databases if the number changed under it, so it fails instead.
  */
 #include "common/cut.h"
 #include "kv_raw.h"

@@ -1,6 +1,9 @@
 /*
  * elements.c - the elements of a collection, page by page at one snapshot.
  *
+ * A hash, list, set, sorted set or stream may be too large for one answer. All pages name the snapshot of the first,
+ * so the program sees one state of it while others write.
+ *
  * Runs in the client's threads. Each page after the first names the key's version as well. So if the key moves, the
  * next shard cannot take the snapshot for one of its own and give other elements.
  */

@@ -3,6 +3,9 @@
  *
  * The options have libpq's names and meanings, but for its modes that promise nothing. Files are read anew for each
  * connection, so that a renewed certificate counts. A handle that encrypts never goes back to plain text.
+ *
+ * A program asks for encryption in its URI or in the environment, with sslmode and the files of its certificates.
+ * libpq is PostgreSQL's client library.
  */
 #include <stdio.h>
 #include <stdlib.h>

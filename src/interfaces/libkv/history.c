@@ -1,6 +1,10 @@
 /*
  * history.c - reads of the past, the events of a key, and COMPACT.
  *
+ * The server keeps old versions for a while, until they age out or COMPACT discards them. A program names the past by
+ * a time, or by a *revision*, the version of a write. Each shard counts revisions by itself, so a read over several
+ * shards needs a time.
+ *
  * Runs in the client's threads. A read of the past is an ordinary read whose options carry the moment (past_flags()).
  */
 #include <stdlib.h>

@@ -1,6 +1,9 @@
 /*
  * kv_raw.h - requests that have no function of their own. Not a part of the library that programs get: kvctl, which is
  * built of the same objects, copies log and tables with it.
+ *
+ * What kv.h declares has to stay compatible in all later releases. These functions can change with kvctl, and still
+ * use the library's connections, logins and TLS.
  */
 #ifndef KV_RAW_H
 #define KV_RAW_H

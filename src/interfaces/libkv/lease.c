@@ -1,6 +1,10 @@
 /*
  * lease.c - the calls for leases, and puts of keys on them.
  *
+ * A *lease* expires unless its client renews it in time, and the server then deletes its keys. So the keys of a
+ * program that has died vanish. Each shard keeps a lease by itself, so a grant goes to all shards, or to that of one
+ * key (lease.h).
+ *
  * Runs in the client's threads.
  */
 #include "lease.h"

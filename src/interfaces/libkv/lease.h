@@ -11,6 +11,9 @@
  * The handle of the program is the `owner` of this state, and its lease_lock protects it. A keeper and a waiter must
  * not occupy the owner's connection, so their requests go `via` a twin. Functions that send REQUIRE via's lock. Nothing
  * else is locked while lease_lock is held.
+ *
+ * A *lease* expires unless its client renews it, and takes its keys with it. A lock is a queue, or *line*, of such
+ * keys. A *keeper* is a thread that renews a lease, and a *twin* is a second handle with the same options.
  */
 #ifndef LIBKV_LEASE_H
 #define LIBKV_LEASE_H

@@ -1,6 +1,9 @@
 /*
  * lease_round.c - one request to each shard that knows a lease.
  *
+ * A *lease* expires with its keys unless it is renewed. A renewal has to reach every shard that has such keys, but
+ * should not ask all shards each time. One pass over the shards is a *round*.
+ *
  * Runs in the client's threads. A lease exists at each shard by itself, and a key that moves takes it along. So:
  *  1. A round asks the shards that are known to have the lease. Each answer says how many ranges its shard has given
  *     away.

@@ -1,6 +1,10 @@
 /*
  * lease_table.c - what a handle knows of the leases that it has granted or renewed.
  *
+ * A *lease* expires with its keys unless it is renewed. The client must know without asking when that may have
+ * happened, and where to send renewals. So it keeps each lease's TTL, the time of its last renewal, and its shards. A
+ * *keeper*, the thread that renews a lease, shares this table with the program's threads.
+ *
  * Runs in the client's threads. The table is sorted by id. No pointer into it is used without lease_lock.
  */
 #include "lease.h"

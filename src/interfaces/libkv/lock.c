@@ -1,6 +1,9 @@
 /*
  * lock.c - the calls for locks and elections.
  *
+ * A lock is a queue, or *line*, of keys on the server, and the client with the first key holds it. Each key is on a
+ * lease, so a dead client loses its *place*. A *twin* is a second handle with the same options and its own connection.
+ *
  * Runs in the client's threads. A call joins the line on the handle's own connection. If it has to wait, it does so on
  * a twin of the handle: the thread that holds the lock may need the handle to release it.
  */

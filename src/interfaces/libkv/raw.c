@@ -1,5 +1,9 @@
 /*
  * raw.c - requests as bytes, by a connection that is logged in and encrypted as every other (kv_raw.h).
+ *
+ * kvctl needs requests, such as those that copy files for a backup, which should not become part of the public
+ * interface. It encodes them itself, and sends them through here. It also opens handles for other nodes with the login
+ * of an existing one.
  */
 #include "kv_raw.h"
 #include "libkv_internal.h"

@@ -1,6 +1,9 @@
 /*
  * redis.c - kv_call(): a Redis command, and its answer as a tree.
  *
+ * Collections are changed by Redis commands. They travel inside the request CALL, so a program needs no second client
+ * library. A *stamp* is the number by which the server recognises a repeated write (session.c).
+ *
  * Runs in the client's threads. The library cannot know what a command does, so each is a write without a stamp.
  * A single command can have a request id instead (call_ids.c).
  */

@@ -1,6 +1,10 @@
 /*
  * route.c - the map of shards, the handles for them, and requests that follow their keys.
  *
+ * The keys may be divided among several shards, but the program has one handle. That handle keeps a *map* of which
+ * shard has which keys, and an inner handle, a *member*, for each shard. The map may be stale: a shard refuses a key
+ * that has moved, and names its new shard (route.h).
+ *
  * Runs in the client's threads, with the caller's handle locked. Calls take turns, so that one reading of the map
  * serves all threads; clients that learn of the same move read it at times of their own within REFRESH_SPREAD_MS, and
  * are redirected until then.

@@ -1,6 +1,9 @@
 /*
  * route_pipeline.c - a pipeline over several shards: each has one of its own, and the caller's handle knows the order.
  *
+ * A program sends many requests without waiting, and expects the replies in the same order. The *map* says which shard
+ * has each key, and the inner handle for a shard is a *member* (route.h).
+ *
  * Runs in the client's threads, with the caller's handle locked.
  *
  * What has moved is refused. It is then sent to the right shard when its reply is wanted, so requests about one key

@@ -1,6 +1,9 @@
 /*
  * route_place.c - which shard a request belongs to, by the map and the keys in the request's own bytes.
  *
+ * The *map* assigns ranges of keys, or of their hash *slots*, to shards (common/shard_map.h). Reading the keys from
+ * the encoded request lets single calls and pipelines share this code.
+ *
  * Pure functions. What one request does at once has to be in one shard. With hashed keys it even has to be in one
  * slot: keys of two slots may share a shard today and be parted by the next move.
  */

@@ -1,6 +1,10 @@
 /*
  * route_walk.c - a range that several shards may have, asked for part by part.
  *
+ * A scan, count or deletion of a range may span shards, but each shard answers only for its own keys. A *walk* cuts
+ * the range into *parts* of one shard each. A key's *place* is the key itself, or with hashed keys its slot and then
+ * the key.
+ *
  * Runs in the client's threads, with the caller's handle locked. The parts follow one another in the order of places,
  * so each place is read once, whatever moves meanwhile; and a page ends where its part does.
  *

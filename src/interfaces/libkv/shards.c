@@ -1,6 +1,10 @@
 /*
  * shards.c - the map of shards, asked of a server.
  *
+ * kv_shards() shows a program which shards exist, and which ranges of keys they have. The answer is copied into the
+ * public structs as one allocation, so it outlives later calls and is freed at once. The library's own routing is in
+ * route.c.
+ *
  * Runs in the client's threads.
  */
 #include <stdlib.h>

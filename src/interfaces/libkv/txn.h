@@ -1,5 +1,9 @@
 /*
  * txn.h - what a transaction remembers: shared by txn.c (keys, commit) and txn_range.c (scans, counts).
+ *
+ * A transaction holds no locks, and the server learns of it only at the commit. Until then the client buffers the
+ * writes, and notes the version of each key that it has read at its snapshot. The commit is one batch, which fails if
+ * any of that has changed.
  */
 #ifndef LIBKV_TXN_H
 #define LIBKV_TXN_H

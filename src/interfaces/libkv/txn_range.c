@@ -1,6 +1,9 @@
 /*
  * txn_range.c - scans and counts of a transaction: its snapshot, with its own writes in between.
  *
+ * A transaction's writes stay in the client until the commit, so a scan has to merge them with the stored keys. The
+ * commit must also fail if another client has added or deleted a key in a range that was read.
+ *
  * Runs in the client's threads. The commit names each range that was read, and how many stored keys it had. The server
  * checks that it still has as many, and no newer one.
  *

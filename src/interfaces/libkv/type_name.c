@@ -1,5 +1,8 @@
 /*
  * type_name.c - the names of the types of keys.
+ *
+ * The protocol tells a key's type as a number, enum kv_type. Programs that show it get the word that Redis' command
+ * TYPE uses. A number that this release does not know gives "unknown", so the result can always be printed.
  */
 #include "kv.h"
 

@@ -1,6 +1,10 @@
 /*
  * watch.c - the calls of a watch. They turn the pages of its streams into whole changes.
  *
+ * A *watch* gives a program each change of some keys once, also across lost connections. Each shard sends *pages* on a
+ * connection, its *stream*, and a large change comes in fragments over several pages. The *cursor* is the position
+ * from which the watch resumes.
+ *
  * Runs in the thread that has the watch.
  *
  * Invariants:

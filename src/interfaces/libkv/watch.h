@@ -1,6 +1,10 @@
 /*
  * watch.h - what the files of a watch share. The wire format is in doc/dev/protocol-watch.md.
  *
+ * A *watch* gives a program each change of some keys once, also across lost connections and moves between shards. Each
+ * shard sends *pages* of changes, and counts versions by itself. So the *cursor*, from which the watch resumes, has a
+ * version for each *piece* of the range. A *place* is a key's position in the map of shards.
+ *
  *	watch.c          the calls of kv.h: pages become whole changes
  *	watch_streams.c  which shards are asked, and the wait for their pages
  *	watch_link.c     one stream: the connection to one shard, and what its failures mean

@@ -1,6 +1,9 @@
 /*
  * watch_link.c - the connection on which one shard sends the pages of a watch, and what its failures mean.
  *
+ * A *watch* delivers the changes of some keys, and has to outlast restarts and failovers. So its connection to a
+ * shard, a *stream*, reconnects and resumes at the *cursor*, the position after the last delivered change.
+ *
  * Runs in the thread that has the watch. Nobody else knows these handles, so their locks are not taken. Only
  * stream_connect() waits.
  *

@@ -1,5 +1,9 @@
 /*
  * watch_page.c - reads the pages that answer WATCH (doc/dev/protocol-watch.md). Pure functions.
+ *
+ * A server sends the changes of watched keys in *pages*. A *change* is one write, with *items* for its keys, and a
+ * *piece* tells how far a part of the watched range has come. All lengths are checked when a page arrives, so that a
+ * short page is refused before any of it is delivered.
  */
 #include "kv_raw.h"
 #include "watch.h"
