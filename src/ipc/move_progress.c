@@ -1,5 +1,9 @@
 /*
  * move_progress.c - publishes in shared memory how far the move of a range to this shard has come.
+ *
+ * The *mover* process copies a range of keys from another shard, which can take long. Other processes report its
+ * phase, its rate and what hinders it (ipc/move_progress.h). There is only one writer, so atomic fields do without a
+ * lock.
  */
 #include "ipc/move_progress.h"
 

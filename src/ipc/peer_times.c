@@ -1,5 +1,9 @@
 /*
  * peer_times.c - a table of the other members. A new member takes the row that was not seen for the longest time.
+ *
+ * Monitoring shows how quickly each other node of the cluster answers, and how long it was down. Only the consensus
+ * worker, which talks to them, can measure that, but other processes serve /metrics. So the numbers are in shared
+ * memory, in a table of fixed size (ipc/peer_times.h).
  */
 #include "ipc/peer_times.h"
 

@@ -1,5 +1,9 @@
 /*
  * stop_point.c - holds a process at a named place until a test releases it.
+ *
+ * A test of a race needs a process to pause at an exact line, which sleeping cannot ensure. The test *arms* the point
+ * by creating a file. The process renames that file to show that it has arrived, and waits until the test removes it
+ * (ipc/stop_point.h).
  */
 #include "ipc/stop_point.h"
 

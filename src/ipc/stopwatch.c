@@ -1,5 +1,9 @@
 /*
  * stopwatch.c - adds up the waits of a process by kind. Any process; nothing here is shared.
+ *
+ * The report of a slow request should say where its time went: to the disk, to a sync, or to conflicts. A *lap* is the
+ * time of one request. Only the waits are measured, and the rest counts as CPU time. The unit is the *tick* of a cheap
+ * clock, whose length is measured at the start (ipc/stopwatch.h).
  */
 #include "ipc/stopwatch.h"
 

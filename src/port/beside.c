@@ -1,6 +1,9 @@
 /*
  * beside.c - one piece of work in a process of its own.
  *
+ * A backup or a restore runs some of its steps *beside* its main work, in a forked child (port/beside.h). If such a
+ * step fails, the parent has to report why.
+ *
  * Programs that are no server. The outcome comes back in a page that both share, since an exit code has no words.
  */
 #include "port/beside.h"

@@ -1,5 +1,9 @@
 /*
  * cgroup.c - reads the limits of control groups from their files (port/cgroup.h).
+ *
+ * In a container, the machine's memory and CPUs are more than kvd may use, and sizing itself by them could get it
+ * killed. Linux has two versions of these files, and a parent group limits its children, so the lowest of all values
+ * counts.
  */
 #include "port/cgroup.h"
 

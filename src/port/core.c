@@ -1,6 +1,9 @@
 /*
  * core.c - cores without memory, and memory without cores.
  *
+ * A core dump would put users' data and passwords on disk. So cores are off unless somebody asks for them, and secrets
+ * get pages that are left out even then (port/core.h).
+ *
  * Any process. The limit on the size of cores does what is asked on every system, except for Linux machines that hand
  * cores to a program: that gets them whatever the limit is (core(5)), so the kernel is told to leave memory out.
  */

@@ -1,6 +1,9 @@
 /*
  * credentials.c - a client's user and password: from the environment, or from a file that only its owner may read.
  *
+ * A password on a command line is visible to other users of the machine. So the clients also look in variables and in
+ * ~/.kvpass, which can have a password for each server.
+ *
  * A line of the file: HOST:PORT:USER:PASSWORD. Each of the first three may be *, an IPv6 address stands in brackets.
  * Empty lines and those that begin with # do not count. The first line that fits does.
  */

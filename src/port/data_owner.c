@@ -1,6 +1,9 @@
 /*
  * data_owner.c - whose server runs in a data directory. For kvd and kvctl, before they change anything there.
  *
+ * If root starts a server on the service's data, it leaves files that the service cannot open later. So that start is
+ * refused.
+ *
  * The directory's own owner proves nothing: a container may always run as root on a folder of the host's user. Each
  * start writes admin.key, so that file tells. Before the first start, kvd.control does.
  */

@@ -1,5 +1,9 @@
 /*
  * file_sign.h - have files that settings name changed since they were read?
+ *
+ * A renewed TLS certificate should take effect without a restart, but loading it for each connection is expensive. A
+ * file's *sign* is its device, inode, size and time of change, which one stat() gives. The files are loaded again when
+ * a sign differs.
  */
 #ifndef PORT_FILE_SIGN_H
 #define PORT_FILE_SIGN_H

@@ -1,7 +1,11 @@
 /*
  * fs_access.c - may this process use a file that is there, and if not, whose is it?
  *
- * Runs in the postmaster before it begins; no locks. It mostly asks, so that people are told: what follows decides.
+ * A command that root has run in a data directory may leave files that the server's user cannot open. "Permission
+ * denied" would not explain that, so these checks name the owner. This file also hands such files back to the
+ * directory's owner, and finds keys that others can read.
+ *
+ * It takes no locks. The checks only serve the messages: the later open() decides.
  */
 #include <dirent.h>
 #include <errno.h>

@@ -1,5 +1,9 @@
 /*
  * fs_cached.c - reads from the page cache alone, where the system has RWF_NOWAIT (port/fs_cached.h).
+ *
+ * A process that serves many clients stalls all of them when it waits for the disk. This read fails instead of
+ * waiting, so the caller can decide what to do. Other systems, and the simulated file systems of tests, answer that
+ * they cannot tell.
  */
 #define _GNU_SOURCE
 #include "port/fs_cached.h"

@@ -1,6 +1,9 @@
 /*
  * fs_cow.c - files that are changed in place, on file systems that copy what is written.
  *
+ * The files of the write-ahead log are filled in advance, so that writing to them cannot run out of space. With
+ * copy-on-write, each write would need new space all the same.
+ *
  * Runs in whoever makes a directory for such files; no locks. btrfs(5), FILE ATTRIBUTES: with attribute C data is
  * written in place; new files take it from their directory. File systems without the attribute refuse it.
  */

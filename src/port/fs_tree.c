@@ -1,6 +1,9 @@
 /*
  * fs_tree.c - tells files from directories, and removes a directory with everything below it.
  *
+ * Temporary folders, such as an unpacked backup, have to be removed, and POSIX has no call for that. A directory's
+ * names are collected first, so it does not change while it is listed. What is gone already counts as removed.
+ *
  * For programs that are no server. Symbolic links are removed, never followed.
  */
 #include <errno.h>

@@ -1,6 +1,9 @@
 /*
  * keeper.c - a process that cleans up after its owner, also after kill -9.
  *
+ * A killed program cannot remove its temporary files or its lock, but the kernel closes its sockets. So it forks a
+ * *keeper* to do that, which ignores the signals that stop the owner (port/keeper.h).
+ *
  * For programs that are no server. The keeper waits for the end of a socket whose other side the owner holds.
  */
 #define _GNU_SOURCE

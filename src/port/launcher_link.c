@@ -1,6 +1,10 @@
 /*
  * launcher_link.c - the memory and the socket between kvd-redis-server and its server (launcher_link.h).
  *
+ * kvd-redis-server, the *launcher*, stands in for redis-server: it reads redis.conf, starts kvd, and writes Redis'
+ * dump files. Clients ask the server about these things, so it reads the launcher's state from shared memory, and
+ * sends it requests on the socket.
+ *
  * Both have to survive an exec, so the memory has a descriptor. A variable of the environment names the two.
  */
 #define _GNU_SOURCE

@@ -1,6 +1,9 @@
 /*
  * log_file.c - opening the log again, in every process for itself.
  *
+ * Log rotation renames the file of the server's messages. Each process has its own descriptor of it, and would
+ * continue to write to the old file.
+ *
  * The postmaster names the file before it forks. Descriptors are replaced in one step (dup2), so a line goes into the
  * old file or the new one, whenever the signal comes. Rules for logrotate that were written for Redis send no signal,
  * so a process also checks before each line that the name still leads to its file.

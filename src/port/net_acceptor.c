@@ -1,6 +1,9 @@
 /*
  * net_acceptor.c - processes that wait for connections at the same listening sockets, each for the next one.
  *
+ * Several idle server processes accept clients directly. A new connection should wake only one of them, and must not
+ * be lost if that one dies.
+ *
  * A connection stays in the kernel's queue until one of them takes it: one that dies before that has taken nothing.
  * Linux wakes one of those that wait (EPOLLEXCLUSIVE, since 4.5: epoll_ctl(2)); who is busy is not even looked at,
  * because a process is registered only until it has a client. Elsewhere poll() wakes them all, one gets the connection,

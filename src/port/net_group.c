@@ -1,6 +1,9 @@
 /*
  * net_group.c - an epoll descriptor with a timer in it (port/net_group.h). Runs in clients.
  *
+ * A program wants one descriptor of a watch for its event loop, but the watch has a socket for each shard, and
+ * timeouts. An epoll descriptor is readable whenever one of its members is ready, so it can stand for all of them.
+ *
  * Each socket reports only once. Closing a socket does not remove it while a forked child still has a copy (epoll(7)),
  * and it would then keep the descriptor readable.
  */

@@ -1,5 +1,9 @@
 /*
  * net_here.c - does this machine have an address yet?
+ *
+ * Right after a boot, the address that kvd is to listen on may not be configured yet, and the start waits for it
+ * (postmaster/await_network.c). A trial bind() tells. Only failures that can pass give a no, so that other errors are
+ * reported at once by the real attempt to listen.
  */
 #include <errno.h>
 #include <netdb.h>

@@ -1,5 +1,8 @@
 /*
  * net_peer.c - where the other end of a connection is.
+ *
+ * Whether a client has to log in, and as whom it may, can depend on its address and on whether it is on this machine.
+ * So each client gets one form of address: IPv4 within IPv6 becomes IPv4, and a Unix socket counts as 127.0.0.1.
  */
 #include <arpa/inet.h>
 #include <netinet/in.h>

@@ -1,5 +1,8 @@
 /*
  * net_poller.c - epoll on Linux, where a wait costs only what is ready. Elsewhere poll(), which looks at all.
+ *
+ * One process may serve thousands of connections, most of them idle, and has to find those with work. Each descriptor
+ * is registered once with a *tag*, a pointer of the caller's, which a wait returns (port/net_poller.h).
  */
 #define _GNU_SOURCE
 #include "port/net_poller.h"

@@ -1,6 +1,10 @@
 /*
  * net_signal.c - sockets that raise a signal when they are ready, for a process that sleeps on something else.
  *
+ * A process that waits for changes of keys sleeps until another process wakes it, and cannot poll() its client at the
+ * same time. The signal tells it that the client has sent something or left. Without the signal, the caller has to
+ * look at intervals.
+ *
  * SIGIO is not part of POSIX, but Linux and the BSDs have it.
  */
 #define _GNU_SOURCE

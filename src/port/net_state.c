@@ -1,5 +1,8 @@
 /*
  * net_state.c - looks whether the other end of a socket is still there.
+ *
+ * The server should not continue to block or work for a client that has left. A read would tell, but would consume the
+ * client's next request. So this file only polls and peeks (port/net_state.h).
  */
 #define _GNU_SOURCE
 #include "port/net_state.h"

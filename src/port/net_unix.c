@@ -1,5 +1,9 @@
 /*
  * net_unix.c - Unix sockets that have a path (port/net_unix.h). The postmaster listens, and clients connect.
+ *
+ * They serve local clients, with the file's permissions as access control. A killed server leaves its socket file
+ * behind, and bind() then fails. So an old socket is removed, but only if a trial connection shows that nobody listens
+ * there.
  */
 #include "port/net_unix.h"
 

@@ -1,5 +1,9 @@
 /*
  * node_proof.c - the requests by which a node proves itself to another one.
+ *
+ * Nodes forward requests and copy data through the port for clients, so they have to log in there. Both sides show
+ * that they know the cluster's secret, without sending it: each gives an HMAC over random bytes of both, so a recorded
+ * exchange is useless. This is the connecting side, without I/O (port/node_proof.h).
  */
 #include "port/node_proof.h"
 

@@ -1,5 +1,9 @@
 /*
  * proc_cpu.c - the CPUs that a process may use, and the time that it has used. Any process.
+ *
+ * The number of CPUs decides how many processes serve clients, so it has to respect the affinity mask and a
+ * container's quota. The times are for monitoring. They come from /proc, because getrusage() cannot ask about another
+ * running process.
  */
 #define _GNU_SOURCE
 #include "port/proc_cpu.h"

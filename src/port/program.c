@@ -1,6 +1,9 @@
 /*
  * program.c - runs another program and collects what it prints.
  *
+ * Backups reach remote storage by running rclone. No shell is involved, so arguments need no quoting. Input and output
+ * are unlinked temporary files, because a pipe would block the program when nobody reads it (port/program.h).
+ *
  * For programs that are no server.
  */
 #include "port/program.h"

@@ -1,6 +1,9 @@
 /*
  * secret.c - the secret that the nodes of a cluster share: its file, and proofs of knowing it.
  *
+ * Only members may take part in replication. A node shows that it is one by a *proof*, an HMAC with the secret, so the
+ * secret never travels (port/secret.h). The file may have several, so that a secret can be replaced node by node.
+ *
  * Any process of the server; no locks. The secrets stand in a page of their own that is left out of cores.
  * Format: one secret a line, 64 hexadecimal digits; empty lines do not count.
  */

@@ -1,5 +1,8 @@
 /*
- * supervisor.c - one datagram to the socket of the service manager. 
+ * supervisor.c - one datagram to the socket of the service manager.
+ *
+ * A server that has started may still replay its log for a while. It tells systemd when it is ready, so that dependent
+ * services start only then (port/supervisor.h).
  *
  * The protocol is sd_notify(3)'s. No library is needed for it.
  */

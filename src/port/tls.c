@@ -1,6 +1,9 @@
 /*
  * tls.c - contexts: who this side is, and whom it believes.
  *
+ * A *context* wraps OpenSSL's SSL_CTX: this side's certificate and key, the trusted CAs, and the allowed versions and
+ * ciphers. Servers and clients make theirs here, so all get the same choices (port/tls.h).
+ *
  * No state of its own, no locks.
  */
 #include "port/tls.h"

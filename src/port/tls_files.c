@@ -2,6 +2,10 @@
  * tls_files.c - certificates, keys and CAs are loaded into a context. A file that cannot be used is described, since
  * OpenSSL's own words ("PEM lib") do not say what to do.
  *
+ * Operators often swap the certificate and the key, or name a file in another format. So after OpenSSL has refused a
+ * file, its beginning is searched for the marks of known formats. A *context* is the TLS configuration with which
+ * connections begin (port/tls.h).
+ *
  * No state of its own, no locks.
  */
 #ifdef WITH_OPENSSL

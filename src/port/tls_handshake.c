@@ -2,6 +2,10 @@
  * tls_handshake.c - how an encrypted connection begins: both sides agree on keys and, beside certificates, prove the
  * cluster's secret; and what was agreed on.
  *
+ * No data may pass before the other side is checked. A CA may sign more than the nodes of one cluster, so a
+ * certificate alone does not prove that a node is a member (tls_node.c). A server that answers in plain text is
+ * *strange*. Its bytes are kept, because they may say why it refuses.
+ *
  * Runs within the first calls that receive or send (port/conn.h), or in tls_handshake().
  */
 #include "port/tls.h"

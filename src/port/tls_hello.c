@@ -1,5 +1,9 @@
 /*
  * tls_hello.c - reads the protocols that a client offers in its first record of TLS (RFC 8446, 4.1.2; RFC 7301). Pure.
+ *
+ * One port serves several protocols, and different processes serve them. The server has to choose before the handshake
+ * (backend/serve/first_bytes.c). The client's list, ALPN, is not encrypted, so it is read here without OpenSSL. No
+ * length in it is trusted.
  */
 #include "port/tls.h"
 

@@ -1,6 +1,10 @@
 /*
  * tls_own.c - the context that a server meets its clients with, from the settings tls, tls_cert_file and so on.
  *
+ * A renewed certificate should take effect without a restart, but loading it for each client is expensive. So the
+ * loaded *context* is kept with its *signs*, the settings and what stat() says of the files, and is made again when
+ * they differ.
+ *
  * Postmaster: at the start, at each reload and now and then, so that it can say what is wrong. Backends inherit what it
  * has, and look again before each handshake: three calls of stat(), and a new certificate counts at once. No locks.
  */

@@ -1,6 +1,9 @@
 /*
  * tls_validity.c - for how long, and for what, the other side will accept the certificates of a server's context.
  *
+ * A server loads an expired or unsuitable certificate without an error, and only its clients fail. So the dates and
+ * uses are worked out here, for warnings to the operator ahead of time.
+ *
  * A path is valid only while each of its certificates is, so the chain and the trusted CAs count as the server's own
  * certificate does. No state of its own, no locks.
  */

@@ -1,5 +1,9 @@
 /*
  * tls_verify.c - why a certificate is not believed, so that a person knows what to do.
+ *
+ * OpenSSL reports a refused certificate in a few general words. To mend it, an operator needs the facts, such as the
+ * date on which it expired, its issuer, or the names that it is for. This file takes them from the certificate, and
+ * puts them into the message.
  */
 #ifdef WITH_OPENSSL
 

@@ -1,6 +1,9 @@
 /*
  * announce.c - the server's state, as it changes: in postmaster.pid for kvctl, and to a service manager that asked.
  *
+ * Whoever starts a server has to wait until it serves clients, which may follow a long replay of the log. kvctl reads
+ * a file for that, and systemd expects a message. One function does both, so they agree.
+ *
  * Postmaster only.
  */
 #include <string.h>

@@ -1,6 +1,9 @@
 /*
  * await_network.c - a start right after the machine's: its network may not be up yet.
  *
+ * Listening on an address that the machine does not have yet would fail the start. So kvd waits for its addresses, but
+ * only for a limited time, because one may be mistyped.
+ *
  * Before the node listens anywhere. What is wrong with an address for good is said by whoever listens on it.
  */
 #include <stdio.h>

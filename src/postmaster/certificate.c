@@ -2,6 +2,9 @@
  * certificate.c - the certificate that clients see: read at the start, followed when its files change, and a warning
  * when clients will refuse it, now or soon.
  *
+ * An expired certificate locks clients out, although the server itself sees no error. So the files are checked each
+ * minute, and the log warns daily from two weeks before the end.
+ *
  * Postmaster. Backends follow the files by themselves (port/tls.h); here it is said what is wrong with them.
  */
 #include "common/config.h"

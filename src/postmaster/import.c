@@ -1,6 +1,9 @@
 /*
  * import.c - kvd --import-etcd: a snapshot or an export of etcd becomes a new data directory.
  *
+ * It lets a user of etcd move to kvd with keys, leases and users. Clients remember etcd's *revisions*, the numbers of
+ * its writes, so kvd's versions must continue above them.
+ *
  * Offline. The file is read twice: first to check it and to learn its leases, then to write the keys and leases into
  * the log. As in a restore, the log is then replayed into tables, and the versions jump beyond etcd's revision
  * (jump.c). So history begins after the import, and watchers of old revisions list again. kvd.control is written last.

@@ -1,6 +1,9 @@
 /*
  * notifier.c - the notifier process: wakes the backends that wait for changes.
  *
+ * A *backend* serves a client, which may watch keys or block on them. This one process matches the log against all
+ * that they wait for, so neither writers nor idle clients have to.
+ *
  * Its work is storage/notifier.h's. If it ends, the postmaster starts another one, and no client notices.
  */
 #include "storage/notifier.h"

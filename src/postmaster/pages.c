@@ -1,6 +1,9 @@
 /*
  * pages.c - the node takes its shared memory as it needs it, in large pages as far as they can be had (huge_pages).
  *
+ * Taking all memory at the start would waste it on a small node, but the first touch of a page delays a client. To
+ * *take* a page is to have the kernel allocate it. Large pages keep the page tables of the many processes small.
+ *
  * The postmaster maps all of it, and takes what an empty node uses. Of the parts that grow (storage/growing.h), the
  * compaction worker takes pages well ahead of their use, a little at a time. So no client waits for a first touch. One
  * who is faster than the worker gets small pages from the kernel, which the worker then puts together. A restart after

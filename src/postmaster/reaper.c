@@ -2,6 +2,10 @@
  * reaper.c - the reaper process: ends leases that are over, keeps size limits, and sweeps the parts of collections that
  * are gone. It runs once the node has had a lease, a limit or a part, or has joins to store or keys to count.
  *
+ * No client asks for this work, so it has a background process. A *lease* takes its keys with it when it expires.
+ * *Parts* are the stored elements of a collection, which outlast its deletion. *Joins* record which keys clients use
+ * together (storage/joined.h).
+ *
  * The work is in storage/lease/reaper.c, storage/limit and storage/parts/sweeper.c. All of it can be done again, so the
  * stop signal ends the process at once, unless it is inside a critical section.
  */

@@ -1,6 +1,10 @@
 /*
  * restore.c - kvd --restore: a backup becomes a new data directory.
  *
+ * A half-restored directory must never serve clients. So a *marker* file is written first, and kvd.control, which
+ * makes it a data directory, last. The *jump* raises the versions above all that the old cluster may have given to
+ * clients.
+ *
  * Offline. First all that can be seen without reading tables is checked; then, in this order:
  *   marker; tables copied and checked; tables and log in their places; the log replayed into tables; the jump
  *   (jump.c); this node alone in its configuration; kvd.control; marker away.

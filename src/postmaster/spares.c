@@ -1,6 +1,10 @@
 /*
  * spares.c - the decisions about backends that wait for clients (backend/waiting/spare.c). Pure.
  *
+ * Forking a server process, a *backend*, for a new connection delays the client. So some *spares* are started in
+ * advance, and accept connections themselves. This file computes how many to start, and when the postmaster has to
+ * accept clients instead (spares.h).
+ *
  * Run by the postmaster; tested in src/test/unit/postmaster/test_spares.c.
  */
 #include "spares.h"

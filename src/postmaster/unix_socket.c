@@ -1,5 +1,8 @@
 /*
  * unix_socket.c - the sockets of unix_socket and unix_socket_redis, with their mode and group. The postmaster.
+ *
+ * Local clients can connect through a socket file, whose permissions decide who may. Some data directories cannot
+ * contain a socket, so the private one of kvd-redis-server then gets a *substitute* in another folder.
  */
 #include <grp.h>
 #include <limits.h>

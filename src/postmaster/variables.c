@@ -1,5 +1,8 @@
 /*
  * variables.c - warns of variables in the environment that nearly name a setting. kvd, at its start.
+ *
+ * A setting can be given as KVD_NAME, and a mistyped name would be ignored silently. Unknown names cannot be refused,
+ * because clients use the same prefix. So only a name that is close to a setting's gets a warning.
  */
 #include <ctype.h>
 #include <string.h>

@@ -1,6 +1,10 @@
 /*
  * volume.c - the size of the data directory's file system, which some defaults follow (common/config_disk.h).
  *
+ * On a small volume, the usual sizes of the log and of the reserve would leave no room for data. So the volume is
+ * measured before the settings are read. The log says which defaults have shrunk, and a new store that could take no
+ * write is refused.
+ *
  * kvd, in the data directory, before it becomes the postmaster.
  */
 #include <inttypes.h>

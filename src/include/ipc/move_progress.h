@@ -1,6 +1,9 @@
 /*
  * move_progress.h - how far the mover of this node is, which brings a range of another shard here.
  *
+ * The *mover* is a background process without a client. A move can take long or get stuck, so it publishes its phase
+ * and its trouble for the processes that answer an operator's questions.
+ *
  * Shared memory; the mover writes it (replication/mover.h). Readers may see fields of two moments.
  */
 #ifndef IPC_MOVE_PROGRESS_H

@@ -1,5 +1,8 @@
 /*
  * peer_times.h - how quickly the other members answer, and how long they were away. Shared memory, for /metrics.
+ *
+ * They show an operator a slow or unreliable node of the cluster. The consensus worker, the process that runs Raft,
+ * measures them, but other processes answer the monitoring requests.
  */
 #ifndef IPC_PEER_TIMES_H
 #define IPC_PEER_TIMES_H

@@ -1,5 +1,8 @@
 /*
  * resources.h - the memory and CPU time of all processes of this node, for INFO and /metrics.
+ *
+ * A node consists of many processes, so the usage of the one that answers says little. Asking the system about each of
+ * them is expensive, so the last sum is kept in shared memory for all *backends*, the processes that serve clients.
  */
 #ifndef IPC_RESOURCES_H
 #define IPC_RESOURCES_H

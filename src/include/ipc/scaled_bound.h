@@ -1,6 +1,8 @@
 /*
  * scaled_bound.h - bounds that a test can lower, so that little data goes beyond them (doc/dev/bounds.md).
  *
+ * The code for exceeding a large internal limit would otherwise run only with more data than a test can afford.
+ *
  * KVD_TEST_BOUNDS_SHIFT=N halves each of them N times.
  */
 #ifndef IPC_SCALED_BOUND_H

@@ -1,6 +1,9 @@
 /*
  * stopwatch.h - where the time of a process goes. Each process has one stopwatch.
  *
+ * The report of a slow request should name its cause. Only waits are measured, in *ticks* of a cheap clock
+ * (port/ticks.h), so a request that does not wait costs next to nothing.
+ *
  * Code that waits says so with stopwatch_wait() and stopwatch_waited(). If waits nest, the outermost names the kind.
  * A *lap* is the time since the last restart: in a backend, that of one request (backend/slow.h).
  */

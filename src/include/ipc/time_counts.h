@@ -1,5 +1,8 @@
 /*
  * time_counts.h - a small histogram of durations in shared memory, for things of which there are many kinds.
+ *
+ * Monitoring wants the distribution of times, for example of the round trips to each other node. With few fixed
+ * buckets, one histogram for each takes little memory, and an addition is two atomic increments without a lock.
  */
 #ifndef IPC_TIME_COUNTS_H
 #define IPC_TIME_COUNTS_H

@@ -1,5 +1,8 @@
 /*
  * beside.h - runs a function in a forked child while the caller continues, and later returns its Status.
+ *
+ * Backups and restores use it to work on several things at once without threads. An exit code cannot carry the text of
+ * an error, so the result comes back in shared memory.
  */
 #ifndef PORT_BESIDE_H
 #define PORT_BESIDE_H

@@ -1,6 +1,8 @@
 /*
  * cgroup.h - the limits that Linux' control groups put on this process. Any process.
  *
+ * In a container, kvd has to size its memory and its number of processes by these limits, and not by the machine.
+ *
  * A limit is the lowest one of the process's own group and of the groups above it, in version 1 or 2.
  */
 #ifndef PORT_CGROUP_H

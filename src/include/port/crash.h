@@ -1,5 +1,8 @@
 /*
  * crash.h - the last words of a process that crashes.
+ *
+ * kvd leaves no core dumps by default, because they would contain users' data (port/core.h). A developer still has to
+ * find the bug, so the process logs where it crashed.
  */
 #ifndef PORT_CRASH_H
 #define PORT_CRASH_H

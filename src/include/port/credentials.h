@@ -1,5 +1,8 @@
 /*
  * credentials.h - a client's user and password, as people tell them to all programs of kvd.
+ *
+ * A password on a command line is visible to other users of the machine, so it can also come from the environment or
+ * from a file. The programs share this search, so one set-up works for all of them.
  */
 #ifndef PORT_CREDENTIALS_H
 #define PORT_CREDENTIALS_H

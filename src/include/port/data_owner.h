@@ -1,5 +1,8 @@
 /*
  * data_owner.h - keeps root from starting a server on the data of another user, such as that of the service.
+ *
+ * Such a server would create files that belong to root, and the next ordinary start would fail on them. A program
+ * either refuses beforehand, or becomes the data's owner.
  */
 #ifndef PORT_DATA_OWNER_H
 #define PORT_DATA_OWNER_H

@@ -1,5 +1,8 @@
 /*
  * fs_cached.h - reads that succeed only if the kernel has the data in memory.
+ *
+ * A process that serves many clients stalls all of them when it waits for the disk, and O_NONBLOCK does nothing for
+ * files. With these calls it learns beforehand that a read would wait, and can have the kernel fetch the data.
  */
 #ifndef PORT_FS_CACHED_H
 #define PORT_FS_CACHED_H

@@ -1,6 +1,10 @@
 /*
  * launcher_link.h - what kvd-redis-server, the launcher, shares with the kvd that it has started.
  *
+ * The launcher stands in for redis-server: it reads the *directives* of redis.conf, and writes the *dump*, Redis' RDB
+ * file. But commands such as CONFIG GET and BGSAVE arrive at the server's *backends*, the processes that serve
+ * clients.
+ *
  * The server inherits a piece of memory and a socket. The memory has what backends read often: the directives, and the
  * state of the dump. The socket takes requests to the launcher. Both outlast a restart of the server after a crash.
  */

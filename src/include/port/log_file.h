@@ -1,5 +1,8 @@
 /*
  * log_file.h - the file that log lines go to, and how they go on in a new one when it was renamed (log rotation).
+ *
+ * Each process of the server has its own descriptor of this file, so each has to open it again. The new file gets the
+ * old descriptor's number, so a signal handler can do that while a line is being logged.
  */
 #ifndef PORT_LOG_FILE_H
 #define PORT_LOG_FILE_H

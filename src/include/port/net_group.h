@@ -1,5 +1,8 @@
 /*
  * net_group.h - one descriptor that stands for several sockets and a time, for the event loop of another program.
+ *
+ * A watch of libkv has a socket for each shard, replaces them when it reconnects, and has timeouts. The program should
+ * not have to follow that, so it polls one descriptor that stays the same. Only Linux has this.
  */
 #ifndef PORT_NET_GROUP_H
 #define PORT_NET_GROUP_H

@@ -1,5 +1,8 @@
 /*
  * net_poller.h - waits for any of very many descriptors to become readable or writable.
+ *
+ * One process may serve thousands of connections, most of them idle. They are registered once, so that with epoll a
+ * wait costs only what is ready. Other systems use poll(). A *tag* is the caller's pointer for a descriptor.
  */
 #ifndef PORT_NET_POLLER_H
 #define PORT_NET_POLLER_H

@@ -1,5 +1,9 @@
 /*
  * net_state.h - whether the other end of a socket is still there, without reading from it.
+ *
+ * The server should not continue to block or work for a client that has left, but the client's next requests must stay
+ * in the socket. A client that has only closed its sending side may still want its answers, so that is a state of its
+ * own.
  */
 #ifndef PORT_NET_STATE_H
 #define PORT_NET_STATE_H

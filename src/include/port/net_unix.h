@@ -1,5 +1,8 @@
 /*
  * net_unix.h - Unix sockets that have a path. Their connections are used like those of port/net.h.
+ *
+ * They serve clients on the same machine without a TCP port, and the file's permissions decide who can connect. A
+ * client writes the path where it would write a host.
  */
 #ifndef PORT_NET_UNIX_H
 #define PORT_NET_UNIX_H

@@ -2,6 +2,9 @@
  * node_proof.h - the side that asks: this node proves to another one that it knows the cluster's secret, and has the
  * other one prove it, too. Requests and answers of AUTH, mechanism 4 (doc/dev/protocol-nodes.md), without a connection.
  *
+ * Nodes log in this way to forward requests or to copy data. Those callers do their I/O differently, so only the bytes
+ * are made here. An *incarnation* is the random id of a node's data directory.
+ *
  *   node_proof_ask()    step 1
  *   node_proof_read()   its answer; step 2
  */

@@ -1,5 +1,8 @@
 /*
  * proc_cpu.h - the CPU time of other processes, split as monitoring tools want it.
+ *
+ * A node consists of many processes, so INFO and /metrics report the sum of their user and system times. getrusage()
+ * cannot ask about another running process, so this reads /proc.
  */
 #ifndef PORT_PROC_CPU_H
 #define PORT_PROC_CPU_H

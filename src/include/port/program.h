@@ -1,6 +1,8 @@
 /*
  * program.h - runs another program, without a shell, and collects what it prints.
  *
+ * Backups use it to run rclone, which reaches remote storage. A full pipe would block such a program.
+ *
  * Its input and output are temporary files without names, so several programs can run while nobody attends to them.
  */
 #ifndef PORT_PROGRAM_H

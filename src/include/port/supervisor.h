@@ -1,5 +1,8 @@
 /*
  * supervisor.h - what a service manager (systemd) is told of this process: when it is ready, and what it is doing.
+ *
+ * A server that has started may still replay its log for a while. With these messages, "systemctl start" and dependent
+ * services wait for that, and "systemctl status" shows the state.
  */
 #ifndef PORT_SUPERVISOR_H
 #define PORT_SUPERVISOR_H

@@ -1,5 +1,8 @@
 /*
  * thread.h - a helper thread of the client library, and its sleep. The server has no threads.
+ *
+ * libkv renews leases in the background, inside somebody else's program. With the defaults of pthreads, its thread
+ * could receive that program's signals, and would oversleep when the clock is set back.
  */
 #ifndef PORT_THREAD_H
 #define PORT_THREAD_H

@@ -1,5 +1,9 @@
 /*
  * tunnel.h - a connection whose TLS ends in another process of this server, which copies its bytes.
+ *
+ * A socket can be handed to another process, but OpenSSL's state cannot. So the first process keeps the client, and
+ * relays the plain bytes over a local socket. Logins still have to know whether the client encrypts, and its
+ * *binding*, a value that identifies its TLS connection, so these are passed along.
  */
 #ifndef PORT_TUNNEL_H
 #define PORT_TUNNEL_H
