@@ -208,8 +208,8 @@ fresh_memory(void)
 	while (child_pipe_get(launch_pipes.report[0], stale, sizeof stale) > 0)
 		;
 	KV_TRY(shmem_create(control));
-	if (launcher != NULL)
-		atomic_store(&launcher->downloads, 0);
+	for (int i = 0; launcher != NULL && i < LAUNCHER_DOWNLOADS_MAX; i++)
+		atomic_store(&launcher->downloads[i], 0);
 	KV_TRY(shards_await());
 	nodestate()->started_ms = started_ms;
 	nodestate()->restarts = restarts;

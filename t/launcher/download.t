@@ -52,6 +52,22 @@ for my $how ('', $ca ? "-p $tls_port --tls --cacert $dir/ca.pem" : ()) {
 }
 is($s->stop, 0, '... nor a stop');
 
+{
+	local $ENV{KVD_MAX_BACKENDS} = 7;
+	my $deaf = $s->start('--save', '', qw(--rdbcompression no))->client;
+	$deaf->ask($ASK[0]);
+	$deaf->send_bytes("SYNC\r\n");
+	$deaf->line;
+	like($s->ask(@ASK), qr/1 clients are fetching/, 'downloads get a quarter of the backends');
+	my ($postmaster) = slurp("$s->{dir}/kvd-data/postmaster.pid") =~ /(\d+)/;
+	my @senders = grep { grep { (readlink($_) // '') =~ /unfinished\.rdb/ } glob "/proc/$_/fd/*" }
+		map {@$_} values %{ Kvd::Test::children({ pid => $postmaster }) };
+	is(kill('KILL', @senders), 1, 'the backend of one is killed');
+	poll_until(sub { !-e "/proc/$senders[0]" });
+	ok(eval { poll_until(sub { eval { $s->shell('$CLI --rdb copy.rdb') } }, 20) }, '... and its place is free again');
+	$s->stop;
+}
+
 $s = Kvd::Launcher->with_own_kvctl('sleep 1.2; exit 1')->start('--save', '');
 ok(!eval { $s->shell('$CLI --rdb copy.rdb') } && $@ =~ /cannot write the dump/, 'a failed dump fails redis-cli');
 $s->stop;

@@ -14,6 +14,9 @@
 #define LAUNCHER_PAIRS_MAX 32768
 #define LAUNCHER_PATH_MAX 4096
 #define LAUNCHER_REQUEST_MAX 65536
+#define LAUNCHER_DOWNLOADS_MAX 256
+#define LAUNCHER_KEY_DIGITS 64
+#define LAUNCHER_KEY_VARIABLE "KVCTL_DUMP_KEY" /* gives dump_key to the kvctl that writes a dump */
 
 /* The launcher has written a dump of this data directory. Without the launcher, scripts would copy that for ever. */
 #define LAUNCHER_MARK_DUMPED "dumped"
@@ -34,8 +37,8 @@ typedef struct LauncherShared {
 	_Atomic bool counts_changes;
 	/* -- the server adds to it after a change has become visible. So a later snapshot has all that were counted */
 	_Alignas(64) _Atomic uint64_t changes;
-	/* -- backends that answer SYNC count themselves, and the postmaster clears it after a crash */
-	_Atomic int64_t downloads;
+	/* -- backends that answer SYNC each take a place, and the postmaster clears all after a crash */
+	_Atomic uint64_t downloads[LAUNCHER_DOWNLOADS_MAX];
 
 	/* -- the launcher, at any time */
 	_Alignas(64) _Atomic uint64_t saved_changes; /* so many of the changes are in the dump */
@@ -46,9 +49,10 @@ typedef struct LauncherShared {
 	_Atomic bool save_has_failed;
 	_Atomic uint64_t rewritten_changes, rewrites; /* the same for the append-only files */
 	_Atomic bool is_rewriting, rewrite_has_failed;
-	_Atomic bool is_exporting; /* for any of these files, or for SYNC */
-	_Atomic bool defers_syncs; /* the word that the log follows (storage/wal_defer.h) */
-	_Atomic uint32_t edits;    /* odd while `directives` changes */
+	_Atomic bool is_exporting;      /* for any of these files, or for SYNC */
+	_Atomic bool dump_is_automatic; /* no client has asked for the latest one */
+	_Atomic bool defers_syncs;      /* the word that the log follows (storage/wal_defer.h) */
+	_Atomic uint32_t edits;         /* odd while `directives` changes */
 	LauncherPairs directives;
 
 	/* -- the process that writes a dump adds to it, and the launcher takes it when that has ended */
@@ -58,6 +62,7 @@ typedef struct LauncherShared {
 	/* -- the launcher, while no server runs */
 	bool is_loading;                     /* this server only takes the import, and tells Redis clients so */
 	char config_file[LAUNCHER_PATH_MAX]; /* empty: there is none */
+	char dump_key[LAUNCHER_KEY_DIGITS + 1]; /* backend/dump_login.h */
 	LauncherPairs renames; /* rename-command: each old name and its new one, in the order of the lines */
 } LauncherShared;
 

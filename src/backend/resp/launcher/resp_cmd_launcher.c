@@ -13,6 +13,7 @@
 #include "common/integer.h"
 #include "common/redis_advice.h"
 #include "ipc/childsig.h"
+#include "ipc/procslot.h"
 #include "port/child.h"
 #include "port/fs.h"
 #include "port/net.h"
@@ -154,14 +155,39 @@ send_file(Client *c, int file)
 	return buf_append(&c->out, mark, sizeof mark);
 }
 
+/* Names the backend that lives in this slot, and no later one; 0: there is none. */
+static uint64_t
+holder_in(int slot)
+{
+	const ProcSlot *s = procslot_get(slot);
+
+	return atomic_load(&s->state) == PROC_LIVE ? (uint64_t) slot << 32 | atomic_load(&s->generation) : 0;
+}
+
+/* The place of a backend that was killed is free. NULL: all are taken. */
+static _Atomic uint64_t *
+take_place(uint64_t places)
+{
+	for (_Atomic uint64_t *place = launcher->downloads; place < launcher->downloads + places; place++) {
+		uint64_t holder = atomic_load(place);
+
+		while (holder == 0 || holder != holder_in((int) (holder >> 32)))
+			if (atomic_compare_exchange_strong(place, &holder, holder_in(my_slot_no)))
+				return place;
+	}
+	return NULL;
+}
+
 static Status
 cmd_sync(RespClient *k, const RespRequest *r)
 {
-	int64_t others = atomic_fetch_add(&launcher->downloads, 1);
+	uint64_t places =
+		min_u64(max_u64((uint64_t) config.max_backends / BACKENDS_PER_DOWNLOAD, 1), LAUNCHER_DOWNLOADS_MAX);
+	_Atomic uint64_t *place = take_place(places);
 	int file = -1;
-	Status st = others > 0 && others >= config.max_backends / BACKENDS_PER_DOWNLOAD
+	Status st = place == NULL
 					? status_fail(ST_BAD_REQUEST,
-								  "%" PRId64 " clients are fetching a dump already: try again later", others)
+								  "%" PRIu64 " clients are fetching a dump already: try again later", places)
 					: ask_for_file(&k->client, &file);
 
 	(void) r;
@@ -172,7 +198,8 @@ cmd_sync(RespClient *k, const RespRequest *r)
 	} else if (st != ST_CLOSED) {
 		st = resp_refuse(k, st);
 	}
-	atomic_fetch_sub(&launcher->downloads, 1);
+	if (place != NULL)
+		atomic_store(place, 0);
 	return st;
 }
 
