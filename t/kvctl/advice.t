@@ -98,7 +98,9 @@ must($c, [qw(SET k later)]);
 is(Kvd::Test::wait_for($export, 120), 4, 'a health check ends that');
 like(slurp("$dir/export"), qr/1 write of others among these: .*INCR \+1.*health check/, '... and is named');
 
-follow([ trial('hosted:x@') ], qr/evicts keys/);
+@found = trial('hosted:x@');
+is_deeply([ grep {/evicts/} warnings_in(@found) ], [], 'what only INFO tells of eviction changes no exit code');
+follow(\@found, qr/evicts keys/);
 $c->call('SET', $_, 'x' x 100_000) for 1 .. 80;
 ok(poll_until(sub { $c->call('DBSIZE') < 50 }, 120), 'kvd evicts, also after a trial without CONFIG');
 $_->stop for $node, $replica;

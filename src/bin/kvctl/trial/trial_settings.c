@@ -69,35 +69,42 @@ check_directives(Trial *t)
 	return ST_OK;
 }
 
-/* Hosted services deny CONFIG, but INFO has these two as well. */
+/* Hosted services deny CONFIG, but INFO has these two as well. A warning would change the exit code of release 0.5. */
 static Status
-ask_for_eviction(Trial *t, Slice info, char limit[SETTING_TEXT], char policy[SETTING_TEXT])
+ask_for_eviction(Trial *t, Slice info, char limit[SETTING_TEXT], char policy[SETTING_TEXT],
+				 Severity *severity)
 {
 	Slice bytes = trial_info_field(info, "maxmemory:"), name = trial_info_field(info, "maxmemory_policy:");
+	char told_limit[SETTING_TEXT], told_policy[SETTING_TEXT];
 
 	(void) snprintf(limit, SETTING_TEXT, "%.*s", (int) bytes.len, (const char *) bytes.data);
 	(void) snprintf(policy, SETTING_TEXT, "%.*s", (int) name.len, (const char *) name.data);
-	if (bytes.len > 0 && name.len > 0)
-		return ST_OK;
-	KV_TRY(ask_for_setting(t, "maxmemory", limit));
-	return ask_for_setting(t, "maxmemory-policy", policy);
+	KV_TRY(ask_for_setting(t, "maxmemory", told_limit));
+	KV_TRY(ask_for_setting(t, "maxmemory-policy", told_policy));
+	*severity = told_limit[0] != '\0' && told_policy[0] != '\0' ? SEVERITY_WARNING : SEVERITY_ADVICE;
+	if (*severity == SEVERITY_WARNING) {
+		memcpy(limit, told_limit, SETTING_TEXT);
+		memcpy(policy, told_policy, SETTING_TEXT);
+	}
+	return ST_OK;
 }
 
 static Status
 check_eviction(Trial *t, Slice info)
 {
 	char limit[SETTING_TEXT], policy[SETTING_TEXT], fix[256];
+	Severity severity;
 	bool evicts_any;
 
-	KV_TRY(ask_for_eviction(t, info, limit, policy));
+	KV_TRY(ask_for_eviction(t, info, limit, policy, &severity));
 	evicts_any = slice_has_prefix(slice_str(policy), slice_str("allkeys"));
 	if (!is_set(limit, "0") || !is_set(policy, "noeviction") || (evicts_any && t->for_launcher))
 		return ST_OK;
 	(void) snprintf(fix, sizeof fix, "%s (doc/caches.md): kvctl %slimit set %s --cache %sB",
 					evicts_any ? "Make a cache of each database in use" : ADVICE_POLICY " Make a cache",
 					t->for_launcher ? "-D kvd-data " : "", evicts_any ? "--database 0" : "PREFIX", limit);
-	trial_add(t, SEVERITY_WARNING, "settings", NULL, fix,
-			  "Redis evicts keys (%s), and kvd evicts only from caches", policy);
+	trial_add(t, severity, "settings", NULL, fix, "Redis evicts keys (%s), and kvd evicts only from caches",
+			  policy);
 	return ST_OK;
 }
 
@@ -143,7 +150,7 @@ check_copies(Trial *t, Slice info)
 		trial_add(t, SEVERITY_ADVICE, "settings", NULL,
 				  "Let a backup send BGREWRITEAOF first, and wait for its end.",
 				  "kvd rewrites the append-only files instead of appending, so a copy lacks the last seconds "
-				  "or minutes");
+				  "or minutes, and at most about an hour");
 	else if (has_log)
 		trial_add(t, SEVERITY_ADVICE, "settings", NULL, TRIAL_BACKUP_FIX,
 				  "a cluster writes no append-only files, so a backup that copies them will get old data");
