@@ -8,30 +8,40 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "backend/dump_login.h"
 #include "backend/first_auth.h"
 #include "backend/identity.h"
 #include "common/elog.h"
 #include "port/fs.h"
+#include "port/launcher_link.h"
 #include "port/proc.h"
 
 #define KEY_SIZE 32
 #define FILE_MAX 4096
+#define DUMP_KEY 1 /* its place among the keys, and the first byte of its credential */
 
 static UserLogin login; /* what checks it: nobody can log in with that */
 
-/* The verifier of a key, which is text of 2 * KEY_SIZE digits. */
-static Status
-know(const char *text)
+static void
+add_verifier(Slice key)
 {
 	uint8_t salted[SHA256_SIZE];
 
+	scram_salt(key, slice_of(login.salt, sizeof login.salt), login.rounds, salted);
+	scram_keys(salted, &login.keys[login.n++]);
+	secret_wipe(salted, sizeof salted);
+}
+
+/* The key is text of 2 * KEY_SIZE digits. */
+static Status
+know(const char *text)
+{
 	KV_TRY(proc_random(login.salt, sizeof login.salt));
 	login.rounds = SCRAM_ROUNDS_RANDOM;
-	login.n = 1;
-	scram_salt(slice_of(text, (size_t) 2 * KEY_SIZE), slice_of(login.salt, sizeof login.salt), login.rounds,
-			   salted);
-	scram_keys(salted, &login.keys[0]);
-	secret_wipe(salted, sizeof salted);
+	login.n = 0;
+	add_verifier(slice_of(text, (size_t) 2 * KEY_SIZE));
+	if (launcher != NULL && launcher->dump_key[0] != '\0')
+		add_verifier(slice_of(launcher->dump_key, LAUNCHER_KEY_DIGITS));
 	return ST_OK;
 }
 
@@ -79,4 +89,31 @@ void
 house_key_login(UserLogin *out)
 {
 	*out = login;
+}
+
+/* ---- the second key (backend/dump_login.h) */
+
+Credential
+dump_login_credential(const ScramKeys *keys)
+{
+	bool is_dump = login.n > DUMP_KEY && secret_equal(keys->stored, login.keys[DUMP_KEY].stored, SHA256_SIZE);
+
+	return (Credential){ .kind = LOGIN_HOUSE, .id = { is_dump ? DUMP_KEY : 0 } };
+}
+
+bool
+dump_login_is(const Identity *who, const char *command)
+{
+	if (launcher == NULL || !atomic_load(&launcher->is_exporting))
+		return false;
+	if (who->login == LOGIN_NONE)
+		return strcmp(command, "HELLO") == 0 || strcmp(command, "AUTH") == 0;
+	return who->login == LOGIN_HOUSE && who->credential.id[0] == DUMP_KEY;
+}
+
+bool
+dump_login_is_automatic(const char *command)
+{
+	return launcher != NULL && atomic_load(&launcher->dump_is_automatic) &&
+		   dump_login_is(identity(), command);
 }

@@ -16,6 +16,7 @@
 #include "backend/audit_keys.h"
 #include "backend/client.h"
 #include "backend/counters.h"
+#include "backend/dump_login.h"
 #include "backend/login.h"
 #include "backend/identity.h"
 #include "backend/refusals.h"
@@ -127,7 +128,7 @@ audit_login(const char *user, Status result)
 {
 	Login *login = &my_client->login;
 
-	if (result == ST_OK && strcmp(login->audited, user) == 0)
+	if (result == ST_OK && (strcmp(login->audited, user) == 0 || dump_login_is_automatic("")))
 		return;
 	snprintf(login->audited, sizeof login->audited, "%s", result == ST_OK ? user : "");
 	/* People type passwords where their name belongs. */

@@ -10,6 +10,7 @@
 #include <stdio.h>
 
 #include "backend/audit.h"
+#include "backend/dump_login.h"
 #include "backend/key.h"
 #include "deleted_names.h"
 #include "storage/libraries.h"
@@ -136,6 +137,8 @@ is_elsewhere(Status st)
 static void
 note(const char *action, int prefix, Status st)
 {
+	if (dump_login_is_automatic("") && slice_has_prefix(slice_str(action), slice_str("read ")))
+		return;
 	if (last.times > 0 &&
 		(last.action != action || last.prefix != prefix || last.result != st || !identity_is(&last.who)))
 		end_line();

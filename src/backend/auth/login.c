@@ -15,6 +15,7 @@
 #include <stdlib.h>
 
 #include "backend/audit.h"
+#include "backend/dump_login.h"
 #include "backend/park.h"
 #include "backend/rights.h"
 #include "common/config.h"
@@ -41,7 +42,7 @@ typedef struct LoginScram {
 static Credential
 credential_of(const char *user, const ScramKeys *keys)
 {
-	return strcmp(user, USER_HOUSE) == 0 ? (Credential){ .kind = LOGIN_HOUSE } : credential_of_password(keys);
+	return strcmp(user, USER_HOUSE) == 0 ? dump_login_credential(keys) : credential_of_password(keys);
 }
 
 /* ---- turns, and the delay after a failure */

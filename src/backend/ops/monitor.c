@@ -10,6 +10,7 @@
 #include "backend/monitor.h"
 
 #include "backend/attempt.h"
+#include "backend/dump_login.h"
 #include "backend/park.h"
 #include "backend/slow_log.h"
 #include "common/coding.h"
@@ -150,6 +151,8 @@ monitor_show(const RequestNote *note, const Slice *words, size_t n, bool from_sc
 			   .is_redis = note->is_redis,
 			   .database = note->database };
 
+	if (dump_login_is_automatic(note->protocol == SLOW_BINARY && !note->is_redis ? note->command : ""))
+		return;
 	if (!from_script)
 		slow_sender_address(identity(), address);
 	(void) put_word(record, &h, slice_str(address));

@@ -5,6 +5,7 @@
  * forwarded requests wait together, during a later request or after the last one. That wait has to be reported for
  * them, and not for the later request (backend/slow.h). A RequestNote describes a request without its values.
  */
+#include "backend/dump_login.h"
 #include "backend/slow.h"
 
 #include <stdio.h>
@@ -14,7 +15,6 @@
 #include "backend/slow_log.h"
 #include "common/config.h"
 #include "ipc/delegate.h"
-#include "port/launcher_link.h"
 #include "replication/replstate.h"
 #include "storage/kvstore.h"
 
@@ -140,11 +140,11 @@ add_trace(SlowEntry *e, Trace *t)
 	copy_text(e->next_node, sizeof e->next_node, slice_str(node));
 }
 
-/* The pages of one dump would push all entries out. The programs of such a server speak Redis' protocol. */
+/* The pages of one dump would push all entries out. */
 static bool
-is_of_dump(const RequestNote *note)
+is_of_dump(const RequestNote *note, const Identity *who)
 {
-	return note->protocol == SLOW_BINARY && launcher != NULL && atomic_load(&launcher->is_exporting);
+	return note->protocol == SLOW_BINARY && dump_login_is(who, note->command);
 }
 
 /* ago: so many ticks have passed since the lap ended. */
@@ -155,7 +155,7 @@ record(const RequestNote *note, const Lap *lap, uint32_t requests, const Identit
 	uint64_t us = ticks_to_us(lap_total(lap));
 	SlowEntry e;
 
-	if ((!is_for_log(us) && !is_for_events(us)) || is_of_dump(note))
+	if ((!is_for_log(us) && !is_for_events(us)) || is_of_dump(note, who))
 		return;
 	memset(&e, 0, sizeof e);
 	e.time_ms = clock_wall_ms() - ticks_to_us(ago) / 1000;

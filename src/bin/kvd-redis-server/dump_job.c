@@ -34,6 +34,16 @@ dump_job_tidy(const char *store)
 	return fs_remove_tree(folder_of(store));
 }
 
+Status
+dump_job_make_key(void)
+{
+	uint8_t key[LAUNCHER_KEY_DIGITS / 2];
+
+	KV_TRY(proc_random(key, sizeof key));
+	memcpy(launcher->dump_key, hex_of(key, sizeof key), LAUNCHER_KEY_DIGITS);
+	return ST_OK;
+}
+
 /* One that the server does not report is 0. */
 static Status
 read_metric(kv_client *c, const char *name, uint64_t *value)
@@ -170,6 +180,8 @@ write_targets(DumpJob *job)
 	const char *folder = folder_of(job->store), *path = text_of("%s/unfinished.rdb", folder), *base = path;
 	uint64_t keep_free;
 
+	if (setenv(LAUNCHER_KEY_VARIABLE, launcher->dump_key, 1) != 0)
+		return status_fail_errno(ST_OUT_OF_MEMORY, "cannot pass a key to kvctl");
 	KV_TRY(dump_job_tidy(job->store));
 	KV_TRY(fs_mkdir(folder));
 	KV_TRY(find_space_to_keep(job->store, &keep_free));

@@ -62,11 +62,11 @@ fits(const Row *r, const StartFacts *f)
 	static const char *const files[] = { "none", "known", "redis", "kvd", "parts" };
 
 	return allows(r, STORE, stores[f->store]) && allows(r, DUMP, files[f->dump]) &&
-		   allows(r, LOG, files[f->log]) && (f->appendonly || !has(r, ALSO, "appendonly")) &&
-		   (f->dump_is_back || !has(r, ALSO, "back")) && (f->log_covers_dump || !has(r, ALSO, "covers")) &&
-		   (f->has_other_log_name || !has(r, ALSO, "other-name")) &&
-		   (!f->may_replace || !has(r, ALSO, "no-directive")) &&
-		   (f->origin > ORIGIN_0_5 || !has(r, ALSO, "since-0.6"));
+		   allows(r, LOG, f->log == FILE_OF_KVD && !f->appendonly ? "idle" : files[f->log]) &&
+		   (f->appendonly || !has(r, ALSO, "appendonly")) && (f->dump_is_back || !has(r, ALSO, "back")) &&
+		   (f->log_covers_dump || !has(r, ALSO, "covers")) &&
+		   (f->log_is_leftover || !has(r, ALSO, "leftover")) &&
+		   (!f->may_replace || !has(r, ALSO, "no-directive"));
 }
 
 static StartFacts
@@ -74,7 +74,7 @@ facts_of(unsigned n)
 {
 	return (StartFacts){ .appendonly = (n & 1) != 0,
 						 .log_covers_dump = (n & 2) != 0,
-						 .has_other_log_name = (n & 4) != 0,
+						 .log_is_leftover = (n & 4) != 0,
 						 .may_replace = (n & 8) != 0,
 						 .origin = (StoreOrigin) (n / 16 % 4),
 						 .dump = (FileState) (n / 64 % 4),
@@ -86,9 +86,9 @@ facts_of(unsigned n)
 static void
 each_start_has_its_row(void **state)
 {
-	static const char *const actions[] = { "start empty",    "serve ",         "import the dump",
-										   "import the log", "another server", "store or files",
-										   "dump or log",    "unused log",     "no manifest" };
+	static const char *const actions[] = { "start empty",     "set the log aside", "serve ",
+										   "import the dump", "import the log",    "store or files",
+										   "dump or log",     "unused log",        "no manifest" };
 	Row rows[ROWS_MAX] = { 0 };
 	int n = read_table("| store |", rows);
 

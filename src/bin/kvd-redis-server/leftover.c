@@ -1,0 +1,107 @@
+/*
+ * leftover.c - tells whether append-only files are only what a deleted data directory has left behind.
+ *
+ * Release 0.5 wrote no such files, so its scripts start afresh by deleting the data directory, or *store*, and the
+ * dump. But the same bytes may be a backup, which has to be imported. So the files are a *leftover* only if:
+ * 1. they have replaced no others, and nobody has asked for them;
+ * 2. nobody has copied them back, moved them or linked them since kvd wrote them;
+ * 3. their store was deleted, and not moved away or found damaged.
+ *
+ * A *stamp* has the inodes and times for 2. It has one name in the store and one beside it, so its count of links
+ * tells 3. Without a fitting stamp the files are imported, so it needs neither a sync nor an atomic write.
+ */
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "launcher.h"
+#include "port/fs.h"
+
+#define MARK_UNASKED "unasked"
+
+/* It outlasts rm -r kvd-data*. */
+static const char *
+outer_name(void)
+{
+	return text_of(".kvd-%s-%s", options.append_dir.text, options.append_name.text);
+}
+
+static const char *
+line_of(const char *path)
+{
+	struct stat file;
+
+	if (stat(path, &file) != 0)
+		return "-\n";
+	return text_of("%ju,%ju,%jd.%ld\n", (uintmax_t) file.st_dev, (uintmax_t) file.st_ino,
+				   (intmax_t) file.st_ctim.tv_sec, file.st_ctim.tv_nsec);
+}
+
+static const char *
+present_stamp(void)
+{
+	return text_of("%s%s%s", line_of(append_files_base()), line_of(append_files_path()),
+				   line_of(options.append_dir.text));
+}
+
+static bool
+are_wanted_by_directive(void)
+{
+	return options.follows_appendonly.origin != NULL && options.follows_appendonly.number != 0;
+}
+
+/* In place, because a rename would part the two names. */
+static Status
+write_stamp(const char *store, const char *text)
+{
+	int fd;
+	Status st;
+
+	KV_TRY(fs_open(mark_path(store, MARK_UNASKED), FS_WRITE, &fd));
+	st = fs_pwrite(fd, text, strlen(text), 0);
+	if (st == ST_OK)
+		st = fs_truncate(fd, strlen(text));
+	KV_TRY(fs_close(fd));
+	return st;
+}
+
+Status
+leftover_rule_out(const char *store)
+{
+	if (!mark_exists(store, MARK_UNASKED))
+		return ST_OK;
+	KV_TRY(fs_remove_tree(outer_name()));
+	return mark_remove(store, MARK_UNASKED);
+}
+
+Status
+leftover_note(const char *store, bool are_first, bool is_requested)
+{
+	const char *mark = mark_path(store, MARK_UNASKED);
+
+	if (is_requested || are_wanted_by_directive())
+		return leftover_rule_out(store);
+	if (are_first) {
+		KV_TRY(mark_write(store, MARK_UNASKED, ""));
+		give_mode_of_redis(mark, 0644);
+		KV_TRY(fs_remove_tree(outer_name()));
+		if (fs_link(mark, outer_name()) != ST_OK)
+			return status_prefix(ST_IO_ERROR, "to start afresh here, you will have to remove %s, too",
+								 append_files_place());
+	}
+	return mark_exists(store, MARK_UNASKED) ? write_stamp(store, present_stamp()) : ST_OK;
+}
+
+Status
+leftover_find(bool *is_leftover)
+{
+	struct stat stamp;
+	const char *noted;
+
+	*is_leftover = false;
+	if (are_wanted_by_directive() || access(outer_name(), R_OK) != 0 || stat(outer_name(), &stamp) != 0 ||
+		stamp.st_nlink != 1)
+		return ST_OK;
+	KV_TRY(read_text(outer_name(), &noted));
+	*is_leftover = strcmp(noted, present_stamp()) == 0;
+	return ST_OK;
+}
