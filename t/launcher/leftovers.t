@@ -67,4 +67,7 @@ for my $name (qw(appendfilename appenddirname)) {
 	$s->start(@AOF)->await_log->stop;
 	is(swap($s->shell('mv kvd-data away'), 'last', @AOF), 'new', '... and the first files catch up when they are used');
 }
+$s = used(@AOF);
+swap($s, 'new', @AOF, qw(--appenddirname other));
+is(swap($s->shell('mv kvd-data away'), 'last', @AOF), 'old', 'earlier files of a moved store are no leftover');
 done_testing;

@@ -81,6 +81,8 @@ leftover_note(const char *store, bool are_first, bool is_requested)
 	if (is_requested || are_wanted_by_directive())
 		return leftover_rule_out(store);
 	if (are_first) {
+		if (mark_exists(store, MARK_UNASKED)) /* the stamp of files by another name is about to lose a link */
+			KV_TRY(write_stamp(store, "-\n"));
 		KV_TRY(mark_write(store, MARK_UNASKED, ""));
 		give_mode_of_redis(mark, 0644);
 		KV_TRY(fs_remove_tree(outer_name()));
