@@ -36,9 +36,9 @@
 static uint64_t
 unflushed(void)
 {
-	Lsn flushed = atomic_load(&kvs->flushed), applied = kvstore_applied();
+	Lsn written = chain_written_out(), taken = kvstore_taken();
 
-	return applied > flushed ? applied - flushed : 0;
+	return taken > written ? taken - written : 0;
 }
 
 /* ---- WAL writer */
@@ -150,6 +150,7 @@ space_check(uint64_t now_ms)
 	tight = full || left < needed + tight_bytes();
 	atomic_store(&kvs->space_tight, tight);
 	atomic_store(&kvs->space_free, left);
+	chain_note_free_space(left);
 	atomic_store(&kvs->crowded, left < needed + (uint64_t) config.disk_reserve / 2);
 	atomic_store(&kvs->space_needed, needed);
 	copies_check_space(left > needed && !full ? left - needed : 0, now_ms);

@@ -1,6 +1,6 @@
 #!/usr/bin/perl
 #
-# large_writes_disk.t - a committed large write waits for the space of its tables, and other clients are told so.
+# large_writes_disk.t - a large write that does not fit on a disk is refused. A committed one waits for the space.
 #
 # Why so: a file of the suite fills a small file system, after the write has checked the free space.
 #
@@ -9,6 +9,7 @@ use warnings;
 use Test::More;
 use FindBin;
 use lib "$FindBin::Bin/..";
+use Kvd::Cluster;
 use Kvd::Large;
 use Kvd::Redis;
 use Kvd::Test;
@@ -20,21 +21,54 @@ if (!$ENV{KVD_HAS_OWN_MOUNTS}++) {
 }
 plan skip_all => 'kvd was built without Lua' if !has_lua();
 
-my $dir = test_dir() . '/small';
-mkdir $dir or die "$dir: $!\n";
-system(qw(mount -t tmpfs -o size=250m none), $dir) == 0 or die "mount: $?\n";
+sub mount_small
+{
+	my ($path) = @_;
+	mkdir $path;
+	system(qw(mount -t tmpfs -o size=250m -o mode=700 none), $path) == 0 or die "mount: $?\n";
+	return $path;
+}
+
+my $dir = mount_small(test_dir() . '/small');
+
+sub leave_free
+{
+	my ($bytes) = @_;
+	system "cat /dev/zero >>'$dir/other' 2>/dev/null";
+	truncate "$dir/other", (-s "$dir/other") - $bytes or die "truncate: $!\n";
+	return;
+}
+
 my $node = Kvd::Test->new('small')
 	->init(disk_reserve => '16MB', compression => 'none', memtable_size => '32MB', stuck_timeout => '10min')->start;
 wait_for_channels($node);
 my $c = Kvd::Redis->new($node->port);
 $c->call(large_write());
 
-my $held = hold_large_write($node, chain_end => large_write(SPILLS));
-poll_until(sub { my $s = $node->client->stats;
-	$s->{'log.commit'} == $s->{'log.inserted'} && !$s->{'memtable.frozen'} });
-system "cat /dev/zero >'$dir/other' 2>/dev/null";
-truncate "$dir/other", (-s "$dir/other") - 2_000_000 or die "truncate: $!\n";
-$held->{point}->release;
+sub fill_at
+{
+	my ($point) = @_;
+	my $held = hold_large_write($node, $point => large_write(SPILLS));
+	poll_until(sub { my $s = $node->client->stats;
+		$s->{'log.commit'} == $s->{'log.inserted'} && !$s->{'memtable.frozen'} });
+	leave_free(2_000_000);
+	$held->{point}->release;
+	return $held;
+}
+
+for my $point (qw(chain_start chain chain_end)) {
+	$c->call(qw(SET small v));
+	my $client = fill_at($point)->{client};
+	like($client->answer, qr/\A-OOM .*nothing was changed/, "a disk that fills at $point refuses the write");
+	is($c->call(qw(DEL small)), 1, '... and takes deletions');
+	$node->stop;
+	$c = Kvd::Redis->new($node->start->port);
+	is(state_of($c), 1, '... and a restart');
+	unlink "$dir/other";
+	poll_until(sub { $c->call(qw(SET small v)) eq 'OK' });
+}
+
+my $held = fill_at('chain_fits');
 poll_until(sub { $node->log =~ /trying again.*No space/ }, 120, 'a failed flush');
 like($c->call(qw(DEL big:7)), qr/a large write waits for space/, 'a deletion is refused, and does not hang');
 is(state_of($c), 1, 'readers see none of the write');
@@ -42,5 +76,37 @@ is(state_of($c), 1, 'readers see none of the write');
 unlink "$dir/other";
 is(value_of($held->{client}->answer) . ' ' . state_of($c), '2 2', 'all of it is there when the space is');
 $node->stop;
+system 'umount', $dir;
+
+my $cluster = Kvd::Cluster->new(proxy => 0,
+	settings => { disk_reserve => '16MB', compression => 'none', memtable_size => '32MB' });
+my $follower = $cluster->node('n3');
+$dir = mount_small($follower->dir);
+my $leader = $cluster->start->wait_leader;
+if ($leader == $follower) {
+	$cluster->kvctl(qw(cluster transfer n1));
+	$leader = $cluster->wait_leader;
+}
+wait_for_channels($cluster->nodes);
+$c = Kvd::Redis->new($leader->port);
+
+# A node reports a new priority at once, and its space with it.
+sub report_free
+{
+	my ($bytes) = @_;
+	leave_free($bytes);
+	poll_until(sub { $cluster->stats($follower)->{'space.free'} < $bytes + 100_000 });
+	my $priority = 1 + $bytes / 1_000_000;
+	$_->kvctl(qw(config set leader_priority), $_ == $leader ? 99 : $priority) for $leader, $follower;
+	poll_until(sub { $leader->kvctl(qw(--format table cluster))->{out} =~ /, priority $priority\b/ }, 60, 'the report');
+	return;
+}
+
+report_free(40_000_000);
+like($c->call(large_write(SPILLS)), qr/\AOOM .*a follower's disk/, 'a write that would fill a follower is refused');
+is($c->call(large_write()), 1, '... but not one that fits');
+report_free(5_000_000);
+ok(poll_until(sub { $c->call(large_write()) eq '2' }), 'a follower that is full already holds no write back');
+$cluster->stop_node($_) for $cluster->nodes;
 system 'umount', $dir;
 done_testing;

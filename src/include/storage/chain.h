@@ -87,4 +87,10 @@ KV_CHECK Status chain_plan_add(ChainPlan *plan, size_t bytes, size_t touched);
  */
 Lsn chain_visible_end(Lsn commit);
 
+/* ---- chain_space.c, which explains the unit of room. 0 stands for a room that is not known. */
+
+uint64_t chain_own_room(void);
+/* On a leader: no chain begins that needs more. */
+void chain_set_followers_room(uint64_t room);
+
 #endif

@@ -8,6 +8,7 @@
  * stops saying that it is healthy, which makes the others prefer another successor.
  */
 #include "common/elog.h"
+#include "common/integer.h"
 #include "consensus_internal.h"
 #include "ipc/childsig.h"
 #include "ipc/nodestate.h"
@@ -25,6 +26,7 @@
 static struct {
 	uint64_t id, us;
 	Ailments ailments;
+	uint64_t room; /* its chain_own_room() */
 } reports[MEMBERSHIP_NODES_MAX];
 
 static Ailments own;
@@ -121,6 +123,7 @@ ailments_tell(uint64_t id)
 	if (id == cons.raft.self || (child_retire && own == 0))
 		return;
 	standing_put(&m);
+	m.stamp_us = chain_own_room(); /* older releases ignore this field, and leave it at 0 */
 	peers_send(&m);
 }
 
@@ -153,6 +156,7 @@ ailments_message(const RaftMsg *m)
 		if (cons.current.members.node[i].incarnation == m->from) {
 			reports[i].id = m->from;
 			reports[i].us = now_us();
+			reports[i].room = m->stamp_us;
 			reports[i].ailments = (Ailments) (m->flags & (AILS_DAMAGED | AILS_FULL | AILS_BEHIND));
 		}
 }
@@ -188,6 +192,32 @@ ailments_in_step_us(uint64_t led_us)
 	if (behind_at_us >= led_us + span)
 		return led_us;
 	return behind_at_us > span ? behind_at_us - span : 0;
+}
+
+/*
+ * A large write must not fill the disk of a healthy voter. One that ails already holds back no write, large or small,
+ * unless the majority needs it.
+ */
+static uint64_t
+room_of_followers(void)
+{
+	uint64_t of_healthy = UINT64_MAX, of_full = UINT64_MAX;
+	int healthy = 1;
+
+	for (int i = 0; i < cons.current.members.n; i++) {
+		uint64_t id = cons.current.members.node[i].incarnation;
+		uint64_t room = reports[i].room != 0 ? reports[i].room : UINT64_MAX;
+
+		if (id == cons.raft.self || !raft_is_voter(&cons.raft.config, id))
+			continue;
+		if (ailments_says_healthy(id) && standing_of(id)->phase == JOIN_IN_STEP) {
+			healthy++;
+			of_healthy = min_u64(of_healthy, room);
+		} else if (ailments_of(id) == AILS_FULL) {
+			of_full = min_u64(of_full, room);
+		}
+	}
+	return 2 * healthy > raft_voters(&cons.raft.config) ? of_healthy : min_u64(of_healthy, of_full);
 }
 
 /* ---- who leads */
@@ -259,6 +289,7 @@ ailments_turn(uint64_t us)
 	log_change(now);
 	own = now;
 	tell_members(us, changed);
+	chain_set_followers_room(room_of_followers());
 	if ((own != 0 || child_retire) && cons.raft.role == RAFT_LEADER && raft_voters(&cons.raft.config) > 1)
 		give_up_lead(us);
 }

@@ -39,6 +39,11 @@ typedef struct ChainShared {
 
 	/* Apply waits for a flush that has found no space. The compactor writes it, and the end of the chain clears it. */
 	_Atomic bool lacks_space;
+	/* The compactor has written or dropped the memtables of chains up to here. */
+	_Atomic Lsn spilled;
+
+	_Atomic uint64_t own_room;       /* WAL writer: chain_own_room() */
+	_Atomic uint64_t followers_room; /* consensus worker: chain_set_followers_room() */
 } ChainShared;
 
 /* ---- chain_apply.c. The first three REQUIRE APPLY, and that nothing waits for apply_publish(). */
@@ -58,5 +63,15 @@ void chain_flushed(void);
 KV_CHECK Status chain_submit(const Submission *s, RecordId *out);
 /* WAL writer: end a chain whose writer has failed or does not run. dead_slot: one that has just ended, or -1. */
 void chain_supervise(int dead_slot);
+
+/* ---- chain_space.c */
+
+/* The log below this position needs no more space for tables. */
+Lsn chain_written_out(void);
+/* WAL writer: so many bytes are free. */
+void chain_note_free_space(uint64_t left);
+/* NO_SPACE: the disk cannot take the log up to `end`, its tables, and `extra` bytes. */
+KV_CHECK Status chain_check_own_space(Lsn end, uint64_t extra);
+KV_CHECK Status chain_check_followers_space(Lsn end, uint64_t extra);
 
 #endif

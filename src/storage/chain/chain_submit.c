@@ -12,13 +12,13 @@
 #include "common/elog.h"
 #include "common/integer.h"
 #include "common/kv_assert.h"
+#include "ipc/epoch.h"
 #include "ipc/logclock.h"
 #include "ipc/procslot.h"
 #include "ipc/scaled_bound.h"
 #include "ipc/stop_point.h"
 #include "kvstore_internal.h"
 #include "port/clock.h"
-#include "port/fs.h"
 
 /* Small records keep each step of apply short, and let heartbeats travel between them. */
 #define RECORD_OPS scaled_bound(8192)
@@ -98,9 +98,9 @@ check_gate(const Submission *s)
 {
 	if (wal_generation() != s->generation)
 		return status_fail(ST_NOT_LEADER, "the log is closed to new writes, or is in another term");
-	if (wal_out_of_space())
+	if (wal_out_of_space() || kvs->chain.lacks_space)
 		return status_fail(ST_NO_SPACE,
-						   "no disk space for the log: nothing was changed, free some and try again");
+						   "no disk space for a large write: nothing was changed, free some and try again");
 	return ST_OK;
 }
 
@@ -203,6 +203,71 @@ size_in_log(const Writer *w)
 	return size;
 }
 
+/* Bytes of the values that get new TTLs, which only tables take. The first `done` bytes of its log do not count. */
+static uint64_t
+touched_after(const Writer *w, uint64_t done)
+{
+	uint64_t touched = 0, at = 0;
+	uint32_t count;
+
+	for (size_t i = 0; i < w->records - (w->s->note.len > 0); i++) {
+		size_t bytes = operations_of(w, i, &count).len;
+
+		at += wal_record_size(CHAIN_OP_SIZE + bytes);
+		touched += at > done ? w->cut[i].weight - bytes : 0;
+	}
+	return touched;
+}
+
+/* Does all of it fit? Deletions may use all of disk_reserve, and other writes half of it. */
+static Status
+admit(const Writer *w)
+{
+	uint64_t kept = w->s->class == SUBMIT_NORMAL ? (uint64_t) config.disk_reserve / 2 : 0;
+	uint64_t extra = touched_after(w, 0) + kept;
+	Lsn end = wal_reserved() + size_in_log(w);
+
+	KV_TRY(chain_check_own_space(end, extra));
+	return chain_check_followers_space(end, extra);
+}
+
+/* Where the newest memtable ends that waits to be written out; 0: none does. */
+static Lsn
+frozen_end(void)
+{
+	const Superversion *sv;
+	Lsn end;
+
+	epoch_enter();
+	sv = atomic_load(&kvs->current);
+	end = sv->nfrozen > 0 ? sv->frozen_end[0] : 0;
+	epoch_leave();
+	return end;
+}
+
+/* Does the rest still fit? A table that is being written counts twice, so a refusal waits for its end. */
+static Status
+check_rest(const Writer *w)
+{
+	for (;;) {
+		Lsn written = chain_written_out(), frozen = frozen_end();
+		uint64_t done = max_u64(written, w->span.start) - w->span.start;
+		Status st = chain_check_own_space(w->span.end, touched_after(w, done));
+
+		if (st != ST_NO_SPACE || (frozen <= written && chain_written_out() == written))
+			return st;
+		KV_TRY(await_position(w->s, chain_written_out, frozen));
+	}
+}
+
+static Status
+counted(Status st)
+{
+	if (st == ST_NO_SPACE)
+		atomic_fetch_add(&kvs->refused, 1);
+	return st;
+}
+
 /* CONDITION_FAILED: the log does not end at `at`. */
 static Status
 insert_record(Writer *w, size_t i, Lsn at)
@@ -238,6 +303,7 @@ insert_first(Writer *w)
 		w->span.start = wal_reserved();
 		w->span.end = w->span.start + size_in_log(w);
 		KV_TRY(await_position(w->s, kvstore_applied, w->span.start));
+		KV_TRY(admit(w)); /* it may have waited for other chains */
 		KV_TRY(w->s->chain->check(w->s->chain->arg, &w->stamp));
 		st = insert_record(w, 0, w->span.start);
 	} while (st == ST_CONDITION_FAILED);
@@ -269,32 +335,14 @@ insert_all(Writer *w)
 
 		stop_point(i + 1 < w->records ? "chain" : "chain_end");
 		KV_TRY(await_position(w->s, kvstore_taken, pace_before(w, i)));
+		KV_TRY(check_rest(w));
+		if (i + 1 == w->records)
+			stop_point("chain_fits");
 		st = insert_record(w, i, w->at);
 		KV_TRY(st == ST_CONDITION_FAILED ? interrupted() : st);
 	}
 	KV_ASSERT(w->at == w->span.end);
 	return ST_OK;
-}
-
-/* The chain's log stays until all of its tables are written. Deletions may use all of disk_reserve for that. */
-static Status
-check_space(const Writer *w, size_t cuts)
-{
-	Lsn flushed = atomic_load(&kvs->flushed);
-	uint64_t needed = size_in_log(w) + kvstore_taken() - flushed, left;
-
-	for (size_t i = 0; i < cuts; i++)
-		needed += w->cut[i].weight;
-	needed += w->s->class == SUBMIT_NORMAL ? (uint64_t) config.disk_reserve / 2 : 0;
-	KV_TRY(fs_free_space(".", &left));
-	if (left >= needed)
-		return ST_OK;
-	atomic_fetch_add(&kvs->refused, 1);
-	return status_fail(
-		ST_NO_SPACE,
-		"this write needs %llu MB on the data directory's file system, and %llu MB are free: nothing "
-		"was changed. Free space there, or change fewer keys at a time",
-		(unsigned long long) (needed >> 20) + 1, (unsigned long long) (left >> 20));
 }
 
 Status
@@ -308,10 +356,10 @@ chain_submit(const Submission *s, RecordId *out)
 	Status st;
 
 	KV_ASSERT(cuts > 0 && w.cut[cuts - 1].end == s->body.len && !s->no_sleep);
-	KV_TRY(check_space(&w, cuts));
+	KV_TRY(counted(admit(&w)));
 	KV_TRY(s->chain->prepare(s->chain->arg)); /* it may wait for its time, which does not count below */
 	KV_TRY(hold_log(s));
-	st = insert_all(&w);
+	st = counted(insert_all(&w));
 	memcpy(why, status_detail(), strlen(status_detail()) + 1);
 	if (w.at != 0 && wal_holder() == my_slot_no)
 		insert_resumption(s->generation);
