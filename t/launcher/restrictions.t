@@ -69,6 +69,27 @@ ok(!grep({ $_ eq 'flushall' } @{ $kvd->client->call(qw(COMMAND LIST)) }), 'COMMA
 like($kvd->ask('KVD PASSED', 'KVD STEP ' . 1 x 48 . " $_"), qr/cannot be a step/, "KVD STEP does not run $_")
 	for 'EVAL_RO return 0', 'SPUBLISH c m';
 $kvd->stop;
+
+spew($conf, join '', "rename-command WATCH guard\n",
+	map {qq(rename-command $_ ""\n)} qw(PUBLISH SCRIPT RESTORE HPEXPIREAT CLIENT PUBSUB SUBSCRIBE));
+$kvd->start;
+like($kvd->ask('KVD PASSED', "KVD $_"), qr/unknown subcommand/, "KVD $_ goes with the command whose work it does")
+	for 'PUBLISH c m', 'KEEP return', 'FILL k string new v', 'SHIFT k 1 1', 'VERSIONS k', 'WATCHED k 1', 'CLIENTS',
+	'CENSUS 0', 'LISTEN 0 c', 'CHANGES a 0 0';
+like($kvd->ask('KVD PASSED', 'KVD STEP ' . 2 x 48 . ' KVD PUBLISH c m'), qr/cannot be a step/, '... also in a step');
+like(answers($kvd, script(qw(KVD FILL k string new v)))->[0], qr/\A-ERR/, '... and in a script');
+is(answers($kvd, 'guard k', 'MULTI', 'KEYS none', 'EXEC')->[-1], "*1\r\n*0\r\n", 'a renamed WATCH works');
+is($kvd->kvctl('clients')->{code}, 0, '... and so does kvctl');
+$kvd->stop;
+{
+	local $ENV{KVD_PLACEMENT} = 'hashed';
+	spew($conf, $RENAMES);
+	my $shard = Kvd::Launcher->new($LAUNCHER, conf => $conf);
+	$shard->start;
+	like(answers($shard, 'SET k v', 'KVD PASSED', "KVD $_")->[-1], qr/\A-ERR/, "KVD $_ does not run a renamed command")
+		for 'PART x FLUSHALL', 'BATCH ALL 2 GET k';
+	$shard->stop;
+}
 spew($conf, "rename-command GET SET\n");
 like($kvd->refusal, qr/has the new name already/, 'a name that is taken');
 ok($redis->refusal, '... stops Redis, too');

@@ -41,10 +41,11 @@ KV_CHECK Status receipt_check_spare(Txn *t);
 /* These REQUIRE a transaction, and a ticket of TICKET_SIZE bytes. */
 /* Has this ticket, or a later one with its id, left a receipt? */
 KV_CHECK Status receipt_exists(Txn *t, Slice ticket, bool *exists);
-/* The answer in the receipt of exactly this ticket, which is empty if it was too large. NOT_FOUND. */
+/* The answer of the step with this ticket, which is empty if it was too large. NOT_FOUND. DENIED: another user's. */
 KV_CHECK Status receipt_get(Txn *t, Slice ticket, Slice *answer);
 /* Store the answer of a try that has written. If the try is too late, the transaction fails. */
 KV_CHECK Status receipt_store(Txn *t, Slice ticket, Slice answer);
+KV_CHECK Status receipt_store_step(Txn *t, Slice ticket, Slice answer);
 /* Has the transaction with this ticket written here? If not, it never will. */
 KV_CHECK Status receipt_settle(Txn *t, Slice ticket, bool *done);
 /* Append the stored answer, or RECEIPT_NOT_DONE. keys: those of the try. BAD_REQUEST: the answer is not known here. */

@@ -10,6 +10,7 @@
  */
 #include "backend/work.h"
 #include "common/integer.h"
+#include "launcher/resp_renames.h"
 #include "resp_answer.h"
 #include "resp_part.h"
 #include "resp_timing.h"
@@ -36,7 +37,7 @@ take_command(const RespRequest *batch, int *at, RespRequest *r)
 		return false;
 	r->arg = batch->arg + *at + 1;
 	r->n = (int) n;
-	r->command = resp_find_in_words(r->arg, (size_t) n);
+	r->command = resp_find_offered_in_words(r->arg, (size_t) n);
 	*at += r->n + 1;
 	return is_allowed(r);
 }

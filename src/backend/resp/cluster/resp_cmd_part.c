@@ -8,6 +8,7 @@
 
 #include "backend/shards.h"
 #include "common/hash.h"
+#include "launcher/resp_renames.h"
 #include "resp_answer.h"
 #include "resp_forward.h"
 #include "syntax/resp_word.h"
@@ -165,7 +166,7 @@ resp_part_find_range(RespClient *k, Slice place, bool *has, Buf *end)
 void
 resp_part_unwrap(RespClient *k, RespRequest *r)
 {
-	const RespCommand *c = resp_find(r->arg[RESP_PART_WORDS]);
+	const RespCommand *c = resp_find_offered(r->arg[RESP_PART_WORDS]);
 	int n = r->n - RESP_PART_WORDS;
 
 	if (!resp_is_forwarded(k)) {

@@ -34,7 +34,7 @@ resp_take_ahead(const Client *c, RespParser *parser, size_t *at, RespRequest *r)
 		return NULL;
 	*at += used;
 	r->arg = resp_args(parser, &r->n);
-	r->command = resp_descend(resp_find_offered(r->arg[0]), r->arg, (size_t) r->n);
+	r->command = resp_find_offered_in_words(r->arg, (size_t) r->n);
 	return r->command != NULL && resp_has_arity(r->command, r->n) ? r->command : NULL;
 }
 

@@ -20,6 +20,16 @@ typedef struct Renamed {
 	Slice name; /* empty: it has none */
 } Renamed;
 
+/* Internal commands that do the work of a command of Redis. Clients lose them when that command loses its name. */
+static const struct {
+	const char *internal, *original;
+} doubles[] = {
+	{ "kvd|publish", "publish" },   { "kvd|keep", "script" },        { "kvd|fill", "restore" },
+	{ "kvd|shift", "hpexpireat" },  { "kvd|versions", "watch" },     { "kvd|watched", "watch" },
+	{ "kvd|clients", "client" },    { "kvd|census", "pubsub" },      { "kvd|listen", "subscribe" },
+	{ "kvd|changes", "subscribe" }, { "kvd|changes", "psubscribe" },
+};
+
 static Renamed *renamed;
 static size_t n_renamed;
 bool resp_get_is_renamed;
@@ -65,6 +75,32 @@ resp_find_sent(const RespClient *k, Slice name)
 		return find_by_own_name(name);
 	c = resp_find_offered(name);
 	return c == NULL && client_is_borrowed(&k->client) ? find_by_own_name(name) : c;
+}
+
+static bool
+doubles_renamed(const RespCommand *c)
+{
+	for (size_t i = 0; n_renamed > 0 && c != NULL && i < sizeof doubles / sizeof *doubles; i++)
+		if (resp_command_is(c, doubles[i].internal) &&
+			row_of(resp_find(slice_str(doubles[i].original))) != NULL)
+			return true;
+	return false;
+}
+
+const RespCommand *
+resp_find_offered_in_words(const Slice *word, size_t n)
+{
+	const RespCommand *c = resp_descend(resp_find_offered(word[0]), word, n);
+
+	return doubles_renamed(c) ? NULL : c;
+}
+
+const RespCommand *
+resp_find_sent_sub(const RespClient *k, const RespCommand *parent, Slice name)
+{
+	const RespCommand *c = resp_find_sub(parent, name);
+
+	return doubles_renamed(c) && !k->called && !client_is_borrowed(&k->client) ? NULL : c;
 }
 
 bool

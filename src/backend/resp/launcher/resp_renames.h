@@ -17,6 +17,9 @@ extern bool resp_get_is_renamed;
 const RespCommand *resp_find_offered(Slice name);
 /* The same for any kind of client. */
 const RespCommand *resp_find_sent(const RespClient *k, Slice name);
+/* As these two, for subcommands. They do not find an internal one that would do the work of a renamed command. */
+const RespCommand *resp_find_offered_in_words(const Slice *word, size_t n);
+const RespCommand *resp_find_sent_sub(const RespClient *k, const RespCommand *parent, Slice name);
 /* Can clients reach it, or its parent, under any name? */
 bool resp_is_offered(const RespCommand *c);
 
