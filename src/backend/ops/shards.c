@@ -18,6 +18,7 @@
 #include "backend/seen_bounds.h"
 #include "op_wait.h"
 #include "ops_internal.h"
+#include "shard_hints.h"
 #include "common/coding.h"
 #include "common/config.h"
 #include "common/crc32c.h"
@@ -508,6 +509,7 @@ read_map(uint16_t id)
 	if (apart)
 		KV_TRY(leave_self(id));
 	KV_TRY(map_databases());
+	shard_hints_forget();
 	map_version = version;
 	return ST_OK;
 }
@@ -635,10 +637,19 @@ owner_by_table(const Cut *place, uint64_t move)
 	}
 }
 
-static const ShardInfo *
-true_owner(Slice key, int database)
+/* REQUIRES a table. */
+static uint64_t
+last_own_move(const Cut *place)
 {
-	Cut place = shards_place(key, database);
+	uint64_t number;
+	const Ownership *o = shard_table(&number);
+
+	return o->range[ownership_at(o, place)].move;
+}
+
+static const ShardInfo *
+true_owner(Cut place)
+{
 	size_t ranges;
 	const ShardRange *r = shard_map_ranges(&map, &ranges);
 	const ShardInfo *newer;
@@ -648,7 +659,8 @@ true_owner(Slice key, int database)
 		return shard_map_shard(&map, self);
 	r += shard_map_find(&map, slice_of(NULL, 0), cut_slice(&place));
 	newer = shard_map_shard(&map, owner_by_table(&place, r->move));
-	return newer != NULL ? newer : shard_map_shard(&map, r->shard);
+	return shard_map_shard(&map, newer != NULL ? shard_hints_follow(&place, newer->id, last_own_move(&place))
+											   : shard_hints_follow(&place, r->shard, r->move));
 }
 
 /* A hidden key counts as this shard's, unless this shard was removed. */
@@ -658,9 +670,15 @@ shards_owner(Slice key, int database)
 	const ShardInfo *owner;
 
 	if (!seen_key_is_hidden(key))
-		return true_owner(key, database);
+		return true_owner(shards_place(key, database));
 	owner = shard_map_shard(&map, self);
-	return owner != NULL ? owner : true_owner(slice_str(""), CUT_DATABASES - 1);
+	return owner != NULL ? owner : true_owner(shards_place(slice_str(""), CUT_DATABASES - 1));
+}
+
+const ShardInfo *
+shards_owner_of_place(Slice place, int database)
+{
+	return true_owner(cut_in(database, place));
 }
 
 bool

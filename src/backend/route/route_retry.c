@@ -10,6 +10,7 @@
  */
 #include "backend/ops.h"
 #include "backend/shards.h"
+#include "common/elog.h"
 #include "ipc/childsig.h"
 #include "ipc/procslot.h"
 #include "link.h"
@@ -20,6 +21,8 @@
 #define PROMPT_TRIES 2
 #define FIRST_PAUSE_US 1000 /* each further pause is twice as long ... */
 #define DOUBLINGS 4         /* ... up to 16 ms */
+/* So many tries take about 50 ms. Most handovers end sooner. */
+#define DOUBT_TRIES 8
 
 /* ---- pauses */
 
@@ -51,6 +54,20 @@ route_pause(Router *r, RouteTries *t)
 }
 
 /* ---- refusals */
+
+void
+route_doubt_map(Router *r, RoutePlace place, const RouteTries *t)
+{
+	if (place <= ROUTE_LEADER || place == shards_self() || r->kind->rereads_ms == 0)
+		return;
+	r->wants_table = t->n > 0 && t->n % DOUBT_TRIES == 0;
+	if (!r->wants_table || r->client->pooled)
+		return;
+	r->wants_table = false;
+	op_end_read(r->client);
+	if (shards_fetch_hints((uint16_t) place) != ST_OK) /* a later try asks again */
+		elog(LOG_LEVEL_DEBUG, "shard %d does not tell its ranges: %s", (int) place, status_detail());
+}
 
 bool
 route_redirect(Router *r, RoutePlace shard, Slice nodes)
@@ -252,6 +269,7 @@ route_at_leader(Router *r, Slice key, int database, RouteHere here, RouteThere t
 		if (!route_forwards(r, false) || r->client->refused_for != 0 ||
 			!route_has_time(&r->tries, r->kind->rereads_ms))
 			return st;
+		route_doubt_map(r, place, &r->tries);
 		KV_TRY(route_pause(r, &r->tries));
 	}
 }

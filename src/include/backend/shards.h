@@ -82,6 +82,12 @@ bool shards_take_databases(void);
 bool shards_have_database_keys(void);
 /* Which shard has this key by the map. REQUIRES a map. */
 const ShardInfo *shards_owner(Slice key, int database);
+/* The same for a place in the order of one database, which begins with the slot where keys are hashed. */
+const ShardInfo *shards_owner_of_place(Slice place, int database);
+/* Until the map changes, shards_owner() follows the moves in another shard's table, of ownership_encode_ranges(). */
+KV_CHECK Status shards_take_hints(Slice table);
+/* The same, but it asks that shard, and sleeps meanwhile. */
+KV_CHECK Status shards_fetch_hints(uint16_t shard);
 /* Does the map say that the node at this place of s->addresses is down? */
 bool shards_node_is_down(const ShardInfo *s, unsigned place);
 /* Has this shard given the key away itself? *shard: to which one. */

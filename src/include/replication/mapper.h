@@ -89,6 +89,9 @@ typedef struct ShardTable {
 } ShardTable;
 /* Leader: the answer to TABLE. */
 KV_CHECK Status map_table(Buf *out);
+/* Ask a shard for that table. */
+struct Ownership;
+KV_CHECK Status map_ask_ranges(const ShardInfo *s, struct Ownership *out);
 /* BAD_REQUEST: that shard runs an older release. */
 KV_CHECK Status table_ask(const ShardInfo *s, ShardTable *out);
 

@@ -107,3 +107,13 @@ table_ask(const ShardInfo *s, ShardTable *out)
 									: status_fail(ST_NOT_FOUND, "another shard answers at %.*s",
 												  (int) s->addresses.len, (const char *) s->addresses.data);
 }
+
+Status
+map_ask_ranges(const ShardInfo *s, Ownership *out)
+{
+	static ShardTable told; /* large */
+
+	KV_TRY(table_ask(s, &told));
+	*out = told.table;
+	return ST_OK;
+}

@@ -9,10 +9,12 @@
  *   and n times u16: the shards written to
  *
  * The answer of a borrowed backend continues with the records that it has written, for NOLOOP (backend/own_writes.h).
+ * That of another node continues with its shard's table, if the sender has asked for it (route_doubt_map()).
  */
 #include "backend/own_writes.h"
 #include "backend/shards.h"
 #include "common/coding.h"
+#include "common/elog.h"
 #include "resp_forward.h"
 #include "resp_multi.h"
 #include "resp_kind.h"
@@ -32,8 +34,26 @@ enum {
 	FLAG_LACKS_DATABASE = 4,
 	FLAG_PLAIN = 8,
 	FLAG_TRACKS_SCRIPT = 16,
-	FLAG_READ_UNNAMED = 32
+	FLAG_READ_UNNAMED = 32,
+	FLAG_WANTS_TABLE = 64
 };
+
+static Status
+put_table(Buf *out)
+{
+	uint64_t number;
+	const Ownership *table = shard_table(&number);
+
+	return table != NULL ? ownership_encode_ranges(table, out) : ST_OK;
+}
+
+/* The answers beside it are valid, so a failure must not end the connection. */
+static void
+take_table(Slice table)
+{
+	if (table.len > 0 && shards_take_hints(table) != ST_OK)
+		elog(LOG_LEVEL_WARNING, "cannot use the ranges that another shard has told: %s", status_detail());
+}
 
 /* PoolKind.put_context() */
 static Status
@@ -47,12 +67,16 @@ put_context(const Client *c, Buf *out)
 		(uint8_t) ((k->no_touch ? FLAG_NO_TOUCH : 0) | (k->router.knows_shards ? FLAG_TAKES_MOVED : 0) |
 				   (k->lacks_database ? FLAG_LACKS_DATABASE : 0) | (resp_is_for_plain(k) ? FLAG_PLAIN : 0) |
 				   (k->tracks_script ? FLAG_TRACKS_SCRIPT : 0) | (k->read_unnamed ? FLAG_READ_UNNAMED : 0));
+	if (k->router.wants_table)
+		head[FLAGS_AT] |= FLAG_WANTS_TABLE;
 	put_u64(head + TERM_AT, k->early_term);
 	put_u16(head + ASKED_AT, k->router.asked_shard);
 	put_u16(head + SHARDS_AT, (uint16_t) (shards->len / 2));
 	KV_TRY(buf_append(out, head, sizeof head));
 	KV_TRY(buf_append_slice(out, slice_buf(shards)));
-	return client_is_borrowed(c) ? own_writes_hand_over(out) : ST_OK;
+	if (client_is_borrowed(c))
+		return own_writes_hand_over(out);
+	return k->router.wants_table && route_came_on_link(&k->router) ? put_table(out) : ST_OK;
 }
 
 static Status
@@ -69,13 +93,18 @@ check(Slice context)
 Status
 resp_take_back_context(Router *router, Slice context, bool local)
 {
+	Slice rest;
+
 	KV_TRY(check(context));
+	rest = slice_after(context, HEAD_BYTES + 2 * (size_t) get_u16(context.data + SHARDS_AT));
 	if ((context.data[FLAGS_AT] & FLAG_READ_UNNAMED) != 0)
 		resp_client(router->client)->read_unnamed = true;
 	if (local) {
 		resp_client(router->client)->early_term = get_u64(context.data + TERM_AT);
-		own_writes_take_over(
-			slice_after(context, HEAD_BYTES + 2 * (size_t) get_u16(context.data + SHARDS_AT)));
+		own_writes_take_over(rest);
+	} else {
+		take_table(rest);
+		resp_client(router->client)->router.wants_table = false;
 	}
 	for (size_t i = 0; i < get_u16(context.data + SHARDS_AT); i++)
 		KV_TRY(route_note_write(router, get_u16(context.data + HEAD_BYTES + 2 * i)));
@@ -106,6 +135,7 @@ take_context(Client *c, Slice context, bool from_node)
 	k->tracks_script = (context.data[FLAGS_AT] & FLAG_TRACKS_SCRIPT) != 0;
 	k->read_unnamed = false;
 	k->router.from_node = from_node;
+	k->router.wants_table = c->pooled && (context.data[FLAGS_AT] & FLAG_WANTS_TABLE) != 0;
 	k->early_term = 0;
 	if (from_node &&
 		get_u64(context.data + TERM_AT) == 0) /* that node does not know the cache yet (rule Z4) */

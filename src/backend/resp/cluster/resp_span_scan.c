@@ -69,14 +69,13 @@ next_shard(RespSpan *s, int database)
 {
 	uint16_t keeper = s->cursor >= POSITIONS ? (uint16_t) (s->cursor / POSITIONS) : FIRST_SHARD;
 	const ShardMap *map = shards_map_of(database);
-	size_t n;
 
 	if (s->cursor != 0 && shard_map_shard(map, keeper) != NULL)
 		return keeper;
 	s->cursor = 0;
 	if (seen_key_is_hidden(slice_buf(&s->place)))
 		return shards_owner(slice_buf(&s->place), database)->id;
-	return shard_map_ranges(map, &n)[shard_map_find(map, slice_str(""), slice_buf(&s->place))].shard;
+	return shards_owner_of_place(slice_buf(&s->place), database)->id;
 }
 
 static Status
@@ -127,6 +126,8 @@ take(RespClient *k, const RespRequest *r, uint16_t shard, Slice answer)
 	if (s->is_complete)
 		return ST_OK;
 	s->has_advanced = !slice_eq(place.text, slice_buf(&s->place));
+	if (!s->has_advanced)
+		route_doubt_map(&k->router, shard, &s->tries);
 	return buf_set(&s->place, place.text);
 }
 

@@ -371,6 +371,8 @@ take_question(RespClient *k, const RouteQuestion *q, Round *round)
 	const RespSplit *s = k->split;
 	bool is_gone = s->kind == SPLIT_MESSAGES && shard_map_shard(shards_map(), q->shard) == NULL;
 
+	if (span_has_moved(q))
+		route_doubt_map(&k->router, q->shard, &s->tries);
 	if (!is_gone && (span_has_moved(q) || (is_unknown(q) && q->at == 0)))
 		return ST_OK;
 	round->has_advanced = true;

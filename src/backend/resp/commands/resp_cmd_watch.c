@@ -102,6 +102,8 @@ watch_there(void *arg, RoutePlace place, bool *elected)
 		return buf_append_slice(&k->client.out, answer); /* the leader's refusal is the client's */
 	if (!resp_take_number(&answer, &n) || n != (int64_t) (m->watches.n - m->settled))
 		return status_fail(ST_BUSY, "the leader does not report versions now");
+	if (m->settled == 0 && place > ROUTE_LEADER) /* it may have followed its keys */
+		m->watched_shard = place;
 	for (size_t i = m->settled; i < m->watches.n && resp_take_number(&answer, &n); i++)
 		((Watch *) key_table_at(&m->watches, i))->version = (uint64_t) n;
 	return ST_OK;
