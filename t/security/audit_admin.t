@@ -25,7 +25,8 @@ sub lines
 {
 	my $text = substr slurp($node->dir . '/audit.log'), $seen;
 	$seen += length $text;
-	return join ', ', map { join ' ', @{ decode_json($_) }{qw(user action object result)} } split /\n/, $text;
+	return join ', ', map { join ' ', grep {defined} @{ decode_json($_) }{qw(user action object result)} }
+		split /\n/, $text;
 }
 
 sub load { return [ qw(FUNCTION LOAD REPLACE), "#!lua name=$_[0]\nredis.register_function('$_[0]', function() end)" ] }
@@ -56,4 +57,13 @@ my $before = $node->log_size;
 $node->restart;
 is_deeply([ $node->log($before) =~ /audit_keys(: \S+| is set, but audit_log is not)/g ],
 	[ ' is set, but audit_log is not', ': salary:*' ], 'so does a start, and of a missing audit_log');
+
+$c = Kvd::Redis->new($node->port);
+$c->call(@$_) for [ AUTH => 'boss', $password ], [qw(SET a 1)], [qw(GET a)];
+lines();
+$node->append_conf(audit_log => 'audit.log');
+run_command(kvd_bin('kvctl'), '-D', $node->dir, 'reload');
+my $later = '';
+poll_until(sub { $c->call(@$_) for [qw(DEL a)], [qw(GET a)]; ($later .= lines()) =~ /read key/ }, 30, 'a line');
+unlike($later, qr/write key/, 'without audit_log, no lines pile up in memory');
 done_testing;

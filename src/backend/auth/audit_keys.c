@@ -137,6 +137,8 @@ is_elsewhere(Status st)
 static void
 note(const char *action, int prefix, Status st)
 {
+	if (config.audit_log[0] == '\0')
+		return;
 	if (dump_login_is_automatic("") && slice_has_prefix(slice_str(action), slice_str("read ")))
 		return;
 	if (last.times > 0 &&
@@ -149,7 +151,7 @@ note(const char *action, int prefix, Status st)
 	last.prefix = prefix;
 	last.result = st;
 	snprintf(last.why, sizeof last.why, "%s", st == ST_DENIED ? status_detail() : "");
-	audit_keys_gathered = config.audit_log[0] != '\0';
+	audit_keys_gathered = true;
 }
 
 void
