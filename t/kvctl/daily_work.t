@@ -110,7 +110,8 @@ $node->kvctl(qw(put new 1 --database 3));
 like(typed('commit'), qr/another client changed/, 'commit checks its ranges in that database');
 
 say_why('passwords and logins');
-typed('AUTH sesame', 'redis hello 3 auth a sesame', 'acl setuser a >sesame', 'config set requirepass "sesame');
+typed('AUTH sesame', 'redis hello 3 auth a sesame', 'acl setuser a >sesame', 'config set requirepass "sesame',
+	map {"redis config set $_ sesame"} qw(masterauth primaryauth tls-key-file-pass tls-client-key-file-pass));
 $shell->();
 unlike(eval { slurp(test_dir() . '/.kvctl_history') } // '', qr/sesame/, 'the history has no password');
 $shell = open_shell('-D', $node->dir);

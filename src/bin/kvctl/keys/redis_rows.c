@@ -79,6 +79,18 @@ redis_row_of_line(const Words *w)
 	return redis_row(w->word + first, (int) w->n - first);
 }
 
+static bool
+is_secret_setting(const char *word)
+{
+	static const char *const names[] = { "requirepass", "masterauth", "primaryauth", "tls-key-file-pass",
+										 "tls-client-key-file-pass" };
+
+	for (size_t i = 0; i < sizeof names / sizeof *names; i++)
+		if (strcasecmp(word, names[i]) == 0)
+			return true;
+	return false;
+}
+
 bool
 redis_line_has_secret(const char *line)
 {
@@ -86,10 +98,9 @@ redis_line_has_secret(const char *line)
 	bool is_whole = words_split(&w, line, strlen(line)) == ST_OK;
 	bool has_secret = w.n > 0 && (redis_row_of_line(&w)->flags & ROW_HAS_SECRET) != 0;
 
-	/* These settings are followed by a password, perhaps with an unclosed quote. */
+	/* Such a setting is followed by a password, perhaps with an unclosed quote. */
 	for (size_t i = 0; i + is_whole < w.n; i++)
-		has_secret |=
-			strcasecmp(w.word[i].data, "requirepass") == 0 || strcasecmp(w.word[i].data, "masterauth") == 0;
+		has_secret |= is_secret_setting(w.word[i].data);
 	words_free(&w);
 	return has_secret;
 }
