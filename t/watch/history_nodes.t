@@ -148,6 +148,13 @@ subtest 'shards' => sub {
 		'events begin with its arrival');
 	is($old->kvctl('history', '--compact', 'now')->{code}, 0, '--compact now');
 	is(value_at($new->client, $key, at => $third), 'SNAPSHOT_GONE', '... reaches the other shard');
+
+	is($old->kvctl(qw(shard remove a))->{code}, 0, 'the higher id becomes the first of the map');
+	Kvd::Shards::wait_moves($new);
+	my $floor = sub { $old->client->stats('history.')->{'history.floor'} };
+	my $before = $floor->();
+	is($new->kvctl('history', '--compact', 'now')->{code}, 0, '--compact now');
+	ok(poll_until(sub { $floor->() > $before }, 30), '... still reaches the lower id');
 	$_->stop for $old, $new;
 };
 

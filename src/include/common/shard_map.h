@@ -51,7 +51,7 @@ typedef struct ShardRange {
 typedef struct ShardMap {
 	uint64_t version; /* only rises */
 	Placement placement;
-	Buf shards; /* ShardInfo[], ids ascending */
+	Buf shards; /* ShardInfo[]: the coordinator, and then the others by ascending ids */
 	Buf ranges; /* ShardRange[], starts ascending; the first one is empty. None: there is one shard, without a map */
 } ShardMap;
 

@@ -205,17 +205,18 @@ compact_shard(kv_client *c, uint16_t shard, uint64_t revision, uint64_t *floor)
 	return ST_OK;
 }
 
-/* The next shard of the map after this one; 0: there is none. A call may replace the map. */
+/* The next higher id in the map; 0: there is none. A call may replace the map. */
 static uint16_t
 shard_after(const kv_client *c, uint16_t id)
 {
 	size_t n;
 	const ShardInfo *shards = shard_map_shards(&c->router->map, &n);
+	uint16_t next = 0;
 
 	for (size_t i = 0; i < n; i++)
-		if (shards[i].id > id)
-			return shards[i].id;
-	return 0;
+		if (shards[i].id > id && (next == 0 || shards[i].id < next))
+			next = shards[i].id;
+	return next;
 }
 
 static Status

@@ -514,9 +514,9 @@ patch_shards(const ShardMap *m, const Refusal *f, Buf *out)
 	size_t n, i = 0;
 	const ShardInfo *s = shard_map_shards(m, &n);
 
-	while (i < n && s[i].id < new.id)
+	while (i < n && (i == 0 || s[i].id < new.id))
 		KV_TRY(buf_append(out, &s[i++], sizeof *s));
-	if (i == n || s[i].id != new.id)
+	if (shard_map_shard(m, new.id) == NULL)
 		KV_TRY(buf_append(out, &new, sizeof new));
 	while (i < n)
 		KV_TRY(buf_append(out, &s[i++], sizeof *s));
