@@ -1,9 +1,10 @@
 /*
  * pool_shared.c - hands sockets between pool backends and the other processes (backend/pool_shared.h).
  *
- * A pool backend serves many connections, but other processes accept them, and run their slow requests. Sockets
- * travel through *queues*, pairs of local sockets that all processes inherit. Counts in shared memory show who has
- * room.
+ * A *pool backend* is a process that serves many connections in an event loop. Other processes accept connections, and
+ * pass each socket to the least busy pool backend. The loop must not block, so it *borrows* an idle worker process (a
+ * *spare*) for slow requests, by passing a socket the other way. Descriptors travel through *queues*, pairs of Unix
+ * sockets that all processes inherit. Counts in shared memory show the load, and what is left of max_connections.
  */
 #include "backend/pool_shared.h"
 

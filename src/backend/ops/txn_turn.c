@@ -2,7 +2,9 @@
  * txn_turn.c - contention locks (*turns*) for keys and ranges, in shared memory (txn_turn.h). Runs in backends.
  *
  * Optimistic transactions on a hot key would mostly conflict and run again. So after a conflict they queue for the
- * key's turn. A turn only saves work, and correctness never depends on it.
+ * key's turn. If the owner still meets conflicts, it *insists*: writes outside of transactions then wait for it, too. A
+ * turn only saves work, and correctness never depends on it. So keys can share a fixed table by their hash, and ranges
+ * are stored approximately.
  *
  * A turn's word is 0 if it is free, or else the owner's process slot + 1, with flags. A process that has slept takes
  * it with AWAITED, since others may still sleep. The turn of an owner that dies stays taken until it expires

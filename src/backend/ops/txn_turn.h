@@ -1,19 +1,16 @@
 /*
- * txn_turn.h - transactions that want the same key go one after the other.
+ * txn_turn.h - contention locks (*turns*), by which transactions that want the same key run one after the other.
  *
- * A *turn* is a contention lock. A transaction is *late* if another one has changed what it read before it commits.
+ * Transactions are optimistic: one runs again if what it has read changes before its commit. On a hot key, most runs
+ * would fail so. After a conflict, a transaction therefore takes the key's turn, and other transactions queue for it.
+ * *Plain* writes, those outside of transactions, ignore the turn at first. If they cause another conflict, the owner
+ * *insists*, and they wait, too.
  *
- * Transactions take no locks: who is late runs again. Where many meet at one key, most would be late each time. So
- * after a conflict a transaction takes the key's turn before it runs again, and others that come to the key wait for
- * theirs.
- * Plain writes go on, unless they have made the owner late once more: then it insists, and they wait for it, too.
+ * There are also a few turns for ranges of keys. Their owners always insist, also against the writes of transactions.
+ * Several can be held at once, unless one owner writes where their ranges overlap. One user has at most half of them.
  *
- * Further turns are for ranges. Their owners always insist, and all writes into the ranges wait, also those of
- * transactions. Transactions have such turns at the same time, unless one writes where their ranges overlap. One user
- * has at most half of them.
- *
- * Turns only spare vain runs. Nothing is wrong if one is not heeded: it ends by itself, in case its owner is gone, and
- * who waits for too long goes on without.
+ * Turns only save work, and correctness does not depend on them. A turn expires, in case its owner has died. A
+ * transaction that gets no turn in time runs without one. A write that is still waiting at its deadline is refused.
  */
 #ifndef BACKEND_TXN_TURN_H
 #define BACKEND_TXN_TURN_H

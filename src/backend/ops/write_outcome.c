@@ -1,10 +1,13 @@
 /*
  * write_outcome.c - finds the outcome of a write that is only decided when its log record is applied.
  *
- * Any process may apply the record, so the client's backend reads the outcome from the store afterwards. A
- * conditional write is looked up at its own version, so that a later write cannot hide it (rule A8). A write with a
- * *stamp*, the session and serial number that make a retry safe, has its outcome in a slot of that session
- * (storage/session.h).
+ * A compare-and-set or an increment is logged first, and evaluated when the record is applied. Any process may apply
+ * it, so the client's backend reads the outcome from the store afterwards. Each operation has a *version*, its position
+ * in the log. The key is looked up at exactly that version, so that a later write cannot hide the outcome (rule A8). If
+ * no entry is there, the write has failed, and its conditions are evaluated again to tell why.
+ *
+ * A write with a *stamp*, the session and serial number that make a retry safe, has its outcome stored with that
+ * session (storage/session.h).
  */
 #include <stdlib.h>
 

@@ -1,8 +1,12 @@
 /*
- * own_writes.h - the newest log records that my_client has written, if Client.keeps_writes is set.
+ * own_writes.h - remembers the newest log records that the current client has written, for Redis' NOLOOP.
  *
- * With them a client can be spared the events of its own writes. Older records are forgotten, so a write that is not
- * listed may still be the client's own.
+ * With CLIENT TRACKING, a client caches keys and is told when they change. With NOLOOP, it does not want to hear of its
+ * own writes. Changes are read from the log, so their versions are compared with this list, which is kept if
+ * Client.keeps_writes is set. Older records are forgotten, which only costs a needless invalidation.
+ *
+ * The *gate* is open while this node leads and accepts writes. If it has closed since, a remembered position may hold
+ * another leader's record. A *borrowed* backend runs slow requests for a *pool backend*, which has the connection.
  */
 #ifndef BACKEND_OWN_WRITES_H
 #define BACKEND_OWN_WRITES_H

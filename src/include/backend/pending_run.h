@@ -11,7 +11,9 @@
  *   kvstore_settled(&p.record, &st);            storage/submit.h
  *   pending_outcome(&p, i, st, &out);           for each request
  *
- * The caller keeps versions from before the insertion until it has the outcomes (rule A8). There is one shard.
+ * The outcome of a conditional write is read from the store at the write's own version. So the caller has to keep
+ * compaction from dropping old versions, from before the insertion until it has the outcomes (rule A8). Routing among
+ * shards is not handled, because a sharded server refuses etcd's API.
  */
 #ifndef BACKEND_PENDING_RUN_H
 #define BACKEND_PENDING_RUN_H

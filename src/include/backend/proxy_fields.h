@@ -1,8 +1,9 @@
 /*
  * proxy_fields.h - the header fields by which a proxy shows itself, in HTTP/1.1 and in HTTP/2. Pure.
  *
- * A request with such a field does not count as one from this machine. The value is not trusted, because a client can
- * write anything there.
+ * Clients on the server's own machine are trusted more: for example, they need no TLS (doc/users.md). A reverse proxy
+ * on that machine would make all of its clients look local. So a request with one of these fields counts as remote. The
+ * address in the field is ignored, because a client can write anything there.
  */
 #ifndef BACKEND_PROXY_FIELDS_H
 #define BACKEND_PROXY_FIELDS_H

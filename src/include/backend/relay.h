@@ -2,10 +2,11 @@
  * relay.h - one connection on which requests go to the leader, or to another shard, in whatever protocol they came.
  *
  * A client may ask any node, so a node forwards what it cannot run. The other node may fail or lose its leadership
- * meanwhile. So the *relay* keeps each request with its state, and knows which ones may be sent again.
+ * meanwhile. So the *relay* keeps each request until it is answered. One that was refused or never sent is tried again.
+ * So is one without an answer, unless it is marked `once` because it could take effect twice: that one is *lost*.
  *
- * Requests gather here and go out together. Then backend/route.h takes what became of them, one after the other, as the
- * answers come. A protocol only says how to greet the other node, and where an answer ends.
+ * Requests are collected and sent together. The router (backend/route.h) then takes their outcomes in order. A protocol
+ * supplies how to greet the other node, and where an answer ends.
  */
 #ifndef BACKEND_RELAY_H
 #define BACKEND_RELAY_H

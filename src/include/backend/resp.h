@@ -1,9 +1,10 @@
 /*
- * resp.h - the Redis protocol of doc/redis.md, as a backend's protocol.
+ * resp.h - what the rest of the server calls of the Redis protocol, RESP (doc/redis.md).
  *
- * One port serves several protocols, each through a table of functions (backend/client.h). HTTP and the binary
- * protocol also offer Redis' commands, which should exist only once. So their client, the *host*, runs them in an
- * embedded Redis client without a connection, a *guest*. To *recall* a write is to look its lost answer up in the log.
+ * One port serves several protocols, each through a table of functions (backend/client.h), here resp_protocol. Clients
+ * of HTTP and of kvd's binary protocol can send Redis commands, too, in a *call*. To avoid a second implementation,
+ * such a client (the *host*) runs them in an embedded Redis client without a connection (a *guest*). To *recall* a
+ * write is to look its answer up in the log, after that was lost in a failover.
  */
 #ifndef BACKEND_RESP_H
 #define BACKEND_RESP_H

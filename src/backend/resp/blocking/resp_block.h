@@ -1,9 +1,10 @@
 /*
  * resp_block.h - commands that block: BLPOP, BZPOPMIN, XREAD and their like.
  *
- * The function of such a command never waits. It is one *try*: it answers, or it says what to wait for with
- * resp_block_wait(). The client then parks on its own node, and has the leader run the function again after a change.
- * In MULTI and in scripts nothing blocks, so the function runs as any other.
+ * Only the leader can pop an element, but a waiting client should keep no transaction open there, and should outlast a
+ * failover. So the function of such a command never waits. Each call is one *try*: it answers, or it says what to wait
+ * for with resp_block_wait(). The request is then suspended at the client's own node, which has the leader run the
+ * function again when a key changes. In MULTI and in scripts nothing blocks, so the function runs as any other.
  */
 #ifndef BACKEND_RESP_BLOCK_H
 #define BACKEND_RESP_BLOCK_H

@@ -1,11 +1,12 @@
 /*
  * resp_block_span.c - a blocking pop whose keys are in several shards or slots. A backend.
  *
- * BLPOP and its like must take only one element, but no transaction spans shards. A *receipt* records what a pop has
- * taken, in case its answer is lost.
+ * BLPOP and its like must pop from only one of their keys, but no transaction spans shards. If each shard got the
+ * command, several might pop. So the shards of the keys are first asked, in parallel, which key has an element, or to
+ * wait until one has. That takes nothing.
  *
- * All shards are asked at the same time which of their keys has an element. That takes nothing. The command is then
- * narrowed to the first such key, and tried in the usual way. So only one shard ever pops, and its receipt applies.
+ * The command is then narrowed to the first such key, and run once without blocking (a *try*). If another client was
+ * faster, the shards are asked again. Only one shard pops, so a lost answer is recovered as for a pop of one key.
  */
 #include <stdio.h>
 

@@ -1,12 +1,15 @@
 /*
  * resp_cmd_batch.c - KVD BATCH, an internal command: runs several commands as one transaction. Runs in a backend.
  *
- * The keys of an MSET, a MULTI or a pipeline may lie in several shards. The client's node then splits the commands
- * (resp_split.h), and sends each shard its share in one request. Each command follows the count of its words:
+ * The keys of an MSET, a MULTI or a pipeline may lie in several shards. If the operator has waived atomicity for them,
+ * the client's node splits the commands (resp_split.h). It sends each shard its share in one request, which costs one
+ * round trip and one sync. This file is the receiving end. Each command follows the count of its words:
  *
  *   KVD BATCH ALL|SOME count word ... [count word ...]
  *
- * It is routed and refused as KVD PART is. With SOME, it ends early when its answers have grown large.
+ * It takes published messages and *simple* commands, which get, set, delete or expire each key regardless of others.
+ * ALL runs them all. SOME ends early when the answers have grown large, and the sender asks again for the rest. Like
+ * KVD PART (resp_part.h), it is accepted only from nodes, and is refused if a key has moved away.
  */
 #include "backend/work.h"
 #include "common/integer.h"

@@ -1,12 +1,13 @@
 /*
  * resp_cmd_cluster.c - CLUSTER: clients of Redis Cluster learn which node has which slots.
  *
- * A shard is a master and its replicas. Of its own shard a node knows who leads, of others only the addresses in the
- * map: there the first node is called the master. That does no harm, since followers pass on what needs the leader.
- * The map also tells which nodes their leader does not reach.
- * A node's id is made of its address, so that all nodes give it the same one.
+ * Such clients hash each key to a *slot*, and send it straight to the master of that slot. So this file presents kvd's
+ * shard map in Redis' form, with each shard as a master and its replicas. A node knows the leader only of its own
+ * shard. Of the others, the map has the addresses and which nodes are down, so their first node is called the master.
+ * That does no harm, since followers forward what needs the leader. A node's id is a hash of its address, so that all
+ * nodes report the same one.
  *
- * Where there is one shard, or the keys are ordered, there are no slots: cluster support is disabled.
+ * A server without shards, or with shards by key ranges, has no slots. It answers that cluster support is disabled.
  */
 #include <stdio.h>
 

@@ -3,6 +3,10 @@
  *
  * Commands such as MGET, KEYS and SCAN need keys of several shards. The client's node sends each shard a subrequest,
  * a *part*, and merges the answers. This file is the receiving end; resp_part.h has the format.
+ *
+ * A range that moves between shards meanwhile could be missed, or counted twice. So a part of KEYS or DBSIZE also
+ * returns its *coverage*, a checksum of the ranges that this shard had, which the sender adds up. A *place* is a
+ * position in the order by which keys are divided: a key, with its slot in front if keys are hashed.
  */
 #include "resp_part.h"
 

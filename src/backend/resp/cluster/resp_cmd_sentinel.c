@@ -1,8 +1,10 @@
 /*
- * resp_cmd_sentinel.c - SENTINEL: clients that look for the master by themselves find the leader.
+ * resp_cmd_sentinel.c - SENTINEL: tells Redis clients which node is the leader.
  *
- * Every node answers as a sentinel would, with the same fields. The cluster is one master, by whatever name it is asked
- * for. Lists and messages call it by the setting sentinel_master_name.
+ * With Redis, separate Sentinel processes manage failover, and clients ask them for the master's address. kvd elects
+ * its leader by Raft and needs none. So that such clients work unchanged, every node answers as a sentinel would, with
+ * the same fields: the leader is the master, and the followers are its replicas. There is only one master, so any name
+ * is accepted for it. Lists and messages call it by the setting sentinel_master_name.
  */
 #include <stdio.h>
 

@@ -1,15 +1,16 @@
 /*
  * resp_context.c - encodes the state of a Redis connection, so that another process can run its requests.
  *
- * A pool backend sends requests of many clients on one connection (a *link*), to another node or to a local worker (a
- * borrowed backend). The other end knows nothing of a client's SELECT or HELLO. So this *context* travels with the
- * requests (backend/pool.h):
+ * A pool backend, a process with many clients, forwards their requests on a shared connection (a *link*), to another
+ * node or to a local worker (a *borrowed* backend). The other end knows nothing of a client's SELECT or HELLO. So this
+ * *context* travels with the requests, and comes back with the answers (backend/pool.h):
  *
  *   u8 version, u8 database, u8 flags, u64 RespClient.early_term, u16 Router.asked_shard, u16 n,
  *   and n times u16: the shards written to
  *
- * The answer of a borrowed backend continues with the records that it has written, for NOLOOP (backend/own_writes.h).
- * That of another node continues with its shard's table, if the sender has asked for it (route_doubt_map()).
+ * A later WAIT needs the term and the shards written to. On the way back, a borrowed backend appends the log positions
+ * of its writes, which CLIENT TRACKING NOLOOP must not report (backend/own_writes.h). Another node appends the *table*
+ * of its shard's key ranges, if the sender suspects that its own shard map is stale (route_doubt_map()).
  */
 #include "backend/own_writes.h"
 #include "backend/shards.h"

@@ -1,8 +1,13 @@
 /*
  * resp_kind.c - tells plain clients from those of Redis Cluster (resp_kind.h). Runs in a backend.
  *
- * A *plain* client takes all shards for one server, so a command such as KEYS has to cover them all. A client of
- * Redis Cluster asks each shard by itself, and would then get everything several times.
+ * A *plain* client takes all shards for one server, so a command such as KEYS has to cover them all. A client of Redis
+ * Cluster asks each shard by itself, and would then get everything several times. The protocol does not say which kind
+ * a connection is.
+ *
+ * One that has read the slots is of a cluster client. For others, the setting redis_clients decides. With "auto", a
+ * connection is plain if it has sent a key of a slot that this shard never had (guess.settled), or if the shards grew
+ * out of an unsharded server, whose programs know no slots.
  */
 #include "resp_kind.h"
 

@@ -1,8 +1,10 @@
 /*
- * resp_kind.h - does this connection take all shards for one server?
+ * resp_kind.h - does this Redis connection take all shards for one server?
  *
- * A *plain* client does. A client of Redis Cluster asks each shard by itself, so it needs only that shard's answer.
- * Where the connection has not shown which one it is (resp_slot_guess.h), the setting redis_clients decides.
+ * A *plain* client does, so its KEYS, DBSIZE or FLUSHALL has to cover all shards. A client of Redis Cluster sends such
+ * a command to each shard by itself, and must get only that shard's answer. The protocol does not say which kind a
+ * connection is. So that follows from the setting redis_clients, and from the commands and keys that the connection has
+ * sent (resp_slot_guess.h).
  */
 #ifndef BACKEND_RESP_KIND_H
 #define BACKEND_RESP_KIND_H

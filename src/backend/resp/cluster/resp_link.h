@@ -1,8 +1,10 @@
 /*
  * resp_link.h - a connection on which this node forwards Redis requests to its leader, or to another shard.
  *
- * Nothing of a client stays at the other node. The database and the version of the protocol are told when they differ,
- * the requests of MULTI wait here and go as one, and WATCH only asks for versions. So a new leader can go on at once.
+ * A client may send any command to any node, and should not notice a failover. So its state stays at its own node:
+ * MULTI is queued here and sent whole, and WATCH only fetches the versions of keys. But answers depend on the client's
+ * database and protocol version. A RespLink remembers what the other node was told of those, so that SELECT and HELLO
+ * are sent only after a change, or on a new connection. backend/relay.h does the sending and the retries.
  */
 #ifndef BACKEND_RESP_LINK_H
 #define BACKEND_RESP_LINK_H

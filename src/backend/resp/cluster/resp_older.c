@@ -1,8 +1,11 @@
 /*
  * resp_older.c - errors of other nodes that mean an unfinished upgrade. A backend.
  *
- * An older release cannot say that it is older. But a node forwards only commands that it knows, so "unknown command"
- * from another node has no other cause.
+ * During a rolling upgrade, a Redis command may be forwarded to a leader or a shard whose release lacks it. A bare
+ * "unknown command" would mislead the client, so this file appends to the error which of them needs the upgrade.
+ *
+ * The old release does not say that it is older, so the case is recognized by the error's text. A node forwards only
+ * commands that it knows itself, so "unknown command" from another node cannot be the client's typo.
  */
 #include "resp_older.h"
 

@@ -1,11 +1,12 @@
 /*
  * resp_recall.c - rebuilds the answers to a forwarded pipeline after they were lost. Runs in a backend on a leader.
  *
- * After a failover the forwarding node does not know which writes were done, and repeating them might do them twice.
- * So such writes are logged with *notes*, which have the request id and the answers (backend/notes.h).
+ * After a failover the forwarding node does not know which writes were done, and repeating them might do them twice. So
+ * such writes are logged with *notes*, which have the request id and the answers (backend/notes.h). The node sends the
+ * pipeline again as a *recall*, and the leader searches its log for the notes instead of running the requests.
  *
- * All requests up to the last one with an effect get an answer. The others have done nothing, so their sender repeats
- * them. A request whose answer no note has kept gets an error that says so.
+ * All requests up to the last one that took effect are answered, with an error if no note has kept the answer. The
+ * later ones have done nothing, so their sender repeats them.
  */
 #include "backend/notes.h"
 #include "resp_answer.h"

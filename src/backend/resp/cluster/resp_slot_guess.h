@@ -1,12 +1,13 @@
 /*
  * resp_slot_guess.h - is this connection one of a Redis Cluster client?
  *
- * Such a client reads the map on one connection and sends its commands on others, which never say CLUSTER. It reads
- * the map again only after MOVED. An ordinary client takes MOVED for an error. So the keys have to tell them apart: a
- * cluster client sends only keys that this shard has, or had when the client read the map.
+ * For a key of another shard, a cluster client needs the redirect MOVED, or it would keep its stale map of slots. An
+ * ordinary client takes MOVED for an error, so its request has to be forwarded. A cluster client reads the map on one
+ * connection and sends its commands on others, so only the keys tell them apart: a cluster client sends only keys that
+ * this shard has, or had when the client read the map.
  *
- * A connection gets MOVED for a key that has left once it has used so many slots, all of this shard, that an ordinary
- * client would do so less than once in a million times. One key of a slot that the shard never had ends that for good.
+ * So the distinct slots of a connection's keys are counted. It gets MOVED once the chance that random keys would all
+ * fall into such slots is below one in a million. One key of a slot that the shard never had marks it as ordinary.
  */
 #ifndef BACKEND_RESP_SLOT_GUESS_H
 #define BACKEND_RESP_SLOT_GUESS_H

@@ -1,13 +1,14 @@
 /*
- * resp_split.h - simple commands on independent keys run per shard: an MSET, a MULTI, or a batch of a pipeline.
+ * resp_split.h - runs an MSET, a MULTI or a pipeline in several shards at once, where atomicity is not needed.
  *
- * No transaction spans shards, and forwarding a pipeline request by request would cost a round trip for each. So such
- * requests are *split*. An MSET or a MULTI is split only without WATCH, and is checked before any shard is asked
- * (rule M17).
+ * No transaction spans shards, and forwarding a pipeline request by request would cost a round trip for each. So an
+ * operator can declare the keys with a prefix *independent*, which waives atomicity and order between them. *Simple*
+ * commands on such keys, which just get, set, delete or expire them, are then *split* among the shards. A MULTI with
+ * WATCH is not. Permissions and arguments are checked before any shard is asked (rule M17).
  *
- * A *batch* is consecutive such commands, MULTIs or PUBLISHes. The client's node commits all earlier requests, and
- * sends each shard its share as one transaction (KVD BATCH). The dispatcher then still reads each request of the
- * batch, which only takes its answer. So no later request starts before all of them have ended (rule M18).
+ * Consecutive such commands, MULTIs or PUBLISHes of a pipeline form a *batch*. The client's node commits all earlier
+ * requests, and sends each shard its share (KVD BATCH). The requests of the batch are still dispatched one by one, but
+ * only to collect their answers. So no later request starts before the batch has ended (rule M18).
  */
 #ifndef BACKEND_RESP_SPLIT_H
 #define BACKEND_RESP_SPLIT_H

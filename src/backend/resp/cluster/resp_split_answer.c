@@ -1,10 +1,11 @@
 /*
  * resp_split_answer.c - merges the shards' answers to a command that was split among them. Runs in a backend.
  *
- * A command such as MSET with keys in several shards runs as one *piece* for each key (resp_split.h). Its client
- * expects one answer, although some pieces may have succeeded and others failed.
+ * Where the operator has waived atomicity, a command such as MSET with keys in several shards runs as one *piece* for
+ * each key (resp_split.h). Its client expects one answer, so counts are added, and values are put in the keys' order.
  *
- * Clients repeat a request after most errors. So one that may be done in part is answered with "outcome unknown".
+ * Some pieces may succeed while others fail. Clients take most errors to mean that nothing was done, and repeat the
+ * request. So a write that may be done in part is answered with "outcome unknown".
  */
 #include "backend/shards.h"
 #include "resp_answer.h"

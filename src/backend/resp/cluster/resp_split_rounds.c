@@ -1,11 +1,13 @@
 /*
  * resp_split_rounds.c - sends the pieces of split commands to their shards, and takes the answers. Runs in a backend.
  *
- * An MSET, a MULTI or a pipeline with keys in several shards is *split* into one *piece* for each key (resp_split.h).
- * Pieces that have to wait for others belong to a later *stage*, and keys may move, so several rounds may be needed.
+ * Where the operator has waived atomicity, an MSET, a MULTI or a pipeline with keys in several shards is *split* into
+ * one *piece* for each key (resp_split.h). In a *round*, the shards are asked in parallel. Each gets its pieces in
+ * order in one subrequest, and runs them as one transaction, which saves round trips and syncs.
  *
- * In a round, each shard gets one subrequest, with its pieces of the earliest unfinished stage. A piece is sent again
- * only if it has done nothing. The pieces of one key share their subrequest, so they keep their order.
+ * A round has only the earliest unfinished *stage*. A pipeline's second SET of a key is in a later stage than the
+ * first, so that watchers see both values. A piece is sent again only if it has done nothing, as when its key has moved
+ * to another shard.
  */
 #include <stdlib.h>
 

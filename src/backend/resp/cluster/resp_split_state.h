@@ -1,9 +1,10 @@
 /*
  * resp_split_state.h - the state of commands that are being split among shards, shared by the files resp_split*.c.
  *
- * An MSET, a MULTI or a pipeline with keys in several shards is divided into *pieces* (resp_split.h). In each
- * *round*, the shards get their pieces in parallel. These structures keep the answers until the client's own can be
- * made.
+ * No transaction spans shards. Where the operator has waived atomicity, an MSET, a MULTI or a pipeline with keys in
+ * several shards is divided into *pieces*, one for each key (resp_split.h). In a *round*, the shards get their pieces
+ * in parallel. A shard may fail or a key may move, so each piece records whether it has ended, and only the others go
+ * into the next round. The shards' answers are kept until the client can be answered in the order of its commands.
  */
 #ifndef BACKEND_RESP_SPLIT_STATE_H
 #define BACKEND_RESP_SPLIT_STATE_H

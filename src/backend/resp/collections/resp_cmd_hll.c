@@ -1,7 +1,13 @@
 /*
- * resp_cmd_hll.c - the commands on HyperLogLogs, which are strings (resp_hll.h).
+ * resp_cmd_hll.c - PFADD, PFCOUNT and PFMERGE: the commands on HyperLogLogs, which estimate counts of distinct
+ * elements.
  *
- * Redis' PFCOUNT stores its estimate in the string. This one only reads: it needs no sync, and no permission 'w'.
+ * As in Redis, a HyperLogLog is an ordinary string that any client can overwrite, so its form is checked when it is
+ * read. resp_hll.h has the format and the arithmetic. A long string is stored in *chunks*, so a PFADD of few elements
+ * patches only the bytes that change, where it can.
+ *
+ * Redis' PFCOUNT caches its estimate in the string. Here that would be a replicated write. So PFCOUNT only reads, and
+ * needs neither a sync nor the permission to write.
  */
 #include "backend/string_range.h"
 #include "common/config.h"

@@ -1,7 +1,10 @@
 /*
- * resp_cmd_set_algebra.c - intersections, unions and differences of sets.
+ * resp_cmd_set_algebra.c - SINTER, SUNION, SDIFF and their like: intersections, unions and differences of sets.
  *
- * Each walks one set at a time and asks the others for its members, so no source has to fit into memory.
+ * A stored set may be larger than memory, so the sources are not loaded. An intersection iterates over the smallest
+ * set, and a difference over the first. Both look each member up in the other sets. A union iterates over all sets.
+ * SUNION keeps the members that it has answered in memory, to skip duplicates. The STORE forms add each member straight
+ * to the new set.
  */
 #include <stdlib.h>
 

@@ -1,8 +1,10 @@
 /*
- * resp_cmd_sort.c - SORT and SORT_RO.
+ * resp_cmd_sort.c - SORT and SORT_RO: sort the elements of a list, a set or a sorted set, in memory.
  *
- * The keys that the patterns of BY and GET name are read as any other: the client needs the permission for each, and a
- * SORT that stores runs again if one of them changes. Strings are compared by their bytes, as in the C locale.
+ * The options BY and GET have patterns such as "weight_*", in which each element replaces the star to name another key.
+ * Those keys are not known before the command runs, so each is checked when it is read: the client needs the permission
+ * for it, and it has to be in the shard of the source. A SORT with STORE is an optimistic transaction, and runs again
+ * if one of them changes. Strings are compared by their bytes, as in the C locale.
  */
 #include <errno.h>
 #include <math.h>

@@ -1,7 +1,9 @@
 /*
  * resp_cmd_zrange.c - ranges of sorted sets, by rank, score or member: ZRANGE, ZCOUNT, ZREMRANGEBYRANK and their like.
  *
- * Each range becomes a span of ranks first. So a count or an offset costs log n, however large it is.
+ * A *rank* is a member's index in the sorted order. The stored set finds the rank of any score or member in O(log n)
+ * (types/zset.h). So each kind of range is first converted into a Span of ranks, and reading, counting and removing are
+ * written once, for ranks. ZCOUNT and the offset of LIMIT are then arithmetic, and iterate over no members.
  */
 #include "syntax/resp_word.h"
 #include "resp_zset.h"

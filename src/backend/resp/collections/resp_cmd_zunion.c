@@ -1,7 +1,10 @@
 /*
- * resp_cmd_zunion.c - unions, intersections and differences of sorted sets. A set is a source whose scores are all 1.
+ * resp_cmd_zunion.c - ZUNION, ZINTER, ZDIFF and their like: unions, intersections and differences of sorted sets.
  *
- * The result is computed in memory, because it has to be sorted.
+ * A union iterates over all sources. The others iterate over one, and look each member up in the rest, so no source is
+ * loaded whole. The order of the result depends on the combined scores. So it is collected in a hash table in memory,
+ * within the command's memory limit, and sorted at the end. ZINTERCARD only counts. As in Redis, a source may be a
+ * plain set, whose scores count as 1.
  */
 #include <math.h>
 #include <stdlib.h>

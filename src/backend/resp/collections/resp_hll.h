@@ -1,6 +1,10 @@
 /*
  * resp_hll.h - HyperLogLogs as Redis stores them in strings, with the same bytes and the same estimates. Pure.
  *
+ * A HyperLogLog estimates the number of distinct elements in a fixed space, for PFADD and PFCOUNT. An element's hash
+ * chooses a *register*, which keeps the longest run of zero bits seen. The string can be copied between Redis and kvd
+ * with GET and SET, so the format has to be the same:
+ *
  *   offset size
  *        0    4  "HYLL"
  *        4    1  0 dense, 1 sparse
@@ -9,7 +13,7 @@
  *                sparse: runs of equal registers. 00nnnnnn and 01nnnnnn nnnnnnnn are n + 1 zeros, 1vvvvvnn is n + 1
  *                times v + 1
  *
- * Any client can store any string. So a function that returns false has found runs that do not add up to all registers.
+ * A client can store any bytes there. So the functions that decode registers return false if the runs are damaged.
  */
 #ifndef BACKEND_RESP_HLL_H
 #define BACKEND_RESP_HLL_H

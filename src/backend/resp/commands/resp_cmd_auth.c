@@ -1,7 +1,9 @@
 /*
- * resp_cmd_auth.c - who a Redis client is: AUTH, HELLO ... AUTH, ACL WHOAMI.
+ * resp_cmd_auth.c - logins of Redis clients: AUTH, HELLO ... AUTH and ACL WHOAMI, and KVD AUTH for other nodes.
  *
- * These clients send the password itself. It stays nowhere: what came is overwritten once it has been looked at.
+ * Redis clients log in as kvd's own users, which all protocols share, and get Redis' error texts. AUTH without a name
+ * means the user "default". The Redis protocol has no challenge and response, so a client sends the password itself.
+ * The input buffers are therefore wiped after the check, so that it does not linger in the process's memory.
  */
 #include "backend/login.h"
 #include "backend/park.h"

@@ -1,8 +1,12 @@
 /*
- * resp_cmd_config.c - CONFIG: what clients ask Redis for, as far as kvd has an answer.
+ * resp_cmd_config.c - CONFIG GET and SET, with the names of Redis' parameters.
  *
- * kvd's own settings are changed with kvctl; those that mean the same can be changed here too. Under kvd-redis-server,
- * all other directives are the launcher's: it publishes their values, and CONFIG SET asks it.
+ * Libraries and tools read and set Redis' parameters, but kvd has settings of its own, which kvctl changes. So a table
+ * maps each name to a fixed answer, a computed one, or the setting that means the same. Some of those settings can be
+ * changed here. Setting a parameter to the value that it has already succeeds, too.
+ *
+ * The *launcher*, kvd-redis-server, starts kvd from a redis.conf. If there is one, it is in charge of that file's other
+ * directives: it publishes their values for CONFIG GET, and CONFIG SET is passed on to it.
  */
 #include <inttypes.h>
 #include <stdio.h>

@@ -1,16 +1,16 @@
 /*
- * resp_cmd_multi.c - MULTI, EXEC, DISCARD.
+ * resp_cmd_multi.c - Redis' transactions: MULTI, EXEC, DISCARD.
  *
- * Requests behind MULTI are kept as they came. EXEC runs them one after the other in one transaction (backend/txn.h),
- * at one moment, each seeing what those before it have done; it may have to run them again. A watched key is one whose
- * version the transaction compares first.
+ * The requests after MULTI are copied into a queue. EXEC runs them in order in one optimistic transaction
+ * (backend/txn.h), which first compares the versions of the keys of WATCH, and runs again after a conflict.
  *
- * Commands about the connection or the server (CLIENT, INFO, CONFIG) run once, when the transaction is through, and
- * their answers are put in their places. RESP_PURE commands run in their turn, since SELECT counts for those after it.
+ * Commands about the connection or the server (CLIENT, INFO, CONFIG) cannot be rolled back. So they run once, after the
+ * commit, and their answers are inserted at their places. Those that are safe to repeat (RESP_PURE) run inside the
+ * transaction, since SELECT affects the commands after it.
  *
- * A follower keeps all of this itself: it asks the leader for the versions of watched keys, and sends it versions and
- * requests in one piece when EXEC comes (KVD VERSIONS, KVD WATCHED). That connection has a node's identity, so commands
- * about the connection or the server never travel on it: they run on the follower.
+ * A follower keeps the queue itself, so that a failover does not lose it. It asks the leader for the versions of
+ * watched keys (KVD VERSIONS), and at EXEC sends them (KVD WATCHED) with the requests. The leader does not have the
+ * client's connection, so commands about the connection or the server run at the follower, unless they are RESP_LEADER.
  */
 #include <stdio.h>
 #include <stdlib.h>

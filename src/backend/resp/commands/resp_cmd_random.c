@@ -1,9 +1,10 @@
 /*
- * resp_cmd_random.c - RANDOMKEY: of few keys each is as likely; of many, one near a random place.
+ * resp_cmd_random.c - RANDOMKEY: uniform in a small database, and approximate in a large one.
  *
- * Keys are stored in order, without an index by number, so an exact choice has to walk them. That is too slow for a
- * large database. There a random rank is turned into a *place*, a position in the order of the keys. It is found by
- * estimates, byte by byte: how many entries lie before a key that begins so?
+ * Keys are stored in order, without an index by number, so a uniform choice has to scan them. That is too slow for a
+ * large database. But the store can estimate how many entries lie before a given key. So a random rank is drawn, and a
+ * key prefix with about that rank (a *place*) is built byte by byte, by binary search over those estimates. One of the
+ * keys just after it is returned.
  */
 #include "cluster/resp_part.h"
 #include "common/prng.h"
