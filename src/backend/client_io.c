@@ -1,12 +1,13 @@
 /*
- * client_io.c - a client's bytes: receive what is there, send what has gathered.
+ * client_io.c - receives requests and sends answers in a process that serves one client, and may block on its socket.
  *
- * Buffers start small, grow with what really arrives and are given back after large requests, so that an
- * idle connection costs little. A client that stalls inside a request, or does not take its answers,
- * is left after client_timeout; one that is silent between requests after its protocol's idle timeout. After
- * client_timeout of silence the process lets go of deleted files.
+ * A slow or idle client must not tie up the server's resources. So buffers start small, grow only with the bytes that
+ * arrive, and are freed after large requests. The connection is closed after client_timeout if the client stalls inside
+ * a request or does not read its answers, and after its protocol's idle timeout if it is silent between requests. After
+ * client_timeout of silence the process also closes deleted data files, which frees their space.
  *
- * Some clients send a whole pipeline before they read. So while answers cannot be sent, requests are still received.
+ * Some clients send a whole pipeline before they read, which would deadlock with a blocked send. So while answers
+ * cannot be sent, requests are still received, into a second buffer (`ahead`).
  */
 #include <stdlib.h>
 

@@ -1,8 +1,12 @@
 /*
- * encrypt.c - clients that come by TLS, and those that should.
+ * encrypt.c - the TLS handshake of an incoming connection, and the refusal of plain ones where TLS is required.
  *
- * TLS is told by its first bytes. After the handshake the connection is as any other: its next bytes tell the protocol.
- * Other nodes come so, too, whatever the setting tls says: they prove by the cluster's secret who they are.
+ * One port serves both plain and encrypted connections, so TLS is recognized by the first bytes. After the handshake,
+ * the first decrypted bytes tell the protocol, just as on a plain connection.
+ *
+ * Other nodes connect to the same port, and may use TLS even if the setting tls is off for clients. They prove who they
+ * are by the cluster's secret. So the ClientHello is examined first, to choose the TLS context for nodes or for
+ * clients.
  */
 #include <string.h>
 

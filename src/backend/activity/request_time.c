@@ -1,12 +1,14 @@
 /*
- * request_time.c - how long requests take, by command.
+ * request_time.c - measures how long requests take, for the latency histograms of each command.
  *
- * What arrives together is a batch. A client waits for each of its requests from the batch's arrival until the answers
- * leave together, so each counts with that time.
+ * Requests that arrive together are a *batch*, and their answers leave together. So each of them counts with the time
+ * of the whole batch, which is what the client has waited.
  *
- * Reading the clock and adding up costs some hundred instructions. So a process that has much to do times one batch in
- * up to SHARE_MAX, which then counts for all since the one before. Which one is drawn by lot: every n-th would meet the
- * same command again and again where a client has a rhythm.
+ * Reading the clock and adding up costs some hundred instructions. So a busy process times only one batch in up to
+ * SHARE_MAX, and weights it with the number of batches since the last sample. The gap is random, because a fixed one
+ * would hit the same command again and again if a client repeats a pattern.
+ *
+ * This file also keeps the slow log's stopwatch of a request that is suspended (*parked*) or moves to another process.
  */
 #include "backend/park.h"
 #include "common/hash.h"

@@ -1,10 +1,11 @@
 /*
- * op_user.c - the command USER: users, tokens and the cluster's mode are read, and changed by ordinary operations.
+ * op_user.c - the command USER, which lists and changes users, their tokens, and the *mode*: who has to log in.
  *
- * They are replicated system keys, so all nodes get them from the log. The *mode* says who has to log in.
+ * These are stored as replicated system keys, so all nodes get them from the log.
  *
- * A change is judged when it is applied: the key still has the version that was read, and so has whatever the change
- * relied on, such as another administrator. So of two administrators at once the log decides; the later one reads anew.
+ * Two administrators may act at once, and could for example delete each other, which would leave none. So a change is a
+ * conditional write. It takes effect only if the keys that it relied on, such as that of a remaining administrator,
+ * still have the versions that were read. Otherwise they are read again, and the change is retried.
  */
 #include "backend/audit.h"
 #include "backend/shards.h"

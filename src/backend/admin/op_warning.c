@@ -1,9 +1,9 @@
 /*
- * op_warning.c - what needs an operator. It gives this node's facts to the rules that kvctl doctor uses, too.
+ * op_warning.c - collects the problems and warnings of this node, for the pages /v1/status and /v1/shards.
  *
- * The rules are in common/checklist.h, so that the server and kvctl warn of the same things. The facts are the metrics
- * of STATS, the settings, and the state of each member of the cluster. A *finding* is one problem or warning. An
- * *ailment* is a reason why a member is unhealthy.
+ * The server and "kvctl doctor" should warn of the same things, so they share the rules in common/checklist.h. This
+ * file gives those rules their input: the node's metrics, its settings, and the state of each member of the cluster. A
+ * *finding* is one problem or warning. An *ailment* is a reason why a member is unhealthy.
  */
 #include <stdio.h>
 

@@ -1,8 +1,11 @@
 /*
- * user_change.c - parses changes of a user, given as WORD=VALUE, and describes a user in the same words. Pure.
+ * user_change.c - parses changes of a user, given as WORD=VALUE, and describes a user as lines of text.
  *
- * The command USER changes and lists users as text. The table of words serves only the parser, so a new property also
- * needs a line in user_describe().
+ * A user is stored as a binary record, which clients such as kvctl should not have to know. So the command USER names
+ * only the properties to change, as in "admin=yes", or "grant=app:=rw" to read and write the keys that begin with
+ * "app:". This file checks such changes and applies them to a User in memory, and the caller stores it.
+ *
+ * The table of words serves only the parser, so a new property also needs a line in user_describe().
  */
 #include "user_change.h"
 

@@ -3,9 +3,10 @@
  *
  * Two administrators may act at once, so a change is written only if the keys still have the versions that were read.
  *
- * A revoked permission must be without effect once the change is answered. When a change is applied, the log's fence
- * (storage/access.h) refuses writes that were checked before it. change_settle() then waits for a further record,
- * which shows that all writes inserted earlier are decided. Only after that may the change be answered.
+ * Once a revocation is answered, no write may take effect that relied on the revoked permission. But permissions are
+ * checked before a write is logged. So from the moment at which a change is applied, the log refuses writes that were
+ * checked before it (storage/access.h). Others may be in the log already. To wait for those, change_settle() logs one
+ * more record, and the change is answered when that is applied.
  */
 #include "user_store.h"
 #include "port/clock.h"

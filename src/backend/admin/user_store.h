@@ -1,5 +1,8 @@
 /*
- * user_store.h - what the files of the command USER share: reads and changes of stored users, tokens and the mode.
+ * user_store.h - reads and conditional writes of stored users, for the files that implement the command USER.
+ *
+ * Users, their login tokens and the *mode*, which says who has to log in, are replicated system keys. A key's *tag* is
+ * the byte that tells its kind.
  *
  * Two administrators may act at once. So a Change is an optimistic transaction: it takes effect only if each key that
  * it relies on still has the version that was read.

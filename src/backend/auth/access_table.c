@@ -1,9 +1,11 @@
 /*
- * access_table.c - the permissions that commands of the binary protocol and paths of HTTP need. What is missing here is
- * for administrators. A Redis command has its permission in its own row (resp/resp_commands.h).
+ * access_table.c - the permission that each command of the binary protocol and each path of HTTP needs.
  *
- * Rights on keys are judged where keys are read and written (backend/ops.h), whatever the command is called. A test
- * walks through all commands, and fails for a new one that has no row.
+ * With one table, a new command cannot be left open by mistake: one without a row is for administrators only, and a
+ * test fails for it. A Redis command has its permission in its own row (resp/resp_commands.h).
+ *
+ * Permissions for particular keys are not decided here. For a row with ACCESS_KEYS, they are checked where keys are
+ * read and written (backend/ops.h), so they are the same for every command.
  */
 #include <string.h>
 

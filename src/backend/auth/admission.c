@@ -1,18 +1,16 @@
 /*
- * admission.c - which connections may stay before they have logged in, in all protocols.
+ * admission.c - keeps connections that have not logged in (*strangers*) from using up the server, in all protocols.
  *
- * Clients without a login must not use up the server. A *slot* is a process' entry in shared memory, and a *seat* is a
- * connection's. Both are limited. A *pooled* connection shares its process with others.
+ * Processes (*slots*) and connections (*seats*) are limited, and strangers get only a share of them. But refusing all
+ * beyond that share would break a program that opens many connections at once. So those are *provisional*: they are
+ * served as usual, but are closed soon if they stay silent, or if another client waits for their slot. The postmaster
+ * lets that client wait meanwhile. A *pooled* connection shares its process with others, so it has to go early only if
+ * another client waits for its seat.
  *
- * Backends, and the postmaster when all connections are in use. A connection is provisional while it
- *   - has no login, and is beyond the share of max_backends (in the pool: max_connections) that such connections have;
- *   - uses a reserved slot, and has not turned out to be an administrator's; or
- *   - waits for its turn to have a password checked.
- * A provisional connection is served as any other, so a pool that starts all at once is not refused. But it is closed
- * soon if it stays silent, or if another client waits for its slot. The postmaster lets that client wait meanwhile.
- * A pooled one takes no process, so it is closed early only if another client waits for its seat.
+ * A connection is also provisional while it uses one of reserved_connections and has not proved to be an
+ * administrator's, and while it waits to have its password checked.
  *
- * Shared memory without locks. A count that is slightly wrong only lets a connection stay or wait a little longer.
+ * The counts are in shared memory without locks. A slightly wrong one only lets a connection stay or wait longer.
  */
 #include <stdatomic.h>
 #include <string.h>

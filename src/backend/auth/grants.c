@@ -1,12 +1,12 @@
 /*
- * grants.c - grants by prefix become ranges of keys.
+ * grants.c - turns a user's permissions for key prefixes into sorted ranges of keys, for a binary search.
  *
  * A *grant* gives a user permissions for the keys with a prefix, and the longest matching prefix decides. Each access
  * is checked, so the grants are turned into sorted, disjoint ranges beforehand (grants.h). For the same prefix, the
  * user's own grant overrides those of its groups, which otherwise add up.
  *
- * Prefixes are nested or apart. In their order each one begins a range, and where its keys end the one around it
- * decides again.
+ * The keys of two prefixes are either nested or disjoint, so one pass over the sorted prefixes is enough. Each prefix
+ * begins a range. Where its keys end, another range begins, with the permissions of the enclosing prefix.
  */
 #include "grants.h"
 

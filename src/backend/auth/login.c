@@ -5,7 +5,8 @@
  * growing delay, and a check needs a *turn*, one of a limited number of permits (login_turns.c). A *ticket* is a
  * signed login token that a client of etcd's API gets for its password.
  *
- * A name that is nobody's takes the same steps and the same time as any other, and gets the same answer.
+ * A login must not reveal which users exist. So an unknown name takes the same steps as a wrong password, and gets the
+ * same answer after the same delay.
  *
  * A failed login by SCRAM or by password leaves the connection with its user. Credentials that come with each request
  * (Basic, tokens and tickets) first log the last request's user out.

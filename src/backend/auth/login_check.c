@@ -1,8 +1,12 @@
 /*
- * login_check.c - is a login valid now? One check serves the login itself and every later request.
+ * login_check.c - checks a login against the stored user: its password or token, expiry, networks and need for TLS.
  *
- * A backend. An open connection may do only what a new login with the same credentials could do. The node that runs a
- * forwarded request makes the same check, with the address and the credential that the forwarding node has told it.
+ * A user or a token may expire, change or be deleted while a connection is open. That connection may then do only what
+ * a new login could do. So the same check runs at the login, and whenever the connection's cached permissions are
+ * reloaded. For this it keeps a Credential: a hash that tells which password or token it has used.
+ *
+ * The node that runs a forwarded request makes the check, too, with the address and the Credential that the forwarding
+ * node has sent. Runs in a backend.
  */
 #include "login_check.h"
 

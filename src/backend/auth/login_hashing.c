@@ -1,6 +1,10 @@
 /*
- * login_hashing.c - the slow hash of a password. A pool backend computes one slice of one hash in each iteration, so
- * a client that guesses passwords does not stall its neighbours.
+ * login_hashing.c - hashes the password of a login without stalling the other clients of the process.
+ *
+ * The hash has thousands of rounds, to make guessing expensive. But a *pool backend* serves many connections in one
+ * event loop, and all of them would wait for it. So such a process works on one hash at a time, and does only a *slice*
+ * of its rounds in each iteration of the loop. The login is suspended in between. A process with a single client
+ * computes the hash in one go.
  */
 #include <stdlib.h>
 

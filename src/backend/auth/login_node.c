@@ -1,10 +1,13 @@
 /*
- * login_node.c - another node proves that it knows the cluster's secret, and is shown that this one does. Then it may
- * say for whom it passes requests on (AUTH, mechanism 4; doc/dev/protocol-nodes.md).
+ * login_node.c - the login of another node that wants to forward its clients' requests to this one.
  *
- * A node that forwards requests acts in the names of its clients, which no ordinary client may do.
+ * Such a node acts in the names of its clients, without their passwords. So both nodes first prove by challenge and
+ * response that they know the cluster's shared secret. Then the other node names the user and address of a client, and
+ * its requests get that client's permissions. In a cluster without a secret it may name a user without a proof, but
+ * only to restrict what an anonymous client could do anyway.
  *
- * A backend. The other end: port/node_proof.h, backend/route/relay_login.c.
+ * The steps are those of AUTH, mechanism 4 (doc/dev/protocol-nodes.md), and run in a backend. The other end is in
+ * port/node_proof.h and backend/route/relay_login.c.
  */
 #include "backend/client.h"
 #include "backend/login.h"

@@ -1,15 +1,14 @@
 /*
- * login_turns.c - only so many logins are checked at a time, and half as many from one address.
+ * login_turns.c - limits how many logins are checked at a time, so that passwords cannot be guessed in parallel.
  *
- * A *turn* is the permit for one such check.
+ * A check needs one of a fixed number of permits, a *turn*. One client address gets at most half of them. A failed
+ * login keeps its turn while its answer is delayed. A turn expires by the clock, so a client cannot free it by
+ * disconnecting, and a killed process does not leak it.
  *
- * A failed login keeps its turn while its answer is delayed, which bounds how fast anybody can guess. A turn has no
- * owner, and expires by itself. So a client cannot shorten the delay by leaving, and a killed process loses no turn.
- *
- * A program with an outdated password must not keep the other programs of its machine out. Credentials that have just
- * failed from that address are no new guess, so they fail again without a turn. SCRAM never shows that two wrong
- * passwords are the same. So one user's logins by SCRAM leave a quarter of the address' turns to the others, and wait
- * in a queue of their own.
+ * A program that retries an outdated password must not lock out the other programs of its machine. So credentials that
+ * have just failed from that address fail again without taking a turn. With SCRAM the server cannot see that a wrong
+ * password is repeated. So one user's logins by SCRAM get at most three quarters of the address' turns, and wait in a
+ * queue of their own.
  *
  * Shared memory without locks. Any backend writes every word.
  */

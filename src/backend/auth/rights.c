@@ -1,9 +1,10 @@
 /*
  * rights.c - loads the permissions of the current client's user, and checks requests against them.
  *
- * Each access to a key is checked, so the check has to be cheap. The grants of the user and of its groups together
- * cut all keys into ranges (grants.h). The last result is cached as numbers, so that most requests only test whether
- * their key is in the same range.
+ * Each access to a key is checked, so the check has to be cheap. A *grant* gives permissions for the keys with a
+ * prefix. The grants of the user and of its groups are turned into sorted ranges (grants.h), which the client keeps
+ * until its login or the stored users change or expire. The last range that allowed an access is cached as a few
+ * integers (a KeySpan or a KeyGlance), so most requests only compare the first bytes of their key with these.
  */
 #include "backend/rights.h"
 

@@ -1,12 +1,13 @@
 /*
  * history_mark.c - records in the log that this cluster has clients of etcd's API.
  *
- * Those clients expect to resume a watch however long it was quiet, but kvd's history expires with age. So the leader
- * stores a *mark* before the first call that it serves. From then on age counts only if history_retention is set
- * explicitly (rule H7).
+ * kvd normally discards old versions after some time. etcd's clients expect to resume a watch from its last revision,
+ * however long it was quiet. So the leader stores a replicated flag, the *mark*, with the first request (*call*) of
+ * that API that it serves. From then on, versions expire by age only if history_retention is set explicitly (rule H7).
  *
- * A call that is refused changes nothing. The mark raises the revision, so it enters the log before the call's own
- * write, and a call that only reads runs again after it.
+ * A refused call must not switch this on, so the mark is stored only once the call has passed its checks. Storing it
+ * raises the revision, which the reply reports. So the mark enters the log before the call's own write, and a call that
+ * only reads runs again after it.
  */
 #include "calls_internal.h"
 #include "common/process_local.h"

@@ -1,12 +1,15 @@
 /*
- * task_read.c - when a call may read, and the versions that calls keep between their steps.
+ * task_read.c - makes the reads of etcd's API linearizable, and keeps the snapshots of reads that pause.
  *
- * A node that has lost its leadership unawares would serve stale data, so it checks before it reads. The concurrent
- * requests (*calls*) of a connection of etcd's API share these checks, and are suspended instead of sleeping.
+ * A follower, or a leader that was deposed unawares, may have stale data. So a read needs a confirmation that was
+ * obtained after its request arrived (rule R4). A leader with a valid read lease has that at once. Otherwise it takes a
+ * *round* of messages: Raft's ReadIndex on a leader, or asking the leader for its log position on a follower.
  *
- * A linearizable read counts only with a check that was made after its request came (rule R4). One check confirms all
- * requests that have come by then. It is the read lease, or else a *round*: one of ReadIndex on a leader, a question to
- * the leader on a follower. One round is under way at a time.
+ * The concurrent requests (*calls*, each a Task) of a connection share one process, so they are suspended meanwhile.
+ * One round is under way at a time, and confirms all requests that arrived before it began.
+ *
+ * A serializable read needs no confirmation. It only waits briefly until this node has applied the writes whose answers
+ * it has *passed back* from the leader, so that clients see their own writes.
  */
 #include "calls_internal.h"
 #include "common/process_local.h"

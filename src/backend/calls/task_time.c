@@ -1,8 +1,10 @@
 /*
- * task_time.c - where the time of a call goes, for the log of slow requests; and its line for MONITOR.
+ * task_time.c - times the requests (*calls*) of etcd's API for the slow log, and shows them to MONITOR.
  *
- * The calls of a connection overlap, so the one stopwatch of the process cannot time them. Each has its own record of
- * times, a Lap. The time that a call spends in a state of the scheduler is added to the kind of wait of that state.
+ * The slow log says where a request's time went: to the CPU, the sync of the log, or other waits. The calls of a
+ * connection overlap in one process, so the process' one stopwatch cannot time them. Instead each call (a Task) has its
+ * own sums, a Lap. Whenever the scheduler changes the call's state, the time since the last change is added to the sum
+ * for the old state.
  */
 #include "backend/monitor.h"
 #include "calls_internal.h"

@@ -1,12 +1,12 @@
 /*
- * task_write.c - batches the writes of concurrent calls into log records, and gives each call its outcome.
+ * task_write.c - batches the writes of concurrent requests of etcd's API into log records, and reports each outcome.
  *
- * Calls must not wait for each other's commits. So the atomic operations of each call, its *group*, gather in the
- * client's buffer of writes, the *run*. The run is *sealed* as one record, inserted into the log, and *settled* when
- * its outcome is known. Records are inserted and settled in the order in which they were sealed.
+ * One process serves all requests (*calls*) of a connection, and they must not wait for each other's commits. So the
+ * atomic operations of each call, its *group*, gather in one buffer, the *run*. The run is *sealed* as one record,
+ * inserted into the log, and *settled* when its outcome is known. Several records may be under way, in order.
  *
- * A group that has a range check is a record of its own. So is each group while the disk is full, so that deletions
- * and leases are not refused with the puts.
+ * Some refusals hit a whole record. So a group gets its own record if it requires that a range of keys is unchanged. So
+ * does each group while the disk is full, or deletions and leases would be refused together with the puts.
  */
 #include <stdlib.h>
 

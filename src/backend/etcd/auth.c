@@ -1,6 +1,10 @@
 /*
- * auth.c - logins. The users are kvd's: Authenticate turns a password into a ticket (backend/login.h), which etcd's
- * clients send with each call as their token. A token of "kvctl token add" works in its place.
+ * auth.c - the logins of etcd's API: the methods Authenticate and AuthStatus, and the check of a request's token.
+ *
+ * etcd's clients send their password once, and get a token that they attach to each later request (*call*). kvd has one
+ * set of users for all protocols, so this file maps that to its own logins. The token that it returns is a *ticket*: a
+ * signed proof of the login (backend/login.h). A stored token from "kvctl token add" works in its place. Failures use
+ * etcd's exact errors, because clients decide by them whether to log in again.
  */
 #include <stdio.h>
 

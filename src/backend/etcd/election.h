@@ -1,8 +1,13 @@
 /*
- * election.h - the services Lock and Election.
+ * election.h - etcd's services Lock and Election: distributed locks and leader election for applications.
  *
- * They follow the recipe of etcd's Go client, so both kinds of clients exclude each other. A contender puts the key
- * NAME/LEASE on its lease, with the id in hex. The key that was created first holds the lock, or leads.
+ * A *contender* puts the key NAME/LEASE, with its lease's id in hex, and attaches it to that lease, so the key goes
+ * when the client dies. The keys of one name form a queue, the *line*. The one that was created first holds the lock,
+ * or leads. etcd's Go client does the same by itself on plain keys, so it and the users of these services exclude each
+ * other.
+ *
+ * A request that waits must not block its process. So its step_ function returns, and later continues from these
+ * structs (backend/call.h).
  */
 #ifndef BACKEND_ETCD_ELECTION_H
 #define BACKEND_ETCD_ELECTION_H

@@ -1,8 +1,12 @@
 /*
- * snapshot.c - the call Snapshot: a backup of this node, as the stream that "etcdctl snapshot save" stores.
+ * snapshot.c - etcd's method Snapshot: streams a backup of this node to "etcdctl snapshot save".
  *
- * A message is made only when the client has taken the earlier ones. Until the end, the node keeps the tables that it
- * had at the beginning. So a client that stops reading loses its call after client_timeout.
+ * It keeps backup jobs working that were written for etcd. The file is a backup of kvd, for kvd --restore, and not a
+ * database of etcd.
+ *
+ * A backup may be far larger than memory, so pieces (*blobs*) are read only as fast as the client takes them. Until the
+ * end, the node has to keep the table files that it had at the beginning, which costs disk space. So the request
+ * (*call*) fails if the client reads nothing for client_timeout.
  */
 #include <stdio.h>
 

@@ -1,11 +1,13 @@
 /*
- * txn.c - the calls Put, DeleteRange and Txn: their stages, and their answers (txn.h).
+ * txn.c - runs Put, DeleteRange and Txn of etcd's API, and builds their replies (txn.h).
  *
- * These are the writes of etcd's API. Each operation of a request is a *step*, and its writes are logged as one atomic
- * *group*. The connection's other requests continue meanwhile, so a call records the stage that it has reached.
+ * Each operation of a request (*call*) is a *step*, and the writes of all steps are logged as one atomic *group*. The
+ * connection's other requests continue meanwhile, so a call records the stage that it has reached.
  *
- * The answer of a write is read after it is applied: each step sees the store below the next operation of the group
- * (rule A8). So previous keys, counts and ranges are exact without any condition.
+ * A reply may contain previous values, counts of deleted keys, and ranges. If these were read before the write, other
+ * clients could change them in between. So they are read after the group is applied, from old versions. Each write of
+ * the group has its own version, and a step reads the state that the steps before it have left (rule A8). That is
+ * exact, and needs neither locks nor retries.
  */
 #include "txn.h"
 

@@ -5,8 +5,9 @@
  * branches, only *groups*: atomic lists of operations with conditions. So the request is flattened into *steps*, one
  * for each operation, and the *path*, the steps that the compares select, is chosen before anything is logged.
  *
- * txn_parse.c refuses what is malformed. txn_plan.c decides the compares at a snapshot, and writes the chosen path as
- * one group, with conditions that keep that path true. txn.c makes the answer: each step reads below the next write.
+ * txn_parse.c refuses what is malformed. txn_plan.c evaluates the compares at a snapshot, and logs the path's writes as
+ * one group, on the condition that the compares still have the same results. txn.c then builds the reply from old
+ * versions, so that each step sees the writes of the steps before it.
  */
 #ifndef BACKEND_ETCD_TXN_H
 #define BACKEND_ETCD_TXN_H

@@ -4,8 +4,9 @@
  * A Txn of etcd's API has branches, but kvd's log has only *groups*: atomic lists of operations with conditions
  * (*guards*). So the compares are evaluated here, and only the writes of the chosen branches, the *path*, are logged.
  *
- * The group gets the weakest conditions that keep the path true. If one fails, the call starts again. A plain Put has
- * none, so the puts of one key never collide.
+ * Another client may write between the snapshot and the commit. So the group gets guards that fail if a compare could
+ * have another result by then, and in that case the request (*call*) starts again. The guards are kept weak, to avoid
+ * needless retries. A plain Put has none, so concurrent puts of one key do not conflict.
  */
 #include "backend/deletion.h"
 #include "storage/range.h"

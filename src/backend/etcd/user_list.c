@@ -1,8 +1,12 @@
 /*
- * user_list.c - the calls UserList and RoleList. Some programs make them only to see that the server is there.
+ * user_list.c - etcd's methods UserList and RoleList, which return the names of kvd's users and groups.
  *
- * A role is what kvd calls a group: a user with neither a password nor a certificate. The names are taken from the text
- * of the command USER, which has lines NAME, WORD, VALUE. The first line of each user has the word "passwords".
+ * kvd refuses etcd's other methods for managing users. These two exist because some programs call them only to see that
+ * the server is there.
+ *
+ * A role is what kvd calls a group: a user with neither a password nor a certificate. This file reuses kvd's own
+ * command USER, and parses its text. That has lines of NAME, WORD and VALUE, and the first line of each user has the
+ * word "passwords".
  */
 #include "backend/admin.h"
 #include "common/slice_take.h"

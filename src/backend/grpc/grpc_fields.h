@@ -1,5 +1,5 @@
 /*
- * grpc_fields.h - the header fields of gRPC: what a request asks for, and the blocks of an answer. Pure.
+ * grpc_fields.h - the header fields of gRPC: what a request asks for, and the blocks of an answer.
  *
  * gRPC, which etcd's clients speak, puts a call's method, timeout, token and final status into HTTP/2 headers. A
  * *block* is a list of such fields, encoded with HPACK. The decoder yields one field at a time and does not keep it,

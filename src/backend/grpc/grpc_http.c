@@ -1,7 +1,10 @@
 /*
- * grpc_http.c - the streams that carry plain HTTP: the gateway, and the pages of etcd_port (backend/http.h).
+ * grpc_http.c - serves plain HTTP requests that arrive on an HTTP/2 connection, among gRPC's.
  *
- * A proxy that speaks HTTP/2 sends these on the same connection as gRPC's calls.
+ * Besides gRPC, etcd's API has a JSON form (the *gateway*), and pages such as /health on the port etcd_port. A proxy
+ * that speaks HTTP/2 sends all of these on one connection, so kvd's server for HTTP/1.1 never sees them. Each such
+ * stream gets an HttpExchange (backend/http.h), which produces the answer and is scheduled like a gRPC request (a
+ * *call*). This file moves headers and body between the two, within the limits of flow control.
  */
 #include <stdlib.h>
 

@@ -1,11 +1,11 @@
 /*
- * http_body.c - chunks become one piece, in place.
+ * http_body.c - decodes the body of an HTTP/1.1 request that has the chunked transfer coding.
  *
- * This is the chunked transfer coding of HTTP/1.1 requests. Handlers want the body without the sizes between its
- * parts, so the parts are moved together within the input buffer (http_body.h).
+ * Handlers want the body as one piece, without the sizes between its chunks. So the chunks are moved together within
+ * the input buffer, which needs no second buffer (http_body.h).
  *
- * As strict as the head: a reader who ends a line elsewhere, or takes another number for the length, sees another
- * request behind the body.
+ * The parser is strict, to prevent request smuggling. If a proxy and this server disagreed on the end of a line or on a
+ * chunk's size, one of them would take a part of the body for a new request.
  */
 #include <string.h>
 

@@ -1,10 +1,13 @@
 /*
  * http_call.c - POST /v1/call: one Redis command as a JSON array, and its answer as JSON.
  *
- * It gives HTTP clients the commands that have no path of their own, such as those on collections. A Redis client
- * without a connection runs the command (resp/resp_guest.c). A write goes to its leader on the pool's shared
- * connection (a link), because there a lost answer can be recovered from the log. The embedded client forwards all
- * else.
+ * It gives HTTP clients the commands that have no path of their own, such as those on hashes and lists. They are not
+ * implemented again: the array is encoded in the Redis protocol, and run by an embedded Redis client that has no socket
+ * (resp/resp_guest.c).
+ *
+ * That client can forward a command to another node by itself. But where possible, a write is forwarded as an HTTP
+ * request on a shared connection between the nodes (a *link*). There, an answer that is lost in a failover can be
+ * recovered from the log (backend/notes.h).
  */
 #include "backend/notes.h"
 #include "backend/resp.h"

@@ -1,10 +1,11 @@
 /*
  * http_changes.c - the changes of a watch as lines of JSON, or as Server-Sent Events. Pure.
  *
- * GET /v1/watch reads the log in bounded *pages*. A *change* is the events of one revision, each about a key. A
- * message has a cursor, "next", from which a client can resume after it has lost its connection.
+ * GET /v1/watch streams the changes of keys to a client. A *change* is one atomic write, with an *event* for each key.
+ * A message has a cursor, "next", from which the client can resume after it has lost its connection.
  *
- * A change that spans pages has a message in each. Only the last of them has "next", so no cursor lies inside a change.
+ * The log is read in *pages* of bounded size, so a large change may take several messages. Only the last of them has
+ * "next". So a client that resumes does not miss the rest of a change.
  */
 #include <inttypes.h>
 

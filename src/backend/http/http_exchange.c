@@ -1,10 +1,12 @@
 /*
- * http_exchange.c - a request of the gateway, or for a page of etcd_port, that has come by HTTP/2 (backend/http.h).
+ * http_exchange.c - answers plain HTTP requests of etcd's API that have come by HTTP/2 (backend/http.h).
  *
- * etcd's JSON *gateway* and pages such as /health may share a connection with gRPC's requests (*calls*). An *exchange*
- * is one such HTTP request with its answer.
+ * A proxy may send requests for the JSON form of that API (the *gateway*), and for pages such as /health, on the same
+ * connection as gRPC. An *exchange* is one such request with its answer.
  *
- * A backend. Each request is a call, also that for a page: so it has its own user, and the same limits as gRPC's calls.
+ * They must not block each other, and each may have another user. The scheduler of gRPC's requests (*calls*) already
+ * provides that, and limits their memory. So each exchange becomes a call: JSON is converted to protobuf and back, and
+ * a page is served by a private method. Runs in a backend.
  */
 #include <stdio.h>
 

@@ -1,9 +1,12 @@
 /*
  * http_forward.c - forwards HTTP requests for keys to the leader or to another shard. Runs in a backend.
  *
- * backend/route.h does the routing for all protocols. This file describes an HTTP request to it, and turns the
- * outcome into an HTTP answer. Each request is tried here first. With follower_requests = forward, or the client's
- * option `forward`, it is then sent to the node to which the client would otherwise be redirected.
+ * A client may ask a node that cannot serve its key. That node can answer with a redirect, but not every client can
+ * follow one. So with the setting follower_requests = forward, or the request's option `forward`, the node sends the
+ * request on, and returns the answer. The handler runs here first, and its refusal tells which node to ask.
+ *
+ * backend/route.h does the routing and the retries for all protocols. This file describes an HTTP request to it, and
+ * turns the outcome into an HTTP answer.
  */
 #include "common/proto.h"
 #include "http_link.h"

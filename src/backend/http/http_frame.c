@@ -1,10 +1,13 @@
 /*
  * http_frame.c - encodes a parsed HTTP request, so that another process can run it.
  *
- * A pool backend sends the requests that it cannot run itself to another node or to a local worker, on a shared
- * connection (a *link*). Each message, a *frame*, has one request, which the first node has parsed and admitted.
+ * A *pool backend* is a process that serves many connections, and must not block. So it sends a slow request to a local
+ * worker (a *borrowed* backend), and one that this node cannot serve to another node. Each travels as one message, a
+ * *frame*, on a connection that many clients share (a *link*).
  *
- * No byte of a client is parsed twice, and no password travels. The other end makes the answer that the client gets.
+ * The sender has already parsed the request and checked its login. It sends the parsed fields, so the receiver cannot
+ * read the HTTP differently, and no password travels. The receiver makes the answer that the client gets. The *context*
+ * is the client's state that goes with the request and comes back with the answer.
  *
  *   request: u8 method, u8 flags, u64 Content-Length, each of `texts` as u32 n + 1 (0: absent) and n bytes, the body
  *   context: u8 flags, u8 the command that the request counts as, u16 the shard that has to serve it (0: the leader),

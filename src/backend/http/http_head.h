@@ -1,8 +1,9 @@
 /*
- * http_head.h - the head of a request: from its bytes to what is asked for. Pure.
+ * http_head.h - parses the *head* of an HTTP/1.1 request: its request line and header fields. It does no I/O.
  *
- * Strict, because two programs that read the same bytes differently are how requests are smuggled past a proxy: what
- * RFC 9112 calls an error is refused here, and so is what it leaves to the server's mercy.
+ * If a proxy and this server read the same bytes differently, a request could be smuggled past the proxy. So the parser
+ * is strict. It also refuses forms that RFC 9112 lets a server tolerate, such as a line that ends without CR, or a
+ * repeated Content-Length. The result points into the input, and has only the fields that kvd uses.
  */
 #ifndef BACKEND_HTTP_HEAD_H
 #define BACKEND_HTTP_HEAD_H

@@ -1,8 +1,9 @@
 /*
- * http_health.c - /livez, /readyz, /leader, and etcd's /health and /version: for supervisors and people.
+ * http_health.c - the health probes /livez, /readyz and /leader, and etcd's /health and /version.
  *
- * Alive and ready are two questions. Who gets no answer to the first is started anew, which helps against nothing that
- * /readyz complains of: not against a full disk, nor against a cluster that looks for a leader.
+ * A supervisor restarts a server that fails /livez, while a load balancer only avoids one that fails /readyz. A restart
+ * does not help against a full disk or a missing leader. So /livez succeeds whenever the server can answer at all, and
+ * /readyz reports such troubles, with the code 503 and a line for each check. /leader succeeds only at the leader.
  */
 #include <stdio.h>
 

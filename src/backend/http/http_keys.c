@@ -1,10 +1,13 @@
 /*
  * http_keys.c - GET /v1/keys: a list of the keys that the client may read, page by page through all shards. A backend.
  *
- * Permissions divide the keys into *spans* that may be read. The list goes through the spans, and through each span
- * in the order of places (ops.h). A cursor is a position: a span and a place. A page ends where the span or this
- * shard's range does. The next request is then refused here with WRONG_SHARD, and so reaches the shard that has the
- * place by then. Pages are no common snapshot, but no key is listed twice, and none is left out because it has moved.
+ * No node has all keys, and ranges may move between shards while a client pages through them. So the cursor names a
+ * position among the keys, and no shard. It consists of a *span*, a range of keys that the client's permissions let it
+ * read, and a *place* in that span: a key, preceded by its hash slot if keys are hashed (backend/key.h).
+ *
+ * A page ends at the latest where the span or this shard's range does. A request for a place of another shard is
+ * refused with WRONG_SHARD, and so gets routed to the shard that has the place by then. The pages share no snapshot,
+ * but no key is listed twice, and none is missed because it has moved.
  */
 #include "backend/shards.h"
 #include "backend/work.h"

@@ -4,7 +4,8 @@
  * They are parsed into an HttpKv from the request line and the header fields alone, so a bad write can be refused
  * before its value is received. A table says which methods take which option, and any other option is an error.
  *
- * A key is any bytes (http_decode()). Clients take a/../b apart before they send it: such keys come as ?key=.
+ * A key may have any bytes, percent-encoded. It is normally a part of the path. But HTTP clients normalize a path such
+ * as a/../b before they send it, so a key can also be given as ?key=.
  */
 #include "common/integer.h"
 #include "common/lock_key.h"

@@ -1,9 +1,13 @@
 /*
- * http_link.c - one forwarded HTTP request and its answer on the wire. A backend; the other end is http_node.c.
+ * http_link.c - writes an HTTP request that is forwarded to another node, and copies its answer to the client.
  *
- * The connection has proved the cluster's secret, so no byte of a client may be taken for a request there. The head is
- * written anew from what the parser has understood, and the body has the length that this node has counted.
- * backend/relay.h decides what is sent again.
+ * Forwarding to the leader or to another shard spares the client a redirect. backend/relay.h manages the connection (a
+ * Relay) and the retries for any protocol, and this file supplies what is special to HTTP. The other end is
+ * http_node.c. Both run in backends.
+ *
+ * The other node trusts this connection to say which user is asking, so a client must not be able to smuggle a request
+ * into it. Therefore the request line and the headers are written anew from their parsed form, with the length of the
+ * body that this node has counted.
  */
 #include "http_link.h"
 

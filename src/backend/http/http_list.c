@@ -1,8 +1,10 @@
 /*
- * http_list.c - answers a request for a list whose items are spread over the shards. Runs in a backend.
+ * http_list.c - lists the leases or the locks of all shards, for GET /v1/lease and /v1/lock. Runs in a backend.
  *
- * Each shard knows only its own items. So this node asks the leader of each shard for the same path with the option
- * `own`, in the client's name, and concatenates the parts into one JSON array.
+ * Each shard knows only its own, but the client wants one list. So this node sends the same request to the leader of
+ * each other shard, with the option `own`, which asks for that shard's part alone. It does so in the client's name, so
+ * that the client's permissions apply. The parts are concatenated into one JSON array. If a shard does not answer, the
+ * request fails.
  */
 #include "backend/shards.h"
 #include "common/json.h"

@@ -1,7 +1,12 @@
 /*
- * http_login.c - who sends a request: the header Authorization.
+ * http_login.c - logs an HTTP request in by its header Authorization: a password (Basic) or a token (Bearer).
  *
- * Each request says it anew: one without the header is nobody's, or of whom the connection's certificate names.
+ * A proxy may send the requests of several users on one connection, so a login counts for one request only. A request
+ * without the header is anonymous, or belongs to the user of the connection's TLS certificate. A header that repeats
+ * the last valid one needs no new check of the password.
+ *
+ * Credentials from another machine without TLS are *readable* on their way, and are not accepted. The exception is the
+ * token of a user who may only monitor, as a collector of metrics does.
  */
 #include "backend/audit.h"
 #include "backend/login.h"

@@ -1,8 +1,9 @@
 /*
  * http_me.c - GET /v1/me: who the client is, what it may do, and whether this node forwards for it, as JSON.
  *
- * The console offers only what this allows. Every user may ask: it tells nothing of other users, and of the node only
- * what /, /leader and the map of shards tell everybody.
+ * The web console asks this so that it can offer only the actions that will be allowed. That has to work for every
+ * user, so the page needs no permission. Therefore it tells nothing of other users, and of the node only what /,
+ * /leader and the map of shards tell everybody. A *grant* is the user's permissions for the keys with a prefix.
  */
 #include "backend/shards.h"
 #include "common/config.h"

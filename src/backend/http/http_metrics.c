@@ -1,11 +1,12 @@
 /*
- * http_metrics.c - GET /metrics: what STATS tells, for Prometheus and all that read its formats.
+ * http_metrics.c - GET /metrics: this node's metrics in the formats of Prometheus.
  *
- * The command STATS lists plain names with integers, its *figures*. This file writes them with the names, types and
- * units of metric_table.c, and adds histograms of the latencies.
+ * kvd's command STATS already lists all metrics as plain names with integers, its *figures*. Prometheus expects other
+ * names, with types, labels and base units. So this file collects the same figures, translates them by the table in
+ * metric_table.c, and adds histograms of the latencies.
  *
- * Text 0.0.4 for everybody, OpenMetrics 1.0 for who prefers it. They differ in the names of counters, the unit and the
- * end.
+ * The answer has the text format 0.0.4, or OpenMetrics 1.0 if the header Accept prefers that. The two differ in how
+ * counters are declared, and in the lines "# UNIT" and "# EOF".
  */
 #include <stdio.h>
 

@@ -1,9 +1,11 @@
 /*
- * attempt.h - what an attempt counts is kept only if the attempt is through (rule O7).
+ * attempt.h - makes a request count once in the statistics, even if it runs several times (rule O7).
  *
- * Statistics must count a request once, but it may run several times: after a conflict, after it was suspended
- * (*parked*), or in a worker process (a *borrowed* backend). Each run is an *attempt*, and is *through* if it is not
- * repeated. Attempts nest, because an attempt of a request may have several attempts of a transaction.
+ * A request may run again after a conflict, after it was suspended, or in a worker process. Each run is an *attempt*.
+ * Its increments of counters, and the records that it wants to publish, are buffered. They take effect if the attempt
+ * is *through*, which means that it will not be repeated. Otherwise they are dropped.
+ *
+ * Attempts nest, because one attempt of a request may have several attempts of a transaction.
  */
 #ifndef BACKEND_ATTEMPT_H
 #define BACKEND_ATTEMPT_H

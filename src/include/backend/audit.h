@@ -1,6 +1,10 @@
 /*
- * audit.h - who did what to users, rights, settings and members, and what was refused: a line of JSON each, in the file
- * that the setting audit_log names. Never keys, values or passwords. For accesses to keys: backend/audit_keys.h.
+ * audit.h - the audit log: who logged in, who changed users, settings or members, and what was refused.
+ *
+ * An operator has to be able to trace such events afterwards, whichever protocol caused them. So the code that performs
+ * an action reports it here, and it becomes a line of JSON in the file that the setting audit_log names. The file
+ * should reveal no data, so callers pass no keys, values or passwords. Accesses to keys are far more frequent, and are
+ * recorded only for chosen prefixes (backend/audit_keys.h).
  */
 #ifndef BACKEND_AUDIT_H
 #define BACKEND_AUDIT_H

@@ -1,8 +1,10 @@
 /*
- * audit_keys.h - who did what to keys of the prefixes that the setting audit_keys names: lines of audit_log.
+ * audit_keys.h - records in the audit log who has accessed the key prefixes that the setting audit_keys names.
  *
- * A line names the prefix, never the key or a value. Accesses that are alike and come together are one line with their
- * number. Lines gather while a read is open, and are written before the answers leave.
+ * Operators want to know who has used sensitive data, without a line for every access, and without copying that data.
+ * So a line names the prefix, never the key or a value, and consecutive accesses that are alike become one line with a
+ * count. Lines are buffered while the store is being read. They are written before the answers are sent, so that an
+ * access is on record when the client sees its result.
  */
 #ifndef BACKEND_AUDIT_KEYS_H
 #define BACKEND_AUDIT_KEYS_H

@@ -1,13 +1,13 @@
 /*
- * awake.h - waiting a moment for the next request without going to sleep.
+ * awake.h - busy-polls a connection for a moment before the process goes to sleep for its next request.
  *
- * A client that asks, reads, and asks again sends its next request some ten microseconds after the answer. Going to
- * sleep and being woken takes longer than that, most of all in a virtual machine: a single client has a third more GETs
- * a second without it. Where requests do not come that soon, as with many clients, it only takes processor time. So
- * each connection learns which kind it is.
+ * A client that sends one request after the other sends the next some ten microseconds after the answer. Sleeping and
+ * being woken takes longer than that, most of all in a virtual machine. Polling gives such a client a third more GETs a
+ * second. But if requests do not come that soon, as with many clients, it only wastes CPU time. So each connection
+ * learns whether polling pays.
  *
- * Even a quick client is late now and then: in a virtual machine one time in ten to a hundred. So the time that tries
- * have saved is a credit, which pays for tries in vain. Only when it is spent do the tries pause.
+ * Even a quick client is late now and then: in a virtual machine one time in ten to a hundred. So each successful poll
+ * (*try*) earns a credit of time, and each failed one spends some. Polling pauses only when the credit is used up.
  */
 #ifndef BACKEND_AWAKE_H
 #define BACKEND_AWAKE_H

@@ -1,15 +1,15 @@
 /*
  * collection.h - opens the collection under a key, for any protocol.
  *
- * A collection is a hash, list, set, sorted set or stream. It is stored as a *head* under its key and further
- * entries, its *parts*, so that a change need not rewrite all of it. To *stage* parts is to log them before their
- * head.
+ * A *collection* is one of Redis' hashes, lists, sets, sorted sets or streams. It is stored as a *head* under its key
+ * and further entries, its *parts*, so that a change need not rewrite all of it.
  *
- * In the body of a transaction (Client.txn) a collection can be read and changed. Elsewhere it can only be read, at
- * the snapshot of the read that is open. Keys are internal, and are copied. Permissions and shard are checked for the
- * key, and its parts follow it. Commands of the Redis protocol use resp_collection.h instead.
+ * Head and parts have to change atomically, so a collection can be changed only in a transaction (Client.txn).
+ * Elsewhere it can be read, at the client's open snapshot. If a transaction's parts do not fit into one log record,
+ * they are *staged* when it ends: logged first, and followed by the head. The caller does not notice that.
  *
- * A transaction whose parts do not fit into a record is staged when it ends. Its body does not notice that.
+ * Keys are in their internal form (backend/key.h), and are copied. The key's permissions and shard also apply to its
+ * parts. Commands of the Redis protocol use resp_collection.h instead.
  */
 #ifndef BACKEND_COLLECTION_H
 #define BACKEND_COLLECTION_H

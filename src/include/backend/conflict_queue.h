@@ -1,9 +1,10 @@
 /*
- * conflict_queue.h - pool backends whose transactions conflict run them one after the other.
+ * conflict_queue.h - makes processes take turns when their transactions keep conflicting.
  *
- * A transaction finds a conflict only after its whole body, so on a hot key all pool backends but one work in vain.
- * After a conflict, a pool backend therefore makes its next attempts only while it is the *head* of the node's queue.
- * It stays the head for one iteration. Plain reads and writes, and all other backends, ignore the queue.
+ * A *pool backend* is one of the processes that serve many connections in an event loop. Transactions are optimistic,
+ * and find a conflict only at their end, so on a hot key all these processes but one work in vain. After a conflict, a
+ * pool backend therefore joins a queue in shared memory, and runs transactions only while it is the first, the *head*.
+ * It stays the head for one iteration of its loop. Plain reads and writes, and other processes, ignore the queue.
  *
  * The queue only saves work: each transaction is checked as without it. So a head that is dead or slow is replaced.
  */

@@ -1,7 +1,10 @@
 /*
- * connections.h - the connections of this node that a client may see and end.
+ * connections.h - lists and closes the client connections of this node, for CLIENT LIST, CLIENT KILL and the like.
  *
- * With the permission monitor a user sees all of them, and an administrator ends any. Every user sees and ends its own.
+ * Several protocols offer this, and all have to show the same fields and enforce the same rule. So they share these
+ * functions, and only filter and encode through callbacks. Every user sees and closes its own connections. Seeing all
+ * needs the permission monitor, and closing any needs an administrator. The data comes from shared memory, because
+ * other processes serve most of the connections (backend/activity.h).
  */
 #ifndef BACKEND_CONNECTIONS_H
 #define BACKEND_CONNECTIONS_H

@@ -1,11 +1,13 @@
 /*
- * deletion.h - deletions of many keys: FLUSHALL, FLUSHDB, SWAPDB, and ranges in all protocols.
+ * deletion.h - helps an operator to undo a deletion of many keys: FLUSHALL, FLUSHDB, SWAPDB, or that of a range.
  *
- * Before one is written, rights_flush() is asked, and history is told to keep what it deletes. Afterwards the
- * server's log and the audit log get a line with the command that undoes it. The operations do all this for
- * OP_DELETE_RANGE. A command that deletes its keys one by one calls these functions itself.
+ * Such a command may be a mistake. kvd keeps old versions for a while (its *history*), but a large deletion could
+ * exceed the history's size limit. So before it is written, the user's permission is checked (rights_flush()), and the
+ * history is told to keep the deleted data. Afterwards the server's log and the audit log get a line with the command
+ * that restores it. For OP_DELETE_RANGE, backend/ops.h does all this. A command that deletes its keys one by one calls
+ * these functions itself.
  *
- * Beyond its user's share of the server's log (backend/log_share.h), only a large deletion gets a line there.
+ * Each user's lines in the server's log are rate-limited, except for large deletions (backend/log_share.h).
  */
 #ifndef BACKEND_DELETION_H
 #define BACKEND_DELETION_H

@@ -1,8 +1,10 @@
 /*
- * dump_login.h - tells the connections that write a dump for kvd-redis-server from those of users.
+ * dump_login.h - recognizes the connections with which kvd-redis-server reads the data for its dump.rdb.
  *
- * Their requests would fill SLOWLOG, MONITOR and the audit log. Any client could claim a name, and operators have
- * admin.key. So these connections log in with a second key of the same user, which is random and lies in no file.
+ * The dump is made through client connections, whose requests would fill SLOWLOG, MONITOR and the audit log. They
+ * should be left out there, but no other client may be able to hide so. A client name would not do, since anybody can
+ * claim one. Nor would the built-in administrator (USER_HOUSE), since operators log in as it with the file admin.key.
+ * So these connections log in as that user with a second password, which is random and is stored in no file.
  */
 #ifndef BACKEND_DUMP_LOGIN_H
 #define BACKEND_DUMP_LOGIN_H

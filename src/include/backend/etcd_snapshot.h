@@ -1,8 +1,12 @@
 /*
- * etcd_snapshot.h - the database file of etcd 3.4 to 3.6: a snapshot, or member/snap/db. kvd --import-etcd reads it.
+ * etcd_snapshot.h - reads the database file of etcd 3.4 to 3.6: a snapshot, or member/snap/db.
  *
- * Pure: the caller supplies the bytes. No offset or length in the file is trusted. Damage is CORRUPT, and a format that
- * is not known is FOREIGN. The messages do not name the file.
+ * With it, kvd --import-etcd takes over an etcd's keys, leases and users without a running etcd. The file is a B+tree
+ * of the library bbolt, with a named *bucket* for each kind of data. It may be large, so it is read in pieces through
+ * the caller's function, and its contents go to callbacks.
+ *
+ * The file comes from outside, so no offset or length in it is trusted. Damage fails with CORRUPT, and an unknown
+ * format with FOREIGN. The error messages do not name the file.
  */
 #ifndef BACKEND_ETCD_SNAPSHOT_H
 #define BACKEND_ETCD_SNAPSHOT_H

@@ -1,8 +1,10 @@
 /*
  * findings.h - the problems and warnings of this node that an operator should know of.
  *
- * The checks are those of common/checklist.h, which kvctl doctor uses too, and of map_findings() for the map of
- * shards. A backend runs them on this node's state, while no read is open.
+ * A *finding* is one such message with its severity, for example about a member that is down. The pages /v1/status and
+ * /v1/shards show them, so that nobody has to interpret raw metrics. The server and "kvctl doctor" should agree, so
+ * both use the rules of common/checklist.h. map_findings() adds those about the map of shards. A backend evaluates them
+ * on demand, while it has no read of the store open.
  */
 #ifndef BACKEND_FINDINGS_H
 #define BACKEND_FINDINGS_H

@@ -1,10 +1,13 @@
 /*
- * first_auth.h - how a cluster begins: who has to log in, the first user, and the key of a node's data directory.
+ * first_auth.h - lets a new cluster ask for logins from its first connection on, and creates its first administrator.
  *
- * The settings first_auth, first_user and first_password_file are read when the data directory is made. If first_auth
- * is not set then, they are read once more at the first start: a service may set it for a directory made by hand.
- * What they say stands in a file until the first leader has written it as users and mode (common/user.h); until
- * then every node goes by its file. Where there is a mode, the file says nothing any more.
+ * Users, and the *mode* that says who has to log in, are replicated keys (common/user.h). Only a leader can write them,
+ * and a new cluster has none yet. So the settings first_auth, first_user and first_password_file are saved in a file
+ * when the data directory is made. Each node enforces the mode in its file until the first leader has logged the mode
+ * and the user. From then on the file has no effect.
+ *
+ * If first_auth is not set when the directory is made, the settings are read once more at the first start, because a
+ * service may set it for a directory that was made by hand.
  */
 #ifndef BACKEND_FIRST_AUTH_H
 #define BACKEND_FIRST_AUTH_H
