@@ -1,9 +1,12 @@
 /*
- * http_node.c - the connection of another node that forwards its clients' requests. A backend.
+ * http_node.c - the receiving end of HTTP requests that another node forwards for its clients. Runs in a backend.
  *
- * The node greets, proves that it knows the cluster's secret, and says for which client it speaks (login_node.c). Then
- * requests for keys follow, which are checked as if that client were here. Nothing is served with the node's own
- * identity, and nothing is forwarded again. The other end is http_link.c.
+ * A follower, or a node of another shard, may forward a request instead of redirecting its client. That must not give
+ * the client the permissions of a node. So the sending node greets, proves that it knows the cluster's secret if this
+ * cluster has logins, and names the client for which it speaks (login_node.c). The requests are then checked as if that
+ * client were here. They are not forwarded a second time: the sender is told where to ask instead.
+ *
+ * The other end is http_link.c. A *linked* client arrives on a connection that many clients of the sender share.
  */
 #include <stdio.h>
 

@@ -1,9 +1,10 @@
 /*
- * http_plus.c - a bare + in a query that was probably meant as a space. A backend.
+ * http_plus.c - refuses an HTTP request if a + in its query was probably meant as a space. Runs in a backend.
  *
- * Most libraries write a space as + in a query, and kvd reads a plus unless http_query_plus says otherwise. Such a
- * request would silently read or delete other keys. So it is refused if keys exist that only the other reading names.
- * Only keys that the user may read count: the refusal tells that they exist.
+ * Most HTTP libraries encode a space in a query as +. But kvd takes + literally, unless the setting http_query_plus
+ * says otherwise. So ?key=a+b, meant for the key "a b", would silently read or delete another key. This file looks
+ * whether keys exist that the request would name if each + were a space, and refuses it if so. It looks only at keys
+ * that the user may read, because the refusal reveals that they exist.
  */
 #include <string.h>
 

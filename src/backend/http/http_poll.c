@@ -1,9 +1,10 @@
 /*
- * http_poll.c - a GET of a key with the option `wait`: a long poll.
+ * http_poll.c - a long poll: an HTTP GET of a key that waits until the key appears or changes (option `wait`).
  *
- * It is an ordinary GET that is repeated whenever the key may have changed. An answer that tells nothing new is taken
- * back. The waiting happens on this node, also if the GETs are forwarded to the leader. Only another shard has to wait
- * itself.
+ * It saves the client from asking again and again. The server runs an ordinary GET, and discards the answer if that is
+ * 304 Not Modified or, without If-None-Match, 404. It repeats the GET whenever the key may have changed, until the time
+ * is over. A follower sees the changes in its own log, so it does the waiting itself even if it forwards each GET to
+ * the leader. It cannot see the changes of another shard, so that shard is asked to wait, or is polled.
  */
 #include <stdlib.h>
 

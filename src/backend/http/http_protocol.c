@@ -1,5 +1,5 @@
 /*
- * http_protocol.c - HTTP as a backend sees it: a client comes, sends requests one after the other, and leaves.
+ * http_protocol.c - reads the requests of an HTTP connection, and runs them one after the other.
  *
  * One port serves several protocols, each through a table of functions (backend/client.h). This one recognizes
  * HTTP/1.x by its first line, cuts the input into requests, and hands them to http_route.c. A body is only kept if its

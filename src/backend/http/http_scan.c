@@ -1,9 +1,10 @@
 /*
- * http_scan.c - GET of a range: one line of JSON for each entry, in chunks; DELETE of a range.
+ * http_scan.c - /v1/scan: GET streams a range of keys as one line of JSON each, and DELETE deletes a range atomically.
  *
- * The answer is of one snapshot, but read in pages: each is a read of its own that ends before its lines are sent, so a
- * slow client holds nothing of the engine's. Once the first page is sent there is no way to say that something went
- * wrong: the answer breaks off, without its last line and without its last chunk.
+ * A range may be of any size, and an open read keeps the storage engine from freeing memtables and files. So the range
+ * is read in pages, all at the same snapshot, and each read ends before its lines are sent to a client that may be
+ * slow. The status 200 leaves with the first page. A later failure is therefore reported in a last line of JSON, and
+ * the final HTTP chunk is left out, so that the client cannot take the answer for complete.
  */
 #include <inttypes.h>
 #include <stdio.h>

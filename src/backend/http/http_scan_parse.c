@@ -1,11 +1,11 @@
 /*
- * http_scan_parse.c - options of a request for a range, and cursors, which are all of a request that is left to do.
+ * http_scan_parse.c - parses the options of /v1/scan, which reads or deletes a range of keys, and encodes its cursors.
  *
  * A scan over HTTP may take several requests. A *cursor* encodes the remaining range, the options and the snapshot, so
  * the client only has to send it back (http_scan.h).
  *
- * A cursor is only good for as long as its snapshot is (setting snapshot_retention), so its form may change with any
- * version. Whoever makes one up gets what he could have asked for anyway.
+ * A cursor is valid only as long as its snapshot is kept (setting snapshot_retention), so its format may change with
+ * any release. It is not signed, because a client that forges one gets only what it could have asked for anyway.
  */
 #include "common/coding.h"
 #include "common/escape.h"

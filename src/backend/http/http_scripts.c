@@ -1,7 +1,10 @@
 /*
- * http_scripts.c - GET /v1/scripts: the stored texts of Lua scripts as this node has them, as JSON. A backend.
+ * http_scripts.c - GET /v1/scripts: lists the Lua scripts that this node has stored, as JSON. Runs in a backend.
  *
- * It needs the permission admin, since programs put values of their keys into the texts that they send with EVAL.
+ * Redis clients call stored scripts by their SHA-1 digests, and this shows an operator the text behind a digest. There
+ * may be many long scripts, so the list comes in pages, with only the beginning of each text. The option sha1= returns
+ * one whole text. The request needs the permission admin, because programs put values of their keys into the texts that
+ * they send with EVAL.
  */
 #include <stdio.h>
 

@@ -1,8 +1,9 @@
 /*
- * http_settings.c - /v1/settings: what this node is set to, and changes that take effect at once.
+ * http_settings.c - /v1/settings: GET lists this node's settings as JSON, and PUT changes one while the server runs.
  *
- * What a restart is needed for is not changed here: some of it could make a server listen to the world or write files,
- * and who restarts it has kvctl at hand. Nor is `protocols`, which could close the door that the request came through.
+ * Two kinds of settings cannot be changed over HTTP. Those that need a restart are refused, because some of them could
+ * make the server listen on a public address or write files, and whoever can restart it can use kvctl instead. The
+ * setting `protocols` is refused, because it could turn HTTP off and lock the client out.
  */
 #include "common/config.h"
 #include "common/escape.h"

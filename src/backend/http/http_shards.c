@@ -1,8 +1,10 @@
 /*
- * http_shards.c - GET /v1/shards: each shard with its keys and nodes, as JSON. A backend.
+ * http_shards.c - GET /v1/shards: lists all shards, with their ranges, key counts and health. Runs in a backend.
  *
- * The map gives names and ranges. Only the leader of a shard knows which of its nodes are up, so this node asks each
- * leader for /v1/shards?own, in the client's name. A server without shards lists itself as the only one.
+ * Each node has the shard map, with the names and key ranges of all shards. But only the leader of a shard knows which
+ * of its nodes are up. So this node asks each leader for /v1/shards?own, with the client's permissions, and joins the
+ * answers into one JSON array. A shard that does not answer in time is listed with the reason. A server without shards
+ * lists itself as the only one.
  */
 #include "backend/findings.h"
 #include "backend/joining.h"

@@ -1,7 +1,10 @@
 /*
- * http_short.c - PUT /KEY: the value comes as JSON, {"value":"x","ttl":3600}, as many small stores take it.
+ * http_short.c - parses the JSON body of PUT /KEY, the short form of an HTTP write.
  *
- * A string is stored as its text; any other JSON but null as it is written, without the blanks between.
+ * kvd's usual form, PUT /v1/kv/KEY, stores the body as it is. But many small key-value stores take a body such as
+ * {"value":"x","ttl":3600}, so kvd accepts that too. Its values are plain bytes. So a JSON string is stored without its
+ * quotes and escapes, and any other JSON value except null as its text without white space. The member "value64" takes
+ * base64.
  */
 #include "common/config.h"
 #include "common/json.h"

@@ -1,7 +1,8 @@
 /*
- * http_status.c - GET /v1/status: how this node does, and what it knows of the others, as JSON. What the console shows.
+ * http_status.c - GET /v1/status: this node's health and metrics, and what it knows of the other members, as JSON.
  *
- * Reads no keys and asks no other node, so that a page which asks each second costs little.
+ * The web console asks for this each second, so it has to be cheap. It asks no other node, and sizes are estimates. The
+ * number of keys is a cached count, for which the keys are scanned only if it is out of date (backend/key_count.h).
  */
 #include "backend/findings.h"
 #include "backend/key_count.h"

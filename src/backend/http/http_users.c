@@ -1,7 +1,9 @@
 /*
- * http_users.c - GET /v1/users: the users and their permissions as this node has them, as JSON. A backend.
+ * http_users.c - GET /v1/users: lists the users and their permissions as JSON. Runs in a backend.
  *
- * It needs the permission admin. Nothing that proves a password or a token is in the answer.
+ * It shows an administrator who may do what, and needs the permission admin. Users are replicated like keys, so any
+ * node answers from its own copy. There may be many, so the list comes in pages, each of which names the user at which
+ * the next one begins. The hashes of passwords and tokens are secret, and are left out.
  */
 #include <stdio.h>
 

@@ -2,8 +2,9 @@
  * http_watch.h - what a request for /v1/watch asks for, and the text of its changes.
  *
  * A *watch* sends an HTTP client the changes of a key or a range, which it reads from the log in bounded *pages*.
- * Messages carry a *cursor*, from which the client can resume. A change may span pages, and a cursor inside it would
- * lose events, so the ChangeWriter keeps state between pages. The *initial* change lists the keys as they are.
+ * Messages carry a *cursor*, from which the client can resume. A *change* is one atomic write, with an *event* for each
+ * key. It may span pages, and a client that resumed in its middle would lose events. So the ChangeWriter keeps state
+ * between pages, and gives a cursor only at the end of a change. The *initial* change lists the keys as they are.
  */
 #ifndef BACKEND_HTTP_WATCH_H
 #define BACKEND_HTTP_WATCH_H

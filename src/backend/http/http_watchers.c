@@ -1,7 +1,11 @@
 /*
- * http_watchers.c - GET /v1/watchers: the clients that watch at this node, as JSON. Those furthest behind come first.
+ * http_watchers.c - GET /v1/watchers: lists the clients that watch keys or subscribe to channels at this node, as JSON.
  *
- * It needs the permission monitor. What they watch is named only to a user who may read all keys.
+ * Such a client is sent changes from the log, and its watch fails if it falls behind the log that is kept. This list
+ * lets an operator find slow ones. Its length is limited, so those that lag by the most bytes of log come first. A
+ * *seat* is a connection's place in shared memory, from which its progress is read.
+ *
+ * The request needs the permission monitor. Watched keys are shown only to a user who may read all keys.
  */
 #include <stdlib.h>
 

@@ -1,5 +1,9 @@
 /*
- * metrics_etcd.c - the part of /metrics that has etcd's names, so that alerts for etcd go on working. A backend.
+ * metrics_etcd.c - adds metrics under etcd's names to /metrics, the page that Prometheus reads. Runs in a backend.
+ *
+ * Whoever replaces etcd with kvd has alert rules that refer to etcd's metrics, and these would silently stop firing. So
+ * the series that the usual rules read are made from kvd's nearest equivalents, with etcd's names and labels. They are
+ * left out on a node where etcd's API is neither configured nor used.
  */
 #include <inttypes.h>
 #include <stdio.h>

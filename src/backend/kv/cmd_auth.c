@@ -1,8 +1,10 @@
 /*
- * cmd_auth.c - AUTH: a user logs in, or another node proves that it knows the cluster's secret.
+ * cmd_auth.c - AUTH, the login of the binary protocol, and the checks of who may copy the raw data.
  *
- * Where a secret is asked for (secret_required()), a node that has not done so gets neither log nor tables. A user
- * with the right backup gets them without the secret.
+ * A user logs in with SCRAM, so the password is not sent. Another node proves instead that it knows the cluster's
+ * shared secret. Followers and backups copy the log and the files of the LSM tree (*tables*), which bypasses the
+ * permissions on keys. So if the cluster requires a secret, these are given only to a client that has proved it, or to
+ * a logged-in user with the permission backup.
  */
 #include "cmd_cluster_data.h"
 #include "port/tunnel.h"

@@ -1,5 +1,5 @@
 /*
- * cmd_cluster_data.h - log and tables as they are: for a follower far behind, and for backups.
+ * cmd_cluster_data.h - the commands by which a lagging follower or a backup copies a node's data.
  *
  * These commands of the binary protocol copy the raw log and the files of the LSM tree. That bypasses the permissions
  * on keys, so they share the checks here: the client has to be a member, with the cluster's secret if there is one, or

@@ -1,11 +1,10 @@
 /*
  * cmd_log_read.c - LOG_READ: committed log for a follower that is behind, and for backups (doc/dev/protocol-nodes.md).
  *
- * The leader sends only recent log from memory. Whoever needs older records fetches them with this command of the
- * binary protocol, so the process that runs Raft never reads a file.
- *
- * A backend, from the log's files; nothing is pinned but the log itself, from the place that was asked for
- * last, until the connection ends (the slot's own hold, which goes with the slot).
+ * The process that runs Raft must not wait for the disk, so it sends followers only recent log from memory. Whoever
+ * needs older records fetches them with this command of the binary protocol, and a backend reads them from the log's
+ * files. Those must not be recycled between two requests. So the backend has the log kept from the position that was
+ * last asked for, until the connection ends. That is limited by wal_keep_max for a backup, or if disk space is short.
  */
 #include "backend/shards.h"
 #include "cmd_cluster_data.h"

@@ -1,9 +1,10 @@
 /*
- * cmd_mget.c - MGET: many keys at one snapshot.
+ * cmd_mget.c - MGET, the command of the binary protocol that reads many keys at one snapshot.
  *
- * Keys are looked up together (op_get_many()), in the order of the request: sorted they were no faster, neighbours
- * find each other's blocks in the cache. Inside one read, which is begun anew at the
- * same position every now and then, so that memory, tables and files are not held for tens of thousands of keys.
+ * The keys are looked up in batches, so that their cache misses overlap (op_get_many()). They are not sorted first,
+ * which was measured to be no faster. An open read *pins* memtables and files, which cannot be freed meanwhile, and a
+ * request may have tens of thousands of keys. So the read is reopened at the same snapshot every RENEW_KEYS keys. If
+ * the values do not fit into one answer, it has the first ones, and says how many.
  */
 #include "kv_client.h"
 

@@ -4,8 +4,8 @@
  * These are the reads of the binary protocol. This file has their wire format, and backend/ops.h does the work. A
  * range may be of any size, so SCAN answers with one *page* of it at a time.
  *
- * Pages are bounded in bytes here, and in the work done by the operations: what is to be kept for a client that reads
- * slowly is its page, nothing of the engine's.
+ * A page is limited in bytes here, and op_scan() limits the keys that it may step over. The read ends before the page
+ * is sent, so a slow client does not keep the storage engine from freeing memtables and files.
  */
 #include "backend/activity.h"
 #include "backend/elements.h"

@@ -1,9 +1,12 @@
 /*
- * cmd_shard.c - SHARD_STEP: the leader of a shard logs a change of the ranges that it has. SHARD_READ: any node gives
- * the data of a range that moves.
+ * cmd_shard.c - SHARD_STEP and SHARD_READ, the commands of the binary protocol by which keys move between shards.
  *
- * For those who found shards and move ranges between them. The answer to SHARD_STEP tells how things are after the
- * change, whether it was one or not: a late or repeated step does nothing.
+ * Each shard is a Raft group of its own, with a replicated *table* of the key ranges that it owns. So a move is a
+ * series of *steps*, each of which one of the two shards has to log. SHARD_STEP asks a leader to log such a step, or to
+ * *found* its shard by logging the first table. SHARD_READ fetches a page of the moving data from any node.
+ *
+ * The sender may lose an answer and ask again. So a late or repeated step does nothing, and the answer reports the
+ * range's present state whether or not the step has changed it.
  */
 #include "backend/shards.h"
 #include "cmd_cluster_data.h"

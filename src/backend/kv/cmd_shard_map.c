@@ -1,8 +1,10 @@
 /*
  * cmd_shard_map.c - SHARD_MAP: reads and changes the map that says which shard has which keys.
  *
- * Any node reports the shards and the moves as it knows them. Only the coordinator shard (the *home*) changes them.
- * The shards also use this command for what they have to tell each other about the map.
+ * This command of the binary protocol is behind "kvctl shard". Any node reports the shards and the moves of keys from
+ * its own copy of the map. Changes, such as adding a shard or moving a range, must not contradict each other. So one
+ * shard, the coordinator (*home*), makes them all. Shards also use the command to exchange their ranges, users and
+ * other shared state. This file decodes the action, checks who asks, calls its handler, and audits changes.
  */
 #include "backend/audit.h"
 #include "backend/resp.h"

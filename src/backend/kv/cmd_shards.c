@@ -2,8 +2,8 @@
  * cmd_shards.c - SHARDS: the map of shards, as this node knows it.
  *
  * With this command of the binary protocol, a client learns which shard has which keys, and can send its requests
- * straight there. Bounds that would reveal other users' keys are hidden (backend/seen_bounds.h). A *copy* is a node
- * that was copied or restored from a shard that may still run.
+ * straight there. Bounds that would reveal other users' keys are hidden (backend/seen_bounds.h). A node that was copied
+ * or restored from a shard that may still run (a *copy*) refuses, because its map would send clients to the original.
  */
 #include "backend/resp.h"
 #include "backend/seen_bounds.h"

@@ -1,8 +1,8 @@
 /*
- * cmd_snapshot.c - SNAPSHOT_OPEN, SNAPSHOT_READ: all tables, for a follower whose log is gone here (rule C5) and for
- * backups.
+ * cmd_snapshot.c - SNAPSHOT_OPEN and SNAPSHOT_READ give a full copy of the data to a follower or a backup.
  *
- * Such a client cannot catch up from the log, so it copies the files of the LSM tree (*tables*), piece by piece.
+ * A follower cannot catch up from the log if this node has recycled the records that it needs (rule C5). So, like a
+ * backup, it copies the files of the LSM tree (*tables*) piece by piece with these commands of the binary protocol.
  * Compaction may delete them meanwhile, so the backend reads hard links of its own (replication/catchup/snapshot.c). A
  * backup is slowed down while other clients are active.
  */

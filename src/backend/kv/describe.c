@@ -1,7 +1,9 @@
 /*
- * describe.c - what a request of the binary protocol asks for: for the log of slow requests, and for MONITOR.
+ * describe.c - summarizes a request of the binary protocol for the log of slow requests and for MONITOR.
  *
- * It may run before or after the request's handler, and the request may be malformed.
+ * Those two show the requests of all protocols in one form, a RequestNote with the command, the database and the first
+ * key (backend/slow.h). Few requests need one, so the handlers do not make it, and this file parses the request again
+ * on demand. That may happen before the handler has checked the request, so it has to tolerate malformed ones.
  */
 #include "backend/monitor.h"
 #include "kv_client.h"

@@ -1,11 +1,12 @@
 /*
- * dispatch.c - the table of commands: the batch is cut into runs, handlers are called.
+ * dispatch.c - runs the pipelined requests of a client of the binary protocol, each by its command's handler.
  *
  * A client of the binary protocol may send many requests at once, a *batch*. Consecutive writes or reads form a *run*.
  * The writes of a run share a log record and so one sync, and the reads share a snapshot.
  *
- * Order of answers = order of requests: a run of writes is committed, and its answers appended, before any other
- * command is looked at; a read ends (unpins) before a write is committed or anything is sent (rule A7).
+ * Answers have to be in the order of the requests, and a client has to see its own writes (rule A7). So a run of writes
+ * is committed and answered before the next other command runs. A snapshot is released before a commit or a send,
+ * because those may wait, and it keeps memtables and files from being freed.
  */
 #include "backend/activity.h"
 #include "backend/monitor.h"

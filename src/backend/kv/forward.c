@@ -1,14 +1,13 @@
 /*
- * forward.c - forwarded requests of the binary protocol and their answers: the RouteKind of backend/route.h.
+ * forward.c - forwards requests of the binary protocol to other nodes: this protocol's callbacks for backend/route.h.
  *
- * A client may ask any node, so a request may have to go on to the leader or to another shard. A *stamped* write has a
- * session and a serial number, by which a second copy is recognized. A *tag* packs a request's id and command.
+ * A client may ask any node, so a request may have to go on to the leader or to another shard. That node speaks the
+ * same protocol, and learns from HELLO that the requests are forwarded. So they pass as they are, and most answers too.
  *
- * Frames pass unchanged in both directions. The leader is told in HELLO that these are forwarded. A read, a stamped
- * write and opening a session may be sent again; any other write that has left and got no answer may not.
- *
- * What may be said: once a copy of a write has left and got no answer, it may have been done or still be, whatever a
- * later copy is answered. So the client then gets what the log has decided, or OUTCOME_UNKNOWN (check_doubt()).
+ * If an answer is lost, a request is sent again only if that is harmless (routing.c): a read, for example, or a write
+ * with a session and a serial number, by which a second copy is recognized. But the first copy of a write may still
+ * take effect although the second is refused. Such a refusal would mislead the client, so check_doubt() turns it into
+ * OUTCOME_UNKNOWN. A *tag* packs a request's id and command.
  */
 #include "common/outcome.h"
 #include "kv_client.h"

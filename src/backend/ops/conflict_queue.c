@@ -1,9 +1,10 @@
 /*
  * conflict_queue.c - makes pool backends take turns when their transactions conflict (backend/conflict_queue.h).
  *
- * Transactions are optimistic, so on a hot key all processes but one work in vain. After a conflict, a pool backend
- * therefore joins a queue, and runs transactions only while it is the head. The queue only saves work: each
- * transaction is checked as without it.
+ * A *pool backend* is one of a few processes that each serve many clients. Transactions are optimistic, so on a hot key
+ * all these processes but one work in vain. After a conflict, a pool backend therefore joins a queue, and runs its next
+ * transactions only while it is the head. The queue only saves work: each transaction is still checked for conflicts.
+ * So a head that is slow or dead can simply be replaced.
  */
 #include "backend/conflict_queue.h"
 

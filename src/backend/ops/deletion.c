@@ -1,9 +1,10 @@
 /*
  * deletion.c - what comes before and after a deletion of many keys (backend/deletion.h). Runs in a backend.
  *
- * A mistaken FLUSHALL or range deletion should be traceable, and possible to undo. So beforehand its permission is
- * checked, and history is told to keep what it deletes. Afterwards the logs get a line with the command that undoes
- * it.
+ * A mistaken FLUSHALL or range deletion should be traceable, and possible to undo. kvd keeps old versions of keys (its
+ * *history*), but only up to a size, which a large deletion could exceed at once. So beforehand this file estimates the
+ * bytes to be deleted, and if they are many, has history keep the present state beyond that limit. Afterwards it
+ * reports the deletion in the server's message log, with the kvctl command that undoes it.
  */
 #include "backend/deletion.h"
 

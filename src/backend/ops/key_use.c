@@ -1,9 +1,10 @@
 /*
  * key_use.c - records accesses to keys, and tells for how long a key has been idle (backend/key_use.h).
  *
- * A node that becomes the leader, or gets keys from another shard, has not seen the earlier accesses. Busy keys would
- * look idle there. So this file keeps the time since when the table of accesses is complete, and no idle time reaches
- * back further. Any backend writes any field.
+ * OBJECT IDLETIME and the eviction from caches need that time. A read must not cost a log write, so accesses are only
+ * noted in a table in this node's shared memory, which any backend writes. But a node that becomes the leader, or gets
+ * keys from another shard, has not seen the earlier accesses, and busy keys would look idle there. So this file
+ * remembers since when the table is complete, and reports no idle time that reaches back further.
  */
 #include "backend/key_use.h"
 

@@ -1,10 +1,15 @@
 /*
- * lease_access.c - who may renew or revoke a lease (lease_access.h). A backend of the leader.
+ * lease_access.c - who may renew or revoke a lease (lease_access.h). Runs in a backend of the leader.
  *
- * Apply compares only names. What needs permissions is checked here, before the log:
- *   - A revocation deletes keys, so it needs the permission to write each of them. But a key that came after the
- *     last change of the owner's permissions is not the owner's. Its writer has accepted that it ends with the lease.
- *   - A lease that was granted without a login has no user. Each client that may write all its keys may use it.
+ * Revoking a lease deletes the keys that are attached to it, which must not bypass the permissions on those keys. When
+ * replicas apply the log, they only check that the user named in the record owns the lease. So the leader checks the
+ * permissions here, before it logs the change. Administrators may renew and revoke any lease.
+ *
+ * The owner may have lost the permission for a key since it attached it, and then may not revoke the lease. So the keys
+ * written before the last change of the owner's permissions are checked. A later key needs no check. Either the owner
+ * wrote it with its present permissions, or another user attached it, and so accepted that it ends with the lease.
+ *
+ * A lease that was granted without a login has no owner. Any client that may write all its keys may renew or revoke it.
  */
 #include "lease_access.h"
 

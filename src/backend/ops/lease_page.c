@@ -1,9 +1,10 @@
 /*
- * lease_page.c - pages of leases, and of the keys on a lease. A backend.
+ * lease_page.c - lists leases, or the keys on one lease, a page at a time (backend/lease_page.h). Runs in a backend.
  *
- * A scan does a bounded amount of work, and may pause before a page is full. No client must learn where it has paused.
- * So these loops continue it until the visitor has enough or nothing is left, and the next page simply begins after
- * the last item (backend/lease_page.h).
+ * A *lease* deletes its keys unless a client renews it in time. A scan of leases or of their keys does a bounded amount
+ * of work, and may pause at one that the client may not see. A cursor with that position would reveal it. So these
+ * loops continue until the page is full or nothing is left, and the next page begins after the last item that the
+ * client got.
  */
 #include "backend/lease_page.h"
 

@@ -1,14 +1,13 @@
 /*
- * op_delete_range.c - one bounded step of deleting a range.
+ * op_delete_range.c - deletes a range key by key, one bounded *step* for each request, and counts the deleted keys.
  *
- * A range may have more keys than one log record can delete, so the client repeats the request. A *stamped* request
- * has a session and a serial number, by which a retry is recognized.
+ * A step scans some keys, and logs a deletion of each in one record. So replicas need not read the range when they
+ * apply it, and keys that are added meanwhile stay. A range may have more keys than fit into a record, so the answer
+ * tells how many were deleted, and where the client has to continue.
  *
- * A step reads the keys that are there, and deletes them in one record. Keys put into the range meanwhile stay:
- * the step deletes what it found. Applying it reads nothing of the range.
- *
- * The answer tells how many keys went and where to go on, which a repeated step, meeting an emptier range, could not
- * know. So a stamped step puts its answer into the session's slot (storage/session.h), and is answered from there.
+ * A retry after a lost answer would find those keys gone, and give another answer. So a request may be *stamped* with a
+ * session and a serial number. Its answer is then stored with the deletions, in a *slot* of the session
+ * (storage/session.h), and a retry is answered from there.
  */
 #include "backend/audit_keys.h"
 #include "backend/deletion.h"

@@ -1,9 +1,10 @@
 /*
- * op_elements.c - a page of a collection's items. A backend.
+ * op_elements.c - reads one page of the elements of a hash, list, set, sorted set or stream. Runs in a backend.
  *
- * HTTP and the binary protocol read hashes, lists, sets, sorted sets and streams in pages of bounded size
- * (backend/elements.h). All pages have to show one state, although fields of a hash may expire between them. A field
- * whose TTL was extended since the snapshot (a *renewal*) gets its present deadline, so that it is not missed.
+ * A collection may be too large for one answer, so HTTP and the binary protocol read it in pages, all at one snapshot
+ * (backend/elements.h). Fields of a hash may expire meanwhile, so later pages leave out only those that had expired at
+ * the first page. A field may also look expired in the snapshot although its TTL has been extended since (a *renewal*).
+ * It has existed all the time, so it is returned, with its present deadline.
  */
 #include "backend/collection.h"
 #include "backend/elements.h"

@@ -1,12 +1,13 @@
 /*
  * op_flush.c - deletes all keys of a database but those of locks (backend/flush.h). Runs in a backend on the leader.
  *
- * If FLUSHDB deleted the key of a lock, a second client could take the lock while the first still relies on it.
+ * kvd's locks are keys whose names begin with "lock:{". If FLUSHDB deleted one, a second client could take the lock
+ * while the first still relies on it. So the flush writes range tombstones around the *spans* of keys that contain
+ * locks, and deletes the other keys within a span one by one.
  *
- * The range deletions leave out the *spans* that have locks, and the other keys there are deleted one by one. With
- * ordered keys, the only span is that of all names of locks. With hashed keys, each slot has such a span. If a
- * record has too few ranges for that, the nearest spans are joined. If it cannot take their keys either, the flush
- * takes *steps*, each of which empties some slots.
+ * If keys are stored by name, all locks lie in one span. If they are stored by hash slot, each slot with a lock has a
+ * span. A log record takes only so many range tombstones, so the nearest spans may have to be joined. If the single
+ * deletions then do not fit either, the flush takes several *steps*, each of which empties some slots.
  */
 #include "backend/flush.h"
 

@@ -4,7 +4,8 @@
  * The store keeps old versions for a while, until they age out or COMPACT gives them up. So a read of the past is an
  * ordinary read at an older snapshot. This file finds that snapshot for all protocols, or says why there is none.
  *
- * Today's permissions count for all of them. A shard knows a key's past only from when it got the key.
+ * The client's present permissions apply, not those that it had then. Old versions do not move between shards, so a
+ * shard knows a key's past only from when it got the key.
  */
 #include "backend/history.h"
 

@@ -1,8 +1,9 @@
 /*
- * op_lock.c - joins the line of a lock, waits in it, and leaves it. A backend on the leader.
+ * op_lock.c - acquires and releases the distributed locks of clients. Runs in a backend on the leader.
  *
- * A lock is a queue (*line*) of keys on leases, so it is fair, and a client that dies loses its place
- * (backend/lock.h). `created` is the version at which a key was created.
+ * A lock is a queue (*line*) of keys, one for each waiter, so it is fair (backend/lock.h). Each key is on a *lease*,
+ * which deletes it unless the client renews it in time, so a client that dies loses its place. The line is ordered by
+ * `created`, the version at which a key was created.
  *
  * 1. A waiter puts its key on its lease, if the key is absent. The log gives it a `created` above all others.
  * 2. One linearizable read shows the line and the lease. The waiter holds the lock if its key is first and the lease

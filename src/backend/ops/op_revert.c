@@ -1,12 +1,13 @@
 /*
  * op_revert.c - one step of bringing keys back from history (backend/revert.h). A backend of the leader.
  *
- * "kvctl restore --at" undoes changes without a backup, by copying old versions in bounded *steps*. The *floor* is the
- * oldest log position whose versions compaction still keeps.
+ * kvd keeps old versions of keys for a while (its *history*), so "kvctl restore --at" can undo changes without a
+ * backup. A range may be of any size, so that takes bounded *steps*. A step lists some keys as they were then and as
+ * they are now, compares the two lists, and writes the old state back as new writes.
  *
- * A step lists keys in a read of the past, and then in a read of now. Only the first list needs the log. Afterwards a
- * read of now can look into the past, too: if the floor has not passed a position when the read ends, then the read
- * has had all versions from there on (rule H2).
+ * A process has one read open at a time, so the old values are fetched during the read of the present. That read does
+ * not stop compaction from dropping them. So each fetch is followed by a check of the *floor*, the oldest log position
+ * whose versions are kept. If the floor has not passed the wanted moment, nothing was missing (rule H2).
  */
 #include "backend/collection.h"
 #include "backend/identity.h"

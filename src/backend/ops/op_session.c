@@ -1,8 +1,10 @@
 /*
- * op_session.c - clients' sessions, with which a write may come again and is done once (storage/session.h).
+ * op_session.c - opens, checks and closes the sessions by which a retried write takes effect once.
  *
- * A session is registered and given back by an operation in the log, as everything replicated. In a cluster with
- * users it belongs to the user who opened it. The owner never changes, so the leader checks it before the log.
+ * A client that loses an answer sends its write again. So it numbers its writes within a *session*, which remembers
+ * their outcomes (storage/session.h). The retry may reach a new leader, so sessions are opened and closed through the
+ * log. In a cluster with users, a session belongs to the user who opened it, so that nobody else can use up its
+ * numbers. The owner never changes, so the leader can check it before it logs a write, and cache the result.
  */
 #include <string.h>
 

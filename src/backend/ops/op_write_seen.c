@@ -1,13 +1,13 @@
 /*
  * op_write_seen.c - commits a client's own transaction only if the ranges that it has scanned are unchanged.
  *
- * Conditions on single keys cannot notice a key that was added to a range (a phantom). So the client states its
- * snapshot, and how many keys it saw in each range.
+ * A client may read at a snapshot, and later send its writes as one batch. Conditions on single keys cannot notice a
+ * key that was added to a range meanwhile (a phantom). So the client also states its snapshot, and how many keys it saw
+ * in each range.
  *
- * The ranges are walked again now. A live key with a version below the snapshot was there at the snapshot, with this
- * value. So if all live keys are that old, and as many as the client saw, they are the same keys. This needs no
- * tombstones and no log time of the past, and it holds across failovers and moves. txn_ranges.h covers the time from
- * this walk to the insertion.
+ * The server scans the ranges again. If no key is newer than the snapshot, none was added or changed. If their number
+ * is the same too, none was deleted. This needs only the present data, so it also works after a compaction, a failover
+ * or a move to another shard. txn_ranges.h guards the time from this scan until the write is in the log.
  */
 #include "backend/deletion.h"
 #include "backend/joining.h"

@@ -2,8 +2,10 @@
  * own_writes.c - remembers the newest log records that a client has written (backend/own_writes.h). Runs in a
  * backend.
  *
- * A client may ask not to be told of its own changes, as with CLIENT TRACKING NOLOOP. Events come from the log, so
- * its own are recognized by their records.
+ * A client may ask not to be notified of its own changes, as with Redis' CLIENT TRACKING NOLOOP. Notifications are made
+ * from the log, which does not say which connection wrote a record. So such a client keeps the positions of its last
+ * records in a ring. After a change of leader (a new *generation*), other records may take those positions, so the ring
+ * is emptied.
  */
 #include "backend/own_writes.h"
 

@@ -1,8 +1,10 @@
 /*
  * pending_run.c - inserts writes into the log without waiting for their commit (backend/pending_run.h).
  *
- * A backend with many concurrent calls must not block on one of them. So a *run*, the write requests that share a log
- * record, moves from the Client into a PendingRun. The caller asks for its outcomes later.
+ * In etcd's API, one connection has many concurrent requests. The process that serves it would delay them all if it
+ * waited for the commit of one. So a *run*, the write requests that share a log record, moves from the Client into a
+ * PendingRun, and the Client is free for the next run. The caller asks for the outcomes later. An answer that is known
+ * beforehand may be *delegated* to the WAL writer, which sends it after the sync.
  */
 #include "backend/pending_run.h"
 

@@ -1,9 +1,12 @@
 /*
  * revert_span.c - finds the keys on which the next step of a revert works (revert_span.h). Runs in a backend.
  *
- * op_revert() restores keys from history in bounded steps, each in the shard that has the keys at its cursor. A
- * cursor is a *place*: a position in the order in which keys are stored (backend/key.h). Where keys are hashed, a
- * {tag} of the place's slot comes before it. So a node forwards a step as it would forward a command on that key.
+ * A *revert* ("kvctl restore --at") sets a range of keys back to their old versions. The range may be large and lie on
+ * several shards. So the client asks for one bounded step at a time, with a cursor, and a step covers only keys of the
+ * shard that owns the cursor's position (*place*).
+ *
+ * Nodes route the request as if the cursor were a key. If keys are hashed, the cursor therefore begins with a {tag},
+ * found by trial, that hashes to the slot of its place.
  */
 #include "revert_span.h"
 

@@ -1,8 +1,10 @@
 /*
  * revert_span.h - finds the keys on which the next step of a revert works.
  *
- * op_revert() restores keys from history in bounded steps, and each step runs in one shard (backend/revert.h). A
- * cursor says where to continue. The *span* is the range of keys from that cursor on that this shard has.
+ * A *revert* ("kvctl restore --at") sets a range of keys back to their old versions (backend/revert.h). The range may
+ * be large and lie on several shards, each of which has only its own old versions. So the client asks for one bounded
+ * step at a time, with a cursor. The step's *span* reaches from the cursor to where the wanted range or this shard's
+ * part of it ends. A *place* is a position in the order in which keys are stored.
  */
 #ifndef BACKEND_REVERT_SPAN_H
 #define BACKEND_REVERT_SPAN_H

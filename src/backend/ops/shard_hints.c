@@ -1,9 +1,11 @@
 /*
- * shard_hints.c - what other shards have said about the ranges that they gave away. Runs in a backend.
+ * shard_hints.c - finds the shard of a key when this node's shard map is out of date. Runs in a backend.
  *
- * A node's map may stay old after a move, for example while the coordinator is down. A shard that keeps refusing keys
- * is then asked for its table of ranges (route_doubt_map()). This process uses those tables until its map changes.
- * They only choose where a request is sent, and the shard there checks the keys as always.
+ * The map says which shard has which keys, and comes from the coordinator shard. It may stay old after a range has
+ * moved, for example while the coordinator is down, and requests then keep going to the former owner. But that shard's
+ * own *table* of ranges records where each one went. So a shard that keeps refusing keys is asked for its table
+ * (route_doubt_map()), and this process uses it as a *hint* until its map changes. A wrong hint is harmless, because
+ * the shard that gets a request checks that it owns the keys.
  */
 #include "shard_hints.h"
 

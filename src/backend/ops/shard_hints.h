@@ -1,5 +1,10 @@
 /*
- * shard_hints.h - corrects an old map of shards by the tables that other shards have told this process.
+ * shard_hints.h - finds the shard of a key when this node's shard map is out of date.
+ *
+ * After a range of keys has moved, an old map keeps sending requests to its former owner. That shard knows where the
+ * range went, so this process asks it, and keeps the answer as a *hint* until the map changes. Moves are numbered in
+ * order, so a hint counts only if its move is later than the map's. A *place* is a key's position in the order by which
+ * keys are divided among shards.
  */
 #ifndef BACKEND_SHARD_HINTS_H
 #define BACKEND_SHARD_HINTS_H

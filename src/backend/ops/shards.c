@@ -1,15 +1,12 @@
 /*
- * shards.c - founding a shard, and this process's copy of the map.
+ * shards.c - sets up a new shard from its settings, and keeps this process's copy of the shard map (backend/shards.h).
  *
  * The *map* says which shard has which keys, and a shard's *table* lists its own ranges. All replicas have to agree on
- * both, so they come from the log. A new directory keeps its settings in a file until the first leader has logged
- * them, which *founds* the shard (backend/shards.h).
- *
- * The plan, a file of a directory whose shard may not have been founded yet (little-endian):
+ * both, so they come from the log and not from each node's settings. But a new data directory has no leader yet that
+ * could log them. So it saves the configured map in a file, the *plan*. The first leader logs the map and the table
+ * from there, which *founds* the shard. The file stays, but from then on the logged map counts. It is little-endian:
  *
  *   u32 checksum of all behind it, u16 format 1, u16 this shard's id, then the map
- *
- * It stays when the shard is founded, and says nothing any more: there is a table then.
  */
 #include "backend/shards.h"
 

@@ -1,9 +1,10 @@
 /*
  * slot_walk.c - prefetches the fields of a collection for a command that goes through them in order (slot_walk.h).
  *
- * A table (types/table.h) numbers its fields by entries called *slots*. Neighbouring slots name fields that are
- * stored far apart, so each field would wait for the disk by itself. This file reads those of the next slots in
- * parallel.
+ * A large hash, set or sorted set stores each field as an entry of its own, ordered by name. It also numbers its fields
+ * by entries called *slots*, through which commands iterate (types/table.h). Neighbouring slots name fields that are
+ * stored far apart, so each field would wait for the disk by itself. When a command reads slots in a row, this file has
+ * the fields of the next ones read in parallel.
  */
 #include "slot_walk.h"
 

@@ -1,9 +1,10 @@
 /*
- * slot_walk.h - notices that a command goes through the slots of a table (types/table.h), and reads ahead for it.
+ * slot_walk.h - prefetches the fields of a collection for a command that goes through them in order.
  *
- * A *table* stores the fields of a collection, such as a hash, and numbers them by entries called *slots*.
- *
- * Neighbouring slots name fields that lie anywhere in the collection, so each field would wait for the disk by itself.
+ * A large hash, set or sorted set is stored as many entries, its *parts*. Each field is one, and others, the *slots*,
+ * number the fields so that commands can iterate (types/table.h). Neighbouring slots name fields that are stored far
+ * apart, so each field would wait for the disk by itself. A SlotWalk notices that slots are read in a row, and has the
+ * fields of the next ones read in parallel.
  */
 #ifndef BACKEND_SLOT_WALK_H
 #define BACKEND_SLOT_WALK_H

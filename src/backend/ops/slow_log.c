@@ -1,10 +1,10 @@
 /*
- * slow_log.c - the entries of slow requests, and the latency events, in shared memory. Backends run it.
+ * slow_log.c - stores the log of slow requests, and the samples for Redis' LATENCY, in shared memory. Backends run it.
  *
- * An operator asks one process for the slow requests of all. So the newest entries are in a ring that they share.
- *
- * A writer takes an id, and fills that id's place. An entry counts only if its checksum fits. So a writer that is
- * killed or stopped halfway harms nobody, and the places need no clearing.
+ * Many processes serve requests, and an operator asks any one of them for the slow requests of all. So the newest
+ * entries are in a shared ring. It has no lock, which a killed or stopped process could keep. A writer takes the next
+ * id and fills that id's place, and readers skip an entry whose checksum is wrong. So the places need no clearing
+ * either.
  */
 #include "backend/slow_log.h"
 

@@ -1,9 +1,10 @@
 /*
- * txn_large.h - transactions that do not fit into one record, and become a chain (storage/chain.h).
+ * txn_large.h - the state of a transaction that is too large for one log record, such as a script on a million keys.
  *
- * Such a transaction runs for seconds, so on a busy queue it would always meet a conflict, and then a time limit.
- * txn_growth.c notices early that it grows, makes the other writers of its keys wait, and gives it time while it makes
- * progress. txn_chain.c checks what it has read, and writes it.
+ * It is logged as a *chain*: adjacent records that take effect together (storage/chain.h). Transactions are optimistic,
+ * and this one runs for seconds, so on busy keys each attempt would meet a conflict until its time is over.
+ * txn_growth.c therefore notices early that it grows, takes a lock (*turn*) that makes other writers of its keys wait,
+ * and gives it more time while it makes progress. txn_chain.c checks it for conflicts, and writes it.
  */
 #ifndef BACKEND_TXN_LARGE_H
 #define BACKEND_TXN_LARGE_H

@@ -5,6 +5,9 @@
  * Conditions on single keys miss phantoms: two clients could each find a prefix empty, and both insert. So the log
  * since the snapshot is searched for writes into the ranges, and the record is inserted exactly where that search
  * ends. Backends of a leader run this, for transactions of the server (op_txn.c) and of clients (op_write_seen.c).
+ *
+ * After a conflict the transaction runs again. On a busy range it could fail each time, so it then takes a *turn*: a
+ * lock with a time limit that makes other writers of these ranges wait.
  */
 #include "txn_ranges.h"
 

@@ -1,9 +1,11 @@
 /*
- * txn_record.h - what a transaction has read and written becomes the operations of a log record.
+ * txn_record.h - turns what a transaction has read and written into the operations of a log record.
  *
- * There are two forms. A transaction that is checked for conflicts before it enters the log needs only its writes,
- * the *effects*. Any other also gets conditions on the keys that it has read, which are evaluated when the record is
- * applied. An operation's *place* is its number within the record.
+ * Transactions are optimistic: one may take effect only if the keys that it read are unchanged. As a rule the leader
+ * checks that beforehand, and logs only the writes, the *effects*. The next transaction can build on those without
+ * waiting for the sync. Where the leader cannot tell, the record also gets conditions on the keys that were read, which
+ * are evaluated when it is applied. An operation's *place* is its number within the record, a *sum* is the result of an
+ * increment, and the client's *run* is its buffer for the next record.
  */
 #ifndef BACKEND_TXN_RECORD_H
 #define BACKEND_TXN_RECORD_H

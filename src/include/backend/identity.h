@@ -1,10 +1,11 @@
 /*
- * identity.h - who is at the other end of a connection, and what a login has to know of the users that are stored.
+ * identity.h - who a client is: its user, how it has logged in, and where it connects from.
  *
- * Each Client has an identity, and these functions use that of my_client. It is set when a client has come and when
- * it has logged in. What somebody may do is judged by what stands here.
+ * Clients log in by several protocols and methods, and a request may be forwarded to another node. Permissions have to
+ * be checked alike in all these cases. So each login fills in one Identity, on which the checks rely, and which a node
+ * sends along with the requests that it forwards. The functions use that of my_client, the client being served.
  *
- * Users are keys of the system keyspace. The functions under "stored users" are all that a login asks of them.
+ * Users are stored as internal keys. The login code reads them through the functions under "stored users".
  */
 #ifndef BACKEND_IDENTITY_H
 #define BACKEND_IDENTITY_H

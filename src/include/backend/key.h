@@ -1,11 +1,10 @@
 /*
- * key.h - the forms of a key, and ranges of keys.
+ * key.h - converts between a key as a client names it and the key under which it is stored; also ranges of keys.
  *
- * All databases and the system's own keys share one ordered store, in which a first byte, the *keyspace*, keeps them
- * apart. The *placement* says whether keys are divided among shards by name or by hash slot.
- *
- * Internal keys have the keyspace in front (storage/entry.h), and behind it the key's slot if the shard's placement is
- * hashed; a client's key is what the client sent. Only these functions know the difference.
+ * Redis' numbered databases and the server's own data share one ordered store. So a stored (*internal*) key begins with
+ * a byte, the *keyspace*, that keeps them apart (storage/entry.h). Keys are divided among shards by name or by hash
+ * slot, which is called the *placement*. If they are hashed, the slot follows the keyspace, so that the keys of a slot
+ * are adjacent. To save a copy, this prefix is mostly written into the bytes before the client's key.
  */
 #ifndef BACKEND_KEY_H
 #define BACKEND_KEY_H

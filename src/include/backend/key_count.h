@@ -1,10 +1,11 @@
 /*
  * key_count.h - how many keys this shard has in each database, for statistics.
  *
- * No counter follows the writes, because each SET would need a read, and expiry writes nothing. So the keys are walked,
- * and all backends share the last count. A small database is walked by the reader, after each change. The reaper
- * walks a large one when a reader asks for that, with 1 % of its time in the long run. INFO walks one of medium size by
- * itself, and uses up the same share of the time.
+ * A running counter would cost each SET a read, and would miss expiry, which writes nothing. So the keys are counted by
+ * a scan (*walk*), and the last count is cached in shared memory. If a small database has changed since, the process
+ * that asks (the *reader*) scans it again. A large one is scanned on request by a background process, the *reaper*,
+ * with 1 % of its time in the long run, so its count may be out of date. Redis' INFO scans a database of medium size by
+ * itself, within the same budget of time.
  */
 #ifndef BACKEND_KEY_COUNT_H
 #define BACKEND_KEY_COUNT_H

@@ -1,7 +1,8 @@
 /*
- * last_hour.h - what the console's graphs show, for the time before the page was opened.
+ * last_hour.h - keeps the last hour of a node's request rates, latencies and sizes, for the graphs of the web console.
  *
- * The compaction worker adds a sample to a ring in shared memory. It wakes several times a second anyway, so an idle
+ * Without it, the graphs would be empty when the page is opened. The samples are in a ring in shared memory, where any
+ * backend can read them. The compaction worker takes them, because it wakes several times a second anyway, so an idle
  * server wakes no more often for this. A long compaction only makes one sample cover a longer time.
  */
 #ifndef BACKEND_LAST_HOUR_H

@@ -1,8 +1,9 @@
 /*
- * lease.h - leases, below all protocols (storage/lease.h says what they are).
+ * lease.h - grants, renews, revokes and lists leases, for all protocols.
  *
  * A *lease* deletes the keys that are attached to it unless its client renews it in time, so the keys of a dead client
- * disappear.
+ * disappear (storage/lease.h). Each change of a lease goes through the log, so it survives a failover. A key on a lease
+ * has *attributes*, as in etcd: its lease, the version that created it, and a count of its changes.
  *
  * Keys get onto a lease by ordinary writes (backend/ops.h, backend/txn.h):
  *

@@ -1,9 +1,10 @@
 /*
  * lease_page.h - lists leases, or the keys on one lease, a page at a time.
  *
- * The scans of backend/lease.h may pause before a page is full, and no client must learn where they have paused.
- * These functions continue until the visitor stops them or nothing is left, so the next page simply begins after the
- * last item. Both REQUIRE an open read. *more is set if the visitor has stopped the scan.
+ * A *lease* deletes its keys unless a client renews it in time. The scans of backend/lease.h do a bounded amount of
+ * work, and may pause at a lease or key that the client may not see. A cursor with that position would reveal it. So
+ * these functions continue until the visitor stops them or nothing is left, and the next page begins after the last
+ * item that the client got. Both REQUIRE an open read. *more is set if the visitor has stopped the scan.
  */
 #ifndef BACKEND_LEASE_PAGE_H
 #define BACKEND_LEASE_PAGE_H

@@ -1,9 +1,10 @@
 /*
  * link_frames.h - the messages by which a pool backend has another process run its clients' requests. Pure.
  *
- * A *link* is one connection that many clients share. It leads to another node, or to a local worker process (a
- * borrowed backend). So each message, a *frame*, has an id that matches answers to requests, and a request carries
- * its client's identity and connection state. doc/dev/protocol-nodes.md has the format.
+ * A *pool backend* serves many clients in one event loop. It passes a request on if another node has to run it, or to a
+ * local worker process (a *borrowed backend*) if it would block. Its clients share the connections for that, the
+ * *links*, instead of needing one each. So each message, a *frame*, has an id that matches answers to requests, and a
+ * request carries its client's identity and connection state. doc/dev/protocol-nodes.md has the format.
  */
 #ifndef BACKEND_LINK_FRAMES_H
 #define BACKEND_LINK_FRAMES_H

@@ -1,9 +1,11 @@
 /*
- * lock.h - fair locks and elections, below all protocols.
+ * lock.h - fair distributed locks and leader elections for clients, in all protocols.
  *
- * A lock is the keys with one prefix that are on leases. They form its *line*, in the order in which they were created.
- * The first one holds the lock, and its `created` is the fencing token. An election is a lock whose keys have values.
- * common/lock_key.h names the keys of kvd's own locks; only op_lock_list() depends on those names.
+ * A lock has to survive a failover, and become free when its holder dies. So each contender writes a key with the
+ * lock's prefix on its *lease*, which deletes the key unless the client renews it in time. These keys form a queue, the
+ * *line*, ordered by the version that created each (`created`). The first one holds the lock, and its `created` is the
+ * fencing token. An election is a lock whose keys have values. common/lock_key.h names the keys of kvd's own locks;
+ * only op_lock_list() depends on those names.
  *
  * A key holds its place until it is deleted, also in the moment between the end of its lease and that deletion. So a
  * write with the condition "created = token" on the key succeeds only while nobody else holds the lock.

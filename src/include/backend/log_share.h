@@ -1,8 +1,9 @@
 /*
- * log_share.h - a rate limit, for each user, on the lines about flushes and range deletions in the server's log.
+ * log_share.h - limits how many lines each user's bulk deletions add to the server's message log.
  *
- * Without it, one client could flood the log. A user's share is LOG_SHARE_LINES lines a minute. Large deletions are
- * logged even beyond it (backend/ops/deletion.c).
+ * FLUSHDB, FLUSHALL and range deletions are reported there, so that an operator can trace and undo a mistake. But a
+ * client that sends them in a loop would flood that log. So each user gets LOG_SHARE_LINES lines a minute, and does not
+ * use up those of all others. Large deletions are reported even beyond that (backend/ops/deletion.c).
  */
 #ifndef BACKEND_LOG_SHARE_H
 #define BACKEND_LOG_SHARE_H

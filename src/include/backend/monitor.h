@@ -1,8 +1,10 @@
 /*
- * monitor.h - the requests of all clients of a node, for those that have sent MONITOR.
+ * monitor.h - Redis' MONITOR, which shows a client the requests of all clients of a node as they arrive.
  *
- * Backends append records to a ring in shared memory, and never wait for a reader. A reader that falls behind loses
- * records, and learns that. Readers renew a common lease, so the cost also ends when one is killed or stops reading.
+ * Many processes (*backends*) serve those requests, and a slow reader must not delay them. So they append records to a
+ * ring in shared memory, and never wait. A reader that falls behind loses records, and is told so. Recording costs
+ * time, so it is on only until a shared deadline, the *lease*, which readers keep extending. It thus ends by itself if
+ * the last reader is killed or stops reading.
  */
 #ifndef BACKEND_MONITOR_H
 #define BACKEND_MONITOR_H

@@ -1,9 +1,11 @@
 /*
  * notes.h - lets the sender of a write find out what became of it, after the answer was lost.
  *
- * The sender gives each try an id. The leader adds a *note* with that id and the answers to each record of the try
- * (storage/note.h). After a loss the sender asks whoever leads then to *recall* the try. That node makes sure that the
- * try can write no more, and reads its notes. src/backend/route/README.md has the whole account.
+ * A client, or a node that forwards for it, cannot simply repeat such a write, because it might be done twice. So each
+ * sending of requests, a *try*, has an id. The leader adds a *note* with that id and the answers to the try's log
+ * records (storage/note.h), so the note survives a failover exactly if the write does. After a loss the sender asks
+ * whoever leads then to *recall* the try. That node makes sure that the try can write no more, and reads its notes.
+ * src/backend/route/README.md has the whole account.
  *
  * All functions are about my_client. Those that write notes do nothing for a client whose requests have no id.
  */

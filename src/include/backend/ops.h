@@ -1,18 +1,22 @@
 /*
- * ops.h - what clients can have done, apart from how they ask for it.
+ * ops.h - the reads and writes of keys that all protocols share.
  *
- * A protocol (backend/client.h) decodes requests into keys, operations and options, calls these functions, and encodes
- * what they found. They know no frames. An error comes as a Status with its text in status_detail().
+ * Consistency, permissions and the ownership of keys by shards have to be the same in each protocol, so they are
+ * enforced here. A protocol (backend/client.h) only decodes requests, calls these functions, and encodes the results.
+ * An error comes as a Status with its text in status_detail().
  *
- * Reads share a snapshot, writes a log record (rule A7). So a protocol keeps to this order:
+ * To make pipelines cheap, consecutive reads share a snapshot, and consecutive writes share a log record and its sync.
+ * A client still has to see its own writes (rule A7), so a protocol keeps to this order:
  *
  *   reads    op_begin_read(), any number of reads, op_end_read() before it writes, sends or receives
  *   writes   for each request op_write_fits(), op_write_begin(), op_write_add(), op_write_end(); then
  *            op_write_commit(), before it looks at any other request
  *
- * Any operation may interrupt a pooled client before it has an effect (backend/park.h).
+ * A *pooled* client shares its process with others, and must not block. So any operation may return BUSY to it before
+ * having an effect, and the request runs again later (backend/park.h).
  *
- * Versions here are those that clients see (storage/shard_head.h): in entries, outcomes, conditions and options.
+ * Versions in entries, outcomes, conditions and options are those that clients see, which in a shard may differ from
+ * log positions (storage/shard_head.h).
  */
 #ifndef BACKEND_OPS_H
 #define BACKEND_OPS_H
