@@ -4,6 +4,9 @@
  *
  * A request may run several times, for example after a wait. *Admission* is what must happen only once: the request
  * is counted, is shown to MONITOR, and uses up CLIENT CACHING.
+ *
+ * The connection's state is checked before each attempt, unless the request may already have taken effect. Reasons for
+ * a refusal include a missing login, a failed SELECT, and data that is still being loaded.
  */
 #include "resp_admit.h"
 

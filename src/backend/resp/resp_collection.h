@@ -1,7 +1,8 @@
 /*
- * resp_collection.h - collections as Redis commands see them.
+ * resp_collection.h - how Redis commands use hashes, lists, sets, sorted sets and streams (*collections*).
  *
- * A command that only reads is RESP_READ, and one that may write is RESP_ATOMIC. Both work the same way:
+ * Such a command can fail at any step, with half of its answer written. So that it needs no cleanup code, it runs
+ * inside resp_call(). One that only reads has the flag RESP_READ, and one that may write RESP_ATOMIC. For example:
  *
  *     Collection *c;
  *

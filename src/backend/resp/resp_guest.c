@@ -1,8 +1,12 @@
 /*
  * resp_guest.c - runs Redis commands for a client of another protocol: CALL and POST /v1/call. A backend.
  *
- * The *guest* is a RespClient without a connection. It has the identity of the real client, and forwards to the leader
- * and to other shards as any Redis client's backend does. Between two calls it keeps only its links to other nodes.
+ * kvctl, libkv and HTTP clients use Redis' commands, too, for example on hashes and lists. So that no command is
+ * written twice, their *call* is fed to the Redis dispatcher through a *guest*: a RespClient without a socket. It has
+ * the identity of the real client, and forwards to the leader and to other shards as any Redis client does.
+ *
+ * Calls are independent of each other, although the guest and its connections to other nodes are reused. So commands
+ * that need a lasting Redis connection, such as WATCH and SUBSCRIBE, are refused.
  */
 #include <stdlib.h>
 

@@ -1,7 +1,9 @@
 /*
  * resp_join.h - runs consecutive quick requests of a pipeline in one transaction.
  *
- * They share a snapshot and a log record, and a head or a page that several of them change is written once.
+ * Alone, each command such as LPUSH or HSET is a transaction that rewrites its collection's header and some of its
+ * data. Requests that are *joined* share a snapshot and a log record, and what several of them change is written once.
+ * Their answers stay the same: if the joint transaction is refused, each request runs alone.
  */
 #ifndef BACKEND_RESP_JOIN_H
 #define BACKEND_RESP_JOIN_H

@@ -2,7 +2,11 @@
  * resp_outage.c - decides whether a refusal becomes a closed connection (resp_outage.h). Runs in a backend.
  *
  * During an outage, Redis libraries reconnect after a closed connection, but hand an error to their program, and many
- * workers then exit. So closing is kinder to some clients. The setting redis_outage says to which.
+ * workers of job queues then exit. A person at redis-cli is better served by the error. So by default (the setting
+ * redis_outage), kvd guesses the kind of client from *signs*, which it remembers by user and address: a *worker* has
+ * sent a blocking command, and a *program* has looked for the master or names its library.
+ *
+ * A library may repeat its request after the close. So if that may have written, only a worker is closed by default.
  */
 #include "resp_outage.h"
 

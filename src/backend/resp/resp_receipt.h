@@ -1,15 +1,13 @@
 /*
  * resp_receipt.h - makes a write safe to repeat after a lost answer, by storing that answer under a key.
  *
- * Most forwarded writes can be looked up in the log, by a *note* with their request id (backend/notes.h). Receipts
- * are for the requests that have no note.
+ * The sender gives each attempt (*try*) a *ticket*: a random id and a serial number. If the try writes, the same log
+ * record stores a *receipt* with the answer. After a lost answer, the sender asks whoever leads then for that receipt.
+ * If there is none, the leader stores one that says "not done", so that a late copy of the try is refused.
  *
- * That is so for the pops that a relay forwards, or any node below feature level 8, for the batches of kvctl's import,
- * and for the messages that a transaction sends to other shards.
- *
- * The forwarding backend gives each try a *ticket*: a random id and a serial number. If the try writes, the same
- * record stores a *receipt* with the answer. After a lost answer the backend asks whoever leads now for that receipt.
- * If there is none, the question stores one itself, so that a late copy of the try is refused.
+ * Most forwarded writes need no receipt, because the log has their request ids (backend/notes.h). Receipts serve the
+ * others: blocking pops that are forwarded on one client's own connection or below feature level 8, the batches of
+ * kvctl's import, and what a transaction sends to other shards.
  */
 #ifndef BACKEND_RESP_RECEIPT_H
 #define BACKEND_RESP_RECEIPT_H

@@ -1,8 +1,8 @@
 /*
  * resp_timing.c - times and describes Redis commands for the slow log, MONITOR and the statistics. Runs in a backend.
  *
- * Other users may read the slow log. So a description has the command, its first key and a script's digest, but no
- * values.
+ * Other users may read the slow log. So a request's description (a RequestNote) has the command, its first key and a
+ * script's digest, but no values. Only MONITOR also gets the arguments.
  */
 #include "resp_timing.h"
 

@@ -1,7 +1,9 @@
 /*
  * resp_version.h - the version of Redis that this node reports, and whose answers it gives: the setting redis_version.
  *
- * Only answers that have changed depend on it. What Redis 7.0 lacks altogether works with both values.
+ * A few commands answer differently in Redis 7.0 and 7.4, for example in the digits of a score, and a program may rely
+ * on either form. So the operator chooses one version, and those commands ask resp_as_7_0(). The setting hides no
+ * feature: commands that Redis 7.0 lacks work with both values.
  */
 #ifndef BACKEND_RESP_VERSION_H
 #define BACKEND_RESP_VERSION_H

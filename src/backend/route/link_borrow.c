@@ -6,8 +6,9 @@
  * backend, and sends it the request as a message (a *frame*) on a local socket.
  *
  * A borrowed backend runs one frame at a time, of any client, and is given back when it has been idle for a while.
- * A burst of short requests shares a few of them. A backend with a long request does not count among those few.
- * When max_backends are in use, they go to the oldest requests of the node, whichever pool backend has those.
+ * Processes are costly, so a burst of short requests queues for FEW_BACKENDS of them. One that is busy with a long
+ * request does not count toward that limit. When max_backends are in use, the oldest requests of the node are served
+ * first, whichever pool backend has them.
  */
 #include "link.h"
 

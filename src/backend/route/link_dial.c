@@ -1,10 +1,12 @@
 /*
- * link_dial.c - opens the connection to another node that a pool backend's clients share, a *link* (link.h).
+ * link_dial.c - opens a *link*, the connection on which a process forwards many clients' requests to another node.
  *
- * The event loop must not block, so the name lookup, the connection and the handshake advance step by step.
+ * That process (a pool backend) runs an event loop and must not block. So the name lookup, the connection, TLS and the
+ * proof of the cluster's secret are stages of a state machine, each with a timeout (link.h).
  *
- * A node that answers, but does not accept the link, gets LINK_DECLINED. Requests then use a relay, a connection for
- * one client. That reaches an older release, or tells the client what is wrong with the secret or the settings.
+ * If the other node answers but refuses the link, the stage becomes LINK_DECLINED. Requests then fall back on a
+ * *relay*, an ordinary connection for one client. That also works with a release that has no links, or else brings the
+ * client an error that says what is wrong with the secret or the settings.
  */
 #include "link.h"
 

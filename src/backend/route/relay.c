@@ -2,17 +2,17 @@
  * relay.c - a follower passes requests on to the leader (setting follower_requests), and any node to other shards.
  *
  * A *relay* is one client's connection for that. It may break, or the leader may change, while requests are under way,
- * and no write may be done twice.
+ * and no write may be done twice. So only these requests are sent again, until their deadline:
+ *  1. Those that have not left, and those that are safe to repeat: reads, and writes whose second copy the other node
+ *     would recognize, such as those that libkv has stamped with an id.
+ *  2. Those that a node has refused because it does not lead, unless a later one was done: writes keep their order.
  *
- * What may be sent again:
- *  1. What does no harm when it is done twice, and whatever has not left at all: always, until the deadline.
- *  2. What was refused by a node that does not lead, if nothing behind it in the batch was done: the order of writes is
- *     kept.
- *  3. Anything else that has left and got no answer: never; its outcome is unknown.
+ * Any other request (RelayItem.once) that has left and got no answer is reported as of unknown outcome. Most Redis
+ * clients use shared connections instead, where such an outcome is looked up in the log (route_recall.c).
  *
- * Once a copy of a write has left and got no answer, it may have been done or still be, whatever a later copy is
- * answered. RelayItem.doubt tells the protocol, which has to say so (common/outcome.h). It cannot be done after
- * the deadline: the other node is told that (relay_cutoff.c), and closing a connection drops what has not arrived.
+ * An unanswered copy of a write may take effect even if a later copy is refused. RelayItem.doubt tells the protocol so
+ * (common/outcome.h). It must not take effect after the deadline, so the other node is told that time (relay_cutoff.c),
+ * and closing a connection drops what has not arrived.
  */
 #include "backend/relay.h"
 

@@ -5,9 +5,9 @@
  * (rule G8). So the sender names a *cutoff*, a time on the other node's clock after which that node refuses the
  * write.
  *
- * The other end is ipc/cutoff.h. An answer with that end's clock takes time to come, so the clock seems to have begun
- * later than it did. A cutoff may therefore be too early, and never too late. The refusal that follows has done
- * nothing, and the request is sent again.
+ * The clocks are not synchronized, so the sender asks for the other one (ipc/cutoff.h), and adds the time since the
+ * answer arrived. That leaves out the answer's time in transit, so a cutoff errs on the early side. This is safe: a
+ * write that is refused too early has done nothing, and is sent again.
  */
 #include "backend/client.h"
 #include "backend/relay.h"

@@ -1,8 +1,12 @@
 /*
- * route.c - decides where a request runs. A backend.
+ * route.c - decides whether a request runs on this node, at the leader, or in another shard. A backend.
  *
- * A request of another node is never forwarded to the leader, so two nodes that take each other for the leader cannot
- * send it to and fro. It goes on to another shard only if this one has given the key away, which is never a way back.
+ * A client may connect to any node. The request's key decides the shard, and the setting follower_requests decides
+ * whether the request is forwarded there, or the client is redirected. By default it is forwarded only if its protocol
+ * cannot tell the client where to go (`tells`).
+ *
+ * Nodes may have outdated views, which must not cause a loop. So a request that another node has forwarded is not
+ * forwarded to the leader again. It goes on to another shard only if this shard has itself given the key to that one.
  */
 #include "backend/notes.h"
 #include "backend/ops.h"

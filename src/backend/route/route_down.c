@@ -1,9 +1,9 @@
 /*
  * route_down.c - a pipeline waits only once for a shard that is down, or for a missing leader. A backend.
  *
- * The requests of a pipeline were sent together, so they share a deadline. When one of them has waited in vain for all
- * of its time, the later ones for that place are refused at once. They have not left, so they have certainly done
- * nothing. Frames, relays and questions all note their timeouts here, and all ask here before they send.
+ * Otherwise a pipeline of 100 requests would wait through 100 timeouts in a row. So when a request has timed out, its
+ * destination (*place*) is noted here, and later requests of that pipeline for the same place are refused at once. They
+ * have not left, so they have certainly done nothing. The note expires, so that an endless pipeline notices a recovery.
  */
 #include "port/clock.h"
 #include "route_internal.h"

@@ -1,9 +1,12 @@
 /*
  * route_questions.c - asks several shards at the same time (backend/route_questions.h). Runs in a backend.
  *
- * A command that needs all shards should not wait for them one after the other. A *question* is the subrequest for
- * one shard. In a pool backend each question has a Router of its own, so it is sent and retried independently. The
- * client keeps its closed questions, so that the other nodes meet the same ids again.
+ * A command that needs all shards should not wait for them one after the other. So it makes a subrequest for each
+ * shard, a *question*, and all are sent before any answer is awaited. In a process that serves many clients, each
+ * question has its own forwarding state (a Router), so it is retried independently.
+ *
+ * Questions are kept for the client's next command. The other node then sees the same id on the shared connection, and
+ * can reuse its state for that client.
  */
 #include "backend/route_questions.h"
 

@@ -1,10 +1,13 @@
 /*
  * route_queue.c - consecutive requests for other nodes gather, leave together, and are answered in order. A backend.
  *
- * As a rule, all requests of the queue are for one place. More care is needed where the other shard does not send
- * requests on (RouteKind.sends_on). It may refuse one request, because its range has just moved, and do the next one.
- * The refused request then follows its range, and must not arrive after a later one about its key. So there:
- *  - Reads of one key gather for any number of shards, and reads may be answered here between them.
+ * Forwarding a pipeline one request at a time would cost a round trip for each. So requests for the same destination
+ * (*place*) are sent as a batch.
+ *
+ * That must not reorder the requests for a key. Another shard may refuse one request, because its key has just moved,
+ * and run the next one. The refused one is then retried at the new shard, too late. For Redis clients the other shard
+ * prevents this (RouteKind.sends_on). For the other protocols, batches for other shards are restricted:
+ *  - Reads of one key each gather for any number of shards, and reads may be answered here between them.
  *  - A write gathers only with requests for the same shard and about other keys.
  *  - A request about several keys goes by itself.
  */

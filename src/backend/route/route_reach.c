@@ -1,8 +1,10 @@
 /*
  * route_reach.c - checks that this follower reaches the leader's port for clients, where it forwards to. A backend.
  *
- * Raft uses another port, so it cannot tell. The check is made when somebody asks, and NodeState keeps the result.
- * After a failure, the pool repeats it until the leader answers.
+ * Raft uses another port. So behind a firewall, a follower may replicate well and still be unable to forward any
+ * request. /readyz and kvctl's doctor should report that, so they have this file try a new connection (a *probe*). The
+ * result is cached briefly in shared memory (NodeState). After a failure, the check is repeated in the background until
+ * the leader answers.
  */
 #include "common/elog.h"
 #include "backend/park.h"

@@ -1,12 +1,13 @@
 /*
  * route_retry.c - requests that were refused because leadership or a range has moved are tried again. A backend.
  *
- * Such a request has done nothing. There are two ways, with the same pauses:
- *  - A request that was forwarded, or that runs by itself, follows from place to place: follow().
- *  - Requests of a pipeline that ran here together are read again from the input, and so are routed anew:
- *    route_rewind(). Only a protocol whose clients do not repeat requests themselves asks for this.
+ * A client should not see an error for an election, or for a move of keys between shards. A request that is refused for
+ * such a reason has done nothing, so it is safe to retry, with growing pauses, until its deadline. There are two ways:
+ *  - A request that was forwarded, or that runs by itself, goes to the leader or the new shard: follow().
+ *  - Requests of a pipeline that ran here together are parsed again from the input, and so are routed anew:
+ *    route_rewind(). The Redis protocol asks for this, because its clients do not repeat requests themselves.
  *
- * What may be sent twice to the same place is the business of relay.c.
+ * Requests that got no answer at all are handled in relay.c and route_recall.c.
  */
 #include "backend/ops.h"
 #include "backend/shards.h"

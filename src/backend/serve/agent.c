@@ -1,9 +1,12 @@
 /*
  * agent.c - runs background tasks in the event loop of a pool backend (backend/agent.h).
  *
- * An *agent* is a Client without a connection, which asks other nodes on behalf of many real clients. The loop
- * schedules it like a connection (member.h). It lives as long as its function *parks*, that is, returns in order to
- * wait for an event. It is freed when the function returns without parking.
+ * A *pool backend* is a process that serves many clients. Some of its requests to other nodes belong to none of them
+ * alone, such as polling another shard for the events of all subscribers. But forwarding and scheduling (member.h) work
+ * only for a Client. So such a task runs as an *agent*: a Client without a connection, with the login of its creator.
+ *
+ * An agent lives as long as its function *parks*, that is, returns in order to wait for an event. It is freed when the
+ * function returns without parking.
  */
 #include "backend/agent.h"
 

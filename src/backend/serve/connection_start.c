@@ -1,8 +1,12 @@
 /*
  * connection_start.c - a pooled connection until its protocol is known: its first bytes, and the handshake of TLS.
  *
- * A handshake takes about a millisecond of computing. So handshakes have a queue of their own, and a storm of new
- * connections gets only a part of each iteration.
+ * A *pooled* connection shares one process and its event loop with many others. All protocols use one port, and some
+ * need a process of their own. So the first bytes are only peeked at, and such a socket is passed on unread. A *link*
+ * is a connection on which another node forwards its clients' requests.
+ *
+ * A TLS handshake takes about a millisecond of CPU time, so a storm of new connections would stall the existing ones.
+ * Handshakes therefore wait in a queue, which gets a bounded time in each iteration of the loop.
  */
 #include "backend/activity.h"
 #include "backend/counters.h"

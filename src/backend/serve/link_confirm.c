@@ -5,8 +5,8 @@
  * the *link*. A pool backend of the leader answers at once under its read lease, or else when a majority has
  * confirmed that it still leads.
  *
- * A question reads no key and has no user, so it needs no linked client. The leader does not wait until it has applied
- * the position: the follower waits for that in its own store.
+ * This is Raft's ReadIndex. A question reads no key, so it needs no user and no permission. The leader does not wait
+ * until it has applied the position itself: the follower waits for that in its own store.
  */
 #include "link_confirm.h"
 

@@ -1,8 +1,10 @@
 /*
  * linked.c - feeds forwarded requests to a stand-in client, and packs its answers (linked.h).
  *
- * A pool backend sends requests to another process as messages, *frames*. The protocols only know a Client with an
- * input and an output buffer. So a frame becomes the input of a *linked* client, and its output becomes frames again.
+ * The process that has a client's socket forwards some requests to another node, or slow ones to a local worker, in
+ * messages called *frames*. The receiver should run them with the usual code, which only knows a Client with an input
+ * and an output buffer. So a frame becomes the input of a stand-in, the *linked* client, and its output becomes frames
+ * again. The last one says how far the requests have run and why they ended, so that the sender can retry the rest.
  */
 #include "linked.h"
 

@@ -1,9 +1,9 @@
 /*
- * pool_loop.c - a pool backend from fork to exit. It sleeps only here, between the requests of its clients.
+ * pool_loop.c - the event loop of a pool backend, from fork to exit.
  *
  * A process for each connection would cost too much memory. So a *pool backend* serves many clients, its *members*,
- * in this event loop. Each iteration runs the ready ones, sends their answers, admits new connections, and waits for
- * events. After a write it looks briefly for further requests, so that they share one sync of the log.
+ * whose requests must not sleep. Each iteration runs the ready ones, sends their answers, admits new connections, and
+ * waits for events. After a write it looks briefly for further requests, so that they share one sync of the log.
  */
 #include <stdlib.h>
 

@@ -1,6 +1,10 @@
 /*
  * route_questions.h - one request asks the leaders of several shards at the same time.
  *
+ * A command that needs several shards should not wait for them one after the other. So it makes a subrequest for each,
+ * a *question*, and sends them together. A client that shares its process (a *pooled* one) is suspended meanwhile: it
+ * *parks*.
+ *
  *   for each shard:  route_question(), and fill in its request
  *   route_ask_all(), again after each time that the client has parked
  *   read the outcomes, then route_questions_close()

@@ -1,9 +1,10 @@
 /*
- * seen_bounds.h - the bounds of the shards' ranges, as the client that runs may see them.
+ * seen_bounds.h - hides the bounds between shards from a client that may not see the keys there.
  *
- * With ordered keys a bound can be a part of any user's key. A *gap* is a longest range of keys that the client may
- * neither read nor write. A bound inside a gap is replaced by an edge of the gap, which the client knows from its
- * grants. So each of its own keys keeps its shard. Users with `monitor` or `backup` see the true bounds.
+ * Clients get the shard map in order to route requests. But with ordered keys a bound is cut from a real key, so it
+ * could reveal a part of another user's key. A *gap* is a maximal range of keys that the client may neither read nor
+ * write. A bound inside a gap is replaced by an edge of the gap, which the client already knows from its permissions.
+ * So each of its own keys still maps to the right shard. Users with `monitor` or `backup` see the true bounds.
  *
  * The functions for bounds REQUIRE rights_look(). An empty end is no bound.
  */

@@ -1,11 +1,13 @@
 /*
  * resp_cmd_wait.c - WAIT and WAITAOF. A backend.
  *
- * The client's node asks the leader of its own shard, and then each other shard that the client has written to. The
- * answer has the lowest numbers. In a script or after MULTI, the leader answers at once, as Redis does.
+ * A write is normally acknowledged once a majority has it. With these commands a client waits for more replicas, or for
+ * a sync, and learns how many nodes have its writes. Only leaders know that. So the client's node asks the leader of
+ * its own shard, then each other shard that the client has written to, and answers with the lowest counts. In a script
+ * or after MULTI, the leader answers at once, as Redis does.
  *
- * A node that waited until the timeout would answer too late. So a first round ends earlier, and gives numbers. A
- * second round uses the rest of the time, and counts only if it ends in time.
+ * If a leader waited for the whole timeout, its answer would arrive too late. So a first round of asking ends earlier.
+ * If its counts are too low, a second round uses the rest of the time, and can only raise them.
  */
 #include "backend/work.h"
 #include "cluster/resp_forward.h"

@@ -1,8 +1,11 @@
 /*
- * resp_cmd_watch.c - WATCH and UNWATCH. A watched key is one whose version the transaction of EXEC compares first.
+ * resp_cmd_watch.c - WATCH and UNWATCH, the optimistic locking of Redis.
  *
- * The client's own node keeps the versions. It asks the leader for them (KVD VERSIONS), and sends them with the
- * transaction (KVD WATCHED).
+ * EXEC has to fail if a watched key has changed. WATCH locks and registers nothing: it records each key's version, or
+ * the log position at which the key was absent. The transaction of EXEC compares these first.
+ *
+ * The client may be connected to a follower, and the leader may change before EXEC. So the client's own node keeps the
+ * versions. It gets them from the leader (KVD VERSIONS), and sends them with the transaction (KVD WATCHED).
  */
 #include "cluster/resp_forward.h"
 #include "cluster/resp_length.h"

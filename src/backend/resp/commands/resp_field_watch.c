@@ -1,12 +1,13 @@
 /*
  * resp_field_watch.c - WATCH on a hash whose fields expire. It runs at the leader.
  *
- * The expiry of a field changes no version, so EXEC looks for deadlines that have passed since the WATCH. If each of
- * them counted at once, nothing would commit on a hash whose fields expire all the time. So a field that the
- * transaction does not name counts only after GRACE_MS.
+ * EXEC notices a change of a watched key by its version, but the expiry of a field changes no version. So EXEC also
+ * looks for deadlines that have passed since the WATCH. If each of them failed the EXEC at once, nothing would commit
+ * on a hash whose fields expire all the time. So a field that the transaction does not name counts only after GRACE_MS.
  *
- * A follower keeps one number for each watched key. If fields had expired before the WATCH, that number has the flag
- * OVERDUE, the age of the earliest deadline at the WATCH, and the low bits of the version.
+ * Fields that had expired before the WATCH, but are still stored, must not count. Yet the client's node keeps only one
+ * number for each watched key, normally its version. If there are such fields, that number has the flag OVERDUE, the
+ * age of the earliest deadline at the WATCH, and the low bits of the version.
  */
 #include "resp_field_watch.h"
 

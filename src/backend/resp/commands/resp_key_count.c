@@ -1,9 +1,10 @@
 /*
- * resp_key_count.c - counts the keys of a database, unless they are too many. A backend.
+ * resp_key_count.c - counts the keys of a database for DBSIZE and INFO. A backend.
  *
- * No counter follows the writes, because each SET would need a read, and expiry writes nothing. So DBSIZE and INFO walk
- * the keys. Beyond a bound they take the count of the *reaper*, a background process (backend/key_count.h). *Log time*
- * is the clock in the log by which keys expire.
+ * kvd keeps no running count: each SET would need a read to learn whether its key is new, and expiry writes nothing. So
+ * the keys are scanned. That takes too long in a large database, so beyond a bound the answer is the possibly older
+ * count of the *reaper*, a background process (backend/key_count.h). *Log time* is the clock in the log by which keys
+ * expire.
  */
 #include "resp_key_count.h"
 

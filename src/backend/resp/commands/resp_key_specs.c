@@ -1,10 +1,11 @@
 /*
  * resp_key_specs.c - the key specifications of all commands, as Redis 8 and Valkey 9 state them. Pure.
  *
- * A *key specification* tells clients, through COMMAND, which arguments are keys and how they are used.
+ * A *key specification* tells clients, through COMMAND, which arguments of a command are keys and how they are used.
+ * Cluster clients route requests by them, so they have to match those of Redis.
  *
- * Cluster clients route by them. A command without a row here has its keys where its own row says, and reads them or
- * updates them.
+ * kvd's table of commands already has the positions of most keys (AS_IN_ROW), but not Redis' flags. So the table below
+ * lists the commands that need more. Any other command gets those positions, with the flags READS or UPDATES.
  */
 #include "resp_key_specs.h"
 

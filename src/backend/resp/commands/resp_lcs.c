@@ -1,9 +1,9 @@
 /*
- * resp_lcs.c - the longest common subsequence, by the table of the lengths for all pairs of beginnings.
+ * resp_lcs.c - the longest common subsequence of two strings, for the command LCS.
  *
- * This is the dynamic programming behind the command LCS. A whole table of lengths would take four bytes for each pair.
- * But the way back through it only asks which of two neighbours is longer. So a bit is kept of each pair, and two rows
- * of lengths.
+ * This is the usual dynamic programming over all pairs of prefixes. A whole table of lengths would take four bytes for
+ * each pair. But the traceback only asks which of two neighbouring cells is larger. So one bit is kept for each pair,
+ * and only two rows of lengths.
  */
 #include <stdlib.h>
 

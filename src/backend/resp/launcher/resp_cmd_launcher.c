@@ -1,8 +1,9 @@
 /*
- * resp_cmd_launcher.c - what only a server of kvd-redis-server answers. A dump needs a backend that may sleep.
+ * resp_cmd_launcher.c - the Redis commands that need kvd-redis-server, such as SYNC and BGREWRITEAOF.
  *
  * kvd-redis-server, the *launcher*, stands in for the program redis-server and starts kvd. Backup scripts expect a dump
- * in Redis' format from SAVE or redis-cli --rdb. The launcher writes it, so these commands choose its snapshot and ask.
+ * in Redis' format from SAVE or redis-cli --rdb, and it is the launcher that writes this format. So these commands
+ * choose the snapshot, send the launcher a request, and wait. That needs a backend that may sleep.
  *
  * SYNC gets an open file from the launcher, and sends it at its client's pace. So a client that does not read keeps
  * only that file and its backend, until client_timeout.

@@ -1,7 +1,10 @@
 /*
- * resp_encodings.c - Redis' parameters for encodings, in shared memory. Any backend writes them.
+ * resp_encodings.c - Redis' parameters for compact encodings, such as hash-max-listpack-entries.
  *
- * Deployment scripts set them, so CONFIG accepts them. They never change how a collection is stored.
+ * kvd stores collections in its own way, but deployment scripts set these parameters, so CONFIG accepts them. They are
+ * in shared memory, so that a CONFIG SET in any backend applies to the whole node. Most only decide what OBJECT
+ * ENCODING answers. Those for stream nodes also round XTRIM ~, hll-sparse-max-bytes decides when a HyperLogLog becomes
+ * dense, and tracking-table-max-keys limits CLIENT TRACKING.
  */
 #include "resp_encodings.h"
 

@@ -1,9 +1,10 @@
 /*
  * resp_encodings.h - Redis' parameters for encodings, which CONFIG changes for this node until it restarts.
  *
- * They tell Redis up to which size it stores a collection compactly. Deployment scripts set them, so kvd accepts them,
- * and keeps them in shared memory for all processes. OBJECT ENCODING answers by them, but they never change how kvd
- * stores a collection.
+ * They tell Redis up to which size it stores a collection compactly, as hash-max-listpack-entries does. kvd stores
+ * collections in its own way, but deployment scripts set them. So it accepts them, and keeps them in shared memory for
+ * all processes. Most only decide what OBJECT ENCODING answers. A few also affect XTRIM ~, the form of a HyperLogLog,
+ * or the number of keys that CLIENT TRACKING follows.
  */
 #ifndef BACKEND_RESP_ENCODINGS_H
 #define BACKEND_RESP_ENCODINGS_H

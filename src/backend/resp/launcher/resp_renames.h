@@ -1,9 +1,9 @@
 /*
  * resp_renames.h - the names under which clients reach commands, after the launcher's rename-command.
  *
- * kvd-redis-server, the *launcher*, takes a redis.conf, which may rename or disable commands.
- *
- * A command keeps its own name in its row, so the server's own requests and kvctl still find it by resp_find().
+ * kvd-redis-server, the *launcher*, takes a redis.conf, which may rename or disable commands. The server's own requests
+ * and kvctl still need the original names. So the table of commands stays as it is, for resp_find(), and names that
+ * come from Redis clients or scripts are looked up with these functions instead.
  */
 #ifndef BACKEND_RESP_RENAMES_H
 #define BACKEND_RESP_RENAMES_H

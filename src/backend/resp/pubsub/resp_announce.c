@@ -1,8 +1,10 @@
 /*
  * resp_announce.c - tells the leader of the subscriptions at a follower (resp_announce.h). Runs in a backend.
  *
- * The leader answers PUBLISH and PUBSUB with numbers of subscribers, which should include those of all nodes. Only
- * these numbers depend on this file: the messages themselves reach a follower through the log.
+ * The leader answers PUBLISH and PUBSUB with numbers of subscribers, which should include those of all nodes. So a
+ * follower reports each subscription, and all of them again to a new leader. The leader answers with its log position,
+ * at which the subscription then begins or ends. The messages themselves reach a follower through the log, so a
+ * subscriber still gets them if the leader cannot be told.
  */
 #include "resp_announce.h"
 

@@ -1,10 +1,12 @@
 /*
  * resp_announce.h - a follower's backend tells the leader of its client's subscriptions, so that they are counted.
  *
- * A pool backend sends counts (resp_tally.h). Any other backend sends KVD LISTEN and KVD UNLISTEN
- * on a connection of its own. The leader's backend enters the names into the table
- * of channels (resp_channels.h), where they stay until that connection ends. Messages never travel on it. So a
- * subscriber whose leader cannot be told still gets all messages, and is only missing from the counts.
+ * The leader answers PUBLISH and PUBSUB with the number of subscribers on all nodes. A process that serves many clients
+ * (a pool backend) sends it their sums, a *tally* (resp_tally.h). Any other backend sends KVD LISTEN and KVD UNLISTEN
+ * on a connection of its own, and the leader counts those subscriptions until that connection ends (resp_channels.h).
+ *
+ * The messages themselves reach a follower through the Raft log. So if the leader cannot be told, a subscriber still
+ * gets all messages, and is only missing from the counts.
  */
 #ifndef BACKEND_RESP_ANNOUNCE_H
 #define BACKEND_RESP_ANNOUNCE_H

@@ -1,9 +1,11 @@
 /*
  * resp_barrier.h - the invalidations that a client's own write causes leave together with its answer (rule S5).
  *
- * Libraries do not drop a cached key when they write it. They rely on the invalidation being there as soon as the
- * answer is. So after a write that may change a tracked key, the client's answers are withheld. At the *barrier* the
- * backend waits until the watch and the streams of the other shards have that write, and appends the invalidations.
+ * With CLIENT TRACKING, a library caches values until the server invalidates them. It does not drop a key that it
+ * writes itself, so it would read the old value if the answer came before the invalidation. But kvd derives
+ * invalidations from the log, after the write. So such a write's answer is withheld up to a *barrier*. There the
+ * backend waits until it has seen the write in the log, or in the events of another shard, and appends the
+ * invalidations.
  *
  * The barrier comes before the next request, or at the end of the batch. Only further plain writes pass it, so that
  * they share the sync. Example: in the pipeline SET a, SET b, GET a, the barrier stands before the GET.

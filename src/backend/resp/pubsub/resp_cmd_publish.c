@@ -1,8 +1,12 @@
 /*
  * resp_cmd_publish.c - PUBLISH and SPUBLISH.
  *
- * A message is a write (storage/message.h), so it is routed, pipelined and queued like one. With several shards, the
- * leader that has committed a PUBLISH sends it to each other shard as KVD PUBLISH.
+ * Subscribers may be connected to any node. So a message goes through the Raft log, where each node reads it in the
+ * same order (storage/message.h). It is therefore forwarded, pipelined and queued in MULTI like any write. The answer
+ * is the number of subscribers, from a table at the leader.
+ *
+ * Each shard has its own log, so the leader that has committed a PUBLISH sends it to each other shard as KVD PUBLISH.
+ * An SPUBLISH is logged only in the shard of its channel.
  */
 #include "backend/work.h"
 #include "cluster/resp_kind.h"

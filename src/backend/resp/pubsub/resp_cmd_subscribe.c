@@ -1,8 +1,12 @@
 /*
  * resp_cmd_subscribe.c - SUBSCRIBE, PSUBSCRIBE, SSUBSCRIBE and their opposites.
  *
- * A subscription gets what is published after the leader's position at that moment. A client that has not logged in
- * may listen to Sentinel's channels, and gets nothing from the log.
+ * Published messages are records of the Raft log, which the subscriber's own node reads. That node may lag, and would
+ * then deliver messages from before the SUBSCRIBE. So it asks the leader for its log position, and the subscription
+ * begins there. If the leader cannot be reached, it begins at the node's own position.
+ *
+ * kvd also answers as a Redis Sentinel, whose clients listen for failovers without a login. Such a client may subscribe
+ * to Sentinel's channels, and gets nothing from the log.
  */
 #include "cluster/resp_kind.h"
 #include "cluster/resp_shards.h"

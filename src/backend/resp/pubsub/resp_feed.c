@@ -1,11 +1,13 @@
 /*
  * resp_feed.c - delivers messages, keyspace notifications and invalidations to a Redis connection. Runs in a backend.
  *
- * All of them come from one reader of the log, the connection's *watch* (resp_feed.h). If that fails, events are
- * lost.
+ * Writes and published messages reach every node in the Raft log. So writers send nothing to subscribers: each
+ * connection has a reader of its node's log, its *watch*, for the channels and keys that it wants (resp_feed.h). Events
+ * of other shards are fetched separately (resp_remote.h).
  *
- * A subscriber cannot be told of a gap, so its connection is closed. A client that only tracks keys is told to
- * invalidate everything, and goes on.
+ * A watch can miss events, for example if it falls behind the history that is kept. Pub/sub has no way to report a gap,
+ * so a subscriber's connection is then closed. A client that only caches keys (CLIENT TRACKING) is told to invalidate
+ * everything, and continues.
  */
 #include "resp_feed.h"
 

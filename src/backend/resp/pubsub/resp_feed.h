@@ -1,9 +1,12 @@
 /*
  * resp_feed.h - what a Redis client gets without asking: messages, keyspace notifications and invalidations.
  *
- * All of them come from one watch (backend/watch.h) on the client's own node. Its ranges are those of the subscriptions
- * (resp_subscribe.h) and of tracking (resp_tracking.h). The watch is read between requests, so a message never stands
- * inside an answer, and an invalidation never overtakes the value that it is about.
+ * Writes and published messages reach every node in the Raft log. So writers send nothing to subscribers. A
+ * connection's *feed* has one reader of its own node's log, a *watch* (backend/watch.h), for the ranges of channels and
+ * keys that its subscriptions and CLIENT TRACKING need. Events of other shards are fetched separately (resp_remote.h).
+ *
+ * The watch is read between answers, so a message never stands inside one, and an invalidation never overtakes the
+ * value that it is about.
  */
 #ifndef BACKEND_RESP_FEED_H
 #define BACKEND_RESP_FEED_H

@@ -1,8 +1,10 @@
 /*
  * resp_mailbox.h - invalidations on their way to another connection of this node (CLIENT TRACKING with REDIRECT).
  *
- * All clients share one ring in shared memory. A sender never waits. A receiver whose mail has been overwritten is
- * told to invalidate everything.
+ * With REDIRECT, one connection reads and caches keys, and another one is told when they change. Different processes
+ * may serve the two, so the invalidations pass through one ring buffer in shared memory. A sender does not wait for a
+ * slow receiver, but overwrites the oldest messages. That receiver then invalidates its whole cache, which is always
+ * safe. A *seat* is a connection's index in the node's table of connections.
  */
 #ifndef BACKEND_RESP_MAILBOX_H
 #define BACKEND_RESP_MAILBOX_H

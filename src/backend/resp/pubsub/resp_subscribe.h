@@ -1,8 +1,11 @@
 /*
  * resp_subscribe.h - a client's subscriptions, and the messages that they get.
  *
- * Messages and keyspace notifications come from the log (resp_feed.h). Those of Sentinel's channels do not
- * (resp_events.h): the backend compares the state of the cluster with what it has last reported.
+ * Published messages and changes of keys reach every node in the Raft log. So a subscription is a channel or pattern
+ * with a log position (a *cursor*), from which on the subscriber's own process reads them (resp_feed.h).
+ *
+ * kvd also announces failovers on the channels of Redis Sentinel. Those messages are not in the log: the process
+ * compares the state of the cluster with what it has last reported (resp_events.h).
  */
 #ifndef BACKEND_RESP_SUBSCRIBE_H
 #define BACKEND_RESP_SUBSCRIBE_H

@@ -1,8 +1,12 @@
 /*
  * resp_tracking.h - CLIENT TRACKING: a client that caches values is told when they change.
  *
- * The backend watches a key from before it is read (resp_feed.h), and stops when it has sent the invalidation. With
- * BCAST it watches prefixes. Wherever it cannot be sure to see a change, it invalidates the key, or everything.
+ * Writers do not know who caches their keys. Instead, the client's own process *watches* those keys: it looks for their
+ * changes in the log (resp_feed.h). It begins before a key is read, so that no change falls in between, and stops when
+ * it has sent the invalidation. With BCAST it watches prefixes.
+ *
+ * A needless invalidation costs only a read, but a missed one leaves a stale value. So wherever a change might go
+ * unseen, the key or the whole cache is invalidated.
  */
 #ifndef BACKEND_RESP_TRACKING_H
 #define BACKEND_RESP_TRACKING_H

@@ -1,11 +1,12 @@
 /*
- * resp_builtin.c - the built-in scripts.
+ * resp_builtin.c - C versions of the Lua scripts that common Redis libraries send for locks and counters.
  *
- * Clients release a lock with a script, because "delete the key if its value is mine" is no command of Redis, and some
- * count with one. These few scripts are known by their digest or by their text, and are done here.
+ * Lua needs a permission of its own, and may be switched off or left out of the build. But libraries use a script even
+ * for "delete the lock if it is mine", and their locks should work for every user. So these few scripts are recognized
+ * by their text or its SHA-1 (*digest*), and run without Lua.
  *
- * Each spelling of a text has its own digest, which the node that the client talks to remembers (resp_digests.h). That
- * node replaces it by the digest in the table below, which all nodes know, before it queues or forwards EVALSHA.
+ * The same script with other spaces or quotes has another digest, which the client's node remembers (resp_digests.h).
+ * Before it queues or forwards EVALSHA, it substitutes the digest from the table below, which all nodes know.
  */
 #include "resp_builtin.h"
 

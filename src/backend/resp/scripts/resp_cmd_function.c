@@ -1,5 +1,8 @@
 /*
- * resp_cmd_function.c - FCALL and FUNCTION.
+ * resp_cmd_function.c - FCALL and FUNCTION: named Lua functions, which clients load in libraries.
+ *
+ * The texts of libraries are stored as system keys, so they are replicated and survive a failover. One further key, the
+ * *catalog*, has a row for each function, so that FCALL finds its library without compiling all of them.
  *
  * A function runs with its caller's permissions. So only administrators change libraries: any other user could replace
  * a function that somebody with more permissions calls.

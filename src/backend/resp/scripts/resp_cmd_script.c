@@ -1,7 +1,12 @@
 /*
  * resp_cmd_script.c - EVAL, EVALSHA and SCRIPT.
  *
- * A built-in script (resp_builtin.h) runs for everybody. Any other one needs Lua and the permission.
+ * A script runs in one transaction at the leader. EVALSHA names it by the SHA-1 of its text (its *digest*), and may
+ * reach another process or a later leader. So EVAL and SCRIPT LOAD store the text as a replicated key, which each
+ * process compiles when it needs it.
+ *
+ * Lua needs a permission of its own, and may be switched off. So that libraries' locks and counters work for every
+ * user, their well-known scripts are *built in*: they are recognized, and run as C code (resp_builtin.h).
  */
 #include "cluster/resp_kind.h"
 #include "resp_answer.h"

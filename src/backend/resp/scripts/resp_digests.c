@@ -1,8 +1,10 @@
 /*
  * resp_digests.c - the digests of loaded scripts, in shared memory.
  *
- * EVALSHA names a script by the SHA-1 of its text, and may come to another process than the text did. This table maps
- * such digests to the scripts that kvd has built in (resp_builtin.h). It may forget: the client then resends the text.
+ * EVALSHA names a script by the SHA-1 of its text, its *digest*. kvd runs some well-known scripts as C code
+ * (resp_builtin.h), but libraries write them with different spaces and quotes, so not all digests are known in advance.
+ * This table learns them when a text arrives, and is shared because EVALSHA may come to another process. It may forget:
+ * at worst, the client gets NOSCRIPT and resends the text.
  *
  * Any backend writes any entry, without a lock. An entry is one word: 56 bits of the digest, and the script's number
  * plus one. Other bits of the digest choose the bucket. Only a full bucket forgets an entry: one of the user

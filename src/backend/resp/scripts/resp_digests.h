@@ -4,8 +4,9 @@
  * EVALSHA names a script by the SHA-1 of its text, its *digest*. kvd has some well-known scripts built in
  * (resp_builtin.h), and has to recognize them by that name.
  *
- * Clients write the same script with different spaces and quotes, and each spelling has its own digest. The table has
- * a fixed size. When it forgets a digest, EVALSHA answers NOSCRIPT and the client sends the text again.
+ * Clients write the same script with different spaces and quotes, and each spelling has its own digest. So a table in
+ * shared memory maps the digests of the texts that have arrived to the numbers of built-in scripts. It has a fixed
+ * size, and may forget: at worst, EVALSHA answers NOSCRIPT and the client sends the text again.
  */
 #ifndef BACKEND_RESP_DIGESTS_H
 #define BACKEND_RESP_DIGESTS_H

@@ -1,8 +1,10 @@
 /*
- * resp_script_room.h - whether another text of a script may be stored (script_store_size, rule P7).
+ * resp_script_room.h - limits the space that stored Lua scripts take (script_store_size, rule P7).
  *
- * When the texts have used up their room, each user has only a reserve. EVAL gets half of it, so that a program that
- * puts its values into its scripts does not make the same user's SCRIPT LOAD fail.
+ * EVAL and SCRIPT LOAD store each script for EVALSHA, so a program that puts its values into its scripts adds ever new
+ * texts. That must neither fill the disk nor make the scripts of other users fail. So once the limit is reached, each
+ * user may still store a small reserve. EVAL gets only half of that, which leaves room for the same user's SCRIPT LOAD
+ * (`for_good`).
  */
 #ifndef BACKEND_RESP_SCRIPT_ROOM_H
 #define BACKEND_RESP_SCRIPT_ROOM_H

@@ -1,9 +1,11 @@
 /*
- * resp_command_stats.c - calls, failures and times by command, in a hash table that only grows. Any backend writes any
- * field.
+ * resp_command_stats.c - counts the calls, failures and time of each Redis command, for INFO commandstats.
  *
- * Calls and failures are exact. So is the time of a command's first calls, and that of slow ones. Of the others one in
- * SAMPLE is timed and counts for all, because adding each would cost a quick command several percent.
+ * The numbers are those of the whole node, so all backends add to one hash table in shared memory. Its rows are never
+ * removed, so atomic operations suffice.
+ *
+ * Calls and failures are exact. So is the time of a command's first calls, and that of slow ones. Of the others, one in
+ * SAMPLE is timed and stands for the rest, because timing each would cost a quick command several percent.
  */
 #include <stdatomic.h>
 

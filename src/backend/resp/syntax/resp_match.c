@@ -1,8 +1,9 @@
 /*
- * resp_match.c - patterns of KEYS and SCAN.
+ * resp_match.c - matches Redis' glob patterns, for commands such as KEYS, SCAN and PSUBSCRIBE.
  *
- * Only the last * that was met is tried again with more bytes: what an earlier one could take in addition, the last one
- * can take as well. So many stars cost no more than one.
+ * Clients choose the patterns, and full backtracking would take exponential time on one with many stars. So after a
+ * mismatch only the most recent * takes another byte: whatever an earlier one could take, that one can take as well. A
+ * match can still cost the product of both lengths, so callers can give it a budget of steps.
  */
 #include "resp_match.h"
 

@@ -1,8 +1,9 @@
 /*
- * resp_parse.c - from bytes to the arguments of a request.
+ * resp_parse.c - parses a request of the Redis protocol into its arguments.
  *
- * A request may arrive in any pieces, so the parser keeps its place between calls. Bulk strings are not copied, but
- * point into the input. A request that is too large is discarded as it arrives (resp_parse.h).
+ * A request may arrive in any pieces, so the parser keeps its place between calls. Bulk strings point into the input,
+ * and are copied only if the caller needs room before each. A request that is too large is discarded as it arrives, so
+ * it takes no memory and the connection can continue (resp_parse.h).
  *
  * The texts of errors are those of Redis, since programs look for them.
  */

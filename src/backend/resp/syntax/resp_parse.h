@@ -1,7 +1,11 @@
 /*
  * resp_parse.h - requests of the Redis protocol: an array of bulk strings, or a line of words. Pure.
  *
- * Bytes may come in any pieces. Nothing is copied, and no memory is made for what a length announces.
+ * A request may arrive in any pieces, so the parser keeps its place between calls. Lengths come from the client, so no
+ * memory is reserved for what they announce, and a request that is too large is discarded as it arrives.
+ *
+ * Arguments point into the input. They are copied only from a line of words, or if the caller needs more than one byte
+ * of `room` before each, where it writes the prefix of an internal key.
  */
 #ifndef BACKEND_RESP_PARSE_H
 #define BACKEND_RESP_PARSE_H
