@@ -1,12 +1,13 @@
 /*
- * archive.c - adding to the archive: what a node has written since.
+ * archive.c - appends a running node's new log to the archive.
  *
  * The *archive* is a copy of the log after a backup, by which any later point in time can be restored
  * (backup/archive.h).
  *
- * One process. A file grows to the size that its store wants, then the next one begins. STATE is written after each
- * sync: below the position that it names the log has to be whole; what a kill leaves above is cut. The file is closed
- * before STATE is written, because mounts of object stores upload a file only when it is closed.
+ * The archiving process may be killed in the middle of a record. So after each sync it notes the synced position in the
+ * file STATE. The next run demands intact log below that position, and fetches the rest again. The log file is closed
+ * before STATE is written, because mounts of object stores upload a file only then. The *store*, a local folder or
+ * remote storage, sets the size at which the next file begins.
  */
 #include "backup/archive.h"
 

@@ -1,12 +1,15 @@
 /*
  * copy.c - making a backup: tables, value files and log of a running node into a repository.
  *
- * One connection. The node keeps its files while it lasts. Log is read in between, so that hours of copying do not make
- * the node keep hours of log. While a file comes, another process checks and syncs the one before.
+ * A *repository* is a folder of backups. Tables and value files never change, and a file's id stands for its content,
+ * so only those that the repository lacks are copied. The node keeps its files while our one connection lasts. Its log
+ * is fetched in between, so that hours of copying do not make it keep hours of log. While one file arrives, another
+ * process checks and syncs the one before.
  *
- * What is in files/ is whole, checked and synced. What is on its way is in incoming/, and the next backup goes on with
- * it: a file's id stands for its content. The backup itself is made as backups/unfinished, BACKUP last, and gets its
- * name when everything is on disk. incoming/ and backups/unfinished are in the store's workplace.
+ * An interruption must leave nothing that looks complete. So a file stays in incoming/, where the next backup can
+ * resume it, until it is checked and synced, and then moves to files/. The backup is built in backups/unfinished, with
+ * its manifest BACKUP last, and is renamed when all is on disk. For remote storage, incoming/ and backups/unfinished
+ * are in a temporary local folder, the *workplace*.
  */
 #include "backup/copy.h"
 

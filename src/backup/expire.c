@@ -4,8 +4,8 @@
  * Backups share files, and archived log is useful only after a backup. So nothing can be removed by its age alone. A
  * *window* is a period in which every point in time (*moment*) can be restored.
  *
- * A backup goes in one step, then its files. What others need is found anew from all that are left, so an expiry that
- * is cut off leaves only more than it should.
+ * An old backup is first withdrawn in one atomic step. Then the files and the log that no remaining backup needs are
+ * deleted. That is computed anew each time, so an interrupted run only leaves garbage for the next one.
  */
 #include <stdio.h>
 #include <stdlib.h>

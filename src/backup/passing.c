@@ -1,9 +1,12 @@
 /*
- * passing.c - moments at which keys passed from one shard to another.
+ * passing.c - finds in backed-up log the times at which keys passed from one shard to another.
  *
- * Each shard is restored by itself. The one that gave keys has them until GONE is in its log, the one that took them
- * from OWN in its own log on, which is nearly the same time by two clocks. Restored to a moment close to that, both of
- * them might have the keys, or none. A move that goes on for hours does no harm: restored shards carry on with it.
+ * A point-in-time restore replays each shard's log separately. When a range moves, the old shard logs a record GONE,
+ * and the new one a record OWN, at nearly the same time but by different clocks. Restored to a time close to that, both
+ * shards might have the keys, or neither. So a restore has to know these times, and avoid them. The hours of copying
+ * before such a handover do no harm: restored shards carry on with the move.
+ *
+ * The file also finds the records that found a shard or store a shard map, which tell which shards a restore needs.
  */
 #include <stdio.h>
 #include <stdlib.h>

@@ -2,10 +2,12 @@
  * periods.c - which points in time a set of shards can restore (backup/periods.h). Pure.
  *
  * Each shard is backed up into a folder of its own. Restored to a time near the handover of a range, two shards might
- * both have its keys, or neither (passing.c). A *whole* moment is one that can be restored safely.
+ * both have its keys, or neither (passing.c). So a point in time (*moment*) is restorable (*whole*) if no handover
+ * makes it ambiguous, and each shard that existed then has it in its folder.
  *
- * A moment is whole if no handover is near it, and each shard of that moment has it in its folder. The answer changes
- * only at the edges of sets, windows and marks, so only those are judged.
+ * There are three inputs. A *window* is a period that one folder covers. A *set* records a period in which all shards
+ * kept their ranges. A *mark* is an event in a shard's log, such as a handover. The answer changes only at their edges,
+ * so only those times are judged.
  */
 #include "backup/periods.h"
 

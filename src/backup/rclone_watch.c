@@ -1,8 +1,10 @@
 /*
  * rclone_watch.c - warns of a store that does not answer, while rclone is still trying.
  *
- * With its default retries, rclone needs many minutes to give up, and logs nothing meanwhile. A large upload looks the
- * same. So a second rclone, the probe, asks the store without retries, and its failure becomes the warning.
+ * Backups reach remote storage (the *store*) through the program rclone. With its default retries, it needs many
+ * minutes to give up, and logs nothing meanwhile, so an outage looks like a large upload. Therefore a second rclone,
+ * the *probe*, lists the store with short timeouts and hardly any retries, and its failure becomes the warning. There
+ * is also a warning when the continuous archiving of the log is overdue.
  */
 #include <stdio.h>
 

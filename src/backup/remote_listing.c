@@ -3,7 +3,8 @@
  *
  * A *remote* is storage for backups that the program rclone reaches, and an *object* is a file there.
  *
- * A command asks for thousands of sizes, and each run of rclone takes a tenth of a second or more.
+ * A command asks for thousands of sizes, and each run of rclone takes a tenth of a second or more. So one recursive
+ * listing of a folder, the *base*, is cached in a sorted array. Changes by other processes show only after a refresh.
  */
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,8 +1,12 @@
 /*
- * remote_lock.c - one process at a time changes a remote, which has no locks (doc/dev/formats-backup.md).
+ * remote_lock.c - a lock on a folder of backups in remote storage, which has no locks (doc/dev/formats-backup.md).
  *
- * A process writes an object that names it, and then lists the folder. It gives way if it sees another such object.
- * Of two processes at least one sees the other. A keeper renews the object, and removes it however the process ends.
+ * Two writers would harm each other: an expiry could delete files that a new backup needs. So a process writes a lock
+ * file (*object*) with its own name through rclone, and then lists the folder. It gives way if it sees another valid
+ * one. Of two processes at least one sees the other. Backups and the archiving of the log have separate locks.
+ *
+ * A watchdog process, the *keeper*, renews the object, and removes it when its owner ends or is killed. If that fails,
+ * as after a power cut, the lock lapses after five minutes.
  */
 #include <inttypes.h>
 #include <stdio.h>

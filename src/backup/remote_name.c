@@ -1,8 +1,9 @@
 /*
  * remote_name.c - the parts of REMOTE,OPTION=VALUE:PATH, and how rclone is told them.
  *
- * Every user of a machine can read a program's arguments. So rclone gets the options in its environment instead, as
- * settings of the remote.
+ * Backups reach remote storage through the program rclone, and the name of such a *remote* may have passwords among its
+ * options. Every user of a machine can read a program's arguments. So rclone gets the options in its environment
+ * instead, except those that no variable can express. Secrets are also masked in rclone's messages.
  */
 #include <ctype.h>
 

@@ -1,9 +1,12 @@
 /*
  * remote_replace.c - replaces an object so that a failure leaves the old content or the new one.
  *
- * WebDAV writes into the object itself, and rclone deletes it after a failure. There the content goes to a *staged*
- * object, which is then renamed. rclone deletes the old object before that, so a staged object that stands alone is
- * complete, and the listing takes it for the object. Beside the object it may be cut, and counts for nothing.
+ * An *object* is a file of a backup in remote storage, which the program rclone writes. Most stores replace one
+ * atomically. But WebDAV, for example, overwrites it in place, and rclone deletes it after a failure. There the new
+ * content is uploaded under a second name (*staged*), and then renamed.
+ *
+ * rclone deletes the old object just before that rename. So if only the staged object exists, it is complete, and
+ * readers use it. If both exist, the staged one may be incomplete, and is ignored.
  */
 #include <stdio.h>
 

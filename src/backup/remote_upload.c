@@ -1,8 +1,12 @@
 /*
  * remote_upload.c - writes and removes a remote's objects in batches.
  *
- * Files gather in a temporary folder, which rclone moves to the remote while the next one fills. rclone reads whole
- * files and knows their sizes, so it can retry, and the death of this process never ends an object early.
+ * Backups reach remote storage (a *remote*) through the program rclone, which is too slow to start for each file
+ * (*object*). So files gather in a temporary folder, which rclone moves to the remote while the next one fills. Nothing
+ * is certain to be stored or removed before upload_sync().
+ *
+ * rclone gets whole files instead of a pipe. So it can retry, and cannot take the death of this process for the end of
+ * a file.
  */
 #include <stdio.h>
 

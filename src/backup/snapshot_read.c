@@ -1,7 +1,9 @@
 /*
  * snapshot_read.c - checks a snapshot, and unpacks it into a folder of backups (backup/snapshot_file.h).
  *
- * kvd, before it is a server. Only the names of a backup are unpacked, so nothing is written outside the folder.
+ * A *snapshot* is the file that "etcdctl snapshot save" gets from kvd: a tar archive of one backup, followed by its
+ * SHA-256. kvd unpacks it before it starts as a server, so that the ordinary restore can read it. Size and checksum are
+ * checked first. Only paths of the forms that a backup has are accepted, so nothing is written outside the folder.
  */
 #include <inttypes.h>
 #include <stdio.h>

@@ -1,8 +1,10 @@
 /*
  * snapshot_write.c - a node's tables and log as the bytes of a snapshot (backup/snapshot_file.h).
  *
- * A backend. It makes each piece when that is asked for, so it keeps only links to the tables, and no copy. The log
- * comes first, because the node lends it only for a while. BACKUP comes last, because it has the checksums.
+ * "etcdctl snapshot save" expects a backup as one stream. A backend sends it a tar archive, followed by its SHA-256.
+ * That is as large as the database, so no copy is made: hard links keep the tables from being deleted, and each piece
+ * is read when it is asked for. The log comes first, because the node keeps it only for a while. The backup's manifest,
+ * BACKUP, comes last, because it has the checksums of the other files.
  */
 #include <inttypes.h>
 #include <stdio.h>

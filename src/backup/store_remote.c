@@ -1,8 +1,10 @@
 /*
  * store_remote.c - backups in a remote of rclone.
  *
- * A remote may lack rename, append and empty folders. So a backup counts once its BACKUP is there, which is written
- * last and removed first, and the newest file of the archive is replaced as a whole.
+ * This is the Store (backup/store.h) for storage such as S3, a *remote*, which is reached by running the program
+ * rclone. A remote may lack rename, append and empty folders. So a backup cannot be completed by renaming its folder.
+ * Instead it counts once its manifest, the file BACKUP, is there, which is written last and removed first. Likewise,
+ * the newest file of archived log is uploaded again as a whole when it has grown.
  */
 #include <stdio.h>
 

@@ -1,9 +1,10 @@
 /*
  * unpack.c - the files of a backup into a folder, for a restore.
  *
- * Each byte is read once: summed, written, and compared with what BACKUP says when the file is complete. While one file
- * is copied, another process syncs the one before, so that the disk always has something to write. A file that was
- * downloaded to the same file system is linked, and needs no copy.
+ * A restore has to notice damage, and should run at the speed of the disk. So each file is read only once: its checksum
+ * is computed during the copy, and compared with the backup's manifest, BACKUP. While one file is copied, another
+ * process syncs the one before, so that the disk always has something to write. A file that was downloaded from remote
+ * storage is hard-linked instead of copied, where that is possible.
  */
 #include <stdio.h>
 

@@ -1,10 +1,10 @@
 /*
  * tunnel.c - a pool backend acts as a TLS proxy for a connection that needs a process of its own.
  *
- * The binary protocol and gRPC are served by a backend for each connection. Without ALPN, the protocol shows only
- * after the handshake, and a TLS session cannot move between processes. So the socket stays here, and this file
- * copies the plain bytes to and from that backend. The backend has the client's timeouts, and its entry in the table
- * of connections (its seat).
+ * A *pool backend* is a process that serves many Redis and HTTP clients, while the binary protocol and gRPC need a
+ * backend for each connection. Without ALPN, the protocol shows only after the TLS handshake, and a TLS session cannot
+ * move between processes. So the socket stays in the pool backend, and this file copies the plain bytes to and from a
+ * dedicated backend. That one has the client's timeouts, and its entry in the table of connections (its *seat*).
  */
 #include <stdlib.h>
 

@@ -1,15 +1,16 @@
 /*
  * spare.c - a backend without a client waits for the next one.
  *
- * A new process costs thousands of times what a system call does, most of it for pages that it touches for the first
- * time; this one has them all. Clients wait in the kernel's queue of the listening sockets until a backend takes them.
- * A spare only peeks at a Redis or HTTP client, and passes it to the pool. What the pool needs a backend for waits in a
- * queue of its own (pool_shared.h), and goes first.
- *  1. A spare that dies, or ends because it has had enough, while a client comes: the client is still in the queue, and
- *     is the next one's. If the dead one was woken for it, nobody else was: every spare looks again within LOOK_MS.
- *  2. A spare that dies with a client costs that connection, as ever.
- *  3. Nobody is left: the last one that took a client said so (REPORT_FEW_WAIT), or has died, which the postmaster
- *     notices too. It starts others, or, when there may be no more, accepts clients itself, to say why not.
+ * A new process is expensive, mostly for the pages that it touches for the first time. So a backend whose client has
+ * left stays as a *spare*, and accepts the next one from the listening sockets itself. It passes Redis and HTTP clients
+ * on to the *pool*, the processes that serve many connections each. Clients for which the pool needs a dedicated
+ * backend wait in a separate queue (pool_shared.h), and go first.
+ *
+ * No client is left waiting when spares end:
+ * - A client that was not accepted yet stays in the kernel's queue. Its wakeup may have gone to a spare that has ended,
+ *   so every spare looks again within LOOK_MS. A process that dies after the accept loses only that connection.
+ * - The postmaster learns that spares run out from REPORT_FEW_WAIT, or from their deaths. It starts others or, at the
+ *   limit of processes, accepts clients itself to tell them why they are refused.
  */
 #include "backend/backend.h"
 #include "backend/first_auth.h"

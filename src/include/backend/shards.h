@@ -1,9 +1,11 @@
 /*
  * shards.h - this node as one of several shards: how its shard is founded, and the map of all of them.
  *
- * A new data directory whose settings name shards keeps them in a file until its shard is founded. The leader founds
- * it when the first client comes: it writes the map (common/shard_map.h) under a key of the system keyspace, then what
- * this shard has (storage/shard.h). So every node gets both from the log, and the settings count no more.
+ * Each shard is a Raft cluster that owns some ranges of keys, and the *map* says which shard has which range. All nodes
+ * of a shard must agree on that, so it comes from their log. Settings only give the first plan, which a new data
+ * directory keeps in a file. When the first client comes, the leader *founds* the shard: it writes the map
+ * (common/shard_map.h) under a system key, and then the *table* of the shard's own ranges (storage/shard.h). After
+ * that, these settings are ignored.
  *
  * Each process has a copy of the map, and reads it again when the map or this shard's table has changed.
  */

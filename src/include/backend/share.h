@@ -1,7 +1,9 @@
 /*
  * share.h - accounts by which shared tables of a fixed size count what each user takes.
  *
- * No user may fill such a table and so make all others fail (rule P7). Each table sets its own limit for an account.
+ * Some resources of a node have a fixed size, such as its room for scripts and for subscribed channels. One user must
+ * not fill them and so make all others fail (rule P7). So each such table counts its use per *account*, and sets its
+ * own limit for one. An account is a hash of the user's name, so a fixed array of counters serves any number of users.
  */
 #ifndef BACKEND_SHARE_H
 #define BACKEND_SHARE_H

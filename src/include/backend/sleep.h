@@ -1,11 +1,13 @@
 /*
  * sleep.h - a backend sleeps for its client until something changes. storage/wait.h says what it waits for.
  *
- * There are three ways to wait:
- * - A request of Redis or HTTP parks with PARK_CHANGE (backend/park.h).
+ * Blocking pops, locks and subscriptions wait for other clients' writes, perhaps for hours. Meanwhile the process has
+ * to notice a disconnection, a shutdown or the loss of the leader. How to wait depends on what else it has to serve:
+ * - A request of Redis or HTTP may share its process with other clients. So it *parks* with PARK_CHANGE: it returns,
+ *   and is run again later (backend/park.h).
  * - Inside a request that has its backend to itself (a lock, a stream of pages): call client_sleep() in a loop.
  * - Between requests (subscriptions, invalidations): set Client.subscribed and Client.due_ns, and return. The backend
- *   then sleeps until a request comes, an interest matches, the role changes or due_ns passes, and calls
+ *   then sleeps until a request comes, an awaited change happens, the node's role changes or due_ns passes, and calls
  *   Protocol.put_due().
  */
 #ifndef BACKEND_SLEEP_H

@@ -1,11 +1,13 @@
 /*
  * slow.h - how the protocols find their slow requests. The entries go to backend/slow_log.h.
  *
- * The stopwatch restarts when a batch begins, and a protocol asks slow_is_due() after each request. That is all that a
- * quick request costs. Otherwise the protocol describes the request, and calls slow_judge().
+ * Every request has to be timed, but describing each one for the slow log would slow down the quick ones. So after a
+ * request, a protocol only calls slow_is_due(), which compares the time since the previous one (the *lap*) with a
+ * limit. If that is reached, it describes the request, and calls slow_judge(). The first lap begins with the *batch*,
+ * the requests that were received together.
  *
- * The writes of a pipeline wait for their sync together, during a later request or after the last one. So do requests
- * that are forwarded. That wait belongs to them, and not to the later request. Its entry names the first.
+ * Pipelined writes wait for one common sync, during a later request or after the last one. Forwarded requests wait
+ * together, too. That time is charged to the waiting requests, in one entry that names the first of them.
  */
 #ifndef BACKEND_SLOW_H
 #define BACKEND_SLOW_H

@@ -1,9 +1,9 @@
 /*
  * slow_log.h - the log of slow requests of a node, and the history of latency that follows from it.
  *
- * Operators look here for the requests that took long, and for where their time went. backend/slow.h finds them.
- *
- * Both are in shared memory, and begin anew with each start. Any backend adds and reads, without a lock.
+ * Operators look here (SLOWLOG, LATENCY, kvctl slow) for the requests that took long, and for where their time went.
+ * backend/slow.h finds them. Many processes serve requests, and any of them may be asked, so the log and the history
+ * are in shared memory. They begin anew with each start. There is no lock, which a killed process could keep.
  */
 #ifndef BACKEND_SLOW_LOG_H
 #define BACKEND_SLOW_LOG_H

@@ -1,8 +1,9 @@
 /*
- * string_range.h - reading and changing some bytes of a string, at a cost that does not grow with its length.
+ * string_range.h - reading and changing some bytes of a string, without copying all of a large one.
  *
  * Commands such as APPEND and SETBIT touch a few bytes of what may be megabytes. So a large string may be stored in
- * *chunks*, separate entries that are read and written singly. These functions hide which form a string has.
+ * *chunks*, separate entries that are read and written singly. These functions hide which form a string has. Only the
+ * chunked form has that saving: for a string that is stored whole, the cost still grows with its length.
  *
  * All of it works in the client's transaction if there is one, and otherwise in its open read.
  */

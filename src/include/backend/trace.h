@@ -1,9 +1,11 @@
 /*
  * trace.h - the id by which a slow request is found in the slow logs of all nodes that have worked on it.
  *
- * The first node makes the id, and further nodes and retries keep it. On a relay, a client's own connection to
- * another node, sending a new id costs an extra request. So a client with relays keeps its id until an entry of the
- * slow log has used it, or for half a second.
+ * A forwarded request may lose its time at any node on its way, and each node has its own slow log. So the first node
+ * makes an id, which further nodes and retries keep, and kvctl slow --trace matches the entries by it.
+ *
+ * A *relay* is a connection over which this node forwards the requests of one client. Sending a new id there costs an
+ * extra request. So such a client keeps its id until an entry of the slow log has used it, or for half a second.
  */
 #ifndef BACKEND_TRACE_H
 #define BACKEND_TRACE_H

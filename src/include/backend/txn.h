@@ -1,10 +1,12 @@
 /*
  * txn.h - transactions: reads and writes that happen at one moment, or not at all.
  *
- * A body reads one snapshot, the tail of the log (storage/ahead.h) and its own writes, which stay in memory. At the end
- * these become one group of operations in one log record. It enters the log only if no key that the body read has been
- * written since; else the body runs again. Where that cannot be checked before, the group gets a condition for each
- * such key. Nobody waits for a lock. A body that wrote nothing costs no record: what it read was one moment.
+ * Transactions are optimistic. The *body*, a callback, reads one snapshot, the records that are logged but not yet
+ * applied (the *tail*, storage/ahead.h), and its own writes, which stay in memory. At the end these become one log
+ * record, or several for a very large transaction. They enter the log only if no key that the body read has been
+ * written since; else the body runs again. Where that cannot be checked before, the record gets a condition for each
+ * such key. A body that wrote nothing needs no record. Correctness needs no locks, but after a conflict transactions
+ * queue for the key (take *turns*, ops/txn_turn.h), so that they do not fail again and again.
  *
  * So a body may run several times, and has to do the same each time: it depends on what it reads and on its argument,
  * and changes nothing outside but Client.out, which is cut back before it runs again.

@@ -1,9 +1,10 @@
 /*
  * txn_growth.h - what spares a large script from doing much of its work twice.
  *
- * A transaction locks nothing, and runs again if a key that it has read was written meanwhile. That is costly for a
- * long script: a queue's clean-up has to end before the lock of its job expires. So it should learn early if it must
- * start again. The *body* is the transaction's code, and its *turn* makes other writers wait (ops/txn_turn.h).
+ * Transactions are optimistic: their code, the *body*, runs again if a key that it has read was written meanwhile. A
+ * long script on busy keys, such as a job queue's clean-up, would lose seconds that way, and its job's lock might
+ * expire. So a transaction that is about to become large checks for conflicts early, while a restart is cheap. It also
+ * takes a *turn*, an expiring lock that makes other writers of its keys wait (ops/txn_turn.h).
  */
 #ifndef BACKEND_TXN_GROWTH_H
 #define BACKEND_TXN_GROWTH_H

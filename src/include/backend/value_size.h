@@ -1,6 +1,9 @@
 /*
- * value_size.h - the setting max_value_size. Each protocol checks the values that clients send; the Redis protocol has
- * its own text for that. Stored values may be larger, so commands that only copy them do not check.
+ * value_size.h - refuses a value that is larger than the setting max_value_size.
+ *
+ * The limit applies to what clients send, so the protocols check it, and not storage. This function gives them one
+ * message; only the Redis protocol has its own. A stored value may be larger, for example if the setting was lowered
+ * since. Commands that only copy such a value do not check.
  */
 #ifndef BACKEND_VALUE_SIZE_H
 #define BACKEND_VALUE_SIZE_H

@@ -1,6 +1,9 @@
 /*
  * watch.h - a client follows the changes of some keys or channels. All protocols use this.
  *
+ * Changes are read from the node's stored history, a bounded *page* at a time. Each page ends with a *cursor*, a
+ * position in the replicated log. So a client reads at its own pace, and can resume at another node.
+ *
  *   watch_open(&o, &w); watch_add(w, &range) ...;
  *   for (;;) {
  *       watch_read(c, w, put_event, arg, &page);      put_event() appends to Client.out

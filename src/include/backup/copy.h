@@ -1,8 +1,9 @@
 /*
  * copy.h - making a backup of a running node: its tables, and the log from there on.
  *
- * The node goes on as always; it keeps the files that are being copied, and only as much log as was not copied yet.
- * What is cut off at any moment leaves files that the next backup goes on with, and no backup.
+ * The node keeps serving writes. Its LSM tables never change, so those of one moment, together with the log after them,
+ * give a consistent state however long the copy takes. Meanwhile the node keeps these files, and the log that is not
+ * copied yet. An interrupted run leaves no backup, but the next one reuses the files that it has stored.
  */
 #ifndef BACKUP_COPY_H
 #define BACKUP_COPY_H

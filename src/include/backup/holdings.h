@@ -1,7 +1,9 @@
 /*
  * holdings.h - which shard has which keys, put together from what each shard says about itself.
  *
- * The map that clients get lags behind a move. Only a shard's own table (shard/ownership.h) says what is in its log.
+ * Shards are backed up separately, while ranges of keys may move between them. Their backups fit together only if each
+ * key is in exactly one, and no range has moved meanwhile. Backup and restore check that with this list. It is built
+ * from each shard's own table of ranges (shard/ownership.h), because the shard map that clients get lags behind a move.
  */
 #ifndef BACKUP_HOLDINGS_H
 #define BACKUP_HOLDINGS_H

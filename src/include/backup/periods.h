@@ -1,8 +1,10 @@
 /*
- * periods.h - which points in time a set of shards can restore. The list, the restore and the advice all read this.
+ * periods.h - to which points in time the backups of several shards can be restored together.
  *
  * Each shard is backed up separately. A point in time is usable only if all shards have it, and no range was changing
- * its shard just then.
+ * its shard just then, which could leave keys on two shards or on none. kvctl backup --list, the restore and its error
+ * messages all ask here, so that they agree. A *set* records a period in which all shards kept their ranges (set.h).
+ * Between sets that differ, the logs are searched for the events that matter, the *marks*.
  */
 #ifndef BACKUP_PERIODS_H
 #define BACKUP_PERIODS_H

@@ -1,9 +1,12 @@
 /*
  * set.h - sets: which backups of several shards belong together (doc/dev/formats-backup.md).
  *
- * A set names all shards, their ranges, and a stretch of each shard's log during which no range changed its shard. It
- * is written only when every shard's folder reaches its stretch, and then into each of these folders. So each shard can
- * be restored by itself, also on another machine, and the results fit together.
+ * Each shard is backed up into its own folder, while ranges of keys may move between shards. An arbitrary choice of
+ * backups could therefore miss keys, or have them twice.
+ *
+ * A *set* names all shards, their ranges, and a stretch of each shard's log during which no range changed its shard. It
+ * is written only when every shard's backups or archived log reach that stretch, and then into each of the folders. So
+ * each shard can be restored by itself, also on another machine, and the results fit together.
  */
 #ifndef BACKUP_SET_H
 #define BACKUP_SET_H

@@ -1,7 +1,9 @@
 /*
  * top.c - the command top: the busiest connections and the hottest keys of one node, drawn again and again.
  *
- * Rates are the differences between two lists of connections. So the first frame comes after a short wait.
+ * kvctl top shows an operator who causes the load right now. The server only has running totals for each connection, so
+ * kvctl fetches that list for each frame, and computes rates from the difference to the previous one. That is why the
+ * first frame comes after a short wait. The hot keys are the server's own estimate, from a sample.
  */
 #include <inttypes.h>
 #include <poll.h>

@@ -1,8 +1,10 @@
 /*
  * address.c - where the options and the environment say that the server is.
  *
- * -h and -p each replace their half of KVD_HOST and KVD_PORT. -D finds the server in its directory, and waits while it
- * starts and has no port yet.
+ * A user of kvctl names the server by a URI (-u), by host and port (-h, -p), or by its data directory (-D). The client
+ * library takes a URI, so this file makes one, and refuses options that contradict each other. -h overrides only
+ * KVD_HOST, and -p only the port, so an option and a variable can be combined. With -D the address comes from the
+ * server's pid file. A server that is starting has no port there yet, so kvctl waits for it.
  */
 #include <time.h>
 

@@ -1,7 +1,10 @@
 /*
- * args_typed.c - sizes, durations, moments and prefixes: all commands take the same forms, and give the same warnings.
+ * args_typed.c - parses kvctl's options by their type: sizes, durations, points in time, prefixes and databases.
  *
- * A person is asked only where the mistake would last. A question would stop a script that runs in a terminal.
+ * This is done in one place, so that all commands take the same forms, and give the same warnings. A *doubt* is a value
+ * that is valid but probably not meant, for example because of its unit. Most doubts only give a warning, because a
+ * question would stop a script that runs in a terminal. kvctl asks for confirmation where the mistake would last: for
+ * sizes, lifetimes and prefixes that are stored.
  */
 #include "backup/moment.h"
 #include "common/cut.h"

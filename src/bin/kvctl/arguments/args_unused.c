@@ -1,7 +1,9 @@
 /*
  * args_unused.c - warns of options that a command accepts but does not use. kvctl.
  *
- * Scripts may have them, so they are no errors. A new option that does not fit its action is refused by its handler.
+ * An option may have no effect with some action, as --every in "archive --once". Silence would let the user believe
+ * that it works, but an error would break scripts that already pass it. So the combinations in these tables give a
+ * warning. New options do not belong here: their command refuses them where they do not fit.
  */
 #include "kvctl.h"
 

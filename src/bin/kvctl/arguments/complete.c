@@ -2,8 +2,10 @@
  * complete.c - what the last word of a command may become: for TAB in kvctl's own shell (shell_complete.c), and for
  * bash and zsh, which call kvctl --complete WORD... (contrib/completion).
  *
- * Keys and members come from the server that the words name. It is asked for a second at most, and nothing is said if
- * it does not answer.
+ * All three shells share this code, which takes commands and options from kvctl's own table, so that they stay in step.
+ * Keys, users and cluster members come from the server that the typed words name. TAB must not hang or disturb the
+ * line, so each request has a second at most, and failures are silent. There may be millions of keys, so they are
+ * completed like paths, up to the next separator.
  */
 #include <ctype.h>
 

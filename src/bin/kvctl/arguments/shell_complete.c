@@ -1,7 +1,9 @@
 /*
  * shell_complete.c - TAB in the shell: what the word before the cursor may become, and how it is written there.
  *
- * complete.c knows the names. Keys may have any bytes; those that mean something to the shell are put into quotes.
+ * This is for kvctl's interactive shell. complete.c finds the candidates, but works on plain words. This file splits
+ * the unfinished line, which may end inside a quote, and then inserts the candidates' common prefix, or lists them.
+ * Keys may have any bytes, so the inserted text is quoted and escaped where the shell would otherwise read another key.
  */
 #include <dirent.h>
 #include <stdlib.h>

@@ -1,9 +1,10 @@
 /*
  * commands_restore.c - restore: some keys of a backup into a running server.
  *
- * A copy is restored beside the backups and started; its keys are read from there and written here. What is written
- * here has new versions, as any write has. Where the folder has backups of several shards, there is a copy of each, and
- * all are complete before anything is changed here.
+ * kvctl restore brings back lost keys, such as those of one prefix, while the other data stays in service. A backup
+ * consists of tables and log, which only a server can read. So it is restored into a temporary directory, the *copy*,
+ * and a kvd is started there. kvctl scans that one, and sends the keys to the live server as ordinary writes, which get
+ * new versions. With shards there is a copy of each, and all are complete before the live server is changed.
  */
 #include <inttypes.h>
 

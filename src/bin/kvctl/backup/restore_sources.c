@@ -5,9 +5,9 @@
  * keys, or have them twice. A *set* records which backups fit together (backup/set.h). This file restores each chosen
  * folder into a temporary directory, a *copy*.
  *
- * The folders in FOLDER are those of all shards that ever were. A set says which of them belong to a backup. For other
- * moments, and for folders without sets, the restored copies say it: each is asked for its ranges, newest first, until
- * all keys are covered. In every case nothing is written unless each key is on exactly one copy.
+ * The backups also include shards that were removed since. Where a set applies, it names the folders to use. For a
+ * restore to a time, or without sets, folders are restored newest first, and each copy is asked for its ranges, until
+ * all keys are covered. A restore of several shards is refused unless each key is in exactly one copy.
  */
 #include "restore_sources.h"
 

@@ -1,9 +1,9 @@
 /*
- * control_leader.c - after a start: what the new node of a cluster waits for, so that `start` returns when the cluster
- * answers, or says why it does not.
+ * control_leader.c - kvctl start waits until the started node's cluster has a leader, or says why it has none.
  *
- * A member is ready before there is a leader. While no majority runs, as when nodes are started one after the other,
- * there is none to wait for.
+ * A node reports that it is ready before a leader is elected, so a script's next command could fail. Therefore kvctl
+ * polls the node for up to ten seconds. But when nodes are started one after the other, the first has no majority, and
+ * no election can succeed. Then kvctl waits only briefly, and says how many nodes are needed.
  */
 #include <stdlib.h>
 #include <time.h>

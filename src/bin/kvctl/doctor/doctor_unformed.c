@@ -1,10 +1,10 @@
 /*
  * doctor_unformed.c - kvctl doctor before the cluster has formed.
  *
- * Until then a node listens only for other nodes. So the doctor tries those ports. It finds them in the settings of a
- * node on this machine, or in the list that kvctl setup writes beside the clients' ca.pem.
- *
- * A new cluster waits for its first members, the *founders*. The doctor names those that cannot be reached.
+ * A new cluster waits for its first members, the *founders*, and the operator needs to know which one is missing. But
+ * until then a node accepts no clients, so the doctor cannot ask it. Instead it tries to connect to each founder's port
+ * for other nodes, and names those that cannot be reached. It finds the addresses in the settings of a node on this
+ * machine, or in the list that kvctl setup writes beside the clients' ca.pem.
  */
 #include <libgen.h>
 

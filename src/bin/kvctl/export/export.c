@@ -1,9 +1,11 @@
 /*
- * export.c - kvctl export: the command. It reads all databases at one snapshot, and gives the keys to a target.
+ * export.c - kvctl export: the command. It reads the keys of the chosen databases, and gives them to a target.
  *
  * An export is the way back from kvd to Redis. A *target* is a table of functions that writes either an RDB file or a
  * running Redis (export.h), so both share this reader. A collection is passed on one element, or *item*, at a time,
  * because it may be large.
+ *
+ * Without shards, all databases are read at one snapshot. Shards have no common one. Keys on leases are not exported.
  */
 #include "export.h"
 

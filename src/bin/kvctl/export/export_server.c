@@ -1,9 +1,10 @@
 /*
  * export_server.c - kvctl export into a running Redis.
  *
- * Plain commands write the values, so a collection of any size needs little memory, and any version takes it. Only a
- * stream goes by RESTORE, because no commands make its groups as they are. TTLs are sent as durations, so the clock of
- * Redis does not matter.
+ * An export is the way back from kvd to Redis. Values are written by pipelined ordinary commands, such as SET and HSET.
+ * So a large collection goes in parts and needs little memory, and does not depend on Redis' binary format. Only a
+ * stream is sent whole, by RESTORE, because no commands recreate its consumer groups exactly. TTLs are sent as
+ * durations, so the clock of Redis does not matter.
  */
 #include <stdlib.h>
 

@@ -1,8 +1,10 @@
 /*
- * follow.h - kvctl export --follow: keeps a Redis a few seconds behind kvd, always in a state that kvd once had.
+ * follow.h - kvctl export --follow: keeps a Redis a few seconds behind kvd, so that programs can go back to it.
  *
- * kvd's log has effects and no commands, so kvctl copies whole keys, in rounds. A watch says which keys have changed.
- * A round reads them all at one revision, and sends them as one transaction, which also stores the marker.
+ * kvd's log has effects and no commands that Redis could replay, so kvctl copies whole keys, in *rounds*. A watch says
+ * which keys have changed. A round reads them all at one revision, and sends them as one transaction, so that Redis has
+ * a state that kvd once had. It also writes the *marker*, a key in Redis that names this state, from which kvctl can
+ * resume. The first copy and very large rounds are not atomic. During those, the marker is not *whole*.
  *
  * follow.c         the start, the pace of the rounds, failures, and the end
  * follow_changes.c the watch, and the keys that it has named

@@ -1,9 +1,10 @@
 /*
  * csv_look.c - what the first rows of a table say about it: its delimiter, and whether it has a heading.
  *
- * Whatever is in doubt is refused with the option that decides: a wrong guess would store wrong records in silence.
- *
- * Pure.
+ * kvctl load takes CSV files from many programs, and the format declares neither. So both are inferred from a sample.
+ * If several of comma, semicolon and tab occur, the delimiter is the one that each row has equally often. A word above
+ * a column of numbers suggests a heading. A wrong guess would silently store wrong keys, so a doubtful file is refused,
+ * with the name of the option that settles it. No I/O.
  */
 #include <ctype.h>
 

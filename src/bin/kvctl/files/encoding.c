@@ -3,10 +3,10 @@
  *
  * Spreadsheets may save text as UTF-16 or Windows-1252. kvctl load has to decode that, or it would store garbled keys.
  *
- * A byte-order mark says it (Unicode 15, 23.8). But released dumps are bytes, and a key may begin with those of a mark:
- * of UTF-16 the zero bytes that every tab, comma and line end brings are wanted too, since a dump has none.
- *
- * Pure.
+ * A byte-order mark tells the encoding (Unicode 15, 23.8). But a file of kvctl dump may begin with a binary key that
+ * looks like one. So a file counts as UTF-16 only if it also has a zero byte: each tab, comma or line end in UTF-16 has
+ * one, and a dump has none. Windows-1252 has no mark, and needs --encoding. Well-known binary formats are refused with
+ * advice. No I/O.
  */
 #include "files.h"
 

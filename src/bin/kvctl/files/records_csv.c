@@ -4,9 +4,10 @@
  * kvctl load and dump use this for CSV. A *record* is one key with one value, but a table may have any number of
  * columns.
  *
- * One or two columns are key and value. A heading names the columns; with more than two there has to be one, and the
- * value is a JSON object of the columns that are not the key, unless one is chosen. The heading of kvctl's own tables
- * (key, value, version, ttl_ms) is recognised.
+ * One column is a key, and two are key and value. With more, the value is a JSON object of all columns but the key, so
+ * that none is lost, unless --value chooses one. The first row then names the members; with --no-header they are
+ * numbered. The heading that kvctl itself writes (key, value, version, ttl_ms) is recognised, so its output loads
+ * again.
  */
 #include <strings.h>
 

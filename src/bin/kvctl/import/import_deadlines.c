@@ -1,10 +1,13 @@
 /*
  * import_deadlines.c - the deadlines of keys while the commands of a Redis are replayed, and the last pass.
  *
- * A key must not expire here while Redis may still renew it. Redis sends a DEL when it does expire. So each deadline of
- * the next 2,000 years is *deferred* into a window that lies 160,000 years ahead, and the last pass moves it back.
- * Programs write "never" as a round number or as the highest one, and the window has none of these. Therefore that pass
- * needs no list of keys, leaves other keys alone, and can be repeated.
+ * kvctl import loads a snapshot of Redis, and then replays the later commands, with a delay. A key must not expire in
+ * kvd meanwhile, because a command that is still to come may renew it. Redis sends a DEL when it does expire. So each
+ * expiry time (*deadline*) of the next 2,000 years is *deferred*: a constant of 160,000 years is added. At the end, a
+ * *last pass* scans the keys, and subtracts it again.
+ *
+ * Programs write "never" as a round number or as the highest one, and the deferred range has none of these. So the pass
+ * knows a deferred deadline by its value. It needs no list of keys, leaves other keys alone, and can be repeated.
  */
 #include <strings.h>
 

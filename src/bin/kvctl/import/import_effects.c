@@ -1,10 +1,13 @@
 /*
- * import_effects.c - kvctl import: which keys and databases a command of Redis touches.
+ * import_effects.c - kvctl import: applies one command of Redis, according to the keys and databases that it touches.
  *
- * A command that involves a key that is left out is dropped, and the keys that it writes are left out, too.
- *
- * The commands expect a server that has only Redis' keys. So the import *owns* each key from its first mention until
- * its deletion, and deletes what kvd had under that name. The FLUSHALL of a file deletes only keys that it owns.
+ * After a snapshot, the import replays the commands of an append-only file or of Redis' replication stream. They give
+ * the right result only on the data that Redis had, and kvd's may differ in two ways:
+ * - A key that kvd cannot store, such as one that is too large, is *left out* (--skip-unsupported). A command that
+ *   depends on it is dropped, and the keys that it would write are left out, too.
+ * - kvd may have keys from before the import. So at a key's first mention, the import deletes what kvd had under that
+ *   name, and *owns* the key until its deletion. A FLUSHALL from an append-only file deletes only owned keys. One from
+ *   a running Redis (--follow) deletes kvd's other keys, too.
  */
 #include "import_replay.h"
 #include "common/cut.h"

@@ -1,9 +1,13 @@
 /*
  * import_expired.c - kvctl import: refuses to replace a live key of kvd by a copy that has expired.
  *
- * If commands follow, such a copy has to be stored, because one of them may renew or read it. So the first pass over a
- * file notes which keys are still expired at its end. Of their elements it knows only a few fields of each hash. In
- * doubt a copy counts as expired, since a needless refusal loses nothing.
+ * A *copy* is a key as it comes from Redis. An expired one is normally skipped. But if commands follow the snapshot, as
+ * in an append-only file, it has to be stored, because one of them may renew or read it. It would overwrite kvd's key
+ * of that name and then vanish. So a first pass over the file, which stores nothing, notes the keys that are still
+ * expired at its end, and the import is refused if kvd has one of them. With --follow, kvd is asked at once.
+ *
+ * A hash also vanishes when all its fields expire, but only a few fields of each are tracked. In doubt a copy counts as
+ * expired, since a needless refusal loses nothing.
  */
 #include <inttypes.h>
 #include <strings.h>

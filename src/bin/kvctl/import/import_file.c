@@ -1,9 +1,11 @@
 /*
  * import_file.c - kvctl import: an RDB file, an append-only file, or the folder that holds the parts of one.
  *
- * Each file is a snapshot, or commands, or a snapshot and the commands after it. Files are read twice. The first pass
- * stores nothing, so a source that kvd cannot take leaves it unchanged. A pipe has no first pass,
- * unless it has commands and kvd has keys: then it is copied to a file.
+ * Each of these files of Redis has a snapshot, or commands, or a snapshot and the commands after it. They are read
+ * twice. The first pass only checks, so a file that is damaged or exceeds kvd's limits leaves kvd unchanged.
+ *
+ * A pipe cannot be read twice, and normally gets no such check. But if it has commands and kvd already has keys, it is
+ * first copied to a temporary file: only a first pass can tell whether expired keys would replace live ones.
  */
 #include <errno.h>
 #include <fcntl.h>

@@ -1,9 +1,12 @@
 /*
- * import_limits.c - kvctl import: what kvd can take. The keys of a snapshot and the commands pass the same checks.
+ * import_limits.c - kvctl import: checks that kvd can store the keys of Redis, and will not evict them halfway.
  *
- * Redis allows larger keys and values, and more databases, than kvd does. Besides, a prefix that kvd treats as a
- * *cache* may evict imported keys without any error. So this file also asks the server for its caches and its count of
- * evictions, and repeats that during the import.
+ * Redis allows larger keys and values, and more databases, than kvd does. The keys of its snapshot, and the commands
+ * that are replayed after it, pass the same checks for that.
+ *
+ * Besides, kvd may treat a prefix as a *cache*, and evict keys there. If it evicted a list between two replayed
+ * RPUSHes, the second would silently make an incomplete one. So this file asks the server for its caches and its count
+ * of evictions, repeats that during the import, and fails if such a key may have been evicted.
  */
 #include <inttypes.h>
 #include <stdlib.h>
