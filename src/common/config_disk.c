@@ -1,8 +1,10 @@
 /*
  * config_disk.c - smaller defaults for small servers and small volumes; see config_disk.h. Pure.
  *
- * The usual sizes of the log, of history and of the reserve of free space would fill a small volume before any data is
- * stored. So this file lowers them, except those that the operator has set, which are *named*.
+ * The usual sizes of the log and of the reserve of free space would fill a small volume before any data is stored. So
+ * this file scales them down with the volume. The setting small_defaults, which kvd-redis-server uses, makes a server
+ * smaller on any volume: less log, fewer old versions of keys (*history*), and fewer idle processes. A setting that
+ * the operator has set (is *named*) keeps its value.
  */
 #include "common/config_disk.h"
 

@@ -1,19 +1,14 @@
 /*
- * csv_cell.c - one cell of a CSV table, for dumps and for the results of all tools.
+ * csv_cell.c - writes and reads one cell of a CSV table, for dumps and for the results of all tools. Pure.
  *
- * What a cell holds, and what is written for it:
+ * Keys and values may be any bytes, and a dump has to load unchanged. But CSV is text, and a spreadsheet runs a cell
+ * such as =A1 as a formula. So two kinds of cells are escaped, and reading undoes exactly that:
  *
- *   bytes that are no text (no UTF-8, or control characters)     {"base64":"..."}, as in JSON files
- *   text that a spreadsheet would take for a formula, that is    ' and the text
- *   one that begins with = + - @, a tab or a line break (a
- *   plain negative number is none), and text that begins with
- *   {"base64":" or, behind one or more ', as one of these
- *   any other text                                               the text
+ * - Bytes that are not UTF-8, or have control characters other than tabs and line breaks, become {"base64":"..."}.
+ * - Text gets a leading ' if it begins with = + - @, a tab, a line break or {"base64":", also after apostrophes of
+ *   its own. A plain negative number gets none.
  *
- * A cell ="007", which programs write so that spreadsheets keep the zeros, is read as 007: writing puts a ' before it.
- * Reading takes one ' off exactly where writing may have put it: before what begins so. Other apostrophes stay.
- *
- * Pure.
+ * Reading also takes ="007" as 007, because other programs write that to make a spreadsheet keep the zeros.
  */
 #include "common/csv_cell.h"
 

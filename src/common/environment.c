@@ -1,10 +1,11 @@
 /*
- * environment.c - variables of the environment that are meant for us.
+ * environment.c - a getenv() that ignores the variables which Kubernetes generates for services.
  *
- * For a service named "kvd", Kubernetes sets KVD_PORT=tcp://ADDRESS:PORT in the containers. kvd would read that as its
- * setting `port`, so such values count as unset.
+ * kvd and its clients take settings from variables such as KVD_PORT. But for a service named "kvd", Kubernetes sets
+ * KVD_PORT=tcp://ADDRESS:PORT in the containers, which is no valid port. So a value with such a scheme counts as
+ * unset.
  *
- * Read when settings and addresses are, by one thread.
+ * It is called by one thread, while settings and addresses are read.
  */
 #include <stdlib.h>
 #include <string.h>

@@ -1,11 +1,11 @@
 /*
- * outcome.c - the codes, sorted by what they say about a write.
+ * outcome.c - classifies each status code by whether the write that got it may have happened.
  *
- * After an error, a client has to know whether its write may have happened, or a retry could apply it twice. A write
- * is *judged* if the stored data has rejected it, *refused* if this copy of the request was not run, and otherwise
- * done or in doubt (common/outcome.h).
+ * After an error, a client has to know that, or a retry could apply the write twice. *Judged* means that it was
+ * evaluated against the stored data and rejected, as by a failed condition. *Refused* means that this attempt was not
+ * run, which says nothing about an earlier attempt. Any other error leaves it in doubt (common/outcome.h).
  *
- * Every code stands here: the compiler names one that is missing.
+ * The switch has no default, so that the compiler reports a new code that is not classified.
  */
 #include "common/outcome.h"
 

@@ -1,12 +1,13 @@
 /*
- * accounts.c - gives a running server the users of the directives, and says who has to log in.
+ * accounts.c - makes the users and the login mode of a running kvd match redis.conf.
  *
  * Redis reads its users from redis.conf at each start, but kvd stores them as data. So kvd-redis-server, the
- * *launcher*, has to bring the two into line. A *mark* is a small file that it keeps for the next start, and a
- * *verifier* is what the server stores instead of a password.
+ * *launcher*, compares the two and sends the differences. An unchanged user is not written, so that the server also
+ * starts on a full disk.
  *
- * The launcher removes only the users that it has made: each has a mark, with the verifiers that were stored last.
- * A user that is as it should be is not written, so that the server also starts on a full disk.
+ * Users that an operator has added with kvctl must stay. So the launcher keeps a small file, a *mark*, for each user
+ * of redis.conf, and removes only marked users. The mark has the salted password hashes (*verifiers*) that were stored
+ * last, which show whether a password has changed.
  */
 #include <stdlib.h>
 

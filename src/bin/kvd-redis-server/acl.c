@@ -1,9 +1,12 @@
 /*
- * acl.c - turns requirepass and Redis' user lines into kvd's users. It writes nothing.
+ * acl.c - translates requirepass and the ACL user lines of redis.conf into kvd's users. It writes nothing.
  *
- * A line is taken only if kvd gives its user the same keys and the same channels, and no command that the line denies.
- * kvd has one permission for a key and a channel of the same name, and knows only prefixes, so most patterns are
- * refused. Its user may get fewer commands about the server: only a user with everything becomes an administrator.
+ * kvd-redis-server must not silently widen or break a user's access, but kvd's permissions are coarser than Redis'.
+ * They have prefixes instead of patterns, one grant for keys and channels of the same name, and no lists of commands.
+ * So a line stops the start unless kvd can give its user the same keys and channels, and deny what the line denies.
+ *
+ * Two differences are accepted. Only a user with all keys and commands becomes an administrator, so others may lose
+ * administrative commands. And an administrator whose line names no channels gets all of them.
  */
 #include <stdlib.h>
 #include <strings.h>

@@ -1,11 +1,13 @@
 /*
- * apply.c - stores the users, the caches and changed settings, through the private socket of a running server.
+ * apply.c - applies the users, maxmemory and CONFIG SET to a running kvd, through its private socket.
  *
- * Some directives of redis.conf are stored data in kvd, so the launcher can apply them only once the server runs. A
- * *mark* is a small file in which the launcher remembers a fact for the next start (marks.c).
+ * Some lines of redis.conf are stored data in kvd, not settings, so kvd-redis-server can apply them only as a client
+ * of the running server. maxmemory with an allkeys policy makes each database a *cache*, which evicts keys above that
+ * size.
  *
- * A mark says that the launcher may have set the caches. Only then does a start without the directive undo that, so
- * that what an operator has set with kvctl stays.
+ * Stored caches would outlive the removal of that line, but those that an operator has made with kvctl must stay. So a
+ * small file, a *mark* (marks.c), records that maxmemory was applied. Only if it exists does a start without maxmemory
+ * remove the caches.
  */
 #include <ctype.h>
 #include <inttypes.h>

@@ -2,8 +2,8 @@
  * directive.h - a row of the table of directives, for values.c and the files directive*.c.
  *
  * A *directive* is a line of redis.conf, which kvd-redis-server takes in place of Redis. Silently ignoring one could
- * break what it promises. So each has a row that says whether it is translated for kvd, not needed, or refused. The
- * start, CONFIG GET and CONFIG SET all use that table.
+ * break what it promises. So each has a row that says whether it is translated for kvd, not needed, ignored with a
+ * warning, or refused. The start, CONFIG GET and CONFIG SET all use that table.
  */
 #ifndef DIRECTIVE_H
 #define DIRECTIVE_H

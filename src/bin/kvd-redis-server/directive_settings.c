@@ -1,11 +1,13 @@
 /*
  * directive_settings.c - passes directives on to the settings of kvd that they stand for.
  *
- * A *directive* is a line of redis.conf, which kvd-redis-server, the *launcher*, translates for kvd. A *mark* is a
- * small file that it keeps in kvd's data directory, the *store*.
+ * A *directive* is a line of redis.conf. Some map to a setting of kvd, as timeout does to idle_timeout. At each start
+ * kvd-redis-server, the *launcher*, writes these to kvd.auto.conf in the data directory (the *store*), where CONFIG
+ * SET can still change them. As in Redis, redis.conf normally wins again at the next start.
  *
- * The operator may have set a *shared* setting with kvctl or in kvd.conf. That value wins over the directive, which is
- * often only a line of Redis' sample file. A mark has the value that the launcher has set, to tell the two apart.
+ * A few settings, such as log_level, are *shared* with the operator: a value from kvctl or kvd.conf wins, because the
+ * directive is often only a line of Redis' sample file. To tell the operator's value from its own, the launcher
+ * records the latter in a small file, a *mark*.
  */
 #include "directive.h"
 #include "port/config_files.h"

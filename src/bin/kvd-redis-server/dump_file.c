@@ -1,17 +1,14 @@
 /*
- * dump_file.c - the dump in Redis' dir: whose it is, and how a new one takes its place.
+ * dump_file.c - replaces dump.rdb by a new dump, without destroying a file that kvd has not written.
  *
  * kvd-redis-server writes dump.rdb for backup scripts and for a return to Redis. The file there may be Redis' own, or
- * a backup that an operator has put back, and must then not be lost. MARK_KNOWN_FILES lists the checksums of the files
- * that kvd has imported or written.
+ * a backup that an operator has put back. Scripts copy it and change its owner, so its inode and times are only hints
+ * (dump_stamp.c). Instead, the file MARK_KNOWN_FILES lists the checksums of what kvd has imported or written.
  *
- * Invariants:
- * 1. The name always leads to a whole dump, and MARK_KNOWN_FILES has that dump, wherever a kill interrupts.
- * 2. Only a file that kvd has written is ever replaced. Any other one gets a second name first.
- * 3. A dump with other contents than the last one stops the next start, unless a client has asked for a new one since.
- *
- * Only the contents tell whose a dump is. Scripts copy it, compress it and change its owner, so its inode and its
- * times prove nothing. They only tell when one of kvd's own is worth keeping (dump_stamp.c).
+ * 1. A new dump is listed first and then renamed into place, so a kill leaves no partial or unknown dump.
+ * 2. A file that kvd has not written is first kept under another name: by a hard link, or else by a rename.
+ * 3. An unknown dump may be meant as a restore. So automatic saves leave it for the next start to judge, and only a
+ *    client's request, such as SAVE, replaces it.
  */
 #include <sys/stat.h>
 #include <unistd.h>

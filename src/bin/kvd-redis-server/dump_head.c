@@ -1,11 +1,12 @@
 /*
  * dump_head.c - what the first bytes of a dump say: who has written it, and for which server. It only reads.
  *
- * kvd-redis-server, the *launcher*, has to tell its own RDB dumps from those of Redis, to decide what a start imports.
- * It also has to write dumps that the former server can load, and formats differ among versions of Redis and Valkey.
- * The *store* is kvd's data directory.
+ * kvd-redis-server has to tell its own RDB dumps from those of Redis, to decide what a start imports. It also has to
+ * write dumps that the server which it has replaced can load, and formats differ among versions of Redis and Valkey.
+ * The auxiliary fields at the start of an RDB file, such as redis-ver and kvd-ver, tell both.
  *
- * The note in a dump of the launcher has lines "NAME VALUE", so that a copy can be judged without its store.
+ * kvd's dumps may also have a field kvd-note, with lines "NAME VALUE". They name the target version and the data
+ * directory (*store*) that wrote the dump, so that these are known even if only the dump was copied.
  */
 #include <stdlib.h>
 

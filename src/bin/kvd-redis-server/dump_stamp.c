@@ -1,10 +1,12 @@
 /*
  * dump_stamp.c - tells whether somebody has touched or put back an RDB dump that kvd wrote.
  *
- * Users of Redis restore a backup by copying it over the dump. A checksum cannot show that if the contents are the
- * same. So a *stamp* records the inode and the times of the file that kvd has put there.
+ * Users of Redis restore a backup by copying it over dump.rdb and restarting. kvd-redis-server normally notices that
+ * by the checksum. But the backup may be kvd's own latest dump, put back to undo the writes since then. So a *stamp*,
+ * a small file in the data directory (the *store*), records the inode and the times of the dump as kvd left it.
  *
- * Inodes and times are only hints, so none of them refuses a start, and whatever gives way because of them is kept.
+ * chown, or a copy of the whole volume, changes these too, so they are only hints. They never make a start fail, and a
+ * dump or a store that is replaced because of them is kept under another name.
  */
 #include <stdlib.h>
 #include <sys/stat.h>

@@ -1,9 +1,12 @@
 /*
  * last_stop.c - records at a stop which of Redis' files (dump, append-only files) have all the data.
  *
- * That spares the next run from writing the same dump again. It also keeps a start from taking a dump that was put
- * back for a restore, if that dump has all the data anyway (start_facts.c). The record has checksums of the dump and
- * of the durable mark of kvd's log, so it is void if a server has run meanwhile.
+ * kvd-redis-server exports kvd's data to these files, for backups and for a return to Redis. If they were current at
+ * the stop, the next run need not export the same data again. And if somebody copies such a dump back, the next start
+ * knows that there is nothing to restore (start_facts.c).
+ *
+ * The record must not count once the data has changed, even under a plain kvd -D. So it has checksums of the dump and
+ * of wal/mark, the file with the synced position of kvd's log, and is ignored if either differs.
  */
 #include "launcher.h"
 #include "port/fs.h"

@@ -1,14 +1,18 @@
 /*
  * leftover.c - tells whether append-only files are only what a deleted data directory has left behind.
  *
- * Release 0.5 wrote no such files, so its scripts start afresh by deleting the data directory, or *store*, and the
- * dump. But the same bytes may be a backup, which has to be imported. So the files are a *leftover* only if:
- * 1. they have replaced no others, and nobody has asked for them;
+ * With appendonly yes, kvd-redis-server writes Redis' append-only files, and imports them if it finds no data
+ * directory (*store*). Release 0.5 wrote none, so scripts made for it reset a server by deleting only the store and
+ * the dump. An import would bring the deleted data back. But the same files may be a backup, which has to be imported.
+ *
+ * So they are a *leftover*, which a start sets aside, only if:
+ * 1. they have replaced no earlier files, and neither a client nor kvd-follow-appendonly has asked for them;
  * 2. nobody has copied them back, moved them or linked them since kvd wrote them;
  * 3. their store was deleted, and not moved away or found damaged.
  *
- * A *stamp* has the inodes and times for 2. It has one name in the store and one beside it, so its count of links
- * tells 3. Without a fitting stamp the files are imported, so it needs neither a sync nor an atomic write.
+ * A small file, the *stamp*, records their inodes and times, to check 2. It has one hard link inside the store and one
+ * outside, so a link count of one shows that the store was deleted. Without a matching stamp the files are imported,
+ * which loses nothing, so the stamp needs neither a sync nor an atomic write.
  */
 #include <sys/stat.h>
 #include <unistd.h>

@@ -5,8 +5,8 @@
  * imported. Such a file is a *mark*, and the directory is the *store*. An unchanged mark is not written again, because
  * the disk may be full.
  *
- * Each fact has a file of its own, so that two processes never rewrite the same one. doc/dev/data-directory.md lists
- * them.
+ * The launcher and its child that writes dumps both update marks. Each fact has a file of its own, so that updating
+ * one cannot overwrite another. doc/dev/data-directory.md lists them.
  */
 #include "launcher.h"
 #include "port/fs.h"

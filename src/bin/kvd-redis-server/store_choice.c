@@ -4,8 +4,9 @@
  * redis.conf names no directory for kvd, and several servers may share Redis' dir. So kvd-redis-server has to work out
  * which data directory, or *store*, is this server's.
  *
- * Redis' data is wherever its files are. A new directory is named after the dump, but an existing one is found again by
- * whichever files would hold Redis' data. So a new dbfilename never imports the files of the first day once more.
+ * Redis tells servers apart by the names of their files, so a new store is named after dbfilename. If dbfilename
+ * changes later, a new store would import Redis' old files again, and lack all writes since. So if no store has the
+ * expected name, this file first looks for one that has imported or written the present dump or append-only files.
  */
 #include <inttypes.h>
 #include <signal.h>

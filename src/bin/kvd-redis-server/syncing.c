@@ -1,12 +1,13 @@
 /*
  * syncing.c - appendfsync: whether the server may answer a write before it has synced its log.
  *
- * kvd normally syncs each write before it answers. Redis does so only with "appendfsync always", and kvd-redis-server,
- * the *launcher*, follows that directive. A data directory of an earlier release keeps syncing, unless its operator
- * chooses otherwise.
+ * kvd normally syncs each write before it answers. Redis does so only with "appendfsync always", and kvd-redis-server
+ * follows that line of redis.conf, to be as fast as its users expect. The exceptions are data directories made by
+ * release 0.4, by a restore or by plain kvd -D. Their operators may rely on synced writes, so these keep syncing.
+ * kvd-follow-appendfsync overrides either default.
  *
- * The choice is only in the memory that the launcher shares with its server. So neither kvd -D nor another release
- * finds it in the data directory.
+ * The choice reaches the server through shared memory, and is not stored. So a later kvd -D, or another release, does
+ * not inherit the weaker durability from the data directory.
  */
 #include "launcher.h"
 

@@ -1,8 +1,8 @@
 /*
  * big_endian.h - numbers with their highest byte first, as HTTP/2, gRPC, RDB files and MessagePack have them.
  *
- * kvd's own formats are little-endian, so foreign ones need these functions. They work byte by byte, and so depend on
- * neither alignment nor the machine's byte order.
+ * kvd's own formats are mostly little-endian. These functions serve foreign formats, and numbers inside keys, which
+ * have to sort as bytes. They work byte by byte, and so depend on neither alignment nor the machine's byte order.
  */
 #ifndef COMMON_BIG_ENDIAN_H
 #define COMMON_BIG_ENDIAN_H

@@ -1,9 +1,10 @@
 /*
  * block_reuse.h - keeps small blocks of memory that were freed, for the next buffer or arena of the process.
  *
- * malloc() links its free blocks through their own first bytes. A backend that has slept finds these cold, so each
- * allocation waits for memory. Here the addresses are in one array, and taking a block does not read it.
- * All blocks come from malloc(), so free() and realloc() work on them, too.
+ * Requests allocate and free many small buffers. malloc() links its free blocks through their own first bytes. After a
+ * server process has slept, those have left the CPU's cache, so each allocation costs a cache miss. Here the addresses
+ * are in one array, and taking a block does not read it. All blocks come from malloc(), so free() and realloc() work
+ * on them, too.
  */
 #ifndef COMMON_BLOCK_REUSE_H
 #define COMMON_BLOCK_REUSE_H

@@ -1,10 +1,13 @@
 /*
  * config_disk.h - the defaults that follow from small_defaults, and from the size of the data directory's volume. Pure.
  *
- * With the usual defaults, the log, history and the reserve of free space would leave a small volume no room for data.
+ * kvd uses disk space for its log, for old versions of keys (*history*), and as a reserve. The usual defaults suit a
+ * volume of 1.25 GB or more, and would leave a smaller one no room for data. There they shrink with its size: 256 MB
+ * get an eighth of the log and of disk_reserve.
  *
- * A setting that is set by name keeps its value. The defaults of the others suit a volume of 1.25 GB or more. On a
- * smaller volume they shrink in proportion: 256 MB get an eighth of the log, of history and of disk_reserve.
+ * The setting small_defaults, which kvd-redis-server turns on for a new data directory, lowers some defaults on any
+ * volume. Only with it is the limit of history lowered. A setting that the operator has set (is *named*) keeps its
+ * value.
  */
 #ifndef COMMON_CONFIG_DISK_H
 #define COMMON_CONFIG_DISK_H

@@ -1,14 +1,16 @@
 /*
  * cut.h - the bounds of the shards' ranges, in all Redis databases.
  *
- * A *cut* is a short byte string at which one shard's range of keys ends and the next begins.
+ * A *cut* is a short byte string at which one shard's range of keys ends and the next begins. Shards divide the keys
+ * of all 16 Redis databases, so a cut has to name a database, and all cuts should still compare as plain bytes.
  *
- * A cut of database 0 is a place (common/shard_map.h) of at most CUT_MAX bytes. A cut of another database is CUT_MAX
- * bytes 0xff, the number of the database, and then at most CUT_MAX bytes of a key. So its length tells which of the two
- * a cut is, and all cuts compare as bytes, in the order of the internal keys. Only ordered shards at feature level 6
- * have cuts in the databases 1 to 15. Without any, these databases lie in the last range.
+ * A cut in database 0 is at most CUT_MAX bytes of a *place*: a key, preceded by its hash slot if keys are placed by
+ * hash (common/shard_map.h). A cut in another database is CUT_MAX bytes 0xff, the database's number, and at most
+ * CUT_MAX bytes of a key. So it sorts after database 0, as the stored keys do, and its length tells the two forms
+ * apart. The second form needs shards by key order and feature level 6, the cluster's format version. Without such
+ * cuts, the databases 1 to 15 lie in the last range.
  *
- * Never compare a whole key with such a cut: compare cut_in() of the key.
+ * A raw key lacks this prefix, so never compare it with such a cut: compare cut_in() of the key.
  */
 #ifndef COMMON_CUT_H
 #define COMMON_CUT_H

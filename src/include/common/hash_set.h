@@ -1,8 +1,9 @@
 /*
  * hash_set.h - a set of 64-bit hashes, for callers that would need too much memory for the keys themselves.
  *
- * It answers "was this key added?" with 8 bytes for each key, however long the key is. A no is certain, and a yes is
- * very rarely wrong. Keys cannot be listed or removed.
+ * It answers "was this key added?", for example for a large transaction. Each key takes one 8-byte slot of a table
+ * that is at most three quarters full, however long the key is. A no is certain, and a yes is wrong only if two hashes
+ * collide. Keys cannot be listed or removed.
  */
 #ifndef COMMON_HASH_SET_H
 #define COMMON_HASH_SET_H

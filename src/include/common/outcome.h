@@ -1,11 +1,12 @@
 /*
  * outcome.h - what an answer says about a write: was it done?
  *
- * A write that failed with a lost answer may still have happened, so a blind retry could apply it twice. Each sending
- * of the same write is a *copy*. In a *session*, the server recognises copies.
+ * A write whose answer was lost may still have happened. If its retry is then refused, reporting that refusal would
+ * wrongly tell the client that nothing was written. So code that forwards or retries writes classifies the answers
+ * here, as does the table "What became of a write" in doc/dev/protocol.md.
  *
- * The one place that knows. Whoever sends a write on, or sends it again, decides by it what may be said to the client.
- * The table of doc/dev/protocol.md ("What became of a write") says the same.
+ * Each attempt to send the same write is a *copy*. In a *session*, a client numbers its writes, so the server
+ * recognises copies and applies only one.
  */
 #ifndef COMMON_OUTCOME_H
 #define COMMON_OUTCOME_H

@@ -1,8 +1,9 @@
 /*
  * page_owner.h - callbacks by which a module returns unused shared memory to the operating system.
  *
- * The module knows which of its bytes are unused. The caller supplies these functions, so the module need not know
- * about pages or system calls.
+ * Shared memory that was touched once stays resident, also when the log's buffer, a memtable or the block cache no
+ * longer needs it. The storage code knows which of its bytes are unused, but postmaster/pages.c manages the pages. So
+ * that file supplies these functions, and the storage code need not know about page sizes or system calls.
  */
 #ifndef COMMON_PAGE_OWNER_H
 #define COMMON_PAGE_OWNER_H

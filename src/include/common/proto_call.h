@@ -2,8 +2,9 @@
  * proto_call.h - a CALL with a request id, which its client can repeat (doc/dev/protocol-collections.md).
  *
  * CALL carries Redis commands in kvd's own protocol. If its answer is lost, running an INCR again could count twice.
- * So each try has a random id, and the client *recalls* it: it asks what became of that try. The server searches the
- * log of `shard` from the position `since` for a *note* with that id.
+ * So each try has a random id, which the server logs with the writes as a *note*. After a lost answer, the client asks
+ * what became of that try (*recalls* it), and the server searches the log of `shard` for the note, from the position
+ * `since` on. The client sends a new try only if the old one can no longer take effect.
  *
  *   request  u8 database, u8 CallMode, u16 shard, u32 0, u64 since, 16 bytes id, commands
  *   answer   u8 CallVerdict, u8 0, u16 shard, u32 0, u64 since, u64 version, answers

@@ -1,15 +1,15 @@
 /*
- * import_replay.c - kvctl import: takes Redis' commands apart, and sends them to kvd.
+ * import_replay.c - kvctl import: parses Redis' write commands, and sends them to kvd in batches.
  *
- * The commands come from an append-only file or from Redis' stream for replicas. One sync of kvd's log for each would
- * be slow.
+ * An import copies a snapshot of Redis, and then replays the later writes from an append-only file or from the
+ * replication stream. One sync of kvd's log for each command would be slow, so many are sent as one transaction.
  *
- * A *unit* is one command, or a MULTI up to its EXEC. Consecutive units become one MULTI, so that they share a sync. If
- * kvd refuses that as too large, each unit is sent alone. If it refuses a unit, each of its commands is. With shards,
- * each shard gets one MULTI with its commands, and units do not count.
+ * A *unit* is what Redis ran atomically: one command, or a MULTI up to its EXEC. If kvd refuses a batch, for example
+ * as too large, each unit is sent alone. If it refuses a unit, each command is. No transaction spans shards, so with
+ * shards the commands are grouped by shard, and a unit may be split.
  *
- * Invariant: while commands wait for their transaction, the batch is empty. So no later command overtakes a refused
- * one.
+ * Invariant: while commands are in Replay.waiting, the send buffer Import.batch is empty. So no later command
+ * overtakes one that was refused and is sent again.
  */
 #include "import_replay.h"
 

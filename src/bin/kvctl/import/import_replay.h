@@ -1,12 +1,13 @@
 /*
  * import_replay.h - kvctl import: applies the commands that Redis writes for its replicas and its append-only file.
  *
- * A snapshot lacks the writes after it, so these are *replayed* on kvd. They cannot just be forwarded: kvd may lack a
- * newer command, or have left out a key that it could not take. A *unit* is one command, or a MULTI up to its EXEC.
+ * An import copies a snapshot of Redis, and then *replays* the later writes on kvd. They cannot just be forwarded: kvd
+ * may lack a newer command, or the import may have skipped (*left out*) a key that kvd cannot store. A *unit* is what
+ * Redis ran atomically: one command, or a MULTI up to its EXEC.
  *
- * import_replay.c    takes commands apart, and sends them in transactions
- * import_effects.c   which keys a command touches: those that are left out, and those that a file owns
- * import_translate.c commands of newer servers, as commands of Redis 7.0
+ * import_replay.c    parses the commands, and sends them in transactions
+ * import_effects.c   finds the keys of a command, and drops it if one of them was skipped
+ * import_translate.c rewrites commands of newer servers as older ones
  * import_streams.c   the same for streams; the counters of consumer groups
  */
 #ifndef KVCTL_IMPORT_REPLAY_H

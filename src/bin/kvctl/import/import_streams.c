@@ -1,9 +1,12 @@
 /*
- * import_streams.c - kvctl import: the commands of streams, and the counters of their consumer groups.
+ * import_streams.c - kvctl import: translates Redis' stream commands, and copies the counters of consumer groups.
  *
- * Since Redis 8.2 a deletion says what becomes of the groups' references to an entry: KEEPREF leaves them, as Redis 7.0
- * does; DELREF removes them; ACKED deletes only entries that no group needs any more. A kvd below feature level 6
- * may lack these policies. It gets XACK and XDEL in place of XDELEX and XACKDEL, and cannot follow such a trim.
+ * After the snapshot, an import replays Redis' later writes on kvd. Since Redis 8.2, deleting a stream entry takes a
+ * *policy* for the consumer groups' references to it: KEEPREF leaves them, DELREF removes them, and ACKED deletes only
+ * entries that no group needs any more. An older kvd cluster (below feature level 6) may lack these. Then XDELEX and
+ * XACKDEL are emulated with XACK and XDEL, and a trim with DELREF or ACKED is refused.
+ *
+ * Redis 7.0 does not replicate how many entries a group has read, so the import asks for that after the last command.
  */
 #include "cluster/cluster_releases.h"
 #include "import_replay.h"

@@ -1,8 +1,13 @@
 /*
- * import_translate.c - kvctl import: commands of newer servers become commands of Redis 7.0 with the same effect.
+ * import_translate.c - kvctl import: rewrites commands of newer Redis and Valkey releases as older ones.
  *
- * Redis forwards only commands that have changed something, so their conditions have held. Where the effect depends on
- * the data, a translation reads kvd, which has all earlier writes.
+ * After the snapshot, an import replays Redis' later writes, from its append-only file or its replication stream. kvd
+ * may lack a newer command or option, so it gets others with the same effect. A command with too many elements for one
+ * request is split.
+ *
+ * Redis logs only commands that have changed something. So a condition such as IFEQ has held, and can be dropped.
+ * Where the effect depends on the data, as with BITOP DIFF, kvctl reads the operands from kvd, which has all earlier
+ * writes, and stores the result.
  */
 #include <math.h>
 

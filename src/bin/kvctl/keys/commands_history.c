@@ -1,9 +1,9 @@
 /*
- * commands_history.c - the command history.
+ * commands_history.c - kvctl history: lists the past versions of a key.
  *
- * The server keeps old versions for a while. kvctl history lists the puts, deletions and expiries of one key, page by
- * page, so that a user can find the version or time to give to --at. With --compact, it gives up the history of all
- * keys before a version.
+ * The server keeps overwritten and deleted values for a while, and kvctl get --at reads them. To help a user find the
+ * version or time for that, this command lists the puts, deletions and expiries of one key, page by page. With
+ * --compact, it instead lets the server discard the history of all keys before a version.
  */
 #include <inttypes.h>
 

@@ -1,9 +1,11 @@
 /*
  * commands_ttl.c - the commands expire, persist and ttl. kvctl.
  *
- * They set, remove and show a key's time to live (TTL). A key may also be on a *lease*, and is deleted when that
- * expires, whatever its TTL says. So the user is warned of a lease. Within a transaction, the TTL is changed by
- * storing the value again, which works only for strings.
+ * They set, remove and show a key's time to live (TTL). A key may instead be attached to a *lease*, a timer that a
+ * client keeps renewing, and is deleted when that expires. "No TTL" would then mislead, so ttl and persist warn of the
+ * lease. expire takes the key off its lease, so it asks or warns first.
+ *
+ * Within a transaction, the TTL is changed by storing the value again, which works only for strings.
  */
 #include <inttypes.h>
 

@@ -1,9 +1,12 @@
 /*
- * commands_txn.c - begin commit rollback, and what commands on single keys do while a transaction is open.
+ * commands_txn.c - kvctl: begin, commit and rollback, and the access to keys while a transaction is open.
  *
- * The key_... functions are those of kv.h without a transaction. Within one, conditions are judged by what it sees; one
- * that does not hold, or any line that fails, lets the transaction end only by a rollback: what was
- * meant to happen together happens together or not at all.
+ * In kvctl's shell and scripts, commands such as get and put have to work both inside and outside a transaction. So
+ * they call the key_...() wrappers here, which choose between libkv's plain call and its transactional one.
+ *
+ * Inside a transaction, kvctl itself checks a condition such as --if-absent, against the value that the transaction
+ * reads. If it does not hold, or a command fails, the transaction is marked as failed and commit stores nothing.
+ * Otherwise a script could commit only a part of its writes.
  */
 #include <inttypes.h>
 #include <stdlib.h>

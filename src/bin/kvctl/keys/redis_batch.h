@@ -1,11 +1,12 @@
 /*
- * redis_batch.h - writes keys of any type by Redis commands, many in one CALL. load, import and restore use it.
+ * redis_batch.h - writes keys of any type by Redis commands, many in one CALL. For kvctl load, import and restore.
  *
  * CALL is the request of kvd's protocol that carries Redis commands, and a batch saves a round trip for each key.
- * Commands such as RPUSH must not run twice after a failover. So batch_send_once() sends an id, the *ticket*, and the
- * server's *receipt* for it tells whether they have run.
+ * batch_send() runs the commands in order, but not atomically: after a failure, any of them may have run.
  *
- * The commands run in order, but are no transaction. After a failure, any of the last call's commands may have run.
+ * Commands such as RPUSH must not run twice when a failover loses the answer. So batch_send_once() sends them as one
+ * transaction with a unique id, the *ticket*. The server records that id as a *receipt*, and kvctl asks for the
+ * receipt before it sends the commands again.
  */
 #ifndef KVCTL_REDIS_BATCH_H
 #define KVCTL_REDIS_BATCH_H

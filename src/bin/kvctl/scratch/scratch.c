@@ -1,11 +1,12 @@
 /*
- * scratch.c - kvd run by kvctl on a directory that goes away again.
+ * scratch.c - starts and stops a temporary kvd for kvctl.
  *
  * Reading keys from a backup, or trying Redis' requests on kvd, takes a server that is not the real one. So kvctl
  * starts a temporary one, here called the *copy* (scratch.h).
  *
- * The server dies with kvctl where the system can do that; it listens on the loopback alone, at a port of its choice.
- * Variables of the environment are meant for the real server, so neither the copy nor its client sees them.
+ * The copy listens only on the loopback, at a free port, and dies with kvctl where the system supports that. KVD_
+ * variables in the environment are meant for the real server, so they are hidden from the copy and from its client,
+ * except those that limit the use of this machine's resources.
  */
 #include "scratch.h"
 

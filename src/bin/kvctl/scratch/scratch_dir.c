@@ -1,11 +1,12 @@
 /*
- * scratch_dir.c - directories of temporary copies, and how they go away again.
+ * scratch_dir.c - makes and removes the data directories of kvctl's temporary servers.
  *
- * kvctl restores backups into such directories to read them (scratch.h). They contain the user's data, and must not
- * pile up.
+ * kvctl runs a temporary kvd to read a backup, or to try Redis' data on it (scratch.h). Its directory has a copy of
+ * the user's data, and must not be left behind. So signals are put off until it is removed.
  *
- * A directory restored-PID has a file restored-PID.lock, which is locked as long as its process lives. So the next
- * command can tell what a killed one has left, also on another machine.
+ * A killed kvctl cannot clean up. So each directory restored-PID has a file restored-PID.lock, which is locked while
+ * its process lives, and a later command removes the directories whose lock is free. Unlike a process id, that also
+ * works in a folder that several machines share.
  */
 #include <errno.h>
 #include <stdlib.h>

@@ -1,9 +1,12 @@
 /*
- * setup_founding.c - which nodes of a folder the first voter waits for (setup_founding.h). kvctl.
+ * setup_founding.c - kvctl setup install: lists the nodes that must be empty before a new cluster is founded.
  *
- * kvctl setup prepares all nodes in one folder, and gives each a file, its *bundle*. The first voting node *founds*
- * the cluster, but only if all nodes are empty. A *standby*, a replica without a vote, may have been promoted and have
- * the only data. So the founder waits for the standbys, too.
+ * The first voting node bootstraps (*founds*) a cluster once the other nodes have answered that they have no data.
+ * Asking only the voters is unsafe: after their loss, a *standby*, a replica without a vote, may have been promoted.
+ * Reinstalled voters would then start a second, empty cluster beside it.
+ *
+ * So this file reads the standbys from the node's *bundle*, the configuration file that kvctl setup has made for it,
+ * and tells the server to wait for them, too. --without exempts a node that is gone for good.
  */
 #include "setup_founding.h"
 

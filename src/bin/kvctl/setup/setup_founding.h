@@ -1,12 +1,12 @@
 /*
- * setup_founding.h - for kvctl setup install: a cluster is founded only if every node of the folder is empty.
+ * setup_founding.h - for kvctl setup install: keeps reinstalled nodes from founding a second, empty cluster.
  *
- * After a promotion, a standby has the data while all voters are empty. So the first voter, which founds the cluster,
- * waits for the standbys, too (replication/bootstrap.h).
+ * The first voting node bootstraps (*founds*) a cluster once the other nodes have answered that they have no data
+ * (replication/bootstrap.h). A *standby* is a replica without a vote. After the voters are lost, it may have been
+ * promoted to a cluster of its own, and so have the data while all voters are empty. So the founder waits for the
+ * standbys, too. --without exempts a node that is gone for good.
  *
- * The *folder* is where kvctl setup has prepared all nodes. A *standby* is a replica without a vote, and its
- * *promotion* makes it a cluster of its own after the voters are lost. Founding beside it would start a second, empty
- * cluster.
+ * The *folder* is where kvctl setup has prepared the configuration of all nodes.
  */
 #ifndef KVCTL_SETUP_FOUNDING_H
 #define KVCTL_SETUP_FOUNDING_H

@@ -4,8 +4,9 @@
  * A *bundle* is the file that kvctl setup has made for one node, with its key, certificates, secret and settings. This
  * command writes them into the data directory, starts the server, and has it found or join the cluster.
  *
- * All checks come before the first change. A directory that has the bundle's key is that node, so the command can be
- * repeated: it then replaces only the certificates, and does the steps that are left.
+ * The bundle and the directory are checked before the first change, so that a mistake overwrites no data. The command
+ * can be repeated, after a failure or to renew certificates. It recognises its node by the private key in the
+ * directory, keeps the data and the settings, replaces the certificates, and does the steps that are left.
  */
 #include <poll.h>
 #include <stdlib.h>

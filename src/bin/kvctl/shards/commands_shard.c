@@ -1,11 +1,9 @@
 /*
- * commands_shard.c - shard: all shards, who leads them, and what they have.
+ * commands_shard.c - kvctl shard: prints each shard with its nodes, leader, key ranges and size.
  *
- * The map comes from the server that kvctl is connected to. Each shard's nodes are then asked for themselves, one after
- * the other: one that does not answer costs a second.
- *
- * The *map* says which shard has which ranges of keys, and lists its addresses. It does not say which nodes are up,
- * who leads, or how much data there is.
+ * The *shard map*, which comes from the server that kvctl is connected to, has each shard's ranges and addresses. It
+ * does not say which nodes are up, who leads, or how much data there is. So kvctl asks the nodes themselves, one after
+ * the other, and waits a second for each. Where keys are placed by hash, the ranges are of hash *slots*.
  */
 #include "common/checklist.h"
 #include "common/shard_map.h"

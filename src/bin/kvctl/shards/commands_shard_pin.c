@@ -1,9 +1,9 @@
 /*
- * commands_shard_pin.c - shard pin, unpin and pins. A pin of several prefixes pins each to the first one.
+ * commands_shard_pin.c - kvctl shard pin, unpin and pins.
  *
  * No transaction or script spans shards, so keys that are used together have to stay in one. A *pin* tells the server
  * not to separate the keys of some prefixes when it balances the shards (doc/shards.md). A request names only two
- * prefixes, so this file sends one for each pair.
+ * prefixes, so this file pins each further prefix to the first one, by a request of its own.
  */
 #include "commands_shard_pin.h"
 

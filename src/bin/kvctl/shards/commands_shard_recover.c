@@ -1,9 +1,11 @@
 /*
- * commands_shard_recover.c - what ends the loss of a shard's directory, or of a range (doc/recovery.md).
+ * commands_shard_recover.c - kvctl: the steps of recovery after a shard has lost its data (doc/recovery.md).
  *
- * kvctl shard rejoin makes a server take the place of a shard whose data is lost. That can lose keys, so a dry run
- * first says what would happen, and a person is asked. kvctl doctor reports an emptied range until it is *dismissed*,
- * which kvctl restore does for the keys that it has brought back.
+ * kvctl shard rejoin makes a server take the lost shard's place, so that its key ranges are served again, if need be
+ * empty. That can lose keys, so a dry run first says what would happen, and a person at a terminal is asked.
+ *
+ * So that missing keys do not go unnoticed, the health check kvctl doctor reports each emptied range until the report
+ * is *dismissed*. kvctl restore does that here, for the prefix that it has brought back from a backup.
  */
 #include "commands_shard_recover.h"
 

@@ -1,8 +1,9 @@
 /*
- * confirm.c - questions before much is deleted, and before an argument is used that is probably a mistake.
+ * confirm.c - kvctl: asks before a large deletion, and before using an argument that is probably a mistake.
  *
- * A person at a terminal is asked when a deletion takes everything or more than a thousand keys. A script is not: it is
- * told when it deletes everything, since a variable that is not set is enough for that.
+ * One mistyped prefix can delete much data. So a person at a terminal has to confirm the deletion of all keys, or of
+ * more than a thousand. A script cannot answer, so it goes on. But it gets a warning if a bound of the range is empty,
+ * because an unset shell variable is enough to delete everything that way.
  */
 #include <stdarg.h>
 #include <strings.h>

@@ -1,8 +1,9 @@
 /*
- * question.h - questions to a person that need more than input_yes() (shell_input.c).
+ * question.h - two variants of input_yes(), kvctl's yes-or-no question before a dangerous change (shell_input.c).
  *
- * kvctl asks yes or no before a dangerous change. The answer may take long, while restore --at has to keep reminding
- * the server of the history that it needs. And standard output may be redirected, where nobody would see the question.
+ * One does work while it waits. kvctl restore --at reverts keys to old versions, which the server might discard while
+ * the person thinks, unless kvctl keeps renewing its hold on them. The other writes to a given terminal, because
+ * nobody would see the question if standard output is redirected.
  */
 #ifndef KVCTL_QUESTION_H
 #define KVCTL_QUESTION_H

@@ -2,8 +2,9 @@
  * trial.c - kvctl trial: the command, the order of its steps, and the connection to Redis.
  *
  * A trial tells a user of Redis what would break on kvd, before they switch. It only reads from Redis: settings,
- * users, data, and requests as MONITOR shows them. It tries these on a temporary kvd, so it needs no second list of
- * what kvd supports (trial.h). Each problem becomes a *finding*, printed like those of kvctl doctor.
+ * users, data, and requests as MONITOR shows them. It tries the data and the requests on a temporary kvd, so it needs
+ * no list of supported commands that could go stale (trial.h). Each problem is printed as a *finding* with a fix, like
+ * those of the health check kvctl doctor.
  */
 #include "trial.h"
 

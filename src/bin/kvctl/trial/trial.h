@@ -1,7 +1,9 @@
 /*
  * trial.h - kvctl trial: what would not work if kvd took the place of a running Redis.
  *
- * It only reads from Redis. A scratch kvd answers each question, so there is no second list of what kvd has.
+ * A user should learn that before the switch. A trial only reads from Redis: its settings, users and data, and the
+ * requests that MONITOR shows. It tries the data and the requests on a temporary (*scratch*) kvd, so kvctl needs no
+ * list of supported commands that could go stale. Each problem is reported as a *finding*, without the user's values.
  *
  * trial.c            the command, the order of its steps, and the connection to Redis
  * trial_scratch.c    the scratch kvd

@@ -1,11 +1,12 @@
 /*
  * trial_atomic.c - kvctl trial: transactions that kvd refuses as a whole, although it takes each command.
  *
- * A trial replays Redis' requests on a temporary (*scratch*) kvd, to find what would break (trial.h). kvd limits the
- * size of a transaction, which a replay of single commands cannot show.
+ * A trial records Redis' requests with MONITOR, and replays them one by one on a temporary (*scratch*) kvd, to find
+ * what would break (trial.h). That cannot show that a transaction exceeds kvd's size limits, or has a command that kvd
+ * forbids inside MULTI. So this file makes a second pass over the recording.
  *
- * MONITOR shows the commands of a transaction together when EXEC runs them, and those of a script after its EVAL. Only
- * the line of MULTI may come earlier. A large group of such lines is sent to the scratch kvd in one MULTI.
+ * MONITOR shows the commands of a transaction as adjacent lines, a *group*, when EXEC runs them. Only the line of
+ * MULTI may come earlier. A large group is sent again as one MULTI, without the commands that scripts have run.
  */
 #include "common/kv_assert.h"
 #include "trial.h"

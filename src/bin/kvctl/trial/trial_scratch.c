@@ -1,11 +1,12 @@
 /*
- * trial_scratch.c - kvctl trial: the scratch kvd.
+ * trial_scratch.c - kvctl trial: starts and removes the temporary (*scratch*) kvd.
  *
- * A trial finds what would break if kvd replaced a Redis, by trying its data and requests on this temporary server
- * (trial.h). A *keeper* is a child process that waits for kvctl's exit (port/keeper.h).
+ * A trial finds what would break if kvd replaced a Redis, by trying its data and requests on this server (trial.h).
+ * That copy of the user's data must neither be open to other local users nor stay behind.
  *
- * It gets a copy of the user's data, so it requires a login, and only the key in its directory is one. A keeper removes
- * that directory if kvctl is killed. If the keeper is killed too, the next trial in the same place does.
+ * So the server requires a login, and the only usable credential is the file admin.key in its private directory. If
+ * kvctl is killed, a child process that waits for its exit, the *keeper* (port/keeper.h), removes the directory. If
+ * the keeper is killed too, the next trial in the same place does.
  */
 #include <stdlib.h>
 

@@ -1,10 +1,12 @@
 /*
  * trial_settings.c - kvctl trial: the settings of Redis that need a step of the operator, or that kvd cannot follow.
  *
- * A trial finds what would break if kvd replaced a Redis (trial.h). This file asks Redis with CONFIG GET and INFO, so
- * that the operator learns of an obstacle before the switch. A *directive* is a line of redis.conf.
+ * A trial finds what would break if kvd replaced a Redis (trial.h). This file reads Redis' configuration with CONFIG
+ * GET and INFO, such as its eviction policy, notifications and replicas, and reports each obstacle with a fix.
  *
- * kvd-redis-server translates most directives, and refuses a few. A cluster reads none of them.
+ * The result depends on what the user will switch to (--for). kvd-redis-server translates most lines of redis.conf,
+ * the *directives*, but does not start with those in the table below. A kvd cluster reads no redis.conf, so its
+ * operator has to set up the equivalents.
  */
 #include "common/redis_advice.h"
 #include "common/redis_events.h"

@@ -1,10 +1,11 @@
 /*
  * trial_users.c - kvctl trial: the users of Redis, and whether kvd-redis-server starts with them.
  *
- * kvd cannot express every rule of Redis' ACLs, and kvd-redis-server, the *launcher*, refuses to start with such a
- * user. A trial says so before the switch (trial.h).
+ * A trial finds what would break if kvd replaced a Redis (trial.h). kvd cannot express every rule of Redis' ACLs, and
+ * kvd-redis-server, the *launcher*, refuses to start with such a user.
  *
- * The launcher itself checks each line of ACL LIST. It gets made-up passwords, so no hash leaves this file.
+ * Instead of repeating the launcher's rules, this file runs kvd-redis-server --check for each line of ACL LIST.
+ * Password hashes are first replaced by made-up passwords, so that none appears on that command line.
  */
 #include <unistd.h>
 

@@ -1,8 +1,10 @@
 /*
- * commands_user.c - user, token, auth: who may do what.
+ * commands_user.c - kvctl user, token and auth: manage users, their permissions and tokens, and the need to log in.
  *
- * The server takes changes as texts WORD=VALUE (dev/protocol.md); options become such texts by one table. A password
- * never leaves this process: the server gets what checks it (common/scram.h).
+ * The server stores the users, and takes a change as a list of texts WORD=VALUE (doc/dev/protocol.md). This file turns
+ * options into such texts, and prints the answers. A new password is typed, read from a file, or generated here. kvctl
+ * sends only its salted SCRAM verifier (common/scram.h), so that setting a password does not reveal it to the network
+ * or to the server.
  */
 #include <inttypes.h>
 #include <stdlib.h>

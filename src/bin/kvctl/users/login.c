@@ -1,8 +1,10 @@
 /*
- * login.c - a person at a terminal is asked who he is, if the server wants to know and nothing else has told it.
+ * login.c - kvctl: prompts for a user name and a password at a terminal.
  *
- * What is typed as the password is not shown, and goes nowhere but to the client library, which does not send it,
- * either.
+ * kvctl cannot know in advance whether the server demands a login. So it first sends a harmless request with the
+ * credentials that it has, if any, and prompts only if that fails for lack of a login. Scripts are not prompted.
+ *
+ * The password is not echoed. It goes to libkv, which proves it to the server by SCRAM instead of sending it.
  */
 #include <termios.h>
 #include <unistd.h>

@@ -1,10 +1,11 @@
 /*
- * commands_watch.c - watch: prints the events of a key or a range, and runs a command for each.
+ * commands_watch.c - kvctl watch: prints the changes of a key or a range, and can run a command for each.
  *
- * A *cursor* is a position in the stream of changes. With --cursor-file it is saved, so that a restarted script misses
- * no event, although it may get some again.
+ * A script that reacts to changes must not miss one when it is restarted. So --cursor-file saves the *cursor*, the
+ * position in the server's stream of changes, and the next run resumes there if the server still has that history.
  *
- * Invariant: the cursor file never passes an event that is not flushed, or whose command has not succeeded.
+ * Invariant: the cursor is saved only after the output of all earlier events is flushed, and their commands have
+ * succeeded. So a restart may repeat events, but skips none.
  */
 #include <stdlib.h>
 #include <unistd.h>

@@ -1,8 +1,9 @@
 /*
  * ending.c - tells a second request to stop from a duplicate of the first (ending.h).
  *
- * timeout(1) sends SIGTERM twice, which must not abort a command that is ending cleanly. So the time of the first one
- * is kept. Most of this runs in kvctl's signal handlers.
+ * Long-running commands such as kvctl watch end cleanly at the first signal, and are killed by the second. But
+ * timeout(1) sends SIGTERM twice, to the command and then to its process group. So a SIGTERM within a second of the
+ * first is ignored. Most of this runs in signal handlers.
  */
 #include "ending.h"
 
