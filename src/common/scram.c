@@ -4,8 +4,9 @@
  * SCRAM (RFC 5802) is a login in which the password never travels. Client and server exchange random numbers, and each
  * proves with an HMAC that it has keys derived from the password. common/scram.h shows the steps.
  *
- * What is proved is everything that was said: the client's first text without its head, the server's, and the
- * client's last one up to its proof, with commas between. `said` is that, up to and with the second comma.
+ * The HMACs cover the whole exchange (the RFC's AuthMessage), so a recorded proof fits no other login. That is the
+ * client's first message without its header, the server's first one, and the client's last one up to its proof, joined
+ * by commas. The buffer `said` collects it up to and including the second of these commas.
  */
 #include "common/scram.h"
 

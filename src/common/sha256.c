@@ -1,10 +1,11 @@
 /*
  * sha256.c - SHA-256 and HMAC-SHA-256.
  *
- * Logins and the proofs between nodes need them, also in a build without OpenSSL.
+ * Password logins and the authentication between nodes need them, also in a build without OpenSSL. So kvd has its own
+ * code. It is not meant for bulk data: it hashes some 200 MB/s in plain C.
  *
- * Pure. For proofs and passwords, not for bulk data: some 200 MB/s in plain C. What is left on the stack of a key, or
- * of a state that stands for one, is wiped.
+ * Pure. The input is often a secret, so padded keys and finished hash states are wiped after use. hmac_again(), the
+ * inner loop of PBKDF2, does not wipe its stack.
  */
 #include "common/sha256.h"
 

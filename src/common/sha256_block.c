@@ -2,11 +2,11 @@
  * sha256_block.c - one block of SHA-256: in plain C, and some five times as fast by the instructions that x86
  * processors have for it.
  *
- * These keep the eight words of the state in two registers, ABEF and CDGH from the highest word down, and do two rounds
- * each. Four registers have the sixteen newest words of the message schedule.
- *
  * Deriving a key from a password hashes thousands of blocks, so their speed decides what a login costs. Not every
  * processor has the instructions, so that is checked at run time.
+ *
+ * The instructions keep the eight words of the state in two registers, ABEF and CDGH from the highest word down, and
+ * do two rounds each. Four registers hold the sixteen newest words of the message schedule.
  */
 #include "sha256_block.h"
 

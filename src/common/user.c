@@ -1,9 +1,9 @@
 /*
- * user.c - users as they are stored. Pure.
+ * user.c - encodes and decodes the stored record of a user account. Pure.
  *
- * A user's password keys, networks and permissions (*grants*) are the value of one internal key, so they are
- * replicated like any data. This file encodes that value, and checks it when it decodes it. common/user.h has the
- * layout. The *mode* says who has to log in.
+ * A user's password keys, allowed networks and permissions (*grants*) are the value of one internal key, so they are
+ * replicated like any data. Decoding refuses a value whose format or lengths are wrong. common/user.h has the layout.
+ * The cluster's *mode* says who has to log in: nobody, clients on other machines, or everybody.
  */
 #include "common/user.h"
 

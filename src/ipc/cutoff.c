@@ -1,8 +1,10 @@
 /*
  * cutoff.c - the moment from which a backend logs no more writes for its client (ipc/cutoff.h).
  *
- * A forwarded write that was delayed must not take effect after its sender has given up, because it could overwrite a
- * newer value. So the sender sets a deadline for its connection, the *cutoff*.
+ * A node forwards its clients' writes to the leader, where a *backend* process logs them. A delayed write must not
+ * take effect after the forwarding node has given up, because it could overwrite a newer value. So that node sets a
+ * deadline, the *cutoff*. A timeout would start late along with the request, and the nodes' clocks differ. So the
+ * deadline is a time on a clock that is kept here for each connection, and starts when it is first read.
  */
 #include "ipc/cutoff.h"
 

@@ -1,8 +1,8 @@
 /*
- * machine.c - what the server needs of the machine that it is built for. Nothing here runs.
+ * machine.c - compile-time checks of what the server needs of its machine. Nothing here runs.
  *
- * Processes share 64-bit counters without a lock, and files and shared memory grow beyond 4 GB. The client library does
- * without.
+ * The server's processes share 64-bit atomic counters, and its files and shared memory grow beyond 4 GB. A machine
+ * that cannot do that should fail the build, and not damage data later. The client library has no such needs.
  */
 #include <stdatomic.h>
 #include <sys/types.h>

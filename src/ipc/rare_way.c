@@ -1,9 +1,12 @@
 /*
- * rare_way.c - draws when a request takes a rare way (ipc/rare_way.h). Pool backends.
+ * rare_way.c - for tests: decides at random when a request is forced into a rare code path (ipc/rare_way.h).
  *
- * Some code paths, the *rare ways*, are reached only under load or with unlucky timing. Tests force them at random.
+ * A process that serves many clients has paths, the *rare ways*, that only load or unlucky timing reaches: for
+ * example, a lookup that would wait for the disk. Ordinary tests would miss them. A word in the variable
+ * KVD_TEST_PATHS forces its way once in so many times, and a counter shows the test that it was taken.
  *
- * The n-th draw of a node for a way depends only on the seed and on n, whichever process makes it.
+ * The draws are numbered in shared memory, and each is a hash of its number and a seed. So a seed gives the same
+ * sequence, whichever process draws.
  */
 #include "ipc/rare_way.h"
 

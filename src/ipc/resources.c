@@ -1,8 +1,10 @@
 /*
- * resources.c - asks the system about each process of the node. Run by backends, without locks.
+ * resources.c - adds up the memory and CPU time of all processes of the node, for INFO and /metrics.
  *
- * Libraries send INFO whenever they connect, and a node may have thousands of processes. So backends share the last
- * measurement.
+ * That takes reads of /proc for each process, and a node may have thousands. Redis client libraries send INFO whenever
+ * they connect. So the last sum is kept in shared memory, and reused for a tenth of a second.
+ *
+ * Runs without locks in the *backends*, the processes that serve clients.
  */
 #include "ipc/resources.h"
 

@@ -1,7 +1,9 @@
 /*
  * scaled_bound.c - reads KVD_TEST_BOUNDS_SHIFT in the postmaster.
  *
- * Tests use this variable to shrink internal limits, so that little data exceeds them (ipc/scaled_bound.h).
+ * The code that handles an exceeded internal limit would normally run only with more data than a test can afford. With
+ * the value N, this variable halves such limits N times (ipc/scaled_bound.h). It is read before the fork, so all
+ * processes have the same limits.
  */
 #include "ipc/scaled_bound.h"
 

@@ -1,8 +1,9 @@
 /*
  * shard_trouble.c - lasting errors of the background work among shards, in shared memory (ipc/shard_trouble.h).
  *
- * The mapper process, which updates the shard map, has no client to report to. It leaves its messages here for kvctl
- * doctor and the status.
+ * The *mapper* process updates the shard map, and the mover fetches ranges from other shards. They have no client to
+ * report to, so they leave one message for each kind of trouble here, for kvctl doctor and the status. Each message
+ * has two buffers and a counter of changes, so neither its one writer nor a reader needs a lock.
  */
 #include "ipc/shard_trouble.h"
 

@@ -2,9 +2,10 @@
  * beside.c - one piece of work in a process of its own.
  *
  * A backup or a restore runs some of its steps *beside* its main work, in a forked child (port/beside.h). If such a
- * step fails, the parent has to report why.
+ * step fails, the parent has to report why, but an exit code cannot carry a message. So the child leaves its Status
+ * and the error's text in a page of shared memory.
  *
- * Programs that are no server. The outcome comes back in a page that both share, since an exit code has no words.
+ * For tools and offline commands.
  */
 #include "port/beside.h"
 

@@ -1,11 +1,11 @@
 /*
- * core.c - cores without memory, and memory without cores.
+ * core.c - turns core dumps on or off, and maps memory that they leave out.
  *
  * A core dump would put users' data and passwords on disk. So cores are off unless somebody asks for them, and secrets
  * get pages that are left out even then (port/core.h).
  *
- * Any process. The limit on the size of cores does what is asked on every system, except for Linux machines that hand
- * cores to a program: that gets them whatever the limit is (core(5)), so the kernel is told to leave memory out.
+ * Any process. Setting RLIMIT_CORE to 0 is usually enough. But Linux ignores that limit if it pipes cores to a program
+ * (core(5)), so coredump_filter is also set to leave out the process's memory.
  */
 #define _GNU_SOURCE
 #include "port/core.h"

@@ -1,11 +1,13 @@
 /*
- * crash.c - a crash says where it happened, since no core does (core.h).
+ * crash.c - a process that crashes logs a backtrace.
  *
- * Runs in the process that crashes, on a stack of its own, and calls nothing that is not async-signal-safe.
+ * Core dumps are off by default, because they would contain users' data (core.h). A developer still has to find the
+ * bug. So the signal handler logs *places*: offsets into the program's file, as addr2line takes them. It runs on a
+ * stack of its own, and calls only async-signal-safe functions.
  *
- * A place is an offset into the program's file, as addr2line takes it. Return addresses are found by looking through
- * the stack for words that point behind a call. Some of them may be left over from earlier calls, but none that counts
- * is missing, whatever the compiler has made of frames. This is done for the processors that we know.
+ * It scans the stack for words that point just after a call instruction, which works without frame pointers. Some of
+ * them may be left over from earlier calls. At most PLACES_MAX callers are logged, none in shared libraries, and only
+ * on Linux with x86-64 or ARM64.
  */
 #define _GNU_SOURCE
 #include "port/crash.h"

@@ -1,11 +1,11 @@
 /*
- * data_owner.c - whose server runs in a data directory. For kvd and kvctl, before they change anything there.
+ * data_owner.c - keeps root from starting a server on another user's data. For kvd and kvctl.
  *
- * If root starts a server on the service's data, it leaves files that the service cannot open later. So that start is
- * refused.
+ * Such a server would leave files that the usual user, such as that of the system service, cannot open later. So the
+ * start is refused before it changes anything.
  *
- * The directory's own owner proves nothing: a container may always run as root on a folder of the host's user. Each
- * start writes admin.key, so that file tells. Before the first start, kvd.control does.
+ * The directory's owner does not tell who the usual user is: a container may always run as root on a folder of the
+ * host's user. Each start writes admin.key, so that file's owner counts. Before the first start, kvd.control's does.
  */
 #define _GNU_SOURCE
 #include "port/data_owner.h"

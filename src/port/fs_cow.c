@@ -1,11 +1,12 @@
 /*
- * fs_cow.c - files that are changed in place, on file systems that copy what is written.
+ * fs_cow.c - turns off copy-on-write for the files of a directory.
  *
  * The files of the write-ahead log are filled in advance, so that writing to them cannot run out of space. With
  * copy-on-write, each write would need new space all the same.
  *
- * Runs in whoever makes a directory for such files; no locks. btrfs(5), FILE ATTRIBUTES: with attribute C data is
- * written in place; new files take it from their directory. File systems without the attribute refuse it.
+ * On btrfs, a file with the attribute C (NOCOW) is written in place, and new files inherit it from their directory
+ * (btrfs(5), FILE ATTRIBUTES). So whoever makes the directory sets it. File systems without the attribute refuse it,
+ * which is ignored. No locks.
  */
 #define _GNU_SOURCE
 #include "port/fs.h"

@@ -2,13 +2,13 @@
  * net_acceptor.c - processes that wait for connections at the same listening sockets, each for the next one.
  *
  * Several idle server processes accept clients directly. A new connection should wake only one of them, and must not
- * be lost if that one dies.
+ * be lost if that one dies. It stays in the kernel's queue until a process accepts it.
  *
- * A connection stays in the kernel's queue until one of them takes it: one that dies before that has taken nothing.
- * Linux wakes one of those that wait (EPOLLEXCLUSIVE, since 4.5: epoll_ctl(2)); who is busy is not even looked at,
- * because a process is registered only until it has a client. Elsewhere poll() wakes them all, one gets the connection,
- * and the others go on waiting. Who is woken and dies takes that wake-up with it (fs/eventpoll.c, ep_poll()): so no
- * wait may be long, and after a silent one the process registers again, which looks at the queue.
+ * Linux wakes one waiter (EPOLLEXCLUSIVE, since 4.5: epoll_ctl(2)). A process is registered only until it has a
+ * client, so busy ones cost nothing. Elsewhere poll() wakes all, and those that get no connection wait again.
+ *
+ * If the woken process dies, the kernel wakes no other (fs/eventpoll.c, ep_poll()). So waits must be short, and after
+ * a timeout a process registers again, which makes the kernel check the queue.
  */
 #define _GNU_SOURCE
 #include <errno.h>

@@ -1,8 +1,9 @@
 /*
- * net_dial.c - a connection within a time, the look-up of the name included.
+ * net_dial.c - opens a TCP connection within a time limit that includes the look-up of the host's name.
  *
- * For processes of the server that connect to another node. getaddrinfo() cannot be bounded, so a process of its own
- * asks for the addresses of a name (net_lookup.c). Numbers ask nobody.
+ * A server process that connects to another node must not hang if the name server is silent, but getaddrinfo() has no
+ * timeout. So a child process resolves the name (net_lookup.c), and is killed at the deadline. A numeric address needs
+ * no child. Each address of a name gets a share of the remaining time, so a dead one cannot use it all.
  */
 #include <errno.h>
 #include <fcntl.h>

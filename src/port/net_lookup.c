@@ -1,10 +1,13 @@
 /*
  * net_lookup.c - the addresses of a name, looked up by a process of its own.
  *
- * For a process that may not wait (the consensus worker): getaddrinfo() takes as long as the name service does,
- * which is 5 s for each server, twice, when none answers (resolv.conf(5)). A child asks, writes one answer into a
- * pipe, and ends. No locks. The child has nothing of its parent's: its descriptors are closed, so that neither a
- * port nor a connection lives on in it, its signals stay blocked, and shared memory is not touched.
+ * getaddrinfo() blocks as long as the name service takes: twice 5 s for each server that does not answer
+ * (resolv.conf(5)). The process that runs Raft must not stall like that, and the server has no threads. So a forked
+ * child asks, writes one answer into a pipe that the parent polls, and exits.
+ *
+ * The child closes the descriptors that it inherits, so that it keeps no port or connection open. It takes no locks
+ * and touches no shared memory, so it can be killed at any time. Its signals stay blocked, except for an alarm that
+ * limits its life.
  */
 #define _GNU_SOURCE
 #include <errno.h>

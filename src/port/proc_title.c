@@ -1,10 +1,12 @@
 /*
  * proc_title.c - what ps shows of a process.
  *
- * Linux shows the memory in which the arguments came, and goes on into the environment if their last byte is not 0
- * (proc(5)). So both are copied first, and a title is written over them. POSIX has no way to change a title: elsewhere
- * each process keeps the command line of the server.
- * Until it has a title, a process shows its arguments, without the secrets of addresses.
+ * All processes of a server are forked from one, so ps would show the same command line for each. A *title* tells an
+ * operator what each one does. Until it has one, a process shows its arguments, with the secrets in URIs blanked.
+ *
+ * Linux shows the memory in which the arguments came, and continues into the environment if their last byte is not 0
+ * (proc(5)). So both are copied first, and the title is written over them. POSIX has no way to change a title, so on
+ * other systems this file does nothing.
  */
 #define _GNU_SOURCE
 #include <stdio.h>

@@ -1,10 +1,12 @@
 /*
  * shm.c - memory that processes share.
  *
- * The postmaster maps it before it forks those who use it, so nobody looks for it by a name, and an anonymous mapping
- * serves (POSIX.1-2024). Linux takes that out of a mount of the kernel's own, which has no size of its own
- * (Documentation/filesystems/tmpfs.rst): neither the 64 MB of /dev/shm that containers have, nor `ulimit -f` bounds it.
- * Where the system does not offer that, it is a POSIX shared memory object whose name is gone at once.
+ * The postmaster maps it before it forks, so it needs no name, and an anonymous mapping serves (POSIX.1-2024). On
+ * Linux, such memory comes from a mount inside the kernel (Documentation/filesystems/tmpfs.rst). So it is limited
+ * neither by /dev/shm, which has only 64 MB in many containers, nor by `ulimit -f`.
+ *
+ * Systems without anonymous mappings get a POSIX shared memory object. It is unlinked at once, so that a killed server
+ * leaves nothing behind. Memory that must survive an exec needs a descriptor, and is a memfd or such an object.
  */
 #define _GNU_SOURCE
 #include "port/proc.h"

@@ -1,10 +1,10 @@
 /*
  * tls_conn.c - TLS as a kind of connection: bytes in and out. The handshake is in tls_handshake.c.
  *
- * OpenSSL never sees the socket: it takes what was received from one buffer and puts what is to be sent into another.
- * So a wait that a stop of the server ends is no "unexpected end" to it, which would cost the answers that are still
- * due; several records leave in one send; and what a send was given is encrypted once, however often it has to be
- * repeated.
+ * OpenSSL never sees the socket. It reads received bytes from the buffer `in`, and writes encrypted ones to `out`;
+ * this file does the system calls. There are three reasons. A server that stops shuts down the reading side of its
+ * sockets, which OpenSSL would take for a fatal error, so the answers that are still due would be lost. Several TLS
+ * records can leave in one send(). And data is encrypted once, however often a full socket makes the caller repeat it.
  *
  * Invariants:
  *  1. While `in` holds anything, OpenSSL has no part of a record: the next one begins at in_at. (It takes all that is

@@ -1,10 +1,11 @@
 /*
- * tls_handshake.c - how an encrypted connection begins: both sides agree on keys and, beside certificates, prove the
- * cluster's secret; and what was agreed on.
+ * tls_handshake.c - the TLS handshake of clients and servers, and queries about its result.
  *
  * No data may pass before the other side is checked. A CA may sign more than the nodes of one cluster, so a
- * certificate alone does not prove that a node is a member (tls_node.c). A server that answers in plain text is
- * *strange*. Its bytes are kept, because they may say why it refuses.
+ * certificate alone does not prove that a node is a member. So two nodes that use certificates also exchange proofs
+ * that they know the cluster's shared secret (tls_node.c). Ordinary clients do not.
+ *
+ * A server that answers in plain text is *strange*. Its bytes are kept, because they may say why it refuses.
  *
  * Runs within the first calls that receive or send (port/conn.h), or in tls_handshake().
  */

@@ -1,17 +1,16 @@
 /*
- * tls_node.c - encrypted connections between nodes: the cluster's secret proves both sides, without certificates, or,
- * for those who must, beside them.
+ * tls_node.c - TLS between nodes, authenticated by the cluster's shared secret and optionally by certificates.
  *
- * The secret is a pre-shared key of TLS 1.3 (RFC 8446, 4.2.11), beside fresh keys for each connection: who learns it
- * later cannot read what was recorded before. Neither it nor what is derived from it is sent; the name under which a
- * client offers it only tells which line of the file it is.
+ * Nodes share a secret anyway (peer_secret_file), so they can encrypt without a CA: a key derived from it is a
+ * pre-shared key of TLS 1.3 (RFC 8446, 4.2.11). Each connection also exchanges fresh keys, so a later theft of the
+ * secret does not reveal recorded traffic. A client sends only a hash that tells which line of the file it uses.
  *
- * Who has peer_ca_file can show a certificate to nodes that ask for one; peer_tls = certificate asks, and takes no
- * pre-shared key. A CA signs more than the nodes of one cluster, and only the peer protocol tells names. So both sides
- * prove the secret as well, over what only the two ends of this connection can derive.
+ * With peer_tls = certificate, a node refuses pre-shared keys and demands a certificate, which any node that has
+ * peer_ca_file can show. A CA may sign more than the nodes of one cluster, and the handshake does not know which name
+ * to expect. So both sides then also send an HMAC, with the secret, of a value that is unique to this connection.
  *
- * Each process makes its two contexts when it needs them, and anew when settings or files have changed. They look the
- * secret up at each handshake.
+ * Each process makes a client's and a server's OpenSSL context when it needs them, and again when settings or files
+ * have changed. The secret is looked up at each handshake.
  */
 #include "port/tls.h"
 

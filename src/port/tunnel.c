@@ -1,8 +1,10 @@
 /*
  * tunnel.c - a connection over a local socket to another process of this server, which relays a client's bytes.
  *
- * That process terminates the client's TLS. The connection here still has to count as encrypted, and to give the
- * channel binding for logins (port/tunnel.h).
+ * A client sometimes has to be served by another process. Its socket could be handed over, but OpenSSL's state cannot.
+ * So the first process keeps the TLS connection, and relays the plain bytes. For the second process, this *tunnel*
+ * still has to count as encrypted, and to give the TLS channel binding for logins (port/tunnel.h). So it is a kind of
+ * connection of its own, which does plain I/O and carries these two facts.
  */
 #include "port/tunnel.h"
 

@@ -1,8 +1,9 @@
 /*
- * access.c - before a start: are all files of the data directory this user's to write?
+ * access.c - checks before a start that this user can write the server's files in the data directory.
  *
- * Postmaster, before it takes the lock. One start by another user, mostly root, leaves files that the usual one cannot
- * open: that is no damage, and said here, with the cure, before anything is begun.
+ * One start by another user, mostly root, leaves files that the usual user cannot open. The server would fail on one
+ * of them later, and that could look like damage. So the postmaster checks them before it locks the directory, and its
+ * message gives the chown command that mends them.
  */
 #include <stdio.h>
 #include <string.h>

@@ -1,10 +1,10 @@
 /*
- * await_network.c - a start right after the machine's: its network may not be up yet.
+ * await_network.c - waits at the start for the addresses to listen on, which may be missing right after a boot.
  *
  * Listening on an address that the machine does not have yet would fail the start. So kvd waits for its addresses, but
  * only for a limited time, because one may be mistyped.
  *
- * Before the node listens anywhere. What is wrong with an address for good is said by whoever listens on it.
+ * Runs before the node listens anywhere. It never fails: the attempt to listen reports an address that is still wrong.
  */
 #include <stdio.h>
 #include <string.h>

@@ -1,8 +1,12 @@
 /*
  * exposure.c - warns at each start of what other machines can access, and names the command that closes it.
  *
- * An upgrade does not close a server that was open, because its clients would fail. But no operator should run an
- * open server unknowingly. The postmaster runs this before it listens, and the replay process runs a part of it.
+ * A server is *open* if other machines can reach it without a login, or can pose as one of its nodes. Refusing to
+ * start like that would break the clients of an existing server at an upgrade. But no operator should run one
+ * unknowingly, so the log warns, also of plain text between nodes.
+ *
+ * The postmaster checks the settings before it listens. Whether clients must log in is stored with the data, so the
+ * process that replays the log checks that.
  */
 #include <stdio.h>
 #include <string.h>

@@ -1,8 +1,12 @@
 /*
  * import_logins.c - kvd --import-etcd: the users of the new directory, and who has to log in there.
  *
- * Offline. An etcd that asked for logins never becomes an open server, even if none of its users could be imported:
- * the file admin.key lets the operator in. The settings first_auth and first_user count as in any new directory.
+ * The import makes a data directory from etcd's data, offline. etcd's users are taken over, and its roles become
+ * groups. Passwords cannot be imported, so the operator is told whose to set.
+ *
+ * The move must not expose protected data. So if etcd asked for logins, kvd does too, even if no user could be
+ * imported; the file admin.key in the directory lets the operator in. Otherwise the setting first_auth says who has to
+ * log in. The setting first_user adds an administrator, as in any new directory.
  */
 #include <stdio.h>
 

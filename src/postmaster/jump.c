@@ -1,11 +1,13 @@
 /*
- * jump.c - raising the versions of a data directory, offline: for kvd --restore and kvd --recover-alone.
+ * jump.c - raises the versions of a data directory, offline: for kvd --restore, --recover-alone and --import-etcd.
  *
- * Clients may know versions, cursors, sessions and fencing tokens from writes that this directory lacks. If versions
- * went on from its end, new writes would get the same ones. A compare by version would then succeed wrongly, and a
- * watch would skip changes. So the log is replayed into tables, and begins anew far above all that was ever given.
+ * Clients may know versions, cursors, sessions and fencing tokens from writes that this directory lacks. If new writes
+ * got the same versions, a compare by version would succeed wrongly, and a watch would skip changes. Versions come
+ * from log positions. So the log is replayed into tables, and begins anew at a far higher position: the *jump*. How
+ * far the lost writes went is unknown, so the distance is a generous estimate.
  *
- * Shared memory holds state that is made for one start, so each stage that opens the engine is a process of its own.
+ * The engine's shared memory is set up for a single start, so each stage that opens the engine is a process of its
+ * own.
  */
 #include <signal.h>
 #include <stdio.h>

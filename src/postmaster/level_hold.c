@@ -1,8 +1,12 @@
 /*
- * level_hold.c - the file kvd.hold, which holds the feature level at each start. kvd, before it forks.
+ * level_hold.c - the file kvd.hold, which keeps the feature level from rising by itself. kvd, before it forks.
  *
- * A risen level cannot be taken back. So a hold must not end just because one start lacks an option or a variable. An
- * operator or a package can also create the file before an upgrade, because older releases ignore it.
+ * The *feature level* says which formats the cluster may write. It rises after all members are upgraded, and then the
+ * older release cannot be used again. The setting feature_level = hold keeps that way back open. A hold must not end
+ * just because one start lacks the option, so it is remembered in this file. An operator or a package can also create
+ * the file before an upgrade, because older releases ignore it.
+ *
+ * A start removes the file if the level cannot rise, or if feature_level is explicitly set to something else.
  */
 #include <stdlib.h>
 

@@ -1,11 +1,12 @@
 /*
  * mapper.c - the mapper process: keeps the map of shards up to date.
  *
- * The *map* tells nodes and clients which shard has which keys, and changes when ranges move. Asking other shards can
- * block, so it has a process of its own. In a *critical section*, shared memory may be half changed.
+ * The *map* tells nodes and clients which shard has which keys, and changes when ranges move. Updating it mostly means
+ * waiting for other shards, so it has a process of its own. This is only its entry point; the work is in
+ * replication/mapper.h.
  *
- * Work is replication/mapper.h's. It waits for other shards most of the time, and whatever it does can be done again;
- * so the stop signal ends it at once, unless it is inside a critical section.
+ * Each step can be repeated safely. So the stop signal ends the process at once, unless it is in the middle of a
+ * change to shared memory (a critical section).
  */
 #include "replication/mapper.h"
 

@@ -2,10 +2,10 @@
  * mover.c - the mover process: brings ranges of other shards here.
  *
  * To balance the shards, ranges of keys move between them while clients continue. The receiving leader copies them,
- * which takes long, so it has a process of its own. In a *critical section*, shared memory may be half changed.
+ * which takes long, so it has a process of its own. This is only its entry point; the work is in replication/mover.h.
  *
- * Work is replication/mover.h's. Whatever it does can be gone on with by another one; so the stop signal ends it at
- * once, unless it is inside a critical section.
+ * A later mover can resume an interrupted move. So the stop signal ends the process at once, unless it is in the
+ * middle of a change to shared memory (a critical section).
  */
 #include "replication/mover.h"
 

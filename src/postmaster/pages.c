@@ -4,11 +4,13 @@
  * Taking all memory at the start would waste it on a small node, but the first touch of a page delays a client. To
  * *take* a page is to have the kernel allocate it. Large pages keep the page tables of the many processes small.
  *
- * The postmaster maps all of it, and takes what an empty node uses. Of the parts that grow (storage/growing.h), the
- * compaction worker takes pages well ahead of their use, a little at a time. So no client waits for a first touch. One
- * who is faster than the worker gets small pages from the kernel, which the worker then puts together. A restart after
- * a crash gives nothing back, but a light load does (storage/give_back.h). The worker looks at its pages again now and
- * then: memory may be free in one piece later, and the kernel takes large pages apart when it swaps.
+ * The postmaster maps all of the memory, and takes what an empty node uses. Some parts fill from one end
+ * (storage/growing.h). There the compaction worker takes pages ahead of their use, a little at a time, so clients
+ * rarely wait. A process that overtakes the worker gets small pages, which the worker then merges into large ones.
+ *
+ * The worker repeats that merging now and then: contiguous memory may be free later, and the kernel splits large pages
+ * when it swaps. Pages return to the kernel under a light load (storage/give_back.h), but not at a restart after a
+ * crash.
  */
 #include "backend/activity.h"
 #include "common/config.h"

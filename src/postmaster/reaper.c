@@ -1,13 +1,13 @@
 /*
- * reaper.c - the reaper process: ends leases that are over, keeps size limits, and sweeps the parts of collections that
- * are gone. It runs once the node has had a lease, a limit or a part, or has joins to store or keys to count.
+ * reaper.c - the main loop of the reaper process, which does the clean-up that no client asks for.
  *
- * No client asks for this work, so it has a background process. A *lease* takes its keys with it when it expires.
- * *Parts* are the stored elements of a collection, which outlast its deletion. *Joins* record which keys clients use
- * together (storage/joined.h).
+ * It ends *leases* that were not renewed, which deletes their keys. It evicts keys to keep size limits, and counts
+ * keys. It sweeps *parts*, the stored elements that a deleted collection leaves behind. And it saves *joins*, the
+ * notes on which keys clients use together, so that a rebalance keeps those in one shard (storage/joined.h). The
+ * process is started only once the node has had such work.
  *
- * The work is in storage/lease/reaper.c, storage/limit and storage/parts/sweeper.c. All of it can be done again, so the
- * stop signal ends the process at once, unless it is inside a critical section.
+ * The work is in storage/lease/reaper.c, storage/limit and storage/parts/sweeper.c. All of it can be repeated, so the
+ * stop signal ends the process at once, unless it is in the middle of a change to shared memory (a critical section).
  */
 #include "backend/key_count.h"
 #include "port/child.h"

@@ -1,8 +1,11 @@
 /*
  * restore_snapshot.c - kvd --restore FILE: the file of "etcdctl snapshot save" becomes a new data directory.
  *
- * Offline. The whole file is checked before anything is written. Then it is unpacked into a folder of backups inside
- * the new directory, and restore.c does the rest.
+ * kvd answers etcd's snapshot call, so backup jobs written for etcd keep working. The file that they get is not in
+ * etcd's format: it is a kvd backup, packed into one file. So it is unpacked into a temporary folder inside the new
+ * directory, and restore.c restores it like any backup. A snapshot of a real etcd is refused; it needs --import-etcd.
+ *
+ * Offline. The whole file is checked before anything is written.
  */
 #include <inttypes.h>
 

@@ -1,7 +1,10 @@
 /*
  * spares.h - how many backends wait for clients: a pure function of what the postmaster sees.
  *
- * Forking a server process for a new connection delays the client. So some *spare* backends are started in advance.
+ * Forking a server process, a *backend*, for a new connection delays the client. So some *spare* backends are started
+ * in advance, and accept connections themselves. If there is none, the postmaster has to accept them. These decisions
+ * use only the counts below, so they can be tested without processes. The *pool* is a set of processes that serve many
+ * connections each, and sometimes pass one to a backend of its own.
  */
 #ifndef SPARES_H
 #define SPARES_H

@@ -1,8 +1,12 @@
 /*
- * unix_socket.c - the sockets of unix_socket and unix_socket_redis, with their mode and group. The postmaster.
+ * unix_socket.c - the postmaster listens on the Unix sockets that the settings unix_socket and unix_socket_redis name.
  *
- * Local clients can connect through a socket file, whose permissions decide who may. Some data directories cannot
- * contain a socket, so the private one of kvd-redis-server then gets a *substitute* in another folder.
+ * Local clients can connect through a socket file, whose mode and group decide who may. This file also refuses
+ * settings with which kvctl or other nodes could not reach the server.
+ *
+ * Under kvd-redis-server (the setting redis_only), the ports speak only Redis' protocol, so kvctl needs a *private*
+ * socket in the data directory. Some file systems cannot hold a socket. A *substitute* is then made in a temporary
+ * folder, and postmaster.pid says where.
  */
 #include <grp.h>
 #include <limits.h>

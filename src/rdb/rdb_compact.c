@@ -1,12 +1,13 @@
 /*
  * rdb_compact.c - writes lists and small collections in blocks, as Redis does. Pure.
  *
- * A dump in Redis' format (RDB) should not be much larger than Redis' own. A *block* is a listpack, or for old
- * releases a ziplist: many elements in one string, which is compressed as a whole.
+ * A dump in Redis' format (RDB) should not be much larger than Redis' own, but short elements compress only together.
+ * So they are packed into a *block*, one string that is compressed as a whole: a listpack, or for old releases of
+ * Redis a ziplist. A small hash, set or sorted set is first written element by element, and its block replaces that if
+ * it is shorter.
  *
- * Short elements compress only together. A small collection is written plainly first, and its block takes that place if
- * it is shorter. A list begins with the number of its blocks, so it is held back. If it is too large for that, its
- * blocks are only counted, and the caller gives the items again.
+ * The format puts the number of a list's blocks before them, so the output is held in memory until the list ends.
+ * Beyond LIST_HELD_BYTES the blocks are only counted, and the caller has to give the elements a second time.
  */
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,7 +1,10 @@
 /*
  * rdb_template.c - the templates of Redis 8.10: lists of field names that many hashes of a file share. Pure.
  *
- * A file has its templates before its keys. A hash then has only the id of its template, and a value for each name.
+ * kvd reads Redis' dump files (RDB) to import their data. Such a file may list templates before its keys. A hash then
+ * has only the id of its template, and a value for each name. kvd has no templates, so the reader remembers them, and
+ * gives each such hash to its caller as ordinary fields and values. The file is read as a stream, so they stay in
+ * memory until its end, up to RDB_TEMPLATES_MAX.
  */
 #include "rdb_internal.h"
 

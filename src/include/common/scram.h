@@ -1,8 +1,8 @@
 /*
  * scram.h - logging in with a password that never travels: SCRAM-SHA-256 (RFC 5802, RFC 7677), both sides.
  *
- * Pure: the texts of the exchange go in and come out, random bytes are the caller's. A login may be bound to an
- * encrypted connection (-PLUS, RFC 9266): then nobody who stands between can pass it on.
+ * These functions only make and check the messages; the caller does the I/O and supplies the random bytes. A login may
+ * be bound to its TLS connection (-PLUS, RFC 9266), so that a man in the middle cannot relay it.
  *
  *   client                                  server
  *   scram_client_begin()   n,,n=USER,r=..   scram_server_begin()
@@ -10,8 +10,8 @@
  *   scram_client_answer()  c=..,r=..,p=..   scram_server_finish()
  *   scram_client_check()   v=..             scram_server_finish()
  *
- * The client knows the password, or what PBKDF2 makes of it; the server has ScramKeys, with which nobody can log in.
- * Either side may only trust the other one after its last step has returned OK.
+ * The client knows the password, or what PBKDF2 derives from it. The server stores only ScramKeys, which alone do not
+ * let a thief log in. Each side may trust the other only after its own last step has returned OK.
  */
 #ifndef COMMON_SCRAM_H
 #define COMMON_SCRAM_H

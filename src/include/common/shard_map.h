@@ -1,9 +1,9 @@
 /*
  * shard_map.h - which shard has which key, as servers and clients share it.
  *
- * A *shard* is a group of replicas with data of its own. All of them together hold one set of keys, divided into
- * *ranges of places*. Where a key lies, its place, depends on the placement, which is chosen when the first shard is
- * made and never changes:
+ * A *shard* is a group of replicas with data of its own. Servers and clients find a key's shard in the *map*, which
+ * assigns ranges of *places* to shards. A key's place is its position in the order that these ranges divide. It
+ * depends on the placement, which is chosen when the first shard is made and never changes:
  *
  *   ordered   the key itself
  *   hashed    its slot, 0 to 16383, as two bytes, the higher one first; then the key
@@ -12,8 +12,9 @@
  * behind the first one a '}' with something in between, only what is between them counts. So {user1}.name and
  * {user1}.mail share a slot.
  *
- * The map is a hint: each shard knows from its own log what it has, and refuses the rest. A range that has moved
- * carries the number of the move that brought it there; what a higher one says about a range is newer.
+ * A stale copy of the map does no harm: each shard knows from its own log which ranges it owns, and refuses other
+ * keys. Moves of ranges between shards are numbered, and each range carries the number of its last move. If two
+ * sources disagree about a range's owner, the one with the higher number is newer.
  */
 #ifndef COMMON_SHARD_MAP_H
 #define COMMON_SHARD_MAP_H

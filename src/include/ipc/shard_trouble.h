@@ -1,9 +1,11 @@
 /*
- * shard_trouble.h - what keeps this node's mapper from its work, for those who list findings (replication/mapper.h).
+ * shard_trouble.h - lasting errors of this node's background work with other shards (replication/mapper.h).
  *
  * Two background processes work with other shards: the mapper updates the shard map, and the mover fetches ranges,
  * also lost ones (a *salvage*). They have no client to report to, so they leave their lasting errors here for kvctl
  * doctor and the status.
+ *
+ * The *coordinator* is the shard that keeps the authoritative map.
  *
  * Shared memory. The mover writes the text of a salvage, the mapper all others, and any process reads them.
  */

@@ -1,8 +1,10 @@
 /*
  * shortcut.h - the quicker ways of a write or a read, each with a switch for tests and a counter.
  *
- * Load decides which way a request takes, so a quiet test would never take some. KVD_TEST_PATHS lets the test decide
- * (doc/dev/testing.md). No shortcut may change an answer: a node without any is the reference.
+ * A *shortcut* is a fast path, such as logging pipelined writes as one record. Load decides which path a request
+ * takes, so a quiet test would miss some. With the variable KVD_TEST_PATHS, a test turns shortcuts off or makes the
+ * node act as if it were busy, and the counters show which ones ran (doc/dev/testing.md). No shortcut may change an
+ * answer, so tests compare with a node that has all of them off.
  */
 #ifndef IPC_SHORTCUT_H
 #define IPC_SHORTCUT_H

@@ -1,8 +1,10 @@
 /*
  * stop_point.h - named places at which a test can hold a process (src/test/README.md).
  *
- * KVD_TEST_STOP_POINTS names a directory. A process that comes to the point NAME and finds the file NAME.PID there
- * renames it to NAME.PID.held, and waits until that is removed. Without the variable a point costs one branch.
+ * A test of a race needs a process to pause at an exact line, which sleeping cannot ensure. The test controls that
+ * with files in the directory that KVD_TEST_STOP_POINTS names. A process that reaches the point NAME looks for
+ * NAME.PID or NAME.any there. It appends ".held" to that file's name to show that it has arrived, and waits until the
+ * test removes the file. Without the variable, a point costs one branch.
  */
 #ifndef IPC_STOP_POINT_H
 #define IPC_STOP_POINT_H

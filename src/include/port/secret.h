@@ -1,9 +1,12 @@
 /*
- * secret.h - what the nodes of a cluster know and nobody else does: the lines of peer_secret_file.
+ * secret.h - the shared secret by which the nodes of a cluster authenticate each other (peer_secret_file).
  *
- * A secret never leaves its process, and no core holds it. Others see proofs: HMACs over what both sides have said,
- * which always has fresh random bytes of each of them in it. Each process has a copy: the postmaster's at the fork,
- * then its own at each reload.
+ * Only members may take part in replication. A node shows that it is one by a *proof*, an HMAC with the secret, so the
+ * secret is never sent. For a login, the caller includes random bytes of both sides, so that a recorded proof is
+ * useless. The file has one secret a line. It may have several, so that a secret can be replaced node by node.
+ *
+ * Each process has a copy, which core dumps leave out. It inherits the postmaster's, and reads the file at each
+ * reload.
  */
 #ifndef PORT_SECRET_H
 #define PORT_SECRET_H

@@ -1,8 +1,11 @@
 /*
  * ticks.h - a clock for short durations that costs one instruction where the processor has one.
  *
- * A tick has no fixed length: compare with clock_mono_ns() to learn it. Ticks are only for measurements. No decision
- * about data depends on them, because they may jump when a virtual machine moves.
+ * The server times its requests to report the slow ones, so reading the clock has to be cheap. On x86-64 a *tick* is a
+ * unit of the time stamp counter, and elsewhere a nanosecond. Compare with clock_mono_ns() to learn its length.
+ *
+ * Ticks are only for measurements. No decision about data depends on them, because they may jump when a virtual
+ * machine moves.
  */
 #ifndef PORT_TICKS_H
 #define PORT_TICKS_H

@@ -1,11 +1,12 @@
 /*
  * tls.h - encrypted connections: a kind of connection (port/conn.h), made with OpenSSL.
  *
- * A context holds who this side is and whom it believes; connections begin with it. It may be freed while they last.
- * An encrypted connection keeps the rules of port/conn.h: whoever holds a Conn need not know that it is one. Its socket
- * may block or not.
+ * The rest of kvd should not depend on OpenSSL, or care whether a connection is encrypted. So TLS is started on an
+ * existing Conn, which is then used by the same rules as a plain one. Its socket may block or not.
  *
- * Without OpenSSL (make WITH_OPENSSL=no) there are no contexts: making one says so.
+ * A *context* is the configuration with which connections begin: this side's certificate and key, and the CAs that it
+ * trusts ("believes"). It may be freed while they last. In a build without OpenSSL (make WITH_OPENSSL=no), making a
+ * context fails with a message that says so.
  */
 #ifndef PORT_TLS_H
 #define PORT_TLS_H

@@ -1,9 +1,10 @@
 /*
  * claim.h - may this node act as its shard, or is it a copy of a shard that runs elsewhere?
  *
- * A restored or copied data directory says that it is shard X, as its original does. Before such a node tells other
- * shards its address or moves a range, its mapper looks for the original at the addresses that the map has for X. If
- * the original answers, this node is a copy: it serves nothing until somebody removes CLAIM_COPY_FILE.
+ * A restored or copied data directory *claims* to be shard X, as its original does. If both acted as X, the writes to
+ * the same keys would be split between them. So before such a node tells other shards its address or moves a range, it
+ * looks for the original at the addresses that the shard map has for X. The mapper, the process that updates the map,
+ * does that. If the original answers, this node is a copy: it serves nothing until somebody removes CLAIM_COPY_FILE.
  */
 #ifndef REPLICATION_CLAIM_H
 #define REPLICATION_CLAIM_H

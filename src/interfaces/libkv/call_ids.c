@@ -1,8 +1,13 @@
 /*
  * call_ids.c - with the option retry, a Redis command takes effect once (common/proto_call.h).
  *
- * Runs in the client's threads. The library does not know what a command does. It gives each try an id, and after a
- * lost answer it asks what became of that try. It tries again only when it is told that nothing was done.
+ * If the answer to a command such as INCR is lost, sending it again could count twice, and the library does not know
+ * which commands are harmless. So it gives each try a random id, which the server logs with the writes. After a lost
+ * answer the call is in *doubt*, and the library asks what became of that id (a *recall*). The server searches its log
+ * from the position `since` on, which the handle has from an earlier answer. The command is tried again only if the
+ * server says that nothing was done.
+ *
+ * Runs in the client's threads.
  */
 #include "common/proto_call.h"
 #include "libkv_internal.h"

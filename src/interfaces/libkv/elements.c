@@ -4,8 +4,10 @@
  * A hash, list, set, sorted set or stream may be too large for one answer. All pages name the snapshot of the first,
  * so the program sees one state of it while others write.
  *
- * Runs in the client's threads. Each page after the first names the key's version as well. So if the key moves, the
- * next shard cannot take the snapshot for one of its own and give other elements.
+ * The key may move to another shard between two pages, and the snapshot's number would mean another state there. So
+ * each request after the first also names the key's version, and fails if that does not match.
+ *
+ * Runs in the client's threads.
  */
 #include <stdlib.h>
 

@@ -1,11 +1,11 @@
 /*
  * encrypt.c - TLS for a handle: the options, and the handshake of each connection.
  *
- * The options have libpq's names and meanings, but for its modes that promise nothing. Files are read anew for each
- * connection, so that a renewed certificate counts. A handle that encrypts never goes back to plain text.
+ * A program asks for encryption in its URI or in the environment, with sslmode and the files of its certificates. The
+ * options are named as in libpq, PostgreSQL's client library, but the only modes are disable, require and verify-full.
+ * None falls back to plain text, since an attacker could force that.
  *
- * A program asks for encryption in its URI or in the environment, with sslmode and the files of its certificates.
- * libpq is PostgreSQL's client library.
+ * The files are read again for each connection, so a renewed certificate takes effect without a new handle.
  */
 #include <stdio.h>
 #include <stdlib.h>

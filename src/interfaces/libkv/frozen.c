@@ -3,7 +3,11 @@
  *
  * A process that is stopped, or a machine that loses power, closes no connection. But silence alone proves nothing,
  * because a scan or a script may need all of its time. So after each second of silence, the handle greets the host on
- * a new connection. A busy host answers that. One that does not is *frozen*, and the request goes to another host.
+ * a new connection. A busy host answers that. One that does not is *frozen*, and the wait ends early so that another
+ * host can be tried.
+ *
+ * This needs the option retry and a second host. A pipeline keeps waiting if it has a write without a *stamp*, the
+ * number by which a server recognises a repeated write.
  *
  * Runs in the client's threads, with the handle's lock held.
  */

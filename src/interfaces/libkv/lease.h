@@ -1,5 +1,8 @@
 /*
- * lease.h - what the files of leases and locks share. Upper files call lower ones:
+ * lease.h - what libkv's files for leases and locks share.
+ *
+ * A *lease* expires unless its client renews it, and the server then deletes its keys. A lock is a queue, or *line*,
+ * of such keys, so a client that dies loses its locks. Upper files call lower ones:
  *
  *	lock.c          kv_lock() and its relatives
  *	lease.c         kv_lease_grant() and its relatives
@@ -8,12 +11,10 @@
  *	lock_place.c    the handle's keys in the lines of locks
  *	lease_table.c   what the handle knows of its leases
  *
- * The handle of the program is the `owner` of this state, and its lease_lock protects it. A keeper and a waiter must
- * not occupy the owner's connection, so their requests go `via` a twin. Functions that send REQUIRE via's lock. Nothing
- * else is locked while lease_lock is held.
- *
- * A *lease* expires unless its client renews it, and takes its keys with it. A lock is a queue, or *line*, of such
- * keys. A *keeper* is a thread that renews a lease, and a *twin* is a second handle with the same options.
+ * The program's handle is the `owner` of this state, and its lease_lock protects it. A thread that renews a lease (a
+ * *keeper*) and a call that waits for a lock must not occupy the owner's connection. So they send `via` a *twin*, a
+ * second handle with the same options. Functions that send REQUIRE via's lock. Nothing else is locked while lease_lock
+ * is held.
  */
 #ifndef LIBKV_LEASE_H
 #define LIBKV_LEASE_H

@@ -1,9 +1,12 @@
 /*
  * login.c - logging in: SCRAM-SHA-256 (common/scram.h), so the server never gets the password.
  *
- * An encrypted connection always binds the login to itself, so that it fails where somebody stands between.
- * Runs in the client's threads, with the handle's lock held. The server has to prove that it knows the user, too:
- * until then nothing else is said to it.
+ * The server must prove in turn that it has the user's keys, before the program's requests are sent to it. Over TLS
+ * the login is bound to the connection (channel binding), so a man in the middle cannot relay it. A proxy that ends
+ * TLS makes binding impossible. The login is then repeated without it, but only with sslmode=verify-full, which has
+ * checked the proxy's certificate.
+ *
+ * Runs in the client's threads, with the handle's lock held.
  */
 #include "common/escape.h"
 #include "libkv_internal.h"

@@ -1,11 +1,14 @@
 /*
  * redis.c - kv_call(): a Redis command, and its answer as a tree.
  *
- * Collections are changed by Redis commands. They travel inside the request CALL, so a program needs no second client
- * library. A *stamp* is the number by which the server recognises a repeated write (session.c).
+ * Hashes, lists and the other collections are changed by Redis commands. These travel inside CALL, a request of kvd's
+ * own protocol, so a program needs no second client library. The answer's tree is one allocation.
  *
- * Runs in the client's threads. The library cannot know what a command does, so each is a write without a stamp.
- * A single command can have a request id instead (call_ids.c).
+ * The library does not know what a command does, so it treats each as a write that must not simply be sent again. With
+ * the option retry, a single command gets a request id. After a lost answer, the library asks the server by that id
+ * whether the command has run (call_ids.c).
+ *
+ * Runs in the client's threads.
  */
 #include <stdlib.h>
 

@@ -5,9 +5,10 @@
  * shard has which keys, and an inner handle, a *member*, for each shard. The map may be stale: a shard refuses a key
  * that has moved, and names its new shard (route.h).
  *
- * Runs in the client's threads, with the caller's handle locked. Calls take turns, so that one reading of the map
- * serves all threads; clients that learn of the same move read it at times of their own within REFRESH_SPREAD_MS, and
- * are redirected until then.
+ * The request follows such a redirect at once. The map is read again after a random delay of up to REFRESH_SPREAD_MS,
+ * so that the clients which notice one move do not all ask for it at the same moment.
+ *
+ * Runs in the client's threads, with the program's handle locked. So all threads share one map.
  */
 #include <stdlib.h>
 

@@ -1,12 +1,14 @@
 /*
  * route.h - requests go to the shard that has the key.
  *
- * A handle whose server is one of several shards has a Router: the map (common/shard_map.h), and a handle of its own
- * for each shard that was needed, with connection and session. They are made when first needed, and used only while the
- * caller's handle is locked. The map is a hint. What has moved since is refused with WRONG_SHARD, whose answer says by
- * which move and where to; that is followed if the move is newer than what is known here, and the map is read again a
- * little later, not by all clients at once. It is also read while a shard takes no connection, which may have been
- * removed.
+ * A program has one handle, even if the keys are divided among shards. That handle then has a Router: a copy of the
+ * *map* of which shard has which keys (common/shard_map.h), and a *member* for each shard in use. A member is an inner
+ * handle with its own connection and session, made when it is first needed.
+ *
+ * The copy may be stale. A shard refuses a key that has moved with WRONG_SHARD, and names the new shard and the number
+ * of that move. If the number is higher than the one known here, the request goes there. The map is then read again
+ * after a random delay, so that not all clients ask at once. It is also read again while a shard accepts no
+ * connection, because that shard may have been removed.
  *
  * REQUIRES everywhere: the handle's lock.
  */

@@ -1,14 +1,14 @@
 /*
  * route_pipeline.c - a pipeline over several shards: each has one of its own, and the caller's handle knows the order.
  *
- * A program sends many requests without waiting, and expects the replies in the same order. The *map* says which shard
- * has each key, and the inner handle for a shard is a *member* (route.h).
+ * A program sends many requests without waiting, and expects the replies in the same order. Each request joins the
+ * pipeline of its shard's inner handle, a *member* (route.h), and the program's handle notes which one that was.
+ *
+ * A shard refuses a request whose key has moved. It is sent again, to the right shard, when the program takes its
+ * reply. A newer request for that key could overtake it. So after a refusal, the program cannot append requests until
+ * it has taken all replies.
  *
  * Runs in the client's threads, with the caller's handle locked.
- *
- * What has moved is refused. It is then sent to the right shard when its reply is wanted, so requests about one key
- * stay in their order as long as all of them go by the same map: after a refusal nothing is appended until all replies
- * have been taken.
  */
 #include <stdio.h>
 

@@ -2,14 +2,14 @@
  * route_walk.c - a range that several shards may have, asked for part by part.
  *
  * A scan, count or deletion of a range may span shards, but each shard answers only for its own keys. A *walk* cuts
- * the range into *parts* of one shard each. A key's *place* is the key itself, or with hashed keys its slot and then
- * the key.
+ * the range into *parts* of one shard each, and no page of results spans two parts. It proceeds in the order of keys,
+ * or with hashed keys in the order of their hash slots. It remembers a position in that order, and not a list of
+ * shards, so no key is missed or visited twice if ranges move meanwhile.
  *
- * Runs in the client's threads, with the caller's handle locked. The parts follow one another in the order of places,
- * so each place is read once, whatever moves meanwhile; and a page ends where its part does.
+ * Runs in the client's threads, with the caller's handle locked.
  *
- * Invariant: what is left to do is `range` from its start on, in reverse up to its end; with hashed keys the slots from
- * `low` to `high`, of the first one (in reverse the last) only what is behind `from`.
+ * Invariant: with ordered keys, `range` is what is left to do. With hashed keys, the slots from `low` to `high` are
+ * left, and the walk resumes at the key `from` in the first of them (in reverse, in the last).
  */
 #include "route.h"
 

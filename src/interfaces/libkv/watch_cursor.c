@@ -1,14 +1,16 @@
 /*
- * watch_cursor.c - the cursor of a watch: a version for each piece of the watched places, and the shard to ask for it.
+ * watch_cursor.c - the cursor of a watch: a version for each piece of the watched range, and the shard to ask for it.
  *
- * A watch must resume without losing or repeating an event. Each shard counts versions by itself, so one number is
- * not enough: the watched range is divided into *pieces*.
+ * A *watch* delivers the changes of some keys, and must resume at its *cursor* without losing or repeating one. Each
+ * shard counts versions by itself, so one number is not enough: the range is divided into *pieces*, whose bounds
+ * (*places*) are keys or hash slots. A piece is *new* until it has a version, and its initial keys are delivered if
+ * the program wants them.
  *
- * Pure functions. They follow the client's rules in dev/protocol-watch.md, "Several shards". The map is only a hint: a
- * shard that is asked for a version that is not its own names the next shard to ask.
+ * Pure functions. They follow the client's rules in doc/dev/protocol-watch.md, "Several shards". A piece may have
+ * moved: a shard that is asked for a version that is not its own names the next shard to ask.
  *
  * As text, a cursor is the first piece's version, then ",START:VERSION" for each other piece, with START in hex.
- * Pieces that different shards have served are written apart, so a bare version is that of one shard.
+ * Pieces that different shards have served are not merged, so a single (*bare*) version belongs to one shard.
  *
  * Invariant: no version falls.
  */

@@ -1,13 +1,15 @@
 /*
  * watch_streams.c - the streams of a watch: which shards are asked, and the wait for their next page.
  *
- * The watched keys may lie in several shards, and move between them. So a watch has one connection, a *stream*, for
- * each shard, and its cursor has a version for each *piece* of the range (watch_cursor.c).
+ * A *watch* delivers the changes of some keys, which arrive in *pages*. The keys may lie in several shards, and move
+ * between them. So a watch has one connection, a *stream*, for each shard, and remembers for each *piece* of its range
+ * the version at which to resume (watch_cursor.c). The *seed* is its handle for the program's own hosts.
  *
  * Runs in the thread that has the watch, between two pages.
  *
- * Invariant: while a piece is new, only the shard of the first such piece has a request. Otherwise two shards could
- * both deliver it, before and after a move.
+ * A piece is *new* while it has no version yet, or its initial keys are not delivered. Any shard that owns it would
+ * serve it, so two could do so, before and after a move. Hence the invariant: while any piece is new, only the shard
+ * of the first new piece has a request.
  */
 #include "port/clock.h"
 #include "port/net.h"

@@ -2,8 +2,13 @@
  * fetch_proof.c - before log or tables are fetched: this node and the other one prove that they know the cluster's
  * secret.
  *
- * Fetcher process. What comes from the other node becomes data here, so it has to prove itself as well. The other end:
- * backend/kv/cmd_auth.c; format: doc/dev/protocol-nodes.md.
+ * A replica that is far behind copies log and tables through another node's client port. That node must not give the
+ * data to a stranger. What it sends becomes this replica's data, so it has to prove itself as well. Both send HMACs
+ * over random bytes (port/node_proof.h). Without a secret this step is skipped. With peer_auth = prefer, which is for
+ * introducing a secret node by node, a failed proof is tolerated.
+ *
+ * Runs in the fetcher, the process that copies. The other end: backend/kv/cmd_auth.c; format:
+ * doc/dev/protocol-nodes.md.
  */
 #include "fetch_internal.h"
 #include "port/node_proof.h"

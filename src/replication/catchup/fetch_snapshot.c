@@ -1,14 +1,12 @@
 /*
- * fetch_snapshot.c - all tables and value files of another node into FETCH_INCOMING (rule C5).
+ * fetch_snapshot.c - copies all tables and value files of another node into the directory FETCH_INCOMING (rule C5).
  *
- * A replica cannot catch up from the log once the leader has recycled the part that it lacks. It then copies the data
- * files into a separate directory, and replaces its own with them.
+ * A replica cannot catch up from the log once the leader has recycled the part that it lacks. Its fetcher process then
+ * copies the data files into a separate directory, while the node serves as before. When every byte is checked, it
+ * writes the marker COMPLETE, and the node restarts to replace its own files with them.
  *
- * Fetcher process. The other node keeps its files until they are installed; here they are called by their
- * global ids, so when the fetch is cut off, at any point, the next one goes on with what is there: a file
- * with the right name may be short, or wrong, but never another table's. Every byte is checked before
- * COMPLETE says that all is there. The node serves as before until then; the tables are installed by the
- * restart that follows.
+ * A copy can take long, so the next attempt resumes an interrupted one. The other node keeps its files for that. Here
+ * they are named by their globally unique ids, so a leftover file may be short or damaged, but is never another table.
  */
 #include <inttypes.h>
 #include <stdio.h>

@@ -1,9 +1,12 @@
 /*
- * fetch_source.c - a copy stays with the node that it began with.
+ * fetch_source.c - an interrupted copy of tables resumes at the node where it began, even if the leader has changed.
  *
- * Fetcher process. Each node has other files, so a copy from a new leader would start from nothing. The first node is
- * named in a file, which outlasts the restart that installs the tables. If that node does not answer, the fetcher
- * waits for about as long as a quick copy from the leader would take.
+ * A replica that is far behind copies the leader's table files, in its fetcher process. Each node compacts by itself
+ * and so has different files: a copy from a new leader would start from nothing. So the source's address is saved in a
+ * file. It outlasts the restart that installs the tables, and the log after them comes from the same node.
+ *
+ * If the source fails, the fetcher keeps trying it for about as long as a quick new copy would take, and then turns to
+ * the leader.
  */
 #include <inttypes.h>
 #include <stdio.h>

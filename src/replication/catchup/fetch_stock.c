@@ -1,9 +1,13 @@
 /*
  * fetch_stock.c - lets an interrupted copy of another node's tables reuse the files in FETCH_INCOMING.
  *
- * Fetcher process. The file CHECKED has the ids of the files that are complete, synced and checked, so that a later
- * attempt does not read them again. An id is appended without a sync: if it is lost, its file is checked once more.
- * Ids are random, so damaged ones name no file.
+ * A replica that is far behind copies table files into that directory, in its fetcher process. That can take long, so
+ * a new attempt first takes *stock*: it compares the directory with the other node's list, removes the files that are
+ * no longer listed, and notes where to continue each of the others.
+ *
+ * The file CHECKED has the ids of the files that are complete, synced and verified, so that they are not read again.
+ * An id is appended without a sync: if it is lost, its file is verified once more. Ids are random, so a damaged one
+ * names no file.
  */
 #include <stdio.h>
 #include <stdlib.h>

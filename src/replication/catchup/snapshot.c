@@ -1,10 +1,13 @@
 /*
  * snapshot.c - offers this node's table files to another node that copies them.
  *
- * The files must outlast compaction until the copy ends. So each backend that serves a copy keeps them in a directory
- * of its own, which needs no lock. The name has the backend's process slot and that slot's generation. If the slot is
- * no longer live in that generation, the directory is abandoned. A sweep then removes it, or sets it aside for a
- * member that may resume its copy.
+ * A replica that is far behind, or a backup, copies a consistent set of these files: a *snapshot*. Compaction must not
+ * delete them meanwhile. So the *backend*, the process that serves the connection, hard-links them into a directory of
+ * its own, and keeps the log that follows them.
+ *
+ * A backend may die without removing its directory. So the name has the backend's slot in the process table and that
+ * slot's generation, from which a *sweep* can tell without a lock whether the owner lives. It removes an abandoned
+ * directory, or sets it aside for a member that may resume its copy.
  */
 #include "replication/snapshot.h"
 

@@ -1,11 +1,16 @@
 /*
  * ailments.c - a node that is behind, full or damaged says so, and lets another one lead (rule C8).
  *
- * Consensus worker only. An ailing node tells all members with each heartbeat interval, since messages may be lost. A
- * healthy node does so once in an election timeout. One of an older release says nothing, and counts as healthy.
+ * Raft keeps a leader as long as it sends heartbeats, even if it cannot serve. So the members tell each other their
+ * *ailments*: being far behind in applying the log, a full disk, or damaged data. An ailing leader hands over to a
+ * node that ails less, if there is one.
  *
- * A node that stops may wait long for its clients. So it gives up the lead, too, whenever it has it. It
- * stops saying that it is healthy, which makes the others prefer another successor.
+ * Runs in the consensus worker, the process that runs Raft. An ailing node reports at each heartbeat interval, since
+ * messages may be lost, and a healthy one once in an election timeout. A silent node, such as one of an older release,
+ * has no known ailment, but one that says it is healthy is preferred as successor.
+ *
+ * A node that is shutting down may wait long for its clients. So it hands over, too, and stops saying that it is
+ * healthy.
  */
 #include "common/elog.h"
 #include "common/integer.h"

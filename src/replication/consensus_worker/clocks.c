@@ -4,10 +4,12 @@
  * TTLs expire by *log time*, the time that the leader stamps on log records. If that were simply the leader's wall
  * clock, one machine whose clock is a day ahead would expire a day's keys at once.
  *
- * Consensus worker only. Each message of Raft carries its sender's wall clock, and a leader's carries the cluster's
- * time instead. A reading is kept as its distance from the own monotonic clock, so it stays useful while its node is
- * away. Messages also carry log time, so that a new leader goes on from it whatever the wall clocks show. Times are
- * milliseconds unless their names say otherwise.
+ * So each Raft message carries its sender's wall clock; a leader's carries the cluster's time instead. The leader
+ * steers log time towards what a majority shows. Such a *reading* is stored as its offset from this node's monotonic
+ * clock, so it stays usable while its sender is away. Messages also carry log time, so that a new leader continues it
+ * whatever the wall clocks show.
+ *
+ * Runs in the consensus worker, the process that runs Raft. Times are milliseconds unless their names say otherwise.
  */
 #include <inttypes.h>
 #include <stdio.h>

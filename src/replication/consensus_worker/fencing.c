@@ -1,11 +1,13 @@
 /*
- * fencing.c - a member whose standby was promoted stops, and tells the other members (replication/fence.h).
+ * fencing.c - a node stops when a standby of its cluster was promoted, and tells the others (replication/fence.h).
  *
  * A *standby* is a replica without a vote, which an operator can promote to a new cluster. If the old cluster
  * continued, both could grant the same lock. So the promoted node refuses the old members with a *notice*. A member
- * that gets it stores it, and is *fenced* from then on. A member that starts asks its standbys first.
+ * that gets it stores it in a file, and is *fenced*: each start only passes the notice on to the other members, and
+ * then fails. A running node restarts for that, so it serves no client meanwhile.
  *
- * Consensus worker only. A running node restarts first, so that it serves nobody while it tells them.
+ * Any other start first asks the standbys, but only for a limited time. So a member that reaches no node with the
+ * notice is not fenced. Runs in the consensus worker, the process that runs Raft.
  */
 #include "common/elog.h"
 #include "common/integer.h"

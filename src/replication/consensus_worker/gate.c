@@ -1,13 +1,13 @@
 /*
  * gate.c - may this node's clients write, and who commits what they wrote?
  *
- * Backends insert into the log by themselves, but Raft allows that only on a leader. The *gate* is the switch in
- * shared memory that admits their records. A TERM record is the first record of a leader's term.
+ * The processes that serve clients insert into the log by themselves, but Raft allows that only on a leader. The
+ * *gate* is the switch in shared memory that admits their records. The consensus worker, which runs Raft, keeps it
+ * open while this node leads and has logged the first record of its term.
  *
- * Consensus worker only. The gate is open while this node leads and its TERM record is in the log. While the node is
- * *alone* (the only voter), the flush of its own log commits; else raft does (rule G7).
- *
- * Waits for the disk when a node stops being alone, and only then.
+ * While the node is *alone* (the only voter), its own disk is the majority. So a sync of the log commits directly;
+ * otherwise Raft commits (rule G7). To switch between the two, in either direction, the worker closes the gate and
+ * waits until the log is synced.
  */
 #include "common/elog.h"
 #include "consensus_internal.h"

@@ -1,8 +1,12 @@
 /*
  * gone.c - the leader's process has ended, so its followers need not wait a whole election timeout (rule R6).
  *
- * Consensus worker only. Followers learn of it from their connections (PEER_EV_GONE). A node that is started again at
- * once may be back before they have noticed, so it tells them itself.
+ * Raft notices a dead leader only by its silence, and writes stall meanwhile. But if just its process has died, its
+ * connections close and nobody listens at its port (PEER_EV_GONE). Followers then vote as soon as its read lease is
+ * over: the time for which they have promised to elect no other. So a wrong guess causes no stale read.
+ *
+ * A leader that is restarted at once may listen again before they have checked. So a node that may have led in its
+ * stored term, and has not led since its start, tells them itself. Runs in the consensus worker, which runs Raft.
  */
 #include "common/elog.h"
 #include "consensus_internal.h"

@@ -1,8 +1,11 @@
 /*
- * lag.c - how old is a position of the log? From samples of where its end was when.
+ * lag.c - how long ago was a position of the log written?
  *
- * Consensus worker only; pure. A follower's lag is told in milliseconds while it is small, and to about a hundredth
- * for hours: each ring takes samples more seldom than the one before, and so reaches further back.
+ * A follower's lag is reported as a time, but its acknowledgements name only log positions. So the consensus worker,
+ * which runs Raft, samples where the log ended at which time, and looks positions up in these samples.
+ *
+ * Three rings of fixed size take a sample every 20 ms, every second and every minute. So little memory gives a short
+ * lag precisely, and a lag of hours to the minute. No I/O.
  */
 #include "lag.h"
 

@@ -1,12 +1,14 @@
 /*
- * moves.c - members that come back under another address: told, recorded, remembered.
+ * moves.c - keeps the members' addresses up to date when nodes come back under other ones.
  *
- * A node may get a new address at a restart, and another node may get its old one. The cluster has to find it again,
- * but an address alone proves nothing (rule C9).
+ * A node may get a new address at a restart, and another node may get its old one, so an address alone proves nothing
+ * (rule C9). The leader therefore logs another member's new address in the *configuration*, Raft's list of members,
+ * only after it has reached that member there. That needs a leader, so each node also saves the addresses that it has
+ * found in a file. peer_places.c does the searching.
  *
- * Consensus worker only. Who is a member and who votes is not changed here, only where they are. An address is recorded
- * by the leader, for others only after it was reached there; until there is a leader each node keeps what it found in a
- * file. How a node is looked for is peer_places.c's.
+ * The same record raises the *feature level*, the formats that the cluster may write, when that is due. It never
+ * changes who is a member or who votes. This file also warns when the node has lost contact with the others. Runs in
+ * the consensus worker, the process that runs Raft.
  */
 #include <stdio.h>
 #include <string.h>

@@ -1,9 +1,13 @@
 /*
  * preferred.c - the leader hands over to a node with a higher leader_priority (rule C14).
  *
- * Consensus worker only. Elections ignore priorities, so a failover is as quick as without them. The preferred node has
- * to be fit for a while first. That time doubles whenever a preferred node loses the lead or fails to take it. Each
- * node counts these setbacks for itself, since any of them may lead next.
+ * Writes are quickest when the leader is near the programs, so an operator can give the nodes there a higher priority.
+ * Elections ignore priorities, so a failover is as quick as without them. The winner hands over later.
+ *
+ * Each hand-over pauses writes, so an unstable node must not get the lead again and again. It first has to be *fit*
+ * for a while: healthy, caught up and well connected. It is a *setback* if a preferred node loses the lead or fails to
+ * take it. From the second one on, each doubles that wait, up to a limit. Every node counts them, since any may lead
+ * next. Runs in the consensus worker, the process that runs Raft.
  */
 #include "common/elog.h"
 #include "consensus_internal.h"
