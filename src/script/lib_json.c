@@ -1,7 +1,9 @@
 /*
- * lib_json.c - the table `cjson`: JSON with the results and the errors that scripts know from Redis.
+ * lib_json.c - the Lua library `cjson`, with which scripts encode and decode JSON.
  *
- * That is more than JSON allows, such as any bytes in strings and hexadecimal numbers. So common/json.h does not serve.
+ * Scripts that were written for Redis rely on this library's results, settings and error texts, so this file reproduces
+ * them. The library accepts more than JSON allows, such as any bytes in strings and hexadecimal numbers. That is why it
+ * does not use the server's own parser, common/json.h.
  */
 #include "script/script.h"
 

@@ -1,6 +1,9 @@
 /*
- * small_objects.h - memory for the first small objects of an interpreter. They lie close together and have no headers,
- * so a short script touches few pages. Begin with zeros.
+ * small_objects.h - an allocator for the small objects of a Lua interpreter, such as short strings and tables.
+ *
+ * A script makes many of them. They are cut from one region, with a free list for each size, and need no headers
+ * because Lua tells the size when it frees one. So they lie close together, and a short script touches few pages of
+ * memory. The caller allocates elsewhere what is too large or no longer fits. Zero-initialise SmallObjects.
  */
 #ifndef SCRIPT_SMALL_OBJECTS_H
 #define SCRIPT_SMALL_OBJECTS_H

@@ -1,8 +1,11 @@
 /*
  * advice.c - finds the key prefixes that can safely be divided among shards (shard/advice.h).
  *
- * A transaction needs all its keys in one shard. The *candidates* are the large prefixes in a sample of the keys.
- * Each is checked against the *joins*, the pairs of prefixes that clients have used in one atomic request.
+ * A transaction needs all its keys in one shard. The *candidates* are the large prefixes in a sample of the keys. Each
+ * is checked against the *joins*, the pairs of prefixes (*families*) that clients have used in one atomic request.
+ *
+ * A join *vetoes* the division, unless an option of the rule keeps such requests working. A separator keeps the keys of
+ * each *entity*, such as user:7:, together. *Independent* lets simple commands such as MSET run per shard.
  *
  * There are at most 64 candidates of each length, so the work is linear in the number of joins.
  */

@@ -1,6 +1,10 @@
 /*
  * bug.h - mistakes that can be switched on, one at a time, to see that the simulator of moves catches them.
  *
+ * A simulator tests the protocol that moves key ranges between shards. Its passing means little unless it fails when
+ * the protocol is wrong. So each entry here disables one safeguard, as in mutation testing. The capitals in the texts
+ * are the steps of a move (shard/ownership.h).
+ *
  * Compiled in only with -DKVD_BUGS; in the server SHARD_BUG() is the constant false.
  */
 #ifndef SHARD_BUG_H

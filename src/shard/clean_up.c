@@ -1,9 +1,11 @@
 /*
  * clean_up.c - decides when a shard deletes its copy of a range that has moved away (shard/clean_up.h).
  *
- * The process that drives the move asks for that only if the new owner is a single node, and it may die before it
- * asks. So the source decides by itself, from its table of ranges, the shard map, and whether the new owner has the
- * range safely.
+ * The copy takes space, but is needed if a replica of the new owner that lacks the range is promoted. The new owner
+ * asks for the deletion only if it is a single node, and may die before it asks. So the former owner decides by itself.
+ *
+ * It deletes the data (DROP) once the shard map shows the move, and the new owner's replicas have the range. The entry
+ * that says where the range went still redirects requests, so it is removed (LOSE) only when the table grows long.
  */
 #include "shard/clean_up.h"
 

@@ -2,7 +2,9 @@
  * copy.c - tracks the copy of a range to another shard, and encodes its requests, pages and progress.
  *
  * Clients keep writing during the copy. So the first *pass* brings all keys, and each later one what has changed
- * meanwhile (shard/copy.h). The formats are:
+ * meanwhile (shard/copy.h). The target shard requests one *page* at a time, and logs its progress with the data, so
+ * that it can resume after a crash. `last` is the last key copied, and `since`, `ranges` and `least` are positions in
+ * the source's log. *Parts* are the separately stored contents of collections. The formats are:
  *
  *   ask       u64 move, attempt, since, ranges, least, u32 most (top bit: in parts), wait_ms, cut start, cut end, last
  *   page      u64 at, ranges, version, u32 flags (1 more, 2 in parts), u32 operations, u32 length of last, rest, last,

@@ -1,8 +1,12 @@
 /*
  * home.c - edits the shard map and its queue of planned moves (shard/home.h).
  *
- * The coordinator shard, called "home" in the code, keeps the authoritative map of which shard owns which keys. This
- * file changes it in memory only, and callers store the result.
+ * Clients need a map of which shard owns which keys, and moves of key ranges need one order. So one shard keeps both:
+ * the coordinator, called "home" in the code. This file adds and removes shards, queues and numbers moves, and records
+ * their results. For each range the higher move number wins, so a shard's report may arrive late or twice.
+ *
+ * It changes a decoded copy in memory and does no I/O. The caller stores the result by compare-and-swap, and can simply
+ * repeat the change after a conflict.
  */
 #include "shard/home.h"
 

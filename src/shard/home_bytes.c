@@ -1,8 +1,9 @@
 /*
- * home_bytes.c - what the home keeps, as bytes.
+ * home_bytes.c - encodes and decodes the shard map together with the coordinator's state.
  *
- * The coordinator shard, called "home" in the code, keeps the authoritative map of which shard owns which keys. It
- * stores the planned moves of ranges in the same value (shard/home.h).
+ * The coordinator shard, called "home" in the code, keeps the authoritative map of which shard owns which keys. The
+ * planned moves of ranges are in the same value, so one write changes both (shard/home.h). Shards that run different
+ * releases exchange this value, so newer flags use bytes that older releases tolerate.
  *
  * Little-endian (doc/dev/formats-ops.md): the map (common/shard_map.c), then, if anything follows:
  *

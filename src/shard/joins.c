@@ -1,8 +1,9 @@
 /*
  * joins.c - families of keys, and lists of joins between them.
  *
- * A transaction needs all its keys in one shard, so a rebalance must know which keys are used together. A *family* is
- * all keys with a prefix, such as rq:job:. A *join* records that two families belong together (shard/joins.h).
+ * A transaction needs all its keys in one shard, so a rebalance must know which keys are used together. Programs keep
+ * making keys with new ids, so a key is reduced to its *family*: the prefix before its id, such as rq:job: for
+ * rq:job:7f3a. A *join* records that two families belong together (shard/joins.h). An *entity* is the keys with one id.
  *
  * A list as bytes, little-endian: for each join u64 time, u8 kind, and two prefixes, each after its u8 length.
  */

@@ -12,10 +12,11 @@
  *   OWN here                     the target serves
  *   DROP there                   the source deletes what it no longer has
  *
- * A salvage (shard/salvage.h) copies what no longer changes, so it has only COMING, WIPE, one pass and OWN.
+ * A *salvage* fetches a lost range from a former owner's leftover copy (shard/salvage.h). That no longer changes, so it
+ * needs no rounds and no freeze.
  *
- * Versions here must be above all that the source gave. Where a record says that they are not, a higher base is
- * announced and begun, and the record is put into the log once more.
+ * A key's version must keep rising across the move. Versions are log positions plus a *base*. If a record here gets too
+ * low a version, it has no effect. NEWBASE and BASE then raise the base, and the record is logged again.
  */
 #include "shard/mover.h"
 

@@ -1,8 +1,12 @@
 /*
  * ownership.c - a shard's table of the key ranges that it owns, and the steps of a move that change the table.
  *
- * At most one shard may serve a key. So requests are checked against this table, and logged steps split, merge and
- * hand over its ranges. shard/ownership.h has the state diagram.
+ * At most one shard may serve a key, so requests are checked against this table. It changes by *steps*, log records
+ * that split, merge and hand over ranges. A step that does not fit the table has no effect, so it may come late or
+ * twice, and all replicas agree. shard/ownership.h has the state diagram.
+ *
+ * A key's version must keep rising when the key moves to a shard with a shorter log. So the table also has *bases*:
+ * offsets that are added to log positions to give the versions that clients see.
  */
 #include "shard/ownership.h"
 

@@ -1,8 +1,10 @@
 /*
  * pieces.c - decides which pieces a rebalance may move (shard/pieces.h).
  *
- * A *piece* is a small range of keys that moves as a whole. A transaction needs all its keys in one shard. So, by the
- * spread rules, pins and quotas that cover it, a piece may move alone, only with its group, or not at all.
+ * A *piece* is a small range of keys that moves as a whole. A transaction needs all its keys in one shard, so by
+ * default a piece stays where it is, as part of the *rest*. It may move alone if a *spread rule* allows its prefix to
+ * be divided. A prefix with a quota, or Redis' databases 1 to 15, may leave the rest as one group, unless a rule or a
+ * *join* ties it. A join records that clients have used two prefixes in one atomic request.
  */
 #include "shard/pieces.h"
 

@@ -1,9 +1,11 @@
 /*
  * plan.c - balances data among shards: chooses which small ranges of keys, the *pieces*, move to which shard.
  *
- * Each shard's share is the total by weight. Those above it give, from the end of what they have, until they are at
- * their share; those below it take, the neediest first, as long a run from one giver as fits. A shard that is to be
- * emptied gives all. So what moves is what the givers have too much, and nothing moves twice.
+ * Moving data is costly, and each separate range lengthens the shard map. So this greedy plan moves only surplus, moves
+ * nothing twice, and keeps adjacent pieces together.
+ *
+ * A shard's *share* is its part of all bytes, by weight. A shard above its share gives pieces away, from its last one
+ * backwards. The shard that lacks most takes a run of them until it has its share. A shard with weight 0 gives all.
  */
 #include "shard/plan.h"
 

@@ -1,8 +1,12 @@
 /*
  * rejoin.c - the decision of a shard that comes back: which map counts, and whether it may serve and write.
  *
- * A restore or a promotion takes one shard back in time, so it may claim ranges that have moved away since. This file
- * compares its state with the answers of the other shards. README.md has the verdicts and an example.
+ * A restore, or the promotion of a standby, takes one shard back in time, so it may claim key ranges that have moved
+ * away since. This file takes the latest shard map (`Home`) among its own and those that the other shards have sent. It
+ * then merges the others into it: for each range, the higher move number wins.
+ *
+ * While a shard that may know of a further move has not answered, the verdict is at best read-only. The caller does all
+ * I/O. README.md has the verdicts and an example.
  */
 #include "shard/rejoin.h"
 

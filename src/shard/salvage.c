@@ -3,6 +3,10 @@
  *
  * A shard that was restored or promoted may lack a range that had moved to it. A former owner may not have deleted
  * that range yet, so it can be copied again (shard/salvage.h).
+ *
+ * The range may have passed through several shards, so their tables of ranges are compared, and the newest copy wins.
+ * If one of them still serves the range, the caller has to wait. The tables have different bounds, so a choice may
+ * cover only the first part of the range.
  */
 #include "shard/salvage.h"
 

@@ -4,8 +4,9 @@
  * A rebalance gives each shard its share of the data. A *group* is ranges that must stay in one shard. A *spread*
  * prefix may be divided. It is *assumed* if kvd chose it, and not an operator (shard/spread_rules.h).
  *
- * Each prefix is divided by itself, so that its program gets the throughput of all shards. Assumed prefixes are divided
- * so only when a shard is new. Otherwise an even map of an earlier release would be rearranged.
+ * Groups go first, so that the small ranges (*pieces*) of spread prefixes can fill what is left of each share. Each
+ * prefix is balanced separately, so that its program gets the throughput of all shards. For assumed prefixes, that is
+ * done only if a shard is still empty. Otherwise data that an earlier release has balanced would move for nothing.
  */
 #include "shares.h"
 

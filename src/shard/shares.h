@@ -1,8 +1,9 @@
 /*
  * shares.h - the second half of planning a rebalance (plan_together() in shard/together.h).
  *
- * together.c first finds which ranges of keys must stay together. This half then assigns what may move to the shards,
- * so that each gets its share of the data.
+ * A transaction needs all its keys in one shard. So together.c first finds which small key ranges, the *pieces*, must
+ * stay together. This half then gives each shard its share of the bytes. It assigns whole groups first, and fills up
+ * with the pieces that may move alone. If a shard stays too full, it names a piece as the *obstacle*, for the operator.
  */
 #ifndef SHARD_SHARES_H
 #define SHARD_SHARES_H

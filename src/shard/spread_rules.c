@@ -1,8 +1,12 @@
 /*
  * spread_rules.c - the table of spread rules.
  *
- * A transaction needs all its keys in one shard, so a rebalance divides only the key prefixes for which a *spread
- * rule* allows it (shard/spread_rules.h).
+ * A transaction needs all its keys in one shard, so a rebalance divides only the key prefixes for which a *spread rule*
+ * allows it (shard/spread_rules.h). The rule with the longest prefix applies. The table is small and sorted, so that is
+ * the last one that matches.
+ *
+ * A rule's *separator* keeps the keys of each *entity*, such as user:7:, together. *Independent* lets commands such as
+ * MSET run per shard. To *gather* a prefix is to move it back into one shard, which cures refused transactions.
  *
  * As bytes: u8 format, and for each rule u8 database, state, independent, separator, length of the prefix, the prefix.
  */

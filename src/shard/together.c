@@ -1,9 +1,12 @@
 /*
  * together.c - plans a rebalance that does not separate keys which are used together (shard/together.h).
  *
- * A transaction needs all its keys in one shard. So this file combines the small ranges that could move, the
- * *pieces*, into groups that must share a shard. It decides what becomes of each group, and lets shares.c balance
- * what may move.
+ * A transaction needs all its keys in one shard. So this file combines small key ranges, the *pieces*, into groups that
+ * must share a shard, by union-find. A *pin*, an operator's order to keep two prefixes together, makes such a group.
+ * When a shard is emptied, so does the *rest*: the keys that no rule allows to be divided.
+ *
+ * A move hands over one contiguous range, so a group stays whole only if it moves as one range. This file decides which
+ * groups stay or move, and lets shares.c balance what may move.
  */
 #include "shard/together.h"
 

@@ -4,8 +4,9 @@
  * While another member copies this node's tables, this node has to keep those tables and all later log. It releases
  * them before its disk would refuse the writes of clients (rule C13).
  *
- * Copies may use the spare space down to MARGIN. On a smaller disk they may use half of it, so that a node can still
- * be added to a cluster that is nearly full.
+ * It does so when the spare space is below MARGIN, and also below half of the most that it was during the copy. The
+ * second condition lets a node join a cluster that is nearly full. A *hold* is the position from which a process keeps
+ * the log. A *lent* hold keeps at most wal_keep_max.
  */
 #include "storage/copies.h"
 

@@ -1,8 +1,12 @@
 /*
  * fetch_client.h - one connection to a node's client port, by which log and tables are copied (doc/dev/protocol.md).
  *
- * Answers come in order. It waits in poll(), ten seconds at most without a byte; no locks, no shared memory: for the
- * fetcher of a node and for programs that make backups.
+ * A replica that is far behind, or a program that makes a backup, has to pull table files and log from a running node.
+ * This is the blocking client for that, and for requests between shards. It uses no locks or shared memory, so it also
+ * works outside the server. It waits in poll(), by default for at most ten seconds without a byte.
+ *
+ * Answers come in order, so requests can be pipelined. They are also timed: a slow answer suggests that a machine is
+ * busy with its clients, and the caller can then pause the copy.
  */
 #ifndef REPLICATION_FETCH_CLIENT_H
 #define REPLICATION_FETCH_CLIENT_H

@@ -1,9 +1,12 @@
 /*
  * first_start.h - is an empty data directory the first one of its shard, or has the shard lost its data?
  *
- * The setting `shards` founds a shard in any empty directory, so only the other shards can tell. The coordinator notes
- * in the map which shards have run, and notes itself last. A shard that finds such a note elsewhere, but not in its own
- * map, marks itself as lost there. The mark is in the log, so all nodes of the shard refuse to serve.
+ * A node with the setting `shards` creates its shard in any empty directory. After the loss of its disks, a shard would
+ * thus report its keys as absent. Only the other shards can tell that it has run before.
+ *
+ * So the coordinator shard notes in the shard map which shards have run, itself last, and every shard keeps a copy of
+ * the map. If a shard finds its note in another's copy but not in its own, it marks itself as lost. That mark is
+ * written through its log, so all of its nodes refuse to serve.
  */
 #ifndef REPLICATION_FIRST_START_H
 #define REPLICATION_FIRST_START_H

@@ -4,8 +4,9 @@
  * A member that is new or far behind, a *joiner*, copies another node's table files, and then needs all log since. If
  * that log were recycled meanwhile, it would have to copy again.
  *
- * Every member keeps the log after those tables, because it may lead when the copy ends. The node that is copied also
- * keeps the tables. Both outlast broken connections and restarts.
+ * So every member keeps the log after those tables, because it may lead when the copy ends. The node that is copied
+ * also keeps the tables. This outlasts broken connections and restarts. It ends early if the joiner is removed or
+ * stalls, or if the disk runs short.
  */
 #ifndef REPLICATION_JOINERS_H
 #define REPLICATION_JOINERS_H

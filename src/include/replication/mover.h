@@ -4,9 +4,9 @@
  * A range of keys moves while clients use it. The target shard does the work: it copies the data from the source, and
  * then takes the range over. Meanwhile its replicated *table* of ranges has that range in the state COMING.
  *
- * Each node of a set of shards has one mover. It works where this node leads its shard and the table has a range
- * COMING: the one of the oldest move, then the next. It needs no order beside the table, so it may end at any moment,
- * on any node: the next one asks both logs how far the move is, and goes on there. How far it is: ipc/move_progress.h.
+ * Each node has one mover, but only the leader's works. It takes the COMING ranges one by one, oldest move first. All
+ * lasting state of a move is in the logs of the two shards. So the process may die at any moment, and its successor on
+ * any node continues from there. It publishes its progress in ipc/move_progress.h.
  */
 #ifndef REPLICATION_MOVER_H
 #define REPLICATION_MOVER_H

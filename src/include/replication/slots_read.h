@@ -1,8 +1,9 @@
 /*
- * slots_read.h - can these shards have a client of Redis Cluster? Each such client reads the slots at some node.
+ * slots_read.h - tells whether any client of these shards may be a client of Redis Cluster.
  *
- * A command on all keys means one shard to a cluster client, but all shards to an ordinary client. As long as nobody
- * has asked which shard has which hash slots, there can be no cluster client.
+ * A cluster client sends a command on all keys, such as SCAN, to each shard itself. An ordinary client expects one node
+ * to answer for all shards. Each cluster client first *reads the slots*: it asks some node which shard has which hash
+ * slots. As long as nobody has done that, all clients are ordinary ones.
  *
  * A node that is made with the setting shards has the file SLOTS_UNREAD_FILE. It removes the file for good when a
  * client reads the slots there, or when it finds another node without the file. Nodes of older releases never have it.

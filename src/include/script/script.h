@@ -1,9 +1,13 @@
 /*
- * script.h - Lua scripts and libraries of functions as Redis runs them. It knows no keys, clocks or clients.
+ * script.h - runs Lua scripts (EVAL) and libraries of functions (FUNCTION LOAD) as Redis does.
  *
- * A process has a few interpreters. Each is made at first use and keeps what it has compiled. A script reaches the
- * world only through its ScriptHost. If the host fails, or the script takes too much memory, the script is *stopped*.
- * It cannot catch that, and the function that ran it returns the host's Status, or BATCH_TOO_LARGE.
+ * This is clients' code inside a server process, so it has to be confined and bounded. The module knows no keys or
+ * clients. A script runs commands through the callbacks of its ScriptHost, which also decides when its time is over. If
+ * a callback fails, or the script takes too much memory, the script is *stopped*. It cannot catch that, and the
+ * function that ran it returns the host's Status, or BATCH_TOO_LARGE.
+ *
+ * A process has a few interpreters, so that users need not share one. Each is made at first use, and caches what it has
+ * compiled under the SHA-1 of the text, the *digest*.
  */
 #ifndef SCRIPT_SCRIPT_H
 #define SCRIPT_SCRIPT_H

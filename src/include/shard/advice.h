@@ -4,8 +4,9 @@
  * A transaction needs all its keys in one shard, so dividing (*spreading*) a prefix among shards may break a program.
  * A *join* records that clients have used two prefixes in one atomic request (shard/joins.h).
  *
- * A *candidate* ends at punctuation or before the first digit, and has 64 keys and 1/64 of the data. It is lengthened
- * to what its keys share. If a join vetoes it, longer prefixes are tried.
+ * The advice considers prefixes that end at punctuation or before the first digit, and have at least 64 keys and 1/64
+ * of the data. Each is extended to what its keys have in common. If dividing it would break the requests of a join (a
+ * *veto*), longer prefixes are tried. A rebalance may adopt (*assume*) safe advice without asking the operator.
  */
 #ifndef SHARD_ADVICE_H
 #define SHARD_ADVICE_H

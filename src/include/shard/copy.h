@@ -1,11 +1,13 @@
 /*
- * copy.h - what travels while a range is copied from its source to its target, and how far that is.
+ * copy.h - the requests, pages and progress by which a key range is copied from a source shard to a target. Pure.
  *
- * Pure. The target asks for pages (command SHARD_READ), and puts each into its log as a COPY step
- * (storage/shard_copy.h). The copy goes over the range in *passes*. The first one brings what is there; each later one
- * only the keys that have changed since the last one began, deletions too. Each page shows the source as of now. Range
- * deletions travel ahead of the entries of their page. A pass has the range's keys first, then the parts of its
- * collections (storage/twin.h). There `last` is the key of a part, without its keyspace.
+ * Clients keep writing during the copy, and each *page* of data shows the source at the moment when it is read. So the
+ * copy goes over the range in *passes*. The first brings all keys. Each later one brings what was changed or deleted
+ * since the previous one began. The target asks for the pages (command SHARD_READ), and logs each with its progress
+ * (storage/shard_copy.h), so it can resume after a crash.
+ *
+ * In a page, range deletions come before the entries. A pass has the range's keys first, and then the *parts*, the
+ * separately stored contents of collections (storage/twin.h). There `last` is the key of a part, without its keyspace.
  *
  *	copy_begin(&p, move, keep);                  after WIPE; or what kvstore_shard_progress() says
  *	copy_pass(&p, least);                        another pass: all that lies below `least` will be in it

@@ -1,12 +1,13 @@
 /*
  * cutter.h - where the pieces of ordered keys have to end, and where they may not. Pure.
  *
- * A rebalance moves small ranges of keys, the *pieces*, so any end of a piece may become a border between shards.
- * Keys that are used in one transaction must not be separated by it. Rules are in shard/spread_rules.h, and a *pin*
- * is an operator's order to keep prefixes together.
+ * A rebalance moves small ranges of keys, the *pieces*, so any end of a piece may become a border between shards. Keys
+ * that are used in one transaction must not be separated by it. A *rule* says whether a prefix may be divided
+ * (shard/spread_rules.h), a *pin* is an operator's order to keep prefixes together, and a *quota* limits a prefix's
+ * size.
  *
- * A piece ends at each bound of a rule, a pin or a quota. It never ends inside a pin, a quota, a {tag} or a lock (rule
- * M14), or between keys that a rule's separator keeps together.
+ * A piece ends where such a prefix begins or ends, so that its keys can be treated alike. But it never ends inside a
+ * pin, a quota, a {tag} or a lock (rule M14), or between keys that a rule keeps together, such as those of user:7:.
  */
 #ifndef SHARD_CUTTER_H
 #define SHARD_CUTTER_H

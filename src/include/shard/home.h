@@ -3,15 +3,14 @@
  *
  * Clients need a map to find their keys, and moves of ranges need one order. So one shard keeps both.
  *
- * The home is the first shard of the map. Its log has the one true version of this, under a key of the system's
- * keyspace; each other shard has a copy in its own log, which may be older. Serving needs neither: what a shard has, it
- * knows by its own table (shard/ownership.h). The home learns from that, never the other way round.
+ * The home is the first shard of the map, and stores this state under a system key. The other shards have copies, which
+ * may be older. That is safe, because a shard serves by its own table of ranges (shard/ownership.h), not by the map.
  *
- * A move waits until neither its source gives nor its target takes anything else. Then it gets its number, which only
- * rises, and the target's leader begins it as soon as it hears of it. What a shard says that it has by a higher number
- * than the map's is newer than the map.
+ * A planned move waits until its source sends no other range and its target receives none. It then gets the next move
+ * number, and the target's leader starts it on seeing it in the map. If a shard reports a range with a higher move
+ * number than the map's, the map is corrected.
  *
- * Pure. Texts of refusals are for people.
+ * These functions do no I/O. Their error texts are meant for operators.
  */
 #ifndef SHARD_HOME_H
 #define SHARD_HOME_H

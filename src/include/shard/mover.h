@@ -1,9 +1,13 @@
 /*
  * mover.h - the state machine that chooses the next step in moving a range from a source shard to a target.
  *
- * Pure. A process on the target's leader carries out what this asks for (it is begun anew wherever the target's state
- * has a move that is not settled), and tells what came of it. It may stop between any two steps: the next one begins at
- * the beginning, and hears from both logs how far things are.
+ * Clients keep using the keys, and at most one shard may serve them, whatever crashes. So the target copies the range,
+ * catches up with the changes in rounds, and takes over while writes briefly wait. Each *step* is a record in the log
+ * of one of the two shards (shard/ownership.h).
+ *
+ * The machine does no I/O, so a simulator can drive it, too. A process on the target's leader does what Mover.wants
+ * says, and reports the result with mover_told(). It may die between any two steps. Its successor starts a new
+ * *attempt*, and learns from both logs how far the move is.
  */
 #ifndef SHARD_MOVER_H
 #define SHARD_MOVER_H

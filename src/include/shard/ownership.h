@@ -1,19 +1,20 @@
 /*
- * ownership.h - what one shard has, and how a range of places passes from one shard to another.
+ * ownership.h - which key ranges one shard owns, and how a range passes from one shard to another. Pure.
  *
- * Pure: a table of ranges and the steps that change it. The truth about a range is in the log of the shard that has it.
- * Each step is an operation there. It is judged when it is applied, by the table and the step alone, and does nothing
- * if it does not hold: so it may come late or twice, and all replicas agree.
+ * At most one shard may serve a key, but the shard map can be outdated. So each shard decides by its own replicated
+ * table of ranges. The table changes by *steps*, which are operations in the shard's log. A step is checked against the
+ * table when it is applied, and does nothing if it does not fit. So it may come late or twice, and all replicas agree.
  *
- * A move takes a range from a source S to a target T. It has a number that only rises; a mover's *attempt* is the
- * position of its COMING at T. Only S's GONE decides who has the range:
+ * A move takes a range from a source S to a target T, and has a number that only rises. Each restart of it is a new
+ * *attempt*, named by the log position of its COMING at T. The step GONE at S is the commit point:
  *
  *   at S   OWNED --OUT--> OWNED --FREEZE--> LEAVING --GONE--> GONE --LOSE--> NONE
  *                           ^------BACK-------'
  *   at T   NONE, GONE --COMING--> COMING --OWN--> OWNED
  *                                   '--FORGET--> NONE
  *
- * The table covers all places, without gaps. Neighbours that tell the same and are not part of a move are one range.
+ * A *place* is a position in the order of keys, which begins with the slot if keys are hashed. The table covers all
+ * places without gaps. Adjacent ranges in the same state are merged, unless they are part of a move.
  */
 #ifndef SHARD_OWNERSHIP_H
 #define SHARD_OWNERSHIP_H

@@ -1,10 +1,12 @@
 /*
- * pace.h - how fast a range is copied, and how fast clients may write to it meanwhile.
+ * pace.h - how fast a key range is copied to another shard, and how fast clients may write to it meanwhile. Pure.
  *
- * Pure. Nobody waits for the copy, so it takes what clients leave of the processors: it rests after each piece of work
- * for which it had to queue. Changes are copied in rounds, each of what came during the last one. If rounds do not get
- * shorter, the copy rests no more; if that does not help, the source is asked to slow writes to the range (STEP_PACE),
- * more and more.
+ * The copy is background work and should not slow clients. So it sleeps after each piece of work for which it had to
+ * wait for a CPU. But it also has to catch up with their writes, in *rounds* that each copy what changed during the
+ * previous one. The move can end only when a round is short enough to block writes for it.
+ *
+ * If rounds do not get shorter, the copy stops sleeping. If that does not help, the source shard is asked to throttle
+ * writes to the range (STEP_PACE), more and more.
  */
 #ifndef SHARD_PACE_H
 #define SHARD_PACE_H

@@ -1,8 +1,11 @@
 /*
  * plan.h - which pieces of the data should move so that each shard has its share.
  *
- * Pure. A *piece* is what moves as a whole: a slot, or the keys between two cuts that a shard has proposed. Only what a
- * shard has too much moves, so as little as possible does; pieces are taken in runs, so that the map stays short.
+ * After shards were added or have grown unevenly, a rebalance gives each a part of the bytes according to its weight. A
+ * *piece* is what moves as a whole: a hash slot, or a small range of ordered keys.
+ *
+ * Moving is costly, so only a shard's surplus moves. Adjacent pieces go to the same shard where possible, so that the
+ * shard map stays short. The plan does no I/O.
  */
 #ifndef SHARD_PLAN_H
 #define SHARD_PLAN_H

@@ -4,8 +4,10 @@
  * Such a shard may have an outdated view, and claim ranges that have moved away. It has to compare that view with
  * those of the other shards first, so that no key is written at two shards.
  *
- * Pure. The mapper collects the facts and carries out the plan, again and again until the plan says REJOIN_SERVE. It
- * may stop anywhere, because each round begins from what is stored. src/shard/README.md has the reasons and an example.
+ * This is the decision alone, without I/O. The mapper, the process that keeps the shard map up to date, collects the
+ * facts and carries out the plan, until the plan says REJOIN_SERVE. It may crash anywhere, because each round begins
+ * from what is stored. The *original* is the shard from which this one was restored or copied, and which may still run.
+ * src/shard/README.md has an example.
  */
 #ifndef SHARD_REJOIN_H
 #define SHARD_REJOIN_H

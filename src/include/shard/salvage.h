@@ -1,8 +1,11 @@
 /*
- * salvage.h - where a shard gets a range that arrived only after the point in time to which the shard went back.
+ * salvage.h - chooses from which shard to recover a key range that was lost in a restore or a promotion. Pure.
  *
- * Pure. The source of a move keeps its copy until each member of the target has the range (shard/clean_up.h). So if a
- * promoted standby lacks the range, some shard still has it as of the handover, and the mover copies it again.
+ * A shard goes back in time if it is restored from a backup, or if a lagging standby replica is promoted. It then owns
+ * the ranges that have moved to it since, but lacks their data.
+ *
+ * The source of a move keeps its copy until all voters and standbys of the target have the range (shard/clean_up.h). So
+ * the data may still exist as of the handover. To *salvage* the range is to copy it again from there.
  */
 #ifndef SHARD_SALVAGE_H
 #define SHARD_SALVAGE_H

@@ -3,8 +3,9 @@
  *
  *   a=10.0.0.1:7400,10.0.0.2:7400 b=10.0.1.1:7400      names, and where clients reach their nodes
  *
- * Who has what follows from the list alone, so all nodes make the same map of it. The shards get ids from 1 on, in the
- * order of the list, and runs of slots of the same length, but for one.
+ * New shards must agree on who owns which keys before they can reach each other. So each node derives the same first
+ * shard map from this list alone. The shards get ids from 1 on, in the order of the list. Each gets one contiguous
+ * range of hash slots, and the ranges differ in length by at most one slot.
  *
  * Pure.
  */

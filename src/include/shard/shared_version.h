@@ -1,8 +1,11 @@
 /*
  * shared_version.h - which of two shards has the newer shared state: users, login mode, size limits and spread rules.
  *
- * Pure. The coordinator stamps each new content with a higher number, and other shards copy the content together with
- * its stamp. A shard that went back in time therefore has a lower number, whatever the order of starts is.
+ * Each shard has its own log, but logins and limits must work alike everywhere, so shards copy this state from each
+ * other. A shard that was restored from a backup must not bring back a deleted user, even if it is the coordinator.
+ *
+ * So the coordinator *stamps* each new content with a higher number, which is copied with it. An outdated state then
+ * has a lower number, in whichever order the shards start. These functions do no I/O.
  */
 #ifndef SHARD_SHARED_VERSION_H
 #define SHARD_SHARED_VERSION_H

@@ -4,8 +4,9 @@
  * Users and the login mode are system keys (common/user.h), written like any other key. Reading them for each request
  * would be slow. So a process keeps access_number() with what it has read, and reads again when the number differs.
  *
- * The number rises before `applied` passes the change. So wait until kvstore_applied() is above it, and then read.
- * The log refuses a write that was checked under an older judged_number() (WalFence).
+ * The number is the log position of the last change, and is published before readers can see that change. So wait until
+ * kvstore_applied() is above it, and then read. A permission may also be revoked between a check and its write. So the
+ * log refuses a write that was checked under an older judged_number() (WalFence).
  */
 #ifndef STORAGE_ACCESS_H
 #define STORAGE_ACCESS_H

@@ -1,9 +1,10 @@
 /*
  * ahead.h - reading and writing ahead of the commit, on a leader.
  *
- * The tail of the log is what is inserted but not applied yet. A backend reads a snapshot together with the tail,
- * computes its writes, and inserts them without conditions if no operation has named its keys since. The next writer of
- * the key need not wait for a sync, so all writers of one key share it.
+ * If each read-modify-write of a busy key waited for the previous one to commit, the key would take one write per sync.
+ * So a backend reads a *view*: a snapshot plus the *tail*, the log records that are inserted but not applied yet. It
+ * computes its writes, and inserts them without conditions if no other operation on its keys was logged meanwhile. Many
+ * writers of one key can thus share a sync.
  *
  * The tail may still be lost. So nothing that depends on it may reach a client before kvstore_await() has succeeded.
  * Rules X1 to X6 (doc/dev/rules.md).

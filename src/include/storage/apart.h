@@ -1,8 +1,12 @@
 /*
  * apart.h - the keys of the latest requests that this node has refused because they were in different shards.
  *
+ * A transaction needs all its keys in one shard, so a rebalance may break a program. kvctl shard refusals shows the
+ * operator which keys to bring together again, from a list in shared memory. *Independent* keys are those for which the
+ * operator lets commands such as MSET run per shard.
+ *
  * Many such failures never reach a client, because the request is then divided or routed again. So a backend first
- * names the keys, and they are kept only if that same failure becomes an answer.
+ * notes the keys with apart_expect(), and they enter the list only if that error is really sent.
  */
 #ifndef STORAGE_APART_H
 #define STORAGE_APART_H

@@ -1,10 +1,10 @@
 /*
  * chain.h - one atomic write in several records of the log. src/storage/chain/README.md has the account.
  *
- * A record has to fit into the ring and into a memtable, but a transaction may be larger than both. So it is cut into
- * adjacent records, a chain. Each of them is one group that begins with an OP_CHAIN, whose value is where the chain
- * starts and where it will end. The chain takes effect with its last record. It is void if any other record comes
- * first, or if one of its conditions fails.
+ * A record has to fit into the log's ring buffer and into a memtable, but a transaction may be larger than both. So it
+ * is cut into adjacent records, a *chain*. Each record is one atomic *group* of operations. It begins with an OP_CHAIN,
+ * whose value is where the chain starts and where it will end. The chain takes effect with its last record. It is void
+ * if any other record comes first, or if one of its conditions fails.
  *
  * An OP_CHAIN with two zeros is alone in its record, and says that other writers may use the log again.
  */

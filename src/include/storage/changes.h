@@ -1,9 +1,12 @@
 /*
- * changes.h - what happened to some keys, in order: the only source of events for all protocols.
+ * changes.h - the ordered events of watched keys, for the watches and subscriptions of all protocols.
  *
- * The log is the index, and the store says what took effect. A Feed is the private state of one reader: its ranges,
- * its cursors and the next deadlines of its keys. It holds no pin, lock or log between two pages. Backends use it
- * through backend/watch.h, which adds permissions and waiting.
+ * Writers queue nothing for watchers. Each watcher has a private *feed*, which reads the log from a position, its
+ * *cursor*. A logged operation may have failed its condition, so the feed asks the store what took effect. Expiry is
+ * not logged, so the feed also tracks the next deadlines of its keys.
+ *
+ * Events come in *pages*. Between two pages, a feed holds no snapshot, lock or log, so a slow watcher blocks nobody.
+ * Backends use it through backend/watch.h, which adds permissions and waiting.
  *
  * All versions, revisions and cursors here are those that clients see (storage/shard_head.h).
  */

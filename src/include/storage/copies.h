@@ -1,9 +1,11 @@
 /*
  * copies.h - disk space that this node spends on members that copy its tables and its log (rule C13).
  *
- * While a member catches up by copying this node's tables, this node keeps them, and all log after them.
+ * A replica that is new or far behind copies this node's table files, and then needs all log since. This node keeps
+ * both meanwhile, or the copy would have to start again.
  *
- * No setting bounds that space. It is given back before clients' writes would be refused for lack of it.
+ * A large copy may need any amount of log, so no setting bounds that space. Instead, it is released when the disk runs
+ * short, before clients' writes would be refused.
  */
 #ifndef STORAGE_COPIES_H
 #define STORAGE_COPIES_H

@@ -1,8 +1,10 @@
 /*
  * databases.h - finds the shard's range for a key in any of Redis' databases 0 to 15.
  *
- * The first byte of an internal key, its keyspace, tells the database. The keyspaces of the databases 1 to 15 follow
- * that of database 0. So any range between two shard bounds (*cuts*, common/cut.h) is one range of internal keys.
+ * A shard serves a key only if its table of ranges (`Ownership`) says so. The store and that table name keys
+ * differently. An *internal key* begins with a byte for its database, the *keyspace*, while the bounds of ranges are
+ * *cuts* (common/cut.h). So a key is converted to a cut for the lookup. Both forms sort by database first, so the keys
+ * between two cuts are one range of internal keys.
  */
 #ifndef STORAGE_DATABASES_H
 #define STORAGE_DATABASES_H

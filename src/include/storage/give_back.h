@@ -1,8 +1,11 @@
 /*
- * give_back.h - a node with little data and a light load gives memory back to the system. The compaction worker alone.
+ * give_back.h - a node with little data and a light load returns unused pages of shared memory to the system.
  *
- * The ring, the memtables and the block cache are passed through by all that is written or read. Without this, even a
- * node with 1 MB of data would in time take all of them. A node with a heavy load or with large files gives nothing.
+ * The log's ring buffer, the memtables and the block cache are filled in rotation, so in time every page of them is
+ * touched. Even a node with 1 MB of data would then keep all of them resident. So the compaction worker, the only
+ * caller, releases pages and keeps just some ready ahead of their use.
+ *
+ * A released page costs a page fault when it is used again. A node with a heavy load or large files releases nothing.
  */
 #ifndef STORAGE_GIVE_BACK_H
 #define STORAGE_GIVE_BACK_H

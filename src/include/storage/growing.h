@@ -1,8 +1,8 @@
 /*
  * growing.h - the parts of shared memory that fill from one end, and of which a small node never touches the rest.
  *
- * Taking all shared memory at the start would waste it, and taking a page at its first use would delay a client. So
- * the engine reports how far each part is used, and postmaster/pages.c takes pages ahead of that.
+ * Making all shared memory resident at the start would waste it, but a page fault at first use would delay a client. So
+ * the storage engine reports how far each part is used, and postmaster/pages.c faults in (*takes*) pages ahead of that.
  */
 #ifndef STORAGE_GROWING_H
 #define STORAGE_GROWING_H

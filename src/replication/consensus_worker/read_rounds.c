@@ -2,10 +2,11 @@
  * read_rounds.c - linearizable reads without a lease: ReadIndex (Ongaro's thesis, 6.4).
  *
  * A leader whose read lease has expired may have been replaced, so it must hear from a majority before it answers a
- * read. All waiting readers share that round trip. A *ticket* is a reader's number in the order of arrival.
+ * read. To let all waiting readers share that round trip, each takes a *ticket*, its number in the order of arrival
+ * (state/replstate_reads.c).
  *
- * Consensus worker only. Backends take tickets (state/replstate_reads.c). A *round* is the newest ticket at one moment;
- * when a majority has answered a message that was sent later, all tickets up to it are confirmed (rule R4).
+ * The consensus worker, the process that runs Raft, starts a *round* by noting the newest ticket and the time. Once a
+ * majority has answered a message that was sent after that time, all reads up to that ticket may proceed (rule R4).
  */
 #include <string.h>
 

@@ -1,5 +1,5 @@
 /*
- * standing.c - each node tells all members how far its copy is, and how fit it is to lead.
+ * standing.c - each node tells all members how far it has caught up, and how fit it is to lead.
  *
  * Only a node itself knows its leader_priority, how many voters it reaches, and how much of another node's tables and
  * log it has yet to copy. That is its *standing*. The others need it to choose a successor for the leader, and to show

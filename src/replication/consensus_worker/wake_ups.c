@@ -4,13 +4,12 @@
  * Waking a process for each sync and each commit costs CPU time. This file finds two cases in which no client waits
  * for the result, so that the work can be batched.
  *
- * A leader's own sync commits nothing while no follower has acknowledged more than is committed. The worker then learns
- * of the sync with the next acknowledgement, which wakes it anyway.
+ * A leader's own sync commits nothing while it still waits for a follower's acknowledgement. So the end of that sync
+ * does not wake the consensus worker, the process that runs Raft. It notices the sync with the next acknowledgement.
  *
- * A follower that votes, is busy and has had no reader for a second applies every 20 ms, or when 256 kB have gathered.
- * It also tells the leader, which may then send the log as late (raft/progress.c). The first reader ends both
- * (storage/readers.h). So do a change of users or limits, and a pause of the writes: on a quiet cluster nothing is
- * late.
+ * A voting follower with steady writes and no reader for a second applies the log only every 20 ms, or every 256 kB. It
+ * tells the leader, which may then send the log in such batches, too (raft/progress.c). Batching ends when a reader
+ * comes (storage/readers.h), users or limits change, or the writes pause. So nothing is delayed on a quiet cluster.
  */
 #include "wake_ups.h"
 

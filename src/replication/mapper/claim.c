@@ -1,12 +1,13 @@
 /*
  * claim.c - keeps a restored or copied node from acting as a shard whose original still runs.
  *
- * Both would take writes to the same keys. So the node's *claim* to be that shard is checked (replication/claim.h) by
- * the mapper, the process that keeps the shard map up to date.
+ * Both would take writes to the same keys. So the mapper, the process that keeps the shard map up to date, checks the
+ * node's *claim* to be that shard (replication/claim.h). It looks for the original at the addresses that the maps give,
+ * and publishes the result in shared memory. If it finds one, a marker file keeps this node from serving, also after a
+ * restart. The same file stops a shard that has lost its data, or has ranges although the map has dropped it.
  *
- * The mapper writes the state, all processes read it. A leader checks when it begins to lead, and whenever the map
- * gives other addresses for its shard. A node that the map lists and that was not restored asks nobody but one other
- * shard for its map.
+ * A leader checks when it begins to lead, and whenever its shard's addresses change in the map. Even after an ordinary
+ * start it asks one other shard for its map, because a copied directory has an outdated one.
  */
 #include <stdio.h>
 #include <stdlib.h>

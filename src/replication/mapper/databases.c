@@ -1,8 +1,9 @@
 /*
  * databases.c - checks whether Redis' databases 1 to 15 may be divided among shards.
  *
- * A shard below feature level 6 cannot read a map in which a range begins inside those databases. So the coordinator
- * shard ("home" in the code) asks every shard before it makes the first such range.
+ * During a rolling upgrade, shards may differ in their *feature level*, the version of the formats that all their nodes
+ * know. A shard below level 6 cannot read a shard map in which a range begins inside those databases. So the
+ * coordinator shard ("home" in the code) asks every shard before it makes the first such range, and each new one later.
  */
 #include "mapper_internal.h"
 

@@ -1,10 +1,13 @@
 /*
  * even.c - plans a rebalance: what has to move so that each shard has its share of the data.
  *
- * A transaction needs all its keys in one shard, so ordered keys are divided only under prefixes with a *spread
- * rule*. This file assumes rules if the operator has declared none, and ignores those whose keys clients now use
- * together. It then makes the plan, and explains what stays. It runs in a backend or the mapper of the coordinator
- * shard ("home" in the code).
+ * A transaction needs all its keys in one shard. So unless keys are hashed, a prefix is divided among shards only if a
+ * *spread rule* allows it. If the operator has declared no rule, this file may derive (*assume*) some from a sample of
+ * the keys. A *join* records that clients have used two prefixes in one atomic request. It *vetoes* a rule that would
+ * separate them, unless the operator forces the rule.
+ *
+ * The plan comes with notes that tell the operator why the shards stay uneven. This runs in a backend or the mapper
+ * process of the coordinator shard ("home" in the code).
  */
 #include "survey.h"
 

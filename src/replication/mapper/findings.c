@@ -1,8 +1,11 @@
 /*
- * findings.c - the one list of the losses and lasting outages among shards that this node knows of. A backend.
+ * findings.c - lists the data losses and lasting outages among shards that this node knows of. A backend runs it.
  *
- * kvctl doctor, /v1/status, the console and the metric shard.problems, with its alert, all read it. A further finding
- * is a function and a row of rules[]. It asks no other node, because the console reads the list each second.
+ * A *finding* is a problem that needs an operator, such as a silent shard or a stuck move, with a command that helps.
+ * kvctl doctor, /v1/status, the console and the metric shard.problems, with its alert, share this one list.
+ *
+ * The console reads it each second, so no other node is asked. Most checks only return a text that a background process
+ * has left in shared memory. To add a finding, write a function and a row of rules[].
  */
 #include <stdio.h>
 

@@ -4,11 +4,12 @@
  * Both begin with an empty directory, but a shard that has lost its data must not serve its keys as absent. So the
  * shard map, of which every shard has a copy, notes which shards have run (replication/first_start.h).
  *
- * The leader compares its map with each map and report of another shard, before it acts on them. A new directory also
- * asks for those maps. Without wait_for_shards it serves meanwhile, because the other shards may not exist yet.
+ * If another shard's map or report shows that this shard has run, and its own map does not, its data is lost. The
+ * leader checks that before it acts on either. With a new directory it also asks for the others' maps. Unless
+ * wait_for_shards is set, it serves meanwhile, because the other shards may not exist yet.
  *
- * An older release drops the notes when it stores a map, and Home.checks_loss with them. A new directory never begins
- * with such a map, so its shard neither waits nor counts as lost.
+ * A release that does not know the notes drops them when it stores a map, and Home.checks_loss with them. A directory
+ * with such a map cannot be new, so its shard neither waits nor counts as lost.
  */
 #include <stdio.h>
 

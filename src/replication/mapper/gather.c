@@ -1,10 +1,13 @@
 /*
- * gather.c - kvctl shard gather: moves the keys of a prefix, or all keys that no rule spreads, into one shard.
+ * gather.c - kvctl shard gather: moves keys that are divided among shards back into one shard.
  *
- * A transaction needs all its keys in one shard, so a program may fail after a rebalance has divided its keys. This
- * file plans the moves that unite them, and changes the prefix's rule (shard/spread_rules.h). The rule stays
- * GATHERING until the mapper process finds nothing left to move. An *independent* prefix, for which commands such as
- * MSET may run per shard, stays so until then, because its keys may still be apart.
+ * A transaction needs all its keys in one shard, so a program may fail after a rebalance has divided (*spread*) its
+ * keys. This file plans the moves that unite one prefix, or the *rest*: all keys that no rule allows to be spread
+ * (shard/spread_rules.h). It plans with *pieces*, small key ranges of known size.
+ *
+ * The prefix's rule changes, too, so that the next rebalance does not undo this. It stays GATHERING until the mapper
+ * process finds nothing left to move. If the rule lets commands such as MSET run per shard (*independent*), that lasts
+ * until then, because the keys may still be apart.
  *
  * It runs in a backend or the mapper of the coordinator shard, which the code calls "home".
  */

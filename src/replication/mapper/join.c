@@ -1,13 +1,13 @@
 /*
  * join.c - adds an empty cluster to a set of shards.
  *
- * The coordinator shard, called "home" in the code, keeps the authoritative map of which shard owns which keys. It
- * asks the new cluster's leader, and that leader makes its cluster a shard without any range yet.
+ * For kvctl shard add, the coordinator shard ("home" in the code) sends its shard map to the new cluster's leader. That
+ * leader stores the map and *founds* the shard, which owns no range yet. The coordinator then notes that in the map.
  *
- * Both steps may be repeated: a cluster that is this shard already says so. Request, little-endian
- * (doc/dev/protocol.md):
+ * The two have separate logs, so a failure may come in between. The coordinator therefore repeats its request, and a
+ * cluster that is this shard already answers with success. The request, little-endian (doc/dev/protocol.md):
  *
- *   u8 1 only to see whether it could, u8 0, u16 the shard's id, then what the home has stored, with this shard
+ *   u8 1 for a dry run, u8 0, u16 the new shard's id, then the coordinator's encoded map, which lists the new shard
  */
 #include "mapper_internal.h"
 

@@ -1,9 +1,13 @@
 /*
- * kept_copies.c - a shard keeps the entries of a range that it has handed over, until each member of the new owner has
- * the range (rule M20). So no move waits for a standby, and yet a promotion can get the range back (shard/salvage.h).
+ * kept_copies.c - decides when a shard may delete the data of a key range that has moved to another shard.
  *
- * Three things would end such a copy: the clean-up, a move that brings the range back, and the removal of the shard.
- * All three ask here. The last two do not wait for a voter that is down, because a cluster has to work without one.
+ * A move does not wait for all replicas of the new owner. A standby, a replica without a vote, may therefore lack the
+ * range when an operator promotes it. So the former owner keeps its copy, from which the range can be fetched again
+ * (shard/salvage.h), until the new owner says that all its voters and standbys have the range (rule M20).
+ *
+ * Three things would destroy such a copy: the background clean-up, a move that brings the range back, and the removal
+ * of the shard. All three ask here. The last two do not wait for a voter that is down, because a cluster has to work
+ * without one.
  */
 #include <stdio.h>
 

@@ -4,11 +4,12 @@
  * Each node needs the map to route requests. The coordinator shard, called "home" in the code, keeps the
  * authoritative map of which shard owns which keys.
  *
- * Only the leader of a shard has something to do. Every second or so it tells the home about the shard and gets a newer
- * map, which it puts into its own log, so that all nodes of the shard have it; with many shards less often. Then it
- * begins the moves that bring something here. The home's does the same with itself, and founds shards that were added.
+ * On each shard's leader, this process reports the shard's ranges and addresses to the coordinator about once a second,
+ * or less often if there are many shards. It writes any newer map from the answer to its own log, so that all nodes of
+ * the shard have it. Then it starts the moves of key ranges to this shard that the map orders. The coordinator's mapper
+ * also sets up added shards, and plans moves for a shard that is being removed or for an automatic rebalance.
  *
- * It waits for other shards, never for anybody here; no locks.
+ * The process may block while it waits for another shard, and holds no lock meanwhile.
  */
 #include "mapper_internal.h"
 

@@ -1,10 +1,11 @@
 /*
  * original.c - does another server run as this shard at one of the addresses that a map gives for it?
  *
- * A server that was restored or copied from a shard must not serve while its original does (replication/claim.h).
+ * A server that was restored or copied from a shard must not serve while its original does, or both would take writes
+ * to the same keys (replication/claim.h). So it connects to each address and asks who is there.
  *
- * The mapper asks; a backend answers which server it belongs to. An address may be another name of this very node, or
- * of a member of its cluster, so the answer decides and not the address.
+ * Comparing addresses is not enough: one may be another name of this very node, or of a member of its cluster. A copied
+ * directory even has its original's ids. So the answer also identifies the *run*, by start time, process id and port.
  */
 #include <stdio.h>
 

@@ -4,10 +4,11 @@
  * Clients find a shard by its addresses in the shard map. Members come, go and move, so the shard keeps reporting its
  * present addresses for that map.
  *
- * An operator may have named them otherwise, by host names or by an address that only clients use. So what the map says
- * stays for each node that it still means, and for all if the nodes know no address that others could use.
+ * An operator may have put host names into the map, or addresses that only clients use. So an entry of the map is kept
+ * if it resolves to a member's address. If a member knows no address that others could use, such as only loopback, the
+ * map's whole list is kept.
  *
- * The mapper, and a backend that founds a shard.
+ * The mapper process runs this, and so do backends that set up or check a shard.
  */
 #include <stdio.h>
 

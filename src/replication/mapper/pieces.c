@@ -4,11 +4,11 @@
  * To plan a rebalance, the coordinator shard needs each shard's data as small ranges of known size, the *pieces*. A
  * *cut* is the boundary between two of them.
  *
- * With hashed keys a piece is a slot. Ordered keys are cut where sizes are: a cut is found by halving, byte after byte,
- * what lies in front of it, so it is short and no key is read. Each estimate takes microseconds.
+ * With hashed keys a piece is a hash slot. Ordered keys are cut into pieces of similar size. Each byte of a cut is
+ * found by binary search over the store's size estimates, which take microseconds. So cuts are short, and need no scan.
  *
- * Estimates count old versions and deleted keys, and a busy queue has little else. So the size of a piece comes from a
- * walk over its last keys, and only the rest is estimated. A key that outweighs a piece is the last one in it.
+ * Estimates include old versions and deleted keys, and a busy queue has little else. So the size that is reported comes
+ * from reading a piece's last keys, and only the rest is estimated. A key that outweighs a piece is the last one in it.
  *
  * Little-endian: each piece u64 bytes, u8 length of the start, u8 of the end, start, end. Each sampled key u64 bytes,
  * u64 keys, u8 whether it is a collection, u8 length of its cut, the cut.

@@ -1,9 +1,12 @@
 /*
- * raise_versions.c - a shard that takes over ranges without their data gives versions above all that they ever had.
+ * raise_versions.c - keeps the versions of keys rising when a shard takes over ranges whose data was lost.
  *
- * Clients may know versions and fencing tokens of a shard that is lost, and nobody can ask it for the highest one. A
- * move takes that from its source, and a restore from the backup (postmaster/jump.c). Here the clock has to stand in.
- * So do the versions of the other shards, because a move from one of them may have raised those of the lost shard.
+ * Clients use versions in conditional writes and as fencing tokens, so a new owner must not repeat them. A move learns
+ * the highest version from its source, and a restore starts from the backup's (postmaster/jump.c). A lost shard cannot
+ * be asked, so this file estimates a bound and jumps well beyond it.
+ *
+ * Versions grow with the bytes of log, so the wall clock times an assumed write rate gives such a bound. The versions
+ * of the other shards count, too, because a move from one of them may have raised those of the lost shard.
  */
 #include "mapper_internal.h"
 

@@ -4,8 +4,8 @@
  * A shard normally reports its new addresses to the coordinator shard, which it finds in the stored shard map. If all
  * have moved at once, no stored address works. The operator then lists the new ones, and they replace those in the map.
  *
- * The map follows the nodes by itself afterwards, so a value counts only once. A file keeps the value that has counted.
- * The postmaster and the mapper.
+ * Afterwards the shards keep the map up to date again, and a stale setting must not undo that. So each value is applied
+ * only once, and a file remembers the last one. The postmaster and the mapper process run this.
  */
 #include <stdlib.h>
 

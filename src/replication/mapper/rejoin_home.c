@@ -1,10 +1,13 @@
 /*
  * rejoin_home.c - keeps a restored coordinator shard from overwriting a later shard map with its old one.
  *
- * The coordinator ("home" in the code) may start while other shards are down. It raises the version of its map so
- * that they take it. A map with one of the skipped versions was made after the backup, and so counts as later. Until
- * all shards answer, CLAIM_RESTORED_FILE contains these SkippedVersions (shard/rejoin.h) as two u64. Only the mapper
- * process writes them.
+ * The other shards take the map of the coordinator ("home" in the code) only if its version is higher than theirs. So a
+ * restored coordinator jumps to a version above all that it can have used. But a shard that was down at that moment may
+ * have a map from after the backup, with moves that must not be forgotten.
+ *
+ * Such a map has one of the versions that the jump skipped, and the coordinator has to take it first. Until all shards
+ * have answered, CLAIM_RESTORED_FILE keeps the bounds of these SkippedVersions (shard/rejoin.h) as two u64. Only the
+ * mapper process writes them.
  */
 #include <stdlib.h>
 

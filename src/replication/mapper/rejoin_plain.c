@@ -1,9 +1,12 @@
 /*
- * rejoin_plain.c - a server that is no shard stands in the place of one.
+ * rejoin_plain.c - handles a server that runs at a shard's address, but does not know that it is a shard.
  *
  * That happens if a shard starts on an empty directory, or if the first shard is restored from a backup that is older
- * than the first `shard add`. Such a server would take writes to all keys. So it refuses them while shards report to
- * it, and `kvctl shard rejoin` makes it the shard again. From then on it is a restored shard like any other. Backends.
+ * than the first `shard add`. Such a server would take writes to all keys, also to those of other shards.
+ *
+ * It notices the mistake because other shards still send it their regular reports. While those arrive, it is *disputed*
+ * and refuses writes, unless write_before_rejoin is set. `kvctl shard rejoin` makes it the shard again, which then
+ * recovers like any restored shard. Backends run this.
  */
 #include "mapper_internal.h"
 

@@ -4,7 +4,9 @@
  * Ranges may have moved since the backup. The shard has to give up those that have left, and recover those that have
  * arrived, so that each key has exactly one owner.
  *
- * The mapper, while the shard does not serve. After a stop between any two steps, it can begin again.
+ * The shard's own *table* of ranges is changed by *steps*, the same log records as in an ordinary move. Each step
+ * follows from the table and the map, so after a crash the work can simply begin again. Moves out of this shard have to
+ * restart their copy. The mapper process runs this while the shard does not serve.
  */
 #include "mapper_internal.h"
 

@@ -12,7 +12,7 @@
  *   counted as one more move, if it has any of these: u64 STATE, plus HomeShard.down, plus IS_NOTED if its map says
  *     that it has run. Older releases ignore what they do not know of it
  *
- * All of it is true of its own log, so it may come late, or twice.
+ * A report states only facts from the shard's own log, with their move numbers, so it may arrive late or twice.
  */
 #include "mapper_internal.h"
 

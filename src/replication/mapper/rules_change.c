@@ -2,7 +2,11 @@
  * rules_change.c - parses an operator's requests about key prefixes, and declares spread rules.
  *
  * A transaction needs all its keys in one shard, so a rebalance divides only the prefixes that a *spread rule* names
- * (shard/spread_rules.h). A backend of the coordinator shard ("home" in the code) runs this.
+ * (shard/spread_rules.h). kvd records which prefixes clients use together, as *joins*. A rule that would break such
+ * requests is refused with advice, unless the operator forces it. With the option *independent*, MSET and simple
+ * transactions may span shards, and are atomic only within each.
+ *
+ * A backend of the coordinator shard ("home" in the code) runs this.
  */
 #include "survey.h"
 

@@ -1,9 +1,12 @@
 /*
  * rules_show.c - makes the tables that show an operator how key prefixes are divided among shards (SHOW).
  *
- * They list the spread rules (shard/spread_rules.h), the advice on what can safely be spread, recent requests that
- * were refused for spanning shards, and the shards that have the keys without a rule, the *rest*. A backend runs
- * this. Only the advice needs the coordinator shard ("home" in the code).
+ * A transaction needs all its keys in one shard. So the operator chooses by *spread rules* which prefixes may be
+ * divided (shard/spread_rules.h), and needs to see what is safe and what has broken. Four tab-separated tables show the
+ * rules, advice from how clients use the keys, recent requests that were refused for spanning shards, and the shards
+ * that have the keys without a rule, the *rest*.
+ *
+ * A backend runs this. The advice and the refusals are collected from the other shards at each request.
  */
 #include "survey.h"
 

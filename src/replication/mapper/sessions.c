@@ -1,10 +1,11 @@
 /*
  * sessions.c - how long clients may need a shard that was removed.
  *
- * Whoever has lost the answer to a write asks the shard that got it (storage/session.h), also when it has no keys left.
+ * A client that has lost the answer to a write repeats it at the same shard, whose *session* for that client makes it
+ * take effect once (storage/session.h). So a shard is still needed for a while after all its keys have moved away.
  *
- * A *session* lets a client repeat a write that takes effect once. This file asks a shard how many sessions are open,
- * and for how long. The operator who removes the shard is then told when its nodes may be stopped.
+ * This file asks a shard how many sessions are open, and when the last one ends. The operator who removes the shard is
+ * then told when its nodes may be stopped.
  */
 #include "common/coding.h"
 #include "mapper_internal.h"

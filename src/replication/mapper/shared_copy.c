@@ -4,10 +4,9 @@
  * Each shard has a log of its own, yet a login or a limit must work alike at all of them. So each shard's mapper
  * process copies this state in the background. A shard that was restored must not spread its old state.
  *
- * shard/shared_version.h says which side is newer. The *stamp* is a number and the hash of the content that it was
- * given to. Only the coordinator's mapper makes stamps, so the commands that change the content only note
- * the time.
- * Only mappers copy, so two copies never mix.
+ * So the state carries a *stamp*: a rising number, and the hash of the content that got this number. A shard copies
+ * only a newer state (shard/shared_version.h). Commands that change the content merely note the time, and the mapper of
+ * the coordinator shard stamps it afterwards. A shard has one active mapper, so two copies never mix.
  *
  * SHARED, little-endian (doc/dev/protocol.md). The request: u64 number of the stamp, u16 shard, hash of the users. The
  * answer: the stamp, u64 time of the last change, u8 flags, u32 length of the rules, u32 of the limits, both tables,

@@ -1,9 +1,9 @@
 /*
- * slots_survey.c - asks all nodes whether a client has read the slots (replication/slots_read.h). The mapper.
+ * slots_survey.c - asks all nodes whether any client of Redis Cluster has shown up (replication/slots_read.h).
  *
- * A command on all keys means one shard to a client of Redis Cluster, but all shards to an ordinary client. Only a
- * cluster client reads the map of hash slots, and it may do so at any node. So a backend that is in doubt has the
- * mapper, a background process, ask each node for a metric that tells.
+ * A cluster client sends a command on all keys, such as SCAN, to each shard itself. An ordinary client expects one node
+ * to answer for all shards. A cluster client reveals itself by reading the map of hash slots, but may do so at any
+ * node. So a backend that is in doubt has the mapper, a background process, ask each node for a metric that tells.
  */
 #include "mapper_internal.h"
 

@@ -1,8 +1,11 @@
 /*
  * survey.h - the facts from which a rebalance is planned or advised, and the files that use them.
  *
- * Each shard knows only its own data. So the coordinator shard ("home" in the code) first asks all of them for sizes,
- * sample keys, free space, and the prefixes that clients use together.
+ * Each shard knows only its own data. So the coordinator shard ("home" in the code) first collects a *survey* from all
+ * of them: sample keys, free space, and the *pieces*, small key ranges with their sizes.
+ *
+ * A transaction needs all its keys in one shard. The survey therefore also has the *joins*, pairs of prefixes that
+ * clients use together, and the *rules*, which say which prefixes may be divided (*spread*) among shards.
  */
 #ifndef REPLICATION_SURVEY_H
 #define REPLICATION_SURVEY_H

@@ -1,10 +1,12 @@
 /*
- * troubles.c - the mapper notices what lasts: a shard that does not report, its own failures, and a stuck move.
+ * troubles.c - detects lasting problems among shards: a silent shard, repeated failures of the mapper, a stuck move.
  *
  * The mapper is the background process that keeps the shard map up to date. It retries what fails, so an operator has
  * to be told when that does not help. A *finding* is such a problem, as kvctl doctor shows it.
  *
- * An election or a restart takes some seconds, so only what lasts longer becomes a finding (findings.c).
+ * An election or a restart takes some seconds, so a problem has to last 15 seconds to become a finding (findings.c).
+ * The exception is a shard that was replaced. The coordinator shard probes a silent shard after about 3 seconds, and
+ * reports at once if another server answers at its address.
  */
 #include <stdio.h>
 

@@ -2,10 +2,12 @@
  * unconfirmed.c - a restored shard takes no writes while a silent shard may have got one of its ranges (rule M19).
  *
  * A range may have moved away after the backup. Writes to it would be acknowledged here, and dropped once its real
- * owner answers. So the shard stays read-only until it has compared its map with those of the others.
+ * owner answers. So the shard is *unconfirmed* until it has compared its shard map with those of the others. Meanwhile
+ * it is read-only, unless write_before_rejoin is set.
  *
- * That lasts as long as its leader has CLAIM_RESTORED_FILE. From feature level 6 on, the shard also notes it in its own
- * map. So the next leader continues the comparison, and other shards know whether they can rely on their coordinator.
+ * The leader remembers that state by CLAIM_RESTORED_FILE. From feature level 6 on, it is also noted in the shard's
+ * replicated copy of the map. So the next leader continues the comparison, and other shards can see that their
+ * coordinator's map may be outdated.
  */
 #include "mapper_internal.h"
 

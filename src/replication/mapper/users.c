@@ -1,12 +1,12 @@
 /*
  * users.c - the users of a shard as a list that another shard can take over.
  *
- * Each shard has its own log, but a login must work at all of them. So the users are copied between shards.
+ * Each shard has its own log, but a login must work at all of them. Users, tokens and the login mode are system keys.
+ * So one shard sends them as a sorted list, and the other writes the differences to its log. shared_copy.c decides
+ * whose list is newer. An empty list is never taken, because that would turn logins off.
  *
- * Users, tokens and the mode are keys of the system keyspace. shared_copy.c decides whose list a shard takes. An empty
- * list is never taken: a server that asks for logins still does.
- * A new shard is given the users before it is in the map, and then the texts of scripts. A shard that comes back
- * takes the libraries of functions as such a list, too.
+ * A new shard gets the users before it enters the shard map. The same format then brings it the Lua scripts, and brings
+ * the libraries of functions to a restored shard.
  *
  * A list, little-endian, in the order of keys: each u32 length of the key, u32 of the value, u64 deadline (0: none),
  * key, value.

@@ -1,7 +1,11 @@
 /*
- * salvage.c - the mover looks for a copy of a range that this shard lost by going back in time (shard/salvage.h).
+ * salvage.c - looks for a copy of a key range that this shard owns, but lacks after a restore or a promotion.
  *
- * It asks all other shards. A silent one may have the only copy, so the range waits for it.
+ * The range moved here after the state to which the shard went back. A former owner may not have deleted it yet
+ * (shard/salvage.h). So the mover, the process that copies ranges, asks all other shards for their tables of ranges.
+ *
+ * A shard that does not answer may have the only copy, so the range is not served until all have answered. If none has
+ * a copy, this shard serves its own older data of the range, or else records the loss and serves the range empty.
  */
 #include <stdio.h>
 #include <stdlib.h>

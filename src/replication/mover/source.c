@@ -1,8 +1,12 @@
 /*
  * source.c - the mover's requests to the source shard, from which a range of keys is moving here.
  *
- * Steps that change the state of the move go to the source's leader. Pages of data may come from any of its nodes.
- * The addresses are in the shard map (replication/mapper.h), which is read again whenever no node was reached.
+ * The mover is the process that pulls the range over. A *step* changes the state of the move and has to be logged, so
+ * it goes to the source's leader. A *page* of data may come from any of its nodes, and is requested ahead of its use.
+ * After a failure, the addresses are read again from the shard map (replication/mapper.h), since they may have changed.
+ *
+ * Each shard expires keys by its own *log time*, the time stamps in its log. So this file also compares the two clocks,
+ * and converts the deadlines in each page.
  */
 #include "common/coding.h"
 #include "common/proto.h"

@@ -1,11 +1,12 @@
 /*
- * peer_judge.c - checks the hello, the first message of a connecting node: is it admitted, and what does it not know?
+ * peer_judge.c - decides from the hello, the first message of a connecting node, whether that node is admitted.
  *
  * A node that has lost its disk could vote twice, and one of another cluster has another log. Names and addresses do
  * not show that. So a node is identified by its cluster's id and its *incarnation*, a random number made with its data
  * directory (rule C1). Each refusal names its cause for the operator.
  *
- * Depends on the hello and on what this node knows of the cluster, not on the connection.
+ * The decision depends only on the hello and on what this node knows of the cluster. A *blank* node has no cluster yet.
+ * The answer also tells the caller which members have new addresses.
  */
 #include <stdio.h>
 

@@ -1,12 +1,12 @@
 /*
- * peer_out.c - connections to other nodes: connect, greet, send; again and again.
+ * peer_out.c - opens the connections to other nodes, does their handshake, and reconnects when they break.
  *
  * Each node sends Raft's messages on connections that it opens itself, one to each other node. A dead node must not
  * delay the heartbeats to the others. So each connection is a non-blocking state machine, which reconnects with
  * exponential backoff. The *user* is the caller of replication/peers.h. A *blank* node has no cluster yet.
  *
- * Consensus worker (or a blank node's waiting process). Nothing waits. Where a node may be is peer_places.c's: each
- * failure goes on to the next address that is known of it.
+ * The consensus worker runs this, or the process that waits in its place on a blank node. After each failed attempt,
+ * the node's next known address (*place*) is tried (peer_places.c).
  *
  * Invariant: the user hears UP and DOWN in turn, beginning with UP; and UP again when a node becomes a member
  * while the connection to it stands.

@@ -2,10 +2,10 @@
  * peer_places.c - where another node may be found.
  *
  * A member may come back at another address than the recorded one. So one candidate address, a *place*, is kept for
- * each source that names one, and they are tried in turn (peer_places.h). A *blank* node has no cluster yet.
+ * each source that names one, such as the node itself or another member. They are tried in turn (peer_places.h).
  *
- * Consensus worker (or a blank node's waiting process). Nothing waits: a name is looked up by a process of its own, and
- * what it stood for until then is used meanwhile, and as long as no name service answers.
+ * This runs in the process that sends Raft's heartbeats, or before the node has a cluster, and must not block. So a
+ * separate process resolves host names. The previous result is used meanwhile, and also if the lookup fails.
  */
 #include "peer_places.h"
 

@@ -1,8 +1,11 @@
 /*
  * peer_places.h - where another node may be found: what is known of its address, and from whom.
  *
- * A node is who it is by its incarnation, whatever its address: a hello and its answer prove it. So every address that
- * anybody names may be tried, in turn, until the node meant answers at one.
+ * A member may come back at another address than the cluster's configuration records. So one candidate address, a
+ * *place*, is kept for each source that names one, and they are tried in turn.
+ *
+ * A wrong address does no harm. The handshake (the *hello* and its answer) identifies a node by a random number that
+ * was made with its data directory, and not by its address.
  */
 #ifndef PEER_PLACES_H
 #define PEER_PLACES_H

@@ -1,11 +1,11 @@
 /*
  * peer_proof.c - makes and checks the proofs by which two nodes show that they know the cluster's secret.
  *
- * Otherwise anybody who reaches the peer port could pose as a member. There is one proof in the first message (the
- * *hello*), one in its answer, and one after that. Each covers what was said before, with random bytes, so a recorded
- * handshake cannot be replayed (peer_proof.h). `line` selects one of the secrets. A *blank* node has no cluster yet.
+ * Otherwise anybody who reaches the peer port could pose as a member. A proof is an HMAC. There is one in the first
+ * message (the *hello*), one in its answer, and one after that. Each covers what was said before, with random bytes, so
+ * a recorded handshake cannot be replayed (peer_proof.h). `line` selects one of the secrets in peer_secret_file.
  *
- * Consensus worker (or a blank node's waiting process).
+ * The consensus worker runs this, or the process that waits in its place while the node has no cluster yet.
  */
 #include "peer_proof.h"
 

@@ -1,10 +1,12 @@
 /*
  * peer_proof.h - both sides of a connection prove that they know the cluster's secret (port/secret.h).
  *
- * Three proofs: in the hello, in the answer, and 32 bytes that the connecting node sends behind it. Each covers all
- * that was said before it, so cluster, nodes, purpose and both sides' random bytes: what was recorded elsewhere is of
- * no use.
- * Format: doc/dev/peer-protocol.md.
+ * Otherwise anybody who reaches the peer port could pose as a member. A proof is an HMAC, so the secret is never sent.
+ * There are three: in the first message (the *hello*), in its answer, and in 32 bytes that the connecting node sends
+ * last. Each covers the handshake so far, with the cluster, the nodes, the purpose and fresh random bytes. So a
+ * recorded handshake cannot be replayed.
+ *
+ * Each *line* of peer_secret_file is one secret. doc/dev/peer-protocol.md has the format.
  */
 #ifndef PEER_PROOF_H
 #define PEER_PROOF_H

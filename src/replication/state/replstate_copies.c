@@ -1,8 +1,9 @@
 /*
  * replstate_copies.c - how many other members have the log up to a position, for those who wait for that.
  *
- * The consensus worker keeps the members' positions in descending order, so place n - 1 is what n of them have. A
- * process says which places it waits for, and is woken when one of them rises. So a member that is down wakes nobody.
+ * Redis' WAIT blocks until n replicas have a write, but only the consensus worker, which runs Raft, hears from them. It
+ * publishes their log positions in shared memory in descending order, so element (*place*) n - 1 is what n of them
+ * have. A waiter sets the bit of its place, and is woken only when that place changes, not at each acknowledgement.
  *
  * No lost wake-up: a waiter sets its bit before it reads the place, and the worker stores the place before it reads the
  * bits. All of these accesses are sequentially consistent.

@@ -1,8 +1,11 @@
 /*
- * slots_read.c - this node's note that a client has read the slots (replication/slots_read.h). Any process.
+ * slots_read.c - remembers whether a client has asked for the map of hash slots (replication/slots_read.h).
  *
- * Every client of Redis Cluster first asks some node which shard has which hash slots. So while no node has been
- * asked, there can be no such client.
+ * A command on all keys, such as SCAN, has to cover one shard for a client of Redis Cluster, but all shards for an
+ * ordinary client. Every cluster client first asks some node for that map. Until then, all clients are ordinary ones.
+ *
+ * The first such request deletes a marker file, so all processes see the fact, and it outlasts a restart. To learn
+ * about other nodes, a backend raises a counter, and the mapper, a background process, asks them.
  */
 #include "replication/slots_read.h"
 

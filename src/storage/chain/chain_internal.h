@@ -1,7 +1,9 @@
 /*
  * chain_internal.h - the chain that is being applied or inserted, in shared memory.
  *
- * A *chain* is one atomic write that is too large for one log record, and so spans several (storage/chain.h).
+ * A *chain* is one atomic write that is too large for one log record, and so spans several (storage/chain.h). Different
+ * processes insert it, apply it and write it to tables, so its state is shared. Its entries go into memtables of their
+ * own. They become visible together, or are dropped if the chain is *void*: interrupted, or failed in a condition.
  */
 #ifndef STORAGE_CHAIN_INTERNAL_H
 #define STORAGE_CHAIN_INTERNAL_H

@@ -2,11 +2,13 @@
  * chain_space.c - tells whether the disks can take a chain. Runs in a backend, the WAL writer and the consensus worker.
  *
  * A *chain* is an atomic write in several log records (storage/chain.h). Its log stays until all of its tables are
- * written, and no later deletion is applied before that. So a chain that does not fit must not get its last record.
+ * written, and no later deletion is applied before that. So if a committed chain filled the disk, deleting keys could
+ * not free it. A chain that does not fit must therefore be refused before its last record.
  *
- * Each byte of log needs space twice: as log, and in a table. A node's *room* is its free space plus the two positions
- * up to which it has written those. So the log up to a position fits if twice that position is within the room.
- * Writing does not change the room, which keeps a follower's report true while more log arrives.
+ * Each byte of log needs space twice: as log, and in a table. A node's *room* is its free bytes, plus the position up
+ * to which its log is written, plus the position up to which that log is in tables. The log up to P then fits if
+ * 2 * P <= room. Unlike free space, the room does not shrink by writing, so a follower's report stays true while more
+ * log arrives.
  */
 #include "common/integer.h"
 #include "kvstore_internal.h"

@@ -4,9 +4,9 @@
  * An atomic write that is too large for one log record is split into a *chain* of records, which must be adjacent
  * (storage/chain.h). So its writer *holds* the log: it makes the other writers wait.
  *
- * A backend of the leader runs it. Holding the log only spares work: each record goes exactly where the last one ended,
- * or not at all, and a chain that another record interrupts is void. So the WAL writer may take the log away from a
- * writer that has died or stopped (rule V4).
+ * A backend of the leader runs this. Correctness does not depend on the hold: each record goes exactly where the last
+ * one ended or not at all, and a chain that another record interrupts has no effect. So the WAL writer process can
+ * safely end the hold of a writer that has died or hangs (rule V4).
  */
 #include "common/config.h"
 #include "common/elog.h"

@@ -5,8 +5,9 @@
  * being freed, so nothing is held between two pages. Each page therefore checks the *floor* again, the oldest
  * position that history still has.
  *
- * Each page is one read of history: pin, hold the log, check the floor, read, let go (rule F2). The pass always begins
- * at the start of a record. Changes of that record that lie below the cursor are left out by their revisions.
+ * For each page, the feed protects the old versions and the log, checks the floor, reads, and releases both (rule F2).
+ * The *cursor*, where the watcher continues, may lie inside a record. The log can be read only from the start of a
+ * record, so the changes before the cursor are read and skipped.
  */
 #include <stdlib.h>
 

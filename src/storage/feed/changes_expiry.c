@@ -4,9 +4,10 @@
  * Nothing is logged when a key expires, yet all replicas must report that at the same position (rule F3). So each
  * *feed*, the state of one watcher, derives these events from the deadlines.
  *
- * An entry expires at the first record whose log time reaches its deadline, if it is still its key's newest. A feed
- * keeps the next deadlines of its keys in a heap. A walk fills it, puts add to it, and the store confirms each deadline
- * that comes due. A full heap drops its later half; the walk is repeated when the first dropped deadline comes.
+ * A key expires at the first log record whose time stamp reaches its deadline. The feed keeps the next deadlines in a
+ * min-heap, which a scan (*walk*) of the watched keys fills, and later writes add to. A key may have been overwritten
+ * since, so each due deadline is checked against the store. To bound memory, a full heap drops its later half, and the
+ * scan is repeated when the first dropped deadline comes.
  */
 #include <stdlib.h>
 

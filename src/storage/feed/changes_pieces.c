@@ -1,12 +1,14 @@
 /*
  * changes_pieces.c - lets a watch follow keys that move between shards, without losing or repeating an event.
  *
- * A watcher's cursor has one version for each *piece* of its key range. This file decides which shard has the next
- * change of each piece. A shard may advance only the pieces that it owned at their versions (rules F5 to F7).
+ * The events of a key that has moved are in the logs of several shards. So a watcher's cursor divides its keys into
+ * ranges, the *pieces*, each with the version up to which it has the events. This file decides which shard has the next
+ * change of each piece: the one that owned the piece at that version (rules F5 to F7).
  *
- * A shard owns a key during *periods*. A period begins at the version at which the key left its former shard, which
- * the log record OWN names. It ends after the record GONE, which gives the key away. Versions rise across moves (rule
- * M8), so a piece's version lies in exactly one period. The versions of the table of ranges lead to these records.
+ * A shard owns a key during *periods*. A period begins at the version at which the key left its former shard, which the
+ * log record OWN names. It ends after the record GONE, which gives the key away. Versions rise across moves (rule M8),
+ * so a piece's version lies in exactly one period. Both records rewrite the shard's stored table of ranges, so the old
+ * versions of that table tell where they are in the log.
  */
 #include "changes_internal.h"
 #include "move/shard_internal.h"
