@@ -1,11 +1,12 @@
 /*
  * hold.c - keeps the log that an archive has not copied yet, and records the newest backup (storage/hold.h).
  *
- * An archive needs the log without gaps, from whichever member it asks. So its position is a replicated system key, a
- * *hold*, from which each member works out how much log to keep.
+ * An *archive* is a continuous copy of the log, for a restore to a point in time. It needs the log without gaps, from
+ * whichever member it asks. So its position is a replicated system key, a *hold*, from which each member works out how
+ * much log to keep, up to wal_keep_max. A hold expires unless its archive renews it.
  *
- * hold_look() runs in the compaction worker, which may wait for a disk. One that comes late does no harm: positions
- * only rise, and a new archive begins with a backup, which holds the log by itself.
+ * The compaction worker reads these keys in hold_look(), and may be late because it waits for the disk. That does no
+ * harm: positions only rise, and a new archive begins with a backup, which holds the log by itself.
  */
 #include "storage/hold.h"
 

@@ -1,8 +1,10 @@
 /*
  * note.c - encodes and decodes the operation NOTE (storage/note.h). Any process runs it.
  *
- * A node that forwards a write to the leader may lose the answer. A NOTE in the write's log record has the request id
- * and the answers, so the outcome can be looked up afterwards.
+ * A node that forwards a write to the leader may lose the answer in a failover. Sending it again blindly could apply it
+ * twice. So the write's log record ends with a NOTE, which changes no data, and is committed or lost with the write. It
+ * has the request id, and *entries* with the answers or with what is needed to derive them. A leader can then find the
+ * outcome in its log.
  */
 #include "storage/note.h"
 

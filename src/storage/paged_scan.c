@@ -1,10 +1,13 @@
 /*
  * paged_scan.c - the table of paged scans, and the log time of their snapshots. Any process; no locks.
  *
- * A client reads a long scan in several requests, all at one snapshot. Between them nothing pins that snapshot, so
- * this table tells compaction which old versions are still needed (rule A10).
+ * A client reads a long scan in several requests (*pages*), all at one snapshot. Between them nothing pins that
+ * snapshot, so this table tells compaction which old versions are still needed (rule A10). It also has a time from the
+ * log for each snapshot. A key that expires after that time may have had its TTL renewed since, so a later page checks
+ * that.
  *
- * If there are more scans than places, or two take a place at once, one of them is kept from its beginning only.
+ * A scan can lose its place if the table is full, or in a race. Its snapshot is then kept for snapshot_retention from
+ * the start of the scan, and not from its last page.
  */
 #include "paged_scan.h"
 

@@ -2,8 +2,8 @@
  * paged_scan.h - what the store remembers between the requests of a scan that is read page by page.
  *
  * All pages show one snapshot, but an idle client must not pin memory. So compaction keeps that snapshot's versions
- * for snapshot_retention after each page. A key whose TTL was renewed meanwhile must not look expired, so it gets its
- * present deadline (rule A10).
+ * only for snapshot_retention after each page, and for less if space is short. Keys still expire during the scan. One
+ * whose TTL was renewed after the snapshot must not look expired, so it gets its present deadline (rule A10).
  */
 #ifndef PAGED_SCAN_H
 #define PAGED_SCAN_H

@@ -1,9 +1,9 @@
 /*
  * ttl_stats.c - how many keys have expired. Any backend, within a read.
  *
- * Nothing happens when a key expires (rule F3), so there is no place to count it. Instead, a backend that wants the
- * number looks for the deadlines that have passed since the last look. Compaction counts the keys that it removes
- * before anybody has looked.
+ * INFO reports this number, as in Redis. But nothing happens when a key expires (rule F3): reads just stop seeing it.
+ * So a backend that wants the number looks for the deadlines that have passed since the last look. It scans a small
+ * store, and estimates for a large one. Compaction counts the keys that it removes before anybody has looked.
  */
 #include "common/process_local.h"
 #include "ipc/logclock.h"

@@ -3,16 +3,16 @@
  *
  *   pack_page PAGE.html > PAGE.c
  *
- * The page is written as browsers would take it from a folder. Three lines of it have to stand alone:
+ * The server has its web console compiled in as one page, so it needs no files for it. The sources are ordinary HTML,
+ * CSS and JavaScript modules, which this tool bundles. It parses none of them, so these three must be on lines of their
+ * own:
  *
  *   <link rel="stylesheet" href="X.css">          becomes <style>, with the contents of X.css
  *   <script type="module" src="X.js"></script>    becomes <script>, with X.js and all that it imports, each once
  *   import { a, b } from './Y.js';                in a script: left out, for Y.js stands before it
  *
- * So a name at the top of a script is one name in all of them. `export` in front of it is left out, too.
- *
- * What the page may do is told to browsers by the digests of these two parts: nothing else runs, and nothing is loaded
- * from anywhere.
+ * All modules end up in one scope, so their top-level names must differ, and `export` is removed. The output also has a
+ * Content-Security-Policy with the digests of the style and the script, so that a browser runs nothing else.
  */
 #include <stdarg.h>
 #include <stdbool.h>

@@ -3,7 +3,8 @@
  *
  *   settings_page < kvd.conf.5.in > kvd.conf.5
  *
- * It copies its input, and replaces the line @SETTINGS@ with one mdoc list item for each setting.
+ * CONFIG_LIST is the server's own table of settings, so the page's help texts, defaults and allowed values cannot drift
+ * from the code. The tool copies its input, and replaces the line @SETTINGS@ with one mdoc list item for each setting.
  */
 #include <ctype.h>
 #include <stdio.h>

@@ -5,8 +5,8 @@
  * the fields that are due. So each deadline is stored twice: in an entry of its own (a *part* of kind `d`), and in a
  * tree that orders the fields by deadline.
  *
- * The hash's main entry, its *head*, has a *shift* that is added to each stored deadline. So a move to a shard with
- * another log time has to adjust only the head.
+ * Deadlines are in *log time*, the clock of a shard's log, which may differ between shards. The hash's main entry, its
+ * *head*, has a *shift* that is added to each stored deadline. So a move to another shard has to adjust only the head.
  */
 #include "common/coding.h"
 #include "types/fields.h"

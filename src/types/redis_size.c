@@ -1,12 +1,16 @@
 /*
  * redis_size.c - what Redis needs at least for the elements of a collection (types/redis_size.h). Any process.
  *
+ * A key prefix that evicts at a size limit can count this instead of the stored bytes. It is a lower bound, so a limit
+ * that was chosen for Redis still holds as much data.
+ *
  * Redis' smallest encodings are the listpack and the intset. Both store integers as numbers, and neither has an index.
  * A stream stores the names of its fields once for many entries, and its ids as differences. The limits up to which
  * Redis uses these encodings can be set, so the bound assumes them for collections of any size.
  *
- * A part does not say which type it belongs to. Where its bytes fit two types, the smaller bound counts.
- * Damaged bytes count as far as they can be read.
+ * A large collection is stored as many entries, its *parts*, and each is measured alone. A part does not say which type
+ * it belongs to. Where its bytes fit two types, the smaller bound counts. Damaged bytes count as far as they can be
+ * read.
  */
 #include "types/redis_size.h"
 

@@ -1,8 +1,9 @@
 /*
  * stream_lag.c - how many entries a consumer group has read, and how many are left. Pure.
  *
- * Redis keeps no ranks. It derives both numbers from counters, and calls them unknown after some deletions. Programs
- * compare them with its answers, so they follow the same rules here.
+ * XINFO reports these numbers for a stream as entries-read and lag. Redis cannot look up the position of an entry in
+ * its stream. So it derives both from counters, and calls them unknown after some deletions. kvd knows the positions,
+ * but programs expect Redis' answers, so this file follows the rules of Redis 7.0 or 7.4.
  */
 #include "types/stream.h"
 

@@ -2,10 +2,12 @@
  * stream_nodes.c - where the nodes of a stream would end in Redis, which trims whole nodes. Pure.
  *
  * An approximate trim (XTRIM with ~) in Redis removes only whole blocks of entries, the *nodes*. kvd has no such
- * blocks. It computes their sizes in Redis' encoding, the listpack, to decide how many entries such a trim removes.
+ * blocks, but should keep about the same entries as Redis does. So it computes the sizes that nodes would have in
+ * Redis' encoding, the listpack, from the stream's present first entry on.
  *
- * A node is a listpack. It begins with the fields of its first entry, and later entries leave out the same fields. An
- * entry goes into a new node if the last one would reach stream-node-max-bytes with its bare strings.
+ * A node begins with the field names of its first entry, and later entries with the same names leave them out. A new
+ * node begins at stream-node-max-entries, or if the next entry's unencoded (*bare*) strings would reach
+ * stream-node-max-bytes.
  */
 #include "common/integer.h"
 #include "types/stream.h"

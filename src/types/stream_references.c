@@ -5,7 +5,8 @@
  * read yet, or that is *pending*: delivered, but not acknowledged. Entries have no reference counts, so each group is
  * asked.
  *
- * A trim walks the pending entries, so its cost does not grow with the entries between them.
+ * A trim goes from one pending entry to the next, and removes the entries between them as a run, without asking the
+ * groups about each.
  */
 #include "common/integer.h"
 #include "common/kv_assert.h"

@@ -2,8 +2,8 @@
  * zset_order.c - the order of a sorted set in parts (zset_order.h). Pure.
  *
  * A large sorted set finds scores and ranks in a B+tree, whose pages are separate entries of the store, *parts*. The
- * *head*, the value under the set's key, is written with each change anyway. So a change within it saves writing a
- * page.
+ * *head*, the value under the set's key, has the count, so each insertion or removal writes it anyway. An item that is
+ * kept in the head therefore saves writing a page.
  *
  * Queues and windows add at the end, and remove at the beginning. So a few first and last items, the *edges*, are kept
  * in the head, as two trees without pages. Items pass between them and the middle tree in bunches.

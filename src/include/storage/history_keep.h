@@ -1,11 +1,13 @@
 /*
  * history_keep.h - positions that history keeps for a while, beyond its limits (rule H8).
  *
- * Keys that were deleted by mistake, as by FLUSHALL, can be restored from history. Later writes, also those of the
- * restore, must not push that state out of history first. So its log position is pinned.
+ * *History* is the old log and old versions that a node keeps, up to an age and a size. Keys that were deleted by
+ * mistake, as by FLUSHALL, can be restored from it. Later writes, also those of the restore, must not push that state
+ * out first. So its log position is pinned.
  *
- * Each such position is a system key with a TTL, so all nodes know it, also after a restart. Older releases ignore
- * these keys. COMPACT, a requested compaction, the limit of range deletions and a short disk still end history.
+ * Each pin is a system key with a TTL, so all nodes know it, also after a restart. A release without this feature
+ * ignores these keys. Pinned history still ends with a client's COMPACT, a requested compaction, too many range
+ * deletions, or a nearly full disk.
  */
 #ifndef STORAGE_HISTORY_KEEP_H
 #define STORAGE_HISTORY_KEEP_H

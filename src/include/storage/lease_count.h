@@ -1,10 +1,9 @@
 /*
  * lease_count.h - about how many leases each user has. Shared memory, valid on the leader.
  *
- * A confined user may have only a limited number of leases (storage/lease.h). With this estimate, a grant need not scan
- * all leases to check that. The *reaper*, the process that ends expired leases, scans them anyway.
- *
- * The reaper stores what its last walk over the leases has found, and backends add their grants in between.
+ * A *confined* user, who can store data only within size limits, may have only a limited number of leases
+ * (storage/lease.h). With this estimate, a grant need not scan all leases to check that. The process that ends expired
+ * leases scans them anyway, and corrects the counts. Backends add their grants between two such scans.
  */
 #ifndef STORAGE_LEASE_COUNT_H
 #define STORAGE_LEASE_COUNT_H

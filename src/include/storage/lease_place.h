@@ -1,10 +1,12 @@
 /*
  * lease_place.h - notes that a lease was granted for a key or a lock, so that a move takes it along without any key.
  *
- * A range that moves to another shard takes along the leases of its keys. A lease that has no key yet would stay
- * behind. A *place* is a position in the order of keys (common/shard_map.h).
+ * A client first gets a *lease*, a TTL that it renews, and then puts keys or locks on it. Each shard has its own
+ * leases, and a range that moves to another shard takes along those of its keys. A lease that has no key yet would stay
+ * behind.
  *
- * A note is a key of the system with a deadline (doc/dev/formats-leases.md). Notes are in the order of their places.
+ * So a *note* ties the lease to the *place* of its intended key in the key order (common/shard_map.h). Notes are system
+ * keys with a TTL (doc/dev/formats-leases.md). They sort by place, so one scan finds those of a range.
  */
 #ifndef STORAGE_LEASE_PLACE_H
 #define STORAGE_LEASE_PLACE_H

@@ -1,8 +1,9 @@
 /*
  * limit_uncached.h - how much of a range deletion lies outside of caches, where keys are placed by hash slot.
  *
- * A large deletion pins history, so that it can be undone. The keys of a cache are not worth that disk space (rule
- * Z5), so only the other bytes count.
+ * After a large deletion, the old versions are kept for longer, so that it can be undone. The keys of a *cache*, a
+ * prefix whose keys may be evicted anyway, are not worth that space (rule Z5). So only the other bytes decide whether a
+ * deletion is large. Hashing scatters a prefix over the slots, so they are counted by a scan, and not estimated.
  */
 #ifndef STORAGE_LIMIT_UNCACHED_H
 #define STORAGE_LIMIT_UNCACHED_H

@@ -1,9 +1,12 @@
 /*
  * note.h - the operation NOTE, which says whose request a record belongs to, and what its answers are.
  *
- * A node that has forwarded a write may lose the answer. It then has the leader search the log for the notes of that
- * request (backend/notes.h). A note is the last operation of its record, and has no effect: apply, watchers and the
- * index of the tail skip it. Its value is the request id, followed by entries (doc/dev/formats-ops.md).
+ * A node that has forwarded a write may lose the answer in a failover. Sending it again blindly could apply it twice.
+ * So it has the leader search the log for the notes of that request (backend/notes.h), which are committed or lost with
+ * the write. A *fence* keeps a delayed copy of the request from entering the log after that search.
+ *
+ * A note is the last operation of its record, and has no effect: apply, watchers and transactions skip it. Its value is
+ * the request id, followed by entries (doc/dev/formats-ops.md).
  */
 #ifndef STORAGE_NOTE_H
 #define STORAGE_NOTE_H

@@ -1,8 +1,10 @@
 /*
  * op_effect.h - what one operation does to one key (storage/op.h has the rules).
  *
- * Apply, reads of the tail and transactions all call this function, so they agree. It is pure. Leases, ranges, sessions
- * and the size of a record are the caller's.
+ * Writes are logged as operations, such as an increment or a conditional put, and get their results when the log is
+ * applied. Transactions need those results earlier: for their own writes, and for logged ones that are not applied yet.
+ * All must agree, so all call this pure function of the operation and the key's previous entry. The caller handles
+ * leases, range deletions, the sessions that detect retries, and the size limit of a record.
  */
 #ifndef STORAGE_OP_EFFECT_H
 #define STORAGE_OP_EFFECT_H

@@ -1,8 +1,11 @@
 /*
  * range_check.h - a record that enters the log only if nothing has changed in some ranges since a snapshot.
  *
- * The leader's backend checks this before it inserts. Apply cannot: replicas differ in which tombstones they still
- * have (rule A4), and a walk there would stall all writers. Rules X7 and X8 (doc/dev/rules.md).
+ * A transaction that has scanned a range must not commit if another one has written there since (a phantom). Conditions
+ * on the keys that it saw would miss a new key. So the leader checks the log since the snapshot, and inserts the record
+ * exactly where that check ended. The check cannot wait until the record is applied: replicas differ in which
+ * tombstones they still have (rule A4), and a scan there would stall all writers. See rules X7 and X8
+ * (doc/dev/rules.md).
  *
  *     range_check_begin(&check, &snapshot);
  *     ... walk; range_check_add() for each range, range_check_deadline() for each entry; end the read ...

@@ -1,8 +1,10 @@
 /*
  * readers.h - does anybody read at this node, or wait for its apply?
  *
- * A follower without readers may take the log and apply it in larger pieces. The consensus worker decides that. Any
- * reader withdraws the decision, and wakes the worker and the replay process (rule C17).
+ * Receiving and applying each log record at once costs a busy follower many wake-ups. If nobody reads there, it can do
+ * both later, in batches. The Raft process (the consensus worker) decides that after a time without readers. A read or
+ * a watch should not suffer that delay. So any reader withdraws the decision, and wakes the worker and the *replay
+ * process*, which applies the log (rule C17).
  */
 #ifndef STORAGE_READERS_H
 #define STORAGE_READERS_H

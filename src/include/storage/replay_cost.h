@@ -1,8 +1,9 @@
 /*
  * replay_cost.h - flushes that keep the next start short.
  *
- * A start applies the unflushed log again, and so repeats the lookups of its deletions and conditional writes. Replay
- * is *costly* if those could read more than 1 % of the tables' bytes.
+ * A start applies the unflushed log again, and so repeats the lookups of its deletions and conditional writes, with a
+ * cold cache. Replay is *costly* if those could read more than 1 % of the bytes of the LSM tree's tables. Flushing the
+ * memtable before it is full avoids that, because log that is in tables is not replayed.
  */
 #ifndef STORAGE_REPLAY_COST_H
 #define STORAGE_REPLAY_COST_H

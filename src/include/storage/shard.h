@@ -1,10 +1,10 @@
 /*
  * shard.h - what this shard has, as replicated state (shard/ownership.h): the table of its ranges.
  *
- * The table is the value of one key of the system keyspace. Operations OP_SHARD change it, and whoever applies one
- * publishes the new table in shared memory before `applied` passes the record; a start reads it before it serves. A
- * shard that was never founded as one of several has no table: it has all places, in the order of their keys, and pays
- * one branch.
+ * At most one shard may serve a key, so requests are checked against this table. It is the value of one system key, and
+ * only logged operations (OP_SHARD) change it, so all replicas agree. It is published in shared memory before readers
+ * can see such a record, and at a start before clients are served. A server without shards has no table, and serves all
+ * keys. A *place* is a position in the key order, which may begin with a hash slot. A *cut* is a bound of a range.
  *
  * Founding. A new directory becomes a shard of a set by kvstore_shard_found(): once, on its leader, before any client
  * has written. To keep clients out until then, call kvstore_shard_await() on every node before it serves; requests are

@@ -1,8 +1,10 @@
 /*
  * size_limit.h - size limits for prefixes: caches, which evict, and quotas, which refuse growth.
  *
- * The table of limits is one key of the system. Apply publishes it in shared memory. On the leader, the reaper measures
- * each limit and evicts, and writers ask size_limits_admit(). A key belongs to the limit with the longest prefix.
+ * An operator can bound the bytes under a key prefix, as Redis' maxmemory does for a whole server. A key belongs to the
+ * limit with the longest prefix. All limits are in one system key, so they are replicated like data, and each node
+ * publishes them in shared memory. Writers cannot afford to measure a prefix. So the leader's background process, the
+ * *reaper*, measures and evicts, and writers ask size_limits_admit(), which uses the published counters (*figures*).
  */
 #ifndef STORAGE_SIZE_LIMIT_H
 #define STORAGE_SIZE_LIMIT_H

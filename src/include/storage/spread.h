@@ -1,9 +1,12 @@
 /*
  * spread.h - the spread rules (shard/spread_rules.h) that this node has applied. Any process of any node reads them.
  *
- * Spread rules say whether the keys with a prefix may be divided among shards.
+ * A transaction needs all its keys in one shard. So ordered keys are divided among shards only where a *spread rule*
+ * allows that for their prefix. An operator may also declare the prefix *independent*: simple commands such as MSET
+ * then run per shard, without atomicity across shards, instead of being refused.
  *
- * They are the value of one key of the system. The coordinator shard changes it, and all other shards copy it.
+ * The rules are the value of one system key. The shard that coordinates the others changes it, and they copy it.
+ * Requests consult the rules when they are routed, so each process keeps a decoded copy.
  */
 #ifndef STORAGE_SPREAD_H
 #define STORAGE_SPREAD_H

@@ -2,7 +2,7 @@
  * usage.h - what the engine uses of memory and disk, and how many keys have changed. Any backend; for statistics only.
  *
  * INFO and the metrics report these numbers. Sizes and counts of writes come from shared memory, so asking reads no
- * file. Nothing is logged when a key expires, so expired keys are counted only on request.
+ * file. Nothing is logged when a key expires, so expired keys are counted on request, or when compaction removes them.
  */
 #ifndef STORAGE_USAGE_H
 #define STORAGE_USAGE_H

@@ -1,8 +1,10 @@
 /*
  * use_table.h - when and how often keys were used at this node. Shared memory; any backend writes it without a lock.
  *
- * The one table serves OBJECT IDLETIME and the eviction of all caches. It grows with the keys of the caches, up to half
- * of eviction_memory. When it is full, it forgets the keys that are used least.
+ * OBJECT IDLETIME needs this, and so does a *cache*, a key prefix that evicts its least used keys at a size limit.
+ * Storing it with the key would turn each read into a write. So it is in one approximate table in memory, by the hash
+ * of the key. The table grows with the keys of the caches, up to half of eviction_memory. When it is full, it forgets
+ * the keys that are used least.
  */
 #ifndef STORAGE_USE_TABLE_H
 #define STORAGE_USE_TABLE_H

@@ -1,15 +1,17 @@
 /*
  * wait.h - the one way for a client to wait for changes.
  *
- * A client states its interests, and the notifier process wakes it when a record that may concern them is applied on
- * this node. The notifier delivers nothing, and a wake-up may be needless. So every waiter has this loop:
+ * Watches and blocking commands such as BLPOP wait for keys to change. A client states those keys and ranges, its
+ * *interests*, and sleeps. One process, the *notifier*, matches this node's applied log against all interests, so
+ * neither writers nor idle clients have to. It delivers no data, and a wake-up may be needless. So every waiter has
+ * this loop:
  *
  *   wait_add(interest_key(key));
  *   while (the store or the log does not show what is wanted)
  *       KV_TRY(client_sleep(c, &how, &woken));     (backend/sleep.h: wait_sleep() for a backend with a client)
  *   wait_remove(interest_key(key));                (on errors, too)
  *
- * A request that parks (backend/park.h) returns in place of the sleep, and looks again when it runs again.
+ * In a process with many clients, a request *parks* instead (backend/park.h): it returns, and is run again when woken.
  *
  * The promise: a matching record that is not yet applied when wait_add() returns ends a sleep, now or later. So add
  * first, and look afterwards. The end of a client withdraws all its interests, and so does the death of its backend.

@@ -1,6 +1,11 @@
 /*
  * stream.h - a stream: entries in the order of their ids, and consumer groups. Pure.
  *
+ * This is the data type behind Redis' XADD and XREADGROUP. The entries are stored like a list (types/sequence.h). Their
+ * ids rise, so a binary search finds one without an index. Groups, consumers and *pending* (unacknowledged) entries
+ * share one B+tree. A large stream is split over many keys, its *parts*, so that a command touches only those that it
+ * needs.
+ *
  * doc/dev/formats-collections.md has the format. Open a stream, use it, store it if it has changed, and close it:
  *
  *     Stream s;
@@ -11,9 +16,6 @@
  *     if (st == ST_OK)
  *         st = stream_store(&s);
  *     stream_close(&s);
- *
- * To copy a stream, append its entries, then assign its `counters`, and put its groups, consumers and pending entries.
- * All functions may fail with CORRUPT, OUT_OF_MEMORY, or what reading and writing parts gives.
  */
 #ifndef TYPES_STREAM_H
 #define TYPES_STREAM_H

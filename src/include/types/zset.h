@@ -1,8 +1,12 @@
 /*
  * zset.h - sorted sets: members with scores, in the order of score and then of member. Pure.
  *
- * A rank counts from 0. Commands turn their ranges into ranks, and then read or remove by rank. Finding a rank costs
- * log n, and each element after that costs the same at any size. A score is never NaN, and -0 is stored as 0.
+ * Redis' commands name ranges by score, by member or by *rank*, the position in the order, from 0. They turn each into
+ * ranks, and then read or remove by rank, so a few functions serve them all. A small set is *inline*, one stored value
+ * that is searched linearly. A large one has separate entries, its *parts*, so that a change need not rewrite all of
+ * it. There, a B+tree finds a rank in log n reads, and each further element costs the same at any size.
+ *
+ * A score is never NaN, and -0 is stored as 0.
  */
 #ifndef TYPES_ZSET_H
 #define TYPES_ZSET_H

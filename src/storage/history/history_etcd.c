@@ -1,8 +1,10 @@
 /*
  * history_etcd.c - whether this cluster has served etcd's API (rule H7). Any process.
  *
- * The clients of that API resume a watch at its last event, however old that is. So history ages differently for them
- * (history_floor.c). A plain PUT of a system key tells all nodes, and survives restarts.
+ * *History* is the old log and old versions that a node keeps for watches. Normally it is discarded by age. But etcd's
+ * clients resume a watch at its last event, however old that is. So once a cluster without shards has served that API,
+ * age counts only if history_retention is set explicitly (history_floor.c). The fact is stored in a system key, so that
+ * it reaches all nodes and survives restarts.
  */
 #include "history_internal.h"
 #include "ipc/procslot.h"

@@ -4,11 +4,15 @@
  * Watches and reads of the past need old log and old versions, which cost disk space. The *floor* is the log position
  * below which history no longer needs them.
  *
- * Run by the compaction worker, between its steps and between the blocks of a long compaction. The floor is the start
- * of the newest record that is older than history_retention, at most history_max_size of log back, and not below the
- * record that COMPACT has named. Age and size do not pass a position that is kept (history_keep.c). Where history would
- * cost too much it yields, as far as paged scans allow. It then waits a moment for readers (history_readers.c). Each
- * node decides by itself, and nothing that is applied depends on it.
+ * The floor rises to the highest of three bounds: the newest record that is older than history_retention,
+ * history_max_size of log back, and the record that a client's COMPACT has named. While the disk has room, the first
+ * two stop at a position that is pinned for undoing a deletion (history_keep.c). With etcd's clients, age counts only
+ * if it is set explicitly. History *yields*, that is, it ends early as far as paged scans allow, if the disk is nearly
+ * full, a compaction is requested, or range deletions pile up. The floor waits a moment for watchers
+ * (history_readers.c).
+ *
+ * The compaction worker runs this between its steps, and during a long compaction. Each node decides by itself, because
+ * the result of applying the log does not depend on the floor.
  */
 #include "common/elog.h"
 #include "common/integer.h"

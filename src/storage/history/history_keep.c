@@ -1,8 +1,10 @@
 /*
  * history_keep.c - positions that history keeps beyond its limits (storage/history_keep.h).
  *
- * Keys that were deleted by mistake can be restored from history, unless later writes push them out of it first. So a
- * system key with a TTL can pin a position of the log.
+ * *History* is the old log and old versions that a node keeps, up to an age and a size. Keys that were deleted by
+ * mistake can be restored from it, unless later writes push them out first. So a large deletion pins the log position
+ * before it, and a restore pins the one that it reads. A pin is a system key with a TTL, so all nodes know it, and a
+ * forgotten one ends by itself.
  *
  * Backends of the leader write the keys. The compaction worker of each node reads them.
  */

@@ -1,9 +1,11 @@
 /*
  * lease_bridge.c - a new leader renews all leases while it cannot take their clients' renewals (rule E6).
  *
- * Run by the reaper. Log time runs from the start of a term, but clients may write only once the log up to there is
- * applied. That takes long if most disks are slow. Each lease is renewed after each quarter of its TTL in this wait, so
- * an ordinary election prolongs none. A renewal cannot bring back a lease that has expired.
+ * A client's *lease* expires, and its keys are deleted, unless it is renewed within its TTL. Leases age from the start
+ * of a Raft term, but clients may write only once the log up to there is applied. If most disks are slow, that takes
+ * long enough to expire the leases of healthy clients. So the leader's clean-up process, the reaper, renews each lease
+ * whenever another quarter of its TTL has passed in this wait. An ordinary election is too short to prolong any, and a
+ * renewal cannot bring back a lease that has expired.
  */
 #include "common/process_local.h"
 #include "ipc/logclock.h"

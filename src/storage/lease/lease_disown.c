@@ -1,8 +1,11 @@
 /*
  * lease_disown.c - the leases of a deleted user lose its name, so that a later user of that name does not inherit them.
  *
- * Run on the leader, by a backend or the mapper. Each lease is written anew on the condition of its version, so a
- * renewal that comes between is not undone. The walk is repeated until it finds no lease with the name.
+ * A *lease* keeps a client's keys alive while it is renewed. It stores the name of its owner, who may renew or revoke
+ * it. This file replaces that name by one that no user can have. The leases live on until they expire.
+ *
+ * It runs on the leader. Each lease is rewritten on the condition that its version is unchanged, so a concurrent
+ * renewal is not undone. Therefore the scan is repeated until it finds no lease with the name, or times out.
  */
 #include <string.h>
 

@@ -1,13 +1,16 @@
 /*
  * lease_end.c - deleting the keys of leases that are over, and index keys that are stale.
  *
- * When a client's lease expires, its keys must be deleted. An *index key* records each key that was put on the lease
- * (storage/lease.h). A *group* is a list of logged operations that take effect together or not at all.
+ * When a client's lease expires or is revoked, its keys must be deleted. An *index key* records each key that was put
+ * on the lease (storage/lease.h). It is *stale* if the key has left the lease since, and a periodic *sweep* deletes
+ * those.
  *
- * Run on the leader, by the reaper and by a backend that revokes a lease. A lease ends in one group: a RELEASE and the
- * deletion of the index key for each of its keys, then the deletion of the lease. That last operation has the lease's
- * version as its condition. So the group does nothing if the lease was granted anew meanwhile, or got keys from a move
- * (rule E2). A lease that does not fit into a record takes several groups, which end with a CHECK instead.
+ * The leader ends a lease with one atomic *group* of logged operations. For each key, that has a RELEASE, which deletes
+ * the key if it is still on the lease, and the deletion of the index key. Last comes the deletion of the lease, on the
+ * condition that its version is unchanged. So the group does nothing if the lease was granted anew meanwhile, or got
+ * keys from another shard (rule E2). A lease that is too large for one record takes several groups, of which the
+ * earlier ones only check the version. The background process for clean-up runs this, and so does a backend that
+ * revokes a lease.
  */
 #include "common/process_local.h"
 #include "kvstore_internal.h"

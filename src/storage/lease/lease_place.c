@@ -1,8 +1,10 @@
 /*
  * lease_place.c - records for which key or lock a lease was granted (storage/lease_place.h).
  *
- * A range that moves to another shard takes along the leases of its keys. A lease that has no key yet would stay
- * behind. So a system key, the *note*, ties the lease to a place in the key order, where the move finds it.
+ * A client first gets a *lease*, a TTL that it renews, and then puts keys or locks on it. Each shard has its own
+ * leases, and a range that moves to another shard takes along those of its keys. A lease that has no key yet would stay
+ * behind. So a system key, the *note*, ties the lease to the *place* of its intended key in the key order, where the
+ * move finds it. Notes expire by a TTL of their own. A *cut* is a bound of a range.
  */
 #include "storage/lease_place.h"
 

@@ -1,12 +1,13 @@
 /*
  * lease_repeat.c - a renewal that waits for the disk is logged again and again, until it is applied (rule E6).
  *
- * A client's *lease* expires unless it is renewed within its TTL, as measured by the time stamps in the log. Without
- * the repeats, one slow sync could expire a lease that was renewed in time. The *ring* is the newest log, in memory.
+ * A client's *lease* expires unless it is renewed within its TTL, as measured by the time stamps in the log. The client
+ * cannot renew again before it has its answer, and other writes advance that time meanwhile. So without the repeats,
+ * one slow sync could expire a lease that was renewed in time.
  *
- * Run by the consensus worker of the leader, which never waits for the disk. The client cannot renew again before it
- * has its answer, and other writes move log time on meanwhile. Only the ring is read. While the log is quick, nothing
- * is.
+ * The leader's Raft process runs this, because it does not wait for the log's sync. It finds the renewals in the
+ * *ring*, the newest log in memory. It reads only records that have stayed unapplied since its last call, so usually
+ * none.
  */
 #include "storage/lease_repeat.h"
 

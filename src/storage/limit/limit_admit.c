@@ -2,11 +2,13 @@
  * limit_admit.c - admission control: a write waits until its size limits have room, or is refused. Backends on the
  * leader.
  *
- * A size limit bounds the bytes under a key prefix: a cache evicts keys, and a quota refuses writes. Finding the
- * exact growth of each write would cost reads, so that is done only when it matters.
+ * A size limit bounds the bytes under a key prefix: a cache evicts keys, and a quota refuses writes. A background
+ * process, the *reaper*, measures the size by a scan (*walk*), and evicts. A *share* is this shard's part of a limit.
  *
- * Far from a limit, the bytes of the record are enough to tell. Near it, the writer looks up what the record replaces.
- * It is refused only by a size that includes all earlier writes, so a deletion makes room at once.
+ * Finding the exact growth of each write would cost reads. So far from a limit, all bytes of the log record count as
+ * new. Near it, the writer looks up what the record replaces. Before a full quota refuses a write, the writer waits
+ * until the size includes the earlier writes, so a deletion makes room at once. During a long walk, that size is an
+ * estimate.
  */
 #include "common/integer.h"
 #include "common/process_local.h"

@@ -1,6 +1,9 @@
 /*
  * limit_early.c - keeps reads consistent in a cache that answers a SET before the log is synced. Backends run it.
  *
+ * A *cache* is a key prefix whose keys may be evicted. With its option no_sync, it trades durability for latency, and
+ * answers a plain SET *early*, as soon as its record is in the log's buffer.
+ *
  * Readers see only what is applied, so they could miss a SET that was already answered. Therefore the writer first
  * notes the end of its log record in a shared hash table, for each key. A reader of that key waits until the record
  * is applied (rule Z4). Keys that hash to the same cell wait for each other.

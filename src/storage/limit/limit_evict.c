@@ -1,12 +1,11 @@
 /*
- * limit_evict.c - chooses the keys that a cache evicts. The reaper runs it, within a read.
+ * limit_evict.c - chooses the keys that a cache evicts. The leader's clean-up process runs it, within a read.
  *
- * A full cache should lose its least used keys, but sorting all keys would cost too much. So each key has a *rank* by
- * its use (use_table.c), and only a sample is ranked in advance (limit_sample.c). The *hand* is a cursor that circles
- * through the keys, as in the CLOCK algorithm.
- *
- * The sample tells the cutoff: the rank below which an eighth of all keys of the cache lie. A hand goes round the keys,
- * and evicts those below the cutoff. So the choice depends neither on the size of the cache nor on the order of names.
+ * A *cache* is a key prefix with a size limit. When full, it should lose its least used keys, but sorting all keys
+ * would cost too much. So each key has a *rank* by its use (use_table.c), and a sample (limit_sample.c) gives the
+ * *cutoff*: the rank below which about an eighth of the keys lie. A cursor, the *hand*, circles through the keys as in
+ * the CLOCK algorithm, and evicts those up to the cutoff. So victims are among the least used keys, whatever the size
+ * of the cache and the order of the names. Keys on leases are not evicted.
  */
 #include <stdlib.h>
 

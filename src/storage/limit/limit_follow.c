@@ -1,9 +1,11 @@
 /*
  * limit_follow.c - keeps the measured sizes of caches and quotas current by following the log.
  *
- * Measuring all keys under a prefix again after each write would cost too much. So this file reads the log since the
- * last step, and tells each limit's *meter* (limit_meter.c) which keys have changed. If too many have, the meter
- * pauses or measures from the start. It runs in the reaper, the leader's background process for clean-up.
+ * Caches and quotas limit the bytes under a key prefix. Measuring all its keys again after each write would cost too
+ * much. So this file reads the log since the last step, and tells each limit's *meter*, its running sum
+ * (limit_meter.c), which keys have changed. If too many have, the meter measures from the start. If the limit is *far*
+ * from full, the meter pauses instead, because an upper bound is enough there. The leader's background process for
+ * clean-up runs it.
  */
 #include "ipc/scaled_bound.h"
 #include "ipc/shortcut.h"

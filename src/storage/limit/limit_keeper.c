@@ -2,9 +2,12 @@
  * limit_keeper.c - keeps the size limits: drives the meters, publishes the sizes, and evicts. The reaper, on a leader.
  *
  * A size limit bounds the bytes under a key prefix: a cache evicts keys, and a quota refuses writes. Writers cannot
- * afford to measure the prefix, so a background process does it, with one *meter* for each limit (limit_meter.c).
+ * afford to measure the prefix, so a background process, the *reaper*, does it. Each limit has a *meter*, which scans
+ * (*walks*) its keys and then follows the log (limit_meter.c). Far below its limit, a meter may pause to save time,
+ * because the bytes that writers have added give an upper bound. A new leader begins with the sizes that the last one
+ * has saved.
  *
- * It keeps nothing that the store does not have, so it may be killed at any time.
+ * All of this can be rebuilt from the store, so the process may be killed at any time.
  */
 #include "common/config_memory.h"
 #include "common/integer.h"

@@ -1,15 +1,16 @@
 /*
- * limit_meter.c - the size of one limit: a walk over its keys, and the changes since. The reaper runs it.
+ * limit_meter.c - the size of one limit: a walk over its keys, and the changes since. The leader's clean-up runs it.
  *
- * A cache or quota needs the number of bytes under its prefix. A *meter* counts them once, and then corrects the sum
- * for the keys that change. A large collection is stored as a *head* under its key, and *parts* under keys of their
- * own. The head names its parts by a *generation* number. Orphaned parts are deleted only later, and must not count
- * meanwhile.
+ * A cache or quota needs the number of bytes under its key prefix. A scan (*walk*) is slow, so a *meter* counts them
+ * once, and then corrects the sum for the keys that change. Expiry is not logged, so it also sums bytes in *buckets* by
+ * deadline, and subtracts each bucket when its time has passed.
  *
- * The walk first sums the parts of each generation, and then the keys. A head counts with the parts of the generation
- * that it names. So parts stop counting with their head, long before the sweeper deletes them. Trimmed elements
- * stop counting with the trash part that names them (rule Z9).
- * What lies in a damaged block does not count, and is never evicted: applying that deletion would stop the node.
+ * A large collection is a *head* under its key, and *parts* under keys of their own, which the head names by a
+ * *generation* number. The parts of a deleted collection are removed only later, and must not count meanwhile. So the
+ * walk first sums the parts of each generation, and then counts each head with the generation that it names. Trimmed
+ * elements stop counting as soon as a *trash part* lists them for deletion (rule Z9).
+ *
+ * What lies in a damaged block does not count, and is not evicted: applying that deletion would stop the node.
  */
 #include <stdlib.h>
 

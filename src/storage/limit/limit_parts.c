@@ -1,9 +1,11 @@
 /*
  * limit_parts.c - how many bytes an entry or a collection counts towards a cache or a quota.
  *
- * A quota protects the disk, so it counts stored bytes. A cache may instead count what Redis would need. The elements
- * of a large collection are separate entries, its *parts*. This file also sums the live parts of a collection, and
- * the elements that a trim removes. Backends and the reaper process run it.
+ * Both limit the bytes under a key prefix. A quota protects the disk, so it counts stored bytes. A cache may instead
+ * count what Redis would need, so that a limit that was chosen for Redis still holds as many keys.
+ *
+ * The elements of a large collection are separate entries, its *parts*. A write that replaces or trims a collection
+ * frees parts without naming them, so this file also sums those by a scan. Backends and the clean-up process run it.
  */
 #include "common/config.h"
 #include "ipc/scaled_bound.h"

@@ -1,10 +1,12 @@
 /*
  * limit_saved.c - the sizes that a leader saves for the next one (doc/dev/formats-ops.md). The reaper runs it.
  *
- * Only the leader measures caches and quotas, by a walk over their keys. Without a saved size, writers would have to
- * wait for that walk after each election.
+ * Caches and quotas limit the bytes under a key prefix. Only the leader measures them, by a scan in its background
+ * process, the *reaper*. Writers could stall during that scan after each election. So each size is stored in a system
+ * key, and stored again when it has drifted far enough.
  *
- * A saved size is an estimate. It refuses a write only if the walk that replaces it takes long (rule Z8).
+ * A saved size is only an estimate: its keys may have expired since. So a write that does not fit by it waits for the
+ * new scan, and is refused by the estimate only if that scan takes long (rule Z8).
  */
 #include "limit_saved.h"
 

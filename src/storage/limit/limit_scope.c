@@ -1,8 +1,11 @@
 /*
  * limit_scope.c - tells whether the measured size of a cache or quota is still valid. Any process.
  *
- * Measuring a size limit is slow, so the result is kept while the limit covers the same keys at this leader. That
- * ends when a limit with a longer prefix is added or removed within it, or when some of its keys move between shards.
+ * Caches and quotas limit the bytes under a key prefix. Measuring one is slow, so the result is kept while the limit
+ * covers the same keys at this leader, its *scope*. A key belongs to the limit with the longest prefix. So the scope
+ * changes when a nested limit is added or removed, or when some of its keys move between shards. A hash of all that,
+ * the *stamp*, shows a change. This file also computes the shard's share of a limit whose keys are hashed over several
+ * shards.
  */
 #include "common/hash.h"
 #include "common/process_local.h"

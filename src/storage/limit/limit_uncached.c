@@ -1,9 +1,10 @@
 /*
  * limit_uncached.c - counts the bytes of a range that belong to no cache, where keys are hashed. A backend.
  *
- * A large deletion pins history so that it can be undone, but deleting cached keys does not (rule Z5). Hashed keys
- * sort by hash slot first, so a cache's prefix has a stretch in each slot, which is too short for an estimate.
- * Therefore a scan counts the keys, and skips these stretches (storage/limit_uncached.h).
+ * After a large deletion, the old versions are kept for longer, so that it can be undone. The keys of a *cache*, a
+ * prefix whose keys may be evicted anyway, are not worth that space (rule Z5). So only the other bytes decide whether a
+ * deletion is large. Hashed keys sort by hash slot first, so a cache has a stretch in each slot, which is too short for
+ * an estimate. Therefore a bounded scan counts the keys, and skips these stretches (storage/limit_uncached.h).
  */
 #include "storage/limit_uncached.h"
 

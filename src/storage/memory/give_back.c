@@ -1,6 +1,10 @@
 /*
  * give_back.c - decides which memory a node gives back (storage/give_back.h). Run by the compaction worker.
  *
+ * All that is written or read passes through the log's buffer (the *ring*), the memtables or the block cache. So even a
+ * node with 1 MB of data would in time occupy all their memory. A node with little data and a light load therefore
+ * returns the unneeded pages to the operating system.
+ *
  * It looks once in each period of 10 seconds. What was written and cached in the last period tells how much is kept
  * ready for the next one. For example, a node that writes 4 MB in a period keeps the newest 1.5 MB of the ring, and the
  * 6 MB after its end. The rest of the ring goes, with the free memtables and the unused end of the active one.

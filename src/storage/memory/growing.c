@@ -1,9 +1,10 @@
 /*
  * growing.c - how far the large parts of shared memory are used; see growing.h. Takes no lock, and pins for a moment.
  *
- * Taking all pages at the start would waste memory, and taking each at its first use would delay a client. So pages are
- * taken a little ahead of the use that this file reports. It also lets the block cache grow with the data files. The
- * *ring* is the buffer of the log.
+ * Shared memory is mapped at its full size, but a page takes memory only once it is touched. Touching all at the start
+ * would waste memory, and a page fault at first use would delay a client. So pages are faulted in a little ahead of the
+ * use that this file reports: for the log's buffer (the *ring*), the shared heap, the memtables and the block cache. It
+ * also lets the block cache grow with the data files.
  */
 #include "storage/growing.h"
 

@@ -1,12 +1,14 @@
 /*
- * apart.c - refused pairs of keys in shared memory. A pair replaces the last one of the same families, so that a
- * frequent refusal does not hide a rare one.
+ * apart.c - remembers the latest pairs of keys for which a request was refused because they are in different shards.
  *
- * A request is refused if it needs keys of two shards at once. These pairs show an operator which keys should be
- * co-located (storage/apart.h). A key's *family* is its prefix, such as rq:job: (shard/joins.h). A *cut* is a key
- * shortened to a range bound (common/cut.h).
+ * An atomic request needs all its keys in one shard. `kvctl shard refusals` shows these pairs, so that an operator can
+ * bring them together. They are in a small table in shared memory. A pair replaces the last one with the same
+ * *families*, or prefixes such as rq:job: (shard/joins.h), so that a frequent refusal does not hide a rare one. A
+ * failed request may still be divided or routed again. So its pair is first only *expected*, and is kept if the client
+ * gets that error.
  *
- * As bytes, little-endian: for each pair u64 time, u8 independent, and two cuts, each after its u8 length.
+ * As bytes, little-endian, each pair is: u64 time, u8 independent, and two *cuts* (shortened keys, common/cut.h), each
+ * after its u8 length. *Independent* means that the operator has waived atomicity across shards for both keys.
  */
 #include "storage/apart.h"
 

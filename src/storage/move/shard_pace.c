@@ -4,8 +4,9 @@
  * A range of keys moves to another shard, the *target*, while clients write to it. The target copies their changes in
  * rounds, and would never finish if they came faster than it copies.
  *
- * The target asks for the slowing again and again (STEP_PACE); when it does not any more, writes are as fast as before.
- * Every node knows, so the next leader does, too. Nothing of it is stored.
+ * So the target asks for a rate in bytes a second, and the source logs that as STEP_PACE. Thus all its nodes know it,
+ * also the next leader. The rate is kept only in shared memory, and lapses after three seconds unless the target asks
+ * again. So a target that has died does not slow clients for ever.
  */
 #include "common/process_local.h"
 #include "kvstore_internal.h"

@@ -1,8 +1,12 @@
 /*
  * spread.c - the applied spread rules in shared memory, and each process's copy of them.
  *
- * A *spread rule* says whether the keys with a prefix may be divided among shards (shard/spread_rules.h). The rules
- * are stored in a system key, and published here so that a request need not read that key.
+ * A transaction needs all its keys in one shard. So ordered keys are divided among shards only where a *spread rule*
+ * allows that for their prefix (shard/spread_rules.h). A rule may also make the prefix *independent*: simple commands
+ * such as MSET then run per shard, without atomicity across shards, instead of being refused.
+ *
+ * The rules are stored in a system key. So that a request need not read that key, they are published under a sequence
+ * lock, and each process decodes them again only after a change.
  */
 #include "storage/spread.h"
 

@@ -4,8 +4,10 @@
  * One process may serve many clients that wait for keys to change, the *waiters*. It sends their keys and ranges
  * (*interests*) to the notifier process in messages (*notes*), through one queue.
  *
- * Each waiter keeps its interests itself, so that they can be told to a new notifier. Notes for which the queue has no
- * room wait in private memory. Until its notes have left, a waiter skips no log; afterwards it looks again.
+ * The notifier matches the log against them, and reports *hits*. A waiter may skip the log that had no hit. Each waiter
+ * also keeps its interests itself, so that they can be sent again if the notifier restarts. Sending does not block: if
+ * the queue is full, notes wait in private memory. The notifier may miss changes meanwhile. So such a waiter skips no
+ * log, and is woken to check its keys once its notes have left.
  */
 #include "waiters.h"
 

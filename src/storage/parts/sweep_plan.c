@@ -1,8 +1,11 @@
 /*
  * sweep_plan.c - follows the log, and lists the keys whose parts may have died (sweep_plan.h). The reaper runs it.
  *
- * Deleting a large collection leaves its elements, the *parts*, for the garbage collector (sweeper.c). With this
- * list, the collector's work depends on what has changed, and not on the number of collections (rule K8).
+ * Deleting a large collection leaves its elements, the *parts*, for the garbage collector (sweeper.c) in the leader's
+ * background process, the *reaper*. This file lists the written keys, each with the time when it is *due* for a check.
+ * A Bloom filter leaves out most keys without parts. So a *pass* of the collector usually visits only what has changed.
+ * If the list overflows or the log is gone, a pass has to go through all collections (rule K8). A second list has the
+ * hashes whose fields will expire.
  */
 #include "sweep_plan.h"
 

@@ -1,11 +1,12 @@
 /*
  * value_pages.c - reads a part of a large value, and gives no byte that a checksum has not covered.
  *
- * The file has one checksum for the whole value. So the first reader checks that, and puts a checksum for each page
- * into the block cache. Later readers take single pages from the file, and compare them with those.
+ * A command such as GETRANGE needs only a few bytes of a value. But the file has one checksum for the whole value, and
+ * damage must not be served. So the first reader checks all of it, and puts a checksum for each page into the block
+ * cache. Later readers take single pages from the file, and compare them with those.
  *
- * In the cache, a page has its offset in the file. The lists of checksums have the offsets that follow the first
- * page's. No block begins at any of them, except the value's own, which is too large for the cache.
+ * The cache is keyed by file and offset. A page uses its own offset, and the lists of checksums use the value's offset
+ * plus 1, 2 and so on. These keys are free: the only real block there is the value, which is too large for the cache.
  */
 #include "common/crc32c.h"
 #include "value_internal.h"

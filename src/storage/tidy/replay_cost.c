@@ -2,7 +2,8 @@
  * replay_cost.c - flushes that keep the next start short (storage/replay_cost.h).
  *
  * A start replays the log that is not yet in tables, and repeats the lookups of its deletions and conditional writes.
- * If those could read much from the disk, the memtable is flushed before it is full.
+ * If those could read more than 1 % of the tables' bytes, the memtable is flushed before a clean stop. Early flushes
+ * cause compactions, so a running node makes them only if its tables are much larger than the block cache.
  */
 #include "storage/replay_cost.h"
 

@@ -1,11 +1,14 @@
 /*
  * tidy.c - plans the compactions that no write asks for.
  *
- * Run by the compaction worker when nothing else is due. There are four reasons:
+ * Normally only writes cause compactions. Without them, slow reads would stay slow, and dead data would keep its space.
+ * So when nothing else is due, the compaction worker looks for four cases in which a compaction pays:
+ *
  *   1. Reads have spent more in level 0 than its compaction costs, and few writes come.
- *   2. Scans have spent more on a run of dead keys (dead_runs.c) than its removal costs.
+ *   2. Scans have spent more on a run of deleted or expired keys (dead_runs.c) than its removal costs.
  *   3. A large part of a range has expired (lsm/expiry.c).
  *   4. A large part of a range was deleted (tidy_deleted.c).
+ *
  * Each node decides by itself. The compactions follow the usual rules, so no snapshot sees a difference.
  */
 #include "history/history_internal.h"

@@ -1,5 +1,5 @@
 /*
- * tidy_deleted.h - finds the ranges of the tables that are mostly deleted, for tidy.c. The compaction worker.
+ * tidy_deleted.h - finds the ranges of the tables that have many deleted keys, for tidy.c. The compaction worker.
  *
  * A deletion only writes a marker, and the space returns when its range is compacted. Normally only further writes
  * cause a compaction. Without this search, a node that is idle after many deletions would never get the space back.

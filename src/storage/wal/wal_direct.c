@@ -1,16 +1,15 @@
 /*
- * wal_direct.c - the way of the log's bytes past the page cache (setting wal_direct).
+ * wal_direct.c - writes the log with direct I/O, past the page cache (setting wal_direct).
  *
- * Runs in whoever flushes, with WAL_FLUSH. Most flushes are some kilobytes. Through the page cache one takes half as
- * much processor time again, and a sixth longer. Nobody misses the pages: the log is read after a crash and by
- * followers that are far behind.
+ * Most flushes of the log are a few kilobytes. Through the page cache, one takes 50 % more CPU time, and a sixth
+ * longer. Cached pages would be of little use: the newest log is in the *ring*, its buffer in shared memory, so the
+ * files are read mainly at a start and for readers that are far behind. Whoever flushes runs this, under the lock
+ * WAL_FLUSH.
  *
- * A disk takes whole blocks, but records end anywhere. So the last block of a flush is filled up with zeros, and the
- * next flush writes it again, with what it held:
- * 1. Its synced bytes are written as they are, so a write that a power failure cuts off leaves them in old sectors and
- *    new ones. (The page cache does the same with whole pages.)
- * 2. The ring may have given them up: they are kept in shared memory, or read back.
- * 3. The zeros stand behind the log's end, where bytes mean nothing (doc/dev/formats.md).
+ * Direct I/O takes whole blocks, but records end anywhere. So the last block of a flush is padded with zeros, which
+ * mean nothing after the log's end (doc/dev/formats.md). The next flush writes that block again. Its synced bytes stay
+ * the same, so a write that a power failure tears cannot damage them. (The page cache does the same with whole pages.)
+ * The ring may have dropped those bytes, so they are kept separately in shared memory, or read back.
  */
 #include <string.h>
 

@@ -4,11 +4,12 @@
  * The log's ring buffer would in time occupy all its memory, even on a quiet node. Pages that are returned to the
  * system read as zeros, so no process may still rely on them.
  *
- * Run by the compaction worker, while others insert and read. In positions of the log, it gives [from, floor + size of
- * the ring). That is the same memory as the old log below `floor`.
+ * The compaction worker runs this while others insert and read. It keeps the log from `floor` on, and room for new
+ * records up to `from`. It returns the rest: the log positions [from, floor + size of the ring).
  *
- * Readers. `floor` is applied and durable, so neither an applier nor a flusher reads below it. Other readers copy, and
- * then ask wal_ring_floor() (rule C3). given_below rises before the pages go, so who has copied zeros is told.
+ * Readers. The log below `floor` is applied and durable, so applying and flushing do not need it. Other readers copy,
+ * and then check wal_ring_floor() (rule C3). That rises (given_below) before the pages go, so a copy of zeros is
+ * discarded.
  *
  * Inserters. This process stores giving_from, and then loads the log's end. An inserter raises the log's end, and then
  * loads giving_from. All four are seq_cst. So this process sees a record that ends above `from`, and gives nothing; or
