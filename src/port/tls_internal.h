@@ -1,9 +1,9 @@
 /*
  * tls_internal.h - what the files about TLS share.
  *
- * Only these files see OpenSSL's types, so the rest of kvd builds without it (port/tls.h). A TlsContext is the
- * configuration with which connections begin. A Tls is one connection, with buffers between OpenSSL and the socket
- * (tls_conn.c). A *proof* shows that a node knows the cluster's secret (tls_node.c).
+ * OpenSSL's types stay in these files, so code that uses connections (port/tls.h) builds without that library. A
+ * TlsContext is the configuration with which connections begin. A Tls is one connection, with buffers between OpenSSL
+ * and the socket (tls_conn.c). A *proof* shows that a node knows the cluster's secret (tls_node.c).
  */
 #ifndef PORT_TLS_INTERNAL_H
 #define PORT_TLS_INTERNAL_H

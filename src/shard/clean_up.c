@@ -4,8 +4,9 @@
  * The copy takes space, but is needed if a replica of the new owner that lacks the range is promoted. The new owner
  * asks for the deletion only if it is a single node, and may die before it asks. So the former owner decides by itself.
  *
- * It deletes the data (DROP) once the shard map shows the move, and the new owner's replicas have the range. The entry
- * that says where the range went still redirects requests, so it is removed (LOSE) only when the table grows long.
+ * It deletes the data (DROP) once the shard map shows the move, and the new owner's voters and standbys have the range.
+ * The entry that says where the range went still redirects requests, so it is removed (LOSE) only when the shard's
+ * table of ranges grows long.
  */
 #include "shard/clean_up.h"
 

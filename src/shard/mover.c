@@ -5,12 +5,12 @@
  * target ("here") or of the source ("there"), in this order (shard/ownership.h):
  *
  *   COMING here, OUT there       the range is ours to copy; an older attempt is over on both sides
- *   WIPE here                    unless what an older attempt has copied can be gone on with
+ *   WIPE here                    delete what an older attempt has copied, unless that copy can be resumed
  *   copy, then rounds of changes the source serves all the while
  *   FREEZE there                 writes wait; the last round
  *   GONE there                   the point of no return
  *   OWN here                     the target serves
- *   DROP there                   the source deletes what it no longer has
+ *   DROP there                   the source deletes its copy; later and by itself if the target has replicas
  *
  * A *salvage* fetches a lost range from a former owner's leftover copy (shard/salvage.h). That no longer changes, so it
  * needs no rounds and no freeze.

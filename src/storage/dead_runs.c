@@ -1,12 +1,14 @@
 /*
  * dead_runs.c - scans remember long runs of deleted or expired keys, so that the next scan skips them with one seek.
  *
- * Run by any process inside a read. The head of a queue is such a run. Compaction cannot remove it for
- * history_retention, because older snapshots still see the keys.
+ * A *run* is a range of such keys without a live one, like the consumed entries at the front of a queue. Each scan
+ * would step over them again. Compaction keeps them for the time history_retention, because older snapshots still see
+ * them. Runs are recorded in shared memory, by any process that scans.
  *
  * A run is a fact about one snapshot, so writers never have to update it. A scan at another snapshot reads the log
- * between the two, and stops at each key of the run that was written there. If that log is not in the ring, or is
- * longer than the run, the scan steps over the keys. Either way it records the run anew, at its own snapshot.
+ * between the two, and stops at each key of the run that was written there. If that log is no longer in its memory
+ * buffer (the *ring*), or would cost more to read than the run, the scan steps over the keys. Either way it records the
+ * run anew, at its own snapshot.
  */
 #include <stdlib.h>
 

@@ -4,8 +4,8 @@
  * The list of table files lives in shared memory of a fixed size, the setting metadata_size. If that were full, no new
  * table could be written, not even one with the deletions that would free it.
  *
- * The last eighth is a reserve for flushing deletions and for compacting them. Unlike a full disk, this state gives up
- * no history and no log.
+ * The last eighth is a reserve for flushing deletions and for compacting them. A full disk also makes the node discard
+ * old versions and old log early, but this shortage does not.
  */
 #include "storage/metadata.h"
 

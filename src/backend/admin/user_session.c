@@ -3,8 +3,8 @@
  *
  * A *session* stores the outcomes of a client's writes, so that a repeated write takes effect once.
  *
- * A backend of the leader. A session names its owner, so a later user of the same name could otherwise read the answers
- * that it keeps.
+ * A session knows its owner only by name. If it stayed open, a later user of the same name could read those outcomes.
+ * Runs in a backend of the leader.
  */
 #include "storage/session.h"
 #include "user_store.h"

@@ -1,8 +1,9 @@
 /*
  * task_each.c - streams in which each message is a request of its own (CALL_EACH), such as renewals of leases.
  *
- * If the messages were handled one by one, each would wait for the commit of the one before. So each becomes a child
- * task, which runs like a unary call, and many are under way at once. Replies leave in the order of the requests.
+ * A client of etcd's API may renew many leases on one gRPC stream. If the messages were handled one by one, each would
+ * wait for the commit of the one before. So each becomes a child *task*, which the connection's scheduler runs like a
+ * call with one request and one reply, and many are under way at once. Replies leave in the order of the requests.
  */
 #include <stdlib.h>
 

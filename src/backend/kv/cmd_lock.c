@@ -1,9 +1,9 @@
 /*
  * cmd_lock.c - LOCK: the actions of backend/lock.h.
  *
- * A lock is a queue (*line*) of keys on leases, so a client that dies loses its *place* in it. The first key holds the
- * lock, and its creation version is the fencing *token*. HTTP offers the same locks, so this file has only their form
- * in the binary protocol.
+ * A lock is a queue (*line*) of keys on *leases*, which delete their keys unless the client renews them. So a client
+ * that dies loses its *place* in the queue. The first key holds the lock, and its creation version is the fencing
+ * *token*. HTTP offers the same locks, so this file has only their form in the binary protocol.
  */
 #include "backend/lock.h"
 #include "common/lock_key.h"

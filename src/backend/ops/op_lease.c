@@ -1,11 +1,11 @@
 /*
- * op_lease.c - the operations on leases, for all protocols (backend/lease.h).
+ * op_lease.c - the operations on leases, for the binary protocol, HTTP and etcd's API (backend/lease.h).
  *
  * A *lease* deletes the keys that are attached to it unless its client renews it in time. Grants, renewals and
  * revocations go through the log, and are decided when it is applied. So a deposed leader cannot renew or end a lease.
  *
- * An operation carries the client's user into the log, and apply compares it with the lease's. The outcome is read at
- * the operation's own version (rule A8).
+ * An operation carries the client's user into the log, where it is compared with the lease's owner when it is applied.
+ * The outcome is read at the operation's own version, so that later writes do not change it (rule A8).
  */
 #include "backend/lease.h"
 

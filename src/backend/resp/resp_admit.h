@@ -1,9 +1,10 @@
 /*
  * resp_admit.h - what happens exactly once for each Redis request, however often it runs (rule O7).
  *
- * A request may run again after a conflict or a wait, or in a worker process (a borrowed backend). So it is
- * *admitted* once before its first attempt. Admission counts the request, shows it to MONITOR, and uses up CLIENT
- * CACHING. A borrowed backend admits nothing, because its pool backend has done that.
+ * A request may run again after a conflict or a wait, or in a worker process (a borrowed backend). So it is *admitted*
+ * once before its first attempt. Admission counts the request, shows it to MONITOR, and uses up a preceding CLIENT
+ * CACHING, which applies to one request. A borrowed backend admits nothing, because the process with the client's
+ * connection has done that.
  */
 #ifndef BACKEND_RESP_ADMIT_H
 #define BACKEND_RESP_ADMIT_H

@@ -1,8 +1,9 @@
 /*
- * resp_select.h - the guard after a refused SELECT.
+ * resp_select.h - refuses a Redis client's commands on keys after its SELECT of a database has failed.
  *
- * Some libraries only log that refusal, and continue. Their next FLUSHDB would empty another program's database. So
- * each SELECT first takes the database from its connection, and only its success gives the connection one again.
+ * Some libraries only log that failure, and continue in the previous database. Their next FLUSHDB would empty another
+ * program's database. So a SELECT of another database first marks its connection as having none, and a successful
+ * SELECT clears the mark.
  */
 #ifndef BACKEND_RESP_SELECT_H
 #define BACKEND_RESP_SELECT_H

@@ -1,8 +1,10 @@
 /*
  * link_position.h - what a follower exchanges with its leader in order to serve reads itself.
  *
- * It asks for the leader's log position, which it has to apply before a linearizable read. And it reports the keys
- * that were read, so that the leader does not evict them as unused. Both travel on the pool backend's link (link.h).
+ * It asks for the leader's log position, which it has to apply before a linearizable read. And it reports the keys that
+ * were read, so that the leader does not evict them as unused. Both travel on the *link* (link.h), the connection to
+ * the leader that the clients of one process share. One request for the position, a *question*, serves all clients that
+ * were waiting when it left.
  */
 #ifndef BACKEND_ROUTE_LINK_POSITION_H
 #define BACKEND_ROUTE_LINK_POSITION_H

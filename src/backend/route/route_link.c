@@ -3,8 +3,8 @@
  *
  * A client that has a process to itself forwards requests on its own connections, *relays*, each in a RouteLink.
  * Opening one takes several round trips, so it stays open for the next requests. There is one for each *place* (the
- * leader, or a shard) that was needed, and a second one if a request had to follow there while the first was in use. A
- * *borrowed* backend is a worker process that runs slow requests of changing clients.
+ * leader, or a shard) that was needed, and a second one if a request was redirected there, because its keys had moved,
+ * while the first was in use. A *borrowed* backend is a worker process that runs slow requests of changing clients.
  */
 #include <stdlib.h>
 

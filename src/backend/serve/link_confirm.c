@@ -2,8 +2,8 @@
  * link_confirm.c - tells a follower how much log it has to apply before it serves a read (link_confirm.h).
  *
  * A follower may lag, so before linearizable reads it sends a *question* for the leader's position on its connection,
- * the *link*. A pool backend of the leader answers at once under its read lease, or else when a majority has
- * confirmed that it still leads.
+ * the *link*. The leader answers at once during its *read lease*, the time for which followers have promised to elect
+ * no other. Otherwise it answers when a majority has confirmed that it still leads.
  *
  * This is Raft's ReadIndex. A question reads no key, so it needs no user and no permission. The leader does not wait
  * until it has applied the position itself: the follower waits for that in its own store.

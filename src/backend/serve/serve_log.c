@@ -1,9 +1,9 @@
 /*
  * serve_log.c - decides whether a pool backend syncs the log itself, or leaves that to the WAL writer (serve_log.h).
  *
- * Clients that have written are suspended (*parked*) until their records are committed. Syncing here saves the switch
- * to another process, but blocks all clients of the event loop meanwhile. So a pool backend flushes only when it
- * expects that to be quick.
+ * A *pool backend* is a process that serves many clients in one event loop. Those that have written are suspended
+ * (*parked*) until their records are committed. Syncing here saves the switch to another process, but blocks all
+ * clients of the event loop meanwhile. So a pool backend flushes only when it expects that to be quick.
  */
 #include "serve_log.h"
 

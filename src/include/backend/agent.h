@@ -1,9 +1,11 @@
 /*
  * agent.h - background tasks in the event loop of a pool backend.
  *
- * Some requests to other nodes serve many clients at once, such as fetching another shard's events for all
- * subscribers. They must not depend on any one connection, but only a Client can send a request and wait for its
- * answer. An *agent* is a Client without a connection, for which the loop calls a function.
+ * A *pool backend* is a process that serves many connections. Some of its requests to other nodes serve many clients at
+ * once, such as fetching another shard's events for all subscribers. They must not depend on any one connection, but
+ * only a Client, the state of a connection, can send a request and wait for its answer. An *agent* is a Client without
+ * a connection, for which the loop calls a function. To wait, that function *parks*: it says what it waits for,
+ * returns, and is called again.
  */
 #ifndef BACKEND_AGENT_H
 #define BACKEND_AGENT_H

@@ -1,9 +1,10 @@
 /*
  * joining.h - records which keys clients use together, so that these keys can be kept in one shard.
  *
- * An atomic operation needs all its keys in one shard. A new shard boundary between them would break a program that
- * has worked so far. So the transactions and batches of all protocols report their keys to storage/joined.h. A *join*
- * is such a record of keys that belong together, and has nothing to do with SQL.
+ * An atomic operation needs all its keys in one shard. A new shard boundary between them would break a program that has
+ * worked so far. So transactions and atomic batches report their keys to storage/joined.h. Those of etcd's API do not,
+ * and a sharded server refuses that API. A *join* is such a record of keys that belong together, and has nothing to do
+ * with SQL.
  */
 #ifndef BACKEND_JOINING_H
 #define BACKEND_JOINING_H

@@ -2,8 +2,9 @@
  * ops.h - the reads and writes of keys that all protocols share.
  *
  * Consistency, permissions and the ownership of keys by shards have to be the same in each protocol, so they are
- * enforced here. A protocol (backend/client.h) only decodes requests, calls these functions, and encodes the results.
- * An error comes as a Status with its text in status_detail().
+ * enforced here. As a rule, a protocol (backend/client.h) only decodes requests, calls these functions, and encodes the
+ * results. An error comes as a Status with its text in status_detail(). etcd's API runs many requests of a connection
+ * at once, so it opens snapshots by itself, and commits through backend/pending_run.h.
  *
  * To make pipelines cheap, consecutive reads share a snapshot, and consecutive writes share a log record and its sync.
  * A client still has to see its own writes (rule A7), so a protocol keeps to this order:

@@ -5,7 +5,8 @@
  * must not block. So it sends slow requests to a worker process, and others to the node that has to run them, on a
  * shared connection (a *link*). A *linked* client stands in for the real one at the other end.
  *
- * Redis and HTTP connections stay in one of them for their whole life. src/backend/serve/README.md says how.
+ * Ordinary Redis and HTTP connections stay in one pool backend for their whole life. Those of the binary protocol and
+ * of etcd's API still get a process each. src/backend/serve/README.md has the details.
  */
 #ifndef BACKEND_POOL_H
 #define BACKEND_POOL_H

@@ -1,8 +1,9 @@
 /*
  * snapshot_file.h - a backup in one file, as "etcdctl snapshot save" gets it from a node (doc/dev/formats-backup.md).
  *
- * It is a tar archive of a folder with one backup, and the SHA-256 of that archive. etcdctl demands this checksum
- * after a multiple of 512 bytes.
+ * kvd's backups are folders, but etcd's tools expect a single stream of bytes. The content is kvd's, not etcd's
+ * database format: a tar archive of a folder with one backup, and the SHA-256 of that archive. etcdctl demands this
+ * checksum after a multiple of 512 bytes.
  */
 #ifndef BACKUP_SNAPSHOT_FILE_H
 #define BACKUP_SNAPSHOT_FILE_H

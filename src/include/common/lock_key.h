@@ -1,11 +1,13 @@
 /*
  * lock_key.h - the keys of locks, and ids of leases as text. Server and clients both use them.
  *
- * A distributed lock is a queue of ordinary keys. Each belongs to a *lease*, which expires unless its client renews
- * it, so a dead client leaves the queue. The whole queue has to be in one shard.
+ * A distributed lock is a queue of ordinary keys. Each belongs to a *lease*, which expires unless its client renews it,
+ * so a dead client leaves the queue. The key that was created first holds the lock, so the whole queue has to be in one
+ * shard.
  *
- * The lock NAME is the keys "lock:{NAME}/LEASE-NUMBER", one for each waiter. The braces make NAME the keys' tag, so
- * they share a slot where keys are hashed.
+ * The lock NAME is the keys "lock:{NAME}/LEASE-NUMBER", one for its holder and one for each waiter. The braces make
+ * NAME a hash tag as in Redis Cluster, so the keys stay together where shards divide them by hash. The locks of etcd's
+ * API have etcd's own key names instead.
  */
 #ifndef COMMON_LOCK_KEY_H
 #define COMMON_LOCK_KEY_H

@@ -1,9 +1,10 @@
 /*
  * pieces.h - the pieces of all shards, and what the rules, pins and quotas allow for each. Pure.
  *
- * A rebalance plans with *pieces*: small ranges of keys that move as a whole. Keys that are used together must stay
- * in one shard. So each piece is classified by the spread rules (shard/spread_rules.h), the prefixes that an operator
- * has pinned together, and the quotas.
+ * A rebalance plans with *pieces*: small ranges of keys that move as a whole. Keys that are used together must stay in
+ * one shard. So each piece is classified: it may move alone, only with its group, or not at all. A *spread rule* allows
+ * a key prefix to be divided (shard/spread_rules.h). A *quota*, a size limit on a prefix, makes that prefix a group. A
+ * *join* records that two prefixes are used together, and a *pin* is a join that an operator has asked for.
  */
 #ifndef SHARD_PIECES_H
 #define SHARD_PIECES_H

@@ -2,7 +2,8 @@
  * shared_version.h - which of two shards has the newer shared state: users, login mode, size limits and spread rules.
  *
  * Each shard has its own log, but logins and limits must work alike everywhere, so shards copy this state from each
- * other. A shard that was restored from a backup must not bring back a deleted user, even if it is the coordinator.
+ * other. A shard that was restored from a backup must not bring back a deleted user, even if it is the *coordinator*,
+ * the shard that keeps the map of all shards.
  *
  * So the coordinator *stamps* each new content with a higher number, which is copied with it. An outdated state then
  * has a lower number, in whichever order the shards start. These functions do no I/O.

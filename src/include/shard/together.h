@@ -1,12 +1,13 @@
 /*
  * together.h - plans a rebalance that does not separate keys which are used together. Pure.
  *
- * A transaction needs all its keys in one shard, so only prefixes with a spread rule are divided
- * (shard/spread_rules.h). Other keys form *groups* that stay whole: all keys without a rule (the *rest*), a prefix
- * that an operator has placed, and the pieces (shard/pieces.h) that pins connect.
+ * A transaction needs all its keys in one shard, so a prefix of ordered keys is divided only if a *spread rule* allows
+ * it (shard/spread_rules.h). The plan assigns *pieces*, small key ranges (shard/pieces.h), to shards. Keys that may not
+ * be divided form *groups* that stay whole: all keys without a rule (the *rest*), a prefix that an operator has moved
+ * to a certain shard, and prefixes that an operator has tied together (*pinned*).
  *
  * A move hands over one range, so a group can move only with all that lies between its pieces. If its shard is to be
- * emptied, that data comes back first, and the next plan moves all of it as one range.
+ * emptied, the data in between first returns to it from other shards, and the next plan moves all of it as one range.
  */
 #ifndef SHARD_TOGETHER_H
 #define SHARD_TOGETHER_H

@@ -1,8 +1,9 @@
 /*
  * access.h - tells a process when its cached users and permissions are stale.
  *
- * Users and the login mode are system keys (common/user.h), written like any other key. Reading them for each request
- * would be slow. So a process keeps access_number() with what it has read, and reads again when the number differs.
+ * Users and the *mode*, which says who has to log in, are system keys (common/user.h), written like any other key.
+ * Reading them for each request would be slow. So a process keeps access_number() with what it has read, and reads
+ * again when the number differs.
  *
  * The number is the log position of the last change, and is published before readers can see that change. So wait until
  * kvstore_applied() is above it, and then read. A permission may also be revoked between a check and its write. So the

@@ -1,8 +1,9 @@
 /*
  * limit_reads.h - keeps a request that is retried from counting its reads twice.
  *
- * Each read counts in the hit rate of its size limit, and as a use of the key, which guides eviction. A request may
- * run several times before it succeeds. So its reads are held back, and then counted or dropped.
+ * An operator can give a key prefix a *size limit*, at which its least used keys may be evicted. A read of such a key
+ * counts in that limit's hit rate, and as a use of the key, which guides eviction. A request may run several times
+ * before it succeeds. So its reads are held back, and then counted or dropped.
  */
 #ifndef STORAGE_LIMIT_READS_H
 #define STORAGE_LIMIT_READS_H

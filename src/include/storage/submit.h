@@ -1,5 +1,5 @@
 /*
- * submit.h - the one way of a client's WRITE record into the log, and the ways to learn its outcome.
+ * submit.h - inserts a record with clients' writes (WRITE) into the log, and learns its outcome.
  *
  * A write is normally answered only after its record is committed. Inserting and waiting are separate calls, so that a
  * process can serve other requests in between. The *generation* changes when the node gains or loses the lead, so a

@@ -1,8 +1,9 @@
 /*
  * redis_size.h - a lower bound of the memory that Redis needs for the elements of a collection. Pure.
  *
- * A cache can count this instead of the stored bytes, so that a limit that was chosen for Redis still suffices. A
- * large collection is stored as a *head* under its key, and *parts* under keys of their own.
+ * A *cache*, a key prefix that evicts keys at a size limit, can count this instead of the stored bytes, so that a limit
+ * that was chosen for Redis still suffices. A large collection is stored as a *head* under its key, and *parts* under
+ * keys of their own.
  *
  * The bound of a collection is that of its head plus those of its parts. None exceeds the stored bytes.
  */

@@ -6,9 +6,10 @@
  *
  * The floor rises to the highest of three bounds: the newest record that is older than history_retention,
  * history_max_size of log back, and the record that a client's COMPACT has named. While the disk has room, the first
- * two stop at a position that is pinned for undoing a deletion (history_keep.c). With etcd's clients, age counts only
- * if it is set explicitly. History *yields*, that is, it ends early as far as paged scans allow, if the disk is nearly
- * full, a compaction is requested, or range deletions pile up. The floor waits a moment for watchers
+ * two stop at a position that is pinned for undoing a deletion (history_keep.c). etcd's clients expect history to last
+ * until they compact it, so with them age counts only if history_retention is set explicitly. History *yields*, that
+ * is, it is cut back to what unfinished scans still need, if the disk is nearly full, a compaction is requested, or
+ * range deletions pile up. The floor waits a moment for lagging watchers, which would otherwise fail
  * (history_readers.c).
  *
  * The compaction worker runs this between its steps, and during a long compaction. Each node decides by itself, because

@@ -5,7 +5,8 @@
  * renewals and revocations are decided when the log is applied, so all replicas agree, and a deposed leader decides
  * nothing. A lease is *arriving* while a move brings its keys from another shard. It gets its whole TTL afterwards.
  *
- * Run by whoever holds APPLY. Everything here depends on the log and the state alone (rules A4 and E1).
+ * Run by the process that applies the log, under the lock APPLY. Everything here depends on the log and the state alone
+ * (rules A4 and E1).
  */
 #include "common/process_local.h"
 #include "kvstore_internal.h"

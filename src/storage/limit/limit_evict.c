@@ -5,7 +5,8 @@
  * would cost too much. So each key has a *rank* by its use (use_table.c), and a sample (limit_sample.c) gives the
  * *cutoff*: the rank below which about an eighth of the keys lie. A cursor, the *hand*, circles through the keys as in
  * the CLOCK algorithm, and evicts those up to the cutoff. So victims are among the least used keys, whatever the size
- * of the cache and the order of the names. Keys on leases are not evicted.
+ * of the cache and the order of the names. If several circles find no victim, the cutoff is ignored. Keys on a client's
+ * lease, such as those of locks, are not evicted.
  */
 #include <stdlib.h>
 

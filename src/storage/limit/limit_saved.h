@@ -1,8 +1,9 @@
 /*
  * limit_saved.h - the sizes of caches and quotas that a leader saves for its successor.
  *
- * A new leader has to measure each size limit again. Meanwhile it admits writes by the saved size, so that an
- * election does not stall writers. There is one system key for each limit's slot (SizeLimit.place).
+ * Caches and quotas limit the bytes under a key prefix. Their sizes are in the leader's memory, so a new leader has to
+ * measure each again by a scan. Meanwhile it admits writes by the saved size, so that an election does not stall
+ * writers. There is one system key for each limit's slot (SizeLimit.place).
  */
 #ifndef STORAGE_LIMIT_SAVED_H
 #define STORAGE_LIMIT_SAVED_H

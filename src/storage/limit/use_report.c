@@ -1,12 +1,13 @@
 /*
  * use_report.c - the ring of uses that wait for their way to the leader (storage/use_report.h). Backends.
  *
- * The leader chooses what a cache evicts, but does not see the reads that followers serve. So a follower queues each
- * such *use* of a key in a lock-free ring buffer, and reports them later.
+ * A *cache* is a key prefix that loses its least used keys at a size limit. The leader chooses them, but does not see
+ * the reads that followers serve. So a follower queues each such *use* of a key in a lock-free ring buffer, and reports
+ * them later.
  *
- * A use is one word: 2 bits of its kind, 6 of its limit's place, and the lowest 40 of use_hash(). It is never 0.
- * Nobody waits for anybody. A writer fills the free cell at the tail, and any writer may then advance the tail. If a
- * process is delayed between its two steps, a use is reported late.
+ * A use is one word: 2 bits of its kind, 6 of its limit's number (*place*), and the lowest 40 of use_hash(). It is
+ * never 0. Nobody waits for anybody. A writer fills the free cell at the tail, and any writer may then advance the
+ * tail. If a process is delayed between its two steps, a use is reported late.
  */
 #include "storage/use_report.h"
 

@@ -2,9 +2,13 @@
  * interest_index.h - who is interested in which keys. Private memory of one process; pure.
  *
  * A client that watches or blocks, a *waiter*, has *interests* in keys and ranges. The notifier process looks up each
- * logged write in this interval tree to find whom to wake. Of the waiters in a *line*, it wakes only the first.
+ * logged write in this interval tree to find whom to wake. Clients that would consume what they find, as in BLPOP,
+ * queue for their key in a *line*. One element cannot serve them all, so a write wakes only the one that has waited
+ * longest. The next is woken when that one leaves the line.
  *
- * The notifier has the interests of all waiters in one index, and each waiter has its own in another.
+ * The notifier has the interests of all waiters in one index, where a *holder* is the owner of an interest. Each waiter
+ * also has a private index, which counts how often it has added the same interest. So it tells the notifier only of the
+ * first addition and the last removal. From that index it also sends its interests again if the notifier restarts.
  */
 #ifndef STORAGE_INTEREST_INDEX_H
 #define STORAGE_INTEREST_INDEX_H

@@ -1,8 +1,10 @@
 /*
  * waiters.h - lets all waiting clients of one process share its queue to the notifier process.
  *
- * A *waiter* is a client that sleeps until some keys change (storage/wait.h). *Notes* tell the notifier which keys
- * those are. A *hit* comes back with the log position of a matching record.
+ * A *waiter* is a client that sleeps until some keys change (storage/wait.h). The *notifier* reads the log for all
+ * waiters of the node, so that they need not poll. Messages in the queue, *notes*, tell it which keys those are. A
+ * *hit* comes back with the log position of a matching record. A process has one queue but may serve many waiters, so
+ * it keeps a table of them, and passes each hit to its waiter.
  */
 #ifndef STORAGE_WAITERS_H
 #define STORAGE_WAITERS_H

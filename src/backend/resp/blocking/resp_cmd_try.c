@@ -2,11 +2,14 @@
  * resp_cmd_try.c - the leader's side of blocking commands (resp_block.h): KVD TRY, RECALL and AWAIT. Runs in a
  * backend.
  *
- * A client in BLPOP or its like waits on its own node, but only the leader can take an element. So that node sends
- * internal commands. TRY runs the command once without blocking. RECALL asks what a try has done whose answer was
- * lost. AWAIT waits for a key on behalf of a node of another shard, which cannot watch it.
+ * A client in BLPOP or its like waits on its own node, so that its wait survives a failover. But only the leader can
+ * take an element. So that node sends internal commands. TRY runs the command once without blocking. RECALL asks what a
+ * try has done whose answer was lost. AWAIT waits for a key on behalf of a node of another shard, which cannot watch
+ * it.
  *
- * A try that finds nothing answers "+WAIT timeout keys in_line last_words", which the client never sees.
+ * A try that finds nothing answers "+WAIT timeout keys in_line last_words", which the client never sees. `keys` is how
+ * many keys to wait for, `in_line` says that a change should wake only the longest waiter, and `last_words` replace the
+ * command's last arguments in later tries.
  */
 #include "backend/notes.h"
 #include "common/integer.h"

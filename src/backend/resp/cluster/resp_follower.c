@@ -1,10 +1,10 @@
 /*
  * resp_follower.c - decides which Redis reads a follower may answer from its own store (resp_follower.h).
  *
- * That relieves the leader. backend/follower_read.h makes such a read see all acknowledged writes, for all protocols.
- * This file adds the Redis cases that still go to the leader: connections with WATCH or CLIENT TRACKING, which rely on
- * the order of its answers, and most commands that name no key, such as SCAN. It also looks ahead in the pipeline (the
- * *batch*) for a write, with which the reads can share one round trip. Runs in a backend.
+ * That relieves the leader. backend/follower_read.h makes such a read see all acknowledged writes, for Redis and HTTP
+ * clients alike. This file adds the Redis cases that still go to the leader: connections with WATCH or CLIENT TRACKING,
+ * which rely on the order of its answers, and most commands that name no key, such as SCAN. It also looks ahead in the
+ * pipeline (the *batch*) for a write, with which the reads can share one round trip. Runs in a backend.
  */
 #include "resp_follower.h"
 

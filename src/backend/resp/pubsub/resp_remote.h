@@ -4,10 +4,11 @@
  * A node sees only the log of its own shard, but a client that takes all shards for one server expects the events of
  * all keys. So a background task (an *agent*, backend/agent.h) polls the other shards.
  *
- * The subscribers of one backend that have the same login form an *audience*, and so do its tracking clients. For each
- * other shard an audience has a *stream*: an agent that repeats KVD CHANGES with a cursor, for all its members' ranges.
- * Each event is in the log of exactly one shard, so a move neither loses nor doubles one. Without the pool, the client
- * asks by itself from time to time.
+ * So that not each client has to poll, the subscribers of one process that have the same login form an *audience*. So
+ * do its clients with CLIENT TRACKING, which cache keys. For each other shard an audience has a *stream*: an agent that
+ * repeats KVD CHANGES with a cursor, for all its members' ranges. Each event is in the log of exactly one shard, so
+ * moving keys between shards neither loses nor doubles one. A client that has a process to itself has no agent, and
+ * polls by itself.
  */
 #ifndef BACKEND_RESP_REMOTE_H
 #define BACKEND_RESP_REMOTE_H

@@ -1,9 +1,9 @@
 /*
- * drill.c - backup --drill: can it be restored, and is it what the server has?
+ * drill.c - kvctl backup --drill: proves that a new backup can be restored, and has the server's data.
  *
- * The server says the hash of its contents at a position, the one that its replicas agree on. The backup is brought up
- * to there and restored by kvd, which hashes what has come out. So the proof covers everything in between: tables, log,
- * the folder, and restoring.
+ * The server reports the hash of its contents at a log position, on which its replicas agree. The backup copies the log
+ * up to that position. kvd then restores it and hashes the result, and the two hashes have to be equal. So the proof
+ * covers everything in between: tables, log, the folder, and restoring.
  *
  * A backup cannot be restored to a position before its tables, so the hash is asked for once these are chosen. Hashing
  * takes long, and the backup has to read the log meanwhile, so another process waits for the answer.
