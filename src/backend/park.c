@@ -2,7 +2,8 @@
  * park.c - keeps track of the current client, and suspends its request (backend/park.h).
  *
  * A pool backend serves many clients in one event loop, so no request may sleep there. A request that has to wait
- * *parks*: it returns, and runs again after the event. One that needs to sleep is *put back* for a worker process.
+ * *parks*: it returns, and runs again after the event. One that needs to sleep is *put back*: it returns without having
+ * done anything, and a worker process runs it instead.
  */
 #include "backend/park.h"
 

@@ -4,8 +4,9 @@
  * A follower without readers saves work by applying the log late, in batches. A reader that arrives just as the
  * follower decides on that must not be overlooked.
  *
- * A waiter first stores its want[] or the notifier's flag, and then calls readers_note(). The consensus worker first
- * stores READERS_LOOKING, then looks for waiters, and then exchanges the state. All of these are sequentially
+ * A process that waits for the log to be applied first publishes that: in want[], or by a flag if it is the notifier,
+ * which wakes the watchers of keys. Then it calls readers_note(). The process that runs Raft (the consensus worker)
+ * first stores READERS_LOOKING, then looks for waiters, and then exchanges the state. All of these are sequentially
  * consistent. So the worker finds the waiter, or its exchange fails, or the waiter finds READERS_ABSENT.
  */
 #include "storage/readers.h"

@@ -4,12 +4,14 @@
  * Changing the TTL of a key (the operation TOUCH) makes a new version of it. Copying a large value for that would be
  * wasteful, so the new version refers to the old one.
  *
- * TOUCH leaves an ENTRY_SAME_VALUE in the memtable: it names the version of the key whose value it has. Readers follow
- * it, under their pin. The flush puts that version's reference into the table (lsm/flush.c), so tables never have one.
+ * TOUCH leaves an ENTRY_SAME_VALUE in the memtable: it names the version of the key whose value it has. Readers look
+ * that version up. Tables keep large values in separate files, and the flush writes only the old value's location into
+ * the table (lsm/flush.c), so tables never have such an entry.
  *
  * The named version is there for as long as the entry is in a memtable. Compaction drops a version for three reasons:
- * a newer one in the tables hides it, a range deletion in the tables does, or it had expired when the tables end. The
- * TOUCH found it live, so none of these came before it; and what came after it reaches the tables no sooner than it.
+ * a newer one in the tables hides it, a range deletion in the tables does, or it had expired by the time up to which
+ * the log is flushed. The TOUCH found it live, so none of these came before it; and what came after it reaches the
+ * tables no sooner than it.
  */
 #include "kvstore_internal.h"
 #include "ipc/scaled_bound.h"
@@ -23,7 +25,7 @@
 bool
 same_value_wanted(const Superversion *sv, size_t length)
 {
-	/* Compaction could remove the value's file while the tables of a chain are not installed yet. */
+	/* Compaction could remove the value's file while the tables of a multi-record write are not installed. */
 	return kvs->chain.stage == CHAIN_NONE && length > SAME_VALUE_SIZE && lsm_keeps_apart(length) &&
 		   sv->version->nvalues < VALUE_FILES_MAX;
 }

@@ -1,9 +1,9 @@
 /*
  * op_connections.c - who may see and end which connection (backend/connections.h).
  *
- * Several protocols list and close connections, so the rule is here, once. Every user sees and closes its own. Seeing
- * all needs the permission monitor, and closing any needs an administrator. The list comes from the shared table in
- * which each connection has a row, its *seat*.
+ * Several protocols list and close connections, so the rule is here, once. A logged-in user sees and closes its own.
+ * Seeing all needs the permission monitor, and closing any needs an administrator. The list comes from the shared table
+ * in which each connection has a row, its *seat*.
  */
 #include "backend/connections.h"
 

@@ -4,7 +4,8 @@
  * A *grant* gives a user permissions for the keys with a prefix. Each access is checked, so the lookup has to be
  * cheap.
  *
- * Grants are added, then settled: that cuts all keys into ranges, in order, each of which one grant decides for.
+ * So after all grants are added, they are *settled*: the nested prefixes are flattened into sorted, disjoint ranges of
+ * keys, each with the grant that decides there, if any. A lookup then only has to find the key's range.
  */
 #ifndef BACKEND_GRANTS_H
 #define BACKEND_GRANTS_H

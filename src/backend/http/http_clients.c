@@ -2,7 +2,7 @@
  * http_clients.c - what the clients of this node do, as JSON: /v1/clients and /v1/hotkeys.
  *
  * An operator uses them to find the source of a load: the open connections, and the keys that are used most. DELETE
- * /v1/clients/ID closes a connection. Other protocols offer the same, so the data comes from backend/connections.h and
+ * /v1/clients/ID closes a connection. Redis commands offer the same, so the data comes from backend/connections.h and
  * backend/hot_keys.h, and this file translates it.
  */
 #include "backend/connections.h"

@@ -1,10 +1,10 @@
 /*
  * http_route.c - finds the handler of an HTTP request by its path, and checks that the client may be served.
  *
- * Every request passes http_admit() here, so that the handlers need not each check TLS and the login. Only etcd's API
- * under /v3 checks logins by itself. Handlers are in two tables. A *page* only reports, for GET and HEAD. A *route* may
- * take other methods and a body, and may have to run on another node. *Probes* are the health checks of supervisors and
- * load balancers.
+ * Every request passes http_admit() here, so that the handlers need not each check TLS and the login. Some pages need
+ * no login, and etcd's API under /v3 checks logins by itself. Handlers are in two tables. A *page* only reports, for
+ * GET and HEAD. A *route* may take other methods and a body, and may have to run on another node. *Probes* are the
+ * health checks of supervisors and load balancers.
  */
 #include <stdio.h>
 

@@ -1,9 +1,9 @@
 /*
  * cmd_lease.c - LEASE: the actions of backend/lease.h.
  *
- * A *lease* deletes the keys that are attached to it unless its client renews it in time. All protocols share the
- * operations that grant, renew, revoke, show and list leases, so this file has only their form in the binary protocol.
- * One request may renew many leases, so each lease in an answer has its own status.
+ * A *lease* deletes the keys that are attached to it unless its client renews it in time. The binary protocol, HTTP and
+ * etcd's API share the operations that grant, renew, revoke, show and list leases, so this file has only their form in
+ * the binary protocol. One request may renew many leases, so each lease in an answer has its own status.
  */
 #include <stdlib.h>
 

@@ -2,7 +2,8 @@
  * op_wait.h - the waits of reads and writes. A pooled client parks in them, and any other client sleeps.
  *
  * A *pooled* client shares its process with others, so it must not sleep. To *park* is to return to the event loop
- * until the event comes (backend/park.h). These functions hide the difference, so each operation is written once.
+ * until the event comes (backend/park.h). These functions hide the difference, so each operation is written once. A
+ * request that is *put back* goes to a worker process, which may sleep.
  *
  * After a park they return BUSY. The request then runs again and makes the same call. Client.op_wait remembers since
  * when it has waited, and for what, so that it does not chase a moving target.

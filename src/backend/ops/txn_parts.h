@@ -3,7 +3,9 @@
  *
  * A collection is stored as a *head* under its key and further entries, its *parts*. Each write of a part is atomic
  * with a write of its head, and the transaction has read that head (rule K1). So the head shows every conflict, and
- * parts are neither checked nor watched. That is why they are kept apart from the transaction's ordinary keys.
+ * parts are neither checked nor watched. That is why they are kept apart from the transaction's ordinary keys. The keys
+ * of parts contain a *generation*, a number that each new collection gets afresh. The *tail* is the writes that are
+ * logged but not yet applied.
  */
 #ifndef BACKEND_TXN_PARTS_H
 #define BACKEND_TXN_PARTS_H

@@ -1,12 +1,12 @@
 /*
  * resp_early.c - keeps WAIT and WAITAOF from confirming a SET that a failover may have lost. Runs in a backend.
  *
- * A cache can be set to answer a SET *early*, before it is synced. So WAIT has to fail if the Raft term has changed
- * since such a SET of its connection (rule Z4).
+ * A *cache*, a key prefix whose keys may be evicted, can be set to answer a SET *early*, before it is synced. So WAIT
+ * has to fail if the Raft term has changed since such a SET of its connection (rule Z4).
  *
  * A connection outlives its leader, and the next leader knows nothing of its SETs. So the node that the client is
- * connected to remembers the term. It does not know the terms of other shards, so these do not answer it early.
- * A follower may not have heard of an election yet, so it also asks the node that it forwards to for its term.
+ * connected to remembers the term. It does not know the terms of other shards, so these do not answer its SETs early. A
+ * follower may not have heard of an election yet, so it also asks the node that it forwards to for its term.
  */
 #include "resp_early.h"
 

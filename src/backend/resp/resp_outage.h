@@ -1,8 +1,10 @@
 /*
  * resp_outage.h - during an outage, some Redis clients get a closed connection in place of an error.
  *
- * Libraries connect again when a server is down, but hand an error to their program, and many workers then exit. The
- * setting redis_outage says which clients are closed.
+ * A node cannot serve while it has no leader, or while it stops or joins. Redis libraries reconnect after a closed
+ * connection, but hand an error to their program, and many workers of job queues then exit. A person at redis-cli is
+ * better served by the error. So by default (the setting redis_outage), kvd guesses the kind of client from what its
+ * user has sent from that address.
  */
 #ifndef BACKEND_RESP_OUTAGE_H
 #define BACKEND_RESP_OUTAGE_H

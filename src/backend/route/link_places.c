@@ -1,8 +1,9 @@
 /*
  * link_places.c - keeps a pool backend connected to the leader, and to each other shard that it needs (link.h).
  *
- * Each such destination is a *place*, and the node behind it changes with elections and failures. The clients share
- * one connection to each place, a *link*. An *exchange* is one client's requests on it, with their answers.
+ * A *pool backend* is a process that serves many clients, and forwards the requests that this node cannot run. Each
+ * destination is a *place*, and the node behind it changes with elections and failures. The clients share one
+ * connection to each place, a *link*. An *exchange* is one client's requests on it, with their answers.
  *
  * Nobody here knows who leads another shard, so its nodes are tried in turn. A link that is replaced stays until its
  * exchanges have ended. Large requests have a second link to each place, so that small ones do not wait for them.

@@ -3,7 +3,8 @@
  *
  * A client may connect to any node. The request's key decides the shard, and the setting follower_requests decides
  * whether the request is forwarded there, or the client is redirected. By default it is forwarded only if its protocol
- * cannot tell the client where to go (`tells`).
+ * cannot tell the client where to go (`tells`). etcd's API does not come here, and has its own forwarding
+ * (src/backend/calls).
  *
  * Nodes may have outdated views, which must not cause a loop. So a request that another node has forwarded is not
  * forwarded to the leader again. It goes on to another shard only if this shard has itself given the key to that one.

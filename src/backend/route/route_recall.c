@@ -1,10 +1,11 @@
 /*
  * route_recall.c - asks the leader what became of forwarded writes whose answers were lost. Runs in a pool backend.
  *
- * Repeating the writes might do them twice, and an error would leave the client in doubt. So their message (*frame*)
- * is sent again as a *recall*, which the leader answers from its log (backend/notes.h). That is repeated until a
- * leader answers or the time is over. A recall ends as if the first frame had been answered up to some request, and
- * refused from there on. So the rest is routed again in the usual way.
+ * A *pool backend* is a process that serves many clients, and forwards their writes. If the leader fails before it
+ * answers, repeating the writes might do them twice, and an error would leave the client in doubt. So their message
+ * (*frame*) is sent again as a *recall*, which the leader answers from its log (backend/notes.h). That is repeated
+ * until a leader answers or the time is over. A recall ends as if the first frame had been answered up to some request,
+ * and refused from there on. So the rest is routed again in the usual way.
  */
 #include "backend/counters.h"
 #include "backend/park.h"
@@ -20,7 +21,7 @@ static struct {
 	uint64_t random[2], serial;
 } ids;
 
-/* The upper half of the fences is for calls, whose ids come from clients. */
+/* An id selects a *fence*, which refuses late copies after a recall. The upper half is for ids from clients. */
 void
 recall_give_id(Exchange *x, Lsn since)
 {

@@ -2,9 +2,10 @@
  * silence.h - what to do about forwarded requests whose node gives no sign of life.
  *
  * The node may be dead or only busy. Waiting prolongs an outage, but giving up a write leaves its outcome unknown. So
- * the reaction has steps. Each costs more than the one before if the node is only busy, and so needs more evidence. A
- * write is given up early only when another node leads in that one's place (rule O9). Shared connections (links) and
- * those of one client (relays) both follow this.
+ * the reaction has steps: send nothing more on that connection, repeat the reads at another node, and give up. Each
+ * costs more than the one before if the node is only busy, and so needs more evidence. A write is given up early only
+ * when another node leads in that one's place (rule O9). Shared connections (links) and those of one client (relays)
+ * both follow this.
  */
 #ifndef BACKEND_ROUTE_SILENCE_H
 #define BACKEND_ROUTE_SILENCE_H

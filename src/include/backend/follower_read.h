@@ -5,8 +5,8 @@
  * the read came (rule R7). A read that may be stale waits only for its connection's own writes (rule R8). The keys
  * that were read are reported to the leader, so that a cache does not evict them as unused (rule R9).
  *
- * A protocol calls follower_read_begin() for a read that would go to the leader. If follower_serves() is true then, it
- * runs the request here or in a borrowed backend, just as on a leader. A read that cannot be finished fails with
+ * The Redis protocol and HTTP call follower_read_begin() for a read that would go to the leader. If follower_serves()
+ * is true then, they run the request on this node, just as on a leader. A read that cannot be finished fails with
  * NOT_LEADER, and is forwarded when it runs again.
  */
 #ifndef BACKEND_FOLLOWER_READ_H
@@ -27,7 +27,7 @@ typedef struct FollowerRequest {
 
 /* Does the setting stale_reads apply to a connection? readonly: the connection has asked for reads at replicas. */
 bool follower_allows_stale(bool readonly);
-/* Chooses FollowerReads.way. BUSY: the client has parked. */
+/* Chooses FollowerReads.way. BUSY: the request is suspended, and will run again (backend/park.h). */
 KV_CHECK Status follower_read_begin(Router *r, const FollowerRequest *q);
 /* The same for further reads of any keys, if an earlier read of the batch has done all the waiting. */
 bool follower_read_continue(Router *r, bool may_be_stale);

@@ -1,9 +1,9 @@
 /*
- * history.h - the past of one key, and COMPACT, for all protocols. Reads of the past are ReadOptions.at (ops.h).
+ * history.h - the past of one key, and COMPACT, apart from any protocol. Reads of the past are ReadOptions.at (ops.h).
  *
  * kvd keeps overwritten and deleted values for a while, so that clients can see what happened to a key. This *history*
  * reaches back to a version called the *floor*, and COMPACT raises the floor. A key may have very many changes
- * (*events*), so they come in pages, which each protocol encodes through a callback.
+ * (*events*), so they come in pages, which HTTP and the binary protocol each encode through a callback.
  *
  * Versions here are those that clients see.
  */

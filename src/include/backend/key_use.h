@@ -1,8 +1,9 @@
 /*
  * key_use.h - when each key was last read or written at this node. Shared memory.
  *
- * Eviction from a cache and OBJECT IDLETIME need the idle time of a key, but a read must not cost a write to the log.
- * So the times are kept in a table in memory, and are approximate. Followers report their reads to the leader.
+ * Eviction from a *cache* (a key prefix with a size limit) and OBJECT IDLETIME need the idle time of a key, but a read
+ * must not cost a write to the log. So the times are kept in a table in memory, and are approximate. Followers report
+ * their reads to the leader.
  */
 #ifndef BACKEND_KEY_USE_H
 #define BACKEND_KEY_USE_H

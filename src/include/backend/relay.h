@@ -1,12 +1,14 @@
 /*
- * relay.h - one connection on which requests go to the leader, or to another shard, in whatever protocol they came.
+ * relay.h - a connection on which one client's requests are forwarded to the leader, or to another shard.
  *
  * A client may ask any node, so a node forwards what it cannot run. The other node may fail or lose its leadership
  * meanwhile. So the *relay* keeps each request until it is answered. One that was refused or never sent is tried again.
  * So is one without an answer, unless it is marked `once` because it could take effect twice: that one is *lost*.
  *
- * Requests are collected and sent together. The router (backend/route.h) then takes their outcomes in order. A protocol
- * supplies how to greet the other node, and where an answer ends.
+ * Requests are collected and sent together. The router (backend/route.h) then takes their outcomes in order. The binary
+ * protocol, Redis and HTTP each supply how to greet the other node, and where an answer ends. Clients that share a
+ * process mostly share a connection instead (route/link.h), and etcd's API uses a relay only as a connection, and keeps
+ * its requests itself (calls/forward.c).
  */
 #ifndef BACKEND_RELAY_H
 #define BACKEND_RELAY_H

@@ -26,7 +26,7 @@ typedef struct RequestTime {
 /* my_client is about to run; it has run, and may have parked. */
 void request_time_enter(void);
 void request_time_leave(void);
-/* What a request has spent in the pool counts in the borrowed backend that continues it. */
+/* What a request has spent in a process with many clients counts in the worker process that continues it. */
 Stopwatch request_time_hand_over(void);
 void request_time_take_over(const Stopwatch *spent);
 /* Answers left to the WAL writer are counted when the next batch begins, or by this call when the client leaves. */

@@ -40,7 +40,7 @@ typedef Status (*TxnBody)(Txn *t, void *arg);
  * *version (may be NULL): of its first operation, 0 if it wrote nothing.
  * Not OK: `out` is as before the call. What the body gave, or: NOT_LEADER, TIMEOUT, NO_SPACE, BATCH_TOO_LARGE,
  * CROSS_SHARD (hashed keys have to share a slot) and BUSY (others changed what it read, again and again): certainly not
- * done. OUTCOME_UNKNOWN. A pooled client whose body writes is put back.
+ * done. OUTCOME_UNKNOWN. In a process with many clients, a request whose body writes is handed to a worker process.
  */
 KV_CHECK Status op_txn(Client *c, int timeout_ms, TxnBody body, void *arg, uint64_t *version);
 /*

@@ -6,7 +6,9 @@
  * ask.
  *
  * A command that can run for long stands between work_begin() and work_end(), and its loops call work_go_on().
- * Outside of these two, work_go_on() only renews the read, so that storage can free old memtables and files.
+ * Outside of these two, work_go_on() only *renews the read*: it gives up its pointers into storage, so that old
+ * memtables and files can be freed. A *pool backend* serves many clients, so it *puts back* a long command, which then
+ * runs in a worker process.
  */
 #ifndef BACKEND_WORK_H
 #define BACKEND_WORK_H

@@ -1,8 +1,9 @@
 /*
- * conn.h - a connection: a stream of bytes to and from another process. Every send and recv of the server and the
- * client library goes through here, so that a connection can be encrypted without its users knowing.
+ * conn.h - a connection: a stream of bytes to and from another process. The server and the client library send and
+ * receive their protocols through it, so that a connection can be encrypted without its users knowing.
  *
- * What the functions do stands in a table, ConnKind: one for plain TCP (conn_tcp), one for TLS (port/tls.h).
+ * What the functions do stands in a table, ConnKind: one for plain TCP (conn_tcp), one for TLS (port/tls.h), and one
+ * for TLS that ends in another process (port/tunnel.h).
  *
  * For users of a connection:
  *  1. The socket decides whether a call waits (O_NONBLOCK), and for how long (net_set_timeouts()).

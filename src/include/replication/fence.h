@@ -5,7 +5,8 @@
  * continued, both could grant the same lock.
  *
  * Members keep trying to connect to each other. The promoted node refuses them with a *notice*, which is one sentence.
- * A member stores that notice, gives it to the members that connect to it, and does not run while it has the file.
+ * A member stores that notice, gives it to the members that connect to it, and does not run while that file exists: the
+ * member is *fenced*.
  */
 #ifndef REPLICATION_FENCE_H
 #define REPLICATION_FENCE_H

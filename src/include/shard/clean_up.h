@@ -2,14 +2,17 @@
  * clean_up.h - what a shard deletes, and then forgets, of ranges that it has given away. Pure.
  *
  * After a move, the source still has the range's data, and an entry that says where it went. The data may be needed
- * if the new owner fails, so it is deleted only when each member of that shard has it (rule M20).
+ * if the new owner fails, so it is deleted only when all voters and standbys of that shard have it (rule M20). A
+ * standby is a replica without a vote that an operator can promote. Other replicas (learners) do not count. The entry
+ * is in the *table*, the shard's own list of its ranges, and lets it pass on requests that follow an outdated shard
+ * map.
  */
 #ifndef SHARD_CLEAN_UP_H
 #define SHARD_CLEAN_UP_H
 
 #include "shard/ownership.h"
 
-/* Does each member of the shard `owner` have these places, by this move or a later one? */
+/* Does each voter and standby of the shard `owner` have this range, by this move or a later one? */
 typedef bool (*RangeIsSafe)(void *arg, uint16_t owner, const Cut *start, const Cut *end, uint64_t move);
 
 /*

@@ -7,7 +7,8 @@
  * size.
  *
  * A piece ends where such a prefix begins or ends, so that its keys can be treated alike. But it never ends inside a
- * pin, a quota, a {tag} or a lock (rule M14), or between keys that a rule keeps together, such as those of user:7:.
+ * pin, a quota, the keys that share a {tag}, or the keys of one distributed lock (rule M14), or between keys that a
+ * rule keeps together, such as those of user:7:.
  */
 #ifndef SHARD_CUTTER_H
 #define SHARD_CUTTER_H

@@ -5,8 +5,9 @@
  * are deleted then. Grant, renewal and revocation are operations of the log, and apply decides them (rule E1). So an
  * old leader can neither end nor renew a lease, and a new one knows what is left of it.
  *
- * Deadlines of leases are in *steady time*: log time without its steps (storage/history.h). It passes only under a
- * leader.
+ * Deadlines of leases are in *steady time*: the time stamps of the log, less their jumps at an election or at the
+ * arrival of a range from another shard (storage/history.h). It passes only under a leader, since nobody can renew a
+ * lease without one.
  *
  * State, in the system keyspace (doc/dev/formats-leases.md):
  *
@@ -16,8 +17,9 @@
  * A lease is *over* once steady time has reached its deadline. It cannot be renewed then, and it takes no more keys.
  * It has *ended* when its keys and its own key are deleted, which follows at once.
  *
- * A lease exists at each shard by itself. A move brings it along with its keys, and notes its own number in it. Such a
- * lease is *arriving*: it can be renewed whatever its deadline, and it gets its whole TTL when the move has ended.
+ * A lease exists at each shard by itself. When its keys move to another shard, it is copied there and marked with the
+ * number of that move. Such a lease is *arriving*: it can be renewed whatever its deadline, and it gets its whole TTL
+ * when the move has ended.
  */
 #ifndef STORAGE_LEASE_H
 #define STORAGE_LEASE_H

@@ -2,7 +2,8 @@
  * live_bytes.h - about how many bytes of a range are neither old versions nor deleted. Any process, within a read.
  *
  * Dividing data among shards needs the sizes of ranges. The engine's quick estimate includes dead entries, and a busy
- * queue has little else.
+ * queue has little else. An exact count would read the whole range. So a bounded number of keys is scanned, which is
+ * exact for a small range, and only the remainder is estimated.
  */
 #ifndef STORAGE_LIVE_BYTES_H
 #define STORAGE_LIVE_BYTES_H
@@ -10,8 +11,8 @@
 #include "storage/kvstore.h"
 
 /*
- * Adds them to *bytes. It walks over the last keys of [start, end), at most about a thousand. Only the rest is
- * estimated, and old versions count there.
+ * Adds them to *bytes. It walks over the last keys of [start, end), at most 256 live ones. Only the rest is estimated,
+ * and old versions count there.
  */
 KV_CHECK Status kvstore_live_bytes(Snapshot *s, Slice start, Slice end, uint64_t *bytes);
 

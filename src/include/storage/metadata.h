@@ -2,7 +2,8 @@
  * metadata.h - the metadata about table files: whether its memory is full, and saving when their entries expire.
  *
  * The list of tables lives in shared memory of a fixed size, metadata_size, so writes are refused before that is used
- * up. The summaries of deadlines are saved in a file, so that a start need not read the tables.
+ * up. Each table also has a summary of when its entries expire, which tells when compacting it would free space. These
+ * summaries are saved in a file, so that a start need not read the tables.
  */
 #ifndef STORAGE_METADATA_H
 #define STORAGE_METADATA_H

@@ -1,10 +1,10 @@
 /*
  * use_report.h - reports the reads that a follower serves to its leader (rule R9).
  *
- * The leader evicts the least used keys of a full cache, but does not see the reads at followers. Without these
- * reports, it could evict the keys that are read most. Each such read, a *use*, also counts for OBJECT IDLETIME and the
- * hit rate. So that a read need not wait, uses are queued in shared memory without a lock, and any backend sends them
- * later in a batch. If the queue is full, uses are lost, and the leader is told so.
+ * The leader evicts the least used keys of a full *cache*, a key prefix with a size limit, but does not see the reads
+ * at followers. Without these reports, it could evict the keys that are read most. Each such read, a *use*, also counts
+ * for OBJECT IDLETIME and the hit rate. So that a read need not wait, uses are queued in shared memory without a lock,
+ * and any backend sends them later in a batch. If the queue is full, uses are lost, and the leader is told so.
  */
 #ifndef STORAGE_USE_REPORT_H
 #define STORAGE_USE_REPORT_H

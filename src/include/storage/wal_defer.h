@@ -1,8 +1,10 @@
 /*
  * wal_defer.h - a single node that answers a write before it syncs the log, as Redis does with appendfsync everysec.
  *
- * A deferred flush only writes to the page cache. wal_durable() then means that the kernel has the bytes, so they
- * outlast any process. wal_synced() is what the disk has. Rule L12 says what a power cut may lose.
+ * kvd-redis-server asks for this, because users of Redis do not expect a write to wait for the disk. A *deferred* flush
+ * only writes to the page cache. wal_durable() then means that the kernel has the bytes, so they outlast any process.
+ * wal_synced() is what the disk has. The WAL writer process syncs in the background. Answers stop while a sync has been
+ * outstanding for a second, so a power cut loses at most a second of writes (rule L12).
  */
 #ifndef STORAGE_WAL_DEFER_H
 #define STORAGE_WAL_DEFER_H

@@ -1,8 +1,9 @@
 /*
  * wake_ups.h - wake-ups that a busy cluster can do without. Consensus worker only.
  *
- * Waking a process for each sync and each commit costs CPU time. So a leader is not woken for a sync that cannot
- * commit anything, and a busy follower without readers applies the log in batches.
+ * Waking a process for each sync and each commit costs CPU time. So a leader's consensus worker, the process that runs
+ * Raft, is not woken for a sync that cannot commit anything, and a busy follower without readers applies the log in
+ * batches. A *turn* is one iteration of the worker's event loop.
  */
 #ifndef CONSENSUS_WORKER_WAKE_UPS_H
 #define CONSENSUS_WORKER_WAKE_UPS_H

@@ -1,5 +1,5 @@
 /*
- * give_up.c - kvctl shard remove --force: the set continues without shards that are lost.
+ * give_up.c - kvctl shard remove --force: the remaining shards continue without those that are lost.
  *
  * If a shard is gone for good, nobody serves its keys until another shard takes its ranges. The coordinator shard,
  * called "home" in the code, keeps the authoritative map of which shard owns which keys.
@@ -8,9 +8,9 @@
  *
  *   1. It makes sure that the lost shards do not run, and that all others answer.
  *   2. The map gives the lost shards no share, so no further move to them begins.
- *   3. Each other shard ends its moves with them, and tells its table. Only now is it certain which ranges are lost.
+ *   3. Each other shard ends its moves with them, and reports the ranges that it owns. Only now is the loss certain.
  *   4. The home takes those ranges empty, by a move number above all that were given. But where a shard still keeps
- *      its copy from a move, the home's mover salvages that after step 5.
+ *      its copy from a move, the home fetches (*salvages*) that after step 5.
  *   5. The lost shards leave the map. One that returns finds itself unlisted, and serves nothing.
  *
  * The home takes the ranges itself, because its log then decides between two such commands that run at once.

@@ -2,7 +2,8 @@
  * shared_copy.c - the one copier of what all shards share: users, the login mode, size limits and spread rules.
  *
  * Each shard has a log of its own, yet a login or a limit must work alike at all of them. So each shard's mapper
- * process copies this state in the background. A shard that was restored must not spread its old state.
+ * process copies this state in the background. A shard that was restored must not spread its old state. *Spread rules*
+ * say which key prefixes may be divided among shards.
  *
  * So the state carries a *stamp*: a rising number, and the hash of the content that got this number. A shard copies
  * only a newer state (shard/shared_version.h). Commands that change the content merely note the time, and the mapper of

@@ -1,9 +1,9 @@
 /*
- * tables.c - a shard tells another one its table of ranges, and whether all its members have that table.
+ * tables.c - a shard tells another one its table of ranges, and whether its voters and standbys have that table.
  *
  * The shard map may be outdated. Only a shard's own *table* says for certain which key ranges it owns. The source of a
- * move asks for it before deleting its copy, because a member that lacks the range might be promoted (kept_copies.c). A
- * shard that was restored asks, too, to learn what has moved since.
+ * move asks for it before deleting its copy, because a standby (a replica without a vote) that lacks the range might be
+ * promoted (kept_copies.c). A shard that was restored asks, too, to learn what has moved since.
  *
  * The answer to TABLE (doc/dev/protocol.md): u64 the shard's version, u8 MemberLack, u8 length of that member's name,
  * the name, the table.

@@ -1,8 +1,9 @@
 /*
  * changes_events.c - turns one logged operation into the events that a watcher gets.
  *
- * An operation in the log may have had no effect, for example because its condition failed. So the log only names the
- * key, and the store is read to learn what became of it (rule F1).
+ * A client that watches keys has a reader of the log, its *feed*. But an operation in the log may have had no effect,
+ * for example because its condition failed. So the store is read at the operation's version to learn what became of the
+ * key (rule F1). A plain PUT needs no lookup once its atomic write is known to have taken effect.
  */
 #include "changes_internal.h"
 #include "storage/chunks.h"

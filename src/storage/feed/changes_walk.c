@@ -6,7 +6,8 @@
  * the watch begins, when those expire, or which keys a range deletion has removed. For these, the feed scans (*walks*)
  * the store at a snapshot.
  *
- * Walks bypass the block cache and the known runs of dead keys, which describe the present.
+ * Walks bypass the block cache and the hints by which scans skip stretches of deleted keys, since those hints describe
+ * the present.
  */
 #include "changes_internal.h"
 

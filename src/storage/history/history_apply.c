@@ -1,12 +1,13 @@
 /*
  * history_apply.c - the replicated part of history: its beginning, its marks, and COMPACT (doc/dev/formats-ops.md).
  *
- * Reads of the past must find a position or a time in the log, but the log can be read only from a record boundary.
- * So applying the log leaves *history marks*, which serve as a sparse index of it.
+ * *History* is the old log and old versions that a node keeps, and COMPACT discards it up to a version. Reads of the
+ * past must find a position or a time in the log, but the log can be read only from a record boundary. So applying the
+ * log leaves *history marks*, which serve as a sparse index of it.
  *
- * Run by the holder of APPLY, and at the start. A mark is a version of the system key `clock`. It names the end of a
- * record and the log time there, and its version is one below that end. So a point read at any position finds the
- * nearest record boundary below it, and the log is never searched by content (rule L10).
+ * Run by the process that applies the log (under the lock APPLY), and at the start. A mark is a version of the system
+ * key `clock`. It names the end of a record and the log time there, and its version is one below that end. So a point
+ * read at any position finds the nearest record boundary below it, and the log is never searched by content (rule L10).
  */
 #include "history_internal.h"
 

@@ -42,7 +42,7 @@ KV_CHECK Status lease_count(Snapshot *s, uint64_t *n, bool *all);
 void lease_prefetch(Snapshot s, Slice from, const uint64_t *ids, size_t n);
 
 /* ---- lease_bridge.c */
-/* The reaper calls this at each turn while the gate is open, but the log before it is not applied. */
+/* A new leader's clean-up process calls this repeatedly until the log from before its term is applied. */
 KV_CHECK Status lease_bridge(uint32_t generation);
 
 #endif

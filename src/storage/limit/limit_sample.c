@@ -1,12 +1,13 @@
 /*
  * limit_sample.c - a uniform sample of the keys of a cache, in the reaper's memory.
  *
- * A full cache evicts its least used keys, but ranking all keys of a large one would cost too much. So limit_evict.c
- * takes its threshold from this sample. The reaper is the leader's background process for clean-up.
+ * A *cache* is a key prefix with a size limit. A full one evicts its least used keys, but ranking all keys of a large
+ * one would cost too much. So limit_evict.c takes its threshold from this sample. The reaper is the leader's background
+ * process for clean-up.
  *
  * The hash of a key decides whether it is in the sample, so its name and its age do not. While eviction_memory allows
- * it, the sample has all keys. That spares reads of the store, where history keeps many more evicted keys than a small
- * cache has live ones.
+ * it, the sample has all keys. That spares reads of the store, whose old versions include many more evicted keys than a
+ * small cache has live ones.
  */
 #include "limit_internal.h"
 

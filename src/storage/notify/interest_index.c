@@ -3,7 +3,9 @@
  *
  * An *interest* is a key or range for whose change a client waits. Each logged write is matched against all of them, so
  * that search must be quick. A *span* is an interest with its bounds cut to SPAN_BYTES. It may match too much, which
- * only costs a needless wake-up. A *topic* is a node, with all interests of one span.
+ * only costs a needless wake-up. A *topic* is a tree node, with all interests of one span. A *line* is a queue of
+ * clients that compete for a key, as in BLPOP, so a change wakes only the one that has waited longest. A *filter*
+ * narrows an interest, for example to keys with some suffix.
  *
  * The tree is a treap: ordered by spans, and a heap by priorities. Each node knows the greatest upper bound below it,
  * so a search skips the subtrees that end before its key.

@@ -2,7 +2,9 @@
  * wait.c - a client's side of waiting: its interests, its sleep, and the log that it may skip. A backend.
  *
  * A client that watches or blocks registers keys and ranges, its *interests*, and sleeps until the notifier process
- * finds a change of them (storage/wait.h). It need not read the log in which the notifier has found no match.
+ * finds a change of them (storage/wait.h). That one process matches the log against all interests, so neither writers
+ * nor idle clients have to. A watcher reads its events from the log, but may skip the stretch in which the notifier has
+ * found no match.
  */
 #include "storage/wait.h"
 

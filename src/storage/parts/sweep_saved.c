@@ -1,8 +1,9 @@
 /*
- * sweep_saved.c - reads and encodes the sweeper's saved progress (sweep_saved.h). The reaper runs it.
+ * sweep_saved.c - reads and encodes the sweeper's saved progress (sweep_saved.h).
  *
- * The sweeper deletes the elements of deleted collections in the background. Without its saved progress, each new
- * leader would have to check all collections again.
+ * The sweeper deletes the elements of deleted collections in a background process of the leader, and finds them by
+ * following the log. It saves its log position, and the time when the next collection expires, in a replicated system
+ * key. Without that, each new leader would have to check all collections again.
  */
 #include "sweep_saved.h"
 

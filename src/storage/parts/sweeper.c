@@ -52,7 +52,7 @@ typedef struct Pass {
 } Pass;
 
 typedef struct Sweeper {
-	uint32_t generation; /* of the gate */
+	uint32_t generation; /* of this node's leadership: wal_generation_open() */
 	SweepPlan plan;
 	Pass listed, all;  /* over what the plan lists; through everything */
 	Lsn pass_at;       /* the plan had read the log up to here when the last pass began */

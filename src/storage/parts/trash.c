@@ -1,8 +1,9 @@
 /*
  * trash.c - reads trash parts, and tells which elements they name (storage/trash.h). Any process runs it.
  *
- * Trimming many elements off a collection does not delete them one by one. It writes an entry, a *trash part*, with
- * the range of their numbers. They stay stored until sweeper.c deletes them, but must not count as live data.
+ * A long list or stream stores each element as a numbered entry, a *part*. Deleting them one by one would make a large
+ * trim slow. So it writes a *trash part* instead, an entry with a range (*run*) of their numbers. They stay stored
+ * until sweeper.c deletes them, but must not count as live data.
  */
 #include "storage/trash.h"
 

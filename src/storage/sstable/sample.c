@@ -1,5 +1,5 @@
 /*
- * sample.c - reads the data block at some place of a table, for estimates. Any process; it needs no pin.
+ * sample.c - reads the data block near a byte offset of a table file, for estimates. Any process, also outside a read.
  *
  * lsm/expiry.c estimates when a table's entries expire from a few blocks, instead of reading the whole file. It chooses
  * byte offsets, but only the index knows where blocks begin. So this file descends the index by offset instead of by

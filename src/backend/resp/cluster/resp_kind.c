@@ -5,9 +5,9 @@
  * Cluster asks each shard by itself, and would then get everything several times. The protocol does not say which kind
  * a connection is.
  *
- * One that has read the slots is of a cluster client. For others, the setting redis_clients decides. With "auto", a
- * connection is plain if it has sent a key of a slot that this shard never had (guess.settled), or if the shards grew
- * out of an unsharded server, whose programs know no slots.
+ * A connection that has asked which shard has which hash slots belongs to a cluster client. For others, the setting
+ * redis_clients decides. With "auto", a connection is plain if it has sent a key of a slot that this shard never had
+ * (guess.settled), or if the shards grew out of an unsharded server, whose programs know no slots.
  */
 #include "resp_kind.h"
 

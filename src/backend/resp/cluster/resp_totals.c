@@ -1,5 +1,5 @@
 /*
- * resp_totals.c - asks the other shards for INFO keyspace (resp_totals.h). A backend outside the pool.
+ * resp_totals.c - asks the other shards for INFO keyspace (resp_totals.h). Runs in a process that may block.
  *
  * Each shard counts only its own keys, but a client that takes all shards for one server expects the sum. This file
  * adds up the lines of their answers. The wait is bounded, so that monitoring still gets the rest of INFO in time.

@@ -2,9 +2,9 @@
  * resp_cmd_database.c - whole databases: FLUSHDB, FLUSHALL.
  *
  * A database is a range of the ordered keys, so one range tombstone can empty it. But those slow down later reads, so a
- * database with few keys is usually emptied key by key. The keys of kvd's own distributed locks stay, or a lock would
- * get a second holder. Large collections keep their elements in separate entries, their *parts*. Parts that a flush
- * leaves behind are deleted in the background, by the *sweeper*.
+ * database with few keys is usually emptied key by key. The keys by which clients hold or await kvd's own distributed
+ * locks (in database 0, with a lease) stay, or a lock would get a second holder. Large collections keep their elements
+ * in separate entries, their *parts*. Parts that a flush leaves behind are deleted in the background, by the *sweeper*.
  */
 #include "backend/deletion.h"
 #include "backend/flush.h"

@@ -1,8 +1,10 @@
 /*
  * resp_channels.h - how many subscribers each channel and each pattern has. Shared memory.
  *
- * The table delivers nothing: PUBLISH and PUBSUB count with it. It has the subscribers of this node. On a leader it has
- * those of the followers, too (resp_announce.h). A backend's entries go within 100 ms after its death.
+ * PUBLISH and PUBSUB answer with numbers of subscribers, but those are served by many processes, which read the
+ * messages from the log by themselves. So this table exists to count them, and delivers nothing. It has the subscribers
+ * of this node. On a leader it has those of the followers, too (resp_announce.h). A backend's entries go within 100 ms
+ * after its death.
  */
 #ifndef BACKEND_RESP_CHANNELS_H
 #define BACKEND_RESP_CHANNELS_H

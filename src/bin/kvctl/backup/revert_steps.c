@@ -1,8 +1,9 @@
 /*
  * revert_steps.c - the steps of KVD REVERT (revert_steps.h, doc/dev/protocol-collections.md).
  *
- * KVD REVERT restores a range of keys from the server's history. A range may be large, so kvctl asks for one step at
- * a time with a cursor, and has the server keep that point of its history meanwhile.
+ * KVD REVERT restores a range of keys from the old versions that the server keeps for a while, its *history*. A range
+ * may be large, so kvctl asks for one step at a time with a cursor, and has the server keep that point of its history
+ * meanwhile.
  */
 #include "revert_steps.h"
 
