@@ -1,5 +1,5 @@
 /*
- * size.c - the one parser of sizes. Pure; all programs use it.
+ * size.c - parses sizes in bytes, for the server and kvctl. Pure.
  *
  * Settings and options share it, so that "512MB" or "1.5GiB" means the same everywhere. People copy sizes from
  * redis.conf and from Kubernetes, so it takes the units of both.

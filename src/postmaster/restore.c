@@ -1,9 +1,9 @@
 /*
  * restore.c - kvd --restore: a backup becomes a new data directory.
  *
- * A half-restored directory must never serve clients. So a *marker* file is written first, and kvd.control, which
- * makes it a data directory, last. The *jump* raises the versions above all that the old cluster may have given to
- * clients.
+ * A half-restored directory must never serve clients. So a *marker* file is written first, and kvd.control, which makes
+ * it a data directory, last. The *jump* raises the versions above all that the old cluster may have given to clients,
+ * so that a version which a client remembers cannot match a new write.
  *
  * Offline. First all that can be seen without reading tables is checked; then, in this order:
  *   marker; tables copied and checked; tables and log in their places; the log replayed into tables; the jump
@@ -11,7 +11,7 @@
  * Cut off anywhere, the directory has the marker and no kvd.control: a start is refused, and the same command begins
  * anew.
  *
- * The directory gets a new cluster id, too: the old nodes, if they still run, are strangers.
+ * The directory gets a new cluster id, so that old nodes which still run do not take it for a member.
  */
 #include <inttypes.h>
 #include <stdio.h>

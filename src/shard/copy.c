@@ -11,8 +11,9 @@
  *             operations
  *   progress  u64 since, ranges, begun, u8 flags (1 copied, 2 in parts, 64 chunks), last
  *
- * The database of `last` is in bits 27 to 30 of `most`, and in bits 2 to 5 of the flags. An odd wait_ms asks for
- * chunks: older targets send 1000, and older sources have no chunks. Its bit 1 asks for lazy sorted sets.
+ * The database of `last` is in bits 27 to 30 of `most`, and in bits 2 to 5 of the flags. The low bits of wait_ms tell
+ * which newer formats the target takes, since the oldest targets send 1000. Bit 0 is for large strings in separate
+ * entries (*chunks*), and bit 1 for the newer (*lazy*) format of sorted sets. A *cut* is a bound of the range.
  */
 #include "shard/copy.h"
 

@@ -1,8 +1,9 @@
 /*
  * cutter.c - says where ordered keys must be split for a rebalance, and where they must not (shard/cutter.h).
  *
- * Keys that are used together, such as those with one {tag}, have to stay in one shard. The required bounds and the
- * protected prefixes are kept sorted, so each proposed split, a *cut*, is checked by binary search.
+ * Keys are *ordered* if shards own ranges of their names, and not hash slots. Keys that are used together, such as
+ * those with one {tag}, have to stay in one shard. The required bounds and the protected prefixes are kept sorted, so
+ * each proposed split, a *cut*, is checked by binary search.
  */
 #include "shard/cutter.h"
 

@@ -1,8 +1,9 @@
 /*
  * shared_version.c - decides which of two shards has the newer users, login mode, size limits and spread rules.
  *
- * All shards copy this state, and one that was restored from a backup must not bring back a deleted user. So the
- * coordinator shard *stamps* each change with a higher number (shard/shared_version.h).
+ * *Spread rules* say which key prefixes may be divided among shards. Each shard has a copy of all this state, and one
+ * that was restored from a backup must not bring back a deleted user. So the coordinator shard *stamps* each change
+ * with a higher number (shard/shared_version.h).
  *
  * A coordinator that was not restored wins, unless the other's stamp is higher. Otherwise the higher stamp wins, and a
  * change that has no stamp yet counts by its time. Stamps follow the wall clock, so the two can be compared.

@@ -6,7 +6,7 @@
  *
  * It does so when the spare space is below MARGIN, and also below half of the most that it was during the copy. The
  * second condition lets a node join a cluster that is nearly full. A *hold* is the position from which a process keeps
- * the log. A *lent* hold keeps at most wal_keep_max.
+ * the log. To release it, it is marked as *lent*, and then keeps at most wal_keep_max bytes.
  */
 #include "storage/copies.h"
 

@@ -5,9 +5,11 @@
  * members by score or rank. The *edges* are a few first and last items. They lie in the *body* of the value under the
  * set's key, so that a queue seldom writes a page of the tree.
  *
- * The body is the root of a tree, and then perhaps the two edges. An item has the weight 1 and no value. Its key is the
- * score, encoded so that its bytes sort as the numbers do, and the member's short name. A digest does not sort as its
- * member does. So where the score and the first bytes are equal, a comparison reads the member from the table.
+ * The body is the root of a tree, and then perhaps the two edges. An item has no value, and counts as 1 for ranks (its
+ * *weight*). Its key is the score, encoded so that its bytes sort as the numbers do, and the member's *short name*.
+ * That is the member itself, or above 64 bytes its first 32 bytes and its SHA-256, so keys stay small. A digest does
+ * not sort as its member does. So where the score and the first bytes are equal, a comparison reads the member from the
+ * table.
  */
 #ifndef TYPES_ZSET_ORDER_H
 #define TYPES_ZSET_ORDER_H

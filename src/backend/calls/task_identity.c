@@ -4,8 +4,8 @@
  * Clients of etcd's API send a token with each request (*call*), so one connection may carry several users. A *turn*
  * is one of the node's limited permits to have a login checked (auth/login_turns.c).
  *
- * A token is checked when its call is opened. Whether that user may still log in is checked with the permissions,
- * before each step.
+ * A token is checked when its call is opened. Whether that user may still log in is checked with the permissions, each
+ * time the call resumes, because a stream may outlast its user.
  *
  * A connection checks one login at a time, and a failed one keeps its turn while its result is delayed. That bounds how
  * fast anybody can guess. Other calls go on meanwhile, also those with the token that was last found valid.

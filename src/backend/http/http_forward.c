@@ -5,8 +5,8 @@
  * follow one. So with the setting follower_requests = forward, or the request's option `forward`, the node sends the
  * request on, and returns the answer. The handler runs here first, and its refusal tells which node to ask.
  *
- * backend/route.h does the routing and the retries for all protocols. This file describes an HTTP request to it, and
- * turns the outcome into an HTTP answer.
+ * backend/route.h does the sending and the retries, as for the Redis and binary protocols. This file describes an HTTP
+ * request to it, and turns the outcome into an HTTP answer.
  */
 #include "common/proto.h"
 #include "http_link.h"

@@ -1,9 +1,9 @@
 /*
  * http_history.c - GET /v1/history/KEY: one line of JSON for each event of a key; and the option `at` of reads.
  *
- * kvd keeps old versions for a while. So a client can list the changes (*events*) of a key, newest first, or read as
- * of a version or a time. backend/history.h does that for all protocols, and this file parses the options and writes
- * the JSON. An answer is one bounded page, and the option `below` continues it.
+ * kvd keeps old versions for a while. So a client can list the changes (*events*) of a key, newest first, or read as of
+ * a version or a time. backend/history.h does that for HTTP and the binary protocol, and this file parses the options
+ * and writes the JSON. An answer is one bounded page, and the option `below` continues it.
  */
 #include <inttypes.h>
 

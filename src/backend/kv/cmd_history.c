@@ -2,8 +2,8 @@
  * cmd_history.c - HISTORY and COMPACT (doc/history.md, doc/dev/protocol.md).
  *
  * kvd keeps old versions for a while. HISTORY lists the changes (*events*) of one key, a page at a time, and COMPACT
- * gives up the versions below a revision. backend/history.h does both for all protocols, so this file has only their
- * form in the binary protocol.
+ * gives up the versions below a revision. backend/history.h does the work, so this file has only their form in the
+ * binary protocol.
  */
 #include "backend/elements.h"
 #include "backend/history.h"

@@ -1,9 +1,9 @@
 /*
  * routing.c - describes a request of the binary protocol to backend/route.h.
  *
- * The router decides for all protocols whether a request runs here, at the leader or on another shard, and knows no
- * wire format. So this file finds the request's key, and tells whether it writes and whether it may be sent twice. A
- * *stamped* write has a session and a serial number, by which a repeat is recognized.
+ * The router, which the Redis protocol and HTTP also use, decides whether a request runs here, at the leader or on
+ * another shard, and knows no wire format. So this file finds the request's key, and tells whether it writes and
+ * whether it may be sent twice. A *stamped* write has a session and a serial number, by which a repeat is recognized.
  *
  * A stamped write is not forwarded to another shard: its session belongs to this one, so the other one could not
  * recognise a copy. It is refused with WRONG_SHARD.

@@ -1,9 +1,11 @@
 /*
  * op_flush.c - deletes all keys of a database but those of locks (backend/flush.h). Runs in a backend on the leader.
  *
- * kvd's locks are keys whose names begin with "lock:{". If FLUSHDB deleted one, a second client could take the lock
- * while the first still relies on it. So the flush writes range tombstones around the *spans* of keys that contain
- * locks, and deletes the other keys within a span one by one.
+ * A lock has a key for its holder and each waiter: a string in database 0 that is named "lock:{NAME}/..." and is
+ * attached to a lease. Only such keys are spared, so the locks of etcd's API, which have other names, are not. If
+ * FLUSHDB deleted a holder's key, a second client could take the lock while the first still relies on it. So the flush
+ * writes range tombstones around the *spans* of keys that contain locks, and deletes the other keys within a span one
+ * by one.
  *
  * If keys are stored by name, all locks lie in one span. If they are stored by hash slot, each slot with a lock has a
  * span. A log record takes only so many range tombstones, so the nearest spans may have to be joined. If the single

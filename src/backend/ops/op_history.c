@@ -2,7 +2,7 @@
  * op_history.c - reads at a revision or a time, the past of one key, and COMPACT (backend/history.h).
  *
  * The store keeps old versions for a while, until they age out or COMPACT gives them up. So a read of the past is an
- * ordinary read at an older snapshot. This file finds that snapshot for all protocols, or says why there is none.
+ * ordinary read at an older snapshot. This file finds that snapshot, or says why there is none.
  *
  * The client's present permissions apply, not those that it had then. Old versions do not move between shards, so a
  * shard knows a key's past only from when it got the key.

@@ -1,9 +1,10 @@
 /*
  * op_lock_line.c - reads the lines of locks. A backend.
  *
- * A lock is the keys with one prefix that are on leases. They form a queue, its *line*, in which each contender has a
- * *place* and the first holds the lock (backend/lock.h). To be fair, a line is in the order in which the keys were
- * created, not in that of their names. So all of it is read and then sorted.
+ * A client's distributed lock is the keys with one prefix that are on *leases*, which delete them if their clients die.
+ * They form a queue, its *line*, in which each contender has a *place* and the first holds the lock (backend/lock.h).
+ * To be fair, a line is in the order in which the keys were created, not in that of their names. So all of it is read
+ * and then sorted.
  */
 #include <stdlib.h>
 

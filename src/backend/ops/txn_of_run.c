@@ -7,7 +7,8 @@
  * normally evaluated later, when the record is applied.
  *
  * So this file treats a *run*, the consecutive writes of a pipeline, as a transaction. It gives each request to
- * txn_do(), and logs its effect as a group of its own. If that is not possible, the run is logged as it is.
+ * txn_do(), and logs its effect as a separate write without a condition. If that is not possible, the run is logged as
+ * it is.
  */
 #include "ipc/shortcut.h"
 #include "ops_internal.h"

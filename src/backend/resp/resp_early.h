@@ -1,8 +1,9 @@
 /*
  * resp_early.h - keeps WAIT and WAITAOF from confirming a SET that a failover may have lost.
  *
- * A cache can be set to answer a SET *early*, before it is synced, and a new leader may lack that SET. So the
- * connection remembers the Raft term of such SETs, and WAIT fails if the term has changed since (rule Z4).
+ * A *cache*, a key prefix whose keys may be evicted, can be set to answer a SET *early*, before it is synced, and a new
+ * leader may lack that SET. So the connection remembers the Raft term of such SETs, and WAIT fails if the term has
+ * changed since (rule Z4).
  */
 #ifndef BACKEND_RESP_EARLY_H
 #define BACKEND_RESP_EARLY_H

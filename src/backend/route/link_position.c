@@ -2,7 +2,8 @@
  * link_position.c - asks the leader for its position on behalf of all reads of a pool backend (link_position.h).
  *
  * A follower may serve a linearizable read once it has applied the log up to the leader's position. Asking once for
- * each read would cost as much as forwarding it, so the waiting batches of requests share one *question*.
+ * each read would cost as much as forwarding it, so the clients of a *pool backend*, a process that serves many
+ * connections, share one *question*. A *batch* is the requests of one client that have arrived together.
  *
  * A batch joins only a question that has not left yet, or it could miss an acknowledged write (rule R4). Questions
  * are numbered, and an answer also confirms the batches of all earlier ones. Whatever goes wrong, the batches are

@@ -1,9 +1,10 @@
 /*
- * route_address.c - where the leader and the nodes of other shards are reached, and the words for failing to.
+ * route_address.c - the addresses of the leader and of other shards, and the errors if they do not answer.
  *
- * All ways of forwarding a request share these. Raft tells who leads this shard. Of another shard only a list of nodes
- * is known, so they are tried in turn. A request that has left without an answer may have been done, so it gets another
- * error than one that has reached no node. A *place* is a destination: the leader, or a shard.
+ * A request is forwarded on its client's own connection or on a shared one, and both ways use these functions. Raft
+ * tells who leads this shard. Of another shard only a list of nodes is known, so they are tried in turn. A request that
+ * has left without an answer may have been done, so it gets another error than one that has reached no node. A *place*
+ * is a destination: the leader, or a shard.
  */
 #include "backend/ops.h"
 #include "backend/shards.h"

@@ -1,9 +1,10 @@
 /*
  * linked.h - runs requests for a client whose socket is in another process.
  *
- * A pool backend sends the requests that it cannot run itself as a message, a *frame*, to another node's pool backend
- * or to a local worker (a borrowed backend). There a stand-in, the *linked* client, takes the frame as its input,
- * with the real connection's state (its *context*). So the protocols run the requests as they run any others.
+ * A *pool backend* is a process that serves many clients, and must not block. It sends the requests that it cannot run
+ * itself as a message, a *frame*, to another node's pool backend or to a local worker (a borrowed backend). There a
+ * stand-in, the *linked* client, takes the frame as its input, with the real connection's state (its *context*). So the
+ * protocols run the requests as they run any others.
  */
 #ifndef BACKEND_LINKED_H
 #define BACKEND_LINKED_H

@@ -1,8 +1,9 @@
 /*
  * serve_log.h - has the log synced and applied for the waiting clients of a pool backend.
  *
- * A client with a process of its own drives its commit while it waits. A client of a pool backend is suspended
- * instead (it *parks*, backend/park.h), so the event loop does that once for all of them.
+ * A client with a process of its own drives its commit while it waits. A *pool backend* serves many clients in one
+ * event loop, and must not block. Its client is suspended instead (it *parks*, backend/park.h), so the event loop does
+ * that once for all of them.
  */
 #ifndef BACKEND_SERVE_LOG_H
 #define BACKEND_SERVE_LOG_H

@@ -1,9 +1,10 @@
 /*
  * client_login.h - what a Client contains of its login and its permissions. The files of backend/auth write it.
  *
- * One process may serve many clients, and a login may be suspended halfway. So this state is in each Client, and not
- * in static variables. LoginDoor limits how long a client may stay without a login, Login is an attempt under way, and
- * Rights caches the user's permissions.
+ * One process may serve many clients, and a login may be suspended halfway. So this state is in each Client, and not in
+ * static variables. LoginDoor limits how long a client may stay without a login, Login is an attempt under way, and
+ * Rights caches the user's permissions. A *turn* is one of the node's limited permits to have a login checked, which
+ * slow down the guessing of passwords.
  */
 #ifndef BACKEND_CLIENT_LOGIN_H
 #define BACKEND_CLIENT_LOGIN_H
@@ -55,9 +56,9 @@ typedef struct Grants {
 } Grants;
 
 /*
- * Keys that may be read, so that few instructions tell. Lengths and places count from GLANCE_FRONT bytes in front of
- * the key, of which the last 8 are 0: so the 8 bytes that a short prefix ends with are known, too. With them the key
- * has `shortest` bytes, or at most `more` more, and at[] stand these two numbers of 8 bytes.
+ * A readable key prefix, cached so that a check takes few instructions. A key matches if its length is between
+ * `shortest` and `shortest + more`, and the 8-byte words at the offsets at[] equal is[]. Lengths and offsets count from
+ * GLANCE_FRONT bytes before the key. The last 8 of those are 0, so a short prefix can be compared as a whole word, too.
  */
 typedef struct KeyGlance {
 	size_t shortest, more;

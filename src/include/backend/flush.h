@@ -1,8 +1,9 @@
 /*
  * flush.h - emptying a database in a transaction. The keys of locks stay, or a lock would get a second holder.
  *
- * A lock is stored as ordinary keys on leases (backend/lock.h), so FLUSHDB and FLUSHALL cannot simply delete the whole
- * range of a database (its *keyspace*). These functions delete the ranges around those keys.
+ * kvd's own locks are strings in database 0 that are named "lock:{NAME}/..." and attached to leases (backend/lock.h),
+ * so FLUSHDB and FLUSHALL cannot simply delete the whole range of a database (its *keyspace*). These functions delete
+ * the ranges around those keys. The locks of etcd's API have other names, and are deleted like any key.
  */
 #ifndef BACKEND_FLUSH_H
 #define BACKEND_FLUSH_H

@@ -1,5 +1,5 @@
 /*
- * lease.h - grants, renews, revokes and lists leases, for all protocols.
+ * lease.h - grants, renews, revokes and lists leases, for the binary protocol, HTTP and etcd's API.
  *
  * A *lease* deletes the keys that are attached to it unless its client renews it in time, so the keys of a dead client
  * disappear (storage/lease.h). Each change of a lease goes through the log, so it survives a failover. A key on a lease

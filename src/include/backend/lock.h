@@ -1,11 +1,12 @@
 /*
- * lock.h - fair distributed locks and leader elections for clients, in all protocols.
+ * lock.h - fair distributed locks and leader elections for clients of the binary protocol and HTTP.
  *
  * A lock has to survive a failover, and become free when its holder dies. So each contender writes a key with the
  * lock's prefix on its *lease*, which deletes the key unless the client renews it in time. These keys form a queue, the
  * *line*, ordered by the version that created each (`created`). The first one holds the lock, and its `created` is the
  * fencing token. An election is a lock whose keys have values. common/lock_key.h names the keys of kvd's own locks;
- * only op_lock_list() depends on those names.
+ * here, only op_lock_list() depends on those names. etcd's API follows the same recipe with code of its own
+ * (backend/etcd/election.c).
  *
  * A key holds its place until it is deleted, also in the moment between the end of its lease and that deletion. So a
  * write with the condition "created = token" on the key succeeds only while nobody else holds the lock.

@@ -1,8 +1,9 @@
 /*
  * rights.h - checks the permissions of the current client.
  *
- * The stored permissions are cached, and read again when the identity or access_number() has changed. Operations on
- * keys check them (backend/ops.h), so no protocol has to. Everything else is checked by the one table of commands.
+ * Each access to a key is checked, so the stored permissions are cached. They are read again after a new login, or when
+ * access_number() shows that users have changed. The operations on keys make the check (backend/ops.h), so that a
+ * protocol cannot forget it. For the command itself, the protocol has to call rights_command().
  *
  * Nothing may be written with a permission that was revoked before the write began. So writes are checked once all
  * log from before the last election is applied, and the log refuses a write that was checked before the newest change

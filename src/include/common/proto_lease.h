@@ -1,9 +1,9 @@
 /*
- * proto_lease.h - the numbers of leases and locks in the client protocol (doc/dev/protocol-leases.md), for both ends.
+ * proto_lease.h - constants and encoding of the binary protocol's LEASE and LOCK (doc/dev/protocol-leases.md).
  *
- * A *lease* expires unless its client renews it, and takes its keys with it. A *lock* is a queue of such keys. Each
- * has one request with several actions, and libkv and the server share its encoding so that they cannot disagree. A
- * *stamp* lets the server recognise a repeated request.
+ * A *lease* expires unless its client renews it, and takes its keys with it. A *lock* is a queue of such keys. Both
+ * requests have several actions, such as grant and renew. libkv and the server share this encoding, so that they cannot
+ * disagree. A *stamp*, a session id with a serial number, lets the server recognise a repeated request.
  */
 #ifndef COMMON_PROTO_LEASE_H
 #define COMMON_PROTO_LEASE_H

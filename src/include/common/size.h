@@ -1,8 +1,8 @@
 /*
  * size.h - numbers of bytes as people write them, for settings, options and CONFIG SET.
  *
- * One parser serves them all, so a size means the same everywhere. As in Redis, "2GB" counts in powers of 1024, and
- * "2G" in powers of 1000.
+ * The server and kvctl share this parser, so that a size means the same to both. As in Redis, "2GB" counts in powers of
+ * 1024, and "2G" in powers of 1000.
  */
 #ifndef COMMON_SIZE_H
 #define COMMON_SIZE_H

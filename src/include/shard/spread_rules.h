@@ -1,8 +1,10 @@
 /*
  * spread_rules.h - which prefixes a rebalance may divide among the shards. Pure.
  *
- * A transaction needs all its keys in one shard, so dividing ordered keys by size alone would break programs.
- * Therefore they are not divided without a rule. To *gather* a prefix is to bring it back into one shard.
+ * A transaction needs all its keys in one shard, so dividing the keys by size alone would break programs. Where shards
+ * own ranges of key names and not hash slots, a prefix is therefore divided (*spread*) only if a rule allows it. An
+ * operator declares the rule, or a rebalance *assumes* it from how the keys have been used. To *gather* a prefix is to
+ * bring it back into one shard.
  *
  * The rule with the longest prefix applies to a key. The keys without a rule, and those that were gathered, are the
  * *rest*, which stays in one shard.

@@ -2,8 +2,8 @@
  * give_back.h - a node with little data and a light load returns unused pages of shared memory to the system.
  *
  * The log's ring buffer, the memtables and the block cache are filled in rotation, so in time every page of them is
- * touched. Even a node with 1 MB of data would then keep all of them resident. So the compaction worker, the only
- * caller, releases pages and keeps just some ready ahead of their use.
+ * touched. Even a node with 1 MB of data would then keep all of them resident. So the compaction worker releases pages
+ * and keeps just some ready ahead of their use.
  *
  * A released page costs a page fault when it is used again. A node with a heavy load or large files releases nothing.
  */

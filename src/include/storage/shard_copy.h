@@ -4,9 +4,9 @@
  * A range of keys moves from one shard to another in *pages*. The target logs each page together with its progress, so
  * that the copy resumes after a crash or a failover.
  *
- * What travels, and in which order, is shard/copy.h's. How far the copy is belongs to the target's replicated state:
- * each COPY step has it, and it is kept under a key of the system's until the move is over there (OWN, FORGET) or the
- * copy is wiped.
+ * shard/copy.h defines the pages and their order. A *step* is a logged operation that advances the move, and the step
+ * COPY carries a page. The progress is a replicated system key of the target. It stays until the target owns the range
+ * (OWN), gives the move up (FORGET), or deletes its copy to begin again.
  */
 #ifndef STORAGE_SHARD_COPY_H
 #define STORAGE_SHARD_COPY_H

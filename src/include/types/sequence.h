@@ -9,9 +9,10 @@
  *
  *   u64 low | u64 high | the root of a tree of runs
  *
- * A *run* is elements with consecutive numbers. Its item has no key, the first number as a u64, and its length as the
- * weight. All numbers in use are in [low, high). A new element takes --low or high++, and one that is removed at such
- * an edge gives its number back. So a queue is one run, and no element is ever moved.
+ * A *run* is elements with consecutive numbers. The B+tree lists the runs in order, and so maps an index to a number. A
+ * run's item there has no key, the first number as a u64, and the run's length as its *weight*, which inner pages sum
+ * up. All numbers in use are in [low, high). A new element takes --low or high++, and one that is removed at such an
+ * edge gives its number back. So a queue is one run, and no element is ever moved.
  *
  * Changes keep Collection.count up to date. The owner writes the body with sequence_put().
  */

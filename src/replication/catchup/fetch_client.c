@@ -5,8 +5,8 @@
  * client port, so that an ordinary server process reads the files, and the process that runs Raft never does. Requests
  * to other shards use this client, too (replication/shard_link.h).
  *
- * Fetcher process, and programs that make backups. It waits in poll(), bounded by FETCH_ANSWER_MS without a byte; no
- * locks, no shared memory.
+ * It blocks in poll(), by default for at most FETCH_ANSWER_MS without a byte. It uses no locks or shared memory, so it
+ * also works outside the server.
  */
 #include <stdio.h>
 #include <string.h>

@@ -4,8 +4,9 @@
  * A member that is new or far behind copies another node's tables, and then needs all log since. If that log were
  * recycled meanwhile, it would have to copy again and again. So each node lists such members, and keeps their log.
  *
- * The consensus worker keeps the list. It must not wait for the disk, so the fetcher writes the file. A list that is
- * lost or out of date costs disk space or another copy, and never data.
+ * The consensus worker, which runs Raft, keeps the list. It must not wait for the disk, so another process, the
+ * fetcher, saves the list in a file for the next start. A list that is lost or out of date costs disk space or another
+ * copy, and never data.
  */
 #include "replication/joiners.h"
 

@@ -4,10 +4,11 @@
  * A replica whose data differs would go unnoticed until it leads. Writes continue during a comparison, so all replicas
  * hash a range as of one log position. A *round* compares one range, and a *pass* all of them.
  *
- * Consensus worker only. The leader begins a comparison, regularly and when asked. For each range of keys it puts a
- * HASH record into the log and sends an order. Each node's checker hashes the range and tells this worker, which tells
- * the leader; the leader judges (check.c), raises or lifts the alarm. A node that is told to repair itself
- * orders the leader's tables, which take the place of its own at a restart; its log stays.
+ * The leader begins a pass regularly, and on request. For each range it logs a HASH record, which fixes the position,
+ * and sends an *order*, a message that names the range. On each node a background process, the *checker*, computes the
+ * hash. The consensus worker, which runs Raft and this file, sends it to the leader. The leader compares the hashes
+ * (check.c), and raises or clears the alarm for differing data. A node that is told to repair itself fetches the
+ * leader's tables, which replace its own at a restart. It keeps its log.
  */
 #include <inttypes.h>
 #include <stdio.h>

@@ -2,12 +2,12 @@
  * emptied.c - the ranges that a recovery has left empty. They are a problem until an operator has dealt with them.
  *
  * A shard that is restored from a backup may own a range of keys of which no shard has a copy any more. It then serves
- * the range as empty. That loss must not be silent. So from feature level 7 on, the range is first recorded in a system
- * key, and kvctl doctor reports it. When an operator has restored the keys or accepts the loss, the coordinator shard
- * ("home" in the code) has the shards *dismiss* the range, which deletes the record.
+ * the range as empty. That loss must not be silent. So once all members support it (feature level 7), the range is
+ * first recorded in a system key, and kvctl doctor reports it. When an operator has restored the keys or accepts the
+ * loss, the coordinator shard ("home" in the code) has the shards *dismiss* the range, which deletes the record.
  *
- * The value of EMPTIED_KEY (doc/dev/formats-ops.md) is u8 format 1, u64 the time of the oldest note, and then the start
- * and the end of each range, each as u8 length and bytes.
+ * The value of EMPTIED_KEY (doc/dev/formats-ops.md) is u8 format 1, u64 the time of the oldest entry, and then the
+ * start and the end of each range, each as u8 length and bytes.
  */
 #include "mapper_internal.h"
 

@@ -1,8 +1,9 @@
 /*
  * limit_growth.c - how much a record adds to a size limit. Backends on the leader.
  *
- * A full quota must still accept a write that frees as much as it adds, so it needs the net growth of a log record. A
- * large collection is stored as a *head* under its key, and *parts* under keys of their own.
+ * A *quota* limits the bytes under a key prefix by refusing writes. A full one must still accept a write that frees as
+ * much as it adds, so it needs the net growth of a log record. A large collection is stored as a *head* under its key,
+ * and *parts* under keys of their own.
  *
  * A record also frees what it does not name: the parts of a head that it replaces, the elements that it trims, and the
  * keys of a range. These are read only until they make up for what it adds, so a small write reads few of them.

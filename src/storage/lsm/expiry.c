@@ -4,8 +4,9 @@
  * Expired entries take disk space until their table file is compacted, and without writes that might never happen. So a
  * summary of each table's deadlines is kept (storage/deadlines.h). A *survey* makes one from a sample of the blocks.
  *
- * Anyone may ask under a pin how much of a table has expired. The rest is the compaction worker's. Files do not say
- * when their entries expire, so it surveys the tables that came from elsewhere, and that deadline_file.c does not know.
+ * A summary is made while its table is written, but is not part of that file. So the compaction worker surveys the
+ * tables that came from elsewhere, unless deadline_file.c has saved their summaries. Other processes only ask how much
+ * of a table has expired, while they keep it from being freed (a *pin*).
  */
 #include "common/elog.h"
 #include "lsm_internal.h"

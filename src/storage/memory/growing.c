@@ -1,10 +1,13 @@
 /*
- * growing.c - how far the large parts of shared memory are used; see growing.h. Takes no lock, and pins for a moment.
+ * growing.c - reports how much of each large area of shared memory is in use (growing.h). Takes no lock, but
+ * briefly keeps the list of tables from being freed (a *pin*).
  *
  * Shared memory is mapped at its full size, but a page takes memory only once it is touched. Touching all at the start
  * would waste memory, and a page fault at first use would delay a client. So pages are faulted in a little ahead of the
- * use that this file reports: for the log's buffer (the *ring*), the shared heap, the memtables and the block cache. It
- * also lets the block cache grow with the data files.
+ * use that this file reports: for the log's buffer (the *ring*), the shared heap, the memtables and the block cache.
+ *
+ * A block cache that nobody has sized is also limited to a multiple of the data files' size. Otherwise the blocks of
+ * deleted tables would fill all of it, even on a small node.
  */
 #include "storage/growing.h"
 

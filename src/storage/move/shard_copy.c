@@ -4,8 +4,8 @@
  * The data comes from the source shard in pages. After a crash or a failover the copy must resume where it was, so
  * its progress is logged together with each page.
  *
- * A COPY is one record: the step with the progress behind it, then the page's operations as its group. So a page counts
- * as a whole or not at all, with its progress (storage/apply.c).
+ * Each page becomes one log record: an operation COPY with the progress, followed by the page's writes. They are
+ * applied together or not at all (storage/apply.c). A logged page cannot be refused any more, so it is checked first.
  */
 #include "storage/shard_copy.h"
 

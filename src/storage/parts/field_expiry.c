@@ -2,12 +2,11 @@
  * field_expiry.c - removes the fields of a hash whose deadlines are over, through the log (rule K10).
  *
  * Commands only hide a field whose TTL (HEXPIRE) is over, so it takes space until it is deleted. A hash is a *head*
- * under its key, and *parts* with the fields. A *group* is an atomic batch of operations, a *turn* is a key's
- * contention lock, and the *reaper* is the background process for clean-up.
+ * under its key, and *parts* with the fields. The *reaper* is the background process for clean-up.
  *
  * Run on the leader: by the reaper, and by a backend that is about to write over a hash without live fields. The
- * removal is one group, on the condition that the head still has its version. So it needs no turn, and two processes
- * may try it at once.
+ * removal is one atomic batch (a *group*), on the condition that the head still has its version. So it needs no lock on
+ * the key, and two processes may try it at once.
  */
 #include "common/hash.h"
 #include "common/item.h"

@@ -1,12 +1,13 @@
 /*
- * sweep_plan.h - where the sweeper has to look. It lives in the reaper's private memory.
+ * sweep_plan.h - the keys at which the garbage collector of collections has to look. Private to its process.
  *
  * Deleting a large collection leaves its elements, the *parts*, for a garbage collector, the sweeper. It should not
  * have to read all collections to find them. A *staged build* writes parts before a key refers to them.
  *
  * Parts die only when their key is written, deleted with a range, or expires, and when a staged build ends. So the plan
- * follows the log, and lists those keys. Whatever it cannot list costs a pass through everything (rule K8): a new
- * leader without saved progress, a step of a move, log that is gone, and more keys than its table takes.
+ * follows the log, and lists those keys. If the list may be incomplete, the sweeper has to scan all parts (rule K8).
+ * That happens on a new leader without saved progress, when a range moves between shards, when unread log was recycled,
+ * and when the list overflows.
  */
 #ifndef STORAGE_SWEEP_PLAN_H
 #define STORAGE_SWEEP_PLAN_H

@@ -4,9 +4,9 @@
  * A deletion only writes a marker, a *tombstone*. The space returns with a compaction, which normally only further
  * writes cause. It also has to wait for *history*, the period in which old versions stay readable.
  *
- * This file works in rounds. A look after writes finds that some table's range has many tombstones, in tables or in
- * memory. The round waits until history has passed those writes. Then it has each such range compacted once, in key
- * order.
+ * So after writes, this file checks (a *look*) whether the key range of some table file has many tombstones, on disk or
+ * in memory. If so, it waits until those writes are older than the history. Then a *round* has each such range
+ * compacted once, in key order.
  */
 #include "tidy_deleted.h"
 

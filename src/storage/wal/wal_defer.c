@@ -1,15 +1,16 @@
 /*
  * wal_defer.c - flushes that leave their sync for later (rule L12). Runs in whoever flushes, and in the WAL writer.
  *
- * Like Redis with appendfsync everysec, a single node may answer a write once the kernel has it. A power cut must
- * then lose at most a second. The *mark* is the file that tells recovery how far the log is certainly on disk.
+ * Like Redis with appendfsync everysec, a single node may answer a write once its log is *flushed*, which here means
+ * written to the kernel. A power cut must then lose at most a second. The *mark* is the file that tells recovery how
+ * far the log is certainly on disk.
  *
  * Deferred flushes form a backlog, which ends at defer.end. Each write of the mark syncs the backlog first, so the mark
  * still names only what the disk has, and recovery need not know of this mode. The WAL writer writes the mark when the
  * backlog is 750 ms old. If the disk is so slow that it gets a second old, the next flush waits for the sync.
  *
- * All syncs of the backlog are under WAL_SEGMENT. The kernel may report a failed write to only one of two processes
- * that sync at the same time; with the lock, that one stops the node before the other can succeed.
+ * All syncs of the backlog are under the lock WAL_SEGMENT. The kernel may report a failed write to only one of two
+ * processes that sync at the same time; with the lock, that one stops the node before the other can succeed.
  */
 #include "storage/wal_defer.h"
 

@@ -4,8 +4,8 @@
  * A restore puts the backup's log bytes into ordinary log files at their original positions, so the usual recovery can
  * replay them. The *mark* is the small file that tells recovery which log is on disk.
  *
- * One process, offline; no locks, no shared memory. Files of the usual names, each synced at the end; the last one gets
- * its full size when the log is recovered. Nobody takes it for a log before the mark says where it begins.
+ * One process runs this offline, without locks or shared memory. The files are synced at the end, and recovery extends
+ * the last one to its full size. The mark is written last, so an interrupted import is not taken for a log.
  */
 #include "port/fs.h"
 #include "wal_internal.h"

@@ -2,8 +2,8 @@
  * resp_follower.h - which Redis reads a follower may answer itself (backend/follower_read.h).
  *
  * Reading from the follower's own store relieves the leader. backend/follower_read.h keeps such reads consistent for
- * all protocols, and these functions add what depends on the Redis command. A *place* is where a request runs. A
- * client *parks*, which suspends its request, while the follower catches up.
+ * Redis and HTTP clients, and these functions add what depends on the Redis command. A *place* is where a request runs.
+ * A client *parks*, which suspends its request, while the follower catches up.
  */
 #ifndef BACKEND_RESP_FOLLOWER_H
 #define BACKEND_RESP_FOLLOWER_H

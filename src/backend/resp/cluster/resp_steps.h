@@ -1,10 +1,13 @@
 /*
  * resp_steps.h - makes the writes that a leader sends to other shards for a forwarded request safe to repeat.
  *
- * When the answer to a forwarded request is lost, the next leader *recalls* it from *notes* in its own log
- * (backend/notes.h). Writes to other shards are in other logs, and must not count as not done (rule N4). Therefore
- * each goes as a *step*: KVD STEP runs it once, and stores its answer in a receipt. The leader commits a note with
- * the steps before it sends them. A recall sends them again, which also completes those that never arrived.
+ * When the answer to a forwarded request is lost, the leader searches its log for *notes*, which are logged with a
+ * write and have its request id and answer (backend/notes.h). This search, a *recall*, would miss writes that went to
+ * other shards, and they would be done twice (rule N4).
+ *
+ * So each such write is sent as a *step*: KVD STEP with a unique id, the *ticket*. The other shard runs it once, and
+ * stores the answer for repeats. The leader commits a note with the steps before it sends them. A recall sends them
+ * again, which also completes those that never arrived.
  */
 #ifndef BACKEND_RESP_STEPS_H
 #define BACKEND_RESP_STEPS_H

@@ -2,8 +2,9 @@
  * resp_whole_multi.c - finds a MULTI that has arrived with its EXEC, and can be forwarded as it is. Runs in a pool
  * backend.
  *
- * Otherwise a MULTI is queued here, and is sent to the leader by itself at EXEC. A complete one can travel in one
- * message (*frame*) with the pipelined requests around it, and so shares their round trip and their sync.
+ * A *pool backend* is a process that serves many clients, and forwards their writes if another node leads. Normally a
+ * MULTI is queued here, and is sent to the leader by itself at EXEC. A complete one can travel in one message (*frame*)
+ * with the pipelined requests around it, and so shares their round trip and their sync.
  */
 #include "ipc/shortcut.h"
 #include "resp_commands.h"

@@ -2,8 +2,9 @@
  * resp_cmd_swapdb.c - SWAPDB: each key of two databases goes to the other one, in one transaction.
  *
  * The database is the first byte of each stored key, its *keyspace*, so there is no pointer to exchange. The command
- * lists the keys of both databases, and writes each again. The keys of locks stay where they are. The walked ranges are
- * checked as in any transaction (backend/txn.h), so a key that somebody adds meanwhile makes the command run again.
+ * lists the keys of both databases, and writes each again. The keys of kvd's own locks stay where they are, or a lock
+ * could get a second holder (backend/flush.h). The scanned ranges are checked as in any transaction (backend/txn.h), so
+ * a key that somebody adds meanwhile makes the command run again.
  */
 #include "backend/collection.h"
 #include "backend/deletion.h"

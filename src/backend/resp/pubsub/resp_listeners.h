@@ -2,7 +2,8 @@
  * resp_listeners.h - the leader's record of the subscribers that a follower has reported.
  *
  * PUBLISH and PUBSUB answer with numbers of subscribers on all nodes, so followers report theirs. A record belongs to
- * one connection, or to one *tally*: the counts of a pool backend's clients with the same login (resp_tally.h).
+ * one connection, or to one *tally*: the summed counts of the clients that share one process and one login at the
+ * follower (resp_tally.h).
  */
 #ifndef BACKEND_RESP_LISTENERS_H
 #define BACKEND_RESP_LISTENERS_H

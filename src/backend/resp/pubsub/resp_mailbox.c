@@ -4,8 +4,8 @@
  * With CLIENT TRACKING REDIRECT, one connection reads keys and another is told when they change. Different processes
  * may serve the two, so the invalidations pass through a ring buffer in shared memory.
  *
- * An item is the receiver's id (8 bytes), the number of its keys (4), and each key with its length (4) before it.
- * Positions only rise.
+ * A *seat* is a connection's row in the shared table of connections. An item of the ring is the receiver's id (8
+ * bytes), the number of its keys (4), and each key with its length (4) before it. Positions only rise.
  */
 #include "resp_mailbox.h"
 

@@ -2,8 +2,8 @@
  * resp_tally.c - reports to the leader how many subscribers a follower's pool backend has (resp_tally.h).
  *
  * The leader needs these numbers for PUBLISH and PUBSUB, and a connection for each subscriber would cost too much. So
- * clients with the same login share a *tally*, a count for each channel or pattern. A background task (an *agent*,
- * backend/agent.h) sends the counts that have changed.
+ * in a *pool backend*, a process that serves many connections, clients with the same login share a *tally*, a count for
+ * each channel or pattern. A background task (an *agent*, backend/agent.h) sends the counts that have changed.
  */
 #include "resp_tally.h"
 

@@ -1,12 +1,13 @@
 /*
  * resp_tally.h - a pool backend of a follower tells the leader how many subscribers it has for each name.
  *
- * The leader answers PUBLISH and PUBSUB with numbers of subscribers on all nodes. A pool backend serves many
- * subscribers, so it sends sums from a background task, an *agent*, and opens no connection for each.
+ * The leader answers PUBLISH and PUBSUB with numbers of subscribers on all nodes. A *pool backend* is a process that
+ * serves many subscribers, so it sends sums from a background task, an *agent*, and opens no connection for each.
  *
- * Clients with the same login share one *tally*, because the leader checks permissions and shares by user. Its agent
- * (backend/agent.h) sends the counts that have changed, as KVD LISTEN COUNTS. Requests are numbered, so a leader that
- * lacks an earlier one says so, and is told all counts again. The leader forgets a tally that falls silent.
+ * Clients with the same login share one *tally*, because the leader checks permissions and limits the number of
+ * channels by user. Its agent (backend/agent.h) sends the counts that have changed, as KVD LISTEN COUNTS. Requests are
+ * numbered, so a leader that lacks an earlier one says so, and is told all counts again. The leader forgets a tally
+ * that falls silent.
  */
 #ifndef BACKEND_RESP_TALLY_H
 #define BACKEND_RESP_TALLY_H

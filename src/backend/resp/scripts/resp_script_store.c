@@ -1,8 +1,10 @@
 /*
- * resp_script_store.c - the texts of scripts and libraries, as keys of the system (doc/dev/formats-ops.md).
+ * resp_script_store.c - stores the texts of Lua scripts and of function libraries (doc/dev/formats-ops.md).
  *
- * They are read and written in the client's transaction. So a pipeline or a MULTI can use a script that it has just
- * loaded, and every node that comes to lead has the same ones.
+ * EVALSHA and FCALL only name code that was sent earlier, perhaps to another process or an earlier leader. So the texts
+ * are replicated keys, which clients do not see. They are read and written in the client's transaction, so a pipeline
+ * or a MULTI can use a script that it has just loaded. A script that only EVAL has stored expires after about 30 days
+ * without use.
  */
 #include "resp_script.h"
 

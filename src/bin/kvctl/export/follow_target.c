@@ -1,13 +1,14 @@
 /*
  * follow_target.c - kvctl export --follow: the marker in Redis, and whether somebody else writes there.
  *
- * The command keeps a Redis up to date in *rounds* (follow.h). The *marker* is a key there that says which state of
- * kvd it has.
+ * The command keeps a Redis up to date in *rounds*, each of which writes kvd's latest changes (follow.h). The *marker*
+ * is a key there that says which state of kvd it has.
  *
  * If programs have gone back to Redis and kvd then returns, a late round would overwrite their data. So the marker has
- * the number of writes that Redis has counted, including the round that stores it. Any other number ends kvctl.
- * A restart of Redis sets its count to 0, and changes its run_id. After a failover, the new master has another run_id
- * and a count of its own. Then only a comparison can tell.
+ * the number of writes that Redis has counted, including the round that stores it. If Redis reports another number,
+ * somebody else has written, and kvctl stops. A restart of Redis sets its count to 0, and changes its run_id. After a
+ * failover, the new master has another run_id and a count of its own. Then only a comparison of the data can tell
+ * (follow_compare.c).
  */
 #include <ctype.h>
 #include <inttypes.h>

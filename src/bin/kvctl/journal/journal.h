@@ -2,6 +2,9 @@
  * journal.h - kvctl journal: writes while the operator makes things fail, and says whether each acknowledged write is
  * still there. It injects no faults itself.
  *
+ * It lets an operator test on their own machines that a crash or a power cut loses no write. The acknowledged keys are
+ * listed in a local file, the *journal*, so that a later run can check them, too.
+ *
  * journal.c         the command, and the loop of writes
  * journal_file.c    the list of acknowledged writes (doc/dev/formats.md), and its check
  * journal_report.c  what it prints

@@ -1,8 +1,9 @@
 /*
- * commands_shard_pin.h - shard pin, unpin and pins: which ordered keys stay in one shard.
+ * commands_shard_pin.h - shard pin, unpin and pins: which keys stay in one shard.
  *
  * No transaction or script spans shards, so keys that are used together have to stay in one. A *pin* tells the server
- * not to separate the keys of some prefixes when it balances the shards (doc/shards.md).
+ * not to separate the keys of some prefixes when it balances the shards (doc/shards.md). Pins apply where shards own
+ * ranges of key names, and not hash slots.
  */
 #ifndef KVCTL_COMMANDS_SHARD_PIN_H
 #define KVCTL_COMMANDS_SHARD_PIN_H
