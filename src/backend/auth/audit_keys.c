@@ -4,6 +4,8 @@
  * Operators want to know who has used sensitive keys, without a line for every access. So consecutive accesses that
  * are alike become one line with a count. A line names the prefix, never the key, and is written before the answers
  * leave (backend/audit_keys.h). A forwarded request is audited by the node that runs it.
+ *
+ * Changes of function libraries are audited even without audit_keys. The reads of automatic dumps are not audited.
  */
 #include "backend/audit_keys.h"
 

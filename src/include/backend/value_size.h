@@ -2,8 +2,8 @@
  * value_size.h - refuses a value that is larger than the setting max_value_size.
  *
  * The limit applies to what clients send, so the protocols check it, and not storage. This function gives them one
- * message; only the Redis protocol has its own. A stored value may be larger, for example if the setting was lowered
- * since. Commands that only copy such a value do not check.
+ * message; the Redis protocol and HTTP's JSON requests have their own. A stored value may be larger, for example if the
+ * setting was lowered since. Commands that only copy such a value do not check.
  */
 #ifndef BACKEND_VALUE_SIZE_H
 #define BACKEND_VALUE_SIZE_H

@@ -3,7 +3,8 @@
  *
  * After a large deletion, the old versions are kept for longer, so that it can be undone. The keys of a *cache*, a
  * prefix whose keys may be evicted anyway, are not worth that space (rule Z5). So only the other bytes decide whether a
- * deletion is large. Hashing scatters a prefix over the slots, so they are counted by a scan, and not estimated.
+ * deletion is large. Hashing scatters a prefix over the slots, so a bounded scan counts them. If it gives up, the
+ * caller uses the estimate of the whole range, with its caches.
  */
 #ifndef STORAGE_LIMIT_UNCACHED_H
 #define STORAGE_LIMIT_UNCACHED_H

@@ -5,7 +5,7 @@
  * which runs Raft, samples where the log ended at which time, and looks positions up in these samples.
  *
  * Three rings of fixed size take a sample every 20 ms, every second and every minute. So little memory gives a short
- * lag precisely, and a lag of hours to the minute. No I/O.
+ * lag precisely, and a lag of hours to the minute. No lag is reported as longer than they reach back. No I/O.
  */
 #include "lag.h"
 
@@ -31,7 +31,7 @@ lag_note(Lsn end, uint64_t us)
 		Ring *r = &rings[i];
 
 		if (r->taken > 0 && us - r->sample[(r->taken - 1) % SAMPLES].us < r->every_us)
-			return; /* the next ones are not due either */
+			return; /* a coarser ring samples only when this one does */
 		r->sample[r->taken % SAMPLES].us = us;
 		r->sample[r->taken % SAMPLES].end = end;
 		r->taken++;

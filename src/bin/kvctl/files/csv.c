@@ -1,6 +1,8 @@
 /*
  * csv.c - rows and cells of comma-separated text: RFC 4180, with any delimiter and any line ends.
  *
+ * Other than in the RFC, spaces around a cell are dropped unless they are inside its quotes.
+ *
  * kvctl load reads a file in pieces, and a quoted cell may contain line breaks. So a state machine, csv_cut(), first
  * finds the end of a row across pieces. Only a whole row is split into cells.
  *
