@@ -33,11 +33,18 @@ is($second->ask("lock job $_"), 'TIMEOUT', "... nor within $_ ms") for 0, 200;
 is(scalar @{ line($c, 'job') }, 1, '... and has left the line');
 is($second->ask('lock a}b -1'), 'USAGE', 'a bad name is refused');
 
-$second->send('lock job -1');
-await_line($c, 'job', 2);
-kill 'USR1', $second->pid;
-is($second->answer, 'CLOSED', 'kv_cancel() ends a wait');
-$second->ask('renew');
+# Others see the key before its writer has the answer. A signal in between cancels that write, and not the wait.
+my $cancelled;
+for my $try (1 .. 20) {
+	$second->send('lock job -1');
+	await_line($c, 'job', 2);
+	$c->put('pause', $_) for 1 .. $try;
+	kill 'USR1', $second->pid;
+	$cancelled = $second->answer;
+	$second->ask('renew');
+	last if $cancelled ne 'OUTCOME_UNKNOWN';
+}
+is($cancelled, 'CLOSED', 'kv_cancel() ends a wait');
 is(scalar @{ line($c, 'job') }, 1, '... and its key goes');
 
 # The wait outlasts the TTL, which a second lease of the same length shows.

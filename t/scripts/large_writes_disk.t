@@ -29,7 +29,7 @@ sub mount_small
 	return $path;
 }
 
-my $dir = mount_small(test_dir() . '/small');
+my ($dir, $node, $c);
 
 sub leave_free
 {
@@ -39,15 +39,16 @@ sub leave_free
 	return;
 }
 
-my $node = Kvd::Test->new('small')
-	->init(disk_reserve => '16MB', compression => 'none', memtable_size => '32MB', stuck_timeout => '10min')->start;
-wait_for_channels($node);
-my $c = Kvd::Redis->new($node->port);
-$c->call(large_write());
-
+# Each case has a new node, which has no old log that it could delete to get space.
 sub fill_at
 {
 	my ($point) = @_;
+	$dir = mount_small(test_dir() . "/$point");
+	$node = Kvd::Test->new($point)
+		->init(disk_reserve => '16MB', compression => 'none', memtable_size => '32MB', stuck_timeout => '10min')->start;
+	wait_for_channels($node);
+	$c = Kvd::Redis->new($node->port);
+	$c->call(@$_) for [ large_write() ], [qw(SET small v)];
 	my $held = hold_large_write($node, $point => large_write(SPILLS));
 	poll_until(sub { my $s = $node->client->stats;
 		$s->{'log.commit'} == $s->{'log.inserted'} && !$s->{'memtable.frozen'} });
@@ -57,7 +58,6 @@ sub fill_at
 }
 
 for my $point (qw(chain_start chain chain_end)) {
-	$c->call(qw(SET small v));
 	my $client = fill_at($point)->{client};
 	like($client->answer, qr/\A-OOM .*nothing was changed/, "a disk that fills at $point refuses the write");
 	is($c->call(qw(DEL small)), 1, '... and takes deletions');
@@ -66,6 +66,8 @@ for my $point (qw(chain_start chain chain_end)) {
 	is(state_of($c), 1, '... and a restart');
 	unlink "$dir/other";
 	poll_until(sub { $c->call(qw(SET small v)) eq 'OK' });
+	$node->stop;
+	system 'umount', $dir;
 }
 
 my $held = fill_at('chain_fits');
