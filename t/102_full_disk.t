@@ -193,7 +193,7 @@ for (my $k = 1; $k <= $records; $k += 500) {
 ok(eval { poll_until(sub { $c->put('more', 'x')->{status} eq 'OK' }, 300, 'writes') }, 'writes come back by themselves')
 	or do { my $s = $c->stats; diag join "\n", map { "$_ $s->{$_}" } sort keys %$s };
 cmp_ok($c->stats->{'space.reclaims'}, '>', 0, '... since tables were written anew');
-is($node->kvctl('count', 'key')->{out}, $records / 2 . "\n", 'half of the records are there');
+is($node->kvctl(qw(count key --timeout 60s))->{out}, $records / 2 . "\n", 'half of the records are there');
 is($node->stop, 0, 'stop');
 chdir '/' and system('umount', '-l', $large);
 done_testing;
