@@ -29,6 +29,7 @@ my $cluster = Kvd::Production->new(proxy => 0)->start;
 my @followers = $cluster->followers;
 my $c = Kvd::Redis->new($followers[0]->port);
 my @running;
+my $pages = 0; # under each prefix of the other data
 
 sub shard
 {
@@ -51,30 +52,40 @@ sub add_shard
 
 sub bytes_of { my (@keys) = @_; return sum map { value_of($_) // 0 } $c->ask(map { [ qw(MEMORY USAGE), $_ ] } @keys) }
 
+sub add_pages_up_to
+{
+	my ($last) = @_;
+	return if $last <= $pages;
+	for my $prefix (@OTHER_DATA) {
+		$c->ask(map { [ 'SET', "$prefix$_", pack 'N*', map { rand 2**32 } 1 .. PAGE_BYTES / 4 ] } $pages + 1 .. $last);
+	}
+	$pages = $last;
+	return;
+}
+
 sub check_other_data
 {
 	my ($when) = @_;
-	return is(sum(map { scalar @{ $c->call('KEYS', "$_*") } } @OTHER_DATA), PAGES * @OTHER_DATA, "all is there $when");
+	return is(sum(map { scalar @{ $c->call('KEYS', "$_*") } } @OTHER_DATA), $pages * @OTHER_DATA, "all is there $when");
 }
 
 seed();
 wait_for_channels($cluster->nodes);
-for my $prefix (@OTHER_DATA) {
-	$c->ask(map { [ 'SET', "$prefix$_", pack 'N*', map { rand 2**32 } 1 .. PAGE_BYTES / 4 ] } 1 .. PAGES);
-}
+add_pages_up_to(PAGES);
 push @running, Kvd::Steady->of_kind($_, $cluster, name => $_, port => $followers[ @running % 2 ]->port)
 	for Kvd::Steady->kinds;
 check_running('the start', @running);
 
 my @new = (add_shard('s2', 'p'), add_shard('s3', 'q'));
 my $is_other = join '|', @OTHER_DATA;
-cmp_ok(10 * bytes_of('none', grep { !/\A(?:$is_other)/ } @{ $c->call(qw(KEYS *)) }), '<',
-	PAGES * PAGE_BYTES * @OTHER_DATA, 'the other data is at least ten times as large');
+# The programs' data grows with time, so a slow machine needs more of the other data.
+my $theirs = bytes_of('none', grep { !/\A(?:$is_other)/ } @{ $c->call(qw(KEYS *)) });
+add_pages_up_to(1 + int 10 * $theirs / (PAGE_BYTES * @OTHER_DATA));
 shard('rebalance');
 check_other_data('after the rebalance');
 for my $shard (@new) {
 	my ($keys) = Kvd::Redis->new($shard->wait_leader->port)->call(qw(INFO keyspace local)) =~ /db0:keys=(\d+)/;
-	cmp_ok($keys, '>', PAGES, 'a new shard has its part of the keys');
+	cmp_ok($keys, '>', $pages, 'a new shard has its part of the keys');
 }
 shard('remove', $_) for qw(s2 s2 s3 s3);
 check_other_data('in the one shard that is left');

@@ -76,6 +76,9 @@ sub check
 	for my $step ('HSET a# f v, EXPIRE a# 1000, GET b#, INCR c#', 'GETSET d# v') {
 		cmp_ok(rise($leader, 'write.records', sub { $c->ask(requests(48, $step)) }), '<=', 10, "$where: $step");
 	}
+	# The write of q would overtake that of r. If the join went on, it would be refused, and each write would run alone.
+	my @overtaking = (requests(1, 'GETSET p v, GET q, GETSET r v, GETSET q v'), requests(48, 'GETSET e# v'));
+	cmp_ok(rise($leader, 'write.records', sub { $c->ask(@overtaking) }), '<=', 10, "$where: a join ends in time");
 	$c->ask([qw(XGROUP CREATE x g 0 MKSTREAM)], requests(100, 'XADD x 1-# f v'));
 	my ($began, @got) = Kvd::Test::now();
 	my $read = sub { @got = $c->ask(requests(100, 'XREADGROUP GROUP g c COUNT 1 STREAMS x >')) };

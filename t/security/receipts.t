@@ -24,12 +24,12 @@ sub client_of
 
 sub said { my ($c, $request) = @_; return join '', $c->ask([ split ' ', $request ]) }
 
-my %client = map { $_ => client_of($_) } qw(ann an anna);
+my %client = map { $_ => client_of($_) } qw(ann bob an anna);
 my %ticket = (step => 1 x 48, pop => 2 x 48);
 said($client{ann}, 'RPUSH ann:l first second third');
 like(said($client{ann}, "KVD STEP $ticket{step} LPOP ann:l"), qr/first/, 'a step runs');
 like(said($client{ann}, "KVD TRY FIRST$ticket{pop} BLPOP ann:l 1"), qr/second/, 'a pop runs');
-for my $user (qw(an anna)) {
+for my $user (qw(bob an anna)) {
 	for my $what (sort keys %ticket) {
 		like(said($client{$user}, $_), qr/\A-NOPERM [^\n]*\n\z/, "$user does not get the answer of ann's $what")
 			for "KVD STEP $ticket{$what} LPOP $user:l", "KVD RECALL $ticket{$what} BLPOP $user:l 1";
