@@ -40,8 +40,8 @@ like($c->call(EVAL => "while true do for i = 1, 3000 do redis.call('INCR', 'same
 
 $c->call(RPUSH => long => ('x' x 100) x 5000);
 my $began = Kvd::Test::now();
-like($c->call(EVAL => "while true do redis.call('LRANGE', 'long', 0, -1) end", 0), qr/script_timeout/,
-	'so does one that reads the same long list');
+like($c->call(EVAL => "while true do redis.call('LRANGE', 'long', 0, -1) end", 0), qr/script_timeout.* ran for \d\d+ s/,
+	'so does one that reads the same long list, and the error says how long it ran');
 cmp_ok(Kvd::Test::now() - $began, '>=', 10, '... which has given it more time');
 
 my $KEEPS = 'local t = {} for i = 1, 80000 do t[i] = {' . '0,' x 52 . "}; redis.call('GET', ARGV[1] or i) end";
