@@ -257,13 +257,19 @@ number_after(Sequence *s, uint64_t index, uint64_t *number)
 		s, (Run[]){ { run.first, stay }, { *number, 1 }, { run.first + stay, run.count - stay } }, 3);
 }
 
+/* Either end would need 2^63 insertions to use up its numbers, so only damage leaves none. */
+static Status
+check_free_numbers(const Sequence *s)
+{
+	return s->low > 0 && s->high < UINT64_MAX ? ST_OK : parts_damaged("the head");
+}
+
 static Status
 new_number(Sequence *s, uint64_t index, uint64_t *number)
 {
 	uint8_t room[8];
 
-	if (s->low == 0 || s->high == UINT64_MAX)
-		return parts_damaged("the head");
+	KV_TRY(check_free_numbers(s));
 	if (s->collection->count > 0)
 		return index == 0 ? number_in_front(s, number) : number_after(s, index - 1, number);
 	*number = s->high++;
@@ -415,6 +421,7 @@ sequence_verify(Sequence *s, uint64_t *parts)
 
 	if (is_inline(s))
 		return ST_OK;
+	KV_TRY(check_free_numbers(s));
 	KV_TRY(tree_check(&s->runs, parts));
 	st = check_runs_apart(s, &runs);
 	buf_free(&runs);

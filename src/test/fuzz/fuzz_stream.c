@@ -108,6 +108,10 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 void
 fuzz_seeds(FuzzAdd add)
 {
+	/* One bit of the head makes the lowest number of an entry 0, so that no entry can be added. */
+	static const uint8_t no_free_number[] = { 15, 242, 40, 0x80 };
+
+	add(no_free_number, sizeof no_free_number);
 	for (uint8_t entries = 1; entries < ENTRIES_MAX; entries += 4) {
 		const uint8_t seed[] = { entries, (uint8_t) (entries / 4), entries, 1 };
 
