@@ -21,6 +21,8 @@
 #include "port/proc.h"
 
 #define LOOK_MS 20
+#define TRY_MS 2000
+#define TRIES_MAX 60
 
 static const char *
 folder_of(const char *store)
@@ -44,12 +46,29 @@ dump_job_make_key(void)
 	return ST_OK;
 }
 
+/* libkv waits for a server that has stopped until its timeout. So short tries let the job notice a stop between them. */
+static Status
+ask_for_stats(kv_client *c, const char *name, kv_value *answer)
+{
+	kv_set_timeout(c, TRY_MS);
+	for (int tries = 1;; tries++) {
+		uint64_t began_ms = clock_mono_ms();
+		Status st = (Status) kv_stats(c, name, answer);
+
+		if (st == ST_OK || tries == TRIES_MAX || clock_mono_ms() - began_ms < TRY_MS / 2)
+			return st;
+		children_await(-1, 0);
+		if (children_stop_signal() != 0)
+			return status_fail(ST_SHUTTING_DOWN, "it was cancelled");
+	}
+}
+
 /* One that the server does not report is 0. */
 static Status
 read_metric(kv_client *c, const char *name, uint64_t *value)
 {
 	kv_value answer = { 0 };
-	Status st = (Status) kv_stats(c, name, &answer);
+	Status st = ask_for_stats(c, name, &answer);
 
 	*value = st == ST_OK && answer.len > strlen(name)
 				 ? strtoull((const char *) answer.data + strlen(name), NULL, 10)
