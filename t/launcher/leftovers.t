@@ -35,6 +35,15 @@ $s->shell("mkdir away; mv @advice[0, 1] away; mv @advice[2, 3]") if @advice;
 is(swap($s, 'fifth', @AOF), 'third', '... and the advice of its warning brings the data back');
 is(swap($s->shell('rm -r kvd-data'), 'new', @AOF), 'fifth', 'files that have replaced imported ones are imported');
 
+for my $away ('rm -r kvd-data', 'rm -r kvd-data*', 'mv kvd-data* $(mktemp -d -p .)') {
+	$s = used(qw(--appendonly yes))->shell('cp dump.rdb seed');
+	swap($s, 'later', qw(--appendonly yes));
+	is(swap($s->shell("cp seed dump.rdb; $away"), 'later', qw(--appendonly yes)), 'old', "a dump is restored after $away");
+	next if $away =~ /mv/;
+	is(swap($s->shell("cp seed dump.rdb; $away"), 'later', qw(--appendonly yes)), 'old', '... each time');
+	is(swap($s->shell("$away dump.rdb"), 'new', @AOF), 'empty', '... and a fixture still starts afresh');
+}
+
 for my $restore ('cp -Rp appendonlydir b; rm -r kvd-data appendonlydir; cp -Rp b appendonlydir',
 	'cp -Rp appendonlydir b; rm -r kvd-data; cp -p b/* appendonlydir',
 	'mv appendonlydir b; rm -r kvd-data; mv b appendonlydir', 'mkdir b; ln appendonlydir/* b; rm -r kvd-data',

@@ -6,7 +6,7 @@
  * the dump. An import would bring the deleted data back. But the same files may be a backup, which has to be imported.
  *
  * So they are a *leftover*, which a start sets aside, only if:
- * 1. they have replaced no earlier files, and neither a client nor kvd-follow-appendonly has asked for them;
+ * 1. they have replaced no files but a leftover, and neither a client nor kvd-follow-appendonly has asked for them;
  * 2. nobody has copied them back, moved them or linked them since kvd wrote them;
  * 3. their store was deleted, and not moved away or found damaged.
  *
@@ -98,16 +98,16 @@ leftover_note(const char *store, bool are_first, bool is_requested)
 }
 
 Status
-leftover_find(bool *is_leftover)
+leftover_find(Leftover *found)
 {
 	struct stat stamp;
 	const char *noted;
 
-	*is_leftover = false;
-	if (are_wanted_by_directive() || access(outer_name(), R_OK) != 0 || stat(outer_name(), &stamp) != 0 ||
-		stamp.st_nlink != 1)
+	*found = LEFTOVER_NONE;
+	if (are_wanted_by_directive() || access(outer_name(), R_OK) != 0 || stat(outer_name(), &stamp) != 0)
 		return ST_OK;
 	KV_TRY(read_text(outer_name(), &noted));
-	*is_leftover = strcmp(noted, present_stamp()) == 0;
+	if (strcmp(noted, present_stamp()) == 0)
+		*found = stamp.st_nlink == 1 ? LEFTOVER_OF_DELETED_STORE : LEFTOVER_OF_KEPT_STORE;
 	return ST_OK;
 }
