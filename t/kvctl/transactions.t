@@ -38,6 +38,14 @@ is($r->{code}, 0, 'a whole transaction') or diag $r->{err};
 like($r->{out}, qr/\A5\n-7\n0\n\d+\na\t5\nb\t2\nn\t-7\n\z/, 'is stored by commit');
 cmp_ok(($node->kvctl('get', 'a', '--with-version')->{out} =~ /\t(\d+)$/)[0], '>', 3_000_000, 'incr kept the TTL');
 
+say_why('an absent key has the exit code of a failed commit, so the script is told which it was');
+my @ABSENT = ('begin', 'get none', 'incr counted', 'commit');
+$r = script(\@ABSENT);
+is($r->{code} . stored('counted'), '11', 'the exit code is 1, and the transaction is stored');
+like($r->{err}, qr/warning: each commit has succeeded/, 'a warning says so');
+unlike(script([ @ABSENT, 'begin', 'put counted 0 --if-absent', 'commit' ])->{err}, qr/succeeded/,
+	'... but not if another commit has failed');
+
 say_why('a script that fails stores nothing, whether it stops there or goes on');
 for my $options ([], ['--keep-going']) {
 	$r = script([ 'begin', 'put a 100', 'put a', 'commit' ], @$options);
@@ -56,7 +64,8 @@ for ([ 'commit', qr/no transaction is open/ ], [ 'rollback', qr/no transaction i
 for ([ 'begin', qr/open already/ ], [ 'load /dev/null', qr/can't be loaded/ ], [ 'del --prefix a', qr/range can't/ ],
 	[ 'restore folder --prefix a', qr/restore does not work/ ], [ 'restore --at 1', qr/restore does not work/ ],
 	[ 'redis SET a 1', qr/redis does not work/ ], [ 'export /dev/null', qr/warning: .*without what/ ],
-	[ 'put a 1 --ack local', qr/--ack/ ], [ 'scan --local', qr/warning: .*without what/ ]) {
+	[ 'put a 1 --ack local', qr/--ack/ ], [ 'scan --local', qr/warning: .*without what/ ],
+	[ 'get a --at "0s ago"', qr/warning: .*without what/ ]) {
 	like(script([ 'begin', $_->[0] ])->{err}, $_->[1], "$_->[0] within another");
 }
 like($node->kvctl('begin')->{err}, qr/takes several commands/, 'begin from the command line');

@@ -200,7 +200,7 @@ const Command command_table[] = {
 	  "their own changes.\n"
 	  "commit stores all of these, or none if another client has changed a key or a range that was read. Other\n"
 	  "clients do not wait meanwhile. commit also refuses if a condition of cas, put or del did not hold, or\n"
-	  "if a command failed. size, dump, export, --local, --estimate and --at do not belong to it.\n"
+	  "if a command failed. size, dump, export, --estimate, --at, and scan or count with --local do not belong to it.\n"
 	  "redis, load, import, restore, journal and lock are refused in a transaction. Other changes, such as those\n"
 	  "of lease and limit, take effect at once: a person is asked, and a script is warned.\n"
 	  "A transaction can read for as long as the setting snapshot_retention says (1 minute).\n",
@@ -208,7 +208,8 @@ const Command command_table[] = {
 	  FACTS(TO_CLUSTER, ONLY_READS, TXN_CONTROL, TAB_NOTHING) },
 	{ "commit", "", "store what was written since begin",
 	  "The exit code is 1 if nothing was stored, because another client was faster or a condition did not hold.\n"
-	  "Then begin again.\n", run_commit, 0, 0, NO_OPTIONS,
+	  "Then begin again. A script also exits with 1 if a key was absent, and then warns not to run it again.\n",
+	  run_commit, 0, 0, NO_OPTIONS,
 	  FACTS(TO_CLUSTER, WRITES, TXN_CONTROL, TAB_NOTHING) },
 	{ "rollback", "", "forget what was written since begin", "", run_rollback, 0, 0, NO_OPTIONS,
 	  FACTS(TO_CLUSTER, ONLY_READS, TXN_CONTROL, TAB_NOTHING) },

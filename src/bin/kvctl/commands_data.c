@@ -257,6 +257,8 @@ run_get(Ctl *ctl, const Args *a)
 
 	if (client == NULL)
 		return code;
+	if (past && ctl->txn != NULL)
+		txn_warn_outside(ctl);
 	if (a->n == 1)
 		return get_one(ctl, client, a->positional[0], past ? &at : NULL, &o, with_version);
 	code = past ? kv_mget_at(client, a->positional, (size_t) a->n, at, &o, &items)

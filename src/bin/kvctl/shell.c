@@ -225,6 +225,8 @@ shell_script(Ctl *ctl, const char *path)
 	ctl->line = line;
 	if (--ctl->depth == 0 && txn_leave(ctl) > code)
 		code = EXIT_USAGE;
+	if (ctl->depth == 0)
+		txn_explain_exit(ctl, code);
 	if (!is_stdin)
 		close(fd);
 	return code;

@@ -202,7 +202,20 @@ run_commit(Ctl *ctl, const Args *a)
 	else
 		code = kv_txn_commit(ctl->txn, &version);
 	end_transaction(ctl);
+	ctl->a_commit_worked |= code == KV_OK;
+	ctl->a_commit_failed |= code != KV_OK;
 	return code == KV_OK ? show_version(ctl, version) : ctl_fail(ctl, code);
+}
+
+/* A failed commit has this code, too, so the caller may take it for a reason to run the script again. */
+void
+txn_explain_exit(Ctl *ctl, int code)
+{
+	if (code != EXIT_ABSENT || !ctl->a_commit_worked || ctl->a_commit_failed)
+		return;
+	ctl->command = NULL;
+	ctl_warn(ctl, "each commit has succeeded, so do not run the script again. "
+				  "The exit code 1 is for an absent key or a false condition");
 }
 
 void
