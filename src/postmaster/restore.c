@@ -395,7 +395,7 @@ tell_about_shard(void)
 		   "one "
 		   "refuses them\n"
 		   "  only to look at it:        restore it with --apart\n"
-		   "  all shards on other hosts: set shard_addresses on each (doc/recovery.md)\n");
+		   "  all shards on other hosts: set shard_addresses on each (doc/reference/shard-recovery.md)\n");
 }
 
 static Status

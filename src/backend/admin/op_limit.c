@@ -1,12 +1,12 @@
 /*
  * op_limit.c - sets and removes size limits, and reports their metrics. Runs in a backend.
  *
- * A size limit bounds the bytes under a key prefix: a *cache* evicts keys, and a *quota* refuses writes. The table is
- * one replicated system key. Two administrators may change it at once, so it is written only if it still has the
+ * A size limit bounds the bytes under a key prefix: a *cache* evicts keys, and a *quota* refuses writes. All limits are
+ * in one replicated system key. Two administrators may change it at once, so it is written only if it still has the
  * version that was read (a Change, user_store.h).
  *
- * A changed cache must not evict by its old limit after the administrator has the answer. The log refuses such
- * evictions once the change is applied (its *fence*), and the answer waits for those that were logged earlier.
+ * A changed cache must not evict by its old limit after the administrator has the answer. So the applied change acts as
+ * a *fence*: the log refuses such evictions from then on. The answer waits for those that were logged earlier.
  */
 #include <stdio.h>
 

@@ -5,7 +5,7 @@
  * from the log in bounded *pages* (backend/watch.h). A *piece* is a range of keys with its own position in the cursor.
  *
  * The next page is read when the last one has left, so the socket is the flow control. A page is one frame, unless it
- * would exceed frame_max: a largest value and its previous one do not fit together.
+ * would exceed frame_max. That happens if one change carries both a very large value and the key's previous value.
  */
 #include "backend/elements.h"
 #include "backend/sleep.h"
