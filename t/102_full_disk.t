@@ -186,6 +186,11 @@ poll_until(sub {
 	return $over <= 0 && $c->put('more', 'x')->{status} eq 'NO_SPACE';
 }, 60, 'the disk to be full');
 pass('full: 50 MB less than the reserve');
+my %page = (start => key(1), limit => 1);
+$page{snapshot} = $c->scan(%page)->{snapshot};
+$c->delete(key(1));
+poll_until(sub { $c->scan(%page)->{status} eq 'SNAPSHOT_GONE' }, 60, 'the snapshot to go');
+like($c->scan(%page)->{text}, qr/given up because the disk is nearly full/, 'a scan is told why it cannot continue');
 for (my $k = 1; $k <= $records; $k += 500) {
 	my $a = $c->batch([ map { op(kind => 'delete', key => key($_)) } grep { $_ % 2 } $k .. $k + 499 ]);
 	$a->{code} == 0 or die "a delete was refused: $a->{status}\n";
@@ -193,7 +198,11 @@ for (my $k = 1; $k <= $records; $k += 500) {
 ok(eval { poll_until(sub { $c->put('more', 'x')->{status} eq 'OK' }, 300, 'writes') }, 'writes come back by themselves')
 	or do { my $s = $c->stats; diag join "\n", map { "$_ $s->{$_}" } sort keys %$s };
 cmp_ok($c->stats->{'space.reclaims'}, '>', 0, '... since tables were written anew');
-is($node->kvctl(qw(count key --timeout 60s))->{out}, $records / 2 . "\n", 'half of the records are there');
+# While space is tight, a slow count would lose its snapshot.
+unlink "$large/others" or die $!;
+poll_until(sub { !$c->stats->{'space.tight'} }, 60, 'enough space');
+$r = $node->kvctl(qw(count key --timeout 60s));
+is($r->{out}, $records / 2 . "\n", 'half of the records are there') or diag $r->{err};
 is($node->stop, 0, 'stop');
 chdir '/' and system('umount', '-l', $large);
 done_testing;
