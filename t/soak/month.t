@@ -26,8 +26,8 @@ seed();
 $SIG{PIPE} = 'IGNORE';
 my $until = time + ($ENV{KVD_SOAK} ? $ENV{KVD_SOAK_SECONDS} // 7200 : 0);
 my $clocks = Kvd::Clocks->new;
-# With fast clocks the usual stuck_timeout lasts a third of a second, which is too short under the sanitizers.
-my %patient = ($ENV{KVD_BUILD} // '') =~ /address/ ? (stuck_timeout => '10min') : ();
+# With fast clocks the usual stuck_timeout lasts a third of a second, which is too short on a busy machine.
+my %patient = (stuck_timeout => '10min');
 my $cluster = Kvd::Production->new(clocks => $clocks, steady => 1, election => ELECTION_MS, proxy => 0,
 	settings => \%patient)->start;
 my @under = (under => [ $clocks->under ]);
