@@ -55,11 +55,13 @@ ask_for_stats(kv_client *c, const char *name, kv_value *answer)
 		uint64_t began_ms = clock_mono_ms();
 		Status st = (Status) kv_stats(c, name, answer);
 
-		if (st == ST_OK || tries == TRIES_MAX || clock_mono_ms() - began_ms < TRY_MS / 2)
+		if (st == ST_OK)
 			return st;
 		children_await(-1, 0);
 		if (children_stop_signal() != 0)
 			return status_fail(ST_SHUTTING_DOWN, "it was cancelled");
+		if (tries == TRIES_MAX || clock_mono_ms() - began_ms < TRY_MS / 2)
+			return st;
 	}
 }
 
