@@ -280,7 +280,8 @@ for my $document (grep { m{^(?:doc/(?!dev/)|contrib/)} } @documents) {
 # 11. The table of formats has the control file's format, which rises with each feature level.
 my $level = (sort { $b <=> $a } slurp("$tree/src/include/storage/level.h") =~ /^\tLEVEL_\w+ = (\d+)/mg)[0];
 my $formats = slurp("$tree/doc/dev/formats.md");
-like($formats, qr/^\| `kvd\.control` \| offset 8 \| $level \| 1 to ${\ ($level - 1) } \|/m, "kvd.control has format $level");
+like($formats, qr/^\| `kvd\.control` \| offset 8 \| $level \| 1 to ${\ ($level - 1) } \|/m,
+	"kvd.control has format $level");
 like($formats, qr/^\| `kvd\.control` $_ .* \| [0-9a-f]{7,}\b/m, "format $_ names its commit") for 2 .. $level;
 
 $node->stop;

@@ -38,7 +38,8 @@ is(swap($s->shell('rm -r kvd-data'), 'new', @AOF), 'fifth', 'files that have rep
 for my $away ('rm -r kvd-data', 'rm -r kvd-data*', 'mv kvd-data* $(mktemp -d -p .)') {
 	$s = used(qw(--appendonly yes))->shell('cp dump.rdb seed');
 	swap($s, 'later', qw(--appendonly yes));
-	is(swap($s->shell("cp seed dump.rdb; $away"), 'later', qw(--appendonly yes)), 'old', "a dump is restored after $away");
+	is(swap($s->shell("cp seed dump.rdb; $away"), 'later', qw(--appendonly yes)), 'old',
+		"a dump is restored after $away");
 	next if $away =~ /mv/;
 	is(swap($s->shell("cp seed dump.rdb; $away"), 'later', qw(--appendonly yes)), 'old', '... each time');
 	is(swap($s->shell("$away dump.rdb"), 'new', @AOF), 'empty', '... and a fixture still starts afresh');

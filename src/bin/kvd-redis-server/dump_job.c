@@ -46,7 +46,7 @@ dump_job_make_key(void)
 	return ST_OK;
 }
 
-/* libkv waits for a server that has stopped until its timeout. So short tries let the job notice a stop between them. */
+/* libkv waits for a server that has stopped until its timeout. Between short tries, the job notices a stop. */
 static Status
 ask_for_stats(kv_client *c, const char *name, kv_value *answer)
 {
