@@ -221,7 +221,7 @@ redis_log(lua_State *L)
 	messages = count_message(level, in->host->second);
 	if (messages == LOG_LINES_MAX + 1)
 		elog(levels[level],
-			 "the scripts of a connection log more than %d lines a second: the rest is left out",
+			 "the scripts of this process log more than %d lines a second: the rest is left out",
 			 LOG_LINES_MAX);
 	if (messages > LOG_LINES_MAX)
 		return 0;

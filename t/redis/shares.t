@@ -8,6 +8,7 @@
 use strict;
 use warnings;
 use Digest::SHA qw(sha1_hex);
+use List::Util qw(max);
 use MIME::Base64;
 use Test::More;
 use FindBin;
@@ -90,10 +91,13 @@ SKIP: {
 	is(stored(), '0 0', 'SCRIPT FLUSH');
 	is($greedy->call(qw(SCRIPT LOAD), script(110)), sha1_hex(script(110)), '... makes room');
 
-	my ($from, $began) = ($node->log_size, time);
+	my ($from, $began) = ($node->log_size, Kvd::Test::now());
 	$greedy->call('EVAL', 'for i = 1, 20000 do redis.log(redis.LOG_WARNING, "\194\1552J") end', 0);
 	my @lines = $node->log($from) =~ /a script says: (.*)/g;
-	cmp_ok(scalar @lines, '<=', 100 * (2 + time - $began), 'redis.log() writes 100 lines a second');
+	my $seconds = 2 + int(Kvd::Test::now() - $began); # it may begin and end within a second
+	my %lines_of; # a long script leaves its pool backend, and runs again in another process
+	$lines_of{$_}++ for $node->log($from) =~ /\[(\d+)\].*a script says/g;
+	cmp_ok(max(values %lines_of), '<=', 100 * $seconds, 'redis.log() writes 100 lines a second in each process');
 	is($lines[0], '\xc2\x9b2J', '... and no control character');
 	like($node->log($from), qr/the rest is left out/, '... and the log tells of the rest');
 
