@@ -93,6 +93,14 @@ refuse_on_link(RespClient *k, const RespRequest *r)
 					  r->command->name);
 }
 
+static Status
+refuse_from_client(RespClient *k, const RespRequest *r)
+{
+	KV_TRY(resp_commit(k));
+	resp_queue_spoil(k);
+	return resp_error(k, "ERR only the nodes of shards send KVD %.*s", RESP_SHOWN(r->arg[1]));
+}
+
 /* A SELECT travels inside of its MULTI, and the sender reads the answer. */
 static bool
 needs_own_connection(const RespClient *k, const RespCommand *c)
@@ -123,6 +131,8 @@ refusal_of(RespClient *k, const RespRequest *r)
 		return refuse_without_login;
 	if (needs_login(c) && resp_login_has_ended(k))
 		return refuse_ended_login;
+	if ((c->flags & RESP_OF_NODES) != 0 && !resp_is_forwarded(k))
+		return refuse_from_client;
 	if (launcher_is_loading() && !k->called && (resp_touches_keys(c) || (c->flags & RESP_AFTER_LOADING) != 0))
 		return refuse_while_loading;
 	if ((c->flags & RESP_SENDS_DUMP) != 0 &&

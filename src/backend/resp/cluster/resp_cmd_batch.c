@@ -87,8 +87,8 @@ cmd_kvd_batch(RespClient *k, const RespRequest *batch)
 }
 
 const RespCommand resp_batch_commands[] = {
-	{ "kvd|batch", cmd_kvd_batch, -5, RESP_ATOMIC | RESP_NO_MULTI | RESP_ADDRESSED, ACCESS_KEYS, RESP_NO_KEYS,
-	  PROTO_BATCH, "cluster", "ALL|SOME count arg [arg ...]",
+	{ "kvd|batch", cmd_kvd_batch, -5, RESP_ATOMIC | RESP_NO_MULTI | RESP_ADDRESSED | RESP_OF_NODES,
+	  ACCESS_KEYS, RESP_NO_KEYS, PROTO_BATCH, "cluster", "ALL|SOME count arg [arg ...]",
 	  "Runs simple commands on the keys of this shard, as one transaction." },
 	{ 0 },
 };

@@ -173,10 +173,8 @@ resp_part_unwrap(RespClient *k, RespRequest *r)
 	const RespCommand *c = resp_find_offered(r->arg[RESP_PART_WORDS]);
 	int n = r->n - RESP_PART_WORDS;
 
-	if (!resp_is_forwarded(k)) {
-		r->command = resp_part_commands; /* refused here: the leader would take it for this node's own */
+	if (!resp_is_forwarded(k))
 		return;
-	}
 	k->is_part = k->multi == NULL && shard_number() != 0;
 	if (r->command == resp_batch_commands)
 		return;
@@ -208,12 +206,12 @@ resp_part_route(RespClient *k, const RespRequest *r, bool *taken)
 static Status
 cmd_kvd_part(RespClient *k, const RespRequest *r)
 {
-	return resp_error(k, "ERR only the nodes of shards send KVD %s",
-					  resp_is_word(r->arg[1], "batch") ? "BATCH" : "PART");
+	(void) r;
+	return resp_error(k, "ERR only the nodes of shards send KVD PART");
 }
 
 const RespCommand resp_part_commands[] = {
-	{ "kvd|part", cmd_kvd_part, -4, RESP_ALONE | RESP_NO_MULTI, ACCESS_KEYS, RESP_NO_KEYS, PROTO_PING,
-	  "cluster", "place command [arg ...]", "Runs a command on the keys of this shard alone." },
+	{ "kvd|part", cmd_kvd_part, -4, RESP_ALONE | RESP_NO_MULTI | RESP_OF_NODES, ACCESS_KEYS, RESP_NO_KEYS,
+	  PROTO_PING, "cluster", "place command [arg ...]", "Runs a command on the keys of this shard alone." },
 	{ 0 },
 };
