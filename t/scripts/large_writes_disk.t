@@ -107,6 +107,12 @@ sub report_free
 report_free(40_000_000);
 like($c->call(large_write(SPILLS)), qr/\AOOM .*a follower's disk/, 'a write that would fill a follower is refused');
 is($c->call(large_write()), 1, '... but not one that fits');
+$cluster->kvctl(qw(cluster demote n3));
+$cluster->wait_voters(qw(n1 n2));
+report_free(39_000_000);
+like($c->call(large_write(SPILLS)), qr/\AOOM .*a follower's disk/, 'a write that would fill a standby is refused');
+$cluster->kvctl(qw(cluster promote n3));
+$cluster->wait_voters(qw(n1 n2 n3));
 report_free(5_000_000);
 ok(poll_until(sub { $c->call(large_write()) eq '2' }), 'a follower that is full already holds no write back');
 $cluster->stop_node($_) for $cluster->nodes;

@@ -200,29 +200,30 @@ ailments_in_step_us(uint64_t led_us)
 }
 
 /*
- * A large write must not fill the disk of a healthy voter. One that ails already holds back no write, large or small,
- * unless the majority needs it.
+ * A large write must not fill the disk of a healthy member, be it a standby. One that ails already holds back no write,
+ * large or small, unless the majority needs it.
  */
 static uint64_t
 room_of_followers(void)
 {
 	uint64_t of_healthy = UINT64_MAX, of_full = UINT64_MAX;
-	int healthy = 1;
+	int healthy_voters = 1;
 
 	for (int i = 0; i < cons.current.members.n; i++) {
 		uint64_t id = cons.current.members.node[i].incarnation;
 		uint64_t room = reports[i].room != 0 ? reports[i].room : UINT64_MAX;
+		bool votes = raft_is_voter(&cons.raft.config, id);
 
-		if (id == cons.raft.self || !raft_is_voter(&cons.raft.config, id))
+		if (id == cons.raft.self)
 			continue;
 		if (ailments_says_healthy(id) && standing_of(id)->phase == JOIN_IN_STEP) {
-			healthy++;
+			healthy_voters += votes;
 			of_healthy = min_u64(of_healthy, room);
-		} else if (ailments_of(id) == AILS_FULL) {
+		} else if (votes && ailments_of(id) == AILS_FULL) {
 			of_full = min_u64(of_full, room);
 		}
 	}
-	return 2 * healthy > raft_voters(&cons.raft.config) ? of_healthy : min_u64(of_healthy, of_full);
+	return 2 * healthy_voters > raft_voters(&cons.raft.config) ? of_healthy : min_u64(of_healthy, of_full);
 }
 
 /* ---- who leads */
