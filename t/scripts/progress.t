@@ -8,6 +8,7 @@ use Test::More;
 use FindBin;
 use lib "$FindBin::Bin/..";
 use Kvd::Cluster;
+use Kvd::Launcher;
 use Kvd::Redis;
 use Kvd::Test;
 
@@ -38,9 +39,10 @@ is($c->call(GET => "$rounds:1000"), $rounds, '... and takes effect');
 like($c->call(EVAL => "while true do for i = 1, 3000 do redis.call('INCR', 'same:' .. i) end end", 0),
 	qr/script_timeout/, 'a loop over the same keys ends');
 
+my $READS = "while true do redis.call('LRANGE', 'long', 0, -1) end";
 $c->call(RPUSH => long => ('x' x 100) x 5000);
 my $began = Kvd::Test::now();
-like($c->call(EVAL => "while true do redis.call('LRANGE', 'long', 0, -1) end", 0), qr/script_timeout.* ran for \d\d+ s/,
+like($c->call(EVAL => $READS, 0), qr/script_timeout.* ran for \d\d+ s/,
 	'so does one that reads the same long list, and the error says how long it ran');
 cmp_ok(Kvd::Test::now() - $began, '>=', 10, '... which has given it more time');
 
@@ -57,4 +59,13 @@ like($c->call(EVAL => $WORKS, 0, 1e6), qr/more than 2000 ms \(script_timeout\)/,
 is($c->call(qw(EXISTS same:1 new:1)) . ' ' . $c->call(qw(GET 1:1)), "0 $rounds", 'none of these has written');
 
 $cluster->stop_node($_) for $cluster->running;
+
+my $launched = Kvd::Launcher->new($LAUNCHER)->start(qw(--lua-time-limit 5000));
+$c = $launched->client;
+$c->call(RPUSH => long => ('x' x 100) x 5000);
+like($c->call(EVAL => $READS, 0), qr/It got more time/, "the lua-time-limit of Redis' sample file grows, too");
+$launched->kvctl(qw(config set script_timeout 1s));
+like($c->call(EVAL => $READS, 0), qr/more than 1000 ms \(script_timeout\)(?!.*more time)/,
+	"... but not the operator's timeout");
+$launched->stop;
 done_testing;

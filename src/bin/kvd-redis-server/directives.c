@@ -247,8 +247,10 @@ directives_publish(void)
 	LauncherPairs *pairs = room_of(sizeof *pairs);
 	Status st = list_values(pairs);
 
-	if (st == ST_OK)
+	if (st == ST_OK) {
 		launcher_publish(pairs);
+		launcher->script_ms = options.script_time.origin != NULL ? options.script_time.number : 0;
+	}
 	text_release(mark);
 	return st;
 }

@@ -56,6 +56,7 @@ typedef struct LauncherShared {
 	_Atomic bool is_exporting;      /* for any of these files, or for SYNC */
 	_Atomic bool dump_is_automatic; /* no client has asked for the latest one */
 	_Atomic bool defers_syncs;      /* the word that the log follows (storage/wal_defer.h) */
+	_Atomic int64_t script_ms;      /* the script_timeout that lua-time-limit has set, or 0 */
 	_Atomic uint32_t edits;         /* odd while `directives` changes */
 	LauncherPairs directives;
 
