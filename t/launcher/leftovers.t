@@ -45,7 +45,17 @@ for my $away ('rm -r kvd-data', 'rm -r kvd-data*', 'mv kvd-data* $(mktemp -d -p 
 	is(swap($s->shell("$away dump.rdb"), 'new', @AOF), 'empty', '... and a fixture still starts afresh');
 }
 
-for my $restore ('cp -Rp appendonlydir b; rm -r kvd-data appendonlydir; cp -Rp b appendonlydir',
+my $COPY = 'mkdir .b; mv * .kvd-* .b; cp -Rp .b/* .b/.kvd-* .';
+$s = used(qw(--appendonly yes))->shell('cp dump.rdb seed');
+swap($s, 'later', qw(--appendonly yes));
+is(swap($s->shell("$COPY; rm -r kvd-data; cp seed dump.rdb"), 'new', qw(--appendonly yes)), 'old',
+	'a dump is restored in a copy of the folder');
+my $CHANGE = $> == 0 ? 'chown -R 12345 .' : 'chmod -R g+w .';
+is(swap(used(@AOF)->shell("$CHANGE; rm -r kvd-data"), 'new', @AOF), 'empty', "a fixture starts afresh after $CHANGE");
+
+for my $restore ("rm -r kvd-data; $COPY", "$COPY; $CHANGE; rm -r kvd-data",
+	'mkdir .b; cp -Rp appendonlydir .kvd-* .b; rm -r kvd-data; cp -Rp .b/. .',
+	'cp -Rp appendonlydir b; rm -r kvd-data appendonlydir; cp -Rp b appendonlydir',
 	'cp -Rp appendonlydir b; rm -r kvd-data; cp -p b/* appendonlydir',
 	'mv appendonlydir b; rm -r kvd-data; mv b appendonlydir', 'mkdir b; ln appendonlydir/* b; rm -r kvd-data',
 	'mv kvd-data away')
