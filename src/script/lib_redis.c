@@ -17,8 +17,6 @@
 #define LOGGED_MAX 1024 /* bytes of a message */
 #define LOG_LEVELS 4
 #define LOG_LINES_MAX 100 /* in a second, of each level */
-/* Lua hashes only a part of such a string. */
-#define LONG_WORD_BYTES 32
 
 static int
 push_error(lua_State *L, const char *text)
@@ -73,7 +71,7 @@ take_words(lua_State *L)
 		if (lua_type(L, i) == LUA_TNUMBER)
 			number_to_string(L, i);
 		word[i - 1] = string_at(L, i);
-		in->long_words += word[i - 1].len >= LONG_WORD_BYTES;
+		interpreter_note_word(in, word[i - 1].len);
 	}
 	return word;
 }
