@@ -7,6 +7,7 @@ use warnings;
 use Test::More;
 use FindBin;
 use lib "$FindBin::Bin/..";
+use Kvd::Cluster;
 use Kvd::Redis;
 use Kvd::Test;
 
@@ -38,4 +39,12 @@ for my $user (qw(bob an anna)) {
 is(said($client{ann}, "KVD STEP $ticket{step} LPOP ann:l"), "*1\r\n\$5\r\nfirst\r\n", 'its own user does');
 is_deeply($client{ann}->call(qw(KVD RECALL), $ticket{pop}, qw(BLPOP ann:l 1)), [qw(ann:l second)], '... for both');
 $node->stop;
+
+my $cluster = Kvd::Cluster->new(nodes => 2, proxy => 0)->start;
+for my $member ($cluster->wait_leader, $cluster->followers) {
+	my $c = Kvd::Redis->new($member->port);
+	like(said($c, "KVD $_"), qr/\A-ERR only the nodes/, "no node takes a client for a node: KVD $_")
+		for "STEP $ticket{step} SET k v", 'BATCH ALL 3 SET k v', 'PART x DEL k';
+}
+$cluster->stop_node($_) for $cluster->running;
 done_testing;
