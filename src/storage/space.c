@@ -149,8 +149,8 @@ space_check(uint64_t now_ms)
 	full = was ? left < needed + config_flush_bytes() / HYSTERESIS : left + atomic_load(&kvs->space_lent) < needed;
 	tight = full || left < needed + tight_bytes();
 	atomic_store(&kvs->space_tight, tight);
-	atomic_store(&kvs->space_free, left);
 	chain_note_free_space(left);
+	atomic_store(&kvs->space_free, left);
 	atomic_store(&kvs->crowded, left < needed + (uint64_t) config.disk_reserve / 2);
 	atomic_store(&kvs->space_needed, needed);
 	copies_check_space(left > needed && !full ? left - needed : 0, now_ms);

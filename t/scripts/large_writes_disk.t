@@ -97,7 +97,9 @@ sub report_free
 {
 	my ($bytes) = @_;
 	leave_free($bytes);
-	poll_until(sub { $cluster->stats($follower)->{'space.free'} < $bytes + 100_000 });
+	# The node may have looked while the disk was quite full.
+	poll_until(sub { my $free = $cluster->stats($follower)->{'space.free'};
+		$free < $bytes + 100_000 && $free > $bytes - 3_000_000 });
 	my $priority = 1 + $bytes / 1_000_000;
 	$_->kvctl(qw(config set leader_priority), $_ == $leader ? 99 : $priority) for $leader, $follower;
 	poll_until(sub { $leader->kvctl(qw(--format table cluster))->{out} =~ /, priority $priority\b/ }, 60, 'the report');

@@ -153,19 +153,6 @@ ailments_tell_news(uint64_t us)
 		tell_members(us, false);
 }
 
-void
-ailments_message(const RaftMsg *m)
-{
-	standing_message(m);
-	for (int i = 0; i < cons.current.members.n; i++)
-		if (cons.current.members.node[i].incarnation == m->from) {
-			reports[i].id = m->from;
-			reports[i].us = now_us();
-			reports[i].room = m->stamp_us;
-			reports[i].ailments = (Ailments) (m->flags & (AILS_DAMAGED | AILS_FULL | AILS_BEHIND));
-		}
-}
-
 /* The lower, the better a leader: twice what the node has reported, or 1 if it is silent. */
 static int
 rank_of(uint64_t id)
@@ -224,6 +211,20 @@ room_of_followers(void)
 		}
 	}
 	return 2 * healthy_voters > raft_voters(&cons.raft.config) ? of_healthy : min_u64(of_healthy, of_full);
+}
+
+void
+ailments_message(const RaftMsg *m)
+{
+	standing_message(m);
+	for (int i = 0; i < cons.current.members.n; i++)
+		if (cons.current.members.node[i].incarnation == m->from) {
+			reports[i].id = m->from;
+			reports[i].us = now_us();
+			reports[i].room = m->stamp_us;
+			reports[i].ailments = (Ailments) (m->flags & (AILS_DAMAGED | AILS_FULL | AILS_BEHIND));
+		}
+	chain_set_followers_room(room_of_followers()); /* a large write may come before the next turn */
 }
 
 /* ---- who leads */
