@@ -185,19 +185,22 @@ redis_sha1hex(lua_State *L)
 	return 1;
 }
 
-/* How many messages of this level has the process had in the second `now`, with the present one? */
+/*
+ * How many messages of this level has the interpreter had in the second `now`, with the present one? Each user has its
+ * own interpreter, so none can silence another. The count lies outside of it, because a stopped script closes it.
+ */
 static uint64_t
 count_message(int64_t level, uint64_t now)
 {
-	static struct {
+	static struct Count {
 		uint64_t second;
 		uint64_t messages;
-	} of[LOG_LEVELS];
+	} counts[SCRIPT_INTERPRETERS][LOG_LEVELS];
+	struct Count *count = &counts[interpreter_number()][level];
 
-	if (of[level].second != now)
-		of[level].messages = 0;
-	of[level].second = now;
-	return ++of[level].messages;
+	if (count->second != now)
+		*count = (struct Count){ now, 0 };
+	return ++count->messages;
 }
 
 static int
@@ -219,7 +222,7 @@ redis_log(lua_State *L)
 	messages = count_message(level, in->host->second);
 	if (messages == LOG_LINES_MAX + 1)
 		elog(levels[level],
-			 "the scripts of this process log more than %d lines a second: the rest is left out",
+			 "a user's scripts log more than %d lines a second in this process: the rest is left out",
 			 LOG_LINES_MAX);
 	if (messages > LOG_LINES_MAX)
 		return 0;

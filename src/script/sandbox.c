@@ -18,11 +18,6 @@
 
 #include "interpreter.h"
 
-/* Lua 5.1 matches a pattern with one call in C for each of these characters, and has no bound for that. */
-#define QUICK_STEPS 1e7
-#define PATTERN_NESTS "()?*+-"
-#define PATTERN_DEPTH_MAX 2000
-
 /* ---- proxies */
 
 static char proxy_mark; /* its address is element 1 of a proxy's metatable */
@@ -99,47 +94,6 @@ static int
 guard_read(lua_State *L)
 {
 	(void) look_behind_proxy(L);
-	return call_original(L);
-}
-
-/* Lua's matcher calls no hook. Each start and each repetition multiplies its steps by the length of the subject. */
-static void
-check_before_match(lua_State *L, bool plain)
-{
-	Slice pattern = lua_type(L, 2) == LUA_TSTRING ? string_at(L, 2) : slice_of(NULL, 0);
-	double len = lua_type(L, 1) == LUA_TSTRING ? (double) lua_objlen(L, 1) + 1 : 1;
-	double steps = len * (double) pattern.len;
-	Interpreter *in = interpreter_of(L);
-
-	for (size_t i = 0; !plain && i < pattern.len && steps <= QUICK_STEPS; i++) {
-		if (pattern.data[i] == '%') /* only %b walks the subject */
-			steps *= ++i < pattern.len && pattern.data[i] == 'b' ? len : 1;
-		else if (memchr("*+-?", pattern.data[i], 4) != NULL)
-			steps *= pattern.data[i] == '?' ? 2 : len;
-	}
-	if (steps > QUICK_STEPS && in->host->check_long != NULL)
-		interpreter_must(in, in->host->check_long(in->host->arg));
-	interpreter_check(in);
-}
-
-static int
-guard_pattern(lua_State *L)
-{
-	Slice pattern = lua_type(L, 2) == LUA_TSTRING ? string_at(L, 2) : slice_of(NULL, 0);
-	size_t depth = 0;
-
-	check_before_match(L, false);
-	for (size_t i = 0; pattern.len > PATTERN_DEPTH_MAX && i < pattern.len; i++)
-		depth += memchr(PATTERN_NESTS, pattern.data[i], sizeof PATTERN_NESTS - 1) != NULL;
-	return depth > PATTERN_DEPTH_MAX ? luaL_error(L, "pattern too complex") : call_original(L);
-}
-
-static int
-guard_find(lua_State *L)
-{
-	if (!lua_toboolean(L, 4))
-		return guard_pattern(L);
-	check_before_match(L, true);
 	return call_original(L);
 }
 
@@ -355,12 +309,12 @@ static const struct {
 	{ "_G", "unpack", own_unpack },
 	{ "math", "random", own_random },
 	{ "math", "randomseed", own_randomseed },
-	{ "string", "find", guard_find },
-	{ "string", "gfind", guard_pattern },
-	{ "string", "gmatch", guard_pattern },
-	{ "string", "gsub", guard_pattern },
+	{ "string", "find", lib_pattern_find },
+	{ "string", "gfind", lib_pattern_gmatch },
+	{ "string", "gmatch", lib_pattern_gmatch },
+	{ "string", "gsub", lib_pattern_gsub },
 	{ "string", "lower", guard_slow },
-	{ "string", "match", guard_pattern },
+	{ "string", "match", lib_pattern_match },
 	{ "string", "rep", guard_rep },
 	{ "string", "reverse", guard_slow },
 	{ "string", "sub", guard_slow },

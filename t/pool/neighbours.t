@@ -36,8 +36,8 @@ is(where([qw(LCS text text LEN)]), '2000 borrowed', '... and so is the compariso
 
 SKIP: {
 	skip 'kvd is built without Lua', 3 if !has_lua();
-	is(where([ EVAL => "return string.find(string.rep('a', 300), '.-.-.-a')", 0 ]), '1 borrowed',
-		'so is a Lua pattern that could take long');
+	is(where([ EVAL => "return string.find(string.rep('a', 300), '.-.-b') or 1", 0 ]), '1 borrowed',
+		'so is a Lua pattern that takes long');
 	my $weak = "local w = setmetatable({}, { __mode = 'v' }) collectgarbage() collectgarbage('stop') "
 		. 'for i = 1, 300 do w[i] = { i } end collectgarbage(\'restart\') '
 		. "collectgarbage('setstepmul', 1e6) return { map = w }";

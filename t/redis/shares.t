@@ -100,6 +100,12 @@ SKIP: {
 	cmp_ok(max(values %lines_of), '<=', 100 * $seconds, 'redis.log() writes 100 lines a second in each process');
 	is($lines[0], '\xc2\x9b2J', '... and no control character');
 	like($node->log($from), qr/the rest is left out/, '... and the log tells of the rest');
+	$from = $node->log_size;
+	for my $turn (1 .. 10) {    # One connection stays in one process, and most turns stay in one second.
+		$greedy->ask([ 'AUTH', greedy => $password{greedy} ], ([ 'EVAL', 'redis.log(3, "noise")', 0 ]) x 101,
+			[ 'AUTH', modest => $password{modest} ], [ 'EVAL', 'redis.log(3, "alarm")', 0 ]);
+	}
+	cmp_ok(scalar(() = $node->log($from) =~ /a script says: alarm/g), '>=', 10, '... but silences no other user');
 
 	my @digests = map { value_of($_) } $modest->ask(map { [ qw(SCRIPT LOAD), "return $_" ] } 1 .. 500);
 	is_deeply([ map { value_of($_) } $modest->ask(map { [ 'EVALSHA', $_, 0 ] } @digests) ], [ 1 .. 500 ],

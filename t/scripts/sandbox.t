@@ -99,7 +99,7 @@ like($node->log, qr/WARNING: +a script says: one PANIC: two 3$/m, '... also in t
 sub is_stopped
 {
 	my ($error, $script) = @_;
-	like(run("redis.call('set', 'written', 1) $script"), $error, substr $script, 0, 80);
+	like(eval { run("redis.call('set', 'written', 1) $script") } // $@, $error, substr $script, 0, 80);
 	is($c->call(qw(EXISTS written)), 0, '... and nothing is written');
 	return;
 }
@@ -148,12 +148,12 @@ like(join('', $c->ask(['MULTI'], [qw(SET written 1)], [ 'EVAL', 'while 1 do end'
 	qr/QUEUED\r\n-ERR the script takes .*\n:0\r\n\z/, 'nothing of a MULTI is written');
 cmp_ok($node->client->stats->{'script.stopped'}, '==', 16, 'the stopped scripts are counted');
 
-say_why('a pattern cannot be interrupted, so its process is ended');
+say_why('a search of a string ends, too');
+is_stopped(qr/\AERR the script takes more than 200 ms/, "return $_")
+	for '("a"):rep(100):find(("a*"):rep(30) .. "b")', '("a"):rep(1e6):match("(.*)needle")',
+	'("("):rep(1e6):gmatch("%b()")()', '("a"):rep(1e6):gsub("", ("%0"):rep(1e5))',
+	'("a"):rep(8e6):find(("a"):rep(4e6) .. "b", 1, true)', '("a"):rep(1e6):find("(.-)%1b")';
 set(script_timeout => '1min');
-set(stuck_timeout => '2s');
-my $slow = 'redis.call("set", "written", 1) return ("a"):rep(100):find(("a*"):rep(30) .. "b")';
-ok(!eval { run($slow); 1 }, 'the connection ends');
-is($other->call(qw(EXISTS written)), 0, '... and no other, and nothing is written');
 
 say_why('scripts = off');
 set(scripts => 'off');

@@ -63,8 +63,6 @@ typedef struct ScriptHost {
 	bool has_many_keys;  /* the host sets it when the run has turned out to work through many */
 	uint64_t seed;       /* for math.random, when the interpreter is made */
 	uint64_t second;     /* of a monotonic clock, for the limit of redis.log(). check() may advance it */
-	/* The same as check(), before a step that may take long and cannot be interrupted. NULL: it may. */
-	Status (*check_long)(void *arg);
 	/* For redis.REDIS_VERSION and REDIS_VERSION_NUM, when the interpreter is made. */
 	const char *version;
 	int version_number;
