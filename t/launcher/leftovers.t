@@ -46,14 +46,13 @@ for my $away ('rm -r kvd-data', 'rm -r kvd-data*', 'mv kvd-data* $(mktemp -d -p 
 }
 
 my $COPY = 'mkdir .b; mv * .kvd-* .b; cp -Rp .b/* .b/.kvd-* .';
+my $CHANGE = $> == 0 ? 'chown -R 12345 .' : 'chmod -R g+w .';
 $s = used(qw(--appendonly yes))->shell('cp dump.rdb seed');
 swap($s, 'later', qw(--appendonly yes));
-is(swap($s->shell("$COPY; rm -r kvd-data; cp seed dump.rdb"), 'new', qw(--appendonly yes)), 'old',
-	'a dump is restored in a copy of the folder');
-my $CHANGE = $> == 0 ? 'chown -R 12345 .' : 'chmod -R g+w .';
-is(swap(used(@AOF)->shell("$CHANGE; rm -r kvd-data"), 'new', @AOF), 'empty', "a fixture starts afresh after $CHANGE");
+is(swap($s->shell("$COPY; rm -r kvd-data; cp seed dump.rdb"), 'new', qw(--appendonly yes)), 'refused',
+	'a restored folder does not lose to a stray dump');
 
-for my $restore ("rm -r kvd-data; $COPY", "$COPY; $CHANGE; rm -r kvd-data",
+for my $restore ("rm -r kvd-data; $COPY", "mv appendonlydir b; rm -r kvd-data; mv b appendonlydir; $CHANGE",
 	'mkdir .b; cp -Rp appendonlydir .kvd-* .b; rm -r kvd-data; cp -Rp .b/. .',
 	'cp -Rp appendonlydir b; rm -r kvd-data appendonlydir; cp -Rp b appendonlydir',
 	'cp -Rp appendonlydir b; rm -r kvd-data; cp -p b/* appendonlydir',

@@ -13,9 +13,6 @@
  * A small file, the *stamp*, records their inodes and times, to check 2. It has one hard link inside the store and one
  * outside, so a link count of one shows that the store was deleted. Without a matching stamp the files are imported,
  * which loses nothing, so the stamp needs neither a sync nor an atomic write.
- *
- * The stamp also records its own inode and owner. If those have changed, somebody has copied or chowned the whole
- * folder, which explains why the inodes or the times of the files have changed, too.
  */
 #include <sys/stat.h>
 #include <unistd.h>
@@ -32,42 +29,22 @@ outer_name(void)
 	return text_of(".kvd-%s-%s", options.append_dir.text, options.append_name.text);
 }
 
-/* The lines of a stamp. */
-enum { BASE_SUM, OWN_INODE, OWN_ACCESS, FILES_WRITTEN, FILES_CHANGED, STAMP_LINES };
-
 static const char *
-time_text(struct timespec t)
+line_of(const char *path)
 {
-	return text_of("%jd.%ld", (intmax_t) t.tv_sec, t.tv_nsec);
+	struct stat file;
+
+	if (stat(path, &file) != 0)
+		return "-\n";
+	return text_of("%ju,%ju,%jd.%ld\n", (uintmax_t) file.st_dev, (uintmax_t) file.st_ino,
+				   (intmax_t) file.st_ctim.tv_sec, file.st_ctim.tv_nsec);
 }
 
 static const char *
-inode_text(const struct stat *file)
+present_stamp(void)
 {
-	return text_of("%ju,%ju", (uintmax_t) file->st_dev, (uintmax_t) file->st_ino);
-}
-
-/* list: the append-only files with their checksums. own: the stamp's file. */
-static void
-describe_present(const char *list, const struct stat *own, const char *line[STAMP_LINES])
-{
-	const char *paths[] = { append_files_base(), append_files_path(), options.append_dir.text };
-	const char *sum = redis_files_sum(list, paths[0]);
-
-	line[BASE_SUM] = sum != NULL ? sum : "-";
-	line[OWN_INODE] = inode_text(own);
-	line[OWN_ACCESS] =
-		text_of("%ju,%ju,%jo", (uintmax_t) own->st_uid, (uintmax_t) own->st_gid, (uintmax_t) own->st_mode);
-	line[FILES_WRITTEN] = line[FILES_CHANGED] = "";
-	for (size_t i = 0; i < sizeof paths / sizeof *paths; i++) {
-		struct stat file;
-
-		if (stat(paths[i], &file) != 0)
-			continue;
-		line[FILES_WRITTEN] =
-			text_of("%s%s,%s ", line[FILES_WRITTEN], inode_text(&file), time_text(file.st_mtim));
-		line[FILES_CHANGED] = text_of("%s%s ", line[FILES_CHANGED], time_text(file.st_ctim));
-	}
+	return text_of("%s%s%s", line_of(append_files_base()), line_of(append_files_path()),
+				   line_of(options.append_dir.text));
 }
 
 static bool
@@ -101,10 +78,9 @@ leftover_rule_out(const char *store)
 }
 
 Status
-leftover_note(const char *store, const char *list, bool are_first, bool is_requested)
+leftover_note(const char *store, bool are_first, bool is_requested)
 {
-	const char *mark = mark_path(store, MARK_UNASKED), *line[STAMP_LINES], *text = "";
-	struct stat own;
+	const char *mark = mark_path(store, MARK_UNASKED);
 
 	if (is_requested || are_wanted_by_directive())
 		return leftover_rule_out(store);
@@ -118,36 +94,20 @@ leftover_note(const char *store, const char *list, bool are_first, bool is_reque
 			return status_prefix(ST_IO_ERROR, "to start afresh here, you will have to remove %s, too",
 								 append_files_place());
 	}
-	if (stat(mark, &own) != 0)
-		return ST_OK;
-	describe_present(list, &own, line);
-	for (int i = 0; i < STAMP_LINES; i++)
-		text = text_of("%s%s\n", text, line[i]);
-	return write_stamp(store, text);
+	return mark_exists(store, MARK_UNASKED) ? write_stamp(store, present_stamp()) : ST_OK;
 }
 
 Status
-leftover_find(const char *list, Leftover *found)
+leftover_find(Leftover *found)
 {
-	const char *noted, *now[STAMP_LINES];
-	bool is_same[STAMP_LINES];
-	struct stat own;
+	struct stat stamp;
+	const char *noted;
 
 	*found = LEFTOVER_NONE;
-	if (are_wanted_by_directive() || access(outer_name(), R_OK) != 0 || stat(outer_name(), &own) != 0)
+	if (are_wanted_by_directive() || access(outer_name(), R_OK) != 0 || stat(outer_name(), &stamp) != 0)
 		return ST_OK;
 	KV_TRY(read_text(outer_name(), &noted));
-	describe_present(list, &own, now);
-	for (int i = 0; i < STAMP_LINES; i++) {
-		is_same[i] = begins_with(noted, text_of("%s\n", now[i]));
-		noted += strcspn(noted, "\n");
-		noted += *noted == '\n';
-	}
-	if (!is_same[BASE_SUM])
-		return ST_OK;
-	if (!is_same[OWN_INODE]) /* a backup of the folder leaves the store out, so nobody need have deleted it */
-		*found = LEFTOVER_OF_KEPT_STORE;
-	else if (is_same[FILES_WRITTEN] && (is_same[FILES_CHANGED] || !is_same[OWN_ACCESS]))
-		*found = own.st_nlink == 1 ? LEFTOVER_OF_DELETED_STORE : LEFTOVER_OF_KEPT_STORE;
+	if (strcmp(noted, present_stamp()) == 0)
+		*found = stamp.st_nlink == 1 ? LEFTOVER_OF_DELETED_STORE : LEFTOVER_OF_KEPT_STORE;
 	return ST_OK;
 }
