@@ -90,7 +90,14 @@ Lsn chain_visible_end(Lsn commit);
 /* ---- chain_space.c, which explains the unit of room. 0 stands for a room that is not known. */
 
 uint64_t chain_own_room(void);
+/* So many bytes of that are only for deletions. It depends on the node's own disk_reserve. */
+uint64_t chain_own_reserve(void);
+
+typedef struct ChainRoom {
+	uint64_t for_deletions;
+	uint64_t for_writes; /* without the reserve */
+} ChainRoom;
 /* On a leader: no chain begins that needs more. */
-void chain_set_followers_room(uint64_t room);
+void chain_set_followers_room(ChainRoom room);
 
 #endif

@@ -26,12 +26,14 @@
 #define REPORT_LASTS_TIMEOUTS 2
 #define HAND_OVER_AGAIN_TIMEOUTS 3 /* a hand-over that fails stops writes for one election timeout */
 #define WARN_AGAIN_US UINT64_C(60000000)
+#define RESERVE_SHIFT 32 /* a report has the reserve in pos_term, in MB, above the bits of standing_put() */
+#define ANY_ROOM ((ChainRoom){ UINT64_MAX, UINT64_MAX })
 
 /* What other members have said, by their places in the configuration. */
 static struct {
 	uint64_t id, us;
 	Ailments ailments;
-	uint64_t room; /* its chain_own_room() */
+	ChainRoom room;
 } reports[MEMBERSHIP_NODES_MAX];
 
 static Ailments own;
@@ -128,7 +130,9 @@ ailments_tell(uint64_t id)
 	if (id == cons.raft.self || (child_retire && own == 0))
 		return;
 	standing_put(&m);
-	m.stamp_us = chain_own_room(); /* older releases ignore this field, and leave it at 0 */
+	/* Older releases ignore these two, and leave them at 0. */
+	m.stamp_us = chain_own_room();
+	m.pos_term |= chain_own_reserve() >> 20 << RESERVE_SHIFT;
 	peers_send(&m);
 }
 
@@ -186,31 +190,45 @@ ailments_in_step_us(uint64_t led_us)
 	return behind_at_us > span ? behind_at_us - span : 0;
 }
 
+static ChainRoom
+room_in_report(const RaftMsg *m)
+{
+	uint64_t room = m->stamp_us, reserve = m->pos_term >> RESERVE_SHIFT << 20;
+
+	return room == 0 ? ANY_ROOM : (ChainRoom){ room, room > reserve ? room - reserve : 1 };
+}
+
+static ChainRoom
+least_room(ChainRoom a, ChainRoom b)
+{
+	return (ChainRoom){ min_u64(a.for_deletions, b.for_deletions), min_u64(a.for_writes, b.for_writes) };
+}
+
 /*
  * A large write must not fill the disk of a healthy member, be it a standby. One that ails already holds back no write,
  * large or small, unless the majority needs it.
  */
-static uint64_t
+static ChainRoom
 room_of_followers(void)
 {
-	uint64_t of_healthy = UINT64_MAX, of_full = UINT64_MAX;
+	ChainRoom of_healthy = ANY_ROOM, of_full = ANY_ROOM;
 	int healthy_voters = 1;
 
 	for (int i = 0; i < cons.current.members.n; i++) {
 		uint64_t id = cons.current.members.node[i].incarnation;
-		uint64_t room = reports[i].room != 0 ? reports[i].room : UINT64_MAX;
+		ChainRoom room = reports[i].id == id ? reports[i].room : ANY_ROOM;
 		bool votes = raft_is_voter(&cons.raft.config, id);
 
 		if (id == cons.raft.self)
 			continue;
 		if (ailments_says_healthy(id) && standing_of(id)->phase == JOIN_IN_STEP) {
 			healthy_voters += votes;
-			of_healthy = min_u64(of_healthy, room);
+			of_healthy = least_room(of_healthy, room);
 		} else if (votes && ailments_of(id) == AILS_FULL) {
-			of_full = min_u64(of_full, room);
+			of_full = least_room(of_full, room);
 		}
 	}
-	return 2 * healthy_voters > raft_voters(&cons.raft.config) ? of_healthy : min_u64(of_healthy, of_full);
+	return 2 * healthy_voters > raft_voters(&cons.raft.config) ? of_healthy : least_room(of_healthy, of_full);
 }
 
 void
@@ -221,7 +239,7 @@ ailments_message(const RaftMsg *m)
 		if (cons.current.members.node[i].incarnation == m->from) {
 			reports[i].id = m->from;
 			reports[i].us = now_us();
-			reports[i].room = m->stamp_us;
+			reports[i].room = room_in_report(m);
 			reports[i].ailments = (Ailments) (m->flags & (AILS_DAMAGED | AILS_FULL | AILS_BEHIND));
 		}
 	chain_set_followers_room(room_of_followers()); /* a large write may come before the next turn */

@@ -44,8 +44,9 @@ typedef struct ChainShared {
 	/* The compactor has written or dropped the memtables of chains up to here. */
 	_Atomic Lsn spilled;
 
-	_Atomic uint64_t own_room;       /* WAL writer: chain_own_room() */
-	_Atomic uint64_t followers_room; /* consensus worker: chain_set_followers_room() */
+	_Atomic uint64_t own_room; /* WAL writer: chain_own_room() */
+	/* The consensus worker writes these in chain_set_followers_room(). */
+	_Atomic uint64_t followers_room, followers_room_for_writes;
 } ChainShared;
 
 /* ---- chain_apply.c. The first three REQUIRE APPLY, and that nothing waits for apply_publish(). */
@@ -74,6 +75,6 @@ Lsn chain_written_out(void);
 void chain_note_free_space(uint64_t left);
 /* NO_SPACE: the disk cannot take the log up to `end`, its tables, and `extra` bytes. */
 KV_CHECK Status chain_check_own_space(Lsn end, uint64_t extra);
-KV_CHECK Status chain_check_followers_space(Lsn end, uint64_t extra);
+KV_CHECK Status chain_check_followers_space(Lsn end, uint64_t extra, bool only_deletes);
 
 #endif

@@ -10,6 +10,7 @@
  * 2 * P <= room. Unlike free space, the room does not shrink by writing, so a follower's report stays true while more
  * log arrives.
  */
+#include "common/config.h"
 #include "common/integer.h"
 #include "kvstore_internal.h"
 #include "port/fs.h"
@@ -38,11 +39,20 @@ chain_own_room(void)
 	return kvs->chain.own_room;
 }
 
-void
-chain_set_followers_room(uint64_t room)
+uint64_t
+chain_own_reserve(void)
 {
-	if (kvs->chain.followers_room != room) /* every writer reads this cache line */
-		kvs->chain.followers_room = room;
+	return (uint64_t) config.disk_reserve / 2;
+}
+
+void
+chain_set_followers_room(ChainRoom room)
+{
+	/* Every writer reads this cache line. */
+	if (kvs->chain.followers_room != room.for_deletions)
+		kvs->chain.followers_room = room.for_deletions;
+	if (kvs->chain.followers_room_for_writes != room.for_writes)
+		kvs->chain.followers_room_for_writes = room.for_writes;
 }
 
 static Status
@@ -68,9 +78,9 @@ chain_check_own_space(Lsn end, uint64_t extra)
 }
 
 Status
-chain_check_followers_space(Lsn end, uint64_t extra)
+chain_check_followers_space(Lsn end, uint64_t extra, bool only_deletes)
 {
-	uint64_t room = kvs->chain.followers_room;
+	uint64_t room = only_deletes ? kvs->chain.followers_room : kvs->chain.followers_room_for_writes;
 
 	return room != 0 ? check_room(room, end, extra, "a follower's disk (see space.free in kvctl stats)")
 					 : ST_OK;

@@ -219,16 +219,16 @@ touched_after(const Writer *w, uint64_t done)
 	return touched;
 }
 
-/* Does all of it fit? Deletions may use all of disk_reserve, and other writes half of it. */
+/* Does all of it fit? Deletions may use all of each node's disk_reserve, and other writes half of it. */
 static Status
 admit(const Writer *w)
 {
-	uint64_t kept = w->s->class == SUBMIT_NORMAL ? (uint64_t) config.disk_reserve / 2 : 0;
-	uint64_t extra = touched_after(w, 0) + kept;
+	bool only_deletes = w->s->class != SUBMIT_NORMAL;
+	uint64_t touched = touched_after(w, 0);
 	Lsn end = wal_reserved() + size_in_log(w);
 
-	KV_TRY(chain_check_own_space(end, extra));
-	return chain_check_followers_space(end, extra);
+	KV_TRY(chain_check_own_space(end, touched + (only_deletes ? 0 : chain_own_reserve())));
+	return chain_check_followers_space(end, touched, only_deletes);
 }
 
 /* Where the newest memtable ends that waits to be written out; 0: none does. */
