@@ -359,6 +359,19 @@ rights_grant_read(Slice internal)
 }
 
 bool
+rights_grant_span(Slice start, Slice end, unsigned any_of)
+{
+	const Grants *grants = &my_client->rights.grants;
+	const GrantRange *all, *r = grants_find(grants, start);
+	size_t n = grants_ranges(grants, &all);
+
+	while (r != NULL && (r->rights & any_of) != 0)
+		if (++r == all + n || slice_cmp(grants_start(grants, r), end) >= 0)
+			return true;
+	return false;
+}
+
+bool
 rights_grant_any(Slice name)
 {
 	const GrantRange *r;

@@ -16,6 +16,8 @@
 
 #include "backend/activity.h"
 #include "backend/identity.h"
+#include "backend/key.h"
+#include "backend/rights.h"
 #include "backend/work.h"
 #include "common/hash.h"
 #include "ipc/childsig.h"
@@ -254,7 +256,19 @@ spans_have(RangeTurn *t, Slice first, Slice last, uint32_t among)
 	return false;
 }
 
-/* How many bytes the end of a range and the start of the next one have in common. The fewer, the wider the gap. */
+/* Do keys lie between these two of one keyspace that the client may neither read nor write? */
+static bool
+has_foreign_keys(Slice from, Slice to)
+{
+	return !rights_on_all(RIGHT_READ) && from.data[0] != KEYSPACE_SYSTEM && from.len >= op_key_before() &&
+		   to.len >= op_key_before() &&
+		   !rights_grant_span(op_key_given(from), op_key_given(to), RIGHTS_OF_KEYS);
+}
+
+/*
+ * How many bytes the end of a range and the start of the next one have in common. The fewer, the wider the gap. One with
+ * the keys of other users counts as the widest within its keyspace, because those users should not wait for the turn.
+ */
 static size_t
 gap_prefix(const CheckedRange *before)
 {
@@ -263,7 +277,7 @@ gap_prefix(const CheckedRange *before)
 
 	while (n < a.len && n < b.len && a.data[n] == b.data[n])
 		n++;
-	return n;
+	return n > 1 && has_foreign_keys(before[0].last, before[1].first) ? 1 : n;
 }
 
 /* Join n > 0 ranges. The widest gaps stay: those between keyspaces first, then those between the prefixes of users. */

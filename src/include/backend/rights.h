@@ -53,7 +53,9 @@ rights_reads(Slice internal)
 
 /* Does a grant allow it? This notes no refusal. */
 bool rights_grant_read(Slice internal);
-/* The same for reading or writing a key as clients name it. */
+/* Do grants allow one of these rights for each key as clients name it, from `start` on and before `end`? */
+bool rights_grant_span(Slice start, Slice end, unsigned any_of);
+/* The same for reading or writing one key. */
 bool rights_grant_any(Slice name);
 
 /* For rights_look() */
