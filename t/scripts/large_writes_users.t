@@ -20,7 +20,8 @@ plan skip_all => 'kvd was built without Lua' if !has_lua();
 my $node = Kvd::Test->new->init(script_timeout => '5min')->start;
 wait_for_channels($node);
 my %grants = (outer => [qw(big:=rw big:255inner:=)], inner => ['big:255inner:=rw']);
-my %password = map { $_ => $node->kvctl(qw(user add), $_, @{ $grants{$_} }, '--script')->{out} =~ /(\S+)/ } keys %grants;
+my %password =
+	map { $_ => $node->kvctl(qw(user add), $_, @{ $grants{$_} }, '--script')->{out} =~ /(\S+)/ } keys %grants;
 
 sub send_as
 {

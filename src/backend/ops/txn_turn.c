@@ -266,8 +266,8 @@ has_foreign_keys(Slice from, Slice to)
 }
 
 /*
- * How many bytes the end of a range and the start of the next one have in common. The fewer, the wider the gap. One with
- * the keys of other users counts as the widest within its keyspace, because those users should not wait for the turn.
+ * How many bytes the end of a range and the start of the next one have in common. The fewer, the wider the gap. One
+ * with the keys of other users counts as the widest in its keyspace, because those users should not wait for the turn.
  */
 static size_t
 gap_prefix(const CheckedRange *before)
