@@ -83,6 +83,7 @@ system 'umount', $dir;
 my $cluster = Kvd::Cluster->new(proxy => 0,
 	settings => { disk_reserve => '16MB', compression => 'none', memtable_size => '32MB' });
 my $follower = $cluster->node('n3');
+$cluster->node($_)->{settings}{disk_reserve} = '200MB' for qw(n1 n2);
 $dir = mount_small($follower->dir);
 my $leader = $cluster->start->wait_leader;
 if ($leader == $follower) {
@@ -108,9 +109,8 @@ sub report_free
 
 report_free(40_000_000);
 like($c->call(large_write(SPILLS)), qr/\AOOM .*a follower's disk/, 'a write that would fill a follower is refused');
-is($c->call(large_write()), 1, '... but not one that fits');
-$leader->kvctl(qw(config set disk_reserve 100MB));
-is($c->call(large_write()), 2, '... whatever larger reserve the leader has');
+like($c->call(large_write(43_000)), qr/\AOOM .*a follower's disk/, '... or take most of its reserve');
+is($c->call(large_write()), 1, '... but not one that fits, although the leader has a larger reserve');
 $cluster->kvctl(qw(cluster demote n3));
 $cluster->wait_voters(qw(n1 n2));
 report_free(39_000_000);
@@ -118,7 +118,7 @@ like($c->call(large_write(SPILLS)), qr/\AOOM .*a follower's disk/, 'a write that
 $cluster->kvctl(qw(cluster promote n3));
 $cluster->wait_voters(qw(n1 n2 n3));
 report_free(5_000_000);
-ok(poll_until(sub { $c->call(large_write()) eq '3' }), 'a follower that is full already holds no write back');
+ok(poll_until(sub { $c->call(large_write()) eq '2' }), 'a follower that is full already holds no write back');
 $cluster->stop_node($_) for $cluster->nodes;
 system 'umount', $dir;
 done_testing;

@@ -19,7 +19,7 @@ plan skip_all => 'kvd was built without Lua' if !has_lua();
 
 my $node = Kvd::Test->new->init(script_timeout => '5min')->start;
 wait_for_channels($node);
-my %grants = (outer => [qw(big:=rw big:255inner:=)], inner => ['big:255inner:=rw']);
+my %grants = (outer => [qw(big:=rw big:155inner:=)], inner => ['big:155inner:=rw']);
 my %password =
 	map { $_ => $node->kvctl(qw(user add), $_, @{ $grants{$_} }, '--script')->{out} =~ /(\S+)/ } keys %grants;
 
@@ -38,7 +38,7 @@ my $text = (large_write())[1] =~ s/return n/for i = 1, 2e7 do end redis.log(3, '
 my $script = send_as(outer => EVAL => $text, 0);
 poll_until(sub { $node->log =~ /it spins/ }, 60, 'the script');
 my $rival = send_as(outer => qw(SET big:7 1));
-is(send_as(inner => qw(SET big:255inner:k 1))->answer, "+OK\r\n", 'another team writes within the prefix');
+is(send_as(inner => qw(SET big:155inner:k 1))->answer, "+OK\r\n", 'another team writes within the prefix');
 ok(!has_answer($script, 0), '... while the large write runs');
 ok(!has_answer($rival, 0.3), '... and writers of its own keys wait');
 is(send_as(outer => qw(SCRIPT KILL))->answer, "+OK\r\n", 'the script is ended');
