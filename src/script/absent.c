@@ -27,6 +27,11 @@ script_bytes(void)
 }
 
 void
+script_change_user(void)
+{
+}
+
+void
 script_select(int which)
 {
 	(void) which;

@@ -14,8 +14,7 @@
 #include "common/escape.h"
 #include "interpreter.h"
 
-#define LOGGED_MAX 1024 /* bytes of a message */
-#define LOG_LEVELS 4
+#define LOGGED_MAX 1024   /* bytes of a message */
 #define LOG_LINES_MAX 100 /* in a second, of each level */
 
 static int
@@ -185,24 +184,6 @@ redis_sha1hex(lua_State *L)
 	return 1;
 }
 
-/*
- * How many messages of this level has the interpreter had in the second `now`, with the present one? Each user has its
- * own interpreter, so none can silence another. The count lies outside of it, because a stopped script closes it.
- */
-static uint64_t
-count_message(int64_t level, uint64_t now)
-{
-	static struct Count {
-		uint64_t second;
-		uint64_t messages;
-	} counts[SCRIPT_INTERPRETERS][LOG_LEVELS];
-	struct Count *count = &counts[interpreter_number()][level];
-
-	if (count->second != now)
-		*count = (struct Count){ now, 0 };
-	return ++count->messages;
-}
-
 static int
 redis_log(lua_State *L)
 {
@@ -219,7 +200,7 @@ redis_log(lua_State *L)
 		return raise_error(L, "First argument must be a number (log level).");
 	if (level < 0 || level >= LOG_LEVELS)
 		return raise_error(L, in->host->as_7_0 ? "Invalid debug level." : "Invalid log level.");
-	messages = count_message(level, in->host->second);
+	messages = interpreter_count_message(in, (int) level);
 	if (messages == LOG_LINES_MAX + 1)
 		elog(levels[level],
 			 "a user's scripts log more than %d lines a second in this process: the rest is left out",

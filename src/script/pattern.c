@@ -65,6 +65,8 @@ take_class(Matcher *m, const uint8_t *p, Class *c)
 		m->error = "malformed pattern (missing ']')";
 	else if (*p == '%' && p[1] == '\0')
 		m->error = "malformed pattern (ends with '%')";
+	else
+		pattern_add_steps(m, (size_t) (c->end - p));
 	return m->error == NULL;
 }
 
@@ -216,7 +218,6 @@ pass_frontier(Matcher *m, size_t at, const uint8_t **p)
 	if (!take_class(m, *p + 2, &set))
 		return PATTERN_NO_MATCH;
 	*p = set.end;
-	pattern_add_steps(m, (size_t) (set.end - set.begin));
 	return !set_has(set, before) && set_has(set, next) ? at : PATTERN_NO_MATCH;
 }
 

@@ -97,27 +97,67 @@ guard_read(lua_State *L)
 	return call_original(L);
 }
 
+/* A call of a function in C, or a comparison, counts as the work on so many bytes. */
+#define STEP_BYTES 64
+/* A sort of strings that take less than this is quick. */
+#define QUICK_SORT_BYTES ((size_t) 2 << 20)
+
+/* Its upvalue is the function. */
+static int
+call_with_check(lua_State *L)
+{
+	interpreter_add_work(interpreter_of(L), STEP_BYTES);
+	lua_pushvalue(L, lua_upvalueindex(1));
+	lua_insert(L, 1);
+	lua_call(L, lua_gettop(L) - 1, 1);
+	return 1;
+}
+
+/* Lua calls the second argument for each element. A function in C runs no instruction, so no hook would come. */
+static int
+guard_callback(lua_State *L)
+{
+	if (lua_iscfunction(L, 2)) {
+		lua_pushvalue(L, 2);
+		lua_pushcclosure(L, call_with_check, 1);
+		lua_replace(L, 2);
+	}
+	return guard_slow(L);
+}
+
+static size_t
+work_of_value(lua_State *L, int index)
+{
+	return lua_type(L, index) == LUA_TSTRING ? STEP_BYTES + lua_objlen(L, index) : 0;
+}
+
 static int
 less_with_check(lua_State *L)
 {
-	interpreter_check(interpreter_of(L));
+	interpreter_add_work(interpreter_of(L), STEP_BYTES + work_of_value(L, 1));
 	lua_pushboolean(L, lua_lessthan(L, 1, 2));
 	return 1;
 }
 
-/* Lua's own comparisons call no hook, and those of long strings are slow. */
+/* Lua's own comparisons call no hook, and those of many or long strings are slow. */
 static int
 guard_sort(lua_State *L)
 {
+	size_t bytes = 0;
+
 	luaL_checktype(L, 1, LUA_TTABLE);
 	lua_settop(L, 2);
-	for (int i = (int) lua_objlen(L, 1); i > 0 && lua_isnil(L, 2); i--) {
+	if (!lua_isnil(L, 2))
+		return guard_callback(L);
+	for (int i = (int) lua_objlen(L, 1); i > 0 && bytes < QUICK_SORT_BYTES; i--) {
 		lua_rawgeti(L, 1, i);
-		if (lua_type(L, 3) == LUA_TSTRING && lua_objlen(L, 3) > SHORT_STRING) {
-			lua_pushcfunction(L, less_with_check);
-			lua_replace(L, 2);
-		}
+		bytes += work_of_value(L, -1);
 		lua_pop(L, 1);
+		interpreter_add_work(interpreter_of(L), sizeof(lua_Number));
+	}
+	if (bytes >= QUICK_SORT_BYTES) {
+		lua_pushcfunction(L, less_with_check);
+		lua_replace(L, 2);
 	}
 	return guard_slow(L);
 }
@@ -207,6 +247,22 @@ own_pcall(lua_State *L)
 	return lua_gettop(L);
 }
 
+#define PIECE_BYTES 2048
+
+/* lua_Reader. Lua compiles some long expressions in a time that grows with the square of their length. */
+static const char *
+read_piece(lua_State *L, void *arg, size_t *len)
+{
+	Slice *rest = arg;
+	const char *piece = (const char *) rest->data;
+
+	*len = rest->len < PIECE_BYTES ? rest->len : PIECE_BYTES;
+	*rest = slice_after(*rest, *len);
+	if (rest->len > 0)
+		interpreter_check(interpreter_of(L));
+	return piece;
+}
+
 bool
 sandbox_compile(lua_State *L, Slice text, const char *name)
 {
@@ -221,7 +277,7 @@ sandbox_compile(lua_State *L, Slice text, const char *name)
 		return false;
 	}
 	lua_gc(L, LUA_GCSTOP, 0); /* the collector would free strings of the parser (CVE-2025-49844) */
-	failed = luaL_loadbuffer(L, (const char *) text.data, text.len, name);
+	failed = lua_load(L, read_piece, &text, name);
 	lua_gc(L, LUA_GCRESTART, 0);
 	return failed == 0;
 }
@@ -320,6 +376,8 @@ static const struct {
 	{ "string", "sub", guard_slow },
 	{ "string", "upper", guard_slow },
 	{ "table", "concat", guard_slow },
+	{ "table", "foreach", guard_callback },
+	{ "table", "foreachi", guard_callback },
 	{ "table", "insert", guard_insert },
 	{ "table", "maxn", guard_slow },
 	{ "table", "remove", guard_slow },

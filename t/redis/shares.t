@@ -100,12 +100,16 @@ SKIP: {
 	cmp_ok(max(values %lines_of), '<=', 100 * $seconds, 'redis.log() writes 100 lines a second in each process');
 	is($lines[0], '\xc2\x9b2J', '... and no control character');
 	like($node->log($from), qr/the rest is left out/, '... and the log tells of the rest');
-	$from = $node->log_size;
-	for my $turn (1 .. 10) {    # One connection stays in one process, and most turns stay in one second.
-		$greedy->ask([ 'AUTH', greedy => $password{greedy} ], ([ 'EVAL', 'redis.log(3, "noise")', 0 ]) x 101,
-			[ 'AUTH', modest => $password{modest} ], [ 'EVAL', 'redis.log(3, "alarm")', 0 ]);
+	my @others = map {"user$_"} 1 .. 7;    # with them, the last user gets the interpreter of the first
+	$password{$_} = ($node->kvctl(qw(user add), $_, '--script')->{out} =~ /(\S+)/)[0] for @others;
+	my $as = sub { my ($user, @texts) = @_; [ AUTH => $user, $password{$user} ], map { [ EVAL => $_, 0 ] } @texts };
+	for my $between ([], \@others) {    # One connection stays in one process, and most turns stay in one second.
+		$from = $node->log_size;
+		$greedy->ask($as->(greedy => ('redis.log(3, "noise")') x 101), (map { $as->($_, 'return 1') } @$between),
+			$as->(modest => 'redis.log(3, "alarm")')) for 1 .. 10;
+		cmp_ok(scalar(() = $node->log($from) =~ /a script says: alarm/g), '>=', 10,
+			'... but silences no other user, of ' . (2 + @$between));
 	}
-	cmp_ok(scalar(() = $node->log($from) =~ /a script says: alarm/g), '>=', 10, '... but silences no other user');
 
 	my @digests = map { value_of($_) } $modest->ask(map { [ qw(SCRIPT LOAD), "return $_" ] } 1 .. 500);
 	is_deeply([ map { value_of($_) } $modest->ask(map { [ 'EVALSHA', $_, 0 ] } @digests) ], [ 1 .. 500 ],

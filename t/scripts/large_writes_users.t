@@ -19,7 +19,7 @@ plan skip_all => 'kvd was built without Lua' if !has_lua();
 
 my $node = Kvd::Test->new->init(script_timeout => '5min')->start;
 wait_for_channels($node);
-my %grants = (outer => [qw(big:=rw big:155inner:=)], inner => ['big:155inner:=rw']);
+my %grants = (outer => [qw(=rw big:155inner:=)], inner => ['big:155inner:=rw']);
 my %password =
 	map { $_ => $node->kvctl(qw(user add), $_, @{ $grants{$_} }, '--script')->{out} =~ /(\S+)/ } keys %grants;
 
@@ -35,7 +35,8 @@ sub send_as
 sub has_answer { my ($c, $seconds) = @_; return scalar IO::Select->new($c->socket)->can_read($seconds) }
 
 my $text = (large_write())[1] =~ s/return n/for i = 1, 2e7 do end redis.log(3, 'it spins') while true do end/r;
-my $script = send_as(outer => EVAL => $text, 0);
+# These keys leave more wide gaps than a lock has ranges.
+my $script = send_as(outer => EVAL => "for c = 48, 90 do redis.call('INCR', string.char(c)) end $text", 0);
 poll_until(sub { $node->log =~ /it spins/ }, 60, 'the script');
 my $rival = send_as(outer => qw(SET big:7 1));
 is(send_as(inner => qw(SET big:155inner:k 1))->answer, "+OK\r\n", 'another team writes within the prefix');

@@ -152,8 +152,19 @@ say_why('a search of a string ends, too');
 is_stopped(qr/\AERR the script takes more than 200 ms/, "return $_")
 	for '("a"):rep(100):find(("a*"):rep(30) .. "b")', '("a"):rep(1e6):match("(.*)needle")',
 	'("("):rep(1e6):gmatch("%b()")()', '("a"):rep(1e6):gsub("", ("%0"):rep(1e5))',
-	'("a"):rep(8e6):find(("a"):rep(4e6) .. "b", 1, true)', '("a"):rep(1e6):find("(.-)%1b")';
+	'("a"):rep(8e6):find(("a"):rep(4e6) .. "b", 1, true)', '("a"):rep(1e6):find("(.-)%1b")',
+	'("x"):rep(1e6):gsub("[" .. ("a"):rep(2e6) .. "]-", "")';
+
+say_why('so do other loops within Lua itself');
+my $sparse = '{' . join(',', map { '[' . 2**$_ . ']=1' } 0 .. 29) . '}';
+is_stopped(qr/\AERR the script takes more than 200 ms/, $_)
+	for "table.foreachi($sparse, redis.debug)",
+	'local t, z = {}, ("\0"):rep(250) for i = 1, 4e5 do t[i] = z end table.sort(t)';
+like(run('local a if a' . ' or a' x 32_000 . ' then ?'), qr/more than 200 ms/, 'the compiler does not reach the end');
 set(script_timeout => '1min');
+is(run('local t = {} for i = 1, 5e4 do t[i] = tostring(i * 7919 % 50021) end table.sort(t) '
+		. 'for i = 2, #t do assert(t[i - 1] < t[i]) end return table.foreachi({ "a", "b" }, tostring)'), 1,
+	'a checked sort and a checked callback give their results');
 
 say_why('scripts = off');
 set(scripts => 'off');

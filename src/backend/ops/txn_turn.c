@@ -266,36 +266,38 @@ has_foreign_keys(Slice from, Slice to)
 }
 
 /*
- * How many bytes the end of a range and the start of the next one have in common. The fewer, the wider the gap. One
- * with the keys of other users counts as the widest in its keyspace, because those users should not wait for the turn.
+ * How narrow is the gap between a range and the next one? 0 is one between keyspaces. 1 is one with the keys of other
+ * users, who should not wait for the turn. Any other is the narrower, the more bytes its two ends have in common.
  */
 static size_t
-gap_prefix(const CheckedRange *before)
+narrowness(const CheckedRange *before)
 {
 	Slice a = cut(before[0].last), b = cut(before[1].first);
 	size_t n = 0;
 
 	while (n < a.len && n < b.len && a.data[n] == b.data[n])
 		n++;
-	return n > 1 && has_foreign_keys(before[0].last, before[1].first) ? 1 : n;
+	if (n == 0)
+		return 0;
+	return has_foreign_keys(before[0].last, before[1].first) ? 1 : 1 + n;
 }
 
 /* Join n > 0 ranges. The widest gaps stay: those between keyspaces first, then those between the prefixes of users. */
 static size_t
 join_ranges(const CheckedRange *ranges, size_t n, CheckedRange spans[SPANS])
 {
-	size_t gaps[BOUND_BYTES + 1] = { 0 }, room = SPANS - 1, narrowest = 0, last = 0;
+	size_t gaps[BOUND_BYTES + 2] = { 0 }, room = SPANS - 1, narrowest = 0, last = 0;
 
 	for (size_t i = 0; i + 1 < n; i++)
-		gaps[gap_prefix(&ranges[i])]++;
-	for (; narrowest < BOUND_BYTES && gaps[narrowest] < room; narrowest++)
+		gaps[narrowness(&ranges[i])]++;
+	for (; narrowest <= BOUND_BYTES && gaps[narrowest] < room; narrowest++)
 		room -= gaps[narrowest];
 	spans[0] = ranges[0];
 	for (size_t i = 1; i < n; i++) {
-		size_t prefix = gap_prefix(&ranges[i - 1]);
+		size_t gap = narrowness(&ranges[i - 1]);
 
-		if (prefix < narrowest || (prefix == narrowest && room > 0)) {
-			room -= prefix == narrowest;
+		if (gap < narrowest || (gap == narrowest && room > 0)) {
+			room -= gap == narrowest;
 			spans[++last].first = ranges[i].first;
 		}
 		spans[last].last = ranges[i].last;

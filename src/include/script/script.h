@@ -74,6 +74,8 @@ bool script_built(void);
 #define SCRIPT_INTERPRETERS 8
 /* The functions below use the interpreter with this number; at first 0. REQUIRES that no script runs. */
 void script_select(int which);
+/* Another user gets the interpreter. It is closed, and its limit of redis.log() begins anew. */
+void script_change_user(void);
 /* Forget all that was compiled, and give the memory back. */
 void script_close(void);
 /* The memory that the present run has added to the interpreter. */
