@@ -9,6 +9,8 @@
 
 #include <ctype.h>
 
+#include "common/integer.h"
+
 #define PAUSE_STEPS 32768
 
 /* A literal byte, a dot, an escape such as %d, or a set in brackets. */
@@ -121,17 +123,37 @@ class_matches(Matcher *m, Class c, size_t at)
 	return *c.begin == '.' || *c.begin == m->subject.data[at];
 }
 
+/* How many bytes in a row match, up to `most`. Most of a search goes here, so the kinds have their own loops. */
+static size_t
+count_matches(Matcher *m, Class c, size_t at, size_t most)
+{
+	const uint8_t *from = m->subject.data + at;
+	size_t n = 0, left = min_u64(most, m->subject.len - at);
+
+	if (*c.begin == '.')
+		return left;
+	if (*c.begin == '[')
+		while (n < left && class_matches(m, c, at + n))
+			n++;
+	else if (*c.begin == '%')
+		while (n < left && escape_has(c.begin[1], from[n]))
+			n++;
+	else
+		while (n < left && from[n] == *c.begin)
+			n++;
+	pattern_add_steps(m, n);
+	return n;
+}
+
 /* ---- items that may be undone. Each matches the rest of the pattern, too */
 
 /* The quantifiers ?, * and +: as many bytes as possible, between `least` and `most`. */
 static size_t
 match_longest(Matcher *m, size_t at, Class c, size_t least, size_t most)
 {
-	size_t n = 0, end = PATTERN_NO_MATCH;
+	size_t end = PATTERN_NO_MATCH;
 
-	while (n < most && class_matches(m, c, at + n))
-		n++;
-	for (n++; n > least && !is_final(m, end); n--)
+	for (size_t n = count_matches(m, c, at, most) + 1; n > least && !is_final(m, end); n--)
 		end = match_rest(m, at + n - 1, c.end + 1);
 	return end;
 }
@@ -188,7 +210,7 @@ static size_t
 pass_balanced(Matcher *m, size_t at, const uint8_t **p)
 {
 	const uint8_t *pair = *p + 2;
-	size_t depth = 1;
+	size_t depth = 1, began = at;
 
 	if (pair[0] == '\0' || pair[1] == '\0')
 		return fail(m, "unbalanced pattern");
@@ -196,12 +218,12 @@ pass_balanced(Matcher *m, size_t at, const uint8_t **p)
 	if (at == m->subject.len || m->subject.data[at] != pair[0])
 		return PATTERN_NO_MATCH;
 	for (at++; depth > 0 && at < m->subject.len; at++) {
-		pattern_add_steps(m, 1);
 		if (m->subject.data[at] == pair[1])
 			depth--;
 		else
 			depth += m->subject.data[at] == pair[0];
 	}
+	pattern_add_steps(m, at - began);
 	return depth == 0 ? at : PATTERN_NO_MATCH;
 }
 
