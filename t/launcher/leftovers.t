@@ -52,6 +52,21 @@ swap($s, 'later', qw(--appendonly yes));
 is(swap($s->shell("$COPY; rm -r kvd-data; cp seed dump.rdb"), 'new', qw(--appendonly yes)), 'refused',
 	'a restored folder does not lose to a stray dump');
 
+$s = Kvd::Launcher->new($LAUNCHER)->start(@AOF);
+$s->client->ask([qw(SET k saved)], ['SAVE'], [qw(SET k later)]);
+$s->stop;
+is(swap($s->shell("$CHANGE; mv kvd-data away"), 'new', @AOF), 'later',
+	'the append-only files come before the last dump');
+$s->start(@AOF)->client->ask([qw(SET k saved)], ['SAVE'], [qw(SET k later)]);
+$s->stop;
+is(swap($s->shell("cp dump.rdb b; mv kvd-data away2; cp b dump.rdb; $CHANGE"), 'new', @AOF), 'saved',
+	"... unless that is put back, also with $CHANGE");
+
+$s = used(@AOF);
+swap($s, 'later', @AOF, qw(--kvd-follow-appendonly no));
+is(swap($s->shell('mv kvd-data away'), 'new', @AOF, qw(--kvd-follow-appendonly no)), 'old', 'old files are imported');
+like($s->log, qr/warning: kvd-follow-appendonly is no, so \S+ may be much older/, '... with a warning');
+
 for my $restore ("rm -r kvd-data; $COPY", "mv appendonlydir b; rm -r kvd-data; mv b appendonlydir; $CHANGE",
 	'mkdir .b; cp -Rp appendonlydir .kvd-* .b; rm -r kvd-data; cp -Rp .b/. .',
 	'cp -Rp appendonlydir b; rm -r kvd-data appendonlydir; cp -Rp b appendonlydir',

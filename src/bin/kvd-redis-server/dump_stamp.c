@@ -126,6 +126,20 @@ dump_stamp_note_log(const char *store, const char *base)
 	return fs_replace_file(log_stamp_path(store), text, strlen(text));
 }
 
+static bool
+was_written_after(const char *path, const char *other)
+{
+	struct stat a, b;
+
+	return stat(path, &a) == 0 && stat(other, &b) == 0 &&
+		   (a.st_mtim.tv_sec != b.st_mtim.tv_sec ? a.st_mtim.tv_sec > b.st_mtim.tv_sec
+												 : a.st_mtim.tv_nsec > b.st_mtim.tv_nsec);
+}
+
+/*
+ * For a dump that the files cover, only the times tell this from a restore of both. A chown -R changes all ctimes, but
+ * a dump that was written anew still shows then.
+ */
 Status
 dump_stamp_follows_log(const char *store, const char *base, bool is_covered, bool *follows)
 {
@@ -133,7 +147,7 @@ dump_stamp_follows_log(const char *store, const char *base, bool is_covered, boo
 	const char *untouched = text_of("%s%s ", same, change_time_of(base));
 
 	KV_TRY(read_text(log_stamp_path(store), &noted));
-	if (is_covered) /* only the times tell this from a restore of both */
+	if (is_covered && !was_written_after(options.dump_name.text, log_stamp_path(store)))
 		*follows = begins_with(noted, untouched) &&
 				   strcmp(noted, text_of("%s%s\n", untouched, change_time_of(options.dump_name.text))) != 0;
 	else
