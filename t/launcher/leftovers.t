@@ -57,6 +57,7 @@ $s->client->ask([qw(SET k saved)], ['SAVE'], [qw(SET k later)]);
 $s->stop;
 is(swap($s->shell("$CHANGE; mv kvd-data away"), 'new', @AOF), 'later',
 	'the append-only files come before the last dump');
+unlike($s->log, qr/much older/, '... and count as current');
 $s->start(@AOF)->client->ask([qw(SET k saved)], ['SAVE'], [qw(SET k later)]);
 $s->stop;
 is(swap($s->shell("cp dump.rdb b; mv kvd-data away2; cp b dump.rdb; $CHANGE"), 'new', @AOF), 'saved',

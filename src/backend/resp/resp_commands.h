@@ -57,12 +57,12 @@
 #define RESP_ADDRESSED (INT64_C(1) << 31)
 /* It reads or changes its connection, so it means nothing at the other end of a link, and is refused there. */
 #define RESP_OF_CONNECTION (INT64_C(1) << 32)
-/* Only other nodes send it. A client's own node refuses it, because the leader could not tell who has sent it. */
-#define RESP_OF_NODES (INT64_C(1) << 35)
 /* It waits for at most the milliseconds of its last argument: resp_wait_ms(). The client's node keeps that time. */
 #define RESP_TIMEOUT_LAST (INT64_C(1) << 33)
 /* With RESP_LEADER: the client's own node asks the leaders of all shards, if resp_asks_all_shards() says so. */
 #define RESP_ASKS_SHARDS (INT64_C(1) << 34)
+/* Only other nodes send it. A client's own node refuses it, because the leader could not tell who has sent it. */
+#define RESP_OF_NODES (INT64_C(1) << 35)
 /* What it does with one key depends on no other key, so independent keys may run per shard: resp_is_simple(). */
 #define RESP_SIMPLE (INT64_C(1) << 40)
 /* The options of SET follow its value. With a condition or GET among them, it is not simple. */
