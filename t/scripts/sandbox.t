@@ -166,6 +166,13 @@ is(run('local t = {} for i = 1, 5e4 do t[i] = tostring(i * 7919 % 50021) end tab
 		. 'for i = 2, #t do assert(t[i - 1] < t[i]) end return table.foreachi({ "a", "b" }, tostring)'), 1,
 	'a checked sort and a checked callback give their results');
 
+say_why('a step that cannot be interrupted ends its process');
+set(stuck_timeout => '2s');
+my $slow = 'redis.call("set", "written", 1) '
+	. 'coroutine.wrap(function() local s = ("\0"):rep(16e6) while not (s < s) do end end)()';
+ok(!eval { run($slow); 1 }, 'the connection ends');
+is($other->call(qw(EXISTS written)), 0, '... and no other, and nothing is written');
+
 say_why('scripts = off');
 set(scripts => 'off');
 like($c->call(@$_), qr/\AERR .* scripts is off/, $_->[0]) for [ 'EVAL', 'return 1', 0 ], [qw(FCALL loop 0)],
