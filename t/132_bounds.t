@@ -148,22 +148,24 @@ on_new_node 'writers wait for the reaper', sub {
 	ok(poll_until(sub { measured('c:') eq '400006 2' }, 60, 'the size'), 'the size is exact');
 };
 
-on_new_node 'VALUE_FILES_MAX', sub {
+on_new_node 'FLUSH_SHARES_MAX', sub {
 	my $r = redis();
-	my $flushed = sub {
-		my $before = metric('flush.bytes');
-		must($r, [@_]);
+	my @keys = 'a' .. 'j';
+	for my $key (@keys) {
+		must($r, [ 'SET', $key, $key x 100_000 ]);
 		$node->client->checkpoint;
-		return metric('flush.bytes') - $before;
-	};
-	$flushed->(qw(SET a), 'a' x 100_000);
-	cmp_ok($flushed->(qw(EXPIRE a 1000)), '<', 50_000, 'with few files, a new TTL leaves the value in place');
-	$flushed->(qw(SET b), 'b' x 100_000);
-	cmp_ok($flushed->(qw(EXPIRE a 9000)), '>', 100_000, 'with many, it copies the value');
+	}
+	my $before = metric('flush.bytes');
+	my %old = map { ($_ => 1) } glob $node->dir . '/tables/*.kvt';
+	must($r, map { [ 'EXPIRE', $_, 9000 ] } @keys);
+	$node->client->checkpoint;
+	cmp_ok(metric('flush.bytes') - $before, '<', 50_000, 'with many value files, new TTLs leave the values in place');
+	cmp_ok(scalar(grep { !$old{$_} } glob $node->dir . '/tables/*.kvt'), '>=', 3,
+		'... and the flush makes several tables');
 	$node->client->checkpoint(compact => 1);
-	ok($r->call('GET', $_) eq $_ x 100_000, "$_ has its value") for qw(a b);
-	cmp_ok($r->call(qw(TTL a)), '>', 8000, '... and a has the new TTL');
-};
+	is(scalar(grep { $r->call('GET', $_) ne $_ x 100_000 || $r->call('TTL', $_) < 8000 } @keys), 0,
+		'each key has its value and its TTL');
+}, l0_trigger => 60, l0_slowdown => 100, memtable_flush_size => '2MB';
 
 on_new_node 'RETIRE_BYTES', sub {
 	fill_prefix(redis(), 'k', 1, 12, MB);

@@ -4,12 +4,14 @@
  * A restore has to notice damage, and should run at the speed of the disk. So each file is read only once: its checksum
  * is computed during the copy, and compared with the backup's manifest, BACKUP. While one file is copied, another
  * process syncs the one before, so that the disk always has something to write. A file that was downloaded from remote
- * storage is hard-linked instead of copied, where that is possible.
+ * storage is hard-linked instead of copied, where that is possible. For a temporary copy, the files of a folder are
+ * linked, too, and are not read at all.
  */
 #include <stdio.h>
 
 #include "backup_internal.h"
 #include "common/crc32c.h"
+#include "common/kv_assert.h"
 #include "port/beside.h"
 
 #define PIECE 524288 /* still in a processor's cache when it is summed and written */
@@ -20,6 +22,7 @@ typedef struct Unpack {
 	const Backup *backup;
 	const char *to;
 	const BackupProgress *progress;
+	bool links; /* for backup_link() */
 	Beside sync;
 	int last; /* the file that is synced; -1: none */
 	char last_path[FS_PATH_MAX];
@@ -101,6 +104,18 @@ copy_file(const Unpack *u, const char *from, const char *to, uint32_t *crc, int 
 	return st != ST_OK ? status_prefix(st, "copying \"%s\" to %s", from, to) : closed;
 }
 
+/*
+ * A hard link keeps the file even if its backup expires meanwhile. But root gives the files of another user's directory
+ * to that user, which would change the backup's own file.
+ */
+static bool
+link_file(const char *from, const char *to)
+{
+	long owner;
+
+	return (!fs_owned_by_another(".", &owner) && fs_link(from, to) == ST_OK) || fs_symlink(from, to) == ST_OK;
+}
+
 static Status
 unpack_file(Unpack *u, const BackupFile *f)
 {
@@ -111,6 +126,8 @@ unpack_file(Unpack *u, const BackupFile *f)
 	backup_file_path(u->repo, u->backup, f->name, from);
 	if ((size_t) snprintf(to, sizeof to, "%s/%s", u->to, f->name) >= sizeof to)
 		return status_fail(ST_INTERNAL, "path too long: %s/%s", u->to, f->name);
+	if (u->links && strcmp(f->name, BACKUP_LIST) != 0 && link_file(from, to))
+		return u->progress->step(u->progress->arg, f->bytes);
 	KV_TRY(copy_file(u, from, to, &crc, &out));
 	if (crc != f->crc) {
 		KV_TRY(fs_close(out));
@@ -122,10 +139,10 @@ unpack_file(Unpack *u, const BackupFile *f)
 	return beside_start(&u->sync, sync_file, u);
 }
 
-Status
-backup_unpack(const Repo *r, const Backup *b, const char *to, const BackupProgress *p)
+static Status
+unpack_all(const Repo *r, const Backup *b, const char *to, const BackupProgress *p, bool links)
 {
-	Unpack u = { .repo = r, .backup = b, .to = to, .progress = p, .last = -1 };
+	Unpack u = { .repo = r, .backup = b, .to = to, .progress = p, .links = links, .last = -1 };
 	Status st = backup_expect(r, b, NULL, 0);
 
 	for (size_t i = 0; st == ST_OK && i < b->nfiles; i++)
@@ -137,4 +154,23 @@ backup_unpack(const Repo *r, const Backup *b, const char *to, const BackupProgre
 	if (u.last >= 0 && fs_close(u.last) != ST_OK)
 		(void) status_detail(); /* it failed before */
 	return st;
+}
+
+Status
+backup_unpack(const Repo *r, const Backup *b, const char *to, const BackupProgress *p)
+{
+	return unpack_all(r, b, to, p, false);
+}
+
+bool
+backup_can_link(const Repo *r)
+{
+	return r->store == &store_folder;
+}
+
+Status
+backup_link(const Repo *r, const Backup *b, const char *to, const BackupProgress *p)
+{
+	KV_ASSERT(backup_can_link(r) && r->root[0] == '/');
+	return unpack_all(r, b, to, p, true);
 }

@@ -88,6 +88,7 @@ check_list(const Repo *r, const Backup *b)
 	char dir[FS_PATH_MAX], path[FS_PATH_MAX];
 	TransferList *list;
 	TransferSum sum;
+	size_t next = 0;
 	Status st = ST_OK;
 
 	backup_file_path(r, b, BACKUP_LIST, dir);
@@ -102,12 +103,14 @@ check_list(const Repo *r, const Backup *b)
 		const BackupFile *known;
 
 		transfer_fetched_path("", &f, path, sizeof path);
-		known = &b->files[i]; /* as a rule they are in its order */
+		known = &b->files[next]; /* as a rule they are in its order, with LIST and LOG before or after them */
 		if (strcmp(known->name, path + 1) != 0)
 			known = backup_find(b, path + 1);
 		if (known == NULL || known->bytes != f.bytes)
 			st = status_fail(ST_CORRUPT, "backup %s does not have %s, which its list of tables names", b->id,
 							 path + 1);
+		else
+			next = (size_t) (known + 1 - b->files) % b->nfiles;
 	}
 	transfer_list_free(list);
 	return st;
@@ -167,6 +170,14 @@ backup_check_frame(const Repo *r, const Backup *b)
 			KV_TRY(check_file(r, b, &b->files[i], NULL));
 	KV_TRY(check_list(r, b));
 	return check_log(r, b);
+}
+
+Status
+backup_check_files(const Repo *r, const Backup *b)
+{
+	for (size_t i = 0; i < b->nfiles; i++)
+		KV_TRY(check_file(r, b, &b->files[i], NULL));
+	return ST_OK;
 }
 
 /* ---- all of a repository */

@@ -8,6 +8,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "port/fs.h"
 
@@ -140,6 +141,14 @@ fs_link_or_copy(const char *from, const char *to)
 	st = copy_to(in, to);
 	closed = fs_close(in);
 	return st != ST_OK ? st : closed;
+}
+
+Status
+fs_symlink(const char *from, const char *to)
+{
+	if (symlink(from, to) != 0)
+		return status_fail_errno(ST_IO_ERROR, "cannot make \"%s\" a link to \"%s\"", to, from);
+	return ST_OK;
 }
 
 /* Names of a directory, NUL-terminated, one after another. */

@@ -7,6 +7,7 @@
  */
 #include "backend/backend.h"
 #include "backend/pool.h"
+#include "backend/pool_shared.h"
 #include "common/elog.h"
 #include "common/process_local.h"
 #include "ipc/childsig.h"
@@ -14,6 +15,10 @@
 #include "port/fs.h"
 #include "port/proc.h"
 #include "postmaster_internal.h"
+#include "storage/kvstore.h"
+
+/* There may be a thousand backends, and each open file takes some 300 bytes of the kernel's memory. */
+#define BACKEND_SPARE_FDS_MAX 16384
 
 typedef struct ChildKind {
 	const char *name;
@@ -37,6 +42,15 @@ static const ChildKind kinds[] = {
 };
 
 CLIENT_STATE LaunchPipes launch_pipes = { { -1, -1 }, { -1, -1 } };
+
+/* The WAL writer has a socket of each backend. A pool backend works its number out itself, as clients come and go. */
+static int
+spare_fds(ProcKind kind)
+{
+	int spare = proc_most_fds() - POOL_OTHER_FDS - (kind == PROC_WALWRITER ? procslot_count() : 0);
+
+	return kind == PROC_BACKEND && spare > BACKEND_SPARE_FDS_MAX ? BACKEND_SPARE_FDS_MAX : spare;
+}
 
 Status
 launch_make_pipes(void)
@@ -85,6 +99,7 @@ run_child(ProcKind kind, int slot, int client_fd, void (*in_child)(void), pid_t 
 	               kind == PROC_BACKEND ? CHILDSIG_STOP_BACKEND : CHILDSIG_STOP_WORKER);
 	if (k->attaches)
 		procslot_attach(slot, kind);
+	kvstore_allow_files(spare_fds(kind));
 	child_unblock_signals();
 	if (kind == PROC_BACKEND && client_fd < 0)
 		pages_visit();

@@ -78,6 +78,8 @@ static const char help_text[] =
 	"  --backup ID     with --restore: the data as of the end of this backup; the first digits are enough\n"
 	"  --apart         with --restore: restore one shard alone, to inspect it while the others are running\n"
 	"  --anyway        like --apart, and allow a time during a handover between shards\n"
+	"  --link-for P    with --restore, for kvctl restore: link the backup's files into a temporary directory,\n"
+	"                  and check only the keys with the prefix P\n"
 	"  --hash          with --restore: print the hash of the contents, as kvctl cluster check does\n"
 	"  --import-etcd FILE  make the data directory DIR from a snapshot of etcd (or etcd-export), then end\n"
 	"  --make-secret FILE  make a secret for the nodes of a cluster, for the setting peer_secret_file\n"
@@ -210,6 +212,8 @@ check_modes(const Arguments *a)
 		usage("--import-etcd works only with -D and -c", "");
 	if ((a->hash || a->wish.anyway || a->wish.apart) && a->restore == NULL)
 		usage("--hash, --apart and --anyway work with --restore only", "");
+	if (a->wish.link_for != NULL && a->restore == NULL)
+		usage("--link-for works with --restore only", "");
 	if (a->fence && !a->recover_alone)
 		usage("--fence works with --recover-alone only", "");
 	if (a->yes && !a->recover_alone)
@@ -240,6 +244,8 @@ parse(int argc, char **argv, Arguments *a)
 		} else if (strcmp(s, "--restore") == 0 || strcmp(s, "--backup") == 0 || strcmp(s, "--time") == 0 ||
 		           strcmp(s, "--lsn") == 0) {
 			parse_restore(argc, argv, &i, a);
+		} else if (strcmp(s, "--link-for") == 0) {
+			a->wish.link_for = word_after(argc, argv, &i);
 		} else if (strcmp(s, "--import-etcd") == 0) {
 			if (++i == argc)
 				usage("a value is missing after ", s);

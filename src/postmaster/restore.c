@@ -23,6 +23,7 @@
 #include "backup/target.h"
 #include "common/address_secret.h"
 #include "common/config.h"
+#include "common/escape.h"
 #include "port/clock.h"
 #include "port/config_files.h"
 #include "port/fs.h"
@@ -32,6 +33,7 @@
 #include "replication/fetch.h"
 #include "replication/votefile.h"
 #include "storage/kvstore.h"
+#include "storage/linked_copy.h"
 
 #define PIECE 1048576
 #define CACHE (16 * MB)
@@ -44,6 +46,8 @@ static struct {
 	uint64_t below_version; /* --lsn; 0: none */
 	bool hash;              /* tell the hash of all contents */
 	bool apart;             /* one shard by itself */
+	bool links;             /* make a linked copy (storage/linked_copy.h) */
+	Buf prefix;             /* of the keys that will be read from it */
 } todo;
 
 /* ---- what people see */
@@ -101,8 +105,8 @@ restore_pending(void)
 static Status
 check_space(int64_t reserve)
 {
-	uint64_t left, needed = todo.from.backup.bytes + (todo.from.end.at - todo.from.backup.flushed) * 2 +
-							(uint64_t) reserve;
+	uint64_t left, needed = (todo.links ? 0 : todo.from.backup.bytes) +
+							(todo.from.end.at - todo.from.backup.flushed) * 2 + (uint64_t) reserve;
 
 	KV_TRY(fs_free_space(".", &left));
 	if (left >= needed)
@@ -153,6 +157,9 @@ restore_check(const char *repo, const Wish *wish)
 	todo.below_version = wish->lsn;
 	todo.apart = wish->apart || wish->anyway;
 	KV_TRY(repo_open(&todo.repo, repo));
+	todo.links = wish->link_for != NULL && backup_can_link(&todo.repo);
+	if (todo.links)
+		KV_TRY(unescape(&todo.prefix, wish->link_for, strlen(wish->link_for)));
 	if (newest)
 		KV_TRY(check_undivided(repo));
 	KV_TRY(target_find(&todo.repo, wish, &todo.from));
@@ -190,10 +197,11 @@ copy_files(void)
 	tell_begin(&told, "copying", todo.from.backup.bytes);
 	progress.arg = &told;
 	KV_TRY(fs_mkdir(FETCH_INCOMING));
-	st = backup_unpack(&todo.repo, &todo.from.backup, FETCH_INCOMING, &progress);
+	st = (todo.links ? backup_link : backup_unpack)(&todo.repo, &todo.from.backup, FETCH_INCOMING, &progress);
 	tell_end(&told);
 	KV_TRY(st);
-	printf("copied and checked: every byte is as it was written\n");
+	puts(todo.links ? "linked: this directory is only for reading some keys, and needs the backup's files"
+					: "copied and checked: every byte is as it was written");
 	fflush(stdout);
 	return ST_OK;
 }
@@ -302,6 +310,8 @@ begin_anew(void *arg)
 	KV_TRY(wal_restart_without(todo.jump));
 	KV_TRY(kvstore_open());
 	KV_TRY(check_versions());
+	if (todo.links)
+		KV_TRY(linked_copy_verify(slice_buf(&todo.prefix)));
 	if (todo.apart && shard_number() != 0)
 		KV_TRY(initdir_make_marker(SHARDS_APART_FILE));
 	if (shard_number() != 0)
@@ -399,29 +409,53 @@ tell_about_shard(void)
 }
 
 static Status
+remove_old_marker(const char *name)
+{
+	Status st = fs_unlink(name);
+
+	return st == ST_NOT_FOUND ? ST_OK : st;
+}
+
+static Status
+run_engine_stages(void)
+{
+	if (todo.hash || todo.from.end.at > todo.from.backup.flushed)
+		KV_TRY(jump_replay(&todo.control, check_replayed));
+	KV_TRY(jump_tables(&todo.control, todo.jump));
+	return jump_stage("beginning a new log", begin_anew, NULL);
+}
+
+/* The engine knows a linked file only by its new name. So after its failure, the backup's checksums name the file. */
+static Status
+blame_linked_file(Status failure)
+{
+	char why[STATUS_DETAIL_MAX];
+
+	if (!todo.links || (failure != ST_CORRUPT && failure != ST_INTERNAL))
+		return failure;
+	snprintf(why, sizeof why, "%s", status_detail());
+	KV_TRY(backup_check_files(&todo.repo, &todo.from.backup));
+	return status_fail(failure, "%s", why);
+}
+
+static Status
 restore_all(void)
 {
-	Status st;
-
 	if (config.block_cache_size > CACHE) /* memory takes time to be had, and nobody reads twice */
 		config.block_cache_size = CACHE;
 	KV_TRY(check_space(config.disk_reserve));
 	KV_TRY(make_control());
 	KV_TRY(initdir_make_marker(RESTORE_MARKER));
 	KV_TRY(initdir_sweep());
-	st = fs_unlink(SHARDS_APART_FILE); /* of one that was cut off */
-	if (st != ST_OK && st != ST_NOT_FOUND)
-		return st;
+	KV_TRY(remove_old_marker(SHARDS_APART_FILE)); /* of a restore that was cut off */
+	KV_TRY(todo.links ? initdir_make_marker(LINKED_COPY_FILE) : remove_old_marker(LINKED_COPY_FILE));
 	KV_TRY(copy_files());
 	KV_TRY(config_write_sample_file("."));
 	KV_TRY(votefile_create(todo.control.node_incarnation));
 	KV_TRY(kvstore_create(&todo.control));
 	KV_TRY(install_tables());
 	KV_TRY(copy_log());
-	if (todo.hash || todo.from.end.at > todo.from.backup.flushed)
-		KV_TRY(jump_replay(&todo.control, check_replayed));
-	KV_TRY(jump_tables(&todo.control, todo.jump));
-	KV_TRY(jump_stage("beginning a new log", begin_anew, NULL));
+	KV_TRY(blame_linked_file(run_engine_stages()));
 	KV_TRY(fs_sync_dir("."));
 	store_end(); /* a table is not given to the owner while its download is a second name of it */
 	KV_TRY(fs_give_to_owner(".")); /* the service that runs there may not be root's */

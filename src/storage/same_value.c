@@ -14,20 +14,12 @@
  * tables no sooner than it.
  */
 #include "kvstore_internal.h"
-#include "ipc/scaled_bound.h"
-
-/*
- * A table refers to a bounded number of value files, and a flush must not get near that bound. Half of it is 512 GiB
- * of large values; a node that has more copies them.
- */
-#define VALUE_FILES_MAX scaled_bound(VALUE_SHARES_MAX / 2)
 
 bool
-same_value_wanted(const Superversion *sv, size_t length)
+same_value_wanted(size_t length)
 {
 	/* Compaction could remove the value's file while the tables of a multi-record write are not installed. */
-	return kvs->chain.stage == CHAIN_NONE && length > SAME_VALUE_SIZE && lsm_keeps_apart(length) &&
-		   sv->version->nvalues < VALUE_FILES_MAX;
+	return kvs->chain.stage == CHAIN_NONE && length > SAME_VALUE_SIZE && lsm_keeps_apart(length);
 }
 
 /* The version that e names is in `m`: e takes its value, or the version that it names in turn. */

@@ -21,6 +21,7 @@ F<src/test/preload/slow_disk.c> describes the model. C<new> and C<set> take thes
   depth              how many reads the device serves at a time (32)
   cache_bytes        the size of the page cache (1 GB); a small one makes little data behave like much
   no_nowait          1: the file system does not know RWF_NOWAIT
+  no_syncs           1: syncs do nothing, for a suite that needs thousands of flushes
 
 C<counters> are the totals so far. Reads that overlap count as one wait, whatever C<read_us> is, so a suite needs no
 delay to see them. C<under> is the start of a command that runs on this disk.
@@ -33,7 +34,7 @@ use Test::More ();
 use Kvd::Preload;
 use Kvd::Test;
 
-my @SETTINGS = qw(read_us sync_us depth cache_bytes no_nowait forgotten);
+my @SETTINGS = qw(read_us sync_us depth cache_bytes no_nowait no_syncs forgotten);
 my @COUNTERS = qw(reads bytes waits syncs);
 my (@preload, $disks);
 

@@ -63,6 +63,7 @@ publish_room(void)
 {
 	int room = loop.capacity - atomic_load(&my_pool->connections) - 2 * loop.tunnels;
 
+	kvstore_allow_files(room); /* open tables give way to sockets */
 	if (room != atomic_load(&my_pool->room))
 		atomic_store(&my_pool->room, room);
 	if (room > 0 || loop.warned_full)

@@ -128,6 +128,15 @@ KV_CHECK Status backup_file_damaged(const char *path);
  * one is not; what was written until then is of no use.
  */
 KV_CHECK Status backup_unpack(const Repo *r, const Backup *b, const char *to, const BackupProgress *p);
+/*
+ * The same, but tables and value files become links, and are not read (storage/linked_copy.h). A file that cannot be
+ * linked is copied. REQUIRES backup_can_link().
+ */
+KV_CHECK Status backup_link(const Repo *r, const Backup *b, const char *to, const BackupProgress *p);
+/* Are its files in a folder, and not in a remote? */
+bool backup_can_link(const Repo *r);
+/* Compares each file with its checksum. CORRUPT names the first damaged one. */
+KV_CHECK Status backup_check_files(const Repo *r, const Backup *b);
 
 /* Where bytes go, one after another. */
 typedef struct BackupSink {

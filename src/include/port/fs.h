@@ -207,6 +207,8 @@ bool fs_key_is_open(const char *path);
 bool fs_is_read_only(const char *path);
 /* fs_link(), or a synced copy on a file system without hard links. For files that do not change. */
 KV_CHECK Status fs_link_or_copy(const char *from, const char *to);
+/* Makes `to` a symbolic link to the path `from`. */
+KV_CHECK Status fs_symlink(const char *from, const char *to);
 /* Remove a directory and the files in it (no directories below it). One that is not there is no failure. */
 KV_CHECK Status fs_remove_dir(const char *path);
 /* Remove a file, or a directory with everything below it. Links are not followed. A missing one is no failure. */

@@ -195,6 +195,8 @@ uint64_t kvstore_read_time(Snapshot *s);
  * calls this now and then, or the space of deleted tables is not given back. Cheap. REQUIRES no pin.
  */
 void kvstore_release_files(void);
+/* Outside of a read: this process has so many descriptors to spare for open files (storage/sstable.h). */
+void kvstore_allow_files(int spare_fds);
 /*
  * As kvstore_begin_read(), keeping what kvstore_hold() holds; for kvstore_outcome() and kvstore_judge().
  * kvstore_end_read() ends both.

@@ -156,7 +156,15 @@ void table_files_sweep(bool (*alive)(void *arg, uint64_t number), void *arg);
 void table_files_close_all(void);
 /* How many this process has open: of tables and of value files. */
 int table_files_open(void);
-#define TABLE_FILES_MAX 256 /* descriptors one process keeps open; least recently used goes */
+/* Closes the table with this number, or the value file with this id, if it is open. */
+void table_files_close(uint64_t number);
+/*
+ * A process may keep TABLE_FILES_LEAST files open, and half of the descriptors that it has to spare besides, up to
+ * TABLE_FILES_MAX in all. Files beyond the new limit are closed at once, so call it outside of a read.
+ */
+void table_files_allow(int spare_fds);
+#define TABLE_FILES_LEAST 256
+#define TABLE_FILES_MAX 131072
 /* Of the table's file, in the directory below; out: FS_PATH_MAX bytes are enough. */
 void table_path(uint64_t number, char *out, size_t size);
 /* Where this process looks for table files ("tables" unless said); closes those it has open. dir is not copied. */

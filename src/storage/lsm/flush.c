@@ -11,8 +11,15 @@
 #include "common/arena.h"
 #include "common/kv_assert.h"
 #include "ipc/epoch.h"
+#include "ipc/scaled_bound.h"
 #include "lsm_internal.h"
 #include "port/fs.h"
+
+/*
+ * Keys that only got a new TTL may refer to any value file, but a table refers to at most VALUE_SHARES_MAX. So a table
+ * ends at the next key when it refers to so many. The rest is room for the versions of its last key.
+ */
+#define FLUSH_SHARES_MAX scaled_bound(VALUE_SHARES_MAX - 1024)
 
 static bool
 hidden_from_all(KeepRule *r, const Entry *e)
@@ -111,6 +118,15 @@ place_value(Flush *f, Entry *e)
 	return s.written ? value_writer_put(&f->values, e) : ST_OK;
 }
 
+static bool
+table_ends_before(const Flush *f, Slice key)
+{
+	uint32_t shares;
+
+	(void) table_builder_shares(f->builder, &shares);
+	return f->last_class != key_class(key) || shares >= FLUSH_SHARES_MAX;
+}
+
 static Status
 flush_entries(Flush *f, Iter *src)
 {
@@ -122,10 +138,10 @@ flush_entries(Flush *f, Iter *src)
 		KV_TRY(keep_rule(&f->rule, &e, &keep, &new_key));
 		if (new_key)
 			f->last = (Source){ 0 };
+		if (new_key && f->builder != NULL && table_ends_before(f, e.key))
+			KV_TRY(finish_flush_table(f));
 		if (keep == DROP)
 			continue;
-		if (f->builder != NULL && f->last_class != key_class(e.key))
-			KV_TRY(finish_flush_table(f));
 		f->last_class = key_class(e.key);
 		if (f->builder == NULL)
 			KV_TRY(writer_builder(0, 0, &f->builder));
@@ -136,7 +152,7 @@ flush_entries(Flush *f, Iter *src)
 	return value_writer_finish(&f->values);
 }
 
-/* One table for each keyspace, however large the memtable: level 0 then has one of it for each range of versions. */
+/* As a rule one table for each class of keys, however large the memtable. No key is in two of them. */
 static Status
 flush_tables(Iter *src, const RangeSet *ranges, Edit *e, uint64_t *bytes)
 {

@@ -57,8 +57,6 @@ build_table(const ManifestTable *mt, Edit *e)
 	Table *t;
 	Status st;
 
-	/* A missing file, or another one, would show as missing keys: refused now, not at the first read of it. */
-	KV_TRY(table_file_check(&mt->info));
 	st = value_shares_decode(mt->shares, mt->info.value_files, &shares);
 	if (st == ST_OK)
 		st = version_table(&mt->info, mt->smallest, mt->largest, (const ValueShare *) (const void *) shares.data, &t);
@@ -76,7 +74,6 @@ build_value_file(const ValueFileInfo *info, Edit *e)
 	ValueFile *f;
 	Status st;
 
-	KV_TRY(value_file_check(info));
 	KV_TRY(version_value_file(info, &f));
 	st = edit_add_values(e, f);
 	if (st != ST_OK)
@@ -117,10 +114,9 @@ build(const ManifestImage *img, Version **out)
 		free_edit_files(&e);
 	} else {
 		st = version_check(*out);
-		if (st != ST_OK) {
-			st = status_prefix(st, "manifest");
+		st = st == ST_OK ? start_check_files(*out) : status_prefix(st, "manifest");
+		if (st != ST_OK)
 			version_drop(*out, free_table, free_value_file);
-		}
 	}
 	edit_free(&e);
 	return st;

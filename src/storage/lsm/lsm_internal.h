@@ -23,6 +23,8 @@
  */
 #define GRANDPARENT_TABLES 10
 
+#define DROPPED_RING 1024
+
 /* In shared memory: made by lsm_shmem_init(), read by anyone. */
 typedef struct LsmShared {
 	/* Compaction worker writes, anyone reads: figures. */
@@ -36,6 +38,8 @@ typedef struct LsmShared {
 	_Atomic uint64_t running_done, running_total, running_out;
 	/* Keys of users that have expired: the compaction worker and backends add. Backends raise expired_until. */
 	_Atomic uint64_t expired_keys, expired_until;
+	/* Compaction worker writes: the numbers of the files that were dropped last, and how many there were in all. */
+	_Atomic uint64_t dropped[DROPPED_RING], dropped_end;
 	/* Any reader adds, many at once. */
 	_Alignas(64) _Atomic uint64_t level_reads[LSM_LEVELS];
 	/* lsm_open() writes, lsm_writer_open() reads; the processes follow each other. */
@@ -357,6 +361,15 @@ extern uint64_t lsm_unsaved_bytes;
 /* Places in tables that one call looks up, at most. Tests make it smaller. */
 #define ESTIMATE_LOOKUPS 1024
 extern uint32_t estimate_lookups_max;
+
+/* ---- start_check.c */
+/* Replay process. CORRUPT and FOREIGN name the file. */
+KV_CHECK Status start_check_files(const Version *v);
+/* Compaction worker: notes the files of the same Version that are left for lsm_check_some_files(). */
+KV_CHECK Status start_check_plan_rest(const Version *v);
+
+/* ---- dropped_files.c. The compaction worker calls it before `after` is published. */
+void dropped_files_record(const Version *before, Version *after);
 
 /* ---- the writer: writer.c */
 typedef struct Writer {

@@ -353,3 +353,48 @@ lsm_version_has(const Version *v, uint64_t number)
 		return version_values_find(v, number) != NULL;
 	return bsearch(&number, v->numbers, v->nnumbers, sizeof number, u64_order) != NULL;
 }
+
+static void
+add_tombstones(const Table *t, void *arg)
+{
+	*(uint64_t *) arg += t->info.tombstones;
+}
+
+uint64_t
+lsm_tombstones_around(const Version *v, Slice first, Slice last)
+{
+	uint64_t tombstones = 0;
+
+	version_visit(v, first, last, add_tombstones, &tombstones);
+	return tombstones;
+}
+
+static bool
+ends_before(const Table *a, const Table *b)
+{
+	int order = slice_cmp(a->largest, b->largest);
+
+	return order < 0 || (order == 0 && a->info.number < b->info.number);
+}
+
+const Table *
+lsm_next_to_end(const Version *v, Slice key, const Table *previous)
+{
+	const Table *next = NULL;
+
+	for (uint32_t level = 0; level < LSM_LEVELS; level++) {
+		uint32_t i = level == 0 ? 0 : version_find(v->tables[level], v->ntables[level], key);
+
+		for (; i < v->ntables[level]; i++) {
+			const Table *t = v->tables[level][i];
+
+			if (slice_cmp(t->largest, key) <= 0 || (previous != NULL && !ends_before(previous, t)))
+				continue;
+			if (next == NULL || ends_before(t, next))
+				next = t;
+			if (level > 0)
+				break;
+		}
+	}
+	return next;
+}

@@ -47,6 +47,7 @@ remove_table(Table *t)
 {
 	char path[FS_PATH_MAX];
 
+	table_files_close(t->info.number);
 	table_path(t->info.number, path, sizeof path);
 	writer_remove_file(path);
 	figure_add(&lsm_shared->files_deleted, 1);
@@ -58,6 +59,7 @@ remove_values(ValueFile *f)
 {
 	char path[FS_PATH_MAX];
 
+	table_files_close(f->info.file_id);
 	value_path(f->info.file_id, path, sizeof path);
 	writer_remove_file(path);
 	figure_add(&lsm_shared->files_deleted, 1);
@@ -132,6 +134,7 @@ lsm_writer_open(Version *v)
 
 	KV_TRY(manifest_close(&w->manifest));
 	*w = (Writer){ .manifest = { .fd = -1, .floor = lsm_shared->floor }, .floor = lsm_shared->floor };
+	KV_TRY(start_check_plan_rest(v));
 	KV_TRY(fs_mkdir(VALUE_DIR)); /* of a directory of an earlier version */
 	KV_TRY(fs_mkdir(LSM_TABLES_DIR)); /* a copy through an object store or git has no empty folders */
 	/* The CURRENT that was read may have been in the page cache alone, and the one on disk name what goes here. */
@@ -252,6 +255,7 @@ writer_install(const Edit *e)
 		version_drop(v, keep_table, keep_values);
 		return st;
 	}
+	dropped_files_record(w->current, v);
 	w->current = v;
 	tell_heap();
 	return ST_OK;
@@ -380,18 +384,11 @@ lsm_retire(Version *v)
 	lsm_writer.retired = v;
 }
 
-static bool
-is_current(void *arg, uint64_t number)
-{
-	(void) arg;
-	return lsm_version_has(lsm_writer.current, number);
-}
-
 Status
 lsm_collect(void)
 {
 	Writer *w = &lsm_writer;
-	uint64_t safe, deleted = atomic_load(&lsm_shared->files_deleted);
+	uint64_t safe;
 
 	if (w->retired == NULL)
 		return ST_OK;
@@ -406,7 +403,5 @@ lsm_collect(void)
 		*p = v->next_retired;
 		version_drop(v, remove_table, remove_values);
 	}
-	if (deleted != atomic_load(&lsm_shared->files_deleted))
-		table_files_sweep(is_current, NULL);
 	return ST_OK;
 }

@@ -24,18 +24,30 @@ advice_for_node(void)
 	return "repair this node from the others (kvctl cluster repair), or restore a backup";
 }
 
+/* Tools have no node, and the fetcher reads the files of another one. */
+static bool
+reads_own_files(void)
+{
+	return nodestate() != NULL && my_slot_no != PROC_FETCHER;
+}
+
+Status
+block_file_note_damage(Status st)
+{
+	if (st == ST_CORRUPT && reads_own_files())
+		atomic_store(&nodestate()->damaged, 1);
+	return st;
+}
+
 Status
 block_damaged(const BlockFile *f, uint64_t offset, const char *what)
 {
-	/* Tools have no node, and the fetcher reads the files of another one. */
-	bool of_node = nodestate() != NULL && my_slot_no != PROC_FETCHER;
 	char path[FS_PATH_MAX];
 
-	if (of_node)
-		atomic_store(&nodestate()->damaged, 1);
 	f->kind->path(f->number, path, sizeof(path));
-	return status_fail(ST_CORRUPT, "%s: damaged block at byte %llu (%s): %s", path, (unsigned long long) offset, what,
-	                   of_node ? advice_for_node() : "restore the file or this node's data");
+	return block_file_note_damage(
+		status_fail(ST_CORRUPT, "%s: damaged block at byte %llu (%s): %s", path, (unsigned long long) offset, what,
+	                reads_own_files() ? advice_for_node() : "restore the file or this node's data"));
 }
 
 Status

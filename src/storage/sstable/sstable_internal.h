@@ -244,6 +244,11 @@ table_blocks(const TableInfo *t)
 KV_CHECK Status block_file(const BlockFile *f, int *fd);
 /* fs_pread(), whose time counts for the disk (ipc/stopwatch.h). */
 KV_CHECK Status block_pread(uint64_t file, int fd, void *to, size_t len, uint64_t offset, size_t *got);
+/* Opens and checks the file, for block_file(). */
+KV_CHECK Status block_file_open(const BlockFile *f, int *fd);
+void block_file_close(int fd);
+/* Returns st. CORRUPT marks the node as damaged, if this process reads a node's own files. */
+KV_CHECK Status block_file_note_damage(Status st);
 /* The same check of a file that is not to stay open. */
 KV_CHECK Status block_file_check(const BlockFile *f);
 

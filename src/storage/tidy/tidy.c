@@ -52,6 +52,7 @@ static struct {
 	uint64_t reads, writes;     /* the counters at the last look */
 	uint64_t level0_credit;     /* reads of level 0 that no writes have made up for */
 	uint32_t without_room;      /* expired ranges to pass over, because their compaction found no space */
+	bool searching;             /* the search for deleted keys has a further step to do */
 } tidy;
 
 static void
@@ -261,7 +262,7 @@ plan_deleted(Lsn oldest)
 	const Table *t;
 	Lsn at;
 
-	KV_TRY(tidy_find_deleted(oldest, &t, &at));
+	KV_TRY(tidy_find_deleted(oldest, &t, &at, &tidy.searching));
 	return t != NULL ? plan(TIDY_FOR_DELETIONS, t->smallest, t->largest, at, 0) : ST_OK;
 }
 
@@ -321,7 +322,7 @@ Status
 tidy_next(Lsn oldest, const LsmDown **out)
 {
 	static bool again; /* the last call had work, so there may be more at once */
-	bool look = clock_mono_ms() >= tidy.look_ms;
+	bool look = clock_mono_ms() >= tidy.look_ms, searching = tidy.searching;
 	Job *job = &tidy.job;
 
 	*out = NULL;
@@ -329,12 +330,21 @@ tidy_next(Lsn oldest, const LsmDown **out)
 		tidy.look_ms = clock_mono_ms() + LOOK_MS;
 		KV_TRY(look_at_memory());
 	}
+	tidy.searching = false;
 	if (!job->planned && (look || again) && clock_mono_ms() >= tidy.resume_ms)
 		KV_TRY(plan_next(oldest));
+	else if (searching)
+		KV_TRY(plan_deleted(oldest));
 	again = job->planned && (job->begun || begin(job));
 	if (again)
 		*out = &job->down;
 	return ST_OK;
+}
+
+bool
+tidy_is_searching(void)
+{
+	return tidy.searching;
 }
 
 void

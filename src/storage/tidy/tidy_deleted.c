@@ -7,6 +7,10 @@
  * So after writes, this file checks (a *look*) whether the key range of some table file has many tombstones, on disk or
  * in memory. If so, it waits until those writes are older than the history. Then a *round* has each such range
  * compacted once, in key order.
+ *
+ * An estimate of a range reads index blocks, and a terabyte has 16,000 tables. So there is no look unless keys were
+ * deleted or the tables have changed. A range whose tables have too few tombstones in all gets no estimate. And both a
+ * look and a round advance in short steps, between which the worker flushes and compacts.
  */
 #include "tidy_deleted.h"
 
@@ -20,111 +24,194 @@
 /* After a look or a round comes a pause of so many times its length. */
 #define PAUSE_FACTOR 20
 #define PAUSE_MIN_NS UINT64_C(2000000000)
+/* A step ends after so many estimates, or after so many tables. */
+#define STEP_ESTIMATES 32
+#define STEP_TABLES 1024
+
+typedef enum Stage { STAGE_IDLE, STAGE_LOOKING, STAGE_AWAITING_HISTORY, STAGE_ROUND } Stage;
+
+/* While both numbers stay the same, no range gains tombstones. */
+typedef struct Changes {
+	uint64_t version_number, deletes;
+} Changes;
 
 static struct {
+	Stage stage;
 	Lsn looked;        /* the last look has seen the writes below */
-	bool found;        /* ... and a round is due for them */
-	uint64_t began_ns; /* of that round; 0: it waits */
-	Buf done;          /* it has passed the keys up to this one */
+	Changes seen;      /* at the beginning of that look; zero after a round, which may have left ranges out */
+	uint64_t spent_ns; /* in the steps of the look */
+	uint64_t began_ns; /* of the round */
+	Buf done;          /* the look or the round has passed the keys up to this one */
 	uint64_t look_ns;  /* no look before */
 	Buf end;
 } deleted;
 
-static Status
-estimate(Slice start, Slice end, EntrySum *sum)
-{
-	bool pin = !epoch_pinned();
-	uint32_t cuts;
-	Status st;
+/* ---- one table's range, which ends before deleted.end */
 
-	if (pin)
-		epoch_enter();
-	st = estimate_in(atomic_load(&kvs->current), start, end, end.len == 0, 0, sum, &cuts);
-	if (pin)
-		epoch_leave();
-	return st;
+static bool
+has_range_deletion(const Superversion *sv, const Table *t)
+{
+	Cover cover = { .known = false };
+	SuperversionRanges ranges;
+
+	if (superversion_ranges(sv) == 0)
+		return false;
+	superversion_ranges_view(&ranges, sv, UINT64_MAX);
+	return range_view_at(&ranges.base, t->smallest, &cover) > t->info.version_min ||
+		   !cover_holds(&cover, t->largest);
+}
+
+/* Reads nothing: each overlapping table counts with all its tombstones, and of the other entries only t's own count. */
+static bool
+may_be_worth_it(const Superversion *sv, const Table *t)
+{
+	uint64_t tombstones = lsm_tombstones_around(sv->version, t->smallest, t->largest);
+	EntrySum in_memory = { 0 };
+
+	estimate_memtables(sv, t->smallest, slice_buf(&deleted.end), false, 0, &in_memory);
+	tombstones += in_memory.tombstones;
+	return tombstones > 0 &&
+		   (tombstones >= (t->info.entries - t->info.tombstones) / DELETED_PART || has_range_deletion(sv, t));
 }
 
 /* Each tombstone is taken to hide an entry of the average size. */
 static Status
-is_worth_it(const Table *t, bool *worth)
+estimate_worth(const Superversion *sv, const Table *t, bool *worth)
 {
 	uint64_t others;
+	uint32_t cuts;
 	EntrySum sum;
 
-	KV_TRY(buf_set_next(&deleted.end, t->largest));
-	KV_TRY(estimate(t->smallest, slice_buf(&deleted.end), &sum));
+	KV_TRY(estimate_in(sv, t->smallest, slice_buf(&deleted.end), false, 0, &sum, &cuts));
 	others = sum.entries > 2 * sum.tombstones ? sum.entries - sum.tombstones : sum.tombstones;
 	*worth = sum.tombstones > 0 && sum.tombstones >= others / DELETED_PART &&
 			 sum.bytes / others * sum.tombstones >= LSM_EXPIRED_BYTES_MIN;
 	return ST_OK;
 }
 
-/* Of the tables that are worth it and end after deleted.done, the one that ends first. */
 static Status
-find_table(const Table **out)
+is_worth_it(const Table *t, uint32_t *estimates, bool *worth)
+{
+	bool pin = !epoch_pinned();
+	const Superversion *sv;
+	Status st = ST_OK;
+
+	*worth = false;
+	KV_TRY(buf_set_next(&deleted.end, t->largest));
+	if (pin)
+		epoch_enter();
+	sv = atomic_load(&kvs->current);
+	if (t->largest.data[0] != KEYSPACE_SYSTEM && may_be_worth_it(sv, t)) {
+		++*estimates;
+		st = estimate_worth(sv, t, worth);
+	}
+	if (pin)
+		epoch_leave();
+	return st;
+}
+
+/* ---- all tables, in the order of their last keys */
+
+/*
+ * One step of the search after deleted.done, which moves on. *out is the first table that is worth it, or NULL.
+ * *more says that the step has ended before the search.
+ */
+static Status
+search_step(const Table **out, bool *more)
 {
 	const Version *v = superversion_version();
+	uint32_t estimates = 0;
 
 	*out = NULL;
-	for (uint32_t level = 0; level < LSM_LEVELS; level++)
-		for (uint32_t i = 0; i < v->ntables[level]; i++) {
-			const Table *t = v->tables[level][i];
-			bool worth;
+	*more = false;
+	for (int n = 0; n < STEP_TABLES && estimates < STEP_ESTIMATES; n++) {
+		const Table *first = lsm_next_to_end(v, slice_buf(&deleted.done), NULL);
+		bool worth = false;
 
-			if (t->largest.data[0] == KEYSPACE_SYSTEM ||
-				slice_cmp(t->largest, slice_buf(&deleted.done)) <= 0 ||
-				(*out != NULL && slice_cmp(t->largest, (*out)->largest) >= 0))
-				continue;
-			KV_TRY(is_worth_it(t, &worth));
-			if (worth)
-				*out = t;
+		if (first == NULL)
+			return ST_OK;
+		/* Tables of several levels may end with the same key. */
+		for (const Table *t = first; t != NULL && !worth && slice_eq(t->largest, first->largest);
+			 t = lsm_next_to_end(v, slice_buf(&deleted.done), t)) {
+			KV_TRY(is_worth_it(t, &estimates, &worth));
+			*out = worth ? t : NULL;
 		}
+		KV_TRY(buf_set(&deleted.done, first->largest));
+		if (worth)
+			return ST_OK;
+	}
+	*more = true;
 	return ST_OK;
 }
 
 static void
-pause_after(uint64_t began_ns)
+pause_after(uint64_t length_ns)
 {
-	uint64_t now_ns = clock_mono_ns(), pause_ns = (now_ns - began_ns) * PAUSE_FACTOR;
+	uint64_t pause_ns = length_ns * PAUSE_FACTOR;
 
-	deleted.look_ns = now_ns + (pause_ns > PAUSE_MIN_NS ? pause_ns : PAUSE_MIN_NS);
+	deleted.look_ns = clock_mono_ns() + (pause_ns > PAUSE_MIN_NS ? pause_ns : PAUSE_MIN_NS);
 }
 
 /* History never passes the last record, so a round leaves that out. An idle leader adds an empty one. */
-static Status
-look(void)
+static void
+begin_look_if_due(void)
 {
 	Lsn written = history_begun() ? history_now().revision : kvstore_applied();
+	Changes now = { superversion_version()->number, atomic_load(&kvs->applied_deletes) };
+
+	if (clock_mono_ns() < deleted.look_ns || written == deleted.looked ||
+		(now.version_number == deleted.seen.version_number && now.deletes == deleted.seen.deletes))
+		return;
+	deleted.stage = STAGE_LOOKING;
+	deleted.looked = written;
+	deleted.seen = now;
+	deleted.spent_ns = 0;
+	buf_clear(&deleted.done);
+}
+
+static Status
+look_step(bool *more)
+{
 	uint64_t began_ns = clock_mono_ns();
 	const Table *t;
 
-	if (began_ns < deleted.look_ns || written == deleted.looked)
+	KV_TRY(search_step(&t, more));
+	deleted.spent_ns += clock_mono_ns() - began_ns;
+	if (*more)
 		return ST_OK;
-	buf_clear(&deleted.done);
-	KV_TRY(find_table(&t));
-	deleted.looked = written;
-	deleted.found = t != NULL;
-	deleted.began_ns = 0;
-	pause_after(began_ns);
+	deleted.stage = t != NULL ? STAGE_AWAITING_HISTORY : STAGE_IDLE;
+	pause_after(deleted.spent_ns);
+	return ST_OK;
+}
+
+static Status
+round_step(const Table **out, bool *more)
+{
+	KV_TRY(search_step(out, more));
+	if (*out != NULL || *more)
+		return ST_OK;
+	deleted.stage = STAGE_IDLE;
+	deleted.seen = (Changes){ 0 };
+	pause_after(clock_mono_ns() - deleted.began_ns);
 	return ST_OK;
 }
 
 Status
-tidy_find_deleted(Lsn oldest, const Table **out, Lsn *at)
+tidy_find_deleted(Lsn oldest, const Table **out, Lsn *at, bool *more)
 {
 	*out = NULL;
-	if (!deleted.found)
-		KV_TRY(look());
-	if (!deleted.found || oldest < deleted.looked)
+	*more = false;
+	if (deleted.stage == STAGE_IDLE)
+		begin_look_if_due();
+	if (deleted.stage == STAGE_LOOKING)
+		KV_TRY(look_step(more));
+	if (oldest < deleted.looked)
 		return ST_OK;
-	if (deleted.began_ns == 0)
+	if (deleted.stage == STAGE_AWAITING_HISTORY) {
+		deleted.stage = STAGE_ROUND;
 		deleted.began_ns = clock_mono_ns();
+		buf_clear(&deleted.done);
+	}
 	*at = deleted.looked;
-	KV_TRY(find_table(out));
-	if (*out != NULL)
-		return buf_set(&deleted.done, (*out)->largest);
-	deleted.found = false;
-	pause_after(deleted.began_ns);
-	return ST_OK;
+	return deleted.stage == STAGE_ROUND ? round_step(out, more) : ST_OK;
 }

@@ -40,7 +40,7 @@ typedef struct Page {
 } Page;
 
 typedef struct Disk {
-	_Atomic uint64_t read_us, sync_us, depth, cache_bytes, no_nowait, forgotten; /* the suite writes these */
+	_Atomic uint64_t read_us, sync_us, depth, cache_bytes, no_nowait, no_syncs, forgotten; /* the suite writes these */
 	_Atomic uint64_t reads, bytes, waits, syncs;                                 /* all processes add */
 	_Atomic uint64_t busy_until_us[DEPTH_MAX];
 	Page page[PAGES];
@@ -179,6 +179,8 @@ sync_by(const char *name, int fd)
 
 	*(void **) &real = dlsym(RTLD_NEXT, name);
 	disk->syncs++;
+	if (disk->no_syncs)
+		return 0;
 	sleep_until(now_us() + disk->sync_us);
 	return real(fd);
 }

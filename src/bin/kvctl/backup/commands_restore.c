@@ -203,10 +203,24 @@ copy_all(Restoring *r, kv_client *from)
 	return code;
 }
 
+/* INFO would tell this, too, but it counts the keys, and so reads all tables of the backup. */
+static bool
+has_keys_in_other_databases(kv_client *from)
+{
+	const kv_bytes all = kv_str("");
+	bool found = false;
+
+	for (int database = 1; database < DATABASES && !found; database++) {
+		kv_raw_set_database(from, database);
+		found = look_for(from, &all) == KV_OK;
+	}
+	return found;
+}
+
 static int
 copy_databases(Restoring *r, kv_client *from)
 {
-	r->others = r->others || (r->warns && has_other_databases(from));
+	r->others = r->others || (r->warns && has_keys_in_other_databases(from));
 	for (r->database = r->first; r->database <= r->last; r->database++) {
 		kv_raw_set_database(from, r->database);
 		KV_TRY(copy_all(r, from));
@@ -363,7 +377,7 @@ run_restore(Ctl *ctl, const Args *a)
 	r.pieces = (RedisBatch){ .client = r.to, .if_absent = a->option[MISSING] != NULL };
 	if (choose_databases(&r, database) != ST_OK)
 		return ctl_usage(ctl, "%s", status_detail());
-	r.prefix = *prefix;
+	r.prefix = wish.prefix = *prefix;
 	r.as = *as;
 	r.alone = kv_shards(r.to, 0, &m) == KV_OK && m.self != 0;
 	kv_shards_free(&m);

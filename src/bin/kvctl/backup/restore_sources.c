@@ -147,24 +147,38 @@ find_sources(Copying *c)
 
 /* ---- copies */
 
+/* The copy checks the keys that begin with the first bytes of the prefix, so that the argument has a bound. */
+#define CHECKED_PREFIX_MAX 256
+#define ESCAPED_BYTE 4
+
+static void
+escape_prefix(kv_bytes prefix, char out[CHECKED_PREFIX_MAX * ESCAPED_BYTE + 1])
+{
+	out[0] = '\0';
+	for (size_t i = 0; i < prefix.len && i < CHECKED_PREFIX_MAX; i++)
+		snprintf(out + i * ESCAPED_BYTE, ESCAPED_BYTE + 1, "\\x%02x", ((const uint8_t *) prefix.data)[i]);
+}
+
 /* how: --apart, or --anyway. *dir: valid until the next copy. */
 static int
 make_copy(Copying *c, const char *root, const char *how, const char **dir)
 {
 	const RestoreWish *w = c->wish;
-	const char *more[] = { how, NULL, w->backup != NULL ? w->backup : w->lsn, NULL };
+	char prefix[CHECKED_PREFIX_MAX * ESCAPED_BYTE + 1];
+	const char *more[] = { how, "--link-for", prefix, NULL, w->backup != NULL ? w->backup : w->lsn, NULL };
 	size_t number = c->copies->len / sizeof(ScratchDir);
 	ScratchDir d, *kept;
 	Buf said = { 0 };
 	char time[32], place[FS_PATH_MAX];
 	int code;
 
+	escape_prefix(w->prefix, prefix);
 	snprintf(time, sizeof time, "@%" PRIu64 ".%03u", w->time_ms / 1000, (unsigned) (w->time_ms % 1000));
-	if (more[2] != NULL)
-		more[1] = w->backup != NULL ? "--backup" : "--lsn";
+	if (more[4] != NULL)
+		more[3] = w->backup != NULL ? "--backup" : "--lsn";
 	if (w->time_ms != 0) {
-		more[1] = "--time";
-		more[2] = time;
+		more[3] = "--time";
+		more[4] = time;
 	}
 	if (buf_reserve(c->copies, sizeof d) != ST_OK)
 		return ctl_fail(c->ctl, KV_OUT_OF_MEMORY);

@@ -16,6 +16,7 @@ typedef struct RestoreWish {
 	const char *backup, *lsn;
 	uint64_t time_ms;
 	const char *work_dir; /* NULL: each copy is made in the folder of its backups */
+	kv_bytes prefix;      /* of the keys that will be read from the copies */
 } RestoreWish;
 
 /* Appends ScratchDir[] that together have each key once. An exit code; drop the copies in any case. */

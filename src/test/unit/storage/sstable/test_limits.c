@@ -242,7 +242,7 @@ read_one(const Model *m, const TableInfo *t)
 static void
 test_open_files(void **state)
 {
-	static TableInfo t[TABLE_FILES_MAX + 1];
+	static TableInfo t[TABLE_FILES_LEAST + 1];
 	FsOps counting = fs_posix;
 	Model m = { 0 };
 
@@ -250,26 +250,26 @@ test_open_files(void **state)
 	table_files_close_all();
 	model_add(&m, "k", 1, 1, ENTRY_PUT, 0, "v", 1);
 	next_number += next_number % 2; /* table 0 is even */
-	for (int i = 0; i <= TABLE_FILES_MAX; i++)
+	for (int i = 0; i <= TABLE_FILES_LEAST; i++)
 		build_table(&m, next_number++, 0, &t[i]);
 	counting.open = count_open;
 	counting.close = count_close;
 	fs = &counting;
 	opened = closed = 0;
 	for (int round = 0; round < 2; round++)
-		for (int i = 0; i < TABLE_FILES_MAX; i++)
+		for (int i = 0; i < TABLE_FILES_LEAST; i++)
 			read_one(&m, &t[i]);
-	assert_int_equal(opened, TABLE_FILES_MAX);
+	assert_int_equal(opened, TABLE_FILES_LEAST);
 	assert_int_equal(closed, 0);
 	read_one(&m, &t[0]);
-	read_one(&m, &t[TABLE_FILES_MAX]); /* the oldest is table 1 */
+	read_one(&m, &t[TABLE_FILES_LEAST]); /* the oldest is table 1 */
 	assert_int_equal(closed, 1);
 	read_one(&m, &t[0]);
-	assert_int_equal(opened, TABLE_FILES_MAX + 1);
+	assert_int_equal(opened, TABLE_FILES_LEAST + 1);
 	read_one(&m, &t[1]);
-	assert_int_equal(opened, TABLE_FILES_MAX + 2);
+	assert_int_equal(opened, TABLE_FILES_LEAST + 2);
 	table_files_sweep(alive_even, NULL);
-	assert_int_equal(closed, 2 + TABLE_FILES_MAX / 2);
+	assert_int_equal(closed, 2 + TABLE_FILES_LEAST / 2);
 	table_files_close_all();
 	assert_int_equal(closed, opened);
 	fs = &fs_posix;

@@ -1,0 +1,72 @@
+/*
+ * dropped_files.c - tells each process which of its open files the list of tables has dropped.
+ *
+ * The space of a deleted file returns only when the last process has closed it. A process may have tens of thousands
+ * of files open, and must not check them all after each flush. So the compaction worker appends the numbers of dropped
+ * files to a ring in shared memory, and each process reads on from where it was. A process that has fallen behind by
+ * more than the ring checks all its files.
+ */
+#include "common/process_local.h"
+#include "lsm_internal.h"
+
+/* This process has closed the files that were dropped before this position of the ring. */
+static CLIENT_STATE PROCESS_LOCAL uint64_t closed_until;
+
+/* The position moves first, so a reader that has met an overwritten entry sees that afterwards. */
+static void
+append(uint64_t number)
+{
+	uint64_t at = atomic_fetch_add(&lsm_shared->dropped_end, 1);
+
+	atomic_store(&lsm_shared->dropped[at % DROPPED_RING], number);
+}
+
+void
+dropped_files_record(const Version *before, Version *after)
+{
+	uint32_t kept = 0;
+
+	for (uint32_t i = 0; i < before->nnumbers; i++) {
+		while (kept < after->nnumbers && after->numbers[kept] < before->numbers[i])
+			kept++;
+		if (kept == after->nnumbers || after->numbers[kept] != before->numbers[i])
+			append(before->numbers[i]);
+	}
+	kept = 0;
+	for (uint32_t i = 0; i < before->nvalues; i++) {
+		uint64_t id = before->values[i].file->info.file_id;
+
+		while (kept < after->nvalues && after->values[kept].file->info.file_id < id)
+			kept++;
+		if (kept == after->nvalues || after->values[kept].file->info.file_id != id)
+			append(id);
+	}
+	after->dropped_end = atomic_load(&lsm_shared->dropped_end);
+}
+
+static bool
+is_listed(void *arg, uint64_t number)
+{
+	return lsm_version_has(*(const Version **) arg, number);
+}
+
+/* Returns false if the ring no longer has all entries of [from, to). */
+static bool
+close_from_ring(uint64_t from, uint64_t to)
+{
+	if (to - from > DROPPED_RING)
+		return false;
+	for (uint64_t at = from; at < to; at++)
+		table_files_close(atomic_load(&lsm_shared->dropped[at % DROPPED_RING]));
+	return atomic_load(&lsm_shared->dropped_end) - from <= DROPPED_RING;
+}
+
+void
+lsm_close_dropped(const Version *v)
+{
+	if (v->dropped_end == closed_until)
+		return;
+	if (table_files_open() > 0 && !close_from_ring(closed_until, v->dropped_end))
+		table_files_sweep(is_listed, (void *) &v);
+	closed_until = v->dropped_end;
+}
