@@ -37,7 +37,7 @@
 /* Without `memory`, that list may take this fraction of a machine of some size. It uses only what it needs. */
 #define METADATA_MACHINE_PART 8
 #define METADATA_GROWS_FROM (1536 * MB)
-#define METADATA_ENOUGH (2048 * MB) /* for a terabyte of any values: doc/configuration.md */
+#define METADATA_ENOUGH (2048 * MB) /* for the long lists of 0.6: doc/dev/metadata-size.md */
 /* Without `memory`, the block cache may grow to this fraction of a machine that has at least so much. */
 #define CACHE_PART 4
 #define CACHE_GROWS_FROM (900 * MB)

@@ -16,6 +16,7 @@
 #include "postmaster_internal.h"
 #include "replication/replstate.h"
 #include "replication/snapshot.h"
+#include "storage/copies.h"
 #include "storage/hold.h"
 #include "storage/kvstore.h"
 #include "storage/metadata.h"
@@ -72,6 +73,7 @@ step(uint64_t *nap_us)
 
 	last_hour_step();
 	sweep(); /* first: behind a step that failed it would replace the words that say why */
+	copies_note_export(snapshot_exists());
 	st = kvstore_compactor_step(&did);
 	if (st == ST_OK) {
 		kvstore_save_deadlines();

@@ -18,6 +18,21 @@
 #define MARGIN (UINT64_C(4) << 30) /* lasts for the writes and compactions until the space is back */
 #define REFUSE_MS 5000
 
+/* Only the compaction worker uses this. */
+static bool is_exported;
+
+void
+copies_note_export(bool exists)
+{
+	is_exported = exists;
+}
+
+bool
+copies_are_exported(void)
+{
+	return is_exported;
+}
+
 void
 copies_keep_log(Lsn from)
 {

@@ -14,7 +14,9 @@
  * It ends by itself, with a quarter of a memtable to spare, so that it does not flicker.
  *
  * Before that, space is *tight*: less than a quarter of disk_reserve is left until writes are refused. The same is done
- * then, but nothing is taken from a scan that goes on, from a follower or from an archive.
+ * then, but nothing is taken from a scan that goes on, from a follower or from an archive. The space of large values
+ * returns only when their files are collected. So a store that has some also slows its writers then, for as long as the
+ * compaction worker finds work.
  */
 #include "common/elog.h"
 #include "common/integer.h"
@@ -32,6 +34,9 @@
 #define QUIET_MS 1000  /* no write for so long: those who delete wait for the space */
 #define FREEZE_SHARE 4 /* or so much of a memtable has come */
 #define PILED_STEPS 5  /* with many tables in level 0: 2 s to the next one, twice that for each more, up to 32 s */
+#define REST_MS 2000   /* The node is at rest if it writes less than a 64th of a memtable in this time. */
+#define REST_PART 64
+#define WORK_MS 1000   /* Writers stay slowed for so long after the worker's last work, since more often follows. */
 
 static uint64_t
 unflushed(void)
@@ -154,6 +159,7 @@ space_check(uint64_t now_ms)
 	atomic_store(&kvs->crowded, left < needed + (uint64_t) config.disk_reserve / 2);
 	atomic_store(&kvs->space_needed, needed);
 	copies_check_space(left > needed && !full ? left - needed : 0, now_ms);
+	throttle_for_space(tight && !full, left + atomic_load(&kvs->space_lent), needed, tight_bytes());
 	if (full != was) {
 		tell(full, left, needed);
 		atomic_store(&kvs->full_since_ms, full ? clock_wall_ms() : 0);
@@ -188,6 +194,46 @@ space_room(void)
 	return left > keep ? left - keep : 1;
 }
 
+static bool
+is_at_rest(void)
+{
+	static uint64_t since_ms;
+	static Lsn applied_then;
+	static bool was_quiet;
+	uint64_t now_ms = clock_mono_ms();
+	bool is_quiet = kvstore_applied() - applied_then < config_flush_bytes() / REST_PART;
+
+	if (!is_quiet || now_ms - since_ms >= REST_MS) {
+		was_quiet = is_quiet && since_ms != 0;
+		since_ms = now_ms;
+		applied_then = kvstore_applied();
+	}
+	return was_quiet;
+}
+
+LsmSpace
+space_for_values(void)
+{
+	uint64_t needed = (uint64_t) config.disk_reserve + unflushed(), left = 0;
+	LsmSpace space = { .is_known = fs_free_space(".", &left) == ST_OK, .is_exported = copies_are_exported() };
+
+	space.spare = left > needed ? left - needed : 0;
+	space.is_tight = atomic_load(&kvs->space_tight) != 0;
+	space.is_at_rest = is_at_rest();
+	return space;
+}
+
+void
+space_note_work(bool is_working, const Version *v)
+{
+	static uint64_t until_ms;
+
+	if (is_working)
+		until_ms = clock_mono_ms() + WORK_MS;
+	atomic_store_explicit(&kvs->throttle.frees_space,
+	                      v->nvalues > 0 && !copies_are_exported() && clock_mono_ms() < until_ms, memory_order_relaxed);
+}
+
 void
 space_note_compaction(void)
 {
@@ -196,7 +242,7 @@ space_note_compaction(void)
 	LsmRunning running;
 
 	lsm_running(&running);
-	lent = min_u64(running.out, (uint64_t) config.disk_reserve / 2);
+	lent = min_u64(running.out + lsm_collecting_bytes(), (uint64_t) config.disk_reserve / 2);
 	if (lent < atomic_load(&kvs->space_lent) && now_ms < until_ms)
 		return;
 	atomic_store(&kvs->space_lent, lent);

@@ -100,6 +100,7 @@ emit_values(const Out *o)
 	lsm_stats(&l);
 	lsm_value_stats(read_superversion()->version, &v);
 	EMIT(o, "values.bytes", v.bytes);
+	EMIT(o, "values.dead_bytes", v.dead_bytes);
 	EMIT(o, "values.files", v.files);
 	EMIT(o, "values.live_bytes", v.live_bytes);
 	EMIT(o, "values.relocated_bytes", l.relocated_bytes);

@@ -7,8 +7,10 @@
  * what was admitted is paid for. Each writer moves it on by what its bytes cost and sleeps until then, but not for long
  * if little of that is its own; no lock is held.
  *
- * Written by: the compaction worker (level 0, both measured rates), holders of SUPERVERSION (free memtables),
- * holders of APPLY (room in the active one), writers (schedule, figures).
+ * A third rate applies on a disk that is nearly full, while the worker frees space there (space.c).
+ *
+ * Written by: the WAL writer (that rate), the compaction worker (level 0, both measured rates), holders of
+ * SUPERVERSION (free memtables), holders of APPLY (room in the active one), writers (schedule, figures).
  */
 #include "common/process_local.h"
 #include "ipc/procslot.h"
@@ -20,6 +22,8 @@
 #define RATE_DEFAULT 16e6
 /* However far behind the worker is, some progress is made. */
 #define RATE_MIN 1e6
+/* The same where space is tight. */
+#define SPACE_RATE_MIN 1e5
 /* At the limit writers may still be this much faster than the worker; a quarter over it they are as fast. */
 #define LEVEL0_AT_LIMIT 1.5
 #define LEVEL0_SLOPE 2.0
@@ -68,6 +72,26 @@ throttle_rate(const ThrottleState *s)
 			rate = by_room;
 	}
 	return rate > 0 && rate < RATE_MIN ? RATE_MIN : rate;
+}
+
+/*
+ * At first, writers may use up what is left in a second. The rate falls with the square of that, so a tenth is still
+ * left after ten seconds, which gives a slow disk the time to finish a batch of value files.
+ */
+uint64_t
+throttle_space_rate(uint64_t spare, uint64_t tight)
+{
+	double rate = (double) spare * (double) spare / (double) (tight + 1);
+
+	return (uint64_t) (rate > SPACE_RATE_MIN ? rate : SPACE_RATE_MIN);
+}
+
+void
+throttle_for_space(bool is_tight, uint64_t left, uint64_t needed, uint64_t tight)
+{
+	uint64_t rate = is_tight ? throttle_space_rate(left > needed ? left - needed : 0, tight) : 0;
+
+	atomic_store_explicit(&kvs->throttle.space_rate, rate, memory_order_relaxed);
 }
 
 static double
@@ -137,8 +161,12 @@ double
 throttle_now(void)
 {
 	ThrottleState s;
+	double rate = state_now(&s) ? throttle_rate(&s) : 0;
+	double for_space = (double) atomic_load_explicit(&kvs->throttle.space_rate, memory_order_relaxed);
 
-	return state_now(&s) ? throttle_rate(&s) : 0;
+	if (for_space == 0 || atomic_load_explicit(&kvs->throttle.frees_space, memory_order_relaxed) == 0)
+		return rate;
+	return rate != 0 && rate < for_space ? rate : for_space;
 }
 
 void

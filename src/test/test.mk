@@ -142,6 +142,7 @@ MODEL_WRAP = malloc calloc realloc wal_segment_write clock_mono_ns clock_wall_ms
 	wal_record_check manifest_crc lsm_flush_ranges lsm_compact lsm_compact_down keep_rule lsm_get epoch_min epoch_safe memtable_get \
 	wal_sync_backlog wal_sync_below wal_defer_allows wal_defer_nap
 EXTRA_dir_src_test_model = -Isrc/test/lib
+MODEL_WRAP += value_gc_begin value_gc_free
 $(BUILD)/test/kvmodel: $(call objs_of,src/test/model) $(TEST_LIB) $(call archives_to,storage)
 	@mkdir -p $(@D)
 	$(CC) $(LDFLAGS_KVD) $(LDFLAGS) $(MODEL_WRAP:%=-Wl,--wrap=%) -o $@ $^ $(CODEC_LIBS) $(LDLIBS_KVD)

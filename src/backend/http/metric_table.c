@@ -265,6 +265,7 @@ const Metric metric_table[] = {
 	GAUGE("values.files", 0, "kvd_value_files", NULL, "Value files."),
 	GAUGE("values.bytes", 0, "kvd_value_file_bytes", NULL, "Bytes of value files."),
 	GAUGE("values.live_bytes", 0, "kvd_value_live_bytes", NULL, "Bytes of values that tables still refer to."),
+	GAUGE("values.dead_bytes", 0, "kvd_value_dead_bytes", NULL, "Bytes of value files that wait to be collected."),
 	COUNTER("values.relocated_bytes", 0, "kvd_value_relocated_bytes", NULL,
 		"Values copied out of files of which little was live."),
 	/* range deletions */

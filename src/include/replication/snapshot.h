@@ -41,6 +41,8 @@ void snapshot_close(void);
  * somebody else by now. All of them if the disk is full: whoever reads there has to begin anew.
  */
 KV_CHECK Status snapshot_sweep(void);
+/* Any process: is there a snapshot, whose links keep the space of files that compaction has deleted? */
+bool snapshot_exists(void);
 /* Replay process, at start. */
 KV_CHECK Status snapshot_sweep_at_start(void);
 

@@ -22,5 +22,8 @@ bool copies_are_refused(void);
 void copies_check_space(uint64_t spare, uint64_t now_ms);
 /* Backends keep at most wal_keep_max until they are asked again. One whose member has stalled never lets go. */
 void copies_weaken_holds(void);
+/* Compaction worker: tells whether a copy or a backup has links to the files, so that deleting them frees no space. */
+void copies_note_export(bool exists);
+bool copies_are_exported(void);
 
 #endif

@@ -282,6 +282,23 @@ remove_dead(Sweep s)
 	return st == ST_NOT_FOUND ? ST_OK : st;
 }
 
+static Status
+note_any(void *found, const char *name)
+{
+	(void) name;
+	*(bool *) found = true;
+	return ST_OK;
+}
+
+bool
+snapshot_exists(void)
+{
+	bool found = false;
+
+	/* The folder is missing until the first copy. snapshot_sweep() reports any other failure to list it. */
+	return fs_list(FETCH_SNAPSHOTS, note_any, &found) == ST_OK && found;
+}
+
 Status
 snapshot_sweep(void)
 {

@@ -12,7 +12,8 @@
  *      the shallowest input level down; and nobody copies deletions (opt->kept). Otherwise an expired entry becomes
  *      a tombstone (its value is dead weight).
  *   2a. On a full disk (compact_hidden()) the newest one below oldest goes, too, where a shallower level has a newer
- *      one below oldest: that one hides it from everybody, and stays, being no input.
+ *      one below oldest: that one hides it from everybody, and stays, being no input. So does a reference to a large
+ *      value while dead values are collected.
  *   3. Values in value files stay where they are, but for those of value_gc.c.
  *   4. Versions of one key go into one output table; all that comes out into level 0 goes into one, which
  *      has the place of its only input there.
@@ -108,7 +109,7 @@ newer_in(const Compaction *c, const Table *t, Slice key, uint64_t hash, uint64_t
 	return st == ST_NOT_FOUND ? ST_OK : st;
 }
 
-/* Rule 2a, for a compaction of one table alone. */
+/* Rule 2a, for a compaction of one table of level 0, or of tables of one deeper level alone. */
 static Status
 newer_above(const Compaction *c, Slice key, uint64_t version, bool *found)
 {
@@ -152,7 +153,7 @@ judge(Compaction *c, Entry *e, bool *keep, bool *new_key)
 	bool expired = e->kind != ENTRY_DELETE && e->expire_ms != 0 && e->expire_ms <= c->opt->now_ms;
 
 	KV_TRY(keep_rule(&c->rule, e, &k, new_key));
-	if (k == KEEP_NEWEST_BELOW && c->above)
+	if (k == KEEP_NEWEST_BELOW && (c->above || (c->pick->collected != NULL && e->kind == ENTRY_VALUE_REF)))
 		KV_TRY(newer_above(c, e->key, e->version, &hidden));
 	*keep = k != DROP && !hidden;
 	if (hidden)
@@ -179,6 +180,7 @@ finish_output(Compaction *c)
 	uint64_t bytes;
 
 	c->builder = NULL;
+	c->values.output_values = 0;
 	KV_TRY(writer_finish(b, &c->edit, c->pick->out_level, &bytes));
 	c->bytes_out += bytes;
 	c->merged = BETWEEN_BYTES; /* the sync took a while */
@@ -191,6 +193,7 @@ full(Compaction *c, Slice key)
 {
 	uint64_t bytes = c->builder != NULL ? table_builder_bytes(c->builder) : 0;
 
+	bytes += c->values.output_values / VALUE_LOAD_PART;
 	if (c->pick->out_level == 0)
 		return false;
 	if (output_ends(&c->cut, key, bytes))
@@ -201,29 +204,30 @@ full(Compaction *c, Slice key)
 	return true;
 }
 
+/* `read` is the entry as it was read, and e what is left of it. */
 static Status
-count_dry(Compaction *c, const Entry *e, bool keep)
+count_dry(Compaction *c, const Entry *read, const Entry *e, bool keep)
 {
-	uint64_t bytes = e->key.len + e->value.len + sizeof(uint64_t);
 	ValueRef ref;
 
-	c->plan.seen += bytes;
+	c->plan.seen += read->key.len + read->value.len + sizeof(uint64_t);
 	if (keep)
-		c->plan.kept += bytes;
-	else if (e->kind == ENTRY_VALUE_REF && value_ref_decode(e->value, &ref))
+		c->plan.kept += e->key.len + e->value.len + sizeof(uint64_t);
+	if (read->kind == ENTRY_VALUE_REF && (!keep || e->kind == ENTRY_DELETE) && value_ref_decode(read->value, &ref))
 		c->plan.values += ref.length;
 	return ST_OK;
 }
 
 static Status
-take(Compaction *c, Entry *e)
+take(Compaction *c, const Entry *read)
 {
+	Entry taken = *read, *e = &taken;
 	bool keep, new_key;
 	uint64_t relocated;
 
 	KV_TRY(judge(c, e, &keep, &new_key));
 	if (c->dry)
-		return count_dry(c, e, keep);
+		return count_dry(c, read, e, keep);
 	/* Rule 4: also when the first versions of the key are dropped, this is where it begins. */
 	if (new_key && full(c, e->key))
 		KV_TRY(finish_output(c));
@@ -241,8 +245,7 @@ take(Compaction *c, Entry *e)
 static uint64_t
 written_so_far(const Compaction *c)
 {
-	return c->bytes_out + c->values.out.bytes + (c->builder != NULL ? table_builder_bytes(c->builder) : 0) +
-		(c->values.out.builder != NULL ? value_builder_bytes(c->values.out.builder) : 0);
+	return c->bytes_out + value_gc_written(&c->values) + (c->builder != NULL ? table_builder_bytes(c->builder) : 0);
 }
 
 static Status
@@ -264,9 +267,7 @@ static Status
 merge(Compaction *c, Iter *it)
 {
 	for (iter_seek_first(it); it->valid; iter_next(it)) {
-		Entry e = it->entry;
-
-		KV_TRY(take(c, &e));
+		KV_TRY(take(c, &it->entry));
 		KV_TRY(pause_for_others(c, &it->entry));
 	}
 	KV_TRY(it->status);
@@ -310,7 +311,7 @@ open_inputs(const Compaction *c)
 static Status
 edit_inputs(Compaction *c)
 {
-	uint64_t entries = 0;
+	uint64_t entries = 0, load = 0;
 
 	c->edit.oldest = c->opt->oldest;
 	c->edit.ranges_applied = ranges_applied_by(c->opt->oldest, c->base->flushed);
@@ -324,11 +325,12 @@ edit_inputs(Compaction *c)
 			c->from_above += level < c->pick->out_level ? t->bytes : 0;
 			c->to_read += t->key_bytes + t->value_bytes;
 			entries += t->entries;
+			load += table_load(c->base->tables[level][c->pick->first[level] + i]);
 		}
 	}
 	c->expected = entries;
-	if (c->pick->out_level > 0 && c->bytes_in > (uint64_t) config.table_size)
-		c->expected = (uint64_t) ((double) entries * (double) config.table_size / (double) c->bytes_in);
+	if (c->pick->out_level > 0 && load > (uint64_t) config.table_size)
+		c->expected = (uint64_t) ((double) entries * (double) config.table_size / (double) load);
 	return ST_OK;
 }
 
@@ -378,30 +380,6 @@ values_room(const Pick *p, const LsmCompactOptions *opt)
 	return opt->room == 0 ? UINT64_MAX : opt->room > keys ? opt->room - keys : 0;
 }
 
-/*
- * A table that is only written anew for values in files of which few is live, or would be again and again, waits until
- * there is room to copy those of one file.
- */
-static Status
-check_values_room(const Pick *p, const LsmCompactOptions *opt)
-{
-	uint64_t room = values_room(p, opt);
-	ValueGc g = { 0 };
-	bool waits;
-	Status st;
-
-	if (!p->for_values)
-		return ST_OK;
-	st = value_gc_begin(&g, lsm_writer.current, p, room, NULL);
-	waits = g.left_out && g.victims.len == 0;
-	value_gc_free(&g);
-	KV_TRY(st);
-	if (!waits)
-		return ST_OK;
-	return status_fail(ST_NO_SPACE, "copying the live values of a value file needs more space than the %llu MB that "
-	                   "may be used", (unsigned long long) (room / MB));
-}
-
 static Status
 check_room(const Pick *p, const LsmCompactOptions *opt)
 {
@@ -412,7 +390,7 @@ check_room(const Pick *p, const LsmCompactOptions *opt)
 	if (bytes > opt->room)
 		return status_fail(ST_NO_SPACE, "compacting %llu MB needs as much free space, but only %llu MB may be used",
 		                   (unsigned long long) (bytes / MB), (unsigned long long) (opt->room / MB));
-	return check_values_room(p, opt);
+	return ST_OK;
 }
 
 static Status
@@ -422,7 +400,7 @@ run(Compaction *c)
 	Status st;
 
 	KV_TRY(edit_inputs(c));
-	KV_TRY(value_gc_begin(&c->values, c->base, c->pick, values_room(c->pick, c->opt), &c->edit));
+	KV_TRY(value_gc_begin(&c->values, c->base, c->pick, &c->opt->space, values_room(c->pick, c->opt), &c->edit));
 	show_running(c);
 	it = open_inputs(c);
 	if (it == NULL)
@@ -560,7 +538,12 @@ lsm_compact(const LsmCompactOptions *opt, Version **out)
 LsmDown
 lsm_down_begin(void)
 {
-	return (LsmDown){ .flushed = lsm_writer.current->flushed, .number = lsm_writer.next_number };
+	LsmValueStats values;
+
+	/* Each live value may be copied once to be sorted, and once to be collected. */
+	lsm_value_stats(lsm_writer.current, &values);
+	return (LsmDown){ .flushed = lsm_writer.current->flushed, .number = lsm_writer.next_number,
+	                  .relocated_max = atomic_load(&lsm_shared->relocated_bytes) + 2 * values.live_bytes };
 }
 
 Status
@@ -569,6 +552,8 @@ lsm_compact_down(const LsmCompactOptions *opt, const LsmDown *down, Version **ou
 	PickConfig c = pick_config();
 	Pick p = pick_down(&c, lsm_writer.current, down);
 
+	if (!p.any && opt->space.is_requested && atomic_load(&lsm_shared->relocated_bytes) < down->relocated_max)
+		return lsm_collect_values(opt, false, out);
 	return compact(&p, opt, out);
 }
 

@@ -27,7 +27,7 @@ output_ends(OutputCut *o, Slice key, uint64_t bytes)
 
 	o->last_class = key_class(key);
 	while (o->i < o->n && slice_cmp(o->below[o->i]->largest, key) < 0) {
-		o->overlapped += o->below[o->i]->info.bytes;
+		o->overlapped += table_load(o->below[o->i]);
 		o->i++;
 		crossed = true;
 	}

@@ -186,14 +186,36 @@ void version_values_fill(Version *v, const Version *base, const Edit *e, LiveVal
 const LiveValues *version_values_find(const Version *v, uint64_t file_id);
 /* On disk: the table's file, and the values that it refers to. */
 uint64_t table_bytes(const Table *t);
+/* The tables and the value files together, with all that is dead in them. */
+uint64_t version_store_bytes(const Version *v);
+/* What so many bytes of values take in this file, which may be compressed. */
+uint64_t values_disk_bytes(const ValueFileInfo *file, uint64_t bytes);
+/* The part of the file's size that no table refers to. */
+uint64_t values_dead_bytes(const LiveValues *l);
+
 /*
- * So little of it is live that it is worth copying: less than half. Compactions copy values out of such files, and
- * tables get `rewrite` when what that would let go is worth their size.
+ * Tables are cut and levels are sized by their *load*: their own bytes, and this fraction of the values that they refer
+ * to. So one compaction meets a bounded amount of values, and a range deletion drops whole tables with their files.
  */
-static inline bool
-values_are_few(const LiveValues *l)
+#define VALUE_LOAD_PART 16
+
+static inline uint64_t
+table_load(const Table *t)
 {
-	return 2 * l->bytes < l->file->info.value_bytes;
+	return t->info.bytes + t->apart_bytes / VALUE_LOAD_PART;
+}
+
+static inline uint64_t
+level_load(const Version *v, uint32_t level)
+{
+	return v->bytes[level] + v->apart_bytes[level] / VALUE_LOAD_PART;
+}
+
+/* While the files are exported, copying their values only takes space, so it waits unless there is plenty. */
+static inline bool
+space_has_use_for_copies(const LsmSpace *space, uint64_t store_bytes)
+{
+	return !space->is_exported || !space->is_known || space->spare > store_bytes;
 }
 
 /* ---- writing value files, for flush and compaction: value_writer.c. Zero-initialise, set `edit`. */
@@ -201,6 +223,7 @@ typedef struct ValueWriter {
 	Edit *edit;                /* gets the files */
 	ValueBuilder *builder;     /* NULL: none */
 	uint64_t bytes;            /* of files that are finished */
+	uint64_t file_bytes;       /* If this is not 0, a file ends here, unless value_file_bytes is smaller. */
 	uint8_t ref[VALUE_REF_MAX];
 	size_t ref_len;
 } ValueWriter;
@@ -218,37 +241,40 @@ extern uint64_t value_file_bytes;
 
 /* ---- values in a compaction: value_gc.c. Zero-initialise. */
 typedef struct ValueGc {
-	Buf victims;               /* uint64_t[]: file ids in order; values are copied out of them */
+	const Version *base;
+	Buf fates;                 /* FileFate[] of value_choice.h */
+	uint64_t sort_room;        /* Sorting ends when so many bytes of values have been written. */
 	ValueReader reader;
 	ValueWriter out;
 	ValueRef copied;           /* where the value was that was copied last */
 	uint64_t relocated;        /* bytes */
-	bool left_out;             /* there would be more victims, but not so much room */
+	uint64_t output_values;    /* The bytes of values that count for the size of the present output. */
 } ValueGc;
-/* room: bytes of values that may be copied. */
+/* room: bytes of values that may be sorted. */
 struct Pick;
-KV_CHECK Status value_gc_begin(ValueGc *g, const Version *base, const struct Pick *p, uint64_t room, Edit *edit);
-/* An entry that goes into table b: copy its value if it lies in a victim, or b refers to too many files. */
+KV_CHECK Status value_gc_begin(ValueGc *g, const Version *base, const struct Pick *p, const LsmSpace *space,
+                               uint64_t room, Edit *edit);
+/* An entry that goes into table b: copy its value if that is the fate of its file, or b refers to too many files. */
 KV_CHECK Status value_gc_entry(ValueGc *g, const TableBuilder *b, Entry *e);
 /* Does b refer to so many files that the output has to end at the next key? */
 bool value_gc_full(const TableBuilder *b);
+/* The bytes that have been written to value files, finished or not. */
+uint64_t value_gc_written(const ValueGc *g);
 KV_CHECK Status value_gc_finish(ValueGc *g);
 /* After a failure value_writer_abandon(&g->out) first. */
 void value_gc_free(ValueGc *g);
-/*
- * A compaction takes no further victims once it has so many bytes to copy out of those it has; one in any case. It
- * bounds how long all others wait for it. Tests make it smaller.
- */
+/* A compaction copies no further value after so many bytes, because all others wait for it. Tests make it smaller. */
 #define VALUE_COPY_BYTES (UINT64_C(1) << 30)
 extern uint64_t value_gc_copy_max;
 /*
- * A table in the making refers to at most value_gc_shares_max files from which nothing is copied; the room up to
- * VALUE_SHARES_MAX is for the files that this compaction writes. When half of that is used (value_gc_shares_end) the
- * output ends at the next key; the other half, 32 GiB of values, is for versions of one key, which are never parted.
- * Tests make both smaller.
+ * An output that refers to value_gc_shares_end files ends at the next key. The versions of one key are never parted, so
+ * they may take it to value_gc_shares_max. Further versions are copied, and the room up to VALUE_SHARES_MAX is for
+ * their files: 32 GiB of values. Tests make both numbers smaller.
  */
 #define VALUE_SHARES_OWN 1024
 extern uint32_t value_gc_shares_max, value_gc_shares_end;
+/* value_collect.c: forgets the batch, for a writer that starts. */
+void value_collect_reset(void);
 
 /* ---- the manifest: manifest.c (writing); reading it is storage/manifest.h */
 #define MANIFEST_MAGIC "KVDMANIF"
@@ -298,21 +324,21 @@ typedef struct Pick {
 	bool trivial;              /* only move: nothing below overlaps */
 	uint32_t out_level;        /* that of the only input: it is rewritten in place */
 	uint32_t idle;             /* 0: it is due; n: number n, from 1 on, of pick_idle() */
-	bool for_values;           /* it gains only if values are copied out of a file of which few is live */
+	const Buf *collected;      /* GcBatch.files if this is a step of collecting dead values; otherwise NULL. */
 	/* Inputs: tables [first, first + n) of each level. Of level 0: the oldest ones. */
 	uint32_t first[LSM_LEVELS], n[LSM_LEVELS];
 } Pick;
 typedef struct PickConfig {
 	uint64_t l0_trigger, level_ratio;
 	uint64_t level_base;       /* bytes that a compaction of level 0 brings, about */
-	uint64_t table_size;
+	uint64_t table_size, flush_bytes;
 	uint64_t l0_bytes;         /* at most so much of level 0 at once, but l0_trigger tables in any case */
 } PickConfig;
 PickConfig pick_config(void);
 /* What sizes the levels should have, from those they have. */
 typedef struct LevelPlan {
 	uint32_t base;               /* where level 0 goes, once the levels before it are empty */
-	double target[LSM_LEVELS];   /* bytes; 0 before base; the last level's is the size of the largest */
+	double target[LSM_LEVELS];   /* load; 0 before base; the last level's is the size of the largest */
 	double entry_bytes;          /* of an entry that is no tombstone, on average */
 } LevelPlan;
 void pick_levels(const PickConfig *c, const Version *v, LevelPlan *out);
@@ -329,7 +355,7 @@ typedef struct OutputCut {
 	Table *const *below;       /* tables of the next level that has any, below that of the output */
 	uint32_t n, i;             /* those before i lie before the last key */
 	uint64_t table_size;
-	uint64_t overlapped;       /* bytes of `below` that the output has passed */
+	uint64_t overlapped;       /* load of `below` that the output has passed */
 	KeyClass last_class;       /* of the last key */
 } OutputCut;
 OutputCut output_cut(const PickConfig *c, const Version *v, uint32_t out_level);

@@ -8,7 +8,7 @@
  *
  * Level 0 is judged by its number of tables (each is looked at by every read) and goes first; deeper levels
  * by their bytes against their targets. Tombstones count as what they will free, so space that was deleted
- * comes back somewhat earlier.
+ * comes back somewhat earlier. The bytes of a table include a part of its large values: see table_load().
  */
 #include "common/config_disk.h"
 #include "lsm_internal.h"
@@ -47,6 +47,7 @@ pick_config(void)
 		.level_ratio = (uint64_t) config.level_ratio,
 		.level_base = config_flush_bytes() * (uint64_t) config.l0_trigger,
 		.table_size = (uint64_t) config.table_size,
+		.flush_bytes = config_flush_bytes(),
 	};
 
 	c.l0_bytes = c.table_size * L0_TABLES;
@@ -63,12 +64,12 @@ pick_levels(const PickConfig *c, const Version *v, LevelPlan *out)
 
 	memset(out, 0, sizeof *out);
 	for (uint32_t level = 0; level < LSM_LEVELS; level++) {
-		if (level > 0 && (double) v->bytes[level] > target)
-			target = (double) v->bytes[level];
+		if (level > 0 && (double) level_load(v, level) > target)
+			target = (double) level_load(v, level);
 		for (uint32_t i = 0; i < v->ntables[level]; i++) {
 			const TableInfo *t = &v->tables[level][i]->info;
 
-			live += (double) t->bytes;
+			live += (double) table_load(v->tables[level][i]);
 			entries += (double) (t->entries - t->tombstones);
 		}
 	}
@@ -85,7 +86,7 @@ pick_levels(const PickConfig *c, const Version *v, LevelPlan *out)
 static double
 weight(const LevelPlan *plan, const Table *t)
 {
-	return (double) t->info.bytes + (double) t->info.tombstones * plan->entry_bytes;
+	return (double) table_load(t) + (double) t->info.tombstones * plan->entry_bytes;
 }
 
 static double
@@ -140,7 +141,7 @@ overlap(const Version *v, uint32_t level, Slice smallest, Slice largest, uint32_
 		return 0;
 	*first = i = version_find(v->tables[level], v->ntables[level], smallest);
 	for (; i < v->ntables[level] && slice_cmp(v->tables[level][i]->smallest, largest) <= 0; i++)
-		bytes += v->tables[level][i]->info.bytes;
+		bytes += table_load(v->tables[level][i]);
 	*n = i - *first;
 	return bytes;
 }
@@ -207,7 +208,7 @@ pick_l0(const PickConfig *c, const LevelPlan *plan, const Version *v)
 {
 	uint32_t to = level_below(plan, v, 0), i = v->ntables[0] - 1, n, first = movable_l0(c, v, to, &n);
 	Slice smallest = v->tables[0][i]->smallest, largest = v->tables[0][i]->largest;
-	uint64_t bytes = v->tables[0][i]->info.bytes;
+	uint64_t bytes = table_load(v->tables[0][i]);
 	Pick p;
 
 	if (n > 0) {
@@ -218,9 +219,9 @@ pick_l0(const PickConfig *c, const LevelPlan *plan, const Version *v)
 	for (; i > 0; i--) {
 		const Table *t = v->tables[0][i - 1];
 
-		if (v->ntables[0] - i >= c->l0_trigger && bytes + t->info.bytes > c->l0_bytes)
+		if (v->ntables[0] - i >= c->l0_trigger && bytes + table_load(t) > c->l0_bytes)
 			break;
-		bytes += t->info.bytes;
+		bytes += table_load(t);
 		if (slice_cmp(t->smallest, smallest) < 0)
 			smallest = t->smallest;
 		if (slice_cmp(t->largest, largest) > 0)
@@ -266,7 +267,7 @@ static Pick
 pick_level(const PickConfig *c, const LevelPlan *plan, const Version *v, uint32_t level)
 {
 	uint32_t to = level_below(plan, v, level), first, n = 1;
-	double excess = (double) v->bytes[level] - plan->target[level];
+	double excess = (double) level_load(v, level) - plan->target[level];
 	const Table *t;
 	Pick p;
 
@@ -278,7 +279,7 @@ pick_level(const PickConfig *c, const LevelPlan *plan, const Version *v, uint32_
 		return p;
 	}
 	for (; first + n < v->ntables[level]; n++) {
-		excess -= (double) t->info.bytes;
+		excess -= (double) table_load(t);
 		t = v->tables[level][first + n];
 		if (excess <= 0 || !may_move(c, v, t, to))
 			break;
@@ -295,13 +296,9 @@ pick_rewrite(const Version *v, uint32_t *skip)
 	for (uint32_t level = 0; level < LSM_LEVELS; level++) {
 		for (uint32_t i = 0; i < v->ntables[level]; i++) {
 			const Table *t = v->tables[level][i];
-			Pick p;
 
-			if (!t->rewrite || (*skip)-- > 0)
-				continue;
-			p = pick_run(level, i, 1, level);
-			p.for_values = !t->rewrite_ranges;
-			return p;
+			if (t->rewrite && (*skip)-- == 0)
+				return pick_run(level, i, 1, level);
 		}
 	}
 	return (Pick){ .any = false };
@@ -344,7 +341,7 @@ level0_worth(const PickConfig *c, const LevelPlan *plan, const Version *v, doubl
 {
 	uint32_t to = level_below(plan, v, 0), n;
 
-	if (level0_score >= LEVEL0_WAITS || v->bytes[0] >= v->bytes[to] / LEVEL0_PART)
+	if (level0_score >= LEVEL0_WAITS || level_load(v, 0) >= level_load(v, to) / LEVEL0_PART)
 		return true;
 	(void) movable_l0(c, v, to, &n);
 	return n > 0;
@@ -400,7 +397,7 @@ pick_anew(const PickConfig *c, const Version *v, const LsmDown *down)
 	while (i < v->ntables[last] && !written_anew(down, t[i]))
 		i++;
 	for (; i + n < v->ntables[last] && written_anew(down, t[i + n]); n++) {
-		bytes += t[i + n]->info.bytes;
+		bytes += table_load(t[i + n]);
 		if (n > 0 && bytes > ANEW_TABLES * c->table_size)
 			break;
 	}
@@ -507,18 +504,18 @@ lsm_pending_bytes(const Version *v)
 
 	pick_levels(&c, v, &plan);
 	if (lsm_level0_depth(v) >= c.l0_trigger) {
-		comes = (double) v->bytes[0];
-		pending = comes + (double) v->bytes[level_below(&plan, v, 0)];
+		comes = (double) level_load(v, 0);
+		pending = comes + (double) level_load(v, level_below(&plan, v, 0));
 	}
 	for (uint32_t level = 1; level + 1 < LSM_LEVELS; level++) {
-		double bytes = (double) v->bytes[level] + (level >= plan.base ? comes : 0);
+		double bytes = (double) level_load(v, level) + (level >= plan.base ? comes : 0);
 		double excess = bytes - plan.target[level];
 
 		if (excess <= 0) {
 			comes = level >= plan.base ? 0 : comes;
 			continue;
 		}
-		pending += excess * (1 + (double) v->bytes[level_below(&plan, v, level)] / bytes);
+		pending += excess * (1 + (double) level_load(v, level_below(&plan, v, level)) / bytes);
 		comes = level >= plan.base ? excess : comes + excess;
 	}
 	return (uint64_t) pending;

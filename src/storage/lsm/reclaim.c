@@ -3,15 +3,16 @@
  *
  * Compaction worker only. A compaction gives space back when it has ended, and needs room for all that it keeps until
  * then: on a full disk, where the deletes are in shallow tables and what they hide is below, it can't begin. So here
- * one table at a time is written anew without what shallower levels hide (compact.c, rule 2a). What hides it stays
- * where it is: the order of the levels, and what every snapshot sees, are unchanged.
+ * one table at a time is written anew without what shallower levels hide (compact.c, rule 2a), and without what has
+ * expired. What hides it stays where it is: the order of the levels, and what every snapshot sees, are unchanged.
  *
  * Each table is first only read, to see whether it gains. A round looks at each table once, the deepest levels first,
- * where most of the data is; the next round begins when there can be something new to find. A table whose result
- * found no room is looked at again in the round when there is enough, since others have made some.
+ * where most of the data is; after its end, the next round begins when there can be something new to find. A table
+ * whose result found no room is looked at again in the round when there is enough, since others have made some.
  */
 #include <stdlib.h>
 
+#include "common/integer.h"
 #include "lsm_internal.h"
 
 /* Writing a table anew has to give back this much of it, or so many bytes. */
@@ -28,31 +29,36 @@ typedef struct Seen {
 static struct {
 	uint64_t visible;   /* entries below this could hide others when it began */
 	uint64_t tables;    /* table numbers from here on were made since */
-	Buf seen;           /* Seen[] */
+	Buf seen;           /* Seen[], in the order of their numbers */
 } now;
 
-static void
+/* False: a new round would find nothing new. */
+static bool
 begin_round(const Version *v, uint64_t oldest)
 {
 	uint64_t visible = oldest < v->flushed ? oldest : v->flushed;
 
 	if (visible == now.visible)
-		return;
+		return false;
 	now.visible = visible;
 	now.tables = lsm_writer.next_number;
 	buf_clear(&now.seen);
+	return true;
+}
+
+static int
+seen_order(const void *number, const void *seen)
+{
+	return u64_order(number, &((const Seen *) seen)->number);
 }
 
 /* NULL: not looked at. */
 static Seen *
 find_seen(uint64_t number)
 {
-	Seen *seen = (Seen *) (void *) now.seen.data;
+	size_t n = now.seen.len / sizeof(Seen);
 
-	for (size_t i = 0; i < now.seen.len / sizeof *seen; i++)
-		if (seen[i].number == number)
-			return &seen[i];
-	return NULL;
+	return n > 0 ? bsearch(&number, now.seen.data, n, sizeof(Seen), seen_order) : NULL;
 }
 
 static bool
@@ -68,9 +74,15 @@ note_seen(uint64_t number, uint64_t room)
 {
 	Seen *s = find_seen(number);
 
-	if (s == NULL)
-		return buf_append(&now.seen, &(Seen){ number, room }, sizeof *s);
-	s->room = room;
+	if (s == NULL) {
+		const Seen *first;
+
+		KV_TRY(buf_append(&now.seen, &(Seen){ 0 }, sizeof *s));
+		first = (const Seen *) (const void *) now.seen.data;
+		for (s = (Seen *) (void *) (now.seen.data + now.seen.len) - 1; s > first && s[-1].number > number; s--)
+			s[0] = s[-1];
+	}
+	*s = (Seen){ number, room };
 	return ST_OK;
 }
 
@@ -84,9 +96,12 @@ entries_above(const Version *v, uint32_t level, uint32_t i, uint64_t oldest)
 	for (uint32_t l = 0; l <= level; l++) {
 		uint32_t n = l < level ? v->ntables[l] : level == 0 ? i : 0;
 
-		for (uint32_t k = 0; k < n; k++)
-			if (v->tables[l][k]->info.version_min < oldest && tables_share_keys(v->tables[l][k], t))
-				entries += v->tables[l][k]->info.entries;
+		for (uint32_t k = l == 0 ? 0 : version_find(v->tables[l], n, t->smallest); k < n; k++) {
+			if (tables_share_keys(v->tables[l][k], t))
+				entries += v->tables[l][k]->info.version_min < oldest ? v->tables[l][k]->info.entries : 0;
+			else if (l > 0)
+				break;
+		}
 	}
 	return entries;
 }
@@ -105,12 +120,13 @@ next_table(const Version *v, const LsmCompactOptions *opt, Pick *p)
 		for (uint32_t i = v->ntables[level]; i-- > 0;) { /* level 0: the oldest first */
 			const TableInfo *t = &v->tables[level][i]->info;
 			double entry = (double) (t->bytes + t->value_bytes) / (double) t->entries;
-			uint64_t above;
+			uint64_t gain;
 
 			if (is_done(t->number, opt->room))
 				continue;
-			above = entries_above(v, level, i, opt->oldest);
-			if (above == 0 || !gains(t, (uint64_t) ((double) above * entry)))
+			gain = (uint64_t) ((double) entries_above(v, level, i, opt->oldest) * entry) +
+				table_expired(v->tables[level][i], opt->now_ms).bytes;
+			if (gain == 0 || !gains(t, gain))
 				continue;
 			*p = (Pick){ .any = true, .out_level = level };
 			p->first[level] = i;
@@ -154,8 +170,9 @@ lsm_reclaim(const LsmCompactOptions *opt, Version **out, bool *more)
 	Pick p;
 
 	*out = NULL;
-	begin_round(lsm_writer.current, opt->oldest);
-	*more = next_table(lsm_writer.current, opt, &p);
+	/* If each flush began a new round, steady writes would keep it at the first few tables. */
+	*more = next_table(lsm_writer.current, opt, &p) ||
+		(begin_round(lsm_writer.current, opt->oldest) && next_table(lsm_writer.current, opt, &p));
 	if (!*more)
 		return ST_OK;
 	t = &lsm_writer.current->tables[p.out_level][p.first[p.out_level]]->info;

@@ -2,93 +2,72 @@
  * value_gc.c - what a compaction does with values that lie in value files: nothing, as a rule.
  *
  * Compaction worker only. References are copied as they are, so keys are written anew without their values. Values are
- * read, and written to a file of the compaction's own, where that lets a file go sooner:
- *   1. less than half of the file is live (values_are_few());
- *   2. the file is small, as those of a flush that met few large values: many such files become one.
- *   3. the table would refer to too many files.
- * What is dropped needs nothing: the new tables do not count it.
+ * read, and written to a file of the compaction's own, where value_sort.c has chosen their file for that, or where the
+ * table would refer to too many files. What is dropped needs nothing: the new tables do not count it.
  *
- * A file goes when the last table's part of it is copied, so all that is live in it needs room before any comes back.
- * Where room is bounded, 1 and 2 are for files of which all fits: the first ones by their ids, so that the compactions
- * that follow go on with the same files. So are they where one compaction would copy more than VALUE_COPY_BYTES for
- * them: what is left is for the next ones.
+ * Values are copied in the order of their keys until the room is used up. The others stay for a later compaction.
  */
-#include "common/config_disk.h"
-#include "lsm_internal.h"
+#include <stdlib.h>
 
-/* Smaller files, as a part of what a memtable holds, are put together, up to VALUE_FILE_BYTES / SMALL_PART bytes. */
-#define SMALL_PART 64
+#include "common/elog.h"
+#include "common/integer.h"
+#include "value_choice.h"
 
 uint64_t value_gc_copy_max = VALUE_COPY_BYTES;
-uint32_t value_gc_shares_max = VALUE_SHARES_MAX - VALUE_SHARES_OWN;
-uint32_t value_gc_shares_end = VALUE_SHARES_MAX - VALUE_SHARES_OWN / 2;
-
-static bool
-is_small(const ValueFileInfo *f)
-{
-	uint64_t usual = config_flush_bytes();
-
-	return f->bytes < (usual < VALUE_FILE_BYTES ? usual : VALUE_FILE_BYTES) / SMALL_PART;
-}
-
-/* Bytes in it that inputs refer to. */
-static uint64_t
-referred_bytes(const Version *base, const Pick *p, uint64_t file_id)
-{
-	uint64_t bytes = 0;
-
-	for (uint32_t level = 0; level < LSM_LEVELS; level++) {
-		for (uint32_t i = 0; i < p->n[level]; i++) {
-			const Table *t = base->tables[level][p->first[level] + i];
-			uint32_t at = value_share_find(t->values, t->info.value_files, file_id);
-
-			if (at < t->info.value_files && t->values[at].file_id == file_id)
-				bytes += t->values[at].bytes;
-		}
-	}
-	return bytes;
-}
+uint32_t value_gc_shares_end = VALUE_SHARES_MAX - VALUE_SHARES_OWN;
+uint32_t value_gc_shares_max = VALUE_SHARES_MAX - VALUE_SHARES_OWN / 2;
 
 Status
-value_gc_begin(ValueGc *g, const Version *base, const Pick *p, uint64_t room, Edit *edit)
+value_gc_begin(ValueGc *g, const Version *base, const Pick *p, const LsmSpace *space, uint64_t room, Edit *edit)
 {
-	uint64_t copied = 0, bytes;
+	PickConfig c = pick_config();
 
+	g->base = base;
+	g->sort_room = min_u64(min_u64(room, value_gc_copy_max), value_sort_room(space));
 	g->out.edit = edit;
-	for (uint32_t i = 0; i < base->nvalues && copied < value_gc_copy_max; i++) {
-		const LiveValues *l = &base->values[i];
+	g->out.file_bytes = c.table_size;
+	return value_fates(&c, base, p, space, &g->fates);
+}
 
-		if (!values_are_few(l) && !is_small(&l->file->info))
-			continue;
-		bytes = referred_bytes(base, p, l->file->info.file_id);
-		if (bytes == 0)
-			continue;
-		if (l->bytes > room) {
-			g->left_out = true;
-			continue;
-		}
-		room -= l->bytes;
-		copied += bytes;
-		KV_TRY(buf_append(&g->victims, &l->file->info.file_id, sizeof l->file->info.file_id));
-	}
-	return ST_OK;
+uint64_t
+value_gc_written(const ValueGc *g)
+{
+	return g->out.bytes + (g->out.builder != NULL ? value_builder_bytes(g->out.builder) : 0);
+}
+
+static int
+fate_order(const void *file_id, const void *fate)
+{
+	return u64_order(file_id, &((const FileFate *) fate)->file_id);
+}
+
+/* NULL: the values of this file stay. */
+static FileFate *
+find_fate(const ValueGc *g, uint64_t file_id)
+{
+	size_t n = g->fates.len / sizeof(FileFate);
+
+	return n > 0 ? bsearch(&file_id, g->fates.data, n, sizeof(FileFate), fate_order) : NULL;
 }
 
 static bool
-is_victim(const ValueGc *g, uint64_t file_id)
+is_copied(const ValueGc *g, const FileFate *f, const ValueRef *ref)
 {
-	const uint64_t *ids = (const uint64_t *) (const void *) g->victims.data;
-	size_t lo = 0, hi = g->victims.len / sizeof *ids, n = hi;
+	if (f == NULL)
+		return false;
+	if (f->fate == VALUES_SORTED)
+		return value_gc_written(g) + ref->length <= g->sort_room;
+	/* The step was chosen so that its batch fits into the room. */
+	return f->fate == VALUES_COLLECTED && g->relocated < value_gc_copy_max;
+}
 
-	while (lo < hi) {
-		size_t mid = lo + (hi - lo) / 2;
-
-		if (ids[mid] < file_id)
-			lo = mid + 1;
-		else
-			hi = mid;
-	}
-	return lo < n && ids[lo] == file_id;
+/* Nothing depends on this copy, so the node continues to serve all other keys. A read of this one fails as before. */
+static void
+leave_damaged_file(const ValueGc *g, FileFate *f)
+{
+	elog(LOG_LEVEL_ERROR, "the dead values of a damaged file keep their space: %s", status_detail());
+	version_values_find(g->base, f->file_id)->file->is_damaged = true;
+	f->fate = VALUES_STAY;
 }
 
 static bool
@@ -112,25 +91,49 @@ value_gc_full(const TableBuilder *b)
 	return n >= value_gc_shares_end;
 }
 
+static Status
+copy_value(ValueGc *g, const TableBuilder *b, const ValueRef *ref, Entry *e)
+{
+	Slice value;
+
+	KV_TRY(value_read(&g->reader, e->value, (TableIterOptions){ .read_ahead = true }, &value));
+	e->value = value;
+	g->copied = *ref;
+	g->relocated += ref->length;
+	/* The rest of the table's room for files has to last, so they get the largest size. */
+	if (value_gc_full(b))
+		g->out.file_bytes = 0;
+	return value_writer_put(&g->out, e);
+}
+
 Status
 value_gc_entry(ValueGc *g, const TableBuilder *b, Entry *e)
 {
+	bool is_forced;
+	FileFate *f;
 	ValueRef ref;
+	Status st;
 
 	if (e->kind != ENTRY_VALUE_REF)
 		return ST_OK;
 	if (!value_ref_decode(e->value, &ref))
 		return status_fail(ST_CORRUPT, "a table has a malformed reference to a value: restore this node's data");
-	if (!is_victim(g, ref.file_id) && !one_too_many(b, ref.file_id))
-		return ST_OK;
 	if (value_ref_eq(&ref, &g->copied)) { /* versions that differ in their deadlines only */
 		value_writer_again(&g->out, e);
 		return ST_OK;
 	}
-	g->copied = ref;
-	KV_TRY(value_read(&g->reader, e->value, (TableIterOptions){ .read_ahead = true }, &e->value));
-	g->relocated += ref.length;
-	return value_writer_put(&g->out, e);
+	f = find_fate(g, ref.file_id);
+	is_forced = one_too_many(b, ref.file_id);
+	if (!is_forced && !is_copied(g, f, &ref)) {
+		g->output_values += f == NULL || f->fate == VALUES_STAY ? ref.length : 0;
+		return ST_OK;
+	}
+	g->output_values += ref.length;
+	st = copy_value(g, b, &ref, e);
+	if (st != ST_CORRUPT || is_forced)
+		return st;
+	leave_damaged_file(g, f);
+	return ST_OK;
 }
 
 Status
@@ -143,5 +146,5 @@ void
 value_gc_free(ValueGc *g)
 {
 	buf_free(&g->reader.own);
-	buf_free(&g->victims);
+	buf_free(&g->fates);
 }

@@ -62,6 +62,7 @@ value_writer_again(const ValueWriter *w, Entry *e)
 Status
 value_writer_put(ValueWriter *w, Entry *e)
 {
+	uint64_t most = w->file_bytes != 0 && w->file_bytes < value_file_bytes ? w->file_bytes : value_file_bytes;
 	ValueRef ref;
 
 	if (w->builder == NULL)
@@ -69,7 +70,7 @@ value_writer_put(ValueWriter *w, Entry *e)
 	KV_TRY(value_builder_add(w->builder, e->value, &ref));
 	w->ref_len = value_ref_encode(&ref, w->ref);
 	value_writer_again(w, e);
-	return value_builder_bytes(w->builder) >= value_file_bytes ? finish_file(w) : ST_OK;
+	return value_builder_bytes(w->builder) >= most ? finish_file(w) : ST_OK;
 }
 
 Status

@@ -82,7 +82,7 @@ version_table(const TableInfo *info, Slice smallest, Slice largest, const ValueS
 	t->smallest = slice_of(keys, smallest.len);
 	t->largest = slice_of(keys + smallest.len, largest.len);
 	atomic_init(&t->refs, 0);
-	t->rewrite = t->rewrite_ranges = false;
+	t->rewrite = false;
 	*out = t;
 	return ST_OK;
 }
@@ -95,6 +95,7 @@ version_value_file(const ValueFileInfo *info, ValueFile **out)
 	if (f == NULL)
 		return heap_full();
 	f->info = *info;
+	f->is_damaged = false;
 	atomic_init(&f->refs, 0);
 	*out = f;
 	return ST_OK;

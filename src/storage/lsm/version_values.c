@@ -47,6 +47,27 @@ table_bytes(const Table *t)
 	return t->info.bytes + t->apart_bytes;
 }
 
+uint64_t
+version_store_bytes(const Version *v)
+{
+	return lsm_bytes(v) + v->value_file_bytes;
+}
+
+uint64_t
+values_disk_bytes(const ValueFileInfo *file, uint64_t bytes)
+{
+	return (uint64_t) ((double) bytes / (double) file->value_bytes * (double) file->bytes);
+}
+
+/* A value whose deadline was changed may be counted in several tables, so more may seem live than the file has. */
+uint64_t
+values_dead_bytes(const LiveValues *l)
+{
+	const ValueFileInfo *file = &l->file->info;
+
+	return l->bytes < file->value_bytes ? values_disk_bytes(file, file->value_bytes - l->bytes) : 0;
+}
+
 /* A value file may be compressed. A table that only moves has its sums already, and readers use them. */
 static void
 sum_shares(const Version *v, Table *t)
@@ -58,7 +79,7 @@ sum_shares(const Version *v, Table *t)
 		const ValueFileInfo *file = &v->values[place_of(v->values, v->nvalues, s->file_id)].file->info;
 
 		t->apart_bytes += s->bytes;
-		t->apart_disk_bytes += (uint64_t) ((double) s->bytes / (double) file->value_bytes * (double) file->bytes);
+		t->apart_disk_bytes += values_disk_bytes(file, s->bytes);
 	}
 }
 
@@ -106,56 +127,20 @@ settle(Version *v)
 	for (uint32_t i = 0; i < v->nvalues; i++) {
 		if (v->values[i].values == 0)
 			continue;
+		v->value_file_bytes += v->values[i].file->info.bytes;
+		v->dead_bytes += values_dead_bytes(&v->values[i]);
 		v->values[n++] = v->values[i];
 		atomic_fetch_add_explicit(&v->values[i].file->refs, 1, memory_order_relaxed);
 	}
 	v->nvalues = n;
 }
 
-/*
- * Bytes in value files that would come back if t were rewritten: its part of what is dead in each file of which few are
- * live. The file goes when the last such part is copied.
- */
-static double
-worth_of(const Version *v, const Table *t)
-{
-	double worth = 0;
-	uint32_t at = 0;
-
-	for (uint32_t i = 0; i < t->info.value_files; i++) {
-		const LiveValues *l;
-
-		while (v->values[at].file->info.file_id < t->values[i].file_id)
-			at++;
-		l = &v->values[at];
-		if (values_are_few(l))
-			worth += (double) (l->file->info.value_bytes - l->bytes) *
-				((double) t->values[i].bytes / (double) l->bytes);
-	}
-	return worth;
-}
-
-/*
- * Rewriting a table writes its keys, and copies what it refers to in those files. It is due when at least as much
- * comes back as its keys take, so the cost of collecting values is bounded by what it gains; and what is not collected
- * for that reason is less than the tables themselves. The mark stays, also if a flush refers to the file again.
- */
 static void
-mark(Version *v)
+sum_levels(Version *v)
 {
-	bool few = false;
-
-	for (uint32_t i = 0; i < v->nvalues; i++)
-		few = few || values_are_few(&v->values[i]);
-	for (int level = 0; level < LSM_LEVELS && few; level++) {
-		for (uint32_t i = 0; i < v->ntables[level]; i++) {
-			Table *t = v->tables[level][i];
-			double worth = worth_of(v, t);
-
-			if (worth > 0 && worth >= (double) t->info.bytes)
-				t->rewrite = true;
-		}
-	}
+	for (int level = 0; level < LSM_LEVELS; level++)
+		for (uint32_t i = 0; i < v->ntables[level]; i++)
+			v->apart_bytes[level] += v->tables[level][i]->apart_bytes;
 }
 
 void
@@ -183,17 +168,16 @@ version_values_fill(Version *v, const Version *base, const Edit *e, LiveValues *
 		count(v, t, false);
 	}
 	settle(v);
-	mark(v);
+	sum_levels(v);
 }
 
 void
 lsm_value_stats(const Version *v, LsmValueStats *out)
 {
-	*out = (LsmValueStats){ .files = v->nvalues };
+	*out = (LsmValueStats){ .files = v->nvalues, .bytes = v->value_file_bytes, .dead_bytes = v->dead_bytes };
 	for (uint32_t i = 0; i < v->nvalues; i++) {
 		uint64_t all = v->values[i].file->info.value_bytes;
 
-		out->bytes += v->values[i].file->info.bytes;
 		/* A value whose deadline was changed may be counted in several tables. */
 		out->live_bytes += v->values[i].bytes < all ? v->values[i].bytes : all;
 	}

@@ -135,6 +135,7 @@ lsm_writer_open(Version *v)
 	KV_TRY(manifest_close(&w->manifest));
 	*w = (Writer){ .manifest = { .fd = -1, .floor = lsm_shared->floor }, .floor = lsm_shared->floor };
 	KV_TRY(start_check_plan_rest(v));
+	value_collect_reset();
 	KV_TRY(fs_mkdir(VALUE_DIR)); /* of a directory of an earlier version */
 	KV_TRY(fs_mkdir(LSM_TABLES_DIR)); /* a copy through an object store or git has no empty folders */
 	/* The CURRENT that was read may have been in the page cache alone, and the one on disk name what goes here. */

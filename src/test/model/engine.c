@@ -12,7 +12,7 @@
 #include <sys/mman.h>
 
 #include "../../storage/kvstore_internal.h"
-#include "../../storage/lsm/lsm_internal.h"
+#include "../../storage/lsm/value_choice.h"
 #include "faultfs.h"
 #include "ipc/delegate.h"
 #include "ipc/epoch.h"
@@ -130,6 +130,8 @@ settings_small(void)
 	config.wal_spare_segments = 1;
 	config.blob_threshold = s->blob_threshold;
 	config.compression = table_codec_built(s->codec) ? s->codec : 0;
+	value_file_tables = s->value_file_tables;
+	value_gc_copy_max = s->copy_max;
 	dead_run_look = dead_run_min = 2;
 	tidy_reads_min = 64;
 }

@@ -115,7 +115,7 @@ typedef struct Settings {
 	int keys;
 	uint32_t segment_size, memtable_size, table_size, l0_trigger, level_ratio;
 	uint32_t retention_ms;
-	uint32_t level_base, codec, blob_threshold;
+	uint32_t level_base, codec, blob_threshold, value_file_tables, copy_max;
 	uint32_t value_small, value_large, large_of_100;
 	uint32_t weight[STEPS];
 } Settings;
@@ -152,6 +152,8 @@ typedef struct World {
 	char why[1024];
 	/* -- figures of all runs */
 	uint64_t runs, starts, cuts, records, reads, scans, flushes, compactions, moves, gone, checked;
+	/* The engine was cut off so often while values were being sorted, and while they were being collected. */
+	uint64_t cuts_sorting, cuts_collecting;
 	uint64_t levels_used[8];
 	uint64_t refused, stopped, passed, harmless; /* io_faults.c, damage.c: how it ended */
 	uint64_t mallocs_failed;                     /* in the last child */
@@ -286,5 +288,11 @@ void mistake_fs(void);
 
 /* malloc_faults.c: allocations of the test's own never fail: pause(true) before, pause(false) behind. */
 void malloc_pause(bool on);
+
+/* ---- value_steps.c */
+/* Cuts the engine off during the next step that sorts values, or the next one that collects them. */
+void value_steps_aim(Prng *g, void (*on_cut)(void));
+/* The engine is being cut off now. */
+void value_steps_note_cut(void);
 
 #endif

@@ -10,6 +10,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "../../storage/lsm/value_choice.h"
 #include "common/elog.h"
 #include "faultfs.h"
 #include "model.h"
@@ -18,6 +19,7 @@
 World *world;
 
 #define INCARNATIONS 4
+#define CUTS_FOR_ALL_STEPS 1000 /* So many cuts are enough to hit each kind of step. */
 #define EXIT_FAILED 90
 #define EXIT_CUT 91
 #define CHILD_SECONDS 60 /* more is a hang */
@@ -116,6 +118,8 @@ run_settings(uint64_t seed, Settings *s)
 	/* Swarm: each seed does some things often and others never. */
 	for (int i = 1; i < STEPS; i++)
 		s->weight[i] *= ONE_OF(&g, 0, 1, 1, 3);
+	s->value_file_tables = ONE_OF(&g, 1, 2, VALUE_FILE_TABLES);
+	s->copy_max = ONE_OF(&g, 2000, 20000, VALUE_COPY_BYTES);
 	s->weight[STEP_WALWRITER] += 1; /* the log is let go, or the disk is full */
 }
 
@@ -159,6 +163,7 @@ run_child(void (*fn)(void *arg), void *arg)
 static void
 cut(void)
 {
+	value_steps_note_cut();
 	world->end = END_CUT;
 	_exit(EXIT_CUT);
 }
@@ -166,6 +171,7 @@ cut(void)
 typedef struct Incarnation {
 	uint64_t cut_at; /* 0: never */
 	int steps;
+	bool cuts_value_step; /* see value_steps_aim() */
 } Incarnation;
 
 static void
@@ -217,6 +223,8 @@ live(void *arg)
 	MUST(engine_start());
 	check_all();
 	world->starts++;
+	if (in->cuts_value_step)
+		value_steps_aim(&g, cut);
 	steps_run(&g, in->steps);
 	if (in->cut_at == 0) {
 		engine_apply_all();
@@ -299,6 +307,8 @@ run_seed(uint64_t seed, bool power)
 			in.cut_at = draw_cut(&g);
 		if (prng_below(&g, 8) == 0)
 			in.steps = 1000;
+		if (!last && world->set.blob_threshold != 0 && prng_below(&g, 2) == 0)
+			in = (Incarnation){ .steps = 300, .cuts_value_step = true };
 		world->incarnation = i;
 		run_child(live, &in);
 		if (world->end != END_DONE && world->end != END_CUT)
@@ -341,6 +351,8 @@ report(const char *what, uint64_t first, uint64_t seeds, double began)
 	printf("\n    %llu chains, %llu of them larger than a memtable; %llu cut off in the middle\n",
 		   (unsigned long long) w->chains, (unsigned long long) w->chains_spilled,
 		   (unsigned long long) w->chains_cut);
+	printf("    cut off %llu times while values were sorted, and %llu times while they were collected\n",
+		   (unsigned long long) w->cuts_sorting, (unsigned long long) w->cuts_collecting);
 }
 
 static int
@@ -373,7 +385,12 @@ run_model(const RunOptions *o)
 int
 run_power(const RunOptions *o)
 {
-	return run_many(o, true, "power");
+	if (run_many(o, true, "power") != 0)
+		return 1;
+	if (world->cuts < CUTS_FOR_ALL_STEPS || (world->cuts_sorting > 0 && world->cuts_collecting > 0))
+		return 0;
+	printf("kvmodel power: no cut has hit the sorting or the collection of values, so that is untested\n");
+	return 1;
 }
 
 int

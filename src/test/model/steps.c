@@ -419,10 +419,12 @@ work_without_space(Prng *g)
 	if (!worked(fs_free_space(".", &left), "asking for the free space"))
 		return;
 	atomic_store(&kvs->no_space, full);
+	atomic_store(&kvs->space_tight, full);
 	config.disk_reserve = (int64_t) (2 * (left - (room < left ? room : left))); /* half of it is left alone */
 	engine_work(&did);
 	config.disk_reserve = 0;
 	atomic_store(&kvs->no_space, 0);
+	atomic_store(&kvs->space_tight, 0);
 }
 
 static void

@@ -72,6 +72,17 @@ by_room(void **state)
 }
 
 static void
+by_space(void **state)
+{
+	uint64_t spare = 100000000;
+
+	(void) state;
+	assert_int_equal(throttle_space_rate(spare, spare - 1), spare);
+	assert_int_equal(throttle_space_rate(spare / 10, spare - 1), spare / 100);
+	assert_int_equal(throttle_space_rate(0, spare), 100000);
+}
+
+static void
 pay(void **state)
 {
 	(void) state;
@@ -312,7 +323,8 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(by_level0), cmocka_unit_test(by_room), cmocka_unit_test(pay), cmocka_unit_test(pauses),
+		cmocka_unit_test(by_level0), cmocka_unit_test(by_room),
+		cmocka_unit_test(by_space), cmocka_unit_test(pay), cmocka_unit_test(pauses),
 		cmocka_unit_test(sample),
 		cmocka_unit_test(writers_and_worker_settle), cmocka_unit_test(who_pauses),
 		cmocka_unit_test(compaction_under_way),

@@ -3,6 +3,7 @@
  */
 #include "letters.h"
 
+#include "../../../../storage/lsm/value_choice.h"
 #include "common/coding.h"
 #include "common/crc32c.h"
 
@@ -70,6 +71,25 @@ test_threshold(void **state)
 	}
 }
 
+/* One step of collecting dead values. False: there was none. */
+static bool
+collect_within(uint64_t room)
+{
+	LsmCompactOptions opt = { .oldest = UINT64_MAX, .room = room };
+	Version *v;
+
+	ok(lsm_collect_values(&opt, false, &v));
+	if (v != NULL)
+		publish_and_collect(v);
+	return v != NULL;
+}
+
+static uint64_t
+relocated(void)
+{
+	return atomic_load(&lsm_shared->relocated_bytes);
+}
+
 /* Keys are written anew, values are not, until less than half of a file is live; exactly half stays. */
 static void
 test_victims(void **state)
@@ -87,14 +107,8 @@ test_victims(void **state)
 	assert_int_equal(published->nvalues, 2);
 	ok(flush_letters("c", 70, 2000));
 	compact_all();
-	for (int i = 0; i < 4; i++) { /* its table has been marked: rewritten when nothing else is due */
-		LsmCompactOptions opt = { .oldest = UINT64_MAX };
-		Version *v;
-
-		ok(lsm_compact(&opt, &v));
-		if (v != NULL)
-			publish_and_collect(v);
-	}
+	while (collect_within(0))
+		;
 	assert_false(lsm_version_has(published, id));
 	assert_int_equal(atomic_load(&lsm_shared->relocated_bytes), 2000);
 	assert_int_equal(files(), published->nvalues);
@@ -104,53 +118,40 @@ test_victims(void **state)
 	expect("d", 10, 2000);
 }
 
-static Status
-compact_within(uint64_t room)
+/* A quarter of each of two files is live: d with 20,000 bytes, and h with 30,000. */
+static void
+have_two_dead_files(void)
 {
-	LsmCompactOptions opt = { .oldest = UINT64_MAX, .room = room };
-	Version *v = NULL;
-	Status st = lsm_compact(&opt, &v);
-
-	if (st == ST_OK && v != NULL)
-		publish_and_collect(v);
-	return st;
+	ok(flush_letters("abcd", 10, 20000));
+	ok(flush_letters("efgh", 40, 30000));
+	ok(flush_letters("abcefg", 70, 20000));
+	compact_all();
+	assert_int_equal(published->nvalues, 3);
+	assert_int_equal(relocated(), 0);
 }
 
 /* Values are copied where all that is live in their file fits beside the table; a merge does without. */
 static void
 test_room(void **state)
 {
-	uint64_t keys, live[2];
 	LsmCompactOptions merge;
 	Version *v;
 
 	(void) state;
 	start();
-	ok(flush_letters("abcd", 10, 20000));
-	ok(flush_letters("efgh", 40, 30000));
-	ok(flush_letters("abcefg", 70, 20000));
-	compact_all();
+	have_two_dead_files();
+	assert_false(collect_within(lsm_bytes(published) + 20000 - 1));
+	assert_true(collect_within(lsm_bytes(published) + 25000));
+	assert_int_equal(relocated(), 20000);
 	assert_int_equal(published->nvalues, 3);
-	keys = lsm_bytes(published);
-	assert_true(published->tables[LSM_LEVELS - 1][0]->rewrite);
-	for (int i = 0, n = 0; i < 3; i++)
-		if (values_are_few(&published->values[i]))
-			live[n++] = published->values[i].bytes;
-	assert_int_equal(live[0] + live[1], 50000);
-	assert_int_equal(compact_within(keys + 20000 - 1), ST_NO_SPACE);
-	assert_int_equal(atomic_load(&lsm_shared->relocated_bytes), 0);
-	ok(compact_within(keys + live[0]));
-	assert_true(atomic_load(&lsm_shared->relocated_bytes) == live[0]);
-	assert_int_equal(published->nvalues, 3);
-	keys = lsm_bytes(published);
-	assert_int_equal(compact_within(keys + live[1] - 1), ST_NO_SPACE);
+	assert_false(collect_within(lsm_bytes(published) + 30000 - 1));
 	ok(flush_letters("a", 100, 20000)); /* a merge has its keys to write */
 	merge = (LsmCompactOptions){ .oldest = UINT64_MAX, .room = lsm_bytes(published) };
 	ok(lsm_compact_all(&merge, &v));
 	publish_and_collect(v);
-	assert_true(atomic_load(&lsm_shared->relocated_bytes) == live[0]);
-	ok(compact_within(lsm_bytes(published) + live[1]));
-	assert_int_equal(atomic_load(&lsm_shared->relocated_bytes), 50000);
+	assert_int_equal(relocated(), 20000);
+	assert_true(collect_within(lsm_bytes(published) + 31000));
+	assert_int_equal(relocated(), 50000);
 	assert_int_equal(files(), published->nvalues);
 	expect("d", 10, 20000);
 	expect("h", 40, 30000);
@@ -159,60 +160,144 @@ test_room(void **state)
 	expect("d", 10, 20000);
 }
 
-/* Of tables that wait to be written anew the first that fits is; one with another reason does not wait for values. */
-static void
-test_room_for_some(void **state)
-{
-	Table *const *t;
-	uint64_t keys;
-
-	(void) state;
-	start();
-	config.table_size = 1; /* each key has a table of its own */
-	ok(flush_letters("abcd", 10, 30000));
-	ok(flush_letters("efgh", 40, 20000));
-	ok(flush_letters("abcefg", 70, 20000));
-	compact_all();
-	t = published->tables[LSM_LEVELS - 1];
-	assert_true(t[3]->rewrite && t[7]->rewrite);
-	keys = t[7]->info.bytes;
-	assert_int_equal(compact_within(keys + 20000 - 1), ST_NO_SPACE);
-	ok(compact_within(keys + 20000));
-	assert_int_equal(atomic_load(&lsm_shared->relocated_bytes), 20000);
-	expect("h", 40, 20000);
-	/* What is left of d's file does not fit. */
-	assert_int_equal(compact_within(keys + 20000), ST_NO_SPACE);
-	t = published->tables[LSM_LEVELS - 1];
-	assert_true(t[3]->rewrite);
-	t[3]->rewrite_ranges = true;
-	ok(compact_within(keys + 20000));
-	assert_int_equal(atomic_load(&lsm_shared->relocated_bytes), 20000);
-	assert_int_equal(compact_within(keys + 20000), ST_NO_SPACE);
-	ok(compact_within(keys + 30000));
-	assert_int_equal(atomic_load(&lsm_shared->relocated_bytes), 50000);
-	expect("d", 10, 30000);
-}
-
-/* One compaction copies so much, but one file's in any case; the next goes on where it ended. */
+/* One compaction copies so much, but one value in any case; the next goes on where it ended. */
 static void
 test_copied_at_once(void **state)
 {
 	(void) state;
 	start();
-	ok(flush_letters("abcd", 10, 20000));
-	ok(flush_letters("efgh", 40, 20000));
-	ok(flush_letters("abcefg", 70, 20000));
+	ok(flush_letters("abcdefgh", 10, 20000));
+	ok(flush_letters("abcdef", 70, 20000));
 	compact_all();
 	value_gc_copy_max = 1;
-	ok(compact_within(0));
-	assert_int_equal(atomic_load(&lsm_shared->relocated_bytes), 20000);
-	ok(compact_within(0));
-	assert_int_equal(atomic_load(&lsm_shared->relocated_bytes), 40000);
+	assert_true(collect_within(0));
+	assert_int_equal(relocated(), 20000);
+	assert_int_equal(lsm_collecting_bytes(), 20000);
+	assert_true(collect_within(0));
+	assert_int_equal(relocated(), 40000);
+	assert_int_equal(lsm_collecting_bytes(), 0);
 	value_gc_copy_max = VALUE_COPY_BYTES;
-	ok(compact_within(0));
-	assert_int_equal(atomic_load(&lsm_shared->relocated_bytes), 40000);
-	expect("d", 10, 20000);
-	expect("h", 40, 20000);
+	assert_false(collect_within(0));
+	expect("g", 10, 20000);
+	expect("h", 10, 20000);
+}
+
+/* A value that a newer one in a shallower level hides is not copied, unless a snapshot still sees it. */
+static void
+test_hidden_values_are_not_copied(void **state)
+{
+	(void) state;
+	for (uint64_t oldest = 100; oldest <= 101; oldest++) {
+		LsmCompactOptions opt = { .oldest = oldest };
+		Version *v;
+
+		start();
+		ok(flush_letters("abcdefgh", 10, 20000));
+		ok(flush_letters("abcdef", 70, 20000));
+		compact_all();
+		ok(flush_letters("g", 100, 20000));
+		ok(lsm_collect_values(&opt, false, &v));
+		publish_and_collect(v);
+		assert_int_equal(relocated(), oldest == 100 ? 40000 : 20000);
+		expect("g", 100, 20000);
+		expect("h", 10, 20000);
+	}
+}
+
+/* On a full disk, one expired value of eight is enough. Nothing lies above its table. */
+static void
+test_reclaim_finds_expired_values(void **state)
+{
+	static const uint8_t keys[8][2] = { "\x10" "a", "\x10" "b", "\x10" "c", "\x10" "d", "\x10" "e", "\x10" "f",
+		                                "\x10" "g", "\x10" "h" };
+	LsmCompactOptions opt = { .oldest = UINT64_MAX, .now_ms = 2000, .room = 1 << 20 };
+	Entry e[8];
+	Version *v;
+	bool more;
+
+	(void) state;
+	start();
+	for (uint64_t i = 0; i < 8; i++)
+		e[i] = (Entry){ slice_of(keys[i], 2), slice_of(bytes, 20000), 10 + i, i == 3 ? 1000 : 0, .kind = ENTRY_PUT };
+	ok(flush_array(e, 8, &(LsmState){ 20, 1, 1 }));
+	ok(lsm_reclaim(&opt, &v, &more));
+	assert_non_null(v);
+	publish_and_collect(v);
+	assert_int_equal(published->values[0].bytes, 7 * 20000);
+}
+
+/* A damaged value keeps its file, and nothing else. */
+static void
+test_damaged_value_stays(void **state)
+{
+	char path[FS_PATH_MAX];
+	Entry e;
+	ValueRef ref;
+	int fd;
+
+	(void) state;
+	start();
+	have_two_dead_files();
+	epoch_pin(0);
+	ok(lsm_peek(published, slice_of("d", 1), UINT64_MAX, &e));
+	assert_true(value_ref_decode(e.value, &ref));
+	epoch_unpin();
+	value_path(ref.file_id, path, sizeof path);
+	ok(fs_open(path, FS_WRITE, &fd));
+	ok(fs_pwrite(fd, "?", 1, ref.offset + 100));
+	ok(fs_close(fd));
+	for (int steps = 0; collect_within(0); steps++)
+		assert_true(steps < 2);
+	assert_int_equal(relocated(), 30000);
+	expect("h", 40, 30000);
+	epoch_pin(0);
+	assert_int_equal(lsm_get(published, slice_of("d", 1), UINT64_MAX, &e), ST_CORRUPT);
+	epoch_unpin();
+}
+
+/* Each key gets a table of its own, so the file is too wide. Sorting ends when it has taken half of the spare room. */
+static void
+test_sorting_gives_way(void **state)
+{
+	(void) state;
+	for (uint64_t sorted = 0; sorted <= 4; sorted += 2) {
+		LsmCompactOptions opt = { .oldest = UINT64_MAX, .space = { .is_known = true, .spare = sorted * 41000 } };
+		Version *v;
+
+		start();
+		config.table_size = 1000;
+		value_file_tables = 2;
+		ok(flush_letters("abcd", 10, 20000));
+		ok(lsm_compact_all(&opt, &v));
+		publish_and_collect(v);
+		value_file_tables = VALUE_FILE_TABLES;
+		assert_int_equal(relocated(), sorted * 20000);
+		/* The values that stay are in one table, because more would all refer to their file. */
+		assert_int_equal(published->ntables[LSM_LEVELS - 1], sorted + (sorted < 4));
+		assert_int_equal(published->nvalues, sorted + (sorted < 4));
+		expect("a", 10, 20000);
+		expect("d", 10, 20000);
+	}
+}
+
+/* With the usual order of the two bounds, a table ends before any value is copied for them. */
+static void
+test_many_files_end_a_table(void **state)
+{
+	uint32_t most = value_gc_shares_max, end = value_gc_shares_end;
+
+	(void) state;
+	assert_true(end < most);
+	start();
+	value_gc_shares_end = 2;
+	value_gc_shares_max = 3;
+	for (int i = 0; i < 5; i++)
+		ok(flush_letters((const char *[]){ "a", "b", "c", "d", "e" }[i], 10 + 30 * (uint64_t) i, 2000));
+	compact_all();
+	value_gc_shares_max = most;
+	value_gc_shares_end = end;
+	assert_int_equal(published->ntables[LSM_LEVELS - 1], 3);
+	assert_int_equal(relocated(), 0);
 }
 
 /* A table refers to at most so many files: what would be one more is copied. */
@@ -232,7 +317,7 @@ test_shares_bound(void **state)
 		expect("a", 10, 2000);
 		expect("c", 70, 2000);
 	}
-	value_gc_shares_max = VALUE_SHARES_MAX - VALUE_SHARES_OWN;
+	value_gc_shares_max = VALUE_SHARES_MAX - VALUE_SHARES_OWN / 2;
 }
 
 /* An output whose own files fill the room that is left for them ends at the next key. */
@@ -248,8 +333,8 @@ test_shares_end(void **state)
 	for (int i = 0; i < 5; i++)
 		ok(flush_letters((const char *[]){ "a", "b", "c", "d", "e" }[i], 10 + 30 * (uint64_t) i, 2000));
 	compact_all();
-	value_gc_shares_max = VALUE_SHARES_MAX - VALUE_SHARES_OWN;
-	value_gc_shares_end = VALUE_SHARES_MAX - VALUE_SHARES_OWN / 2;
+	value_gc_shares_max = VALUE_SHARES_MAX - VALUE_SHARES_OWN / 2;
+	value_gc_shares_end = VALUE_SHARES_MAX - VALUE_SHARES_OWN;
 	assert_int_equal(published->ntables[LSM_LEVELS - 1], 2);
 	t = published->tables[LSM_LEVELS - 1][0];
 	assert_int_equal(t->info.entries, 3);
@@ -405,8 +490,12 @@ main(void)
 		cmocka_unit_test(test_threshold),
 		cmocka_unit_test(test_victims),
 		cmocka_unit_test(test_room),
-		cmocka_unit_test(test_room_for_some),
 		cmocka_unit_test(test_copied_at_once),
+		cmocka_unit_test(test_hidden_values_are_not_copied),
+		cmocka_unit_test(test_reclaim_finds_expired_values),
+		cmocka_unit_test(test_damaged_value_stays),
+		cmocka_unit_test(test_sorting_gives_way),
+		cmocka_unit_test(test_many_files_end_a_table),
 		cmocka_unit_test(test_shares_bound),
 		cmocka_unit_test(test_shares_end),
 		cmocka_unit_test(test_full_disk),

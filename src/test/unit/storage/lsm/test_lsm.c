@@ -323,6 +323,9 @@ compact(bool all, Between *b)
 	Version *v = NULL;
 	Status st = all ? lsm_compact_all(&opt, &v) : lsm_compact(&opt, &v);
 
+	opt.space.is_tight = prng_below(&rng, 2) == 0;
+	if (st == ST_OK && v == NULL)
+		st = lsm_collect_values(&opt, false, &v);
 	if (st == ST_BUSY) {
 		assert_true(b->calls == b->give_up_at);
 		return;

@@ -92,14 +92,14 @@ a_compaction_begins_files_at_the_same_bound(void **state)
 	ok(flush_letters("abcde", 40, 2000));
 	expect_files(2);
 	value_file_bytes = 4000;
-	for (int i = 0; i < 5; i++) { /* the first leaves values where they are, and marks the table */
+	for (int i = 0; i < 5; i++) { /* the first leaves values where they are */
 		LsmCompactOptions opt = { .oldest = UINT64_MAX };
 		Version *v = NULL;
 
 		if (i == 0)
 			ok(lsm_compact_all(&opt, &v));
 		else
-			ok(lsm_compact(&opt, &v));
+			ok(lsm_collect_values(&opt, false, &v));
 		if (v != NULL)
 			publish_and_collect(v);
 	}

@@ -1,0 +1,69 @@
+/*
+ * value_choice.h - the pure decisions about value files: when they are collected, and when their values are sorted.
+ *
+ * README.md in this folder has the account of both, and the reasons for their numbers.
+ */
+#ifndef VALUE_CHOICE_H
+#define VALUE_CHOICE_H
+
+#include "lsm_internal.h"
+
+/* ---- garbage collection: value_pick.c */
+
+/* Why dead values are to be collected. A later reason accepts a smaller gain for each byte that it copies. */
+typedef enum GcNeed {
+	GC_NONE,
+	GC_HALF_DEAD, /* Files that are more than half dead are cheap to collect. */
+	GC_AT_REST,   /* Hardly anything is written, so the disk has the time. */
+	GC_MUCH_DEAD, /* A fifth of a large store is dead. */
+	GC_SHORT,     /* The dead bytes are a multiple of the room that is left for writes. */
+	GC_REQUESTED, /* The operator has asked for a compaction. */
+	GC_TIGHT      /* Writes are refused, or soon will be. */
+} GcNeed;
+
+/* `previous` is the need of the batch that has just been finished, and GC_NONE if the last choice found no batch. */
+GcNeed gc_need(const PickConfig *c, const Version *v, const LsmSpace *space, GcNeed previous);
+/* While compactions are due, too, collection may write so many bytes for each byte that they write. */
+uint64_t gc_priority(GcNeed need);
+
+/* Value files whose live values are all copied before other files are begun. Zero-initialise it. */
+typedef struct GcBatch {
+	/* The ids of the files as uint64_t, in ascending order. This is empty if there is no batch. */
+	Buf files;
+	/* Only tables that share keys with [first, last] can refer to these files. */
+	Buf first, last;
+} GcBatch;
+
+/* Chooses a batch that needs at most `room` free bytes. The batch stays empty if none is worth its cost. */
+KV_CHECK Status gc_choose_batch(const PickConfig *c, const Version *v, GcNeed need, uint64_t room,
+								GcBatch *out);
+/* The next tables to rewrite for the batch. There are none if it is done, or if the next one needs more than `room`. */
+Pick gc_next_step(const PickConfig *c, const Version *v, const GcBatch *batch, uint64_t room);
+void gc_batch_free(GcBatch *batch);
+
+/* ---- sorting: value_sort.c */
+
+/* A file from a shallower level is sorted if it would be spread over more tables than this. Tests lower it. */
+#define VALUE_FILE_TABLES 32
+extern uint32_t value_file_tables;
+
+/* What a compaction does with the values that it finds in one file. */
+typedef enum ValueFate {
+	VALUES_STAY, /* They stay, and count for the size of their table. */
+	VALUES_SCATTERED, /* They stay although their file is too wide, so smaller tables would only lengthen the list. */
+	VALUES_SORTED, /* They are copied as long as there is room for sorting. After that they are scattered. */
+	VALUES_COLLECTED /* They are copied, because their file belongs to the batch. */
+} ValueFate;
+
+typedef struct FileFate {
+	uint64_t file_id;
+	ValueFate fate;
+} FileFate;
+
+/* Appends a FileFate for each file of the inputs whose fate is not VALUES_STAY, in the order of the files' ids. */
+KV_CHECK Status value_fates(const PickConfig *c, const Version *v, const Pick *p, const LsmSpace *space,
+							Buf *out);
+/* How many bytes one compaction may copy in order to sort them. */
+uint64_t value_sort_room(const LsmSpace *space);
+
+#endif
