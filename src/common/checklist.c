@@ -27,6 +27,8 @@
 #define SYNCS_ENOUGH 100 /* for a 99th percentile */
 #define OWN_FILES 1024   /* tables, log files and other nodes */
 #define OWN_PROCESSES 64 /* workers, the pool and spare backends */
+/* Dead values are worth a word from this fraction of the value files on. */
+#define DEAD_VALUES_PART 10
 
 #define FIX_CLOCK "sudo timedatectl set-ntp true  # on that machine"
 #define EDIT_REDIS_CONF "sudo editor REDIS_CONF  # "
@@ -62,7 +64,9 @@
 	X(FILES_MAX, "system.files_max")                                                                         \
 	X(PROCESSES_MAX, "system.processes_max")                                                                 \
 	X(SERVICE, "system.service")                                                                             \
-	X(TLS_EXPIRES, "tls.expires_s")
+	X(TLS_EXPIRES, "tls.expires_s")                                                                          \
+	X(VALUE_FILES, "values.bytes")                                                                           \
+	X(DEAD_VALUES, "values.dead_bytes")
 
 #define AS_ID(id, name) M_##id,
 #define AS_NAME(id, name) name,
@@ -436,6 +440,20 @@ space_is_left(const Checklist *c, ChecklistFinding *f)
 		report(c, f, "disk_reserve is 0, so a full disk leaves no room to delete keys");
 }
 
+/* The node collects them by itself, so this only tells the operator where the space is. */
+static void
+few_values_are_dead(const Checklist *c, ChecklistFinding *f)
+{
+	uint64_t dead = c->metric[M_DEAD_VALUES], all = c->metric[M_VALUE_FILES];
+
+	advise(f, "kvctl -h %s checkpoint --compact  # if you need that space now", c->address);
+	if (dead >= (uint64_t) MB && dead >= all / DEAD_VALUES_PART)
+		report(c, f,
+			   "%" PRIu64 " of %" PRIu64
+			   " MB in value files are dead. The node frees them when its disk needs the room",
+			   dead >> 20, all >> 20);
+}
+
 static void
 syncs_are_fast(const Checklist *c, ChecklistFinding *f)
 {
@@ -604,6 +622,7 @@ static const struct Rule {
 	{ "secret", peers_are_trusted, OF_NODE, SEVERITY_WARNING, 0 },
 	{ "clients", kind_of_clients_is_named, OF_NODE, SEVERITY_ADVICE, 0 },
 	{ "space", space_is_left, OF_NODE, SEVERITY_WARNING, HAS(SPACE_FREE) },
+	{ "space", few_values_are_dead, OF_NODE, SEVERITY_ADVICE, 0 },
 	{ "disks", syncs_are_fast, OF_NODE, SEVERITY_WARNING, HAS(SYNCS) },
 	{ "disks", writes_are_synced, OF_NODE, SEVERITY_ADVICE, 0 },
 	{ "memory", memory_fits, OF_NODE, SEVERITY_WARNING, HAS(MEMORY_LIMIT) },

@@ -272,7 +272,8 @@ function showStorage({ figures }) {
 		...levels.map((level, i) => levelRow(`Level ${level}`, count(figures[`level.${level}.tables`], 'table'),
 			sizes[i], most)),
 		figures['values.files'] > 0 && levelRow('Values', count(figures['values.files'], 'file'),
-			figures['values.bytes'], most));
+			figures['values.bytes'], most),
+		figures['values.dead_bytes'] > 0 && levelRow('Dead', 'in those files', figures['values.dead_bytes'], most));
 	setText(byId('merging'), mergingText(figures));
 }
 

@@ -55,6 +55,7 @@ make_healthy(void **state)
 	checklist_take_metric(&node, "replication.leader_known", 1);
 	checklist_take_metric(&node, "space.free", 1000);
 	checklist_take_metric(&node, "system.files_max", 524288);
+	checklist_take_metric(&node, "values.bytes", 100 * MB);
 	return 0;
 }
 
@@ -90,6 +91,7 @@ metrics_at_their_bounds(void **state)
 		{ "replication.leader_known", 1, 0, "problem nodes" },
 		{ "replication.leader_port_closed", 0, 7400, "problem nodes" },
 		{ "space.needed", 500, 501, "warning space" },
+		{ "values.dead_bytes", 10 * MB - 1, 10 * MB, "advice space" },
 		{ "system.files_max", 17408, 17407, "warning system" },
 		{ "system.processes_max", 1088, 1087, "warning system" },
 		{ "tls.expires_s", (NOW_MS + 14 * DAY_MS) / 1000, NOW_MS / 1000 + 1, "problem certificates" },
