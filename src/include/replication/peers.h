@@ -66,6 +66,8 @@ bool peers_ready(uint64_t id);
  * ring.
  */
 uint64_t peers_send_range(const RaftMsg *head, uint64_t to);
+/* The log is about to be truncated at `to`. Connections that still have to send log beyond that are closed (rule G3). */
+void peers_drop_log_beyond(uint64_t to);
 /* Send what is queued without waiting. At the end of each turn. */
 void peers_flush(void);
 /* For views: where it was looked for, and why there is no connection ("" if there is one). Until the next call. */

@@ -233,6 +233,7 @@ actions_carry_out(const RaftEvent *e, const RaftOut *o, Slice bytes)
 			 "removing the end of the log from position %" PRIu64 " on: it was never committed",
 			 o->truncate_to);
 		cons.truncating = true;
+		peers_drop_log_beyond(o->truncate_to);
 		wal_request_truncate(o->truncate_to);
 	}
 	if (o->fetch)

@@ -139,6 +139,7 @@ int peer_out_poll(NetPoll *p, uint64_t *until_ns);
 /* After the poll, the same entries. */
 void peer_out_polled(const NetPoll *p);
 void peer_out_flush(void);
+void peer_out_drop_log_beyond(uint64_t to);
 void peer_out_send(PeerOut *o, const RaftMsg *m);
 bool peer_out_ready(const PeerOut *o);
 uint64_t peer_out_send_range(PeerOut *o, const RaftMsg *head, uint64_t to);

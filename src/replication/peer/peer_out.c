@@ -329,6 +329,15 @@ peer_out_flush(void)
 			push(&outs[i]);
 }
 
+/* The head of the message has announced its bytes and may have left, so only a new connection can do without them. */
+void
+peer_out_drop_log_beyond(uint64_t to)
+{
+	for (int i = 0; i < high; i++)
+		if (outs[i].state == OUT_UP && outs[i].range_from < outs[i].range_to && outs[i].range_to > to)
+			give_up(&outs[i], "the log that waited to be sent was removed");
+}
+
 void
 peer_out_send(PeerOut *o, const RaftMsg *m)
 {

@@ -171,6 +171,12 @@ peers_send_range(const RaftMsg *head, uint64_t to)
 }
 
 void
+peers_drop_log_beyond(uint64_t to)
+{
+	peer_out_drop_log_beyond(to);
+}
+
+void
 peers_flush(void)
 {
 	peer_out_flush();
