@@ -261,20 +261,54 @@ leads_better(const RaftPeer *a, const RaftPeer *b)
 	return a->acked > b->acked;
 }
 
-uint64_t
-ailments_successor(void)
+/* The best of the followers that have answered a message of this time or later. */
+static uint64_t
+successor_heard_since(uint64_t since_us)
 {
 	const RaftPeer *best = NULL;
 
 	for (int i = 0; i < cons.raft.npeers; i++) {
 		const RaftPeer *p = &cons.raft.peer[i];
 
-		if (!p->up || consensus_would(RAFT_EV_TRANSFER, NULL, p->id) != RAFT_ACCEPTED)
+		if (!p->up || p->echo_us < since_us ||
+			consensus_would(RAFT_EV_TRANSFER, NULL, p->id) != RAFT_ACCEPTED)
 			continue;
 		if (best == NULL || leads_better(p, best))
 			best = p;
 	}
 	return best != NULL ? best->id : 0;
+}
+
+uint64_t
+ailments_successor(void)
+{
+	return successor_heard_since(0);
+}
+
+/*
+ * A follower that has just hung looks healthy for an election timeout. So all followers are asked first, as for a read.
+ * The best one has a quarter of that time to answer, and then another one is taken.
+ */
+bool
+ailments_poll_successor(uint64_t us, uint64_t *successor)
+{
+	static uint64_t asked_us;
+
+	if (asked_us == 0 || us > asked_us + timeouts_us(2)) {
+		asked_us = us;
+		consensus_tell(RAFT_EV_READ, 0, 0, 0);
+	}
+	*successor = successor_heard_since(asked_us);
+	if (*successor != ailments_successor() && us < asked_us + timeouts_us(1) / (*successor != 0 ? 4 : 1))
+		return false;
+	asked_us = 0;
+	return true;
+}
+
+static bool
+may_succeed(uint64_t id)
+{
+	return id != 0 && (own != 0 ? ailments_of(id) < own : rank_of(id) == 0);
 }
 
 /* The lead only goes to a node that ails less, or from a stopping one to a healthy one: never in a circle. */
@@ -293,7 +327,9 @@ give_up_lead(uint64_t us)
 	if (us < again_us || cons.raft.transferring)
 		return;
 	to = ailments_successor();
-	if (to != 0 && (own != 0 ? ailments_of(to) < own : rank_of(to) == 0)) {
+	if (may_succeed(to) && !ailments_poll_successor(us, &to))
+		return;
+	if (may_succeed(to)) {
 		again_us = us + timeouts_us(HAND_OVER_AGAIN_TIMEOUTS);
 		elog(own != 0 ? LOG_LEVEL_WARNING : LOG_LEVEL_LOG, "this node %s: letting another node lead", why);
 		if (consensus_transfer(to) != ST_OK)

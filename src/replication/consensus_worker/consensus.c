@@ -511,12 +511,16 @@ static void
 hand_over(void)
 {
 	static uint64_t waited_in_term;
-	uint64_t until = now_us() + cons.raft.timing.election_us;
+	uint64_t until, successor = 0;
 
 	if (cons.raft.role != RAFT_LEADER || raft_voters(&cons.raft.config) == 1 ||
 		cons.raft.vote.term == waited_in_term)
 		return;
-	if (!cons.raft.transferring && consensus_transfer(0) != ST_OK) {
+	while (cons.raft.role == RAFT_LEADER && !cons.raft.transferring &&
+		   !ailments_poll_successor(now_us(), &successor))
+		consensus_turn();
+	until = now_us() + cons.raft.timing.election_us;
+	if (cons.raft.role == RAFT_LEADER && !cons.raft.transferring && consensus_transfer(successor) != ST_OK) {
 		elog(LOG_LEVEL_LOG, "stopping while this node leads, since no other node can: %s", status_detail());
 		return;
 	}

@@ -188,6 +188,8 @@ void ailments_tell_news(uint64_t us);
 uint64_t ailments_in_step_us(uint64_t led_us);
 /* Leader: the healthiest node that can take over now, then the preferred one, then the furthest. 0: none. */
 uint64_t ailments_successor(void);
+/* The same among the followers that answer now. False: they have been asked, so call this again after a turn. */
+bool ailments_poll_successor(uint64_t us, uint64_t *successor);
 
 /* ---- standing.c: how far a node's copy is, and how fit it is to lead */
 typedef struct Standing {
