@@ -65,6 +65,19 @@ subtest 'lost answers are found' => sub {
 		'so does one that continues in a borrowed backend');
 };
 
+subtest 'a link breaks after a part of the answers' => sub {
+	my $proxy = $cluster->proxy;
+	$direct->call(RPUSH => 'parts', map { "$_:" . 'v' x 5000 } 1 .. 400);
+	open_link();
+	my $limit = $proxy->counts($link)->{back} + 1_500_000;
+	$proxy->set($link, back_limit => $limit);
+	send_all(([qw(LPOP parts)]) x 400);
+	poll_until(sub { $proxy->counts($link)->{back} >= $limit }, 60, 'half of the answers');
+	$proxy->cut($link);
+	$proxy->set($link, back_limit => 0);
+	is(join(' ', map { $redis->answer =~ /^(\d+):/m ? $1 : 'error' } 1 .. 400), "@{[ 1 .. 400 ]}", 'the client gets each element once');
+};
+
 subtest 'a link breaks while it opens, and again after the write' => sub {
 	my $proxy = $cluster->proxy;
 	open_link();

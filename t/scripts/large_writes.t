@@ -104,6 +104,20 @@ subtest 'conflicts' => sub {
 	is($race->([ 'big:' . KEYS, 70 ], large_write()), 71, 'a write just before the first record is not lost');
 	is($race->([ 'big:' . KEYS . ':b', 1 ], each_key("n = n + redis.call('DEL', key, key .. ':a', key .. ':b')")),
 		KEYS + 1, 'nor is one of a key that the script has found absent');
+	is($race->([ 'listed:new', 1 ],
+		each_key("n = i > 1 and n or #redis.call('KEYS', 'listed:*'); redis.call('SET', key, 1)")), 1,
+		'nor is a new key among those that the script has listed');
+
+	my @script = each_key("n = redis.call('GET', 'doomed:1') or 0; redis.call('SET', key, n)");
+	$c->ask([qw(SET doomed:1 5)], [ SCRIPT => 'LOAD', $script[1] ]);
+	my ($early, $writer) = (Kvd::StopPoint->new(insert => 'any'), $node->client);
+	$writer->request($Kvd::Proto::CMD{BATCH},
+		Kvd::Proto::batch_payload([ Kvd::Proto::op(kind => 'delete_range', key => 'doomed:', value => 'doomed;') ]));
+	$early->wait_held;
+	my $held = hold_large_write($node, chain_start => @script);
+	$early->release;
+	poll_until(sub { !$c->call(qw(EXISTS doomed:1)) });
+	is(answer_of($held), 0, 'nor is the deletion of a range with a key that the script has read');
 };
 
 subtest 'keys that expire all the time' => sub {
