@@ -164,6 +164,24 @@ run(HttpClient *k, const HttpHead *h, HttpCall *q)
 	return q->answer.len > 0 ? put_result(slice_buf(&q->answer), &k->body) : ST_OK;
 }
 
+static void
+free_call(HttpCall *q)
+{
+	buf_free(&q->words);
+	buf_free(&q->command);
+	buf_free(&q->answer);
+}
+
+bool
+http_call_is_heavy(HttpClient *k, const HttpHead *h)
+{
+	HttpCall q = { 0 };
+	bool is_heavy = parse(k, h, &q) == ST_OK && resp_guest_is_heavy(slice_buf(&q.command));
+
+	free_call(&q);
+	return is_heavy;
+}
+
 Status
 http_call(HttpClient *k, const HttpHead *h)
 {
@@ -176,9 +194,7 @@ http_call(HttpClient *k, const HttpHead *h)
 		http_count(k, PROTO_CALL);
 	st = run(k, h, &q);
 	has_run = q.answer.len > 0;
-	buf_free(&q.words);
-	buf_free(&q.command);
-	buf_free(&q.answer);
+	free_call(&q);
 	if (!has_run && (st == ST_OK || notes_recalling()))
 		return st;
 	if (has_run && k->router.from_node && (st == ST_NOT_LEADER || st == ST_WRONG_SHARD))

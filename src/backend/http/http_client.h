@@ -54,6 +54,7 @@ typedef struct HttpTrip {
 	RoutePlace to; /* afterwards: the place that has answered */
 	int hops;
 	uint64_t since_ns;
+	int recalls, leaders; /* as in RouteTries, which a visit to a borrowed backend resets */
 } HttpTrip;
 
 /* A client, and what only this protocol has to know of it. */
@@ -238,6 +239,8 @@ typedef Status (*HttpPage)(HttpClient *k, const HttpHead *h, HttpAnswer *a);
 /* http_health.c */
 KV_CHECK Status http_livez(HttpClient *k, const HttpHead *h, HttpAnswer *a);
 KV_CHECK Status http_readyz(HttpClient *k, const HttpHead *h, HttpAnswer *a);
+/* The code with which /readyz fails for this query. */
+int http_unready_code(Slice query);
 KV_CHECK Status http_readyz_for_reads(HttpClient *k, const HttpHead *h, HttpAnswer *a);
 KV_CHECK Status http_leader(HttpClient *k, const HttpHead *h, HttpAnswer *a);
 KV_CHECK Status http_etcd_health(HttpClient *k, const HttpHead *h, HttpAnswer *a);
@@ -284,6 +287,8 @@ KV_CHECK Status http_put_summary(Buf *out, const Entry *e);
 /* ---- http_call.c: /v1/call */
 bool http_call_wants_body(HttpClient *k, const HttpHead *h, size_t *max);
 KV_CHECK Status http_call(HttpClient *k, const HttpHead *h);
+/* RouteRequest.is_heavy for such a request. */
+bool http_call_is_heavy(HttpClient *k, const HttpHead *h);
 /* ---- http_settings.c: /v1/settings */
 bool http_settings_wants_body(HttpClient *k, const HttpHead *h, size_t *max);
 KV_CHECK Status http_settings(HttpClient *k, const HttpHead *h);

@@ -42,6 +42,13 @@ excluded(Slice query, const char *name)
 	return has_option(query, "exclude=", name);
 }
 
+/* With 404, HAProxy can tell a node that is not ready from a silent one. */
+int
+http_unready_code(Slice query)
+{
+	return has_option(query, "unready=", "404") ? 404 : 503;
+}
+
 Status
 http_readyz(HttpClient *k, const HttpHead *h, HttpAnswer *a)
 {
@@ -62,6 +69,8 @@ http_readyz(HttpClient *k, const HttpHead *h, HttpAnswer *a)
 	}
 	if (a->code != 503)
 		nodestate_note_probe();
+	else
+		a->code = http_unready_code(h->query);
 	return ST_OK;
 }
 

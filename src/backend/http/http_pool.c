@@ -98,12 +98,16 @@ send_away(HttpClient *k, const HttpJob *job)
 							 .unsent_ms = is_call ? RESP_GUEST_PATIENCE_MS : 0,
 							 .timeout_ms = job->timeout_ms,
 							 .slow = true,
+							 /* Only a second try needs to know, so the first one is spared the parsing. */
+							 .is_heavy = is_call && k->trip.leaders > 0 && http_call_is_heavy(k, job->head),
 							 .from = k->client.in_at,
 							 .parsed = job->sent,
 							 .put = put_sent };
 	Status st;
 
 	k->router.tries.since_ns = k->trip.since_ns; /* all places share one deadline */
+	k->router.tries.recalls = k->trip.recalls;
+	k->router.tries.leaders = k->trip.leaders;
 	k->router.borrows = k->trip.to == ROUTE_BORROWED && !job->borrows;
 	st = route_add(&k->router, k->trip.to, &q);
 	k->router.borrows = false;
@@ -122,6 +126,8 @@ begin_again(HttpClient *k, const HttpJob *job)
 	if (st == ST_TIMEOUT && job->serve == http_call && k->trip.to != ROUTE_BORROWED)
 		st = k->trip.to == ROUTE_LEADER ? ST_NOT_LEADER : ST_BUSY; /* as for MASTERDOWN and CLUSTERDOWN */
 	r->rewinds = false;
+	k->trip.recalls = r->tries.recalls;
+	k->trip.leaders = r->tries.leaders;
 	k->trip.to = ROUTE_HERE;
 	k->trip.lacks_backend = st == ST_TOO_MANY_CONNECTIONS && job->is_vital;
 	if (k->trip.lacks_backend)

@@ -21,6 +21,8 @@
 #include "port/tls.h"
 #include <stdlib.h>
 
+/* A deposed leader waits so long to learn what became of a client's write. */
+#define NEXT_LEADER_MS 10000
 #define PLACES_NOT_KEPT 10 /* one in so many */
 
 static Client *
@@ -177,6 +179,9 @@ run_request(HttpClient *k)
 
 	c->in_at = q->end;
 	c->closing |= q->closes || (!c->linked && (child_retire || (c->pooled && child_stop)));
+	/* A node that has forwarded the request asks the next leader by itself. */
+	c->leader_wait.limit_ms = k->router.from_node ? 0 : NEXT_LEADER_MS;
+	c->leader_wait.keeps_deadline = true;
 	st = http_serve(k, &q->head);
 	if (!client_is_parked(c)) {
 		end_request(k);
@@ -340,6 +345,19 @@ is_event_source(Slice came, HttpHead *h)
 		   http_head_parse(slice_of(came.data, end), h) == ST_OK && http_wants_event_stream(h);
 }
 
+/* A load balancer closes all connections of a node that fails its check with another code than it has asked for. */
+static int
+code_of_refusal(Slice came)
+{
+	size_t looked = 0, end = 0;
+	HttpHead h;
+
+	if (!asks_for(came, "/readyz?") || http_head_end(came, &looked, &end) != ST_OK || end == 0 ||
+		http_head_parse(slice_of(came.data, end), &h) != ST_OK)
+		return 503;
+	return http_unready_code(h.query);
+}
+
 /* Whoever can say why it does not serve is alive. A browser that was too early asks again by itself: Refresh. */
 static Status
 refuse(Buf *out, Slice came, Status code, const char *text)
@@ -354,7 +372,8 @@ refuse(Buf *out, Slice came, Status code, const char *text)
 		return http_error(out, NULL, true, 403, "", code, text);
 	if (http_begins_gateway(came))
 		return http_gateway_unavailable(out, NULL, true, text);
-	return http_error(out, is_event_source(came, &h) ? &h : NULL, true, 503, later, code, text);
+	return http_error(out, is_event_source(came, &h) ? &h : NULL, true, code_of_refusal(came), later, code,
+					  text);
 }
 
 static void

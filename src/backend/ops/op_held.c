@@ -83,6 +83,10 @@ add_item(HeldAnswers *all, Held *h, Slice bytes)
 	if (h->needs.end > all->newest.end ||
 		(h->needs.end != 0 && h->needs.generation != all->newest.generation))
 		all->newest = h->needs;
+	if (h->needs.end != 0 && !all->has_record) {
+		all->generation = h->needs.generation;
+		all->has_record = true;
+	}
 	return buf_append(&all->items, h, sizeof *h);
 }
 
@@ -144,13 +148,15 @@ park_for_records(Client *c)
 {
 	Held *h = (Held *) (void *) c->held.items.data;
 	Park park = { .on = PARK_LOG };
+	uint64_t again_ns;
 	Status unused;
 
 	for (size_t n = c->held.items.len / sizeof *h; n > 0; n--, h++) {
-		if (kvstore_poll(&h->needs, &h->deadline_ns, &unused) || h->needs.end < park.position)
+		if (write_poll_outcome(c, &h->needs, &h->deadline_ns, &again_ns, &unused) ||
+			h->needs.end < park.position)
 			continue;
 		park.position = h->needs.end;
-		park.until_ns = h->deadline_ns;
+		park.until_ns = again_ns;
 	}
 	if (park.position == 0)
 		return ST_OK;
@@ -173,15 +179,18 @@ held_await(Client *c, uint64_t deadline_ns)
 static Status
 outcome_of(Client *c, Held *h)
 {
+	uint64_t unused;
 	Status st;
 
 	if (!c->pooled)
 		st = write_await(c, &h->needs, ACK_QUORUM, h->deadline_ns);
-	else if (!kvstore_poll(&h->needs, &h->deadline_ns, &st)) /* it was committed just after its deadline */
+	else if (!write_poll_outcome(c, &h->needs, &h->deadline_ns, &unused,
+								 &st)) /* it was committed just too late */
 		st = status_fail(ST_OUTCOME_UNKNOWN, "no majority has the write within the request's time");
 	if (st != ST_OK)
 		notes_give_up();
-	if (st == ST_OK || h->needs.start != 0)
+	c->held.is_dropped = st == ST_NOT_LEADER;
+	if (st == ST_OK || c->held.is_dropped || h->needs.start != 0)
 		return st;
 	return status_fail(ST_BUSY,
 					   "a write that this request read was not committed: nothing was done, try again");
@@ -209,6 +218,7 @@ forget_all(Client *c)
 	buf_clear(&h->bytes);
 	write_run_reset(&h->written);
 	h->newest.end = h->sampled_ns = 0;
+	h->has_record = h->is_dropped = false;
 	held_release_versions(c);
 	if (h->items.cap + h->bytes.cap + h->written.body.cap + h->written.requests.cap > HELD_KEEP_BYTES)
 		op_held_free(c);
@@ -231,6 +241,8 @@ op_held_answer(Client *c)
 	for (size_t i = 0; i < n && st == ST_OK; at += h[i++].len)
 		st = answer_item(c, &h[i], slice_of(h[i].len > 0 ? c->held.bytes.data + at : NULL, h[i].len),
 						 outcome_of(c, &h[i]));
+	if (st != ST_OK && c->held.is_dropped) /* the protocol reads the later writes again, too */
+		write_run_reset(&c->run);
 	forget_all(c);
 	return st;
 }

@@ -153,7 +153,10 @@ KV_CHECK Status write_admit(uint32_t generation, int timeout_ms);
  * no read. A pooled client never sleeps here, and is interrupted instead.
  */
 KV_CHECK Status write_submit(ClientWrite *w, RecordId *out);
-/* kvstore_await(), measured for the metrics. The client's later reads see a write with a weak ack (rule A7). */
+/*
+ * kvstore_await(), measured for the metrics. The client's later reads see a write with a weak ack (rule A7). NOT_LEADER,
+ * only with Client.leader_wait: the next leader has dropped the record, so it is as if write_submit() had refused it.
+ */
 KV_CHECK Status write_await(Client *c, const RecordId *r, Ack ack, uint64_t deadline_ns);
 /* Is this commit one of those whose time is measured? */
 bool write_is_sampled(void);
@@ -179,7 +182,21 @@ KV_CHECK Status lease_check_put(const Op *op);
  */
 KV_CHECK Status txn_of_run(Client *c, uint32_t generation, bool *done);
 
+/* ---- write_wait.c */
+/* kvstore_await() with ACK_QUORUM, and then the wait for the next leader. It fails as write_await() does. */
+KV_CHECK Status write_sleep_for_outcome(Client *c, const RecordId *r, uint64_t deadline_ns);
+/* The same without the sleep. False: ask again as kvstore_poll() says, but at *again_ns in place of its deadline. */
+bool write_poll_outcome(Client *c, const RecordId *r, uint64_t *deadline_ns, uint64_t *again_ns,
+						Status *outcome);
+
 /* ---- op_held.c */
+/* Does the client have to get its held answers before it writes in this generation of the gate (rule G10)? */
+static inline bool
+held_blocks_writes(const Client *c, uint32_t generation)
+{
+	return c->held.has_record && c->held.generation != generation && c->leader_wait.limit_ms != 0;
+}
+
 /* Take the answer from `mark` on out of Client.out, until the log up to `needs` is applied. OUT_OF_MEMORY. */
 KV_CHECK Status held_add(Client *c, size_t mark, uint64_t tag, const RecordId *needs, uint64_t deadline_ns);
 /* The same for a part of Client.run, which is in the log as `record`, or was refused. */

@@ -257,6 +257,24 @@ resp_guest_describe(int database, Slice commands, GuestCall *kind, uint16_t *sha
 	return ST_OK;
 }
 
+bool
+resp_guest_is_heavy(Slice commands)
+{
+	RespParser parser = { .max_value = SIZE_MAX, .max_request = SIZE_MAX, .room = 1 };
+	bool is_heavy = false;
+	RespRequest r;
+	size_t used;
+
+	if (resp_parse(&parser, commands, &used) == RESP_REQUEST) {
+		r.arg = resp_args(&parser, &r.n);
+		r.command = resp_find_in_words(r.arg, (size_t) r.n);
+		is_heavy = r.command != NULL && resp_is_heavy(&r);
+	}
+	buf_free(&parser.args);
+	buf_free(&parser.copies);
+	return is_heavy;
+}
+
 Status
 resp_guest_call(Client *host, int database, Slice commands, size_t most, Buf *answers)
 {

@@ -30,6 +30,13 @@ void resp_queue_visit(RespClient *k, QueuedVisit visit);
 /* Forget MULTI and WATCH, and give their memory back. */
 void resp_multi_end(RespClient *k);
 
+/* For resp_rerun.c, which keeps a MULTI that has ended. The first function accepts NULL. */
+void resp_multi_free(struct RespMulti *m);
+/* RespClient.database and lacks_database, as they were at its MULTI. */
+void resp_multi_first_database(const struct RespMulti *m, int *database, bool *lacks_database);
+/* Put RespClient.multi back to just before its EXEC, or else to before its MULTI. What is watched stays. */
+void resp_multi_go_back(RespClient *k, bool to_exec);
+
 /* A request in the queue; its arguments are the next n of RespMulti.args. */
 typedef struct Queued {
 	const struct RespCommand *command;

@@ -6,7 +6,8 @@
  * redis_outage), kvd guesses the kind of client from *signs*, which it remembers by user and address: a *worker* has
  * sent a blocking command, and a *program* has looked for the master or names its library.
  *
- * A library may repeat its request after the close. So if that may have written, only a worker is closed by default.
+ * A library may repeat its request after the close. So no client is closed while a write of it may have been done
+ * and lacks its answer (rule O13).
  */
 #include "resp_outage.h"
 
@@ -147,6 +148,20 @@ resp_outage_may_close(void)
 }
 
 bool
+resp_outage_pop_waits(const RespClient *k)
+{
+	return resp_outage_may_close() && resp_owns_connection(k) && k->client.pooled;
+}
+
+bool
+resp_outage_owes_outcome(const Client *c)
+{
+	const RespClient *k = (const RespClient *) (const void *) c;
+
+	return resp_owns_connection(k) && (op_writes_wait(c) || route_owes_outcome(&k->router));
+}
+
+bool
 resp_outage_ends_wait(const RespClient *k)
 {
 	return resp_owns_connection(k) && leaderless_is_removed();
@@ -167,5 +182,5 @@ resp_outage_closes(const RespClient *k, Status st)
 	if (!resp_outage_may_close() || !(resp_owns_connection(k) || has_lost_borrowed_message(k, st)) ||
 		k->txn != NULL || k->block != NULL || !(is_planned(k, st) || is_outage(k, st)))
 		return false;
-	return prefers_close() || (!may_have_written(k, st) && (is_planned(k, st) || is_program()));
+	return !may_have_written(k, st) && (prefers_close() || is_planned(k, st) || is_program());
 }

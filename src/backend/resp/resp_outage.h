@@ -22,6 +22,13 @@ void resp_outage_note_program(void);
 bool resp_outage_closes(const RespClient *k, Status st);
 /* Is a client in a blocking command to be closed, because no leader will ever come to this node? */
 bool resp_outage_ends_wait(const RespClient *k);
+/*
+ * Does a blocking pop that is in doubt wait for a leader without a limit? An error would end its worker, and a closed
+ * connection would hide that an element may be lost.
+ */
+bool resp_outage_pop_waits(const RespClient *k);
+/* PoolKind.owes_outcome() */
+bool resp_outage_owes_outcome(const Client *c);
 /* False: the setting demands an error for every client. */
 bool resp_outage_may_close(void);
 

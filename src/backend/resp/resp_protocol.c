@@ -20,6 +20,7 @@
 #include "resp_multi.h"
 #include "cluster/resp_forward.h"
 #include "resp_outage.h"
+#include "resp_rerun.h"
 #include "scripts/resp_script.h"
 #include "scripts/resp_script_room.h"
 #include "cluster/resp_slot_guess.h"
@@ -124,6 +125,7 @@ end(Client *c)
 	resp_span_end(k);
 	resp_split_end(k);
 	resp_multi_end(k);
+	resp_rerun_forget(k);
 	resp_feed_end(k);
 	resp_script_end();
 	route_end(&k->router);

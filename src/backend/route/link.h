@@ -41,6 +41,7 @@ typedef struct Exchange {
 	bool borrows;      /* it goes to a borrowed backend, whatever the place */
 	PoolReason reason; /* for that */
 	bool once, slow;   /* as in RouteRequest, of any of the requests */
+	bool is_heavy;     /* the same */
 	bool keeps_link;   /* the other node may keep state for the client, so its size chooses no other link */
 	ReadGrant grant;   /* for the reads among them, in a borrowed backend */
 	int timeout_ms;
@@ -54,6 +55,7 @@ typedef struct Exchange {
 	int recall_ms, unsent_ms; /* as in RouteRequest */
 	uint64_t recall_at_ns;    /* the next recall leaves then; 0: that is not decided */
 	uint64_t recall_until_ns; /* none leaves later */
+	uint64_t term;            /* of this node, when the last try began */
 	bool was_recalled;
 	bool needs_notes; /* as in RouteRequest */
 
@@ -75,6 +77,7 @@ typedef struct Exchange {
 	uint16_t moved_to;                        /* the shard that this answer has named, or 0 */
 	bool needs_time;                          /* with not_leader: ANSWER_NEEDS_TIME */
 	bool lacks_outcomes;                      /* it was ANSWER_UNKNOWN */
+	bool recalled_elsewhere;                  /* another node than `address` has answered the recall */
 	char address[MEMBERSHIP_ADDRESS_MAX + 1]; /* of the node that has lost it */
 } Exchange;
 
@@ -171,6 +174,12 @@ bool recall_is_possible(const Exchange *x);
  */
 bool recall_is_next(Router *r, uint64_t now_ns, uint64_t deadline_ns);
 void recall_prepare(Exchange *x);
+/* When the recalls of the exchange are given up. */
+uint64_t recall_ends_at(const Exchange *x);
+/* A recall has proved that a try has done nothing. Returns the tries with which the next one begins. */
+RouteTries recall_count_try(const Router *r);
+/* The text of the error if there is to be no next try after these, or NULL. */
+const char *recall_reason_to_give_up(const Exchange *x, const RouteTries *tries);
 
 /* ---- route_pooled.c: one try of route_ask(). The answers are in Router.exchange. */
 

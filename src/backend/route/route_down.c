@@ -41,6 +41,12 @@ down_note(Router *r, RoutePlace place, int timeout_ms)
 		d->until_ns = now_ns + patience_ns;
 }
 
+void
+route_note_leaderless(Router *r)
+{
+	down_note(r, ROUTE_LEADER, r->kind->silence_ms);
+}
+
 Status
 down_check(const Router *r, RoutePlace place)
 {

@@ -10,11 +10,17 @@
 #include "backend/counters.h"
 #include "backend/park.h"
 #include "common/integer.h"
+#include "ipc/nodestate.h"
 #include "link.h"
 #include "port/proc.h"
+#include "replication/leaderless.h"
 #include "route_internal.h"
 
 #define PAUSE_NS (20 * MS_NS)
+/* A request is refused after more lost tries than this, because it may be what ends the processes that run it. */
+#define RECALLS_MAX 5
+/* A heavy request is refused when so many leaders in a row have ended during it (rule N6). */
+#define LEADERS_MAX 2
 
 /* Each process draws its own when it first needs them. */
 static struct {
@@ -30,6 +36,7 @@ recall_give_id(Exchange *x, Lsn since)
 	if (!x->once || x->recall_ms == 0 || x->noted.recalls ||
 		(ids.serial == 0 && proc_random(ids.random, sizeof ids.random) != ST_OK))
 		return;
+	x->term = atomic_load(&nodestate()->term);
 	ids.serial++;
 	put_u64(id->bytes, ids.random[0]);
 	put_u16(id->bytes, (uint16_t) ((ids.random[0] + ids.serial) % (NOTE_FENCES / 2)));
@@ -69,6 +76,24 @@ take_outcome(Router *r, Exchange *x)
 		count_lost_answer(LOST_REPEATED);
 }
 
+/* The time that a request has spent at a living leader is no part of the wait for the next one. */
+static uint64_t
+recall_deadline(const Router *r, uint64_t deadline_ns)
+{
+	const Exchange *x = r->exchange;
+	uint64_t from_ns = r->kind->silence_ms != 0 ? max_u64(r->tries.since_ns, x->alive_ns) : r->tries.since_ns;
+
+	return max_u64(deadline_ns, from_ns + MS_NS * (uint64_t) x->recall_ms);
+}
+
+uint64_t
+recall_ends_at(const Exchange *x)
+{
+	if (x->client->is_dismissed || (x->recall_ms == ROUTE_RECALL_FOREVER && leaderless_is_removed()))
+		return 0;
+	return x->recall_until_ns;
+}
+
 bool
 recall_is_next(Router *r, uint64_t now_ns, uint64_t deadline_ns)
 {
@@ -82,10 +107,10 @@ recall_is_next(Router *r, uint64_t now_ns, uint64_t deadline_ns)
 	}
 	if (!x->noted.recalls) {
 		x->noted.recalls = recall_is_possible(x);
-		x->recall_until_ns = max_u64(deadline_ns, r->tries.since_ns + MS_NS * (uint64_t) x->recall_ms);
+		x->recall_until_ns = recall_deadline(r, deadline_ns);
 		x->recall_at_ns = now_ns;
 	}
-	if (x->noted.recalls && !x->cut && now_ns < x->recall_until_ns && !(x->slow && x->client->input_ended)) {
+	if (x->noted.recalls && !x->cut && now_ns < recall_ends_at(x) && !(x->slow && x->client->input_ended)) {
 		if (x->recall_at_ns == 0)
 			x->recall_at_ns = now_ns + PAUSE_NS;
 		return true;
@@ -95,6 +120,30 @@ recall_is_next(Router *r, uint64_t now_ns, uint64_t deadline_ns)
 	if (x->once && !x->borrows)
 		count_lost_answer(LOST_UNKNOWN);
 	return false;
+}
+
+RouteTries
+recall_count_try(const Router *r)
+{
+	const Exchange *x = r->exchange;
+	bool has_new_leader =
+		x->recalled_elsewhere || (x->place == ROUTE_LEADER && x->term != atomic_load(&nodestate()->term));
+
+	return (RouteTries){ .recalls = r->tries.recalls + 1, .leaders = r->tries.leaders + has_new_leader };
+}
+
+/* A request that may wait for ever is a blocking pop, which does little, and whose worker would exit after an error. */
+const char *
+recall_reason_to_give_up(const Exchange *x, const RouteTries *tries)
+{
+	if (x->is_heavy && tries->leaders >= LEADERS_MAX)
+		return "two leaders in a row have failed while they ran this request or its pipeline, so it is not "
+			   "sent "
+			   "to a third: nothing was done. See their logs before you send it again";
+	if (tries->recalls > RECALLS_MAX && x->recall_ms != ROUTE_RECALL_FOREVER)
+		return "this request or its pipeline was lost six times on its way, or with the process that ran it: "
+			   "nothing was done. See the leader's log before you send it again";
+	return NULL;
 }
 
 /* This node may have been elected meanwhile. */
@@ -111,12 +160,6 @@ bool
 route_was_noted(const Router *r)
 {
 	return r->exchange != NULL && r->exchange->noted.id.since != 0;
-}
-
-bool
-route_recall_has_failed(const Router *r)
-{
-	return r->exchange != NULL && r->exchange->noted.recalls;
 }
 
 /* ---- at the leader */

@@ -15,6 +15,7 @@
 #include "backend/login.h"
 #include "backend/own_port.h"
 #include "backend/park.h"
+#include "backend/pool.h"
 #include "backend/pool_shared.h"
 #include "backend/seat.h"
 #include "backend/work.h"
@@ -34,6 +35,7 @@
 
 volatile sig_atomic_t loop_continues;
 uint64_t loop_removed_ns;
+bool loop_dismisses;
 static Link senders = { &senders, &senders };
 
 static Connection *
@@ -230,12 +232,25 @@ has_left_its_wait(const Client *c)
 	return c->input_ended && (c->park.on == PARK_CHANGE || c->park.needs_client);
 }
 
+/* A library repeats the requests of a closed connection, so a write in doubt gets an error first (rule O13). */
+static bool
+owes_outcome(const Connection *n)
+{
+	const Client *c = n->member.client;
+	const PoolKind *kind = c->protocol->pool;
+
+	return n->stage == STAGE_OPEN && client_is_parked(c) && !c->congested && kind != NULL &&
+		   kind->owes_outcome != NULL && kind->owes_outcome(c);
+}
+
 /* A stop closes a connection between two requests. A link says goodbye first. */
 static bool
 is_finished(const Connection *n)
 {
 	const Client *c = n->member.client;
 
+	if (c->is_dismissed)
+		return !owes_outcome(n);
 	if (!takes_requests(c))
 		return has_left_its_wait(c);
 	if (c->closing || (child_stop && !n->is_link))
@@ -310,11 +325,12 @@ continue_closing(Connection *n)
 static bool
 is_given_up(Connection *n)
 {
-	const Client *c = n->member.client;
-	bool was_stopped = n->continues != loop_continues;
+	Client *c = n->member.client;
+	bool was_stopped = n->continues != loop_continues, is_killed = c->seat >= 0 && seat_is_asked(c->seat);
 
 	n->continues = loop_continues;
-	return (c->seat >= 0 && seat_is_asked(c->seat)) || (was_stopped && net_was_reset(c->conn.fd));
+	c->is_dismissed |= (is_killed || loop_dismisses) && owes_outcome(n);
+	return (is_killed && (!c->is_dismissed || n->full_ns != 0)) || (was_stopped && net_was_reset(c->conn.fd));
 }
 
 /* Not OK: it has to be closed now. */

@@ -44,6 +44,8 @@ typedef struct Connection {
 extern volatile sig_atomic_t loop_continues;
 /* When the loop noticed that this node was removed from its cluster; 0: it is a member. */
 extern uint64_t loop_removed_ns;
+/* The time of a fast stop is over, so the writes that are still under way are answered as unknown. */
+extern bool loop_dismisses;
 
 /* ---- connection.c */
 

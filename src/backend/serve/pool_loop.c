@@ -36,6 +36,8 @@
 #define SLEEP_NS (500 * MS_NS)
 /* A fast stop lets the requests that are under way finish for so long. */
 #define STOP_NS (3000 * MS_NS)
+/* Then the clients whose writes are still in doubt have this time to get their errors. */
+#define DISMISS_NS (200 * MS_NS)
 /* Requests that arrive while writes run may join their sync, for so many further rounds and so long. */
 #define GATHER_ROUNDS 4
 #define GATHER_NS (2 * MS_NS)
@@ -135,6 +137,11 @@ look_at_signals(void)
 	if (reloaded || stop != loop.stop_seen)
 		members_wake_all(WOKEN_SIGNAL);
 	loop.stop_seen = stop;
+	if (loop_now_ns >= loop.stop_ends_ns && !loop_dismisses) {
+		loop_dismisses = true;
+		loop.stop_ends_ns = loop_now_ns + DISMISS_NS;
+		members_wake_all(WOKEN_SIGNAL);
+	}
 	if (loop.killed) {
 		loop.killed = 0;
 		members_wake_killed();
@@ -145,7 +152,7 @@ static bool
 has_stopped(void)
 {
 	return loop.stop_seen > 0 &&
-		   ((!members_exist() && loop.tunnels == 0) || loop_now_ns >= loop.stop_ends_ns);
+		   ((!members_exist() && loop.tunnels == 0) || (loop_dismisses && loop_now_ns >= loop.stop_ends_ns));
 }
 
 /* ---- the loop */
@@ -211,7 +218,7 @@ iterate(void)
 	loop.tunnels = tunnels_tend();
 	publish_room();
 	due_ns = min_u64(min_u64(due_ns, idle_memory_tend()), loop_now_ns + SLEEP_NS);
-	wait_until(connections_await_handshake() ? 0 : due_ns);
+	wait_until(connections_await_handshake() ? 0 : min_u64(due_ns, loop.stop_ends_ns));
 }
 
 static void

@@ -177,6 +177,9 @@ typedef struct WriteRun {
 typedef struct HeldAnswers {
 	Buf items, bytes;
 	RecordId newest;     /* of these records; the client's next transaction has to see it */
+	uint32_t generation; /* of the gate, for the first of these records */
+	bool has_record;     /* one of the answers waits for a record, so `generation` is set */
+	bool is_dropped;     /* the answer that is being made is NOT_LEADER, because its record was dropped */
 	WriteRun written;    /* requests of runs, whose answers are made afterwards */
 	uint64_t sampled_ns; /* since then their wait is measured; 0: it is not */
 	/* The process keeps versions from this position and log time on, for their outcomes. 0: it does not. */
@@ -184,6 +187,17 @@ typedef struct HeldAnswers {
 	uint64_t kept_time;
 	struct HeldAnswers *older, *newer;
 } HeldAnswers;
+
+/* How a client waits for the next leader, if this node is deposed with the client's records in its log: write_wait.c. */
+typedef struct LeaderWait {
+	/* The protocol sets the first two. With a limit of 0, such a write soon ends in OUTCOME_UNKNOWN. */
+	int limit_ms;
+	bool keeps_deadline; /* the wait also ends at the deadline of the request */
+	/* The client has waited since this time for the records of this generation of the gate. */
+	uint64_t since_ns;
+	uint32_t generation;
+	bool timed_out; /* the limit has passed. The protocol may clear this */
+} LeaderWait;
 
 /* What a request of a pooled client knows of its earlier attempts: ops/op_wait.h. All is 0 at first. */
 typedef struct RequestWait {
@@ -242,6 +256,7 @@ struct Client {
 	HeldAnswers held; /* they come after `out`, and before those of `run` */
 	WriteRun run;
 	OpWait op_wait;
+	LeaderWait leader_wait;
 	FollowerReads follower;
 	bool never_early; /* op_never_answer_early() */
 
@@ -255,6 +270,8 @@ struct Client {
 	bool congested; /* many of its answers wait to be sent */
 	/* The pool knows that it sends no more. It may have gone, or still wait for its answers. */
 	bool input_ended;
+	/* The server is about to close it. Its writes that are under way are answered at once, and no request begins. */
+	bool is_dismissed;
 	bool lingers; /* it may still be sending when the pool closes it, so its input is dropped for a moment */
 	/* From Client.in_at on, a backend of its own has to serve it. No answer may be pending. */
 	bool needs_tunnel;

@@ -30,6 +30,8 @@ typedef enum GuestCall {
 } GuestCall;
 /* It fails as resp_guest_call() does before any command runs. *shard has the first key, or is this node's. */
 KV_CHECK Status resp_guest_describe(int database, Slice commands, GuestCall *kind, uint16_t *shard);
+/* RouteRequest.is_heavy for the first of these commands. */
+bool resp_guest_is_heavy(Slice commands);
 /*
  * A write that travels as a whole call is treated like a forwarded Redis command. Its own node counts it, shows it to
  * MONITOR, and waits so long for a leader. The leader holds it during CLIENT PAUSE, and then fails with BUSY.

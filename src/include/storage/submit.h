@@ -99,6 +99,15 @@ bool kvstore_settled(const RecordId *r, Status *outcome);
  */
 bool kvstore_poll(const RecordId *r, uint64_t *deadline_ns, Status *outcome);
 
+/* What the committed log of this node proves about a record, whoever leads now. */
+typedef enum RecordFate {
+	FATE_OPEN,    /* nothing yet. Even after its truncation here, another node may have it and be elected */
+	FATE_APPLIED, /* it is committed, and this node has applied it */
+	FATE_DROPPED  /* it is not committed, and never will be */
+} RecordFate;
+
+RecordFate kvstore_fate(const RecordId *r);
+
 /* How long a reader waits for a TIME record. */
 #define TIME_WAIT_MS 5000
 /* kvstore_advance_time() without the wait: the time is reached when *end is applied. NOT_LEADER, BUSY. */

@@ -16,6 +16,7 @@
 #include "common/redis_wire.h"
 #include "resp_answer.h"
 #include "resp_block_state.h"
+#include "resp_outage.h"
 
 /* A try that no leader has run is repeated after a pause, which doubles up to 16 times this. */
 #define RETRY_NS (50 * MS_NS)
@@ -287,13 +288,6 @@ block_try(RespClient *k)
 	return block_tried_here(k, mark, b->found_nothing);
 }
 
-/* Programs recover from a closed connection, but not from an error. */
-static Status
-close_without_outcome(void)
-{
-	return status_fail(ST_CLOSED, "no leader has told the outcome of a blocking command");
-}
-
 Status
 block_forward(RespClient *k)
 {
@@ -313,8 +307,6 @@ block_forward(RespClient *k)
 	KV_TRY(keep_answer(k, mark));
 	if (b->ticket.text[0] == '\0' || !begins(slice_buf(&b->answer), "-ERR outcome unknown"))
 		return use_answer(k);
-	if (route_recall_has_failed(&k->router))
-		return close_without_outcome();
 	if (route_was_noted(&k->router))
 		return use_answer(k);
 	b->step = BLOCK_RECALLS;
@@ -348,8 +340,11 @@ block_recall(RespClient *k)
 		if (block_postpone(k) || b->failures++ < RETRY_DOUBLINGS)
 			return ST_OK;
 	} else if ((leaderless || not_done) && !k->called) {
-		if (clock_mono_ns() - b->sent_ns >= RESP_DEADLINE_MS * MS_NS || client_check_wait(false) != ST_OK)
-			return close_without_outcome();
+		bool waits_on = leaderless && resp_outage_may_close() && !resp_outage_ends_wait(k);
+
+		if ((!waits_on && clock_mono_ns() - b->sent_ns >= RESP_DEADLINE_MS * MS_NS) ||
+			k->client.is_dismissed || client_check_wait(false) != ST_OK)
+			return use_answer(k);
 		return client_park(
 			&k->client,
 			(Park){ .on = PARK_TIME, .needs_client = true, .until_ns = clock_mono_ns() + RETRY_NS });

@@ -16,6 +16,8 @@
 
 /* May the leader take long over this command? */
 bool resp_may_be_slow(const struct RespCommand *c);
+/* RouteRequest.is_heavy: is it a script, an EXEC, or a command that may become a large write? */
+bool resp_is_heavy(const RespRequest *r);
 
 extern const RouteKind resp_route_kind;
 

@@ -33,6 +33,7 @@
 #include "cluster/resp_shards.h"
 #include "cluster/resp_split.h"
 #include "resp_receipt.h"
+#include "resp_rerun.h"
 #include "resp_roster.h"
 
 /* The longest time that the commands of a transaction may compute. */
@@ -79,10 +80,8 @@ resp_queue_spoil(RespClient *k)
 }
 
 void
-resp_multi_end(RespClient *k)
+resp_multi_free(struct RespMulti *m)
 {
-	struct RespMulti *m = k->multi;
-
 	if (m == NULL)
 		return;
 	key_table_free(&m->watches);
@@ -93,8 +92,56 @@ resp_multi_end(RespClient *k)
 	buf_free(&m->answer);
 	arena_free(&m->memory);
 	free(m);
+}
+
+static void
+drop_multi(RespClient *k)
+{
 	k->multi = NULL;
 	resp_roster_set_multi(-1, 0);
+}
+
+void
+resp_multi_end(RespClient *k)
+{
+	if (k->multi == NULL)
+		return;
+	if (!resp_rerun_save_multi(k))
+		resp_multi_free(k->multi);
+	drop_multi(k);
+}
+
+void
+resp_multi_first_database(const struct RespMulti *m, int *database, bool *lacks_database)
+{
+	*database = m->first_database;
+	*lacks_database = m->lacked_database;
+}
+
+/* An EXEC that has run a transaction had not seen a changed key before. */
+void
+resp_multi_go_back(RespClient *k, bool to_exec)
+{
+	struct RespMulti *m = k->multi;
+
+	if (m == NULL)
+		return;
+	if (!to_exec && m->watches.n == 0 && !m->changed) {
+		resp_multi_free(m);
+		drop_multi(k);
+		return;
+	}
+	if (to_exec) {
+		m->changed = false;
+	} else if (m->open || m->executes) {
+		buf_clear(&m->queue);
+		buf_clear(&m->args);
+		m->bytes = m->watch_bytes;
+		m->spoiled = m->is_atomic = false;
+	}
+	m->open = to_exec;
+	m->executes = false;
+	multi_show_state(m);
 }
 
 Status
@@ -190,6 +237,8 @@ cmd_multi(RespClient *k, const RespRequest *r)
 		return resp_refuse(k, st);
 	k->multi->open = true;
 	k->multi->first_database = k->multi->database = k->database;
+	k->multi->lacked_database = k->lacks_database;
+	k->multi->watch_bytes = k->multi->bytes;
 	multi_show_state(k->multi);
 	return resp_ok(k);
 }

@@ -22,12 +22,13 @@ typedef struct Watch {
 #define ABSENT_AT (UINT64_C(1) << 62)
 
 struct RespMulti {
-	Slice ticket;   /* of KVD ONCE, in this attempt; empty: none */
-	bool open;      /* MULTI was said */
-	bool spoiled;   /* a request was refused: EXEC does nothing */
-	bool changed;   /* a watched key is not as it was */
-	bool executes;  /* EXEC has come */
-	bool is_atomic; /* a request with keys has come that may not be split (resp_split.h) */
+	Slice ticket;         /* of KVD ONCE, in this attempt; empty: none */
+	bool open;            /* MULTI was said */
+	bool spoiled;         /* a request was refused: EXEC does nothing */
+	bool changed;         /* a watched key is not as it was */
+	bool executes;        /* EXEC has come */
+	bool is_atomic;       /* a request with keys has come that may not be split (resp_split.h) */
+	bool lacked_database; /* RespClient.lacks_database at MULTI */
 	int first_database;
 	int database; /* that is selected after the requests that wait */
 	KeyTable watches;
@@ -36,6 +37,7 @@ struct RespMulti {
 	Buf args;       /* Slice[], in `memory` */
 	Arena memory;   /* a byte stands before each argument */
 	size_t bytes;
+	size_t watch_bytes; /* `bytes` at MULTI */
 	RespAnchor anchor;
 	RoutePlace watched_shard; /* that has told the versions, by route_place_of_key(); 0: another node knows */
 

@@ -1,0 +1,116 @@
+/*
+ * resp_rerun.c - keeps and restores the state of a connection whose pipeline may run again (resp_rerun.h). A backend.
+ *
+ * Only a few commands that change the connection run while answers are held: those with RESP_PURE or RESP_FOLLOWS. All
+ * others, such as WATCH and HELLO, first wait for the commit. So the database and the MULTI are all that has to be kept.
+ */
+#include "resp_rerun.h"
+
+#include "cluster/resp_forward.h"
+#include "resp_multi.h"
+#include "resp_outage.h"
+
+/* An element of RespClient.earlier_states: the connection before a request that has changed it. */
+typedef struct EarlierState {
+	size_t end; /* of the request in the input */
+	int database;
+	bool lacks_database;
+	struct RespMulti *multi; /* that the request has ended, or NULL */
+} EarlierState;
+
+static EarlierState *
+states_of(const RespClient *k, size_t *n)
+{
+	*n = k->earlier_states.len / sizeof(EarlierState);
+	return (EarlierState *) (void *) k->earlier_states.data;
+}
+
+/* The sender of a forwarded request or of a call asks the next leader by itself. */
+void
+resp_rerun_set_limit(RespClient *k, bool for_pop)
+{
+	int limit_ms = for_pop && resp_outage_pop_waits(k) ? ROUTE_RECALL_FOREVER : RESP_PATIENCE_MS;
+
+	k->client.leader_wait.limit_ms = k->called || k->router.from_node ? 0 : limit_ms;
+}
+
+void
+resp_rerun_forget(RespClient *k)
+{
+	size_t n;
+	const EarlierState *all = states_of(k, &n);
+
+	for (size_t i = 0; i < n; i++)
+		resp_multi_free(all[i].multi);
+	buf_free(&k->earlier_states);
+}
+
+/* The records of a single node are never dropped. */
+static bool
+save(RespClient *k, const EarlierState *state)
+{
+	if (!k->client.held.has_record || k->client.leader_wait.limit_ms == 0 || wal_alone())
+		return false;
+	if (buf_append(&k->earlier_states, state, sizeof *state) == ST_OK)
+		return true;
+	k->client.leader_wait.limit_ms = 0; /* nothing can run again, so a dropped write stays in doubt */
+	return false;
+}
+
+void
+resp_rerun_save_database(RespClient *k)
+{
+	(void) save(k, &(EarlierState){ k->client.in_at, k->database, k->lacks_database, NULL });
+}
+
+bool
+resp_rerun_save_multi(RespClient *k)
+{
+	EarlierState state = { k->client.in_at, k->database, k->lacks_database, k->multi };
+
+	if (resp_multi_executes(k)) /* its commands may have selected another database */
+		resp_multi_first_database(k->multi, &state.database, &state.lacks_database);
+	return save(k, &state);
+}
+
+/* The other parts of a request that spans shards may be done, so the refusal goes to the code that combines them. */
+void
+resp_rerun_prepare(RespClient *k)
+{
+	if (k->span != NULL || k->split != NULL) {
+		k->router.final = true;
+		return;
+	}
+	route_mark(&k->router, k->batch.held_from, k->client.out.len);
+	k->router.tries = (RouteTries){ 0 };
+}
+
+/*
+ * No write runs inside an open MULTI. So the dropped request is either the EXEC of the first MULTI that has ended since,
+ * or it came before that MULTI began.
+ */
+void
+resp_rerun_restore(RespClient *k, size_t end)
+{
+	size_t n, first = 0;
+	EarlierState *all = states_of(k, &n);
+	bool is_exec = false;
+
+	while (first < n && all[first].end < end)
+		first++;
+	if (first < n) {
+		k->database = all[first].database;
+		k->lacks_database = all[first].lacks_database;
+		k->entered = false;
+	}
+	while (first < n && all[first].multi == NULL)
+		first++;
+	if (first < n) {
+		resp_multi_free(k->multi);
+		k->multi = all[first].multi;
+		all[first].multi = NULL;
+		is_exec = all[first].end == end;
+	}
+	resp_multi_go_back(k, is_exec);
+	resp_rerun_forget(k);
+}

@@ -1,0 +1,109 @@
+#!/usr/bin/perl
+#
+# closed_in_doubt.t - no connection is closed before each of its writes in doubt has got "outcome unknown" (rule O13).
+#
+# Why so: a library sends the requests of a closed connection again. All clients here count as workers of a queue, which
+# an outage closes most readily. Each case runs at the leader and at a follower, while no node hears another one.
+#
+use strict;
+use warnings;
+use Test::More;
+use FindBin;
+use lib "$FindBin::Bin/..";
+use Kvd::Cluster;
+use Kvd::Redis;
+use Kvd::StopPoint;
+use Kvd::Test;
+
+my $UNKNOWN = qr/-ERR outcome unknown: .*\n/;
+
+my $cluster = Kvd::Cluster->new(all_links => 1, election => 2000, steady => 1, settings => { pool_backends => 1 })->start;
+
+sub send_lines
+{
+	my ($c, @lines) = @_;
+	return $c->send_bytes(join '', map { Kvd::Redis::encoded(split) } @lines);
+}
+
+sub answers { my ($c, $n) = @_; return join '', map { eval { $c->answer } // 'closed' } 1 .. $n }
+
+# A connection of a worker, whose node has its link to the leader open.
+sub worker
+{
+	my ($node) = @_;
+	my $c = Kvd::Redis->new($node->port);
+	$c->ask([qw(BLPOP none 0.001)], [qw(DEL none)]);
+	return $c;
+}
+
+sub roles
+{
+	$cluster->wait_settled;
+	return (leader => $cluster->wait_leader, follower => ($cluster->followers)[0]);
+}
+
+sub cut_all { return $cluster->proxy->set([ $cluster->proxy->links ], state => 'blocked') }
+
+# CLIENT LIST shows the last command of each connection.
+sub wait_until_read
+{
+	my ($observer, $command) = @_;
+	return poll_until(sub { $observer->call(qw(CLIENT LIST)) =~ / cmd=$command /m }, 60, "the node to read $command");
+}
+
+subtest 'a borrowed backend ends during a write' => sub {
+	my %node = roles();
+	my $c = worker($node{leader});
+	$c->ask(['MULTI'], [qw(INCR borrowed)], [qw(CLIENT SETNAME borrows)]);
+	my $point = Kvd::StopPoint->new(insert => 'any');
+	send_lines($c, 'EXEC');
+	kill 'KILL', $point->pid;
+	$point->release;
+	like(answers($c, 1), qr/\A$UNKNOWN/, 'its client is told');
+};
+
+subtest 'no leader in time' => sub {
+	my %node = roles();
+	my %clients = map { my $node = $node{$_}; ($_ => [ map { worker($node) } 1 .. 6 ]) } keys %node;
+	my %killed = map { ($_ => $clients{$_}[4]->call(qw(CLIENT ID))) } keys %node;
+	$clients{leader}[0]->call(RPUSH => "jobs:$_", qw(last first)) for keys %node;
+	cut_all();
+	for my $role (keys %node) {
+		my ($single, $pipeline, $pop, undef, $killed) = @{ $clients{$role} };
+		send_lines($single, "INCR $role");
+		send_lines($pipeline, "INCR $role", "GET $role", "RPUSH list:$role a");
+		send_lines($pop, "BRPOP jobs:$role 0");
+		send_lines($killed, "DECR $role");
+	}
+	for my $role (sort keys %node) {
+		my ($killed, $killer) = @{ $clients{$role} }[ 4, 5 ];
+		wait_until_read($killer, 'decr');
+		$killer->call(qw(CLIENT KILL ID), $killed{$role});
+		like(answers($killed, 2), qr/\A${UNKNOWN}closed\z/, "$role: CLIENT KILL closes after the error");
+	}
+	poll_until(sub { !$cluster->leader }, 60, 'the leader to step down');
+	send_lines($clients{$_}[3], 'INCR later') for keys %node;
+	for my $role (sort keys %node) {
+		my ($single, $pipeline, undef, $later) = @{ $clients{$role} };
+		like(answers($single, 1), qr/\A$UNKNOWN/, "$role: a worker's write gets the error");
+		like(answers($pipeline, 3), qr/\A$UNKNOWN-TRYAGAIN .*\n$UNKNOWN/, "$role: so does each write of a pipeline");
+		is(answers($later, 1), 'closed', "$role: a write that has done nothing still closes a worker");
+	}
+	$cluster->heal;
+	is(answers($clients{$_}[2], 1) =~ s/\A.*\n(\w+)\r\n\z/$1/sr, 'first', "$_: a blocking pop outlasts the outage")
+		for sort keys %node;
+};
+
+subtest 'a node stops' => sub {
+	my %node = roles();
+	my %clients = map { ($_ => [ worker($node{$_}), worker($node{$_}) ]) } keys %node;
+	cut_all();
+	send_lines($clients{$_}[0], 'INCRBY stopped 1') for keys %node;
+	wait_until_read($clients{$_}[1], 'incrby') for keys %node;
+	kill 'INT', map { $_->pid } values %node;
+	like(answers($clients{$_}[0], 2), qr/\A${UNKNOWN}closed\z/, "$_: a stop closes after the error") for sort keys %node;
+};
+
+$cluster->no_crashes;
+$cluster->stop_node($_) for $cluster->nodes;
+done_testing;
