@@ -410,7 +410,7 @@ unit-soak: deps-for-tests
 # compute stand between those that wait. `make check` leaves them out.
 LONG_TESTS = $(patsubst %,t/%.t, \
 	crossing/crossing programs/planned_work programs/retries programs/spread \
-	cluster/exactly_once shards/exactly_once programs/failovers \
+	cluster/exactly_once shards/exactly_once programs/failovers programs/silent_machine \
 	cluster/false_alarms cluster/deadlines etcd/check_perf backup/sets failed_seeds \
 	shards/split_history shards/spread shards/spread_upgrade \
 	shards/events cluster/given_up security/login backup/changing_shards cluster/leader_gone security/login_recheck etcd/patroni \

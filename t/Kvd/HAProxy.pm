@@ -15,6 +15,7 @@ Kvd::HAProxy - HAProxy with the recipe of doc/redis.md
 =head1 DESCRIPTION
 
 C<check> replaces the recipe's health check with other lines, and C<balance> its way to choose a server.
+With C<as_service>, it imitates the Service of the Helm chart: it checks rarely, and never closes a connection.
 C<wait_up> waits until HAProxy uses exactly these servers.
 
 =cut
@@ -44,6 +45,7 @@ sub start
 	$recipe =~ s/bind \S+/bind 127.0.0.1:$self->{port}/;
 	$recipe =~ s/^ *server .*\n//mg;
 	$recipe =~ s/option httpchk.*/$o{check}/ if $o{check};
+	$recipe =~ s/default-server .*/default-server check inter 5s fall 3 rise 1/ if $o{as_service};
 	$recipe =~ s/balance \w+/balance $o{balance}/ if $o{balance};
 	my $path = test_dir() . "/haproxy.$self->{port}";
 	spew("$path.cfg", join '', "global\n    stats socket 127.0.0.1:$self->{stats}\n", $recipe,

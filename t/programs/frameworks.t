@@ -1,6 +1,6 @@
 #!/usr/bin/perl
 #
-# frameworks.t - the settings of doc/frameworks.md work as they are printed, also after their node has died.
+# frameworks.t - the settings of doc/frameworks.md work as they are printed, also after their node has died or fallen silent.
 #
 # Only the port is replaced. Each application notes the words that its jobs have got, or that its cache returns.
 #
@@ -113,7 +113,7 @@ sub supervise
 
 sub send_words
 {
-	my ($when) = @_;
+	my ($when, $what) = (@_, 'the failure');
 	$cluster->wait_leader;
 	$balancer->wait_up(map { $_->port } $cluster->running);
 	for my $name (sort keys %frameworks) {
@@ -121,19 +121,31 @@ sub send_words
 		my $sender = start_command({ out => $log, err => $log },
 			in_environment($frameworks{$name}[1] =~ s/WORD/$name-$when/r));
 		ok(poll_until(sub { supervise() && slurp("$dir/notes") =~ /^$name-$when$/m }, PATIENCE_S,
-			sub { "$name: " . slurp($log) . slurp("$dir/$name.log") }), "$name works $when the failure");
+			sub { "$name: " . slurp($log) . slurp("$dir/$name.log") }), "$name works $when $what");
 		is(Kvd::Test::wait_for($sender, PATIENCE_S), 0, '... and its client gets no error') or diag slurp($log);
 	}
 	return;
 }
 
+sub lead_at_used_node
+{
+	my ($port) = $balancer->stats =~ /^kvd,at(\d+),\d+,\d+,[1-9]/m;
+	my ($used) = grep { $_->port == $port } $cluster->nodes;
+	$cluster->administer(qr/already/, qw(cluster transfer), $used->name);
+	return $used;
+}
+
 spew("$dir/notes", '');
 send_words('before');
-my ($port) = $balancer->stats =~ /^kvd,at(\d+),\d+,\d+,[1-9]/m;
-my ($used) = grep { $_->port == $port } $cluster->nodes;
-$cluster->administer(qr/already/, qw(cluster transfer), $used->name);
-$cluster->kill9($used);
+my $killed = lead_at_used_node();
+$cluster->kill9($killed);
 send_words('after');
+$cluster->start_node($killed);
+$cluster->wait_settled;
+my $silent = lead_at_used_node();
+$cluster->stop($silent);
+send_words('despite', 'a silent machine');
+$cluster->kill9($silent);
 
 kill 'TERM', values %pid;
 Kvd::Test::wait_for($_, PATIENCE_S) for values %pid;
