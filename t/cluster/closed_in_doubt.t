@@ -17,7 +17,8 @@ use Kvd::Test;
 
 my $UNKNOWN = qr/-ERR outcome unknown: .*\n/;
 
-my $cluster = Kvd::Cluster->new(all_links => 1, election => 2000, steady => 1, settings => { pool_backends => 1 })->start;
+my $cluster =
+	Kvd::Cluster->new(all_links => 1, election => 2000, steady => 1, settings => { pool_backends => 1 })->start;
 
 sub send_lines
 {
@@ -101,7 +102,8 @@ subtest 'a node stops' => sub {
 	send_lines($clients{$_}[0], 'INCRBY stopped 1') for keys %node;
 	wait_until_read($clients{$_}[1], 'incrby') for keys %node;
 	kill 'INT', map { $_->pid } values %node;
-	like(answers($clients{$_}[0], 2), qr/\A${UNKNOWN}closed\z/, "$_: a stop closes after the error") for sort keys %node;
+	like(answers($clients{$_}[0], 2), qr/\A${UNKNOWN}closed\z/, "$_: a stop closes after the error")
+		for sort keys %node;
 };
 
 $cluster->no_crashes;

@@ -75,7 +75,8 @@ subtest 'a link breaks after a part of the answers' => sub {
 	poll_until(sub { $proxy->counts($link)->{back} >= $limit }, 60, 'half of the answers');
 	$proxy->cut($link);
 	$proxy->set($link, back_limit => 0);
-	is(join(' ', map { $redis->answer =~ /^(\d+):/m ? $1 : 'error' } 1 .. 400), "@{[ 1 .. 400 ]}", 'the client gets each element once');
+	is(join(' ', map { $redis->answer =~ /^(\d+):/m ? $1 : 'error' } 1 .. 400), "@{[ 1 .. 400 ]}",
+		'the client gets each element once');
 };
 
 subtest 'a link breaks while it opens, and again after the write' => sub {

@@ -32,7 +32,8 @@ sub follower_and_client
 	return ($follower, $c);
 }
 
-# The request is a command, or the body for /v1/call. The client's node lacks the end of each leader's log, so it is not elected.
+# The request is a command, or the body for /v1/call.
+# The client's node lacks the end of each leader's log, so it is not elected.
 sub answer_after_two_kills
 {
 	my (@request) = @_;

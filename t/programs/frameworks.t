@@ -1,6 +1,6 @@
 #!/usr/bin/perl
 #
-# frameworks.t - the settings of doc/frameworks.md work as they are printed, also after their node has died or fallen silent.
+# frameworks.t - the settings of doc/frameworks.md work as printed, also after their node has died or fallen silent.
 #
 # Only the port is replaced. Each application notes the words that its jobs have got, or that its cache returns.
 #

@@ -1,10 +1,10 @@
 #!/usr/bin/perl
 #
-# silent_machine.t - programs leave a node that falls silent: behind the manual's HAProxy, behind a Service of Kubernetes,
-# and by Sentinel. Planned stops behind HAProxy double no write.
+# silent_machine.t - programs leave a node that falls silent: behind the manual's HAProxy, behind a Service of
+# Kubernetes, and by Sentinel. Planned stops behind HAProxy double no write.
 #
-# Why so: a frozen node closes nothing, and TCP never gives it up. A Service is imitated by an HAProxy that checks as the
-# Helm chart's readiness probe does, and keeps the connections of a node that fails it.
+# Why so: a frozen node closes nothing, and TCP never gives it up. A Service is imitated by an HAProxy that checks as
+# the Helm chart's readiness probe does, and keeps the connections of a node that fails it.
 #
 # There is one planned stop, or ten with KVD_SOAK=1.
 #
@@ -32,7 +32,8 @@ my $recipe = Kvd::HAProxy->start(ports => \@ports, balance => 'first');
 my $service = Kvd::HAProxy->start(ports => \@ports, balance => 'first', as_service => 1);
 $_->wait_up(@ports) for $recipe, $service;
 
-my ($printed) = slurp("$FindBin::Bin/../../doc/frameworks.md") =~ m{^// timeouts.js\n(.*?)^```}ms or die "no timeouts\n";
+my ($printed) = slurp("$FindBin::Bin/../../doc/frameworks.md") =~ m{^// timeouts.js\n(.*?)^```}ms
+	or die "no timeouts\n";
 spew(my $timeouts = test_dir() . '/timeouts.js', $printed);
 my %login = (username => 'app', password => $cluster->password('app'));
 my %by_sentinel = (sentinels => [ map { { host => '127.0.0.1', port => 0 + $_ } } @ports ], name => 'mymaster', %login,
@@ -41,7 +42,11 @@ my %by_sentinel = (sentinels => [ map { { host => '127.0.0.1', port => 0 + $_ } 
 my %target = (haproxy => $cluster->redis_url($recipe->port), service => $cluster->redis_url($service->port),
 	sentinel => \%by_sentinel);
 
-sub targets { my ($kinds, @ways) = @_; return { map { my $way = $_; map { ("$way:$_" => $target{$way}) } @$kinds } @ways } }
+sub targets
+{
+	my ($kinds, @ways) = @_;
+	return { map { my $way = $_; map { ("$way:$_" => $target{$way}) } @$kinds } @ways };
+}
 
 my $counters = Kvd::Counters->new;
 $counters->start(js => targets([qw(js subscriber)], 'haproxy'), every => 0.05);

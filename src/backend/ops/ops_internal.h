@@ -154,7 +154,7 @@ KV_CHECK Status write_admit(uint32_t generation, int timeout_ms);
  */
 KV_CHECK Status write_submit(ClientWrite *w, RecordId *out);
 /*
- * kvstore_await(), measured for the metrics. The client's later reads see a write with a weak ack (rule A7). NOT_LEADER,
+ * kvstore_await(), measured for the metrics. Later reads of the client see a weak write (rule A7). NOT_LEADER,
  * only with Client.leader_wait: the next leader has dropped the record, so it is as if write_submit() had refused it.
  */
 KV_CHECK Status write_await(Client *c, const RecordId *r, Ack ack, uint64_t deadline_ns);

@@ -18,6 +18,7 @@
 #include "common/config.h"
 #include "common/hash.h"
 #include "replication/leaderless.h"
+#include "resp_roster.h"
 
 #define WORKER_WORDS 1024
 #define ANY_USER "*"
@@ -159,6 +160,17 @@ resp_outage_owes_outcome(const Client *c)
 	const RespClient *k = (const RespClient *) (const void *) c;
 
 	return resp_owns_connection(k) && (op_writes_wait(c) || route_owes_outcome(&k->router));
+}
+
+Status
+resp_outage_check_kill(RespClient *k)
+{
+	if (k->called || k->client.is_dismissed || !resp_roster_asked())
+		return ST_OK;
+	k->client.is_dismissed = resp_outage_owes_outcome(&k->client);
+	if (k->client.is_dismissed)
+		return ST_OK;
+	return status_fail(ST_CLOSED, "another client has ended this connection (CLIENT KILL)");
 }
 
 bool

@@ -29,6 +29,19 @@ bool resp_outage_ends_wait(const RespClient *k);
 bool resp_outage_pop_waits(const RespClient *k);
 /* PoolKind.owes_outcome() */
 bool resp_outage_owes_outcome(const Client *c);
+/* CLOSED: another client has killed this one. If it is owed an outcome, it is only dismissed (Client.is_dismissed). */
+KV_CHECK Status resp_outage_check_kill(RespClient *k);
+
+/* May the next request run? Of a dismissed client, only those that may have taken effect are still answered. */
+static inline bool
+resp_outage_may_go_on(const RespClient *k)
+{
+	const Client *c = &k->client;
+
+	return !c->closing && (!c->is_dismissed || c->in_at < k->router.lost_until ||
+						   route_is_asking(&k->router) || k->continues != NULL);
+}
+
 /* False: the setting demands an error for every client. */
 bool resp_outage_may_close(void);
 

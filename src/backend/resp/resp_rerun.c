@@ -2,7 +2,7 @@
  * resp_rerun.c - keeps and restores the state of a connection whose pipeline may run again (resp_rerun.h). A backend.
  *
  * Only a few commands that change the connection run while answers are held: those with RESP_PURE or RESP_FOLLOWS. All
- * others, such as WATCH and HELLO, first wait for the commit. So the database and the MULTI are all that has to be kept.
+ * others, such as WATCH and HELLO, first wait for the commit. So only the database and the MULTI have to be kept.
  */
 #include "resp_rerun.h"
 
@@ -86,7 +86,7 @@ resp_rerun_prepare(RespClient *k)
 }
 
 /*
- * No write runs inside an open MULTI. So the dropped request is either the EXEC of the first MULTI that has ended since,
+ * No write runs inside an open MULTI. So the dropped request is the EXEC of the first MULTI that has ended since,
  * or it came before that MULTI began.
  */
 void

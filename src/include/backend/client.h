@@ -188,7 +188,7 @@ typedef struct HeldAnswers {
 	struct HeldAnswers *older, *newer;
 } HeldAnswers;
 
-/* How a client waits for the next leader, if this node is deposed with the client's records in its log: write_wait.c. */
+/* How a client waits for the next leader, if this node is deposed with its records in the log: write_wait.c. */
 typedef struct LeaderWait {
 	/* The protocol sets the first two. With a limit of 0, such a write soon ends in OUTCOME_UNKNOWN. */
 	int limit_ms;

@@ -31,7 +31,7 @@ typedef struct PoolKind {
 	 * requests that it has done, and end the input after them. NOT_LEADER: another node has to be asked.
 	 */
 	Status (*recall)(Client *c);
-	/* Does a write that may take effect still lack its answer? Then the client gets one before it is closed. May be NULL. */
+	/* Does a write that may take effect still lack its answer? It gets one before the close. May be NULL. */
 	bool (*owes_outcome)(const Client *c);
 } PoolKind;
 

@@ -66,7 +66,7 @@ bool peers_ready(uint64_t id);
  * ring.
  */
 uint64_t peers_send_range(const RaftMsg *head, uint64_t to);
-/* The log is about to be truncated at `to`. Connections that still have to send log beyond that are closed (rule G3). */
+/* The log is about to be truncated at `to`. Close the connections that have log beyond that to send (rule G3). */
 void peers_drop_log_beyond(uint64_t to);
 /* Send what is queued without waiting. At the end of each turn. */
 void peers_flush(void);

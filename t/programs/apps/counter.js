@@ -34,7 +34,8 @@ async function count(redis, key) {
 
 async function work(redis, key) {
 	for (let call = 0; call < 1e6; call++)
-		await redis.brpop(`${key}:none`, 5).catch(error => { console.log(`error ${key} ${error}`); return sleep(100); });
+		await redis.brpop(`${key}:none`, 5)
+			.catch(error => { console.log(`error ${key} ${error}`); return sleep(100); });
 }
 
 // A subscriber sends nothing by itself, so only a PING lets a timeout notice a silent server.
