@@ -136,6 +136,9 @@ open_log(const Control *control, bool jumped, WalRecovery *log)
 	KV_TRY(shmem_create(control));
 	procslot_attach(PROC_REPLAY, PROC_REPLAY);
 	KV_TRY(fetch_install(&installed)); /* as every start does: tables that came whole from another node count */
+	if (fetch_has_discarded())
+		return status_fail(ST_BAD_REQUEST, "this node has discarded its data to copy the leader's, and that copy is "
+										   "unfinished: choose another node, or restore a backup");
 	KV_TRY(transfer_tables_end(&tables));
 	if (jumped)
 		KV_TRY(wal_restart_at(tables.flushed, tables.term, &kept));

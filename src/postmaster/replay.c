@@ -14,6 +14,7 @@
 #include "replication/consensus.h"
 #include "replication/fetch.h"
 #include "replication/votefile.h"
+#include "storage/absent_log.h"
 #include "storage/kvstore.h"
 
 #define NAP_US 1000000 /* whoever moves commit wakes us */
@@ -62,12 +63,13 @@ replay_main(void)
 	Control control;
 	Vote vote = { 0 };
 
+	absent_log_keep(wal_first_lsn(kvstore_control())); /* until the consensus worker knows which members are away */
 	must(fetch_install(&installed), "installing tables of another node");
 	must(kvstore_open(), "opening the tables");
 	atomic_store(&node->manifest_open, 1);
 	child_report(REPORT_MANIFEST_OPEN);
 	must(control_read(&control), "reading " CONTROL_FILE);
-	if (installed)
+	if (installed || fetch_has_discarded())
 		must(votefile_read(control.node_incarnation, &vote), "reading the vote");
 	atomic_store(&node->refilling, (vote.flags & VOTE_RECOVERING) != 0);
 	must(read_log(&control), "reading the log");

@@ -98,6 +98,7 @@ kvstore_shmem_init(void *mem, const Control *control)
 	kvs->hashing = (_Atomic uint64_t *) &kvs->hold[kvs->nslots];
 	kvs->reading = (_Atomic Lsn *) &kvs->hashing[kvs->nslots];
 	atomic_store(&kvs->keep_log, UINT64_MAX);
+	atomic_store(&kvs->absent_most, UINT64_MAX);
 	for (int i = 0; i < kvs->nmem; i++) {
 		kvs->mem[i].memory = p;
 		p += round_line((size_t) config.memtable_size);
@@ -125,6 +126,7 @@ kvstore_open(void)
 {
 	Version *v;
 
+	KV_TRY(chain_release_space_at_start());
 	KV_TRY(lsm_open(&v));
 	apply_set_moment(v->flushed, v->flushed_time, v->flushed - 1); /* a number within the last record */
 	atomic_store(&kvs->flushed, v->flushed);
@@ -194,8 +196,12 @@ replay_some(WalReader *reader, WalRecord *rec, bool *pending)
 	return st;
 }
 
+/*
+ * A member of a cluster does not wait for disk space here, because only a running node can get the leader's tables
+ * (rule C18). kvstore_replay_step() applies the rest.
+ */
 static Status
-replay_log(Lsn from, Lsn until)
+replay_log(Lsn from, Lsn until, bool alone)
 {
 	WalReader *reader;
 	WalRecord rec;
@@ -205,6 +211,8 @@ replay_log(Lsn from, Lsn until)
 	KV_TRY(wal_reader_open(from, until, &reader));
 	do {
 		st = replay_some(reader, &rec, &pending);
+		if (st == ST_BUSY && !alone && kvs->flush_lacks_space)
+			st = ST_NOT_FOUND;
 		if (st == ST_BUSY) {
 			procslot_wake(PROC_COMPACTOR);
 			procslot_sleep(procslot_prepare_sleep(), REPLAY_STALL_US);
@@ -235,7 +243,8 @@ kvstore_replay(bool alone)
 		until = from;
 	wal_set_commit(until);
 	KV_TRY(history_fit_log());
-	KV_TRY(replay_log(from, until));
+	kvs->chain.log_end_at_start = alone ? until : 0;
+	KV_TRY(replay_log(from, until, alone));
 	/* What was compared before the start is past: nothing kept the versions for it. */
 	atomic_store(&kvs->hash_lsn, 0);
 	atomic_store(&kvs->snapshot_floor, kvstore_applied());

@@ -14,9 +14,9 @@
  * It ends by itself, with a quarter of a memtable to spare, so that it does not flicker.
  *
  * Before that, space is *tight*: less than a quarter of disk_reserve is left until writes are refused. The same is done
- * then, but nothing is taken from a scan that goes on, from a follower or from an archive. The space of large values
- * returns only when their files are collected. So a store that has some also slows its writers then, for as long as the
- * compaction worker finds work.
+ * then, but nothing is taken from a scan that goes on, from a connected follower or from an archive. The space of large
+ * values returns only when their files are collected. So a store that has some also slows its writers then, for as long
+ * as the compaction worker finds work.
  */
 #include "common/elog.h"
 #include "common/integer.h"
@@ -147,7 +147,7 @@ space_check(uint64_t now_ms)
 
 	if (!check_is_due(now_ms))
 		return;
-	if (fs_free_space(".", &left) != ST_OK) {
+	if (chain_free_space(&left) != ST_OK) {
 		elog(LOG_LEVEL_WARNING, "%s", status_detail());
 		return;
 	}

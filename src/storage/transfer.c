@@ -9,9 +9,12 @@
 #include <stdio.h>
 
 #include "common/elog.h"
+#include "common/integer.h"
 #include "ipc/epoch.h"
+#include "ipc/stop_point.h"
 #include "kvstore_internal.h"
 #include "port/fs.h"
+#include "storage/value_file.h"
 
 #define PLAN_OF(p) (&(LsmPlan){ (p)->manifest, (p)->first_table })
 
@@ -101,6 +104,97 @@ transfer_verify(const TransferList *l, uint64_t i, const char *dir,
 {
 	/* Without a pin: it reads past the cache, a file that nobody removes, and may take long. */
 	return lsm_list_verify(inner(l), i, dir, progress, arg);
+}
+
+static Status
+append_files(const Version *v, Buf *out)
+{
+	for (int level = 0; level < LSM_LEVELS; level++)
+		for (uint32_t i = 0; i < v->ntables[level]; i++) {
+			const TableInfo *t = &v->tables[level][i]->info;
+
+			KV_TRY(buf_append(out, &(TransferFile){ t->number, t->file_id, t->bytes }, sizeof(TransferFile)));
+		}
+	for (uint32_t i = 0; i < v->nvalues; i++) {
+		const ValueFileInfo *f = &v->values[i].file->info;
+
+		KV_TRY(buf_append(out, &(TransferFile){ f->file_id, f->file_id, f->bytes }, sizeof(TransferFile)));
+	}
+	return ST_OK;
+}
+
+Status
+transfer_own_files(Buf *out)
+{
+	Status st;
+
+	epoch_enter();
+	st = append_files(atomic_load(&kvs->current)->version, out);
+	epoch_leave();
+	return st;
+}
+
+void
+transfer_own_path(const TransferFile *f, char *out, size_t size)
+{
+	if ((f->number & VALUE_ID_BIT) != 0)
+		value_path(f->file_id, out, size);
+	else
+		table_path(f->number, out, size);
+}
+
+typedef struct FolderSize {
+	const char *dir;
+	uint64_t bytes;
+} FolderSize;
+
+static Status
+add_file_size(void *arg, const char *name)
+{
+	FolderSize *folder = arg;
+	char path[FS_PATH_MAX];
+	uint64_t bytes = 0;
+	Status st;
+	int fd;
+
+	snprintf(path, sizeof path, "%s/%s", folder->dir, name);
+	st = fs_open(path, FS_READ, &fd);
+	if (st != ST_OK)
+		return st == ST_NOT_FOUND ? ST_OK : st;
+	st = fs_size(fd, &bytes);
+	folder->bytes += bytes;
+	KV_TRY(fs_close(fd));
+	return st;
+}
+
+/* The folders are measured, because the tables of an unfinished large write are in no Version. */
+Status
+transfer_own_bytes(uint64_t *bytes)
+{
+	FolderSize tables = { .dir = TABLE_DIR }, values = { .dir = VALUE_DIR };
+
+	KV_TRY(fs_list(tables.dir, add_file_size, &tables));
+	KV_TRY(fs_list(values.dir, add_file_size, &values));
+	*bytes = tables.bytes + values.bytes + (wal_written() - min_u64(wal_written(), wal_files_floor()));
+	return ST_OK;
+}
+
+bool
+transfer_is_stalled(Lsn *flushed)
+{
+	*flushed = atomic_load(&kvs->flushed);
+	return kvs->flush_lacks_space || wal_out_of_space();
+}
+
+/* The log goes first, because the new manifest needs some space. */
+Status
+transfer_discard(void)
+{
+	Lsn first = wal_first_lsn(&kvs->control);
+
+	KV_TRY(wal_restart_without(first));
+	stop_point("discard");
+	return lsm_discard(first);
 }
 
 Status

@@ -1,6 +1,6 @@
 #!/usr/bin/perl
 #
-# large_writes_disk.t - a large write that does not fit on a disk is refused. A committed one waits for the space.
+# large_writes_disk.t - a large write that does not fit on a disk is refused. A committed one has its space.
 #
 # Why so: a file of the suite fills a small file system, after the write has checked the free space.
 #
@@ -29,7 +29,9 @@ sub mount_small
 	return $path;
 }
 
-my ($dir, $node, $c);
+my ($dir, $node, $c, $nodes);
+
+sub is_committed { my $s = $_[0]->client->stats; return $s->{'log.commit'} == $s->{'log.inserted'} }
 
 sub leave_free
 {
@@ -42,17 +44,18 @@ sub leave_free
 # Each case has a new node, which has no old log that it could delete to get space.
 sub fill_at
 {
-	my ($point) = @_;
-	$dir = mount_small(test_dir() . "/$point");
-	$node = Kvd::Test->new($point)
+	my ($point, $free, $before_release) = @_;
+	my $name = $point . ++$nodes;
+	$dir = mount_small(test_dir() . "/$name");
+	$node = Kvd::Test->new($name)
 		->init(disk_reserve => '16MB', compression => 'none', memtable_size => '32MB', stuck_timeout => '10min')->start;
 	wait_for_channels($node);
 	$c = Kvd::Redis->new($node->port);
 	$c->call(@$_) for [ large_write() ], [qw(SET small v)];
 	my $held = hold_large_write($node, $point => large_write(SPILLS));
-	poll_until(sub { my $s = $node->client->stats;
-		$s->{'log.commit'} == $s->{'log.inserted'} && !$s->{'memtable.frozen'} });
-	leave_free(2_000_000);
+	poll_until(sub { is_committed($node) && !$node->client->stats->{'memtable.frozen'} });
+	leave_free($free // 2_000_000);
+	$before_release->() if $before_release;
 	$held->{point}->release;
 	return $held;
 }
@@ -70,13 +73,47 @@ for my $point (qw(chain_start chain chain_end)) {
 	system 'umount', $dir;
 }
 
-my $held = fill_at('chain_fits');
-poll_until(sub { $node->log =~ /trying again.*No space/ }, 120, 'a failed flush');
-like($c->call(qw(DEL big:7)), qr/a large write waits for space/, 'a deletion is refused, and does not hang');
-is(state_of($c), 1, 'readers see none of the write');
+sub kill_node
+{
+	my @children = map {@$_} values %{ $node->children };
+	kill 'KILL', $node->pid, @children;
+	waitpid $node->pid, 0;
+	$node->forget(-9);
+	poll_until(sub { my $all = Kvd::Test::processes(); !grep { $all->{$_} } @children });
+	return;
+}
 
-unlink "$dir/other";
-is(value_of($held->{client}->answer) . ' ' . state_of($c), '2 2', 'all of it is there when the space is');
+sub check_recovered
+{
+	my ($when) = @_;
+	is(state_of($c), 2, "all of the write is there, although the disk has filled $when");
+	is($c->call(qw(DEL small)), 1, '... and deletions are taken');
+	ok(poll_until(sub { $c->call(qw(SET small v)) eq 'OK' }), '... and other writes, once its log is gone');
+	ok(!-e "$dir/kvd.reserved", '... and no space stays reserved');
+	$node->stop;
+	system 'umount', $dir;
+	return;
+}
+
+my $held = fill_at('chain_fits', 0);
+poll_until(sub { state_of($c) eq '2' }, 60, 'the write to take effect');
+is(value_of($held->{client}->answer), 2, 'a write that has passed its last check has its space');
+check_recovered('after that check');
+
+fill_at('chain_fits', 0, sub { kill 'STOP', $node->children->{compactor}[0] });
+poll_until(sub { -e "$dir/kvd.reserved" && is_committed($node) && $node->client->stats->{'memtable.frozen'} });
+kill_node();
+$c = Kvd::Redis->new($node->start->port);
+check_recovered('before a crash');
+
+# The tables of the void write are gone, and the space with them. A start meets its log again.
+my $client = fill_at('chain_end', 2_000_000, sub { kill 'STOP', $node->children->{compactor}[0] })->{client};
+like($client->answer, qr/\A-OOM .*nothing was changed/, 'a write is refused at its end');
+kill_node();
+unlink glob "$dir/values/*";
+leave_free(2_000_000);
+$c = Kvd::Redis->new($node->start->port);
+is(state_of($c), 1, 'a start needs no space for a write that is void');
 $node->stop;
 system 'umount', $dir;
 

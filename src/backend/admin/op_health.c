@@ -58,6 +58,8 @@ data(const ReplView *v)
 		return "this node is a copy of a shard whose original may be running, or has lost its data";
 	if (first_start_serves() != ST_OK)
 		return "this shard is new, and waits until all shards have answered";
+	if (v->recovering && atomic_load(&nodestate()->refilling) != 0)
+		return "this node is replacing its data with that of another one";
 	if (v->recovering)
 		return "this node lost log to damage and is getting it back from another one";
 	if (v->fetching)

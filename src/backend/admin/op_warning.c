@@ -12,7 +12,7 @@
 #include "port/clock.h"
 #include "replication/mapper.h"
 
-#define AILMENT_TEXT 64
+#define AILMENT_TEXT 128
 
 static Status
 take_metric(void *checklist, const char *name, uint64_t value)

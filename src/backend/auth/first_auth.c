@@ -20,6 +20,7 @@
 #include "common/crc32c.h"
 #include "common/elog.h"
 #include "ipc/childsig.h"
+#include "ipc/nodestate.h"
 #include "port/clock.h"
 #include "port/fs.h"
 #include "port/proc.h"
@@ -265,6 +266,7 @@ first_auth_has_user(void)
 {
 	if (plan.len == 0 || plan.data[7] == 0 || access_number() != 0)
 		return ST_OK;
+	KV_TRY(nodestate_check_refilled()); /* the cluster has users, but this node has discarded them */
 	return status_fail(ST_STARTING,
 					   "this cluster is new and has not stored its first user yet: try again in a "
 					   "moment");

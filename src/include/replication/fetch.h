@@ -33,6 +33,7 @@ typedef struct FetchOrder {
 	Lsn until;         /* what the leader had committed; it may have more by then */
 	bool snapshot;     /* tables first: the log at `from` is gone there */
 	bool repair;       /* with snapshot: they replace ours even if these hold more (rule C7). VOTE_RECOVERING is set */
+	bool stalled;      /* with snapshot: copy nothing, but find out whether they would fit in place of ours (C18) */
 } FetchOrder;
 /*
  * Replaces an order that stands. A piece that was appended for that one is still to be had, and must be
@@ -66,10 +67,24 @@ typedef struct FetchProgress {
 	Lsn flushed;          /* the tables that it copies end here; 0: it copies none */
 	uint64_t done, total; /* their bytes */
 	bool of_log;          /* it copies log */
+	bool wants_tables;    /* it copies tables, or tries to */
 } FetchProgress;
 FetchProgress fetch_progress(void);
 /* This node is in step, so a later copy is a new one. */
 void fetch_caught_up(void);
+
+/* Where the leader's tables fit on this node's disk (rule C18). */
+typedef enum FetchFit {
+	FETCH_FITS,         /* beside its own, or that is not known yet */
+	FETCH_FITS_INSTEAD, /* only in place of its own tables and log */
+	FETCH_FITS_NOT
+} FetchFit;
+/* What the fetcher has found last. */
+FetchFit fetch_fit(void);
+/* This node no longer needs tables. */
+void fetch_forget_fit(void);
+/* While this is allowed and the tables fit only instead, the fetcher restarts the node to discard its data. */
+void fetch_allow_discard(bool allowed);
 
 /* ---- fetcher process */
 /*
@@ -85,6 +100,8 @@ KV_CHECK Status fetch_step(uint64_t *nap_us);
  */
 #define FETCH_INCOMING "incoming"
 KV_CHECK Status fetch_install(bool *did);
+/* Any process, after fetch_install(): has this node discarded its data, and not installed other tables yet? */
+bool fetch_has_discarded(void);
 
 /*
  * kvd --check: was a start cut off between the switch to fetched tables and the end of step 4? Then *flushed is where

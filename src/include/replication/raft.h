@@ -245,6 +245,7 @@ typedef struct Raft {
 	bool transferring;
 	bool leader_gone;      /* R6: the leader of contact_us had a short lease, and seems to have ended since */
 	bool no_readers;       /* RAFT_EV_NO_READERS */
+	bool needs_tables;     /* as in RaftStart */
 	/* -- private */
 	RaftTiming timing;
 	Prng prng;
@@ -288,7 +289,13 @@ typedef struct RaftStart {
 	const RaftTerm *terms; /* oldest first */
 	uint32_t nterms;
 	uint64_t first;        /* the log's first position there ever was: below it there is no term (0) */
+	bool needs_tables;     /* C18: it has discarded its data, and takes no log until it starts with fetched tables */
 } RaftStart;
+
+/* The newest position that a member has reported as durable while it was healthy and in step. */
+typedef struct RaftReport {
+	uint64_t id, durable;
+} RaftReport;
 
 /* ---- functions ----------------------------------------------------------- */
 
@@ -314,8 +321,13 @@ bool raft_holds_back_long(const Raft *r, const RaftPeer *p);
 uint64_t raft_lease_us(const Raft *r);
 /* What is applied from here on answers reads of this leadership (its TERM record's end); UINT64_MAX: no leader. */
 uint64_t raft_serve_from(const Raft *r);
-/* Smallest position a follower may still need, also one that is away (0: not heard of yet); `end` if none. */
-uint64_t raft_needed(const Raft *r);
+/* Smallest position that this follower may still need, also if it is away (0: not heard of yet); `end` if none. */
+uint64_t raft_needed_by(const Raft *r, const RaftPeer *p);
+/*
+ * C18: may this follower discard its tables and its log? It has stopped reporting itself as healthy, and `reached` is
+ * the furthest that its log had been by then.
+ */
+bool raft_may_discard(const Raft *r, uint64_t reached, const RaftReport *reports, int n);
 /* Term of the record that ends at pos / starts at pos; 0: none or not known. */
 uint64_t raft_term_before(const Raft *r, uint64_t pos);
 uint64_t raft_term_at(const Raft *r, uint64_t pos);

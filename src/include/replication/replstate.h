@@ -26,7 +26,13 @@ void replstate_shmem_init(void *mem, int slots);
 typedef enum ReplPeerState { REPL_SELF, REPL_DOWN, REPL_PROBE, REPL_STREAM, REPL_CATCHUP, REPL_INSTALL } ReplPeerState;
 
 /* What is wrong with a node (rule C8). A higher number makes a worse leader. Between nodes: never renumber. */
-enum { AILS_DAMAGED = 1, AILS_FULL = 2, AILS_BEHIND = 4 };
+enum {
+	AILS_DAMAGED = 1,
+	AILS_FULL = 2,
+	AILS_BEHIND = 4,
+	AILS_NO_SECOND_COPY = 8, /* the leader's tables fit only in place of its own (rule C18) */
+	AILS_NO_COPY = 16        /* they do not fit even then */
+};
 typedef uint8_t Ailments;
 /* The worst of them, in words that follow the node's name. "": there is none. */
 const char *ailment_text(Ailments a);

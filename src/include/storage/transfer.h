@@ -12,6 +12,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "common/bytes.h"
 #include "common/status.h"
 #include "storage/wal.h"
 
@@ -56,6 +57,14 @@ void transfer_fetched_path(const char *dir, const TransferFile *f, char *out, si
 KV_CHECK Status transfer_verify(const TransferList *l, uint64_t i, const char *dir,
 								void (*progress)(void *arg, uint64_t bytes), void *arg);
 
+/* Appends a TransferFile for each of this node's own tables and value files. A compaction may remove them any time. */
+KV_CHECK Status transfer_own_files(Buf *out);
+void transfer_own_path(const TransferFile *f, char *out, size_t size);
+/* The bytes that transfer_discard() would free. */
+KV_CHECK Status transfer_own_bytes(uint64_t *bytes);
+/* Does this node's log or its oldest full memtable wait for disk space? *flushed: where its tables end. */
+bool transfer_is_stalled(Lsn *flushed);
+
 /* ---- receiver's replay process, before kvstore_open() */
 typedef struct TransferPlan {
 	uint64_t manifest, first_table;
@@ -67,7 +76,9 @@ typedef struct TransferPlan {
 KV_CHECK Status transfer_plan(TransferPlan *out);
 /* All of the old tables, or all of the new, wherever it is cut off; OK: the new. */
 KV_CHECK Status transfer_install(const TransferPlan *plan, const TransferList *l, const char *dir);
-/* Has it been done? */
+/* Removes the log and all tables (rule C18). It can be cut off and done again. */
+KV_CHECK Status transfer_discard(void);
+/* Has transfer_install() been done? */
 KV_CHECK Status transfer_installed(const TransferPlan *plan, bool *done);
 /* What the tables in effect contain. */
 KV_CHECK Status transfer_flushed(Lsn *flushed);

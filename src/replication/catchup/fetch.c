@@ -112,8 +112,10 @@ fetch_taken(void)
 FetchProgress
 fetch_progress(void)
 {
-	FetchProgress p = { .flushed = atomic_load(&fetch_sh->flushed), .of_log = atomic_load(&fetch_sh->of_log) != 0 };
+	FetchProgress p = { .flushed = atomic_load(&fetch_sh->flushed),
+						.of_log = atomic_load(&fetch_sh->of_log) != 0 };
 
+	p.wants_tables = fetch_sh->wants_tables;
 	p.total = atomic_load(&fetch_sh->total);
 	p.done = atomic_load(&fetch_sh->done);
 	p.done = p.done < p.total ? p.done : p.total;
@@ -211,6 +213,15 @@ do_log(FetchJob *job, FetchClient *c, bool *done)
 {
 	Status st = fetch_log(job, c, done);
 
+	if (job->tries_log && (st == ST_NOT_FOUND || st == ST_CONDITION_FAILED)) {
+		job->order.snapshot = true;
+		fetch_client_close(c);
+		return ST_OK;
+	}
+	if (job->tries_log && st == ST_OK && !*done)
+		elog(LOG_LEVEL_LOG, "%s still has the log that this node needs: fetching only that",
+			 job->order.address);
+	job->tries_log = job->tries_log && st != ST_OK;
 	atomic_store(&fetch_sh->of_log, st != ST_NOT_FOUND);
 	if (st == ST_NOT_FOUND && job->recalled) {
 		*done = true; /* the leader will order its own tables */
@@ -252,6 +263,7 @@ work(FetchJob *job, FetchClient *c, uint64_t *nap_us)
 		st = job->order.snapshot ? fetch_snapshot(job, c) : do_log(job, c, &done);
 		done = done || (job->order.snapshot && st == ST_CONDITION_FAILED);
 	}
+	done = done || job->order.stalled; /* the consensus worker asks again while the stall lasts */
 	*nap_us = st == ST_OK ? 0 : RETRY_US;
 	if (st != ST_OK) {
 		if (fetch_stands(job) && fetch_source_is_lost(job, st, wal_inserted() + atomic_load(&fetch_sh->done)))
@@ -274,8 +286,12 @@ sweep(void)
 	static uint64_t swept_ns;
 	uint64_t now = clock_mono_ns();
 
-	if (atomic_exchange(&fetch_sh->caught_up, 0) != 0)
+	if (atomic_exchange(&fetch_sh->caught_up, 0) != 0) {
 		fetch_source_forget();
+		/* A copy that was given up would keep its space, and so would the files that it has linked. */
+		if (!fetch_active() && fetch_remove_incoming() != ST_OK)
+			elog(LOG_LEVEL_WARNING, "cannot remove an unfinished copy of tables: %s", status_detail());
+	}
 	if (atomic_exchange(&fetch_sh->sweep_wanted, 0) == 0 && swept_ns != 0 && now - swept_ns < SWEEP_NS)
 		return;
 	swept_ns = now;
@@ -283,7 +299,23 @@ sweep(void)
 		elog(LOG_LEVEL_WARNING, "cannot remove snapshots without readers, trying again later: %s",
 			 status_detail());
 	if (joiners_save() != ST_OK)
-		elog(LOG_LEVEL_WARNING, "cannot note which nodes are joining, trying again later: %s", status_detail());
+		elog(LOG_LEVEL_WARNING, "cannot note which nodes are joining, trying again later: %s",
+			 status_detail());
+}
+
+/*
+ * A leader knows the terms of its log only from where its tables ended at its start. For any earlier position it orders
+ * tables, although it may have kept the log (rule C19). LOG_READ compares the terms itself, so it is safe to ask.
+ */
+static void
+prefer_log(FetchJob *job)
+{
+	const FetchOrder *o = &job->order;
+
+	job->tries_log = o->snapshot && !o->repair && !o->stalled && !job->recalled &&
+					 o->from > wal_first_lsn(kvstore_control());
+	if (job->tries_log)
+		job->order.snapshot = false;
 }
 
 static void
@@ -293,6 +325,7 @@ leave_job(FetchJob *job, FetchClient *c)
 	job->no = 0;
 	atomic_store(&fetch_sh->flushed, 0);
 	atomic_store(&fetch_sh->of_log, 0);
+	fetch_sh->wants_tables = false;
 }
 
 Status
@@ -313,6 +346,8 @@ fetch_step(uint64_t *nap_us)
 		job = now;
 		if (fetch_source_recall(&job) != ST_OK)
 			elog(LOG_LEVEL_WARNING, "cannot tell from which node the copy began: %s", status_detail());
+		prefer_log(&job);
 	}
+	fetch_sh->wants_tables = job.order.snapshot && !job.order.stalled;
 	return work(&job, &client, nap_us);
 }

@@ -28,8 +28,8 @@ discard(const char *why)
 	return fetch_remove_incoming();
 }
 
-static Status
-set_recovering(const Control *self)
+Status
+fetch_set_recovering(const Control *self)
 {
 	Vote vote;
 
@@ -67,8 +67,9 @@ switch_tables(const FetchComplete *c, const TransferPlan *plan, bool *useless)
 	KV_TRY(transfer_flushed(&flushed));
 	if (flushed >= c->flushed && !c->repair) {
 		*useless = true;
-		return status_fail(ST_CONDITION_FAILED, "this node's own tables hold more of the log (up to %" PRIu64 ") "
-												"than they do (up to %" PRIu64 ")",
+		return status_fail(ST_CONDITION_FAILED,
+						   "this node's own tables hold more of the log (up to %" PRIu64 ") "
+						   "than they do (up to %" PRIu64 ")",
 						   flushed, c->flushed);
 	}
 	st = transfer_list_read(FETCH_INCOMING, &list);
@@ -89,7 +90,7 @@ install(const FetchComplete *c, const Control *self, bool *did)
 
 	KV_TRY(get_plan(&plan)); /* if it is damaged nobody knows what was done: refuse */
 	if (c->repair)
-		KV_TRY(set_recovering(self));
+		KV_TRY(fetch_set_recovering(self));
 	st = switch_tables(c, &plan, &useless);
 	if (useless)
 		return discard(status_detail());
@@ -97,8 +98,10 @@ install(const FetchComplete *c, const Control *self, bool *did)
 	/* What is repaired may differ because of what stands in its log. */
 	KV_TRY(c->repair ? wal_restart_without(c->flushed) : wal_restart_at(c->flushed, c->term, &kept));
 	elog(LOG_LEVEL_LOG,
-		 "installed the tables of another node: all entries up to log position %" PRIu64 " (term %" PRIu64 "); %s",
+		 "installed the tables of another node: all entries up to log position %" PRIu64 " (term %" PRIu64
+		 "); %s",
 		 c->flushed, c->term, kept ? "this node's log goes on from there" : "a new log begins there");
+	KV_TRY(fetch_discard_end());
 	KV_TRY(fetch_remove_incoming());
 	*did = true;
 	return ST_OK;
@@ -121,8 +124,9 @@ check_not_begun(void)
 	KV_TRY(transfer_installed(&plan, &done));
 	if (!done)
 		return ST_OK;
-	return status_fail(ST_CORRUPT, FETCH_INCOMING "/COMPLETE is damaged, and its tables are in place: give this node "
-					   "an empty directory and let it join again");
+	return status_fail(ST_CORRUPT,
+					   FETCH_INCOMING "/COMPLETE is damaged, and its tables are in place: give this node "
+									  "an empty directory and let it join again");
 }
 
 Status
@@ -159,6 +163,7 @@ fetch_install(bool *did)
 	Status st;
 
 	*did = false;
+	KV_TRY(fetch_discard_at_start(self));
 	if (joiners_load() != ST_OK)
 		elog(LOG_LEVEL_WARNING, "nodes that are joining may have to copy again: %s", status_detail());
 	KV_TRY(snapshot_sweep_at_start());

@@ -23,6 +23,7 @@ typedef struct FetchJob {
 	uint64_t no; /* of the order */
 	FetchOrder order;
 	bool older_source; /* it has refused FETCH_ASK_NEXT */
+	bool tries_log;    /* the order is for tables, but the other node may have the log after all */
 	/* For fetch_source.c */
 	bool recalled; /* the order's address was replaced by that of an earlier attempt */
 	uint64_t patience_ms, failing_ms, received;
@@ -46,6 +47,30 @@ KV_CHECK Status fetch_append(const FetchJob *job, Slice records, Lsn at);
 /* All tables into FETCH_INCOMING, checked and marked complete. CONDITION_FAILED: they hold no more than we have. */
 KV_CHECK Status fetch_snapshot(const FetchJob *job, FetchClient *c);
 
+/* ---- fetch_discard.c */
+typedef struct FetchSpace {
+	uint64_t left;    /* free bytes */
+	uint64_t missing; /* bytes that have to be fetched */
+	uint64_t own;     /* bytes that discarding this node's data would free */
+	uint64_t reserve; /* disk_reserve */
+	bool has_discarded;
+} FetchSpace;
+/* A pure function. */
+FetchFit fetch_fit_of(FetchSpace space);
+/*
+ * NO_SPACE, after a pause, if `missing` bytes do not fit; or the node restarts to discard its data. `linked` bytes of
+ * its own files would stay then.
+ */
+KV_CHECK Status fetch_check_space(const FetchJob *job, FetchClient *c, uint64_t missing, uint64_t linked);
+/* At a start, before fetched tables are installed: discard the data if that was decided. */
+KV_CHECK Status fetch_discard_at_start(const Control *self);
+/* Fetched tables and their log are in place. */
+KV_CHECK Status fetch_discard_end(void);
+
+/* ---- fetch_install.c */
+/* Durably: this node may lack what it has acknowledged (rule L5). */
+KV_CHECK Status fetch_set_recovering(const Control *self);
+
 /* ---- fetch_source.c */
 /* The job has begun to copy so many bytes of tables. */
 KV_CHECK Status fetch_source_save(const FetchJob *job, uint64_t bytes);
@@ -61,9 +86,12 @@ typedef struct FetchItem {
 	uint64_t place; /* in the list */
 	uint64_t asked; /* bytes that are here, or that were asked for */
 	bool checked;
+	bool own; /* this node has the same file, so the one here is a link to it, unless that was damaged */
 } FetchItem;
 /* Fill in an item for each of the list's n files, in the order of copying. Remove files that are not in the list. */
 KV_CHECK Status fetch_stock_take(const TransferList *list, FetchItem *items, uint64_t n);
+/* Then link the files that this node has among its own, so that they need not be fetched. Their check is still due. */
+KV_CHECK Status fetch_stock_link_own(FetchItem *items, uint64_t n);
 /* The item's file is complete, synced and checked. */
 KV_CHECK Status fetch_stock_add(const FetchItem *item);
 

@@ -32,6 +32,9 @@ typedef struct FetchShared {
 	/* The fetcher writes these: see FetchProgress. */
 	_Atomic uint64_t flushed, done, total;
 	_Atomic uint32_t of_log;
+	_Atomic bool wants_tables;
+	_Atomic FetchFit fit;         /* the fetcher sets it, and both may reset it */
+	_Atomic bool discard_allowed; /* consensus worker */
 	/* The consensus worker sets these, and the fetcher clears them. */
 	_Atomic uint32_t sweep_wanted, caught_up;
 	Joiner joiners[MEMBERSHIP_NODES_MAX];

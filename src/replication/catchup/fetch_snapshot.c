@@ -25,7 +25,6 @@
 #include "storage/kvstore.h"
 
 #define OPEN_ANSWER 48 /* F, term, log time, tables, their bytes, the list's bytes */
-#define NO_SPACE_NAP_US 5000000
 
 typedef struct Incoming {
 	const FetchJob *job;
@@ -35,26 +34,10 @@ typedef struct Incoming {
 	FetchItem *items;     /* sum.files of them */
 	uint64_t asking;      /* the first item that was not asked for in full */
 	uint64_t done, total; /* bytes */
+	uint64_t linked;      /* the bytes of `done` that this node has among its own files */
 } Incoming;
 
 /* ---- files */
-
-/* What this file system has to take: what is missing, and the reserve that writes keep. */
-static Status
-check_space(const Incoming *in)
-{
-	uint64_t left, needed = in->total - in->done + (uint64_t) config.disk_reserve;
-
-	KV_TRY(fs_free_space(".", &left));
-	if (left >= needed)
-		return ST_OK;
-	status_fail(ST_NO_SPACE,
-				"%" PRIu64 " MB of tables do not fit: %" PRIu64 " MB free, %" PRIu64 " MB needed",
-				(in->total - in->done) >> 20, left >> 20, needed >> 20);
-	fetch_client_close(in->client);
-	fetch_nap(in->job, NO_SPACE_NAP_US);
-	return ST_NO_SPACE;
-}
 
 /* Keep replication_window on its way, also across the ends of files. */
 static Status
@@ -116,7 +99,7 @@ static Status
 open_remote(Incoming *in)
 {
 	const Control *self = kvstore_control();
-	Lsn earlier = earlier_tables(in);
+	Lsn earlier = in->job->order.stalled ? 0 : earlier_tables(in);
 	uint8_t ask[32];
 	Slice a;
 	Status st;
@@ -133,15 +116,17 @@ open_remote(Incoming *in)
 	in->sum = (TransferSum){ get_u64(a.data),      get_u64(a.data + 8),  get_u64(a.data + 16),
 							 get_u64(a.data + 24), get_u64(a.data + 32), get_u64(a.data + 40) };
 	in->total = in->sum.file_bytes;
+	return ST_OK;
+}
+
+static Status
+check_newer(const Incoming *in)
+{
 	if (in->sum.flushed <= wal_commit() && !in->job->order.repair)
 		return status_fail(ST_CONDITION_FAILED,
 						   "the other node's tables end at log position %" PRIu64
 						   ", which this node has already",
 						   in->sum.flushed);
-	elog(LOG_LEVEL_LOG,
-		 "fetching tables in %" PRIu64 " files, %" PRIu64 " MB, from %s: all entries up to log "
-		 "position %" PRIu64,
-		 in->sum.files, in->sum.file_bytes >> 20, in->job->order.address, in->sum.flushed);
 	return ST_OK;
 }
 
@@ -169,11 +154,45 @@ take_stock(Incoming *in)
 	if (in->items == NULL)
 		return status_fail(ST_OUT_OF_MEMORY, "no memory for the list of tables");
 	KV_TRY(fetch_stock_take(in->list, in->items, in->sum.files));
-	for (uint64_t i = 0; i < in->sum.files; i++)
+	KV_TRY(fetch_stock_link_own(in->items, in->sum.files));
+	for (uint64_t i = 0; i < in->sum.files; i++) {
 		in->done += in->items[i].asked;
-	if (in->done > 0)
-		elog(LOG_LEVEL_LOG, "continuing an earlier copy: %" PRIu64 " MB are here already", in->done >> 20);
+		in->linked += in->items[i].own ? in->items[i].asked : 0;
+	}
 	return ST_OK;
+}
+
+/* The disk may be too full even for the list. Then no file counts as being here. */
+static Status
+prepare(Incoming *in)
+{
+	Status st = fs_mkdir(FETCH_INCOMING), fits;
+
+	if (st == ST_OK)
+		st = get_list(in);
+	if (st == ST_OK)
+		st = take_stock(in);
+	if (st != ST_OK && st != ST_NO_SPACE)
+		return st;
+	fits = fetch_check_space(in->job, in->client, in->total - in->done, in->linked);
+	/* Without the list, the next attempt asks for the newest tables, which are smaller if keys were deleted. */
+	if (fits == ST_NO_SPACE)
+		KV_TRY(remove_list());
+	return fits != ST_OK ? fits : st;
+}
+
+static void
+log_begin(const Incoming *in)
+{
+	elog(LOG_LEVEL_LOG,
+		 "fetching tables in %" PRIu64 " files, %" PRIu64 " MB, from %s: all entries up to log "
+		 "position %" PRIu64,
+		 in->sum.files, in->sum.file_bytes >> 20, in->job->order.address, in->sum.flushed);
+	if (in->linked > 0)
+		elog(LOG_LEVEL_LOG, "this node has %" PRIu64 " MB of them among its own files", in->linked >> 20);
+	if (in->done > in->linked)
+		elog(LOG_LEVEL_LOG, "continuing an earlier copy: %" PRIu64 " MB are here already",
+			 (in->done - in->linked) >> 20);
 }
 
 /* The consensus worker tells all members, which then keep the log after these tables. */
@@ -209,17 +228,70 @@ get_file(Incoming *in, const FetchItem *item)
 					   status_detail());
 }
 
+/* A damaged file of this node is fetched after all. An empty file takes its place, so that it is not linked again. */
+static Status
+check_own_file(Incoming *in, FetchItem *item)
+{
+	char path[FS_PATH_MAX];
+	Status st = transfer_verify(in->list, item->place, FETCH_INCOMING, NULL, NULL);
+	int fd;
+
+	if (st == ST_OK) {
+		item->checked = true;
+		return fetch_stock_add(item);
+	}
+	transfer_fetched_path(FETCH_INCOMING, &item->file, path, sizeof path);
+	elog(LOG_LEVEL_WARNING, "this node's own copy of %s cannot be used: %s", path, status_detail());
+	KV_TRY(fs_unlink(path));
+	KV_TRY(fs_open(path, FS_CREATE, &fd));
+	KV_TRY(fs_close(fd));
+	return status_fail(ST_BUSY, "one of this node's own files has to be fetched, too");
+}
+
+/* This comes before any request, whose answer would have to wait for it. The members see it as progress. */
+static Status
+check_own_files(Incoming *in)
+{
+	uint64_t done = in->done - in->linked;
+
+	for (FetchItem *item = in->items; item < in->items + in->sum.files; item++) {
+		if (!item->own)
+			continue;
+		atomic_store(&fetch_sh->done, done);
+		if (!fetch_stands(in->job))
+			return fetch_not_ordered();
+		if (!item->checked)
+			KV_TRY(check_own_file(in, item));
+		done += item->file.bytes;
+	}
+	atomic_store(&fetch_sh->done, done);
+	return ST_OK;
+}
+
+/* Tables that end where this node's do would only bring it to the same stall again. */
+static Status
+measure_for_stalled(Incoming *in)
+{
+	Lsn flushed;
+
+	if (transfer_is_stalled(&flushed) && in->sum.flushed > flushed)
+		KV_TRY(fetch_check_space(in->job, in->client, in->total, 0));
+	return status_fail(ST_CONDITION_FAILED, "this node waits for disk space, and its tables stay");
+}
+
 static Status
 get_all(Incoming *in)
 {
 	KV_TRY(open_remote(in));
-	KV_TRY(fs_mkdir(FETCH_INCOMING));
-	KV_TRY(get_list(in));
-	KV_TRY(take_stock(in));
-	KV_TRY(check_space(in));
+	if (in->job->order.stalled)
+		return measure_for_stalled(in);
+	KV_TRY(check_newer(in));
+	KV_TRY(prepare(in));
+	log_begin(in);
 	announce(in);
-	KV_TRY(ask_ahead(in));
 	KV_TRY(fetch_source_save(in->job, in->total));
+	KV_TRY(check_own_files(in));
+	KV_TRY(ask_ahead(in));
 	for (uint64_t i = 0; i < in->sum.files; i++)
 		if (!in->items[i].checked)
 			KV_TRY(get_file(in, &in->items[i]));

@@ -47,7 +47,7 @@ fetch_source_recall(FetchJob *job)
 	size_t len;
 	bool copying;
 
-	if (!job->order.snapshot || job->order.repair || !fs_is_file(SOURCE_FILE))
+	if (!job->order.snapshot || job->order.repair || job->order.stalled || !fs_is_file(SOURCE_FILE))
 		return ST_OK;
 	KV_TRY(fs_exists(FETCH_INCOMING, &copying));
 	KV_TRY(fs_read_file(SOURCE_FILE, SOURCE_MAX, &text, &len));

@@ -3,7 +3,8 @@
  *
  * A replica that is far behind copies table files into that directory, in its fetcher process. That can take long, so
  * a new attempt first takes *stock*: it compares the directory with the other node's list, removes the files that are
- * no longer listed, and notes where to continue each of the others.
+ * no longer listed, and notes where to continue each of the others. A node that has copied tables before may still have
+ * some of the listed files among its own. Those are linked into the directory.
  *
  * The file CHECKED has the ids of the files that are complete, synced and verified, so that they are not read again.
  * An id is appended without a sync: if it is lost, its file is verified once more. Ids are random, so a damaged one
@@ -129,6 +130,41 @@ fetch_stock_take(const TransferList *list, FetchItem *items, uint64_t n)
 	qsort(items, n, sizeof *items, oldest_first);
 	assert_before_copying(items, n);
 	return ST_OK;
+}
+
+/* A file that cannot be linked is fetched: a compaction has just removed it, or the file system has no links. */
+static void
+link_own(FetchItem *item, const TransferFile *own)
+{
+	char from[FS_PATH_MAX], to[FS_PATH_MAX];
+
+	transfer_own_path(own, from, sizeof from);
+	transfer_fetched_path(FETCH_INCOMING, &item->file, to, sizeof to);
+	if (item->asked == 0 && fs_link(from, to) == ST_OK)
+		item->asked = item->file.bytes;
+	item->own = item->asked == item->file.bytes;
+}
+
+Status
+fetch_stock_link_own(FetchItem *items, uint64_t n)
+{
+	Survey s = { .items = items, .n = n };
+	Buf files = { 0 };
+	Status st = transfer_own_files(&files);
+
+	qsort(items, n, sizeof *items, by_id);
+	for (size_t at = 0; st == ST_OK && at < files.len; at += sizeof(TransferFile)) {
+		TransferFile own;
+		FetchItem *item;
+
+		memcpy(&own, files.data + at, sizeof own);
+		item = find(&s, own.file_id);
+		if (item != NULL && item->file.bytes == own.bytes)
+			link_own(item, &own);
+	}
+	qsort(items, n, sizeof *items, oldest_first);
+	buf_free(&files);
+	return st;
 }
 
 Status

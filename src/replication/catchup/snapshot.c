@@ -21,6 +21,7 @@
 #include "port/fs.h"
 #include "storage/copies.h"
 #include "storage/kvstore.h"
+#include "replication/fetch.h"
 #include "replication/joiners.h"
 
 #define HOLD_TRIES 5 /* log retired between the list and our hold on it: take a newer list */
@@ -87,6 +88,9 @@ begin(uint64_t member)
 {
 	snapshot_close();
 	reader = member;
+	if (fetch_has_discarded())
+		return status_fail(ST_STARTING,
+						   "this node has discarded its data to copy the leader's: ask another node");
 	KV_TRY(check_space());
 	return fs_mkdir(FETCH_SNAPSHOTS);
 }

@@ -27,6 +27,7 @@
 #define HAND_OVER_AGAIN_TIMEOUTS 3 /* a hand-over that fails stops writes for one election timeout */
 #define WARN_AGAIN_US UINT64_C(60000000)
 #define RESERVE_SHIFT 32 /* a report has the reserve in pos_term, in MB, above the bits of standing_put() */
+#define ALL_AILMENTS (AILS_DAMAGED | AILS_FULL | AILS_BEHIND | AILS_NO_SECOND_COPY | AILS_NO_COPY)
 #define ANY_ROOM ((ChainRoom){ UINT64_MAX, UINT64_MAX })
 
 /* What other members have said, by their places in the configuration. */
@@ -100,7 +101,8 @@ is_behind(uint64_t us)
 static Ailments
 examine(uint64_t us)
 {
-	return (Ailments) ((is_behind(us) ? AILS_BEHIND : 0) | (kvstore_no_space() ? AILS_FULL : 0) |
+	return (Ailments) (no_space_turn(us) | (is_behind(us) ? AILS_BEHIND : 0) |
+					   (kvstore_no_space() ? AILS_FULL : 0) |
 					   (atomic_load(&nodestate()->damaged) != 0 ? AILS_DAMAGED : 0));
 }
 
@@ -180,6 +182,15 @@ ailments_says_healthy(uint64_t id)
 	return rank_of(id) == 0;
 }
 
+bool
+ailments_member_waits(void)
+{
+	for (int i = 0; i < cons.current.members.n; i++)
+		if ((ailments_of(cons.current.members.node[i].incarnation) & AILS_NO_SECOND_COPY) != 0)
+			return true;
+	return false;
+}
+
 uint64_t
 ailments_in_step_us(uint64_t led_us)
 {
@@ -240,7 +251,7 @@ ailments_message(const RaftMsg *m)
 			reports[i].id = m->from;
 			reports[i].us = now_us();
 			reports[i].room = room_in_report(m);
-			reports[i].ailments = (Ailments) (m->flags & (AILS_DAMAGED | AILS_FULL | AILS_BEHIND));
+			reports[i].ailments = (Ailments) (m->flags & ALL_AILMENTS);
 		}
 	chain_set_followers_room(room_of_followers()); /* a large write may come before the next turn */
 }

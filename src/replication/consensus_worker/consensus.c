@@ -127,6 +127,7 @@ start_raft(const WalRecovery *found)
 	s.terms = terms;
 	s.nterms = term_history(terms);
 	s.first = wal_first_lsn(cons.control);
+	s.needs_tables = fetch_has_discarded();
 	raft_init(&cons.raft, &s);
 	/* Log or tables that were fetched may be of a newer term than any that this node voted in. */
 	if (cons.raft.vote.term != vote.term)
@@ -458,8 +459,7 @@ every_while(uint64_t us)
 		moves_turn(us);
 		gate_turn();
 		configuration_turn();
-		kvstore_keep_log(cons.raft.role == RAFT_LEADER && cons.raft.config.n > 1 ? raft_needed(&cons.raft)
-																				 : UINT64_MAX);
+		absent_turn(us);
 	}
 	report_turn(us);
 }

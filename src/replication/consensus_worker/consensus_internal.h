@@ -179,6 +179,8 @@ uint64_t wanted_time_turn(uint64_t us);
 void ailments_turn(uint64_t us);
 void ailments_message(const RaftMsg *m);
 Ailments ailments_of(uint64_t id);
+/* Does any member wait for the others to get further than it is, so that it may discard its data (rule C18)? */
+bool ailments_member_waits(void);
 /* Has this other member said lately that it is healthy? */
 bool ailments_says_healthy(uint64_t id);
 /* Send this node's report, which has its Standing, too: to one member, or to all if the Standing has changed. */
@@ -209,6 +211,13 @@ void standing_message(const RaftMsg *m);
 void standing_lost(uint64_t id);
 /* The newest report, however old; all zero if there is none. */
 const Standing *standing_of(uint64_t id);
+
+/* ---- no_space.c: a follower whose disk is too full to catch up (rule C18) */
+/* Before each look at this node's ailments. Returns those that come from the size of the leader's tables. */
+Ailments no_space_turn(uint64_t us);
+
+/* ---- absent.c: the log that other members need (rule C19) */
+void absent_turn(uint64_t us);
 
 /* ---- preferred.c: leader_priority (rule C14) */
 void preferred_turn(uint64_t us);

@@ -90,8 +90,8 @@ standing_examine(uint64_t us)
 		s.reaches += cons.raft.peer[i].up && raft_is_voter(&cons.raft.config, cons.raft.peer[i].id);
 	if (fetch_active())
 		examine_copy(&s, us);
-	else if (cons.raft.role == RAFT_LEADER ||
-			 (!cons.repairing && replstate_lag_ms() < cons.current.members.election_ms))
+	else if (cons.raft.role == RAFT_LEADER || (!cons.repairing && !cons.raft.vote.recovering &&
+											   replstate_lag_ms() < cons.current.members.election_ms))
 		s.phase = JOIN_IN_STEP;
 	changed = s.phase != own.phase || s.priority != own.priority ||
 			  (s.phase == JOIN_TABLES && s.needs != own.needs);

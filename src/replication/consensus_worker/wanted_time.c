@@ -14,6 +14,7 @@
 #include "storage/notifier.h"
 
 #define RECORDS_APART_US 10000
+#define FOR_WAITING_MEMBER_MS 1000
 
 /* The leader's: by the members' places in the configuration. 0: none. */
 static uint64_t wanted_by[MEMBERSHIP_NODES_MAX];
@@ -57,6 +58,9 @@ earliest_after(uint64_t reached)
 	for (int i = 0; i < cons.current.members.n; i++)
 		if (wanted_by[i] > reached && (earliest == 0 || wanted_by[i] < earliest))
 			earliest = wanted_by[i];
+	/* Rule C18: the healthy members have to get further than the one that waits, also while nobody writes. */
+	if (ailments_member_waits() && (earliest == 0 || earliest > reached + FOR_WAITING_MEMBER_MS))
+		earliest = reached + FOR_WAITING_MEMBER_MS;
 	return earliest;
 }
 

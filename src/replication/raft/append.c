@@ -56,6 +56,8 @@ raft_refuse(Step *s, const RaftMsg *about, uint64_t pos)
 	m->flags |= RAFT_REFUSED;
 	m->pos = pos;
 	m->nterms = raft_history_tail(s->r, pos < s->r->end ? pos : s->r->end, m->terms);
+	if (s->r->needs_tables)
+		m->end = 0; /* no log continues from there, so leaders of all releases answer with tables */
 }
 
 static void
@@ -158,7 +160,7 @@ well_formed(const RaftMsg *m, const RaftAppend *a)
 static bool
 matches(const Raft *r, const RaftMsg *m)
 {
-	if (r->truncating || m->pos > r->end)
+	if (r->truncating || r->needs_tables || m->pos > r->end)
 		return false;
 	if (m->pos <= r->commit || BUG(PREV_TERM_NOT_CHECKED))
 		return true;

@@ -39,6 +39,8 @@
 	X(RECOVERING_ACKS_COUNT,   "acknowledgements of a node with a damaged log count: rule L5")               \
 	X(LATE_ANSWER_IS_UP,       "an answer that is read after its connection ended makes the peer up again")   \
 	X(RECOVERED_TOO_EARLY,     "recovered at the commit of a leader that has none of its own term")          \
+	X(DISCARD_COUNTS_ITSELF,   "a node discards its data although the majority needs it: rule C18")          \
+	X(DISCARD_ON_OLD_REPORT,   "two nodes discard their data, each trusting the other's old report: rule C18") \
 	X(CONFIG_BEFORE_OWN_COMMIT, "membership change before a commit in the own term: thesis erratum")         \
 	X(TWO_CHANGES,             "a second membership change before the first is committed: RethinkDB 2.2.3")  \
 	X(CONFIG_NOT_UNDONE,       "a truncated configuration stays in force: redis-raft #28")                   \

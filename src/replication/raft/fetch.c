@@ -70,6 +70,8 @@ raft_on_catch_up(Step *s, const RaftMsg *m)
 	} else if (m->flags & RAFT_SNAPSHOT) {
 		fetch(s, m, true);
 		raft_acknowledge(s, m->stamp_us);
+	} else if (r->needs_tables) {
+		raft_refuse(s, m, m->pos);
 	} else {
 		fetch_log(s, m);
 	}

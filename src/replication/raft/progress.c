@@ -231,21 +231,12 @@ raft_sent(Raft *r, uint64_t id, uint64_t now_us, uint64_t to)
 }
 
 uint64_t
-raft_needed(const Raft *r)
+raft_needed_by(const Raft *r, const RaftPeer *p)
 {
-	uint64_t least = r->end;
+	uint64_t need = p->mode == RAFT_CATCHUP && p->probe > p->seen ? p->probe : p->seen;
 
-	for (int i = 0; i < r->npeers; i++) {
-		const RaftPeer *p = &r->peer[i];
-		uint64_t need = p->mode == RAFT_CATCHUP && p->probe > p->seen ? p->probe : p->seen;
-
-		/* One that is away counts: it comes back where it was, or, not heard by this leader yet, anywhere. */
-		if (r->role != RAFT_LEADER || (p->up && (p->mode == RAFT_INSTALL || need == 0)))
-			continue;
-		if (need < least)
-			least = need;
-	}
-	return least;
+	/* One that is away comes back where it was, or, not heard by this leader yet, anywhere. */
+	return r->role != RAFT_LEADER || (p->up && (p->mode == RAFT_INSTALL || need == 0)) ? r->end : need;
 }
 
 /* A plain answer while we ask about its log. */

@@ -45,6 +45,8 @@ raft_init(Raft *r, const RaftStart *start)
 	r->end = start->end;
 	r->durable = start->durable;
 	r->commit = start->commit;
+	r->needs_tables = start->needs_tables;
+	KV_ASSERT(!r->needs_tables || (r->vote.recovering && start->nterms == 0));
 	prng_seed(&r->prng, start->seed);
 	for (uint32_t i = 0; i < start->nterms; i++)
 		raft_history_push(r, start->terms[i].term, start->terms[i].start);

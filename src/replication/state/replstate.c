@@ -118,6 +118,13 @@ replstate_leader_address(char out[MEMBERSHIP_ADDRESS_MAX + 1])
 const char *
 ailment_text(Ailments a)
 {
+	if ((a & AILS_NO_COPY) != 0)
+		return "has too little disk space for the leader's tables, even without its own";
+	if ((a & AILS_NO_SECOND_COPY) != 0)
+		return "lacks the disk space for a second copy, and keeps its data until a majority is healthy "
+			   "without it";
+	if ((a & AILS_BEHIND) != 0 && (a & AILS_FULL) != 0)
+		return "is behind in applying the log, and has no disk space for writes";
 	if ((a & AILS_BEHIND) != 0)
 		return "is behind in applying the log";
 	if ((a & AILS_FULL) != 0)

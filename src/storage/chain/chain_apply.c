@@ -6,6 +6,7 @@
  * before the chain. The entries go into memtables that have nothing else, so they can be dropped if the chain never
  * completes (rules V1 to V3). The holder of the APPLY lock runs this.
  */
+#include "common/elog.h"
 #include "common/integer.h"
 #include "common/kv_assert.h"
 #include "ipc/lwlock.h"
@@ -94,6 +95,55 @@ chain_flushed(void)
 	lwlock_release(LWLOCK_APPLY, 0);
 	procslot_wake(PROC_REPLAY);
 	commit_wake();
+}
+
+/* Is there a committed record of anything else before the chain's end? Each part of the log is read only once. */
+static Status
+find_interruption(ChainSpan span, bool *found)
+{
+	static Lsn searched;
+	Lsn from = max_u64(searched, kvstore_taken());
+	Lsn until = min_u64(span.end, min_u64(wal_commit(), wal_written()));
+	WalReader *reader;
+	WalRecord record;
+	Status st;
+
+	*found = span.start < kvs->chain.log_end_at_start && kvs->chain.log_end_at_start < span.end;
+	if (*found || from >= until)
+		return ST_OK;
+	KV_TRY(wal_reader_open(from, min_u64(wal_commit(), wal_written()), &reader));
+	do {
+		st = wal_reader_next(reader, &record);
+		*found = st == ST_OK && chain_of_record(&record).start != span.start;
+		if (st == ST_OK && !*found)
+			searched = record.end;
+	} while (st == ST_OK && !*found && searched < until);
+	wal_reader_close(reader);
+	return st == ST_NOT_FOUND ? ST_OK : st;
+}
+
+/*
+ * Apply stalls when all memtables are full, and so may never come to the record that makes the chain void. The chain
+ * cannot be replaced meanwhile, because only the calling process can finish one that has filled a memtable.
+ */
+bool
+chain_turns_out_void(void)
+{
+	ChainSpan span;
+	bool is_open, found = false;
+
+	lwlock_acquire(LWLOCK_APPLY, 0);
+	is_open = kvs->chain.stage == CHAIN_OPEN;
+	span = kvs->chain.span;
+	lwlock_release(LWLOCK_APPLY, 0);
+	if (is_open && find_interruption(span, &found) != ST_OK)
+		elog(LOG_LEVEL_WARNING, "cannot tell whether a large write is complete: %s", status_detail());
+	if (!found)
+		return false;
+	lwlock_acquire(LWLOCK_APPLY, 0);
+	kvs->chain.is_void = true;
+	lwlock_release(LWLOCK_APPLY, 0);
+	return true;
 }
 
 void

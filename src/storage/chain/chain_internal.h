@@ -44,6 +44,12 @@ typedef struct ChainShared {
 	/* The compactor has written or dropped the memtables of chains up to here. */
 	_Atomic Lsn spilled;
 
+	/* The replay process writes this on a node without peers: a chain that continues beyond it is void. */
+	_Atomic Lsn log_end_at_start;
+	/* chain_reserve_space() writes the file's size and the chain's start. Releasing clears the size. */
+	_Atomic uint64_t reserved;
+	_Atomic Lsn reserved_for;
+
 	_Atomic uint64_t own_room; /* WAL writer: chain_own_room() */
 	/* The consensus worker writes these in chain_set_followers_room(). */
 	_Atomic uint64_t followers_room, followers_room_for_writes;
@@ -59,6 +65,8 @@ KV_CHECK Status chain_end(Lsn at);
 KV_CHECK Status chain_await_flush(void);
 /* Compaction worker: the chain's last memtable has left the superversion. */
 void chain_flushed(void);
+/* Compaction worker, when a memtable of an open chain finds no space: does the log ahead of apply make it void? */
+bool chain_turns_out_void(void);
 
 /* ---- chain_submit.c */
 
@@ -71,6 +79,16 @@ void chain_supervise(int dead_slot);
 
 /* The log below this position needs no more space for tables. */
 Lsn chain_written_out(void);
+/* The free bytes of the disk, with those that are reserved for a chain. */
+KV_CHECK Status chain_free_space(uint64_t *left);
+/* Before the last record: take the space that the chain still needs, so that no other program can (rule V9). */
+KV_CHECK Status chain_reserve_space(ChainSpan span, uint64_t extra);
+/* Give that space to whoever needs it now. False: none was reserved. */
+bool chain_release_space(void);
+/* A start gives back what a crash has left reserved. */
+KV_CHECK Status chain_release_space_at_start(void);
+/* WAL writer: reserve the space on a follower. Release it once the chain has ended, or if the log needs it. */
+void chain_supervise_space(void);
 /* WAL writer: so many bytes are free. */
 void chain_note_free_space(uint64_t left);
 /* NO_SPACE: the disk cannot take the log up to `end`, its tables, and `extra` bytes. */

@@ -8,12 +8,24 @@
  * Each byte of log needs space twice: as log, and in a table. A node's *room* is its free bytes, plus the position up
  * to which its log is written, plus the position up to which that log is in tables. The log up to P then fits if
  * 2 * P <= room. Unlike free space, the room does not shrink by writing, so a follower's report stays true while more
- * log arrives.
+ * log arrives. Log that is kept for absent members counts as free, because it is released when the space is needed.
+ *
+ * Another program can fill the disk after the last check. So the writer allocates a file of the size that the chain
+ * still needs, before it inserts the last record, and a follower does so at the first one. The file is removed when
+ * that space is needed (rule V9).
  */
 #include "common/config.h"
+#include "common/elog.h"
 #include "common/integer.h"
+#include "ipc/lwlock.h"
 #include "kvstore_internal.h"
 #include "port/fs.h"
+#include "port/fs_allocate.h"
+
+#define RESERVED_FILE "kvd.reserved"
+/* Tables also have indexes and filters, and the manifest grows. */
+#define OVERHEAD_PART 8
+#define OVERHEAD_LEAST (UINT64_C(1) << 20)
 
 Lsn
 chain_written_out(void)
@@ -24,7 +36,18 @@ chain_written_out(void)
 static uint64_t
 room_with(uint64_t left)
 {
-	return left + wal_written() + chain_written_out();
+	return left + atomic_load(&kvs->absent_kept) + wal_written() + chain_written_out();
+}
+
+/* The file may come or go during the call. It must not be missed, or the disk would seem full for a moment. */
+Status
+chain_free_space(uint64_t *left)
+{
+	uint64_t before = kvs->chain.reserved;
+
+	KV_TRY(fs_free_space(".", left));
+	*left += max_u64(before, kvs->chain.reserved);
+	return ST_OK;
 }
 
 void
@@ -73,7 +96,7 @@ chain_check_own_space(Lsn end, uint64_t extra)
 {
 	uint64_t left;
 
-	KV_TRY(fs_free_space(".", &left));
+	KV_TRY(chain_free_space(&left));
 	return check_room(room_with(left), end, extra, "the data directory's file system");
 }
 
@@ -84,4 +107,83 @@ chain_check_followers_space(Lsn end, uint64_t extra, bool only_deletes)
 
 	return room != 0 ? check_room(room, end, extra, "a follower's disk (see space.free in kvctl stats)")
 					 : ST_OK;
+}
+
+/* ---- the reserved space */
+
+static Status
+remove_reserved(void)
+{
+	Status st = fs_unlink(RESERVED_FILE);
+
+	return st == ST_NOT_FOUND ? ST_OK : st;
+}
+
+bool
+chain_release_space(void)
+{
+	uint64_t bytes = kvs->chain.reserved;
+
+	if (bytes == 0)
+		return false;
+	if (remove_reserved() != ST_OK)
+		elog(LOG_LEVEL_WARNING, "cannot release the space of a large write, the next start does: %s",
+			 status_detail());
+	atomic_compare_exchange_strong(&kvs->chain.reserved, &bytes, 0);
+	return true;
+}
+
+Status
+chain_release_space_at_start(void)
+{
+	return fs_is_file(RESERVED_FILE) ? remove_reserved() : ST_OK;
+}
+
+Status
+chain_reserve_space(ChainSpan span, uint64_t extra)
+{
+	uint64_t log = span.end - min_u64(span.end, wal_written());
+	uint64_t needed = log + span.end - min_u64(span.end, chain_written_out()) + extra, left, bytes;
+	Status st;
+
+	(void) chain_release_space(); /* the WAL writer may not have seen the end of the last chain yet */
+	kvs->chain.reserved_for = span.start;
+	KV_TRY(fs_free_space(".", &left));
+	/* What is missing is held by a table that is being written, or by log that is about to be released. */
+	bytes = min_u64(left, needed + needed / OVERHEAD_PART + OVERHEAD_LEAST);
+	kvs->chain.reserved = bytes;
+	st = fs_allocate(RESERVED_FILE, bytes);
+	/* A process that has released the space meanwhile may have come before the file. */
+	if (st != ST_OK || kvs->chain.reserved == 0) {
+		kvs->chain.reserved = 0;
+		KV_TRY(remove_reserved());
+	}
+	/* The node's own flush may have taken some of the space. So a failure counts only if the chain no longer fits. */
+	return st == ST_NO_SPACE ? chain_check_own_space(span.end, extra) : st;
+}
+
+/* A follower cannot refuse a chain. So it takes the space, or what there is of it, when it meets the first record. */
+static void
+reserve_on_follower(void)
+{
+	ChainSpan span;
+	bool is_open;
+
+	if (kvs->chain.stage != CHAIN_OPEN || kvs->chain.reserved_for >= kvstore_applied() || wal_alone() ||
+		wal_generation_open(wal_generation()))
+		return;
+	lwlock_acquire(LWLOCK_APPLY, 0);
+	is_open = kvs->chain.stage == CHAIN_OPEN;
+	span = kvs->chain.span;
+	lwlock_release(LWLOCK_APPLY, 0);
+	if (is_open && chain_reserve_space(span, 0) != ST_OK)
+		elog(LOG_LEVEL_WARNING, "cannot reserve the disk space for a large write: %s", status_detail());
+}
+
+void
+chain_supervise_space(void)
+{
+	if (kvs->chain.reserved != 0 && (kvstore_applied() > kvs->chain.reserved_for || wal_out_of_space()))
+		(void) chain_release_space();
+	reserve_on_follower();
 }

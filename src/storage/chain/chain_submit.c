@@ -245,14 +245,19 @@ frozen_end(void)
 	return end;
 }
 
+static uint64_t
+touched_unwritten(const Writer *w, Lsn written)
+{
+	return touched_after(w, max_u64(written, w->span.start) - w->span.start);
+}
+
 /* Does the rest still fit? A table that is being written counts twice, so a refusal waits for its end. */
 static Status
 check_rest(const Writer *w)
 {
 	for (;;) {
 		Lsn written = chain_written_out(), frozen = frozen_end();
-		uint64_t done = max_u64(written, w->span.start) - w->span.start;
-		Status st = chain_check_own_space(w->span.end, touched_after(w, done));
+		Status st = chain_check_own_space(w->span.end, touched_unwritten(w, written));
 
 		if (st != ST_NO_SPACE || (frozen <= written && chain_written_out() == written))
 			return st;
@@ -336,8 +341,10 @@ insert_all(Writer *w)
 		stop_point(i + 1 < w->records ? "chain" : "chain_end");
 		KV_TRY(await_position(w->s, kvstore_taken, pace_before(w, i)));
 		KV_TRY(check_rest(w));
-		if (i + 1 == w->records)
+		if (i + 1 == w->records) {
+			KV_TRY(chain_reserve_space(w->span, touched_unwritten(w, chain_written_out())));
 			stop_point("chain_fits");
+		}
 		st = insert_record(w, i, w->at);
 		KV_TRY(st == ST_CONDITION_FAILED ? interrupted() : st);
 	}

@@ -342,3 +342,21 @@ lsm_state_now(LsmState *out)
 	manifest_image_free(&img);
 	return ST_OK;
 }
+
+Status
+lsm_discard(uint64_t first_lsn)
+{
+	Version empty = { .number = 1, .flushed = first_lsn };
+	Manifest m = { .fd = -1 };
+	LsmPlan plan;
+
+	KV_TRY(fs_mkdir(LSM_TABLES_DIR)); /* an attempt that was cut off may have removed it */
+	KV_TRY(lsm_install_plan(&plan));
+	KV_TRY(manifest_create(&m, plan.manifest, &empty, plan.first_table));
+	KV_TRY(manifest_close(&m));
+	KV_TRY(fs_remove_dir(LSM_TABLES_DIR));
+	KV_TRY(fs_remove_dir(VALUE_DIR));
+	KV_TRY(fs_mkdir(LSM_TABLES_DIR));
+	KV_TRY(fs_mkdir(VALUE_DIR));
+	return fs_sync_dir(".");
+}

@@ -46,6 +46,8 @@ check_step(Node *n, const RaftOut *out, const RaftEvent *e)
 		(out->accept || out->truncate))
 		sim_fail("bytes of a leader whose time is over", "node %d: term %llu, its own is %llu", n->slot,
 				 LLU(e->append->head.term), LLU(n->disk.vote.term));
+	if (r->needs_tables && (out->accept || (out->fetch && !out->fetch_snapshot)))
+		sim_fail("log in place of tables", "node %d has discarded its data", n->slot);
 	if (out->nmessages > RAFT_OUT_MESSAGES)
 		sim_fail("bounded queues", "node %d: %d messages", n->slot, out->nmessages);
 	if (r->commit > r->end)

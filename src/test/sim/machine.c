@@ -113,7 +113,7 @@ node_start(Node *n)
 	RaftStart s = { .self = n->id, .seed = chance_next(&W.chance), .first = FIRST_POS };
 	uint64_t flushed;
 
-	if (n->up)
+	if (n->up || !discard_at_start(n))
 		return;
 	level_start(n);
 	recover(n);
@@ -137,6 +137,9 @@ node_start(Node *n)
 	s.terms = terms;
 	s.nterms = find_terms(n, terms);
 	find_configs(n, &s);
+	s.needs_tables = n->disk.discarded && s.vote.recovering;
+	if (s.needs_tables)
+		s.config = n->disk.members;
 	raft_init(&n->raft, &s);
 	n->disk.vote = n->disk.vote_synced = n->raft.vote; /* the log may know a newer term than the vote file */
 	n->up = true;
@@ -280,5 +283,6 @@ node_install(Node *n, const State *tables)
 		d->mark = pos;
 	if (d->mark_commit < pos)
 		d->mark_commit = pos;
+	d->discarded = false;
 	node_stop(n, below(&W.chance, 2) == 0);
 }

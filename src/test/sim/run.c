@@ -18,7 +18,7 @@
 
 typedef struct Shared {
 	_Atomic uint64_t next, failures, steps, answered, reads, lease_reads, crashes, elections, installs,
-		fetches, damages, wipes, changes, partitions, pauses, truncations, overflows;
+		fetches, damages, wipes, discards, changes, partitions, pauses, truncations, overflows;
 	_Atomic uint64_t at[JOBS_MAX]; /* seed under way; 0 none */
 } Shared;
 
@@ -72,6 +72,7 @@ count(void)
 	shared->installs += W.installs;
 	shared->fetches += W.fetches;
 	shared->damages += W.damages;
+	shared->discards += W.discards;
 	shared->wipes += W.wipes;
 	shared->changes += W.changes;
 	shared->partitions += W.partitions;
@@ -149,13 +150,14 @@ summary(void)
 	printf("%llu steps, %llu elections, %llu writes and %llu reads answered (%llu under a lease)\n"
 		   "%llu crashes, %llu partitions, %llu pauses, %llu damaged, %llu wiped, %llu configurations, %llu "
 		   "truncations, "
-		   "%llu installed, %llu fetched, %llu cut short for lack of room\n",
+		   "%llu discarded, %llu installed, %llu fetched, %llu cut short for lack of room\n",
 		   (unsigned long long) shared->steps, (unsigned long long) shared->elections,
 		   (unsigned long long) shared->answered, (unsigned long long) shared->reads,
 		   (unsigned long long) shared->lease_reads, (unsigned long long) shared->crashes,
 		   (unsigned long long) shared->partitions, (unsigned long long) shared->pauses,
 		   (unsigned long long) shared->damages, (unsigned long long) shared->wipes,
 		   (unsigned long long) shared->changes, (unsigned long long) shared->truncations,
+		   (unsigned long long) shared->discards,
 		   (unsigned long long) shared->installs, (unsigned long long) shared->fetches,
 		   (unsigned long long) shared->overflows);
 }

@@ -40,6 +40,7 @@
 	X(DURABLE_OF_OLD_SYNC,    "a sync that began before a truncation publishes what came after it: rule L3") \
 	X(WIPED_SAME_IDENTITY,    "a wiped disk comes back under its old incarnation: TigerBeetle #2767")        \
 	X(DAMAGE_IS_TORN_TAIL,    "damage below the mark is cut like a torn tail: NATS; FAST'18; rule L5")       \
+	X(DISCARD_BEFORE_VOTE,    "the data is discarded before the vote file says `recovering`: rule C18")      \
 	X(TERMS_NEVER_DECREASE,   "recovery accepts any record whose term is not lower: rule L1")                \
 	X(SESSION_NOT_CHECKED,    "a retried serial is executed again: thesis 6.3")                              \
 	X(SESSIONS_NOT_FLUSHED,   "sessions are not part of the tables")                                         \
@@ -145,6 +146,8 @@ typedef struct Disk {
 	State tables;
 	uint32_t floor; /* index: log below is given away */
 	uint8_t control; /* feature level in the control file */
+	bool discard_wanted, discarded; /* the two markers of rule C18 */
+	RaftConfig members;             /* the file of members, as of the decision to discard */
 } Disk;
 
 /* ---- a machine */
@@ -196,6 +199,9 @@ typedef struct Node {
 	Partial partial[SLOTS];
 	uint64_t knows[SLOTS]; /* id of the node there that said it knows feature level 1 */
 	uint8_t used;          /* LEVEL_UNCOMMITTED */
+	bool lacks_space;      /* it waits for the permission to discard its data */
+	uint64_t reached;      /* the furthest end of its log that it has reported, or had when it began to wait */
+	RaftReport report[SLOTS];
 	/* time */
 	uint64_t clock_offset, stopped_us;
 	double clock_rate;
@@ -245,7 +251,8 @@ typedef enum EventKind {
 	EV_APPLY,
 	EV_RESUME,
 	EV_MARK,
-	EV_GROWN
+	EV_GROWN,
+	EV_SPACE
 } EventKind;
 
 typedef struct Event {
@@ -345,7 +352,7 @@ typedef struct World {
 	char detail[256];
 	/* counters for the summary */
 	uint64_t crashes, elections, installs, fetches, damages, wipes, changes, partitions, pauses, truncations,
-		lease_reads;
+		lease_reads, discards;
 } World;
 
 extern World W;
@@ -503,6 +510,12 @@ bool level_of_config(Node *n, uint8_t *level);
 bool level_lets_join(const Node *leader, const Node *n);
 uint8_t level_of_write(Node *n);
 void level_check(const Node *n, uint32_t rec);
+
+/* ---- discard.c: followers whose disks are too small for a second copy */
+void discard_begin(uint64_t seed);
+void discard_event(void);
+/* The part of a start that discards the data. False: the node has crashed in it. */
+bool discard_at_start(Node *n);
 
 /* ---- trace.c */
 void trace_begin(bool on, bool full, uint32_t keep);

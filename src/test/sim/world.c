@@ -250,6 +250,9 @@ dispatch(const Event *e)
 	case EV_FAULT:
 		fault_event(e->number, e->slot, e->aux);
 		break;
+	case EV_SPACE:
+		discard_event();
+		break;
 	case EV_OPERATOR:
 		operator_event();
 		break;
@@ -332,6 +335,7 @@ world_begin(uint64_t seed, uint32_t steps, uint32_t without)
 				(RaftMember){ .id = W.node[i].id, .voter = i < W.p.voters };
 	}
 	level_begin(seed);
+	discard_begin(seed);
 	for (int i = 0; i < SLOTS; i++)
 		push(random_time(ELECTION_US / 2), EV_START, i, 0);
 	for (uint32_t c = 0; c < CLIENTS; c++)

@@ -27,7 +27,8 @@ it_fetches_from_files(void)
 	fetched(3, 1, AT(10));
 	CHECK(node(3)->matched == AT(10) && node(3)->commit == AT(10));
 	pass(3 * HEARTBEAT);
-	CHECK(fetching(3) && raft_peer(node(1), 3)->mode == RAFT_CATCHUP && raft_needed(node(1)) == AT(10));
+	CHECK(fetching(3) && raft_peer(node(1), 3)->mode == RAFT_CATCHUP);
+	CHECK(raft_needed_by(node(1), raft_peer(node(1), 3)) == AT(10));
 	fetched(3, 1, AT(16));
 	settle();
 	CHECK(raft_peer(node(1), 3)->mode == RAFT_STREAM && same_log(1, 3) && !fetching(3));

@@ -158,9 +158,10 @@ the_smallest_position_needed(void)
 	elect(1);
 	slow_disk(2);
 	write_records(1, 3);
-	CHECK(raft_needed(node(1)) == AT(1));
+	CHECK(raft_needed_by(node(1), raft_peer(node(1), 2)) == AT(1));
 	sync_disk(2);
-	CHECK(raft_needed(node(1)) == AT(4) && raft_needed(node(2)) == log_end(2));
+	CHECK(raft_needed_by(node(1), raft_peer(node(1), 2)) == AT(4));
+	CHECK(raft_needed_by(node(2), raft_peer(node(2), 3)) == log_end(2));
 }
 
 /* Node 3 has acknowledged after node 2. Now both are busy with one write, and a second one has been made. */

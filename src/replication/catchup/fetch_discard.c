@@ -1,0 +1,176 @@
+/*
+ * fetch_discard.c - a follower without room for a second copy of the data discards its own (rule C18).
+ *
+ * The fetcher finds that the leader's tables fit only in place of this node's. Once the consensus worker allows it, the
+ * fetcher creates the marker DISCARD, and restarts the node. The replay process then does these steps:
+ *	1. It notes `recovering` in the vote file, so the node neither votes nor counts (rule L5).
+ *	2. It removes the log and the tables. What is in FETCH_INCOMING stays, including links to the node's own files.
+ *	3. It renames the marker to DISCARDED, which stays until other tables are installed.
+ * A start that is cut off before the last step does all of them again. Both markers are empty, and need no space.
+ */
+#include <inttypes.h>
+
+#include "common/config.h"
+#include "common/elog.h"
+#include "common/integer.h"
+#include "fetch_internal.h"
+#include "fetch_shared.h"
+#include "ipc/procslot.h"
+#include "ipc/stop_point.h"
+#include "port/child.h"
+#include "port/clock.h"
+#include "port/fs.h"
+#include "replication/votefile.h"
+#include "storage/kvstore.h"
+
+#define DISCARD "kvd.discard"
+#define DISCARDED "kvd.discarded"
+#define NO_SPACE_PAUSE_MS 5000
+#define LOOK_US 100000
+
+/* A node without data is of no use. So it may take half of the reserve, although it then refuses to lead. */
+FetchFit
+fetch_fit_of(FetchSpace s)
+{
+	if (s.left >= s.missing + (s.has_discarded ? s.reserve / 2 : s.reserve))
+		return FETCH_FITS;
+	return !s.has_discarded && s.left + s.own >= s.missing + s.reserve / 2 ? FETCH_FITS_INSTEAD
+																		   : FETCH_FITS_NOT;
+}
+
+/* ---- consensus worker */
+
+FetchFit
+fetch_fit(void)
+{
+	return fetch_sh->fit;
+}
+
+void
+fetch_forget_fit(void)
+{
+	fetch_sh->fit = FETCH_FITS;
+}
+
+void
+fetch_allow_discard(bool allowed)
+{
+	fetch_sh->discard_allowed = allowed;
+}
+
+bool
+fetch_has_discarded(void)
+{
+	return fs_is_file(DISCARDED);
+}
+
+/* ---- fetcher */
+
+/* Without tables and log, only this file says that the node belongs to a cluster. It may not have found space. */
+static Status
+check_members_file(void)
+{
+	Membership members;
+	Lsn at;
+
+	KV_TRY(membership_file_read(&members, &at));
+	if (membership_alone(&members, kvstore_control()->node_incarnation))
+		return status_fail(ST_NO_SPACE, MEMBERSHIP_FILE " is out of date: free some disk space on this node");
+	return ST_OK;
+}
+
+static Status
+restart_to_discard(const FetchSpace *s)
+{
+	int fd;
+
+	KV_TRY(check_members_file());
+	fetch_source_forget();
+	KV_TRY(fs_open(DISCARD, FS_CREATE, &fd));
+	KV_TRY(fs_close(fd));
+	KV_TRY(fs_sync_dir("."));
+	elog(LOG_LEVEL_WARNING,
+		 "%" PRIu64 " MB of tables do not fit beside this node's own data: %" PRIu64
+		 " MB are free. The other voters have all of that data, so this node restarts to discard it",
+		 s->missing >> 20, s->left >> 20);
+	stop_point("discard");
+	child_exit(EXIT_INSTALL);
+}
+
+Status
+fetch_check_space(const FetchJob *job, FetchClient *c, uint64_t missing, uint64_t linked)
+{
+	FetchSpace s = { .missing = missing,
+					 .reserve = (uint64_t) config.disk_reserve,
+					 .has_discarded = fetch_has_discarded() };
+	uint64_t until_ms = clock_mono_ms() + NO_SPACE_PAUSE_MS;
+	FetchFit fit;
+
+	KV_TRY(fs_free_space(".", &s.left));
+	if (fetch_fit_of(s) != FETCH_FITS) {
+		KV_TRY(transfer_own_bytes(&s.own));
+		s.own -= min_u64(s.own, linked);
+	}
+	fetch_sh->fit = fit = fetch_fit_of(s);
+	if (fit == FETCH_FITS)
+		return ST_OK;
+	fetch_client_close(c);
+	while (clock_mono_ms() < until_ms && fetch_stands(job)) {
+		if (fit == FETCH_FITS_INSTEAD && fetch_sh->discard_allowed)
+			return restart_to_discard(&s);
+		fetch_nap(job, LOOK_US);
+	}
+	return status_fail(
+		ST_NO_SPACE, "%" PRIu64 " MB of tables do not fit: %" PRIu64 " MB free, %" PRIu64 " MB needed. %s",
+		missing >> 20, s.left >> 20, (missing + s.reserve) >> 20,
+		fit == FETCH_FITS_INSTEAD
+			? "This node discards its own data as soon as a majority of the voters is healthy without it"
+			: "Add disk space here, or delete keys");
+}
+
+/* ---- replay process */
+
+static Status
+discard(const Control *self)
+{
+	stop_point("discard");
+	KV_TRY(fetch_set_recovering(self));
+	stop_point("discard");
+	KV_TRY(transfer_discard());
+	stop_point("discard");
+	KV_TRY(fs_rename(DISCARD, DISCARDED));
+	KV_TRY(fs_sync_dir("."));
+	elog(LOG_LEVEL_WARNING, "this node has discarded its data. It does not vote until it has copied the "
+							"leader's, and is in step");
+	return ST_OK;
+}
+
+Status
+fetch_discard_at_start(const Control *self)
+{
+	bool wanted, marked;
+	Lsn flushed;
+	Vote vote;
+
+	KV_TRY(fs_exists(DISCARD, &wanted));
+	if (wanted)
+		KV_TRY(discard(self));
+	KV_TRY(fs_exists(DISCARDED, &marked));
+	if (!marked)
+		return ST_OK;
+	KV_TRY(transfer_flushed(&flushed));
+	KV_TRY(votefile_read(self->node_incarnation, &vote));
+	/* An earlier release, which does not know the marker, may have run here since. */
+	if (flushed != wal_first_lsn(self) || (vote.flags & VOTE_RECOVERING) == 0)
+		return fetch_discard_end();
+	return wal_restart_without(flushed);
+}
+
+Status
+fetch_discard_end(void)
+{
+	if (!fetch_has_discarded())
+		return ST_OK;
+	KV_TRY(fs_unlink(DISCARDED));
+	return fs_sync_dir(".");
+}

@@ -1,0 +1,88 @@
+/*
+ * no_space.c - lets a follower whose disk is too full to catch up discard its data (rule C18). Consensus worker only.
+ *
+ * The fetcher finds out whether the leader's tables fit (catchup/fetch_discard.c). It does so when Raft or a repair has
+ * ordered tables. This file also asks it when the log or a flush has waited for space for some seconds, as after a
+ * large write that needs its space twice. If the tables fit only in place of this node's own, Raft's rule decides.
+ */
+#include <string.h>
+
+#include "common/integer.h"
+#include "consensus_internal.h"
+#include "storage/transfer.h"
+
+/* A shorter lack of space often ends by itself, when old log or the input of a compaction is removed. */
+#define STALL_US UINT64_C(5000000)
+#define ASK_AGAIN_US UINT64_C(6000000)
+
+static bool
+has_stalled(uint64_t us)
+{
+	static uint64_t since_us;
+	static Lsn flushed_before;
+	Lsn flushed;
+
+	if (!transfer_is_stalled(&flushed) || flushed != flushed_before || since_us == 0)
+		since_us = us;
+	flushed_before = flushed;
+	return us - since_us >= STALL_US;
+}
+
+/* This replaces an order for log, which Raft gives again when this one has ended. */
+static void
+ask_for_fit(uint64_t us)
+{
+	static uint64_t again_us;
+	const Member *leader = membership_find(&cons.current.members, cons.raft.leader);
+	FetchOrder order = { .snapshot = true, .stalled = true };
+	Member newer;
+
+	if (peers_describe(cons.raft.leader, &newer) && newer.client_address[0] != '\0')
+		leader = &newer;
+	if (leader == NULL || us < again_us)
+		return;
+	again_us = us + ASK_AGAIN_US;
+	memcpy(order.address, leader->client_address, sizeof order.address);
+	peers_direct_address(cons.raft.leader, order.direct_address);
+	fetch_order(&order);
+}
+
+static bool
+may_discard(Lsn reached)
+{
+	RaftReport reports[MEMBERSHIP_NODES_MAX];
+	int n = 0;
+
+	for (int i = 0; i < cons.current.members.n; i++) {
+		uint64_t id = cons.current.members.node[i].incarnation;
+
+		if (id != cons.raft.self && ailments_says_healthy(id) && standing_of(id)->phase == JOIN_IN_STEP)
+			reports[n++] = (RaftReport){ id, standing_of(id)->needs };
+	}
+	return raft_may_discard(&cons.raft, reached, reports, n);
+}
+
+Ailments
+no_space_turn(uint64_t us)
+{
+	static Lsn reached;
+	static bool was_waiting;
+	bool has_order = fetch_progress().wants_tables || cons.repairing;
+	bool stalled = has_stalled(us) && cons.raft.role != RAFT_LEADER;
+	FetchFit fit;
+
+	if (stalled && !has_order && cons.raft.leader != 0)
+		ask_for_fit(us);
+	if (!stalled && !has_order && cons.raft.leader != 0)
+		fetch_forget_fit();
+	fit = fetch_fit();
+	/* The reports of this node are those of an ailing one from the turn in which `reached` last moves. */
+	if (!was_waiting)
+		reached = max_u64(reached, max_u64(cons.raft.end, standing_of(cons.raft.self)->needs));
+	was_waiting = fit == FETCH_FITS_INSTEAD;
+	fetch_allow_discard(was_waiting && may_discard(reached));
+	if (fit == FETCH_FITS)
+		return 0;
+	/* Release 0.6 knows only AILS_FULL. */
+	return (Ailments) (AILS_FULL | (was_waiting ? AILS_NO_SECOND_COPY : AILS_NO_COPY));
+}

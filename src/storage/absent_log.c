@@ -1,0 +1,109 @@
+/*
+ * absent_log.c - bounds the log that is kept for members that are away (rule C19). Runs in the WAL writer.
+ *
+ * A member that finds its log gone has to copy all tables. So the bound grows with the data, unless the operator has
+ * set wal_keep_max. The clients come first: the log is released before the disk would refuse their writes.
+ */
+#include "storage/absent_log.h"
+
+#include "common/config.h"
+#include "common/elog.h"
+#include "common/integer.h"
+#include "ipc/epoch.h"
+#include "kvstore_internal.h"
+#include "port/clock.h"
+
+/* The log is not compressed, so a small part of the data can be a much larger part of the tables' bytes. */
+#define DATA_PART 2
+#define CHECK_PART 16 /* space.c looks at the disk after so much of disk_reserve in log, and at least 1 MB */
+#define MARGIN_CHECKS 3 /* that log needs its space twice, and a check can be late */
+#define MEASURE_MS 250
+
+uint64_t
+absent_log_bound(AbsentLogFacts f)
+{
+	if (f.spare < f.margin)
+		return 0;
+	if (f.keep_max_is_set)
+		return f.keep_max;
+	/* Compactions need room, too. So beyond wal_keep_max, the log takes only half of what would be spare without it. */
+	return max_u64(f.keep_max, min_u64(f.data / DATA_PART, (f.kept + f.spare) / 2));
+}
+
+uint64_t
+absent_log_most(void)
+{
+	return atomic_load(&kvs->absent_most);
+}
+
+void
+absent_log_keep(Lsn from)
+{
+	atomic_store(&kvs->absent_log, from);
+}
+
+static uint64_t
+data_bytes(void)
+{
+	const Version *v;
+	uint64_t bytes;
+
+	epoch_enter();
+	v = atomic_load(&kvs->current)->version;
+	bytes = lsm_bytes(v);
+	for (uint32_t i = 0; i < v->nvalues; i++)
+		bytes += v->values[i].file->info.bytes;
+	epoch_leave();
+	return bytes;
+}
+
+static AbsentLogFacts
+gather_facts(void)
+{
+	static AbsentLogFacts f;
+	static uint64_t next_ms;
+	uint64_t left = atomic_load(&kvs->space_free) + atomic_load(&kvs->space_lent);
+	uint64_t needed = atomic_load(&kvs->space_needed), reserve = (uint64_t) config.disk_reserve;
+	uint64_t unflushed = needed > reserve ? needed - reserve : 0;
+
+	if (clock_mono_ms() >= next_ms) {
+		ConfigItem item;
+
+		config_item(config_find("wal_keep_max"), &item);
+		f.keep_max_is_set = item.source != SOURCE_DEFAULT && !config_source_is_derived(item.source);
+		f.data = data_bytes();
+		next_ms = clock_mono_ms() + MEASURE_MS;
+	}
+	f.keep_max = (uint64_t) config.wal_keep_max;
+	f.kept = atomic_load(&kvs->absent_kept);
+	f.spare = left > needed ? left - needed : 0;
+	/* A new file of the log takes its space at once, and a table counts twice while it is being written. */
+	f.margin = MARGIN_CHECKS * max_u64(reserve / CHECK_PART, MB) + kvs->control.wal_segment_size + unflushed;
+	return f;
+}
+
+Lsn
+absent_log_floor(Lsn below)
+{
+	Lsn from = atomic_load(&kvs->absent_log), written = wal_written();
+	uint64_t most, kept = 0;
+	AbsentLogFacts f;
+
+	if (atomic_load(&kvs->current) == NULL) /* the tables are not open yet */
+		return below;
+	f = gather_facts();
+	most = absent_log_bound(f);
+	atomic_store(&kvs->absent_most, most);
+	if (f.spare < f.margin && f.kept >= kvs->control.wal_segment_size)
+		elog(LOG_LEVEL_WARNING,
+			 "only %llu MB are left for writes, so this node releases the %llu MB of log that it kept for an "
+			 "absent member, which may have to copy all tables",
+			 (unsigned long long) (f.spare >> 20), (unsigned long long) (f.kept >> 20));
+	if (from != 0) {
+		from = max_u64(from, written - min_u64(written, most));
+		kept = below - min_u64(below, max_u64(from, wal_files_floor()));
+		below = min_u64(below, from);
+	}
+	atomic_store(&kvs->absent_kept, kept);
+	return below;
+}

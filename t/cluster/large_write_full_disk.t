@@ -1,0 +1,123 @@
+#!/usr/bin/perl
+#
+# large_write_full_disk.t - a member whose disk fills up in a large write recovers by itself (rules V9 and C18).
+#
+# Why so: the write takes 40 MB as log, and as much in tables. The small disk has room for only one of both.
+#
+use strict;
+use warnings;
+use Test::More;
+use FindBin;
+use lib "$FindBin::Bin/..";
+use Kvd::Test;
+use Kvd::Large;
+use Kvd::Production;
+use Kvd::Redis;
+use Kvd::StopPoint;
+use Kvd::Volume;
+
+Kvd::Production->or_skip;
+Kvd::Volume->or_skip;
+plan skip_all => 'kvd was built without Lua' if !has_lua();
+
+my $cluster = Kvd::Production->new(proxy => 0, election => 1500, steady => 1,
+	settings => { disk_reserve => '16MB', compression => 'none', snapshot_retention => 0, history_max_size => '1MB',
+		stuck_timeout => '10min' });
+my ($n1, $n2, $n3) = $cluster->nodes;
+my $volume = Kvd::Volume->new($n3->dir, 250);
+$cluster->start;
+my $writes = 0;
+
+sub lead
+{
+	my ($node) = @_;
+	$cluster->wait_for(sub {
+		return 1 if $cluster->wait_leader == $node;
+		$cluster->kvctl(qw(cluster transfer), $node->name);
+		return 0;
+	}, 60, $node->name . ' to lead');
+	return;
+}
+
+sub write_large
+{
+	my $answer;
+	my $redis = Kvd::Redis->new($cluster->wait_leader->port);
+	$cluster->wait_for(sub { ($answer = $redis->call(large_write(SPILLS))) !~ /OOM/ }, 60,
+		sub {"the leader to take the write: $answer"});
+	return is($answer, ++$writes, 'the leader takes the write');
+}
+
+sub delete_filler
+{
+	$cluster->administer(qw(del --prefix filler:));
+	$_->kvctl(qw(checkpoint --compact --timeout 60s)) for @_;
+	return;
+}
+
+sub wait_recovered
+{
+	my ($what) = @_;
+	$cluster->wait_for(sub { ($cluster->members || {})->{n3}{state} =~ /\A(?:streaming|up)\z/ }, 60,
+		'n3 to be in step');
+	$cluster->wait_settled;
+	return like($cluster->kvctl({ timeout => 90 }, qw(--timeout 60s cluster check))->{out},
+		qr/3 of 3 nodes hold the same/, $what);
+}
+
+sub discards { return scalar(() = $n3->log =~ /has discarded its data/g) }
+
+for my $role ([ leader => $n3, 'chain_fits' ], [ follower => $n1, 'chain_end' ]) {
+	my ($name, $leader, $point) = @$role;
+	subtest "another program fills the disk of the $name" => sub {
+		lead($leader);
+		my $held = hold_large_write($leader, $point => large_write(SPILLS));
+		$cluster->wait_for(sub { -e $n3->dir . '/kvd.reserved' && !$cluster->stats($n3)->{'memtable.frozen'} }, 60,
+			'its first tables');
+		$volume->leave_free(0);
+		$held->{point}->release;
+		$held->{client}->answer; # the leader may hand over first
+		wait_recovered('it recovers');
+		is(state_of(Kvd::Redis->new($n1->port)), ++$writes, 'all of the write is there');
+		is(discards(), 0, '... and the node has kept its data');
+		$volume->release;
+		lead($n1);
+		delete_filler($cluster->nodes);
+	};
+}
+
+subtest 'a follower that was down, and is restarted while it waits for space' => sub {
+	$cluster->stop_node($n3, 'fast');
+	$volume->leave_free(int((66 - 250 * $volume->used) * 2**20)); # its own files count
+	write_large();
+	my $logged = $n3->log_size;
+	my $point = Kvd::StopPoint->new(discard => 'any');
+	$cluster->start_node($n3, no_wait => 1);
+	$cluster->wait_for(sub { $n3->log($logged) =~ /trying again.*No space/ }, 60, 'its disk to fill');
+	$cluster->kill9($n3);
+	$cluster->start_node($n3, no_wait => 1);
+	$point->wait_held;
+	$volume->leave_free(0); # discarding needs no free byte
+	$point->release;
+	$cluster->wait_for(\&discards, 60, 'its data to be discarded');
+	$volume->resize(250 + 28); # the other program has also taken what the failed flush had freed
+	wait_recovered('it recovers');
+	is(discards(), 1, '... with the tables of the leader');
+	delete_filler($cluster->nodes);
+};
+
+subtest 'a follower that is full already' => sub {
+	$volume->leave_free(10_000_000);
+	write_large();
+	my $shown;
+	$cluster->wait_for(sub { ($shown = $n1->kvctl('doctor')->{out}) =~ /n3 has too little disk space/ }, 60,
+		sub {"the doctor to name the lack of space:\n$shown"});
+	like($n1->kvctl('cluster')->{out}, qr/^n3\t.*has too little disk space/m, 'kvctl cluster says so, too');
+	is(discards(), 1, 'it keeps its own, since discarding that would not help');
+	delete_filler($n1, $n2);
+	wait_recovered('it recovers once the keys are deleted');
+};
+
+$cluster->no_crashes;
+$cluster->stop_node($_, 'fast') for $cluster->running;
+done_testing;
