@@ -10,6 +10,10 @@
  *   | 8   8 | prev_size  size of the block before it, 0 for the first
  *   | 16    | payload; of a free block: next and prev in its free list
  *
+ * Large blocks come from the top of the heap, and all others from the bottom. The large ones are lists of tables, which
+ * are replaced at each change by a slightly larger one. Small blocks between them would stay for long, and cut the free
+ * memory into holes that no list fits into.
+ *
  * Invariants:
  * 1. No two free blocks are neighbours.
  * 2. Every free block is in the list of its class, every class list holds blocks of that class only.
@@ -32,6 +36,7 @@
 #define SIZE_MASK ((UINT64_C(1) << TAG_SHIFT) - ALIGN)
 #define CLASS_SPLIT 2 /* each power of two is split into 4 classes: at most 25 % lost by the search below */
 #define CLASSES (TAG_SHIFT << CLASS_SPLIT)
+#define LARGE_PART 256 /* A block is large if it has this fraction of the heap. */
 
 typedef struct Block {
 	uint64_t word;
@@ -42,6 +47,7 @@ typedef struct Block {
 /* All of it guarded by the HEAP lock; `used` and `refusals` are also read without it, for figures. */
 typedef struct Heap {
 	Block *first, *end;
+	Block *small_end; /* No small block has reached beyond this. */
 	_Atomic size_t used;
 	_Atomic uint64_t refusals;
 	size_t total;
@@ -129,6 +135,7 @@ shheap_shmem_init(void *mem, size_t bytes)
 	memset(heap, 0, sizeof *heap);
 	heap->first = (Block *) start;
 	heap->end = (Block *) end;
+	heap->small_end = heap->first;
 	heap->total = bytes;
 	heap->used = bytes - (end - start);
 	set_word(heap->first, end - start, false);
@@ -138,25 +145,68 @@ shheap_shmem_init(void *mem, size_t bytes)
 	list_add(heap->first);
 }
 
-/* A free block of at least this size: any in a higher class fits; only in its own class must we look. */
+/* A free block of at least this size that begins at `last` or before, from the lowest class that has one. */
 static Block *
-find(size_t size)
+find_up_to(size_t size, const Block *last)
 {
-	unsigned class = class_of(size);
-
-	for (Block *b = heap->free[class]; b != NULL; b = b->next)
-		if (size_of(b) >= size)
-			return b;
-	while (++class < CLASSES)
-		if (heap->free[class] != NULL)
-			return heap->free[class];
+	for (unsigned class = class_of(size); class < CLASSES; class++)
+		for (Block *b = heap->free[class]; b != NULL; b = b->next)
+			if (size_of(b) >= size && b <= last)
+				return b;
 	return NULL;
+}
+
+/* At most LARGE_PART free blocks are large, so these lists are short. */
+static Block *
+find_highest(size_t size)
+{
+	Block *highest = NULL;
+
+	for (unsigned class = class_of(size); class < CLASSES; class++)
+		for (Block *b = heap->free[class]; b != NULL; b = b->next)
+			if (size_of(b) >= size && (highest == NULL || b > highest))
+				highest = b;
+	return highest;
+}
+
+/* Makes two free blocks of b, which is in no list. The first has `size` bytes. Returns the second. */
+static Block *
+split(Block *b, size_t size)
+{
+	size_t rest = size_of(b) - size;
+	Block *tail = (Block *) ((uintptr_t) b + size);
+
+	set_word(b, size, false);
+	set_word(tail, rest, false);
+	tail->prev_size = size;
+	after(tail)->prev_size = rest;
+	return tail;
+}
+
+/* Takes `size` bytes from the start of the free block b, or from its end. */
+static Block *
+take(Block *b, size_t size, bool from_end)
+{
+	KV_ASSERT(tag_ok(b) && !is_used(b));
+	list_remove(b);
+	if (size_of(b) - size >= BLOCK_MIN) {
+		Block *tail = split(b, from_end ? size_of(b) - size : size);
+
+		list_add(from_end ? b : tail);
+		b = from_end ? tail : b;
+	}
+	set_word(b, size_of(b), true);
+	heap->used += size_of(b);
+	if (!from_end && after(b) > heap->small_end)
+		heap->small_end = after(b);
+	return b;
 }
 
 void *
 shheap_alloc(size_t bytes)
 {
 	size_t size;
+	bool is_large;
 	Block *b;
 
 	if (bytes > heap->total)
@@ -166,27 +216,14 @@ shheap_alloc(size_t bytes)
 		size = BLOCK_MIN;
 
 	lwlock_acquire(LWLOCK_HEAP, 0);
-	b = find(size);
-	if (b != NULL) {
-		size_t rest = size_of(b) - size;
-
-		KV_ASSERT(tag_ok(b) && !is_used(b));
-		list_remove(b);
-		if (rest >= BLOCK_MIN) {
-			Block *tail = (Block *) ((uintptr_t) b + size);
-
-			set_word(tail, rest, false);
-			tail->prev_size = size;
-			after(tail)->prev_size = rest;
-			list_add(tail);
-		} else {
-			size += rest;
-		}
-		set_word(b, size, true);
-		heap->used += size;
-	} else {
+	is_large = size >= heap->total / LARGE_PART;
+	b = is_large ? find_highest(size) : find_up_to(size, heap->small_end);
+	if (b == NULL && !is_large)
+		b = find_up_to(size, heap->end);
+	if (b != NULL)
+		b = take(b, size, is_large);
+	else
 		heap->refusals++;
-	}
 	lwlock_release(LWLOCK_HEAP, 0);
 	return b == NULL ? NULL : (char *) b + HEADER;
 }

@@ -242,12 +242,59 @@ misuse_is_caught(void **state)
 	}
 }
 
+#define LISTS 16
+
+static void
+free_lists_from(void **lists, size_t first)
+{
+	for (size_t i = first; i < LISTS; i++) {
+		shheap_free(lists[i]);
+		lists[i] = NULL;
+	}
+}
+
+/*
+ * The list of tables is replaced by a slightly larger one at each change, and readers keep older ones for a while, at
+ * times until the heap is full. Each change also adds a small block that stays. Once the readers have gone, the next
+ * list has to fit, for as long as a third of the heap is free.
+ */
+static void
+growing_lists_leave_no_holes(void **state)
+{
+	(void) state;
+	for (uint64_t seed = 1; seed <= 20; seed++) {
+		void *lists[LISTS] = { NULL };
+		size_t small = 0, size;
+		Prng g;
+
+		prng_seed(&g, seed);
+		shheap_shmem_init(mem, HEAP_BYTES);
+		for (; small < HEAP_BYTES / 10 * 6; small += size) {
+			void *list;
+
+			size = 64 + prng_below(&g, 400);
+			if (prng_below(&g, 6) == 0 || lists[LISTS - 1] != NULL)
+				free_lists_from(lists, 1);
+			list = shheap_alloc(size) != NULL ? shheap_alloc(small / 10) : NULL;
+			if (list == NULL) {
+				free_lists_from(lists, 1);
+				list = shheap_alloc(small / 10);
+			}
+			if (list == NULL)
+				fail_msg("no room for %zu bytes, although only %zu are used", small / 10, shheap_used());
+			memmove(lists + 1, lists, (LISTS - 1) * sizeof *lists);
+			lists[0] = list;
+		}
+	}
+}
+
 int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup_teardown(against_a_model, setup, teardown),
 		cmocka_unit_test_setup_teardown(full_is_null_and_not_the_end, setup, teardown),
+		cmocka_unit_test_setup_teardown(growing_lists_leave_no_holes, setup, teardown),
 		cmocka_unit_test_setup_teardown(every_small_size, setup, teardown),
 		cmocka_unit_test_setup_teardown(several_processes, setup, teardown),
 		cmocka_unit_test_setup_teardown(misuse_is_caught, setup, teardown),
