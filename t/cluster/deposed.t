@@ -4,6 +4,7 @@
 #
 # Why so: each pipeline first runs on a healthy cluster with other keys, which gives the answers to expect. A cut of the
 # followers' answers leaves records that the next leader commits. A cut of both directions leaves records that it drops.
+# If it writes enough, its own records then have their positions.
 #
 use strict;
 use warnings;
@@ -53,8 +54,9 @@ sub settled_leader
 
 sub depose
 {
-	my ($cluster, $leader) = @_;
-	$cluster->wait_leader(not => [$leader]);
+	my ($cluster, $leader, $overwrites) = @_;
+	my $next = $cluster->wait_leader(not => [$leader]);
+	$next->client->put(filler => 'f' x 30_000) if $overwrites;
 	return $cluster->heal;
 }
 
@@ -74,7 +76,7 @@ sub try_pipelines
 	$cut->($leader);
 	send_all($client{$_}, requests("cut $fate $_" =~ tr/ /_/r, $PIPELINES{$_}[1])) for keys %client;
 	$http->send_request(POST => '/v1/kv/' . ($fate =~ tr/ ,/__/r) . '?incr=1&forward');
-	depose($cluster, $leader);
+	depose($cluster, $leader, $fate =~ /overwritten/ ? 1 : 0);
 	for my $name (sort keys %PIPELINES) {
 		my (undef, $during, $after) = @{ $PIPELINES{$name} };
 		$got{$name} .= answers($client{$name}, scalar @$during);
@@ -85,17 +87,17 @@ sub try_pipelines
 	return;
 }
 
-sub try_both_fates
+sub try_each_fate
 {
 	my ($cluster, $how) = @_;
 	try_pipelines($cluster, "committed $how", sub { $cluster->one_way([ $cluster->others($_[0]) ], $_[0]) });
-	try_pipelines($cluster, "dropped $how", sub { $cluster->isolate($_[0]) });
+	try_pipelines($cluster, "$_ $how", sub { $cluster->isolate($_[0]) }) for qw(dropped overwritten);
 	return;
 }
 
 my %OPTIONS = (election => 1000, steady => 1);
 my $cluster = Kvd::Cluster->new(%OPTIONS, settings => { pool_backends => 1 })->start;
-try_both_fates($cluster, 'in the pool');
+try_each_fate($cluster, 'in the pool');
 
 subtest 'only the second half of a pipeline is dropped' => sub {
 	my $leader = settled_leader($cluster);
@@ -129,7 +131,7 @@ $cluster->no_crashes;
 $cluster->stop_node($_) for $cluster->nodes;
 
 $cluster = Kvd::Cluster->new(%OPTIONS, letter => 'p', settings => { pool_backends => 0 })->start;
-try_both_fates($cluster, 'without a pool');
+try_each_fate($cluster, 'without a pool');
 $cluster->no_crashes;
 $cluster->stop_node($_) for $cluster->nodes;
 done_testing;

@@ -72,11 +72,15 @@ subtest 'a link breaks after a part of the answers' => sub {
 	my $limit = $proxy->counts($link)->{back} + 1_500_000;
 	$proxy->set($link, back_limit => $limit);
 	send_all(([qw(LPOP parts)]) x 400);
-	poll_until(sub { $proxy->counts($link)->{back} >= $limit }, 60, 'half of the answers');
+	my @answers;
+	poll_until(sub { # the leader sends no more while the client does not read
+		push @answers, $redis->answer while IO::Select->new($redis->socket)->can_read(0);
+		return $proxy->counts($link)->{back} >= $limit;
+	}, 60, 'most of the answers');
 	$proxy->cut($link);
 	$proxy->set($link, back_limit => 0);
-	is(join(' ', map { $redis->answer =~ /^(\d+):/m ? $1 : 'error' } 1 .. 400), "@{[ 1 .. 400 ]}",
-		'the client gets each element once');
+	push @answers, $redis->answer while @answers < 400;
+	is(join(' ', map { /^(\d+):/m ? $1 : 'error' } @answers), "@{[ 1 .. 400 ]}", 'the client gets each element once');
 };
 
 subtest 'a link breaks while it opens, and again after the write' => sub {

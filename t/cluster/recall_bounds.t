@@ -88,8 +88,11 @@ subtest 'the leader freezes after a long wait for a large write' => sub {
 	my $leader = $cluster->wait_leader;
 	my $held = hold_large_write($leader, chain => large_write());
 	$c->send_bytes(Kvd::Redis::encoded(qw(INCR waited)));
-	sleep 9;
+	sleep 7.5;
 	$cluster->stop($leader);
+	$cluster->proxy->set([ $cluster->proxy->links ], state => 'blocked');
+	sleep 3.5; # so the next leader comes only after the time for the write itself
+	$cluster->heal;
 	is($c->answer, ":1\r\n", 'the recall still has its time');
 	$held->{point}->release;
 	$cluster->cont($leader);
