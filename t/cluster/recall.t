@@ -65,22 +65,22 @@ subtest 'lost answers are found' => sub {
 		'so does one that continues in a borrowed backend');
 };
 
+# KEYS waits for the writes before it, so their answers leave before the later ones.
 subtest 'a link breaks after a part of the answers' => sub {
 	my $proxy = $cluster->proxy;
-	$direct->call(RPUSH => 'parts', map { "$_:" . 'v' x 5000 } 1 .. 400);
+	my @requests = map { ([ GETDEL => "part:$_" ], $_ == 6 ? [qw(KEYS none)] : ()) } 1 .. 10;
+	$direct->call(MSET => map { ("part:$_" => "$_:" . 'v' x 50_000) } 1 .. 10);
 	open_link();
-	my $limit = $proxy->counts($link)->{back} + 1_500_000;
+	my $limit = $proxy->counts($link)->{back} + 400_000;
 	$proxy->set($link, back_limit => $limit);
-	send_all(([qw(LPOP parts)]) x 400);
-	my @answers;
-	poll_until(sub { # the leader sends no more while the client does not read
-		push @answers, $redis->answer while IO::Select->new($redis->socket)->can_read(0);
-		return $proxy->counts($link)->{back} >= $limit;
-	}, 60, 'most of the answers');
+	send_all(@requests);
+	my @answers = $redis->answer;
+	poll_until(sub { $proxy->counts($link)->{back} >= $limit }, 60, 'most of the answers');
 	$proxy->cut($link);
 	$proxy->set($link, back_limit => 0);
-	push @answers, $redis->answer while @answers < 400;
-	is(join(' ', map { /^(\d+):/m ? $1 : 'error' } @answers), "@{[ 1 .. 400 ]}", 'the client gets each element once');
+	push @answers, $redis->answer while @answers < @requests;
+	is(join(' ', map { /^(\d+):/m ? $1 : substr $_, 0, 2 } @answers), '1 2 3 4 5 6 *0 7 8 9 10',
+		'the client gets each element once');
 };
 
 subtest 'a link breaks while it opens, and again after the write' => sub {
