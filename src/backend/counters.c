@@ -29,7 +29,7 @@ typedef struct Counters {
 	_Atomic uint64_t in_seconds; /* of the commands, so many are in NodeCounters.second */
 	_Atomic uint64_t transactions, attempts, transactions_late;
 	_Atomic uint64_t parts_read, parts_written, staged_builds;
-	_Atomic uint64_t scripts, scripts_stopped;
+	_Atomic uint64_t scripts, scripts_stopped, compilations;
 	_Atomic uint64_t watch_events, watch_too_old;
 	_Atomic uint64_t cpu_ns; /* of all processes that had the slot */
 	_Atomic uint64_t etcd_connections, etcd_streams, etcd_watches; /* of the client that is served now */
@@ -203,6 +203,12 @@ count_script(bool stopped)
 {
 	figure_add(&all[my_slot_no].scripts, 1);
 	figure_add(&all[my_slot_no].scripts_stopped, stopped);
+}
+
+void
+count_compilation(void)
+{
+	figure_add(&all[my_slot_no].compilations, 1);
 }
 
 void
@@ -387,6 +393,7 @@ counters_emit(StatsEmit emit, void *arg)
 	KV_TRY(emit(arg, "collection.parts_read", sum(offsetof(Counters, parts_read))));
 	KV_TRY(emit(arg, "collection.parts_written", sum(offsetof(Counters, parts_written))));
 	KV_TRY(emit(arg, "collection.staged", sum(offsetof(Counters, staged_builds))));
+	KV_TRY(emit(arg, "script.compiled", sum(offsetof(Counters, compilations))));
 	KV_TRY(emit(arg, "script.run", sum(offsetof(Counters, scripts))));
 	KV_TRY(emit(arg, "script.stopped", sum(offsetof(Counters, scripts_stopped))));
 	KV_TRY(emit(arg, "transaction.run", sum(offsetof(Counters, transactions))));

@@ -85,7 +85,8 @@ call(lua_State *L)
 
 	if (word == NULL)
 		return false;
-	interpreter_must(in, in->host->call(in->host->arg, word, lua_gettop(L), in->version, &answer));
+	interpreter_must(in, in->stopped);
+	interpreter_unwind_unless_ok(L, in->host->call(in->host->arg, word, lua_gettop(L), in->version, &answer));
 	reply_push(L, answer);
 	return answer.data[0] != '-';
 }

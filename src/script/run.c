@@ -290,15 +290,25 @@ run(Interpreter *in, void *arg)
 {
 	const Running *r = arg;
 	const Compiled *c = interpreter_find(&r->call->digest, r->call->function.data != NULL);
+	int arguments;
+	bool failed;
 
 	if (c == NULL)
 		return status_fail(ST_INTERNAL, "the script has not been compiled");
 	in->source[0] = '\0';
 	lua_pushcfunction(in->L, note_place);
-	if (lua_pcall(in->L, push_call(in, r->call, c), 1, 1) == 0)
-		reply_put(in, r->call, r->out);
-	else
+	arguments = push_call(in, r->call, c);
+	in->may_unwind = true;
+	failed = lua_pcall(in->L, arguments, 1, 1) != 0;
+	in->may_unwind = false;
+	/* The run may have changed the variables of its library halfway, so the next one must not see them. */
+	if (in->stopped != ST_OK && c->library)
+		interpreter_forget(in, &r->call->digest, true);
+	KV_TRY(in->stopped);
+	if (failed)
 		put_failure(in, r->call, r->out);
+	else
+		reply_put(in, r->call, r->out);
 	return ST_OK;
 }
 

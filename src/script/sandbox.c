@@ -77,7 +77,7 @@ static int
 guard_slow(lua_State *L)
 {
 	if (lua_istable(L, 1) || (lua_type(L, 1) == LUA_TSTRING && lua_objlen(L, 1) > SHORT_STRING))
-		interpreter_check(interpreter_of(L));
+		interpreter_check_or_unwind(L);
 	return call_original(L);
 }
 
@@ -179,8 +179,23 @@ guard_insert(lua_State *L)
 {
 	luaL_argcheck(L, lua_gettop(L) != 3 || luaL_checkint(L, 2) >= 0, 2, "position out of bounds");
 	if (lua_gettop(L) == 3)
-		interpreter_check(interpreter_of(L));
+		interpreter_check_or_unwind(L);
 	return guard_write(L);
+}
+
+/* Its handler would run within the hook that has raised an error, where no further hook comes. So the hook jumps. */
+static int
+guard_xpcall(lua_State *L)
+{
+	Interpreter *in = interpreter_of(L);
+	bool could_unwind = in->may_unwind;
+	int results;
+
+	interpreter_must(in, in->stopped);
+	in->may_unwind = false;
+	results = call_original(L);
+	in->may_unwind = could_unwind;
+	return results;
 }
 
 /* Settings of the collector would outlive the run. */
@@ -236,6 +251,8 @@ own_pcall(lua_State *L)
 
 	luaL_checkany(L, 1);
 	ok = lua_pcall(L, lua_gettop(L) - 1, LUA_MULTRET, 0) == 0;
+	if (!ok && interpreter_of(L)->stopped != ST_OK)
+		return lua_error(L);
 	if (!ok && lua_istable(L, 1)) {
 		if (push_field(L, 1, "err") == LUA_TSTRING)
 			lua_replace(L, 1);
@@ -363,6 +380,7 @@ static const struct {
 	{ "_G", "setmetatable", guard_write },
 	{ "_G", "tonumber", guard_slow },
 	{ "_G", "unpack", own_unpack },
+	{ "_G", "xpcall", guard_xpcall },
 	{ "math", "random", own_random },
 	{ "math", "randomseed", own_randomseed },
 	{ "string", "find", lib_pattern_find },

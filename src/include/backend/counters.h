@@ -47,6 +47,8 @@ void count_part(bool written);
 void count_staged_build(void);
 /* A Lua script has run, perhaps again. stopped: by a limit or by SCRIPT KILL. */
 void count_script(bool stopped);
+/* This process has begun to compile a script or a library. */
+void count_compilation(void);
 /* The answer to a forwarded write, or to a pipeline of them, was lost. This is what has followed. */
 typedef enum LostAnswer { LOST_FOUND, LOST_REPEATED, LOST_UNKNOWN, LOST_KINDS } LostAnswer;
 void count_lost_answer(LostAnswer what);
