@@ -14,7 +14,6 @@ use List::Util qw(sum);
 use Test::More;
 use Time::HiRes qw(sleep);
 use Kvd::Disk;
-use Kvd::Idle;
 use Kvd::Redis;
 use Kvd::Test;
 
@@ -29,7 +28,8 @@ $ENV{ 'KVD_' . uc } = $Kvd::Test::SMALL{$_} for qw(block_cache_size memtable_siz
 my $node = Kvd::Test->new('main')->init(block_cache_size => '1MB', blob_threshold => 0, compression => 'none',
 	metadata_size => '32MB', wal_segment_size => '1MB', pool_backends => 1, max_connections => 2000, max_backends => 8,
 	history_retention => 0, snapshot_retention => '1s');
-$node->start(under => [ Kvd::Disk->new(no_syncs => 1)->under ]);
+my @without_syncs = Kvd::Disk->new(no_syncs => 1)->under;
+$node->start(under => \@without_syncs);
 
 sub key { my ($i) = @_; return sprintf 'k%02d:%02d', $i / (FILES / 100), $i % (FILES / 100) }
 sub value { my ($i) = @_; return key($i) x (VALUE_BYTES / 6) }
@@ -61,7 +61,6 @@ for my $i (0 .. FILES - 1) {
 	$c->checkpoint;
 }
 undef $c;
-wait_idle($node, only => 'compaction');
 cmp_ok(scalar(tables()), '>=', FILES, 'each key has a table');
 my $all_checked = qr/checked the \d+ files that the start had only listed: (\d+) failed/;
 
@@ -118,7 +117,7 @@ subtest 'a restore of one key in a hundred' => sub {
 	my $redis = Kvd::Redis->new($node->port);
 	my $restore = sub { $node->kvctl('restore', $folder, qw(--prefix k12: --as old: --replace)) };
 	$redis->call(qw(SET k12:logged 1));
-	is($node->kvctl('backup', $folder)->{code}, 0, 'a backup');
+	is(run_command(@without_syncs, kvd_bin('kvctl'), '-p', $node->port, 'backup', $folder)->{code}, 0, 'a backup');
 	my @files = glob "$folder/files/*";
 	my $bytes = sum(map {-s} @files);
 
