@@ -208,6 +208,12 @@ seat_is_asked(int seat)
 	return asked != 0 && asked == atomic_load_explicit(&all->seat[seat].client, memory_order_relaxed);
 }
 
+bool
+seat_was_asked(int seat, uint64_t client)
+{
+	return seat >= 0 && atomic_load(&all->seat[seat].asked) == client;
+}
+
 uint64_t
 seat_count_in(SeatTally kind, uint64_t tally)
 {

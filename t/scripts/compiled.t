@@ -57,8 +57,8 @@ for my $kind (sort keys %slow) {
 	my $slow = $c->call(SCRIPT => LOAD => "$slow{$kind} return 'slow'");
 	my $round = sub { $c->call(EVALSHA => $slow, 0) . ' ' . $call_short->() };
 	is($round->(), join(' ', 'slow', 1 .. SHORT_SCRIPTS), "$kind has its answer");
-	cmp_ok(compilations_in_pool(ROUNDS * (1 + SHORT_SCRIPTS), sub { $round->() for 1 .. ROUNDS }), '<', 2 * SHORT_SCRIPTS,
-		"... and such a slow script costs no compilation of the others");
+	cmp_ok(compilations_in_pool(ROUNDS * (1 + SHORT_SCRIPTS), sub { $round->() for 1 .. ROUNDS }),
+		'<', 2 * SHORT_SCRIPTS, "... and such a slow script costs no compilation of the others");
 }
 
 say_why('a script cannot tell that it was put back');

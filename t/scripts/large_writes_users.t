@@ -34,6 +34,7 @@ sub send_as
 
 sub has_answer { my ($c, $seconds) = @_; return scalar IO::Select->new($c->socket)->can_read($seconds) }
 
+send_as(outer => large_write())->answer; # only stored keys are locked before a conflict
 my $text = (large_write())[1] =~ s/return n/for i = 1, 2e7 do end redis.log(3, 'it spins') while true do end/r;
 # These keys leave more wide gaps than a lock has ranges.
 my $script = send_as(outer => EVAL => "for c = 48, 90 do redis.call('INCR', string.char(c)) end $text", 0);

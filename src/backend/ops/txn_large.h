@@ -25,11 +25,17 @@ typedef struct LargeRuns {
 	uint64_t at_ms, lead_ms;
 } LargeRuns;
 
+/* What txn_audit_progress() has found last. */
+typedef struct TxnAudit {
+	size_t used, real; /* all keys and parts, and those that count as progress */
+	bool has_fallen, has_risen_again;
+} TxnAudit;
+
 /* One attempt. */
 typedef struct TxnLarge {
 	LargeRuns *runs; /* NULL: the transaction may not become a chain */
 	bool is_chain;
-	bool has_grown;      /* it has many keys, and the turn for them */
+	bool has_grown;      /* it has many keys */
 	bool starts_again;   /* it could not get that turn, or has met a conflict already */
 	size_t parts;        /* that it has written */
 	size_t touched;      /* bytes of the values whose deadlines it has changed */
@@ -37,6 +43,7 @@ typedef struct TxnLarge {
 	size_t keys_covered; /* LargeRuns.read has so many keys of Txn.keys */
 	size_t progress;     /* so many keys and parts it had at progress_ns */
 	uint64_t progress_ns;
+	TxnAudit audit;
 	/* The hashes of keys that it wanted to delete, and that were absent. They are not in Txn.keys. */
 	HashSet absent;
 	/* Deletions that found no key. While they are few, `absent` is not worth a second lookup. */

@@ -20,6 +20,7 @@ typedef struct TxnPart {
 	uint8_t *value;
 	uint32_t len, room;
 	bool deleted;
+	bool was_put; /* the transaction has given it a value, which it may have deleted since */
 } TxnPart;
 
 /* One generation of one collection. */

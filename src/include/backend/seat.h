@@ -31,6 +31,8 @@ int seat_slot(int seat);
 /* Ask this client to leave. */
 void seat_ask(int seat, uint64_t client);
 bool seat_is_asked(int seat);
+/* The same for a client that may have left its seat since. seat may be -1. */
+bool seat_was_asked(int seat, uint64_t client);
 
 /* A seat can count in one tally of each kind, until it is free. Tallies are told apart by a hash that is never 0. */
 typedef enum SeatTally {

@@ -13,6 +13,8 @@
 
 /* The body reads a long list, and may use a key for each element. If it has written, it takes its turn now. */
 KV_CHECK Status txn_expect_growth(Txn *t);
+/* Between two commands of the body: has it got anywhere since the last call? Entries are gone. */
+KV_CHECK Status txn_audit_progress(Txn *t, bool *is_real);
 /* Now and then in long work after the body: let the pinned memory go, and keep the turn. Entries are gone. */
 void txn_stay_alive(Txn *t);
 

@@ -1,0 +1,102 @@
+#!/usr/bin/perl
+#
+# runaway.t - a script that gets nowhere ends at the default time and holds up nobody; one that gets on is finished.
+#
+# Why so: only the default script_timeout grows, so the loops run side by side. A script that has
+# to stay says so in the log, and then spins until its time or the test ends it.
+#
+use strict;
+use warnings;
+use Test::More;
+use FindBin;
+use IO::Select;
+use Socket ();
+use lib "$FindBin::Bin/..";
+use Kvd::Redis;
+use Kvd::Test;
+
+plan skip_all => 'kvd was built without Lua' if !has_lua();
+
+$ENV{KVD_TEST_BOUNDS_SHIFT} = 4;
+$ENV{KVD_TEST_TYPE_LIMITS} = '4,64,64,4,8,50000';
+my $node = Kvd::Test->new->init->start;
+wait_for_channels($node);
+my $c = Kvd::Redis->new($node->port);
+
+sub has_answer { my ($on, $seconds) = @_; return scalar IO::Select->new($on->socket)->can_read($seconds) }
+
+sub start
+{
+	my ($text, $on) = @_;
+	$on //= Kvd::Redis->new($node->port);
+	$on->send_bytes(Kvd::Redis::encoded(EVAL => "local call = redis.call $text", 0));
+	return $on;
+}
+
+sub start_until_logged
+{
+	my ($text, $on) = @_;
+	my $from = $node->log_size;
+	$on = start($text =~ s/LOG/redis.log(redis.LOG_WARNING, 'it is there')/r, $on);
+	poll_until(sub { $node->log($from) =~ /it is there/ }, 60, 'the script');
+	return $on;
+}
+
+say_why('loops that get nowhere');
+$c->call(RPUSH => list => 1 .. 12);
+$c->call(SADD => set => map {"m$_"} 1 .. 300);
+$c->call($_->[0], $_->[1], map { ($_, $_) } 1 .. 12) for [qw(HSET hash)], [qw(ZADD zset)];
+my %loop = (
+	'a list turns round' => "call('rpoplpush', 'list', 'list')",
+	'members of a set' => "call('sadd', 'set', 'n' .. i) call('srem', 'set', 'n' .. i)",
+	'fields of a hash' => "call('hset', 'hash', 'n' .. i, i) call('hdel', 'hash', 'n' .. i)",
+	'members of a sorted set' => "call('zadd', 'zset', i, 'n' .. i) call('zrem', 'zset', 'n' .. i)",
+	'entries of a stream' => "call('xadd', 'stream', 'maxlen', 10, '*', 'f', i)",
+	'whole lists' => "call('rpush', 'own', 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12) call('del', 'own')",
+	'strings' => "call('set', 'temporary:' .. i, i) call('del', 'temporary:' .. i)");
+my %running = map { ($_ => start("for i = 1, math.huge do $loop{$_} for j = 1, 2000 do end end")) } keys %loop;
+my $pops = "for i = 1, 5000 do call('hset', 'work', i, 'seen') call('hdel', 'work', i) for j = 1, 1e4 do end end";
+for my $kind (sort keys %loop) {
+	my $answer = has_answer($running{$kind}, scaled_timeout(40)) ? $running{$kind}->answer : 'it runs';
+	like($answer, qr/\(script_timeout\): nothing was written\r/, "$kind: it ends at the default time");
+	last if $answer eq 'it runs';
+}
+$c->call(qw(SCRIPT KILL));
+
+say_why('work on stored elements counts, although it leaves nothing');
+$c->call(HSET => work => map { ($_, 'new') } 1 .. 5000);
+like(start("$pops while true do end")->answer, qr/It got more time/, 'such a script gets more time');
+
+say_why('a loop that invents keys');
+my $script = start_until_logged("for i = 1, 20000 do call('incr', 'user:' .. i) end LOG while true do end");
+is($c->call(qw(SET user:other 1)), 'OK', 'another client writes within its prefix');
+ok(!has_answer($script, 0), '... and another client writes while it runs');
+$c->call(qw(SCRIPT KILL));
+$script->answer;
+
+say_why('a client leaves');
+# os.clock() is the processor time of the backend.
+my $spin = 'local stop = os.clock() + 1.5 while os.clock() < stop do end';
+my $keys_and_spin = sub { "for i = 1, 3000 do call('set', '$_[0]:' .. i, 1) end for i = 1, 3e6 do end LOG $spin" };
+my $victim = Kvd::Redis->new($node->port);
+$node->kvctl(qw(config set script_timeout 2min));
+poll_until(sub { $node->kvctl(qw(config get script_timeout))->{out} =~ /2min/ }, 30, 'the setting');
+my $ended_runs = sub { $node->client->stats->{'script.run'} };
+for my $way ('a close', 'a reset') {
+	my $name = $way =~ tr/ //dr;
+	$script = start_until_logged($keys_and_spin->($name));
+	setsockopt $script->socket, Socket::SOL_SOCKET(), Socket::SO_LINGER(), pack 'ii', 1, 0 if $way eq 'a reset';
+	close $script->socket;
+	ok(eval { poll_until(sub { $c->call(EXISTS => "$name:3000") }, 40) }, "after $way, the script is finished");
+}
+
+my $id = $victim->call(qw(CLIENT ID));
+start_until_logged($keys_and_spin->('killed') . ' while true do end', $victim);
+my $runs = $ended_runs->();
+$c->call(qw(CLIENT KILL ID), $id);
+ok(eval { poll_until(sub { $ended_runs->() > $runs }, 30) }, 'CLIENT KILL ends it');
+is($c->call(qw(EXISTS killed:1)), 0, '... without an effect');
+
+start_until_logged($keys_and_spin->('stopped') . ' while true do end');
+is($node->stop, 0, 'so does a stop of the server');
+done_testing;
