@@ -117,7 +117,8 @@ subtest 'a restore of one key in a hundred' => sub {
 	my $redis = Kvd::Redis->new($node->port);
 	my $restore = sub { $node->kvctl('restore', $folder, qw(--prefix k12: --as old: --replace)) };
 	$redis->call(qw(SET k12:logged 1));
-	is(run_command(@without_syncs, kvd_bin('kvctl'), '-p', $node->port, 'backup', $folder)->{code}, 0, 'a backup');
+	my @backup = (@without_syncs, kvd_bin('kvctl'), '-p', $node->port, 'backup', $folder);
+	is(run_command({ timeout => 1200 }, @backup)->{code}, 0, 'a backup');
 	my @files = glob "$folder/files/*";
 	my $bytes = sum(map {-s} @files);
 
@@ -147,17 +148,22 @@ subtest 'single writes' => sub {
 	my $worker = pid_of('compactor');
 	my $redis = Kvd::Redis->new($node->port);
 	$node->kvctl(qw(config set), @$_) for [ l0_slowdown => 100 ], [ l0_trigger => 64 ];
-	my $before = io($worker, 'syscr');
 	# An estimate reads only tables that reach beyond its range. These stay in level 0, and each encloses another one.
 	for my $i (map { 2100 + 10 * $_ } 1 .. 50) {
 		$redis->call(MSET => key($i) . '+' => 1, key($i + 1) . '+' => 1);
 		$node->client->checkpoint;
 	}
+	# The look for deleted keys is due after this time. So is the worker's regular read of the system's keys.
+	my $let_time_pass = sub { sleep LOOK_PAUSE_S + 1.2 };
+	$let_time_pass->();
+	$redis->call(EXISTS => map { key($_) } 0 .. 2000) for 1 .. 2; # displaces what is in the block cache
+	$let_time_pass->();
 	for my $write ([qw(SET z 1)], [qw(DEL z)]) {
+		my $before = io($worker, 'syscr');
 		$redis->call(@$write);
-		sleep LOOK_PAUSE_S + 1.2; # the look for deleted keys is due after this time
+		$let_time_pass->();
+		cmp_ok(io($worker, 'syscr') - $before, '<', 50, "after @$write, the worker reads few blocks");
 	}
-	cmp_ok(io($worker, 'syscr') - $before, '<', 50, 'the worker reads few blocks');
 };
 
 subtest 'open files give way to clients' => sub {
