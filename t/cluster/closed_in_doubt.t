@@ -65,9 +65,10 @@ subtest 'a borrowed backend ends during a write' => sub {
 
 subtest 'no leader in time' => sub {
 	my %node = roles();
-	my %clients = map { my $node = $node{$_}; ($_ => [ map { worker($node) } 1 .. 6 ]) } keys %node;
+	my %clients = map { my $node = $node{$_}; ($_ => [ map { worker($node) } 1 .. 7 ]) } keys %node;
 	my %killed = map { ($_ => $clients{$_}[4]->call(qw(CLIENT ID))) } keys %node;
 	$clients{leader}[0]->call(RPUSH => "jobs:$_", qw(last first)) for keys %node;
+	$clients{$_}[6]->ask(['MULTI'], [ ZADD => "index:$_", 1, 'job' ], [ HSET => "taken:$_", qw(job 1) ]) for keys %node;
 	cut_all();
 	for my $role (keys %node) {
 		my ($single, $pipeline, $pop, undef, $killed) = @{ $clients{$role} };
@@ -75,6 +76,7 @@ subtest 'no leader in time' => sub {
 		send_lines($pipeline, "INCR $role", "GET $role", "RPUSH list:$role a");
 		send_lines($pop, "BRPOP jobs:$role 0");
 		send_lines($killed, "DECR $role");
+		send_lines($clients{$role}[6], 'EXEC');
 	}
 	for my $role (sort keys %node) {
 		my ($killed, $killer) = @{ $clients{$role} }[ 4, 5 ];
@@ -93,6 +95,8 @@ subtest 'no leader in time' => sub {
 	$cluster->heal;
 	is(answers($clients{$_}[2], 1) =~ s/\A.*\n(\w+)\r\n\z/$1/sr, 'first', "$_: a blocking pop outlasts the outage")
 		for sort keys %node;
+	like(answers($clients{$_}[6], 1), qr/\A(?:\*2\r\n:1\r\n:1\r\n|closed)\z/,
+		"$_: a worker that takes a job as Celery does gets no error") for sort keys %node;
 };
 
 subtest 'a node stops' => sub {

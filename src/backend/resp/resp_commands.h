@@ -84,6 +84,8 @@
 #define RESP_AFTER_LOADING (INT64_C(1) << 51)
 /* SYNC. A replica would take its one dump for a stream, so only a client with RespClient.wants_dump may send it. */
 #define RESP_SENDS_DUMP (INT64_C(1) << 58)
+/* In its usual form, it leaves the same data if it runs twice. This only decides how long a client waits. */
+#define RESP_IDEMPOTENT (INT64_C(1) << 59)
 
 /* At a full quota (WhenFull in storage/submit.h). Without one of these flags, a command may not add a byte. */
 #define RESP_UPDATES (1 << 20) /* it counts, or keeps track of data that exists */

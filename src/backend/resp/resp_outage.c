@@ -91,11 +91,17 @@ resp_outage_note_balancer(void)
 		note(SIGN_OF_PROGRAM, ANY_USER);
 }
 
+bool
+resp_outage_is_worker(void)
+{
+	return is_noted(SIGN_OF_WORKER, identity()->user);
+}
+
 /* An error would end the worker of a queue, which has further connections. */
 static bool
 prefers_close(void)
 {
-	return config.redis_outage == OUTAGE_CLOSE || is_noted(SIGN_OF_WORKER, identity()->user);
+	return config.redis_outage == OUTAGE_CLOSE || resp_outage_is_worker();
 }
 
 /* Older libraries do not name themselves. */

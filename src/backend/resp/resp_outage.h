@@ -16,6 +16,7 @@ void resp_outage_shmem_init(void *mem);
 
 /* The client has sent a blocking command, so its user and address are those of a queue's worker. */
 void resp_outage_note_worker(void);
+bool resp_outage_is_worker(void);
 /* The client has looked for the master, so they are those of a program. */
 void resp_outage_note_program(void);
 /* Is the client to be closed without a word, and not refused with `st`? */

@@ -11,7 +11,7 @@
 
 #include "resp_client.h"
 
-/* Set Client.leader_wait. for_pop: the only write that is to be waited for is that of a blocking command. */
+/* Set Client.leader_wait. for_pop: the only write to wait for is that of a blocking command, or like one. */
 void resp_rerun_set_limit(RespClient *k, bool for_pop);
 
 /* Free the earlier states. */

@@ -306,8 +306,9 @@ cmd_hrandfield(RespClient *k, const RespRequest *r)
 }
 
 const RespCommand resp_hash_commands[] = {
-	{ "hdel", cmd_hdel, -3, RESP_REMOVES | RESP_ATOMIC | RESP_FAST | RESP_MERGES, ACCESS_KEYS, RESP_KEY(1),
-	  PROTO_DELETE, "hash", "key field [field ...]", "Removes fields from a hash." },
+	{ "hdel", cmd_hdel, -3, RESP_REMOVES | RESP_ATOMIC | RESP_FAST | RESP_MERGES | RESP_IDEMPOTENT,
+	  ACCESS_KEYS, RESP_KEY(1), PROTO_DELETE, "hash", "key field [field ...]",
+	  "Removes fields from a hash." },
 	{ "hexists", cmd_hexists, 3, RESP_READ | RESP_FAST, ACCESS_KEYS, RESP_KEY(1), PROTO_GET, "hash",
 	  "key field", "Tells whether a hash has a field." },
 	{ "hget", cmd_hget, 3, RESP_READ | RESP_FAST, ACCESS_KEYS, RESP_KEY(1), PROTO_GET, "hash", "key field",
@@ -335,8 +336,9 @@ const RespCommand resp_hash_commands[] = {
 	{ "hscan", cmd_hscan, -3, RESP_READ, ACCESS_KEYS, RESP_KEY(1), PROTO_SCAN, "hash",
 	  "key cursor [MATCH pattern] [COUNT count] [NOVALUES]",
 	  "Returns some fields and values, and a cursor for the next ones." },
-	{ "hset", cmd_hset, -4, RESP_ATOMIC | RESP_FAST | RESP_MERGES, ACCESS_KEYS, RESP_KEY(1), PROTO_PUT,
-	  "hash", "key field value [field value ...]", "Sets fields of a hash, and returns how many are new." },
+	{ "hset", cmd_hset, -4, RESP_ATOMIC | RESP_FAST | RESP_MERGES | RESP_IDEMPOTENT, ACCESS_KEYS, RESP_KEY(1),
+	  PROTO_PUT, "hash", "key field value [field value ...]",
+	  "Sets fields of a hash, and returns how many are new." },
 	{ "hsetnx", cmd_hsetnx, 4, RESP_ATOMIC | RESP_FAST | RESP_MERGES, ACCESS_KEYS, RESP_KEY(1), PROTO_PUT,
 	  "hash", "key field value", "Sets a field unless the hash has it." },
 	{ "hstrlen", cmd_hstrlen, 3, RESP_READ | RESP_FAST, ACCESS_KEYS, RESP_KEY(1), PROTO_GET, "hash",

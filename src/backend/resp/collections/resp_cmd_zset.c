@@ -319,8 +319,8 @@ cmd_zrandmember(RespClient *k, const RespRequest *r)
 }
 
 const RespCommand resp_zset_commands[] = {
-	{ "zadd", cmd_zadd, -4, RESP_ATOMIC | RESP_FAST | RESP_MERGES, ACCESS_KEYS, RESP_KEY(1), PROTO_PUT,
-	  "sorted-set", "key [NX|XX] [GT|LT] [CH] [INCR] score member [score member ...]",
+	{ "zadd", cmd_zadd, -4, RESP_ATOMIC | RESP_FAST | RESP_MERGES | RESP_IDEMPOTENT, ACCESS_KEYS, RESP_KEY(1),
+	  PROTO_PUT, "sorted-set", "key [NX|XX] [GT|LT] [CH] [INCR] score member [score member ...]",
 	  "Adds members to a sorted set, or changes their scores." },
 	{ "zcard", cmd_zcard, 2, RESP_READ | RESP_FAST, ACCESS_KEYS, RESP_KEY(1), PROTO_GET, "sorted-set", "key",
 	  "Returns the number of members of a sorted set." },
@@ -338,8 +338,9 @@ const RespCommand resp_zset_commands[] = {
 	  "key [count [WITHSCORES]]", "Returns random members of a sorted set." },
 	{ "zrank", cmd_zrank, -3, RESP_READ | RESP_FAST, ACCESS_KEYS, RESP_KEY(1), PROTO_GET, "sorted-set",
 	  "key member [WITHSCORE]", "Returns the rank of a member, counted from the lowest score." },
-	{ "zrem", cmd_zrem, -3, RESP_REMOVES | RESP_ATOMIC | RESP_FAST | RESP_MERGES, ACCESS_KEYS, RESP_KEY(1),
-	  PROTO_PUT, "sorted-set", "key member [member ...]", "Removes members from a sorted set." },
+	{ "zrem", cmd_zrem, -3, RESP_REMOVES | RESP_ATOMIC | RESP_FAST | RESP_MERGES | RESP_IDEMPOTENT,
+	  ACCESS_KEYS, RESP_KEY(1), PROTO_PUT, "sorted-set", "key member [member ...]",
+	  "Removes members from a sorted set." },
 	{ "zrevrank", cmd_zrevrank, -3, RESP_READ | RESP_FAST, ACCESS_KEYS, RESP_KEY(1), PROTO_GET, "sorted-set",
 	  "key member [WITHSCORE]", "Returns the rank of a member, counted from the highest score." },
 	{ "zscan", cmd_zscan, -3, RESP_READ, ACCESS_KEYS, RESP_KEY(1), PROTO_GET, "sorted-set",

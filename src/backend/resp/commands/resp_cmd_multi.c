@@ -33,6 +33,7 @@
 #include "cluster/resp_shards.h"
 #include "cluster/resp_split.h"
 #include "resp_receipt.h"
+#include "resp_outage.h"
 #include "resp_rerun.h"
 #include "resp_roster.h"
 
@@ -812,6 +813,23 @@ is_split(const RespClient *k, SplitQueue *queue)
 	return !m->spoiled && !m->changed && !m->executes && m->watches.n == 0 && resp_splits_multi(k, queue);
 }
 
+/*
+ * Celery's worker takes and acknowledges its jobs by such transactions, and exits after any error. So they wait for
+ * their true outcome without a limit. If the library gives up meanwhile and repeats one, no harm is done.
+ */
+static bool
+waits_like_a_pop(const RespClient *k)
+{
+	const Client *c = &k->client;
+	size_t n;
+	const Queued *queue = queue_of(k->multi, &n);
+
+	for (size_t i = 0; i < n; i++)
+		if ((queue[i].command->flags & RESP_IDEMPOTENT) == 0)
+			return false;
+	return c->in_at == c->in.len && !c->held.has_record && resp_outage_is_worker();
+}
+
 static Status
 cmd_exec(RespClient *k, const RespRequest *r)
 {
@@ -829,6 +847,7 @@ cmd_exec(RespClient *k, const RespRequest *r)
 		KV_TRY(resp_commit(k));
 	k->multi->open = false;
 	k->multi->executes = true;
+	resp_rerun_set_limit(k, waits_like_a_pop(k));
 	st = k->multi->spoiled ? resp_error(k, "EXECABORT Transaction discarded because of previous errors.")
 						   : run_exec(k, k->multi);
 	if (client_is_interrupted(&k->client))
