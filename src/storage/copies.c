@@ -13,10 +13,13 @@
 #include "common/elog.h"
 #include "ipc/procslot.h"
 #include "kvstore_internal.h"
+#include "port/clock.h"
 
 #define HOLD_FOR_MEMBER 2          /* a bit in a slot's hold, like HOLD_LENT */
 #define MARGIN (UINT64_C(4) << 30) /* lasts for the writes and compactions until the space is back */
 #define REFUSE_MS 5000
+#define NEXT_ATTEMPT_MS                                                                                      \
+	600000 /* A member whose copy was given up is expected to try again within this time. */
 
 /* Only the compaction worker uses this. */
 static bool is_exported;
@@ -49,6 +52,16 @@ bool
 copies_are_refused(void)
 {
 	return atomic_load(&kvs->copies_refused) != 0;
+}
+
+bool
+copies_need_room(void)
+{
+	static uint64_t until_ms;
+
+	if (copies_are_refused())
+		until_ms = clock_mono_ms() + NEXT_ATTEMPT_MS;
+	return atomic_load(&kvs->absent_kept) != 0 || clock_mono_ms() < until_ms;
 }
 
 static bool

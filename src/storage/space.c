@@ -14,9 +14,8 @@
  * It ends by itself, with a quarter of a memtable to spare, so that it does not flicker.
  *
  * Before that, space is *tight*: less than a quarter of disk_reserve is left until writes are refused. The same is done
- * then, but nothing is taken from a scan that goes on, from a connected follower or from an archive. The space of large
- * values returns only when their files are collected. So a store that has some also slows its writers then, for as long
- * as the compaction worker finds work.
+ * then, but nothing is taken from a scan that goes on, from a connected follower or from an archive. Writers are
+ * slowed then, for as long as the compaction worker finds work, because space returns only with that work.
  */
 #include "common/elog.h"
 #include "common/integer.h"
@@ -34,6 +33,7 @@
 #define QUIET_MS 1000  /* no write for so long: those who delete wait for the space */
 #define FREEZE_SHARE 4 /* or so much of a memtable has come */
 #define PILED_STEPS 5  /* with many tables in level 0: 2 s to the next one, twice that for each more, up to 32 s */
+#define LENT_MS 2000   /* After its end, a compaction keeps its part of the reserve for at most so long. */
 #define REST_MS 2000   /* The node is at rest if it writes less than a 64th of a memtable in this time. */
 #define REST_PART 64
 #define WORK_MS 1000   /* Writers stay slowed for so long after the worker's last work, since more often follows. */
@@ -159,7 +159,7 @@ space_check(uint64_t now_ms)
 	atomic_store(&kvs->crowded, left < needed + (uint64_t) config.disk_reserve / 2);
 	atomic_store(&kvs->space_needed, needed);
 	copies_check_space(left > needed && !full ? left - needed : 0, now_ms);
-	throttle_for_space(tight && !full, left + atomic_load(&kvs->space_lent), needed, tight_bytes());
+	throttle_for_space(tight, left, needed, tight_bytes());
 	if (full != was) {
 		tell(full, left, needed);
 		atomic_store(&kvs->full_since_ms, full ? clock_wall_ms() : 0);
@@ -219,34 +219,39 @@ space_for_values(void)
 
 	space.spare = left > needed ? left - needed : 0;
 	space.is_tight = atomic_load(&kvs->space_tight) != 0;
+	space.is_wanted = copies_need_room();
 	space.is_at_rest = is_at_rest();
 	return space;
 }
 
 void
-space_note_work(bool is_working, const Version *v)
+space_note_work(bool is_working)
 {
 	static uint64_t until_ms;
 
 	if (is_working)
 		until_ms = clock_mono_ms() + WORK_MS;
-	atomic_store_explicit(&kvs->throttle.frees_space,
-	                      v->nvalues > 0 && !copies_are_exported() && clock_mono_ms() < until_ms, memory_order_relaxed);
+	atomic_store_explicit(&kvs->throttle.frees_space, !copies_are_exported() && clock_mono_ms() < until_ms,
+	                      memory_order_relaxed);
 }
 
+/* The input files of a compaction are removed when their last reader has left, and closed a moment after that. */
 void
 space_note_compaction(void)
 {
-	static uint64_t until_ms; /* its input files are removed a moment after its end */
+	static uint64_t noted_ms, retired_ms;
 	uint64_t now_ms = clock_mono_ms(), lent;
 	LsmRunning running;
 
 	lsm_running(&running);
 	lent = min_u64(running.out + lsm_collecting_bytes(), (uint64_t) config.disk_reserve / 2);
-	if (lent < atomic_load(&kvs->space_lent) && now_ms < until_ms)
+	if (lsm_has_retired())
+		retired_ms = now_ms;
+	if (lent < atomic_load(&kvs->space_lent) && now_ms < max_u64(noted_ms, retired_ms) + CHECK_MS &&
+	    now_ms < noted_ms + LENT_MS)
 		return;
 	atomic_store(&kvs->space_lent, lent);
-	until_ms = now_ms + CHECK_MS;
+	noted_ms = now_ms;
 }
 
 void

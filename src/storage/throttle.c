@@ -17,6 +17,7 @@
 #include "ipc/stopwatch.h"
 #include "kvstore_internal.h"
 #include "port/clock.h"
+#include "storage/space_rate.h"
 
 /* Before anything was measured: what a slow disk does. */
 #define RATE_DEFAULT 16e6
@@ -157,14 +158,21 @@ state_now(ThrottleState *s)
 	return true;
 }
 
+uint64_t
+space_rate_now(void)
+{
+	uint64_t rate = atomic_load_explicit(&kvs->throttle.space_rate, memory_order_relaxed);
+
+	return rate != 0 && atomic_load_explicit(&kvs->throttle.frees_space, memory_order_relaxed) != 0 ? rate : 0;
+}
+
 double
 throttle_now(void)
 {
 	ThrottleState s;
-	double rate = state_now(&s) ? throttle_rate(&s) : 0;
-	double for_space = (double) atomic_load_explicit(&kvs->throttle.space_rate, memory_order_relaxed);
+	double rate = state_now(&s) ? throttle_rate(&s) : 0, for_space = (double) space_rate_now();
 
-	if (for_space == 0 || atomic_load_explicit(&kvs->throttle.frees_space, memory_order_relaxed) == 0)
+	if (for_space == 0)
 		return rate;
 	return rate != 0 && rate < for_space ? rate : for_space;
 }

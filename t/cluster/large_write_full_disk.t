@@ -9,6 +9,7 @@ use warnings;
 use Test::More;
 use FindBin;
 use lib "$FindBin::Bin/..";
+use IO::Select;
 use Kvd::Test;
 use Kvd::Large;
 use Kvd::Production;
@@ -48,6 +49,24 @@ sub write_large
 	return is($answer, ++$writes, 'the leader takes the write');
 }
 
+# The leader refuses the write until it has heard that the follower has room again.
+sub hold_once_taken
+{
+	my ($leader, $where) = @_;
+	my ($point, $client) = (Kvd::StopPoint->new($where => 'any'), Kvd::Redis->new($leader->port));
+	my $send = sub { $client->send_bytes(Kvd::Redis::encoded(large_write(SPILLS))) };
+	$send->();
+	$cluster->wait_for(sub {
+		return 1 if $point->is_held;
+		return 0 if !IO::Select->new($client->socket)->can_read(0.1);
+		my $answer = $client->answer;
+		die "the write ends before $where: $answer" if $answer !~ /OOM/;
+		$send->();
+		return 0;
+	}, 60, "the write to reach $where");
+	return { point => $point, client => $client };
+}
+
 sub delete_filler
 {
 	$cluster->administer(qw(del --prefix filler:));
@@ -71,7 +90,7 @@ for my $role ([ leader => $n3, 'chain_fits' ], [ follower => $n1, 'chain_end' ])
 	my ($name, $leader, $point) = @$role;
 	subtest "another program fills the disk of the $name" => sub {
 		lead($leader);
-		my $held = hold_large_write($leader, $point => large_write(SPILLS));
+		my $held = hold_once_taken($leader, $point);
 		$cluster->wait_for(sub { -e $n3->dir . '/kvd.reserved' && !$cluster->stats($n3)->{'memtable.frozen'} }, 60,
 			'its first tables');
 		$volume->leave_free(0);

@@ -25,5 +25,7 @@ void copies_weaken_holds(void);
 /* Compaction worker: tells whether a copy or a backup has links to the files, so that deleting them frees no space. */
 void copies_note_export(bool exists);
 bool copies_are_exported(void);
+/* Compaction worker: does an absent member need room here, for its log or for its next attempt to copy the tables? */
+bool copies_need_room(void);
 
 #endif

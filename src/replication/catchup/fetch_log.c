@@ -9,18 +9,22 @@
  */
 #include "common/coding.h"
 #include "common/config.h"
+#include "common/integer.h"
 #include "common/proto.h"
 #include "fetch_internal.h"
 #include "fetch_shared.h"
 #include "ipc/lwlock.h"
 #include "ipc/procslot.h"
+#include "port/clock.h"
 #include "storage/kvstore.h"
 #include "storage/level.h"
+#include "storage/space_rate.h"
 
 #define WAIT_US 2000 /* for room in the ring, or the consensus worker; both wake us or are quick */
 /* Bytes that are not synced yet: many short syncs disturb who shares the disk less than a long one. */
 #define AHEAD_MAX 4194304
 #define LOG_CHUNK 1048576  /* asked for at once */
+#define SPACE_PAUSE_MAX_MS 2000
 #define LOG_ANSWER_HEAD 16 /* commit, end */
 
 /* ---- one piece */
@@ -82,6 +86,17 @@ append_piece(const FetchJob *job, const FetchPiece *p, const uint8_t *bytes)
 	return ours;
 }
 
+/* The pause is bounded, because the other node closes a connection whose answers are not read. */
+static void
+pause_for_space(const FetchJob *job, uint64_t bytes)
+{
+	uint64_t began_ms = clock_mono_ms(), rate;
+
+	while ((rate = space_rate_now()) != 0 && fetch_stands(job) &&
+		   clock_mono_ms() - began_ms < min_u64(bytes * 1000 / rate, SPACE_PAUSE_MAX_MS))
+		fetch_nap(job, WAIT_US);
+}
+
 Status
 fetch_append(const FetchJob *job, Slice records, Lsn at)
 {
@@ -96,6 +111,7 @@ fetch_append(const FetchJob *job, Slice records, Lsn at)
 				return fetch_not_ordered();
 		}
 		KV_TRY(cut_piece(left, at, &p));
+		pause_for_space(job, p.end - p.pos);
 		while (!wal_append_room((size_t) (p.end - p.pos)) || at - wal_durable() > AHEAD_MAX) {
 			fetch_nap(job, WAIT_US);
 			if (!fetch_stands(job))

@@ -31,6 +31,7 @@
 static char dir[DIR_MAX]; /* "": nothing open */
 static uint64_t reader;   /* the member that it is for, or 0 */
 static bool lasting;      /* it outlasts the connection */
+static bool may_last;     /* it will, once a table or a value file has been read */
 static unsigned opened;
 static int file = -1;
 static uint64_t file_number;
@@ -70,7 +71,7 @@ snapshot_close(void)
 	if (!(lasting && set_aside(dir) == ST_OK) && fs_remove_dir(dir) != ST_OK)
 		elog(LOG_LEVEL_WARNING, "cannot remove %s, trying again later: %s", dir, status_detail());
 	dir[0] = '\0';
-	lasting = false;
+	lasting = may_last = false;
 	kvstore_release_log();
 }
 
@@ -149,9 +150,11 @@ Status
 snapshot_resume(uint64_t member, Lsn flushed, TransferSum *out)
 {
 	KV_TRY(begin(member));
-	if (take_earlier(out) != ST_OK || out->flushed != flushed || !copies_hold_log(flushed))
+	if (take_earlier(out) == ST_OK && out->flushed == flushed && copies_hold_log(flushed))
+		lasting = true;
+	else
 		KV_TRY(snapshot_open(member, out));
-	lasting = true;
+	may_last = true;
 	return ST_OK;
 }
 
@@ -185,7 +188,9 @@ snapshot_read(uint64_t number, uint64_t offset, size_t length, Buf *out)
 	Status st = read_file(number, offset, length, out);
 
 	if (out->len - before < length)
-		lasting = false; /* the next attempt would fail at the same place */
+		lasting = may_last = false; /* the next attempt would fail at the same place */
+	/* A member without room reads only the list, over and over. Its snapshot must not keep this node's dead files. */
+	lasting = lasting || (may_last && number != TRANSFER_LIST);
 	return st;
 }
 

@@ -11,6 +11,7 @@
 
 #include "common/elog.h"
 #include "common/integer.h"
+#include "port/fs.h"
 #include "value_choice.h"
 
 uint64_t value_gc_copy_max = VALUE_COPY_BYTES;
@@ -65,7 +66,11 @@ is_copied(const ValueGc *g, const FileFate *f, const ValueRef *ref)
 static void
 leave_damaged_file(const ValueGc *g, FileFate *f)
 {
-	elog(LOG_LEVEL_ERROR, "the dead values of a damaged file keep their space: %s", status_detail());
+	char path[FS_PATH_MAX];
+
+	value_path(f->file_id, path, sizeof path);
+	elog(LOG_LEVEL_ERROR, "%s cannot be read, so its dead values keep their space; run kvd --check: %s", path,
+	     status_detail());
 	version_values_find(g->base, f->file_id)->file->is_damaged = true;
 	f->fate = VALUES_STAY;
 }
@@ -92,11 +97,8 @@ value_gc_full(const TableBuilder *b)
 }
 
 static Status
-copy_value(ValueGc *g, const TableBuilder *b, const ValueRef *ref, Entry *e)
+copy_value(ValueGc *g, const TableBuilder *b, const ValueRef *ref, Slice value, Entry *e)
 {
-	Slice value;
-
-	KV_TRY(value_read(&g->reader, e->value, (TableIterOptions){ .read_ahead = true }, &value));
 	e->value = value;
 	g->copied = *ref;
 	g->relocated += ref->length;
@@ -112,6 +114,7 @@ value_gc_entry(ValueGc *g, const TableBuilder *b, Entry *e)
 	bool is_forced;
 	FileFate *f;
 	ValueRef ref;
+	Slice value;
 	Status st;
 
 	if (e->kind != ENTRY_VALUE_REF)
@@ -129,8 +132,10 @@ value_gc_entry(ValueGc *g, const TableBuilder *b, Entry *e)
 		return ST_OK;
 	}
 	g->output_values += ref.length;
-	st = copy_value(g, b, &ref, e);
-	if (st != ST_CORRUPT || is_forced)
+	st = value_read(&g->reader, e->value, (TableIterOptions){ .read_ahead = true }, &value);
+	if (st == ST_OK)
+		return copy_value(g, b, &ref, value, e);
+	if ((st != ST_CORRUPT && st != ST_IO_ERROR) || is_forced)
 		return st;
 	leave_damaged_file(g, f);
 	return ST_OK;

@@ -20,7 +20,9 @@
 #define SHORT_PART 64
 #define TIGHT_PART 256
 /* Room is short when the dead bytes are so many times what is left for writes. */
-#define SHORT_TIMES 3
+#define SHORT_TIMES 2
+/* While an absent member needs that room, too, they may be only this fraction of it. */
+#define SHORT_WANTED_PART 2
 /* A batch copies so many times table_size, or twice its keys if they are larger, but at most a 16th of the store. */
 #define BATCH_TABLES 8
 #define BATCH_STORE_PART 16
@@ -49,6 +51,7 @@ GcNeed
 gc_need(const PickConfig *c, const Version *v, const LsmSpace *space, GcNeed previous)
 {
 	uint64_t store = version_store_bytes(v), dead = v->dead_bytes;
+	uint64_t allowed = space->is_wanted ? space->spare / SHORT_WANTED_PART : space->spare * SHORT_TIMES;
 	bool is_small = store <= SMALL_STORE_TABLES * c->table_size;
 
 	if (dead == 0 || !space_has_use_for_copies(space, store))
@@ -57,7 +60,7 @@ gc_need(const PickConfig *c, const Version *v, const LsmSpace *space, GcNeed pre
 		return GC_TIGHT;
 	if (space->is_requested)
 		return dead > store / SHORT_PART ? GC_REQUESTED : GC_NONE;
-	if (space->is_known && dead / SHORT_TIMES > space->spare && dead > store / SHORT_PART)
+	if (space->is_known && dead > allowed && dead > store / SHORT_PART)
 		return GC_SHORT;
 	if (!is_small && dead > store / MUCH_DEAD_PART)
 		return GC_MUCH_DEAD;

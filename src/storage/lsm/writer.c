@@ -385,6 +385,12 @@ lsm_retire(Version *v)
 	lsm_writer.retired = v;
 }
 
+bool
+lsm_has_retired(void)
+{
+	return lsm_writer.retired != NULL;
+}
+
 Status
 lsm_collect(void)
 {

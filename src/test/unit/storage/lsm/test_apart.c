@@ -356,6 +356,33 @@ write_or_full(int fd, const void *buf, size_t len, uint64_t off)
 	return writes_left-- > 0 ? fs_posix.pwrite(fd, buf, len, off) : status_fail(ST_NO_SPACE, "full");
 }
 
+static Status
+read_unless_value(int fd, void *buf, size_t len, uint64_t off, size_t *got)
+{
+	if (len >= 20000 && len < 21000)
+		return status_fail(ST_IO_ERROR, "bad sector");
+	return fs_posix.pread(fd, buf, len, off, got);
+}
+
+/* A sector that cannot be read stops no node, like a damaged value. */
+static void
+test_unreadable_value_stays(void **state)
+{
+	const FsOps *quick = fs;
+
+	(void) state;
+	start();
+	have_two_dead_files();
+	failing = *quick;
+	failing.pread = read_unless_value;
+	fs = &failing;
+	for (int steps = 0; collect_within(0); steps++)
+		assert_true(steps < 2);
+	fs = quick;
+	assert_int_equal(relocated(), 30000);
+	expect("d", 10, 20000);
+}
+
 /* A full disk at any write of a flush: nothing has changed, nothing stays. */
 static void
 test_full_disk(void **state)
@@ -498,6 +525,7 @@ main(void)
 		cmocka_unit_test(test_many_files_end_a_table),
 		cmocka_unit_test(test_shares_bound),
 		cmocka_unit_test(test_shares_end),
+		cmocka_unit_test(test_unreadable_value_stays),
 		cmocka_unit_test(test_full_disk),
 		cmocka_unit_test(test_files_at_start),
 		cmocka_unit_test(test_other_files_at_start),

@@ -111,11 +111,14 @@ a_small_store_collects_only_half_dead_files_until_much_is_deleted(void **state)
 static void
 the_less_room_is_left_the_less_may_be_dead(void **state)
 {
-	LsmSpace tight = spare(50);
+	LsmSpace tight = spare(50), with_log = spare(19000);
 
 	(void) state;
-	assert_int_equal(need(100000, 10000, spare(4000), GC_NONE), GC_NONE);
-	assert_int_equal(need(100000, 10000, spare(3000), GC_NONE), GC_SHORT);
+	assert_int_equal(need(100000, 10000, spare(5000), GC_NONE), GC_NONE);
+	assert_int_equal(need(100000, 10000, spare(4999), GC_NONE), GC_SHORT);
+	/* Dead values give way before the log that an absent member needs. */
+	with_log.is_wanted = true;
+	assert_int_equal(need(100000, 10000, with_log, GC_NONE), GC_SHORT);
 	assert_int_equal(need(100000, 1000, spare(200), GC_NONE), GC_NONE);
 	tight.is_tight = true;
 	assert_int_equal(need(100000, 1000, tight, GC_NONE), GC_TIGHT);
