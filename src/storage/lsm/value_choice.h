@@ -13,12 +13,13 @@
 /* Why dead values are to be collected. A later reason accepts a smaller gain for each byte that it copies. */
 typedef enum GcNeed {
 	GC_NONE,
-	GC_HALF_DEAD, /* Files that are more than half dead are cheap to collect. */
-	GC_AT_REST,   /* Hardly anything is written, so the disk has the time. */
-	GC_MUCH_DEAD, /* A fifth of a large store is dead. */
-	GC_SHORT,     /* The dead bytes are a multiple of the room that is left for writes. */
-	GC_REQUESTED, /* The operator has asked for a compaction. */
-	GC_TIGHT      /* Writes are refused, or soon will be. */
+	GC_HALF_DEAD,  /* Files that are more than half dead are cheap to collect. */
+	GC_AT_REST,    /* Hardly anything is written, so the disk has the time. */
+	GC_MUCH_DEAD,  /* A fifth of a large store is dead. */
+	GC_SHORT,      /* The dead bytes are a multiple of the room that is left for writes. */
+	GC_REQUESTED,  /* The operator has asked for a compaction. */
+	GC_TIGHT,      /* Writes are refused, or soon will be. */
+	GC_LAST_RESORT /* The same, and no other work is left that could free space. */
 } GcNeed;
 
 /* `previous` is the need of the batch that has just been finished, and GC_NONE if the last choice found no batch. */

@@ -55,14 +55,14 @@ goes_before_compaction(GcNeed need)
 	uint64_t priority = max_u64(gc_priority(need), gc.batch.files.len > 0);
 
 	if (bytes_out != gc.bytes_out) {
-		uint64_t allowed = gc.others_written * min_u64(priority, UINT8_MAX);
+		uint64_t allowed = gc.others_written * priority;
 
 		/* A step that wrote more than it was allowed to is made up for. */
 		gc.written -= min_u64(gc.written, allowed);
 		gc.others_written = bytes_out - gc.bytes_out;
 		gc.bytes_out = bytes_out;
 	}
-	return priority == UINT64_MAX || (priority > 0 && gc.written / priority < gc.others_written);
+	return priority > 0 && gc.written / priority < gc.others_written;
 }
 
 static Status
@@ -121,7 +121,7 @@ lsm_collect_values(const LsmCompactOptions *opt, bool others_wait, Version **out
 	}
 	if (!p.any)
 		return ST_OK;
-	KV_TRY(run_step(&p, opt, others_wait && need != GC_TIGHT));
+	KV_TRY(run_step(&p, opt, others_wait));
 	*out = lsm_writer.current;
 	/* The files of a finished batch are about to go, so their copies no longer take extra space. */
 	if (!gc_next_step(&c, lsm_writer.current, &gc.batch, UINT64_MAX).any)

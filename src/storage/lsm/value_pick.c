@@ -42,9 +42,11 @@ static const NeedRule rules[] = {
 	[GC_HALF_DEAD] = { .dead_part = 2, .keys_per_gain = 1, .priority = 0 },
 	[GC_AT_REST] = { .dead_part = 4, .keys_per_gain = 4, .priority = 0 },
 	[GC_MUCH_DEAD] = { .dead_part = 8, .keys_per_gain = 16, .priority = 2 },
-	[GC_SHORT] = { .dead_part = 16, .keys_per_gain = 64, .priority = 8 },
+	[GC_SHORT] = { .dead_part = 8, .keys_per_gain = 64, .priority = 4 },
 	[GC_REQUESTED] = { .dead_part = 32, .keys_per_gain = UINT64_MAX, .priority = 1 },
-	[GC_TIGHT] = { .dead_part = 32, .keys_per_gain = UINT64_MAX, .priority = UINT64_MAX },
+	/* Only other compactions find out what is dead. Without their share, ever fuller files would be copied. */
+	[GC_TIGHT] = { .dead_part = 8, .keys_per_gain = UINT64_MAX, .priority = 4 },
+	[GC_LAST_RESORT] = { .dead_part = 32, .keys_per_gain = UINT64_MAX, .priority = 0 },
 };
 
 GcNeed
@@ -56,10 +58,10 @@ gc_need(const PickConfig *c, const Version *v, const LsmSpace *space, GcNeed pre
 
 	if (dead == 0 || !space_has_use_for_copies(space, store))
 		return GC_NONE;
-	if (space->is_tight && dead > store / TIGHT_PART)
-		return GC_TIGHT;
 	if (space->is_requested)
 		return dead > store / SHORT_PART ? GC_REQUESTED : GC_NONE;
+	if (space->is_tight && dead > store / TIGHT_PART)
+		return space->is_last_resort ? GC_LAST_RESORT : GC_TIGHT;
 	if (space->is_known && dead > allowed && dead > store / SHORT_PART)
 		return GC_SHORT;
 	if (!is_small && dead > store / MUCH_DEAD_PART)

@@ -122,10 +122,13 @@ the_less_room_is_left_the_less_may_be_dead(void **state)
 	assert_int_equal(need(100000, 1000, spare(200), GC_NONE), GC_NONE);
 	tight.is_tight = true;
 	assert_int_equal(need(100000, 1000, tight, GC_NONE), GC_TIGHT);
+	/* Files that are hardly dead wait until compaction has found out all that is. */
+	tight.is_last_resort = true;
+	assert_int_equal(need(100000, 1000, tight, GC_NONE), GC_LAST_RESORT);
 	/* A disk that is full of live data gains nothing. */
 	assert_int_equal(need(100000, 100, tight, GC_NONE), GC_NONE);
 	assert_true(gc_priority(GC_AT_REST) == 0 && gc_priority(GC_MUCH_DEAD) < gc_priority(GC_SHORT) &&
-				gc_priority(GC_SHORT) < gc_priority(GC_TIGHT));
+				gc_priority(GC_LAST_RESORT) == 0);
 }
 
 static void
