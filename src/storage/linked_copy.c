@@ -38,7 +38,8 @@ read_entries(Iter *it, Slice prefix, ValueReader *values)
 {
 	Slice value;
 
-	for (iter_seek(it, prefix, UINT64_MAX); it->valid && slice_has_prefix(it->entry.key, prefix); iter_next(it))
+	for (iter_seek(it, prefix, UINT64_MAX); it->valid && slice_has_prefix(it->entry.key, prefix);
+		 iter_next(it))
 		if (it->entry.kind == ENTRY_VALUE_REF)
 			KV_TRY(value_read(values, it->entry.value, (TableIterOptions){ .read_ahead = true }, &value));
 	return it->status;

@@ -18,7 +18,8 @@ typedef struct Wish {
 	Lsn lsn;            /* all that has a lower version */
 	bool anyway;        /* also where keys were passing between shards: only this one is wanted */
 	bool apart;         /* one shard by itself; so it is with `anyway`, too */
-	const char *link_for; /* make a linked copy (storage/linked_copy.h) for this prefix, which has C escapes */
+	const char
+		*link_for; /* make a linked copy (storage/linked_copy.h) for this prefix, which has C escapes */
 } Wish;
 
 typedef struct Target {

@@ -40,8 +40,9 @@ typedef struct Page {
 } Page;
 
 typedef struct Disk {
-	_Atomic uint64_t read_us, sync_us, depth, cache_bytes, no_nowait, no_syncs, forgotten; /* the suite writes these */
-	_Atomic uint64_t reads, bytes, waits, syncs;                                 /* all processes add */
+	_Atomic uint64_t read_us, sync_us, depth, cache_bytes, no_nowait, no_syncs,
+		forgotten;                               /* the suite writes these */
+	_Atomic uint64_t reads, bytes, waits, syncs; /* all processes add */
 	_Atomic uint64_t busy_until_us[DEPTH_MAX];
 	Page page[PAGES];
 } Disk;
