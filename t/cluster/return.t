@@ -194,7 +194,7 @@ subtest 'the log for an absent member' => sub {
 	put(8, 1, 'b');
 	my ($bytes, $log) = come_back();
 	unlike($log, qr/fetching tables in/, 'the log grows with the data, and outlasts restarts and a new leader');
-	cmp_ok($bytes, '<', 10 * MB, 'it receives what it has missed');
+	cmp_ok($bytes, '<', 2 * 9 * MB, 'it receives about what it has missed'); # log that is under way may come twice
 
 	$cluster->kill9($n3);
 	put(DATA_MB, 3, 'c');

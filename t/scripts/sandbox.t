@@ -170,7 +170,7 @@ say_why('a step that cannot be interrupted ends its process');
 set(stuck_timeout => '2s');
 my $slow = 'redis.call("set", "written", 1) '
 	. 'coroutine.wrap(function() local s = ("\0"):rep(16e6) while not (s < s) do end end)()';
-ok(!eval { run($slow); 1 }, 'the connection ends');
+like(run($slow), qr/\AERR outcome unknown: the process that ran the request has ended/, 'its client is told');
 is($other->call(qw(EXISTS written)), 0, '... and no other, and nothing is written');
 
 say_why('scripts = off');
