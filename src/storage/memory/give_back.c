@@ -107,7 +107,10 @@ beyond(Slice memory, size_t bytes)
 static void
 give_ring(const PageOwner *owner, uint64_t written)
 {
-	Lsn needed = min_u64(kvstore_applied(), atomic_load(&kvs->keep_log));
+	/* Only a leader sends its log from memory, to a member that returns. */
+	Lsn absent = wal_generation_open(wal_generation()) ? atomic_load(&kvs->absent_log) : 0;
+	Lsn keep = min_u64(atomic_load(&kvs->keep_log), absent != 0 ? absent : UINT64_MAX);
+	Lsn needed = min_u64(kvstore_applied(), keep);
 	uint64_t behind = BEHIND_LEAST + written / BEHIND_PART;
 
 	wal_ring_give_back(owner, needed > behind ? needed - behind : 0, my.load.write_ahead);
