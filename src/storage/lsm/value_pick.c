@@ -294,18 +294,18 @@ choose(Choice *c, GcBatch *out)
 Status
 gc_choose_batch(const PickConfig *c, const Version *v, GcNeed need, uint64_t room, GcBatch *out)
 {
-	Choice choice = { .config = c, .version = v, .rule = &rules[need], .room = room };
+	Candidate *candidates = calloc(v->nvalues + 1, sizeof(Candidate));
+	Candidate **neighbours = calloc(v->nvalues + 1, sizeof(Candidate *));
+	Choice choice = { c, v, &rules[need], room, .candidates = candidates, .neighbours = neighbours };
 	Status st;
 
 	KV_ASSERT(need != GC_NONE && out->files.len == 0);
-	choice.candidates = calloc(v->nvalues + 1, sizeof(Candidate));
-	choice.neighbours = calloc(v->nvalues + 1, sizeof(Candidate *));
-	if (choice.candidates != NULL && choice.neighbours != NULL)
+	if (candidates != NULL && neighbours != NULL)
 		st = choose(&choice, out);
 	else
 		st = status_fail(ST_OUT_OF_MEMORY, "no memory to choose among %u value files", (unsigned) v->nvalues);
-	free(choice.candidates);
-	free(choice.neighbours);
+	free(candidates);
+	free(neighbours);
 	if (st != ST_OK)
 		buf_clear(&out->files);
 	return st;
