@@ -10,6 +10,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "common/integer.h"
 #include "common/no_leader.h"
 #include "common/outcome.h"
 #include "libkv_internal.h"
@@ -125,7 +126,7 @@ call_try_deadline(const kv_client *c, uint64_t deadline_ns)
 	int ms = deadline_left_ms(deadline_ns) / TRY_PARTS;
 	uint64_t part = deadline_in(ms > TRY_MIN_MS ? ms : TRY_MIN_MS);
 
-	return c->options.host_count > 1 && part < deadline_ns ? part : deadline_ns;
+	return c->options.host_count - c->options.learned_count > 1 && part < deadline_ns ? part : deadline_ns;
 }
 
 uint32_t
@@ -179,7 +180,7 @@ may_leave_frozen(const Call *call)
 
 /* Send and wait for the answer's header. Not OK: the connection is of no more use; it is closed. */
 static Status
-exchange(kv_client *c, const Call *call, uint64_t deadline_ns, ProtoHeader *h, Slice *payload)
+exchange(kv_client *c, const Call *call, uint64_t *deadline_ns, ProtoHeader *h, Slice *payload)
 {
 	bool have = false;
 	Status st = ST_OK;
@@ -193,7 +194,10 @@ exchange(kv_client *c, const Call *call, uint64_t deadline_ns, ProtoHeader *h, S
 			st = status_fail(c->broken, "%s", c->broken_text);
 			break;
 		}
-		st = may_leave_frozen(call) ? frozen_step(c, deadline_ns) : io_step(c, deadline_ns);
+		if (call->patient_until_ns != 0)
+			st = frozen_step_patiently(c, may_leave_frozen(call), deadline_ns, call->patient_until_ns);
+		else
+			st = may_leave_frozen(call) ? frozen_step(c, *deadline_ns) : io_step(c, *deadline_ns);
 		if (st != ST_OK)
 			break;
 	}
@@ -243,19 +247,25 @@ broken_invites_retry(const kv_client *c, const Call *call, bool left, uint64_t d
 	return st != ST_TIMEOUT || deadline_left_ms(deadline_ns) > 0;
 }
 
-/* One try on a connection that stands. *again: a further try is allowed. */
+/*
+ * One try on a connection that stands. *again: a further try is allowed. If a patient call loses its connection, it
+ * keeps the time that it has gained, in *deadline, to ask what became of it.
+ */
 static Status
-try_once(kv_client *c, Call *call, uint64_t deadline_ns, bool *again)
+try_once(kv_client *c, Call *call, uint64_t *deadline, bool *again)
 {
+	uint64_t deadline_ns = *deadline;
+	uint64_t until_ns = may_leave_silent(call) ? call_try_deadline(c, deadline_ns) : deadline_ns;
 	ProtoHeader h;
 	Slice text;
 	Status st;
 	bool left;
 
 	finish_frame(c, call, deadline_ns);
-	st = exchange(c, call, may_leave_silent(call) ? call_try_deadline(c, deadline_ns) : deadline_ns, &h,
-		&call->answer);
+	st = exchange(c, call, &until_ns, &h, &call->answer);
 	if (st != ST_OK) {
+		if (call->broken < BROKEN_MAX)
+			*deadline = deadline_ns = max_u64(deadline_ns, until_ns);
 		left = io_unsent(c) == 0;
 		call->doubt |= is_done_once(call) && left;
 		*again = broken_invites_retry(c, call, left, deadline_ns, st);
@@ -340,7 +350,7 @@ run_until(kv_client *c, Call *call, uint64_t deadline)
 		if (st == ST_OK && call->command == PROTO_CALL)
 			st = call_ids_prepare(c, call);
 		if (st == ST_OK)
-			st = try_once(c, call, deadline, &again);
+			st = try_once(c, call, &deadline, &again);
 		/* The try just before the deadline tells nothing, so the server's last reason stands. */
 		if (too_short && refusal != ST_OK && !c->cancelled &&
 			(st == ST_TIMEOUT || (st == ST_CANNOT_CONNECT && deadline_left_ms(deadline) == 0)))
@@ -399,7 +409,8 @@ explain_leader(const kv_client *c, Status st)
 		return status_fail(ST_TOO_MANY_CONNECTIONS, "the leader %s:%u has reached max_connections", c->missed.name,
 			c->missed.port);
 	if (leaderless)
-		return status_fail(ST_NOT_LEADER, c->removed && c->options.host_count == 1 ? NO_MEMBER_TEXT : NO_LEADER_TEXT);
+		return status_fail(ST_NOT_LEADER,
+			c->removed && c->options.host_count - c->options.learned_count == 1 ? NO_MEMBER_TEXT : NO_LEADER_TEXT);
 	if (st == ST_NOT_LEADER && missed)
 		return status_fail(st, "%s:%u is the leader, but this client cannot reach it: %s", c->missed.name,
 			c->missed.port, c->missed_why);

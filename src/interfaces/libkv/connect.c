@@ -83,8 +83,30 @@ same_host(const Host *a, const Host *b)
 	return a->port == b->port && strcmp(a->name, b->name) == 0;
 }
 
-static bool
-logs_in(const kv_client *c)
+/* Returns the position of the host in the handle's list, or -1. */
+static int
+find_host(const Options *o, const Host *host)
+{
+	for (int i = 0; i < o->host_count; i++)
+		if (same_host(&o->hosts[i], host))
+			return i;
+	return -1;
+}
+
+/* Another server may have taken the address of a member, and the user has never named that address. */
+static Status
+check_learned_host(const kv_client *c)
+{
+	const Options *o = &c->options;
+
+	if (find_host(o, &c->at) < o->host_count - o->learned_count ||
+		memcmp(c->info.cluster_id, o->learned_cluster, sizeof o->learned_cluster) == 0)
+		return ST_OK;
+	return status_fail(ST_CANNOT_CONNECT, "%s:%u runs, but belongs to another cluster", c->at.name, c->at.port);
+}
+
+bool
+connect_logs_in(const kv_client *c)
 {
 	const Login *l = &c->options.login;
 
@@ -99,7 +121,7 @@ logs_in(const kv_client *c)
 static Status
 greet(kv_client *c, ScramClient *s, Buf *out, uint64_t deadline_ns)
 {
-	bool login = logs_in(c);
+	bool login = connect_logs_in(c);
 	ProtoHeader h;
 	Slice answer;
 	Status st;
@@ -120,6 +142,7 @@ greet(kv_client *c, ScramClient *s, Buf *out, uint64_t deadline_ns)
 	if (h.status != ST_OK)
 		return call_error(h.status, answer, NULL, NULL);
 	KV_TRY(read_hello(c, answer));
+	KV_TRY(check_learned_host(c));
 	/* An empty server at the address of a shard would know no key, and take writes that nobody finds again. */
 	if (c->member && !c->mapped)
 		return status_fail(ST_CANNOT_CONNECT,
@@ -172,9 +195,11 @@ next_host(kv_client *c)
 void
 connect_skip(kv_client *c)
 {
+	if (c->cancelled && c->options.learned_count > 0) /* the host has not failed, so no member has to stand in */
+		return;
 	next_host(c);
 	if (same_host(&c->at, &c->options.hosts[c->named]))
-		c->named = c->host;
+		c->named = c->host < c->options.host_count - c->options.learned_count ? c->host : 0;
 }
 
 void
@@ -568,6 +593,36 @@ kv_get_info(kv_client *c, kv_info *info)
 	memcpy(info->host, next->name, sizeof info->host);
 	info->port = next->port;
 	info->timeout_ms = c->options.timeout_ms;
+	pthread_mutex_unlock(&c->lock);
+}
+
+void
+kv_raw_add_member(kv_client *c, const char *name, uint16_t port)
+{
+	Options *o = &c->options;
+	Host member = { .port = port };
+
+	snprintf(member.name, sizeof member.name, "%s", name);
+	pthread_mutex_lock(&c->lock);
+	if (memcmp(o->learned_cluster, c->info.cluster_id, sizeof o->learned_cluster) != 0) {
+		o->host_count -= o->learned_count;
+		o->learned_count = 0;
+		c->host = c->host < o->host_count ? c->host : c->named;
+		memcpy(o->learned_cluster, c->info.cluster_id, sizeof o->learned_cluster);
+	}
+	if (find_host(o, &member) < 0 && o->host_count < KV_HOSTS_MAX) {
+		o->hosts[o->host_count++] = member;
+		o->learned_count++;
+	}
+	pthread_mutex_unlock(&c->lock);
+}
+
+void
+kv_raw_return_to_named(kv_client *c)
+{
+	pthread_mutex_lock(&c->lock);
+	io_close(c);
+	c->host = c->named;
 	pthread_mutex_unlock(&c->lock);
 }
 

@@ -129,8 +129,14 @@ plain_answer(kv_client *c)
 Status
 encrypt_connection(kv_client *c, uint64_t deadline_ns)
 {
+	return encrypt_connection_for(c, TLS_ALPN_KVD, deadline_ns);
+}
+
+Status
+encrypt_connection_for(kv_client *c, const char *protocol, uint64_t deadline_ns)
+{
 	const Encryption *e = &c->options.encryption;
-	TlsOptions o = { .cert = e->cert, .key = e->key, .ca = e->root, .protocol = TLS_ALPN_KVD };
+	TlsOptions o = { .cert = e->cert, .key = e->key, .ca = e->root, .protocol = protocol };
 	TlsContext *context;
 	Status st;
 

@@ -9,8 +9,12 @@
  * This needs the option retry and a second host. A pipeline keeps waiting if it has a write without a *stamp*, the
  * number by which a server recognises a repeated write.
  *
+ * kvctl also uses the signs of life the other way round: a Redis command may outlast its time limit while they come.
+ *
  * Runs in the client's threads, with the handle's lock held.
  */
+#include "common/integer.h"
+#include "kv_raw.h"
 #include "libkv_internal.h"
 #include "route.h"
 
@@ -31,6 +35,33 @@ host_is_alive(kv_client *c, uint64_t deadline_ns)
 	is_alive = connect_ensure(probe, until_ns) == ST_OK || deadline_left_ms(until_ns) > 0;
 	kv_close(probe);
 	return is_alive;
+}
+
+/* A stricter test: the host itself has to answer a request, if only with a refusal. The probe does not log in. */
+static bool
+host_answers(const kv_client *c, const Host *host, int ms)
+{
+	kv_client *probe;
+	int code;
+
+	if (route_open(c, slice_str("localhost"), &probe) != ST_OK)
+		return false;
+	probe->options.hosts[0] = *host;
+	probe->options.timeout_ms = ms;
+	probe->options.login.who.user[0] = '\0';
+	probe->address = c->address;
+	code = kv_ping(probe, NULL);
+	kv_close(probe);
+	return code != KV_CANNOT_CONNECT && code != KV_TIMEOUT && code != KV_CLOSED;
+}
+
+int
+kv_raw_host_answers(kv_client *like, const kv_info *node, int timeout_ms)
+{
+	Host host = { .port = (uint16_t) node->port };
+
+	memcpy(host.name, node->host, sizeof host.name);
+	return host_answers(like, &host, timeout_ms);
 }
 
 /* A write without a stamp is never sent twice, so only this host can still answer it. */
@@ -74,4 +105,31 @@ frozen_step(kv_client *c, uint64_t deadline_ns)
 	if (st == ST_TIMEOUT)
 		connect_note_silence(c);
 	return st;
+}
+
+Status
+frozen_step_patiently(kv_client *c, bool may_leave, uint64_t *deadline_ns, uint64_t last_ns)
+{
+	bool has_other_host = may_leave && c->options.retry && connect_has_other_host(c);
+
+	for (;;) {
+		uint64_t look_ns = deadline_in(SIGN_OF_LIFE_MS);
+		Status st;
+
+		if (look_ns >= *deadline_ns)
+			return io_step(c, *deadline_ns);
+		st = io_try_step(c, look_ns);
+		if (st != ST_TIMEOUT)
+			return st;
+		/* The only host gets more time for its sign of life, because nothing is gained by leaving it. */
+		if (host_answers(c, &c->at,
+						 has_other_host ? SIGN_OF_LIFE_MS : deadline_left_ms(*deadline_ns) / 2 + 1)) {
+			*deadline_ns = min_u64(deadline_in(c->options.timeout_ms), last_ns);
+		} else if (has_other_host) {
+			st = io_step(c, deadline_in(1)); /* the answer may have come meanwhile */
+			if (st == ST_TIMEOUT)
+				connect_note_silence(c);
+			return st;
+		}
+	}
 }

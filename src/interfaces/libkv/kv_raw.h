@@ -67,6 +67,34 @@ int kv_raw_set_hosts(kv_client *twin, const char *hosts);
 int kv_raw_named_host(kv_client *c, kv_info *info);
 /* As kv_raw_open_twin(), with only that host. */
 int kv_raw_open_named(kv_client **out, kv_client *like);
+/*
+ * Gives a connected handle another member of its cluster, to try when its hosts fail. A member never becomes the named
+ * host, and is used only while it belongs to that cluster.
+ */
+void kv_raw_add_member(kv_client *c, const char *name, uint16_t port);
+/* Closes the connection, so that the next call tries the named host first. */
+void kv_raw_return_to_named(kv_client *c);
+/* Does the server at this host and port answer a request on a new connection, which is encrypted as those of `like`? */
+int kv_raw_host_answers(kv_client *like, const kv_info *node, int timeout_ms);
+/* With this, the handle's time limit ends a Redis command only if its server gives no sign of life for that long. */
+void kv_raw_set_patient(kv_client *c, int patient);
+/*
+ * As kv_iter_set_typed() for the iterator of a transaction. The transaction's own writes are strings, whatever
+ * kv_iter_collection() says. They have version 0.
+ */
+void kv_raw_set_typed_in_txn(kv_iter *it);
+/* Measures the batch that a commit would send now. KV_BATCH_TOO_LARGE: the commit would fail with that code. */
+int kv_raw_txn_size(const kv_txn *t, size_t *operations, size_t *bytes);
+
+/* A connection for the Redis protocol, to the node of a handle. */
+struct Conn;
+typedef struct kv_raw_redis_login {
+	const char *user, *password; /* These point into the handle. The user is NULL if no password is needed. */
+	int is_private;              /* The node is on this machine, or its certificate was checked. */
+} kv_raw_redis_login;
+/* Connects and encrypts as the handle does, but sends nothing. REQUIRES a connected handle. The socket never blocks. */
+int kv_raw_connect_redis(kv_client *like, struct Conn *out, kv_raw_redis_login *login);
+
 /* Would a call of a command on all keys, such as DBSIZE, leave out other shards? 0 also if the server does not tell. */
 int kv_raw_calls_miss_shards(kv_client *c);
 /*

@@ -68,7 +68,11 @@ typedef struct Login {
 typedef struct Options {
 	Host hosts[KV_HOSTS_MAX];
 	int host_count;
+	/* The last so many hosts were not named by the user: kv_raw_add_member(). They must be of this cluster. */
+	int learned_count;
+	uint8_t learned_cluster[16];
 	int timeout_ms;
+	bool patient; /* kv_raw_set_patient() */
 	uint8_t ack;  /* as in the protocol: 0 quorum, 1 local, 2 none */
 	uint8_t read; /* 0 linearizable, 1 local */
 	bool admin;
@@ -181,6 +185,8 @@ KV_CHECK Status encrypt_option(const char *name, const char *value, Encryption *
 KV_CHECK Status encrypt_settle(Encryption *e);
 /* On a new connection: the handshake, if it is to be encrypted. PROTOCOL says why the server is not believed. */
 KV_CHECK Status encrypt_connection(kv_client *c, uint64_t deadline_ns);
+/* The same for another protocol than kvd's own. `protocol` is its name for ALPN, or NULL if it has none. */
+KV_CHECK Status encrypt_connection_for(kv_client *c, const char *protocol, uint64_t deadline_ns);
 
 /* --- io.c --- */
 uint64_t deadline_in(int timeout_ms);
@@ -233,6 +239,8 @@ void connect_follow(kv_client *c, Slice text);
 void connect_skip(kv_client *c);
 /* The connected host is silent. If it is the next of the list, the coming connect_skip() passes over it. */
 void connect_note_silence(kv_client *c);
+/* Does the handle log in with a password at the host of its connection? */
+bool connect_logs_in(const kv_client *c);
 /* Is there a host to ask besides the connected one? A single host counts if it has sent the handle to its leader. */
 bool connect_has_other_host(const kv_client *c);
 /* How long to pause when a request that was repeated so often has failed. */
@@ -248,6 +256,11 @@ void connect_copy_options(kv_client *twin, const kv_client *c);
 /* --- frozen.c --- */
 /* io_step() for requests that may be sent again. TIMEOUT comes early if the host is frozen and another can be asked. */
 KV_CHECK Status frozen_step(kv_client *c, uint64_t deadline_ns);
+/*
+ * The same for a request that may take long. Each sign of life moves *deadline_ns to the handle's time limit from then,
+ * but not beyond last_ns. If may_leave is false, the wait does not end early at a frozen host.
+ */
+KV_CHECK Status frozen_step_patiently(kv_client *c, bool may_leave, uint64_t *deadline_ns, uint64_t last_ns);
 
 /* --- database.c --- */
 /* USAGE: the handle has changed its database since an iterator or a transaction began. */
@@ -292,6 +305,8 @@ typedef struct Call {
 	int broken;           /* call_run()'s count of the connections that it has lost */
 	Slice answer;         /* out: payload, valid until the lock is released */
 	uint64_t detail;      /* out: of an error */
+	/* If the call waits while its server lives (Options.patient): when it ends at the latest. Otherwise it is 0. */
+	uint64_t patient_until_ns;
 	/* call_ids.c */
 	bool wants_id, has_id;
 	bool at_once;         /* the last answer has told what the next try needs, so that need not wait */

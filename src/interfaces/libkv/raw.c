@@ -7,6 +7,8 @@
  */
 #include "kv_raw.h"
 #include "libkv_internal.h"
+#include "port/net.h"
+#include "port/net_unix.h"
 #include "route.h"
 
 #define ANSWER_MS 60000 /* a disk may be busy */
@@ -68,6 +70,14 @@ kv_raw_set_hosts(kv_client *twin, const char *hosts)
 	return hosts_parse(hosts, strlen(hosts), port != 0 ? port : KV_DEFAULT_PORT, &twin->options);
 }
 
+void
+kv_raw_set_patient(kv_client *c, int patient)
+{
+	pthread_mutex_lock(&c->lock);
+	c->options.patient = patient != 0;
+	pthread_mutex_unlock(&c->lock);
+}
+
 int
 kv_raw_open_named(kv_client **out, kv_client *like)
 {
@@ -77,6 +87,47 @@ kv_raw_open_named(kv_client **out, kv_client *like)
 	o = &(*out)->options;
 	o->hosts[0] = o->hosts[(*out)->named];
 	o->host_count = 1;
+	o->learned_count = 0;
 	(*out)->host = (*out)->named = 0;
 	return KV_OK;
+}
+
+static Status
+connect_redis(kv_client *twin, bool *is_local)
+{
+	const Host *at = &twin->at;
+	int ms = twin->options.timeout_ms, fd;
+	uint8_t address[16];
+
+	KV_TRY(at->port == 0 ? net_unix_connect(at->name, &fd)
+						 : net_connect_from(at->name, at->port, twin->address, ms, &fd));
+	io_attach(twin, fd);
+	*is_local = at->port == 0;
+	if (*is_local)
+		return ST_OK;
+	(void) net_peer_address(fd, address, is_local);
+	return encrypt_connection_for(twin, NULL, deadline_in(ms));
+}
+
+int
+kv_raw_connect_redis(kv_client *like, struct Conn *out, kv_raw_redis_login *login)
+{
+	const Options *o = &like->options;
+	bool is_local = false;
+	kv_client *twin;
+	Status st;
+
+	KV_TRY((Status) kv_raw_open_twin(&twin, like));
+	twin->at = like->at;
+	twin->address = like->address;
+	st = connect_redis(twin, &is_local);
+	if (st == ST_OK) {
+		*login = (kv_raw_redis_login){ .user = connect_logs_in(like) ? o->login.who.user : NULL,
+									   .password = o->login.who.password,
+									   .is_private = is_local || o->encryption.mode == SSLMODE_VERIFY_FULL };
+		*out = twin->conn;
+		twin->fd = -1; /* so closing the handle leaves the connection open */
+	}
+	kv_close(twin);
+	return st;
 }

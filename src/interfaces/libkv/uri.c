@@ -77,7 +77,7 @@ hosts_parse(const char *text, size_t len, uint16_t default_port, Options *o)
 {
 	const char *end = text + len;
 
-	o->host_count = 0;
+	o->host_count = o->learned_count = 0;
 	for (;;) {
 		const char *comma = memchr(text, ',', (size_t) (end - text));
 		const char *stop = comma != NULL ? comma : end;
