@@ -13,6 +13,14 @@
 #include "backup/moment.h"
 #include "port/clock.h"
 
+static void (*prepare_question)(void);
+
+void
+moment_prepare_question_with(void (*prepare)(void))
+{
+	prepare_question = prepare;
+}
+
 Status
 moment_ask(const char *program, const char *text, uint64_t *ms)
 {
@@ -31,6 +39,8 @@ moment_ask(const char *program, const char *text, uint64_t *ms)
 				program, text, first, second);
 		return ST_OK;
 	}
+	if (prepare_question != NULL)
+		prepare_question();
 	fprintf(stderr,
 			"The clocks show %s twice:\n  1  %s (the earlier one)\n  2  %s\nWhich do you mean? [1/2] ", text,
 			first, second);

@@ -294,6 +294,12 @@ address_note_typed(const char *word)
 		login_was_typed = true;
 }
 
+void
+address_forget_typed(void)
+{
+	login_was_typed = false;
+}
+
 const char *
 address_shown(const char *text, char *out, size_t size)
 {

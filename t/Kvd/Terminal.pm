@@ -16,6 +16,8 @@ all that the terminal showed, with plain newlines. C<has_terminal> is false wher
 
 C<open_shell(@options)> starts kvctl's shell, and returns a function. That types a text and Enter, waits for the next
 prompt or question, and returns what the screen has shown after the typed line. Without a text it ends the shell.
+A pattern as its second argument is awaited instead of the prompt. A reference to the name of a signal, such as
+C<\'INT'>, sends that signal instead of a text, and C<\''> only waits.
 
 =cut
 
@@ -64,7 +66,8 @@ sub open_shell
 	my $edits = run_command(kvd_bin('kvctl'), '--version')->{out} =~ /line-editing=yes/;
 	my $modes = POSIX::Termios->new;
 	my $await = sub {
-		my ($end, $screen) = (@_, '');
+		my ($end, $has_no_echo) = @_;
+		my $screen = '';
 		my $has_come = sub {
 			while ($ready->can_read(0)) { sysread $tty, $screen, 65536, length $screen or last }
 			# libedit prints its prompt before it turns the terminal's echo off. A line typed then appears twice.
@@ -73,14 +76,19 @@ sub open_shell
 			return $screen =~ $end;
 		};
 		poll_until($has_come, 120, sub {"$end; the screen shows: $screen"});
-		return $screen =~ s/\r//gr =~ s/\A.*\n//r;
+		$screen =~ s/\r//g;
+		return $has_no_echo ? $screen : $screen =~ s/\A.*\n//r;
 	};
 	my $prompt = qr{\n(?:\S+:\d+.*>|.*\[y/N\]) \z};
 	$await->($prompt);
 	return sub {
-		my ($text) = @_;
+		my ($text, $end) = @_;
+		if (ref $text) {
+			kill $$text, $pid if $$text ne '';
+			return $$text eq 'KILL' ? waitpid $pid, 0 : $await->($end // $prompt, 1);
+		}
 		# A TAB that further text follows at once counts as pasted.
-		while (defined $text && $text =~ s/\A([^\t]*)\t//) {
+		while (defined $text && !$end && $text =~ s/\A([^\t]*)\t//) {
 			my $before = $1;
 			syswrite $tty, $before;
 			$await->(qr/\Q$before\E\z/);
@@ -88,7 +96,7 @@ sub open_shell
 			$await->(qr/ \z/);
 		}
 		syswrite $tty, ($text // '\q') . "\n";
-		return $await->($prompt) if defined $text;
+		return $await->($end // $prompt) if defined $text;
 		waitpid $pid, 0;
 		return close $side;
 	};

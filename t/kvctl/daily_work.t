@@ -23,7 +23,7 @@ sub script { return said({ stdin => join "\n", @_, '' }, '--keep-going') }
 
 say_why('after a failed step nothing is stored');
 typed('put alice 100', 'put text x');
-for my $step ('incr text 10', 'icnr bob 10', 'incr bob ten', 'incr "bob 10', 'hset h f v', '\i missing', '\db 1',
+for my $step ('incr text 10', 'icnr bob 10', 'incr bob ten', 'incr b"ob 10', 'hset h f v', '\i missing', '\db 1',
 	'expire bob 1h') {
 	like(typed('begin', 'incr alice -10', $step), qr/ failed transaction> \z/, "$step: the prompt shows the failure");
 	like(typed('put later 1', 'commit'), qr/put: the transaction has failed.*nothing was done/s, '... commit refuses');
@@ -31,7 +31,7 @@ for my $step ('incr text 10', 'icnr bob 10', 'incr bob ten', 'incr "bob 10', 'hs
 	is(said(qw(get alice)), '0 100', '... also in a script that keeps going');
 }
 like(typed($_, 'incr alice -10', 'commit', 'get alice'), qr/> 100\n/, "the steps after $_ do not run alone")
-	for 'BEGIN;', 'begin work', 'begn', 'redis multi', 'start transaction', 'START TRANSACTION;';
+	for 'BEGIN;', 'begin work', 'begn', 'start transaction', 'START TRANSACTION;';
 like(typed('start transaction', 'rollback'), qr/type begin/, 'start transaction points to begin');
 like(typed('rpush jobs a', 'begin', 'del jobs', 'rollback'), qr/works on strings/, 'a collection is refused clearly');
 
@@ -41,7 +41,7 @@ typed("put leased 1 --lease $lease", 'begin');
 for ("lease revoke $lease", 'limit set q: --quota 1GB', 'user delete x', 'history --compact now') {
 	like(typed($_, 'n'), qr{rollback does not undo it\n.*y/N.*nothing was done}s, "$_ asks");
 }
-like(typed(''), qr/failed transaction> \z/, 'the answer may have been a pasted step, so a no fails the transaction');
+like(typed(''), qr/failed transaction> \z/, 'a question may leave out pasted steps, so a no fails the transaction');
 unlike(typed($_), qr/warning/, "$_ does not") for 'lease list', 'limit', 'config get port', 'history alice';
 like(typed('rollback', 'get leased'), qr/> 1\n/, 'the key of the lease is still there');
 like(script('begin', "lease revoke $lease", 'rollback'), qr/\A0 .*warning: this takes effect/s, 'a script is warned');
@@ -56,8 +56,7 @@ like(said(qw(--format table redis hgetall user:1)), qr/key +\| value/, 'a progra
 like(typed($_), qr/\AHSET key field value \[field value \.\.\.\]\n \w/, $_)
 	for 'help hset', 'help redis hset', '\help hset', 'hset --help';
 like(typed('help xinfo'), qr/^XINFO GROUPS key$/m, 'the help has subcommands');
-like(typed('multi'), qr/did you mean begin/, 'MULTI is begin');
-like(typed('decrby alice 10', 'discard', 'rollback', 'get alice'), qr/> 100\n/, '... and its steps do not run alone');
+like(typed('multi', 'decrby alice 10', 'discard', 'get alice'), qr/> 100\n/, 'the steps of MULTI do not run alone');
 like(typed("rpush q a $_", 'llen q'), qr/as data.*> 0\n/s, "$_ is not stored") for '--database 2', '--database=2';
 like(typed('scan 0'), qr/0 is a prefix here/, 'SCAN 0 does not pass for an empty database');
 like(typed($_), qr/write: redis (config|scan) /, "$_ needs the prefix") for 'CONFIG GET port', 'SCAN 0 MATCH u*';
@@ -110,7 +109,7 @@ $node->kvctl(qw(put new 1 --database 3));
 like(typed('commit'), qr/another client changed/, 'commit checks its ranges in that database');
 
 say_why('passwords and logins');
-typed('AUTH sesame', 'redis hello 3 auth a sesame', 'acl setuser a >sesame', 'config set requirepass "sesame',
+typed('AUTH sesame', 'redis hello 3 auth a sesame', 'acl setuser a >sesame', 'config set requirepass "sesame', '"',
 	map {"redis config set $_ sesame"} qw(masterauth primaryauth tls-key-file-pass tls-client-key-file-pass));
 $shell->();
 unlike(eval { slurp(test_dir() . '/.kvctl_history') } // '', qr/sesame/, 'the history has no password');

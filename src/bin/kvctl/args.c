@@ -3,17 +3,6 @@
  */
 #include "kvctl.h"
 
-static bool
-is_option(kv_bytes w)
-{
-	const char *s = w.data;
-
-	if (w.len < 2 || s[0] != '-')
-		return false;
-	s += s[1] == '.' && w.len > 2 ? 2 : 1;
-	return !(*s >= '0' && *s <= '9'); /* a negative number: -5, -.5 */
-}
-
 /* The place of a word among the options, -1 if it is none. "--ttl=5s": *inline_value is what stands behind the =. */
 static int
 find_option(const Command *c, kv_bytes w, kv_bytes *inline_value)
@@ -29,6 +18,34 @@ find_option(const Command *c, kv_bytes w, kv_bytes *inline_value)
 		if (strlen(c->option[i].name) == len && memcmp(c->option[i].name, s, len) == 0)
 			return i;
 	return -1;
+}
+
+/*
+ * Is it text, such as a Lua script that begins with a comment? No name of an option has a blank, and a word of
+ * several lines is an option only if its name is known. But a path may follow a letter at once, as in "-Dmy data".
+ */
+static bool
+is_text(const Command *c, kv_bytes w)
+{
+	const char *s = w.data;
+	kv_bytes unused;
+
+	if (s[1] != '-' && options_find(s) != NULL && (s[1] == 'D' || strchr(s, '/') != NULL))
+		return false;
+	if (memchr(s, '\n', w.len) != NULL && find_option(c, w, &unused) < 0 && options_find(s) == NULL)
+		return true;
+	return strcspn(s, " \t\r\n") < strcspn(s, s[1] == '-' ? "=" : "");
+}
+
+static bool
+is_option(const Command *c, kv_bytes w)
+{
+	const char *s = w.data;
+
+	if (w.len < 2 || s[0] != '-' || is_text(c, w))
+		return false;
+	s += s[1] == '.' && w.len > 2 ? 2 : 1;
+	return !(*s >= '0' && *s <= '9'); /* a negative number: -5, -.5 */
 }
 
 const kv_bytes *
@@ -117,7 +134,10 @@ unknown_option(Ctl *ctl, const Command *c, const char *typed)
 
 	for (int i = 0; i < ARGS_OPTIONS_MAX && c->option[i].name != NULL; i++)
 		nearest_consider(&n, typed, c->option[i].name);
-	if (n.name != NULL)
+	if (ctl->shell && options_find(typed) != NULL)
+		ctl_usage(ctl, "unknown option %s; it works only when kvctl starts, and the shell has \\c, \\format, "
+			"\\timeout and \\x. If it is a key or a value, write -- before it", typed);
+	else if (n.name != NULL)
 		ctl_usage(ctl, "unknown option %s; did you mean %s?", typed, n.name);
 	else
 		ctl_usage(ctl, "unknown option %s; if it is a key or a value, write -- before it", typed);
@@ -131,6 +151,7 @@ args_parse(Ctl *ctl, const Command *c, kv_bytes *words, int n, Args *a)
 	static bool plain[ARGS_WORDS_MAX];
 	bool options = true;
 	int arguments = 0;
+	int first_late = 0; /* from this argument on, options are data although no -- has said so */
 
 	*a = (Args){ 0 };
 	ctl->attached = NULL; /* It points into the words of the last command. */
@@ -143,10 +164,12 @@ args_parse(Ctl *ctl, const Command *c, kv_bytes *words, int n, Args *a)
 		int first = i;
 		int k, taken;
 
-		plain[i] = !options || !is_option(words[i]);
+		plain[i] = !options || !is_option(c, words[i]);
 		a->before_dashes += options && plain[i];
-		if (plain[i] && ++arguments == 2 && c->max == ARGS_THEN_COMMAND)
+		if (plain[i] && ++arguments == 2 && c->max == ARGS_THEN_COMMAND) {
+			first_late = options ? arguments : 0;
 			options = false;
+		}
 		if (plain[i])
 			continue;
 		if (words[i].len == 2 && memcmp(words[i].data, "--", 2) == 0) {
@@ -174,5 +197,5 @@ args_parse(Ctl *ctl, const Command *c, kv_bytes *words, int n, Args *a)
 		ctl_usage(ctl, a->n < c->min ? "too few arguments" : "too many arguments");
 		return false;
 	}
-	return true;
+	return first_late == 0 || c->completes != TAB_REDIS || args_accept_late(ctl, c, a, first_late);
 }

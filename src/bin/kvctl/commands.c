@@ -165,9 +165,12 @@ const Command command_table[] = {
 	  FACTS(TO_CLUSTER, ONLY_READS, TXN_STEP, TAB_KEY) },
 	{ "redis", "COMMAND [WORD...]", "run a Redis command, such as one on a list or a hash",
 	  "redis prints the answer: a value, a row for each element, or with --format json one line of JSON. The exit\n"
-	  "code is 1 if the answer is nil. A blocking command answers at once. Write kvctl's options before COMMAND.\n"
+	  "code is 1 if the answer is nil. Write kvctl's options before COMMAND. After its first argument they would be\n"
+	  "data, so a person is stopped and a script is warned; write -- after COMMAND if they are meant as data.\n"
+	  "Without --timeout, redis waits while the server works on the command.\n"
 	  DATABASE_HELP "  --yes              do not ask, on a terminal, before FLUSHALL, FLUSHDB and SWAPDB\n"
-	  "In the interactive shell you may leave out the word redis. On a terminal, help redis HSET explains HSET.\n"
+	  "In the interactive shell you may leave out the word redis. Only there, blocking commands wait, and MULTI,\n"
+	  "SUBSCRIBE and MONITOR work. On a terminal, help redis HSET explains HSET.\n"
 	  "Example: kvctl redis HSET user:1 name Ada\n",
 	  run_redis, 1, ARGS_THEN_COMMAND, { VALUE("--database"), FLAG("--yes") },
 	  FACTS(TO_CLUSTER, WRITES_QUIETLY, TXN_REFUSED, TAB_REDIS) },
@@ -334,8 +337,8 @@ const Command command_table[] = {
 	  "  --verify           read all of it and report damage\n"
 	  "  --tar FILE         write the newest backup to a tar archive; -: to standard output\n"
 	  "  --expire AGE       remove what only older moments need (14d: older than 14 days); never the last backup\n",
-	  run_backup, 1, 1, { VALUE("--node"), SIZE("--rate"), VALUE("--secret-file"), FLAG("--list"), FLAG("--verify"),
-	    AGE("--expire"), VALUE("--drill"), VALUE("--tar") },
+	  run_backup, 1, 1, { VALUE("--node"), SIZE("--rate"), PATH("--secret-file"), FLAG("--list"), FLAG("--verify"),
+	    AGE("--expire"), PATH("--drill"), PATH("--tar") },
 	  FACTS(TO_CLUSTER, ONLY_READS, TXN_READS_STORED, TAB_FILES) },
 	{ "archive", "FOLDER [--every TIME]", "keep copying new writes to a folder of backups",
 	  "With the archive, you can restore every moment since the first backup: kvd -D NEW --restore FOLDER --time T.\n"
@@ -347,7 +350,7 @@ const Command command_table[] = {
 	  "  --node NAME        copy from this node of the cluster\n"
 	  "  --secret-file FILE    as with backup\n",
 	  run_archive, 1, 1, { VALUE("--node"), FLAG("--once"), TIME("--every"), TIME("--backup-every"),
-	    VALUE("--secret-file") },
+	    PATH("--secret-file") },
 	  FACTS(TO_CLUSTER, ONLY_READS, TXN_READS_STORED, TAB_FILES) },
 	{ "restore", "--at MOMENT [--prefix P] | FOLDER --prefix P [--as P2] [--time MOMENT]",
 	  "bring keys back, from history or from a backup",
@@ -644,7 +647,7 @@ const Command command_table[] = {
 	  "  --without NODE     install, at n1: found the cluster without this missing node; may be repeated\n"
 	  "  --standby          add: the node is a standby, such as in another region\n"
 	  "  --yes              promote: do not ask. Clients must be unable to reach the old voters\n",
-	  run_setup, 1, -1, { LIST("--name"), SETTINGS, AGE("--valid"), VALUE("--ca"), VALUE("--ca-key"),
+	  run_setup, 1, -1, { LIST("--name"), SETTINGS, AGE("--valid"), PATH("--ca"), PATH("--ca-key"),
 	    VALUE("--shard-of"), VALUE("--restore"), MOMENT("--time"), VALUE("--lsn"), VALUE("--backup"),
 	    FLAG("--no-start"), FLAG("--any-host"), FLAG("--standby"), FLAG("--yes"), LIST("--without") },
 	  FACTS(TO_NO_SERVER, WRITES_QUIETLY, TXN_BESIDE, TAB_ACTIONS),

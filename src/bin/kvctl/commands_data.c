@@ -90,6 +90,7 @@ fail_condition(Ctl *ctl, int code, uint64_t version)
 {
 	static const char text[] = "nothing changed: the condition did not hold";
 
+	ctl->was_declined = true; /* also for --if-present, whose code is that of an absent key */
 	if (code == KV_CONDITION_FAILED && ctl->txn != NULL)
 		(void) status_fail(ST_CONDITION_FAILED, "%s; the transaction can only be rolled back", text);
 	else if (code == KV_CONDITION_FAILED && version > 0)

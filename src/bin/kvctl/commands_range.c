@@ -116,6 +116,8 @@ begin_scan(Ctl *ctl, kv_client *client, kv_at at, const kv_scan_options *o, kv_i
 
 	if (in_transaction(ctl, o->read.read != KV_READ_LOCAL && at.revision == 0 && at.time_ms == 0)) {
 		code = kv_txn_scan(ctl->txn, o, it);
+		if (code == KV_OK && !o->keys_only)
+			kv_raw_set_typed_in_txn(*it);
 		if (code == KV_OK)
 			code = kv_iter_next(*it, first);
 		if (stays_in_transaction(ctl, code))
@@ -163,7 +165,10 @@ run_scan(Ctl *ctl, const Args *a)
 	output_begin(&ctl->out, (keys ? 1 : 2) + (with_version ? 2 : 0), columns);
 	for (; code == KV_OK && !ctl_interrupted && !output_lost(&ctl->out);
 		code = next_item(ctl, client, it, &item, &may_leave_out)) {
-		scan_row(ctl, &item, kv_iter_collection(it), keys, with_version);
+		bool is_own_write = ctl->txn != NULL && item.version == 0;
+
+		scan_row(ctl, &item, is_own_write ? &(kv_collection){ .type = KV_TYPE_STRING } : kv_iter_collection(it), keys,
+			with_version);
 		has_ttl |= item.ttl_ms != 0;
 	}
 	output_end(&ctl->out, true);

@@ -205,6 +205,24 @@ confirm_name(Ctl *ctl, const char *path)
 	return EXIT_DONE;
 }
 
+/* Redis' DUMP reads one key. With a range, the user means kvctl's dump, and may lack the permission for that key. */
+static int
+confirm_no_key(Ctl *ctl, const char *path, const kv_range *range, int database)
+{
+	uint64_t ttl_ms;
+	int code;
+
+	if (range->prefix.data != NULL || range->start.data != NULL || range->end.data != NULL || access(path, F_OK) == 0)
+		return EXIT_DONE;
+	kv_raw_set_database(ctl->client, database);
+	code = kv_ttl(ctl->client, kv_str(path), &ttl_ms);
+	kv_raw_set_database(ctl->client, 0);
+	if (code != KV_OK) /* the dump reports a failure of the server */
+		return EXIT_DONE;
+	return confirm_doubt(ctl, "\"%s\" is a key, but this writes all keys to a file of that name; "
+		"to read the key, use get or redis dump", path);
+}
+
 static int
 scan_and_dump(Dump *d, kv_client *client, kv_at at, const kv_scan_options *o)
 {
@@ -247,6 +265,9 @@ run_dump(Ctl *ctl, const Args *a)
 		return code;
 	client = ctl_client(ctl, &code);
 	if (client == NULL)
+		return code;
+	code = path != NULL && o.read.read != KV_READ_LOCAL ? confirm_no_key(ctl, path, &o.range, database) : EXIT_DONE;
+	if (code != EXIT_DONE)
 		return code;
 	if (path != NULL)
 		warn_of_ending(ctl, path, false);

@@ -426,7 +426,7 @@ has_databases(kv_client *client)
 void
 be_patient(Ctl *ctl)
 {
-	if (!ctl->shell && ctl->timeout_ms == 0 && (ctl->uri == NULL || strstr(ctl->uri, "timeout=") == NULL))
+	if (!ctl->shell && !ctl_has_time_limit(ctl))
 		kv_set_timeout(ctl->client, PATIENCE_MS);
 }
 

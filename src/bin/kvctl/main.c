@@ -81,8 +81,6 @@ main(int argc, char **given)
 	store_warn_with(warn_of_store, &ctl);
 	if (words == NULL)
 		return EXIT_USAGE;
-	for (int word = 1; word < argc; word++)
-		address_note_typed(argv[word]);
 	input_locale();
 	signal(SIGPIPE, SIG_DFL); /* nobody reads on (| head): end quietly; for sockets it is never raised */
 	while (i < argc && argv[i][0] == '-' && (taken = options_take(&ctl, words, argc, &i)) > 0)
@@ -98,6 +96,7 @@ main(int argc, char **given)
 	} else if (i < argc && strcmp(argv[i], "--complete") == 0) {
 		code = complete_for_shell(&ctl, words + i + 1, argc - i - 1);
 	} else if (i < argc && argv[i][0] == '-') {
+		address_note_typed(argv[i]);
 		ctl_usage(&ctl, "unknown option %s; see kvctl --help", argv[i]);
 	} else if (i < argc) {
 		const Command *c = command_find(argv[i]);

@@ -1,6 +1,7 @@
 /*
  * options.c - options of the whole program. They may stand before the command or behind it.
  */
+#include "common/address_secret.h"
 #include "kvctl.h"
 
 typedef enum OptionId {
@@ -18,7 +19,7 @@ static const struct {
 	{ OPT_DIR, 'D', "--dir", "DIR", "data directory of a server on this machine; commands find its port there" },
 	{ OPT_FORMAT, 0, "--format", "FORMAT", "how to print results: " OUTPUT_FORMATS },
 	{ OPT_EXPANDED, 0, "--expanded", NULL, "print each field of a table on its own line, and in full" },
-	{ OPT_TIMEOUT, 0, "--timeout", "TIME", "how long a command may take (default: 5s)" },
+	{ OPT_TIMEOUT, 0, "--timeout", "TIME", "how long a command may take (default: 5s; for redis, 5s of silence)" },
 	{ OPT_ESCAPES, 'e', "--escapes", NULL, "the arguments contain C escapes such as \\n and \\x00" },
 	{ OPT_KEEP_GOING, 0, "--keep-going", NULL, "continue a script after an error" },
 	{ OPT_QUIET, 'q', "--quiet", NULL, "print no progress and no counts" },
@@ -59,6 +60,22 @@ options_tab(const char *word)
 	return (Tab){ .kind = TAB_NOTHING };
 }
 
+bool
+options_set_timeout(Ctl *ctl, const char *text)
+{
+	const char *name = ctl->shell ? "\\timeout" : "--timeout";
+	uint64_t ms;
+
+	if (arg_duration(ctl, name, text, ARG_DURATION, &ms) != EXIT_DONE)
+		return false;
+	if (ms == 0 || ms > 86400000) {
+		ctl_usage(ctl, "%s %s: expected a time from 1ms to 24h, such as 5s", name, text);
+		return false;
+	}
+	ctl->timeout_ms = ms;
+	return true;
+}
+
 static int
 set(Ctl *ctl, OptionId id, const char *value)
 {
@@ -84,13 +101,7 @@ set(Ctl *ctl, OptionId id, const char *value)
 		ctl->out.expanded = true;
 		break;
 	case OPT_TIMEOUT:
-		if (arg_duration(ctl, "--timeout", value, ARG_DURATION, &ctl->timeout_ms) != EXIT_DONE)
-			return -1;
-		if (ctl->timeout_ms == 0 || ctl->timeout_ms > 86400000) {
-			ctl_usage(ctl, "--timeout %s: expected a time from 1ms to 24h, such as 5s", value);
-			return -1;
-		}
-		break;
+		return options_set_timeout(ctl, value) ? 1 : -1;
 	case OPT_ESCAPES:
 		ctl->escapes = true;
 		break;
@@ -104,21 +115,44 @@ set(Ctl *ctl, OptionId id, const char *value)
 	return 1;
 }
 
+/* Is the word this option? *value is what the word has after the name, or NULL. */
+static bool
+matches(size_t k, const char *w, const char **value)
+{
+	size_t len = strlen(table[k].name);
+
+	if (table[k].letter != 0 && w[0] == '-' && w[1] == table[k].letter && (w[2] == '\0' || table[k].value != NULL))
+		*value = w[2] != '\0' ? w + 2 : NULL;
+	else if (strncmp(w, table[k].name, len) == 0 && (w[len] == '\0' || (w[len] == '=' && table[k].value != NULL)))
+		*value = w[len] == '=' ? w + len + 1 : NULL;
+	else
+		return false;
+	return true;
+}
+
+const char *
+options_find(const char *word)
+{
+	const char *value;
+
+	for (size_t k = 0; k < sizeof table / sizeof table[0]; k++)
+		if (matches(k, word, &value))
+			return table[k].name;
+	return NULL;
+}
+
 int
 options_take(Ctl *ctl, const kv_bytes *words, int n, int *i)
 {
 	const char *w = words[*i].data;
 
 	for (size_t k = 0; k < sizeof table / sizeof table[0]; k++) {
-		size_t len = strlen(table[k].name);
-		const char *value = NULL;
+		const char *value;
 
-		if (table[k].letter != 0 && w[0] == '-' && w[1] == table[k].letter && (w[2] == '\0' || table[k].value != NULL))
-			value = w[2] != '\0' ? ctl->attached = ctl->command != NULL ? w : NULL, w + 2 : NULL;
-		else if (strncmp(w, table[k].name, len) == 0 && (w[len] == '\0' || (w[len] == '=' && table[k].value != NULL)))
-			value = w[len] == '=' ? w + len + 1 : NULL;
-		else
+		if (!matches(k, w, &value))
 			continue;
+		if (value != NULL && w[1] != '-')
+			ctl->attached = ctl->command != NULL ? w : NULL;
 		++*i;
 		if (table[k].value != NULL && value == NULL) {
 			if (*i >= n) {
@@ -128,6 +162,8 @@ options_take(Ctl *ctl, const kv_bytes *words, int n, int *i)
 			}
 			value = words[(*i)++].data;
 		}
+		if (value != NULL)
+			address_note_typed(value);
 		/* With an unset variable, the command would go to another server than the one that was meant. */
 		if ((table[k].id == OPT_HOST || table[k].id == OPT_URI) && value != NULL && value[0] == '\0' &&
 			confirm_doubt(ctl, "%s is empty, so the default server is used", table[k].name) != EXIT_DONE)

@@ -10,12 +10,17 @@
 #include <strings.h>
 #include <unistd.h>
 
+#include "backup/moment.h"
 #include "common/nearest.h"
 #include "keys/redis_rows.h"
 #include "kv_raw.h"
 #include "kvctl.h"
 #include "port/clock.h"
+#include "shell/members.h"
+#include "shell/paste.h"
+#include "shell/redis_session.h"
 
+#define PROMPT_SIZE 700
 #define DEPTH_MAX 16 /* of \i within \i: more is a script that reads itself */
 
 static kv_client *volatile cancel_client;
@@ -66,8 +71,8 @@ looks_misread(const char *s, size_t len)
 {
 	bool letter = (s[0] | 0x20) >= 'a' && (s[0] | 0x20) <= 'z';
 
-	if (len < 3 || s[len - 1] == ';')
-		return s[len - 1] == ';';
+	if (len < 3 || memchr(s, ';', len) != NULL)
+		return memchr(s, ';', len) != NULL;
 	return (letter && s[1] == ':' && s[2] == '\\') || ((s[0] == '{' || s[0] == '[') && s[1] == '"');
 }
 
@@ -100,6 +105,8 @@ shell_split(Ctl *ctl, Words *w, const char *line, size_t len)
 		ctl_usage(ctl, "%s", status_detail());
 		return false;
 	}
+	if (w->has_inner_cr && ctl->source != NULL)
+		ctl_warn(ctl, "a carriage return within this line does not end it; end each line with a line feed");
 	return w->doubt == NULL || accept_doubtful(ctl, w);
 }
 
@@ -110,30 +117,58 @@ is_start_transaction(const Words *w)
 	return w->n >= 2 && strcasecmp(w->word[0].data, "start") == 0 && strncasecmp(w->word[1].data, "tran", 4) == 0;
 }
 
-/* Such as "BEGIN;", "begin work", "begn" or "multi". */
+/* Copies the first word in small letters, without a ; at its end. False: the line has no word. */
+static bool
+lower_first_word(const Words *w, char name[16])
+{
+	if (w->n == 0)
+		return false;
+	snprintf(name, 16, "%.*s", (int) strcspn(w->word[0].data, ";"), (const char *) w->word[0].data);
+	for (char *c = name; *c != '\0'; c++)
+		*c = (char) tolower((unsigned char) *c);
+	return true;
+}
+
+/* Such as "MULTI;" or "mutli". */
+static bool
+was_meant_as_multi(const Words *w)
+{
+	Nearest nearest = { 0 };
+	char name[16];
+
+	if (!lower_first_word(w, name))
+		return false;
+	if (name[0] == 'm' && name[1] == 'u')
+		nearest_consider(&nearest, name, "multi");
+	return nearest.name != NULL || (redis_row_of_line(w)->flags & ROW_BEGINS) != 0;
+}
+
+/* Such as "BEGIN;", "begin work" or "begn". */
 static bool
 was_meant_to_begin(const Words *w)
 {
 	Nearest nearest = { 0 };
 	char name[16];
 
-	if (w->n == 0)
+	if (!lower_first_word(w, name))
 		return false;
-	snprintf(name, sizeof name, "%.*s", (int) strcspn(w->word[0].data, ";"), (const char *) w->word[0].data);
-	for (char *c = name; *c != '\0'; c++)
-		*c = (char) tolower((unsigned char) *c);
 	if (name[0] == 'b') /* "login" is near, too */
 		nearest_consider(&nearest, name, "begin");
-	return nearest.name != NULL || is_start_transaction(w) || (redis_row_of_line(w)->flags & ROW_BEGINS) != 0;
+	return nearest.name != NULL || is_start_transaction(w);
 }
 
 static void
 line_failed(Ctl *ctl, const Words *w)
 {
-	/* Pasted steps must not run one by one, so they meet a failed transaction. */
-	if (ctl->txn == NULL && ctl_is_interactive(ctl) && was_meant_to_begin(w))
+	bool may_begin = ctl->txn == NULL && !redis_session_is_queueing() && ctl_is_interactive(ctl);
+
+	/* Steps that are typed without a look at the screen must not run one by one, so they meet a failed transaction. */
+	if (may_begin && was_meant_to_begin(w))
 		(void) run_begin(ctl, NULL);
+	else if (may_begin && was_meant_as_multi(w))
+		redis_session_begin_failed();
 	txn_step_failed(ctl);
+	redis_session_step_failed(ctl);
 }
 
 int
@@ -156,7 +191,8 @@ shell_line(Ctl *ctl, const char *line, size_t len)
 		ctl->quit = true;
 	else if (is_start_transaction(&w))
 		code = ctl_usage(ctl, "to start a transaction, type begin");
-	else if (w.n > 0 && w.has_hashtag && ctl_is_interactive(ctl) && command_find(w.word[0].data) == NULL)
+	else if (w.n > 0 && w.has_hashtag && ctl_is_interactive(ctl) &&
+		(command_find(w.word[0].data) == NULL || redis_session_is_queueing()))
 		code = ctl_usage(ctl, "unlike in redis-cli, # begins a comment: write '#word' for data, or a space after #");
 	else if (w.n > 0) {
 		cancel_client = ctl->client;
@@ -164,9 +200,42 @@ shell_line(Ctl *ctl, const char *line, size_t len)
 		code = timed_command(ctl, &w);
 		cancel_client = NULL;
 	}
-	if (code >= EXIT_USAGE)
+	if (code >= EXIT_USAGE || (ctl->was_declined && ctl_is_interactive(ctl) && ctl->txn == NULL))
 		line_failed(ctl, &w);
 	words_free(&w);
+	return code;
+}
+
+/* Is this first line a whole script whose lines end with CR alone? As one line, it may be a single comment. */
+static bool
+has_cr_line_ends(const char *line, size_t len)
+{
+	Words w;
+	bool has = words_split(&w, line, len) == ST_OK && w.has_inner_cr && (w.n == 0 || line[len - 1] == '\r');
+
+	words_free(&w);
+	return has;
+}
+
+static bool
+script_continues(const Ctl *ctl, int code)
+{
+	return !ctl->quit && !ctl_interrupted && (code < EXIT_USAGE || ctl->keep_going);
+}
+
+static int
+run_cr_lines(Ctl *ctl, const char *text, size_t len)
+{
+	int code = EXIT_DONE;
+
+	for (size_t at = 0; at < len && script_continues(ctl, code); ctl->line++) {
+		const char *cr = memchr(text + at, '\r', len - at);
+		size_t end = cr != NULL ? (size_t) (cr - text) : len;
+		int one = shell_line(ctl, text + at, end - at);
+
+		code = one > code ? one : code;
+		at = end + 1;
+	}
 	return code;
 }
 
@@ -177,7 +246,7 @@ run_lines(Ctl *ctl, int fd)
 	Lines lines = { .fd = fd };
 	int code = EXIT_DONE;
 
-	while (!ctl->quit && !ctl_interrupted) {
+	while (script_continues(ctl, code)) {
 		const char *line;
 		size_t len;
 		int one;
@@ -189,11 +258,10 @@ run_lines(Ctl *ctl, int fd)
 		if (line == NULL)
 			break;
 		ctl->line = lines.number;
-		one = shell_line(ctl, line, len);
+		one = lines.number == 1 && has_cr_line_ends(line, len) ? run_cr_lines(ctl, line, len)
+			: shell_line(ctl, line, len);
 		if (one > code)
 			code = one;
-		if (one >= EXIT_USAGE && !ctl->keep_going)
-			break;
 	}
 	lines_free(&lines);
 	return code;
@@ -237,7 +305,7 @@ prompt(Ctl *ctl, char *out, size_t size)
 {
 	static const char *const txn[] = { [TXN_NONE] = "", [TXN_OPEN] = " transaction",
 		[TXN_FAILED] = " failed transaction" };
-	char database[16] = "";
+	char database[16] = "", detour[300];
 	kv_info info;
 
 	if (ctl->client == NULL) {
@@ -247,8 +315,9 @@ prompt(Ctl *ctl, char *out, size_t size)
 	(void) kv_raw_named_host(ctl->client, &info);
 	if (ctl->shell_database != 0)
 		snprintf(database, sizeof database, "[%d]", ctl->shell_database);
-	snprintf(out, size, strchr(info.host, ':') != NULL ? "[%s]:%u%s%s%s> " : "%s:%u%s%s%s> ", info.host, info.port,
-		database, info.connected ? "" : " not connected", txn[ctl->txn_state]);
+	members_describe_detour(ctl, detour, sizeof detour);
+	snprintf(out, size, strchr(info.host, ':') != NULL ? "[%s]:%u%s%s%s%s> " : "%s:%u%s%s%s%s> ", info.host, info.port,
+		database, info.connected ? detour : " not connected", txn[ctl->txn_state], redis_session_prompt());
 }
 
 static void
@@ -269,29 +338,101 @@ greet(Ctl *ctl)
 	terminal_printf(stdout, "connected to %s:%u, kvd %s\n", info.host, info.port, info.server_version);
 }
 
+/* The quote with which the last word of a line begins, if it is not closed; else 0. */
+static char
+find_open_quote(const char *line)
+{
+	Words w;
+	char quote = '\0';
+
+	line += strspn(line, " \t");
+	if (*line == '\\')
+		line += strcspn(line, " \t");
+	if (words_split(&w, line, strlen(line)) != ST_OK)
+		quote = w.open_quote;
+	words_free(&w);
+	return quote;
+}
+
+/*
+ * Reads lines until all quotes are closed. *line and the result are those of input_line(). At the end of input the
+ * quote stays open, so that the command is refused.
+ */
+static bool
+read_command(const char *first_prompt, char **line)
+{
+	bool is_accepted = input_line(first_prompt, line);
+	char quote;
+
+	while (is_accepted && *line != NULL && (quote = find_open_quote(*line)) != '\0') {
+		char text[PROMPT_SIZE + 4], *next, *both;
+		size_t size;
+
+		snprintf(text, sizeof text, "%.*s%c> ", (int) strlen(first_prompt) - 2, first_prompt, quote);
+		is_accepted = input_quoted_line(text, &next);
+		if (next == NULL && !ctl_interrupted)
+			break;
+		size = strlen(*line) + (next != NULL ? strlen(next) : 0) + 2;
+		both = is_accepted && !ctl_interrupted ? malloc(size) : NULL;
+		if (both != NULL) {
+			snprintf(both, size, "%s\n%s", *line, next != NULL ? next : "");
+			free(*line);
+			*line = both;
+		} else {
+			(*line)[0] = '\0';
+			is_accepted = is_accepted && ctl_interrupted;
+		}
+		free(next);
+	}
+	return is_accepted;
+}
+
+/* A line may rely on the one before it, as a deletion relies on the \c before it. An absent key is an answer. */
+static void
+run_typed(Ctl *ctl, const char *line, bool is_accepted)
+{
+	int code = EXIT_USAGE;
+
+	ctl->was_declined = false;
+	if (is_accepted) {
+		input_remember(line);
+		code = shell_line(ctl, line, strlen(line));
+	} else {
+		txn_step_failed(ctl);
+		redis_session_step_failed(ctl);
+	}
+	if (code >= EXIT_USAGE || ctl->was_declined)
+		input_drop_waiting("the line before it did not take effect");
+}
+
 int
 shell_run(Ctl *ctl)
 {
-	char text[400];
+	char text[PROMPT_SIZE];
 	char *line;
 
 	ctl->shell = ctl->out.session = true;
 	ctl->depth = 1;
 	ctl->out.whole = "\\x";
 	catch_interrupts();
+	paste_guard_begin();
+	moment_prepare_question_with(input_prepare_question);
 	greet(ctl);
 	input_open(ctl);
 	while (!ctl->quit) {
+		bool is_accepted;
+
+		members_follow(ctl);
 		prompt(ctl, text, sizeof text);
 		ctl_interrupted = 0;
-		if (!input_line(text, &line))
-			txn_step_failed(ctl);
+		is_accepted = read_command(text, &line);
 		if (line == NULL)
 			break;
-		shell_line(ctl, line, strlen(line));
+		run_typed(ctl, line, is_accepted);
 		free(line);
 	}
 	input_close();
 	txn_leave(ctl);
+	redis_session_leave(ctl);
 	return EXIT_DONE;
 }

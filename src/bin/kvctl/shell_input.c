@@ -7,19 +7,20 @@
  * A line is what was typed, or it is refused with a message.
  */
 #include <errno.h>
-#include <fcntl.h>
 #include <locale.h>
 #include <signal.h>
 #include <stdbool.h>
 #include <stdlib.h>
 #include <sys/select.h>
-#include <sys/stat.h>
+#include <strings.h>
 #include <unistd.h>
 #include <wchar.h>
 
 #include "common/address_secret.h"
 #include "keys/redis_rows.h"
 #include "kvctl.h"
+#include "shell/history_file.h"
+#include "shell/paste.h"
 #include "terminal/question.h"
 
 #define TTY_LINE_MAX 4096 /* with its end, when the terminal collects lines: termios(3), canonical mode */
@@ -44,6 +45,24 @@ refuse_line(char *line, const char *why)
 	if (line != NULL)
 		line[0] = '\0';
 	return line;
+}
+
+/* A byte that was read too far, -1: none. */
+static int byte_ahead = -1;
+/* The line under way continues a quote. */
+static bool is_in_quote;
+
+void
+input_drop_waiting(const char *reason)
+{
+	byte_ahead = -1;
+	paste_drop(reason);
+}
+
+void
+input_prepare_question(void)
+{
+	input_drop_waiting("it must not answer this question");
 }
 
 /* While something is read SIGINT is blocked, except in wait_for_input(): this is the mask there. */
@@ -96,18 +115,20 @@ input_yes(const char *question)
 static bool
 ask_on(FILE *terminal, const char *question, void (*meanwhile)(void *arg), void *arg)
 {
-	char first = '\0', c = '\0';
+	char answer[8] = "", c = '\0';
+	size_t len = 0;
 
+	input_prepare_question();
 	terminal_printf(terminal, "%s [y/N] ", question);
 	fflush(terminal);
 	block_interrupts();
 	while (c != '\n' && wait_for_input_while(meanwhile, arg) && read(STDIN_FILENO, &c, 1) == 1)
-		if (first == '\0' && c != ' ')
-			first = c;
+		if (strchr(" \r\n", c) == NULL && len + 1 < sizeof answer)
+			answer[len++] = c;
 	sigprocmask(SIG_SETMASK, &waiting_mask, NULL);
 	if (c != '\n')
 		fputc('\n', terminal);
-	return c == '\n' && (first == 'y' || first == 'Y');
+	return c == '\n' && (strcasecmp(answer, "y") == 0 || strcasecmp(answer, "yes") == 0);
 }
 
 bool
@@ -128,6 +149,7 @@ input_word(const char *question, char *out, size_t size)
 	size_t n = 0;
 	char c = '\0';
 
+	input_prepare_question();
 	terminal_lines(stderr, question);
 	block_interrupts();
 	while (c != '\n' && wait_for_input() && read(STDIN_FILENO, &c, 1) == 1)
@@ -145,7 +167,6 @@ input_word(const char *question, char *out, size_t size)
 
 static EditLine *editor;
 static History *history_list;
-static char history_path[CTL_PATH_MAX];
 static char prompt_text[300];
 static Ctl *shell;
 
@@ -158,8 +179,6 @@ give_prompt(EditLine *e)
 
 /* Of the line under way: a byte that is no character was typed, which libedit can't hold. */
 static bool byte_lost;
-/* A byte that was read too far, -1: none. */
-static int byte_ahead = -1;
 
 /* 1, or as read(2). */
 static ssize_t
@@ -225,7 +244,7 @@ complete(EditLine *e, int ch)
 	Completion c;
 
 	(void) ch;
-	if (memchr(info->buffer, ' ', len) != NULL && is_pasted())
+	if (is_in_quote || (memchr(info->buffer, ' ', len) != NULL && is_pasted()))
 		return el_insertstr(e, "\t") == 0 ? CC_REFRESH : CC_ERROR;
 	shell_complete(shell, info->buffer, len, &c);
 	if (c.text.data != NULL) {
@@ -241,33 +260,10 @@ complete(EditLine *e, int ch)
 	return result;
 }
 
-/*
- * Is the history in a plain file of its own? It is made here, so that it never exists with wider rights. A link (to
- * /dev/null, for those who want none) or a device is left as it is: H_SAVE would change its mode.
- */
-static bool
-is_plain_file(void)
-{
-	struct stat s;
-	bool plain = false;
-	int fd;
-
-	if (lstat(history_path, &s) == 0 && !S_ISREG(s.st_mode))
-		return false;
-	fd = open(history_path, O_RDWR | O_CREAT | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC, 0600);
-	if (fd >= 0 && fstat(fd, &s) == 0 && S_ISREG(s.st_mode))
-		plain = fchmod(fd, 0600) == 0;
-	if (!plain)
-		terminal_printf(stderr, "history is not kept: %s: %s\n", history_path, strerror(errno));
-	if (fd >= 0)
-		close(fd);
-	return plain;
-}
-
 static void
 open_history(void)
 {
-	const char *home = getenv("HOME");
+	const char *path;
 	HistEvent event;
 
 	history_list = history_init();
@@ -276,13 +272,9 @@ open_history(void)
 	history(history_list, &event, H_SETSIZE, HISTORY_LINES);
 	history(history_list, &event, H_SETUNIQUE, 1);
 	el_set(editor, EL_HIST, history, history_list);
-	if (home == NULL ||
-		(size_t) snprintf(history_path, sizeof history_path, "%s/.kvctl_history", home) >= sizeof history_path ||
-		!is_plain_file()) {
-		history_path[0] = '\0';
-		return;
-	}
-	history(history_list, &event, H_LOAD, history_path);
+	path = history_file_open();
+	if (path != NULL)
+		history(history_list, &event, H_LOAD, path);
 }
 
 /* Those that libedit would take for text. */
@@ -314,7 +306,6 @@ input_open(Ctl *ctl)
 static void
 edited_line(const char *prompt, char **line)
 {
-	HistEvent event;
 	const char *text;
 	int n = 0;
 
@@ -330,26 +321,30 @@ edited_line(const char *prompt, char **line)
 		return;
 	}
 	*line = strndup(text, text[n - 1] == '\n' ? (size_t) n - 1 : (size_t) n);
-	if (byte_lost) {
+	if (byte_lost)
 		*line = refuse_line(*line,
 			"you typed a byte that is not a character in this locale; write it as \"\\xHH\"");
+}
+
+void
+input_remember(const char *line)
+{
+	HistEvent event;
+
+	if (history_list == NULL || line[0] == ' ' || line[0] == '\0' || address_has_secret(line) ||
+		redis_line_has_secret(line))
 		return;
-	}
-	if (history_list != NULL && *line != NULL && (*line)[0] != ' ' && (*line)[0] != '\0' &&
-		!address_has_secret(*line) && !redis_line_has_secret(*line))
-		history(history_list, &event, H_ENTER, *line);
+	if (history(history_list, &event, H_FIRST) == 0 && strcmp(event.str, line) == 0)
+		return;
+	history(history_list, &event, H_ENTER, line);
+	history_file_append(line);
 }
 
 void
 input_close(void)
 {
-	HistEvent event;
-
-	if (history_list != NULL) {
-		if (history_path[0] != '\0' && is_plain_file())
-			history(history_list, &event, H_SAVE, history_path);
+	if (history_list != NULL)
 		history_end(history_list);
-	}
 	if (editor != NULL)
 		el_end(editor);
 }
@@ -360,6 +355,12 @@ void
 input_open(Ctl *ctl)
 {
 	(void) ctl;
+}
+
+void
+input_remember(const char *line)
+{
+	(void) line;
 }
 
 void
@@ -403,4 +404,15 @@ input_line(const char *prompt, char **line)
 	free(*line);
 	*line = NULL;
 	return true;
+}
+
+bool
+input_quoted_line(const char *prompt, char **line)
+{
+	bool is_accepted;
+
+	is_in_quote = true;
+	is_accepted = input_line(prompt, line);
+	is_in_quote = false;
+	return is_accepted;
 }

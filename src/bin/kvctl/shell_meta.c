@@ -3,6 +3,7 @@
  */
 #include <errno.h>
 #include <stdlib.h>
+#include <strings.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -10,6 +11,8 @@
 #include "keys/redis_batch.h"
 #include "kv_raw.h"
 #include "kvctl.h"
+#include "shell/members.h"
+#include "shell/redis_session.h"
 
 #define WATCH_MS 2000
 #define WATCH_LEAST_MS 10
@@ -26,10 +29,61 @@ typedef struct Meta {
 	bool moves;   /* it chooses the server or the database of later commands */
 } Meta;
 
+/* Without an argument it toggles. In a script, an unknown word still means off. False after a message. */
+static bool
+set_switch(Ctl *ctl, const char *name, const char *argument, bool *is_on)
+{
+	static const char *const words[] = { "off", "on", "false", "true", "no", "yes", "0", "1" };
+	char text[200];
+
+	if (argument == NULL) {
+		*is_on = !*is_on;
+		return true;
+	}
+	for (size_t i = 0; i < sizeof words / sizeof words[0]; i++)
+		if (strcasecmp(argument, words[i]) == 0) {
+			*is_on = i % 2 == 1;
+			return true;
+		}
+	snprintf(text, sizeof text, "%s takes on or off, not \"%.80s\"", name, argument);
+	if (ctl_is_interactive(ctl)) {
+		ctl_usage(ctl, "%s", text);
+		return false;
+	}
+	ctl_warn(ctl, text);
+	*is_on = false;
+	return true;
+}
+
+static int
+meta_timeout(Ctl *ctl, const char *argument)
+{
+	bool is_default = argument != NULL && strcasecmp(argument, "default") == 0;
+	kv_info info = { 0 };
+
+	if (is_default) {
+		ctl->timeout_ms = 0;
+		ctl->has_default_timeout = true;
+	} else if (argument != NULL && !options_set_timeout(ctl, argument))
+		return EXIT_USAGE;
+	if (argument != NULL && ctl->client != NULL)
+		kv_set_timeout(ctl->client, (int) ctl->timeout_ms);
+	info.timeout_ms = (int) ctl->timeout_ms;
+	if (ctl->client != NULL)
+		kv_get_info(ctl->client, &info);
+	if (ctl_has_time_limit(ctl))
+		printf("time limit is %gs\n", info.timeout_ms / 1000.0);
+	else
+		printf("time limit is the default: %ds, but a Redis command may take longer while the server works\n",
+			CTL_TIMEOUT_MS / 1000);
+	return EXIT_DONE;
+}
+
 static int
 meta_timing(Ctl *ctl, const char *argument)
 {
-	ctl->timing = argument != NULL ? strcmp(argument, "on") == 0 : !ctl->timing;
+	if (!set_switch(ctl, "\\timing", argument, &ctl->timing))
+		return EXIT_USAGE;
 	printf("timing is %s\n", ctl->timing ? "on" : "off");
 	return EXIT_DONE;
 }
@@ -46,7 +100,8 @@ meta_format(Ctl *ctl, const char *argument)
 static int
 meta_expanded(Ctl *ctl, const char *argument)
 {
-	ctl->out.expanded = argument != NULL ? strcmp(argument, "on") == 0 : !ctl->out.expanded;
+	if (!set_switch(ctl, "\\x", argument, &ctl->out.expanded))
+		return EXIT_USAGE;
 	printf("expanded display is %s\n", ctl->out.expanded ? "on" : "off");
 	return EXIT_DONE;
 }
@@ -91,6 +146,8 @@ meta_include(Ctl *ctl, const char *argument)
 {
 	if (argument == NULL)
 		return ctl_usage(ctl, "name a file: \\i FILE");
+	if (redis_session_is_queueing())
+		return ctl_usage(ctl, "\\i does not work after multi: type exec or discard first");
 	return shell_script(ctl, argument);
 }
 
@@ -153,11 +210,14 @@ meta_connect(Ctl *ctl, const char *argument)
 
 	if (argument == NULL)
 		return meta_conninfo(ctl, NULL);
+	if (redis_session_refuse_move(ctl))
+		return EXIT_USAGE;
 	code = ctl->txn == NULL ? named_node_switch(ctl, argument)
 		: ctl_usage(ctl, "a transaction stays at its server: end it before \\c");
 	if (code == EXIT_DONE && ctl_is_interactive(ctl)) {
 		kv_get_info(ctl->client, &i);
 		terminal_printf(stdout, "connected to %s:%u, kvd %s\n", i.host, i.port, i.server_version);
+		members_forget();
 	}
 	return code;
 }
@@ -169,7 +229,9 @@ shell_use_database(Ctl *ctl, const char *number)
 	int database = 0, code = EXIT_USAGE;
 
 	if (ctl->txn != NULL)
-		return ctl_usage(ctl, "a transaction stays in its database: end it before \\db");
+		return ctl_usage(ctl, "a transaction stays in its database: type commit or rollback first");
+	if (redis_session_refuse_move(ctl))
+		return EXIT_USAGE;
 	if (!database_option(ctl, &word, &database) || ctl_client(ctl, &code) == NULL)
 		return code;
 	if (check_database(ctl->client, database) != ST_OK)
@@ -228,6 +290,8 @@ static const Meta table[] = {
 	{ "\\o", "[FILE]", "write results to FILE; without FILE, to the terminal again", meta_output,
 	  .tab.kind = TAB_FILES },
 	{ "\\q", "", "leave the shell", meta_quit, .tab.kind = TAB_NOTHING },
+	{ "\\timeout", "[TIME]", "how long a command may take, such as 60s, or default", meta_timeout,
+	  .tab = { TAB_CHOICES, "default" } },
 	{ "\\timing", "[on|off]", "show how long each command takes", meta_timing, .tab = ON_OFF },
 	{ "\\watch", "[SECONDS]", "repeat the last command until Ctrl-C", meta_watch, .tab.kind = TAB_NOTHING },
 	{ "\\x", "[on|off]", "print each field of a table on its own line, and in full", meta_expanded, .tab = ON_OFF },
@@ -241,7 +305,8 @@ shell_meta_help(FILE *f)
 		fprintf(f, "  %-10s %-10s %s\n", table[i].name, table[i].arguments, table[i].help);
 	fputs("Write a word with spaces or special bytes in quotes: \"a b\" and \"\\x00\\n\" (with C escapes), or\n"
 		"'C:\\as\\it\\is' (without). # begins a comment.\n"
-		"On a terminal, Redis commands such as hset run as they are, and help hset explains one.\n", f);
+		"On a terminal, Redis commands such as hset run as they are, and help hset explains one. So do multi,\n"
+		"blpop, subscribe and monitor; Ctrl-C ends a wait. An open quote continues on the next line.\n", f);
 }
 
 void
@@ -272,6 +337,19 @@ shell_meta_tab(const char *name)
 	return m != NULL ? &m->tab : NULL;
 }
 
+static int
+run_meta(Ctl *ctl, const Meta *m, const Words *w)
+{
+	kv_bytes argument = w->n > 0 ? w->word[0] : (kv_bytes){ NULL, 0 };
+	Buf file_name = { 0 };
+	int code = w->n > 0 && m->tab.kind == TAB_FILES ? arg_file(ctl, &argument, &file_name) : EXIT_DONE;
+
+	if (code == EXIT_DONE)
+		code = m->run(ctl, argument.data);
+	buf_free(&file_name);
+	return code;
+}
+
 int
 shell_meta(Ctl *ctl, const char *line, size_t len)
 {
@@ -290,10 +368,12 @@ shell_meta(Ctl *ctl, const char *line, size_t len)
 	else if (m == NULL)
 		ctl_usage(ctl, "unknown command %.*s; \\? lists them", (int) name_len, line);
 	else
-		code = m->run(ctl, w.n > 0 ? w.word[0].data : NULL);
+		code = run_meta(ctl, m, &w);
 	/* An unknown one may be a mistyped \i. */
-	if ((m != NULL ? m->is_step : ctl_is_interactive(ctl)) && (code >= EXIT_USAGE || ctl_interrupted))
+	if ((m != NULL ? m->is_step : ctl_is_interactive(ctl)) && (code >= EXIT_USAGE || ctl_interrupted)) {
 		txn_step_failed(ctl);
+		redis_session_step_failed(ctl);
+	}
 	/* Even with --keep-going, the rest of a script must not run at the wrong server or in the wrong database. */
 	if (m != NULL && m->moves && code != EXIT_DONE && ctl->keep_going && !ctl_is_interactive(ctl))
 		ctl->quit = true;

@@ -45,6 +45,30 @@ static const char quote_doubt[] =
 	"quotes within a word would be left out; write '...' around all of it to keep them";
 static const char end_doubt[] =
 	"a line does not end with ; here; leave it out, or write '...' to keep it in the word";
+static const char separator_doubt[] =
+	"a ; does not separate commands here; give each its own line, or write '...' to keep it in the word";
+
+/* Does a command follow a ; of this word, as in "del a; del b" or "del a;del b"? REQUIRES that more words follow. */
+static bool
+separates_commands(const char *start, const char *end)
+{
+	const char *name = end;
+	char text[16];
+
+	while (name > start && name[-1] != ';')
+		name--;
+	snprintf(text, sizeof text, "%.*s", (int) (end - name), name);
+	return name > start && (name == end || command_find(text) != NULL);
+}
+
+/* Is there a carriage return with text after it? */
+static bool
+has_inner_cr(const char *p, const char *until, const char *end)
+{
+	const char *cr = memchr(p, '\r', (size_t) (until - p));
+
+	return cr != NULL && cr + blanks_at(cr, end) < end;
+}
 
 /* Text outside of quotes. */
 static Status
@@ -59,7 +83,7 @@ plain_text(Buf *memory, const char *text, size_t len, const char **doubt)
 
 /* Append the word that begins at *p; moves *p behind it. */
 static Status
-one_word(Buf *memory, const char **p, const char *end, const char **doubt)
+one_word(Buf *memory, const char **p, const char *end, const char **doubt, char *open_quote)
 {
 	const char *begin = *p;
 
@@ -74,6 +98,8 @@ one_word(Buf *memory, const char **p, const char *end, const char **doubt)
 				*doubt = quote_doubt;
 			while (q < end && *q != quote)
 				q += quote == '"' && *q == '\\' && q + 1 < end ? 2 : 1;
+			if (q >= end && *doubt == NULL)
+				*open_quote = quote;
 			if (q >= end)
 				return status_fail(ST_USAGE, "the closing %c is missing", quote);
 			KV_TRY(quote == '"' ? unescape(memory, start + 1, (size_t) (q - start - 1))
@@ -102,7 +128,9 @@ words_split(Words *w, const char *line, size_t len)
 		const char *start;
 		const char *doubt = NULL;
 
+		start = p;
 		p += blanks_at(p, end);
+		w->has_inner_cr |= has_inner_cr(start, p < end && *p == '#' ? end : p, end);
 		w->has_hashtag = end - p > 1 && *p == '#' && !is_blank(p[1]);
 		if (p >= end || *p == '#')
 			return ST_OK;
@@ -117,9 +145,11 @@ words_split(Words *w, const char *line, size_t len)
 		}
 		at = w->memory.len;
 		start = p;
-		KV_TRY(one_word(&w->memory, &p, end, &doubt));
+		KV_TRY(one_word(&w->memory, &p, end, &doubt, &w->open_quote));
 		if (p - start > 1 && p[-1] == ';' && p + blanks_at(p, end) == end)
 			doubt = end_doubt;
+		else if (p + blanks_at(p, end) < end && separates_commands(start, p))
+			doubt = separator_doubt;
 		if (doubt != NULL && w->doubt == NULL) {
 			w->doubtful = (kv_bytes){ start, (size_t) (p - start) };
 			w->doubt = doubt;

@@ -11,5 +11,7 @@
 
 /* For an option (moment_ask.c). If the readings differ, a person is asked; a script gets the later, and a warning. */
 KV_CHECK Status moment_ask(const char *program, const char *text, uint64_t *ms);
+/* Names a function that moment_ask() calls before its question. */
+void moment_prepare_question_with(void (*prepare)(void));
 
 #endif

@@ -29,6 +29,8 @@ bool address_has_secret(const char *text);
  */
 bool address_may_have_secret(const char *text);
 void address_note_typed(const char *word);
+/* Forgets all words that were noted. A shell calls this before each command. */
+void address_forget_typed(void);
 
 /* One ",NAME=VALUE" or ",NAME" of a connection string. The value includes its quotes. */
 typedef struct AddressOption {

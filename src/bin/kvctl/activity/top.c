@@ -312,6 +312,7 @@ screen_enter(Screen *s)
 	sigemptyset(&action.sa_mask);
 	for (size_t i = 0; i < SIGNALS; i++)
 		sigaction(signals[i], &action, &s->actions[i]);
+	input_drop_waiting("top would take it for its keys");
 	s->reads_keys = tcgetattr(STDIN_FILENO, &s->modes) == 0;
 	if (!s->reads_keys)
 		return;

@@ -11,7 +11,11 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
+#include "common/limits.h"
+#include "kv_raw.h"
 #include "kvctl.h"
+
+#define OPERATION_BYTES_MAX 128 /* what a write adds to a batch besides its key and its value */
 
 static int
 fail_transaction(Ctl *ctl, int code)
@@ -99,6 +103,32 @@ admit_write(Ctl *ctl, kv_bytes key, const kv_write_options *o, uint64_t *version
 	return code == KV_CONDITION_FAILED || code == KV_NOT_FOUND ? fail_transaction(ctl, code) : code;
 }
 
+/*
+ * After a write: does the transaction still fit into one commit? A person learns at once that it does not. A script is
+ * only warned, because it may roll back. Measuring takes long, so it waits until a rough sum has passed the limits.
+ */
+static int
+check_size(Ctl *ctl, size_t bytes)
+{
+	int code;
+
+	ctl->txn_operations++;
+	ctl->txn_bytes += bytes + OPERATION_BYTES_MAX;
+	if (ctl->txn_is_too_large || (ctl->txn_operations <= KV_BATCH_OPS_MAX && ctl->txn_bytes <= KV_FRAME_MAX))
+		return KV_OK;
+	code = kv_raw_txn_size(ctl->txn, &ctl->txn_operations, &ctl->txn_bytes);
+	if (code != KV_BATCH_TOO_LARGE)
+		return KV_OK;
+	(void) status_fail(ST_BATCH_TOO_LARGE,
+					   "the transaction has become too large to commit (%s): split it, or use load",
+					   status_detail());
+	if (ctl_is_interactive(ctl))
+		return code;
+	ctl->txn_is_too_large = true;
+	ctl_warn(ctl, status_detail());
+	return KV_OK;
+}
+
 int
 key_put(Ctl *ctl, kv_client *client, kv_bytes key, kv_bytes value, const kv_write_options *o,
 		uint64_t *version)
@@ -109,7 +139,9 @@ key_put(Ctl *ctl, kv_client *client, kv_bytes key, kv_bytes value, const kv_writ
 		return kv_put(client, key, value, o, version);
 	code = admit_write(ctl, key, o, version);
 	*version = code == KV_OK ? 0 : *version;
-	return code == KV_OK ? kv_txn_put(ctl->txn, key, value, o) : code;
+	if (code == KV_OK)
+		code = kv_txn_put(ctl->txn, key, value, o);
+	return code == KV_OK ? check_size(ctl, key.len + value.len) : code;
 }
 
 int
@@ -123,7 +155,9 @@ key_delete(Ctl *ctl, kv_client *client, kv_bytes key, const kv_write_options *o,
 		code = judge(ctl->txn, key, o, version);
 	else
 		code = admit_write(ctl, key, o, version);
-	return code == KV_OK ? kv_txn_delete(ctl->txn, key) : code;
+	if (code == KV_OK)
+		code = kv_txn_delete(ctl->txn, key);
+	return code == KV_OK ? check_size(ctl, key.len) : code;
 }
 
 int
@@ -135,6 +169,8 @@ key_incr(Ctl *ctl, kv_client *client, kv_bytes key, int64_t step, const kv_write
 	if (ctl->txn == NULL)
 		return kv_incr(client, key, step, o, result, NULL);
 	code = kv_txn_incr(ctl->txn, key, step, result);
+	if (code == KV_OK)
+		code = check_size(ctl, key.len);
 	if (code != KV_OK || o->ttl_ms == 0)
 		return code;
 	snprintf(text, sizeof text, "%" PRId64, *result);
@@ -167,6 +203,8 @@ run_begin(Ctl *ctl, const Args *a)
 		return code;
 	code = kv_txn_begin(client, &ctl->txn);
 	ctl->txn_state = TXN_OPEN;
+	ctl->txn_operations = ctl->txn_bytes = 0;
+	ctl->txn_is_too_large = false;
 	return code == KV_OK ? EXIT_DONE : ctl_fail(ctl, code);
 }
 
@@ -244,6 +282,9 @@ txn_admit(Ctl *ctl, const Command *c, bool writes)
 		txn_warn_outside(ctl);
 		break;
 	case TXN_REFUSED:
+		if (c->completes == TAB_REDIS && ctl_is_interactive(ctl))
+			return refuse(ctl, "Redis commands do not work between begin and commit: type rollback, "
+							   "and put them between multi and exec");
 		return ctl_fail(
 			ctl,
 			status_fail(ST_USAGE, "%s does not work in a transaction: commit or rollback first", c->name));

@@ -9,6 +9,8 @@
 
 #include "kvctl.h"
 
+/* The value of this key of a map, or an empty answer. */
+const kv_answer *redis_docs_member(const kv_answer *map, const char *key);
 /* NOT_FOUND: the server has no such command. */
 KV_CHECK Status redis_docs_find(Ctl *ctl, const char *name);
 /* Prints the summary and the syntax of the command, or of all its subcommands. False: the server has told none. */

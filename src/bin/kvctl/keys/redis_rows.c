@@ -18,11 +18,17 @@ static const RedisRow rows[] = {
 	{ "keys dbsize randomkey", ROW_ALL_KEYS, .columns = "key" },
 	{ "scan", ROW_ALL_KEYS | ROW_HAS_NAMESAKE, .record = "cursor keys" },
 	{ "hscan sscan zscan", .record = "cursor elements" },
-	{ "expire ping cluster", .flags = ROW_HAS_NAMESAKE },
+	{ "expire ping cluster restore", .flags = ROW_HAS_NAMESAKE },
 	{ "auth hello migrate acl|setuser", .flags = ROW_HAS_SECRET },
 	{ "select", .flags = ROW_SELECTS },
 	{ "multi", .flags = ROW_BEGINS | ROW_NEEDS_PREFIX },
-	{ "exec discard", .flags = ROW_NEEDS_PREFIX },
+	{ "exec", ROW_ENDS | ROW_EXECUTES | ROW_NEEDS_PREFIX, .columns = "answer" },
+	{ "discard", .flags = ROW_ENDS | ROW_NEEDS_PREFIX },
+	{ "watch", .flags = ROW_WATCHES | ROW_HAS_NAMESAKE },
+	{ "unwatch", .flags = ROW_UNWATCHES },
+	{ "subscribe psubscribe ssubscribe", ROW_STREAMS, .columns = "channel message" },
+	{ "unsubscribe punsubscribe sunsubscribe", .flags = ROW_ENDS_STREAM },
+	{ "monitor", .flags = ROW_STREAMS | ROW_SHOWS_NODE },
 
 	{ "hgetall hkeys hrandfield", .columns = "field value" },
 	{ "lrange lpop rpop", .columns = "element" },
@@ -76,6 +82,9 @@ redis_row_of_line(const Words *w)
 	const Command *c = command_find(w->word[0].data);
 	int first = c != NULL && c->completes == TAB_REDIS && w->n > 1;
 
+	/* Options and their numbers may follow the word redis. */
+	while (first > 0 && (size_t) first + 1 < w->n && !isalpha(*(const unsigned char *) w->word[first].data))
+		first++;
 	return redis_row(w->word + first, (int) w->n - first);
 }
 

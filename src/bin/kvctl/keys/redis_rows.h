@@ -20,7 +20,13 @@ enum {
 	ROW_LOSES_DATABASE = 128, /* the number of the database follows the text of `loss` */
 	ROW_BEGINS = 256,
 	ROW_HAS_NAMESAKE = 512, /* kvctl has a command of this name, with other arguments */
-	ROW_HAS_SECRET = 1024   /* its arguments may contain a password */
+	ROW_HAS_SECRET = 1024,  /* its arguments may contain a password */
+	ROW_ENDS = 2048,        /* it ends what MULTI has begun */
+	ROW_EXECUTES = 4096,
+	ROW_WATCHES = 8192,
+	ROW_UNWATCHES = 16384,
+	ROW_STREAMS = 32768, /* its answers continue until the connection is closed */
+	ROW_ENDS_STREAM = 65536
 };
 
 #define SELECT_ADVICE "--database N, or \\db N in the shell"

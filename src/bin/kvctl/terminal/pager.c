@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "kvctl.h"
+#include "shell/paste.h"
 
 #define DEFAULT_PAGER "less"
 #define NOT_FOUND 127 /* the shell's exit code when there is no such program */
@@ -116,7 +117,8 @@ pager_open(bool wrap)
 	int fds[2];
 	FILE *f;
 
-	if (command == NULL || !isatty(STDIN_FILENO) || pipe(fds) != 0)
+	/* A pager would take pasted lines for its own commands. */
+	if (command == NULL || !isatty(STDIN_FILENO) || paste_is_waiting() || pipe(fds) != 0)
 		return NULL;
 	fflush(NULL);
 	child = fork();

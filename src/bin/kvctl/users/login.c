@@ -37,6 +37,7 @@ login_ask_secret(const char *question, char *out, size_t size)
 	struct termios before, silent;
 	bool told;
 
+	input_prepare_question();
 	if (tcgetattr(STDIN_FILENO, &before) != 0)
 		return false;
 	silent = before;

@@ -1,0 +1,68 @@
+/*
+ * args_late.c - options of kvctl that stand among the data of a Redis command. kvctl.
+ *
+ * Most commands take their options anywhere. But a Redis command may have any word as data, so kvctl's options end at
+ * its first argument. "redis del job --database 2" therefore deletes three keys in database 0. Scripts may rely on
+ * that, so they are only warned. A -- before the first argument says that all further words are meant as data.
+ */
+#include "kvctl.h"
+
+static bool
+has_option(const Command *c, const char *word)
+{
+	size_t len = word[1] == '-' ? strcspn(word, "=") : strlen(word);
+
+	for (int i = 0; i < ARGS_OPTIONS_MAX && c->option[i].name != NULL; i++)
+		if (slice_eq(slice_str(c->option[i].name), slice_of(word, len)))
+			return true;
+	return false;
+}
+
+/* The shell takes no options of the whole program, so there a word such as -hello is not -h with a value. */
+static bool
+is_program_option(const Ctl *ctl, const char *word)
+{
+	if (options_find(word) == NULL)
+		return false;
+	return word[1] == '-' || word[2] == '\0' || (!ctl->shell && strpbrk(word, " \t\r\n") == NULL);
+}
+
+static bool
+is_any_option(const Ctl *ctl, kv_bytes w)
+{
+	const char *word = w.data;
+
+	if (w.len < 2 || word[0] != '-' || strlen(word) != w.len)
+		return false;
+	for (int i = 0; i < command_count; i++)
+		if (has_option(&command_table[i], word))
+			return true;
+	return strcmp(word, "--help") == 0 || is_program_option(ctl, word);
+}
+
+bool
+args_accept_late(Ctl *ctl, const Command *c, const Args *a, int first)
+{
+	const char *name = a->positional[0].data, *word;
+	bool follows_dashes = false, is_of_command;
+	char text[400];
+	int i;
+
+	for (i = first; i < a->n && !is_any_option(ctl, a->positional[i]); i++)
+		follows_dashes |= strcmp(a->positional[i].data, "--") == 0;
+	if (i == a->n)
+		return true;
+	word = a->positional[i].data;
+	is_of_command = has_option(c, word) || (!ctl->shell && is_program_option(ctl, word));
+	(void) snprintf(text, sizeof text,
+					"%.40s takes %.*s as data here%s. %s; if it is meant as data, write: %s%.40s -- ...",
+					name, (int) (word[1] == '-' ? strcspn(word, "=") : 2), word,
+					follows_dashes ? ", and also the -- before it" : "",
+					is_of_command ? "As an option, it goes before the first argument"
+								  : "Redis commands do not have this option",
+					ctl->typed_command != NULL ? "" : "redis ", name);
+	if (!ctl_is_interactive(ctl))
+		return confirm_doubt(ctl, "%s", text) == EXIT_DONE;
+	(void) ctl_fail(ctl, status_fail(ST_USAGE, "nothing was done, because %s", text));
+	return false;
+}

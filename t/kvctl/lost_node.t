@@ -1,0 +1,68 @@
+#!/usr/bin/perl
+#
+# lost_node.t - kvctl waits for a node that works, gives up a silent one, and its shell continues at another member.
+#
+# Why so: an endless script takes as long as script_timeout says, on any machine.
+#
+use strict;
+use warnings;
+use Test::More;
+use FindBin;
+use lib "$FindBin::Bin/..";
+use Kvd::Cluster;
+use Kvd::Terminal;
+use Kvd::Test;
+
+plan skip_all => 'no pseudo terminal' if !has_terminal();
+my $cluster = Kvd::Cluster->new(proxy => 0)->start;
+my $leader = $cluster->wait_leader;
+my $port = $leader->port;
+sub said { my $r = run_command(kvd_bin('kvctl'), '-p', $port, @_); return "$r->{code} $r->{out}$r->{err}" }
+
+say_why('a node that works');
+said(qw(--timeout 50s config set script_timeout 6500ms));
+my @endless = ('eval', 'while true do end', 0);
+like(said(qw(redis --timeout 2s), @endless), qr/\A5 .*longer --timeout/, 'a time limit applies, and is named');
+like(said('redis', @endless), qr/\A4 .*script_timeout/, 'without one, kvctl waits for more than five seconds');
+said(qw(--timeout 50s incr n));
+
+my ($password) = said(qw(--timeout 50s user add app =rw)) =~ /\A0 (\S+)/;
+$cluster->wait_same;
+my ($shell, $subscriber, $hasty) = map { open_shell('-u', "kv://app:$password\@127.0.0.1:$port/") } 1 .. 3;
+$subscriber->('\timeout 5s');
+$subscriber->('subscribe news', qr/listening.*message/s);
+like($hasty->('\timeout default'), qr/time limit is the default/, '\timeout takes a limit back');
+$hasty->('info server');
+
+say_why('a node that falls silent');
+$cluster->stop($leader);
+like($hasty->('info server'), qr/does not answer|in time/, 'a command for this node is given up');
+like($subscriber->(\''), qr/subscribe: no answer from \S+ in time/, 'so is a subscription');
+$cluster->wait_leader(not => [$leader]);
+like($shell->('incrby n 1'), qr/\A2\n\S+:$port is gone, so the shell continues at /, 'the shell says that it moves');
+$cluster->cont($leader);
+$_->() for $shell, $subscriber, $hasty;
+
+say_why('a node that dies');
+$leader = $cluster->wait_leader;
+$port = $leader->port;
+$shell = open_shell('-p', $port);
+$shell->('\db 1');
+$cluster->kill9($leader);
+like($shell->('incr n'), qr/\A1\n.* is gone.*:$port\[1\] via \S+> \z/s, 'a write reaches another member');
+like($shell->('multi') . $shell->('incr n') . $shell->('exec'), qr/QUEUED.*\n ?2\n/s, 'so does a transaction');
+$shell->('\timeout 1s');
+like($shell->('config set idle_timeout 7h'), qr/\Aconfig: .*\b$port\b.*\\c/, 'a command about one node fails');
+$shell->();
+
+say_why('the key of a data directory');
+$cluster->start_node($leader);
+$leader = $cluster->wait_leader;
+$shell = open_shell('-D', $leader->dir);
+$cluster->kill9($leader);
+like($shell->('incr m'), qr/\A1\n.* via /s, 'a shell with -D moves, too');
+$cluster->start_node($leader);
+poll_until(sub { $shell->('') !~ / via |not connected/ }, 60, 'the shell to return');
+like($shell->('acl whoami'), qr/\A#local\n/, '... and returns to the node where its key is valid');
+$shell->();
+done_testing;
