@@ -289,6 +289,7 @@ sub differences
 is(differences(fails => ''), 'fails|a key ... has 17 bytes|inner|last', 'check_released names each difference');
 is(differences(fails => 'addition: x', 'a key ... has * bytes', 'inner'), 'fails|last', '... that is not listed');
 is(differences(fails => 'addition: x', 'a key *', 'inner', 'last'), 'passes', '... and passes if all are');
+is(differences(fails => 'declared break: x', '*'), 'passes', '... also as a declared break');
 is(differences(dies => 'addition: x', '*'), 'fails|the suite dies after first', 'a suite that dies differs');
 is(differences(dies => 'addition: x', 'the suite dies after *'), 'passes', '... unless its death is listed');
 like(differences(fails => 'new default: x', '*'), qr/\Afails\|write "corrected result:"/, 'another reason is refused');
