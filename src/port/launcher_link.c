@@ -16,6 +16,7 @@
 #include <stdlib.h>
 #include <strings.h>
 #include <sys/mman.h>
+#include <sys/socket.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -28,6 +29,8 @@
 
 #define VARIABLE "KVD_LAUNCHER_DESCRIPTORS"
 #define EDIT_WAIT_US 100
+#define SPACE_WAIT_MS 20000 /* the launcher reads the files before it removes them */
+#define SPACE_LOOK_US 2000
 
 LauncherShared *launcher;
 static int memory_fd = -1;
@@ -181,4 +184,35 @@ launcher_send(const Slice *word, size_t n, int answer_fd)
 		st = status_fail_errno(ST_BUSY, "cannot reach kvd-redis-server");
 	buf_free(&request);
 	return st;
+}
+
+/* A message without a descriptor only wakes the launcher. If the socket is full, the launcher is woken anyway. */
+static void
+ask_for_space(void)
+{
+	if (!atomic_exchange(&launcher->needs_space, true))
+		(void) send(sockets[1], "", 1, MSG_DONTWAIT | MSG_NOSIGNAL);
+}
+
+void
+launcher_note_free_space(uint64_t left, uint64_t wanted)
+{
+	if (launcher == NULL)
+		return;
+	atomic_store(&launcher->free_space_wanted, wanted);
+	if (left < wanted && launcher_can_free_space())
+		ask_for_space();
+}
+
+bool
+launcher_await_space(void)
+{
+	uint64_t until_ms = clock_mono_ms() + SPACE_WAIT_MS;
+
+	if (!launcher_can_free_space())
+		return false;
+	ask_for_space();
+	while (atomic_load(&launcher->needs_space) && launcher_can_free_space() && clock_mono_ms() < until_ms)
+		clock_nap_us(SPACE_LOOK_US);
+	return true;
 }

@@ -16,6 +16,9 @@
  * Before that, space is *tight*: less than a quarter of disk_reserve is left until writes are refused. The same is done
  * then, but nothing is taken from a scan that goes on, from a connected follower or from an archive. Writers are
  * slowed then, for as long as the compaction worker finds work, because space returns only with that work.
+ *
+ * kvd-redis-server may keep files on the same disk that it can do without. It is asked to remove them a little before
+ * space is tight. Until it has, writers are slowed and may use most of the reserve, so that a fast one is not refused.
  */
 #include "common/elog.h"
 #include "common/integer.h"
@@ -23,12 +26,14 @@
 #include "kvstore_internal.h"
 #include "port/clock.h"
 #include "port/fs.h"
+#include "port/launcher_link.h"
 #include "storage/copies.h"
 #include "storage/metadata.h"
 
 #define CHECK_MS 250   /* how often free space is asked for */
 #define CHECK_PART 16  /* and after log of this part of disk_reserve, so that a fast writer does not pass it */
 #define TIGHT_PART 4   /* of disk_reserve */
+#define FLOOR_PART 4   /* While the launcher frees space, only this part of the needed bytes has to stay free. */
 #define HYSTERESIS 4   /* 1/4 of a memtable more than needed ends the state */
 #define QUIET_MS 1000  /* no write for so long: those who delete wait for the space */
 #define FREEZE_SHARE 4 /* or so much of a memtable has come */
@@ -143,21 +148,23 @@ void
 space_check(uint64_t now_ms)
 {
 	bool was = atomic_load(&kvs->no_space) != 0, full, tight;
-	uint64_t left, needed = (uint64_t) config.disk_reserve + unflushed();
+	uint64_t left, needed = (uint64_t) config.disk_reserve + unflushed(), least;
 
 	if (!check_is_due(now_ms))
 		return;
+	least = launcher_can_free_space() ? needed / FLOOR_PART : needed; /* before the free space is read */
 	if (chain_free_space(&left) != ST_OK) {
 		elog(LOG_LEVEL_WARNING, "%s", status_detail());
 		return;
 	}
-	full = was ? left < needed + config_flush_bytes() / HYSTERESIS : left + atomic_load(&kvs->space_lent) < needed;
+	full = was ? left < needed + config_flush_bytes() / HYSTERESIS : left + atomic_load(&kvs->space_lent) < least;
 	tight = full || left < needed + tight_bytes();
 	atomic_store(&kvs->space_tight, tight);
 	chain_note_free_space(left);
 	atomic_store(&kvs->space_free, left);
 	atomic_store(&kvs->crowded, left < needed + (uint64_t) config.disk_reserve / 2);
 	atomic_store(&kvs->space_needed, needed);
+	launcher_note_free_space(left, needed + max_u64((uint64_t) config.disk_reserve / 2, tight_bytes()));
 	copies_check_space(left > needed && !full ? left - needed : 0, now_ms);
 	throttle_for_space(tight, left, needed, tight_bytes());
 	if (full != was) {

@@ -7,7 +7,7 @@
  * what was admitted is paid for. Each writer moves it on by what its bytes cost and sleeps until then, but not for long
  * if little of that is its own; no lock is held.
  *
- * A third rate applies on a disk that is nearly full, while the worker frees space there (space.c).
+ * A third rate applies on a disk that is nearly full, while the worker or kvd-redis-server frees space there (space.c).
  *
  * Written by: the WAL writer (that rate), the compaction worker (level 0, both measured rates), holders of
  * SUPERVERSION (free memtables), holders of APPLY (room in the active one), writers (schedule, figures).
@@ -17,6 +17,7 @@
 #include "ipc/stopwatch.h"
 #include "kvstore_internal.h"
 #include "port/clock.h"
+#include "port/launcher_link.h"
 #include "storage/space_rate.h"
 
 /* Before anything was measured: what a slow disk does. */
@@ -163,7 +164,9 @@ space_rate_now(void)
 {
 	uint64_t rate = atomic_load_explicit(&kvs->throttle.space_rate, memory_order_relaxed);
 
-	return rate != 0 && atomic_load_explicit(&kvs->throttle.frees_space, memory_order_relaxed) != 0 ? rate : 0;
+	if (rate == 0 || launcher_can_free_space())
+		return rate;
+	return atomic_load_explicit(&kvs->throttle.frees_space, memory_order_relaxed) != 0 ? rate : 0;
 }
 
 double

@@ -23,7 +23,13 @@ $s->ask([ 'MSET', map { ($_, 1) } 1 .. 4000 ]) for 1 .. 4;
 ok($s->await_log, '... but many changes do');
 is($s->ask('INCR n', 'CONFIG SET kvd-appendonly-max-age 1'), ":2\r\n+OK\r\n", 'the greatest age can be set');
 ok($s->await_log, '... and then one change is enough');
-$s->ask('CONFIG SET kvd-appendonly-max-age 3600', 'SET k last');
+$s->ask('CONFIG SET kvd-appendonly-max-age 3600');
+for my $k (qw(first-backup second-backup)) {
+	$s->ask("SET k $k", 'CONFIG SET auto-aof-rewrite-percentage 0');
+	poll_until(sub { $s->info('aof_rewrite_in_progress') == 0 }, 120);
+	is($s->inside(qw(grep -rq), $k, 'appendonlydir')->{code}, 0, "Redis' recipe gets all writes for the $k");
+}
+$s->ask('SET k last');
 $s->client->send_bytes("SHUTDOWN\r\n");
 $s->exit_code;
 is($s->inside(qw(grep -rq last appendonlydir))->{code}, 0, '... as it is at a stop');

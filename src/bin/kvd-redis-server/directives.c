@@ -72,6 +72,15 @@ shown_of(const Directive *d, const char *entry)
 	return *is == '=' ? text_of("%.*s", (int) strcspn(is + 1, " "), is + 1) : d->initial;
 }
 
+bool
+directive_sets(const char *name, const Value *value)
+{
+	const char *entry;
+	const Directive *d = find(name, &entry);
+
+	return d != NULL && d->value == value;
+}
+
 /* ---- taking values */
 
 static bool

@@ -199,25 +199,26 @@ static Status
 write_targets(DumpJob *job)
 {
 	const char *folder = folder_of(job->store), *path = text_of("%s/unfinished.rdb", folder), *base = path;
-	uint64_t keep_free;
+	uint64_t keep_free, log_keep_free;
 
 	if (setenv(LAUNCHER_KEY_VARIABLE, launcher->dump_key, 1) != 0)
 		return status_fail_errno(ST_OUT_OF_MEMORY, "cannot pass a key to kvctl");
 	KV_TRY(dump_job_tidy(job->store));
 	KV_TRY(fs_mkdir(folder));
 	KV_TRY(find_space_to_keep(job->store, &keep_free));
-	KV_TRY(export_to(job, path, keep_free));
+	log_keep_free = max_u64(keep_free, (job->requested & TO_LOG) != 0 ? 0 : expendable_keep_free());
+	KV_TRY(export_to(job, path, job->targets == TO_LOG ? log_keep_free : keep_free));
 	if ((job->targets & TO_CLIENTS) != 0)
 		conclude(job, TO_CLIENTS, hand_to_backends(job, path));
 	if ((job->targets & TO_DUMP) != 0 && (job->targets & TO_LOG) != 0) {
 		base = text_of("%s/unfinished.aof", folder);
-		(void) goes_on(job, TO_LOG, file_copy(path, base, keep_free));
+		(void) goes_on(job, TO_LOG, file_copy(path, base, log_keep_free));
 	}
 	if ((job->targets & TO_DUMP) != 0)
 		conclude(job, TO_DUMP, dump_file_replace(job->store, path, (job->requested & TO_DUMP) != 0));
 	if ((job->targets & TO_LOG) != 0)
 		conclude(job, TO_LOG,
-				 append_files_replace(job->store, base, (job->requested & TO_LOG) != 0, keep_free));
+				 append_files_replace(job->store, base, (job->requested & TO_LOG) != 0, log_keep_free));
 	return ST_OK;
 }
 

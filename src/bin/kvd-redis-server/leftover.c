@@ -47,12 +47,6 @@ present_stamp(void)
 				   line_of(options.append_dir.text));
 }
 
-static bool
-are_wanted_by_directive(void)
-{
-	return options.follows_appendonly.origin != NULL && options.follows_appendonly.number != 0;
-}
-
 /* In place, because a rename would part the two names. */
 static Status
 write_stamp(const char *store, const char *text)
@@ -82,7 +76,7 @@ leftover_note(const char *store, bool are_first, bool is_requested)
 {
 	const char *mark = mark_path(store, MARK_UNASKED);
 
-	if (is_requested || are_wanted_by_directive())
+	if (is_requested || append_files_are_wanted_by_directive())
 		return leftover_rule_out(store);
 	if (are_first) {
 		if (mark_exists(store, MARK_UNASKED)) /* the stamp of files by another name is about to lose a link */
@@ -104,7 +98,8 @@ leftover_find(Leftover *found)
 	const char *noted;
 
 	*found = LEFTOVER_NONE;
-	if (are_wanted_by_directive() || access(outer_name(), R_OK) != 0 || stat(outer_name(), &stamp) != 0)
+	if (append_files_are_wanted_by_directive() || access(outer_name(), R_OK) != 0 ||
+		stat(outer_name(), &stamp) != 0)
 		return ST_OK;
 	KV_TRY(read_text(outer_name(), &noted));
 	if (strcmp(noted, present_stamp()) == 0)

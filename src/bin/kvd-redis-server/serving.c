@@ -100,7 +100,8 @@ change_directives(const char *store, const Words *w, int answer_fd)
 	has_changed &= refusal == NULL;
 	if (!has_changed)
 		options = before;
-	saving_follow_changes(&before);
+	if (refusal == NULL)
+		saving_follow_config_set(w, &before);
 	serving_answer(answer_fd, refusal != NULL ? refusal : "+OK");
 	text_release(mark);
 	return has_changed;
@@ -188,7 +189,7 @@ take_requests(const char *store)
 	for (size_t len; (len = launcher_take_request(request, &answer_fd)) > 0;) {
 		const void *mark = text_mark();
 
-		/* Without a free descriptor here, the backend finds its pipe closed. */
+		/* A wake-up has no descriptor. If none was free here, the backend finds its pipe closed. */
 		if (answer_fd < 0 || !take_request(store, slice_of(request, len), answer_fd))
 			text_release(mark);
 	}

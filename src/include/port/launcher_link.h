@@ -43,6 +43,10 @@ typedef struct LauncherShared {
 	_Alignas(64) _Atomic uint64_t changes;
 	/* -- backends that answer SYNC each take a place, and the postmaster clears all after a crash */
 	_Atomic uint64_t downloads[LAUNCHER_DOWNLOADS_MAX];
+	/* -- the WAL writer. With less free space than this, the server asks the launcher to remove what it can */
+	_Atomic uint64_t free_space_wanted;
+	/* -- the server sets it, and the launcher clears it when it has done so */
+	_Atomic bool needs_space;
 
 	/* -- the launcher, at any time */
 	_Alignas(64) _Atomic uint64_t saved_changes; /* so many of the changes are in the dump */
@@ -53,6 +57,8 @@ typedef struct LauncherShared {
 	_Atomic bool save_has_failed;
 	_Atomic uint64_t rewritten_changes, rewrites; /* the same for the append-only files */
 	_Atomic bool is_rewriting, rewrite_has_failed;
+	_Atomic bool can_free_space;    /* it has or writes append-only files that nobody has asked for */
+	_Atomic bool files_are_removed; /* it has removed those for their space, and has written none since */
 	_Atomic bool is_exporting;      /* for any of these files, or for SYNC */
 	_Atomic bool dump_is_automatic; /* no client has asked for the latest one */
 	_Atomic bool defers_syncs;      /* the word that the log follows (storage/wal_defer.h) */
@@ -98,6 +104,16 @@ bool launcher_has_left_dump(void);
 void launcher_directives(LauncherPairs *out);
 /* The launcher gets its own copy of answer_fd. It never waits. */
 KV_CHECK Status launcher_send(const Slice *word, size_t n, int answer_fd);
+/* Publishes how much free space the server wants, and asks for more if `left` is less. This never waits. */
+void launcher_note_free_space(uint64_t left, uint64_t wanted);
+/* Asks for disk space, and waits for it for a limited time. Returns false at once if the launcher can free none. */
+bool launcher_await_space(void);
+
+static inline bool
+launcher_can_free_space(void)
+{
+	return launcher != NULL && atomic_load(&launcher->can_free_space);
+}
 
 static inline void
 launcher_count_changes(uint64_t n)
