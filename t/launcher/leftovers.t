@@ -102,6 +102,13 @@ for my $name (qw(appendfilename appenddirname)) {
 	$s->start(@AOF)->await_log->stop;
 	is(swap($s->shell('mv kvd-data away'), 'last', @AOF), 'new', '... and the first files catch up when they are used');
 }
+for my $appendonly (qw(yes no)) {
+	$s = used(@AOF);
+	my $second = Kvd::Launcher->new($LAUNCHER, dir => $s->{dir});
+	swap($second, 'new', @AOF, qw(--appendfilename other.aof --appendonly), $appendonly);
+	like($second->log, qr{warning: .*appendonlydir/appendonly.aof on port $s->{port},.*own dbfilename or dir},
+		"a server that takes turns with another is told of its name and port, with appendonly $appendonly");
+}
 $s = used(@AOF);
 swap($s, 'new', @AOF, qw(--appenddirname other));
 is(swap($s->shell('mv kvd-data away'), 'last', @AOF), 'old', 'earlier files of a moved store are no leftover');

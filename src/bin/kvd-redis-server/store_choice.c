@@ -26,6 +26,7 @@
 #define OWNER_WAIT_MS 1000 /* a holder needs a moment to write its line, or to notice its signal */
 #define STOP_WAIT_MS 60000
 #define LOOK_MS 5
+#define OWNER_LINE_BYTES 10
 #define REMOVE_TRIES 50
 
 static const char *chosen;        /* by choose() */
@@ -33,6 +34,7 @@ static const char *copied_from;   /* a store whose dump has the same contents; N
 static const char *own_dump_name; /* NULL: the store is the chosen one */
 static const char *temporary;     /* the folder around such a store */
 static const char *append_name;   /* as the directives give it, with its folder */
+static char previous_line[OWNER_LINE_BYTES + 1]; /* of the server that had the lock before */
 static int lock_fd = -1;
 
 /* As in Redis, servers with different dumps have different data. */
@@ -60,6 +62,15 @@ static const char *
 owner_line(void)
 {
 	return text_of(" %-8s\n", server_id());
+}
+
+/* An interrupted reset may have left the store under another name. NULL: there is no such store. */
+static const char *
+path_of(const char *store)
+{
+	if (access(store, F_OK) == 0)
+		return store;
+	return access(reset_pending_name(store), F_OK) == 0 ? reset_pending_name(store) : NULL;
 }
 
 /* REQUIRES that this process has no lock on it, since closing the file would end that. */
@@ -156,7 +167,7 @@ choose(void)
 
 	append_name = text_of("%s/%s\n", options.append_dir.text, options.append_name.text);
 	chosen = usual_name();
-	if (access(chosen, F_OK) == 0 || access(text_of("%s-%s", chosen, server_id()), F_OK) == 0 ||
+	if (path_of(chosen) != NULL || path_of(text_of("%s-%s", chosen, server_id())) != NULL ||
 		access(".", R_OK) != 0)
 		return ST_OK;
 	if (access(options.dump_name.text, R_OK) == 0 && fs_is_file(options.dump_name.text))
@@ -174,10 +185,13 @@ choose(void)
 Status
 store_become_owner(void)
 {
+	const char *path;
 	struct stat dir;
 
 	KV_TRY(choose());
-	return geteuid() == 0 && stat(chosen, &dir) == 0 ? data_owner_become(dir.st_uid, dir.st_gid) : ST_OK;
+	path = path_of(chosen);
+	return geteuid() == 0 && path != NULL && stat(path, &dir) == 0 ? data_owner_become(dir.st_uid, dir.st_gid)
+																   : ST_OK;
 }
 
 /* ---- a server that is to keep nothing */
@@ -261,6 +275,7 @@ try_lock(const char *store)
 {
 	const char *line = owner_line();
 	uint64_t size;
+	size_t got;
 	pid_t holder;
 	Status st = child_lock_file(text_of("%s.lock", store), &lock_fd, &holder);
 
@@ -272,10 +287,19 @@ try_lock(const char *store)
 			st, "kvd keeps all data on the disk, so user %ld has to be able to write to dir (%s)",
 			fs_my_user(), absolute_path("."));
 	KV_TRY(fs_size(lock_fd, &size));
+	KV_TRY(fs_pread(lock_fd, previous_line, OWNER_LINE_BYTES, OWNER_LINE_BYTES, &got));
 	if (size == 0)
 		KV_TRY(fs_pwrite(lock_fd, line, strlen(line), 0));
 	KV_TRY(fs_pwrite(lock_fd, line, strlen(line), strlen(line)));
 	return size > 2 * strlen(line) ? fs_truncate(lock_fd, 2 * strlen(line)) : ST_OK;
+}
+
+const char *
+store_previous_server(void)
+{
+	if (previous_line[0] == '\0' || strcmp(previous_line, owner_line()) == 0)
+		return NULL;
+	return text_of("%.*s", (int) strcspn(previous_line + 1, " \n"), previous_line + 1);
 }
 
 void
@@ -350,9 +374,9 @@ store_lock(const char **store)
 		return make_temporary(store);
 	if (copied_from != NULL)
 		log_line("%s is a copy of the dump of %s, which may have later writes. To use that directory "
-				 "instead, stop the server, move %s away, and rename %s to it",
+				 "instead, stop the server, move %s away, and rename %s to it. " RESET_ADVICE,
 				 options.dump_name.text, copied_from, usual, copied_from);
-	if (access(own, F_OK) != 0) {
+	if (path_of(own) == NULL) {
 		*store = usual;
 		st = lock(usual, &is_others);
 		if (!is_others)
@@ -362,4 +386,70 @@ store_lock(const char **store)
 	*store = own;
 	own_dump_name = store_name_with_id(options.dump_name.text);
 	return lock(own, &is_others);
+}
+
+/* ---- the lock for a reset */
+
+static Status
+check_unlocked(const char *path)
+{
+	pid_t holder;
+	int fd;
+	Status st = child_lock_file_to_read(path, &fd, &holder);
+
+	if (st == ST_BUSY)
+		return status_fail(st, "process %ld runs a server in %s: stop it first", (long) holder,
+						   absolute_path("."));
+	return st == ST_OK ? fs_close(fd) : st == ST_NOT_FOUND ? ST_OK : st;
+}
+
+/* As in lock(), a launcher that is stopping gets time for that. */
+static Status
+await_unlocked(const char *path, bool is_launchers)
+{
+	uint64_t began_ms = clock_mono_ms();
+	const void *mark = text_mark();
+	const char *owners = "";
+
+	while (check_unlocked(path) == ST_BUSY && children_stop_signal() == 0) {
+		if (is_launchers)
+			KV_TRY(read_text(path, &owners));
+		if (clock_mono_ms() - began_ms >= (strstr(owners, STOPPING) != NULL ? STOP_WAIT_MS : OWNER_WAIT_MS))
+			break;
+		text_release(mark);
+		children_await(-1, LOOK_MS);
+	}
+	return check_unlocked(path);
+}
+
+/* FsListFn. A plain kvd -D has only the lock inside its store. */
+static Status
+check_store_is_idle(void *unused, const char *name)
+{
+	(void) unused;
+	if (!begins_with(name, STORE_PREFIX) || fs_is_file(name))
+		return ST_OK;
+	KV_TRY(await_unlocked(text_of("%s.lock", name), true));
+	return await_unlocked(text_of("%s/kvd.lock", name), false);
+}
+
+/* A start finds a store with another name by the files that a reset removes, so it would miss the new one. */
+Status
+store_lock_folder(const char **store)
+{
+	const char *usual = usual_name(), *own = text_of("%s-%s", usual, server_id());
+	bool is_others;
+
+	KV_TRY(fs_list(".", check_store_is_idle, NULL));
+	if (strcmp(chosen, usual) != 0)
+		return status_fail(
+			ST_USAGE,
+			"the data of this server is in %s, which was made for another dbfilename. Rename it to %s",
+			absolute_path(chosen), usual);
+	*store = path_of(own) != NULL ? own : usual;
+	if (*store == own)
+		own_dump_name = store_name_with_id(options.dump_name.text);
+	KV_TRY(lock(*store, &is_others));
+	store_note_stop();
+	return ST_OK;
 }
