@@ -23,6 +23,7 @@
 #include "backend/slow_log.h"
 #include "backend/txn.h"
 #include "backend/work.h"
+#include "backend/node_memory.h"
 #include "common/block_reuse.h"
 #include "common/config.h"
 #include "common/elog.h"
@@ -315,6 +316,7 @@ backend_main(int client_fd, bool reserved)
 #ifndef KV_DEBUG /* the sanitizers have to see each block freed */
 	block_reuse_start();
 #endif
+	node_memory_start();
 	count_process();
 	if (client_fd >= 0) {
 		pool_note_borrowed(false);

@@ -28,7 +28,7 @@ typedef struct Counters {
 	_Atomic uint64_t started, reused, connections;
 	_Atomic uint64_t in_seconds; /* of the commands, so many are in NodeCounters.second */
 	_Atomic uint64_t transactions, attempts, transactions_late;
-	_Atomic uint64_t parts_read, parts_written, staged_builds;
+	_Atomic uint64_t parts_read, parts_written, staged_builds, temporary_bytes;
 	_Atomic uint64_t scripts, scripts_stopped, compilations;
 	_Atomic uint64_t watch_events, watch_too_old;
 	_Atomic uint64_t cpu_ns; /* of all processes that had the slot */
@@ -203,6 +203,12 @@ count_script(bool stopped)
 {
 	figure_add(&all[my_slot_no].scripts, 1);
 	figure_add(&all[my_slot_no].scripts_stopped, stopped);
+}
+
+void
+count_temporary_file(uint64_t bytes)
+{
+	figure_add(&all[my_slot_no].temporary_bytes, bytes);
 }
 
 void
@@ -393,6 +399,7 @@ counters_emit(StatsEmit emit, void *arg)
 	KV_TRY(emit(arg, "collection.parts_read", sum(offsetof(Counters, parts_read))));
 	KV_TRY(emit(arg, "collection.parts_written", sum(offsetof(Counters, parts_written))));
 	KV_TRY(emit(arg, "collection.staged", sum(offsetof(Counters, staged_builds))));
+	KV_TRY(emit(arg, "txn.temporary_bytes", sum(offsetof(Counters, temporary_bytes))));
 	KV_TRY(emit(arg, "script.compiled", sum(offsetof(Counters, compilations))));
 	KV_TRY(emit(arg, "script.run", sum(offsetof(Counters, scripts))));
 	KV_TRY(emit(arg, "script.stopped", sum(offsetof(Counters, scripts_stopped))));

@@ -12,18 +12,24 @@
 
 #define ALIGNMENT 8
 /* Most arenas serve one short request. malloc() keeps blocks below 1 kB at hand, and has to search for larger ones. */
-#define FIRST_BLOCK_SIZE 1000
+#define FIRST_BLOCK_SIZE 992
+/* An arena that has grown takes large blocks, because only those can lie in temporary files (common/block_reuse.h). */
+#define GROWN_BYTES (2 * LARGE_BLOCK_MIN)
+#define GROWN_BLOCK_MAX ((size_t) 4 << 20)
 
 struct ArenaBlock {
 	ArenaBlock *next; /* older */
 	size_t size;      /* of data */
 	size_t used;
+	size_t total; /* the sizes of this block and of the older ones */
 	_Alignas(ALIGNMENT) uint8_t data[];
 };
 
 static size_t
 block_size(const Arena *a)
 {
+	if (a->blocks != NULL && a->blocks->total >= GROWN_BYTES)
+		return a->blocks->total / 2 < GROWN_BLOCK_MAX ? a->blocks->total / 2 : GROWN_BLOCK_MAX;
 	if (a->block_size != 0)
 		return a->block_size;
 	return a->blocks == NULL ? FIRST_BLOCK_SIZE : ARENA_BLOCK_SIZE - sizeof(ArenaBlock);
@@ -38,6 +44,7 @@ block_add(Arena *a, size_t bytes)
 	if (b == NULL)
 		return NULL;
 	*b = (ArenaBlock){ .next = a->blocks, .size = size - sizeof *b };
+	b->total = b->size + (b->next != NULL ? b->next->total : 0);
 	a->blocks = b;
 	return b;
 }

@@ -20,6 +20,7 @@
 static CLIENT_STATE struct {
 	bool started;
 	size_t taken;
+	const LargeBlocks *large;
 	uint8_t count[SIZES];
 	void *block[SIZES][BLOCKS_OF_SIZE];
 } kept;
@@ -28,6 +29,12 @@ void
 block_reuse_start(void)
 {
 	kept.started = true;
+}
+
+void
+block_reuse_set_large(const LargeBlocks *functions)
+{
+	kept.large = functions;
 }
 
 /* The first stack whose blocks have this many bytes. */
@@ -54,14 +61,21 @@ block_reuse_taken(void)
 }
 
 void *
+block_reuse_resize(void *block, size_t size, size_t new_size)
+{
+	block_reuse_count(new_size);
+	if (new_size >= LARGE_BLOCK_MIN && kept.large != NULL)
+		return kept.large->resize(block, size, new_size);
+	return realloc(block, new_size);
+}
+
+void *
 block_reuse_take(size_t *size)
 {
 	int s;
 
-	if (!kept.started || *size > BLOCK_REUSE_MAX) {
-		block_reuse_count(*size);
-		return malloc(*size);
-	}
+	if (!kept.started || *size > BLOCK_REUSE_MAX)
+		return block_reuse_resize(NULL, 0, *size);
 	s = stack_for(*size);
 	*size = BLOCK_REUSE_MIN << s;
 	return kept.count[s] > 0 ? kept.block[s][--kept.count[s]] : malloc(*size);
@@ -78,5 +92,8 @@ block_reuse_free(void *block, size_t size)
 		return;
 	}
 	block_reuse_count(size); /* small blocks count, too, because a large arena consists of them */
-	free(block);
+	if (size >= LARGE_BLOCK_MIN && kept.large != NULL)
+		kept.large->free(block, size);
+	else
+		free(block);
 }

@@ -43,9 +43,7 @@ buf_reserve(Buf *b, size_t more)
 		cap = need;
 	if (cap < BUF_CAP_MIN)
 		cap = BUF_CAP_MIN;
-	if (cap > BLOCK_REUSE_MAX)
-		block_reuse_count(cap);
-	data = cap <= BLOCK_REUSE_MAX ? move_to_block(b, &cap) : realloc(b->data, cap);
+	data = cap <= BLOCK_REUSE_MAX ? move_to_block(b, &cap) : block_reuse_resize(b->data, b->cap, cap);
 	if (data == NULL)
 		return status_fail(ST_OUT_OF_MEMORY, "out of memory growing a buffer to %zu bytes", cap);
 	b->data = data;

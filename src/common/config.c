@@ -339,6 +339,12 @@ config_cache_follows_machine(void)
 	return config.memory == 0 && origin[i].source == SOURCE_MEMORY && config.block_cache_size > plain.block_cache_size;
 }
 
+uint64_t
+config_memory_for_commands(uint64_t shared_bytes)
+{
+	return config_memory_left(memory_limits, shared_bytes);
+}
+
 size_t
 config_eviction_memory(void)
 {

@@ -23,6 +23,10 @@
 #define WORKERS_BYTES (22 * MB)
 #define CONNECTION_BYTES (MB / 4)
 #define CONNECTIONS_MIN 64
+/* All commands together get this much in any case. */
+#define COMMANDS_LEAST (16 * MB)
+/* Commands leave this fraction of the limit to the system's page cache. */
+#define PAGE_CACHE_PART 32
 #define COMMAND_PART 8
 #define COMMAND_MIN (48 * MB) /* enough for the largest value */
 
@@ -78,6 +82,22 @@ static int64_t
 rest(const Config *c)
 {
 	return REST_BYTES + c->max_backends * REST_BACKEND_BYTES + c->max_connections * REST_CONNECTION_BYTES;
+}
+
+uint64_t
+config_memory_shared(const Config *c)
+{
+	return (uint64_t) (config_memory_parts(c) + rest(c));
+}
+
+uint64_t
+config_memory_left(MemoryLimits limits, uint64_t shared_bytes)
+{
+	if (limits.total == 0)
+		return UINT64_MAX;
+	return (uint64_t) larger(limits.total - limits.total / PAGE_CACHE_PART - WORKERS_BYTES -
+								 (int64_t) shared_bytes,
+							 COMMANDS_LEAST);
 }
 
 /* The shared memory that is suitable under a limit. */
@@ -192,6 +212,16 @@ limit_commands(Config *c, MemoryNamed named, int64_t total)
 		c->user_memory = smaller(c->user_memory, larger(2 * for_command, c->command_memory));
 }
 
+/* All shared memory takes address space from the start. A command could never have had more than the rest. */
+static void
+limit_commands_by_address_space(Config *c, MemoryNamed named, int64_t address_space)
+{
+	int64_t left = whole_mb(address_space - config_memory_parts(c) - rest(c));
+
+	if (!named.command_memory)
+		c->command_memory = smaller(c->command_memory, larger(left, COMMAND_MIN));
+}
+
 static void
 fit(Config *c, MemoryNamed named, MemoryLimits limits)
 {
@@ -216,6 +246,8 @@ fit(Config *c, MemoryNamed named, MemoryLimits limits)
 		limit_backends(c, limits.total);
 	if (limits.total > 0)
 		limit_commands(c, named, limits.total);
+	if (limits.address_space > 0)
+		limit_commands_by_address_space(c, named, limits.address_space);
 }
 
 /*

@@ -64,6 +64,13 @@ hash_set_has(const HashSet *set, Slice key)
 }
 
 void
+hash_set_prefetch(const HashSet *set, Slice key)
+{
+	if (set->places > 0)
+		__builtin_prefetch(&set->place[hash_of(key) & (set->places - 1)]);
+}
+
+void
 hash_set_free(HashSet *set)
 {
 	free(set->place);

@@ -151,6 +151,16 @@ key_table_find(const KeyTable *t, Slice key)
 	return number != 0 ? key_table_at(t, number - 1) : NULL;
 }
 
+void
+key_table_prefetch(const KeyTable *t, Slice key)
+{
+	size_t mask;
+	const Place *places = places_of(t, &mask);
+
+	if (t->places.len > 0)
+		__builtin_prefetch(&places[hash_of(key) & mask]);
+}
+
 /* Free a place. The keys that follow it without a gap may have stepped over it, so they are placed anew. */
 static void
 free_place(KeyTable *t, Place *place)

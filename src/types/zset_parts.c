@@ -8,6 +8,9 @@
 #include "types/table.h"
 #include "zset_order.h"
 
+/* The removal of a range frees the copies of the rows that it has read when they take so many bytes. */
+#define ROW_COPIES_BYTES 65536
+
 /* ---- rows */
 
 static Status
@@ -155,13 +158,16 @@ parts_remove(Collection *c, Slice member)
 static Status
 remove_row(void *collection, Slice key)
 {
+	Collection *c = collection;
 	TableRow row;
 	double score;
 	Slice name;
 
+	if (c->parts->taken >= ROW_COPIES_BYTES)
+		parts_forget(c->parts);
 	KV_TRY(split_key(key, &score, &name));
-	KV_TRY(table_by_name(collection, name, &row));
-	return table_remove(collection, &row);
+	KV_TRY(table_by_name(c, name, &row));
+	return table_remove(c, &row);
 }
 
 static Status

@@ -12,6 +12,7 @@ use FindBin;
 use IO::Select;
 use Socket ();
 use lib "$FindBin::Bin/..";
+use Kvd::Cluster;
 use Kvd::Redis;
 use Kvd::Test;
 
@@ -99,4 +100,20 @@ is($c->call(qw(EXISTS killed:1)), 0, '... without an effect');
 
 start_until_logged($keys_and_spin->('stopped') . ' while true do end');
 is($node->stop, 0, 'so does a stop of the server');
+
+say_why('a client leaves a follower');
+my $cluster = Kvd::Cluster->new(nodes => 2, steady => 1, election => 5000, proxy => 0);
+$_->{settings}{script_timeout} = '2min' for $cluster->nodes;
+wait_for_channels($cluster->start->nodes);
+$node = $cluster->wait_leader;
+$c = Kvd::Redis->new($node->port);
+for my $way (qw(alone queued)) {
+	my ($from, $leaving) = ($node->log_size, Kvd::Redis->new(($cluster->followers)[0]->port));
+	$leaving->call('MULTI') if $way eq 'queued';
+	start($keys_and_spin->($way) =~ s/LOG/redis.log(redis.LOG_WARNING, 'it is there')/r, $leaving);
+	$leaving->answer && $leaving->send_bytes(Kvd::Redis::encoded('EXEC')) if $way eq 'queued';
+	poll_until(sub { $node->log($from) =~ /it is there/ }, 60, 'the script');
+	close $leaving->socket;
+	ok(eval { poll_until(sub { $c->call(EXISTS => "$way:3000") }, 40) }, "$way: the leader finishes the script");
+}
 done_testing;

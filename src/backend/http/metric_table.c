@@ -89,6 +89,7 @@ const Metric metric_table[] = {
 	GAUGE("watch.watchers", 0, "kvd_watchers", NULL, "Connections that watch keys or subscribe to channels."),
 	COUNTER("watch.events", 0, "kvd_watch_events", NULL, "Events delivered to watchers and subscribers."),
 	COUNTER("watch.too_old", 0, "kvd_watch_too_old", NULL, "Watches that ended because their cursor was too old."),
+	COUNTER("txn.temporary_bytes", 0, "kvd_temporary_file_bytes", NULL, "Temporary files of large commands."),
 	COUNTER("script.compiled", 0, "kvd_script_compilations", NULL, "Compilations of Lua scripts and libraries."),
 	COUNTER("script.run", 0, "kvd_scripts", NULL, "Runs of Lua scripts."),
 	COUNTER("script.stopped", 0, "kvd_scripts_stopped", NULL, "Scripts that a limit or SCRIPT KILL has ended."),

@@ -78,20 +78,19 @@ tally_generation(Txn *t, size_t number, Tally *tally)
 {
 	const TxnGeneration *g = txn_generation_at(t, number);
 	bool counts = slice_eq(g->base, g->prefix);
+	TxnPart p;
 
 	if (!counts)
 		KV_TRY(is_named_by_its_head(t, g, &tally->key, &counts));
-	for (size_t i = 0; counts && i < g->parts.n; i++) {
-		const TxnPart *p = key_table_at(&g->parts, i);
-
-		if (!p->deleted) {
+	for (PartCursor cursor = { 0 }; counts && txn_next_part(g, &cursor, &p); number++) {
+		if (!p.deleted) {
 			tally->left++;
-		} else if (g->base.len > 0 && !p->was_put) {
+		} else if (g->base.len > 0 && !p.was_put) {
 			tally->stored++;
 		} else if (g->base.len > 0) {
 			KV_TRY(buf_set(&tally->key, g->base));
-			KV_TRY(buf_append_slice(&tally->key, p->key));
-			KV_TRY(sample_stored(t, slice_buf(&tally->key), number + i, tally));
+			KV_TRY(buf_append_slice(&tally->key, p.key));
+			KV_TRY(sample_stored(t, slice_buf(&tally->key), number, tally));
 		}
 	}
 	return ST_OK;

@@ -23,12 +23,18 @@ typedef struct TxnPart {
 	bool was_put; /* the transaction has given it a value, which it may have deleted since */
 } TxnPart;
 
+typedef struct PartSegment PartSegment;
+
 /* One generation of one collection. */
 typedef struct TxnGeneration {
 	Slice prefix; /* of its parts; comes first: common/key_table.h */
 	Slice base;   /* the prefix under which the store has what is not in `parts`; empty: it has nothing */
 	uint64_t number;
 	KeyTable parts; /* TxnPart[] */
+	/* The memory that is freed with `parts`, and how many of those are deleted. */
+	size_t table_bytes, deleted_parts;
+	/* PartSegment[]: further written parts, which have moved to temporary files (txn_spill.c). */
+	Buf segments;
 	/* Set when the transaction ends */
 	size_t head; /* the number of its key in Txn.keys */
 	enum { GENERATION_DROPPED, GENERATION_DELETES, GENERATION_IN_RECORD, GENERATION_STAGED } goes;
@@ -39,6 +45,32 @@ static inline TxnGeneration *
 txn_generation_at(const Txn *t, size_t i)
 {
 	return key_table_at(&t->generations, i);
+}
+
+/* ---- txn_spill.c */
+typedef struct PartCursor {
+	size_t segment, at;
+} PartCursor;
+
+/* Gives each part that the transaction has written, and returns false after the last. The cursor begins with zeros. */
+bool txn_next_part(const TxnGeneration *g, PartCursor *cursor, TxnPart *out);
+/* Looks for a part in the segments alone. */
+bool spill_find_part(const TxnGeneration *g, Slice kind_and_name, TxnPart *out);
+/* The same for a part that has just entered the table. Its record in a segment is ignored from now on. */
+bool spill_supersede_part(TxnGeneration *g, Slice kind_and_name, TxnPart *old);
+/* After a write: may move the table to a segment, which ends the life of the keys and values in it. */
+void spill_if_large_removal(Txn *t, TxnGeneration *g);
+void spill_free(TxnGeneration *g);
+
+/* Has the transaction written this part? The value lives until its next write of a part. */
+static inline bool
+txn_find_part(const TxnGeneration *g, Slice kind_and_name, TxnPart *out)
+{
+	const TxnPart *p = key_table_find(&g->parts, kind_and_name);
+
+	if (p != NULL)
+		*out = *p;
+	return p != NULL || (g->segments.len > 0 && spill_find_part(g, kind_and_name, out));
 }
 
 /* ---- txn_parts.c: inside of a body. A failure breaks the transaction. */

@@ -48,6 +48,8 @@ typedef struct Queued {
 bool resp_multi_executes_watched(const RespClient *k);
 /* Is EXEC running? */
 bool resp_multi_executes(const RespClient *k);
+/* The same, and one of its commands is a script that may write. */
+bool resp_multi_executes_script(const RespClient *k);
 /* REQUIRES that. resp_anchor_add() for all keys that are watched or queued. */
 KV_CHECK Status resp_multi_find_anchor(const RespClient *k, RespAnchor *a);
 /* REQUIRES that, too. A script has found the first key of the transaction. */

@@ -34,6 +34,19 @@ resp_rerun_set_limit(RespClient *k, bool for_pop)
 	k->client.leader_wait.limit_ms = k->called || k->router.from_node ? 0 : limit_ms;
 }
 
+/*
+ * Celery's worker declares its queues, and takes and acknowledges its jobs, by such commands, and exits after any
+ * error. If the library gives up during the wait and repeats one, no harm is done.
+ */
+void
+resp_rerun_set_limit_for_idempotent(RespClient *k)
+{
+	const Client *c = &k->client;
+
+	resp_rerun_set_limit(k, c->in_at == c->in.len && c->run.ops == 0 && !c->held.has_record &&
+								!route_gathers(&k->router) && resp_outage_is_worker());
+}
+
 void
 resp_rerun_forget(RespClient *k)
 {

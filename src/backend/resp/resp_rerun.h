@@ -13,6 +13,8 @@
 
 /* Set Client.leader_wait. for_pop: the only write to wait for is that of a blocking command, or like one. */
 void resp_rerun_set_limit(RespClient *k, bool for_pop);
+/* The same for a request that may be repeated. A worker's request waits as a pop does, unless others are under way. */
+void resp_rerun_set_limit_for_idempotent(RespClient *k);
 
 /* Free the earlier states. */
 void resp_rerun_forget(RespClient *k);

@@ -16,6 +16,7 @@
 #include "backend/users.h"
 #include "backend/work.h"
 #include "backend_internal.h"
+#include "backend/node_memory.h"
 #include "common/block_reuse.h"
 #include "common/config.h"
 #include "common/elog.h"
@@ -275,6 +276,7 @@ pool_main(int number)
 #ifndef KV_DEBUG /* the sanitizers have to see each block freed */
 	block_reuse_start();
 #endif
+	node_memory_start();
 	count_process();
 	proc_signal(CHILDSIG_END_CLIENT, on_end_client);
 	proc_signal(SIGCONT, on_continue);

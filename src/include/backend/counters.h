@@ -45,6 +45,8 @@ void count_attempt(void);
 /* A command has read or written a part of a collection; a transaction has staged a collection. */
 void count_part(bool written);
 void count_staged_build(void);
+/* This process has made a temporary file of so many bytes (backend/node_memory.h). */
+void count_temporary_file(uint64_t bytes);
 /* A Lua script has run, perhaps again. stopped: by a limit or by SCRIPT KILL. */
 void count_script(bool stopped);
 /* This process has begun to compile a script or a library. */

@@ -29,6 +29,8 @@ typedef struct KeyTable {
 KV_CHECK void *key_table_entry(KeyTable *t, Slice key);
 /* NULL: the key has no entry. */
 void *key_table_find(const KeyTable *t, Slice key);
+/* Starts to load the memory that a search for this key will read, so that the cache misses of several keys overlap. */
+void key_table_prefetch(const KeyTable *t, Slice key);
 /* The last entry takes this one's place. The bytes of all keys may move. */
 void key_table_remove(KeyTable *t, void *entry);
 /* The i-th, i < n. */

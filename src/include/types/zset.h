@@ -52,7 +52,7 @@ KV_CHECK Status zset_insert(Collection *c, ZsetEntry e);
 KV_CHECK Status zset_rescore(Collection *c, ZsetEntry old, double score);
 /* NOT_FOUND. */
 KV_CHECK Status zset_remove(Collection *c, Slice member);
-/* Removes the ranks first to first + n - 1, which have to exist. */
+/* Removes the ranks first to first + n - 1, which have to exist. It may call parts_forget(). */
 KV_CHECK Status zset_remove_ranks(Collection *c, uint64_t first, uint64_t n);
 /* Fills a new collection with distinct members in their order. Each part is written once. */
 KV_CHECK Status zset_fill(Collection *c, const ZsetEntry *entries, size_t n);

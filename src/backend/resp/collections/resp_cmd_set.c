@@ -181,8 +181,8 @@ cmd_srandmember(RespClient *k, const RespRequest *r)
 }
 
 const RespCommand resp_set_commands[] = {
-	{ "sadd", cmd_sadd, -3, RESP_ATOMIC | RESP_FAST | RESP_MERGES, ACCESS_KEYS, RESP_KEY(1), PROTO_PUT, "set",
-	  "key member [member ...]", "Adds members to a set." },
+	{ "sadd", cmd_sadd, -3, RESP_ATOMIC | RESP_FAST | RESP_MERGES | RESP_IDEMPOTENT, ACCESS_KEYS, RESP_KEY(1),
+	  PROTO_PUT, "set", "key member [member ...]", "Adds members to a set." },
 	{ "scard", cmd_scard, 2, RESP_READ | RESP_FAST, ACCESS_KEYS, RESP_KEY(1), PROTO_GET, "set", "key",
 	  "Returns the number of members in a set." },
 	{ "sismember", cmd_sismember, 3, RESP_READ | RESP_FAST, ACCESS_KEYS, RESP_KEY(1), PROTO_GET, "set",
@@ -198,8 +198,9 @@ const RespCommand resp_set_commands[] = {
 	  PROTO_DELETE, "set", "key [count]", "Removes random members from a set, and returns them." },
 	{ "srandmember", cmd_srandmember, -2, RESP_READ, ACCESS_KEYS, RESP_KEY(1), PROTO_GET, "set",
 	  "key [count]", "Returns random members of a set." },
-	{ "srem", cmd_srem, -3, RESP_REMOVES | RESP_ATOMIC | RESP_FAST | RESP_MERGES, ACCESS_KEYS, RESP_KEY(1),
-	  PROTO_DELETE, "set", "key member [member ...]", "Removes members from a set." },
+	{ "srem", cmd_srem, -3, RESP_REMOVES | RESP_ATOMIC | RESP_FAST | RESP_MERGES | RESP_IDEMPOTENT,
+	  ACCESS_KEYS, RESP_KEY(1), PROTO_DELETE, "set", "key member [member ...]",
+	  "Removes members from a set." },
 	{ "sscan", cmd_sscan, -3, RESP_READ, ACCESS_KEYS, RESP_KEY(1), PROTO_SCAN, "set",
 	  "key cursor [MATCH pattern] [COUNT count]", "Returns some members, and a cursor for the next ones." },
 	{ 0 },

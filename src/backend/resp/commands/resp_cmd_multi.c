@@ -16,6 +16,7 @@
 #include <stdlib.h>
 
 #include "backend/attempt.h"
+#include "backend/node_memory.h"
 #include "backend/notes.h"
 #include "backend/work.h"
 #include "cluster/resp_kind.h"
@@ -93,6 +94,7 @@ resp_multi_free(struct RespMulti *m)
 	buf_free(&m->answer);
 	arena_free(&m->memory);
 	free(m);
+	node_memory_release();
 }
 
 static void
@@ -171,6 +173,8 @@ keep_request(struct RespMulti *m, const RespRequest *r)
 			ST_BATCH_TOO_LARGE,
 			"the requests of a transaction take more than %zu bytes: divide it, or use a script",
 			QUEUE_BYTES_MAX);
+	if ((m->bytes + bytes) / WORK_MEMORY_STEP > m->bytes / WORK_MEMORY_STEP)
+		KV_TRY(node_memory_check(0));
 	for (int i = 0; i < r->n && st == ST_OK; i++) {
 		uint8_t *copy = arena_alloc(&m->memory, r->arg[i].len + OP_KEY_ROOM);
 		Slice arg = slice_of(copy + OP_KEY_ROOM, r->arg[i].len);
@@ -422,6 +426,18 @@ bool
 resp_multi_executes(const RespClient *k)
 {
 	return k->multi != NULL && k->multi->executes;
+}
+
+bool
+resp_multi_executes_script(const RespClient *k)
+{
+	size_t n = 0;
+	const Queued *q = resp_multi_executes(k) ? queue_of(k->multi, &n) : NULL;
+
+	for (size_t i = 0; i < n; i++)
+		if (resp_is_writing_script(q[i].command))
+			return true;
+	return false;
 }
 
 /* A move may have separated the keys since they were queued, or there were no shards then. */
@@ -813,21 +829,16 @@ is_split(const RespClient *k, SplitQueue *queue)
 	return !m->spoiled && !m->changed && !m->executes && m->watches.n == 0 && resp_splits_multi(k, queue);
 }
 
-/*
- * Celery's worker takes and acknowledges its jobs by such transactions, and exits after any error. So they wait for
- * their true outcome without a limit. If the library gives up meanwhile and repeats one, no harm is done.
- */
 static bool
-waits_like_a_pop(const RespClient *k)
+is_idempotent(const struct RespMulti *m)
 {
-	const Client *c = &k->client;
 	size_t n;
-	const Queued *queue = queue_of(k->multi, &n);
+	const Queued *queue = queue_of(m, &n);
 
 	for (size_t i = 0; i < n; i++)
 		if ((queue[i].command->flags & RESP_IDEMPOTENT) == 0)
 			return false;
-	return c->in_at == c->in.len && !c->held.has_record && resp_outage_is_worker();
+	return true;
 }
 
 static Status
@@ -847,7 +858,8 @@ cmd_exec(RespClient *k, const RespRequest *r)
 		KV_TRY(resp_commit(k));
 	k->multi->open = false;
 	k->multi->executes = true;
-	resp_rerun_set_limit(k, waits_like_a_pop(k));
+	if (is_idempotent(k->multi))
+		resp_rerun_set_limit_for_idempotent(k);
 	st = k->multi->spoiled ? resp_error(k, "EXECABORT Transaction discarded because of previous errors.")
 						   : run_exec(k, k->multi);
 	if (client_is_interrupted(&k->client))

@@ -1,0 +1,254 @@
+/*
+ * node_memory.c - the budget for the private memory of all backends (backend/node_memory.h). Runs in backends.
+ *
+ * Each process publishes its bytes in shared memory, and adds up those of the others before it grows. It publishes
+ * first, so of two processes that grow at once, at least one sees the other. Below one megabyte it does neither.
+ */
+#include "backend/node_memory.h"
+
+#include <stdatomic.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "backend/counters.h"
+#include "backend/work.h"
+#include "common/block_reuse.h"
+#include "common/config_memory.h"
+#include "common/elog.h"
+#include "common/integer.h"
+#include "common/kv_assert.h"
+#include "common/process_local.h"
+#include "ipc/nodestate.h"
+#include "ipc/procslot.h"
+#include "port/fs.h"
+#include "port/fs_temporary.h"
+#include "port/proc.h"
+
+/* A process with less private memory than this is never refused. */
+#define SMALL_PROCESS_BYTES ((uint64_t) 4 << 20)
+/* Whatever the node has, one process keeps at most so many times command_memory of large blocks in memory. */
+#define COMMAND_TIMES 3
+/* A large write needs about twice the size of its temporary files for the log and the tables. */
+#define WRITE_SPACE_TIMES 2
+
+typedef struct Mapping {
+	void *memory;
+	size_t bytes;
+} Mapping;
+
+/* The bytes of each slot's process, which only that process writes. A stale value delays one decision by a step. */
+static _Atomic uint64_t *published;
+
+static CLIENT_STATE struct {
+	/* The bytes of large blocks that come from malloc(), whether or not their pages are used yet. */
+	uint64_t large_bytes;
+	/* The private memory at the last node_memory_check() of the present command, or 0. */
+	uint64_t measured_bytes;
+	uint64_t published_bytes;
+	uint64_t file_bytes;
+	Mapping *mappings;
+	size_t nmappings;
+	bool has_logged_failure;
+} process;
+
+size_t
+node_memory_shmem_size(int slots)
+{
+	return ((size_t) slots * sizeof *published + 63) & ~(size_t) 63;
+}
+
+void
+node_memory_shmem_init(void *mem, int slots)
+{
+	published = memset(mem, 0, node_memory_shmem_size(slots));
+}
+
+static void
+publish(void)
+{
+	uint64_t bytes = max_u64(process.large_bytes, process.measured_bytes);
+
+	if (bytes < WORK_MEMORY_STEP)
+		bytes = 0;
+	if (bytes != process.published_bytes)
+		atomic_store(&published[my_slot_no], process.published_bytes = bytes);
+}
+
+static uint64_t
+bytes_of_other_processes(void)
+{
+	uint64_t sum = 0;
+
+	for (int i = 0, slots = procslot_high_water(); i < slots; i++)
+		if (i != my_slot_no && (procslot_duty(i) == DUTY_SERVING || procslot_duty(i) == DUTY_POOL))
+			sum += atomic_load(&published[i]);
+	return sum;
+}
+
+/* ---- temporary files */
+
+static Status
+map_if_disk_has_room(size_t bytes, void **memory)
+{
+	Mapping *longer = realloc(process.mappings, (process.nmappings + 1) * sizeof *longer);
+	uint64_t free_bytes;
+	char path[32];
+
+	if (longer == NULL)
+		return status_fail(ST_OUT_OF_MEMORY, "no memory for the list of temporary files");
+	process.mappings = longer;
+	KV_TRY(fs_free_space(".", &free_bytes));
+	if (free_bytes <
+		(uint64_t) config.disk_reserve + bytes + WRITE_SPACE_TIMES * (process.file_bytes + bytes))
+		return ST_NO_SPACE;
+	(void) snprintf(path, sizeof path, "kvd.temp.%d", my_slot_no);
+	return fs_map_temporary(path, bytes, memory);
+}
+
+void *
+node_memory_map_file(size_t bytes)
+{
+	void *memory = NULL;
+	Status st = map_if_disk_has_room(bytes, &memory);
+
+	if (st != ST_OK && st != ST_NO_SPACE && !process.has_logged_failure) {
+		process.has_logged_failure = true;
+		elog(LOG_LEVEL_WARNING, "a large command keeps its data in memory: %s", status_detail());
+	}
+	if (st != ST_OK)
+		return NULL;
+	process.mappings[process.nmappings++] = (Mapping){ memory, bytes };
+	process.file_bytes += bytes;
+	count_temporary_file(bytes);
+	return memory;
+}
+
+static Mapping *
+find_mapping(const void *memory)
+{
+	for (size_t i = process.nmappings; i > 0; i--)
+		if (process.mappings[i - 1].memory == memory)
+			return &process.mappings[i - 1];
+	return NULL;
+}
+
+void
+node_memory_unmap_file(void *memory)
+{
+	Mapping *m = find_mapping(memory);
+
+	KV_ASSERT(m != NULL);
+	fs_unmap_temporary(m->memory, m->bytes);
+	process.file_bytes -= m->bytes;
+	*m = process.mappings[--process.nmappings];
+}
+
+/* ---- large blocks */
+
+static void
+count_large_blocks(size_t freed, size_t taken)
+{
+	/* A block may be older than node_memory_start(). */
+	process.large_bytes += taken - min_u64(freed, process.large_bytes);
+	publish();
+}
+
+/* Large blocks get half of the memory. The other half is for Lua, for connections and for the pages of files. */
+static bool
+exceeds_share_of_memory(void)
+{
+	if (process.published_bytes == 0)
+		return false;
+	return process.large_bytes > COMMAND_TIMES * (uint64_t) config.command_memory ||
+		   process.published_bytes + bytes_of_other_processes() >
+			   config_memory_for_commands(config_memory_shared(&config)) / 2;
+}
+
+/* LargeBlocks.free() */
+static void
+free_large_block(void *block, size_t size)
+{
+	if (find_mapping(block) != NULL) {
+		node_memory_unmap_file(block);
+		return;
+	}
+	free(block);
+	count_large_blocks(size >= LARGE_BLOCK_MIN ? size : 0, 0);
+}
+
+/* LargeBlocks.resize(). Without room on the disk, the block is in memory, and node_memory_check() bounds that. */
+static void *
+resize_large_block(void *block, size_t size, size_t new_size)
+{
+	bool is_in_file = find_mapping(block) != NULL;
+	size_t counted = !is_in_file && size >= LARGE_BLOCK_MIN ? size : 0;
+	void *mapped, *moved;
+
+	count_large_blocks(counted, new_size);
+	mapped = exceeds_share_of_memory() ? node_memory_map_file(new_size) : NULL;
+	moved = mapped != NULL ? mapped : realloc(is_in_file ? NULL : block, new_size);
+	if (mapped != NULL || moved == NULL)
+		count_large_blocks(new_size, counted);
+	if (moved != NULL && block != NULL && (mapped != NULL || is_in_file)) {
+		memcpy(moved, block, size);
+		free_large_block(block, size);
+	}
+	return moved;
+}
+
+void
+node_memory_start(void)
+{
+	static const LargeBlocks functions = { resize_large_block, free_large_block };
+
+	atomic_store(&published[my_slot_no], 0); /* the slot's last process may have been killed */
+	block_reuse_set_large(&functions);
+}
+
+/* ---- all private memory */
+
+/* Shared memory counts only as far as it is taken, because a node with little data really has the rest. */
+static uint64_t
+memory_for_commands_now(void)
+{
+	return config_memory_for_commands(atomic_load(&nodestate()->memory_taken));
+}
+
+static bool
+has_room_for(size_t more)
+{
+	uint64_t bytes = proc_private_bytes(0);
+
+	process.measured_bytes = (bytes != 0 ? bytes : process.large_bytes) + more;
+	publish();
+	return process.measured_bytes < SMALL_PROCESS_BYTES ||
+		   process.measured_bytes + bytes_of_other_processes() <= memory_for_commands_now();
+}
+
+Status
+node_memory_check(size_t more)
+{
+	if (has_room_for(more))
+		return ST_OK;
+	proc_trim_memory(); /* malloc() may still have the pages of an earlier command */
+	if (has_room_for(more))
+		return ST_OK;
+	return status_fail(
+		ST_BATCH_TOO_LARGE,
+		"the running commands need more than the %llu MB of memory that this node's limit leaves "
+		"them: run fewer large ones at a time, raise the limit, lower the setting memory, or free "
+		"disk space for temporary files",
+		(unsigned long long) memory_for_commands_now() >> 20);
+}
+
+/* New pages are expensive, so freed ones go back to the system at once only if others may need them. */
+void
+node_memory_release(void)
+{
+	if (process.measured_bytes == 0)
+		return;
+	if (process.measured_bytes > memory_for_commands_now() / 8)
+		proc_trim_memory();
+	process.measured_bytes = 0;
+	publish();
+}

@@ -1,0 +1,32 @@
+/*
+ * node_memory.h - keeps the private memory of all backends within what the node's limit leaves them (rule P10).
+ *
+ * command_memory and user_memory count data, and keep users apart. This file counts real bytes, so that the system
+ * never has to end a process. Large buffers and arenas move to temporary files when their share of the memory is used
+ * up, as PostgreSQL's sorts do. Other memory, such as Lua's, is measured, and a command that finds none left is refused.
+ */
+#ifndef BACKEND_NODE_MEMORY_H
+#define BACKEND_NODE_MEMORY_H
+
+#include <stddef.h>
+
+#include "common/status.h"
+
+size_t node_memory_shmem_size(int slots);
+void node_memory_shmem_init(void *mem, int slots);
+/* A backend calls this at its start. From then on its large blocks are counted, and may lie in temporary files. */
+void node_memory_start(void);
+
+/*
+ * Measures this process, which is about to take `more` bytes. BATCH_TOO_LARGE: the node has no memory for that. A
+ * process that has only a few megabytes is never refused.
+ */
+KV_CHECK Status node_memory_check(size_t more);
+/* After a command or a MULTI has freed its memory: tells the other processes so. */
+void node_memory_release(void);
+
+/* Zeroed memory in a temporary file. NULL: the disk has no room to spare, or the file cannot be made. */
+void *node_memory_map_file(size_t bytes);
+void node_memory_unmap_file(void *memory);
+
+#endif

@@ -1,0 +1,22 @@
+/*
+ * fs_temporary.h - memory whose pages belong to a temporary file.
+ *
+ * The system can write such pages out and drop them when memory is short, even without swap space. So they never make
+ * it end a process of a container.
+ */
+#ifndef PORT_FS_TEMPORARY_H
+#define PORT_FS_TEMPORARY_H
+
+#include <stddef.h>
+
+#include "common/status.h"
+
+/*
+ * Maps `bytes` of zeros. The file has the name `path` only during this call, and its blocks are allocated in advance.
+ * NO_SPACE, IO_ERROR. If the disk later fails to read a page, the process gets SIGBUS.
+ */
+KV_CHECK Status fs_map_temporary(const char *path, size_t bytes, void **out);
+/* Unmaps the memory, which frees the file. */
+void fs_unmap_temporary(void *memory, size_t bytes);
+
+#endif

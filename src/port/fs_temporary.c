@@ -1,0 +1,46 @@
+/*
+ * fs_temporary.c - maps a file that has no name (port/fs_temporary.h). Any process runs it.
+ */
+#include "port/fs_temporary.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <string.h>
+#include <sys/mman.h>
+#include <unistd.h>
+
+/* Returns 0 or an error number. Without blocks, a write to the memory would get SIGBUS when the disk is full. */
+static int
+allocate_and_map(int fd, size_t bytes, void **out)
+{
+	int error;
+
+	do
+		error = posix_fallocate(fd, 0, (off_t) bytes);
+	while (error == EINTR);
+	if (error != 0)
+		return error;
+	*out = mmap(NULL, bytes, PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
+	return *out == MAP_FAILED ? errno : 0;
+}
+
+Status
+fs_map_temporary(const char *path, size_t bytes, void **out)
+{
+	int fd = open(path, O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW, 0600);
+	int error = fd < 0 || unlink(path) != 0 ? errno : allocate_and_map(fd, bytes, out);
+
+	if (fd >= 0)
+		(void) close(fd); /* nothing was written through it */
+	if (error == 0)
+		return ST_OK;
+	return status_fail(error == ENOSPC || error == EDQUOT || error == EFBIG ? ST_NO_SPACE : ST_IO_ERROR,
+					   "cannot make the temporary file \"%s\" of %zu bytes: %s", path, bytes,
+					   strerror(error));
+}
+
+void
+fs_unmap_temporary(void *memory, size_t bytes)
+{
+	(void) munmap(memory, bytes); /* it fails only for a range that is no mapping */
+}
