@@ -28,7 +28,7 @@ delete $small{port};
 sub settings
 {
 	my ($name, %more) = @_;
-	$port{$name} ||= [ keep_port(), keep_port() ];
+	$port{$name} ||= [ keep_port(everywhere => $name eq 'w'), keep_port() ];
 	my %all = (%small, node_name => $name, port => $port{$name}[0], peer_port => $port{$name}[1],
 		election_timeout => '300ms', %more);
 	return map { ('-c', "$_=$all{$_}") } sort keys %all;

@@ -2,7 +2,7 @@ package Kvd::Container;
 
 =head1 NAME
 
-Kvd::Container - a limit on the memory of a node: a real control group where one can be made, and a simulated one elsewhere
+Kvd::Container - a limit on the memory of a node: a control group where one can be made, or else a simulation
 
 =head1 SYNOPSIS
 

@@ -17,14 +17,16 @@ my $cluster = Kvd::Cluster->new(proxy => 0)->start;
 for my $mode (qw(smart fast)) {
 	my $leader = $cluster->wait_leader;
 	my ($hung, $healthy) = $cluster->followers;
-	my $logged = $leader->log_size;
+	my ($logged, $healthy_logged) = map { $_->log_size } $leader, $healthy;
 	$cluster->stop($hung);
 	if ($mode eq 'smart') { # it would wait for the suite's own connection
 		$leader->signal('TERM');
 		poll_until(sub { $leader->log($logged) =~ /letting another node lead/ }, 60, 'the handover to begin');
 	}
 	$cluster->stop_node($leader);
-	like($leader->log($logged), qr/following ${\ $healthy->name} /, "a $mode stop hands over to the healthy follower");
+	# Without the old leader's vote, which is gone now, it could not be elected.
+	ok(eval { poll_until(sub { $healthy->log($healthy_logged) =~ /this node is the leader/ }, 10) },
+		"a $mode stop hands over to the healthy follower");
 	$cluster->cont($hung);
 	$cluster->start_node($leader);
 	$cluster->wait_settled;

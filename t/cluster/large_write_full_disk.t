@@ -42,9 +42,10 @@ sub lead
 
 sub write_large
 {
+	my ($before_each_try) = (@_, sub { });
 	my $answer;
 	my $redis = Kvd::Redis->new($cluster->wait_leader->port);
-	$cluster->wait_for(sub { ($answer = $redis->call(large_write(SPILLS))) !~ /OOM/ }, 60,
+	$cluster->wait_for(sub { $before_each_try->(); ($answer = $redis->call(large_write(SPILLS))) !~ /OOM/ }, 60,
 		sub {"the leader to take the write: $answer"});
 	return is($answer, ++$writes, 'the leader takes the write');
 }
@@ -126,8 +127,7 @@ subtest 'a follower that was down, and is restarted while it waits for space' =>
 };
 
 subtest 'a follower that is full already' => sub {
-	$volume->leave_free(10_000_000);
-	write_large();
+	write_large(sub { $volume->leave_free(10_000_000) }); # the node may still be freeing the space of the last write
 	my $shown;
 	$cluster->wait_for(sub { ($shown = $n1->kvctl('doctor')->{out}) =~ /n3 has too little disk space/ }, 60,
 		sub {"the doctor to name the lack of space:\n$shown"});

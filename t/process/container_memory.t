@@ -46,7 +46,8 @@ sub answers_of
 sub values_script
 {
 	my ($prefix, $values) = @_;
-	return [ EVAL => "for i = 1, $values do redis.call('SET', '$prefix:' .. i, ARGV[1]) end return 1", 0, 'v' x 10_000 ];
+	my $text = "for i = 1, $values do redis.call('SET', '$prefix:' .. i, ARGV[1]) end return 1";
+	return [ EVAL => $text, 0, 'v' x 10_000 ];
 }
 
 sub queued_sets
@@ -88,7 +89,7 @@ for my $mb (256, 512, 1024) {
 
 	my @queued = map { queued_sets("m$_", 120_000) } 1 .. 3;
 	$_->send_bytes(Kvd::Redis::encoded('EXEC')) for @queued;
-	my $heap = 'local t = {} for i = 1, 40 do t[i] = string.rep(string.char(i), 1e6) end for i = 1, 1e7 do end return 1';
+	my $heap = 'local t = {} for i = 1, 40 do t[i] = string.char(i):rep(1e6) end for i = 1, 1e7 do end return 1';
 	my @answers = answers_of(@queued, map { sent([ EVAL => $heap, 0 ]) } 1 .. 3);
 	is(scalar(grep { !/\A(?:\*120000|:1)\r|$REFUSED/ } @answers), 0,
 		'three MULTIs and three scripts of 40 MB at once succeed, or their refusal names a setting')

@@ -3,7 +3,8 @@
  *
  * command_memory and user_memory count data, and keep users apart. This file counts real bytes, so that the system
  * never has to end a process. Large buffers and arenas move to temporary files when their share of the memory is used
- * up, as PostgreSQL's sorts do. Other memory, such as Lua's, is measured, and a command that finds none left is refused.
+ * up, as PostgreSQL's sorts do. Other memory, such as Lua's, is measured, and a command that finds none left is
+ * refused.
  */
 #ifndef BACKEND_NODE_MEMORY_H
 #define BACKEND_NODE_MEMORY_H
