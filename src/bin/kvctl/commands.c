@@ -474,7 +474,7 @@ const Command command_table[] = {
 	  "Example: kvctl limit set cache: --cache 2GB\n",
 	  run_limit, 0, 2, { SIZE("--cache"), SIZE("--quota"), VALUE("--database"), FLAG("--no-sync"), FLAG("--yes") },
 	  FACTS(TO_CLUSTER, WRITES_QUIETLY, TXN_BESIDE, TAB_ACTIONS),
-	  ACTIONS(SHOWS("list", TAB_NOTHING), CHANGES("set remove", TAB_NOTHING)) },
+	  ACTIONS(SHOWS("list", TAB_NOTHING), CHANGES("set remove", TAB_KEY)) },
 	{ "config", "[list [NAME] | get NAME | set NAME VALUE | reset NAME | reload] [--all]",
 	  "show or change the server's settings",
 	  "  list [NAME]        all settings, or one, with source, default and meaning\n"
