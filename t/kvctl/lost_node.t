@@ -22,7 +22,7 @@ sub said { my $r = run_command(kvd_bin('kvctl'), '-p', $port, @_); return "$r->{
 say_why('a node that works');
 said(qw(--timeout 50s config set script_timeout 6500ms));
 my @endless = ('eval', 'while true do end', 0);
-like(said(qw(redis --timeout 2s), @endless), qr/\A5 .*longer --timeout/, 'a time limit applies, and is named');
+like(said(qw(redis --timeout 4s), @endless), qr/\A5 .*longer --timeout/, 'a time limit applies, and is named');
 like(said('redis', @endless), qr/\A4 .*script_timeout/, 'without one, kvctl waits for more than five seconds');
 said(qw(--timeout 50s incr n));
 

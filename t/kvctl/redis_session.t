@@ -42,6 +42,12 @@ sub await_blocked
 	return poll_until(sub { said(qw(redis info clients)) =~ /^blocked_clients:$n/m }, 60, "$n blocked clients");
 }
 
+sub cut_connections
+{
+	said(qw(redis client kill user ada));
+	return poll_until(sub { said(qw(redis client list)) !~ /user=ada/ }, 60, 'the end of the connections');
+}
+
 say_why('MULTI');
 like(typed('\db 2', 'multi', 'set a 1', 'incr a', 'expire a 600'), qr/(?:QUEUED\n\S+ multi> ){3}\z/,
 	'commands are queued, also those whose names kvctl has');
@@ -55,7 +61,7 @@ for my $step ('put b 1', 'incr', 'incr a --ttl 1h', 'set b c"', '\db 1', '\c 1',
 like(typed($_, 'incr a', 'discard'), qr/the transaction has failed/, "the steps after $_ do not run alone")
 	for 'MULTI;', 'multi now', 'mutli';
 typed('multi', 'incr a');
-said(qw(redis client kill user ada));
+cut_connections();
 like(typed('incr a', 'incr a', 'exec'), qr/exec: .*nothing was done/, 'a lost connection fails the transaction');
 is(stored('a'), '0 2', 'none of these has changed the key');
 like(typed('multi', 'lpush a x', 'set b 1', 'exec'), qr/command 1 has failed, but/, 'an error within exec is told');
@@ -66,7 +72,7 @@ like(typed('redis watch a'), qr/ watching> \z/, 'the prompt shows it');
 said(qw(incr a --database 2));
 like(typed('get a', 'multi', 'set a 0', 'exec'), qr/a watched key has changed/, 'exec fails after a change');
 typed('redis watch a');
-said(qw(redis client kill user ada));
+cut_connections();
 like(typed('multi', 'set a 0', 'exec'), qr/no key is watched any more/, 'a lost watch fails the transaction');
 is(stored('a'), '0 3', 'neither has changed the key');
 like(typed('redis watch a', 'unwatch', '\db 2'), qr/\A[^:]*:\d+\[2\] watching> OK\n\S+> \S+> \z/, 'unwatch ends it');

@@ -44,9 +44,9 @@ add_nodes(kv_client *client, const kv_answer *nodes)
 
 /* A failure is no reason for a message: the shell then knows only the nodes that it knew before. */
 static void
-learn_members(kv_client *client)
+learn_members(kv_client *client, int timeout_ms)
 {
-	const kv_call_options o = { .timeout_ms = ANSWER_MS };
+	const kv_call_options o = { .timeout_ms = timeout_ms };
 	kv_bytes words[] = { kv_str("SENTINEL"), kv_str("MASTERS"), kv_str("") };
 	kv_answer *leaders, *followers = NULL;
 
@@ -118,7 +118,8 @@ members_follow(Ctl *ctl)
 	known.named = named;
 	known.at = at;
 	if (known.asked_ms == 0 || clock_mono_ms() - known.asked_ms >= ASK_EVERY_MS) {
-		learn_members(ctl->client);
+		/* The first list matters most, so it gets as much time as connecting had. */
+		learn_members(ctl->client, known.asked_ms == 0 ? at.timeout_ms : ANSWER_MS);
 		known.asked_ms = clock_mono_ms();
 	}
 }
