@@ -40,6 +40,18 @@ fs_map_temporary(const char *path, size_t bytes, void **out)
 }
 
 void
+fs_expect_random_access(void *memory, size_t bytes)
+{
+	(void) posix_madvise(memory, bytes, POSIX_MADV_RANDOM); /* a hint may fail */
+}
+
+void
+fs_expect_whole_read(void *memory, size_t bytes)
+{
+	(void) posix_madvise(memory, bytes, POSIX_MADV_WILLNEED); /* a hint may fail */
+}
+
+void
 fs_unmap_temporary(void *memory, size_t bytes)
 {
 	(void) munmap(memory, bytes); /* it fails only for a range that is no mapping */

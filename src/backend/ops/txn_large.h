@@ -55,6 +55,8 @@ typedef struct TxnLarge {
 
 /* Outside a read: make the writers of all that it has read wait, and wait for the writes that are under way. */
 KV_CHECK Status growth_hold_writers(Txn *t);
+/* The transaction has made progress, so its timeout begins again. That ends after TXN_PROGRESS_MS. */
+void growth_extend_deadline(const LargeRuns *runs, uint64_t now_ns);
 /* Now and then after the body: they continue to wait. */
 void growth_keep_turn(const LargeRuns *runs);
 /*

@@ -13,6 +13,7 @@
 #include "common/config.h"
 #include "common/hash.h"
 #include "common/integer.h"
+#include "port/fs_temporary.h"
 #include "storage/chain.h"
 #include "txn_parts.h"
 
@@ -48,6 +49,12 @@ segments_of(const TxnGeneration *g, size_t *n)
 {
 	*n = g->segments.len / sizeof(PartSegment);
 	return (PartSegment *) (void *) g->segments.data;
+}
+
+static size_t
+mapped_bytes(const PartSegment *s)
+{
+	return (size_t) (s->records + s->record_bytes - (uint8_t *) s->filter);
 }
 
 static size_t
@@ -134,6 +141,8 @@ txn_next_part(const TxnGeneration *g, PartCursor *cursor, TxnPart *out)
 	const PartSegment *segments = segments_of(g, &n);
 
 	for (; cursor->segment < n; cursor->segment++, cursor->at = 0) {
+		if (cursor->at == 0)
+			fs_expect_whole_read(segments[cursor->segment].filter, mapped_bytes(&segments[cursor->segment]));
 		while (cursor->at < segments[cursor->segment].record_bytes) {
 			uint8_t *record = segments[cursor->segment].records + cursor->at;
 
@@ -191,6 +200,7 @@ write_segment(Txn *t, TxnGeneration *g)
 	s.records = (uint8_t *) (s.buckets + s.nbuckets);
 	for (size_t i = 0; i < g->parts.n; i++)
 		add_record(&s, key_table_at(&g->parts, i));
+	fs_expect_random_access(s.filter, mapped_bytes(&s));
 	memcpy(g->segments.data + g->segments.len, &s, sizeof s);
 	g->segments.len += sizeof s;
 	t->spilled_log_bytes += log_bytes;
