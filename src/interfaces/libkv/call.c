@@ -12,7 +12,6 @@
 
 #include "common/integer.h"
 #include "common/no_leader.h"
-#include "common/outcome.h"
 #include "libkv_internal.h"
 #include "port/clock.h"
 #include "route.h"
@@ -44,7 +43,7 @@ call_begin(kv_client *c)
 {
 	Status st;
 
-	pthread_mutex_lock(&c->lock);
+	handle_lock(c);
 	c->cancelled = false;
 	if (c->pending_count > 0)
 		st = status_fail(ST_USAGE, "replies are outstanding on this handle: take them with kv_get_reply() first");
@@ -76,6 +75,9 @@ call_end(kv_client *c, Status st)
 	if (c->answerer != NULL)
 		give_back_answers(c->answerer);
 	c->answerer = NULL;
+	if (st != ST_OK)
+		not_applied_note(st, c->may_have_written);
+	c->may_have_written = false;
 	pthread_mutex_unlock(&c->lock);
 	return st;
 }
@@ -479,14 +481,6 @@ const char *
 kv_code_text(int code)
 {
 	return status_text(code);
-}
-
-int
-kv_not_applied(int code)
-{
-	Outcome o = outcome_of(code);
-
-	return o == OUTCOME_JUDGED || o == OUTCOME_REFUSED;
 }
 
 kv_bytes

@@ -11,6 +11,7 @@
 
 #include "kv_raw.h"
 #include "libkv_internal.h"
+#include "port/child.h"
 #include "port/clock.h"
 #include "port/core.h"
 #include "port/net.h"
@@ -393,6 +394,7 @@ kv_open(kv_client **out, const char *uri, const char *name)
 		core_unmap_hidden(c, sizeof *c);
 		return st;
 	}
+	c->process = child_self();
 	c->fd = -1;
 	c->conn = (Conn) CONN_NONE;
 	*out = c;
@@ -427,7 +429,7 @@ kv_reconnect(kv_client *c)
 {
 	Status st;
 
-	pthread_mutex_lock(&c->lock);
+	handle_lock(c);
 	c->cancelled = false;
 	if (c->pending_count > 0)
 		st = status_fail(ST_USAGE, "replies are outstanding on this handle: take them with kv_get_reply() first");
@@ -466,7 +468,7 @@ kv_raw_prefer_leader(kv_client *c)
 {
 	if (c->options.host_count < 2 || kv_reconnect(c) != KV_OK) /* the next call reports that failure */
 		return;
-	pthread_mutex_lock(&c->lock);
+	handle_lock(c);
 	if (c->info.role != KV_ROLE_LEADER)
 		find_leader(c);
 	pthread_mutex_unlock(&c->lock);
@@ -491,6 +493,7 @@ kv_close(kv_client *c)
 {
 	if (c == NULL)
 		return;
+	handle_adopt(c);
 	leases_free(c);
 	io_close(c);
 	route_free(c);
@@ -508,7 +511,7 @@ kv_set_login(kv_client *c, const char *user, const char *password)
 {
 	Status st;
 
-	pthread_mutex_lock(&c->lock);
+	handle_lock(c);
 	if (c->pending_count > 0) {
 		st = status_fail(ST_USAGE, "replies are outstanding on this handle: take them with kv_get_reply() first");
 	} else {
@@ -527,7 +530,7 @@ kv_set_login(kv_client *c, const char *user, const char *password)
 void
 kv_set_timeout(kv_client *c, int timeout_ms)
 {
-	pthread_mutex_lock(&c->lock);
+	handle_lock(c);
 	c->options.timeout_ms = timeout_ms > 0 ? timeout_ms : KV_TIMEOUT_DEFAULT_MS;
 	pthread_mutex_unlock(&c->lock);
 }
@@ -535,7 +538,7 @@ kv_set_timeout(kv_client *c, int timeout_ms)
 void
 kv_set_allowed(kv_client *c, int allowed_only)
 {
-	pthread_mutex_lock(&c->lock);
+	handle_lock(c);
 	c->options.allowed = allowed_only != 0;
 	pthread_mutex_unlock(&c->lock);
 }
@@ -543,7 +546,7 @@ kv_set_allowed(kv_client *c, int allowed_only)
 void
 kv_set_admin(kv_client *c, int admin)
 {
-	pthread_mutex_lock(&c->lock);
+	handle_lock(c);
 	c->options.admin = admin != 0;
 	pthread_mutex_unlock(&c->lock);
 }
@@ -551,7 +554,7 @@ kv_set_admin(kv_client *c, int admin)
 void
 kv_set_retry(kv_client *c, int retry)
 {
-	pthread_mutex_lock(&c->lock);
+	handle_lock(c);
 	c->options.retry = retry != 0;
 	pthread_mutex_unlock(&c->lock);
 }
@@ -562,6 +565,8 @@ kv_cancel(kv_client *c)
 	int saved_errno = errno;
 	int fd;
 
+	if (handle_is_inherited(c)) /* the socket is the parent's, and no call of this process is under way */
+		return;
 	c->cancelled = true;
 	for (const LockWaiter *w = c->waiters; w != NULL; w = w->next)
 		if (w->busy)
@@ -582,7 +587,7 @@ kv_get_info(kv_client *c, kv_info *info)
 {
 	const Host *next;
 
-	pthread_mutex_lock(&c->lock);
+	handle_lock(c);
 	if (c->pending_count == 0 && c->fd >= 0 && io_is_stale(c))
 		io_close(c);
 	*info = c->info;
@@ -633,7 +638,7 @@ kv_raw_named_host(kv_client *c, kv_info *info)
 	bool is_elsewhere;
 
 	kv_get_info(c, info);
-	pthread_mutex_lock(&c->lock);
+	handle_lock(c);
 	named = &c->options.hosts[c->named];
 	is_elsewhere = info->port != named->port || strcmp(info->host, named->name) != 0;
 	memcpy(info->host, named->name, sizeof info->host);

@@ -200,6 +200,7 @@ compact_shard(kv_client *c, uint16_t shard, uint64_t revision, uint64_t *floor)
 	KV_TRY(call_run(c, &call));
 	if (call.answer.len < 8)
 		return call_short_write_answer(c, PROTO_COMPACT);
+	c->may_have_written = true;
 	if (get_u64(call.answer.data) > *floor)
 		*floor = get_u64(call.answer.data);
 	return ST_OK;

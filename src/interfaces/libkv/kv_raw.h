@@ -37,6 +37,8 @@ int kv_raw_count_few(kv_client *c, const kv_range *r, const kv_read_options *o, 
 void kv_raw_set_database(kv_client *c, int database);
 /* As kv_shards(), with the ranges of all Redis databases. Their starts are cuts (common/cut.h). */
 int kv_raw_shards(kv_client *c, kv_shard_map *out);
+/* The id of the shard to which the handle sends this key. It is 0 while the handle knows of no shards. */
+int kv_raw_shard_of(kv_client *c, kv_bytes key);
 /* The snapshot that a scan reads, if other scans can share it; 0 before its first page, and with shards. */
 uint64_t kv_raw_common_snapshot(const kv_iter *it);
 /* Before its first page: have a scan read such a snapshot; 0: the present. TTLs still count from now. */

@@ -64,6 +64,8 @@ void lease_note_gone(kv_client *owner, uint64_t id);
 bool lease_swap_keeper(kv_client *owner, uint64_t id, Keeper *from, Keeper *to);
 /* Forget all leases. stop() gets each keeper first, without the lock. REQUIRES that no call is under way. */
 void lease_table_free(kv_client *owner, void (*stop)(Keeper *k));
+/* After fork(): the leases stay known, but have no keepers. REQUIRES that no other thread uses the table. */
+void lease_table_drop_keepers(kv_client *owner, void (*drop)(Keeper *k));
 Status lease_gone(uint64_t id);
 
 static inline uint64_t
@@ -144,5 +146,7 @@ KV_CHECK Status lease_extend(kv_client *c, uint64_t id, Slice key);
 /* ---- lease_keep.c */
 /* End the thread, and free it. */
 void keeper_stop(Keeper *k);
+/* For a keeper whose thread runs in the parent of this process. */
+void keeper_free_inherited(Keeper *k);
 
 #endif

@@ -103,6 +103,14 @@ keeper_stop(Keeper *k)
 	free(k);
 }
 
+/* The condition is not destroyed, because that would wait for the parent's thread, which sleeps on it. */
+void
+keeper_free_inherited(Keeper *k)
+{
+	kv_close(k->twin);
+	free(k);
+}
+
 static Status
 start_thread(Keeper *k)
 {

@@ -50,6 +50,7 @@ enter(kv_client *c, uint64_t id)
 	size_t n, at;
 	Lease *all;
 
+	handle_adopt(c);
 	pthread_mutex_lock(&c->lease_lock);
 	all = all_leases(c, &n);
 	at = position(c, id);
@@ -206,6 +207,19 @@ lease_swap_keeper(kv_client *owner, uint64_t id, Keeper *from, Keeper *to)
 		l->state.keeper = to;
 	leave(owner);
 	return swaps;
+}
+
+void
+lease_table_drop_keepers(kv_client *owner, void (*drop)(Keeper *k))
+{
+	size_t n;
+	Lease *all = all_leases(owner, &n);
+
+	for (size_t i = 0; i < n; i++)
+		if (all[i].state.keeper != NULL) {
+			drop(all[i].state.keeper);
+			all[i].state.keeper = NULL;
+		}
 }
 
 void

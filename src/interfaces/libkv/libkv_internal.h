@@ -12,6 +12,7 @@
  *	route_walk.c                     ranges that several shards have
  *	route.c route_place.c            which shard is asked (route.h)
  *	call.c                           one request with retries
+ *	fork.c not_applied.c             a handle in a child process; whether a failed call has written
  *	session.c                        what makes writes safe to send again
  *	frozen.c                         when a host that does not answer is left
  *	connect.c                        hosts, hello
@@ -26,6 +27,7 @@
 
 #include <pthread.h>
 #include <stdatomic.h>
+#include <sys/types.h>
 
 #include "common/proto.h"
 #include "common/scram.h"
@@ -106,6 +108,8 @@ typedef struct LockWaiter {
 /* Access to all fields is controlled by `lock`, except the atomics and those of leases. */
 struct kv_client {
 	pthread_mutex_t lock;
+	_Atomic pid_t process;      /* to which the connection and the session belong (fork.c) */
+	bool may_have_written;      /* the call under way may have written, even if it fails (not_applied.c) */
 	Options options;
 	_Atomic uint8_t database;   /* of reads and writes */
 	Conn conn;
@@ -252,6 +256,18 @@ bool connect_pause(kv_client *c, int ms, uint64_t deadline_ns);
 KV_CHECK Status connect_open_twin(const kv_client *c, kv_client **out);
 /* The options of the handle may have changed since. */
 void connect_copy_options(kv_client *twin, const kv_client *c);
+
+/* --- fork.c --- */
+/* Does the handle still belong to a parent of this process? Safe in a signal handler. */
+bool handle_is_inherited(const kv_client *c);
+/* If so, the handle gives up the parent's connections, session, replies and threads. REQUIRES none of its locks. */
+void handle_adopt(kv_client *c);
+/* Adopts the handle, and takes c->lock. */
+void handle_lock(kv_client *c);
+
+/* --- not_applied.c --- */
+/* A call of this thread has ended with this code. */
+void not_applied_note(int code, bool may_have_written);
 
 /* --- frozen.c --- */
 /* io_step() for requests that may be sent again. TIMEOUT comes early if the host is frozen and another can be asked. */

@@ -10,6 +10,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "common/outcome.h"
 #include "lease.h"
 #include "port/clock.h"
 
@@ -155,7 +156,7 @@ give_up(kv_client *via, Place *p, Status st)
 
 	snprintf(why, sizeof why, "%s", status_detail());
 	if (st == ST_CONDITION_FAILED || st == ST_LEASE_GONE ||
-		(p->held.token == 0 && !may_pass(st) && kv_not_applied(st))) {
+		(p->held.token == 0 && !may_pass(st) && outcome_of(st) != OUTCOME_IN_DOUBT)) {
 		place_free(p);
 	} else if (p->held.token == 0) {
 		place_abandon(

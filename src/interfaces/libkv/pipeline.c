@@ -121,7 +121,7 @@ append_begin(kv_client *c, size_t *at, bool stamped)
 	uint64_t deadline;
 	Status st = ST_OK;
 
-	pthread_mutex_lock(&c->lock);
+	handle_lock(c);
 	deadline = deadline_in(c->options.timeout_ms);
 	if (c->pending == NULL && (c->pending = malloc(KV_OUTSTANDING_MAX * sizeof *c->pending)) == NULL)
 		st = status_fail(ST_OUT_OF_MEMORY, "out of memory for a pipeline");
@@ -278,7 +278,7 @@ kv_outstanding(kv_client *c)
 {
 	size_t n;
 
-	pthread_mutex_lock(&c->lock);
+	handle_lock(c);
 	n = c->pending_count;
 	pthread_mutex_unlock(&c->lock);
 	return n;
@@ -289,7 +289,7 @@ kv_flush(kv_client *c)
 {
 	Status st = ST_OK;
 
-	pthread_mutex_lock(&c->lock);
+	handle_lock(c);
 	if (c->pending_count > 0 && c->router != NULL)
 		st = route_flush(c);
 	else if (c->pending_count > 0)
@@ -421,7 +421,7 @@ kv_get_reply(kv_client *c, kv_reply *r)
 	Pending *p;
 
 	*r = (kv_reply){ 0 };
-	pthread_mutex_lock(&c->lock);
+	handle_lock(c);
 	if (c->pending_count == 0) {
 		pthread_mutex_unlock(&c->lock);
 		return status_fail(ST_NOT_FOUND, "nothing is outstanding");
@@ -441,6 +441,7 @@ kv_get_reply(kv_client *c, kv_reply *r)
 	c->pending_head = (c->pending_head + 1) % KV_OUTSTANDING_MAX;
 	c->pending_count--;
 	c->pending_stamped -= p->stamped;
+	not_applied_note(r->code, false);
 	pthread_mutex_unlock(&c->lock);
 	return KV_OK;
 }

@@ -39,7 +39,7 @@ kv_raw_open(kv_client **out, kv_client *like, const char *addresses)
 {
 	Status st;
 
-	pthread_mutex_lock(&like->lock);
+	handle_lock(like);
 	st = route_open(like, slice_str(addresses), out);
 	if (st == ST_OK) {
 		(*out)->options.timeout_ms = like->options.timeout_ms;
@@ -54,10 +54,22 @@ kv_raw_open_twin(kv_client **out, kv_client *like)
 {
 	Status st;
 
-	pthread_mutex_lock(&like->lock);
+	handle_lock(like);
 	st = connect_open_twin(like, out);
 	pthread_mutex_unlock(&like->lock);
 	return st;
+}
+
+int
+kv_raw_shard_of(kv_client *c, kv_bytes key)
+{
+	int shard = 0;
+
+	handle_lock(c);
+	if (c->router != NULL)
+		shard = route_owner_in(c->router, c->database, slice_of(key.data, key.len)).shard;
+	pthread_mutex_unlock(&c->lock);
+	return shard;
 }
 
 int

@@ -11,6 +11,7 @@
  * Runs in the client's threads.
  */
 #include <stdlib.h>
+#include <strings.h>
 
 #include "common/proto_call.h"
 #include "common/redis_wire.h"
@@ -112,6 +113,18 @@ decode_answer(kv_client *c, Slice bytes, kv_answer **out)
 	return ST_OK;
 }
 
+/* Only a script keeps its writes if it fails. It chooses its own error, so no error proves that it has not run. */
+static bool
+runs_writing_script(kv_bytes command)
+{
+	static const char *const names[] = { "eval", "evalsha", "fcall" };
+
+	for (size_t i = 0; i < sizeof names / sizeof *names; i++)
+		if (command.len == strlen(names[i]) && strncasecmp(command.data, names[i], command.len) == 0)
+			return true;
+	return false;
+}
+
 static Status
 call_words(kv_client *c, const kv_bytes *words, size_t n, const kv_call_options *o, kv_answer **out)
 {
@@ -125,6 +138,7 @@ call_words(kv_client *c, const kv_bytes *words, size_t n, const kv_call_options 
 		KV_TRY(redis_put_word(&c->out, slice_of(words[i].data, words[i].len)));
 	call.wants_id = wants_id(c);
 	KV_TRY(call_run(c, &call));
+	c->may_have_written = runs_writing_script(words[0]);
 	return decode_answer(c, call.answer, out);
 }
 

@@ -676,7 +676,7 @@ route_together(kv_client *c, Slice a, Slice b)
 	const ShardMap *m;
 	bool hashed, together;
 
-	pthread_mutex_lock(&c->lock);
+	handle_lock(c);
 	m = c->router != NULL ? &c->router->map : NULL;
 	hashed = m != NULL && m->placement == PLACEMENT_HASHED;
 	together = m == NULL || (hashed ? shard_slot(a) == shard_slot(b)

@@ -173,6 +173,10 @@ kv_watch_next(kv_watch *w, int timeout_ms, const kv_change **out)
 	Status result = ST_OK;
 
 	*out = NULL;
+	if (handle_is_inherited(w->seed))
+		return status_fail(ST_USAGE,
+						   "this watch belongs to the process that has opened it: after fork(), open "
+						   "a new one from kv_watch_cursor()");
 	if (w->ended != ST_OK)
 		return status_fail(w->ended, "%s", w->ended_text);
 	buf_free(&w->joined);
@@ -222,7 +226,7 @@ set_options(kv_watch *w, kv_client *c, const kv_watch_options *o)
 	KV_TRY(check_flags(o->flags));
 	KV_TRY(set_keys(w, o));
 	KV_TRY(cursor_parse(&w->cursor, o->cursor, (o->flags & KV_WATCH_INITIAL) != 0));
-	pthread_mutex_lock(&c->lock);
+	handle_lock(c);
 	st = route_open(c, slice_str("localhost"), &w->seed);
 	if (st == ST_OK) {
 		w->seed->options = c->options;

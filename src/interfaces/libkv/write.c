@@ -97,6 +97,7 @@ delete_step(kv_client *c, RouteWalk *w, const WriteOptions *o, uint64_t *deleted
 	if (!reader_ok(&r))
 		return call_short_write_answer(c, PROTO_DELETE_RANGE);
 	*deleted += n;
+	c->may_have_written |= n > 0;
 	if (!more)
 		return walk_next(w);
 	/* A start that does not move would go on for ever. */
@@ -136,6 +137,7 @@ drop_part(kv_client *c, RouteWalk *w, const WriteOptions *o, uint64_t *version)
 	if (call.answer.len < 8)
 		return call_short_write_answer(c, PROTO_DELETE);
 	*version = get_u64(call.answer.data);
+	c->may_have_written = true;
 	return walk_next(w);
 }
 
