@@ -483,7 +483,12 @@ note_newer_backup(const Search *s, Target *t)
 		return;
 	for (n = backups->len / sizeof *b; n > 0 && b[n - 1].end <= t->end.at;)
 		n--;
-	if (n > 0)
+	if (n > 0 && (s->wish.apart || s->wish.anyway))
+		add_note(t,
+				 "warning: this shard has a newer backup that is in no complete set, and is not used. To use "
+				 "it, name the shard's folder, and add --backup %s\n",
+				 b[n - 1].id);
+	else if (n > 0)
 		add_note(
 			t,
 			"warning: this shard has a newer backup that is in no complete set. If only this shard is lost, "
@@ -593,6 +598,8 @@ find(Search *s, Target *t)
 		return refuse_replaced(s);
 	if (!s->wish.apart && !s->wish.anyway)
 		note_shards(s, t);
+	else
+		note_newer_backup(s, t);
 	return s->wish.time_ms != 0 ? clock_steps_check(s->repo, s->wish.time_ms, s->clock_offset, t) : ST_OK;
 }
 

@@ -114,6 +114,10 @@ $first->kvctl('put', "key-$_", $_) for 1 .. 12;
 $down->stop;
 poll_until(sub { backup("$dir/set"); $first->kvctl('backup', "$dir/set/b", '--list')->{out} =~ /^2.*\n2/m }, 120);
 $down->start;
+my ($folder, $newer) = $first->kvctl('restore', "$dir/set", qw(--missing --prefix key-))->{err}
+	=~ /warning: "(\S+\/b)": this shard has a newer backup.*--backup (\S+)/;
+ok($newer, 'kvctl restore names a newer backup that it passes over');
+is($first->kvctl('restore', $folder, '--backup', $newer, qw(--missing --prefix key-))->{code}, 0, '... which has keys');
 
 sub restore
 {

@@ -16,6 +16,7 @@
 
 #include "backup/set.h"
 #include "backup_source.h"
+#include "common/slice_take.h"
 
 typedef struct Source {
 	char root[REPO_ROOT_MAX];
@@ -123,6 +124,25 @@ newest_first(const void *a, const void *b)
 	return (x < y) - (x > y);
 }
 
+/* A shard that was added after the set has keys that the set has in an older state, or not at all. */
+static void
+warn_of_later_shards(Copying *c, const BackupSet *set)
+{
+	char text[REPO_ROOT_MAX + STATUS_DETAIL_MAX];
+	size_t n;
+	const ShardFolder *f = sets_folders(&c->sets, &n);
+
+	for (size_t i = 0; i < n; i++) {
+		if (set_member(set, f[i].cluster_id) != NULL || f[i].newest_ms <= set->until_ms)
+			continue;
+		(void) snprintf(text, sizeof text,
+						"\"%s\" has newer data that is in no complete set, and is not used. To use it, name "
+						"that folder",
+						f[i].repo.root);
+		ctl_warn(c->ctl, text);
+	}
+}
+
 static Status
 find_sources(Copying *c)
 {
@@ -139,6 +159,8 @@ find_sources(Copying *c)
 			"\"%s\" does not name one complete backup of all shards: kvctl backup FOLDER --list "
 			"shows them. To restore the keys of one shard only, name its folder",
 			w->backup);
+	if (set != NULL && w->backup == NULL)
+		warn_of_later_shards(c, set);
 	KV_TRY(set != NULL ? add_members(c, set) : add_folders(c));
 	if (c->sources.len > 0)
 		qsort(c->sources.data, c->sources.len / sizeof(Source), sizeof(Source), newest_first);
@@ -157,6 +179,24 @@ escape_prefix(kv_bytes prefix, char out[CHECKED_PREFIX_MAX * ESCAPED_BYTE + 1])
 	out[0] = '\0';
 	for (size_t i = 0; i < prefix.len && i < CHECKED_PREFIX_MAX; i++)
 		snprintf(out + i * ESCAPED_BYTE, ESCAPED_BYTE + 1, "\\x%02x", ((const uint8_t *) prefix.data)[i]);
+}
+
+/* kvd --restore knows which newer data of this folder it passes over. */
+static void
+repeat_warnings(Ctl *ctl, const char *root, Slice said)
+{
+	const Slice label = slice_str("warning: ");
+	char text[REPO_ROOT_MAX + STATUS_DETAIL_MAX];
+
+	while (said.len > 0) {
+		Slice line = slice_take_until(&said, '\n');
+
+		if (!slice_has_prefix(line, label))
+			continue;
+		line = slice_after(line, label.len);
+		(void) snprintf(text, sizeof text, "\"%s\": %.*s", root, (int) line.len, (const char *) line.data);
+		ctl_warn(ctl, text);
+	}
 }
 
 /* how: --apart, or --anyway. *dir: valid until the next copy. */
@@ -193,6 +233,8 @@ make_copy(Copying *c, const char *root, const char *how, const char **dir)
 	c->copies->len += sizeof d;
 	*dir = kept->path;
 	code = scratch_restore(c->ctl, root, d.path, more, &said);
+	if (code == EXIT_DONE && more[3] == NULL) /* the user has asked for the newest state */
+		repeat_warnings(c->ctl, root, slice_buf(&said));
 	buf_free(&said);
 	return code;
 }
