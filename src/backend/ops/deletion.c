@@ -17,6 +17,7 @@
 #include "common/elog.h"
 #include "storage/history.h"
 #include "storage/history_keep.h"
+#include "storage/history_request.h"
 #include "storage/limit_uncached.h"
 #include "storage/range.h"
 #include "storage/shard.h"
@@ -28,9 +29,10 @@
 /* A line has room for so many bytes of each bound. Longer ones are cut, which widens the range. */
 #define BOUND_SHOWN 200
 #define DIR_SHOWN 200
-/* A deletion is large from so many keys and elements on, or from so many bytes. */
-#define LARGE_ITEMS 1000
+/* A deletion with this many bytes is large, however few keys it has. */
 #define LARGE_BYTES (UINT64_C(1) << 20)
+/* The size of many single keys is estimated from this number of them. */
+#define SAMPLED_KEYS 32
 
 /* ---- before */
 
@@ -116,6 +118,17 @@ measure_outside_caches(Slice first, Slice last, uint64_t *bytes)
 	return ST_OK;
 }
 
+/* `measured` is the result of estimating the bytes. */
+static void
+pin_history(Status measured, uint64_t bytes)
+{
+	Status st = measured == ST_OK ? history_keep_deleted(bytes) : measured;
+
+	if (st != ST_OK && st != ST_NOT_LEADER)
+		elog(LOG_LEVEL_WARNING, "history keeps the next deletion only within history_max_size: %s",
+			 status_detail());
+}
+
 void
 deletion_prepare(Slice first, Slice last)
 {
@@ -135,11 +148,7 @@ deletion_prepare(Slice first, Slice last)
 	st = measure_outside_caches(first, last, &bytes);
 	if (!reads)
 		kvstore_end_read();
-	if (st == ST_OK)
-		st = history_keep_deleted(bytes);
-	if (st != ST_OK && st != ST_NOT_LEADER)
-		elog(LOG_LEVEL_WARNING, "history keeps the next deletion only within history_max_size: %s",
-			 status_detail());
+	pin_history(st, bytes);
 }
 
 /* ---- the command that undoes it */
@@ -227,7 +236,7 @@ put_restore(Buf *out, const BulkDeletion *d, uint64_t before, Buf *end)
 					  needs_escapes(start) || needs_escapes(slice_buf(end)) ? "-e " : "", before));
 	if (shards != NULL)
 		KV_TRY(buf_printf(out, " --shard %u", (unsigned) shards->self));
-	if (d->kind != DELETES_ALL)
+	if (d->kind != DELETES_ALL && d->database != DELETION_SEVERAL_DATABASES)
 		KV_TRY(buf_printf(out, " --database %d", d->database));
 	KV_TRY(put_option(out, is_prefix ? "--prefix" : "--start", start));
 	return put_option(out, "--end", slice_buf(end));
@@ -259,9 +268,8 @@ typedef struct Weight {
 	uint64_t items, bytes;
 } Weight;
 
-/* BUSY ends the weighing, as any failure does: the deletion is large, or may be. */
 static Status
-weigh_entry(Weight *w, Entry *e)
+add_weight(Weight *w, Entry *e)
 {
 	Head head = { 0 };
 	EntrySum parts = { 0 };
@@ -281,7 +289,15 @@ weigh_entry(Weight *w, Entry *e)
 	}
 	w->items += 1 + head.count;
 	w->bytes += e->key.len + e->value.len + parts.bytes;
-	return w->items < LARGE_ITEMS && w->bytes < LARGE_BYTES ? ST_OK : ST_BUSY;
+	return ST_OK;
+}
+
+/* BUSY ends the weighing, as any failure does: the deletion is large, or may be. */
+static Status
+weigh_entry(Weight *w, Entry *e)
+{
+	KV_TRY(add_weight(w, e));
+	return w->items < DELETION_LARGE_ITEMS && w->bytes < LARGE_BYTES ? ST_OK : ST_BUSY;
 }
 
 static Status
@@ -348,6 +364,8 @@ weigh_step(Weight *w, Slice ops)
 static Status
 weigh(Weight *w, const BulkDeletion *d)
 {
+	if (d->kind == DELETES_KEYS)
+		return ST_BUSY;
 	if (d->ops.len > 0)
 		return weigh_step(w, d->ops);
 	if (d->first.len > 0)
@@ -389,7 +407,8 @@ static const struct {
 } names[] = { [DELETES_RANGE] = { "a range deletion", "range deletion" },
 			  [DELETES_DATABASE] = { "FLUSHDB", "flushdb" },
 			  [DELETES_ALL] = { "FLUSHALL", "flushall" },
-			  [DELETES_BY_SWAP] = { "SWAPDB", "swapdb" } };
+			  [DELETES_BY_SWAP] = { "SWAPDB", "swapdb" },
+			  [DELETES_KEYS] = { "a deletion of many keys", "deletion of many keys" } };
 
 static void
 write_lines(const BulkDeletion *d, Status outcome, uint64_t version, Slice undo)
@@ -460,6 +479,130 @@ deletion_log_ops(Slice ops, Status outcome, uint64_t version, Lsn since)
 	while (reader_left(&reader) > 0 && op_decode(&reader, &op) == ST_OK)
 		if (op.kind == OP_DELETE_RANGE)
 			log_range(op.key, op.value, outcome, version, since);
+}
+
+void
+deletion_note_step(uint64_t *first_step, uint64_t version)
+{
+	Status st = ST_OK;
+
+	if (*first_step == 0)
+		*first_step = version;
+	else if (version > *first_step)
+		st = history_link_step(shard_position(version), shard_position(*first_step));
+	if (st != ST_OK && st != ST_NOT_LEADER)
+		elog(LOG_LEVEL_WARNING, "restore --before %" PRIu64 " will undo only one step of its deletion: %s",
+			 version, status_detail());
+}
+
+/* ---- many single keys */
+
+/* Finds the next deletion of a client's key. A flush and SWAPDB delete silently, and have their own lines. */
+static bool
+next_deleted_key(Reader *ops, Op *op)
+{
+	while (reader_left(ops) > 0 && op_decode(ops, op) == ST_OK)
+		if (op->kind == OP_DELETE && op->cause != CAUSE_SILENT && op->key.data[0] >= KEYSPACE_USER &&
+			op->key.data[0] <= KEYSPACE_LAST)
+			return true;
+	return false;
+}
+
+static uint64_t
+count_deleted_keys(Slice ops, uint64_t most)
+{
+	Reader reader = reader_of(ops.data, ops.len);
+	uint64_t n = 0;
+	Op op;
+
+	while (n < most && next_deleted_key(&reader, &op))
+		n++;
+	return n;
+}
+
+bool
+deletion_has_many_keys(Slice ops)
+{
+	return count_deleted_keys(ops, DELETION_LARGE_ITEMS) == DELETION_LARGE_ITEMS;
+}
+
+/* The record itself counts, too, because it can push the state before it out of the history. */
+static Status
+weigh_deleted_key(Weight *w, const Op *op)
+{
+	const SizeLimit *limit = size_limits_find(size_limits(), op->key.data[0], op_key_given(op->key));
+	Entry e;
+	Status st;
+
+	if (limit != NULL && limit->kind == LIMIT_CACHE) /* rule Z5 */
+		return ST_OK;
+	w->bytes += op_encoded_size(op);
+	st = kvstore_peek(&w->before, op->key, &e);
+	if (st != ST_OK)
+		return st == ST_NOT_FOUND ? ST_OK : st;
+	e.key = op->key;
+	return add_weight(w, &e);
+}
+
+void
+deletion_prepare_keys(Slice ops)
+{
+	uint64_t stride = count_deleted_keys(ops, UINT64_MAX) / SAMPLED_KEYS;
+	Reader reader = reader_of(ops.data, ops.len);
+	bool reads = kvstore_is_reading();
+	Weight w = { 0 };
+	Status st = ST_OK;
+	Snapshot s;
+	Op op;
+
+	if (!replstate_may_lead() || stride == 0)
+		return;
+	if (!reads)
+		kvstore_begin_own_read(&s);
+	w.before = (Snapshot){ .at = kvstore_applied(), .log_time = kvstore_clock() };
+	for (uint64_t i = 0; st == ST_OK && next_deleted_key(&reader, &op); i++)
+		if (i % stride == 0)
+			st = weigh_deleted_key(&w, &op);
+	if (!reads)
+		kvstore_end_read();
+	pin_history(st, w.bytes * stride);
+}
+
+/* Narrows d->start to the prefix that it shares with this key, and d->database likewise. */
+static void
+cover_key(BulkDeletion *d, Slice internal)
+{
+	Slice key = op_key_given(internal);
+	size_t shared = 0;
+
+	while (shared < d->start.len && shared < key.len && d->start.data[shared] == key.data[shared])
+		shared++;
+	d->start.len = shared;
+	if (d->database != internal.data[0] - KEYSPACE_USER)
+		d->database = DELETION_SEVERAL_DATABASES;
+}
+
+void
+deletion_log_keys(Slice ops, Status outcome, uint64_t version)
+{
+	BulkDeletion d = { .kind = DELETES_KEYS };
+	Reader reader = reader_of(ops.data, ops.len);
+	bool endless = true;
+	Buf end = { 0 };
+	Op op;
+
+	if ((outcome != ST_OK && outcome != ST_OUTCOME_UNKNOWN) || !deletion_has_many_keys(ops) ||
+		!next_deleted_key(&reader, &op))
+		return;
+	d.database = op.key.data[0] - KEYSPACE_USER;
+	d.start = shown_part(op_key_given(op.key));
+	while (next_deleted_key(&reader, &op))
+		cover_key(&d, op.key);
+	/* Without an end, the command covers all keys from the prefix on. */
+	if (d.start.len > 0 && slice_prefix_end(d.start, &end, &endless) == ST_OK && !endless)
+		d.end = slice_buf(&end);
+	deletion_log(&d, outcome, version);
+	buf_free(&end);
 }
 
 /* ---- in transactions. The commands that note a deletion delete their ranges silently. */

@@ -12,6 +12,7 @@
 #include "backend/audit_keys.h"
 #include "backend/deletion.h"
 #include "ops_internal.h"
+#include "common/hash.h"
 #include "common/kv_assert.h"
 #include "common/proto.h"
 #include "storage/limit_uncached.h"
@@ -209,6 +210,22 @@ log_step(const Step *step, Status st, const DeletedRange *out, Lsn since)
 	deletion_log(&d, st, version);
 }
 
+/*
+ * Each step is a request of its own. A step continues a deletion if the client's last step has left keys over, and
+ * their ranges have the same end.
+ */
+static void
+link_step(struct UnfinishedDeletion *d, const KeyRange *range, const DeletedRange *done)
+{
+	uint64_t range_hash = hash64(range->end.data, range->end.len, range->space);
+
+	if (d->range_hash != range_hash)
+		*d = (struct UnfinishedDeletion){ .range_hash = range_hash };
+	deletion_note_step(&d->first_step, done->version);
+	if (!done->more)
+		d->first_step = 0;
+}
+
 static Status
 delete_step(Client *c, const KeyRange *range, uint32_t limit, const WriteOptions *o, DeletedRange *out)
 {
@@ -249,6 +266,8 @@ delete_step(Client *c, const KeyRange *range, uint32_t limit, const WriteOptions
 		st = o->stamped ? write_stamped_step(c, &step, out) : write_step(c, &step, out);
 	if (step.count > 0)
 		log_step(&step, st, out, since);
+	if (st == ST_OK)
+		link_step(&c->deletion, range, out);
 	if (st == ST_WRONG_SHARD && judged_number() != step.looked)
 		st = status_fail(ST_BUSY, "this shard's ranges or the write permissions are changing, try again");
 	buf_free(&step.ops);

@@ -5,6 +5,7 @@
  * may still undo that write, so neither its answer nor a later one may leave yet (rule X4). These answers are kept
  * apart from Client.out, where nothing can send them early. op_write_commit() waits for them.
  */
+#include "backend/deletion.h"
 #include "common/process_local.h"
 #include "ipc/epoch.h"
 #include "ipc/latency.h"
@@ -111,7 +112,8 @@ static Status
 copy_requests(WriteRun *to, const WriteRun *run, const WritePart *part)
 {
 	const WriteRequest *all = (const WriteRequest *) (const void *) run->requests.data;
-	bool with_ops = run->conditional || run->sum.ranges > 0 || audit_writes_on();
+	bool with_ops =
+		run->conditional || run->sum.ranges > 0 || run->ops >= DELETION_LARGE_ITEMS || audit_writes_on();
 
 	for (size_t i = part->from; i < part->to; i++) {
 		WriteRequest w = all[i];

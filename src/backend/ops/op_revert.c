@@ -18,6 +18,7 @@
 #include "revert_span.h"
 #include "storage/history.h"
 #include "storage/history_keep.h"
+#include "storage/history_request.h"
 #include "storage/shard.h"
 #include "storage/twin.h"
 #include "txn_view.h"
@@ -496,6 +497,17 @@ is_wanted_shard(const Revert *r, bool *wanted)
 	return status_fail(ST_BAD_REQUEST, "there is no shard %u", (unsigned) r->shard);
 }
 
+/* REQUIRES that a read at r->at has succeeded, which shows that this shard has the version. */
+static Status
+go_before_request(Revert *r)
+{
+	Lsn before;
+
+	KV_TRY(history_before_request(shard_position(r->at), &before));
+	r->at = shard_version(before);
+	return ST_OK;
+}
+
 static Status
 take_step(Client *c, Step *s)
 {
@@ -504,8 +516,11 @@ take_step(Client *c, Step *s)
 
 	KV_TRY(op_read_with(c, &now, read_span, s));
 	KV_TRY(is_wanted_shard(s->asked, &wanted));
-	if (wanted) {
+	if (wanted)
 		KV_TRY(op_read_with(c, &s->past, read_past, s));
+	if (wanted && s->asked->action == REVERT_BEFORE) {
+		KV_TRY(go_before_request(s->asked));
+	} else if (wanted) {
 		KV_TRY(op_read_with(c, &now, read_present, s));
 		KV_TRY(carry_out(c, s));
 	}

@@ -352,12 +352,13 @@ const Command command_table[] = {
 	  run_archive, 1, 1, { VALUE("--node"), FLAG("--once"), TIME("--every"), TIME("--backup-every"),
 	    PATH("--secret-file") },
 	  FACTS(TO_CLUSTER, ONLY_READS, TXN_READS_STORED, TAB_FILES) },
-	{ "restore", "--at MOMENT [--prefix P] | FOLDER --prefix P [--as P2] [--time MOMENT]",
+	{ "restore", "--at MOMENT | --before VERSION | FOLDER --prefix P [--as P2] [--time MOMENT]",
 	  "bring keys back, from history or from a backup",
 	  "With --at, restore gives keys the values and deadlines that they had at that moment, in all Redis databases.\n"
 	  "It first shows what it would change, and asks on a terminal. Keys that were added since then stay. See\n"
 	  "doc/history.md.\n"
 	  "  --at MOMENT        a version, or a time such as '5min ago' or '2026-12-18 14:59:07'\n"
+	  "  --before VERSION   instead of --at: just before the request that wrote this version; see kvctl history\n"
 	  RANGE_HELP
 	  "  --missing          bring back only the keys that are gone, and leave the others as they are\n"
 	  "  --replace          also delete the keys that were added since then\n"
@@ -379,7 +380,7 @@ const Command command_table[] = {
 	  "  --work-dir DIR     make the copy in DIR, for a FOLDER that is read-only or no local disk\n",
 	  run_restore, 0, 1, { PREFIX("--prefix"), PREFIX("--as"), VALUE("--time"), VALUE("--lsn"), FLAG("--replace"),
 	    VALUE("--backup"), PATH("--work-dir"), FLAG("--missing"), MOMENT("--at"), KEY("--start"), KEY("--end"),
-	    SOME_DATABASE, VALUE("--shard"), FLAG("--dry-run"), FLAG("--yes") },
+	    SOME_DATABASE, VALUE("--shard"), FLAG("--dry-run"), FLAG("--yes"), VALUE("--before") },
 	  FACTS(TO_CLUSTER, WRITES_QUIETLY, TXN_REFUSED, TAB_FILES) },
 	{ "trial", "redis://HOST [--dump FILE | --snapshot] [--watch TIME]",
 	  "say what kvd would not do for a running Redis",

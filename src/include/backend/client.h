@@ -312,6 +312,11 @@ struct Client {
 	struct Watch *timed_watches;      /* those with a deadline: op_watch.c */
 	const struct Watch *listed_watch; /* the list of watchers shows it; NULL: the next one that is read */
 
+	/* The range that the client deletes in steps, and the version of its first step, which is 0 after the last one. */
+	struct UnfinishedDeletion {
+		uint64_t range_hash, first_step;
+	} deletion;
+
 	struct Txn *txn; /* whose body runs, NULL: none. Ranges are read as it sees them (backend/txn.h) */
 	/* Walks note their ranges here, for the write that follows; NULL: they do not. */
 	struct RangeCheck *walked;

@@ -7,6 +7,9 @@
  * that restores it. For OP_DELETE_RANGE, backend/ops.h does all this. A command that deletes its keys one by one calls
  * these functions itself.
  *
+ * Any other request that deletes many single keys, such as a script, needs no such permission. But backend/ops.h pins
+ * history for it, and logs it in the same way.
+ *
  * Each user's lines in the server's log are rate-limited, except for large deletions (backend/log_share.h).
  */
 #ifndef BACKEND_DELETION_H
@@ -14,7 +17,17 @@
 
 #include "backend/txn.h"
 
-typedef enum DeletionKind { DELETES_RANGE, DELETES_DATABASE, DELETES_ALL, DELETES_BY_SWAP } DeletionKind;
+/* A deletion is large if it has at least this number of keys and elements. */
+#define DELETION_LARGE_ITEMS 1000
+#define DELETION_SEVERAL_DATABASES (-1)
+
+typedef enum DeletionKind {
+	DELETES_RANGE,
+	DELETES_DATABASE,
+	DELETES_ALL,
+	DELETES_BY_SWAP,
+	DELETES_KEYS /* many single ones */
+} DeletionKind;
 
 typedef struct BulkDeletion {
 	DeletionKind kind;
@@ -31,6 +44,17 @@ void deletion_prepare(Slice first, Slice last);
 void deletion_log(const BulkDeletion *d, Status outcome, uint64_t version);
 /* The same for each OP_DELETE_RANGE among encoded operations. Their record is not before the position `since`. */
 void deletion_log_ops(Slice ops, Status outcome, uint64_t version, Lsn since);
+/* Do these encoded operations delete at least DELETION_LARGE_ITEMS single keys, other than for a flush or SWAPDB? */
+bool deletion_has_many_keys(Slice ops);
+/* REQUIRES that, and a client that is not pooled. As deletion_prepare(), for these keys. */
+void deletion_prepare_keys(Slice ops);
+/* As deletion_log(), if these operations delete many keys. */
+void deletion_log_keys(Slice ops, Status outcome, uint64_t version);
+/*
+ * A deletion in several writes calls this after each, so that restore --before finds the first one. *first_step is 0 at
+ * the beginning. A version of 0 means that the step has written nothing, or that its version is unknown.
+ */
+void deletion_note_step(uint64_t *first_step, uint64_t version);
 /* Inside of a body: log this once the transaction is written. It has no `start` and no `end`. */
 KV_CHECK Status txn_note_deletion(Txn *t, BulkDeletion d);
 

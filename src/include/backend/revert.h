@@ -13,8 +13,17 @@
 
 #include "backend/ops.h"
 
-/* Each action but the last one also has history keep the moment for a few minutes. */
-typedef enum RevertAction { REVERT_PLAN, REVERT_WRITE, REVERT_KEEP, REVERT_RELEASE } RevertAction;
+/*
+ * The first three actions also have history keep the moment for a few minutes. REVERT_BEFORE changes Revert.at from a
+ * version to the last version before the request that wrote it.
+ */
+typedef enum RevertAction {
+	REVERT_PLAN,
+	REVERT_WRITE,
+	REVERT_KEEP,
+	REVERT_RELEASE,
+	REVERT_BEFORE
+} RevertAction;
 
 typedef enum RevertKind {
 	REVERT_MISSING, /* the key was there, and is gone */

@@ -206,12 +206,15 @@ run_step(Txn *t, void *steps)
 static Status
 flush_in_steps(Steps *s)
 {
+	uint64_t first_step = 0;
+
 	s->slots = SHARD_SLOTS / 2;
 	while (s->done < SHARD_SLOTS) {
 		uint64_t version = 0;
 		Status st = op_txn(&s->k->client, RESP_DEADLINE_MS, run_step, s, &version);
 
 		if (st == ST_OK) {
+			deletion_note_step(&first_step, version);
 			s->has_written |= version != 0;
 			s->done += s->slots;
 			s->slots = s->done & -s->done; /* the second half that is due now */

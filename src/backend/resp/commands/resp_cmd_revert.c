@@ -20,7 +20,7 @@
 
 enum { CURSOR = 2, ACTION, SCOPE, MOMENT, START, END, SHARD, WORDS };
 
-static const char *const actions[] = { "plan", "write", "keep", "release" };
+static const char *const actions[] = { "plan", "write", "keep", "release", "before" };
 static const char *const kinds[REVERT_KINDS] = { "missing", "changed", "added", "expired", "leased" };
 
 /* n: it is none of the first n words. */
@@ -37,12 +37,12 @@ number_of(Slice word, const char *const *words, int n)
 static Status
 parse(const RespRequest *r, Revert *q)
 {
-	int action = number_of(r->arg[ACTION], actions, REVERT_RELEASE + 1);
+	int action = number_of(r->arg[ACTION], actions, REVERT_BEFORE + 1);
 	int scope = number_of(r->arg[SCOPE], kinds, REVERT_ADDED + 1);
 	char moment[MOMENT_MAX] = "";
 	uint64_t shard;
 
-	if (action > REVERT_RELEASE || scope > REVERT_ADDED || r->arg[MOMENT].len >= sizeof moment ||
+	if (action > REVERT_BEFORE || scope > REVERT_ADDED || r->arg[MOMENT].len >= sizeof moment ||
 		!integer_parse_u64(r->arg[SHARD], &shard) || shard > UINT16_MAX)
 		return status_fail(ST_BAD_REQUEST, "syntax error");
 	if (r->arg[START].len > op_key_max() || r->arg[END].len > op_key_max())
@@ -52,6 +52,8 @@ parse(const RespRequest *r, Revert *q)
 		return ST_BAD_REQUEST;
 	if (q->at == 0)
 		return status_fail(ST_BAD_REQUEST, "0 is no version and no time to read at");
+	if (action == REVERT_BEFORE && q->at_time)
+		return status_fail(ST_BAD_REQUEST, "BEFORE needs a version, not a time");
 	q->action = (RevertAction) action;
 	q->up_to = (RevertKind) scope;
 	q->shard = (uint16_t) shard;
@@ -127,7 +129,7 @@ cmd_kvd_revert(RespClient *k, const RespRequest *r)
 const RespCommand resp_revert_commands[] = {
 	{ "kvd|revert", cmd_kvd_revert, WORDS, RESP_WRITE | RESP_NO_MULTI | RESP_BORROWS | RESP_KEY_IS_CURSOR,
 	  ACCESS_KEYS, RESP_KEY(CURSOR), PROTO_BATCH, "generic",
-	  "cursor PLAN|WRITE|KEEP|RELEASE MISSING|CHANGED|ADDED moment start end shard",
+	  "cursor PLAN|WRITE|KEEP|RELEASE|BEFORE MISSING|CHANGED|ADDED moment start end shard",
 	  "Takes one step of kvctl restore --at." },
 	{ 0 },
 };

@@ -350,13 +350,13 @@ run_restore(Ctl *ctl, const Args *a)
 	kv_shard_map m;
 	int database = -1, code;
 
-	if (restore_has_at(a))
+	if (restore_reads_history(a))
 		return restore_from_history(ctl, a);
 	if (a->n == 0)
 		return ctl_usage(ctl,
 						 "name a FOLDER of backups, or a moment of the server's history: --at '5min ago'");
 	if (restore_history_option(a) != NULL)
-		return ctl_usage(ctl, "%s works only with --at", restore_history_option(a));
+		return ctl_usage(ctl, "%s works only with --at or --before", restore_history_option(a));
 	if (prefix == NULL)
 		return ctl_usage(ctl,
 						 "name the keys: --prefix P, or --prefix '' for all. For a new server: kvd -D NEW "

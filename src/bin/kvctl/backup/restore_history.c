@@ -1,5 +1,5 @@
 /*
- * restore_history.c - restore --at: brings keys back from the server's history.
+ * restore_history.c - restore --at and --before: brings keys back from the server's history.
  *
  * The server compares and copies the keys. kvctl goes through them twice: first to show what would change, then to
  * change it.
@@ -20,9 +20,8 @@
 #define KEPT_WHILE_ASKING_MS 3600000
 
 static const char *const own_options[] = { "--start", "--end", "--shard", "--dry-run", "--yes", NULL };
-static const char *const shared_options[] = {
-	"--at", "--prefix", "--missing", "--replace", "--database", NULL
-};
+static const char *const shared_options[] = { "--at",      "--before",   "--prefix", "--missing",
+											  "--replace", "--database", NULL };
 
 typedef struct Undo {
 	Ctl *ctl;
@@ -49,9 +48,9 @@ is_among(const char *name, const char *const *names)
 }
 
 bool
-restore_has_at(const Args *a)
+restore_reads_history(const Args *a)
 {
-	return option(a, "--at") != NULL;
+	return option(a, "--at") != NULL || option(a, "--before") != NULL;
 }
 
 const char *
@@ -85,14 +84,17 @@ static int
 check_options(Ctl *ctl, const Args *a)
 {
 	const ArgSpec *spec = command_find("restore")->option;
+	const char *given = option(a, "--at") != NULL ? "--at" : "--before";
 
+	if (option(a, "--at") != NULL && option(a, "--before") != NULL)
+		return ctl_usage(ctl, "use only one of --at and --before");
 	if (a->n > 0)
-		return ctl_usage(ctl,
-						 "--at reads the server's history and takes no FOLDER; for a backup, use --time");
+		return ctl_usage(ctl, "%s reads the server's history and takes no FOLDER; for a backup, use --time",
+						 given);
 	for (int i = 0; i < ARGS_OPTIONS_MAX && spec[i].name != NULL; i++)
 		if (a->option[i] != NULL && !is_among(spec[i].name, own_options) &&
 			!is_among(spec[i].name, shared_options))
-			return ctl_usage(ctl, "%s works only with a FOLDER, and not with --at", spec[i].name);
+			return ctl_usage(ctl, "%s works only with a FOLDER, and not with %s", spec[i].name, given);
 	if (option(a, "--replace") != NULL && option(a, "--missing") != NULL)
 		return ctl_usage(ctl, "use only one of --replace and --missing");
 	if (ctl->txn != NULL)
@@ -211,6 +213,33 @@ plan(Undo *u)
 	return ST_OK;
 }
 
+/*
+ * A version stands for the end of its write. So a user who subtracts 1 from the version of a deletion may still be
+ * after that deletion, and would conclude that the keys are lost. This only adds a warning, so failures are ignored.
+ */
+static void
+warn_if_within_deletion(const Undo *u)
+{
+	RevertSteps earlier = u->steps;
+	char text[STATUS_DETAIL_MAX];
+	uint64_t missing;
+
+	earlier.each_key = NULL;
+	earlier.up_to = KEY_MISSING;
+	if (revert_go_before(&earlier) != ST_OK || strcmp(earlier.moment, u->steps.moment) == 0)
+		return;
+	missing = revert_all(&earlier, "PLAN") == ST_OK ? earlier.count[KEY_MISSING] : 0;
+	revert_release(&earlier);
+	if (missing <= u->steps.count[KEY_MISSING])
+		return;
+	missing -= u->steps.count[KEY_MISSING];
+	(void) snprintf(text, sizeof text,
+					"version %s belongs to a request that has deleted %" PRIu64
+					" more of these keys, and --at does not undo it: use --before %s",
+					u->steps.moment, missing, u->steps.moment);
+	ctl_warn(u->ctl, text);
+}
+
 /* ---- writing */
 
 /* RevertSteps.after_step */
@@ -265,7 +294,11 @@ undo(Undo *u, const Args *a)
 		u->steps.up_to = option(a, "--replace") != NULL ? KEY_ADDED : KEY_CHANGED;
 	if (shard != NULL)
 		KV_TRY(find_shard(u->steps.client, shard->data, &u->steps.shard));
+	if (option(a, "--before") != NULL)
+		KV_TRY(revert_go_before(&u->steps));
 	KV_TRY(plan(u));
+	if (option(a, "--at") != NULL && a->at.revision != 0)
+		warn_if_within_deletion(u);
 	if (u->dry)
 		return ST_OK;
 	if (keys_to_write(&u->steps) > 0)
@@ -281,11 +314,15 @@ restore_from_history(Ctl *ctl, const Args *a)
 	kv_range range = range_from(option(a, "--prefix"), option(a, "--start"), option(a, "--end"));
 	Undo u = { .ctl = ctl, .dry = option(a, "--dry-run") != NULL };
 	int database = -1, code = check_options(ctl, a);
+	const kv_bytes *before = option(a, "--before");
 	kv_at at = a->at;
 	Status st;
 
 	if (code != EXIT_DONE)
 		return code;
+	if (before != NULL && (u64_parse(before->data, &at.revision) != ST_OK || at.revision == 0))
+		return ctl_usage(ctl,
+						 "--before takes a version, as kvctl history KEY shows it; for a time, use --at");
 	if (!database_option(ctl, option(a, "--database"), &database))
 		return EXIT_USAGE;
 	if (ctl_client(ctl, &code) == NULL)

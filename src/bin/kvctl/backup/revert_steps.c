@@ -118,6 +118,46 @@ tell_shards(RevertSteps *r, const char *action)
 	return st;
 }
 
+/* Only the shard that has the version answers with another moment. */
+static Status
+ask_for_version_before(const RevertSteps *r, Buf *cursor, char before[sizeof r->moment])
+{
+	kv_answer *a;
+	Status st = ask(r, "BEFORE", r->database < 0 ? 0 : r->database, cursor, &a);
+
+	if (st == ST_BAD_REQUEST && strstr(status_detail(), "syntax error") != NULL)
+		return status_fail(st, "a node runs an older release, which lacks --before: upgrade it, or give --at "
+							   "the revision that kvctl history shows, minus 1");
+	KV_TRY(st);
+	if (a->count < MEMBERS) {
+		st = status_fail(ST_PROTOCOL, "the server's answer to KVD REVERT is too short");
+	} else {
+		Slice moment = slice_kv(a->elements[MOMENT].text);
+
+		if (!slice_eq(moment, slice_str(r->moment)))
+			(void) snprintf(before, sizeof r->moment, "%.*s", (int) moment.len, (const char *) moment.data);
+		st = buf_set(cursor, slice_kv(a->elements[CURSOR].text));
+	}
+	kv_answer_free(a);
+	return st;
+}
+
+Status
+revert_go_before(RevertSteps *r)
+{
+	char before[sizeof r->moment];
+	Buf cursor = { 0 };
+	Status st;
+
+	memcpy(before, r->moment, sizeof before);
+	do
+		st = ask_for_version_before(r, &cursor, before);
+	while (st == ST_OK && cursor.len > 0);
+	buf_free(&cursor);
+	memcpy(r->moment, before, sizeof before);
+	return st;
+}
+
 Status
 revert_keep(RevertSteps *r)
 {
@@ -178,7 +218,7 @@ revert_misses_other_databases(RevertSteps *r)
 }
 
 void
-revert_end(RevertSteps *r)
+revert_release(RevertSteps *r)
 {
 	char why[STATUS_DETAIL_MAX];
 
@@ -187,6 +227,12 @@ revert_end(RevertSteps *r)
 	if (r->kept_ms != 0)
 		(void) !tell_shards(r, "RELEASE");
 	(void) status_fail(ST_OK, "%s", why);
+}
+
+void
+revert_end(RevertSteps *r)
+{
+	revert_release(r);
 	buf_free(&r->start);
 	buf_free(&r->end);
 }

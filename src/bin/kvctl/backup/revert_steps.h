@@ -39,6 +39,8 @@ typedef struct RevertSteps {
 
 /* For all databases and shards, and only what is missing. End it with revert_end(), also after a failure. */
 KV_CHECK Status revert_begin(RevertSteps *r, kv_client *client, kv_at at, const kv_range *range);
+/* REQUIRES a moment that is a version. The moment becomes the version before the request that wrote it. */
+KV_CHECK Status revert_go_before(RevertSteps *r);
 /* Call it often: now and then it tells all shards to keep the moment. */
 KV_CHECK Status revert_keep(RevertSteps *r);
 /* Goes through all keys, and sets the counts. action: "PLAN" or "WRITE". */
@@ -46,13 +48,15 @@ KV_CHECK Status revert_all(RevertSteps *r, const char *action);
 /* Did a database other than 0 have keys that it lacks now? It looks at the first ones only. */
 bool revert_misses_other_databases(RevertSteps *r);
 /* Lets the moment go. It leaves status_detail() as it is. */
+void revert_release(RevertSteps *r);
+/* The same, and it frees the range. */
 void revert_end(RevertSteps *r);
 
 /* ---- restore_history.c */
-/* restore --at. */
+/* restore --at and restore --before. */
 int restore_from_history(Ctl *ctl, const Args *a);
 /* The first option of restore that is given, but only works with --at; NULL: none. */
 const char *restore_history_option(const Args *a);
-bool restore_has_at(const Args *a);
+bool restore_reads_history(const Args *a);
 
 #endif

@@ -8,6 +8,7 @@
 #include <inttypes.h>
 
 #include "common/moment.h"
+#include "kv_raw.h"
 #include "kvctl.h"
 
 enum { LIMIT, SIZES, LOCAL, COMPACT, REVISIONS, DATABASE };
@@ -46,15 +47,19 @@ event_row(Ctl *ctl, kv_bytes key, const kv_history_page *page, size_t i, bool va
 	summary_row(ctl, cells, e->type, e->count);
 }
 
-/* Rows of this page and of those after it. Frees the page. */
+/* Rows of this page and of those after it. Frees the page. Sets *deletion to the version of the newest one shown. */
 static int
-show_pages(Ctl *ctl, kv_bytes key, kv_history_options *o, kv_history_page *page, uint64_t limit)
+show_pages(Ctl *ctl, kv_bytes key, kv_history_options *o, kv_history_page *page, uint64_t limit,
+		   uint64_t *deletion)
 {
 	int code = KV_OK;
 
 	while (code == KV_OK) {
-		for (size_t i = 0; i < page->n && ctl->out.rows < limit; i++)
+		for (size_t i = 0; i < page->n && ctl->out.rows < limit; i++) {
 			event_row(ctl, key, page, i, !o->no_values);
+			if (*deletion == 0 && page->events[i].kind == KV_HISTORY_DELETE)
+				*deletion = page->events[i].version;
+		}
 		o->below = page->next;
 		kv_history_free(page);
 		if (o->below == 0 || ctl->out.rows >= limit || ctl_interrupted || output_lost(&ctl->out))
@@ -72,13 +77,31 @@ shows_revisions(const Output *o, const Args *a)
 		   (o->format == FORMAT_AUTO && o->tty);
 }
 
+/* The advice goes to standard error, and only with a table, so the output for programs has no further line. */
+static void
+advise_undo(Ctl *ctl, kv_bytes key, uint64_t deletion)
+{
+	int shard = kv_raw_shard_of(ctl->client, key);
+
+	if (!output_is_table(&ctl->out) || ctl->quiet)
+		return;
+	(void) fflush(ctl->out.file); /* end_result() reports a failure */
+	(void) fprintf(stderr,
+				   "To bring back all that is gone since just before the deletion (--prefix narrows it):\n");
+	(void) fprintf(stderr, "  %srestore --before %" PRIu64 " --missing",
+				   ctl_is_interactive(ctl) ? "" : "kvctl ", deletion);
+	if (shard != 0)
+		(void) fprintf(stderr, " --shard %d", shard);
+	(void) fputc('\n', stderr);
+}
+
 static int
 list_history(Ctl *ctl, const Args *a)
 {
 	kv_history_options o = { .no_values = a->option[SIZES] != NULL };
 	const char *const columns[] = { "version", "time", "event", "expires", o.no_values ? "size" : "value",
 									"revision" };
-	uint64_t limit = UINT64_MAX;
+	uint64_t limit = UINT64_MAX, deletion = 0;
 	kv_history_page page;
 	int code = EXIT_DONE;
 
@@ -92,8 +115,10 @@ list_history(Ctl *ctl, const Args *a)
 	if (code != KV_OK)
 		return ctl_fail(ctl, code);
 	output_begin(&ctl->out, shows_revisions(&ctl->out, a) ? 6 : 5, columns);
-	code = show_pages(ctl, a->positional[0], &o, &page, limit);
+	code = show_pages(ctl, a->positional[0], &o, &page, limit, &deletion);
 	output_end(&ctl->out, true);
+	if (deletion != 0)
+		advise_undo(ctl, a->positional[0], deletion);
 	if (code == KV_OK && ctl->out.rows == 0 && limit > 0)
 		code = status_fail(ST_NOT_FOUND, "the key does not exist, and history has nothing of it");
 	return code == KV_OK ? EXIT_DONE : ctl_fail(ctl, code);
