@@ -303,6 +303,21 @@ subtest 'nothing stays' => sub {
 	}
 };
 
+subtest 'a long script' => sub {
+	my $waits = 'local stop = redis.call("TIME")[1] + 7 while redis.call("TIME")[1] + 0 < stop do end return "secret"';
+	forget();
+	my $before = trial($url);
+	is(scalar(grep {/^scripts/} @{ $before->{advice} }), 0, 'short scripts are no finding');
+	send_all([ EVAL => $waits, 0 ]);
+	send_all('ACL SETUSER trial -slowlog');
+	like("@{ trial($url)->{advice} }", qr/a script has run for .*script_timeout/, 'the statistics show a long one');
+	send_all('ACL SETUSER trial +slowlog|get', ([ EVAL => 'return 1', 0 ]) x 20);
+	my $r = trial($url);
+	like("@{ $r->{advice} }", qr/a script has run for/, '... and the slow log, among short ones');
+	is($r->{code}, $before->{code}, '... which changes no exit code');
+	send_all('SLOWLOG RESET', 'CONFIG RESETSTAT');
+};
+
 SKIP: {
 	skip 'there are no pseudo terminals', 2 if !has_terminal();
 	my $r = on_terminal({}, kvd_bin('kvctl'), 'trial', $url, '--work-dir', $work, qw(--snapshot --watch 200ms));

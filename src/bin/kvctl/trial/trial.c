@@ -111,6 +111,7 @@ ask_after_watch(Trial *t)
 {
 	KV_TRY(trial_connect(t));
 	KV_TRY(trial_read_statistics(t, false));
+	KV_TRY(trial_read_slow_log(t));
 	return trial_check_settings(t);
 }
 
@@ -157,6 +158,7 @@ run_steps(Trial *t, const Args *a)
 	if (t->recording.len > 0)
 		KV_TRY(trial_replay(t));
 	trial_report_databases(t);
+	trial_report_scripts(t);
 	KV_TRY(trial_report_commands(t));
 	return t->report.out_of_memory ? status_fail(ST_OUT_OF_MEMORY, "no memory for the findings") : ST_OK;
 }

@@ -15,6 +15,7 @@
  * trial_replay.c     sends those requests to the scratch kvd
  * trial_atomic.c     transactions and scripts that kvd refuses as a whole
  * trial_refusals.c   turns its errors into findings that have no values
+ * trial_scripts.c    scripts that run for longer than kvd allows
  * trial_syncs.c      clients that would wait for each write
  */
 #ifndef KVCTL_TRIAL_H
@@ -43,6 +44,7 @@ typedef struct TrialCommand {
 	bool is_replayed;
 	bool in_statistics;
 	uint64_t calls, watched;       /* since Redis' start; during --watch */
+	uint64_t us;                   /* the time of all `calls` */
 	char client[TRIAL_CLIENT_MAX]; /* the last one that was watched */
 } TrialCommand;
 
@@ -80,6 +82,7 @@ typedef struct Trial {
 	bool has_statistics;
 	bool is_unreachable; /* Redis, since the watch */
 	uint64_t commands_checked, requests_checked;
+	uint64_t longest_script_us;
 	uint64_t write_ns;   /* of one SET at the scratch kvd */
 	bool always_syncs;   /* Redis has appendfsync always */
 	bool high_databases; /* one that kvd lacks is in use */
@@ -163,6 +166,12 @@ Slice error_before_quote(Slice error);
 
 /* ---- trial_atomic.c */
 KV_CHECK Status trial_check_atomic(Trial *t, Refusals *refusals);
+
+/* ---- trial_scripts.c */
+/* Redis has needed this time for one run of this command, which need not be a script. */
+void trial_note_duration(Trial *t, Slice command, uint64_t us);
+KV_CHECK Status trial_read_slow_log(Trial *t);
+void trial_report_scripts(Trial *t);
 
 /* ---- trial_syncs.c */
 typedef struct Writers {

@@ -148,6 +148,22 @@ trial_read_kvd_commands(Trial *t)
 
 /* ---- Redis' */
 
+/* `line` is "calls=21,usec=175,...". The average time is that of the calls since the last reading. */
+static Status
+take_counts(Trial *t, TrialCommand *c, Slice line)
+{
+	uint64_t calls_before = c->calls, us_before = c->us;
+
+	(void) slice_take_until(&line, '=');
+	if (!integer_parse_u64(slice_take_until(&line, ','), &c->calls))
+		return status_fail(ST_PROTOCOL, "the answer of %s to INFO is malformed", t->address.shown);
+	(void) slice_take_until(&line, '=');
+	if (integer_parse_u64(slice_take_until(&line, ','), &c->us) && c->calls > calls_before &&
+		c->us > us_before)
+		trial_note_duration(t, c->key, (c->us - us_before) / (c->calls - calls_before));
+	return ST_OK;
+}
+
 /* A line is "cmdstat_get:calls=21,usec=175,...". */
 Status
 trial_read_statistics(Trial *t, bool is_first)
@@ -169,9 +185,7 @@ trial_read_statistics(Trial *t, bool is_first)
 		t->has_statistics = c->in_statistics = true;
 		if (!is_first && !c->in_kvd && is_of_operators(c->key))
 			continue;
-		(void) slice_take_until(&line, '=');
-		if (!integer_parse_u64(slice_take_until(&line, ','), &c->calls))
-			return status_fail(ST_PROTOCOL, "the answer of %s to INFO is malformed", t->address.shown);
+		KV_TRY(take_counts(t, c, line));
 	}
 	if (v.kind != REDIS_ERROR && !t->has_statistics)
 		trial_add(t, SEVERITY_UNCHECKED, "commands", NULL, "If this is a proxy, name the server itself.",
