@@ -20,6 +20,7 @@
 #include "common/address_secret.h"
 #include "common/process_local.h"
 #include "port/proc.h"
+#include "port/proc_state.h"
 
 #ifdef __linux__
 
@@ -30,6 +31,7 @@ static size_t area_bytes;          /* of the arguments and the environment */
 static char **arguments;           /* the copy, which the environment follows */
 static CLIENT_STATE size_t in_use; /* bytes of the area that ps may show */
 static CLIENT_STATE const char *kind;
+static CLIENT_STATE char *state_at; /* the end of the detail, or NULL if the title shows no state */
 
 /* Where the strings that follow each other from `at` on end. */
 static char *
@@ -92,6 +94,16 @@ proc_title_detail(const char *detail)
 		memset(area + len, 0, in_use - len);
 	else
 		in_use = len;
+	state_at = detail[0] != '\0' && len + PROC_STATE_BYTES <= area_bytes ? area + len : NULL;
+	if (state_at != NULL && in_use < len + PROC_STATE_BYTES)
+		in_use = len + PROC_STATE_BYTES;
+}
+
+void
+proc_title_state(const char state[PROC_STATE_BYTES])
+{
+	if (state_at != NULL)
+		memcpy(state_at, state, PROC_STATE_BYTES);
 }
 
 void
@@ -115,6 +127,12 @@ void
 proc_title_detail(const char *detail)
 {
 	(void) detail;
+}
+
+void
+proc_title_state(const char state[PROC_STATE_BYTES])
+{
+	(void) state;
 }
 
 void

@@ -78,9 +78,16 @@ $open->ask([qw(WATCH a b)], ['MULTI'], [qw(GET a)]);
 like($redis->call(qw(CLIENT LIST ID), row($open)->{id}), qr/ flags=x .* multi=1 watch=2 /, 'an open MULTI');
 
 SKIP: {
-	skip 'only Linux lets a process change its command line', 3 if $^O ne 'linux';
+	skip 'only Linux lets a process change its command line', 4 if $^O ne 'linux';
 	my $title = sub { slurp("/proc/$_[0]/cmdline") =~ s/\0+\z//r };
-	is($title->(row($http)->{pid}), 'kvd: backend ' . address($http) . ' http', 'ps names a backend by its client');
+	my $pid = row($http)->{pid};
+	poll_until(sub { $title->($pid) !~ / active\z/ }, 60, 'the backend to rest');
+	is($title->($pid), 'kvd: backend ' . address($http) . ' http idle', 'ps names a backend by its client and state');
+	my $watcher = start_command({}, kvd_bin('kvctl'), '-p', $node->port, qw(watch quiet));
+	ok(poll_until(sub { grep { $title->($_) =~ / kvd waiting for change\z/ } @{ $node->children->{backend} } }, 60),
+		'... or by what it waits for');
+	kill 'INT', $watcher;
+	Kvd::Test::wait_for($watcher, 60);
 	is($title->($node->children->{walwriter}[0]), 'kvd: walwriter', '... and a worker');
 	like($title->($node->pid), qr/\0\Q${\ $node->dir}\E/, '... and the postmaster keeps its arguments');
 }

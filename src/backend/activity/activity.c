@@ -69,6 +69,18 @@ waits_for_word(WaitsFor what)
 	return words[what];
 }
 
+const char activity_title_states[WAITS_FOR_KINDS][PROC_STATE_BYTES] = {
+	[WAITS_FOR_REQUEST] = " idle",
+	[WAITS_FOR_NOTHING] = " active",
+	[WAITS_FOR_LOG] = " waiting for log",
+	[WAITS_FOR_NODE] = " waiting for node",
+	[WAITS_FOR_CHANGE] = " waiting for change",
+	[WAITS_FOR_KEY] = " waiting for key",
+	[WAITS_FOR_CLIENT] = " waiting for client",
+	[WAITS_FOR_BACKEND] = " waiting for backend",
+	[WAITS_FOR_SERVER] = " waiting for server",
+};
+
 /* ---- the holder of the seat */
 
 static bool
@@ -95,6 +107,7 @@ show_title(void)
 	snprintf(detail, sizeof detail, "%s%s%s%s%s", a->user, a->user[0] != '\0' ? " " : "", a->address,
 			 a->protocol != NULL ? " " : "", a->protocol != NULL ? a->protocol : "");
 	proc_title_detail(detail);
+	proc_title_state(activity_title_states[a->waits_for]);
 }
 
 static Activity

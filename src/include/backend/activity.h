@@ -11,6 +11,7 @@
 #include "backend/client.h"
 #include "backend/identity.h"
 #include "storage/growing.h"
+#include "port/proc_state.h"
 
 /* Longer texts are cut. */
 #define ACTIVITY_TEXT_BYTES 64
@@ -74,6 +75,9 @@ void activity_set_name(Slice name);
 /* The client is another node of kvd. */
 void activity_set_node(void);
 
+/* What the title of a backend ends with. */
+extern const char activity_title_states[WAITS_FOR_KINDS][PROC_STATE_BYTES];
+
 /* Bytes have come, and are going to be handled. */
 static inline void
 activity_heard(uint64_t now_ns)
@@ -82,6 +86,7 @@ activity_heard(uint64_t now_ns)
 
 	a->heard_ns = now_ns;
 	a->waits_for = WAITS_FOR_NOTHING;
+	proc_title_state(activity_title_states[WAITS_FOR_NOTHING]);
 }
 
 /* So many requests begin. With 0, the request that runs only gets a better name. */
@@ -101,6 +106,7 @@ activity_wait(WaitsFor what)
 	WaitsFor before = my_client->activity->waits_for;
 
 	my_client->activity->waits_for = what;
+	proc_title_state(activity_title_states[what]);
 	return before;
 }
 
