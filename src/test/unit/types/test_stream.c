@@ -280,6 +280,12 @@ the_newest_entries_are_found_first(void **state)
 	store.reads = 0;
 	OK(stream_rank(&stream, id_of(17), &rank));
 	assert_true(rank == 17 && store.reads <= 32);
+	for (size_t i = 1000; i < n; i += 1009) { /* a reader that lags */
+		store.reads = 0;
+		OK(stream_rank(&stream, id_of(i), &rank));
+		assert_int_equal(rank, i);
+		assert_in_range(store.reads, 0, 8);
+	}
 }
 
 static void
