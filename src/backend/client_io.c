@@ -29,6 +29,8 @@
 #include "storage/wait.h"
 
 #define IN_START_BYTES 16384
+/* A dump often goes into a pipe, such as that of an upload. So its reader gets this multiple of the usual time. */
+#define DUMP_TIMEOUTS 20
 /* A request that takes longer than client_timeout must keep at least this pace: large values over slow lines. */
 #define SLOWEST_BYTES_PER_SECOND 16384
 /* So many bytes of requests are received while answers wait to be sent. They are handled in pieces. */
@@ -325,7 +327,13 @@ does_not_read(const Client *c)
 {
 	char peer[64];
 
-	if (ahead_is_full(c)) {
+	if (c->fetches_dump) {
+		net_peer_name(c->conn.fd, peer, sizeof peer);
+		elog(LOG_LEVEL_WARNING,
+			 "closing the connection from %s: it has stalled for %d times client_timeout while it fetched a "
+			 "dump; write the dump to a file first",
+			 peer, DUMP_TIMEOUTS);
+	} else if (ahead_is_full(c)) {
 		net_peer_name(c->conn.fd, peer, sizeof peer);
 		elog(LOG_LEVEL_WARNING,
 			 "closing the connection from %s: it sent more than %zu MB of requests and read no answer for "
@@ -347,7 +355,10 @@ Status
 client_check_reader(const Client *c, const WorkQueued *memory, uint64_t stalled_ns, uint64_t full_ns,
 					uint64_t bytes)
 {
-	if (stalled_ns > client_allowed_ms(0) * MS_NS || full_ns > client_allowed_ms(bytes) * MS_NS)
+	uint64_t times = c->fetches_dump ? DUMP_TIMEOUTS : 1;
+
+	if (stalled_ns / times > client_allowed_ms(0) * MS_NS ||
+		full_ns / times > client_allowed_ms(bytes) * MS_NS)
 		return does_not_read(c);
 	if (stalled_ns <= STALL_NS || (c->pooled ? work_check_queued(memory) : work_check_user()) == ST_OK)
 		return ST_OK;

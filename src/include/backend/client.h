@@ -241,6 +241,7 @@ struct Client {
 	bool closing;       /* after the answers that are in `out` */
 	bool subscribed;    /* it waits for Protocol.put_due(), and so is never idle */
 	bool copies;        /* another node copies data: large answers follow each other */
+	bool fetches_dump;  /* it is redis-cli --rdb, and may stall for longer than other clients */
 	bool reserved_slot; /* one of reserved_connections: for administrators only */
 	uint64_t due_ns; /* subscribed: call put_due() by then. 0: every CLIENT_DUE_MS; WAIT_FOREVER: no time */
 	Buf in;          /* received, from in_at on not yet handled */

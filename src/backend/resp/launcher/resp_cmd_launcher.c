@@ -6,7 +6,7 @@
  * choose the snapshot, send the launcher a request, and wait. That needs a backend that may sleep.
  *
  * SYNC gets an open file from the launcher, and sends it at its client's pace. So a client that does not read keeps
- * only that file and its backend, until client_timeout.
+ * only that file and its backend, until client_check_reader() gives it up.
  */
 #include <inttypes.h>
 
@@ -93,6 +93,8 @@ cmd_replconf(RespClient *k, const RespRequest *r)
 		else if (!resp_is_word(r->arg[i], "capa") && !resp_is_word(r->arg[i], "version"))
 			return resp_error(k, LAUNCHER_NO_REPLICAS);
 	}
+	(void) rights_look();
+	k->client.fetches_dump = k->wants_dump && rights_command(ACCESS_BACKUP, "") == ST_OK;
 	return resp_ok(k);
 }
 
