@@ -332,6 +332,14 @@ is(run_command(kvd_bin('kvd'), '-D', $node{n2}->dir, @memory, '--check')->{code}
 	$again =~ s{/n1 }{/n2 };
 	my $elsewhere = start_command({ out => "$log.n2", err => "$log.n2" }, split ' ', $again);
 	poll_until(sub { -e "$log.n2" && slurp("$log.n2") =~ /is ready/ }, 30, 'n2 to be ready again');
+	my ($uri) = slurp($log) =~ m{-u (kv://(?:[\d.:]+,){2}[\d.:]+/) };
+	is(run_command(kvd_bin('kvctl'), '-u', $uri, qw(--timeout 60s get hello))->{out}, 'world', '... at the URI of all');
+	kill 'KILL', slurp($log) =~ /# n[13]: kill -9 (\d+)/g;
+	poll_until(sub { 3 == (() = slurp($log) =~ /node n\d has ended/g) }, 30, 'all first nodes to end');
+	my $third = start_command({ out => "$log.n3", err => "$log.n3" }, split ' ', $again =~ s{/n2 }{/n3 }r);
+	poll_until(sub { -e "$log.n3" && slurp("$log.n3") =~ /is ready/ }, 60, 'n3 to be ready again');
+	is(run_command(kvd_bin('kvctl'), '-u', $uri, qw(--timeout 60s get hello))->{out}, 'world',
+		'... also when each node has been killed once');
 	my ($made) = glob test_dir() . '/kvd-cluster.*';
 	ok(defined $made && -d "$made/n3", '... in a temporary directory');
 	kill 'INT', $pid;
@@ -339,6 +347,7 @@ is(run_command(kvd_bin('kvd'), '-D', $node{n2}->dir, @memory, '--check')->{code}
 	poll_until(sub { my $got = waitpid $pid, 1; $code = $? if $got == $pid; return $got == $pid }, 60, 'its end');
 	is($code, 0, 'Ctrl-C ends it');
 	poll_until(sub { waitpid($elsewhere, 1) == $elsewhere }, 30, 'the end of the one that was started again');
+	poll_until(sub { waitpid($third, 1) == $third }, 30, 'the end of the other one');
 	like(slurp("$log.n2"), qr/the server has stopped$/m, '... and the node that was started again elsewhere');
 	ok(!-e $made, '... and removes the directory') or diag slurp($log);
 }
