@@ -132,6 +132,10 @@ for my $dark (0, 1) {
 	}
 }
 
+is($page->text('#setting-list h2'),
+	join('|', 'Changed', slurp("$FindBin::Bin/../../doc/reference/settings.md") =~ /^## (.*)/mg),
+	'changed settings come first, and the others in the groups of the reference');
+
 # 5. Hidden, it asks nothing; without a server it waits for one.
 $page->run('Object.defineProperty(document, "hidden", { configurable: true, get: () => true })');
 my $wait = 'new Promise((done) => { setTimeout(done, 1200); })';

@@ -3,6 +3,7 @@
  */
 import { AS_TYPED, byId, fill, inputById, make } from './dom.js';
 import { changeSetting, getSettings, sentence } from './server.js';
+import { SETTING_GROUPS } from './setting_groups.js';
 
 /** @typedef {import('./server.js').Setting} Setting */
 
@@ -29,10 +30,20 @@ function settingRow(setting) {
 		make('span', { class: 'from' }, whereFrom(setting))));
 }
 
+/** @param {Setting} setting */
+function settingHeading(setting) {
+	if (setting.source !== 'default' || setting.pending)
+		return 'Changed';
+	return SETTING_GROUPS.find(([, names]) => names.includes(setting.name))?.[0] ?? 'Others';
+}
+
 function showList() {
 	const wanted = inputById('setting-filter').value.toLowerCase();
-	const rows = settings.filter((setting) => `${setting.name} ${setting.help}`.toLowerCase().includes(wanted))
-		.map(settingRow);
+	const found = settings.filter((setting) => `${setting.name} ${setting.help}`.toLowerCase().includes(wanted));
+	const rows = ['Changed', ...SETTING_GROUPS.map(([heading]) => heading), 'Others'].flatMap((heading) => {
+		const members = found.filter((setting) => settingHeading(setting) === heading).map(settingRow);
+		return members.length > 0 ? [make('li', {}, make('h2', {}, heading)), ...members] : [];
+	});
 	fill(byId('setting-list'), ...(rows.length > 0 ? rows : [make('li', {}, 'No setting is called so.')]));
 }
 
