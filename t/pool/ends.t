@@ -65,7 +65,7 @@ for my $mode (qw(smart fast)) {
 	my ($idle, $writer, $reader) = (member($node), member($node), narrow_member($node));
 	begin_write($writer, 'SET', $mode, 'writer');
 	post($writer, [qw(WATCH x)]);
-	post($reader, [qw(GETSET large small)]) if $mode eq 'smart';
+	begin_write($reader, qw(GETSET large small)) if $mode eq 'smart'; # it first needs a borrowed backend
 	$idle->is_quiet for 1, 2;
 	$node->signal($mode eq 'smart' ? 'TERM' : 'INT');
 	is($writer->answer, "+OK\r\n", "a $mode stop lets a write that is under way have its answer");
