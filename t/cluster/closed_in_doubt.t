@@ -65,7 +65,7 @@ subtest 'a borrowed backend ends during a write' => sub {
 
 subtest 'no leader in time' => sub {
 	my %node = roles();
-	my %clients = map { my $node = $node{$_}; ($_ => [ map { worker($node) } 1 .. 8 ]) } keys %node;
+	my %clients = map { my $node = $node{$_}; ($_ => [ map { worker($node) } 1 .. 9 ]) } keys %node;
 	my %killed = map { ($_ => $clients{$_}[4]->call(qw(CLIENT ID))) } keys %node;
 	$clients{leader}[0]->call(RPUSH => "jobs:$_", qw(last first)) for keys %node;
 	$clients{$_}[6]->ask(['MULTI'], [ ZADD => "index:$_", 1, 'job' ], [ HSET => "taken:$_", qw(job 1) ]) for keys %node;
@@ -78,6 +78,7 @@ subtest 'no leader in time' => sub {
 		send_lines($killed, "DECR $role");
 		send_lines($clients{$role}[6], 'EXEC');
 		send_lines($clients{$role}[7], "SADD bindings:$role queue");
+		send_lines($clients{$role}[8], 'MULTI', "ZREM index:$role other", "HDEL taken:$role other", 'EXEC');
 	}
 	for my $role (sort keys %node) {
 		my ($killed, $killer) = @{ $clients{$role} }[ 4, 5 ];
@@ -99,6 +100,8 @@ subtest 'no leader in time' => sub {
 	like(answers($clients{$_}[6], 1), qr/\A(?:\*2\r\n:1\r\n:1\r\n|closed)\z/,
 		"$_: a worker that takes a job as Celery does gets no error") for sort keys %node;
 	like(answers($clients{$_}[7], 1), qr/\A(?::1\r\n|closed)\z/, "$_: nor does one that declares its queue")
+		for sort keys %node;
+	unlike(answers($clients{$_}[8], 4), qr/^-/m, "$_: nor does one whose MULTI comes together with its EXEC")
 		for sort keys %node;
 };
 

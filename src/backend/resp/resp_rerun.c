@@ -7,6 +7,7 @@
 #include "resp_rerun.h"
 
 #include "cluster/resp_forward.h"
+#include "port/net_state.h"
 #include "resp_multi.h"
 #include "resp_outage.h"
 
@@ -32,6 +33,16 @@ resp_rerun_set_limit(RespClient *k, bool for_pop)
 	int limit_ms = for_pop && resp_outage_pop_waits(k) ? ROUTE_RECALL_FOREVER : RESP_PATIENCE_MS;
 
 	k->client.leader_wait.limit_ms = k->called || k->router.from_node ? 0 : limit_ms;
+	k->router.write_expires = false;
+}
+
+bool
+resp_rerun_is_lone_worker_request(const RespClient *k, size_t end)
+{
+	const Client *c = &k->client;
+
+	return end == c->in.len && c->run.ops == 0 && !c->held.has_record && !route_gathers(&k->router) &&
+		   resp_outage_is_worker();
 }
 
 /*
@@ -41,10 +52,8 @@ resp_rerun_set_limit(RespClient *k, bool for_pop)
 void
 resp_rerun_set_limit_for_idempotent(RespClient *k)
 {
-	const Client *c = &k->client;
-
-	resp_rerun_set_limit(k, c->in_at == c->in.len && c->run.ops == 0 && !c->held.has_record &&
-								!route_gathers(&k->router) && resp_outage_is_worker());
+	resp_rerun_set_limit(k, resp_rerun_is_lone_worker_request(k, k->client.in_at));
+	k->router.write_expires = k->client.leader_wait.limit_ms == ROUTE_RECALL_FOREVER;
 }
 
 void
@@ -86,16 +95,40 @@ resp_rerun_save_multi(RespClient *k)
 	return save(k, &state);
 }
 
+/*
+ * A client that has reset its connection has given its writes up (rule G8). One that has only closed its side may still
+ * want its answers, but a blocking pop must take nothing for it (rule B2).
+ */
+static Status
+check_still_wanted(const RespClient *k)
+{
+	const Client *c = &k->client;
+	NetState socket = resp_owns_connection(k) ? net_state(c->conn.fd) : NET_OPEN;
+	bool is_pop =
+		k->block != NULL || (c->leader_wait.limit_ms == ROUTE_RECALL_FOREVER && !k->router.write_expires);
+
+	if (socket == NET_ENDED || (socket == NET_INPUT_ENDED && is_pop))
+		return status_fail(ST_CLOSED, "client closed the connection");
+	return route_check_expiry(&k->router, c->leader_wait.since_ns);
+}
+
 /* The other parts of a request that spans shards may be done, so the refusal goes to the code that combines them. */
-void
+Status
 resp_rerun_prepare(RespClient *k)
 {
+	Status st = check_still_wanted(k);
+
+	if (st != ST_OK) {
+		k->client.closing = k->cut_off = true;
+		return st;
+	}
 	if (k->span != NULL || k->split != NULL) {
 		k->router.final = true;
-		return;
+		return ST_OK;
 	}
 	route_mark(&k->router, k->batch.held_from, k->client.out.len);
 	k->router.tries = (RouteTries){ 0 };
+	return ST_OK;
 }
 
 /*

@@ -15,6 +15,8 @@
 void resp_rerun_set_limit(RespClient *k, bool for_pop);
 /* The same for a request that may be repeated. A worker's request waits as a pop does, unless others are under way. */
 void resp_rerun_set_limit_for_idempotent(RespClient *k);
+/* Is the request that ends at `end` in the input a worker's, and are no others under way? */
+bool resp_rerun_is_lone_worker_request(const RespClient *k, size_t end);
 
 /* Free the earlier states. */
 void resp_rerun_forget(RespClient *k);
@@ -35,8 +37,11 @@ void resp_rerun_save_database(RespClient *k);
 /* The present request ends RespClient.multi. True: this module has taken it, and frees it later. */
 bool resp_rerun_save_multi(RespClient *k);
 
-/* The next held answer is of a record that was dropped. Let route_takes() rewind to its request. */
-void resp_rerun_prepare(RespClient *k);
+/*
+ * The next held answer is of a record that was dropped. Let route_takes() rewind to its request. CLOSED: the client has
+ * given the request up, or may have.
+ */
+KV_CHECK Status resp_rerun_prepare(RespClient *k);
 /* route_takes() has done so. Restore the connection as it was before that request, which ends at `end` in the input. */
 void resp_rerun_restore(RespClient *k, size_t end);
 

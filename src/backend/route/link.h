@@ -180,6 +180,8 @@ uint64_t recall_ends_at(const Exchange *x);
 RouteTries recall_count_try(const Router *r);
 /* The text of the error if there is to be no next try after these, or NULL. */
 const char *recall_reason_to_give_up(const Exchange *x, const RouteTries *tries);
+/* route_check_expiry() for the write of a recall. */
+KV_CHECK Status recall_check_expiry(const Router *r);
 
 /* ---- route_pooled.c: one try of route_ask(). The answers are in Router.exchange. */
 

@@ -146,6 +146,28 @@ recall_reason_to_give_up(const Exchange *x, const RouteTries *tries)
 	return NULL;
 }
 
+/*
+ * Rule G8. The client may have given up long ago, and written newer values through another node. If it is still there,
+ * its library repeats the write after the close.
+ */
+Status
+route_check_expiry(const Router *r, uint64_t since_ns)
+{
+	if (!r->write_expires || clock_mono_ns() < since_ns + MS_NS * (uint64_t) r->kind->rereads_ms)
+		return ST_OK;
+	return status_fail(ST_CLOSED, "the write was not done, and has waited too long to be sent again");
+}
+
+Status
+recall_check_expiry(const Router *r)
+{
+	const Exchange *x = r->exchange;
+
+	if (x->recall_ms != ROUTE_RECALL_FOREVER)
+		return ST_OK;
+	return route_check_expiry(r, x->recall_until_ns - MS_NS * (uint64_t) x->recall_ms);
+}
+
 /* This node may have been elected meanwhile. */
 void
 recall_prepare(Exchange *x)

@@ -11,6 +11,7 @@
 #include "launcher/resp_renames.h"
 #include "resp_forward.h"
 #include "resp_pause.h"
+#include "resp_rerun.h"
 #include "resp_split.h"
 
 /* A refusal takes back the answers to them, so those have to be in the last piece of their frame. */
@@ -47,7 +48,7 @@ find_exec(const RespClient *k, RespParser *parser, size_t *end)
 	const RespCommand *c;
 	RespRequest r;
 	Slice first_key = { 0 };
-	bool may_split = true, may_part = false;
+	bool may_split = true, may_part = false, is_idempotent = true;
 	int n = 0;
 
 	while ((c = resp_take_ahead(&k->client, parser, end, &r)) != NULL && (c->flags & RESP_EXECUTES) == 0) {
@@ -64,10 +65,14 @@ find_exec(const RespClient *k, RespParser *parser, size_t *end)
 		if (++n > QUEUED_MAX || ((c->flags & (RESP_PATTERN | RESP_ALL_KEYS)) != 0 && shard_number() != 0))
 			return ROUTE_HERE;
 		place = own;
+		is_idempotent &= (c->flags & RESP_IDEMPOTENT) != 0;
 		first_key = n == 1 ? q.key : first_key;
 		may_split = may_split && resp_may_split(k, &r);
 		may_part = may_split && (may_part || !resp_keys_stay_with(&r, first_key));
 	}
+	/* Only an EXEC that is sent by itself can wait for its outcome without a limit. */
+	if (is_idempotent && resp_rerun_is_lone_worker_request(k, *end))
+		return ROUTE_HERE;
 	return c != NULL && !may_part ? place : ROUTE_HERE;
 }
 

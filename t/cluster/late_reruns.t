@@ -1,0 +1,76 @@
+#!/usr/bin/perl
+#
+# late_reruns.t - a node that was cut off does not repeat a write that its client has given up (rules G8 and B2).
+#
+# Why so: the client has gone to another node, and has written newer values there. Its close may be cut off, too, so the
+# workers here stay connected. An ordinary write's "outcome unknown" shows that the node's 10 seconds have passed.
+#
+use strict;
+use warnings;
+use Test::More;
+use FindBin;
+use Socket qw(SOL_SOCKET SO_LINGER);
+use lib "$FindBin::Bin/..";
+use Kvd::Cluster;
+use Kvd::Redis;
+use Kvd::Test;
+
+my $cluster =
+	Kvd::Cluster->new(all_links => 1, election => 2000, steady => 1, settings => { pool_backends => 1 })->start;
+
+sub send_line { my ($c, $line) = @_; return $c->send_bytes(Kvd::Redis::encoded(split ' ', $line)) }
+sub at_leader { return Kvd::Redis->new($cluster->wait_leader(@_)->port) }
+
+# Connections of a worker, whose node has its link to the leader open.
+sub workers
+{
+	my ($node, $n) = @_;
+	my @all = map { Kvd::Redis->new($node->port) } 1 .. $n;
+	$_->ask([qw(BLPOP none 0.001)], [qw(DEL none)]) for @all;
+	return @all;
+}
+
+sub cut_off
+{
+	my $name = $_[0]->name;
+	return $cluster->proxy->set([ grep {/\A$name>|>$name\z/} $cluster->proxy->links ], state => 'blocked');
+}
+
+for my $role (qw(leader follower)) {
+	$cluster->wait_settled;
+	my $node = $role eq 'leader' ? $cluster->wait_leader : ($cluster->followers)[0];
+	my ($single, $exec, $ordinary) = workers($node, 3);
+	$exec->ask(['MULTI'], [ HSET => $role, qw(exec old) ]);
+	cut_off($node);
+	send_line($single, "HSET $role single old");
+	send_line($exec, 'EXEC');
+	send_line($ordinary, 'INCR ordinary');
+	eval { $ordinary->answer };
+	at_leader(not => [$node])->call(HSET => $role, qw(single new exec new));
+	sleep 1;
+	$cluster->heal;
+	is(eval { $_->answer } // 'closed', 'closed', "$role: a worker is closed after a long wait") for $single, $exec;
+	is("@{ at_leader()->call(HMGET => $role, qw(single exec)) }", 'new new', '... and overwrites no newer value');
+}
+
+$cluster->wait_settled;
+my $leader = $cluster->wait_leader;
+my ($resets, $pops, $observer) = workers($leader, 3);
+my $ids = join '|', map { $_->call(qw(CLIENT ID)) } $resets, $pops;
+$observer->call(qw(RPUSH jobs only));
+cut_off($leader);
+send_line($resets, 'SET value old');
+send_line($pops, 'BRPOP jobs 0');
+my $next = at_leader(not => [$leader]);
+setsockopt $resets->socket, SOL_SOCKET, SO_LINGER, pack 'ii', 1, 0;
+close $_->socket for $resets, $pops;
+$next->call(qw(SET value new));
+$cluster->heal;
+$cluster->wait_settled;
+poll_until(sub { $observer->call(qw(CLIENT LIST)) !~ /^id=(?:$ids) /m }, 60, 'the connections to end');
+is($observer->call(qw(GET value)), 'new', 'a deposed leader does not repeat the write of a connection that was reset');
+is($observer->call(qw(LLEN jobs)), 1, '... nor the blocking pop of one that was closed');
+
+$cluster->no_crashes;
+$cluster->stop_node($_) for $cluster->nodes;
+done_testing;
