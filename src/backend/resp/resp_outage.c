@@ -112,24 +112,6 @@ is_program(void)
 		   is_noted(SIGN_OF_PROGRAM, identity()->user) || is_noted(SIGN_OF_PROGRAM, ANY_USER);
 }
 
-/*
- * May this request, or another one of its pipeline, have changed data? A library would send it a second time. A
- * message may be repeated, because publishers such as socket.io exit after an error.
- */
-static bool
-may_have_written(const RespClient *k, Status st)
-{
-	const Router *r = &k->router;
-
-	if (resp_split_has_written(k))
-		return true;
-	if (!k->has_written)
-		return false;
-	if (st == ST_OUTCOME_UNKNOWN || r->has_lost_write || r->lost_until > 0 || k->client.held.items.len > 0)
-		return true;
-	return st != ST_NOT_LEADER && route_gathers(r) && r->writes;
-}
-
 /* A library may repeat the request of a closed connection. So after a mere failover, an unknown outcome is told. */
 static bool
 is_outage(const RespClient *k, Status st)
@@ -146,6 +128,26 @@ is_planned(const RespClient *k, Status st)
 	if (st == ST_STARTING)
 		return users_known() != ST_OK;
 	return st == ST_SHUTTING_DOWN || (is_outage(k, st) && leaderless_is_removed());
+}
+
+/*
+ * May this request, or another one of its pipeline, have changed data? A library would send it a second time. A
+ * message may be repeated, because publishers such as socket.io exit after an error.
+ */
+static bool
+may_have_written(const RespClient *k, Status st)
+{
+	const Router *r = &k->router;
+
+	if (resp_split_has_written(k))
+		return true;
+	if (!k->has_written)
+		return false;
+	if (st == ST_OUTCOME_UNKNOWN || r->has_lost_write || r->lost_until > 0 || k->client.held.items.len > 0)
+		return true;
+	if (resp_outage_follows_write(k) && !is_planned(k, st))
+		return true;
+	return st != ST_NOT_LEADER && route_gathers(r) && r->writes;
 }
 
 bool

@@ -10,6 +10,7 @@
 #define BACKEND_RESP_OUTAGE_H
 
 #include "resp_client.h"
+#include "resp_commands.h"
 
 size_t resp_outage_shmem_size(void);
 void resp_outage_shmem_init(void *mem);
@@ -32,6 +33,25 @@ bool resp_outage_pop_waits(const RespClient *k);
 bool resp_outage_owes_outcome(const Client *c);
 /* CLOSED: another client has killed this one. If it is owed an outcome, it is only dismissed (Client.is_dismissed). */
 KV_CHECK Status resp_outage_check_kill(RespClient *k);
+
+/* Note whether the present request, whose command has these flags, may change data. It may have been read before. */
+static inline void
+resp_outage_note_request(RespClient *k, int64_t flags, bool in_multi)
+{
+	bool writes = (flags & (RESP_WRITE | RESP_ATOMIC | RESP_ADMIN)) != 0 && (flags & RESP_PUBSUB) == 0;
+	size_t *first_end = &k->batch.first_write_end;
+
+	k->has_written |= writes;
+	if (*first_end == 0 || *first_end >= k->client.in_at)
+		*first_end = (in_multi ? (flags & RESP_EXECUTES) != 0 : writes) ? k->client.in_at : 0;
+}
+
+/* Has an earlier write of this pipeline ended? After a close, redis-py sends a whole pipeline again. */
+static inline bool
+resp_outage_follows_write(const RespClient *k)
+{
+	return k->batch.first_write_end != 0 && k->batch.first_write_end <= k->router.safe_in;
+}
 
 /* May the next request run? Of a dismissed client, only those that may have taken effect are still answered. */
 static inline bool
