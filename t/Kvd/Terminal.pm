@@ -10,8 +10,8 @@ Kvd::Terminal - one command on a pseudo terminal, as a person runs it
 
 =head1 DESCRIPTION
 
-Standard input, output and error are the terminal. C<answer> is typed ahead, so a question never waits. If it is a
-function, it is called once the screen shows C<[y/N]>, and its result is typed then. C<screen> is
+Standard input, output and error are the terminal. C<ahead> is typed before the command starts. Each line of C<answer>
+is typed when a question waits. If C<answer> is a function, the first question calls it for its text. C<screen> is
 all that the terminal showed, with plain newlines. C<has_terminal> is false where there are no pseudo terminals.
 
 C<open_shell(@options)> starts kvctl's shell, and returns a function. That types a text and Enter, waits for the next
@@ -38,15 +38,19 @@ sub on_terminal
 	my ($tty, $name) = open_terminal() or die "no pseudo terminal\n";
 	sysopen my $side, $name, POSIX::O_RDWR() | POSIX::O_NOCTTY() or die "cannot open $name: $!\n";
 	local $ENV{HOME} = test_dir(); # The shell writes its history there.
-	my $later = ref $o->{answer} ? $o->{answer} : undef;
-	syswrite $tty, $o->{answer} if defined $o->{answer} && !$later;
+	my ($answer, $answered) = ($o->{answer} // '', 0);
+	syswrite $tty, $o->{ahead} if defined $o->{ahead};
 	my $pid = start_command({ out => $name, err => $name }, 'sh', '-c', 'exec "$@" <"$0"', $name, @command);
 	my ($ready, $screen, $code) = (IO::Select->new($tty), '');
 	poll_until(
 		sub {
 			$code = $? >> 8 if waitpid($pid, WNOHANG) == $pid;
 			while ($ready->can_read(0)) { sysread $tty, $screen, 65536, length $screen or last }
-			if ($later && $screen =~ m{\[y/N\]}) { syswrite $tty, $later->(); undef $later }
+			if (!defined $code && substr($screen, $answered) =~ m{\[(?:y/N|1/2)\] }) {
+				$answered = length $screen;
+				$answer = $answer->() if ref $answer;
+				syswrite $tty, $1 if $answer =~ s/\A(.*\n|.+)//;
+			}
 			return defined $code;
 		},
 		60,

@@ -63,9 +63,12 @@ SKIP: {
 	said(qw(put job keep));
 	like(on_terminal({ answer => "yarn build\n" }, @kvctl, qw(redis del job --database 2))->{screen},
 		qr/takes --database as data.*nothing was done/s, 'a command line asks');
+	like(on_terminal({ ahead => "y\n", answer => "n\n" }, @kvctl, qw(redis del job --database 2))->{screen},
+		qr/left out 1 line.*nothing was done/s, '... and takes no answer that was typed ahead');
 	my $shell = open_shell('-p', $node->port);
 	like($shell->($_), qr/nothing was done, because .* as data/, "the shell refuses $_")
-		for 'redis del job --database 2', 'hset job name Ada --ttl 1h';
+		for 'redis del job --database 2', 'hset job name Ada --ttl 1h', 'hset job name Ada --TTL 1h',
+		map {"unlink job $_ 2"} qw(--databse --db --Database);
 	is(said(qw(get job)), '0 keep', 'the key is still there');
 	like($shell->('rpush -- q --ttl'), qr/\A1\n/, 'the way that the message names works');
 	like($shell->('redis --timeout 60s ping'), qr/\\timeout/, 'an option of the program leads to its \command');

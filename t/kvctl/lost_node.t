@@ -26,6 +26,30 @@ like(said(qw(redis --timeout 4s), @endless), qr/\A5 .*longer --timeout/, 'a time
 like(said('redis', @endless), qr/\A4 .*script_timeout/, 'without one, kvctl waits for more than five seconds');
 said(qw(--timeout 50s incr n));
 
+say_why('a node that lives, but does not work on the call');
+sub backend_of
+{
+	my ($pattern) = @_;
+	my $pid;
+	poll_until(sub { ($pid) = said(qw(redis client list)) =~ /$pattern.* pid=(\d+)/ }, 60, $pattern);
+	return $pid;
+}
+my $waiting = open_shell('-p', $port);
+$waiting->($_) for '\timeout default', 'echo idle';
+my $backend = backend_of('name=kvctl .*cmd=(?!client)');
+kill STOP => $backend;
+like($waiting->('info server'), qr/in time/, 'a call that the node has never read is given up');
+kill CONT => $backend;
+$waiting->();
+if (-r "/proc/$$/stat") {
+	said(qw(--timeout 50s config set script_timeout 5min));
+	my $pid = start_command({}, kvd_bin('kvctl'), '-p', $port, qw(redis eval_ro), @endless[ 1, 2 ]);
+	$backend = backend_of('cmd=eval_ro');
+	kill STOP => $backend;
+	is(Kvd::Test::wait_for($pid, 60), 5, 'so is a call whose backend is stopped');
+	kill CONT => $backend;
+}
+
 my ($password) = said(qw(--timeout 50s user add app =rw)) =~ /\A0 (\S+)/;
 $cluster->wait_same;
 my ($shell, $subscriber, $hasty) = map { open_shell('-u', "kv://app:$password\@127.0.0.1:$port/") } 1 .. 3;
@@ -65,4 +89,12 @@ $cluster->start_node($leader);
 poll_until(sub { $shell->('') !~ / via |not connected/ }, 60, 'the shell to return');
 like($shell->('acl whoami'), qr/\A#local\n/, '... and returns to the node where its key is valid');
 $shell->();
+
+say_why('a cluster without a leader');
+$leader = $cluster->wait_leader;
+my ($last, $other) = $cluster->followers;
+$cluster->kill9($_) for $leader, $other;
+$port = $last->port;
+like(said(qw(redis incr n)), qr/\A5 /, 'a write ends at the time limit, before the node refuses it');
+like(said(qw(redis llen q)), qr/\A5 /, '... and so does a read');
 done_testing;

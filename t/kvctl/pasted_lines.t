@@ -28,12 +28,14 @@ sub pasted { my ($shown, @lines) = @_; return $shell->(join("\n", @lines), qr/$s
 say_why('after a line that did not take effect');
 typed('put cache:1 kept');
 for my $line ('\c 127.0.0.1:' . keep_port(), '\db 16', 'select 16', '\i missing', '\dbb 1', 'gett a', 'lpush cache:1 a',
-	'cas cache:1 other new', 'put none 1 --if-present', 'put p C:\new') {
+	'cas cache:1 other new', 'put none 1 --if-present', 'put p C:\new', 'set cache:1 x nx', 'setnx cache:1 x',
+	'copy none cache:1', 'move none 2') {
 	like(pasted('(?:left out|OK)', $line, 'del --prefix cache:', '', 'put late 1'),
 		qr/^left out 2 lines of waiting input, because the line before it did not take effect/m, "$line ends a paste");
 }
 is(said(qw(scan --keys)), "0 cache:1\n", 'none of those lines has run');
-like(pasted('\n7\r', 'get none', 'del none', 'lpop none', 'incr n 7'), qr/^7$/m, 'an absent key does not end a paste');
+like(pasted('\n7\r', 'get none', 'del none', 'lpop none', 'set none 1 get', 'del none', 'incr n 7'),
+	qr/^7$/m, 'an absent key does not end a paste');
 like(pasted('left out', 'gett', ('put late 1') x 1000), qr/left out 1000 lines/, 'a long paste is left out whole');
 
 say_why('at a question');

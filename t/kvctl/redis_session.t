@@ -54,7 +54,8 @@ like(typed('\db 2', 'multi', 'set a 1', 'incr a', 'expire a 600'), qr/(?:QUEUED\
 like(stored('a'), qr/\A1 /, '... and nothing is stored yet');
 like(typed('exec'), qr/OK\n ?2\n ?1\n.*\[2\]> \z/s, 'exec shows the answers');
 is(stored('a'), '0 2', '... in the database of the shell');
-for my $step ('put b 1', 'incr', 'incr a --ttl 1h', 'set b c"', '\db 1', '\c 1', '\i missing', 'commit', 'reset') {
+for my $step ('put b 1', 'incr', 'incr a --ttl 1h', 'set b c"', '\db 1', '\c 1', '\i missing', 'commit', 'reset',
+	'select 1') {
 	like(typed('multi', 'incr a', $step), qr/ failed multi> \z/, "$step fails the transaction");
 	like(typed('incr a', 'exec'), qr/incr: the transaction has failed.*exec: .*nothing was done/s, '... to its end');
 }

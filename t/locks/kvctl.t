@@ -63,7 +63,7 @@ subtest 'a command runs' => sub {
 		[qw(job --ttl 15 true)], [qw(--list a b)];
 	SKIP: {
 		skip 'there are no pseudo terminals', 1 if !has_terminal() || run_command('setsid', '--version')->{code} != 0;
-		$r = on_terminal({ answer => "typed\n" }, qw(setsid -w -c), @kvctl, qw(lock job sh -c), 'read x; echo got $x');
+		$r = on_terminal({ ahead => "typed\n" }, qw(setsid -w -c), @kvctl, qw(lock job sh -c), 'read x; echo got $x');
 		like($r->{screen}, qr/got typed/, 'it can read from the terminal');
 	}
 };

@@ -151,7 +151,7 @@ like($frame, qr/\A\d+ connections: .* REQ\/S .* redis-py\/5.0 +web\n.*Hottest ke
 unlike($frame, qr/\e/, '... without an escape');
 SKIP: {
 	skip 'no pseudo terminals', 1 if !has_terminal();
-	is(on_terminal({ answer => "q\n" }, kvd_bin('kvctl'), '-p', $node->port, 'top')->{code}, 0, 'q ends it');
+	is(on_terminal({ ahead => "q\n" }, kvd_bin('kvctl'), '-p', $node->port, 'top')->{code}, 0, 'q ends it');
 }
 
 say_why('permissions');

@@ -109,7 +109,7 @@ is(Kvd::Test::wait_for($pid, 60), -2, 'SIGINT ends it');
 SKIP: {
 	skip 'no pseudo terminal', 1 if !has_terminal();
 	# The command sends the signal, so that it comes while the watch runs.
-	$r = on_terminal({ answer => "watch b --from $v[0] -- sh -c 'kill -INT \$PPID'\nget r1\n\\q\n" },
+	$r = on_terminal({ ahead => "watch b --from $v[0] -- sh -c 'kill -INT \$PPID'\nget r1\n\\q\n" },
 		kvd_bin('kvctl'), '-p', $node->port, '--timeout', '50s');
 	like("$r->{code} $r->{screen}", qr/\A0 .*\| other\n.*^meanwhile$/ms, 'in the shell, Ctrl-C ends only the watch');
 }

@@ -18,6 +18,7 @@
 #include "ipc/procslot.h"
 #include "port/net.h"
 #include "port/proc.h"
+#include "port/proc_stopped.h"
 #include "storage/wait.h"
 
 #define NODE_LIBRARY "kvd-node"
@@ -254,6 +255,14 @@ ms_since(uint64_t ns, uint64_t now_ns)
 	return now_ns > ns ? (now_ns - ns) / MS_NS : 0;
 }
 
+/* A stopped backend would seem to work for ever, and kvctl waits while it does. Only long requests cost a look. */
+static bool
+is_stopped_at_work(const ConnectionView *v)
+{
+	return v->is.waits_for != WAITS_FOR_REQUEST && v->is.waits_for != WAITS_FOR_CHANGE &&
+		   v->idle_ms >= 1000 && v->pid != 0 && proc_is_stopped((long) v->pid);
+}
+
 bool
 activity_read(int seat, ConnectionView *out)
 {
@@ -272,6 +281,8 @@ activity_read(int seat, ConnectionView *out)
 	out->idle_ms = ms_since(a->heard_ns, now);
 	if (slot >= 0 && !out->pooled && slot != my_slot_no)
 		a->waits_for = wait_in_slot(a->waits_for, slot);
+	if (is_stopped_at_work(out))
+		a->waits_for = WAITS_FOR_SERVER;
 	snprintf(out->command, sizeof out->command, "%s%s%s", a->method != NULL ? a->method : "",
 			 a->method != NULL ? " " : "", a->command != NULL ? a->command : "");
 	return true;

@@ -56,13 +56,15 @@ void
 input_drop_waiting(const char *reason)
 {
 	byte_ahead = -1;
-	paste_drop(reason);
+	if (paste_is_guarded())
+		paste_drop(reason);
 }
 
 void
 input_prepare_question(void)
 {
-	input_drop_waiting("it must not answer this question");
+	byte_ahead = -1;
+	paste_drop("it must not answer this question");
 }
 
 /* While something is read SIGINT is blocked, except in wait_for_input(): this is the mask there. */

@@ -196,8 +196,8 @@ exchange(kv_client *c, const Call *call, uint64_t *deadline_ns, ProtoHeader *h, 
 			st = status_fail(c->broken, "%s", c->broken_text);
 			break;
 		}
-		if (call->patient_until_ns != 0)
-			st = frozen_step_patiently(c, may_leave_frozen(call), deadline_ns, call->patient_until_ns);
+		if (call->patient_since_ns != 0)
+			st = frozen_step_patiently(c, may_leave_frozen(call), deadline_ns, call->patient_since_ns);
 		else
 			st = may_leave_frozen(call) ? frozen_step(c, *deadline_ns) : io_step(c, *deadline_ns);
 		if (st != ST_OK)

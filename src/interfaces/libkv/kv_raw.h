@@ -78,7 +78,9 @@ void kv_raw_add_member(kv_client *c, const char *name, uint16_t port);
 void kv_raw_return_to_named(kv_client *c);
 /* Does the server at this host and port answer a request on a new connection, which is encrypted as those of `like`? */
 int kv_raw_host_answers(kv_client *like, const kv_info *node, int timeout_ms);
-/* With this, the handle's time limit ends a Redis command only if its server gives no sign of life for that long. */
+/* Does that server work on a command that a client with the name and login of `like` has sent at sent_ns? */
+int kv_raw_host_works(kv_client *like, const kv_info *node, uint64_t sent_ns, int timeout_ms);
+/* With this, the handle's time limit ends a Redis command only if its server shows no work on it for that long. */
 void kv_raw_set_patient(kv_client *c, int patient);
 /*
  * As kv_iter_set_typed() for the iterator of a transaction. The transaction's own writes are strings, whatever

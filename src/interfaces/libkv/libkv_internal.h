@@ -273,10 +273,10 @@ void not_applied_note(int code, bool may_have_written);
 /* io_step() for requests that may be sent again. TIMEOUT comes early if the host is frozen and another can be asked. */
 KV_CHECK Status frozen_step(kv_client *c, uint64_t deadline_ns);
 /*
- * The same for a request that may take long. Each sign of life moves *deadline_ns to the handle's time limit from then,
- * but not beyond last_ns. If may_leave is false, the wait does not end early at a frozen host.
+ * The same for a request that may take long. Each sign of work on it moves *deadline_ns to the handle's time limit from
+ * then, up to ten minutes after began_ns. If may_leave is false, the wait does not end early at a frozen host.
  */
-KV_CHECK Status frozen_step_patiently(kv_client *c, bool may_leave, uint64_t *deadline_ns, uint64_t last_ns);
+KV_CHECK Status frozen_step_patiently(kv_client *c, bool may_leave, uint64_t *deadline_ns, uint64_t began_ns);
 
 /* --- database.c --- */
 /* USAGE: the handle has changed its database since an iterator or a transaction began. */
@@ -321,8 +321,8 @@ typedef struct Call {
 	int broken;           /* call_run()'s count of the connections that it has lost */
 	Slice answer;         /* out: payload, valid until the lock is released */
 	uint64_t detail;      /* out: of an error */
-	/* If the call waits while its server lives (Options.patient): when it ends at the latest. Otherwise it is 0. */
-	uint64_t patient_until_ns;
+	/* If the call waits while its server works on it (Options.patient): when it began. Otherwise it is 0. */
+	uint64_t patient_since_ns;
 	/* call_ids.c */
 	bool wants_id, has_id;
 	bool at_once;         /* the last answer has told what the next try needs, so that need not wait */

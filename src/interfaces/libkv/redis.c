@@ -17,6 +17,7 @@
 #include "common/redis_wire.h"
 #include "kv_raw.h"
 #include "libkv_internal.h"
+#include "port/clock.h"
 
 _Static_assert((int) KV_ANSWER_NULL == REDIS_NULL && (int) KV_ANSWER_ERROR == REDIS_ERROR &&
 				   (int) KV_ANSWER_NUMBER == REDIS_NUMBER && (int) KV_ANSWER_MAP == REDIS_MAP,
@@ -27,8 +28,7 @@ begin_call(kv_client *c, const kv_call_options *o, Call *call)
 {
 	*call = (Call){ .command = PROTO_CALL, .write = true, .deadline_at = -1, .timeout_ms = o->timeout_ms };
 	if (c->options.patient && o->timeout_ms == 0)
-		call->patient_until_ns =
-			deadline_in(PROTO_DEADLINE_MAX_MS); /* a live server may have lost the call */
+		call->patient_since_ns = clock_mono_ns();
 	if (o->database < 0 || o->database > UINT8_MAX)
 		return status_fail(ST_USAGE, "there is no database %d", o->database);
 	return encode_u64(&c->out, (uint64_t) o->database);

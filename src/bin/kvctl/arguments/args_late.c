@@ -5,7 +5,32 @@
  * its first argument. "redis del job --database 2" therefore deletes three keys in database 0. Scripts may rely on
  * that, so they are only warned. A -- before the first argument says that all further words are meant as data.
  */
+#include <ctype.h>
+
+#include "common/nearest.h"
 #include "kvctl.h"
+
+#define OPTION_NAME_MAX 40
+
+/*
+ * Returns the option that a word was probably meant as, or the word. Capitals are ignored. Typing errors count only for
+ * --database, because the command would then change keys of another database.
+ */
+static const char *
+meant_option(const char *word, char name[OPTION_NAME_MAX])
+{
+	size_t len = strcspn(word, "=");
+	Nearest nearest = { 0 };
+
+	if (strncmp(word, "--", 2) != 0 || len >= OPTION_NAME_MAX)
+		return word;
+	for (size_t i = 0; i < len; i++)
+		name[i] = (char) tolower((unsigned char) word[i]);
+	name[len] = '\0';
+	if (strpbrk(name, " \t\r\n") == NULL)
+		nearest_consider(&nearest, name, "--database");
+	return nearest.name != NULL || strcmp(name, "--db") == 0 ? "--database" : name;
+}
 
 static bool
 has_option(const Command *c, const char *word)
@@ -31,9 +56,11 @@ static bool
 is_any_option(const Ctl *ctl, kv_bytes w)
 {
 	const char *word = w.data;
+	char meant[OPTION_NAME_MAX] = "";
 
 	if (w.len < 2 || word[0] != '-' || strlen(word) != w.len)
 		return false;
+	word = meant_option(word, meant);
 	for (int i = 0; i < command_count; i++)
 		if (has_option(&command_table[i], word))
 			return true;
@@ -43,9 +70,9 @@ is_any_option(const Ctl *ctl, kv_bytes w)
 bool
 args_accept_late(Ctl *ctl, const Command *c, const Args *a, int first)
 {
-	const char *name = a->positional[0].data, *word;
+	const char *name = a->positional[0].data, *word, *option;
 	bool follows_dashes = false, is_of_command;
-	char text[400];
+	char text[400], meant[OPTION_NAME_MAX] = "";
 	int i;
 
 	for (i = first; i < a->n && !is_any_option(ctl, a->positional[i]); i++)
@@ -53,7 +80,8 @@ args_accept_late(Ctl *ctl, const Command *c, const Args *a, int first)
 	if (i == a->n)
 		return true;
 	word = a->positional[i].data;
-	is_of_command = has_option(c, word) || (!ctl->shell && is_program_option(ctl, word));
+	option = meant_option(word, meant);
+	is_of_command = has_option(c, option) || (!ctl->shell && is_program_option(ctl, option));
 	(void) snprintf(text, sizeof text,
 					"%.40s takes %.*s as data here%s. %s; if it is meant as data, write: %s%.40s -- ...",
 					name, (int) (word[1] == '-' ? strcspn(word, "=") : 2), word,

@@ -28,6 +28,8 @@ static const RedisRow rows[] = {
 	{ "unwatch", .flags = ROW_UNWATCHES },
 	{ "subscribe psubscribe ssubscribe", ROW_STREAMS, .columns = "channel message" },
 	{ "unsubscribe punsubscribe sunsubscribe", .flags = ROW_ENDS_STREAM },
+	{ "setnx msetnx hsetnx renamenx copy move smove", .flags = ROW_DECLINES_WITH_ZERO },
+	{ "set", .flags = ROW_DECLINES_WITH_NIL },
 	{ "monitor", .flags = ROW_STREAMS | ROW_SHOWS_NODE },
 
 	{ "hgetall hkeys hrandfield", .columns = "field value" },

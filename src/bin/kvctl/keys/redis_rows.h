@@ -26,7 +26,9 @@ enum {
 	ROW_WATCHES = 8192,
 	ROW_UNWATCHES = 16384,
 	ROW_STREAMS = 32768, /* its answers continue until the connection is closed */
-	ROW_ENDS_STREAM = 65536
+	ROW_ENDS_STREAM = 65536,
+	ROW_DECLINES_WITH_ZERO = 131072, /* the answer 0 says that its condition was false */
+	ROW_DECLINES_WITH_NIL = 262144   /* so does a nil, unless the word GET has asked for the old value */
 };
 
 #define SELECT_ADVICE "--database N, or \\db N in the shell"

@@ -31,6 +31,12 @@ has_input(int wait_ms)
 }
 
 bool
+paste_is_guarded(void)
+{
+	return is_guarding;
+}
+
+bool
 paste_is_waiting(void)
 {
 	return is_guarding && has_input(0);
@@ -62,7 +68,7 @@ paste_drop(const char *reason)
 	struct termios before, bytewise;
 	unsigned long lines;
 
-	if (!is_guarding || tcgetattr(STDIN_FILENO, &before) != 0)
+	if (tcgetattr(STDIN_FILENO, &before) != 0)
 		return;
 	/* A terminal that collects lines would keep back a last line without its end. */
 	bytewise = before;

@@ -9,8 +9,10 @@
 
 #include <stdbool.h>
 
-/* Until this is called, the other functions see no input. What waits during a single command is for another shell. */
+/* The shell calls this. What waits during a single command is for another shell, so only a question drops it. */
 void paste_guard_begin(void);
+bool paste_is_guarded(void);
+/* This is false outside of the shell. */
 bool paste_is_waiting(void);
 /* Reads and forgets the waiting input. If there was any, a message gives the number of its lines and this reason. */
 void paste_drop(const char *reason);

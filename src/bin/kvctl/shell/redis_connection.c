@@ -2,7 +2,7 @@
  * redis_connection.c - opens the shell's connection for Redis' protocol, and waits on it (redis_connection.h). kvctl.
  *
  * A subscriber may hear nothing for hours, and a machine that loses power closes no connection. So after a silence the
- * node is asked for a sign of life, on another connection.
+ * node is asked for a sign of life, on another connection. Unless the command blocks, the node has to show work on it.
  *
  * Redis' protocol has no SCRAM, so the login sends the password itself. The person is asked first if others could read
  * it on its way.
@@ -119,7 +119,9 @@ redis_connection_receive(Ctl *ctl, RedisConnection *r, RedisWait wait, Slice *an
 
 		(void) fflush(ctl->out.file);
 		if (!is_limited && wait != WAIT_UNSEEN && clock_mono_ms() - alive_ms >= quiet_ms) {
-			if (kv_raw_host_answers(ctl->client, &r->node, SIGN_OF_LIFE_MS))
+			if (wait == WAIT_FOR_WORK
+					? kv_raw_host_works(ctl->client, &r->node, began_ms * MS_NS, 2 * SIGN_OF_LIFE_MS)
+					: kv_raw_host_answers(ctl->client, &r->node, SIGN_OF_LIFE_MS))
 				alive_ms = clock_mono_ms();
 			is_late = clock_mono_ms() - alive_ms >= max_u64(limit_ms, quiet_ms + 3 * SIGN_OF_LIFE_MS);
 		}

@@ -211,6 +211,10 @@ redis_session_queue(Ctl *ctl, const RedisRow *row, const Args *a, int database)
 	if (state == SESSION_FAILED)
 		return ctl_fail(ctl,
 						status_fail(ST_USAGE, "the transaction has failed: type discard, and multi again"));
+	/* The prompt and the question before FLUSHDB would name another database than the one that is changed. */
+	if ((row->flags & ROW_SELECTS) != 0)
+		return ctl_fail(ctl,
+						status_fail(ST_USAGE, "a transaction stays in its database: select it before multi"));
 	st = check_same_database(database);
 	if (st == ST_OK)
 		st = ask(ctl, &transaction, a, &answer);
