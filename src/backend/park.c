@@ -26,7 +26,7 @@ client_park(Client *c, Park park)
 {
 	KV_ASSERT(park.on != PARK_NONE);
 	c->park = park;
-	return status_fail(ST_BUSY, "the request has to wait");
+	return status_fail(ST_PARKED, "the request has to wait");
 }
 
 Status
@@ -34,5 +34,5 @@ client_put_back(Client *c)
 {
 	KV_ASSERT(c->pooled);
 	c->put_back = true;
-	return status_fail(ST_BUSY, "the request needs a backend of its own");
+	return status_fail(ST_NEEDS_BACKEND, "the request needs a backend of its own");
 }

@@ -347,7 +347,7 @@ first_auth_park(Client *c)
 	if (!c->pooled || c->subscribed)
 		return false;
 	if (!has_to_found())
-		return users_are_changing() && users_park(c) == ST_BUSY;
+		return users_are_changing() && users_park(c) == ST_PARKED;
 	if (attempt.generation != generation) {
 		attempt.generation = generation;
 		attempt.until_ms = clock_mono_ms() + PARK_MS;
@@ -355,5 +355,5 @@ first_auth_park(Client *c)
 	}
 	if (!attempt.is_logged)
 		attempt.is_logged = write_record(generation, 0) == ST_OK;
-	return !child_stop && clock_mono_ms() < attempt.until_ms && client_park_for_ms(c, LOOK_MS) == ST_BUSY;
+	return !child_stop && clock_mono_ms() < attempt.until_ms && client_park_for_ms(c, LOOK_MS) == ST_PARKED;
 }

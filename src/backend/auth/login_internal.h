@@ -64,7 +64,7 @@ KV_CHECK Status login_try_turn(void);
 void login_end_turn(uint64_t at_ns);
 
 /* ---- login_hashing.c */
-/* scram_salt() with the salt and rounds of `u`. A pooled client does it in slices, and parks (BUSY) in between. */
+/* scram_salt() with the salt and rounds of `u`. A pooled client does it in slices, and parks (PARKED) in between. */
 KV_CHECK Status login_hash(Slice password, const UserLogin *u, uint8_t salted[SHA256_SIZE]);
 void login_hash_end(void);
 

@@ -203,7 +203,7 @@ typedef struct HttpJob {
 	bool is_vital;  /* but it runs in the pool if all backends are in use */
 	bool reads_key; /* a follower may serve it (backend/follower_read.h) */
 } HttpJob;
-/* Append the answer for a pooled client. BUSY: it has parked, and has to make the same call again. */
+/* Append the answer for a pooled client. PARKED: it has parked, and has to make the same call again. */
 KV_CHECK Status http_pool_serve(HttpClient *k, const HttpJob *job);
 
 /* ---- http_recall.c: PoolKind.recall(), and what it needs of http_route.c and http_txn.c */

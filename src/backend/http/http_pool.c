@@ -78,7 +78,7 @@ try_here(HttpClient *k, const HttpJob *job)
 	(void) client_take_put_back(c);
 	k->router.pending = false;
 	if (client_is_parked(c))
-		return ST_BUSY;
+		return ST_PARKED;
 	if (k->trip.lacks_backend)
 		return give_up(k, job, login_no_slot());
 	k->trip.to =

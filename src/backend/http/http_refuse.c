@@ -92,10 +92,11 @@ http_refuse(HttpClient *k, const HttpHead *h, Status st, uint64_t version)
 {
 	Client *c = &k->client;
 	char fields[FIELDS_MAX] = "", leader[MEMBERSHIP_ADDRESS_MAX + 1];
-	int code = code_of(st);
+	int code;
 
-	if (client_is_interrupted(c))
-		return ST_BUSY;
+	KV_TRY(client_interruption(c));
+	st = status_for_client(st);
+	code = code_of(st);
 	if (!k->router.from_node && route_takes(&k->router, st))
 		return ST_OK;
 	audit_error(st);

@@ -276,8 +276,7 @@ make_page(HttpClient *k, const HttpHead *h)
 
 	buf_clear(&k->body);
 	st = pages[page_of(k, h)].page(k, h, &a);
-	if (client_is_interrupted(&k->client))
-		return ST_BUSY;
+	KV_TRY(client_interruption(&k->client));
 	if (st != ST_OK)
 		return refuse(k, h, 500, "", st);
 	a.body = slice_buf(&k->body);

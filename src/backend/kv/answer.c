@@ -40,7 +40,7 @@ answer_refusal(Client *c, uint32_t id, uint8_t type, Status code, uint64_t detai
 {
 	if (code == ST_WRONG_SHARD)
 		return answer_wrong_shard(c, id, type);
-	return proto_error(&c->out, id, type, code, detail, status_detail());
+	return proto_error(&c->out, id, type, status_for_client(code), detail, status_detail());
 }
 
 /* Those clients would take BAD_REQUEST for the answer of an older server. */

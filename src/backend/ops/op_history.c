@@ -302,5 +302,5 @@ bool
 op_park_for_history(Client *c)
 {
 	return c->pooled && !c->subscribed && !history_begun() && kvstore_level_allows(LEVEL_HISTORY) &&
-		   wal_generation_open(wal_generation()) && op_pause(c, BEGIN_WAIT_MS) == ST_BUSY;
+		   wal_generation_open(wal_generation()) && op_pause(c, BEGIN_WAIT_MS) != ST_TIMEOUT;
 }

@@ -30,7 +30,7 @@ reach_version(Client *c, uint64_t version, const ReadOptions *o)
 	if (wal_generation_open(wal_generation()))
 		return op_await_barrier(c, o->timeout_ms);
 	if (c->pooled)
-		return op_pause(c, left) == ST_BUSY ? ST_BUSY : replstate_not_leader();
+		return op_pause(c, left) != ST_TIMEOUT ? client_interruption(c) : replstate_not_leader();
 	for (; left > 0; left -= FOLLOWER_LOOK_MS)
 		if (kvstore_wait_applied(shard_position(version), FOLLOWER_LOOK_MS) == ST_OK)
 			return ST_OK;
@@ -120,8 +120,7 @@ start_read(Client *c, const ReadOptions *o)
 	uint64_t now = o->freshness == READ_LINEARIZABLE ? KVSTORE_ASK_CLOCK : 0;
 
 	op_end_read(c);
-	if (client_is_interrupted(c))
-		return ST_BUSY;
+	KV_TRY(client_interruption(c));
 	c->granted_read = follower_serves(&c->follower);
 	if (c->granted_read && o->freshness == READ_LINEARIZABLE)
 		return start_granted_read(c, o);
@@ -199,21 +198,22 @@ op_advance_time(Client *c)
 	Status st;
 
 	if (follower_serves(&c->follower)) /* only the leader can advance the log time */
-		return client_is_interrupted(c) ? ST_BUSY : give_up(c, WAY_EXPIRY);
+		return client_is_interrupted(c) ? client_interruption(c) : give_up(c, WAY_EXPIRY);
 	op_await_range(c);
-	if (client_is_interrupted(c))
-		return ST_BUSY;
+	KV_TRY(client_interruption(c));
 	if (c->snapshot.now == KVSTORE_ASK_CLOCK) /* it was only the range that was waited for */
 		return ST_OK;
 	/* Only a turn for all keys: it needs the log time to stand still (rule X8). */
 	if (turns_insisted() && c->pooled && turn_is_against(slice_of("", 0), slice_of("", 0), UINT64_MAX) &&
-		op_pause(c, TURN_MS) == ST_BUSY)
-		return ST_BUSY;
+		op_pause(c, TURN_MS) != ST_TIMEOUT)
+		return client_interruption(c);
 	if (turns_insisted() && !c->pooled)
 		(void) turn_heed_ranges(slice_of(NULL, 0), slice_of(NULL, 0),
 								&(TurnWait){ .since_ns = clock_mono_ns(), .deadline_ns = UINT64_MAX });
 	st = op_await_time(c, c->snapshot.now);
-	return st == ST_OK ? st : st == ST_NOT_LEADER ? replstate_not_leader() : ST_BUSY;
+	if (st == ST_OK || status_is_control(st))
+		return st;
+	return st == ST_NOT_LEADER ? replstate_not_leader() : ST_BUSY;
 }
 
 Status

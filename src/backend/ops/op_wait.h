@@ -5,7 +5,7 @@
  * until the event comes (backend/park.h). These functions hide the difference, so each operation is written once. A
  * request that is *put back* goes to a worker process, which may sleep.
  *
- * After a park they return BUSY. The request then runs again and makes the same call. Client.op_wait remembers since
+ * After a park they return PARKED. The request then runs again and makes the same call. Client.op_wait remembers since
  * when it has waited, and for what, so that it does not chase a moving target.
  */
 #ifndef BACKEND_OP_WAIT_H

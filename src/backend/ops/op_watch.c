@@ -542,8 +542,8 @@ read_here(Client *c, Watch *w, EventVisit visit, void *arg, FeedPage *page)
 	Status st = read_feed(w, visit, arg, page);
 	const FeedPiece *away;
 
-	if (c->pooled && is_coming(st, page) && op_pause(c, ARRIVAL_MS) == ST_BUSY)
-		return ST_BUSY;
+	if (c->pooled && is_coming(st, page) && op_pause(c, ARRIVAL_MS) != ST_TIMEOUT)
+		return client_interruption(c);
 	for (int i = 0; !c->pooled && is_coming(st, page) && i < ARRIVAL_MS * 1000 / ARRIVAL_NAP_US; i++) {
 		procslot_sleep(procslot_prepare_sleep(), ARRIVAL_NAP_US);
 		st = read_feed(w, visit, arg, page);
@@ -564,7 +564,7 @@ check_future(Client *c, Watch *w)
 
 	if (highest > shard_version(kvstore_applied())) {
 		if (!wal_generation_open(wal_generation()) || op_await_barrier(c, BARRIER_MS) != ST_OK)
-			return client_is_parked(c) ? ST_BUSY : ST_OK; /* the page before such a cursor is empty */
+			return client_is_parked(c) ? ST_PARKED : ST_OK; /* the page before such a cursor is empty */
 		if (highest > shard_version(kvstore_applied()))
 			return status_fail(
 				ST_BAD_REQUEST, "cursor %llu is from the future: this cluster has reached only version %llu",

@@ -89,7 +89,7 @@ void write_run_reset(WriteRun *run);
 /*
  * The run has been checked for permissions and shards. Insert `body`, which has its effects without conditions, in its
  * place, if the watched keys are unchanged. Ahead.needs is the record then. The run stays.
- * CONDITION_FAILED: see Ahead.conflict. BAD_REQUEST: this way is closed. Else it fails as write_submit().
+ * CONDITION_FAILED: see Ahead.conflict. DECLINED: this way is closed. Else it fails as write_submit().
  */
 KV_CHECK Status write_ahead(Client *c, Ahead *view, const Buf *body, uint32_t count);
 /* A step of op_write_commit() that pending_run.c takes, too. */
@@ -204,7 +204,7 @@ KV_CHECK Status held_add_part(Client *c, const WritePart *part, Status refusal, 
 /* In place of kvstore_hold(), for such a part. The second function does nothing while answers are held. */
 void held_keep_versions(Client *c);
 void held_release_versions(Client *c);
-/* Wait until the records are settled, and answer nothing. BUSY: the client has parked. */
+/* Wait until the records are settled, and answer nothing. PARKED: the client has parked. */
 KV_CHECK Status held_await(Client *c, uint64_t deadline_ns);
 /* The part of op_write_commit() for the answers that are held. It gives all of them, or parks. */
 KV_CHECK Status op_held_answer(Client *c);

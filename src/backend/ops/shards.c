@@ -300,7 +300,7 @@ shards_park(Client *c)
 		return false;
 	if (!wal_generation_open(wal_generation()))
 		replstate_leader_address(leader);
-	return leader[0] == '\0' && op_pause(c, WAIT_MS) == ST_BUSY;
+	return leader[0] == '\0' && op_pause(c, WAIT_MS) != ST_TIMEOUT;
 }
 
 /* ---- the claim to be this shard */

@@ -90,7 +90,7 @@ warm_up(Slice ops, WriteRequest *w, const Submission *record, RangeCheck *live)
 		op_avoid_disk(my_client, true);
 		st = warm_up_op(&snapshot, &op, &value, &hashes);
 		if (my_client->put_back)
-			st = ST_BUSY;
+			st = ST_NEEDS_BACKEND;
 		if (st != ST_OK)
 			break;
 		prefetch_rest(&reader, &snapshot);

@@ -276,6 +276,7 @@ static const struct {
 Status
 resp_put_error(Buf *out, Status st, const char *text)
 {
+	st = status_for_client(st);
 	/* Clients compare Redis' words for max_connections exactly. Any other limit is named after them. */
 	if (st == ST_TOO_MANY_CONNECTIONS && strstr(text, MAX_CONNECTIONS_NAMED) == NULL)
 		return put_line(out, "ERR max number of clients reached:", text);
@@ -330,14 +331,13 @@ resp_refuse(RespClient *k, Status st)
 {
 	Status said;
 
-	if ((st == ST_BATCH_TOO_LARGE || st == ST_DENIED) && k->txn != NULL)
+	if ((st == ST_BATCH_TOO_LARGE || st == ST_DENIED || st == ST_RUN_AGAIN) && k->txn != NULL)
 		return st;                        /* the whole transaction is refused */
 	if (st == ST_NOT_LEADER && k->called) /* its client sends it to the next leader, with a new id */
 		notes_give_up();
 	if (k->cut_off || notes_gave_up())
 		return ST_CLOSED;
-	if (client_is_interrupted(&k->client))
-		return ST_BUSY;
+	KV_TRY(client_interruption(&k->client));
 	if (k->is_part && (st == ST_WRONG_SHARD || st == ST_CROSS_SHARD))
 		return k->txn != NULL ? st : buf_append_slice(&k->client.out, slice_str(RESP_PART_ELSEWHERE));
 	if (route_takes(&k->router, st))

@@ -53,8 +53,7 @@ resp_early_confirm(RespClient *k)
 	bool same_term = k->early_term == 0 ||
 					 (leader_has_term(k, k->early_term) && k->early_term == atomic_load(&nodestate()->term));
 
-	if (client_is_interrupted(&k->client))
-		return ST_BUSY;
+	KV_TRY(client_interruption(&k->client));
 	k->early_term = 0;
 	if (same_term)
 		return ST_OK;

@@ -203,7 +203,7 @@ follower_read_begin(Router *r, const FollowerRequest *q)
 	c->follower.way = choose(r, q);
 	if (c->follower.way > WAY_STALE)
 		follower_forward_rest(&c->follower.batch, c->follower.way);
-	return client_is_parked(c) ? ST_BUSY : ST_OK;
+	return client_is_parked(c) ? ST_PARKED : ST_OK;
 }
 
 bool

@@ -27,7 +27,7 @@ typedef struct FollowerRequest {
 
 /* Does the setting stale_reads apply to a connection? readonly: the connection has asked for reads at replicas. */
 bool follower_allows_stale(bool readonly);
-/* Chooses FollowerReads.way. BUSY: the request is suspended, and will run again (backend/park.h). */
+/* Chooses FollowerReads.way. PARKED: the request is suspended, and will run again (backend/park.h). */
 KV_CHECK Status follower_read_begin(Router *r, const FollowerRequest *q);
 /* The same for further reads of any keys, if an earlier read of the batch has done all the waiting. */
 bool follower_read_continue(Router *r, bool may_be_stale);

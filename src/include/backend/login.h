@@ -6,7 +6,7 @@
  * answered later and later. No user is ever locked out, because anybody could then disable an account by guessing.
  *
  * After OK of a login function, identity() is the user. LOGIN_FAILED comes with one text for all reasons. A pooled
- * client parks instead of sleeping (BUSY, backend/park.h), and makes the same call again when its request runs again.
+ * client parks instead of sleeping (PARKED, backend/park.h), and makes the same call again when its request runs again.
  */
 #ifndef BACKEND_LOGIN_H
 #define BACKEND_LOGIN_H

@@ -96,7 +96,7 @@ void notes_keep_answers(size_t end, Slice answers);
 void notes_request_continues(void);
 /*
  * Requests up to this byte of the input are about to go where they leave no note in this log. So that is committed
- * first (rule N4). BUSY: the pooled client has parked. CLOSED: this node has given up.
+ * first (rule N4). PARKED: the pooled client has parked. CLOSED: this node has given up.
  */
 KV_CHECK Status notes_before_sending_on(size_t end);
 /* Has that happened to the present request? */

@@ -13,7 +13,7 @@
  *   writes   for each request op_write_fits(), op_write_begin(), op_write_add(), op_write_end(); then
  *            op_write_commit(), before it looks at any other request
  *
- * A *pooled* client shares its process with others, and must not block. So any operation may return BUSY to it before
+ * A *pooled* client shares its process with others, and must not block. So any operation may return PARKED or NEEDS_BACKEND to it before
  * having an effect, and the request runs again later (backend/park.h).
  *
  * Versions in entries, outcomes, conditions and options are those that clients see, which in a shard may differ from
@@ -79,7 +79,7 @@ op_judge_read(Client *c, Slice key)
 	return shard_number() == 0 || op_key_is_empty(key) ? ST_OK : op_shard_read(c, key, slice_of(NULL, 0));
 }
 
-/* ---- waits: op_wait.c. A pooled client parks in them (BUSY), and any other client sleeps. */
+/* ---- waits: op_wait.c. A pooled client parks in them (PARKED), and any other client sleeps. */
 /* Call this each time before the client runs. */
 static inline void
 op_wait_resume(Client *c)

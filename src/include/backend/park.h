@@ -4,10 +4,14 @@
  * A pool backend serves many clients (*pooled* clients) in one event loop. If one request slept, for example until
  * the log is synced, all of them would wait. A request has no stack of its own to suspend, so it returns instead.
  *
- * A request is *interrupted* in one of two ways. It then fails with BUSY, and its protocol drops what it has answered.
- *  - It *parks*: the loop runs it again from its bytes after the event that it waits for, or earlier. It has done
+ * A request is *interrupted* in one of two ways. Its protocol then drops what the request has answered so far.
+ *  - PARKED: the loop runs the request again from its bytes after the event that it waits for, or earlier. It has done
  *    nothing, or it keeps what it has done in its Client. It holds no read and no contention lock.
- *  - It is *put back*: it has done nothing, and needs a backend that may sleep. Only a pooled client does this.
+ *  - NEEDS_BACKEND: the request has done nothing, and a borrowed backend runs it, which may sleep. Only a pooled client
+ *    gets this.
+ *
+ * The Client remembers the interruption, too. The storage engine reports a read that it has not made only as BUSY, and
+ * a command may treat any failure of a lookup alike. client_interruption() gives the true code after such a step.
  *
  * Client.in neither moves nor grows while a request is parked.
  */
@@ -15,12 +19,13 @@
 #define BACKEND_PARK_H
 
 #include "backend/client.h"
+#include "common/kv_assert.h"
 #include "port/clock.h"
 
 /* How long one request may compute in a pool backend. */
 #define CLIENT_BUDGET_NS UINT64_C(3000000)
 
-/* Returns BUSY. A change of this node's role or leader, and a stop, wake every parked client. */
+/* Returns PARKED. A change of this node's role or leader, and a stop, wake every parked client. */
 Status client_park(Client *c, Park park);
 
 static inline Status
@@ -63,13 +68,31 @@ client_owns_backend(const Client *c)
 	return !c->pooled && !c->linked;
 }
 
-/* REQUIRES Client.pooled. Returns BUSY. */
+/* REQUIRES Client.pooled. Returns NEEDS_BACKEND. */
 Status client_put_back(Client *c);
 
 static inline bool
 client_is_interrupted(const Client *c)
 {
 	return c->put_back || client_is_parked(c);
+}
+
+/* Returns PARKED or NEEDS_BACKEND if the request is interrupted, and otherwise OK. */
+static inline Status
+client_interruption(const Client *c)
+{
+	return client_is_parked(c) ? ST_PARKED : c->put_back ? ST_NEEDS_BACKEND : ST_OK;
+}
+
+/*
+ * Each protocol passes a code through this function before it encodes an error. A code of control flow there is a bug.
+ * A client can safely repeat such a request, so only a build for debugging stops.
+ */
+static inline Status
+status_for_client(Status code)
+{
+	KV_DEBUG_ASSERT(!status_is_control(code));
+	return status_is_control(code) ? ST_BUSY : code;
 }
 
 /*

@@ -22,7 +22,7 @@ bool credential_is_password_of(const Credential *c, const User *u);
 UserMode users_mode(void);
 /* Is a change of users being applied? */
 bool users_are_changing(void);
-/* Park until it is. Returns BUSY. */
+/* Park until it is. Returns PARKED. */
 Status users_park(Client *c);
 /*
  * Wait until the change with this access_number() is applied. A pooled client does not wait. If *is_applied is false,

@@ -101,7 +101,7 @@ void watch_suspend(Watch *w);
  * client sends more. *woken and failures are those of client_sleep().
  */
 KV_CHECK Status watch_wait(Client *c, Watch *w, uint64_t deadline_ns, bool until_input, unsigned *woken);
-/* The same wait for a request that parks. Returns BUSY. */
+/* The same wait for a request that parks. Returns PARKED. */
 Status watch_park(Client *c, const Watch *w, uint64_t deadline_ns);
 
 /* After SNAPSHOT_GONE: the lowest cursor that this node serves. */

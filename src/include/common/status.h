@@ -57,11 +57,32 @@
 	X(PROTOCOL, 102, "peer does not follow the protocol") \
 	X(USAGE, 103, "wrong usage")
 
+/*
+ * These codes steer a request inside a backend. They are no failures, and no client gets them.
+ *
+ * PARKED: the request waits for an event, and runs again after it (backend/park.h).
+ * NEEDS_BACKEND: the request has done nothing, and has to run in a process that may sleep (backend/park.h).
+ * RUN_AGAIN: the present attempt of a transaction cannot continue, and op_txn.c starts another one.
+ * DECLINED: a fast path does not apply and has done nothing, so the caller takes the ordinary one.
+ */
+#define STATUS_CONTROL_LIST(X) \
+	X(PARKED, 120, "the request has to wait") \
+	X(NEEDS_BACKEND, 121, "the request needs a backend of its own") \
+	X(RUN_AGAIN, 122, "the transaction runs again") \
+	X(DECLINED, 123, "the fast path does not apply")
+
 typedef enum Status {
 #define STATUS_ENUM(name, number, text) ST_##name = number,
 	STATUS_LIST(STATUS_ENUM)
+	STATUS_CONTROL_LIST(STATUS_ENUM)
 #undef STATUS_ENUM
 } Status;
+
+static inline int
+status_is_control(Status code)
+{
+	return code >= ST_PARKED;
+}
 
 /* Longest detail kept, with its NUL; longer ones are cut. One line of a log. */
 #define STATUS_DETAIL_MAX 512

@@ -273,8 +273,7 @@ block_try(RespClient *k)
 	buf_clear(&b->answer);
 	b->place = resp_place(k, &b->inner);
 	k->router.borrows = false;
-	if (client_is_interrupted(c))
-		return ST_BUSY;
+	KV_TRY(client_interruption(c));
 	if (b->place != ROUTE_HERE || !c->pooled)
 		return begin_forward(b, b->place);
 	st = keys_may_leave(k) ? client_put_back(c) : try_here(k, NULL);

@@ -11,7 +11,7 @@
 #include "backend/follower_read.h"
 #include "resp_client.h"
 
-/* The request would go to the leader. *place changes if this node serves it. BUSY: the client has parked. */
+/* The request would go to the leader. *place changes if this node serves it. PARKED: the client has parked. */
 KV_CHECK Status resp_follower_place(RespClient *k, const RespRequest *r, RoutePlace *place);
 /* May consecutive GETs be looked up together here? */
 bool resp_follower_takes_gets(RespClient *k);

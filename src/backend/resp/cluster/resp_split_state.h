@@ -103,7 +103,7 @@ split_writes(const SplitCommand *c)
 KV_CHECK Status split_keep(Arena *memory, Slice *bytes);
 void split_free_answers(RespSplit *s, SplitCommand *c);
 uint16_t split_shard_of(const RespClient *k, Slice key);
-/* Ask the shards until all pieces of `c` have ended. BUSY: the client has parked. Others close the connection. */
+/* Ask the shards until all pieces of `c` have ended. PARKED: the client has parked. Others close the connection. */
 KV_CHECK Status split_run(RespClient *k, const SplitCommand *c);
 
 /* ---- resp_split_answer.c. These are RespHandlers for resp_continue_with(). */

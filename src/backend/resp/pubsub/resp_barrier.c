@@ -105,7 +105,7 @@ find_position(RespClient *k, Barrier *b)
 	else if (resp_ask_own_writes_within(k, PATIENCE_MS, &unused, &newest))
 		b->position = shard_position(newest) + 1;
 	else if (client_is_parked(&k->client))
-		return ST_BUSY;
+		return ST_PARKED;
 	else
 		resp_tracking_lose(k);
 	return ST_OK;
@@ -143,8 +143,8 @@ resp_barrier_pass(RespClient *k)
 	}
 	if (b->step == BARRIER_AWAITS_SHARDS) {
 		/* After a failure the client has a gap, which read_log() turns into an invalidation. */
-		if (b->other_shards && remote_await_within(&k->tracking->remote, PATIENCE_MS * MS_NS) == ST_BUSY)
-			return ST_BUSY;
+		if (b->other_shards && remote_await_within(&k->tracking->remote, PATIENCE_MS * MS_NS) == ST_PARKED)
+			return ST_PARKED;
 		b->step = BARRIER_READS_LOG;
 	}
 	KV_TRY(read_log(k, b->position));

@@ -95,7 +95,7 @@ resp_census(RespClient *k, Census *c)
 	}
 	st = route_ask_all(&k->router, &(RouteRequest){ .tag = 1, .timeout_ms = PATIENCE_MS });
 	if (client_is_parked(&k->client))
-		return ST_BUSY;
+		return ST_PARKED;
 	if (st == ST_OK)
 		st = resp_census_of_shard(c);
 	for (const RouteQuestion *q = NULL; st == ST_OK && (q = route_next_question(&k->router, q)) != NULL;)

@@ -123,7 +123,7 @@ answer(RespClient *k, const RespRequest *unused)
 
 	(void) unused;
 	if (client_is_parked(&k->client))
-		return ST_BUSY;
+		return ST_PARKED;
 	if (st == ST_OK) {
 		st = resp_bulk(k, slice_buf(&k->changes->answer));
 		buf_free(&k->changes->answer);

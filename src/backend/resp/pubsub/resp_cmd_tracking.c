@@ -161,7 +161,7 @@ static Status
 await_other_shards(RespClient *k, const RespRequest *unused)
 {
 	(void) unused;
-	return remote_await(&k->tracking->remote) == ST_BUSY ? ST_BUSY : resp_ok(k);
+	return remote_await(&k->tracking->remote) == ST_PARKED ? ST_PARKED : resp_ok(k);
 }
 
 static Status

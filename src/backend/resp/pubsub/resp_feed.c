@@ -307,7 +307,7 @@ resp_feed_catch_up(RespClient *k, Lsn position)
 	if (st == ST_OK)
 		st = catch_up(k);
 	if (client_is_parked(&k->client))
-		return ST_BUSY;
+		return ST_PARKED;
 	k->feed->gives_up_ns = k->feed->catches_up_to = 0;
 	return st == ST_OK ? resp_tracking_put_mail(k) : ST_OK;
 }
@@ -320,7 +320,7 @@ resp_feed_put_invalidations(RespClient *k, Lsn position)
 	if (st == ST_OK)
 		st = read_pages(k);
 	if (client_is_parked(&k->client))
-		return ST_BUSY;
+		return ST_PARKED;
 	k->feed->gives_up_ns = k->feed->catches_up_to = 0;
 	if (st != ST_OK) {
 		resp_feed_hurry(k); /* resp_feed_put_due() meets a failure of the watch again, and deals with it */

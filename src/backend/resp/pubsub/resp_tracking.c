@@ -326,7 +326,7 @@ resp_tracking_learn_writes(RespClient *k)
 	if (t->o.noloop)
 		(void) resp_ask_own_writes(k, &t->own, NULL);
 	t->wrote_at_leader = client_is_parked(&k->client);
-	return t->wrote_at_leader ? ST_BUSY : ST_OK;
+	return t->wrote_at_leader ? ST_PARKED : ST_OK;
 }
 
 void

@@ -29,7 +29,7 @@ park_increment(int i)
 	MUST(op_write_begin(c, &o));
 	MUST(op_write_add(c, &(Op){ .kind = OP_INCR, .key = key('n'), .value = slice_of(one, sizeof one) }));
 	MUST(op_write_end(c, &o, 0));
-	CHECK(op_write_commit(c, false) == ST_BUSY);
+	CHECK(op_write_commit(c, false) == ST_PARKED);
 	CHECK(c->park.on == PARK_LOG && c->park.position == wal_inserted() && c->out.len == 0);
 	return kvstore_applied();
 }
@@ -61,7 +61,7 @@ a_client_that_is_woken_early_writes_once(void)
 	start_node();
 	(void) park_increment(0);
 	end = wal_inserted();
-	CHECK(op_write_commit(resume(0), false) == ST_BUSY);
+	CHECK(op_write_commit(resume(0), false) == ST_PARKED);
 	CHECK(wal_inserted() == end && pooled[0].park.position == end && answers == 0);
 }
 

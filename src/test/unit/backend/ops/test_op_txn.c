@@ -460,7 +460,7 @@ add_and_ask(Txn *t, void *arg)
 	MUST(txn_leave_tail(t));
 	MUST(put_text("<"));
 	if (runs++ == 0)
-		CHECK(txn_add(t, key("n"), 1) && txn_incr(t, key("n"), 1, &n) == ST_BUSY);
+		CHECK(txn_add(t, key("n"), 1) && txn_incr(t, key("n"), 1, &n) == ST_RUN_AGAIN);
 	else {
 		CHECK(!txn_add(t, key("n"), 1));
 		MUST(txn_incr(t, key("n"), 1, &n));

@@ -149,7 +149,7 @@ grow_at_the_deadline(Txn *t, void *arg)
 	KV_TRY(txn_put(t, key('p'), slice_str("own"), 0));
 	st = txn_expect_growth(t);
 	if (runs++ == 0) {
-		CHECK(st == ST_BUSY);
+		CHECK(st == ST_RUN_AGAIN);
 		t->large.runs->ranges->deadline_ns = clock_mono_ns();
 		*step = TURN_IS_WANTED;
 	}
