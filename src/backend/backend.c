@@ -164,7 +164,7 @@ meet(Client *c, Status *st)
 			*st = client_turn_away(c, ST_BAD_REQUEST);
 		return c;
 	}
-	p = protocol_of(c->own_port ? c->protocol : NULL, slice_buf(&c->in), false);
+	p = protocol_of(c->arrival.own_port ? c->protocol : NULL, slice_buf(&c->in), false);
 	if (p == NULL) {
 		if (c->request_since_ns == 0)
 			c->request_since_ns = clock_mono_ns();
@@ -275,8 +275,8 @@ serve_client(Arrival *came, bool reserved)
 		arrival_close(came);
 		return;
 	}
-	c->own_port = own != NULL;
-	c->tls_port = own_port_needs_tls(client_fd);
+	c->arrival.own_port = own != NULL;
+	c->arrival.tls_port = own_port_needs_tls(client_fd);
 	c->reserved_slot = reserved;
 	if (tell)
 		net_peer_name(client_fd, peer, sizeof peer);

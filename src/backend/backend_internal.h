@@ -56,7 +56,7 @@ uint64_t idle_memory_tend(void);
 
 /* ---- sleep.c */
 /*
- * Sleep until a parked client or a subscriber has to run again, and set Client.woken. What a parked client sends
+ * Sleep until a parked client or a subscriber has to run again, and set PooledState.woken. What a parked client sends
  * meanwhile is kept for later. CLOSED.
  */
 KV_CHECK Status client_sleep_parked(Client *c);

@@ -183,7 +183,7 @@ client_receive(Client *c)
 			return status_fail(ST_CLOSED, "the server is shutting down, and the client is idle");
 		if (c->subscribed)
 			KV_TRY(client_sleep_parked(c));
-		if (c->subscribed && (c->woken & WOKEN_CLIENT) == 0)
+		if (c->subscribed && (c->pool.woken & WOKEN_CLIENT) == 0)
 			n = CONN_AGAIN;
 		else if (child_watches_postmaster())
 			n = receive_with_breaks(c, &until_ns);

@@ -99,7 +99,8 @@ client_begin_tls(Client *c)
 						   "this server accepts no encrypted connections (its setting tls is off)");
 	c->tls_from_node = node;
 	KV_TRY(tls_accept(&c->conn, t, slice_buf(&c->in)));
-	if (c->own_port && c->protocol->setting == PROTOCOLS_ETCD && !c->reserved_slot) /* that is for HTTP/1.1 */
+	if (c->arrival.own_port && c->protocol->setting == PROTOCOLS_ETCD &&
+		!c->reserved_slot) /* that is for HTTP/1.1 */
 		tls_prefer_h2(&c->conn);
 	buf_clear(&c->in);
 	identity_begin(&c->conn); /* it is another connection now */
@@ -135,9 +136,9 @@ client_encrypt(Client *c)
 Status
 client_check_tls(const Client *c)
 {
-	if (c->tls_port && conn_is_plain(&c->conn))
+	if (c->arrival.tls_port && conn_is_plain(&c->conn))
 		return status_fail(ST_TLS_NEEDED, "this port accepts only encrypted connections: use rediss://");
-	if (c->tls_port && config.tls_redis_certificate && !tls_has_certificate(&c->conn))
+	if (c->arrival.tls_port && config.tls_redis_certificate && !tls_has_certificate(&c->conn))
 		return status_fail(ST_TLS_NEEDED, "this port serves only clients that show a certificate of its CA");
 	if (config.tls == TLS_CERTIFICATE &&
 		(conn_is_plain(&c->conn) || (!c->tls_from_node && identity()->certified[0] == '\0')))

@@ -62,7 +62,7 @@ op_address_for(const Client *c, const ReplPeer *node, char out[MEMBERSHIP_ADDRES
 {
 	char common[MEMBERSHIP_ADDRESS_MAX + 1] = "", peers[MEMBERSHIP_ADDRESS_MAX + 1];
 	int64_t closed = node != NULL ? node->closed : ~config.protocols;
-	int64_t setting = c->guest ? c->protocol->guest_of : c->protocol->setting;
+	int64_t setting = c->arrival.guest ? c->protocol->guest_of : c->protocol->setting;
 	uint16_t own = 0;
 
 	if (node != NULL)
@@ -70,7 +70,7 @@ op_address_for(const Client *c, const ReplPeer *node, char out[MEMBERSHIP_ADDRES
 	else if (address_of_self(peers, common) != ST_OK)
 		common[0] = '\0';
 	closed &= setting;
-	if (c->own_port || closed != 0)
+	if (c->arrival.own_port || closed != 0)
 		own = node != NULL ? node->own_port[place_of(setting)] : config_own_port(place_of(setting));
 	if (own == 0 && closed != 0) /* nowhere */
 		common[0] = '\0';

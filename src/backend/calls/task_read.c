@@ -146,8 +146,8 @@ void
 begin_own_read(Client *c, uint64_t now)
 {
 	kvstore_begin_read(&c->snapshot, now);
-	c->reading = c->snapshot.hides_hashes = c->snapshot.joins_chunks = true;
-	c->shared_read = false;
+	c->read.is_open = c->snapshot.hides_hashes = c->snapshot.joins_chunks = true;
+	c->read.is_shared = false;
 }
 
 Status
@@ -193,7 +193,7 @@ task_read_too_early(Task *t)
 	const Snapshot *s = &loop.client->snapshot;
 	uint32_t generation = wal_generation();
 
-	if (!loop.client->reading || !s->time_behind || !t->unary || t->has_written)
+	if (!loop.client->read.is_open || !s->time_behind || !t->unary || t->has_written)
 		return false;
 	if (s->past) /* the floor has passed it, which the next try finds out */
 		return true;

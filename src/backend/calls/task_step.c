@@ -27,7 +27,7 @@ call_pause(Call *call)
 {
 	Task *t = task_of(call);
 
-	t->has_snapshot = call->client->reading;
+	t->has_snapshot = call->client->read.is_open;
 	if (t->has_snapshot) {
 		t->snapshot = call->client->snapshot;
 		t->keeps = lower_position(t->keeps, t->snapshot.at);
@@ -125,7 +125,7 @@ task_step(Task *t)
 	bool early, marked = history_knows_etcd();
 	Status st;
 
-	if (!loop.client->reading)
+	if (!loop.client->read.is_open)
 		task_take_identity(t);
 	if (t->has_snapshot)
 		task_resume_read(t);

@@ -176,7 +176,7 @@ call_write_end(Call *call, RangeCheck *check)
 	Task *t = task_of(call);
 	bool checked = check != NULL && !range_check_is_empty(check);
 	bool early =
-		call->client->reading && call->client->snapshot.time_behind && !t->moved_time && !t->has_written;
+		call->client->read.is_open && call->client->snapshot.time_behind && !t->moved_time && !t->has_written;
 	Status st = early ? ST_BUSY : end_group(t, checked); /* task_read_too_early() starts it again */
 
 	t->lease_action = 0;

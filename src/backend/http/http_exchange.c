@@ -74,7 +74,7 @@ head_of(const HttpFields *q)
 bool
 http_exchange_serves(const Client *c, const HttpFields *q)
 {
-	return q->post ? http_gateway_has_path(head_of(q).path) : q->reads && c->own_port;
+	return q->post ? http_gateway_has_path(head_of(q).path) : q->reads && c->arrival.own_port;
 }
 
 static void

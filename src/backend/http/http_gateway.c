@@ -49,7 +49,7 @@ http_is_gateway(const HttpClient *k, const HttpHead *h)
 	Slice path = h->path;
 
 	return h->method == HTTP_POST && take_version(&path) &&
-		   (k->client.guest || (config.protocols & PROTOCOLS_ETCD) != 0);
+		   (k->client.arrival.guest || (config.protocols & PROTOCOLS_ETCD) != 0);
 }
 
 bool

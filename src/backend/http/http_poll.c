@@ -109,7 +109,8 @@ give_up(HttpClient *k, const HttpHead *h, Status why)
 static bool
 is_due(const Client *c, const Poll *p)
 {
-	return p->changes != wait_changes() || (c->woken & WOKEN_ROLE) != 0 || clock_mono_ns() >= p->again_ns;
+	return p->changes != wait_changes() || (c->pool.woken & WOKEN_ROLE) != 0 ||
+		   clock_mono_ns() >= p->again_ns;
 }
 
 static Status

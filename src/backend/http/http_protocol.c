@@ -107,7 +107,7 @@ static Status
 refuse_bytes(Client *c, Status why)
 {
 	c->closing = true;
-	c->lingers = true;
+	c->pool.lingers = true;
 	c->request_since_ns = 0;
 	audit_error(why);
 	return http_error(&c->out, NULL, true, why == ST_VALUE_TOO_LARGE ? 413 : 400, "", why, status_detail());
@@ -164,7 +164,7 @@ end_request(HttpClient *k)
 	if (k->request.head.authorization.data != NULL)
 		client_wipe(c);
 	if (k->router.from_node && k->router.pending && k->router.to == ROUTE_LEADER) {
-		c->refused = ST_NOT_LEADER;
+		c->link.refused = ST_NOT_LEADER;
 		c->in.len = c->in_at = k->request.at;
 	}
 }
@@ -224,7 +224,7 @@ serve(HttpClient *k, const HttpHead *h, size_t used)
 				  k->admitted == ST_TLS_NEEDED;
 	if (!c->closing && !k->has_value)
 		c->discard = h->body;
-	c->lingers |= c->closing && !k->has_value && (h->body > 0 || h->chunked);
+	c->pool.lingers |= c->closing && !k->has_value && (h->body > 0 || h->chunked);
 	return begin_request(k, h, used);
 }
 
@@ -246,7 +246,7 @@ asks_for_tunnel(HttpClient *k, const HttpHead *h)
 		return false;
 	identity_set_local(k->same_machine);
 	identity_reset();
-	k->client.needs_tunnel = true;
+	k->client.pool.needs_tunnel = true;
 	return true;
 }
 
@@ -389,7 +389,7 @@ shrink(Client *c, size_t keep)
 static void
 end(Client *c)
 {
-	if (c->lingers && client_owns_backend(c))
+	if (c->pool.lingers && client_owns_backend(c))
 		conn_finish(&c->conn); /* it was told off in the middle of sending */
 	http_poll_end(http_client(c));
 	http_watch_end(http_client(c));

@@ -114,7 +114,7 @@ page_of(const HttpClient *k, const HttpHead *h)
 {
 	if (slice_has_prefix(h->path, slice_str("/v1/kv/"))) /* as most requests have */
 		return PAGES;
-	return page_at(k->client.guest ? AT_ETCD_PORT : AT_KVD, h->path);
+	return page_at(k->client.arrival.guest ? AT_ETCD_PORT : AT_KVD, h->path);
 }
 
 static Status
@@ -163,7 +163,7 @@ route_of(const HttpClient *k, const HttpHead *h)
 {
 	if (http_is_gateway(k, h))
 		return &gateway;
-	if (k->client.guest || page_of(k, h) < PAGES || has_doubled_slash(h->path))
+	if (k->client.arrival.guest || page_of(k, h) < PAGES || has_doubled_slash(h->path))
 		return NULL;
 	for (size_t i = 0; i < sizeof routes / sizeof *routes; i++) {
 		Slice path = slice_str(routes[i].path);
@@ -409,7 +409,7 @@ http_serve(HttpClient *k, const HttpHead *h)
 	if (has_doubled_slash(h->path))
 		(void) status_fail(ST_NOT_FOUND, "the path begins with a doubled slash: write /v1/..., and see "
 										 "whether your base URL ends in a slash");
-	else if (k->client.guest)
+	else if (k->client.arrival.guest)
 		(void) no_page_of_etcd();
 	else
 		(void) status_fail(ST_NOT_FOUND, "there is nothing at this path; doc/http.md lists what there is");

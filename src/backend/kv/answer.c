@@ -117,17 +117,17 @@ answer_begin_read(Client *c, size_t *at)
 	uint8_t head[FRESHNESS_HEAD] = { 0 };
 
 	KV_TRY(proto_begin(&c->out, at));
-	if (c->read_freshness != READ_LOCAL_TOLD)
+	if (c->read.freshness != READ_LOCAL_TOLD)
 		return ST_OK;
 	put_u64(head, op_snapshot(c));
-	put_u32(head + 8, c->read_lag_ms);
+	put_u32(head + 8, c->read.lag_ms);
 	return buf_append(&c->out, head, sizeof head);
 }
 
 uint8_t *
 answer_at(const Client *c, size_t at)
 {
-	return c->out.data + at + PROTO_HEADER_SIZE + (c->read_freshness == READ_LOCAL_TOLD ? FRESHNESS_HEAD : 0);
+	return c->out.data + at + PROTO_HEADER_SIZE + (c->read.freshness == READ_LOCAL_TOLD ? FRESHNESS_HEAD : 0);
 }
 
 void
@@ -168,7 +168,7 @@ answer_value(Client *c, const Request *r, const Entry *e)
 	size_t at = c->out.len;
 	uint8_t *p;
 
-	if (c->read_freshness == READ_LOCAL_TOLD)
+	if (c->read.freshness == READ_LOCAL_TOLD)
 		return answer_value_and_more(c, r, e, 0);
 	KV_TRY(buf_reserve(&c->out, PROTO_HEADER_SIZE + GET_HEAD + e->value.len));
 	p = c->out.data + at + PROTO_HEADER_SIZE;

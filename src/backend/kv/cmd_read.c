@@ -47,7 +47,7 @@ cmd_get(Client *c, const Request *r)
 	st = get_in_place(c, r, space, &e);
 	if (st != ST_OK)
 		return answer_error(
-			c, r, st, c->read_freshness == READ_LOCAL_TOLD && st != ST_SNAPSHOT_GONE ? op_snapshot(c) : 0);
+			c, r, st, c->read.freshness == READ_LOCAL_TOLD && st != ST_SNAPSHOT_GONE ? op_snapshot(c) : 0);
 	return attributes_size(r) == 0 ? answer_value(c, r, &e) : answer_value_with_attributes(c, r, &e);
 }
 

@@ -247,8 +247,8 @@ op_history(Client *c, const ReadOptions *o, HistoryPage *page)
 	now = c->snapshot.now;
 	op_end_read(c);
 	KV_TRY(history_begin_read(&c->snapshot, &floor));
-	c->reading = true;
-	c->shared_read = false;
+	c->read.is_open = true;
+	c->read.is_shared = false;
 	c->snapshot.now = now;
 	page->events = 0;
 	page->floor = shard_version(floor);

@@ -104,11 +104,11 @@ start_granted_read(Client *c, const ReadOptions *o)
 	kvstore_begin_read(&c->snapshot, g->time_ms);
 	if (g->way == WAY_STALE)
 		c->snapshot.log_time = kvstore_read_time(&c->snapshot);
-	c->reading = c->snapshot.hides_hashes = c->snapshot.joins_chunks = true;
+	c->read.is_open = c->snapshot.hides_hashes = c->snapshot.joins_chunks = true;
 	if (wal_generation() != g->generation)
 		return give_up(c, WAY_UNCONFIRMED);
-	c->shared_read = true;
-	c->read_freshness = o->freshness;
+	c->read.is_shared = true;
+	c->read.freshness = o->freshness;
 	op_avoid_disk(c, o->avoids_disk);
 	return ST_OK;
 }
@@ -121,8 +121,8 @@ start_read(Client *c, const ReadOptions *o)
 
 	op_end_read(c);
 	KV_TRY(client_interruption(c));
-	c->granted_read = follower_serves(&c->follower);
-	if (c->granted_read && o->freshness == READ_LINEARIZABLE)
+	c->read.is_granted = follower_serves(&c->follower);
+	if (c->read.is_granted && o->freshness == READ_LINEARIZABLE)
 		return start_granted_read(c, o);
 	if (c->pooled && o->at != 0)
 		return client_put_back(c);
@@ -136,14 +136,14 @@ start_read(Client *c, const ReadOptions *o)
 							  o->timeout_ms));
 	/* Before the snapshot, which then holds at least what the lag is told of. An older one: not known. */
 	if (o->freshness == READ_LOCAL_TOLD)
-		c->read_lag_ms = (o->snapshot | o->at) == 0 ? replstate_lag_ms() : UINT32_MAX;
+		c->read.lag_ms = (o->snapshot | o->at) == 0 ? replstate_lag_ms() : UINT32_MAX;
 	if (o->at != 0)
 		KV_TRY(past_begin_read(c, o));
 	else if (o->snapshot == 0)
 		kvstore_begin_read(&c->snapshot, now);
 	else
 		KV_TRY(read_begin_page(&c->snapshot, now, snapshot_position(c, o->snapshot)));
-	c->reading = c->snapshot.hides_hashes = c->snapshot.joins_chunks = true;
+	c->read.is_open = c->snapshot.hides_hashes = c->snapshot.joins_chunks = true;
 	/*
 	 * If this node was deposed between the barrier and the snapshot, it may have applied what the new leader has not
 	 * yet: a later read there could return older data than this one.
@@ -153,8 +153,8 @@ start_read(Client *c, const ReadOptions *o)
 		return replstate_not_leader();
 	}
 	/* Only a read of now may serve the requests behind it, and only those that ask for the same freshness. */
-	c->shared_read = (o->snapshot | o->at) == 0;
-	c->read_freshness = o->freshness;
+	c->read.is_shared = (o->snapshot | o->at) == 0;
+	c->read.freshness = o->freshness;
 	op_avoid_disk(c, o->avoids_disk);
 	return ST_OK;
 }
@@ -167,9 +167,9 @@ op_begin_read_at_once(Client *c)
 	if ((c->told_version | c->own_version) != 0 || !replstate_reads_at_once(generation))
 		return false;
 	kvstore_begin_read(&c->snapshot, KVSTORE_ASK_CLOCK);
-	c->reading = c->snapshot.hides_hashes = c->snapshot.joins_chunks = true;
-	c->shared_read = false;
-	c->read_freshness = READ_LINEARIZABLE;
+	c->read.is_open = c->snapshot.hides_hashes = c->snapshot.joins_chunks = true;
+	c->read.is_shared = false;
+	c->read.freshness = READ_LINEARIZABLE;
 	/* Behind the snapshot, which holds no change that these do not tell of. The first one: as in start_read(). */
 	if (wal_generation() == generation && rights_are_fresh())
 		return true;
@@ -185,9 +185,9 @@ op_begin_read_at_once(Client *c)
 Status
 op_begin_read(Client *c, const ReadOptions *o)
 {
-	if ((o->snapshot | o->at) == 0 && c->reading && c->shared_read && c->read_freshness == o->freshness &&
-		o->at_least < c->snapshot.at && c->own_version < c->snapshot.at &&
-		c->granted_read == follower_serves(&c->follower))
+	if ((o->snapshot | o->at) == 0 && c->read.is_open && c->read.is_shared &&
+		c->read.freshness == o->freshness && o->at_least < c->snapshot.at &&
+		c->own_version < c->snapshot.at && c->read.is_granted == follower_serves(&c->follower))
 		return ST_OK;
 	return start_read(c, o);
 }

@@ -34,7 +34,7 @@ resp_assert_after_batch(const RespClient *k, Status st)
 {
 	const Client *c = &k->client;
 
-	KV_DEBUG_ASSERT(!c->reading && k->txn == NULL && c->txn == NULL);
+	KV_DEBUG_ASSERT(!c->read.is_open && k->txn == NULL && c->txn == NULL);
 	KV_DEBUG_ASSERT(c->in_at <= c->in.len);
 	if (st != ST_OK) /* the connection is closed, and client_free() ends the rest */
 		return;

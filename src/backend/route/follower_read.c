@@ -48,7 +48,7 @@ grant(Client *c, ReadWay way, uint64_t time_ms)
 {
 	ReadGrant *g = &c->follower.batch.grant;
 
-	if (g->way != way || (c->reading && c->snapshot.at < c->follower.own_position))
+	if (g->way != way || (c->read.is_open && c->snapshot.at < c->follower.own_position))
 		op_end_read(c);
 	*g = (ReadGrant){ way, wal_generation(), time_ms };
 	return way;

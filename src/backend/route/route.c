@@ -62,13 +62,13 @@ route_hands_back(const Router *r, RoutePlace place)
 {
 	if (place <= ROUTE_LEADER || r->following)
 		return false;
-	return r->client->hands_back || (route_came_on_link(r) && notes_are_on());
+	return r->client->link.hands_back || (route_came_on_link(r) && notes_are_on());
 }
 
 Status
 route_hand_back(Router *r, RoutePlace shard)
 {
-	r->client->refused_for = (uint16_t) shard;
+	r->client->link.refused_for = (uint16_t) shard;
 	return status_fail(ST_WRONG_SHARD, "the keys are in another shard");
 }
 

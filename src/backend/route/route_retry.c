@@ -90,7 +90,7 @@ route_redirect(Router *r, RoutePlace shard, Slice nodes)
 static bool
 reports_refusals(const Router *r)
 {
-	return r->client->linked && (r->from_node || r->client->refused_for != 0 ||
+	return r->client->linked && (r->from_node || r->client->link.refused_for != 0 ||
 								 (follower_serves(&r->client->follower) && !r->following));
 }
 
@@ -120,7 +120,7 @@ route_takes(Router *r, Status st)
 	if (reports_refusals(r) && (to_leader || (st == ST_WRONG_SHARD && !r->knows_shards && !r->following))) {
 		if (r->final || r->client->txn != NULL)
 			return false;
-		r->client->refused = st;
+		r->client->link.refused = st;
 		return r->rewinds = true;
 	}
 	if (to_leader ? !route_forwards(r, false) : st != ST_WRONG_SHARD)
@@ -242,7 +242,7 @@ route_rewind(Router *r)
 	(void) client_take_put_back(c);
 	c->in_at = r->safe_in;
 	c->out.len = r->safe_out;
-	if (c->refused != ST_OK)
+	if (c->link.refused != ST_OK)
 		c->in.len = r->safe_in;
 	else
 		(void) route_pause(r, &r->tries); /* the caller sees that the client is parked */
@@ -267,7 +267,7 @@ route_at_leader(Router *r, Slice key, int database, RouteHere here, RouteThere t
 		if ((!moved && (place != ROUTE_HERE || st != ST_NOT_LEADER)) || client_is_interrupted(r->client))
 			return st;
 		r->final = !reports_refusals(r);
-		if (!route_forwards(r, false) || r->client->refused_for != 0 ||
+		if (!route_forwards(r, false) || r->client->link.refused_for != 0 ||
 			!route_has_time(&r->tries, r->kind->rereads_ms))
 			return st;
 		route_doubt_map(r, place, &r->tries);

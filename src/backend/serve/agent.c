@@ -38,7 +38,7 @@ run_agent(PoolMember *m)
 
 	client_unpark(c);
 	a->run(c, a->arg);
-	c->woken = 0;
+	c->pool.woken = 0;
 	if (client_is_parked(c)) {
 		member_wake_at(m, c->park.on == PARK_ITERATION ? loop_now_ns : c->park.until_ns);
 		return;

@@ -74,8 +74,8 @@ static Status
 send_piece(Client *c)
 {
 	lender.answer_bytes += c->out.len;
-	if (lender.takes_part && lender.answer_bytes >= FRAME_ANSWER_BYTES && c->answered_in > 0) {
-		KV_ASSERT(c->answered_in == c->in_at);
+	if (lender.takes_part && lender.answer_bytes >= FRAME_ANSWER_BYTES && c->link.answered_in > 0) {
+		KV_ASSERT(c->link.answered_in == c->in_at);
 		secret_wipe(c->in.data + c->in_at, c->in.len - c->in_at);
 		c->in.len = c->in_at;
 	}
@@ -127,10 +127,10 @@ stand_in(const Protocol *protocol, const LocalSender *sender)
 	c->conn = lender.conn;
 	c->linked = true;
 	c->send = send_piece;
-	c->own_port = sender->own_port;
-	c->guest = sender->guest;
+	c->arrival.own_port = sender->own_port;
+	c->arrival.guest = sender->guest;
 	c->never_early = sender->never_early;
-	c->hands_back = sender->takes_back;
+	c->link.hands_back = sender->takes_back;
 	c->trace = sender->trace;
 	c->follower = (FollowerReads){ .way = sender->grant.way, .batch.grant = sender->grant };
 	client_stand_in(sender->seat, sender->number, sender->address);

@@ -95,7 +95,7 @@ recall(Client *c)
 
 	if (st != ST_NOT_LEADER)
 		return st;
-	c->refused = st;
+	c->link.refused = st;
 	c->in.len = 0;
 	return ST_OK;
 }
@@ -107,7 +107,7 @@ client_run(Client *c)
 	bool has_all_answers = !resumes || c->park.on == PARK_CHANGE;
 	Status st;
 
-	/* A subscriber would lose Client.woken here. Its writes wait for the change by themselves. */
+	/* A subscriber would lose PooledState.woken here. Its writes wait for the change by themselves. */
 	c->awaits_users = c->pooled && !c->subscribed && !client_is_parked(c) && users_are_changing();
 	if (c->awaits_users) {
 		(void) users_park(c);

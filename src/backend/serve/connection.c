@@ -41,7 +41,7 @@ static Link senders = { &senders, &senders };
 static Connection *
 connection_of(const Client *c)
 {
-	return OWNER_OF(c->member, Connection, member);
+	return OWNER_OF(c->pool.member, Connection, member);
 }
 
 static void
@@ -100,8 +100,8 @@ may_receive(const Connection *n)
 		return !c->input_ended;
 	if (c->door.stranger)
 		return false;
-	return c->congested || c->park.on == PARK_CHANGE ? client_may_receive_ahead(c)
-													 : c->ahead.len - c->ahead_at < BATCH_BYTES;
+	return c->pool.congested || c->park.on == PARK_CHANGE ? client_may_receive_ahead(c)
+														  : c->ahead.len - c->ahead_at < BATCH_BYTES;
 }
 
 Status
@@ -115,7 +115,7 @@ connection_listen(Connection *n)
 static bool
 takes_requests(const Client *c)
 {
-	return !client_is_parked(c) && !c->congested;
+	return !client_is_parked(c) && !c->pool.congested;
 }
 
 /* *fresh: Client.in has new bytes. */
@@ -134,7 +134,7 @@ receive(Connection *n, bool *fresh)
 	end = receive_available(&c->conn, to, c->door.stranger ? 1 : BATCH_BYTES);
 	c->input_ended = end == CONN_END || end == CONN_BROKEN || (n->gone_ns != 0 && to->len == before);
 	if (n->stage >= STAGE_CLOSING) {
-		c->lingers |= to->len > before;
+		c->pool.lingers |= to->len > before;
 		to->len = before;
 	} else if (to->len > before) {
 		count_received(to->len - before);
@@ -171,7 +171,7 @@ queue_answers(Client *c)
 	Connection *n = connection_of(c);
 
 	KV_TRY(queue_take_all(&n->unsent, &c->out));
-	c->congested |= has_much_unsent(n);
+	c->pool.congested |= has_much_unsent(n);
 	connection_send_soon(c);
 	return ST_OK;
 }
@@ -204,8 +204,8 @@ send_answers(Connection *n)
 		n->full_bytes = 0;
 		member_wake(c, WOKEN_DEADLINE);
 	}
-	if ((c->congested && !has_much_unsent(n)) || (n->stage == STAGE_CLOSING && n->full_ns == 0)) {
-		c->congested = false;
+	if ((c->pool.congested && !has_much_unsent(n)) || (n->stage == STAGE_CLOSING && n->full_ns == 0)) {
+		c->pool.congested = false;
 		member_wake(c, 0);
 	}
 	return connection_listen(n);
@@ -239,7 +239,7 @@ owes_outcome(const Connection *n)
 	const Client *c = n->member.client;
 	const PoolKind *kind = c->protocol->pool;
 
-	return n->stage == STAGE_OPEN && client_is_parked(c) && !c->congested && kind != NULL &&
+	return n->stage == STAGE_OPEN && client_is_parked(c) && !c->pool.congested && kind != NULL &&
 		   kind->owes_outcome != NULL && kind->owes_outcome(c);
 }
 
@@ -267,9 +267,9 @@ run_requests(Connection *n, bool fresh)
 {
 	Client *c = n->member.client;
 
-	if (c->congested && c->protocol->stall != NULL)
+	if (c->pool.congested && c->protocol->stall != NULL)
 		c->protocol->stall(c);
-	if (c->congested || has_left_its_wait(c))
+	if (c->pool.congested || has_left_its_wait(c))
 		return ST_OK;
 	if (!client_is_parked(c) && client_has_ahead(c)) {
 		client_drop_handled(c);
@@ -279,7 +279,7 @@ run_requests(Connection *n, bool fresh)
 	if (!c->known)
 		KV_TRY(connection_meet(n));
 	c = n->member.client;
-	if (!c->known || c->needs_tunnel || (c->closing && !client_is_parked(c)))
+	if (!c->known || c->pool.needs_tunnel || (c->closing && !client_is_parked(c)))
 		return ST_OK;
 	if (!(fresh || client_is_parked(c) || c->subscribed || n->is_link))
 		return ST_OK;
@@ -297,7 +297,7 @@ begin_closing(Connection *n)
 
 	n->stage = STAGE_CLOSING;
 	c->withholds = 0;
-	c->lingers |= c->in_at < c->in.len || client_has_ahead(c) || child_stop || child_retire;
+	c->pool.lingers |= c->in_at < c->in.len || client_has_ahead(c) || child_stop || child_retire;
 	wait_clear();
 }
 
@@ -309,7 +309,7 @@ continue_closing(Connection *n)
 
 	if (n->unsent.bytes.len > 0)
 		return ST_OK;
-	if (c->input_ended || !c->lingers)
+	if (c->input_ended || !c->pool.lingers)
 		return ST_CLOSED;
 	if (n->stage == STAGE_LINGERING)
 		return ST_OK;
@@ -343,7 +343,7 @@ serve(Connection *n)
 		KV_TRY(receive(n, &fresh));
 	n->readable = false;
 	if (n->stage == STAGE_OPEN &&
-		(run_requests(n, fresh) != ST_OK || (!my_client->needs_tunnel && is_finished(n))))
+		(run_requests(n, fresh) != ST_OK || (!my_client->pool.needs_tunnel && is_finished(n))))
 		begin_closing(n);
 	KV_TRY(client_send(my_client));
 	if (n->full_ns != 0)
@@ -366,8 +366,8 @@ run(PoolMember *m)
 		return;
 	if (st != ST_OK || serve(n) != ST_OK) {
 		connection_close(n);
-	} else if (n->stage == STAGE_OPEN && m->client->needs_tunnel && (st = tunnel_begin(n)) != ST_OK) {
-		m->client->needs_tunnel = false;
+	} else if (n->stage == STAGE_OPEN && m->client->pool.needs_tunnel && (st = tunnel_begin(n)) != ST_OK) {
+		m->client->pool.needs_tunnel = false;
 		member_wake(m->client, 0);
 		if (client_turn_away(m->client, st) != ST_OK)
 			connection_close(n);
@@ -405,8 +405,8 @@ connection_open(int fd)
 	n->active_ns = loop_now_ns;
 	link_init(&n->sends);
 	link_init(&n->handshake);
-	c->own_port = own != NULL;
-	c->tls_port = own_port_needs_tls(fd);
+	c->arrival.own_port = own != NULL;
+	c->arrival.tls_port = own_port_needs_tls(fd);
 	c->send = queue_answers;
 	count_connections(1);
 	client_connect(fd);

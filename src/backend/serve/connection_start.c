@@ -38,7 +38,7 @@ static struct {
 static const Protocol *
 own_protocol(const Client *c)
 {
-	return c->own_port ? c->protocol : NULL;
+	return c->arrival.own_port ? c->protocol : NULL;
 }
 
 /* ---- the unread socket */
@@ -200,7 +200,7 @@ connection_meet(Connection *n)
 
 	if (c->in.len == 0)
 		return ST_OK;
-	if (c->in.len >= PROTOCOL_FIRST_BYTES || (c->own_port && c->protocol->pool != NULL))
+	if (c->in.len >= PROTOCOL_FIRST_BYTES || (c->arrival.own_port && c->protocol->pool != NULL))
 		p = n->is_link ? &link_protocol : protocol_of(own_protocol(c), slice_buf(&c->in), false);
 	if (p == NULL) {
 		c->request_since_ns = c->request_since_ns != 0 ? c->request_since_ns : loop_now_ns;
@@ -208,6 +208,6 @@ connection_meet(Connection *n)
 	}
 	st = client_meet(p);
 	c = n->member.client = my_client;
-	c->needs_tunnel = p->pool == NULL && !n->is_link && !c->closing;
+	c->pool.needs_tunnel = p->pool == NULL && !n->is_link && !c->closing;
 	return st;
 }

@@ -174,7 +174,7 @@ check_protocol(const Client *c, const Protocol *p)
 	KV_TRY(client_encrypted_enough(c, p));
 	if (p == backend_protocols[0])
 		return ST_OK;
-	if ((config.protocols & p->setting) == 0 && !c->own_port &&
+	if ((config.protocols & p->setting) == 0 && !c->arrival.own_port &&
 		(p->from_node == NULL || !p->from_node(slice_buf(&c->in))))
 		return status_fail(ST_BAD_REQUEST, "%s is switched off on this port (setting protocols)", p->name);
 	return c->reserved_slot && p->setting != PROTOCOLS_HTTP ? login_no_slot() : ST_OK;
@@ -188,7 +188,7 @@ client_meet(const Protocol *p)
 
 	c->known = true;
 	activity_set_protocol(p);
-	c->guest = c->own_port && p != c->protocol;
+	c->arrival.guest = c->arrival.own_port && p != c->protocol;
 	if (p != c->protocol && (c = client_become(p)) == NULL)
 		return status_fail(ST_OUT_OF_MEMORY, "no memory for a connection");
 	may = check_protocol(c, p);

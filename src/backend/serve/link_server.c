@@ -112,7 +112,7 @@ set_busy(Visitor *v, bool busy)
 	v->busy = busy;
 	v->used_ns = loop_now_ns;
 	v->untaken = busy ? backlog_bytes(v->backlog) : 0;
-	v->member.client->congested = v->untaken >= LINK_WINDOW_BYTES;
+	v->member.client->pool.congested = v->untaken >= LINK_WINDOW_BYTES;
 	if (is_stopping())
 		member_wake(&v->link->client, 0);
 }
@@ -130,7 +130,7 @@ dismiss(Visitor *v)
 static bool
 is_socket_full(const LinkClient *l)
 {
-	return OWNER_OF(l->client.member, Connection, member)->full_ns != 0;
+	return OWNER_OF(l->client.pool.member, Connection, member)->full_ns != 0;
 }
 
 /* May its answers leave without waiting for a turn? */
@@ -182,10 +182,10 @@ send_answers(Visitor *v, const Status *end)
 static Status
 send_piece(Client *c)
 {
-	Visitor *v = OWNER_OF(c->member, Visitor, member);
+	Visitor *v = OWNER_OF(c->pool.member, Visitor, member);
 
 	v->untaken += c->out.len;
-	c->congested = v->untaken >= LINK_WINDOW_BYTES;
+	c->pool.congested = v->untaken >= LINK_WINDOW_BYTES;
 	v->used_ns = loop_now_ns;
 	return send_answers(v, NULL);
 }
@@ -202,7 +202,7 @@ run_frame(Visitor *v)
 	if (!is_stopping() || c->park.on != PARK_CHANGE)
 		return member_run_client(&v->member);
 	client_unpark(c);
-	c->refused = ST_NOT_LEADER;
+	c->link.refused = ST_NOT_LEADER;
 	c->in.len = c->in_at;
 	return ST_OK;
 }
@@ -233,7 +233,7 @@ check_reader(Visitor *v)
 	v->checked_ns = loop_now_ns;
 	links_note_reading(c, v->used_ns);
 	work_keep_queued(&v->memory, backlog_bytes(v->backlog) + links_untaken_bytes(c));
-	if (c->congested && loop_now_ns >= v->used_ns + STALL_NS && work_check_queued(v->memory) != ST_OK)
+	if (c->pool.congested && loop_now_ns >= v->used_ns + STALL_NS && work_check_queued(v->memory) != ST_OK)
 		finish_frame(v, client_close_for_memory());
 	else
 		member_wake_at(&v->member, loop_now_ns + LINK_SIGN_NS);
@@ -252,13 +252,13 @@ run_visitor(PoolMember *m)
 		free(v);
 		return;
 	}
-	if (v->busy && !c->congested) {
+	if (v->busy && !c->pool.congested) {
 		Status st = run_frame(v);
 
 		if (st != ST_OK || !client_is_parked(c))
 			finish_frame(v, st);
 	}
-	if (v->link != NULL && (c->congested || v->backlog != NULL || v->memory != NULL))
+	if (v->link != NULL && (c->pool.congested || v->backlog != NULL || v->memory != NULL))
 		check_reader(v);
 	if (v->link == NULL || v->busy || c->subscribed)
 		return;
@@ -452,7 +452,7 @@ take_frame(LinkClient *l, const Frame *f)
 static Status
 send_backlogs(LinkClient *l)
 {
-	const Connection *n = OWNER_OF(l->client.member, Connection, member);
+	const Connection *n = OWNER_OF(l->client.pool.member, Connection, member);
 	size_t unsent = queue_bytes(&n->unsent).len;
 
 	if (is_socket_full(l))
@@ -473,7 +473,7 @@ handle(Client *c)
 	Frame f;
 
 	if (leaves && l->busy == 0) {
-		c->closing = c->lingers = true;
+		c->closing = c->pool.lingers = true;
 		KV_TRY(backlogs_take(&l->backlogs, &c->out, SIZE_MAX));
 		return frame_put(&c->out, FRAME_GOODBYE, 0, slice_of(NULL, 0));
 	}

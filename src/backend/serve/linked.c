@@ -20,14 +20,14 @@ linked_begin(const RequestFrame *q, bool from_node)
 	Client *c = my_client;
 
 	/* Rule O8: the last frame has left nothing. Only another node's own questions subscribe. */
-	KV_ASSERT(!client_is_interrupted(c) && !c->reading && c->txn == NULL && !op_writes_wait(c));
+	KV_ASSERT(!client_is_interrupted(c) && !c->read.is_open && c->txn == NULL && !op_writes_wait(c));
 	KV_ASSERT(c->out.len == 0 && (c->pooled || !c->subscribed));
 	c->linked = c->known = true;
 	c->closing = false;
-	c->refused = ST_OK;
-	c->refused_for = 0;
-	c->needs_time = false;
-	c->in_at = c->answered_in = c->own_version = c->discard = 0;
+	c->link.refused = ST_OK;
+	c->link.refused_for = 0;
+	c->link.needs_time = false;
+	c->in_at = c->link.answered_in = c->own_version = c->discard = 0;
 	c->told_version = q->told_version;
 	cutoff_set_at(q->cutoff_ms < UINT64_MAX / MS_NS ? q->cutoff_ms * MS_NS : 0);
 	KV_TRY(notes_begin(&q->noted));
@@ -41,7 +41,7 @@ put_answers(Client *c, uint64_t id, AnswerFrame *a, Buf *frames)
 	a->told_version = c->told_version;
 	a->answers = notes_gave_up() ? slice_of(NULL, 0) : slice_buf(&c->out);
 	KV_TRY(frame_put_answer(frames, id, a));
-	c->out.len = c->answered_in = 0;
+	c->out.len = c->link.answered_in = 0;
 	return ST_OK;
 }
 
@@ -51,8 +51,8 @@ linked_put_piece(Client *c, uint64_t id, Buf *frames)
 	if (notes_gave_up())
 		return status_fail(ST_CLOSED, "the sender has to recall its requests");
 	if (notes_are_on())
-		c->notes->is_torn = c->answered_in == 0;
-	return put_answers(c, id, &(AnswerFrame){ .done = (uint32_t) c->answered_in }, frames);
+		c->notes->is_torn = c->link.answered_in == 0;
+	return put_answers(c, id, &(AnswerFrame){ .done = (uint32_t) c->link.answered_in }, frames);
 }
 
 static AnswerEnd
@@ -60,23 +60,23 @@ end_of(const Client *c, Status st)
 {
 	if (notes_gave_up())
 		return ANSWER_FAILED;
-	if (notes_recalling() && st == ST_OK && c->refused == ST_OK)
+	if (notes_recalling() && st == ST_OK && c->link.refused == ST_OK)
 		return c->notes->lacks_outcomes ? ANSWER_UNKNOWN : ANSWER_RECALLED;
 	if (c->closing && (st == ST_OK || st == ST_CLOSED))
 		return ANSWER_CLOSES;
 	if (st != ST_OK || c->in_at < c->in.len)
 		return ANSWER_FAILED;
-	if (c->refused == ST_OK)
+	if (c->link.refused == ST_OK)
 		return ANSWER_COMPLETE;
-	if (c->refused != ST_WRONG_SHARD)
-		return c->needs_time ? ANSWER_NEEDS_TIME : ANSWER_NOT_LEADER;
-	return c->refused_for != 0 ? ANSWER_REDIRECTED : ANSWER_WRONG_SHARD;
+	if (c->link.refused != ST_WRONG_SHARD)
+		return c->link.needs_time ? ANSWER_NEEDS_TIME : ANSWER_NOT_LEADER;
+	return c->link.refused_for != 0 ? ANSWER_REDIRECTED : ANSWER_WRONG_SHARD;
 }
 
 Status
 linked_put_end(Client *c, Status st, uint64_t id, Buf *frames)
 {
-	AnswerFrame a = { .end = end_of(c, st), .shard = c->refused_for };
+	AnswerFrame a = { .end = end_of(c, st), .shard = c->link.refused_for };
 
 	audit_keys_send();
 	a.done = a.end != ANSWER_FAILED ? (uint32_t) c->in_at : 0;

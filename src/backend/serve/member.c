@@ -138,7 +138,7 @@ member_add(PoolMember *m, const MemberKind *kind, Client *c)
 	link_init(&m->waits);
 	link_append(&members.all, &m->all);
 	members.count++;
-	c->member = m;
+	c->pool.member = m;
 	c->pooled = true;
 	return ST_OK;
 }
@@ -166,9 +166,9 @@ members_exist(void)
 void
 member_wake(Client *c, unsigned woken)
 {
-	PoolMember *m = c->member;
+	PoolMember *m = c->pool.member;
 
-	c->woken |= woken;
+	c->pool.woken |= woken;
 	if (m->ready)
 		return;
 	m->ready = true;
@@ -333,13 +333,13 @@ member_run_client(PoolMember *m)
 	uint64_t requests = c->activity->requests;
 	Status st;
 
-	c->slice_ends_ns = rare_way_is_forced(RARE_YIELD) ? 0 : loop_now_ns + SLICE_NS;
+	c->pool.slice_ends_ns = rare_way_is_forced(RARE_YIELD) ? 0 : loop_now_ns + SLICE_NS;
 	(void) activity_wait(WAITS_FOR_NOTHING);
 	procslot_forbid_sleep(&my_pool->sleeps);
 	st = client_run(c);
 	procslot_forbid_sleep(NULL);
 	KV_ASSERT(my_client == c && !kvstore_is_reading());
-	c->woken = m->ready ? c->woken : 0;
+	c->pool.woken = m->ready ? c->pool.woken : 0;
 	pool_count(&my_pool->requests, c->activity->requests - requests);
 	if (begins)
 		note_batch(m, c->activity->requests - requests);

@@ -36,7 +36,7 @@ KV_CHECK Status member_add(PoolMember *m, const MemberKind *kind, Client *c);
 /* This frees its client, but not `m`. */
 void member_remove(PoolMember *m);
 
-/* Have it run soon. woken: WOKEN_* bits for Client.woken. */
+/* Have it run soon. woken: WOKEN_* bits for PooledState.woken. */
 void member_wake(Client *c, unsigned woken);
 /* Have it run by then. It may run earlier. */
 void member_wake_at(PoolMember *m, uint64_t at_ns);

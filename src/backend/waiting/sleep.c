@@ -175,9 +175,9 @@ client_sleep_parked(Client *c)
 
 	kvstore_release_files();
 	(void) activity_wait(WAITS_FOR_CHANGE);
-	c->woken = wait_sleep(&sleep);
+	c->pool.woken = wait_sleep(&sleep);
 	if (!parked)
 		return ST_OK;
 	KV_TRY(login_in_time());
-	return (c->woken & WOKEN_CLIENT) != 0 && !child_stop ? client_receive_ahead(c, false) : ST_OK;
+	return (c->pool.woken & WOKEN_CLIENT) != 0 && !child_stop ? client_receive_ahead(c, false) : ST_OK;
 }

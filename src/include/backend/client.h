@@ -119,7 +119,7 @@ typedef struct Park {
 typedef enum ReadFreshness {
 	READ_LINEARIZABLE = 0,
 	READ_LOCAL = 1,     /* what this node has applied */
-	READ_LOCAL_TOLD = 2 /* the same, and the answer tells how old that is: Client.read_lag_ms */
+	READ_LOCAL_TOLD = 2 /* the same, and the answer tells how old that is: OpenRead.lag_ms */
 } ReadFreshness;
 
 /* One request of a run of writes. */
@@ -231,17 +231,69 @@ typedef struct HotPace {
 	uint64_t second;
 } HotPace;
 
+/* The port at which a client has arrived. */
+typedef struct ClientArrival {
+	/* The port speaks only this client's protocol. */
+	bool own_port;
+	/* The port is tls_redis_port. */
+	bool tls_port;
+	/* The port belongs to another protocol, which also admits this one (Protocol.guest_of). */
+	bool guest;
+} ClientArrival;
+
+/* The state of a client that shares a pool backend with others. It is all zero for any other client. */
+typedef struct PooledState {
+	/* The event loop's entry for this client. */
+	struct PoolMember *member;
+	/* The WOKEN_* bits of storage/wait.h for what has happened since the client last ran. */
+	unsigned woken;
+	/* The client yields to the others after this time. */
+	uint64_t slice_ends_ns;
+	/* The exchange that brings the client a long answer in pieces, or NULL. */
+	struct Exchange *arriving;
+	/* Many of its answers wait to be sent, so no further request runs. */
+	bool congested;
+	/* The client may still be sending when the pool closes it, so its input is read and dropped for a moment. */
+	bool lingers;
+	/* From Client.in_at on, a backend of its own has to serve the connection. No answer may be pending. */
+	bool needs_tunnel;
+} PooledState;
+
+/* What a client that stands in for another process's client has to tell that process. */
+typedef struct LinkedState {
+	/* The reason why the rest of the input did not run, or OK. The sender then routes those requests again. */
+	Status refused;
+	/* With WRONG_SHARD, this is the shard to which the refused request belongs, or 0 if that is not known. */
+	uint16_t refused_for;
+	/* With NOT_LEADER, this says that the refused request needs a later cutoff. */
+	bool needs_time;
+	/* In a borrowed backend, writes for other shards go back to the pool backend, which forwards them itself. */
+	bool hands_back;
+	/* Before client_send(): `out` ends the answers to so many bytes of `in`. It is 0 if that is not known. */
+	size_t answered_in;
+} LinkedState;
+
+/* The read that a client has open (op_read.c). Client.snapshot is valid only while there is one. */
+typedef struct OpenRead {
+	/* The client is between kvstore_begin_read() and its end. */
+	bool is_open;
+	/* The snapshot shows the present, so the following reads of the batch may use it. */
+	bool is_shared;
+	/* The read rests on a leader's ReadGrant, so only reads with such a grant may use it. */
+	bool is_granted;
+	ReadFreshness freshness;
+	/* With READ_LOCAL_TOLD, the answer reports this age of the data. */
+	uint32_t lag_ms;
+} OpenRead;
+
 struct Client {
 	const Protocol *protocol;
 	Conn conn;
+	ClientArrival arrival;
 	bool known;         /* its port or its first bytes have told the protocol */
-	bool own_port;      /* it came by the port that only its protocol has */
-	bool tls_port;      /* that port is tls_redis_port */
-	bool guest;         /* that port is another protocol's: Protocol.guest_of */
 	bool closing;       /* after the answers that are in `out` */
 	bool subscribed;    /* it waits for Protocol.put_due(), and so is never idle */
 	bool copies;        /* another node copies data: large answers follow each other */
-	bool fetches_dump;  /* it is redis-cli --rdb, and may stall for longer than other clients */
 	bool reserved_slot; /* one of reserved_connections: for administrators only */
 	uint64_t due_ns; /* subscribed: call put_due() by then. 0: every CLIENT_DUE_MS; WAIT_FOREVER: no time */
 	Buf in;          /* received, from in_at on not yet handled */
@@ -262,31 +314,19 @@ struct Client {
 	bool never_early; /* op_never_answer_early() */
 
 	/* How it is served: src/backend/serve/README.md */
-	struct Exchange *arriving; /* a link brings it a long answer in pieces; else NULL */
-	bool pooled;               /* it shares a pool backend, so its requests neither sleep nor take long */
-	bool linked;    /* it has no socket, and stands for the client of another process at the end of a link */
-	bool resumes;   /* it was parked, so Protocol.handle() continues a batch */
-	bool put_back;  /* the present request has done nothing, and needs a borrowed backend */
-	bool is_quick;  /* no request of this batch so far can take long. A protocol need not tell */
-	bool congested; /* many of its answers wait to be sent */
+	bool pooled;   /* it shares a pool backend, so its requests neither sleep nor take long */
+	bool linked;   /* it has no socket, and stands for the client of another process at the end of a link */
+	bool resumes;  /* it was parked, so Protocol.handle() continues a batch */
+	bool put_back; /* the present request has done nothing, and needs a borrowed backend */
+	bool is_quick; /* no request of this batch so far can take long. A protocol need not tell */
 	/* The pool knows that it sends no more. It may have gone, or still wait for its answers. */
 	bool input_ended;
 	/* The server is about to close it. Its writes that are under way are answered at once, and no request begins. */
 	bool is_dismissed;
-	bool lingers; /* it may still be sending when the pool closes it, so its input is dropped for a moment */
-	/* From Client.in_at on, a backend of its own has to serve it. No answer may be pending. */
-	bool needs_tunnel;
-	Status refused; /* of a linked client: why its input was cut short. The other end tries the rest again */
-	uint16_t refused_for; /* with WRONG_SHARD: the shard to which the refused request belongs, or 0 */
-	bool needs_time;      /* with NOT_LEADER: the refused request wants a later cutoff */
-	bool hands_back;      /* of a borrowed backend: the pool sends writes to other shards itself */
-	/* Of a linked client, before client_send(): `out` ends the answers to so much of `in`; 0: not known. */
-	size_t answered_in;
 	Park park;
-	unsigned woken;            /* WOKEN_* of storage/wait.h: what has happened since it last ran */
-	uint64_t slice_ends_ns;    /* a pooled client yields after this */
 	Status (*send)(Client *c); /* takes `out` in place of the socket; NULL: client_send() writes there */
-	struct PoolMember *member; /* what the loop of a pool backend knows of it; else NULL */
+	PooledState pool;
+	LinkedState link;
 
 	/* Who it is. An embedded client has none of this, so use my_client. */
 	uint64_t number;           /* client_number() */
@@ -322,12 +362,7 @@ struct Client {
 	/* Walks note their ranges here, for the write that follows; NULL: they do not. */
 	struct RangeCheck *walked;
 
-	/* The read that is open: op_read.c */
-	bool reading;      /* inside kvstore_begin_read() */
-	bool shared_read;  /* its snapshot is of now: following reads may use it */
-	bool granted_read; /* it rests on a ReadGrant, so only reads with one may use it */
-	ReadFreshness read_freshness;
-	uint32_t read_lag_ms; /* READ_LOCAL_TOLD */
+	OpenRead read;
 	Snapshot snapshot;
 	Lsn own_version; /* position of the last write with a weak ack: later reads of this client see it (rule A7) */
 	uint64_t told_version; /* the same of writes that the leader was passed, as it told it */

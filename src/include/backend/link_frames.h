@@ -87,7 +87,7 @@ typedef struct LocalSender {
 	int seat;
 	bool from_node, own_port, guest, never_early;
 	bool takes_part; /* ANSWER_COMPLETE may leave the requests from `done` on undone */
-	bool takes_back; /* Client.hands_back */
+	bool takes_back; /* LinkedState.hands_back */
 	char address[ACTIVITY_TEXT_BYTES];
 	Stopwatch spent; /* request_time_hand_over() */
 	ReadGrant grant;

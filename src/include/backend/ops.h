@@ -117,9 +117,9 @@ static inline void
 op_end_read(Client *c)
 {
 	KV_ASSERT(c->txn == NULL);
-	if (c->reading)
+	if (c->read.is_open)
 		kvstore_end_read();
-	c->reading = false;
+	c->read.is_open = false;
 }
 /* Now and then in a long one: the same snapshot, and what was held for it is let go. Entries are gone. */
 static inline void
@@ -152,7 +152,7 @@ void op_await_switch(Slice key, int database);
 static inline bool
 op_read_again(Client *c, size_t mark, Status *st)
 {
-	if (!c->reading || !c->snapshot.time_behind)
+	if (!c->read.is_open || !c->snapshot.time_behind)
 		return false;
 	c->out.len = mark;
 	*st = op_advance_time(c);

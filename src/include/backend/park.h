@@ -45,7 +45,7 @@ client_yield(Client *c)
 static inline bool
 client_should_yield(const Client *c)
 {
-	return c->pooled && (c->congested || clock_mono_ns() >= c->slice_ends_ns);
+	return c->pooled && (c->pool.congested || clock_mono_ns() >= c->pool.slice_ends_ns);
 }
 
 static inline bool

@@ -32,7 +32,7 @@ talk(const uint8_t *data, size_t size, bool greeted)
 	FUZZ_MUST(buf_append(&c->in, data, size));
 	(void) !kv_handle(c);
 	check_answers(slice_buf(&c->out));
-	FUZZ_CHECK(!c->reading);
+	FUZZ_CHECK(!c->read.is_open);
 	buf_free(&c->in);
 	buf_free(&c->out);
 	buf_free(&c->key);

@@ -90,7 +90,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 		FUZZ_CHECK(n >= 0); /* CLIENT REPLY SKIP leaves some out */
 	}
 	check_answers(slice_buf(&c->out));
-	FUZZ_CHECK(!c->reading && !op_writes_wait(c) && resp_client(c)->txn == NULL);
+	FUZZ_CHECK(!c->read.is_open && !op_writes_wait(c) && resp_client(c)->txn == NULL);
 	c->protocol->end(c);
 	buf_free(&c->in);
 	buf_free(&c->out);

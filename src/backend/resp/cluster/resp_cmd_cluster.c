@@ -190,7 +190,7 @@ count_ranges(uint16_t shard)
 static bool
 has_slots(RespClient *k)
 {
-	if (!k->client.reading)
+	if (!k->client.read.is_open)
 		shards_look();
 	if (!resp_has_slots())
 		return false;
@@ -203,7 +203,7 @@ has_slots(RespClient *k)
 static bool
 has_slots_to_describe(RespClient *k)
 {
-	if (!k->client.reading)
+	if (!k->client.read.is_open)
 		shards_look();
 	return resp_is_plain(k) ? resp_has_slots() : has_slots(k);
 }

@@ -290,7 +290,7 @@ has_value(const RespClient *k, const Parameter *p, Slice value)
 	int64_t wanted, bytes;
 
 	if (strcmp(p->name, "requirepass") == 0) /* it is shown as empty even if there is a password */
-		return value.len == 0 && !k->client.reading && users_mode() == USER_MODE_OPEN;
+		return value.len == 0 && !k->client.read.is_open && users_mode() == USER_MODE_OPEN;
 	if (p->tell == tell_maxmemory)
 		return resp_parameter_bytes(value, &wanted) == ST_OK && integer_parse(present, &bytes) &&
 			   wanted == bytes;

@@ -227,7 +227,8 @@ resp_refuse_closed(RespClient *k)
 static Status
 cmd_kvd_passed(RespClient *k, const RespRequest *r)
 {
-	bool closed = !k->router.from_node && !k->client.own_port && (config.protocols & PROTOCOLS_REDIS) == 0;
+	bool closed =
+		!k->router.from_node && !k->client.arrival.own_port && (config.protocols & PROTOCOLS_REDIS) == 0;
 
 	(void) r;
 	if (closed && !has_other_nodes())

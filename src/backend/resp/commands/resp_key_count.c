@@ -80,7 +80,7 @@ Status
 resp_count_keys(RespClient *k, int database, bool with_ttls, KeyCount *out)
 {
 	Client *c = &k->client;
-	const ReadOptions again = { .freshness = c->read_freshness, .timeout_ms = RESP_DEADLINE_MS };
+	const ReadOptions again = { .freshness = c->read.freshness, .timeout_ms = RESP_DEADLINE_MS };
 	Count count = { .with_ttls = with_ttls, .now_ms = with_ttls ? kvstore_clock() : 0 };
 	ScanEnd end;
 

@@ -209,7 +209,8 @@ run(Client *agent, void *tally)
 {
 	Tally *t = tally;
 
-	if (has_news(t) || clock_mono_ns() >= t->due_ns || (agent->woken & (WOKEN_ROLE | WOKEN_SIGNAL)) != 0) {
+	if (has_news(t) || clock_mono_ns() >= t->due_ns ||
+		(agent->pool.woken & (WOKEN_ROLE | WOKEN_SIGNAL)) != 0) {
 		Status st = tell_leader(t);
 
 		if (client_is_parked(agent))

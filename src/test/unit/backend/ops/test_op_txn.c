@@ -106,7 +106,7 @@ run(TxnBody body)
 
 	runs = 0;
 	st = op_txn(&client, 10000, body, &version, &version);
-	CHECK(!client.reading && client.run.ops == 0);
+	CHECK(!client.read.is_open && client.run.ops == 0);
 	return st;
 }
 
