@@ -56,7 +56,7 @@ static CLIENT_STATE _Atomic(Conn *) conn_for_signal; /* NULL: none */
 size_t
 backend_shmem_size(int slots)
 {
-	return turns_shmem_size() + crowd_shmem_size() + counters_shmem_size(slots) +
+	return contention_locks_shmem_size() + crowd_shmem_size() + counters_shmem_size(slots) +
 		   work_shmem_size(slots) + seats_shmem_size(slots) + activity_shmem_size(slots) +
 		   hot_keys_shmem_size() + slow_shmem_size();
 }
@@ -77,8 +77,8 @@ backend_shmem_init(void *mem, int slots)
 	next += activity_shmem_size(slots);
 	hot_keys_shmem_init(next);
 	next += hot_keys_shmem_size();
-	turns_shmem_init(next);
-	next += turns_shmem_size();
+	contention_locks_shmem_init(next);
+	next += contention_locks_shmem_size();
 	crowd_shmem_init(next);
 	next += crowd_shmem_size();
 	counters_shmem_init(next, slots);

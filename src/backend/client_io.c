@@ -41,7 +41,7 @@
 /* A client whose user exceeds user_memory may take nothing for so long. */
 #define STALL_NS UINT64_C(1000000000)
 /* How often a client that has to log in is looked at. */
-#define STRANGER_LOOK_MS 1000
+#define UNAUTHENTICATED_CHECK_MS 1000
 /* A backend that has to watch its postmaster waits at most so long at a time. */
 #define POSTMASTER_LOOK_NS (500 * MS_NS)
 
@@ -130,7 +130,7 @@ client_receive_ms(void)
 {
 	if (my_client->door.provisional)
 		return LOGIN_PROVISIONAL_LOOK_MS;
-	return my_client->door.stranger ? STRANGER_LOOK_MS : (int) config.client_timeout;
+	return my_client->door.needs_login ? UNAUTHENTICATED_CHECK_MS : (int) config.client_timeout;
 }
 
 /* A receive may wait for long, so the wait until memory is given back comes first. */
@@ -371,7 +371,7 @@ send_slowly(Client *c, size_t *done)
 {
 	uint64_t began_ns = clock_mono_ns(), moved_ns = began_ns;
 	uint64_t bytes = 0; /* in both directions */
-	bool ended = c->closing || my_client->door.stranger;
+	bool ended = c->closing || my_client->door.needs_login;
 
 	procslot_note_sleep();
 	while (*done < c->out.len) {

@@ -16,7 +16,7 @@ CLIENT_STATE Client no_client = { .conn = CONN_NONE,
 								  .seat = -1,
 								  .activity = &unseen,
 								  .rights = { .number = RIGHTS_UNKNOWN,
-											  .looked = RIGHTS_UNKNOWN,
+											  .checked_epoch = RIGHTS_UNKNOWN,
 											  .fresh = RIGHTS_UNKNOWN,
 											  .glance = { .shortest = SIZE_MAX } } };
 CLIENT_STATE Client *my_client = &no_client;
@@ -30,9 +30,9 @@ client_park(Client *c, Park park)
 }
 
 Status
-client_put_back(Client *c)
+client_require_backend(Client *c)
 {
 	KV_ASSERT(c->pooled);
-	c->put_back = true;
+	c->needs_backend = true;
 	return status_fail(ST_NEEDS_BACKEND, "the request needs a backend of its own");
 }

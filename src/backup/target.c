@@ -534,7 +534,7 @@ note_shards(const Search *s, Target *t)
 
 /* A whole second stands for the first moment in it that can be restored. One shard by itself needs no others. */
 static Status
-judge_time(Search *s, Obstacle *obstacle)
+check_time(Search *s, Obstacle *obstacle)
 {
 	uint64_t ms = s->wish.time_ms, whole;
 	Buf periods = { 0 };
@@ -579,7 +579,7 @@ find(Search *s, Target *t)
 
 	s->has_sets = sets_newest(s->sets, false) != NULL;
 	if (s->has_sets && s->wish.time_ms != 0 && !s->wish.anyway)
-		KV_TRY(judge_time(s, &of_all));
+		KV_TRY(check_time(s, &of_all));
 	KV_TRY(search(s, t));
 	if (s->obstacle == OBSTACLE_MISSING && s->wish.time_ms != 0) { /* its milliseconds may be cut off */
 		KV_TRY(repo_has_moment(s->repo, &s->wish.time_ms, &has));

@@ -10,7 +10,7 @@
 
 #include "common/hash.h"
 
-#define PLACES_FIRST 1024
+#define BUCKETS_FIRST 1024
 
 static uint64_t
 hash_of(Slice key)
@@ -19,27 +19,27 @@ hash_of(Slice key)
 }
 
 static uint64_t *
-place_of(const HashSet *set, uint64_t hash)
+bucket_of(const HashSet *set, uint64_t hash)
 {
-	size_t mask = set->places - 1, i = hash & mask;
+	size_t mask = set->buckets - 1, i = hash & mask;
 
-	while (set->place[i] != 0 && set->place[i] != hash)
+	while (set->bucket[i] != 0 && set->bucket[i] != hash)
 		i = (i + 1) & mask;
-	return &set->place[i];
+	return &set->bucket[i];
 }
 
 static Status
 grow(HashSet *set)
 {
-	HashSet larger = { .places = set->places > 0 ? 2 * set->places : PLACES_FIRST, .n = set->n };
+	HashSet larger = { .buckets = set->buckets > 0 ? 2 * set->buckets : BUCKETS_FIRST, .n = set->n };
 
-	larger.place = calloc(larger.places, sizeof *larger.place);
-	if (larger.place == NULL)
+	larger.bucket = calloc(larger.buckets, sizeof *larger.bucket);
+	if (larger.bucket == NULL)
 		return status_fail(ST_OUT_OF_MEMORY, "no memory for the hashes of %zu keys", set->n);
-	for (size_t i = 0; i < set->places; i++)
-		if (set->place[i] != 0)
-			*place_of(&larger, set->place[i]) = set->place[i];
-	free(set->place);
+	for (size_t i = 0; i < set->buckets; i++)
+		if (set->bucket[i] != 0)
+			*bucket_of(&larger, set->bucket[i]) = set->bucket[i];
+	free(set->bucket);
 	*set = larger;
 	return ST_OK;
 }
@@ -47,32 +47,32 @@ grow(HashSet *set)
 Status
 hash_set_add(HashSet *set, Slice key)
 {
-	uint64_t hash = hash_of(key), *place;
+	uint64_t hash = hash_of(key), *bucket;
 
-	if (set->n >= set->places / 4 * 3)
+	if (set->n >= set->buckets / 4 * 3)
 		KV_TRY(grow(set));
-	place = place_of(set, hash);
-	set->n += *place == 0;
-	*place = hash;
+	bucket = bucket_of(set, hash);
+	set->n += *bucket == 0;
+	*bucket = hash;
 	return ST_OK;
 }
 
 bool
 hash_set_has(const HashSet *set, Slice key)
 {
-	return set->n > 0 && *place_of(set, hash_of(key)) != 0;
+	return set->n > 0 && *bucket_of(set, hash_of(key)) != 0;
 }
 
 void
 hash_set_prefetch(const HashSet *set, Slice key)
 {
-	if (set->places > 0)
-		__builtin_prefetch(&set->place[hash_of(key) & (set->places - 1)]);
+	if (set->buckets > 0)
+		__builtin_prefetch(&set->bucket[hash_of(key) & (set->buckets - 1)]);
 }
 
 void
 hash_set_free(HashSet *set)
 {
-	free(set->place);
+	free(set->bucket);
 	*set = (HashSet){ 0 };
 }

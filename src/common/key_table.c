@@ -10,17 +10,17 @@
 #include "common/hash.h"
 
 /* So many entries are searched one by one, and have no places yet. */
-#define UNPLACED_MAX 8
-#define PLACES_FIRST 32
+#define WITHOUT_INDEX_MAX 8
+#define BUCKETS_FIRST 32
 #define ENTRY_BYTES_FIRST 1000 /* most tables never have to move their entries */
 /* The memory of removed keys is given back once it is this much, and more than the other keys take. */
 #define REMOVED_BYTES_MIN 65536
 
 /* With the hash, a search reads no entry of another key. */
-typedef struct Place {
+typedef struct Bucket {
 	uint32_t number; /* of the entry, plus 1; 0: the place is free */
 	uint32_t hash;
-} Place;
+} Bucket;
 
 /* Every entry begins with its key. */
 static Slice
@@ -37,42 +37,42 @@ hash_of(Slice key)
 	return (uint32_t) hash64(key.data, key.len, 0);
 }
 
-static Place *
-places_of(const KeyTable *t, size_t *mask)
+static Bucket *
+buckets_of(const KeyTable *t, size_t *mask)
 {
-	*mask = t->places.len / sizeof(Place) - 1;
-	return (Place *) (void *) t->places.data;
+	*mask = t->buckets.len / sizeof(Bucket) - 1;
+	return (Bucket *) (void *) t->buckets.data;
 }
 
 /* Where the number of this key is, or belongs. */
-static Place *
-place_of(const KeyTable *t, Slice key, uint32_t hash)
+static Bucket *
+bucket_of(const KeyTable *t, Slice key, uint32_t hash)
 {
 	size_t mask;
-	Place *places = places_of(t, &mask);
+	Bucket *buckets = buckets_of(t, &mask);
 	size_t i = hash & mask;
 
-	while (places[i].number != 0 &&
-		   (places[i].hash != hash || !slice_eq(key_of(t, places[i].number - 1), key)))
+	while (buckets[i].number != 0 &&
+		   (buckets[i].hash != hash || !slice_eq(key_of(t, buckets[i].number - 1), key)))
 		i = (i + 1) & mask;
-	return &places[i];
+	return &buckets[i];
 }
 
 /* For a key that has no place. */
 static void
-put_place(KeyTable *t, Place p)
+put_bucket(KeyTable *t, Bucket p)
 {
 	size_t mask;
-	Place *places = places_of(t, &mask);
+	Bucket *buckets = buckets_of(t, &mask);
 	size_t i = p.hash & mask;
 
-	while (places[i].number != 0)
+	while (buckets[i].number != 0)
 		i = (i + 1) & mask;
-	places[i] = p;
+	buckets[i] = p;
 }
 
 static void *
-find_unplaced(const KeyTable *t, Slice key)
+find_without_index(const KeyTable *t, Slice key)
 {
 	for (uint32_t i = 0; i < t->n; i++)
 		if (slice_eq(key_of(t, i), key))
@@ -82,22 +82,22 @@ find_unplaced(const KeyTable *t, Slice key)
 
 /* At most half of the places are taken. */
 static Status
-make_places(KeyTable *t)
+grow_buckets(KeyTable *t)
 {
-	size_t size = t->places.len > 0 ? t->places.len * 2 : PLACES_FIRST * sizeof(Place);
+	size_t size = t->buckets.len > 0 ? t->buckets.len * 2 : BUCKETS_FIRST * sizeof(Bucket);
 
-	if ((t->n + 1) * 2 * sizeof(Place) <= t->places.len)
+	if ((t->n + 1) * 2 * sizeof(Bucket) <= t->buckets.len)
 		return ST_OK;
-	KV_TRY(buf_reserve(&t->places, size - t->places.len));
-	t->places.len = size;
-	memset(t->places.data, 0, size);
+	KV_TRY(buf_reserve(&t->buckets, size - t->buckets.len));
+	t->buckets.len = size;
+	memset(t->buckets.data, 0, size);
 	for (uint32_t i = 0; i < t->n; i++)
-		put_place(t, (Place){ i + 1, hash_of(key_of(t, i)) });
+		put_bucket(t, (Bucket){ i + 1, hash_of(key_of(t, i)) });
 	return ST_OK;
 }
 
 static void *
-add(KeyTable *t, Slice key, uint32_t *place)
+add(KeyTable *t, Slice key, uint32_t *bucket)
 {
 	uint8_t *copy = arena_alloc(&t->memory, key.len);
 	Slice *entry;
@@ -116,7 +116,7 @@ add(KeyTable *t, Slice key, uint32_t *place)
 	*entry = slice_of(copy, key.len);
 	t->entries.len += t->entry_size;
 	t->key_bytes += key.len + 1;
-	*place = (uint32_t) ++t->n;
+	*bucket = (uint32_t) ++t->n;
 	return entry;
 }
 
@@ -124,20 +124,20 @@ void *
 key_table_entry(KeyTable *t, Slice key)
 {
 	uint32_t hash;
-	Place *place;
+	Bucket *bucket;
 
-	if (t->places.len == 0 && t->n < UNPLACED_MAX) {
-		void *entry = find_unplaced(t, key);
-		uint32_t no_place;
+	if (t->buckets.len == 0 && t->n < WITHOUT_INDEX_MAX) {
+		void *entry = find_without_index(t, key);
+		uint32_t no_bucket;
 
-		return entry != NULL ? entry : add(t, key, &no_place);
+		return entry != NULL ? entry : add(t, key, &no_bucket);
 	}
-	if (make_places(t) != ST_OK)
+	if (grow_buckets(t) != ST_OK)
 		return NULL;
 	hash = hash_of(key);
-	place = place_of(t, key, hash);
-	place->hash = hash;
-	return place->number != 0 ? key_table_at(t, place->number - 1) : add(t, key, &place->number);
+	bucket = bucket_of(t, key, hash);
+	bucket->hash = hash;
+	return bucket->number != 0 ? key_table_at(t, bucket->number - 1) : add(t, key, &bucket->number);
 }
 
 void *
@@ -145,9 +145,9 @@ key_table_find(const KeyTable *t, Slice key)
 {
 	uint32_t number;
 
-	if (t->places.len == 0)
-		return find_unplaced(t, key);
-	number = place_of(t, key, hash_of(key))->number;
+	if (t->buckets.len == 0)
+		return find_without_index(t, key);
+	number = bucket_of(t, key, hash_of(key))->number;
 	return number != 0 ? key_table_at(t, number - 1) : NULL;
 }
 
@@ -155,25 +155,25 @@ void
 key_table_prefetch(const KeyTable *t, Slice key)
 {
 	size_t mask;
-	const Place *places = places_of(t, &mask);
+	const Bucket *buckets = buckets_of(t, &mask);
 
-	if (t->places.len > 0)
-		__builtin_prefetch(&places[hash_of(key) & mask]);
+	if (t->buckets.len > 0)
+		__builtin_prefetch(&buckets[hash_of(key) & mask]);
 }
 
 /* Free a place. The keys that follow it without a gap may have stepped over it, so they are placed anew. */
 static void
-free_place(KeyTable *t, Place *place)
+free_bucket(KeyTable *t, Bucket *bucket)
 {
 	size_t mask;
-	Place *places = places_of(t, &mask);
+	Bucket *buckets = buckets_of(t, &mask);
 
-	place->number = 0;
-	for (size_t i = (size_t) (place - places + 1) & mask; places[i].number != 0; i = (i + 1) & mask) {
-		Place moved = places[i];
+	bucket->number = 0;
+	for (size_t i = (size_t) (bucket - buckets + 1) & mask; buckets[i].number != 0; i = (i + 1) & mask) {
+		Bucket moved = buckets[i];
 
-		places[i].number = 0;
-		put_place(t, moved);
+		buckets[i].number = 0;
+		put_bucket(t, moved);
 	}
 }
 
@@ -203,13 +203,13 @@ key_table_remove(KeyTable *t, void *entry)
 	Slice key = *(Slice *) entry;
 	void *last = key_table_at(t, t->n - 1);
 
-	if (t->places.len > 0) {
-		Place *place = place_of(t, key, hash_of(key));
-		uint32_t number = place->number;
+	if (t->buckets.len > 0) {
+		Bucket *bucket = bucket_of(t, key, hash_of(key));
+		uint32_t number = bucket->number;
 
-		free_place(t, place);
+		free_bucket(t, bucket);
 		if (entry != last)
-			place_of(t, *(Slice *) last, hash_of(*(Slice *) last))->number = number;
+			bucket_of(t, *(Slice *) last, hash_of(*(Slice *) last))->number = number;
 	}
 	if (entry != last)
 		memcpy(entry, last, t->entry_size);
@@ -225,7 +225,7 @@ void
 key_table_free(KeyTable *t)
 {
 	buf_free(&t->entries);
-	buf_free(&t->places);
+	buf_free(&t->buckets);
 	arena_free(&t->memory);
 	t->n = t->key_bytes = t->removed_bytes = 0;
 }

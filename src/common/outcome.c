@@ -48,6 +48,10 @@ outcome_of(int code)
 	case ST_CANNOT_CONNECT:
 	case ST_CLOSED:
 	case ST_USAGE:
+	case ST_PARKED:
+	case ST_NEEDS_BACKEND:
+	case ST_RUN_AGAIN:
+	case ST_DECLINED:
 		return OUTCOME_REFUSED;
 	case ST_OUTCOME_UNKNOWN:
 	case ST_IO_ERROR:

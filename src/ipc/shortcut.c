@@ -31,7 +31,7 @@ static const struct {
 	[SHORTCUT_NEIGHBOUR] = { "no-neighbour", "saving.neighbour" },
 	[SHORTCUT_PAIR_MEMO] = { "no-pair-memo", "saving.pair_memo" },
 	[SHORTCUT_RECOUNT] = { "no-recount", "saving.recount" },
-	[SHORTCUT_ZSET_NOTES] = { "no-zset-notes", "saving.zset_notes" },
+	[SHORTCUT_ZSET_DELTAS] = { "no-zset-notes", "saving.zset_notes" },
 	[SHORTCUT_ZSET_EDGES] = { "no-zset-edges", "saving.zset_edges" },
 	[SHORTCUT_ZSET_HOLES] = { "no-zset-holes", "saving.zset_holes" },
 	[SHORTCUT_ZSET_PATH] = { "no-zset-path", "saving.zset_path" },

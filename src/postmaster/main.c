@@ -503,7 +503,7 @@ serve(Control *control, const char *dir)
 		elog(LOG_LEVEL_LOG, "this is one shard that was restored by itself (" SHARDS_APART_FILE "): it serves what it "
 		     "has, and has no part in what other shards do");
 	say_what_is_past();
-	house_key_make();
+	admin_key_make();
 	return postmaster_run(control, dir);
 }
 

@@ -23,7 +23,7 @@ notifier_main(void)
 	while (!child_stop) {
 		if (child_reload)
 			worker_reload();
-		if (notifier_turn())
+		if (notifier_tick())
 			child_end_if_orphaned();
 	}
 	notifier_end();

@@ -123,6 +123,6 @@ pidfile_log_last_run(void)
 		elog(LOG_LEVEL_LOG, "the last run did not stop in order: it was killed, or its machine went down");
 	else if (fs_is_file(ABORTED_FILE))
 		elog(LOG_LEVEL_LOG, "the last run did not stop in order: it ended with an immediate stop or a failure");
-	else if (fs_is_file(HOUSE_KEY_FILE)) /* without that file, no server has run here */
+	else if (fs_is_file(ADMIN_KEY_FILE)) /* without that file, no server has run here */
 		elog(LOG_LEVEL_LOG, "the last run stopped in order");
 }

@@ -15,7 +15,7 @@
 #include "storage/joined.h"
 #include "storage/lease.h"
 #include "storage/size_limit.h"
-#include "storage/twin.h"
+#include "storage/part_keys.h"
 
 static Status
 step(uint64_t *nap_us)

@@ -222,7 +222,7 @@ ownership_assign(Ownership *o, const Cut *start, const Cut *end, bool owned, uin
 }
 
 OwnershipVerdict
-ownership_judge(const Ownership *o, uint32_t first, uint32_t last, bool write, uint32_t *wrong)
+ownership_verdict(const Ownership *o, uint32_t first, uint32_t last, bool write, uint32_t *wrong)
 {
 	OwnershipVerdict v = OWNERSHIP_HERE;
 

@@ -12,12 +12,12 @@
 #include "kvstore_internal.h"
 
 static const _Atomic uint64_t none;
-const _Atomic uint64_t *judged_word = &none; /* until shared memory is there */
+const _Atomic uint64_t *access_epoch_word = &none; /* until shared memory is there */
 
 void
 access_shmem_init(void)
 {
-	judged_word = &kvs->judged;
+	access_epoch_word = &kvs->access_epoch_value;
 }
 
 uint64_t
@@ -30,13 +30,13 @@ static void
 set_number(uint64_t version)
 {
 	atomic_store(&kvs->access, version);
-	access_judge_anew();
+	access_advance_epoch();
 }
 
 void
-access_judge_anew(void)
+access_advance_epoch(void)
 {
-	atomic_fetch_add(&kvs->judged, 1);
+	atomic_fetch_add(&kvs->access_epoch_value, 1);
 }
 
 bool

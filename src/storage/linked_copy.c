@@ -10,7 +10,7 @@
 #include "kvstore_internal.h"
 #include "port/fs.h"
 #include "storage/shard_head.h"
-#include "storage/twin.h"
+#include "storage/part_keys.h"
 
 static bool is_linked;
 
@@ -73,7 +73,7 @@ read_keyspace(uint8_t space, Slice prefix, Buf *heads, Buf *parts)
 	if (!shard_is_hashed())
 		KV_TRY(buf_append_slice(heads, prefix));
 	KV_TRY(read_prefix(slice_buf(heads)));
-	KV_TRY(twin_bound(slice_buf(heads), parts));
+	KV_TRY(parts_bound(slice_buf(heads), parts));
 	return read_prefix(slice_buf(parts));
 }
 

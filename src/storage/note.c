@@ -1,12 +1,12 @@
 /*
- * note.c - encodes and decodes the operation NOTE (storage/note.h). Any process runs it.
+ * note.c - encodes and decodes the operation NOTE (storage/outcome_record.h). Any process runs it.
  *
  * A node that forwards a write to the leader may lose the answer in a failover. Sending it again blindly could apply it
  * twice. So the write's log record ends with a NOTE, which changes no data, and is committed or lost with the write. It
  * has the request id, and *entries* with the answers or with what is needed to derive them. A leader can then find the
  * outcome in its log.
  */
-#include "storage/note.h"
+#include "storage/outcome_record.h"
 
 #include "kvstore_internal.h"
 
@@ -15,20 +15,20 @@
 static const uint8_t note_key[] = { KEYSPACE_SYSTEM, '#' };
 
 static bool
-is_write(NoteEntryKind kind)
+is_write(OutcomeEntryKind kind)
 {
-	return kind == NOTE_WRITE || kind == NOTE_WRITE_APART;
+	return kind == OUTCOME_ENTRY_WRITE || kind == OUTCOME_ENTRY_WRITE_APART;
 }
 
 static bool
-has_answers(NoteEntryKind kind)
+has_answers(OutcomeEntryKind kind)
 {
-	return kind == NOTE_EARLIER || kind == NOTE_TRANSACTION;
+	return kind == OUTCOME_ENTRY_EARLIER || kind == OUTCOME_ENTRY_TRANSACTION;
 }
 
 /* As a group of its own, a note would be a write with a revision of its own. So it joins the last group. */
 Status
-note_op_begin(Buf *op, const RequestId *id, bool is_alone)
+outcome_record_begin(Buf *op, const RequestId *id, bool is_alone)
 {
 	buf_clear(op);
 	return op_encode(op, &(Op){ .kind = OP_NOTE,
@@ -38,7 +38,7 @@ note_op_begin(Buf *op, const RequestId *id, bool is_alone)
 }
 
 Status
-note_put_entry(Buf *entries, const NoteEntry *e)
+outcome_record_put_entry(Buf *entries, const OutcomeEntry *e)
 {
 	uint8_t *at;
 
@@ -55,20 +55,20 @@ note_put_entry(Buf *entries, const NoteEntry *e)
 }
 
 void
-note_op_end(Buf *op)
+outcome_record_end(Buf *op)
 {
 	op_header_set_value_length(op->data, (uint32_t) (op->len - OP_HEADER_SIZE - sizeof note_key));
 }
 
 bool
-note_is_sound(const Op *op)
+outcome_record_is_sound(const Op *op)
 {
 	return op->condition == COND_NONE && (op->flags & ~OP_GROUPED) == 0 &&
 		   op->value.len >= REQUEST_ID_BYTES && slice_eq(op->key, slice_of(note_key, sizeof note_key));
 }
 
 bool
-note_find(const WalRecord *record, const RequestId *id, Slice *ops, Slice *entries)
+outcome_record_find(const WalRecord *record, const RequestId *id, Slice *ops, Slice *entries)
 {
 	Reader r;
 	Op op;
@@ -87,12 +87,12 @@ note_find(const WalRecord *record, const RequestId *id, Slice *ops, Slice *entri
 }
 
 Status
-note_take_entry(Reader *entries, NoteEntry *out)
+outcome_record_take_entry(Reader *entries, OutcomeEntry *out)
 {
 	uint8_t kind = read_u8(entries);
 	uint64_t end = read_varint(entries), ops = 0;
 
-	*out = (NoteEntry){ .kind = (NoteEntryKind) kind, .end = (uint32_t) end };
+	*out = (OutcomeEntry){ .kind = (OutcomeEntryKind) kind, .end = (uint32_t) end };
 	if (is_write(out->kind)) {
 		ops = read_varint(entries);
 		out->ops = (uint32_t) ops;
@@ -100,14 +100,14 @@ note_take_entry(Reader *entries, NoteEntry *out)
 	}
 	if (has_answers(out->kind))
 		out->answers = read_bytes(entries, read_varint(entries));
-	if (!reader_ok(entries) || kind < NOTE_EARLIER || kind > NOTE_UNKNOWN || end > UINT32_MAX ||
-		ops > OP_RECORD_MAX)
+	if (!reader_ok(entries) || kind < OUTCOME_ENTRY_EARLIER || kind > OUTCOME_ENTRY_UNKNOWN ||
+		end > UINT32_MAX || ops > OP_RECORD_MAX)
 		return status_fail(ST_CORRUPT, "a note in the log has a malformed entry");
 	return ST_OK;
 }
 
 _Atomic uint64_t *
-note_fence(const RequestId *id)
+request_fence(const RequestId *id)
 {
-	return &kvs->note_fences[get_u16(id->bytes) % NOTE_FENCES];
+	return &kvs->request_fences[get_u16(id->bytes) % REQUEST_FENCES];
 }

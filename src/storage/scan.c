@@ -14,7 +14,7 @@
 #include "paged_scan.h"
 #include "port/clock.h"
 #include "storage/chunks.h"
-#include "storage/twin.h"
+#include "storage/part_keys.h"
 #include "storage/read_time.h"
 #include "storage/scan_credit.h"
 

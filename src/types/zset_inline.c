@@ -84,7 +84,7 @@ inline_score(Collection *c, Slice member, double *score)
 }
 
 static bool
-is_before(ZsetEntry e, const ZsetPlace *place)
+is_before(ZsetEntry e, const ZsetBound *place)
 {
 	int order = place->by == ZSET_BY_MEMBER ? 0 : score_compare(e.score, place->at.score);
 
@@ -94,7 +94,7 @@ is_before(ZsetEntry e, const ZsetPlace *place)
 }
 
 static Status
-find_place(const Collection *c, const ZsetPlace *place, uint64_t *rank, size_t *offset)
+find_place(const Collection *c, const ZsetBound *place, uint64_t *rank, size_t *offset)
 {
 	Reader r = read_body(c);
 
@@ -111,7 +111,7 @@ find_place(const Collection *c, const ZsetPlace *place, uint64_t *rank, size_t *
 }
 
 static Status
-inline_count_before(Collection *c, const ZsetPlace *place, uint64_t *n)
+inline_count_before(Collection *c, const ZsetBound *place, uint64_t *n)
 {
 	size_t offset;
 
@@ -173,7 +173,7 @@ inline_insert(Collection *c, ZsetEntry e)
 	uint64_t rank;
 	size_t offset;
 
-	KV_TRY(find_place(c, &(ZsetPlace){ .by = ZSET_BY_BOTH, .at = e }, &rank, &offset));
+	KV_TRY(find_place(c, &(ZsetBound){ .by = ZSET_BY_BOTH, .at = e }, &rank, &offset));
 	return insert_at(c, offset, e);
 }
 

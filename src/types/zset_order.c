@@ -41,7 +41,7 @@ order_open(Order *o, Collection *c)
 
 	*o = (Order){ .c = c, .tree = { [FRONT].parts = c->parts, [BACK].parts = c->parts } };
 	KV_TRY(tree_open(&o->tree[MIDDLE], c->parts, &r));
-	o->tree[MIDDLE].takes_notes = parts_may_save(c->parts, SAVE_BY_NOTES);
+	o->tree[MIDDLE].takes_deltas = parts_may_save(c->parts, SAVE_BY_DELTAS);
 	if (reader_left(&r) > 0 && c->parts->is_lazy) {
 		KV_TRY(tree_open(&o->tree[FRONT], c->parts, &r));
 		KV_TRY(tree_open(&o->tree[BACK], c->parts, &r));
@@ -148,7 +148,7 @@ is_before(void *order, Slice key, bool *before)
 }
 
 static Status
-seek_place(Order *o)
+seek_bound(Order *o)
 {
 	bool before;
 
@@ -168,11 +168,11 @@ seek_place(Order *o)
 }
 
 Status
-order_count_before(Order *o, const ZsetPlace *place, uint64_t *n)
+order_count_before(Order *o, const ZsetBound *place, uint64_t *n)
 {
 	o->place = *place;
 	o->tree[MIDDLE].keeps_pages = place->by != ZSET_BY_BOTH;
-	KV_TRY(seek_place(o));
+	KV_TRY(seek_bound(o));
 	*n = weight_before(o, o->cursor.tree) + o->cursor.position;
 	return ST_OK;
 }
@@ -180,9 +180,9 @@ order_count_before(Order *o, const ZsetPlace *place, uint64_t *n)
 static Status
 seek_entry(Order *o, ZsetEntry e, Slice key)
 {
-	o->place = (ZsetPlace){ .by = ZSET_BY_BOTH, .at = e };
+	o->place = (ZsetBound){ .by = ZSET_BY_BOTH, .at = e };
 	o->key = key;
-	return seek_place(o);
+	return seek_bound(o);
 }
 
 Status
@@ -196,7 +196,7 @@ order_insert(Order *o, ZsetEntry e)
 	/* The back keeps its last item, so that the next higher score needs no search of the middle. */
 	while ((t = o->cursor.tree) != &o->tree[MIDDLE] && is_bunch(t->root.bytes.len, tree_weight(t))) {
 		KV_TRY(pass_items(o, (int) (t - o->tree), MIDDLE, tree_weight(t) - (t == &o->tree[BACK])));
-		KV_TRY(seek_place(o));
+		KV_TRY(seek_bound(o));
 	}
 	if (!o->cursor.valid && t->height > 0 && tree_weight(&o->tree[BACK]) == 0 &&
 		parts_may_save(o->c->parts, SAVE_BY_EDGES))

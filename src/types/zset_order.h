@@ -51,7 +51,7 @@ typedef struct Order {
 	Collection *c;
 	Tree tree[TREES];
 	TreeCursor cursor; /* in any of them */
-	ZsetPlace place;   /* that is being sought */
+	ZsetBound place;   /* that is being sought */
 	Slice key;         /* of place.at, if it is sought by both and has one */
 } Order;
 
@@ -64,7 +64,7 @@ KV_CHECK Status order_save(Order *o);
 
 typedef Status (*KeyVisit)(void *arg, Slice key);
 KV_CHECK Status order_walk(Order *o, uint64_t first, uint64_t n, bool reverse, KeyVisit visit, void *arg);
-KV_CHECK Status order_count_before(Order *o, const ZsetPlace *place, uint64_t *n);
+KV_CHECK Status order_count_before(Order *o, const ZsetBound *place, uint64_t *n);
 
 KV_CHECK Status order_insert(Order *o, ZsetEntry e);
 /* CORRUPT: the order does not have the entry, as for the next one. */

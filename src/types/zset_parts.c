@@ -47,7 +47,7 @@ parts_score(Collection *c, Slice member, double *score)
 }
 
 static Status
-parts_count_before(Collection *c, const ZsetPlace *place, uint64_t *n)
+parts_count_before(Collection *c, const ZsetBound *place, uint64_t *n)
 {
 	Order o;
 	Status st = order_open(&o, c);

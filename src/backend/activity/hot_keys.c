@@ -401,7 +401,7 @@ hot_keys_list(size_t most, Buf *out)
 	HotKey hot;
 
 	KV_TRY(rights_login_valid());
-	rights_look();
+	rights_refresh();
 	for (size_t i = 0; i < HOT_KEYS_MAX; i++) {
 		if (!read_entry(i, period, &hot) ||
 			rights_name(slice_of(hot.key, hot.len), RIGHT_READ, "this key") != ST_OK)

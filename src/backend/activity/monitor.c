@@ -138,7 +138,7 @@ word_max_of(const Slice *words, size_t n, size_t room)
 }
 
 void
-monitor_show(const RequestNote *note, const Slice *words, size_t n, bool from_script)
+monitor_show(const RequestSummary *note, const Slice *words, size_t n, bool from_script)
 {
 	uint8_t record[MONITOR_RECORD_MAX];
 	char address[SLOW_TEXT] = "lua";
@@ -157,7 +157,7 @@ monitor_show(const RequestNote *note, const Slice *words, size_t n, bool from_sc
 		slow_sender_address(identity(), address);
 	(void) put_word(record, &h, slice_str(address));
 	(void) put_word(record, &h, slice_str(note->command));
-	(void) put_word(record, &h, note_shown_key(note));
+	(void) put_word(record, &h, summary_shown_key(note));
 	h.word_max = word_max_of(words, n, (size_t) MONITOR_RECORD_MAX - h.len);
 	for (size_t i = 0; i < n && put_word(record, &h, words[i]); i++)
 		continue;
@@ -226,10 +226,10 @@ read_record(uint64_t at, MonitorRecord *r)
 		return 0;
 	r->time_us = h.time_us;
 	r->words = h.words;
-	r->note = (RequestNote){ .protocol = (SlowProtocol) h.protocol,
-							 .is_redis = h.is_redis,
-							 .database = h.database,
-							 .key_len = h.key_len };
+	r->note = (RequestSummary){ .protocol = (SlowProtocol) h.protocol,
+								.is_redis = h.is_redis,
+								.database = h.database,
+								.key_len = h.key_len };
 	r->bytes = slice_of(r->room + sizeof h, h.len - sizeof h);
 	r->word_max = MONITOR_RECORD_MAX;
 	memset(r->address, 0, sizeof r->address);

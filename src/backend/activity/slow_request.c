@@ -3,7 +3,7 @@
  *
  * A process has one stopwatch, and a *lap* is the time between two of its readings. But pipelined writes and
  * forwarded requests wait together, during a later request or after the last one. That wait has to be reported for
- * them, and not for the later request (backend/slow.h). A RequestNote describes a request without its values.
+ * them, and not for the later request (backend/slow.h). A RequestSummary describes a request without its values.
  */
 #include "backend/dump_login.h"
 #include "backend/slow.h"
@@ -26,7 +26,7 @@ static CLIENT_STATE struct {
 	uint32_t requests;             /* 0: they are not described */
 	uint64_t since;
 	Lap lap;
-	RequestNote note;
+	RequestSummary note;
 	Identity who;
 	Trace trace;
 } left;
@@ -44,7 +44,7 @@ copy_text(char *to, size_t size, Slice from)
 }
 
 void
-note_begin(RequestNote *n, SlowProtocol protocol, const char *command)
+summary_begin(RequestSummary *n, SlowProtocol protocol, const char *command)
 {
 	n->protocol = protocol;
 	n->is_redis = n->waits = false;
@@ -55,23 +55,23 @@ note_begin(RequestNote *n, SlowProtocol protocol, const char *command)
 }
 
 Slice
-note_shown_key(const RequestNote *n)
+summary_shown_key(const RequestSummary *n)
 {
 	return slice_of(n->key, n->key_len < SLOW_KEY_BYTES ? n->key_len : SLOW_KEY_BYTES);
 }
 
 void
-note_set_key(RequestNote *n, Slice key)
+summary_set_key(RequestSummary *n, Slice key)
 {
 	n->key_len = (uint32_t) key.len;
 	if (key.len > 0)
-		memcpy(n->key, key.data, note_shown_key(n).len);
+		memcpy(n->key, key.data, summary_shown_key(n).len);
 }
 
 bool
-note_key_is_visible(const RequestNote *n)
+summary_key_is_visible(const RequestSummary *n)
 {
-	return n->key_len == 0 || rights_name(note_shown_key(n), RIGHT_READ, "this key") == ST_OK;
+	return n->key_len == 0 || rights_name(summary_shown_key(n), RIGHT_READ, "this key") == ST_OK;
 }
 
 const char *
@@ -85,7 +85,7 @@ slow_protocol_name(SlowProtocol protocol)
 }
 
 void
-note_redis_name(const RequestNote *n, char out[2 * SLOW_TEXT])
+summary_redis_name(const RequestSummary *n, char out[2 * SLOW_TEXT])
 {
 	snprintf(out, (size_t) 2 * SLOW_TEXT, "%s%s%s", n->is_redis ? "" : slow_protocol_name(n->protocol),
 			 n->is_redis ? "" : ":", n->command);
@@ -142,14 +142,14 @@ add_trace(SlowEntry *e, Trace *t)
 
 /* The pages of one dump would push all entries out. */
 static bool
-is_of_dump(const RequestNote *note, const Identity *who)
+is_of_dump(const RequestSummary *note, const Identity *who)
 {
 	return note->protocol == SLOW_BINARY && dump_login_is(who, note->command);
 }
 
 /* ago: so many ticks have passed since the lap ended. */
 static void
-record(const RequestNote *note, const Lap *lap, uint32_t requests, const Identity *who, Trace *trace,
+record(const RequestSummary *note, const Lap *lap, uint32_t requests, const Identity *who, Trace *trace,
 	   uint64_t ago)
 {
 	uint64_t us = ticks_to_us(lap_total(lap));
@@ -167,8 +167,9 @@ record(const RequestNote *note, const Lap *lap, uint32_t requests, const Identit
 	if (!is_for_log(e.total_us))
 		return;
 	e.requests = requests;
-	note_begin(&e.note, note->protocol, note->command); /* field by field, so that no stale byte is shared */
-	note_set_key(&e.note, slice_of(note->key, note->key_len));
+	summary_begin(&e.note, note->protocol,
+				  note->command); /* field by field, so that no stale byte is shared */
+	summary_set_key(&e.note, slice_of(note->key, note->key_len));
 	copy_text(e.note.script, sizeof e.note.script, slice_str(note->script));
 	e.note.is_redis = note->is_redis;
 	e.note.database = note->database;
@@ -181,14 +182,14 @@ record(const RequestNote *note, const Lap *lap, uint32_t requests, const Identit
 }
 
 void
-slow_judge_lap(const RequestNote *note, const Lap *lap, const Identity *who, Trace *trace)
+slow_record_lap(const RequestSummary *note, const Lap *lap, const Identity *who, Trace *trace)
 {
 	record(note, lap, 1, who, trace, 0);
 }
 
 /* Take the waits that belong to earlier requests out of the lap. */
 static Lap
-take_earlier(Lap *lap, const RequestNote *note)
+take_earlier(Lap *lap, const RequestSummary *note)
 {
 	Lap earlier = { 0 };
 
@@ -204,7 +205,7 @@ take_earlier(Lap *lap, const RequestNote *note)
 }
 
 static void
-keep_for_later(const RequestNote *note, const Lap *lap, uint32_t requests, const Identity *who,
+keep_for_later(const RequestSummary *note, const Lap *lap, uint32_t requests, const Identity *who,
 			   const Trace *trace)
 {
 	left.trace = *trace;
@@ -216,7 +217,7 @@ keep_for_later(const RequestNote *note, const Lap *lap, uint32_t requests, const
 }
 
 SlowShares
-slow_judge(const SlowBatch *batch, const RequestNote *note, uint32_t requests)
+slow_end_lap(const SlowBatch *batch, const RequestSummary *note, uint32_t requests)
 {
 	Lap lap = stopwatch_lap(), earlier = { 0 };
 	bool leaves = left.limit != NULL;
@@ -259,7 +260,7 @@ slow_leave_answers(void)
 }
 
 void
-slow_answer_ahead(const RequestNote *note, const Lap *lap, const Identity *who, Trace *trace)
+slow_answer_ahead(const RequestSummary *note, const Lap *lap, const Identity *who, Trace *trace)
 {
 	keep_for_later(note, lap, 1, who, trace);
 }

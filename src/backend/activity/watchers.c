@@ -12,7 +12,7 @@
 #include "storage/shard_head.h"
 
 static void
-set_note(const WatchNote *note)
+set_note(const WatchSummary *note)
 {
 	if (!my_client->owns_seat)
 		return;
@@ -25,13 +25,13 @@ set_note(const WatchNote *note)
 void
 watchers_leave(void)
 {
-	set_note(&(WatchNote){ 0 });
+	set_note(&(WatchSummary){ 0 });
 }
 
 void
 watchers_enter(const Client *c, uint32_t ranges, const FeedRange *one)
 {
-	WatchNote w = { .ranges = ranges, .channels = one->space > KEYSPACE_LAST, .single = one->single };
+	WatchSummary w = { .ranges = ranges, .channels = one->space > KEYSPACE_LAST, .single = one->single };
 
 	w.protocol = c->protocol->setting;
 	memcpy(w.user, identity()->user, sizeof w.user);
@@ -69,7 +69,7 @@ lag_of(const ConnectionView *v)
 }
 
 static bool
-read_note(int seat, WatchNote *out)
+read_note(int seat, WatchSummary *out)
 {
 	Awaited a;
 
@@ -94,7 +94,7 @@ watchers_read(int seat, Watcher *out, uint64_t *lag_bytes)
 uint64_t
 watchers_count(void)
 {
-	WatchNote note;
+	WatchSummary note;
 	uint64_t n = 0;
 
 	for (int seat = 0, seats = seats_high_water(); seat < seats; seat++)

@@ -120,7 +120,7 @@ op_may_lose_keys(uint8_t space)
 {
 	const SizeLimits *t;
 
-	(void) rights_look();
+	(void) rights_refresh();
 	t = size_limits();
 	for (const SizeLimit *l = t->limit; l < t->limit + t->n; l++)
 		if (l->space == space && l->kind == LIMIT_CACHE &&

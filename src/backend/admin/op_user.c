@@ -356,7 +356,7 @@ find_name(UserRequest *q)
 	if (q->action == PROTO_USER_LIST || q->action == PROTO_USER_MODE || q->action == PROTO_USER_TOKENS)
 		return ST_OK;
 	if (q->name.len == 0 && (q->action == PROTO_USER_SHOW || q->action == PROTO_USER_CHANGE)) {
-		if (identity()->user[0] == '\0' || identity()->user[0] == USER_HOUSE[0])
+		if (identity()->user[0] == '\0' || identity()->user[0] == USER_OF_ADMIN_KEY[0])
 			return status_fail(ST_BAD_REQUEST, "you have not logged in as a user: name the user");
 		q->name = slice_str(identity()->user);
 	}
@@ -391,7 +391,7 @@ op_user(Client *c, const UserRequest *request, Buf *out)
 	} else if (follows_a_leader()) {
 		return replstate_not_leader();
 	}
-	rights_look();
+	rights_refresh();
 	KV_TRY(find_name(q));
 	if (!reads(q) && !kvstore_level_allows(LEVEL_CHECKS))
 		return kvstore_level_refuse(ST_BUSY, "users need", LEVEL_CHECKS);

@@ -21,7 +21,7 @@ add_name(void *out, Slice key, Slice value, uint64_t version)
 Status
 user_view_names(Buf *out)
 {
-	rights_look();
+	rights_refresh();
 	KV_TRY(rights_command(ACCESS_ADMIN, "a list of users"));
 	KV_TRY(shards_check_directory());
 	if (users_mode() != USER_MODE_REQUIRED && !users_exist(USER_ANYBODY))
@@ -73,9 +73,9 @@ user_view_as(Slice name, UserAsk ask, void *arg)
 	KV_TRY(shards_check_directory());
 	KV_TRY(identity_of(name, &other));
 	identity_become(&other);
-	rights_look();
+	rights_refresh();
 	st = ask(arg, name);
 	identity_become(&self);
-	rights_look();
+	rights_refresh();
 	return st;
 }

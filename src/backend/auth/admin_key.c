@@ -34,7 +34,7 @@ add_verifier(Slice key)
 
 /* The key is text of 2 * KEY_SIZE digits. */
 static Status
-know(const char *text)
+set_admin_verifier(const char *text)
 {
 	KV_TRY(proc_random(login.salt, sizeof login.salt));
 	login.rounds = SCRAM_ROUNDS_RANDOM;
@@ -54,16 +54,16 @@ know_old(void)
 	Status st;
 
 	login = (UserLogin){ 0 };
-	KV_TRY(fs_read_file(HOUSE_KEY_FILE, FILE_MAX, &text, &len));
-	st = len == (size_t) 2 * KEY_SIZE + 1 ? know(text)
-										  : status_fail(ST_CORRUPT, "%s holds no key", HOUSE_KEY_FILE);
+	KV_TRY(fs_read_file(ADMIN_KEY_FILE, FILE_MAX, &text, &len));
+	st = len == (size_t) 2 * KEY_SIZE + 1 ? set_admin_verifier(text)
+										  : status_fail(ST_CORRUPT, "%s holds no key", ADMIN_KEY_FILE);
 	secret_wipe(text, len);
 	free(text);
 	return st;
 }
 
 void
-house_key_make(void)
+admin_key_make(void)
 {
 	uint8_t key[KEY_SIZE];
 	char text[2 * KEY_SIZE + 2], why[STATUS_DETAIL_MAX];
@@ -73,20 +73,20 @@ house_key_make(void)
 		snprintf(text + 2 * i, sizeof text - 2 * i, "%02x", key[i]);
 	text[2 * KEY_SIZE] = '\n';
 	if (st == ST_OK)
-		st = know(text);
+		st = set_admin_verifier(text);
 	if (st == ST_OK)
-		st = fs_replace_file(HOUSE_KEY_FILE, text, (size_t) 2 * KEY_SIZE + 1);
+		st = fs_replace_file(ADMIN_KEY_FILE, text, (size_t) 2 * KEY_SIZE + 1);
 	secret_wipe(key, sizeof key);
 	secret_wipe(text, sizeof text);
 	if (st == ST_OK)
 		return;
 	snprintf(why, sizeof why, "%s", status_detail());
-	elog(LOG_LEVEL_WARNING, "%s could not be renewed at this start%s: %s", HOUSE_KEY_FILE,
+	elog(LOG_LEVEL_WARNING, "%s could not be renewed at this start%s: %s", ADMIN_KEY_FILE,
 		 know_old() == ST_OK ? "" : ", and kvctl -D cannot log in", why);
 }
 
 void
-house_key_login(UserLogin *out)
+admin_key_login(UserLogin *out)
 {
 	*out = login;
 }
@@ -98,7 +98,7 @@ dump_login_credential(const ScramKeys *keys)
 {
 	bool is_dump = login.n > DUMP_KEY && secret_equal(keys->stored, login.keys[DUMP_KEY].stored, SHA256_SIZE);
 
-	return (Credential){ .kind = LOGIN_HOUSE, .id = { is_dump ? DUMP_KEY : 0 } };
+	return (Credential){ .kind = LOGIN_ADMIN_KEY, .id = { is_dump ? DUMP_KEY : 0 } };
 }
 
 bool
@@ -108,7 +108,7 @@ dump_login_is(const Identity *who, const char *command)
 		return false;
 	if (who->login == LOGIN_NONE)
 		return strcmp(command, "HELLO") == 0 || strcmp(command, "AUTH") == 0;
-	return who->login == LOGIN_HOUSE && who->credential.id[0] == DUMP_KEY;
+	return who->login == LOGIN_ADMIN_KEY && who->credential.id[0] == DUMP_KEY;
 }
 
 bool

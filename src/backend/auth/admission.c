@@ -237,7 +237,7 @@ static void
 set_provisional(bool provisional)
 {
 	my_client->door.provisional = provisional;
-	my_client->door.watched = provisional || my_client->door.stranger;
+	my_client->door.watched = provisional || my_client->door.needs_login;
 	note_in_slot(&my()->looked_ns, provisional ? clock_mono_ns() : 0);
 }
 
@@ -250,13 +250,13 @@ start_clock(void)
 }
 
 static void
-become_stranger(void)
+require_login(void)
 {
 	LoginDoor *d = &my_client->door;
 	bool beyond_share;
 
 	start_clock();
-	d->stranger = true;
+	d->needs_login = true;
 	d->address = login_address_hash();
 	d->in_burst = seats_at_most(TALLY_DOOR, tally_of(WAITS_IN_SHARE)) >= LOGIN_BURST_CLIENTS;
 	beyond_share = !enter_share();
@@ -287,7 +287,7 @@ login_enter(bool reserved)
 		atomic_store(&my()->reserved, !my_client->pooled);
 	}
 	if (users_ask_login(identity()))
-		become_stranger();
+		require_login();
 }
 
 void
@@ -302,19 +302,19 @@ login_pass(void)
 {
 	LoginDoor *d = &my_client->door;
 
-	if (!d->stranger)
+	if (!d->needs_login)
 		return;
 	count_as(0, 0);
 	note_in_slot(&my()->passed_ns, clock_mono_ns());
 	admission_note_progress();
-	d->stranger = d->listens = false;
+	d->needs_login = d->listens = false;
 	set_provisional(d->reserved);
 }
 
 void
 login_listens(void)
 {
-	if (!my_client->door.stranger)
+	if (!my_client->door.needs_login)
 		return;
 	if (!my_client->door.listens) {
 		seats_sweep();
@@ -334,8 +334,8 @@ login_review(bool keeps_reserved)
 
 	if (identity()->login == LOGIN_NONE && !my_client->door.per_call)
 		login_leave_place();
-	if (must_log_in && !my_client->door.stranger)
-		become_stranger();
+	if (must_log_in && !my_client->door.needs_login)
+		require_login();
 	if (must_log_in)
 		return;
 	login_pass();
@@ -427,7 +427,7 @@ admission_ends_wait(uint64_t since_ns, uint64_t now_ns)
 	note_in_slot(&my()->looked_ns, now_ns);
 	if (place_is_wanted(now_ns) && now_ns - since_ns > HEARD_WANTED_NS)
 		return true;
-	return my_client->door.stranger
+	return my_client->door.needs_login
 			   ? login_is_late(my_client->door.since_ns, my_client->door.until_ns, now_ns)
 			   : now_ns >= since_ns + MS_NS * (uint64_t) config.login_timeout;
 }

@@ -33,8 +33,8 @@ static Status
 put_who(Buf *out, const Identity *who)
 {
 	static const char *const logins[] = {
-		[LOGIN_NONE] = "none",       [LOGIN_PASSWORD] = "password",       [LOGIN_TOKEN] = "token",
-		[LOGIN_HOUSE] = "admin.key", [LOGIN_CERTIFICATE] = "certificate", [LOGIN_NODE] = "node"
+		[LOGIN_NONE] = "none",           [LOGIN_PASSWORD] = "password",       [LOGIN_TOKEN] = "token",
+		[LOGIN_ADMIN_KEY] = "admin.key", [LOGIN_CERTIFICATE] = "certificate", [LOGIN_NODE] = "node"
 	};
 	UserNetwork from = { .family = who->family, .bits = who->family == 4 ? 32 : 128 };
 	char address[USER_NETWORK_TEXT] = "";

@@ -260,7 +260,7 @@ audit_op(const Op *op, Status st)
 	};
 	DeletedNames names = op->kind == OP_DELETE_RANGE ? deleted_names(op) : (DeletedNames){ 0 };
 
-	if (is_twin_space(op->key.data[0])) /* its head has the line */
+	if (is_parts_keyspace(op->key.data[0])) /* its head has the line */
 		return;
 	if (key_is_library(op->key))
 		note_library(op, st);

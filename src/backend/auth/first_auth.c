@@ -238,7 +238,7 @@ first_auth_settle(void)
 	if (!fs_is_file(UNSETTLED_FILE))
 		return ST_OK;
 	/* The key shows that an older release, which leaves the file alone, has served here. */
-	if (config.first_auth != USER_MODE_OPEN && !fs_is_file(HOUSE_KEY_FILE))
+	if (config.first_auth != USER_MODE_OPEN && !fs_is_file(ADMIN_KEY_FILE))
 		KV_TRY(renew_plan());
 	return fs_unlink(UNSETTLED_FILE);
 }

@@ -2,7 +2,7 @@
  * login.c - a client logs in: by SCRAM, by its password, by a token.
  *
  * All protocols share this code, and so its defence against guessing (backend/login.h). Failures are answered after a
- * growing delay, and a check needs a *turn*, one of a limited number of permits (login_turns.c). A *ticket* is a
+ * growing delay, and a check needs a *turn*, one of a limited number of permits (login_permits.c). A *ticket* is a
  * signed login token that a client of etcd's API gets for its password.
  *
  * A login must not reveal which users exist. So an unknown name takes the same steps as a wrong password, and gets the
@@ -43,7 +43,7 @@ typedef struct LoginScram {
 static Credential
 credential_of(const char *user, const ScramKeys *keys)
 {
-	return strcmp(user, USER_HOUSE) == 0 ? dump_login_credential(keys) : credential_of_password(keys);
+	return strcmp(user, USER_OF_ADMIN_KEY) == 0 ? dump_login_credential(keys) : credential_of_password(keys);
 }
 
 /* ---- turns, and the delay after a failure */
@@ -95,7 +95,7 @@ end_attempt(void)
 	if (my_client->login.is_parked)
 		return;
 	login_hash_end();
-	login_end_turn(0);
+	login_release_permit(0);
 }
 
 /* A right password is answered at once if it is remembered. So an unfinished check costs as much as a failed one. */
@@ -105,7 +105,7 @@ login_abandon(void)
 	Login *l = &my_client->login;
 
 	login_hash_end();
-	login_end_turn(l->began_ns + PENALTY_MAX_MS * MS_NS);
+	login_release_permit(l->began_ns + PENALTY_MAX_MS * MS_NS);
 	l->is_parked = false;
 	l->delayed_until_ns = 0;
 }
@@ -121,7 +121,7 @@ fail(const char *user)
 
 	l->delayed_until_ns = l->began_ns + MS_NS * (uint64_t) login_penalty_ms(user);
 	login_hash_end();
-	login_end_turn(login_note_failure(l->credentials) ? login_delayed_until() : 0);
+	login_release_permit(login_note_failure(l->credentials) ? login_delayed_until() : 0);
 	audit_login(user, ST_LOGIN_FAILED);
 	return answer_failure();
 }
@@ -137,8 +137,8 @@ begin_attempt(const char *user, uint64_t credentials)
 		return answer_failure();
 	l->credentials = credentials;
 	if (!l->is_sleepless)
-		st = login_take_turn();
-	else if (login_delayed_until() != 0 || (st = login_try_turn()) == ST_BUSY)
+		st = login_acquire_permit();
+	else if (login_delayed_until() != 0 || (st = login_try_permit()) == ST_BUSY)
 		return status_fail(ST_BUSY, "other logins are being checked");
 	return st == ST_LOGIN_FAILED ? fail(user) : st;
 }
@@ -156,7 +156,7 @@ admit(const char *user, Credential credential)
 	if (st == ST_TOO_MANY_CONNECTIONS)
 		audit_login(user, st);
 	KV_TRY(st);
-	if (credential.kind == LOGIN_HOUSE) /* any other user has just taken a place of its own */
+	if (credential.kind == LOGIN_ADMIN_KEY) /* any other user has just taken a place of its own */
 		login_leave_place();
 	identity_set(user, credential);
 	audit_login(user, ST_OK);
@@ -433,12 +433,12 @@ login_token(Slice token)
  * another one has last seen their ticket.
  */
 
-#define TICKET_PREFIX "ticket."
-#define TICKET_END_MS UINT64_MAX
-#define TICKET_SEAL (2 * SHA256_SIZE)
+#define SIGNED_TOKEN_PREFIX "ticket."
+#define SIGNED_TOKEN_END_MS UINT64_MAX
+#define SIGNED_TOKEN_MAC (2 * SHA256_SIZE)
 
 static void
-seal_ticket(const ScramKeys *keys, Slice text, char out[TICKET_SEAL + 1])
+sign_token(const ScramKeys *keys, Slice text, char out[SIGNED_TOKEN_MAC + 1])
 {
 	uint8_t hash[SHA256_SIZE];
 
@@ -448,42 +448,43 @@ seal_ticket(const ScramKeys *keys, Slice text, char out[TICKET_SEAL + 1])
 }
 
 Status
-login_make_ticket(Buf *out)
+login_make_signed_token(Buf *out)
 {
 	const Identity *who = identity();
 	size_t at = out->len;
-	char seal[TICKET_SEAL + 1] = "";
+	char seal[SIGNED_TOKEN_MAC + 1] = "";
 	UserLogin u;
 
-	KV_TRY(buf_printf(out, TICKET_PREFIX "%llu.%s.", (unsigned long long) TICKET_END_MS, who->user));
+	KV_TRY(
+		buf_printf(out, SIGNED_TOKEN_PREFIX "%llu.%s.", (unsigned long long) SIGNED_TOKEN_END_MS, who->user));
 	KV_TRY(users_login(who->user, &u));
 	for (int i = 0; i < u.n; i++)
 		if (memcmp(credential_of(who->user, &u.keys[i]).id, who->credential.id, SHA256_SIZE) == 0)
-			seal_ticket(&u.keys[i], slice_of(out->data + at, out->len - at), seal);
+			sign_token(&u.keys[i], slice_of(out->data + at, out->len - at), seal);
 	secret_wipe(&u, sizeof u);
 	if (seal[0] == '\0')
 		return status_fail(ST_LOGIN_FAILED, "the password of user %s has just been changed", who->user);
-	return buf_append(out, seal, TICKET_SEAL);
+	return buf_append(out, seal, SIGNED_TOKEN_MAC);
 }
 
 bool
-login_is_ticket(Slice text)
+login_is_signed_token(Slice text)
 {
-	return slice_has_prefix(text, slice_str(TICKET_PREFIX));
+	return slice_has_prefix(text, slice_str(SIGNED_TOKEN_PREFIX));
 }
 
 /* False: it is malformed or over. */
 static bool
-read_ticket(Slice ticket, char name[USER_NAME_MAX + 1])
+read_signed_token(Slice ticket, char name[USER_NAME_MAX + 1])
 {
-	const size_t prefix = sizeof TICKET_PREFIX - 1;
+	const size_t prefix = sizeof SIGNED_TOKEN_PREFIX - 1;
 	const uint8_t *dot;
 	uint64_t until_ms;
 	Slice rest, end;
 
-	if (!login_is_ticket(ticket) || ticket.len <= prefix + 1 + TICKET_SEAL)
+	if (!login_is_signed_token(ticket) || ticket.len <= prefix + 1 + SIGNED_TOKEN_MAC)
 		return false;
-	rest = slice_of(ticket.data + prefix, ticket.len - prefix - 1 - TICKET_SEAL);
+	rest = slice_of(ticket.data + prefix, ticket.len - prefix - 1 - SIGNED_TOKEN_MAC);
 	dot = memchr(rest.data, '.', rest.len);
 	if (dot == NULL)
 		return false;
@@ -497,17 +498,17 @@ read_ticket(Slice ticket, char name[USER_NAME_MAX + 1])
 
 /* A guess of the password gives a ticket, so a wrong one is delayed like a wrong password. */
 static Status
-check_ticket(const char *name, Slice ticket)
+check_signed_token(const char *name, Slice ticket)
 {
-	Slice text = slice_of(ticket.data, ticket.len - TICKET_SEAL);
+	Slice text = slice_of(ticket.data, ticket.len - SIGNED_TOKEN_MAC);
 	Credential credential = { .kind = LOGIN_NONE };
-	char seal[TICKET_SEAL + 1];
+	char seal[SIGNED_TOKEN_MAC + 1];
 	UserLogin u;
 
 	KV_TRY(users_login(name, &u));
 	for (int i = 0; i < u.n; i++) {
-		seal_ticket(&u.keys[i], text, seal);
-		if (secret_equal(seal, text.data + text.len, TICKET_SEAL))
+		sign_token(&u.keys[i], text, seal);
+		if (secret_equal(seal, text.data + text.len, SIGNED_TOKEN_MAC))
 			credential = credential_of(name, &u.keys[i]);
 	}
 	secret_wipe(&u, sizeof u);
@@ -515,12 +516,12 @@ check_ticket(const char *name, Slice ticket)
 }
 
 Status
-login_ticket(Slice ticket)
+login_signed_token(Slice ticket)
 {
 	char name[USER_NAME_MAX + 1];
 	Status st;
 
-	if (!read_ticket(ticket, name)) {
+	if (!read_signed_token(ticket, name)) {
 		identity_reset();
 		return status_fail(ST_LOGIN_FAILED, "the token is no longer valid: log in again");
 	}
@@ -529,7 +530,7 @@ login_ticket(Slice ticket)
 	identity_reset();
 	st = begin_attempt(name, login_name_credentials('e', name, ticket));
 	if (st == ST_OK)
-		st = check_ticket(name, ticket);
+		st = check_signed_token(name, ticket);
 	end_attempt();
 	if (st == ST_OK)
 		login_keep(ticket);

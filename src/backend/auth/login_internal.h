@@ -49,19 +49,19 @@ void admission_wait_is_over(void);
 /* The client has finished its TLS handshake, or has logged in. */
 void admission_note_progress(void);
 
-/* ---- login_turns.c */
-size_t login_turns_shmem_size(void);
-void login_turns_shmem_init(void *mem);
+/* ---- login_permits.c */
+size_t login_permits_shmem_size(void);
+void login_permits_shmem_init(void *mem);
 /*
  * Wait until the client's password or token may be checked, or extend the turn that it has. A pooled client parks
  * (BUSY). TOO_MANY_CONNECTIONS: it has waited too long. LOGIN_FAILED: its credentials are known to be wrong, so they
  * need neither a turn nor a check.
  */
-KV_CHECK Status login_take_turn(void);
+KV_CHECK Status login_acquire_permit(void);
 /* The same without waiting. BUSY: not now. */
-KV_CHECK Status login_try_turn(void);
+KV_CHECK Status login_try_permit(void);
 /* The client no longer waits for a turn. The one that it has becomes free at this time; 0: now. */
-void login_end_turn(uint64_t at_ns);
+void login_release_permit(uint64_t at_ns);
 
 /* ---- login_hashing.c */
 /* scram_salt() with the salt and rounds of `u`. A pooled client does it in slices, and parks (PARKED) in between. */

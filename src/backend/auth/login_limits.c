@@ -50,7 +50,7 @@ static DoorShared *door;
 size_t
 login_shmem_size(int slots)
 {
-	return sizeof *door + login_turns_shmem_size() + admission_shmem_size(slots);
+	return sizeof *door + login_permits_shmem_size() + admission_shmem_size(slots);
 }
 
 Status
@@ -58,7 +58,7 @@ login_shmem_init(void *mem, int slots)
 {
 	door = mem;
 	memset(mem, 0, login_shmem_size(slots));
-	login_turns_shmem_init(door + 1);
+	login_permits_shmem_init(door + 1);
 	admission_shmem_init((uint8_t *) mem + login_shmem_size(slots) - admission_shmem_size(slots), slots);
 	return proc_random(door->key, sizeof door->key);
 }

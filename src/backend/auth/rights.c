@@ -33,7 +33,7 @@
 
 #define NO_GLANCE ((KeyGlance){ .shortest = SIZE_MAX }) /* no key is so long */
 
-CLIENT_STATE bool keys_are_noted;
+CLIENT_STATE bool key_accesses_are_tracked;
 unsigned rights_reloads;
 
 /* Nothing is allowed afterwards, and they have to be read again. */
@@ -43,7 +43,7 @@ clear(Rights *r)
 	free(r->why);
 	grants_clear(&r->grants);
 	*r = (Rights){ .number = RIGHTS_UNKNOWN,
-				   .looked = RIGHTS_UNKNOWN,
+				   .checked_epoch = RIGHTS_UNKNOWN,
 				   .fresh = RIGHTS_UNKNOWN,
 				   .since = UINT64_MAX,
 				   .glance = NO_GLANCE,
@@ -72,7 +72,7 @@ set_glance(Slice prefix)
 	KeyGlance g = { .shortest = GLANCE_FRONT + (prefix.len > 0 ? prefix.len : 1) };
 
 	my_client->rights.glance = NO_GLANCE;
-	if (shard_number() != 0 || keys_are_noted || prefix.len > sizeof front - GLANCE_FRONT)
+	if (shard_number() != 0 || key_accesses_are_tracked || prefix.len > sizeof front - GLANCE_FRONT)
 		return;
 	if (prefix.len > 0)
 		memcpy(front + GLANCE_FRONT, prefix.data, prefix.len);
@@ -180,7 +180,7 @@ read_rights(const Identity *who)
 		return users_refuse();
 	if (who->login == LOGIN_NONE) /* it has a name if a node without the secret forwards a user's requests */
 		KV_TRY(users_known());
-	if (who->login == LOGIN_HOUSE || strcmp(who->user, USER_HOUSE) == 0 || is_holder(who) ||
+	if (who->login == LOGIN_ADMIN_KEY || strcmp(who->user, USER_OF_ADMIN_KEY) == 0 || is_holder(who) ||
 		((who->login == LOGIN_NONE || who->login == LOGIN_NODE) && who->user[0] == '\0'))
 		return allow_all();
 	kvstore_begin_read(&s, 0);
@@ -193,7 +193,7 @@ read_rights(const Identity *who)
 static void
 renew_glance(void)
 {
-	keys_are_noted = audit_keys_on() || size_limits_exist() || size_limits_had_no_sync();
+	key_accesses_are_tracked = audit_keys_on() || size_limits_exist() || size_limits_had_no_sync();
 	my_client->rights.glance = NO_GLANCE;
 	if ((my_client->rights.all & RIGHT_READ) != 0)
 		set_glance(slice_of(NULL, 0));
@@ -224,16 +224,16 @@ void
 rights_renew(void)
 {
 	Rights *r = &my_client->rights;
-	uint64_t looked = judged_number(), number = access_number();
+	uint64_t checked_epoch = access_epoch(), number = access_number();
 
 	/* Reads do not nest: within one what was true when it began counts. */
 	if (epoch_pinned())
 		return;
 	if ((number == r->number && !login_time_is_over(r->until_ms)) || read_again(r, number)) {
 		r->number = number;
-		r->looked = looked;
+		r->checked_epoch = checked_epoch;
 		if (r->until_ms == 0)
-			r->fresh = looked;
+			r->fresh = checked_epoch;
 	}
 	r->reads = r->writes = (KeySpan){ 0 }; /* keys may begin with their slots now */
 	renew_glance();
@@ -256,7 +256,7 @@ void
 rights_reload(void)
 {
 	rights_reloads++;
-	keys_are_noted |= audit_keys_on();
+	key_accesses_are_tracked |= audit_keys_on();
 	rights_take_settings();
 }
 
@@ -275,8 +275,8 @@ rights_take_settings(void)
 Status
 rights_login_valid(void)
 {
-	rights_look();
-	return !RIGHTS_JUDGED || my_client->rights.refused == ST_OK ? ST_OK : refusal();
+	rights_refresh();
+	return !RIGHTS_ARE_CHECKED || my_client->rights.refused == ST_OK ? ST_OK : refusal();
 }
 
 Status
@@ -330,7 +330,7 @@ denied(const GrantRange *range, unsigned wanted, const char *what)
 }
 
 Status
-rights_judge_key(Slice internal, unsigned wanted)
+rights_check_key(Slice internal, unsigned wanted)
 {
 	const GrantRange *r = grants_find(&my_client->rights.grants, op_key_given(internal));
 
@@ -383,7 +383,7 @@ rights_grant_any(Slice name)
 }
 
 Status
-rights_judge_name(Slice name, unsigned wanted, const char *what)
+rights_check_name(Slice name, unsigned wanted, const char *what)
 {
 	const GrantRange *r = grants_find(&my_client->rights.grants, name);
 
@@ -394,7 +394,7 @@ rights_judge_name(Slice name, unsigned wanted, const char *what)
 }
 
 static Status
-judge_message(const Op *op)
+check_message(const Op *op)
 {
 	Slice channel = message_channel(op);
 
@@ -404,7 +404,7 @@ judge_message(const Op *op)
 
 /* All keys from start on, before end. */
 static Status
-judge_span(Slice start, Slice end, bool unbounded, unsigned wanted)
+check_span(Slice start, Slice end, bool unbounded, unsigned wanted)
 {
 	const GrantRange *all, *r = grants_find(&my_client->rights.grants, start);
 	size_t n = grants_ranges(&my_client->rights.grants, &all);
@@ -420,11 +420,11 @@ judge_span(Slice start, Slice end, bool unbounded, unsigned wanted)
 }
 
 Status
-rights_judge_range(const KeyRange *range, unsigned wanted)
+rights_check_range(const KeyRange *range, unsigned wanted)
 {
 	if (range->places && shard_is_hashed()) /* keys of all kinds are between any two places */
-		return judge_span(slice_of(NULL, 0), slice_of(NULL, 0), true, wanted);
-	return judge_span(range->start, range->end, range->unbounded, wanted);
+		return check_span(slice_of(NULL, 0), slice_of(NULL, 0), true, wanted);
+	return check_span(range->start, range->end, range->unbounded, wanted);
 }
 
 Status
@@ -471,11 +471,11 @@ rights_each_grant(RightsVisit visit, void *arg)
 }
 
 static Status
-judge_deleted(const Op *op)
+check_deleted(const Op *op)
 {
 	DeletedNames names = deleted_names(op);
 
-	return judge_span(names.start, names.end, names.end.len == 0, RIGHT_WRITE);
+	return check_span(names.start, names.end, names.end.len == 0, RIGHT_WRITE);
 }
 
 Status
@@ -490,13 +490,13 @@ rights_flush(void)
 }
 
 Status
-rights_judge_op(const Op *op)
+rights_check_op(const Op *op)
 {
 	unsigned wanted = op->kind == OP_CHECK ? RIGHT_READ : RIGHT_WRITE;
 
 	if (op->kind == OP_MESSAGE)
-		return judge_message(op);
-	if (is_twin_space(op->key.data[0])) /* no request names a part, and its head is checked */
+		return check_message(op);
+	if (is_parts_keyspace(op->key.data[0])) /* no request names a part, and its head is checked */
 		return ST_OK;
 	if (op->key.data[0] == KEYSPACE_SYSTEM)
 		return op->kind == OP_CHECK || !access_is_about(op->key) || is_own_user(op->key)
@@ -507,11 +507,11 @@ rights_judge_op(const Op *op)
 	if ((my_client->rights.all & RIGHTS_OF_KEYS) == RIGHTS_OF_KEYS)
 		return ST_OK;
 	if (op->kind == OP_DELETE_RANGE)
-		return judge_deleted(op);
+		return check_deleted(op);
 	/* Who is told whether a condition held, or what came out, learns what is there. */
 	if (op->condition != COND_NONE || op->kind == OP_INCR || op->kind == OP_TOUCH)
 		wanted |= RIGHT_READ;
-	return rights_judge_key(op->key, wanted);
+	return rights_check_key(op->key, wanted);
 }
 
 Status
@@ -534,7 +534,7 @@ rights_command(Access access, const char *name)
 	/* A shard that has lost its data has lost its users, too. Shards without a secret have none. */
 	if (access == ACCESS_ADMIN && identity()->login == LOGIN_NONE && secret_required())
 		KV_TRY(first_start_serves());
-	rights_look();
+	rights_refresh();
 	n = grants_ranges(&my_client->rights.grants, &r);
 	writer = (my_client->rights.all & RIGHT_WRITE) != 0;
 	for (size_t i = 0; i < n && access == ACCESS_WRITER; i++)

@@ -44,8 +44,8 @@ seen_key_is_hidden(Slice key)
 
 	if (shard_number() == 0 || shard_is_hashed())
 		return false;
-	if (r->looked != judged_number())
-		(void) rights_look();
+	if (r->checked_epoch != access_epoch())
+		(void) rights_refresh();
 	if (r->number == RIGHTS_UNKNOWN && r->refused != ST_OK) /* this node cannot read the users yet */
 		return false;
 	return !is_seen(key);

@@ -120,7 +120,7 @@ users_in_use(void)
 static bool
 lacks_certificate(const Identity *who)
 {
-	return who->certified[0] == '\0' && who->login != LOGIN_HOUSE && who->login != LOGIN_NODE &&
+	return who->certified[0] == '\0' && who->login != LOGIN_ADMIN_KEY && who->login != LOGIN_NODE &&
 		   (!my_client->door.node || who->login == LOGIN_NONE);
 }
 
@@ -175,7 +175,8 @@ users_exist(const char *name)
 {
 	uint8_t key[USER_KEY_MAX];
 	Buf value = { 0 };
-	bool found = strcmp(name, USER_HOUSE) == 0 || read_key(user_key(slice_str(name), key), &value) == ST_OK;
+	bool found =
+		strcmp(name, USER_OF_ADMIN_KEY) == 0 || read_key(user_key(slice_str(name), key), &value) == ST_OK;
 
 	buf_free(&value);
 	return found;
@@ -202,8 +203,8 @@ users_login(const char *name, UserLogin *out)
 	Buf value = { 0 };
 	Status st;
 
-	if (strcmp(name, USER_HOUSE) == 0) {
-		house_key_login(out);
+	if (strcmp(name, USER_OF_ADMIN_KEY) == 0) {
+		admin_key_login(out);
 		return ST_OK;
 	}
 	KV_TRY(first_auth_has_user());
@@ -275,7 +276,7 @@ users_admit(const char *name, Credential credential, const Identity *who)
 	Snapshot s;
 	Status st;
 
-	if (credential.kind == LOGIN_HOUSE)
+	if (credential.kind == LOGIN_ADMIN_KEY)
 		return ST_OK;
 	snprintf(then.user, sizeof then.user, "%s", name);
 	then.credential = credential;

@@ -244,7 +244,7 @@ bool writes_await(WaitSleep *how);
 /* The lowest version that they need; 0: none. */
 Lsn writes_keep(void);
 /* The task needs the turn for its keys no longer, if it has it. */
-void writes_relent(const Task *t);
+void writes_stop_blocking(const Task *t);
 void writes_forget(void);
 
 /* ---- forward.c */

@@ -16,7 +16,7 @@
 #include "port/clock.h"
 
 /* After so long a turn gives no further steps, and the socket is served. */
-#define TURN_NS (4 * MS_NS)
+#define ITERATION_NS (4 * MS_NS)
 /* The tasks' times are looked at no more often than this, because that takes a walk over all tasks. */
 #define REVIEW_GAP_NS (2 * MS_NS)
 /* And at least so often while there are any: has the node still a leader? */
@@ -153,7 +153,7 @@ review_all(void)
 static void
 take_turn(void)
 {
-	uint64_t until_ns = loop.now_ns + TURN_NS;
+	uint64_t until_ns = loop.now_ns + ITERATION_NS;
 	Task *t;
 
 	forward_receive();

@@ -115,7 +115,7 @@ static Status
 receive(Client *c)
 {
 	for (;;) {
-		size_t max = my_client->door.stranger ? CALL_BEFORE_LOGIN_BYTES : CALL_REQUEST_MAX, len;
+		size_t max = my_client->door.needs_login ? CALL_BEFORE_LOGIN_BYTES : CALL_REQUEST_MAX, len;
 		ForwardRequest q;
 
 		KV_TRY(forward_get_request(slice_of(c->in.data + c->in_at, c->in.len - c->in_at), max, &q, &len));

@@ -111,7 +111,7 @@ call_open(const CallStart *start)
 
 	/* Each message of a CALL_EACH is forwarded as a call, and a follower also asks for positions. */
 	if (loop.tasks >=
-		(my_client->door.stranger ? CALLS_BEFORE_LOGIN_MAX : CALLS_MAX * (1U + loop.for_follower)))
+		(my_client->door.needs_login ? CALLS_BEFORE_LOGIN_MAX : CALLS_MAX * (1U + loop.for_follower)))
 		return NULL;
 	t = task_new(start, kind == CALL_UNARY || loop.for_follower);
 	if (t == NULL)
@@ -214,7 +214,7 @@ task_free(Task *t)
 void
 task_retire(Task *t)
 {
-	writes_relent(t);
+	writes_stop_blocking(t);
 	each_close_children(t);
 	task_move(t, TASK_DONE);
 	end_method(t);

@@ -2,7 +2,7 @@
  * task_identity.c - each call has its own user: the one of its token, or else the connection's.
  *
  * Clients of etcd's API send a token with each request (*call*), so one connection may carry several users. A *turn*
- * is one of the node's limited permits to have a login checked (auth/login_turns.c).
+ * is one of the node's limited permits to have a login checked (auth/login_permits.c).
  *
  * A token is checked when its call is opened. Whether that user may still log in is checked with the permissions, each
  * time the call resumes, because a stream may outlast its user.
@@ -116,7 +116,7 @@ void
 task_take_identity(const Task *t)
 {
 	identity_become(t->who != NULL ? t->who : &loop.identity);
-	rights_look();
+	rights_refresh();
 }
 
 static bool

@@ -82,7 +82,7 @@ check_prefix(Task *t, const uint8_t *prefix)
 	if (len > CALL_REQUEST_MAX)
 		return status_fail(ST_VALUE_TOO_LARGE, "a request has at most %zu bytes, this one %zu",
 						   CALL_REQUEST_MAX, len);
-	return my_client->door.stranger && len > CALL_BEFORE_LOGIN_BYTES ? users_refuse() : ST_OK;
+	return my_client->door.needs_login && len > CALL_BEFORE_LOGIN_BYTES ? users_refuse() : ST_OK;
 }
 
 static Status

@@ -164,7 +164,7 @@ call_read(Call *call, CallRead how)
 		need_confirmed(t);
 	if (leads && kvstore_applied() < t->needs_position)
 		return hold_for(t, t->needs_position);
-	rights_look(); /* after the check: what was revoked before this read is known now */
+	rights_refresh(); /* after the check: what was revoked before this read is known now */
 	begin_own_read(c, leads ? KVSTORE_ASK_CLOCK : 0);
 	call->confirmed = how == CALL_READ_LOCAL ? 0 : reads.done.revision;
 	if (!t->unary)

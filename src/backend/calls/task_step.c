@@ -45,7 +45,7 @@ call_wait(Call *call, uint64_t deadline_ns, Lsn position)
 	t->wake_ns = deadline_ns;
 	call->written = t->keeps = 0;
 	t->patience_ns = 0;
-	writes_relent(t);
+	writes_stop_blocking(t);
 	task_review_at(loop.stop_ns != 0 ? loop.now_ns : deadline_ns);
 	loop.waiting_for = lower_position(loop.waiting_for, position);
 	task_move(t, deadline_ns <= loop.now_ns && loop.stop_ns == 0 ? TASK_PAUSED : TASK_WAITING);
@@ -74,7 +74,7 @@ task_needs_leader(Task *t)
 		return;
 	}
 	task_reset(t);
-	writes_relent(t);
+	writes_stop_blocking(t);
 	t->needs_position = 0;
 	if (loop.for_follower) {
 		task_finish(t, (CallResult){ CALL_UNAVAILABLE, "", "", true });

@@ -18,15 +18,15 @@ static const SpentKind kind_of_state[TASK_STATES] = {
 
 /* False: it is no call of the service. */
 static bool
-describe(const Task *t, RequestNote *note)
+describe(const Task *t, RequestSummary *note)
 {
 	const CallMethod *m = t->call.method;
 
 	if (m->path[0] == '\0')
 		return false;
-	note_begin(note, SLOW_ETCD, strrchr(m->path, '/') + 1);
+	summary_begin(note, SLOW_ETCD, strrchr(m->path, '/') + 1);
 	if (m->kind != CALL_STREAM)
-		note_set_key(note, loop.service->key_of(m, t->call.request));
+		summary_set_key(note, loop.service->key_of(m, t->call.request));
 	return true;
 }
 
@@ -54,7 +54,7 @@ static void
 judge(Task *t)
 {
 	const Identity *who = t->who != NULL ? t->who : &loop.identity;
-	RequestNote note;
+	RequestSummary note;
 
 	if (t->call.method->waits)
 		lap_move(&t->lap, SPENT_OTHER, SPENT_ON_PURPOSE);
@@ -62,13 +62,13 @@ judge(Task *t)
 		slow_answer_ahead(&note, &t->lap, who, &t->trace);
 	else if (lap_total(&t->lap) >= atomic_load_explicit(slow_limit, memory_order_relaxed) &&
 			 describe(t, &note))
-		slow_judge_lap(&note, &t->lap, who, &t->trace);
+		slow_record_lap(&note, &t->lap, who, &t->trace);
 }
 
 void
 task_time_move(Task *t, TaskState next)
 {
-	RequestNote note;
+	RequestSummary note;
 
 	charge(t);
 	if (next == TASK_DONE && t->state != TASK_DONE && t->unary)

@@ -20,7 +20,7 @@
 #include "storage/size_limit.h"
 #include "storage/history.h"
 
-#define ROUNDS_BEFORE_INSISTING 3
+#define ROUNDS_BEFORE_BLOCKING 3
 #define SLOW_RENEWAL_MS 500
 #define SPARE_BYTES ((size_t) 256 << 10) /* a record's buffer of at most this size is used again */
 
@@ -40,7 +40,7 @@ static CLIENT_STATE struct {
 	Record *spare;       /* for the run that gathers, so that sealing cannot fail */
 	uint32_t generation; /* of the gate, for that run */
 	bool renews;         /* that run renews a lease */
-	const Task *insisting;
+	const Task *blocker;
 	RecordId answered;    /* a record that is not applied, but whose call has its reply; end 0: none */
 	uint32_t last_writes; /* of call_write_last(), under way */
 } writes;
@@ -63,12 +63,12 @@ writes_forget(void)
 }
 
 void
-writes_relent(const Task *t)
+writes_stop_blocking(const Task *t)
 {
-	if (writes.insisting != t)
+	if (writes.blocker != t)
 		return;
 	pending_relent();
-	writes.insisting = NULL;
+	writes.blocker = NULL;
 	tasks_move(TASK_HELD, TASK_READY);
 }
 
@@ -111,7 +111,7 @@ begin_group(Call *call, uint32_t count, size_t bytes)
 	if (count > OP_RECORD_MAX)
 		return status_fail(ST_BATCH_TOO_LARGE, "a call writes at most %d keys", KV_BATCH_OPS_MAX);
 	if (generation != writes.generation || !op_write_fits(call->client, &options, count, bytes) ||
-		kvstore_no_space() || (keys_are_noted && size_limits_are_tight()))
+		kvstore_no_space() || (key_accesses_are_tracked && size_limits_are_tight()))
 		writes_seal();
 	writes.generation = generation;
 	KV_TRY(need_spare());
@@ -129,7 +129,7 @@ call_write_begin(Call *call, uint32_t count, size_t bytes)
 		loop.held_for = lower_position(loop.held_for, wal_gate_from());
 		return task_hold(t, TASK_HELD);
 	}
-	if (writes.insisting != NULL && writes.insisting != t)
+	if (writes.blocker != NULL && writes.blocker != t)
 		return task_hold(t, TASK_HELD);
 	t->own_record = false;
 	return begin_group(call, count, bytes);
@@ -291,9 +291,9 @@ after_conflict(Record *r, size_t i, Task *t)
 		task_fail(t, status_fail(ST_TIMEOUT, "other writers changed the keys again and again"));
 		return;
 	}
-	if (++t->call.rounds >= ROUNDS_BEFORE_INSISTING && writes.insisting == NULL &&
-		pending_insist(&r->pending, i)) {
-		writes.insisting = t;
+	if (++t->call.rounds >= ROUNDS_BEFORE_BLOCKING && writes.blocker == NULL &&
+		pending_block_other_writes(&r->pending, i)) {
+		writes.blocker = t;
 		t->needs_position = wal_reserved(); /* what is under way comes first */
 	}
 	task_move(t, TASK_READY);
@@ -499,8 +499,8 @@ insert(Record *r, Record **newest)
 	r->until_ms = r->renews ? logclock_now() : 0;
 	if (st == ST_BUSY && !is_overdue(r))
 		return false;
-	if (pending_tag(&r->pending, pending_requests(&r->pending) - 1) == (uintptr_t) writes.insisting)
-		writes_relent(writes.insisting);
+	if (pending_tag(&r->pending, pending_requests(&r->pending) - 1) == (uintptr_t) writes.blocker)
+		writes_stop_blocking(writes.blocker);
 	if (st != ST_OK) {
 		settle(r, record_before(r), st == ST_BUSY ? ST_TIMEOUT : st);
 		return true;

@@ -39,7 +39,7 @@ log_in(Call *call, const AuthenticateRequest *q, Buf *ticket)
 		return etcd_fail(call, ETCD_AUTH_NOT_ENABLED);
 	KV_TRY(call_log_in(call, q->name, q->password));
 	login_was_readable(&call->client->conn);
-	return login_make_ticket(ticket);
+	return login_make_signed_token(ticket);
 }
 
 static void
@@ -98,6 +98,6 @@ etcd_login(Call *call, Slice token)
 	if (slice_has_prefix(token, basic))
 		st = login_basic(slice_of(token.data + basic.len, token.len - basic.len));
 	else
-		st = login_is_ticket(token) ? login_ticket(token) : login_token(token);
+		st = login_is_signed_token(token) ? login_signed_token(token) : login_token(token);
 	return st == ST_LOGIN_FAILED ? etcd_fail(call, ETCD_INVALID_TOKEN) : st;
 }

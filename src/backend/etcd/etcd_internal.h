@@ -83,7 +83,7 @@ KV_CHECK Status keys_check_rights(Client *c, Keys k, unsigned wanted, const char
 KV_CHECK Status keys_get(Client *c, Slice key, bool with_value, Entry *out);
 /* REQUIRES a read, which may be renewed. Visit all entries, or those until the visitor stops. */
 KV_CHECK Status keys_walk(Client *c, Keys k, bool with_values, ScanVisit visit, void *arg);
-/* The same for a range, from behind a place (op_key_place()); empty: from its start. *after is also its scratch. */
+/* The same for a range, from behind a place (op_sort_key()); empty: from its start. *after is also its scratch. */
 KV_CHECK Status keys_walk_after(Client *c, Keys k, bool with_values, ScanVisit visit, void *arg, Buf *after);
 /*
  * REQUIRES a read of now. Replace it with one as of this revision. OUT_OF_RANGE: the revision is in the future.

@@ -311,7 +311,7 @@ visit(Client *c, void *arg, const Entry *e, bool *stop)
 		return ST_OK;
 	walk->pauses = l->count % ENTRIES_PER_LOOK == 0 && call_should_pause(walk->call);
 	*stop = walk->finished || walk->pauses || walk->with_values != needs_values(l);
-	return *stop ? buf_set(&l->last, op_key_place(e->key)) : ST_OK;
+	return *stop ? buf_set(&l->last, op_sort_key(e->key)) : ST_OK;
 }
 
 static Status

@@ -170,7 +170,7 @@ compare_entry(Client *c, void *arg, const Entry *e, bool *stop)
 	choose_guard(&k->asked, e, order, &k->guard);
 	v->partial = v->holds && ++k->entries % ENTRIES_PER_LOOK == 0 && call_should_pause(k->plan->call);
 	*stop = !v->holds || v->partial;
-	return v->partial ? buf_set(&k->plan->txn->compared, op_key_place(e->key)) : ST_OK;
+	return v->partial ? buf_set(&k->plan->txn->compared, op_sort_key(e->key)) : ST_OK;
 }
 
 /* It suspends if the range is large. */

@@ -7,9 +7,9 @@
  *
  * That client can forward a command to another node by itself. But where possible, a write is forwarded as an HTTP
  * request on a shared connection between the nodes (a *link*). There, an answer that is lost in a failover can be
- * recovered from the log (backend/notes.h).
+ * recovered from the log (backend/outcome_log.h).
  */
-#include "backend/notes.h"
+#include "backend/outcome_log.h"
 #include "backend/resp.h"
 #include "backend/shards.h"
 #include "backend/txn.h"
@@ -129,7 +129,7 @@ put_result(Slice answer, Buf *out)
 
 /* Names the place in Router.pending, to which the pool backend then sends the request. */
 static Status
-choose_place(HttpClient *k, const HttpCall *q)
+choose_destination(HttpClient *k, const HttpCall *q)
 {
 	Router *r = &k->router;
 	GuestCall kind = GUEST_OTHER;
@@ -154,8 +154,8 @@ static Status
 run(HttpClient *k, const HttpHead *h, HttpCall *q)
 {
 	KV_TRY(parse(k, h, q));
-	if (!notes_recalling())
-		KV_TRY(choose_place(k, q));
+	if (!outcome_log_is_recalling())
+		KV_TRY(choose_destination(k, q));
 	if (k->router.pending)
 		return ST_OK;
 	KV_TRY(resp_guest_call(&k->client, q->database, slice_buf(&q->command), TXN_ANSWERS_MAX, &q->answer));
@@ -195,7 +195,7 @@ http_call(HttpClient *k, const HttpHead *h)
 	st = run(k, h, &q);
 	has_run = q.answer.len > 0;
 	free_call(&q);
-	if (!has_run && (st == ST_OK || notes_recalling()))
+	if (!has_run && (st == ST_OK || outcome_log_is_recalling()))
 		return st;
 	if (has_run && k->router.from_node && (st == ST_NOT_LEADER || st == ST_WRONG_SHARD))
 		st = ST_BUSY; /* the sender would take the command's own error for a refusal, and repeat it */

@@ -31,7 +31,7 @@ typedef struct HttpNode {
 
 /* The node that has answered the last forwarded request, and its code. */
 typedef struct HttpForwarded {
-	RoutePlace to;
+	RouteDestination to;
 	int code;
 } HttpForwarded;
 
@@ -50,8 +50,8 @@ typedef struct HttpRequest {
 typedef struct HttpTrip {
 	bool under_way;
 	bool lacks_backend;
-	ReadWay way;   /* of a read that would go to the leader */
-	RoutePlace to; /* afterwards: the place that has answered */
+	ReadWay way;         /* of a read that would go to the leader */
+	RouteDestination to; /* afterwards: the place that has answered */
 	int hops;
 	uint64_t since_ns;
 	int recalls, leaders; /* as in RouteTries, which a visit to a borrowed backend resets */
@@ -208,7 +208,7 @@ KV_CHECK Status http_pool_serve(HttpClient *k, const HttpJob *job);
 
 /* ---- http_recall.c: PoolKind.recall(), and what it needs of http_route.c and http_txn.c */
 KV_CHECK Status http_recall(Client *c);
-/* Does each effect of this request leave a note (backend/notes.h)? */
+/* Does each effect of this request leave a note (backend/outcome_log.h)? */
 bool http_is_noted(const HttpClient *k, const HttpHead *h);
 bool http_is_call(const HttpClient *k, const HttpHead *h);
 KV_CHECK Status http_txn_answer_recalled(HttpClient *k, Slice noted, uint64_t version);
@@ -255,8 +255,8 @@ KV_CHECK Status http_status(HttpClient *k, const HttpHead *h, HttpAnswer *a);
 KV_CHECK Status http_slow(HttpClient *k, const HttpHead *h, HttpAnswer *a);
 /* REQUIRES monitor_wants(). */
 void http_show(const HttpClient *k, const HttpHead *h);
-/* slow_judge() */
-void http_judge(HttpClient *k, const HttpHead *h);
+/* slow_end_lap() */
+void http_end_lap(HttpClient *k, const HttpHead *h);
 
 /* http_watchers.c */
 KV_CHECK Status http_watchers(HttpClient *k, const HttpHead *h, HttpAnswer *a);

@@ -140,7 +140,7 @@ drop_body(HttpExchange *x)
 static Status
 keep_body(HttpExchange *x, Slice bytes)
 {
-	if (my_client->door.stranger && x->body.len + bytes.len > CALL_BEFORE_LOGIN_BYTES)
+	if (my_client->door.needs_login && x->body.len + bytes.len > CALL_BEFORE_LOGIN_BYTES)
 		return users_refuse();
 	if (x->body.len + bytes.len > HTTP_BODY_MAX)
 		return status_fail(ST_VALUE_TOO_LARGE, "a request has at most %zu bytes", CALL_REQUEST_MAX);

@@ -136,7 +136,7 @@ http_forward_fetch(HttpClient *k, const HttpHead *h, uint16_t shard, int timeout
 static Status
 take_redirect(RouteLink *l, const HttpHead *h, uint16_t shard)
 {
-	if (route_redirect(l->router, shard != 0 ? shard : l->place, slice_of(NULL, 0)))
+	if (route_redirect(l->router, shard != 0 ? shard : l->destination, slice_of(NULL, 0)))
 		return ST_OK;
 	(void) status_fail(ST_BUSY, "shard %u has this key, and its address is not known here yet",
 					   (unsigned) shard);
@@ -156,10 +156,10 @@ put_answer(RouteLink *l, const RouteRequest *q, const RelayItem *i)
 			k, r->head, status_fail(ST_OUTCOME_UNKNOWN, "the answer of %s cannot be read", l->relay.address),
 			0);
 	/* Later reads of this connection see the write, local ones too. Another shard's versions say nothing here. */
-	if (l->place == ROUTE_LEADER && reply.version > k->client.told_version)
+	if (l->destination == ROUTE_LEADER && reply.version > k->client.told_version)
 		k->client.told_version = reply.version;
 	if (!reply.elsewhere)
-		k->forwarded = (HttpForwarded){ .to = l->place, .code = reply.code };
+		k->forwarded = (HttpForwarded){ .to = l->destination, .code = reply.code };
 	st = reply.elsewhere ? take_redirect(l, r->head, (uint16_t) reply.shard)
 						 : http_link_answer(&l->relay, k, r->head, i, &reply);
 	if (reply.closes)
@@ -177,11 +177,12 @@ run_here(Router *router, const RouteRequest *q, const RouteLink *doubt)
 }
 
 static Status
-refuse(Router *router, const RouteRequest *q, RoutePlace place, Status why, const RouteLink *doubt)
+refuse(Router *router, const RouteRequest *q, RouteDestination destination, Status why,
+	   const RouteLink *doubt)
 {
 	const Relayed *r = q->parsed;
 
-	(void) place;
+	(void) destination;
 	if (why == ST_UNKNOWN_COMMAND) /* then the client is redirected */
 		return run_here(router, q, doubt);
 	return http_refuse(http_client(router->client), r->head, why, 0);

@@ -93,11 +93,11 @@ http_gateway_wants_body(HttpClient *k, const HttpHead *h, size_t *max)
 {
 	Slice token = http_gateway_token(h);
 
-	if (my_client->door.stranger && token.len > 0 && token.len <= CALL_TOKEN_MAX) {
+	if (my_client->door.needs_login && token.len > 0 && token.len <= CALL_TOKEN_MAX) {
 		calls_begin(&k->client, &etcd_service);
 		(void) calls_admit(token);
 	}
-	*max = my_client->door.stranger ? CALL_BEFORE_LOGIN_BYTES : HTTP_BODY_MAX;
+	*max = my_client->door.needs_login ? CALL_BEFORE_LOGIN_BYTES : HTTP_BODY_MAX;
 	return h->body <= *max;
 }
 
@@ -283,7 +283,7 @@ open_call(HttpClient *k, const CallMethod *method)
 {
 	const CallStart start = { .method = method, .token = http_gateway_token(served.head), .gateway = true };
 
-	if (!k->has_value && my_client->door.stranger)
+	if (!k->has_value && my_client->door.needs_login)
 		return users_refuse();
 	if (!k->has_value)
 		return status_fail(ST_VALUE_TOO_LARGE, "a request has at most %zu bytes", CALL_REQUEST_MAX);

@@ -290,7 +290,7 @@ add_key(Client *c, void *arg, const Entry *e, bool *stop)
 
 	*stop = l->listed >= l->limit && e->key.len <= CURSOR_PLACE_MAX;
 	if (*stop)
-		return buf_set(&c->key, op_key_place(e->key));
+		return buf_set(&c->key, op_sort_key(e->key));
 	l->listed++;
 	return http_scan_put_entry(&http_client(c)->body, e, op_key_given(e->key), &shown);
 }
@@ -334,7 +334,7 @@ read_page(Client *c, Listing *l)
 		return skip_shard(l);
 	st = find_border(c, l, &border);
 	if (st == ST_OK)
-		st = read_to(c, l, op_key_place(slice_buf(&border)));
+		st = read_to(c, l, op_sort_key(slice_buf(&border)));
 	buf_free(&border);
 	return st;
 }

@@ -93,7 +93,7 @@ check_shard(LeaseRequest *q, Buf *decoded)
 		KV_TRY(buf_set(decoded, lock_key_prefix(&lock)));
 	}
 	q->named = slice_buf(decoded);
-	return op_judge_keys(&q->named, 1, 1, 0);
+	return op_check_keys(&q->named, 1, 1, 0);
 }
 
 Status

@@ -114,7 +114,7 @@ parse(const HttpHead *h, Buf *memory, LockRequest *q)
 
 /* Begins the object. */
 static Status
-put_place(Buf *b, const LockPlace *place)
+put_place(Buf *b, const LockPosition *place)
 {
 	KV_TRY(http_json_element(b, '{'));
 	KV_TRY(json_put_bytes(b, "key", place->key));
@@ -129,7 +129,7 @@ static Status
 put_lock(Buf *b, Slice name, const LockLine *line, Slice holder_value, size_t limit, bool *cut)
 {
 	size_t n, i;
-	const LockPlace *place = lock_places(line, &n);
+	const LockPosition *place = lock_positions(line, &n);
 
 	KV_TRY(http_json_element(b, '{'));
 	KV_TRY(json_put_bytes(b, "name", name));
@@ -170,7 +170,8 @@ put_listed(void *arg, Slice name, const LockLine *line, bool *stop)
 	HttpList *l = arg;
 	size_t n;
 
-	KV_TRY(put_lock(l->out, name, line, lock_places(line, &n)->preview, l->from + HTTP_LIST_BYTES, &l->cut));
+	KV_TRY(
+		put_lock(l->out, name, line, lock_positions(line, &n)->preview, l->from + HTTP_LIST_BYTES, &l->cut));
 	*stop = http_list_is_full(l);
 	return ST_OK;
 }
@@ -233,7 +234,7 @@ change(HttpClient *k, const HttpHead *h, const LockRequest *q)
 		return status_fail(ST_BUSY, "leadership has just moved, try again");
 	w.value = k->value;
 	KV_TRY(h->method == HTTP_PUT ? op_lock_proclaim(&k->client, &w) : take(&k->client, q, &w));
-	KV_TRY(put_place(q->body, &(LockPlace){ .key = w.key, .lease = w.lease, .token = w.token }));
+	KV_TRY(put_place(q->body, &(LockPosition){ .key = w.key, .lease = w.lease, .token = w.token }));
 	return http_json_close(q->body, '}');
 }
 

@@ -32,7 +32,7 @@ check_monitor(bool *only)
 	bool last, reads = false;
 	Status st;
 
-	rights_look();
+	rights_refresh();
 	st = rights_next_span(&from, slice_of(NULL, 0), true, &end, &last, &reads);
 	*only = my_client->rights.cluster == RIGHT_MONITOR && my_client->rights.all == 0 && !reads &&
 			rights_command(ACCESS_WRITER, "HTTP") != ST_OK;

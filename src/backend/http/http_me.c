@@ -76,7 +76,7 @@ http_me(HttpClient *k, const HttpHead *h, HttpAnswer *a)
 
 	(void) h;
 	a->type = "application/json";
-	rights_look();
+	rights_refresh();
 	KV_TRY(buf_append(b, "{", 1));
 	KV_TRY(put_user(b));
 	KV_TRY(put_node(k, b));

@@ -75,7 +75,7 @@ try_here(HttpClient *k, const HttpJob *job)
 	if (!client_is_interrupted(c))
 		return st == ST_OK ? follow(k, job) : st;
 	c->out.len = mark;
-	(void) client_take_put_back(c);
+	(void) client_take_needs_backend(c);
 	k->router.pending = false;
 	if (client_is_parked(c))
 		return ST_PARKED;
@@ -94,7 +94,7 @@ send_away(HttpClient *k, const HttpJob *job)
 							 .once = writes(job->head),
 							 .recall_ms =
 								 writes(job->head) && http_is_noted(k, job->head) ? job->timeout_ms : 0,
-							 .needs_notes = job->serve == http_call,
+							 .needs_outcome_log = job->serve == http_call,
 							 .unsent_ms = is_call ? RESP_GUEST_PATIENCE_MS : 0,
 							 .timeout_ms = job->timeout_ms,
 							 .slow = true,

@@ -157,7 +157,7 @@ end_request(HttpClient *k)
 	Client *c = &k->client;
 
 	if (slow_is_due())
-		http_judge(k, &k->request.head);
+		http_end_lap(k, &k->request.head);
 	k->request.runs = k->has_value = k->continued = false;
 	k->value = slice_of(NULL, 0);
 	k->chunks = (HttpChunks){ 0 };

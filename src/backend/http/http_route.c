@@ -62,7 +62,7 @@ typedef struct Route {
 enum {
 	FOR_KEYS = 1, /* another node may have to serve it */
 	IN_POOL = 2,  /* it is short, and parks instead of sleeping. The others borrow a backend */
-	NOTED = 4     /* it can be recalled (backend/notes.h) */
+	NOTED = 4     /* it can be recalled (backend/outcome_log.h) */
 };
 
 /* A request with a larger body borrows a backend, too. */
@@ -344,7 +344,7 @@ run_route(HttpClient *k, const HttpHead *h, const Route *r)
 	if (!k->client.pooled || (!job.borrows && !k->trip.under_way)) {
 		Status st = job.serve(k, h);
 
-		if (!client_take_put_back(&k->client))
+		if (!client_take_needs_backend(&k->client))
 			return st;
 	}
 	job.borrows = true;

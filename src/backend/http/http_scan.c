@@ -83,7 +83,7 @@ add_line(Client *c, void *arg, const Entry *e, bool *stop)
 	if (*stop)
 		return buf_set(&c->key, l->last.len > 0 ? slice_buf(&l->last) : key);
 	if (shard_is_hashed())
-		KV_TRY(buf_set(&l->last, op_key_place(e->key)));
+		KV_TRY(buf_set(&l->last, op_sort_key(e->key)));
 	l->entries++;
 	return http_scan_put_entry(&c->out, e, key, q);
 }
@@ -219,7 +219,7 @@ explain_lost_snapshot(Client *c, const HttpScan *q, Status st)
 
 /* Nobody has all of a range that several shards have: a client that is sent to another one would come back. */
 static Status
-judge_refusal(Client *c, const HttpScan *q, Status st)
+classify_refusal(Client *c, const HttpScan *q, Status st)
 {
 	if (st == ST_SNAPSHOT_GONE && shard_number() != 0)
 		return explain_lost_snapshot(c, q, st);
@@ -307,7 +307,7 @@ answer_lines(HttpClient *k, const HttpHead *h, Lines *l)
 	st = put_chunk(c, l, &more);
 	if (st != ST_OK) {
 		c->out.len = begin;
-		return http_refuse(k, h, judge_refusal(c, l->q, st), 0);
+		return http_refuse(k, h, classify_refusal(c, l->q, st), 0);
 	}
 	c->closing |= h->old; /* only the end of the connection ends it */
 	if (h->method == HTTP_HEAD) {
@@ -358,7 +358,7 @@ http_scan(HttpClient *k, const HttpHead *h)
 	if (st == ST_OK)
 		st = http_scan_check_plus(&k->client, &q);
 	if (st == ST_OK && deletes)
-		st = judge_refusal(&k->client, &q, delete_range(k, h, &q));
+		st = classify_refusal(&k->client, &q, delete_range(k, h, &q));
 	if (st != ST_OK) {
 		st = http_refuse(k, h, st, 0);
 	} else if (deletes) {

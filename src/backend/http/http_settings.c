@@ -20,7 +20,7 @@ is_writable(const ConfigItem *s)
 	return s->context == CONFIG_RELOAD && strcmp(s->name, "protocols") != 0;
 }
 
-/* Would a change by this client be taken? REQUIRES rights_look(). */
+/* Would a change by this client be taken? REQUIRES rights_refresh(). */
 static bool
 may_write(const ConfigItem *s)
 {
@@ -59,7 +59,7 @@ answer_settings(HttpClient *k, const HttpHead *h, int only)
 	HttpAnswer a = { .code = 200, .type = "application/json", .fields = "" };
 	Buf *b = &k->body;
 
-	rights_look();
+	rights_refresh();
 	buf_clear(b);
 	KV_TRY(buf_append(b, "[", 1));
 	for (int i = 0; i < config_count(); i++) {

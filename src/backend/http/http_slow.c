@@ -1,7 +1,7 @@
 /*
  * http_slow.c - HTTP and the log of slow requests: what a request asks for, and GET /v1/slow. A backend.
  *
- * The slow log and MONITOR show the requests of all protocols in one form, a RequestNote (backend/slow.h). This file
+ * The slow log and MONITOR show the requests of all protocols in one form, a RequestSummary (backend/slow.h). This file
  * makes it from the method, the path of the handler (*route*) and the key. It does not copy the query, which may
  * contain values. It also lists the slow log as JSON.
  */
@@ -17,7 +17,7 @@
 
 /* The key is what follows the route in the path, or one of these options. Other options may hold values. */
 static void
-describe_key(const HttpHead *h, const char *route, RequestNote *note)
+describe_key(const HttpHead *h, const char *route, RequestSummary *note)
 {
 	static const char *const options[] = { "key", "prefix", "start" };
 	size_t before = strcmp(route, "/KEY") == 0 ? 1 : strlen(route) + 1;
@@ -31,13 +31,13 @@ describe_key(const HttpHead *h, const char *route, RequestNote *note)
 		if (http_option_value(h, options[i], &given))
 			st = http_decode_query(given, &key);
 	if (st == ST_OK)
-		note_set_key(note, slice_buf(&key));
+		summary_set_key(note, slice_buf(&key));
 	buf_free(&key);
 }
 
 /* False: the path is unknown, or what the request carries is described by itself. */
 static bool
-describe(const HttpClient *k, const HttpHead *h, RequestNote *note)
+describe(const HttpClient *k, const HttpHead *h, RequestSummary *note)
 {
 	const char *route = http_route_name(k, h);
 	char command[SLOW_TEXT];
@@ -46,7 +46,7 @@ describe(const HttpClient *k, const HttpHead *h, RequestNote *note)
 		strcmp(route, "/v1/call") == 0)
 		return false;
 	snprintf(command, sizeof command, "%s %s", http_method_name(h->method), route);
-	note_begin(note, SLOW_HTTP, command);
+	summary_begin(note, SLOW_HTTP, command);
 	note->waits =
 		strcmp(route, "/v1/watch") == 0 || strcmp(route, "/v1/lock") == 0 || http_has_option(h, "wait");
 	describe_key(h, route, note);
@@ -56,33 +56,33 @@ describe(const HttpClient *k, const HttpHead *h, RequestNote *note)
 void
 http_show(const HttpClient *k, const HttpHead *h)
 {
-	RequestNote note;
+	RequestSummary note;
 
 	if (k->admitted == ST_OK && describe(k, h, &note))
 		monitor_show(&note, NULL, 0, false);
 }
 
 void
-http_judge(HttpClient *k, const HttpHead *h)
+http_end_lap(HttpClient *k, const HttpHead *h)
 {
-	RequestNote note;
+	RequestSummary note;
 	static const SlowBatch alone;
 	bool is_passed_on = client_is_borrowed(&k->client) && k->router.pending;
 	bool described = !k->request.is_timed_elsewhere && !is_passed_on && describe(k, h, &note);
 
-	(void) slow_judge(&alone, described ? &note : NULL, 1);
+	(void) slow_end_lap(&alone, described ? &note : NULL, 1);
 }
 
 /* ---- the page */
 
 static Status
-put_key(Buf *b, const RequestNote *n)
+put_key(Buf *b, const RequestSummary *n)
 {
-	bool visible = note_key_is_visible(n);
+	bool visible = summary_key_is_visible(n);
 
 	if (n->key_len > 0 && visible) {
 		KV_TRY(buf_append(b, ",", 1));
-		KV_TRY(json_put_bytes(b, "key", note_shown_key(n)));
+		KV_TRY(json_put_bytes(b, "key", summary_shown_key(n)));
 	} else {
 		KV_TRY(http_json_text(b, "key", NULL));
 	}
@@ -140,7 +140,7 @@ http_slow(HttpClient *k, const HttpHead *h, HttpAnswer *a)
 
 	(void) h;
 	a->type = "application/json";
-	rights_look();
+	rights_refresh();
 	st = put_all(&k->body, &entries);
 	buf_free(&entries);
 	return st;

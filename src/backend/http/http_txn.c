@@ -6,7 +6,7 @@
  * added then.
  */
 #include "backend/forecast.h"
-#include "backend/notes.h"
+#include "backend/outcome_log.h"
 #include "backend/txn.h"
 #include "common/config.h"
 #include "common/json.h"
@@ -176,7 +176,7 @@ note_results(Txn *t, Run *r)
 	uint8_t head[8] = { r->done };
 
 	KV_TRY(buf_set(&r->noted, slice_of(head, 1)));
-	for (size_t i = 0; i < n && r->noted.len <= NOTE_ANSWER_MAX; from = result[i++].end) {
+	for (size_t i = 0; i < n && r->noted.len <= OUTCOME_ANSWER_MAX; from = result[i++].end) {
 		put_u32(head, result[i].written ? result[i].place + 1 : 0);
 		put_u32(head + 4, (uint32_t) (result[i].end - from));
 		KV_TRY(buf_append(&r->noted, head, sizeof head));
@@ -210,7 +210,7 @@ run(Txn *t, void *arg)
 	txn_keep_in_one_record(t);
 	forecast_begin(&f, forecast_step, arg);
 	KV_TRY(forecast_end(&f, run_steps(t, arg)));
-	return notes_are_on() ? note_results(t, arg) : ST_OK;
+	return outcome_log_is_on() ? note_results(t, arg) : ST_OK;
 }
 
 static Status
@@ -241,7 +241,7 @@ refusal_of_keys(const Run *r)
 	if (st == ST_OK && r->decided)
 		st = append_keys(r->txn, r->done ? STEPS_THEN : STEPS_ELSE, &keys);
 	if (st == ST_OK)
-		st = op_judge_keys((const Slice *) (const void *) keys.data, keys.len / sizeof(Slice), 1, 0);
+		st = op_check_keys((const Slice *) (const void *) keys.data, keys.len / sizeof(Slice), 1, 0);
 	buf_free(&keys);
 	return st == ST_OK ? ST_WRONG_SHARD : st;
 }

@@ -81,7 +81,7 @@ http_watchers(HttpClient *k, const HttpHead *h, HttpAnswer *a)
 	if (listed == NULL)
 		return status_fail(ST_OUT_OF_MEMORY, "no memory for the list of watchers");
 	a->type = "application/json";
-	rights_look();
+	rights_refresh();
 	for (int seat = 0; seat < seats; seat++) {
 		listed[n].seat = seat;
 		n += watchers_read(seat, &listed[n].watcher, &listed[n].lag_bytes);

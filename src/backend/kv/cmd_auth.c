@@ -39,7 +39,7 @@ check_place(Client *c)
 {
 	if (!c->reserved_slot)
 		return ST_OK;
-	rights_look();
+	rights_refresh();
 	if ((my_client->rights.cluster & RIGHT_ADMIN) != 0)
 		return ST_OK;
 	c->closing = true;

@@ -135,7 +135,7 @@ run_action(Client *c, LeaseAnswer *a)
 	uint64_t version;
 
 	if (q->key.len > 0)
-		KV_TRY(op_judge_keys(&q->key, 1, 1, 0));
+		KV_TRY(op_check_keys(&q->key, 1, 1, 0));
 	switch (q->action) {
 	case PROTO_LEASE_GRANT:
 		return grant(c, a);

@@ -15,7 +15,7 @@
 
 /* position: 0 for the holder. */
 static Status
-put_place(Buf *out, const LockPlace *place, size_t position, Slice value)
+put_place(Buf *out, const LockPosition *place, size_t position, Slice value)
 {
 	uint8_t head[PLACE_HEAD] = { 0 };
 
@@ -51,7 +51,7 @@ read_holder(Client *c, void *arg)
 	KV_TRY(lock_key_make(&key, r->request->name, 0, 0));
 	st = op_lock_holder(c, lock_key_prefix(&key), &line, &e);
 	if (st == ST_OK)
-		st = put_place(r->out, lock_places(&line, &n), 0, e.value);
+		st = put_place(r->out, lock_positions(&line, &n), 0, e.value);
 	lock_line_free(&line);
 	return st;
 }
@@ -62,7 +62,7 @@ put_line(void *arg, Slice name, const LockLine *line, bool *stop)
 {
 	const Reading *r = arg;
 	size_t n;
-	const LockPlace *place = lock_places(line, &n);
+	const LockPosition *place = lock_positions(line, &n);
 
 	(void) name;
 	for (size_t i = 0; i < n && r->out->len - r->from < PROTO_PAGE_MAX; i++)
@@ -155,8 +155,8 @@ cmd_lock(Client *c, const Request *r)
 		return answer_error(c, r, st, st == ST_TIMEOUT ? w.token : 0);
 	KV_TRY(answer_begin(c, &at));
 	if (q.action != PROTO_LOCK_RELEASE)
-		KV_TRY(put_place(&c->out, &(LockPlace){ .key = w.key, .lease = w.lease, .token = w.token }, !w.holds,
-						 slice_of(NULL, 0)));
+		KV_TRY(put_place(&c->out, &(LockPosition){ .key = w.key, .lease = w.lease, .token = w.token },
+						 !w.holds, slice_of(NULL, 0)));
 	answer_end(c, r, at);
 	return ST_OK;
 }

@@ -197,7 +197,7 @@ scan_page(Client *c, const RangeRequest *q, size_t at)
 	p.from = c->out.len;
 	KV_TRY(op_scan(c, &q->range, (q->flags & PROTO_SCAN_REVERSE) != 0, p.keys_only, page_add, &p, &end));
 	if (end == SCAN_PAUSED) /* the last key looked at follows the entries */
-		KV_TRY(buf_append_slice(&c->out, op_key_at_place(slice_buf(&c->key))));
+		KV_TRY(buf_append_slice(&c->out, op_key_at_sort_key(slice_buf(&c->key))));
 	read_note_first_page(&c->snapshot);
 	put_u64(answer_at(c, at), op_snapshot(c));
 	put_u32(answer_at(c, at) + 8, p.count);
@@ -250,7 +250,7 @@ cmd_count(Client *c, const Request *r)
 	KV_TRY(answer_begin_read(c, &at));
 	KV_TRY(buf_append(&c->out, head, sizeof head));
 	if (end != SCAN_DONE)
-		KV_TRY(buf_append_slice(&c->out, op_key_at_place(slice_buf(&c->key))));
+		KV_TRY(buf_append_slice(&c->out, op_key_at_sort_key(slice_buf(&c->key))));
 	answer_end(c, r, at);
 	return ST_OK;
 }

@@ -92,7 +92,7 @@ decode_slots(Reader *r, KeyRange *range, bool given)
 		return ST_OK;
 	KV_TRY(op_check_key(key));
 	memcpy(from + OP_KEY_ROOM, key.data, key.len);
-	range->from = op_key_place(op_key_in_place(slice_of(from + OP_KEY_ROOM, key.len)));
+	range->from = op_sort_key(op_key_in_place(slice_of(from + OP_KEY_ROOM, key.len)));
 	range->after_from = range->after_start;
 	range->after_start = false;
 	return ST_OK;

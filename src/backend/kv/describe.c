@@ -1,7 +1,7 @@
 /*
  * describe.c - summarizes a request of the binary protocol for the log of slow requests and for MONITOR.
  *
- * Those two show the requests of all protocols in one form, a RequestNote with the command, the database and the first
+ * Those two show the requests of all protocols in one form, a RequestSummary with the command, the database and the first
  * key (backend/slow.h). Few requests need one, so the handlers do not make it, and this file parses the request again
  * on demand. That may happen before the handler has checked the request, so it has to tolerate malformed ones.
  */
@@ -82,45 +82,45 @@ first_key(const Request *r)
 }
 
 bool
-request_describe(const Request *r, RequestNote *note)
+request_describe(const Request *r, RequestSummary *note)
 {
 	int command = r->header.type;
 
 	/* What CALL and ETCD carry is described by itself. */
 	if (command <= 0 || command >= PROTO_COMMANDS || command == PROTO_CALL || command == PROTO_ETCD)
 		return false;
-	note_begin(note, SLOW_BINARY, proto_command_name(command));
+	summary_begin(note, SLOW_BINARY, proto_command_name(command));
 	for (char *p = note->command; *p != '\0'; p++)
 		*p = (char) (*p >= 'a' && *p <= 'z' ? *p - 'a' + 'A' : *p);
 	note->waits = waits[command];
 	note->database = (uint8_t) routing_database(r);
-	note_set_key(note, first_key(r));
+	summary_set_key(note, first_key(r));
 	return true;
 }
 
 void
 request_show(const Request *r)
 {
-	RequestNote note;
+	RequestSummary note;
 
 	if (request_describe(r, &note))
 		monitor_show(&note, NULL, 0, false);
 }
 
 void
-request_judge(const SlowBatch *batch, const Request *r, uint32_t requests)
+request_end_lap(const SlowBatch *batch, const Request *r, uint32_t requests)
 {
-	RequestNote note;
+	RequestSummary note;
 
-	(void) slow_judge(batch, r != NULL && request_describe(r, &note) ? &note : NULL, requests);
+	(void) slow_end_lap(batch, r != NULL && request_describe(r, &note) ? &note : NULL, requests);
 }
 
 void
-request_judge_alone(const Request *r)
+request_end_lap_alone(const Request *r)
 {
 	static const SlowBatch none;
 
 	if (monitor_wants())
 		request_show(r);
-	request_judge(&none, r, 1);
+	request_end_lap(&none, r, 1);
 }

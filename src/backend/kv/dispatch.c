@@ -94,7 +94,7 @@ forwarded_answers(Client *c)
 
 /* To the leader or another shard. ROUTE_HERE: it runs here by itself, and may have to follow its key. */
 static Status
-forward(Client *c, const Request *r, RoutePlace place)
+forward(Client *c, const Request *r, RouteDestination place)
 {
 	Router *router = &kv_client(c)->router;
 	RouteRequest q = routing_request(r);
@@ -115,7 +115,7 @@ dispatch(Client *c, const Request *r)
 	KvClient *k = kv_client(c);
 	int command = r->header.type;
 	bool known = command > 0 && command < PROTO_COMMANDS;
-	RoutePlace place;
+	RouteDestination place;
 
 	if (!call_has_id(r)) /* cmd_call() knows which of its tries counts */
 		count_command(known ? command : 0);
@@ -194,7 +194,7 @@ static inline void
 time_request(Client *c, const Request *r, SlowBatch *batch)
 {
 	if (slow_is_due())
-		request_judge(batch, r, kv_client(c)->together);
+		request_end_lap(batch, r, kv_client(c)->together);
 	if (!op_writes_wait(c) && !route_gathers(&kv_client(c)->router))
 		batch->waiting = 0;
 	else if (batch->waiting > 0 || request_describe(r, &batch->first))
@@ -220,7 +220,7 @@ kv_handle(Client *c)
 		if (usual && first && r.header.type == PROTO_GET && c->in_at == c->in.len &&
 			get_at_once(c, &r, &st)) {
 			if (slow_is_due_at_end())
-				request_judge_alone(&r);
+				request_end_lap_alone(&r);
 			return st;
 		}
 		kv_client(c)->together = 1;
@@ -239,6 +239,6 @@ kv_handle(Client *c)
 		st = op_write_commit(c, true);
 	op_end_read(c);
 	if (slow_is_due_at_end())
-		request_judge(&batch, untimed ? &r : NULL, kv_client(c)->together);
+		request_end_lap(&batch, untimed ? &r : NULL, kv_client(c)->together);
 	return st;
 }

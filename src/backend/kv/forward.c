@@ -140,7 +140,8 @@ put_answer(RouteLink *l, const RouteRequest *q, const RelayItem *i)
 	proto_get_header(answer.data, &h);
 	versioned = has_version(q->tag) && h.status == ST_OK && h.length >= 8;
 	/* Later reads of this connection see it, here too. Versions of another shard say nothing here. */
-	if (l->place == ROUTE_LEADER && versioned && get_u64(answer.data + PROTO_HEADER_SIZE) > c->told_version)
+	if (l->destination == ROUTE_LEADER && versioned &&
+		get_u64(answer.data + PROTO_HEADER_SIZE) > c->told_version)
 		c->told_version = get_u64(answer.data + PROTO_HEADER_SIZE);
 	KV_TRY(buf_append_slice(&c->out, answer));
 	if (versioned && q->bytes.data[PROTO_HEADER_SIZE] != ACK_QUORUM) { /* the client expects none */
@@ -176,12 +177,13 @@ run_here(Router *router, const RouteRequest *q, const RouteLink *doubt)
 
 /* RouteKind.refuse() */
 static Status
-refuse(Router *router, const RouteRequest *q, RoutePlace place, Status why, const RouteLink *doubt)
+refuse(Router *router, const RouteRequest *q, RouteDestination destination, Status why,
+	   const RouteLink *doubt)
 {
 	Client *c = router->client;
 	size_t at = c->out.len;
 
-	(void) place;
+	(void) destination;
 	KV_TRY(
 		proto_error(&c->out, (uint32_t) q->tag, command_of(q->tag) | PROTO_ANSWER, why, 0, status_detail()));
 	return check_doubt(c, q->tag, at, doubt, false);

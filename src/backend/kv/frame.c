@@ -74,7 +74,7 @@ check_length(const KvClient *k, const ProtoHeader *h)
 						   KV_FRAME_MAX, h->length);
 	if (!k->hello_done && h->length > HELLO_LENGTH_MAX)
 		return status_fail(ST_BAD_REQUEST, "the first request must be HELLO");
-	if (my_client->door.stranger && h->length > LOGIN_REQUEST_MAX)
+	if (my_client->door.needs_login && h->length > LOGIN_REQUEST_MAX)
 		return status_fail(ST_LOGIN_NEEDED, "log in first: until then a request has at most %d bytes",
 						   LOGIN_REQUEST_MAX);
 	return ST_OK;

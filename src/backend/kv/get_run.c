@@ -51,7 +51,7 @@ gather(Client *c, const Request *r, GetRun *run)
 {
 	Request next;
 	bool shards = shard_number() != 0;
-	RoutePlace place;
+	RouteDestination place;
 
 	run->n = 0;
 	run->hashed = shard_is_hashed();

@@ -60,7 +60,7 @@ next_frame_at_once(KvClient *k, Request *r)
 	size_t have = c->in.len - c->in_at;
 	uint8_t *p = c->in.data + c->in_at;
 
-	if (have < PROTO_HEADER_SIZE || c->discard > 0 || !k->hello_done || my_client->door.stranger)
+	if (have < PROTO_HEADER_SIZE || c->discard > 0 || !k->hello_done || my_client->door.needs_login)
 		return false;
 	proto_get_header(p, &r->header);
 	if (r->header.length > have - PROTO_HEADER_SIZE || r->header.length > KV_FRAME_MAX ||
@@ -115,13 +115,13 @@ KV_CHECK Status dispatch_here(Client *c, const Request *r);
 
 /* ---- describe.c: for backend/slow.h and backend/monitor.h */
 /* False: there is nothing to say of it. */
-bool request_describe(const Request *r, RequestNote *note);
+bool request_describe(const Request *r, RequestSummary *note);
 /* REQUIRES monitor_wants(). */
 void request_show(const Request *r);
-/* slow_judge(). r may be NULL. */
-void request_judge(const SlowBatch *batch, const Request *r, uint32_t requests);
+/* slow_end_lap(). r may be NULL. */
+void request_end_lap(const SlowBatch *batch, const Request *r, uint32_t requests);
 /* Both, after the only request of a batch. */
-void request_judge_alone(const Request *r);
+void request_end_lap_alone(const Request *r);
 
 /* ---- answer.c */
 /* Append an answer's error with the last status detail as text. */
@@ -185,7 +185,7 @@ bool routing_key(const Request *r, Slice *key);
 /* The Redis database that its prefix names; 0 if it has none. */
 int routing_database(const Request *r);
 /* Does it run here, together with others? Else *place is for route_add(), or ROUTE_HERE for route_run(). */
-bool routing_stays(const KvClient *k, const Request *r, RoutePlace *place);
+bool routing_stays(const KvClient *k, const Request *r, RouteDestination *place);
 /* For route_add() and route_run(). */
 RouteRequest routing_request(const Request *r);
 

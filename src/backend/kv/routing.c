@@ -175,13 +175,13 @@ named_shard(const Request *r)
 		return shards_self() != 0 && shards_serves() == ST_OK ? home_id(shards_map()) : 0;
 	/* The key of a data directory is valid only here, so its owner cannot ask the other shards. */
 	if (r->header.type == PROTO_USER && r->header.length >= PROTO_USER_SHARD_AT + 2 &&
-		identity()->login == LOGIN_HOUSE)
+		identity()->login == LOGIN_ADMIN_KEY)
 		return get_u16(r->payload + PROTO_USER_SHARD_AT);
 	return 0;
 }
 
 bool
-routing_stays(const KvClient *k, const Request *r, RoutePlace *place)
+routing_stays(const KvClient *k, const Request *r, RouteDestination *destination)
 {
 	RouteRequest q;
 
@@ -194,16 +194,16 @@ routing_stays(const KvClient *k, const Request *r, RoutePlace *place)
 	}
 	q.needs_leader = q.write || is_linearizable_read(r);
 	/* The key of a data directory is good for its own node, which therefore does not send its owner elsewhere. */
-	q.tells = identity()->login != LOGIN_HOUSE;
+	q.tells = identity()->login != LOGIN_ADMIN_KEY;
 	/* A follower would refuse this write, but the leader may know of a newer grant. */
 	if (q.write && route_to_leader(&k->router, false) && seen_key_is_hidden(q.key))
 		q.tells = false;
-	*place = route_place(&k->router, &q);
+	*destination = route_destination(&k->router, &q);
 	if (r->header.type == PROTO_LOCK &&
 		q.key.data != NULL) /* it may wait until after a move that is yet to begin */
 		return false;
-	return *place == ROUTE_HERE && (q.key.data == NULL || !shards_move() ||
-									!route_may_follow(&k->router, q.key, q.database, q.write));
+	return *destination == ROUTE_HERE && (q.key.data == NULL || !shards_move() ||
+										  !route_may_follow(&k->router, q.key, q.database, q.write));
 }
 
 RouteRequest

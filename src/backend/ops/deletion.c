@@ -22,7 +22,7 @@
 #include "storage/range.h"
 #include "storage/shard.h"
 #include "storage/size_limit.h"
-#include "storage/twin.h"
+#include "storage/part_keys.h"
 #include "txn_view.h"
 #include "types/collection.h"
 
@@ -49,7 +49,7 @@ measure(Slice first, Slice last, uint64_t *bytes)
 			break;
 		KV_TRY(kvstore_estimate(from, space == last.data[0] ? last : range_space_end(space), false, &sum,
 								&cuts));
-		KV_TRY(twin_add_estimate(from, space == last.data[0] ? last : range_space_end(space), &sum));
+		KV_TRY(parts_add_estimate(from, space == last.data[0] ? last : range_space_end(space), &sum));
 		*bytes += sum.bytes;
 	}
 	return ST_OK;
@@ -140,7 +140,7 @@ deletion_prepare(Slice first, Slice last)
 	if (!replstate_may_lead())
 		return;
 	if (my_client->pooled) { /* history may have to write a file */
-		(void) client_put_back(my_client);
+		(void) client_require_backend(my_client);
 		return;
 	}
 	if (!reads)
@@ -283,7 +283,7 @@ add_weight(Weight *w, Entry *e)
 		Status st = buf_set_next(&next, e->key);
 
 		if (st == ST_OK)
-			st = twin_add_estimate(e->key, slice_buf(&next), &parts);
+			st = parts_add_estimate(e->key, slice_buf(&next), &parts);
 		buf_free(&next);
 		KV_TRY(st);
 	}

@@ -18,7 +18,7 @@
 #include "storage/changes.h"
 #include "storage/scan_credit.h"
 #include "storage/usage.h"
-#include "storage/twin.h"
+#include "storage/part_keys.h"
 #include "types/collection.h"
 
 #define SPACES (KEYSPACE_LAST - KEYSPACE_USER + 1)
@@ -109,15 +109,15 @@ estimate_own(Snapshot *s, uint8_t space, const KeyRange *range, EntrySum *all, b
 
 		if ((st = kvstore_estimate(slice_buf(&first), slice_buf(&end), false, &sum, &cuts)) != ST_OK)
 			break;
-		if ((st = twin_add_estimate(slice_buf(&first), slice_buf(&end), &sum)) != ST_OK)
+		if ((st = parts_add_estimate(slice_buf(&first), slice_buf(&end), &sum)) != ST_OK)
 			break;
 		all->bytes += sum.bytes;
 		all->entries += sum.entries;
 		all->tombstones += sum.tombstones;
 		all->expired += sum.expired;
-		if (range != NULL && slice_eq(range->start, op_key_place(slice_buf(&first))))
+		if (range != NULL && slice_eq(range->start, op_sort_key(slice_buf(&first))))
 			*has_range |=
-				range->unbounded ? end.len == 1 : slice_eq(range->end, op_key_place(slice_buf(&end)));
+				range->unbounded ? end.len == 1 : slice_eq(range->end, op_sort_key(slice_buf(&end)));
 	}
 	buf_free(&first);
 	buf_free(&end);

@@ -44,7 +44,7 @@ key_use_shmem_init(void *mem)
 static uint64_t
 present_era(void)
 {
-	return hash_mix(shard_number() != 0 ? judged_number() : 0) << 32 | (uint64_t) wal_generation() << 1 | 1;
+	return hash_mix(shard_number() != 0 ? access_epoch() : 0) << 32 | (uint64_t) wal_generation() << 1 | 1;
 }
 
 static uint32_t
@@ -70,7 +70,7 @@ key_use_note_many(const Slice *keys, int n)
 void
 key_use_note(Slice key)
 {
-	if (key.len > 0 && !is_twin_space(key.data[0]))
+	if (key.len > 0 && !is_parts_keyspace(key.data[0]))
 		key_use_note_many(&key, 1);
 }
 

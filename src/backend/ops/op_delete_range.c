@@ -33,21 +33,21 @@ typedef struct Step {
 	Status refused; /* OK; else keys of the range are another shard's, and the step is noted, not done */
 	Buf ops, answer;
 	uint32_t generation;
-	uint64_t looked; /* rights_look() before the range was checked */
+	uint64_t checked_epoch; /* rights_refresh() before the range was checked */
 } Step;
 
 /* May the key be written now? Not while its range is on its way to another shard, though it is read. */
 static Status
-judge_delete(const Op *op)
+check_deletion(const Op *op)
 {
 	WriteRun run = { 0 };
 	WriteRequest w = { 0 };
 
 	if (shard_number() == 0)
 		return ST_OK;
-	KV_TRY(shard_judge_op(&run, &w, op));
+	KV_TRY(shard_check_op(&run, &w, op));
 	return run.singly ? status_fail(ST_BUSY, "keys of this range are moving to another shard, try again")
-					  : shard_judge_request(&w);
+					  : shard_check_request(&w);
 }
 
 /* ScanVisit: encode a delete for each key found, up to the limit; the first key left over goes behind the answer. */
@@ -63,7 +63,7 @@ add_delete(Client *c, void *arg, const Entry *e, bool *stop)
 		return buf_append_slice(&step->answer, op_key_given(e->key));
 	if (step->count > 0 || step->options->stamped)
 		op.flags = OP_GROUPED;
-	KV_TRY(judge_delete(&op));
+	KV_TRY(check_deletion(&op));
 	step->count++;
 	return op_encode(&step->ops, &op);
 }
@@ -85,7 +85,7 @@ make_step(Client *c, Step *step)
 	kvstore_end_read();
 	KV_TRY(st);
 	if (end == SCAN_PAUSED) /* the last one looked at: it has gone, or goes now */
-		KV_TRY(buf_append_slice(&step->answer, op_key_at_place(slice_buf(&c->key))));
+		KV_TRY(buf_append_slice(&step->answer, op_key_at_sort_key(slice_buf(&c->key))));
 	put_u64(step->answer.data, step->count);
 	step->answer.data[8] = step->answer.len > ANSWER_HEAD;
 	return ST_OK;
@@ -111,7 +111,7 @@ commit_step(Client *c, const Step *step, const Buf *body, uint64_t *version)
 	ClientWrite w = { .record = { slice_buf(body), step->count + o->stamped, step->generation,
 								  .class = SUBMIT_DELETES, .ack = o->stamped ? ACK_QUORUM : write_ack(o->ack),
 								  .timeout_ms = o->timeout_ms },
-					  .looked = step->looked,
+					  .checked_epoch = step->checked_epoch,
 					  .plain = true,
 					  .holds = o->stamped };
 	RecordId record;
@@ -236,7 +236,7 @@ delete_step(Client *c, const KeyRange *range, uint32_t limit, const WriteOptions
 	if (limit == 0 || limit > PROTO_DELETE_STEP)
 		step.limit = PROTO_DELETE_STEP;
 	if (c->pooled)
-		return client_put_back(c);
+		return client_require_backend(c);
 	KV_TRY(write_admit(step.generation, o->timeout_ms));
 	KV_TRY(replstate_read_barrier(o->timeout_ms)); /* the step deletes the keys that it reads (rule R5) */
 	if (size_limits_had_no_sync())                 /* rule Z4 */
@@ -244,12 +244,12 @@ delete_step(Client *c, const KeyRange *range, uint32_t limit, const WriteOptions
 	/* Those keys include what its client has written with a weak ack (rule A7). */
 	if (own_version_in_log(c) != 0)
 		KV_TRY(kvstore_wait_applied(c->own_version, o->timeout_ms));
-	step.looked = rights_look();
+	step.checked_epoch = rights_refresh();
 	KV_TRY(rights_range(range, RIGHT_WRITE));
 	KV_TRY(rights_flush());
 	if (shard_number() != 0) {
 		shard_unfreeze(step.generation); /* the last try may have met a range that leaves */
-		step.looked = rights_look();
+		step.checked_epoch = rights_refresh();
 		KV_TRY(rights_range(range, RIGHT_WRITE));
 	}
 	st = make_step(c, &step);
@@ -268,7 +268,7 @@ delete_step(Client *c, const KeyRange *range, uint32_t limit, const WriteOptions
 		log_step(&step, st, out, since);
 	if (st == ST_OK)
 		link_step(&c->deletion, range, out);
-	if (st == ST_WRONG_SHARD && judged_number() != step.looked)
+	if (st == ST_WRONG_SHARD && access_epoch() != step.checked_epoch)
 		st = status_fail(ST_BUSY, "this shard's ranges or the write permissions are changing, try again");
 	buf_free(&step.ops);
 	buf_free(&step.answer);

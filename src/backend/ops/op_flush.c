@@ -190,11 +190,11 @@ delete_within_span(Flush *f)
 	uint64_t since_ns = 0;
 	ScanEnd end;
 
-	range.end = op_key_place(slice_buf(&f->end));
+	range.end = op_sort_key(slice_buf(&f->end));
 	range.unbounded = f->end.data[0] != KEYSPACE_USER;
 	txn_allow_any_slot(c->txn);
 	do {
-		range.start = op_key_place(slice_buf(&f->start));
+		range.start = op_sort_key(slice_buf(&f->start));
 		buf_clear(&f->keys);
 		KV_TRY(op_scan(c, &range, false, true, note_key, f, &end));
 		if (end == SCAN_PAUSED) {

@@ -190,7 +190,7 @@ outcome_of(Client *c, Held *h)
 								 &st)) /* it was committed just too late */
 		st = status_fail(ST_OUTCOME_UNKNOWN, "no majority has the write within the request's time");
 	if (st != ST_OK)
-		notes_give_up();
+		outcome_log_give_up();
 	c->held.is_dropped = st == ST_NOT_LEADER;
 	if (st == ST_OK || c->held.is_dropped || h->needs.start != 0)
 		return st;

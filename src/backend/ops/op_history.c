@@ -113,7 +113,7 @@ past_begin_read(Client *c, const ReadOptions *o)
 	st = begin_at(&c->snapshot, o);
 	refusal.status = st;
 	if (st != ST_OK) {
-		/* Another shard may have the keys, and the revision. So the refusal waits for past_judge(). */
+		/* Another shard may have the keys, and the revision. So the refusal waits for past_check_shard(). */
 		if (shard_number() == 0 || shards_apart() || (st != ST_SNAPSHOT_GONE && st != ST_BAD_REQUEST))
 			return st;
 		memcpy(refusal.text, status_detail(), strlen(status_detail()) + 1);
@@ -136,7 +136,7 @@ served_at(Snapshot *s, Slice first, Slice end, bool *served)
 }
 
 Status
-past_judge(Client *c, Slice first, Slice end)
+past_check_shard(Client *c, Slice first, Slice end)
 {
 	bool served = false;
 
@@ -221,7 +221,7 @@ list_events(Client *c, HistoryPage *page, Lsn floor)
 	Status st;
 
 	KV_TRY(op_key_copy_in(page->key, page->space, &c->key, &l.key));
-	st = op_judge_read(c, l.key);
+	st = op_check_read(c, l.key);
 	if (audit_keys_on())
 		audit_key_read(l.key, st);
 	KV_TRY(st);

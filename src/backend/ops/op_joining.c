@@ -55,7 +55,7 @@ txn_join_used(Txn *t)
 	for (size_t i = 0; i < t->keys.n; i++) {
 		Slice key = txn_key_at(t, i)->key;
 
-		note_key(&t->first_joined, key.data[0], op_key_place(key), t->joins_simple);
+		note_key(&t->first_joined, key.data[0], op_sort_key(key), t->joins_simple);
 		if ((i + 1) % KEYS_PER_RENEWAL == 0)
 			txn_stay_alive(t);
 	}
@@ -89,7 +89,7 @@ join_write(const Client *c, bool is_mset)
 		return;
 	first.len = 0;
 	while (reader_left(&r) > 0 && op_decode(&r, &op) == ST_OK)
-		note_key(&first, op.key.data[0], op_key_place(op.key), is_mset && !w->conditional);
+		note_key(&first, op.key.data[0], op_sort_key(op.key), is_mset && !w->conditional);
 }
 
 void

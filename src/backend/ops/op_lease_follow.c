@@ -30,7 +30,7 @@ await_owned(uint32_t generation, Slice key, int timeout_ms)
 		const Ownership *o = shard_table(&number);
 
 		if (o->range[ownership_at(o, &place)].state != RANGE_LEAVING)
-			return op_judge_keys(&key, 1, 1, 0);
+			return op_check_keys(&key, 1, 1, 0);
 		KV_TRY(shard_wait(generation, number, deadline_ns));
 	}
 }
@@ -48,7 +48,7 @@ op_lease_follow(const LeaseRenewal *lease, Slice key, int timeout_ms)
 		return ST_OK;
 	st = op_key_copy(key, &memory, &internal);
 	if (st == ST_OK)
-		st = lease_place_note(generation, op_key_place(internal), lease->id, lease->ttl_ms, timeout_ms);
+		st = lease_place_note(generation, op_sort_key(internal), lease->id, lease->ttl_ms, timeout_ms);
 	if (st == ST_OK)
 		st = await_owned(generation, key, timeout_ms);
 	buf_free(&memory);

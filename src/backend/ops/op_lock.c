@@ -25,7 +25,7 @@
 typedef struct Look {
 	LockWaiter *waiter;
 	LockLine line;
-	const LockPlace *own; /* NULL: the key is not in the line */
+	const LockPosition *own; /* NULL: the key is not in the line */
 } Look;
 
 /* ---- step 2 */
@@ -36,7 +36,7 @@ read_line(Client *c, void *arg)
 {
 	Look *look = arg;
 	LockWaiter *w = look->waiter;
-	const LockPlace *place;
+	const LockPosition *place;
 	LeaseInfo lease;
 	size_t n;
 
@@ -44,7 +44,7 @@ read_line(Client *c, void *arg)
 	/* First, because it tells if another shard has the lock. */
 	KV_TRY(op_lock_line(c, w->prefix, &look->line));
 	KV_TRY(op_lease_get(c, w->lease, &lease));
-	place = lock_places(&look->line, &n);
+	place = lock_positions(&look->line, &n);
 	for (size_t i = 0; i < n && look->own == NULL; i++)
 		if (place[i].lease == w->lease && slice_eq(place[i].key, w->key) &&
 			(w->token == 0 || w->token == place[i].token))

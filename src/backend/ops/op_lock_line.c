@@ -26,7 +26,7 @@ add_place(Client *c, void *arg, const Entry *e, bool *stop)
 	LockLine *line = arg;
 	Slice key = op_key_given(e->key);
 	size_t preview = e->value.len < LOCK_PREVIEW ? e->value.len : LOCK_PREVIEW;
-	LockPlace place = { .lease = entry_lease(e), .token = entry_created(e) };
+	LockPosition place = { .lease = entry_lease(e), .token = entry_created(e) };
 	uint8_t *copy;
 
 	(void) c;
@@ -46,7 +46,7 @@ add_place(Client *c, void *arg, const Entry *e, bool *stop)
 static int
 compare_places(const void *left, const void *right)
 {
-	const LockPlace *a = left, *b = right;
+	const LockPosition *a = left, *b = right;
 
 	if (a->token != b->token)
 		return a->token < b->token ? -1 : 1;
@@ -57,7 +57,8 @@ static void
 sort_line(LockLine *line)
 {
 	if (line->places.len > 0)
-		qsort(line->places.data, line->places.len / sizeof(LockPlace), sizeof(LockPlace), compare_places);
+		qsort(line->places.data, line->places.len / sizeof(LockPosition), sizeof(LockPosition),
+			  compare_places);
 }
 
 /* Walk the keys that begin with range.start at one snapshot, however many deleted keys are among them. */
@@ -96,11 +97,11 @@ op_lock_line(Client *c, Slice prefix, LockLine *line)
 Status
 op_lock_holder(Client *c, Slice prefix, LockLine *line, Entry *e)
 {
-	const LockPlace *first;
+	const LockPosition *first;
 	size_t n;
 
 	KV_TRY(op_lock_line(c, prefix, line));
-	first = lock_places(line, &n);
+	first = lock_positions(line, &n);
 	return n > 0 ? op_get(c, first->key, e) : status_fail(ST_NOT_FOUND, "nobody holds this lock");
 }
 
@@ -151,7 +152,7 @@ place_after(Slice name, Buf *memory, Slice *place)
 	KV_TRY(lock_key_make(&key, name, 0, 0));
 	key.text[key.prefix_len - 1]++;
 	KV_TRY(op_key_copy(lock_key_prefix(&key), memory, place));
-	*place = op_key_place(*place);
+	*place = op_sort_key(*place);
 	return ST_OK;
 }
 

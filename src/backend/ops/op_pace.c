@@ -9,7 +9,7 @@
 #include "storage/databases.h"
 #include "storage/shard.h"
 #include "storage/shard_copy.h"
-#include "storage/twin.h"
+#include "storage/part_keys.h"
 
 uint64_t
 shard_paced_bytes(Slice body)
@@ -24,7 +24,8 @@ shard_paced_bytes(Slice body)
 		const OwnedRange *r;
 		Slice key = op.key;
 
-		if (is_twin_space(key.data[0]) && op.kind != OP_DELETE_RANGE && twin_head_key(key, &head) == ST_OK)
+		if (is_parts_keyspace(key.data[0]) && op.kind != OP_DELETE_RANGE &&
+			part_head_key(key, &head) == ST_OK)
 			key = slice_buf(&head);
 		if (!is_database_space(key.data[0]))
 			continue;

@@ -11,7 +11,7 @@
 #include "ipc/stop_point.h"
 #include "ops_internal.h"
 #include "storage/range.h"
-#include "storage/twin.h"
+#include "storage/part_keys.h"
 #include "txn_walk.h"
 
 /* For an estimate of some keys of each slot, so many keys of so many slots are looked at. */
@@ -191,7 +191,7 @@ only_own(const KeyRange *range)
 
 /* Is all of it this shard's, or does the caller want the part that is? */
 static Status
-judge_range(Client *c, const KeyRange *range, const Bounds *b)
+check_range_access(Client *c, const KeyRange *range, const Bounds *b)
 {
 	Status st;
 
@@ -214,7 +214,7 @@ open_in(Client *c, const KeyRange *range, bool reverse, bool keys_only, Bounds *
 	KV_TRY(bounds_of(range, reverse, b));
 	w->sieve = (Sieve){ .range = range, .slots = b->slots, .reverse = reverse };
 	w->sieve.own = only_own(range) && shard_number() != 0;
-	KV_TRY(judge_range(c, range, b));
+	KV_TRY(check_range_access(c, range, b));
 	KV_TRY(kvstore_scan_open(&c->snapshot, slice_buf(&b->first), slice_buf(&b->last), false, reverse, true,
 							 &w->scan));
 	if (keys_only)
@@ -333,7 +333,7 @@ pass_hidden(Walk *w, Slice key, Rest *rest)
 
 	KV_TRY(sieve_slot(&w->sieve, key, &passes));
 	rest->goes_on = w->sieve.next.data[0] == key.data[0]; /* else that was the last slot */
-	KV_TRY(buf_set(&rest->from, op_key_place(slice_buf(&w->sieve.next))));
+	KV_TRY(buf_set(&rest->from, op_sort_key(slice_buf(&w->sieve.next))));
 	rest->range.from = slice_buf(&rest->from);
 	rest->range.after_from = false;
 	rest->range.noted = true;
@@ -353,7 +353,7 @@ tell_end(Client *c, Walk *w, Status st, Rest *rest, ScanEnd *end)
 	if (w->sieve.slots && side_of(&rest->range, last) != 0 && rights_key(last, RIGHT_READ) != ST_OK)
 		return pass_hidden(w, last, rest);
 	*end = SCAN_PAUSED;
-	return buf_set(&c->key, op_key_place(last));
+	return buf_set(&c->key, op_sort_key(last));
 }
 
 /* After a walk has been closed: does another one follow? */
@@ -434,7 +434,7 @@ note_single_key(const Walk *w)
 		memcmp(key.data, end.data, key.len) != 0)
 		return;
 	hot_keys_read(key);
-	if (keys_are_noted)
+	if (key_accesses_are_tracked)
 		size_limits_note_read(key, LIMIT_IN_TRANSACTION);
 }
 
@@ -470,7 +470,7 @@ count_keys(Client *c, Walk *w, uint32_t limit, uint64_t *count, Rest *rest, Scan
 		if (*count >= limit)
 			return ST_OK;
 		if (*count + 1 == limit)
-			KV_TRY(buf_set(&c->key, op_key_place(e.key)));
+			KV_TRY(buf_set(&c->key, op_sort_key(e.key)));
 	}
 	return tell_end(c, w, st, rest, end);
 }
@@ -571,11 +571,11 @@ op_estimate(Client *c, const KeyRange *range, EntrySum *sum, uint32_t *cuts)
 		st = bounds_of(range, false, &b);
 
 	if (st == ST_OK)
-		st = judge_range(c, range, &b);
+		st = check_range_access(c, range, &b);
 	if (st == ST_OK)
 		st = kvstore_estimate(slice_buf(&b.first), slice_buf(&b.last), false, sum, cuts);
 	if (st == ST_OK)
-		st = twin_add_estimate(slice_buf(&b.first), slice_buf(&b.last), sum);
+		st = parts_add_estimate(slice_buf(&b.first), slice_buf(&b.last), sum);
 	if (st == ST_OK && b.slots)
 		st = narrow_estimate(c, range, &b, sum);
 	if (audit_keys_on())

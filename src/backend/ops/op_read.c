@@ -9,7 +9,7 @@
 #include "op_wait.h"
 #include "ops_internal.h"
 #include "port/clock.h"
-#include "txn_turn.h"
+#include "contention_lock.h"
 #include "storage/read_time.h"
 
 /* A follower that has not got a version by then, in a set of shards, has its leader say whose it is. */
@@ -100,7 +100,7 @@ start_granted_read(Client *c, const ReadOptions *o)
 		(o->at_least != 0 && shard_position(o->at_least) >= kvstore_applied()) ||
 		(c->told_version != 0 && shard_position(c->told_version) >= kvstore_applied()))
 		return give_up(c, WAY_COMMAND);
-	rights_look(); /* after the wait: what was revoked before this read is known now */
+	rights_refresh(); /* after the wait: what was revoked before this read is known now */
 	kvstore_begin_read(&c->snapshot, g->time_ms);
 	if (g->way == WAY_STALE)
 		c->snapshot.log_time = kvstore_read_time(&c->snapshot);
@@ -125,13 +125,13 @@ start_read(Client *c, const ReadOptions *o)
 	if (c->read.is_granted && o->freshness == READ_LINEARIZABLE)
 		return start_granted_read(c, o);
 	if (c->pooled && o->at != 0)
-		return client_put_back(c);
+		return client_require_backend(c);
 	/* A request that has parked for a TIME record keeps its time. Otherwise it might meet the next expiry for ever. */
 	if (now != 0 && c->op_wait.request.time_ms != 0 && c->op_wait.request.in_at == c->in_at)
 		now = c->op_wait.request.time_ms;
 	KV_TRY(check_freshness(c, o));
-	rights_look(); /* after the barrier: what was revoked before this read is known now */
-	if (keys_are_noted && o->freshness == READ_LINEARIZABLE)
+	rights_refresh(); /* after the barrier: what was revoked before this read is known now */
+	if (key_accesses_are_tracked && o->freshness == READ_LINEARIZABLE)
 		KV_TRY(op_await_early(c, o->skips_early ? size_limits_early_before_gate() : size_limits_early_end(),
 							  o->timeout_ms));
 	/* Before the snapshot, which then holds at least what the lag is told of. An older one: not known. */
@@ -204,12 +204,13 @@ op_advance_time(Client *c)
 	if (c->snapshot.now == KVSTORE_ASK_CLOCK) /* it was only the range that was waited for */
 		return ST_OK;
 	/* Only a turn for all keys: it needs the log time to stand still (rule X8). */
-	if (turns_insisted() && c->pooled && turn_is_against(slice_of("", 0), slice_of("", 0), UINT64_MAX) &&
-		op_pause(c, TURN_MS) != ST_TIMEOUT)
+	if (contention_locks_block_writes() && c->pooled &&
+		contention_lock_would_block(slice_of("", 0), slice_of("", 0), UINT64_MAX) &&
+		op_pause(c, CONTENTION_LOCK_MS) != ST_TIMEOUT)
 		return client_interruption(c);
-	if (turns_insisted() && !c->pooled)
-		(void) turn_heed_ranges(slice_of(NULL, 0), slice_of(NULL, 0),
-								&(TurnWait){ .since_ns = clock_mono_ns(), .deadline_ns = UINT64_MAX });
+	if (contention_locks_block_writes() && !c->pooled)
+		(void) range_lock_await(slice_of(NULL, 0), slice_of(NULL, 0),
+								&(ContentionWait){ .since_ns = clock_mono_ns(), .deadline_ns = UINT64_MAX });
 	st = op_await_time(c, c->snapshot.now);
 	if (st == ST_OK || status_is_control(st))
 		return st;

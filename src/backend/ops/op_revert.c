@@ -20,7 +20,7 @@
 #include "storage/history_keep.h"
 #include "storage/history_request.h"
 #include "storage/shard.h"
-#include "storage/twin.h"
+#include "storage/part_keys.h"
 #include "txn_view.h"
 #include "types/fields.h"
 
@@ -526,7 +526,7 @@ take_step(Client *c, Step *s)
 	}
 	if (s->span.is_last && slice_eq(slice_buf(&s->ends_at), slice_buf(&s->span.last)))
 		return ST_OK;
-	return revert_set_cursor(s->asked, op_key_place(slice_buf(&s->ends_at)));
+	return revert_set_cursor(s->asked, op_sort_key(slice_buf(&s->ends_at)));
 }
 
 Status

@@ -27,7 +27,7 @@ op_write_system(const Buf *body, int timeout_ms, uint64_t *version)
 	uint32_t generation = wal_generation();
 
 	if (my_client->pooled)
-		return client_put_back(my_client);
+		return client_require_backend(my_client);
 	if (!replstate_may_lead())
 		return replstate_not_leader();
 	return kvstore_write(generation, body, 1, ACK_QUORUM, timeout_ms, true, version);
@@ -69,7 +69,7 @@ op_session_open(uint64_t *ttl_ms, int timeout_ms, uint64_t *id)
 		return status_fail(ST_BAD_REQUEST, "the life of a session must be %d to %d ms", PROTO_SESSION_TTL_MIN,
 						   PROTO_SESSION_TTL_MAX);
 	if (my_client->pooled)
-		return client_put_back(my_client);
+		return client_require_backend(my_client);
 	KV_TRY(write_admit(generation, timeout_ms));
 	st = access_number() == 0 ? open_unowned(&body, *ttl_ms, timeout_ms, id)
 							  : open_owned(&body, generation, *ttl_ms, timeout_ms, id);

@@ -16,7 +16,7 @@
 #include "storage/databases.h"
 #include "storage/range.h"
 #include "storage/shard.h"
-#include "storage/twin.h"
+#include "storage/part_keys.h"
 
 #define ARRIVAL_MS 500    /* a read waits so long for a range that is about to arrive */
 #define SWITCH_MS 1000    /* longer ago, it may be that the other shard is not reached, and still has it */
@@ -167,11 +167,11 @@ range_before(const Ownership *o, Slice end)
 
 /* The ranges that [first, end) touches, internal keys; no end: only `first`. */
 static OwnershipVerdict
-judge(const Ownership *o, Slice first, Slice end, bool write)
+check_ownership(const Ownership *o, Slice first, Slice end, bool write)
 {
 	Cut place = cut_of_internal(first);
 	uint32_t from = ownership_at(o, &place), to = end.len > 0 ? range_before(o, end) : from, at;
-	OwnershipVerdict v = ownership_judge(o, from, to > from ? to : from, write, &at);
+	OwnershipVerdict v = ownership_verdict(o, from, to > from ? to : from, write, &at);
 
 	awaited = 0;
 	if (v != OWNERSHIP_ELSEWHERE)
@@ -197,15 +197,15 @@ has_come(const Ownership *then, Slice first, Slice end)
 	uint64_t number;
 	const Ownership *now = shard_table(&number);
 
-	return now != then && judge(now, first, end, false) == OWNERSHIP_HERE;
+	return now != then && check_ownership(now, first, end, false) == OWNERSHIP_HERE;
 }
 
 static Status
-judge_read(Client *c, const Ownership *o, Slice first, Slice end)
+check_read_access(Client *c, const Ownership *o, Slice first, Slice end)
 {
 	if (o == NULL || !has_place(first))
 		return ST_OK;
-	switch (judge(o, first, end, false)) {
+	switch (check_ownership(o, first, end, false)) {
 	case OWNERSHIP_WAIT:
 		my_client->op_wait.move = awaited;
 		break;
@@ -227,15 +227,15 @@ op_shard_read(Client *c, Slice first, Slice end)
 
 	KV_TRY(shard_founded());
 	if (c->snapshot.past)
-		return past_judge(c, first, end);
+		return past_check_shard(c, first, end);
 	KV_TRY(shard_table_at(&c->snapshot, &o));
-	return judge_read(c, o, first, end);
+	return check_read_access(c, o, first, end);
 }
 
 bool
 shard_has(const Ownership *o, Slice first, Slice end)
 {
-	return !has_place(first) || judge(o, first, end, false) == OWNERSHIP_HERE;
+	return !has_place(first) || check_ownership(o, first, end, false) == OWNERSHIP_HERE;
 }
 
 Status
@@ -243,7 +243,7 @@ shard_has_now(Client *c, Slice first, Slice end)
 {
 	uint64_t number;
 
-	return judge_read(c, shard_table(&number), first, end);
+	return check_read_access(c, shard_table(&number), first, end);
 }
 
 void
@@ -266,7 +266,7 @@ op_await_range(Client *c)
 static void
 note_read(Slice key, Status found)
 {
-	if (!keys_are_noted || my_client->put_back || (found != ST_OK && found != ST_NOT_FOUND))
+	if (!key_accesses_are_tracked || my_client->needs_backend || (found != ST_OK && found != ST_NOT_FOUND))
 		return;
 	if (follower_serves(&my_client->follower))
 		size_limits_report_read(key, found == ST_OK);
@@ -275,13 +275,13 @@ note_read(Slice key, Status found)
 }
 
 static Status
-look_up_judged(Client *c, Slice key, Status (*look_up)(Snapshot *s, Slice key, Entry *out), Entry *e)
+look_up_checked(Client *c, Slice key, Status (*look_up)(Snapshot *s, Slice key, Entry *out), Entry *e)
 {
-	Status st = op_judge_read(c, key);
+	Status st = op_check_read(c, key);
 
 	if (st == ST_OK) {
 		st = look_up(&c->snapshot, key, e);
-		if (!c->put_back)
+		if (!c->needs_backend)
 			hot_keys_read(key);
 		note_read(key, st);
 	}
@@ -293,23 +293,23 @@ look_up_judged(Client *c, Slice key, Status (*look_up)(Snapshot *s, Slice key, E
 }
 
 Status
-op_get_judged(Client *c, Slice key, Entry *e)
+op_get_checked(Client *c, Slice key, Entry *e)
 {
-	return look_up_judged(c, key, kvstore_get, e);
+	return look_up_checked(c, key, kvstore_get, e);
 }
 
 Status
 op_peek_internal(Client *c, Slice key, Entry *e)
 {
-	return look_up_judged(c, key, kvstore_peek, e);
+	return look_up_checked(c, key, kvstore_peek, e);
 }
 
 int
-op_get_many_judged(Client *c, const Slice *keys, int n, Entry *e, Status *found)
+op_get_many_checked(Client *c, const Slice *keys, int n, Entry *e, Status *found)
 {
 	n = kvstore_get_many(&c->snapshot, keys, n, e, found);
 	for (int i = 0; i < n; i++) {
-		Status st = op_judge_read(c, keys[i]);
+		Status st = op_check_read(c, keys[i]);
 
 		if (st == ST_OK)
 			hot_keys_read(keys[i]);
@@ -342,7 +342,7 @@ is_read(const Ownership *o, uint32_t i)
 {
 	uint32_t at;
 
-	return ownership_judge(o, i, i, false, &at) != OWNERSHIP_ELSEWHERE;
+	return ownership_verdict(o, i, i, false, &at) != OWNERSHIP_ELSEWHERE;
 }
 
 Status
@@ -407,7 +407,7 @@ check_database(const Op *op)
 }
 
 static Status
-judge_key_op(WriteRun *run, WriteRequest *w, const Op *op)
+check_key_op(WriteRun *run, WriteRequest *w, const Op *op)
 {
 	uint64_t number;
 	const Ownership *o = shard_table(&number);
@@ -417,7 +417,7 @@ judge_key_op(WriteRun *run, WriteRequest *w, const Op *op)
 		return ST_OK;
 	if (!has_place(op->key))
 		return check_database(op);
-	switch (judge(o, op->key, op->kind == OP_DELETE_RANGE ? op->value : slice_of(NULL, 0), true)) {
+	switch (check_ownership(o, op->key, op->kind == OP_DELETE_RANGE ? op->value : slice_of(NULL, 0), true)) {
 	case OWNERSHIP_ELSEWHERE:
 		w->elsewhere = true;
 		break;
@@ -434,25 +434,26 @@ judge_key_op(WriteRun *run, WriteRequest *w, const Op *op)
 
 /* A part is written together with its head, or with the lease of a staged build, which is checked in its place. */
 Status
-shard_judge_op(WriteRun *run, WriteRequest *w, const Op *op)
+shard_check_op(WriteRun *run, WriteRequest *w, const Op *op)
 {
 	Buf head = { 0 };
-	TwinKey part;
+	PartKey part;
 	Status st;
 
-	if (!is_twin_space(op->key.data[0]))
-		return judge_key_op(run, w, op);
-	if (op->key.data[op->key.len - 1] != PART_LEASE || !twin_parse(op->key, &part) || part.kind != PART_LEASE)
+	if (!is_parts_keyspace(op->key.data[0]))
+		return check_key_op(run, w, op);
+	if (op->key.data[op->key.len - 1] != PART_LEASE || !part_key_parse(op->key, &part) ||
+		part.kind != PART_LEASE)
 		return ST_OK;
-	st = twin_head_key(op->key, &head);
+	st = part_head_key(op->key, &head);
 	if (st == ST_OK)
-		st = judge_key_op(run, w, &(Op){ .kind = op->kind, .key = slice_buf(&head) });
+		st = check_key_op(run, w, &(Op){ .kind = op->kind, .key = slice_buf(&head) });
 	buf_free(&head);
 	return st;
 }
 
 Status
-shard_judge_request(const WriteRequest *w)
+shard_check_request(const WriteRequest *w)
 {
 	if (!w->elsewhere)
 		return ST_OK;
@@ -481,7 +482,7 @@ shard_was_wrong(void)
 }
 
 static Status
-judge_keys(const Slice *keys, size_t n, size_t step, int database, bool skips_empty)
+check_keys_access(const Slice *keys, size_t n, size_t step, int database, bool skips_empty)
 {
 	const Slice *first = NULL;
 	uint64_t number;
@@ -499,7 +500,7 @@ judge_keys(const Slice *keys, size_t n, size_t step, int database, bool skips_em
 			continue;
 		first = first != NULL ? first : &keys[i];
 		at = ownership_at(o, &place);
-		here = ownership_judge(o, at, at, false, &wrong_at) == OWNERSHIP_HERE;
+		here = ownership_verdict(o, at, at, false, &wrong_at) == OWNERSHIP_HERE;
 		/* Also if this shard has both slots: the next move may part them. */
 		if (first != &keys[i] && by_slot && shard_slot(keys[i]) != shard_slot(*first))
 			return op_refuse_apart(*first, keys[i], database);
@@ -512,19 +513,19 @@ judge_keys(const Slice *keys, size_t n, size_t step, int database, bool skips_em
 		if (all.here && all.elsewhere)
 			return op_refuse_apart(seen_first_key(keys, n, step), keys[i], database);
 	}
-	return shard_judge_request(&all);
+	return shard_check_request(&all);
 }
 
 Status
-op_judge_keys(const Slice *keys, size_t n, size_t step, int database)
+op_check_keys(const Slice *keys, size_t n, size_t step, int database)
 {
-	return judge_keys(keys, n, step, database, false);
+	return check_keys_access(keys, n, step, database, false);
 }
 
 Status
-op_judge_nonempty_keys(const Slice *keys, size_t n, size_t step, int database)
+op_check_nonempty_keys(const Slice *keys, size_t n, size_t step, int database)
 {
-	return judge_keys(keys, n, step, database, true);
+	return check_keys_access(keys, n, step, database, true);
 }
 
 bool

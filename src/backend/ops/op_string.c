@@ -81,7 +81,7 @@ read_chunks(Client *client, Slice key, const ChunkHead *h, size_t from, size_t l
 	work_add(len);
 	if (snapshot_has_chunks(c.txn, key))
 		st = chunks_read(client->snapshot.at, key, h, from, len, memory);
-	else if ((st = twin_prefix(key, h->generation, &c.prefix)) == ST_OK)
+	else if ((st = part_key_prefix(key, h->generation, &c.prefix)) == ST_OK)
 		st = chunks_copy(h, get_chunk, &c, from, len, memory);
 	buf_free(&c.prefix);
 	*out = slice_buf(memory);
@@ -222,7 +222,7 @@ static Status
 write_chunks(TxnChunks *c, OpenString *s, size_t length, const StringPatch *patch, size_t n)
 {
 	KV_TRY(chunks_check_quick(length - c->head.length));
-	KV_TRY(twin_prefix(s->key, c->head.generation, &c->prefix));
+	KV_TRY(part_key_prefix(s->key, c->head.generation, &c->prefix));
 	if (c->is_new) {
 		KV_TRY(load_whole(s));
 		KV_TRY(write_bytes(c, 0, s->stored.value.data, s->length));

@@ -163,7 +163,7 @@ op_write_seen(Client *c, const WriteOptions *o, Slice ops, const SeenRange *rang
 
 	KV_ASSERT(!op_writes_wait(c) && o->ack == ACK_QUORUM);
 	w.runs.deadline_ns = clock_mono_ns() + UINT64_C(1000000) * (uint64_t) o->timeout_ms;
-	for (int runs = 0; again && st == ST_OK; runs += !ranges_have_turn(&w.runs))
+	for (int runs = 0; again && st == ST_OK; runs += !ranges_are_locked(&w.runs))
 		st = run_once(&w, runs == RUNS_MAX, out, &again);
 	ranges_end(&w.runs);
 	if (st != ST_OK)

@@ -10,7 +10,7 @@
 #define BACKEND_OPS_INTERNAL_H
 
 #include "backend/counters.h"
-#include "backend/notes.h"
+#include "backend/outcome_log.h"
 #include "backend/ops.h"
 #include "shard/ownership.h"
 #include "storage/size_limit.h"
@@ -22,9 +22,9 @@ KV_CHECK Status shard_founded(void);
  * Where is what an operation touches? Notes it in the request, and if it has to wait, in the run. REQUIRES that the
  * shard has a table, whose number the run has noted before.
  */
-KV_CHECK Status shard_judge_op(WriteRun *run, WriteRequest *w, const Op *op);
+KV_CHECK Status shard_check_op(WriteRun *run, WriteRequest *w, const Op *op);
 /* All of its operations are judged: WRONG_SHARD, CROSS_SHARD. */
-KV_CHECK Status shard_judge_request(const WriteRequest *w);
+KV_CHECK Status shard_check_request(const WriteRequest *w);
 /* The same text again, for what was judged last. */
 KV_CHECK Status shard_refusal(Status judged);
 /* WRONG_SHARD for these places, which `move` took to `shard`; 0: the map tells. REQUIRES a table. */
@@ -60,7 +60,7 @@ uint64_t shard_paced_bytes(Slice body);
 /* Take the snapshot of a read with ReadOptions.at. */
 KV_CHECK Status past_begin_read(Client *c, const ReadOptions *o);
 /* op_shard_read() for such a read. SNAPSHOT_GONE also if the keys have come to this shard since. */
-KV_CHECK Status past_judge(Client *c, Slice first, Slice end);
+KV_CHECK Status past_check_shard(Client *c, Slice first, Slice end);
 /* Outside a read: the end of the write that this position lies in, as far as history knows; else the position. */
 Lsn past_round_snapshot(Lsn at);
 
@@ -115,15 +115,15 @@ KV_CHECK Status write_before_expiry(struct ClientWrite *w, RecordId *out);
 
 /* ---- write_submit.c */
 typedef struct ClientWrite {
-	Submission record; /* write_submit() sets its fence */
-	uint64_t looked;   /* rights_look() from before its permissions and shards were checked */
-	bool plain;        /* it is no transaction's, so it also waits for the turn of a key */
-	bool holds;        /* kvstore_hold() before the insertion; the caller releases */
-	bool divisible;    /* it has several requests, and the caller can write them apart */
+	Submission record;      /* write_submit() sets its fence */
+	uint64_t checked_epoch; /* rights_refresh() from before its permissions and shards were checked */
+	bool plain;             /* it is no transaction's, so it also waits for the turn of a key */
+	bool holds;             /* kvstore_hold() before the insertion; the caller releases */
+	bool divisible;         /* it has several requests, and the caller can write them apart */
 	bool may_be_early; /* write_submit() may set the ack to ACK_NONE, and then nobody has to wait (rule Z4) */
 	bool early;        /* it has done so */
 	bool over_limit;   /* write_submit() sets it: a size limit has refused the record */
-	bool met_turn;     /* the same: it is BUSY because of a contention lock */
+	bool met_lock;     /* the same: it is BUSY because of a contention lock */
 	/* With Submission.no_sleep: until when it yields to turns, 0 at first. */
 	uint64_t *yields_until_ns;
 	/* The requests of a run that the record has, for its note. */
@@ -143,7 +143,7 @@ write_of_run(const WriteRun *run, uint32_t generation)
 									  .when_full = (WhenFull) run->sum.when_full,
 									  .ranges = run->check,
 									  .chain = run->chain },
-						  .looked = run->looked };
+						  .checked_epoch = run->checked_epoch };
 }
 
 /* Does this node lead in this generation? It waits until what earlier leaders wrote is applied. NOT_LEADER, TIMEOUT. */
@@ -165,11 +165,11 @@ bool write_may_delegate(Client *c, size_t bytes);
 /* Have it send Client.out once the record is applied. Client.out is empty afterwards. CLOSED. */
 KV_CHECK Status write_delegate(Client *c, const RecordId *r);
 
-/* ---- note_write.c */
-/* REQUIRES notes_are_on(). kvstore_submit() with the record's note. */
-KV_CHECK Status notes_submit(ClientWrite *w, RecordId *out);
+/* ---- outcome_log_write.c */
+/* REQUIRES outcome_log_is_on(). kvstore_submit() with the record's note. */
+KV_CHECK Status outcome_log_submit(ClientWrite *w, RecordId *out);
 /* It applies to the next records, and `answer` is not copied. */
-void notes_set_role(RecordRole role, Slice answer);
+void outcome_log_set_role(RecordRole role, Slice answer);
 
 /* ---- op_lease.c */
 /* May a client's operation with OP_ATTRIBUTES be written? BAD_REQUEST, KEY_TOO_LARGE. */

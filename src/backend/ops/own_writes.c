@@ -19,7 +19,7 @@ typedef struct HandedWrite {
 	uint32_t generation, ops;
 } HandedWrite;
 
-struct NotedWrites {
+struct RecentWrites {
 	uint32_t generation;
 	uint64_t count; /* of all records in this generation; the newest ones are in the ring */
 	struct {
@@ -31,10 +31,10 @@ struct NotedWrites {
 void
 own_writes_note(uint32_t generation, Lsn position, uint32_t ops)
 {
-	struct NotedWrites *noted = my_client->noted_writes;
+	struct RecentWrites *noted = my_client->own_writes;
 
 	if (noted == NULL && my_client->keeps_writes)
-		noted = my_client->noted_writes = calloc(1, sizeof *noted);
+		noted = my_client->own_writes = calloc(1, sizeof *noted);
 	if (noted == NULL)
 		return;
 	if (generation != noted->generation)
@@ -47,7 +47,7 @@ own_writes_note(uint32_t generation, Lsn position, uint32_t ops)
 void
 own_writes_list(OwnWrites *out)
 {
-	const struct NotedWrites *noted = my_client->noted_writes;
+	const struct RecentWrites *noted = my_client->own_writes;
 	Lsn applied = kvstore_applied(); /* before the generation: rule G3 */
 
 	out->n = 0;
@@ -73,7 +73,7 @@ own_writes_have(const OwnWrites *w, uint64_t version)
 Status
 own_writes_hand_over(Buf *out)
 {
-	struct NotedWrites *noted = my_client->noted_writes;
+	struct RecentWrites *noted = my_client->own_writes;
 
 	if (noted == NULL)
 		return ST_OK;

@@ -11,7 +11,7 @@
 #include "ipc/delegate.h"
 #include "ops_internal.h"
 #include "port/clock.h"
-#include "txn_turn.h"
+#include "contention_lock.h"
 
 /* Until a delegated answer has left, the connection gets no other. So none is delegated while syncs take so long. */
 #define DELEGATE_SYNC_MS 10
@@ -114,7 +114,7 @@ add_keys(PendingRun *p, const WriteRequest *w)
 }
 
 bool
-pending_insist(PendingRun *p, size_t i)
+pending_block_other_writes(PendingRun *p, size_t i)
 {
 	const CheckedRange *ranges;
 	size_t n;
@@ -122,11 +122,12 @@ pending_insist(PendingRun *p, size_t i)
 	if (add_keys(p, request_of(p, i)) != ST_OK)
 		return false;
 	ranges = range_check_ranges(&p->check, &n);
-	return n > 0 && turn_take_ranges(ranges, n, NULL, TURN_MS * MS_NS, clock_mono_ns() + MS_NS) != 0;
+	return n > 0 &&
+		   range_lock_acquire(ranges, n, NULL, CONTENTION_LOCK_MS * MS_NS, clock_mono_ns() + MS_NS) != 0;
 }
 
 void
 pending_relent(void)
 {
-	turn_release_ranges();
+	range_lock_release();
 }

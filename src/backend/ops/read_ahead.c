@@ -13,7 +13,7 @@
 #include "common/integer.h"
 #include "ipc/shortcut.h"
 #include "storage/scan_credit.h"
-#include "storage/twin.h"
+#include "storage/part_keys.h"
 
 /* A scan seeks in every level, whereas filters spare a point read most of them. So it needs some parts to pay. */
 #define PARTS_MIN 16
@@ -55,10 +55,10 @@ static Status
 open_scan(const PartRead *read, Slice from, Slice to, int64_t *credit, Scan **scan)
 {
 	Buf first = { 0 }, end = { 0 };
-	Status st = twin_part_key(read->prefix, read->kind, from, &first);
+	Status st = part_key_make(read->prefix, read->kind, from, &first);
 
 	if (st == ST_OK)
-		st = twin_part_key(read->prefix, to.len > 0 ? read->kind : read->kind + 1, to, &end);
+		st = part_key_make(read->prefix, to.len > 0 ? read->kind : read->kind + 1, to, &end);
 	if (st == ST_OK)
 		st = kvstore_scan_open(&read->client->snapshot, slice_buf(&first), slice_buf(&end), false, false,
 							   true, scan);

@@ -79,7 +79,7 @@ revert_first_cursor(Revert *r)
 	Status st = wanted_bounds(r, &all.first, &all.last);
 
 	if (st == ST_OK && (r->end.len == 0 || slice_cmp(r->start, r->end) < 0))
-		st = revert_set_cursor(r, op_key_place(slice_buf(&all.first)));
+		st = revert_set_cursor(r, op_sort_key(slice_buf(&all.first)));
 	revert_span_free(&all);
 	return st;
 }
@@ -99,8 +99,8 @@ take_cursor(const Revert *r, RevertSpan *span)
 		r->cursor.len > tag ? slice_of(r->cursor.data + tag, r->cursor.len - tag) : slice_of(NULL, 0);
 
 	if (place.len == 0 || place.len > INTERNAL_KEY_MAX ||
-		slice_cmp(place, op_key_place(slice_buf(&span->first))) < 0 ||
-		(span->last.len > 1 && slice_cmp(place, op_key_place(slice_buf(&span->last))) >= 0) ||
+		slice_cmp(place, op_sort_key(slice_buf(&span->first))) < 0 ||
+		(span->last.len > 1 && slice_cmp(place, op_sort_key(slice_buf(&span->last))) >= 0) ||
 		(tag > 0 && (place.len < SHARD_PLACE_PREFIX || shard_slot(r->cursor) != slot_at(place))))
 		return status_fail(ST_BAD_REQUEST, "this is no cursor of these keys: begin with an empty one");
 	span->first.len = 1;
@@ -126,7 +126,7 @@ cut_to_own(Client *c, const Revert *r, RevertSpan *span, RevertSpan *own)
 static void
 set_range(const Revert *r, RevertSpan *span)
 {
-	Slice first = op_key_place(slice_buf(&span->first)), last = op_key_place(slice_buf(&span->last));
+	Slice first = op_sort_key(slice_buf(&span->first)), last = op_sort_key(slice_buf(&span->last));
 	KeyRange *range = &span->range;
 
 	*range = (KeyRange){ .start = r->start, .end = r->end, .space = r->space, .heads = true, .from = first };

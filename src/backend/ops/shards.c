@@ -673,7 +673,7 @@ shards_owner(Slice key, int database)
 }
 
 const ShardInfo *
-shards_owner_of_place(Slice place, int database)
+shards_owner_of_sort_key(Slice place, int database)
 {
 	return true_owner(cut_in(database, place));
 }

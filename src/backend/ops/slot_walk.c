@@ -9,7 +9,7 @@
 #include "slot_walk.h"
 
 #include "storage/prefetch.h"
-#include "storage/twin.h"
+#include "storage/part_keys.h"
 
 /* A walk reads so many times as far ahead as it has come, so a short one wastes little. */
 #define AHEAD_FACTOR 4
@@ -24,7 +24,7 @@ typedef struct Ahead {
 static bool
 add_part(Ahead *a, PartKind kind, Slice name)
 {
-	return twin_part_key(a->prefix, kind, name, &a->key) == ST_OK &&
+	return part_key_make(a->prefix, kind, name, &a->key) == ST_OK &&
 		   prefetch_add(&a->parts, slice_buf(&a->key), true);
 }
 
@@ -35,7 +35,7 @@ add_slot(Ahead *a, const SlotWalk *w, uint64_t slot)
 	uint8_t number[PART_NUMBER_SIZE];
 	Entry name;
 
-	if (twin_part_key(a->prefix, PART_SLOT, part_number(slot, number), &a->key) != ST_OK ||
+	if (part_key_make(a->prefix, PART_SLOT, part_number(slot, number), &a->key) != ST_OK ||
 		kvstore_get(&a->snapshot, slice_buf(&a->key), &name) != ST_OK || name.value.len > SHORT_NAME_MAX)
 		return false;
 	return (!w->reads_fields || add_part(a, PART_FIELD, name.value)) &&

@@ -66,7 +66,7 @@ is_named_by_its_head(const Txn *t, const TxnGeneration *g, Buf *scratch, bool *n
 	const TxnKey *k;
 	Head head;
 
-	KV_TRY(twin_head_key(g->prefix, scratch));
+	KV_TRY(part_head_key(g->prefix, scratch));
 	k = key_table_find(&t->keys, slice_buf(scratch));
 	*named = k != NULL && k->write == WRITE_PUT && k->typed &&
 			 head_decode(slice_of(k->value, k->len), &head) == ST_OK && head.generation == g->number;

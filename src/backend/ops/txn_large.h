@@ -58,7 +58,7 @@ KV_CHECK Status growth_hold_writers(Txn *t);
 /* The transaction has made progress, so its timeout begins again. That ends after TXN_PROGRESS_MS. */
 void growth_extend_deadline(const LargeRuns *runs, uint64_t now_ns);
 /* Now and then after the body: they continue to wait. */
-void growth_keep_turn(const LargeRuns *runs);
+void growth_renew_lock(const LargeRuns *runs);
 /*
  * The first try of a forwarded write has an early cutoff (ipc/cutoff.h), at which all its work would be lost.
  * NOT_LEADER: this is such a try, and its sender will repeat it with more time.

@@ -13,7 +13,7 @@
 #include "ipc/shortcut.h"
 #include "ops_internal.h"
 #include "storage/level.h"
-#include "txn_turn.h"
+#include "contention_lock.h"
 #include "txn_view.h"
 
 #define REQUESTS_MAX 128
@@ -76,9 +76,9 @@ attempt(Client *c, uint32_t generation, Attempt *a, bool *again)
 	buf_clear(&a->body);
 	a->effects = 0;
 	op_end_read(c);
-	t.must_see = keys_are_noted ? size_limits_early_end() : 0;
-	if (op_begin_read(c, &(ReadOptions){ .timeout_ms = c->run.timeout_ms, .skips_early = keys_are_noted }) !=
-		ST_OK)
+	t.must_see = key_accesses_are_tracked ? size_limits_early_end() : 0;
+	if (op_begin_read(c, &(ReadOptions){ .timeout_ms = c->run.timeout_ms,
+										 .skips_early = key_accesses_are_tracked }) != ST_OK)
 		return *again = false;
 	ahead_begin(&t.view, &c->snapshot, generation);
 	known = t.view.at >= t.must_see;
@@ -87,7 +87,7 @@ attempt(Client *c, uint32_t generation, Attempt *a, bool *again)
 		known = t.view.sees_tail && op_decode(&reader, &op) == ST_OK && evaluate(&t, &op, a, k);
 	c->txn = NULL;
 	/* A run without effects does not meet the log's fence. */
-	known = known && !c->snapshot.time_behind && judged_number() == c->run.looked;
+	known = known && !c->snapshot.time_behind && access_epoch() == c->run.checked_epoch;
 	ahead_rely_on(&t.view, &(Entry){ .expire_ms = c->snapshot.fields_until });
 	op_end_read(c);
 	known = known && (a->effects == 0 || write_ahead(c, &t.view, &a->body, a->effects) == ST_OK);
@@ -140,8 +140,8 @@ txn_of_run(Client *c, uint32_t generation, bool *done)
 	/* Each request must be one operation, and a stamp counts as one. */
 	*done = false;
 	if (c->run.ops != n || n > REQUESTS_MAX || c->run.singly || c->out.len > 0 ||
-		!kvstore_level_allows(LEVEL_CHECKS) || turns_insisted() || !shortcut_is_on(SHORTCUT_PREDICT) ||
-		!write_may_delegate(c, n * c->protocol->write_answer_max))
+		!kvstore_level_allows(LEVEL_CHECKS) || contention_locks_block_writes() ||
+		!shortcut_is_on(SHORTCUT_PREDICT) || !write_may_delegate(c, n * c->protocol->write_answer_max))
 		return ST_OK;
 	a.body = (Buf){ 0 };
 	for (int i = 0; i < ATTEMPTS_MAX && again && !*done; i++)

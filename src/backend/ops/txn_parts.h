@@ -10,7 +10,7 @@
 #ifndef BACKEND_TXN_PARTS_H
 #define BACKEND_TXN_PARTS_H
 
-#include "storage/twin.h"
+#include "storage/part_keys.h"
 #include "txn_ranges.h"
 #include "txn_view.h"
 #include "types/parts.h"
@@ -97,7 +97,7 @@ void txn_parts_free(Txn *t);
  * Decides which parts go into the transaction's record, besides `ops` other operations. Txn.staged says whether others
  * are left. *again: run the body again.
  */
-KV_CHECK Status txn_place_parts(Txn *t, uint32_t ops, RangeRuns *runs, int timeout_ms, bool *again);
+KV_CHECK Status txn_plan_parts(Txn *t, uint32_t ops, RangeRuns *runs, int timeout_ms, bool *again);
 /* Writes those others in records of their own, and keeps the turn meanwhile. Nothing has taken effect if it fails. */
 KV_CHECK Status txn_stage(Txn *t, RangeRuns *runs, int timeout_ms, bool *again);
 /* REQUIRES both. The operations on parts that the record has. Txn.staged: some have conditions. */

@@ -13,14 +13,14 @@
 
 #include "ops_internal.h"
 #include "port/clock.h"
-#include "txn_turn.h"
+#include "contention_lock.h"
 
 /* After so many conflicts a request takes the turn. */
 #define CONFLICTS_FREE 2
 /* It takes the turn at most so often, because other writers pay for it. */
-#define TURNS_MAX 2
-/* A turn lasts TURN_MS and twice as long as the last run took, but at most so long. */
-#define TURN_MS_MAX 10000
+#define LOCKS_MAX 2
+/* A turn lasts CONTENTION_LOCK_MS and twice as long as the last run took, but at most so long. */
+#define LOCK_MS_MAX 10000
 /* Long work keeps its turn for so long after each step. */
 #define KEEP_MS 3000
 /* Writes of all keys wait for a run for at most so long (rule P8). */
@@ -69,29 +69,29 @@ ranges_write(Client *c, RangeCheck *check, WriteOutcome *out, Status (*look)(voi
 }
 
 bool
-ranges_have_turn(const RangeRuns *runs)
+ranges_are_locked(const RangeRuns *runs)
 {
-	return runs->turn_ns != 0 && clock_mono_ns() < runs->turn_ns;
+	return runs->lock_until_ns != 0 && clock_mono_ns() < runs->lock_until_ns;
 }
 
 static void
-take_turn(RangeRuns *runs, RangeCheck *check)
+acquire_range_lock(RangeRuns *runs, RangeCheck *check)
 {
-	uint64_t now = clock_mono_ns(), lasts_ns = TURN_MS * MS_NS + 2 * (now - runs->began_ns);
+	uint64_t now = clock_mono_ns(), lasts_ns = CONTENTION_LOCK_MS * MS_NS + 2 * (now - runs->began_ns);
 	size_t n;
 	const CheckedRange *ranges = range_check_ranges(check, &n);
 
 	if (n == 0)
 		return;
-	if (runs->turn_ns > now + runs->read_ns) {
-		turn_change_ranges(ranges, n, runs->writes);
+	if (runs->lock_until_ns > now + runs->read_ns) {
+		range_lock_set_ranges(ranges, n, runs->writes);
 		return;
 	}
 	ranges_end(runs);
-	if (lasts_ns > TURN_MS_MAX * MS_NS)
-		lasts_ns = TURN_MS_MAX * MS_NS;
-	if (runs->turns++ < TURNS_MAX)
-		runs->turn_ns = turn_take_ranges(ranges, n, runs->writes, lasts_ns, runs->deadline_ns);
+	if (lasts_ns > LOCK_MS_MAX * MS_NS)
+		lasts_ns = LOCK_MS_MAX * MS_NS;
+	if (runs->locks++ < LOCKS_MAX)
+		runs->lock_until_ns = range_lock_acquire(ranges, n, runs->writes, lasts_ns, runs->deadline_ns);
 }
 
 void
@@ -113,34 +113,34 @@ ranges_after_conflict(RangeRuns *runs, RangeCheck *check)
 	bool stops_all;
 
 	if (++runs->conflicts >= CONFLICTS_FREE || ranges_are_costly(runs))
-		take_turn(runs, check);
+		acquire_range_lock(runs, check);
 	runs->in_vain += check->conflict == CONFLICT_OTHER && ranges_are_costly(runs);
 	/* Any write advances the log time and takes the end of the log, so all of them have to wait. */
-	runs->stops_all |= check->conflict == CONFLICT_OTHER && runs->turn_ns != 0;
-	stops_all = runs->stops_all && ranges_have_turn(runs) && runs->read_ns < STOPS_ALL_MS * MS_NS;
+	runs->stops_all |= check->conflict == CONFLICT_OTHER && runs->lock_until_ns != 0;
+	stops_all = runs->stops_all && ranges_are_locked(runs) && runs->read_ns < STOPS_ALL_MS * MS_NS;
 	if (stops_all) /* they would wait for this sync anyway */
-		turn_stop_all(clock_mono_ns() + TURN_MS * MS_NS);
+		range_lock_block_all_keys(clock_mono_ns() + CONTENTION_LOCK_MS * MS_NS);
 	ranges_await_tail(runs);
 	if (stops_all)
-		turn_stop_all(clock_mono_ns() + STOPS_ALL_MS * MS_NS);
+		range_lock_block_all_keys(clock_mono_ns() + STOPS_ALL_MS * MS_NS);
 }
 
 void
 ranges_before_long_work(RangeRuns *runs, RangeCheck *check)
 {
-	ranges_keep_turn(runs);
-	take_turn(runs, check);
-	ranges_keep_turn(runs);
+	ranges_renew_lock(runs);
+	acquire_range_lock(runs, check);
+	ranges_renew_lock(runs);
 	ranges_await_tail(runs);
 }
 
 void
-ranges_keep_turn(RangeRuns *runs)
+ranges_renew_lock(RangeRuns *runs)
 {
 	uint64_t now = clock_mono_ns();
 
-	if (runs->turn_ns != 0 && now < runs->deadline_ns)
-		runs->turn_ns = turn_extend_ranges(now + KEEP_MS * MS_NS + runs->read_ns);
+	if (runs->lock_until_ns != 0 && now < runs->deadline_ns)
+		runs->lock_until_ns = range_lock_extend(now + KEEP_MS * MS_NS + runs->read_ns);
 }
 
 Status
@@ -159,7 +159,7 @@ ranges_may_repeat(const RangeRuns *runs)
 void
 ranges_end(RangeRuns *runs)
 {
-	if (runs->turn_ns != 0)
-		turn_release_ranges();
-	runs->turn_ns = 0;
+	if (runs->lock_until_ns != 0)
+		range_lock_release();
+	runs->lock_until_ns = 0;
 }

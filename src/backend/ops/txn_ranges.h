@@ -18,12 +18,13 @@
 
 /* What the runs of one request have in common. Begin with zeros and the deadline. */
 typedef struct RangeRuns {
-	uint64_t deadline_ns; /* of the request, by clock_mono_ns() */
-	uint64_t began_ns;    /* of the last run */
-	uint64_t read_ns;     /* so long it took until its walks had ended */
-	uint64_t turn_ns;     /* it has the turn for ranges until then; 0: it has not taken it */
-	RangeCheck *writes; /* for turn_take_ranges(); the caller sets it around the calls that may take a turn */
-	int conflicts, turns;
+	uint64_t deadline_ns;   /* of the request, by clock_mono_ns() */
+	uint64_t began_ns;      /* of the last run */
+	uint64_t read_ns;       /* so long it took until its walks had ended */
+	uint64_t lock_until_ns; /* it has the turn for ranges until then; 0: it has not taken it */
+	RangeCheck
+		*writes; /* for range_lock_acquire(); the caller sets it around the calls that may take a turn */
+	int conflicts, locks;
 	int in_vain;        /* costly runs with a conflict that no turn for their ranges prevents */
 	bool time_advanced; /* the log time has passed the request's arrival */
 	bool stops_all;     /* it needs a turn for all keys */
@@ -47,14 +48,14 @@ void ranges_before_long_work(RangeRuns *runs, RangeCheck *check);
 /* Only wait for the writes under way. */
 void ranges_await_tail(const RangeRuns *runs);
 /* Now and then during that work: the turn goes on. */
-void ranges_keep_turn(RangeRuns *runs);
+void ranges_renew_lock(RangeRuns *runs);
 /* Before another run. BUSY, TIMEOUT: the request has to give up. */
 KV_CHECK Status ranges_may_repeat(const RangeRuns *runs);
 /*
  * Do other writes wait for this request? Then a conflict comes from one that was already past the turn. Each writer has
  * only one of these, so such a run does not count towards giving up.
  */
-bool ranges_have_turn(const RangeRuns *runs);
+bool ranges_are_locked(const RangeRuns *runs);
 void ranges_end(RangeRuns *runs);
 
 #endif

@@ -143,9 +143,9 @@ outcome_refused(const WriteRun *run, const WriteRequest *w)
 
 	for (uint32_t i = 0; i < w->count; i++) {
 		KV_TRY(op_decode(&reader, &op));
-		KV_TRY(shard_judge_op(&unused, &now, &op));
+		KV_TRY(shard_check_op(&unused, &now, &op));
 	}
-	KV_TRY(shard_judge_request(&now));
+	KV_TRY(shard_check_request(&now));
 	return shard_was_wrong();
 }
 

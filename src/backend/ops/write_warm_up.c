@@ -15,7 +15,7 @@
 #include "storage/prefetch.h"
 #include "storage/range_check.h"
 #include "storage/session.h"
-#include "storage/twin.h"
+#include "storage/part_keys.h"
 
 #define WARM_UP_RENEW 256
 
@@ -89,7 +89,7 @@ warm_up(Slice ops, WriteRequest *w, const Submission *record, RangeCheck *live)
 			w++;
 		op_avoid_disk(my_client, true);
 		st = warm_up_op(&snapshot, &op, &value, &hashes);
-		if (my_client->put_back)
+		if (my_client->needs_backend)
 			st = ST_NEEDS_BACKEND;
 		if (st != ST_OK)
 			break;
@@ -136,7 +136,7 @@ try_before_expiry(ClientWrite *w, RecordId *out)
 	w->record.no_sleep = my_client->pooled;
 	st = warm_up(w->record.body, NULL, &w->record, &live);
 	w->record.no_sleep = false;
-	KV_TRY(st == ST_BUSY && my_client->pooled ? client_put_back(my_client) : st);
+	KV_TRY(st == ST_BUSY && my_client->pooled ? client_require_backend(my_client) : st);
 	w->record.ranges = live.deadline_ms != 0 ? &live : NULL;
 	st = write_submit(w, out);
 	w->record.ranges = NULL;
@@ -158,7 +158,7 @@ write_before_expiry(ClientWrite *w, RecordId *out)
 		if (w->divisible && tries > 0)
 			return st;
 		if (my_client->pooled && tries > 0)
-			return client_put_back(my_client);
+			return client_require_backend(my_client);
 		tail.end = wal_inserted();
 		if (tries >
 			0) /* a step of a move is a conflict until it is applied. The next try reports a failure */

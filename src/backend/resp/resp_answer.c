@@ -11,7 +11,7 @@
 #include <stdio.h>
 
 #include "backend/login.h"
-#include "backend/notes.h"
+#include "backend/outcome_log.h"
 #include "backend/work.h"
 #include "cluster/resp_kind.h"
 #include "cluster/resp_part.h"
@@ -334,8 +334,8 @@ resp_refuse(RespClient *k, Status st)
 	if ((st == ST_BATCH_TOO_LARGE || st == ST_DENIED || st == ST_RUN_AGAIN) && k->txn != NULL)
 		return st;                        /* the whole transaction is refused */
 	if (st == ST_NOT_LEADER && k->called) /* its client sends it to the next leader, with a new id */
-		notes_give_up();
-	if (k->cut_off || notes_gave_up())
+		outcome_log_give_up();
+	if (k->cut_off || outcome_log_gave_up())
 		return ST_CLOSED;
 	KV_TRY(client_interruption(&k->client));
 	if (k->is_part && (st == ST_WRONG_SHARD || st == ST_CROSS_SHARD))

@@ -100,11 +100,11 @@ typedef struct RespKeys {
 } RespKeys;
 
 /* Where a command has its keys. */
-typedef struct RespKeyPlaces {
+typedef struct RespKeyPositions {
 	int first, last, step; /* as COMMAND tells them; last -1: to the end */
 	/* For a command whose arguments say where the keys are, else NULL. The arity has been checked. */
 	RespKeys (*find)(const RespRequest *r);
-} RespKeyPlaces;
+} RespKeyPositions;
 /* clang-format off */
 #define RESP_NO_KEYS { 0, 0, 0, NULL }
 #define RESP_KEY(at) { at, at, 1, NULL }
@@ -118,7 +118,7 @@ typedef struct RespCommand {
 	int arity; /* arguments with the name; -n: at least n */
 	int64_t flags;
 	Access access; /* the permission that it needs */
-	RespKeyPlaces keys;
+	RespKeyPositions keys;
 	int counts;         /* as which command of common/proto.h STATS counts it */
 	const char *group;  /* as in COMMAND DOCS */
 	const char *syntax; /* of its arguments, "" none; redis-cli shows it */
@@ -223,7 +223,7 @@ bool resp_is_for_scripts(const RespCommand *c);
 RespKeys resp_keys(const RespRequest *r);
 /* Is the row RESP_SIMPLE, and no option of this request against that? REQUIRES that the arity has been checked. */
 bool resp_is_simple(const RespRequest *r);
-/* For RespKeyPlaces.find(): the keys that follow their number, which is arg[at]. None if that number is wrong. */
+/* For RespKeyPositions.find(): the keys that follow their number, which is arg[at]. None if that number is wrong. */
 RespKeys resp_counted_keys(const RespRequest *r, int at);
 /* For how long the request may wait by its own timeout; 0: it has none, or a wrong one. */
 int resp_wait_ms(const RespRequest *r);

@@ -10,7 +10,7 @@
  */
 #include <stdlib.h>
 
-#include "backend/notes.h"
+#include "backend/outcome_log.h"
 #include "backend/shards.h"
 #include "backend/sleep.h"
 #include "backend/users.h"
@@ -149,7 +149,7 @@ take_writing_link(RespClient *guest)
 	for (RouteLink *l = guest->router.links; l != NULL; l = l->next) {
 		RespLink *link = (RespLink *) (void *) l;
 
-		if (l->place == ROUTE_LEADER && link->wrote) {
+		if (l->destination == ROUTE_LEADER && link->wrote) {
 			link->wrote = false;
 			return link;
 		}
@@ -175,7 +175,7 @@ run_commands(RespClient *guest, Client *host, int database, Slice commands)
 	buf_clear(&c->out);
 	KV_TRY(buf_set(&c->in, commands));
 	stopwatch_restart();
-	st = notes_recalling() ? resp_recall(c) : resp_handle(c);
+	st = outcome_log_is_recalling() ? resp_recall(c) : resp_handle(c);
 	link = take_writing_link(guest);
 	if (st == ST_OK && link != NULL && !slice_has_prefix(slice_buf(&c->out), slice_str("-"))) {
 		st = learn_forwarded_writes(guest, link);
@@ -218,7 +218,7 @@ describe_one(const RespRequest *r, int database, GuestCall *kind, uint16_t *shar
 {
 	const Router router = { .kind = &resp_route_kind };
 	RespKeys keys = resp_keys(r);
-	RoutePlace place;
+	RouteDestination place;
 
 	/* Such as PING, INFO and COMMAND DOCS: they only tell of the server. */
 	if ((r->command->flags & (RESP_PURE | RESP_IN_SCRIPT)) != 0 && (r->command->flags & RESP_ADMIN) == 0)
@@ -228,8 +228,8 @@ describe_one(const RespRequest *r, int database, GuestCall *kind, uint16_t *shar
 		(r->command->flags & (RESP_ALL_KEYS | RESP_ALL_DATABASES | RESP_ADDRESSED)) != 0)
 		return;
 	*kind = GUEST_WRITES;
-	place = route_place_of_key(&router, keys.span > 0 ? resp_placing_key(keys) : slice_of(NULL, 0),
-							   resp_touches_keys(r->command) ? database : 0);
+	place = route_destination_of_key(&router, keys.span > 0 ? resp_placing_key(keys) : slice_of(NULL, 0),
+									 resp_touches_keys(r->command) ? database : 0);
 	if (place != ROUTE_HERE)
 		*shard = (uint16_t) place;
 }
@@ -300,7 +300,7 @@ resp_guest_call(Client *host, int database, Slice commands, size_t most, Buf *an
 	if (st == ST_OK)
 		return ST_OK;
 	resp_guest_end();
-	if (writes && !notes_recalling())
+	if (writes && !outcome_log_is_recalling())
 		return status_prefix(ST_OUTCOME_UNKNOWN, "the command may have taken effect");
 	return st == ST_CLOSED ? ST_BAD_REQUEST : st;
 }

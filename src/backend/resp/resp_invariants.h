@@ -38,7 +38,7 @@ resp_assert_after_batch(const RespClient *k, Status st)
 	KV_DEBUG_ASSERT(c->in_at <= c->in.len);
 	if (st != ST_OK) /* the connection is closed, and client_free() ends the rest */
 		return;
-	KV_DEBUG_ASSERT(!c->put_back && !k->router.rewinds);
+	KV_DEBUG_ASSERT(!c->needs_backend && !k->router.rewinds);
 	if (client_is_parked(c))
 		return;
 	KV_DEBUG_ASSERT(!op_writes_wait(c) && !route_gathers(&k->router) && !route_is_asking(&k->router));

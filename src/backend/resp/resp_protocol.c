@@ -132,7 +132,7 @@ end(Client *c)
 	resp_slot_guess_end(k);
 	buf_free(&k->parser.args);
 	buf_free(&k->parser.copies);
-	free(c->noted_writes);
+	free(c->own_writes);
 	buf_free(&k->held);
 	buf_free(&k->name);
 	buf_free(&k->for_shards);

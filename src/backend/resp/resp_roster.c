@@ -23,7 +23,7 @@
 #include "commands/resp_time.h"
 #include "storage/wait.h"
 
-_Static_assert(CARD_SUBSCRIPTIONS == SUBSCRIPTION_KINDS, "a card counts each kind");
+_Static_assert(SEAT_SUBSCRIPTION_KINDS == SUBSCRIPTION_KINDS, "an entry counts each kind");
 
 /* One for each slot. */
 typedef struct SlotState {
@@ -83,14 +83,14 @@ resp_user(void)
 void
 resp_roster_enter(const RespClient *k)
 {
-	RespCard *c;
+	RespClientEntry *c;
 
 	if (!my_client->owns_seat || k->called)
 		return;
 	activity_set_name(slice_buf(&k->name));
 	if (k->router.from_node)
 		activity_set_node();
-	c = &seat_row(my_client->seat)->card;
+	c = &seat_row(my_client->seat)->entry;
 	seat_begin_change();
 	if (c->id == 0)
 		resp_roster_set_multi(-1, 0);
@@ -114,14 +114,14 @@ resp_roster_set_multi(int queued, int watched)
 {
 	if (!my_client->owns_seat)
 		return;
-	seat_row(my_client->seat)->card.queued = queued;
-	seat_row(my_client->seat)->card.watched = watched;
+	seat_row(my_client->seat)->entry.queued = queued;
+	seat_row(my_client->seat)->entry.watched = watched;
 }
 
 bool
-resp_roster_read(int seat, RespCard *out)
+resp_roster_read(int seat, RespClientEntry *out)
 {
-	if (!seat_copy(seat, &seat_row(seat)->card, out, sizeof *out) || out->id == 0)
+	if (!seat_copy(seat, &seat_row(seat)->entry, out, sizeof *out) || out->id == 0)
 		return false;
 	out->blocked = atomic_load(&seat_row(seat)->blocked) == blocked_word(out->id, BLOCKED);
 	return true;
@@ -243,14 +243,14 @@ RespCensus
 resp_roster_census(void)
 {
 	RespCensus n = { 0 };
-	RespCard c;
+	RespClientEntry c;
 
 	for (int i = 0, seats = seats_high_water(); i < seats; i++) {
 		n.blocked += is_blocked(i);
 		if (!resp_roster_read(i, &c))
 			continue;
 		n.tracking += c.tracks;
-		n.subscribed += resp_card_subscribes(&c);
+		n.subscribed += resp_entry_subscribes(&c);
 		n.watching += c.watched > 0;
 	}
 	return n;
@@ -260,7 +260,7 @@ uint32_t
 resp_database_clients(void)
 {
 	uint32_t n = 0;
-	RespCard c;
+	RespClientEntry c;
 
 	for (int i = 0, seats = seats_high_water(); i < seats; i++)
 		n += resp_roster_read(i, &c) && c.database != 0 && !c.from_node;
@@ -352,9 +352,9 @@ resp_roster_kill_run(const ConnectionView *v, RespRunning what)
 }
 
 bool
-resp_card_subscribes(const RespCard *card)
+resp_entry_subscribes(const RespClientEntry *entry)
 {
-	const uint32_t *n = card->subscriptions;
+	const uint32_t *n = entry->subscriptions;
 
 	return n[TO_CHANNEL] + n[TO_PATTERN] + n[TO_SHARD_CHANNEL] > 0;
 }

@@ -19,7 +19,7 @@ const char *resp_user(void);
 void resp_roster_enter(const RespClient *k);
 void resp_roster_set_multi(int queued, int watched);
 /* False: no Redis client has this seat. */
-bool resp_roster_read(int seat, RespCard *out);
+bool resp_roster_read(int seat, RespClientEntry *out);
 /* Has another client ended the connection that is served? */
 bool resp_roster_asked(void);
 /* The client that is served begins to wait in this blocking command, unless it does already. */
@@ -56,7 +56,7 @@ bool resp_roster_find_function(RunningFunction *out);
 /* SCRIPT KILL, FUNCTION KILL. False: this connection does not run such a thing. */
 bool resp_roster_kill_run(const ConnectionView *v, RespRunning what);
 /* Is it the card of a subscriber? */
-bool resp_card_subscribes(const RespCard *card);
+bool resp_entry_subscribes(const RespClientEntry *entry);
 /* A command has looked up a key. The sums over all clients are keyspace_hits and keyspace_misses of INFO. */
 void resp_roster_count_lookup(bool hit);
 uint64_t resp_roster_lookups(bool hits);

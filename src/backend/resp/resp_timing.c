@@ -1,7 +1,7 @@
 /*
  * resp_timing.c - times and describes Redis commands for the slow log, MONITOR and the statistics. Runs in a backend.
  *
- * Other users may read the slow log. So a request's description (a RequestNote) has the command, its first key and a
+ * Other users may read the slow log. So a request's description (a RequestSummary) has the command, its first key and a
  * script's digest, but no values. Only MONITOR also gets the arguments.
  */
 #include "resp_timing.h"
@@ -19,9 +19,9 @@ begins_with(const RespCommand *c, const char *prefix)
 
 /* "client|list" becomes "CLIENT LIST". */
 static void
-describe_command(const RespClient *k, const char *name, RequestNote *note)
+describe_command(const RespClient *k, const char *name, RequestSummary *note)
 {
-	note_begin(note, k->called ? k->timing.host : SLOW_REDIS, name);
+	summary_begin(note, k->called ? k->timing.host : SLOW_REDIS, name);
 	for (char *p = note->command; *p != '\0'; p++)
 		*p = (char) (*p == '|' ? ' ' : *p >= 'a' && *p <= 'z' ? *p - 'a' + 'A' : *p);
 	note->is_redis = true;
@@ -30,7 +30,7 @@ describe_command(const RespClient *k, const char *name, RequestNote *note)
 
 /* A script's text may hold values, so only its digest is kept. */
 static void
-describe_script(const RespRequest *r, RequestNote *note)
+describe_script(const RespRequest *r, RequestSummary *note)
 {
 	Slice name = r->arg[1];
 	size_t len = 0;
@@ -47,22 +47,22 @@ describe_script(const RespRequest *r, RequestNote *note)
 }
 
 static void
-describe(const RespClient *k, const RespRequest *r, RequestNote *note)
+describe(const RespClient *k, const RespRequest *r, RequestSummary *note)
 {
 	const RespCommand *c = r->command;
-	const RequestNote *queued = &k->timing.queued;
+	const RequestSummary *queued = &k->timing.queued;
 	RespKeys keys = resp_keys(r);
 	bool script = c->keys.find == resp_script_keys;
 
 	describe_command(k, c->name, note);
 	note->waits = (c->flags & (RESP_BLOCKS | RESP_BEFORE_LOGIN | RESP_TIMEOUT_LAST)) != 0;
 	if (keys.span > 0)
-		note_set_key(note, *keys.first);
+		summary_set_key(note, *keys.first);
 	if (script)
 		describe_script(r, note);
 	note->unnamed = (uint32_t) (r->n - 1 - (strchr(c->name, '|') != NULL) - (note->key_len > 0) - script);
 	if (resp_command_is(c, "exec")) {
-		note_set_key(note, slice_of(queued->key, queued->key_len));
+		summary_set_key(note, slice_of(queued->key, queued->key_len));
 		if (queued->key_len > 0)
 			note->database = queued->database;
 		memcpy(note->script, queued->script, sizeof note->script);
@@ -71,7 +71,7 @@ describe(const RespClient *k, const RespRequest *r, RequestNote *note)
 
 /* False: no command has run since the last lap, or it will run again. */
 static bool
-describe_last(const RespClient *k, RequestNote *note)
+describe_last(const RespClient *k, RequestSummary *note)
 {
 	RespRequest r = { .command = k->timing.command };
 
@@ -84,10 +84,10 @@ describe_last(const RespClient *k, RequestNote *note)
 
 /* requests: so many were served together. RespTiming.weight calls of their command are to be timed now. */
 static void
-judge(RespClient *k, const RequestNote *note, uint32_t requests)
+end_timing(RespClient *k, const RequestSummary *note, uint32_t requests)
 {
 	RespTiming *t = &k->timing;
-	SlowShares shares = slow_judge(&t->batch, note, requests);
+	SlowShares shares = slow_end_lap(&t->batch, note, requests);
 	uint32_t calls = shares.slow ? requests : t->weight;
 
 	if (requests > 0 && note != NULL && t->row != 0)
@@ -98,11 +98,11 @@ judge(RespClient *k, const RequestNote *note, uint32_t requests)
 }
 
 void
-resp_timing_judge(RespClient *k)
+resp_timing_end_lap(RespClient *k)
 {
-	RequestNote note;
+	RequestSummary note;
 
-	judge(k, describe_last(k, &note) ? &note : NULL, 1);
+	end_timing(k, describe_last(k, &note) ? &note : NULL, 1);
 }
 
 void
@@ -132,7 +132,7 @@ void
 resp_timing_gets(RespClient *k, Slice key, uint32_t n, uint32_t admitted)
 {
 	RespTiming *t = &k->timing;
-	RequestNote note;
+	RequestSummary note;
 
 	t->row = resp_timing_row_of_get();
 	t->weight = n - admitted + resp_stats_count(t->row, admitted);
@@ -140,8 +140,8 @@ resp_timing_gets(RespClient *k, Slice key, uint32_t n, uint32_t admitted)
 		count_command(PROTO_GET);
 	if (t->weight != 0 || slow_is_due()) {
 		describe_command(k, "get", &note);
-		note_set_key(&note, key);
-		judge(k, &note, n);
+		summary_set_key(&note, key);
+		end_timing(k, &note, n);
 	}
 	t->batch.waiting = 0;
 }
@@ -161,7 +161,7 @@ resp_timing_queue(RespClient *k, const RespRequest *r)
 		return;
 	t->row = t->weight = 0; /* it is timed when it runs */
 	if (t->queued.key_len == 0 && keys.span > 0) {
-		note_set_key(&t->queued, *keys.first);
+		summary_set_key(&t->queued, *keys.first);
 		t->queued.database = (uint8_t) resp_database_after(k, r);
 	}
 	if (t->queued.script[0] == '\0' && r->command->keys.find == resp_script_keys)
@@ -199,7 +199,7 @@ resp_timing_show(const RespClient *k, const RespRequest *r, bool from_script)
 	const Slice redacted[] = { r->arg[0], slice_str("(redacted)") };
 	bool logs_in = (resp_command_is(c, "auth") || resp_command_is(c, "hello")) && r->n > 1;
 	RespKeys keys = resp_keys(r);
-	RequestNote note;
+	RequestSummary note;
 
 	/* As in Redis. Their arguments may hold passwords and the proofs of nodes. */
 	if ((c->flags & RESP_ADMIN) != 0 || begins_with(c, "kvd") || begins_with(c, "acl") ||
@@ -209,6 +209,6 @@ resp_timing_show(const RespClient *k, const RespRequest *r, bool from_script)
 	if (!resp_command_is(c, "discard"))
 		note.database = (uint8_t) resp_database_after(k, r);
 	if (keys.span > 0)
-		note_set_key(&note, *keys.first);
+		summary_set_key(&note, *keys.first);
 	monitor_show(&note, logs_in ? redacted : r->arg, logs_in ? 2 : (size_t) r->n, from_script);
 }

@@ -14,7 +14,7 @@
 #include "stats/resp_stats.h"
 
 /* For the functions below */
-void resp_timing_judge(RespClient *k);
+void resp_timing_end_lap(RespClient *k);
 void resp_timing_note_waiting(RespClient *k);
 
 /* The client's request is about to run. */
@@ -50,7 +50,7 @@ resp_timing_end(RespClient *k, bool last)
 		t->is_borrowed = false;
 	}
 	if (t->weight != 0 || (last ? slow_is_due_at_end() : slow_is_due()))
-		resp_timing_judge(k);
+		resp_timing_end_lap(k);
 	if (!last && !op_writes_wait(&k->client) && !route_gathers(&k->router))
 		t->batch.waiting = 0;
 	else if (!last)

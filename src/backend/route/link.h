@@ -37,7 +37,7 @@ typedef enum ExchangeState {
 typedef struct Exchange {
 	/* route_pooled.c sets these. */
 	Client *client;
-	RoutePlace place;
+	RouteDestination destination;
 	bool borrows;      /* it goes to a borrowed backend, whatever the place */
 	PoolReason reason; /* for that */
 	bool once, slow;   /* as in RouteRequest, of any of the requests */
@@ -51,13 +51,13 @@ typedef struct Exchange {
 	size_t kept; /* so many bytes of `answers` were seen, and wait for the rest of their answer */
 
 	/* route_recall.c */
-	NotedTry noted;           /* of its last try. For a borrowed backend, that of the client's own frame */
+	IdentifiedTry noted;      /* of its last try. For a borrowed backend, that of the client's own frame */
 	int recall_ms, unsent_ms; /* as in RouteRequest */
 	uint64_t recall_at_ns;    /* the next recall leaves then; 0: that is not decided */
 	uint64_t recall_until_ns; /* none leaves later */
 	uint64_t term;            /* of this node, when the last try began */
 	bool was_recalled;
-	bool needs_notes; /* as in RouteRequest */
+	bool needs_outcome_log; /* as in RouteRequest */
 
 	/* The link sets these. */
 	uint64_t id;
@@ -111,17 +111,17 @@ typedef struct NodeLink {
 	uint64_t piece_ns;           /* when a piece of a long answer last came */
 	bool answers_questions;      /* LINK_HAS_POSITIONS */
 	Lsn written;                 /* of the last FRAME_WRITTEN; 0: none has come */
-	bool has_notes;              /* LINK_HAS_NOTES */
+	bool has_outcome_log;        /* LINK_HAS_NOTES */
 	Lsn since;                   /* as the other node has last told it */
 
-	/* link_places.c */
+	/* link_destinations.c */
 	Silence silence;
 	bool set_aside;     /* it was replaced for its silence, and may be used again if it is heard first */
 	int turn;           /* of its place, when it was opened */
 	uint64_t shared_ns; /* the last heard_ns that other processes were told of */
 
 	/* link_dial.c */
-	RoutePlace place;
+	RouteDestination destination;
 	char address[MEMBERSHIP_ADDRESS_MAX + 1];
 	Dialer dialer;
 	uint64_t step_ends_ns;
@@ -185,7 +185,8 @@ KV_CHECK Status recall_check_expiry(const Router *r);
 
 /* ---- route_pooled.c: one try of route_ask(). The answers are in Router.exchange. */
 
-KV_CHECK Status pooled_exchange(Router *r, RoutePlace place, const RouteRequest *q, ExchangeState *how);
+KV_CHECK Status pooled_exchange(Router *r, RouteDestination destination, const RouteRequest *q,
+								ExchangeState *how);
 
 /* ---- link_dial.c: the stages before LINK_READY */
 
@@ -196,12 +197,12 @@ void dial_connected(NodeLink *l);
 void dial_take_welcome(NodeLink *l);
 void dial_take_frame(NodeLink *l, const Frame *f);
 
-/* ---- link_places.c and link_borrow.c. The functions that tend them are like links_tend(). */
+/* ---- link_destinations.c and link_borrow.c. The functions that tend them are like links_tend(). */
 
-KV_CHECK Status places_enqueue(Exchange *x);
+KV_CHECK Status destinations_enqueue(Exchange *x);
 /* From now on, a link to the leader is opened whenever position_wants_link(). */
-KV_CHECK Status places_add_leader(void);
-uint64_t places_tend(uint64_t now_ns);
+KV_CHECK Status destinations_add_leader(void);
+uint64_t destinations_tend(uint64_t now_ns);
 void borrow_enqueue(Exchange *x);
 uint64_t borrow_tend(uint64_t now_ns);
 

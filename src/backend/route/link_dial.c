@@ -98,7 +98,7 @@ static void
 say_hello(NodeLink *l)
 {
 	enter(l, LINK_SAYS_HELLO);
-	node_link_put(l, FRAME_HELLO, (uint64_t) l->place, slice_of(NULL, 0));
+	node_link_put(l, FRAME_HELLO, (uint64_t) l->destination, slice_of(NULL, 0));
 }
 
 /* A server of another cluster may listen at the leader's address. */
@@ -110,7 +110,7 @@ take_who(NodeLink *l, Slice who)
 	uint8_t step[NODE_PROOF_ASK_SIZE];
 
 	l->stage = LINK_BROKEN;
-	if (who.len != WHO_BYTES || (l->place == ROUTE_LEADER && !slice_has_prefix(who, cluster)))
+	if (who.len != WHO_BYTES || (l->destination == ROUTE_LEADER && !slice_has_prefix(who, cluster)))
 		return;
 	if (!secret_known())
 		say_hello(l);

@@ -61,7 +61,7 @@ frame_put(Buf *out, FrameKind kind, uint64_t id, Slice payload)
 }
 
 static Slice
-put_noted(uint8_t head[NOTED_HEAD], const NotedTry *t)
+put_noted(uint8_t head[NOTED_HEAD], const IdentifiedTry *t)
 {
 	memcpy(head, t->id.bytes, REQUEST_ID_BYTES);
 	put_u64(head + 16, t->id.since);
@@ -130,7 +130,7 @@ take_part(Slice *rest, size_t len, Slice *part)
 }
 
 static bool
-take_noted(Slice *rest, NotedTry *t)
+take_noted(Slice *rest, IdentifiedTry *t)
 {
 	Slice head;
 

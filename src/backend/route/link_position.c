@@ -74,7 +74,7 @@ position_ask(Client *c)
 	b->asked_ns = clock_mono_ns();
 	if ((b->asked_ns < questions.paused_until_ns &&
 		 questions.paused_term == atomic_load(&nodestate()->term)) ||
-		places_add_leader() != ST_OK) {
+		destinations_add_leader() != ST_OK) {
 		follower_forward_rest(b, WAY_UNCONFIRMED);
 		return;
 	}
@@ -85,7 +85,7 @@ position_ask(Client *c)
 void
 position_note_read(void)
 {
-	questions.has_read = places_add_leader() == ST_OK;
+	questions.has_read = destinations_add_leader() == ST_OK;
 }
 
 /* ---- sending */

@@ -235,7 +235,7 @@ link_open(Relay *r, const RelayKind *kind, bool once, uint64_t deadline_ns)
 	int fd;
 
 	if (r->nodes.len > 0)
-		route_address_in_turn(slice_buf(&r->nodes), r->turn, address);
+		route_nth_address(slice_buf(&r->nodes), r->turn, address);
 	else
 		direct = relay_leader_address(address);
 	if (r->open && (strcmp(address, r->address) != 0 || (once && conn_stale(&r->conn))))

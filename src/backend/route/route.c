@@ -9,7 +9,7 @@
  * Nodes may have outdated views, which must not cause a loop. So a request that another node has forwarded is not
  * forwarded to the leader again. It goes on to another shard only if this shard has itself given the key to that one.
  */
-#include "backend/notes.h"
+#include "backend/outcome_log.h"
 #include "backend/ops.h"
 #include "backend/shards.h"
 #include "common/coding.h"
@@ -44,8 +44,8 @@ decides_shard(Slice key, int database)
 	return key.data != NULL || (shards_grew_from_plain() && shards_database_is_whole(database));
 }
 
-RoutePlace
-route_place_of_key(const Router *r, Slice key, int database)
+RouteDestination
+route_destination_of_key(const Router *r, Slice key, int database)
 {
 	uint16_t shard;
 
@@ -58,15 +58,15 @@ route_place_of_key(const Router *r, Slice key, int database)
 }
 
 bool
-route_hands_back(const Router *r, RoutePlace place)
+route_hands_back(const Router *r, RouteDestination destination)
 {
-	if (place <= ROUTE_LEADER || r->following)
+	if (destination <= ROUTE_LEADER || r->following)
 		return false;
-	return r->client->link.hands_back || (route_came_on_link(r) && notes_are_on());
+	return r->client->link.hands_back || (route_came_on_link(r) && outcome_log_is_on());
 }
 
 Status
-route_hand_back(Router *r, RoutePlace shard)
+route_hand_back(Router *r, RouteDestination shard)
 {
 	r->client->link.refused_for = (uint16_t) shard;
 	return status_fail(ST_WRONG_SHARD, "the keys are in another shard");
@@ -79,7 +79,7 @@ has_hint(const Router *r)
 		   shard_map_shard(shards_map(), r->hint.shard) != NULL;
 }
 
-static RoutePlace
+static RouteDestination
 shard_of(const Router *r, const RouteRequest *q)
 {
 	if (q->shard != 0)
@@ -92,30 +92,30 @@ shard_of(const Router *r, const RouteRequest *q)
 		return ROUTE_HERE;
 	if (q->write && route_crosses_shards(r))
 		op_await_switch(q->key, q->database);
-	return route_place_of_key(r, q->key, q->database);
+	return route_destination_of_key(r, q->key, q->database);
 }
 
-RoutePlace
-route_place(const Router *r, const RouteRequest *q)
+RouteDestination
+route_destination(const Router *r, const RouteRequest *q)
 {
-	RoutePlace place = shard_number() != 0 ? shard_of(r, q) : ROUTE_HERE;
+	RouteDestination destination = shard_number() != 0 ? shard_of(r, q) : ROUTE_HERE;
 
-	if (place == ROUTE_HERE && q->needs_leader && route_to_leader(r, q->tells))
+	if (destination == ROUTE_HERE && q->needs_leader && route_to_leader(r, q->tells))
 		return ROUTE_LEADER;
-	return place == ROUTE_HERE && r->borrows ? ROUTE_BORROWED : place;
+	return destination == ROUTE_HERE && r->borrows ? ROUTE_BORROWED : destination;
 }
 
 Status
-route_note_write(Router *r, RoutePlace place)
+route_note_write(Router *r, RouteDestination destination)
 {
 	uint8_t shard[2];
 
-	if (place <= ROUTE_LEADER || place == shards_self())
+	if (destination <= ROUTE_LEADER || destination == shards_self())
 		return ST_OK;
 	for (size_t at = 0; at < r->written_shards.len; at += sizeof shard)
-		if (get_u16(r->written_shards.data + at) == place)
+		if (get_u16(r->written_shards.data + at) == destination)
 			return ST_OK;
-	put_u16(shard, (uint16_t) place);
+	put_u16(shard, (uint16_t) destination);
 	return buf_append(&r->written_shards, shard, sizeof shard);
 }
 

@@ -29,7 +29,7 @@ route_leader_address(bool direct, char out[MEMBERSHIP_ADDRESS_MAX + 1])
 }
 
 void
-route_address_in_turn(Slice nodes, int turn, char out[MEMBERSHIP_ADDRESS_MAX + 1])
+route_nth_address(Slice nodes, int turn, char out[MEMBERSHIP_ADDRESS_MAX + 1])
 {
 	size_t len = 0;
 	int n = 1;
@@ -54,15 +54,15 @@ route_lost_at(const char *address)
 }
 
 Status
-route_timed_out(RoutePlace place)
+route_timed_out(RouteDestination destination)
 {
 	const char *leaderless = leaderless_reason();
 	const ShardInfo *shard;
 
-	if (place <= ROUTE_LEADER)
+	if (destination <= ROUTE_LEADER)
 		return status_fail(ST_TIMEOUT, "%s",
 						   leaderless != NULL ? leaderless : "no leader could be reached in time");
-	shard = shard_map_shard(shards_map(), (uint16_t) place);
+	shard = shard_map_shard(shards_map(), (uint16_t) destination);
 	if (shard == NULL)
 		return status_fail(ST_TIMEOUT, "no node of the shard that has this key could be reached in time");
 	return status_fail(ST_TIMEOUT, "no node of the shard %.*s could be reached in time: %.*s",

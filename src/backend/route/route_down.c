@@ -12,32 +12,32 @@
 static bool
 is_current(const RouteDown *d, uint64_t at_ns)
 {
-	return d->places.len > 0 && at_ns < d->until_ns;
+	return d->destinations.len > 0 && at_ns < d->until_ns;
 }
 
 static bool
-is_listed(const RouteDown *d, RoutePlace place)
+is_listed(const RouteDown *d, RouteDestination destination)
 {
-	for (size_t at = 0; at < d->places.len; at += sizeof place)
-		if (memcmp(d->places.data + at, &place, sizeof place) == 0)
+	for (size_t at = 0; at < d->destinations.len; at += sizeof destination)
+		if (memcmp(d->destinations.data + at, &destination, sizeof destination) == 0)
 			return true;
 	return false;
 }
 
 void
-down_note(Router *r, RoutePlace place, int timeout_ms)
+down_note(Router *r, RouteDestination destination, int timeout_ms)
 {
 	RouteDown *d = &r->down;
 	uint64_t now_ns = clock_mono_ns(), patience_ns = MS_NS * (uint64_t) r->kind->silence_ms;
 
 	/* A question that had only a moment, such as that of INFO, says little about its place. */
-	if (!d->applies || place < ROUTE_LEADER || timeout_ms < r->kind->silence_ms)
+	if (!d->applies || destination < ROUTE_LEADER || timeout_ms < r->kind->silence_ms)
 		return;
 	/* The earlier places stay if this wait began while they counted. Else two of them would take turns. */
 	if (!is_current(d, now_ns > patience_ns ? now_ns - patience_ns : 0))
-		buf_clear(&d->places);
+		buf_clear(&d->destinations);
 	/* Without memory for the note, the next request only waits again. */
-	if (is_listed(d, place) || buf_append(&d->places, &place, sizeof place) == ST_OK)
+	if (is_listed(d, destination) || buf_append(&d->destinations, &destination, sizeof destination) == ST_OK)
 		d->until_ns = now_ns + patience_ns;
 }
 
@@ -48,11 +48,11 @@ route_note_leaderless(Router *r)
 }
 
 Status
-down_check(const Router *r, RoutePlace place)
+down_check(const Router *r, RouteDestination destination)
 {
 	const RouteDown *d = &r->down;
 
-	if (!d->applies || !is_listed(d, place) || !is_current(d, clock_mono_ns()))
+	if (!d->applies || !is_listed(d, destination) || !is_current(d, clock_mono_ns()))
 		return ST_OK;
-	return route_timed_out(place);
+	return route_timed_out(destination);
 }

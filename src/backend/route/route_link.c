@@ -17,11 +17,11 @@
 static RouteLink *idle_relays;
 
 static RouteLink *
-take_idle_relay(const RouteKind *kind, RoutePlace place)
+take_idle_relay(const RouteKind *kind, RouteDestination destination)
 {
 	RouteLink **at = &idle_relays, *l;
 
-	while ((l = *at) != NULL && (l->kind != kind || l->place != place))
+	while ((l = *at) != NULL && (l->kind != kind || l->destination != destination))
 		at = &l->next;
 	if (l != NULL)
 		*at = l->next;
@@ -39,7 +39,7 @@ void
 route_close_idle_relays(void)
 {
 	while (idle_relays != NULL)
-		free_link(take_idle_relay(idle_relays->kind, idle_relays->place));
+		free_link(take_idle_relay(idle_relays->kind, idle_relays->destination));
 }
 
 static void
@@ -55,15 +55,15 @@ release_link(RouteLink *l)
 }
 
 static RouteLink *
-new_link(Router *r, RoutePlace place)
+new_link(Router *r, RouteDestination destination)
 {
-	RouteLink *l = take_idle_relay(r->kind, place);
+	RouteLink *l = take_idle_relay(r->kind, destination);
 
 	if (l == NULL && (l = calloc(1, r->kind->link_size)) == NULL)
 		return NULL;
 	l->kind = r->kind;
 	l->router = r;
-	l->place = place;
+	l->destination = destination;
 	l->relay.silence_ms = r->kind->silence_ms;
 	l->next = r->links;
 	r->links = l;
@@ -71,17 +71,17 @@ new_link(Router *r, RoutePlace place)
 }
 
 Status
-link_for(Router *r, RoutePlace place, Slice nodes, RouteLink **out)
+link_for(Router *r, RouteDestination destination, Slice nodes, RouteLink **out)
 {
 	RouteLink *l = r->links;
 
-	if (place != ROUTE_LEADER && nodes.len == 0)
-		nodes = op_shard_addresses((uint16_t) place);
-	if (place != ROUTE_LEADER && nodes.len == 0)
-		return status_fail(ST_BUSY, "the address of shard %d is not known here yet", place);
-	while (l != NULL && (l->place != place || l->relay.items.len > 0))
+	if (destination != ROUTE_LEADER && nodes.len == 0)
+		nodes = op_shard_addresses((uint16_t) destination);
+	if (destination != ROUTE_LEADER && nodes.len == 0)
+		return status_fail(ST_BUSY, "the address of shard %d is not known here yet", destination);
+	while (l != NULL && (l->destination != destination || l->relay.items.len > 0))
 		l = l->next;
-	*out = l != NULL ? l : new_link(r, place);
+	*out = l != NULL ? l : new_link(r, destination);
 	if (*out == NULL)
 		return status_fail(ST_OUT_OF_MEMORY, "no memory to forward a request");
 	return buf_set(&(*out)->relay.nodes, nodes);
@@ -95,9 +95,9 @@ link_add(RouteLink *l, const RouteRequest *q)
 
 	l->relay.late_ns = 0;
 	if (q->once)
-		KV_TRY(notes_before_sending_on(my_client->in_at));
+		KV_TRY(outcome_log_before_forwarding(my_client->in_at));
 	if (q->write)
-		KV_TRY(route_note_write(l->router, l->place));
+		KV_TRY(route_note_write(l->router, l->destination));
 	KV_TRY(q->parsed != NULL ? q->put(q->parsed, requests) : buf_append_slice(requests, q->bytes));
 	return relay_add(&l->relay, at,
 					 (RelayItem){ .tag = q->tag,
@@ -111,7 +111,7 @@ link_add(RouteLink *l, const RouteRequest *q)
 bool
 link_left_it_here(const RouteLink *l, const RelayItem *i)
 {
-	return i->state == RELAY_TODO && !relay_has_given_up(&l->relay) && l->place == ROUTE_LEADER &&
+	return i->state == RELAY_TODO && !relay_has_given_up(&l->relay) && l->destination == ROUTE_LEADER &&
 		   wal_generation_open(wal_generation());
 }
 
@@ -132,14 +132,14 @@ link_failure(const RouteLink *l, const RelayItem *i)
 			ST_UNKNOWN_COMMAND,
 			"its node runs an older release, or is closed to this protocol: upgrade %s, or check "
 			"its setting protocols",
-			l->place == ROUTE_LEADER ? "the leader" : "the other shard");
+			l->destination == ROUTE_LEADER ? "the leader" : "the other shard");
 	KV_TRY(relay_had_room(relay));
-	down_note(l->router, l->place, i->timeout_ms);
-	return route_timed_out(l->place);
+	down_note(l->router, l->destination, i->timeout_ms);
+	return route_timed_out(l->destination);
 }
 
 Status
-route_ask(Router *r, RoutePlace place, const RouteRequest *q, RouteAnswer *out)
+route_ask(Router *r, RouteDestination destination, const RouteRequest *q, RouteAnswer *out)
 {
 	const RelayItem *i;
 	RouteLink *l = NULL;
@@ -147,9 +147,9 @@ route_ask(Router *r, RoutePlace place, const RouteRequest *q, RouteAnswer *out)
 
 	*out = (RouteAnswer){ 0 };
 	if (r->client->pooled)
-		return pooled_ask(r, place, q, out);
-	KV_TRY(down_check(r, place));
-	KV_TRY(link_for(r, place, slice_of(NULL, 0), &l));
+		return pooled_ask(r, destination, q, out);
+	KV_TRY(down_check(r, destination));
+	KV_TRY(link_for(r, destination, slice_of(NULL, 0), &l));
 	KV_ASSERT(l != NULL);
 	out->link = l;
 	st = link_add(l, q);
@@ -190,7 +190,7 @@ route_end(Router *r)
 	r->exchange = NULL;
 	r->asks = false;
 	buf_free(&r->written_shards);
-	buf_free(&r->down.places);
+	buf_free(&r->down.destinations);
 	buf_free(&r->queue);
 	buf_free(&r->keys);
 	buf_free(&r->to_nodes);

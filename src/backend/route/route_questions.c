@@ -64,10 +64,11 @@ end_with(RouteQuestion *q, Status outcome, Slice answer)
 }
 
 static Status
-find_place(const Router *r, const RouteQuestion *q, RoutePlace *place)
+find_place(const Router *r, const RouteQuestion *q, RouteDestination *destination)
 {
-	*place = q->shard == shards_self() && !wal_generation_open(wal_generation()) ? ROUTE_LEADER : q->shard;
-	return op_shard_addresses(q->shard).len > 0 ? down_check(r, *place)
+	*destination =
+		q->shard == shards_self() && !wal_generation_open(wal_generation()) ? ROUTE_LEADER : q->shard;
+	return op_shard_addresses(q->shard).len > 0 ? down_check(r, *destination)
 												: status_fail(ST_WRONG_SHARD, "the shard is not in the map");
 }
 
@@ -85,19 +86,19 @@ static Status
 advance(Router *r, RouteQuestion *q, RouteRequest request, RouteAnswer *a)
 {
 	Router *way = &q->way;
-	RoutePlace place = way->asks ? way->exchange->place : ROUTE_HERE;
+	RouteDestination destination = way->asks ? way->exchange->destination : ROUTE_HERE;
 	Status st;
 
 	if (!way->asks)
-		KV_TRY(find_place(r, q, &place));
+		KV_TRY(find_place(r, q, &destination));
 	if (request.write)
-		KV_TRY(route_note_write(r, place));
+		KV_TRY(route_note_write(r, destination));
 	complete(&request, q);
-	r->asked_shard = (uint16_t) place; /* the context is made of the client's own Router */
-	st = pooled_ask(way, place, &request, a);
+	r->asked_shard = (uint16_t) destination; /* the context is made of the client's own Router */
+	st = pooled_ask(way, destination, &request, a);
 	r->asked_shard = 0;
 	if (st == ST_TIMEOUT)
-		down_note(r, place, request.timeout_ms);
+		down_note(r, destination, request.timeout_ms);
 	return st;
 }
 
@@ -131,13 +132,13 @@ ask_on_links(Router *r, const RouteRequest *how)
 static Status
 send_on_relay(Router *r, RouteQuestion *q, RouteRequest request)
 {
-	RoutePlace place;
+	RouteDestination destination;
 
 	complete(&request, q);
-	KV_TRY(find_place(r, q, &place));
-	KV_TRY(link_for(r, place, slice_of(NULL, 0), &q->link));
+	KV_TRY(find_place(r, q, &destination));
+	KV_TRY(link_for(r, destination, slice_of(NULL, 0), &q->link));
 	KV_TRY(link_add(q->link, &request));
-	if (request.timeout_ms < BRIEF_MS && place > ROUTE_LEADER)
+	if (request.timeout_ms < BRIEF_MS && destination > ROUTE_LEADER)
 		q->link->relay.late_ns = BRIEF_MS * MS_NS;
 	relay_begin(&q->link->relay, r->kind->relay);
 	return ST_OK;

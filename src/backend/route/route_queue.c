@@ -41,34 +41,34 @@ bit_of(Slice key)
 }
 
 static bool
-is_by_key(const Router *r, RoutePlace place)
+is_by_key(const Router *r, RouteDestination destination)
 {
-	return place != ROUTE_LEADER && !r->kind->sends_on;
+	return destination != ROUTE_LEADER && !r->kind->sends_on;
 }
 
 static bool
-goes_alone(const Router *r, RoutePlace place, const RouteRequest *q)
+goes_alone(const Router *r, RouteDestination destination, const RouteRequest *q)
 {
-	return is_by_key(r, place) && (q->many_keys || q->key.data == NULL);
+	return is_by_key(r, destination) && (q->many_keys || q->key.data == NULL);
 }
 
 /* May the request leave together with the queue, which is not empty? */
 static bool
-joins(const Router *r, RoutePlace place, const RouteRequest *q)
+joins(const Router *r, RouteDestination destination, const RouteRequest *q)
 {
 	size_t n, bit;
 	const Queued *first = queue_of(&r->queue, &n);
 
-	if (!r->by_key || !is_by_key(r, place))
-		return first->link->place == place;
-	if (goes_alone(r, place, q))
+	if (!r->by_key || !is_by_key(r, destination))
+		return first->link->destination == destination;
+	if (goes_alone(r, destination, q))
 		return false;
 	if (!q->write && !r->writes)
 		return true;
 	bit = bit_of(q->key);
 	/* One read may go before the first write. No answer of this node may be in between. */
-	return first->link->place == place && (r->writes || n == 1) && first->at == r->client->out.len &&
-		   (r->keys.data[bit / 8] >> bit % 8 & 1) == 0;
+	return first->link->destination == destination && (r->writes || n == 1) &&
+		   first->at == r->client->out.len && (r->keys.data[bit / 8] >> bit % 8 & 1) == 0;
 }
 
 static Status
@@ -87,30 +87,30 @@ note_key(Router *r, const RouteRequest *q)
 
 /* The link on which requests for this place have gathered, or else one that is free. */
 static Status
-gathering_link(Router *r, RoutePlace place, RouteLink **out)
+gathering_link(Router *r, RouteDestination destination, RouteLink **out)
 {
 	for (*out = r->links; *out != NULL; *out = (*out)->next)
-		if ((*out)->place == place && (*out)->relay.items.len > 0)
+		if ((*out)->destination == destination && (*out)->relay.items.len > 0)
 			return ST_OK;
-	return link_for(r, place, slice_of(NULL, 0), out);
+	return link_for(r, destination, slice_of(NULL, 0), out);
 }
 
 Status
-route_add(Router *r, RoutePlace place, const RouteRequest *q)
+route_add(Router *r, RouteDestination destination, const RouteRequest *q)
 {
-	bool alone = goes_alone(r, place, q);
+	bool alone = goes_alone(r, destination, q);
 	RouteLink *l = NULL;
 	Status st;
 
 	if (r->client->pooled)
-		return pooled_add(r, place, q);
-	if (route_gathers(r) && !joins(r, place, q))
+		return pooled_add(r, destination, q);
+	if (route_gathers(r) && !joins(r, destination, q))
 		KV_TRY(route_finish_queue(r));
-	st = gathering_link(r, place, &l);
+	st = gathering_link(r, destination, &l);
 	if (st == ST_BUSY && !route_gathers(r)) /* the shard has left the map while the queue was answered */
-		return r->kind->refuse(r, q, place, st, NULL);
+		return r->kind->refuse(r, q, destination, st, NULL);
 	KV_TRY(st);
-	r->by_key = is_by_key(r, place);
+	r->by_key = is_by_key(r, destination);
 	r->writes |= q->write;
 	if (r->by_key && !alone)
 		KV_TRY(note_key(r, q));

@@ -3,7 +3,7 @@
  *
  * A *pool backend* is a process that serves many clients, and forwards their writes. If the leader fails before it
  * answers, repeating the writes might do them twice, and an error would leave the client in doubt. So their message
- * (*frame*) is sent again as a *recall*, which the leader answers from its log (backend/notes.h). That is repeated
+ * (*frame*) is sent again as a *recall*, which the leader answers from its log (backend/outcome_log.h). That is repeated
  * until a leader answers or the time is over. A recall ends as if the first frame had been answered up to some request,
  * and refused from there on. So the rest is routed again in the usual way.
  */
@@ -39,11 +39,11 @@ recall_give_id(Exchange *x, Lsn since)
 	x->term = atomic_load(&nodestate()->term);
 	ids.serial++;
 	put_u64(id->bytes, ids.random[0]);
-	put_u16(id->bytes, (uint16_t) ((ids.random[0] + ids.serial) % (NOTE_FENCES / 2)));
+	put_u16(id->bytes, (uint16_t) ((ids.random[0] + ids.serial) % (REQUEST_FENCES / 2)));
 	put_u64(id->bytes + 8, ids.random[1] + ids.serial);
 	/* A follower's own position is newer than that of a link which has been idle. */
-	id->since = x->place == ROUTE_LEADER && notes_since() > NOTES_SINCE_UNKNOWN
-					? max_u64(since, notes_since())
+	id->since = x->destination == ROUTE_LEADER && outcome_log_since() > OUTCOME_LOG_SINCE_UNKNOWN
+					? max_u64(since, outcome_log_since())
 					: since;
 }
 
@@ -99,7 +99,7 @@ recall_is_next(Router *r, uint64_t now_ns, uint64_t deadline_ns)
 {
 	Exchange *x = r->exchange;
 
-	if (x->place == ROUTE_BORROWED)
+	if (x->destination == ROUTE_BORROWED)
 		return false;
 	if (x->state == EXCHANGE_RECALLED) {
 		take_outcome(r, x);
@@ -126,8 +126,8 @@ RouteTries
 recall_count_try(const Router *r)
 {
 	const Exchange *x = r->exchange;
-	bool has_new_leader =
-		x->recalled_elsewhere || (x->place == ROUTE_LEADER && x->term != atomic_load(&nodestate()->term));
+	bool has_new_leader = x->recalled_elsewhere ||
+						  (x->destination == ROUTE_LEADER && x->term != atomic_load(&nodestate()->term));
 
 	return (RouteTries){ .recalls = r->tries.recalls + 1, .leaders = r->tries.leaders + has_new_leader };
 }
@@ -172,14 +172,14 @@ recall_check_expiry(const Router *r)
 void
 recall_prepare(Exchange *x)
 {
-	x->borrows = x->place == ROUTE_LEADER && wal_generation_open(wal_generation());
+	x->borrows = x->destination == ROUTE_LEADER && wal_generation_open(wal_generation());
 	x->noted.answered = (uint32_t) x->done;
 	x->recall_at_ns = 0;
 	x->state = EXCHANGE_IDLE;
 }
 
 bool
-route_was_noted(const Router *r)
+route_had_request_id(const Router *r)
 {
 	return r->exchange != NULL && r->exchange->noted.id.since != 0;
 }
@@ -205,7 +205,7 @@ route_recall_borrowed(Router *r)
 	if (how != EXCHANGE_RECALLED)
 		return ST_NOT_LEADER;
 	x = r->exchange;
-	c->notes->lacks_outcomes = x->lacks_outcomes;
+	c->outcome_log->lacks_outcomes = x->lacks_outcomes;
 	c->in.len = c->in_at = x->done;
 	return buf_append_slice(&c->out, slice_buf(&x->answers));
 }

@@ -57,21 +57,21 @@ route_pause(Router *r, RouteTries *t)
 /* ---- refusals */
 
 void
-route_doubt_map(Router *r, RoutePlace place, const RouteTries *t)
+route_doubt_map(Router *r, RouteDestination destination, const RouteTries *t)
 {
-	if (place <= ROUTE_LEADER || place == shards_self() || r->kind->rereads_ms == 0)
+	if (destination <= ROUTE_LEADER || destination == shards_self() || r->kind->rereads_ms == 0)
 		return;
 	r->wants_table = t->n > 0 && t->n % DOUBT_TRIES == 0;
 	if (!r->wants_table || r->client->pooled)
 		return;
 	r->wants_table = false;
 	op_end_read(r->client);
-	if (shards_fetch_hints((uint16_t) place) != ST_OK) /* a later try asks again */
-		elog(LOG_LEVEL_DEBUG, "shard %d does not tell its ranges: %s", (int) place, status_detail());
+	if (shards_fetch_hints((uint16_t) destination) != ST_OK) /* a later try asks again */
+		elog(LOG_LEVEL_DEBUG, "shard %d does not tell its ranges: %s", (int) destination, status_detail());
 }
 
 bool
-route_redirect(Router *r, RoutePlace shard, Slice nodes)
+route_redirect(Router *r, RouteDestination shard, Slice nodes)
 {
 	if (!r->following || (shard != ROUTE_LEADER && !route_crosses_shards(r)))
 		return false;
@@ -138,11 +138,11 @@ route_takes(Router *r, Status st)
 /* ---- one request follows */
 
 static Status
-refuse(Router *r, const RouteRequest *q, RoutePlace place, Status why, const RouteLink *doubt)
+refuse(Router *r, const RouteRequest *q, RouteDestination destination, Status why, const RouteLink *doubt)
 {
 	r->following = false;
 	r->final = true;
-	return r->kind->refuse(r, q, place, why, doubt);
+	return r->kind->refuse(r, q, destination, why, doubt);
 }
 
 static Status
@@ -155,7 +155,7 @@ take_item(RouteLink *l, const RouteRequest *q, const RelayItem *i)
 		return r->kind->answer(l, q, i);
 	if (link_left_it_here(l, i))
 		return r->kind->run(r, q, doubt);
-	return refuse(r, q, l->place, link_failure(l, i), doubt);
+	return refuse(r, q, l->destination, link_failure(l, i), doubt);
 }
 
 /* One try at Router.to, in the time that the earlier tries have left. */
@@ -179,7 +179,7 @@ try_there(Router *r, const RouteRequest *q, const RouteTries *tries)
 }
 
 Status
-route_time_is_over(RoutePlace to)
+route_time_is_over(RouteDestination to)
 {
 	return status_fail(ST_TIMEOUT, to == ROUTE_LEADER
 									   ? "no leader took the request in time, and nothing was done"
@@ -239,7 +239,7 @@ route_rewind(Router *r)
 	Client *c = r->client;
 
 	r->rewinds = r->borrows = false;
-	(void) client_take_put_back(c);
+	(void) client_take_needs_backend(c);
 	c->in_at = r->safe_in;
 	c->out.len = r->safe_out;
 	if (c->link.refused != ST_OK)
@@ -257,20 +257,21 @@ route_at_leader(Router *r, Slice key, int database, RouteHere here, RouteThere t
 
 	r->final = true;
 	for (;;) {
-		RoutePlace place = r->asks ? r->exchange->place : route_place(r, &q);
+		RouteDestination destination = r->asks ? r->exchange->destination : route_destination(r, &q);
 		bool elected = false;
-		Status st = place != ROUTE_HERE ? there(arg, place, &elected) : here(arg);
+		Status st = destination != ROUTE_HERE ? there(arg, destination, &elected) : here(arg);
 		bool moved = st == ST_WRONG_SHARD && (reports_refusals(r) || route_crosses_shards(r));
 
 		if (elected)
 			continue;
-		if ((!moved && (place != ROUTE_HERE || st != ST_NOT_LEADER)) || client_is_interrupted(r->client))
+		if ((!moved && (destination != ROUTE_HERE || st != ST_NOT_LEADER)) ||
+			client_is_interrupted(r->client))
 			return st;
 		r->final = !reports_refusals(r);
 		if (!route_forwards(r, false) || r->client->link.refused_for != 0 ||
 			!route_has_time(&r->tries, r->kind->rereads_ms))
 			return st;
-		route_doubt_map(r, place, &r->tries);
+		route_doubt_map(r, destination, &r->tries);
 		KV_TRY(route_pause(r, &r->tries));
 	}
 }

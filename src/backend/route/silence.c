@@ -55,7 +55,7 @@ ask_other_nodes(Silence *s, const char *address, Slice nodes, uint64_t now_ns)
 		return SILENCE_GIVE_UP;
 	if (now_ns >= s->other.began_ns + (probe_is_under_way(&s->other) ? TURN_MAX_NS : TURN_MIN_NS)) {
 		s->turn = (s->turn + 1) % INT16_MAX;
-		route_address_in_turn(nodes, s->turn, other);
+		route_nth_address(nodes, s->turn, other);
 		if (strcmp(other, address) != 0)
 			probe_begin(&s->other, other, now_ns);
 	}

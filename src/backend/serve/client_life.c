@@ -14,7 +14,7 @@
 #include "backend/first_auth.h"
 #include "backend/history.h"
 #include "backend/login.h"
-#include "backend/notes.h"
+#include "backend/outcome_log.h"
 #include "backend/ops.h"
 #include "backend/park.h"
 #include "backend/pool.h"
@@ -126,7 +126,7 @@ client_run(Client *c)
 		!resumes && (shards_park(c) || op_park_for_history(c) || (first_auth_waits && first_auth_park(c)));
 	if (c->awaits_users)
 		return ST_OK;
-	if (notes_recalling())
+	if (outcome_log_is_recalling())
 		return recall(c);
 	if (first_auth_waits && !c->pooled)
 		first_auth_found();
@@ -175,7 +175,7 @@ client_free(Client *c)
 	c->protocol->end(c);
 	write_run_free(&c->run);
 	secret_wipe(c->ahead.data, c->ahead.len);
-	notes_free(c);
+	outcome_log_free(c);
 	buf_free(&c->ahead);
 	buf_free(&c->in);
 	buf_free(&c->out);

@@ -81,7 +81,7 @@ lose_client(Connection *n, const char *what)
 {
 	Client *c = n->member.client;
 
-	if (n->is_link || n->stage != STAGE_OPEN || c->door.stranger)
+	if (n->is_link || n->stage != STAGE_OPEN || c->door.needs_login)
 		return conn_failed(&c->conn, ST_CLOSED, "%s", what);
 	n->gone_ns = n->gone_ns != 0 ? n->gone_ns : loop_now_ns;
 	member_wake(c, 0);
@@ -98,7 +98,7 @@ may_receive(const Connection *n)
 
 	if (c->input_ended || n->stage >= STAGE_CLOSING || !client_has_ahead(c))
 		return !c->input_ended;
-	if (c->door.stranger)
+	if (c->door.needs_login)
 		return false;
 	return c->pool.congested || c->park.on == PARK_CHANGE ? client_may_receive_ahead(c)
 														  : c->ahead.len - c->ahead_at < BATCH_BYTES;
@@ -120,7 +120,7 @@ takes_requests(const Client *c)
 
 /* *fresh: Client.in has new bytes. */
 static Status
-receive(Connection *n, bool *fresh)
+receive_requests(Connection *n, bool *fresh)
 {
 	Client *c = n->member.client;
 	bool direct = n->stage == STAGE_OPEN && takes_requests(c) && !client_has_ahead(c);
@@ -131,7 +131,7 @@ receive(Connection *n, bool *fresh)
 	if (direct)
 		client_drop_handled(c);
 	before = to->len;
-	end = receive_available(&c->conn, to, c->door.stranger ? 1 : BATCH_BYTES);
+	end = receive_available(&c->conn, to, c->door.needs_login ? 1 : BATCH_BYTES);
 	c->input_ended = end == CONN_END || end == CONN_BROKEN || (n->gone_ns != 0 && to->len == before);
 	if (n->stage >= STAGE_CLOSING) {
 		c->pool.lingers |= to->len > before;
@@ -263,7 +263,7 @@ is_finished(const Connection *n)
 }
 
 static Status
-run_requests(Connection *n, bool fresh)
+run_connection_requests(Connection *n, bool fresh)
 {
 	Client *c = n->member.client;
 
@@ -335,15 +335,15 @@ is_given_up(Connection *n)
 
 /* Not OK: it has to be closed now. */
 static Status
-serve(Connection *n)
+serve_connection(Connection *n)
 {
 	bool fresh = false;
 
 	if ((n->readable || n->gone_ns != 0 || child_stop || child_retire) && may_receive(n))
-		KV_TRY(receive(n, &fresh));
+		KV_TRY(receive_requests(n, &fresh));
 	n->readable = false;
 	if (n->stage == STAGE_OPEN &&
-		(run_requests(n, fresh) != ST_OK || (!my_client->pool.needs_tunnel && is_finished(n))))
+		(run_connection_requests(n, fresh) != ST_OK || (!my_client->pool.needs_tunnel && is_finished(n))))
 		begin_closing(n);
 	KV_TRY(client_send(my_client));
 	if (n->full_ns != 0)
@@ -357,14 +357,14 @@ serve(Connection *n)
 
 /* MemberKind.run() */
 static void
-run(PoolMember *m)
+run_connection(PoolMember *m)
 {
 	Connection *n = OWNER_OF(m, Connection, member);
 	Status st = is_given_up(n) ? ST_CLOSED : ST_OK;
 
 	if (st == ST_OK && n->stage < STAGE_OPEN && !connection_start(n))
 		return;
-	if (st != ST_OK || serve(n) != ST_OK) {
+	if (st != ST_OK || serve_connection(n) != ST_OK) {
 		connection_close(n);
 	} else if (n->stage == STAGE_OPEN && m->client->pool.needs_tunnel && (st = tunnel_begin(n)) != ST_OK) {
 		m->client->pool.needs_tunnel = false;
@@ -387,7 +387,7 @@ on_ready(EventSource *s)
 void
 connection_open(int fd)
 {
-	static const MemberKind kind = { run };
+	static const MemberKind kind = { run_connection };
 	const Protocol *own = own_port_protocol(backend_protocols, fd);
 	Connection *n = calloc(1, sizeof *n);
 	Client *c = n != NULL ? client_new(own != NULL ? own : backend_protocols[0]) : NULL;

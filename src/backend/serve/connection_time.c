@@ -26,7 +26,7 @@
 /* For so long the requests of a client that has gone continue: quick ones, and any others (rule P7). */
 #define GONE_QUICK_MS 30000
 #define GONE_MS 1000
-#define STRANGER_LOOK_MS 1000
+#define UNAUTHENTICATED_CHECK_MS 1000
 /* poll() reports room for sending only when there is much. A slow client makes little, so it is tried so often. */
 #define SEND_AGAIN_MS 250
 
@@ -53,7 +53,7 @@ check_login(Connection *n)
 	(void) is_past(n, loop_now_ns,
 				   c->door.provisional && pool_room_for_connections(0) <= config.max_backends
 					   ? 2 * LOGIN_PROVISIONAL_LOOK_MS
-					   : STRANGER_LOOK_MS);
+					   : UNAUTHENTICATED_CHECK_MS);
 	st = login_in_time();
 	if (st != ST_TOO_MANY_CONNECTIONS || !c->known || n->stage != STAGE_OPEN)
 		return st;
@@ -66,7 +66,7 @@ check_login(Connection *n)
 static Status
 check_handshake(Connection *n)
 {
-	(void) is_past(n, loop_now_ns, STRANGER_LOOK_MS);
+	(void) is_past(n, loop_now_ns, UNAUTHENTICATED_CHECK_MS);
 	if (link_is_alone(&n->handshake) &&
 		login_is_late(n->active_ns, n->active_ns + MS_NS * (uint64_t) config.login_timeout, loop_now_ns))
 		return status_fail(ST_CLOSED, "the TLS handshake took too long");

@@ -64,8 +64,8 @@ early_digest(Lsn position)
 	if (!size_limits_had_no_sync())
 		return 0;
 	digest = size_limits_no_sync_digest();
-	if (confirming.limits_number != judged_number()) {
-		confirming.limits_number = judged_number();
+	if (confirming.limits_number != access_epoch()) {
+		confirming.limits_number = access_epoch();
 		confirming.limits_from = wal_reserved();
 	}
 	if (size_limits_early_end() <= position)

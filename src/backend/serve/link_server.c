@@ -149,9 +149,9 @@ goes_at_once(const Visitor *v)
 static Status
 tell_since(LinkClient *l)
 {
-	if (!l->tells_since || l->told_since == notes_since())
+	if (!l->tells_since || l->told_since == outcome_log_since())
 		return ST_OK;
-	l->told_since = notes_since();
+	l->told_since = outcome_log_since();
 	return frame_put(&l->client.out, FRAME_SINCE, l->told_since, slice_of(NULL, 0));
 }
 
@@ -399,7 +399,7 @@ tell_clock(LinkClient *l)
 {
 	uint8_t features[1 + sizeof(Lsn)] = { LINK_HAS_POSITIONS | LINK_HAS_NOTES };
 
-	l->told_since = notes_since();
+	l->told_since = outcome_log_since();
 	put_u64(features + 1, l->told_since);
 	l->signed_ns = clock_mono_ns();
 	return frame_put(&l->client.out, FRAME_CLOCK, l->signed_ns / MS_NS, slice_of(features, sizeof features));
@@ -469,7 +469,7 @@ static Status
 handle(Client *c)
 {
 	LinkClient *l = link_of(c);
-	bool leaves = is_stopping() || (l->greeted && !l->node.proved && (secret_known() || c->door.stranger));
+	bool leaves = is_stopping() || (l->greeted && !l->node.proved && (secret_known() || c->door.needs_login));
 	Frame f;
 
 	if (leaves && l->busy == 0) {

@@ -30,7 +30,7 @@ linked_begin(const RequestFrame *q, bool from_node)
 	c->in_at = c->link.answered_in = c->own_version = c->discard = 0;
 	c->told_version = q->told_version;
 	cutoff_set_at(q->cutoff_ms < UINT64_MAX / MS_NS ? q->cutoff_ms * MS_NS : 0);
-	KV_TRY(notes_begin(&q->noted));
+	KV_TRY(outcome_log_begin(&q->noted));
 	KV_TRY(c->protocol->pool->take_context(c, q->context, from_node));
 	return buf_set(&c->in, q->requests);
 }
@@ -39,7 +39,7 @@ static Status
 put_answers(Client *c, uint64_t id, AnswerFrame *a, Buf *frames)
 {
 	a->told_version = c->told_version;
-	a->answers = notes_gave_up() ? slice_of(NULL, 0) : slice_buf(&c->out);
+	a->answers = outcome_log_gave_up() ? slice_of(NULL, 0) : slice_buf(&c->out);
 	KV_TRY(frame_put_answer(frames, id, a));
 	c->out.len = c->link.answered_in = 0;
 	return ST_OK;
@@ -48,20 +48,20 @@ put_answers(Client *c, uint64_t id, AnswerFrame *a, Buf *frames)
 Status
 linked_put_piece(Client *c, uint64_t id, Buf *frames)
 {
-	if (notes_gave_up())
+	if (outcome_log_gave_up())
 		return status_fail(ST_CLOSED, "the sender has to recall its requests");
-	if (notes_are_on())
-		c->notes->is_torn = c->link.answered_in == 0;
+	if (outcome_log_is_on())
+		c->outcome_log->is_torn = c->link.answered_in == 0;
 	return put_answers(c, id, &(AnswerFrame){ .done = (uint32_t) c->link.answered_in }, frames);
 }
 
 static AnswerEnd
 end_of(const Client *c, Status st)
 {
-	if (notes_gave_up())
+	if (outcome_log_gave_up())
 		return ANSWER_FAILED;
-	if (notes_recalling() && st == ST_OK && c->link.refused == ST_OK)
-		return c->notes->lacks_outcomes ? ANSWER_UNKNOWN : ANSWER_RECALLED;
+	if (outcome_log_is_recalling() && st == ST_OK && c->link.refused == ST_OK)
+		return c->outcome_log->lacks_outcomes ? ANSWER_UNKNOWN : ANSWER_RECALLED;
 	if (c->closing && (st == ST_OK || st == ST_CLOSED))
 		return ANSWER_CLOSES;
 	if (st != ST_OK || c->in_at < c->in.len)
@@ -86,6 +86,6 @@ linked_put_end(Client *c, Status st, uint64_t id, Buf *frames)
 	KV_TRY(c->protocol->pool->put_context(c, &c->key));
 	a.context = slice_buf(&c->key);
 	KV_TRY(put_answers(c, id, &a, frames));
-	notes_end();
+	outcome_log_end();
 	return ST_OK;
 }

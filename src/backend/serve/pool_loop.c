@@ -80,7 +80,7 @@ publish_room(void)
 }
 
 static void
-admit(void)
+admit_connections(void)
 {
 	int fd;
 
@@ -160,7 +160,7 @@ has_stopped(void)
 
 /* Run what is ready, and send what it has made. Returns when the loop has to look again. */
 static uint64_t
-work(void)
+run_ready_clients(void)
 {
 	uint64_t due_ns, until_ns = loop_now_ns + GATHER_NS;
 	int rounds = 0;
@@ -203,19 +203,19 @@ wait_until(uint64_t until_ns)
 
 /* New connections wait while handshakes do, so their login_timeout has not begun yet. */
 static void
-iterate(void)
+run_loop_iteration(void)
 {
 	uint64_t due_ns;
 
 	look_at_signals();
 	if (loop_now_ns >= loop.ticked_ns + TICK_NS)
 		tick();
-	due_ns = work();
+	due_ns = run_ready_clients();
 	connections_shake_hands();
 	if (loop.has_arrivals && !connections_await_handshake())
-		admit();
+		admit_connections();
 	if (members_are_ready()) /* mostly their records have just been applied */
-		due_ns = work();
+		due_ns = run_ready_clients();
 	loop.tunnels = tunnels_tend();
 	publish_room();
 	due_ns = min_u64(min_u64(due_ns, idle_memory_tend()), loop_now_ns + SLEEP_NS);
@@ -252,7 +252,7 @@ on_continue(int signo)
 }
 
 static Status
-start(int number)
+start_pool_backend(int number)
 {
 	loop_now_ns = clock_mono_ns();
 	loop.stop_ends_ns = WAIT_FOREVER;
@@ -280,13 +280,13 @@ pool_main(int number)
 	count_process();
 	proc_signal(CHILDSIG_END_CLIENT, on_end_client);
 	proc_signal(SIGCONT, on_continue);
-	if (start(number) != ST_OK) {
+	if (start_pool_backend(number) != ST_OK) {
 		elog(LOG_LEVEL_ERROR, "a pool backend cannot start: %s", status_detail());
 		procslot_sleep(procslot_prepare_sleep(), 1000000); /* its successor would come at once */
 		child_exit(EXIT_FATAL);
 	}
 	while (!has_stopped())
-		iterate();
+		run_loop_iteration();
 	procslot_detach();
 	child_exit(EXIT_SUCCESS);
 }

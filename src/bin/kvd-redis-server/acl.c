@@ -239,7 +239,7 @@ take_rule(Rules *r, const Line *line, const char *rule, const char *known_passwo
 }
 
 static void
-judge_permissions(Rules *r)
+check_permissions(Rules *r)
 {
 	Account *a = &r->account;
 	bool is_whole = has_all_keys(a);
@@ -282,7 +282,7 @@ acl_why_password_is_optional(void)
 
 /* In Redis the line overrides requirepass. That it then opens the server is hardly meant. */
 static void
-judge_default_password(Rules *r)
+check_default_password(Rules *r)
 {
 	const char *required = options.password.text;
 	Account *a = &r->account;
@@ -314,9 +314,9 @@ read_line(const Line *line, Rules *r)
 	begin_rules(r, line);
 	for (int i = 2; i < line->words.n; i++)
 		take_rule(r, line, line->words.word[i], first_password);
-	judge_permissions(r);
+	check_permissions(r);
 	if (strcmp(r->account.name, DEFAULT_USER) == 0)
-		judge_default_password(r);
+		check_default_password(r);
 	else if (r->needs_no_password)
 		object(r, "not supported. Only the user default can do without a password.");
 	if (r->account.passwords > 2)

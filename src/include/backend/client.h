@@ -158,7 +158,7 @@ typedef struct WriteRun {
 	bool conditional;
 	bool keeps_ttl;  /* a put takes the deadline of what it replaces */
 	uint64_t judged; /* number of the table of ranges by which they are this shard's (storage/shard.h) */
-	uint64_t looked; /* judged_number() of then, by which the log refuses them if that has changed */
+	uint64_t checked_epoch; /* access_epoch() of then, by which the log refuses them if that has changed */
 	bool singly; /* ranges or rights change: judge each request again, just before it is written by itself */
 	uint32_t generation;      /* of the gate in which alone they may be written (rule X6); 0: any */
 	struct RangeCheck *check; /* they are written only if these ranges are unchanged (rule X7); NULL: none */
@@ -208,9 +208,9 @@ typedef struct RequestWait {
 	Lsn log_end;              /* when it first waited for a SET that was answered early */
 	uint64_t time_ms;         /* it has asked for this log time, which may not be applied yet */
 	uint64_t yields_until_ns; /* to contention locks */
-	bool wants_turn;          /* its next attempt needs the contention lock `turn` */
-	uint32_t turn;
-	LimitTicket limit;
+	bool wants_lock;          /* its next attempt needs the contention lock `turn` */
+	uint32_t lock;
+	LimitRetry limit;
 } RequestWait;
 
 typedef struct OpWait {
@@ -294,6 +294,7 @@ struct Client {
 	bool closing;       /* after the answers that are in `out` */
 	bool subscribed;    /* it waits for Protocol.put_due(), and so is never idle */
 	bool copies;        /* another node copies data: large answers follow each other */
+	bool fetches_dump;  /* it is redis-cli --rdb, and may stall for longer than other clients */
 	bool reserved_slot; /* one of reserved_connections: for administrators only */
 	uint64_t due_ns; /* subscribed: call put_due() by then. 0: every CLIENT_DUE_MS; WAIT_FOREVER: no time */
 	Buf in;          /* received, from in_at on not yet handled */
@@ -314,11 +315,11 @@ struct Client {
 	bool never_early; /* op_never_answer_early() */
 
 	/* How it is served: src/backend/serve/README.md */
-	bool pooled;   /* it shares a pool backend, so its requests neither sleep nor take long */
-	bool linked;   /* it has no socket, and stands for the client of another process at the end of a link */
-	bool resumes;  /* it was parked, so Protocol.handle() continues a batch */
-	bool put_back; /* the present request has done nothing, and needs a borrowed backend */
-	bool is_quick; /* no request of this batch so far can take long. A protocol need not tell */
+	bool pooled;  /* it shares a pool backend, so its requests neither sleep nor take long */
+	bool linked;  /* it has no socket, and stands for the client of another process at the end of a link */
+	bool resumes; /* it was parked, so Protocol.handle() continues a batch */
+	bool needs_backend; /* the present request has done nothing, and needs a borrowed backend */
+	bool is_quick;      /* no request of this batch so far can take long. A protocol need not tell */
 	/* The pool knows that it sends no more. It may have gone, or still wait for its answers. */
 	bool input_ended;
 	/* The server is about to close it. Its writes that are under way are answered at once, and no request begins. */
@@ -341,14 +342,14 @@ struct Client {
 	LoginDoor door;
 	Login login;
 	Cutoff cutoff;
-	struct Notes *notes; /* backend/notes.h; NULL: none of its requests had an id */
+	struct OutcomeLog *outcome_log; /* backend/outcome_log.h; NULL: none of its requests had an id */
 	HotPace hot_pace;
 	RequestTime time;
 	Trace trace;
 	Client *embedded; /* runs its CALLs (backend/resp.h); NULL: it has sent none */
 
 	bool keeps_writes; /* backend/own_writes.h */
-	struct NotedWrites *noted_writes;
+	struct RecentWrites *own_writes;
 	Waiter waiter;
 	struct Watch *timed_watches;      /* those with a deadline: op_watch.c */
 	const struct Watch *listed_watch; /* the list of watchers shows it; NULL: the next one that is read */

@@ -15,7 +15,7 @@
 /* ---- backend/login.h */
 
 typedef struct LoginDoor {
-	bool stranger;    /* it has to log in, and has not */
+	bool needs_login; /* it has to log in, and has not */
 	bool provisional; /* it is closed early if it is silent or its slot is needed */
 	bool watched;     /* one of these two: call login_in_time() while waiting for it */
 	bool reserved;    /* it has one of reserved_connections */
@@ -33,7 +33,7 @@ typedef struct Login {
 	struct LoginScram *scram;        /* between the two steps of SCRAM; else NULL */
 	struct LoginHashing *hashing;    /* a password that is hashed in slices; else NULL */
 	int turn;                        /* its place among the logins that are being checked, ... */
-	uint64_t turn_word;              /* ... and what it has written there. 0: it has no turn */
+	uint64_t permit_word;            /* ... and what it has written there. 0: it has no turn */
 	uint64_t credentials;            /* login_name_credentials() of this attempt; 0: they have no name */
 	uint64_t scram_user;             /* login_user_hash() of an attempt by SCRAM; else 0 */
 	uint64_t waits_since_ns;         /* for a turn; 0: it does not wait */
@@ -69,8 +69,8 @@ typedef struct KeyGlance {
 
 typedef struct Rights {
 	uint64_t number; /* access_number() when they were read */
-	/* judged_number() before that. What they allow may be written as long as it is the same. */
-	uint64_t looked;
+	/* access_epoch() before that. What they allow may be written as long as it is the same. */
+	uint64_t checked_epoch;
 	uint64_t fresh;    /* the same as long as nothing else has to be looked at, such as the time */
 	uint64_t until_ms; /* the user, its token or a group ends then, ms since 1970; 0: never */
 	uint64_t since;    /* they have been the same since this version; UINT64_MAX: not known */

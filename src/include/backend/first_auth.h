@@ -45,9 +45,9 @@ bool first_auth_park(struct Client *c);
  * one into the file admin.key; its children know what checks it. A full disk does not end the start: then the key of
  * the last one stays good, and a warning says so.
  */
-#define HOUSE_KEY_FILE "admin.key"
-void house_key_make(void);
+#define ADMIN_KEY_FILE "admin.key"
+void admin_key_make(void);
 struct UserLogin;
-void house_key_login(struct UserLogin *out);
+void admin_key_login(struct UserLogin *out);
 
 #endif

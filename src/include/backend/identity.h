@@ -18,7 +18,7 @@
 
 #define USER_NAME_MAX SCRAM_USER_MAX
 /* Who knows the data directory's key: an administrator. No user of that name can be made. */
-#define USER_HOUSE "#local"
+#define USER_OF_ADMIN_KEY "#local"
 /* With tls = certificate, each holder of one is an administrator. Its name is this and the common name. */
 #define USER_HOLDER_PREFIX "cn="
 
@@ -27,7 +27,7 @@ typedef enum LoginKind {
 	LOGIN_NONE, /* not at all */
 	LOGIN_PASSWORD,
 	LOGIN_TOKEN,
-	LOGIN_HOUSE,       /* by the data directory's key */
+	LOGIN_ADMIN_KEY,   /* by the data directory's key */
 	LOGIN_CERTIFICATE, /* of the connection: port/tls.h */
 	LOGIN_NODE /* another node, which knows the cluster's secret; it speaks for `user`, if that is not empty */
 } LoginKind;
@@ -96,7 +96,7 @@ typedef struct UserLogin {
 	int n;             /* how many count; 0: no password will do */
 } UserLogin;
 /*
- * By name, USER_HOUSE among them. OK also for one that does not exist: with a salt that is always the same for that
+ * By name, USER_OF_ADMIN_KEY among them. OK also for one that does not exist: with a salt that is always the same for that
  * name, the usual rounds and n 0, in the same time. So nobody learns who exists. Else what reading fails with.
  */
 KV_CHECK Status users_login(const char *name, UserLogin *out);

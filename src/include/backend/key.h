@@ -107,12 +107,12 @@ typedef struct KeyRange {
 } KeyRange;
 /* The place of an internal key, and the client's key at a place. */
 static inline Slice
-op_key_place(Slice internal)
+op_sort_key(Slice internal)
 {
 	return slice_of(internal.data + 1, internal.len - 1);
 }
 static inline Slice
-op_key_at_place(Slice place)
+op_key_at_sort_key(Slice place)
 {
 	size_t before = op_key_before() - 1;
 

@@ -11,7 +11,7 @@
 
 #include "backend/activity.h"
 #include "backend/follower_state.h"
-#include "backend/notes.h"
+#include "backend/outcome_log.h"
 #include "backend/trace.h"
 #include "common/bytes.h"
 
@@ -50,14 +50,14 @@ typedef enum FrameKind {
 	FRAME_HOT_KEY = 15,  /* backend/hot_keys.h */
 	FRAME_WRITTEN = 13,  /* the writes of later answers end at the id. The follower asks for this once */
 	/* These three need LINK_HAS_NOTES. */
-	FRAME_SINCE = 16, /* the id is notes_since(). The sender asks for this once */
+	FRAME_SINCE = 16, /* the id is outcome_log_since(). The sender asks for this once */
 	FRAME_NOTED = 17, /* a FRAME_REQUEST with a request id */
 	FRAME_RECALL = 18 /* it repeats a FRAME_NOTED, and asks what became of that */
 } FrameKind;
 
 /* What the receiving end can do: bits in the first byte of its FRAME_CLOCK, which may be empty. */
 #define LINK_HAS_POSITIONS 1
-#define LINK_HAS_NOTES 2 /* notes_since() follows that byte, as u64 */
+#define LINK_HAS_NOTES 2 /* outcome_log_since() follows that byte, as u64 */
 
 typedef struct Frame {
 	uint8_t kind;
@@ -77,7 +77,7 @@ typedef struct RequestFrame {
 	Slice sender;     /* between nodes, step 3 of AUTH; for a borrowed backend, a LocalSender */
 	Slice context;    /* PoolKind.put_context() */
 	Slice requests;
-	NotedTry noted; /* it decides the kind of the frame */
+	IdentifiedTry noted; /* it decides the kind of the frame */
 } RequestFrame;
 
 /* All processes of a node are forks of one, so this travels as it is. */

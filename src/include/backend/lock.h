@@ -49,22 +49,22 @@ KV_CHECK Status op_lock_proclaim(Client *c, LockWaiter *w);
 /* A line keeps so many bytes of each value, and none of a value that is in a value file. */
 #define LOCK_PREVIEW 100
 
-typedef struct LockPlace {
+typedef struct LockPosition {
 	Slice key, preview;
 	uint64_t lease, token;
-} LockPlace;
+} LockPosition;
 
 /* It begins as zero. */
 typedef struct LockLine {
-	Buf places; /* LockPlace[] */
+	Buf places; /* LockPosition[] */
 	Arena memory;
 } LockLine;
 
-static inline const LockPlace *
-lock_places(const LockLine *line, size_t *n)
+static inline const LockPosition *
+lock_positions(const LockLine *line, size_t *n)
 {
-	*n = line->places.len / sizeof(LockPlace);
-	return (const LockPlace *) (const void *) line->places.data;
+	*n = line->places.len / sizeof(LockPosition);
+	return (const LockPosition *) (const void *) line->places.data;
 }
 
 /* Replace the contents of `line`. It is empty if the lock is free. */

@@ -35,11 +35,11 @@ KV_CHECK Status login_basic(Slice value);
 KV_CHECK Status login_token(Slice token);
 /*
  * A ticket stands for a password until that changes, on every node. Nothing is stored: it is the user's name with an
- * HMAC by the keys of the password. login_make_ticket() appends one after login_password() has succeeded.
+ * HMAC by the keys of the password. login_make_signed_token() appends one after login_password() has succeeded.
  */
-KV_CHECK Status login_make_ticket(Buf *out);
-bool login_is_ticket(Slice text);
-KV_CHECK Status login_ticket(Slice ticket);
+KV_CHECK Status login_make_signed_token(Buf *out);
+bool login_is_signed_token(Slice text);
+KV_CHECK Status login_signed_token(Slice ticket);
 /*
  * While this is set, the logins by password, token and ticket do not sleep. BUSY: it is not this login's turn; try
  * again in a moment. A failure returns at once, and the caller delays its answer while login_delayed_until() is not 0.

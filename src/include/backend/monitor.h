@@ -33,7 +33,7 @@ monitor_wants(void)
  * A request has come. words: all of a Redis command; without them only the note is shown. from_script: a script calls
  * it.
  */
-void monitor_show(const RequestNote *note, const Slice *words, size_t n, bool from_script);
+void monitor_show(const RequestSummary *note, const Slice *words, size_t n, bool from_script);
 
 /* ---- readers */
 
@@ -45,7 +45,7 @@ typedef struct MonitorCursor {
 
 typedef struct MonitorRecord {
 	uint64_t time_us; /* since 1970 */
-	RequestNote note;
+	RequestSummary note;
 	char address[SLOW_TEXT]; /* "lua": a script has called it */
 	uint32_t words;          /* that the request had */
 	uint32_t word_max;       /* longer ones are cut */

@@ -13,8 +13,8 @@
  *   writes   for each request op_write_fits(), op_write_begin(), op_write_add(), op_write_end(); then
  *            op_write_commit(), before it looks at any other request
  *
- * A *pooled* client shares its process with others, and must not block. So any operation may return PARKED or NEEDS_BACKEND to it before
- * having an effect, and the request runs again later (backend/park.h).
+ * A *pooled* client shares its process with others, and must not block. So any operation may return PARKED or
+ * NEEDS_BACKEND to it before having an effect, and the request runs again later (backend/park.h).
  *
  * Versions in entries, outcomes, conditions and options are those that clients see, which in a shard may differ from
  * log positions (storage/shard_head.h).
@@ -52,9 +52,9 @@ Slice op_shard_addresses(uint16_t shard);
  * Before a command that has keys at certain places among its arguments: are they this shard's now, all of them? `step`
  * apart. WRONG_SHARD, CROSS_SHARD (also keys of two slots that this shard has), STARTING. What it does is judged again.
  */
-KV_CHECK Status op_judge_keys(const Slice *keys, size_t n, size_t step, int database);
+KV_CHECK Status op_check_keys(const Slice *keys, size_t n, size_t step, int database);
 /* The same without the empty key, which is absent in every shard. */
-KV_CHECK Status op_judge_nonempty_keys(const Slice *keys, size_t n, size_t step, int database);
+KV_CHECK Status op_check_nonempty_keys(const Slice *keys, size_t n, size_t step, int database);
 /*
  * Within a read: the next range that this shard has, [first, last) of internal keys, from range number *i on, which
  * moves behind it. Without a table it is all of the keyspace. *found false: there is none.
@@ -64,16 +64,16 @@ KV_CHECK Status op_next_own(Client *c, uint8_t space, uint32_t *i, Buf *first, B
 bool op_has_databases(void);
 /* The keyspace of a Redis database. BAD_REQUEST: this server has none with that number. */
 KV_CHECK Status op_space_of(uint64_t database, uint8_t *space);
-/* op_judge_read() where there are several shards; the other two also where not all may be read, or keys_are_noted. */
+/* op_check_read() where there are several shards; the other two also where not all may be read, or key_accesses_are_tracked. */
 KV_CHECK Status op_shard_read(Client *c, Slice first, Slice end);
-KV_CHECK Status op_get_judged(Client *c, Slice key, Entry *e);
-int op_get_many_judged(Client *c, const Slice *keys, int n, Entry *e, Status *found);
+KV_CHECK Status op_get_checked(Client *c, Slice key, Entry *e);
+int op_get_many_checked(Client *c, const Slice *keys, int n, Entry *e, Status *found);
 /*
  * REQUIRES a read. May it see this internal key? DENIED, LOGIN_NEEDED; WRONG_SHARD; STARTING: this shard is being
  * founded. Any read by key has to ask, by the table as of its snapshot.
  */
 static inline Status
-op_judge_read(Client *c, Slice key)
+op_check_read(Client *c, Slice key)
 {
 	KV_TRY(rights_key(key, RIGHT_READ));
 	return shard_number() == 0 || op_key_is_empty(key) ? ST_OK : op_shard_read(c, key, slice_of(NULL, 0));
@@ -187,10 +187,10 @@ op_get_any(Client *c, Slice key, Entry *e)
 {
 	Status st;
 
-	if (shard_number() != 0 || !rights_reads(key) || keys_are_noted)
-		return op_get_judged(c, key, e);
+	if (shard_number() != 0 || !rights_reads(key) || key_accesses_are_tracked)
+		return op_get_checked(c, key, e);
 	st = kvstore_get(&c->snapshot, key, e);
-	if (!c->put_back)
+	if (!c->needs_backend)
 		hot_keys_read(key);
 	return st;
 }
@@ -217,8 +217,8 @@ op_get_many(Client *c, const Slice *keys, int n, Entry *e, Status *found)
 
 	while (known < n && key_span_has(&my_client->rights.reads, keys[known]))
 		known++;
-	if (shard_number() != 0 || known < n || keys_are_noted) {
-		n = op_get_many_judged(c, keys, n, e, found);
+	if (shard_number() != 0 || known < n || key_accesses_are_tracked) {
+		n = op_get_many_checked(c, keys, n, e, found);
 	} else {
 		n = kvstore_get_many(&c->snapshot, keys, n, e, found);
 		hot_keys_read_many(keys, n);

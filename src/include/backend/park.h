@@ -69,19 +69,19 @@ client_owns_backend(const Client *c)
 }
 
 /* REQUIRES Client.pooled. Returns NEEDS_BACKEND. */
-Status client_put_back(Client *c);
+Status client_require_backend(Client *c);
 
 static inline bool
 client_is_interrupted(const Client *c)
 {
-	return c->put_back || client_is_parked(c);
+	return c->needs_backend || client_is_parked(c);
 }
 
 /* Returns PARKED or NEEDS_BACKEND if the request is interrupted, and otherwise OK. */
 static inline Status
 client_interruption(const Client *c)
 {
-	return client_is_parked(c) ? ST_PARKED : c->put_back ? ST_NEEDS_BACKEND : ST_OK;
+	return client_is_parked(c) ? ST_PARKED : c->needs_backend ? ST_NEEDS_BACKEND : ST_OK;
 }
 
 /*
@@ -102,12 +102,12 @@ status_for_client(Status code)
 
 /* Returns whether the request was put back. */
 static inline bool
-client_take_put_back(Client *c)
+client_take_needs_backend(Client *c)
 {
-	bool was_put_back = c->put_back;
+	bool needed_backend = c->needs_backend;
 
-	c->put_back = false;
-	return was_put_back;
+	c->needs_backend = false;
+	return needed_backend;
 }
 
 static inline void

@@ -76,7 +76,7 @@ KV_CHECK Status pending_delegate(Client *c, const RecordId *record, bool all_of_
  * A request has met conflicts too often: make other backends' writes of its keys and ranges wait, for a second at most.
  * False: somebody else does that now.
  */
-bool pending_insist(PendingRun *p, size_t i);
+bool pending_block_other_writes(PendingRun *p, size_t i);
 /* They may go on. */
 void pending_relent(void);
 

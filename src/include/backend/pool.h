@@ -27,7 +27,7 @@ typedef struct PoolKind {
 	/* Do these first bytes ask for what the pool could only serve through a tunnel? NULL: never. */
 	bool (*keeps_backend)(Slice came);
 	/*
-	 * In place of Protocol.handle(), for a frame that recalls a try (backend/notes.h). Append the answers of the
+	 * In place of Protocol.handle(), for a frame that recalls a try (backend/outcome_log.h). Append the answers of the
 	 * requests that it has done, and end the input after them. NOT_LEADER: another node has to be asked.
 	 */
 	Status (*recall)(Client *c);

@@ -23,22 +23,22 @@
 struct KeyRange;
 struct Op;
 
-/* Keys are audited, or there are size limits: no access may take a short way. rights_look() keeps it up to date. */
-extern bool keys_are_noted;
+/* Keys are audited, or there are size limits: no access may take a short way. rights_refresh() keeps it up to date. */
+extern bool key_accesses_are_tracked;
 
 /* False only in a server that is built to measure what judging costs (contrib/kvbench/bench_rights): all may do all. */
 #if defined KVD_UNJUDGED || defined KVD_RIGHTS_UNJUDGED
-#define RIGHTS_JUDGED false
+#define RIGHTS_ARE_CHECKED false
 #else
-#define RIGHTS_JUDGED true
+#define RIGHTS_ARE_CHECKED true
 #endif
 
 /* May it do that with every key? */
 static inline bool
 rights_on_all(unsigned wanted)
 {
-	return !RIGHTS_JUDGED || (wanted == RIGHTS_OF_KEYS ? my_client->rights.all == wanted
-													   : (my_client->rights.all & wanted) == wanted);
+	return !RIGHTS_ARE_CHECKED || (wanted == RIGHTS_OF_KEYS ? my_client->rights.all == wanted
+															: (my_client->rights.all & wanted) == wanted);
 }
 
 /*
@@ -58,28 +58,28 @@ bool rights_grant_span(Slice start, Slice end, unsigned any_of);
 /* The same for reading or writing one key. */
 bool rights_grant_any(Slice name);
 
-/* For rights_look() */
+/* For rights_refresh() */
 void rights_renew(void);
 /*
  * Take in what has changed. Within a read it does nothing. Gives the number for the log's fence: what is judged after
- * this may be written as long as judged_number() is the same. While users_are_changing(), a pooled client gets the
+ * this may be written as long as access_epoch() is the same. While users_are_changing(), a pooled client gets the
  * permissions of before the change, and a number that the fence refuses.
  */
 static inline uint64_t
-rights_look(void)
+rights_refresh(void)
 {
-	uint64_t number = judged_number();
+	uint64_t number = access_epoch();
 
-	if (!RIGHTS_JUDGED || number == my_client->rights.fresh)
+	if (!RIGHTS_ARE_CHECKED || number == my_client->rights.fresh)
 		return number;
 	rights_renew();
-	return my_client->rights.looked;
+	return my_client->rights.checked_epoch;
 }
 /* Nothing has changed since they were looked at, or there is only one shard and nobody's rights are judged. */
 static inline bool
 rights_are_fresh(void)
 {
-	return RIGHTS_JUDGED ? judged_number() == my_client->rights.fresh : shard_number() == 0;
+	return RIGHTS_ARE_CHECKED ? access_epoch() == my_client->rights.fresh : shard_number() == 0;
 }
 /*
  * REQUIRES rights_are_fresh(). May this client's key be read, is it here, is its length right, and has nobody to be
@@ -90,7 +90,7 @@ rights_at_a_glance(const uint8_t *front, size_t len)
 {
 	const KeyGlance *g = &my_client->rights.glance;
 
-	if (!RIGHTS_JUDGED)
+	if (!RIGHTS_ARE_CHECKED)
 		return len - GLANCE_FRONT - 1 < INTERNAL_KEY_MAX - 1 && !audit_keys_on();
 	return len - g->shortest <= g->more && key_word_at(front + g->at[0]) == g->is[0] &&
 		   key_word_at(front + g->at[1]) == g->is[1];
@@ -112,27 +112,27 @@ void rights_take_settings(void);
 KV_CHECK Status rights_change_own(bool may);
 
 /* ---- keys. DENIED, whose text names right and prefix; LOGIN_NEEDED: nobody has logged in. wanted: Right bits. */
-KV_CHECK Status rights_judge_key(Slice internal, unsigned wanted);
-KV_CHECK Status rights_judge_range(const struct KeyRange *range, unsigned wanted);
+KV_CHECK Status rights_check_key(Slice internal, unsigned wanted);
+KV_CHECK Status rights_check_range(const struct KeyRange *range, unsigned wanted);
 /* A write that a client asked for. Keys of the system keyspace are this server's own business. */
-KV_CHECK Status rights_judge_op(const struct Op *op);
+KV_CHECK Status rights_check_op(const struct Op *op);
 static inline Status
 rights_key(Slice internal, unsigned wanted)
 {
-	return rights_on_all(wanted) ? ST_OK : rights_judge_key(internal, wanted);
+	return rights_on_all(wanted) ? ST_OK : rights_check_key(internal, wanted);
 }
 /* The same for a key as clients name it, or for a channel. what: "this channel", for the message. */
-KV_CHECK Status rights_judge_name(Slice name, unsigned wanted, const char *what);
+KV_CHECK Status rights_check_name(Slice name, unsigned wanted, const char *what);
 static inline Status
 rights_name(Slice name, unsigned wanted, const char *what)
 {
-	return rights_on_all(wanted) ? ST_OK : rights_judge_name(name, wanted, what);
+	return rights_on_all(wanted) ? ST_OK : rights_check_name(name, wanted, what);
 }
 /* All of it. */
 static inline Status
 rights_range(const struct KeyRange *range, unsigned wanted)
 {
-	return rights_on_all(wanted) ? ST_OK : rights_judge_range(range, wanted);
+	return rights_on_all(wanted) ? ST_OK : rights_check_range(range, wanted);
 }
 /*
  * The next range of clients' keys from *from on that may be read, and ends before `to` (unbounded: wherever): from
@@ -162,7 +162,7 @@ Access access_of_kv(int command, int action);
 Access access_of_http(const char *path, bool reads);
 /* May the client do that? DENIED, LOGIN_NEEDED. name: for people. */
 KV_CHECK Status rights_command(Access access, const char *name);
-/* May it delete many keys at once? DENIED: it has USER_NO_FLUSH. REQUIRES rights_look(). */
+/* May it delete many keys at once? DENIED: it has USER_NO_FLUSH. REQUIRES rights_refresh(). */
 KV_CHECK Status rights_flush(void);
 
 #endif

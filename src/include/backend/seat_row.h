@@ -13,33 +13,33 @@
 #include "backend/activity.h"
 #include "backend/seat.h"
 
-#define CARD_SUBSCRIPTIONS 3 /* channels, patterns and shard channels */
+#define SEAT_SUBSCRIPTION_KINDS 3 /* channels, patterns and shard channels */
 #define WATCHER_KEY_MAX 64
 #define BLOCKING_HASHES 32
 
 /* resp/resp_roster.h */
-typedef struct RespCard {
+typedef struct RespClientEntry {
 	uint64_t id; /* client_number(); 0: it is no Redis client */
 	int database, version;
 	int queued, watched; /* commands after MULTI, -1 outside of one; keys of WATCH */
-	uint32_t subscriptions[CARD_SUBSCRIPTIONS];
+	uint32_t subscriptions[SEAT_SUBSCRIPTION_KINDS];
 	uint64_t redirect;   /* of CLIENT TRACKING; 0: none */
 	bool tracks, bcasts; /* CLIENT TRACKING, and its BCAST */
 	bool monitors, no_touch;
 	bool from_node; /* another node forwards requests on it */
 	bool listens;   /* its backend can be woken to send something */
 	bool blocked;   /* it waits in a blocking command */
-} RespCard;
+} RespClientEntry;
 
 /* backend/watchers.h */
-typedef struct WatchNote {
+typedef struct WatchSummary {
 	char user[USER_NAME_MAX + 1];
 	int64_t protocol; /* Protocol.setting */
 	uint32_t ranges;  /* 0: it watches nothing */
 	/* One of them: it begins at `first`, of which a longer one is cut. */
 	bool channels, single;
 	uint8_t first_len, first[WATCHER_KEY_MAX];
-} WatchNote;
+} WatchSummary;
 
 /*
  * What a client watches, and the keys of its blocking command. Few clients have both, so they share their room: the
@@ -50,7 +50,7 @@ typedef struct Awaited {
 	uint16_t rest;      /* their number */
 	uint8_t hashes;     /* 0: the union has the note */
 	union {
-		WatchNote watch;
+		WatchSummary watch;
 		uint32_t hash[BLOCKING_HASHES];
 	};
 } Awaited;
@@ -58,7 +58,7 @@ typedef struct Awaited {
 typedef struct SeatRow {
 	_Alignas(64) _Atomic uint64_t changes; /* odd between seat_begin_change() and seat_end_change() */
 	Activity activity;
-	RespCard card;
+	RespClientEntry entry;
 	Awaited awaited;
 	_Atomic uint64_t watch_cursor;
 	/* Any backend changes these two, so they contain the client's number: resp/resp_roster.c. */

@@ -85,7 +85,7 @@ bool shards_have_database_keys(void);
 /* Which shard has this key by the map. REQUIRES a map. */
 const ShardInfo *shards_owner(Slice key, int database);
 /* The same for a place in the order of one database, which begins with the slot where keys are hashed. */
-const ShardInfo *shards_owner_of_place(Slice place, int database);
+const ShardInfo *shards_owner_of_sort_key(Slice place, int database);
 /* Until the map changes, shards_owner() follows the moves in another shard's table, of ownership_encode_ranges(). */
 KV_CHECK Status shards_take_hints(Slice table);
 /* The same, but it asks that shard, and sleeps meanwhile. */

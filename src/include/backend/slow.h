@@ -3,7 +3,7 @@
  *
  * Every request has to be timed, but describing each one for the slow log would slow down the quick ones. So after a
  * request, a protocol only calls slow_is_due(), which compares the time since the previous one (the *lap*) with a
- * limit. If that is reached, it describes the request, and calls slow_judge(). The first lap begins with the *batch*,
+ * limit. If that is reached, it describes the request, and calls slow_end_lap(). The first lap begins with the *batch*,
  * the requests that were received together.
  *
  * Pipelined writes wait for one common sync, during a later request or after the last one. Forwarded requests wait
@@ -25,7 +25,7 @@
 typedef enum SlowProtocol { SLOW_BINARY, SLOW_HTTP, SLOW_REDIS, SLOW_ETCD } SlowProtocol;
 
 /* What a request asks for. It never holds a value. */
-typedef struct RequestNote {
+typedef struct RequestSummary {
 	SlowProtocol protocol;
 	bool is_redis; /* the command is one of Redis, which the other protocols can send, too */
 	bool waits;    /* it may wait on purpose, so SPENT_OTHER does not count */
@@ -35,22 +35,22 @@ typedef struct RequestNote {
 	char command[SLOW_TEXT];
 	char script[SLOW_TEXT]; /* a digest, or the name of a function; "": none */
 	uint8_t key[SLOW_KEY_BYTES];
-} RequestNote;
+} RequestSummary;
 
-void note_begin(RequestNote *n, SlowProtocol protocol, const char *command);
-void note_set_key(RequestNote *n, Slice key);
+void summary_begin(RequestSummary *n, SlowProtocol protocol, const char *command);
+void summary_set_key(RequestSummary *n, Slice key);
 /* As much of the key as the note has. */
-Slice note_shown_key(const RequestNote *n);
-/* May the client that is served see the key? REQUIRES rights_look(). */
-bool note_key_is_visible(const RequestNote *n);
+Slice summary_shown_key(const RequestSummary *n);
+/* May the client that is served see the key? REQUIRES rights_refresh(). */
+bool summary_key_is_visible(const RequestSummary *n);
 const char *slow_protocol_name(SlowProtocol protocol);
 /* The command as Redis' tools show it: "GET", but "kvd:GET" and "etcd:Range". */
-void note_redis_name(const RequestNote *n, char out[2 * SLOW_TEXT]);
+void summary_redis_name(const RequestSummary *n, char out[2 * SLOW_TEXT]);
 
 /* The requests of a batch whose answers wait. */
 typedef struct SlowBatch {
-	uint32_t waiting;  /* 0 when a batch begins */
-	RequestNote first; /* the protocol fills it when `waiting` leaves 0 */
+	uint32_t waiting;     /* 0 when a batch begins */
+	RequestSummary first; /* the protocol fills it when `waiting` leaves 0 */
 } SlowBatch;
 
 /* A lap of so many ticks has to be judged. It is 0 while each request is wanted: for MONITOR, or for the log. */
@@ -62,7 +62,7 @@ slow_wants_each(void)
 	return atomic_load_explicit(slow_limit, memory_order_relaxed) == 0;
 }
 
-/* After the last request of a batch. True: call slow_judge(). */
+/* After the last request of a batch. True: call slow_end_lap(). */
 static inline bool
 slow_is_due_at_end(void)
 {
@@ -81,16 +81,16 @@ slow_is_due(void)
 	return false;
 }
 
-/* How slow_judge() has divided a lap. */
+/* How slow_end_lap() has divided a lap. */
 typedef struct SlowShares {
 	uint64_t own, earlier; /* ticks of the request, and of those whose answers waited */
 	bool slow;             /* the lap has reached the limit, so all like it are judged */
 } SlowShares;
 
 /* End the lap. note: its request, NULL if there is none. requests: how many were served together, at least 1. */
-SlowShares slow_judge(const SlowBatch *batch, const RequestNote *note, uint32_t requests);
+SlowShares slow_end_lap(const SlowBatch *batch, const RequestSummary *note, uint32_t requests);
 /* The same for a request that has its own lap. */
-void slow_judge_lap(const RequestNote *note, const Lap *lap, const Identity *who, Trace *trace);
+void slow_record_lap(const RequestSummary *note, const Lap *lap, const Identity *who, Trace *trace);
 
 /* ---- answers that the WAL writer sends (ipc/delegate.h) */
 
@@ -98,8 +98,8 @@ void slow_judge_lap(const RequestNote *note, const Lap *lap, const Identity *who
 extern bool slow_answers_left;
 /* They are being left. The protocol's next question is answered with true. */
 void slow_leave_answers(void);
-/* slow_judge_lap() for an answer that was made before its sync. The entry comes with slow_answers_sent(). */
-void slow_answer_ahead(const RequestNote *note, const Lap *lap, const Identity *who, Trace *trace);
+/* slow_record_lap() for an answer that was made before its sync. The entry comes with slow_answers_sent(). */
+void slow_answer_ahead(const RequestSummary *note, const Lap *lap, const Identity *who, Trace *trace);
 /* Is the disk so slow that they will probably need an entry? */
 bool slow_expects_entry(void);
 /* REQUIRES that they are sent or given up. If they were not left after all, their sync has ended just now. */

@@ -24,7 +24,7 @@ typedef struct SlowEntry {
 	uint64_t total_us; /* the sum of us[] */
 	uint64_t us[SPENT_ON_PURPOSE];
 	uint32_t requests; /* that have spent this time together; `note` is of the first */
-	RequestNote note;
+	RequestSummary note;
 	char user[USER_NAME_MAX + 1];
 	char address[SLOW_TEXT];
 	char client[SLOW_TEXT]; /* its name */

@@ -6,7 +6,7 @@
  * record, or several for a very large transaction. They enter the log only if no key that the body read has been
  * written since; else the body runs again. Where that cannot be checked before, the record gets a condition for each
  * such key. A body that wrote nothing needs no record. Correctness needs no locks, but after a conflict transactions
- * queue for the key (take *turns*, ops/txn_turn.h), so that they do not fail again and again.
+ * queue for the key (take *turns*, ops/contention_lock.h), so that they do not fail again and again.
  *
  * So a body may run several times, and has to do the same each time: it depends on what it reads and on its argument,
  * and changes nothing outside but Client.out, which is cut back before it runs again.
@@ -28,8 +28,8 @@
 #define TXN_ANSWERS_MAX ((size_t) 128 << 20)
 
 /* The turns that transactions take at one key; postmaster, before fork. */
-size_t turns_shmem_size(void);
-void turns_shmem_init(void *mem);
+size_t contention_locks_shmem_size(void);
+void contention_locks_shmem_init(void *mem);
 
 typedef struct Txn Txn;
 /* Not OK ends the transaction, nothing is written, and op_txn() gives it back. */
@@ -65,7 +65,7 @@ KV_CHECK Status txn_failure(const Txn *t);
 Status txn_break(Txn *t, Status st);
 /*
  * At the end of a body of op_txn(): the transaction is the whole effect of its request, and this is what a recall needs
- * for the answer (backend/notes.h). The bytes are not copied. op_txn_held() does this by itself.
+ * for the answer (backend/outcome_log.h). The bytes are not copied. op_txn_held() does this by itself.
  */
 void txn_set_answer(Txn *t, Slice answer);
 /* How many writes of keys the body has made so far. */

@@ -4,7 +4,7 @@
  * Transactions are optimistic: their code, the *body*, runs again if a key that it has read was written meanwhile. A
  * long script on busy keys, such as a job queue's clean-up, would lose seconds that way, and its job's lock might
  * expire. So a transaction that is about to become large checks for conflicts early, while a restart is cheap. It also
- * takes a *turn*, an expiring lock that makes other writers of its keys wait (ops/txn_turn.h).
+ * takes a *turn*, an expiring lock that makes other writers of its keys wait (ops/contention_lock.h).
  */
 #ifndef BACKEND_TXN_GROWTH_H
 #define BACKEND_TXN_GROWTH_H

@@ -13,7 +13,7 @@
 
 typedef struct Watcher {
 	char address[ACTIVITY_TEXT_BYTES];
-	WatchNote watch;
+	WatchSummary watch;
 } Watcher;
 
 /* The client watches so many ranges, and `one` is among them. */

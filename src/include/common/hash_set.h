@@ -12,8 +12,8 @@
 
 /* All zeros are an empty set. */
 typedef struct HashSet {
-	uint64_t *place;
-	size_t places, n;
+	uint64_t *bucket;
+	size_t buckets, n;
 } HashSet;
 
 /* OUT_OF_MEMORY. */

@@ -17,7 +17,7 @@ typedef struct KeyTable {
 	size_t entry_size;
 	size_t n;                        /* entries */
 	Buf entries;                     /* theirs, one behind the other */
-	Buf places;                      /* the index by hash, whose size is a power of two; or empty */
+	Buf buckets;                     /* the index by hash, whose size is a power of two; or empty */
 	Arena memory;                    /* of the keys */
 	size_t key_bytes, removed_bytes; /* of `memory`: the keys that are there, and those that were removed */
 } KeyTable;
@@ -43,7 +43,7 @@ key_table_at(const KeyTable *t, size_t i)
 static inline size_t
 key_table_bytes(const KeyTable *t)
 {
-	return t->entries.len + t->places.len + t->key_bytes;
+	return t->entries.len + t->buckets.len + t->key_bytes;
 }
 /* It is empty then, and may be used again. */
 void key_table_free(KeyTable *t);

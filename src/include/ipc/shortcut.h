@@ -17,16 +17,16 @@
 
 /* Each has a row in shortcut.c. */
 typedef enum Shortcut {
-	SHORTCUT_WRITE_RUN,  /* pipelined writes share a record */
-	SHORTCUT_AHEAD,      /* a record is checked against the log's tail, and has no conditions */
-	SHORTCUT_DELEGATE,   /* the WAL writer sends the answers */
-	SHORTCUT_PREDICT,    /* a busy node finds the outcome of a conditional write before the log */
-	SHORTCUT_JOIN,       /* pipelined commands on collections share a transaction */
-	SHORTCUT_MIXED_JOIN, /* reads, TTLs and writes of strings share that transaction, too */
-	SHORTCUT_NEIGHBOUR,  /* the memtable puts an entry beside a known one, without a search */
-	SHORTCUT_PAIR_MEMO,  /* a backend remembers which keys it has noted as used together */
-	SHORTCUT_RECOUNT,    /* INFO corrects the last count of keys by the changes since */
-	SHORTCUT_ZSET_NOTES, /* these four are the savings of types/parts.h, in their order */
+	SHORTCUT_WRITE_RUN,   /* pipelined writes share a record */
+	SHORTCUT_AHEAD,       /* a record is checked against the log's tail, and has no conditions */
+	SHORTCUT_DELEGATE,    /* the WAL writer sends the answers */
+	SHORTCUT_PREDICT,     /* a busy node finds the outcome of a conditional write before the log */
+	SHORTCUT_JOIN,        /* pipelined commands on collections share a transaction */
+	SHORTCUT_MIXED_JOIN,  /* reads, TTLs and writes of strings share that transaction, too */
+	SHORTCUT_NEIGHBOUR,   /* the memtable puts an entry beside a known one, without a search */
+	SHORTCUT_PAIR_MEMO,   /* a backend remembers which keys it has noted as used together */
+	SHORTCUT_RECOUNT,     /* INFO corrects the last count of keys by the changes since */
+	SHORTCUT_ZSET_DELTAS, /* these four are the savings of types/parts.h, in their order */
 	SHORTCUT_ZSET_EDGES,
 	SHORTCUT_ZSET_HOLES,
 	SHORTCUT_ZSET_PATH,

@@ -27,7 +27,7 @@ typedef enum JoinPhase {
 /* A member has reported that it needs the log from `from` on, and that it has copied `done` bytes. */
 void joiners_hear(uint64_t id, JoinPhase phase, Lsn from, uint64_t done);
 /* Give up members that were removed or get nowhere, and all of them if the disk is short. */
-void joiners_turn(const Membership *members);
+void joiners_tick(const Membership *members);
 /* Was this member given up because of the disk, and has it not been in step since? */
 bool joiners_lacked_space(uint64_t id);
 

@@ -171,8 +171,8 @@ typedef enum OwnershipVerdict { OWNERSHIP_HERE, OWNERSHIP_WAIT, OWNERSHIP_ELSEWH
  * May a write (or read) that touches ranges first to last be served? ELSEWHERE if any of them is not here: nothing is
  * cut in silence. *wrong: the first such range.
  */
-OwnershipVerdict ownership_judge(const Ownership *o, uint32_t first, uint32_t last, bool write,
-								 uint32_t *wrong);
+OwnershipVerdict ownership_verdict(const Ownership *o, uint32_t first, uint32_t last, bool write,
+								   uint32_t *wrong);
 
 /* As it is stored under a key of the system (doc/dev/formats-ops.md). OUT_OF_MEMORY. */
 KV_CHECK Status ownership_encode(const Ownership *o, Buf *out);

@@ -7,7 +7,7 @@
  *
  * The number is the log position of the last change, and is published before readers can see that change. So wait until
  * kvstore_applied() is above it, and then read. A permission may also be revoked between a check and its write. So the
- * log refuses a write that was checked under an older judged_number() (WalFence).
+ * log refuses a write that was checked under an older access_epoch() (WalFence).
  */
 #ifndef STORAGE_ACCESS_H
 #define STORAGE_ACCESS_H
@@ -26,12 +26,12 @@ uint64_t access_number(void);
  * table of this shard's ranges (storage/shard.h), and before `applied` passes the change. Load it before the two. In
  * shared memory; writers as theirs.
  */
-extern const _Atomic uint64_t *judged_word;
+extern const _Atomic uint64_t *access_epoch_word;
 
 static inline uint64_t
-judged_number(void)
+access_epoch(void)
 {
-	return atomic_load_explicit(judged_word, memory_order_acquire);
+	return atomic_load_explicit(access_epoch_word, memory_order_acquire);
 }
 
 /* Is this internal key a user, a token or the mode? */

@@ -51,13 +51,13 @@ static inline uint32_t same_value_length(Slice value) { return get_u32(value.dat
  */
 typedef enum Keyspace { KEYSPACE_SYSTEM = 0, KEYSPACE_USER = 1, KEYSPACE_LAST = 16 } Keyspace;
 
-/* A keyspace of users plus this is its twin, which has the parts of its collections (storage/twin.h). */
-#define KEYSPACE_TWIN 128
+/* A keyspace of users plus this is its twin, which has the parts of its collections (storage/part_keys.h). */
+#define KEYSPACE_PARTS 128
 
 static inline bool
-is_twin_space(uint8_t space)
+is_parts_keyspace(uint8_t space)
 {
-	return space >= KEYSPACE_TWIN + KEYSPACE_USER && space <= KEYSPACE_TWIN + KEYSPACE_LAST;
+	return space >= KEYSPACE_PARTS + KEYSPACE_USER && space <= KEYSPACE_PARTS + KEYSPACE_LAST;
 }
 
 /* For people; "?" is none. Databases are numbered as clients do it: 0 is the one that all of them see, "user". */
@@ -69,8 +69,8 @@ keyspace_name(uint8_t space)
 	static const char *const twins[KEYSPACE_LAST] = { "parts", "parts1", "parts2", "parts3", "parts4", "parts5",
 		"parts6", "parts7", "parts8", "parts9", "parts10", "parts11", "parts12", "parts13", "parts14", "parts15" };
 
-	if (is_twin_space(space))
-		return twins[space - KEYSPACE_TWIN - KEYSPACE_USER];
+	if (is_parts_keyspace(space))
+		return twins[space - KEYSPACE_PARTS - KEYSPACE_USER];
 	return space <= KEYSPACE_LAST ? names[space] : "?";
 }
 

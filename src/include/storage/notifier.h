@@ -23,7 +23,7 @@ KV_CHECK Status notifier_start(void);
  */
 uint64_t notifier_round(void);
 /* A round, and the sleep after it. True: it has slept for long, and nobody has woken it. */
-bool notifier_turn(void);
+bool notifier_tick(void);
 /* Free its memory. */
 void notifier_end(void);
 

@@ -35,7 +35,7 @@ static inline bool
 range_is_sound(Slice start, Slice end)
 {
 	return start.len > 0 && start.len <= INTERNAL_KEY_MAX && end.len > 0 && end.len <= INTERNAL_KEY_MAX &&
-		   ((start.data[0] >= KEYSPACE_USER && start.data[0] <= KEYSPACE_LAST) || is_twin_space(start.data[0])) &&
+		   ((start.data[0] >= KEYSPACE_USER && start.data[0] <= KEYSPACE_LAST) || is_parts_keyspace(start.data[0])) &&
 		   slice_cmp(start, end) < 0 &&
 		   (end.data[0] == start.data[0] || (end.len == 1 && end.data[0] == start.data[0] + 1));
 }

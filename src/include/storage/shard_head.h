@@ -28,16 +28,16 @@ extern const ShardHead *shard_head;
 
 /* False only in a server that is built to measure what judging costs (contrib/kvbench/bench_rights). */
 #ifdef KVD_UNJUDGED
-#define JUDGED false
+#define ACCESS_IS_CHECKED false
 #else
-#define JUDGED true
+#define ACCESS_IS_CHECKED true
 #endif
 
 /* 0: this shard has everything, ask no more. Rises with each change of the table. */
 static inline uint64_t
 shard_number(void)
 {
-	return JUDGED ? atomic_load_explicit(&shard_head->number, memory_order_acquire) : 0;
+	return ACCESS_IS_CHECKED ? atomic_load_explicit(&shard_head->number, memory_order_acquire) : 0;
 }
 
 /* A copy of the map with a lower version is out of date. The write may become readable a moment later. */
@@ -50,7 +50,7 @@ shard_map_version(void)
 static inline bool
 shard_is_hashed(void)
 {
-	return JUDGED && atomic_load_explicit(&shard_head->hashed, memory_order_relaxed) != 0;
+	return ACCESS_IS_CHECKED && atomic_load_explicit(&shard_head->hashed, memory_order_relaxed) != 0;
 }
 
 static inline bool

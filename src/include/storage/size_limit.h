@@ -74,7 +74,7 @@ const char *size_limit_name(const SizeLimit *l, char out[SIZE_LIMIT_NAME_MAX]);
 
 /* ---- limit_table.c: any process */
 
-/* It changes together with judged_number(). */
+/* It changes together with access_epoch(). */
 bool size_limits_exist(void);
 bool size_limits_have_cache(void);
 /* Has a cache with no_sync existed since this node's start? */

@@ -18,10 +18,10 @@
 typedef enum SubmitClass { SUBMIT_NORMAL, SUBMIT_DELETES, SUBMIT_URGENT } SubmitClass;
 
 /* The place of a writer in the queue of a size limit. All zero: it has none. */
-typedef struct LimitTicket {
+typedef struct LimitRetry {
 	uint64_t stamp, admitted;
 	int place;
-} LimitTicket;
+} LimitRetry;
 
 /* What a full size limit does with a record that may add data (rule Z6). The rows of its commands say it. */
 typedef enum WhenFull {
@@ -46,8 +46,8 @@ typedef struct Submission {
 	struct RangeCheck *ranges;
 	/* The body becomes several records, and may have any size (storage/chain.h). */
 	const struct ChainPlan *chain;
-	LimitTicket *ticket; /* with no_sleep: the caller keeps it from one try to the next. It may be NULL */
-	Slice note;          /* an OP_NOTE that follows the body, and that `count` leaves out. It may be empty */
+	LimitRetry *ticket; /* with no_sleep: the caller keeps it from one try to the next. It may be NULL */
+	Slice note;         /* an OP_NOTE that follows the body, and that `count` leaves out. It may be empty */
 } Submission;
 
 /* A record in the log. Its positions mean nothing without generation and term (rule G3). */

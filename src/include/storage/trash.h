@@ -9,7 +9,7 @@
 #define STORAGE_TRASH_H
 
 #include "common/key_table.h"
-#include "storage/twin.h"
+#include "storage/part_keys.h"
 
 typedef struct TrashRun {
 	uint64_t first, count;
@@ -21,7 +21,7 @@ typedef struct Trash {
 } Trash;
 
 /* False: it is no valid trash part. */
-bool trash_decode(const TwinKey *part, Slice value, TrashRun *out);
+bool trash_decode(const PartKey *part, Slice value, TrashRun *out);
 /* Within a read. NOT_FOUND: the snapshot has no valid trash part under this key. */
 KV_CHECK Status trash_read(Snapshot *s, Slice key, TrashRun *out);
 /* The range of the keys of a run's elements. */

@@ -29,14 +29,14 @@ KV_CHECK Status zset_score(Collection *c, Slice member, double *score);
 KV_CHECK Status zset_rank(Collection *c, Slice member, uint64_t *rank);
 
 /* A place in the order. By member, it is only meaningful if all scores are equal. */
-typedef struct ZsetPlace {
+typedef struct ZsetBound {
 	enum { ZSET_BY_SCORE, ZSET_BY_MEMBER, ZSET_BY_BOTH } by;
 	ZsetEntry at;
 	bool after; /* the elements that equal `at` come before the place */
-} ZsetPlace;
+} ZsetBound;
 
 /* How many elements come before a place. */
-KV_CHECK Status zset_count_before(Collection *c, const ZsetPlace *place, uint64_t *n);
+KV_CHECK Status zset_count_before(Collection *c, const ZsetBound *place, uint64_t *n);
 
 /* Visits the ranks first to first + n - 1, which have to exist; `reverse` begins with the last one. */
 KV_CHECK Status zset_walk(Collection *c, uint64_t first, uint64_t n, bool reverse, ElementVisit visit,

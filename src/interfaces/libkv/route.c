@@ -575,7 +575,7 @@ find_target(kv_client *c, Call *call, RouteTarget *to)
 	Slice payload = slice_of(c->out.data + PROTO_HEADER_SIZE, c->out.len - PROTO_HEADER_SIZE);
 	RouteTarget found;
 
-	KV_TRY(route_place(c->router, call->command, payload, &found, &call->detail));
+	KV_TRY(route_destination(c->router, call->command, payload, &found, &call->detail));
 	if (to->shard == 0 || found.move >= to->move)
 		*to = found;
 	return ST_OK;

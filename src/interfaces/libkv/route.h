@@ -48,8 +48,8 @@ bool route_has_key(int command);
 /* Are these the data of shards? Other requests are about the node that is connected. */
 bool route_has_data(int command);
 /* The keys of such a request. CROSS_SHARD: *failed is the operation that does not belong to the first one. */
-KV_CHECK Status route_place(const Router *router, int command, Slice payload, RouteTarget *out,
-							uint64_t *failed);
+KV_CHECK Status route_destination(const Router *router, int command, Slice payload, RouteTarget *out,
+								  uint64_t *failed);
 /* The map that scans follow. NULL: their database is with route_last_owner(). */
 const ShardMap *route_scanned_map(const Router *r, int database);
 RouteTarget route_owner_in(const Router *r, int database, Slice key);

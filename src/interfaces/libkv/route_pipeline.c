@@ -57,7 +57,7 @@ choose_shard(const kv_client *c, ProtoCommand command, Slice payload, uint16_t *
 	size_t n;
 
 	if (route_has_key(command))
-		KV_TRY(route_place(c->router, command, payload, &to, &failed));
+		KV_TRY(route_destination(c->router, command, payload, &to, &failed));
 	*shard = to.shard != 0 ? to.shard : shard_map_ranges(&c->router->map, &n)->shard;
 	return ST_OK;
 }

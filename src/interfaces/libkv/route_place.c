@@ -201,7 +201,7 @@ place_lock(const ShardMap *m, Slice payload, RouteTarget *out)
 }
 
 Status
-route_place(const Router *router, int command, Slice payload, RouteTarget *out, uint64_t *failed)
+route_destination(const Router *router, int command, Slice payload, RouteTarget *out, uint64_t *failed)
 {
 	const ShardMap *m = &router->map;
 	Reader r = reader_of(payload.data, payload.len);

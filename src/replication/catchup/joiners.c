@@ -129,7 +129,7 @@ joiners_hear(uint64_t id, JoinPhase phase, Lsn from, uint64_t done)
 
 /* Log is kept only for members, and for each in one row. Otherwise no report would ever release it. */
 static void
-assert_after_turn(const Membership *members)
+assert_after_tick(const Membership *members)
 {
 	for (Joiner *j = fetch_sh->joiners; j < fetch_sh->joiners + MEMBERSHIP_NODES_MAX; j++) {
 		KV_DEBUG_ASSERT(atomic_load(&j->id) != 0 || (atomic_load(&j->from) == 0 && !atomic_load(&j->tables)));
@@ -139,7 +139,7 @@ assert_after_turn(const Membership *members)
 }
 
 void
-joiners_turn(const Membership *members)
+joiners_tick(const Membership *members)
 {
 	bool refused = copies_are_refused();
 
@@ -160,7 +160,7 @@ joiners_turn(const Membership *members)
 			abandon(j);
 		}
 	}
-	assert_after_turn(members);
+	assert_after_tick(members);
 }
 
 bool

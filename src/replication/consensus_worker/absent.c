@@ -53,7 +53,7 @@ needed_by(int place, const RaftPeer *p, uint64_t us)
 }
 
 void
-absent_turn(uint64_t us)
+absent_tick(uint64_t us)
 {
 	const Raft *r = &cons.raft;
 	Lsn absent = UINT64_MAX, followers = UINT64_MAX;

@@ -101,7 +101,7 @@ is_behind(uint64_t us)
 static Ailments
 examine(uint64_t us)
 {
-	return (Ailments) (no_space_turn(us) | (is_behind(us) ? AILS_BEHIND : 0) |
+	return (Ailments) (no_space_tick(us) | (is_behind(us) ? AILS_BEHIND : 0) |
 					   (kvstore_no_space() ? AILS_FULL : 0) |
 					   (atomic_load(&nodestate()->damaged) != 0 ? AILS_DAMAGED : 0));
 }
@@ -353,7 +353,7 @@ give_up_lead(uint64_t us)
 }
 
 void
-ailments_turn(uint64_t us)
+ailments_tick(uint64_t us)
 {
 	Ailments now = examine(us);
 	bool changed = now != own;

@@ -62,7 +62,7 @@ apply_pace_durable(Lsn durable)
 }
 
 void
-apply_pace_turn(uint64_t us)
+apply_pace_tick(uint64_t us)
 {
 	static uint64_t again_us;
 	uint64_t to;

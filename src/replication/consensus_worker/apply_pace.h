@@ -12,6 +12,6 @@
 /* The log is durable up to here. Returns how much of that Raft may know now, and so acknowledge. */
 Lsn apply_pace_durable(Lsn durable);
 /* A new leader that is far behind in applying lets another node lead. */
-void apply_pace_turn(uint64_t us);
+void apply_pace_tick(uint64_t us);
 
 #endif

@@ -92,7 +92,7 @@ file_is_outdated(void)
 }
 
 void
-configuration_turn(void)
+configuration_tick(void)
 {
 	static bool checked;
 

@@ -188,7 +188,7 @@ consensus_start(const Control *control)
 	if (membership_alone(&cons.current.members, cons.raft.self) && raft_voters(&cons.raft.config) == 1) {
 		KV_TRY(lead_alone());
 		raise_level_alone();
-		history_begin_turn();
+		history_begin_tick();
 		clocks_log_offset();
 	}
 	atomic_store(&node->phase, NODE_RUNNING);
@@ -452,14 +452,14 @@ every_while(uint64_t us)
 		clock_us = us;
 		clocks_tick();
 		watch_progress(us);
-		ailments_turn(us);
-		preferred_turn(us);
-		joiners_turn(&cons.current.members);
+		ailments_tick(us);
+		preferred_tick(us);
+		joiners_tick(&cons.current.members);
 		cons.raft.timing.window = (uint64_t) config.replication_window;
-		moves_turn(us);
-		gate_turn();
-		configuration_turn();
-		absent_turn(us);
+		moves_tick(us);
+		gate_tick();
+		configuration_tick();
+		absent_tick(us);
 	}
 	report_turn(us);
 }
@@ -474,9 +474,9 @@ consensus_turn(void)
 	if (wanted_us < most / 1000)
 		most = wanted_us * 1000;
 	peers_wait(deadline_ns < most ? deadline_ns : most);
-	fencing_turn();
+	fencing_tick();
 	cons.sent_after_ns = sent_after_ns(clock_mono_ns());
-	history_begin_turn();
+	history_begin_tick();
 	clocks_log_offset();
 	look_at_log();
 	look_at_fetcher();
@@ -492,12 +492,12 @@ consensus_turn(void)
 		consensus_tell(RAFT_EV_LOG_START, 0, wal_ring_floor(), wal_files_floor());
 	if (us >= raft_deadline_us(&cons.raft))
 		consensus_tell(RAFT_EV_TICK, 0, 0, 0);
-	apply_pace_turn(us);
+	apply_pace_tick(us);
 	preferred_count_setbacks(us);
 	admin_turn();
 	compare_turn(us);
-	wanted_us = wanted_time_turn(us);
-	wanted_us = min_u64(wanted_us, wake_ups_turn(us));
+	wanted_us = wanted_time_tick(us);
+	wanted_us = min_u64(wanted_us, wake_ups_tick(us));
 	ailments_tell_news(us);
 	send_ranges();
 	peers_flush();

@@ -81,7 +81,7 @@ void configuration_follow(const MembershipAt *incoming);
  */
 void configuration_publish_level(void);
 /* Write the file of members, if a full disk has prevented that. */
-void configuration_turn(void);
+void configuration_tick(void);
 
 /* ---- gate.c: may clients write? */
 void gate_open(void);
@@ -93,7 +93,7 @@ void gate_set_alone(bool alone);
 /* The same while clients write: closes the gate for a moment. */
 void gate_change_alone(bool alone);
 /* Alone again, once everything is committed that was inserted while others counted. */
-void gate_turn(void);
+void gate_tick(void);
 
 /* ---- clocks.c: log time and the nodes' wall clocks */
 /* Note the clocks in a message of Raft. Returns when it was sent, by the own monotonic clock in ns. */
@@ -113,7 +113,7 @@ void clocks_log_offset(void);
 
 /* ---- history_begin.c */
 /* Log the beginning of history, if that is due. Costs a few loads otherwise. */
-void history_begin_turn(void);
+void history_begin_tick(void);
 
 /* ---- read_rounds.c */
 /* Do readers wait for a round that raft has to begin (RAFT_EV_READ)? Refuses them if this node does not lead. */
@@ -138,7 +138,7 @@ void assemble_feed(void);
 KV_CHECK Status moves_self(Member *m);
 /* After peers_set_members(). */
 void moves_start(void);
-void moves_turn(uint64_t us);
+void moves_tick(uint64_t us);
 /* Leader: have addresses and the feature level recorded that differ from the configuration. */
 void moves_record(uint64_t us);
 
@@ -172,11 +172,11 @@ void compare_show(ReplView *v);
 #define WANTED_TIME_MSG (RAFT_HOST_KINDS + 10) /* follower to leader: the earliest one in clock_ms; 0: none */
 void wanted_time_message(const RaftMsg *m);
 /* Returns when it needs the next turn; UINT64_MAX: at no particular time. */
-uint64_t wanted_time_turn(uint64_t us);
+uint64_t wanted_time_tick(uint64_t us);
 
 /* ---- ailments.c: nodes that are behind, full or damaged (rule C8) */
 #define AILMENTS_MSG (RAFT_HOST_KINDS + 16) /* to all members: the sender's Ailments in `flags` */
-void ailments_turn(uint64_t us);
+void ailments_tick(uint64_t us);
 void ailments_message(const RaftMsg *m);
 Ailments ailments_of(uint64_t id);
 /* Does any member wait for the others to get further than it is, so that it may discard its data (rule C18)? */
@@ -214,13 +214,13 @@ const Standing *standing_of(uint64_t id);
 
 /* ---- no_space.c: a follower whose disk is too full to catch up (rule C18) */
 /* Before each look at this node's ailments. Returns those that come from the size of the leader's tables. */
-Ailments no_space_turn(uint64_t us);
+Ailments no_space_tick(uint64_t us);
 
 /* ---- absent.c: the log that other members need (rule C19) */
-void absent_turn(uint64_t us);
+void absent_tick(uint64_t us);
 
 /* ---- preferred.c: leader_priority (rule C14) */
-void preferred_turn(uint64_t us);
+void preferred_tick(uint64_t us);
 /* In each turn, since a lead may be short. */
 void preferred_count_setbacks(uint64_t us);
 
@@ -241,6 +241,6 @@ void report_turn(uint64_t us);
 /* ---- fencing.c */
 /* Before this node votes or serves: ask its standbys whether one was promoted. FOREIGN: this node is fenced. */
 KV_CHECK Status fencing_start(void);
-void fencing_turn(void);
+void fencing_tick(void);
 
 #endif

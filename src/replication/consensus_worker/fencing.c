@@ -85,7 +85,7 @@ fencing_start(void)
 }
 
 void
-fencing_turn(void)
+fencing_tick(void)
 {
 	if (!has_new_notice())
 		return;

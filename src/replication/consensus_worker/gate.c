@@ -82,7 +82,7 @@ gate_open(void)
 	atomic_store(&nodestate()->listeners_lost_ms, clock_mono_ms());
 	wal_open_gate();
 	cons.gate_open = true;
-	history_begin_turn(); /* in a new cluster, before any client writes */
+	history_begin_tick(); /* in a new cluster, before any client writes */
 	atomic_store(&nodestate()->gate_open, 1);
 }
 
@@ -103,7 +103,7 @@ gate_change_alone(bool alone)
 }
 
 void
-gate_turn(void)
+gate_tick(void)
 {
 	bool alone = membership_alone(&cons.current.members, cons.raft.self);
 

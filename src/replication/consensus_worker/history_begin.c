@@ -15,7 +15,7 @@
 #include "storage/level.h"
 
 void
-history_begin_turn(void)
+history_begin_tick(void)
 {
 	static uint64_t logged_term;
 	Lsn end;

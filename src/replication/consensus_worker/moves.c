@@ -255,7 +255,7 @@ moves_start(void)
 }
 
 void
-moves_turn(uint64_t us)
+moves_tick(uint64_t us)
 {
 	moves_record(us);
 	remember_addresses();

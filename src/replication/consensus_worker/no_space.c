@@ -63,7 +63,7 @@ may_discard(Lsn reached)
 }
 
 Ailments
-no_space_turn(uint64_t us)
+no_space_tick(uint64_t us)
 {
 	static Lsn reached;
 	static bool was_waiting;

@@ -74,7 +74,7 @@ takes_over_quickly(const RaftPeer *p, uint64_t us)
 }
 
 void
-preferred_turn(uint64_t us)
+preferred_tick(uint64_t us)
 {
 	static uint64_t fit_id, fit_since_us, tried_term;
 	bool leads = cons.raft.role == RAFT_LEADER && !cons.raft.transferring;

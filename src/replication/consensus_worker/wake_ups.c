@@ -158,7 +158,7 @@ wake_ups_hear(const RaftMsg *m)
 /* ---- a turn */
 
 uint64_t
-wake_ups_turn(uint64_t us)
+wake_ups_tick(uint64_t us)
 {
 	bool late = is_busy_without_readers(us);
 

@@ -13,7 +13,7 @@
 /* How long work may wait at a follower without readers. */
 uint64_t wake_ups_delay_us(uint64_t heartbeat_us);
 /* In each turn, after commit has moved. Returns when the next turn is due, in microseconds. */
-uint64_t wake_ups_turn(uint64_t us);
+uint64_t wake_ups_tick(uint64_t us);
 /* For each message of Raft that leaves, and each that comes. */
 void wake_ups_tell(RaftMsg *m);
 void wake_ups_hear(const RaftMsg *m);

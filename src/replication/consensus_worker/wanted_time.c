@@ -89,7 +89,7 @@ move_time(uint64_t us)
 }
 
 uint64_t
-wanted_time_turn(uint64_t us)
+wanted_time_tick(uint64_t us)
 {
 	if (cons.raft.role != RAFT_LEADER)
 		return tell_leader(us);

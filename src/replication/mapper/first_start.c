@@ -120,7 +120,7 @@ first_start_serves(void)
 
 /* The settings of a set that grew from one server name no other shard. */
 static bool
-takes_notes(const Home *h)
+takes_deltas(const Home *h)
 {
 	return !h->grew && kvstore_level_allows(LEVEL_CONFINED);
 }
@@ -131,7 +131,7 @@ first_start_note(Home *h, uint16_t id, uint64_t version)
 	size_t n, others = 0;
 	bool changed;
 
-	if (!takes_notes(h) || id == home_id(&h->map) || version == 0)
+	if (!takes_deltas(h) || id == home_id(&h->map) || version == 0)
 		return false;
 	if (version == HOME_FIRST_VERSION) /* it needs a later map, which tells its directory from a new one */
 		return is_first_map(h);
@@ -154,7 +154,7 @@ first_start_accept(Home *own, uint16_t id)
 	HomeShard *s = home_shard(own, id);
 
 	s->lost = false;
-	s->has_run |= takes_notes(own) && (is_first_map(own) || id == home_id(&own->map));
+	s->has_run |= takes_deltas(own) && (is_first_map(own) || id == home_id(&own->map));
 }
 
 /* ---- signs of a loss */
@@ -188,7 +188,7 @@ first_start_shows_loss(const Home *own, uint16_t id, const Home *other)
 static Status
 mark_lost(uint32_t generation, uint16_t id, Home *own, uint64_t version)
 {
-	if (!takes_notes(own))
+	if (!takes_deltas(own))
 		return status_fail(ST_BUSY, "this shard has lost its data: restore its backup");
 	home_shard(own, id)->lost = true;
 	KV_TRY(map_store(generation, own, version, MAPPER_TIMEOUT_MS));

@@ -23,7 +23,7 @@
 #include "storage/live_bytes.h"
 #include "storage/range.h"
 #include "storage/shard.h"
-#include "storage/twin.h"
+#include "storage/part_keys.h"
 
 #define PIECES_WANTED 256 /* of ordered keys in a shard: so evenly can it give away */
 #define PIECE_BYTES_MIN scaled_bound(65536)
@@ -60,13 +60,14 @@ static Status
 measure(Measure how, Snapshot *s, const Cut *start, const Cut *end, uint64_t *bytes)
 {
 	uint8_t first[1 + CUT_MAX], last[1 + CUT_MAX];
-	uint8_t twin_room[2][TWIN_BOUND_ROOM(1 + CUT_MAX)];
+	uint8_t parts_room[2][PARTS_BOUND_ROOM(1 + CUT_MAX)];
 	Slice from = shard_cut_key(start, false, first), to = shard_cut_key(end, true, last);
 
 	*bytes = 0;
 	KV_TRY(how(s, from, to, bytes));
-	return twin_is_used() ? how(s, twin_bound_in(from, twin_room[0]), twin_bound_in(to, twin_room[1]), bytes)
-						  : ST_OK;
+	return parts_keyspace_is_used()
+			   ? how(s, parts_bound_in(from, parts_room[0]), parts_bound_in(to, parts_room[1]), bytes)
+			   : ST_OK;
 }
 
 static Status

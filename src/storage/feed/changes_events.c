@@ -401,7 +401,7 @@ events_of_range(Feed *f, const Op *op, Lsn version)
 Status
 changes_of_op(Feed *f, const Op *op, Lsn version)
 {
-	if (is_twin_space(op->key.data[0]))
+	if (is_parts_keyspace(op->key.data[0]))
 		return ST_OK;
 	switch (op->kind) {
 	case OP_PUT:

@@ -65,7 +65,7 @@ has_arrived(const Lease *lease)
 }
 
 Status
-lease_judge(uint64_t id, Lsn below, uint64_t now_ms)
+lease_check_alive(uint64_t id, Lsn below, uint64_t now_ms)
 {
 	Lease lease;
 	bool found;
@@ -133,7 +133,7 @@ change_lease(Lease *lease, const LeaseChange *c, uint64_t steady)
 
 /* What becomes of the lease. CONDITION_FAILED: nothing. */
 static Status
-judge_change(const LeaseChange *c, Lsn below, uint64_t now_ms, Lease *after)
+evaluate_change(const LeaseChange *c, Lsn below, uint64_t now_ms, Lease *after)
 {
 	uint64_t steady = now_ms - history_steps();
 	bool found;
@@ -150,12 +150,12 @@ judge_change(const LeaseChange *c, Lsn below, uint64_t now_ms, Lease *after)
 }
 
 Status
-lease_judge_op(const Op *op, Lsn below, uint64_t now_ms)
+lease_evaluate_op(const Op *op, Lsn below, uint64_t now_ms)
 {
 	LeaseChange c = lease_change_of(op);
 	Lease after;
 
-	return judge_change(&c, below, now_ms, &after);
+	return evaluate_change(&c, below, now_ms, &after);
 }
 
 Status
@@ -166,7 +166,7 @@ lease_apply(const Op *op, Lsn below, uint64_t version, uint64_t now_ms)
 	uint8_t value[LEASE_VALUE_MAX];
 	Lease after;
 
-	KV_TRY(judge_change(&c, below, now_ms, &after));
+	KV_TRY(evaluate_change(&c, below, now_ms, &after));
 	e.value = lease_encode(&after, value);
 	apply_entry(&e);
 	if (c.action != LEASE_RENEW)

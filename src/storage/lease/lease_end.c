@@ -213,8 +213,8 @@ add_leases(Record *r, const uint64_t *ids, size_t n, size_t *done)
 static Status
 write_record(uint32_t generation, const Record *r, uint64_t judged, int timeout_ms, LeaseEnded *out)
 {
-	const Submission s = { slice_buf(&r->body),     r->has.ops,    generation,
-						   { judged_word, judged }, SUBMIT_URGENT, .timeout_ms = timeout_ms };
+	const Submission s = { slice_buf(&r->body),           r->has.ops,    generation,
+						   { access_epoch_word, judged }, SUBMIT_URGENT, .timeout_ms = timeout_ms };
 	uint64_t version;
 	Status st = kvstore_commit(&s, &version);
 
@@ -229,7 +229,7 @@ write_record(uint32_t generation, const Record *r, uint64_t judged, int timeout_
 static Status
 end_some(uint32_t generation, const uint64_t *ids, size_t n, int timeout_ms, size_t *done, LeaseEnded *out)
 {
-	uint64_t judged = judged_number();
+	uint64_t judged = access_epoch();
 	Record r = { 0 };
 	Status st = kvstore_wait_applied(atomic_load(&kvs->shard_changed), timeout_ms);
 

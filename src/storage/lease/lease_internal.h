@@ -19,9 +19,9 @@ bool lease_is_coming(const Lease *lease, const Ownership *o);
 /* Has that move ended? Then the lease lives, whatever its deadline, until it is settled. */
 bool lease_has_arrived(const Lease *lease, const Ownership *o);
 /* Does the lease live, in the state below `below` and at this log time? OK, LEASE_GONE; others: cannot tell. */
-KV_CHECK Status lease_judge(uint64_t id, Lsn below, uint64_t now_ms);
+KV_CHECK Status lease_check_alive(uint64_t id, Lsn below, uint64_t now_ms);
 /* REQUIRES APPLY, and an empty batch. Does an OP_LEASE hold? OK, CONDITION_FAILED; others: cannot tell. */
-KV_CHECK Status lease_judge_op(const Op *op, Lsn below, uint64_t now_ms);
+KV_CHECK Status lease_evaluate_op(const Op *op, Lsn below, uint64_t now_ms);
 /* REQUIRES the same as apply_entry(). Carry out an OP_LEASE that holds. */
 KV_CHECK Status lease_apply(const Op *op, Lsn below, uint64_t version, uint64_t now_ms);
 /* REQUIRES the same. The operation has put its key on a lease. */

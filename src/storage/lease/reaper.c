@@ -65,7 +65,8 @@ reaper_is_needed(void)
 {
 	if (joined_is_due(JOINED_SAVE_MS))
 		return true;
-	return atomic_load(&kvs->lease_changes) != 0 || atomic_load(&kvs->twin_used) || size_limits_exist();
+	return atomic_load(&kvs->lease_changes) != 0 || atomic_load(&kvs->parts_keyspace_used) ||
+		   size_limits_exist();
 }
 
 /* By the leader's clock. It only says when to look: the log decides what is over. */

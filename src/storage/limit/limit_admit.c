@@ -129,7 +129,7 @@ note_use(const SizeLimit *l, const Op *op)
 {
 	KeyUse use = { .place = l->place };
 
-	if (l->kind != LIMIT_CACHE || op->kind == OP_DELETE || is_twin_space(op->key.data[0]))
+	if (l->kind != LIMIT_CACHE || op->kind == OP_DELETE || is_parts_keyspace(op->key.data[0]))
 		return ST_OK;
 	use.hash = use_hash(op->key);
 	use_prefetch(use.hash);
@@ -230,7 +230,7 @@ may_replace_unapplied(const Demand *d, const Room *r)
 
 /* For a record that may not fit. BUSY: ask again. */
 static Status
-judge_growth(Demand *d, const Room *r, bool divisible)
+check_growth(Demand *d, const Room *r, bool divisible)
 {
 	LimitFigures *f = limit_figures(d->limit);
 	uint64_t growth, ceiling = r->ceiling;
@@ -281,7 +281,7 @@ try_admit(Demand *d, bool divisible)
 				   (d->bytes > r.share / LARGE_PART || (r.known && !r.evicts && r.settled >= d->ticket))) {
 			return status_fail(ST_NO_SPACE, "these writes do not fit into a size limit together");
 		} else {
-			Status st = judge_growth(d, &r, divisible);
+			Status st = check_growth(d, &r, divisible);
 
 			if (st != ST_OK)
 				return st;
@@ -314,7 +314,7 @@ admit(Demand *d, bool divisible, uint64_t stamp)
 		d->ticket = s->ticket->admitted;
 	while ((st = try_admit(d, divisible)) == ST_BUSY) {
 		if (s->ticket != NULL)
-			*s->ticket = (LimitTicket){ stamp, d->ticket, d->limit->place };
+			*s->ticket = (LimitRetry){ stamp, d->ticket, d->limit->place };
 		if (s->no_sleep || s->keys != NULL) {
 			procslot_wake(PROC_REAPER);
 			return status_fail(ST_BUSY, "the write waits for room within a size limit");

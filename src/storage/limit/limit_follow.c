@@ -84,13 +84,13 @@ overlaps(Follower *f, const SizeLimit *l, const Op *op, bool *out)
 	Buf *bound = &f->view->head;
 	Slice start;
 
-	*out = op->key.data[0] % KEYSPACE_TWIN == l->space;
+	*out = op->key.data[0] % KEYSPACE_PARTS == l->space;
 	if (!*out || shard_is_hashed())
 		return ST_OK;
 	KV_TRY(buf_set(bound, slice_of(&l->space, 1)));
 	KV_TRY(buf_append_slice(bound, size_limit_prefix(l)));
-	if (is_twin_space(op->key.data[0])) {
-		KV_TRY(twin_bound(slice_buf(bound), &f->view->scratch));
+	if (is_parts_keyspace(op->key.data[0])) {
+		KV_TRY(parts_bound(slice_buf(bound), &f->view->scratch));
 		bound = &f->view->scratch;
 	}
 	start = slice_buf(bound);
@@ -145,14 +145,14 @@ narrow_meters(Follower *f, const Op *op, uint64_t *which)
 	const SizeLimit *around;
 	bool whole = false;
 
-	if (start.len > 0 && is_twin_space(start.data[0])) {
-		KV_TRY(twin_head_start(start, &f->view->head, &whole));
+	if (start.len > 0 && is_parts_keyspace(start.data[0])) {
+		KV_TRY(part_head_start(start, &f->view->head, &whole));
 		start = slice_buf(&f->view->head);
 	}
 	if (start.len < before)
 		return ST_OK;
 	start = slice_of(start.data + before, start.len - before);
-	around = size_limits_find(f->view->table, op->key.data[0] % KEYSPACE_TWIN, start);
+	around = size_limits_find(f->view->table, op->key.data[0] % KEYSPACE_PARTS, start);
 	for (int i = 0; i < f->view->table->n; i++) {
 		const SizeLimit *l = &f->view->table->limit[i];
 

@@ -46,9 +46,9 @@ size_after(const SizeLimit *l, const Op *op)
 bool
 limit_is_guard(const Op *op, OpKind kind)
 {
-	TwinKey part;
+	PartKey part;
 
-	return op->kind == kind && is_twin_space(op->key.data[0]) && twin_parse(op->key, &part) &&
+	return op->kind == kind && is_parts_keyspace(op->key.data[0]) && part_key_parse(op->key, &part) &&
 		   part.kind == PART_LEASE;
 }
 
@@ -146,7 +146,7 @@ add_write(Tally *t, const Op *op)
 		KV_TRY(add_staged(&t->snapshot, op->key, &size));
 	else if (t->written.n > known)
 		KV_TRY(read_old(t, w));
-	t->growth.creates |= w->size == 0 && op->kind != OP_DELETE && !is_twin_space(op->key.data[0]);
+	t->growth.creates |= w->size == 0 && op->kind != OP_DELETE && !is_parts_keyspace(op->key.data[0]);
 	if (op->kind == OP_INCR && w->size > 0)
 		return ST_OK;
 	t->growth.net += (int64_t) size - (int64_t) w->size;
@@ -217,12 +217,12 @@ free_range(Tally *t, const Op *op)
 static Status
 free_by_op(Tally *t, const Op *op)
 {
-	TwinKey part;
+	PartKey part;
 	TrashRun run;
 
 	if (op->kind == OP_DELETE_RANGE && op->key.data[0] == t->limit->space)
 		return free_range(t, op);
-	if (op->kind == OP_PUT && twin_parse(op->key, &part) && trash_decode(&part, op->value, &run) &&
+	if (op->kind == OP_PUT && part_key_parse(op->key, &part) && trash_decode(&part, op->value, &run) &&
 		key_table_find(&t->written, op->key) != NULL)
 		return part_sum_add_run(&t->freed, part.prefix, run);
 	return ST_OK;

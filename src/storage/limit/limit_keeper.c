@@ -479,7 +479,7 @@ static Status
 write_evictions(Keeper *k)
 {
 	const Submission s = { slice_buf(&k->body),  k->record.ops,
-						   k->record.generation, { judged_word, k->record.judged },
+						   k->record.generation, { access_epoch_word, k->record.judged },
 						   SUBMIT_DELETES,       .timeout_ms = WRITE_TIMEOUT_MS };
 	uint64_t began_ms = clock_mono_ms();
 	Snapshot unused;
@@ -516,7 +516,7 @@ save_size(Keeper *k, const Meter *m, uint64_t admitted)
 	buf_clear(&k->body);
 	KV_TRY(saved_size_encode(&now, m->limit->place, &k->body));
 	s.body = slice_buf(&k->body);
-	s.fence = (WalFence){ judged_word, k->record.judged };
+	s.fence = (WalFence){ access_epoch_word, k->record.judged };
 	st = kvstore_submit(&s, &record);
 	if (st != ST_OK)
 		return st == ST_BUSY || st == ST_NO_SPACE ? ST_OK : st;

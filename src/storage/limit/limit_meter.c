@@ -66,7 +66,7 @@ meter_restart(Meter *m, uint64_t now_ms)
 	meter_free(m);
 	m->fresh = true;
 	m->generations.entry_size = sizeof(Generation);
-	m->phase = twin_is_used() ? METER_PARTS : METER_HEADS;
+	m->phase = parts_keyspace_is_used() ? METER_PARTS : METER_HEADS;
 	m->began_ms = began_ms != 0 ? began_ms : clock_mono_ms();
 	m->took_ms = clock_mono_ms() - m->began_ms > took_ms ? clock_mono_ms() - m->began_ms : took_ms;
 	m->bucket_ms = BUCKET_MS_LEAST + m->took_ms * WALK_SHARE / METER_BUCKETS;
@@ -121,7 +121,7 @@ meter_size_of(Meter *m, MeterView *v, Entry *e, uint64_t *bytes)
 	KV_TRY(limit_generation_of(e, &generation));
 	if (generation == 0)
 		return ST_OK;
-	KV_TRY(twin_prefix(e->key, generation, &v->scratch));
+	KV_TRY(part_key_prefix(e->key, generation, &v->scratch));
 	g = key_table_find(&m->generations, slice_buf(&v->scratch));
 	*bytes += g != NULL ? g->bytes : 0;
 	return ST_OK;
@@ -180,7 +180,7 @@ count_part(Meter *m, Slice prefix, PartChange change)
 
 /* Most generations have no trash, and need no search for it. */
 static bool
-may_be_trash(const Meter *m, const TwinKey *part)
+may_be_trash(const Meter *m, const PartKey *part)
 {
 	const Generation *g = part->kind == PART_ELEMENT ? key_table_find(&m->generations, part->prefix) : NULL;
 
@@ -191,9 +191,9 @@ static Status
 add_part(Meter *m, MeterView *v, Entry *e)
 {
 	uint64_t bytes;
-	TwinKey part;
+	PartKey part;
 
-	if (!twin_parse(e->key, &part))
+	if (!part_key_parse(e->key, &part))
 		return ST_OK;
 	KV_TRY(limit_size_of_part(m->limit, e, &bytes));
 	if (may_be_trash(m, &part))
@@ -315,9 +315,9 @@ static Status
 change_part(Meter *m, MeterView *v, Slice key)
 {
 	PartChange change = { 0 };
-	TwinKey part;
+	PartKey part;
 
-	if (!has_passed(m, METER_PARTS, key) || !twin_parse(key, &part) || part.kind == PART_TRASH)
+	if (!has_passed(m, METER_PARTS, key) || !part_key_parse(key, &part) || part.kind == PART_TRASH)
 		return ST_OK;
 	KV_TRY(find_part_change(m, v, key, part.prefix, may_be_trash(m, &part), &change));
 	return count_part(m, part.prefix, change);
@@ -332,9 +332,9 @@ change_trash(Meter *m, MeterView *v)
 	for (size_t i = 0; i < m->changed.n; i++) {
 		Changed *c = key_table_at(&m->changed, i);
 		PartChange change = { 0 };
-		TwinKey part;
+		PartKey part;
 
-		if (!is_twin_space(c->key.data[0]) || !twin_parse(c->key, &part) || part.kind != PART_TRASH ||
+		if (!is_parts_keyspace(c->key.data[0]) || !part_key_parse(c->key, &part) || part.kind != PART_TRASH ||
 			!has_passed(m, METER_PARTS, c->key))
 			continue;
 		KV_TRY(find_trash_change(m, v, c->key, part.prefix, below, &change));
@@ -348,10 +348,10 @@ change_trash(Meter *m, MeterView *v)
 static Status
 forget_trash(Meter *m, const Changed *c)
 {
-	TwinKey part;
+	PartKey part;
 
-	return c->trash_gone && twin_parse(c->key, &part) ? count_part(m, part.prefix, (PartChange){ 0, -1 })
-													  : ST_OK;
+	return c->trash_gone && part_key_parse(c->key, &part) ? count_part(m, part.prefix, (PartChange){ 0, -1 })
+														  : ST_OK;
 }
 
 Status
@@ -370,7 +370,7 @@ prefetch_changed(const Meter *m, Lsn at, size_t i, bool parts)
 	for (bool room = true; room && i < m->changed.n; i++) {
 		Slice key = ((const Changed *) key_table_at(&m->changed, i))->key;
 
-		if (is_twin_space(key.data[0]) == parts &&
+		if (is_parts_keyspace(key.data[0]) == parts &&
 			(m->source == SIZE_CARRIED || has_passed(m, parts ? METER_PARTS : METER_HEADS, key)))
 			room = prefetch_add(&p, key, false);
 	}
@@ -386,7 +386,7 @@ each_changed(Meter *m, MeterView *v, bool parts, Status (*visit)(Meter *m, Meter
 
 		if (prefetch_is_due())
 			prefetch_changed(m, visit == add_key ? v->now.at : v->before.at, i, parts);
-		if (is_twin_space(c->key.data[0]) == parts)
+		if (is_parts_keyspace(c->key.data[0]) == parts)
 			KV_TRY(visit(m, v, c->key));
 		c->growth += (int64_t) (m->sum.bytes - before);
 		if (i % RENEW_KEYS == RENEW_KEYS - 1)
@@ -454,11 +454,11 @@ carry_part(Meter *m, MeterView *v, Slice key)
 {
 	PartChange change = { 0 };
 	const Changed *head;
-	TwinKey part;
+	PartKey part;
 
-	if (!twin_parse(key, &part))
+	if (!part_key_parse(key, &part))
 		return ST_OK;
-	KV_TRY(twin_head_key(key, &v->head));
+	KV_TRY(part_head_key(key, &v->head));
 	head = key_table_find(&m->changed, slice_buf(&v->head));
 	if (head == NULL || head->kept != part.generation)
 		return ST_OK;
@@ -528,7 +528,7 @@ typedef struct Walk {
 static Status
 bound_of(const Walk *w, Buf *out)
 {
-	return w->parts ? twin_bound(slice_buf(&w->key), out) : buf_set(out, slice_buf(&w->key));
+	return w->parts ? parts_bound(slice_buf(&w->key), out) : buf_set(out, slice_buf(&w->key));
 }
 
 /* Where keys are hashed, each slot has its own stretch of the prefix. */
@@ -564,7 +564,7 @@ take_entry(Walk *w, Scan *scan, Entry *e)
 	KV_TRY(limit_of_key(w->view->table, e->key, &w->view->head, &head, &l));
 	if (l == own)
 		return meter_owns(w->view, head, false) ? w->visit(w->arg, e) : ST_OK;
-	if (!shard_is_hashed() || head.len <= before || is_twin_space(head.data[0]))
+	if (!shard_is_hashed() || head.len <= before || is_parts_keyspace(head.data[0]))
 		return ST_OK;
 	given = slice_of(head.data + before, head.len - before);
 	if (slice_has_prefix(given, size_limit_prefix(own)))

@@ -25,15 +25,15 @@ counts_as_redis(const SizeLimit *l)
 }
 
 static bool
-is_part(Slice key, TwinKey *part)
+is_part(Slice key, PartKey *part)
 {
-	return is_twin_space(key.data[0]) && twin_parse(key, part);
+	return is_parts_keyspace(key.data[0]) && part_key_parse(key, part);
 }
 
 uint64_t
 limit_size_of_value(const SizeLimit *l, Slice key, Slice value, bool typed)
 {
-	TwinKey part;
+	PartKey part;
 
 	if (counts_as_redis(l) && is_part(key, &part))
 		return redis_size_of_part(part.kind, part.name, value);
@@ -58,7 +58,7 @@ size_limit_add_part(Slice key, Slice value, Buf *scratch, uint64_t *bytes)
 static Status
 complete(const SizeLimit *l, Entry *e)
 {
-	TwinKey part;
+	PartKey part;
 
 	if (!counts_as_redis(l))
 		return chunks_complete_head(e->key, e);
@@ -144,7 +144,7 @@ part_sum_add_generation(PartSum *sum, Slice key, uint64_t generation)
 
 	if (generation == 0)
 		return ST_OK;
-	KV_TRY(twin_prefix(key, generation, &sum->from));
+	KV_TRY(part_key_prefix(key, generation, &sum->from));
 	KV_TRY(slice_prefix_end(slice_buf(&sum->from), &sum->end, &unbounded));
 	KV_TRY(trash_load(&sum->trash, sum->snapshot, slice_buf(&sum->from)));
 	return add_range(sum);

@@ -65,7 +65,7 @@ sample_recall(const Sample *s, Slice key, uint64_t now_ms, Entry *out)
 size_t
 sample_bytes(const Sample *s)
 {
-	return s->keys.entries.cap + s->keys.places.cap + s->keys.key_bytes + s->keys.removed_bytes;
+	return s->keys.entries.cap + s->keys.buckets.cap + s->keys.key_bytes + s->keys.removed_bytes;
 }
 
 static void

@@ -164,7 +164,7 @@ publish(Slice bytes)
 		atomic_store(&limit_shared->table[i], bytes.data[i]);
 	atomic_store(&limit_shared->length, (uint32_t) bytes.len);
 	atomic_fetch_add(&limit_shared->number, 1);
-	access_judge_anew();
+	access_advance_epoch();
 }
 
 void
@@ -347,18 +347,18 @@ limit_key_before(void)
 Status
 limit_of_key(const SizeLimits *t, Slice key, Buf *scratch, Slice *head, const SizeLimit **out)
 {
-	TwinKey part;
+	PartKey part;
 
 	*head = key;
-	if (is_twin_space(key.data[0]) && twin_parse(key, &part)) {
-		KV_TRY(twin_head_key(key, scratch));
+	if (is_parts_keyspace(key.data[0]) && part_key_parse(key, &part)) {
+		KV_TRY(part_head_key(key, scratch));
 		*head = slice_buf(scratch);
 	}
 	*out = limit_of_head(t, *head);
 	return ST_OK;
 }
 
-/* Each part is stored with this prefix, which has its collection's key (twin.h). It counts only if it is long. */
+/* Each part is stored with this prefix, which has its collection's key (part_keys.h). It counts only if it is long. */
 static size_t
 size_of_prefix(Slice prefix)
 {
@@ -368,9 +368,9 @@ size_of_prefix(Slice prefix)
 uint64_t
 limit_size_of(Slice key, size_t value_len)
 {
-	TwinKey part;
+	PartKey part;
 
-	if (is_twin_space(key.data[0]) && twin_parse(key, &part))
+	if (is_parts_keyspace(key.data[0]) && part_key_parse(key, &part))
 		return value_len +
 			   (part.kind == PART_CHUNK ? 0 : key.len - part.prefix.len + size_of_prefix(part.prefix));
 	return key.len - limit_key_before() + value_len;

@@ -70,7 +70,7 @@ count_next(Count *c)
 		return ST_OK;
 	if (e.typed) {
 		KV_TRY(buf_set_next(&c->next, e.key));
-		KV_TRY(twin_add_estimate(e.key, slice_buf(&c->next), &parts));
+		KV_TRY(parts_add_estimate(e.key, slice_buf(&c->next), &parts));
 	}
 	c->bytes += e.key.len + e.value.len + parts.bytes;
 	return ++c->keys < COUNT_KEYS_MAX ? ST_OK : ST_BUSY;

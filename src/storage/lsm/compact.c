@@ -137,11 +137,11 @@ newer_above(const Compaction *c, Slice key, uint64_t version, bool *found)
 static bool
 is_kept(const LsmKept *kept, const Entry *e)
 {
-	bool twin = is_twin_space(e->key.data[0]);
+	bool twin = is_parts_keyspace(e->key.data[0]);
 
 	return kept->from != 0 && e->version >= kept->from &&
-	       slice_cmp(twin ? kept->twin_start : kept->start, e->key) <= 0 &&
-	       slice_cmp(e->key, twin ? kept->twin_end : kept->end) < 0;
+	       slice_cmp(twin ? kept->parts_start : kept->start, e->key) <= 0 &&
+	       slice_cmp(e->key, twin ? kept->parts_end : kept->end) < 0;
 }
 
 /* Rules 1 and 2. Changes *e when it is to be written differently. */

@@ -156,7 +156,7 @@ typedef enum KeyClass { CLASS_SYSTEM, CLASS_USER, CLASS_PARTS, KEY_CLASSES } Key
 static inline KeyClass
 key_class(Slice key)
 {
-	return is_system_key(key) ? CLASS_SYSTEM : key.data[0] < KEYSPACE_TWIN ? CLASS_USER : CLASS_PARTS;
+	return is_system_key(key) ? CLASS_SYSTEM : key.data[0] < KEYSPACE_PARTS ? CLASS_USER : CLASS_PARTS;
 }
 
 static inline bool

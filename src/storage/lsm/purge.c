@@ -114,11 +114,11 @@ still_needed(const Purge *p, const RangeDelete *r)
 static bool
 is_kept(const LsmKept *kept, const RangeDelete *r)
 {
-	bool twin = is_twin_space(r->start.data[0]);
+	bool twin = is_parts_keyspace(r->start.data[0]);
 
 	return kept->from != 0 && r->version >= kept->ranges &&
-		   slice_cmp(r->start, twin ? kept->twin_end : kept->end) < 0 &&
-		   slice_cmp(twin ? kept->twin_start : kept->start, r->end) < 0;
+		   slice_cmp(r->start, twin ? kept->parts_end : kept->end) < 0 &&
+		   slice_cmp(twin ? kept->parts_start : kept->start, r->end) < 0;
 }
 
 static Status

@@ -20,7 +20,7 @@
 #include "storage/history.h"
 #include "storage/level.h"
 #include "storage/range.h"
-#include "storage/twin.h"
+#include "storage/part_keys.h"
 
 /* First byte of an operation's value: a founding, whose table follows. Else it is the kind of a step. */
 #define SHARD_FOUND 0
@@ -121,7 +121,7 @@ publish(const Ownership *o, uint64_t changed, bool quiet)
 		atomic_store(&kvs->shard.rising, is_rising(o));
 		atomic_store(&kvs->shard.hashed, o->placement == PLACEMENT_HASHED);
 		atomic_store(&kvs->shard.number, is_table(before) ? before + 1 : 1);
-		access_judge_anew();
+		access_advance_epoch();
 	}
 	lwlock_release(LWLOCK_SHARD_TABLE, 0);
 }
@@ -138,7 +138,7 @@ kvstore_shard_await(void)
 	uint64_t none = 0;
 
 	(void) atomic_compare_exchange_strong(&kvs->shard.number, &none, SHARD_AWAITED);
-	access_judge_anew();
+	access_advance_epoch();
 }
 
 /*
@@ -199,7 +199,7 @@ LsmKept
 shard_kept(void)
 {
 	static PROCESS_LOCAL uint8_t start[1 + CUT_MAX], end[1 + CUT_MAX];
-	static PROCESS_LOCAL uint8_t twins[2][TWIN_BOUND_ROOM(1 + CUT_MAX)];
+	static PROCESS_LOCAL uint8_t twins[2][PARTS_BOUND_ROOM(1 + CUT_MAX)];
 	const Ownership *o = kvs->shard_table;
 	LsmKept k = { .from = 0 };
 
@@ -219,8 +219,8 @@ shard_kept(void)
 	}
 	lwlock_release(LWLOCK_SHARD_TABLE, 0);
 	if (k.from != 0) {
-		k.twin_start = twin_bound_in(k.start, twins[0]);
-		k.twin_end = twin_bound_in(k.end, twins[1]);
+		k.parts_start = parts_bound_in(k.start, twins[0]);
+		k.parts_end = parts_bound_in(k.end, twins[1]);
 	}
 	return k;
 }
@@ -253,7 +253,7 @@ has_keys(Lsn below, uint64_t now_ms, bool *any)
 		if (st != ST_OK)
 			break;
 		st = kvstore_scan_next(sc, &e);
-		*any = st == ST_OK && !is_twin_space(e.key.data[0]);
+		*any = st == ST_OK && !is_parts_keyspace(e.key.data[0]);
 		if (st == ST_BUSY)
 			st = buf_set(&next, kvstore_scan_last(sc));
 		else if (st == ST_OK)
@@ -309,13 +309,13 @@ may_have_entries(uint8_t space, Lsn below)
 static Status
 delete_with_parts(Slice start, Slice end, uint64_t version)
 {
-	uint8_t twins[2][TWIN_BOUND_ROOM(1 + CUT_MAX)];
+	uint8_t twins[2][PARTS_BOUND_ROOM(1 + CUT_MAX)];
 
 	KV_TRY(apply_range(&(RangeDelete){ start, end, version }));
-	if (!twin_is_used())
+	if (!parts_keyspace_is_used())
 		return ST_OK;
 	return apply_range(
-		&(RangeDelete){ twin_bound_in(start, twins[0]), twin_bound_in(end, twins[1]), version + 1 });
+		&(RangeDelete){ parts_bound_in(start, twins[0]), parts_bound_in(end, twins[1]), version + 1 });
 }
 
 /* The step is alone in its record, which has more than two bytes for each database. So these versions are free. */
@@ -328,7 +328,7 @@ delete_range(const MoveStep *s, uint64_t version)
 	for (uint8_t space = start.data[0]; slice_cmp(slice_of(&space, 1), end) < 0; space++) {
 		bool is_first = space == start.data[0];
 
-		if (is_first || may_have_entries(space, version) || may_have_entries(space + KEYSPACE_TWIN, version))
+		if (is_first || may_have_entries(space, version) || may_have_entries(space + KEYSPACE_PARTS, version))
 			KV_TRY(delete_with_parts(is_first ? start : slice_of(&space, 1),
 									 space == end.data[0] ? end : range_space_end(space),
 									 version + 2 * (uint64_t) (space - KEYSPACE_USER)));

@@ -13,7 +13,7 @@
 #include "shard_internal.h"
 #include "storage/history.h"
 #include "storage/level.h"
-#include "storage/twin.h"
+#include "storage/part_keys.h"
 
 #define PROGRESS_KEY (sizeof SHARD_KEY - 1 + 8)
 
@@ -95,15 +95,15 @@ check_page(const MoveStep *s, const CopyPage *page, PageSum *sum)
 {
 	uint8_t start_buf[1 + CUT_MAX], end_buf[1 + CUT_MAX];
 	Slice start = shard_cut_key(&s->start, false, start_buf), end = shard_cut_key(&s->end, true, end_buf);
-	uint8_t twins[2][TWIN_BOUND_ROOM(1 + CUT_MAX)];
-	Slice twin_start = twin_bound_in(start, twins[0]), twin_end = twin_bound_in(end, twins[1]);
+	uint8_t twins[2][PARTS_BOUND_ROOM(1 + CUT_MAX)];
+	Slice parts_start = parts_bound_in(start, twins[0]), parts_end = parts_bound_in(end, twins[1]);
 	Reader r = reader_of(page->ops.data, page->ops.len);
 	Op op;
 
 	*sum = (PageSum){ .level = page->in_parts ? LEVEL_HISTORY : LEVEL_FIRST };
 	while (reader_left(&r) > 0) {
 		if (op_decode(&r, &op) != ST_OK ||
-			!(belongs(&op, s->move, start, end) || belongs(&op, s->move, twin_start, twin_end)))
+			!(belongs(&op, s->move, start, end) || belongs(&op, s->move, parts_start, parts_end)))
 			return status_fail(ST_BAD_REQUEST, "operation %u of a page is not one of this range", sum->ops);
 		sum->ops++;
 		sum->index_bytes += lease_index_cost(&op);

@@ -130,10 +130,10 @@ wait_add(Interest interest)
 	if (m != NULL) {
 		m->count = 1;
 		my_waiter->lines += span.line != 0;
-		tell_more(note_make(NOTE_ADD, &span, m->ticket), false);
+		tell_more(interest_message_make(INTEREST_ADD, &span, m->ticket), false);
 	} else {
 		my_waiter->everything = true;
-		tell_more(note_make(NOTE_EVERYTHING, NULL, 0), false);
+		tell_more(interest_message_make(INTEREST_EVERYTHING, NULL, 0), false);
 	}
 }
 
@@ -153,7 +153,7 @@ wait_remove(Interest interest)
 		withdraw_all();
 		return;
 	}
-	waiters_tell_less(my_waiter, note_make(NOTE_REMOVE, &span, 0), span.line != 0);
+	waiters_tell_less(my_waiter, interest_message_make(INTEREST_REMOVE, &span, 0), span.line != 0);
 }
 
 void
@@ -167,9 +167,9 @@ wait_set_time(uint64_t log_time)
 		return;
 	}
 	if (log_time != 0)
-		tell_more(note_make(NOTE_TIME, NULL, log_time), true);
+		tell_more(interest_message_make(INTEREST_TIME, NULL, log_time), true);
 	else
-		waiters_tell_less(my_waiter, note_make(NOTE_TIME, NULL, 0), false);
+		waiters_tell_less(my_waiter, interest_message_make(INTEREST_TIME, NULL, 0), false);
 	wake_if_time_has_come();
 }
 

@@ -4,9 +4,9 @@
  * The notifier process wakes clients when keys change (storage/wait.h). Each backend tells it what its clients wait
  * for, by messages in shared memory that are called *notes*.
  *
- * A queue has one writer and one reader, and needs no lock, so either may be killed at any time. NOTE_CLEAR withdraws
+ * A queue has one writer and one reader, and needs no lock, so either may be killed at any time. INTEREST_CLEAR withdraws
  * all that a backend waits for, as after its death, and must not fail. So every other note leaves room for one
- * NOTE_CLEAR. If that room is taken, the last note is a NOTE_CLEAR already.
+ * INTEREST_CLEAR. If that room is taken, the last note is a INTEREST_CLEAR already.
  */
 #include "wait_shared.h"
 
@@ -46,7 +46,7 @@ wait_shmem_init(void *mem, int slots)
 /* ---- notes and queues */
 
 Note
-note_make(NoteKind kind, const Span *span, uint64_t number)
+interest_message_make(InterestMessageKind kind, const Span *span, uint64_t number)
 {
 	Note note = { .kind = (uint8_t) kind, .number = number };
 
@@ -65,7 +65,7 @@ note_make(NoteKind kind, const Span *span, uint64_t number)
 }
 
 Span
-note_span(const Note *note)
+interest_message_span(const Note *note)
 {
 	return (Span){ .low = slice_of(note->bytes, note->low_len),
 				   .high = slice_of(note->bytes + note->low_len, note->high_len),
@@ -88,9 +88,9 @@ queue_push(int slot, const Note *note)
 {
 	WaitSlot *s = &wait_shared->slots[slot];
 	uint32_t at = atomic_load(&s->pushed), used = at - atomic_load(&s->drained);
-	size_t len = note_size(note), first = before_wrap(at, len);
+	size_t len = interest_message_size(note), first = before_wrap(at, len);
 
-	if (used + len + (note->kind == NOTE_CLEAR ? 0 : NOTE_HEAD_BYTES) > WAIT_QUEUE_BYTES)
+	if (used + len + (note->kind == INTEREST_CLEAR ? 0 : INTEREST_HEAD_BYTES) > WAIT_QUEUE_BYTES)
 		return false;
 	memcpy(s->queue + at % WAIT_QUEUE_BYTES, note, first);
 	memcpy(s->queue, (const uint8_t *) note + first, len - first);
@@ -121,9 +121,9 @@ queue_pop(int slot, Note *note)
 
 	if (at == atomic_load(&s->pushed))
 		return false;
-	copy_out(s, at, note, NOTE_HEAD_BYTES);
-	copy_out(s, at, note, note_size(note));
-	atomic_store(&s->drained, at + (uint32_t) note_size(note));
+	copy_out(s, at, note, INTEREST_HEAD_BYTES);
+	copy_out(s, at, note, interest_message_size(note));
+	atomic_store(&s->drained, at + (uint32_t) interest_message_size(note));
 	return true;
 }
 
@@ -131,7 +131,7 @@ void
 queue_withdraw(int slot)
 {
 	WaitSlot *s = &wait_shared->slots[slot];
-	const Note clear = note_make(NOTE_CLEAR, NULL, 0);
+	const Note clear = interest_message_make(INTEREST_CLEAR, NULL, 0);
 
 	atomic_store(&s->paused, 0);
 	if (atomic_load(&s->waiters) == 0)

@@ -20,18 +20,18 @@
 /* A waiter's *mark* is its number modulo this. Waiters of a process that share a mark are woken together. */
 #define WAIT_MARKS 16384
 
-typedef enum NoteKind {
-	NOTE_ADD,
-	NOTE_REMOVE,
-	NOTE_TIME,
-	NOTE_EVERYTHING, /* any record, until the waiter leaves */
-	NOTE_LEAVE,      /* one waiter has no interests any more */
-	NOTE_CLEAR       /* no waiter of the process has any */
-} NoteKind;
+typedef enum InterestMessageKind {
+	INTEREST_ADD,
+	INTEREST_REMOVE,
+	INTEREST_TIME,
+	INTEREST_EVERYTHING, /* any record, until the waiter leaves */
+	INTEREST_LEAVE,      /* one waiter has no interests any more */
+	INTEREST_CLEAR       /* no waiter of the process has any */
+} InterestMessageKind;
 
 /* What a backend tells the notifier. In a queue, the bytes end after low_len + high_len. */
 typedef struct Note {
-	uint64_t number; /* the ticket of NOTE_ADD, the time of NOTE_TIME */
+	uint64_t number; /* the ticket of INTEREST_ADD, the time of INTEREST_TIME */
 	uint64_t hash, line, filter;
 	uint32_t waiter;  /* Waiter.number */
 	uint16_t account; /* wait_charge_to() */
@@ -39,7 +39,7 @@ typedef struct Note {
 	uint8_t bytes[2 * SPAN_BYTES];
 } Note;
 
-#define NOTE_HEAD_BYTES offsetof(Note, bytes)
+#define INTEREST_HEAD_BYTES offsetof(Note, bytes)
 
 /* The owner is the slot's process, or the WAL writer after that one's death. */
 typedef struct WaitSlot {
@@ -97,13 +97,13 @@ void wait_wake_notifier(void);
 /* The slot's owner has died. */
 void wait_withdraw_slot(int slot);
 
-Note note_make(NoteKind kind, const Span *span, uint64_t number);
-Span note_span(const Note *note);
+Note interest_message_make(InterestMessageKind kind, const Span *span, uint64_t number);
+Span interest_message_span(const Note *note);
 
 static inline size_t
-note_size(const Note *note)
+interest_message_size(const Note *note)
 {
-	return NOTE_HEAD_BYTES + note->low_len + note->high_len;
+	return INTEREST_HEAD_BYTES + note->low_len + note->high_len;
 }
 
 /* The owner. False: the queue has no room. The note counts after queue_announce(). */

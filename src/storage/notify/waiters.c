@@ -17,7 +17,7 @@
 #include "storage/kvstore.h"
 
 /* With so many more unsent notes than it took to tell all interests, the notes are dropped and all is told again. */
-#define UNSENT_NOTES_MAX (UINT64_C(2) * WAIT_INTERESTS_MAX)
+#define UNSENT_MESSAGES_MAX (UINT64_C(2) * WAIT_INTERESTS_MAX)
 
 typedef struct Waiters {
 	uint32_t count;
@@ -126,14 +126,14 @@ drop_unsent(void)
 }
 
 static void
-keep_note(const Waiter *w, Note note)
+keep_message(const Waiter *w, Note note)
 {
 	if (w != NULL) {
 		note.waiter = w->number;
 		note.account = w->account;
 	}
 	all.kept++;
-	all.tell_anew = all.tell_anew || buf_append(&all.unsent, &note, note_size(&note)) != ST_OK;
+	all.tell_anew = all.tell_anew || buf_append(&all.unsent, &note, interest_message_size(&note)) != ST_OK;
 }
 
 static void
@@ -141,11 +141,11 @@ keep_interests(Waiter *w)
 {
 	waiters_advance(w);
 	if (w->everything)
-		keep_note(w, note_make(NOTE_EVERYTHING, NULL, 0));
+		keep_message(w, interest_message_make(INTEREST_EVERYTHING, NULL, 0));
 	if (w->time != 0)
-		keep_note(w, note_make(NOTE_TIME, NULL, w->time));
+		keep_message(w, interest_message_make(INTEREST_TIME, NULL, w->time));
 	for (const TopicMember *m = w->holder.members; m != NULL; m = m->next_held)
-		keep_note(w, note_make(NOTE_ADD, &m->topic->span, m->ticket));
+		keep_message(w, interest_message_make(INTEREST_ADD, &m->topic->span, m->ticket));
 	w->last_note = all.kept;
 	w->late = true;
 }
@@ -154,7 +154,7 @@ static void
 keep_all_interests(void)
 {
 	drop_unsent();
-	keep_note(NULL, note_make(NOTE_CLEAR, NULL, 0));
+	keep_message(NULL, interest_message_make(INTEREST_CLEAR, NULL, 0));
 	visit_all(keep_interests);
 	all.retold = all.kept - all.sent;
 }
@@ -167,11 +167,11 @@ push_one(void)
 	Note note;
 	Waiter *w;
 
-	memcpy(&note, p, NOTE_HEAD_BYTES);
-	memcpy(&note, p, note_size(&note));
+	memcpy(&note, p, INTEREST_HEAD_BYTES);
+	memcpy(&note, p, interest_message_size(&note));
 	if (!queue_push(my_slot_no, &note))
 		return false;
-	all.unsent_at += note_size(&note);
+	all.unsent_at += interest_message_size(&note);
 	all.sent++;
 	w = find(note.waiter);
 	if (w != NULL && w->late && w->last_note == all.sent) {
@@ -202,12 +202,12 @@ push_unsent(void)
 }
 
 static void
-send_notes(bool urgent)
+send_messages(bool urgent)
 {
 	WaitSlot *s = own_slot();
 	uint32_t pushed = atomic_load(&s->pushed);
 
-	if (all.tell_anew || all.kept - all.sent > 2 * all.retold + UNSENT_NOTES_MAX)
+	if (all.tell_anew || all.kept - all.sent > 2 * all.retold + UNSENT_MESSAGES_MAX)
 		keep_all_interests();
 	if (!push_unsent()) {
 		atomic_store(&s->wants_room, 1);
@@ -269,9 +269,9 @@ waiters_tell_more(Waiter *w, Note note, bool urgent)
 {
 	if (!w->entered)
 		enter(w);
-	keep_note(w, note);
+	keep_message(w, note);
 	w->last_note = all.kept;
-	send_notes(urgent);
+	send_messages(urgent);
 	w->late = all.sent < w->last_note;
 	w->before = (Unmatched){ 0 };
 	read_up_to_applied(w);
@@ -280,8 +280,8 @@ waiters_tell_more(Waiter *w, Note note, bool urgent)
 void
 waiters_tell_less(Waiter *w, Note note, bool urgent)
 {
-	keep_note(w, note);
-	send_notes(urgent);
+	keep_message(w, note);
+	send_messages(urgent);
 }
 
 void
@@ -298,7 +298,7 @@ waiters_leave(Waiter *w)
 		return;
 	}
 	atomic_store(&own_slot()->waiters, all.count);
-	waiters_tell_less(w, note_make(NOTE_LEAVE, NULL, 0), true);
+	waiters_tell_less(w, interest_message_make(INTEREST_LEAVE, NULL, 0), true);
 }
 
 bool
@@ -333,7 +333,7 @@ waiters_collect(void)
 	all.tell_anew |= epoch != all.epoch;
 	all.epoch = epoch;
 	if (has_unsent())
-		send_notes(true);
+		send_messages(true);
 	if (hit != 0) {
 		if (hit > all.seen)
 			all.seen = min_u64(hit, seen);

@@ -11,7 +11,7 @@
 #include "storage/databases.h"
 #include "storage/disk_wait.h"
 #include "storage/shard.h"
-#include "storage/twin.h"
+#include "storage/part_keys.h"
 
 /* A scan is cheaper than point reads for more chunks. */
 #define POINT_CHUNKS 8
@@ -32,7 +32,7 @@ chunk_key(const StoredChunks *c, size_t number, Buf *out)
 {
 	uint8_t name[PART_NUMBER_SIZE];
 
-	return twin_part_key(slice_buf(&c->prefix), PART_CHUNK, part_number(number, name), out);
+	return part_key_make(slice_buf(&c->prefix), PART_CHUNK, part_number(number, name), out);
 }
 
 /* ChunkSource */
@@ -56,7 +56,7 @@ next_chunk(void *arg, size_t number, Slice *chunk)
 static Status
 copy_stored(StoredChunks *c, Slice key, const ChunkHead *h, size_t from, size_t len, Buf *out)
 {
-	Status st = twin_prefix(key, h->generation, &c->prefix);
+	Status st = part_key_prefix(key, h->generation, &c->prefix);
 
 	if (st == ST_OK)
 		st = chunks_copy(h, next_chunk, c, from, len, out);

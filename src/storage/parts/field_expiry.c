@@ -16,7 +16,7 @@
 #include "storage/databases.h"
 #include "storage/message.h"
 #include "storage/shard.h"
-#include "storage/twin.h"
+#include "storage/part_keys.h"
 #include "types/fields.h"
 
 /* One group removes at most so many fields. It ends early at so many bytes, and so does the record of a step. */
@@ -45,7 +45,7 @@ typedef struct Expiry {
 static Status
 name_part(Expiry *x, PartKind kind, Slice name)
 {
-	return twin_part_key(slice_buf(&x->prefix), kind, name, &x->scratch);
+	return part_key_make(slice_buf(&x->prefix), kind, name, &x->scratch);
 }
 
 static Status
@@ -161,7 +161,7 @@ add_group(Expiry *x, Slice key, uint64_t until_ms, FieldRemoval *out)
 	KV_TRY(collection_load(&x->hash, e.value));
 	if (fields_earliest(&x->hash) > until_ms)
 		return ST_OK;
-	KV_TRY(twin_prefix(key, x->parts.generation, &x->prefix));
+	KV_TRY(part_key_prefix(key, x->parts.generation, &x->prefix));
 	KV_TRY(remove_fields(x, until_ms, out));
 	return encode_group(x, key, e.version, out);
 }
@@ -215,15 +215,16 @@ Status
 field_expiry_begin(uint32_t generation, int timeout_ms, FieldRemoval *out)
 {
 	buf_clear(out->body);
-	*out = (FieldRemoval){ out->body, generation, .judged = judged_number(), .timeout_ms = timeout_ms };
+	*out = (FieldRemoval){ out->body, generation, .judged = access_epoch(), .timeout_ms = timeout_ms };
 	return kvstore_wait_applied(atomic_load(&kvs->shard_changed), timeout_ms);
 }
 
 Status
 field_expiry_write(const FieldRemoval *r)
 {
-	const Submission s = { slice_buf(r->body),         r->ops,         r->generation,
-						   { judged_word, r->judged }, SUBMIT_DELETES, .timeout_ms = r->timeout_ms };
+	const Submission s = { slice_buf(r->body), r->ops,
+						   r->generation,      { access_epoch_word, r->judged },
+						   SUBMIT_DELETES,     .timeout_ms = r->timeout_ms };
 	uint64_t version;
 
 	return kvstore_commit(&s, &version);
@@ -287,7 +288,7 @@ delete_some(Reader *left, const Submission *next, Buf *body)
 		return st;
 	record.body = slice_buf(body);
 	record.count = r.ops;
-	record.fence = (WalFence){ judged_word, r.judged };
+	record.fence = (WalFence){ access_epoch_word, r.judged };
 	KV_TRY(kvstore_submit(&record, &id));
 	return kvstore_await(&id, ACK_NONE, 0);
 }

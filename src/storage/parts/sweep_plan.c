@@ -13,7 +13,7 @@
 #include "ipc/scaled_bound.h"
 #include "recent_log.h"
 #include "storage/prefetch.h"
-#include "storage/twin.h"
+#include "storage/part_keys.h"
 #include "types/collection.h"
 
 /* Each table of keys takes at most so much memory. */
@@ -185,11 +185,11 @@ static bool
 take_op(void *arg, const Op *op)
 {
 	SweepPlan *p = arg;
-	TwinKey part;
+	PartKey part;
 
 	if (op->key.data[0] == KEYSPACE_SYSTEM)
 		return op->kind != OP_SHARD;
-	if (!is_twin_space(op->key.data[0])) {
+	if (!is_parts_keyspace(op->key.data[0])) {
 		if (op->kind == OP_DELETE_RANGE)
 			return add_range(p, op->key, op->value);
 		note_deadline(p, op);
@@ -201,9 +201,9 @@ take_op(void *arg, const Op *op)
 			guess(p, op->key);
 		return true;
 	}
-	if (op->kind != OP_PUT || !twin_parse(op->key, &part))
+	if (op->kind != OP_PUT || !part_key_parse(op->key, &part))
 		return true;
-	if (twin_head_key(op->key, &p->scratch) != ST_OK)
+	if (part_head_key(op->key, &p->scratch) != ST_OK)
 		return false;
 	sweep_plan_has_parts(p, slice_buf(&p->scratch));
 	sweep_plan_add(p, slice_buf(&p->scratch), 0);
@@ -230,12 +230,12 @@ sweep_plan_follow(SweepPlan *p)
 Status
 sweep_plan_begin_all(SweepPlan *p, Buf *start)
 {
-	static const uint8_t first_twin = KEYSPACE_USER + KEYSPACE_TWIN;
+	static const uint8_t first_parts_keyspace = KEYSPACE_USER + KEYSPACE_PARTS;
 
 	memset(p->filter, 0, sizeof p->filter);
 	p->unfiltered = 0;
 	p->all_due = SWEEP_NEVER;
-	return buf_set(start, slice_of(&first_twin, 1));
+	return buf_set(start, slice_of(&first_parts_keyspace, 1));
 }
 
 void
@@ -255,8 +255,8 @@ static Status
 take_range(SweepPlan *p, Buf *start, Buf *end)
 {
 	p->range = false;
-	KV_TRY(twin_bound(slice_buf(&p->first), start));
-	KV_TRY(twin_bound(slice_buf(&p->end), end));
+	KV_TRY(parts_bound(slice_buf(&p->first), start));
+	KV_TRY(parts_bound(slice_buf(&p->end), end));
 	buf_clear(&p->first);
 	buf_clear(&p->end);
 	return ST_OK;
@@ -275,7 +275,7 @@ prefetch_due(KeyTable *t, size_t left, uint64_t now)
 		const DueKey *k = key_table_at(t, left - i);
 
 		if (k->due <= now &&
-			(!prefetch_add(&p, k->key, false) || twin_generations(k->key, &start, &end) != ST_OK ||
+			(!prefetch_add(&p, k->key, false) || parts_range_of_key(k->key, &start, &end) != ST_OK ||
 			 !prefetch_add_seek(&p, slice_buf(&start)) || !prefetch_add_seek(&p, slice_buf(&end))))
 			break;
 	}
@@ -298,7 +298,7 @@ sweep_plan_next(SweepPlan *p, Buf *start, Buf *end)
 			lower(&p->earliest, k->due);
 			continue;
 		}
-		KV_TRY(twin_generations(k->key, start, end));
+		KV_TRY(parts_range_of_key(k->key, start, end));
 		key_table_remove(&p->keys, k);
 		return ST_OK;
 	}

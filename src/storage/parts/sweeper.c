@@ -5,7 +5,7 @@
  * only the head, so that DEL is quick at any size. The sweeper deletes the orphaned parts later, through the log. It
  * runs in the reaper, the leader's background process for clean-up.
  *
- * The key of a part contains a *generation*, a number that each new collection gets afresh (storage/twin.h). A *pass*
+ * The key of a part contains a *generation*, a number that each new collection gets afresh (storage/part_keys.h). A *pass*
  * walks the ranges of parts that may have garbage (sweep_plan.h), and reads the head of each generation to see
  * whether that is still in use. A generation that is still being written has no head yet, and a lease protects it.
  * The sweeper starts from its saved progress, or else with a full pass, so it may be killed at any time. A full pass
@@ -196,7 +196,7 @@ expire_fields(Sweeper *w, uint64_t earliest)
 typedef enum Fate { FATE_LEFT_ALONE, FATE_LIVE, FATE_DEAD } Fate;
 
 static Status
-find_fate(Sweeper *w, const TwinKey *part, Fate *fate)
+find_fate(Sweeper *w, const PartKey *part, Fate *fate)
 {
 	bool may;
 	Head head;
@@ -204,7 +204,7 @@ find_fate(Sweeper *w, const TwinKey *part, Fate *fate)
 	Status st;
 
 	*fate = FATE_LEFT_ALONE;
-	KV_TRY(twin_head_key(slice_buf(&w->found), &w->head));
+	KV_TRY(part_head_key(slice_buf(&w->found), &w->head));
 	sweep_plan_has_parts(&w->plan, slice_buf(&w->head));
 	KV_TRY(may_sweep(w, slice_buf(&w->head), &may));
 	if (!may)
@@ -218,7 +218,7 @@ find_fate(Sweeper *w, const TwinKey *part, Fate *fate)
 		*fate = FATE_LIVE;
 		return expire_fields(w, head.earliest);
 	}
-	KV_TRY(twin_part_key(part->prefix, PART_LEASE, slice_of(NULL, 0), &w->scratch));
+	KV_TRY(part_key_make(part->prefix, PART_LEASE, slice_of(NULL, 0), &w->scratch));
 	st = look_up(w, slice_buf(&w->scratch), &e);
 	if (st == ST_NOT_FOUND)
 		*fate = FATE_DEAD;
@@ -229,7 +229,7 @@ find_fate(Sweeper *w, const TwinKey *part, Fate *fate)
 
 /* The trash part goes after its elements. Until then each step comes back to it. */
 static Status
-empty_trash(Sweeper *w, const TwinKey *trash)
+empty_trash(Sweeper *w, const PartKey *trash)
 {
 	TrashRun run;
 	bool done;
@@ -253,10 +253,10 @@ static Status
 sweep_generation(Sweeper *w)
 {
 	bool unbounded, done = true;
-	TwinKey part;
+	PartKey part;
 	Fate fate;
 
-	if (!twin_parse(slice_buf(&w->found), &part))
+	if (!part_key_parse(slice_buf(&w->found), &part))
 		return buf_set_next(&w->pass->next, slice_buf(&w->found));
 	KV_TRY(find_fate(w, &part, &fate));
 	if (is_full(w))
@@ -278,9 +278,9 @@ sweep_unless_damaged(Sweeper *w)
 {
 	Status st = sweep_generation(w);
 	bool unbounded;
-	TwinKey part;
+	PartKey part;
 
-	if (st != ST_CORRUPT || !twin_parse(slice_buf(&w->found), &part))
+	if (st != ST_CORRUPT || !part_key_parse(slice_buf(&w->found), &part))
 		return st;
 	buf_clear(&w->pass->in_trash);
 	return slice_prefix_end(part.prefix, &w->pass->next, &unbounded);
@@ -538,7 +538,7 @@ sweeper_step(uint64_t *nap_us)
 		start_anew(w);
 	w->resumed &= generation == w->generation;
 	w->generation = generation;
-	if (!twin_is_used() || !wal_generation_open(generation) || kvstore_applied() < wal_gate_from())
+	if (!parts_keyspace_is_used() || !wal_generation_open(generation) || kvstore_applied() < wal_gate_from())
 		return ST_OK;
 	if (stop_point_skips("sweep"))
 		return ST_OK;

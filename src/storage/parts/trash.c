@@ -15,7 +15,7 @@ typedef struct GenerationTrash {
 } GenerationTrash;
 
 bool
-trash_decode(const TwinKey *part, Slice value, TrashRun *out)
+trash_decode(const PartKey *part, Slice value, TrashRun *out)
 {
 	if (part->kind != PART_TRASH || part->name.len != PART_NUMBER_SIZE || value.len == 0)
 		return false;
@@ -26,11 +26,11 @@ trash_decode(const TwinKey *part, Slice value, TrashRun *out)
 Status
 trash_read(Snapshot *s, Slice key, TrashRun *out)
 {
-	TwinKey part;
+	PartKey part;
 	Entry e;
 
 	KV_TRY(kvstore_get(s, key, &e));
-	return twin_parse(key, &part) && trash_decode(&part, e.value, out) ? ST_OK : ST_NOT_FOUND;
+	return part_key_parse(key, &part) && trash_decode(&part, e.value, out) ? ST_OK : ST_NOT_FOUND;
 }
 
 Status
@@ -38,8 +38,8 @@ trash_bounds(Slice prefix, TrashRun run, Buf *start, Buf *end)
 {
 	uint8_t number[PART_NUMBER_SIZE];
 
-	KV_TRY(twin_part_key(prefix, PART_ELEMENT, part_number(run.first, number), start));
-	return twin_part_key(prefix, PART_ELEMENT, part_number(run.first + run.count, number), end);
+	KV_TRY(part_key_make(prefix, PART_ELEMENT, part_number(run.first, number), start));
+	return part_key_make(prefix, PART_ELEMENT, part_number(run.first + run.count, number), end);
 }
 
 static TrashRun *
@@ -87,10 +87,10 @@ Status
 trash_note(Trash *t, Slice key, Slice value)
 {
 	GenerationTrash *g;
-	TwinKey part;
+	PartKey part;
 	TrashRun run;
 
-	if (!is_twin_space(key.data[0]) || !twin_parse(key, &part) || !trash_decode(&part, value, &run))
+	if (!is_parts_keyspace(key.data[0]) || !part_key_parse(key, &part) || !trash_decode(&part, value, &run))
 		return ST_OK;
 	g = generation_of(t, part.prefix);
 	return g != NULL ? add_run(g, run) : ST_OUT_OF_MEMORY;
@@ -105,7 +105,7 @@ load_runs(GenerationTrash *g, Snapshot *s, Buf *start, Buf *end)
 	Entry e;
 	Status st;
 
-	KV_TRY(twin_part_key(g->prefix, PART_TRASH, slice_of(NULL, 0), start));
+	KV_TRY(part_key_make(g->prefix, PART_TRASH, slice_of(NULL, 0), start));
 	KV_TRY(slice_prefix_end(slice_buf(start), end, &unbounded));
 	KV_TRY(scan_open_readable(s, slice_buf(start), slice_buf(end), false, &scan));
 	scan_bound(scan, UINT32_MAX, UINT32_MAX);
@@ -143,10 +143,10 @@ trash_has(const Trash *t, Slice key)
 {
 	const GenerationTrash *g;
 	uint64_t number;
-	TwinKey part;
+	PartKey part;
 	size_t n;
 
-	if (!is_twin_space(key.data[0]) || !twin_parse(key, &part))
+	if (!is_parts_keyspace(key.data[0]) || !part_key_parse(key, &part))
 		return false;
 	if (part.kind != PART_ELEMENT || part.name.len != PART_NUMBER_SIZE || t->generations.n == 0)
 		return part.kind == PART_TRASH;

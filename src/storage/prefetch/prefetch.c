@@ -10,7 +10,7 @@
 #include "kvstore_internal.h"
 #include "storage/lsm_prefetch.h"
 #include "storage/session.h"
-#include "storage/twin.h"
+#include "storage/part_keys.h"
 #include "types/collection.h"
 
 /* Prefetch.keys has this before each key: u32 its length, u8 LsmNeed. */
@@ -154,8 +154,8 @@ prefetch_fields(Slice fields, Lsn at)
 		if (superversion_peek(read_superversion(), key, at, &e) == ST_OK && e.typed &&
 			superversion_get(read_superversion(), key, at, &e) == ST_OK &&
 			head_decode(e.value, &head) == ST_OK && head.generation != 0 &&
-			twin_prefix(key, head.generation, &prefix) == ST_OK &&
-			twin_part_key(slice_buf(&prefix), PART_FIELD, name, &part) == ST_OK)
+			part_key_prefix(key, head.generation, &prefix) == ST_OK &&
+			part_key_make(slice_buf(&prefix), PART_FIELD, name, &part) == ST_OK)
 			(void) prefetch_add(&p, slice_buf(&part), true);
 	}
 	kvstore_prefetch(&p, at);

@@ -209,7 +209,7 @@ add_entry(TableBuilder *b, const Entry *e)
 	KV_TRY(data_builder_add(&b->data, e, common));
 	if (e->expire_ms != 0)
 		deadlines_add(&b->deadlines, e);
-	b->attributes |= e->has_attributes || e->typed || is_twin_space(e->key.data[0]);
+	b->attributes |= e->has_attributes || e->typed || is_parts_keyspace(e->key.data[0]);
 	count_entry(&b->info, e);
 	return e->kind == ENTRY_VALUE_REF ? count_value(b, e->value) : ST_OK;
 }

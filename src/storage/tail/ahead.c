@@ -14,7 +14,7 @@
 #include "kvstore_internal.h"
 #include "storage/chunks.h"
 #include "storage/op_effect.h"
-#include "storage/twin.h"
+#include "storage/part_keys.h"
 #include "tail_index.h"
 
 /* A read follows at most so many operations of which each depends on the one before. */

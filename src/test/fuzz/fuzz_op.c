@@ -3,24 +3,24 @@
  */
 #include "fuzz.h"
 #include "storage/lease_format.h"
-#include "storage/note.h"
+#include "storage/outcome_record.h"
 #include "storage/op.h"
 #include "storage/range.h"
 #include "storage/session.h"
-#include "storage/twin.h"
+#include "storage/part_keys.h"
 
 /* The key of a part can be made again from what it says. */
 static void
 look_at_part(Slice key)
 {
 	Buf head = { 0 }, prefix = { 0 };
-	TwinKey part;
+	PartKey part;
 
-	if (!twin_parse(key, &part))
+	if (!part_key_parse(key, &part))
 		return;
 	fuzz_touch(part.name);
-	FUZZ_MUST(twin_head_key(key, &head));
-	FUZZ_MUST(twin_prefix(slice_buf(&head), part.generation, &prefix));
+	FUZZ_MUST(part_head_key(key, &head));
+	FUZZ_MUST(part_key_prefix(slice_buf(&head), part.generation, &prefix));
 	FUZZ_CHECK(slice_eq(slice_buf(&prefix), part.prefix));
 	buf_free(&head);
 	buf_free(&prefix);
@@ -30,9 +30,9 @@ static void
 look_at_note(Slice value)
 {
 	Reader entries = reader_of(value.data + REQUEST_ID_BYTES, value.len - REQUEST_ID_BYTES);
-	NoteEntry e;
+	OutcomeEntry e;
 
-	while (reader_left(&entries) > 0 && note_take_entry(&entries, &e) == ST_OK)
+	while (reader_left(&entries) > 0 && outcome_record_take_entry(&entries, &e) == ST_OK)
 		fuzz_touch(e.answers);
 }
 
@@ -128,10 +128,10 @@ fuzz_seeds(FuzzAdd add)
 	FUZZ_MUST(session_encode_open(&b, 60000));
 	FUZZ_MUST(session_encode_close(&b, 77));
 	add(b.data, b.len);
-	FUZZ_MUST(note_op_begin(&b, &(RequestId){ .bytes = { 7 } }, true));
-	FUZZ_MUST(note_put_entry(&b, &(NoteEntry){ NOTE_EARLIER, 20, .answers = slice_str(":1\r\n") }));
-	FUZZ_MUST(note_put_entry(&b, &(NoteEntry){ NOTE_WRITE, 50, .ops = 1, .tag = 3 }));
-	note_op_end(&b);
+	FUZZ_MUST(outcome_record_begin(&b, &(RequestId){ .bytes = { 7 } }, true));
+	FUZZ_MUST(outcome_record_put_entry(&b, &(OutcomeEntry){ OUTCOME_ENTRY_EARLIER, 20, .answers = slice_str(":1\r\n") }));
+	FUZZ_MUST(outcome_record_put_entry(&b, &(OutcomeEntry){ OUTCOME_ENTRY_WRITE, 50, .ops = 1, .tag = 3 }));
+	outcome_record_end(&b);
 	add(b.data, b.len);
 	buf_free(&b);
 	s = session_put_slot(&slot, room);

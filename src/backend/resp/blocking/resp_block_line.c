@@ -138,7 +138,7 @@ static void
 end_look(Client *c)
 {
 	op_end_read(c);
-	(void) client_take_put_back(c);
+	(void) client_take_needs_backend(c);
 	client_unpark(c);
 }
 

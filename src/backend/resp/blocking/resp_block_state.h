@@ -65,11 +65,11 @@ typedef struct RespBlock {
 	uint64_t since_ns; /* its place in the lines */
 
 	/* resp_block_try.c */
-	RoutePlace place;
+	RouteDestination destination;
 	Buf answer;         /* of the try */
 	bool found_nothing; /* so says the try that has run here */
 	int await_ms;
-	Ticket ticket;
+	RetryId retry_id;
 	uint64_t sent_ns;
 
 	BlockSpan span;
@@ -116,7 +116,7 @@ void block_set_deadline(RespBlock *b, int64_t timeout_ms);
 /* How long another shard may wait for the keys before it answers. */
 int block_await_ms(const RespClient *k);
 /* Choose BLOCK_AWAITS. */
-void block_begin_await(RespClient *k, RoutePlace shard);
+void block_begin_await(RespClient *k, RouteDestination shard);
 /* A try has run here, and has appended its answer from `mark` on, or holds it. Choose BLOCK_COMMITS. */
 KV_CHECK Status block_tried_here(RespClient *k, size_t mark, bool found_nothing);
 /* No leader can run a try now. Choose BLOCK_WAITS, and try later. False: the command does not block. */

@@ -69,7 +69,7 @@ lacks_leader(const RespClient *k, Slice answer)
 		   (begins(answer, "-READONLY ") && route_forwards(&k->router, false)) ||
 		   (begins(answer, "-TRYAGAIN ") &&
 			(k->block->again || k->block->found_nothing || client_check_leader() != ST_OK)) ||
-		   (begins(answer, "-CLUSTERDOWN ") && k->block->place > ROUTE_LEADER);
+		   (begins(answer, "-CLUSTERDOWN ") && k->block->destination > ROUTE_LEADER);
 }
 
 void
@@ -151,7 +151,7 @@ use_answer(RespClient *k)
 	RespBlock *b = k->block;
 	Slice answer = slice_buf(&b->answer);
 
-	ticket_end(&b->ticket);
+	retry_id_end(&b->retry_id);
 	if (resp_try_waits(answer, &b->wait))
 		return is_last_try(b) ? answer_empty(k) : wait_as_told(b);
 	if (begins(answer, "-CROSSSLOT ") && resp_may_span(k, &b->inner)) /* the map of this node is behind */
@@ -233,7 +233,7 @@ ask(RespClient *k, const char *name, const char *word, RespHandler here)
 	b->arg[1] = slice_str(name);
 	b->arg[2] = slice_str(word);
 	k->router.holds_answers = true;
-	st = resp_forward_alone(k, &request, b->place, b->step == BLOCK_FORWARDS && takes(b));
+	st = resp_forward_alone(k, &request, b->destination, b->step == BLOCK_FORWARDS && takes(b));
 	k->router.holds_answers = held;
 	b->arg[2] = slice_of(NULL, 0);
 	if (client_is_parked(&k->client))
@@ -242,13 +242,13 @@ ask(RespClient *k, const char *name, const char *word, RespHandler here)
 }
 
 static Status
-begin_forward(RespBlock *b, RoutePlace place)
+begin_forward(RespBlock *b, RouteDestination destination)
 {
-	b->place = place;
+	b->destination = destination;
 	b->step = BLOCK_FORWARDS;
 	b->sent_ns = clock_mono_ns();
 	b->found_nothing = false;
-	return place >= ROUTE_LEADER && takes(b) ? ticket_begin(&b->ticket) : ST_OK;
+	return destination >= ROUTE_LEADER && takes(b) ? retry_id_begin(&b->retry_id) : ST_OK;
 }
 
 static bool
@@ -271,13 +271,13 @@ block_try(RespClient *k)
 	if (block_has_to_span(k))
 		return block_begin_span(k);
 	buf_clear(&b->answer);
-	b->place = resp_place(k, &b->inner);
+	b->destination = resp_destination(k, &b->inner);
 	k->router.borrows = false;
 	KV_TRY(client_interruption(c));
-	if (b->place != ROUTE_HERE || !c->pooled)
-		return begin_forward(b, b->place);
-	st = keys_may_leave(k) ? client_put_back(c) : try_here(k, NULL);
-	if (client_take_put_back(c)) {
+	if (b->destination != ROUTE_HERE || !c->pooled)
+		return begin_forward(b, b->destination);
+	st = keys_may_leave(k) ? client_require_backend(c) : try_here(k, NULL);
+	if (client_take_needs_backend(c)) {
 		take_back(k, mark);
 		return begin_forward(b, ROUTE_BORROWED);
 	}
@@ -291,22 +291,22 @@ Status
 block_forward(RespClient *k)
 {
 	RespBlock *b = k->block;
-	char word[sizeof "AGAIN" + TICKET_SIZE];
+	char word[sizeof "AGAIN" + RETRY_ID_SIZE];
 	size_t mark = k->client.out.len;
 	Status st;
 
-	(void) snprintf(word, sizeof word, "%s%s", b->again ? "AGAIN" : "FIRST", b->ticket.text);
+	(void) snprintf(word, sizeof word, "%s%s", b->again ? "AGAIN" : "FIRST", b->retry_id.text);
 	st = ask(k, "TRY", word, try_here);
 	if (client_is_parked(&k->client) &&
 		!route_is_asking(&k->router)) { /* it was refused, and is routed again */
-		ticket_end(&b->ticket);
+		retry_id_end(&b->retry_id);
 		b->step = BLOCK_TRIES;
 	}
 	KV_TRY(st);
 	KV_TRY(keep_answer(k, mark));
-	if (b->ticket.text[0] == '\0' || !begins(slice_buf(&b->answer), "-ERR outcome unknown"))
+	if (b->retry_id.text[0] == '\0' || !begins(slice_buf(&b->answer), "-ERR outcome unknown"))
 		return use_answer(k);
-	if (route_was_noted(&k->router))
+	if (route_had_request_id(&k->router))
 		return use_answer(k);
 	b->step = BLOCK_RECALLS;
 	return ST_OK;
@@ -321,10 +321,10 @@ block_recall(RespClient *k)
 	bool leaderless, not_done, trusted;
 	Slice answer;
 
-	if (b->place == ROUTE_LEADER && k->client.pooled && !route_is_asking(&k->router) &&
+	if (b->destination == ROUTE_LEADER && k->client.pooled && !route_is_asking(&k->router) &&
 		!route_to_leader(&k->router, false))
-		b->place = ROUTE_BORROWED; /* this node was elected */
-	KV_TRY(ask(k, "RECALL", b->ticket.text, NULL));
+		b->destination = ROUTE_BORROWED; /* this node was elected */
+	KV_TRY(ask(k, "RECALL", b->retry_id.text, NULL));
 	answer = answer_since(k, mark);
 	leaderless =
 		lacks_leader(k, answer) || begins(answer, "-ERR outcome unknown") || begins(answer, "-TRYAGAIN ");
@@ -334,7 +334,7 @@ block_recall(RespClient *k)
 		KV_TRY(keep_answer(k, mark));
 	take_back(k, mark);
 	if (not_done && trusted) {
-		ticket_end(&b->ticket);
+		retry_id_end(&b->retry_id);
 		b->step = BLOCK_TRIES;
 		if (block_postpone(k) || b->failures++ < RETRY_DOUBLINGS)
 			return ST_OK;
@@ -375,13 +375,13 @@ block_await_ms(const RespClient *k)
 }
 
 void
-block_begin_await(RespClient *k, RoutePlace shard)
+block_begin_await(RespClient *k, RouteDestination shard)
 {
 	RespBlock *b = k->block;
 
 	b->await_ms = block_await_ms(k);
 	k->router.tries = (RouteTries){ 0 };
-	b->place = shard;
+	b->destination = shard;
 	b->step = BLOCK_AWAITS;
 }
 
@@ -407,7 +407,7 @@ await_on_link(RespClient *k, const char *ms)
 
 	b->arg[1] = slice_str("AWAIT");
 	b->arg[2] = slice_str(ms);
-	st = route_ask(&k->router, b->place, &q, &a);
+	st = route_ask(&k->router, b->destination, &q, &a);
 	b->arg[2] = slice_of(NULL, 0);
 	if (st == ST_OK)
 		return buf_append_slice(&k->client.out, a.bytes);

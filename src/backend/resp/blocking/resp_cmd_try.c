@@ -11,7 +11,7 @@
  * many keys to wait for, `in_line` says that a change should wake only the longest waiter, and `last_words` replace the
  * command's last arguments in later tries.
  */
-#include "backend/notes.h"
+#include "backend/outcome_log.h"
 #include "common/integer.h"
 #include "common/process_local.h"
 #include "port/clock.h"
@@ -30,8 +30,8 @@
 /* Of the try that runs now. */
 static CLIENT_STATE struct {
 	bool runs, again, waits;
-	int passed;   /* resp_block_passes() */
-	Slice ticket; /* empty: it has none */
+	int passed;     /* resp_block_passes() */
+	Slice retry_id; /* empty: it has none */
 } current;
 
 /* ---- for the commands */
@@ -61,7 +61,7 @@ resp_block_wait(RespClient *k, const RespWait *wait)
 
 	current.waits = true;
 	if (k->called) /* XREADGROUP may have made a consumer, and this is not the answer that the client gets */
-		notes_request_continues();
+		outcome_log_request_continues();
 	KV_TRY(
 		buf_printf(out, WAIT_ANSWER " %lld %d %d", (long long) wait->timeout_ms, wait->keys, wait->in_line));
 	KV_TRY(buf_append_slice(out, wait->last_words));
@@ -163,9 +163,9 @@ run_try(RespClient *k, const RespRequest *r)
 	current.runs = true;
 	st = r->command->run(k, r);
 	current.runs = false;
-	if (st != ST_OK || current.waits || current.ticket.len == 0 || txn_writes(k->txn) == 0)
+	if (st != ST_OK || current.waits || current.retry_id.len == 0 || txn_writes(k->txn) == 0)
 		return st;
-	return receipt_store(k->txn, current.ticket, slice_of(out->data + mark, out->len - mark));
+	return receipt_store(k->txn, current.retry_id, slice_of(out->data + mark, out->len - mark));
 }
 
 Status
@@ -201,8 +201,8 @@ inner_keys(const RespRequest *r)
 static Status
 cmd_kvd_try(RespClient *k, const RespRequest *r)
 {
-	size_t ticket = r->arg[2].len > TICKET_SIZE ? TICKET_SIZE : 0;
-	Slice word = slice_of(r->arg[2].data, r->arg[2].len - ticket);
+	size_t retry_id = r->arg[2].len > RETRY_ID_SIZE ? RETRY_ID_SIZE : 0;
+	Slice word = slice_of(r->arg[2].data, r->arg[2].len - retry_id);
 	bool again = resp_is_word(word, "again"), waits;
 	RespRequest inner;
 	Status st;
@@ -211,9 +211,9 @@ cmd_kvd_try(RespClient *k, const RespRequest *r)
 		return resp_error(k, "ERR syntax error");
 	resp_outage_note_worker(); /* it may come here when its node stops */
 	/* The sender learns only from its link whether the try gets a note. If it does, it asks for no receipt. */
-	current.ticket = slice_of(word.data + word.len, notes_are_on() ? 0 : ticket);
+	current.retry_id = slice_of(word.data + word.len, outcome_log_is_on() ? 0 : retry_id);
 	st = resp_try(k, &inner, again, &waits);
-	current.ticket = slice_of(NULL, 0);
+	current.retry_id = slice_of(NULL, 0);
 	return st;
 }
 
@@ -223,7 +223,7 @@ cmd_kvd_recall(RespClient *k, const RespRequest *r)
 {
 	RespKeys keys = inner_keys(r);
 
-	if (keys.span == 0 || r->arg[2].len != TICKET_SIZE || resp_check_key_size(*keys.first) != ST_OK)
+	if (keys.span == 0 || r->arg[2].len != RETRY_ID_SIZE || resp_check_key_size(*keys.first) != ST_OK)
 		return resp_error(k, "ERR syntax error");
 	KV_TRY(rights_key(resp_internal(k, *keys.first), RIGHTS_OF_KEYS));
 	return receipt_recall(k, r->arg[2], keys);

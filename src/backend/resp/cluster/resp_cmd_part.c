@@ -109,8 +109,8 @@ next_own(RespClient *k, int database, OwnRanges *own)
 					   &found));
 	if (!found)
 		return ST_NOT_FOUND;
-	own->start = op_key_place(slice_buf(&own->memory.start));
-	own->end = op_key_place(slice_buf(&own->memory.end));
+	own->start = op_sort_key(slice_buf(&own->memory.start));
+	own->end = op_sort_key(slice_buf(&own->memory.end));
 	return ST_OK;
 }
 
@@ -189,7 +189,7 @@ resp_part_route(RespClient *k, const RespRequest *r, bool *taken)
 {
 	int unwrapped = r->command == resp_batch_commands ? 0 : RESP_PART_WORDS;
 	const RespRequest whole = { r->command, r->n + unwrapped, r->arg - unwrapped };
-	RoutePlace place = route_place(&k->router, &(RouteRequest){ .needs_leader = true });
+	RouteDestination place = route_destination(&k->router, &(RouteRequest){ .needs_leader = true });
 
 	if (k->router.asked_shard != 0 && !k->client.pooled)
 		place = k->router.asked_shard;

@@ -64,7 +64,7 @@ resp_check_databases(const RespClient *k, Slice key, Slice target, int database)
 }
 
 static Status
-judge_database(RespClient *k, int database)
+check_database(RespClient *k, int database)
 {
 	uint8_t space = resp_space(database);
 
@@ -77,7 +77,7 @@ judge_database(RespClient *k, int database)
 static Status
 check_with(RespClient *k, int placing, int database)
 {
-	Status st = judge_database(k, database);
+	Status st = check_database(k, database);
 	char why[96];
 
 	if (st != ST_WRONG_SHARD || (database == placing && shards_database_is_whole(database)))

@@ -56,7 +56,7 @@ lists_without_leader(const RespClient *k, const RespCommand *c, bool may_be_stal
 }
 
 Status
-resp_follower_place(RespClient *k, const RespRequest *r, RoutePlace *place)
+resp_follower_destination(RespClient *k, const RespRequest *r, RouteDestination *destination)
 {
 	const RespCommand *c = r->command;
 	FollowerRequest q;
@@ -76,10 +76,10 @@ resp_follower_place(RespClient *k, const RespRequest *r, RoutePlace *place)
 	KV_TRY(follower_read_begin(&k->router, &q));
 	if (!follower_serves(&k->client.follower))
 		return ST_OK;
-	*place = k->client.pooled && (k->router.borrows || (c->flags & RESP_BORROWS) != 0 ||
-								  route_gathers_for(&k->router) == ROUTE_BORROWED)
-				 ? ROUTE_BORROWED
-				 : ROUTE_HERE;
+	*destination = k->client.pooled && (k->router.borrows || (c->flags & RESP_BORROWS) != 0 ||
+										route_gathers_for(&k->router) == ROUTE_BORROWED)
+					   ? ROUTE_BORROWED
+					   : ROUTE_HERE;
 	return ST_OK;
 }
 

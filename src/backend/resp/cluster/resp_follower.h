@@ -12,7 +12,7 @@
 #include "resp_client.h"
 
 /* The request would go to the leader. *place changes if this node serves it. PARKED: the client has parked. */
-KV_CHECK Status resp_follower_place(RespClient *k, const RespRequest *r, RoutePlace *place);
+KV_CHECK Status resp_follower_destination(RespClient *k, const RespRequest *r, RouteDestination *destination);
 /* May consecutive GETs be looked up together here? */
 bool resp_follower_takes_gets(RespClient *k);
 /* Has the read that ends here in the input yet to be counted? After a large answer, reads are routed again. */

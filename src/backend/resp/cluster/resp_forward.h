@@ -24,13 +24,14 @@ bool resp_is_writing_script(const struct RespCommand *c);
 extern const RouteKind resp_route_kind;
 
 /* Where does the request run? One that MULTI queues, or that leaves something with the connection, stays here. */
-RoutePlace resp_place(const RespClient *k, const RespRequest *r);
+RouteDestination resp_destination(const RespClient *k, const RespRequest *r);
 /* For route_ask(): a request that changes nothing. Its time includes the timeout that it names. */
 RouteRequest resp_describe_read(const RespRequest *r);
 /* Have it gather with others for the same place. ROUTE_HERE: run it by itself, and have it follow if its keys leave. */
-KV_CHECK Status resp_forward(RespClient *k, const RespRequest *r, RoutePlace place);
+KV_CHECK Status resp_forward(RespClient *k, const RespRequest *r, RouteDestination destination);
 /* Run a request here or at `place`, have it follow its keys, and append its answer. REQUIRES resp_commit(). */
-KV_CHECK Status resp_forward_alone(RespClient *k, const RespRequest *r, RoutePlace place, bool write);
+KV_CHECK Status resp_forward_alone(RespClient *k, const RespRequest *r, RouteDestination destination,
+								   bool write);
 /* Have another shard run a request that may write, and append its answer. REQUIRES resp_commit(). */
 KV_CHECK Status resp_ask_shard(RespClient *k, const RespRequest *r, uint16_t shard);
 /*
@@ -40,7 +41,7 @@ KV_CHECK Status resp_ask_shard(RespClient *k, const RespRequest *r, uint16_t sha
  */
 KV_CHECK Status resp_ask_leader(RespClient *k, Slice requests, int n, Slice *answer, bool *elected);
 /* The same at any place. WRONG_SHARD: the keys have moved, and the client must not be told so. */
-KV_CHECK Status resp_ask_at(RespClient *k, RoutePlace place, Slice requests, int n, Slice *answer,
+KV_CHECK Status resp_ask_at(RespClient *k, RouteDestination destination, Slice requests, int n, Slice *answer,
 							bool *elected);
 /* One request that only asks. False: no answer came in this time, this node leads, or the client has parked. */
 bool resp_ask_leader_within(RespClient *k, Slice request, int timeout_ms, Slice *answer);
@@ -49,7 +50,7 @@ bool resp_ask_leader_within(RespClient *k, Slice request, int timeout_ms, Slice 
 /* Parse the later request at *at in the input, and advance *at. NULL: no whole and valid request begins there. */
 const struct RespCommand *resp_take_ahead(const Client *c, RespParser *parser, size_t *at, RespRequest *r);
 /* The present request is MULTI. *end: of its EXEC in the input. ROUTE_HERE: it is queued here. */
-RoutePlace resp_place_of_whole_multi(const RespClient *k, size_t *end);
+RouteDestination resp_destination_of_whole_multi(const RespClient *k, size_t *end);
 
 /* ---- resp_recall.c: PoolKind.recall() */
 KV_CHECK Status resp_recall(Client *c);
@@ -60,6 +61,6 @@ extern const PoolKind resp_pool_kind;
 KV_CHECK Status resp_take_back_context(Router *router, Slice context, bool local);
 
 /* Answer a request whose forwarding to `place` has failed. */
-KV_CHECK Status resp_refuse_at(RespClient *k, RoutePlace place, Status why);
+KV_CHECK Status resp_refuse_at(RespClient *k, RouteDestination destination, Status why);
 
 #endif

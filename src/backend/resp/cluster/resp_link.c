@@ -51,9 +51,9 @@ put_greeting(const RespLink *l, bool fresh, Buf *out, int *n)
 		++*n;
 		KV_TRY(put_words(out, "KVD", "PASSED", -1));
 	}
-	if (fresh && l->link.place != ROUTE_LEADER) {
+	if (fresh && l->link.destination != ROUTE_LEADER) {
 		++*n;
-		KV_TRY(put_words(out, "KVD", "SHARD", l->link.place));
+		KV_TRY(put_words(out, "KVD", "SHARD", l->link.destination));
 	}
 	if (fresh || l->version != k->version) {
 		++*n;

@@ -63,7 +63,7 @@ resp_shard_name(uint16_t shard)
 }
 
 Status
-resp_put_forwarded(Buf *out, RoutePlace place, Slice answer)
+resp_put_forwarded(Buf *out, RouteDestination place, Slice answer)
 {
 	Slice name;
 

@@ -13,7 +13,7 @@
 /* Of an answer to a command that this node knows: does the other node lack the command, or its feature level? */
 bool resp_asks_for_upgrade(Slice answer);
 /* Append the answer of the node at this place. If it asks for an upgrade, say at its end which one. */
-KV_CHECK Status resp_put_forwarded(Buf *out, RoutePlace place, Slice answer);
+KV_CHECK Status resp_put_forwarded(Buf *out, RouteDestination place, Slice answer);
 /* Has resp_put_forwarded() named a shard in this answer? */
 bool resp_names_older_shard(Slice answer);
 /* Empty if the map has no such shard. */

@@ -2,13 +2,13 @@
  * resp_recall.c - rebuilds the answers to a forwarded pipeline after they were lost. Runs in a backend on a leader.
  *
  * After a failover the forwarding node does not know which writes were done, and repeating them might do them twice. So
- * such writes are logged with *notes*, which have the request id and the answers (backend/notes.h). The node sends the
+ * such writes are logged with *notes*, which have the request id and the answers (backend/outcome_log.h). The node sends the
  * pipeline again as a *recall*, and the leader searches its log for the notes instead of running the requests.
  *
  * All requests up to the last one that took effect are answered, with an error if no note has kept the answer. The
  * later ones have done nothing, so their sender repeats them.
  */
-#include "backend/notes.h"
+#include "backend/outcome_log.h"
 #include "resp_answer.h"
 #include "resp_commands.h"
 #include "resp_forward.h"
@@ -92,9 +92,9 @@ assign_answers(Recall *r, size_t mark, size_t count)
 	return ST_OK;
 }
 
-/* NoteVisit. A request may have run several times, so a later entry replaces an earlier one. */
+/* OutcomeVisit. A request may have run several times, so a later entry replaces an earlier one. */
 static Status
-take_entry(void *recall, const NoteEntry *e, const WriteOutcome *outcome)
+take_entry(void *recall, const OutcomeEntry *e, const WriteOutcome *outcome)
 {
 	Recall *r = recall;
 	Buf *out = &r->k->client.out;
@@ -103,18 +103,19 @@ take_entry(void *recall, const NoteEntry *e, const WriteOutcome *outcome)
 	Slice messages, answers = resp_take_noted_messages(e->answers, &messages);
 	Recalled *all = requests_of(r, &n);
 
-	if (end <= my_client->notes->of.answered)
+	if (end <= my_client->outcome_log->of.answered)
 		return ST_OK;
 	if (count == 0 || all[count - 1].end != end)
 		return status_fail(ST_CORRUPT, "a note names no request of its pipeline");
-	if (e->kind != NOTE_EARLIER && count > r->done)
+	if (e->kind != OUTCOME_ENTRY_EARLIER && count > r->done)
 		r->done = count;
 	all[count - 1].len = 0;
-	all[count - 1].is_too_large = e->kind == NOTE_TOO_LARGE;
+	all[count - 1].is_too_large = e->kind == OUTCOME_ENTRY_TOO_LARGE;
 	if (mark > TXN_ANSWERS_MAX)
 		return ST_OK;
-	KV_TRY(e->kind == NOTE_WRITE || e->kind == NOTE_WRITE_APART ? resp_answer_recalled(r->k, outcome)
-																: buf_append_slice(out, answers));
+	KV_TRY(e->kind == OUTCOME_ENTRY_WRITE || e->kind == OUTCOME_ENTRY_WRITE_APART
+			   ? resp_answer_recalled(r->k, outcome)
+			   : buf_append_slice(out, answers));
 	if (steps_are_in(answers)) {
 		all[count - 1].at = mark;
 		all[count - 1].len = answers.len;
@@ -127,7 +128,7 @@ take_entry(void *recall, const NoteEntry *e, const WriteOutcome *outcome)
 
 /* failure: why the log could not be searched, or NULL. Notes leave out the usual answers inside a MULTI. */
 static Status
-answer_without_note(RespClient *k, const Recalled *one, bool is_queued, const char *failure)
+answer_without_outcome(RespClient *k, const Recalled *one, bool is_queued, const char *failure)
 {
 	Buf *out = &k->client.out;
 	Status st;
@@ -138,7 +139,7 @@ answer_without_note(RespClient *k, const Recalled *one, bool is_queued, const ch
 		return resp_ok(k);
 	if ((one->flags & (RESP_READ | RESP_ECHOES)) != 0)
 		return resp_put_error(out, ST_BUSY, "the answer was lost, and a later write may have changed it");
-	st = notes_lack_answer(one->is_too_large ? NOTE_TOO_LARGE : NOTE_UNKNOWN);
+	st = outcome_log_lacks_answer(one->is_too_large ? OUTCOME_ENTRY_TOO_LARGE : OUTCOME_ENTRY_UNKNOWN);
 	return resp_put_error(out, st, failure != NULL ? failure : status_detail());
 }
 
@@ -150,7 +151,7 @@ answer_from_steps(RespClient *k, const Recalled *one, Slice steps)
 	size_t mark = out->len;
 
 	if (steps_recall(k, steps) != ST_OK) {
-		my_client->notes->lacks_outcomes = true;
+		my_client->outcome_log->lacks_outcomes = true;
 		return resp_put_error(out, ST_OUTCOME_UNKNOWN, status_detail());
 	}
 	if (k->called && (one->flags & RESP_BLOCKS) != 0 && out->data[mark] == '+')
@@ -160,14 +161,14 @@ answer_from_steps(RespClient *k, const Recalled *one, Slice steps)
 
 /* The old leader may have failed before all shards had the messages of a transaction. */
 static Status
-answer_from_note(RespClient *k, const Recalled *one, Slice found)
+answer_from_outcome(RespClient *k, const Recalled *one, Slice found)
 {
 	if (steps_are_in(slice_of(found.data + one->at, one->len)))
 		return answer_from_steps(k, one, slice_of(found.data + one->at, one->len));
 	KV_TRY(buf_set(&k->for_shards, slice_of(found.data + one->at + one->len, one->messages_len)));
 	if (one->messages_len == 0 || resp_tell_other_shards(k) == ST_OK)
 		return buf_append(&k->client.out, found.data + one->at, one->len);
-	my_client->notes->lacks_outcomes = true;
+	my_client->outcome_log->lacks_outcomes = true;
 	return resp_put_error(&k->client.out, ST_OUTCOME_UNKNOWN, status_detail());
 }
 
@@ -180,11 +181,11 @@ answer_in_order(const Recall *r, Slice found, const char *failure)
 	const Recalled *all = requests_of(r, &n);
 	bool is_queued = false;
 
-	c->in_at = my_client->notes->of.answered;
+	c->in_at = my_client->outcome_log->of.answered;
 	for (size_t i = count_until(r, c->in_at); i < r->done; c->in_at = all[i++].end) {
 		is_queued &= (all[i].flags & RESP_EXECUTES) == 0;
-		KV_TRY(all[i].len > 0 ? answer_from_note(r->k, &all[i], found)
-							  : answer_without_note(r->k, &all[i], is_queued, failure));
+		KV_TRY(all[i].len > 0 ? answer_from_outcome(r->k, &all[i], found)
+							  : answer_without_outcome(r->k, &all[i], is_queued, failure));
 		is_queued |= (all[i].flags & RESP_QUEUES) != 0;
 	}
 	c->in.len = c->in_at;
@@ -196,7 +197,7 @@ recall(Recall *r)
 {
 	char failure[STATUS_DETAIL_MAX];
 	Client *c = &r->k->client;
-	Status st = notes_recall(take_entry, r);
+	Status st = outcome_log_recall(take_entry, r);
 	Buf found = c->out;
 
 	c->out = (Buf){ 0 };

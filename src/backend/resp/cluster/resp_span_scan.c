@@ -75,7 +75,7 @@ next_shard(RespSpan *s, int database)
 	s->cursor = 0;
 	if (seen_key_is_hidden(slice_buf(&s->place)))
 		return shards_owner(slice_buf(&s->place), database)->id;
-	return shards_owner_of_place(slice_buf(&s->place), database)->id;
+	return shards_owner_of_sort_key(slice_buf(&s->place), database)->id;
 }
 
 static Status

@@ -23,7 +23,7 @@ must_answer_locally(const RespClient *k)
 {
 	return k->multi != NULL || k->tracking != NULL || k->client.subscribed || k->reply != REPLY_ON ||
 		   k->lacks_database || k->wants_debugger || k->router.tries.n > 0 || resp_may_be_paused() ||
-		   k->router.late.until > 0 || k->router.down.places.len > 0;
+		   k->router.late.until > 0 || k->router.down.destinations.len > 0;
 }
 
 const RespCommand *
@@ -41,10 +41,10 @@ resp_take_ahead(const Client *c, RespParser *parser, size_t *at, RespRequest *r)
 }
 
 /* *end: of the EXEC. ROUTE_HERE: the requests have no one place, they are split, or there is no EXEC. */
-static RoutePlace
+static RouteDestination
 find_exec(const RespClient *k, RespParser *parser, size_t *end)
 {
-	RoutePlace place = ROUTE_HERE;
+	RouteDestination place = ROUTE_HERE;
 	const RespCommand *c;
 	RespRequest r;
 	Slice first_key = { 0 };
@@ -56,7 +56,7 @@ find_exec(const RespClient *k, RespParser *parser, size_t *end)
 		RouteRequest q = { .key = keys.span > 0 ? *keys.first : slice_of(NULL, 0),
 						   .database = k->database,
 						   .needs_leader = true };
-		RoutePlace own = route_place(&k->router, &q);
+		RouteDestination own = route_destination(&k->router, &q);
 
 		if (own < ROUTE_LEADER || (place != ROUTE_HERE && own != place) ||
 			(c->flags & (RESP_NO_MULTI | RESP_PARENT)) != 0 ||
@@ -76,11 +76,11 @@ find_exec(const RespClient *k, RespParser *parser, size_t *end)
 	return c != NULL && !may_part ? place : ROUTE_HERE;
 }
 
-RoutePlace
-resp_place_of_whole_multi(const RespClient *k, size_t *end)
+RouteDestination
+resp_destination_of_whole_multi(const RespClient *k, size_t *end)
 {
 	RespParser parser = { .max_value = k->parser.max_value, .max_request = k->parser.max_request, .room = 1 };
-	RoutePlace place;
+	RouteDestination place;
 
 	*end = k->client.in_at;
 	if (!k->client.pooled || must_answer_locally(k) || !shortcut_is_on(SHORTCUT_MIX))

@@ -216,8 +216,8 @@ search_range(Search *s, GeoRange range)
 {
 	uint64_t first, end;
 
-	KV_TRY(zset_count_before(s->source, &(ZsetPlace){ .by = ZSET_BY_SCORE, .at.score = range.min }, &first));
-	KV_TRY(zset_count_before(s->source, &(ZsetPlace){ .by = ZSET_BY_SCORE, .at.score = range.max }, &end));
+	KV_TRY(zset_count_before(s->source, &(ZsetBound){ .by = ZSET_BY_SCORE, .at.score = range.min }, &first));
+	KV_TRY(zset_count_before(s->source, &(ZsetBound){ .by = ZSET_BY_SCORE, .at.score = range.max }, &end));
 	return zset_walk(s->source, first, end > first ? end - first : 0, false, consider, s);
 }
 

@@ -138,7 +138,7 @@ typedef struct Raised {
 static Status
 raise_for(OpenString *s, Slice element, Raised *raised)
 {
-	HllPlace place = hll_place_of(element);
+	HllRegister place = hll_register_of(element);
 	uint8_t *bytes = memset(raised->bytes[raised->n], 0, 2);
 	Slice stored;
 

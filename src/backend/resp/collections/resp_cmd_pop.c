@@ -182,7 +182,7 @@ cmd_pop_first(RespClient *k, const RespRequest *r)
 	return resp_zpop((ZsetAnswer){ k, ZSET_FLAT }, c, pop.high, 1);
 }
 
-/* RespKeyPlaces.find for LMPOP and its like */
+/* RespKeyPositions.find for LMPOP and its like */
 static RespKeys
 counted_keys(const RespRequest *r)
 {

@@ -157,7 +157,7 @@ check_same_shard(const Sort *s, Slice key)
 {
 	const Slice both[] = { s->r->arg[1], key };
 	Status st =
-		s->k->database == 0 || shards_cut_databases() ? op_judge_keys(both, 2, 1, s->k->database) : ST_OK;
+		s->k->database == 0 || shards_cut_databases() ? op_check_keys(both, 2, 1, s->k->database) : ST_OK;
 
 	if (st != ST_CROSS_SHARD)
 		return st;

@@ -12,7 +12,7 @@ typedef enum RangeKind { BY_RANK, BY_SCORE, BY_MEMBER } RangeKind;
 
 /* One end of a range of scores or members. */
 typedef struct Bound {
-	ZsetPlace place;
+	ZsetBound place;
 	int infinite; /* "-" is -1 and "+" is 1; they have no place */
 } Bound;
 

@@ -371,17 +371,17 @@ hll_is_patchable(Slice header, size_t length)
 		   header.data[FORM_AT] == FORM_DENSE && (get_u64(header.data + ESTIMATE_AT) & ESTIMATE_INVALID) != 0;
 }
 
-HllPlace
-hll_place_of(Slice element)
+HllRegister
+hll_register_of(Slice element)
 {
 	uint64_t hash = hash_of(element);
 	size_t bit = hash % HLL_REGISTERS * REGISTER_BITS;
 
-	return (HllPlace){ .at = HEADER_SIZE + bit / 8, .shift = bit % 8, .rank = rank_of(hash) };
+	return (HllRegister){ .at = HEADER_SIZE + bit / 8, .shift = bit % 8, .rank = rank_of(hash) };
 }
 
 bool
-hll_raise_at(const HllPlace *place, uint8_t bytes[2])
+hll_raise_at(const HllRegister *place, uint8_t bytes[2])
 {
 	unsigned both = get_u16(bytes), old = both >> place->shift & REGISTER_MAX;
 

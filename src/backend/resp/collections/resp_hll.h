@@ -53,15 +53,15 @@ KV_CHECK bool hll_make_dense(Hll *h);
 #define HLL_HEADER_SIZE 16
 
 /* An element's register begins `shift` bits into the byte `at`, and may continue in the next one. */
-typedef struct HllPlace {
+typedef struct HllRegister {
 	size_t at;
 	unsigned shift, rank;
-} HllPlace;
+} HllRegister;
 
 /* Is it dense, with an estimate that is marked as invalid already? Then a new element changes only its register. */
 bool hll_is_patchable(Slice header, size_t length);
-HllPlace hll_place_of(Slice element);
+HllRegister hll_register_of(Slice element);
 /* Adds the element to a copy of these two bytes. False: they stay as they are. */
-bool hll_raise_at(const HllPlace *place, uint8_t bytes[2]);
+bool hll_raise_at(const HllRegister *place, uint8_t bytes[2]);
 
 #endif

@@ -72,12 +72,14 @@ cmd_client_setinfo(RespClient *k, const RespRequest *r)
 /* ---- CLIENT INFO, LIST ---------------------------------------------------- */
 
 /* A connection of another protocol has no card, and is shown as a new Redis connection would be. */
-static RespCard
-card_of(const ConnectionView *v)
+static RespClientEntry
+entry_of_client(const ConnectionView *v)
 {
-	RespCard c;
+	RespClientEntry c;
 
-	return resp_roster_read(v->seat, &c) && c.id == v->is.id ? c : (RespCard){ .queued = -1, .version = 2 };
+	return resp_roster_read(v->seat, &c) && c.id == v->is.id
+			   ? c
+			   : (RespClientEntry){ .queued = -1, .version = 2 };
 }
 
 /* Spaces separate the fields, so no value may have one. */
@@ -96,13 +98,13 @@ put_word(Buf *b, const char *name, const char *value)
 }
 
 static Status
-put_state(const RespCard *c, Buf *b)
+put_state(const RespClientEntry *c, Buf *b)
 {
 	const uint32_t *n = c->subscriptions;
 	char flags[8];
 
 	snprintf(flags, sizeof flags, "%s%s%s%s%s%s%s", c->monitors ? "O" : "",
-			 resp_card_subscribes(c) ? "P" : "", c->queued >= 0 ? "x" : "", c->blocked ? "b" : "",
+			 resp_entry_subscribes(c) ? "P" : "", c->queued >= 0 ? "x" : "", c->blocked ? "b" : "",
 			 c->tracks ? "t" : "", c->bcasts ? "B" : "", c->no_touch ? "T" : "");
 	return buf_printf(b, " flags=%s db=%d sub=%u psub=%u ssub=%u multi=%d", flags[0] != '\0' ? flags : "N",
 					  c->database, n[TO_CHANNEL], n[TO_PATTERN], n[TO_SHARD_CHANNEL], c->queued);
@@ -136,7 +138,7 @@ put_beyond_redis(const ConnectionView *v, Buf *b)
  * field that this version of Redis lacks. `own` and `r` are the client and the request of CLIENT INFO, or NULL.
  */
 static Status
-put_line(const ConnectionView *v, const RespCard *c, const Client *own, const RespRequest *r, Buf *b)
+put_line(const ConnectionView *v, const RespClientEntry *c, const Client *own, const RespRequest *r, Buf *b)
 {
 	const Activity *a = &v->is;
 	bool newer = own == NULL || !resp_as_7_0();
@@ -174,12 +176,12 @@ cmd_client_info(RespClient *k, const RespRequest *r)
 {
 	Buf b = { 0 };
 	ConnectionView v;
-	RespCard c;
+	RespClientEntry c;
 
 	resp_roster_enter(k);
 	if (my_client->seat < 0 || !activity_read(my_client->seat, &v))
 		return resp_error(k, "ERR this connection is not in the list, which is full (max_connections)");
-	c = card_of(&v);
+	c = entry_of_client(&v);
 	return answer_lines(k, put_line(&v, &c, &k->client, r, &b), &b);
 }
 
@@ -192,9 +194,9 @@ is_a_type(Slice word)
 }
 
 static bool
-is_of_type(const RespCard *c, Slice type)
+is_of_type(const RespClientEntry *c, Slice type)
 {
-	return resp_is_word(type, resp_card_subscribes(c) ? "pubsub" : "normal");
+	return resp_is_word(type, resp_entry_subscribes(c) ? "pubsub" : "normal");
 }
 
 typedef struct Listing {
@@ -236,7 +238,7 @@ static Status
 list_one(void *arg, const ConnectionView *v)
 {
 	Listing *l = arg;
-	RespCard c = card_of(v);
+	RespClientEntry c = entry_of_client(v);
 
 	if ((l->by_id && !is_listed(&l->ids, v->is.id)) || (l->by_type && !is_of_type(&c, l->request->arg[3])))
 		return ST_OK;
@@ -307,7 +309,7 @@ static bool
 is_victim(const void *arg, const ConnectionView *v)
 {
 	const Victims *x = arg;
-	RespCard c = card_of(v);
+	RespClientEntry c = entry_of_client(v);
 
 	return (x->id == 0 || (uint64_t) x->id == v->is.id) && v->age_ms / 1000 >= (uint64_t) x->least_age &&
 		   fits(x->address, v->is.address) && fits(x->local_address, v->is.local_address) &&

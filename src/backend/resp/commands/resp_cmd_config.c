@@ -273,7 +273,7 @@ check_no_eviction(const RespClient *k)
 {
 	const SizeLimit *all;
 
-	(void) rights_look();
+	(void) rights_refresh();
 	all = size_limits_find(size_limits(), resp_space(k->database), slice_str(""));
 	if (all == NULL || all->kind != LIMIT_CACHE)
 		return ST_OK;

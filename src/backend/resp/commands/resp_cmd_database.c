@@ -17,7 +17,7 @@
 #include "resp_collection.h"
 #include "syntax/resp_word.h"
 #include "storage/range.h"
-#include "storage/twin.h"
+#include "storage/part_keys.h"
 
 /*
  * So many keys are deleted one by one. A deletion of a range costs reads a little until it is worked off, and only so
@@ -39,13 +39,13 @@ flush_range(RespClient *k, int database)
 static Status
 flush_with_parts(RespClient *k, int database)
 {
-	uint8_t space = resp_space(database), first[TWIN_BOUND_ROOM(1)], last[TWIN_BOUND_ROOM(1)];
+	uint8_t space = resp_space(database), first[PARTS_BOUND_ROOM(1)], last[PARTS_BOUND_ROOM(1)];
 
 	KV_TRY(flush_range(k, database));
-	if (!twin_is_used() || shard_number() != 0)
+	if (!parts_keyspace_is_used() || shard_number() != 0)
 		return ST_OK;
-	return txn_delete_range(txn_with_cause(k->txn, CAUSE_SILENT), twin_bound_in(slice_of(&space, 1), first),
-							twin_bound_in(range_space_end(space), last));
+	return txn_delete_range(txn_with_cause(k->txn, CAUSE_SILENT), parts_bound_in(slice_of(&space, 1), first),
+							parts_bound_in(range_space_end(space), last));
 }
 
 typedef struct Few {
@@ -243,7 +243,7 @@ flush_outside_transaction(RespClient *k, const RespRequest *r)
 	if (st == ST_BATCH_TOO_LARGE && shard_is_hashed() && (is_flushall(r) || k->database == 0) &&
 		rights_on_all(RIGHT_WRITE)) {
 		KV_TRY(resp_commit(k));
-		st = k->client.pooled ? client_put_back(&k->client) : flush_in_steps(&s);
+		st = k->client.pooled ? client_require_backend(&k->client) : flush_in_steps(&s);
 	}
 	return st == ST_OK ? ST_OK : resp_refuse(k, st);
 }

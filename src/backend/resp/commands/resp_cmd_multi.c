@@ -17,7 +17,7 @@
 
 #include "backend/attempt.h"
 #include "backend/node_memory.h"
-#include "backend/notes.h"
+#include "backend/outcome_log.h"
 #include "backend/work.h"
 #include "cluster/resp_kind.h"
 #include "common/integer.h"
@@ -351,7 +351,7 @@ typedef struct Exec {
 } Exec;
 
 static bool
-runs_in_turn(const Queued *q)
+runs_in_transaction(const Queued *q)
 {
 	return (q->command->flags & (RESP_ALONE | RESP_PURE)) != RESP_ALONE;
 }
@@ -359,7 +359,7 @@ runs_in_turn(const Queued *q)
 static bool
 needs_leader(const Queued *q)
 {
-	return runs_in_turn(q) || (q->command->flags & RESP_LEADER) != 0;
+	return runs_in_transaction(q) || (q->command->flags & RESP_LEADER) != 0;
 }
 
 static Queued *
@@ -457,7 +457,7 @@ has_others(const struct RespMulti *m)
 	const Queued *q = queue_of(m, &n);
 
 	for (size_t i = 0; i < n; i++)
-		if (!runs_in_turn(&q[i]))
+		if (!runs_in_transaction(&q[i]))
 			return true;
 	return false;
 }
@@ -491,9 +491,9 @@ static Status
 cmd_kvd_once(RespClient *k, const RespRequest *r)
 {
 	if (!resp_multi_executes(k) || k->in_script ||
-		r->arg != (const Slice *) (const void *) k->multi->args.data || r->arg[2].len != TICKET_SIZE)
+		r->arg != (const Slice *) (const void *) k->multi->args.data || r->arg[2].len != RETRY_ID_SIZE)
 		return resp_error(k, "ERR KVD ONCE takes a ticket, and is the first command after MULTI");
-	k->multi->ticket = r->arg[2];
+	k->multi->retry_id = r->arg[2];
 	txn_allow_any_slot(k->txn); /* kvctl combines unrelated commands, which also must not join their keys */
 	KV_TRY(receipt_exists(k->txn, r->arg[2], &k->multi->changed));
 	return resp_ok(k);
@@ -516,7 +516,7 @@ end_once(Txn *t, const Exec *x)
 		if (q[i].answer > at && out->data[x->begin + at] == '-')
 			return status_fail(ST_BAD_REQUEST, "%s has failed after KVD ONCE: nothing was done",
 							   q[i].command->name);
-	return txn_writes(t) > 0 ? receipt_store(t, x->m->ticket, slice_str("")) : ST_OK;
+	return txn_writes(t) > 0 ? receipt_store(t, x->m->retry_id, slice_str("")) : ST_OK;
 }
 
 static Status
@@ -540,7 +540,7 @@ run_queue(Txn *t, void *arg)
 	if (!may_write(x->m))
 		KV_TRY(txn_only_reads(t));
 	x->m->changed = false; /* the write that an earlier run met may have been lost */
-	x->m->ticket = slice_of(NULL, 0);
+	x->m->retry_id = slice_of(NULL, 0);
 	KV_TRY(multi_compare_watched(t, x->m));
 	k->client.out.len = x->mark; /* the body makes all of the answer, which may be held */
 	if (x->m->changed)
@@ -548,7 +548,7 @@ run_queue(Txn *t, void *arg)
 	KV_TRY(resp_array(k, n));
 	forecast_begin(&f, resp_forecast_queued, &ahead);
 	for (size_t i = 0; i < n && st == ST_OK && !x->m->changed; args += q[i++].n) {
-		q[i].answered = runs_in_turn(&q[i]);
+		q[i].answered = runs_in_transaction(&q[i]);
 		if (q[i].answered)
 			st = resp_call_in(t, &(RespRequest){ q[i].command, q[i].n, args }, q[i].command->run);
 		q[i].answer = k->client.out.len - x->begin;
@@ -559,9 +559,9 @@ run_queue(Txn *t, void *arg)
 			st = between_commands(t, k, &q[i], until_ns);
 	}
 	KV_TRY(forecast_end(&f, st));
-	if (x->m->ticket.len > 0)
+	if (x->m->retry_id.len > 0)
 		KV_TRY(end_once(t, x));
-	return !notes_are_on() || has_others(x->m) ? ST_OK : resp_set_answer(t, x->mark);
+	return !outcome_log_is_on() || has_others(x->m) ? ST_OK : resp_set_answer(t, x->mark);
 }
 
 static Status
@@ -641,11 +641,11 @@ goes_to_all_shards(const struct RespMulti *m)
 
 /* Versions mean nothing in another shard, so keys that have moved since WATCH count as changed. */
 static bool
-has_moved(Exec *x, RoutePlace place)
+has_moved(Exec *x, RouteDestination destination)
 {
-	x->refused = x->m->watches.n > 0 && (x->m->watched_shard != ROUTE_LEADER || place > ROUTE_LEADER) &&
+	x->refused = x->m->watches.n > 0 && (x->m->watched_shard != ROUTE_LEADER || destination > ROUTE_LEADER) &&
 				 !route_is_asking(&x->k->router) &&
-				 x->m->watched_shard != (place > ROUTE_LEADER ? place : ROUTE_HERE);
+				 x->m->watched_shard != (destination > ROUTE_LEADER ? destination : ROUTE_HERE);
 	if (x->refused)
 		x->k->client.out.len = x->mark;
 	return x->refused;
@@ -662,7 +662,7 @@ run_here(void *arg)
 	if (!has_others(x->m) && !goes_to_all_shards(x->m)) /* they are done once it is committed */
 		return resp_txn(x->k, run_queue, arg, x->mark, 1);
 	if (x->k->client.pooled && goes_to_all_shards(x->m))
-		return client_put_back(&x->k->client);
+		return client_require_backend(&x->k->client);
 	KV_TRY(op_txn(&x->k->client, RESP_DEADLINE_MS, run_queue, arg, NULL));
 	return x->m->changed ? ST_OK : resp_tell_other_shards(x->k);
 }
@@ -737,7 +737,7 @@ begin_answer(const Exec *x)
 
 /* RouteThere */
 static Status
-exec_there(void *arg, RoutePlace place, bool *elected)
+exec_there(void *arg, RouteDestination destination, bool *elected)
 {
 	Exec *x = arg;
 	RespClient *k = x->k;
@@ -750,18 +750,18 @@ exec_there(void *arg, RoutePlace place, bool *elected)
 	if (op_writes_wait(&k->client)) /* the place has changed since cmd_exec() looked */
 		return k->called ? status_fail(ST_BUSY, "the leader has just changed: nothing was done")
 						 : client_yield(&k->client);
-	if (has_moved(x, place))
+	if (has_moved(x, destination))
 		return resp_null_array(k);
 	KV_TRY(check_keys_again(k));
 	KV_TRY(begin_answer(x));
 	st = put_block(x->m, &block, &requests);
 	if (st == ST_OK)
-		st = resp_ask_at(k, place, slice_buf(&block), requests, &answer, elected);
+		st = resp_ask_at(k, destination, slice_buf(&block), requests, &answer, elected);
 	buf_free(&block);
 	if (st == ST_TIMEOUT && !client_is_interrupted(&k->client)) {
 		k->client.out.len = x->mark;
 		x->refused = true;
-		return resp_refuse_at(k, place, st);
+		return resp_refuse_at(k, destination, st);
 	}
 	if (st != ST_OK || *elected)
 		return st;
@@ -852,9 +852,9 @@ cmd_exec(RespClient *k, const RespRequest *r)
 	if (is_split(k, &queue))
 		return resp_split_multi(k, r, &queue);
 	if (has_others(k->multi) || goes_to_all_shards(k->multi) ||
-		route_place(&k->router, &(RouteRequest){ .key = resp_anchor_key(&k->multi->anchor),
-												 .database = k->multi->anchor.database,
-												 .needs_leader = true }) != ROUTE_HERE)
+		route_destination(&k->router, &(RouteRequest){ .key = resp_anchor_key(&k->multi->anchor),
+													   .database = k->multi->anchor.database,
+													   .needs_leader = true }) != ROUTE_HERE)
 		KV_TRY(resp_commit(k));
 	k->multi->open = false;
 	k->multi->executes = true;

@@ -57,7 +57,7 @@ pick(Client *c, void *arg, const Entry *e, bool *stop)
 	(void) c;
 	*stop = p->skip == 0;
 	p->skip -= p->skip > 0;
-	return buf_set(&p->key, op_key_place(e->key));
+	return buf_set(&p->key, op_sort_key(e->key));
 }
 
 /* Its place. Empty if there is none; the last one if there are not so many. */
@@ -214,7 +214,7 @@ cmd_randomkey(RespClient *k, const RespRequest *r)
 	if (st == ST_OK && key.len == 0) /* null says that no shard has a key */
 		st = resp_check_all_here(k);
 	if (st == ST_OK)
-		st = key.len > 0 ? resp_bulk(k, op_key_at_place(slice_buf(&key))) : resp_null(k);
+		st = key.len > 0 ? resp_bulk(k, op_key_at_sort_key(slice_buf(&key))) : resp_null(k);
 	if (st == ST_OK)
 		st = resp_part_add_coverage(k, r, mark);
 	if (st == ST_OK && k->is_part) {

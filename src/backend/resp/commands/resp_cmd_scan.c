@@ -178,7 +178,7 @@ static Status
 visit(Client *c, void *arg, const Entry *e, bool *stop)
 {
 	Walk *w = arg;
-	Slice key = op_key_given(e->key), place = op_key_place(e->key);
+	Slice key = op_key_given(e->key), place = op_sort_key(e->key);
 	bool matches = true;
 
 	(void) c;

@@ -20,15 +20,15 @@
 /* ---- SLOWLOG */
 
 static Status
-put_key(RespClient *k, const RequestNote *n)
+put_key(RespClient *k, const RequestSummary *n)
 {
 	char text[SLOW_KEY_BYTES + 40];
 	int more;
 
-	if (!note_key_is_visible(n))
+	if (!summary_key_is_visible(n))
 		return resp_text(k, "(hidden)");
 	if (n->key_len <= SLOW_KEY_BYTES)
-		return resp_bulk(k, note_shown_key(n));
+		return resp_bulk(k, summary_shown_key(n));
 	memcpy(text, n->key, SLOW_KEY_BYTES);
 	more = snprintf(text + SLOW_KEY_BYTES, sizeof text - SLOW_KEY_BYTES, "... (%u more bytes)",
 					(unsigned) (n->key_len - SLOW_KEY_BYTES));
@@ -37,11 +37,11 @@ put_key(RespClient *k, const RequestNote *n)
 
 /* Where Redis has the arguments: the command, its script, its first key, and how many are left out. */
 static Status
-put_words(RespClient *k, const RequestNote *n)
+put_words(RespClient *k, const RequestSummary *n)
 {
 	char text[2 * SLOW_TEXT], *sub;
 
-	note_redis_name(n, text);
+	summary_redis_name(n, text);
 	sub = n->is_redis ? strchr(text, ' ') : NULL;
 	KV_TRY(resp_array(k, (size_t) 1 + (sub != NULL) + (n->script[0] != '\0') + (n->key_len > 0) +
 							 (n->unnamed > 0)));
@@ -79,7 +79,7 @@ put_bytes(RespClient *k, const char *name, Slice bytes)
 static Status
 put_details(RespClient *k, const SlowEntry *e)
 {
-	bool visible = note_key_is_visible(&e->note);
+	bool visible = summary_key_is_visible(&e->note);
 	char name[32];
 
 	KV_TRY(resp_map(k, DETAILS));
@@ -98,7 +98,7 @@ put_details(RespClient *k, const SlowEntry *e)
 	KV_TRY(put_bytes(k, "command", slice_str(e->note.command)));
 	KV_TRY(put_bytes(k, "script", slice_str(e->note.script)));
 	KV_TRY(resp_named_int(k, "database", e->note.database));
-	KV_TRY(put_bytes(k, "key", visible ? note_shown_key(&e->note) : slice_of(NULL, 0)));
+	KV_TRY(put_bytes(k, "key", visible ? summary_shown_key(&e->note) : slice_of(NULL, 0)));
 	KV_TRY(resp_named_int(k, "key_cut", visible && e->note.key_len > SLOW_KEY_BYTES));
 	KV_TRY(resp_named_int(k, "key_hidden", !visible));
 	KV_TRY(put_bytes(k, "trace", slice_str(trace_text(e->trace, name))));
@@ -119,7 +119,7 @@ put_entries(RespClient *k, const RespRequest *r, Status (*put)(RespClient *, con
 						  RESP_SHOWN(r->arg[1]));
 	if (r->n == 3 && (!integer_parse(r->arg[2], &most) || most < -1))
 		return resp_error(k, "ERR count should be greater than or equal to -1");
-	rights_look();
+	rights_refresh();
 	st = slow_log_read(most < 0 || most > SLOW_LOG_MAX ? SLOW_LOG_MAX : (size_t) most, &entries);
 	if (st == ST_OK)
 		st = resp_array(k, entries.len / sizeof(SlowEntry));

@@ -256,7 +256,7 @@ cmd_msetnx(RespClient *k, const RespRequest *r)
 	return put_pairs(k, r, COND_ABSENT, RESP_ONE_OR_ZERO);
 }
 
-/* RespKeyPlaces.find */
+/* RespKeyPositions.find */
 static RespKeys
 counted_pairs(const RespRequest *r)
 {

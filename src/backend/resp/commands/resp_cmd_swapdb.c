@@ -123,7 +123,7 @@ exchange_all(RespClient *k, Names *in_a, Names *in_b, int a, int b)
 
 		if (x.len == 0 && y.len == 0)
 			return ST_OK;
-		KV_TRY(exchange(k, op_key_at_place(order <= 0 ? x : y), a, b));
+		KV_TRY(exchange(k, op_key_at_sort_key(order <= 0 ? x : y), a, b));
 		if (order <= 0)
 			skip_name(in_a, x);
 		if (order >= 0)

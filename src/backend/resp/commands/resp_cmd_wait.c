@@ -220,17 +220,17 @@ stops_asking(RespClient *k)
 
 /* The writes that a leader has answered are on a majority, unless it answered early. */
 static Status
-settle_without(RespClient *k, RoutePlace place)
+settle_without(RespClient *k, RouteDestination destination)
 {
 	ReplView v;
 
 	replstate_view(&v);
-	return settle_for(&k->copies, place == ROUTE_LEADER && k->early_term == 0 ? certain_copies(&v) : 0);
+	return settle_for(&k->copies, destination == ROUTE_LEADER && k->early_term == 0 ? certain_copies(&v) : 0);
 }
 
 /* RouteThere */
 static Status
-wait_there(void *question, RoutePlace place, bool *elected)
+wait_there(void *question, RouteDestination destination, bool *elected)
 {
 	Question *q = question;
 	RespClient *k = q->k;
@@ -240,21 +240,21 @@ wait_there(void *question, RoutePlace place, bool *elected)
 
 	*elected = false;
 	if (stops_asking(k))
-		return settle_without(k, place);
+		return settle_without(k, destination);
 	if (!k->client.pooled) /* a pooled client runs again in time, and then cancels */
 		request.timeout_ms = patience_left_ms(&k->copies) + 1;
 	request.no_grace = true;
 	request.parsed = q;
 	request.put = put_question;
-	st = route_ask(&k->router, place, &request, &a);
+	st = route_ask(&k->router, destination, &request, &a);
 	*elected = a.elected;
 	if (client_is_interrupted(&k->client) || a.elected)
 		return st;
 	if (st == ST_TIMEOUT && clock_mono_ns() >= k->copies.until_ns)
-		return settle_without(k, place);
+		return settle_without(k, destination);
 	q->is_refused = st != ST_OK || a.bytes.data[0] == '-';
 	if (st != ST_OK)
-		return resp_refuse_at(k, place, st);
+		return resp_refuse_at(k, destination, st);
 	return q->is_refused ? buf_append_slice(&k->client.out, a.bytes) : keep_lowest(&k->copies, a.bytes);
 }
 

@@ -18,10 +18,11 @@
 /* KVD VERSIONS renews its read after so many keys. */
 #define VERSIONS_RENEW 256
 
-static RoutePlace
+static RouteDestination
 shard_of(const RespClient *k)
 {
-	return route_place_of_key(&k->router, resp_anchor_key(&k->multi->anchor), k->multi->anchor.database);
+	return route_destination_of_key(&k->router, resp_anchor_key(&k->multi->anchor),
+									k->multi->anchor.database);
 }
 
 /* A peek leaves out what is in a value file, but the head of a hash has its earliest deadline. */
@@ -85,7 +86,7 @@ put_versions_request(const struct RespMulti *m, Buf *out)
 
 /* RouteThere */
 static Status
-watch_there(void *arg, RoutePlace place, bool *elected)
+watch_there(void *arg, RouteDestination destination, bool *elected)
 {
 	RespClient *k = arg;
 	struct RespMulti *m = k->multi;
@@ -95,18 +96,18 @@ watch_there(void *arg, RoutePlace place, bool *elected)
 	int64_t n;
 
 	if (st == ST_OK)
-		st = resp_ask_at(k, place, slice_buf(&request), 1, &answer, elected);
+		st = resp_ask_at(k, destination, slice_buf(&request), 1, &answer, elected);
 	buf_free(&request);
 	if (st == ST_TIMEOUT)
-		return resp_refuse_at(k, place, st);
+		return resp_refuse_at(k, destination, st);
 	if (st != ST_OK || *elected)
 		return st;
 	if (answer.data[0] == '-')
 		return buf_append_slice(&k->client.out, answer); /* the leader's refusal is the client's */
 	if (!resp_take_number(&answer, &n) || n != (int64_t) (m->watches.n - m->settled))
 		return status_fail(ST_BUSY, "the leader does not report versions now");
-	if (m->settled == 0 && place > ROUTE_LEADER) /* it may have followed its keys */
-		m->watched_shard = place;
+	if (m->settled == 0 && destination > ROUTE_LEADER) /* it may have followed its keys */
+		m->watched_shard = destination;
 	for (size_t i = m->settled; i < m->watches.n && resp_take_number(&answer, &n); i++)
 		((Watch *) key_table_at(&m->watches, i))->version = (uint64_t) n;
 	return ST_OK;
@@ -200,7 +201,7 @@ cmd_kvd_watched(RespClient *k, const RespRequest *r)
 static Status
 check_empty_key(RespClient *k, Slice key)
 {
-	(void) rights_look();
+	(void) rights_refresh();
 	return rights_key(resp_internal(k, key), RIGHT_READ);
 }
 

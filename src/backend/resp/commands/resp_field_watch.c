@@ -13,7 +13,7 @@
 
 #include "backend/collection.h"
 #include "common/integer.h"
-#include "storage/twin.h"
+#include "storage/part_keys.h"
 #include "types/fields.h"
 
 /* WATCH puts the removal of expired fields off for so long, but at most until they are so old. */

@@ -89,7 +89,7 @@ resp_command_is_among(const RespCommand *c, const char *names)
 static KeySpec
 as_in_row(const RespCommand *c, const char *flags)
 {
-	const RespKeyPlaces *at = &c->keys;
+	const RespKeyPositions *at = &c->keys;
 
 	if (at->find != NULL)
 		return (KeySpec) SOMEWHERE(flags);

@@ -22,7 +22,7 @@ typedef struct Watch {
 #define ABSENT_AT (UINT64_C(1) << 62)
 
 struct RespMulti {
-	Slice ticket;         /* of KVD ONCE, in this attempt; empty: none */
+	Slice retry_id;       /* of KVD ONCE, in this attempt; empty: none */
 	bool open;            /* MULTI was said */
 	bool spoiled;         /* a request was refused: EXEC does nothing */
 	bool changed;         /* a watched key is not as it was */
@@ -39,7 +39,8 @@ struct RespMulti {
 	size_t bytes;
 	size_t watch_bytes; /* `bytes` at MULTI */
 	RespAnchor anchor;
-	RoutePlace watched_shard; /* that has told the versions, by route_place_of_key(); 0: another node knows */
+	RouteDestination
+		watched_shard; /* that has told the versions, by route_destination_of_key(); 0: another node knows */
 
 	/* The transaction is done, and the other commands run. One of them may park. */
 	bool committed;

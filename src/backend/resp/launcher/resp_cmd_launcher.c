@@ -93,7 +93,7 @@ cmd_replconf(RespClient *k, const RespRequest *r)
 		else if (!resp_is_word(r->arg[i], "capa") && !resp_is_word(r->arg[i], "version"))
 			return resp_error(k, LAUNCHER_NO_REPLICAS);
 	}
-	(void) rights_look();
+	(void) rights_refresh();
 	k->client.fetches_dump = k->wants_dump && rights_command(ACCESS_BACKUP, "") == ST_OK;
 	return resp_ok(k);
 }

@@ -71,7 +71,7 @@ note_request(RespClient *k, const RespRequest *r, int database)
 
 		if (!resp_tracking_has_name(k, keys.first[i]))
 			continue;
-		is_here = !has_shards || op_judge_keys(&keys.first[i], 1, 1, database) == ST_OK;
+		is_here = !has_shards || op_check_keys(&keys.first[i], 1, 1, database) == ST_OK;
 		if (has_shards && shards_move()) /* the write may follow its key */
 			make_due(k, true, true);
 		else

@@ -68,15 +68,15 @@ put_all_words(Buf *out, MonitorRecord *r)
 static Status
 put_note(Buf *out, const MonitorRecord *r)
 {
-	const RequestNote *n = &r->note;
-	bool has_key = n->key_len > 0, visible = note_key_is_visible(n);
+	const RequestSummary *n = &r->note;
+	bool has_key = n->key_len > 0, visible = summary_key_is_visible(n);
 	uint32_t named = 1U + (strchr(n->command, ' ') != NULL) + has_key;
 	char name[2 * SLOW_TEXT];
 
-	note_redis_name(n, name);
+	summary_redis_name(n, name);
 	KV_TRY(put_text(out, name));
 	if (has_key && visible)
-		KV_TRY(put_word(out, note_shown_key(n), n->key_len));
+		KV_TRY(put_word(out, summary_shown_key(n), n->key_len));
 	return !visible || r->words > named ? put_text(out, "(hidden)") : ST_OK;
 }
 
@@ -105,7 +105,7 @@ resp_monitor_put_due(RespClient *k)
 	MonitorRecord r;
 	Status st;
 
-	rights_look();
+	rights_refresh();
 	st = rights_command(ACCESS_MONITOR, "monitor");
 	if (st != ST_OK) {
 		KV_TRY(resp_put_error(&c->out, st, status_detail()));

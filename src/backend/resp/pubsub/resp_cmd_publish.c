@@ -125,7 +125,7 @@ cmd_kvd_publish(RespClient *k, const RespRequest *r)
 {
 	if (r->n == 4)
 		return cmd_publish(k, r);
-	if (r->n > 5 || r->arg[2].len != TICKET_SIZE)
+	if (r->n > 5 || r->arg[2].len != RETRY_ID_SIZE)
 		return resp_error(k, "ERR wrong number of arguments for 'kvd|publish' command");
 	return resp_atomic(k, r, publish_once);
 }

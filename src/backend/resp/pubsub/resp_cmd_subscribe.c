@@ -158,7 +158,7 @@ await_other_shards(RespClient *k, const RespRequest *r)
 	if (client_is_parked(&k->client))
 		return st;
 	if (st == ST_OK && kind == TO_SHARD_CHANNEL && remote->audience != NULL && !remote_covers(remote))
-		st = op_judge_keys(r->arg + 1, (size_t) r->n - 1, 1, 0);
+		st = op_check_keys(r->arg + 1, (size_t) r->n - 1, 1, 0);
 	if (st != ST_OK)
 		return refuse_new(k, kind, k->subscriptions->first_new, st);
 	mark_new(k, kind, true);

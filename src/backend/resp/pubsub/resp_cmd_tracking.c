@@ -30,7 +30,7 @@ static Status
 take_redirect(RespClient *k, Slice arg, TrackingOptions *o)
 {
 	ConnectionView v;
-	RespCard card;
+	RespClientEntry card;
 	int64_t id;
 
 	if (o->redirect != 0)

@@ -404,7 +404,7 @@ leave_moved_channels(RespClient *k)
 	for (size_t i = t->n; i-- > 0;) {
 		Slice name = ((const Subscription *) key_table_at(t, i))->name;
 
-		if (op_judge_keys(&name, 1, 1, 0) != ST_WRONG_SHARD)
+		if (op_check_keys(&name, 1, 1, 0) != ST_WRONG_SHARD)
 			continue;
 		KV_TRY(resp_confirm(k, "sunsubscribe", &name, t->n - 1));
 		KV_TRY(resp_unsubscribe(k, TO_SHARD_CHANNEL, name));

@@ -193,7 +193,7 @@ track_key(RespClient *k, int database, Slice key)
 		return;
 	/* Another shard's events may not come here, and a refused read must not reveal when its key changes. */
 	if (!may_read(key) ||
-		(shard_number() != 0 && !remote_covers(&t->remote) && op_judge_keys(&key, 1, 1, database) != ST_OK))
+		(shard_number() != 0 && !remote_covers(&t->remote) && op_check_keys(&key, 1, 1, database) != ST_OK))
 		note_change(t, entry);
 	else if (!t->o.bcast && !watch_key(k, entry))
 		t->all_changed = true;
@@ -277,7 +277,7 @@ resp_tracking_request(RespClient *k, const RespRequest *r)
 	/* A read waits for these anyway, and the watch need not report them. */
 	if ((exec || is_tracked(r->command)) && op_writes_wait(&k->client))
 		KV_TRY(resp_commit(k));
-	(void) rights_look();
+	(void) rights_refresh();
 	if (exec && resp_queueing(k))
 		resp_queue_visit(k, track_request);
 	else
@@ -548,6 +548,6 @@ take_mail(void *arg, const Slice *keys, size_t n)
 Status
 resp_tracking_put_mail(RespClient *k)
 {
-	(void) rights_look();
+	(void) rights_refresh();
 	return k->client.owns_seat ? resp_mailbox_take(k->client.seat, client_number(), take_mail, k) : ST_OK;
 }

@@ -208,7 +208,7 @@ begin_array(RespParser *p, Slice in)
 
 /* Its length has come. */
 static void
-judge_size(RespParser *p, int64_t len)
+check_request_size(RespParser *p, int64_t len)
 {
 	if (resp_refusing(p))
 		return;
@@ -236,7 +236,7 @@ begin_string(RespParser *p, Slice in)
 		line = LINE_BAD;
 	if (line != LINE_GOOD)
 		return no_number(line, "too big bulk count string", "invalid bulk length");
-	judge_size(p, n);
+	check_request_size(p, n);
 	p->bulk = n + 2;
 	return RESP_REQUEST;
 }

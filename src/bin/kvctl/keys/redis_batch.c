@@ -28,7 +28,7 @@
 #define RECEIPT_MS 100000 /* the server certainly remembers a ticket so long */
 #define MULTI "*1\r\n$5\r\nMULTI\r\n"
 #define TICKET "%016llx%016llx%016llx"
-#define TICKET_SIZE 48
+#define RETRY_ID_SIZE 48
 #define ONCE "*3\r\n$3\r\nKVD\r\n$4\r\nONCE\r\n$48\r\n" TICKET "\r\n"
 #define EXEC "*1\r\n$4\r\nEXEC\r\n"
 
@@ -202,7 +202,7 @@ make_transaction(RedisBatch *b, bool with_ticket, Buf *block)
 static Status
 settle(RedisBatch *b, uint64_t sent_ms, bool *done)
 {
-	char ticket[TICKET_SIZE + 1];
+	char ticket[RETRY_ID_SIZE + 1];
 	int tries = 0;
 	Status st;
 

@@ -195,11 +195,11 @@ nothing_is_cut_in_silence(void **state)
 	(void) state;
 	assert_true(take(&source, STEP_OUT, 1, 100, 0, 5000));
 	assert_true(take(&source, STEP_FREEZE, 1, 100, 0, 5100));
-	assert_int_equal(ownership_judge(&source, 0, 2, true, &wrong), OWNERSHIP_WAIT);
-	assert_int_equal(ownership_judge(&source, 0, 2, false, &wrong), OWNERSHIP_HERE);
-	assert_int_equal(ownership_judge(&source, 2, 2, true, &wrong), OWNERSHIP_HERE);
+	assert_int_equal(ownership_verdict(&source, 0, 2, true, &wrong), OWNERSHIP_WAIT);
+	assert_int_equal(ownership_verdict(&source, 0, 2, false, &wrong), OWNERSHIP_HERE);
+	assert_int_equal(ownership_verdict(&source, 2, 2, true, &wrong), OWNERSHIP_HERE);
 	assert_true(take(&source, STEP_GONE, 1, 100, 5100, 5200));
-	assert_int_equal(ownership_judge(&source, 0, 2, false, &wrong), OWNERSHIP_ELSEWHERE);
+	assert_int_equal(ownership_verdict(&source, 0, 2, false, &wrong), OWNERSHIP_ELSEWHERE);
 	assert_int_equal(wrong, 1);
 	assert_int_equal(source.range[wrong].other, TARGET);
 }

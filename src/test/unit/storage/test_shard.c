@@ -160,7 +160,7 @@ what_was_judged_by_an_older_table_stays_out(void)
 	MUST(found());
 	MUST(op_encode(&body, &op));
 	s = (Submission){
-		slice_buf(&body), 1, wal_generation(), { judged_word, judged_number() }, .timeout_ms = 1000
+		slice_buf(&body), 1, wal_generation(), { access_epoch_word, access_epoch() }, .timeout_ms = 1000
 	};
 	MUST(kvstore_commit(&s, &version));
 	step(STEP_OUT, 0, &at);

@@ -8,7 +8,7 @@
 #include "storage/level.h"
 #include "storage/range.h"
 #include "storage/shard_copy.h"
-#include "storage/twin.h"
+#include "storage/part_keys.h"
 #include "../../../storage/move/shard_internal.h"
 
 #define MOVE 7
@@ -620,8 +620,8 @@ part_key(const char *key, const char *name)
 	static int next;
 	Buf *out = &room[next++ % 4];
 
-	MUST(twin_prefix(user_key(key), 9, &prefix));
-	MUST(twin_part_key(slice_buf(&prefix), PART_ELEMENT, slice_str(name), out));
+	MUST(part_key_prefix(user_key(key), 9, &prefix));
+	MUST(part_key_make(slice_buf(&prefix), PART_ELEMENT, slice_str(name), out));
 	return slice_buf(out);
 }
 
@@ -649,13 +649,13 @@ add_part_text(Buf *text, const Op *op)
 {
 	static Buf head;
 	const char *sign = op->kind == OP_DELETE ? "-" : op->kind == OP_DELETE_RANGE ? ".." : "";
-	TwinKey part;
+	PartKey part;
 
-	if (!twin_parse(op->key, &part)) {
+	if (!part_key_parse(op->key, &part)) {
 		MUST(buf_printf(text, "%c%s ", op->key.data[1], (op->flags & OP_TYPED) != 0 ? "*" : ""));
 		return;
 	}
-	MUST(twin_head_key(op->key, &head));
+	MUST(part_head_key(op->key, &head));
 	MUST(buf_printf(text, "%s%c/%c ", sign, head.data[1], part.name.data[0]));
 }
 

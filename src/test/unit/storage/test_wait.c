@@ -362,7 +362,7 @@ another_adds(uint32_t n, bool with_filters)
 		Note note;
 
 		span.filter = with_filters ? UINT64_C(1) << 56 | i : 0;
-		note = note_make(NOTE_ADD, &span, 0);
+		note = interest_message_make(INTEREST_ADD, &span, 0);
 		note.account = 1;
 		while (!queue_push(OTHER, &note))
 			run_notifier();
@@ -490,7 +490,8 @@ static uint64_t
 pause_after(int hits)
 {
 	const Span span = span_of_interest(interest_first(key(1)));
-	const Note join = note_make(NOTE_ADD, &span, 1), leave = note_make(NOTE_REMOVE, &span, 0);
+	const Note join = interest_message_make(INTEREST_ADD, &span, 1),
+			   leave = interest_message_make(INTEREST_REMOVE, &span, 0);
 
 	for (int i = 0; i < hits; i++) {
 		CHECK(queue_push(OTHER, &join) && queue_push(OTHER, &leave));
@@ -592,7 +593,7 @@ be_notifier(void)
 	procslot_attach(PROC_NOTIFIER, PROC_NOTIFIER);
 	MUST(notifier_start());
 	for (;;)
-		(void) notifier_turn();
+		(void) notifier_tick();
 }
 
 static pid_t

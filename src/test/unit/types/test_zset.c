@@ -130,7 +130,7 @@ expect_all(void)
 }
 
 static void
-expect_place(ZsetPlace place)
+expect_place(ZsetBound place)
 {
 	size_t before = 0;
 	uint64_t n;
@@ -155,9 +155,9 @@ read_at_random(bool one_score)
 	assert_int_equal(zset_rank(set, member, &rank), expected < count ? ST_OK : ST_NOT_FOUND);
 	assert_int_equal(rank, expected);
 	expect_ranks(first, prng_below(&dice, count - first + 1) % 20, yes);
-	expect_place((ZsetPlace){ ZSET_BY_SCORE, { member, draw_score() }, yes });
+	expect_place((ZsetBound){ ZSET_BY_SCORE, { member, draw_score() }, yes });
 	if (one_score)
-		expect_place((ZsetPlace){ ZSET_BY_MEMBER, { member, 0 }, yes });
+		expect_place((ZsetBound){ ZSET_BY_MEMBER, { member, 0 }, yes });
 }
 
 static void

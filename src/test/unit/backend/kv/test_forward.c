@@ -231,7 +231,7 @@ leader_ends(pid_t pid, int code)
 static bool
 goes_to_leader(const Request *r)
 {
-	RoutePlace place;
+	RouteDestination place;
 
 	return !routing_stays(&s, r, &place) && place == ROUTE_LEADER;
 }

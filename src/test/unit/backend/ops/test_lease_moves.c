@@ -11,7 +11,7 @@
 #include "storage/lease_place.h"
 #include "storage/shard.h"
 #include "storage/shard_copy.h"
-#include "storage/twin.h"
+#include "storage/part_keys.h"
 
 #define LEASE 5
 #define ATTEMPT 9
@@ -312,8 +312,8 @@ write_part(const char *name)
 	Buf prefix = { 0 }, part = { 0 }, body = { 0 };
 	uint64_t version;
 
-	MUST(twin_prefix(key('g'), 1, &prefix));
-	MUST(twin_part_key(slice_buf(&prefix), (PartKind) 1, slice_str(name), &part));
+	MUST(part_key_prefix(key('g'), 1, &prefix));
+	MUST(part_key_make(slice_buf(&prefix), (PartKind) 1, slice_str(name), &part));
 	MUST(op_encode(&body, &(Op){ .kind = OP_PUT, .key = slice_buf(&part), .value = slice_str("v") }));
 	MUST(kvstore_write(wal_generation(), &body, 1, ACK_QUORUM, WAIT_MS, false, &version));
 	buf_free(&prefix);

@@ -5,7 +5,7 @@
  */
 #include "ahead_test.h"
 
-#include "../../../../backend/ops/txn_turn.h"
+#include "../../../../backend/ops/contention_lock.h"
 #include "../../../../backend/ops/txn_view.h"
 #include "backend/joining.h"
 #include "backend/txn_growth.h"
@@ -131,10 +131,10 @@ hold_turn_until_wanted(void)
 {
 	const CheckedRange range = range_names(key('a'), key('z'));
 
-	CHECK(turn_take_ranges(&range, 1, NULL, TIMEOUT_MS * MS_NS, UINT64_MAX) != 0);
+	CHECK(range_lock_acquire(&range, 1, NULL, TIMEOUT_MS * MS_NS, UINT64_MAX) != 0);
 	*step = TURN_IS_HELD;
 	await_step(TURN_IS_WANTED);
-	turn_release_ranges();
+	range_lock_release();
 }
 
 /* The usual deadline is made to end as the wait begins. A short timeout would also hit the disk of a busy machine. */

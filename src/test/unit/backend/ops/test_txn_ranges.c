@@ -4,7 +4,7 @@
 #include "ahead_test.h"
 
 #include "../../../../backend/ops/txn_ranges.h"
-#include "../../../../backend/ops/txn_turn.h"
+#include "../../../../backend/ops/contention_lock.h"
 #include "port/clock.h"
 #include "shard/ownership.h"
 
@@ -178,15 +178,15 @@ x7_the_store_tells_what_has_left_the_ring(void)
 static int turns_seen;
 
 static bool
-has_turn(void)
+has_lock(void)
 {
-	return turn_extend_ranges(0) != 0;
+	return range_lock_extend(0) != 0;
 }
 
 static void
 write_until_the_turn_is_taken(void)
 {
-	if (!has_turn() || ++turns_seen < 30)
+	if (!has_lock() || ++turns_seen < 30)
 		insert_op(put_op('f', "1"));
 }
 
@@ -202,7 +202,7 @@ after_two_conflicts_it_takes_the_turn(void)
 		CHECK(runs == 32 && is_stored('z', "3"));
 	else /* this machine is so slow that both turns have ended */
 		CHECK(turns_seen > 0 && runs > 12);
-	CHECK(!has_turn());
+	CHECK(!has_lock());
 }
 
 static void
@@ -215,7 +215,7 @@ a_run_of_an_hour_gets_a_turn_of_ten_seconds(void)
 	start_with_keys();
 	MUST(range_check_add(&check, key('c'), key('m'), false));
 	ranges_after_conflict(&slow, &check);
-	CHECK(slow.turn_ns >= now + 10 * second && slow.turn_ns <= clock_mono_ns() + 10 * second);
+	CHECK(slow.lock_until_ns >= now + 10 * second && slow.lock_until_ns <= clock_mono_ns() + 10 * second);
 	ranges_end(&slow);
 	range_check_free(&check);
 }

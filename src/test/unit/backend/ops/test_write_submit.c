@@ -3,7 +3,7 @@
  */
 #include "ahead_test.h"
 
-#include "../../../../backend/ops/txn_turn.h"
+#include "../../../../backend/ops/contention_lock.h"
 
 #define AN_HOUR_NS UINT64_C(3600000000000)
 /* The owner keeps its turn for so long after the write has begun. A write that does not wait is over by then. */
@@ -34,14 +34,14 @@ have_the_turn(void)
 	const CheckedRange range = { .first = key('c'), .last = key('m') };
 	uint64_t until_ns;
 
-	CHECK(turn_take_ranges(&range, 1, NULL, AN_HOUR_NS, UINT64_MAX) != 0);
+	CHECK(range_lock_acquire(&range, 1, NULL, AN_HOUR_NS, UINT64_MAX) != 0);
 	atomic_store(stage, TURN_TAKEN);
 	await_stage(WRITING);
 	until_ns = clock_mono_ns() + OWNER_STAYS_NS;
 	while (clock_mono_ns() < until_ns)
 		nap();
 	atomic_store(stage, TURN_ENDS);
-	turn_release_ranges();
+	range_lock_release();
 }
 
 static void

@@ -48,7 +48,7 @@ static void
 what_has_no_row_is_for_administrators(void **state)
 {
 	(void) state;
-	my_client->rights = (Rights){ .fresh = judged_number(), .all = RIGHTS_OF_KEYS };
+	my_client->rights = (Rights){ .fresh = access_epoch(), .all = RIGHTS_OF_KEYS };
 	my_client->rights.cluster = RIGHT_MONITOR | RIGHT_BACKUP;
 	assert_int_equal(rights_command(ACCESS_UNKNOWN, "new"), ST_DENIED);
 	my_client->rights.cluster |= RIGHT_ADMIN;

@@ -45,12 +45,12 @@ leave(void)
 	MUST(kvstore_shard_step(wal_generation(), &s, 1000, &at));
 }
 
-RoutePlace __wrap_route_place_of_key(const Router *r, Slice key, int database);
-RoutePlace __wrap_route_place(const Router *r, const RouteRequest *q);
-Status __wrap_route_add(Router *r, RoutePlace place, const RouteRequest *q);
+RouteDestination __wrap_route_destination_of_key(const Router *r, Slice key, int database);
+RouteDestination __wrap_route_destination(const Router *r, const RouteRequest *q);
+Status __wrap_route_add(Router *r, RouteDestination place, const RouteRequest *q);
 
-RoutePlace
-__wrap_route_place_of_key(const Router *r, Slice key, int database)
+RouteDestination
+__wrap_route_destination_of_key(const Router *r, Slice key, int database)
 {
 	(void) database;
 	bool gone = leaves == HAS_LEFT && key.data[0] == 'm';
@@ -61,14 +61,14 @@ __wrap_route_place_of_key(const Router *r, Slice key, int database)
 	return gone ? 2 : ROUTE_HERE;
 }
 
-RoutePlace
-__wrap_route_place(const Router *r, const RouteRequest *q)
+RouteDestination
+__wrap_route_destination(const Router *r, const RouteRequest *q)
 {
-	return q->key.data != NULL && leaves == HAS_LEFT ? __wrap_route_place_of_key(r, q->key, 0) : ROUTE_HERE;
+	return q->key.data != NULL && leaves == HAS_LEFT ? __wrap_route_destination_of_key(r, q->key, 0) : ROUTE_HERE;
 }
 
 Status
-__wrap_route_add(Router *r, RoutePlace place, const RouteRequest *q)
+__wrap_route_add(Router *r, RouteDestination place, const RouteRequest *q)
 {
 	(void) q;
 	return resp_simple(resp_client(r->client), place == 2 ? "passed on" : "where to?");

@@ -41,7 +41,7 @@ a_frame_has_its_layout_and_a_limit(void **state)
 }
 
 static void
-check_request(const NotedTry *noted, FrameKind kind)
+check_request(const IdentifiedTry *noted, FrameKind kind)
 {
 	const RequestFrame q = { ID + 1, ID + 2, 4, slice_str("who"), slice_str("context"), slice_str("PING"),
 							 *noted };
@@ -71,10 +71,10 @@ a_request_comes_back(void **state)
 	const RequestId id = { { 1, 2, [REQUEST_ID_BYTES - 1] = 3 }, ID + 3 };
 
 	(void) state;
-	check_request(&(NotedTry){ 0 }, FRAME_REQUEST);
-	check_request(&(NotedTry){ id, .begins = 5, .one_ends = 6, .earlier = slice_str("entries") },
+	check_request(&(IdentifiedTry){ 0 }, FRAME_REQUEST);
+	check_request(&(IdentifiedTry){ id, .begins = 5, .one_ends = 6, .earlier = slice_str("entries") },
 				  FRAME_NOTED);
-	check_request(&(NotedTry){ id, .recalls = true, .answered = 2 }, FRAME_RECALL);
+	check_request(&(IdentifiedTry){ id, .recalls = true, .answered = 2 }, FRAME_RECALL);
 }
 
 static void

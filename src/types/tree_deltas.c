@@ -1,5 +1,5 @@
 /*
- * tree_notes.c - changes of weight that have not reached the inner pages yet. Pure.
+ * tree_deltas.c - changes of weight that have not reached the inner pages yet. Pure.
  *
  * A large sorted set finds a member by rank in a B+tree, in which each inner item has the number of members below it,
  * its *weight* (types/tree.h). Keeping those sums current would rewrite and log a whole path of pages for each
@@ -18,7 +18,7 @@
 #include "types/parts.h"
 
 Slice
-item_notes(TreeItem item)
+item_deltas(TreeItem item)
 {
 	size_t at = 0;
 
@@ -34,43 +34,43 @@ change_in(uint8_t byte)
 }
 
 static int
-compare_indexes(const uint8_t *a, Slice note)
+compare_indexes(const uint8_t *a, Slice delta)
 {
-	for (size_t i = 0; i + 1 < note.len; i++)
-		if (a[i] != note.data[i])
-			return a[i] - note.data[i];
+	for (size_t i = 0; i + 1 < delta.len; i++)
+		if (a[i] != delta.data[i])
+			return a[i] - delta.data[i];
 	return 0;
 }
 
 /* `room` has `most` bytes, and may hold the item's value already. */
 static bool
-add_note(TreeItem *item, Slice note, uint8_t *room, size_t most)
+add_note(TreeItem *item, Slice delta, uint8_t *room, size_t most)
 {
-	size_t len = item->value.len, at = len - item_notes(*item).len, rest, kept;
-	int change = change_in(note.data[note.len - 1]), order = 1;
+	size_t len = item->value.len, at = len - item_deltas(*item).len, rest, kept;
+	int change = change_in(delta.data[delta.len - 1]), order = 1;
 	const uint8_t *old = item->value.data;
 
 	item->weight += (uint64_t) change;
-	if (note.len == 1) /* the child is the leaf */
+	if (delta.len == 1) /* the child is the leaf */
 		return true;
-	while (at + note.len <= len && (order = compare_indexes(old + at, note)) < 0)
-		at += note.len;
-	rest = order == 0 ? at + note.len : at;
+	while (at + delta.len <= len && (order = compare_indexes(old + at, delta)) < 0)
+		at += delta.len;
+	rest = order == 0 ? at + delta.len : at;
 	change += order == 0 ? change_in(old[rest - 1]) : 0;
-	kept = change != 0 ? note.len : 0;
+	kept = change != 0 ? delta.len : 0;
 	if (change < INT8_MIN || change > INT8_MAX || at + kept + len - rest > most)
 		return false;
 	memmove(room + at + kept, old + rest, len - rest);
 	for (size_t i = 0; i < at + kept; i++)
-		room[i] = i < at ? old[i] : i + 1 < at + kept ? note.data[i - at] : (uint8_t) change;
+		room[i] = i < at ? old[i] : i + 1 < at + kept ? delta.data[i - at] : (uint8_t) change;
 	item->value = slice_of(room, at + kept + len - rest);
 	return true;
 }
 
 bool
-item_add_note(TreeItem *item, Slice note, uint8_t room[NOTED_VALUE_MAX])
+item_add_delta(TreeItem *item, Slice delta, uint8_t room[VALUE_WITH_DELTAS_MAX])
 {
-	return add_note(item, note, room, NOTED_VALUE_MAX) && item_notes(*item).len <= NOTES_BYTES_MAX;
+	return add_note(item, delta, room, VALUE_WITH_DELTAS_MAX) && item_deltas(*item).len <= DELTAS_BYTES_MAX;
 }
 
 /* In place. REQUIRES room in the page. The item ends at `end`, and its key stays. */
@@ -90,28 +90,29 @@ rewrite_item(TreePage *p, size_t end, TreeItem item)
 }
 
 Status
-page_take_notes(TreePage *p, int height, Slice notes, uint64_t *weight)
+page_take_deltas(TreePage *p, int height, Slice deltas, uint64_t *weight)
 {
 	size_t size = (size_t) height + 1, offset = 0;
 	uint32_t index = 0;
 
-	if (height == 0 || notes.len > NOTES_BYTES_MAX || notes.len % size != 0)
+	if (height == 0 || deltas.len > DELTAS_BYTES_MAX || deltas.len % size != 0)
 		return parts_damaged("a page");
-	KV_TRY(buf_reserve(&p->bytes, notes.len / size * (size + CODING_VARINT64_MAX)));
-	for (const uint8_t *note = notes.data; note < notes.data + notes.len; note += size) {
-		uint8_t room[2 * NOTED_VALUE_MAX]; /* a later note may cancel one */
+	KV_TRY(buf_reserve(&p->bytes, deltas.len / size * (size + CODING_VARINT64_MAX)));
+	for (const uint8_t *delta = deltas.data; delta < deltas.data + deltas.len; delta += size) {
+		uint8_t room[2 * VALUE_WITH_DELTAS_MAX]; /* a later note may cancel one */
 		TreeItem item;
 		size_t end;
 
-		if (note[0] < index || note[0] >= p->items)
+		if (delta[0] < index || delta[0] >= p->items)
 			return parts_damaged("a page");
-		for (end = page_item(p, offset, &item); index < note[0]; index++)
+		for (end = page_item(p, offset, &item); index < delta[0]; index++)
 			end = page_item(p, offset = end, &item);
 		if (item.value.len > sizeof room ||
-			!add_note(&item, slice_of(note + 1, size - 1), room, sizeof room) || item.weight > UINT64_MAX / 2)
+			!add_note(&item, slice_of(delta + 1, size - 1), room, sizeof room) ||
+			item.weight > UINT64_MAX / 2)
 			return parts_damaged("a page");
 		rewrite_item(p, end, item);
-		*weight += (uint64_t) change_in(note[size - 1]);
+		*weight += (uint64_t) change_in(delta[size - 1]);
 	}
 	return ST_OK;
 }
@@ -124,7 +125,7 @@ page_must_split(const TreePage *p, int height)
 
 	for (size_t offset = 0; height > 1 && offset < p->bytes.len && page_is_too_large(&bare);) {
 		offset = page_item(p, offset, &item);
-		bare.bytes.len -= item_notes(item).len;
+		bare.bytes.len -= item_deltas(item).len;
 	}
 	return page_is_too_large(&bare);
 }

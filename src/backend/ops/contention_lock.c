@@ -1,5 +1,5 @@
 /*
- * txn_turn.c - contention locks (*turns*) for keys and ranges, in shared memory (txn_turn.h). Runs in backends.
+ * contention_lock.c - contention locks (*turns*) for keys and ranges, in shared memory (contention_lock.h). Runs in backends.
  *
  * Optimistic transactions on a hot key would mostly conflict and run again. So after a conflict they queue for the
  * key's turn. If the owner still meets conflicts, it *insists*: writes outside of transactions then wait for it, too. A
@@ -10,7 +10,7 @@
  * it with AWAITED, since others may still sleep. The turn of an owner that dies stays taken until it expires
  * (void_ns).
  */
-#include "txn_turn.h"
+#include "contention_lock.h"
 
 #include <string.h>
 
@@ -26,9 +26,9 @@
 #include "port/clock.h"
 #include "port/park.h"
 
-#define TURNS 256 /* of keys; a power of two */
-#define RANGE_TURNS 16
-#define RANGE_TURNS_OF_USER (RANGE_TURNS / 2)
+#define KEY_LOCKS 256 /* of keys; a power of two */
+#define RANGE_LOCKS 16
+#define RANGE_LOCKS_OF_USER (RANGE_LOCKS / 2)
 /* A write that waits although its keys are in no range looks so often whether it may go on. */
 #define STOPPED_LOOK_NS UINT64_C(5000000)
 /* Any other waiter looks so often whether its client has gone. */
@@ -38,14 +38,14 @@
 #define ALL_SPANS UINT32_MAX
 #define BOUND_BYTES 63
 
-enum { OWNER = 0x3fffffff, INSISTS = 0x40000000 };
+enum { OWNER = 0x3fffffff, BLOCKS_PLAIN_WRITES = 0x40000000 };
 #define AWAITED 0x80000000U /* somebody may sleep */
 
-typedef struct Turn {
+typedef struct KeyLock {
 	_Alignas(64) _Atomic uint32_t word;
 	_Atomic uint64_t void_ns; /* from then on anybody may take it; stored by whoever is about to */
-	_Atomic uint32_t name;    /* by the owner: turn_of() its key, or for ranges a hash of its user */
-} Turn;
+	_Atomic uint32_t name; /* by the owner: contention_lock_of() its key, or for ranges a hash of its user */
+} KeyLock;
 
 /* The owner of a turn for ranges writes it. A reader may see a mixture of two, and then waits or goes on by mistake. */
 typedef struct Bound {
@@ -53,55 +53,55 @@ typedef struct Bound {
 } Bound;
 
 /* Its owner writes all but `turn`. */
-typedef struct RangeTurn {
-	Turn turn;
+typedef struct RangeLock {
+	KeyLock lock;
 	_Atomic uint64_t taken_ns; /* it also tells one owner from the next */
 	_Atomic uint32_t spans;
 	_Atomic uint32_t written; /* a bit for each span in which it writes */
 	_Atomic uint64_t all_ns;  /* until then it is for all keys */
 	Bound first[SPANS], last[SPANS];
-} RangeTurn;
+} RangeLock;
 
 /* Writers: backends. */
-typedef struct Turns {
-	_Alignas(64) _Atomic uint64_t insisted_ns; /* somebody may insist until then; 0 nobody */
-	Turn turn[TURNS];
-	RangeTurn ranges[RANGE_TURNS];
-} Turns;
+typedef struct ContentionLocks {
+	_Alignas(64) _Atomic uint64_t blocking_ns; /* somebody may insist until then; 0 nobody */
+	KeyLock lock[KEY_LOCKS];
+	RangeLock ranges[RANGE_LOCKS];
+} ContentionLocks;
 
-static Turns *sh;
+static ContentionLocks *sh;
 
 size_t
-turns_shmem_size(void)
+contention_locks_shmem_size(void)
 {
-	return sizeof(Turns);
+	return sizeof(ContentionLocks);
 }
 
 void
-turns_shmem_init(void *mem)
+contention_locks_shmem_init(void *mem)
 {
 	sh = mem;
-	memset(mem, 0, sizeof(Turns));
+	memset(mem, 0, sizeof(ContentionLocks));
 }
 
 uint32_t
-turn_of(Slice key)
+contention_lock_of(Slice key)
 {
 	return (uint32_t) hash64(key.data, key.len, 0) >> 1;
 }
 
-static Turn *
-key_turn(uint32_t turn)
+static KeyLock *
+key_lock(uint32_t lock)
 {
-	return &sh->turn[turn & (TURNS - 1)];
+	return &sh->lock[lock & (KEY_LOCKS - 1)];
 }
 
 bool
-turn_is_taken(uint32_t turn)
+contention_lock_is_held(uint32_t lock)
 {
-	const Turn *t = key_turn(turn);
+	const KeyLock *t = key_lock(lock);
 
-	return atomic_load_explicit(&t->word, memory_order_relaxed) != 0 && atomic_load(&t->name) == turn;
+	return atomic_load_explicit(&t->word, memory_order_relaxed) != 0 && atomic_load(&t->name) == lock;
 }
 
 static uint32_t
@@ -112,7 +112,7 @@ my_owner(void)
 
 /* Sleep until the word may have changed, at most until `until`. False: the waiter has given up (rule P7). */
 static bool
-await(Turn *t, uint32_t word, uint64_t now, uint64_t until, TurnWait *w)
+await_lock(KeyLock *t, uint32_t word, uint64_t now, uint64_t until, ContentionWait *w)
 {
 	w->gave_up = now >= w->deadline_ns || work_client_has_gone(w->since_ns, now);
 	if (w->gave_up)
@@ -134,16 +134,16 @@ await(Turn *t, uint32_t word, uint64_t now, uint64_t until, TurnWait *w)
 
 /* Returns when the turn ends; 0: it was not taken. */
 static uint64_t
-take(Turn *t, uint64_t lasts_ns, uint64_t deadline_ns)
+take_lock(KeyLock *t, uint64_t lasts_ns, uint64_t deadline_ns)
 {
-	TurnWait w = { clock_mono_ns(), deadline_ns, false };
+	ContentionWait w = { clock_mono_ns(), deadline_ns, false };
 	uint32_t mine = my_owner();
 
 	while (!child_stop) {
 		uint32_t word = atomic_load(&t->word);
 		uint64_t now = clock_mono_ns(), until = atomic_load(&t->void_ns);
 
-		if (now >= deadline_ns && deadline_ns != TURN_AT_ONCE)
+		if (now >= deadline_ns && deadline_ns != CONTENTION_LOCK_NO_WAIT)
 			return 0;
 		if (word == 0 || now >= until) {
 			atomic_store(&t->void_ns, now + lasts_ns);
@@ -152,42 +152,42 @@ take(Turn *t, uint64_t lasts_ns, uint64_t deadline_ns)
 			continue;
 		}
 		mine |= AWAITED;
-		if (!await(t, word, now, until, &w))
+		if (!await_lock(t, word, now, until, &w))
 			break;
 	}
 	return 0;
 }
 
 bool
-turn_take(uint32_t turn, uint64_t deadline_ns)
+contention_lock_acquire(uint32_t lock, uint64_t deadline_ns)
 {
-	if (take(key_turn(turn), TURN_MS * UINT64_C(1000000), deadline_ns) == 0)
+	if (take_lock(key_lock(lock), CONTENTION_LOCK_MS * UINT64_C(1000000), deadline_ns) == 0)
 		return false;
-	atomic_store(&key_turn(turn)->name, turn);
+	atomic_store(&key_lock(lock)->name, lock);
 	return true;
 }
 
 static void
-insist(Turn *t)
+block_plain_writes(KeyLock *t)
 {
 	uint32_t word = atomic_load(&t->word);
-	uint64_t until = atomic_load(&t->void_ns), insisted = atomic_load(&sh->insisted_ns);
+	uint64_t until = atomic_load(&t->void_ns), blocking = atomic_load(&sh->blocking_ns);
 
-	while ((word & OWNER) == my_owner() && (word & INSISTS) == 0 &&
-		   !atomic_compare_exchange_weak(&t->word, &word, word | INSISTS))
+	while ((word & OWNER) == my_owner() && (word & BLOCKS_PLAIN_WRITES) == 0 &&
+		   !atomic_compare_exchange_weak(&t->word, &word, word | BLOCKS_PLAIN_WRITES))
 		;
-	while (insisted < until && !atomic_compare_exchange_weak(&sh->insisted_ns, &insisted, until))
+	while (blocking < until && !atomic_compare_exchange_weak(&sh->blocking_ns, &blocking, until))
 		;
 }
 
 void
-turn_insist(uint32_t turn)
+contention_lock_block_plain_writes(uint32_t lock)
 {
-	insist(key_turn(turn));
+	block_plain_writes(key_lock(lock));
 }
 
 static void
-release(Turn *t)
+release_lock(KeyLock *t)
 {
 	uint32_t word = atomic_load(&t->word);
 
@@ -195,23 +195,24 @@ release(Turn *t)
 		if (atomic_compare_exchange_weak(&t->word, &word, 0)) {
 			/* All of them: plain writes sleep here, too, and take nothing that would wake the next. */
 			if ((word & AWAITED) != 0)
-				unpark(&t->word, (word & INSISTS) != 0 ? INT32_MAX : 1);
+				unpark(&t->word, (word & BLOCKS_PLAIN_WRITES) != 0 ? INT32_MAX : 1);
 			return;
 		}
 }
 
 void
-turn_release(uint32_t turn)
+contention_lock_release(uint32_t lock)
 {
-	release(key_turn(turn));
+	release_lock(key_lock(lock));
 }
 
 static bool
-another_insists(Turn *t, uint64_t now)
+another_owner_blocks_writes(KeyLock *t, uint64_t now)
 {
 	uint32_t word = atomic_load(&t->word);
 
-	return (word & INSISTS) != 0 && (word & OWNER) != my_owner() && now < atomic_load(&t->void_ns);
+	return (word & BLOCKS_PLAIN_WRITES) != 0 && (word & OWNER) != my_owner() &&
+		   now < atomic_load(&t->void_ns);
 }
 
 /* ---- spans */
@@ -244,7 +245,7 @@ compare_bound(Bound *b, Slice key)
 
 /* among: a bit for each span that counts. */
 static bool
-spans_have(RangeTurn *t, Slice first, Slice last, uint32_t among)
+spans_have(RangeLock *t, Slice first, Slice last, uint32_t among)
 {
 	uint32_t spans = atomic_load(&t->spans);
 	CheckedRange r = range_names(cut(first), cut(last));
@@ -306,7 +307,7 @@ join_ranges(const CheckedRange *ranges, size_t n, CheckedRange spans[SPANS])
 }
 
 Status
-turn_join_ranges(RangeCheck *all, RangeCheck *more)
+range_lock_merge_ranges(RangeCheck *all, RangeCheck *more)
 {
 	CheckedRange spans[SPANS];
 	size_t n;
@@ -363,7 +364,7 @@ make_spans(const CheckedRange *ranges, size_t n, RangeCheck *writes, Spans *s)
 }
 
 static void
-store_spans(RangeTurn *t, const Spans *s)
+store_spans(RangeLock *t, const Spans *s)
 {
 	for (size_t i = 0; i < s->n; i++) {
 		store_bound(&t->first[i], s->span[i].first);
@@ -376,32 +377,32 @@ store_spans(RangeTurn *t, const Spans *s)
 /* ---- owners of turns for ranges */
 
 /* The turn of this process, or the end of the array. */
-static RangeTurn *
+static RangeLock *
 own_or_end(void)
 {
-	RangeTurn *t = sh->ranges;
+	RangeLock *t = sh->ranges;
 
-	while (t < sh->ranges + RANGE_TURNS && (atomic_load(&t->turn.word) & OWNER) != my_owner())
+	while (t < sh->ranges + RANGE_LOCKS && (atomic_load(&t->lock.word) & OWNER) != my_owner())
 		t++;
 	return t;
 }
 
-static RangeTurn *
+static RangeLock *
 own_ranges(void)
 {
-	RangeTurn *t = own_or_end();
+	RangeLock *t = own_or_end();
 
-	return t < sh->ranges + RANGE_TURNS ? t : NULL;
+	return t < sh->ranges + RANGE_LOCKS ? t : NULL;
 }
 
 /* The first turn before `end` that another process has for any of these keys, if one of the two writes there. */
-static RangeTurn *
-overlapping(const Spans *s, const RangeTurn *end)
+static RangeLock *
+overlapping(const Spans *s, const RangeLock *end)
 {
 	uint64_t now = clock_mono_ns();
 
-	for (RangeTurn *t = sh->ranges; t < end; t++)
-		for (size_t i = 0; i < s->n && another_insists(&t->turn, now); i++)
+	for (RangeLock *t = sh->ranges; t < end; t++)
+		for (size_t i = 0; i < s->n && another_owner_blocks_writes(&t->lock, now); i++)
 			if (spans_have(t, s->span[i].first, s->span[i].last,
 						   (s->written >> i & 1) != 0 ? ALL_SPANS : atomic_load(&t->written)))
 				return t;
@@ -409,49 +410,49 @@ overlapping(const Spans *s, const RangeTurn *end)
 }
 
 /* A free turn. A user that has its share waits for one of its own instead. */
-static RangeTurn *
-turn_for_user(uint32_t user)
+static RangeLock *
+range_lock_for_user(uint32_t user)
 {
-	RangeTurn *unused = NULL, *of_user = NULL;
+	RangeLock *unused = NULL, *of_user = NULL;
 	uint64_t now = clock_mono_ns();
 	int taken = 0;
 
-	for (RangeTurn *t = sh->ranges + RANGE_TURNS; t-- > sh->ranges;) {
-		if (atomic_load(&t->turn.word) == 0 || now >= atomic_load(&t->turn.void_ns)) {
+	for (RangeLock *t = sh->ranges + RANGE_LOCKS; t-- > sh->ranges;) {
+		if (atomic_load(&t->lock.word) == 0 || now >= atomic_load(&t->lock.void_ns)) {
 			unused = t;
-		} else if (atomic_load(&t->turn.name) == user) {
+		} else if (atomic_load(&t->lock.name) == user) {
 			of_user = t;
 			taken++;
 		}
 	}
-	if (unused != NULL && taken < RANGE_TURNS_OF_USER)
+	if (unused != NULL && taken < RANGE_LOCKS_OF_USER)
 		return unused;
-	return of_user != NULL ? of_user : &sh->ranges[user % RANGE_TURNS];
+	return of_user != NULL ? of_user : &sh->ranges[user % RANGE_LOCKS];
 }
 
 /* Two processes may take different turns for the same keys at once. Then the one with the later turn yields. */
 uint64_t
-turn_take_ranges(const CheckedRange *ranges, size_t n, RangeCheck *writes, uint64_t lasts_ns,
-				 uint64_t deadline_ns)
+range_lock_acquire(const CheckedRange *ranges, size_t n, RangeCheck *writes, uint64_t lasts_ns,
+				   uint64_t deadline_ns)
 {
-	uint32_t user = turn_of(slice_str(identity()->user));
+	uint32_t user = contention_lock_of(slice_str(identity()->user));
 	uint64_t until;
 	Spans spans;
 
 	make_spans(ranges, n, writes, &spans);
 	for (;;) {
-		RangeTurn *t = overlapping(&spans, sh->ranges + RANGE_TURNS);
+		RangeLock *t = overlapping(&spans, sh->ranges + RANGE_LOCKS);
 
-		turn_release_ranges();
-		t = t != NULL ? t : turn_for_user(user);
-		until = take(&t->turn, lasts_ns, deadline_ns);
+		range_lock_release();
+		t = t != NULL ? t : range_lock_for_user(user);
+		until = take_lock(&t->lock, lasts_ns, deadline_ns);
 		if (until == 0)
 			break;
 		atomic_store(&t->taken_ns, until - lasts_ns);
-		atomic_store(&t->turn.name, user);
+		atomic_store(&t->lock.name, user);
 		atomic_store(&t->all_ns, 0);
 		store_spans(t, &spans);
-		insist(&t->turn);
+		block_plain_writes(&t->lock);
 		if (overlapping(&spans, t) == NULL)
 			break;
 	}
@@ -460,9 +461,9 @@ turn_take_ranges(const CheckedRange *ranges, size_t n, RangeCheck *writes, uint6
 }
 
 void
-turn_change_ranges(const CheckedRange *ranges, size_t n, RangeCheck *writes)
+range_lock_set_ranges(const CheckedRange *ranges, size_t n, RangeCheck *writes)
 {
-	RangeTurn *t = own_ranges();
+	RangeLock *t = own_ranges();
 	Spans spans;
 
 	if (t == NULL)
@@ -473,98 +474,99 @@ turn_change_ranges(const CheckedRange *ranges, size_t n, RangeCheck *writes)
 }
 
 void
-turn_stop_all(uint64_t until_ns)
+range_lock_block_all_keys(uint64_t until_ns)
 {
-	RangeTurn *t = own_ranges();
+	RangeLock *t = own_ranges();
 
 	if (t != NULL)
 		atomic_store(&t->all_ns, until_ns);
 }
 
 uint64_t
-turn_extend_ranges(uint64_t until_ns)
+range_lock_extend(uint64_t until_ns)
 {
-	RangeTurn *t = own_ranges();
+	RangeLock *t = own_ranges();
 
 	if (t == NULL)
 		return 0;
-	if (atomic_load(&t->turn.void_ns) < until_ns)
-		atomic_store(&t->turn.void_ns, until_ns);
-	insist(&t->turn);
-	return atomic_load(&t->turn.void_ns);
+	if (atomic_load(&t->lock.void_ns) < until_ns)
+		atomic_store(&t->lock.void_ns, until_ns);
+	block_plain_writes(&t->lock);
+	return atomic_load(&t->lock.void_ns);
 }
 
 void
-turn_release_ranges(void)
+range_lock_release(void)
 {
-	RangeTurn *t = own_ranges();
+	RangeLock *t = own_ranges();
 
 	if (t != NULL)
-		release(&t->turn);
+		release_lock(&t->lock);
 }
 
 /* ---- other writers */
 
 bool
-turns_insisted(void)
+contention_locks_block_writes(void)
 {
-	return atomic_load_explicit(&sh->insisted_ns, memory_order_relaxed) != 0;
+	return atomic_load_explicit(&sh->blocking_ns, memory_order_relaxed) != 0;
 }
 
 /* Spare the writes after the last insisting turn their look at the turns. Returns the time. */
 static uint64_t
-forget_insisting(void)
+clear_blocking_flag(void)
 {
-	uint64_t insisted = atomic_load(&sh->insisted_ns), now = clock_mono_ns();
+	uint64_t blocking = atomic_load(&sh->blocking_ns), now = clock_mono_ns();
 
-	if (insisted != 0 && now >= insisted) /* unless somebody has begun to insist meanwhile */
-		atomic_compare_exchange_strong(&sh->insisted_ns, &insisted, 0);
+	if (blocking != 0 && now >= blocking) /* unless somebody has begun to insist meanwhile */
+		atomic_compare_exchange_strong(&sh->blocking_ns, &blocking, 0);
 	return now;
 }
 
 void
-turn_heed(Slice key, TurnWait *w)
+contention_lock_await(Slice key, ContentionWait *w)
 {
-	uint32_t turn = turn_of(key), word;
-	Turn *t = key_turn(turn);
+	uint32_t lock = contention_lock_of(key), word;
+	KeyLock *t = key_lock(lock);
 
-	while (((word = atomic_load(&t->word)) & INSISTS) != 0 && atomic_load(&t->name) == turn && !child_stop) {
+	while (((word = atomic_load(&t->word)) & BLOCKS_PLAIN_WRITES) != 0 && atomic_load(&t->name) == lock &&
+		   !child_stop) {
 		uint64_t now = clock_mono_ns(), until = atomic_load(&t->void_ns);
 
-		if (now >= until || !await(t, word, now, until, w))
+		if (now >= until || !await_lock(t, word, now, until, w))
 			break;
 	}
-	(void) forget_insisting();
+	(void) clear_blocking_flag();
 }
 
 /* Wait for the present owner. in_spans false: only while it stops all writes, which it may shorten but not prolong. */
 static void
-await_owner(RangeTurn *t, bool in_spans, TurnWait *w)
+await_owner(RangeLock *t, bool in_spans, ContentionWait *w)
 {
 	uint64_t taken = atomic_load(&t->taken_ns), most = in_spans ? UINT64_MAX : atomic_load(&t->all_ns);
 	uint32_t word;
 
-	while (((word = atomic_load(&t->turn.word)) & INSISTS) != 0 && atomic_load(&t->taken_ns) == taken &&
-		   !child_stop) {
-		uint64_t now = clock_mono_ns(), until = atomic_load(in_spans ? &t->turn.void_ns : &t->all_ns);
+	while (((word = atomic_load(&t->lock.word)) & BLOCKS_PLAIN_WRITES) != 0 &&
+		   atomic_load(&t->taken_ns) == taken && !child_stop) {
+		uint64_t now = clock_mono_ns(), until = atomic_load(in_spans ? &t->lock.void_ns : &t->all_ns);
 
 		if (now >= until || now >= most ||
-			!await(&t->turn, word, now, in_spans ? until : now + STOPPED_LOOK_NS, w))
+			!await_lock(&t->lock, word, now, in_spans ? until : now + STOPPED_LOOK_NS, w))
 			return;
 	}
 }
 
 /* An owner heeds only the turns before its own, so no two owners wait for each other. */
 bool
-turn_heed_ranges(Slice first, Slice last, TurnWait *w)
+range_lock_await(Slice first, Slice last, ContentionWait *w)
 {
-	uint64_t now = forget_insisting();
+	uint64_t now = clear_blocking_flag();
 	bool waited = false;
 
-	for (RangeTurn *t = sh->ranges, *end = own_or_end(); t < end && !w->gave_up; t++) {
+	for (RangeLock *t = sh->ranges, *end = own_or_end(); t < end && !w->gave_up; t++) {
 		bool in_spans;
 
-		if ((atomic_load(&t->turn.word) & INSISTS) == 0)
+		if ((atomic_load(&t->lock.word) & BLOCKS_PLAIN_WRITES) == 0)
 			continue;
 		in_spans = spans_have(t, first, last, ALL_SPANS);
 		if (in_spans || now < atomic_load(&t->all_ns)) {
@@ -576,14 +578,15 @@ turn_heed_ranges(Slice first, Slice last, TurnWait *w)
 }
 
 bool
-turn_is_against(Slice first, Slice last, uint64_t before_ns)
+contention_lock_would_block(Slice first, Slice last, uint64_t before_ns)
 {
-	uint64_t now = forget_insisting();
-	uint32_t turn = turn_of(first);
+	uint64_t now = clear_blocking_flag();
+	uint32_t lock = contention_lock_of(first);
 
-	for (RangeTurn *t = sh->ranges, *end = own_or_end(); t < end; t++)
-		if (another_insists(&t->turn, now) && atomic_load(&t->taken_ns) < before_ns &&
+	for (RangeLock *t = sh->ranges, *end = own_or_end(); t < end; t++)
+		if (another_owner_blocks_writes(&t->lock, now) && atomic_load(&t->taken_ns) < before_ns &&
 			(now < atomic_load(&t->all_ns) || spans_have(t, first, last, ALL_SPANS)))
 			return true;
-	return now < before_ns && turn_is_taken(turn) && another_insists(key_turn(turn), now);
+	return now < before_ns && contention_lock_is_held(lock) &&
+		   another_owner_blocks_writes(key_lock(lock), now);
 }

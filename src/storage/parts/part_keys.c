@@ -1,11 +1,11 @@
 /*
- * twin.c - builds and parses the keys of parts (storage/twin.h). Any process runs it.
+ * part_keys.c - builds and parses the keys of parts (storage/part_keys.h). Any process runs it.
  *
  * A large collection is stored as a *head* under its key, and *parts* under keys of their own. The parts lie in a
  * parallel keyspace, the *twin*, in the order of their heads. So the parts of a range of keys are one range, too,
  * which can be moved or deleted with it.
  */
-#include "storage/twin.h"
+#include "storage/part_keys.h"
 
 #include "kvstore_internal.h"
 #include "parts_internal.h"
@@ -15,11 +15,11 @@
 #define GENERATION_SIZE 8
 
 Slice
-twin_bound_in(Slice bound, uint8_t *room)
+parts_bound_in(Slice bound, uint8_t *room)
 {
 	uint8_t *p = room;
 
-	*p++ = (uint8_t) (bound.data[0] + KEYSPACE_TWIN);
+	*p++ = (uint8_t) (bound.data[0] + KEYSPACE_PARTS);
 	for (size_t i = 1; i < bound.len; i++) {
 		*p++ = bound.data[i];
 		if (bound.data[i] == 0)
@@ -29,28 +29,28 @@ twin_bound_in(Slice bound, uint8_t *room)
 }
 
 Status
-twin_bound(Slice bound, Buf *out)
+parts_bound(Slice bound, Buf *out)
 {
 	buf_clear(out);
-	KV_TRY(buf_reserve(out, TWIN_BOUND_ROOM(bound.len)));
-	out->len = twin_bound_in(bound, out->data).len;
+	KV_TRY(buf_reserve(out, PARTS_BOUND_ROOM(bound.len)));
+	out->len = parts_bound_in(bound, out->data).len;
 	return ST_OK;
 }
 
 Status
-twin_prefix(Slice key, uint64_t generation, Buf *out)
+part_key_prefix(Slice key, uint64_t generation, Buf *out)
 {
 	uint8_t end[2 + GENERATION_SIZE] = { 0, PLACE_END };
 
 	(void) part_number(generation, end + 2);
-	KV_TRY(twin_bound(key, out));
+	KV_TRY(parts_bound(key, out));
 	return buf_append(out, end, sizeof end);
 }
 
 Status
-twin_generations(Slice key, Buf *start, Buf *end)
+parts_range_of_key(Slice key, Buf *start, Buf *end)
 {
-	KV_TRY(twin_prefix(key, 0, start));
+	KV_TRY(part_key_prefix(key, 0, start));
 	start->len -= GENERATION_SIZE;
 	KV_TRY(buf_set(end, slice_buf(start)));
 	end->data[end->len - 1]++;
@@ -58,7 +58,7 @@ twin_generations(Slice key, Buf *start, Buf *end)
 }
 
 Status
-twin_part_key(Slice prefix, PartKind kind, Slice name, Buf *out)
+part_key_make(Slice prefix, PartKind kind, Slice name, Buf *out)
 {
 	uint8_t byte = (uint8_t) kind;
 
@@ -79,13 +79,13 @@ place_end(Slice part)
 }
 
 bool
-twin_parse(Slice part, TwinKey *out)
+part_key_parse(Slice part, PartKey *out)
 {
 	size_t prefix = place_end(part) + 2 + GENERATION_SIZE;
 
-	if (prefix >= part.len || !is_twin_space(part.data[0]))
+	if (prefix >= part.len || !is_parts_keyspace(part.data[0]))
 		return false;
-	*out = (TwinKey){ .prefix = slice_of(part.data, prefix),
+	*out = (PartKey){ .prefix = slice_of(part.data, prefix),
 					  .generation = part_number_of(part.data + prefix - GENERATION_SIZE),
 					  .kind = (PartKind) part.data[prefix],
 					  .name = slice_of(part.data + prefix + 1, part.len - prefix - 1) };
@@ -93,13 +93,13 @@ twin_parse(Slice part, TwinKey *out)
 }
 
 Status
-twin_head_start(Slice start, Buf *out, bool *whole)
+part_head_start(Slice start, Buf *out, bool *whole)
 {
 	size_t at = 1;
 
 	buf_clear(out);
 	KV_TRY(buf_reserve(out, start.len));
-	out->data[out->len++] = start.data[0] % KEYSPACE_TWIN;
+	out->data[out->len++] = start.data[0] % KEYSPACE_PARTS;
 	while (at < start.len &&
 		   (start.data[at] != 0 || (at + 1 < start.len && start.data[at + 1] == ESCAPED_ZERO))) {
 		out->data[out->len++] = start.data[at];
@@ -110,22 +110,22 @@ twin_head_start(Slice start, Buf *out, bool *whole)
 }
 
 Status
-twin_head_key(Slice part, Buf *out)
+part_head_key(Slice part, Buf *out)
 {
 	size_t end = place_end(part);
 
 	buf_clear(out);
 	KV_TRY(buf_reserve(out, end));
-	out->data[out->len++] = (uint8_t) (part.data[0] - KEYSPACE_TWIN);
+	out->data[out->len++] = (uint8_t) (part.data[0] - KEYSPACE_PARTS);
 	for (size_t at = 1; at < end; at += part.data[at] == 0 ? 2 : 1)
 		out->data[out->len++] = part.data[at];
 	return ST_OK;
 }
 
 bool
-twin_is_used(void)
+parts_keyspace_is_used(void)
 {
-	return atomic_load(&kvs->twin_used);
+	return atomic_load(&kvs->parts_keyspace_used);
 }
 
 /* Entries of any kind count: a move has to copy deletions, too. */
@@ -139,24 +139,24 @@ twin_open(void)
 	v = read_superversion()->version;
 	for (uint32_t level = 0; level < LSM_LEVELS; level++)
 		for (uint32_t i = 0; i < v->ntables[level]; i++)
-			if (is_twin_space(v->tables[level][i]->largest.data[0]))
-				atomic_store(&kvs->twin_used, true);
+			if (is_parts_keyspace(v->tables[level][i]->largest.data[0]))
+				atomic_store(&kvs->parts_keyspace_used, true);
 	kvstore_end_read();
 }
 
 Status
-twin_add_estimate(Slice start, Slice end, EntrySum *sum)
+parts_add_estimate(Slice start, Slice end, EntrySum *sum)
 {
 	Buf first = { 0 }, last = { 0 };
 	EntrySum parts = { 0 };
 	uint32_t cuts;
 	Status st;
 
-	if (!twin_is_used())
+	if (!parts_keyspace_is_used())
 		return ST_OK;
-	st = twin_bound(start, &first);
+	st = parts_bound(start, &first);
 	if (st == ST_OK)
-		st = twin_bound(end, &last);
+		st = parts_bound(end, &last);
 	if (st == ST_OK)
 		st = kvstore_estimate(slice_buf(&first), slice_buf(&last), false, &parts, &cuts);
 	sum->bytes += parts.bytes;

@@ -1,5 +1,5 @@
 /*
- * test_txn_turn.c - turns: one at a time, for whoever waits, and never for ever.
+ * test_contention_lock.c - turns: one at a time, for whoever waits, and never for ever.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -16,7 +16,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "../../../../backend/ops/txn_turn.h"
+#include "../../../../backend/ops/contention_lock.h"
 #include "../../../lib/child.h"
 #include "../../../lib/shared.h"
 #include "backend/identity.h"
@@ -28,7 +28,7 @@
 #define ROUNDS 300
 #define AN_HOUR UINT64_C(3600000000000)
 #define FOR_EVER UINT64_MAX
-#define PATIENT (&(TurnWait){ .deadline_ns = FOR_EVER })
+#define PATIENT (&(ContentionWait){ .deadline_ns = FOR_EVER })
 
 typedef struct Seen {
 	_Atomic int inside, most, taken, heeded;
@@ -50,10 +50,10 @@ setup(void **state)
 	(void) state;
 	procslot_shmem_init(shared_new(procslot_shmem_size(PROC_AUX_COUNT + CHILDREN + 1)),
 						PROC_AUX_COUNT + CHILDREN + 1);
-	turns_shmem_init(shared_new(turns_shmem_size()));
+	contention_locks_shmem_init(shared_new(contention_locks_shmem_size()));
 	seen = shared_new(sizeof *seen);
 	procslot_attach(PROC_AUX_COUNT, PROC_BACKEND);
-	turn = turn_of(key());
+	turn = contention_lock_of(key());
 	return 0;
 }
 
@@ -84,9 +84,9 @@ fork_process(int i, void (*body)(void))
 static void
 release_since(uint64_t began_ns)
 {
-	if (clock_mono_ns() - began_ns > TURN_MS / 2 * UINT64_C(1000000))
+	if (clock_mono_ns() - began_ns > CONTENTION_LOCK_MS / 2 * UINT64_C(1000000))
 		seen->late = true;
-	turn_release(turn);
+	contention_lock_release(turn);
 }
 
 static void
@@ -96,7 +96,7 @@ take_turns(void)
 		uint64_t began;
 		int n;
 
-		if (!turn_take(turn, FOR_EVER))
+		if (!contention_lock_acquire(turn, FOR_EVER))
 			_exit(1);
 		began = clock_mono_ns();
 		n = atomic_fetch_add(&seen->inside, 1) + 1;
@@ -122,14 +122,14 @@ one_at_a_time(void **state)
 		assert_int_equal(end_of(pid[i]), 0);
 	assert_int_equal(seen->taken, PROCESSES * ROUNDS);
 	assert_true(seen->most == 1 || seen->late);
-	assert_false(turn_is_taken(turn));
+	assert_false(contention_lock_is_held(turn));
 }
 
 static void
 take_and_die(void)
 {
-	if (turn_take(turn, FOR_EVER))
-		turn_insist(turn);
+	if (contention_lock_acquire(turn, FOR_EVER))
+		contention_lock_block_plain_writes(turn);
 	raise(SIGKILL);
 }
 
@@ -141,22 +141,22 @@ a_dead_owner_is_passed(void **state)
 
 	(void) state;
 	assert_int_equal(end_of(fork_process(0, take_and_die)), -SIGKILL);
-	assert_true(turn_is_taken(turn) && turns_insisted());
+	assert_true(contention_lock_is_held(turn) && contention_locks_block_writes());
 	began = clock_mono_ns();
-	assert_false(turn_take(turn, began + 1000000)); /* who is in a hurry goes on without */
-	turn_heed(key(), PATIENT);
-	assert_true(clock_mono_ns() - began >= TURN_MS / 2 * UINT64_C(1000000));
-	assert_true(turn_take(turn, FOR_EVER));
-	turn_release(turn);
-	assert_false(turn_is_taken(turn));
-	turn_heed(key(), PATIENT);
-	assert_false(turns_insisted());
+	assert_false(contention_lock_acquire(turn, began + 1000000)); /* who is in a hurry goes on without */
+	contention_lock_await(key(), PATIENT);
+	assert_true(clock_mono_ns() - began >= CONTENTION_LOCK_MS / 2 * UINT64_C(1000000));
+	assert_true(contention_lock_acquire(turn, FOR_EVER));
+	contention_lock_release(turn);
+	assert_false(contention_lock_is_held(turn));
+	contention_lock_await(key(), PATIENT);
+	assert_false(contention_locks_block_writes());
 }
 
 static void
 heed_once(void)
 {
-	turn_heed(key(), PATIENT);
+	contention_lock_await(key(), PATIENT);
 	seen->heeded = 1 + seen->inside;
 }
 
@@ -168,11 +168,11 @@ plain_writes_heed_who_insists(void **state)
 	pid_t pid;
 
 	(void) state;
-	assert_true(turn_take(turn, FOR_EVER));
-	assert_false(turns_insisted());
-	turn_heed(key(), PATIENT);
-	turn_insist(turn);
-	assert_true(turns_insisted());
+	assert_true(contention_lock_acquire(turn, FOR_EVER));
+	assert_false(contention_locks_block_writes());
+	contention_lock_await(key(), PATIENT);
+	contention_lock_block_plain_writes(turn);
+	assert_true(contention_locks_block_writes());
 	seen->inside = 1;
 	pid = fork_process(0, heed_once);
 	nanosleep(&(struct timespec){ .tv_nsec = 20000000 }, NULL); /* it may sleep by now, or not */
@@ -189,13 +189,13 @@ static const CheckedRange ranges[] = { { { (const uint8_t *) "c", 1 }, { (const 
 static void
 insist_for_a_moment(const CheckedRange *on, size_t n)
 {
-	assert_true(turn_take_ranges(on, n, NULL, 1, FOR_EVER) != 0);
+	assert_true(range_lock_acquire(on, n, NULL, 1, FOR_EVER) != 0);
 }
 
 static bool
 waits(const char *first, const char *last)
 {
-	return turn_heed_ranges(slice_str(first), slice_str(last), PATIENT);
+	return range_lock_await(slice_str(first), slice_str(last), PATIENT);
 }
 
 static void
@@ -208,7 +208,7 @@ write_beside_and_into_ranges(void)
 static void
 write_anywhere(void)
 {
-	seen->heeded = turn_is_against(slice_str("b"), slice_str("b"), FOR_EVER);
+	seen->heeded = contention_lock_would_block(slice_str("b"), slice_str("b"), FOR_EVER);
 }
 
 static bool
@@ -231,13 +231,13 @@ static void
 all_writes_wait_only_as_long_as_is_said(void **state)
 {
 	(void) state;
-	assert_true(turn_take_ranges(ranges, 2, NULL, AN_HOUR, FOR_EVER) != 0);
-	turn_stop_all(FOR_EVER);
+	assert_true(range_lock_acquire(ranges, 2, NULL, AN_HOUR, FOR_EVER) != 0);
+	range_lock_block_all_keys(FOR_EVER);
 	assert_true(child_says(0, write_anywhere));
-	turn_stop_all(clock_mono_ns());
+	range_lock_block_all_keys(clock_mono_ns());
 	assert_false(child_says(1, write_anywhere));
-	turn_stop_all(FOR_EVER);
-	turn_release_ranges();
+	range_lock_block_all_keys(FOR_EVER);
+	range_lock_release();
 	assert_false(child_says(2, write_anywhere));
 }
 
@@ -270,8 +270,8 @@ take_the_next_range(void)
 	uint8_t bounds[2] = { (uint8_t) (2 * seen->taken), (uint8_t) (2 * seen->taken + 1) };
 	CheckedRange range = { slice_of(bounds, 1), slice_of(bounds + 1, 1) };
 
-	seen->heeded =
-		turn_take_ranges(&range, 1, NULL, AN_HOUR, clock_mono_ns() + TURN_MS * UINT64_C(500000)) != 0;
+	seen->heeded = range_lock_acquire(&range, 1, NULL, AN_HOUR,
+									  clock_mono_ns() + CONTENTION_LOCK_MS * UINT64_C(500000)) != 0;
 }
 
 static void

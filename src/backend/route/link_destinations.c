@@ -1,5 +1,5 @@
 /*
- * link_places.c - keeps a pool backend connected to the leader, and to each other shard that it needs (link.h).
+ * link_destinations.c - keeps a pool backend connected to the leader, and to each other shard that it needs (link.h).
  *
  * A *pool backend* is a process that serves many clients, and forwards the requests that this node cannot run. Each
  * destination is a *place*, and the node behind it changes with elections and failures. The clients share one
@@ -28,9 +28,9 @@
 #define CLOCK_READ_NS (10000 * MS_NS)
 #define CLOCK_TRUSTED_NS (60000 * MS_NS)
 
-typedef struct Place {
-	struct Place *next;
-	RoutePlace id;
+typedef struct Destination {
+	struct Destination *next;
+	RouteDestination id;
 	bool large; /* it is for the large requests */
 	Link queue; /* exchanges */
 	Link links;
@@ -38,30 +38,30 @@ typedef struct Place {
 	int turn;          /* counts the nodes that were tried */
 	uint64_t next_try_ns, declined_until_ns;
 	char declined[MEMBERSHIP_ADDRESS_MAX + 1];
-} Place;
+} Destination;
 
-static Place *places;
+static Destination *destinations;
 
 /* NULL: there is no memory. */
-static Place *
-place_of(RoutePlace id, bool large)
+static Destination *
+destination_of(RouteDestination id, bool large)
 {
-	Place *p = places;
+	Destination *p = destinations;
 
 	while (p != NULL && (p->id != id || p->large != large))
 		p = p->next;
 	if (p != NULL || (p = malloc(sizeof *p)) == NULL)
 		return p;
-	*p = (Place){ .next = places, .id = id, .large = large };
+	*p = (Destination){ .next = destinations, .id = id, .large = large };
 	link_init(&p->queue);
 	link_init(&p->links);
-	return places = p;
+	return destinations = p;
 }
 
 Status
-places_enqueue(Exchange *x)
+destinations_enqueue(Exchange *x)
 {
-	Place *p = place_of(x->place, x->requests.len > LINK_SMALL_BYTES && !x->keeps_link);
+	Destination *p = destination_of(x->destination, x->requests.len > LINK_SMALL_BYTES && !x->keeps_link);
 
 	if (p == NULL)
 		return status_fail(ST_OUT_OF_MEMORY, "no memory to forward a request");
@@ -70,13 +70,13 @@ places_enqueue(Exchange *x)
 }
 
 Status
-places_add_leader(void)
+destinations_add_leader(void)
 {
-	return place_of(ROUTE_LEADER, false) != NULL ? ST_OK : ST_OUT_OF_MEMORY;
+	return destination_of(ROUTE_LEADER, false) != NULL ? ST_OK : ST_OUT_OF_MEMORY;
 }
 
 static bool
-carries_questions(const Place *p)
+carries_questions(const Destination *p)
 {
 	return p->id == ROUTE_LEADER && !p->large;
 }
@@ -84,7 +84,7 @@ carries_questions(const Place *p)
 void
 links_renew(void)
 {
-	for (Place *p = places; p != NULL; p = p->next) {
+	for (Destination *p = destinations; p != NULL; p = p->next) {
 		p->current = NULL;
 		p->declined_until_ns = 0;
 		for (Link *at = p->links.next; at != &p->links; at = at->next)
@@ -94,17 +94,17 @@ links_renew(void)
 
 /* "": none is known. A leader has two addresses, which are tried in turn. */
 static void
-address_of(const Place *p, int turn, char out[MEMBERSHIP_ADDRESS_MAX + 1])
+address_of(const Destination *p, int turn, char out[MEMBERSHIP_ADDRESS_MAX + 1])
 {
 	if (p->id == ROUTE_LEADER)
 		(void) route_leader_address(turn % 2 != 0, out);
 	else
-		route_address_in_turn(op_shard_addresses((uint16_t) p->id), turn, out);
+		route_nth_address(op_shard_addresses((uint16_t) p->id), turn, out);
 }
 
 /* Is there a node for the present turn, and is it another one than the link's? */
 static bool
-has_other(const Place *p, const NodeLink *l)
+has_other(const Destination *p, const NodeLink *l)
 {
 	char address[MEMBERSHIP_ADDRESS_MAX + 1];
 
@@ -113,7 +113,7 @@ has_other(const Place *p, const NodeLink *l)
 }
 
 static void
-try_next_node(Place *p, uint64_t now_ns)
+try_next_node(Destination *p, uint64_t now_ns)
 {
 	p->turn = (p->turn + 1) % INT16_MAX;
 	p->next_try_ns = now_ns + PAUSE_NS;
@@ -138,13 +138,13 @@ take_back_requests(NodeLink *l, bool recalls)
 }
 
 static bool
-has_open_link(const Place *p)
+has_open_link(const Destination *p)
 {
 	return p->current != NULL && p->current->stage == LINK_READY;
 }
 
 static void
-set_aside(Place *p, NodeLink *l, uint64_t now_ns)
+set_aside(Destination *p, NodeLink *l, uint64_t now_ns)
 {
 	if (l->stage == LINK_READY)
 		elog(LOG_LEVEL_LOG, "the link to %s is silent, so further requests take a new one", l->address);
@@ -156,7 +156,7 @@ set_aside(Place *p, NodeLink *l, uint64_t now_ns)
 
 /* A busy node is no quicker on a new link. So the first link on which it is heard is used. */
 static void
-check_silence(Place *p, NodeLink *l, uint64_t now_ns)
+check_silence(Destination *p, NodeLink *l, uint64_t now_ns)
 {
 	uint64_t since_ns = node_link_silent_since(l, now_ns);
 	Slice nodes = slice_of(NULL, 0);
@@ -184,7 +184,7 @@ check_silence(Place *p, NodeLink *l, uint64_t now_ns)
 }
 
 static bool
-is_needed(const Place *p, const NodeLink *l)
+is_needed(const Destination *p, const NodeLink *l)
 {
 	return l == p->current || !link_is_alone(&l->sent) ||
 		   (l->set_aside && l->stage < LINK_READY && !link_is_alone(&p->queue));
@@ -206,7 +206,7 @@ ask_for_clock(NodeLink *l, uint64_t now_ns)
 
 /* It may free the link. */
 static void
-review_link(Place *p, NodeLink *l, uint64_t now_ns)
+review_link(Destination *p, NodeLink *l, uint64_t now_ns)
 {
 	if (l->stage < LINK_READY)
 		dial_tend(l, now_ns);
@@ -235,26 +235,26 @@ review_link(Place *p, NodeLink *l, uint64_t now_ns)
 }
 
 static void
-open_link(Place *p, const char address[MEMBERSHIP_ADDRESS_MAX + 1], uint64_t now_ns)
+open_link(Destination *p, const char address[MEMBERSHIP_ADDRESS_MAX + 1], uint64_t now_ns)
 {
 	p->current = node_link_new(&p->links, now_ns);
 	if (p->current == NULL)
 		return;
-	p->current->place = p->id;
+	p->current->destination = p->id;
 	p->current->turn = p->turn;
 	memcpy(p->current->address, address, sizeof p->current->address);
 	dial_begin(p->current, now_ns);
 }
 
 static void
-end_queue(Place *p, ExchangeState how)
+end_queue(Destination *p, ExchangeState how)
 {
 	while (!link_is_alone(&p->queue))
 		exchange_end(first_exchange(&p->queue), how);
 }
 
 static void
-carry_queue(Place *p, uint64_t now_ns)
+carry_queue(Destination *p, uint64_t now_ns)
 {
 	NodeLink *l = p->current;
 
@@ -271,7 +271,7 @@ carry_queue(Place *p, uint64_t now_ns)
  * when it learned of that go to its last leader, which refuses them if it no longer leads.
  */
 static void
-expire_queue(Place *p, uint64_t now_ns)
+expire_queue(Destination *p, uint64_t now_ns)
 {
 	if (now_ns < p->next_try_ns + LINK_SIGN_NS)
 		carry_queue(p, now_ns);
@@ -282,7 +282,7 @@ expire_queue(Place *p, uint64_t now_ns)
 }
 
 static void
-serve_queue(Place *p, uint64_t now_ns)
+serve_queue(Destination *p, uint64_t now_ns)
 {
 	char address[MEMBERSHIP_ADDRESS_MAX + 1];
 	NodeLink *l = p->current;
@@ -308,7 +308,7 @@ serve_queue(Place *p, uint64_t now_ns)
 
 /* The reads on a silent link need a new one, even if no further request comes. */
 static bool
-lacks_replacement(const Place *p)
+lacks_replacement(const Destination *p)
 {
 	for (const Link *at = p->links.next; p->current == NULL && at != &p->links; at = at->next)
 		if (OWNER_OF(at, NodeLink, all)->set_aside)
@@ -318,7 +318,7 @@ lacks_replacement(const Place *p)
 
 /* Returns how long the place can be left alone. */
 static uint64_t
-tend(Place *p, uint64_t now_ns)
+tend(Destination *p, uint64_t now_ns)
 {
 	uint64_t rest_ns = CLOCK_READ_NS;
 
@@ -344,11 +344,11 @@ tend(Place *p, uint64_t now_ns)
 }
 
 uint64_t
-places_tend(uint64_t now_ns)
+destinations_tend(uint64_t now_ns)
 {
 	uint64_t due_ns = WAIT_FOREVER;
 
-	for (Place *p = places; p != NULL; p = p->next)
+	for (Destination *p = destinations; p != NULL; p = p->next)
 		due_ns = min_u64(due_ns, now_ns + tend(p, now_ns));
 	return due_ns;
 }

@@ -1,8 +1,8 @@
 /*
- * note_recall.c - finds out what a forwarded write has done whose answer was lost. Runs in a backend on a leader.
+ * outcome_log_recall.c - finds out what a forwarded write has done whose answer was lost. Runs in a backend on a leader.
  *
  * Simply repeating the write might do it twice. So each sending, a *try*, has an id, which is logged with its writes
- * in a *note* (backend/notes.h). This file searches the log for those notes. A *fence* makes the log refuse a delayed
+ * in a *note* (backend/outcome_log.h). This file searches the log for those notes. A *fence* makes the log refuse a delayed
  * copy of the try, which could otherwise arrive after the search.
  *
  * The id contains a log position, RequestId.since, and a leader accepts a try only if that lies in its own Raft term.
@@ -13,7 +13,7 @@
  * are the *history*. If that does not reach back far enough, the outcome is reported as unknown. A restore, a promotion
  * of a standby and a forced recovery may lose writes, so each discards the history before it.
  */
-#include "backend/notes.h"
+#include "backend/outcome_log.h"
 #include "ipc/stop_point.h"
 #include "ops_internal.h"
 #include "storage/history.h"
@@ -25,21 +25,21 @@
 
 typedef struct Search {
 	const RequestId *id;
-	NoteVisit visit;
+	OutcomeVisit visit;
 	void *arg;
 	Lsn at, until;
 	uint64_t time; /* the log time at `at`; 0: the search has not begun */
 } Search;
 
 Status
-notes_lack_answer(NoteEntryKind kind)
+outcome_log_lacks_answer(OutcomeEntryKind kind)
 {
-	my_client->notes->lacks_outcomes = true;
-	if (kind == NOTE_TOO_LARGE)
+	my_client->outcome_log->lacks_outcomes = true;
+	if (kind == OUTCOME_ENTRY_TOO_LARGE)
 		return status_fail(ST_OUTCOME_UNKNOWN,
 						   "the write was done, but its answer was lost, and had more than the %zu MB that "
 						   "are kept",
-						   NOTE_ANSWER_MAX >> 20);
+						   OUTCOME_ANSWER_MAX >> 20);
 	return status_fail(ST_OUTCOME_UNKNOWN, "the answer was lost, and the leader's log does not tell it: the "
 										   "request may have been done or not");
 }
@@ -50,14 +50,14 @@ notes_lack_answer(NoteEntryKind kind)
 static Status
 raise_fence(const RequestId *id, uint32_t generation)
 {
-	_Atomic uint64_t *fence = note_fence(id);
+	_Atomic uint64_t *fence = request_fence(id);
 	uint64_t before = atomic_load(fence), version;
 	Buf empty = { 0 };
 	Status st;
 
 	while (before < id->since && !atomic_compare_exchange_weak(fence, &before, id->since))
 		;
-	st = note_op_begin(&empty, id, true);
+	st = outcome_record_begin(&empty, id, true);
 	if (st == ST_OK)
 		st = kvstore_write_urgent(generation, &empty, 1, WAIT_MS, &version);
 	buf_free(&empty);
@@ -81,10 +81,10 @@ end_try(const RequestId *id)
 
 /* What apply has made of the entry's operations, which are the next ones of *ops. */
 static Status
-read_outcome(const NoteEntry *e, Reader *ops, uint64_t version, WriteOutcome *out)
+read_outcome(const OutcomeEntry *e, Reader *ops, uint64_t version, WriteOutcome *out)
 {
 	const WriteRun run = { .body = { .data = (uint8_t *) (uintptr_t) ops->p, .len = reader_left(ops) } };
-	WriteRequest w = { .count = e->ops, .separate = e->kind == NOTE_WRITE_APART };
+	WriteRequest w = { .count = e->ops, .separate = e->kind == OUTCOME_ENTRY_WRITE_APART };
 	Op op;
 
 	for (uint32_t i = 0; i < w.count; i++) {
@@ -107,10 +107,10 @@ visit_note(const Search *s, const WalRecord *record, Slice body, Slice note)
 	for (uint64_t version = record->header.lsn; reader_left(&entries) > 0;) {
 		WriteOutcome outcome = { 0 };
 		bool is_transaction;
-		NoteEntry e;
+		OutcomeEntry e;
 
-		KV_TRY(note_take_entry(&entries, &e));
-		is_transaction = e.kind == NOTE_TRANSACTION || e.kind == NOTE_TOO_LARGE;
+		KV_TRY(outcome_record_take_entry(&entries, &e));
+		is_transaction = e.kind == OUTCOME_ENTRY_TRANSACTION || e.kind == OUTCOME_ENTRY_TOO_LARGE;
 		if (is_transaction)
 			e.ops = record->header.count - 1;
 		if (e.ops > 0)
@@ -132,7 +132,7 @@ search_records(Search *s, HistoryWalk *walk)
 		KV_TRY(history_walk_next(walk, &record));
 		if (record.header.kind == WAL_TERM)
 			s->until = record.end;
-		if (!note_find(&record, s->id, &ops, &entries))
+		if (!outcome_record_find(&record, s->id, &ops, &entries))
 			continue;
 		kvstore_held_since(walk->time);
 		KV_TRY(visit_note(s, &record, ops, entries));
@@ -163,14 +163,14 @@ search_in_one_read(Search *s)
 }
 
 Status
-notes_recall(NoteVisit visit, void *arg)
+outcome_log_recall(OutcomeVisit visit, void *arg)
 {
-	const RequestId *id = &my_client->notes->of.id;
+	const RequestId *id = &my_client->outcome_log->of.id;
 	Search s = { id, visit, arg, .at = id->since };
 	Status st = ST_OK;
 
-	KV_ASSERT(notes_recalling() && !my_client->pooled && !kvstore_is_reading());
-	if (id->since == NOTES_SINCE_UNKNOWN)
+	KV_ASSERT(outcome_log_is_recalling() && !my_client->pooled && !kvstore_is_reading());
+	if (id->since == OUTCOME_LOG_SINCE_UNKNOWN)
 		return ST_OK;
 	if (end_try(id) != ST_OK)
 		return replstate_not_leader();
@@ -182,6 +182,6 @@ notes_recall(NoteVisit visit, void *arg)
 		st = search_in_one_read(&s);
 	if (st == ST_OK)
 		return ST_OK;
-	my_client->notes->lacks_outcomes = true;
+	my_client->outcome_log->lacks_outcomes = true;
 	return status_prefix(ST_OUTCOME_UNKNOWN, "the answer was lost, and the leader cannot search its log");
 }

@@ -1,5 +1,5 @@
 /*
- * twin.h - the keys of the parts of collections, and the sweeper that deletes the parts that no head names.
+ * part_keys.h - the keys of the parts of collections, and the sweeper that deletes the parts that no head names.
  *
  * A large collection is split into many entries, so that a change need not rewrite all of it: a small *head*, and
  * *parts* with the elements. Parts lie in a parallel keyspace, the *twin*, which clients do not see. Each new
@@ -10,44 +10,44 @@
  *   keyspace + 128 | escaped place | 00 01 | generation (8, big-endian) | kind (1) | name
  *
  * Escaping turns each 00 into 00 FF, which keeps the order. So the parts of the keys in [a, b) are the range
- * [twin_bound_in(a), twin_bound_in(b)). All up to the generation is the prefix of a part.
+ * [parts_bound_in(a), parts_bound_in(b)). All up to the generation is the prefix of a part.
  */
-#ifndef STORAGE_TWIN_H
-#define STORAGE_TWIN_H
+#ifndef STORAGE_PART_KEYS_H
+#define STORAGE_PART_KEYS_H
 
 #include "storage/kvstore.h"
 #include "types/parts.h"
 
-/* ---- twin.c. Keys are internal. `out` is replaced. OUT_OF_MEMORY. */
+/* ---- part_keys.c. Keys are internal. `out` is replaced. OUT_OF_MEMORY. */
 
 /* Room for the twin of a bound of `len` bytes. */
-#define TWIN_BOUND_ROOM(len) (2 * (len))
+#define PARTS_BOUND_ROOM(len) (2 * (len))
 /* A bound may also be the end of a keyspace (range_space_end()). */
-Slice twin_bound_in(Slice bound, uint8_t *room);
-KV_CHECK Status twin_bound(Slice bound, Buf *out);
-KV_CHECK Status twin_prefix(Slice key, uint64_t generation, Buf *out);
+Slice parts_bound_in(Slice bound, uint8_t *room);
+KV_CHECK Status parts_bound(Slice bound, Buf *out);
+KV_CHECK Status part_key_prefix(Slice key, uint64_t generation, Buf *out);
 /* The range of all parts under one key. */
-KV_CHECK Status twin_generations(Slice key, Buf *start, Buf *end);
-KV_CHECK Status twin_part_key(Slice prefix, PartKind kind, Slice name, Buf *out);
+KV_CHECK Status parts_range_of_key(Slice key, Buf *start, Buf *end);
+KV_CHECK Status part_key_make(Slice prefix, PartKind kind, Slice name, Buf *out);
 
 /* Its slices point into the key of the part. */
-typedef struct TwinKey {
+typedef struct PartKey {
 	Slice prefix;
 	uint64_t generation;
 	PartKind kind;
 	Slice name;
-} TwinKey;
+} PartKey;
 /* False: it is no key of a part. */
-bool twin_parse(Slice part, TwinKey *out);
-/* The key of the head. REQUIRES a part that twin_parse() accepts. */
-KV_CHECK Status twin_head_key(Slice part, Buf *out);
+bool part_key_parse(Slice part, PartKey *out);
+/* The key of the head. REQUIRES a part that part_key_parse() accepts. */
+KV_CHECK Status part_head_key(Slice part, Buf *out);
 /* How the keys of the heads begin, if their parts begin so. *whole: it is the key of their only head. */
-KV_CHECK Status twin_head_start(Slice start, Buf *out, bool *whole);
+KV_CHECK Status part_head_start(Slice start, Buf *out, bool *whole);
 
 /* Has this node had a part since its start? If not, its twin keyspaces are empty. Any process, also the postmaster. */
-bool twin_is_used(void);
+bool parts_keyspace_is_used(void);
 /* Within a read: adds the bytes of the parts of the keys in [start, end) to *sum, as kvstore_estimate() finds them. */
-KV_CHECK Status twin_add_estimate(Slice start, Slice end, EntrySum *sum);
+KV_CHECK Status parts_add_estimate(Slice start, Slice end, EntrySum *sum);
 
 /* ---- field_expiry.c */
 

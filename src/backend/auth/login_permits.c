@@ -1,5 +1,5 @@
 /*
- * login_turns.c - limits how many logins are checked at a time, so that passwords cannot be guessed in parallel.
+ * login_permits.c - limits how many logins are checked at a time, so that passwords cannot be guessed in parallel.
  *
  * A check needs one of a fixed number of permits, a *turn*. One client address gets at most half of them. A failed
  * login keeps its turn while its answer is delayed. A turn expires by the clock, so a client cannot free it by
@@ -48,13 +48,13 @@ static Turns *shared;
 static unsigned waiters; /* in this process */
 
 size_t
-login_turns_shmem_size(void)
+login_permits_shmem_size(void)
 {
 	return sizeof *shared + (size_t) admission_share() * sizeof shared->turn[0];
 }
 
 void
-login_turns_shmem_init(void *mem)
+login_permits_shmem_init(void *mem)
 {
 	shared = mem;
 }
@@ -118,7 +118,7 @@ has_older_waiter(const Login *l, uint64_t queue, uint64_t now_ns)
 
 /* The turns that this address has now. With scram_user, only those of that user's logins by SCRAM. */
 static int
-count_turns(uint64_t address, uint64_t scram_user, uint64_t now_ns)
+count_permits(uint64_t address, uint64_t scram_user, uint64_t now_ns)
 {
 	int n = 0;
 
@@ -135,15 +135,15 @@ static bool
 waits_for_own_user(const Login *l, uint64_t address, uint64_t now_ns)
 {
 	return l->scram_user != 0 && (has_older_waiter(l, l->scram_user, now_ns) ||
-								  count_turns(address, l->scram_user, now_ns) >= admission_share() * 3 / 8);
+								  count_permits(address, l->scram_user, now_ns) >= admission_share() * 3 / 8);
 }
 
 static bool
-take_free_turn(Login *l, uint64_t address, uint64_t now_ns)
+take_free_permit(Login *l, uint64_t address, uint64_t now_ns)
 {
 	uint64_t mine = word_of(address, now_ns + PENALTY_MAX_MS * MS_NS);
 
-	if (has_older_waiter(l, address, now_ns) || count_turns(address, 0, now_ns) >= admission_share() / 2)
+	if (has_older_waiter(l, address, now_ns) || count_permits(address, 0, now_ns) >= admission_share() / 2)
 		return false;
 	for (int i = 0, turns = admission_share(); i < turns; i++) {
 		uint64_t word = atomic_load(&shared->turn[i].word);
@@ -152,7 +152,7 @@ take_free_turn(Login *l, uint64_t address, uint64_t now_ns)
 			atomic_compare_exchange_strong(&shared->turn[i].word, &word, mine)) {
 			atomic_store(&shared->turn[i].scram_user, l->scram_user);
 			l->turn = i;
-			l->turn_word = mine;
+			l->permit_word = mine;
 			l->began_ns = now_ns;
 			stop_waiting(l);
 			return true;
@@ -163,7 +163,7 @@ take_free_turn(Login *l, uint64_t address, uint64_t now_ns)
 
 /* OK, LOGIN_FAILED, or BUSY with the queue in which the login has to wait. */
 static Status
-try_turn(Login *l, uint64_t address, uint64_t now_ns, uint64_t *queue)
+try_permit(Login *l, uint64_t address, uint64_t now_ns, uint64_t *queue)
 {
 	if (login_has_failed(l->credentials)) {
 		l->began_ns = now_ns;
@@ -173,25 +173,25 @@ try_turn(Login *l, uint64_t address, uint64_t now_ns, uint64_t *queue)
 	if (waits_for_own_user(l, address, now_ns))
 		return ST_BUSY;
 	*queue = address;
-	return take_free_turn(l, address, now_ns) ? ST_OK : ST_BUSY;
+	return take_free_permit(l, address, now_ns) ? ST_OK : ST_BUSY;
 }
 
 /* A turn that has expired may be another login's by now. */
 static void
 set_expiry(Login *l, uint64_t at_ns)
 {
-	uint64_t before = l->turn_word, word = word_of(before, at_ns);
+	uint64_t before = l->permit_word, word = word_of(before, at_ns);
 
 	if (atomic_compare_exchange_strong(&shared->turn[l->turn].word, &before, word))
-		l->turn_word = word;
+		l->permit_word = word;
 }
 
 Status
-login_try_turn(void)
+login_try_permit(void)
 {
 	uint64_t queue;
 
-	return try_turn(&my_client->login, login_address_hash(), clock_mono_ns(), &queue);
+	return try_permit(&my_client->login, login_address_hash(), clock_mono_ns(), &queue);
 }
 
 static Status
@@ -207,17 +207,17 @@ give_up(void)
 }
 
 Status
-login_take_turn(void)
+login_acquire_permit(void)
 {
 	Login *l = &my_client->login;
 	uint64_t address, queue, now = clock_mono_ns();
 	Status st;
 
-	if (l->turn_word != 0) {
+	if (l->permit_word != 0) {
 		set_expiry(l, now + PENALTY_MAX_MS * MS_NS);
 		return login_has_failed(l->credentials) ? ST_LOGIN_FAILED : ST_OK;
 	}
-	for (address = login_address_hash(); (st = try_turn(l, address, now, &queue)) == ST_BUSY;
+	for (address = login_address_hash(); (st = try_permit(l, address, now, &queue)) == ST_BUSY;
 		 now = clock_mono_ns()) {
 		queue_up(l, queue, now);
 		if (child_stop)
@@ -232,12 +232,12 @@ login_take_turn(void)
 }
 
 void
-login_end_turn(uint64_t at_ns)
+login_release_permit(uint64_t at_ns)
 {
 	Login *l = &my_client->login;
 
 	stop_waiting(l);
-	if (l->turn_word != 0)
+	if (l->permit_word != 0)
 		set_expiry(l, at_ns);
-	l->turn_word = 0;
+	l->permit_word = 0;
 }
