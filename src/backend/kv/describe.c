@@ -1,9 +1,9 @@
 /*
  * describe.c - summarizes a request of the binary protocol for the log of slow requests and for MONITOR.
  *
- * Those two show the requests of all protocols in one form, a RequestSummary with the command, the database and the first
- * key (backend/slow.h). Few requests need one, so the handlers do not make it, and this file parses the request again
- * on demand. That may happen before the handler has checked the request, so it has to tolerate malformed ones.
+ * Those two show the requests of all protocols in one form, a RequestSummary with the command, the database and the
+ * first key (backend/slow.h). Few requests need one, so the handlers do not make it, and this file parses the request
+ * again on demand. That may happen before the handler has checked the request, so it has to tolerate malformed ones.
  */
 #include "backend/monitor.h"
 #include "kv_client.h"

@@ -1,5 +1,6 @@
 /*
- * contention_lock.c - contention locks (*turns*) for keys and ranges, in shared memory (contention_lock.h). Runs in backends.
+ * contention_lock.c - contention locks (*turns*) for keys and ranges, in shared memory (contention_lock.h). Runs in
+ * backends.
  *
  * Optimistic transactions on a hot key would mostly conflict and run again. So after a conflict they queue for the
  * key's turn. If the owner still meets conflicts, it *insists*: writes outside of transactions then wait for it, too. A

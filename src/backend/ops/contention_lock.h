@@ -61,7 +61,10 @@ typedef struct ContentionWait {
 	bool gave_up; /* the deadline has passed, or the client has gone: the write must be refused */
 } ContentionWait;
 
-/* Before a plain write. Does anybody insist? One load. If so, contention_lock_await() each of its keys; no pin over that. */
+/*
+ * Before a plain write. Does anybody insist? One load. If so, contention_lock_await() each of its keys; no pin over
+ * that.
+ */
 bool contention_locks_block_writes(void);
 void contention_lock_await(Slice key, ContentionWait *w);
 /*
@@ -70,8 +73,8 @@ void contention_lock_await(Slice key, ContentionWait *w);
  */
 bool range_lock_await(Slice first, Slice last, ContentionWait *w);
 /*
- * Without a sleep: would contention_lock_await() of `first`, or range_lock_await(), wait now? From before_ns on, only turns for
- * ranges count that were taken earlier.
+ * Without a sleep: would contention_lock_await() of `first`, or range_lock_await(), wait now? From before_ns on, only
+ * turns for ranges count that were taken earlier.
  */
 bool contention_lock_would_block(Slice first, Slice last, uint64_t before_ns);
 

@@ -1,9 +1,10 @@
 /*
- * outcome_log_recall.c - finds out what a forwarded write has done whose answer was lost. Runs in a backend on a leader.
+ * outcome_log_recall.c - finds out what a forwarded write has done whose answer was lost. Runs in a backend on a
+ * leader.
  *
  * Simply repeating the write might do it twice. So each sending, a *try*, has an id, which is logged with its writes
- * in a *note* (backend/outcome_log.h). This file searches the log for those notes. A *fence* makes the log refuse a delayed
- * copy of the try, which could otherwise arrive after the search.
+ * in a *note* (backend/outcome_log.h). This file searches the log for those notes. A *fence* makes the log refuse a
+ * delayed copy of the try, which could otherwise arrive after the search.
  *
  * The id contains a log position, RequestId.since, and a leader accepts a try only if that lies in its own Raft term.
  * So the search can begin there, and end where the next term begins. It also means that only a try of the present term

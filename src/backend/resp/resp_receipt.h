@@ -5,8 +5,8 @@
  * record stores a *receipt* with the answer. After a lost answer, the sender asks whoever leads then for that receipt.
  * If there is none, the leader stores one that says "not done", so that a late copy of the try is refused.
  *
- * Most forwarded writes need no receipt, because the log has their request ids (backend/outcome_log.h). Receipts serve the
- * others: blocking pops that are forwarded on one client's own connection or before an upgrade of the cluster to
+ * Most forwarded writes need no receipt, because the log has their request ids (backend/outcome_log.h). Receipts serve
+ * the others: blocking pops that are forwarded on one client's own connection or before an upgrade of the cluster to
  * feature level 8, the batches of kvctl's import, and what a transaction sends to other shards.
  */
 #ifndef BACKEND_RESP_RECEIPT_H

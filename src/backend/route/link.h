@@ -41,9 +41,11 @@ typedef struct Exchange {
 	bool borrows;      /* it goes to a borrowed backend, whatever the place */
 	PoolReason reason; /* for that */
 	bool once, slow;   /* as in RouteRequest, of any of the requests */
-	bool is_heavy;     /* the same */
-	bool keeps_link;   /* the other node may keep state for the client, so its size chooses no other link */
-	ReadGrant grant;   /* for the reads among them, in a borrowed backend */
+	/* The other node is told if the client's input ends: RouteRequest.may_outlive_client. */
+	bool reports_input_end;
+	bool is_heavy;   /* the same */
+	bool keeps_link; /* the other node may keep state for the client, so its size chooses no other link */
+	ReadGrant grant; /* for the reads among them, in a borrowed backend */
 	int timeout_ms;
 	uint64_t user; /* a hash of the name; 0: it has none */
 	uint64_t began_ns, deadline_ns, cutoff_ns;
@@ -71,10 +73,11 @@ typedef struct Exchange {
 	Buf answers;       /* that the client has not taken. The last piece also replaces `context` */
 	size_t whole;      /* so many bytes of them answer the requests before `done` */
 	size_t done;
-	bool cut;                                 /* the client has got a part of the answers after `done` */
-	bool not_leader;                          /* it was refused for this reason */
-	bool moved;                               /* the last answer was WRONG_SHARD */
-	uint16_t moved_to;                        /* the shard that this answer has named, or 0 */
+	bool cut;          /* the client has got a part of the answers after `done` */
+	bool not_leader;   /* it was refused for this reason */
+	bool moved;        /* the last answer was WRONG_SHARD */
+	uint16_t moved_to; /* the shard that this answer has named, or 0 */
+	bool has_reported_input_end;
 	bool needs_time;                          /* with not_leader: ANSWER_NEEDS_TIME */
 	bool lacks_outcomes;                      /* it was ANSWER_UNKNOWN */
 	bool recalled_elsewhere;                  /* another node than `address` has answered the recall */
@@ -146,6 +149,8 @@ void exchange_cancel(Exchange *x);
 void exchange_end(Exchange *x, ExchangeState how);
 /* The client has taken the pieces that have come. */
 void exchange_want_more(Exchange *x);
+/* Tells the other node, once for each try, that the client's input has ended. */
+void exchange_report_input_end(Exchange *x);
 
 /* It joins `list`. NULL: there is no memory. */
 NodeLink *node_link_new(Link *list, uint64_t now_ns);

@@ -3,9 +3,9 @@
  *
  * A *pool backend* is a process that serves many clients, and forwards their writes. If the leader fails before it
  * answers, repeating the writes might do them twice, and an error would leave the client in doubt. So their message
- * (*frame*) is sent again as a *recall*, which the leader answers from its log (backend/outcome_log.h). That is repeated
- * until a leader answers or the time is over. A recall ends as if the first frame had been answered up to some request,
- * and refused from there on. So the rest is routed again in the usual way.
+ * (*frame*) is sent again as a *recall*, which the leader answers from its log (backend/outcome_log.h). That is
+ * repeated until a leader answers or the time is over. A recall ends as if the first frame had been answered up to some
+ * request, and refused from there on. So the rest is routed again in the usual way.
  */
 #include "backend/counters.h"
 #include "backend/park.h"

@@ -437,6 +437,9 @@ take_frame(LinkClient *l, const Frame *f)
 	} else if (f->kind == FRAME_CANCEL && v != NULL) {
 		backlog_drop(&l->backlogs, v->backlog);
 		dismiss(v);
+	} else if (f->kind == FRAME_INPUT_ENDED && v != NULL && v->busy) {
+		v->member.client->input_ended = true;
+		member_wake(v->member.client, 0);
 	} else if (f->kind == FRAME_READS && v != NULL) {
 		v->used_ns = loop_now_ns;
 	} else if (f->kind == FRAME_TAKEN && v != NULL && v->busy) {

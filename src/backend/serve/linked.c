@@ -23,7 +23,7 @@ linked_begin(const RequestFrame *q, bool from_node)
 	KV_ASSERT(!client_is_interrupted(c) && !c->read.is_open && c->txn == NULL && !op_writes_wait(c));
 	KV_ASSERT(c->out.len == 0 && (c->pooled || !c->subscribed));
 	c->linked = c->known = true;
-	c->closing = false;
+	c->closing = c->input_ended = false;
 	c->link.refused = ST_OK;
 	c->link.refused_for = 0;
 	c->link.needs_time = false;

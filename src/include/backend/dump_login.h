@@ -3,8 +3,8 @@
  *
  * The dump is made through client connections, whose requests would fill SLOWLOG, MONITOR and the audit log. They
  * should be left out there, but no other client may be able to hide so. A client name would not do, since anybody can
- * claim one. Nor would the built-in administrator (USER_OF_ADMIN_KEY), since operators log in as it with the file admin.key.
- * So these connections log in as that user with a second password, which is random and is stored in no file.
+ * claim one. Nor would the built-in administrator (USER_OF_ADMIN_KEY), since operators log in as it with the file
+ * admin.key. So these connections log in as that user with a second password, which is random and is stored in no file.
  */
 #ifndef BACKEND_DUMP_LOGIN_H
 #define BACKEND_DUMP_LOGIN_H

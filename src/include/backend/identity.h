@@ -96,8 +96,8 @@ typedef struct UserLogin {
 	int n;             /* how many count; 0: no password will do */
 } UserLogin;
 /*
- * By name, USER_OF_ADMIN_KEY among them. OK also for one that does not exist: with a salt that is always the same for that
- * name, the usual rounds and n 0, in the same time. So nobody learns who exists. Else what reading fails with.
+ * By name, USER_OF_ADMIN_KEY among them. OK also for one that does not exist: with a salt that is always the same for
+ * that name, the usual rounds and n 0, in the same time. So nobody learns who exists. Else what reading fails with.
  */
 KV_CHECK Status users_login(const char *name, UserLogin *out);
 /* Whose token has this SHA-256? NOT_FOUND: nobody's that is valid now. */

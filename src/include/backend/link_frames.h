@@ -44,6 +44,8 @@ typedef enum FrameKind {
 	FRAME_GOODBYE = 9, /* requests without an answer were not begun, and none will be */
 	FRAME_READS = 10,  /* the client still reads earlier pieces */
 	FRAME_TRACE = 14,  /* backend/trace.h, for the next FRAME_REQUEST */
+	/* The client sends no more, and may have left. An older node ignores this, and finishes the requests. */
+	FRAME_INPUT_ENDED = 19,
 	/* These four need LINK_HAS_POSITIONS. */
 	FRAME_POSITION = 11, /* a follower's question, with its number as the id, and the leader's answer */
 	FRAME_USES = 12,     /* storage/use_report.h */

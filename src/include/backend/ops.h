@@ -64,7 +64,10 @@ KV_CHECK Status op_next_own(Client *c, uint8_t space, uint32_t *i, Buf *first, B
 bool op_has_databases(void);
 /* The keyspace of a Redis database. BAD_REQUEST: this server has none with that number. */
 KV_CHECK Status op_space_of(uint64_t database, uint8_t *space);
-/* op_check_read() where there are several shards; the other two also where not all may be read, or key_accesses_are_tracked. */
+/*
+ * op_check_read() where there are several shards; the other two also where not all may be read, or
+ * key_accesses_are_tracked.
+ */
 KV_CHECK Status op_shard_read(Client *c, Slice first, Slice end);
 KV_CHECK Status op_get_checked(Client *c, Slice key, Entry *e);
 int op_get_many_checked(Client *c, const Slice *keys, int n, Entry *e, Status *found);

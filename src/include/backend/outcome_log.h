@@ -3,9 +3,9 @@
  *
  * A client, or a node that forwards for it, cannot simply repeat such a write, because it might be done twice. So each
  * sending of requests, a *try*, has an id. The leader adds a *note* with that id and the answers to the try's log
- * records (storage/outcome_record.h), so the note survives a failover exactly if the write does. After a loss the sender asks
- * whoever leads then to *recall* the try. That node makes sure that the try can write no more, and reads its notes.
- * src/backend/route/README.md has the whole account.
+ * records (storage/outcome_record.h), so the note survives a failover exactly if the write does. After a loss the
+ * sender asks whoever leads then to *recall* the try. That node makes sure that the try can write no more, and reads
+ * its notes. src/backend/route/README.md has the whole account.
  *
  * All functions are about my_client. Those that write notes do nothing for a client whose requests have no id.
  */
@@ -112,8 +112,8 @@ KV_CHECK Status outcome_log_commit_in_place_of_answer(Slice bytes);
  */
 typedef Status (*OutcomeVisit)(void *arg, const OutcomeEntry *e, const WriteOutcome *outcome);
 /*
- * REQUIRES outcome_log_is_recalling(), and a client that may sleep. After OK the try has done what was visited, and will never
- * do more. NOT_LEADER: ask again. OUTCOME_UNKNOWN: the log of this node cannot tell.
+ * REQUIRES outcome_log_is_recalling(), and a client that may sleep. After OK the try has done what was visited, and
+ * will never do more. NOT_LEADER: ask again. OUTCOME_UNKNOWN: the log of this node cannot tell.
  */
 KV_CHECK Status outcome_log_recall(OutcomeVisit visit, void *arg);
 /* OUTCOME_UNKNOWN with its reason, for a request whose last entry is of this kind. */

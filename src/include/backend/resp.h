@@ -16,8 +16,8 @@ extern const Protocol resp_protocol;
 /*
  * resp_guest.c: run Redis commands for a client of another protocol, and append their answers in RESP3, at most `most`
  * bytes. REQUIRES no read and no write run. Errors of single commands are among the answers. None has run after
- * BAD_REQUEST, LOGIN_NEEDED and NOT_LEADER, and any may have after OUTCOME_UNKNOWN. While outcome_log_is_recalling(), it only
- * appends the answer that the command has got before, if there is one.
+ * BAD_REQUEST, LOGIN_NEEDED and NOT_LEADER, and any may have after OUTCOME_UNKNOWN. While outcome_log_is_recalling(),
+ * it only appends the answer that the command has got before, if there is one.
  */
 KV_CHECK Status resp_guest_call(Client *host, int database, Slice commands, size_t most, Buf *answers);
 /* Does a call of a command on all keys, such as DBSIZE, cover the other shards? */

@@ -40,8 +40,8 @@ KV_CHECK Status route_question(Router *r, uint16_t shard, RouteQuestion **out);
 /* The open question after q, or the first one for NULL, in the order of the shards. NULL: that was the last one. */
 RouteQuestion *route_next_question(const Router *r, const RouteQuestion *q);
 /*
- * Send the open questions, which `how` describes except for their bytes. OK: all have ended. PARKED: a pooled client has
- * parked, and some may have ended. REQUIRES that no request has gathered.
+ * Send the open questions, which `how` describes except for their bytes. OK: all have ended. PARKED: a pooled client
+ * has parked, and some may have ended. REQUIRES that no request has gathered.
  */
 KV_CHECK Status route_ask_all(Router *r, const RouteRequest *how);
 /* Questions that have not ended are given up. */

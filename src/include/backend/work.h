@@ -41,7 +41,7 @@ KV_CHECK Status work_check(Client *c);
  * gone. *since_ns belongs to the loop, and is 0 at first.
  */
 KV_CHECK Status work_next_walk(Client *c, uint64_t *since_ns);
-/* Until work_end(), the client counts as gone only after CLIENT KILL, or when the server stops. */
+/* Until work_end(), the client counts as gone only after CLIENT KILL, a stop, or if its node gives it up. */
 void work_outlive_client(void);
 /* Has the client of this process gone, which has waited for an answer since `since_ns`? Mostly no system call. */
 bool work_client_has_gone(uint64_t since_ns, uint64_t now_ns);

@@ -33,7 +33,9 @@ typedef struct Cutoff {
 	/* A write came too late. The requests after it are refused as well, so that they are sent again in order. */
 	bool missed;
 	uint64_t clock_began_ns;
-	/* Of requests with an id (storage/outcome_record.h): their fence, and RequestId.since. Otherwise the fence is NULL. */
+	/*
+	 * Of requests with an id (storage/outcome_record.h): their fence, and RequestId.since. Otherwise the fence is NULL.
+	 */
 	const _Atomic uint64_t *fence;
 	uint64_t since;
 } Cutoff;

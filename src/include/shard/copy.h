@@ -7,7 +7,8 @@
  * (storage/shard_copy.h), so it can resume after a crash.
  *
  * In a page, range deletions come before the entries. A pass has the range's keys first, and then the *parts*, the
- * separately stored contents of collections (storage/part_keys.h). There `last` is the key of a part, without its keyspace.
+ * separately stored contents of collections (storage/part_keys.h). There `last` is the key of a part, without its
+ * keyspace.
  *
  *	copy_begin(&p, move, keep);                  after WIPE; or what kvstore_shard_progress() says
  *	copy_pass(&p, least);                        another pass: all that lies below `least` will be in it

@@ -2,8 +2,8 @@
  * outcome_record.h - the operation NOTE, which says whose request a record belongs to, and what its answers are.
  *
  * A node that has forwarded a write may lose the answer in a failover. Sending it again blindly could apply it twice.
- * So it has the leader search the log for the notes of that request (backend/outcome_log.h), which are committed or lost with
- * the write. A *fence* keeps a delayed copy of the request from entering the log after that search.
+ * So it has the leader search the log for the notes of that request (backend/outcome_log.h), which are committed or
+ * lost with the write. A *fence* keeps a delayed copy of the request from entering the log after that search.
  *
  * A note is the last operation of its record, and has no effect: apply, watchers and transactions skip it. Its value is
  * the request id, followed by entries (doc/dev/formats-ops.md).

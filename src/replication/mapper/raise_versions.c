@@ -2,8 +2,8 @@
  * raise_versions.c - keeps the versions of keys rising when a shard takes over ranges whose data was lost.
  *
  * Clients use versions in conditional writes and as fencing tokens, so a new owner must not repeat them. A move learns
- * the highest version from its source, and a restore starts from the backup's (postmaster/offline/jump.c). A lost shard cannot
- * be asked, so this file estimates a bound and jumps well beyond it.
+ * the highest version from its source, and a restore starts from the backup's (postmaster/offline/jump.c). A lost shard
+ * cannot be asked, so this file estimates a bound and jumps well beyond it.
  *
  * Versions grow with the bytes of log, so the wall clock times an assumed write rate gives such a bound. The versions
  * of the other shards count, too, because a move from one of them may have raised those of the lost shard.

@@ -4,9 +4,9 @@
  * The notifier process wakes clients when keys change (storage/wait.h). Each backend tells it what its clients wait
  * for, by messages in shared memory that are called *notes*.
  *
- * A queue has one writer and one reader, and needs no lock, so either may be killed at any time. INTEREST_CLEAR withdraws
- * all that a backend waits for, as after its death, and must not fail. So every other note leaves room for one
- * INTEREST_CLEAR. If that room is taken, the last note is a INTEREST_CLEAR already.
+ * A queue has one writer and one reader, and needs no lock, so either may be killed at any time. INTEREST_CLEAR
+ * withdraws all that a backend waits for, as after its death, and must not fail. So every other note leaves room for
+ * one INTEREST_CLEAR. If that room is taken, the last note is a INTEREST_CLEAR already.
  */
 #include "wait_shared.h"
 

@@ -5,12 +5,12 @@
  * only the head, so that DEL is quick at any size. The sweeper deletes the orphaned parts later, through the log. It
  * runs in the reaper, the leader's background process for clean-up.
  *
- * The key of a part contains a *generation*, a number that each new collection gets afresh (storage/part_keys.h). A *pass*
- * walks the ranges of parts that may have garbage (sweep_plan.h), and reads the head of each generation to see
- * whether that is still in use. A generation that is still being written has no head yet, and a lease protects it.
- * The sweeper starts from its saved progress, or else with a full pass, so it may be killed at any time. A full pass
- * may take hours, so the other passes run alongside it. The sweeper also works on a full disk, where it deletes but
- * does not save its progress.
+ * The key of a part contains a *generation*, a number that each new collection gets afresh (storage/part_keys.h). A
+ * *pass* walks the ranges of parts that may have garbage (sweep_plan.h), and reads the head of each generation to see
+ * whether that is still in use. A generation that is still being written has no head yet, and a lease protects it. The
+ * sweeper starts from its saved progress, or else with a full pass, so it may be killed at any time. A full pass may
+ * take hours, so the other passes run alongside it. The sweeper also works on a full disk, where it deletes but does
+ * not save its progress.
  *
  * It also removes the expired fields of the hashes that it meets (field_expiry.c). A pass rests most of the time, and
  * may have to visit the collections of all users first. So hashes that are known to be due get separate rounds.

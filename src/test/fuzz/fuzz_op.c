@@ -129,7 +129,8 @@ fuzz_seeds(FuzzAdd add)
 	FUZZ_MUST(session_encode_close(&b, 77));
 	add(b.data, b.len);
 	FUZZ_MUST(outcome_record_begin(&b, &(RequestId){ .bytes = { 7 } }, true));
-	FUZZ_MUST(outcome_record_put_entry(&b, &(OutcomeEntry){ OUTCOME_ENTRY_EARLIER, 20, .answers = slice_str(":1\r\n") }));
+	FUZZ_MUST(outcome_record_put_entry(&b, &(OutcomeEntry){ OUTCOME_ENTRY_EARLIER, 20,
+	    .answers = slice_str(":1\r\n") }));
 	FUZZ_MUST(outcome_record_put_entry(&b, &(OutcomeEntry){ OUTCOME_ENTRY_WRITE, 50, .ops = 1, .tag = 3 }));
 	outcome_record_end(&b);
 	add(b.data, b.len);

@@ -18,7 +18,7 @@
 bool resp_may_be_slow(const struct RespCommand *c);
 /* RouteRequest.is_heavy: is it a script, an EXEC, or a command that may become a large write? */
 bool resp_is_heavy(const RespRequest *r);
-/* A node that has forwarded such a command does not cancel it when the client leaves, because Redis would finish it. */
+/* RouteRequest.may_outlive_client: such a command is finished if it makes progress, as Redis would finish it. */
 bool resp_is_writing_script(const struct RespCommand *c);
 
 extern const RouteKind resp_route_kind;

@@ -2,8 +2,9 @@
  * resp_recall.c - rebuilds the answers to a forwarded pipeline after they were lost. Runs in a backend on a leader.
  *
  * After a failover the forwarding node does not know which writes were done, and repeating them might do them twice. So
- * such writes are logged with *notes*, which have the request id and the answers (backend/outcome_log.h). The node sends the
- * pipeline again as a *recall*, and the leader searches its log for the notes instead of running the requests.
+ * such writes are logged with *notes*, which have the request id and the answers (backend/outcome_log.h). The node
+ * sends the pipeline again as a *recall*, and the leader searches its log for the notes instead of running the
+ * requests.
  *
  * All requests up to the last one that took effect are answered, with an error if no note has kept the answer. The
  * later ones have done nothing, so their sender repeats them.

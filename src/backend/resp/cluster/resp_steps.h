@@ -2,8 +2,8 @@
  * resp_steps.h - makes the writes that a leader sends to other shards for a forwarded request safe to repeat.
  *
  * When the answer to a forwarded request is lost, the leader searches its log for *notes*, which are logged with a
- * write and have its request id and answer (backend/outcome_log.h). This search, a *recall*, would miss writes that went to
- * other shards, and they would be done twice (rule N4).
+ * write and have its request id and answer (backend/outcome_log.h). This search, a *recall*, would miss writes that
+ * went to other shards, and they would be done twice (rule N4).
  *
  * So each such write is sent as a *step*: KVD STEP with a unique id, the *ticket*. The other shard runs it once, and
  * stores the answer for repeats. The leader commits a note with the steps before it sends them. A recall sends them
