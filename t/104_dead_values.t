@@ -125,19 +125,19 @@ ok(poll_until(sub { $peak = max $peak, files(); files() < 1.35 * $mix->live }, 1
 cmp_ok($peak, '<', 1.1 * $before, '... while the files rise by less than a tenth');
 is($mix->count_wrong($redis, CHECKED_KEYS), 0, '... and the other values are there');
 
-# --- a directory that the last release has filled for good ------------------------------------------
+# --- a directory that 0.5 has filled for good -------------------------------------------------------
 
 SKIP: {
-	my ($old, $why) = release_programs(Kvd::Release::LAST);
+	my ($old, $why) = release_programs('07a22b97');
 	skip $why, 3 if !$old;
 	{
 		local $ENV{KVD_BIN} = $old;
 		start_node('old', VOLUME_MB, %NO_HISTORY, disk_reserve => '36MB', wal_segment_size => '1MB', wal_keep => 0);
 	}
 	$mix = Kvd::Mix->new('4kB', 0.75 * ROOM, patience => 2);
-	$mix->load($redis) or die "the last release refuses the load\n";
+	$mix->load($redis) or die "0.5 refuses the load\n";
 	my $more = Kvd::Mix->new('4kB', 0.75 * ROOM, patience => 2);
-	ok(!$more->overwrite($redis, 1), 'the last release refuses overwrites for good');
+	ok(!$more->overwrite($redis, 1), '0.5 refuses overwrites for good');
 	$node->stop;
 	$redis = Kvd::Redis->new($node->start->port);
 	$mix->{patience} = scaled_timeout(60);

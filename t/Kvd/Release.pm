@@ -26,7 +26,7 @@ use Kvd::Test;
 our @EXPORT = qw(release_programs);
 
 # The last release. `make check-released` reads this, too.
-use constant LAST => '07a22b97';
+use constant LAST => 'bf14371c';
 
 # Both are read now, because suites change HOME and KVD_BIN.
 my $cache = ($ENV{XDG_CACHE_HOME} || ($ENV{HOME} // test_dir()) . '/.cache') . '/kvd-test';
