@@ -46,6 +46,15 @@ said('put', 'note', '- buy milk');
 is(said(qw(get note)), '0 - buy milk', 'no other command takes such a text for an option');
 like(said(qw(put note x), '--if-value=- buy milk'), qr/\A0 \d+\n\z/, 'the value of an option may have a space');
 
+say_why('an option that has its value or a line end in the same word is refused, as with "$OPTIONS" in a script');
+for my $word ('--database 2', '--databse 2', "--database\n2", "--database\t2", "--dry-run\r", "--dry-run\n", '-q ') {
+	my $shown = $word =~ s/\s/_/gr;
+	said(qw(put job keep));
+	like(said(@$_), qr/\A2 /, "$_->[0] refuses $shown")
+		for [ qw(del job), $word ], [ qw(redis del), $word, 'job' ], [ qw(put job), $word ];
+	is(said(qw(get job)), '0 keep', '... and the key stays');
+}
+
 say_why('a key is not taken for an address with a password');
 my $key = 'user:ada@example.com';
 said(qw(redis rpush), $key, 'a');

@@ -58,6 +58,7 @@ say_why('several commands in one line');
 like(typed($_), qr/does not separate commands/, "$_ is refused") for 'del a; del n', 'del a ; del n', 'del a;del n';
 like(script("del a; del none\n"), qr/\A1 .*warning: a;: a ; does not separate/s, 'a script is warned');
 is(script("# counts\rincr n\rincr n\r"), "0 9\n10\n", 'the lines of a script may end with CR');
+like(script("# was\rincr n\n", "get n\n"), qr/\A0 10\n[^\n]*warning: a carriage/, '... but not beside line feeds');
 like(script("get n\n", "# counts\rincr n\n"), qr/\A0 10\n.*warning: a carriage return/s, 'a stray CR gets a warning');
 
 say_why('switches');

@@ -1,6 +1,8 @@
 /*
  * args.c - the words behind a command: options by its table, and the rest.
  */
+#include <ctype.h>
+
 #include "kvctl.h"
 
 /* The place of a word among the options, -1 if it is none. "--ttl=5s": *inline_value is what stands behind the =. */
@@ -21,20 +23,25 @@ find_option(const Command *c, kv_bytes w, kv_bytes *inline_value)
 }
 
 /*
- * Is it text, such as a Lua script that begins with a comment? No name of an option has a blank, and a word of
- * several lines is an option only if its name is known. But a path may follow a letter at once, as in "-Dmy data".
+ * Is it text, such as "- milk" or a Lua script that begins with a comment? A word such as "--database 2" is not: it is
+ * an option in the wrong quotes, and as a key it would let the command act on the wrong target. So if a letter follows
+ * the dashes, only a word of several lines is text, and only if it does not begin with a known option.
  */
 static bool
 is_text(const Command *c, kv_bytes w)
 {
-	const char *s = w.data;
+	static const char blanks[] = " \t\r\n";
+	const char *s = w.data, *newline = strchr(s, '\n');
+	size_t len = strcspn(s, blanks);
 	kv_bytes unused;
+	char start[64];
 
-	if (s[1] != '-' && options_find(s) != NULL && (s[1] == 'D' || strchr(s, '/') != NULL))
+	if (!isalpha((unsigned char) s[strspn(s, "-")]))
+		return s[len] != '\0';
+	if (newline == NULL || newline[strspn(newline, blanks)] == '\0')
 		return false;
-	if (memchr(s, '\n', w.len) != NULL && find_option(c, w, &unused) < 0 && options_find(s) == NULL)
-		return true;
-	return strcspn(s, " \t\r\n") < strcspn(s, s[1] == '-' ? "=" : "");
+	snprintf(start, sizeof start, "%.*s", (int) len, s);
+	return find_option(c, kv_str(start), &unused) < 0 && options_find(start) == NULL;
 }
 
 static bool

@@ -205,13 +205,20 @@ shell_line(Ctl *ctl, const char *line, size_t len)
 	return code;
 }
 
-/* Is this first line a whole script whose lines end with CR alone? As one line, it may be a single comment. */
+/*
+ * Is this line a whole script whose lines end with CR alone? As one line, it may be a single comment. In a script that
+ * has a line feed, a CR is a blank.
+ */
 static bool
-has_cr_line_ends(const char *line, size_t len)
+has_cr_line_ends(const Lines *lines, const char *line, size_t len)
 {
+	bool has_line_feed = line + len < (const char *) lines->buf.data + lines->at;
+	bool has;
 	Words w;
-	bool has = words_split(&w, line, len) == ST_OK && w.has_inner_cr && (w.n == 0 || line[len - 1] == '\r');
 
+	if (lines->number != 1 || has_line_feed)
+		return false;
+	has = words_split(&w, line, len) == ST_OK && w.has_inner_cr && (w.n == 0 || line[len - 1] == '\r');
 	words_free(&w);
 	return has;
 }
@@ -257,8 +264,7 @@ run_lines(Ctl *ctl, int fd)
 		if (line == NULL)
 			break;
 		ctl->line = lines.number;
-		one = lines.number == 1 && has_cr_line_ends(line, len) ? run_cr_lines(ctl, line, len)
-			: shell_line(ctl, line, len);
+		one = has_cr_line_ends(&lines, line, len) ? run_cr_lines(ctl, line, len) : shell_line(ctl, line, len);
 		if (one > code)
 			code = one;
 	}
