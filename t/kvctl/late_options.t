@@ -72,8 +72,10 @@ SKIP: {
 	said(qw(put job keep));
 	like(on_terminal({ answer => "yarn build\n" }, @kvctl, qw(redis del job --database 2))->{screen},
 		qr/takes --database as data.*nothing was done/s, 'a command line asks');
-	like(on_terminal({ ahead => "y\n", answer => "n\n" }, @kvctl, qw(redis del job --database 2))->{screen},
-		qr/left out 1 line.*nothing was done/s, '... and takes no answer that was typed ahead');
+	like(on_terminal({ ahead => "make\ny\n" }, @kvctl, qw(redis del job --database 2))->{screen},
+		qr/left out 1 line.*nothing was done/s, '... and leaves out the rest of a paste');
+	is(on_terminal({ ahead => "y\n", answer => "n\n" }, @kvctl, qw(redis del none --database 2))->{code}, 0,
+		'... but takes a yes that a script has typed ahead');
 	my $shell = open_shell('-p', $node->port);
 	like($shell->($_), qr/nothing was done, because .* as data/, "the shell refuses $_")
 		for 'redis del job --database 2', 'hset job name Ada --ttl 1h', 'hset job name Ada --TTL 1h',

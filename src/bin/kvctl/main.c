@@ -5,7 +5,6 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "backup/moment.h"
 #include "backup/store.h"
 #include "common/address_secret.h"
 #include "common/elog.h"
@@ -80,7 +79,6 @@ main(int argc, char **given)
 	proc_begin();
 	elog_process("kvctl");
 	store_warn_with(warn_of_store, &ctl);
-	moment_prepare_question_with(input_prepare_question);
 	if (words == NULL)
 		return EXIT_USAGE;
 	input_locale();

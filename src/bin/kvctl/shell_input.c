@@ -63,8 +63,7 @@ input_drop_waiting(const char *reason)
 void
 input_prepare_question(void)
 {
-	byte_ahead = -1;
-	paste_drop("it must not answer this question");
+	input_drop_waiting("it must not answer this question");
 }
 
 /* While something is read SIGINT is blocked, except in wait_for_input(): this is the mask there. */
@@ -115,6 +114,13 @@ input_yes(const char *question)
 }
 
 static bool
+is_either(const char *answer, const char *letter, const char *word)
+{
+	return strcasecmp(answer, letter) == 0 || strcasecmp(answer, word) == 0;
+}
+
+/* On a command line, a script may type the answer ahead. Any other line there is the beginning of a paste. */
+static bool
 ask_on(FILE *terminal, const char *question, void (*meanwhile)(void *arg), void *arg)
 {
 	char answer[8] = "", c = '\0';
@@ -128,9 +134,15 @@ ask_on(FILE *terminal, const char *question, void (*meanwhile)(void *arg), void 
 		if (strchr(" \r\n", c) == NULL && len + 1 < sizeof answer)
 			answer[len++] = c;
 	sigprocmask(SIG_SETMASK, &waiting_mask, NULL);
-	if (c != '\n')
+	if (c != '\n') {
 		fputc('\n', terminal);
-	return c == '\n' && (strcasecmp(answer, "y") == 0 || strcasecmp(answer, "yes") == 0);
+		return false;
+	}
+	if (is_either(answer, "y", "yes"))
+		return true;
+	if (len > 0 && !is_either(answer, "n", "no"))
+		paste_drop("the line before it was no answer");
+	return false;
 }
 
 bool

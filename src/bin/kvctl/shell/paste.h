@@ -9,7 +9,7 @@
 
 #include <stdbool.h>
 
-/* The shell calls this. What waits during a single command is for another shell, so only a question drops it. */
+/* The shell calls this. What waits during a single command is for another shell, or answers a question. */
 void paste_guard_begin(void);
 bool paste_is_guarded(void);
 /* This is false outside of the shell. */
